@@ -54,6 +54,14 @@ func (r Record) Names(memberID uint64) bool {
 // FormatID writes a member or cluster ID in 16 hex digits.
 func FormatID(id uint64) string { return fmt.Sprintf("%016x", id) }
 
+// KnownID is FormatID, but empty for zero, which stands for an ID that is not known.
+func KnownID(id uint64) string {
+	if id == 0 {
+		return ""
+	}
+	return FormatID(id)
+}
+
 // ParseID reads what FormatID wrote, and nothing else.
 func ParseID(s string) (uint64, error) {
 	id, err := strconv.ParseUint(s, 16, 64)

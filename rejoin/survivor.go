@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
 
@@ -14,14 +13,6 @@ import (
 
 	"twok/internal/etcdapi"
 	"twok/internal/failover"
-)
-
-// NudgeKey is the small key that is written through the survivor to move the learner on. Its value
-// means nothing, unless it begins with Changed: then a command has changed the record, and the
-// agents read it now.
-const (
-	NudgeKey = "/twok/nudge"
-	Changed  = "record changed "
 )
 
 var (
@@ -102,7 +93,7 @@ func (s *Survivor) version(ctx context.Context) (server, cluster uint32, err err
 		sv, cv, err = s.Dialer.PeerVersion(part, u)
 		cancel()
 		if err == nil {
-			return Minor(sv), Minor(cv), nil
+			return etcdapi.Minor(sv), etcdapi.Minor(cv), nil
 		}
 	}
 	return 0, 0, err
@@ -116,20 +107,6 @@ func share(ctx context.Context, n int) (context.Context, context.CancelFunc) {
 		return context.WithCancel(ctx)
 	}
 	return context.WithTimeout(ctx, time.Until(end)/time.Duration(n))
-}
-
-// Minor turns "3.6.16" into 3<<16|6; zero if that is not a version.
-func Minor(v string) uint32 {
-	parts := strings.SplitN(v, ".", 3)
-	if len(parts) < 2 {
-		return 0
-	}
-	major, err1 := strconv.ParseUint(parts[0], 10, 15)
-	minor, err2 := strconv.ParseUint(parts[1], 10, 16)
-	if err1 != nil || err2 != nil {
-		return 0
-	}
-	return uint32(major)<<16 | uint32(minor)
 }
 
 // AddLearner adds this site as a learner and returns the ID that it got. After an
@@ -179,14 +156,14 @@ const nudgeEvery = 200 * time.Millisecond
 // nudge writes through the survivor. A full database takes no write, and then the newest revision
 // will do: the learner's own may have raised the alarm, and only a voter can make space.
 func nudge(ctx context.Context, c *clientv3.Client) (*etcdserverpb.ResponseHeader, error) {
-	put, err := c.Put(ctx, NudgeKey, time.Now().UTC().Format(time.RFC3339Nano))
+	put, err := c.Put(ctx, etcdapi.NudgeKey, time.Now().UTC().Format(time.RFC3339Nano))
 	if err == nil {
 		return put.Header, nil
 	}
 	if !errors.Is(err, rpctypes.ErrNoSpace) {
 		return nil, err
 	}
-	get, err := c.Get(ctx, NudgeKey)
+	get, err := c.Get(ctx, etcdapi.NudgeKey)
 	if err != nil {
 		return nil, err
 	}

@@ -188,16 +188,16 @@ func considerClaim(ctx context.Context, c *cli.Context, reg arbiter.Register) (f
 			return cs, withCode(hint(err, "give etcd's data directory, or leave --data-dir out"), exitMember)
 		}
 	}
-	return force.Consider(rec, v, sights, local, c.String("member"))
+	return force.Plan(rec, v, sights, local, c.String("member"))
 }
 
 // see asks the members at --endpoints.
-func see(ctx context.Context, c *cli.Context) ([]force.Sight, error) {
+func see(ctx context.Context, c *cli.Context) ([]force.Answer, error) {
 	d, urls, err := endpoints(c)
 	if err != nil {
 		return nil, err
 	}
-	return force.See(ctx, d, urls), nil
+	return force.Survey(ctx, d, urls), nil
 }
 
 // endpoints are the client URLs of --endpoints, and how they are reached.

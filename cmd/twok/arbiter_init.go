@@ -13,6 +13,7 @@ import (
 
 	"twok/arbiter"
 	"twok/internal/bind"
+	"twok/internal/pairtoken"
 )
 
 // Exit codes of `twok arbiter init` beside those of the arbiter's answers.
@@ -128,7 +129,7 @@ func initError(err error) error {
 		{bind.ErrBound, exitBound, "check the name at the end of the arbiter URL; only to move the pair to another record, give --rebind, and --old-arbiter URL if the old record can be read"},
 		{bind.ErrUnusable, exitBound, "give --rebind to make a new record in its place; what it held is kept in a file"},
 		{bind.ErrTaken, exitTaken, "give each pair a key of its own; look at what is there with `twok arbiter show`"},
-		{bind.ErrNotAPair, exitNotAPair, "let the pair become whole first, and both members answer at the client URLs that they publish: etcdctl member list shows who is there"},
+		{pairtoken.ErrNotAPair, exitNotAPair, "let the pair become whole first, and both members answer at the client URLs that they publish: etcdctl member list shows who is there"},
 		{bind.ErrNoLeader, exitNoLeader, "give the --client-url of a member of a running pair; the member that leads must be reachable under the client URL that it publishes"},
 	} {
 		if errors.Is(err, x.is) {

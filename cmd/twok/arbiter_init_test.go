@@ -14,9 +14,8 @@ import (
 
 	"twok/arbiter"
 	"twok/arbiter/httpcas"
-	"twok/internal/bind"
 	"twok/internal/failover"
-	"twok/internal/member"
+	"twok/internal/pairtoken"
 	"twok/testing/lab"
 )
 
@@ -71,7 +70,7 @@ func (b *initBench) write(key, value string) {
 // token is the pair token as that member has applied it; empty: none.
 func (b *initBench) token(site string) string {
 	b.Helper()
-	get, err := b.Client(site).Get(b.Within(), member.TokenKey, clientv3.WithSerializable())
+	get, err := b.Client(site).Get(b.Within(), pairtoken.Key, clientv3.WithSerializable())
 	b.Must(err)
 	if len(get.Kvs) == 0 {
 		return ""
@@ -270,16 +269,16 @@ func TestInitOfALoneMember(t *testing.T) {
 	b.refuses("one with a learner", exitNotAPair, "2 members, 1 of them learners", "alone", lone, old...)
 	_, err = c.MemberRemove(b.Within(), learner.Member.ID)
 	b.Must(err)
-	get, err := c.Get(b.Within(), member.TokenKey)
+	get, err := c.Get(b.Within(), pairtoken.Key)
 	b.Must(err)
-	tok := bind.Applied(get.Kvs[0].Value, 0)
+	tok := pairtoken.Applied(get.Kvs[0].Value, 0)
 	tok.Members = [2]uint64{1, 2}
-	value, err := member.EncodeToken(tok, arbiter.NewNonce())
+	value, err := pairtoken.Encode(tok, arbiter.NewNonce())
 	b.Must(err)
-	_, err = c.Put(b.Within(), member.TokenKey, string(value))
+	_, err = c.Put(b.Within(), pairtoken.Key, string(value))
 	b.Must(err)
 	b.refuses("one that the token does not name", exitNotAPair, "no token that names it", "alone", lone, "--rebind")
-	_, err = c.Delete(b.Within(), member.TokenKey)
+	_, err = c.Delete(b.Within(), pairtoken.Key)
 	b.Must(err)
 	b.refuses("one without a token", exitNotAPair, "no token that names it", "alone", lone, "--rebind")
 }

@@ -128,15 +128,15 @@ func drain(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	sights := force.See(ctx, d, urls)
+	sights := force.Survey(ctx, d, urls)
 	if all := maintain.Clients(sights); len(all) > 0 {
-		urls, sights = all, force.See(ctx, d, all)
+		urls, sights = all, force.Survey(ctx, d, all)
 	}
 	want := c.Args().First()
 	if rec.Drain && strings.HasPrefix(rec.Note, want+drainedBy) { // no list has it any more
 		want = arbiter.FormatID(rec.Leaving)
 	}
-	cs, err := force.Consider(rec, v, sights, force.Local{}, want)
+	cs, err := force.Plan(rec, v, sights, force.Local{}, want)
 	if err != nil && !errors.Is(err, force.ErrPaused) {
 		return hint(claimError(err), "give the name or ID that `etcdctl member list` prints, and --endpoints"+
 			" with the client URL of a member that runs")

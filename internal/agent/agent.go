@@ -20,22 +20,23 @@ import (
 	"twok/internal/etcdproc"
 	"twok/internal/failover"
 	"twok/internal/member"
+	"twok/internal/postmortem"
 	"twok/walsurgery"
 )
 
 // Agent is one member's agent.
 type Agent struct {
-	cfg    Config
-	log    *zap.Logger
-	dialer *etcdapi.Dialer
-	mem    *memory
-	watch  *watcher
-	trace  *tracer
-	echo   echoes
-	post   postMortems
-	checks checks
-	dir    fs.FileInfo      // the data directory that is locked
-	served *clientv3.Client // asks whether this member serves clients
+	cfg      Config
+	log      *zap.Logger
+	dialer   *etcdapi.Dialer
+	mem      *memory
+	watch    *watcher
+	trace    *tracer
+	logLimit logLimiter
+	post     postmortem.Recorder
+	checks   checks
+	dir      fs.FileInfo      // the data directory that is locked
+	served   *clientv3.Client // asks whether this member serves clients
 
 	yield chan struct{} // of size one: another agent of this process is to take over
 
@@ -92,7 +93,8 @@ func New(cfg Config) (*Agent, error) {
 		return nil, err
 	}
 	a := &Agent{
-		cfg: cfg, log: cfg.Logger,
+		post: postmortem.Recorder{DataDir: cfg.DataDir, Logger: cfg.Logger},
+		cfg:  cfg, log: cfg.Logger,
 		dialer: &etcdapi.Dialer{ClientTLS: cfg.ClientTLS, PeerTLS: cfg.PeerTLS, ClientRoots: cfg.ClientRoots, PeerRoots: cfg.PeerRoots},
 		events: make(chan failover.Event, 8),
 		trace:  newTracer(cfg.Trace),
@@ -157,7 +159,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	}
 	a.loop(ctx, life)
 	a.endCampaign()
-	a.post.end(a.cfg)
+	a.post.Close()
 	end()
 	g.Wait()
 	return errors.Join(<-etcdEnd, a.trace.err())
@@ -241,7 +243,7 @@ func (a *Agent) loop(ctx, life context.Context) {
 			if now.Sub(last) > a.cfg.Tick {
 				last = now
 			}
-			e.Obs, e.Fresh = a.watch.take()
+			e.Obs, e.ReadNow = a.watch.take()
 			e.Obs.Unfit, e.Obs.Untried = a.checks.refusal(), a.checks.untried()
 		}
 		if e.Kind != failover.NoEvent {
@@ -261,7 +263,7 @@ func (a *Agent) loop(ctx, life context.Context) {
 				a.forget() // no claim: files held open would keep the room of segments that etcd removes
 			}
 			if e.Kind == failover.Tick {
-				seen := etcd.Running && startToken(etcd) == s.Obs.Start
+				seen := etcd.Running && processID(etcd) == s.Obs.Start
 				switch rests := s.Whole() && s.Obs.Contact && seen; {
 				case !a.watch.rest(rests): // as before
 				case rests:
@@ -336,11 +338,4 @@ func (a *Agent) note(s failover.State, e failover.Event, next failover.State, li
 		f("status", zap.String("role", st.Role), zap.Bool("armed", st.Armed), zap.Bool("unprotected", st.Unprotected),
 			zap.String("reason", st.Reason), zap.String("remedy", st.Remedy), zap.Uint64("generation", st.Generation))
 	}
-}
-
-func hex(id uint64) string {
-	if id == 0 {
-		return ""
-	}
-	return fmt.Sprintf("%016x", id)
 }

@@ -16,8 +16,8 @@ import (
 	"twok/walsurgery"
 )
 
-// errUnmet: of the other member only the peer URLs are known, from etcd's flags.
-var errUnmet = errors.New("the other member's client URLs are not known yet")
+// errNoClientURL: of the other member only the peer URLs are known, from etcd's flags.
+var errNoClientURL = errors.New("the other member's client URLs are not known yet")
 
 // holdBlank keeps an etcd of our own from starting on a data directory without a WAL until the core knows
 // that there is no record (a new pair). On a replaced disk etcd would be a voter that the pair knows, without anything
@@ -37,7 +37,7 @@ func (a *Agent) holdBlank() {
 		return // there is one, readable or not
 	}
 	a.log.Info("the data directory holds no data: etcd starts when it is known whether this pair has a record", zap.String("data-dir", a.cfg.DataDir))
-	a.watch.blank.Store(true)
+	a.watch.dirEmpty.Store(true)
 }
 
 // logApart says whether etcd has its log elsewhere (--wal-dir): then the data directory does not show
@@ -55,25 +55,25 @@ func (a *Agent) logApart() bool {
 // its volume while the agent runs, is as blank as one that it finds at its start: holdBlank. It is asked again while it says no.
 func (a *Agent) mayStart() bool {
 	if _, err := walsurgery.ReadMetadata(a.cfg.walDir()); !errors.Is(err, walsurgery.ErrNoWAL) {
-		a.watch.anew.Store(false)
-		if !a.watch.blank.Load() {
+		a.watch.mayStartEmpty.Store(false)
+		if !a.watch.dirEmpty.Load() {
 			return true
 		}
 		// It was mounted late, or put back. Under another data directory than the one at the start lie another lock and memory (P16, P20).
 		if now, err := os.Stat(a.cfg.DataDir); err != nil || !os.SameFile(a.dir, now) {
-			if repeated, ok := a.echo.tell("another data directory", time.Now()); ok {
+			if repeated, ok := a.logLimit.allow("another data directory", time.Now()); ok {
 				a.log.Error("another data directory was mounted since the agent's start: etcd stays down until the agent is restarted",
 					zap.String("data-dir", a.cfg.DataDir), zap.Int("repeated", repeated), zap.Error(err))
 			}
 			return false
 		}
-		a.watch.blank.Store(false)
+		a.watch.dirEmpty.Store(false)
 		return true
 	}
-	if a.watch.anew.Load() {
+	if a.watch.mayStartEmpty.Load() {
 		return true
 	}
-	if !a.watch.blank.Swap(true) {
+	if !a.watch.dirEmpty.Swap(true) {
 		a.log.Warn("the data directory holds no data any more: etcd stays down, and returns as a new member once the other one leads alone", zap.String("data-dir", a.cfg.DataDir))
 	}
 	return false
@@ -82,7 +82,7 @@ func (a *Agent) mayStart() bool {
 // unblank ends the hold on a blank directory before etcd is let go, if there is a WAL by now, or if
 // the core allows an empty start, because there is no record.
 func (a *Agent) unblank(empty bool) {
-	if a.watch == nil || !a.watch.blank.Load() {
+	if a.watch == nil || !a.watch.dirEmpty.Load() {
 		return
 	}
 	_, err := walsurgery.ReadMetadata(a.cfg.walDir())
@@ -90,8 +90,8 @@ func (a *Agent) unblank(empty bool) {
 	if none && !empty {
 		return
 	}
-	a.watch.anew.Store(none)
-	a.watch.blank.Store(false)
+	a.watch.mayStartEmpty.Store(none)
+	a.watch.dirEmpty.Store(false)
 }
 
 // fromFlags learns from etcd's flags what a lost data directory cannot tell any more: who this member and the other one are.
@@ -115,8 +115,8 @@ func (w *watcher) fromFlags(f etcdproc.Flags) {
 }
 
 // lookForFlags watches for an etcd to read the flags of, while it is not known who this member is. In signal mode an etcd on a replaced
-// disk takes an ID that was removed, and ends within a tenth of a second; a second later it is started again. lookHere, which waits for
-// answers, and lookAtBinary would meet one by chance only.
+// disk takes an ID that was removed, and ends within a tenth of a second; a second later it is started again. pollOwnEtcd, which waits for
+// answers, and readProcess would meet one by chance only.
 func (w *watcher) lookForFlags(ctx context.Context, _ int) {
 	w.mu.Lock()
 	known := w.obs.Member != 0
@@ -133,8 +133,8 @@ func (w *watcher) lookForFlags(ctx context.Context, _ int) {
 	w.fromFlags(f)
 }
 
-// meet asks the other member's peer ports for its client URLs.
-func (a *Agent) meet(ctx context.Context) {
+// learnClientURLs asks the other member's peer ports for its client URLs.
+func (a *Agent) learnClientURLs(ctx context.Context) {
 	for _, m := range a.mem.site().Other {
 		for _, u := range m.PeerURLs {
 			ms, err := a.dialer.PeerMembers(ctx, u)
@@ -143,7 +143,7 @@ func (a *Agent) meet(ctx context.Context) {
 				continue
 			}
 			a.watch.mu.Lock()
-			a.watch.neighbours(ms)
+			a.watch.learnAddresses(ms)
 			a.watch.mu.Unlock()
 			return
 		}

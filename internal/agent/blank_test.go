@@ -70,8 +70,8 @@ func TestDataMountedOver(t *testing.T) {
 	}
 	may := func(when string, want bool) {
 		t.Helper()
-		if got := a.mayStart(); got != want || a.watch.blank.Load() == want {
-			t.Errorf("%s: may start %t, blank %t; want %t", when, got, a.watch.blank.Load(), want)
+		if got := a.mayStart(); got != want || a.watch.dirEmpty.Load() == want {
+			t.Errorf("%s: may start %t, blank %t; want %t", when, got, a.watch.dirEmpty.Load(), want)
 		}
 	}
 	wal := os.DirFS(filepath.Join("..", "..", "walsurgery", "testdata", "wal-3.6"))
@@ -98,7 +98,7 @@ func TestDataMountedOver(t *testing.T) {
 	a.unblank(false)
 	may("let go by a section", false)
 	a.unblank(true)
-	if a.watch.blank.Load() || !a.mayStart() {
+	if a.watch.dirEmpty.Load() || !a.mayStart() {
 		t.Error("the core knows that there is no record: it may begin")
 	}
 }

@@ -79,7 +79,8 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 	}
 	cfg.Etcd = &handsOff{Etcd: etcd}
 	a := &Agent{cfg: cfg, log: cfg.Logger, mem: mem, trace: newTracer(cfg.Trace)}
-	defer func() { err = errors.Join(err, a.unlock()); a.post.end(cfg) }()
+	a.post.DataDir, a.post.Logger = cfg.DataDir, cfg.Logger
+	defer func() { err = errors.Join(err, a.unlock()); a.post.Close() }()
 
 	s, stop := failover.Offline(cfg.Params(), mem.own())
 	a.trace.step(startLine(s, a.mem.seen(), true))

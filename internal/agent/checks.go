@@ -191,7 +191,7 @@ func (c *checks) untried() bool {
 }
 
 func (c *checks) show(rs []preflight.Result) {
-	s := &shown{results: rs, barring: preflight.Barring(rs), warnings: []string{}}
+	s := &shown{results: rs, barring: preflight.Blocking(rs), warnings: []string{}}
 	for _, r := range s.barring {
 		s.warnings = append(s.warnings, r.Name+": "+r.Detail)
 	}
@@ -204,7 +204,7 @@ func (a *Agent) tell(rs []preflight.Result, before, told map[string]preflight.St
 	bars := map[string]bool{}
 	switch a.status.Load().Role {
 	case failover.Following.String(), failover.Leading.String(), failover.Alone.String():
-		for _, r := range preflight.Barring(rs) {
+		for _, r := range preflight.Blocking(rs) {
 			bars[r.Name] = true
 		}
 	}

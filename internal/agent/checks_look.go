@@ -16,6 +16,7 @@ import (
 	"twok/arbiter"
 	"twok/internal/etcdapi"
 	"twok/internal/member"
+	"twok/internal/pairtoken"
 	"twok/internal/preflight"
 	"twok/walsurgery"
 )
@@ -110,7 +111,7 @@ func (a *Agent) lookMembers(ctx context.Context, e *preflight.Etcd) []etcdapi.Me
 		e.Listed = e.Listed || m.ID == e.Member
 	}
 	e.Stored = storedAs(a.cfg.DataDir, ms)
-	get, err := a.watch.local.Get(ctx, member.TokenKey, clientv3.WithSerializable(), clientv3.WithKeysOnly())
+	get, err := a.watch.local.Get(ctx, pairtoken.Key, clientv3.WithSerializable(), clientv3.WithKeysOnly())
 	e.Token, e.HasToken = err, err == nil && len(get.Kvs) > 0
 	return ms
 }
@@ -242,29 +243,29 @@ func leaf(cfg *tls.Config) []byte {
 	return pair.Certificate[0]
 }
 
-// barred is what is known of a client port that speaks of certificates instead of answering.
-type barred struct {
+// certTrouble is what is known of a client port that speaks of certificates instead of answering.
+type certTrouble struct {
 	is       bool
 	at, last time.Time // of the last look, and of the last one that found it so
 }
 
-// barredAfter: once the port takes our certificate the client, which waits between two tries, needs a moment.
-const barredAfter = 5 * time.Second
+// certTroubleLasts: once the port takes our certificate the client, which waits between two tries, needs a moment.
+const certTroubleLasts = 5 * time.Second
 
-// barredFrom says whether the local client port is up and one of the certificates, its own or ours, keeps us out.
-// It is asked while the port gives no answer, by lookHere alone, and looks once a second.
-func (w *watcher) barredFrom(ctx context.Context) bool {
+// certRefused says whether the local client port is up and one of the certificates, its own or ours, keeps us out.
+// It is asked while the port gives no answer, by pollOwnEtcd alone, and looks once a second.
+func (w *watcher) certRefused(ctx context.Context) bool {
 	if !strings.HasPrefix(w.cfg.ClientURL, "https:") {
 		return false
 	}
-	if time.Since(w.barred.at) > time.Second {
+	if time.Since(w.certTrouble.at) > time.Second {
 		ctx, cancel := context.WithTimeout(ctx, w.cfg.probeDeadline())
 		defer cancel()
 		err := preflight.LookPort(ctx, etcdapi.WithRoots(w.cfg.ClientTLS, w.cfg.ClientRoots), w.cfg.ClientURL)
-		w.barred.is, w.barred.at = preflight.OfCertificates(err), time.Now()
-		if w.barred.is {
-			w.barred.last = w.barred.at
+		w.certTrouble.is, w.certTrouble.at = preflight.OfCertificates(err), time.Now()
+		if w.certTrouble.is {
+			w.certTrouble.last = w.certTrouble.at
 		}
 	}
-	return w.barred.is || time.Since(w.barred.last) < barredAfter
+	return w.certTrouble.is || time.Since(w.certTrouble.last) < certTroubleLasts
 }

@@ -38,7 +38,7 @@ func Check(ctx context.Context, cfg Config) (rs []preflight.Result, err error) {
 	if id == 0 { // after a double failure etcd gives no answer, and the agent that is to go on has the port
 		id = f.Etcd.Data
 	}
-	f.Health = preflight.LookHealth(ctx, a.cfg.HealthListen, hex(id))
+	f.Health = preflight.LookHealth(ctx, a.cfg.HealthListen, arbiter.KnownID(id))
 	return preflight.Run(&f), ctx.Err()
 }
 
@@ -77,9 +77,9 @@ func (a *Agent) askArbiter(ctx context.Context, f *preflight.Facts) {
 	}
 	arb.SharedHost = a.sharedHost()
 
-	a.watch.lookHere(ctx, 0)
-	a.watch.lookThere(ctx, 0)
-	a.watch.lookAtBinary(ctx, 0)
+	a.watch.pollOwnEtcd(ctx, 0)
+	a.watch.probeOther(ctx, 0)
+	a.watch.readProcess(ctx, 0)
 	switch {
 	case arb.IsCircular || arb.Report.Problem != nil:
 		a.watch.trust(failover.StoreFaulty)

@@ -328,19 +328,19 @@ func TestBarredFrom(t *testing.T) {
 		// Its deadline for an answer follows from ClaimAfter.
 		w := &watcher{cfg: Config{ClientURL: x.url, ClientTLS: &tls.Config{RootCAs: x509.NewCertPool()}, ClaimAfter: time.Second}.Default()}
 		if !x.want {
-			if w.barredFrom(t.Context()) {
+			if w.certRefused(t.Context()) {
 				t.Errorf("barred from %s", x.url)
 			}
 			continue
 		}
-		lab.Until(t, "it is barred", func() bool { return w.barredFrom(t.Context()) })
+		lab.Until(t, "it is barred", func() bool { return w.certRefused(t.Context()) })
 		w.cfg.ClientURL = "https://" + mute.Addr().String() // as if it took our certificate now
-		w.barred.at = time.Time{}
-		if !w.barredFrom(t.Context()) || w.barred.is {
+		w.certTrouble.at = time.Time{}
+		if !w.certRefused(t.Context()) || w.certTrouble.is {
 			t.Error("the client has no time to come back")
 		}
-		w.barred.at, w.barred.last = time.Time{}, time.Now().Add(-barredAfter)
-		if w.barredFrom(t.Context()) {
+		w.certTrouble.at, w.certTrouble.last = time.Time{}, time.Now().Add(-certTroubleLasts)
+		if w.certRefused(t.Context()) {
 			t.Error("once barred, for ever barred")
 		}
 	}

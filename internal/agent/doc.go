@@ -19,5 +19,5 @@
 //  4. The memory file may be lost: no role depends on it (F9).
 //
 // What is written for people decides nothing and delays nothing: a post-mortem file after each surgery and each return
-// (PostMortemDir).
+// (internal/postmortem).
 package agent

@@ -30,13 +30,13 @@ func TestLooksAreNumbered(t *testing.T) {
 // Rules: P20.
 func TestRest(t *testing.T) {
 	w := &watcher{cfg: Config{Tick: time.Hour}, mem: &memory{}, looked: make(chan struct{}, 1)}
-	if w.lookThere(t.Context(), 0); len(w.looked) != 0 {
+	if w.probeOther(t.Context(), 0); len(w.looked) != 0 {
 		t.Error("a tick beside those of the loop")
 	}
 	if !w.rest(true) || w.rest(true) {
 		t.Error("the rest begins once")
 	}
-	if w.lookThere(t.Context(), 0); len(w.looked) != 1 {
+	if w.probeOther(t.Context(), 0); len(w.looked) != 1 {
 		t.Error("a look without an answer brought no tick")
 	}
 	synctest.Test(t, func(t *testing.T) {

@@ -47,7 +47,7 @@ func (a *Agent) execute(ctx context.Context, act failover.Action) failover.Event
 		case failover.ReadRecord:
 			lvl = a.log.Info
 		}
-		if repeated, ok := a.echo.tell(act.Kind.String()+" "+err.Error(), time.Now()); ok {
+		if repeated, ok := a.logLimit.allow(act.Kind.String()+" "+err.Error(), time.Now()); ok {
 			lvl("action", zap.Stringer("action", act.Kind), zap.Error(err), zap.Int("repeated", repeated))
 		}
 	}
@@ -63,7 +63,7 @@ func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Ev
 		limit = stopDeadline
 	case failover.Compare:
 		limit = max(compareFirst, a.compFor)
-	case failover.Preflight, failover.ReadData, failover.Append, failover.Undo, failover.Rewrite, failover.Release, failover.Tidy:
+	case failover.Preflight, failover.ReadData, failover.Append, failover.Undo, failover.Rewrite, failover.Release, failover.DiscardOldWALs:
 		limit = 5 * time.Minute // local work on files: it ends when the disk lets it
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
@@ -101,7 +101,7 @@ func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Ev
 		return a.sample(ctx, e)
 	case failover.WriteToken:
 		return a.writeToken(ctx, act, e)
-	case failover.Tidy:
+	case failover.DiscardOldWALs:
 		return a.done(e, a.tidy())
 	}
 	return fmt.Errorf("unknown action %v", act.Kind)
@@ -153,13 +153,13 @@ func (a *Agent) readRecord(ctx context.Context, e *failover.Event) error {
 		return err
 	}
 	e.Status, e.Record, e.Version = failover.Readable, rec, v
-	e.Over = a.pause.over(rec, time.Now())
+	e.PauseOver = a.pause.over(rec, time.Now())
 	if a.watch != nil {
-		a.watch.anew.Store(false)
+		a.watch.mayStartEmpty.Store(false)
 	}
-	a.post.saw(rec)
+	a.post.NoteRecord(rec)
 	if e.Seen, err = a.mem.see(rec.ID, rec.Generation); err != nil {
-		if repeated, ok := a.echo.tell("see "+err.Error(), time.Now()); ok {
+		if repeated, ok := a.logLimit.allow("see "+err.Error(), time.Now()); ok {
 			a.log.Warn("the generation could not be stored", zap.Error(err), zap.Int("repeated", repeated))
 		}
 	}
@@ -183,7 +183,7 @@ func (a *Agent) swap(ctx context.Context, act failover.Action, e *failover.Event
 			e.Outcome, e.Why = failover.Failed, failover.StateUnwritable
 			return err
 		}
-		a.post.claims(act.Record)
+		a.post.NoteClaim(act.Record)
 	}
 	begin := time.Now()
 	err = a.cfg.Arbiter.CompareAndSwap(ctx, act.Prev, b)

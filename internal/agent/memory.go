@@ -9,13 +9,10 @@ import (
 	"path/filepath"
 	"sync"
 
-	"golang.org/x/sys/unix"
-
 	"twok/arbiter"
 	"twok/internal/etcdapi"
 	"twok/internal/failover"
 	"twok/internal/member"
-	"twok/walsurgery"
 )
 
 // MemoryName is the file beside the member directory that keeps what an agent
@@ -195,29 +192,11 @@ func (m *memory) change(f func(*memoryFile) bool) error {
 		return fmt.Errorf("the agent's memory: %w", err)
 	}
 	m.due = true
-	if err := writeDurably(m.path, append(b, '\n')); err != nil {
+	if err := member.WriteDurably(m.path, append(b, '\n')); err != nil {
 		return fmt.Errorf("the agent's memory: %w", err)
 	}
 	m.due = false
 	return nil
-}
-
-// writeDurably replaces a file: written beside it, synced, renamed, the directory synced.
-func writeDurably(path string, b []byte) (err error) {
-	tmp := path + ".tmp"
-	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY|unix.O_NOFOLLOW, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(b)
-	err = errors.Join(err, member.GiveToOwner(f), f.Sync(), f.Close())
-	if err != nil {
-		return err
-	}
-	if err := os.Rename(tmp, path); err != nil {
-		return err
-	}
-	return walsurgery.SyncDir(filepath.Dir(path))
 }
 
 // Identity is what the agent of this data directory last knew of its own member: its name and ID, empty and zero

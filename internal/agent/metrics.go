@@ -235,7 +235,7 @@ func (a *Agent) measureFacts(f *preflight.Facts) {
 	a.certificates = seen
 	size, err := rejoin.SetAside(a.cfg.DataDir)
 	if err != nil {
-		if _, ok := a.echo.tell("set aside "+err.Error(), time.Now()); ok {
+		if _, ok := a.logLimit.allow("set aside "+err.Error(), time.Now()); ok {
 			a.log.Warn("the size of what was set aside", zap.Error(err))
 		}
 		return

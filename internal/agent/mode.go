@@ -40,20 +40,20 @@ const withheldFor = time.Second
 // withheld are the actions that Observe does not carry out, in words. The others read only; Release
 // gives locks back that were never taken, and lets etcd start where no pair exists yet.
 var withheld = map[failover.ActionKind]string{
-	failover.Swap:          "write the record",
-	failover.Stop:          "stop etcd",
-	failover.Append:        "write the WAL",
-	failover.Undo:          "take an append to the WAL back",
-	failover.Restart:       "restart etcd, because the other member is back and there is no leader",
-	failover.RemoveLearner: "remove a learner from the survivor's member list",
-	failover.AddLearner:    "return to the survivor as a learner",
-	failover.Rewrite:       "give the WAL its new member ID",
-	failover.Compare:       "compare this member with the survivor",
-	failover.Promote:       "become a voter again",
-	failover.WriteToken:    "write the pair token",
-	failover.Tidy:          "remove older copies of the WAL",
-	failover.TakeLead:      "take over the leadership, because the other member is to be drained",
-	failover.RemoveVoter:   "remove the other member, which is to be drained",
+	failover.Swap:           "write the record",
+	failover.Stop:           "stop etcd",
+	failover.Append:         "write the WAL",
+	failover.Undo:           "take an append to the WAL back",
+	failover.Restart:        "restart etcd, because the other member is back and there is no leader",
+	failover.RemoveLearner:  "remove a learner from the survivor's member list",
+	failover.AddLearner:     "return to the survivor as a learner",
+	failover.Rewrite:        "give the WAL its new member ID",
+	failover.Compare:        "compare this member with the survivor",
+	failover.Promote:        "become a voter again",
+	failover.WriteToken:     "write the pair token",
+	failover.DiscardOldWALs: "remove older copies of the WAL",
+	failover.TakeLead:       "take over the leadership, because the other member is to be drained",
+	failover.RemoveVoter:    "remove the other member, which is to be drained",
 }
 
 // answer carries out one action, or says what it would be. The core takes Failed for "not done".
@@ -67,7 +67,7 @@ func (a *Agent) answer(ctx context.Context, act failover.Action, s failover.Stat
 			would = "stop etcd and keep it down: " + s.Why.String()
 		}
 	}
-	if repeated, ok := a.echo.tell("observe "+would, time.Now()); ok {
+	if repeated, ok := a.logLimit.allow("observe "+would, time.Now()); ok {
 		a.log.Warn("observing: not done", zap.String("would", would), zap.Stringer("phase", s.Phase), zap.Int("repeated", repeated))
 	}
 	sleep(ctx, withheldFor)

@@ -21,7 +21,7 @@ const (
 // ScratchSuffix is what the probe's register is called, behind the record's name: one
 // for each member, so that two probes do not disturb each other. A member that came back under a new
 // ID goes on with the name under which it passed before, if that is not forbidden.
-func ScratchSuffix(member uint64) string { return ".probe." + hex(member) }
+func ScratchSuffix(member uint64) string { return ".probe." + arbiter.KnownID(member) }
 
 // storeAtStart: a store that passed before, under the same name, is trusted until it fails. An
 // agent that is restarted while its pair has no leader must not wait for a probe.
@@ -79,7 +79,7 @@ func (a *Agent) probeStore(ctx context.Context) {
 			if err := a.mem.setProbed(a.cfg.ArbiterName, as); err != nil {
 				a.log.Warn("the probe's outcome could not be stored", zap.Error(err))
 			}
-			a.log.Info("the arbiter's store passed its probe", zap.Int("rounds", rep.Rounds), zap.Duration("took", rep.Took), zap.String("as", hex(as)),
+			a.log.Info("the arbiter's store passed its probe", zap.Int("rounds", rep.Rounds), zap.Duration("took", rep.Took), zap.String("as", arbiter.KnownID(as)),
 				zap.Duration("read_p50", rep.Read.P50), zap.Duration("read_p99", rep.Read.P99),
 				zap.Duration("swap_p50", rep.Swap.P50), zap.Duration("swap_p99", rep.Swap.P99))
 			for _, w := range rep.Warnings {
@@ -94,7 +94,7 @@ func (a *Agent) probeStore(ctx context.Context) {
 			if errors.Is(err, probe.ErrBusy) {
 				lvl = a.log.Info
 			}
-			if repeated, ok := a.echo.tell("probe "+err.Error(), time.Now()); ok {
+			if repeated, ok := a.logLimit.allow("probe "+err.Error(), time.Now()); ok {
 				lvl("the arbiter's store could not be probed", zap.Error(err), zap.Int("repeated", repeated))
 			}
 		}

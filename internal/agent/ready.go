@@ -6,9 +6,9 @@ import (
 	"net/http"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
+	"twok/internal/pairtoken"
 
-	"twok/internal/member"
+	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
 // readyWithin is how long /readyz waits for etcd: a kubelet's probe waits a second by default.
@@ -34,7 +34,7 @@ func (a *Agent) probes(w http.ResponseWriter, r *http.Request) {
 func (a *Agent) ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyWithin)
 	defer cancel()
-	if _, err := a.served.Get(ctx, member.TokenKey, clientv3.WithCountOnly()); err != nil {
+	if _, err := a.served.Get(ctx, pairtoken.Key, clientv3.WithCountOnly()); err != nil {
 		return fmt.Errorf("etcd serves no linearizable request: %w", err)
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
+	"twok/arbiter"
 	"twok/internal/etcdproc"
 	"twok/internal/failover"
 	"twok/internal/member"
@@ -68,7 +69,7 @@ func (a *Agent) stop(ctx context.Context) error {
 			a.log.Warn("stale locks", zap.Error(err))
 		}
 	}
-	if a.watch != nil && a.watch.blank.Load() {
+	if a.watch != nil && a.watch.dirEmpty.Load() {
 		if err := member.Touch(a.cfg.DataDir); err != nil {
 			return err
 		}
@@ -161,7 +162,7 @@ func (a *Agent) readData(act failover.Action, e *failover.Event) error {
 	}
 	d.NoSpace = a.sec.space != nil
 	e.Outcome, e.Data = failover.Done, d
-	a.post.read(d)
+	a.post.NoteData(d)
 	if err != nil {
 		a.log.Warn("the data", zap.Error(err))
 	}
@@ -172,7 +173,7 @@ func (a *Agent) readData(act failover.Action, e *failover.Event) error {
 func (a *Agent) plan(act failover.Action) (walsurgery.Plan, error) {
 	opts := []walsurgery.PlanOption{walsurgery.MinTerm(act.Term)}
 	if act.ID != 0 {
-		opts = append(opts, walsurgery.As(act.ID), walsurgery.Join(a.mem.site().PeerURLs, int(act.Twins)))
+		opts = append(opts, walsurgery.As(act.ID), walsurgery.Join(a.mem.site().PeerURLs, int(act.FormerIDs)))
 	}
 	remove := slices.DeleteFunc(act.Remove[:], func(id uint64) bool { return id == 0 })
 	return a.sec.log.Plan(remove, opts...)
@@ -208,7 +209,7 @@ func (a *Agent) append(act failover.Action) error {
 	if a.sec.log != nil {
 		after = a.sec.log.Summary()
 	}
-	a.post.appended(a.cfg, before, plan, after, aside, err)
+	a.post.NoteAppend(before, plan, after, aside, err)
 	if err != nil && a.sec.log != nil { // it is used up
 		err = errors.Join(err, a.sec.log.Close())
 		a.sec.log = nil
@@ -256,7 +257,7 @@ func (a *Agent) appendStaged(plan walsurgery.Plan, act failover.Action) (aside s
 		a.log.Warn("a copy of the WAL cannot take its place, so the append is made in the WAL itself: if this is cut short the claim must be repeated before the other member is started", zap.Error(err))
 		return "", l.Apply(plan)
 	}
-	a.log.Info("the append is in force in one step", zap.String("id", hex(plan.Owner.MemberID)), zap.String("replaced", aside))
+	a.log.Info("the append is in force in one step", zap.String("id", arbiter.KnownID(plan.Owner.MemberID)), zap.String("replaced", aside))
 	if act.ID != 0 && a.watch != nil { // not by hand
 		a.watch.reread()
 	}
@@ -287,7 +288,7 @@ func (a *Agent) release(ctx context.Context, act failover.Action) error {
 	if alone != nil && a.watch != nil { // not by hand
 		a.beginCampaign(*alone)
 	}
-	a.post.write(a.cfg)
+	a.post.Flush()
 	if err != nil {
 		// The core asks again at once: not faster than this.
 		time.Sleep(200 * time.Millisecond)
@@ -317,7 +318,7 @@ func (a *Agent) rewrite(ctx context.Context, act failover.Action, e *failover.Ev
 		aside, err := walsurgery.RewriteID(a.log, a.cfg.walDir(), act.ID)
 		switch {
 		case err == nil:
-			a.log.Info("the WAL carries the new member ID", zap.String("id", hex(act.ID)), zap.String("replaced", aside))
+			a.log.Info("the WAL carries the new member ID", zap.String("id", arbiter.KnownID(act.ID)), zap.String("replaced", aside))
 			kept = aside
 		case a.unrewritable(err, act.ID):
 			// It reads, but no copy of it can be vouched for: as good as unreadable (P13).
@@ -329,7 +330,7 @@ func (a *Agent) rewrite(ctx context.Context, act failover.Action, e *failover.Ev
 	}
 	if !keep {
 		e.Why = why
-		aside, err := rejoin.Reset(a.log, a.cfg.DataDir, walsurgery.Metadata{MemberID: act.ID, ClusterID: act.Cluster}, why.String()+a.post.at())
+		aside, err := rejoin.Reset(a.log, a.cfg.DataDir, walsurgery.Metadata{MemberID: act.ID, ClusterID: act.Cluster}, why.String()+a.post.GenerationSuffix())
 		if err != nil {
 			if errors.Is(a.sec.lock.Verify(), member.ErrReplaced) { // after the exchange
 				err = errors.Join(err, evictStrays(ctx, a.cfg.DataDir))
@@ -337,14 +338,14 @@ func (a *Agent) rewrite(ctx context.Context, act failover.Action, e *failover.Ev
 			return err
 		}
 		a.log.Warn("the member directory was set aside and replaced by an empty one",
-			zap.String("reason", why.String()), zap.String("kept", aside), zap.String("id", hex(act.ID)))
+			zap.String("reason", why.String()), zap.String("kept", aside), zap.String("id", arbiter.KnownID(act.ID)))
 		kept = aside
 		dev, ino := a.sec.lock.Inode()
 		if err := etcdproc.Evict(ctx, dev, ino); err != nil {
 			return err
 		}
 	}
-	a.post.returned(a.cfg, before, act, keep, why, kept)
+	a.post.NoteReturn(before, act, keep, why, kept)
 	a.watch.reread()
 	return nil
 }

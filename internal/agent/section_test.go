@@ -37,6 +37,7 @@ func sectionAgent(t *testing.T) *Agent {
 		t.Fatal(err)
 	}
 	a := &Agent{cfg: cfg, log: cfg.Logger, mem: mem}
+	a.post.DataDir, a.post.Logger = cfg.DataDir, cfg.Logger
 	if err := a.stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}

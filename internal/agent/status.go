@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"twok/arbiter"
 	"twok/internal/etcdproc"
 	"twok/internal/failover"
 	"twok/internal/preflight"
@@ -74,7 +75,7 @@ func statusOf(s failover.State, name string, p etcdproc.Process) Status {
 	st := Status{
 		Armed: armed, Unprotected: !armed && why != failover.Drained, Whole: s.Whole(), Reason: why.String(), Remedy: why.Remedy(),
 		Role: s.Phase.String(), Generation: s.Rec.Generation,
-		MemberID: hex(s.Obs.Member), Leader: hex(s.Obs.Leader), Survivor: hex(s.Rec.Survivor.ID),
+		MemberID: arbiter.KnownID(s.Obs.Member), Leader: arbiter.KnownID(s.Obs.Leader), Survivor: arbiter.KnownID(s.Rec.Survivor.ID),
 		Arbiter: "ok", ArbiterName: name, WaitingFor: waitingFor(s),
 		record: recordSeen{s.RecStatus, s.Rec.ID, s.Rec.ClusterID, s.Rec.WrittenAt, armed, why},
 		Etcd:   EtcdStatus{State: etcdStates[s.Obs.Etcd], PID: p.PID, Mode: string(p.Mode), Starts: p.Starts},

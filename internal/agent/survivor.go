@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"twok/arbiter"
 	"twok/internal/failover"
 	"twok/rejoin"
 	"twok/walsurgery"
@@ -33,7 +34,7 @@ func (a *Agent) survivor() (*rejoin.Survivor, rejoin.Site, error) {
 		s.PeerURLs = append(s.PeerURLs, m.PeerURLs...)
 	}
 	if len(s.ClientURLs) == 0 && len(s.PeerURLs) > 0 {
-		return nil, site, errUnmet
+		return nil, site, errNoClientURL
 	}
 	if len(s.ClientURLs) == 0 || len(s.PeerURLs) == 0 {
 		return nil, site, errors.New("the other member's URLs are not known yet")
@@ -43,8 +44,8 @@ func (a *Agent) survivor() (*rejoin.Survivor, rejoin.Site, error) {
 
 func (a *Agent) lookAtList(ctx context.Context, e *failover.Event) error {
 	s, site, err := a.survivor()
-	if errors.Is(err, errUnmet) {
-		a.meet(ctx)
+	if errors.Is(err, errNoClientURL) {
+		a.learnClientURLs(ctx)
 		s, site, err = a.survivor()
 	}
 	if err == nil {
@@ -101,7 +102,7 @@ func (a *Agent) compare(ctx context.Context, act failover.Action, e *failover.Ev
 		return a.done(e, err)
 	}
 	if site.ID != act.ID {
-		return a.done(e, fmt.Errorf("the WAL carries the ID %s, not %s", hex(site.ID), hex(act.ID)))
+		return a.done(e, fmt.Errorf("the WAL carries the ID %s, not %s", arbiter.KnownID(site.ID), arbiter.KnownID(act.ID)))
 	}
 	e.Equal, err = s.Compare(ctx, site)
 	switch {

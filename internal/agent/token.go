@@ -9,11 +9,9 @@ import (
 	"go.uber.org/zap"
 
 	"twok/arbiter"
-	"twok/internal/bind"
 	"twok/internal/etcdapi"
 	"twok/internal/failover"
-	"twok/internal/member"
-	"twok/rejoin"
+	"twok/internal/pairtoken"
 )
 
 // writeToken writes the pair token by P14. Everything that needs the own member
@@ -24,7 +22,7 @@ func (a *Agent) writeToken(ctx context.Context, act failover.Action, e *failover
 	if err != nil {
 		return a.done(e, err)
 	}
-	t, sent, err := bind.WriteToken(ctx, a.dialer, c, act.RecordID, act.Generation, func(old failover.Token) error {
+	t, sent, err := pairtoken.Write(ctx, a.dialer, c, act.RecordID, act.Generation, func(old failover.Token) error {
 		if old.Present && !old.Bad && (old.RecordID != act.RecordID || old.Generation > act.Generation) {
 			return errors.New("the data are bound to another record or a later generation")
 		}
@@ -49,9 +47,9 @@ func (a *Agent) writeToken(ctx context.Context, act failover.Action, e *failover
 func (a *Agent) sample(ctx context.Context, e *failover.Event) error {
 	c := a.watch.local
 	st1, err1 := etcdapi.Status(ctx, c)
-	put, err2 := c.Put(ctx, rejoin.NudgeKey, arbiter.NewNonce())
+	put, err2 := c.Put(ctx, etcdapi.NudgeKey, arbiter.NewNonce())
 	st2, err3 := etcdapi.Status(ctx, c)
-	get, err4 := c.Get(ctx, member.TokenKey, clientv3.WithSerializable())
+	get, err4 := c.Get(ctx, pairtoken.Key, clientv3.WithSerializable())
 	if err := errors.Join(err1, err2, err3, err4); err != nil {
 		return a.done(e, fmt.Errorf("confirmation: %w", err))
 	}
@@ -65,6 +63,6 @@ func (a *Agent) sample(ctx context.Context, e *failover.Event) error {
 		return a.done(e, errors.New("confirmation: the term is changing"))
 	}
 	e.Position = arbiter.Position{Index: st2.RaftAppliedIndex, Term: st2.RaftTerm}
-	e.Token = bind.Own(get)
+	e.Token = pairtoken.OfThisCluster(get)
 	return a.done(e, nil)
 }

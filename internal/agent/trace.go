@@ -38,11 +38,11 @@ type Line struct {
 	// Ticks is how many ticks this line stands for. All saw the same, but for the commit
 	// index, which is the last one's, and for the other member's answers: Quiet is
 	// how many have passed since the last one that had one, Ticks if none had.
-	Ticks   uint32  `json:"ticks,omitempty"`
-	Quiet   uint32  `json:"quiet,omitempty"`
-	In      *Given  `json:"in,omitempty"`
-	Out     []Asked `json:"out,omitempty"`
-	Dropped bool    `json:"dropped,omitempty"` // the agent is stopping: Out is not carried out, and what was begun may end unseen
+	Ticks   uint32         `json:"ticks,omitempty"`
+	Quiet   uint32         `json:"quiet,omitempty"`
+	In      *TracedEvent   `json:"in,omitempty"`
+	Out     []TracedAction `json:"out,omitempty"`
+	Dropped bool           `json:"dropped,omitempty"` // the agent is stopping: Out is not carried out, and what was begun may end unseen
 }
 
 // Start is what an agent starts with.
@@ -53,31 +53,35 @@ type Start struct {
 	ByHand bool              `json:"by_hand,omitempty"` // a claim by hand: it begins with Stop
 }
 
-// Given is an event of the core. Fields that are zero are left out.
-type Given struct {
+// TracedEvent is an event of the core. Fields that are zero are left out.
+type TracedEvent struct {
 	failover.Event
 }
 
-// Asked is an action of the core. Fields that are zero are left out.
-type Asked struct {
+// TracedAction is an action of the core. Fields that are zero are left out.
+type TracedAction struct {
 	failover.Action
 }
 
 // MarshalJSON implements json.Marshaler.
-func (g Given) MarshalJSON() ([]byte, error) { return marshalShort(g.Event, "VersionTag", g.Version) }
+func (g TracedEvent) MarshalJSON() ([]byte, error) {
+	return marshalShort(g.Event, "VersionTag", g.Version)
+}
 
 // UnmarshalJSON implements json.Unmarshaler.
-func (g *Given) UnmarshalJSON(b []byte) error {
+func (g *TracedEvent) UnmarshalJSON(b []byte) error {
 	v, err := unmarshalShort(b, &g.Event)
 	g.Version = v
 	return err
 }
 
 // MarshalJSON implements json.Marshaler.
-func (a Asked) MarshalJSON() ([]byte, error) { return marshalShort(a.Action, "VersionTag", a.Prev) }
+func (a TracedAction) MarshalJSON() ([]byte, error) {
+	return marshalShort(a.Action, "VersionTag", a.Prev)
+}
 
 // UnmarshalJSON implements json.Unmarshaler.
-func (a *Asked) UnmarshalJSON(b []byte) error {
+func (a *TracedAction) UnmarshalJSON(b []byte) error {
 	v, err := unmarshalShort(b, &a.Action)
 	a.Prev = v
 	return err
@@ -149,7 +153,7 @@ func startLine(s failover.State, seen map[string]uint64, byHand bool) Line {
 	now := time.Now()
 	return Line{
 		T: now.UnixMilli(), At: now.UnixNano(), From: s.Phase.String(), Event: "start", To: s.Phase.String(), Actions: []string{}, Reason: s.Why.String(),
-		Start: &Start{Params: s.P, Own: s.Mine, Seen: seen, ByHand: byHand},
+		Start: &Start{Params: s.P, Own: s.LastClaim, Seen: seen, ByHand: byHand},
 	}
 }
 
@@ -158,8 +162,8 @@ func lineOf(s failover.State, e failover.Event, next failover.State, actions []f
 	l := Line{
 		T: now.UnixMilli(), At: now.UnixNano(), From: s.Phase.String(), Event: e.Kind.String(), To: next.Phase.String(),
 		Actions: []string{}, Reason: next.Why.String(), Generation: next.Rec.Generation,
-		Index: next.Obs.Commit, Term: next.Obs.Term, Member: hex(next.Obs.Member), Leader: hex(next.Obs.Leader),
-		In: &Given{e},
+		Index: next.Obs.Commit, Term: next.Obs.Term, Member: arbiter.KnownID(next.Obs.Member), Leader: arbiter.KnownID(next.Obs.Leader),
+		In: &TracedEvent{e},
 	}
 	if e.Kind == failover.Tick {
 		l.Ticks = max(e.Ticks, 1)
@@ -174,7 +178,7 @@ func lineOf(s failover.State, e failover.Event, next failover.State, actions []f
 	}
 	for _, act := range actions {
 		l.Actions = append(l.Actions, act.Kind.String())
-		l.Out = append(l.Out, Asked{act})
+		l.Out = append(l.Out, TracedAction{act})
 		switch act.Kind {
 		case failover.Append:
 			l.Fork = &forkOf{next.Data.Last.Index + 1, act.Term}

@@ -14,13 +14,12 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"twok/internal/bind"
 	"twok/internal/etcdapi"
 	"twok/internal/etcdproc"
 	"twok/internal/failover"
 	"twok/internal/member"
+	"twok/internal/pairtoken"
 	"twok/internal/preflight"
-	"twok/rejoin"
 	"twok/walsurgery"
 )
 
@@ -33,23 +32,23 @@ type watcher struct {
 	log    *zap.Logger
 	local  *clientv3.Client
 
-	mu      sync.Mutex
-	obs     failover.Obs
-	epoch   int    // changes when the agent itself made what a look that is under way has seen stale
-	contact bool   // the other member answered since the last take
-	fresh   bool   // the arbiter's store fell silent, or is back, since the last take
-	warned  bool   // of a version with stale reads; lookAtBinary's own
-	binary  uint32 // minor version of the binary that the next start runs; zero: not known
-	store   failover.StoreState
-	barred  barred
+	mu          sync.Mutex
+	obs         failover.Obs
+	epoch       int    // changes when the agent itself made what a look that is under way has seen stale
+	contact     bool   // the other member answered since the last take
+	readNow     bool   // the arbiter's store fell silent, or is back, since the last take
+	warned      bool   // of a version with stale reads; readProcess's own
+	binary      uint32 // minor version of the binary that the next start runs; zero: not known
+	store       failover.StoreState
+	certTrouble certTrouble
 
-	word string // the last one of a command; lookAtBinary's own
+	lastNudge string // the last one of a command; readProcess's own
 
 	resting chan struct{} // see rests
 	looked  chan struct{} // of size one: a look at the other member has ended while the agent rests
 
-	blank atomic.Bool // etcd is kept from starting on an empty data directory
-	anew  atomic.Bool // it may start on one: no record was seen yet
+	dirEmpty      atomic.Bool // etcd is kept from starting on an empty data directory
+	mayStartEmpty atomic.Bool // it may start on one: no record was seen yet
 }
 
 func newWatcher(cfg Config, d *etcdapi.Dialer, mem *memory) (*watcher, error) {
@@ -78,9 +77,9 @@ func (w *watcher) peek() {
 		w.obs.Holds(p.Token)
 	}
 	if len(p.Members) > 0 {
-		w.neighbours(p.Members)
+		w.learnAddresses(p.Members)
 	}
-	w.otherID()
+	w.setOtherID()
 }
 
 // reread takes the member ID from the WAL, after it was rewritten.
@@ -118,9 +117,9 @@ func (w *watcher) wrote(t failover.Token) {
 func (w *watcher) take() (o failover.Obs, fresh bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	o, fresh = w.obs, w.fresh
+	o, fresh = w.obs, w.readNow
 	o.Contact, o.Store = w.contact, w.store
-	w.contact, w.fresh = false, false
+	w.contact, w.readNow = false, false
 	return o, fresh
 }
 
@@ -156,9 +155,9 @@ func (w *watcher) rests() <-chan struct{} {
 
 func (w *watcher) run(ctx context.Context) {
 	var g sync.WaitGroup
-	g.Go(func() { w.every(ctx, w.cfg.Tick, w.lookHere) })
-	g.Go(func() { w.every(ctx, max(w.cfg.Tick, 20*time.Millisecond), w.lookThere) })
-	g.Go(func() { w.every(ctx, max(2*time.Second, 10*w.cfg.Tick), w.lookAtBinary) })
+	g.Go(func() { w.every(ctx, w.cfg.Tick, w.pollOwnEtcd) })
+	g.Go(func() { w.every(ctx, max(w.cfg.Tick, 20*time.Millisecond), w.probeOther) })
+	g.Go(func() { w.every(ctx, max(2*time.Second, 10*w.cfg.Tick), w.readProcess) })
 	g.Go(func() { w.every(ctx, max(100*time.Millisecond, w.cfg.Tick), w.lookForFlags) })
 	if r, ok := w.cfg.Arbiter.(interface{ Reach(context.Context) error }); ok && w.cfg.Mode != Off {
 		var reached error
@@ -183,7 +182,7 @@ func (w *watcher) reach(ctx context.Context, reach func(context.Context) error, 
 	now := reach(one)
 	if (now == nil) != (before == nil) && ctx.Err() == nil {
 		w.mu.Lock()
-		w.fresh = true
+		w.readNow = true
 		w.mu.Unlock()
 	}
 	return now
@@ -209,9 +208,9 @@ func (w *watcher) every(ctx context.Context, d time.Duration, f func(context.Con
 	}
 }
 
-// lookHere looks at the local etcd: its client port, and where that does not
+// pollOwnEtcd looks at the local etcd: its client port, and where that does not
 // answer, its peer port, which answers without a leader too.
-func (w *watcher) lookHere(ctx context.Context, n int) {
+func (w *watcher) pollOwnEtcd(ctx context.Context, n int) {
 	if w.rests() != nil && n%restTicks != 0 {
 		return
 	}
@@ -219,7 +218,7 @@ func (w *watcher) lookHere(ctx context.Context, n int) {
 	o, epoch := w.obs, w.epoch
 	w.mu.Unlock()
 	p := w.cfg.Etcd.Process()
-	o.Start = startToken(p)
+	o.Start = processID(p)
 
 	cctx, cancel := context.WithTimeout(ctx, w.cfg.callDeadline())
 	st, err := etcdapi.Status(cctx, w.local)
@@ -227,34 +226,34 @@ func (w *watcher) lookHere(ctx context.Context, n int) {
 	if err == nil {
 		o.Answers(st.Header.MemberId, st.Header.ClusterId, st.Leader)
 		o.Term, o.Commit, o.Learner = st.RaftTerm, st.RaftIndex, st.IsLearner
-		o.Version = rejoin.Minor(st.Version)
+		o.Version = etcdapi.Minor(st.Version)
 		o.Alarm = slices.ContainsFunc(st.Errors, func(s string) bool { return strings.Contains(s, "NOSPACE") })
-		w.lookInside(ctx, &o)
+		w.readMembers(ctx, &o)
 	} else {
 		o.Silent(failover.EtcdAway)
 		cctx, cancel := context.WithTimeout(ctx, w.cfg.probeDeadline())
 		if v, _, err := w.dialer.PeerVersion(cctx, w.cfg.PeerURL); err == nil {
 			o.Etcd = failover.EtcdNoLeader
-			if m := rejoin.Minor(v); m != 0 {
+			if m := etcdapi.Minor(v); m != 0 {
 				o.Version = m
 			}
 			if n%10 == 0 {
 				if ms, err := w.dialer.PeerMembers(cctx, w.cfg.PeerURL); err == nil {
 					w.mu.Lock()
-					w.neighbours(ms)
+					w.learnAddresses(ms)
 					w.mu.Unlock()
 				}
 			}
 		}
 		cancel()
-		if o.Etcd == failover.EtcdNoLeader && w.barredFrom(ctx) {
+		if o.Etcd == failover.EtcdNoLeader && w.certRefused(ctx) {
 			o.Etcd = failover.EtcdUnknown // a leader that cannot be seen is not lost
 		}
 	}
 	if ctx.Err() != nil {
 		return
 	}
-	o.Blank = w.blank.Load()
+	o.Blank = w.dirEmpty.Load()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.epoch != epoch {
@@ -263,7 +262,7 @@ func (w *watcher) lookHere(ctx context.Context, n int) {
 	if w.obs.Member != 0 && err != nil {
 		o.Member, o.Cluster = w.obs.Member, w.obs.Cluster
 	}
-	o.Other, o.Theirs, o.Peer = w.obs.Other, w.obs.Theirs, w.obs.Peer
+	o.Other, o.OtherVersion, o.Peer = w.obs.Other, w.obs.OtherVersion, w.obs.Peer
 	o.Unsafe, o.Segment = w.obs.Unsafe, w.obs.Segment
 	if w.binary != 0 {
 		o.Version = w.binary
@@ -271,9 +270,9 @@ func (w *watcher) lookHere(ctx context.Context, n int) {
 	w.obs = o
 }
 
-// lookInside reads the member's own list and its own token, serializably: what
+// readMembers reads the member's own list and its own token, serializably: what
 // this member has applied, however old.
-func (w *watcher) lookInside(ctx context.Context, o *failover.Obs) {
+func (w *watcher) readMembers(ctx context.Context, o *failover.Obs) {
 	ctx, cancel := context.WithTimeout(ctx, w.cfg.callDeadline())
 	defer cancel()
 	resp, err := w.local.MemberList(ctx, clientv3.WithSerializable())
@@ -285,25 +284,25 @@ func (w *watcher) lookInside(ctx context.Context, o *failover.Obs) {
 	if !o.Lists(etcdapi.Configuration(ms)) {
 		return
 	}
-	get, err := w.local.Get(ctx, member.TokenKey, clientv3.WithSerializable())
+	get, err := w.local.Get(ctx, pairtoken.Key, clientv3.WithSerializable())
 	if err == nil && get.Header.MemberId == o.Member {
-		t := bind.Held(get)
-		if o.Leader == o.Member && bind.Own(get) != t { // restored, or etcd has not read all of its log yet
-			if get, err = w.local.Get(ctx, member.TokenKey); err == nil {
-				t = bind.Own(get)
+		t := pairtoken.Stored(get)
+		if o.Leader == o.Member && pairtoken.OfThisCluster(get) != t { // restored, or etcd has not read all of its log yet
+			if get, err = w.local.Get(ctx, pairtoken.Key); err == nil {
+				t = pairtoken.OfThisCluster(get)
 			}
 		}
 		o.Holds(t)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.neighbours(ms)
+	w.learnAddresses(ms)
 }
 
-// neighbours takes addresses from a list. A list without another member tells
+// learnAddresses takes addresses from a list. A list without another member tells
 // nothing new: a survivor still wants to know when the other one is back.
 // w.mu is held.
-func (w *watcher) neighbours(ms []etcdapi.Member) {
+func (w *watcher) learnAddresses(ms []etcdapi.Member) {
 	self := w.obs.Member
 	var other []etcdapi.Member
 	var me *etcdapi.Member
@@ -344,7 +343,7 @@ func (w *watcher) neighbours(ms []etcdapi.Member) {
 	if err != nil {
 		w.log.Warn("addresses could not be stored", zap.Error(err))
 	}
-	w.otherID()
+	w.setOtherID()
 }
 
 func sameMember(a, b etcdapi.Member) bool {
@@ -352,8 +351,8 @@ func sameMember(a, b etcdapi.Member) bool {
 		slices.Equal(a.PeerURLs, b.PeerURLs) && slices.Equal(a.ClientURLs, b.ClientURLs)
 }
 
-// otherID: with several neighbours it is a voter, if there is one. w.mu is held.
-func (w *watcher) otherID() {
+// setOtherID: with several neighbours it is a voter, if there is one. w.mu is held.
+func (w *watcher) setOtherID() {
 	w.obs.Other = 0
 	for _, m := range w.mem.site().Other {
 		if w.obs.Other == 0 || !m.Learner {
@@ -362,9 +361,9 @@ func (w *watcher) otherID() {
 	}
 }
 
-// lookThere asks the other members' peer ports, and learns the version of the etcd there. While none
+// probeOther asks the other members' peer ports, and learns the version of the etcd there. While none
 // answers, the last one counts.
-func (w *watcher) lookThere(ctx context.Context, _ int) {
+func (w *watcher) probeOther(ctx context.Context, _ int) {
 	deadline := w.cfg.probeDeadline()
 	if w.rests() != nil {
 		deadline = min(deadline, restTicks*w.cfg.Tick) // then the next look is due
@@ -379,7 +378,7 @@ func (w *watcher) lookThere(ctx context.Context, _ int) {
 			g.Go(func() { // at once: a URL that leads into the dark uses up the deadline
 				if v, _, err := w.dialer.PeerVersion(ctx, u); err == nil {
 					answers.Store(true)
-					version.Store(rejoin.Minor(v))
+					version.Store(etcdapi.Minor(v))
 				}
 			})
 		}
@@ -397,13 +396,13 @@ func (w *watcher) lookThere(ctx context.Context, _ int) {
 		}
 	}
 	if v := version.Load(); v != 0 {
-		w.obs.Theirs = v
+		w.obs.OtherVersion = v
 	}
 }
 
-// lookAtBinary learns the version and the dangerous flags of the etcd that runs here, and how far
+// readProcess learns the version and the dangerous flags of the etcd that runs here, and how far
 // its WAL has come.
-func (w *watcher) lookAtBinary(ctx context.Context, n int) {
+func (w *watcher) readProcess(ctx context.Context, n int) {
 	if seg, err := walsurgery.NewestSegment(w.cfg.walDir()); err == nil {
 		w.mu.Lock()
 		w.obs.Segment = seg
@@ -413,13 +412,13 @@ func (w *watcher) lookAtBinary(ctx context.Context, n int) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	w.lookForWord(ctx)
+	w.readNudge(ctx)
 	if w.rests() != nil && n%restTicks != 0 {
 		return
 	}
 	v, verr := w.cfg.Etcd.Version(ctx)
 	f, ferr := w.cfg.Etcd.Flags(ctx)
-	minor := rejoin.Minor(v)
+	minor := etcdapi.Minor(v)
 	if verr == nil && preflight.StaleReads(v) && !w.warned {
 		w.warned = true
 		w.log.Warn("this etcd can serve stale reads as a leader that was paused and woke up (etcd issue 20418): upgrade to 3.5.28, 3.6.9 or later",
@@ -449,24 +448,24 @@ func (w *watcher) lookAtBinary(ctx context.Context, n int) {
 	}
 }
 
-// lookForWord has the record read soon if a command says in etcd that it changed the record.
-func (w *watcher) lookForWord(ctx context.Context) {
+// readNudge has the record read soon if a command says in etcd that it changed the record.
+func (w *watcher) readNudge(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, w.cfg.callDeadline())
 	defer cancel()
-	get, err := w.local.Get(ctx, rejoin.NudgeKey, clientv3.WithSerializable())
+	get, err := w.local.Get(ctx, etcdapi.NudgeKey, clientv3.WithSerializable())
 	if err != nil || len(get.Kvs) == 0 {
 		return // the record is read all the same, only later
 	}
-	if v := string(get.Kvs[0].Value); v != w.word && strings.HasPrefix(v, rejoin.Changed) {
-		w.word = v
+	if v := string(get.Kvs[0].Value); v != w.lastNudge && strings.HasPrefix(v, etcdapi.RecordChanged) {
+		w.lastNudge = v
 		w.mu.Lock()
-		w.fresh = true
+		w.readNow = true
 		w.mu.Unlock()
 	}
 }
 
-// startToken folds a process's start into the number that the core compares (P7).
-func startToken(p etcdproc.Process) uint32 {
+// processID folds a process's start into the number that the core compares (P7).
+func processID(p etcdproc.Process) uint32 {
 	h := fnv.New32a()
 	fmt.Fprintln(h, p.PID, p.Ticks)
 	return h.Sum32()

@@ -1,5 +1,4 @@
-// Package bind ties a pair to a record: it writes the pair token (P14), for the agents and for
-// `twok arbiter init`, and does what else the latter does (P3).
+// Package bind ties a pair to a record, for `twok arbiter init` (P3).
 //
 // # Binding
 //

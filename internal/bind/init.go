@@ -16,7 +16,7 @@ import (
 	"twok/internal/etcdapi"
 	"twok/internal/failover"
 	"twok/internal/force"
-	"twok/internal/member"
+	"twok/internal/pairtoken"
 )
 
 var (
@@ -138,21 +138,21 @@ func (in *initer) find(ctx context.Context) error {
 	if in.list, err = in.c.MemberList(ctx); err != nil {
 		return fail(fmt.Errorf("member list of %s: %w: %w", url, ErrNoLeader, err))
 	}
-	if in.self, err = leads(ctx, in.c, in.list); err != nil {
+	if in.self, err = pairtoken.Leader(ctx, in.c, in.list); err != nil {
 		return fail(fmt.Errorf("%s: %w: %w", url, ErrNoLeader, err))
 	}
-	pair, ok := PairOf(in.list.Members)
+	pair, ok := pairtoken.PairOf(in.list.Members)
 	switch {
 	case ok:
-		if err := bothShow(ctx, in.Dialer, in.c, in.list, in.self, pair); err != nil {
-			return fail(fmt.Errorf("%w that both answer: %w", ErrNotAPair, err))
+		if err := pairtoken.BothShowPair(ctx, in.Dialer, in.c, in.list, in.self, pair); err != nil {
+			return fail(fmt.Errorf("%w that both answer: %w", pairtoken.ErrNotAPair, err))
 		}
 		return nil
 	case len(in.list.Members) == 1 && !in.list.Members[0].IsLearner:
 		in.alone = true
 		return nil
 	}
-	return fail(fmt.Errorf("%w: %d members, %d of them learners", ErrNotAPair, len(in.list.Members), learners(in.list.Members)))
+	return fail(fmt.Errorf("%w: %d members, %d of them learners", pairtoken.ErrNotAPair, len(in.list.Members), learners(in.list.Members)))
 }
 
 func learners(ms []*pb.Member) (n int) {
@@ -167,7 +167,7 @@ func learners(ms []*pb.Member) (n int) {
 // leader is the client URL of the member that leads: one of the given, or one that it published.
 func (in *initer) leader(ctx context.Context) (string, error) {
 	var errs []error
-	for _, s := range force.See(ctx, in.Dialer, in.ClientURLs) {
+	for _, s := range force.Survey(ctx, in.Dialer, in.ClientURLs) {
 		if s.Err == nil && s.Leader == s.Member {
 			return s.URL, nil
 		}
@@ -187,11 +187,11 @@ func (in *initer) leader(ctx context.Context) (string, error) {
 
 // token reads the token, linearizably.
 func (in *initer) token(ctx context.Context) (failover.Token, error) {
-	get, err := in.c.Get(ctx, member.TokenKey)
+	get, err := in.c.Get(ctx, pairtoken.Key)
 	if err != nil {
 		return failover.Token{}, fmt.Errorf("the pair token: %w", err)
 	}
-	return Own(get), nil
+	return pairtoken.OfThisCluster(get), nil
 }
 
 // record reads the new register. What it may hold is a record of this cluster. One of the pair's
@@ -254,7 +254,7 @@ func (in *initer) next(ctx context.Context, rec arbiter.Record, v arbiter.Versio
 		}
 	}
 	if in.alone && (!in.tok.Present || in.tok.Bad || in.tok.Other(in.self) == 0) {
-		return rec, fmt.Errorf("%w: the member that leads alone has no token that names it: let the other member return first", ErrNotAPair)
+		return rec, fmt.Errorf("%w: the member that leads alone has no token that names it: let the other member return first", pairtoken.ErrNotAPair)
 	}
 	if v.Exists() && !in.unusable {
 		// Left by an Init that was interrupted: a record that no pair has used. Anything else is somebody's.
@@ -331,9 +331,9 @@ func (in *initer) write(ctx context.Context, rec arbiter.Record) (err error) {
 		var t failover.Token
 		if in.alone {
 			t = failover.Token{RecordID: rec.ID, Generation: rec.Generation - 1, Cluster: in.list.Header.ClusterId, Members: before.Members, Term: in.list.Header.RaftTerm}
-			t, _, err = put(ctx, in.c, t, may)
+			t, _, err = pairtoken.Put(ctx, in.c, t, may)
 		} else {
-			t, _, err = WriteToken(ctx, in.Dialer, in.c, rec.ID, rec.Generation, may)
+			t, _, err = pairtoken.Write(ctx, in.Dialer, in.c, rec.ID, rec.Generation, may)
 		}
 		if err == nil && t.EntryTerm == t.Term {
 			return nil

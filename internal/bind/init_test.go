@@ -9,7 +9,7 @@ import (
 	"twok/arbiter/httpcas"
 	"twok/internal/etcdapi"
 	"twok/internal/failover"
-	"twok/internal/member"
+	"twok/internal/pairtoken"
 	"twok/testing/lab"
 )
 
@@ -68,12 +68,12 @@ func (b *bench) token() failover.Token { return b.tokenAt("a") }
 
 func (b *bench) tokenAt(site string) failover.Token {
 	b.Helper()
-	get, err := b.Client(site).Get(b.Within(), member.TokenKey)
+	get, err := b.Client(site).Get(b.Within(), pairtoken.Key)
 	b.Must(err)
 	if len(get.Kvs) == 0 {
 		return failover.Token{}
 	}
-	return Applied(get.Kvs[0].Value, get.Kvs[0].Lease)
+	return pairtoken.Applied(get.Kvs[0].Value, get.Kvs[0].Lease)
 }
 
 func (b *bench) options(key string) Options {
@@ -173,7 +173,7 @@ func TestInitRefuses(t *testing.T) {
 	c := b.Client("a")
 	third, err := c.MemberAddAsLearner(b.Within(), []string{"http://127.0.0.1:1"})
 	b.Must(err)
-	if _, err := Init(b.Within(), b.options("bound")); !errors.Is(err, ErrNotAPair) {
+	if _, err := Init(b.Within(), b.options("bound")); !errors.Is(err, pairtoken.ErrNotAPair) {
 		t.Errorf("with a learner: %v", err)
 	}
 	_, err = c.MemberRemove(b.Within(), third.Member.ID)
@@ -296,10 +296,10 @@ func TestInitAlone(t *testing.T) {
 	if again, err := Init(b.Within(), o); err != nil || again.Created || again.Token {
 		t.Errorf("again: %+v %v", again, err)
 	}
-	_, err = c.Delete(b.Within(), member.TokenKey)
+	_, err = c.Delete(b.Within(), pairtoken.Key)
 	b.Must(err)
 	o.Register = b.register("untold")
-	if _, err := Init(b.Within(), o); !errors.Is(err, ErrNotAPair) {
+	if _, err := Init(b.Within(), o); !errors.Is(err, pairtoken.ErrNotAPair) {
 		t.Errorf("without a token: %v", err)
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrNoCertificate: a file of authorities holds no certificate in PEM.
-var ErrNoCertificate = errors.New("it holds no certificate in PEM")
+// errNoCertificate: a file of authorities holds no certificate in PEM.
+var errNoCertificate = errors.New("it holds no certificate in PEM")
 
 // Pair is a certificate and its key. It may be used by many at once.
 type Pair struct{ f files[*tls.Certificate] }
@@ -41,7 +41,7 @@ func (p *Pair) ForServer(*tls.ClientHelloInfo) (*tls.Certificate, error) { retur
 // Authorities are the certificates of one file: one authority, or during a rotation the old and the new one.
 type Authorities struct{ f files[*x509.CertPool] }
 
-// NewAuthorities reads the file; ErrNoCertificate. tell is as NewPair's.
+// NewAuthorities reads the file; errNoCertificate. tell is as NewPair's.
 func NewAuthorities(file string, tell func(error)) (*Authorities, error) {
 	a := &Authorities{files[*x509.CertPool]{names: []string{file}, tell: tell, load: func() (*x509.CertPool, error) {
 		b, err := os.ReadFile(file)
@@ -50,7 +50,7 @@ func NewAuthorities(file string, tell func(error)) (*Authorities, error) {
 		}
 		pool := x509.NewCertPool()
 		if !pool.AppendCertsFromPEM(b) {
-			return nil, fmt.Errorf("authorities %s: %w", file, ErrNoCertificate)
+			return nil, fmt.Errorf("authorities %s: %w", file, errNoCertificate)
 		}
 		return pool, nil
 	}}}

@@ -191,11 +191,11 @@ func TestAuthoritiesFollowTheirFile(t *testing.T) {
 	if !trusts(one) || trusts(two) {
 		t.Error("a change with the old size and mtime was not noticed")
 	}
-	if len(told) != 1 || !errors.Is(told[0], ErrNoCertificate) {
+	if len(told) != 1 || !errors.Is(told[0], errNoCertificate) {
 		t.Errorf("told %v", told)
 	}
 	put(t, file, []byte("x"))
-	if _, err := NewAuthorities(file, nil); !errors.Is(err, ErrNoCertificate) {
+	if _, err := NewAuthorities(file, nil); !errors.Is(err, errNoCertificate) {
 		t.Errorf("no certificate at the beginning: %v", err)
 	}
 }

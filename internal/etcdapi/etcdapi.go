@@ -243,3 +243,24 @@ func (d *Dialer) HashKV(ctx context.Context, peerURL string, cluster uint64, rev
 func Status(ctx context.Context, c *clientv3.Client) (*pb.StatusResponse, error) {
 	return pb.NewMaintenanceClient(c.ActiveConnection()).Status(ctx, &pb.StatusRequest{})
 }
+
+// Minor turns "3.6.16" into 3<<16|6; zero if that is not a version.
+func Minor(v string) uint32 {
+	parts := strings.SplitN(v, ".", 3)
+	if len(parts) < 2 {
+		return 0
+	}
+	major, err1 := strconv.ParseUint(parts[0], 10, 15)
+	minor, err2 := strconv.ParseUint(parts[1], 10, 16)
+	if err1 != nil || err2 != nil {
+		return 0
+	}
+	return uint32(major)<<16 | uint32(minor)
+}
+
+// NudgeKey is the key that twok writes when it needs a new entry in etcd's log. A value that begins
+// with RecordChanged tells the agents to read the record now. Other values mean nothing.
+const (
+	NudgeKey      = "/twok/nudge"
+	RecordChanged = "record changed "
+)

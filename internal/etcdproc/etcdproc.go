@@ -17,9 +17,9 @@ var (
 	// ErrNoAccess: processes could not be looked into, one of them may be etcd.
 	// Remedy: run the agent as etcd's user or with CAP_SYS_PTRACE, in etcd's or the host's PID namespace.
 	ErrNoAccess = errors.New("not allowed to look into other processes (run as etcd's user or with CAP_SYS_PTRACE, in a shared or the host's PID namespace)")
-	// ErrStuck: a process did not end, not even by SIGKILL, before the context did
+	// errStuck: a process did not end, not even by SIGKILL, before the context did
 	// (waiting for a disk, usually). It may end at any time later.
-	ErrStuck = errors.New("the process does not end")
+	errStuck = errors.New("the process does not end")
 )
 
 // Mode says who starts etcd.
@@ -34,14 +34,14 @@ const (
 type Etcd interface {
 	// Run is the life of the agent's etcd; it returns after ctx ended. Supervise: starts
 	// and restarts etcd; at the end SIGTERM, after ShutdownGrace SIGKILL; returns when etcd is gone, or
-	// ErrStuck. Signal: watches, and leaves etcd running (F4).
+	// errStuck. Signal: watches, and leaves etcd running (F4).
 	Run(ctx context.Context) error
 
 	// Stop ends every etcd of the data directory that there is at the call, by SIGKILL: without a leader
 	// etcd needs seconds to end by SIGTERM while a client watches, and what it acknowledged is fsynced. nil when all are gone (invariant 1), also when there was none. Supervise:
 	// nothing is started until Start or Restart, also after an error. Signal: somebody may have started
 	// another one by now; queue the lock before (member.Queue), and call Stop again if need be.
-	// ErrStuck when ctx ended first, ErrNoAccess when the one that has the database cannot be seen.
+	// errStuck when ctx ended first, ErrNoAccess when the one that has the database cannot be seen.
 	Stop(ctx context.Context) error
 
 	// Start lets etcd run again, at once and without backoff. It does not wait for it. Signal: if

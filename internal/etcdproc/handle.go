@@ -133,7 +133,7 @@ func (h *handle) end(ctx context.Context, grace time.Duration, log *zap.Logger) 
 	if s, _, serr := stat(h.id.PID); serr == nil {
 		state = string(s)
 	}
-	return fmt.Errorf("stop etcd, process %d (state %s): %w: %w", h.id.PID, state, ErrStuck, err)
+	return fmt.Errorf("stop etcd, process %d (state %s): %w: %w", h.id.PID, state, errStuck, err)
 }
 
 // endAll ends several at once; those that are gone count as ended.

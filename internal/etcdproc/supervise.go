@@ -112,7 +112,7 @@ func (s *supervisor) next() (*child, time.Duration) {
 	c, err := s.start()
 	if err != nil {
 		s.p.LastExit = err.Error()
-		d := s.punish(0)
+		d := s.backOff(0)
 		s.log.Error("etcd could not be started", zap.Error(err), zap.Duration("retry_in", d))
 		return nil, d
 	}
@@ -212,7 +212,7 @@ func (s *supervisor) ended(c *child, exit string) {
 	if c.wanted {
 		s.notBefore = time.Time{}
 	} else {
-		d = s.punish(ran)
+		d = s.backOff(ran)
 	}
 	s.log.Info("etcd ended", zap.Int("pid", c.h.id.PID), zap.String("exit", exit), zap.Duration("ran", ran),
 		zap.Bool("asked_for", c.wanted), zap.Duration("restart_in", d))
@@ -220,8 +220,8 @@ func (s *supervisor) ended(c *child, exit string) {
 	close(c.gone)
 }
 
-// punish sets the wait before the next start after a run of this length; s.mu is held.
-func (s *supervisor) punish(ran time.Duration) time.Duration {
+// backOff sets the wait before the next start after a run of this length; s.mu is held.
+func (s *supervisor) backOff(ran time.Duration) time.Duration {
 	switch {
 	case s.backoff == 0 || ran >= s.cfg.BackoffReset:
 		s.backoff = s.cfg.BackoffMin
@@ -292,7 +292,7 @@ func (s *supervisor) finish(ctx context.Context, c *child, grace time.Duration) 
 	case <-c.gone:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("stop etcd, process %d: wait for its end: %w: %w", c.h.id.PID, ErrStuck, context.Cause(ctx))
+		return fmt.Errorf("stop etcd, process %d: wait for its end: %w: %w", c.h.id.PID, errStuck, context.Cause(ctx))
 	}
 }
 

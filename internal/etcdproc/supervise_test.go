@@ -123,7 +123,7 @@ func TestStopLadder(t *testing.T) {
 	short, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 	defer cancel()
 	err := endAll(short, []StartID{p.StartID}, time.Hour, cfg.Logger)
-	if !errors.Is(err, ErrStuck) || !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), fmt.Sprintf("process %d (state T)", p.PID)) {
+	if !errors.Is(err, errStuck) || !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), fmt.Sprintf("process %d (state T)", p.PID)) {
 		t.Fatalf("stop: %v, want ErrStuck that names the process", err)
 	}
 	if err := e.end(); err != nil {
@@ -301,9 +301,9 @@ func TestBackoff(t *testing.T) {
 	s := &supervisor{watcher: &watcher{cfg: cfg}}
 	var got []time.Duration
 	for range 9 {
-		got = append(got, s.punish(cfg.BackoffReset-1))
+		got = append(got, s.backOff(cfg.BackoffReset-1))
 	}
-	got = append(got, s.punish(cfg.BackoffReset), s.punish(0))
+	got = append(got, s.backOff(cfg.BackoffReset), s.backOff(0))
 	const ms = time.Millisecond
 	want := fmt.Sprint([]time.Duration{100 * ms, 200 * ms, 400 * ms, 800 * ms, 1600 * ms, 3200 * ms, 6400 * ms, 10000 * ms, 10000 * ms, 100 * ms, 200 * ms})
 	if fmt.Sprint(got) != want {

@@ -53,8 +53,8 @@ const (
 	Sample
 	// WriteToken writes the pair token of Generation for RecordID by P14. Answer: TokenWritten.
 	WriteToken
-	// Tidy keeps at most one replaced WAL. Answer: Tidied.
-	Tidy
+	// DiscardOldWALs keeps at most one replaced WAL. Answer: Tidied.
+	DiscardOldWALs
 
 	// TakeLead has the other member hand the leadership to the own one, ID (P19). Answer:
 	// MemberChanged.
@@ -102,7 +102,7 @@ type Action struct {
 	Own        Own             // Swap with Claim; Undo
 	Index      uint64          // ReadData: the index whose term is asked for
 	Remove     [MaxRemove]uint64
-	Twins      uint8  // Append with ID: how many of Remove come before the addition
+	FormerIDs  uint8  // Append with ID: how many of Remove come before the addition
 	Term       uint64 // Append: the term of the appended entries
 	Forced     bool   // Append: of a forced claim, so in force in one step or not at all (P18)
 	Empty      bool   // Release: etcd may start on an empty data directory
@@ -136,7 +136,7 @@ const (
 	Compared
 	Sampled
 	TokenWritten
-	Tidied
+	OldWALsDiscarded
 	numEvents
 )
 
@@ -182,15 +182,15 @@ type Event struct {
 	Outcome Outcome // all replies
 	Why     Reason  // with Failed: what was in the way; Rewritten: why the log was not kept
 
-	Obs   Obs    // Tick
-	Ticks uint32 // Tick: how many have passed since the last one; zero counts as one
-	Fresh bool   // Tick: read the record now, because its store fell silent or is back
+	Obs     Obs    // Tick
+	Ticks   uint32 // Tick: how many have passed since the last one; zero counts as one
+	ReadNow bool   // Tick: read the record now, because its store fell silent or is back
 
-	Status  RecordStatus    // RecordRead
-	Record  arbiter.Record  // RecordRead, with Readable
-	Version arbiter.Version // RecordRead
-	Seen    uint64          // RecordRead: the highest generation read before for this record ID
-	Over    bool            // RecordRead: the record's pause has lasted its time here (P19)
+	Status    RecordStatus    // RecordRead
+	Record    arbiter.Record  // RecordRead, with Readable
+	Version   arbiter.Version // RecordRead
+	Seen      uint64          // RecordRead: the highest generation read before for this record ID
+	PauseOver bool            // RecordRead: the record's pause has lasted its time here (P19)
 
 	Data Data // DataRead
 
@@ -240,8 +240,8 @@ func (k ActionKind) Reply() EventKind {
 		return Sampled
 	case WriteToken:
 		return TokenWritten
-	case Tidy:
-		return Tidied
+	case DiscardOldWALs:
+		return OldWALsDiscarded
 	}
 	return NoEvent
 }

@@ -54,16 +54,16 @@ func TestUnjoinable(t *testing.T) {
 				if want == NamedOther && p == Fenced {
 					want = Overridden // it waits for the one that the record names
 				}
-				if want == Drained && (next.Phase != Fenced || !next.Held || next.Fence != Overridden) {
-					t.Errorf("%s: %s, held %v: a drained member keeps its etcd down", p, next.Phase, next.Held)
+				if want == Drained && (next.Phase != Fenced || !next.KeepDown || next.KeepDownFor != Overridden) {
+					t.Errorf("%s: %s, held %v: a drained member keeps its etcd down", p, next.Phase, next.KeepDown)
 				} else if want == Drained {
-					next.Phase, next.Held = p, s.Held
+					next.Phase, next.KeepDown = p, s.KeepDown
 				}
 				added := slices.ContainsFunc(acts, func(a Action) bool { return a.Kind == AddLearner })
 				if added != (want == None) || (want != None && (next.Why != want || next.Phase != p)) {
 					t.Errorf("%s: %s/%s, added %v, want %q", p, next.Phase, next.Why, added, want)
 				}
-				if next.Held != s.Held {
+				if next.KeepDown != s.KeepDown {
 					t.Errorf("%s: held changed", p)
 				}
 			}
@@ -103,7 +103,7 @@ func TestTokenWritten(t *testing.T) {
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			s := representative(Leading)
-			s.Tidied = s.Rec.Generation
+			s.DiscardedAt = s.Rec.Generation
 			c.edit(&s)
 			// A tick asks for the record, its answer lets the token be written.
 			rec := s.Rec

@@ -14,7 +14,7 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 	away := obsOf(EtcdAway)
 	with := func(r arbiter.Record, edits ...func(s *State)) func(s *State) {
 		return func(s *State) {
-			s.Rec, s.Seen, s.Mine, s.StopWait = r, 4, own, 0
+			s.Rec, s.Seen, s.LastClaim, s.StopWait = r, 4, own, 0
 			for _, e := range edits {
 				e(s)
 			}
@@ -68,7 +68,7 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 	unborn := begun
 	unborn.Survivor.ID = idC
 	add("unborn: its own", Leaderless, with(unborn), tickOf(none))
-	add("unborn: in another record", Leaderless, with(unborn, func(s *State) { s.Mine.RecordID = "other" }), tickOf(none))
+	add("unborn: in another record", Leaderless, with(unborn, func(s *State) { s.LastClaim.RecordID = "other" }), tickOf(none))
 	add("unborn: another one's", Leaderless, with(unborn, func(s *State) { s.Rec.ClaimNonce = "theirs" }), tickOf(none))
 	add("unborn: not forced", Leaderless, with(unborn, func(s *State) { s.Rec.Forced = false }), tickOf(none))
 	add("unborn: own ID not known", Leaderless, with(unborn), tickOf(edited(none, func(o *Obs) { o.Member = 0 })))
@@ -90,7 +90,7 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 		for _, p := range []Phase{Leaderless, Lost, Joining, CatchingUp} {
 			add("not in the list: "+p.String()+", "+r.name, p, with(r.rec), lacks)
 		}
-		add("not in the list: joining, held, "+r.name, Joining, with(r.rec, func(s *State) { s.Held, s.Locked, s.Fence = true, true, Overridden }), lacks)
+		add("not in the list: joining, held, "+r.name, Joining, with(r.rec, func(s *State) { s.KeepDown, s.Locked, s.KeepDownFor = true, true, Overridden }), lacks)
 		add("learner: "+r.name, CatchingUp, with(r.rec), tickOf(edited(led, func(o *Obs) { o.Learner = true })))
 	}
 
@@ -101,16 +101,16 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 	}
 	old := baseData()
 	gone := baseData()
-	gone.Confs = FoldSite(idA, []string{url(idA)}, []ConfMember{{ID: 0x99, PeerURLs: []string{url(idA)}}, {ID: idB, PeerURLs: []string{url(idB)}}}, nil, nil)
-	sec := func(s *State) { s.Order = true }
-	heldBy := func(s *State) { s.Held, s.Fence = true, Overridden }
+	gone.Confs = foldSite(idA, []string{url(idA)}, []ConfMember{{ID: 0x99, PeerURLs: []string{url(idA)}}, {ID: idB, PeerURLs: []string{url(idB)}}}, nil, nil)
+	sec := func(s *State) { s.ByOrder = true }
+	heldBy := func(s *State) { s.KeepDown, s.KeepDownFor = true, Overridden }
 	add("section: an order", Deciding, with(order, sec), data(old, None))
 	add("section: an order, removed", Deciding, with(order, sec), data(gone, None))
 	add("section: an order, after one that a new ID was for", Deciding, with(order, sec, func(s *State) { s.NewID = 0xf1 }), data(old, None))
 	add("section: an order, disk full", Deciding, with(order, sec), data(old, DiskFull))
 	add("section: an order that came meanwhile, disk full", Deciding, with(order), data(old, DiskFull))
 	add("section: an order, disk full, held", Deciding, with(order, sec, heldBy), data(old, DiskFull))
-	add("section: begun for an order, eligible by the token", Deciding, func(s *State) { s.Order = true }, data(old, None))
+	add("section: begun for an order, eligible by the token", Deciding, func(s *State) { s.ByOrder = true }, data(old, None))
 	add("section: the same, not for an order", Deciding, nil, data(old, None))
 	add("section: unborn", Deciding, with(unborn, sec), data(gone, None))
 	add("section: unborn, another one's", Deciding, with(unborn, sec, func(s *State) { s.Rec.ClaimNonce = "theirs" }), data(gone, None))
@@ -118,7 +118,7 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 	add("section: won, removed", Claiming, func(s *State) { s.Purpose = ForClaim; renamed(s) }, Event{Kind: Swapped, Outcome: Done})
 	add("section: appended, removed", Appending, renamed, Event{Kind: Appended, Outcome: Done})
 	add("section: not appended, removed", Appending, renamed, Event{Kind: Appended, Outcome: Failed})
-	add("section: looked at again, held", Rechecking, func(s *State) { s.Removed, s.Order = true, true; heldBy(s) }, readOf(mine))
+	add("section: looked at again, held", Rechecking, func(s *State) { s.Removed, s.ByOrder = true, true; heldBy(s) }, readOf(mine))
 	add("section: released, removed", Releasing, func(s *State) { renamed(s); s.Obs.Voters.Count = 2 }, Event{Kind: Released, Outcome: Done})
 
 	// Fenced, and named after all.
@@ -136,25 +136,25 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 	add("fenced, ordered: refused a short while ago", Fenced, fenced(func(s *State) { s.PreWait = 5 }), tickOf(away))
 	add("fenced, ordered: paused", Fenced, fenced(func(s *State) { s.Rec.Pause = true }), tickOf(away))
 	add("fenced, ordered: the read is out", Fenced, fenced(func(s *State) { s.Arb = ReadRecord }), tickOf(away))
-	add("fenced, ordered: the read is out, one was fresh before", Fenced, fenced(func(s *State) { s.Arb, s.Fresh = ReadRecord, true }), tickOf(away))
+	add("fenced, ordered: the read is out, one was fresh before", Fenced, fenced(func(s *State) { s.Arb, s.ReadUnderLocks = ReadRecord, true }), tickOf(away))
 	add("fenced, ordered: the record was read just now", Fenced, fenced(func(s *State) { s.RecAge = 0 }), tickOf(away))
 	add("fenced, ordered: the list is due", Fenced, fenced(func(s *State) { s.ListAge = 3 }), tickOf(away))
-	add("fenced, ordered: read", Fenced, func(s *State) { s.Fence, s.Why = RolledBack, RolledBack }, readOf(order))
+	add("fenced, ordered: read", Fenced, func(s *State) { s.KeepDownFor, s.Why = RolledBack, RolledBack }, readOf(order))
 	add("fenced, ordered: read, overridden before", Fenced, nil, readOf(order))
-	add("fenced, unborn: read", Fenced, func(s *State) { s.Fence, s.Why = RolledBack, RolledBack }, readOf(unborn))
+	add("fenced, unborn: read", Fenced, func(s *State) { s.KeepDownFor, s.Why = RolledBack, RolledBack }, readOf(unborn))
 	voidOrder := order
 	voidOrder.WholeGeneration, voidOrder.WholeMembers = 4, [2]uint64{idA, idB}
 	add("fenced, a void order: read", Fenced, nil, readOf(voidOrder))
 
 	// Its own claim, and perhaps not appended.
 	undone := func(edits ...func(s *State)) func(s *State) {
-		return fenced(append([]func(s *State){func(s *State) { s.Rec, s.Mine = begun, own }}, edits...)...)
+		return fenced(append([]func(s *State){func(s *State) { s.Rec, s.LastClaim = begun, own }}, edits...)...)
 	}
 	led4 := edited(begun, func(r *arbiter.Record) { r.Confirmed = arbiter.Position{Index: 102, Term: 4<<32 + 1} })
 	add("fenced, begun: a tick", Fenced, undone(), tickOf(away))
 	add("fenced, begun: refused a short while ago", Fenced, undone(func(s *State) { s.PreWait = 5 }), tickOf(away))
 	add("fenced, begun: led since", Fenced, undone(func(s *State) { s.Rec = led4 }), tickOf(away))
-	add("fenced, begun: another one's", Fenced, undone(func(s *State) { s.Mine.Nonces[0] = "other" }), tickOf(away))
+	add("fenced, begun: another one's", Fenced, undone(func(s *State) { s.LastClaim.Nonces[0] = "other" }), tickOf(away))
 	add("fenced, begun: read, overridden before", Fenced, undone(), readOf(begun))
 	add("fenced, begun: read, led since", Fenced, undone(), readOf(led4))
 	for _, x := range []struct {
@@ -179,7 +179,7 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 	add("sampled: in the claim's term", Alone, with(begun), sample(4<<32))
 	add("sampled: below the claim's term", Alone, with(begun), sample(4<<32-1))
 	add("sampled: below the claim's term, refused a short while ago", Alone, with(begun, func(s *State) { s.PreWait = 5 }), sample(4<<32-1))
-	add("sampled: below the claim's term, the memory is lost", Alone, with(begun, func(s *State) { s.Mine = Own{} }), sample(4<<32-1))
+	add("sampled: below the claim's term, the memory is lost", Alone, with(begun, func(s *State) { s.LastClaim = Own{} }), sample(4<<32-1))
 	add("sampled: below the claim's term, led since", Alone, with(led4), sample(4<<32-1))
 	add("sampled: below the term of a claim that was not forced", Alone, with(edited(begun, func(r *arbiter.Record) { r.Forced = false })), sample(4<<32-1))
 	add("sampled: an order by now", Alone, with(order), sample(7))

@@ -8,7 +8,7 @@ type editRecord = func(r arbiter.Record, edit func(r *arbiter.Record)) Event
 func leaderClauses(rec editRecord, none, led, follows, lone Obs, mine, theirs arbiter.Record) (cs []clause) {
 	add := func(name string, p Phase, edit func(s *State), e Event) { cs = append(cs, clause{name, p, edit, e}) }
 	whole := readOf(baseRecord())
-	quiet := func(s *State) { s.Tidied = 3 }
+	quiet := func(s *State) { s.DiscardedAt = 3 }
 
 	// Armed or not, and how often the record is read.
 	add("following: no record read yet", Following, func(s *State) { quiet(s); s.RecStatus, s.RecAge = Unread, 0 }, tickOf(follows))
@@ -23,7 +23,7 @@ func leaderClauses(rec editRecord, none, led, follows, lone Obs, mine, theirs ar
 	add("leading: the record was rolled back", Leading, func(s *State) { quiet(s); s.Seen = 9 }, tickOf(led))
 	add("leading: no record read yet", Leading, func(s *State) { quiet(s); s.RecStatus, s.RecAge = Unread, 0 }, tickOf(led))
 	add("leading: whole", Leading, quiet, tickOf(led))
-	add("leading: whole, and the store fell silent", Leading, quiet, Event{Kind: Tick, Obs: led, Fresh: true})
+	add("leading: whole, and the store fell silent", Leading, quiet, Event{Kind: Tick, Obs: led, ReadNow: true})
 	add("leading: no leader by now", Leading, func(s *State) { s.Obs = none }, whole)
 	add("leading: no leader by now, of a pair", Leading, func(s *State) { s.Obs.Etcd = EtcdNoLeader; s.Obs.Token = Token{} }, whole)
 	add("leading: own list not known", Leading, func(s *State) { s.Obs.Voters = Voters{} }, whole)
@@ -38,7 +38,7 @@ func leaderClauses(rec editRecord, none, led, follows, lone Obs, mine, theirs ar
 	drains := func(edit func(r *arbiter.Record)) func(s *State) { return func(s *State) { quiet(s); edit(&s.Rec) } }
 	add("drain: asked for", Leading, drains(leaves), rec(baseRecord(), leaves))
 	add("drain: asked for, and not read now", Leading, drains(leaves), tickOf(led))
-	add("drain: a site action is out", Leading, func(s *State) { drains(leaves)(s); s.Site = Tidy }, rec(baseRecord(), leaves))
+	add("drain: a site action is out", Leading, func(s *State) { drains(leaves)(s); s.Site = DiscardOldWALs }, rec(baseRecord(), leaves))
 	add("drain: a short while after a failure", Leading, func(s *State) { drains(leaves)(s); s.TokenWait = 5 }, rec(baseRecord(), leaves))
 	add("drain: of this member", Leading, nil, rec(baseRecord(), func(r *arbiter.Record) { r.Leaving = idA }))
 	add("drain: of a member that is not there", Leading, nil, rec(baseRecord(), func(r *arbiter.Record) { r.Leaving = idC }))
@@ -122,11 +122,11 @@ func leaderClauses(rec editRecord, none, led, follows, lone Obs, mine, theirs ar
 	segments("segments, the record is read", 10, 5, 3, false)
 	missing := func(s *State) {
 		quiet(s)
-		s.Tok, s.Obs.Token, s.Intent, s.TokenAge = Token{}, Token{}, true, 7
+		s.Tok, s.Obs.Token, s.ReadForToken, s.TokenAge = Token{}, Token{}, true, 7
 	}
 	add("token: missing", Leading, missing, whole)
-	add("token: missing, another action is out", Leading, func(s *State) { missing(s); s.Site = Tidy }, whole)
-	add("token: missing, the read was not for it", Leading, func(s *State) { missing(s); s.Intent = false }, whole)
+	add("token: missing, another action is out", Leading, func(s *State) { missing(s); s.Site = DiscardOldWALs }, whole)
+	add("token: missing, the read was not for it", Leading, func(s *State) { missing(s); s.ReadForToken = false }, whole)
 
 	// The notes (P14, P15).
 	note := func(edit func(r *arbiter.Record)) Event { return rec(baseRecord(), edit) }
@@ -193,15 +193,15 @@ func aloneClauses(rec editRecord, none, led, lone Obs, mine, theirs arbiter.Reco
 	add("alone: the same, the token not known", func(s *State) { other(s); s.TokKnown = false }, readOf(mine))
 	add("alone: the same, the token not present", func(s *State) { other(s); s.Tok.Present = false }, readOf(mine))
 	add("alone: the same, the token bad", func(s *State) { other(s); s.Tok.Bad = true }, readOf(mine))
-	add("alone: own claim, of an earlier generation than the last one", func(s *State) { s.Mine.Generation, s.Mine.Nonces = 5, [4]string{"later"} }, readOf(mine))
+	add("alone: own claim, of an earlier generation than the last one", func(s *State) { s.LastClaim.Generation, s.LastClaim.Nonces = 5, [4]string{"later"} }, readOf(mine))
 
-	rolled := func(s *State) { s.Seen, s.Mine.Generation = 6, 6 }
+	rolled := func(s *State) { s.Seen, s.LastClaim.Generation = 6, 6 }
 	add("rolled back: the highest was the own claim", rolled, rec(theirs, func(r *arbiter.Record) { r.Survivor.Name = "b" }))
 	add("rolled back: named by name", rolled, rec(mine, func(r *arbiter.Record) { r.Survivor.Name = "a" }))
 	add("rolled back: a higher one was seen", func(s *State) { rolled(s); s.Seen = 7 }, readOf(theirs))
-	add("rolled back: the own claim is of another record", func(s *State) { rolled(s); s.Mine.RecordID = "other" }, readOf(theirs))
-	add("rolled back: the own fork is not known", func(s *State) { rolled(s); s.Mine.Fork = arbiter.Position{} }, readOf(theirs))
-	add("rolled back: the own fork is the first entry", func(s *State) { rolled(s); s.Mine.Fork.Index = 1 }, readOf(theirs))
+	add("rolled back: the own claim is of another record", func(s *State) { rolled(s); s.LastClaim.RecordID = "other" }, readOf(theirs))
+	add("rolled back: the own fork is not known", func(s *State) { rolled(s); s.LastClaim.Fork = arbiter.Position{} }, readOf(theirs))
+	add("rolled back: the own fork is the first entry", func(s *State) { rolled(s); s.LastClaim.Fork.Index = 1 }, readOf(theirs))
 
 	nobody := func(r *arbiter.Record) { r.Survivor = arbiter.Member{} }
 	add("unclaimed: nobody named", nil, rec(mine, nobody))
@@ -211,12 +211,12 @@ func aloneClauses(rec editRecord, none, led, lone Obs, mine, theirs arbiter.Reco
 	add("unclaimed: forced by a flag, named", unsafe, readOf(mine))
 	add("unclaimed: forced by a flag, the ID 1 named", unsafe, rec(mine, func(r *arbiter.Record) { r.Survivor.ID = 1 }))
 	by := func(edit func(s *State)) func(s *State) {
-		return func(s *State) { s.Tok.Generation, s.Mine.RecordID = 4, "other"; edit(s) }
+		return func(s *State) { s.Tok.Generation, s.LastClaim.RecordID = 4, "other"; edit(s) }
 	}
 	add("unclaimed: the other named, own token of this generation", by(func(*State) {}), readOf(theirs))
-	add("unclaimed: own claim of it", by(func(s *State) { s.Mine.RecordID = "rec" }), readOf(theirs))
-	add("unclaimed: own claim above it", by(func(s *State) { s.Mine.RecordID, s.Mine.Generation = "rec", 5 }), readOf(theirs))
-	add("unclaimed: a claim above it, at another record", by(func(s *State) { s.Mine.Generation = 5 }), readOf(theirs))
+	add("unclaimed: own claim of it", by(func(s *State) { s.LastClaim.RecordID = "rec" }), readOf(theirs))
+	add("unclaimed: own claim above it", by(func(s *State) { s.LastClaim.RecordID, s.LastClaim.Generation = "rec", 5 }), readOf(theirs))
+	add("unclaimed: a claim above it, at another record", by(func(s *State) { s.LastClaim.Generation = 5 }), readOf(theirs))
 	add("unclaimed: own token older", by(func(s *State) { s.Tok.Generation = 3 }), readOf(theirs))
 	add("unclaimed: own token bad", by(func(s *State) { s.Tok.Bad = true }), readOf(theirs))
 	add("unclaimed: this member named", by(func(s *State) { s.NoteAge = 30 }), readOf(mine))
@@ -242,7 +242,7 @@ func fencedClauses(rec editRecord, mine, theirs arbiter.Record) (cs []clause) {
 	due := func(s *State) { s.ListAge = 3 }
 	add("fenced: the survivor's list is due", due, away)
 	add("fenced: a return failed a short while ago", func(s *State) { due(s); s.JoinWait = 2 }, away)
-	add("fenced: a clone", func(s *State) { due(s); s.Fence, s.Why = Clone, Clone }, away)
+	add("fenced: a clone", func(s *State) { due(s); s.KeepDownFor, s.Why = Clone, Clone }, away)
 	add("fenced: not locked", func(s *State) { due(s); s.Locked = false }, away)
 	add("fenced: not locked, the stop is out", func(s *State) { due(s); s.Locked, s.Site = false, Stop }, away)
 	again := mine
@@ -252,10 +252,10 @@ func fencedClauses(rec editRecord, mine, theirs arbiter.Record) (cs []clause) {
 	add("fenced: named again, not locked", func(s *State) { s.Locked = false }, readOf(again))
 	add("fenced: named again, another action is out", func(s *State) { s.Site = LookAtList }, readOf(again))
 	add("fenced: named again, a claim that it did not make", nil, readOf(recordOf(idA, "forged")))
-	add("fenced: named again, a clone", func(s *State) { s.Fence, s.Why = Clone, Clone }, readOf(again))
+	add("fenced: named again, a clone", func(s *State) { s.KeepDownFor, s.Why = Clone, Clone }, readOf(again))
 	add("fenced: not readable, named again before", func(s *State) { s.Rec = again }, unread(Unavailable))
 	add("fenced: named again by an older record", func(s *State) { s.Seen = 9 }, readOf(again))
-	rolled := func(s *State) { s.Fence, s.Why = RolledBack, RolledBack }
+	rolled := func(s *State) { s.KeepDownFor, s.Why = RolledBack, RolledBack }
 	add("fenced: rolled back, another named", rolled, readOf(theirs))
 	add("fenced: rolled back, the ID 1 named", rolled, rec(theirs, func(r *arbiter.Record) { r.Survivor.ID = 1 }))
 	add("fenced: rolled back, nobody named", rolled, rec(theirs, func(r *arbiter.Record) { r.Survivor.ID = 0 }))

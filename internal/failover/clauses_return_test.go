@@ -17,7 +17,7 @@ func returnClauses(rec editRecord, list func(func(l *List)) Event, none Obs, min
 		add("list not read: "+p.String()+", no leader there", p, nil, notOK)
 		add("list not read: "+p.String()+", failed", p, nil, failed)
 	}
-	add("list not read: joining, held", Joining, func(s *State) { s.Held, s.Locked, s.Fence = true, true, Overridden }, failed)
+	add("list not read: joining, held", Joining, func(s *State) { s.KeepDown, s.Locked, s.KeepDownFor = true, true, Overridden }, failed)
 	for _, p := range []Phase{Leaderless, Lost, Joining, CatchingUp, Promoting, Fenced} {
 		add("listed as a voter: "+p.String(), p, func(s *State) { s.NewID, s.LossAge = idC, 50 }, voter)
 		add("listed as a learner: "+p.String(), p, nil, learner)
@@ -25,14 +25,14 @@ func returnClauses(rec editRecord, list func(func(l *List)) Event, none Obs, min
 		add("not listed: "+p.String()+", paused", p, func(s *State) { s.Rec = theirs; s.Rec.Pause, s.LossAge, s.HoldLevel = true, 5, 1 }, lacks)
 		add("not listed: "+p.String()+", a return failed a short while ago", p, func(s *State) { s.JoinWait, s.LossAge, s.HoldLevel = 1, 5, 1 }, lacks)
 	}
-	held := func(s *State) { s.Held, s.Locked, s.Fence = true, true, Overridden }
+	held := func(s *State) { s.KeepDown, s.Locked, s.KeepDownFor = true, true, Overridden }
 	add("not listed: leaderless, named another", Leaderless, func(s *State) { s.Rec, s.Seen, s.LossAge, s.HoldLevel = theirs, 4, 5, 1 }, lacks)
 	add("listed as a voter: joining, held", Joining, held, voter)
-	add("listed as a voter: lost, with a reason to be fenced", Lost, func(s *State) { s.Fence = Overridden }, voter)
+	add("listed as a voter: lost, with a reason to be fenced", Lost, func(s *State) { s.KeepDownFor = Overridden }, voter)
 	add("listed as a learner: fenced, not locked", Fenced, func(s *State) { s.Locked = false }, learner)
 	add("not listed: fenced, not locked", Fenced, func(s *State) { s.Locked = false }, lacks)
-	add("not listed: fenced, a clone", Fenced, func(s *State) { s.Fence, s.Why = Clone, Clone }, lacks)
-	add("not listed: fenced, not locked, a clone", Fenced, func(s *State) { s.Locked, s.Fence, s.Why = false, Clone, Clone }, lacks)
+	add("not listed: fenced, a clone", Fenced, func(s *State) { s.KeepDownFor, s.Why = Clone, Clone }, lacks)
+	add("not listed: fenced, not locked, a clone", Fenced, func(s *State) { s.Locked, s.KeepDownFor, s.Why = false, Clone, Clone }, lacks)
 	add("not listed: a leftover", Lost, nil, list(func(l *List) { l.Leftover = idC }))
 	add("not listed: another survivor", Lost, nil, list(func(l *List) { l.Voters.IDs[0] = idC }))
 	add("not listed: not confirmed", Lost, func(s *State) { s.Rec.Confirmed.Index = 0 }, lacks)
@@ -64,10 +64,10 @@ func returnClauses(rec editRecord, list func(func(l *List)) Event, none Obs, min
 	add("promoted: perhaps", Promoting, with(Promote), changed(Unknown, 0))
 
 	// Under the locks (P13).
-	add("prepare: the locks are being taken", Preparing, func(s *State) { s.Locked, s.Site, s.Fresh = false, Stop, false }, readOf(theirs))
+	add("prepare: the locks are being taken", Preparing, func(s *State) { s.Locked, s.Site, s.ReadUnderLocks = false, Stop, false }, readOf(theirs))
 	add("prepare: not locked", Preparing, func(s *State) { s.Locked = false }, readOf(theirs))
-	add("prepare: the data are being read", Preparing, func(s *State) { s.Site, s.Fresh = ReadData, false }, readOf(theirs))
-	add("prepare: a read from before the locks", Preparing, func(s *State) { s.Fresh = false }, readOf(theirs))
+	add("prepare: the data are being read", Preparing, func(s *State) { s.Site, s.ReadUnderLocks = ReadData, false }, readOf(theirs))
+	add("prepare: a read from before the locks", Preparing, func(s *State) { s.ReadUnderLocks = false }, readOf(theirs))
 	add("prepare: a fresh one", Preparing, nil, readOf(theirs))
 	paused := func(r *arbiter.Record) { r.Pause = true }
 	add("prepare: not readable, paused before", Preparing, func(s *State) { s.Rec.Pause = true }, unread(Unavailable))
@@ -107,7 +107,7 @@ func returnClauses(rec editRecord, list func(func(l *List)) Event, none Obs, min
 	add("compared: equal, held down for a tick", CatchingUp, func(s *State) { s.Hold = 1 }, compared)
 	add("compared: equal, paused", CatchingUp, func(s *State) { s.Rec.Pause = true }, compared)
 	add("compared: equal, drained", CatchingUp, func(s *State) { s.Rec.Drain = true }, compared)
-	add("compared: equal, asked before", CatchingUp, func(s *State) { s.Asked = true }, compared)
+	add("compared: equal, asked before", CatchingUp, func(s *State) { s.PromotionPending = true }, compared)
 	add("compared: different", CatchingUp, nil, Event{Kind: Compared, Outcome: Done})
 	add("compared: failed", CatchingUp, nil, Event{Kind: Compared, Outcome: Failed, Equal: true})
 	return cs

@@ -155,15 +155,15 @@ func clauses() (cs []clause) {
 	add("head start: its last tick", Leaderless, func(s *State) { ahead(s); s.PeerLost = 12 }, tickOf(none))
 	add("head start: over", Leaderless, func(s *State) { ahead(s); s.PeerLost = 13 }, tickOf(none))
 	add("head start: the one that goes first", Leaderless, func(s *State) { ahead(s); s.WasLeader = true }, tickOf(none))
-	add("head start: the own version is not known", Leaderless, ahead, tickOf(edited(none, func(o *Obs) { o.Version, o.Theirs = 0, v36 })))
-	add("head start: the other's is not known", Leaderless, func(s *State) { ahead(s); s.WasLeader, s.NoLeader = true, 1 }, tickOf(edited(none, func(o *Obs) { o.Version, o.Theirs = v36, 0 })))
+	add("head start: the own version is not known", Leaderless, ahead, tickOf(edited(none, func(o *Obs) { o.Version, o.OtherVersion = 0, v36 })))
+	add("head start: the other's is not known", Leaderless, func(s *State) { ahead(s); s.WasLeader, s.NoLeader = true, 1 }, tickOf(edited(none, func(o *Obs) { o.Version, o.OtherVersion = v36, 0 })))
 	// An etcd whose next start is the first one of something new: the other agent goes first.
 	untried := edited(none, func(o *Obs) { o.Untried = true })
 	add("untried: the former leader's head start", Leaderless, func(s *State) { former(s); s.PeerLost = 16 }, tickOf(untried))
 	add("untried: two of them are over", Leaderless, func(s *State) { former(s); s.PeerLost = 17 }, tickOf(untried))
 	add("untried: the peer answers, no leader for so long", Leaderless, func(s *State) { s.NoLeader = 16 }, tickOf(untried))
 	add("untried: and a tick more", Leaderless, func(s *State) { s.NoLeader = 17 }, tickOf(untried))
-	add("untried: the older etcd goes first all the same", Leaderless, func(s *State) { s.PeerLost, s.NoLeader = 9, 1 }, tickOf(edited(untried, func(o *Obs) { o.Version, o.Theirs = v36, v37 })))
+	add("untried: the older etcd goes first all the same", Leaderless, func(s *State) { s.PeerLost, s.NoLeader = 9, 1 }, tickOf(edited(untried, func(o *Obs) { o.Version, o.OtherVersion = v36, v37 })))
 	pre := func(s *State) { s.Preflight = RecordUnread }
 	add("preflight: half of the time", Leaderless, func(s *State) { pre(s); s.NoLeader = 4 }, tickOf(none))
 	add("preflight: one tick less", Leaderless, func(s *State) { pre(s); s.NoLeader = 3 }, tickOf(none))
@@ -205,8 +205,8 @@ func clauses() (cs []clause) {
 	add("wake: another action is out", Leaderless, func(s *State) { back(s); s.Site = LookAtList }, tickOf(peer))
 
 	// The section (P1, P7).
-	add("stopped: for a return", Preparing, func(s *State) { s.Locked, s.Fresh = false, false }, Event{Kind: Stopped, Outcome: Done})
-	add("deciding: the data are being read", Deciding, func(s *State) { s.Site, s.Fresh = ReadData, false }, readOf(baseRecord()))
+	add("stopped: for a return", Preparing, func(s *State) { s.Locked, s.ReadUnderLocks = false, false }, Event{Kind: Stopped, Outcome: Done})
+	add("deciding: the data are being read", Deciding, func(s *State) { s.Site, s.ReadUnderLocks = ReadData, false }, readOf(baseRecord()))
 	add("deciding: the same, the record not readable", Deciding, func(s *State) { s.Site = ReadData }, unread(Unavailable))
 	data := func(d Data) Event { return Event{Kind: DataRead, Outcome: Done, Data: d} }
 	add("deciding: the peer is lost", Deciding, func(s *State) { s.PeerLost = 10 }, data(baseData()))

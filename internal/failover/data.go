@@ -23,9 +23,9 @@ type Data struct {
 	Snap    uint64           // index of the WAL's newest snapshot record
 	Last    arbiter.Position // end of the log, uncommitted entries included
 
-	// Asked is the term of the entry at the index that ReadData asked for, zero
+	// TermAtIndex is the term of the entry at the index that ReadData asked for, zero
 	// if that entry is not in the log (compacted away, or beyond the end).
-	Asked uint64
+	TermAtIndex uint64
 
 	Token Token // as applied in the database
 	Tail  Tail  // operations on its key after that
@@ -36,11 +36,11 @@ type Data struct {
 	First uint64
 	// TokenIndex is the index of the entry that wrote Token; zero if it is no longer
 	// in the log or was not looked for.
-	TokenIndex uint64
-	Past       Past // what the log says of applied changes (P5)
-	NoSpace    bool // there is no room on the disk for a claim or a return
-	Homeless   bool // the own peer URLs are not known
-	Unsure     bool // another member's etcd perhaps does not count this member's vote; see UnsureVote
+	TokenIndex      uint64
+	Past            Past // what the log says of applied changes (P5)
+	NoSpace         bool // there is no room on the disk for a claim or a return
+	OwnURLsUnknown  bool // the own peer URLs are not known
+	VoteMayNotCount bool // another member's etcd perhaps does not count this member's vote; see voteMayNotCount
 }
 
 // reaches says whether the log shows everything that came after the index since.
@@ -115,24 +115,24 @@ type PlacedChange struct {
 	Index, Term uint64
 }
 
-// standing is what the log has said of one ID so far.
-type standing uint8
+// idState is what the log has said of one ID so far.
+type idState uint8
 
 const (
-	unheard standing = iota
+	unheard idState = iota
 	learning
 	voting
 	left
 )
 
-// FoldPast takes the changes of the log up to the applied index, oldest first. One that etcd
+// foldPast takes the changes of the log up to the applied index, oldest first. One that etcd
 // rejected is in the log too, and changed nothing: an addition's ID is then neither in the applied
 // configuration nor among the removed; a promotion was of no learner (two promotions can be on
 // their way at once), a removal of nobody. One that was rejected and came again under the same ID
 // (see accept) is not told apart: who may have become a voter has.
-func FoldPast(applied []ConfMember, removed []uint64, changes []PlacedChange) Past {
+func foldPast(applied []ConfMember, removed []uint64, changes []PlacedChange) Past {
 	var p Past
-	is := map[uint64]standing{}
+	is := map[uint64]idState{}
 	for _, c := range changes {
 		known := slices.Contains(removed, c.ID) || slices.ContainsFunc(applied, func(m ConfMember) bool { return m.ID == c.ID })
 		was := is[c.ID]
@@ -224,14 +224,14 @@ type Confs struct {
 	Unknown   bool   // an entry that this version does not understand
 	Last      bool   // self is a voter in the last one
 	Learner   bool   // self is a learner in one of them
-	Only      bool   // the last one has no voter but self and members of this site; see FoldSite
+	Only      bool   // the last one has no voter but self and members of this site; see foldSite
 
 	// Remove lists every other member of any of them, learners included, zeros at the end: what
 	// surgery removes (P8, F21). Overflow: there are more. The first Twins of them have peer URLs
 	// of this site: they are what this member was called before (P12, P18).
-	Remove   [MaxRemove]uint64
-	Twins    uint8
-	Overflow bool
+	Remove    [MaxRemove]uint64
+	FormerIDs uint8
+	Overflow  bool
 }
 
 // ConfMember is a member of a configuration.
@@ -271,12 +271,12 @@ type ConfChange struct {
 // that depends on anything outside the data (--max-learners), each answer of Confs is the
 // one on the safe side.
 func FoldConfs(self uint64, applied []ConfMember, removed []uint64, changes []ConfChange) Confs {
-	return FoldSite(self, nil, applied, removed, changes)
+	return foldSite(self, nil, applied, removed, changes)
 }
 
-// FoldSite is FoldConfs with this member's own peer URLs, by which it knows what it was called
+// foldSite is FoldConfs with this member's own peer URLs, by which it knows what it was called
 // before: it fills in Twins and Only.
-func FoldSite(self uint64, site []string, applied []ConfMember, removed []uint64, changes []ConfChange) Confs {
+func foldSite(self uint64, site []string, applied []ConfMember, removed []uint64, changes []ConfChange) Confs {
 	members := map[uint64]ConfMember{}
 	for _, m := range applied {
 		members[m.ID] = m
@@ -321,7 +321,7 @@ func FoldSite(self uint64, site []string, applied []ConfMember, removed []uint64
 		}
 	}
 	copy(c.Remove[:], append(mine, rest...))
-	c.Twins = uint8(len(mine))
+	c.FormerIDs = uint8(len(mine))
 	return c
 }
 
@@ -344,7 +344,7 @@ func accept(members map[uint64]ConfMember, gone map[uint64]bool, ch ConfChange) 
 		if urlTaken(members, ch) || (ok && !m.maybe) {
 			return false
 		}
-		maybe := left || ok || doubt(members, ch.ID) || (learner && hasLearner(members))
+		maybe := left || ok || urlMayBeTaken(members, ch.ID) || (learner && hasLearner(members))
 		members[ch.ID] = ConfMember{ID: ch.ID, Learner: learner && (m.Learner || !ok), PeerURLs: ch.PeerURLs, maybe: maybe}
 	case ChangePromote:
 		if !m.Learner { // a voter, or nobody
@@ -362,7 +362,7 @@ func accept(members map[uint64]ConfMember, gone map[uint64]bool, ch ConfChange) 
 		if !ok || urlTaken(members, ch) {
 			return false
 		}
-		m.PeerURLs, m.vague = ch.PeerURLs, doubt(members, ch.ID)
+		m.PeerURLs, m.vague = ch.PeerURLs, urlMayBeTaken(members, ch.ID)
 		members[ch.ID] = m
 	}
 	return true
@@ -377,8 +377,8 @@ func hasLearner(members map[uint64]ConfMember) bool {
 	return false
 }
 
-// doubt: perhaps etcd takes a peer URL of one of the others for taken.
-func doubt(members map[uint64]ConfMember, id uint64) bool {
+// urlMayBeTaken: perhaps etcd takes a peer URL of one of the others for taken.
+func urlMayBeTaken(members map[uint64]ConfMember, id uint64) bool {
 	for _, m := range members {
 		if m.ID != id && (m.maybe || m.vague) {
 			return true
@@ -423,10 +423,10 @@ func (c *Confs) add(self uint64, members map[uint64]ConfMember, others map[uint6
 			in = !m.maybe
 			continue
 		}
-		n = sat(n)
+		n = countUp(n)
 		if !others[m.ID] {
 			others[m.ID] = true
-			c.Others = sat(c.Others)
+			c.Others = countUp(c.Others)
 			c.Other = m.ID
 		}
 	}
@@ -450,7 +450,7 @@ func (c *Confs) remove(id uint64) {
 	c.Overflow = true
 }
 
-func sat(n uint8) uint8 {
+func countUp(n uint8) uint8 {
 	if n == 255 {
 		return n
 	}

@@ -32,7 +32,7 @@
 //     be applied, on data read in this section (P7).
 //  2. Swap with Claim set is emitted only while the locks are held, on a record
 //     read after they were taken, and only if Eligible says so; the exceptions are
-//     Reassert (P17), TakeBack (P16) and TakeOut (P19), which append nothing.
+//     Reassert (P17), takenBack (P16) and TakeOut (P19), which append nothing.
 //  3. Between Stop and Release no other member's call is made, except to return (P12).
 //  4. No action that destroys or hides data (Rewrite) is emitted before
 //     the survivor has added the new member ID (P12).

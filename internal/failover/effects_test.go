@@ -65,8 +65,8 @@ func golden(t *testing.T, path, got string) {
 func wear(s *State, tick bool) {
 	s.PeerGone, s.Woken, s.WasLeader = true, true, true
 	s.StopLevel, s.Refused, s.StopStart = 3, TokenTail, 1
-	s.Retries, s.Equal, s.Asked, s.HoldLevel, s.Purpose = 1, true, true, 2, ForMark
-	s.Intent, s.TokStale, s.TokenAt, s.SwapWhy, s.Tidied = true, true, 7, RecordForbidden, 1
+	s.Retries, s.Equal, s.PromotionPending, s.HoldLevel, s.Purpose = 1, true, true, 2, ForMark
+	s.ReadForToken, s.TokStale, s.TokenAt, s.SwapWhy, s.DiscardedAt = true, true, 7, RecordForbidden, 1
 	s.NoLeader, s.PeerLost, s.PeerBack, s.LossAge = 18, 18, 15, 200
 	s.RecAge, s.ListAge, s.NoteAge, s.TokenAge = 20, 3, 30, 120
 	if !tick {
@@ -75,7 +75,7 @@ func wear(s *State, tick bool) {
 		s.PreWait, s.StopWait, s.JoinWait, s.TokenWait, s.SwapWait = 1, 2, 3, 4, 5
 		s.Hold = 6
 		if s.Phase == CatchingUp {
-			s.Hold, s.Asked = 0, false
+			s.Hold, s.PromotionPending = 0, false
 		}
 	}
 }

@@ -23,14 +23,14 @@ func Eligible(rec arbiter.Record, d Data, seen uint64) (Ground, Reason) {
 		}
 		return ByForce, None
 	}
-	if r := sane(rec, d); r != None {
+	if r := checkData(rec, d); r != None {
 		if r == RolledBack && d.Token.Present && d.Token.RecordID == rec.ID && d.Token.Generation < rec.Generation &&
 			rec.Survivor.ID != 0 && rec.Survivor.ID != d.Member {
 			r = NamedOther // a loser's log may well end before what the survivor confirmed
 		}
 		return NoGround, r
 	}
-	if r := usable(rec, d, seen); r != None {
+	if r := checkRecord(rec, d, seen); r != None {
 		return NoGround, r
 	}
 	if r := tokenOperations(rec, d); r != None {
@@ -43,7 +43,7 @@ func Eligible(rec arbiter.Record, d Data, seen uint64) (Ground, Reason) {
 		return NoGround, UnknownConfChange
 	case !d.Confs.Self:
 		return NoGround, OwnRemoval
-	case d.Unsure:
+	case d.VoteMayNotCount:
 		return NoGround, VoteUnsure
 	case d.Confs.MaxOthers > 1 || d.Confs.Overflow:
 		return NoGround, ThirdVoter
@@ -67,27 +67,27 @@ func Eligible(rec arbiter.Record, d Data, seen uint64) (Ground, Reason) {
 	return NoGround, byToken
 }
 
-// usable is what every claim asks of the record.
-func usable(rec arbiter.Record, d Data, seen uint64) Reason {
+// checkRecord is what every claim asks of the record.
+func checkRecord(rec arbiter.Record, d Data, seen uint64) Reason {
 	if rec.ID == "" || rec.Generation == 0 {
 		return RecordGarbage
 	}
 	view := View{Rec: rec, Obs: Obs{Cluster: d.Cluster}}
-	return Case{View: &view, Memory: &Memory{Seen: seen}}.refuse(ToClaim)
+	return facts{View: &view, Memory: &Memory{Seen: seen}}.refuse(ToClaim)
 }
 
-// insane: the parts of the data contradict each other.
-func insane(d Data) bool {
+// contradictory: the parts of the data contradict each other.
+func contradictory(d Data) bool {
 	return d.Member == 0 || d.Cluster == 0 || d.Last.Index == 0 ||
 		d.Applied > d.Last.Index || d.Commit > d.Last.Index || d.Snap > d.Applied || d.Last.Term > d.Term
 }
 
-// sane is P6: the data are readable, consistent, and not rolled back.
-func sane(rec arbiter.Record, d Data) Reason {
+// checkData is P6: the data are readable, consistent, and not rolled back.
+func checkData(rec arbiter.Record, d Data) Reason {
 	switch {
 	case d.Problem != None:
 		return d.Problem
-	case insane(d):
+	case contradictory(d):
 		return DataInsane
 	case rec.MarkGeneration == rec.Era() && d.Last.Index < rec.MarkIndex:
 		return RolledBack // P15
@@ -102,7 +102,7 @@ func sane(rec arbiter.Record, d Data) Reason {
 // with another term. A compacted index proves nothing.
 func rolledBack(rec arbiter.Record, d Data) bool {
 	c := rec.Confirmed
-	return d.Last.Index < c.Index || (c.Index != 0 && d.Asked != 0 && d.Asked != c.Term)
+	return d.Last.Index < c.Index || (c.Index != 0 && d.TermAtIndex != 0 && d.TermAtIndex != c.Term)
 }
 
 // tokenOperations is the last sentence of P4: whatever happened to the token's

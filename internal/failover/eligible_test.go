@@ -103,9 +103,9 @@ func TestEligibleByToken(t *testing.T) {
 		{"P10 a loser's log ends below the confirmation", func(r *arbiter.Record, d *Data) {
 			r.Confirmed, r.Survivor.ID, d.Token.Generation = arbiter.Position{Index: 101, Term: 5}, idB, 2
 		}, 0, NamedOther},
-		{"P10 confirmed with another term", func(r *arbiter.Record, d *Data) { r.Confirmed, d.Asked = arbiter.Position{Index: 80, Term: 4}, 5 }, 0, RolledBack},
-		{"P10 confirmed with this term", func(r *arbiter.Record, d *Data) { r.Confirmed, d.Asked = arbiter.Position{Index: 80, Term: 5}, 5 }, 0, None},
-		{"P10 confirmed index compacted away", func(r *arbiter.Record, d *Data) { r.Confirmed, d.Asked = arbiter.Position{Index: 40, Term: 4}, 0 }, 0, None},
+		{"P10 confirmed with another term", func(r *arbiter.Record, d *Data) { r.Confirmed, d.TermAtIndex = arbiter.Position{Index: 80, Term: 4}, 5 }, 0, RolledBack},
+		{"P10 confirmed with this term", func(r *arbiter.Record, d *Data) { r.Confirmed, d.TermAtIndex = arbiter.Position{Index: 80, Term: 5}, 5 }, 0, None},
+		{"P10 confirmed index compacted away", func(r *arbiter.Record, d *Data) { r.Confirmed, d.TermAtIndex = arbiter.Position{Index: 40, Term: 4}, 0 }, 0, None},
 
 		// P4: every operation on the token's key.
 		{"P4 key holds something else", func(_ *arbiter.Record, d *Data) { d.Token.Bad = true }, 0, TokenBad},
@@ -213,7 +213,7 @@ func TestEligibleByName(t *testing.T) {
 		{"P4 later generation in the tail", func(_ *arbiter.Record, d *Data) { d.Tail = Tail{Writes: true, RecordID: "rec", Generation: 5} }, 0, TokenTail},
 		{"P17 older than one seen", func(*arbiter.Record, *Data) {}, 5, RecordOld},
 		{"P10 below the confirmation", func(r *arbiter.Record, _ *Data) { r.Confirmed = arbiter.Position{Index: 101, Term: 5} }, 0, RolledBack},
-		{"P10 other term at the confirmation", func(r *arbiter.Record, d *Data) { r.Confirmed, d.Asked = arbiter.Position{Index: 99, Term: 6}, 5 }, 0, RolledBack},
+		{"P10 other term at the confirmation", func(r *arbiter.Record, d *Data) { r.Confirmed, d.TermAtIndex = arbiter.Position{Index: 99, Term: 6}, 5 }, 0, RolledBack},
 		{"P5 alone", func(_ *arbiter.Record, d *Data) { d.Confs = FoldConfs(idA, pairOf(idA), []uint64{idB}, nil) }, 0, None},
 		{"F21 alone with a learner", func(_ *arbiter.Record, d *Data) {
 			ms := pairOf(idA, idC)

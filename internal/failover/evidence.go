@@ -26,10 +26,10 @@ func Survey(d Data, m Membership) Data {
 	for _, c := range m.Changes[n:] {
 		tail = append(tail, c.ConfChange)
 	}
-	d.Homeless = len(m.Site) == 0
-	d.Confs = FoldSite(d.Member, m.Site, m.Applied, m.Removed, tail)
-	d.Past = FoldPast(m.Applied, m.Removed, applied)
-	d.Unsure = UnsureVote(d.Member, applied)
+	d.OwnURLsUnknown = len(m.Site) == 0
+	d.Confs = foldSite(d.Member, m.Site, m.Applied, m.Removed, tail)
+	d.Past = foldPast(m.Applied, m.Removed, applied)
+	d.VoteMayNotCount = voteMayNotCount(d.Member, applied)
 	if d.TokenIndex == 0 {
 		d.Token.EntryTerm = 0 // the entry has left the log
 	}
@@ -53,7 +53,7 @@ func VotersOf(ms []ConfMember) (v Voters) {
 // add keeps the two lowest IDs of voters, ascending.
 func (v *Voters) add(id uint64, learner bool) {
 	if learner {
-		v.Learners = sat(v.Learners)
+		v.Learners = countUp(v.Learners)
 		return
 	}
 	switch {
@@ -62,7 +62,7 @@ func (v *Voters) add(id uint64, learner bool) {
 	case v.Count == 1 || id < v.IDs[1]:
 		v.IDs[1] = id
 	}
-	v.Count = sat(v.Count)
+	v.Count = countUp(v.Count)
 }
 
 // other is the other voter of a pair.
@@ -137,5 +137,5 @@ func (o *Obs) Holds(t Token) {
 // Renamed is what is left of the observation when the WAL has got another member ID.
 func (o Obs) Renamed(member, cluster uint64) Obs {
 	return Obs{Etcd: EtcdAway, Member: member, Cluster: cluster,
-		Version: o.Version, Other: o.Other, Theirs: o.Theirs, Peer: o.Peer, Unsafe: o.Unsafe}
+		Version: o.Version, Other: o.Other, OtherVersion: o.OtherVersion, Peer: o.Peer, Unsafe: o.Unsafe}
 }

@@ -73,7 +73,7 @@ func (l *etcdList) otherVoters(self uint64) (ids []uint64) {
 }
 
 // Whatever --max-learners is, and though a rejected addition comes again under the same ID, what FoldConfs
-// and FoldPast say is on the safe side of what etcd did: no voter and no other member is missed, no configuration
+// and foldPast say is on the safe side of what etcd did: no voter and no other member is missed, no configuration
 // without this member, and none in which somebody was alone.
 //
 // Rules: P5, P8, P13, P18; F21, F22.
@@ -126,7 +126,7 @@ func TestFoldsCoverEtcd(t *testing.T) {
 			selfEver, aloneEver, learnerEver = selfEver && in(), aloneEver || alone(), learnerEver || l.members[self].Learner
 			most = max(most, len(l.otherVoters(self)))
 		}
-		c := FoldSite(self, []string{"u0"}, applied, nil, changes)
+		c := foldSite(self, []string{"u0"}, applied, nil, changes)
 		var fail []string
 		check := func(ok bool, what string) {
 			if !ok {
@@ -148,7 +148,7 @@ func TestFoldsCoverEtcd(t *testing.T) {
 		}
 		only := true
 		for _, id := range l.otherVoters(self) {
-			only = only && slices.Contains(c.Remove[:c.Twins], id)
+			only = only && slices.Contains(c.Remove[:c.FormerIDs], id)
 		}
 		check(c.Only || !only, "no voter of another site")
 
@@ -158,7 +158,7 @@ func TestFoldsCoverEtcd(t *testing.T) {
 		})
 		if selfEver && most > 1 && v.Count <= 2 && !again { // no second holds a member's addition, the log's beginning and the addition again
 			crowds++
-			p := FoldPast(l.list(), gone, past)
+			p := foldPast(l.list(), gone, past)
 			check(p.hadThirdVoter(self, v, 0, func(Change) bool { return false }), "a third voter in the past")
 		}
 		if len(fail) > 0 {

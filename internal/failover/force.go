@@ -57,10 +57,10 @@ func forceable(rec arbiter.Record, d Data, seen uint64) Reason {
 		return ForcedLearner
 	case d.Problem != None:
 		return d.Problem
-	case insane(d):
+	case contradictory(d):
 		return DataInsane
 	}
-	if r := usable(rec, d, seen); r != None {
+	if r := checkRecord(rec, d, seen); r != None {
 		return r
 	}
 	switch {
@@ -76,7 +76,7 @@ func forceable(rec arbiter.Record, d Data, seen uint64) Reason {
 		return UnknownConfChange
 	case d.Confs.Overflow || d.renamed() && d.Confs.Remove[MaxRemove-1] != 0:
 		return ThirdVoter
-	case d.renamed() && d.Homeless:
+	case d.renamed() && d.OwnURLsUnknown:
 		return URLsUnknown
 	case !d.Confs.Last && d.Confs.Only:
 		return DataInsane // etcd cannot remove its last voter before another one was added at the same URL
@@ -88,7 +88,7 @@ func forceable(rec arbiter.Record, d Data, seen uint64) Reason {
 // the member, because etcd takes no removed ID back. It also does if Raft may know the member as a
 // learner only: after the removal of all others nobody would have a vote, and etcd would not start.
 func (d Data) renamed() bool {
-	return !d.Confs.Last || (d.Unsure || d.Confs.Learner) && !d.Confs.Only
+	return !d.Confs.Last || (d.VoteMayNotCount || d.Confs.Learner) && !d.Confs.Only
 }
 
 // ForcedClaim is the claim by which the named member's agent carries out a forced one. Its term
@@ -109,7 +109,7 @@ func ForcedClaim(rec arbiter.Record, d Data, fresh uint64, st Stamp) arbiter.Rec
 // Surgery is what the member with these data appends for its claim (P8). If the claim gives it a
 // new ID, the old one is removed before the new one is added.
 func Surgery(d Data, claim arbiter.Record) Action {
-	a := Action{Kind: Append, Term: claim.Fork.Term, Forced: claim.Forced, Remove: d.Confs.Remove, Twins: d.Confs.Twins}
+	a := Action{Kind: Append, Term: claim.Fork.Term, Forced: claim.Forced, Remove: d.Confs.Remove, FormerIDs: d.Confs.FormerIDs}
 	if claim.Survivor.ID == d.Member {
 		return a
 	}
@@ -117,7 +117,7 @@ func Surgery(d Data, claim arbiter.Record) Action {
 	if d.Confs.Last || d.Confs.Learner {
 		copy(a.Remove[1:], a.Remove[:])
 		a.Remove[0] = d.Member
-		a.Twins++
+		a.FormerIDs++
 	}
 	return a
 }

@@ -78,7 +78,7 @@ func TestOrdered(t *testing.T) {
 func TestForced(t *testing.T) {
 	conf := func(self uint64, members []ConfMember, gone []uint64, changes ...ConfChange) func(*arbiter.Record, *Data) {
 		return func(_ *arbiter.Record, d *Data) {
-			d.Confs, d.Homeless = FoldSite(self, []string{url(idA)}, members, gone, changes), false
+			d.Confs, d.OwnURLsUnknown = foldSite(self, []string{url(idA)}, members, gone, changes), false
 		}
 	}
 	const was = uint64(0x99) // what this site's member was called before
@@ -98,7 +98,7 @@ func TestForced(t *testing.T) {
 		{"a bad token of a newer generation", func(_ *arbiter.Record, d *Data) { d.Token.Bad, d.Token.Generation = true, 6 }, 0, None},
 		{"the log ends at index 1", func(_ *arbiter.Record, d *Data) { d.Last.Index, d.Applied, d.Commit, d.Snap = 1, 1, 1, 0 }, 0, None},
 		{"an empty log of nobody", func(r *arbiter.Record, d *Data) { r.Survivor.ID, d.Member, d.Last.Index = 0, 0, 0 }, 0, DataInsane},
-		{"a voter whose peer URLs are not known", func(_ *arbiter.Record, d *Data) { d.Homeless = true }, 0, None},
+		{"a voter whose peer URLs are not known", func(_ *arbiter.Record, d *Data) { d.OwnURLsUnknown = true }, 0, None},
 		{"no token", func(_ *arbiter.Record, d *Data) { d.Token = Token{} }, 0, None},
 		{"a bad token, of whatever record", func(_ *arbiter.Record, d *Data) { d.Token = Token{Present: true, Bad: true, RecordID: "x"} }, 0, None},
 		{"a deletion in the tail", func(_ *arbiter.Record, d *Data) { d.Tail = Tail{Writes: true, Bad: true, RecordID: "x"} }, 0, None},
@@ -146,7 +146,7 @@ func TestForced(t *testing.T) {
 		{"a change that is not understood", conf(idA, pairOf(idA, idB), nil, ConfChange{Kind: ChangeUnknown}), 0, UnknownConfChange},
 		{"more members than can be removed", func(_ *arbiter.Record, d *Data) { d.Confs.Overflow = true }, 0, ThirdVoter},
 		{"removed, and its peer URLs are not known", func(_ *arbiter.Record, d *Data) {
-			d.Confs, d.Homeless = FoldConfs(idA, pairOf(idB), []uint64{idA}, nil), true
+			d.Confs, d.OwnURLsUnknown = FoldConfs(idA, pairOf(idB), []uint64{idA}, nil), true
 		}, 0, URLsUnknown},
 		{"no voter would be left for a moment", conf(idA, twin[:1], []uint64{idB}), 0, DataInsane},
 		{"no generation is left", func(r *arbiter.Record, d *Data) { r.Generation = maxForced }, 0, RecordGarbage},
@@ -215,11 +215,11 @@ func TestForcedClaim(t *testing.T) {
 	if got := ForcedClaim(r, d, 0xf1, Stamp{}); got.Fork.Term != 7<<32+1 {
 		t.Errorf("above its own term: %x", got.Fork.Term)
 	}
-	d.Confs = FoldSite(idA, []string{url(idA)}, pairOf(idB), []uint64{0x99}, []ConfChange{{Kind: ChangeAdd, ID: idA, PeerURLs: []string{url(idA)}}})
+	d.Confs = foldSite(idA, []string{url(idA)}, pairOf(idB), []uint64{0x99}, []ConfChange{{Kind: ChangeAdd, ID: idA, PeerURLs: []string{url(idA)}}})
 	if got := ForcedClaim(r, d, 0xf1, Stamp{}); got.Survivor.ID != idA {
 		t.Errorf("added by its own log: %x", got.Survivor.ID)
 	}
-	d.Confs = FoldSite(idA, []string{url(idA)}, pairOf(idB), []uint64{idA}, nil)
+	d.Confs = foldSite(idA, []string{url(idA)}, pairOf(idB), []uint64{idA}, nil)
 	got = ForcedClaim(r, d, 0xf1, Stamp{Nonce: "c2", Now: 9})
 	if got.Survivor != (arbiter.Member{ID: 0xf1, Name: "a"}) || got.History[1].Survivor != idA || got.History[2].Survivor != 0xf1 || !got.History[2].Forced {
 		t.Errorf("removed: %+v %+v", got.Survivor, got.History[:3])
@@ -277,12 +277,12 @@ func TestFoldSite(t *testing.T) {
 		{"one that moves in the tail, if etcd takes it", []ConfMember{m(idB, false, url(idB)), m(0x99, false, url(idA))}, []ConfChange{{Kind: ChangeUpdate, ID: 0x99, PeerURLs: []string{"x"}}}, [MaxRemove]uint64{0x99, idB}, 1, false},
 		{"one that goes in the tail", []ConfMember{m(idB, false, url(idB)), m(0x99, false, url(idA))}, []ConfChange{{Kind: ChangeRemove, ID: idB}}, [MaxRemove]uint64{0x99, idB}, 1, true},
 	} {
-		got := FoldSite(idA, site, c.members, nil, c.changes)
-		if got.Remove != c.remove || got.Twins != c.twins || got.Only != c.only {
-			t.Errorf("%s: remove %x, %d of this site, only %v", c.name, got.Remove, got.Twins, got.Only)
+		got := foldSite(idA, site, c.members, nil, c.changes)
+		if got.Remove != c.remove || got.FormerIDs != c.twins || got.Only != c.only {
+			t.Errorf("%s: remove %x, %d of this site, only %v", c.name, got.Remove, got.FormerIDs, got.Only)
 		}
 		plain := FoldConfs(idA, c.members, nil, c.changes)
-		if plain.Twins != 0 || plain.Only {
+		if plain.FormerIDs != 0 || plain.Only {
 			t.Errorf("%s: without URLs %+v", c.name, plain)
 		}
 	}
@@ -351,8 +351,8 @@ func TestResurrected(t *testing.T) {
 			if got.Site == Sample {
 				got, acts = Step(got, Event{Kind: Sampled, Outcome: Done, Position: entry})
 			}
-			if fenced := got.Phase == Fenced; fenced != (c.why != None) || (fenced && (got.Fence != c.why || !got.Held || len(acts) != 1 || acts[0].Kind != Stop)) {
-				t.Errorf("%s, %s: %s/%s %v", p, c.name, got.Phase, got.Fence, acts)
+			if fenced := got.Phase == Fenced; fenced != (c.why != None) || (fenced && (got.KeepDownFor != c.why || !got.KeepDown || len(acts) != 1 || acts[0].Kind != Stop)) {
+				t.Errorf("%s, %s: %s/%s %v", p, c.name, got.Phase, got.KeepDownFor, acts)
 			}
 		}
 	}

@@ -26,7 +26,7 @@ func TestSlowStart(t *testing.T) {
 		{"another survivor", false, func(s *State, _ *Obs) { s.Rec.Survivor.ID = idB }},
 		{"it has led", false, func(s *State, _ *Obs) { s.Rec.Confirmed.Index = 1 }},
 		{"given back already", false, func(s *State, _ *Obs) { s.Rec.WholeGeneration = 1 }},
-		{"no whole pair before", false, func(s *State, _ *Obs) { s.Mine.Mark = 0 }},
+		{"no whole pair before", false, func(s *State, _ *Obs) { s.LastClaim.Mark = 0 }},
 	} {
 		s := New(testParams, Own{RecordID: "rec", Nonces: [4]string{"n"}, Mark: 1})
 		s.Phase, s.RecStatus, s.RecKnown, s.Seen = Leaderless, Readable, true, 2
@@ -94,7 +94,7 @@ func TestReturnable(t *testing.T) {
 		d.Confs = Confs{Applied: Voters{Count: 2, IDs: pair}, Others: 1, Other: idB}
 		c.edit(&rec, &d, &own)
 		s := New(testParams, own)
-		s.Phase, s.Locked, s.Back, s.Site = Deciding, true, true, ReadData
+		s.Phase, s.Locked, s.GivingBack, s.Site = Deciding, true, true, ReadData
 		s.RecStatus, s.RecKnown, s.Rec, s.Seen = Readable, true, rec, 3
 		next, _ := Step(s, Event{Kind: DataRead, Outcome: Done, Data: d})
 		if undone := next.Phase == Appending; next.Refused != c.want || undone != (c.want == None) {

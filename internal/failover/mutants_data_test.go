@@ -79,7 +79,7 @@ func TestFoldPastExact(t *testing.T) {
 		{"removed twice", []ConfChange{remove(idC), remove(idC)}, newest(0, Change{70, 5, idC, true})},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if got := FoldPast(pair, gone, placed(70, 5, c.changes...)); got != c.want {
+			if got := foldPast(pair, gone, placed(70, 5, c.changes...)); got != c.want {
 				t.Errorf("\n got %+v\nwant %+v", got, c.want)
 			}
 		})
@@ -124,7 +124,7 @@ func TestCrowded(t *testing.T) {
 		{"one more, after it", alone, placed(61, 5, turns...), true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			p := FoldPast(pairOf(idA, idB), gone, c.changes)
+			p := foldPast(pairOf(idA, idB), gone, c.changes)
 			if got := p.hadThirdVoter(idA, c.applied, 60, func(Change) bool { return false }); got != c.want {
 				t.Errorf("%v, want %v", got, c.want)
 			}
@@ -209,8 +209,8 @@ func TestFoldConfsMore(t *testing.T) {
 		t.Errorf("three hundred voters: %+v", got)
 	}
 	for n, want := range map[uint8]uint8{0: 1, 253: 254, 254: 255, 255: 255} {
-		if sat(n) != want {
-			t.Errorf("sat(%d) = %d", n, sat(n))
+		if countUp(n) != want {
+			t.Errorf("sat(%d) = %d", n, countUp(n))
 		}
 	}
 }
@@ -250,8 +250,8 @@ func TestEligibleMore(t *testing.T) {
 		{"P6 a log of one entry", func(r *arbiter.Record, d *Data) {
 			r.MarkGeneration, d.Last.Index, d.Commit, d.Applied, d.Snap, d.First, d.TokenIndex = 0, 1, 1, 1, 0, 1, 1
 		}, None},
-		{"P10 no confirmation to compare with", func(_ *arbiter.Record, d *Data) { d.Asked = 5 }, None},
-		{"P10 the first index with another term", func(r *arbiter.Record, d *Data) { r.Confirmed, d.Asked = arbiter.Position{Index: 1, Term: 4}, 5 }, RolledBack},
+		{"P10 no confirmation to compare with", func(_ *arbiter.Record, d *Data) { d.TermAtIndex = 5 }, None},
+		{"P10 the first index with another term", func(r *arbiter.Record, d *Data) { r.Confirmed, d.TermAtIndex = arbiter.Position{Index: 1, Term: 4}, 5 }, RolledBack},
 		{"P4 what is no token has no generation", func(_ *arbiter.Record, d *Data) { d.Token = Token{RecordID: "rec", Generation: 9} }, TokenMissing},
 		{"P4a no token, another named", func(r *arbiter.Record, d *Data) { d.Token, r.Survivor.ID = Token{}, idB }, TokenMissing},
 		{"P4a no token, its entry's index all the same", func(r *arbiter.Record, d *Data) { outlived(r, d); d.Token.Generation, d.TokenIndex = 3, 90 }, ThirdVoterSince},

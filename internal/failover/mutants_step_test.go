@@ -15,7 +15,7 @@ func TestRecordMore(t *testing.T) {
 	rec := namedRecord()
 	rec.History[0] = arbiter.HistoryEntry{First: 4, Last: 4, Survivor: idA, Fork: arbiter.Position{Index: 50, Term: 3}, At: 1}
 	rec.WholeGeneration, rec.WholeMembers = 4, [2]uint64{idA, idB}
-	got := Reassert(rec, own, 6, arbiter.Member{ID: idA}, Stamp{"n", 9})
+	got := reasserted(rec, own, 6, arbiter.Member{ID: idA}, Stamp{"n", 9})
 	// The store lost claims of this survivor, so the run keeps the lowest fork that is known.
 	if want := (arbiter.HistoryEntry{First: 4, Last: 7, Survivor: idA, Fork: arbiter.Position{Index: 50, Term: 3}, At: 9}); got.History[0] != want || got.History[1] != (arbiter.HistoryEntry{}) {
 		t.Errorf("reasserted: %+v", got.History[:2])
@@ -59,7 +59,7 @@ func TestRecordMore(t *testing.T) {
 	if Readable.Reason() != None || Unread.Reason() != RecordUnread || RecordStatus(99).Reason() != RecordUnread {
 		t.Error("a record's status and its reason")
 	}
-	begun := State{P: testParams, Memory: Memory{Mine: own}, Election: Election{Preflight: RecordUnread},
+	begun := State{P: testParams, Memory: Memory{LastClaim: own}, Election: Election{Preflight: RecordUnread},
 		Timers: Timers{LossAge: 200, RecAge: 20, ListAge: 3, NoteAge: 30}}
 	if s := New(testParams, own); s != begun {
 		t.Errorf("a new agent's state: %+v", s)
@@ -212,11 +212,11 @@ func TestSectionIsNudged(t *testing.T) {
 	} {
 		for _, p := range []Phase{Deciding, Preparing} {
 			s := representative(p)
-			s.Fresh = false
+			s.ReadUnderLocks = false
 			c.edit(&s)
 			next, acts := Step(s, Event{Kind: Tick, Obs: s.Obs})
-			if asked := len(acts) == 1 && acts[0].Kind == ReadRecord; asked != c.want || next.Fresh != c.want || len(acts) > 1 {
-				t.Errorf("%s, %s: %v, fresh %v", p, c.name, acts, next.Fresh)
+			if asked := len(acts) == 1 && acts[0].Kind == ReadRecord; asked != c.want || next.ReadUnderLocks != c.want || len(acts) > 1 {
+				t.Errorf("%s, %s: %v, fresh %v", p, c.name, acts, next.ReadUnderLocks)
 			}
 		}
 	}

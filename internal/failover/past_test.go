@@ -82,7 +82,7 @@ func TestThirdVoterThatCameAndWent(t *testing.T) {
 			r, d := baseRecord(), baseData()
 			c.ground(&r, &d)
 			d.Confs = FoldConfs(idA, c.members, gone, nil)
-			d.Past = FoldPast(c.members, gone, c.changes)
+			d.Past = foldPast(c.members, gone, c.changes)
 			if _, got := Eligible(r, d, 0); got != c.want {
 				t.Errorf("got %s, want %s; %+v", got, c.want, d.Past)
 			}

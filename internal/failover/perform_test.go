@@ -101,7 +101,7 @@ func (s *site) carry(a Action, e *Event) {
 			if w.rec.PauseFor != s.pause.lasts {
 				s.pause.lasts, s.pause.since = w.rec.PauseFor, w.now
 			}
-			e.Over = s.pause.lasts != 0 && w.now-s.pause.since >= int(s.pause.lasts)
+			e.PauseOver = s.pause.lasts != 0 && w.now-s.pause.since >= int(s.pause.lasts)
 		}
 	case Swap:
 		s.store(a)
@@ -122,7 +122,7 @@ func (s *site) carry(a Action, e *Event) {
 		default:
 			e.Outcome = Conflict
 		}
-	case Preflight, Tidy:
+	case Preflight, DiscardOldWALs:
 		e.Outcome = Done
 	case Stop:
 		if !s.locked {
@@ -148,13 +148,13 @@ func (s *site) carry(a Action, e *Event) {
 			n := len(d.log)
 			if a.ID != 0 {
 				d.id, d.dead, w.joins = a.ID, false, w.joins+1
-				for _, id := range a.Remove[:a.Twins] {
+				for _, id := range a.Remove[:a.FormerIDs] {
 					d.log = append(d.log, entry{term: d.term, conf: ConfChange{Kind: ChangeRemove, ID: id}})
 				}
 				d.log = append(d.log, entry{term: d.term, conf: ConfChange{Kind: ChangeAdd, ID: a.ID, PeerURLs: s.url()}})
 			}
 			for i, id := range a.Remove {
-				if id != 0 && (a.ID == 0 || i >= int(a.Twins)) {
+				if id != 0 && (a.ID == 0 || i >= int(a.FormerIDs)) {
 					d.log = append(d.log, entry{term: d.term, conf: ConfChange{Kind: ChangeRemove, ID: id}})
 				}
 			}

@@ -28,10 +28,10 @@ func Claim(rec arbiter.Record, d Data, reason string, st Stamp) arbiter.Record {
 	return arbiter.Fit(withHistory(rec, next))
 }
 
-// Reassert is the claim of a lone survivor that found the record rolled back: one
+// reasserted is the claim of a lone survivor that found the record rolled back: one
 // above the highest generation that it has seen, nothing is appended (P17). Its
 // history begins where own says that it began.
-func Reassert(rec arbiter.Record, own Own, seen uint64, me arbiter.Member, st Stamp) arbiter.Record {
+func reasserted(rec arbiter.Record, own Own, seen uint64, me arbiter.Member, st Stamp) arbiter.Record {
 	next := claim(rec, me, max(seen, own.Generation, rec.Generation)+1, "reassert: the record was rolled back", st)
 	next.ClaimEnd = own.End
 	next.Fork = own.Fork
@@ -42,10 +42,10 @@ func Reassert(rec arbiter.Record, own Own, seen uint64, me arbiter.Member, st St
 	return next
 }
 
-// TakeBack is the claim of a pair whose record was claimed by a copy of a member's disk (P16). It
+// takenBack is the claim of a pair whose record was claimed by a copy of a member's disk (P16). It
 // names the same member under a new claim, which the copy does not know. Nothing is appended, so
 // the log end and the fork stay those of before.
-func TakeBack(rec arbiter.Record, st Stamp) arbiter.Record {
+func takenBack(rec arbiter.Record, st Stamp) arbiter.Record {
 	next := claim(rec, rec.Survivor, rec.Generation+1, "a copy of "+rec.Survivor.Name+"'s disk runs elsewhere", st)
 	return arbiter.Fit(withHistory(rec, next))
 }
@@ -60,11 +60,11 @@ func Rebound(rec arbiter.Record, generation uint64, me arbiter.Member, end arbit
 	return withHistory(rec, next)
 }
 
-// GiveBack is the claim of a survivor whose etcd did not start, and which has led nobody (P21). It
+// givenBack is the claim of a survivor whose etcd did not start, and which has led nobody (P21). It
 // names the same member under a new claim, which a copy of its disk does not know, and lets the
 // token of the whole pair count again, for both members. d are the data before the append was taken
 // back.
-func GiveBack(rec arbiter.Record, own Own, d Data, st Stamp) arbiter.Record {
+func givenBack(rec arbiter.Record, own Own, d Data, st Stamp) arbiter.Record {
 	next := claim(rec, rec.Survivor, rec.Generation+1, "given back: etcd did not start", st)
 	next.ClaimEnd, next.Fork = arbiter.Position{}, arbiter.Position{}
 	next.WholeGeneration, next.WholeAt, next.WholeMembers = d.Token.Generation, st.Now, d.Token.Members

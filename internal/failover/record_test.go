@@ -96,7 +96,7 @@ func TestReassert(t *testing.T) {
 	own := Own{RecordID: "rec", Generation: 6, End: arbiter.Position{Index: 100, Term: 5}, Fork: arbiter.Position{Index: 101, Term: 6}}
 	for _, c := range []struct{ seen, own, want uint64 }{{6, 6, 7}, {9, 6, 10}, {4, 6, 7}, {0, 0, 5}} {
 		own.Generation = c.own
-		got := Reassert(rec, own, c.seen, arbiter.Member{ID: idA}, Stamp{"n", 1})
+		got := reasserted(rec, own, c.seen, arbiter.Member{ID: idA}, Stamp{"n", 1})
 		if got.Generation != c.want || got.Survivor.ID != idA || got.ClaimNonce != "n" || got.ClaimEnd != own.End || got.Fork != own.Fork {
 			t.Errorf("seen %d, own %d: %+v", c.seen, c.own, got)
 		}

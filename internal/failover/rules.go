@@ -35,9 +35,9 @@ func (d Deed) String() string {
 	return strings.Join(names, ", ")
 }
 
-// Case is what refusals are judged by: what was seen last, and what is kept beside the data. The
+// facts is what refusals are judged by: what was seen last, and what is kept beside the data. The
 // timers are not in it, so time cannot decide whether something is allowed (P20).
-type Case struct {
+type facts struct {
 	*View
 	*Memory
 	Self uint64
@@ -49,14 +49,14 @@ type Refusal struct {
 	Why   Reason // RecordUnread stands for whatever the record's status names
 	Deeds Deed
 	When  string // for people
-	holds func(Case) bool
+	holds func(facts) bool
 }
 
 // Refusals lists the table.
 func Refusals() []Refusal { return slices.Clone(refusals) }
 
 // refuse says why a deed is refused now: the first row that holds. None: it is allowed.
-func (c Case) refuse(d Deed) Reason {
+func (c facts) refuse(d Deed) Reason {
 	for i := range refusals {
 		if r := &refusals[i]; r.Deeds&d != 0 && r.holds(c) {
 			if r.Why == RecordUnread {
@@ -72,125 +72,125 @@ func (c Case) refuse(d Deed) Reason {
 var refusals = []Refusal{
 	{"A0", EtcdUnsafe, ToStopForClaim | ToCarryOut | ToBeArmed,
 		"etcd runs with a flag that breaks the rules",
-		func(c Case) bool { return c.Obs.Unsafe }},
+		func(c facts) bool { return c.Obs.Unsafe }},
 	{"A1", StoreNotTried, ToStopForClaim | ToCarryOut | ToBeArmed,
 		"the store was not probed yet",
-		func(c Case) bool { return c.Obs.Store == StoreUntested }},
+		func(c facts) bool { return c.Obs.Store == StoreUntested }},
 	{"A1", StoreUntrusted, ToStopForClaim | ToCarryOut | ToBeArmed,
 		"the store failed its probe",
-		func(c Case) bool { return c.Obs.Store == StoreFaulty }},
+		func(c facts) bool { return c.Obs.Store == StoreFaulty }},
 	{"P3", RecordMissing, ToStopForClaim | ToCarryOut | ToBeArmed,
 		"there is neither a record nor a token",
-		func(c Case) bool { return c.RecStatus == Absent && c.TokKnown && !c.Tok.Present }},
+		func(c facts) bool { return c.RecStatus == Absent && c.TokKnown && !c.Tok.Present }},
 	{"P11", RecordUnread, ToStopForClaim | ToCarryOut | ToBeArmed,
 		"the last attempt to read the record failed",
-		func(c Case) bool { return c.RecStatus != Readable }},
+		func(c facts) bool { return c.RecStatus != Readable }},
 	{"P12", RecordUnread, ToJoin,
 		"the record was never read",
-		func(c Case) bool { return !c.RecKnown }},
+		func(c facts) bool { return !c.RecKnown }},
 	{"P3", RecordForeign, ToStopForClaim | ToCarryOut | ToClaim | ToBeArmed | ToGoOnAlone | ToJoin,
 		"the record is another cluster's than the data",
-		func(c Case) bool { return c.Obs.Cluster != 0 && c.Rec.ClusterID != c.Obs.Cluster }},
+		func(c facts) bool { return c.Obs.Cluster != 0 && c.Rec.ClusterID != c.Obs.Cluster }},
 	{"P12", RecordForeign, ToJoin,
 		"the record is another cluster's than the survivor",
-		func(c Case) bool { return c.Rec.ClusterID != c.List.Cluster }},
+		func(c facts) bool { return c.Rec.ClusterID != c.List.Cluster }},
 	{"P3", RecordElsewhere, ToStopForClaim | ToBeArmed | ToGoOnAlone,
 		"the token belongs to another record",
-		func(c Case) bool { return c.token() && c.Tok.RecordID != c.Rec.ID }},
+		func(c facts) bool { return c.token() && c.Tok.RecordID != c.Rec.ID }},
 	{"P17", RecordOld, ToStopForClaim | ToCarryOut | ToClaim | ToBeArmed | ToGoOnAlone | ToJoin,
 		"a higher generation of the record was seen before",
-		func(c Case) bool { return c.Rec.Generation < c.Seen }},
+		func(c facts) bool { return c.Rec.Generation < c.Seen }},
 	{"P19", Paused, ToStopForClaim | ToCarryOut | ToClaim | ToJoin | ToBePromoted | ToWake,
 		"the record has the pause flag",
-		func(c Case) bool { return c.Rec.Pause }},
+		func(c facts) bool { return c.Rec.Pause }},
 	{"P19", Drained, ToBeArmed | ToJoin | ToBePromoted | ToWriteToken,
 		"the record has the drain flag",
-		func(c Case) bool { return c.Rec.Drain }},
+		func(c facts) bool { return c.Rec.Drain }},
 
 	{"P5", ThirdVoter, ToBeArmed,
 		"the member list does not have two voters",
-		func(c Case) bool { return c.Obs.Voters.Count != 2 }},
+		func(c facts) bool { return c.Obs.Voters.Count != 2 }},
 	{"P4", TokenMissing, ToBeArmed,
 		"there is no token",
-		func(c Case) bool { return !c.TokKnown || !c.Tok.Present }},
+		func(c facts) bool { return !c.TokKnown || !c.Tok.Present }},
 	{"P4", TokenMissing, ToStopForClaim,
 		"there is no token, and the record does not name this member",
-		func(c Case) bool { return c.TokKnown && !c.Tok.Present && c.Rec.Survivor.ID != c.Self }},
+		func(c facts) bool { return c.TokKnown && !c.Tok.Present && c.Rec.Survivor.ID != c.Self }},
 	{"P4", TokenBad, ToBeArmed,
 		"the token's key holds something else",
-		func(c Case) bool { return c.Tok.Bad }},
+		func(c facts) bool { return c.Tok.Bad }},
 	{"P17", RecordOld, ToBeArmed,
 		"the token is of a higher generation than the record",
-		func(c Case) bool { return c.Tok.Generation > c.Rec.Generation }},
+		func(c facts) bool { return c.Tok.Generation > c.Rec.Generation }},
 	{"P14", TokenPending, ToBeArmed,
 		"the token is of a lower generation than the record",
-		func(c Case) bool { return c.Tok.Generation < c.Rec.Generation }},
+		func(c facts) bool { return c.Tok.Generation < c.Rec.Generation }},
 	{"P4", TokenMisnamed, ToBeArmed,
 		"the token names others than the two voters",
-		func(c Case) bool { return !c.Tok.Names(c.Obs.Voters.IDs[0], c.Obs.Voters.IDs[1]) }},
+		func(c facts) bool { return !c.Tok.Names(c.Obs.Voters.IDs[0], c.Obs.Voters.IDs[1]) }},
 	{"P19", Paused, ToBeArmed, // the last one: what else is missing is made up for meanwhile
 		"the record has the pause flag",
-		func(c Case) bool { return c.Rec.Pause }},
+		func(c facts) bool { return c.Rec.Pause }},
 	{"P4", TokenGeneration, ToStopForClaim,
 		"the token is of another generation, and the record names nobody",
-		func(c Case) bool { return c.otherGeneration() && c.Rec.Survivor.ID == 0 }},
+		func(c facts) bool { return c.otherGeneration() && c.Rec.Survivor.ID == 0 }},
 	{"P4", NamedOther, ToStopForClaim,
 		"the same, and the record names the other member",
-		func(c Case) bool { return c.otherGeneration() && c.Rec.Survivor.ID != c.Self }},
+		func(c facts) bool { return c.otherGeneration() && c.Rec.Survivor.ID != c.Self }},
 
 	{"A0", EtcdUnsafe, ToGoOnAlone,
 		"the record names nobody, and etcd runs with a flag that made it alone",
-		func(c Case) bool { return c.Obs.Unsafe && c.Rec.Survivor.ID == 0 }},
+		func(c facts) bool { return c.Obs.Unsafe && c.Rec.Survivor.ID == 0 }},
 	{"P16", AloneUnclaimed, ToGoOnAlone,
 		"no claim made this member alone: somebody removed the other one (F33)",
-		Case.unclaimed},
+		facts.unclaimed},
 
 	{"P12", DiskBlank, ToJoin,
 		"the data directory is empty, and the record names nobody",
-		func(c Case) bool { return c.Obs.Blank && c.Rec.Survivor.ID == 0 }},
+		func(c facts) bool { return c.Obs.Blank && c.Rec.Survivor.ID == 0 }},
 	{"P12", RemovedByHand, ToJoin,
 		"no claim removed this member: somebody did (F16)",
-		Case.removedByHand},
+		facts.removedByHand},
 	{"P12", ThirdVoter, ToJoin,
 		"the survivor does not lead alone",
-		func(c Case) bool { return c.List.Voters.Count != 1 }},
+		func(c facts) bool { return c.List.Voters.Count != 1 }},
 	{"P12", NamedOther, ToJoin,
 		"the record does not name who leads",
-		func(c Case) bool { return c.List.Voters.IDs[0] != c.Rec.Survivor.ID }},
+		func(c facts) bool { return c.List.Voters.IDs[0] != c.Rec.Survivor.ID }},
 	{"P10", NotConfirmed, ToJoin,
 		"the survivor has not confirmed yet",
-		func(c Case) bool { return c.Rec.Confirmed.Index == 0 }},
+		func(c facts) bool { return c.Rec.Confirmed.Index == 0 }},
 	{"P12", VersionUnknown, ToJoin,
 		"the own etcd's version is not known",
-		func(c Case) bool { return c.Obs.Version == 0 }},
+		func(c facts) bool { return c.Obs.Version == 0 }},
 	{"P12", VersionTooOld, ToJoin,
 		"the own etcd is older than the survivor's",
-		func(c Case) bool { return c.Obs.Version < c.List.Version }},
+		func(c facts) bool { return c.Obs.Version < c.List.Version }},
 	{"P12", ForeignLearner, ToJoin,
 		"another site's learner takes the place",
-		func(c Case) bool { return c.List.Stranger != 0 }},
+		func(c facts) bool { return c.List.Stranger != 0 }},
 }
 
 // token says whether the own token is known and can be read.
-func (c Case) token() bool { return c.TokKnown && c.Tok.Present && !c.Tok.Bad }
+func (c facts) token() bool { return c.TokKnown && c.Tok.Present && !c.Tok.Bad }
 
 // otherGeneration says whether the own token is known to be of another generation than the record.
-func (c Case) otherGeneration() bool {
+func (c facts) otherGeneration() bool {
 	return c.TokKnown && (c.Tok.Generation < c.Rec.Era() || c.Tok.Generation > c.Rec.Generation)
 }
 
 // unclaimed says whether a lone leader is alone by no claim. Nobody is named; or another one is,
 // but the own data know this very generation, so that nobody claimed since the pair was whole. The
 // other member's log holds its own removal, and it cannot claim.
-func (c Case) unclaimed() bool {
+func (c facts) unclaimed() bool {
 	return c.Rec.Survivor.ID == 0 ||
 		c.Rec.Survivor.ID != c.Obs.Member && c.token() && c.Tok.Generation == c.Rec.Generation &&
-			(c.Mine.RecordID != c.Rec.ID || c.Mine.Generation <= c.Rec.Generation)
+			(c.LastClaim.RecordID != c.Rec.ID || c.LastClaim.Generation <= c.Rec.Generation)
 }
 
 // removedByHand says whether a member that the survivor's list lacks was removed by no claim: the
 // record names nobody or itself, or the pair was whole with it in this generation.
-func (c Case) removedByHand() bool {
+func (c facts) removedByHand() bool {
 	rec := &c.Rec
 	return rec.Survivor.ID == 0 || rec.Survivor.ID == c.Self ||
 		rec.WholeGeneration == rec.Generation && slices.Contains(rec.WholeMembers[:], c.Self) ||

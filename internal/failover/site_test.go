@@ -111,7 +111,7 @@ func (s *site) check(before, after State, acts []Action) {
 			if a.Claim && after.Purpose == ForClaim && (!before.Locked || !s.locked) {
 				w.violation("%s claims without the locks (P7)", s.name)
 			}
-			if a.Claim && after.Mine.Nonces[0] != a.Record.ClaimNonce {
+			if a.Claim && after.LastClaim.Nonces[0] != a.Record.ClaimNonce {
 				w.violation("%s claims with a nonce that it will not know again (P1)", s.name)
 			}
 			if a.Claim != (after.Purpose == ForClaim || after.Purpose == ForReassert || after.Purpose == ForGiveBack) || (!a.Claim && a.Record.Generation != max(1, before.Rec.Generation, after.Rec.Generation)) {
@@ -127,7 +127,7 @@ func (s *site) check(before, after State, acts []Action) {
 				w.violation("%s writes a token of a generation that was not just read (P14)", s.name)
 			}
 		case Release:
-			if after.Held {
+			if after.KeepDown {
 				w.violation("%s releases an etcd that has to stay down (P16)", s.name)
 			}
 		}

@@ -125,18 +125,18 @@ type Obs struct {
 	TokenRead bool // Token is known, from the member's own data
 	Token     Token
 
-	Runs    bool   // the local etcd has a process, whether it answers or not
-	Blank   bool   // the data directory holds no WAL, and etcd is kept from starting on it
-	Contact bool   // the other member answered since the last tick
-	Peer    bool   // the other member's peer port answers
-	Other   uint64 // the other member's ID, as last known
-	Theirs  uint32 // the version of the other member's etcd, as Version, as last known
-	Unsafe  bool   // etcd runs with a flag that A0 excludes
-	Store   StoreState
-	Alarm   bool   // NOSPACE
-	Unfit   string // the check that keeps this member from being armed (internal/preflight); empty: none
-	Untried bool   // etcd's next start is the first one of another program, command or configuration
-	Segment uint64 // number of the newest WAL segment; zero: not known, or the first
+	Runs         bool   // the local etcd has a process, whether it answers or not
+	Blank        bool   // the data directory holds no WAL, and etcd is kept from starting on it
+	Contact      bool   // the other member answered since the last tick
+	Peer         bool   // the other member's peer port answers
+	Other        uint64 // the other member's ID, as last known
+	OtherVersion uint32 // the version of the other member's etcd, as Version, as last known
+	Unsafe       bool   // etcd runs with a flag that A0 excludes
+	Store        StoreState
+	Alarm        bool   // NOSPACE
+	Unfit        string // the check that keeps this member from being armed (internal/preflight); empty: none
+	Untried      bool   // etcd's next start is the first one of another program, command or configuration
+	Segment      uint64 // number of the newest WAL segment; zero: not known, or the first
 }
 
 // RecordStatus is the outcome of reading the record.
@@ -238,8 +238,8 @@ type State struct {
 // Memory is what the shell keeps beside the data. Losing it changes no role (F9); it only makes
 // rollbacks of the store and clones visible.
 type Memory struct {
-	Mine Own
-	Seen uint64 // the highest generation read for Rec.ID (P17)
+	LastClaim Own
+	Seen      uint64 // the highest generation read for Rec.ID (P17)
 }
 
 // View is what was seen last, of whatever age: the own etcd, the record, the survivor's list.
@@ -256,10 +256,10 @@ type View struct {
 
 // Out are the operations that are out.
 type Out struct {
-	Arb, Site ActionKind
-	Purpose   Purpose // what the swap is for
-	Intent    bool    // the read is for a token
-	Fresh     bool    // the read began after the locks were taken
+	Arb, Site      ActionKind
+	Purpose        Purpose // what the swap is for
+	ReadForToken   bool    // the read is for a token
+	ReadUnderLocks bool    // the read began after the locks were taken
 }
 
 // Timers count ticks. They say when to act, and no rule is given them (P20).
@@ -301,32 +301,32 @@ type Stops struct {
 
 // Section is the time in which the locks are held, or etcd is down for another reason.
 type Section struct {
-	Locked  bool
-	Held    bool   // etcd has to stay down, whatever else fails (P16)
-	Fence   Reason // why, while Held
-	Forced  bool   // the claim under way is a forced one
-	Order   bool   // for a forced claim (P18): it waited for nothing, no other claim may follow
-	Data    Data   // as read in this section
-	Back    bool   // to give the own claim back (P21)
-	Retries uint8
-	NewID   uint64 // the ID that this member is about to get: as the survivor's learner, or by a forced claim
+	Locked      bool
+	KeepDown    bool   // etcd has to stay down, whatever else fails (P16)
+	KeepDownFor Reason // why, while Held
+	Forced      bool   // the claim under way is a forced one
+	ByOrder     bool   // for a forced claim (P18): it waited for nothing, no other claim may follow
+	Data        Data   // as read in this section
+	GivingBack  bool   // to give the own claim back (P21)
+	Retries     uint8
+	NewID       uint64 // the ID that this member is about to get: as the survivor's learner, or by a forced claim
 }
 
 // Return is how far a loser is on its way back.
 type Return struct {
-	Removed   bool // a linearizable list at the survivor lacked this member
-	Equal     bool // the hashes were equal, promotion waits for Hold
-	Asked     bool // a promotion was asked for, and no list has been read since (F6)
-	HoldLevel uint8
+	Removed          bool // a linearizable list at the survivor lacked this member
+	Equal            bool // the hashes were equal, promotion waits for Hold
+	PromotionPending bool // a promotion was asked for, and no list has been read since (F6)
+	HoldLevel        uint8
 }
 
 // Duties are what a leader's agent remembers of the token and of its notes.
 type Duties struct {
-	TokStale bool   // the token has to be written again: its term moved (P14), or a third voter was there (P5)
-	TokenAt  uint64 // commit index at this agent's last token write; zero: none while its member leads
-	TokenSeg uint64 // the newest WAL segment then
-	SwapWhy  Reason // why the last swap failed: an arbiter that refuses writes would refuse a claim
-	Tidied   uint64 // generation whose leftovers were tidied, as far as possible
+	TokStale    bool   // the token has to be written again: its term moved (P14), or a third voter was there (P5)
+	TokenAt     uint64 // commit index at this agent's last token write; zero: none while its member leads
+	TokenSeg    uint64 // the newest WAL segment then
+	SwapWhy     Reason // why the last swap failed: an arbiter that refuses writes would refuse a claim
+	DiscardedAt uint64 // generation whose leftovers were tidied, as far as possible
 }
 
 // Purpose says what a swap is for.
@@ -353,17 +353,17 @@ type List struct {
 	Cluster  uint64
 	Version  uint32 // cluster version, major<<16|minor
 	Voters   Voters
-	Self     Standing // of the ID that the own WAL carries
-	Leftover uint64   // a learner with this site's peer URLs and another ID (F7)
-	Stranger uint64   // a learner of neither
+	Self     Listing // of the ID that the own WAL carries
+	Leftover uint64  // a learner with this site's peer URLs and another ID (F7)
+	Stranger uint64  // a learner of neither
 }
 
-// Standing is what a list says of a member.
-type Standing uint8
+// Listing is what a list says of a member.
+type Listing uint8
 
 // The standings.
 const (
-	NotListed Standing = iota
+	NotListed Listing = iota
 	ListedLearner
 	ListedVoter
 )
@@ -378,7 +378,7 @@ func Offline(p Params, mine Own) (State, Action) {
 // New is the state of an agent that has just started.
 func New(p Params, mine Own) State {
 	s := State{P: p}
-	s.Mine, s.Preflight = mine, RecordUnread
+	s.LastClaim, s.Preflight = mine, RecordUnread
 	s.LossAge, s.RecAge, s.ListAge, s.NoteAge = p.HoldWindow, p.RecordIdle, p.ListEvery, p.ConfirmEach
 	return s
 }

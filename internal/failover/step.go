@@ -56,7 +56,7 @@ func (m *machine) do(a Action) bool {
 }
 
 func (m *machine) refuse(d Deed) Reason {
-	return Case{&m.s.View, &m.s.Memory, m.claimer()}.refuse(d)
+	return facts{&m.s.View, &m.s.Memory, m.claimer()}.refuse(d)
 }
 
 func (m *machine) self() uint64 { return m.s.Obs.Member }
@@ -99,7 +99,7 @@ func (m *machine) nudgeSection() {
 	s := &m.s
 	waits := (s.Phase == Deciding && s.Site == NoAction) || (s.Phase == Preparing && s.Site == NoAction && s.Locked)
 	if waits && s.Arb == NoAction {
-		s.Fresh = m.do(Action{Kind: ReadRecord})
+		s.ReadUnderLocks = m.do(Action{Kind: ReadRecord})
 	}
 }
 
@@ -185,7 +185,7 @@ func (m *machine) classify() {
 		next = Leading
 	case o.Etcd == EtcdLed:
 		next = Following
-	case back && !m.voter() && !m.ordered():
+	case back && !m.votesAgain() && !m.ordered():
 	case m.loser():
 		next = Lost
 	default:
@@ -197,7 +197,7 @@ func (m *machine) classify() {
 	if next == Following || next == Leading || next == Alone {
 		s.Removed, s.NewID, s.Equal, s.List = false, 0, false, List{}
 		s.StopLevel, s.Refused = 0, None
-		s.Intent, s.NoteAge, s.Retries = false, s.P.ConfirmEach, 0
+		s.ReadForToken, s.NoteAge, s.Retries = false, s.P.ConfirmEach, 0
 		s.TokenAge, s.TokenAt, s.TokenSeg = 0, 0, 0
 		if back {
 			s.LossAge = 0 // a return ends here
@@ -207,9 +207,9 @@ func (m *machine) classify() {
 	m.enter(next)
 }
 
-// voter: the own data hold a token of the record's generation that names this member.
+// votesAgain: the own data hold a token of the record's generation that names this member.
 // Tokens name voters, so the return is over, even if no leader was seen since the promotion.
-func (m *machine) voter() bool {
+func (m *machine) votesAgain() bool {
 	t := m.s.Tok
 	return m.s.TokKnown && t.Present && !t.Bad && t.Generation >= m.s.Rec.Generation && t.Other(m.self()) != 0
 }
@@ -248,7 +248,7 @@ func (m *machine) loser() bool {
 // poll reads the record when the last attempt is this many ticks ago, or when the shell asks for
 // it.
 func (m *machine) poll(every uint32) {
-	if m.s.RecAge >= every || m.e.Fresh {
+	if m.s.RecAge >= every || m.e.ReadNow {
 		m.do(Action{Kind: ReadRecord})
 	}
 }
@@ -279,7 +279,7 @@ func (m *machine) recordRead() {
 	case Leading:
 		m.leading()
 	}
-	if e.Over && !s.Locked {
+	if e.PauseOver && !s.Locked {
 		m.swap(ForFlags, Resume(s.Rec, e.Stamp))
 	}
 }
@@ -349,8 +349,8 @@ func (m *machine) siteReply(kind ActionKind) {
 		s.TokenWait = s.P.ListEvery // the next look shows what became of it
 	case WriteToken:
 		m.tokenWritten()
-	case Tidy:
-		s.Tidied = s.Rec.Generation // what could not be tidied up stays until the next one
+	case DiscardOldWALs:
+		s.DiscardedAt = s.Rec.Generation // what could not be tidied up stays until the next one
 	}
 }
 
@@ -365,7 +365,7 @@ func (m *machine) swap(p Purpose, next arbiter.Record) bool {
 	}
 	a := Action{Kind: Swap, Record: next, Prev: prev, Claim: p == ForClaim || p == ForReassert || p == ForGiveBack}
 	if a.Claim {
-		a.Own = m.s.Mine.With(m.s.Rec, next)
+		a.Own = m.s.LastClaim.With(m.s.Rec, next)
 		if p == ForClaim {
 			a.Own.Applied = m.s.Data.Applied
 		}
@@ -374,7 +374,7 @@ func (m *machine) swap(p Purpose, next arbiter.Record) bool {
 		return false
 	}
 	if a.Claim {
-		m.s.Mine = a.Own
+		m.s.LastClaim = a.Own
 	}
 	m.s.Purpose = p
 	return true

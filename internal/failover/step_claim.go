@@ -67,11 +67,11 @@ func (m *machine) leaderless() {
 func (m *machine) headStarts() uint32 {
 	o := &m.s.Obs
 	switch {
-	case o.Version != 0 && o.Version < o.Theirs:
+	case o.Version != 0 && o.Version < o.OtherVersion:
 		return 0
 	case o.Untried:
 		return 2
-	case m.s.WasLeader && (o.Theirs == 0 || o.Version <= o.Theirs):
+	case m.s.WasLeader && (o.OtherVersion == 0 || o.Version <= o.OtherVersion):
 		return 0
 	}
 	return 1
@@ -122,7 +122,7 @@ func (m *machine) orderSpent() bool {
 // data do not carry yet.
 func (m *machine) forcedUnderNewID(self uint64) bool {
 	s := &m.s
-	return pending(s.Rec) && self != 0 && s.Rec.Survivor.ID != self && s.Mine.RecordID == s.Rec.ID && s.Mine.made(s.Rec.ClaimNonce)
+	return pending(s.Rec) && self != 0 && s.Rec.Survivor.ID != self && s.LastClaim.RecordID == s.Rec.ID && s.LastClaim.made(s.Rec.ClaimNonce)
 }
 
 // unfinished says whether the record's forced claim of this member may have been left without its
@@ -132,7 +132,9 @@ func (m *machine) unfinished() bool {
 }
 
 // mustRepeatAppend says the same of a claim that this agent made.
-func (m *machine) mustRepeatAppend() bool { return m.unfinished() && m.s.Mine.made(m.s.Rec.ClaimNonce) }
+func (m *machine) mustRepeatAppend() bool {
+	return m.unfinished() && m.s.LastClaim.made(m.s.Rec.ClaimNonce)
+}
 
 // carryOut stops etcd for an operator's forced claim. Nobody leads: there is nothing to wait for,
 // and no matter whether etcd runs. A learner is different: it does not notice that its leader is
@@ -150,7 +152,7 @@ func (m *machine) carryOut() bool {
 			s.Why = RateLimited
 		}
 	case m.do(Action{Kind: Stop}):
-		s.Order = true
+		s.ByOrder = true
 		s.StopStart, s.StopVer = s.Obs.Start, s.RecVer
 		m.enter(Stopping)
 		return true
@@ -209,13 +211,13 @@ func (m *machine) stopped() {
 			return
 		}
 		m.enter(Deciding)
-		s.Fresh = m.do(Action{Kind: ReadRecord})
+		s.ReadUnderLocks = m.do(Action{Kind: ReadRecord})
 	case Preparing:
 		if !s.Locked {
 			m.returnFails(LockFailed)
 			return
 		}
-		s.Fresh = m.do(Action{Kind: ReadRecord})
+		s.ReadUnderLocks = m.do(Action{Kind: ReadRecord})
 	case Fenced:
 		// fenced asks again if it was not done.
 	}
@@ -226,8 +228,8 @@ func (m *machine) decideRecord() {
 	switch {
 	case s.Site != NoAction:
 		return // the data are being read already
-	case !s.Fresh:
-		s.Fresh = m.do(Action{Kind: ReadRecord})
+	case !s.ReadUnderLocks:
+		s.ReadUnderLocks = m.do(Action{Kind: ReadRecord})
 	case s.RecStatus != Readable:
 		m.giveUp(s.RecStatus.Reason())
 	default:
@@ -257,7 +259,7 @@ func (m *machine) dataRead() {
 func (m *machine) decide() {
 	s := &m.s
 	rec := s.Rec
-	if s.Back {
+	if s.GivingBack {
 		m.undo()
 		return
 	}
@@ -265,7 +267,7 @@ func (m *machine) decide() {
 		rec.Survivor.ID = s.Data.Member
 	}
 	ground, r := Eligible(rec, s.Data, s.Seen)
-	if r == None && s.Order && ground != ByForce {
+	if r == None && s.ByOrder && ground != ByForce {
 		r = NoLeader // the order is void by now
 	}
 	if r != None {
@@ -327,7 +329,7 @@ const maxResolve = 3
 func (m *machine) resolve() {
 	s := &m.s
 	switch {
-	case s.RecStatus == Readable && s.Rec.ID == s.Mine.RecordID && s.Rec.ClaimNonce == s.Mine.Nonces[0]:
+	case s.RecStatus == Readable && s.Rec.ID == s.LastClaim.RecordID && s.Rec.ClaimNonce == s.LastClaim.Nonces[0]:
 		m.won()
 	case s.RecStatus == Readable && s.RecVer == s.StopVer:
 		m.giveUp(SwapRefused)
@@ -344,13 +346,13 @@ func (m *machine) resolve() {
 // won: the swap is applied, now and only now the WAL is written (P7, P8).
 func (m *machine) won() {
 	s := &m.s
-	claim := arbiter.Record{Forced: s.Forced, Fork: s.Mine.Fork}
+	claim := arbiter.Record{Forced: s.Forced, Fork: s.LastClaim.Fork}
 	claim.Survivor.ID = cmp.Or(s.NewID, s.Data.Member)
 	if !m.do(Surgery(s.Data, claim)) {
 		m.giveUp(AppendFailed)
 		return
 	}
-	s.Seen = max(s.Seen, s.Mine.Generation) // the record has been there (P17)
+	s.Seen = max(s.Seen, s.LastClaim.Generation) // the record has been there (P17)
 	m.enter(Appending)
 }
 
@@ -375,12 +377,12 @@ func (m *machine) rechecked() {
 	if s.RecStatus == Readable && !s.old() { // a store rolled back is P17's, which comes before P16
 		if r := m.overridden(); r != None {
 			m.enter(Fenced)
-			s.Why, s.Held, s.Fence = r, true, r
+			s.Why, s.KeepDown, s.KeepDownFor = r, true, r
 			return
 		}
 	}
 	s.NoLeader, s.PeerLost, s.StopLevel, s.Refused, s.WasLeader = 0, 0, 0, None, false
-	s.Removed, s.Held, s.Fence, s.Order = false, false, None, false
+	s.Removed, s.KeepDown, s.KeepDownFor, s.ByOrder = false, false, None, false
 	m.do(Action{Kind: Release})
 	m.enter(Releasing)
 }
@@ -393,7 +395,7 @@ func (m *machine) overridden() Reason {
 		return Overridden
 	case s.Rec.Forced && s.Rec.Fork.Index == 0: // an order's nonce is the operator's, and nobody's data can hold it
 		return None
-	case s.Mine.RecordID == s.Rec.ID && s.Rec.Generation >= s.Mine.Generation && !s.Mine.made(s.Rec.ClaimNonce):
+	case s.LastClaim.RecordID == s.Rec.ID && s.Rec.Generation >= s.LastClaim.Generation && !s.LastClaim.made(s.Rec.ClaimNonce):
 		return Clone
 	}
 	return None
@@ -421,11 +423,11 @@ func (m *machine) giveUp(why Reason) {
 		s.StopLevel = min(s.StopLevel+1, 16)
 	}
 	s.NewID = 0
-	if s.Order || s.Held || s.Back || m.ordered() {
+	if s.ByOrder || s.KeepDown || s.GivingBack || m.ordered() {
 		s.PreWait = s.StopWait // it counts while etcd is down, too
 	}
-	s.Order, s.Back = false, false
-	if s.Held { // etcd was down before, and stays so (P16)
+	s.ByOrder, s.GivingBack = false, false
+	if s.KeepDown { // etcd was down before, and stays so (P16)
 		m.enter(Fenced)
 		s.Why = why
 		return

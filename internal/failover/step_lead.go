@@ -21,7 +21,7 @@ func (m *machine) following() {
 	default:
 		m.poll(s.P.RecordIdle)
 	}
-	m.tidy()
+	m.discardOldWALs()
 }
 
 // stopIfGivenUp deals with a pair that the record gives up (P10, P16): it is stopped, unless only a
@@ -75,11 +75,11 @@ func (m *machine) givenUp() (why Reason, perhapsCopy bool) {
 	return why, !without && !rec.Forced
 }
 
-// committed judges a claim by an entry that the pair has committed, and that both members hold. One
+// judgeCopy judges a claim by an entry that the pair has committed, and that both members hold. One
 // of the claim's last term, behind the end of the claimer's log, was not in that log, and who
 // claims accepts no more entries of that term (P8). So neither member made the claim (P16). The
 // member that the claim names takes the record back; the copy does not know that claim, and stops.
-func (m *machine) committed() {
+func (m *machine) judgeCopy() {
 	s, rec, at := &m.s, &m.s.Rec, m.e.Position
 	why, perhaps := m.givenUp()
 	switch {
@@ -92,7 +92,7 @@ func (m *machine) committed() {
 	default:
 		s.Why = CopyElsewhere
 		if rec.Survivor.ID == m.self() {
-			m.swap(ForReassert, TakeBack(*rec, m.e.Stamp)) // if the record is being read just now: after the next entry
+			m.swap(ForReassert, takenBack(*rec, m.e.Stamp)) // if the record is being read just now: after the next entry
 			return
 		}
 	}
@@ -148,9 +148,9 @@ func (m *machine) leading() {
 	case None, Paused: // when the pause ends, the pair has to be as ready as it was
 		m.notes()
 		m.renewToken()
-		m.tidy()
+		m.discardOldWALs()
 	default:
-		s.Intent = false
+		s.ReadForToken = false
 	}
 	if s.SwapWhy != None && (s.Why == None || s.Why == RecordMissing) {
 		s.Why = s.SwapWhy
@@ -178,12 +178,12 @@ func (m *machine) renewToken() {
 	s, p := &m.s, m.s.P
 	more := s.Obs.Commit - min(s.TokenAt, s.Obs.Commit)
 	many := p.TokenSegs > 0 && s.Obs.Segment >= s.TokenSeg+uint64(p.TokenSegs) && s.TokenAge >= p.TokenEach/6
-	s.Intent = false
+	s.ReadForToken = false
 	switch {
 	case p.TokenFew == 0 || more < uint64(p.TokenFew):
 	case !many && s.TokenAge < p.TokenEach-p.TokenEach/4:
 	case m.e.Kind == RecordRead:
-		s.Intent = true // the generation was read just now, that is enough for the one that the data have
+		s.ReadForToken = true // the generation was read just now, that is enough for the one that the data have
 		m.writeToken()
 	case many || s.TokenAge >= 2*p.TokenEach:
 		m.do(Action{Kind: ReadRecord})
@@ -196,13 +196,13 @@ func (m *machine) writeToken() {
 	if !o.TokenRead || o.Voters.Learners > 0 || m.refuse(ToWriteToken) != None || s.TokenWait > 0 || s.Site != NoAction {
 		return
 	}
-	if m.e.Kind == RecordRead && s.Intent {
-		s.Intent, s.TokenAge = false, 0
+	if m.e.Kind == RecordRead && s.ReadForToken {
+		s.ReadForToken, s.TokenAge = false, 0
 		m.do(Action{Kind: WriteToken, Generation: s.Rec.Generation, RecordID: s.Rec.ID})
 		return
 	}
 	if m.do(Action{Kind: ReadRecord}) {
-		s.Intent = true
+		s.ReadForToken = true
 	}
 }
 
@@ -242,11 +242,11 @@ func (m *machine) notes() {
 	}
 }
 
-// tidy lets go of replaced WALs, once the pair is whole.
-func (m *machine) tidy() {
+// discardOldWALs lets go of replaced WALs, once the pair is whole.
+func (m *machine) discardOldWALs() {
 	s := &m.s
-	if s.Why == None && s.Tidied != s.Rec.Generation && s.Rec.WholeGeneration == s.Rec.Generation {
-		m.do(Action{Kind: Tidy})
+	if s.Why == None && s.DiscardedAt != s.Rec.Generation && s.Rec.WholeGeneration == s.Rec.Generation {
+		m.do(Action{Kind: DiscardOldWALs})
 	}
 }
 
@@ -297,7 +297,7 @@ func (m *machine) aloneRecord() {
 	}
 	s.Why = s.SwapWhy
 	switch why := m.refuse(ToGoOnAlone); {
-	case why == RecordOld && s.Mine.RecordID == rec.ID && s.Mine.Generation >= s.Seen && s.Mine.Fork.Index != 0:
+	case why == RecordOld && s.LastClaim.RecordID == rec.ID && s.LastClaim.Generation >= s.Seen && s.LastClaim.Fork.Index != 0:
 		// The store was rolled back, and the highest generation was this member's own: say so in
 		// the store itself (P17).
 		s.Why = why
@@ -325,7 +325,7 @@ func (m *machine) sampled() {
 		if s.Rec.Leaving != 0 && !s.Rec.Drain {
 			m.takeOut()
 		} else {
-			m.committed()
+			m.judgeCopy()
 		}
 		return
 	}
@@ -364,13 +364,13 @@ func (m *machine) reassert() {
 	if me.ID != m.self() {
 		me.ID, me.Name = m.self(), ""
 	}
-	m.swap(ForReassert, Reassert(s.Rec, s.Mine, s.Seen, me, m.e.Stamp))
+	m.swap(ForReassert, reasserted(s.Rec, s.LastClaim, s.Seen, me, m.e.Stamp))
 }
 
 // fence stops etcd and keeps it down (P10, P16).
 func (m *machine) fence(why Reason) {
 	m.enter(Fenced)
-	m.s.Why, m.s.Held, m.s.Fence = why, true, why
+	m.s.Why, m.s.KeepDown, m.s.KeepDownFor = why, true, why
 	m.do(Action{Kind: Stop})
 }
 
@@ -384,12 +384,12 @@ func (m *machine) fenced() {
 	m.poll(s.P.RecordBusy)
 	if (m.ordered() || m.mustRepeatAppend()) && s.Locked && s.Site == NoAction && s.PreWait == 0 && m.refuse(ToCarryOut) == None {
 		// An operator's forced claim names this member after all (P18), or its own one failed.
-		s.Order = m.ordered()
+		s.ByOrder = m.ordered()
 		m.enter(Deciding)
-		s.Fresh = m.do(Action{Kind: ReadRecord})
+		s.ReadUnderLocks = m.do(Action{Kind: ReadRecord})
 		return
 	}
-	if s.Locked && s.Fence == Overridden && s.ListAge >= s.P.ListEvery && s.JoinWait == 0 {
+	if s.Locked && s.KeepDownFor == Overridden && s.ListAge >= s.P.ListEvery && s.JoinWait == 0 {
 		m.look()
 	}
 }
@@ -403,11 +403,11 @@ func (m *machine) fencedRecord() {
 	case m.ordered(), m.mustRepeatAppend(): // with the next tick
 	case s.Rec.Survivor.ID != 0 && s.Rec.Survivor.ID != m.claimer():
 		// Also after a clone or a rollback: somebody else leads by now.
-		if s.Fence != Overridden {
-			s.Why, s.Fence = Overridden, Overridden
+		if s.KeepDownFor != Overridden {
+			s.Why, s.KeepDownFor = Overridden, Overridden
 		}
-	case s.Fence == Overridden && s.Locked && s.Site == NoAction && m.overridden() == None: // named again
-		s.Held, s.Fence = false, None
+	case s.KeepDownFor == Overridden && s.Locked && s.Site == NoAction && m.overridden() == None: // named again
+		s.KeepDown, s.KeepDownFor = false, None
 		m.do(Action{Kind: Release})
 		m.enter(Releasing)
 	}

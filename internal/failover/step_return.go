@@ -36,7 +36,7 @@ func (m *machine) listed() {
 		}
 		return
 	}
-	s.List, s.Asked = l, false
+	s.List, s.PromotionPending = l, false
 	switch s.Phase {
 	case Leaderless, Lost, Joining, CatchingUp, Promoting, Fenced:
 	default:
@@ -52,7 +52,7 @@ func (m *machine) listed() {
 		case Joining, Lost:
 			// A voter again, or still: its leader and its token are waited for.
 			m.enter(m.waiting())
-			if s.Why = s.Fence; s.Why == None {
+			if s.Why = s.KeepDownFor; s.Why == None {
 				s.Why = NamedOther
 			}
 		}
@@ -66,10 +66,10 @@ func (m *machine) listed() {
 		case s.Locked:
 			// The WAL carries the new ID already, whatever the reply to Rewrite said:
 			// these data cannot lead any more.
-			s.Held, s.Fence = false, None
+			s.KeepDown, s.KeepDownFor = false, None
 			m.do(Action{Kind: Release})
 			m.enter(Releasing)
-		case s.Held: // the locks are being taken
+		case s.KeepDown: // the locks are being taken
 		default:
 			m.enter(CatchingUp) // if it was to be promoted: not yet, compare again
 		}
@@ -94,7 +94,7 @@ func (m *machine) settle() {
 
 // waiting is the phase in which a member waits for the survivor.
 func (m *machine) waiting() Phase {
-	if m.s.Held {
+	if m.s.KeepDown {
 		return Fenced
 	}
 	return Lost
@@ -102,7 +102,7 @@ func (m *machine) waiting() Phase {
 
 // waitingFor is what a member says that waits for the survivor that the record names.
 func (m *machine) waitingFor() Reason {
-	if m.s.Held {
+	if m.s.KeepDown {
 		return Overridden
 	}
 	return NamedOther
@@ -111,7 +111,7 @@ func (m *machine) waitingFor() Reason {
 // join adds this site to the survivor's list, if nothing speaks against it (P12, P10).
 func (m *machine) join() {
 	s, l := &m.s, &m.s.List
-	if s.Phase == Fenced && (!s.Locked || s.Fence != Overridden) {
+	if s.Phase == Fenced && (!s.Locked || s.KeepDownFor != Overridden) {
 		return
 	}
 	if s.JoinWait > 0 {
@@ -123,7 +123,7 @@ func (m *machine) join() {
 		m.enter(Lost) // a loss
 	}
 	if why := m.refuse(ToJoin); why != None {
-		if why == Drained && !s.Held { // for days, perhaps: whoever starts etcd must not do so in vain again and again
+		if why == Drained && !s.KeepDown { // for days, perhaps: whoever starts etcd must not do so in vain again and again
 			m.fence(Overridden)
 		}
 		m.enter(m.waiting())
@@ -166,17 +166,17 @@ func (m *machine) memberChanged(kind ActionKind) {
 	m.look()
 }
 
-// quick is how many losses within ten minutes do not hold a promotion down.
-const quick = 3
+// lossesWithoutHold is how many losses within ten minutes do not hold a promotion down.
+const lossesWithoutHold = 3
 
 // holdDown is how long promotion waits: 5 s from the fourth loss on, each within ten minutes of the
 // last return, doubling with each (F35).
 func (m *machine) holdDown() uint32 {
 	s := &m.s
-	if s.HoldLevel < quick {
+	if s.HoldLevel < lossesWithoutHold {
 		return 0
 	}
-	hold := uint64(s.P.HoldFirst) << (s.HoldLevel - quick) // at most 29
+	hold := uint64(s.P.HoldFirst) << (s.HoldLevel - lossesWithoutHold) // at most 29
 	return uint32(min(hold, uint64(s.P.HoldMax)))
 }
 
@@ -186,8 +186,8 @@ func (m *machine) prepareRecord() {
 	if s.Site != NoAction || !s.Locked {
 		return
 	}
-	if !s.Fresh {
-		s.Fresh = m.do(Action{Kind: ReadRecord})
+	if !s.ReadUnderLocks {
+		s.ReadUnderLocks = m.do(Action{Kind: ReadRecord})
 		return
 	}
 	if why := m.refuse(ToJoin); why != None && s.RecStatus == Readable {
@@ -229,7 +229,7 @@ func (m *machine) rewritten() {
 		s.Tok = Token{}
 	}
 	s.TokKnown = true
-	s.Held, s.Fence = false, None // these data cannot lead any more
+	s.KeepDown, s.KeepDownFor = false, None // these data cannot lead any more
 	m.do(Action{Kind: Release})
 }
 
@@ -247,7 +247,7 @@ func (m *machine) returnFails(why Reason) {
 		s.Why = why
 		return
 	}
-	if s.Held {
+	if s.KeepDown {
 		s.Locked = s.Locked && why != LockFailed
 		m.enter(Fenced)
 		s.Why = why
@@ -266,7 +266,7 @@ func (m *machine) afterPrepare() {
 		return
 	}
 	// From here on the own WAL carries the new ID; the next tick says so.
-	s.Removed, s.NewID, s.Equal, s.Asked = false, 0, false, false
+	s.Removed, s.NewID, s.Equal, s.PromotionPending = false, 0, false, false
 	m.enter(CatchingUp)
 	s.Why = CatchingUpLog
 }
@@ -315,7 +315,7 @@ func (m *machine) compared() {
 	case why != None:
 		s.Equal = true
 		s.Why = why
-	case s.Asked:
+	case s.PromotionPending:
 		m.look() // the first promotion may have happened (F6)
 	default:
 		m.enter(Promoting)
@@ -325,6 +325,6 @@ func (m *machine) compared() {
 
 func (m *machine) promote() {
 	if m.do(Action{Kind: Promote, ID: m.self()}) {
-		m.s.Asked = true
+		m.s.PromotionPending = true
 	}
 }

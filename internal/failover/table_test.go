@@ -182,7 +182,7 @@ func representative(p Phase) State {
 	s.ListAge, s.NoteAge = 1, 1
 	mine := Own{RecordID: "rec", Generation: 4, Nonces: [4]string{"mine"}, End: arbiter.Position{Index: 100, Term: 5}, Fork: arbiter.Position{Index: 101, Term: 6}}
 	survivor := func() {
-		s.Mine = mine
+		s.LastClaim = mine
 		s.Rec = recordOf(idA, "mine")
 		s.Seen = 4
 	}
@@ -207,9 +207,9 @@ func representative(p Phase) State {
 	case Stopping:
 		s.NoLeader = 20
 	case Deciding:
-		s.Locked, s.Fresh = true, true
+		s.Locked, s.ReadUnderLocks = true, true
 	case Claiming:
-		s.Locked, s.Data, s.Mine = true, baseData(), mine
+		s.Locked, s.Data, s.LastClaim = true, baseData(), mine
 	case Appending, Rechecking:
 		s.Locked, s.Data = true, baseData()
 		survivor()
@@ -217,7 +217,7 @@ func representative(p Phase) State {
 		s.Locked = true
 	case Fenced:
 		loser()
-		s.Locked, s.Held, s.Fence, s.Why, s.Mine, s.Removed = true, true, Overridden, Overridden, mine, false
+		s.Locked, s.KeepDown, s.KeepDownFor, s.Why, s.LastClaim, s.Removed = true, true, Overridden, Overridden, mine, false
 		s.Obs = obsOf(EtcdAway)
 	case Lost:
 		loser()
@@ -226,7 +226,7 @@ func representative(p Phase) State {
 		loser()
 	case Preparing:
 		loser()
-		s.Locked, s.NewID, s.Fresh = true, idC, true
+		s.Locked, s.NewID, s.ReadUnderLocks = true, idC, true
 	case CatchingUp, Promoting:
 		loser()
 		s.Removed = false
@@ -371,7 +371,7 @@ func rows() []row {
 	add("token-written, in another term", WriteToken, Event{Outcome: Done, Token: late})
 	add("token-written, unknown", WriteToken, Event{})
 	add("token-written, failed", WriteToken, Event{Outcome: Failed})
-	add("tidied, done", Tidy, Event{Outcome: Done})
-	add("tidied, failed", Tidy, Event{Outcome: Failed})
+	add("tidied, done", DiscardOldWALs, Event{Outcome: Done})
+	add("tidied, failed", DiscardOldWALs, Event{Outcome: Failed})
 	return rs
 }

@@ -13,7 +13,7 @@ func TestTidyThatFails(t *testing.T) {
 		n := 0
 		s, acts := Step(s, tickOf(edited(obsOf(EtcdLed), func(o *Obs) { o.Leader = idB })))
 		for _, a := range acts {
-			if a.Kind == Tidy {
+			if a.Kind == DiscardOldWALs {
 				n++
 			}
 		}
@@ -25,18 +25,18 @@ func TestTidyThatFails(t *testing.T) {
 		t.Fatalf("%d times at first", n)
 	}
 	for _, outcome := range []Outcome{Failed, Unknown} {
-		after, _ := Step(s, Event{Kind: Tidied, Outcome: outcome})
+		after, _ := Step(s, Event{Kind: OldWALsDiscarded, Outcome: outcome})
 		if _, n = tick(after); n != 0 {
 			t.Errorf("%v: again with the next tick", outcome)
 		}
 	}
-	s, _ = Step(s, Event{Kind: Tidied, Outcome: Failed})
+	s, _ = Step(s, Event{Kind: OldWALsDiscarded, Outcome: Failed})
 	s.Rec.Generation, s.Rec.WholeGeneration = s.Rec.Generation+1, s.Rec.Generation+1
 	s.Tok.Generation, s.Obs.Token.Generation = s.Rec.Generation, s.Rec.Generation
 	s.Site = NoAction
 	s.Seen = s.Rec.Generation
 	_, acts := Step(s, tickOf(s.Obs))
-	if len(acts) == 0 || acts[len(acts)-1].Kind != Tidy {
+	if len(acts) == 0 || acts[len(acts)-1].Kind != DiscardOldWALs {
 		t.Errorf("in the next generation: %v", acts)
 	}
 }

@@ -1,6 +1,6 @@
 package failover
 
-// UnsureVote says whether the Raft below another member's etcd perhaps does not count self, a voter
+// voteMayNotCount says whether the Raft below another member's etcd perhaps does not count self, a voter
 // in every member list, as one: a learner whose peer URLs were changed before it was promoted.
 // changes are those of the log up to the applied index, oldest first.
 //
@@ -14,7 +14,7 @@ package failover
 // etcd TestVoteThatARestartForgets.
 //
 // A change that came before the log's beginning is not seen.
-func UnsureVote(self uint64, changes []PlacedChange) (unsure bool) {
+func voteMayNotCount(self uint64, changes []PlacedChange) (unsure bool) {
 	is, moved := unheard, false
 	for _, c := range changes {
 		if c.ID != self {

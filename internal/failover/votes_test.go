@@ -40,7 +40,7 @@ func TestVoteUnsure(t *testing.T) {
 		{"an update that etcd rejected, before it was there", []ConfChange{update(idA), learner(idA), promote(idA)}, false},
 		{"another one", []ConfChange{learner(idB), update(idB), promote(idB), learner(idA), promote(idA)}, false},
 	} {
-		got := UnsureVote(idA, placed(30, 4, c.changes...))
+		got := voteMayNotCount(idA, placed(30, 4, c.changes...))
 		if got != c.want {
 			t.Errorf("%s: %t, want %t", c.name, got, c.want)
 		}
@@ -50,7 +50,7 @@ func TestVoteUnsure(t *testing.T) {
 		if _, why := Eligible(r, d, 0); why != None {
 			t.Errorf("the base: %v", why)
 		}
-		d.Unsure = true
+		d.VoteMayNotCount = true
 		if g, why := Eligible(r, d, 0); g != NoGround || why != VoteUnsure {
 			t.Errorf("unsure: %v, %v", g, why)
 		}
@@ -63,7 +63,7 @@ func TestVoteUnsure(t *testing.T) {
 // Rules: P18.
 func TestForcedWithAnUnsureVote(t *testing.T) {
 	d := baseData()
-	d.Unsure = true
+	d.VoteMayNotCount = true
 	forcedUnderNewID(t, d)
 }
 
@@ -74,11 +74,11 @@ func TestForcedLearner(t *testing.T) {
 	members := []ConfMember{{ID: idA, Learner: true, PeerURLs: []string{url(idA)}}, {ID: idB, PeerURLs: []string{url(idB)}}}
 	for _, tail := range [][]ConfChange{nil, {{Kind: ChangePromote, ID: idA}}} {
 		d := baseData()
-		d.Confs = FoldSite(idA, []string{url(idA)}, members, nil, tail)
+		d.Confs = foldSite(idA, []string{url(idA)}, members, nil, tail)
 		forcedUnderNewID(t, d)
 	}
 	d := baseData() // the only voter in the end: etcd could not remove it first
-	d.Confs = FoldSite(idA, []string{url(idA)}, members, nil,
+	d.Confs = foldSite(idA, []string{url(idA)}, members, nil,
 		[]ConfChange{{Kind: ChangePromote, ID: idA}, {Kind: ChangeRemove, ID: idB}})
 	if got := ForcedClaim(baseRecord(), d, 99, Stamp{}); got.Survivor.ID != idA {
 		t.Errorf("the only voter goes on as %x", got.Survivor.ID)
@@ -93,11 +93,11 @@ func forcedUnderNewID(t *testing.T, d Data) {
 	}
 	claim := ForcedClaim(order, d, 99, Stamp{Nonce: "claim"})
 	got := Surgery(d, claim)
-	want := Action{Kind: Append, Term: claim.Fork.Term, Forced: true, ID: 99, Remove: [MaxRemove]uint64{idA, idB}, Twins: 1}
+	want := Action{Kind: Append, Term: claim.Fork.Term, Forced: true, ID: 99, Remove: [MaxRemove]uint64{idA, idB}, FormerIDs: 1}
 	if got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}
-	d.Homeless = true
+	d.OwnURLsUnknown = true
 	if _, why := Eligible(order, d, 0); why != URLsUnknown {
 		t.Errorf("without its URLs: %v", why)
 	}

@@ -389,7 +389,7 @@ func (w *world) write(n int) string {
 
 func (s *site) obs() Obs {
 	w, e := s.w, &s.etcd
-	o := Obs{Start: e.start, Version: e.version, Member: e.id, Cluster: clusterID, Other: s.other().etcd.id, Theirs: s.other().etcd.version, Store: s.trust, Blank: s.blank, Untried: s.untried == e.start}
+	o := Obs{Start: e.start, Version: e.version, Member: e.id, Cluster: clusterID, Other: s.other().etcd.id, OtherVersion: s.other().etcd.version, Store: s.trust, Blank: s.blank, Untried: s.untried == e.start}
 	o.Silent(EtcdAway)
 	o.Holds(e.token(e.commit))
 	o.Peer = w.link && s.other().alive()
@@ -433,7 +433,7 @@ func (s *site) data(asked uint64) Data {
 		d.First = uint64(e.from + 1)
 	}
 	if asked > 0 && asked <= uint64(len(e.log)) {
-		d.Asked = e.log[asked-1].term
+		d.TermAtIndex = e.log[asked-1].term
 	}
 	var changes []PlacedChange
 	for i, x := range e.log {

@@ -37,8 +37,8 @@ var (
 	ErrUnknown = errors.New("the outcome is not known")
 )
 
-// Sight is what one client URL said.
-type Sight struct {
+// Answer is what one client URL said.
+type Answer struct {
 	URL     string
 	Member  uint64 // its member ID; zero if it did not answer
 	Cluster uint64
@@ -53,19 +53,19 @@ type Sight struct {
 	Err     error            // it did not answer
 }
 
-// See asks each URL, all at the same time.
-func See(ctx context.Context, d *etcdapi.Dialer, urls []string) []Sight {
-	sights := make([]Sight, len(urls))
+// Survey asks each URL, all at the same time.
+func Survey(ctx context.Context, d *etcdapi.Dialer, urls []string) []Answer {
+	sights := make([]Answer, len(urls))
 	var g sync.WaitGroup
 	for i, url := range urls {
-		g.Go(func() { sights[i] = see(ctx, d, url) })
+		g.Go(func() { sights[i] = ask(ctx, d, url) })
 	}
 	g.Wait()
 	return sights
 }
 
-func see(ctx context.Context, d *etcdapi.Dialer, url string) Sight {
-	s := Sight{URL: url}
+func ask(ctx context.Context, d *etcdapi.Dialer, url string) Answer {
+	s := Answer{URL: url}
 	c, err := d.Client(url)
 	if err != nil {
 		s.Err = err
@@ -113,14 +113,14 @@ type Case struct {
 	EndIs   string           // what End is
 	EndAt   time.Time        // nothing up to End is newer; zero: not known
 	Ordered bool             // the record holds this very order already
-	Sights  []Sight
+	Sights  []Answer
 	Unseen  bool // nobody who answered knows the member: only its ID was given
 }
 
-// Consider finds the member that want names, by name or by ID in hexadecimal, and judges it.
+// Plan finds the member that want names, by name or by ID in hexadecimal, and judges it.
 //
 // Errors: ErrMember, ErrPaused.
-func Consider(rec arbiter.Record, v arbiter.Version, sights []Sight, local Local, want string) (Case, error) {
+func Plan(rec arbiter.Record, v arbiter.Version, sights []Answer, local Local, want string) (Case, error) {
 	c := Case{Record: rec, Version: v, Sights: sights}
 	for _, s := range sights {
 		if s.Member != 0 && s.Cluster != rec.ClusterID {
@@ -158,7 +158,7 @@ func printName(m arbiter.Member) string {
 
 // find resolves a name or an ID. What a member says of itself comes before what others say of it: after a return a site's
 // member has a new ID, and an old list may not know it.
-func find(rec arbiter.Record, sights []Sight, local Local, want string) (m arbiter.Member, unseen bool, err error) {
+func find(rec arbiter.Record, sights []Answer, local Local, want string) (m arbiter.Member, unseen bool, err error) {
 	own, told := map[uint64]string{}, map[uint64]string{}
 	if local.Member != 0 {
 		own[local.Member] = local.Name

@@ -22,7 +22,7 @@ func stored(t *testing.T, r arbiter.Record) (*arbitertest.Memory, *arbitertest.C
 	if err != nil {
 		t.Fatal(err)
 	}
-	cs, err := Consider(r, v, nil, Local{Dir: "d", Member: idB, Cluster: cluster, Name: "b", Last: arbiter.Position{Index: 60, Term: 3}}, "b")
+	cs, err := Plan(r, v, nil, Local{Dir: "d", Member: idB, Cluster: cluster, Name: "b", Last: arbiter.Position{Index: 60, Term: 3}}, "b")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +116,7 @@ func TestOrder(t *testing.T) {
 	if p, err := Look(t.Context(), c, got); err != nil || p.Taken || p.Leads || p.Another || p.Void {
 		t.Errorf("%+v %v", p, err)
 	}
-	if again, err := Consider(r, cs.Version, nil, Local{}, arbiter.FormatID(idB)); err != nil || !again.Ordered {
+	if again, err := Plan(r, cs.Version, nil, Local{}, arbiter.FormatID(idB)); err != nil || !again.Ordered {
 		t.Errorf("considered again: %+v %v", again, err)
 	}
 }

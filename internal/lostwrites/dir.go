@@ -17,6 +17,7 @@ import (
 
 	"twok/internal/failover"
 	"twok/internal/member"
+	"twok/internal/pairtoken"
 	"twok/walsurgery"
 )
 
@@ -130,14 +131,14 @@ func (d *dir) readDatabase() error {
 		return err
 	}
 	for _, r := range d.revs {
-		if r.key != member.TokenKey || r.tomb {
+		if r.key != pairtoken.Key || r.tomb {
 			continue
 		}
 		v, err := r.value.Bytes()
 		if err != nil {
 			return err
 		}
-		if tok, _, err := member.DecodeToken(v); err == nil {
+		if tok, _, err := pairtoken.Decode(v); err == nil {
 			d.token, d.tokenFound = tok, r.main
 		}
 	}

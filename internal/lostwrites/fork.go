@@ -9,6 +9,7 @@ import (
 	"twok/arbiter"
 	"twok/internal/failover"
 	"twok/internal/member"
+	"twok/internal/pairtoken"
 	"twok/walsurgery"
 )
 
@@ -86,7 +87,7 @@ func (d *dir) operated() uint64 {
 }
 
 func writesToken(data []byte, tok failover.Token) bool {
-	if !bytes.Contains(data, []byte(member.TokenKey)) {
+	if !bytes.Contains(data, []byte(pairtoken.Key)) {
 		return false
 	}
 	r, err := member.DecodeRequest(data)
@@ -94,8 +95,8 @@ func writesToken(data []byte, tok failover.Token) bool {
 		return false
 	}
 	for _, p := range writesOf(r).puts {
-		if string(p.Key) == member.TokenKey {
-			t, _, err := member.DecodeToken(p.Value)
+		if string(p.Key) == pairtoken.Key {
+			t, _, err := pairtoken.Decode(p.Value)
 			return err == nil && t.RecordID == tok.RecordID && t.Generation == tok.Generation
 		}
 	}

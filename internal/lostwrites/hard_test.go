@@ -17,7 +17,7 @@ import (
 
 	"twok/arbiter"
 	"twok/internal/failover"
-	"twok/internal/member"
+	"twok/internal/pairtoken"
 	"twok/testing/lab"
 	"twok/walsurgery"
 )
@@ -31,9 +31,9 @@ func (p *pair) token(generation uint64) int64 {
 	tok := failover.Token{Present: true, RecordID: recordID, Generation: generation,
 		Cluster: st.Header.ClusterId,
 		Members: [2]uint64{min(a, b), max(a, b)}, Term: st.RaftTerm}
-	v, err := member.EncodeToken(tok, arbiter.NewNonce())
+	v, err := pairtoken.Encode(tok, arbiter.NewNonce())
 	p.Must(err)
-	r, err := p.Client("a").Put(p.Within(), member.TokenKey, string(v))
+	r, err := p.Client("a").Put(p.Within(), pairtoken.Key, string(v))
 	p.Must(err)
 	return r.Header.Revision
 }

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
-	"twok/internal/member"
-	"twok/rejoin"
+	"twok/internal/etcdapi"
+	"twok/internal/pairtoken"
 	"twok/walsurgery"
 )
 
@@ -249,7 +249,7 @@ func (l *Listing) summarize() {
 
 // internal: twok's token and nudges.
 func internal(key []byte) bool {
-	return string(key) == member.TokenKey || string(key) == rejoin.NudgeKey
+	return string(key) == pairtoken.Key || string(key) == etcdapi.NudgeKey
 }
 
 // before is a key's state before a revision that is not compacted.

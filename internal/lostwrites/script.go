@@ -142,7 +142,7 @@ func (l *Listing) line(b *bufio.Writer, k *Key, leases map[int64]string, overwri
 		}[k.Status]
 		p("#   at the endpoints: %s: %s", now, word)
 	}
-	op := "del -- " + Quote(k.Key)
+	op := "del -- " + quote(k.Key)
 	if k.Lost.Exists {
 		v, err := k.Lost.Value.Bytes()
 		if err != nil {
@@ -159,9 +159,9 @@ func (l *Listing) line(b *bufio.Writer, k *Key, leases map[int64]string, overwri
 					uint64(k.Lost.Lease))
 			}
 		}
-		op = "put " + lease + "-- " + Quote(k.Key) + " " + Quote(v)
+		op = "put " + lease + "-- " + quote(k.Key) + " " + quote(v)
 	}
-	line := fmt.Sprintf("write 'mod(%s) %s' '%s'", Quote(k.Key), l.guard(k), op)
+	line := fmt.Sprintf("write 'mod(%s) %s' '%s'", quote(k.Key), l.guard(k), op)
 	switch {
 	case k.Internal:
 		p("#   twok's own, not replayed")
@@ -214,9 +214,9 @@ func Show(b []byte, n int) string {
 	return fmt.Sprintf("%s… (%d bytes)", strconv.Quote(string(b[:n])), len(b))
 }
 
-// Quote writes bytes as a Go string within double quotes that holds no quote, backslash but its
+// quote writes bytes as a Go string within double quotes that holds no quote, backslash but its
 // own, or character beyond printable ASCII: it may stand within single quotes of a shell.
-func Quote(b []byte) string {
+func quote(b []byte) string {
 	var s strings.Builder
 	s.Grow(len(b) + 2)
 	s.WriteByte('"')

@@ -16,7 +16,7 @@ func TestQuote(t *testing.T) {
 		all = append(all, byte(i))
 	}
 	for _, b := range [][]byte{all, nil, []byte("ü"), []byte("a b")} {
-		q := Quote(b)
+		q := quote(b)
 		if got, err := strconv.Unquote(q); err != nil || got != string(b) {
 			t.Errorf("%q: %q, %v", b, got, err)
 		}

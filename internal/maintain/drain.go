@@ -9,7 +9,6 @@ import (
 	"twok/internal/etcdapi"
 	"twok/internal/failover"
 	"twok/internal/force"
-	"twok/rejoin"
 )
 
 // ErrRefused: the other member could not go on alone. Nothing was changed.
@@ -19,7 +18,7 @@ var ErrRefused = errors.New("not drained")
 const maxLag = 1000
 
 // Clients lists the client URLs of all members that these sights know.
-func Clients(sights []force.Sight) (urls []string) {
+func Clients(sights []force.Answer) (urls []string) {
 	for _, s := range sights {
 		if len(s.Members) == 0 {
 			continue
@@ -35,7 +34,7 @@ func Clients(sights []force.Sight) (urls []string) {
 // Judge says why a member cannot be drained now. The agent of the other one looks again, at more.
 //
 // Errors: ErrRefused.
-func Judge(rec arbiter.Record, sights []force.Sight, leaving uint64) error {
+func Judge(rec arbiter.Record, sights []force.Answer, leaving uint64) error {
 	refuse := func(format string, args ...any) error {
 		return fmt.Errorf("%w: %s", ErrRefused, fmt.Sprintf(format, args...))
 	}
@@ -67,7 +66,7 @@ func Tell(ctx context.Context, d *etcdapi.Dialer, urls []string) error {
 	if err != nil {
 		return err
 	}
-	_, err = c.Put(ctx, rejoin.NudgeKey, rejoin.Changed+arbiter.NewNonce())
+	_, err = c.Put(ctx, etcdapi.NudgeKey, etcdapi.RecordChanged+arbiter.NewNonce())
 	return errors.Join(err, c.Close())
 }
 

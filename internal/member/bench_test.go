@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"twok/internal/failover"
+	"twok/internal/pairtoken"
 	"twok/walsurgery"
 )
 
@@ -56,7 +57,7 @@ func bigDirectory(tb testing.TB, n, at int, value []byte) string {
 			for i := lo; i < lo+10_000 && i <= n; i++ {
 				key, v := fmt.Sprintf("/registry/pods/default/pod-%06d", i), bytes.Repeat([]byte("v"), 200)
 				if i == at {
-					key, v = TokenKey, value
+					key, v = pairtoken.Key, value
 				}
 				rev := append(append(binary.BigEndian.AppendUint64(nil, uint64(i)), '_'), make([]byte, 8)...)
 				kv, err := proto.Marshal(&mvccpb.KeyValue{Key: []byte(key), Value: v, CreateRevision: int64(i), ModRevision: int64(i), Version: 1})
@@ -88,7 +89,7 @@ func BenchmarkRead(b *testing.B) {
 	}{{"token oldest", 1}, {"token newest", n}} {
 		b.Run(c.name, func(b *testing.B) {
 			dir := bigDirectory(b, n, c.at, encode(b, tok, "n"))
-			lock, err := TryLock(dir)
+			lock, err := tryLock(dir)
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -100,7 +101,7 @@ func BenchmarkRead(b *testing.B) {
 			defer log.Close()
 			for b.Loop() {
 				d, err := Read(lock, log, 7)
-				if err != nil || d.Token != tok || d.Asked != 2 {
+				if err != nil || d.Token != tok || d.TermAtIndex != 2 {
 					b.Fatalf("%+v, %v", d, err)
 				}
 			}

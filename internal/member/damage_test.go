@@ -17,6 +17,7 @@ import (
 
 	"twok/internal/etcdapi"
 	"twok/internal/failover"
+	"twok/internal/pairtoken"
 	"twok/walsurgery"
 )
 
@@ -201,11 +202,11 @@ func TestWrongDatabase(t *testing.T) {
 		{"a key that is no revision", put([]byte("\x00junk"), nil), unreadable},
 		{"the newest key is no revision", put([]byte("zzz"), nil), unreadable},
 		{"a newer token, unreadable", put(revision(1<<40), append(bytes.Clone(keyPrefix), 0x2a, 0x7f)), unreadable},
-		{"a newer token, key not first", put(revision(1<<40), append(kv(&mvccpb.KeyValue{Value: []byte("x")}), kv(&mvccpb.KeyValue{Key: []byte(TokenKey)})...)),
+		{"a newer token, key not first", put(revision(1<<40), append(kv(&mvccpb.KeyValue{Value: []byte("x")}), kv(&mvccpb.KeyValue{Key: []byte(pairtoken.Key)})...)),
 			func(d failover.Data, err error) bool {
-				return d.Problem == failover.None && d.Token.Bad && errors.Is(err, ErrTokenBad)
+				return d.Problem == failover.None && d.Token.Bad && errors.Is(err, pairtoken.ErrBad)
 			}},
-		{"a newer tombstone", put(append(revision(1<<40), 't'), kv(&mvccpb.KeyValue{Key: []byte(TokenKey)})),
+		{"a newer tombstone", put(append(revision(1<<40), 't'), kv(&mvccpb.KeyValue{Key: []byte(pairtoken.Key)})),
 			func(d failover.Data, err error) bool { return err == nil && !d.Token.Present && !d.Token.Bad }},
 	} {
 		path := filepath.Join(t.TempDir(), "db")
@@ -272,7 +273,7 @@ func TestReadLosesTheLock(t *testing.T) {
 		}
 	}
 	var thief *os.File
-	lost("stolen", ErrLost, func(l *Lock) {
+	lost("stolen", errLost, func(l *Lock) {
 		p.Must(unix.Flock(l.fd, unix.LOCK_UN))
 		thief = flockOther(t, dir, unix.LOCK_EX)
 	})
@@ -283,7 +284,7 @@ func TestReadLosesTheLock(t *testing.T) {
 		p.Must(os.WriteFile(DBPath(dir)+".new", whole, 0o600))
 		p.Must(os.Rename(DBPath(dir)+".new", DBPath(dir)))
 	})
-	lost("released", ErrReleased, func(l *Lock) { p.Must(l.Release()) })
+	lost("released", errReleased, func(l *Lock) { p.Must(l.Release()) })
 }
 
 // An entry that was whole when the WAL was opened and is not when it is read again.

@@ -17,11 +17,12 @@ import (
 	"twok/arbiter"
 	"twok/internal/etcdapi"
 	"twok/internal/failover"
+	"twok/internal/pairtoken"
 )
 
 var (
-	// ErrLockLost: the lock of the database was not ours all the time (ErrLost,
-	// ErrReplaced or ErrReleased say how). What was read is worth nothing. Remedy: take the locks anew.
+	// ErrLockLost: the lock of the database was not ours all the time (errLost,
+	// ErrReplaced or errReleased say how). What was read is worth nothing. Remedy: take the locks anew.
 	ErrLockLost = errors.New("the data directory's lock was lost while reading")
 	// ErrDatabase: the database is damaged, or not one of etcd 3.5 to 3.7.
 	ErrDatabase = errors.New("the database is damaged: return this member from the other one")
@@ -48,7 +49,7 @@ type database struct {
 	newest int64
 }
 
-// appliedToken is the newest revision of TokenKey.
+// appliedToken is the newest revision of pairtoken.Key.
 type appliedToken struct {
 	found bool // there is one and it is no tombstone
 	value []byte
@@ -88,7 +89,7 @@ func readDatabase(lock *Lock) (database, error) {
 }
 
 func lockLost(err error) bool {
-	return errors.Is(err, ErrLost) || errors.Is(err, ErrReplaced) || errors.Is(err, ErrReleased)
+	return errors.Is(err, errLost) || errors.Is(err, ErrReplaced) || errors.Is(err, errReleased)
 }
 
 // guardDatabase turns what bbolt does on damaged metadata into an error: it panics, or
@@ -168,9 +169,9 @@ const (
 	markedLen   = revisionLen + 1 // and 't': a tombstone
 )
 
-// keyPrefix begins every mvccpb.KeyValue of TokenKey: field 1, length, key. etcd's
+// keyPrefix begins every mvccpb.KeyValue of pairtoken.Key: field 1, length, key. etcd's
 // marshallers, gogo's and Google's, write fields in the order of their numbers.
-var keyPrefix = protowire.AppendString(protowire.AppendTag(nil, 1, protowire.BytesType), TokenKey)
+var keyPrefix = protowire.AppendString(protowire.AppendTag(nil, 1, protowire.BytesType), pairtoken.Key)
 
 // findToken scans from the newest revision backwards and compares only the key.
 func (db *database) findToken(t *tree) error {
@@ -207,8 +208,8 @@ func (db *database) findToken(t *tree) error {
 			return true, nil
 		}
 		var kv mvccpb.KeyValue
-		if err := proto.Unmarshal(v, &kv); err != nil || string(kv.Key) != TokenKey {
-			return false, fmt.Errorf("revision %x of %s does not decode: %v", k, TokenKey, err)
+		if err := proto.Unmarshal(v, &kv); err != nil || string(kv.Key) != pairtoken.Key {
+			return false, fmt.Errorf("revision %x of %s does not decode: %v", k, pairtoken.Key, err)
 		}
 		db.token = appliedToken{found: true, value: bytes.Clone(kv.Value), lease: kv.Lease, main: int64(binary.BigEndian.Uint64(k))}
 		return true, nil
@@ -218,7 +219,7 @@ func (db *database) findToken(t *tree) error {
 // isTokenKey decides where the key is not the first field, as no etcd writes it.
 func isTokenKey(v []byte) bool {
 	var kv mvccpb.KeyValue
-	return proto.Unmarshal(v, &kv) == nil && string(kv.Key) == TokenKey
+	return proto.Unmarshal(v, &kv) == nil && string(kv.Key) == pairtoken.Key
 }
 
 // decoded is the token as the rules see it; EntryTerm is not looked for.
@@ -226,13 +227,13 @@ func (t appliedToken) decoded() (failover.Token, error) {
 	if !t.found {
 		return failover.Token{}, nil
 	}
-	tok, _, err := DecodeToken(t.value)
+	tok, _, err := pairtoken.Decode(t.value)
 	if err != nil {
 		return failover.Token{Present: true, Bad: true}, err
 	}
 	if t.lease != 0 {
 		tok.Bad = true
-		return tok, fmt.Errorf("%s is bound to lease %x: %w", TokenKey, t.lease, ErrTokenBad)
+		return tok, fmt.Errorf("%s is bound to lease %x: %w", pairtoken.Key, t.lease, pairtoken.ErrBad)
 	}
 	return tok, nil
 }

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"twok/internal/failover"
+	"twok/internal/pairtoken"
 	"twok/testing/lab"
 )
 
@@ -72,7 +73,7 @@ func TestTokenReadingAgainstEtcd(t *testing.T) {
 				t.Fatal(d.Problem, rerr)
 			}
 			p.Start()
-			r, err := p.as("root").Get(lab.Context(p.t), TokenKey)
+			r, err := p.as("root").Get(lab.Context(p.t), pairtoken.Key)
 			p.must(err)
 			var value string
 			var lease int64
@@ -86,7 +87,7 @@ func TestTokenReadingAgainstEtcd(t *testing.T) {
 			if d.Tail != (failover.Tail{}) {
 				spoke++
 			}
-			got, _, terr := DecodeToken([]byte(value))
+			got, _, terr := pairtoken.Decode([]byte(value))
 			plain := len(r.Kvs) > 0 && terr == nil && lease == 0
 			switch {
 			case same && d.Token.Bad == (plain || len(r.Kvs) == 0):
@@ -125,7 +126,7 @@ func (p alone) oneByOne(tok failover.Token) {
 	_, err := pb.NewLeaseClient(c.ActiveConnection()).LeaseGrant(ctx, &pb.LeaseGrantRequest{ID: int64(lease), TTL: 600})
 	p.must(err)
 	state := func() string {
-		g, err := c.Get(ctx, TokenKey)
+		g, err := c.Get(ctx, pairtoken.Key)
 		p.must(err)
 		return fmt.Sprint(g.Kvs)
 	}
@@ -151,7 +152,7 @@ func (p alone) oneByOne(tok failover.Token) {
 				continue
 			}
 			touched := false
-			w := walker{key: []byte(TokenKey), put: func(*pb.PutRequest) { touched = true }, remove: func() { touched = true }}
+			w := walker{key: []byte(pairtoken.Key), put: func(*pb.PutRequest) { touched = true }, remove: func() { touched = true }}
 			if err := w.data(e.Data); err != nil || ch && !touched {
 				p.t.Errorf("entry %d changed the token and was not seen to: %v\n%q", e.Index, err, e.Data)
 			}
@@ -192,7 +193,7 @@ func (p alone) meddle(ctx context.Context, c *clientv3.Client, who, quiet int, t
 			c.Revoke(try, lease)
 		case n <= 2 && r.IntN(quiet) == 0:
 			pb.NewLeaseClient(c.ActiveConnection()).LeaseGrant(try, &pb.LeaseGrantRequest{ID: int64(lease), TTL: 600})
-			c.Do(try, clientv3.OpPut(TokenKey, "leased", clientv3.WithLease(lease)))
+			c.Do(try, clientv3.OpPut(pairtoken.Key, "leased", clientv3.WithLease(lease)))
 		case n == 3 && who == 0:
 			if g, err := c.Get(try, "k"); err == nil {
 				c.Compact(try, g.Header.Revision)
@@ -225,15 +226,15 @@ func (p alone) tokenOp(r *rand.Rand, who, quiet int, lease clientv3.LeaseID, tok
 	value := string(encode(p.t, tok, fmt.Sprintf("n-%d-%d", who, r.Uint32())))
 	switch r.IntN(12) {
 	case 0:
-		return clientv3.OpPut(TokenKey, "mine")
+		return clientv3.OpPut(pairtoken.Key, "mine")
 	case 1:
-		return clientv3.OpPut(TokenKey, value, clientv3.WithLease(lease))
+		return clientv3.OpPut(pairtoken.Key, value, clientv3.WithLease(lease))
 	case 2:
-		return clientv3.OpPut(TokenKey, value, clientv3.WithIgnoreLease())
+		return clientv3.OpPut(pairtoken.Key, value, clientv3.WithIgnoreLease())
 	case 3:
-		return clientv3.OpPut(TokenKey, "", clientv3.WithIgnoreValue())
+		return clientv3.OpPut(pairtoken.Key, "", clientv3.WithIgnoreValue())
 	case 4:
-		return clientv3.OpDelete(TokenKey)
+		return clientv3.OpDelete(pairtoken.Key)
 	case 5:
 		return clientv3.OpDelete("/twok/", clientv3.WithPrefix())
 	case 6:
@@ -241,15 +242,15 @@ func (p alone) tokenOp(r *rand.Rand, who, quiet int, lease clientv3.LeaseID, tok
 	case 7:
 		return clientv3.OpDelete("\x00", clientv3.WithRange("l"), clientv3.WithPrevKV())
 	}
-	return clientv3.OpPut(TokenKey, value)
+	return clientv3.OpPut(pairtoken.Key, value)
 }
 
 func tokenCmp(r *rand.Rand) clientv3.Cmp {
 	switch r.IntN(3) {
 	case 0:
-		return clientv3.Compare(clientv3.Version(TokenKey), ">", r.IntN(4))
+		return clientv3.Compare(clientv3.Version(pairtoken.Key), ">", r.IntN(4))
 	case 1:
-		return clientv3.Compare(clientv3.Value(TokenKey), "=", "mine")
+		return clientv3.Compare(clientv3.Value(pairtoken.Key), "=", "mine")
 	}
-	return clientv3.Compare(clientv3.LeaseValue(TokenKey), "=", 0)
+	return clientv3.Compare(clientv3.LeaseValue(pairtoken.Key), "=", 0)
 }

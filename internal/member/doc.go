@@ -29,7 +29,7 @@
 // Invariants:
 //
 //  1. A *Lock is handed out only while its descriptor holds LOCK_EX and is the file at
-//     the path. Otherwise the caller gets ErrReplaced, ErrHeld or ErrLost.
+//     the path. Otherwise the caller gets ErrReplaced, ErrHeld or errLost.
 //  2. Nothing in this package writes to, creates or truncates the database.
 //  3. No lock is granted unnoticed. A queued request that is abandoned ends at once: its
 //     descriptor number is pointed at an O_PATH file and its thread gets SIGURG; the
@@ -38,7 +38,7 @@
 //  4. Every descriptor is close-on-exec: no child of the agent inherits a lock. Release unlocks
 //     explicitly, so a child between fork and exec cannot prolong it.
 //  5. bbolt makes the lock shared while Lock.Backend is open (flock replaces the lock of the same
-//     open file). Its Close makes it exclusive again, or fails with ErrLost.
+//     open file). Its Close makes it exclusive again, or fails with errLost.
 //  6. Every wait ends with its context.
 //  7. One agent per data directory (P20): AgentLock. The file moves with the directory, so set
 //     aside <dataDir>/member, never the data directory itself.
@@ -56,9 +56,9 @@
 //     unlocks; a commit needs the lock and writes both (etcd 3.5.35, 3.6.16, 3.7.3: etcdserver/server.go apply
 //     and getTxPostLockInsideApplyHook, membership store, backend/batch_tx.go, BackendHooks).
 //     TestMembersMatchAppliedIndex shows it.
-//   - bbolt `key`: the newest revision of [TokenKey], by a scan from the newest revision
+//   - bbolt `key`: the newest revision of [pairtoken.Key], by a scan from the newest revision
 //     backwards that compares the key alone.
-//   - The entries after consistent_index: every operation on TokenKey and every configuration
+//   - The entries after consistent_index: every operation on pairtoken.Key and every configuration
 //     change, committed or not.
 //
 // Invariants, continued:

@@ -21,14 +21,14 @@ var (
 	// ErrReplaced: the lock was granted on a file that is no longer the database
 	// (online defrag, received snapshot). It was released. Remedy: start over with Queue.
 	ErrReplaced = errors.New("the database file was replaced while waiting for its lock")
-	// ErrLost: a lock that was ours is not any more. Remedy: abort, trust nothing
+	// errLost: a lock that was ours is not any more. Remedy: abort, trust nothing
 	// that was read since the last Verify, start over.
-	ErrLost = errors.New("the lock on the database was lost")
-	// ErrEmpty: the database has no bytes (etcd ended while it created it). It holds
+	errLost = errors.New("the lock on the database was lost")
+	// errEmpty: the database has no bytes (etcd ended while it created it). It holds
 	// nothing, and etcd can start on it.
-	ErrEmpty = errors.New("the database file is empty")
-	// ErrReleased: the Lock or Queued was used after its end.
-	ErrReleased = errors.New("the lock was released")
+	errEmpty = errors.New("the database file is empty")
+	// errReleased: the Lock or Queued was used after its end.
+	errReleased = errors.New("the lock was released")
 )
 
 // DBPath is the database of a data directory, the file whose flock etcd waits for.
@@ -45,9 +45,9 @@ type Lock struct {
 	backend  *Backend // open, or nil
 }
 
-// TryLock takes the lock without waiting. ErrHeld when somebody has it,
+// tryLock takes the lock without waiting. ErrHeld when somebody has it,
 // fs.ErrNotExist when there is no database, ErrReplaced as for Wait.
-func TryLock(dataDir string) (*Lock, error) {
+func tryLock(dataDir string) (*Lock, error) {
 	path := DBPath(dataDir)
 	fd, err := openDB(path)
 	if err != nil {
@@ -86,15 +86,15 @@ func (l *Lock) Inode() (dev, ino uint64) { return l.dev, l.ino }
 func (l *Lock) Path() string { return l.path }
 
 // Verify says whether the lock is still ours: the path names the locked inode
-// (else ErrReplaced) and LOCK_EX is granted to our descriptor at once (else ErrLost).
-// After ErrLost the lock is gone for good; Release only closes the descriptor. After
+// (else ErrReplaced) and LOCK_EX is granted to our descriptor at once (else errLost).
+// After errLost the lock is gone for good; Release only closes the descriptor. After
 // ErrReplaced the old file is still locked, which is expected of a caller that
 // replaced it itself.
 func (l *Lock) Verify() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.fd < 0 {
-		return fmt.Errorf("verify lock of %s: %w", l.path, ErrReleased)
+		return fmt.Errorf("verify lock of %s: %w", l.path, errReleased)
 	}
 	if l.backend != nil {
 		return fmt.Errorf("verify lock of %s: the backend is open, which makes the lock shared: close it first", l.path)
@@ -122,7 +122,7 @@ func (l *Lock) samePath() error {
 func (l *Lock) relock() error {
 	if err := flock(l.fd, unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		if errors.Is(err, unix.EWOULDBLOCK) {
-			err = ErrLost
+			err = errLost
 		}
 		return fmt.Errorf("lock %s: take it again: %w", l.path, err)
 	}
@@ -159,12 +159,12 @@ type Backend struct {
 // Backend opens the database read-only through a duplicate of the locked
 // descriptor: a second open would wait for our own lock for ever. Until Close the
 // lock is shared instead of exclusive, which keeps etcd out all the same. One at a time.
-// ErrLost: somebody got the lock in the moment of the conversion; abort.
+// errLost: somebody got the lock in the moment of the conversion; abort.
 func (l *Lock) Backend() (*Backend, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.fd < 0 {
-		return nil, fmt.Errorf("open %s under its lock: %w", l.path, ErrReleased)
+		return nil, fmt.Errorf("open %s under its lock: %w", l.path, errReleased)
 	}
 	if l.backend != nil {
 		return nil, fmt.Errorf("open %s under its lock: it is open already", l.path)
@@ -175,7 +175,7 @@ func (l *Lock) Backend() (*Backend, error) {
 	}
 	if st.Size == 0 {
 		// bbolt would try to initialise it.
-		return nil, fmt.Errorf("open %s under its lock: the file is empty: %w", l.path, ErrEmpty)
+		return nil, fmt.Errorf("open %s under its lock: the file is empty: %w", l.path, errEmpty)
 	}
 	db, err := bbolt.Open(l.path, 0, &bbolt.Options{
 		ReadOnly: true,
@@ -192,7 +192,7 @@ func (l *Lock) Backend() (*Backend, error) {
 	if err != nil {
 		if errors.Is(err, bolterrors.ErrTimeout) {
 			// LOCK_SH was refused, and with the attempt LOCK_EX was dropped.
-			err = ErrLost
+			err = errLost
 		}
 		err = fmt.Errorf("open %s under its lock: %w", l.path, err)
 		return nil, errors.Join(err, l.relock())
@@ -201,7 +201,7 @@ func (l *Lock) Backend() (*Backend, error) {
 	return l.backend, nil
 }
 
-// Close closes the database and makes the lock exclusive again. ErrLost: it was
+// Close closes the database and makes the lock exclusive again. errLost: it was
 // not ours in between, nothing that was read may be used. A second call, or one after
 // Release, does nothing.
 func (b *Backend) Close() error {
@@ -218,7 +218,7 @@ func (b *Backend) Close() error {
 }
 
 // View runs fn in one read transaction of the locked database. It fails with
-// ErrLost when the lock was lost meanwhile, whatever fn returned.
+// errLost when the lock was lost meanwhile, whatever fn returned.
 func (l *Lock) View(fn func(*bbolt.Tx) error) error {
 	b, err := l.Backend()
 	if err != nil {
@@ -250,7 +250,7 @@ const acquireRound = 500 * time.Millisecond
 var errAgain = errors.New("another process got the lock first")
 
 func acquireOnce(ctx context.Context, dataDir string, stop func(context.Context) error) (*Lock, error) {
-	q, err := Queue(dataDir)
+	q, err := queue(dataDir)
 	if err != nil {
 		return nil, err
 	}

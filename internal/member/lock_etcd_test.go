@@ -54,7 +54,7 @@ func TestEtcdWaits(t *testing.T) {
 		if _, err := c.Put(lab.Context(t), "k", "v"); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := TryLock(s.DataDir); !errors.Is(err, ErrHeld) {
+		if _, err := tryLock(s.DataDir); !errors.Is(err, ErrHeld) {
 			t.Fatalf("beside a running etcd: %v, want ErrHeld", err)
 		}
 		// Not SIGKILL: the first batch with the members may not be in the database yet.
@@ -114,7 +114,7 @@ func TestDefragReplaces(t *testing.T) {
 		s := lab.NewNode(t, minor)
 		s.Start()
 		c := s.Serving()
-		q, err := Queue(s.DataDir)
+		q, err := queue(s.DataDir)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -170,7 +170,7 @@ func TestQueueBeatsRestart(t *testing.T) {
 			return p.Running && !p.Waiting && p.Err == nil && p.StartID != old
 		}
 		lab.Until(t, "etcd has the lock", next)
-		q, err := Queue(s.DataDir)
+		q, err := queue(s.DataDir)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -62,7 +62,7 @@ func fakeDir(t *testing.T) string {
 
 func mustTry(t *testing.T, dir string) *Lock {
 	t.Helper()
-	l, err := TryLock(dir)
+	l, err := tryLock(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,7 +97,7 @@ func openFDs(t *testing.T) int {
 func TestTryLock(t *testing.T) {
 	dir := fakeDir(t)
 	l := mustTry(t, dir)
-	if _, err := TryLock(dir); !errors.Is(err, ErrHeld) {
+	if _, err := tryLock(dir); !errors.Is(err, ErrHeld) {
 		t.Fatalf("second lock: %v, want ErrHeld", err)
 	}
 	if err := l.Verify(); err != nil {
@@ -108,16 +108,16 @@ func TestTryLock(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := l.Verify(); !errors.Is(err, ErrReleased) {
+	if err := l.Verify(); !errors.Is(err, errReleased) {
 		t.Fatalf("verify after release: %v, want ErrReleased", err)
 	}
 	mustTry(t, dir)
 
 	empty := t.TempDir()
-	if _, err := TryLock(empty); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := tryLock(empty); !errors.Is(err, fs.ErrNotExist) {
 		t.Fatalf("no database: %v, want fs.ErrNotExist", err)
 	}
-	if _, err := Queue(empty); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := queue(empty); !errors.Is(err, fs.ErrNotExist) {
 		t.Fatalf("queue without a database: %v, want fs.ErrNotExist", err)
 	}
 	if _, err := os.Stat(filepath.Join(empty, "member")); !errors.Is(err, fs.ErrNotExist) {
@@ -129,7 +129,7 @@ func TestTryLock(t *testing.T) {
 func TestReplacedWhileWaiting(t *testing.T) {
 	dir := fakeDir(t)
 	held := mustTry(t, dir)
-	q, err := Queue(dir)
+	q, err := queue(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -172,7 +172,7 @@ func TestAbandon(t *testing.T) {
 	before := openFDs(t)
 	for i := range 200 {
 		began := time.Now()
-		q, err := Queue(dir)
+		q, err := queue(dir)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -187,7 +187,7 @@ func TestAbandon(t *testing.T) {
 		if _, err := q.Wait(ctx); !errors.Is(err, context.Canceled) {
 			t.Fatalf("wait: %v, want context.Canceled", err)
 		}
-		if _, err := q.Wait(lab.Context(t)); !errors.Is(err, ErrReleased) {
+		if _, err := q.Wait(lab.Context(t)); !errors.Is(err, errReleased) {
 			t.Fatalf("second wait: %v, want ErrReleased", err)
 		}
 		if n := lab.Blocked(t, DBPath(dir)); n != 0 {
@@ -213,11 +213,11 @@ func TestAbandonRace(t *testing.T) {
 	before := openFDs(t)
 	granted := 0
 	for i := range 500 {
-		held, err := TryLock(dir)
+		held, err := tryLock(dir)
 		if err != nil {
 			t.Fatalf("round %d: a lock was left over: %v", i, err)
 		}
-		q, err := Queue(dir)
+		q, err := queue(dir)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -254,7 +254,7 @@ func TestAbandonRace(t *testing.T) {
 func TestQueueSignalsAndClose(t *testing.T) {
 	dir := fakeDir(t)
 	held := mustTry(t, dir)
-	q, err := Queue(dir)
+	q, err := queue(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -272,7 +272,7 @@ func TestQueueSignalsAndClose(t *testing.T) {
 	}
 	held.Release()
 	<-q.Granted()
-	if _, err := TryLock(dir); !errors.Is(err, ErrHeld) {
+	if _, err := tryLock(dir); !errors.Is(err, ErrHeld) {
 		t.Fatalf("granted, yet not held: %v", err)
 	}
 	for range 2 {
@@ -308,7 +308,7 @@ func TestBackend(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := TryLock(dir); !errors.Is(err, ErrHeld) {
+		if _, err := tryLock(dir); !errors.Is(err, ErrHeld) {
 			t.Fatalf("with the backend open: %v, want ErrHeld", err)
 		}
 		if err := errors.Join(b.Close(), b.Close()); err != nil {
@@ -335,10 +335,10 @@ func TestBackend(t *testing.T) {
 		t.Fatal(err)
 	}
 	flockOther(t, dir, unix.LOCK_SH)
-	if err := b.Close(); !errors.Is(err, ErrLost) {
+	if err := b.Close(); !errors.Is(err, errLost) {
 		t.Fatalf("close: %v, want ErrLost", err)
 	}
-	if err := l.Verify(); !errors.Is(err, ErrLost) {
+	if err := l.Verify(); !errors.Is(err, errLost) {
 		t.Fatalf("verify: %v, want ErrLost", err)
 	}
 	if _, err := l.Backend(); err != nil {
@@ -357,13 +357,13 @@ func TestBackendOfLostLock(t *testing.T) {
 	l := mustTry(t, dir)
 	unix.Flock(l.fd, unix.LOCK_UN)
 	other := flockOther(t, dir, unix.LOCK_EX)
-	if _, err := l.Backend(); !errors.Is(err, ErrLost) {
+	if _, err := l.Backend(); !errors.Is(err, errLost) {
 		t.Fatalf("backend: %v, want ErrLost", err)
 	}
-	if err := l.View(func(*bbolt.Tx) error { t.Error("read without the lock"); return nil }); !errors.Is(err, ErrLost) {
+	if err := l.View(func(*bbolt.Tx) error { t.Error("read without the lock"); return nil }); !errors.Is(err, errLost) {
 		t.Fatalf("view: %v, want ErrLost", err)
 	}
-	if err := l.Verify(); !errors.Is(err, ErrLost) {
+	if err := l.Verify(); !errors.Is(err, errLost) {
 		t.Fatalf("verify: %v, want ErrLost", err)
 	}
 	if err := unix.Flock(int(other.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
@@ -376,7 +376,7 @@ func TestBackendOfLostLock(t *testing.T) {
 	}
 	other.Close()
 	l = mustTry(t, dir)
-	if _, err := l.Backend(); !errors.Is(err, ErrEmpty) {
+	if _, err := l.Backend(); !errors.Is(err, errEmpty) {
 		t.Fatalf("empty database: %v, want ErrEmpty", err)
 	}
 }

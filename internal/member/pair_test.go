@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"twok/internal/failover"
+	"twok/internal/pairtoken"
 	"twok/testing/lab"
 	"twok/walsurgery"
 )
@@ -130,7 +131,7 @@ func (p *pair) stop() {
 		p.flush()
 		p.kill()
 		for _, site := range lab.Sites {
-			lock, err := TryLock(p.Site(site).DataDir)
+			lock, err := tryLock(p.Site(site).DataDir)
 			p.Must(err)
 			db, err := readDatabase(lock)
 			p.Must(errors.Join(err, lock.Release()))
@@ -161,7 +162,7 @@ func (p *pair) encode(tok failover.Token) string {
 
 func (p *pair) put(value string) {
 	p.Helper()
-	_, err := p.Client(p.leader).Put(p.Within(), TokenKey, value)
+	_, err := p.Client(p.leader).Put(p.Within(), pairtoken.Key, value)
 	p.Must(err)
 }
 
@@ -184,7 +185,7 @@ func (p *pair) open(site string) (*Lock, *walsurgery.Log) {
 
 func open(t testing.TB, dir string) (*Lock, *walsurgery.Log) {
 	t.Helper()
-	lock, err := TryLock(dir)
+	lock, err := tryLock(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -260,7 +261,7 @@ func TestTailOfRealPair(t *testing.T) {
 		p.propose(
 			func(ctx context.Context, c *clientv3.Client) error {
 				_, err := c.Txn(ctx).If(clientv3.Compare(clientv3.Version("absent"), ">", 0)).
-					Else(clientv3.OpTxn(nil, []clientv3.Op{clientv3.OpPut(TokenKey, value)}, nil)).Commit()
+					Else(clientv3.OpTxn(nil, []clientv3.Op{clientv3.OpPut(pairtoken.Key, value)}, nil)).Commit()
 				return err
 			},
 			func(ctx context.Context, c *clientv3.Client) error {
@@ -276,7 +277,7 @@ func TestTailOfRealPair(t *testing.T) {
 		}
 		follower := lab.Other(p.leader)
 		d, _ = p.read(follower, d.Last.Index)
-		if d.Token != withEntry(tok) || d.Tail != (failover.Tail{}) || d.Asked != 0 || d.Confs.MaxOthers != 1 || d.Confs.Others != 1 || d.Confs.Other != p.other(follower) {
+		if d.Token != withEntry(tok) || d.Tail != (failover.Tail{}) || d.TermAtIndex != 0 || d.Confs.MaxOthers != 1 || d.Confs.Others != 1 || d.Confs.Other != p.other(follower) {
 			t.Errorf("follower: %+v", d)
 		}
 

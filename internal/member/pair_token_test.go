@@ -17,6 +17,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"twok/internal/failover"
+	"twok/internal/pairtoken"
 	"twok/testing/lab"
 	"twok/walsurgery"
 )
@@ -35,7 +36,7 @@ func TestTokenOfRealPair(t *testing.T) {
 			p.stop()
 			for _, site := range lab.Sites {
 				d, err := p.read(site, 1)
-				if d.Tail != (failover.Tail{}) || d.Asked != 1 || !check(d) || (err != nil) != d.Token.Bad {
+				if d.Tail != (failover.Tail{}) || d.TermAtIndex != 1 || !check(d) || (err != nil) != d.Token.Bad {
 					t.Errorf("%s, %s: %+v, %v", name, site, d, err)
 				}
 			}
@@ -48,13 +49,13 @@ func TestTokenOfRealPair(t *testing.T) {
 		bad := func(d failover.Data) bool { return d.Token.Present && d.Token.Bad }
 
 		step("neighbouring keys only", func(c *clientv3.Client) error {
-			return errors.Join(put(TokenKey+"x", "x")(c), put("/twok/pai", "x")(c), put("/twok", p.encode(p.token(1)))(c))
+			return errors.Join(put(pairtoken.Key+"x", "x")(c), put("/twok/pai", "x")(c), put("/twok", p.encode(p.token(1)))(c))
 		}, absent)
 
 		tok := p.token(1)
 		value := p.encode(tok)
 		step("a token below other writes", func(c *clientv3.Client) error {
-			err := put(TokenKey, value)(c)
+			err := put(pairtoken.Key, value)(c)
 			for range 20 {
 				err = errors.Join(err, put("k", "v")(c))
 			}
@@ -62,14 +63,14 @@ func TestTokenOfRealPair(t *testing.T) {
 		}, func(d failover.Data) bool { return d.Token == withEntry(tok) })
 
 		// The restart made a new term. The same value again: which entry is its own?
-		step("the same value in another term", put(TokenKey, value), func(d failover.Data) bool {
+		step("the same value in another term", put(pairtoken.Key, value), func(d failover.Data) bool {
 			tok.EntryTerm = d.Token.EntryTerm
 			return d.Token == tok && d.Token.EntryTerm > tok.Term
 		})
 
 		early := p.token(2)
 		early.Term += 100
-		step("a term that it was not written in", put(TokenKey, p.encode(early)), func(d failover.Data) bool {
+		step("a term that it was not written in", put(pairtoken.Key, p.encode(early)), func(d failover.Data) bool {
 			return d.Token.Generation == 2 && d.Token.Term == early.Term && d.Token.EntryTerm < early.Term && d.Token.EntryTerm != 0
 		})
 
@@ -79,16 +80,16 @@ func TestTokenOfRealPair(t *testing.T) {
 			if lease, err = c.Grant(ctx, 3600); err != nil {
 				return err
 			}
-			return put(TokenKey, p.encode(tok), clientv3.WithLease(lease.ID))(c)
+			return put(pairtoken.Key, p.encode(tok), clientv3.WithLease(lease.ID))(c)
 		}, bad)
 		step("a lease that is revoked", func(c *clientv3.Client) error { _, err := c.Revoke(ctx, lease.ID); return err }, absent)
-		step("another value", put(TokenKey, "mine"), bad)
+		step("another value", put(pairtoken.Key, "mine"), bad)
 		step("a tombstone", func(c *clientv3.Client) error { _, err := c.Delete(ctx, "/twok/", clientv3.WithPrefix()); return err }, absent)
 
 		tok = p.token(4)
 		var rev int64
 		step("a token, compacted up to it", func(c *clientv3.Client) error {
-			r, err := c.Put(ctx, TokenKey, p.encode(tok))
+			r, err := c.Put(ctx, pairtoken.Key, p.encode(tok))
 			if err != nil {
 				return err
 			}
@@ -135,12 +136,12 @@ func TestKilledUnderLoad(t *testing.T) {
 			wg.Go(func() {
 				for g := generation + 1; ctx.Err() == nil; g++ {
 					tok.Generation = g
-					b, err := EncodeToken(tok, fmt.Sprintf("r%d-%d", round, g))
+					b, err := pairtoken.Encode(tok, fmt.Sprintf("r%d-%d", round, g))
 					if err != nil {
 						t.Error(err)
 						return
 					}
-					if _, err := c.Put(ctx, TokenKey, string(b)); err != nil {
+					if _, err := c.Put(ctx, pairtoken.Key, string(b)); err != nil {
 						return
 					}
 					acked.Store(g)
@@ -200,7 +201,7 @@ func TestPeek(t *testing.T) {
 		if after := p.treeOf(dir); after != before {
 			t.Errorf("before:\n%s\nafter:\n%s", before, after)
 		}
-		if l, err := TryLock(dir); err != nil || l.Release() != nil {
+		if l, err := tryLock(dir); err != nil || l.Release() != nil {
 			t.Errorf("the lock was kept: %v", err)
 		}
 

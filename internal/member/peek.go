@@ -29,7 +29,7 @@ type Peek struct {
 // what could be read before it: the member's identity comes from the WAL and needs no lock.
 //
 // Errors: ErrHeld while etcd runs (or starts); fs.ErrNotExist without a database;
-// ErrDatabase; ErrEmpty (with it); walsurgery.ErrNoWAL without a WAL, and the other errors of
+// ErrDatabase; errEmpty (with it); walsurgery.ErrNoWAL without a WAL, and the other errors of
 // walsurgery.ReadMetadata. The lock is held for the moment of the reading: an etcd that
 // starts just then waits that long.
 func PeekDir(dataDir, walDir string) (Peek, error) {
@@ -42,7 +42,7 @@ func PeekDir(dataDir, walDir string) (Peek, error) {
 		return p, fmt.Errorf("peek into %s: %w", dataDir, err)
 	}
 	p.Member, p.Cluster = md.MemberID, md.ClusterID
-	lock, err := TryLock(dataDir)
+	lock, err := tryLock(dataDir)
 	if err != nil {
 		return p, fmt.Errorf("peek into %s: %w", dataDir, err)
 	}

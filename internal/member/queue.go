@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Queued is a request for the lock that sleeps in the kernel.
-type Queued struct {
+// queued is a request for the lock that sleeps in the kernel.
+type queued struct {
 	path    string
 	granted chan struct{} // closed when the flock call returned
 
@@ -28,11 +28,11 @@ type Queued struct {
 	closed bool // abandoned, or handed over by Wait
 }
 
-// Queue opens the database and starts to wait for its lock; it returns when the
+// queue opens the database and starts to wait for its lock; it returns when the
 // request sleeps in the kernel (or was granted), so that an etcd that ends after Queue
 // returned wakes this request before a restarted one can come. Stop etcd then, and Wait.
 // The caller must call Wait or Close. fs.ErrNotExist: there is no database.
-func Queue(dataDir string) (*Queued, error) {
+func queue(dataDir string) (*queued, error) {
 	path := DBPath(dataDir)
 	fd, err := openDB(path)
 	if err != nil {
@@ -44,7 +44,7 @@ func Queue(dataDir string) (*Queued, error) {
 		unix.Close(fd)
 		return nil, fmt.Errorf("lock %s: open a spare descriptor: %w", path, err)
 	}
-	q := &Queued{path: path, granted: make(chan struct{}), fd: fd, spare: spare}
+	q := &queued{path: path, granted: make(chan struct{}), fd: fd, spare: spare}
 	tids := make(chan int, 1)
 	go q.run(fd, tids)
 	q.sleeping(<-tids)
@@ -53,7 +53,7 @@ func Queue(dataDir string) (*Queued, error) {
 
 // run is the thread that sleeps. The number fd stays open until it is through, so
 // that no other file can get it.
-func (q *Queued) run(fd int, tids chan<- int) {
+func (q *queued) run(fd int, tids chan<- int) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	q.mu.Lock()
@@ -76,7 +76,7 @@ func (q *Queued) run(fd int, tids chan<- int) {
 }
 
 // sleeping returns when the thread is inside flock(2), or after 20 ms.
-func (q *Queued) sleeping(tid int) {
+func (q *queued) sleeping(tid int) {
 	name := fmt.Sprintf("/proc/self/task/%d/syscall", tid)
 	want := strconv.Itoa(unix.SYS_FLOCK) + " "
 	for end := time.Now().Add(20 * time.Millisecond); time.Now().Before(end); time.Sleep(50 * time.Microsecond) {
@@ -94,13 +94,13 @@ func (q *Queued) sleeping(tid int) {
 
 // Granted is closed when the request is through, by a grant or an error, which
 // Wait then returns without waiting.
-func (q *Queued) Granted() <-chan struct{} { return q.granted }
+func (q *queued) Granted() <-chan struct{} { return q.granted }
 
 // Wait returns the lock when it is granted on the file that the path still names.
 // ErrReplaced: it is another file now; the lock was released; start over with Queue. When ctx
 // ends first the request is abandoned: nothing is granted any more, and the error is
 // ctx's. Either way the Queued is used up.
-func (q *Queued) Wait(ctx context.Context) (*Lock, error) {
+func (q *queued) Wait(ctx context.Context) (*Lock, error) {
 	select {
 	case <-q.granted:
 	default:
@@ -114,7 +114,7 @@ func (q *Queued) Wait(ctx context.Context) (*Lock, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed {
-		return nil, fmt.Errorf("wait for the lock of %s: %w", q.path, ErrReleased)
+		return nil, fmt.Errorf("wait for the lock of %s: %w", q.path, errReleased)
 	}
 	q.closed = true
 	if q.err != nil {
@@ -130,7 +130,7 @@ func (q *Queued) Wait(ctx context.Context) (*Lock, error) {
 // Close abandons the request; a lock that was granted but not fetched by Wait is
 // released. It returns when the request is gone from the kernel, which takes some 10 µs; after an
 // error (2 s) a thread is left, but no lock will be. After Wait, or a second time, it does nothing.
-func (q *Queued) Close() error {
+func (q *queued) Close() error {
 	q.mu.Lock()
 	if q.closed {
 		q.mu.Unlock()
@@ -175,7 +175,7 @@ func (q *Queued) Close() error {
 }
 
 // closeFiles closes what is still open. q.mu is held.
-func (q *Queued) closeFiles() {
+func (q *queued) closeFiles() {
 	if q.fd >= 0 {
 		unix.Close(q.fd)
 		q.fd = -1

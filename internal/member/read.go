@@ -9,6 +9,7 @@ import (
 
 	"twok/internal/etcdapi"
 	"twok/internal/failover"
+	"twok/internal/pairtoken"
 	"twok/walsurgery"
 )
 
@@ -37,7 +38,7 @@ func Read(lock *Lock, log *walsurgery.Log, ask uint64, site ...string) (failover
 		Snap: sum.Snapshot.Index, First: sum.First.Index, Last: position(sum.Last.Index, sum.Last.Term),
 	}
 	if term, ok := log.Term(ask); ok {
-		d.Asked = term
+		d.TermAtIndex = term
 	}
 	db, err := readDatabase(lock)
 	// The path must name what was read: a member directory that was exchanged meanwhile
@@ -158,7 +159,7 @@ func tokenEntry(log *walsurgery.Log, db database, term uint64) (foundTerm, found
 // tokenEntryIn looks at the entries begin to end-1. The index is that of the first one found.
 func tokenEntryIn(log *walsurgery.Log, begin, end uint64, value []byte, term uint64) (found, index uint64, err error) {
 	carries := false
-	w := walker{key: []byte(TokenKey),
+	w := walker{key: []byte(pairtoken.Key),
 		put:    func(p *etcdserverpb.PutRequest) { carries = carries || bytes.Equal(p.Value, value) },
 		remove: func() {},
 	}

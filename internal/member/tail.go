@@ -12,10 +12,11 @@ import (
 
 	"twok/internal/etcdapi"
 	"twok/internal/failover"
+	"twok/internal/pairtoken"
 	"twok/walsurgery"
 )
 
-// tail collects what the entries after consistent_index do to TokenKey and to the
+// tail collects what the entries after consistent_index do to pairtoken.Key and to the
 // configuration (P4, P5). What etcd would do with them when it applies them is assumed
 // in the way that denies: every branch of a transaction runs, no permission is lacking.
 type tail struct {
@@ -51,7 +52,7 @@ func (t *tail) entry(e walsurgery.Entry) error {
 }
 
 func (t *tail) request(e walsurgery.Entry) {
-	w := walker{key: []byte(TokenKey),
+	w := walker{key: []byte(pairtoken.Key),
 		put: func(p *etcdserverpb.PutRequest) {
 			t.ops.Writes = true
 			if err := t.put(p); err != nil {
@@ -73,7 +74,7 @@ func (t *tail) bad(index uint64, err error) {
 }
 
 func (t *tail) put(p *etcdserverpb.PutRequest) error {
-	tok, _, err := DecodeToken(p.Value)
+	tok, _, err := pairtoken.Decode(p.Value)
 	switch {
 	case p.Lease != 0 || p.IgnoreLease:
 		return errors.New("a write with a lease")

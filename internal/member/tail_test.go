@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"twok/internal/failover"
+	"twok/internal/pairtoken"
 	"twok/walsurgery"
 )
 
@@ -48,7 +49,7 @@ func TestTailOperations(t *testing.T) {
 	higher := tok
 	higher.Generation = 9
 	put := func(v []byte) *pb.InternalRaftRequest {
-		return &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte(TokenKey), Value: v}}
+		return &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte(pairtoken.Key), Value: v}}
 	}
 	del := func(key, end string) *pb.InternalRaftRequest {
 		return &pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: []byte(key), RangeEnd: []byte(end)}}
@@ -82,25 +83,25 @@ func TestTailOperations(t *testing.T) {
 		{"lease", []*pb.InternalRaftRequest{lease}, badWrite},
 		{"ignore lease", []*pb.InternalRaftRequest{ignoreLease}, badWrite},
 		{"ignore value", []*pb.InternalRaftRequest{ignoreValue}, badWrite},
-		{"another key", []*pb.InternalRaftRequest{{Put: &pb.PutRequest{Key: []byte(TokenKey + "x"), Value: []byte("x"), Lease: 5}}}, none},
-		{"delete", []*pb.InternalRaftRequest{del(TokenKey, "")}, bad},
-		{"delete another", []*pb.InternalRaftRequest{del("/twok", ""), del(TokenKey+"\x00", "\x00"), del("/", TokenKey), del(TokenKey, TokenKey)}, none},
+		{"another key", []*pb.InternalRaftRequest{{Put: &pb.PutRequest{Key: []byte(pairtoken.Key + "x"), Value: []byte("x"), Lease: 5}}}, none},
+		{"delete", []*pb.InternalRaftRequest{del(pairtoken.Key, "")}, bad},
+		{"delete another", []*pb.InternalRaftRequest{del("/twok", ""), del(pairtoken.Key+"\x00", "\x00"), del("/", pairtoken.Key), del(pairtoken.Key, pairtoken.Key)}, none},
 		{"delete prefix", []*pb.InternalRaftRequest{del("/twok/", "/twok0")}, bad},
-		{"delete to just above", []*pb.InternalRaftRequest{del("/", TokenKey+"\x00")}, bad},
-		{"delete from the key on", []*pb.InternalRaftRequest{del(TokenKey, "\x00")}, bad},
+		{"delete to just above", []*pb.InternalRaftRequest{del("/", pairtoken.Key+"\x00")}, bad},
+		{"delete from the key on", []*pb.InternalRaftRequest{del(pairtoken.Key, "\x00")}, bad},
 		{"delete all", []*pb.InternalRaftRequest{del("\x00", "\x00")}, bad},
 		{"empty range", []*pb.InternalRaftRequest{del("/z", "/a")}, none},
-		{"txn, success", []*pb.InternalRaftRequest{txn([]*pb.RequestOp{putOp("k", nil), putOp(TokenKey, value)}, nil)}, good},
-		{"txn, failure", []*pb.InternalRaftRequest{txn(nil, []*pb.RequestOp{putOp(TokenKey, value)})}, good},
+		{"txn, success", []*pb.InternalRaftRequest{txn([]*pb.RequestOp{putOp("k", nil), putOp(pairtoken.Key, value)}, nil)}, good},
+		{"txn, failure", []*pb.InternalRaftRequest{txn(nil, []*pb.RequestOp{putOp(pairtoken.Key, value)})}, good},
 		{"txn, delete", []*pb.InternalRaftRequest{txn([]*pb.RequestOp{delOp("/a", "/z")}, nil)}, bad},
 		{"txn in txn", []*pb.InternalRaftRequest{txn([]*pb.RequestOp{txnOp(&pb.TxnRequest{Failure: []*pb.RequestOp{
-			txnOp(&pb.TxnRequest{Success: []*pb.RequestOp{putOp(TokenKey, value)}})}})}, nil)}, good},
-		{"txn, both branches", []*pb.InternalRaftRequest{txn([]*pb.RequestOp{putOp(TokenKey, value)}, []*pb.RequestOp{delOp(TokenKey, "")})},
+			txnOp(&pb.TxnRequest{Success: []*pb.RequestOp{putOp(pairtoken.Key, value)}})}})}, nil)}, good},
+		{"txn, both branches", []*pb.InternalRaftRequest{txn([]*pb.RequestOp{putOp(pairtoken.Key, value)}, []*pb.RequestOp{delOp(pairtoken.Key, "")})},
 			failover.Tail{Writes: true, Bad: true, RecordID: tok.RecordID, Generation: 7}},
 		{"txn, range and other keys", []*pb.InternalRaftRequest{txn([]*pb.RequestOp{putOp("k", value),
-			{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte(TokenKey)}}}}, nil)}, none},
+			{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte(pairtoken.Key)}}}}, nil)}, none},
 		{"requests that touch no key", []*pb.InternalRaftRequest{{Compaction: &pb.CompactionRequest{Revision: 1}}, {LeaseRevoke: &pb.LeaseRevokeRequest{ID: 1}},
-			{LeaseGrant: &pb.LeaseGrantRequest{ID: 1}}, {Range: &pb.RangeRequest{Key: []byte(TokenKey)}}, {DowngradeVersionTest: &pb.DowngradeVersionTestRequest{}}}, none},
+			{LeaseGrant: &pb.LeaseGrantRequest{ID: 1}}, {Range: &pb.RangeRequest{Key: []byte(pairtoken.Key)}}, {DowngradeVersionTest: &pb.DowngradeVersionTestRequest{}}}, none},
 	} {
 		tl := tail{cluster: tok.Cluster}
 		for i, r := range c.reqs {
@@ -143,7 +144,7 @@ func TestTailNotUnderstood(t *testing.T) {
 		{"etcd 2, wrapped", join(b(2, v2("PUT", "/1/x")), b(100, id)), false},
 		{"not etcd 2", v2("EXEC", "/1/x"), true},
 		{"garbage", []byte("garbage"), true},
-		{"torn", b(4, b(1, []byte(TokenKey)))[:8], true},
+		{"torn", b(4, b(1, []byte(pairtoken.Key)))[:8], true},
 		{"unknown request", join(b(12, []byte("x")), b(100, id)), true},
 		{"unknown operation in a transaction", b(6, b(2, b(5, []byte("x")))), true},
 		{"unknown field of a transaction", b(6, b(4, []byte("x"))), true},
@@ -213,4 +214,18 @@ func TestConfChanges(t *testing.T) {
 	if err := tl.entry(walsurgery.Entry{Index: 9, Kind: walsurgery.KindOther, Err: walsurgery.ErrCorrupt}); !errors.Is(err, walsurgery.ErrCorrupt) {
 		t.Errorf("an entry that cannot be read: %v", err)
 	}
+}
+
+func sampleToken() failover.Token {
+	return failover.Token{Present: true, RecordID: "0123456789abcdef0123456789abcdef", Generation: 7,
+		Cluster: 0xcdf818194e3a8c32, Members: [2]uint64{0x0a, 0xfe1190ac13b33e31}, Term: 1 << 62}
+}
+
+func encode(t testing.TB, tok failover.Token, nonce string) []byte {
+	t.Helper()
+	b, err := pairtoken.Encode(tok, nonce)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
 }

@@ -6,10 +6,14 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"twok/walsurgery"
 )
 
 // Touch makes an empty database file if there is none, so that there is something to lock: etcd takes one
-// for none (ErrEmpty). Directories and file get the owner of the data directory.
+// for none (errEmpty). Directories and file get the owner of the data directory.
 func Touch(dataDir string) error {
 	dir := dataDir
 	for _, sub := range []string{"member", "snap"} {
@@ -38,4 +42,22 @@ func Touch(dataDir string) error {
 		return fmt.Errorf("make an empty database: %w", err)
 	}
 	return nil
+}
+
+// WriteDurably replaces a file: written beside it, synced, renamed, the directory synced.
+func WriteDurably(path string, b []byte) (err error) {
+	tmp := path + ".tmp"
+	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY|unix.O_NOFOLLOW, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(b)
+	err = errors.Join(err, GiveToOwner(f), f.Sync(), f.Close())
+	if err != nil {
+		return err
+	}
+	if err := os.Rename(tmp, path); err != nil {
+		return err
+	}
+	return walsurgery.SyncDir(filepath.Dir(path))
 }

@@ -78,7 +78,7 @@ func TestVoteThatARestartForgets(t *testing.T) {
 		claim := failover.ForcedClaim(order, d, 0x5eed, failover.Stamp{Nonce: "claim"})
 		act := failover.Surgery(d, claim)
 		plan, err := log.Plan(slices.DeleteFunc(act.Remove[:], func(id uint64) bool { return id == 0 }),
-			walsurgery.MinTerm(act.Term), walsurgery.As(act.ID), walsurgery.Join([]string{b.AdvertisedPeerURL}, int(act.Twins)))
+			walsurgery.MinTerm(act.Term), walsurgery.As(act.ID), walsurgery.Join([]string{b.AdvertisedPeerURL}, int(act.FormerIDs)))
 		p.Must(err)
 		_, err = log.ApplyStaged(plan)
 		p.Must(errors.Join(err, log.Close(), lock.Release()))

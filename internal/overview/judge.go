@@ -14,7 +14,7 @@ import (
 )
 
 // members puts together what etcd and the agents say of each site.
-func members(nodes []force.Sight, agents []health) (ms []Member, unseen []string) {
+func members(nodes []force.Answer, agents []health) (ms []Member, unseen []string) {
 	at := func(id string) *Member {
 		i := slices.IndexFunc(ms, func(m Member) bool { return m.ID == id })
 		if i < 0 {

@@ -78,10 +78,10 @@ func Look(ctx context.Context, cfg Config) Pair {
 	read := make(chan Arbiter, 1)
 	go func() { read <- readRecord(ctx, cfg) }()
 
-	see := func(urls []string) []force.Sight {
+	see := func(urls []string) []force.Answer {
 		ctx, cancel := context.WithTimeout(ctx, cfg.Timeout)
 		defer cancel()
-		return force.See(ctx, cfg.Dialer, urls)
+		return force.Survey(ctx, cfg.Dialer, urls)
 	}
 	nodes := see(cfg.Endpoints)
 	var more []string
@@ -145,7 +145,7 @@ func readRecord(ctx context.Context, cfg Config) Arbiter {
 }
 
 // agentsOf are the health endpoints to ask.
-func agentsOf(cfg Config, nodes []force.Sight) []string {
+func agentsOf(cfg Config, nodes []force.Answer) []string {
 	if len(cfg.Agents) > 0 {
 		return cfg.Agents
 	}

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// ShortTime is how long before its end a certificate is a warning.
-const ShortTime = 30 * 24 * time.Hour
+// shortTime is how long before its end a certificate is a warning.
+const shortTime = 30 * 24 * time.Hour
 
 // certificates judges one kind: the worst of what was seen.
 func certificates(f *Facts, c Certificates, kind string) Result {
@@ -44,7 +44,7 @@ func certificates(f *Facts, c Certificates, kind string) Result {
 			say(&refused, "", "%s: expired on %s", x.What, x.NotAfter.UTC().Format(time.RFC3339))
 		case x.Invalid != nil:
 			say(&refused, fmt.Sprintf("check --%s-ca and the names in the certificate", kind), "%s: %v", x.What, x.Invalid)
-		case left < ShortTime:
+		case left < shortTime:
 			say(&warned, "", "%s: %s left, until %s", x.What, days(left), x.NotAfter.UTC().Format(time.RFC3339))
 		}
 		if x.Err == nil && (end.IsZero() || x.NotAfter.Before(end)) {

@@ -193,10 +193,10 @@ var wrong = []struct {
 	{"version not known", func(f *Facts) { f.Other[0].Version = "" }, "mixed-versions", Warning, "not compared", "", ""},
 	{"client certificate expired", func(f *Facts) { f.Client.Own.NotAfter = now }, "client-certificate", Refused, "--client-cert: expired on 2026-03-04", "renew", ""},
 	{"client certificate of tomorrow", func(f *Facts) { f.Client.Own.NotBefore = now.Add(time.Second) }, "client-certificate", Refused, "not valid before 2026-03-04T05:06:08Z", "clock", ""},
-	{"client certificate short", func(f *Facts) { f.Client.Own.NotAfter = now.Add(ShortTime - time.Second) }, "client-certificate", Warning, "29 days left", "renew", ""},
+	{"client certificate short", func(f *Facts) { f.Client.Own.NotAfter = now.Add(shortTime - time.Second) }, "client-certificate", Warning, "29 days left", "renew", ""},
 	{"client certificate very short", func(f *Facts) { f.Client.Own.NotAfter = now.Add(30 * time.Hour) }, "client-certificate", Warning, "30h0m0s left", "renew", ""},
 	{"no TLS", func(f *Facts) { f.Client = Certificates{} }, "client-certificate", OK, "no TLS on the client port", "", ""},
-	{"client certificate enough", func(f *Facts) { f.Client.Own.NotAfter = now.Add(ShortTime) }, "client-certificate", OK, "30 days", "", ""},
+	{"client certificate enough", func(f *Facts) { f.Client.Own.NotAfter = now.Add(shortTime) }, "client-certificate", OK, "30 days", "", ""},
 	{"client certificate unreadable", func(f *Facts) { f.Client.Own = &Certificate{What: "--client-cert", Err: errBoom} }, "client-certificate", Refused, "boom", "PEM", ""},
 	{"served certificate expired", func(f *Facts) { f.Client.Served[1].NotAfter = now.Add(-time.Hour) }, "client-certificate", Refused, "https://10.0.0.2:2379: expired", "renew", ""},
 	{"served by a stranger", func(f *Facts) { f.Client.Served[0].Invalid = errBoom }, "client-certificate", Refused, "https://10.0.0.1:2379: boom", "--client-ca", ""},
@@ -305,7 +305,7 @@ func TestBarring(t *testing.T) {
 	f.Etcd.Voters = []string{"a"}       // a refusal that the core knows
 	f.Client.Own.NotAfter = now.Add(-1) // bars
 	var got []string
-	for _, r := range Barring(Run(f)) {
+	for _, r := range Blocking(Run(f)) {
 		got = append(got, r.Name)
 	}
 	if want := []string{"exchange", "client-certificate"}; !slices.Equal(got, want) {
@@ -331,7 +331,7 @@ func TestOneCauseOneRefusal(t *testing.T) {
 	if got := Names(Run(f), Refused); !slices.Equal(got, []string{"etcd-process"}) {
 		t.Errorf("refused: %q", got)
 	}
-	if got := len(Barring(Run(f))); got == 0 {
+	if got := len(Blocking(Run(f))); got == 0 {
 		t.Error("an agent that cannot look at its WAL is armed")
 	}
 	f.Space.Err = walsurgery.ErrNoSpace // seen all the same

@@ -24,8 +24,8 @@ import (
 	"twok/walsurgery"
 )
 
-// ScratchPrefix begins the names of the scratch directories.
-const ScratchPrefix = "twok-check-"
+// scratchPrefix begins the names of the scratch directories.
+const scratchPrefix = "twok-check-"
 
 // scratchOld is when a scratch directory was left by a look that was killed.
 const scratchOld = time.Minute
@@ -59,14 +59,14 @@ func LookDir(dataDir, memory string) Dir {
 
 // scratch runs f in a fresh directory in parent, owned by parent's owner, and removes it.
 func scratch(parent string, f func(dir string) error) (err error) {
-	if old, err := filepath.Glob(filepath.Join(parent, ScratchPrefix+"*")); err == nil {
+	if old, err := filepath.Glob(filepath.Join(parent, scratchPrefix+"*")); err == nil {
 		for _, o := range old {
 			if st, err := os.Lstat(o); err == nil && st.IsDir() && time.Since(st.ModTime()) > scratchOld {
 				_ = removeScratch(o) // else the next one does
 			}
 		}
 	}
-	dir, err := os.MkdirTemp(parent, ScratchPrefix)
+	dir, err := os.MkdirTemp(parent, scratchPrefix)
 	if err != nil {
 		return err
 	}
@@ -235,7 +235,7 @@ func LookProcess(ctx context.Context, e etcdproc.Etcd) Process {
 		}
 	}
 	if p.Running && p.Mode == etcdproc.ModeSignal {
-		p.Restarter = LookRestarter(ctx, p.PID)
+		p.Restarter = lookRestarter(ctx, p.PID)
 	}
 	if p.Running || p.Mode == etcdproc.ModeSupervise {
 		p.Next = e.Next(ctx, p.Restarter.Service)

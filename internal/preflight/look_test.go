@@ -68,8 +68,8 @@ func files(t *testing.T, dir string) []string {
 func TestLookAtOrdinaryDirectory(t *testing.T) {
 	dir := dataOf(t)
 	before := files(t, dir)
-	old, young := filepath.Join(dir, ScratchPrefix+"old"), filepath.Join(dir, ScratchPrefix+"young")
-	full := filepath.Join(dir, "member", ScratchPrefix+"full")
+	old, young := filepath.Join(dir, scratchPrefix+"old"), filepath.Join(dir, scratchPrefix+"young")
+	full := filepath.Join(dir, "member", scratchPrefix+"full")
 	err := errors.Join(os.MkdirAll(filepath.Join(old, "a"), 0o700), os.WriteFile(filepath.Join(old, "a", "first"), nil, 0o600),
 		os.Mkdir(young, 0o700), os.MkdirAll(filepath.Join(full, "precious"), 0o700))
 	past := time.Now().Add(-2 * scratchOld)

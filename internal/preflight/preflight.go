@@ -87,9 +87,9 @@ func Run(f *Facts) []Result {
 	return rs
 }
 
-// Barring are the refusals of checks that bar, and such checks that could see nothing. What waits
+// Blocking are the refusals of checks that bar, and such checks that could see nothing. What waits
 // for etcd's answers does not bar: without them the core does not arm the member either.
-func Barring(rs []Result) []Result {
+func Blocking(rs []Result) []Result {
 	var out []Result
 	for i, r := range rs {
 		if (r.State == Refused || r.State == NotChecked && r.After != "etcd-answers") && checks[i].Bars {

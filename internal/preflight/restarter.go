@@ -16,8 +16,8 @@ type Restarter struct {
 	Err     error            // why it did not
 }
 
-// LookRestarter looks who manages a process, and asks systemd for its unit.
-func LookRestarter(ctx context.Context, pid int) Restarter {
+// lookRestarter looks who manages a process, and asks systemd for its unit.
+func lookRestarter(ctx context.Context, pid int) Restarter {
 	by, err := etcdproc.ManagerOf(pid)
 	r := Restarter{Manager: by, Err: err}
 	if r.Unit != "" {

@@ -6,7 +6,7 @@ import "testing"
 //
 // Rules: P7.
 func TestLookRestarter(t *testing.T) {
-	if r := LookRestarter(t.Context(), 1<<30); r.Err == nil || r.Unit != "" || r.Pod {
+	if r := lookRestarter(t.Context(), 1<<30); r.Err == nil || r.Unit != "" || r.Pod {
 		t.Errorf("a process that does not exist: %+v", r)
 	}
 }

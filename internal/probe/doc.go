@@ -18,7 +18,7 @@
 //	Report.Problem == nil, err == nil   nothing speaks against the store
 //	Report.Problem != nil, err == nil   the store did what it must not do: do not use it
 //	err != nil                          it could not be tried; err keeps its class (arbiter.Class), or is
-//	                                    ErrBusy (somebody else writes the scratch register) or ErrInconclusive
+//	                                    ErrBusy (somebody else writes the scratch register) or errInconclusive
 //
 // # Invariants
 //

@@ -246,7 +246,7 @@ func (p *prober) write(ctx context.Context, k int, v arbiter.Version) (applied b
 			return false, ctx.Err()
 		}
 	}
-	return false, fmt.Errorf("%w: %d swaps in a row without a known outcome", ErrInconclusive, maxRepeats)
+	return false, fmt.Errorf("%w: %d swaps in a row without a known outcome", errInconclusive, maxRepeats)
 }
 
 // conditions are the sequential checks, by clients that take turns.
@@ -432,7 +432,7 @@ func (p *prober) settle(ctx context.Context, before []byte, older int, values []
 	}
 	p.repeated++
 	if p.repeated > maxRepeats {
-		return nil, fmt.Errorf("%w: %d races had no winner: %w", ErrInconclusive, p.repeated, errors.Join(errs...))
+		return nil, fmt.Errorf("%w: %d races had no winner: %w", errInconclusive, p.repeated, errors.Join(errs...))
 	}
 	return nil, ctx.Err()
 }

@@ -229,7 +229,7 @@ func TestNotTried(t *testing.T) {
 		{"down", func(*broken, context.Context, arbiter.Version, []byte) error { return arbiter.ErrUnavailable }, arbiter.ErrUnavailable},
 		{"read only", func(*broken, context.Context, arbiter.Version, []byte) error { return arbiter.ErrForbidden }, arbiter.ErrForbidden},
 		{"no such bucket", func(*broken, context.Context, arbiter.Version, []byte) error { return arbiter.ErrMisconfigured }, arbiter.ErrMisconfigured},
-		{"never an answer", func(*broken, context.Context, arbiter.Version, []byte) error { return arbiter.ErrUnknown }, ErrInconclusive},
+		{"never an answer", func(*broken, context.Context, arbiter.Version, []byte) error { return arbiter.ErrUnknown }, errInconclusive},
 		{"another probe", func(b *broken, ctx context.Context, prev arbiter.Version, next []byte) error {
 			if err := b.c.CompareAndSwap(ctx, prev, next); err != nil {
 				return err

@@ -11,8 +11,8 @@ import (
 var (
 	// ErrBusy: the scratch register changed under the probe, by another one. Nothing is known.
 	ErrBusy = errors.New("somebody else writes the scratch register")
-	// ErrInconclusive: too many rounds had no winner, or too many outcomes stayed unknown.
-	ErrInconclusive = errors.New("the store could not be tried")
+	// errInconclusive: too many rounds had no winner, or too many outcomes stayed unknown.
+	errInconclusive = errors.New("the store could not be tried")
 )
 
 // Fault names what a store did.

@@ -120,7 +120,7 @@ func (s *storm) endLocked(bad *Problem, err error) {
 		if s.failures++; s.failures <= maxRepeats {
 			return
 		}
-		err = fmt.Errorf("%w: %d calls in a row had no answer: %w", ErrInconclusive, s.failures, err)
+		err = fmt.Errorf("%w: %d calls in a row had no answer: %w", errInconclusive, s.failures, err)
 	}
 	if s.bad == nil {
 		s.bad = bad

@@ -101,7 +101,7 @@ func TestStorm(t *testing.T) {
 		})
 	}
 	// Nothing is said of a store that stops to answer, or that somebody else writes to.
-	for want, fail := range map[error]error{ErrInconclusive: arbiter.ErrUnknown, arbiter.ErrForbidden: arbiter.ErrForbidden, ErrBusy: nil} {
+	for want, fail := range map[error]error{errInconclusive: arbiter.ErrUnknown, arbiter.ErrForbidden: arbiter.ErrForbidden, ErrBusy: nil} {
 		swaps.Store(0)
 		m := arbitertest.NewMemory()
 		cfg := config(func() (arbiter.Register, error) {

@@ -13,8 +13,7 @@ import (
 	"testing"
 
 	"twok/arbiter"
-	"twok/internal/bind"
-	"twok/internal/member"
+	"twok/internal/pairtoken"
 	"twok/testing/lab"
 )
 
@@ -54,9 +53,9 @@ func TestRestoredPair(t *testing.T) {
 				if err != nil {
 					return err
 				}
-				get, err := p.Client("a").Get(ctx, member.TokenKey)
-				if err == nil && bind.Held(get).Term < got.Header.RaftTerm {
-					err = fmt.Errorf("it is of %d, the log of %d", bind.Held(get).Term, got.Header.RaftTerm)
+				get, err := p.Client("a").Get(ctx, pairtoken.Key)
+				if err == nil && pairtoken.Stored(get).Term < got.Header.RaftTerm {
+					err = fmt.Errorf("it is of %d, the log of %d", pairtoken.Stored(get).Term, got.Header.RaftTerm)
 				}
 				return err
 			})

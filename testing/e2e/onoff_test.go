@@ -16,6 +16,7 @@ import (
 
 	"twok/internal/agent"
 	"twok/internal/member"
+	"twok/internal/pairtoken"
 	"twok/testing/lab"
 )
 
@@ -174,7 +175,7 @@ func TestOnAndOff(t *testing.T) {
 		p.undisturbed("on", before)
 		p.off()
 		p.undisturbed("off", before)
-		if keys := p.twokKeys(); !slices.Equal(keys, []string{member.TokenKey}) {
+		if keys := p.twokKeys(); !slices.Equal(keys, []string{pairtoken.Key}) {
 			t.Errorf("off: the keys %q", keys)
 		}
 		for _, name := range lab.Sites {

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"twok/arbiter"
-	"twok/internal/agent"
+	"twok/internal/postmortem"
 	"twok/testing/lab"
 	"twok/walsurgery"
 )
@@ -70,7 +70,7 @@ func (m postMortem) record(t *testing.T, raw json.RawMessage) arbiter.Record {
 // postMortems waits for n of them beside the data of a site and checks their names and modes.
 func (p *pair) postMortems(site string, n int) []postMortem {
 	p.Helper()
-	dir := filepath.Join(p.Site(site).DataDir, agent.PostMortemDir)
+	dir := filepath.Join(p.Site(site).DataDir, postmortem.Dir)
 	var names []string
 	lab.Eventually(p, fmt.Sprintf("%d post-mortems of %s", n, site), func(context.Context) (err error) {
 		if names, err = filepath.Glob(filepath.Join(dir, "*.json")); err == nil && len(names) != n {
@@ -127,7 +127,7 @@ func TestPostMortems(t *testing.T) {
 		}
 		before, after := m.record(t, m.RecordBefore), m.record(t, m.Record)
 		switch {
-		case m.Kind != agent.KindClaim || m.Error != "" || m.Generation != after.Generation:
+		case m.Kind != postmortem.KindClaim || m.Error != "" || m.Generation != after.Generation:
 			t.Errorf("%s: %q of generation %d, error %q", m.path, m.Kind, m.Generation, m.Error)
 		case before.ID != rec.ID || after.ID != rec.ID || after.Generation != before.Generation+1 || after.Survivor.Name != leader:
 			t.Errorf("%s: generation %d became %d, survivor %q", m.path, before.Generation, after.Generation, after.Survivor.Name)
@@ -150,7 +150,7 @@ func TestPostMortems(t *testing.T) {
 		if err := json.Unmarshal(m.Plan, &ret); err != nil {
 			t.Fatal(err)
 		}
-		if m.Kind != agent.KindReturnLog || !ret.KeepLog || ret.MemberID != m.After.MemberID || ret.MemberID == m.MemberID ||
+		if m.Kind != postmortem.KindReturnLog || !ret.KeepLog || ret.MemberID != m.After.MemberID || ret.MemberID == m.MemberID ||
 			m.Before.Log == nil || m.Before.Log.MemberID != m.MemberID || m.record(t, m.Record).Generation != rec.Generation {
 			t.Errorf("%s: %+v, plan %+v", m.path, m, ret)
 		}
@@ -167,7 +167,7 @@ func TestPostMortems(t *testing.T) {
 		if err := json.Unmarshal(m.Plan, &ret); err != nil {
 			t.Fatal(err)
 		}
-		if m.Kind != agent.KindReturnEmpty || ret.KeepLog || m.Reason != "wal-unreadable" || m.Generation != rec.Generation ||
+		if m.Kind != postmortem.KindReturnEmpty || ret.KeepLog || m.Reason != "wal-unreadable" || m.Generation != rec.Generation ||
 			!strings.Contains(m.After.Kept, "member.set-aside-") || m.Before.Log != nil || m.Before.Data.Problem != "wal-unreadable" {
 			t.Errorf("%s: %+v, plan %+v", m.path, m, ret)
 		}
@@ -206,15 +206,15 @@ func TestPostMortemByHand(t *testing.T) {
 	}
 	survive(0, p.Arbiter, "--dry-run")
 	survive(32, p.Arbiter+"-other")
-	if names, err := filepath.Glob(filepath.Join(self.DataDir, agent.PostMortemDir, "*")); err != nil || len(names) > 0 {
+	if names, err := filepath.Glob(filepath.Join(self.DataDir, postmortem.Dir, "*")); err != nil || len(names) > 0 {
 		t.Errorf("a dry run and a refusal left %q, %v", names, err)
 	}
 	survive(0, p.Arbiter)
-	names, err := filepath.Glob(filepath.Join(self.DataDir, agent.PostMortemDir, "*.json"))
+	names, err := filepath.Glob(filepath.Join(self.DataDir, postmortem.Dir, "*.json"))
 	if err != nil || len(names) != 1 {
 		t.Fatalf("after the command: %q, %v", names, err)
 	}
-	if m := p.postMortems(self.Name, 1)[0]; m.Kind != agent.KindClaim || m.Generation != 2 {
+	if m := p.postMortems(self.Name, 1)[0]; m.Kind != postmortem.KindClaim || m.Generation != 2 {
 		t.Errorf("%s: %+v", m.path, m)
 	}
 	p.Must(self.Start())
@@ -262,7 +262,7 @@ func TestPostMortemCannotBeWritten(t *testing.T) {
 func unwritable(t *testing.T, says string, spoil func(dir string) error) {
 	p := prepare(t, "3.7")
 	for _, name := range lab.Sites {
-		dir := filepath.Join(p.Site(name).DataDir, agent.PostMortemDir)
+		dir := filepath.Join(p.Site(name).DataDir, postmortem.Dir)
 		p.Must(os.MkdirAll(filepath.Dir(dir), 0o700))
 		p.Must(spoil(dir))
 		t.Cleanup(func() { _ = syscall.Unmount(dir, 0) }) // where it was mounted
@@ -278,7 +278,7 @@ func unwritable(t *testing.T, says string, spoil func(dir string) error) {
 			}
 			return nil
 		})
-		left, err := filepath.Glob(filepath.Join(p.Site(name).DataDir, agent.PostMortemDir, "*.json*"))
+		left, err := filepath.Glob(filepath.Join(p.Site(name).DataDir, postmortem.Dir, "*.json*"))
 		if err != nil || len(left) > 0 {
 			t.Errorf("%s: left over: %q, %v", name, left, err)
 		}

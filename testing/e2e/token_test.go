@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"twok/internal/member"
+	"twok/internal/pairtoken"
 	"twok/testing/lab"
 )
 
@@ -59,7 +59,7 @@ func TestTokenIsRenewed(t *testing.T) {
 		c.AgentFlags = append(c.AgentFlags, "--token-interval", "1s")
 	})
 	revision := func() int64 {
-		get, err := p.Client(p.LeaderSite()).Get(p.Within(), member.TokenKey)
+		get, err := p.Client(p.LeaderSite()).Get(p.Within(), pairtoken.Key)
 		p.Must(err)
 		if len(get.Kvs) != 1 {
 			t.Fatalf("%d values of the token's key", len(get.Kvs))

@@ -42,13 +42,13 @@ func TestDistribution(t *testing.T) {
 	for i := 100; i >= 1; i-- {
 		v = append(v, float64(i))
 	}
-	if got, want := Distribution(v), (Dist{N: 100, Sum: 5050, NonZero: 100, Min: 1, P25: 25, P50: 50, P75: 75, P90: 90, P99: 99, Max: 100}); got != want {
+	if got, want := distribution(v), (Dist{N: 100, Sum: 5050, NonZero: 100, Min: 1, P25: 25, P50: 50, P75: 75, P90: 90, P99: 99, Max: 100}); got != want {
 		t.Errorf("of 1 to 100: %+v, not %+v", got, want)
 	}
 	if v[0] != 100 {
 		t.Error("the values were sorted in place")
 	}
-	if got, want := Distribution([]float64{0, 3}), (Dist{N: 2, Sum: 3, NonZero: 1, P75: 3, P90: 3, P99: 3, Max: 3}); got != want {
+	if got, want := distribution([]float64{0, 3}), (Dist{N: 2, Sum: 3, NonZero: 1, P75: 3, P90: 3, P99: 3, Max: 3}); got != want {
 		t.Errorf("of 0 and 3: %+v, not %+v", got, want)
 	}
 }

@@ -169,7 +169,7 @@ func latencies(took []time.Duration, window time.Duration) (map[string]float64, 
 	for i, d := range took {
 		s[i] = d.Seconds()
 	}
-	d := Distribution(s)
+	d := distribution(s)
 	return map[string]float64{"rate": float64(d.N) / window.Seconds(), "p50": d.P50, "p90": d.P90, "p99": d.P99, "max": d.Max}, nil
 }
 

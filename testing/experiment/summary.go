@@ -46,8 +46,8 @@ type Dist struct {
 	Max     float64 `json:"max"`
 }
 
-// Distribution is that of values, of which there must be one.
-func Distribution(values []float64) Dist {
+// distribution is that of values, of which there must be one.
+func distribution(values []float64) Dist {
 	v := slices.Clone(values)
 	slices.Sort(v)
 	d := Dist{N: len(v), Min: v[0], Max: v[len(v)-1], P25: quantile(v, 0.25), P50: quantile(v, 0.5),
@@ -123,7 +123,7 @@ func (c *Cell) note(name, text string, n int) {
 func (c *Cell) distribute() {
 	c.Values = map[string]Dist{}
 	for name, v := range c.measured {
-		c.Values[name] = Distribution(v)
+		c.Values[name] = distribution(v)
 	}
 }
 

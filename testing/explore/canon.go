@@ -261,8 +261,8 @@ func (x *encoder) entry(e *Entry) {
 	x.walk(entryPlan, unsafe.Pointer(e))
 }
 
-// Canonical is the canonical form of w, and whether the sites are exchanged in it.
-func Canonical(w *World) (form []byte, flipped bool) {
+// canonical is the canonical form of w, and whether the sites are exchanged in it.
+func canonical(w *World) (form []byte, flipped bool) {
 	switch w.order() {
 	case -1:
 		return encode(w), false
@@ -364,7 +364,7 @@ func encode(w *World) []byte {
 		// Only a reassertion and a claim that is given back read them, and the fork a claim that is
 		// won.
 		none := arbiter.Position{}
-		disk, mind := w.returnable(&s.Own, false), w.returnable(&s.S.Mine, s.Out[arb] != nil && s.Out[arb].Claim)
+		disk, mind := w.returnable(&s.Own, false), w.returnable(&s.S.LastClaim, s.Out[arb] != nil && s.Out[arb].Claim)
 		if !disk {
 			c.Own.Mark, c.Own.Applied = 0, 0
 		}
@@ -372,15 +372,15 @@ func encode(w *World) []byte {
 			c.Own.End, c.Own.Fork = none, none
 		}
 		if !mind {
-			c.S.Mine.Mark, c.S.Mine.Applied = 0, 0
+			c.S.LastClaim.Mark, c.S.LastClaim.Applied = 0, 0
 		}
 		if !mind && !x.reassert {
-			c.S.Mine.End = none
+			c.S.LastClaim.End = none
 			if c.S.Phase != failover.Claiming {
-				c.S.Mine.Fork = none
+				c.S.LastClaim.Fork = none
 			}
 		}
-		if n := &w.Nodes[i]; !(disk && n.appended(&s.Own)) && !(mind && n.appended(&s.S.Mine)) {
+		if n := &w.Nodes[i]; !(disk && n.appended(&s.Own)) && !(mind && n.appended(&s.S.LastClaim)) {
 			c.Before = [2]int{}
 		}
 		if c.S.StopStart != w.Nodes[i].Start { // etcd was started since
@@ -483,7 +483,7 @@ func (x *encoder) claims() {
 	for i := range w.Sites {
 		s := &w.Sites[i]
 		if w.Off.any() { // a switch may put a nonce into a record
-			for _, n := range append(s.S.Mine.Nonces[:], s.Own.Nonces[:]...) {
+			for _, n := range append(s.S.LastClaim.Nonces[:], s.Own.Nonces[:]...) {
 				add(&arbiter.Record{ClaimNonce: n})
 			}
 		}

@@ -26,16 +26,16 @@ func TestCanonical(t *testing.T) {
 
 func bisimulate(seed int64) error {
 	r := rand.New(rand.NewSource(seed))
-	off := []Switches{0, 0, 0, Without(P1), Without(P13), Without(P14Txn, P14Conn)}[r.Intn(6)]
+	off := []Switches{0, 0, 0, without(P1), without(P13), without(P14Txn, P14Conn)}[r.Intn(6)]
 	o := Options{Off: off, Third: r.Intn(2) == 0, Operators: r.Intn(2) == 0, Rare: r.Intn(2) == 0, Copies: r.Intn(2) == 0}
-	names := SeedNames()
+	names := seedNames()
 	root := names[r.Intn(len(names))]
 	raw, err := Seed(root, off)
 	if err != nil {
 		return err
 	}
 	raw.Max = 1 << 20
-	form, flip := Canonical(raw)
+	form, flip := canonical(raw)
 	moves := o.moves()
 	var did []string
 	for range 80 {
@@ -63,12 +63,12 @@ func bisimulate(seed int64) error {
 		if n.Broken() {
 			return nil
 		}
-		f1, flip1 := Canonical(&n)
-		f2, flip2 := Canonical(c)
+		f1, flip1 := canonical(&n)
+		f2, flip2 := canonical(c)
 		if !bytes.Equal(f1, f2) {
 			return fmt.Errorf("seed %s, %q: the worlds differ in %s\n%s\n%s", root, did, difference(f1, f2), &n, c)
 		}
-		again, _ := Canonical(decode(f1, off, 1<<20))
+		again, _ := canonical(decode(f1, off, 1<<20))
 		if !bytes.Equal(again, f1) {
 			return fmt.Errorf("%v: a canonical form is not its own: %s\n%s", did, difference(f1, again), &n)
 		}

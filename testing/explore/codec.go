@@ -50,7 +50,7 @@ var classes = map[string]class{
 	"arbiter.HistoryEntry.Extra": dead, "arbiter.HistoryEntry.By": dead, "arbiter.HistoryEntry.Name": dead, "arbiter.Version.tag": tagged,
 
 	"failover.Own.RecordID": text, "failover.Own.Generation": gen, "failover.Own.Nonces": nonce, "failover.Own.Mark": index, "failover.Own.Applied": index,
-	"failover.State.P": dead, "failover.Memory.Seen": gen, "failover.Stops.StopStart": start, "failover.Section.NewID": id, "failover.Duties.Tidied": dead, "failover.Duties.TokenAt": dead, "failover.Duties.TokenSeg": dead, "failover.Obs.Segment": dead, "failover.Obs.Unfit": dead, "failover.Obs.Untried": dead,
+	"failover.State.P": dead, "failover.Memory.Seen": gen, "failover.Stops.StopStart": start, "failover.Section.NewID": id, "failover.Duties.DiscardedAt": dead, "failover.Duties.TokenAt": dead, "failover.Duties.TokenSeg": dead, "failover.Obs.Segment": dead, "failover.Obs.Unfit": dead, "failover.Obs.Untried": dead,
 	// Read in the tick that sets them, or not at all; TestDeadFields checks that.
 	"failover.Obs.Start": dead, "failover.Obs.Leader": dead, "failover.Obs.Other": dead, "failover.Obs.Contact": dead, "failover.Obs.Peer": dead,
 	"failover.Obs.Learner": dead, "failover.Obs.Term": dead,
@@ -62,7 +62,7 @@ var classes = map[string]class{
 	"failover.Token.RecordID": text, "failover.Token.Generation": gen, "failover.Token.Cluster": plain, "failover.Token.Members": ids,
 	"failover.Token.Term": term, "failover.Token.EntryTerm": term, "failover.Voters.IDs": ids,
 	"failover.Data.Member": id, "failover.Data.Cluster": plain, "failover.Data.Name": dead, "failover.Data.Term": term, "failover.Data.Commit": index,
-	"failover.Data.Applied": index, "failover.Data.Snap": index, "failover.Data.Asked": term, "failover.Tail.RecordID": text, "failover.Tail.Generation": gen,
+	"failover.Data.Applied": index, "failover.Data.Snap": index, "failover.Data.TermAtIndex": term, "failover.Tail.RecordID": text, "failover.Tail.Generation": gen,
 	"failover.Data.First": index, "failover.Data.TokenIndex": index, "failover.Past.More": index, "failover.Change.Index": index, "failover.Change.Term": term, "failover.Change.ID": id,
 	"failover.Confs.Other": id, "failover.Confs.Remove": ids,
 	"failover.List.Leader": id, "failover.List.Cluster": plain, "failover.List.Leftover": id, "failover.List.Stranger": id,

@@ -54,7 +54,7 @@ func TestExplore(t *testing.T) {
 func TestBites(t *testing.T) {
 	for _, x := range []Switch{P2, P4Gen, P7Order, P8Term, P8Truncate} {
 		t.Run(x.String(), func(t *testing.T) {
-			r, err := Walk{Options: Options{Off: Without(x), Workers: 1}, RandSeed: 1, Steps: 400_000}.Run()
+			r, err := Walk{Options: Options{Off: without(x), Workers: 1}, RandSeed: 1, Steps: 400_000}.Run()
 			if err != nil {
 				t.Fatal(err)
 			}

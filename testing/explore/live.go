@@ -154,7 +154,7 @@ func (l *Liveness) good(from *World) string {
 		if w.whole() {
 			break
 		}
-		form, _ := Canonical(&w)
+		form, _ := canonical(&w)
 		k := hash(form)
 		l.mu.Lock()
 		ok := l.known[k]
@@ -237,7 +237,7 @@ func (l *Liveness) single(id uint32, from *World, i int) {
 	if w.Broken() {
 		l.bad(id, "L2", w.Prop+": "+w.Text, from)
 	}
-	if why == failover.None && !s.Held {
+	if why == failover.None && !s.KeepDown {
 		l.bad(id, "L2", "a member may claim and does not: "+text, from)
 	}
 }

@@ -95,8 +95,8 @@ func (m Move) String() string {
 	return strings.Join(f, " ")
 }
 
-// ParseMove reads what String writes.
-func ParseMove(line string) (Move, error) {
+// parseMove reads what String writes.
+func parseMove(line string) (Move, error) {
 	f := strings.Fields(line)
 	for _, m := range allMoves {
 		if m.String() == strings.Join(f, " ") {
@@ -351,7 +351,7 @@ func (w *World) apply(m Move, a, b int) bool {
 		if w.put(late) && late.Claim {
 			for i := range w.Sites {
 				s := &w.Sites[i]
-				s.Won = s.Won || (s.Locked && s.S.Mine.Nonces[0] == late.Record.ClaimNonce)
+				s.Won = s.Won || (s.Locked && s.S.LastClaim.Nonces[0] == late.Record.ClaimNonce)
 			}
 		}
 		return true

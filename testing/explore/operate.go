@@ -10,7 +10,7 @@ import (
 func (w *World) swap(i int, a *failover.Action, how How, e *failover.Event) bool {
 	s := &w.Sites[i]
 	if a.Claim {
-		s.Own = s.S.Mine // the action's Own: it stays the same until the answer
+		s.Own = s.S.LastClaim // the action's Own: it stays the same until the answer
 	}
 	if w.Off.has(P7Order) && a.Claim && s.Locked {
 		w.operate(i, &failover.Action{Remove: s.S.Data.Confs.Remove, Term: s.S.Data.Term + 1}, 2)
@@ -101,7 +101,7 @@ func (w *World) undo(i int, how How, e *failover.Event) bool {
 	if !s.Locked || how != OK && how != Lose {
 		return false
 	}
-	own := s.S.Mine
+	own := s.S.LastClaim
 	end := int(own.End.Index)
 	if len(n.Log) > end && !n.appended(&own) {
 		e.Outcome = failover.Failed

@@ -58,7 +58,7 @@ func TestReplay(t *testing.T) {
 					continue // A1
 				}
 				if s.Off.has(A2) {
-					on.Off = Without(A2) // and the rule on
+					on.Off = without(A2) // and the rule on
 				}
 				v := *on
 				if v.Apply(m) {
@@ -98,13 +98,13 @@ func TestRecorded(t *testing.T) {
 // Rules: none (the explorer itself).
 func TestScriptFormat(t *testing.T) {
 	for _, m := range allMoves {
-		got, err := ParseMove(m.String())
+		got, err := parseMove(m.String())
 		if err != nil || got != m || unpack(m.pack()) != m || m.flip().flip() != m {
 			t.Errorf("%s: %v %v", m, got, err)
 		}
 	}
 	for x := range numSwitches {
-		if got, err := ParseSwitches(Without(x).String()); err != nil || got != Without(x) {
+		if got, err := ParseSwitches(without(x).String()); err != nil || got != without(x) {
 			t.Errorf("%s: %v %v", x, got, err)
 		}
 	}

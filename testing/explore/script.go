@@ -42,7 +42,7 @@ func ParseScript(r io.Reader) (s Script, err error) {
 			s.Ends = rest
 		default:
 			var m Move
-			m, err = ParseMove(line)
+			m, err = parseMove(line)
 			s.Moves = append(s.Moves, m)
 		}
 		if err != nil {

@@ -97,7 +97,7 @@ func NewSearch(o Options) *Search {
 		o.Longest = 12
 	}
 	if len(o.Seeds) == 0 {
-		o.Seeds = SeedNames()
+		o.Seeds = seedNames()
 	}
 	s := &Search{opt: o, moves: o.moves(), roots: map[uint32]string{}}
 	for i := range s.shards {
@@ -156,7 +156,7 @@ func (s *Search) Run() (r Result, err error) {
 		if err != nil {
 			return r, err
 		}
-		form, _ := Canonical(w)
+		form, _ := canonical(w)
 		id, fresh, _ := s.visit(form, 0)
 		if !fresh {
 			continue
@@ -267,7 +267,7 @@ func (s *Search) successors(it item, emit func(uint32, []byte, Move)) {
 			s.cut.Add(1)
 			continue
 		}
-		form, _ := Canonical(&v)
+		form, _ := canonical(&v)
 		id, fresh, cheaper := s.visit(form, it.cost+m.cost())
 		if fresh && s.opt.Each != nil {
 			s.opt.Each(id, &v)
@@ -364,7 +364,7 @@ func (s *Search) absolute(root string, ms []Move) (*Script, error) {
 		return nil, err
 	}
 	script := &Script{Off: s.opt.Off, Seed: root}
-	form, flip := Canonical(w)
+	form, flip := canonical(w)
 	for i, m := range ms {
 		w = decode(form, s.opt.Off, s.opt.Longest)
 		if !w.Apply(m) {
@@ -377,7 +377,7 @@ func (s *Search) absolute(root string, ms []Move) (*Script, error) {
 		}
 		if i+1 < len(ms) {
 			var f bool
-			form, f = Canonical(w)
+			form, f = canonical(w)
 			flip = flip != f
 		}
 	}

@@ -29,8 +29,8 @@ var seeds = []struct{ name, from, moves string }{
 	{"dangling", "whole", "cut; step-down a; run a; tick a; do a site ok; do a arbiter ok; do a arbiter ok; die a"},
 }
 
-// SeedNames lists the starts.
-func SeedNames() (names []string) {
+// seedNames lists the starts.
+func seedNames() (names []string) {
 	for _, s := range seeds {
 		names = append(names, s.name)
 	}
@@ -48,14 +48,14 @@ func Seed(name string, off Switches) (*World, error) {
 		return nil, fmt.Errorf("no seed %q", name)
 	}
 	if seeds[i].from == "" {
-		return NewWorld(off), nil
+		return newWorld(off), nil
 	}
 	w, err := Seed(seeds[i].from, off)
 	if err != nil {
 		return nil, err
 	}
 	for _, line := range strings.Split(seeds[i].moves, ";") {
-		m, err := ParseMove(line)
+		m, err := parseMove(line)
 		if err != nil {
 			return nil, err
 		}

@@ -20,7 +20,7 @@ func TestSeeds(t *testing.T) {
 			if l == "" {
 				continue
 			}
-			m, err := ParseMove(l)
+			m, err := parseMove(l)
 			if err != nil {
 				t.Fatal(err)
 			}

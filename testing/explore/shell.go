@@ -47,7 +47,7 @@ func (w *World) step(i int, e failover.Event) {
 			w.violate("C1", "%s has two actions in one slot", w.name(i))
 			return
 		}
-		if a.Kind == failover.Release && next.Held {
+		if a.Kind == failover.Release && next.KeepDown {
 			w.violate("C2", "%s releases an etcd that has to stay down (P16)", w.name(i))
 		}
 		if a.Kind == failover.Rewrite && (a.ID == 0 || a.ID != s.Added) && !w.Off.any() {
@@ -78,7 +78,7 @@ func (w *World) settle(i int) {
 				return
 			}
 			switch a.Kind {
-			case failover.Preflight, failover.Tidy, failover.ReadData, failover.Release:
+			case failover.Preflight, failover.DiscardOldWALs, failover.ReadData, failover.Release:
 			default:
 				return
 			}

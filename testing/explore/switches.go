@@ -65,8 +65,8 @@ func (s Switch) String() string { return switchNames[s] }
 // Switches is a set of rules that are off.
 type Switches uint64
 
-// Without is the set that turns these rules off.
-func Without(ss ...Switch) (set Switches) {
+// without is the set that turns these rules off.
+func without(ss ...Switch) (set Switches) {
 	for _, s := range ss {
 		set |= 1 << s
 	}
@@ -111,11 +111,11 @@ func (s Switches) event(w *World, i int, e *failover.Event) {
 	if e.Kind == failover.DataRead {
 		other := d.Token.Other(d.Member)
 		switch {
-		case c.Back && s.has(P21Led):
-			d.Term, d.Last.Term = min(d.Term, c.Mine.Fork.Term), min(d.Last.Term, c.Mine.Fork.Term)
+		case c.GivingBack && s.has(P21Led):
+			d.Term, d.Last.Term = min(d.Term, c.LastClaim.Fork.Term), min(d.Last.Term, c.LastClaim.Fork.Term)
 			fallthrough
-		case c.Back && s.has(P21Applied):
-			d.Applied = c.Mine.Applied
+		case c.GivingBack && s.has(P21Applied):
+			d.Applied = c.LastClaim.Applied
 		case s.has(P4Gen) && d.Token.Present:
 			d.Token.Generation = c.Rec.Generation
 		case s.has(P4Applied) && d.Tail.Writes && d.Tail.Generation == c.Rec.Generation:
@@ -155,11 +155,11 @@ func (s Switches) event(w *World, i int, e *failover.Event) {
 		case s.has(P4Whole) && c.Phase == failover.Deciding:
 			rec.WholeGeneration = 0
 		case (s.has(P1Nonce) || s.has(P7Own)) && c.Phase == failover.Claiming && rec.Survivor.ID == c.Data.Member:
-			rec.ClaimNonce = c.Mine.Nonces[0]
+			rec.ClaimNonce = c.LastClaim.Nonces[0]
 		case s.has(P10Confirm) && rec.Confirmed.Index == 0 && (c.Phase == failover.Lost || c.Phase == failover.Leaderless):
 			rec.Confirmed.Index, rec.Confirmed.Term = 1, 1
 		case s.has(P16) && (c.Phase == failover.Alone || c.Phase == failover.Rechecking):
-			rec.Survivor.ID, rec.ClaimNonce = w.Nodes[i].ID, c.Mine.Nonces[0]
+			rec.Survivor.ID, rec.ClaimNonce = w.Nodes[i].ID, c.LastClaim.Nonces[0]
 		case s.has(P19Flag) && c.Phase == failover.Leading:
 			if rec.Drain {
 				rec.Drain, rec.Leaving = false, 0
@@ -184,7 +184,7 @@ func (s Switches) action(w *World, i int, a *failover.Action) {
 	switch {
 	case s.has(P2) && a.Kind == failover.Swap && a.Claim:
 		a.Record.Generation = w.Sites[i].S.Rec.Generation
-		w.Sites[i].S.Mine.Generation = a.Record.Generation
+		w.Sites[i].S.LastClaim.Generation = a.Record.Generation
 	case s.has(P13) && a.Kind == failover.Rewrite:
 		a.Keep = true
 	}

@@ -13,7 +13,7 @@ import (
 // NewTraced is a pair that has just been started, with these member IDs, as etcd starts one:
 // the log begins with the members.
 func NewTraced(ids [2]uint64) *World {
-	w := NewWorld(0)
+	w := newWorld(0)
 	w.Max = 1 << 30
 	w.Base.Conf = Conf{}
 	order := [2]int{0, 1}
@@ -55,11 +55,11 @@ func (w *World) Given(i int, e failover.Event) []failover.Action {
 	s.S = next
 	for k := range acts {
 		a := acts[k]
-		slot := SlotOf(a.Kind)
+		slot := slotOf(a.Kind)
 		switch {
 		case s.Out[slot] != nil || s.Back[slot] != nil:
 			w.violate("C1", "%s has two actions in one slot", w.name(i))
-		case a.Kind == failover.Release && next.Held:
+		case a.Kind == failover.Release && next.KeepDown:
 			w.violate("C2", "%s releases an etcd that has to stay down (P16)", w.name(i))
 		case a.Kind == failover.Rewrite && (a.ID == 0 || a.ID != s.Added):
 			w.violate("C3", "%s rewrites to an ID that the survivor did not add (P12)", w.name(i))
@@ -69,8 +69,8 @@ func (w *World) Given(i int, e failover.Event) []failover.Action {
 	return acts
 }
 
-// SlotOf is the slot that an action takes.
-func SlotOf(k failover.ActionKind) int {
+// slotOf is the slot that an action takes.
+func slotOf(k failover.ActionKind) int {
 	if k == failover.ReadRecord || k == failover.Swap {
 		return arb
 	}

@@ -71,7 +71,7 @@ func (o Walk) Run() (r WalkResult, err error) {
 		o.Workers = 2
 	}
 	if len(o.Seeds) == 0 {
-		o.Seeds = SeedNames()
+		o.Seeds = seedNames()
 	}
 	var mu sync.Mutex
 	var g sync.WaitGroup
@@ -135,7 +135,7 @@ func (o Walk) one(seed int64, enough func() bool) (r WalkResult, err error) {
 			if err != nil {
 				return r, err
 			}
-			c.form, c.flip = Canonical(w)
+			c.form, c.flip = canonical(w)
 		}
 		var last *World
 		for range o.Length {
@@ -185,7 +185,7 @@ func (o Walk) one(seed int64, enough func() bool) (r WalkResult, err error) {
 				x := v
 				last = &x
 			}
-			form, f := Canonical(&v)
+			form, f := canonical(&v)
 			c.form, c.flip = form, c.flip != f
 			k := v.kind()
 			have := cells[k]

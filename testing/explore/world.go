@@ -74,9 +74,9 @@ const (
 // due when a move says so.
 var Params = failover.Params{ClaimAfter: 1, WakeAfter: 1, RecordIdle: 1, RecordBusy: 1, ListEvery: 1, GiveBack: 1, ConfirmEach: never, TokenEach: never, TokenFew: 1}
 
-// NewWorld is a pair that has just been started: both members have the first
+// newWorld is a pair that has just been started: both members have the first
 // entries, nobody leads, there is no record.
-func NewWorld(off Switches) *World {
+func newWorld(off Switches) *World {
 	w := &World{Link: true, Far: [2]bool{true, true}, Off: off, Max: 30, IDs: 2}
 	w.Base.Conf.N = 2
 	for i := range 2 {
@@ -198,7 +198,7 @@ func (w *World) data(i int, asked uint64) failover.Data {
 	d := failover.Data{Member: n.ID, Cluster: cluster, Name: name, Term: uint64(n.Term), Commit: uint64(n.HS), Applied: uint64(at),
 		Last: arbiter.Position{Index: uint64(idx), Term: uint64(term)}}
 	if asked > uint64(n.Snap) && asked <= uint64(len(n.Log)) {
-		d.Asked = uint64(n.Log[asked-1].Term)
+		d.TermAtIndex = uint64(n.Log[asked-1].Term)
 	}
 	tok := w.token(n, at)
 	d.Token = coreToken(tok)

@@ -26,9 +26,9 @@ var Minors = []string{"3.5", "3.6", "3.7"}
 // newest one that it refuses. They are pinned in testing/tools as the newest ones are.
 var Oldest = []string{"3.5.19", "3.5.20", "3.6.0", "3.7.0"}
 
-// ErrNoSource: the tools have to be built and the source of twok, which pins
+// errNoSource: the tools have to be built and the source of twok, which pins
 // them, was not found.
-var ErrNoSource = errors.New("the source of twok was not found")
+var errNoSource = errors.New("the source of twok was not found")
 
 // Binaries are the programs of one etcd release.
 type Binaries struct {
@@ -50,24 +50,24 @@ func Etcd(ctx context.Context, minor string, log io.Writer) (Binaries, error) {
 
 // Root is the directory with twok's source: TWOK_ROOT, else the working
 // directory or the nearest one above it whose go.mod says "module twok". The
-// error is ErrNoSource.
+// error is errNoSource.
 func Root() (string, error) {
 	if root := os.Getenv("TWOK_ROOT"); root != "" {
 		if !isRoot(root) {
-			return "", fmt.Errorf("%w: TWOK_ROOT=%s has no go.mod of module twok; set it to the checkout", ErrNoSource, root)
+			return "", fmt.Errorf("%w: TWOK_ROOT=%s has no go.mod of module twok; set it to the checkout", errNoSource, root)
 		}
 		return filepath.Abs(root)
 	}
 	wd, err := os.Getwd()
 	if err != nil {
-		return "", fmt.Errorf("%w: %w; set TWOK_ROOT to the checkout", ErrNoSource, err)
+		return "", fmt.Errorf("%w: %w; set TWOK_ROOT to the checkout", errNoSource, err)
 	}
 	for dir := wd; ; dir = filepath.Dir(dir) {
 		if isRoot(dir) {
 			return dir, nil
 		}
 		if dir == filepath.Dir(dir) {
-			return "", fmt.Errorf("%w in %s or above; run this in a checkout or set TWOK_ROOT to one", ErrNoSource, wd)
+			return "", fmt.Errorf("%w in %s or above; run this in a checkout or set TWOK_ROOT to one", errNoSource, wd)
 		}
 	}
 }
@@ -121,7 +121,7 @@ func (t Tool) Get(ctx context.Context, log io.Writer) (path, version string, err
 		return "", "", fmt.Errorf("%s %s is not built, and while tests run nothing is compiled: an etcd beside a compiler misses its elections; "+
 			"add it to what testing/maketest builds, or leave this test out with -short", t.Name, version)
 	}
-	err = Install(ctx, dir, t.Name+" "+version, log, func() bool { return isProgram(path) }, func(tmp string) error {
+	err = install(ctx, dir, t.Name+" "+version, log, func() bool { return isProgram(path) }, func(tmp string) error {
 		return t.build(ctx, src, dir, tmp, version, log)
 	})
 	if err != nil {
@@ -136,8 +136,8 @@ func (t Tool) Built(ctx context.Context) (bool, error) {
 	return err == nil && isProgram(filepath.Join(dir, t.Name)), err
 }
 
-// Install fills dir by way of a directory beside it, once, whoever else asks.
-func Install(ctx context.Context, dir, what string, log io.Writer, complete func() bool, fill func(tmp string) error) error {
+// install fills dir by way of a directory beside it, once, whoever else asks.
+func install(ctx context.Context, dir, what string, log io.Writer, complete func() bool, fill func(tmp string) error) error {
 	unlock, err := Lock(ctx, dir+".lock", func() { fmt.Fprintf(log, "%s: another process builds it, waiting\n", what) })
 	if err != nil {
 		return err

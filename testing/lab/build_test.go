@@ -154,7 +154,7 @@ func TestToolErrors(t *testing.T) {
 		t.Errorf("no home: %v", err)
 	}
 	t.Setenv("TWOK_ROOT", t.TempDir())
-	if err := get(t.Context()); !errors.Is(err, ErrNoSource) {
+	if err := get(t.Context()); !errors.Is(err, errNoSource) {
 		t.Errorf("a root that is none: %v", err)
 	}
 }
@@ -172,7 +172,7 @@ func TestRoot(t *testing.T) {
 		t.Error(err)
 	}
 	t.Chdir(t.TempDir())
-	if dir, err := Root(); !errors.Is(err, ErrNoSource) {
+	if dir, err := Root(); !errors.Is(err, errNoSource) {
 		t.Errorf("outside a checkout: %q, %v", dir, err)
 	}
 }

@@ -134,7 +134,7 @@ func (d debian) get(ctx context.Context, log io.Writer) (string, error) {
 	if complete() {
 		return bin, nil
 	}
-	if err := Install(ctx, dir, d.name, log, complete, func(tmp string) error { return d.fill(ctx, tmp, dir, log) }); err != nil {
+	if err := install(ctx, dir, d.name, log, complete, func(tmp string) error { return d.fill(ctx, tmp, dir, log) }); err != nil {
 		return fail(err)
 	}
 	return bin, nil

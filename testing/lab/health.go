@@ -61,8 +61,8 @@ func (s *Site) Health(ctx context.Context) (Health, error) {
 	return h, nil
 }
 
-// ErrNotWhole: the pair is not whole (yet); the error says what is missing.
-var ErrNotWhole = errors.New("the pair is not whole")
+// errNotWhole: the pair is not whole (yet); the error says what is missing.
+var errNotWhole = errors.New("the pair is not whole")
 
 // ErrAgentEnded: an agent ended by itself, which none should.
 var ErrAgentEnded = errors.New("an agent ended")
@@ -115,11 +115,11 @@ func (u embedded) Read(ctx context.Context) ([]byte, arbiter.Version, error) {
 // Whole is nil if the pair is whole as everybody sees it: both agents are armed
 // at the record's generation, the record has the whole note of that generation for
 // the two members, and both members name one leader of the two. It returns the
-// record. Every other error than ErrNotWhole means the question had no answer,
+// record. Every other error than errNotWhole means the question had no answer,
 // which is not whole either.
 func (c *Cluster) Whole(ctx context.Context) (arbiter.Record, error) {
 	not := func(format string, args ...any) (arbiter.Record, error) {
-		return arbiter.Record{}, fmt.Errorf("%w: %s", ErrNotWhole, fmt.Sprintf(format, args...))
+		return arbiter.Record{}, fmt.Errorf("%w: %s", errNotWhole, fmt.Sprintf(format, args...))
 	}
 	var gen [2]uint64
 	for i, name := range Sites {

@@ -52,7 +52,7 @@ func S3rver(ctx context.Context, log io.Writer) (string, error) {
 	if complete() {
 		return script, nil
 	}
-	err = Install(ctx, dir, "s3rver "+version, log, complete, func(tmp string) error {
+	err = install(ctx, dir, "s3rver "+version, log, complete, func(tmp string) error {
 		for name, data := range files {
 			if err := os.WriteFile(filepath.Join(tmp, name), data, 0o644); err != nil {
 				return err

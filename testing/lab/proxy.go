@@ -47,8 +47,8 @@ type Link struct {
 	target string
 }
 
-// ErrClosed: the network was closed.
-var ErrClosed = errors.New("the network is closed")
+// errClosed: the network was closed.
+var errClosed = errors.New("the network is closed")
 
 // Link listens on a free port of 127.0.0.1 for connections of site from to
 // target, an address of site to. The target need not listen yet.
@@ -62,7 +62,7 @@ func (n *Network) Link(from, to, target string) (*Link, error) {
 	if n.closed {
 		n.mu.Unlock()
 		l.Close()
-		return nil, fmt.Errorf("link %s to %s at %s: %w", from, to, target, ErrClosed)
+		return nil, fmt.Errorf("link %s to %s at %s: %w", from, to, target, errClosed)
 	}
 	n.links = append(n.links, k)
 	n.wg.Add(1)

@@ -365,7 +365,7 @@ func TestCloseEndsCutConnections(t *testing.T) {
 			t.Error("the connection lives on after Close")
 		}
 	}
-	if _, err := n.Link("a", "b", "127.0.0.1:1"); !errors.Is(err, ErrClosed) {
+	if _, err := n.Link("a", "b", "127.0.0.1:1"); !errors.Is(err, errClosed) {
 		t.Errorf("link after Close: %v", err)
 	}
 }

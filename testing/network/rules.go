@@ -19,17 +19,17 @@ type Kind string
 const (
 	All      Kind = "all"   // every packet
 	NewConns Kind = "new"   // what begins a connection; established ones live on
-	Large    Kind = "large" // packets of more than LargeBytes
+	Large    Kind = "large" // packets of more than largeBytes
 	Loss     Kind = "loss"  // 30 of 100 packets, at random
 )
 
-// LargeBytes is the longest IP packet that passes Large: a heartbeat does, a full segment does not.
-const LargeBytes = 1000
+// largeBytes is the longest IP packet that passes Large: a heartbeat does, a full segment does not.
+const largeBytes = 1000
 
 var matches = map[Kind]string{
 	All:      "",
 	NewConns: "ct state new ",
-	Large:    fmt.Sprintf("meta length > %d ", LargeBytes),
+	Large:    fmt.Sprintf("meta length > %d ", largeBytes),
 	Loss:     "numgen random mod 100 < 30 ",
 }
 

@@ -291,7 +291,7 @@ func (a *agent) data(asked uint64) failover.Data {
 		Snap: snap.index, Last: arbiter.Position{Index: last, Term: term},
 	}
 	if asked != 0 {
-		out.Asked = d.term(asked)
+		out.TermAtIndex = d.term(asked)
 	}
 	if d.db.ci > last || snap.index > d.db.ci || d.hs.commit > last {
 		out.Problem = failover.DataInsane
@@ -345,7 +345,7 @@ func (a *agent) data(asked uint64) failover.Data {
 	if w.off.Past {
 		out.Past = failover.Past{}
 	}
-	out.Unsure = out.Unsure && !w.off.Votes
+	out.VoteMayNotCount = out.VoteMayNotCount && !w.off.Votes
 	a.weaken(&out, tail)
 	return out
 }

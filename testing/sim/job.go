@@ -122,7 +122,7 @@ func (a *agent) stage(j *job) bool {
 		return a.readRecord(j)
 	case failover.Swap:
 		return a.swap(j)
-	case failover.Preflight, failover.Tidy:
+	case failover.Preflight, failover.DiscardOldWALs:
 		return j.done()
 	case failover.Stop:
 		return a.stop(j)
@@ -196,7 +196,7 @@ func (a *agent) readRecord(j *job) bool {
 		e.Status = failover.Garbage
 	default:
 		e.Status, e.Record, e.Version = failover.Readable, w.reg.rec, w.reg.version()
-		e.Seen, e.Over = a.seen[e.Record.ID], a.hush.over(&e.Record, w.now)
+		e.Seen, e.PauseOver = a.seen[e.Record.ID], a.hush.over(&e.Record, w.now)
 		a.tell(&e.Record)
 		if a.unfenced(e) {
 			break
@@ -375,7 +375,7 @@ func (a *agent) changes(j *job, last uint64) (ents []*raftpb.Entry) {
 	w, act := a.s.w, &j.act
 	place := func() (index, term *uint64) { return ptr(last + 1 + uint64(len(ents))), ptr(j.term) }
 	for i, id := range act.Remove {
-		if act.ID != 0 && i == int(act.Twins) {
+		if act.ID != 0 && i == int(act.FormerIDs) {
 			index, term := place()
 			p := w.pay(payload{kind: payConf, conf: failover.ConfChange{Kind: failover.ChangeAdd, ID: act.ID, PeerURLs: []string{urls[a.s.i]}}})
 			cc := raftpb.ConfChange{Id: ptr(uint64(0)), Type: raftpb.ConfChangeAddNode.Enum(), NodeId: ptr(act.ID), Context: payBytes(p)}

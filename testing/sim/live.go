@@ -31,7 +31,7 @@ func (a *agent) live(j *job) (ended, ours bool) {
 	switch j.act.Kind {
 	case failover.Stop:
 		a.beside = w.off.Live.On && !a.locked && s.running() && s.n.open &&
-			a.st.Phase == failover.Stopping && !a.st.Order && !a.st.Back
+			a.st.Phase == failover.Stopping && !a.st.ByOrder && !a.st.GivingBack
 		return a.beside && j.done(), a.beside
 	case failover.ReadData:
 		if a.beside {
@@ -69,7 +69,7 @@ func (a *agent) keepDown() {
 // itself comes from nobody: etcd would forward its clients' writes to a leader that it knows.
 func (a *agent) lead(j *job) bool {
 	w, s, d, off := a.s.w, a.s, a.s.disk, &a.s.w.off.Live
-	term, end, self := j.act.Term, a.st.Data.Last, 1<<50|a.st.Mine.Generation
+	term, end, self := j.act.Term, a.st.Data.Last, 1<<50|a.st.LastClaim.Generation
 	type entries = []*raftpb.Entry
 	say := func(k raftpb.MessageType, from uint64, at arbiter.Position, es entries, commit uint64) {
 		m := &raftpb.Message{Type: &k, To: &d.id, From: &from, Term: &term,

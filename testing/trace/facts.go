@@ -129,7 +129,7 @@ func gather(ls []Line) *facts {
 			if d.First > 0 {
 				idx[d.First-1], idx[d.First] = true, true
 			}
-			terms[d.Term], terms[d.Asked], terms[d.Token.Term], terms[d.Token.EntryTerm] = true, true, true, true
+			terms[d.Term], terms[d.TermAtIndex], terms[d.Token.Term], terms[d.Token.EntryTerm] = true, true, true, true
 			for _, c := range d.Past.Newest {
 				pos(arbiter.Position{Index: c.Index, Term: c.Term})
 			}
@@ -334,7 +334,7 @@ func (f *facts) token(t failover.Token) failover.Token {
 
 func (f *facts) data(d failover.Data) failover.Data {
 	d.Name, d.Cluster = "", f.clusterOf(d.Cluster)
-	d.Term, d.Asked = f.term(d.Term), f.term(d.Asked)
+	d.Term, d.TermAtIndex = f.term(d.Term), f.term(d.TermAtIndex)
 	d.Commit, d.Applied, d.Last = f.index(d.Commit), f.index(d.Applied), f.pos(d.Last)
 	d.Snap, d.First, d.TokenIndex = 0, f.index(d.First), f.index(d.TokenIndex)
 	d.Token = f.token(d.Token)

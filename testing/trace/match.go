@@ -157,7 +157,7 @@ func (c *cand) step(f *facts, l *Line, e failover.Event, n *need) {
 	i := l.Site
 	s := &c.w.Sites[i]
 	tmp := *l
-	tmp.In = &agent.Given{Event: e}
+	tmp.In = &agent.TracedEvent{Event: e}
 	e.RecordID = explore.RecordID
 	var acts []failover.Action
 	_, acts = replay(s.S, &tmp, func(_ failover.State, e failover.Event) (failover.State, []failover.Action) {
@@ -224,7 +224,7 @@ func (c *cand) same(f *facts, l *Line, model *failover.Action, real failover.Act
 	slices.Sort(real.Remove[:])
 	m := *model
 	slices.Sort(m.Remove[:])
-	m.Twins, real.Twins = 0, 0
+	m.FormerIDs, real.FormerIDs = 0, 0
 	if m != real {
 		n.say("the model's agent asks for another %s: %s", m.Kind, diff(real, m))
 	}
@@ -326,7 +326,7 @@ func (c *cand) pure(f *facts, l *Line, out *failover.Action, e *failover.Event, 
 		}
 		e.Position, e.Token = p, f.token(real.Token)
 		return
-	case failover.Preflighted, failover.Tidied:
+	case failover.Preflighted, failover.OldWALsDiscarded:
 		return
 	}
 	if undone {
@@ -384,7 +384,7 @@ func (c *cand) readRecord(f *facts, l *Line, e *failover.Event, n *need) {
 
 // housed drops what a member's own peer URLs tell of its data (failover.FoldSite): only a forced claim asks for it.
 func housed(d *failover.Data) {
-	d.Confs.Only, d.Confs.Twins, d.Homeless = false, 0, false
+	d.Confs.Only, d.Confs.FormerIDs, d.OwnURLsUnknown = false, 0, false
 	slices.Sort(d.Confs.Remove[:])
 }
 

@@ -208,7 +208,7 @@ func (v *env) effect(c *cand, i, slot int, how explore.How) bool {
 		return false
 	}
 	switch a.Kind {
-	case failover.ReadRecord, failover.LookAtList, failover.Sample, failover.Preflight, failover.Tidy:
+	case failover.ReadRecord, failover.LookAtList, failover.Sample, failover.Preflight, failover.DiscardOldWALs:
 		return false // without effect: see pure
 	case failover.Stop:
 		if w.Alive(i) {

@@ -456,7 +456,7 @@ var mutations = []struct {
 	{"an action is missing", func(b *book) { b.find(survivor, "stopped", "read-record", 1).Out = nil }},
 	{"an action too many", func(b *book) {
 		l := b.done(survivor, "tidied", 1)
-		l.Out = append(l.Out, agent.Asked{Action: failover.Action{Kind: failover.Restart}})
+		l.Out = append(l.Out, agent.TracedAction{Action: failover.Action{Kind: failover.Restart}})
 	}},
 	{"a reply that nobody asked for", func(b *book) { b.find(survivor, "preflighted", "", 1).In.Kind = failover.Stopped }},
 	{"the claim after fewer ticks", func(b *book) { b.find(survivor, "tick", "", 14).Ticks -= 9 }},

@@ -9,11 +9,11 @@ import (
 //
 // Rules: none (the log).
 func TestEcho(t *testing.T) {
-	var e echoes
+	var e logLimiter
 	now := time.Unix(0, 0)
 	told, counted := 0, 0
 	for range 36_000 { // an hour, ten times a second
-		if n, ok := e.tell("x", now); ok {
+		if n, ok := e.allow("x", now); ok {
 			told++
 			counted += n
 		}
@@ -25,19 +25,19 @@ func TestEcho(t *testing.T) {
 	if counted < 30_000 {
 		t.Errorf("only %d repetitions were counted", counted)
 	}
-	if _, ok := e.tell("y", now); !ok {
+	if _, ok := e.allow("y", now); !ok {
 		t.Error("a new text was held back")
 	}
-	now = now.Add(echoForget + time.Second)
-	if n, ok := e.tell("x", now); !ok || n != 0 {
+	now = now.Add(logForgetAfter + time.Second)
+	if n, ok := e.allow("x", now); !ok || n != 0 {
 		t.Errorf("after a long silence: %d, %t", n, ok)
 	}
-	for i := range 10 * echoTexts {
-		if _, ok := e.tell(time.Duration(i).String(), now); !ok {
+	for i := range 10 * logTexts {
+		if _, ok := e.allow(time.Duration(i).String(), now); !ok {
 			t.Fatalf("text %d was held back", i)
 		}
 	}
-	if len(e.texts) > echoTexts {
+	if len(e.texts) > logTexts {
 		t.Errorf("%d texts are kept", len(e.texts))
 	}
 }

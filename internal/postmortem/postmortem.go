@@ -1,4 +1,4 @@
-package agent
+package postmortem
 
 import (
 	"encoding/json"
@@ -19,9 +19,9 @@ import (
 	"twok/walsurgery"
 )
 
-// PostMortemDir is the directory in the data directory that gets one small JSON file for each surgery and each
+// Dir is the directory in the data directory that gets one small JSON file for each surgery and each
 // return: docs/postmortem.md. twok reads none of them and deletes none of them.
-const PostMortemDir = "twok-postmortem"
+const Dir = "twok-postmortem"
 
 // The kinds of a post-mortem.
 const (
@@ -32,27 +32,30 @@ const (
 )
 
 const (
-	// postMortemAfter is when one is written at the latest: etcd may stay down after the append (P16).
-	postMortemAfter = 10 * time.Second
-	// postMortemWait bounds how long the agent's end waits for one.
-	postMortemWait = 3 * time.Second
+	// writeAfter is when one is written at the latest: etcd may stay down after the append (P16).
+	writeAfter = 10 * time.Second
+	// closeWait bounds how long the agent's end waits for one.
+	closeWait = 3 * time.Second
 )
 
-// postMortems collects what a section does and writes it when etcd was let go: nothing waits for a write,
+// Recorder collects what a section does and writes it when etcd was let go: nothing waits for a write,
 // and nothing fails because of one. It may be used by several goroutines.
-type postMortems struct {
+type Recorder struct {
+	DataDir string
+	Logger  *zap.Logger
+
 	mu      sync.Mutex
 	last    *arbiter.Record // as read last
 	before  *arbiter.Record // what the claim replaces
 	claimed *arbiter.Record
 	data    failover.Data
-	pending []postMortem
+	pending []report
 	out     sync.WaitGroup
 	writing sync.Mutex
 }
 
-// postMortem is the file. Its fields are documented and stay.
-type postMortem struct {
+// report is the file. Its fields are documented and stay.
+type report struct {
 	Format     int             `json:"format"`
 	Kind       string          `json:"kind"`
 	Time       string          `json:"time"`
@@ -64,22 +67,22 @@ type postMortem struct {
 	Reason     string          `json:"reason"`
 	Error      string          `json:"error,omitempty"`
 	Plan       any             `json:"plan"`
-	Before     postMortemState `json:"before"`
-	After      postMortemState `json:"after"`
+	Before     state           `json:"before"`
+	After      state           `json:"after"`
 	OldRecord  json.RawMessage `json:"record_before,omitempty"`
 	Record     json.RawMessage `json:"record,omitempty"`
 
 	at time.Time
 }
 
-type postMortemState struct {
-	Log      *postMortemLog  `json:"log,omitempty"`
-	Data     *postMortemData `json:"data,omitempty"`
-	MemberID string          `json:"member_id,omitempty"`
-	Kept     string          `json:"kept,omitempty"`
+type state struct {
+	Log      *logState  `json:"log,omitempty"`
+	Data     *dataState `json:"data,omitempty"`
+	MemberID string     `json:"member_id,omitempty"`
+	Kept     string     `json:"kept,omitempty"`
 }
 
-type postMortemLog struct {
+type logState struct {
 	MemberID  string              `json:"member_id"`
 	ClusterID string              `json:"cluster_id"`
 	Term      uint64              `json:"term"`
@@ -93,16 +96,16 @@ type postMortemLog struct {
 	Torn      string              `json:"torn,omitempty"`
 }
 
-type postMortemData struct {
-	Problem  string           `json:"problem,omitempty"`
-	MemberID string           `json:"member_id,omitempty"`
-	Name     string           `json:"name,omitempty"`
-	Applied  uint64           `json:"applied"`
-	Voters   []string         `json:"voters"`
-	Token    *postMortemToken `json:"token,omitempty"`
+type dataState struct {
+	Problem  string   `json:"problem,omitempty"`
+	MemberID string   `json:"member_id,omitempty"`
+	Name     string   `json:"name,omitempty"`
+	Applied  uint64   `json:"applied"`
+	Voters   []string `json:"voters"`
+	Token    *token   `json:"token,omitempty"`
 }
 
-type postMortemToken struct {
+type token struct {
 	RecordID   string   `json:"record_id"`
 	Generation uint64   `json:"generation"`
 	Members    []string `json:"members"`
@@ -115,15 +118,15 @@ type returnPlan struct {
 	KeepLog  bool   `json:"keep_log"`
 }
 
-// saw: the record was read.
-func (p *postMortems) saw(r arbiter.Record) {
+// NoteRecord: the record was read.
+func (p *Recorder) NoteRecord(r arbiter.Record) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.last = &r
 }
 
-// at is the record's generation as a part of a name: whose history a directory is set aside for. Empty: none was read.
-func (p *postMortems) at() string {
+// GenerationSuffix is the record's generation as a part of a name: whose history a directory is set aside for. Empty: none was read.
+func (p *Recorder) GenerationSuffix() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.last == nil {
@@ -132,26 +135,26 @@ func (p *postMortems) at() string {
 	return fmt.Sprintf("-g%d", p.last.Generation)
 }
 
-// claims: this swap is about to be sent.
-func (p *postMortems) claims(r arbiter.Record) {
+// NoteClaim: this swap is about to be sent.
+func (p *Recorder) NoteClaim(r arbiter.Record) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.before, p.claimed = p.last, &r
 }
 
-// read: these are the data under the locks.
-func (p *postMortems) read(d failover.Data) {
+// NoteData: these are the data under the locks.
+func (p *Recorder) NoteData(d failover.Data) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.data = d
 }
 
-// appended: the plan was carried out, or failed half-way. kept is the log that was replaced, if one was.
-func (p *postMortems) appended(cfg Config, before walsurgery.Summary, plan walsurgery.Plan, after walsurgery.Summary, kept string, err error) {
+// NoteAppend: the plan was carried out, or failed half-way. kept is the log that was replaced, if one was.
+func (p *Recorder) NoteAppend(before walsurgery.Summary, plan walsurgery.Plan, after walsurgery.Summary, kept string, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := postMortem{Kind: KindClaim, MemberID: hex(plan.Owner.MemberID), ClusterID: hex(before.ClusterID), Plan: plan,
-		Before: postMortemState{Log: logOf(before), Data: dataOf(p.data)}, After: postMortemState{Log: logOf(after), Kept: kept}}
+	m := report{Kind: KindClaim, MemberID: arbiter.KnownID(plan.Owner.MemberID), ClusterID: arbiter.KnownID(before.ClusterID), Plan: plan,
+		Before: state{Log: logOf(before), Data: dataOf(p.data)}, After: state{Log: logOf(after), Kept: kept}}
 	if err != nil {
 		m.Error, m.After.Log = err.Error(), nil
 	}
@@ -162,18 +165,18 @@ func (p *postMortems) appended(cfg Config, before walsurgery.Summary, plan walsu
 		}
 	}
 	m.OldRecord, m.Record = m.encode(p.before), m.encode(p.claimed)
-	p.keep(cfg, m)
+	p.keep(m)
 }
 
-// returned: the WAL has its new ID. before is nil if the old log could not be read.
-func (p *postMortems) returned(cfg Config, before *walsurgery.Summary, act failover.Action, keep bool, why failover.Reason, kept string) {
+// NoteReturn: the WAL has its new ID. before is nil if the old log could not be read.
+func (p *Recorder) NoteReturn(before *walsurgery.Summary, act failover.Action, keep bool, why failover.Reason, kept string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := postMortem{Kind: KindReturnLog, ClusterID: hex(act.Cluster), Reason: why.String(),
-		Plan:   returnPlan{MemberID: hex(act.ID), KeepLog: keep},
-		Before: postMortemState{Data: dataOf(p.data)}, After: postMortemState{MemberID: hex(act.ID), Kept: kept}}
+	m := report{Kind: KindReturnLog, ClusterID: arbiter.KnownID(act.Cluster), Reason: why.String(),
+		Plan:   returnPlan{MemberID: arbiter.KnownID(act.ID), KeepLog: keep},
+		Before: state{Data: dataOf(p.data)}, After: state{MemberID: arbiter.KnownID(act.ID), Kept: kept}}
 	if before != nil {
-		m.MemberID, m.Before.Log = hex(before.MemberID), logOf(*before)
+		m.MemberID, m.Before.Log = arbiter.KnownID(before.MemberID), logOf(*before)
 	}
 	if !keep {
 		m.Kind = KindReturnEmpty
@@ -181,53 +184,53 @@ func (p *postMortems) returned(cfg Config, before *walsurgery.Summary, act failo
 	if p.last != nil {
 		m.Generation, m.Record = p.last.Generation, m.encode(p.last)
 	}
-	p.keep(cfg, m)
+	p.keep(m)
 }
 
-// keep holds m until etcd is let go, or for postMortemAfter. p.mu is held.
-func (p *postMortems) keep(cfg Config, m postMortem) {
+// keep holds m until etcd is let go, or for writeAfter. p.mu is held.
+func (p *Recorder) keep(m report) {
 	m.at = time.Now().UTC()
-	m.Format, m.Time, m.Twok, m.DataDir = 1, m.at.Format(postMortemTime), buildVersion(), cfg.DataDir
+	m.Format, m.Time, m.Twok, m.DataDir = 1, m.at.Format(timeFormat), buildVersion(), p.DataDir
 	p.pending = append(p.pending, m)
-	time.AfterFunc(postMortemAfter, func() { p.write(cfg) })
+	time.AfterFunc(writeAfter, func() { p.Flush() })
 }
 
-// write begins to write what is pending and returns at once.
-func (p *postMortems) write(cfg Config) {
+// Flush begins to write what is pending and returns at once.
+func (p *Recorder) Flush() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, m := range p.pending {
 		p.out.Go(func() {
 			p.writing.Lock() // names are chosen one after the other
 			defer p.writing.Unlock()
-			if path, err := m.write(cfg.DataDir); err != nil {
-				cfg.Logger.Warn("the post-mortem of what was just done could not be written; everything else goes on", zap.Error(err))
+			if path, err := m.write(p.DataDir); err != nil {
+				p.Logger.Warn("the post-mortem of what was just done could not be written; everything else goes on", zap.Error(err))
 			} else {
-				cfg.Logger.Info("post-mortem", zap.String("kind", m.Kind), zap.String("path", path))
+				p.Logger.Info("post-mortem", zap.String("kind", m.Kind), zap.String("path", path))
 			}
 		})
 	}
 	p.pending = nil
 }
 
-// end writes what is pending and waits for all of it, but not for ever.
-func (p *postMortems) end(cfg Config) {
-	p.write(cfg)
+// Close writes what is pending and waits for all of it, but not for ever.
+func (p *Recorder) Close() {
+	p.Flush()
 	done := make(chan struct{})
 	go func() { p.out.Wait(); close(done) }()
 	select {
 	case <-done:
-	case <-time.After(postMortemWait):
-		cfg.Logger.Warn("a post-mortem is not written yet; it is given up", zap.String("directory", filepath.Join(cfg.DataDir, PostMortemDir)))
+	case <-time.After(closeWait):
+		p.Logger.Warn("a post-mortem is not written yet; it is given up", zap.String("directory", filepath.Join(p.DataDir, Dir)))
 	}
 }
 
-const postMortemTime = "2006-01-02T15:04:05.000Z"
+const timeFormat = "2006-01-02T15:04:05.000Z"
 
 // write makes GENERATION-KIND-TIME.json, durably, in a directory that only its owner reads. After an
 // error there is no file.
-func (m postMortem) write(dataDir string) (path string, err error) {
-	dir := filepath.Join(dataDir, PostMortemDir)
+func (m report) write(dataDir string) (path string, err error) {
+	dir := filepath.Join(dataDir, Dir)
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("post-mortem in %s: %w; let the directory belong to this user, and let there be space", dir, err)
@@ -237,7 +240,7 @@ func (m postMortem) write(dataDir string) (path string, err error) {
 	if err != nil {
 		return "", err
 	}
-	if err := postMortemDir(dir); err != nil {
+	if err := makeDir(dir); err != nil {
 		return "", err
 	}
 	base := filepath.Join(dir, fmt.Sprintf("%08d-%s-%s", m.Generation, m.Kind, m.at.Format("20060102T150405.000Z")))
@@ -250,7 +253,7 @@ func (m postMortem) write(dataDir string) (path string, err error) {
 		}
 		path = fmt.Sprintf("%s.%d.json", base, i)
 	}
-	if err := writeDurably(path, append(b, '\n')); err != nil {
+	if err := member.WriteDurably(path, append(b, '\n')); err != nil {
 		// What is left of it is of no use to anybody.
 		if rerr := os.Remove(path + ".tmp"); rerr != nil && !errors.Is(rerr, fs.ErrNotExist) {
 			err = errors.Join(err, rerr)
@@ -260,7 +263,7 @@ func (m postMortem) write(dataDir string) (path string, err error) {
 	return path, nil
 }
 
-func postMortemDir(dir string) error {
+func makeDir(dir string) error {
 	switch err := os.Mkdir(dir, 0o700); {
 	case errors.Is(err, fs.ErrExist):
 		st, err := os.Lstat(dir) // not through a symlink: this may be root, and the directory somebody else's
@@ -278,30 +281,30 @@ func postMortemDir(dir string) error {
 	return errors.Join(member.GiveToOwner(d), d.Close(), walsurgery.SyncDir(filepath.Dir(dir)))
 }
 
-func logOf(s walsurgery.Summary) *postMortemLog {
-	return &postMortemLog{MemberID: hex(s.MemberID), ClusterID: hex(s.ClusterID), Term: s.HardState.Term, Vote: hex(s.Vote), Commit: s.Commit,
+func logOf(s walsurgery.Summary) *logState {
+	return &logState{MemberID: arbiter.KnownID(s.MemberID), ClusterID: arbiter.KnownID(s.ClusterID), Term: s.HardState.Term, Vote: arbiter.KnownID(s.Vote), Commit: s.Commit,
 		Snapshot: s.Snapshot, First: s.First, Last: s.Last, Segments: s.Segments, Bytes: s.LogBytes, Torn: s.TornAt}
 }
 
-func dataOf(d failover.Data) *postMortemData {
-	out := &postMortemData{MemberID: hex(d.Member), Name: d.Name, Applied: d.Applied, Voters: []string{}}
+func dataOf(d failover.Data) *dataState {
+	out := &dataState{MemberID: arbiter.KnownID(d.Member), Name: d.Name, Applied: d.Applied, Voters: []string{}}
 	if d.Problem != failover.None {
 		out.Problem = d.Problem.String()
 	}
 	for _, id := range d.Confs.Applied.IDs {
 		if id != 0 {
-			out.Voters = append(out.Voters, hex(id))
+			out.Voters = append(out.Voters, arbiter.KnownID(id))
 		}
 	}
 	if t := d.Token; t.Present && !t.Bad {
-		out.Token = &postMortemToken{RecordID: t.RecordID, Generation: t.Generation, Term: t.Term, Index: d.TokenIndex,
-			Members: []string{hex(t.Members[0]), hex(t.Members[1])}}
+		out.Token = &token{RecordID: t.RecordID, Generation: t.Generation, Term: t.Term, Index: d.TokenIndex,
+			Members: []string{arbiter.KnownID(t.Members[0]), arbiter.KnownID(t.Members[1])}}
 	}
 	return out
 }
 
 // encode is the record as it stands in the store.
-func (m *postMortem) encode(r *arbiter.Record) json.RawMessage {
+func (m *report) encode(r *arbiter.Record) json.RawMessage {
 	if r == nil {
 		return nil
 	}

@@ -1,4 +1,4 @@
-package bind
+package pairtoken
 
 import (
 	"context"
@@ -12,24 +12,23 @@ import (
 	"twok/arbiter"
 	"twok/internal/etcdapi"
 	"twok/internal/failover"
-	"twok/internal/member"
 )
 
 // ErrNotAPair: the member list does not show two voters and nobody else.
 var ErrNotAPair = errors.New("this is not a pair of two voters")
 
-// WriteToken writes the pair token by P14: through c, a connection to the member that leads, dialled once
+// Write writes the pair token by P14: through c, a connection to the member that leads, dialled once
 // (etcdapi.Once), so that the transaction cannot reach a restarted etcd. may judges the token that is there,
 // which is absent at first; its error ends the call.
 //
 // t is the token with EntryTerm as the reply said it; if that differs from Term, it has to be written again. sent says that
 // a transaction may have been applied, whatever the error.
-func WriteToken(ctx context.Context, d *etcdapi.Dialer, c *clientv3.Client, recordID string, generation uint64, may func(failover.Token) error) (t failover.Token, sent bool, err error) {
+func Write(ctx context.Context, d *etcdapi.Dialer, c *clientv3.Client, recordID string, generation uint64, may func(failover.Token) error) (t failover.Token, sent bool, err error) {
 	list, err := c.MemberList(ctx) // linearizable
 	if err != nil {
 		return t, false, fmt.Errorf("token: member list: %w", err)
 	}
-	self, err := leads(ctx, c, list)
+	self, err := Leader(ctx, c, list)
 	if err != nil {
 		return t, false, err
 	}
@@ -37,15 +36,15 @@ func WriteToken(ctx context.Context, d *etcdapi.Dialer, c *clientv3.Client, reco
 	if !ok || !slices.Contains(pair[:], self) {
 		return t, false, fmt.Errorf("token: %w", ErrNotAPair)
 	}
-	if err := bothShow(ctx, d, c, list, self, pair); err != nil {
+	if err := BothShowPair(ctx, d, c, list, self, pair); err != nil {
 		return t, false, err
 	}
 	t = failover.Token{RecordID: recordID, Generation: generation, Cluster: list.Header.ClusterId, Members: pair, Term: list.Header.RaftTerm}
-	return put(ctx, c, t, may)
+	return Put(ctx, c, t, may)
 }
 
-// leads returns the member that c reaches if it leads.
-func leads(ctx context.Context, c *clientv3.Client, list *clientv3.MemberListResponse) (uint64, error) {
+// Leader returns the member that c reaches if it leads.
+func Leader(ctx context.Context, c *clientv3.Client, list *clientv3.MemberListResponse) (uint64, error) {
 	st, err := etcdapi.Status(ctx, c)
 	if err != nil {
 		return 0, fmt.Errorf("token: status: %w", err)
@@ -57,8 +56,8 @@ func leads(ctx context.Context, c *clientv3.Client, list *clientv3.MemberListRes
 	return self, nil
 }
 
-// bothShow: each member's own list, at its own client port, shows the pair (P14).
-func bothShow(ctx context.Context, d *etcdapi.Dialer, c *clientv3.Client, list *clientv3.MemberListResponse, self uint64, pair [2]uint64) error {
+// BothShowPair: each member's own list, at its own client port, shows the pair (P14).
+func BothShowPair(ctx context.Context, d *etcdapi.Dialer, c *clientv3.Client, list *clientv3.MemberListResponse, self uint64, pair [2]uint64) error {
 	for _, m := range list.Members {
 		if err := showsPair(ctx, d, c, m.ID, self, m.ClientURLs, list.Header.ClusterId, pair); err != nil {
 			return err
@@ -67,9 +66,9 @@ func bothShow(ctx context.Context, d *etcdapi.Dialer, c *clientv3.Client, list *
 	return nil
 }
 
-// put is the transaction on the token's mod revision.
-func put(ctx context.Context, c *clientv3.Client, t failover.Token, may func(failover.Token) error) (failover.Token, bool, error) {
-	get, err := c.Get(ctx, member.TokenKey)
+// Put is the transaction on the token's mod revision.
+func Put(ctx context.Context, c *clientv3.Client, t failover.Token, may func(failover.Token) error) (failover.Token, bool, error) {
+	get, err := c.Get(ctx, Key)
 	if err != nil {
 		return t, false, fmt.Errorf("token: %w", err)
 	}
@@ -77,16 +76,16 @@ func put(ctx context.Context, c *clientv3.Client, t failover.Token, may func(fai
 	if len(get.Kvs) > 0 {
 		mod = get.Kvs[0].ModRevision
 	}
-	if err := may(Own(get)); err != nil {
+	if err := may(OfThisCluster(get)); err != nil {
 		return t, false, fmt.Errorf("token: %w", err)
 	}
-	value, err := member.EncodeToken(t, arbiter.NewNonce())
+	value, err := Encode(t, arbiter.NewNonce())
 	if err != nil {
 		return t, false, fmt.Errorf("token: %w", err)
 	}
 	resp, err := c.Txn(ctx).
-		If(clientv3.Compare(clientv3.ModRevision(member.TokenKey), "=", mod)).
-		Then(clientv3.OpPut(member.TokenKey, string(value))).
+		If(clientv3.Compare(clientv3.ModRevision(Key), "=", mod)).
+		Then(clientv3.OpPut(Key, string(value))).
 		Commit()
 	if err != nil {
 		return t, true, fmt.Errorf("token: transaction: %w", err)
@@ -134,21 +133,21 @@ func PairOf(ms []*pb.Member) (pair [2]uint64, ok bool) {
 	return [2]uint64{min(ms[0].ID, ms[1].ID), max(ms[0].ID, ms[1].ID)}, true
 }
 
-// Held is the token in the answer to a read of its key, absent if there is none.
-func Held(get *clientv3.GetResponse) failover.Token {
+// Stored is the token in the answer to a read of its key, absent if there is none.
+func Stored(get *clientv3.GetResponse) failover.Token {
 	if len(get.Kvs) == 0 {
 		return failover.Token{}
 	}
 	return Applied(get.Kvs[0].Value, get.Kvs[0].Lease)
 }
 
-// Own is Held, and absent too if the token was written in another log than this cluster's. The data
+// OfThisCluster is Held, and absent too if the token was written in another log than this cluster's. The data
 // were restored from a snapshot then, which brings the key along, and such a pair has no token of
 // its own yet (P3). Either the token names another cluster, or a term that this log has not
 // reached; terms never fall. Only a linearizable answer of the member that leads shows the log's
 // present term.
-func Own(get *clientv3.GetResponse) failover.Token {
-	t := Held(get)
+func OfThisCluster(get *clientv3.GetResponse) failover.Token {
+	t := Stored(get)
 	if t.Present && !t.Bad && (t.Cluster != get.Header.ClusterId || t.Term > get.Header.RaftTerm) {
 		return failover.Token{}
 	}
@@ -157,7 +156,7 @@ func Own(get *clientv3.GetResponse) failover.Token {
 
 // Applied judges a value of the token's key as P4 does.
 func Applied(value []byte, lease int64) failover.Token {
-	t, _, err := member.DecodeToken(value)
+	t, _, err := Decode(value)
 	if err != nil || lease != 0 {
 		return failover.Token{Present: true, Bad: true}
 	}

@@ -1,4 +1,4 @@
-package bind
+package pairtoken_test
 
 import (
 	"context"
@@ -10,8 +10,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"twok/internal/etcdapi"
 	"twok/internal/failover"
-	"twok/internal/member"
+	"twok/internal/pairtoken"
 	"twok/testing/lab"
 )
 
@@ -20,15 +21,23 @@ import (
 //
 // Rules: P14.
 func TestWriteToken(t *testing.T) {
-	b := start(t)
+	b := lab.StartPair(t, "3.7", lab.WithoutAgents, func(c *lab.Config) {
+		c.Timing = lab.Default // the leader stays, on a busy machine too
+	})
+	var d etcdapi.Dialer
+	token := func() failover.Token {
+		get, err := b.Client("a").Get(b.Within(), pairtoken.Key)
+		b.Must(err)
+		return pairtoken.Stored(get)
+	}
 	leader := b.LeaderSite()
 	other := lab.Other(leader)
 	ctx := b.Within()
 	write := func(site string, may func(failover.Token) error) (failover.Token, bool, error) {
-		c, err := b.d.Once(b.Site(site).ClientURL)
+		c, err := d.Once(b.Site(site).ClientURL)
 		b.Must(err)
 		defer c.Close()
-		return WriteToken(ctx, &b.d, c, "record", 2, may)
+		return pairtoken.Write(ctx, &d, c, "record", 2, may)
 	}
 	any := func(failover.Token) error { return nil }
 	untouched := func(what string, sent bool, err error, want failover.Token) {
@@ -36,7 +45,7 @@ func TestWriteToken(t *testing.T) {
 		if err == nil || sent {
 			t.Errorf("%s: sent %t, %v", what, sent, err)
 		}
-		if got := b.token(); got != want {
+		if got := token(); got != want {
 			t.Errorf("%s: the token is %+v, was %+v", what, got, want)
 		}
 	}
@@ -52,23 +61,23 @@ func TestWriteToken(t *testing.T) {
 	untouched("although the caller refuses", sent, err, failover.Token{})
 
 	_, sent, err = write(leader, func(failover.Token) error { // between the look and the transaction
-		_, err := b.Client(other).Put(b.Within(), member.TokenKey, "somebody's")
+		_, err := b.Client(other).Put(b.Within(), pairtoken.Key, "somebody's")
 		b.Must(err)
 		return nil
 	})
-	untouched("over a value that came meanwhile", sent, err, Applied([]byte("somebody's"), 0))
+	untouched("over a value that came meanwhile", sent, err, pairtoken.Applied([]byte("somebody's"), 0))
 
 	tok, sent, err := write(leader, any)
 	if err != nil || !sent || !tok.Present || tok.Generation != 2 || tok.EntryTerm != tok.Term {
 		t.Errorf("%+v, %t, %v", tok, sent, err)
 	}
-	if got := b.token(); !got.Present || got.Generation != 2 || got.Members != tok.Members {
+	if got := token(); !got.Present || got.Generation != 2 || got.Members != tok.Members {
 		t.Errorf("the token is %+v", got)
 	}
 
 	// A member whose own list nobody can read has not shown the pair, whatever the leader's says. Its
 	// client port takes connections and never answers.
-	was := b.token()
+	was := token()
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	b.Must(err)
 	defer silent.Close()

@@ -1,4 +1,4 @@
-package member
+package pairtoken
 
 import (
 	"bytes"
@@ -12,16 +12,16 @@ import (
 )
 
 const (
-	// TokenKey is the key of the pair token in etcd (P14).
-	TokenKey = "/twok/pair"
+	// Key is the key of the pair token in etcd (P14).
+	Key = "/twok/pair"
 )
 
 var (
-	// ErrTokenBad: the value is not a pair token as EncodeToken writes it. Remedy:
+	// ErrBad: the value is not a pair token as Encode writes it. Remedy:
 	// let the pair become whole, the leader's agent writes the token anew.
-	ErrTokenBad = errors.New("not a pair token")
-	// ErrTokenFuture: a pair token of a newer version. It is an ErrTokenBad, too.
-	ErrTokenFuture = fmt.Errorf("a pair token of a newer version, upgrade twok: %w", ErrTokenBad)
+	ErrBad = errors.New("not a pair token")
+	// ErrFuture: a pair token of a newer version. It is an ErrBad, too.
+	ErrFuture = fmt.Errorf("a pair token of a newer version, upgrade twok: %w", ErrBad)
 )
 
 const (
@@ -29,7 +29,7 @@ const (
 	maxToken     = 1024 // bytes of a value that is looked at
 )
 
-// tokenJSON is the value of TokenKey. IDs are 16 hex digits, as etcdctl prints them.
+// tokenJSON is the value of Key. IDs are 16 hex digits, as etcdctl prints them.
 type tokenJSON struct {
 	Version    int       `json:"twok_pair"`
 	Record     string    `json:"record"`
@@ -40,12 +40,12 @@ type tokenJSON struct {
 	Nonce      string    `json:"nonce"`
 }
 
-// EncodeToken is the value of TokenKey for t, of which Present, Bad and EntryTerm
+// Encode is the value of Key for t, of which Present, Bad and EntryTerm
 // are not stored. The nonce must be fresh for every write: it makes the log entry that
-// carries the value the only one (P4 a). ErrTokenBad: a part is missing or malformed.
-func EncodeToken(t failover.Token, nonce string) ([]byte, error) {
+// carries the value the only one (P4 a). ErrBad: a part is missing or malformed.
+func Encode(t failover.Token, nonce string) ([]byte, error) {
 	if err := checkToken(t, nonce); err != nil {
-		return nil, fmt.Errorf("encode pair token: %w: %w", ErrTokenBad, err)
+		return nil, fmt.Errorf("encode pair token: %w: %w", ErrBad, err)
 	}
 	b, err := json.Marshal(tokenJSON{
 		Version: tokenVersion, Record: t.RecordID, Generation: t.Generation, Cluster: arbiter.FormatID(t.Cluster),
@@ -57,9 +57,9 @@ func EncodeToken(t failover.Token, nonce string) ([]byte, error) {
 	return b, nil
 }
 
-// DecodeToken reads what EncodeToken wrote, byte by byte: another order or spelling,
-// an unknown, repeated or missing field are ErrTokenBad. Present is set in the result.
-func DecodeToken(value []byte) (failover.Token, string, error) {
+// Decode reads what Encode wrote, byte by byte: another order or spelling,
+// an unknown, repeated or missing field are ErrBad. Present is set in the result.
+func Decode(value []byte) (failover.Token, string, error) {
 	t, nonce, err := decodeToken(value)
 	if err != nil {
 		return failover.Token{}, "", fmt.Errorf("decode pair token: %w", err)
@@ -69,7 +69,7 @@ func DecodeToken(value []byte) (failover.Token, string, error) {
 
 func decodeToken(value []byte) (failover.Token, string, error) {
 	bad := func(err error) (failover.Token, string, error) {
-		return failover.Token{}, "", fmt.Errorf("%.120q: %w: %w", value, ErrTokenBad, err)
+		return failover.Token{}, "", fmt.Errorf("%.120q: %w: %w", value, ErrBad, err)
 	}
 	if len(value) > maxToken {
 		return bad(fmt.Errorf("%d bytes, more than %d", len(value), maxToken))
@@ -78,7 +78,7 @@ func decodeToken(value []byte) (failover.Token, string, error) {
 		Version int `json:"twok_pair"`
 	}
 	if err := json.Unmarshal(value, &v); err == nil && v.Version > tokenVersion {
-		return failover.Token{}, "", fmt.Errorf("version %d: %w", v.Version, ErrTokenFuture)
+		return failover.Token{}, "", fmt.Errorf("version %d: %w", v.Version, ErrFuture)
 	}
 	var j tokenJSON
 	d := json.NewDecoder(bytes.NewReader(value))
@@ -102,7 +102,7 @@ func decodeToken(value []byte) (failover.Token, string, error) {
 			return bad(err)
 		}
 	}
-	again, err := EncodeToken(t, j.Nonce)
+	again, err := Encode(t, j.Nonce)
 	if err != nil {
 		return bad(err)
 	}

@@ -1,4 +1,4 @@
-package member
+package pairtoken
 
 import (
 	"errors"
@@ -15,7 +15,7 @@ func sampleToken() failover.Token {
 
 func encode(t testing.TB, tok failover.Token, nonce string) []byte {
 	t.Helper()
-	b, err := EncodeToken(tok, nonce)
+	b, err := Encode(tok, nonce)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func TestTokenCodec(t *testing.T) {
 	if string(b) != want {
 		t.Fatalf("encoded\n%s, want\n%s", b, want)
 	}
-	tok, nonce, err := DecodeToken(b)
+	tok, nonce, err := Decode(b)
 	if err != nil || tok != sampleToken() || nonce != "n-1" {
 		t.Fatalf("decoded %+v, %q, %v", tok, nonce, err)
 	}
@@ -48,12 +48,12 @@ func TestTokenCodec(t *testing.T) {
 	} {
 		tok := sampleToken()
 		edit(&tok)
-		if b, err := EncodeToken(tok, "n"); !errors.Is(err, ErrTokenBad) {
+		if b, err := Encode(tok, "n"); !errors.Is(err, ErrBad) {
 			t.Errorf("%+v encoded as %s, %v", tok, b, err)
 		}
 	}
 	for _, nonce := range []string{"", `"`, strings.Repeat("n", 65)} {
-		if _, err := EncodeToken(sampleToken(), nonce); !errors.Is(err, ErrTokenBad) {
+		if _, err := Encode(sampleToken(), nonce); !errors.Is(err, ErrBad) {
 			t.Errorf("nonce %q: %v", nonce, err)
 		}
 	}
@@ -66,19 +66,19 @@ func TestTokenStrict(t *testing.T) {
 	good := string(encode(t, sampleToken(), "n-1"))
 	refuse := func(v string) {
 		t.Helper()
-		if tok, nonce, err := DecodeToken([]byte(v)); err == nil {
+		if tok, nonce, err := Decode([]byte(v)); err == nil {
 			again := encode(t, tok, nonce)
 			if string(again) != v {
 				t.Errorf("%s: accepted as %s", v, again)
 			}
-		} else if !errors.Is(err, ErrTokenBad) || tok != (failover.Token{}) {
+		} else if !errors.Is(err, ErrBad) || tok != (failover.Token{}) {
 			t.Errorf("%s: %+v, %v", v, tok, err)
 		}
 	}
 	must := func(v string) {
 		t.Helper()
-		if _, _, err := DecodeToken([]byte(v)); !errors.Is(err, ErrTokenBad) {
-			t.Errorf("%q: %v, want ErrTokenBad", v, err)
+		if _, _, err := Decode([]byte(v)); !errors.Is(err, ErrBad) {
+			t.Errorf("%q: %v, want ErrBad", v, err)
 		}
 	}
 	for i := range good {
@@ -104,8 +104,8 @@ func TestTokenStrict(t *testing.T) {
 	must(strings.Replace(good, `"twok_pair":1`, `"twok_pair":0`, 1))
 	must(strings.Repeat("x", maxToken+1))
 
-	_, _, err := DecodeToken([]byte(`{"twok_pair":2,"whatever":{}}`))
-	if !errors.Is(err, ErrTokenFuture) || !errors.Is(err, ErrTokenBad) {
+	_, _, err := Decode([]byte(`{"twok_pair":2,"whatever":{}}`))
+	if !errors.Is(err, ErrFuture) || !errors.Is(err, ErrBad) {
 		t.Errorf("version 2: %v", err)
 	}
 }

@@ -1,4 +1,4 @@
-package agent
+package postmortem
 
 import (
 	"encoding/json"
@@ -22,33 +22,32 @@ import (
 )
 
 // noted is a claim and a return with every field set.
-func noted(cfg Config, p *postMortems) {
+func noted(p *Recorder) {
 	rec := arbiter.Record{ID: "5f0cafe", ClusterID: 7, Generation: 4, Nonce: "n", CreatedAt: 1, WrittenAt: 1}
-	p.saw(rec)
+	p.NoteRecord(rec)
 	rec.Generation, rec.Reason, rec.Survivor = 5, "no leader", arbiter.Member{ID: 0xa, Name: "a"}
 	rec.ClaimNonce, rec.ClaimedAt, rec.ClaimEnd, rec.Fork = "n", 2, arbiter.Position{Index: 9, Term: 2}, arbiter.Position{Index: 10, Term: 3}
 	rec.History[0] = arbiter.HistoryEntry{First: 5, Last: 5, Survivor: 0xa, Fork: rec.Fork, At: 2}
-	p.claims(rec)
+	p.NoteClaim(rec)
 	d := failover.Data{Member: 0xa, Name: "a", Applied: 8, TokenIndex: 3, Token: failover.Token{Present: true, RecordID: "5f0cafe", Generation: 4, Members: [2]uint64{0xa, 0xb}, Term: 2}}
 	d.Confs.Applied = failover.Voters{Count: 2, IDs: [2]uint64{0xa, 0xb}}
-	p.read(d)
+	p.NoteData(d)
 	log := walsurgery.Summary{Metadata: walsurgery.Metadata{MemberID: 0xa, ClusterID: 7}, HardState: walsurgery.HardState{Term: 2, Vote: 0xa, Commit: 8},
 		Last: walsurgery.Position{Index: 9, Term: 2}, TornAt: "somewhere"}
-	p.appended(cfg, log, walsurgery.Plan{Owner: log.Metadata, Term: 3, Remove: []uint64{0xb}, Join: []string{"http://a:2380"}, JoinAfter: 1}, log, "/data/member/wal.before-a", nil)
-	p.appended(cfg, log, walsurgery.Plan{Owner: log.Metadata, Term: 3}, log, "", errors.New("the disk"))
-	p.read(failover.Data{Problem: failover.WALUnreadable})
-	p.returned(cfg, nil, failover.Action{ID: 0xc, Cluster: 7}, false, failover.WALUnreadable, "kept")
+	p.NoteAppend(log, walsurgery.Plan{Owner: log.Metadata, Term: 3, Remove: []uint64{0xb}, Join: []string{"http://a:2380"}, JoinAfter: 1}, log, "/data/member/wal.before-a", nil)
+	p.NoteAppend(log, walsurgery.Plan{Owner: log.Metadata, Term: 3}, log, "", errors.New("the disk"))
+	p.NoteData(failover.Data{Problem: failover.WALUnreadable})
+	p.NoteReturn(nil, failover.Action{ID: 0xc, Cluster: 7}, false, failover.WALUnreadable, "kept")
 }
 
 // Every field that a post-mortem has is in docs/postmortem.md, and the other way round.
 //
 // Rules: none (documentation).
 func TestPostMortemIsDocumented(t *testing.T) {
-	cfg := Config{DataDir: t.TempDir(), Logger: zap.NewNop()}
-	var p postMortems
-	noted(cfg, &p)
-	p.end(cfg)
-	names, err := filepath.Glob(filepath.Join(cfg.DataDir, PostMortemDir, "*.json"))
+	p := &Recorder{DataDir: t.TempDir(), Logger: zap.NewNop()}
+	noted(p)
+	p.Close()
+	names, err := filepath.Glob(filepath.Join(p.DataDir, Dir, "*.json"))
 	if err != nil || len(names) != 3 {
 		t.Fatalf("%q, %v", names, err)
 	}
@@ -114,42 +113,41 @@ func TestPostMortemIsDocumented(t *testing.T) {
 func TestPostMortemTimes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		core, logs := observer.New(zap.InfoLevel)
-		cfg := Config{DataDir: t.TempDir(), Logger: zap.New(core)}
+		p := &Recorder{DataDir: t.TempDir(), Logger: zap.New(core)}
 		count := func() int {
-			names, err := filepath.Glob(filepath.Join(cfg.DataDir, PostMortemDir, "*"))
+			names, err := filepath.Glob(filepath.Join(p.DataDir, Dir, "*"))
 			if err != nil {
 				t.Fatal(err)
 			}
 			return len(names)
 		}
-		var p postMortems
-		noted(cfg, &p)
+		noted(p)
 		if n := count(); n != 0 {
 			t.Errorf("%d files before etcd was let go", n)
 		}
-		time.Sleep(postMortemAfter + time.Millisecond)
+		time.Sleep(writeAfter + time.Millisecond)
 		p.out.Wait()
 		if n := count(); n != 3 {
-			t.Errorf("%d files after %s", n, postMortemAfter)
+			t.Errorf("%d files after %s", n, writeAfter)
 		}
-		noted(cfg, &p)
-		noted(cfg, &p) // at the same moment
-		p.end(cfg)
+		noted(p)
+		noted(p) // at the same moment
+		p.Close()
 		if n := count(); n != 9 {
 			t.Errorf("%d files at the end", n)
 		}
 		hang := make(chan struct{})
 		p.out.Go(func() { <-hang })
 		began := time.Now()
-		p.end(cfg)
-		if d := time.Since(began); d != postMortemWait {
+		p.Close()
+		if d := time.Since(began); d != closeWait {
 			t.Errorf("the end waited %s for a write that hangs", d)
 		}
 		if logs.FilterMessageSnippet("given up").Len() != 1 {
 			t.Errorf("the log: %v", logs.All())
 		}
 		close(hang)
-		time.Sleep(postMortemAfter + time.Millisecond) // the timers
+		time.Sleep(writeAfter + time.Millisecond) // the timers
 	})
 }
 
@@ -158,19 +156,18 @@ func TestPostMortemTimes(t *testing.T) {
 //
 // Rules: P18; F9.
 func TestPostMortemBelongsToOwner(t *testing.T) {
-	cfg := Config{DataDir: t.TempDir(), Logger: zap.NewNop()}
+	p := &Recorder{DataDir: t.TempDir(), Logger: zap.NewNop()}
 	uid := os.Geteuid()
 	if uid == 0 {
 		uid = 12345
-		if err := os.Chown(cfg.DataDir, uid, uid); err != nil {
+		if err := os.Chown(p.DataDir, uid, uid); err != nil {
 			t.Fatal(err)
 		}
 	}
-	var p postMortems
-	p.claims(arbiter.Record{Generation: 6, Forced: true})
-	p.appended(cfg, walsurgery.Summary{}, walsurgery.Plan{}, walsurgery.Summary{}, "", nil)
-	p.end(cfg)
-	dir := filepath.Join(cfg.DataDir, PostMortemDir)
+	p.NoteClaim(arbiter.Record{Generation: 6, Forced: true})
+	p.NoteAppend(walsurgery.Summary{}, walsurgery.Plan{}, walsurgery.Summary{}, "", nil)
+	p.Close()
+	dir := filepath.Join(p.DataDir, Dir)
 	names, err := filepath.Glob(filepath.Join(dir, "00000006-forced-claim-*.json"))
 	if err != nil || len(names) != 1 {
 		t.Fatalf("%q, %v", names, err)
