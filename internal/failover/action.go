@@ -66,9 +66,9 @@ const (
 )
 
 var actionNames = [numActions]string{
-	"none", "read-record", "swap", "preflight", "stop", "read-data", "append", "undo", "release", "restart",
-	"look-at-list", "remove-learner", "add-learner", "rewrite", "compare", "promote", "sample", "write-token", "tidy",
-	"take-lead", "remove-voter",
+	"none", "read-record", "swap", "preflight", "stop", "read-data", "append", "undo",
+	"release", "restart", "look-at-list", "remove-learner", "add-learner", "rewrite", "compare",
+	"promote", "sample", "write-token", "tidy", "take-lead", "remove-voter",
 }
 
 func (k ActionKind) String() string {
@@ -106,7 +106,7 @@ type Action struct {
 	Term       uint64 // Append: the term of the appended entries
 	Forced     bool   // Append: of a forced claim, so in force in one step or not at all (P18)
 	Empty      bool   // Release: etcd may start on an empty data directory
-	ID         uint64 // RemoveLearner, Rewrite, Compare, Promote, TakeLead, RemoveVoter; Append of a removed member
+	ID         uint64 // the member, for the kinds that name one
 	Keep       bool   // Rewrite
 	Cluster    uint64 // Rewrite: the cluster ID of the prepared log
 	Why        Reason // Rewrite without Keep
@@ -141,8 +141,9 @@ const (
 )
 
 var eventNames = [numEvents]string{
-	"none", "tick", "record-read", "swapped", "preflighted", "stopped", "data-read", "appended", "undone", "released", "restarted",
-	"listed", "member-changed", "rewritten", "compared", "sampled", "token-written", "tidied",
+	"none", "tick", "record-read", "swapped", "preflighted", "stopped", "data-read", "appended",
+	"undone", "released", "restarted", "listed", "member-changed", "rewritten", "compared", "sampled",
+	"token-written", "tidied",
 }
 
 func (k EventKind) String() string {
@@ -199,7 +200,7 @@ type Event struct {
 
 	Equal    bool             // Compared with Done: the hashes were equal
 	Position arbiter.Position // Sampled
-	Token    Token            // TokenWritten with Done; Sampled with Done: what this member has applied
+	Token    Token            // TokenWritten, Sampled: what this member has applied
 
 	Stamp    Stamp  // a fresh nonce and the clock
 	RecordID string // a fresh record ID, for Create

@@ -40,7 +40,7 @@ type Data struct {
 	Past            Past // what the log says of applied changes (P5)
 	NoSpace         bool // there is no room on the disk for a claim or a return
 	OwnURLsUnknown  bool // the own peer URLs are not known
-	VoteMayNotCount bool // another member's etcd perhaps does not count this member's vote; see voteMayNotCount
+	VoteMayNotCount bool // the other etcd may not count this member's vote; see votes.go
 }
 
 // reaches says whether the log shows everything that came after the index since.
@@ -134,7 +134,8 @@ func foldPast(applied []ConfMember, removed []uint64, changes []PlacedChange) Pa
 	var p Past
 	is := map[uint64]idState{}
 	for _, c := range changes {
-		known := slices.Contains(removed, c.ID) || slices.ContainsFunc(applied, func(m ConfMember) bool { return m.ID == c.ID })
+		known := slices.Contains(removed, c.ID) ||
+			slices.ContainsFunc(applied, func(m ConfMember) bool { return m.ID == c.ID })
 		was := is[c.ID]
 		switch {
 		case c.Kind == ChangeUnknown:
@@ -162,10 +163,11 @@ func foldPast(applied []ConfMember, removed []uint64, changes []PlacedChange) Pa
 }
 
 // hadThirdVoter says whether self had more than one other voter beside it at any time after the
-// index since, or the log does not tell. skip picks the removals that do not count. applied is
-// where the changes led to: who is there without having come, or goes without having come, was
-// there from the start.
-func (p Past) hadThirdVoter(self uint64, applied Voters, since uint64, skip func(Change) bool) bool {
+// index since, or the log does not tell. skip picks the removals that do not count. applied are
+// the voters after all changes. A voter whose addition is not among the changes was there from the
+// start.
+func (p Past) hadThirdVoter(self uint64, applied Voters, since uint64,
+	skip func(Change) bool) bool {
 	if p.More > since {
 		return true
 	}
@@ -227,7 +229,7 @@ type Confs struct {
 	Only      bool   // the last one has no voter but self and members of this site; see foldSite
 
 	// Remove lists every other member of any of them, learners included, zeros at the end: what
-	// surgery removes (P8, F21). Overflow: there are more. The first Twins of them have peer URLs
+	// surgery removes (P8, F21). Overflow: there are more. The first FormerIDs of them have peer URLs
 	// of this site: they are what this member was called before (P12, P18).
 	Remove    [MaxRemove]uint64
 	FormerIDs uint8
@@ -242,6 +244,11 @@ type ConfMember struct {
 	PeerURLs []string
 	maybe    bool // perhaps etcd does not have it; see accept
 	vague    bool // perhaps it has other peer URLs
+}
+
+// at says whether the member has one of these peer URLs.
+func (m *ConfMember) at(urls []string) bool {
+	return slices.ContainsFunc(m.PeerURLs, func(u string) bool { return slices.Contains(urls, u) })
 }
 
 // ConfChangeKind is what an entry does to a configuration.
@@ -275,8 +282,9 @@ func FoldConfs(self uint64, applied []ConfMember, removed []uint64, changes []Co
 }
 
 // foldSite is FoldConfs with this member's own peer URLs, by which it knows what it was called
-// before: it fills in Twins and Only.
-func foldSite(self uint64, site []string, applied []ConfMember, removed []uint64, changes []ConfChange) Confs {
+// before: it fills in FormerIDs and Only.
+func foldSite(self uint64, site []string, applied []ConfMember, removed []uint64,
+	changes []ConfChange) Confs {
 	members := map[uint64]ConfMember{}
 	for _, m := range applied {
 		members[m.ID] = m
@@ -287,10 +295,10 @@ func foldSite(self uint64, site []string, applied []ConfMember, removed []uint64
 	}
 	c := Confs{Self: true}
 	others := map[uint64]bool{}
-	twins := map[uint64]bool{}
+	former := map[uint64]bool{}
 	see := func() Voters {
 		for _, m := range members {
-			twins[m.ID] = twins[m.ID] || (m.ID != self && slices.ContainsFunc(m.PeerURLs, func(u string) bool { return slices.Contains(site, u) }))
+			former[m.ID] = former[m.ID] || (m.ID != self && m.at(site))
 		}
 		return c.add(self, members, others)
 	}
@@ -310,11 +318,11 @@ func foldSite(self uint64, site []string, applied []ConfMember, removed []uint64
 	}
 	c.Only = true
 	for _, m := range members {
-		c.Only = c.Only && (m.ID == self || m.Learner || m.maybe || twins[m.ID])
+		c.Only = c.Only && (m.ID == self || m.Learner || m.maybe || former[m.ID])
 	}
 	var mine, rest []uint64
 	for _, id := range c.Remove {
-		if twins[id] {
+		if former[id] {
 			mine = append(mine, id)
 		} else {
 			rest = append(rest, id)
@@ -325,13 +333,12 @@ func foldSite(self uint64, site []string, applied []ConfMember, removed []uint64
 	return c
 }
 
-// accept applies ch to members if etcd would, or might, and says so. What etcd does depends on
-// things that no data directory shows: --max-learners refuses a learner beside another one, which
-// makes it a maybe, and so is whatever follows from one. Members come to hold at least everybody
-// whom etcd has, a maybe as a voter if it can be one, and those who are no maybe just as etcd has
-// them. A refused addition can come again under the same ID, which is a hash of the peer URLs and
-// the second (etcd: membership, computeMemberID). gone holds those removed, true if etcd takes them
-// back under no circumstances.
+// accept applies ch to members if etcd would or might, and says so. A data directory does not show
+// everything: --max-learners may refuse a second learner. Such a member, and each change that
+// depends on it, is marked as maybe. So members is a superset of etcd's members. An uncertain
+// member counts as a voter if it can be one. A refused addition can come again under the same ID,
+// which is a hash of the peer URLs and the second (etcd: membership, computeMemberID). gone holds
+// the removed IDs, with true if etcd certainly never accepts the ID again.
 func accept(members map[uint64]ConfMember, gone map[uint64]bool, ch ConfChange) bool {
 	sure, left := gone[ch.ID]
 	if sure {
@@ -345,7 +352,8 @@ func accept(members map[uint64]ConfMember, gone map[uint64]bool, ch ConfChange) 
 			return false
 		}
 		maybe := left || ok || urlMayBeTaken(members, ch.ID) || (learner && hasLearner(members))
-		members[ch.ID] = ConfMember{ID: ch.ID, Learner: learner && (m.Learner || !ok), PeerURLs: ch.PeerURLs, maybe: maybe}
+		members[ch.ID] = ConfMember{ID: ch.ID, Learner: learner && (m.Learner || !ok),
+			PeerURLs: ch.PeerURLs, maybe: maybe}
 	case ChangePromote:
 		if !m.Learner { // a voter, or nobody
 			return false
@@ -377,7 +385,7 @@ func hasLearner(members map[uint64]ConfMember) bool {
 	return false
 }
 
-// urlMayBeTaken: perhaps etcd takes a peer URL of one of the others for taken.
+// urlMayBeTaken says whether another member than id may have peer URLs that are not known here.
 func urlMayBeTaken(members map[uint64]ConfMember, id uint64) bool {
 	for _, m := range members {
 		if m.ID != id && (m.maybe || m.vague) {
@@ -387,16 +395,11 @@ func urlMayBeTaken(members map[uint64]ConfMember, id uint64) bool {
 	return false
 }
 
-// urlTaken: etcd surely does.
+// urlTaken says whether another member certainly has one of the peer URLs of ch.
 func urlTaken(members map[uint64]ConfMember, ch ConfChange) bool {
 	for _, m := range members {
-		if m.ID == ch.ID || m.maybe || m.vague {
-			continue
-		}
-		for _, u := range ch.PeerURLs {
-			if slices.Contains(m.PeerURLs, u) {
-				return true
-			}
+		if m.ID != ch.ID && !m.maybe && !m.vague && m.at(ch.PeerURLs) {
+			return true
 		}
 	}
 	return false

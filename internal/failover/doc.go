@@ -11,7 +11,8 @@
 // # What is decided here
 //
 //   - Eligible: whether a member may claim, from its own data and the record (P4, P5, P6, P11).
-//   - Claim, Confirm, NoteWhole, …: every content the record may be given (P2, P10, P14, P15, P17).
+//   - Claim, Confirm, NoteWhole, …: every change of the record (P2, P10, P14, P15, P17).
+//   - Refusals: what forbids each deed, as one table (rules.go).
 //   - KeepLog: whether a loser may keep its log (P13).
 //   - Step: when to look, stop, claim, append, fence, and how to come back (P7, P12, P14, P16).
 //
@@ -32,7 +33,7 @@
 //     be applied, on data read in this section (P7).
 //  2. Swap with Claim set is emitted only while the locks are held, on a record
 //     read after they were taken, and only if Eligible says so; the exceptions are
-//     Reassert (P17), takenBack (P16) and TakeOut (P19), which append nothing.
+//     reasserted (P17), takenBack (P16), TakeOut (P19) and givenBack (P21), which append nothing.
 //  3. Between Stop and Release no other member's call is made, except to return (P12).
 //  4. No action that destroys or hides data (Rewrite) is emitted before
 //     the survivor has added the new member ID (P12).

@@ -24,8 +24,8 @@ func Eligible(rec arbiter.Record, d Data, seen uint64) (Ground, Reason) {
 		return ByForce, None
 	}
 	if r := checkData(rec, d); r != None {
-		if r == RolledBack && d.Token.Present && d.Token.RecordID == rec.ID && d.Token.Generation < rec.Generation &&
-			rec.Survivor.ID != 0 && rec.Survivor.ID != d.Member {
+		if r == RolledBack && d.Token.Present && d.Token.RecordID == rec.ID &&
+			d.Token.Generation < rec.Generation && rec.Survivor.ID != 0 && rec.Survivor.ID != d.Member {
 			r = NamedOther // a loser's log may well end before what the survivor confirmed
 		}
 		return NoGround, r
@@ -36,8 +36,8 @@ func Eligible(rec arbiter.Record, d Data, seen uint64) (Ground, Reason) {
 	if r := tokenOperations(rec, d); r != None {
 		return NoGround, r
 	}
-	// P5, for the applied configuration and what the log adds to it. Whether a third voter was
-	// there before, tokenGround and nameGround ask.
+	// P5, for the applied configuration and what the log adds to it. tokenGround and nameGround
+	// ask whether a third voter was there before.
 	switch {
 	case d.Confs.Unknown:
 		return NoGround, UnknownConfChange
@@ -76,7 +76,7 @@ func checkRecord(rec arbiter.Record, d Data, seen uint64) Reason {
 	return facts{View: &view, Memory: &Memory{Seen: seen}}.refuse(ToClaim)
 }
 
-// contradictory: the parts of the data contradict each other.
+// contradictory says whether the parts of the data contradict each other.
 func contradictory(d Data) bool {
 	return d.Member == 0 || d.Cluster == 0 || d.Last.Index == 0 ||
 		d.Applied > d.Last.Index || d.Commit > d.Last.Index || d.Snap > d.Applied || d.Last.Term > d.Term
@@ -128,7 +128,7 @@ func tokenOperations(rec arbiter.Record, d Data) Reason {
 
 // tokenGround is P4 (a), with P5's condition on who the other voter is.
 func tokenGround(rec arbiter.Record, d Data) Reason {
-	t := d.Token
+	t, skipNone := d.Token, func(Change) bool { return false }
 	switch {
 	case !t.Present:
 		return TokenMissing
@@ -136,15 +136,16 @@ func tokenGround(rec arbiter.Record, d Data) Reason {
 		return TokenGeneration
 	case t.Cluster != d.Cluster:
 		return TokenBad
-	case d.Confs.Applied.Count != 2 || t.Other(d.Member) == 0 || !t.Names(d.Confs.Applied.IDs[0], d.Confs.Applied.IDs[1]):
+	case d.Confs.Applied.Count != 2 || t.Other(d.Member) == 0 ||
+		!t.Names(d.Confs.Applied.IDs[0], d.Confs.Applied.IDs[1]):
 		return TokenMisnamed
 	case d.TokenIndex == 0:
-		return LogCompacted // who was a voter since the token was written, nobody can tell
+		return LogCompacted // the log no longer shows who was a voter since the token
 	case t.EntryTerm != t.Term:
 		return TokenLate
 	case d.Confs.Others != 1 || d.Confs.Other != t.Other(d.Member):
 		return ThirdVoter
-	case d.Past.hadThirdVoter(d.Member, d.Confs.Applied, d.TokenIndex, func(Change) bool { return false }):
+	case d.Past.hadThirdVoter(d.Member, d.Confs.Applied, d.TokenIndex, skipNone):
 		return ThirdVoterSince
 	}
 	return None
@@ -169,7 +170,9 @@ func nameGround(rec arbiter.Record, d Data) Reason {
 	if !d.reaches(since) {
 		return LogCompacted
 	}
-	own := func(c Change) bool { return c.Gone && c.Term == rec.Fork.Term && c.Index >= rec.Fork.Index }
+	own := func(c Change) bool {
+		return c.Gone && c.Term == rec.Fork.Term && c.Index >= rec.Fork.Index
+	}
 	if d.Past.hadThirdVoter(d.Member, d.Confs.Applied, since, own) {
 		return ThirdVoterSince
 	}

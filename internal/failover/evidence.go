@@ -15,7 +15,7 @@ type Membership struct {
 }
 
 // Survey completes the data of one directory. The caller fills in what can be read from it; what
-// follows from its members, Confs, Past, Homeless and Unsure, is derived here.
+// follows from its members, Confs, Past, OwnURLsUnknown and VoteMayNotCount, is derived here.
 func Survey(d Data, m Membership) Data {
 	n := 0
 	for n < len(m.Changes) && m.Changes[n].Index <= d.Applied {
@@ -83,7 +83,7 @@ func ListOf(ms []ConfMember, self uint64, site []string) List {
 	l := List{OK: true, Voters: VotersOf(ms)}
 	for i := range ms {
 		m := &ms[i]
-		here := slices.ContainsFunc(m.PeerURLs, func(u string) bool { return slices.Contains(site, u) })
+		here := m.at(site)
 		switch {
 		case m.ID == self && m.Learner:
 			l.Self = ListedLearner
@@ -115,8 +115,8 @@ func (o *Obs) Silent(e EtcdState) {
 	o.Etcd, o.Leader, o.Learner, o.Alarm, o.Voters = e, 0, false, false, Voters{}
 }
 
-// Lists takes in the member list that the own member has applied. False: it is not in there,
-// since its data are from before its own addition; then they say nothing.
+// Lists takes in the member list that the own member has applied. It returns false if that list
+// lacks the member, as it does until the member has applied its own addition.
 func (o *Obs) Lists(ms []ConfMember) bool {
 	o.Learner, o.Voters = false, Voters{}
 	i := slices.IndexFunc(ms, func(m ConfMember) bool { return m.ID == o.Member })

@@ -70,7 +70,8 @@ func forceable(rec arbiter.Record, d Data, seen uint64) Reason {
 		return RecordElsewhere
 	case bound && t.Generation > rec.Generation:
 		return RecordOld
-	case d.Tail.Writes && !d.Tail.Bad && (d.Tail.RecordID != rec.ID || d.Tail.Generation > rec.Generation):
+	case d.Tail.Writes && !d.Tail.Bad &&
+		(d.Tail.RecordID != rec.ID || d.Tail.Generation > rec.Generation):
 		return TokenTail
 	case d.Confs.Unknown:
 		return UnknownConfChange
@@ -79,7 +80,7 @@ func forceable(rec arbiter.Record, d Data, seen uint64) Reason {
 	case d.renamed() && d.OwnURLsUnknown:
 		return URLsUnknown
 	case !d.Confs.Last && d.Confs.Only:
-		return DataInsane // etcd cannot remove its last voter before another one was added at the same URL
+		return DataInsane // the last voter has the peer URL that the new ID needs
 	}
 	return None
 }
@@ -109,7 +110,8 @@ func ForcedClaim(rec arbiter.Record, d Data, fresh uint64, st Stamp) arbiter.Rec
 // Surgery is what the member with these data appends for its claim (P8). If the claim gives it a
 // new ID, the old one is removed before the new one is added.
 func Surgery(d Data, claim arbiter.Record) Action {
-	a := Action{Kind: Append, Term: claim.Fork.Term, Forced: claim.Forced, Remove: d.Confs.Remove, FormerIDs: d.Confs.FormerIDs}
+	a := Action{Kind: Append, Term: claim.Fork.Term, Forced: claim.Forced, Remove: d.Confs.Remove,
+		FormerIDs: d.Confs.FormerIDs}
 	if claim.Survivor.ID == d.Member {
 		return a
 	}

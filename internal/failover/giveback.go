@@ -10,9 +10,10 @@ import (
 // claim instead (P21). Returnable decides, under the locks.
 func (m *machine) giveBack() bool {
 	s, rec := &m.s, &m.s.Rec
-	if s.P.GiveBack == 0 || s.Away < s.P.GiveBack || s.Obs.Runs || s.PreWait > 0 || s.RecStatus != Readable ||
-		rec.Confirmed.Index != 0 || rec.WholeGeneration != 0 || rec.Survivor.ID != m.claimer() ||
-		s.LastClaim.Mark == 0 || m.refuse(ToClaim) != None || !m.do(Action{Kind: Stop}) {
+	if s.P.GiveBack == 0 || s.Away < s.P.GiveBack || s.Obs.Runs || s.PreWait > 0 ||
+		s.RecStatus != Readable || rec.Confirmed.Index != 0 || rec.WholeGeneration != 0 ||
+		rec.Survivor.ID != m.claimer() || s.LastClaim.Mark == 0 || m.refuse(ToClaim) != None ||
+		!m.do(Action{Kind: Stop}) {
 		return false
 	}
 	s.GivingBack = true
@@ -20,11 +21,12 @@ func (m *machine) giveBack() bool {
 	return true
 }
 
-// checkGiveBack decides whether the claim own, which the record shows, may be given back (P21): this
-// member certainly led nobody since. A leader's first entry is of a later term than the append, and
-// everything that a lone member acknowledges is in its log first. The database has to be as it was:
-// the append commits this member's own tail, which the other one may not have. And the token has to
-// be a ground for the next claim, because the record's naming this member no longer is.
+// checkGiveBack decides whether the claim own, which the record shows, may be given back (P21):
+// this member certainly led nobody since. A leader's first entry is of a later term than the
+// append, and everything that a lone member acknowledges is in its log first. The database has to
+// be as it was: the append commits this member's own tail, which the other one may not have. And
+// the token has to be a ground for the next claim, because the record's naming this member no
+// longer is.
 func checkGiveBack(rec arbiter.Record, d Data, own Own) Reason {
 	switch {
 	case d.Problem != None:
@@ -47,7 +49,8 @@ func checkGiveBack(rec arbiter.Record, d Data, own Own) Reason {
 // appended, which is how each claim begins (P7).
 func (m *machine) undo() {
 	s := &m.s
-	if why := cmp.Or(m.refuse(ToClaim), s.Obs.Store.Reason(), checkGiveBack(s.Rec, s.Data, s.LastClaim)); why != None {
+	why := cmp.Or(m.refuse(ToClaim), s.Obs.Store.Reason(), checkGiveBack(s.Rec, s.Data, s.LastClaim))
+	if why != None {
 		m.giveUp(why)
 		return
 	}

@@ -79,10 +79,10 @@ const (
 	ThirdVoterSince // a third voter came and went after the token was written (P5)
 	LogCompacted    // the log no longer reaches back to the token's entry, or to the claim (P5)
 	DiskBlank       // the data directory holds no data, and there may be a record of a pair
-	URLsUnknown     // this member's own peer URLs are not known, and it would have to be added anew (P18)
-	ForcedLearner   // a forced claim names a learner: its survivor answers it, or its log is empty (P18)
+	URLsUnknown     // this member needs a new ID, and its peer URLs are not known (P18)
+	ForcedLearner   // an order names a learner whose survivor answers or whose log is empty (P18)
 	VoteUnsure      // another member's etcd may not count this member's vote, and lead without it (P5)
-	SwapRefused     // the store answers reads, and did not store the claim, although nobody changed the record
+	SwapRefused     // the store answers reads, and did not store an uncontested claim
 	OnlyCopy        // the survivor leads alone as it should; for people, no rule asks for it
 	CopyElsewhere   // a copy of a member's disk claimed, while the pair went on (P16)
 	numReasons
@@ -91,75 +91,148 @@ const (
 type text struct{ name, remedy string }
 
 var reasonText = [numReasons]text{
-	None:                {"none", ""},
-	RecordUnread:        {"record-unread", "wait: the record has not been read yet"},
-	RecordUnavailable:   {"arbiter-unavailable", "check that the arbiter runs and is reachable from this site; a healthy pair goes on without it"},
-	RecordForbidden:     {"arbiter-forbidden", "check the arbiter's credentials and permissions"},
-	RecordMisconfigured: {"arbiter-misconfigured", "check the arbiter URL and the store's settings; see the log for the store's answer"},
-	RecordAbsent:        {"record-absent", "this pair is bound to a record, and the store has none under this name: check the name at the end of the arbiter URL; if the record is gone, or the pair was restored from a snapshot, run twok arbiter init --rebind"},
-	RecordEmpty:         {"record-empty", "the record is empty: while the pair has a leader, run twok arbiter init --rebind with the same arbiter URL"},
-	RecordGarbage:       {"record-garbage", "the record cannot be read: while the pair has a leader, run twok arbiter init --rebind with the same arbiter URL"},
-	RecordForeign:       {"record-foreign", "the arbiter URL points to another cluster's record or to something else: give each pair its own; if that cluster is gone for good, twok arbiter forget ends its record"},
-	RecordFuture:        {"record-future", "the record was written by a newer twok: upgrade this agent"},
-	RecordElsewhere:     {"record-elsewhere", "the pair is bound to another record: point both agents to the same arbiter URL"},
-	RecordOld:           {"record-old", "the record is older than one seen before, so the store was rolled back: while the pair has a leader, run twok arbiter init --rebind with the same arbiter URL"},
-	StoreUntrusted:      {"store-untrusted", "the store cannot decide about this pair, because it breaks the promise of compare-and-swap or stands on the pair itself: twok agent --check says which; use another store"},
-	StoreNotTried:       {"store-not-tried", "wait: the store has not passed its probe yet; if it goes on, see the log, or run twok arbiter probe"},
-	RecordMissing:       {"record-missing", "wait for a running pair with a leader: its agent creates the record"},
-	TokenMissing:        {"token-missing", "wait until the pair is whole: the leader's agent writes the token; check that it runs"},
-	TokenBad:            {"token-bad", "the key /twok/pair holds something that twok did not write: let the pair become whole, its agent writes it anew"},
-	TokenGeneration:     {"token-generation", "this member's data are of another generation than the record: the survivor has to lead, this member returns by itself"},
-	TokenMisnamed:       {"token-misnamed", "the token names other members than the two voters: wait until the leader's agent writes it anew"},
-	TokenLate:           {"token-late", "the token was written under another term than it names: wait until the leader's agent writes it anew"},
-	TokenTail:           {"token-tail", "the log's tail holds an operation on /twok/pair that speaks against this member: the other member has to lead"},
-	ThirdVoter:          {"third-voter", "this is not a pair of two voters: remove the third member, or do without twok"},
-	ForeignLearner:      {"foreign-learner", "a learner that is not of this pair takes the place: remove it with etcdctl member remove"},
-	OwnRemoval:          {"own-removal", "this member was removed: it returns when the survivor leads"},
-	UnknownConfChange:   {"unknown-conf-change", "the log holds a membership change that this twok does not understand: upgrade twok"},
-	WALUnreadable:       {"wal-unreadable", "the WAL is damaged: run twok wal inspect; let the other member lead and this one return from a snapshot"},
-	WALOld:              {"wal-old", "the WAL was written by an etcd before 3.5: upgrade etcd while the pair is whole"},
-	WALInUse:            {"wal-in-use", "another process holds the WAL: stop it"},
-	DatabaseUnreadable:  {"database-unreadable", "the database is damaged: let the other member lead and this one return from a snapshot"},
-	DataInsane:          {"data-insane", "WAL and database contradict each other (a partial restore?): let the other member lead and this one return from a snapshot"},
-	RolledBack:          {"rolled-back", "the data are older than what this member once held: its disk was restored, or a copy of its disk runs elsewhere and has to be stopped; let the other member lead, or force a claim"},
-	DiskFull:            {"disk-full", "free space on the data volume: the size of the WAL and 128 MB are needed"},
-	ClaimEnd:            {"claim-end", "the log ends before what this member held when it claimed: only an operator's forced claim can go on"},
-	WholeUnknown:        {"whole-unknown", "the record says that the pair was whole at this generation, but these data do not know it: they were rolled back"},
-	EtcdUnsafe:          {"etcd-unsafe", "start etcd without --force-new-cluster, --unsafe-no-fsync and --pre-vote=false"},
-	EtcdDown:            {"etcd-down", "etcd does not run or its peer port does not answer: see its log"},
-	EtcdAlarm:           {"etcd-alarm", "etcd has a NOSPACE alarm: compact, defragment and disarm it"},
-	VersionUnknown:      {"version-unknown", "start etcd once, so that its version can be seen"},
-	VersionTooOld:       {"version-too-old", "upgrade etcd here to the survivor's version: it then returns by itself"},
-	LockFailed:          {"lock-failed", "etcd could not be stopped or its files not be locked: see the log"},
-	AppendFailed:        {"append-failed", "the WAL could not be written: check the disk; the claim is tried again"},
-	RewriteFailed:       {"rewrite-failed", "the WAL could not be prepared for the return: check the disk and the log; it is tried again"},
-	HashDiffers:         {"hash-differs", "the key spaces differ at one revision: keep both data directories and compare them; remove this member's data directory's contents by hand only after that"},
-	StateUnwritable:     {"state-unwritable", "the agent cannot write beside the data directory: check permissions and space"},
-	NoLeader:            {"no-leader", "wait: the claim is made when claim-after has passed"},
-	NamedOther:          {"named-other", "the record names the other member: this one returns when the survivor answers"},
-	NotConfirmed:        {"not-confirmed", "wait: the survivor has not yet confirmed in the record that it leads"},
-	SurvivorSilent:      {"survivor-silent", "the survivor does not answer: check the link and the survivor; if it is gone for good, twok arbiter claim lets this member go on: docs/operations.md#after-a-double-failure"},
-	SwapLost:            {"swap-lost", "another swap won: the record is read again"},
-	SwapRefused:         {"claim-not-stored", "the arbiter answers reads but did not store this member's claim, and nobody else changed the record: check the arbiter's disk, quota and log; the claim is tried again within a minute"},
-	OnlyCopy:            {"alone", "this member has the only copy of the newest writes: bring the other member back, and take a snapshot now (etcdctl snapshot save)"},
-	SwapUnknown:         {"swap-unknown", "wait: the record is read until the claim's outcome is known"},
-	RateLimited:         {"rate-limited", "wait: etcd was stopped a short while ago"},
-	Paused:              {"paused", "somebody paused the pair for maintenance (twok arbiter show says who, and until when): twok resume ends the pause"},
-	Drained:             {"drained", "somebody took one member out of service on purpose: twok undrain lets it return"},
-	HoldDown:            {"hold-down", "wait: the link was lost several times within ten minutes"},
-	CatchingUpLog:       {"catching-up", "wait: the learner is catching up with the survivor"},
-	TokenPending:        {"token-pending", "wait: the survivor's agent writes the token; check that it runs"},
-	Clone:               {"clone", "the record shows a later claim of this member than its own: another copy of this data directory runs somewhere; keep only one"},
-	Overridden:          {"overridden", "the record names another survivor: this member's etcd stays down and returns when that one leads; if that one is gone for good, only an operator's forced claim goes on"},
-	ThirdVoterSince:     {"third-voter-since", "a third member came and went after the token was written: wait until the leader's agent writes it anew; if no leader comes back, the other member has to lead"},
-	DiskBlank:           {"disk-blank", "the data directory is empty: if this member's disk was replaced, it returns by itself when the other one leads alone; if both members were emptied to begin anew, end the old record with twok arbiter forget, or give the new pair another --arbiter"},
-	URLsUnknown:         {"urls-unknown", "a removed member can only be added anew with its peer URLs: let its etcd run once beside the agent, or run it in supervise mode with --initial-advertise-peer-urls"},
-	ForcedLearner:       {"forced-learner", "a forced claim names this member, which was on its way back: if the survivor still answers, stop its etcd; if this member's log is empty, see docs/operations.md#after-a-double-failure"},
-	VoteUnsure:          {"vote-unsure", "the other member's etcd may do without this one's vote after a restart, and writes without it then: stop this member's etcd and agent until the other one has claimed, and start them again: it returns under a new ID; if the other one goes on without a claim, remove this one with etcdctl and add it anew"},
-	LogCompacted:        {"log-compacted", "this member's log no longer shows what came after the pair token was written: while there is a leader, its agent writes the token again within a minute or so; without one the other member has to lead; if that one is gone for good, force a claim"},
-	RemovedByHand:       {"removed-by-hand", "this member was removed while the pair was whole: add it again with etcdctl, or retire it"},
-	CopyElsewhere:       {"copy-elsewhere", "a copy of a member's disk runs elsewhere, and claimed the record: find it and stop it; this pair goes on, and takes the record back by itself"},
-	AloneUnclaimed:      {"alone-unclaimed", "the other member was removed by somebody: add a member again, or do without twok"},
+	None:         {"none", ""},
+	RecordUnread: {"record-unread", "wait: the record has not been read yet"},
+	RecordUnavailable: {"arbiter-unavailable", "check that the arbiter runs and is reachable from " +
+		"this site; a healthy pair goes on without it"},
+	RecordForbidden: {"arbiter-forbidden", "check the arbiter's credentials and permissions"},
+	RecordMisconfigured: {"arbiter-misconfigured", "check the arbiter URL and the store's settings; " +
+		"see the log for the store's answer"},
+	RecordAbsent: {"record-absent", "this pair is bound to a record, and the store has none under " +
+		"this name: check the name at the end of the arbiter URL; if the record is gone, or the pair " +
+		"was restored from a snapshot, run twok arbiter init --rebind"},
+	RecordEmpty: {"record-empty", "the record is empty: while the pair has a leader, run twok " +
+		"arbiter init --rebind with the same arbiter URL"},
+	RecordGarbage: {"record-garbage", "the record cannot be read: while the pair has a leader, run " +
+		"twok arbiter init --rebind with the same arbiter URL"},
+	RecordForeign: {"record-foreign", "the arbiter URL points to another cluster's record or to " +
+		"something else: give each pair its own; if that cluster is gone for good, twok arbiter forget " +
+		"ends its record"},
+	RecordFuture: {"record-future",
+		"the record was written by a newer twok: upgrade this agent"},
+	RecordElsewhere: {"record-elsewhere", "the pair is bound to another record: point both agents " +
+		"to the same arbiter URL"},
+	RecordOld: {"record-old", "the record is older than one seen before, so the store was rolled " +
+		"back: while the pair has a leader, run twok arbiter init --rebind with the same arbiter URL"},
+	StoreUntrusted: {"store-untrusted", "the store cannot decide about this pair, because it breaks " +
+		"the promise of compare-and-swap or stands on the pair itself: twok agent --check says which; " +
+		"use another store"},
+	StoreNotTried: {"store-not-tried", "wait: the store has not passed its probe yet; if it goes " +
+		"on, see the log, or run twok arbiter probe"},
+	RecordMissing: {"record-missing", "wait for a running pair with a leader: its agent creates the " +
+		"record"},
+	TokenMissing: {"token-missing", "wait until the pair is whole: the leader's agent writes the " +
+		"token; check that it runs"},
+	TokenBad: {"token-bad", "the key /twok/pair holds something that twok did not write: let the " +
+		"pair become whole, its agent writes it anew"},
+	TokenGeneration: {"token-generation", "this member's data are of another generation than the " +
+		"record: the survivor has to lead, this member returns by itself"},
+	TokenMisnamed: {"token-misnamed", "the token names other members than the two voters: wait " +
+		"until the leader's agent writes it anew"},
+	TokenLate: {"token-late", "the token was written under another term than it names: wait until " +
+		"the leader's agent writes it anew"},
+	TokenTail: {"token-tail", "the log's tail holds an operation on /twok/pair that speaks against " +
+		"this member: the other member has to lead"},
+	ThirdVoter: {"third-voter", "this is not a pair of two voters: remove the third member, or do " +
+		"without twok"},
+	ForeignLearner: {"foreign-learner", "a learner that is not of this pair takes the place: remove " +
+		"it with etcdctl member remove"},
+	OwnRemoval: {"own-removal",
+		"this member was removed: it returns when the survivor leads"},
+	UnknownConfChange: {"unknown-conf-change", "the log holds a membership change that this twok " +
+		"does not understand: upgrade twok"},
+	WALUnreadable: {"wal-unreadable", "the WAL is damaged: run twok wal inspect; let the other " +
+		"member lead and this one return from a snapshot"},
+	WALOld: {"wal-old", "the WAL was written by an etcd before 3.5: upgrade etcd while the pair is " +
+		"whole"},
+	WALInUse: {"wal-in-use", "another process holds the WAL: stop it"},
+	DatabaseUnreadable: {"database-unreadable", "the database is damaged: let the other member lead " +
+		"and this one return from a snapshot"},
+	DataInsane: {"data-insane", "WAL and database contradict each other (a partial restore?): let " +
+		"the other member lead and this one return from a snapshot"},
+	RolledBack: {"rolled-back", "the data are older than what this member once held: its disk was " +
+		"restored, or a copy of its disk runs elsewhere and has to be stopped; let the other member " +
+		"lead, or force a claim"},
+	DiskFull: {"disk-full", "free space on the data volume: the size of the WAL and 128 MB are " +
+		"needed"},
+	ClaimEnd: {"claim-end", "the log ends before what this member held when it claimed: only an " +
+		"operator's forced claim can go on"},
+	WholeUnknown: {"whole-unknown", "the record says that the pair was whole at this generation, " +
+		"but these data do not know it: they were rolled back"},
+	EtcdUnsafe: {"etcd-unsafe", "start etcd without --force-new-cluster, --unsafe-no-fsync and " +
+		"--pre-vote=false"},
+	EtcdDown: {"etcd-down",
+		"etcd does not run or its peer port does not answer: see its log"},
+	EtcdAlarm:      {"etcd-alarm", "etcd has a NOSPACE alarm: compact, defragment and disarm it"},
+	VersionUnknown: {"version-unknown", "start etcd once, so that its version can be seen"},
+	VersionTooOld: {"version-too-old", "upgrade etcd here to the survivor's version: it then " +
+		"returns by itself"},
+	LockFailed: {"lock-failed",
+		"etcd could not be stopped or its files not be locked: see the log"},
+	AppendFailed: {"append-failed", "the WAL could not be written: check the disk; the claim is " +
+		"tried again"},
+	RewriteFailed: {"rewrite-failed", "the WAL could not be prepared for the return: check the disk " +
+		"and the log; it is tried again"},
+	HashDiffers: {"hash-differs", "the key spaces differ at one revision: keep both data " +
+		"directories and compare them; remove this member's data directory's contents by hand only " +
+		"after that"},
+	StateUnwritable: {"state-unwritable", "the agent cannot write beside the data directory: check " +
+		"permissions and space"},
+	NoLeader: {"no-leader", "wait: the claim is made when claim-after has passed"},
+	NamedOther: {"named-other", "the record names the other member: this one returns when the " +
+		"survivor answers"},
+	NotConfirmed: {"not-confirmed", "wait: the survivor has not yet confirmed in the record that it " +
+		"leads"},
+	SurvivorSilent: {"survivor-silent", "the survivor does not answer: check the link and the " +
+		"survivor; if it is gone for good, twok arbiter claim lets this member go on: " +
+		"docs/operations.md#after-a-double-failure"},
+	SwapLost: {"swap-lost", "another swap won: the record is read again"},
+	SwapRefused: {"claim-not-stored", "the arbiter answers reads but did not store this member's " +
+		"claim, and nobody else changed the record: check the arbiter's disk, quota and log; the claim " +
+		"is tried again within a minute"},
+	OnlyCopy: {"alone", "this member has the only copy of the newest writes: bring the other member " +
+		"back, and take a snapshot now (etcdctl snapshot save)"},
+	SwapUnknown: {"swap-unknown",
+		"wait: the record is read until the claim's outcome is known"},
+	RateLimited: {"rate-limited", "wait: etcd was stopped a short while ago"},
+	Paused: {"paused", "somebody paused the pair for maintenance (twok arbiter show says who, and " +
+		"until when): twok resume ends the pause"},
+	Drained: {"drained", "somebody took one member out of service on purpose: twok undrain lets it " +
+		"return"},
+	HoldDown:      {"hold-down", "wait: the link was lost several times within ten minutes"},
+	CatchingUpLog: {"catching-up", "wait: the learner is catching up with the survivor"},
+	TokenPending: {"token-pending",
+		"wait: the survivor's agent writes the token; check that it runs"},
+	Clone: {"clone", "the record shows a later claim of this member than its own: another copy of " +
+		"this data directory runs somewhere; keep only one"},
+	Overridden: {"overridden", "the record names another survivor: this member's etcd stays down " +
+		"and returns when that one leads; if that one is gone for good, only an operator's forced " +
+		"claim goes on"},
+	ThirdVoterSince: {"third-voter-since", "a third member came and went after the token was " +
+		"written: wait until the leader's agent writes it anew; if no leader comes back, the other " +
+		"member has to lead"},
+	DiskBlank: {"disk-blank", "the data directory is empty: if this member's disk was replaced, it " +
+		"returns by itself when the other one leads alone; if both members were emptied to begin anew, " +
+		"end the old record with twok arbiter forget, or give the new pair another --arbiter"},
+	URLsUnknown: {"urls-unknown", "a removed member can only be added anew with its peer URLs: let " +
+		"its etcd run once beside the agent, or run it in supervise mode with " +
+		"--initial-advertise-peer-urls"},
+	ForcedLearner: {"forced-learner", "a forced claim names this member, which was on its way back: " +
+		"if the survivor still answers, stop its etcd; if this member's log is empty, see " +
+		"docs/operations.md#after-a-double-failure"},
+	VoteUnsure: {"vote-unsure", "the other member's etcd may do without this one's vote after a " +
+		"restart, and writes without it then: stop this member's etcd and agent until the other one " +
+		"has claimed, and start them again: it returns under a new ID; if the other one goes on " +
+		"without a claim, remove this one with etcdctl and add it anew"},
+	LogCompacted: {"log-compacted", "this member's log no longer shows what came after the pair " +
+		"token was written: while there is a leader, its agent writes the token again within a minute " +
+		"or so; without one the other member has to lead; if that one is gone for good, force a claim"},
+	RemovedByHand: {"removed-by-hand", "this member was removed while the pair was whole: add it " +
+		"again with etcdctl, or retire it"},
+	CopyElsewhere: {"copy-elsewhere", "a copy of a member's disk runs elsewhere, and claimed the " +
+		"record: find it and stop it; this pair goes on, and takes the record back by itself"},
+	AloneUnclaimed: {"alone-unclaimed", "the other member was removed by somebody: add a member " +
+		"again, or do without twok"},
 }
 
 // String is the reason's name, as status, metrics and log show it.

@@ -31,8 +31,10 @@ func Claim(rec arbiter.Record, d Data, reason string, st Stamp) arbiter.Record {
 // reasserted is the claim of a lone survivor that found the record rolled back: one
 // above the highest generation that it has seen, nothing is appended (P17). Its
 // history begins where own says that it began.
-func reasserted(rec arbiter.Record, own Own, seen uint64, me arbiter.Member, st Stamp) arbiter.Record {
-	next := claim(rec, me, max(seen, own.Generation, rec.Generation)+1, "reassert: the record was rolled back", st)
+func reasserted(rec arbiter.Record, own Own, seen uint64, me arbiter.Member,
+	st Stamp) arbiter.Record {
+	next := claim(rec, me, max(seen, own.Generation, rec.Generation)+1,
+		"reassert: the record was rolled back", st)
 	next.ClaimEnd = own.End
 	next.Fork = own.Fork
 	// The history between the rolled-back record and now is not known to the
@@ -46,14 +48,16 @@ func reasserted(rec arbiter.Record, own Own, seen uint64, me arbiter.Member, st 
 // names the same member under a new claim, which the copy does not know. Nothing is appended, so
 // the log end and the fork stay those of before.
 func takenBack(rec arbiter.Record, st Stamp) arbiter.Record {
-	next := claim(rec, rec.Survivor, rec.Generation+1, "a copy of "+rec.Survivor.Name+"'s disk runs elsewhere", st)
+	next := claim(rec, rec.Survivor, rec.Generation+1,
+		"a copy of "+rec.Survivor.Name+"'s disk runs elsewhere", st)
 	return arbiter.Fit(withHistory(rec, next))
 }
 
 // Rebound is a fresh record for a survivor that leads alone and is bound to another one (P3): it
 // names it at this generation, as of the end of its log. Nobody's token is of a generation in this
 // record's history but the survivor's own, so its fork is where the log ends.
-func Rebound(rec arbiter.Record, generation uint64, me arbiter.Member, end arbiter.Position, st Stamp) arbiter.Record {
+func Rebound(rec arbiter.Record, generation uint64, me arbiter.Member, end arbiter.Position,
+	st Stamp) arbiter.Record {
 	next := claim(rec, me, generation, "rebound to this record", st)
 	next.ClaimEnd = end
 	next.Fork = arbiter.Position{Index: end.Index + 1, Term: end.Term}
@@ -72,7 +76,8 @@ func givenBack(rec arbiter.Record, own Own, d Data, st Stamp) arbiter.Record {
 	return arbiter.Fit(withHistory(rec, next))
 }
 
-func claim(rec arbiter.Record, me arbiter.Member, generation uint64, reason string, st Stamp) arbiter.Record {
+func claim(rec arbiter.Record, me arbiter.Member, generation uint64, reason string,
+	st Stamp) arbiter.Record {
 	next := stamped(rec, st)
 	next.Generation = generation
 	next.Survivor = me
@@ -99,7 +104,8 @@ func withHistory(rec, next arbiter.Record) arbiter.Record {
 	}
 	if n > 0 {
 		last := &next.History[n-1]
-		if last.Survivor == next.Survivor.ID && last.Last == rec.Generation && rec.WholeGeneration != rec.Generation && (last.Forced || !next.Forced) {
+		if last.Survivor == next.Survivor.ID && last.Last == rec.Generation &&
+			rec.WholeGeneration != rec.Generation && (last.Forced || !next.Forced) {
 			last.Last = next.Generation
 			if last.Forced && last.Fork.Index == 0 {
 				last.Fork = next.Fork // the order did not know it

@@ -12,7 +12,7 @@ type Deed uint16
 const (
 	ToStopForClaim Deed = 1 << iota // etcd is stopped for a claim (P7)
 	ToCarryOut                      // the same for an operator's forced claim (P18)
-	ToClaim                         // the claim itself: Eligible asks more, of the data; or it is given back (P21)
+	ToClaim                         // a claim is made (Eligible asks more) or given back (P21)
 	ToBeArmed                       // this member could claim now
 	ToGoOnAlone                     // a survivor goes on
 	ToJoin                          // a learner is added at the survivor, the own WAL rewritten (P12)
@@ -21,8 +21,8 @@ const (
 	ToWake                          // etcd is restarted, because the peer is back and nobody leads
 )
 
-var deedNames = [...]string{"stop etcd for a claim", "carry out a forced claim", "claim", "be armed",
-	"go on alone", "return", "be promoted", "write the token", "wake etcd"}
+var deedNames = [...]string{"stop etcd for a claim", "carry out a forced claim", "claim",
+	"be armed", "go on alone", "return", "be promoted", "write the token", "wake etcd"}
 
 // String names the deeds of a set.
 func (d Deed) String() string {
@@ -35,7 +35,7 @@ func (d Deed) String() string {
 	return strings.Join(names, ", ")
 }
 
-// facts is what refusals are judged by: what was seen last, and what is kept beside the data. The
+// facts are what refusals are judged by: what was seen last, and what is kept beside the data. The
 // timers are not in it, so time cannot decide whether something is allowed (P20).
 type facts struct {
 	*View
@@ -55,7 +55,7 @@ type Refusal struct {
 // Refusals lists the table.
 func Refusals() []Refusal { return slices.Clone(refusals) }
 
-// refuse says why a deed is refused now: the first row that holds. None: it is allowed.
+// refuse returns the reason of the first row that forbids the deed, or None.
 func (c facts) refuse(d Deed) Reason {
 	for i := range refusals {
 		if r := &refusals[i]; r.Deeds&d != 0 && r.holds(c) {
@@ -68,7 +68,7 @@ func (c facts) refuse(d Deed) Reason {
 	return None
 }
 
-// Everything that speaks against any member first, then what speaks against this one.
+// The rows that concern both members come first. What a claim asks of the data is in eligible.go.
 var refusals = []Refusal{
 	{"A0", EtcdUnsafe, ToStopForClaim | ToCarryOut | ToBeArmed,
 		"etcd runs with a flag that breaks the rules",
@@ -96,7 +96,7 @@ var refusals = []Refusal{
 		func(c facts) bool { return c.Rec.ClusterID != c.List.Cluster }},
 	{"P3", RecordElsewhere, ToStopForClaim | ToBeArmed | ToGoOnAlone,
 		"the token belongs to another record",
-		func(c facts) bool { return c.token() && c.Tok.RecordID != c.Rec.ID }},
+		func(c facts) bool { return c.hasToken() && c.Tok.RecordID != c.Rec.ID }},
 	{"P17", RecordOld, ToStopForClaim | ToCarryOut | ToClaim | ToBeArmed | ToGoOnAlone | ToJoin,
 		"a higher generation of the record was seen before",
 		func(c facts) bool { return c.Rec.Generation < c.Seen }},
@@ -128,7 +128,7 @@ var refusals = []Refusal{
 	{"P4", TokenMisnamed, ToBeArmed,
 		"the token names others than the two voters",
 		func(c facts) bool { return !c.Tok.Names(c.Obs.Voters.IDs[0], c.Obs.Voters.IDs[1]) }},
-	{"P19", Paused, ToBeArmed, // the last one: what else is missing is made up for meanwhile
+	{"P19", Paused, ToBeArmed, // last, so that a missing token is still written in a pause
 		"the record has the pause flag",
 		func(c facts) bool { return c.Rec.Pause }},
 	{"P4", TokenGeneration, ToStopForClaim,
@@ -171,8 +171,8 @@ var refusals = []Refusal{
 		func(c facts) bool { return c.List.Stranger != 0 }},
 }
 
-// token says whether the own token is known and can be read.
-func (c facts) token() bool { return c.TokKnown && c.Tok.Present && !c.Tok.Bad }
+// hasToken says whether the own token is known and can be read.
+func (v *View) hasToken() bool { return v.TokKnown && v.Tok.Present && !v.Tok.Bad }
 
 // otherGeneration says whether the own token is known to be of another generation than the record.
 func (c facts) otherGeneration() bool {
@@ -184,7 +184,7 @@ func (c facts) otherGeneration() bool {
 // other member's log holds its own removal, and it cannot claim.
 func (c facts) unclaimed() bool {
 	return c.Rec.Survivor.ID == 0 ||
-		c.Rec.Survivor.ID != c.Obs.Member && c.token() && c.Tok.Generation == c.Rec.Generation &&
+		c.Rec.Survivor.ID != c.Obs.Member && c.hasToken() && c.Tok.Generation == c.Rec.Generation &&
 			(c.LastClaim.RecordID != c.Rec.ID || c.LastClaim.Generation <= c.Rec.Generation)
 }
 

@@ -16,7 +16,7 @@ type Params struct {
 	ConfirmEach uint32 // between two confirmations or marks (P10, P15)
 	TokenEach   uint32 // the token is written again after so long, at most twice that, if there are
 	TokenFew    uint32 // at least so many new entries (zero: never),
-	TokenSegs   uint32 // or after a sixth of it if there are so many new WAL segments; zero: not (P5, P14)
+	TokenSegs   uint32 // or after a sixth of that time with so many new WAL segments (P5, P14)
 	MinRun      uint32 // etcd runs at least this long between two stops (P7)
 	MaxRun      uint32
 	GiveBack    uint32 // a survivor's etcd may be down so long before it answers (P21); zero: for ever
@@ -53,7 +53,8 @@ const (
 
 var phaseNames = [numPhases]string{
 	"starting", "following", "leading", "alone", "leaderless", "stopping", "deciding", "claiming",
-	"appending", "rechecking", "releasing", "fenced", "lost", "joining", "preparing", "catching-up", "promoting",
+	"appending", "rechecking", "releasing", "fenced", "lost", "joining", "preparing",
+	"catching-up", "promoting",
 }
 
 func (p Phase) String() string {
@@ -134,8 +135,8 @@ type Obs struct {
 	Unsafe       bool   // etcd runs with a flag that A0 excludes
 	Store        StoreState
 	Alarm        bool   // NOSPACE
-	Unfit        string // the check that keeps this member from being armed (internal/preflight); empty: none
-	Untried      bool   // etcd's next start is the first one of another program, command or configuration
+	Unfit        string // the check that keeps this member from being armed; empty: none
+	Untried      bool   // etcd's next start is the first with a new program or new settings
 	Segment      uint64 // number of the newest WAL segment; zero: not known, or the first
 }
 
@@ -185,7 +186,7 @@ func (s RecordStatus) Reason() Reason {
 type Own struct {
 	RecordID   string
 	Generation uint64
-	Nonces     [4]string        // of the last attempts, newest first: any of them may still be applied (P1)
+	Nonces     [4]string        // of the last attempts, newest first; each may be applied late (P1)
 	End, Fork  arbiter.Position // of the newest
 	// Mark is the commit mark of the whole pair that the newest ended, zero if there was none, and
 	// Applied what the database held then (P21).
@@ -194,7 +195,8 @@ type Own struct {
 
 // With is the memory of a new claim after rec, and of the attempts before it at the same record.
 func (o Own) With(rec, claim arbiter.Record) Own {
-	next := Own{RecordID: claim.ID, Generation: claim.Generation, End: claim.ClaimEnd, Fork: claim.Fork}
+	next := Own{RecordID: claim.ID, Generation: claim.Generation, End: claim.ClaimEnd,
+		Fork: claim.Fork}
 	if o.RecordID == claim.ID {
 		copy(next.Nonces[1:], o.Nonces[:])
 	}
@@ -296,20 +298,20 @@ type Stops struct {
 	Refused   Reason // what ended the last section; shown until the next one (P11)
 	StopLevel uint8
 	StopStart uint32          // Obs.Start at the last stop
-	StopVer   arbiter.Version // of the record at the last stop, or of the one that the last claim was to replace
+	StopVer   arbiter.Version // of the record at the last stop, or before the last claim
 }
 
 // Section is the time in which the locks are held, or etcd is down for another reason.
 type Section struct {
 	Locked      bool
 	KeepDown    bool   // etcd has to stay down, whatever else fails (P16)
-	KeepDownFor Reason // why, while Held
+	KeepDownFor Reason // why, while KeepDown
 	Forced      bool   // the claim under way is a forced one
-	ByOrder     bool   // for a forced claim (P18): it waited for nothing, no other claim may follow
+	ByOrder     bool   // etcd was stopped for an order, so only a forced claim may follow (P18)
 	Data        Data   // as read in this section
 	GivingBack  bool   // to give the own claim back (P21)
 	Retries     uint8
-	NewID       uint64 // the ID that this member is about to get: as the survivor's learner, or by a forced claim
+	NewID       uint64 // this member's next ID, as a learner or by a forced claim
 }
 
 // Return is how far a loser is on its way back.
@@ -322,11 +324,11 @@ type Return struct {
 
 // Duties are what a leader's agent remembers of the token and of its notes.
 type Duties struct {
-	TokStale    bool   // the token has to be written again: its term moved (P14), or a third voter was there (P5)
-	TokenAt     uint64 // commit index at this agent's last token write; zero: none while its member leads
+	TokStale    bool   // write the token again: its term moved (P14), or a third voter came (P5)
+	TokenAt     uint64 // commit index at this agent's last token write; zero: none as this leader
 	TokenSeg    uint64 // the newest WAL segment then
 	SwapWhy     Reason // why the last swap failed: an arbiter that refuses writes would refuse a claim
-	DiscardedAt uint64 // generation whose leftovers were tidied, as far as possible
+	DiscardedAt uint64 // the generation in which old WALs were last discarded
 }
 
 // Purpose says what a swap is for.

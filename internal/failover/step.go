@@ -64,13 +64,16 @@ func (m *machine) self() uint64 { return m.s.Obs.Member }
 // old says whether the record as read is older than one seen before (P17).
 func (s *State) old() bool { return s.Rec.Generation < s.Seen }
 
+// current says whether the last read found the record, and not an older one than before.
+func (s *State) current() bool { return s.RecStatus == Readable && !s.old() }
+
 // tick takes in what the shell saw and does what is due.
 func (m *machine) tick() {
 	m.count()
 	switch m.s.Phase {
 	case Stopping, Deciding, Claiming, Appending, Rechecking, Releasing, Joining, Preparing:
 		// Each of these waits for one reply, which always comes.
-		m.nudgeSection()
+		m.resumeSection()
 		return
 	case Fenced:
 		m.fenced()
@@ -93,11 +96,11 @@ func (m *machine) tick() {
 	}
 }
 
-// nudgeSection sends the section's read when the arbiter slot was taken by an
+// resumeSection sends the section's read when the arbiter slot was taken by an
 // older operation at the time the locks were granted.
-func (m *machine) nudgeSection() {
+func (m *machine) resumeSection() {
 	s := &m.s
-	waits := (s.Phase == Deciding && s.Site == NoAction) || (s.Phase == Preparing && s.Site == NoAction && s.Locked)
+	waits := s.Site == NoAction && (s.Phase == Deciding || s.Phase == Preparing && s.Locked)
 	if waits && s.Arb == NoAction {
 		s.ReadUnderLocks = m.do(Action{Kind: ReadRecord})
 	}
@@ -123,14 +126,14 @@ func (m *machine) count() {
 	switch {
 	case o.Contact:
 		if s.PeerLost >= 5*p.WakeAfter {
-			s.PeerBack = p.WakeAfter // TCP tries again as rarely as the silence was long: etcd is not waited for
+			s.PeerBack = p.WakeAfter // wake etcd at once, because TCP retries rarely after a long silence
 		}
 		s.PeerLost = 0
-	case o.Etcd != EtcdAway || m.ordered(): // an order is carried out whether or not etcd can run (P18)
+	case o.Etcd != EtcdAway || m.ordered(): // an order needs no running etcd (P18)
 		s.PeerLost = up(s.PeerLost, p.ClaimAfter+2*p.HeadStart)
 	}
 	if o.Etcd == EtcdLed && !o.Learner { // a learner keeps a dead leader
-		s.PeerLost = min(s.PeerLost, 4*p.Election) // a leader that lost the other member would have stepped down
+		s.PeerLost = min(s.PeerLost, 4*p.Election) // a leader without contact steps down by then
 	}
 	if o.Peer {
 		if o.Etcd != EtcdLed {
@@ -154,8 +157,8 @@ func (m *machine) count() {
 	s.NoteAge = up(s.NoteAge, p.ConfirmEach)
 	s.TokenAge = up(s.TokenAge, 2*p.TokenEach)
 	s.LossAge = up(s.LossAge, p.HoldWindow)
-	s.Hold, s.JoinWait, s.TokenWait, s.PreWait = down(s.Hold), down(s.JoinWait), down(s.TokenWait), down(s.PreWait)
-	s.SwapWait = down(s.SwapWait)
+	s.Hold, s.JoinWait, s.TokenWait = down(s.Hold), down(s.JoinWait), down(s.TokenWait)
+	s.PreWait, s.SwapWait = down(s.PreWait), down(s.SwapWait)
 	if o.Etcd == EtcdNoLeader || o.Etcd == EtcdLed {
 		s.StopWait = down(s.StopWait)
 	}
@@ -170,7 +173,7 @@ func (m *machine) classify() {
 	case o.Etcd == EtcdUnknown:
 		return
 	case o.Blank && s.RecStatus == Readable && s.Rec.Survivor.ID != 0:
-		next = Lost // whoever is named, it is nobody with these data
+		next = Lost // a member without data cannot be the survivor
 	case o.Blank:
 		next = Leaderless
 	case o.Etcd == EtcdLed && o.Learner: // a learner refuses to show its list
@@ -207,19 +210,20 @@ func (m *machine) classify() {
 	m.enter(next)
 }
 
-// votesAgain: the own data hold a token of the record's generation that names this member.
+// votesAgain says whether the own token is of the record's generation and names this member.
 // Tokens name voters, so the return is over, even if no leader was seen since the promotion.
 func (m *machine) votesAgain() bool {
 	t := m.s.Tok
-	return m.s.TokKnown && t.Present && !t.Bad && t.Generation >= m.s.Rec.Generation && t.Other(m.self()) != 0
+	return m.s.hasToken() && t.Generation >= m.s.Rec.Generation && t.Other(m.self()) != 0
 }
 
 // enter changes the phase.
 func (m *machine) enter(p Phase) {
 	s := &m.s
-	if p == Lost && s.Phase != Lost && s.Phase != Joining && s.Phase != Preparing && s.Phase != CatchingUp && s.Phase != Promoting {
-		// A loss. Frequent ones hold the promotion down (F35). Not one: a member that the
-		// survivor's list shows as a voter, whose etcd does not say so yet.
+	if p == Lost && s.Phase != Lost && s.Phase != Joining && s.Phase != Preparing &&
+		s.Phase != CatchingUp && s.Phase != Promoting {
+		// A loss. Frequent losses delay the promotion (F35). It is no loss if the survivor lists this
+		// member as a voter, and only its own etcd does not say so yet.
 		switch {
 		case s.List.Self == ListedVoter:
 		case s.LossAge < s.P.HoldWindow:
@@ -298,7 +302,7 @@ func (m *machine) swapped() {
 		s.SwapWait, s.SwapWhy = max(s.P.RecordBusy, 1), m.e.Why
 	}
 	if s.Phase == Deciding || s.Phase == Preparing {
-		m.nudgeSection()
+		m.resumeSection()
 		return
 	}
 	// Whatever became of it, the record is looked at before the next swap (P1): now, or, after a
@@ -350,7 +354,7 @@ func (m *machine) siteReply(kind ActionKind) {
 	case WriteToken:
 		m.tokenWritten()
 	case DiscardOldWALs:
-		s.DiscardedAt = s.Rec.Generation // what could not be tidied up stays until the next one
+		s.DiscardedAt = s.Rec.Generation // after a failure, the next generation tries again
 	}
 }
 
@@ -363,7 +367,8 @@ func (m *machine) swap(p Purpose, next arbiter.Record) bool {
 	if p == ForCreate {
 		prev = arbiter.Absent
 	}
-	a := Action{Kind: Swap, Record: next, Prev: prev, Claim: p == ForClaim || p == ForReassert || p == ForGiveBack}
+	a := Action{Kind: Swap, Record: next, Prev: prev,
+		Claim: p == ForClaim || p == ForReassert || p == ForGiveBack}
 	if a.Claim {
 		a.Own = m.s.LastClaim.With(m.s.Rec, next)
 		if p == ForClaim {

@@ -6,7 +6,7 @@ import (
 	"twok/arbiter"
 )
 
-// leaderless: the claim clock runs; record, list and WAL are looked at beside it.
+// leaderless waits until a claim is due. Meanwhile it reads the record, the list and the WAL.
 func (m *machine) leaderless() {
 	s, o, p := &m.s, m.s.Obs, m.s.P
 	m.poll(p.RecordBusy)
@@ -14,7 +14,8 @@ func (m *machine) leaderless() {
 	wait := p.ClaimAfter + later*p.HeadStart
 	// The time runs from the last contact with the other member and not from the lost leader, so
 	// that both agents count from the same moment. A pair that merely elects does not claim.
-	due := s.NoLeader >= max(wait, p.ClaimAfter+p.HeadStart) || (s.PeerLost >= wait && s.NoLeader >= p.Election)
+	due := s.NoLeader >= max(wait, p.ClaimAfter+p.HeadStart) ||
+		(s.PeerLost >= wait && s.NoLeader >= p.Election)
 	if o.Blank {
 		m.blank()
 		return
@@ -61,9 +62,9 @@ func (m *machine) leaderless() {
 
 // headStarts is how many head starts this agent waits before it claims. In a pair of two minor
 // versions of etcd the older one's agent waits for none, because the older etcd cannot return to a
-// newer survivor. Otherwise the former leader's agent waits for none, so that the leader stays where
-// it is. An etcd that nobody has started yet with its new program or settings may not start, so its
-// agent lets the other one go first.
+// newer survivor. Otherwise the former leader's agent waits for none, so that the leader stays
+// where it is. An etcd that nobody has started yet with its new program or settings may not start,
+// so its agent lets the other one go first.
 func (m *machine) headStarts() uint32 {
 	o := &m.s.Obs
 	switch {
@@ -77,9 +78,10 @@ func (m *machine) headStarts() uint32 {
 	return 1
 }
 
-// blank: there are no data at all. Without a record this is a new pair, and etcd may start. With
-// one etcd must not: it would be a member that the pair knows, without anything that this member
-// once acknowledged. It returns as any loser, once the other member leads alone (P12, P13).
+// blank handles an empty data directory. Without a record this is a new pair, and etcd may start.
+// With a record etcd must stay down, because it would be a member that the pair knows, without
+// anything that this member once acknowledged. It returns as any loser, once the other member leads
+// alone (P12, P13).
 func (m *machine) blank() {
 	s := &m.s
 	s.Why = DiskBlank
@@ -98,7 +100,7 @@ func (m *machine) blank() {
 // or its own, whose new member ID its data do not carry yet.
 func (m *machine) ordered() bool {
 	s := &m.s
-	if s.RecStatus != Readable || s.old() || m.orderSpent() {
+	if !s.current() || m.orderSpent() {
 		return false
 	}
 	return Ordered(s.Rec, m.claimer()) || m.forcedUnderNewID(m.claimer())
@@ -108,21 +110,23 @@ func (m *machine) ordered() bool {
 // member list of another history says nothing against that.
 func (m *machine) namedByForce() bool {
 	s := &m.s
-	return s.RecStatus == Readable && !s.old() && !m.orderSpent() && pending(s.Rec) && s.Rec.Survivor.ID == m.claimer() && m.claimer() != 0
+	return s.current() && !m.orderSpent() && pending(s.Rec) && s.Rec.Survivor.ID == m.claimer() &&
+		m.claimer() != 0
 }
 
 // orderSpent says whether the own data hold the token of the record's generation. Then the pair was
 // whole after the order, which counts for nothing any more (forced).
 func (m *machine) orderSpent() bool {
 	t := m.s.Tok
-	return m.s.TokKnown && t.Present && !t.Bad && t.RecordID == m.s.Rec.ID && t.Generation >= m.s.Rec.Generation
+	return m.s.hasToken() && t.RecordID == m.s.Rec.ID && t.Generation >= m.s.Rec.Generation
 }
 
 // forcedUnderNewID says whether this agent made the record's forced claim, for a member ID that its
 // data do not carry yet.
 func (m *machine) forcedUnderNewID(self uint64) bool {
 	s := &m.s
-	return pending(s.Rec) && self != 0 && s.Rec.Survivor.ID != self && s.LastClaim.RecordID == s.Rec.ID && s.LastClaim.made(s.Rec.ClaimNonce)
+	return pending(s.Rec) && self != 0 && s.Rec.Survivor.ID != self &&
+		s.LastClaim.RecordID == s.Rec.ID && s.LastClaim.made(s.Rec.ClaimNonce)
 }
 
 // unfinished says whether the record's forced claim of this member may have been left without its
@@ -189,7 +193,8 @@ func (m *machine) wake() bool {
 	if o.Other < o.Member {
 		wait += p.WakeOther
 	}
-	if m.refuse(ToWake) != None || !s.PeerGone || s.Woken || s.PeerBack < wait || o.Etcd != EtcdNoLeader || o.Other == 0 || o.Member == 0 {
+	if m.refuse(ToWake) != None || !s.PeerGone || s.Woken || s.PeerBack < wait ||
+		o.Etcd != EtcdNoLeader || o.Other == 0 || o.Member == 0 {
 		return false
 	}
 	if !m.do(Action{Kind: Restart}) {
@@ -199,7 +204,7 @@ func (m *machine) wake() bool {
 	return true
 }
 
-// stopped: the locks are held, or not.
+// stopped goes on with the claim or the return if the locks were taken.
 func (m *machine) stopped() {
 	s := &m.s
 	s.Locked = m.e.Outcome == Done
@@ -329,7 +334,8 @@ const maxResolve = 3
 func (m *machine) resolve() {
 	s := &m.s
 	switch {
-	case s.RecStatus == Readable && s.Rec.ID == s.LastClaim.RecordID && s.Rec.ClaimNonce == s.LastClaim.Nonces[0]:
+	case s.RecStatus == Readable && s.Rec.ID == s.LastClaim.RecordID &&
+		s.Rec.ClaimNonce == s.LastClaim.Nonces[0]:
 		m.won()
 	case s.RecStatus == Readable && s.RecVer == s.StopVer:
 		m.giveUp(SwapRefused)
@@ -343,7 +349,7 @@ func (m *machine) resolve() {
 	}
 }
 
-// won: the swap is applied, now and only now the WAL is written (P7, P8).
+// won appends to the WAL. Only a swap that is known to be applied leads here (P7, P8).
 func (m *machine) won() {
 	s := &m.s
 	claim := arbiter.Record{Forced: s.Forced, Fork: s.LastClaim.Fork}
@@ -371,10 +377,10 @@ func (m *machine) appended() {
 	m.do(Action{Kind: ReadRecord})
 }
 
-// rechecked: whoever the record names by now decides whether etcd may start (P7, P16).
+// rechecked lets etcd start after the append, unless the record has another claim (P7, P16).
 func (m *machine) rechecked() {
 	s := &m.s
-	if s.RecStatus == Readable && !s.old() { // a store rolled back is P17's, which comes before P16
+	if s.current() { // a store rolled back is P17's, which comes before P16
 		if r := m.overridden(); r != None {
 			m.enter(Fenced)
 			s.Why, s.KeepDown, s.KeepDownFor = r, true, r
@@ -393,9 +399,10 @@ func (m *machine) overridden() Reason {
 	switch {
 	case s.Rec.Survivor.ID != m.claimer():
 		return Overridden
-	case s.Rec.Forced && s.Rec.Fork.Index == 0: // an order's nonce is the operator's, and nobody's data can hold it
+	case s.Rec.Forced && s.Rec.Fork.Index == 0: // an order has the operator's nonce
 		return None
-	case s.LastClaim.RecordID == s.Rec.ID && s.Rec.Generation >= s.LastClaim.Generation && !s.LastClaim.made(s.Rec.ClaimNonce):
+	case s.LastClaim.RecordID == s.Rec.ID && s.Rec.Generation >= s.LastClaim.Generation &&
+		!s.LastClaim.made(s.Rec.ClaimNonce):
 		return Clone
 	}
 	return None

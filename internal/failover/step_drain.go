@@ -43,8 +43,7 @@ func (m *machine) drain() bool {
 // toDrain says whether the record wants this member to go on without the other one, which is there.
 func (m *machine) toDrain() bool {
 	s, rec := &m.s, &m.s.Rec
-	return s.RecStatus == Readable && !s.old() &&
-		rec.Leaving != 0 && rec.Leaving == s.Obs.Voters.other(m.self()) &&
+	return s.current() && rec.Leaving != 0 && rec.Leaving == s.Obs.Voters.other(m.self()) &&
 		(!rec.Drain || rec.Survivor.ID == m.self())
 }
 

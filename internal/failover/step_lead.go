@@ -1,7 +1,6 @@
 package failover
 
-// following: the other member leads. Nothing to do but to know whether this
-// member could claim, and to tidy up.
+// following checks whether this member is armed while the other member leads.
 func (m *machine) following() {
 	s := &m.s
 	if m.stopIfGivenUp() {
@@ -55,7 +54,8 @@ func (m *machine) stopIfGivenUp() bool {
 // a pair without the survivor: people added a third member at the overridden side.
 func (m *machine) givenUp() (why Reason, perhapsCopy bool) {
 	s, o, rec := &m.s, &m.s.Obs, &m.s.Rec
-	if s.RecStatus != Readable || s.old() || o.Etcd != EtcdLed || o.Voters.Count != 2 || !o.TokenRead || rec.Survivor.ID == 0 {
+	if !s.current() || o.Etcd != EtcdLed || o.Voters.Count != 2 || !o.TokenRead ||
+		rec.Survivor.ID == 0 {
 		return None, false
 	}
 	t, ids := o.Token, o.Voters.IDs
@@ -92,7 +92,7 @@ func (m *machine) judgeCopy() {
 	default:
 		s.Why = CopyElsewhere
 		if rec.Survivor.ID == m.self() {
-			m.swap(ForReassert, takenBack(*rec, m.e.Stamp)) // if the record is being read just now: after the next entry
+			m.swap(ForReassert, takenBack(*rec, m.e.Stamp)) // or after the next entry, if a read is out
 			return
 		}
 	}
@@ -139,7 +139,8 @@ func (m *machine) leading() {
 	}
 	switch s.Why {
 	case RecordMissing:
-		if o.TokenRead && !o.Token.Present && o.Voters.Count == 2 && o.Voters.Learners == 0 && m.e.RecordID != "" && s.RecAge == 0 {
+		if o.TokenRead && !o.Token.Present && o.Voters.Count == 2 && o.Voters.Learners == 0 &&
+			m.e.RecordID != "" && s.RecAge == 0 {
 			m.swap(ForCreate, Create(m.e.RecordID, o.Cluster, m.e.Stamp))
 		}
 		m.poll(s.P.RecordBusy)
@@ -165,25 +166,26 @@ func (m *machine) leading() {
 	m.poll(every)
 }
 
-// noteDue: the record was read just now, and the last note is about so old. The slack lets the note go with a
-// read that is made anyway.
+// noteDue says whether the record was read just now, and the next note is almost due. A note that
+// is written a little early needs no read of its own.
 func (m *machine) noteDue() bool {
 	return m.e.Kind == RecordRead && m.s.NoteAge >= m.s.P.ConfirmEach-m.s.P.ConfirmEach/4
 }
 
 // renewToken writes the token again before its entry sinks out of the log. A claim needs it
-// there: only what comes after it can tell who was a voter since (P5). At rest that goes with a read
-// of the record that is made anyway.
+// there: only what comes after it can tell who was a voter since (P5). At rest that goes with a
+// read of the record that is made anyway.
 func (m *machine) renewToken() {
 	s, p := &m.s, m.s.P
 	more := s.Obs.Commit - min(s.TokenAt, s.Obs.Commit)
-	many := p.TokenSegs > 0 && s.Obs.Segment >= s.TokenSeg+uint64(p.TokenSegs) && s.TokenAge >= p.TokenEach/6
+	many := p.TokenSegs > 0 && s.Obs.Segment >= s.TokenSeg+uint64(p.TokenSegs) &&
+		s.TokenAge >= p.TokenEach/6
 	s.ReadForToken = false
 	switch {
 	case p.TokenFew == 0 || more < uint64(p.TokenFew):
 	case !many && s.TokenAge < p.TokenEach-p.TokenEach/4:
 	case m.e.Kind == RecordRead:
-		s.ReadForToken = true // the generation was read just now, that is enough for the one that the data have
+		s.ReadForToken = true // this read will do, because the generation does not change
 		m.writeToken()
 	case many || s.TokenAge >= 2*p.TokenEach:
 		m.do(Action{Kind: ReadRecord})
@@ -193,7 +195,8 @@ func (m *machine) renewToken() {
 // writeToken asks for the token, always with the generation as just read (P14).
 func (m *machine) writeToken() {
 	s, o := &m.s, m.s.Obs
-	if !o.TokenRead || o.Voters.Learners > 0 || m.refuse(ToWriteToken) != None || s.TokenWait > 0 || s.Site != NoAction {
+	if !o.TokenRead || o.Voters.Learners > 0 || m.refuse(ToWriteToken) != None || s.TokenWait > 0 ||
+		s.Site != NoAction {
 		return
 	}
 	if m.e.Kind == RecordRead && s.ReadForToken {
@@ -233,7 +236,8 @@ func (m *machine) notes() {
 	}
 	a, b := o.Voters.IDs[0], o.Voters.IDs[1]
 	switch {
-	case rec.WholeGeneration != rec.Generation || rec.WholeMembers != [2]uint64{a, b} || rec.Confirmed.Index != 0:
+	case rec.WholeGeneration != rec.Generation || rec.WholeMembers != [2]uint64{a, b} ||
+		rec.Confirmed.Index != 0:
 		m.swap(ForWhole, NoteWhole(*rec, a, b, o.Commit, m.e.Stamp))
 	case m.noteDue():
 		m.swap(ForMark, Mark(*rec, o.Commit, m.e.Stamp))
@@ -245,7 +249,8 @@ func (m *machine) notes() {
 // discardOldWALs lets go of replaced WALs, once the pair is whole.
 func (m *machine) discardOldWALs() {
 	s := &m.s
-	if s.Why == None && s.DiscardedAt != s.Rec.Generation && s.Rec.WholeGeneration == s.Rec.Generation {
+	if s.Why == None && s.DiscardedAt != s.Rec.Generation &&
+		s.Rec.WholeGeneration == s.Rec.Generation {
 		m.do(Action{Kind: DiscardOldWALs})
 	}
 }
@@ -277,11 +282,11 @@ func (m *machine) alone() {
 
 // fenceIfOverridden fences a member that leads alone although its agent has read that the record
 // names somebody else, before it led: whether the arbiter can be read again does not matter (P16).
-// The excuses are aloneRecord's.
+// It makes the same exceptions as aloneRecord.
 func (m *machine) fenceIfOverridden() bool {
 	s, o, rec := &m.s, m.s.Obs, &m.s.Rec
-	if s.RecStatus != Readable || s.old() || o.Etcd != EtcdLed || o.Voters.Count != 1 || rec.ClusterID != o.Cluster ||
-		rec.Survivor.ID == 0 || rec.Survivor.ID == o.Member || !s.TokKnown || !s.Tok.Present || s.Tok.Bad ||
+	if !s.current() || o.Etcd != EtcdLed || o.Voters.Count != 1 || rec.ClusterID != o.Cluster ||
+		rec.Survivor.ID == 0 || rec.Survivor.ID == o.Member || !s.hasToken() ||
 		s.Tok.RecordID != rec.ID || s.Tok.Generation >= rec.Generation {
 		return false
 	}
@@ -297,7 +302,8 @@ func (m *machine) aloneRecord() {
 	}
 	s.Why = s.SwapWhy
 	switch why := m.refuse(ToGoOnAlone); {
-	case why == RecordOld && s.LastClaim.RecordID == rec.ID && s.LastClaim.Generation >= s.Seen && s.LastClaim.Fork.Index != 0:
+	case why == RecordOld && s.LastClaim.RecordID == rec.ID && s.LastClaim.Generation >= s.Seen &&
+		s.LastClaim.Fork.Index != 0:
 		// The store was rolled back, and the highest generation was this member's own: say so in
 		// the store itself (P17).
 		s.Why = why
@@ -305,12 +311,12 @@ func (m *machine) aloneRecord() {
 	case why != None:
 		s.Why = why
 	case rec.Survivor.ID != o.Member && !s.TokKnown && s.Retries < maxResolve:
-		// The token that would excuse it is not known yet, after a start of the agent.
+		// The agent has just started. The token may yet show that nobody has claimed.
 		s.Retries++
 		s.Why = NamedOther
 	case m.ordered():
-		// Named by a forced claim although it leads: perhaps another history was forced in between, so it is
-		// carried out all the same (P18).
+		// An order is carried out although this member leads, because the other member may have led by
+		// another order in between (P18).
 		m.carryOut()
 	case m.overridden() != None:
 		m.fence(m.overridden())
@@ -334,8 +340,8 @@ func (m *machine) sampled() {
 		return
 	}
 	if m.ordered() || m.unfinished() && m.e.Position.Term < rec.Fork.Term {
-		// An order came meanwhile; or the agent ended, or something failed, between the swap and the append: it leads as it did
-		// before, in a term that its history had. The claim is made anew (P18).
+		// An order came meanwhile, or the forced claim has no append and this member still leads in an
+		// old term. In both cases the claim is made again (P18).
 		m.carryOut()
 		return
 	}
@@ -355,7 +361,8 @@ func (m *machine) rolledBackAlone() bool {
 	rec, at, t := &m.s.Rec, m.e.Position.Index, m.e.Token
 	return at < rec.Confirmed.Index ||
 		rec.MarkGeneration == rec.Generation && at < rec.MarkIndex ||
-		rec.WholeGeneration == rec.Generation && t.Present && !t.Bad && t.RecordID == rec.ID && t.Generation < rec.Generation
+		rec.WholeGeneration == rec.Generation && t.Present && !t.Bad && t.RecordID == rec.ID &&
+			t.Generation < rec.Generation
 }
 
 func (m *machine) reassert() {
@@ -382,7 +389,8 @@ func (m *machine) fenced() {
 		m.do(Action{Kind: Stop})
 	}
 	m.poll(s.P.RecordBusy)
-	if (m.ordered() || m.mustRepeatAppend()) && s.Locked && s.Site == NoAction && s.PreWait == 0 && m.refuse(ToCarryOut) == None {
+	if (m.ordered() || m.mustRepeatAppend()) && s.Locked && s.Site == NoAction && s.PreWait == 0 &&
+		m.refuse(ToCarryOut) == None {
 		// An operator's forced claim names this member after all (P18), or its own one failed.
 		s.ByOrder = m.ordered()
 		m.enter(Deciding)
@@ -396,7 +404,7 @@ func (m *machine) fenced() {
 
 func (m *machine) fencedRecord() {
 	s := &m.s
-	if s.RecStatus != Readable || s.old() {
+	if !s.current() {
 		return
 	}
 	switch {
@@ -406,7 +414,8 @@ func (m *machine) fencedRecord() {
 		if s.KeepDownFor != Overridden {
 			s.Why, s.KeepDownFor = Overridden, Overridden
 		}
-	case s.KeepDownFor == Overridden && s.Locked && s.Site == NoAction && m.overridden() == None: // named again
+	case s.KeepDownFor == Overridden && s.Locked && s.Site == NoAction && m.overridden() == None:
+		// The record names this member again.
 		s.KeepDown, s.KeepDownFor = false, None
 		m.do(Action{Kind: Release})
 		m.enter(Releasing)

@@ -123,14 +123,14 @@ func (m *machine) join() {
 		m.enter(Lost) // a loss
 	}
 	if why := m.refuse(ToJoin); why != None {
-		if why == Drained && !s.KeepDown { // for days, perhaps: whoever starts etcd must not do so in vain again and again
+		if why == Drained && !s.KeepDown { // or the removed etcd would crash-loop for days
 			m.fence(Overridden)
 		}
 		m.enter(m.waiting())
 		if s.Why = why; why == NamedOther {
 			s.Why = m.waitingFor()
 		}
-		if why == NotConfirmed || why == NamedOther || why == RemovedByHand { // perhaps only not known yet
+		if why == NotConfirmed || why == NamedOther || why == RemovedByHand { // the record may be stale
 			m.do(Action{Kind: ReadRecord})
 		}
 		return
@@ -180,7 +180,7 @@ func (m *machine) holdDown() uint32 {
 	return uint32(min(hold, uint64(s.P.HoldMax)))
 }
 
-// prepareRecord: under the locks, the record once more for its history (P13).
+// prepareRecord reads the record again under the locks, for its history (P13).
 func (m *machine) prepareRecord() {
 	s := &m.s
 	if s.Site != NoAction || !s.Locked {
@@ -209,9 +209,7 @@ func (m *machine) prepareData() {
 		return
 	}
 	why := KeepLog(s.Rec, s.Data)
-	if !m.do(Action{Kind: Rewrite, ID: s.NewID, Keep: why == None, Why: why, Cluster: s.Rec.ClusterID}) {
-		m.returnFails(RewriteFailed)
-	}
+	m.do(Action{Kind: Rewrite, ID: s.NewID, Keep: why == None, Why: why, Cluster: s.Rec.ClusterID})
 }
 
 func (m *machine) rewritten() {

@@ -1,8 +1,8 @@
 package failover
 
-// voteMayNotCount says whether the Raft below another member's etcd perhaps does not count self, a voter
-// in every member list, as one: a learner whose peer URLs were changed before it was promoted.
-// changes are those of the log up to the applied index, oldest first.
+// voteMayNotCount says whether the Raft below another member's etcd perhaps does not count self, a
+// voter in every member list, as one: a learner whose peer URLs were changed before it was
+// promoted. changes are those of the log up to the applied index, oldest first.
 //
 // At a restart etcd 3.6 makes Raft's configuration anew from the log, from its last snapshot on.
 // There the change of URLs writes what the database says now, a voter, into the data by which the
