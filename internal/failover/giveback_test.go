@@ -115,3 +115,20 @@ func TestReturnable(t *testing.T) {
 		}
 	}
 }
+
+// A store may refuse writes for hours. The member still knows the record's claim as its own after
+// any number of attempts to give it back, and knows its newest attempts, which may be applied late.
+//
+// Rules: P21, P16, P1.
+func TestGiveBackAfterRefusals(t *testing.T) {
+	rec := recordOf(idA, "won")
+	own := Own{RecordID: rec.ID, Generation: rec.Generation, Nonces: [4]string{"won", "old"}, Mark: 9}
+	for _, want := range [][4]string{
+		{"1", "won", "old"}, {"2", "1", "won", "old"}, {"3", "2", "1", "won"}, {"4", "3", "2", "won"},
+	} {
+		own = own.With(rec, givenBack(rec, own, baseData(), Stamp{Nonce: want[0]}))
+		if own.Nonces != want {
+			t.Fatalf("the member remembers %q, want %q", own.Nonces, want)
+		}
+	}
+}

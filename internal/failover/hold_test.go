@@ -30,3 +30,20 @@ func TestHoldDownCountsLosses(t *testing.T) {
 		t.Errorf("after a loss within the window: %s, level %d; want lost, 1", s.Phase, s.HoldLevel)
 	}
 }
+
+// A comparison makes the survivor hash its whole database. After hashes that differed, the learner
+// waits before it asks again.
+//
+// Rules: P12; F24.
+func TestDifferentHashesWait(t *testing.T) {
+	s := representative(CatchingUp)
+	s.P.MinRun, s.Site = 120, Compare
+	s, _ = Step(s, Event{Kind: Compared, Outcome: Done})
+	s, _ = Step(s, Event{Kind: Listed, Outcome: Done, List: List{OK: true, Self: ListedLearner}})
+	for tick := 1; tick <= 30; tick++ {
+		s, _ = Step(s, tickOf(s.Obs))
+		if s.Why != HashDiffers || (s.Site == Compare) != (tick == 30) {
+			t.Fatalf("tick %d: %s, %s", tick, s.Why, s.Site)
+		}
+	}
+}

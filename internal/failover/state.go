@@ -202,7 +202,10 @@ func (o Own) With(rec, claim arbiter.Record) Own {
 	}
 	next.Nonces[0] = claim.ClaimNonce
 	switch {
-	case claim.WholeGeneration != 0: // given back, perhaps
+	case claim.WholeGeneration != 0: // an attempt to give rec's claim back, which may fail (P21)
+		if !next.made(rec.ClaimNonce) {
+			next.Nonces[len(next.Nonces)-1] = rec.ClaimNonce // the next attempt has to know it
+		}
 		next.End, next.Fork, next.Mark, next.Applied = o.End, o.Fork, o.Mark, o.Applied
 	case rec.WholeGeneration != 0 && !claim.Drain:
 		next.Mark = rec.MarkIndex
@@ -279,7 +282,7 @@ type Timers struct {
 
 	PreWait   uint32 // until a failed preflight is tried again
 	StopWait  uint32 // of running etcd, until the next stop (P7)
-	JoinWait  uint32 // until a failed return is tried again
+	JoinWait  uint32 // until a failed return or comparison is tried again
 	Hold      uint32 // of hold-down left (F35)
 	TokenWait uint32 // until a failed token write is tried again
 	SwapWait  uint32 // until a swap that failed (not a claim) is tried again
