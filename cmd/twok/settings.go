@@ -156,6 +156,7 @@ func (r *runner) make(c *cli.Context) (*agent.Agent, error) {
 		<-ctx.Done()
 		return nil
 	}
+	cfg.OnRest = tuneRuntime
 	a, err := agent.New(cfg)
 	if err != nil {
 		return nil, withCode(err, exitUsage)

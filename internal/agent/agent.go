@@ -198,6 +198,7 @@ func (a *Agent) loop(ctx, life context.Context) {
 	defer a.trace.flush()
 	t := time.NewTicker(a.cfg.Tick)
 	defer t.Stop()
+	defer a.cfg.OnRest(false)
 	ticks, looked := t.C, a.watch.looked
 	stop := ctx.Done()
 	var deadline <-chan time.Time
@@ -268,7 +269,9 @@ func (a *Agent) loop(ctx, life context.Context) {
 				case !a.watch.rest(rests): // as before
 				case rests:
 					t.Stop()
+					a.cfg.OnRest(true)
 				default:
+					a.cfg.OnRest(false)
 					t.Reset(a.cfg.Tick)
 				}
 			}

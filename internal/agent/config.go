@@ -58,12 +58,18 @@ type Config struct {
 
 	HealthListen string // where the health endpoint listens, for the checks; empty: none
 
+	// OnRest is called when the agent begins to rest beside a whole pair, and when the rest ends.
+	OnRest func(resting bool)
+
 	Trace  io.Writer // one JSON line a decision; nil: none
 	Logger *zap.Logger
 }
 
 // Default returns c with everything set that has a default.
 func (c Config) Default() Config {
+	if c.OnRest == nil {
+		c.OnRest = func(bool) {}
+	}
 	def := func(d *time.Duration, v time.Duration) {
 		if *d == 0 {
 			*d = v
