@@ -8,4 +8,5 @@
 //  4. Nothing outside testing/ imports testing/. Tests may import testing/lab and what is below it.
 //  5. Outside tests only walsurgery imports raftpb and walpb.
 //  6. testing/lab imports arbiter only, so that it serves the tests inside every other package.
+//  7. A line of the program has at most 100 characters. A tab counts as one.
 package layout

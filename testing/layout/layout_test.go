@@ -16,11 +16,14 @@ import (
 	"testing"
 )
 
+const maxColumns = 100
+
 // file is one Go file of the module.
 type file struct {
 	dir, name string // slash-separated, relative to the root
 	hasDoc    bool
 	imports   []string
+	wide      []int // the numbers of the lines that are longer than maxColumns
 }
 
 func (f file) test() bool { return strings.HasSuffix(f.name, "_test.go") }
@@ -80,6 +83,9 @@ func check(files []file) []string {
 		if !known {
 			say(f, "its package has no layer; add it to the table in docs/architecture.md")
 		}
+		if len(f.wide) > 0 && !f.test() && !under(f.dir, "testing") {
+			say(f, "the lines %v are longer than %d characters", f.wide, maxColumns)
+		}
 		for _, imp := range f.imports {
 			if strings.HasSuffix(imp, "/raftpb") || strings.HasSuffix(imp, "/walpb") {
 				if !f.test() && !under(f.dir, "walsurgery") && !under(f.dir, "testing") {
@@ -134,7 +140,11 @@ func module(t *testing.T, root string) []file {
 		if !strings.HasSuffix(p, ".go") {
 			return nil
 		}
-		src, err := parser.ParseFile(token.NewFileSet(), p, nil, parser.ImportsOnly|parser.ParseComments)
+		text, err := os.ReadFile(p)
+		if err != nil {
+			return err
+		}
+		src, err := parser.ParseFile(token.NewFileSet(), p, text, parser.ImportsOnly|parser.ParseComments)
 		if err != nil {
 			return err
 		}
@@ -144,6 +154,11 @@ func module(t *testing.T, root string) []file {
 		}
 		rel = filepath.ToSlash(rel)
 		f := file{dir: path.Dir(rel), name: path.Base(rel), hasDoc: hasDoc(src)}
+		for i, line := range strings.Split(string(text), "\n") {
+			if len([]rune(line)) > maxColumns {
+				f.wide = append(f.wide, i+1)
+			}
+		}
 		for _, i := range src.Imports {
 			s, err := strconv.Unquote(i.Path.Value)
 			if err != nil {
@@ -208,6 +223,7 @@ func TestLayoutBites(t *testing.T) {
 		{file{dir: "testing/lab", name: "a.go", imports: []string{"twok/arbiter/httpcas"}}, "could not use"},
 		{file{dir: "internal/agent/sub", name: "a.go"}, "no doc.go"},
 		{file{dir: "newpackage", name: "doc.go", hasDoc: true}, "no layer"},
+		{file{dir: "internal/agent", name: "a.go", wide: []int{7}}, "longer than"},
 	} {
 		bad := check(append(slices.Clone(ok), c.f))
 		if !slices.ContainsFunc(bad, func(s string) bool { return strings.Contains(s, c.want) }) {

@@ -17,7 +17,7 @@
 //	boundary   < and <=, > and >=
 //	negate     a comparison or a condition becomes its opposite; == and !=; ! dropped
 //	logic      && and ||
-//	drop       an operand of && or || goes; an argument of min or max; a value of a case; a field of a literal
+//	drop       an operand of &&, || or | goes; an argument of min or max; a value of a case; a field of a literal
 //	force      a condition, or a returned bool, is always true, always false
 //	arith      + and -, * and /, << and >>, ++ and --, += and -=
 //	minmax     min and max
@@ -30,7 +30,8 @@
 //	zero       a returned value becomes the zero value
 //	loop       a loop makes no round
 //
-// Names, remedies and other tables of text are left alone.
+// Names, remedies and other tables of text are left alone. The table of refusals is code, and is
+// mutated like a function.
 //
 // # How a mutant dies
 //

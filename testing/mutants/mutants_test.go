@@ -105,6 +105,8 @@ const (
 
 const limit = 3
 
+var rows = []row{{x | y, func() bool { return ok }}}
+
 func (m *T) f(a, b int) (Reason, bool) {
 	switch {
 	case a < b && m.ok:
@@ -138,6 +140,8 @@ func TestOperators(t *testing.T) {
 	}
 	for _, want := range []string{
 		"p.go const: number: 3 => 4 in limit = 3",
+		"p.go rowsTable: drop: y => nothing in {x | y, func() bool { return ok }}",
+		"p.go rowsTable: force: ok => false in {x | y, func() bool { return ok }}",
 		"p.go T.f: logic: a < b && m.ok => a < b || m.ok in case a < b && m.ok",
 		"p.go T.f: drop: a < b => nothing in case a < b && m.ok",
 		"p.go T.f: drop: m.ok => nothing in case a < b && m.ok",

@@ -53,8 +53,8 @@ func load(dir string) ([]*source, error) {
 		if err != nil {
 			return nil, err
 		}
-		s := &source{name: name, text: text, fset: token.NewFileSet()}
-		if s.ast, err = parser.ParseFile(s.fset, path, text, parser.SkipObjectResolution); err != nil {
+		s, err := parse(name, text)
+		if err != nil {
 			return nil, err
 		}
 		out = append(out, s)
@@ -63,6 +63,36 @@ func load(dir string) ([]*source, error) {
 		return nil, fmt.Errorf("no Go files in %s", dir)
 	}
 	return out, nil
+}
+
+// tableSuffix ends the name of a function that parse has made from a table.
+const tableSuffix = "Table"
+
+// parse reads one file. A table with functions in it, such as that of the refusals, is moved into
+// a function of its own, because only functions are mutated.
+func parse(name string, text []byte) (s *source, err error) {
+	s = &source{name: name, text: text, fset: token.NewFileSet()}
+	if s.ast, err = parser.ParseFile(s.fset, name, text, parser.SkipObjectResolution); err != nil {
+		return nil, err
+	}
+	for _, d := range s.ast.Decls {
+		g, ok := d.(*ast.GenDecl)
+		if !ok || g.Tok != token.VAR {
+			continue
+		}
+		for _, spec := range g.Specs {
+			v := spec.(*ast.ValueSpec)
+			for i, value := range v.Values {
+				if table, ok := value.(*ast.CompositeLit); ok && strings.Contains(s.of(table), "func(") {
+					call := v.Names[i].Name + tableSuffix + "()"
+					text := s.apply(mutant{from: s.offset(table.Pos()), to: s.offset(table.End()), with: call})
+					return parse(name, fmt.Appendf(text, "\nfunc %s %s { return %s }\n",
+						call, s.of(table.Type), s.of(table)))
+				}
+			}
+		}
+	}
+	return s, nil
 }
 
 // enums are the package's enumerations: constants of a named type, counted by iota.
@@ -188,6 +218,8 @@ func (g *generator) walk(n ast.Node) {
 	})
 }
 
+func (g *generator) inTable() bool { return strings.HasSuffix(g.fn, tableSuffix) }
+
 // parent is the i-th node above the one at hand, nil if there is none.
 func (g *generator) parent(i int) ast.Node {
 	if i >= len(g.stack) {
@@ -232,6 +264,11 @@ func (g *generator) context(n ast.Node) string {
 				inner = g.of(x)
 			}
 			continue
+		case *ast.CompositeLit:
+			if x.Type != nil || !g.inTable() {
+				continue
+			}
+			return short(g.of(x)) // a row
 		case *ast.IfStmt:
 			text = "if " + g.of(x.Cond)
 			if next == x.Else && next != nil {

@@ -98,6 +98,10 @@ func (g *generator) binary(n *ast.BinaryExpr) {
 	if with, ok := arith[n.Op]; ok {
 		op("arith", with)
 	}
+	if n.Op == token.OR { // a set loses a member
+		g.replace("drop", n, n.X.Pos(), n.X.End(), "", "0", "nothing")
+		g.replace("drop", n, n.Y.Pos(), n.Y.End(), "", "0", "nothing")
+	}
 	if with, ok := logic[n.Op]; ok {
 		op("logic", with)
 		// The operand stays, so that what it uses is still used.
@@ -139,6 +143,9 @@ func (g *generator) literal(n *ast.BasicLit) {
 			g.swap("number", n, strconv.FormatUint(v-1, 10))
 		}
 	case token.STRING:
+		if g.inTable() {
+			return // words for people
+		}
 		if len(n.Value) > 2 {
 			g.swap("string", n, `""`)
 		} else {
@@ -255,13 +262,14 @@ func (g *generator) returned(n *ast.ReturnStmt) {
 		g.replace("remove", n, n.Pos(), n.End(), "", "", "")
 		return
 	}
+	kind := g.kind
 	for _, s := range g.stack {
-		if _, ok := s.(*ast.FuncLit); ok {
-			return // of another type than the function's
+		if f, ok := s.(*ast.FuncLit); ok {
+			kind = f.Type
 		}
 	}
 	var types []string
-	for _, f := range g.kind.Results.List {
+	for _, f := range kind.Results.List {
 		for range max(len(f.Names), 1) {
 			types = append(types, g.of(f.Type))
 		}
