@@ -38,11 +38,10 @@ type Register interface {
 	// a version that exists. After an error nothing is known.
 	Read(ctx context.Context) (value []byte, v Version, err error)
 
-	// CompareAndSwap stores next if the register is still at prev; with Absent
-	// it creates the value if there is none. After nil it was applied. After
-	// ErrUnknown, or an error of no class, it may have been applied, now or
-	// later: read and look for your own nonce. After every other class it was
-	// not applied and never will be.
+	// CompareAndSwap stores next if the register is still at prev; with Absent it creates the value if
+	// there is none. After nil it was applied. After ErrUnknown, or an error of no class, it may have
+	// been applied, now or later: read and look for your own nonce. After every other class it was not
+	// applied and never will be.
 	CompareAndSwap(ctx context.Context, prev Version, next []byte) error
 }
 
@@ -61,8 +60,8 @@ var (
 	ErrMisconfigured = errors.New("the arbiter is misconfigured")
 )
 
-// Class returns which of the five errors err is. An error of none of them is
-// ErrUnknown: what is not understood may have been applied. nil gives nil.
+// Class returns which of the five classes err is of, and nil for nil. An error of no class is
+// ErrUnknown, because a swap whose error is not understood may have been applied.
 func Class(err error) error {
 	if err == nil {
 		return nil

@@ -11,12 +11,11 @@ const (
 	Format        = "twok-record"
 	FormatVersion = 1
 
-	// MaxSize is the largest encoded record, in bytes. It leaves every store
-	// room, whatever it adds.
+	// MaxSize is the largest encoded record, in bytes. It leaves every store room, whatever it adds.
 	MaxSize = 4095
 
-	// MaxReason, MaxName, MaxNote and MaxBy are what Fit leaves of the texts, in encoded bytes;
-	// MaxBy of each in the history.
+	// MaxReason, MaxName, MaxNote and MaxBy are the lengths, in encoded bytes, to which Fit cuts the
+	// texts. MaxBy applies to each text in the history.
 	MaxReason = 88
 	MaxNote   = 240
 	MaxName   = 64
@@ -37,12 +36,14 @@ func Encode(r Record) ([]byte, error) {
 	}
 	b := appendRecord(r)
 	if len(b) > MaxSize {
-		return nil, fmt.Errorf("encode the record: %w: %d bytes, at most %d; reason has %d, the survivor's name %d, unknown fields %d",
+		return nil, fmt.Errorf("encode the record: %w: %d bytes, at most %d; "+
+			"reason has %d, the survivor's name %d, unknown fields %d",
 			ErrTooLarge, len(b), MaxSize, len(r.Reason), len(r.Survivor.Name), extraSize(r))
 	}
 	// Nothing is written that could not be read again.
 	if back, err := Decode(b); err != nil || back != r {
-		return nil, fmt.Errorf("encode the record: %w: it does not survive its own encoding (%v)", ErrInvalid, err)
+		return nil, fmt.Errorf("encode the record: %w: it does not survive its own encoding (%v)",
+			ErrInvalid, err)
 	}
 	return b, nil
 }
@@ -93,7 +94,9 @@ func (r *Record) fields() []known {
 		{"fork", r.Fork.object()},
 		{"confirmed", r.Confirmed.object()},
 		{"confirmed_at", (*millis)(&r.ConfirmedAt)},
-		{"whole", object{{"generation", &r.WholeGeneration}, {"members", &r.WholeMembers}, {"at", (*millis)(&r.WholeAt)}}},
+		{"whole", object{
+			{"generation", &r.WholeGeneration}, {"members", &r.WholeMembers}, {"at", (*millis)(&r.WholeAt)},
+		}},
 		{"mark", object{{"generation", &r.MarkGeneration}, {"index", &r.MarkIndex}}},
 		{"drain", &r.Drain},
 		{"leaving", (*hexID)(&r.Leaving)},
@@ -105,7 +108,7 @@ func (r *Record) fields() []known {
 	}
 }
 
-// fields are as those of a record.
+// fields lists the known fields of a history entry, in the order in which they are written.
 func (e *HistoryEntry) fields() []known {
 	return []known{
 		{"first", &e.First},
@@ -144,7 +147,7 @@ func appendFields(b []byte, sep string, fields []known, extra string) []byte {
 	return b
 }
 
-// appendValue returns nil for what is zero.
+// appendValue appends the value that at points to. It returns nil if that value is zero.
 func appendValue(b []byte, at any) []byte {
 	switch v := at.(type) {
 	case *string:

@@ -469,16 +469,6 @@ func TestHistoryHelpers(t *testing.T) {
 	if full := largest(); full.HistoryCount() != HistoryLen {
 		t.Errorf("HistoryCount of a full history: %d", full.HistoryCount())
 	}
-	for g, want := range map[uint64]int{1: 0, 2: 0, 3: 1} {
-		if e, ok := r.EntryOf(g); !ok || e != r.History[want] {
-			t.Errorf("EntryOf(%d): %v %v", g, e, ok)
-		}
-	}
-	for _, g := range []uint64{0, 4} {
-		if e, ok := r.EntryOf(g); ok {
-			t.Errorf("EntryOf(%d): %v", g, e)
-		}
-	}
 	if !r.Names(r.Survivor.ID) || r.Names(0) || newborn().Names(0) {
 		t.Error("Names")
 	}

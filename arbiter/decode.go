@@ -19,7 +19,8 @@ func Decode(data []byte) (Record, error) {
 	case len(bytes.TrimSpace(data)) == 0:
 		return Record{}, fmt.Errorf("decode the record: %w: %d bytes", ErrWhitespace, len(data))
 	case len(data) > maxForeign:
-		return Record{}, fmt.Errorf("decode the record: %w: %d bytes, a record has at most %d", ErrGarbage, len(data), MaxSize)
+		return Record{}, fmt.Errorf("decode the record: %w: %d bytes, a record has at most %d",
+			ErrGarbage, len(data), MaxSize)
 	}
 	n, err := parseJSON(data)
 	if err != nil {
@@ -29,7 +30,8 @@ func Decode(data []byte) (Record, error) {
 		return Record{}, fmt.Errorf("decode the record: %w", err)
 	}
 	if len(data) > MaxSize {
-		return Record{}, fmt.Errorf("decode the record: %w: %d bytes, a record has at most %d", ErrGarbage, len(data), MaxSize)
+		return Record{}, fmt.Errorf("decode the record: %w: %d bytes, a record has at most %d",
+			ErrGarbage, len(data), MaxSize)
 	}
 	d, r := &decoder{}, Record{}
 	if d.object("", n, r.fields(), &r.Extra); d.err == nil {
@@ -62,10 +64,12 @@ func checkFormat(n node) error {
 		return fmt.Errorf("%w: format is %.40q", ErrForeign, format.text)
 	case version == nil:
 		return fmt.Errorf("%w: no field \"version\"", ErrGarbage)
-	case version.kind != kindNumber || strings.Trim(version.text, "0123456789") != "" || version.text == "0":
+	case version.kind != kindNumber || strings.Trim(version.text, "0123456789") != "" ||
+		version.text == "0":
 		return fmt.Errorf("%w: version is %.40q, not a whole number above 0", ErrGarbage, version.text)
 	case version.text != strconv.Itoa(FormatVersion):
-		return fmt.Errorf("%w: version %.40s, this twok knows %d; upgrade it", ErrFuture, version.text, FormatVersion)
+		return fmt.Errorf("%w: version %.40s, this twok knows %d; upgrade it",
+			ErrFuture, version.text, FormatVersion)
 	}
 	return nil
 }
@@ -86,7 +90,7 @@ func (d *decoder) is(path string, n node, k kind) bool {
 	return n.kind == k
 }
 
-// object reads the known fields. All others become extra; without one there must be none.
+// object reads the known fields. All others go into extra, or are an error if extra is nil.
 func (d *decoder) object(path string, n node, fields []known, extra *string) {
 	if !d.is(path, n, kindObject) {
 		return

@@ -7,9 +7,8 @@
 //
 // # The encoded record
 //
-// Encode writes UTF-8 JSON of at most MaxSize bytes, one field of the record or
-// one history entry a line, fields in a fixed order, fields with a zero value
-// left out, unknown fields last and sorted:
+// Encode writes UTF-8 JSON of at most MaxSize bytes, one field of the record or one history entry a
+// line, fields in a fixed order, fields with a zero value left out, unknown fields last and sorted:
 //
 //	{
 //	"format":"twok-record",
@@ -38,17 +37,16 @@
 //	]
 //	}
 //
-// A change that an older twok may ignore adds a field at the top or in a history
-// entry: Extra carries it through a rewrite. The other objects are closed. Any
-// other change increments "version"; an older twok then answers ErrFuture and
-// leaves the record alone.
+// A change that an older twok may ignore adds a field at the top or in a history entry: Extra
+// carries it through a rewrite. The other objects are closed. Any other change increments
+// "version"; an older twok then answers ErrFuture and leaves the record alone.
 //
 // # Invariants of a record
 //
-// Encode refuses (ErrInvalid), and Decode calls garbage, what breaks one of them:
+// A record that breaks an invariant is ErrInvalid for Encode and ErrGarbage for Decode.
 //
-//   - I1 ID, nonce and claim nonce, if any, are 1 to 64 letters, digits, '-', '_' or '.'; the cluster
-//     ID is not 0; the generation is at least 1.
+//   - I1 ID, nonce and claim nonce, if any, are 1 to 64 letters, digits, '-', '_' or '.'; the
+//     cluster ID is not 0; the generation is at least 1.
 //   - I2 Either nobody was ever named (no survivor, no history, no claim end, fork,
 //     confirmation, time of claim or force), or the newest history entry is by
 //     the survivor and ends at the record's generation.

@@ -9,19 +9,20 @@ import (
 	"time"
 )
 
-// endedMark begins what a register holds once its record was ended.
+// endedMark is how the value of a register begins after its record was ended.
 const endedMark = `{"format":"twok-record-ended",`
 
-// Ended is the value that ends a record. No store has to allow a deletion for it. The text is for
-// people.
+// Ended returns the value that is written over a record to end it, so that no store has to allow
+// deletions. The text is for people.
 func Ended(recordID, by string, at time.Time) []byte {
 	id, _ := json.Marshal(recordID) // a string can always be encoded
 	who, _ := json.Marshal(by)
-	return fmt.Appendf(nil, `%s"record":%s,"by":%s,"at":%q}`+"\n", endedMark, id, who, at.UTC().Format(time.RFC3339))
+	return fmt.Appendf(nil, `%s"record":%s,"by":%s,"at":%q}`+"\n",
+		endedMark, id, who, at.UTC().Format(time.RFC3339))
 }
 
-// Current is r for those who care for living records alone: one that was ended reads as Absent, and
-// a swap from Absent replaces it.
+// Current wraps r and hides an ended record: it reads as Absent, and a swap from Absent replaces
+// it.
 func Current(r Register) Register { return &current{Register: r} }
 
 type current struct {
@@ -62,7 +63,6 @@ func (c *current) Reach(ctx context.Context) error {
 	return nil
 }
 
-// String is r's own.
 func (c *current) String() string { return fmt.Sprint(c.Register) }
 
 // Close closes r, if it can be closed.

@@ -2,19 +2,17 @@ package arbiter
 
 import "errors"
 
-// What Decode says about a value that is not a record of this version (F11).
-// Exactly one of the five is in the chain of every error of Decode. None of them
-// permits a claim, and none of them is repaired by writing over the value: an
-// operator decides (P11). A register without a value is not among them: that is
-// the Version Absent.
+// What Decode says about a value that is not a record of this version (F11). Exactly one of the
+// five is in the chain of every error of Decode. None of them permits a claim, and none of them is
+// repaired by writing over the value: an operator decides (P11). A register without a value is not
+// among them: that is the Version Absent.
 var (
 	// ErrEmpty: the value has no bytes at all.
 	ErrEmpty = errors.New("the record is empty")
 	// ErrWhitespace: the value has nothing but white space.
 	ErrWhitespace = errors.New("the record is white space only")
-	// ErrGarbage: not JSON, truncated, followed by other data, with a field
-	// twice, with a field of a wrong type or value, or breaking an invariant of
-	// Record (then ErrInvalid is in the chain too).
+	// ErrGarbage: not JSON, truncated, followed by other data, with a field twice, with a field of a
+	// wrong type or value, or breaking an invariant of Record (then ErrInvalid is in the chain too).
 	ErrGarbage = errors.New("the record is garbage")
 	// ErrForeign: JSON, but nobody wrote it as a twok record.
 	ErrForeign = errors.New("the value is not a twok record")

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// StrongETag accepts a quoted tag of at least one character (RFC 9110, 8.8.3): what a store over HTTP
-// must send for a swap. Its error says what is wrong with the tag.
+// StrongETag accepts a quoted tag of at least one character (RFC 9110, 8.8.3). A store over HTTP
+// must send such a tag for a swap. The error says what is wrong with the tag.
 func StrongETag(tag string) error {
 	switch {
 	case strings.HasPrefix(tag, "W/"):

@@ -26,19 +26,8 @@ func (r Record) Newest() (HistoryEntry, bool) {
 	return r.History[n-1], true
 }
 
-// EntryOf returns the entry of History that covers a generation; false if the
-// history has forgotten it, skipped it (P17) or never had it.
-func (r Record) EntryOf(generation uint64) (HistoryEntry, bool) {
-	for _, e := range r.History[:r.HistoryCount()] {
-		if e.First <= generation && generation <= e.Last {
-			return e, true
-		}
-	}
-	return HistoryEntry{}, false
-}
-
-// Named returns r with the survivor's name in the history too. It is for people: a member gets a
-// new ID with each return.
+// Named returns r with the survivor's name in the history too. People need the name because a
+// member gets a new ID with each return.
 func (r Record) Named() Record {
 	if n := r.HistoryCount(); n > 0 {
 		r.History[n-1].Name = r.Survivor.Name
@@ -72,12 +61,10 @@ func ParseID(s string) (uint64, error) {
 }
 
 // NewID returns a fresh record ID (P3): 128 random bits in hex.
-func NewID() string { return random128() }
+func NewID() string { return NewNonce() }
 
 // NewNonce returns a fresh nonce for one swap (P1): 128 random bits in hex.
-func NewNonce() string { return random128() }
-
-func random128() string {
+func NewNonce() string {
 	var b [16]byte
 	rand.Read(b[:]) // never fails: it ends the program instead (crypto/rand)
 	return hex.EncodeToString(b[:])

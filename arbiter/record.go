@@ -15,10 +15,9 @@ type Member struct {
 	Name string `json:"name"`
 }
 
-// Record is the arbiter's one value (docs/design/protocol.md, "The record"). It
-// is comparable: a whole record can be part of a map key or of a core state.
-// Zero values mean "not there". Times are Unix milliseconds of the writer's own
-// clock and inform people only; no rule reads them (P20).
+// Record is the arbiter's one value (docs/design/protocol.md, "The record"). It is comparable: a
+// whole record can be part of a map key or of a core state. Zero values mean "not there". Times are
+// Unix milliseconds of the writer's own clock and inform people only; no rule reads them (P20).
 type Record struct {
 	ID         string // record ID: random, chosen at creation (P3)
 	ClusterID  uint64 // the etcd cluster (F38)
@@ -68,8 +67,9 @@ type Record struct {
 	Extra string
 }
 
-// Era is the lowest generation of a pair token that counts with this record: its own, or after a
-// claim that was given back the one in which the pair was whole before (P21).
+// Era is the lowest generation of a pair token that counts with this record. That is the record's
+// generation or, after a claim was given back, the generation in which the pair was whole before
+// (P21).
 func (r *Record) Era() uint64 {
 	if r.WholeGeneration != 0 { // every claim drops the note
 		return r.WholeGeneration

@@ -11,12 +11,12 @@ import (
 // maxTime is the last millisecond of the year 9999, the last that RFC 3339 can write.
 var maxTime = time.Date(9999, 12, 31, 23, 59, 59, 999e6, time.UTC).UnixMilli()
 
-// Validate checks the invariants I1 to I8 of the package documentation. The
-// error wraps ErrInvalid and names the field. Encode refuses, and Decode calls
-// garbage, what Validate refuses.
+// Validate checks the invariants I1 to I8 of the package documentation. The error wraps ErrInvalid
+// and names the field. Encode refuses, and Decode calls garbage, what Validate refuses.
 func (r Record) Validate() error {
 	for _, check := range []func(Record) error{
-		checkIdentity, checkSurvivor, checkHistory, checkPositions, checkNotes, checkTimes, checkText, checkExtra,
+		checkIdentity, checkSurvivor, checkHistory, checkPositions,
+		checkNotes, checkTimes, checkText, checkExtra,
 	} {
 		if err := check(r); err != nil {
 			return fmt.Errorf("%w: %w", ErrInvalid, err)
@@ -33,7 +33,8 @@ func checkIdentity(r Record) error {
 	case !ValidToken(r.Nonce):
 		return fmt.Errorf("nonce %.80q is not 1 to 64 letters, digits, '-', '_' or '.'", r.Nonce)
 	case r.ClaimNonce != "" && !ValidToken(r.ClaimNonce):
-		return fmt.Errorf("claim_nonce %.80q is not 1 to 64 letters, digits, '-', '_' or '.'", r.ClaimNonce)
+		return fmt.Errorf("claim_nonce %.80q is not 1 to 64 letters, digits, '-', '_' or '.'",
+			r.ClaimNonce)
 	case r.ClusterID == 0:
 		return fmt.Errorf("no cluster_id")
 	case r.Generation == 0:
@@ -42,20 +43,11 @@ func checkIdentity(r Record) error {
 	return nil
 }
 
-// ValidToken says whether s may be a record ID or a nonce, which are harmless in logs, file names and
-// JSON.
+// ValidToken says whether s may be a record ID or a nonce. The allowed characters are harmless in
+// logs, file names and JSON.
 func ValidToken(s string) bool {
-	if s == "" || len(s) > 64 {
-		return false
-	}
-	for _, c := range []byte(s) {
-		switch {
-		case '0' <= c && c <= '9', 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', c == '-', c == '_', c == '.':
-		default:
-			return false
-		}
-	}
-	return true
+	const allowed = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-_."
+	return s != "" && len(s) <= 64 && strings.Trim(s, allowed) == ""
 }
 
 // I2
@@ -69,10 +61,13 @@ func checkSurvivor(r Record) error {
 	case r.Survivor.ID != 0 && !claimed:
 		return fmt.Errorf("survivor %s is named but history has no claim", FormatID(r.Survivor.ID))
 	case claimed && newest.Survivor != r.Survivor.ID:
-		return fmt.Errorf("survivor is %s but the newest claim in history is by %s", FormatID(r.Survivor.ID), FormatID(newest.Survivor))
+		return fmt.Errorf("survivor is %s but the newest claim in history is by %s",
+			FormatID(r.Survivor.ID), FormatID(newest.Survivor))
 	case claimed && newest.Last != r.Generation:
-		return fmt.Errorf("generation is %d but the newest claim in history ends at %d", r.Generation, newest.Last)
-	case r.Survivor.ID == 0 && (r.ClaimEnd != Position{} || r.Fork != Position{} || r.Confirmed != Position{} || r.ClaimedAt != 0 || r.ClaimNonce != "" || r.Forced):
+		return fmt.Errorf("generation is %d but the newest claim in history ends at %d",
+			r.Generation, newest.Last)
+	case r.Survivor.ID == 0 && (r.ClaimEnd != Position{} || r.Fork != Position{} ||
+		r.Confirmed != Position{} || r.ClaimedAt != 0 || r.ClaimNonce != "" || r.Forced):
 		return fmt.Errorf("a claim's details are there but no survivor is named")
 	}
 	return nil
@@ -95,7 +90,8 @@ func checkHistory(r Record) error {
 		case e.First > e.Last:
 			return fmt.Errorf("history[%d] covers generations %d to %d", i, e.First, e.Last)
 		case e.First <= last:
-			return fmt.Errorf("history[%d] starts at generation %d, not above %d where the one before ends", i, e.First, last)
+			return fmt.Errorf("history[%d] starts at generation %d, not above %d where the one before ends",
+				i, e.First, last)
 		case e.Survivor == 0:
 			return fmt.Errorf("history[%d] has no survivor", i)
 		}
@@ -112,12 +108,14 @@ func checkPositions(r Record) error {
 		pos  Position
 	}{{"claim_end", r.ClaimEnd}, {"fork", r.Fork}, {"confirmed", r.Confirmed}} {
 		if half(p.pos) {
-			return fmt.Errorf("%s has index %d with term %d: both or neither", p.name, p.pos.Index, p.pos.Term)
+			return fmt.Errorf("%s has index %d with term %d: both or neither",
+				p.name, p.pos.Index, p.pos.Term)
 		}
 	}
 	for i, e := range r.History {
 		if half(e.Fork) {
-			return fmt.Errorf("history[%d].fork has index %d with term %d: both or neither", i, e.Fork.Index, e.Fork.Term)
+			return fmt.Errorf("history[%d].fork has index %d with term %d: both or neither",
+				i, e.Fork.Index, e.Fork.Term)
 		}
 	}
 	if r.Confirmed == (Position{}) && r.ConfirmedAt != 0 {
@@ -128,19 +126,22 @@ func checkPositions(r Record) error {
 
 // I5
 func checkNotes(r Record) error {
+	a, b := r.WholeMembers[0], r.WholeMembers[1]
 	switch {
 	case r.WholeGeneration == 0 && (r.WholeMembers != [2]uint64{} || r.WholeAt != 0):
 		return fmt.Errorf("whole has details but no generation")
 	case r.WholeGeneration > r.Generation:
-		return fmt.Errorf("whole is of generation %d, above the record's %d", r.WholeGeneration, r.Generation)
-	case r.WholeGeneration != 0 && (r.WholeMembers[0] == 0 || r.WholeMembers[1] == 0 || r.WholeMembers[0] == r.WholeMembers[1]):
-		return fmt.Errorf("whole does not name two members: %s and %s", FormatID(r.WholeMembers[0]), FormatID(r.WholeMembers[1]))
+		return fmt.Errorf("whole is of generation %d, above the record's %d",
+			r.WholeGeneration, r.Generation)
+	case r.WholeGeneration != 0 && (a == 0 || b == 0 || a == b):
+		return fmt.Errorf("whole does not name two members: %s and %s", FormatID(a), FormatID(b))
 	case r.MarkGeneration == 0 && r.MarkIndex != 0:
 		return fmt.Errorf("mark has an index but no generation")
 	case r.MarkGeneration != 0 && r.MarkIndex == 0:
 		return fmt.Errorf("mark has a generation but no index")
 	case r.MarkGeneration > r.Generation:
-		return fmt.Errorf("mark is of generation %d, above the record's %d", r.MarkGeneration, r.Generation)
+		return fmt.Errorf("mark is of generation %d, above the record's %d",
+			r.MarkGeneration, r.Generation)
 	case r.PauseFor < 0 || r.PauseFor > maxTime || r.PauseFor != 0 && !r.Pause:
 		return fmt.Errorf("pause_for is %d ms, with pause %t", r.PauseFor, r.Pause)
 	}
@@ -198,7 +199,7 @@ func checkExtra(r Record) error {
 	return nil
 }
 
-// Of these only the names count.
+// Only the names of these fields are used.
 var recordFields, entryFields = new(Record).fields(), new(HistoryEntry).fields()
 
 func canonicalExtra(extra string, fields []known) error {
@@ -223,7 +224,7 @@ func canonicalExtra(extra string, fields []known) error {
 	return nil
 }
 
-// notes is the room for what later swaps add without fitting the record again: confirmation, whole note and mark.
+// notes is the room for what later swaps add without calling Fit: confirmation, whole note, mark.
 const notes = 400
 
 // Fit returns r with the texts that are for people only made valid UTF-8 and cut: the reason to

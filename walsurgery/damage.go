@@ -12,17 +12,15 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// etcd takes a frame that is longer than its file, or a zero length, for the
-// end of the log, wherever it is in the last segment, and cuts off the rest. One
-// flipped bit in a length, or one lost sector, thereby removes acknowledged
-// entries without an error. What follows the end tells the two cases apart: a
-// torn write can only leave frames that were never synced, which is one Save of
-// etcd, entries and then a hard state; before further entries etcd waits for the
-// sync. (wal.Save, raft.MustSync; --unsafe-no-fsync is refused, A0, A2.)
+// etcd takes a frame that is longer than its file, or a zero length, for the end of the log,
+// wherever it is in the last segment, and cuts off the rest. One flipped bit in a length, or one
+// lost sector, thereby removes acknowledged entries without an error. What follows the end tells
+// the two cases apart: a torn write can only leave frames that were never synced, which is one Save
+// of etcd, entries and then a hard state; before further entries etcd waits for the sync.
+// (wal.Save, raft.MustSync; --unsafe-no-fsync is refused, A0, A2.)
 
-// checkBeyond looks at the last segment behind the end of the log. It returns
-// ErrCorrupt if what is there was once synced, so that the end is damage.
-// Meant for a log that nobody writes to.
+// checkBeyond looks at the last segment behind the end of the log. It returns ErrCorrupt if what is
+// there was once synced, so that the end is damage. Meant for a log that nobody writes to.
 func (s *scan) checkBeyond() error {
 	seg := s.segs[len(s.segs)-1]
 	rest, err := readData(seg, s.off)
@@ -39,7 +37,8 @@ func (s *scan) checkBeyond() error {
 		}
 		for _, f := range run {
 			if synced.next(f.typ) {
-				return fmt.Errorf("read WAL %s: %w", s.dir, corrupt("%s: the log ends at %d, but behind it, at %d, are records that were written after a sync",
+				return fmt.Errorf("read WAL %s: %w", s.dir, corrupt(
+					"%s: the log ends at %d, but behind it, at %d, are records that were written after a sync",
 					seg.name, s.off, s.off+int64(at)))
 			}
 			at += len(f.raw)
@@ -102,19 +101,21 @@ func looseFrame(b []byte) (frame, bool) {
 		return frame{}, false
 	}
 	f := frame{}
-	if f.parse(b[frameHeader:frameHeader+recLen]) != nil || f.typ < recMetadata || f.typ > recSnapshot || f.typ == recCRC {
+	if f.parse(b[frameHeader:frameHeader+recLen]) != nil ||
+		f.typ < recMetadata || f.typ > recSnapshot || f.typ == recCRC {
 		return frame{}, false
 	}
 	head := appendFrame(make([]byte, 0, 64), f.typ, f.crc, nil, false)
-	head = head[frameHeader : frameHeader+int(binary.LittleEndian.Uint64(head)&0xff)] // without padding
+	head = head[frameHeader : frameHeader+int(binary.LittleEndian.Uint64(head)&0xff)] // no padding
 	if f.hasData {
 		head = protowire.AppendTag(head, 3, protowire.BytesType)
 		head = protowire.AppendVarint(head, uint64(len(f.data)))
 	}
 	pad := (8 - recLen%8) % 8
 	end := frameHeader + recLen + pad
-	if uint64(len(head)+len(f.data)) != recLen || !bytes.HasPrefix(b[frameHeader:], head) || end > uint64(len(b)) ||
-		len(bytes.TrimLeft(b[frameHeader+recLen:end], "\x00")) > 0 || pad > 0 && l>>56 != 0x80|pad || pad == 0 && l>>56 != 0 {
+	if uint64(len(head)+len(f.data)) != recLen || !bytes.HasPrefix(b[frameHeader:], head) ||
+		end > uint64(len(b)) || len(bytes.TrimLeft(b[frameHeader+recLen:end], "\x00")) > 0 ||
+		pad > 0 && l>>56 != 0x80|pad || pad == 0 && l>>56 != 0 {
 		return frame{}, false
 	}
 	f.raw = b[:end]

@@ -21,8 +21,8 @@ import (
 
 var stepCreated = failpoint.Declare("wal/create/created") // the empty WAL stands under its name
 
-// reserve is what etcd may need when it starts after an append: it preallocates one segment of 64 MB,
-// and may soon begin another (P7).
+// reserve is what etcd may need when it starts after an append: it preallocates one segment of 64
+// MB, and may soon begin another (P7).
 const reserve = 128 << 20
 
 // ReadMetadata reads whose log walDir holds: the first two records of the
@@ -119,12 +119,11 @@ func freeBytes(dir string) (uint64, error) {
 	return st.Bavail * uint64(st.Bsize), nil
 }
 
-// CreateEmpty makes a prepared log in walDir: metadata, the initial snapshot
-// record of index 0 that etcd writes into every new log, and nothing else. An
-// etcd started on it, without snap/db, is a member with that ID that knows
-// nothing and learns everything from the leader. walDir must not exist or be
-// empty; it appears complete or not at all. After an error it may be there,
-// complete: a second call then returns ErrExists.
+// CreateEmpty makes a prepared log in walDir: metadata, the initial snapshot record of index 0 that
+// etcd writes into every new log, and nothing else. An etcd started on it, without snap/db, is a
+// member with that ID that knows nothing and learns everything from the leader. walDir must not
+// exist or be empty; it appears complete or not at all. After an error it may be there, complete: a
+// second call then returns ErrExists.
 //
 // Errors: ErrExists, ErrNoSpace, or of the file system.
 func CreateEmpty(lg *zap.Logger, walDir string, md Metadata) (err error) {
@@ -141,7 +140,7 @@ func CreateEmpty(lg *zap.Logger, walDir string, md Metadata) (err error) {
 	if err := SpaceFor(filepath.Dir(walDir), reserve); err != nil {
 		return err
 	}
-	if err := create(quiet(lg), walDir, md); err != nil {
+	if err := create(nonFatal(lg), walDir, md); err != nil {
 		return err
 	}
 	if err := failpoint.Hit(stepCreated); err != nil {
@@ -150,7 +149,7 @@ func CreateEmpty(lg *zap.Logger, walDir string, md Metadata) (err error) {
 	if err := adoptOwner(walDir); err != nil {
 		return err
 	}
-	// etcd's code syncs the segment and the directory above, not the one between.
+	// etcd's code syncs the segment and the parent of walDir, but not walDir itself.
 	if err := SyncDir(walDir); err != nil {
 		return fmt.Errorf("create WAL %s: %w", walDir, err)
 	}
@@ -162,7 +161,8 @@ func CreateEmpty(lg *zap.Logger, walDir string, md Metadata) (err error) {
 
 func create(lg *zap.Logger, walDir string, md Metadata) (err error) {
 	defer guard("create WAL", walDir, &err)
-	raw, err := proto.Marshal(&etcdserverpb.Metadata{NodeID: proto.Uint64(md.MemberID), ClusterID: proto.Uint64(md.ClusterID)})
+	pb := &etcdserverpb.Metadata{NodeID: &md.MemberID, ClusterID: &md.ClusterID}
+	raw, err := proto.Marshal(pb)
 	if err != nil {
 		return fmt.Errorf("create WAL %s: %w", walDir, err)
 	}
@@ -173,8 +173,9 @@ func create(lg *zap.Logger, walDir string, md Metadata) (err error) {
 		}
 		return fmt.Errorf("create WAL %s: %w", walDir, err)
 	}
-	if w == nil { // wal.Create forgets its error then
-		return fmt.Errorf("create WAL %s: etcd's code could not sync the directory above it, its log line says why: %w", walDir, unix.EIO)
+	if w == nil { // wal.Create returns nil, nil when that sync fails
+		return fmt.Errorf("create WAL %s: "+
+			"etcd's code could not sync the directory above it, its log line says why: %w", walDir, unix.EIO)
 	}
 	return closeWAL(walDir, w)
 }
@@ -201,11 +202,14 @@ func Exchange(a, b string) error {
 	err := unix.Renameat2(unix.AT_FDCWD, a, unix.AT_FDCWD, b, unix.RENAME_EXCHANGE)
 	switch {
 	case errors.Is(err, unix.EXDEV):
-		return fmt.Errorf("%s: %w: they are on different mounts, or one comes from a lower layer of an overlay: %w", op, err, ErrCannotExchange)
+		return fmt.Errorf("%s: %w: they are on different mounts, "+
+			"or one comes from a lower layer of an overlay: %w", op, err, ErrCannotExchange)
 	case errors.Is(err, unix.EBUSY):
-		return fmt.Errorf("%s: %w: one of them is a mount point: mount its parent instead: %w", op, err, ErrCannotExchange)
+		return fmt.Errorf("%s: %w: one of them is a mount point: mount its parent instead: %w",
+			op, err, ErrCannotExchange)
 	case errors.Is(err, unix.EINVAL), errors.Is(err, unix.ENOSYS), errors.Is(err, unix.EOPNOTSUPP):
-		return fmt.Errorf("%s: %w: the file system has no RENAME_EXCHANGE: %w", op, err, ErrCannotExchange)
+		return fmt.Errorf("%s: %w: the file system has no RENAME_EXCHANGE: %w",
+			op, err, ErrCannotExchange)
 	case err != nil:
 		return fmt.Errorf("%s: %w", op, err)
 	}

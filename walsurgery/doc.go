@@ -5,15 +5,14 @@
 //
 // # Format (etcd server/storage/wal)
 //
-// A WAL is a directory of segments "<seq>-<first index>.wal", 16 hex digits
-// each. A segment is a sequence of frames: 8 bytes little-endian, of which the
-// low 56 bits are the record's length and the top byte is 0x80|padding if the
-// record is padded to 8; the record (walpb.Record: type, crc, data); padding. A
-// zero length ends a segment, preallocated space follows. The CRC-32C runs over
-// the data of all records but the crc records; a crc record at the head of each
-// segment carries the running value, a metadata record (member and cluster ID)
-// follows it. Entries, hard states and snapshot records come in the order in
-// which they were saved: a later entry overwrites those from its index on.
+// A WAL is a directory of segments "<seq>-<first index>.wal", 16 hex digits each. A segment is a
+// sequence of frames: 8 bytes little-endian, of which the low 56 bits are the record's length and
+// the top byte is 0x80|padding if the record is padded to 8; the record (walpb.Record: type, crc,
+// data); padding. A zero length ends a segment, preallocated space follows. The CRC-32C runs over
+// the data of all records but the crc records; a crc record at the head of each segment carries the
+// running value, a metadata record (member and cluster ID) follows it. Entries, hard states and
+// snapshot records come in the order in which they were saved: a later entry overwrites those from
+// its index on.
 //
 // # Operations
 //
@@ -46,8 +45,8 @@
 //  5. RewriteID and ApplyStaged leave either the old log or the complete new one under the
 //     WAL's name, never neither, never a mixture. They delete nothing but their own
 //     unfinished copies; the replaced log stays as "<wal>.before-<old ID>".
-//     RewriteID called again after a kill at any step completes; what a killed ApplyStaged
-//     leaves beside the log the next one settles, or Settle; SettleRewrite does so for RewriteID.
+//     RewriteID called again after a kill at any step completes. The next ApplyStaged, or Settle,
+//     cleans up after a killed ApplyStaged; SettleRewrite cleans up after a killed RewriteID.
 //  6. Open, ApplyStaged, RewriteID and CreateEmpty take etcd's own WAL lock, which proves
 //     that etcd is out; they do not keep a restarted etcd waiting. The caller
 //     holds the flock of member/snap/db for that (protocol.md, "the locks").

@@ -117,7 +117,8 @@ func (s *scan) load(e entryRef) Entry {
 		}
 		out.Kind, out.Change = KindConfChange, c
 	default:
-		out.Data, out.Err = pb.Data, unexpected("entry %d is of type %s or holds a change that does not decode", e.index, pb.GetType())
+		out.Data, out.Err = pb.Data, unexpected(
+			"entry %d is of type %s or holds a change that does not decode", e.index, pb.GetType())
 	}
 	return out
 }

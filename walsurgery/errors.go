@@ -17,15 +17,16 @@ var (
 	// ErrCorrupt: a CRC does not match, a frame or record is malformed, segments
 	// are missing from the sequence, entries are missing from the log, or terms or
 	// the commit index contradict it. A torn tail is not corruption.
-	ErrCorrupt = errors.New("the WAL is damaged: do not start or operate on this member, return it from the other one")
+	ErrCorrupt = errors.New(
+		"the WAL is damaged: do not start or operate on this member, return it from the other one")
 
 	// ErrUnexpectedFormat: intact, but not as any supported etcd writes it.
 	ErrUnexpectedFormat = errors.New("not a WAL as etcd 3.5 to 3.7 write it")
 
 	// ErrTooOld: the newest snapshot record carries no configuration, as before
 	// etcd 3.5. It is also an ErrUnexpectedFormat.
-	ErrTooOld = fmt.Errorf("the newest snapshot record was written before etcd 3.5 and has no configuration, "+
-		"let etcd 3.5 or later write one more snapshot: %w", ErrUnexpectedFormat)
+	ErrTooOld = fmt.Errorf("the newest snapshot record was written before etcd 3.5 and has no "+
+		"configuration, let etcd 3.5 or later write one more snapshot: %w", ErrUnexpectedFormat)
 
 	// ErrNoSpace: the file system has less free space than the operation may need.
 	ErrNoSpace = errors.New("not enough free disk space")

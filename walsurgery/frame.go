@@ -31,8 +31,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // takes for a torn write. It leaves this package only as ErrCorrupt or Summary.Torn.
 var errTorn = errors.New("torn write")
 
-// frame is one frame of a segment. Its slices are valid until the next call of
-// frameReader.next.
+// frame is one frame of a segment. Its slices are valid until the next call of frameReader.next.
 type frame struct {
 	raw     []byte // header, record, padding
 	typ     int64
@@ -54,7 +53,8 @@ type frameReader struct {
 }
 
 func newFrameReader(r io.Reader, name string, size, off int64, crc uint32, last bool) *frameReader {
-	return &frameReader{br: bufio.NewReaderSize(r, 256<<10), name: name, size: size, off: off, crc: crc, last: last}
+	br := bufio.NewReaderSize(r, 256<<10)
+	return &frameReader{br: br, name: name, size: size, off: off, crc: crc, last: last}
 }
 
 // next returns the next frame with its CRC verified. io.EOF is the end of the
@@ -78,7 +78,8 @@ func (r *frameReader) next() (frame, error) {
 		pad = int64(l >> 56 & 7)
 	}
 	if recLen > r.size-r.off-frameHeader-pad {
-		return frame{}, r.cut(io.ErrUnexpectedEOF, "frame of %d bytes is longer than the rest of the file", recLen)
+		return frame{}, r.cut(io.ErrUnexpectedEOF,
+			"frame of %d bytes is longer than the rest of the file", recLen)
 	}
 	n := frameHeader + recLen + pad
 	if int64(cap(r.buf)) < n {
@@ -97,7 +98,8 @@ func (r *frameReader) next() (frame, error) {
 	if f.typ == recCRC {
 		// etcd: a running value of 0 belongs to a new decoder and accepts any.
 		if r.crc != 0 && f.crc != r.crc {
-			return frame{}, corrupt("%s at %d: crc record says %08x, the log before it %08x", r.name, r.off, f.crc, r.crc)
+			return frame{}, corrupt("%s at %d: crc record says %08x, the log before it %08x",
+				r.name, r.off, f.crc, r.crc)
 		}
 		r.crc = f.crc
 	} else {

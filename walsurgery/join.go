@@ -6,16 +6,18 @@ import (
 	"slices"
 )
 
-// Join makes the append add its own member as a voter (P18): a member that its data know as removed, whose WAL
-// carries a new ID by now. after is how many of the removals come first; they are of members with
-// the same peer URLs, beside which etcd would reject the addition. Some voter has to be left at that point: Raft
-// has no configuration without one.
+// Join makes the append add the log's owner as a voter (P18). It is for a member that its own data
+// show as removed, and whose WAL carries a new ID by now. after is how many removals come before
+// the addition: those of members with the same peer URLs, beside which etcd would reject the
+// addition. Some voter has to be left at that point, because Raft has no configuration without a
+// voter.
 func Join(peerURLs []string, after int) PlanOption {
 	return func(p *Plan) { p.Join, p.JoinAfter = slices.Clone(peerURLs), after }
 }
 
-// changeContext is the context of an addition, as etcd writes it (etcd: server/etcdserver, AddMember: a
-// membership.Member without attributes) and reads it (membership, ConfigChangeContext). etcd panics without one.
+// changeContext is the context of an addition, as etcd writes it (etcd: server/etcdserver,
+// AddMember: a membership.Member without attributes) and reads it (membership,
+// ConfigChangeContext). etcd panics without one.
 type changeContext struct {
 	ID       uint64   `json:"id"`
 	PeerURLs []string `json:"peerURLs"`

@@ -24,16 +24,15 @@ import (
 
 // Steps of Open's repair of a torn tail.
 var (
-	stepRepairCopied = failpoint.Declare("wal/repair/copied") // the broken segment was copied and the copy synced
-	stepRepairCut    = failpoint.Declare("wal/repair/cut")    // it was truncated, not yet synced
+	stepRepairCopied = failpoint.Declare("wal/repair/copied") // the broken segment's copy is synced
+	stepRepairCut    = failpoint.Declare("wal/repair/cut")    // the segment is cut, not yet synced
 )
 
 // inspectAttempts bounds how often Inspect reads again: beside a running etcd a
 // segment can be purged, or a page be half written, at the wrong moment.
 const inspectAttempts = 4
 
-// Log is a WAL that was read to its end. Its methods are not safe for
-// concurrent use.
+// Log is a WAL that was read to its end. Its methods are not safe for concurrent use.
 type Log struct {
 	lg   *zap.Logger
 	dir  string
@@ -55,16 +54,17 @@ func Inspect(lg *zap.Logger, walDir string) (l *Log, err error) {
 		var s *scan
 		s, err = scanDir(walDir)
 		if err == nil {
-			// Beside a running etcd what is behind the end is the present, not damage.
+			// Beside a running etcd, data behind the end are new writes, not damage.
 			if locked, lerr := Locked(walDir); lerr == nil && !locked {
 				if err := s.checkBeyond(); err != nil {
 					s.close()
 					return nil, err
 				}
 			}
-			return &Log{lg: quiet(lg), dir: walDir, s: s, sum: s.summary()}, nil
+			return &Log{lg: nonFatal(lg), dir: walDir, s: s, sum: s.summary()}, nil
 		}
-		passing := errors.Is(err, ErrCorrupt) || errors.Is(err, fs.ErrNotExist) && !errors.Is(err, ErrNoWAL)
+		passing := errors.Is(err, ErrCorrupt) ||
+			errors.Is(err, fs.ErrNotExist) && !errors.Is(err, ErrNoWAL)
 		if !passing || attempt == inspectAttempts {
 			return nil, err
 		}
@@ -83,11 +83,11 @@ func Inspect(lg *zap.Logger, walDir string) (l *Log, err error) {
 // ErrUnexpectedFormat, or of the file system.
 func Open(lg *zap.Logger, walDir string) (l *Log, err error) { return Reopen(lg, walDir, nil) }
 
-// Reopen is Open of a log that Inspect has read, beside a running etcd perhaps: it reads only what has
-// come since. seen is closed in any case; nil is a log that nobody has read.
+// Reopen is Open for a log that Inspect has read, perhaps beside a running etcd. It reads only what
+// was written since. seen is closed in any case. If seen is nil, the whole log is read.
 func Reopen(lg *zap.Logger, walDir string, seen *Log) (l *Log, err error) {
 	defer guard("open WAL", walDir, &err)
-	lg = quiet(lg)
+	lg = nonFatal(lg)
 	if seen != nil {
 		defer func() {
 			if l == nil || l.s != seen.s {
@@ -137,14 +137,15 @@ func Reopen(lg *zap.Logger, walDir string, seen *Log) (l *Log, err error) {
 	return &Log{lg: lg, dir: walDir, s: s, sum: s.summary(), lock: locks}, nil
 }
 
-// sameAsEtcd lets etcd's code read the log from the snapshot where etcd would begin, and compares what
-// the two readers found. That takes the whole log into memory, so a claim that has read the log
-// before does without: what etcd writes reads the same.
+// sameAsEtcd lets etcd's code read the log from the snapshot where etcd would begin, and compares
+// what the two readers found. That takes the whole log into memory, so a claim that has read the
+// log before skips this check. Both readers agree on a log that etcd wrote.
 func (s *scan) sameAsEtcd(lg *zap.Logger) error {
 	fail := func(err error) error { return fmt.Errorf("open WAL %s: %w", s.dir, err) }
 	sum := s.summary()
 	snap := sum.Snapshot
-	w, err := wal.OpenForRead(lg, s.dir, &walpb.Snapshot{Index: proto.Uint64(snap.Index), Term: proto.Uint64(snap.Term)})
+	w, err := wal.OpenForRead(lg, s.dir,
+		&walpb.Snapshot{Index: proto.Uint64(snap.Index), Term: proto.Uint64(snap.Term)})
 	if err != nil {
 		return fail(fmt.Errorf("etcd's reader: %w: %w", err, ErrCorrupt))
 	}
@@ -156,9 +157,11 @@ func (s *scan) sameAsEtcd(lg *zap.Logger) error {
 	if n := len(ents); n > 0 {
 		last = Position{Index: ents[n-1].GetIndex(), Term: ents[n-1].GetTerm()}
 	}
-	if got := (HardState{hs.GetTerm(), hs.GetVote(), hs.GetCommit()}); !slices.Equal(meta, s.metaRaw) ||
-		got != sum.HardState || last != sum.Last || uint64(len(ents)) != sum.Last.Index-snap.Index {
-		return fail(corrupt("etcd's reader ends at %s with %+v, ours at %s with %+v", last, got, sum.Last, sum.HardState))
+	got := HardState{hs.GetTerm(), hs.GetVote(), hs.GetCommit()}
+	if !slices.Equal(meta, s.metaRaw) || got != sum.HardState || last != sum.Last ||
+		uint64(len(ents)) != sum.Last.Index-snap.Index {
+		return fail(corrupt("etcd's reader ends at %s with %+v, ours at %s with %+v",
+			last, got, sum.Last, sum.HardState))
 	}
 	return nil
 }
@@ -192,8 +195,8 @@ func repair(lg *zap.Logger, s *scan, f *os.File) (*scan, error) {
 	if err := f.Sync(); err != nil {
 		return nil, fmt.Errorf("repair WAL %s: %w", s.dir, err)
 	}
-	lg.Info("cut off a torn write at the end of the WAL", zap.String("segment", f.Name()), zap.Int64("offset", s.off),
-		zap.String("kept", copied), zap.Error(s.torn))
+	lg.Info("cut off a torn write at the end of the WAL", zap.String("segment", f.Name()),
+		zap.Int64("offset", s.off), zap.String("kept", copied), zap.Error(s.torn))
 	again, err := scanDir(s.dir)
 	if err == nil && again.mustRepair() {
 		again.close()
@@ -234,14 +237,14 @@ func copyAside(name string) (string, error) {
 // Summary describes the log as it was when it was read, or after Apply.
 func (l *Log) Summary() Summary {
 	s := l.sum
-	s.Voters, s.Learners, s.Snapshots = slices.Clone(s.Voters), slices.Clone(s.Learners), slices.Clone(s.Snapshots)
+	s.Voters, s.Learners = slices.Clone(s.Voters), slices.Clone(s.Learners)
+	s.Snapshots = slices.Clone(s.Snapshots)
 	return s
 }
 
-// Entries gives all entries from Summary.First to the end of the log, oldest
-// first: those before Summary.Snapshot too, as far back as the segments reach.
-// Each is read again from disk and verified; one that fails comes as KindOther
-// with Err set, and callers deny on it.
+// Entries gives all entries from Summary.First to the end of the log, oldest first: those before
+// Summary.Snapshot too, as far back as the segments reach. Each is read again from disk and
+// verified; one that fails comes as KindOther with Err set, and callers deny on it.
 func (l *Log) Entries() iter.Seq[Entry] { return l.From(0) }
 
 // From is Entries from the given index on.
@@ -291,8 +294,8 @@ func (l *Log) Close() error {
 	return nil
 }
 
-// quiet returns a logger under which etcd's code cannot end the process.
-func quiet(lg *zap.Logger) *zap.Logger {
+// nonFatal returns a logger under which etcd's code cannot end the process.
+func nonFatal(lg *zap.Logger) *zap.Logger {
 	if lg == nil {
 		lg = zap.NewNop()
 	}

@@ -19,12 +19,12 @@ import (
 	"twok/internal/failpoint"
 )
 
-// Steps of Apply, each named after what has just been done.
+// Steps of Apply, each named after what has just been written and synced.
 var (
 	stepAppendBegin     = failpoint.Declare("wal/append/begin")     // nothing yet
-	stepAppendHardState = failpoint.Declare("wal/append/hardstate") // HardState{T+1, vote self, old commit}, synced
-	stepAppendEntries   = failpoint.Declare("wal/append/entries")   // the entries, synced
-	stepAppendSynced    = failpoint.Declare("wal/append/synced")    // HardState{commit=last}, synced
+	stepAppendHardState = failpoint.Declare("wal/append/hardstate") // {T+1, vote self, old commit}
+	stepAppendEntries   = failpoint.Declare("wal/append/entries")   // the entries
+	stepAppendSynced    = failpoint.Declare("wal/append/synced")    // HardState{commit=last}
 )
 
 // End is the exact end of a log: where its last record ends, and the running
@@ -47,8 +47,8 @@ type Plan struct {
 	// Remove are the members to remove, one entry each, in this order. If it is
 	// empty the append is one empty entry.
 	Remove []uint64
-	// Join, if not nil, are the peer URLs of the owner, which is added as a voter after the first JoinAfter
-	// removals (P18).
+	// Join, if not nil, are the peer URLs of the owner, which is added as a voter after the first
+	// JoinAfter removals (P18).
 	Join      []string
 	JoinAfter int
 	// Fork is the first entry of the append, End the last one; both in Term.
@@ -66,12 +66,14 @@ func (p Plan) String() string {
 		what = "the removal of " + strings.Join(ids, ", ")
 	}
 	if p.Join != nil {
-		what = fmt.Sprintf("its own addition at %s and, %d of them before, %s", strings.Join(p.Join, ","), p.JoinAfter, what)
+		what = fmt.Sprintf("its own addition at %s and, %d of them before, %s",
+			strings.Join(p.Join, ","), p.JoinAfter, what)
 		if len(p.Remove) == 0 {
 			what = "its own addition at " + strings.Join(p.Join, ",")
 		}
 	}
-	return fmt.Sprintf("append to %s (%s, log ends at %s, term %d, commit %d): %s as %s to %s, and commit %d",
+	return fmt.Sprintf(
+		"append to %s (%s, log ends at %s, term %d, commit %d): %s as %s to %s, and commit %d",
 		p.Dir, p.Owner, p.Last, p.State.Term, p.State.Commit, what, p.Fork, p.End, p.End.Index)
 }
 
@@ -118,7 +120,8 @@ func (p *Plan) UnmarshalJSON(b []byte) error {
 		return id
 	}
 	q := Plan{Dir: j.Dir, Owner: Metadata{hex(j.Member), hex(j.Cluster)}, At: j.At,
-		State: HardState{Term: j.Term, Vote: hex(j.Vote), Commit: j.Commit}, Last: j.Last, Term: j.NewTerm, Join: j.Join, JoinAfter: j.After, Fork: j.Fork, End: j.End}
+		State: HardState{Term: j.Term, Vote: hex(j.Vote), Commit: j.Commit}, Last: j.Last,
+		Term: j.NewTerm, Join: j.Join, JoinAfter: j.After, Fork: j.Fork, End: j.End}
 	for _, s := range j.Remove {
 		q.Remove = append(q.Remove, hex(s))
 	}
@@ -169,7 +172,8 @@ func (l *Log) Plan(remove []uint64, opts ...PlanOption) (Plan, error) {
 	}
 	base := max(s.HardState.Term, s.Last.Term)
 	n := uint64(max(len(remove), 1))
-	p := Plan{Dir: l.dir, Owner: s.Metadata, At: l.end(), State: s.HardState, Last: s.Last, Term: base + 1, Remove: slices.Clone(remove)}
+	p := Plan{Dir: l.dir, Owner: s.Metadata, At: l.end(), State: s.HardState, Last: s.Last,
+		Term: base + 1, Remove: slices.Clone(remove)}
 	for _, o := range opts {
 		o(&p)
 	}
@@ -194,19 +198,17 @@ func (l *Log) end() End {
 	return End{Segment: l.s.segs[l.s.cur].name, Offset: l.s.off, CRC: l.s.crc}
 }
 
-// Apply carries out a plan made from the present end of this log (P8, P9):
-// HardState{term, vote self, old commit}, then the entries, then
-// HardState{term, vote self, commit = last}, each synced before the next. It
-// takes nothing of the log away; what a crash has left behind its end, never
-// synced, it overwrites with zeros, as etcd does when it starts. Then it reads
-// the tail back; Summary and Entries show it.
+// Apply carries out a plan made from the present end of this log (P8, P9): HardState{term, vote
+// self, old commit}, then the entries, then HardState{term, vote self, commit = last}, each synced
+// before the next. It takes nothing of the log away; what a crash has left behind its end, never
+// synced, it overwrites with zeros, as etcd does when it starts. Then it reads the tail back;
+// Summary and Entries show it.
 //
 // After an error, or a kill, the log holds a prefix of that order, each of which
 // is a legal Raft state: etcd starts on it and has lost nothing, and Open, Plan,
 // Apply complete the work. The Log itself is good for nothing but Close then.
 //
-// Errors: ErrStalePlan and ErrClosed (nothing was written), ErrNoSpace, or of
-// the file system.
+// Errors: ErrStalePlan and ErrClosed (nothing was written), ErrNoSpace, or of the file system.
 func (l *Log) Apply(p Plan) (err error) {
 	switch {
 	case l.lock == nil || l.done:
@@ -230,7 +232,8 @@ func (l *Log) Apply(p Plan) (err error) {
 // madeFrom makes the plan again and compares.
 func (l *Log) madeFrom(p Plan) bool {
 	q, err := l.Plan(p.Remove, append(p.options(), As(p.Owner.MemberID))...)
-	return err == nil && filepath.Clean(p.Dir) == filepath.Clean(q.Dir) && p.Owner == q.Owner && p.At == q.At && p.State == q.State &&
+	return err == nil && filepath.Clean(p.Dir) == filepath.Clean(q.Dir) &&
+		p.Owner == q.Owner && p.At == q.At && p.State == q.State &&
 		p.Last == q.Last && p.Term == q.Term && p.Fork == q.Fork && p.End == q.End
 }
 
@@ -240,7 +243,8 @@ func (l *Log) save(p Plan) error {
 		return err
 	}
 	hs := func(commit uint64) *raftpb.HardState {
-		return &raftpb.HardState{Term: proto.Uint64(p.Term), Vote: proto.Uint64(p.Owner.MemberID), Commit: proto.Uint64(commit)}
+		return &raftpb.HardState{Term: proto.Uint64(p.Term), Vote: proto.Uint64(p.Owner.MemberID),
+			Commit: proto.Uint64(commit)}
 	}
 	if err := failpoint.Hit(stepAppendBegin); err != nil {
 		return err
@@ -271,7 +275,8 @@ func (l *Log) save(p Plan) error {
 // etcd applies it. Every scalar is set, so that the bytes are those of etcd 3.5.
 func (p Plan) entries() ([]*raftpb.Entry, error) {
 	entry := func(i int, t raftpb.EntryType, data []byte) *raftpb.Entry {
-		return &raftpb.Entry{Term: proto.Uint64(p.Term), Index: proto.Uint64(p.Fork.Index + uint64(i)), Type: t.Enum(), Data: data}
+		return &raftpb.Entry{Term: proto.Uint64(p.Term), Index: proto.Uint64(p.Fork.Index + uint64(i)),
+			Type: t.Enum(), Data: data}
 	}
 	changes, err := p.changes()
 	if err != nil || len(changes) == 0 {
@@ -279,7 +284,8 @@ func (p Plan) entries() ([]*raftpb.Entry, error) {
 	}
 	var ents []*raftpb.Entry
 	for i, c := range changes {
-		cc := &raftpb.ConfChange{Id: proto.Uint64(0), Type: raftpb.ConfChangeType(c.Type).Enum(), NodeId: proto.Uint64(c.NodeID), Context: c.Context}
+		cc := &raftpb.ConfChange{Id: proto.Uint64(0), Type: raftpb.ConfChangeType(c.Type).Enum(),
+			NodeId: proto.Uint64(c.NodeID), Context: c.Context}
 		data, err := proto.Marshal(cc)
 		if err != nil {
 			return nil, err
@@ -303,7 +309,8 @@ func (l *Log) readBack(p Plan) error {
 	l.sum = l.s.summary()
 	want := HardState{Term: p.Term, Vote: p.Owner.MemberID, Commit: p.End.Index}
 	if l.sum.HardState != want || l.sum.Last != p.End || l.sum.Torn {
-		return corrupt("it ends at %s with %+v, not at %s with %+v", l.sum.Last, l.sum.HardState, p.End, want)
+		return corrupt("it ends at %s with %+v, not at %s with %+v",
+			l.sum.Last, l.sum.HardState, p.End, want)
 	}
 	changes, err := p.changes()
 	if err != nil {
@@ -317,7 +324,8 @@ func (l *Log) readBack(p Plan) error {
 		ok := e.Term == p.Term && e.Kind == KindNormal && len(changes) == 0 && len(e.Data) == 0
 		if i < len(changes) {
 			c := changes[i]
-			ok = e.Term == p.Term && e.Kind == KindConfChange && e.Change.Type == c.Type && e.Change.NodeID == c.NodeID && bytes.Equal(e.Change.Context, c.Context)
+			ok = e.Term == p.Term && e.Kind == KindConfChange && e.Change.Type == c.Type &&
+				e.Change.NodeID == c.NodeID && bytes.Equal(e.Change.Context, c.Context)
 		}
 		if !ok {
 			return corrupt("entry %d is not what was planned", e.Index)

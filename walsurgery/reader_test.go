@@ -61,7 +61,7 @@ func readAsEtcd(dir string) (out theirs) {
 			out.err = fmt.Errorf("panic: %v", r)
 		}
 	}()
-	lg := quiet(nil)
+	lg := nonFatal(nil)
 	snaps, err := wal.ValidSnapshotEntries(lg, dir)
 	if err != nil {
 		return theirs{err: err}

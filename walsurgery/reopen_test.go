@@ -26,7 +26,7 @@ func newEtcdLog(t testing.TB) *etcdLog {
 	l := &etcdLog{dir: filepath.Join(fastDir(t), "wal"), term: 2}
 	meta, err := proto.Marshal(&etcdserverpb.Metadata{NodeID: proto.Uint64(1), ClusterID: proto.Uint64(2)})
 	must(t, err)
-	l.WAL, err = wal.Create(quiet(nil), l.dir, meta)
+	l.WAL, err = wal.Create(nonFatal(nil), l.dir, meta)
 	must(t, err)
 	return l
 }

@@ -13,11 +13,12 @@ import (
 
 const replacedInfix = ".before-"
 
-// replacedLabel is what setAside puts after the infix: the member ID that the log carries, or "leftover"; a number where that existed.
+// replacedLabel is what setAside puts after the infix: the member ID that the log carries, or
+// "leftover". A number follows if that name was taken.
 var replacedLabel = regexp.MustCompile(`^([0-9a-f]{1,16}|leftover)(\.[0-9]+)?$`)
 
-// Replaced returns the logs that RewriteID and ApplyStaged set aside beside walDir, oldest first. A directory that is merely called
-// alike is not one of them: the member ID in a log's name is the one that it carries.
+// Replaced returns the logs that RewriteID and ApplyStaged set aside beside walDir, oldest first. A
+// similar name is not enough: the member ID in the name must be the ID that the log carries.
 func Replaced(walDir string) ([]string, error) {
 	walDir = filepath.Clean(walDir)
 	names, err := beside(walDir, replacedInfix)
@@ -25,7 +26,8 @@ func Replaced(walDir string) ([]string, error) {
 		return nil, err
 	}
 	names = slices.DeleteFunc(names, func(name string) bool {
-		m := replacedLabel.FindStringSubmatch(strings.TrimPrefix(filepath.Base(name), filepath.Base(walDir)+replacedInfix))
+		label := strings.TrimPrefix(filepath.Base(name), filepath.Base(walDir)+replacedInfix)
+		m := replacedLabel.FindStringSubmatch(label)
 		if m == nil {
 			return true
 		}
@@ -45,12 +47,12 @@ func Replaced(walDir string) ([]string, error) {
 	return names, nil
 }
 
-// ofLog is what can be in the directory of a log: segments, what etcd's code preallocates, and copies of a segment whose torn end was
-// cut off.
+// ofLog is what can be in the directory of a log: segments, what etcd's code preallocates, and
+// copies of a segment whose torn end was cut off.
 var ofLog = regexp.MustCompile(`^([0-9a-f]{16}-[0-9a-f]{16}\.wal(\.broken(\.[0-9]+)?)?|[01]\.tmp)$`)
 
-// Discard deletes a log that Replaced has named. Where there is anything in it that is no part of a log nothing is deleted: the error
-// says what.
+// Discard deletes a log that Replaced has named. If the directory holds anything that is not part
+// of a log, nothing is deleted and the error names that file.
 func Discard(dir string) error {
 	if err := removeFiles(dir, ofLog.MatchString); err != nil {
 		return fmt.Errorf("discard a replaced WAL: %w", err)
@@ -69,7 +71,7 @@ func removeFiles(dir string, may func(name string) bool) error {
 			return fmt.Errorf("%s: %q in it is not ours: move it away", dir, e.Name())
 		}
 	}
-	// The oldest segment, which has the ID, goes first: the rest is a copy still.
+	// The oldest segment, which has the ID, goes first. What a kill leaves still counts as a copy.
 	for _, e := range d {
 		if err := os.Remove(filepath.Join(dir, e.Name())); err != nil {
 			return err

@@ -28,27 +28,25 @@ import (
 // Steps of RewriteID, each named after what has just been done.
 var (
 	stepRewriteBegin     = failpoint.Declare("wal/rewrite/begin")     // leftovers settled, locks taken
-	stepRewriteSegment   = failpoint.Declare("wal/rewrite/segment")   // one segment of the copy written and synced
-	stepRewriteStaged    = failpoint.Declare("wal/rewrite/staged")    // the copy complete, synced and verified
-	stepRewriteExchanged = failpoint.Declare("wal/rewrite/exchanged") // it has the WAL's name
-	stepRewriteAside     = failpoint.Declare("wal/rewrite/aside")     // the old log has its own
+	stepRewriteSegment   = failpoint.Declare("wal/rewrite/segment")   // one segment copied and synced
+	stepRewriteStaged    = failpoint.Declare("wal/rewrite/staged")    // whole copy synced and verified
+	stepRewriteExchanged = failpoint.Declare("wal/rewrite/exchanged") // the copy has the WAL's name
+	stepRewriteAside     = failpoint.Declare("wal/rewrite/aside")     // the old log is set aside
 )
 
-// RewriteID gives the log in walDir to the member newID: every segment is copied
-// with the metadata changed and all CRCs computed anew, into
-// "<walDir>.staging-<newID>"; the copy is synced, verified and exchanged with
-// walDir; the old log becomes "<walDir>.before-<old ID>" (or ….N where that
-// exists), whose path is returned. Nothing but the metadata changes; a torn tail
-// is not copied and stays in the old log. The caller holds the flock of
-// member/snap/db and needs room for the WAL and 128 MB.
+// RewriteID gives the log in walDir to the member newID: every segment is copied with the metadata
+// changed and all CRCs computed anew, into "<walDir>.staging-<newID>"; the copy is synced, verified
+// and exchanged with walDir; the old log becomes "<walDir>.before-<old ID>" (or ….N where that
+// exists), whose path is returned. Nothing but the metadata changes; a torn tail is not copied and
+// stays in the old log. The caller holds the flock of member/snap/db and needs room for the WAL and
+// 128 MB.
 //
 // A log that already belongs to newID is left alone, aside is "" unless an
 // earlier call was killed before it could rename the old one. Called again after
 // a kill at any step it completes; an unfinished copy is replaced.
 //
-// While copying, each frame is also encoded with its old content and must be
-// byte-identical to the original, so that a record this code does not fully
-// understand is refused instead of altered.
+// While copying, each frame is also encoded with its old content and must be byte-identical to the
+// original, so that a record this code does not fully understand is refused instead of altered.
 //
 // Errors: ErrLocked, ErrNoWAL, ErrNoSpace, ErrCorrupt, ErrUnexpectedFormat,
 // ErrCannotExchange; the old log is then still in place. Only an error after the
@@ -56,7 +54,7 @@ var (
 func RewriteID(lg *zap.Logger, walDir string, newID uint64) (aside string, err error) {
 	walDir = filepath.Clean(walDir)
 	defer guard("rewrite WAL", walDir, &err)
-	lg = quiet(lg)
+	lg = nonFatal(lg)
 	if newID == 0 {
 		return "", fmt.Errorf("rewrite WAL %s: the new member ID is 0", walDir)
 	}
@@ -85,17 +83,21 @@ func RewriteID(lg *zap.Logger, walDir string, newID uint64) (aside string, err e
 	if err := failpoint.Hit(stepRewriteStaged); err != nil {
 		return "", err
 	}
-	if aside, err = takePlace(walDir, staging, old.MemberID, stepRewriteExchanged, stepRewriteAside); err != nil {
+	aside, err = takePlace(walDir, staging, old.MemberID, stepRewriteExchanged, stepRewriteAside)
+	if err != nil {
 		return aside, fmt.Errorf("rewrite WAL %s: %w", walDir, err)
 	}
 	lg.Info("rewrote the WAL for a new member ID", zap.String("wal", walDir),
-		zap.String("old-id", strconv.FormatUint(old.MemberID, 16)), zap.String("new-id", strconv.FormatUint(newID, 16)))
+		zap.String("old-id", strconv.FormatUint(old.MemberID, 16)),
+		zap.String("new-id", strconv.FormatUint(newID, 16)))
 	return aside, nil
 }
 
-// takePlace exchanges a finished copy with the WAL, hits the first step, and sets the old log, of that member, aside,
-// whose path is returned, before the second step. Where nothing can be exchanged the copy is removed.
-func takePlace(walDir, staging string, old uint64, exchanged, done string) (aside string, err error) {
+// takePlace exchanges a finished copy with the WAL, sets the log of member old aside and returns
+// its path. exchanged and done are the failpoints after these two steps. If the directories cannot
+// be exchanged, the copy is removed.
+func takePlace(walDir, staging string, old uint64,
+	exchanged, done string) (aside string, err error) {
 	if err := Exchange(staging, walDir); err != nil {
 		if errors.Is(err, ErrCannotExchange) {
 			err = dropCopy(err, staging)
@@ -130,21 +132,21 @@ func beside(walDir, infix string) ([]string, error) {
 	return names, nil
 }
 
-// SettleRewrite finishes what an earlier, killed RewriteID left, as the next one would: the replaced log gets its name, which is
-// returned, an unfinished copy goes. It reads the WAL's metadata only, and may run beside etcd.
+// SettleRewrite cleans up after a killed RewriteID, as the next RewriteID would. It sets the
+// replaced log aside and returns its path, and removes an unfinished copy. It reads the WAL's
+// metadata only, and may run beside etcd.
 //
 // Errors: of ReadMetadata; something foreign in the copy; of the file system.
 func SettleRewrite(lg *zap.Logger, walDir string) (aside string, err error) {
 	walDir = filepath.Clean(walDir)
 	defer guard("settle WAL", walDir, &err)
-	return settle(quiet(lg), walDir)
+	return settle(nonFatal(lg), walDir)
 }
 
-// settle finishes what an earlier, killed RewriteID left. A staging directory
-// carries the ID it was made for in its name, so it says itself what it is:
-// behind the exchange it holds the old log, whose ID is another one, and is set
-// aside; before the exchange it is an unfinished or unused copy, and is removed.
-// A copy is never mistaken for a log: its first record has the new ID, and it
+// settle finishes what an earlier, killed RewriteID left. A staging directory carries the ID it was
+// made for in its name, so it says itself what it is: behind the exchange it holds the old log,
+// whose ID is another one, and is set aside; before the exchange it is an unfinished or unused
+// copy, and is removed. A copy is never mistaken for a log: its first record has the new ID, and it
 // is removed only while the WAL's name does not hold that ID.
 func settle(lg *zap.Logger, walDir string) (aside string, err error) {
 	left, err := beside(walDir, ".staging-")
@@ -156,12 +158,14 @@ func settle(lg *zap.Logger, walDir string) (aside string, err error) {
 		return "", err
 	}
 	for _, dir := range left {
-		id, err := strconv.ParseUint(strings.TrimPrefix(filepath.Base(dir), filepath.Base(walDir)+".staging-"), 16, 64)
+		label := strings.TrimPrefix(filepath.Base(dir), filepath.Base(walDir)+".staging-")
+		id, err := strconv.ParseUint(label, 16, 64)
 		if err != nil {
 			continue // not ours
 		}
 		md, err := ReadMetadata(dir)
-		unreadable := errors.Is(err, ErrNoWAL) || errors.Is(err, ErrCorrupt) || errors.Is(err, ErrUnexpectedFormat)
+		unreadable := errors.Is(err, ErrNoWAL) || errors.Is(err, ErrCorrupt) ||
+			errors.Is(err, ErrUnexpectedFormat)
 		switch {
 		case err != nil && !unreadable:
 			return "", fmt.Errorf("leftover of an earlier rewrite: %w", err)
@@ -198,7 +202,7 @@ func removeCopy(dir string) error {
 	return nil
 }
 
-// dropCopy removes an unfinished copy after err: it would take the space of a WAL.
+// dropCopy removes an unfinished copy after err, because the copy takes as much space as a WAL.
 func dropCopy(err error, staging string) error {
 	if _, serr := os.Lstat(staging); errors.Is(serr, fs.ErrNotExist) {
 		return err
@@ -226,7 +230,8 @@ func setAside(walDir, dir, label string) (string, error) {
 	return to, SyncDir(filepath.Dir(walDir))
 }
 
-// stage writes the copy and verifies it. After an error there is none, but for what stood there before.
+// stage writes the copy and verifies it. After an error it removes the copy, but not a directory
+// that was there before.
 func stage(walDir, staging string, c copier) (err error) {
 	src, err := scanDir(walDir)
 	if err != nil {
@@ -244,12 +249,13 @@ func stage(walDir, staging string, c copier) (err error) {
 			err = dropCopy(err, staging)
 		}
 	}()
-	if err := like(staging, walDir); err != nil {
+	if err := copyPermissions(staging, walDir); err != nil {
 		return err
 	}
 	for i, seg := range src.segs {
 		last := i == len(src.segs)-1
-		if err := c.segment(seg, filepath.Join(walDir, seg.name), filepath.Join(staging, seg.name), last); err != nil {
+		from, to := filepath.Join(walDir, seg.name), filepath.Join(staging, seg.name)
+		if err := c.segment(seg, from, to, last); err != nil {
 			return fmt.Errorf("rewrite WAL %s: segment %s: %w", walDir, seg.name, err)
 		}
 		if err := failpoint.Hit(c.step); err != nil {
@@ -265,7 +271,7 @@ func stage(walDir, staging string, c copier) (err error) {
 // copier copies frames from the old log to the new one, with a CRC for each.
 type copier struct {
 	newID    uint64
-	raw      bool   // it is the log's own ID: frames are copied as they are
+	raw      bool   // newID is the log's own ID, so frames are copied as they are
 	step     string // hit after each segment
 	from, to uint32 // running CRCs
 	buf      []byte
@@ -278,7 +284,7 @@ func (c *copier) segment(seg segment, from, to string, last bool) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	if err := like(to, from); err != nil {
+	if err := copyPermissions(to, from); err != nil {
 		return err
 	}
 	if last { // etcd goes on in this one: keep its preallocated size
@@ -364,7 +370,8 @@ func verifyCopy(src *scan, staging string, newID uint64) error {
 	}
 	defer dst.close()
 	sameSnap := func(a, b snapRecord) bool {
-		return a.Position == b.Position && a.hasConf == b.hasConf && slices.Equal(a.voters, b.voters) && slices.Equal(a.learners, b.learners)
+		return a.Position == b.Position && a.hasConf == b.hasConf &&
+			slices.Equal(a.voters, b.voters) && slices.Equal(a.learners, b.learners)
 	}
 	switch {
 	case dst.meta != Metadata{MemberID: newID, ClusterID: src.meta.ClusterID}:
@@ -395,7 +402,8 @@ func verifyCopy(src *scan, staging string, newID uint64) error {
 		}
 	}
 	snap := src.snapshot()
-	hs, err := wal.Verify(quiet(nil), staging, &walpb.Snapshot{Index: proto.Uint64(snap.Index), Term: proto.Uint64(snap.Term)})
+	hs, err := wal.Verify(nonFatal(nil), staging,
+		&walpb.Snapshot{Index: proto.Uint64(snap.Index), Term: proto.Uint64(snap.Term)})
 	if err != nil {
 		return fmt.Errorf("verify the copy %s: etcd's reader: %w: %w", staging, err, ErrCorrupt)
 	}
@@ -405,8 +413,8 @@ func verifyCopy(src *scan, staging string, newID uint64) error {
 	return nil
 }
 
-// like gives name the mode of the model, and its owner if this process may.
-func like(name, model string) error {
+// copyPermissions gives name the mode of the model, and its owner if this process may.
+func copyPermissions(name, model string) error {
 	st, err := os.Stat(model)
 	if err != nil {
 		return err

@@ -87,7 +87,8 @@ func segmentNames(dir string) ([]segment, error) {
 			return nil, unexpected("WAL directory %s: %q is not a segment", dir, e.Name())
 		}
 		if n := len(segs); n > 0 && s.seq != segs[n-1].seq+1 {
-			return nil, corrupt("WAL directory %s: no segment between %s and %s", dir, segs[n-1].name, s.name)
+			return nil, corrupt("WAL directory %s: no segment between %s and %s",
+				dir, segs[n-1].name, s.name)
 		}
 		segs = append(segs, s)
 	}
@@ -155,7 +156,8 @@ func (s *scan) close() {
 func (s *scan) read() error {
 	for {
 		seg := &s.segs[s.cur]
-		r := newFrameReader(io.NewSectionReader(seg.f, s.off, seg.size-s.off), seg.name, seg.size, s.off, s.crc, s.cur == len(s.segs)-1)
+		r := newFrameReader(io.NewSectionReader(seg.f, s.off, seg.size-s.off),
+			seg.name, seg.size, s.off, s.crc, s.cur == len(s.segs)-1)
 		for {
 			before := r.crc
 			f, err := r.next()
@@ -183,13 +185,15 @@ func (s *scan) read() error {
 	}
 }
 
-// resume reads on in a log that was read before. False: it is another log by now, or one of those that are
-// judged as a whole, and has to be read from its beginning.
+// resume reads on in a log that was read before. It returns false if the log must be read from its
+// beginning: it is another log by now, or it can only be judged as a whole (it had no entries, a
+// gap, or entries that a snapshot replaced).
 //
 // Each frame's CRC depends on every byte before it, so the last one that was read stands for all.
 func (s *scan) resume() bool {
 	segs, err := segmentNames(s.dir)
-	if err != nil || len(segs) < len(s.segs) || len(s.ents) == 0 || s.gapEnd > 0 || s.replacedBy.Index > 0 {
+	if err != nil || len(segs) < len(s.segs) ||
+		len(s.ents) == 0 || s.gapEnd > 0 || s.replacedBy.Index > 0 {
 		return false
 	}
 	for i := range s.segs {
@@ -201,7 +205,8 @@ func (s *scan) resume() bool {
 		s.segs[i].size = now.Size()
 	}
 	tail := s.segs[s.cur]
-	r := newFrameReader(io.NewSectionReader(tail.f, s.start.Offset, s.off-s.start.Offset), tail.name, s.off, s.start.Offset, s.start.CRC, false)
+	r := newFrameReader(io.NewSectionReader(tail.f, s.start.Offset, s.off-s.start.Offset),
+		tail.name, s.off, s.start.Offset, s.start.CRC, false)
 	if _, err := r.next(); err != nil || r.crc != s.crc || r.off != s.off {
 		return false
 	}
@@ -224,7 +229,8 @@ func (s *scan) record(f frame, before, after uint32) error {
 		if err != nil {
 			return unexpected("entry does not decode: %v", err)
 		}
-		e.off, e.n, e.seg, e.before, e.after = f.dataOff, uint32(len(f.data)), uint32(s.cur), before, after
+		e.off, e.n, e.seg = f.dataOff, uint32(len(f.data)), uint32(s.cur)
+		e.before, e.after = before, after
 		return s.entry(e)
 	case recState:
 		var hs raftpb.HardState
@@ -243,8 +249,10 @@ func (s *scan) record(f frame, before, after uint32) error {
 		s.snaps = append(s.snaps, snapRecord{
 			Position: Position{Index: sn.GetIndex(), Term: sn.GetTerm()},
 			hasConf:  sn.ConfState != nil || sn.GetIndex() == 0,
-			voters:   slices.Clone(sn.ConfState.GetVoters()), learners: slices.Clone(sn.ConfState.GetLearners()),
-			seg: s.cur, off: f.dataOff,
+			voters:   slices.Clone(sn.ConfState.GetVoters()),
+			learners: slices.Clone(sn.ConfState.GetLearners()),
+			seg:      s.cur,
+			off:      f.dataOff,
 		})
 	case recCRC:
 	default:
@@ -268,9 +276,8 @@ func (s *scan) metadata(raw []byte) error {
 	return nil
 }
 
-// entry appends e by the overwrite rule of Raft's storage (etcd wal.ReadAll). A
-// gap starts the list anew: it is legal only behind a received snapshot, which
-// finish checks.
+// entry appends e by the overwrite rule of Raft's storage (etcd wal.ReadAll). A gap starts the list
+// anew: it is legal only behind a received snapshot, which finish checks.
 func (s *scan) entry(e entryRef) error {
 	if e.index == 0 {
 		return unexpected("entry with index 0")
@@ -298,14 +305,18 @@ func (s *scan) finish() error {
 		return fmt.Errorf("read WAL %s: %w", s.dir, unexpected("no metadata record"))
 	}
 	snap := s.snapshot()
-	// What a received snapshot leaves has to continue the newest one, too.
-	missing := func() bool { return s.gapEnd > snap.Index+1 || len(s.ents) > 0 && s.ents[0].index > snap.Index+1 }
+	// The entries that a received snapshot leaves must continue the newest snapshot, too.
+	missing := func() bool {
+		return s.gapEnd > snap.Index+1 || len(s.ents) > 0 && s.ents[0].index > snap.Index+1
+	}
 	gap := missing()
 	if s.dropReplaced(); gap || missing() {
-		return fmt.Errorf("read WAL %s: %w", s.dir, corrupt("entries after snapshot %s are missing", snap))
+		return fmt.Errorf("read WAL %s: %w", s.dir,
+			corrupt("entries after snapshot %s are missing", snap))
 	}
 	if last := s.last(); s.hs.Commit > last.Index {
-		return fmt.Errorf("read WAL %s: %w", s.dir, corrupt("commit index %d is beyond the end of the log, %s", s.hs.Commit, last))
+		return fmt.Errorf("read WAL %s: %w", s.dir,
+			corrupt("commit index %d is beyond the end of the log, %s", s.hs.Commit, last))
 	}
 	return nil
 }
@@ -369,10 +380,9 @@ func (s *scan) term(index uint64) (uint64, bool) {
 	return 0, false
 }
 
-// dropReplaced takes out of the log what a received snapshot has replaced: the
-// entries up to a valid snapshot record that has another term than the entry
-// there, and all if the log ends before it. The records stay in the WAL, but
-// they are not this member's history.
+// dropReplaced takes out of the log what a received snapshot has replaced: the entries up to a
+// valid snapshot record that has another term than the entry there, and all if the log ends before
+// it. The records stay in the WAL, but they are not this member's history.
 func (s *scan) dropReplaced() {
 	for _, r := range s.snaps {
 		if r.Index == 0 || r.Index > s.hs.Commit || len(s.ents) == 0 {
@@ -391,24 +401,26 @@ func (s *scan) dropReplaced() {
 // inconsistent tells why the log after snap cannot be the history that continues
 // it, "" if nothing speaks against it.
 //
-// When a member receives a snapshot raft drops its log, but records stay in the
-// WAL until the next entry overwrites them; etcd restarted in between takes those
-// after the snapshot back. And a snapshot record above the commit index counts
-// for nothing until the commit index passes it: if it does not belong to this
-// log, an append would bring it to life.
+// When a member receives a snapshot raft drops its log, but records stay in the WAL until the next
+// entry overwrites them; etcd restarted in between takes those after the snapshot back. And a
+// snapshot record above the commit index counts for nothing until the commit index passes it: if it
+// does not belong to this log, an append would bring it to life.
 func (s *scan) inconsistent(snap snapRecord) string {
 	for _, r := range s.snaps {
 		if r.Index <= s.hs.Commit {
 			continue
 		}
 		if t, ok := s.term(r.Index); !ok || t != r.Term {
-			return fmt.Sprintf("snapshot record %s is above the commit index %d and is not in the log", r.Position, s.hs.Commit)
+			return fmt.Sprintf("snapshot record %s is above the commit index %d and is not in the log",
+				r.Position, s.hs.Commit)
 		}
 	}
 	prev := snap.Term
 	for _, e := range s.ents {
-		if r := s.replacedBy; e.index > r.Index && (int(e.seg) < r.seg || int(e.seg) == r.seg && e.off < r.off) {
-			return fmt.Sprintf("entry %d@%d was saved before snapshot %s, which replaced it", e.index, e.term, r.Position)
+		r := s.replacedBy
+		if e.index > r.Index && (int(e.seg) < r.seg || int(e.seg) == r.seg && e.off < r.off) {
+			return fmt.Sprintf("entry %d@%d was saved before snapshot %s, which replaced it",
+				e.index, e.term, r.Position)
 		}
 		if e.index > snap.Index {
 			if e.term < prev {

@@ -14,35 +14,38 @@ import (
 	"twok/internal/failpoint"
 )
 
-// Steps of ApplyStaged, each named after what has just been done. In the copy the steps of Apply follow the second one.
+// Steps of ApplyStaged, each named after what has just been done. The steps of Apply, made in the
+// copy, come between "segment" and "appended".
 var (
 	stepStagedBegin     = failpoint.Declare("wal/staged/begin")     // leftovers settled, locks taken
-	stepStagedSegment   = failpoint.Declare("wal/staged/segment")   // one segment of the copy written and synced
-	stepStagedAppended  = failpoint.Declare("wal/staged/appended")  // the append made in the copy, synced and read back
+	stepStagedSegment   = failpoint.Declare("wal/staged/segment")   // one segment copied and synced
+	stepStagedAppended  = failpoint.Declare("wal/staged/appended")  // the append synced and read back
 	stepStagedExchanged = failpoint.Declare("wal/staged/exchanged") // the copy has the WAL's name
-	stepStagedAside     = failpoint.Declare("wal/staged/aside")     // the old log has its own
+	stepStagedAside     = failpoint.Declare("wal/staged/aside")     // the old log is set aside
 )
 
 // appendInfix names the copy in which ApplyStaged appends: "<wal>.append-<term>".
 const appendInfix = ".append-"
 
-// As makes the append another member's, the one that a removed member becomes (P18): ApplyStaged gives the log that
-// ID in the same step. Apply refuses such a plan.
+// As plans the append under another member ID: the new ID of a removed member (P18). ApplyStaged
+// gives the log that ID in the same step. Apply refuses such a plan.
 func As(id uint64) PlanOption {
 	return func(p *Plan) { p.Owner.MemberID = id }
 }
 
-// ApplyStaged is Apply in one step (P18): the log is copied to "<wal>.append-<term>", under the plan's member ID, the
-// append is made and synced in the copy and read back, and the copy is exchanged with the WAL. So under
-// the WAL's name stands the log as it was, or the one with the whole append, at every instant. The old log becomes
-// "<wal>.before-<old ID>" (or ….N where that exists), whose path is returned. The caller holds the flock of member/snap/db: this
-// Log's lock is given back before the copy is made. It needs room for the WAL and 128 MB (CheckSpace).
+// ApplyStaged is Apply in one step (P18): the log is copied to "<wal>.append-<term>", under the
+// plan's member ID, the append is made and synced in the copy and read back, and the copy is
+// exchanged with the WAL. So under the WAL's name stands the log as it was, or the one with the
+// whole append, at every instant. The old log becomes "<wal>.before-<old ID>" (or ….N where that
+// exists), whose path is returned. The caller holds the flock of member/snap/db: this Log's lock is
+// given back before the copy is made. It needs room for the WAL and 128 MB (CheckSpace).
 //
-// After an error, or a kill, before the exchange the log is as it was; an unfinished copy is removed by the next
-// ApplyStaged, or by Settle. An error after the exchange says so. The Log itself is good for nothing but
-// Close in any case; Open shows the new one.
+// After an error, or a kill, before the exchange the log is as it was; an unfinished copy is
+// removed by the next ApplyStaged, or by Settle. An error after the exchange says so. The Log
+// itself is good for nothing but Close in any case; Open shows the new one.
 //
-// Errors: ErrStalePlan, ErrClosed, ErrLocked, ErrNoSpace, ErrCannotExchange, ErrCorrupt, or of the file system.
+// Errors: ErrStalePlan, ErrClosed, ErrLocked, ErrNoSpace, ErrCannotExchange, ErrCorrupt, or of the
+// file system.
 func (l *Log) ApplyStaged(p Plan) (aside string, err error) {
 	walDir := filepath.Clean(l.dir)
 	defer guard("append to WAL", walDir, &err)
@@ -77,7 +80,8 @@ func (l *Log) ApplyStaged(p Plan) (aside string, err error) {
 		return "", err
 	}
 	staging := walDir + appendInfix + strconv.FormatUint(p.Term, 16)
-	if err := stage(walDir, staging, copier{newID: p.Owner.MemberID, raw: p.Owner == l.sum.Metadata, step: stepStagedSegment}); err != nil {
+	c := copier{newID: p.Owner.MemberID, raw: p.Owner == l.sum.Metadata, step: stepStagedSegment}
+	if err := stage(walDir, staging, c); err != nil {
 		return "", err
 	}
 	copied, err := l.appendToCopy(p, staging)
@@ -89,18 +93,21 @@ func (l *Log) ApplyStaged(p Plan) (aside string, err error) {
 	if err := failpoint.Hit(stepStagedAppended); err != nil {
 		return "", err
 	}
-	if aside, err = takePlace(walDir, staging, l.sum.MemberID, stepStagedExchanged, stepStagedAside); err != nil {
+	aside, err = takePlace(walDir, staging, l.sum.MemberID, stepStagedExchanged, stepStagedAside)
+	if err != nil {
 		return aside, fmt.Errorf("append to a copy of WAL %s: %w", walDir, err)
 	}
-	l.lg.Info("the WAL with the append took the place of the old one", zap.String("wal", walDir), zap.Stringer("fork", p.Fork), zap.String("replaced", aside))
+	l.lg.Info("the WAL with the append took the place of the old one",
+		zap.String("wal", walDir), zap.Stringer("fork", p.Fork), zap.String("replaced", aside))
 	return aside, nil
 }
 
-// exchangeable refuses, before a copy is made, what is not beside its copy: a symlink, or a mount of its own, on which the
-// room for it was not looked at either.
+// exchangeable refuses a symlink or a mount of its own before a copy is made. Such a log would not
+// lie beside its copy, and the free space would be checked on the wrong file system.
 func exchangeable(walDir string) error {
 	var wal, parent unix.Stat_t
-	if err := errors.Join(unix.Lstat(walDir, &wal), unix.Stat(filepath.Dir(walDir), &parent)); err != nil {
+	err := errors.Join(unix.Lstat(walDir, &wal), unix.Stat(filepath.Dir(walDir), &parent))
+	if err != nil {
 		return err
 	}
 	switch {
@@ -119,7 +126,8 @@ func (l *Log) appendToCopy(p Plan, staging string) (segmentLocks, error) {
 		return nil, err
 	}
 	q, err := c.Plan(p.Remove, p.options()...)
-	if err == nil && (q.Owner != p.Owner || q.State != p.State || q.Last != p.Last || q.Fork != p.Fork || q.End != p.End) {
+	if err == nil && (q.Owner != p.Owner || q.State != p.State || q.Last != p.Last ||
+		q.Fork != p.Fork || q.End != p.End) {
 		err = fmt.Errorf("in the copy it would be %s: %w", q, ErrStalePlan)
 	}
 	if err == nil {
@@ -131,7 +139,7 @@ func (l *Log) appendToCopy(p Plan, staging string) (segmentLocks, error) {
 	return lockSegments(staging)
 }
 
-// options are those by which the plan was made, but for its owner.
+// options returns the options that the plan was made with, except As.
 func (p Plan) options() []PlanOption {
 	opts := []PlanOption{MinTerm(p.Term)}
 	if p.Join != nil {
@@ -140,18 +148,19 @@ func (p Plan) options() []PlanOption {
 	return opts
 }
 
-// Settle finishes what a killed ApplyStaged left beside walDir: a copy that was never exchanged is removed, an old log
-// that was is set aside, and its path returned. It does nothing where there is nothing. The caller holds
-// the flock of member/snap/db.
+// Settle cleans up what a killed ApplyStaged left beside walDir, if anything. It removes a copy
+// that was never exchanged. After an exchange it sets the old log aside and returns its path. The
+// caller holds the flock of member/snap/db.
 //
-// The name has the term of the append, which nobody else has: a log whose hard state lies below it has never been that copy, so
-// what stands there is the copy. Where the hard state has reached it nothing is removed; nor is a log that goes on above it.
+// The leftover's name has the term of the append, which nobody else has. If the WAL's hard state is
+// below that term, the WAL has never been the copy, so the leftover is the copy. If the hard state
+// has reached the term, nothing is removed. Nor is a leftover whose log goes on above the term.
 //
 // Errors: of Inspect; something foreign in the copy, or more than the append; of the file system.
 func Settle(lg *zap.Logger, walDir string) (aside string, err error) {
 	walDir = filepath.Clean(walDir)
 	defer guard("settle WAL", walDir, &err)
-	lg = quiet(lg)
+	lg = nonFatal(lg)
 	left, err := beside(walDir, appendInfix)
 	if err != nil || len(left) == 0 {
 		return "", err
@@ -163,13 +172,15 @@ func Settle(lg *zap.Logger, walDir string) (aside string, err error) {
 	term := s.summary().HardState.Term
 	s.close()
 	for _, dir := range left {
-		of, err := strconv.ParseUint(strings.TrimPrefix(filepath.Base(dir), filepath.Base(walDir)+appendInfix), 16, 64)
+		suffix := strings.TrimPrefix(filepath.Base(dir), filepath.Base(walDir)+appendInfix)
+		of, err := strconv.ParseUint(suffix, 16, 64)
 		if err != nil {
 			continue // not ours
 		}
 		if term < of {
-			if lived(dir, of) {
-				return aside, fmt.Errorf("settle WAL %s: %s goes on after its append, so it was this member's log once, and the exchange was undone: move one of them away", walDir, dir)
+			if usedAfterAppend(dir, of) {
+				return aside, fmt.Errorf("settle WAL %s: %s goes on after its append, so it was this "+
+					"member's log once, and the exchange was undone: move one of them away", walDir, dir)
 			}
 			if err := removeCopy(dir); err != nil {
 				return aside, err
@@ -189,8 +200,9 @@ func Settle(lg *zap.Logger, walDir string) (aside string, err error) {
 	return aside, nil
 }
 
-// lived says whether a log goes on above the term of its append: then it was no copy only. One that cannot be read is unfinished.
-func lived(dir string, of uint64) bool {
+// usedAfterAppend says whether the log in dir goes on above the term of its append. Then it was in
+// use, and is more than a copy. A log that cannot be read counts as an unfinished copy.
+func usedAfterAppend(dir string, of uint64) bool {
 	s, err := scanDir(dir)
 	if err != nil {
 		return false

@@ -26,8 +26,8 @@ func (l *Log) Tail() *Tail {
 	return &Tail{walDir: l.dir, seg: l.s.segs[l.s.cur], off: l.s.off, crc: l.s.crc}
 }
 
-// Reached says whether etcd has saved a hard state of this term or a later one since. Half a record at
-// the end is not read yet; ask again. An error: the log cannot be read.
+// Reached says whether etcd has saved a hard state of this term or a later one since. Half a record
+// at the end is not read yet; ask again. An error: the log cannot be read.
 func (t *Tail) Reached(term uint64) (bool, error) {
 	for {
 		if ok, err := t.read(term); ok || err != nil {
@@ -41,7 +41,7 @@ func (t *Tail) Reached(term uint64) (bool, error) {
 		if i < 0 {
 			return false, nil
 		}
-		t.seg, t.off, t.crc = segs[i], 0, 0 // it begins with the hard state of then
+		t.seg, t.off, t.crc = segs[i], 0, 0 // a segment begins with the current hard state
 	}
 }
 
@@ -55,7 +55,8 @@ func (t *Tail) read(term uint64) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("follow WAL: %w", err)
 	}
-	r := newFrameReader(io.NewSectionReader(f, t.off, st.Size()-t.off), t.seg.name, st.Size(), t.off, t.crc, true)
+	r := newFrameReader(io.NewSectionReader(f, t.off, st.Size()-t.off),
+		t.seg.name, st.Size(), t.off, t.crc, true)
 	for {
 		fr, err := r.next()
 		if errors.Is(err, io.EOF) || errors.Is(err, errTorn) || errors.Is(err, ErrCorrupt) {

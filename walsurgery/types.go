@@ -37,9 +37,8 @@ const (
 	KindNormal EntryKind = iota
 	// KindConfChange: a membership change as etcd writes it (V1).
 	KindConfChange
-	// KindOther: anything else: a V2 change, an unknown type, a change that does
-	// not decode, or an entry that could not be read again (Entry.Err says why).
-	// Callers must deny on it.
+	// KindOther: anything else: a V2 change, an unknown type, a change that does not decode, or an
+	// entry that could not be read again (Entry.Err says why). Callers must deny on it.
 	KindOther
 )
 
@@ -126,10 +125,9 @@ type Summary struct {
 	// Entries, ConfChanges and Unsupported count the entries First..Last, those of
 	// KindConfChange and those of KindOther.
 	Entries, ConfChanges, Unsupported int
-	// Inconsistent says why the entries after Snapshot cannot be its continuation
-	// (a term decreases, they are left over from before a received snapshot, or
-	// there is a snapshot record that is neither committed nor in the log); "" if
-	// nothing speaks against it. Plan refuses such a log.
+	// Inconsistent says why the entries after Snapshot cannot be its continuation (a term decreases,
+	// they are left over from before a received snapshot, or there is a snapshot record that is
+	// neither committed nor in the log); "" if nothing speaks against it. Plan refuses such a log.
 	Inconsistent string
 
 	// Torn: the last frames are an incomplete write that etcd (and Open) would cut

@@ -12,21 +12,22 @@ import (
 
 // Steps of Undo.
 var (
-	stepUndoSegments = failpoint.Declare("wal/undo/segments") // segments that the append began are gone
-	stepUndoCut      = failpoint.Declare("wal/undo/cut")      // the log ends before the append, not yet synced
+	stepUndoSegments = failpoint.Declare("wal/undo/segments") // the append's new segments are gone
+	stepUndoCut      = failpoint.Declare("wal/undo/cut")      // the append is cut off, not yet synced
 )
 
-// Undo takes back an append of Apply, in this term, behind the log end given (P21). It needs no
-// room on the disk. The log ends as it did before, with its hard state of then, in one truncation.
-// After a kill before that the log holds a prefix of the append, and Undo completes the work. If
-// the append has no entry nothing is done: its hard state cannot be told from a vote, which must
-// stay.
+// Undo takes back an append that Apply made in term, behind end (P21). It needs no room on the
+// disk. One truncation gives the log its earlier end and hard state. After a kill before the
+// truncation the log holds a prefix of the append, and Undo completes the work. If the append has
+// no entry nothing is done, because its hard state cannot be told from a vote, which must stay.
 //
 // Whoever calls it has the member's locks, and knows that nobody has led since. Anything but
 // removals that Apply wrote is refused, with ErrStalePlan. The Log is good for nothing but Close
 // then.
 func (l *Log) Undo(end Position, term uint64) (err error) {
-	fail := func(err error) error { return fmt.Errorf("take back an append to WAL %s: %w", l.dir, err) }
+	fail := func(err error) error {
+		return fmt.Errorf("take back an append to WAL %s: %w", l.dir, err)
+	}
 	if l.done {
 		return fail(ErrClosed)
 	}
@@ -40,7 +41,8 @@ func (l *Log) Undo(end Position, term uint64) (err error) {
 	}
 	switch at, ok := l.Term(end.Index); {
 	case !ok || at != end.Term || l.sum.HardState.Term > term:
-		return fail(fmt.Errorf("the log is at %s, term %d: %w", l.sum.Last, l.sum.HardState.Term, ErrStalePlan))
+		return fail(fmt.Errorf("the log is at %s, term %d: %w",
+			l.sum.Last, l.sum.HardState.Term, ErrStalePlan))
 	case entries == 0: // an earlier Undo has done it, perhaps, and was killed before the sync
 		return l.syncEnd()
 	}

@@ -10,14 +10,14 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 )
 
-// writer appends records to a log as etcd does (wal.Save). etcd's own code reads the whole log into
-// memory before it appends, while nobody can write.
+// writer appends records to a log as etcd does (wal.Save). etcd's own code is not used because it
+// reads the whole log into memory before it appends, and clients cannot write during that time.
 type writer struct {
 	f   *os.File
 	crc uint32
 }
 
-// writer is at the end of the log. What a crash left behind the end, and no sync had covered, is gone.
+// writer returns a writer at the end of the log. It zeroes unsynced data that a crash left there.
 func (l *Log) writer() (*writer, error) {
 	f := l.lock[len(l.lock)-1].File
 	if _, err := f.Seek(l.s.off, io.SeekStart); err != nil {

@@ -57,10 +57,12 @@ func caseStale(k *kit) {
 	}
 }
 
-// caseNoSuchVersion: tags that no read gave, among them those that a protocol
-// may take for "any".
+// caseNoSuchVersion: tags that no read gave, among them those that a protocol may take for "any".
 func caseNoSuchVersion(k *kit) {
-	for _, tag := range []string{"", "*", `"*"`, `""`, "0", "no-such-tag", `"no-such-tag"`, "W/\"x\"", "a\r\nIf-Match: *", `"x", *`} {
+	for _, tag := range []string{
+		"", "*", `"*"`, `""`, "0", "no-such-tag", `"no-such-tag"`, "W/\"x\"",
+		"a\r\nIf-Match: *", `"x", *`,
+	} {
 		f := k.fixture()
 		r := k.client(f)
 		if err := swap(r, arbiter.At(tag), record(1)); err == nil {
@@ -198,11 +200,8 @@ func caseReadYourWrite(k *kit) {
 		k.holds("the writer, at once", a, value)
 		a, b = b, a
 	}
-	k.holds("a client opened later", k.client(f), record0(k, a))
-}
-
-func record0(k *kit, r arbiter.Register) []byte {
-	value, _, err := read(r)
+	later := k.client(f)
+	value, _, err := read(a)
 	k.must(err)
-	return value
+	k.holds("a client opened later", later, value)
 }

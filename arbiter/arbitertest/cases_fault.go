@@ -13,29 +13,35 @@ import (
 // settled gives a swap that is still on its way time to arrive.
 const settled = 50 * time.Millisecond
 
-// one insists that a call was one request (C5).
-func (k *kit) one(when string, faults Faults, op Op, before int) {
+// oneRequest insists that a call was one request (C5).
+func (k *kit) oneRequest(when string, faults Faults, op Op, before int) {
 	if n := faults.Requests(op) - before; n != 1 {
 		k.failf("%s: %d requests for one call, want 1", when, n)
 	}
 }
 
 // swapUnder makes one swap under a fault and returns its error.
-func (k *kit) swapUnder(fault Fault, r arbiter.Register, faults Faults, prev arbiter.Version, next []byte) error {
+func (k *kit) swapUnder(fault Fault, r arbiter.Register, faults Faults, prev arbiter.Version,
+	next []byte) error {
 	before := faults.Requests(Swap)
 	faults.Inject(Swap, fault, 1)
 	err := swap(r, prev, next)
-	k.one(fmt.Sprintf("swap, %v", fault), faults, Swap, before)
+	k.oneRequest(fmt.Sprintf("swap, %v", fault), faults, Swap, before)
 	return err
+}
+
+// created creates the first value, reads it back, and returns it with its version.
+func (k *kit) created(r arbiter.Register) ([]byte, arbiter.Version) {
+	first := record(1)
+	k.swapped("create", r, arbiter.Absent, first)
+	return first, k.holds("first", r, first)
 }
 
 func caseReplyLost(k *kit) {
 	f := k.fixture()
 	r, faults := k.disturbed(f)
 	other := k.client(f)
-	first := record(1)
-	k.swapped("create", r, arbiter.Absent, first)
-	prev := k.holds("first", r, first)
+	_, prev := k.created(r)
 	for g := uint64(2); g < 5; g++ {
 		mine := record(g)
 		err := k.swapUnder(LoseReply, r, faults, prev, mine)
@@ -46,7 +52,8 @@ func caseReplyLost(k *kit) {
 	// A swap that lost, and whose reply is lost, is unknown too.
 	theirs := record(50)
 	k.swapped("somebody else", other, prev, theirs)
-	k.classed("swap refused, reply lost", k.swapUnder(LoseReply, r, faults, prev, record(51)), arbiter.ErrUnknown)
+	err := k.swapUnder(LoseReply, r, faults, prev, record(51))
+	k.classed("swap refused, reply lost", err, arbiter.ErrUnknown)
 	k.holds("after that", r, theirs)
 }
 
@@ -54,7 +61,8 @@ func caseCreateReplyLost(k *kit) {
 	f := k.fixture()
 	r, faults := k.disturbed(f)
 	mine := record(1)
-	k.classed("create applied, reply lost", k.swapUnder(LoseReply, r, faults, arbiter.Absent, mine), arbiter.ErrUnknown)
+	err := k.swapUnder(LoseReply, r, faults, arbiter.Absent, mine)
+	k.classed("create applied, reply lost", err, arbiter.ErrUnknown)
 	k.holds("after the lost reply", r, mine)
 }
 
@@ -68,7 +76,8 @@ func caseReplyTorn(k *kit) {
 	}
 	v := k.holds("after the torn reply", r, mine)
 	k.swapped("somebody else", k.client(f), v, record(2))
-	if err := k.swapUnder(TearReply, r, faults, v, record(3)); arbiter.Class(err) != arbiter.ErrConflict {
+	err := k.swapUnder(TearReply, r, faults, v, record(3))
+	if arbiter.Class(err) != arbiter.ErrConflict {
 		k.classed("swap refused, reply torn", err, arbiter.ErrUnknown)
 	}
 }
@@ -78,12 +87,11 @@ func caseCutBefore(k *kit) {
 	r, faults := k.disturbed(f)
 	other := k.client(f)
 	honest := []error{arbiter.ErrUnknown, arbiter.ErrUnavailable}
-	k.classed("create, cut before", k.swapUnder(CutBefore, r, faults, arbiter.Absent, record(1)), honest...)
+	err := k.swapUnder(CutBefore, r, faults, arbiter.Absent, record(1))
+	k.classed("create, cut before", err, honest...)
 	time.Sleep(settled)
 	k.absent("after the cut", other)
-	first := record(1)
-	k.swapped("create", r, arbiter.Absent, first)
-	v := k.holds("first", r, first)
+	first, v := k.created(r)
 	k.classed("swap, cut before", k.swapUnder(CutBefore, r, faults, v, record(2)), honest...)
 	time.Sleep(settled)
 	if now := k.holds("after the cut", other, first); now != v {
@@ -99,9 +107,8 @@ func caseHeld(k *kit) {
 	f := k.fixture()
 	r, faults := k.disturbed(f)
 	other := k.client(f)
-	first, mine := record(1), record(2)
-	k.swapped("create", r, arbiter.Absent, first)
-	v := k.holds("first", r, first)
+	first, v := k.created(r)
+	mine := record(2)
 	err := k.abandoned(faults, Swap, Hold, context.DeadlineExceeded, func(ctx context.Context) error {
 		return r.CompareAndSwap(ctx, v, mine)
 	})
@@ -115,10 +122,9 @@ func caseHeld(k *kit) {
 func caseFails(k *kit) {
 	f := k.fixture()
 	r, faults := k.disturbed(f)
-	first := record(1)
-	k.swapped("create", r, arbiter.Absent, first)
-	v := k.holds("first", r, first)
-	k.classed("the store fails", k.swapUnder(Fail, r, faults, v, record(2)), arbiter.ErrUnknown, arbiter.ErrUnavailable)
+	first, v := k.created(r)
+	err := k.swapUnder(Fail, r, faults, v, record(2))
+	k.classed("the store fails", err, arbiter.ErrUnknown, arbiter.ErrUnavailable)
 	time.Sleep(settled)
 	k.holds("after that", r, first)
 }
@@ -139,19 +145,17 @@ func caseReadFaults(k *kit) {
 			k.failf("read, %v: %d bytes at %+v beside the error", fault, len(got), v)
 		}
 		k.classed(fmt.Sprintf("read, %v", fault), err, arbiter.ErrUnavailable, arbiter.ErrUnknown)
-		k.one(fmt.Sprintf("read, %v", fault), faults, Read, before)
+		k.oneRequest(fmt.Sprintf("read, %v", fault), faults, Read, before)
 		k.holds("undisturbed", r, value)
 	}
 }
 
-// caseRefused: where no connection is made nothing was sent, and saying less
+// caseRefused: without a connection nothing was sent, so the class must be unavailable. Unknown
 // would make an agent wait for a swap that cannot come.
 func caseRefused(k *kit) {
 	f := k.fixture()
 	r, faults := k.disturbed(f)
-	first := record(1)
-	k.swapped("create", r, arbiter.Absent, first)
-	v := k.holds("first", r, first)
+	first, v := k.created(r)
 	faults.Inject(Swap, Refuse, 1)
 	k.classed("swap, refused", swap(r, v, record(2)), arbiter.ErrUnavailable)
 	_, _, err := read(r)
@@ -175,7 +179,8 @@ func (k *kit) ends(what string, call func() error) error {
 // abandoned makes one call whose request meets a fault that never answers, and
 // whose context ends by cause once the request is on its way. It insists that the
 // call returns with that cause, after one request.
-func (k *kit) abandoned(faults Faults, op Op, fault Fault, cause error, call func(context.Context) error) error {
+func (k *kit) abandoned(faults Faults, op Op, fault Fault, cause error,
+	call func(context.Context) error) error {
 	what := fmt.Sprintf("%v, %v", op, fault)
 	for wait := settled; ; wait *= 2 {
 		before := faults.Requests(op)
@@ -185,7 +190,8 @@ func (k *kit) abandoned(faults Faults, op Op, fault Fault, cause error, call fun
 			ctx, cancel = context.WithTimeout(context.Background(), wait)
 		} else {
 			go func() {
-				for end := time.Now().Add(patience / 2); faults.Requests(op) == before && time.Now().Before(end); {
+				end := time.Now().Add(patience / 2)
+				for faults.Requests(op) == before && time.Now().Before(end) {
 					time.Sleep(time.Millisecond)
 				}
 				cancel()
@@ -196,7 +202,7 @@ func (k *kit) abandoned(faults Faults, op Op, fault Fault, cause error, call fun
 		if faults.Requests(op) == before && cause == context.DeadlineExceeded && wait < patience/4 {
 			continue // a busy machine: the deadline passed before the request was sent
 		}
-		k.one(what, faults, op, before)
+		k.oneRequest(what, faults, op, before)
 		if !errors.Is(err, cause) {
 			k.failf("%s: error %q does not wrap %q", what, err, cause)
 		}
@@ -207,9 +213,7 @@ func (k *kit) abandoned(faults Faults, op Op, fault Fault, cause error, call fun
 func caseDeadline(k *kit) {
 	f := k.fixture()
 	r, faults := k.disturbed(f)
-	first := record(1)
-	k.swapped("create", r, arbiter.Absent, first)
-	v := k.holds("first", r, first)
+	first, v := k.created(r)
 	for _, cause := range []error{context.DeadlineExceeded, context.Canceled} {
 		err := k.abandoned(faults, Swap, Stall, cause, func(ctx context.Context) error {
 			return r.CompareAndSwap(ctx, v, record(2))
@@ -227,12 +231,11 @@ func caseDeadline(k *kit) {
 func caseCancelled(k *kit) {
 	f := k.fixture()
 	r := k.client(f)
-	first := record(1)
-	k.swapped("create", r, arbiter.Absent, first)
-	v := k.holds("first", r, first)
+	first, v := k.created(r)
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	k.classed("swap after the end", r.CompareAndSwap(ctx, v, record(2)), arbiter.ErrUnavailable, arbiter.ErrUnknown)
+	err := r.CompareAndSwap(ctx, v, record(2))
+	k.classed("swap after the end", err, arbiter.ErrUnavailable, arbiter.ErrUnknown)
 	if _, got, err := r.Read(ctx); err == nil || got.Exists() {
 		k.failf("read after the end: version %+v, error %v", got, err)
 	}

@@ -50,8 +50,7 @@ var historyModel = (&porcupine.NondeterministicModel{
 	},
 }).ToModel()
 
-// caseHistory: what many clients saw, some of them over a bad link, has one order
-// in which a register would have answered so.
+// caseHistory: what many clients saw, some of them over a bad link, must be linearizable.
 func caseHistory(k *kit) {
 	const each = 40
 	f := k.fixture()
@@ -126,7 +125,7 @@ func caseHistory(k *kit) {
 	}
 	wg.Wait()
 	k.must(bad)
-	// A last read pins what became of the unknown ones.
+	// A last read shows what became of the swaps with an unknown outcome.
 	value, v, err := read(clients[0].r)
 	k.must(err)
 	end := historyOutput{}
@@ -135,8 +134,10 @@ func caseHistory(k *kit) {
 			k.failf("read %.60q in place of a number", value)
 		}
 	}
-	ops = append(ops, porcupine.Operation{ClientId: len(clients), Input: historyInput{}, Output: end, Call: clock.Add(1), Return: clock.Add(1)})
+	ops = append(ops, porcupine.Operation{ClientId: len(clients), Input: historyInput{}, Output: end,
+		Call: clock.Add(1), Return: clock.Add(1)})
 	if got := porcupine.CheckOperationsTimeout(historyModel, ops, patience); got != porcupine.Ok {
-		k.failf("the history of %d operations by %d clients is not that of one register: %v", len(ops), len(clients), got)
+		k.failf("the history of %d operations by %d clients is not that of one register: %v",
+			len(ops), len(clients), got)
 	}
 }

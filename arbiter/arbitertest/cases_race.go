@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -20,7 +21,7 @@ const (
 func caseCreateRace(k *kit) {
 	for round := range rounds {
 		f := k.fixture()
-		k.race(fmt.Sprintf("round %d", round), f, k.clients(f, racers), arbiter.Absent)
+		k.race(fmt.Sprintf("round %d", round), k.clients(f, racers), arbiter.Absent)
 	}
 }
 
@@ -32,21 +33,17 @@ func caseSwapRace(k *kit) {
 	for round := range rounds {
 		_, v, err := read(clients[round%racers])
 		k.must(err)
-		k.race(fmt.Sprintf("round %d", round), f, clients, v)
+		k.race(fmt.Sprintf("round %d", round), clients, v)
 	}
 	// One client, used from many goroutines, is no different.
 	one := k.client(f)
 	_, v, err := read(one)
 	k.must(err)
-	same := make([]arbiter.Register, racers)
-	for i := range same {
-		same[i] = one
-	}
-	k.race("one shared client", f, same, v)
+	k.race("one shared client", slices.Repeat([]arbiter.Register{one}, racers), v)
 }
 
 // race lets all clients swap from one version at once and insists on one winner.
-func (k *kit) race(when string, f Fixture, clients []arbiter.Register, prev arbiter.Version) {
+func (k *kit) race(when string, clients []arbiter.Register, prev arbiter.Version) {
 	values := make([][]byte, len(clients))
 	errs := make([]error, len(clients))
 	var start, done sync.WaitGroup
@@ -156,7 +153,7 @@ func caseTorn(k *kit) {
 			for !stop.Load() {
 				value, v, err := read(r)
 				if err == nil {
-					last, err = whole(value, v, last, fill)
+					last, err = valueNumber(value, v, last, fill)
 				}
 				if err == nil {
 					mu.Lock()
@@ -185,8 +182,9 @@ func caseTorn(k *kit) {
 	k.must(errors.Join(append(errs, err)...))
 }
 
-// whole returns which value it is; it never goes back.
-func whole(value []byte, v arbiter.Version, last int, fill func(int) []byte) (int, error) {
+// valueNumber returns the number of a value. It fails if the value is absent, torn or older than
+// last.
+func valueNumber(value []byte, v arbiter.Version, last int, fill func(int) []byte) (int, error) {
 	if !v.Exists() {
 		return 0, errors.New("absent during an overwrite")
 	}

@@ -1,10 +1,9 @@
 // Package arbitertest is the conformance suite of arbiter.Register (A1, P1), the
 // tools to run it on a real store, and a reference register in memory.
 //
-// A store's test calls Run with a function that makes a Fixture: a fresh
-// register without a value, and the ways to reach and to disturb it. What a store
-// cannot do is said in Fixture.Cannot with the reason and skips the cases that
-// need it; a way that is neither given nor excused fails them.
+// A store's test calls Run with a function that makes a Fixture: a fresh register without a value,
+// and the ways to reach and to disturb it. What a store cannot do is said in Fixture.Cannot with
+// the reason and skips the cases that need it; a way that is neither given nor excused fails them.
 //
 // Each case is a function that returns an error, so that the suite itself can be
 // tested: bite_test.go runs it on registers with one fault each.

@@ -12,7 +12,7 @@ type Fixture struct {
 	// nothing is shared but the store. Required.
 	Open func() (arbiter.Register, error)
 
-	// Put stores raw bytes past the clients, as a stray tool would. Required.
+	// Put stores raw bytes directly, without a client, as a stray tool would. Required.
 	Put func(value []byte) error
 
 	// Disturbed returns a client and the faults on its way to the store. If it is
@@ -26,7 +26,7 @@ type Fixture struct {
 	// Forbidden returns a client whose credentials the store refuses.
 	Forbidden func() (arbiter.Register, error)
 
-	// Cannot says for what of the above there is no way, and why.
+	// Cannot names the abilities that the fixture lacks, each with the reason.
 	Cannot map[Ability]string
 
 	// Close ends the fixture; may be nil.
@@ -71,15 +71,16 @@ const (
 	Stall
 	// Hold: the request waits until Release and reaches the store then.
 	Hold
-	// Fail: "the store has an internal error" is the answer; the store never sees
-	// the request.
+	// Fail: "the store has an internal error" is the answer; the store never sees the request.
 	Fail
 	// Refuse: no connection is made, for this and every later request.
 	Refuse
 )
 
 func (f Fault) String() string {
-	return [...]string{"none", "cut before", "lose reply", "tear reply", "stall", "hold", "fail", "refuse"}[f]
+	return [...]string{
+		"none", "cut before", "lose reply", "tear reply", "stall", "hold", "fail", "refuse",
+	}[f]
 }
 
 // Faults disturbs the requests of one client.
@@ -90,7 +91,6 @@ type Faults interface {
 	Requests(op Op) int
 	// Release delivers the held requests and returns when the store has answered them.
 	Release()
-	// Close ends it.
 	Close()
 }
 

@@ -29,7 +29,7 @@ func NewMemory() *Memory { return &Memory{} }
 // S3's: equal bytes have equal tags (ABA).
 func NewMemoryContentTags() *Memory { return &Memory{contentTags: true} }
 
-// Put stores bytes past every client. nil stores an empty value.
+// Put stores bytes directly, without a client. nil stores an empty value.
 func (m *Memory) Put(value []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -101,8 +101,7 @@ func (m *Memory) swap(prev arbiter.Version, next []byte) error {
 	return nil
 }
 
-// Client is one client of a Memory: an arbiter.Register, and the Faults on its
-// own way.
+// Client is one client of a Memory: an arbiter.Register, and the Faults on its own way.
 type Client struct {
 	m *Memory
 
@@ -154,14 +153,6 @@ func (c *Client) Forbid(on bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.forbidden = on
-}
-
-// SetReachable ends (false) or restores the way to the store: every request is
-// refused as unavailable meanwhile.
-func (c *Client) SetReachable(on bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.refused = !on
 }
 
 // send counts a request and takes it through the fault that is due. deliver runs

@@ -35,7 +35,8 @@ func NewProxy(addr string) (*Proxy, error) {
 	if err != nil {
 		return nil, fmt.Errorf("proxy for %s: %w", addr, err)
 	}
-	return NewProxyOn(l, func() (net.Conn, error) { return net.DialTimeout("tcp", addr, patience) }), nil
+	dial := func() (net.Conn, error) { return net.DialTimeout("tcp", addr, patience) }
+	return NewProxyOn(l, dial), nil
 }
 
 // NewProxyOn uses l and dial: with tls.NewListener and tls.Dial it disturbs a
@@ -178,11 +179,12 @@ func (p *Proxy) serve(client net.Conn) {
 		case CutBefore, Refuse:
 			return
 		case Stall:
-			p.waitGone(client)
+			io.Copy(io.Discard, client) // until the client hangs up or the proxy closes the connection
 			return
 		case Fail:
 			const body = "internal error\n"
-			fmt.Fprintf(client, "HTTP/1.1 500 Internal Server Error\r\nContent-Type: text/plain\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
+			fmt.Fprintf(client, "HTTP/1.1 500 Internal Server Error\r\n"+
+				"Content-Type: text/plain\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
 			continue
 		case Hold:
 			select {
@@ -219,9 +221,6 @@ func finish(delivered chan struct{}) {
 		close(delivered)
 	}
 }
-
-// waitGone returns when the client hangs up or the proxy closes, which closes c.
-func (p *Proxy) waitGone(c net.Conn) { io.Copy(io.Discard, c) }
 
 // recorder reads HTTP messages and keeps their bytes.
 type recorder struct {
@@ -281,6 +280,6 @@ func (rec *recorder) exchange(raw []byte, req *http.Request) (response, error) {
 		if resp.StatusCode >= 200 {
 			return response{b, resp.Close}, nil
 		}
-		// 1xx: the client has had its own, if it asked for one.
+		// A 1xx is dropped, because request has already sent one if the client asked for it.
 	}
 }

@@ -22,9 +22,10 @@ type Storm struct {
 func (s *Storm) Acked() int { return len(s.acked) }
 func (s *Storm) Doubt() int { return len(s.doubt) }
 
-// Run lets each client append names until stop says so, which is told how many
-// were acknowledged in this run, and is never called twice at a time.
-func (s *Storm) Run(ctx context.Context, clients []arbiter.Register, stop func(acked int) bool) error {
+// Run lets each client append names until stop returns true. stop is told how many names were
+// acknowledged in this run, and is never called concurrently.
+func (s *Storm) Run(ctx context.Context, clients []arbiter.Register,
+	stop func(acked int) bool) error {
 	if s.acked == nil {
 		s.acked, s.doubt = map[int]string{}, map[string]bool{}
 	}
@@ -69,7 +70,8 @@ func (s *Storm) Run(ctx context.Context, clients []arbiter.Register, stop func(a
 
 // RunAndKill is Run until goal swaps were acknowledged; kill ends the store then, in the middle of
 // the storm.
-func (s *Storm) RunAndKill(ctx context.Context, clients []arbiter.Register, goal int, kill func() error) error {
+func (s *Storm) RunAndKill(ctx context.Context, clients []arbiter.Register, goal int,
+	kill func() error) error {
 	killed, kerr := false, error(nil)
 	err := s.Run(ctx, clients, func(acked int) bool {
 		if acked >= goal && !killed {
@@ -92,7 +94,8 @@ func (s *Storm) Check(value []byte) error {
 	}
 	for place, name := range names {
 		if s.acked[place] != name && !s.doubt[name] {
-			errs = append(errs, fmt.Errorf("%s is at place %d and was neither acknowledged nor in doubt", name, place))
+			errs = append(errs, fmt.Errorf("%s is at place %d and was neither acknowledged nor in doubt",
+				name, place))
 		}
 	}
 	return errors.Join(errs...)

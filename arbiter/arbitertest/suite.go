@@ -162,27 +162,22 @@ func (k *kit) clients(f Fixture, n int) []arbiter.Register {
 func (k *kit) disturbed(f Fixture) (arbiter.Register, Faults) {
 	r, faults, err := f.disturbed()
 	k.must(err)
-	// Before the fixture: a server that shuts down waits for connections.
+	// Closed before the fixture, because a server that shuts down waits for connections.
 	k.closers = append([]func(){faults.Close}, k.closers...)
 	return r, faults
 }
 
-// patience ends what hangs: how long a call may take whose end is not the point of the case. No
-// machine is so slow.
+// patience limits a call whose duration the case does not test. Only a call that hangs reaches it.
 const patience = 3 * time.Minute
 
-func limited() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(context.Background(), patience)
-}
-
 func read(r arbiter.Register) ([]byte, arbiter.Version, error) {
-	ctx, cancel := limited()
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	return r.Read(ctx)
 }
 
 func swap(r arbiter.Register, prev arbiter.Version, next []byte) error {
-	ctx, cancel := limited()
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	return r.CompareAndSwap(ctx, prev, next)
 }
@@ -224,12 +219,9 @@ func (k *kit) classed(when string, err error, want ...error) {
 	if err == nil {
 		k.failf("%s: no error, want one of %q", when, want)
 	}
-	for _, w := range want {
-		if arbiter.Class(err) == w {
-			return
-		}
+	if !slices.Contains(want, arbiter.Class(err)) {
+		k.failf("%s: class %q of error %q, want one of %q", when, arbiter.Class(err), err, want)
 	}
-	k.failf("%s: class %q of error %q, want one of %q", when, arbiter.Class(err), err, want)
 }
 
 // record is a valid encoded record with a fresh nonce, at a generation.

@@ -11,11 +11,11 @@ import (
 	"twok/arbiter"
 )
 
-// Sweep makes swaps over connections that are cut after 0, step, 2 step, …
-// bytes of the request and then of the reply, and insists that every outcome
-// says no more than is known (C2): applied is there; everything but unknown is not,
-// and does not come later. It returns how often it saw what, and an error if the cuts did not reach
-// all of these: nothing sent, sent and not applied, applied and not answered.
+// Sweep makes swaps over connections that are cut after 0, step, 2 step, … bytes of the request and
+// then of the reply. It insists that no outcome says more than is known (C2): after nil the value
+// is there; after any class but unknown the value is not there and does not come later. It returns
+// how often it saw each outcome, and an error if the cuts did not reach all of these: nothing sent,
+// sent and not applied, applied and not answered.
 func Sweep(f Fixture, step int) (seen map[string]int, err error) {
 	cut, err := newCutter(f.Addr)
 	if err != nil {
@@ -50,8 +50,10 @@ func Sweep(f Fixture, step int) (seen map[string]int, err error) {
 		}
 	}
 	for _, must := range []string{
-		"cut the reply false: class unknown, applied false", "cut the reply true: class unknown, applied true",
-		"cut the reply false: class none, applied true", "cut the reply true: class none, applied true",
+		"cut the reply false: class unknown, applied false",
+		"cut the reply true: class unknown, applied true",
+		"cut the reply false: class none, applied true",
+		"cut the reply true: class none, applied true",
 	} {
 		if seen[must] == 0 {
 			errs = append(errs, fmt.Errorf("never seen: %s; seen: %v", must, seen))
@@ -63,14 +65,15 @@ func Sweep(f Fixture, step int) (seen map[string]int, err error) {
 // undisturbed counts the bytes of one swap in one direction.
 func undisturbed(cut *cutter, reply bool, direct, through arbiter.Register) (int, error) {
 	cut.set(-1, reply)
-	if what, err := cutOnce(direct, through, fmt.Appendf(nil, "whole %v", reply)); err != nil || what != "class none, applied true" {
+	what, err := cutOnce(direct, through, fmt.Appendf(nil, "whole %v", reply))
+	if err != nil || what != "class none, applied true" {
 		return 0, fmt.Errorf("undisturbed: %s: %w", what, err)
 	}
 	return cut.count(), nil
 }
 
-// cutOnce makes a swap and says what became of it. It settles that by a second swap, directly and
-// from the same version: a request that is still on its way finds another one then.
+// cutOnce makes a swap and says what became of it. A second, direct swap from the same version
+// settles that, because a request that is still on its way then finds another version.
 func cutOnce(direct, through arbiter.Register, next []byte) (what string, err error) {
 	_, v, err := read(direct)
 	if err != nil {
@@ -88,11 +91,13 @@ func cutOnce(direct, through arbiter.Register, next []byte) (what string, err er
 	}
 	names := map[error]string{
 		nil: "none", arbiter.ErrConflict: "conflict", arbiter.ErrUnknown: "unknown",
-		arbiter.ErrUnavailable: "unavailable", arbiter.ErrForbidden: "forbidden", arbiter.ErrMisconfigured: "misconfigured",
+		arbiter.ErrUnavailable: "unavailable", arbiter.ErrForbidden: "forbidden",
+		arbiter.ErrMisconfigured: "misconfigured",
 	}
 	class := arbiter.Class(serr)
 	what = fmt.Sprintf("class %s, applied %v", names[class], applied)
-	if applied && class != nil && class != arbiter.ErrUnknown || !applied && class == nil || class == arbiter.ErrConflict {
+	if applied && class != nil && class != arbiter.ErrUnknown || !applied && class == nil ||
+		class == arbiter.ErrConflict {
 		return what, fmt.Errorf("%s: %w", what, serr)
 	}
 	return what, nil

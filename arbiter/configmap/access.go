@@ -28,9 +28,8 @@ type configError struct{ err error }
 func (e *configError) Error() string { return e.err.Error() }
 func (e *configError) Unwrap() error { return e.err }
 
-// load reads the kubeconfig, or the service account, and the files that they
-// name (R10). Its error is a *configError.
-// explicit is a kubeconfig in place of the environment's.
+// load reads the kubeconfig, or the service account, and the files that they name (R10). Its error
+// is a *configError. explicit is a kubeconfig in place of the environment's.
 func load(explicit string) (access, error) {
 	a, err := loadConfig(explicit)
 	if err != nil {
@@ -44,14 +43,16 @@ func loadConfig(explicit string) (access, error) {
 	rules.ExplicitPath = explicit
 	rules.MigrationRules = nil // it would write files
 	rules.Warner = func(error) {}
-	if list := os.Getenv(clientcmd.RecommendedConfigPathEnvVar); explicit == "" && list != "" && !anyExists(filepath.SplitList(list)) {
+	list := os.Getenv(clientcmd.RecommendedConfigPathEnvVar)
+	if explicit == "" && list != "" && !anyExists(filepath.SplitList(list)) {
 		// clientcmd would go on to the pod's service account, which may be that of another cluster.
 		return access{}, fmt.Errorf("KUBECONFIG=%s: there is no such file; correct or unset it", list)
 	}
 	cfg, err := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(rules, nil).ClientConfig()
 	if err != nil {
 		if clientcmd.IsEmptyConfig(err) {
-			err = errors.New("there is neither a kubeconfig (KUBECONFIG, ~/.kube/config) nor a service account of a pod; set KUBECONFIG")
+			err = errors.New("there is neither a kubeconfig (KUBECONFIG, ~/.kube/config) " +
+				"nor a service account of a pod; set KUBECONFIG")
 		}
 		return access{}, fmt.Errorf("the kubeconfig: %w", err)
 	}
@@ -60,7 +61,7 @@ func loadConfig(explicit string) (access, error) {
 
 func anyExists(files []string) bool {
 	for _, f := range files {
-		if _, err := os.Stat(f); err == nil || !errors.Is(err, os.ErrNotExist) {
+		if _, err := os.Stat(f); !errors.Is(err, os.ErrNotExist) {
 			return true
 		}
 	}
@@ -78,10 +79,12 @@ func accessFrom(cfg *rest.Config) (access, error) {
 		return access{}, fmt.Errorf("the kubeconfig's server: %w", err)
 	}
 	if base.User != nil {
-		return access{}, fmt.Errorf("the kubeconfig's server %s holds a user; put it under users", base.Host)
+		return access{}, fmt.Errorf("the kubeconfig's server %s holds a user; put it under users",
+			base.Host)
 	}
 	if base.Scheme != "https" && cfg.Proxy != nil {
-		return access{}, fmt.Errorf("the kubeconfig has a proxy-url for the server %s without TLS; there a proxy may resend a write", base.Host)
+		return access{}, fmt.Errorf("the kubeconfig has a proxy-url for the server %s without TLS; "+
+			"there a proxy may resend a write", base.Host)
 	}
 	conf, err := cfg.TransportConfig()
 	if err != nil {
@@ -115,7 +118,7 @@ func (a access) transport() *http.Transport {
 		MaxResponseHeaderBytes: 64 << 10,
 	}
 	switch {
-	case a.base.Scheme != "https": // there a proxy may cache or resend; for https it is a tunnel
+	case a.base.Scheme != "https": // without TLS a proxy may cache or resend; with TLS it only tunnels
 	case a.conf.Proxy != nil:
 		t.Proxy = a.conf.Proxy
 	default:
@@ -124,5 +127,5 @@ func (a access) transport() *http.Transport {
 	return t
 }
 
-// server is what must stay the same (R10).
+// server is the apiserver's URL, which must stay the same (R10).
 func (a access) server() string { return strings.TrimRight(a.base.String(), "/") }

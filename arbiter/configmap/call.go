@@ -14,8 +14,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"twok/arbiter"
 )
 
 // maxBody is above what the apiserver sends: a ConfigMap has at most 1 MiB, and each byte at most
@@ -51,7 +49,6 @@ type gate struct {
 
 func newGate(t *http.Transport) *gate { return &gate{transport: t, done: make(chan struct{})} }
 
-// RoundTrip implements http.RoundTripper.
 func (g *gate) RoundTrip(req *http.Request) (*http.Response, error) {
 	g.mu.Lock()
 	entered, closed := g.entered, g.closed
@@ -71,7 +68,7 @@ func (g *gate) RoundTrip(req *http.Request) (*http.Response, error) {
 	return g.resp, g.err
 }
 
-// close is false if a request is on its way or was sent.
+// close keeps any later request from being sent. It returns false if a request has already entered.
 func (g *gate) close() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -93,7 +90,7 @@ func (r *Register) send(ctx context.Context, method string, body []byte) (answer
 }
 
 func (r *Register) exchange(ctx context.Context, a *answer, body []byte) {
-	// Calls that wait for a credential plugin are few, however often it is asked.
+	// The slots limit how many calls wait for a credential plugin.
 	select {
 	case r.slots <- struct{}{}:
 	case <-ctx.Done():
@@ -151,17 +148,19 @@ func (r *Register) exchange(ctx context.Context, a *answer, body []byte) {
 	a.body, a.bodyErr = io.ReadAll(io.LimitReader(g.resp.Body, maxBody))
 }
 
-// access is load, as long as it leads to the same server as at first.
+// access loads the kubeconfig again, and fails if it names another server than at first.
 func (r *Register) access() (access, error) {
 	a, err := load(r.kubeconfig)
 	if err == nil && a.server() != r.server {
-		err = &configError{fmt.Errorf("the kubeconfig names the server %s, and named %s at first: that would be another arbiter; "+
-			"restore it, or start again if the record is to be there", a.server(), r.server)}
+		err = &configError{fmt.Errorf("the kubeconfig names the server %s, and named %s at first: "+
+			"that would be another arbiter; restore it, or start again if the record is to be there",
+			a.server(), r.server)}
 	}
 	return a, err
 }
 
-func (r *Register) request(ctx context.Context, base *url.URL, method string, body []byte) (*http.Request, error) {
+func (r *Register) request(ctx context.Context, base *url.URL, method string,
+	body []byte) (*http.Request, error) {
 	u := base.JoinPath("api", "v1", "namespaces", r.namespace, "configmaps")
 	if method != post {
 		u = u.JoinPath(r.name)
@@ -169,7 +168,7 @@ func (r *Register) request(ctx context.Context, base *url.URL, method string, bo
 	if method != get {
 		q := url.Values{"fieldManager": {"twok"}}
 		if end, ok := ctx.Deadline(); ok {
-			// A whole second more: the client's own end comes first.
+			// A whole second more, so that the client's own deadline comes first.
 			q.Set("timeout", fmt.Sprintf("%.0fs", max(math.Ceil(time.Until(end).Seconds()), 0)+1))
 		}
 		u.RawQuery = q.Encode()
@@ -196,9 +195,10 @@ func (a answer) describe(v verdict) error {
 	switch {
 	case a.code != 0:
 		text = fmt.Sprintf("%s answered %d %s", a.method, a.code, http.StatusText(a.code))
+		start := strings.ToValidUTF8(string(a.body[:min(len(a.body), 160)]), "?")
 		if a.status.Message != "" {
 			text += fmt.Sprintf(" (%s: %.300q)", a.status.Reason, a.status.Message)
-		} else if body := strings.Join(strings.Fields(strings.ToValidUTF8(string(a.body[:min(len(a.body), 160)]), "?")), " "); body != "" && a.code >= 300 {
+		} else if body := strings.Join(strings.Fields(start), " "); body != "" && a.code >= 300 {
 			text += fmt.Sprintf(" (%q)", body)
 		}
 	case a.connected:
@@ -215,10 +215,9 @@ func (a answer) describe(v verdict) error {
 	return errors.New(text)
 }
 
-// trust refuses an answer that a cache gave.
-func (a answer) trust() error {
+func (a answer) refuseCached() error {
 	if a.cached != "" {
-		return fmt.Errorf("%w: a cache answered (Age: %s); the apiserver must be reached directly", arbiter.ErrMisconfigured, a.cached)
+		return fmt.Errorf("a cache answered (Age: %s); the apiserver must be reached directly", a.cached)
 	}
 	return nil
 }

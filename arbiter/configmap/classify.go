@@ -34,7 +34,7 @@ type status struct {
 	} `json:"details"`
 }
 
-// parseStatus is the zero value for what is no Status.
+// parseStatus returns the zero value if body is not a Status object.
 func parseStatus(body []byte) status {
 	var s status
 	if json.Unmarshal(body, &s) != nil || s.Kind != "Status" {
@@ -63,17 +63,23 @@ type outcome struct {
 	err       error
 }
 
-// verdict is what it means; nil class: applied, or a value.
+// verdict is what an outcome means. A nil class means applied, or a value.
 type verdict struct {
 	class  error
 	absent bool
 	remedy string
 }
 
+func misconfigured(remedy string) verdict {
+	return verdict{class: arbiter.ErrMisconfigured, remedy: remedy}
+}
+
 const (
-	checkServer    = "does the kubeconfig lead to an apiserver?"
-	checkLogin     = "the credentials are not known or expired: renew them in the kubeconfig or in the token file, which are read for each call"
-	checkRole      = "the user needs get and patch on this ConfigMap, and create if it does not exist (deploy/arbiters/configmap-role.yaml)"
+	checkServer = "does the kubeconfig lead to an apiserver?"
+	checkLogin  = "the credentials are not known or expired: " +
+		"renew them in the kubeconfig or in the token file, which are read for each call"
+	checkRole = "the user needs get and patch on this ConfigMap, " +
+		"and create if it does not exist (deploy/arbiters/configmap-role.yaml)"
 	checkNamespace = "create the namespace, or check its name"
 	checkImmutable = "the ConfigMap is immutable: delete it and make another, or use another name"
 )
@@ -84,11 +90,10 @@ func classify(o outcome) verdict {
 		return transportVerdict(o)
 	}
 	write := o.method != get
-	inDoubt := verdict{class: arbiter.ErrUnavailable} // a read has no doubt: it may be made again
+	inDoubt := verdict{class: arbiter.ErrUnavailable} // a read can simply be repeated
 	if write {
 		inDoubt.class = arbiter.ErrUnknown
 	}
-	misconfigured := func(remedy string) verdict { return verdict{class: arbiter.ErrMisconfigured, remedy: remedy} }
 	ours := o.status.Details.Kind == "configmaps" && o.status.Details.Name == o.name
 	switch o.code {
 	case http.StatusOK:
@@ -125,18 +130,22 @@ func classify(o outcome) verdict {
 		}
 		return misconfigured(checkServer)
 	case http.StatusUnprocessableEntity:
-		about := o.status.Details.Kind == "ConfigMap" && o.status.Details.Name == o.name // the kind here, elsewhere the resource
-		if o.method == patch && about && o.status.cause(func(_, field, _ string) bool { return field == "metadata.uid" }) {
-			return verdict{class: arbiter.ErrConflict, remedy: "another ConfigMap of this name took its place"}
+		// In this answer Details.Kind is the kind; in the others it is the resource.
+		about := o.status.Details.Kind == "ConfigMap" && o.status.Details.Name == o.name
+		otherUID := func(_, field, _ string) bool { return field == "metadata.uid" }
+		if o.method == patch && about && o.status.cause(otherUID) {
+			return verdict{class: arbiter.ErrConflict,
+				remedy: "another ConfigMap of this name took its place"}
 		}
-		if o.status.cause(func(_, _, message string) bool { return strings.Contains(message, "immutable") }) {
+		if o.status.cause(func(_, _, text string) bool { return strings.Contains(text, "immutable") }) {
 			return misconfigured(checkImmutable)
 		}
 		return misconfigured("")
 	case http.StatusRequestTimeout:
 		return inDoubt
 	case http.StatusTooManyRequests:
-		return verdict{class: arbiter.ErrUnavailable, remedy: "the apiserver limits the rate of requests; see its priority and fairness"}
+		return verdict{class: arbiter.ErrUnavailable,
+			remedy: "the apiserver limits the rate of requests; see its priority and fairness"}
 	case http.StatusNotImplemented, http.StatusHTTPVersionNotSupported:
 		return misconfigured(checkServer)
 	}
@@ -166,12 +175,14 @@ func transportVerdict(o outcome) verdict {
 	case o.connected && o.method != get:
 		return verdict{class: arbiter.ErrUnknown}
 	case errors.As(o.err, &unverified), errors.As(o.err, &unknownCA):
-		return verdict{class: arbiter.ErrMisconfigured, remedy: "check the apiserver's certificate, its dates and names, and certificate-authority in the kubeconfig"}
+		return misconfigured("check the apiserver's certificate, its dates and names, " +
+			"and certificate-authority in the kubeconfig")
 	case errors.As(o.err, &record):
-		return verdict{class: arbiter.ErrMisconfigured, remedy: "the server speaks no TLS; use http:// in the kubeconfig if that is right"}
+		return misconfigured("the server speaks no TLS; use http:// in the kubeconfig if that is right")
 	case !o.entered && o.err != nil && strings.Contains(o.err.Error(), "getting credentials"):
 		// The plugin's error is text only: a program that is missing looks like one that failed.
-		return verdict{class: arbiter.ErrUnavailable, remedy: "the credential plugin of the kubeconfig failed; run it by hand"}
+		return verdict{class: arbiter.ErrUnavailable,
+			remedy: "the credential plugin of the kubeconfig failed; run it by hand"}
 	}
 	return verdict{class: arbiter.ErrUnavailable}
 }

@@ -9,10 +9,10 @@
 // # What the store must be
 //
 //   - An apiserver whose etcd is not the guarded pair; see Place.
-//   - Never restored from a backup under the pair's feet (A1).
-//   - The user needs get and patch on the ConfigMap by name, and create, which
-//     cannot be limited by name, if the ConfigMap does not exist yet. One without the
-//     key is as good as none: who makes it beforehand needs no create.
+//   - Never restored from a backup while the pair uses it (A1).
+//   - The user needs get and patch on the ConfigMap by name. If the ConfigMap does not exist yet,
+//     the user also needs create, which cannot be limited by name. A ConfigMap without the key
+//     reads as absent, so create is not needed if somebody makes the ConfigMap beforehand.
 //   - Nobody applies a manifest over the key, makes the ConfigMap immutable or deletes it.
 //
 // # How Register reads an answer

@@ -12,7 +12,7 @@ import (
 	"twok/arbiter"
 )
 
-// object is what is looked at of a ConfigMap.
+// object is the part of a ConfigMap that this package reads.
 type object struct {
 	APIVersion string `json:"apiVersion"`
 	Kind       string `json:"kind"`
@@ -32,24 +32,26 @@ func (r *Register) decode(a answer) (object, error) {
 	var o object
 	dec := json.NewDecoder(bytes.NewReader(a.body))
 	if err := dec.Decode(&o); err != nil {
-		return o, fmt.Errorf("the answer is no ConfigMap: %w; does the kubeconfig lead to an apiserver?", err)
+		return o, fmt.Errorf("the answer is no ConfigMap: %w; "+checkServer, err)
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return o, errors.New("the answer has something behind the ConfigMap; does the kubeconfig lead to an apiserver?")
+		return o, errors.New("the answer has something behind the ConfigMap; " + checkServer)
 	}
 	m := o.Metadata
 	switch {
-	case o.Kind != "ConfigMap" || o.APIVersion != "v1" || m.Namespace != r.namespace || m.Name != r.name:
-		return o, fmt.Errorf("the answer is %.40q %.40q %.80q in %.80q; does the kubeconfig lead to an apiserver?", o.APIVersion, o.Kind, m.Name, m.Namespace)
+	case o.Kind != "ConfigMap", o.APIVersion != "v1", m.Namespace != r.namespace, m.Name != r.name:
+		return o, fmt.Errorf("the answer is %.40q %.40q %.80q in %.80q; "+checkServer,
+			o.APIVersion, o.Kind, m.Name, m.Namespace)
 	case !decimal(m.ResourceVersion):
-		return o, fmt.Errorf("resourceVersion %.40q is no positive number; a swap needs one", m.ResourceVersion)
-	case !plain(m.UID):
+		return o, fmt.Errorf("resourceVersion %.40q is no positive number; a swap needs one",
+			m.ResourceVersion)
+	case !validUID(m.UID):
 		return o, fmt.Errorf("UID %.80q is none", m.UID)
 	}
 	return o, nil
 }
 
-// value is that of the key; ok is false if there is none.
+// value looks the key up in data, then in binaryData; ok is false if neither has it.
 func (o object) value(key string) (value []byte, ok bool) {
 	if text, ok := o.Data[key]; ok {
 		return []byte(text), true
@@ -66,19 +68,19 @@ func (o object) version() arbiter.Version {
 	return arbiter.At(o.Metadata.ResourceVersion + "@" + o.Metadata.UID)
 }
 
-// split is the reverse of version. It is false for what no read gave (R2).
+// split is the reverse of version. ok is false for a tag that no read can have given (R2).
 func split(v arbiter.Version) (resourceVersion, uid string, ok bool) {
 	resourceVersion, uid, ok = strings.Cut(v.Tag(), "@")
-	return resourceVersion, uid, ok && decimal(resourceVersion) && plain(uid)
+	return resourceVersion, uid, ok && decimal(resourceVersion) && validUID(uid)
 }
 
-// decimal: a positive number as the apiserver writes one. "" and "0" mean "any" to it.
+// decimal accepts a positive number as the apiserver writes it. "" and "0" would mean "any".
 func decimal(s string) bool {
 	return s != "" && len(s) <= 20 && s[0] != '0' && strings.Trim(s, "0123456789") == ""
 }
 
-func plain(uid string) bool {
-	return uid != "" && len(uid) <= 128 && strings.Trim(uid, "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-") == ""
+func validUID(uid string) bool {
+	return uid != "" && len(uid) <= 128 && strings.Trim(uid, lettersDigits+"-") == ""
 }
 
 // content is the key's part of a ConfigMap (R8). A null removes it from the other map.
@@ -102,8 +104,8 @@ func mergePatch(key, resourceVersion, uid string, value []byte) ([]byte, error) 
 	return json.Marshal(m)
 }
 
-// create is a whole ConfigMap.
-func (r *Register) create(value []byte) ([]byte, error) {
+// createBody encodes a whole ConfigMap, for a POST.
+func (r *Register) createBody(value []byte) ([]byte, error) {
 	m := content(r.key, value, false)
 	m["apiVersion"], m["kind"] = "v1", "ConfigMap"
 	m["metadata"] = map[string]string{"namespace": r.namespace, "name": r.name}

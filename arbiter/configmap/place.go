@@ -45,7 +45,8 @@ func (r *Register) Mark(ctx context.Context) (Place, error) {
 		return Place{}, fmt.Errorf("mark %s: %w", r.shown, err)
 	}
 	if !strings.Contains(r.name, Scratch) {
-		return fail(fmt.Errorf("%w: this is no scratch ConfigMap, whose name has %q in it", arbiter.ErrMisconfigured, Scratch))
+		return fail(fmt.Errorf("%w: this is no scratch ConfigMap, whose name has %q in it",
+			arbiter.ErrMisconfigured, Scratch))
 	}
 	_, v, err := r.Read(ctx)
 	if err != nil {
@@ -65,7 +66,8 @@ func (r *Register) Mark(ctx context.Context) (Place, error) {
 	p := Place{Suffix: "configmaps/" + r.namespace + "/" + r.name}
 	resourceVersion, _, _ := split(v)
 	if _, err := fmt.Sscan(resourceVersion, &p.Revision); err != nil {
-		return fail(fmt.Errorf("%w: resourceVersion %s is no revision of an etcd", arbiter.ErrMisconfigured, resourceVersion))
+		return fail(fmt.Errorf("%w: resourceVersion %s is no revision of an etcd",
+			arbiter.ErrMisconfigured, resourceVersion))
 	}
 	return p, nil
 }

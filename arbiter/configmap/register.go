@@ -2,6 +2,7 @@ package configmap
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,20 +52,16 @@ var _ arbiter.Register = (*Register)(nil)
 // nothing. Its error is ErrMisconfigured.
 func New(cfg Config) (*Register, error) {
 	r := &Register{
-		namespace: cfg.Namespace, name: cfg.Name, key: cfg.Key, shown: "configmap://" + cfg.Namespace + "/" + cfg.Name,
-		timeout: cfg.Timeout, kubeconfig: cfg.kubeconfig, slots: make(chan struct{}, waiting),
+		namespace: cfg.Namespace, name: cfg.Name, key: cmp.Or(cfg.Key, DefaultKey),
+		shown:   "configmap://" + cfg.Namespace + "/" + cfg.Name,
+		timeout: cmp.Or(cfg.Timeout, DefaultTimeout), kubeconfig: cfg.kubeconfig,
+		slots: make(chan struct{}, waiting),
 	}
 	fail := func(err error) (*Register, error) {
 		return nil, fmt.Errorf("the arbiter %s: %w: %w", r.shown, arbiter.ErrMisconfigured, err)
 	}
 	if err := cfg.check(); err != nil {
 		return fail(err)
-	}
-	if r.key == "" {
-		r.key = DefaultKey
-	}
-	if r.timeout == 0 {
-		r.timeout = DefaultTimeout
 	}
 	a, err := load(r.kubeconfig)
 	if err != nil {
@@ -74,21 +71,26 @@ func New(cfg Config) (*Register, error) {
 	return r, nil
 }
 
-const lowerDigits = "abcdefghijklmnopqrstuvwxyz0123456789"
+const (
+	lowerDigits   = "abcdefghijklmnopqrstuvwxyz0123456789"
+	lettersDigits = lowerDigits + "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+)
 
 func (cfg Config) check() error {
 	label := func(s string) bool {
 		return s != "" && strings.Trim(s, lowerDigits+"-") == "" && s[0] != '-' && s[len(s)-1] != '-'
 	}
 	if !label(cfg.Namespace) || len(cfg.Namespace) > 63 {
-		return fmt.Errorf("namespace %q: 1 to 63 lower-case letters, digits and '-'; use configmap://NAMESPACE/NAME", cfg.Namespace)
+		return fmt.Errorf("namespace %q: 1 to 63 lower-case letters, digits and '-'; "+
+			"use configmap://NAMESPACE/NAME", cfg.Namespace)
 	}
 	for _, part := range strings.Split(cfg.Name, ".") {
 		if !label(part) || len(cfg.Name) > 253 {
-			return fmt.Errorf("name %q: 1 to 253 lower-case letters, digits, '-' and '.'; use configmap://NAMESPACE/NAME", cfg.Name)
+			return fmt.Errorf("name %q: 1 to 253 lower-case letters, digits, '-' and '.'; "+
+				"use configmap://NAMESPACE/NAME", cfg.Name)
 		}
 	}
-	if cfg.Key != "" && (len(cfg.Key) > 253 || strings.Trim(cfg.Key, lowerDigits+strings.ToUpper(lowerDigits)+"-_.") != "" ||
+	if cfg.Key != "" && (len(cfg.Key) > 253 || strings.Trim(cfg.Key, lettersDigits+"-_.") != "" ||
 		cfg.Key == "." || strings.HasPrefix(cfg.Key, "..")) {
 		return fmt.Errorf("key %q: at most 253 letters, digits, '-', '_' and '.'", cfg.Key)
 	}
@@ -114,7 +116,8 @@ func (r *Register) Read(ctx context.Context) ([]byte, arbiter.Version, error) {
 		return nil, arbiter.Absent, nil
 	}
 	if len(value) > MaxValue {
-		return nil, arbiter.Absent, fmt.Errorf("read %s: %w: key %s has more than %d bytes; it is no record", r.shown, arbiter.ErrMisconfigured, r.key, MaxValue)
+		return nil, arbiter.Absent, fmt.Errorf("read %s: %w: key %s has more than %d bytes; "+
+			"it is no record", r.shown, arbiter.ErrMisconfigured, r.key, MaxValue)
 	}
 	return value, o.version(), nil
 }
@@ -125,21 +128,23 @@ func (r *Register) get(ctx context.Context) (o object, exists bool, err error) {
 	if v.class != nil {
 		return o, false, fmt.Errorf("%w: %w", v.class, a.describe(v))
 	}
-	if err := a.trust(); err != nil {
-		return o, false, err
+	if err := a.refuseCached(); err != nil {
+		return o, false, fmt.Errorf("%w: %w", arbiter.ErrMisconfigured, err)
 	}
 	if v.absent {
 		return o, false, nil
 	}
 	if a.bodyErr != nil {
-		return o, false, fmt.Errorf("%w: the answer broke off after %d bytes: %w", arbiter.ErrUnavailable, len(a.body), a.bodyErr)
+		return o, false, fmt.Errorf("%w: the answer broke off after %d bytes: %w",
+			arbiter.ErrUnavailable, len(a.body), a.bodyErr)
 	}
 	o, err = r.decode(a)
 	if err != nil {
 		return o, false, fmt.Errorf("%w: %w", arbiter.ErrMisconfigured, err)
 	}
 	if o.Metadata.DeletionTimestamp != "" {
-		return o, false, fmt.Errorf("%w: the ConfigMap is being deleted since %.40s and waits for its finalizers; let it go, or use another name",
+		return o, false, fmt.Errorf("%w: the ConfigMap is being deleted since %.40s "+
+			"and waits for its finalizers; let it go, or use another name",
 			arbiter.ErrMisconfigured, o.Metadata.DeletionTimestamp)
 	}
 	return o, true, nil
@@ -157,12 +162,14 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 
 func (r *Register) swap(ctx context.Context, prev arbiter.Version, next []byte) error {
 	if len(next) > MaxValue {
-		return fmt.Errorf("%w: the new value has %d bytes, at most %d", arbiter.ErrMisconfigured, len(next), MaxValue)
+		return fmt.Errorf("%w: the new value has %d bytes, at most %d",
+			arbiter.ErrMisconfigured, len(next), MaxValue)
 	}
 	if prev.Exists() {
 		resourceVersion, uid, ok := split(prev)
 		if !ok { // R2
-			return fmt.Errorf("%w: version %.80q is not one that this store gave", arbiter.ErrConflict, prev.Tag())
+			return fmt.Errorf("%w: version %.80q is not one that this store gave",
+				arbiter.ErrConflict, prev.Tag())
 		}
 		return r.write(ctx, patch, resourceVersion, uid, next)
 	}
@@ -180,11 +187,12 @@ func (r *Register) swap(ctx context.Context, prev arbiter.Version, next []byte) 
 }
 
 // write makes the one write of a call.
-func (r *Register) write(ctx context.Context, method, resourceVersion, uid string, next []byte) error {
+func (r *Register) write(ctx context.Context, method, resourceVersion, uid string,
+	next []byte) error {
 	var body []byte
 	var err error
 	if method == post {
-		body, err = r.create(next)
+		body, err = r.createBody(next)
 	} else {
 		body, err = mergePatch(r.key, resourceVersion, uid, next)
 	}
@@ -195,26 +203,27 @@ func (r *Register) write(ctx context.Context, method, resourceVersion, uid strin
 	if v.class != nil {
 		return fmt.Errorf("%w: %w", v.class, a.describe(v))
 	}
-	if err := r.took(a, next); err != nil {
+	if err := r.checkStored(a, next); err != nil {
 		return fmt.Errorf("%w: %s answered %d: %w", arbiter.ErrUnknown, method, a.code, err)
 	}
 	return nil
 }
 
-// took checks that the object in the answer holds what was sent.
-func (r *Register) took(a answer, next []byte) error {
+// checkStored checks that the object in the answer holds what was sent.
+func (r *Register) checkStored(a answer, next []byte) error {
 	if a.bodyErr != nil {
 		return fmt.Errorf("the answer broke off after %d bytes: %w", len(a.body), a.bodyErr)
 	}
-	if a.cached != "" {
-		return fmt.Errorf("a cache answered (Age: %s); the apiserver must be reached directly", a.cached)
+	if err := a.refuseCached(); err != nil {
+		return err
 	}
 	o, err := r.decode(a)
 	if err != nil {
 		return err
 	}
 	if value, ok := o.value(r.key); !ok || !bytes.Equal(value, next) {
-		return errors.New("the ConfigMap does not hold what was sent; is there an admission webhook that changes it?")
+		return errors.New(
+			"the ConfigMap does not hold what was sent; is there an admission webhook that changes it?")
 	}
 	return nil
 }

@@ -3,16 +3,16 @@
 //
 // # What the store must be
 //
-//   - An etcd of release 3.5 or later with voters of its own, an odd number of
-//     them, three or more if the arbiter shall outlive one. A pair that guards itself is
-//     refused by whoever compares ClusterID.
-//   - Never restored from a backup under the pair's feet: a restored cluster counts
-//     its revisions again from an older one (A1).
+//   - An etcd of release 3.5 or later with an odd number of voters of its own: three or more if the
+//     arbiter must survive the loss of one. Callers compare ClusterID to refuse a pair that is its
+//     own arbiter.
+//   - Never restored from a backup while the pair uses it, because a restored cluster counts its
+//     revisions again from an older revision (A1).
 //   - A user of its own needs the permission readwrite on the key, nothing else.
 //
 // # How Register reads an answer
 //
-// Answers are told by their text: etcd gives some of them under different gRPC codes.
+// Answers are recognised by their text, because etcd gives some under different gRPC codes.
 //
 //	answer                                        transaction     range
 //	success                                       applied         the value
@@ -35,10 +35,9 @@
 //	deadline exceeded, canceled                   unknown         unavailable
 //	everything else after the request was sent    unknown         unavailable
 //
-// The refusals in the upper part are given before the request becomes a Raft
-// proposal, or by every member alike when it is applied: such a transaction
-// changes nothing, now or later. A value with a lease, a value above MaxValue and
-// an answer of another cluster than before are misconfigured.
+// The refusals in the upper part are given before the request becomes a Raft proposal, or by every
+// member alike when it is applied: such a transaction changes nothing, now or later. A value with a
+// lease, a value above MaxValue and an answer of another cluster than before are misconfigured.
 //
 // # Invariants
 //

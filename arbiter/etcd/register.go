@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -33,11 +34,11 @@ type Config struct {
 	Key string
 	// TLS of the connections; nil is plain text.
 	TLS *tls.Config
-	// Roots are the authorities, asked for each connection, so that a changed file is noticed. nil:
-	// those of TLS. Without TLS it is not asked.
+	// Roots returns the certificate authorities. It is called for each TLS connection, so that a
+	// changed file is noticed. nil: those in the field TLS.
 	Roots func() *x509.CertPool
-	// Login returns the user and password, and is asked at every login, so that a
-	// changed file is noticed. nil: no login; a client certificate may be one.
+	// Login returns the user and password. It is called at every login, so that a changed file is
+	// noticed. nil: no login; a client certificate may name the user instead.
 	Login func() (user, password string, err error)
 	// Timeout of one call; 0 is DefaultTimeout.
 	Timeout time.Duration
@@ -61,13 +62,15 @@ var _ arbiter.Register = (*Register)(nil)
 func New(cfg Config) (*Register, error) {
 	r := &Register{cfg: cfg, shown: "etcd://" + strings.Join(cfg.Endpoints, ",") + "/" + cfg.Key}
 	fail := func(format string, args ...any) (*Register, error) {
-		return nil, fmt.Errorf("the arbiter %s: %w: %w", r.shown, arbiter.ErrMisconfigured, fmt.Errorf(format, args...))
+		return nil, fmt.Errorf("the arbiter %s: %w: %w",
+			r.shown, arbiter.ErrMisconfigured, fmt.Errorf(format, args...))
 	}
 	switch {
 	case len(cfg.Endpoints) == 0:
 		return fail("it names no endpoint; use etcd://HOST:PORT[,HOST:PORT]/KEY")
 	case cfg.Key == "":
-		return fail("it names no key; use one for each pair, for example %s/my-pair", strings.TrimRight(r.shown, "/"))
+		return fail("it names no key; use one for each pair, for example %s/my-pair",
+			strings.TrimRight(r.shown, "/"))
 	case len(cfg.Key) > maxKey:
 		return fail("the key has %d bytes, at most %d", len(cfg.Key), maxKey)
 	case strings.ContainsRune(cfg.Key, 0):
@@ -91,9 +94,7 @@ func New(cfg Config) (*Register, error) {
 		}
 		seen[e] = true
 	}
-	if cfg.Timeout == 0 {
-		r.cfg.Timeout = DefaultTimeout
-	}
+	r.cfg.Timeout = cmp.Or(cfg.Timeout, DefaultTimeout)
 	return r, nil
 }
 
@@ -115,9 +116,11 @@ func (r *Register) Read(ctx context.Context) ([]byte, arbiter.Version, error) {
 	kv := resp.Kvs[0]
 	switch {
 	case len(kv.Value) > MaxValue:
-		return fail(fmt.Errorf("%w: the value has %d bytes, a record at most %d; is it another program's key?", arbiter.ErrMisconfigured, len(kv.Value), MaxValue))
+		return fail(fmt.Errorf("%w: the value has %d bytes, a record at most %d; "+
+			"is it another program's key?", arbiter.ErrMisconfigured, len(kv.Value), MaxValue))
 	case kv.Lease != 0:
-		return fail(fmt.Errorf("%w: the key has the lease %x and would vanish with it; twok writes none: find out who put it, and revoke nothing before the key is written without a lease",
+		return fail(fmt.Errorf("%w: the key has the lease %x and would vanish with it; twok writes "+
+			"none: find out who put it, and revoke nothing before the key is written without a lease",
 			arbiter.ErrMisconfigured, kv.Lease))
 	case kv.Value == nil:
 		kv.Value = []byte{}
@@ -157,7 +160,8 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 		return fmt.Errorf("swap %s: %w: %w", r.shown, class, fmt.Errorf(format, args...))
 	}
 	if len(next) > MaxValue {
-		return fail(arbiter.ErrMisconfigured, "the new value has %d bytes, at most %d", len(next), MaxValue)
+		return fail(arbiter.ErrMisconfigured, "the new value has %d bytes, at most %d",
+			len(next), MaxValue)
 	}
 	var revision int64 // 0: there is no such key
 	var cluster uint64
@@ -167,16 +171,17 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 			return fail(arbiter.ErrConflict, "version %.80q is not one that this store gave", prev.Tag())
 		}
 		if known := r.known(); known != 0 && known != cluster {
-			return fail(arbiter.ErrConflict, "version %.80q is of another cluster than %x, which answers", prev.Tag(), known)
+			return fail(arbiter.ErrConflict, "version %.80q is of another cluster than %x, which answers",
+				prev.Tag(), known)
 		}
 	}
-	key := []byte(r.cfg.Key)
+	put := &pb.PutRequest{Key: []byte(r.cfg.Key), Value: next}
 	compare := clientv3.Compare(clientv3.ModRevision(r.cfg.Key), "=", revision)
 	var resp *pb.TxnResponse
 	err := r.send(ctx, opTxn, func(ctx context.Context, kv pb.KVClient) (err error) {
 		resp, err = kv.Txn(ctx, &pb.TxnRequest{
 			Compare: []*pb.Compare{compare.GetCompare()},
-			Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key, Value: next}}}},
+			Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: put}}},
 		})
 		return err
 	})
@@ -185,7 +190,7 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 	}
 	answered := resp.Header.GetClusterId()
 	if err := r.sameCluster(answered); err != nil || cluster != 0 && cluster != answered {
-		if resp.Succeeded { // somewhere, over something that nobody read
+		if resp.Succeeded { // it overwrote a value that nobody had read
 			return fail(arbiter.ErrUnknown, "it was applied by another cluster, %x", answered)
 		}
 		return fail(arbiter.ErrConflict, "another cluster, %x, answered", answered)
@@ -218,7 +223,7 @@ func (r *Register) known() uint64 {
 	return r.cluster
 }
 
-// sameCluster is R6.
+// sameCluster notes which cluster answered. It fails for good once a second cluster has (R6).
 func (r *Register) sameCluster(id uint64) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -231,7 +236,9 @@ func (r *Register) sameCluster(id uint64) error {
 		r.other = id
 	}
 	if r.other != 0 {
-		return fmt.Errorf("%w: the clusters %x and %x both answered: the endpoints belong to two, or the arbiter was replaced; correct the endpoints, or restart the agents if it was replaced on purpose",
+		return fmt.Errorf("%w: the clusters %x and %x both answered: "+
+			"the endpoints belong to two, or the arbiter was replaced; "+
+			"correct the endpoints, or restart the agents if it was replaced on purpose",
 			arbiter.ErrMisconfigured, r.cluster, r.other)
 	}
 	return nil

@@ -19,9 +19,12 @@ import (
 	"twok/arbiter"
 )
 
+// kvRequest makes one request over the connection that it is given.
+type kvRequest func(context.Context, pb.KVClient) error
+
 // send makes one call (R1): the request goes to the first endpoint that is
 // reached and does not say that it cannot serve.
-func (r *Register) send(ctx context.Context, o op, request func(context.Context, pb.KVClient) error) error {
+func (r *Register) send(ctx context.Context, o op, request kvRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.Timeout)
 	defer cancel()
 	ctx = clientv3.WithRequireLeader(ctx)
@@ -55,7 +58,7 @@ func (r *Register) send(ctx context.Context, o op, request func(context.Context,
 			return fmt.Errorf("%w: %w", v.class, err)
 		}
 		nowhere = append(nowhere, err)
-		if class == nil || v.class == arbiter.ErrUnavailable { // may end by itself
+		if class == nil || v.class == arbiter.ErrUnavailable { // preferred, because it may end by itself
 			class = v.class
 		}
 	}
@@ -77,9 +80,10 @@ func (r *Register) prefer(endpoint int) {
 	r.first = endpoint
 }
 
-// sendTo makes the request at one endpoint, over a connection of its own. shares:
-// among how many endpoints the time that is left is to be divided while nothing is sent.
-func (r *Register) sendTo(ctx context.Context, endpoint string, shares int, o op, request func(context.Context, pb.KVClient) error) (verdict, error) {
+// sendTo makes the request at one endpoint, over a connection of its own. Connecting and logging in
+// may take 1/shares of the time that is left, so that the other endpoints can still be tried.
+func (r *Register) sendTo(ctx context.Context, endpoint string, shares int, o op,
+	request kvRequest) (verdict, error) {
 	var w watcher
 	c, err := r.dial(endpoint, &w)
 	if err != nil {
@@ -92,7 +96,7 @@ func (r *Register) sendTo(ctx context.Context, endpoint string, shares int, o op
 	}
 	defer cancel()
 	if !connected(early, c.ActiveConnection()) {
-		return verdict{class: arbiter.ErrUnavailable, elsewhere: true}, fmt.Errorf("no connection: %w", early.Err())
+		return tryElsewhere(""), fmt.Errorf("no connection: %w", early.Err())
 	}
 	kv := pb.NewKVClient(c.ActiveConnection())
 	for again := false; ; again = true {
@@ -146,7 +150,7 @@ func connected(ctx context.Context, conn *grpc.ClientConn) bool {
 	for conn.Connect(); ; {
 		s := conn.GetState()
 		if s == connectivity.Ready || s == connectivity.TransientFailure {
-			return true // the request itself says why
+			return true // after a failure the request's error gives the cause
 		}
 		if !conn.WaitForStateChange(ctx, s) {
 			return false
@@ -154,9 +158,10 @@ func connected(ctx context.Context, conn *grpc.ClientConn) bool {
 	}
 }
 
-// login returns the token of the last login, or "" if there is none to make.
-// Nothing of the register is sent.
-func (r *Register) login(ctx context.Context, c *clientv3.Client, anew bool) (string, verdict, error) {
+// login returns the token of the last login, or logs in if there is no token or anew is set. The
+// token is "" if no login is needed. No read or swap is sent.
+func (r *Register) login(ctx context.Context, c *clientv3.Client,
+	anew bool) (string, verdict, error) {
 	if r.cfg.Login == nil {
 		return "", verdict{}, nil
 	}
@@ -170,7 +175,8 @@ func (r *Register) login(ctx context.Context, c *clientv3.Client, anew bool) (st
 	if err != nil {
 		return "", verdict{class: arbiter.ErrMisconfigured}, err
 	}
-	resp, err := pb.NewAuthClient(c.ActiveConnection()).Authenticate(ctx, &pb.AuthenticateRequest{Name: user, Password: password})
+	req := &pb.AuthenticateRequest{Name: user, Password: password}
+	resp, err := pb.NewAuthClient(c.ActiveConnection()).Authenticate(ctx, req)
 	switch {
 	case err == nil:
 		token = resp.Token

@@ -13,17 +13,17 @@ import (
 	"time"
 )
 
-// Basic and Bearer are the values of an Authorization header (RFC 7617, 6750).
+// Basic returns the Authorization header for a user and password (RFC 7617).
 func Basic(user, password string) string {
 	return "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+password))
 }
 
-// Bearer is Basic's sister for a token.
+// Bearer returns the Authorization header for a token (RFC 6750).
 func Bearer(token string) string { return "Bearer " + token }
 
-// Accounts are who may use a Server: the lines USER:PASSWORD of one file, the tokens of another,
-// one a line. Empty lines and lines that begin with # do not count. A file that was changed is read
-// again; while it cannot be read, nobody may do anything.
+// Accounts says who may use a Server. One file has a USER:PASSWORD on each line, another a token on
+// each line. Empty lines and lines that begin with # do not count. A changed file is read again.
+// While a file cannot be read, every request is refused.
 type Accounts struct {
 	users, tokens string
 
@@ -38,7 +38,7 @@ type stamp struct {
 	size int64
 }
 
-// NewAccounts reads the files; "" is none of the kind. No account at all is an error.
+// NewAccounts reads the files; "" means no such file. No account at all is an error.
 func NewAccounts(usersFile, tokensFile string) (*Accounts, error) {
 	a := &Accounts{users: usersFile, tokens: tokensFile}
 	a.mu.Lock()
@@ -70,7 +70,8 @@ func (a *Accounts) refresh() {
 	for i, line := range users {
 		user, password, ok := strings.Cut(line, ":")
 		if !ok || user == "" || password == "" {
-			a.err = fmt.Errorf("the accounts: %s: entry %d is not USER:PASSWORD", a.users, i+1) // not the line: it may be a password
+			// The line is not shown, because it may be a password.
+			a.err = fmt.Errorf("the accounts: %s: entry %d is not USER:PASSWORD", a.users, i+1)
 			break
 		}
 		a.allowed = append(a.allowed, sha256.Sum256([]byte(Basic(user, password))))
@@ -99,7 +100,7 @@ func lines(file string) (ls []string, err error) {
 	return ls, nil
 }
 
-// check is nil for a request of somebody who may, errWho for one of somebody else.
+// check returns nil for a request with known credentials, and errWho for unknown credentials.
 func (a *Accounts) check(r *http.Request) error {
 	a.mu.Lock()
 	a.refresh()
@@ -121,11 +122,11 @@ func (a *Accounts) check(r *http.Request) error {
 
 var errWho = errors.New("this needs a user and password, or a token, that the arbiter knows")
 
-// Require makes the server refuse whoever is not among a: 401, but for
-// /healthz. It is called before the server serves.
+// Require makes the server answer 401 to anyone who has no account in a, except on /healthz. Call
+// it before the server serves.
 func (s *Server) Require(a *Accounts) { s.accounts = a }
 
-// permitted answers a request that is not permitted and says so.
+// permitted says whether the request may go on. If not, it has sent the refusal.
 func (s *Server) permitted(w http.ResponseWriter, r *http.Request) bool {
 	if s.accounts == nil {
 		return true
@@ -145,7 +146,7 @@ func (s *Server) permitted(w http.ResponseWriter, r *http.Request) bool {
 	return false
 }
 
-// complain logs an error once in a while.
+// complain logs at most one error a minute.
 func (s *Server) complain(err error) {
 	s.complaint.Lock()
 	defer s.complaint.Unlock()

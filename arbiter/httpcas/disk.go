@@ -1,6 +1,7 @@
 package httpcas
 
 import (
+	"cmp"
 	"io"
 	"os"
 	"path/filepath"
@@ -38,11 +39,7 @@ func syncDir(dir string) error {
 	if err != nil {
 		return err
 	}
-	err = f.Sync()
-	if cerr := f.Close(); err == nil {
-		err = cerr
-	}
-	return err
+	return cmp.Or(f.Sync(), f.Close())
 }
 
 func (d osDisk) read(name string) ([]byte, error) { return os.ReadFile(d.path(name)) }

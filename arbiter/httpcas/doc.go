@@ -1,6 +1,5 @@
-// Package httpcas is the arbiter over HTTP: Register is a client of any store
-// that has GET, PUT, strong ETags, If-Match and If-None-Match: *; Server is such
-// a store, the embedded arbiter.
+// Package httpcas is the arbiter over HTTP: Register is a client of any store that has GET, PUT,
+// strong ETags, If-Match and If-None-Match: *; Server is such a store, the embedded arbiter.
 //
 // # What a store must do
 //
@@ -34,10 +33,9 @@
 //	no connection                          unavailable     unavailable
 //	connection, no whole answer            unknown         unavailable
 //
-// A bare 503 on PUT is unknown because gateways also send it for a request that
-// they passed on and whose answer they lost. 404 and 409 do not say whether the
-// store's parent directory is missing; a store that answers 409 to a create while
-// a GET says absent has that fault.
+// A bare 503 on PUT is unknown because gateways also send it for a request that they passed on and
+// whose answer they lost. 404 and 409 do not say whether the store's parent directory is missing; a
+// store that answers 409 to a create while a GET says absent has that fault.
 //
 // # Invariants of Register
 //
@@ -46,8 +44,8 @@
 //   - R2 Every PUT carries exactly one precondition, and never If-Match: *.
 //   - R3 A missing, empty or weak ETag, an Age header (a cache answered), or a
 //     reply without a length is misconfigured, never a value.
-//   - R4 Once a connection was handed to a PUT, no transport error is taken for
-//     "not applied", but a TLS alert about the client's certificate: it ends a handshake.
+//   - R4 Once a connection was handed to a PUT, no transport error is taken for "not applied",
+//     except a TLS alert about the client's certificate, because that alert ends the handshake.
 //   - R5 Every call ends by the context's deadline or after Config.Timeout.
 //
 // # Invariants of Server
@@ -64,6 +62,6 @@
 //   - S7 A damaged file is an error for its key, never absent and never overwritten.
 //   - S8 After an fsync or rename that failed, the server refuses everything until
 //     it is started again: what the disk has is not known (A2).
-//   - S9 With Accounts a request of nobody known is refused before its path is looked
-//     at, and every request while the accounts cannot be read.
+//   - S9 With Accounts, a request without known credentials is refused before its path is looked
+//     at. While the accounts cannot be read, every request is refused.
 package httpcas

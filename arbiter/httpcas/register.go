@@ -61,33 +61,35 @@ var _ arbiter.Register = (*Register)(nil)
 // New checks the configuration and sends nothing. Its error is ErrMisconfigured.
 func New(cfg Config) (*Register, error) {
 	u, err := url.Parse(cfg.URL)
+	fail := func(format string, args ...any) (*Register, error) {
+		why := fmt.Sprintf(format, args...)
+		return nil, fmt.Errorf("the arbiter's URL %s: %w: %s", shown(u), arbiter.ErrMisconfigured, why)
+	}
 	switch {
 	case err != nil:
 		// url.Error repeats the URL, and with it the password.
-		var ue *url.Error
-		if errors.As(err, &ue) {
+		if ue, ok := errors.AsType[*url.Error](err); ok {
 			err = ue.Err
 		}
 		return nil, fmt.Errorf("the arbiter's URL: %w: %w", arbiter.ErrMisconfigured, err)
 	case u.Scheme != "http" && u.Scheme != "https":
-		return nil, fmt.Errorf("the arbiter's URL %s: %w: scheme %q, want http or https", shown(u), arbiter.ErrMisconfigured, u.Scheme)
+		return fail("scheme %q, want http or https", u.Scheme)
 	case u.Hostname() == "":
-		return nil, fmt.Errorf("the arbiter's URL %s: %w: no host", shown(u), arbiter.ErrMisconfigured)
+		return fail("no host")
 	case strings.Trim(u.Path, "/") == "":
-		return nil, fmt.Errorf("the arbiter's URL %s: %w: no path; it names the record, for example %s/my-pair",
-			shown(u), arbiter.ErrMisconfigured, strings.TrimRight(shown(u), "/"))
+		return fail("no path; it names the record, for example %s/my-pair",
+			strings.TrimRight(shown(u), "/"))
 	case u.Fragment != "":
-		return nil, fmt.Errorf("the arbiter's URL %s: %w: it has a fragment (#%s), which is never sent", shown(u), arbiter.ErrMisconfigured, u.Fragment)
+		return fail("it has a fragment (#%s), which is never sent", u.Fragment)
 	case u.User != nil:
-		return nil, fmt.Errorf("the arbiter's URL %s: %w: it holds a user; set TWOK_ARBITER_USER and TWOK_ARBITER_PASSWORD_FILE instead", shown(u), arbiter.ErrMisconfigured)
+		return fail("it holds a user; set TWOK_ARBITER_USER and TWOK_ARBITER_PASSWORD_FILE instead")
 	case cfg.TLS != nil && u.Scheme != "https":
-		return nil, fmt.Errorf("the arbiter's URL %s: %w: certificates are set and the URL is not https", shown(u), arbiter.ErrMisconfigured)
+		return fail("certificates are set and the URL is not https")
 	case cfg.Timeout < 0:
-		return nil, fmt.Errorf("the arbiter's timeout: %w: %v is negative", arbiter.ErrMisconfigured, cfg.Timeout)
+		return nil, fmt.Errorf("the arbiter's timeout: %w: %v is negative",
+			arbiter.ErrMisconfigured, cfg.Timeout)
 	}
-	if cfg.Timeout == 0 {
-		cfg.Timeout = DefaultTimeout
-	}
+	cfg.Timeout = cmp.Or(cfg.Timeout, DefaultTimeout)
 	http1 := new(http.Protocols)
 	http1.SetHTTP1(true)
 	dialer := &net.Dialer{Timeout: cfg.Timeout}
@@ -148,9 +150,11 @@ func (r *Register) Reach(ctx context.Context) error {
 
 // Read implements arbiter.Register.
 func (r *Register) Read(ctx context.Context) ([]byte, arbiter.Version, error) {
-	a, err := r.do(ctx, http.MethodGet, nil, func(h http.Header) { h.Set("Cache-Control", "no-cache") })
+	noCache := func(h http.Header) { h.Set("Cache-Control", "no-cache") }
+	a, err := r.do(ctx, http.MethodGet, nil, noCache)
 	fail := func(class error, format string, args ...any) ([]byte, arbiter.Version, error) {
-		return nil, arbiter.Absent, fmt.Errorf("read %s: %w: %w", r.shown, class, fmt.Errorf(format, args...))
+		return nil, arbiter.Absent, fmt.Errorf("read %s: %w: %w",
+			r.shown, class, fmt.Errorf(format, args...))
 	}
 	if err != nil {
 		remedy, class := transportClass(false, a.connected, err)
@@ -159,7 +163,8 @@ func (r *Register) Read(ctx context.Context) ([]byte, arbiter.Version, error) {
 	switch class := readClass(a.status); {
 	case a.status == http.StatusNotFound || a.status == http.StatusGone:
 		if a.header.Get("Age") != "" {
-			return fail(arbiter.ErrMisconfigured, "a cache answered (Age: %s); the store must be reached directly", a.header.Get("Age"))
+			return fail(arbiter.ErrMisconfigured,
+				"a cache answered (Age: %s); the store must be reached directly", a.header.Get("Age"))
 		}
 		return nil, arbiter.Absent, nil
 	case class != nil:
@@ -169,10 +174,12 @@ func (r *Register) Read(ctx context.Context) ([]byte, arbiter.Version, error) {
 		return fail(arbiter.ErrMisconfigured, "%w", err)
 	}
 	if a.bodyErr != nil {
-		return fail(arbiter.ErrUnavailable, "the reply broke off after %d bytes: %w", len(a.body), a.bodyErr)
+		return fail(arbiter.ErrUnavailable, "the reply broke off after %d bytes: %w",
+			len(a.body), a.bodyErr)
 	}
 	if len(a.body) > MaxValue {
-		return fail(arbiter.ErrMisconfigured, "the value has more than %d bytes; it is no record", MaxValue)
+		return fail(arbiter.ErrMisconfigured, "the value has more than %d bytes; it is no record",
+			MaxValue)
 	}
 	return a.body, arbiter.At(a.header.Get("ETag")), nil
 }
@@ -183,11 +190,13 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 		return fmt.Errorf("swap %s: %w: %w", r.shown, class, fmt.Errorf(format, args...))
 	}
 	if len(next) > MaxValue {
-		return fail(arbiter.ErrMisconfigured, "the new value has %d bytes, at most %d", len(next), MaxValue)
+		return fail(arbiter.ErrMisconfigured, "the new value has %d bytes, at most %d",
+			len(next), MaxValue)
 	}
 	if prev.Exists() {
 		if err := arbiter.StrongETag(prev.Tag()); err != nil { // R2
-			return fail(arbiter.ErrConflict, "version %.80q is not one that this store gave: %w", prev.Tag(), err)
+			return fail(arbiter.ErrConflict, "version %.80q is not one that this store gave: %w",
+				prev.Tag(), err)
 		}
 	}
 	a, err := r.do(ctx, http.MethodPut, next, func(h http.Header) {
@@ -224,13 +233,15 @@ type answer struct {
 }
 
 // do sends one request. After an error only answer.connected is meaningful.
-func (r *Register) do(ctx context.Context, method string, body []byte, set func(http.Header)) (answer, error) {
+func (r *Register) do(ctx context.Context, method string, body []byte,
+	set func(http.Header)) (answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	a := answer{method: method}
 	var connected atomic.Bool
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
-	req, err := http.NewRequestWithContext(httptrace.WithClientTrace(ctx, trace), method, r.url, bytes.NewReader(body))
+	traced := httptrace.WithClientTrace(ctx, trace)
+	req, err := http.NewRequestWithContext(traced, method, r.url, bytes.NewReader(body))
 	if err != nil {
 		return a, err
 	}
@@ -249,8 +260,7 @@ func (r *Register) do(ctx context.Context, method string, body []byte, set func(
 	resp, err := r.client.Do(req)
 	if err != nil {
 		a.connected = connected.Load()
-		var ue *url.Error // repeats method and URL
-		if errors.As(err, &ue) {
+		if ue, ok := errors.AsType[*url.Error](err); ok { // it repeats method and URL
 			err = ue.Err
 		}
 		if ctx.Err() != nil && !errors.Is(err, ctx.Err()) {
@@ -275,7 +285,8 @@ func (a answer) trustworthy() error {
 	}
 	tags := a.header.Values("ETag")
 	if len(tags) != 1 {
-		return fmt.Errorf("the reply has %d ETags; the store must send one strong ETag (for lighttpd: set mimetype.assign and etag.use-*)", len(tags))
+		return fmt.Errorf("the reply has %d ETags; the store must send one strong ETag "+
+			"(for lighttpd: set mimetype.assign and etag.use-*)", len(tags))
 	}
 	if err := arbiter.StrongETag(tags[0]); err != nil {
 		return fmt.Errorf("ETag %.80s: %w; a swap needs a strong one", tags[0], err)
@@ -286,11 +297,13 @@ func (a answer) trustworthy() error {
 // describe is the status with the beginning of the body, and for some a remedy.
 func (a answer) describe() string {
 	s := fmt.Sprintf("%s answered %d %s", a.method, a.status, http.StatusText(a.status))
-	if text := strings.Join(strings.Fields(strings.ToValidUTF8(string(a.body[:min(len(a.body), 160)]), "?")), " "); text != "" {
+	start := strings.ToValidUTF8(string(a.body[:min(len(a.body), 160)]), "?")
+	if text := strings.Join(strings.Fields(start), " "); text != "" {
 		s += fmt.Sprintf(" (%q)", text)
 	}
 	if a.status/100 == 3 {
-		s += fmt.Sprintf(", to %q; redirects are not followed: give the final URL", a.header.Get("Location"))
+		s += fmt.Sprintf(", to %q; redirects are not followed: give the final URL",
+			a.header.Get("Location"))
 	}
 	switch a.status {
 	case http.StatusBadRequest:

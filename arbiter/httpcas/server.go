@@ -177,7 +177,8 @@ func (s *Server) put(w http.ResponseWriter, r *http.Request, key string) {
 	data, err := io.ReadAll(http.MaxBytesReader(w, r.Body, MaxValue))
 	if err != nil {
 		if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
-			refuse(w, http.StatusRequestEntityTooLarge, fmt.Sprintf("a value has at most %d bytes", MaxValue))
+			refuse(w, http.StatusRequestEntityTooLarge,
+				fmt.Sprintf("a value has at most %d bytes", MaxValue))
 			return
 		}
 		refuse(w, http.StatusBadRequest, "the request broke off: "+err.Error())
@@ -208,9 +209,8 @@ func (s *Server) put(w http.ResponseWriter, r *http.Request, key string) {
 
 var errNoPrecondition = errors.New("a PUT needs If-Match: \"tag\" or If-None-Match: *")
 
-// precondition reads exactly one of If-Match: "tag" and If-None-Match: *. It is
-// stricter than RFC 9110: no lists, and no If-Match: *, which would overwrite
-// whatever is there.
+// precondition reads exactly one of If-Match: "tag" and If-None-Match: *. It is stricter than RFC
+// 9110: no lists, and no If-Match: *, which would overwrite whatever is there.
 func precondition(h http.Header) (func(value, bool) bool, error) {
 	match, none := h.Values("If-Match"), h.Values("If-None-Match")
 	switch {
@@ -239,7 +239,8 @@ func refuse(w http.ResponseWriter, status int, text string) {
 
 // Serve serves l until ctx ends, then lets the requests going on finish, for at
 // most grace, and closes l and s. nil means that nothing was cut off.
-func (s *Server) Serve(ctx context.Context, l net.Listener, grace time.Duration, errorLog *log.Logger) error {
+func (s *Server) Serve(ctx context.Context, l net.Listener, grace time.Duration,
+	errorLog *log.Logger) error {
 	hs := s.HTTPServer(errorLog)
 	done := make(chan error, 1)
 	go func() { done <- hs.Serve(l) }()

@@ -43,8 +43,7 @@ func putClass(status int, ifMatch, saidNotApplied bool) error {
 	return arbiter.ErrUnknown
 }
 
-// readClass maps the status of a GET; nil is a value. 404 and 410 are not its
-// business: they are an answer.
+// readClass maps the status of a GET; nil is a value. The caller handles 404 and 410 (absent).
 func readClass(status int) error {
 	switch status {
 	case http.StatusOK:
@@ -81,24 +80,25 @@ func transportClass(put, connected bool, err error) (remedy string, class error)
 	case put && connected: // R4
 		return "", arbiter.ErrUnknown
 	case errors.As(err, &unverified):
-		return "; check the server's certificate, its dates and names, and TWOK_ARBITER_CA_FILE", arbiter.ErrMisconfigured
+		return "; check the server's certificate, its dates and names, and TWOK_ARBITER_CA_FILE",
+			arbiter.ErrMisconfigured
 	case errors.As(err, &record), errors.Is(err, http.ErrSchemeMismatch):
 		return "; the server speaks no TLS: use http:// if that is right", arbiter.ErrMisconfigured
 	}
 	return "", arbiter.ErrUnavailable
 }
 
-// clientCertificateRefused: an alert about the client's certificate. A server
-// sends it instead of finishing the handshake, so it has looked at no request;
-// with TLS 1.3 the client learns of it afterwards. The standard library has no type for it.
+// clientCertificateRefused says whether err is a TLS alert about the client's certificate. A server
+// sends the alert instead of finishing the handshake, so it has looked at no request. With TLS 1.3
+// the client learns of the alert afterwards. The standard library has no type for it.
 func clientCertificateRefused(err error) bool {
 	_, alert, ok := strings.Cut(err.Error(), "remote error: tls: ")
 	if !ok {
 		return false
 	}
 	for _, about := range []string{
-		"bad certificate", "unsupported certificate", "revoked certificate", "expired certificate", "unknown certificate",
-		"access denied", "certificate required",
+		"bad certificate", "unsupported certificate", "revoked certificate", "expired certificate",
+		"unknown certificate", "access denied", "certificate required",
 	} {
 		if strings.HasPrefix(alert, about) {
 			return true

@@ -2,6 +2,7 @@ package httpcas
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
@@ -47,8 +48,7 @@ type applyError struct{ err error }
 func (e *applyError) Error() string { return e.err.Error() }
 func (e *applyError) Unwrap() error { return e.err }
 
-// store is the keys and files below the HTTP of Server. All methods are safe
-// for concurrent use.
+// store keeps the keys of a Server in files. All methods are safe for concurrent use.
 type store struct {
 	disk    disk
 	stripes [64]sync.RWMutex // by key: held while a value is read or replaced
@@ -60,7 +60,7 @@ type value struct {
 	data []byte
 }
 
-// checkKey is S5.
+// checkKey accepts only a path of plain segments (S5).
 func checkKey(key string) error {
 	if key == "" {
 		return errors.New("the path names no key; use one like /my-pair")
@@ -74,9 +74,11 @@ func checkKey(key string) error {
 		}
 		for _, c := range []byte(segment) {
 			switch {
-			case '0' <= c && c <= '9', 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', c == '-', c == '_', c == '.', c == '~':
+			case '0' <= c && c <= '9', 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z',
+				c == '-', c == '_', c == '.', c == '~':
 			default:
-				return fmt.Errorf("the key %q has the character %q; allowed are letters, digits, '-', '_', '.', '~' and '/'", key, c)
+				return fmt.Errorf("the key %q has the character %q; "+
+					"allowed are letters, digits, '-', '_', '.', '~' and '/'", key, c)
 			}
 		}
 	}
@@ -120,14 +122,16 @@ func (s *store) load(key string) (value, error) {
 	}
 	v, err := decodeFile(key, data)
 	if err != nil {
-		return value{}, fmt.Errorf("the file %s is damaged: %w; set it aside or repair it, nothing overwrites it", fileName(valuePrefix, key), err)
+		return value{}, fmt.Errorf("the file %s is damaged: %w; "+
+			"set it aside or repair it, nothing overwrites it", fileName(valuePrefix, key), err)
 	}
 	return v, nil
 }
 
 // put replaces the value if allowed says so, and returns the new one. After
 // errConflict and every error but applyError nothing was and will be written.
-func (s *store) put(key string, data []byte, allowed func(current value, exists bool) bool) (next value, created bool, err error) {
+func (s *store) put(key string, data []byte,
+	allowed func(current value, exists bool) bool) (next value, created bool, err error) {
 	mu := s.stripe(key)
 	mu.Lock()
 	defer mu.Unlock()
@@ -160,10 +164,7 @@ func (s *store) replace(key string, v value) error {
 	if err == nil {
 		err = f.Sync()
 	}
-	if cerr := f.Close(); err == nil {
-		err = cerr
-	}
-	if err != nil {
+	if err := cmp.Or(err, f.Close()); err != nil {
 		return err
 	}
 	err = s.disk.rename(temp, fileName(valuePrefix, key))
@@ -171,7 +172,8 @@ func (s *store) replace(key string, v value) error {
 		err = s.disk.syncDir()
 	}
 	if err != nil { // S8
-		broken := fmt.Errorf("a write of %s failed after it may have been applied: %w; check the disk and start the arbiter again", key, err)
+		broken := fmt.Errorf("a write of %s failed after it may have been applied: %w; "+
+			"check the disk and start the arbiter again", key, err)
 		s.state.CompareAndSwap(nil, &broken)
 		return &applyError{broken}
 	}
@@ -189,7 +191,8 @@ func (s *store) close() {
 
 func encodeFile(key string, v value) []byte {
 	sum := sha256.Sum256(v.data)
-	b := fmt.Appendf(nil, "%s %s %d %s %s\n", fileMagic, v.tag, len(v.data), hex.EncodeToString(sum[:]), key)
+	b := fmt.Appendf(nil, "%s %s %d %s %s\n",
+		fileMagic, v.tag, len(v.data), hex.EncodeToString(sum[:]), key)
 	return append(b, v.data...)
 }
 
@@ -249,7 +252,8 @@ func lockDir(dir string) (*os.File, error) {
 		defer f.Close()
 		if errors.Is(err, syscall.EWOULDBLOCK) {
 			pid, _ := os.ReadFile(name) // for people only
-			return nil, fmt.Errorf("%w: process %s holds %s", ErrLocked, strings.TrimSpace(string(pid)), name)
+			return nil, fmt.Errorf("%w: process %s holds %s",
+				ErrLocked, strings.TrimSpace(string(pid)), name)
 		}
 		return nil, fmt.Errorf("lock %s: %w", name, err)
 	}

@@ -50,8 +50,7 @@ func (c *call) outcome(put, ifMatch bool, err error) outcome {
 	if c.resp != nil {
 		o.status = c.resp.StatusCode
 	}
-	var api smithy.APIError
-	if errors.As(err, &api) {
+	if api, ok := errors.AsType[smithy.APIError](err); ok {
 		o.code = api.ErrorCode()
 	}
 	return o
@@ -59,8 +58,8 @@ func (c *call) outcome(put, ifMatch bool, err error) outcome {
 
 var errSecondRequest = errors.New("a second request in one call was stopped")
 
-// httpClient sends what the SDK has signed, and keeps R1 and R4. It is no
-// http.Client: a transport follows no redirect.
+// httpClient sends what the SDK has signed, and keeps R1 and R4. It uses a transport instead of an
+// http.Client, because a transport follows no redirect.
 type httpClient struct{ transport *http.Transport }
 
 // newHTTPClient takes the certificates that the AWS chain names from its client.
@@ -77,7 +76,7 @@ func newHTTPClient(chain aws.HTTPClient) *httpClient {
 	t.Protocols.SetHTTP1(true)
 	t.MaxResponseHeaderBytes = 64 << 10
 	t.Proxy = func(r *http.Request) (*url.URL, error) {
-		if r.URL.Scheme != "https" { // there a proxy may cache or resend; for https it is a tunnel
+		if r.URL.Scheme != "https" { // without TLS a proxy may cache or resend; with TLS it only tunnels
 			return nil, nil
 		}
 		return http.ProxyFromEnvironment(r)
@@ -114,12 +113,13 @@ func (h *httpClient) Do(req *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-// signer signs each request anew (R9). The SDK's own keeps what it derived from a secret for a
-// day, and looks at the key's ID only: after a secret was replaced it goes on with the old one.
+// signer signs each request anew (R9). The SDK's signer caches what it derived from a secret for a
+// day, by the key's ID only, so it would go on using a secret that was replaced.
 type signer struct{}
 
 // SignHTTP implements awss3.HTTPSignerV4, with the options that the SDK has for S3.
-func (signer) SignHTTP(ctx context.Context, c aws.Credentials, r *http.Request, payloadHash, service, region string, at time.Time, optFns ...func(*v4.SignerOptions)) error {
+func (signer) SignHTTP(ctx context.Context, c aws.Credentials, r *http.Request,
+	payloadHash, service, region string, at time.Time, optFns ...func(*v4.SignerOptions)) error {
 	s := v4.NewSigner(func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true })
 	return s.SignHTTP(ctx, c, r, payloadHash, service, region, at, optFns...)
 }

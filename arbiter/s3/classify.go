@@ -24,20 +24,27 @@ type outcome struct {
 	err       error  // the SDK's or the transport's
 }
 
-// verdict is what it means; nil class: applied, or a value.
+// verdict is what an outcome means. A nil class means applied, or a value.
 type verdict struct {
 	class  error
 	absent bool
 	remedy string
 }
 
+func misconfigured(remedy string) verdict {
+	return verdict{class: arbiter.ErrMisconfigured, remedy: remedy}
+}
+
 const (
 	checkRegion = "check the region (region=…): a bucket is reached by its own region only"
 	checkClock  = "this machine's clock and the store's differ by too much: synchronise it"
 	checkSecret = "check the access key and its secret in the AWS chain"
-	checkRights = "the user needs s3:GetObject and s3:PutObject on the object, and s3:ListBucket on the bucket: without that S3 says so also where there is no object"
-	newToken    = "renew the credentials of the AWS chain"
-	checkBucket = "create the bucket, or check its name, the endpoint and path-style"
+	checkRights = "the user needs s3:GetObject and s3:PutObject on the object, " +
+		"and s3:ListBucket on the bucket: without that S3 says so also where there is no object"
+	newToken     = "renew the credentials of the AWS chain"
+	checkBucket  = "create the bucket, or check its name, the endpoint and path-style"
+	damaged      = "the bytes were damaged on the way"
+	noConditions = "this store does not know conditional PUTs; use another"
 )
 
 // codes are S3's codes that say more than the HTTP status.
@@ -54,12 +61,13 @@ var codes = map[string]verdict{
 	"InvalidToken":                       {class: arbiter.ErrForbidden, remedy: newToken},
 	"TokenRefreshRequired":               {class: arbiter.ErrForbidden, remedy: newToken},
 	"InvalidAccessKeyId":                 {class: arbiter.ErrForbidden, remedy: checkSecret},
-	"XAdminUserNotFound":                 {class: arbiter.ErrForbidden, remedy: checkSecret}, // versitygw, as 404
 	"SignatureDoesNotMatch":              {class: arbiter.ErrForbidden, remedy: checkSecret},
-	"BadDigest":                          {class: arbiter.ErrUnavailable, remedy: "the bytes were damaged on the way"},
-	"XAmzContentSHA256Mismatch":          {class: arbiter.ErrUnavailable, remedy: "the bytes were damaged on the way"},
-	"IncompleteBody":                     {class: arbiter.ErrUnavailable, remedy: "the bytes were damaged on the way"},
-	"NotImplemented":                     {class: arbiter.ErrMisconfigured, remedy: "this store does not know conditional PUTs; use another"},
+	"BadDigest":                          {class: arbiter.ErrUnavailable, remedy: damaged},
+	"XAmzContentSHA256Mismatch":          {class: arbiter.ErrUnavailable, remedy: damaged},
+	"IncompleteBody":                     {class: arbiter.ErrUnavailable, remedy: damaged},
+	"NotImplemented":                     {class: arbiter.ErrMisconfigured, remedy: noConditions},
+
+	"XAdminUserNotFound": {class: arbiter.ErrForbidden, remedy: checkSecret}, // versitygw, as 404
 }
 
 // classify is the table of the package documentation.
@@ -67,12 +75,14 @@ func classify(o outcome) verdict {
 	if o.status == 0 {
 		return transport(o)
 	}
-	inDoubt := verdict{class: arbiter.ErrUnavailable} // a read has no doubt: it may be made again
+	inDoubt := verdict{class: arbiter.ErrUnavailable} // a read can simply be repeated
 	if o.put {
 		inDoubt.class = arbiter.ErrUnknown
 	}
 	// A code counts only where S3 sends it: in an answer that refuses.
-	if v, ok := codes[o.code]; ok && (o.status >= 300 && o.status < 500 || o.code == "NotImplemented" && o.status == http.StatusNotImplemented) {
+	refuses := o.status >= 300 && o.status < 500 ||
+		o.code == "NotImplemented" && o.status == http.StatusNotImplemented
+	if v, ok := codes[o.code]; ok && refuses {
 		return v
 	}
 	switch o.status {
@@ -83,13 +93,13 @@ func classify(o outcome) verdict {
 	case http.StatusNotFound:
 		switch {
 		case o.code != "NoSuchKey":
-			return verdict{class: arbiter.ErrMisconfigured, remedy: "this is no answer of an S3 store; check the endpoint"}
+			return misconfigured("this is no answer of an S3 store; check the endpoint")
 		case !o.put:
 			return verdict{absent: true}
 		case o.ifMatch:
 			return verdict{class: arbiter.ErrConflict}
 		}
-		return verdict{class: arbiter.ErrMisconfigured, remedy: checkBucket}
+		return misconfigured(checkBucket)
 	case http.StatusConflict, http.StatusPreconditionFailed:
 		if o.put {
 			return verdict{class: arbiter.ErrConflict}
@@ -103,18 +113,18 @@ func classify(o outcome) verdict {
 	case http.StatusLocked, http.StatusTooManyRequests:
 		return verdict{class: arbiter.ErrUnavailable, remedy: "the store limits the rate of requests"}
 	case http.StatusNotImplemented, http.StatusHTTPVersionNotSupported:
-		return verdict{class: arbiter.ErrMisconfigured, remedy: "is this an S3 store?"}
+		return misconfigured("is this an S3 store?")
 	}
 	switch o.status / 100 {
 	case 2:
 		if o.put {
 			return inDoubt
 		}
-		return verdict{class: arbiter.ErrMisconfigured, remedy: "is this an S3 store?"}
+		return misconfigured("is this an S3 store?")
 	case 3:
-		return verdict{class: arbiter.ErrMisconfigured, remedy: "redirects are not followed; " + checkRegion}
+		return misconfigured("redirects are not followed; " + checkRegion)
 	case 4:
-		return verdict{class: arbiter.ErrMisconfigured, remedy: "check the endpoint and the bucket"}
+		return misconfigured("check the endpoint and the bucket")
 	}
 	return inDoubt
 }
@@ -128,21 +138,22 @@ func transport(o outcome) verdict {
 	case o.connected && o.put:
 		return verdict{class: arbiter.ErrUnknown}
 	case errors.As(o.err, &unverified), errors.As(o.err, &unknownCA):
-		return verdict{class: arbiter.ErrMisconfigured, remedy: "check the store's certificate, its dates and names, and AWS_CA_BUNDLE"}
+		return misconfigured("check the store's certificate, its dates and names, and AWS_CA_BUNDLE")
 	case errors.As(o.err, &record):
-		return verdict{class: arbiter.ErrMisconfigured, remedy: "the endpoint speaks no TLS; use endpoint=http://… if that is right"}
-	case o.requests == 0 && local(o.err):
-		return verdict{class: arbiter.ErrMisconfigured, remedy: "give the AWS chain credentials: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, AWS_PROFILE, a web identity, or an instance's role"}
+		return misconfigured("the endpoint speaks no TLS; use endpoint=http://… if that is right")
+	case o.requests == 0 && failedLocally(o.err):
+		return misconfigured("give the AWS chain credentials: AWS_ACCESS_KEY_ID and " +
+			"AWS_SECRET_ACCESS_KEY, AWS_PROFILE, a web identity, or an instance's role")
 	}
 	return verdict{class: arbiter.ErrUnavailable}
 }
 
-// local: the SDK failed before it sent anything, by itself. Where credentials
-// come over the network and that failed, it may end by itself; an instance's metadata service,
-// which is asked last, is also silent where there is none.
-func local(err error) bool {
-	var sent *smithyhttp.RequestSendError
-	if errors.As(err, &sent) {
+// failedLocally says whether the SDK failed for a reason on this machine before it sent anything. A
+// failure to fetch credentials over the network does not count, because it may end by itself. The
+// exception is the instance metadata service: it is asked last, and is also silent on a machine
+// that has none.
+func failedLocally(err error) bool {
+	if _, ok := errors.AsType[*smithyhttp.RequestSendError](err); ok {
 		return strings.Contains(err.Error(), "no EC2 IMDS role found")
 	}
 	return !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled)

@@ -2,6 +2,7 @@ package s3
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/md5"
 	"encoding/hex"
@@ -59,23 +60,21 @@ var _ arbiter.Register = (*Register)(nil)
 // New checks the configuration, reads the AWS chain's files, and sends nothing.
 // Its error is ErrMisconfigured.
 func New(cfg Config) (*Register, error) {
-	r := &Register{bucket: cfg.Bucket, key: cfg.Key, timeout: cfg.Timeout, shown: "s3://" + cfg.Bucket + "/" + cfg.Key}
+	r := &Register{bucket: cfg.Bucket, key: cfg.Key, timeout: cmp.Or(cfg.Timeout, DefaultTimeout),
+		shown: "s3://" + cfg.Bucket + "/" + cfg.Key}
 	fail := func(format string, args ...any) (*Register, error) {
-		return nil, fmt.Errorf("the arbiter %s: %w: %w", r.shown, arbiter.ErrMisconfigured, fmt.Errorf(format, args...))
+		return nil, fmt.Errorf("the arbiter %s: %w: %w",
+			r.shown, arbiter.ErrMisconfigured, fmt.Errorf(format, args...))
 	}
 	if err := cfg.check(); err != nil {
 		return fail("%w", err)
 	}
-	if r.timeout == 0 {
-		r.timeout = DefaultTimeout
-	}
 	chain, err := config.LoadDefaultConfig(context.Background())
 	if err != nil {
-		return fail("the AWS configuration: %w; check AWS_PROFILE, AWS_CONFIG_FILE and what they name", err)
+		return fail("the AWS configuration: %w; check AWS_PROFILE, AWS_CONFIG_FILE and what they name",
+			err)
 	}
-	if cfg.Region == "" {
-		cfg.Region = chain.Region
-	}
+	cfg.Region = cmp.Or(cfg.Region, chain.Region)
 	if cfg.Region == "" && (cfg.Endpoint != "" || chain.BaseEndpoint != nil) {
 		cfg.Region = "us-east-1" // what such stores call themselves
 	}
@@ -91,10 +90,11 @@ func New(cfg Config) (*Register, error) {
 			o.Credentials = cfg.credentials
 		}
 		o.HTTPClient, o.HTTPSignerV4 = newHTTPClient(chain.HTTPClient), signer{}
-		o.Retryer, o.RetryMaxAttempts = aws.NopRetryer{}, 0                              // R1
-		o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired        // R6
-		o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired        // else it logs
-		o.Logger, o.ClientLogMode, o.ContinueHeaderThresholdBytes = logging.Nop{}, 0, -1 // no Expect: two answers are harder to read than one
+		o.Retryer, o.RetryMaxAttempts = aws.NopRetryer{}, 0                       // R1
+		o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired // R6
+		o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired // else it logs
+		o.Logger, o.ClientLogMode = logging.Nop{}, 0
+		o.ContinueHeaderThresholdBytes = -1 // no Expect, because two answers are harder to read than one
 	})
 	return r, nil
 }
@@ -103,13 +103,15 @@ func (cfg Config) check() error {
 	switch {
 	case cfg.Bucket == "":
 		return errors.New("it names no bucket; use s3://BUCKET/KEY")
-	case strings.Trim(cfg.Bucket, "abcdefghijklmnopqrstuvwxyz0123456789.-") != "" || len(cfg.Bucket) < 3 || len(cfg.Bucket) > 63:
+	case strings.Trim(cfg.Bucket, "abcdefghijklmnopqrstuvwxyz0123456789.-") != "" ||
+		len(cfg.Bucket) < 3 || len(cfg.Bucket) > 63:
 		return errors.New("this is no bucket's name: 3 to 63 lower-case letters, digits, '.' and '-'")
 	case strings.HasSuffix(cfg.Bucket, "--x-s3"):
 		return errors.New("directory buckets are not supported; use a general purpose bucket")
 	case cfg.Key == "":
 		return errors.New("it names no key; use one for each pair, for example my-pair")
-	case len(cfg.Key) > 900 || !utf8.ValidString(cfg.Key) || strings.ContainsFunc(cfg.Key, func(c rune) bool { return c < ' ' || c == 0x7f }):
+	case len(cfg.Key) > 900 || !utf8.ValidString(cfg.Key) ||
+		strings.ContainsFunc(cfg.Key, func(c rune) bool { return c < ' ' || c == 0x7f }):
 		return errors.New("the key must be at most 900 bytes of UTF-8 without control characters")
 	case cfg.Timeout < 0:
 		return fmt.Errorf("the timeout %v is negative", cfg.Timeout)
@@ -127,7 +129,8 @@ func (cfg Config) check() error {
 	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "":
 		return errors.New("the endpoint must be http://HOST[:PORT] or https://HOST[:PORT]")
 	case u.User != nil:
-		return errors.New("the endpoint holds a user; credentials come from the AWS chain: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE")
+		return errors.New("the endpoint holds a user; credentials come from the AWS chain: " +
+			"set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE")
 	case u.RawQuery != "" || u.Fragment != "":
 		return errors.New("the endpoint has a query or a fragment")
 	}
@@ -150,24 +153,25 @@ func (r *Register) Read(ctx context.Context) ([]byte, arbiter.Version, error) {
 		if value == nil {
 			return nil, arbiter.Absent, nil
 		}
-		// R8: the same pair twice, with the tag read after the value was seen, is no torn one.
+		// R8: the same pair twice is not torn, because the tag was read again after the value was seen.
 		pair := tag + " " + string(value)
-		if belongs(tag, value) || pair == last {
+		if tagMatches(tag, value) || pair == last {
 			return value, arbiter.At(tag), nil
 		}
 		last = pair
 	}
-	return nil, arbiter.Absent, fmt.Errorf("read %s: %w: the value is overwritten all the time, and comes with the ETag of another one", r.shown, arbiter.ErrUnavailable)
+	return nil, arbiter.Absent, fmt.Errorf("read %s: %w: the value is overwritten all the time, "+
+		"and comes with the ETag of another one", r.shown, arbiter.ErrUnavailable)
 }
 
-// maxReads is how often Read asks while each value comes with another one's ETag.
+// maxReads is how often Read asks while the ETag does not match the value.
 const maxReads = 4
 
-// belongs is false if the tag looks like the MD5 of the content and is not.
-func belongs(tag string, value []byte) bool {
+// tagMatches is false if the tag looks like the MD5 of the content and is not.
+func tagMatches(tag string, value []byte) bool {
 	sum, err := hex.DecodeString(strings.Trim(tag, `"`))
 	if err != nil || len(sum) != md5.Size {
-		return true // it tells nothing
+		return true // not an MD5, so it cannot be checked
 	}
 	return md5.Sum(value) == [md5.Size]byte(sum)
 }
@@ -186,10 +190,11 @@ func (r *Register) get(ctx context.Context) (value []byte, tag string, err error
 	v := classify(c.outcome(false, false, err))
 	switch {
 	case (v.class == nil || v.absent) && header.Get("Age") != "":
-		return fail(arbiter.ErrMisconfigured, "a cache answered (Age: %s); the store must be reached directly", header.Get("Age"))
+		return fail(arbiter.ErrMisconfigured,
+			"a cache answered (Age: %s); the store must be reached directly", header.Get("Age"))
 	case v.absent:
 		return nil, "", nil
-	case v.class == nil && err != nil: // 200, and then no S3
+	case v.class == nil && err != nil: // 200, but the SDK could not read the answer
 		return fail(arbiter.ErrUnavailable, "%w", describe(ctx, c, v, err))
 	case v.class != nil:
 		return fail(v.class, "%w", describe(ctx, c, v, err))
@@ -202,7 +207,8 @@ func (r *Register) get(ctx context.Context) (value []byte, tag string, err error
 		return fail(arbiter.ErrUnavailable, "the reply broke off after %d bytes: %w", len(value), err)
 	}
 	if len(value) > MaxValue {
-		return fail(arbiter.ErrMisconfigured, "the value has more than %d bytes; it is no record", MaxValue)
+		return fail(arbiter.ErrMisconfigured, "the value has more than %d bytes; it is no record",
+			MaxValue)
 	}
 	return value, header.Get("ETag"), nil
 }
@@ -213,7 +219,8 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 		return fmt.Errorf("swap %s: %w: %w", r.shown, class, fmt.Errorf(format, args...))
 	}
 	if len(next) > MaxValue {
-		return fail(arbiter.ErrMisconfigured, "the new value has %d bytes, at most %d", len(next), MaxValue)
+		return fail(arbiter.ErrMisconfigured, "the new value has %d bytes, at most %d",
+			len(next), MaxValue)
 	}
 	in := &awss3.PutObjectInput{
 		Bucket: &r.bucket, Key: &r.key, Body: bytes.NewReader(next),
@@ -221,7 +228,8 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 	}
 	if prev.Exists() {
 		if err := arbiter.StrongETag(prev.Tag()); err != nil { // R2
-			return fail(arbiter.ErrConflict, "version %.80q is not one that this store gave: %w", prev.Tag(), err)
+			return fail(arbiter.ErrConflict, "version %.80q is not one that this store gave: %w",
+				prev.Tag(), err)
 		}
 		in.IfMatch = aws.String(prev.Tag())
 	} else {
@@ -257,7 +265,6 @@ func trustworthy(c *call) error {
 func describe(ctx context.Context, c *call, v verdict, err error) error {
 	o := c.outcome(false, false, err)
 	var text string
-	var api smithy.APIError
 	switch {
 	case o.status == 0 && o.connected:
 		text = "no answer"
@@ -265,7 +272,7 @@ func describe(ctx context.Context, c *call, v verdict, err error) error {
 		text = "nothing was sent"
 	default:
 		text = fmt.Sprintf("the store answered %d %s", o.status, http.StatusText(o.status))
-		if errors.As(err, &api) && api.ErrorCode() != "" {
+		if api, ok := errors.AsType[smithy.APIError](err); ok && api.ErrorCode() != "" {
 			text += fmt.Sprintf(" (%s: %.200q)", api.ErrorCode(), api.ErrorMessage())
 			err = nil
 		}
@@ -273,13 +280,8 @@ func describe(ctx context.Context, c *call, v verdict, err error) error {
 	if region := c.header().Get("X-Amz-Bucket-Region"); region != "" && o.status >= 300 {
 		text += ", the bucket is in " + region
 	}
-	var id interface{ ServiceRequestID() string }
-	var re *awshttp.ResponseError
-	if errors.As(o.err, &re) {
-		id = re
-	}
-	if id != nil && id.ServiceRequestID() != "" {
-		text += ", request " + id.ServiceRequestID()
+	if re, ok := errors.AsType[*awshttp.ResponseError](o.err); ok && re.ServiceRequestID() != "" {
+		text += ", request " + re.ServiceRequestID()
 	}
 	if v.remedy != "" {
 		text += "; " + v.remedy

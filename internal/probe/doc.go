@@ -9,16 +9,18 @@
 // Then a storm: all clients read and swap as fast as they can, and no two swaps from one version
 // may be acknowledged.
 //
-// Measured on lighttpd, which checks and writes in two steps when it has several processes: ten
-// races alone missed it in 30 of 40 probes with two processes and in 20 with four; with the 100
-// swaps of its storm in 7 and in 1. More rounds make a longer storm.
+// Measured on lighttpd, which checks and writes in two steps when it has several processes. Ten
+// races alone missed that fault in 30 of 40 probes with two processes, and in 20 with four. With
+// the 100 swaps of the storm, 7 probes and 1 probe missed it. More rounds make a longer storm.
 //
 // # Outcomes
 //
 //	Report.Problem == nil, err == nil   nothing speaks against the store
 //	Report.Problem != nil, err == nil   the store did what it must not do: do not use it
-//	err != nil                          it could not be tried; err keeps its class (arbiter.Class), or is
-//	                                    ErrBusy (somebody else writes the scratch register) or errInconclusive
+//	err != nil                          it could not be tried
+//
+// err keeps its class (arbiter.Class), or is ErrBusy (somebody else writes the scratch register) or
+// errInconclusive.
 //
 // # Invariants
 //

@@ -2,6 +2,7 @@ package probe
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,10 +19,10 @@ type Config struct {
 	// process would have. Called Clients+1 times; what it returns is closed if it is an io.Closer.
 	Open func() (arbiter.Register, error)
 
-	Clients int           // that race; 8
-	Rounds  int           // races with a winner; 10
-	Storm   int           // swaps to be applied in the storm after them, if 2 s suffice; ten for each round
-	Timeout time.Duration // of a call; 10 s
+	Clients int           // that race; default 8
+	Rounds  int           // races with a winner; default 10
+	Storm   int           // swaps to apply in the storm, if 2 s suffice; default 10 for each round
+	Timeout time.Duration // of a call; default 10 s
 	// ClaimAfter is the agents' setting. A p99 above a tenth of it is a warning. Zero: none.
 	ClaimAfter time.Duration
 	// RunID tells this probe's values from another one's: a fresh nonce.
@@ -72,12 +73,12 @@ type prober struct {
 	clients  []arbiter.Register // the last one watches
 	turn     int
 	now      []byte   // what the register must hold
-	older    int      // turns up to this one were written before it
+	older    int      // turns up to this number are older than the value in now
 	late     [][]byte // of races without a winner: swaps from this version that may still be applied
 	won      int
 	repeated int
 	stormed  int  // swaps applied in the storm
-	storming bool // what calls take in it is not sampled
+	storming bool // the storm is on, so latencies are not sampled
 
 	reads, swaps samples
 }
@@ -100,7 +101,8 @@ func (p *prober) warnings(rep Report) []string {
 			Latency
 		}{{"read", rep.Read}, {"swap", rep.Swap}} {
 			if l.P99 > limit {
-				ws = append(ws, fmt.Sprintf("the p99 of a %s, %v, is above a tenth of claim-after (%v): a failover waits for it; raise --claim-after or use a nearer store",
+				ws = append(ws, fmt.Sprintf("the p99 of a %s, %v, is above a tenth of claim-after (%v): "+
+					"a failover waits for it; raise --claim-after or use a nearer store",
 					l.name, l.P99.Round(time.Millisecond), p.cfg.ClaimAfter))
 			}
 		}
@@ -110,6 +112,10 @@ func (p *prober) warnings(rep Report) []string {
 
 func problem(f Fault, format string, args ...any) *Problem {
 	return &Problem{Fault: f, What: fmt.Sprintf(format, args...), Remedy: remedies[f]}
+}
+
+func indexOf(values [][]byte, b []byte) int {
+	return slices.IndexFunc(values, func(v []byte) bool { return bytes.Equal(v, b) })
 }
 
 func (p *prober) next(writer int) []byte {
@@ -128,7 +134,8 @@ func (p *prober) read(ctx context.Context, r arbiter.Register) ([]byte, arbiter.
 	return b, v, err
 }
 
-func (p *prober) swap(ctx context.Context, r arbiter.Register, prev arbiter.Version, next []byte) error {
+func (p *prober) swap(ctx context.Context, r arbiter.Register, prev arbiter.Version,
+	next []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.Timeout)
 	defer cancel()
 	at := time.Now()
@@ -148,7 +155,7 @@ func (p *prober) run(ctx context.Context) (*Problem, error) {
 	for !v.Exists() {
 		bad, err := p.race(ctx, arbiter.Absent)
 		if bad != nil {
-			return p.plainer(ctx, bad), nil
+			return p.rootCause(ctx, bad), nil
 		}
 		if err != nil {
 			return nil, err
@@ -165,10 +172,10 @@ func (p *prober) run(ctx context.Context) (*Problem, error) {
 		if err != nil {
 			return nil, err
 		}
-		if slices.ContainsFunc(p.late, func(l []byte) bool { return bytes.Equal(l, b) }) {
+		if indexOf(p.late, b) >= 0 {
 			p.now, p.late = b, nil
 		}
-		if bad, err := p.holds(b, v); bad != nil || err != nil {
+		if bad, err := p.judgeRead(b, v); bad != nil || err != nil {
 			return bad, err
 		}
 		if bad, err := p.race(ctx, v); bad != nil || err != nil {
@@ -178,9 +185,9 @@ func (p *prober) run(ctx context.Context) (*Problem, error) {
 	return p.storm(ctx)
 }
 
-// plainer looks for the reason of what the first race showed: a store that ignores
-// conditions lets all clients win, and is told apart by checking one after the other.
-func (p *prober) plainer(ctx context.Context, bad *Problem) *Problem {
+// rootCause looks for the cause of a problem in the first race. A store that ignores conditions
+// lets all clients win, too; the sequential checks recognise such a store.
+func (p *prober) rootCause(ctx context.Context, bad *Problem) *Problem {
 	p.now = nil
 	again, err := p.conditions(ctx)
 	if err == nil && again != nil && (again.Fault == IgnoresVersion || again.Fault == IgnoresAbsence) {
@@ -189,8 +196,8 @@ func (p *prober) plainer(ctx context.Context, bad *Problem) *Problem {
 	return bad
 }
 
-// holds judges what a read showed against what the register must hold.
-func (p *prober) holds(b []byte, v arbiter.Version) (*Problem, error) {
+// judgeRead judges what a read showed against what the register must hold.
+func (p *prober) judgeRead(b []byte, v arbiter.Version) (*Problem, error) {
 	if bytes.Equal(b, p.now) && v.Exists() {
 		return nil, nil
 	}
@@ -198,15 +205,19 @@ func (p *prober) holds(b []byte, v arbiter.Version) (*Problem, error) {
 	got, whole := decode(b)
 	switch {
 	case !v.Exists():
-		return problem(Vanishes, "a read found no value, although the write of one had been acknowledged"), nil
+		return problem(Vanishes,
+			"a read found no value, although the write of one had been acknowledged"), nil
 	case whole && got.Run != p.cfg.RunID:
 		return nil, ErrBusy
 	case !whole:
-		return problem(OtherBytes, "%d bytes were written and acknowledged, a read gave %d others", len(p.now), len(b)), nil
+		return problem(OtherBytes, "%d bytes were written and acknowledged, a read gave %d others",
+			len(p.now), len(b)), nil
 	case got.Turn <= p.older:
-		return problem(StaleRead, "a client read value %d after another one had been told that value %d is written", got.Turn, want.Turn), nil
+		return problem(StaleRead, "a client read value %d "+
+			"after another one had been told that value %d is written", got.Turn, want.Turn), nil
 	}
-	return problem(LosesWin, "value %d was acknowledged, value %d, which was refused or older, is what a read gives", want.Turn, got.Turn), nil
+	return problem(LosesWin, "value %d was acknowledged, value %d, which was refused or older, "+
+		"is what a read gives", want.Turn, got.Turn), nil
 }
 
 // write swaps from v by client k until the outcome is known, and says whether it was applied.
@@ -222,7 +233,7 @@ func (p *prober) write(ctx context.Context, k int, v arbiter.Version) (applied b
 			p.now, p.older = next, older
 			return true, nil
 		case arbiter.ErrConflict, arbiter.ErrUnknown:
-			// One of the earlier ones may have been applied late.
+			// An earlier attempt may have been applied late.
 			if len(tried) == 1 && arbiter.Class(err) == arbiter.ErrConflict {
 				return false, nil
 			}
@@ -230,11 +241,9 @@ func (p *prober) write(ctx context.Context, k int, v arbiter.Version) (applied b
 			if rerr != nil {
 				return false, rerr
 			}
-			for _, t := range tried {
-				if bytes.Equal(b, t) {
-					p.now, p.older = t, older
-					return true, nil
-				}
+			if i := indexOf(tried, b); i >= 0 {
+				p.now, p.older = tried[i], older
+				return true, nil
 			}
 			if arbiter.Class(err) == arbiter.ErrConflict {
 				return false, nil
@@ -246,7 +255,8 @@ func (p *prober) write(ctx context.Context, k int, v arbiter.Version) (applied b
 			return false, ctx.Err()
 		}
 	}
-	return false, fmt.Errorf("%w: %d swaps in a row without a known outcome", errInconclusive, maxRepeats)
+	return false, fmt.Errorf("%w: %d swaps in a row without a known outcome",
+		errInconclusive, maxRepeats)
 }
 
 // conditions are the sequential checks, by clients that take turns.
@@ -256,17 +266,14 @@ func (p *prober) conditions(ctx context.Context) (*Problem, error) {
 		return nil, err
 	}
 	if p.now != nil { // created by this probe
-		if bad, err := p.holds(b, old); bad != nil || err != nil {
+		if bad, err := p.judgeRead(b, old); bad != nil || err != nil {
 			return bad, err
 		}
 	}
 	if ok, err := p.write(ctx, 0, old); err != nil || !ok {
-		if err == nil {
-			err = ErrBusy
-		}
-		return nil, err
+		return nil, cmp.Or(err, ErrBusy)
 	}
-	if bad, err := p.everybody(ctx); bad != nil || err != nil {
+	if bad, err := p.readByAll(ctx); bad != nil || err != nil {
 		return bad, err
 	}
 	// From a version that is gone, and from none: both must be refused.
@@ -285,31 +292,29 @@ func (p *prober) conditions(ctx context.Context) (*Problem, error) {
 			return problem(c.fault, "%s", c.what), nil
 		}
 		p.now = keep
-		if bad, err := p.everybody(ctx); bad != nil || err != nil {
+		if bad, err := p.readByAll(ctx); bad != nil || err != nil {
 			return bad, err
 		}
 	}
 	return nil, nil
 }
 
-// everybody reads by every client, at the same time.
-func (p *prober) everybody(ctx context.Context) (*Problem, error) {
+// readByAll lets all clients read at the same time, and judges what each of them sees.
+func (p *prober) readByAll(ctx context.Context) (*Problem, error) {
 	bad, errs := make([]*Problem, len(p.clients)), make([]error, len(p.clients))
 	var g sync.WaitGroup
 	for i, c := range p.clients {
 		g.Go(func() {
 			b, v, err := p.read(ctx, c)
 			if err == nil {
-				bad[i], err = p.holds(b, v)
+				bad[i], err = p.judgeRead(b, v)
 			}
 			errs[i] = err
 		})
 	}
 	g.Wait()
-	for _, b := range bad {
-		if b != nil {
-			return b, nil
-		}
+	if first := cmp.Or(bad...); first != nil {
+		return first, nil
 	}
 	return nil, errors.Join(errs...)
 }
@@ -348,8 +353,9 @@ func (p *prober) race(ctx context.Context, from arbiter.Version) (*Problem, erro
 	return p.settle(ctx, before, older, values, errs)
 }
 
-// watch reads during a race: the value before it, or one of the race's, whole.
-func (p *prober) watch(ctx context.Context, before []byte, values [][]byte, stop <-chan struct{}) *Problem {
+// watch reads during a race. Each read must give the earlier value or a whole value of the race.
+func (p *prober) watch(ctx context.Context, before []byte, values [][]byte,
+	stop <-chan struct{}) *Problem {
 	for {
 		select {
 		case <-stop:
@@ -366,18 +372,16 @@ func (p *prober) watch(ctx context.Context, before []byte, values [][]byte, stop
 			}
 			continue
 		}
-		ok := bytes.Equal(b, before)
-		for _, w := range values {
-			ok = ok || bytes.Equal(b, w)
-		}
+		ok := bytes.Equal(b, before) || indexOf(values, b) >= 0
 		if got, whole := decode(b); !ok && !(whole && got.Run != p.cfg.RunID) && before != nil {
 			return problem(TornRead, "a read during a write gave %d bytes that nobody wrote", len(b))
 		}
 	}
 }
 
-// settle finds out who won a race, and whether that is the whole truth.
-func (p *prober) settle(ctx context.Context, before []byte, older int, values [][]byte, errs []error) (*Problem, error) {
+// settle finds out who won a race, and whether the register's value agrees with the answers.
+func (p *prober) settle(ctx context.Context, before []byte, older int, values [][]byte,
+	errs []error) (*Problem, error) {
 	var winners, unknown []int
 	for i, err := range errs {
 		switch arbiter.Class(err) {
@@ -391,36 +395,34 @@ func (p *prober) settle(ctx context.Context, before []byte, older int, values []
 		}
 	}
 	if len(winners) > 1 {
-		return problem(TwoWinners, "of %d swaps from one version, made at the same time, %d were told that they won", p.cfg.Clients, len(winners)), nil
+		return problem(TwoWinners, "of %d swaps from one version, made at the same time, "+
+			"%d were told that they won", p.cfg.Clients, len(winners)), nil
 	}
 	b, v, err := p.read(ctx, p.clients[0])
 	if err != nil {
 		return nil, err
 	}
-	at := -1
-	for i := range values {
-		if bytes.Equal(b, values[i]) {
-			at = i
-		}
-	}
+	at := indexOf(values, b)
 	isUnknown := func(i int) bool { return slices.Contains(unknown, i) }
 	switch {
 	case len(winners) == 1 && at >= 0 && at != winners[0] && isUnknown(at):
-		return problem(TwoWinners, "one of %d swaps from one version was told that it won, another one was applied after it", p.cfg.Clients), nil
+		return problem(TwoWinners, "one of %d swaps from one version was told that it won, "+
+			"another one was applied after it", p.cfg.Clients), nil
 	case len(winners) == 1:
 		p.now, p.older, p.late = values[winners[0]], older, nil
-		if bad, err := p.holds(b, v); bad != nil || err != nil {
+		if bad, err := p.judgeRead(b, v); bad != nil || err != nil {
 			return bad, err
 		}
 		p.won++
-		return p.everybody(ctx)
+		return p.readByAll(ctx)
 	case at >= 0 && !isUnknown(at):
-		return problem(DeniesWin, "a swap was answered with \"changed\", and is what the register holds"), nil
+		return problem(DeniesWin,
+			"a swap was answered with \"changed\", and is what the register holds"), nil
 	case at >= 0:
 		p.now, p.older, unknown = values[at], older, nil
 	case before != nil:
 		p.now = before
-		if bad, err := p.holds(b, v); bad != nil || err != nil {
+		if bad, err := p.judgeRead(b, v); bad != nil || err != nil {
 			return bad, err
 		}
 	case v.Exists(): // created by somebody else meanwhile
@@ -432,7 +434,8 @@ func (p *prober) settle(ctx context.Context, before []byte, older int, values []
 	}
 	p.repeated++
 	if p.repeated > maxRepeats {
-		return nil, fmt.Errorf("%w: %d races had no winner: %w", errInconclusive, p.repeated, errors.Join(errs...))
+		return nil, fmt.Errorf("%w: %d races had no winner: %w",
+			errInconclusive, p.repeated, errors.Join(errs...))
 	}
 	return nil, ctx.Err()
 }

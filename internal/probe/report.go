@@ -9,7 +9,7 @@ import (
 )
 
 var (
-	// ErrBusy: the scratch register changed under the probe, by another one. Nothing is known.
+	// ErrBusy: another probe changed the scratch register meanwhile. Nothing is known.
 	ErrBusy = errors.New("somebody else writes the scratch register")
 	// errInconclusive: too many rounds had no winner, or too many outcomes stayed unknown.
 	errInconclusive = errors.New("the store could not be tried")
@@ -18,29 +18,38 @@ var (
 // Fault names what a store did.
 type Fault string
 
-// The faults, each with the sentence that says what to do.
+// The faults. remedies says what to do about each.
 const (
 	IgnoresAbsence Fault = "ignores-absence" // a create overwrote a value
 	IgnoresVersion Fault = "ignores-version" // a swap from an old version was taken
-	TwoWinners     Fault = "two-winners"     // of many swaps from one version more than one was applied
+	TwoWinners     Fault = "two-winners"     // several swaps from one version were applied
 	DeniesWin      Fault = "denies-win"      // "changed" was the answer to a swap that was applied
 	LosesWin       Fault = "loses-win"       // an acknowledged swap is gone
 	OtherBytes     Fault = "other-bytes"     // what is stored is not what was sent
 	TornRead       Fault = "torn-read"       // a value that is neither the old nor a new one
-	StaleRead      Fault = "stale-read"      // a client is shown less than another one was acknowledged
+	StaleRead      Fault = "stale-read"      // a read misses another client's acknowledged swap
 	Vanishes       Fault = "vanishes"        // the value was there and a read says that there is none
 )
 
 var remedies = map[Fault]string{
-	IgnoresAbsence: "the store, or a proxy before it, ignores If-None-Match or its like: use a version or a store that honours conditional writes",
-	IgnoresVersion: "the store, or a proxy before it, ignores If-Match or its like: use a version or a store that honours conditional writes",
-	TwoWinners:     "the store checks the condition and writes in two steps: use one with an atomic compare-and-swap",
-	DeniesWin:      "something between here and the store repeats requests: turn off retries in proxies and gateways, or use another store",
-	LosesWin:       "the store drops acknowledged writes, or answers before they are in force: use one that does not",
-	OtherBytes:     "something on the way rewrites the body (compression, chunk signatures, a transforming proxy): turn that off, or use another store",
-	TornRead:       "the store shows values that are being written: use one that replaces them atomically",
-	StaleRead:      "reads come from a cache or a replica: point the URL at the store itself, or use one with strongly consistent reads",
-	Vanishes:       "the store shows no value while one is replaced, or has replicas that lag: use one that replaces atomically and reads consistently",
+	IgnoresAbsence: "the store, or a proxy before it, ignores If-None-Match or its like: " +
+		"use a version or a store that honours conditional writes",
+	IgnoresVersion: "the store, or a proxy before it, ignores If-Match or its like: " +
+		"use a version or a store that honours conditional writes",
+	TwoWinners: "the store checks the condition and writes in two steps: " +
+		"use one with an atomic compare-and-swap",
+	DeniesWin: "something between here and the store repeats requests: " +
+		"turn off retries in proxies and gateways, or use another store",
+	LosesWin: "the store drops acknowledged writes, or answers before they are in force: " +
+		"use one that does not",
+	OtherBytes: "something on the way rewrites the body (compression, chunk signatures, " +
+		"a transforming proxy): turn that off, or use another store",
+	TornRead: "the store shows values that are being written: " +
+		"use one that replaces them atomically",
+	StaleRead: "reads come from a cache or a replica: " +
+		"point the URL at the store itself, or use one with strongly consistent reads",
+	Vanishes: "the store shows no value while one is replaced, or has replicas that lag: " +
+		"use one that replaces atomically and reads consistently",
 }
 
 // Problem is what a store did that it must not do.
@@ -66,7 +75,7 @@ type Report struct {
 	Warnings []string      `json:"warnings"`
 	Rounds   int           `json:"rounds"`   // races with one winner
 	Repeated int           `json:"repeated"` // races without one
-	Storm    int           `json:"storm"`    // swaps applied in the storm, whose latency is not measured
+	Storm    int           `json:"storm"`    // swaps applied in the storm; they are not timed
 	Clients  int           `json:"clients"`
 	Read     Latency       `json:"read"`
 	Swap     Latency       `json:"swap"`

@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -18,7 +19,7 @@ const stormTime = 2 * time.Second
 type storm struct {
 	*prober
 	mu       sync.Mutex
-	applied  map[arbiter.Version]time.Time // from here a swap was acknowledged, and when
+	applied  map[arbiter.Version]time.Time // when a swap from this version was acknowledged
 	refused  map[string]bool               // values of swaps that were answered "changed"
 	failures int                           // calls without an answer since the last swap that had one
 	bad      *Problem
@@ -30,11 +31,12 @@ func (p *prober) storm(ctx context.Context) (*Problem, error) {
 	until, cancel := context.WithTimeout(ctx, max(stormTime, stormTime/10*time.Duration(p.cfg.Rounds)))
 	defer cancel()
 	p.storming = true
-	s := &storm{prober: p, applied: map[arbiter.Version]time.Time{}, refused: map[string]bool{}, stop: cancel}
+	s := &storm{prober: p, stop: cancel,
+		applied: map[arbiter.Version]time.Time{}, refused: map[string]bool{}}
 	var g sync.WaitGroup
 	for i := range p.cfg.Clients {
 		g.Go(func() {
-			// A call that has begun ends by itself: its outcome is wanted.
+			// Calls get ctx, not until, because the outcome of a call that has begun is needed.
 			for until.Err() == nil {
 				s.once(ctx, i)
 			}
@@ -43,7 +45,7 @@ func (p *prober) storm(ctx context.Context) (*Problem, error) {
 	g.Wait()
 	p.stormed = len(s.applied)
 	if s.bad == nil && s.err == nil {
-		_, _, s.bad, s.err = s.read(ctx, p.cfg.Clients)
+		_, s.bad, s.err = s.read(ctx, p.cfg.Clients)
 	}
 	if s.bad != nil {
 		return s.bad, nil
@@ -53,7 +55,7 @@ func (p *prober) storm(ctx context.Context) (*Problem, error) {
 
 // once is one read and one swap by client i.
 func (s *storm) once(ctx context.Context, i int) {
-	_, v, bad, err := s.read(ctx, i)
+	v, bad, err := s.read(ctx, i)
 	if bad != nil || err != nil {
 		s.end(bad, err)
 		return
@@ -68,7 +70,8 @@ func (s *storm) once(ctx context.Context, i int) {
 	case c == nil:
 		s.failures = 0
 		if _, twice := s.applied[v]; twice {
-			s.endLocked(problem(TwoWinners, "of %d clients that swap as fast as they can, two were told that they won from one version", s.cfg.Clients), nil)
+			s.endLocked(problem(TwoWinners, "of %d clients that swap as fast as they can, "+
+				"two were told that they won from one version", s.cfg.Clients), nil)
 		}
 		s.applied[v] = time.Now()
 		if len(s.applied) >= s.cfg.Storm {
@@ -83,11 +86,11 @@ func (s *storm) once(ctx context.Context, i int) {
 }
 
 // read reads by client i and judges what it shows.
-func (s *storm) read(ctx context.Context, i int) ([]byte, arbiter.Version, *Problem, error) {
+func (s *storm) read(ctx context.Context, i int) (arbiter.Version, *Problem, error) {
 	at := time.Now()
 	b, v, err := s.prober.read(ctx, s.clients[i])
 	if err != nil {
-		return nil, v, nil, err
+		return v, nil, err
 	}
 	got, whole := decode(b)
 	s.mu.Lock()
@@ -95,20 +98,22 @@ func (s *storm) read(ctx context.Context, i int) ([]byte, arbiter.Version, *Prob
 	replaced, known := s.applied[v]
 	switch {
 	case !v.Exists():
-		return nil, v, problem(Vanishes, "a read found no value while one was being replaced"), nil
+		return v, problem(Vanishes, "a read found no value while one was being replaced"), nil
 	case !whole:
-		return nil, v, problem(TornRead, "a read during a write gave %d bytes that nobody wrote", len(b)), nil
+		return v, problem(TornRead, "a read during a write gave %d bytes that nobody wrote", len(b)), nil
 	case got.Run != s.cfg.RunID:
-		return nil, v, nil, ErrBusy
+		return v, nil, ErrBusy
 	case s.refused[string(b)]:
-		return nil, v, problem(DeniesWin, "a swap was answered with \"changed\", and is what a read gave later"), nil
+		return v, problem(DeniesWin,
+			"a swap was answered with \"changed\", and is what a read gave later"), nil
 	case known && replaced.Before(at):
-		return nil, v, problem(StaleRead, "a read gave value %d after a client had been told that it is replaced", got.Turn), nil
+		return v, problem(StaleRead,
+			"a read gave value %d after a client had been told that it is replaced", got.Turn), nil
 	}
-	return b, v, nil, nil
+	return v, nil, nil
 }
 
-// end ends the storm, unless err is one that passes.
+// end ends the storm. An unknown or unavailable err ends it only after maxRepeats in a row.
 func (s *storm) end(bad *Problem, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -116,17 +121,13 @@ func (s *storm) end(bad *Problem, err error) {
 }
 
 func (s *storm) endLocked(bad *Problem, err error) {
-	if c := arbiter.Class(err); bad == nil && (c == arbiter.ErrUnknown || c == arbiter.ErrUnavailable) {
+	c := arbiter.Class(err)
+	if bad == nil && (c == arbiter.ErrUnknown || c == arbiter.ErrUnavailable) {
 		if s.failures++; s.failures <= maxRepeats {
 			return
 		}
 		err = fmt.Errorf("%w: %d calls in a row had no answer: %w", errInconclusive, s.failures, err)
 	}
-	if s.bad == nil {
-		s.bad = bad
-	}
-	if s.err == nil {
-		s.err = err
-	}
+	s.bad, s.err = cmp.Or(s.bad, bad), cmp.Or(s.err, err)
 	s.stop()
 }

@@ -25,6 +25,10 @@ func (v value) encode() []byte {
 	v.Format = format
 	v.Pad = strings.Repeat("0123456789abcdef", 8+(v.Turn*7+v.Writer*3)%41)
 	v.Sum = v.sum()
+	return v.marshal()
+}
+
+func (v value) marshal() []byte {
 	b, err := json.Marshal(v)
 	if err != nil {
 		panic("probe: " + err.Error()) // a struct of strings and ints
@@ -34,15 +38,11 @@ func (v value) encode() []byte {
 
 func (v value) sum() string {
 	v.Sum = ""
-	b, err := json.Marshal(v)
-	if err != nil {
-		panic("probe: " + err.Error())
-	}
-	h := sha256.Sum256(b)
+	h := sha256.Sum256(v.marshal())
 	return hex.EncodeToString(h[:8])
 }
 
-// decode reads a value; false if it is not one, or not a whole one.
+// decode reads a value. It returns false if b is not a whole value of a probe.
 func decode(b []byte) (value, bool) {
 	var v value
 	if json.Unmarshal(b, &v) != nil || v.Format != format || v.Sum != v.sum() {
