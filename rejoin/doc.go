@@ -7,8 +7,8 @@
 //   - List: a linearizable member list, with what it says of this site (P12).
 //   - AddLearner, Remove, Promote: membership calls. They are sent once; what became of
 //     them is found out by List, never assumed (F6).
-//   - Compare: writes a small key through the survivor until the learner has that revision,
-//     then compares the key-space hashes of both at that one revision (P12, F24). The write also cures a
+//   - Compare: writes a small key through the survivor until the learner has that revision, then
+//     compares the key-space hashes of both at that one revision (P12, F24). The write also cures a
 //     learner that waits for ever after a snapshot (etcd-facts, "Stall").
 //
 // # Here (under the locks)

@@ -33,23 +33,24 @@ const (
 // prepared log for md and nothing else (P13). The old directory is kept, whole, as
 // member.set-aside-<why>-<time>, whose path is returned.
 //
-// The caller holds the flock of the old member/snap/db, and afterwards, also after an error, ends every
-// process that has that file open, before it releases the lock: an etcd that
-// waits for it would go on with the old database and the new log (etcdproc.Evict).
+// The caller holds the flock of the old member/snap/db. Before it releases the lock, also after an
+// error, it must end every process that has that file open (etcdproc.Evict), because an etcd that
+// waits for the lock would go on with the old database and the new log.
 //
 // After an error before the exchange the old directory is in place and
 // unchanged; after a kill at any step a second call completes, with whatever ID it
 // is given. Errors: walsurgery.ErrCannotExchange (a mount point, say), or of the file system.
-func Reset(lg *zap.Logger, dataDir string, md walsurgery.Metadata, why string) (aside string, err error) {
+func Reset(lg *zap.Logger, dataDir string, md walsurgery.Metadata,
+	why string) (aside string, err error) {
+	memberDir := filepath.Join(dataDir, "member")
 	defer func() {
 		if err != nil {
-			err = fmt.Errorf("replace %s by an empty prepared member: %w", filepath.Join(dataDir, "member"), err)
+			err = fmt.Errorf("replace %s by an empty prepared member: %w", memberDir, err)
 		}
 	}()
 	if err := Settle(dataDir); err != nil {
 		return "", err
 	}
-	memberDir := filepath.Join(dataDir, "member")
 	staging := filepath.Join(dataDir, fmt.Sprintf("%s%016x", prepared, md.MemberID))
 	if err := mkdirLike(memberDir, staging); err != nil {
 		return "", err
@@ -96,7 +97,8 @@ func Settle(dataDir string) error {
 	if err != nil {
 		return err
 	}
-	names = slices.DeleteFunc(names, func(name string) bool { return !ownStaging.MatchString(filepath.Base(name)) })
+	foreign := func(name string) bool { return !ownStaging.MatchString(filepath.Base(name)) }
+	names = slices.DeleteFunc(names, foreign)
 	for _, name := range names {
 		if unused(name) {
 			// It holds a metadata record that we wrote, and nothing else.
@@ -115,10 +117,11 @@ func Settle(dataDir string) error {
 	return walsurgery.SyncDir(dataDir)
 }
 
-// ownStaging is what Reset calls the directory that it prepares; anything else that begins so is a person's.
+// ownStaging matches the directories that Reset prepares. A person made any other with that prefix.
 var ownStaging = regexp.MustCompile("^" + regexp.QuoteMeta(prepared) + "[0-9a-f]{16}$")
 
-// named are the directories in dataDir, by path, whose names begin so. (Not by a pattern: dataDir may hold any character.)
+// named returns the paths of the directories in dataDir whose names begin with prefix. It uses no
+// glob pattern, because dataDir may hold any character.
 func named(dataDir, prefix string) ([]string, error) {
 	d, err := os.ReadDir(dataDir)
 	if err != nil {
@@ -196,7 +199,8 @@ func unused(dir string) bool {
 }
 
 func asideName(dataDir, why string) string {
-	base := filepath.Join(dataDir, fmt.Sprintf("%s%s-%s", setAside, why, time.Now().UTC().Format("20060102T150405Z")))
+	stamp := time.Now().UTC().Format("20060102T150405Z")
+	base := filepath.Join(dataDir, fmt.Sprintf("%s%s-%s", setAside, why, stamp))
 	name := base
 	for i := 2; ; i++ {
 		if _, err := os.Lstat(name); errors.Is(err, fs.ErrNotExist) {
@@ -218,7 +222,7 @@ func mkdirLike(like, dir string) error {
 	return nil
 }
 
-// ownTree gives all of dir to the owner of like: the agent may run as root beside an etcd that does not.
+// ownTree gives all of dir to the owner of like, because the agent may be root while etcd is not.
 func ownTree(like, dir string) error {
 	var st unix.Stat_t
 	if err := unix.Stat(like, &st); err != nil {

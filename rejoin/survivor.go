@@ -20,7 +20,8 @@ var (
 	ErrNoLeader = errors.New("the asked member has no leader")
 	// ErrOwnURL: the other member's client URL leads to this member: both advertise
 	// the same address (localhost, a common virtual IP). Give each --advertise-client-urls of its own.
-	ErrOwnURL = errors.New("the other member's client URL leads to this member: let each advertise its own address (--advertise-client-urls)")
+	ErrOwnURL = errors.New("the other member's client URL leads to this member: " +
+		"let each advertise its own address (--advertise-client-urls)")
 	// ErrNotCaughtUp: the learner did not reach the survivor's revision in time. Try again.
 	ErrNotCaughtUp = errors.New("the learner is not caught up yet")
 	// ErrHashTime: the learner has the revision, but the hash of a key space did not
@@ -30,7 +31,7 @@ var (
 
 // Site is this site, as the survivor's list may show it.
 type Site struct {
-	ID       uint64 // member ID in the own WAL; zero: there are no data, and it is known by its peer URLs alone
+	ID       uint64 // member ID in the own WAL; zero: no data, only PeerURLs identify the site
 	PeerURLs []string
 	PeerURL  string // the local peer port, for hashes
 }
@@ -70,7 +71,7 @@ func (s *Survivor) List(ctx context.Context, site Site) (failover.List, error) {
 		if st.Leader == 0 {
 			return ErrNoLeader
 		}
-		_, cluster, err := s.version(ctx)
+		cluster, err := s.clusterVersion(ctx)
 		if err != nil {
 			return err
 		}
@@ -84,23 +85,23 @@ func (s *Survivor) List(ctx context.Context, site Site) (failover.List, error) {
 	return l, nil
 }
 
-// version asks the survivor's peer ports for its cluster version.
-func (s *Survivor) version(ctx context.Context) (server, cluster uint32, err error) {
-	err = errors.New("no peer URL of the survivor is known")
+// clusterVersion asks the survivor's peer ports for its cluster version.
+func (s *Survivor) clusterVersion(ctx context.Context) (uint32, error) {
+	err := errors.New("no peer URL of the survivor is known")
 	for i, u := range s.PeerURLs {
-		var sv, cv string
+		var version string
 		part, cancel := share(ctx, len(s.PeerURLs)-i)
-		sv, cv, err = s.Dialer.PeerVersion(part, u)
+		_, version, err = s.Dialer.PeerVersion(part, u)
 		cancel()
 		if err == nil {
-			return etcdapi.Minor(sv), etcdapi.Minor(cv), nil
+			return etcdapi.Minor(version), nil
 		}
 	}
-	return 0, 0, err
+	return 0, err
 }
 
-// share is an equal part of the time that ctx has left, for the first of n attempts: a URL that
-// leads into the dark leaves time for the others.
+// share gives the first of n attempts an equal part of the time that ctx has left, so that a URL
+// that does not answer leaves time for the others.
 func share(ctx context.Context, n int) (context.Context, context.CancelFunc) {
 	end, ok := ctx.Deadline()
 	if !ok || n <= 1 {
@@ -153,8 +154,8 @@ func (s *Survivor) Promote(ctx context.Context, id uint64) error {
 // nudgeEvery is how often the survivor is written to (etcd-facts: every 200 ms).
 const nudgeEvery = 200 * time.Millisecond
 
-// nudge writes through the survivor. A full database takes no write, and then the newest revision
-// will do: the learner's own may have raised the alarm, and only a voter can make space.
+// nudge writes through the survivor. If the database is full, the newest revision is used instead,
+// because the learner's database may have raised the alarm, and only a voter can make space.
 func nudge(ctx context.Context, c *clientv3.Client) (*etcdserverpb.ResponseHeader, error) {
 	put, err := c.Put(ctx, etcdapi.NudgeKey, time.Now().UTC().Format(time.RFC3339Nano))
 	if err == nil {
@@ -204,7 +205,8 @@ func (s *Survivor) Compare(ctx context.Context, site Site) (equal bool, err erro
 
 // compareAt waits this long for the learner to have the revision, and for the hashes
 // as long as the context allows.
-func (s *Survivor) compareAt(ctx context.Context, wait time.Duration, site Site, cluster uint64, revision int64) (done, equal bool, err error) {
+func (s *Survivor) compareAt(ctx context.Context, wait time.Duration, site Site, cluster uint64,
+	revision int64) (done, equal bool, err error) {
 	over := time.NewTimer(wait)
 	defer over.Stop()
 	for {
@@ -232,7 +234,8 @@ func (s *Survivor) compareAt(ctx context.Context, wait time.Duration, site Site,
 	}
 }
 
-func (s *Survivor) hashThere(ctx context.Context, cluster uint64, revision int64) (etcdapi.Hash, error) {
+func (s *Survivor) hashThere(ctx context.Context, cluster uint64,
+	revision int64) (etcdapi.Hash, error) {
 	err := errors.New("no peer URL of the survivor is known")
 	for i, u := range s.PeerURLs {
 		var h etcdapi.Hash

@@ -42,12 +42,12 @@ type Agent struct {
 
 	events   chan failover.Event
 	status   atomic.Pointer[Status]
-	alive    atomic.Pointer[time.Time] // the loop's last turn; nil: it does not run
+	alive    atomic.Pointer[time.Time] // the loop's last turn; nil: the loop does not run
 	settings atomic.Pointer[string]    // what is wrong with changed settings
 
 	metrics      http.Handler
-	since        time.Time       // the core is in this phase
-	certificates map[string]bool // whose ends are measured; runChecks' own
+	since        time.Time       // when the core entered its phase
+	certificates map[string]bool // those with an expiry metric; only runChecks uses this
 
 	// The section belongs to the site action that runs; there is one at a time.
 	sec       section
@@ -67,7 +67,8 @@ type section struct {
 	alone  *campaign // after an append that removed the others
 }
 
-// A comparison has compareFirst, or twice what the last one had if a hash did not end in it, up to compareMax.
+// A comparison may take compareFirst. If a hash did not finish in that time, the next comparison
+// gets twice as long, up to compareMax.
 const (
 	compareFirst = 2 * time.Second
 	compareMax   = 5 * time.Minute
@@ -82,8 +83,8 @@ const shutdownGrace = 20 * time.Second
 // time does not count.
 const maxTicks = 2 * restTicks
 
-// stuckAfter is how long the loop's turn may take before status says so: it waits for nothing but the files of the data directory
-// and whoever reads the log.
+// stuckAfter is how long a turn of the loop may take before the status reports it. The loop waits
+// only for the files of the data directory and for the reader of the log.
 var stuckAfter = 10 * time.Second
 
 // New checks the configuration and prepares an agent; Run runs it.
@@ -95,9 +96,10 @@ func New(cfg Config) (*Agent, error) {
 	a := &Agent{
 		post: postmortem.Recorder{DataDir: cfg.DataDir, Logger: cfg.Logger},
 		cfg:  cfg, log: cfg.Logger,
-		dialer: &etcdapi.Dialer{ClientTLS: cfg.ClientTLS, PeerTLS: cfg.PeerTLS, ClientRoots: cfg.ClientRoots, PeerRoots: cfg.PeerRoots},
+		dialer: &etcdapi.Dialer{ClientTLS: cfg.ClientTLS, PeerTLS: cfg.PeerTLS,
+			ClientRoots: cfg.ClientRoots, PeerRoots: cfg.PeerRoots},
 		events: make(chan failover.Event, 8),
-		trace:  newTracer(cfg.Trace),
+		trace:  &tracer{w: cfg.Trace},
 		checks: checks{phase: make(chan struct{}, 1)}, yield: make(chan struct{}, 1),
 	}
 	var err error
@@ -111,12 +113,11 @@ func New(cfg Config) (*Agent, error) {
 	return a, nil
 }
 
-// Run is the agent's life. It returns when ctx ends, after an open section and,
-// in supervise mode, etcd have ended. An error before that: another agent has the
-// data directory, or its memory cannot be read.
+// Run runs the agent. It returns when ctx ends, after an open section and, in supervise mode, etcd
+// have ended. It fails earlier if another agent has the data directory or the memory is unreadable.
 func (a *Agent) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, a.served.Close()) }()
-	if err := a.dataDir(ctx); err != nil || ctx.Err() != nil {
+	if err := a.ensureDataDir(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
 	lock, err := member.AgentLock(a.cfg.DataDir)
@@ -165,9 +166,9 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	return errors.Join(<-etcdEnd, a.trace.err())
 }
 
-// dataDir makes the data directory for an etcd of our own, as etcd would. In
-// signal mode it waits for it: the directory has to belong to etcd's user.
-func (a *Agent) dataDir(ctx context.Context) error {
+// ensureDataDir makes the data directory for a supervised etcd, as etcd would. In signal mode it
+// waits for the directory instead, because the directory has to belong to etcd's user.
+func (a *Agent) ensureDataDir(ctx context.Context) error {
 	if a.cfg.Etcd.Process().Mode == etcdproc.ModeSupervise {
 		return os.MkdirAll(a.cfg.DataDir, 0o700)
 	}
@@ -175,7 +176,8 @@ func (a *Agent) dataDir(ctx context.Context) error {
 		st, err := os.Stat(a.cfg.DataDir)
 		switch {
 		case err == nil && !st.IsDir():
-			return fmt.Errorf("the data directory: %s is not a directory: give etcd's own --data-dir", a.cfg.DataDir)
+			return fmt.Errorf("the data directory: %s is not a directory: give etcd's own --data-dir",
+				a.cfg.DataDir)
 		case err == nil:
 			return nil
 		case !errors.Is(err, fs.ErrNotExist):
@@ -183,10 +185,8 @@ func (a *Agent) dataDir(ctx context.Context) error {
 		case !told:
 			a.log.Warn("waiting for etcd's data directory", zap.String("data-dir", a.cfg.DataDir))
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep(ctx, a.cfg.Tick) {
 			return nil
-		case <-time.After(a.cfg.Tick):
 		}
 	}
 }
@@ -202,7 +202,7 @@ func (a *Agent) loop(ctx, life context.Context) {
 	ticks, looked := t.C, a.watch.looked
 	stop := ctx.Done()
 	var deadline <-chan time.Time
-	out := 0 // actions that are out
+	out := 0 // actions that are not answered yet
 	work, giveUp := context.WithCancel(life)
 	defer giveUp()
 	last := time.Now()
@@ -225,7 +225,8 @@ func (a *Agent) loop(ctx, life context.Context) {
 		case <-a.yield:
 			yield = true
 		case <-deadline:
-			a.log.Error("an operation did not end in time; stopping all the same", zap.Stringer("phase", s.Phase))
+			a.log.Error("an operation did not end in time; stopping all the same",
+				zap.Stringer("phase", s.Phase))
 			return
 		case <-ticks:
 			e.Kind = failover.Tick
@@ -261,7 +262,7 @@ func (a *Agent) loop(ctx, life context.Context) {
 			a.note(s, e, next, line, etcd)
 			s = next
 			if s.Obs.Etcd == failover.EtcdLed && s.Site == failover.NoAction {
-				a.forget() // no claim: files held open would keep the room of segments that etcd removes
+				a.forget() // no claim follows, and open files keep the space of segments that etcd removes
 			}
 			if e.Kind == failover.Tick {
 				seen := etcd.Running && processID(etcd) == s.Obs.Start
@@ -294,14 +295,15 @@ func (a *Agent) loop(ctx, life context.Context) {
 // inSection says whether etcd is, or is about to be, stopped by this agent.
 func inSection(s failover.State) bool {
 	switch s.Phase {
-	case failover.Stopping, failover.Deciding, failover.Claiming, failover.Appending, failover.Rechecking, failover.Releasing, failover.Preparing:
+	case failover.Stopping, failover.Deciding, failover.Claiming, failover.Appending,
+		failover.Rechecking, failover.Releasing, failover.Preparing:
 		return true
 	}
 	return s.Locked
 }
 
-// abandon waits for what is out, and gives back what a fenced member held: the
-// agent's end is the operator's decision.
+// abandon waits for the unanswered actions and releases the locks. It does so for a fenced member
+// too, because ending the agent is the operator's decision.
 func (a *Agent) abandon(out int) {
 	end := time.After(shutdownGrace)
 	for ; out > 0; out-- {
@@ -318,11 +320,14 @@ func (a *Agent) abandon(out int) {
 }
 
 // note logs, traces and publishes a step.
-func (a *Agent) note(s failover.State, e failover.Event, next failover.State, line Line, p etcdproc.Process) {
+func (a *Agent) note(s failover.State, e failover.Event, next failover.State, line Line,
+	p etcdproc.Process) {
 	a.trace.step(line)
-	if s.Phase != next.Phase || (s.Why != next.Why && next.Phase != failover.Lost && next.Phase != failover.CatchingUp) {
-		a.log.Info("decision", zap.Stringer("from", s.Phase), zap.Stringer("event", e.Kind), zap.Stringer("to", next.Phase),
-			zap.Stringer("reason", next.Why), zap.Strings("actions", line.Actions), zap.Uint64("generation", line.Generation))
+	if s.Phase != next.Phase ||
+		(s.Why != next.Why && next.Phase != failover.Lost && next.Phase != failover.CatchingUp) {
+		a.log.Info("decision", zap.Stringer("from", s.Phase), zap.Stringer("event", e.Kind),
+			zap.Stringer("to", next.Phase), zap.Stringer("reason", next.Why),
+			zap.Strings("actions", line.Actions), zap.Uint64("generation", line.Generation))
 	}
 	st := statusOf(next, a.cfg.ArbiterName, p)
 	st.Name = a.mem.site().Name
@@ -338,7 +343,8 @@ func (a *Agent) note(s failover.State, e failover.Event, next failover.State, li
 		if st.Unprotected && !old.Unprotected && s.Phase != failover.Starting {
 			f = a.log.Warn
 		}
-		f("status", zap.String("role", st.Role), zap.Bool("armed", st.Armed), zap.Bool("unprotected", st.Unprotected),
-			zap.String("reason", st.Reason), zap.String("remedy", st.Remedy), zap.Uint64("generation", st.Generation))
+		f("status", zap.String("role", st.Role), zap.Bool("armed", st.Armed),
+			zap.Bool("unprotected", st.Unprotected), zap.String("reason", st.Reason),
+			zap.String("remedy", st.Remedy), zap.Uint64("generation", st.Generation))
 	}
 }

@@ -19,30 +19,31 @@ import (
 // errNoClientURL: of the other member only the peer URLs are known, from etcd's flags.
 var errNoClientURL = errors.New("the other member's client URLs are not known yet")
 
-// holdBlank keeps an etcd of our own from starting on a data directory without a WAL until the core knows
-// that there is no record (a new pair). On a replaced disk etcd would be a voter that the pair knows, without anything
-// that this voter once acknowledged; it returns as a learner instead (P12, P13). In signal mode somebody else has
-// started etcd already.
+// holdBlank keeps a supervised etcd from starting on a data directory without a WAL until the core
+// knows that there is no record (a new pair). On a replaced disk etcd would start as a known voter
+// that has lost all it once acknowledged. It returns as a learner instead (P12, P13). In signal
+// mode somebody else has started etcd already.
 func (a *Agent) holdBlank() {
 	g, ok := a.cfg.Etcd.(etcdproc.Gated)
 	if !ok {
 		return
 	}
-	if a.cfg.Mode == Off || a.logApart() {
+	if a.cfg.Mode == Off || a.hasSeparateWALDir() {
 		g.MayStart(func() bool { return true }) // as without an agent
 		return
 	}
 	g.MayStart(a.mayStart)
 	if _, err := walsurgery.ReadMetadata(a.cfg.walDir()); !errors.Is(err, walsurgery.ErrNoWAL) {
-		return // there is one, readable or not
+		return // there is a WAL, readable or not
 	}
-	a.log.Info("the data directory holds no data: etcd starts when it is known whether this pair has a record", zap.String("data-dir", a.cfg.DataDir))
+	a.log.Info("the data directory holds no data: etcd starts when it is known "+
+		"whether this pair has a record", zap.String("data-dir", a.cfg.DataDir))
 	a.watch.dirEmpty.Store(true)
 }
 
-// logApart says whether etcd has its log elsewhere (--wal-dir): then the data directory does not show
-// whether there is one. The check bars such a member from every claim.
-func (a *Agent) logApart() bool {
+// hasSeparateWALDir says whether etcd keeps its WAL elsewhere (--wal-dir). The data directory then
+// does not show whether a WAL exists. A check bars such a member from every claim.
+func (a *Agent) hasSeparateWALDir() bool {
 	c, ok := a.cfg.Etcd.(etcdproc.Commander)
 	if !ok {
 		return false
@@ -51,18 +52,21 @@ func (a *Agent) logApart() bool {
 	return err == nil && f.WALDir != "" && filepath.Clean(f.WALDir) != a.cfg.walDir()
 }
 
-// mayStart is asked before each start of an etcd of our own. A directory whose WAL is gone, emptied by a person or lost with
-// its volume while the agent runs, is as blank as one that it finds at its start: holdBlank. It is asked again while it says no.
+// mayStart is asked before each start of a supervised etcd, and again for as long as it says no.
+// The WAL can vanish while the agent runs, deleted by a person or lost with its volume. Such a
+// directory is treated like one that is blank when the agent starts (see holdBlank).
 func (a *Agent) mayStart() bool {
 	if _, err := walsurgery.ReadMetadata(a.cfg.walDir()); !errors.Is(err, walsurgery.ErrNoWAL) {
 		a.watch.mayStartEmpty.Store(false)
 		if !a.watch.dirEmpty.Load() {
 			return true
 		}
-		// It was mounted late, or put back. Under another data directory than the one at the start lie another lock and memory (P16, P20).
+		// The WAL was mounted late, or put back. If the data directory is not the one that the agent
+		// started with, it has another lock and another memory file (P16, P20).
 		if now, err := os.Stat(a.cfg.DataDir); err != nil || !os.SameFile(a.dir, now) {
 			if repeated, ok := a.logLimit.allow("another data directory", time.Now()); ok {
-				a.log.Error("another data directory was mounted since the agent's start: etcd stays down until the agent is restarted",
+				a.log.Error("another data directory was mounted since the agent's start: "+
+					"etcd stays down until the agent is restarted",
 					zap.String("data-dir", a.cfg.DataDir), zap.Int("repeated", repeated), zap.Error(err))
 			}
 			return false
@@ -74,7 +78,9 @@ func (a *Agent) mayStart() bool {
 		return true
 	}
 	if !a.watch.dirEmpty.Swap(true) {
-		a.log.Warn("the data directory holds no data any more: etcd stays down, and returns as a new member once the other one leads alone", zap.String("data-dir", a.cfg.DataDir))
+		a.log.Warn("the data directory holds no data any more: etcd stays down, "+
+			"and returns as a new member once the other one leads alone",
+			zap.String("data-dir", a.cfg.DataDir))
 	}
 	return false
 }
@@ -94,8 +100,8 @@ func (a *Agent) unblank(empty bool) {
 	a.watch.dirEmpty.Store(false)
 }
 
-// fromFlags learns from etcd's flags what a lost data directory cannot tell any more: who this member and the other one are.
-// w.mu is held.
+// fromFlags learns from etcd's flags what a lost data directory cannot tell any more: who this
+// member and the other one are. w.mu is held.
 func (w *watcher) fromFlags(f etcdproc.Flags) {
 	if len(w.mem.site().PeerURLs) > 0 || len(f.Cluster) == 0 || w.obs.Member != 0 {
 		return
@@ -114,9 +120,10 @@ func (w *watcher) fromFlags(f etcdproc.Flags) {
 	}
 }
 
-// lookForFlags watches for an etcd to read the flags of, while it is not known who this member is. In signal mode an etcd on a replaced
-// disk takes an ID that was removed, and ends within a tenth of a second; a second later it is started again. pollOwnEtcd, which waits for
-// answers, and readProcess would meet one by chance only.
+// lookForFlags tries to read the flags of a running etcd while this member's identity is unknown.
+// In signal mode an etcd on a replaced disk takes an ID that was removed, ends within a tenth of a
+// second, and is restarted a second later. pollOwnEtcd, which waits for answers, and readProcess
+// would see that process only by chance.
 func (w *watcher) lookForFlags(ctx context.Context, _ int) {
 	w.mu.Lock()
 	known := w.obs.Member != 0
@@ -126,7 +133,7 @@ func (w *watcher) lookForFlags(ctx context.Context, _ int) {
 	}
 	f, err := w.cfg.Etcd.Flags(ctx)
 	if err != nil {
-		return // none runs, or not any more
+		return // no etcd runs, or it has just ended
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

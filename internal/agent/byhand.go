@@ -39,7 +39,6 @@ func (e *RefusedError) Error() string {
 	return s
 }
 
-// Unwrap is the cause.
 func (e *RefusedError) Unwrap() error { return e.Cause }
 
 // Survival is what a claim by hand did, or would do.
@@ -51,9 +50,9 @@ type Survival struct {
 	Applied bool            // false for a dry run
 }
 
-// Survive is the agent's claim by hand: the same section, decided by the same
-// core, with the same refusals (P4 to P8). It needs DataDir and Arbiter of cfg, refuses while etcd or an
-// agent runs (ErrEtcdRuns, member.ErrHeld), and starts nothing. A dry run swaps and appends nothing.
+// Survive is the agent's claim by hand: the same section, decided by the same core, with the same
+// refusals (P4 to P8). It needs DataDir and Arbiter of cfg, refuses while etcd or an agent runs
+// (ErrEtcdRuns, member.ErrHeld), and starts nothing. A dry run swaps and appends nothing.
 //
 // Errors: *RefusedError with the rule's reason; ErrAnotherSurvivor.
 func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err error) {
@@ -78,7 +77,7 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 		return res, err
 	}
 	cfg.Etcd = &handsOff{Etcd: etcd}
-	a := &Agent{cfg: cfg, log: cfg.Logger, mem: mem, trace: newTracer(cfg.Trace)}
+	a := &Agent{cfg: cfg, log: cfg.Logger, mem: mem, trace: &tracer{w: cfg.Trace}}
 	a.post.DataDir, a.post.Logger = cfg.DataDir, cfg.Logger
 	defer func() { err = errors.Join(err, a.unlock()); a.post.Close() }()
 
@@ -97,7 +96,8 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 		}
 		e := failover.Event{Kind: act.Kind.Reply()}
 		perr := a.perform(ctx, act, &e)
-		if perr != nil && (act.Kind == failover.Stop || (act.Kind == failover.ReadData && e.Outcome != failover.Done)) {
+		unread := act.Kind == failover.ReadData && e.Outcome != failover.Done
+		if perr != nil && (act.Kind == failover.Stop || unread) {
 			return res, perr
 		}
 		if perr != nil {

@@ -29,8 +29,8 @@ type campaign struct {
 	tail  *walsurgery.Tail
 }
 
-// beginCampaign is for an etcd that was just released. Where it fails, etcd's own timeout calls the
-// election.
+// beginCampaign runs the campaign in the background, for an etcd that was just released. If the
+// campaign fails, etcd's own timeout calls the election.
 func (a *Agent) beginCampaign(c campaign) {
 	ctx, cancel := context.WithTimeout(context.Background(), campaignWithin)
 	done := make(chan struct{})
@@ -44,7 +44,7 @@ func (a *Agent) beginCampaign(c campaign) {
 	}()
 }
 
-// endCampaign makes sure that nothing more is sent: the next etcd is another case.
+// endCampaign stops the campaign and waits for it, so that no message reaches the next etcd.
 func (a *Agent) endCampaign() {
 	if a.campaigns != nil {
 		a.campaigns()
@@ -55,11 +55,11 @@ func (a *Agent) endCampaign() {
 // which entries are applied, so there are two steps before that:
 //
 //  1. etcd lists this member alone: it has applied the removal, the last committed entry.
-//  2. Raft saves a new term that it was told of after that. It hands out a new state only when it has
-//     taken note of everything that was applied before.
+//  2. Raft saves a new term that it was told of after that. Raft hands out a new state only when it
+//     has taken note of everything that was applied before.
 //
-// Nothing is sent to an etcd that is not alone, nor to a second process: one that crashed and was
-// started again lists itself alone from the beginning.
+// Nothing is sent to an etcd that is not alone. Nothing is sent to a second process either, because
+// an etcd that crashed and was started again lists itself alone from the beginning.
 func (a *Agent) campaign(ctx context.Context, c campaign) error {
 	var first etcdproc.StartID
 	until := func(done func() (bool, error)) error {
@@ -73,22 +73,21 @@ func (a *Agent) campaign(ctx context.Context, c campaign) error {
 			if ok || err != nil {
 				return err
 			}
-			select {
-			case <-ctx.Done():
+			if !sleep(ctx, 5*time.Millisecond) {
 				return ctx.Err()
-			case <-time.After(5 * time.Millisecond):
 			}
 		}
 	}
+	cluster, self := c.owner.ClusterID, c.owner.MemberID
 	err := until(func() (bool, error) {
 		ms, err := a.dialer.PeerMembers(ctx, a.cfg.PeerURL)
-		return err == nil && len(ms) == 1 && ms[0].ID == c.owner.MemberID, nil // it does not serve yet, or applies
+		return err == nil && len(ms) == 1 && ms[0].ID == self, nil // false: still starting or applying
 	})
 	if err == nil {
 		err = failpoint.Hit(stepAlone)
 	}
 	if err == nil {
-		err = a.dialer.TellRaft(ctx, a.cfg.PeerURL, c.owner.ClusterID, c.owner.MemberID, c.term+1, etcdapi.TransferLeader)
+		err = a.dialer.TellRaft(ctx, a.cfg.PeerURL, cluster, self, c.term+1, etcdapi.TransferLeader)
 	}
 	if err == nil {
 		err = until(func() (bool, error) { return c.tail.Reached(c.term + 1) })
@@ -97,7 +96,7 @@ func (a *Agent) campaign(ctx context.Context, c campaign) error {
 		err = failpoint.Hit(stepReady)
 	}
 	if err == nil {
-		err = a.dialer.TellRaft(ctx, a.cfg.PeerURL, c.owner.ClusterID, c.owner.MemberID, c.term+1, etcdapi.TimeoutNow)
+		err = a.dialer.TellRaft(ctx, a.cfg.PeerURL, cluster, self, c.term+1, etcdapi.TimeoutNow)
 	}
 	return err
 }

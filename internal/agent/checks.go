@@ -16,8 +16,9 @@ import (
 	"twok/internal/probe"
 )
 
-// How often a running agent looks: everything that is cheap each checkEach, or each checkSoon, doubling, while
-// something refuses; what writes or dials (trials, certificates) each checkDeep, when the agent's own certificates changed, and while one of these refuses.
+// Cheap checks run every checkEach. While a check refuses, the wait starts at checkSoon and
+// doubles. Checks that write or dial (trials, certificates) run every checkDeep, when the agent's
+// own certificates have changed, and while a check bars the member.
 const (
 	checkEach = time.Minute
 	checkSoon = 2 * time.Second
@@ -25,7 +26,7 @@ const (
 	checkCert = 5 * time.Second // between two looks at the agent's own certificates
 	checkMin  = time.Second     // between two looks, whatever happens
 
-	// The first look waits so long for an etcd with a leader: there is little to see before.
+	// The first look waits this long for etcd to have a leader, because it would see little before.
 	checkFirst = 5 * time.Second
 )
 
@@ -53,21 +54,20 @@ func (c *checks) wake() {
 	}
 }
 
-// shown is what status shows. It is not changed any more.
+// shown is what the status shows of the checks. It is never changed once it is stored.
 type shown struct {
 	results  []preflight.Result
 	barring  []preflight.Result
 	warnings []string
 }
 
-// setProbe takes in how a probe ended.
 func (c *checks) setProbe(rep probe.Report, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.probed, c.report, c.probeErr = true, rep, err
 }
 
-// setCircular takes in the answer whether the store stands on the pair.
+// setCircular stores the answer to whether the store depends on the pair.
 func (c *checks) setCircular(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -81,7 +81,8 @@ func (c *checks) arbiter(a *preflight.Arbiter) {
 	a.Asked, a.Circular, a.IsCircular = c.asked, c.circular, errors.Is(c.circular, ErrCircular)
 }
 
-// onto adds the checks to a status. A refusal that bars is louder than the core's "armed", and than no reason at all.
+// onto adds the checks to a status. A blocking refusal overrides the core's "armed", and supplies
+// the reason where the core gives none.
 func (c *checks) onto(st *Status) {
 	s := c.shown.Load()
 	if s == nil {
@@ -89,13 +90,14 @@ func (c *checks) onto(st *Status) {
 		return
 	}
 	st.Checks, st.Warnings = s.results, s.warnings
-	if len(s.barring) > 0 && (st.Armed || (st.Reason == failover.None.String() && st.Role != failover.Alone.String())) {
+	noReason := st.Reason == failover.None.String() && st.Role != failover.Alone.String()
+	if len(s.barring) > 0 && (st.Armed || noReason) {
 		st.Armed, st.Unprotected = false, true
 		st.Reason, st.Remedy = reasonPreflight, s.barring[0].Name+": "+s.barring[0].Remedy
 	}
 }
 
-// runChecks looks again and again.
+// runChecks repeats the checks until ctx ends.
 func (a *Agent) runChecks(ctx context.Context) {
 	var f preflight.Facts
 	var deep time.Time
@@ -124,7 +126,7 @@ func (a *Agent) runChecks(ctx context.Context) {
 			a.measureFacts(&f)
 			rs := preflight.Run(&f)
 			a.checks.show(rs)
-			changed := a.tell(rs, before, told)
+			changed := a.logChanges(rs, before, told)
 			switch {
 			case changed:
 				wait = checkSoon
@@ -143,7 +145,7 @@ func (a *Agent) runChecks(ctx context.Context) {
 	}
 }
 
-// pause waits, at most so long, until the phase changes or rest, asked now and then, is false. It is false when ctx ended.
+// pause waits at most d, until the phase changes or rest says false. It returns false if ctx ended.
 func (c *checks) pause(ctx context.Context, d time.Duration, rest func() bool) bool {
 	for end := time.Now().Add(d); time.Now().Before(end) && rest(); {
 		select {
@@ -167,8 +169,9 @@ func (w *watcher) led() bool {
 // steady: nothing is being done to etcd or its files.
 func (a *Agent) steady() bool {
 	switch a.status.Load().Role {
-	case failover.Stopping.String(), failover.Deciding.String(), failover.Claiming.String(), failover.Appending.String(),
-		failover.Rechecking.String(), failover.Releasing.String(), failover.Preparing.String(), failover.Fenced.String():
+	case failover.Stopping.String(), failover.Deciding.String(), failover.Claiming.String(),
+		failover.Appending.String(), failover.Rechecking.String(), failover.Releasing.String(),
+		failover.Preparing.String(), failover.Fenced.String():
 		return false
 	}
 	return true
@@ -184,7 +187,7 @@ func (c *checks) refusal() string {
 	return ""
 }
 
-// untried says whether etcd's next start is the first one of something new.
+// untried says whether etcd's next start would run a program or settings that have not run yet.
 func (c *checks) untried() bool {
 	s := c.shown.Load()
 	return s != nil && slices.Contains(preflight.Names(s.results, preflight.Warning), "next-start")
@@ -198,9 +201,11 @@ func (c *checks) show(rs []preflight.Result) {
 	c.shown.Store(s)
 }
 
-// tell logs what changed: a refusal that bars a member with a leader at once, everything else when it was so
-// twice, since etcd's own start and every failover pass by here.
-func (a *Agent) tell(rs []preflight.Result, before, told map[string]preflight.State) (changed bool) {
+// logChanges logs the results that changed, and says whether any differs from the last pass. A
+// refusal that bars a member with a leader is logged at once. Anything else is logged only when
+// seen twice, because a starting etcd and every failover cause short-lived results.
+func (a *Agent) logChanges(rs []preflight.Result, before, told map[string]preflight.State) bool {
+	changed := false
 	bars := map[string]bool{}
 	switch a.status.Load().Role {
 	case failover.Following.String(), failover.Leading.String(), failover.Alone.String():
@@ -224,24 +229,27 @@ func (a *Agent) tell(rs []preflight.Result, before, told map[string]preflight.St
 		if bars[r.Name] || r.State == preflight.Warning {
 			say = a.log.Warn
 		}
-		say("check", zap.String("action", r.Name), zap.Stringer("state", r.State), zap.String("detail", r.Detail), zap.String("remedy", r.Remedy))
+		say("check", zap.String("action", r.Name), zap.Stringer("state", r.State),
+			zap.String("detail", r.Detail), zap.String("remedy", r.Remedy))
 	}
 	return changed
 }
 
-// gather sees the facts of a running agent; without deep it keeps those that are dear.
+// gather collects the facts of a running agent. Without deep it reuses the expensive ones.
 func (a *Agent) gather(ctx context.Context, f *preflight.Facts, deep bool) {
 	f.Running = true
 	a.look(ctx, f, deep)
-	a.checks.arbiter(&f.Arbiter)
+	arb := &f.Arbiter
+	a.checks.arbiter(arb)
 	st := a.status.Load()
-	f.Arbiter.SharedHost = a.sharedHost()
-	f.Arbiter.Status, f.Arbiter.Record, f.Arbiter.Cluster, f.Arbiter.Gen = st.record.status, st.record.id, st.record.cluster, st.Generation
-	f.Arbiter.Written = time.Time{}
-	if st.record.written != 0 {
-		f.Arbiter.Written = time.UnixMilli(st.record.written)
+	rec := st.record
+	arb.SharedHost = a.sharedHost()
+	arb.Status, arb.Record, arb.Cluster, arb.Gen = rec.status, rec.id, rec.cluster, st.Generation
+	arb.Written = time.Time{}
+	if rec.written != 0 {
+		arb.Written = time.UnixMilli(rec.written)
 	}
-	f.Arbiter.Armed, f.Arbiter.Reason, f.Arbiter.Assessed = st.record.armed, st.record.why, st.Role != failover.Starting.String()
-	f.Arbiter.Alone = st.Role == failover.Alone.String()
+	arb.Armed, arb.Reason, arb.Assessed = rec.armed, rec.why, st.Role != failover.Starting.String()
+	arb.Alone = st.Role == failover.Alone.String()
 	f.Health = preflight.Health{Own: true}
 }

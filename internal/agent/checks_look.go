@@ -21,12 +21,13 @@ import (
 	"twok/walsurgery"
 )
 
-// look sees what a running agent and a check without one see alike.
+// look collects the facts that a running agent and Check have in common.
 func (a *Agent) look(ctx context.Context, f *preflight.Facts, deep bool) {
 	cfg := a.cfg
 	f.Now = time.Now()
-	f.Settings = preflight.Settings{DataDir: cfg.DataDir, ClientURL: cfg.ClientURL, PeerURL: cfg.PeerURL,
-		ClaimAfter: cfg.ClaimAfter, Election: cfg.Election, HealthListen: cfg.HealthListen}
+	f.Settings = preflight.Settings{DataDir: cfg.DataDir, HealthListen: cfg.HealthListen,
+		ClientURL: cfg.ClientURL, PeerURL: cfg.PeerURL,
+		ClaimAfter: cfg.ClaimAfter, Election: cfg.Election}
 	if deep {
 		f.Dir = preflight.LookDir(cfg.DataDir, MemoryName)
 		f.Trial = preflight.LookTrial(cfg.DataDir)
@@ -36,10 +37,10 @@ func (a *Agent) look(ctx context.Context, f *preflight.Facts, deep bool) {
 	a.lookProcess(ctx, f)
 	ms := a.lookMembers(ctx, &f.Etcd)
 	for range 5 {
-		// A return changes the ID in the log, and then etcd's: one may be seen without the other. A
-		// changed member list is in the database a moment later.
-		moves := f.Etcd.Member != 0 && f.Etcd.Data != 0 && f.Etcd.Member != f.Etcd.Data || f.Etcd.Stored != nil
-		if !moves || !sleep(ctx, 300*time.Millisecond) {
+		// A return changes the ID in the log first and etcd's ID later, so the two can differ briefly. A
+		// changed member list also reaches the database a moment late.
+		idsDiffer := f.Etcd.Member != 0 && f.Etcd.Data != 0 && f.Etcd.Member != f.Etcd.Data
+		if settled := !idsDiffer && f.Etcd.Stored == nil; settled || !sleep(ctx, 300*time.Millisecond) {
 			break
 		}
 		ms = a.lookMembers(ctx, &f.Etcd)
@@ -48,18 +49,20 @@ func (a *Agent) look(ctx context.Context, f *preflight.Facts, deep bool) {
 	if deep {
 		a.lookCertificates(ctx, f, ms)
 	}
-	f.Client.TLS, f.Peer.TLS = strings.HasPrefix(cfg.ClientURL, "https:"), strings.HasPrefix(cfg.PeerURL, "https:")
+	f.Client.TLS = strings.HasPrefix(cfg.ClientURL, "https:")
+	f.Peer.TLS = strings.HasPrefix(cfg.PeerURL, "https:")
 }
 
-// lookProcess looks at etcd's process and at the WAL's lock until they agree: an etcd that starts, or ends, has
-// one without the other for a moment.
+// lookProcess looks at etcd's process and at the WAL's lock until they agree. They disagree for a
+// moment while etcd starts or ends.
 func (a *Agent) lookProcess(ctx context.Context, f *preflight.Facts) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	for range 15 {
 		f.Process = preflight.LookProcess(ctx, a.cfg.Etcd)
 		f.Locks.WALHeld, f.Locks.WAL = walsurgery.Locked(a.cfg.walDir())
-		if f.Locks.WAL != nil || f.Process.Err != nil || f.Process.Waiting || f.Process.Running == f.Locks.WALHeld || !sleep(ctx, 200*time.Millisecond) {
+		if f.Locks.WAL != nil || f.Process.Err != nil || f.Process.Waiting ||
+			f.Process.Running == f.Locks.WALHeld || !sleep(ctx, 200*time.Millisecond) {
 			return
 		}
 	}
@@ -68,16 +71,17 @@ func (a *Agent) lookProcess(ctx context.Context, f *preflight.Facts) {
 // checkDeadline is what one call of a check may take.
 const checkDeadline = 3 * time.Second
 
-// lookMembers reads the member list, linearizably, and the token's key through the local client port.
+// lookMembers reads the member list (linearizably) and the token's key at the local client port.
 func (a *Agent) lookMembers(ctx context.Context, e *preflight.Etcd) []etcdapi.Member {
 	*e = preflight.Etcd{}
-	if md, err := walsurgery.ReadMetadata(a.cfg.walDir()); err == nil { // what is wrong with it is the check of the WAL's
+	if md, err := walsurgery.ReadMetadata(a.cfg.walDir()); err == nil { // the WAL's check reports err
 		e.Data = md.MemberID
 	}
 	pctx, cancel := context.WithTimeout(ctx, checkDeadline)
 	if _, _, e.Peer = a.dialer.PeerVersion(pctx, a.cfg.PeerURL); e.Peer == nil {
 		if err := a.dialer.Probe(pctx, a.cfg.PeerURL); err != nil { // a client port has a version too
-			e.Peer = fmt.Errorf("%s is no peer port of etcd, perhaps its client port: %w", a.cfg.PeerURL, err)
+			e.Peer = fmt.Errorf("%s is no peer port of etcd, perhaps its client port: %w",
+				a.cfg.PeerURL, err)
 		}
 	}
 	cancel()
@@ -85,7 +89,7 @@ func (a *Agent) lookMembers(ctx context.Context, e *preflight.Etcd) []etcdapi.Me
 	defer cancel()
 	resp, err := a.watch.local.MemberList(ctx)
 	if err != nil {
-		e.Err = a.why(a.cfg.ClientURL, err)
+		e.Err = a.withCause(a.cfg.ClientURL, err)
 		return nil
 	}
 	st, err := etcdapi.Status(ctx, a.watch.local)
@@ -97,12 +101,10 @@ func (a *Agent) lookMembers(ctx context.Context, e *preflight.Etcd) []etcdapi.Me
 	if e.Data != e.Member {
 		e.Dir = preflight.LookDirOf(e.Member, a.cfg.DataDir)
 	}
-	for _, s := range st.Errors {
-		e.Alarm = e.Alarm || strings.Contains(s, "NOSPACE")
-	}
+	e.Alarm = slices.ContainsFunc(st.Errors, isNoSpace)
 	ms := etcdapi.Listed(resp.Members)
 	for _, m := range ms {
-		name := called(m.Name, m.ID)
+		name := nameOrID(m.Name, m.ID)
 		if m.Learner {
 			e.Learners = append(e.Learners, name)
 			continue
@@ -110,15 +112,16 @@ func (a *Agent) lookMembers(ctx context.Context, e *preflight.Etcd) []etcdapi.Me
 		e.Voters = append(e.Voters, name)
 		e.Listed = e.Listed || m.ID == e.Member
 	}
-	e.Stored = storedAs(a.cfg.DataDir, ms)
-	get, err := a.watch.local.Get(ctx, pairtoken.Key, clientv3.WithSerializable(), clientv3.WithKeysOnly())
+	e.Stored = compareStored(a.cfg.DataDir, ms)
+	get, err := a.watch.local.Get(ctx, pairtoken.Key,
+		clientv3.WithSerializable(), clientv3.WithKeysOnly())
 	e.Token, e.HasToken = err, err == nil && len(get.Kvs) > 0
 	return ms
 }
 
-// storedAs says in what the member list in the database, which is all that a claim can read (P5),
-// differs from the one that etcd shows.
-func storedAs(dataDir string, shown []etcdapi.Member) error {
+// compareStored says how the member list in the database, which is all that a claim can read (P5),
+// differs from the list that etcd shows.
+func compareStored(dataDir string, shown []etcdapi.Member) error {
 	stored, err := member.StoredMembers(dataDir)
 	if err != nil {
 		return err
@@ -136,22 +139,25 @@ func storedAs(dataDir string, shown []etcdapi.Member) error {
 		return strings.Join(all, ", ")
 	}
 	if in, out := ids(stored), ids(shown); in != out {
-		return fmt.Errorf("etcd shows the members %s, its database has %s: no member could take over", out, in)
+		return fmt.Errorf("etcd shows the members %s, its database has %s: no member could take over",
+			out, in)
 	}
 	return nil
 }
 
-// why adds to an error of a client port what a plain look at it says: gRPC's own is "deadline exceeded" mostly.
-func (a *Agent) why(clientURL string, err error) error {
+// withCause adds to an error of a client port what a plain connection to that port shows, because
+// gRPC mostly says only "deadline exceeded".
+func (a *Agent) withCause(clientURL string, err error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), checkDeadline)
 	defer cancel()
-	if cause := preflight.LookPort(ctx, etcdapi.WithRoots(a.cfg.ClientTLS, a.cfg.ClientRoots), clientURL); cause != nil {
+	cfg := etcdapi.WithRoots(a.cfg.ClientTLS, a.cfg.ClientRoots)
+	if cause := preflight.LookPort(ctx, cfg, clientURL); cause != nil {
 		return fmt.Errorf("%w: %w", err, cause)
 	}
 	return err
 }
 
-func called(name string, id uint64) string {
+func nameOrID(name string, id uint64) string {
 	if name == "" {
 		return arbiter.FormatID(id)
 	}
@@ -167,7 +173,7 @@ func (a *Agent) lookOthers(ctx context.Context, f *preflight.Facts, ms []etcdapi
 		if m.ID == f.Etcd.Member || m.Learner {
 			continue
 		}
-		o := preflight.Other{Name: called(m.Name, m.ID), Peer: errors.New("it advertises no peer URL")}
+		o := preflight.Other{Name: nameOrID(m.Name, m.ID), Peer: errors.New("it advertises no peer URL")}
 		for _, u := range m.PeerURLs {
 			if o.Version, _, o.Peer = a.dialer.PeerVersion(ctx, u); o.Peer == nil {
 				break
@@ -180,7 +186,7 @@ func (a *Agent) lookOthers(ctx context.Context, f *preflight.Facts, ms []etcdapi
 		} else {
 			st, err := c.MemberList(ctx, clientv3.WithSerializable())
 			if err != nil {
-				err = a.why(m.ClientURLs[0], err)
+				err = a.withCause(m.ClientURLs[0], err)
 			}
 			o.Client = errors.Join(err, c.Close())
 			o.Self = err == nil && st.Header.MemberId == f.Etcd.Member
@@ -189,7 +195,7 @@ func (a *Agent) lookOthers(ctx context.Context, f *preflight.Facts, ms []etcdapi
 	}
 }
 
-// lookCertificates looks at the agent's own, and dials both kinds of port of all members.
+// lookCertificates looks at the agent's own certificates, and dials both ports of every member.
 func (a *Agent) lookCertificates(ctx context.Context, f *preflight.Facts, ms []etcdapi.Member) {
 	ctx, cancel := context.WithTimeout(ctx, checkDeadline)
 	defer cancel()
@@ -243,17 +249,17 @@ func leaf(cfg *tls.Config) []byte {
 	return pair.Certificate[0]
 }
 
-// certTrouble is what is known of a client port that speaks of certificates instead of answering.
+// certTrouble says whether connections to the client port fail because of a certificate.
 type certTrouble struct {
 	is       bool
-	at, last time.Time // of the last look, and of the last one that found it so
+	at, last time.Time // of the last look, and of the last look that found trouble
 }
 
-// certTroubleLasts: once the port takes our certificate the client, which waits between two tries, needs a moment.
+// certTroubleLasts is how long trouble counts after its end, because the client waits to retry.
 const certTroubleLasts = 5 * time.Second
 
-// certRefused says whether the local client port is up and one of the certificates, its own or ours, keeps us out.
-// It is asked while the port gives no answer, by pollOwnEtcd alone, and looks once a second.
+// certRefused says whether the local client port is up but its certificate or ours is refused. Only
+// pollOwnEtcd calls it, while the port does not answer. It connects at most once a second.
 func (w *watcher) certRefused(ctx context.Context) bool {
 	if !strings.HasPrefix(w.cfg.ClientURL, "https:") {
 		return false
@@ -261,7 +267,8 @@ func (w *watcher) certRefused(ctx context.Context) bool {
 	if time.Since(w.certTrouble.at) > time.Second {
 		ctx, cancel := context.WithTimeout(ctx, w.cfg.probeDeadline())
 		defer cancel()
-		err := preflight.LookPort(ctx, etcdapi.WithRoots(w.cfg.ClientTLS, w.cfg.ClientRoots), w.cfg.ClientURL)
+		cfg := etcdapi.WithRoots(w.cfg.ClientTLS, w.cfg.ClientRoots)
+		err := preflight.LookPort(ctx, cfg, w.cfg.ClientURL)
 		w.certTrouble.is, w.certTrouble.at = preflight.OfCertificates(err), time.Now()
 		if w.certTrouble.is {
 			w.certTrouble.last = w.certTrouble.at

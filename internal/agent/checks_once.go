@@ -12,16 +12,17 @@ import (
 	"twok/walsurgery"
 )
 
-// Check looks once at everything that an agent with this configuration looks at before it arms, and says
-// what it found. It needs no agent and may run beside one; it stops and locks nothing and writes nothing but the probe's scratch register
-// and, for a moment, scratch directories in the data directory. An error: the configuration is wrong, or ctx has ended.
+// Check runs, once, the checks that an agent with this configuration runs before it arms. It needs
+// no agent and may run beside one. It stops nothing and locks nothing. It writes only the probe's
+// scratch register and, for a moment, scratch directories in the data directory. An error means
+// that the configuration is wrong or that ctx has ended.
 func Check(ctx context.Context, cfg Config) (rs []preflight.Result, err error) {
 	a, err := New(cfg)
 	if err != nil {
 		return nil, err
 	}
-	// What the agent of that directory remembers, which may be running: what this process learns stays
-	// its own. That it cannot be read is a check's own finding.
+	// Work on a copy of the memory that is never written back, because the directory's agent may be
+	// running. If the file cannot be read, a check reports that.
 	d, _ := readMemory(a.cfg.DataDir)
 	a.mem = &memory{d: d}
 	local, err := a.dialer.Client(a.cfg.ClientURL)
@@ -35,14 +36,14 @@ func Check(ctx context.Context, cfg Config) (rs []preflight.Result, err error) {
 	a.look(ctx, &f, true)
 	a.askArbiter(ctx, &f)
 	id := f.Etcd.Member
-	if id == 0 { // after a double failure etcd gives no answer, and the agent that is to go on has the port
+	if id == 0 { // after a double failure etcd is silent, but this member's agent has the health port
 		id = f.Etcd.Data
 	}
 	f.Health = preflight.LookHealth(ctx, a.cfg.HealthListen, arbiter.KnownID(id))
 	return preflight.Run(&f), ctx.Err()
 }
 
-// askArbiter probes the store, reads the record, and lets the core say whether this member would be armed.
+// askArbiter probes the store, reads the record, and asks the core whether it would arm the member.
 func (a *Agent) askArbiter(ctx context.Context, f *preflight.Facts) {
 	id, cluster := f.Etcd.Member, f.Etcd.Cluster
 	if id == 0 {
@@ -52,7 +53,6 @@ func (a *Agent) askArbiter(ctx context.Context, f *preflight.Facts) {
 	}
 	as := a.mem.probeAs(id)
 	arb := &f.Arbiter
-	arb.Circular = errors.New("etcd does not answer, so its store cannot be compared with the arbiter's")
 	if f.Etcd.Err == nil || a.cfg.Circular == nil {
 		a.checks.setCircular(a.circular(ctx, as, cluster))
 	}
@@ -61,7 +61,7 @@ func (a *Agent) askArbiter(ctx context.Context, f *preflight.Facts) {
 	} else {
 		suffix := ScratchSuffix(as) + "-check" // this member's agent may be probing under its own name
 		rep, err := a.probe(ctx, suffix)
-		if arbiter.Class(err) == arbiter.ErrForbidden { // rights by exact names
+		if arbiter.Class(err) == arbiter.ErrForbidden { // the store may allow exact names only
 			suffix = ScratchSuffix(as)
 			rep, err = a.probe(ctx, suffix)
 		}
@@ -70,10 +70,10 @@ func (a *Agent) askArbiter(ctx context.Context, f *preflight.Facts) {
 		}
 		a.checks.setProbe(rep, err)
 	}
-	asked := arb.Circular
 	a.checks.arbiter(arb)
 	if !arb.Asked {
-		arb.Circular = asked
+		arb.Circular = errors.New(
+			"etcd does not answer, so its store cannot be compared with the arbiter's")
 	}
 	arb.SharedHost = a.sharedHost()
 
@@ -96,13 +96,14 @@ func (a *Agent) askArbiter(ctx context.Context, f *preflight.Facts) {
 	s, _ := failover.Step(failover.New(a.cfg.Params(), a.mem.own()), tick)
 	asks := s.Arb == failover.ReadRecord
 	for _, e := range []failover.Event{read, tick} {
-		s, _ = failover.Step(s, e) // what it asks for is not done
+		s, _ = failover.Step(s, e) // the actions are not carried out
 	}
 	arb.Armed, arb.Reason = s.Armed()
 	arb.Assessed = asks && obs.Etcd == failover.EtcdLed && obs.Voters.Count > 0
 	arb.Alone = s.Phase == failover.Alone
 	if read.Status == failover.Readable {
 		r := read.Record
-		arb.Record, arb.Cluster, arb.Gen, arb.Written = r.ID, r.ClusterID, r.Generation, time.UnixMilli(r.WrittenAt)
+		arb.Record, arb.Cluster, arb.Gen = r.ID, r.ClusterID, r.Generation
+		arb.Written = time.UnixMilli(r.WrittenAt)
 	}
 }

@@ -118,7 +118,7 @@ func TestChecksInTheLog(t *testing.T) {
 	before, told := map[string]preflight.State{}, map[string]preflight.State{}
 	look := func(other map[string]preflight.State) {
 		rs := results(t, other)
-		a.tell(rs, before, told)
+		a.logChanges(rs, before, told)
 	}
 	expect := func(what string, want ...string) {
 		t.Helper()

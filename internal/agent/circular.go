@@ -12,11 +12,11 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// ErrCircular: the arbiter's store is, or stands on, the pair that it is to decide about. With the
-// pair's quorum it would lose the record.
+// ErrCircular: the arbiter's store is, or depends on, the pair that it is to decide about. The
+// record would be out of reach as soon as the pair lost its quorum.
 var ErrCircular = errors.New("the arbiter stands on the pair itself")
 
-// Guarded is the pair, for the question whether a store stands on it.
+// Guarded is what Config.Circular may know of the pair, to tell whether a store depends on it.
 type Guarded struct {
 	Cluster uint64
 	// Wrote calls match with each key that the guarded etcd wrote at this revision, until it says
@@ -24,8 +24,9 @@ type Guarded struct {
 	Wrote func(ctx context.Context, revision int64, match func(key []byte) bool) (bool, error)
 }
 
-// wrote looks with a watch from the revision on: a range over all keys would read them all.
-func wrote(ctx context.Context, c *clientv3.Client, revision int64, match func(key []byte) bool) (bool, error) {
+// wrote is Guarded.Wrote. It watches from the revision on, because a range would read all keys.
+func wrote(ctx context.Context, c *clientv3.Client, revision int64,
+	match func(key []byte) bool) (bool, error) {
 	const all = "\x00"
 	get, err := c.Get(ctx, all) // linearizable, and of a key that nobody has
 	if err != nil {
@@ -52,7 +53,7 @@ func wrote(ctx context.Context, c *clientv3.Client, revision int64, match func(k
 	return false, fmt.Errorf("the local etcd's revision %d: %w", revision, context.Cause(ctx))
 }
 
-// circular asks Config.Circular about the store, with the scratch register that is named after this member ID.
+// circular asks Config.Circular about the store. "as" is the ID in the scratch register's name.
 func (a *Agent) circular(ctx context.Context, as, cluster uint64) error {
 	if a.cfg.Circular == nil {
 		return nil
@@ -63,22 +64,23 @@ func (a *Agent) circular(ctx context.Context, as, cluster uint64) error {
 	if err != nil {
 		return err
 	}
-	err = a.cfg.Circular(ctx, r, Guarded{Cluster: cluster, Wrote: func(ctx context.Context, revision int64, match func(key []byte) bool) (bool, error) {
+	wroteHere := func(ctx context.Context, revision int64, match func(key []byte) bool) (bool, error) {
 		c, err := a.dialer.Client(a.cfg.ClientURL)
 		if err != nil {
 			return false, err
 		}
 		found, err := wrote(ctx, c, revision, match)
 		return found, errors.Join(err, c.Close())
-	}})
+	}
+	err = a.cfg.Circular(ctx, r, Guarded{Cluster: cluster, Wrote: wroteHere})
 	if c, ok := r.(interface{ Close() error }); ok {
 		err = errors.Join(err, c.Close())
 	}
 	return err
 }
 
-// sharedHost says whose host the arbiter's store is on; empty: nobody's, as far as names tell, or all are on
-// one machine, as in a test.
+// sharedHost names the member on whose host the arbiter's store runs. It is empty if the host names
+// show no such member, or if everything runs on one machine, as in a test.
 func (a *Agent) sharedHost() string {
 	if a.cfg.ArbiterHost == "" {
 		return ""
@@ -86,10 +88,11 @@ func (a *Agent) sharedHost() string {
 	s := a.mem.site()
 	ctx, cancel := context.WithTimeout(context.Background(), lookupDeadline)
 	defer cancel()
-	return sharedHost(a.cfg.ArbiterHost, append([]string{a.cfg.ClientURL, a.cfg.PeerURL}, s.PeerURLs...), others(s), func(host string) []string {
+	own := append([]string{a.cfg.ClientURL, a.cfg.PeerURL}, s.PeerURLs...)
+	return sharedHost(a.cfg.ArbiterHost, own, others(s), func(host string) []string {
 		addrs, err := net.DefaultResolver.LookupHost(ctx, host)
 		if err != nil {
-			return nil // for a warning the names have to do
+			return nil // comparing the names is enough for a warning
 		}
 		return addrs
 	})
@@ -110,7 +113,7 @@ func sharedHost(store string, own, other []string, lookup func(host string) []st
 		return known[host]
 	}
 	loopback := func(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
-	far := false // somebody is reached from elsewhere
+	far := false // a member has an address that is not loopback
 	for _, m := range []struct {
 		name string
 		urls []string

@@ -26,11 +26,11 @@ type Config struct {
 
 	Arbiter     arbiter.Register
 	ArbiterName string // for status and log
-	// Scratch opens another independent client of a register beside the record, named
-	// after it and the given suffix: the probe's. Nil: the store is trusted unseen.
+	// Scratch opens an independent client of the probe's register, whose name is the record's name
+	// plus the suffix. Nil: the store is trusted without a probe.
 	Scratch func(suffix string) (arbiter.Register, error)
-	// Circular says whether the store of such a register stands on the guarded pair itself. Its error is or
-	// wraps ErrCircular then; every other one means that it could not be found out. Nil: not asked.
+	// Circular returns an ErrCircular if the store of such a register depends on the guarded pair. Any
+	// other error means that the answer is not known. Nil: the question is not asked.
 	Circular func(ctx context.Context, scratch arbiter.Register, g Guarded) error
 	// ArbiterHost is the host name or address of the store, for a warning; empty: none.
 	ArbiterHost string
@@ -41,20 +41,23 @@ type Config struct {
 
 	ClientTLS *tls.Config // towards client ports; nil: plain text
 	PeerTLS   *tls.Config // towards peer ports
-	// ClientRoots and PeerRoots are the authorities for each new connection (etcdapi.Dialer). nil: those of ClientTLS and PeerTLS.
+	// ClientRoots and PeerRoots are the authorities for each new connection (etcdapi.Dialer). nil:
+	// those of ClientTLS and PeerTLS.
 	ClientRoots, PeerRoots func() *x509.CertPool
 
 	ClaimAfter time.Duration // from the last contact with the other member until a claim; 20 s
-	HeadStart  time.Duration // added for everyone but the former leader, or the older etcd; 0.5 s, less with a short ClaimAfter
+	// HeadStart is added to ClaimAfter for everyone but the former leader, or the older etcd; 0.5 s,
+	// less with a short ClaimAfter.
+	HeadStart  time.Duration
 	Election   time.Duration // etcd's election timeout; 1 s
 	Tick       time.Duration // between two looks; ClaimAfter/100 within 10 and 100 ms
 	RecordIdle time.Duration // between two reads of the record in a whole pair; 1 min
 	// RecordAlone is the same of a survivor that leads alone; 5 s, or RecordIdle if that is less.
 	RecordAlone time.Duration
 	RecordBusy  time.Duration // the same otherwise; 1 s, less with a short ClaimAfter
-	TokenEach   time.Duration // the leader's agent renews the pair token so often, if anything was written (P5); 1 min
+	TokenEach   time.Duration // between the leader's token renewals, if etcd was written (P5); 1 min
 	MinRun      time.Duration // etcd runs at least this long between two stops; 30 s
-	HoldDown    time.Duration // before promotion, at the fourth loss within ten minutes; 5 s, negative: none
+	HoldDown    time.Duration // before promotion, at the 4th loss in 10 min; 5 s, negative: none
 
 	HealthListen string // where the health endpoint listens, for the checks; empty: none
 
@@ -117,7 +120,8 @@ func (c Config) Validate() error {
 		bad("no etcd")
 	}
 	if c.ClaimAfter < 2*c.Election {
-		bad("claim-after is %v: it must be at least two election timeouts of etcd (%v), or an ordinary election looks like a lost site", c.ClaimAfter, 2*c.Election)
+		bad("claim-after is %v: it must be at least two election timeouts of etcd (%v), "+
+			"or an ordinary election looks like a lost site", c.ClaimAfter, 2*c.Election)
 	}
 	if c.HeadStart < 0 || c.HeadStart > c.ClaimAfter {
 		bad("head-start is %v: it must be between 0 and claim-after (%v)", c.HeadStart, c.ClaimAfter)
@@ -125,7 +129,10 @@ func (c Config) Validate() error {
 	if c.Tick < time.Millisecond || c.Tick > c.ClaimAfter/4 {
 		bad("tick is %v: it must be between 1ms and a quarter of claim-after", c.Tick)
 	}
-	for name, d := range map[string]time.Duration{"record interval": c.RecordIdle, "token interval": c.TokenEach, "min-run": c.MinRun} {
+	positive := map[string]time.Duration{
+		"record interval": c.RecordIdle, "token interval": c.TokenEach, "min-run": c.MinRun,
+	}
+	for name, d := range positive {
 		if d <= 0 {
 			bad("%s is %v: it must be positive", name, d)
 		}
@@ -144,11 +151,11 @@ func (c Config) Params() failover.Params {
 		giveBack += kubeletWaits
 	}
 	p := failover.Params{
-		ClaimAfter: t(c.ClaimAfter), HeadStart: uint32((c.HeadStart + c.Tick - 1) / c.Tick), Election: t(c.Election),
-		WakeAfter: t(2 * time.Second), WakeOther: t(15 * time.Second),
+		ClaimAfter: t(c.ClaimAfter), HeadStart: uint32((c.HeadStart + c.Tick - 1) / c.Tick),
+		Election: t(c.Election), WakeAfter: t(2 * time.Second), WakeOther: t(15 * time.Second),
 		RecordIdle: t(c.RecordIdle), RecordAlone: t(c.RecordAlone), RecordBusy: t(c.RecordBusy),
-		ListEvery: t(min(max(c.ClaimAfter/20, 50*time.Millisecond), 250*time.Millisecond)), ConfirmEach: t(time.Minute),
-		TokenEach: t(c.TokenEach), TokenFew: 16, TokenSegs: 2,
+		ListEvery:   t(min(max(c.ClaimAfter/20, 50*time.Millisecond), 250*time.Millisecond)),
+		ConfirmEach: t(time.Minute), TokenEach: t(c.TokenEach), TokenFew: 16, TokenSegs: 2,
 		GiveBack: t(giveBack), MinRun: t(c.MinRun), MaxRun: t(10 * time.Minute),
 		HoldMax: t(5 * time.Minute), HoldWindow: t(10 * time.Minute),
 	}

@@ -18,6 +18,6 @@
 //     agent is told to stop is completed first, as far as its deadline allows.
 //  4. The memory file may be lost: no role depends on it (F9).
 //
-// What is written for people decides nothing and delays nothing: a post-mortem file after each surgery and each return
-// (internal/postmortem).
+// After each surgery and each return, internal/postmortem writes a file for people. That file
+// decides nothing and delays nothing.
 package agent

@@ -63,7 +63,8 @@ func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Ev
 		limit = stopDeadline
 	case failover.Compare:
 		limit = max(compareFirst, a.compFor)
-	case failover.Preflight, failover.ReadData, failover.Append, failover.Undo, failover.Rewrite, failover.Release, failover.DiscardOldWALs:
+	case failover.Preflight, failover.ReadData, failover.Append, failover.Undo,
+		failover.Rewrite, failover.Release, failover.DiscardOldWALs:
 		limit = 5 * time.Minute // local work on files: it ends when the disk lets it
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
@@ -102,12 +103,12 @@ func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Ev
 	case failover.WriteToken:
 		return a.writeToken(ctx, act, e)
 	case failover.DiscardOldWALs:
-		return a.done(e, a.tidy())
+		return a.done(e, a.discardOldWALs())
 	}
 	return fmt.Errorf("unknown action %v", act.Kind)
 }
 
-// done is for actions of which the shell knows that an error means "not done".
+// done sets the outcome of an action for which an error certainly means "not done".
 func (a *Agent) done(e *failover.Event, err error) error {
 	if err == nil {
 		e.Outcome = failover.Done
@@ -169,7 +170,7 @@ func (a *Agent) readRecord(ctx context.Context, e *failover.Event) error {
 func (a *Agent) swap(ctx context.Context, act failover.Action, e *failover.Event) error {
 	if act.Claim {
 		if act.Record.Survivor.Name == "" {
-			act.Record.Survivor.Name = a.mem.site().Name // for people (P17: the record may not know it any more)
+			act.Record.Survivor.Name = a.mem.site().Name // for people; the record may have lost it (P17)
 		}
 		act.Record = act.Record.Named()
 	}

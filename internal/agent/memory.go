@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"sync"
@@ -35,7 +36,7 @@ type memoryFile struct {
 	Site siteInfo          `json:"site"`
 
 	Probed   string `json:"arbiter_probed,omitempty"` // the arbiter whose store last passed its probe
-	ProbedAs uint64 `json:"probed_as,omitempty"`      // the member ID that named the scratch register then
+	ProbedAs uint64 `json:"probed_as,omitempty"`      // the member ID in that scratch register's name
 }
 
 type ownFile struct {
@@ -57,9 +58,10 @@ type siteInfo struct {
 	Version  uint32           `json:"etcd_version,omitempty"`
 }
 
-// readMemory reads the file. Without one, and with an error, nothing is remembered.
+// readMemory reads the file. The memory is empty if there is no file, and after an error.
 func readMemory(dataDir string) (d memoryFile, err error) {
-	b, err := os.ReadFile(filepath.Join(dataDir, MemoryName))
+	path := filepath.Join(dataDir, MemoryName)
+	b, err := os.ReadFile(path)
 	switch {
 	case err == nil:
 		err = json.Unmarshal(b, &d)
@@ -67,7 +69,7 @@ func readMemory(dataDir string) (d memoryFile, err error) {
 		err = nil
 	}
 	if err != nil {
-		d, err = memoryFile{}, fmt.Errorf("the agent's memory %s: %w", filepath.Join(dataDir, MemoryName), err)
+		d, err = memoryFile{}, fmt.Errorf("the agent's memory %s: %w", path, err)
 	}
 	if d.Seen == nil {
 		d.Seen = map[string]uint64{}
@@ -75,8 +77,8 @@ func readMemory(dataDir string) (d memoryFile, err error) {
 	return d, err
 }
 
-// loadMemory is for the agent itself. A file that cannot be understood is set aside: it is
-// no reason to keep an agent from running, and no role depends on it.
+// loadMemory reads the memory for the agent that owns it. A file that cannot be understood is set
+// aside and the agent runs without it, because no role depends on the file.
 func loadMemory(dataDir string) (m *memory, warn error, err error) {
 	m = &memory{path: filepath.Join(dataDir, MemoryName)}
 	m.d, err = readMemory(dataDir)
@@ -94,7 +96,8 @@ func loadMemory(dataDir string) (m *memory, warn error, err error) {
 func (m *memory) own() failover.Own {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	o := failover.Own{RecordID: m.d.Own.RecordID, Generation: m.d.Own.Generation, End: m.d.Own.End, Fork: m.d.Own.Fork, Mark: m.d.Own.Mark, Applied: m.d.Own.Applied}
+	o := failover.Own{RecordID: m.d.Own.RecordID, Generation: m.d.Own.Generation, End: m.d.Own.End,
+		Fork: m.d.Own.Fork, Mark: m.d.Own.Mark, Applied: m.d.Own.Applied}
 	copy(o.Nonces[:], m.d.Own.Nonces)
 	return o
 }
@@ -102,7 +105,8 @@ func (m *memory) own() failover.Own {
 // setOwn stores a claim, durably, before its swap is sent (P16).
 func (m *memory) setOwn(o failover.Own) error {
 	return m.change(func(d *memoryFile) bool {
-		d.Own = ownFile{RecordID: o.RecordID, Generation: o.Generation, End: o.End, Fork: o.Fork, Mark: o.Mark, Applied: o.Applied}
+		d.Own = ownFile{RecordID: o.RecordID, Generation: o.Generation, End: o.End,
+			Fork: o.Fork, Mark: o.Mark, Applied: o.Applied}
 		for _, n := range o.Nonces {
 			if n != "" {
 				d.Own.Nonces = append(d.Own.Nonces, n)
@@ -112,15 +116,15 @@ func (m *memory) setOwn(o failover.Own) error {
 	})
 }
 
-// seen is what see has noted. The map is not changed any more.
+// seen returns the generations that see has noted. The returned map is never changed.
 func (m *memory) seen() map[string]uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.d.Seen
 }
 
-// see returns the highest generation read before for this record, and notes this one (P17). What could not be written is
-// written with the next read.
+// see notes a generation of a record and returns the highest one read before (P17). If the file
+// cannot be written, the next call tries again.
 func (m *memory) see(recordID string, generation uint64) (before uint64, err error) {
 	err = m.change(func(d *memoryFile) bool {
 		before = d.Seen[recordID]
@@ -128,9 +132,7 @@ func (m *memory) see(recordID string, generation uint64) (before uint64, err err
 			return m.due
 		}
 		seen := make(map[string]uint64, len(d.Seen)+1)
-		for k, v := range d.Seen {
-			seen[k] = v
-		}
+		maps.Copy(seen, d.Seen)
 		seen[recordID] = generation
 		d.Seen = seen
 		return true
@@ -155,8 +157,8 @@ func (m *memory) probed() string {
 	return m.d.Probed
 }
 
-// setProbed notes that the arbiter's store passed, with a scratch register named after that member; an
-// empty arbiter, that it failed.
+// setProbed notes that the arbiter's store passed its probe, with a scratch register named after
+// the member ID "as". An empty arbiter means that the store failed.
 func (m *memory) setProbed(arbiter string, as uint64) error {
 	return m.change(func(d *memoryFile) bool {
 		changed := d.Probed != arbiter || as != 0 && d.ProbedAs != as
@@ -168,8 +170,8 @@ func (m *memory) setProbed(arbiter string, as uint64) error {
 	})
 }
 
-// probeAs is the member ID that names the scratch register: the one under which a store passed before. A member that
-// returns has a new ID, and a store that permits names one by one knows the old one.
+// probeAs is the member ID that names the scratch register. The ID of the last passed probe is kept
+// after a return, because a store that permits names one by one does not know the new ID.
 func (m *memory) probeAs(member uint64) uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -184,7 +186,7 @@ func (m *memory) probeAs(member uint64) uint64 {
 func (m *memory) change(f func(*memoryFile) bool) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !f(&m.d) || m.path == "" { // borrowed
+	if !f(&m.d) || m.path == "" { // no path: Check's copy, which is never written
 		return nil
 	}
 	b, err := json.MarshalIndent(m.d, "", "  ")
@@ -199,8 +201,8 @@ func (m *memory) change(f func(*memoryFile) bool) error {
 	return nil
 }
 
-// Identity is what the agent of this data directory last knew of its own member: its name and ID, empty and zero
-// if it never ran. It changes nothing.
+// Identity is what the agent of this data directory last knew of its own member: its name and ID,
+// empty and zero if it never ran. It changes nothing.
 func Identity(dataDir string) (name string, id uint64, err error) {
 	d, err := readMemory(dataDir)
 	return d.Site.Name, d.Site.MemberID, err

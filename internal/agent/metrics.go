@@ -165,7 +165,7 @@ func (a *Agent) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// measure watches the core from outside: what a step of it was, and what became of the status.
+// measure updates the metrics from one step of the core and from the change of the status.
 func (a *Agent) measure(s failover.State, e failover.Event, next failover.State, old, now *Status) {
 	if now.Reason != old.Reason && now.Unprotected {
 		refusals.WithLabelValues(now.Reason).Inc()

@@ -13,7 +13,6 @@ import (
 // Mode is how much an agent may do. The core decides the same in Observe as in Enforce.
 type Mode string
 
-// The modes.
 const (
 	// Enforce: the agent does what the core decides.
 	Enforce Mode = "enforce"
@@ -33,8 +32,8 @@ func ParseMode(s string) (Mode, error) {
 	return "", fmt.Errorf("%q is not off, observe or enforce", s)
 }
 
-// withheldFor is how long an action of the core that Observe withholds takes: the core asks for most
-// of them again at once, and reads the record for it.
+// withheldFor is how long Observe delays the answer to an action that it withholds, because the
+// core asks for most of them again at once and reads the record each time.
 const withheldFor = time.Second
 
 // withheld are the actions that Observe does not carry out, in words. The others read only; Release
@@ -68,21 +67,23 @@ func (a *Agent) answer(ctx context.Context, act failover.Action, s failover.Stat
 		}
 	}
 	if repeated, ok := a.logLimit.allow("observe "+would, time.Now()); ok {
-		a.log.Warn("observing: not done", zap.String("would", would), zap.Stringer("phase", s.Phase), zap.Int("repeated", repeated))
+		a.log.Warn("observing: not done",
+			zap.String("would", would), zap.Stringer("phase", s.Phase), zap.Int("repeated", repeated))
 	}
 	sleep(ctx, withheldFor)
 	return failover.Event{Kind: act.Kind.Reply(), Outcome: failover.Failed}
 }
 
-// onto says that a member that the core would arm is not protected in this mode.
+// onto adds the mode to a status. A member that the core would arm is protected only in Enforce.
 func (m Mode) onto(st *Status) {
 	st.Mode = string(m)
 	fine := st.Armed || st.Reason == failover.None.String() || st.Role == failover.Alone.String()
 	if m == Enforce || (m == Observe && !fine) {
-		return // what the core misses comes first
+		return // the core's own reason comes first
 	}
 	st.Armed, st.Unprotected = false, true
-	st.Reason, st.Remedy = "mode-"+string(m), "set --mode enforce, or the file mode in --config-dir, at both members"
+	st.Reason = "mode-" + string(m)
+	st.Remedy = "set --mode enforce, or the file mode in --config-dir, at both members"
 }
 
 // Yield asks a running agent to end so that another one in this process takes over, with other
@@ -95,7 +96,7 @@ func (a *Agent) Yield() {
 	}
 }
 
-// idle says whether another agent may take over now: no etcd is down, or on its way there, by this one.
+// idle says whether another agent may take over: this agent neither stops etcd nor keeps it down.
 func idle(s failover.State) bool {
 	return !inSection(s) && s.Phase != failover.Fenced && s.Site != failover.Restart
 }

@@ -18,9 +18,9 @@ const (
 	probeAgainMax = time.Minute
 )
 
-// ScratchSuffix is what the probe's register is called, behind the record's name: one
-// for each member, so that two probes do not disturb each other. A member that came back under a new
-// ID goes on with the name under which it passed before, if that is not forbidden.
+// ScratchSuffix is appended to the record's name to name the probe's register. Each member has its
+// own, so that two probes do not disturb each other. A member that came back under a new ID keeps
+// the name under which it passed before, unless the store forbids that name.
 func ScratchSuffix(member uint64) string { return ".probe." + arbiter.KnownID(member) }
 
 // storeAtStart: a store that passed before, under the same name, is trusted until it fails. An
@@ -32,7 +32,7 @@ func (a *Agent) storeAtStart() failover.StoreState {
 	return failover.StoreUntested
 }
 
-// probeStore probes the arbiter's store until it passes (A1). Without having passed the core does not arm.
+// probeStore probes the arbiter's store until it passes (A1). The core does not arm before that.
 func (a *Agent) probeStore(ctx context.Context) {
 	wait, warned := probeAgain, false
 	var refused uint64 // the earlier ID whose name the store has just forbidden
@@ -46,7 +46,8 @@ func (a *Agent) probeStore(ctx context.Context) {
 		}
 		if who := a.sharedHost(); who != "" && !warned {
 			warned = true
-			a.log.Warn("the arbiter's store is on the host of "+who+": it is lost with it, and nobody goes on alone then", zap.String("host", a.cfg.ArbiterHost))
+			a.log.Warn("the arbiter's store is on the host of "+who+": it is lost with it, "+
+				"and nobody goes on alone then", zap.String("host", a.cfg.ArbiterHost))
 		}
 		as := a.mem.probeAs(member)
 		if as == refused {
@@ -55,7 +56,8 @@ func (a *Agent) probeStore(ctx context.Context) {
 		err := a.circular(ctx, as, cluster)
 		a.checks.setCircular(err)
 		if errors.Is(err, ErrCircular) {
-			a.distrust("circular", err.Error(), "put the record into a store at a third place that does not need this pair")
+			a.distrust("circular", err.Error(),
+				"put the record into a store at a third place that does not need this pair")
 			if !sleep(ctx, probeAgainMax) {
 				return
 			}
@@ -79,7 +81,8 @@ func (a *Agent) probeStore(ctx context.Context) {
 			if err := a.mem.setProbed(a.cfg.ArbiterName, as); err != nil {
 				a.log.Warn("the probe's outcome could not be stored", zap.Error(err))
 			}
-			a.log.Info("the arbiter's store passed its probe", zap.Int("rounds", rep.Rounds), zap.Duration("took", rep.Took), zap.String("as", arbiter.KnownID(as)),
+			a.log.Info("the arbiter's store passed its probe", zap.Int("rounds", rep.Rounds),
+				zap.Duration("took", rep.Took), zap.String("as", arbiter.KnownID(as)),
 				zap.Duration("read_p50", rep.Read.P50), zap.Duration("read_p99", rep.Read.P99),
 				zap.Duration("swap_p50", rep.Swap.P50), zap.Duration("swap_p99", rep.Swap.P99))
 			for _, w := range rep.Warnings {

@@ -20,7 +20,8 @@ func (a *Agent) probes(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == "/readyz" {
 		err = a.ready(r.Context())
 	} else if at := a.alive.Load(); at != nil && time.Since(*at) > stuckAfter {
-		err = fmt.Errorf("the agent has waited %v for the data directory or for its log's reader", time.Since(*at).Round(time.Second))
+		err = fmt.Errorf("the agent has waited %v for the data directory or for its log's reader",
+			time.Since(*at).Round(time.Second))
 	}
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
@@ -29,8 +30,8 @@ func (a *Agent) probes(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprintln(w, "ok")
 }
 
-// ready says whether this member can serve a linearizable request now, by making one. The member that
-// lost cannot, nor a learner, nor anybody without a leader.
+// ready says whether this member can serve a linearizable request now, by making one. The member
+// that lost cannot, nor a learner, nor anybody without a leader.
 func (a *Agent) ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyWithin)
 	defer cancel()

@@ -31,7 +31,7 @@ func (a *Agent) preflight(e *failover.Event) error {
 		e.Outcome, e.Why = failover.Failed, failover.DiskFull
 		return errors.Join(err, l.Close())
 	}
-	a.seen = l // while nobody can write, only what has come since is read
+	a.seen = l // so that only newer entries have to be read while etcd is stopped
 	e.Outcome = failover.Done
 	return nil
 }
@@ -91,15 +91,14 @@ func (a *Agent) stop(ctx context.Context) error {
 		if err := a.unlock(); err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep(ctx, 20*time.Millisecond) {
 			return fmt.Errorf("stop etcd: %w", walsurgery.ErrLocked)
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }
 
-// openLog looks for room and opens the WAL, or says in the section why not. locked: an etcd holds it.
+// openLog checks the free space and opens the WAL, or notes in the section why it cannot. locked
+// says that an etcd holds the WAL.
 func (a *Agent) openLog() (locked bool, err error) {
 	if a.sec.log != nil {
 		if err := a.sec.log.Close(); err != nil {
@@ -107,11 +106,13 @@ func (a *Agent) openLog() (locked bool, err error) {
 		}
 		a.sec.log = nil
 	}
-	if _, err := walsurgery.Settle(a.log, a.cfg.walDir()); err != nil && !errors.Is(err, fs.ErrNotExist) { // a forced claim was killed: its copy takes space
-		a.log.Warn("what an interrupted append left beside the WAL stays there", zap.Error(err))
+	// A forced claim that was killed leaves a copy of the WAL behind, which takes space.
+	_, serr := walsurgery.Settle(a.log, a.cfg.walDir())
+	if serr != nil && !errors.Is(serr, fs.ErrNotExist) {
+		a.log.Warn("what an interrupted append left beside the WAL stays there", zap.Error(serr))
 	}
 	if a.sec.space = walsurgery.CheckSpace(a.cfg.walDir()); errors.Is(a.sec.space, fs.ErrNotExist) {
-		a.sec.space = nil // no WAL to be copied; a new one looks for its room itself
+		a.sec.space = nil // there is no WAL to copy, and making a new WAL has its own space check
 	}
 	if a.sec.space == nil {
 		a.sec.log, a.sec.walErr = walsurgery.Reopen(a.log, a.cfg.walDir(), a.seen)
@@ -135,7 +136,8 @@ func (a *Agent) readData(act failover.Action, e *failover.Event) error {
 		return errors.New("the locks are not held")
 	}
 	if a.sec.log == nil || a.sec.space != nil {
-		// A member that is kept down stays in its section (P16): what was in the way may be gone, or the log was used up.
+		// A member that is kept down stays in its section (P16). Open the log again, because the obstacle
+		// may be gone by now, or an earlier action has closed the log.
 		err := a.sec.lock.Verify()
 		locked := false
 		if err == nil {
@@ -173,13 +175,14 @@ func (a *Agent) readData(act failover.Action, e *failover.Event) error {
 func (a *Agent) plan(act failover.Action) (walsurgery.Plan, error) {
 	opts := []walsurgery.PlanOption{walsurgery.MinTerm(act.Term)}
 	if act.ID != 0 {
-		opts = append(opts, walsurgery.As(act.ID), walsurgery.Join(a.mem.site().PeerURLs, int(act.FormerIDs)))
+		urls := a.mem.site().PeerURLs
+		opts = append(opts, walsurgery.As(act.ID), walsurgery.Join(urls, int(act.FormerIDs)))
 	}
 	remove := slices.DeleteFunc(act.Remove[:], func(id uint64) bool { return id == 0 })
 	return a.sec.log.Plan(remove, opts...)
 }
 
-// append operates (P8, P18).
+// append writes the entries of a claim to the WAL (P8, P18).
 func (a *Agent) append(act failover.Action) error {
 	if a.sec.lock == nil || a.sec.log == nil {
 		return errors.New("the locks are not held")
@@ -192,7 +195,8 @@ func (a *Agent) append(act failover.Action) error {
 		return err
 	}
 	if plan.Term != act.Term {
-		return fmt.Errorf("the log is at term %d, not where it was decided on (%d)", plan.Term-1, act.Term-1)
+		return fmt.Errorf("the log is at term %d, not where it was decided on (%d)",
+			plan.Term-1, act.Term-1)
 	}
 	a.log.Info("operating", zap.Stringer("plan", plan))
 	before := a.sec.log.Summary()
@@ -210,14 +214,14 @@ func (a *Agent) append(act failover.Action) error {
 		after = a.sec.log.Summary()
 	}
 	a.post.NoteAppend(before, plan, after, aside, err)
-	if err != nil && a.sec.log != nil { // it is used up
+	if err != nil && a.sec.log != nil { // the log cannot be used after an error
 		err = errors.Join(err, a.sec.log.Close())
 		a.sec.log = nil
 	}
 	return err
 }
 
-// undo takes back the append of a claim that nobody led by (P21).
+// undo takes back the append of a claim under which etcd never led (P21).
 func (a *Agent) undo(act failover.Action) error {
 	if a.sec.lock == nil || a.sec.log == nil {
 		return errors.New("the locks are not held")
@@ -229,15 +233,16 @@ func (a *Agent) undo(act failover.Action) error {
 	if err := a.sec.log.Undo(end, act.Own.Fork.Term); err != nil {
 		return err
 	}
-	a.log.Warn("etcd did not start: the append is taken back, and the other member may claim", zap.Stringer("end", end))
+	a.log.Warn("etcd did not start: the append is taken back, and the other member may claim",
+		zap.Stringer("end", end))
 	return nil
 }
 
-// appendStaged makes a forced claim's append (P18) in a copy of the log, which then takes its
-// place: an overridden survivor can be in one configuration with this member until all of it is in
-// force, and half of it would let Raft mix the two histories. The WAL of a removed member gets its
-// new ID in the same step. Where two directories cannot be exchanged the append is made in place,
-// as any other: a kill in the middle then leaves that half until the claim is repeated.
+// appendStaged makes a forced claim's append (P18) in a copy of the log, which then replaces the
+// log. An overridden survivor can share a configuration with this member until the whole append is
+// in force, so half an append would let Raft mix the two histories. The WAL of a removed member
+// gets its new ID in the same step. Where directories cannot be exchanged, the append is made in
+// place like any other. A kill in the middle then leaves half of it until the claim is repeated.
 func (a *Agent) appendStaged(plan walsurgery.Plan, act failover.Action) (aside string, err error) {
 	aside, err = a.sec.log.ApplyStaged(plan)
 	inPlace := errors.Is(err, walsurgery.ErrCannotExchange) && act.ID == 0
@@ -254,10 +259,13 @@ func (a *Agent) appendStaged(plan walsurgery.Plan, act failover.Action) (aside s
 	}
 	a.sec.log = l
 	if inPlace {
-		a.log.Warn("a copy of the WAL cannot take its place, so the append is made in the WAL itself: if this is cut short the claim must be repeated before the other member is started", zap.Error(err))
+		a.log.Warn("a copy of the WAL cannot take its place, so the append is made in the WAL itself: "+
+			"if this is cut short the claim must be repeated before the other member is started",
+			zap.Error(err))
 		return "", l.Apply(plan)
 	}
-	a.log.Info("the append is in force in one step", zap.String("id", arbiter.KnownID(plan.Owner.MemberID)), zap.String("replaced", aside))
+	a.log.Info("the append is in force in one step",
+		zap.String("id", arbiter.KnownID(plan.Owner.MemberID)), zap.String("replaced", aside))
 	if act.ID != 0 && a.watch != nil { // not by hand
 		a.watch.reread()
 	}
@@ -290,13 +298,13 @@ func (a *Agent) release(ctx context.Context, act failover.Action) error {
 	}
 	a.post.Flush()
 	if err != nil {
-		// The core asks again at once: not faster than this.
+		// The core asks again at once, so this limits the rate.
 		time.Sleep(200 * time.Millisecond)
 	}
 	return err
 }
 
-// rewrite gives the local WAL its new member ID, with or without its log (P13). e.Why says why without.
+// rewrite gives the local WAL its new member ID (P13). If the log is not kept, e.Why says why.
 func (a *Agent) rewrite(ctx context.Context, act failover.Action, e *failover.Event) error {
 	if a.sec.lock == nil {
 		return errors.New("the locks are not held")
@@ -318,10 +326,11 @@ func (a *Agent) rewrite(ctx context.Context, act failover.Action, e *failover.Ev
 		aside, err := walsurgery.RewriteID(a.log, a.cfg.walDir(), act.ID)
 		switch {
 		case err == nil:
-			a.log.Info("the WAL carries the new member ID", zap.String("id", arbiter.KnownID(act.ID)), zap.String("replaced", aside))
+			a.log.Info("the WAL carries the new member ID",
+				zap.String("id", arbiter.KnownID(act.ID)), zap.String("replaced", aside))
 			kept = aside
 		case a.unrewritable(err, act.ID):
-			// It reads, but no copy of it can be vouched for: as good as unreadable (P13).
+			// The log can be read, but no copy of it can be verified, so it counts as unreadable (P13).
 			a.log.Warn("the log cannot be kept", zap.Error(err))
 			keep, why = false, failover.WALUnreadable
 		default:
@@ -330,7 +339,8 @@ func (a *Agent) rewrite(ctx context.Context, act failover.Action, e *failover.Ev
 	}
 	if !keep {
 		e.Why = why
-		aside, err := rejoin.Reset(a.log, a.cfg.DataDir, walsurgery.Metadata{MemberID: act.ID, ClusterID: act.Cluster}, why.String()+a.post.GenerationSuffix())
+		md := walsurgery.Metadata{MemberID: act.ID, ClusterID: act.Cluster}
+		aside, err := rejoin.Reset(a.log, a.cfg.DataDir, md, why.String()+a.post.GenerationSuffix())
 		if err != nil {
 			if errors.Is(a.sec.lock.Verify(), member.ErrReplaced) { // after the exchange
 				err = errors.Join(err, evictStrays(ctx, a.cfg.DataDir))
@@ -338,7 +348,8 @@ func (a *Agent) rewrite(ctx context.Context, act failover.Action, e *failover.Ev
 			return err
 		}
 		a.log.Warn("the member directory was set aside and replaced by an empty one",
-			zap.String("reason", why.String()), zap.String("kept", aside), zap.String("id", arbiter.KnownID(act.ID)))
+			zap.String("reason", why.String()), zap.String("kept", aside),
+			zap.String("id", arbiter.KnownID(act.ID)))
 		kept = aside
 		dev, ino := a.sec.lock.Inode()
 		if err := etcdproc.Evict(ctx, dev, ino); err != nil {
@@ -350,9 +361,9 @@ func (a *Agent) rewrite(ctx context.Context, act failover.Action, e *failover.Ev
 	return nil
 }
 
-// evictStrays ends an etcd that has a replaced database open: one that waited for its lock when the agent
-// was killed, or failed, between the exchange of the member directory and Evict goes on
-// with the old database and the new log.
+// evictStrays ends every etcd that has a replaced database open. If the agent was killed, or
+// failed, between the exchange of the member directory and Evict, an etcd that waited for the lock
+// goes on with the old database and the new log.
 func evictStrays(ctx context.Context, dataDir string) error {
 	dbs, err := rejoin.ReplacedDatabases(dataDir)
 	if err != nil {
@@ -382,9 +393,9 @@ func (a *Agent) unrewritable(err error, id uint64) bool {
 	return merr == nil && md.MemberID != id
 }
 
-// tidy keeps the newest replaced WAL and lets the older ones go: the pair is
-// whole, and they are copies that this program made.
-func (a *Agent) tidy() error {
+// discardOldWALs removes all replaced WALs but the newest. That is safe because the pair is whole
+// and they are copies that this program made.
+func (a *Agent) discardOldWALs() error {
 	if err := rejoin.Settle(a.cfg.DataDir); err != nil {
 		return err
 	}
@@ -398,10 +409,8 @@ func (a *Agent) tidy() error {
 	if err != nil {
 		return err
 	}
-	for i, name := range names {
-		if i == len(names)-1 {
-			break
-		}
+	older := names[:max(len(names)-1, 0)]
+	for _, name := range older {
 		if err := walsurgery.Discard(name); err != nil {
 			a.log.Warn("an older replaced WAL stays there", zap.Error(err))
 			continue

@@ -151,7 +151,7 @@ func TestTidyKeepsWhatIsNotOurs(t *testing.T) {
 	beside(".before-"+id+".2", 5, filepath.Base(segment)+".broken", filepath.Base(segment)+".broken.1", "0.tmp")
 	beside(".before-"+id+".3", 6)
 	beside(".before-"+id+"-mine", 7)
-	if err := a.tidy(); err != nil {
+	if err := a.discardOldWALs(); err != nil {
 		t.Fatal(err)
 	}
 	for name, kept := range map[string]bool{
@@ -182,7 +182,7 @@ func TestTidyNamesReplacedLog(t *testing.T) {
 	if err := os.Rename(aside, a.cfg.walDir()+".staging-77"); err != nil { // killed after the exchange
 		t.Fatal(err)
 	}
-	if err := a.tidy(); err != nil {
+	if err := a.discardOldWALs(); err != nil {
 		t.Fatal(err)
 	}
 	left, err := filepath.Glob(a.cfg.walDir() + ".*")

@@ -15,7 +15,7 @@ import (
 // Status is what an agent says of itself, on /health and in its log.
 type Status struct {
 	Armed       bool       `json:"armed"`       // could claim now if its leader went away
-	Unprotected bool       `json:"unprotected"` // a running pair, or a half of one, that is not
+	Unprotected bool       `json:"unprotected"` // not armed, unless the reason is a drain
 	Whole       bool       `json:"whole"`
 	Reason      string     `json:"reason"` // "none", or why not armed
 	Remedy      string     `json:"remedy"`
@@ -30,10 +30,10 @@ type Status struct {
 	Etcd        EtcdStatus `json:"etcd"`
 	WaitingFor  string     `json:"waiting_for"`
 	Mode        string     `json:"mode"`     // off, observe, enforce
-	Settings    string     `json:"settings"` // what is wrong with a setting that changed; empty: nothing
+	Settings    string     `json:"settings"` // what is wrong with a changed setting, or empty
 
 	Checks   []preflight.Result `json:"checks"`
-	Warnings []string           `json:"warnings"` // refusals of checks that keep it from being armed, whatever the core says
+	Warnings []string           `json:"warnings"` // checks that bar arming, whatever the core says
 
 	record recordSeen
 }
@@ -58,11 +58,13 @@ type EtcdStatus struct {
 }
 
 func (s Status) differs(o Status) bool {
-	return s.Armed != o.Armed || s.Unprotected != o.Unprotected || s.Reason != o.Reason || s.Role != o.Role || s.Generation != o.Generation
+	return s.Armed != o.Armed || s.Unprotected != o.Unprotected || s.Reason != o.Reason ||
+		s.Role != o.Role || s.Generation != o.Generation
 }
 
 var etcdStates = map[failover.EtcdState]string{
-	failover.EtcdUnknown: "unknown", failover.EtcdAway: "away", failover.EtcdNoLeader: "no-leader", failover.EtcdLed: "led",
+	failover.EtcdUnknown: "unknown", failover.EtcdAway: "away",
+	failover.EtcdNoLeader: "no-leader", failover.EtcdLed: "led",
 }
 
 func statusOf(s failover.State, name string, p etcdproc.Process) Status {
@@ -73,12 +75,15 @@ func statusOf(s failover.State, name string, p etcdproc.Process) Status {
 		}
 	}
 	st := Status{
-		Armed: armed, Unprotected: !armed && why != failover.Drained, Whole: s.Whole(), Reason: why.String(), Remedy: why.Remedy(),
+		Armed: armed, Unprotected: !armed && why != failover.Drained, Whole: s.Whole(),
+		Reason: why.String(), Remedy: why.Remedy(),
 		Role: s.Phase.String(), Generation: s.Rec.Generation,
-		MemberID: arbiter.KnownID(s.Obs.Member), Leader: arbiter.KnownID(s.Obs.Leader), Survivor: arbiter.KnownID(s.Rec.Survivor.ID),
-		Arbiter: "ok", ArbiterName: name, WaitingFor: waitingFor(s),
+		MemberID: arbiter.KnownID(s.Obs.Member), Leader: arbiter.KnownID(s.Obs.Leader),
+		Survivor: arbiter.KnownID(s.Rec.Survivor.ID),
+		Arbiter:  "ok", ArbiterName: name, WaitingFor: waitingFor(s),
 		record: recordSeen{s.RecStatus, s.Rec.ID, s.Rec.ClusterID, s.Rec.WrittenAt, armed, why},
-		Etcd:   EtcdStatus{State: etcdStates[s.Obs.Etcd], PID: p.PID, Mode: string(p.Mode), Starts: p.Starts},
+		Etcd: EtcdStatus{State: etcdStates[s.Obs.Etcd], PID: p.PID,
+			Mode: string(p.Mode), Starts: p.Starts},
 	}
 	if s.Obs.Version != 0 {
 		st.Etcd.Version = fmt.Sprintf("%d.%d", s.Obs.Version>>16, s.Obs.Version&0xffff)
@@ -86,14 +91,18 @@ func statusOf(s failover.State, name string, p etcdproc.Process) Status {
 	if s.RecStatus != failover.Readable {
 		st.Arbiter = s.RecStatus.Reason().String()
 	}
-	needed := s.Phase == failover.CatchingUp || (s.Phase == failover.Leaderless && s.Why == failover.EtcdDown)
-	if down := time.Since(p.Ended); needed && !p.Running && !p.Ended.IsZero() && down > notStartedAfter {
+	needed := s.Phase == failover.CatchingUp ||
+		(s.Phase == failover.Leaderless && s.Why == failover.EtcdDown)
+	down := time.Since(p.Ended)
+	if needed && !p.Running && !p.Ended.IsZero() && down > notStartedAfter {
 		how := "it ended"
 		if p.Stopped {
 			how = "twok stopped it"
 		}
-		st.Reason, st.Remedy = reasonNotStarted, "start etcd, and see to it that it is started again whenever it ends"
-		st.WaitingFor = fmt.Sprintf("somebody to start etcd: %s %v ago, and none has run since", how, down.Round(time.Second))
+		st.Reason = reasonNotStarted
+		st.Remedy = "start etcd, and see to it that it is started again whenever it ends"
+		st.WaitingFor = fmt.Sprintf("somebody to start etcd: %s %v ago, and none has run since",
+			how, down.Round(time.Second))
 		if p.NotStarted != nil {
 			st.WaitingFor += " (" + p.NotStarted.Error() + ")"
 		}
@@ -101,8 +110,8 @@ func statusOf(s failover.State, name string, p etcdproc.Process) Status {
 	return st
 }
 
-// reasonNotStarted is the reason of a member that goes on as soon as its etcd runs, which nobody
-// starts. Systemd and a kubelet need less than notStartedAfter for it.
+// reasonNotStarted is the reason of a member that only waits for somebody to start its etcd.
+// Systemd and a kubelet start etcd in less than notStartedAfter.
 const (
 	reasonNotStarted = "etcd-not-started"
 	notStartedAfter  = 10 * time.Second
@@ -190,11 +199,12 @@ func (a *Agent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	alone := st.Role == failover.Alone.String() && (st.Reason == failover.OnlyCopy.String() || st.Reason == failover.Drained.String())
+	alone := st.Role == failover.Alone.String() &&
+		(st.Reason == failover.OnlyCopy.String() || st.Reason == failover.Drained.String())
 	if !(st.Armed || alone) || len(st.Warnings) > 0 {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}
-	_, _ = w.Write(append(b, '\n')) // the client's loss
+	_, _ = w.Write(append(b, '\n')) // a failed write means that the client has gone
 }
 
 // Refused says in the status what is wrong with settings that changed; empty: nothing.
@@ -203,7 +213,7 @@ func (a *Agent) Refused(what string) { a.settings.Store(&what) }
 // reasonStuck is the reason of a member whose agent has not looked at anything for a while (F13).
 const reasonStuck = "agent-stuck"
 
-// Status is the agent's latest status. One that is old because the agent itself hangs protects nothing.
+// Status is the agent's latest status. While the agent itself hangs, the member is unprotected.
 func (a *Agent) Status() Status {
 	st := *a.status.Load()
 	if wrong := a.settings.Load(); wrong != nil {
@@ -211,7 +221,9 @@ func (a *Agent) Status() Status {
 	}
 	if at := a.alive.Load(); at != nil && time.Since(*at) > stuckAfter {
 		st.Armed, st.Whole, st.Unprotected = false, false, true
-		st.Reason, st.Remedy = reasonStuck, "the agent waits for the data directory's file system or for whoever reads its log: look at these, then restart it"
+		st.Reason = reasonStuck
+		st.Remedy = "the agent waits for the data directory's file system " +
+			"or for whoever reads its log: look at these, then restart it"
 		st.WaitingFor = fmt.Sprintf("the agent itself, for %v", time.Since(*at).Round(time.Second))
 	}
 	return st

@@ -11,7 +11,7 @@ import (
 	"twok/walsurgery"
 )
 
-// survivor is the other member as it was last known, and this site as it sees it.
+// survivor returns the other member as it was last known, and this site as that member lists it.
 func (a *Agent) survivor() (*rejoin.Survivor, rejoin.Site, error) {
 	info := a.mem.site()
 	site := rejoin.Site{PeerURLs: info.PeerURLs, PeerURL: a.cfg.PeerURL}
@@ -75,10 +75,10 @@ func (a *Agent) changeMember(ctx context.Context, act failover.Action, e *failov
 	if err == nil {
 		e.Outcome = failover.Done
 	}
-	return err // Unknown: the list tells
+	return err // after an error the outcome is Unknown, and the next member list shows it
 }
 
-// drain has the other member hand over the leadership, or removes it through the own one (P19).
+// drain has the other member hand over the leadership, or removes it through the local etcd (P19).
 func (a *Agent) drain(ctx context.Context, act failover.Action) error {
 	if act.Kind == failover.RemoveVoter {
 		_, err := a.watch.local.MemberRemove(ctx, act.ID)
@@ -102,7 +102,8 @@ func (a *Agent) compare(ctx context.Context, act failover.Action, e *failover.Ev
 		return a.done(e, err)
 	}
 	if site.ID != act.ID {
-		return a.done(e, fmt.Errorf("the WAL carries the ID %s, not %s", arbiter.KnownID(site.ID), arbiter.KnownID(act.ID)))
+		return a.done(e, fmt.Errorf("the WAL carries the ID %s, not %s",
+			arbiter.KnownID(site.ID), arbiter.KnownID(act.ID)))
 	}
 	e.Equal, err = s.Compare(ctx, site)
 	switch {

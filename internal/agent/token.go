@@ -22,18 +22,20 @@ func (a *Agent) writeToken(ctx context.Context, act failover.Action, e *failover
 	if err != nil {
 		return a.done(e, err)
 	}
-	t, sent, err := pairtoken.Write(ctx, a.dialer, c, act.RecordID, act.Generation, func(old failover.Token) error {
+	mayReplace := func(old failover.Token) error {
 		if old.Present && !old.Bad && (old.RecordID != act.RecordID || old.Generation > act.Generation) {
 			return errors.New("the data are bound to another record or a later generation")
 		}
 		return nil
-	})
+	}
+	t, sent, err := pairtoken.Write(ctx, a.dialer, c, act.RecordID, act.Generation, mayReplace)
 	err = errors.Join(err, c.Close())
 	switch {
 	case t.Present:
 		e.Outcome, e.Token = failover.Done, t
 		a.watch.wrote(t)
-		a.log.Info("the pair token is written", zap.Uint64("generation", t.Generation), zap.Uint64("term", t.Term), zap.Uint64("entry-term", t.EntryTerm))
+		a.log.Info("the pair token is written", zap.Uint64("generation", t.Generation),
+			zap.Uint64("term", t.Term), zap.Uint64("entry-term", t.EntryTerm))
 		err = nil
 	case !sent:
 		e.Outcome = failover.Failed
@@ -55,7 +57,8 @@ func (a *Agent) sample(ctx context.Context, e *failover.Event) error {
 	}
 	self := st1.Header.MemberId
 	switch {
-	case st1.Leader == 0 || st2.Leader != st1.Leader || put.Header.MemberId != self || get.Header.MemberId != self:
+	case st1.Leader == 0 || st2.Leader != st1.Leader ||
+		put.Header.MemberId != self || get.Header.MemberId != self:
 		return a.done(e, errors.New("confirmation: the leader is changing"))
 	case st1.RaftTerm != st2.RaftTerm || st2.RaftAppliedIndex <= st1.RaftAppliedIndex:
 		// Terms never fall: equal at both ends means equal in between, and the index

@@ -19,7 +19,7 @@ import (
 // counted, not written.
 type Line struct {
 	T          int64    `json:"t"`  // Unix milliseconds
-	At         int64    `json:"at"` // the same in nanoseconds: traces from one machine are merged by it
+	At         int64    `json:"at"` // Unix nanoseconds, by which traces of one machine are merged
 	From       string   `json:"from"`
 	Event      string   `json:"event"` // of failover.EventKind, or "start"
 	Outcome    string   `json:"outcome,omitempty"`
@@ -35,14 +35,15 @@ type Line struct {
 	Keep       *bool    `json:"keep_log,omitempty"`
 
 	Start *Start `json:"start,omitempty"`
-	// Ticks is how many ticks this line stands for. All saw the same, but for the commit
-	// index, which is the last one's, and for the other member's answers: Quiet is
-	// how many have passed since the last one that had one, Ticks if none had.
-	Ticks   uint32         `json:"ticks,omitempty"`
-	Quiet   uint32         `json:"quiet,omitempty"`
-	In      *TracedEvent   `json:"in,omitempty"`
-	Out     []TracedAction `json:"out,omitempty"`
-	Dropped bool           `json:"dropped,omitempty"` // the agent is stopping: Out is not carried out, and what was begun may end unseen
+	// Ticks is how many ticks this line stands for. They differ only in the commit index, which is
+	// that of the last tick, and in whether the other member answered. Quiet is the number of ticks
+	// since its last answer, or Ticks if it never answered.
+	Ticks uint32         `json:"ticks,omitempty"`
+	Quiet uint32         `json:"quiet,omitempty"`
+	In    *TracedEvent   `json:"in,omitempty"`
+	Out   []TracedAction `json:"out,omitempty"`
+	// Dropped: the agent is stopping. Out is not carried out, and running actions may end untraced.
+	Dropped bool `json:"dropped,omitempty"`
 }
 
 // Start is what an agent starts with.
@@ -63,37 +64,31 @@ type TracedAction struct {
 	failover.Action
 }
 
-// MarshalJSON implements json.Marshaler.
 func (g TracedEvent) MarshalJSON() ([]byte, error) {
-	return marshalShort(g.Event, "VersionTag", g.Version)
+	return marshalShort(g.Event, g.Version)
 }
 
-// UnmarshalJSON implements json.Unmarshaler.
-func (g *TracedEvent) UnmarshalJSON(b []byte) error {
-	v, err := unmarshalShort(b, &g.Event)
-	g.Version = v
+func (g *TracedEvent) UnmarshalJSON(b []byte) (err error) {
+	g.Version, err = unmarshalShort(b, &g.Event)
 	return err
 }
 
-// MarshalJSON implements json.Marshaler.
 func (a TracedAction) MarshalJSON() ([]byte, error) {
-	return marshalShort(a.Action, "VersionTag", a.Prev)
+	return marshalShort(a.Action, a.Prev)
 }
 
-// UnmarshalJSON implements json.Unmarshaler.
-func (a *TracedAction) UnmarshalJSON(b []byte) error {
-	v, err := unmarshalShort(b, &a.Action)
-	a.Prev = v
+func (a *TracedAction) UnmarshalJSON(b []byte) (err error) {
+	a.Prev, err = unmarshalShort(b, &a.Action)
 	return err
 }
 
-func marshalShort(v any, tag string, version arbiter.Version) ([]byte, error) {
+func marshalShort(v any, version arbiter.Version) ([]byte, error) {
 	m, _ := short(reflect.ValueOf(v)).(map[string]any)
 	if m == nil {
 		m = map[string]any{}
 	}
 	if version.Exists() {
-		m[tag] = version.Tag()
+		m["VersionTag"] = version.Tag()
 	}
 	return json.Marshal(m)
 }
@@ -109,7 +104,7 @@ func unmarshalShort(b []byte, to any) (v arbiter.Version, err error) {
 	return v, json.Unmarshal(b, to)
 }
 
-// short is v as JSON wants it, without what is zero; nil if all is.
+// short prepares v for JSON without its zero fields. It returns nil if all of v is zero.
 func short(v reflect.Value) any {
 	if v.IsZero() {
 		return nil
@@ -147,22 +142,29 @@ type forkOf struct {
 	Term  uint64 `json:"term"`
 }
 
-var outcomes = map[failover.Outcome]string{failover.Unknown: "unknown", failover.Done: "done", failover.Conflict: "conflict", failover.Failed: "failed"}
+var outcomes = map[failover.Outcome]string{
+	failover.Unknown: "unknown", failover.Done: "done",
+	failover.Conflict: "conflict", failover.Failed: "failed",
+}
 
 func startLine(s failover.State, seen map[string]uint64, byHand bool) Line {
 	now := time.Now()
 	return Line{
-		T: now.UnixMilli(), At: now.UnixNano(), From: s.Phase.String(), Event: "start", To: s.Phase.String(), Actions: []string{}, Reason: s.Why.String(),
+		T: now.UnixMilli(), At: now.UnixNano(), From: s.Phase.String(), Event: "start",
+		To: s.Phase.String(), Actions: []string{}, Reason: s.Why.String(),
 		Start: &Start{Params: s.P, Own: s.LastClaim, Seen: seen, ByHand: byHand},
 	}
 }
 
-func lineOf(s failover.State, e failover.Event, next failover.State, actions []failover.Action) Line {
+func lineOf(s failover.State, e failover.Event, next failover.State,
+	actions []failover.Action) Line {
 	now := time.Now()
 	l := Line{
-		T: now.UnixMilli(), At: now.UnixNano(), From: s.Phase.String(), Event: e.Kind.String(), To: next.Phase.String(),
+		T: now.UnixMilli(), At: now.UnixNano(),
+		From: s.Phase.String(), Event: e.Kind.String(), To: next.Phase.String(),
 		Actions: []string{}, Reason: next.Why.String(), Generation: next.Rec.Generation,
-		Index: next.Obs.Commit, Term: next.Obs.Term, Member: arbiter.KnownID(next.Obs.Member), Leader: arbiter.KnownID(next.Obs.Leader),
+		Index: next.Obs.Commit, Term: next.Obs.Term,
+		Member: arbiter.KnownID(next.Obs.Member), Leader: arbiter.KnownID(next.Obs.Leader),
 		In: &TracedEvent{e},
 	}
 	if e.Kind == failover.Tick {
@@ -183,8 +185,7 @@ func lineOf(s failover.State, e failover.Event, next failover.State, actions []f
 		case failover.Append:
 			l.Fork = &forkOf{next.Data.Last.Index + 1, act.Term}
 		case failover.Rewrite:
-			keep := act.Keep
-			l.Keep = &keep
+			l.Keep = &act.Keep
 		}
 	}
 	return l
@@ -197,8 +198,6 @@ type tracer struct {
 	quiet  *Line // ticks that changed nothing
 	failed error
 }
-
-func newTracer(w io.Writer) *tracer { return &tracer{w: w} }
 
 // step writes a step, or counts it.
 func (t *tracer) step(l Line) {
@@ -244,7 +243,7 @@ func (t *tracer) flush() {
 	}
 }
 
-// put writes a line by one write: what a kill leaves behind is whole. t.mu is held.
+// put writes a line in a single write, so that a kill leaves no half line. t.mu is held.
 func (t *tracer) put(l Line) {
 	if t.w == nil || t.failed != nil {
 		return

@@ -34,21 +34,21 @@ type watcher struct {
 
 	mu          sync.Mutex
 	obs         failover.Obs
-	epoch       int    // changes when the agent itself made what a look that is under way has seen stale
+	epoch       int    // grows when the agent changes something that makes a running look stale
 	contact     bool   // the other member answered since the last take
 	readNow     bool   // the arbiter's store fell silent, or is back, since the last take
-	warned      bool   // of a version with stale reads; readProcess's own
+	warned      bool   // of a version with stale reads; only readProcess uses this
 	binary      uint32 // minor version of the binary that the next start runs; zero: not known
 	store       failover.StoreState
 	certTrouble certTrouble
 
-	lastNudge string // the last one of a command; readProcess's own
+	lastNudge string // the last nudge that a command wrote; only readProcess uses this
 
 	resting chan struct{} // see rests
 	looked  chan struct{} // of size one: a look at the other member has ended while the agent rests
 
 	dirEmpty      atomic.Bool // etcd is kept from starting on an empty data directory
-	mayStartEmpty atomic.Bool // it may start on one: no record was seen yet
+	mayStartEmpty atomic.Bool // etcd may start on an empty one, because no record was seen yet
 }
 
 func newWatcher(cfg Config, d *etcdapi.Dialer, mem *memory) (*watcher, error) {
@@ -56,7 +56,8 @@ func newWatcher(cfg Config, d *etcdapi.Dialer, mem *memory) (*watcher, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &watcher{cfg: cfg, dialer: d, mem: mem, log: cfg.Logger, local: c, looked: make(chan struct{}, 1)}
+	w := &watcher{cfg: cfg, dialer: d, mem: mem, log: cfg.Logger, local: c,
+		looked: make(chan struct{}, 1)}
 	w.peek()
 	return w, nil
 }
@@ -103,8 +104,8 @@ func (w *watcher) reread() {
 	w.obs = w.obs.Renamed(md.MemberID, md.ClusterID)
 }
 
-// wrote takes in a token that the agent has just written: a look that began before
-// would show the old one, and it would be written again.
+// wrote notes a token that the agent has just written. A look that began earlier is dropped,
+// because it would show the old token, and the token would be written again.
 func (w *watcher) wrote(t failover.Token) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -162,7 +163,9 @@ func (w *watcher) run(ctx context.Context) {
 	if r, ok := w.cfg.Arbiter.(interface{ Reach(context.Context) error }); ok && w.cfg.Mode != Off {
 		var reached error
 		g.Go(func() {
-			w.every(ctx, reachEach, func(ctx context.Context, _ int) { reached = w.reach(ctx, r.Reach, reached) })
+			w.every(ctx, reachEach, func(ctx context.Context, _ int) {
+				reached = w.reach(ctx, r.Reach, reached)
+			})
 		})
 	}
 	g.Wait()
@@ -171,15 +174,15 @@ func (w *watcher) run(ctx context.Context) {
 	}
 }
 
-// reachEach is how often the arbiter's store is reached for, between two reads of the record.
+// reachEach is how often the agent connects to the arbiter's store between two reads of the record.
 const reachEach = 3 * time.Second
 
 // reach connects to the arbiter's store. When that fails for the first time, or works again, the
 // record is read at once, and the read says what is the case.
-func (w *watcher) reach(ctx context.Context, reach func(context.Context) error, before error) error {
+func (w *watcher) reach(ctx context.Context, dial func(context.Context) error, before error) error {
 	one, cancel := context.WithTimeout(ctx, reachEach)
 	defer cancel()
-	now := reach(one)
+	now := dial(one)
 	if (now == nil) != (before == nil) && ctx.Err() == nil {
 		w.mu.Lock()
 		w.readNow = true
@@ -227,7 +230,7 @@ func (w *watcher) pollOwnEtcd(ctx context.Context, n int) {
 		o.Answers(st.Header.MemberId, st.Header.ClusterId, st.Leader)
 		o.Term, o.Commit, o.Learner = st.RaftTerm, st.RaftIndex, st.IsLearner
 		o.Version = etcdapi.Minor(st.Version)
-		o.Alarm = slices.ContainsFunc(st.Errors, func(s string) bool { return strings.Contains(s, "NOSPACE") })
+		o.Alarm = slices.ContainsFunc(st.Errors, isNoSpace)
 		w.readMembers(ctx, &o)
 	} else {
 		o.Silent(failover.EtcdAway)
@@ -257,7 +260,7 @@ func (w *watcher) pollOwnEtcd(ctx context.Context, n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.epoch != epoch {
-		return // the next look is right
+		return // this look is stale
 	}
 	if w.obs.Member != 0 && err != nil {
 		o.Member, o.Cluster = w.obs.Member, w.obs.Cluster
@@ -269,6 +272,8 @@ func (w *watcher) pollOwnEtcd(ctx context.Context, n int) {
 	}
 	w.obs = o
 }
+
+func isNoSpace(alarm string) bool { return strings.Contains(alarm, "NOSPACE") }
 
 // readMembers reads the member's own list and its own token, serializably: what
 // this member has applied, however old.
@@ -287,7 +292,8 @@ func (w *watcher) readMembers(ctx context.Context, o *failover.Obs) {
 	get, err := w.local.Get(ctx, pairtoken.Key, clientv3.WithSerializable())
 	if err == nil && get.Header.MemberId == o.Member {
 		t := pairtoken.Stored(get)
-		if o.Leader == o.Member && pairtoken.OfThisCluster(get) != t { // restored, or etcd has not read all of its log yet
+		// The two differ if the data were restored, or if etcd has not read all of its log yet.
+		if o.Leader == o.Member && pairtoken.OfThisCluster(get) != t {
 			if get, err = w.local.Get(ctx, pairtoken.Key); err == nil {
 				t = pairtoken.OfThisCluster(get)
 			}
@@ -299,9 +305,8 @@ func (w *watcher) readMembers(ctx context.Context, o *failover.Obs) {
 	w.learnAddresses(ms)
 }
 
-// learnAddresses takes addresses from a list. A list without another member tells
-// nothing new: a survivor still wants to know when the other one is back.
-// w.mu is held.
+// learnAddresses takes addresses from a list. A list without another member leaves the known
+// addresses alone, because a survivor has to notice when the other member is back. w.mu is held.
 func (w *watcher) learnAddresses(ms []etcdapi.Member) {
 	self := w.obs.Member
 	var other []etcdapi.Member
@@ -325,7 +330,8 @@ func (w *watcher) learnAddresses(ms []etcdapi.Member) {
 			s.Name, changed = me.Name, true
 		}
 		// After a return under a new ID the old one may still stand in the own list.
-		other = slices.DeleteFunc(other, func(m etcdapi.Member) bool { return slices.Equal(m.PeerURLs, s.PeerURLs) })
+		isSelf := func(m etcdapi.Member) bool { return slices.Equal(m.PeerURLs, s.PeerURLs) }
+		other = slices.DeleteFunc(other, isSelf)
 		for i := range other {
 			if len(other[i].ClientURLs) == 0 { // not published yet: keep what was known
 				for _, old := range s.Other {
@@ -351,7 +357,7 @@ func sameMember(a, b etcdapi.Member) bool {
 		slices.Equal(a.PeerURLs, b.PeerURLs) && slices.Equal(a.ClientURLs, b.ClientURLs)
 }
 
-// setOtherID: with several neighbours it is a voter, if there is one. w.mu is held.
+// setOtherID sets the other member's ID. Among several it prefers a voter. w.mu is held.
 func (w *watcher) setOtherID() {
 	w.obs.Other = 0
 	for _, m := range w.mem.site().Other {
@@ -361,8 +367,8 @@ func (w *watcher) setOtherID() {
 	}
 }
 
-// probeOther asks the other members' peer ports, and learns the version of the etcd there. While none
-// answers, the last one counts.
+// probeOther asks the other members' peer ports, and learns the version of the etcd there. While no
+// port answers, the last known version counts.
 func (w *watcher) probeOther(ctx context.Context, _ int) {
 	deadline := w.cfg.probeDeadline()
 	if w.rests() != nil {
@@ -375,7 +381,7 @@ func (w *watcher) probeOther(ctx context.Context, _ int) {
 	var version atomic.Uint32
 	for _, m := range w.mem.site().Other {
 		for _, u := range m.PeerURLs {
-			g.Go(func() { // at once: a URL that leads into the dark uses up the deadline
+			g.Go(func() { // in parallel, because a URL that does not answer uses up the deadline
 				if v, _, err := w.dialer.PeerVersion(ctx, u); err == nil {
 					answers.Store(true)
 					version.Store(etcdapi.Minor(v))
@@ -421,8 +427,8 @@ func (w *watcher) readProcess(ctx context.Context, n int) {
 	minor := etcdapi.Minor(v)
 	if verr == nil && preflight.StaleReads(v) && !w.warned {
 		w.warned = true
-		w.log.Warn("this etcd can serve stale reads as a leader that was paused and woke up (etcd issue 20418): upgrade to 3.5.28, 3.6.9 or later",
-			zap.String("version", v))
+		w.log.Warn("this etcd can serve stale reads as a leader that was paused and woke up "+
+			"(etcd issue 20418): upgrade to 3.5.28, 3.6.9 or later", zap.String("version", v))
 	}
 	if verr == nil && minor != 0 {
 		err := w.mem.setSite(func(s *siteInfo) bool {

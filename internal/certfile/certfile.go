@@ -12,21 +12,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// errNoCertificate: a file of authorities holds no certificate in PEM.
 var errNoCertificate = errors.New("it holds no certificate in PEM")
 
-// Pair is a certificate and its key. It may be used by many at once.
+// Pair is a certificate and its key. Safe for concurrent use.
 type Pair struct{ f files[*tls.Certificate] }
 
-// NewPair reads both files. tell, if not nil, is told later why they cannot be read again; it must not block.
+// NewPair reads both files. tell, if not nil, gets the errors of later reads; it must not block.
 func NewPair(cert, key string, tell func(error)) (*Pair, error) {
-	p := &Pair{files[*tls.Certificate]{names: []string{cert, key}, tell: tell, load: func() (*tls.Certificate, error) {
+	load := func() (*tls.Certificate, error) {
 		c, err := tls.LoadX509KeyPair(cert, key)
 		if err != nil {
 			return nil, fmt.Errorf("certificate %s, key %s: %w", cert, key, err)
 		}
 		return &c, nil
-	}}}
+	}
+	p := &Pair{files[*tls.Certificate]{names: []string{cert, key}, tell: tell, load: load}}
 	return p, p.f.first()
 }
 
@@ -38,12 +38,12 @@ func (p *Pair) ForClient(*tls.CertificateRequestInfo) (*tls.Certificate, error) 
 // ForServer is tls.Config.GetCertificate. It never fails.
 func (p *Pair) ForServer(*tls.ClientHelloInfo) (*tls.Certificate, error) { return p.f.now(), nil }
 
-// Authorities are the certificates of one file: one authority, or during a rotation the old and the new one.
+// Authorities are the certificates in one file: one authority, or old and new during a rotation.
 type Authorities struct{ f files[*x509.CertPool] }
 
-// NewAuthorities reads the file; errNoCertificate. tell is as NewPair's.
+// NewAuthorities reads the file, which must hold a certificate. For tell see NewPair.
 func NewAuthorities(file string, tell func(error)) (*Authorities, error) {
-	a := &Authorities{files[*x509.CertPool]{names: []string{file}, tell: tell, load: func() (*x509.CertPool, error) {
+	load := func() (*x509.CertPool, error) {
 		b, err := os.ReadFile(file)
 		if err != nil {
 			return nil, fmt.Errorf("authorities: %w", err)
@@ -53,17 +53,19 @@ func NewAuthorities(file string, tell func(error)) (*Authorities, error) {
 			return nil, fmt.Errorf("authorities %s: %w", file, errNoCertificate)
 		}
 		return pool, nil
-	}}}
+	}
+	a := &Authorities{files[*x509.CertPool]{names: []string{file}, tell: tell, load: load}}
 	return a, a.f.first()
 }
 
-// Pool is for one connection: a tls.Config takes it as it is now. It must not be changed.
+// Pool returns the present authorities, for one connection. The pool must not be changed.
 func (a *Authorities) Pool() *x509.CertPool { return a.f.now() }
 
-// Client is the configuration of a client with these files, any of which may be left out. The key
-// pair is read again at each handshake if its files changed; the authorities are, when a connection
-// asks roots, which is nil without them. tell is as NewPair's.
-func Client(cert, key, ca string, tell func(error)) (cfg *tls.Config, roots func() *x509.CertPool, err error) {
+// Client is the configuration of a client with these files, any of which may be left out. Changed
+// files are read again: the key pair at each handshake, the authorities at each call of roots.
+// roots is nil without ca. For tell see NewPair.
+func Client(cert, key, ca string,
+	tell func(error)) (cfg *tls.Config, roots func() *x509.CertPool, err error) {
 	cfg = &tls.Config{MinVersion: tls.VersionTLS12}
 	if cert != "" {
 		pair, err := NewPair(cert, key, tell)
@@ -121,7 +123,7 @@ func (f *files[T]) now() T {
 	return f.last
 }
 
-// read: the stamps are from before the reading, so that a change in between is noticed the next time.
+// read loads changed files. It takes the stamps first, so the next call notices a change meanwhile.
 func (f *files[T]) read() error {
 	seen := make([]stamp, len(f.names))
 	for i, name := range f.names {

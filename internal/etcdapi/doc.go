@@ -3,7 +3,7 @@
 // without a leader (/version, /members, /members/hashkv, /raft/probing).
 //
 //  1. Every call ends with its context.
-//  2. Once dials exactly once: a request sent through it can never reach an etcd that was started after the call (P14).
+//  2. Once dials exactly once, so its requests never reach an etcd that was started later (P14).
 //  3. PeerMembers is never proof of a configuration: a member list from the peer port
 //     can be ahead of its member's Raft (A0). It tells addresses, nothing more.
 package etcdapi

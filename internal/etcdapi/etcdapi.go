@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"strconv"
@@ -41,8 +42,8 @@ var (
 type Dialer struct {
 	ClientTLS *tls.Config // for client ports
 	PeerTLS   *tls.Config // for peer ports, with the peer certificate
-	// ClientRoots and PeerRoots are the authorities, asked for each connection, so that a changed file is noticed.
-	// nil: those of ClientTLS and PeerTLS. Without these they are not asked.
+	// ClientRoots and PeerRoots return the authorities for each connection, so that a changed file is
+	// noticed. They are not called for plain text. Nil: the authorities of ClientTLS and PeerTLS.
 	ClientRoots, PeerRoots func() *x509.CertPool
 
 	peers atomic.Pointer[http.Client]
@@ -50,7 +51,9 @@ type Dialer struct {
 
 // fast reconnects soon: a member that comes back is noticed within a tick or two.
 var fast = grpc.WithConnectParams(grpc.ConnectParams{
-	Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.2, MaxDelay: 200 * time.Millisecond},
+	Backoff: backoff.Config{
+		BaseDelay: 50 * time.Millisecond, Multiplier: 1.2, MaxDelay: 200 * time.Millisecond,
+	},
 	MinConnectTimeout: 500 * time.Millisecond,
 })
 
@@ -82,7 +85,8 @@ func (d *Dialer) client(urls []string, opts ...grpc.DialOption) (*clientv3.Clien
 		return nil, errors.New("no client URL is known")
 	}
 	if d.ClientTLS != nil && d.ClientRoots != nil {
-		opts = append(opts, grpc.WithTransportCredentials(handshakes{d.ClientTLS, d.ClientRoots, credentials.NewTLS(d.ClientTLS)}))
+		creds := handshakes{d.ClientTLS, d.ClientRoots, credentials.NewTLS(d.ClientTLS)}
+		opts = append(opts, grpc.WithTransportCredentials(creds))
 	}
 	c, err := clientv3.New(clientv3.Config{
 		Endpoints: urls, TLS: d.ClientTLS, Logger: zap.NewNop(), DialOptions: opts,
@@ -101,11 +105,13 @@ func (d *Dialer) http() *http.Client {
 	}
 	dialer := &net.Dialer{Timeout: 2 * time.Second}
 	t := &http.Transport{
-		TLSClientConfig: d.PeerTLS, MaxIdleConnsPerHost: 2, IdleConnTimeout: time.Minute, DialContext: dialer.DialContext,
+		TLSClientConfig: d.PeerTLS, MaxIdleConnsPerHost: 2, IdleConnTimeout: time.Minute,
+		DialContext: dialer.DialContext,
 	}
 	if d.PeerTLS != nil && d.PeerRoots != nil {
 		t.DialTLSContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			return (&tls.Dialer{NetDialer: dialer, Config: WithRoots(d.PeerTLS, d.PeerRoots)}).DialContext(ctx, network, addr)
+			secure := &tls.Dialer{NetDialer: dialer, Config: WithRoots(d.PeerTLS, d.PeerRoots)}
+			return secure.DialContext(ctx, network, addr)
 		}
 	}
 	c := &http.Client{Transport: t}
@@ -115,14 +121,14 @@ func (d *Dialer) http() *http.Client {
 	return d.peers.Load()
 }
 
-func (d *Dialer) ask(ctx context.Context, method, url, path string, body []byte, header http.Header) ([]byte, int, error) {
-	req, err := http.NewRequestWithContext(ctx, method, strings.TrimSuffix(url, "/")+path, bytes.NewReader(body))
+func (d *Dialer) ask(ctx context.Context, method, url, path string, body []byte,
+	header http.Header) ([]byte, int, error) {
+	target := strings.TrimSuffix(url, "/") + path
+	req, err := http.NewRequestWithContext(ctx, method, target, bytes.NewReader(body))
 	if err != nil {
 		return nil, 0, fmt.Errorf("peer port %s: %w", url, err)
 	}
-	for k, v := range header {
-		req.Header[k] = v
-	}
+	maps.Copy(req.Header, header)
 	resp, err := d.http().Do(req)
 	if err != nil {
 		return nil, 0, fmt.Errorf("peer port: %w", err)
@@ -157,14 +163,14 @@ func (d *Dialer) Probe(ctx context.Context, peerURL string) error {
 	return d.getOK(ctx, peerURL, "/raft/probing", nil)
 }
 
-// PeerVersion returns the server's and the cluster's version, such as "3.6.16"
-// and "3.6.0"; the latter is "not_decided" while there is none. It answers without a leader.
-func (d *Dialer) PeerVersion(ctx context.Context, peerURL string) (server, cluster string, err error) {
+// PeerVersion returns the server's and the cluster's version, such as "3.6.16" and "3.6.0", from a
+// peer URL. The latter is "not_decided" while there is none. etcd answers without a leader.
+func (d *Dialer) PeerVersion(ctx context.Context, url string) (server, cluster string, err error) {
 	var v struct {
 		Server  string `json:"etcdserver"`
 		Cluster string `json:"etcdcluster"`
 	}
-	err = d.getOK(ctx, peerURL, "/version", &v)
+	err = d.getOK(ctx, url, "/version", &v)
 	return v.Server, v.Cluster, err
 }
 
@@ -181,7 +187,8 @@ type Member struct {
 func Listed(list []*pb.Member) []Member {
 	ms := make([]Member, 0, len(list))
 	for _, m := range list {
-		ms = append(ms, Member{ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, Learner: m.IsLearner})
+		ms = append(ms, Member{ID: m.ID, Name: m.Name, Learner: m.IsLearner,
+			PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs})
 	}
 	return ms
 }
@@ -190,7 +197,8 @@ func Listed(list []*pb.Member) []Member {
 func Configuration(list []Member) []failover.ConfMember {
 	ms := make([]failover.ConfMember, 0, len(list))
 	for _, m := range list {
-		ms = append(ms, failover.ConfMember{ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs, Learner: m.Learner})
+		c := failover.ConfMember{ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs, Learner: m.Learner}
+		ms = append(ms, c)
 	}
 	return ms
 }
@@ -214,9 +222,12 @@ type Hash struct {
 
 // HashKV reads the hash at a revision from a peer port; learners answer too.
 // ErrFutureRevision: not there yet. ErrCompacted, ErrOtherCluster: as named.
-func (d *Dialer) HashKV(ctx context.Context, peerURL string, cluster uint64, revision int64) (Hash, error) {
-	h := http.Header{"Content-Type": {"application/json"}, "X-Etcd-Cluster-Id": {strconv.FormatUint(cluster, 16)}}
-	b, code, err := d.ask(ctx, http.MethodGet, peerURL, "/members/hashkv", fmt.Appendf(nil, `{"revision":%d}`, revision), h)
+func (d *Dialer) HashKV(ctx context.Context, peerURL string, cluster uint64,
+	revision int64) (Hash, error) {
+	id := strconv.FormatUint(cluster, 16)
+	h := http.Header{"Content-Type": {"application/json"}, "X-Etcd-Cluster-Id": {id}}
+	body := fmt.Appendf(nil, `{"revision":%d}`, revision)
+	b, code, err := d.ask(ctx, http.MethodGet, peerURL, "/members/hashkv", body, h)
 	if err != nil {
 		return Hash{}, err
 	}

@@ -19,14 +19,15 @@ func WithRoots(cfg *tls.Config, roots func() *x509.CertPool) *tls.Config {
 	return c
 }
 
-// handshakes are the credentials of a client that lives long: each handshake asks for the authorities.
+// handshakes are the credentials of a long-lived client. Each handshake asks for the authorities.
 type handshakes struct {
 	cfg   *tls.Config
 	roots func() *x509.CertPool
 	credentials.TransportCredentials
 }
 
-func (h handshakes) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (h handshakes) ClientHandshake(ctx context.Context, authority string,
+	raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	return credentials.NewTLS(WithRoots(h.cfg, h.roots)).ClientHandshake(ctx, authority, raw)
 }
 

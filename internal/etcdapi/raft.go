@@ -22,11 +22,14 @@ const (
 )
 
 // TellRaft gives a member's Raft a message as if the member had sent it to itself, through its peer
-// port. It says only whether the member took it. The term must be exact: Raft ignores an earlier one.
-func (d *Dialer) TellRaft(ctx context.Context, peerURL string, cluster, member, term uint64, m RaftMessage) error {
+// port. It says only whether the member took it. The term must be exact: Raft ignores an earlier
+// one.
+func (d *Dialer) TellRaft(ctx context.Context, peerURL string, cluster, member, term uint64,
+	m RaftMessage) error {
 	var body []byte
 	for i, v := range []uint64{uint64(m), member, member, term} { // type, to, from, term
-		body = protowire.AppendVarint(protowire.AppendTag(body, protowire.Number(i+1), protowire.VarintType), v)
+		body = protowire.AppendTag(body, protowire.Number(i+1), protowire.VarintType)
+		body = protowire.AppendVarint(body, v)
 	}
 	b, code, err := d.ask(ctx, http.MethodPost, peerURL, "/raft", body, http.Header{
 		"Content-Type":      {"application/protobuf"},

@@ -14,9 +14,10 @@ import (
 var (
 	// ErrNotRunning: there is no etcd on this data directory to ask.
 	ErrNotRunning = errors.New("no etcd runs on this data directory")
-	// ErrNoAccess: processes could not be looked into, one of them may be etcd.
-	// Remedy: run the agent as etcd's user or with CAP_SYS_PTRACE, in etcd's or the host's PID namespace.
-	ErrNoAccess = errors.New("not allowed to look into other processes (run as etcd's user or with CAP_SYS_PTRACE, in a shared or the host's PID namespace)")
+	// ErrNoAccess: processes could not be looked into, one of them may be etcd. Remedy: run the agent
+	// as etcd's user or with CAP_SYS_PTRACE, in etcd's or the host's PID namespace.
+	ErrNoAccess = errors.New("not allowed to look into other processes " +
+		"(run as etcd's user or with CAP_SYS_PTRACE, in a shared or the host's PID namespace)")
 	// errStuck: a process did not end, not even by SIGKILL, before the context did
 	// (waiting for a disk, usually). It may end at any time later.
 	errStuck = errors.New("the process does not end")
@@ -32,39 +33,41 @@ const (
 
 // Etcd is the etcd of one data directory. Safe for concurrent use; Run at most once.
 type Etcd interface {
-	// Run is the life of the agent's etcd; it returns after ctx ended. Supervise: starts
-	// and restarts etcd; at the end SIGTERM, after ShutdownGrace SIGKILL; returns when etcd is gone, or
-	// errStuck. Signal: watches, and leaves etcd running (F4).
+	// Run returns after ctx has ended. Supervise: it starts and restarts etcd. At the end it sends
+	// SIGTERM, and SIGKILL after ShutdownGrace, and returns when etcd is gone, or with errStuck.
+	// Signal: it watches, and leaves etcd running (F4).
 	Run(ctx context.Context) error
 
-	// Stop ends every etcd of the data directory that there is at the call, by SIGKILL: without a leader
-	// etcd needs seconds to end by SIGTERM while a client watches, and what it acknowledged is fsynced. nil when all are gone (invariant 1), also when there was none. Supervise:
-	// nothing is started until Start or Restart, also after an error. Signal: somebody may have started
-	// another one by now; queue the lock before (member.Queue), and call Stop again if need be.
-	// errStuck when ctx ended first, ErrNoAccess when the one that has the database cannot be seen.
+	// Stop ends every etcd of the data directory that exists at the call. It uses SIGKILL, because
+	// without a leader etcd needs seconds to end by SIGTERM while a client watches, and what it
+	// acknowledged is fsynced. It returns nil when all are gone (invariant 1) or there was none.
+	// Supervise: nothing is started until Start or Restart, also after an error. Signal: somebody may
+	// have started another etcd by now, so queue for the lock first and call Stop again if need be, as
+	// member.Acquire does. Errors: errStuck when ctx ended first, ErrNoAccess when the process that
+	// has the database cannot be seen.
 	Stop(ctx context.Context) error
 
-	// Start lets etcd run again, at once and without backoff. It does not wait for it. Signal: if
-	// Stop ended an etcd of a systemd unit, systemd is asked once to start that unit. What becomes
-	// of it is in Process; it is no error, because the unit may start by itself.
+	// Start lets etcd run again, at once and without backoff, and does not wait for it. Signal: if
+	// Stop ended an etcd of a systemd unit, systemd is asked once to start that unit. A refusal shows
+	// in Process. It is no error, because the unit may start by itself.
 	Start(ctx context.Context) error
 
-	// Restart is Stop and then Start, without holding etcd in between. nil when the old one is
-	// gone.
+	// Restart is Stop and then Start, without holding etcd in between. nil: the old etcd is gone.
 	Restart(ctx context.Context) error
 
 	// Process says what is known now. It is cheap enough to be called a few times a second: a known
 	// process is verified, a search of all processes happens at most every ScanEvery.
 	Process() Process
 
-	// Version is the version of the etcd binary, such as "3.6.16". Supervise: of argv[0],
-	// what the next start will run; if that is a wrapper, of the etcd that it started, or of the last one. Signal: of the running process's
-	// executable; when none is found, the last one seen, else ErrNotRunning. It runs the binary
-	// with --version, once for each file seen; never a script, which may start etcd whatever it is asked.
+	// Version is the version of the etcd binary, such as "3.6.16". Supervise: of argv[0], which the
+	// next start will run; for a wrapper, of the etcd that it started last. Signal: of the running
+	// process's executable, else the last version seen, else ErrNotRunning. Each binary is run once
+	// with --version. A script is never run, because it may start etcd whatever its arguments are.
 	Version(ctx context.Context) (string, error)
 
-	// Flags is what the running etcd was told: the process that has the data open, which a wrapper may have started. Supervise: without
-	// one, what the next start will be told; of a wrapper, what its last etcd was told. Signal: without one, ErrNotRunning.
+	// Flags are those of the process that has the data open, which a wrapper may have started. Without
+	// such a process, signal mode returns ErrNotRunning. Supervise mode then returns the flags of the
+	// next start or, for a wrapper, those of its last etcd.
 	Flags(ctx context.Context) (Flags, error)
 
 	// Next tries what the next start of etcd will run. unit is the one that a running etcd belongs
@@ -74,15 +77,16 @@ type Etcd interface {
 
 // Commander is an Etcd that starts etcd itself: supervise mode.
 type Commander interface {
-	// Command is what the next start will be told, whatever runs now. DataDir is empty where the command does not
-	// say it: a wrapper may know it. An error: the program cannot be found or executed, or what it is told cannot be read.
+	// Command returns the flags of the next start, whatever runs now. DataDir is empty if a wrapper
+	// may set it. An error: the program cannot be found or executed, or its flags cannot be read.
 	Command() (Flags, error)
 }
 
 // Gated is an Etcd that starts etcd itself: supervise mode.
 type Gated interface {
-	// MayStart sets what is asked right before each start, not before an adoption. False: etcd is held, and f is asked again every
-	// WatchEvery, and at Start; not after Stop. f must not call the Etcd.
+	// MayStart sets f, which is asked right before each start, but not before an adoption. While f
+	// says false, etcd is held, and f is asked again every WatchEvery and at Start. After Stop it is
+	// not asked. f must not call the Etcd.
 	MayStart(f func() bool)
 }
 
@@ -101,9 +105,9 @@ type Process struct {
 	// Starts counts the starts seen by this value: in supervise mode its own and
 	// adopted ones, in signal mode each new process found.
 	Starts uint64
-	// LastExit is how the last one ended ("exit status 1", "signal: killed"), for people.
+	// LastExit is how the last process ended ("exit status 1", "signal: killed"), for people.
 	LastExit string
-	// Waiting: it has the database open but not its lock: it waits for whoever has.
+	// Waiting: etcd has the database open and waits for its lock.
 	Waiting bool
 	// Paused: it is stopped by a signal or a debugger (state T).
 	Paused bool
@@ -111,11 +115,11 @@ type Process struct {
 	Adopted bool
 	// Held: in supervise mode, Stop was called and Start not yet.
 	Held bool
-	// Ended is when the last one was gone, while none was seen since. Stopped: Stop or Restart
-	// ended it. Both in signal mode.
+	// Ended is when the last process ended, if no other was seen since. Stopped: Stop or Restart ended
+	// it. Both are for signal mode.
 	Ended   time.Time
 	Stopped bool
-	// NotStarted is why systemd did not start it then; nil: it was not asked, or did not refuse.
+	// NotStarted is why systemd refused to start etcd again; nil: not asked, or not refused.
 	NotStarted error
 	// Others counts further etcds of the data directory, at the last full search.
 	Others int

@@ -17,10 +17,11 @@ import (
 
 type inode struct{ dev, ino uint64 }
 
-// inodeAt asks no file server: somebody's descriptor on a dead mount must not hang the search (F14).
+// inodeAt asks no file server, so that a descriptor on a dead mount cannot hang the search (F14).
 func inodeAt(path string) (inode, error) {
 	var st unix.Statx_t
-	if err := unix.Statx(unix.AT_FDCWD, path, unix.AT_STATX_DONT_SYNC, unix.STATX_INO, &st); err != nil {
+	err := unix.Statx(unix.AT_FDCWD, path, unix.AT_STATX_DONT_SYNC, unix.STATX_INO, &st)
+	if err != nil {
 		return inode{}, &os.PathError{Op: "statx", Path: path, Err: err}
 	}
 	return inode{unix.Mkdev(st.Dev_major, st.Dev_minor), st.Ino}, nil
@@ -132,7 +133,8 @@ func (f *finder) scanFor(files map[inode]bool) ([]found, error) {
 			p, ok, err := f.look(pid, files)
 			switch {
 			case errors.Is(err, os.ErrPermission):
-				return nil, fmt.Errorf("find etcd: process %d has the lock of %s: %w: %w", pid, f.db, err, ErrNoAccess)
+				return nil, fmt.Errorf("find etcd: process %d has the lock of %s: %w: %w",
+					pid, f.db, err, ErrNoAccess)
 			case err != nil:
 				return nil, fmt.Errorf("find etcd: %w", err)
 			case ok:
@@ -147,7 +149,7 @@ func (f *finder) scanFor(files map[inode]bool) ([]found, error) {
 func (f *finder) look(pid int, files map[inode]bool) (found, bool, error) {
 	state, id, err := stat(pid)
 	if err != nil {
-		return found{}, false, gone(err)
+		return found{}, false, unlessGone(err)
 	}
 	if state == 'Z' || state == 'X' {
 		return found{}, false, nil
@@ -155,12 +157,12 @@ func (f *finder) look(pid int, files map[inode]bool) (found, bool, error) {
 	dir := fmt.Sprintf("/proc/%d/fd", pid)
 	d, err := os.Open(dir)
 	if err != nil {
-		return found{}, false, gone(err)
+		return found{}, false, unlessGone(err)
 	}
 	fds, err := d.Readdirnames(-1)
 	d.Close()
 	if err != nil {
-		return found{}, false, gone(err)
+		return found{}, false, unlessGone(err)
 	}
 	var best found
 	ok := false
@@ -179,7 +181,7 @@ func (f *finder) look(pid int, files map[inode]bool) (found, bool, error) {
 	if !ok {
 		return found{}, false, nil
 	}
-	if exe, err := inodeAt(fmt.Sprintf("/proc/%d/exe", pid)); err == nil && exe == f.exe {
+	if exe, err := inodeAt(exeOf(pid)); err == nil && exe == f.exe {
 		return found{}, false, nil
 	}
 	best.paused = state == 'T' || state == 't'
@@ -189,11 +191,11 @@ func (f *finder) look(pid int, files map[inode]bool) (found, bool, error) {
 // lookAt looks at one descriptor of a process: open for writing on one of files?
 func (f *finder) lookAt(id StartID, fd string, files map[inode]bool) (found, bool, error) {
 	link := fmt.Sprintf("/proc/%d/fd/%s", id.PID, fd)
-	// The name spares most of the work: its directory differs between mount namespaces, its
-	// last part does not.
+	// Checking the name first saves most of the work. Only the base name is compared, because the
+	// directory differs between mount namespaces.
 	name, err := os.Readlink(link)
 	if err != nil {
-		return found{}, false, gone(err)
+		return found{}, false, unlessGone(err)
 	}
 	name = strings.TrimSuffix(filepath.Base(name), " (deleted)")
 	if name != "db" && !strings.HasSuffix(name, ".wal") {
@@ -201,7 +203,7 @@ func (f *finder) lookAt(id StartID, fd string, files map[inode]bool) (found, boo
 	}
 	i, err := inodeAt(link)
 	if err != nil {
-		return found{}, false, gone(err)
+		return found{}, false, unlessGone(err)
 	}
 	isDB, hit := files[i]
 	if !hit {
@@ -209,7 +211,7 @@ func (f *finder) lookAt(id StartID, fd string, files map[inode]bool) (found, boo
 	}
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/fdinfo/%s", id.PID, fd))
 	if err != nil {
-		return found{}, false, gone(err)
+		return found{}, false, unlessGone(err)
 	}
 	p := found{id: id, fd: fd, isDB: isDB, waiting: isDB}
 	writes := false
@@ -250,9 +252,10 @@ func (f *finder) verify(p found) (found, bool) {
 	return now, ok && err == nil
 }
 
-// gone is nil for what a process that ends meanwhile makes fail.
-func gone(err error) error {
-	if errors.Is(err, os.ErrProcessDone) || errors.Is(err, os.ErrNotExist) || errors.Is(err, unix.ESRCH) {
+// unlessGone returns err, or nil if err only says that the process has ended meanwhile.
+func unlessGone(err error) error {
+	if errors.Is(err, os.ErrProcessDone) || errors.Is(err, os.ErrNotExist) ||
+		errors.Is(err, unix.ESRCH) {
 		return nil
 	}
 	return err
@@ -293,10 +296,10 @@ func (f *finder) lockedBy(files map[inode]bool) (int, error) {
 	return 0, nil
 }
 
-// Evict ends every process, other than those of this executable, that has the file
-// with this device and inode number, a database by name, open for writing, by SIGKILL. For who
-// has replaced a member's files under its lock: an etcd that waits for that lock has the old database open
-// and would go on with it and the new WAL. The caller keeps the inode in existence (member.Lock.Inode).
+// Evict kills every process, other than those of this executable, that has the database with this
+// device and inode number open for writing. Call it after replacing a member's files under its
+// lock, because an etcd that waits for that lock has the old database open and would go on with it
+// and the new WAL. The caller keeps the inode in existence (member.Lock.Inode).
 func Evict(ctx context.Context, dev, ino uint64) error {
 	f, err := newFinder("")
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -24,7 +25,7 @@ type Flags struct {
 
 	Name            string
 	DataDir, WALDir string // as etcd was told: its own mount namespace and working directory
-	// PeerURLs are --initial-advertise-peer-urls, Cluster --initial-cluster: the peer URLs by member name.
+	// PeerURLs is --initial-advertise-peer-urls. Cluster is --initial-cluster: peer URLs by name.
 	PeerURLs         []string
 	Cluster          map[string][]string
 	ListenClientURLs []string
@@ -36,11 +37,10 @@ type Flags struct {
 	ConfigFile string
 }
 
-// The flags read here. An unknown flag's value is skipped where it can be told.
+// boolFlags are the flags read here that take no value. etcd's other such flags need not be listed,
+// because no plain word can follow one: in Go's flag package "--bool word" ends the parsing.
 var boolFlags = map[string]bool{
 	"force-new-cluster": true, "unsafe-no-fsync": true, "pre-vote": true,
-	// Flags without a value that may stand before a word that is not their value are not
-	// possible with Go's flag package: "--bool word" ends the parsing.
 }
 
 // settings are the raw values by flag name.
@@ -76,13 +76,14 @@ func argSettings(argv []string) settings {
 
 func wanted(name string) bool {
 	switch name {
-	case "name", "data-dir", "wal-dir", "initial-advertise-peer-urls", "initial-cluster", "listen-client-urls", "listen-peer-urls", "heartbeat-interval", "election-timeout", "config-file":
+	case "name", "data-dir", "wal-dir", "initial-advertise-peer-urls", "initial-cluster",
+		"listen-client-urls", "listen-peer-urls", "heartbeat-interval", "election-timeout", "config-file":
 		return true
 	}
 	return boolFlags[name]
 }
 
-// envSettings reads ETCD_… variables (etcd pkg/flags, FlagToEnv). etcd takes an empty one as not set.
+// envSettings reads ETCD_… variables (etcd pkg/flags, FlagToEnv). Empty means not set, as in etcd.
 func envSettings(env []string) settings {
 	s := settings{}
 	for _, e := range env {
@@ -109,13 +110,11 @@ func fileSettings(b []byte) (settings, error) {
 	return s, nil
 }
 
-// parseFlags puts the sources together as etcd does (etcdmain/config.go, parse): with a configuration
-// file nothing else counts, else a flag wins over its variable.
+// parseFlags puts the sources together as etcd does (etcdmain/config.go, parse): with a
+// configuration file nothing else counts, else a flag wins over its variable.
 func parseFlags(argv, env []string, open func(path string) ([]byte, error)) (Flags, error) {
 	s := envSettings(env)
-	for k, v := range argSettings(argv) {
-		s[k] = v
-	}
+	maps.Copy(s, argSettings(argv))
 	file := s["config-file"]
 	if file != "" {
 		b, err := open(file)
@@ -191,9 +190,9 @@ func (s settings) flags() (Flags, error) {
 	return f, errors.Join(errs...)
 }
 
-// flagReads reads the flags of processes, each by one goroutine at a time. Reading the command line of a process that is
-// stuck in the kernel, or a configuration file that is a pipe, may hang: those who ask again wait for the same reading, so that one
-// goroutine is left behind, not one for each question.
+// flagReads reads the flags of each process by one goroutine at a time. A read may hang if the
+// process is stuck in the kernel or its configuration file is a pipe. Later callers wait for the
+// same read, so that only one goroutine is left behind.
 type flagReads struct {
 	mu  sync.Mutex
 	out map[StartID]*flagRead
@@ -250,8 +249,9 @@ func words(pid int, name string) ([]string, error) {
 
 // flagsOf reads the flags of a running process. ErrNotRunning: it has ended, or is about to.
 func flagsOf(id StartID) (Flags, error) {
-	// The environment first: a process on its way out shows neither, and a command line, which no etcd is without, read
-	// afterwards says that the environment was its own. Taken for empty, both would say: etcd's defaults.
+	// Read the environment first. An ending process shows an empty environment and command line, which
+	// would look like etcd's defaults. Every etcd has a command line, so finding one afterwards proves
+	// that the environment was real.
 	env, err := words(id.PID, "environ")
 	if err != nil {
 		return Flags{}, err
@@ -267,14 +267,14 @@ func flagsOf(id StartID) (Flags, error) {
 	if err != nil {
 		return Flags{}, err
 	}
-	// What was read may be a successor's.
+	// Another process may have got the same PID meanwhile.
 	if _, now, err := stat(id.PID); err != nil || now != id {
 		return Flags{}, fmt.Errorf("flags of etcd: process %d ended meanwhile: %w", id.PID, ErrNotRunning)
 	}
 	return f, nil
 }
 
-// readIn reads a file as the process sees it: its root (symbolic links stay inside) and working directory.
+// readIn reads a file by the process's root (symbolic links stay inside) and working directory.
 func readIn(pid int, path string) ([]byte, error) {
 	base := fmt.Sprintf("/proc/%d/root", pid)
 	if !filepath.IsAbs(path) {
@@ -289,14 +289,14 @@ func readIn(pid int, path string) ([]byte, error) {
 		return nil, noAccess(&os.PathError{Op: "open", Path: base, Err: err})
 	}
 	defer unix.Close(root)
-	fd, err := unix.Openat2(root, path, &unix.OpenHow{Flags: unix.O_RDONLY | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT})
+	how := &unix.OpenHow{Flags: unix.O_RDONLY | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT}
+	fd, err := unix.Openat2(root, path, how)
 	if err != nil {
 		return nil, noAccess(&os.PathError{Op: "openat2 (Linux 5.6)", Path: base + path, Err: err})
 	}
 	f := os.NewFile(uintptr(fd), base+path)
 	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, 1<<20))
-	return b, err
+	return io.ReadAll(io.LimitReader(f, 1<<20))
 }
 
 func noAccess(err error) error {

@@ -80,7 +80,7 @@ func openHandle(id StartID) (*handle, error) {
 
 func (h *handle) close() { unix.Close(h.fd) }
 
-// signal is nil when the process is gone.
+// signal sends sig. A process that is gone is no error.
 func (h *handle) signal(sig unix.Signal) error {
 	err := unix.PidfdSendSignal(h.fd, sig, nil, 0)
 	if err == nil || errors.Is(err, unix.ESRCH) {
@@ -93,7 +93,7 @@ func (h *handle) signal(sig unix.Signal) error {
 // process may still be a zombie of its parent.
 func (h *handle) wait(ctx context.Context) error {
 	for {
-		// The slice bounds how late the end of ctx is seen, not how late the process's end is.
+		// The 20 ms bound how late the end of ctx is seen. The end of the process is seen at once.
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(h.fd), Events: unix.POLLIN}}, 20)
 		if err != nil && !errors.Is(err, unix.EINTR) {
 			return fmt.Errorf("wait for process %d: poll: %w", h.id.PID, err)

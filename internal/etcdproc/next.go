@@ -18,12 +18,12 @@ import (
 
 // Next is what the next start of etcd will run, compared with the etcd that runs now.
 type Next struct {
-	// Version is that of the program, which takes its flags. Empty: it is no etcd itself, or it
-	// cannot be told what will be run.
+	// Version is the program's version, if it accepts its flags. Empty: the program is not etcd
+	// itself, or it is not known what will be run.
 	Version string
 	// Err: the program cannot be run, or does not take its flags.
 	Err error
-	// Changed is what is another one, or newer, than what the running etcd was started with.
+	// Changed lists what was replaced or modified since the running etcd was started.
 	Changed []string
 }
 
@@ -37,7 +37,7 @@ func (s *supervisor) Next(ctx context.Context, _ Service) Next {
 	program, err := exec.LookPath(s.cfg.Argv[0])
 	told, terr := s.told()
 	if err != nil || terr != nil {
-		return Next{} // Command says it
+		return Next{} // Command reports the error
 	}
 	id, _, ok := s.etcd()
 	if !ok {
@@ -51,14 +51,16 @@ func (s *signalled) Next(ctx context.Context, unit Service) Next {
 	program, err := os.Readlink(exeOf(p.PID))
 	argv, aerr := words(p.PID, "cmdline")
 	if !p.Running || err != nil || aerr != nil || len(argv) == 0 {
-		return Next{} // others say it
+		return Next{} // other checks report this
 	}
 	c := command{strings.TrimSuffix(program, " (deleted)"), argv[1:]}
 	var changed []string
 	if unit.Reload {
-		changed = append(changed, "the files of "+unit.Name+", which systemd has not read yet (systemctl daemon-reload)")
+		changed = append(changed,
+			"the files of "+unit.Name+", which systemd has not read yet (systemctl daemon-reload)")
 	}
-	if w := strings.Fields(unit.Command); len(w) > 0 && unit.Command != strings.Join(argv, " ") && !strings.Contains(unit.Command, "$") {
+	w := strings.Fields(unit.Command)
+	if len(w) > 0 && unit.Command != strings.Join(argv, " ") && !strings.Contains(unit.Command, "$") {
 		// A wrapper has another command than the etcd that it started.
 		if _, err := s.vers.of(ctx, fmt.Sprintf("/proc/%d/root%s", p.PID, unit.Program)); err == nil {
 			c = command{unit.Program, w[1:]}
@@ -105,7 +107,8 @@ func (w *watcher) try(ctx context.Context, id StartID, c command, files []string
 	started, err := startedAt(id)
 	for _, f := range files {
 		var st unix.Stat_t
-		if err == nil && filepath.IsAbs(f) && unix.Stat(filepath.Join(root, f), &st) == nil && time.Unix(st.Ctim.Unix()).After(started) {
+		if err == nil && filepath.IsAbs(f) && unix.Stat(filepath.Join(root, f), &st) == nil &&
+			time.Unix(st.Ctim.Unix()).After(started) {
 			n.Changed = append(n.Changed, f)
 		}
 	}
@@ -115,7 +118,8 @@ func (w *watcher) try(ctx context.Context, id StartID, c command, files []string
 // takes says whether an etcd takes a command line. It reads all of its flags before it prints its
 // version, and starts nothing then.
 func (v *versions) takes(ctx context.Context, exe string, args []string) error {
-	if slices.ContainsFunc(args, func(a string) bool { return strings.HasPrefix(strings.TrimLeft(a, "-"), "version") }) {
+	isVersion := func(a string) bool { return strings.HasPrefix(strings.TrimLeft(a, "-"), "version") }
+	if slices.ContainsFunc(args, isVersion) {
 		return nil // --version=false would start it
 	}
 	file, err := keyOf(exe)
@@ -146,7 +150,6 @@ func (v *versions) takes(ctx context.Context, exe string, args []string) error {
 	return fmt.Errorf("etcd does not take its command line: %w: %s", err, first)
 }
 
-// startedAt is when a process was started.
 func startedAt(id StartID) (time.Time, error) {
 	b, err := os.ReadFile("/proc/uptime")
 	if err != nil {

@@ -55,7 +55,7 @@ func (w *watcher) observe(fresh bool) {
 	w.see(primary(ps))
 }
 
-// primary is the one that has the lock, else the one that started first.
+// primary is the process that has the lock, else the one that started first.
 func primary(ps []found) found {
 	best := ps[0]
 	for _, p := range ps[1:] {
@@ -86,7 +86,7 @@ func (w *watcher) lost() {
 // signalled is signal mode.
 type signalled struct {
 	*watcher
-	unit string // that the etcd which Stop ended ran in, until Start; watcher.mu guards it
+	unit string // the systemd unit of the etcd that Stop ended, until Start; under watcher.mu
 }
 
 func (s *signalled) Run(ctx context.Context) error {
@@ -96,10 +96,10 @@ func (s *signalled) Run(ctx context.Context) error {
 		if p := s.Process(); p.Running {
 			if p.StartID != last {
 				// A crash-looping etcd may be gone when somebody asks for its version.
-				s.vers.remember(ctx, exeOf(p.PID))
+				_, _ = s.vers.of(ctx, exeOf(p.PID)) // fills the cache; Version reports errors
 				last = p.StartID
 			}
-			wait *= 10 // one that runs has been asked
+			wait *= 10 // the running etcd's version is known, so there is no hurry
 		}
 		select {
 		case <-ctx.Done():

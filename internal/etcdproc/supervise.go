@@ -25,7 +25,7 @@ type supervisor struct {
 
 	held      bool
 	unchecked bool // the next start is the first one after Stop
-	gated     bool // held by mayStart's no, which is asked again
+	gated     bool // held because mayStart said no; it is asked again
 	over      bool // Run's ctx has ended: nothing is started any more
 	cur       *child
 	backoff   time.Duration
@@ -43,7 +43,6 @@ type child struct {
 	gone   chan struct{} // closed when it is reaped (adopted: gone) and cur is nil
 }
 
-// MayStart: see Gated.
 func (s *supervisor) MayStart(f func() bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,7 +93,7 @@ func (s *supervisor) next() (*child, time.Duration) {
 	}
 	ps, err := s.find.scan()
 	if err != nil {
-		// Should one run after all, ours waits for its lock.
+		// If an etcd runs after all, the new one waits for its lock.
 		s.log.Warn("cannot look for a running etcd before starting one", zap.Error(err))
 	}
 	for _, p := range ps {
@@ -132,7 +131,7 @@ func (s *supervisor) start() (*child, error) {
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start etcd: %w", err)
 	}
-	// It cannot be reaped before Wait, so these find it, dead or alive.
+	// The child is not reaped before Wait, so stat and openHandle find it even if it has ended.
 	_, id, err := stat(cmd.Process.Pid)
 	var h *handle
 	if err == nil {
@@ -162,10 +161,9 @@ func (s *supervisor) start() (*child, error) {
 // feature gate or, up to 3.6, an experimental flag, on the command line or in the environment.
 var initialCheck = regexp.MustCompile(`(?i)(initial[-_]?corrupt[-_]?check)(=true|=1|$)`)
 
-// withoutInitialCheck are arguments or an environment in which that check is off. An etcd that the
-// agent stopped goes on without the other member, whose answer it would wait for, seven seconds
-// long. One that returns would ask itself, by its former ID. twok compares the data before it makes
-// it a voter.
+// withoutInitialCheck turns that check off in arguments or an environment. An etcd that the agent
+// stopped goes on without the other member, and would wait seven seconds for its answer. An etcd
+// that returns would ask itself, by its former ID. twok compares the data before the promotion.
 func withoutInitialCheck(told []string) []string {
 	told = slices.Clone(told)
 	for i := range told {
@@ -181,7 +179,8 @@ func (s *supervisor) adopt(p found) (*child, bool) {
 	}
 	c := &child{h: h, since: time.Now(), gone: make(chan struct{})}
 	s.begin(c, p)
-	s.log.Info("adopted the etcd that runs on this data directory", zap.Int("pid", p.id.PID), zap.Uint64("starts", s.p.Starts))
+	s.log.Info("adopted the etcd that runs on this data directory",
+		zap.Int("pid", p.id.PID), zap.Uint64("starts", s.p.Starts))
 	go func() {
 		h.wait(context.Background())
 		s.ended(c, fmt.Sprintf("process %d ended (adopted: how is not known)", p.id.PID))
@@ -214,8 +213,8 @@ func (s *supervisor) ended(c *child, exit string) {
 	} else {
 		d = s.backOff(ran)
 	}
-	s.log.Info("etcd ended", zap.Int("pid", c.h.id.PID), zap.String("exit", exit), zap.Duration("ran", ran),
-		zap.Bool("asked_for", c.wanted), zap.Duration("restart_in", d))
+	s.log.Info("etcd ended", zap.Int("pid", c.h.id.PID), zap.String("exit", exit),
+		zap.Duration("ran", ran), zap.Bool("asked_for", c.wanted), zap.Duration("restart_in", d))
 	c.h.close()
 	close(c.gone)
 }
@@ -277,7 +276,7 @@ func (s *supervisor) yield(ctx context.Context, c *child) {
 	}
 }
 
-// finish runs the ladder on c and waits until it is reaped.
+// finish ends c as handle.end does, and waits until c is reaped.
 func (s *supervisor) finish(ctx context.Context, c *child, grace time.Duration) error {
 	h, err := openHandle(c.h.id) // c.h is closed by ended
 	if err == nil {
@@ -292,7 +291,8 @@ func (s *supervisor) finish(ctx context.Context, c *child, grace time.Duration) 
 	case <-c.gone:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("stop etcd, process %d: wait for its end: %w: %w", c.h.id.PID, errStuck, context.Cause(ctx))
+		return fmt.Errorf("stop etcd, process %d: wait for its end: %w: %w",
+			c.h.id.PID, errStuck, context.Cause(ctx))
 	}
 }
 
@@ -320,7 +320,8 @@ func (s *supervisor) forward(sigs <-chan os.Signal, done <-chan struct{}) {
 				err = c.h.signal(unix.Signal(n))
 			}
 			s.mu.Unlock()
-			s.log.Info("forwarded a signal to etcd", zap.Stringer("signal", sig), zap.Bool("running", c != nil), zap.Error(err))
+			s.log.Info("forwarded a signal to etcd",
+				zap.Stringer("signal", sig), zap.Bool("running", c != nil), zap.Error(err))
 		}
 	}
 }
@@ -350,7 +351,6 @@ func (s *supervisor) look(fresh bool) {
 	}
 }
 
-// Stop: see Etcd.
 func (s *supervisor) Stop(ctx context.Context) error {
 	s.mu.Lock()
 	s.held, s.gated, s.unchecked = true, false, true
@@ -388,7 +388,6 @@ func (s *supervisor) endNow(ctx context.Context, grace time.Duration) error {
 	return errors.Join(err, <-ended)
 }
 
-// Start: see Etcd.
 func (s *supervisor) Start(context.Context) error {
 	s.mu.Lock()
 	s.held, s.gated = false, false
@@ -405,7 +404,6 @@ func (s *supervisor) Start(context.Context) error {
 	return nil
 }
 
-// Restart: see Etcd.
 func (s *supervisor) Restart(ctx context.Context) error {
 	return errors.Join(s.endNow(ctx, 0), s.Start(ctx))
 }

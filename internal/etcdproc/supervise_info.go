@@ -11,7 +11,6 @@ import (
 
 // What a supervisor answers of its etcd: version and flags.
 
-// Version: see Etcd.
 func (s *supervisor) Version(ctx context.Context) (string, error) {
 	path, err := exec.LookPath(s.cfg.Argv[0])
 	var v string
@@ -31,7 +30,6 @@ func (s *supervisor) Version(ctx context.Context) (string, error) {
 	return "", fmt.Errorf("version of etcd: %w", err)
 }
 
-// Flags: see Etcd.
 func (s *supervisor) Flags(ctx context.Context) (Flags, error) {
 	if id, has, ok := s.etcd(); ok && (has || !s.wrapped()) {
 		f, err := s.reads.within(ctx, id)
@@ -53,8 +51,8 @@ func (s *supervisor) Flags(ctx context.Context) (Flags, error) {
 	return s.told()
 }
 
-// etcd is the process to ask: the one that has the data open (has), which is the child, or what the child started; without
-// one the child as it is.
+// etcd returns the process to ask for version and flags. That is the process that has the data open
+// (has), be it the child or a process that the child started. Without one it is the child.
 func (s *supervisor) etcd() (id StartID, has, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,10 +68,11 @@ func (s *supervisor) etcd() (id StartID, has, ok bool) {
 	return s.p.StartID, false, s.p.Running
 }
 
-// wrapped says whether the command is not etcd itself: then what it is told need not be all, or nothing, of what etcd is told.
+// wrapped says whether the command is a wrapper, whose flags may differ from those that etcd gets.
 func (s *supervisor) wrapped() bool {
 	path, err := exec.LookPath(s.cfg.Argv[0])
-	return filepath.Base(s.cfg.Argv[0]) != "etcd" || (err == nil && errors.Is(program(path), errScript))
+	return filepath.Base(s.cfg.Argv[0]) != "etcd" ||
+		(err == nil && errors.Is(checkBinary(path), errScript))
 }
 
 // told is what the command line, the environment and the configuration file say.
@@ -85,14 +84,13 @@ func (s *supervisor) told() (Flags, error) {
 	return parseFlags(s.cfg.Argv, env, os.ReadFile)
 }
 
-// Command: see Commander.
 func (s *supervisor) Command() (Flags, error) {
 	if _, err := exec.LookPath(s.cfg.Argv[0]); err != nil {
 		return Flags{}, fmt.Errorf("etcd's command: %w", err)
 	}
 	f, err := s.told()
 	if err == nil && f.DataDir == f.Name+".etcd" && filepath.Base(s.cfg.Argv[0]) != "etcd" {
-		f.DataDir = "" // etcd's default, which a wrapper need not leave
+		f.DataDir = "" // this is etcd's default, and a wrapper may set another directory
 	}
 	return f, err
 }

@@ -43,7 +43,7 @@ func managerOf(cgroup string) Manager {
 type Service struct {
 	Name             string
 	Restart          string   // Restart=
-	Program, Command string   // of ExecStart=; the command's words with a blank between them, variables as they are
+	Program, Command string   // of ExecStart=; words joined by blanks, variables not expanded
 	Files            []string // EnvironmentFile=
 	Reload           bool     // its files have changed since systemd read them
 }
@@ -57,7 +57,8 @@ func AskSystemd(ctx context.Context, unit string) (Service, error) {
 	var exit *exec.ExitError
 	switch {
 	case errors.As(err, &exit):
-		err = fmt.Errorf("systemctl show %s: %w: %s", unit, err, strings.Join(strings.Fields(string(exit.Stderr)), " "))
+		said := strings.Join(strings.Fields(string(exit.Stderr)), " ")
+		err = fmt.Errorf("systemctl show %s: %w: %s", unit, err, said)
 	case err == nil && s.Restart == "":
 		err = fmt.Errorf("systemctl show %s says %q", unit, out)
 	}
@@ -93,9 +94,10 @@ func parseService(show string) Service {
 func startUnit(ctx context.Context, unit string) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, "systemctl", "start", "--no-block", "--no-ask-password", unit).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("systemctl start %s: %w: %s", unit, err, strings.Join(strings.Fields(string(out)), " "))
+	cmd := exec.CommandContext(ctx, "systemctl", "start", "--no-block", "--no-ask-password", unit)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		said := strings.Join(strings.Fields(string(out)), " ")
+		return fmt.Errorf("systemctl start %s: %w: %s", unit, err, said)
 	}
 	return nil
 }

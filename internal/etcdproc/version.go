@@ -21,10 +21,10 @@ func exeOf(pid int) string { return fmt.Sprintf("/proc/%d/exe", pid) }
 
 // versions knows the version of each executable that was asked for.
 type versions struct {
-	mu    sync.Mutex
-	known map[exeKey]string
-	most  string // the last answer
-	taken taken  // what an etcd took last
+	mu     sync.Mutex
+	known  map[exeKey]string
+	latest string // the last answer
+	taken  taken  // the last command line that an etcd accepted
 }
 
 type exeKey struct {
@@ -33,7 +33,7 @@ type exeKey struct {
 	size  int64
 }
 
-// taken is a command line with the file that took it.
+// taken is a command line with the executable that accepted it.
 type taken struct {
 	exeKey
 	args string
@@ -50,17 +50,14 @@ func keyOf(exe string) (exeKey, error) {
 func (v *versions) last() string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.most
+	return v.latest
 }
 
-// remember is of, for later; an error is left to whoever asks.
-func (v *versions) remember(ctx context.Context, exe string) { v.of(ctx, exe) }
-
-// errScript: whatever it is asked, a script may start etcd.
 var errScript = errors.New("it is a script, which is not asked for its version")
 
-// program is nil for an executable that is no script. A wrapper that ignores its arguments would start etcd, held or not.
-func program(exe string) error {
+// checkBinary returns errScript unless exe is a binary. A script must not be run, because a wrapper
+// that ignores its arguments would start etcd even while etcd is held.
+func checkBinary(exe string) error {
 	f, err := os.Open(exe)
 	if err != nil {
 		return err
@@ -85,10 +82,10 @@ func (v *versions) of(ctx context.Context, exe string) (string, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if s, ok := v.known[key]; ok {
-		v.most = s
+		v.latest = s
 		return s, nil
 	}
-	if err := program(exe); err != nil {
+	if err := checkBinary(exe); err != nil {
 		return "", fmt.Errorf("version of etcd: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
@@ -106,12 +103,13 @@ func (v *versions) of(ctx context.Context, exe string) (string, error) {
 	}
 	m := versionLine.FindSubmatch(out)
 	if m == nil {
-		return "", fmt.Errorf("version of etcd: %s --version does not say \"etcd Version: …\": is it etcd?", exe)
+		return "", fmt.Errorf("version of etcd: %s --version does not say \"etcd Version: …\": "+
+			"is it etcd?", exe)
 	}
 	if v.known == nil {
 		v.known = make(map[exeKey]string)
 	}
 	v.known[key] = string(m[1])
-	v.most = string(m[1])
-	return v.most, nil
+	v.latest = string(m[1])
+	return v.latest, nil
 }

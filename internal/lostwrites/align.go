@@ -58,10 +58,9 @@ func (d *dir) align(fork uint64, floor int64) (boundary, error) {
 	at = first
 	for rev := base + 1; rev <= d.newest; rev++ {
 		for ; at < latest[rev]; at++ {
-			if ok, err := d.canHaveMade(at, rev); ok || err != nil {
-				if err != nil {
-					return b, err
-				}
+			if ok, err := d.canHaveMade(at, rev); err != nil {
+				return b, err
+			} else if ok {
 				break
 			}
 		}
@@ -77,8 +76,8 @@ func (d *dir) align(fork uint64, floor int64) (boundary, error) {
 	return b, nil
 }
 
-// canHaveMade says whether an entry can have made a revision, without knowing the key space that it
-// met. No is certain.
+// canHaveMade says whether an entry can have made a revision. The key space at that time is not
+// known, so only the answer false is certain.
 func (d *dir) canHaveMade(index uint64, rev int64) (bool, error) {
 	var w writes
 	for e := range d.log.From(index) {

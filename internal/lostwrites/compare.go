@@ -110,7 +110,7 @@ func (l *Listing) judge(k Key, value []byte) (Status, error) {
 	return Lost, nil
 }
 
-// written says whether the other history has written a key since the fork, in doubt that it has.
+// written says whether the other history has written a key since the fork. In doubt it says yes.
 func (l *Listing) written(k Key) bool {
 	switch {
 	case k.First > l.HighRevision && k.AtFork.Known:
@@ -165,9 +165,9 @@ func (l *Listing) deleted(ctx context.Context, c clientv3.KV) error {
 	return nil
 }
 
-// narrow asks the survivor's own history, as far as it is not compacted, which of the revisions
-// that may predate the fork it does not have: those are beyond the fork, and so is all that
-// follows. That it has one proves less: both sides may have written the same.
+// narrow asks the survivor's history, as far as it is not compacted, for the revisions that may
+// predate the fork. A revision that the survivor lacks is beyond the fork, and so are all later
+// ones. A revision that it has proves less, because both sides may have written the same.
 func (l *Listing) narrow(ctx context.Context, c clientv3.KV) error {
 	if l.LowRevision == l.HighRevision {
 		return nil

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -52,7 +53,7 @@ type revision struct {
 	value                  Value
 }
 
-// memberDir accepts a data directory and a member directory, as one that was set aside is.
+// memberDir accepts a data directory, or a member directory such as one that was set aside.
 func memberDir(path string) (string, error) {
 	for _, p := range []string{filepath.Join(path, "member"), path} {
 		for _, sub := range []string{"wal", "snap"} {
@@ -264,13 +265,9 @@ func (d *dir) from(main int64) int {
 }
 
 // alone says whether the member is the only voter at the end of its log, where whatever it synced
-// counts as committed. Changes that etcd would reject are not told apart: they add voters, and then
-// it says no.
+// counts as committed. An added voter counts even if etcd would reject it, so in doubt it says no.
 func (d *dir) alone() bool {
-	voters := map[uint64]bool{}
-	for id := range d.voters {
-		voters[id] = true
-	}
+	voters := maps.Clone(d.voters)
 	for e := range d.log.From(d.applied + 1) {
 		if e.Kind == walsurgery.KindOther {
 			return false

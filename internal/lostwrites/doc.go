@@ -9,9 +9,9 @@
 // An entry from there on is
 //
 //   - committed, if it is not above max(HardState.Commit, consistent_index);
-//   - possibly committed otherwise. etcd writes the commit index late, by as many entries as clients
-//     were waiting for, and a lone voter commits whatever it has synced. Listing.Alone says whether
-//     the member was one.
+//   - possibly committed otherwise. etcd writes the commit index late, by as many entries as
+//     clients were waiting for, and a lone voter commits whatever it has synced. Listing.Alone says
+//     whether the member was one.
 //
 // # Where the fork lies
 //

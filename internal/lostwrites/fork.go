@@ -59,14 +59,14 @@ func (d *dir) forkAt(p walsurgery.Position, source string) (Fork, error) {
 	if t, ok := d.log.Term(p.Index); ok && t == p.Term {
 		return Fork{}, fmt.Errorf("fork %s: %w", p, ErrSameHistory)
 	}
-	return Fork{Index: min(p.Index, d.operated()), Other: p, Source: source}, nil
+	return Fork{Index: min(p.Index, d.firstOwnAppend()), Other: p, Source: source}, nil
 }
 
-// operated is the first entry of this member's own appends (P8) since the pair was last whole, as
-// the token says; the end of all indices if there is none. The other side has not got it, or the
-// pair would have been whole again, unless it was on its way back. An append begins its term with a
-// change of the members; an elected leader begins it with an empty entry.
-func (d *dir) operated() uint64 {
+// firstOwnAppend is the first entry of this member's own appends (P8) since the pair was last
+// whole, as the token says, or MaxUint64. The other side lacks that entry unless it was on its way
+// back, because otherwise the pair would have been whole again. An append begins its term with a
+// change of the members; an elected leader begins its term with an empty entry.
+func (d *dir) firstOwnAppend() uint64 {
 	since := uint64(0)
 	if d.token.Present {
 		for e := range d.log.From(0) {
@@ -158,7 +158,7 @@ func (d *dir) forkOfRecord(rec arbiter.Record) (Fork, error) {
 		case ok && term == end.Term:
 			f.Index, f.Exact = first.Fork.Index, true
 		case ok:
-			f.Index = d.differs(end)
+			f.Index = d.firstDifferent(end)
 			before, ok := d.log.Term(f.Index - 1)
 			f.Exact = ok && before == end.Term // one leader wrote both (Raft, log matching)
 		}
@@ -176,10 +176,10 @@ func (d *dir) owns(h arbiter.HistoryEntry) bool {
 	return d.token.Present && h.Last <= d.token.Generation || h.Survivor == d.sum.MemberID
 }
 
-// differs finds the first entry that is surely not in a log that ends at end with another term than
-// this one has there: the first of a younger term, or, if this log's term is the older one, the
-// entry at the end itself.
-func (d *dir) differs(end walsurgery.Position) uint64 {
+// firstDifferent finds the first entry that the other log surely lacks. The other log ends at end,
+// where this log has another term. The result is the first entry with a term above end.Term or, if
+// this log's term is the lower one, the entry at end itself.
+func (d *dir) firstDifferent(end walsurgery.Position) uint64 {
 	at := end.Index
 	for at > d.sum.First.Index {
 		t, ok := d.log.Term(at - 1)

@@ -11,11 +11,11 @@ import (
 // Script writes a shell script for people to review and to run: one etcdctl transaction for each
 // key, which brings the key to where this history left it.
 //
-// Each transaction is guarded: it holds only if the key's mod revision is still the one that the
-// comment above it tells (or, without Compare, the one at the fork), so nothing that the cluster
-// wrote meanwhile is overwritten; what is refused is reported and counted. Keys that the other
-// history has written since the fork are comments, unless overwrite is set. Leases are granted anew
-// with their old TTL: nobody keeps them alive but who knows of them.
+// Each transaction is guarded: it holds only if the key's mod revision is still the one in the
+// comment above it (or, without Compare, the one at the fork), so nothing that the cluster wrote
+// meanwhile is overwritten; what is refused is reported and counted. Keys that the other history
+// has written since the fork are comments, unless overwrite is set. Leases are granted anew with
+// their old TTL, and expire unless somebody learns the new IDs and keeps them alive.
 //
 // The form: etcdctl txn reads its operations from standard input, where a key and a value in double
 // quotes are Go strings. All bytes but letters, digits and harmless punctuation are written as

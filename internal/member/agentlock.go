@@ -17,11 +17,11 @@ import (
 // warns about it at its start ("found invalid file under data directory") and goes on.
 const AgentLockName = "twok-agent.lock"
 
-// AgentLock makes this process the one agent of a data directory (P20). It does
-// not wait. ErrHeld: another agent runs here; the error names its process ID (as seen in that
-// agent's own PID namespace). fs.ErrNotExist: there is no data directory yet. The lock is that of the
-// directory, so it holds although somebody removes the file. Closing gives it up and leaves the
-// file. The end of the process, SIGKILL too, gives it up.
+// AgentLock makes this process the one agent of a data directory (P20). It does not wait. ErrHeld:
+// another agent runs here; the error names its process ID (as seen in that agent's own PID
+// namespace). fs.ErrNotExist: there is no data directory yet. The lock is that of the directory, so
+// it holds although somebody removes the file. Closing gives it up and leaves the file. The end of
+// the process, SIGKILL too, gives it up.
 func AgentLock(dataDir string) (io.Closer, error) {
 	path := filepath.Join(dataDir, AgentLockName)
 	dir, err := os.Open(dataDir)
@@ -50,26 +50,27 @@ func AgentLock(dataDir string) (io.Closer, error) {
 		if holder == "" {
 			holder = "unknown"
 		}
-		return nil, fmt.Errorf("agent lock %s: %w: another agent (pid %s) runs on this data directory: stop it first",
-			path, ErrHeld, holder)
+		return nil, fmt.Errorf("agent lock %s: %w: another agent (pid %s) runs on this data directory: "+
+			"stop it first", path, ErrHeld, holder)
 	}
 	err = errors.Join(f.Truncate(0), GiveToOwner(f))
 	if err == nil {
-		// For people only: the flock is the lock, the content is a hint. A full disk must not keep an agent from its start.
+		// The content is only a hint for people, so a full disk must not keep the agent from starting.
 		_, err = fmt.Fprintf(f, "%d\n", os.Getpid())
 		if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
 			err = nil
 		}
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("agent lock %s: write the process ID: %w", path, err), f.Close(), dir.Close())
+		err = fmt.Errorf("agent lock %s: write the process ID: %w", path, err)
+		return nil, errors.Join(err, f.Close(), dir.Close())
 	}
 	return &agentLock{f: f, dir: dir}, nil
 }
 
-// GiveToOwner gives a file that this process has just made in a data directory to the
-// directory's owner: an agent that runs as root today may run as etcd's user tomorrow. It does
-// nothing for others than root, and for a root that may not.
+// GiveToOwner gives a file that this process has just made in a data directory to the directory's
+// owner, because an agent that runs as root today may run as etcd's user tomorrow. It does nothing
+// unless the process is root and is allowed to change owners.
 func GiveToOwner(f *os.File) error {
 	if os.Geteuid() != 0 {
 		return nil
@@ -93,7 +94,8 @@ type agentLock struct {
 
 func (a *agentLock) Close() error {
 	a.once.Do(func() {
-		a.err = errors.Join(flock(int(a.f.Fd()), unix.LOCK_UN), a.f.Close(), flock(int(a.dir.Fd()), unix.LOCK_UN), a.dir.Close())
+		a.err = errors.Join(flock(int(a.f.Fd()), unix.LOCK_UN), a.f.Close(),
+			flock(int(a.dir.Fd()), unix.LOCK_UN), a.dir.Close())
 	})
 	return a.err
 }

@@ -14,15 +14,14 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	"twok/arbiter"
 	"twok/internal/etcdapi"
 	"twok/internal/failover"
 	"twok/internal/pairtoken"
 )
 
 var (
-	// ErrLockLost: the lock of the database was not ours all the time (errLost,
-	// ErrReplaced or errReleased say how). What was read is worth nothing. Remedy: take the locks anew.
+	// ErrLockLost: the lock of the database was not ours all the time (errLost, ErrReplaced or
+	// errReleased say how). What was read is worth nothing. Remedy: take the locks anew.
 	ErrLockLost = errors.New("the data directory's lock was lost while reading")
 	// ErrDatabase: the database is damaged, or not one of etcd 3.5 to 3.7.
 	ErrDatabase = errors.New("the database is damaged: return this member from the other one")
@@ -171,7 +170,8 @@ const (
 
 // keyPrefix begins every mvccpb.KeyValue of pairtoken.Key: field 1, length, key. etcd's
 // marshallers, gogo's and Google's, write fields in the order of their numbers.
-var keyPrefix = protowire.AppendString(protowire.AppendTag(nil, 1, protowire.BytesType), pairtoken.Key)
+var keyPrefix = protowire.AppendString(
+	protowire.AppendTag(nil, 1, protowire.BytesType), pairtoken.Key)
 
 // findToken scans from the newest revision backwards and compares only the key.
 func (db *database) findToken(t *tree) error {
@@ -211,12 +211,13 @@ func (db *database) findToken(t *tree) error {
 		if err := proto.Unmarshal(v, &kv); err != nil || string(kv.Key) != pairtoken.Key {
 			return false, fmt.Errorf("revision %x of %s does not decode: %v", k, pairtoken.Key, err)
 		}
-		db.token = appliedToken{found: true, value: bytes.Clone(kv.Value), lease: kv.Lease, main: int64(binary.BigEndian.Uint64(k))}
+		db.token = appliedToken{found: true, value: bytes.Clone(kv.Value), lease: kv.Lease,
+			main: int64(binary.BigEndian.Uint64(k))}
 		return true, nil
 	})
 }
 
-// isTokenKey decides where the key is not the first field, as no etcd writes it.
+// isTokenKey decodes the whole value, for a key that is not the first field. No etcd writes that.
 func isTokenKey(v []byte) bool {
 	var kv mvccpb.KeyValue
 	return proto.Unmarshal(v, &kv) == nil && string(kv.Key) == pairtoken.Key
@@ -246,5 +247,3 @@ func (db *database) name(id uint64) string {
 	}
 	return ""
 }
-
-func position(index, term uint64) arbiter.Position { return arbiter.Position{Index: index, Term: term} }

@@ -53,8 +53,9 @@ func (d *DBFile) damaged(err error) error {
 	return fmt.Errorf("read database %s: %w: %w", d.path, ErrDatabase, err)
 }
 
-// meta is a metadata page as bbolt writes it (internal/common/meta.go): magic u32, version u32, page
-// size u32, flags u32, root page u64, sequence u64, free list u64, high water mark u64, transaction u64, FNV-64a of all that.
+// meta is a metadata page as bbolt writes it (internal/common/meta.go): magic u32, version u32,
+// page size u32, flags u32, root page u64, sequence u64, free list u64, high water mark u64,
+// transaction u64, FNV-64a of all that.
 type meta struct{ pageSize, root, pages, tx uint64 }
 
 func parseMeta(b []byte) (meta, bool) {
@@ -66,7 +67,8 @@ func parseMeta(b []byte) (meta, bool) {
 	sum := fnv.New64a()
 	sum.Write(b[:metaLen-8])
 	m := meta{pageSize: uint64(u(b[8:])), root: w(b[16:]), pages: w(b[40:]), tx: w(b[48:])}
-	return m, u(b) == metaMagic && u(b[4:]) == metaVersion && w(b[56:]) == sum.Sum64() && m.pageSize >= 512 && m.pageSize <= 1<<20
+	return m, u(b) == metaMagic && u(b[4:]) == metaVersion && w(b[56:]) == sum.Sum64() &&
+		m.pageSize >= 512 && m.pageSize <= 1<<20
 }
 
 func (d *DBFile) open() error {
@@ -84,7 +86,8 @@ func (d *DBFile) open() error {
 		}
 		return parseMeta(b)
 	}
-	// The second one lies a page further on, and only the first says how long a page is (bbolt db.go, getPageSize).
+	// The second metadata page lies one page further on, and only the first says how long a page is
+	// (bbolt db.go, getPageSize).
 	best, ok := at(0)
 	sizes := []uint64{best.pageSize}
 	if !ok {
@@ -102,18 +105,18 @@ func (d *DBFile) open() error {
 		return errors.New("neither metadata page is whole")
 	}
 	if best.pages > uint64(st.Size())/best.pageSize {
-		return fmt.Errorf("the file has %d bytes, its %d pages need more: it was cut off", st.Size(), best.pages)
+		return fmt.Errorf("the file has %d bytes, its %d pages need more: it was cut off",
+			st.Size(), best.pages)
 	}
 	d.tx = best.tx
 	d.t = &tree{r: d.f, pageSize: int64(best.pageSize), pages: best.pages, root: best.root}
 	return nil
 }
 
-// Close closes the file.
 func (d *DBFile) Close() error { return d.f.Close() }
 
-// Each visits the elements of a bucket in the order of their keys until visit says stop. A bucket that does not
-// exist has none. The error is visit's, or ErrDatabase.
+// Each visits the elements of a bucket in the order of their keys until visit says stop. A bucket
+// that does not exist has none. The error is visit's, or ErrDatabase.
 func (d *DBFile) Each(bucket string, visit func(Element) (stop bool, err error)) error {
 	d.t.left = 8 * d.t.pages
 	found := false
@@ -144,7 +147,7 @@ func (d *DBFile) Each(bucket string, visit func(Element) (stop bool, err error))
 	return nil
 }
 
-// Ref is where the value is, for Read; false in a bucket so small that it lies within another page's element.
+// Ref is where the value is, for Read. It is false in a small bucket that is stored inline.
 func (e Element) Ref() (Ref, bool) {
 	if e.g.r == nil {
 		return Ref{}, false

@@ -21,10 +21,11 @@
 //     that waited already may win that race. Stop it and wait again: see [Acquire].
 //   - After Release a waiting etcd goes on within 50 ms, with the WAL as it is then.
 //   - A waiting etcd listens on its ports already, accepts connections and answers nothing.
-//   - A waiting etcd has opened the database and seen whether there is a WAL. If the
-//     whole member directory is exchanged under it, it goes on with the old database
-//     and the new WAL and serves the mixture (seen on 3.5.35, 3.6.16, 3.7.3). Who replaces more than the WAL ends every process that has the
-//     locked inode open ([Lock.Inode], etcdproc.Evict) after the exchange and before Release.
+//   - A waiting etcd has opened the database and seen whether there is a WAL. If the whole member
+//     directory is exchanged under it, it goes on with the old database and the new WAL and serves
+//     the mixture (seen on 3.5.35, 3.6.16, 3.7.3). A caller that replaces more than the WAL must
+//     end every process that has the locked inode open ([Lock.Inode], etcdproc.Evict), after the
+//     exchange and before Release.
 //
 // Invariants:
 //
@@ -51,11 +52,11 @@
 //   - bbolt `meta`: consistent_index, the applied index. Never meta.confState: it is
 //     set apart from the index, and lagged after a promotion (etcd-facts.md).
 //   - bbolt `members` and `members_removed`: the applied configuration, in step with
-//     consistent_index. Proof: apply sets the applying index first, the membership store takes the batch
-//     transaction's lock, whose hook makes that index the consistent one, and puts the member before it
-//     unlocks; a commit needs the lock and writes both (etcd 3.5.35, 3.6.16, 3.7.3: etcdserver/server.go apply
-//     and getTxPostLockInsideApplyHook, membership store, backend/batch_tx.go, BackendHooks).
-//     TestMembersMatchAppliedIndex shows it.
+//     consistent_index. Proof: apply sets the applying index first, the membership store takes the
+//     batch transaction's lock, whose hook makes that index the consistent one, and puts the member
+//     before it unlocks; a commit needs the lock and writes both (etcd 3.5.35, 3.6.16, 3.7.3:
+//     etcdserver/server.go apply and getTxPostLockInsideApplyHook, membership store,
+//     backend/batch_tx.go, BackendHooks). TestMembersMatchAppliedIndex shows it.
 //   - bbolt `key`: the newest revision of [pairtoken.Key], by a scan from the newest revision
 //     backwards that compares the key alone.
 //   - The entries after consistent_index: every operation on pairtoken.Key and every configuration
@@ -66,10 +67,10 @@
 //  8. Reading changes nothing (a torn end is cut off by walsurgery.Open, before).
 //  9. What cannot be read, or contradicts itself, sets Data.Problem; what is not understood
 //     sets Token.Bad, Tail.Bad or Confs.Unknown. Either denies (P11).
-//  10. A damaged database ends in ErrDatabase: no panic, no fault, no endless walk, no
-//     allocation beyond one value. bbolt's own cursor does not promise that (a page that points to an ancestor
-//     uses up all memory), so bbolt opens the file and chooses its metadata page, and the
-//     pages are read with checks (tree). They have no checksum: damage that leaves a
-//     well-formed tree cannot be noticed here.
+//  10. A damaged database ends in ErrDatabase: no panic, no fault, no endless walk, no allocation
+//     beyond one value. bbolt's own cursor does not promise that (a page that points to an ancestor
+//     uses up all memory), so bbolt opens the file and chooses its metadata page, and the pages are
+//     read with checks (tree). They have no checksum: damage that leaves a well-formed tree cannot
+//     be noticed here.
 //  11. A lock that was lost while reading is ErrLockLost, whatever else was found.
 package member

@@ -16,10 +16,10 @@ import (
 )
 
 var (
-	// ErrHeld: another process holds the lock now. Remedy: stop etcd, or use Queue.
+	// ErrHeld: another process holds the lock now. Remedy: stop etcd, or use Acquire.
 	ErrHeld = errors.New("the lock is held by another process")
-	// ErrReplaced: the lock was granted on a file that is no longer the database
-	// (online defrag, received snapshot). It was released. Remedy: start over with Queue.
+	// ErrReplaced: the lock was granted on a file that is no longer the database (online defrag,
+	// received snapshot). The lock was released. Remedy: start over, as Acquire does.
 	ErrReplaced = errors.New("the database file was replaced while waiting for its lock")
 	// errLost: a lock that was ours is not any more. Remedy: abort, trust nothing
 	// that was read since the last Verify, start over.
@@ -27,7 +27,7 @@ var (
 	// errEmpty: the database has no bytes (etcd ended while it created it). It holds
 	// nothing, and etcd can start on it.
 	errEmpty = errors.New("the database file is empty")
-	// errReleased: the Lock or Queued was used after its end.
+	// errReleased: a Lock or a queued request was used after its end.
 	errReleased = errors.New("the lock was released")
 )
 
@@ -97,7 +97,8 @@ func (l *Lock) Verify() error {
 		return fmt.Errorf("verify lock of %s: %w", l.path, errReleased)
 	}
 	if l.backend != nil {
-		return fmt.Errorf("verify lock of %s: the backend is open, which makes the lock shared: close it first", l.path)
+		return fmt.Errorf("verify lock of %s: the backend is open, which makes the lock shared: "+
+			"close it first", l.path)
 	}
 	if err := l.relock(); err != nil {
 		return err
@@ -114,7 +115,8 @@ func (l *Lock) samePath() error {
 		return fmt.Errorf("lock %s: stat: %w", l.path, err)
 	}
 	if uint64(st.Dev) != l.dev || st.Ino != l.ino {
-		return fmt.Errorf("lock %s: locked inode %d, the path names inode %d: %w", l.path, l.ino, st.Ino, ErrReplaced)
+		return fmt.Errorf("lock %s: locked inode %d, the path names inode %d: %w",
+			l.path, l.ino, st.Ino, ErrReplaced)
 	}
 	return nil
 }
@@ -249,7 +251,8 @@ const acquireRound = 500 * time.Millisecond
 
 var errAgain = errors.New("another process got the lock first")
 
-func acquireOnce(ctx context.Context, dataDir string, stop func(context.Context) error) (*Lock, error) {
+func acquireOnce(ctx context.Context, dataDir string,
+	stop func(context.Context) error) (*Lock, error) {
 	q, err := queue(dataDir)
 	if err != nil {
 		return nil, err

@@ -182,7 +182,7 @@ func TestQueueBeatsRestart(t *testing.T) {
 			}
 			lab.Until(t, "somebody has the lock", func() bool {
 				select {
-				case <-q.Granted():
+				case <-q.granted:
 					granted = true
 				default:
 				}

@@ -266,12 +266,12 @@ func TestQueueSignalsAndClose(t *testing.T) {
 		time.Sleep(100 * time.Microsecond)
 	}
 	select {
-	case <-q.Granted():
+	case <-q.granted:
 		t.Fatal("a signal ended the queued request")
 	default:
 	}
 	held.Release()
-	<-q.Granted()
+	<-q.granted
 	if _, err := tryLock(dir); !errors.Is(err, ErrHeld) {
 		t.Fatalf("granted, yet not held: %v", err)
 	}

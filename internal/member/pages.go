@@ -16,7 +16,7 @@ import (
 //
 //	page     id u64, flags u16 (1 branch, 2 leaf), count u16, overflow u32; then count elements
 //	branch   pos u32 (from the element to its key), key size u32, page u64
-//	leaf     flags u32 (1: a bucket), pos u32, key size u32, value size u32; the value follows the key
+//	leaf     flags u32 (1: a bucket), pos u32, key size u32, value size u32; value after the key
 //	bucket   root page u64 (0: one leaf page follows in the value), sequence u64
 //
 // (bbolt internal/common/page.go, bucket.go; the same from 1.3 to 1.5; native byte order.)
@@ -39,9 +39,11 @@ const (
 
 // newTree is the tree of tx. The file has size bytes.
 func newTree(tx *bbolt.Tx, r io.ReaderAt, size int64) (*tree, error) {
-	t := &tree{r: r, pageSize: int64(tx.DB().Info().PageSize), root: uint64(tx.Cursor().Bucket().Root())}
+	root := uint64(tx.Cursor().Bucket().Root())
+	t := &tree{r: r, pageSize: int64(tx.DB().Info().PageSize), root: root}
 	if tx.Size() > size || tx.Size() < 0 {
-		return nil, fmt.Errorf("the file has %d bytes, its pages need %d: it was cut off", size, tx.Size())
+		return nil, fmt.Errorf("the file has %d bytes, its pages need %d: it was cut off",
+			size, tx.Size())
 	}
 	t.pages = uint64(tx.Size() / t.pageSize)
 	t.left = 8 * t.pages // each bucket is found by a walk of its own
@@ -132,7 +134,7 @@ type Element struct {
 // Head is the value's beginning, up to n bytes of it.
 func (e Element) Head(n int64) ([]byte, error) { return e.g.at(e.valueOff, min(n, e.valueSize)) }
 
-// Value is all of it, and belongs to the caller.
+// Value reads the whole value, which belongs to the caller.
 func (e Element) Value() ([]byte, error) { return e.g.at(e.valueOff, e.valueSize) }
 
 // leafElement checks that key and value lie in the page.
@@ -152,9 +154,9 @@ func (g *region) leafElement(i int64) (Element, error) {
 	return e, err
 }
 
-// walk visits the elements below page g, the last one first if back is set, until
-// visit says stop.
-func (t *tree) walk(g *region, back bool, depth int, visit func(Element) (stop bool, err error)) (stop bool, err error) {
+// walk visits the elements below page g, in reverse if back is set, until visit says stop.
+func (t *tree) walk(g *region, back bool, depth int,
+	visit func(Element) (stop bool, err error)) (stop bool, err error) {
 	if depth > maxDepth {
 		return false, fmt.Errorf("more than %d levels: pages point in circles", maxDepth)
 	}

@@ -50,7 +50,8 @@ func PeekDir(dataDir, walDir string) (Peek, error) {
 	if err = errors.Join(err, lock.Release()); err != nil {
 		return p, fmt.Errorf("peek into %s: %w", dataDir, err)
 	}
-	p.TokenRead, p.Applied, p.Members, p.Removed, p.Name = true, db.applied, db.members, db.removed, db.name(p.Member)
-	p.Token, _ = db.token.decoded() // Bad says it
+	p.TokenRead, p.Applied, p.Name = true, db.applied, db.name(p.Member)
+	p.Members, p.Removed = db.members, db.removed
+	p.Token, _ = db.token.decoded() // an error shows as Token.Bad
 	return p, nil
 }

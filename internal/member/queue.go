@@ -28,10 +28,10 @@ type queued struct {
 	closed bool // abandoned, or handed over by Wait
 }
 
-// queue opens the database and starts to wait for its lock; it returns when the
-// request sleeps in the kernel (or was granted), so that an etcd that ends after Queue
-// returned wakes this request before a restarted one can come. Stop etcd then, and Wait.
-// The caller must call Wait or Close. fs.ErrNotExist: there is no database.
+// queue opens the database and starts to wait for its lock. It returns when the request sleeps in
+// the kernel (or was granted), so that an etcd that ends afterwards wakes this request before a
+// restarted etcd can come. Stop etcd then, and Wait. The caller must call Wait or Close.
+// fs.ErrNotExist: there is no database.
 func queue(dataDir string) (*queued, error) {
 	path := DBPath(dataDir)
 	fd, err := openDB(path)
@@ -47,7 +47,7 @@ func queue(dataDir string) (*queued, error) {
 	q := &queued{path: path, granted: make(chan struct{}), fd: fd, spare: spare}
 	tids := make(chan int, 1)
 	go q.run(fd, tids)
-	q.sleeping(<-tids)
+	q.awaitSleep(<-tids)
 	return q, nil
 }
 
@@ -75,11 +75,12 @@ func (q *queued) run(fd int, tids chan<- int) {
 	close(q.granted)
 }
 
-// sleeping returns when the thread is inside flock(2), or after 20 ms.
-func (q *queued) sleeping(tid int) {
+// awaitSleep returns when the thread is inside flock(2), or after 20 ms.
+func (q *queued) awaitSleep(tid int) {
 	name := fmt.Sprintf("/proc/self/task/%d/syscall", tid)
 	want := strconv.Itoa(unix.SYS_FLOCK) + " "
-	for end := time.Now().Add(20 * time.Millisecond); time.Now().Before(end); time.Sleep(50 * time.Microsecond) {
+	const limit, pause = 20 * time.Millisecond, 50 * time.Microsecond
+	for end := time.Now().Add(limit); time.Now().Before(end); time.Sleep(pause) {
 		select {
 		case <-q.granted:
 			return
@@ -92,14 +93,9 @@ func (q *queued) sleeping(tid int) {
 	}
 }
 
-// Granted is closed when the request is through, by a grant or an error, which
-// Wait then returns without waiting.
-func (q *queued) Granted() <-chan struct{} { return q.granted }
-
-// Wait returns the lock when it is granted on the file that the path still names.
-// ErrReplaced: it is another file now; the lock was released; start over with Queue. When ctx
-// ends first the request is abandoned: nothing is granted any more, and the error is
-// ctx's. Either way the Queued is used up.
+// Wait returns the lock when it is granted on the file that the path still names. ErrReplaced: the
+// path names another file now, and the lock was released; start over with queue. If ctx ends first,
+// the request is abandoned, nothing is granted, and the error is ctx's. q cannot be used again.
 func (q *queued) Wait(ctx context.Context) (*Lock, error) {
 	select {
 	case <-q.granted:
@@ -107,8 +103,8 @@ func (q *queued) Wait(ctx context.Context) (*Lock, error) {
 		select {
 		case <-q.granted:
 		case <-ctx.Done():
-			err := q.Close()
-			return nil, errors.Join(fmt.Errorf("wait for the lock of %s: %w", q.path, context.Cause(ctx)), err)
+			err := fmt.Errorf("wait for the lock of %s: %w", q.path, context.Cause(ctx))
+			return nil, errors.Join(err, q.Close())
 		}
 	}
 	q.mu.Lock()
@@ -156,8 +152,8 @@ func (q *queued) Close() error {
 	}
 	tid := q.tid
 	q.mu.Unlock()
-	// A signal that comes before the thread sleeps is used up by its handler only if
-	// it is in user mode, where the next flock finds spare. Repeated all the same.
+	// One signal should do. It is lost only if the thread is still in user mode, and then the next
+	// flock finds spare. The signal is repeated all the same.
 	for range 400 {
 		q.mu.Lock()
 		if q.tid != 0 {
@@ -171,7 +167,8 @@ func (q *queued) Close() error {
 		}
 	}
 	// Not seen to happen. The thread sleeps on; its grant would be dropped by the kernel at once.
-	return fmt.Errorf("abandon the lock of %s: the sleeping thread %d does not react to SIGURG", q.path, tid)
+	return fmt.Errorf("abandon the lock of %s: the sleeping thread %d does not react to SIGURG",
+		q.path, tid)
 }
 
 // closeFiles closes what is still open. q.mu is held.

@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"twok/arbiter"
 	"twok/internal/etcdapi"
 	"twok/internal/failover"
 	"twok/internal/pairtoken"
@@ -15,7 +16,7 @@ import (
 
 // Read is what one data directory says (P4, P5, P6). The caller holds both locks:
 // lock, and the WAL's by having log from walsurgery.Open on the same directory. ask is an
-// index whose term is wanted (Data.Asked). Nothing is changed.
+// index whose term is wanted (Data.TermAtIndex). Nothing is changed.
 //
 // Data.Problem is set whenever something could not be read or the parts contradict
 // each other, and the error then says what, for the log:
@@ -26,7 +27,7 @@ import (
 //	DataInsane          ErrInsane
 //	LockFailed          ErrLockLost: take the locks anew, nothing is known about the data
 //
-// Member, Cluster, Term, Commit, Last, Snap and Asked are right in the first four
+// Member, Cluster, Term, Commit, Last, Snap and TermAtIndex are right in the first four
 // cases. An error without a Problem explains Token.Bad, Tail.Bad or Confs.Unknown: it
 // is for the log too, and the core decides by the data alone.
 //
@@ -35,7 +36,7 @@ func Read(lock *Lock, log *walsurgery.Log, ask uint64, site ...string) (failover
 	sum := log.Summary()
 	d := failover.Data{
 		Member: sum.MemberID, Cluster: sum.ClusterID, Term: sum.Term, Commit: sum.Commit,
-		Snap: sum.Snapshot.Index, First: sum.First.Index, Last: position(sum.Last.Index, sum.Last.Term),
+		Snap: sum.Snapshot.Index, First: sum.First.Index, Last: arbiter.Position(sum.Last),
 	}
 	if term, ok := log.Term(ask); ok {
 		d.TermAtIndex = term
@@ -74,20 +75,21 @@ func Read(lock *Lock, log *walsurgery.Log, ask uint64, site ...string) (failover
 		}
 	}
 	d.Tail = t.ops
-	changes, err := past(log, db)
+	changes, err := appliedChanges(log, db)
 	if err != nil {
 		d.Problem = failover.WALUnreadable
 		return d, err
 	}
 	d = failover.Survey(d, failover.Membership{
-		Site: site, Applied: etcdapi.Configuration(db.members), Removed: db.removed, Changes: append(changes, t.changes...),
+		Site: site, Applied: etcdapi.Configuration(db.members), Removed: db.removed,
+		Changes: append(changes, t.changes...),
 	})
 	return d, errors.Join(why, t.why, t.unknown)
 }
 
-// past collects the applied membership changes that are still in the log (P5). One
-// that is not understood counts as a stranger's.
-func past(log *walsurgery.Log, db database) (changes []failover.PlacedChange, err error) {
+// appliedChanges collects the applied membership changes that are still in the log (P5). A change
+// that is not understood counts as a change of an unknown member.
+func appliedChanges(log *walsurgery.Log, db database) (changes []failover.PlacedChange, err error) {
 	for e := range log.Changes() {
 		if e.Index > db.applied {
 			break
@@ -116,11 +118,13 @@ func sane(sum walsurgery.Summary, db database) (failover.Reason, error) {
 	case db.applied > sum.Last.Index:
 		return insane("the database has applied index %d, the log ends at %d", db.applied, sum.Last.Index)
 	case sum.Snapshot.Index > db.applied:
-		return insane("the WAL has a snapshot at index %d, the database has applied %d", sum.Snapshot.Index, db.applied)
+		return insane("the WAL has a snapshot at index %d, the database has applied %d",
+			sum.Snapshot.Index, db.applied)
 	case sum.Commit > sum.Last.Index:
 		return insane("commit index %d, the log ends at %d", sum.Commit, sum.Last.Index)
 	case sum.Entries > 0 && sum.First.Index > db.applied+1:
-		return insane("the log begins at index %d, the database has applied %d", sum.First.Index, db.applied)
+		return insane("the log begins at index %d, the database has applied %d",
+			sum.First.Index, db.applied)
 	case db.applied == 0 && (len(db.members) > 0 || db.newest > 0):
 		return insane("the database has members or keys but no consistent_index")
 	case db.applied > 0 && len(db.members) == 0:
@@ -129,17 +133,18 @@ func sane(sum walsurgery.Summary, db database) (failover.Reason, error) {
 	return failover.None, nil
 }
 
-// tokenEntry is the place of the entry that wrote the applied token, zeros if it is no
-// longer in the log. The nonce makes the value the only one of its kind. If several entries carry it
-// all the same (a write that was repeated), the newest counts: an older one is of no higher term, and
-// of a lower one than it names it cannot be, since whoever wrote it had seen that term committed. In
-// doubt a term other than the named one is returned, so that P4 denies.
+// tokenEntry is the place of the entry that wrote the applied token, or zeros if that entry is no
+// longer in the log. The nonce makes the value unique. If a repeated write put it into several
+// entries, the newest counts. An older entry has no higher term. Nor has it a lower term than the
+// token names, because the writer had seen that term committed. In doubt a term other than the
+// named one is returned, so that P4 denies.
 //
-// Where it can be: each entry adds at most one to the main revision (etcd
-// server/storage/mvcc, storeTxnWrite.End), and the newest revision in the database is no higher than the
-// applied one. So the token's entry is at least as far below consistent_index as its revision
-// is below the newest. The search goes back from there; usually it ends soon.
-func tokenEntry(log *walsurgery.Log, db database, term uint64) (foundTerm, foundIndex uint64, err error) {
+// Where it can be: each entry adds at most one to the main revision (etcd server/storage/mvcc,
+// storeTxnWrite.End), and the newest revision in the database is no higher than the applied one. So
+// the token's entry is at least as far below consistent_index as its revision is below the newest.
+// The search goes back from there; usually it ends soon.
+func tokenEntry(log *walsurgery.Log, db database,
+	term uint64) (foundTerm, foundIndex uint64, err error) {
 	since, first := uint64(db.newest-db.token.main), log.Summary().First.Index
 	if first == 0 || since >= db.applied {
 		return 0, 0, nil
@@ -157,7 +162,8 @@ func tokenEntry(log *walsurgery.Log, db database, term uint64) (foundTerm, found
 }
 
 // tokenEntryIn looks at the entries begin to end-1. The index is that of the first one found.
-func tokenEntryIn(log *walsurgery.Log, begin, end uint64, value []byte, term uint64) (found, index uint64, err error) {
+func tokenEntryIn(log *walsurgery.Log, begin, end uint64, value []byte,
+	term uint64) (found, index uint64, err error) {
 	carries := false
 	w := walker{key: []byte(pairtoken.Key),
 		put:    func(p *etcdserverpb.PutRequest) { carries = carries || bytes.Equal(p.Value, value) },
@@ -170,13 +176,14 @@ func tokenEntryIn(log *walsurgery.Log, begin, end uint64, value []byte, term uin
 		if e.Err != nil && !errors.Is(e.Err, walsurgery.ErrUnexpectedFormat) {
 			return 0, 0, fmt.Errorf("look for the token's entry: %w", e.Err)
 		}
-		// The value stands in its entry as it is: what does not hold it need not be decoded.
+		// An entry holds the value byte for byte, so entries without those bytes need no decoding.
 		if e.Kind != walsurgery.KindNormal || !bytes.Contains(e.Data, value) {
 			continue
 		}
 		carries = false
 		if err := w.data(e.Data); err != nil {
-			return 0, 0, fmt.Errorf("look for the token's entry: entry %d: %w: %w", e.Index, err, walsurgery.ErrUnexpectedFormat)
+			return 0, 0, fmt.Errorf("look for the token's entry: entry %d: %w: %w",
+				e.Index, err, walsurgery.ErrUnexpectedFormat)
 		}
 		if carries && index == 0 {
 			index = e.Index

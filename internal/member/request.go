@@ -7,9 +7,10 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// DecodeRequest reads the payload of a normal entry. It is nil for an empty payload and for a request to the store
-// of etcd 2 (as etcd 3.5 still proposes them), neither of which touches the key space. The error says that it does not
-// decode, or has a field that etcd 3.5 to 3.7 do not know: what it does to the key space cannot be told.
+// DecodeRequest reads the payload of a normal entry. It returns nil for an empty payload and for a
+// request to the store of etcd 2 (which etcd 3.5 still proposes); neither touches the key space. An
+// error means that the effect on the key space is unknown, because the payload does not decode or
+// has a field that etcd 3.5 to 3.7 do not know.
 func DecodeRequest(b []byte) (*etcdserverpb.InternalRaftRequest, error) {
 	if len(b) == 0 {
 		return nil, nil

@@ -39,7 +39,8 @@ func storedMembers(path string) (ms []etcdapi.Member, again bool, err error) {
 	err = d.t.each(bucketMembers, false, db.member)
 	now := DBFile{path: path, f: d.f}
 	if nerr := now.open(); nerr != nil || now.tx != d.tx {
-		return nil, true, fmt.Errorf("read database %s: %w: it changed during each attempt", path, ErrDatabase)
+		return nil, true,
+			fmt.Errorf("read database %s: %w: it changed during each attempt", path, ErrDatabase)
 	}
 	if err != nil {
 		return nil, false, d.damaged(err)

@@ -98,9 +98,9 @@ type walker struct {
 	remove func()
 }
 
-// data takes an entry's payload. The error says that it may touch keys in a way
-// that is not understood. LeaseRevoke deletes the keys that are bound to the lease; a
-// token never is, and one that is counts as bad before. Compaction keeps the newest revision.
+// data visits an entry's payload. An error means that it may touch keys in an unknown way.
+// LeaseRevoke is ignored, because a token that is bound to a lease counts as bad already.
+// Compaction is ignored, because it keeps the newest revision.
 func (w walker) data(b []byte) error {
 	r, err := DecodeRequest(b)
 	if r == nil || err != nil {
@@ -174,16 +174,17 @@ func (w walker) onTxn(t *etcdserverpb.TxnRequest) error {
 	return nil
 }
 
-// unknownFields: a newer etcd may mean anything by them.
+// unknownFields refuses fields that are not known, because a newer etcd may mean anything by them.
 func unknownFields(m proto.Message, harmless ...protowire.Number) error {
 	for b := m.ProtoReflect().GetUnknown(); len(b) > 0; {
+		name := m.ProtoReflect().Descriptor().Name()
 		num, _, n := protowire.ConsumeField(b)
 		if n < 0 {
-			return fmt.Errorf("%s does not decode: %w", m.ProtoReflect().Descriptor().Name(), protowire.ParseError(n))
+			return fmt.Errorf("%s does not decode: %w", name, protowire.ParseError(n))
 		}
 		b = b[n:]
 		if len(harmless) == 0 || num != harmless[0] {
-			return fmt.Errorf("%s has field %d, which this version does not know", m.ProtoReflect().Descriptor().Name(), num)
+			return fmt.Errorf("%s has field %d, which this version does not know", name, num)
 		}
 	}
 	return nil

@@ -12,8 +12,8 @@ import (
 	"twok/walsurgery"
 )
 
-// Touch makes an empty database file if there is none, so that there is something to lock: etcd takes one
-// for none (errEmpty). Directories and file get the owner of the data directory.
+// Touch makes an empty database file if there is none, so that there is something to lock. etcd
+// treats it as no database (errEmpty). Directories and file get the owner of the data directory.
 func Touch(dataDir string) error {
 	dir := dataDir
 	for _, sub := range []string{"member", "snap"} {

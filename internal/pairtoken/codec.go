@@ -11,10 +11,8 @@ import (
 	"twok/internal/failover"
 )
 
-const (
-	// Key is the key of the pair token in etcd (P14).
-	Key = "/twok/pair"
-)
+// Key is the key of the pair token in etcd (P14).
+const Key = "/twok/pair"
 
 var (
 	// ErrBad: the value is not a pair token as Encode writes it. Remedy:
@@ -48,8 +46,9 @@ func Encode(t failover.Token, nonce string) ([]byte, error) {
 		return nil, fmt.Errorf("encode pair token: %w: %w", ErrBad, err)
 	}
 	b, err := json.Marshal(tokenJSON{
-		Version: tokenVersion, Record: t.RecordID, Generation: t.Generation, Cluster: arbiter.FormatID(t.Cluster),
-		Members: [2]string{arbiter.FormatID(t.Members[0]), arbiter.FormatID(t.Members[1])}, Term: t.Term, Nonce: nonce,
+		Version: tokenVersion, Record: t.RecordID, Generation: t.Generation, Term: t.Term, Nonce: nonce,
+		Cluster: arbiter.FormatID(t.Cluster),
+		Members: [2]string{arbiter.FormatID(t.Members[0]), arbiter.FormatID(t.Members[1])},
 	})
 	if err != nil {
 		return nil, fmt.Errorf("encode pair token: %w", err)
@@ -60,16 +59,8 @@ func Encode(t failover.Token, nonce string) ([]byte, error) {
 // Decode reads what Encode wrote, byte by byte: another order or spelling,
 // an unknown, repeated or missing field are ErrBad. Present is set in the result.
 func Decode(value []byte) (failover.Token, string, error) {
-	t, nonce, err := decodeToken(value)
-	if err != nil {
-		return failover.Token{}, "", fmt.Errorf("decode pair token: %w", err)
-	}
-	return t, nonce, nil
-}
-
-func decodeToken(value []byte) (failover.Token, string, error) {
 	bad := func(err error) (failover.Token, string, error) {
-		return failover.Token{}, "", fmt.Errorf("%.120q: %w: %w", value, ErrBad, err)
+		return failover.Token{}, "", fmt.Errorf("decode pair token: %.120q: %w: %w", value, ErrBad, err)
 	}
 	if len(value) > maxToken {
 		return bad(fmt.Errorf("%d bytes, more than %d", len(value), maxToken))
@@ -78,7 +69,7 @@ func decodeToken(value []byte) (failover.Token, string, error) {
 		Version int `json:"twok_pair"`
 	}
 	if err := json.Unmarshal(value, &v); err == nil && v.Version > tokenVersion {
-		return failover.Token{}, "", fmt.Errorf("version %d: %w", v.Version, ErrFuture)
+		return failover.Token{}, "", fmt.Errorf("decode pair token: version %d: %w", v.Version, ErrFuture)
 	}
 	var j tokenJSON
 	d := json.NewDecoder(bytes.NewReader(value))
@@ -125,7 +116,8 @@ func checkToken(t failover.Token, nonce string) error {
 	case t.Cluster == 0:
 		return errors.New("no cluster ID")
 	case t.Members[0] == 0 || t.Members[0] >= t.Members[1]:
-		return fmt.Errorf("members %x and %x are not two IDs in ascending order", t.Members[0], t.Members[1])
+		return fmt.Errorf("members %x and %x are not two IDs in ascending order",
+			t.Members[0], t.Members[1])
 	case t.Term == 0:
 		return errors.New("term 0")
 	}

@@ -17,13 +17,14 @@ import (
 // ErrNotAPair: the member list does not show two voters and nobody else.
 var ErrNotAPair = errors.New("this is not a pair of two voters")
 
-// Write writes the pair token by P14: through c, a connection to the member that leads, dialled once
-// (etcdapi.Once), so that the transaction cannot reach a restarted etcd. may judges the token that is there,
-// which is absent at first; its error ends the call.
+// Write writes the pair token by P14. c is a connection to the leader that is dialled once
+// (etcdapi.Dialer.Once), so that the transaction cannot reach a restarted etcd. may judges the
+// stored token, which is absent before the first write. An error from may ends the call.
 //
-// t is the token with EntryTerm as the reply said it; if that differs from Term, it has to be written again. sent says that
-// a transaction may have been applied, whatever the error.
-func Write(ctx context.Context, d *etcdapi.Dialer, c *clientv3.Client, recordID string, generation uint64, may func(failover.Token) error) (t failover.Token, sent bool, err error) {
+// t is the token with the EntryTerm of the reply. If that differs from Term, the token has to be
+// written again. sent says that a transaction may have been applied, whatever the error.
+func Write(ctx context.Context, d *etcdapi.Dialer, c *clientv3.Client, recordID string,
+	generation uint64, may func(failover.Token) error) (t failover.Token, sent bool, err error) {
 	list, err := c.MemberList(ctx) // linearizable
 	if err != nil {
 		return t, false, fmt.Errorf("token: member list: %w", err)
@@ -39,12 +40,14 @@ func Write(ctx context.Context, d *etcdapi.Dialer, c *clientv3.Client, recordID 
 	if err := BothShowPair(ctx, d, c, list, self, pair); err != nil {
 		return t, false, err
 	}
-	t = failover.Token{RecordID: recordID, Generation: generation, Cluster: list.Header.ClusterId, Members: pair, Term: list.Header.RaftTerm}
+	t = failover.Token{RecordID: recordID, Generation: generation, Cluster: list.Header.ClusterId,
+		Members: pair, Term: list.Header.RaftTerm}
 	return Put(ctx, c, t, may)
 }
 
 // Leader returns the member that c reaches if it leads.
-func Leader(ctx context.Context, c *clientv3.Client, list *clientv3.MemberListResponse) (uint64, error) {
+func Leader(ctx context.Context, c *clientv3.Client,
+	list *clientv3.MemberListResponse) (uint64, error) {
 	st, err := etcdapi.Status(ctx, c)
 	if err != nil {
 		return 0, fmt.Errorf("token: status: %w", err)
@@ -57,17 +60,20 @@ func Leader(ctx context.Context, c *clientv3.Client, list *clientv3.MemberListRe
 }
 
 // BothShowPair: each member's own list, at its own client port, shows the pair (P14).
-func BothShowPair(ctx context.Context, d *etcdapi.Dialer, c *clientv3.Client, list *clientv3.MemberListResponse, self uint64, pair [2]uint64) error {
+func BothShowPair(ctx context.Context, d *etcdapi.Dialer, c *clientv3.Client,
+	list *clientv3.MemberListResponse, self uint64, pair [2]uint64) error {
 	for _, m := range list.Members {
-		if err := showsPair(ctx, d, c, m.ID, self, m.ClientURLs, list.Header.ClusterId, pair); err != nil {
+		err := showsPair(ctx, d, c, m.ID, self, m.ClientURLs, list.Header.ClusterId, pair)
+		if err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// Put is the transaction on the token's mod revision.
-func Put(ctx context.Context, c *clientv3.Client, t failover.Token, may func(failover.Token) error) (failover.Token, bool, error) {
+// Put writes t if may accepts the stored token and the key's mod revision has not changed since.
+func Put(ctx context.Context, c *clientv3.Client, t failover.Token,
+	may func(failover.Token) error) (failover.Token, bool, error) {
 	get, err := c.Get(ctx, Key)
 	if err != nil {
 		return t, false, fmt.Errorf("token: %w", err)
@@ -99,11 +105,12 @@ func Put(ctx context.Context, c *clientv3.Client, t failover.Token, may func(fai
 
 // showsPair asks one member, at its own client port, for its local list: what it
 // has applied. A list of the peer port would not do (A0, P14).
-func showsPair(ctx context.Context, d *etcdapi.Dialer, own *clientv3.Client, id, self uint64, urls []string, cluster uint64, pair [2]uint64) error {
-	c := own
+func showsPair(ctx context.Context, d *etcdapi.Dialer, own *clientv3.Client, id, self uint64,
+	urls []string, cluster uint64, pair [2]uint64) error {
+	c, who := own, arbiter.FormatID(id)
 	if id != self {
 		if len(urls) == 0 {
-			return fmt.Errorf("token: the member %s has not published its client URLs yet", arbiter.FormatID(id))
+			return fmt.Errorf("token: the member %s has not published its client URLs yet", who)
 		}
 		var err error
 		if c, err = d.Client(urls...); err != nil {
@@ -113,19 +120,19 @@ func showsPair(ctx context.Context, d *etcdapi.Dialer, own *clientv3.Client, id,
 	}
 	resp, err := c.MemberList(ctx, clientv3.WithSerializable())
 	if err != nil {
-		return fmt.Errorf("token: local list of %s: %w", arbiter.FormatID(id), err)
+		return fmt.Errorf("token: local list of %s: %w", who, err)
 	}
 	if resp.Header.MemberId != id || resp.Header.ClusterId != cluster {
-		return fmt.Errorf("token: asked the member %s for its list, %s answered", arbiter.FormatID(id), arbiter.FormatID(resp.Header.MemberId))
+		return fmt.Errorf("token: asked the member %s for its list, %s answered",
+			who, arbiter.FormatID(resp.Header.MemberId))
 	}
 	if got, ok := PairOf(resp.Members); !ok || got != pair {
-		return fmt.Errorf("token: the member %s does not show the pair yet", arbiter.FormatID(id))
+		return fmt.Errorf("token: the member %s does not show the pair yet", who)
 	}
 	return nil
 }
 
-// PairOf returns the two members of a list that is a pair: two voters, and no
-// other member.
+// PairOf returns the two members of a list that is a pair: two voters, and no other member.
 func PairOf(ms []*pb.Member) (pair [2]uint64, ok bool) {
 	if len(ms) != 2 || ms[0].IsLearner || ms[1].IsLearner {
 		return pair, false
@@ -141,11 +148,10 @@ func Stored(get *clientv3.GetResponse) failover.Token {
 	return Applied(get.Kvs[0].Value, get.Kvs[0].Lease)
 }
 
-// OfThisCluster is Held, and absent too if the token was written in another log than this cluster's. The data
-// were restored from a snapshot then, which brings the key along, and such a pair has no token of
-// its own yet (P3). Either the token names another cluster, or a term that this log has not
-// reached; terms never fall. Only a linearizable answer of the member that leads shows the log's
-// present term.
+// OfThisCluster is like Stored, but a token that was written in another cluster's log counts as
+// absent. A restore from a snapshot brings the key along, and such a pair has no token of its own
+// yet (P3). That token names another cluster, or a term that this log has not reached (terms never
+// fall). Only a linearizable answer of the leader shows the log's present term.
 func OfThisCluster(get *clientv3.GetResponse) failover.Token {
 	t := Stored(get)
 	if t.Present && !t.Bad && (t.Cluster != get.Header.ClusterId || t.Term > get.Header.RaftTerm) {
@@ -160,6 +166,5 @@ func Applied(value []byte, lease int64) failover.Token {
 	if err != nil || lease != 0 {
 		return failover.Token{Present: true, Bad: true}
 	}
-	t.Present = true
 	return t
 }

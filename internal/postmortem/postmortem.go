@@ -19,8 +19,8 @@ import (
 	"twok/walsurgery"
 )
 
-// Dir is the directory in the data directory that gets one small JSON file for each surgery and each
-// return: docs/postmortem.md. twok reads none of them and deletes none of them.
+// Dir is the directory in the data directory that gets one small JSON file for each surgery and
+// each return: docs/postmortem.md. twok reads none of them and deletes none of them.
 const Dir = "twok-postmortem"
 
 // The kinds of a post-mortem.
@@ -32,14 +32,14 @@ const (
 )
 
 const (
-	// writeAfter is when one is written at the latest: etcd may stay down after the append (P16).
+	// writeAfter is the longest delay of a file, because etcd may stay down after the append (P16).
 	writeAfter = 10 * time.Second
-	// closeWait bounds how long the agent's end waits for one.
+	// closeWait bounds how long Close waits for the files.
 	closeWait = 3 * time.Second
 )
 
-// Recorder collects what a section does and writes it when etcd was let go: nothing waits for a write,
-// and nothing fails because of one. It may be used by several goroutines.
+// Recorder collects what a section does and writes it once etcd may run again. Nothing waits for a
+// write, and a failed write stops nothing. Safe for concurrent use.
 type Recorder struct {
 	DataDir string
 	Logger  *zap.Logger
@@ -54,7 +54,7 @@ type Recorder struct {
 	writing sync.Mutex
 }
 
-// report is the file. Its fields are documented and stay.
+// report is the content of a file. Its fields are documented and must stay as they are.
 type report struct {
 	Format     int             `json:"format"`
 	Kind       string          `json:"kind"`
@@ -125,7 +125,8 @@ func (p *Recorder) NoteRecord(r arbiter.Record) {
 	p.last = &r
 }
 
-// GenerationSuffix is the record's generation as a part of a name: whose history a directory is set aside for. Empty: none was read.
+// GenerationSuffix is the record's generation, for the name of a directory that is set aside in
+// favour of that generation's history. It is empty if no record was read.
 func (p *Recorder) GenerationSuffix() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -149,12 +150,15 @@ func (p *Recorder) NoteData(d failover.Data) {
 	p.data = d
 }
 
-// NoteAppend: the plan was carried out, or failed half-way. kept is the log that was replaced, if one was.
-func (p *Recorder) NoteAppend(before walsurgery.Summary, plan walsurgery.Plan, after walsurgery.Summary, kept string, err error) {
+// NoteAppend: the plan was carried out, or failed half-way. kept is the replaced log, if any.
+func (p *Recorder) NoteAppend(before walsurgery.Summary, plan walsurgery.Plan,
+	after walsurgery.Summary, kept string, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := report{Kind: KindClaim, MemberID: arbiter.KnownID(plan.Owner.MemberID), ClusterID: arbiter.KnownID(before.ClusterID), Plan: plan,
-		Before: state{Log: logOf(before), Data: dataOf(p.data)}, After: state{Log: logOf(after), Kept: kept}}
+	m := report{Kind: KindClaim, Plan: plan,
+		MemberID: arbiter.KnownID(plan.Owner.MemberID), ClusterID: arbiter.KnownID(before.ClusterID),
+		Before: state{Log: logOf(before), Data: dataOf(p.data)},
+		After:  state{Log: logOf(after), Kept: kept}}
 	if err != nil {
 		m.Error, m.After.Log = err.Error(), nil
 	}
@@ -169,7 +173,8 @@ func (p *Recorder) NoteAppend(before walsurgery.Summary, plan walsurgery.Plan, a
 }
 
 // NoteReturn: the WAL has its new ID. before is nil if the old log could not be read.
-func (p *Recorder) NoteReturn(before *walsurgery.Summary, act failover.Action, keep bool, why failover.Reason, kept string) {
+func (p *Recorder) NoteReturn(before *walsurgery.Summary, act failover.Action, keep bool,
+	why failover.Reason, kept string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := report{Kind: KindReturnLog, ClusterID: arbiter.KnownID(act.Cluster), Reason: why.String(),
@@ -204,7 +209,8 @@ func (p *Recorder) Flush() {
 			p.writing.Lock() // names are chosen one after the other
 			defer p.writing.Unlock()
 			if path, err := m.write(p.DataDir); err != nil {
-				p.Logger.Warn("the post-mortem of what was just done could not be written; everything else goes on", zap.Error(err))
+				p.Logger.Warn("the post-mortem of what was just done could not be written; "+
+					"everything else goes on", zap.Error(err))
 			} else {
 				p.Logger.Info("post-mortem", zap.String("kind", m.Kind), zap.String("path", path))
 			}
@@ -221,19 +227,21 @@ func (p *Recorder) Close() {
 	select {
 	case <-done:
 	case <-time.After(closeWait):
-		p.Logger.Warn("a post-mortem is not written yet; it is given up", zap.String("directory", filepath.Join(p.DataDir, Dir)))
+		p.Logger.Warn("a post-mortem is not written yet; it is given up",
+			zap.String("directory", filepath.Join(p.DataDir, Dir)))
 	}
 }
 
 const timeFormat = "2006-01-02T15:04:05.000Z"
 
-// write makes GENERATION-KIND-TIME.json, durably, in a directory that only its owner reads. After an
-// error there is no file.
+// write makes GENERATION-KIND-TIME.json, durably, in a directory that only its owner reads. After
+// an error there is no file.
 func (m report) write(dataDir string) (path string, err error) {
 	dir := filepath.Join(dataDir, Dir)
 	defer func() {
 		if err != nil {
-			err = fmt.Errorf("post-mortem in %s: %w; let the directory belong to this user, and let there be space", dir, err)
+			err = fmt.Errorf("post-mortem in %s: %w; let the directory belong to this user, "+
+				"and let there be space", dir, err)
 		}
 	}()
 	b, err := json.MarshalIndent(m, "", "  ")
@@ -243,7 +251,8 @@ func (m report) write(dataDir string) (path string, err error) {
 	if err := makeDir(dir); err != nil {
 		return "", err
 	}
-	base := filepath.Join(dir, fmt.Sprintf("%08d-%s-%s", m.Generation, m.Kind, m.at.Format("20060102T150405.000Z")))
+	stamp := m.at.Format("20060102T150405.000Z")
+	base := filepath.Join(dir, fmt.Sprintf("%08d-%s-%s", m.Generation, m.Kind, stamp))
 	path = base + ".json"
 	for i := 2; ; i++ {
 		if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
@@ -254,7 +263,7 @@ func (m report) write(dataDir string) (path string, err error) {
 		path = fmt.Sprintf("%s.%d.json", base, i)
 	}
 	if err := member.WriteDurably(path, append(b, '\n')); err != nil {
-		// What is left of it is of no use to anybody.
+		// A half-written file is of no use.
 		if rerr := os.Remove(path + ".tmp"); rerr != nil && !errors.Is(rerr, fs.ErrNotExist) {
 			err = errors.Join(err, rerr)
 		}
@@ -266,7 +275,7 @@ func (m report) write(dataDir string) (path string, err error) {
 func makeDir(dir string) error {
 	switch err := os.Mkdir(dir, 0o700); {
 	case errors.Is(err, fs.ErrExist):
-		st, err := os.Lstat(dir) // not through a symlink: this may be root, and the directory somebody else's
+		st, err := os.Lstat(dir) // root must not follow a symlink in another user's directory
 		if err == nil && !st.IsDir() {
 			err = fmt.Errorf("%s is not a directory", dir)
 		}
@@ -282,12 +291,14 @@ func makeDir(dir string) error {
 }
 
 func logOf(s walsurgery.Summary) *logState {
-	return &logState{MemberID: arbiter.KnownID(s.MemberID), ClusterID: arbiter.KnownID(s.ClusterID), Term: s.HardState.Term, Vote: arbiter.KnownID(s.Vote), Commit: s.Commit,
-		Snapshot: s.Snapshot, First: s.First, Last: s.Last, Segments: s.Segments, Bytes: s.LogBytes, Torn: s.TornAt}
+	return &logState{MemberID: arbiter.KnownID(s.MemberID), ClusterID: arbiter.KnownID(s.ClusterID),
+		Term: s.HardState.Term, Vote: arbiter.KnownID(s.Vote), Commit: s.Commit, Snapshot: s.Snapshot,
+		First: s.First, Last: s.Last, Segments: s.Segments, Bytes: s.LogBytes, Torn: s.TornAt}
 }
 
 func dataOf(d failover.Data) *dataState {
-	out := &dataState{MemberID: arbiter.KnownID(d.Member), Name: d.Name, Applied: d.Applied, Voters: []string{}}
+	out := &dataState{MemberID: arbiter.KnownID(d.Member), Name: d.Name,
+		Applied: d.Applied, Voters: []string{}}
 	if d.Problem != failover.None {
 		out.Problem = d.Problem.String()
 	}
@@ -297,7 +308,8 @@ func dataOf(d failover.Data) *dataState {
 		}
 	}
 	if t := d.Token; t.Present && !t.Bad {
-		out.Token = &token{RecordID: t.RecordID, Generation: t.Generation, Term: t.Term, Index: d.TokenIndex,
+		out.Token = &token{RecordID: t.RecordID, Generation: t.Generation,
+			Term: t.Term, Index: d.TokenIndex,
 			Members: []string{arbiter.KnownID(t.Members[0]), arbiter.KnownID(t.Members[1])}}
 	}
 	return out
@@ -309,7 +321,7 @@ func (m *report) encode(r *arbiter.Record) json.RawMessage {
 		return nil
 	}
 	b, err := arbiter.Encode(*r)
-	if err != nil { // it was read, or swapped
+	if err != nil { // not expected, because the record was read from the store or written to it
 		m.Error += fmt.Sprintf("the record cannot be encoded: %v", err)
 		return nil
 	}
