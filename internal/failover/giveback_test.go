@@ -132,3 +132,42 @@ func TestGiveBackAfterRefusals(t *testing.T) {
 		}
 	}
 }
+
+// The record that gives a claim back has the whole note and the commit mark of before the claim,
+// and no fork. The member keeps what it needs for another attempt.
+//
+// Rules: P21, P15, P16.
+func TestGivenBackRecord(t *testing.T) {
+	d := baseData()
+	whole := NoteWhole(baseRecord(), idA, idB, 80, Stamp{Now: 9})
+	won := Claim(whole, d, "no leader", Stamp{Nonce: "won"})
+	own := Own{}.With(whole, won)
+	own.Applied = d.Applied
+	back := givenBack(won, own, d, Stamp{Nonce: "back", Now: 9})
+	same(t, "the record", back, edited(whole, func(r *arbiter.Record) {
+		r.Generation, r.Survivor, r.History = won.Generation+1, won.Survivor, back.History
+		r.Nonce, r.ClaimNonce, r.ClaimedAt = "back", "back", 9
+		r.Reason = "given back: etcd did not start"
+	}))
+	same(t, "the memory", own.With(won, back), edited(own, func(o *Own) {
+		o.Generation, o.Nonces = back.Generation, [4]string{"back", "won"}
+	}))
+	whole.WholeGeneration = 0
+	same(t, "the mark without a whole note", Own{}.With(whole, won).Mark, 0)
+	same(t, "a copy's claim", takenBack(won, Stamp{}).Reason, "a copy of a's disk runs elsewhere")
+}
+
+// The wait before a claim is given back counts only while etcd has no process, and begins again
+// when etcd answers.
+//
+// Rules: P21.
+func TestTimeWithoutEtcd(t *testing.T) {
+	for o, want := range map[Obs]uint32{
+		{Etcd: EtcdAway}: 4, {Etcd: EtcdAway, Runs: true}: 3, {Etcd: EtcdNoLeader}: 0,
+	} {
+		s := representative(Leaderless)
+		s.Away = 3
+		s, _ = Step(s, tickOf(o))
+		same(t, "ticks without etcd", s.Away, want)
+	}
+}

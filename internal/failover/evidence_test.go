@@ -1,0 +1,114 @@
+package failover
+
+import "testing"
+
+// same fails the test unless got is want.
+func same[T comparable](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Errorf("%s:\n got %+v\nwant %+v", what, got, want)
+	}
+}
+
+// Changes up to the applied index are the past. Later ones make the end-of-log configurations.
+//
+// Rules: P4, P5, P18.
+func TestSurvey(t *testing.T) {
+	m := Membership{Site: []string{"a"}, Applied: pairOf(idA, idB), Changes: []PlacedChange{
+		{ConfChange{Kind: ChangeAddLearner, ID: idA}, 3, 2},
+		{ConfChange{Kind: ChangeUpdate, ID: idA}, 4, 2},
+		{ConfChange{Kind: ChangePromote, ID: idA}, 5, 2},
+		{ConfChange{Kind: ChangeAdd, ID: idC}, 6, 2},
+	}}
+	read := Data{Member: idA, Applied: 5, TokenIndex: 1, Token: Token{EntryTerm: 2}}
+	d := Survey(read, m)
+	same(t, "the past", d.Past, Past{Newest: [maxPast]Change{{Index: 5, Term: 2, ID: idA}}})
+	same(t, "other voters at the end of the log", d.Confs.MaxOthers, 2)
+	same(t, "the vote may not count", d.VoteMayNotCount, true)
+	same(t, "the own URLs are unknown", d.OwnURLsUnknown, false)
+	same(t, "the term of the token's entry", d.Token.EntryTerm, 2)
+
+	read.TokenIndex, m.Site = 0, nil
+	d = Survey(read, m)
+	same(t, "the own URLs are unknown", d.OwnURLsUnknown, true)
+	same(t, "the term of an entry that has left the log", d.Token.EntryTerm, 0)
+}
+
+// Rules: P4.
+func TestTailWrote(t *testing.T) {
+	var tail Tail
+	tail.Wrote("rec", 3)
+	tail.Wrote("rec", 2)
+	same(t, "one record", tail, Tail{Writes: true, RecordID: "rec", Generation: 3})
+	tail.Wrote("other", 1)
+	tail.Wrote("other", 4)
+	same(t, "two records", tail, Tail{Writes: true, Bad: true, RecordID: "other", Generation: 4})
+}
+
+// The order of a member list does not matter, and only a pair has an other voter.
+//
+// Rules: P5, P14, P19.
+func TestVotersOf(t *testing.T) {
+	for _, ids := range [][]uint64{{1, 2, 3}, {1, 3, 2}, {2, 1, 3}, {2, 3, 1}, {3, 1, 2}, {3, 2, 1}} {
+		three := VotersOf(pairOf(ids...))
+		same(t, "three voters", three, Voters{Count: 3, IDs: [2]uint64{1, 2}})
+		same(t, "the other one of three", three.other(1), 0)
+		pair := VotersOf(pairOf(ids[:2]...))
+		same(t, "the other one of a pair", pair.other(ids[0]), ids[1])
+		same(t, "the other one for a stranger", pair.other(ids[2]), 0)
+	}
+}
+
+// A site finds itself in the survivor's list by its ID, or by its peer URLs if its disk is empty.
+//
+// Rules: P12; F7.
+func TestListOf(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		self    uint64
+		learner bool
+		url     string
+		want    List
+	}{
+		{"itself, a voter", idC, false, "there", List{Self: ListedVoter}},
+		{"itself, a learner", idC, true, "here", List{Self: ListedLearner}},
+		{"another voter at its URL", idA, false, "here", List{}},
+		{"another learner at its URL", idA, true, "here", List{Leftover: idC}},
+		{"a learner elsewhere", idA, true, "there", List{Stranger: idC}},
+		{"no ID, a voter at its URL", 0, false, "here", List{Self: ListedVoter}},
+		{"no ID, a learner at its URL", 0, true, "here", List{Leftover: idC}},
+		{"no ID, a voter elsewhere", 0, false, "there", List{}},
+	} {
+		ms := append(pairOf(idB), ConfMember{ID: idC, Learner: c.learner, PeerURLs: []string{c.url}})
+		c.want.OK, c.want.Voters = true, VotersOf(ms)
+		same(t, c.name, ListOf(ms, c.self, []string{"here"}), c.want)
+	}
+}
+
+// An observation drops what a new answer of etcd has made stale, and keeps the rest.
+//
+// Rules: P12, P20.
+func TestObservation(t *testing.T) {
+	before := obsOf(EtcdLed)
+	before.Learner, before.Alarm, before.Unsafe, before.OtherVersion = true, true, true, v37
+	step := func(name string, do, want func(o *Obs)) {
+		t.Helper()
+		same(t, name, edited(before, do), edited(before, want))
+	}
+	step("no leader", func(o *Obs) { o.Answers(idA, clusterID, 0) },
+		func(o *Obs) { o.Etcd, o.Leader = EtcdNoLeader, 0 })
+	step("another member answers", func(o *Obs) { o.Answers(idC, 99, idA) },
+		func(o *Obs) { o.Member, o.Cluster, o.Voters, o.TokenRead = idC, 99, Voters{}, false })
+	step("silent", func(o *Obs) { o.Silent(EtcdAway) }, func(o *Obs) {
+		o.Etcd, o.Leader, o.Learner, o.Alarm, o.Voters = EtcdAway, 0, false, false, Voters{}
+	})
+	step("not in its own list", func(o *Obs) { same(t, "listed", o.Lists(pairOf(idB)), false) },
+		func(o *Obs) { o.Learner, o.Voters = false, Voters{} })
+	learner := []ConfMember{{ID: idB}, {ID: idA, Learner: true}}
+	step("a learner", func(o *Obs) { same(t, "listed", o.Lists(learner), true) },
+		func(o *Obs) { o.Voters = VotersOf(learner) })
+	step("a token", func(o *Obs) { o.Holds(Token{Present: true, EntryTerm: 5}) },
+		func(o *Obs) { o.Token = Token{Present: true} })
+	same(t, "a new ID", before.Renamed(idC, 99), Obs{Etcd: EtcdAway, Member: idC, Cluster: 99,
+		Version: v36, Other: idB, OtherVersion: v37, Peer: true, Unsafe: true})
+}

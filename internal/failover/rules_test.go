@@ -1,0 +1,53 @@
+package failover
+
+import "testing"
+
+// Each trouble of an armed member forbids exactly these deeds for its reason.
+//
+// Rules: P3, P11, P17, P18, P19.
+func TestRefusedDeeds(t *testing.T) {
+	const (
+		stop  = ToStopForClaim | ToCarryOut | ToBeArmed
+		trust = stop | ToClaim | ToGoOnAlone | ToJoin // all that rests on the record's content
+	)
+	for _, c := range []struct {
+		why  Reason
+		want Deed
+		edit func(s *State)
+	}{
+		{EtcdUnsafe, stop | ToGoOnAlone, func(s *State) { s.Obs.Unsafe = true }},
+		{StoreNotTried, stop, func(s *State) { s.Obs.Store = StoreUntested }},
+		{StoreUntrusted, stop, func(s *State) { s.Obs.Store = StoreFaulty }},
+		{RecordMissing, stop, func(s *State) { s.RecStatus, s.Tok = Absent, Token{} }},
+		{RecordForbidden, stop, func(s *State) { s.RecStatus = Forbidden }},
+		{RecordGarbage, stop | ToJoin, func(s *State) { s.RecStatus, s.RecKnown = Garbage, false }},
+		{RecordForeign, trust, func(s *State) { s.Obs.Cluster++ }},
+		{RecordOld, trust, func(s *State) { s.Seen++ }},
+		{Paused, stop | ToClaim | ToJoin | ToBePromoted | ToWake, func(s *State) { s.Rec.Pause = true }},
+		{Drained, ToBeArmed | ToJoin | ToBePromoted | ToWriteToken,
+			func(s *State) { s.Rec.Drain = true }},
+	} {
+		m := machine{s: representative(Leading)}
+		m.s.List = joinable()
+		c.edit(&m.s)
+		var got Deed
+		for i := range deedNames {
+			if m.refuse(1<<i) == c.why {
+				got |= 1 << i
+			}
+		}
+		same(t, c.why.String(), got, c.want)
+	}
+	same(t, "the names of deeds", (ToStopForClaim | ToJoin).String(), "stop etcd for a claim, return")
+	same(t, "rows for the documents", len(Refusals()), len(refusals))
+}
+
+// A claim by hand stops etcd, and goes on as an agent's claim does.
+//
+// Rules: P7.
+func TestOffline(t *testing.T) {
+	s, first := Offline(testParams, Own{})
+	same(t, "the first action", first.Kind, Stop)
+	s, _ = Step(s, Event{Kind: Stopped, Outcome: Done})
+	same(t, "under the locks", s.Out, Out{Arb: ReadRecord, ReadUnderLocks: true})
+}
