@@ -51,7 +51,8 @@ func Write(file string, img Image) (err error) {
 	}
 	// The archive's own index names the image: containerd and docker read the first annotation,
 	// podman and skopeo the second.
-	top := mutate.AppendManifests(mutate.IndexMediaType(empty.Index, types.OCIImageIndex), mutate.IndexAddendum{
+	top := mutate.IndexMediaType(empty.Index, types.OCIImageIndex)
+	top = mutate.AppendManifests(top, mutate.IndexAddendum{
 		Add: all, Descriptor: v1.Descriptor{Annotations: map[string]string{
 			"io.containerd.image.name": img.Name, "org.opencontainers.image.ref.name": img.Name,
 		}},
@@ -83,11 +84,13 @@ func (img Image) build(arch string) (v1.Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	base := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
+	base := mutate.MediaType(empty.Image, types.OCIManifestSchema1)
+	base = mutate.ConfigMediaType(base, types.OCIConfigJSON)
 	created := v1.Time{Time: img.Created.UTC()}
 	base, err = mutate.ConfigFile(base, &v1.ConfigFile{
 		OS: "linux", Architecture: arch, Created: created, RootFS: v1.RootFS{Type: "layers"},
-		Config: v1.Config{User: img.User, Entrypoint: img.Command, Labels: img.Labels, Env: []string{"PATH=/bin"}},
+		Config: v1.Config{User: img.User, Entrypoint: img.Command,
+			Labels: img.Labels, Env: []string{"PATH=/bin"}},
 	})
 	if err != nil {
 		return nil, err
@@ -127,7 +130,7 @@ func (img Image) layer(arch string) ([]byte, error) {
 	return out.Bytes(), w.Close()
 }
 
-// pack writes all files below dir, but file itself, to file.
+// pack writes a tar of all files below dir to file. It leaves out file itself.
 func pack(file, dir string, created time.Time) error {
 	f, err := os.Create(file)
 	if err != nil {

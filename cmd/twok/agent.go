@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -48,40 +49,61 @@ settings are read from files, and again when they change; etcd goes on meanwhile
 
    twok agent --config-dir /etc/twok/settings     # files mode, claim-after, arbiter, ...
 
-With --check it looks once, with the same flags, at everything that has to be right before
-it arms, prints what is in the way with what to do about it, and ends. It may be used beside a running agent
-and a running etcd: it stops nothing, takes no lock of theirs, and writes only the probe's
-scratch register and, for a moment, scratch directories in the data directory.
+With --check it looks once, with the same flags, at everything that has to be right before it arms,
+prints what is in the way with what to do about it, and ends. It may be used beside a running agent
+and a running etcd: it stops nothing, takes no lock of theirs, and writes only the probe's scratch
+register and, for a moment, scratch directories in the data directory.
 
 Each flag but --check may also come from the environment, as TWOK_ and its name.
 
 Exit codes: 0 ended by SIGTERM or SIGINT, 1 failed, 2 wrong usage; with --check 0 nothing is
 in the way (there may be warnings), 1 refused or failed, 2 wrong usage.`,
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "data-dir", Usage: "etcd's data directory", EnvVars: []string{"TWOK_DATA_DIR"}, Required: true},
-			&cli.StringFlag{Name: "arbiter", Usage: "the arbiter's `URL`", EnvVars: []string{"TWOK_ARBITER"}, Required: true},
-			&cli.StringFlag{Name: "client-url", Usage: "the local etcd's client port", Value: "http://127.0.0.1:2379", EnvVars: []string{"TWOK_CLIENT_URL"}},
-			&cli.StringFlag{Name: "peer-url", Usage: "the local etcd's peer port", Value: "http://127.0.0.1:2380", EnvVars: []string{"TWOK_PEER_URL"}},
-			&cli.StringFlag{Name: "client-cert", Usage: "certificate for etcd's client ports (with auth on: of a user with the root role)"},
+			&cli.StringFlag{Name: "data-dir",
+				Usage: "etcd's data directory", EnvVars: []string{"TWOK_DATA_DIR"}, Required: true},
+			&cli.StringFlag{Name: "arbiter",
+				Usage: "the arbiter's `URL`", EnvVars: []string{"TWOK_ARBITER"}, Required: true},
+			&cli.StringFlag{Name: "client-url", Usage: "the local etcd's client port",
+				Value: "http://127.0.0.1:2379", EnvVars: []string{"TWOK_CLIENT_URL"}},
+			&cli.StringFlag{Name: "peer-url", Usage: "the local etcd's peer port",
+				Value: "http://127.0.0.1:2380", EnvVars: []string{"TWOK_PEER_URL"}},
+			&cli.StringFlag{Name: "client-cert",
+				Usage: "certificate for etcd's client ports (with auth on: of a user with the root role)"},
 			&cli.StringFlag{Name: "client-key", Usage: "its key"},
 			&cli.StringFlag{Name: "client-ca", Usage: "the CA of etcd's client ports"},
-			&cli.StringFlag{Name: "peer-cert", Usage: "certificate for etcd's peer ports: the member's own peer certificate"},
+			&cli.StringFlag{Name: "peer-cert",
+				Usage: "certificate for etcd's peer ports: the member's own peer certificate"},
 			&cli.StringFlag{Name: "peer-key", Usage: "its key"},
 			&cli.StringFlag{Name: "peer-ca", Usage: "the CA of etcd's peer ports"},
-			&cli.DurationFlag{Name: "claim-after", Usage: "`TIME` that the member that led waits without the other one before it continues alone", Value: 20 * time.Second},
-			&cli.DurationFlag{Name: "head-start", Usage: "`TIME` that a member that did not lead waits longer; in a pair of two minor versions the member with the newer etcd", DefaultText: "500ms, or less with a short claim-after"},
-			&cli.DurationFlag{Name: "election-timeout", Usage: "etcd's election timeout", DefaultText: "as etcd's flags say, else 1s"},
-			&cli.DurationFlag{Name: "tick", Usage: "time between two looks at etcd", DefaultText: "claim-after/100, 10ms to 100ms"},
-			&cli.DurationFlag{Name: "record-interval", Usage: "time between two reads of the record while the pair is whole", Value: time.Minute},
-			&cli.DurationFlag{Name: "token-interval", Usage: "the pair token is written again so often, if anything was written; after a sixth of it if the WAL got two new segments", Value: time.Minute},
-			&cli.DurationFlag{Name: "min-run", Usage: "etcd runs at least this long between two stops of a claim", Value: 30 * time.Second},
-			&cli.DurationFlag{Name: "hold-down", Usage: "wait before promotion at the fourth loss within ten minutes, doubling with each; 0: none", Value: 5 * time.Second},
-			&cli.StringFlag{Name: "health-listen", Usage: "`HOST:PORT` of the health endpoint", DefaultText: "none"},
-			&cli.StringFlag{Name: "mode", Usage: "off, observe (log what would be done, and change nothing) or enforce", Value: string(agent.Enforce)},
-			&cli.StringFlag{Name: "config-dir", Usage: "`DIR` with a file for each setting, named as its flag; flags win", DefaultText: "none"},
+			&cli.DurationFlag{Name: "claim-after", Value: 20 * time.Second,
+				Usage: "`TIME` that the member that led waits without the other one before it continues alone"},
+			&cli.DurationFlag{Name: "head-start", DefaultText: "500ms, or less with a short claim-after",
+				Usage: "`TIME` that a member that did not lead waits longer; " +
+					"in a pair of two minor versions the member with the newer etcd"},
+			&cli.DurationFlag{Name: "election-timeout",
+				Usage: "etcd's election timeout", DefaultText: "as etcd's flags say, else 1s"},
+			&cli.DurationFlag{Name: "tick",
+				Usage: "time between two looks at etcd", DefaultText: "claim-after/100, 10ms to 100ms"},
+			&cli.DurationFlag{Name: "record-interval",
+				Usage: "time between two reads of the record while the pair is whole", Value: time.Minute},
+			&cli.DurationFlag{Name: "token-interval", Value: time.Minute,
+				Usage: "the pair token is written again so often, if anything was written; " +
+					"after a sixth of it if the WAL got two new segments"},
+			&cli.DurationFlag{Name: "min-run",
+				Usage: "etcd runs at least this long between two stops of a claim", Value: 30 * time.Second},
+			&cli.DurationFlag{Name: "hold-down", Value: 5 * time.Second,
+				Usage: "wait before promotion at the fourth loss within ten minutes, " +
+					"doubling with each; 0: none"},
+			&cli.StringFlag{Name: "health-listen",
+				Usage: "`HOST:PORT` of the health endpoint", DefaultText: "none"},
+			&cli.StringFlag{Name: "mode", Value: string(agent.Enforce),
+				Usage: "off, observe (log what would be done, and change nothing) or enforce"},
+			&cli.StringFlag{Name: "config-dir",
+				Usage: "`DIR` with a file for each setting, named as its flag; flags win", DefaultText: "none"},
 			&cli.StringFlag{Name: "trace", Usage: "append each decision to `FILE`, a JSON object a line"},
 			&cli.BoolFlag{Name: "check", Usage: "look once whether this member could be armed, and end"},
-			&cli.BoolFlag{Name: "json", Usage: "with --check: print one JSON object {ok, data_dir, arbiter, checks: [{name, state, detail, remedy}]}"},
+			&cli.BoolFlag{Name: "json", Usage: "with --check: " +
+				"print one JSON object {ok, data_dir, arbiter, checks: [{name, state, detail, remedy}]}"},
 			&cli.StringFlag{Name: "log-level", Usage: "debug, info, warn or error", Value: "info"},
 		},
 		Before: s.before,
@@ -89,12 +111,13 @@ in the way (there may be warnings), 1 refused or failed, 2 wrong usage.`,
 	}
 }
 
-// checkAgent refuses flags that are wrong by themselves.
-func checkAgent(c *cli.Context) (level zapcore.Level, err error) {
+// validateAgentFlags refuses flags whose values are invalid, and returns the log level.
+func validateAgentFlags(c *cli.Context) (level zapcore.Level, err error) {
 	if level, err = zapcore.ParseLevel(c.String("log-level")); err != nil {
 		return level, usageError("--log-level: %v", err)
 	}
-	for _, name := range []string{"claim-after", "head-start", "election-timeout", "tick", "record-interval", "token-interval", "min-run"} {
+	for _, name := range []string{"claim-after", "head-start",
+		"election-timeout", "tick", "record-interval", "token-interval", "min-run"} {
 		if c.IsSet(name) && c.Duration(name) <= 0 {
 			return level, usageError("--%s is %v: it must be positive", name, c.Duration(name))
 		}
@@ -109,7 +132,7 @@ func checkAgent(c *cli.Context) (level zapcore.Level, err error) {
 }
 
 func runAgent(c *cli.Context, s settings) (err error) {
-	first, err := checkAgent(c)
+	first, err := validateAgentFlags(c)
 	if err != nil {
 		return err
 	}
@@ -124,8 +147,9 @@ func runAgent(c *cli.Context, s settings) (err error) {
 		return err
 	}
 	log = log.Named("twok")
-	if c.NArg() > 0 && !dashed(os.Args) {
-		return hint(usageError("%q is not a flag of twok agent", c.Args().First()), "put etcd's command behind --")
+	if c.NArg() > 0 && !slices.Contains(os.Args, "--") {
+		return hint(usageError("%q is not a flag of twok agent", c.Args().First()),
+			"put etcd's command behind --")
 	}
 	if c.Bool("check") {
 		return agentCheck(c)
@@ -160,7 +184,7 @@ func runAgent(c *cli.Context, s settings) (err error) {
 	done := make(chan struct{})
 	g.Go(func() error {
 		defer close(done)
-		return agentHint(r.agents(gctx, c, a))
+		return agentHint(r.runAgents(gctx, c, a))
 	})
 	if l != nil {
 		srv := &http.Server{Handler: r, ReadHeaderTimeout: 5 * time.Second}
@@ -178,8 +202,8 @@ func runAgent(c *cli.Context, s settings) (err error) {
 	return g.Wait()
 }
 
-// endSignals are the signals that end an agent: not those that whoever started it had it ignore (nohup, a shell's
-// background), since with a supervised etcd that would end etcd.
+// endSignals returns the signals that end an agent. A signal that was ignored at the start (nohup,
+// a shell's background job) stays ignored, because it would also end a supervised etcd.
 func endSignals() []os.Signal {
 	sigs := []os.Signal{syscall.SIGTERM}
 	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGHUP} {
@@ -190,7 +214,7 @@ func endSignals() []os.Signal {
 	return sigs
 }
 
-// agentEtcd is the etcd of the command line: one that the agent runs, or somebody else's.
+// agentEtcd supervises etcd if its command was given. Otherwise somebody else runs etcd.
 func agentEtcd(c *cli.Context, log *zap.Logger) (etcdproc.Etcd, error) {
 	pc := etcdproc.Config{
 		DataDir: c.String("data-dir"), Argv: c.Args().Slice(), Logger: log,
@@ -206,10 +230,12 @@ func agentEtcd(c *cli.Context, log *zap.Logger) (etcdproc.Etcd, error) {
 func agentConfig(c *cli.Context, log *zap.Logger, etcd etcdproc.Etcd) (agent.Config, error) {
 	cfg := agent.Config{
 		DataDir: c.String("data-dir"), ClientURL: c.String("client-url"), PeerURL: c.String("peer-url"),
-		ClaimAfter: c.Duration("claim-after"), HeadStart: c.Duration("head-start"), Election: c.Duration("election-timeout"),
-		Tick: c.Duration("tick"), RecordIdle: c.Duration("record-interval"), TokenEach: c.Duration("token-interval"), MinRun: c.Duration("min-run"),
-		HoldDown: c.Duration("hold-down"), Logger: log, ArbiterName: c.String("arbiter"), HealthListen: c.String("health-listen"),
-		Etcd: etcd, Mode: agent.Mode(c.String("mode")),
+		ClaimAfter: c.Duration("claim-after"), HeadStart: c.Duration("head-start"),
+		Election: c.Duration("election-timeout"), Tick: c.Duration("tick"),
+		RecordIdle: c.Duration("record-interval"), TokenEach: c.Duration("token-interval"),
+		MinRun: c.Duration("min-run"), HoldDown: c.Duration("hold-down"),
+		ArbiterName: c.String("arbiter"), HealthListen: c.String("health-listen"),
+		Etcd: etcd, Mode: agent.Mode(c.String("mode")), Logger: log,
 	}
 	if c.IsSet("hold-down") && cfg.HoldDown == 0 {
 		cfg.HoldDown = -1
@@ -240,15 +266,18 @@ func agentConfig(c *cli.Context, log *zap.Logger, etcd etcdproc.Etcd) (agent.Con
 	return cfg, nil
 }
 
-// sameDirectory refuses to supervise an etcd that says another data directory than the agent's: it would start with
-// other data, or with none, as the voter that the pair knows, and the agent would guard data that nobody uses.
+// sameDirectory refuses to supervise an etcd whose data directory is not the agent's. That etcd
+// would start as the voter that the pair knows, but with other data or none, and the agent would
+// guard data that nobody uses.
 func sameDirectory(cfg agent.Config) error {
 	command, ok := cfg.Etcd.(etcdproc.Commander)
 	if !ok {
 		return nil
 	}
 	told, err := command.Command()
-	if err != nil || told.DataDir == "" { // it may be there later, and a wrapper may know; what runs is checked as well
+	if err != nil || told.DataDir == "" {
+		// The program may be installed later, and a wrapper may set the directory itself. The running
+		// etcd is checked as well.
 		return nil
 	}
 	etcds, err := filepath.Abs(told.DataDir)
@@ -264,26 +293,16 @@ func sameDirectory(cfg agent.Config) error {
 	if etcds == own || (aerr == nil && berr == nil && os.SameFile(a, b)) {
 		return nil
 	}
-	return hint(usageError("etcd's command has --data-dir %s, the agent %s", told.DataDir, cfg.DataDir),
-		"give both the same --data-dir: another one would make another member of it")
+	err = usageError("etcd's command has --data-dir %s, the agent %s", told.DataDir, cfg.DataDir)
+	return hint(err, "give both the same --data-dir: another one would make another member of it")
 }
 
-// agentHint adds a remedy to what keeps an agent from its start.
+// agentHint adds a remedy to an error that keeps an agent from starting.
 func agentHint(err error) error {
 	if errors.Is(err, fs.ErrPermission) {
 		return hint(err, "run the agent as the data directory's owner, which is etcd's user, or as root")
 	}
 	return err
-}
-
-// dashed says whether the command line has a "--", behind which everything is etcd's.
-func dashed(args []string) bool {
-	for _, a := range args {
-		if a == "--" {
-			return true
-		}
-	}
-	return false
 }
 
 // openTrace opens a file that each decision is appended to.

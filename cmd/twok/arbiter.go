@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -37,8 +36,12 @@ func arbiterCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "arbiter",
 		Usage: "serve or look at the record that decides who survives",
-		Description: "The record is one value in a store with an atomic compare-and-swap, named by a URL:\n" +
-			"http[s]://HOST[:PORT]/NAME\ns3://BUCKET/KEY[?region=…&endpoint=…&path-style=true]\netcd://HOST:PORT[,HOST:PORT…]/KEY[?tls=true]\nconfigmap://NAMESPACE/NAME\n\n" + stores.Environment,
+		Description: "The record is one value in a store with an atomic compare-and-swap, " +
+			"named by a URL:\n" +
+			"http[s]://HOST[:PORT]/NAME\n" +
+			"s3://BUCKET/KEY[?region=…&endpoint=…&path-style=true]\n" +
+			"etcd://HOST:PORT[,HOST:PORT…]/KEY[?tls=true]\n" +
+			"configmap://NAMESPACE/NAME\n\n" + stores.Environment,
 		Subcommands: []*cli.Command{
 			arbiterServeCommand(),
 			arbiterInitCommand(),
@@ -68,8 +71,8 @@ func arbiterRegister(raw string) (arbiter.Register, error) {
 	return arbiter.Current(r), nil
 }
 
-// arbiterStore opens the register that --arbiter names, as its store shows it. tell may be nil; see
-// stores.Open.
+// arbiterStore opens the register at a URL, without the wrapper arbiter.Current. tell may be nil;
+// see stores.Open.
 func arbiterStore(raw string, tell func(error)) (arbiter.Register, error) {
 	r, err := stores.Open(raw, tell)
 	if err != nil {
@@ -99,16 +102,16 @@ func arbiterShowCommand() *cli.Command {
 22  misconfigured: this URL does not lead to a usable store
 23  unknown: any other error of the store`,
 		Flags: recordFlags("print one JSON object {arbiter, version, words, record}"),
-		Action: withRecord(func(c *cli.Context, r arbiter.Register, rec arbiter.Record, data []byte, v arbiter.Version) error {
+		Action: withRecord(func(c *cli.Context, r arbiter.Register, rec storedRecord) error {
 			if c.Bool("json") {
 				return printJSON(c, struct {
 					Arbiter string          `json:"arbiter"`
 					Version string          `json:"version"`
 					Words   []string        `json:"words"`
 					Record  json.RawMessage `json:"record"` // as it is stored
-				}{fmt.Sprint(r), v.Tag(), words(rec, time.Now()), data})
+				}{fmt.Sprint(r), rec.version.Tag(), words(rec.Record, time.Now()), rec.data})
 			}
-			return showTable(c.App.Writer, rec, time.Now())
+			return showTable(c.App.Writer, rec.Record, time.Now())
 		}),
 	}
 }
@@ -119,51 +122,57 @@ func recordFlags(json string) []cli.Flag {
 		arbiterFlag(),
 		configDirFlag(),
 		&cli.BoolFlag{Name: "json", Usage: json},
-		&cli.DurationFlag{Name: "timeout", Value: httpcas.DefaultTimeout, Usage: "give up after this `TIME`"},
+		&cli.DurationFlag{Name: "timeout", Value: httpcas.DefaultTimeout,
+			Usage: "give up after this `TIME`"},
 	}
 }
 
+// storedRecord is a record with the bytes and the version that the store returned.
+type storedRecord struct {
+	arbiter.Record
+	data    []byte
+	version arbiter.Version
+}
+
 // withRecord reads the record and hands it to f.
-func withRecord(f func(c *cli.Context, r arbiter.Register, rec arbiter.Record, data []byte, v arbiter.Version) error) cli.ActionFunc {
+func withRecord(f func(*cli.Context, arbiter.Register, storedRecord) error) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		r, err := arbiterRegister(c.String("arbiter"))
 		if err != nil {
 			return err
 		}
-		rec, data, v, err := readWithin(c.Context, c, r)
+		rec, err := readWithin(c.Context, c, r)
 		if err != nil {
 			return err
 		}
-		return f(c, r, rec, data, v)
+		return f(c, r, rec)
 	}
 }
 
 // readWithin is readRecord within --timeout.
-func readWithin(ctx context.Context, c *cli.Context, r arbiter.Register) (arbiter.Record, []byte, arbiter.Version, error) {
+func readWithin(ctx context.Context, c *cli.Context, r arbiter.Register) (storedRecord, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Duration("timeout"))
 	defer cancel()
 	return readRecord(ctx, r)
 }
 
-// readRecord reads and decodes; the error has a hint and an exit code. What is no record is
-// returned all the same.
-func readRecord(ctx context.Context, r arbiter.Register) (arbiter.Record, []byte, arbiter.Version, error) {
-	fail := func(err error) (arbiter.Record, []byte, arbiter.Version, error) {
-		return arbiter.Record{}, nil, arbiter.Absent, err
-	}
+// readRecord reads and decodes the record. Its error has a hint and an exit code. If the value
+// cannot be decoded, its bytes and version are returned with the error.
+func readRecord(ctx context.Context, r arbiter.Register) (storedRecord, error) {
 	data, v, err := r.Read(ctx)
 	if err != nil {
-		return fail(arbiterError(err))
+		return storedRecord{}, arbiterError(err)
 	}
 	if !v.Exists() {
-		return fail(hint(withCode(fmt.Errorf("read %v: absent: the register holds no value", r), exitAbsent),
-			"check the name at the end of the URL; the agents of a new pair create the record"))
+		err := fmt.Errorf("read %v: absent: the register holds no value", r)
+		return storedRecord{}, hint(withCode(err, exitAbsent),
+			"check the name at the end of the URL; the agents of a new pair create the record")
 	}
 	rec, err := arbiter.Decode(data)
 	if err != nil {
 		err = arbiterError(fmt.Errorf("read %v: %w", r, err))
 	}
-	return rec, data, v, err
+	return storedRecord{rec, data, v}, err
 }
 
 // arbiterError gives an error of a register or of Decode its exit code and hint.
@@ -188,15 +197,20 @@ func arbiterError(err error) error {
 	case nil:
 		return nil
 	case arbiter.ErrForbidden:
-		return hint(withCode(err, exitForbidden), "check the credentials (see `twok arbiter --help`) and the store's access rules")
+		return hint(withCode(err, exitForbidden),
+			"check the credentials (see `twok arbiter --help`) and the store's access rules")
 	case arbiter.ErrUnavailable:
-		return hint(withCode(err, exitUnavailable), "check that the arbiter runs and that this machine reaches it")
+		return hint(withCode(err, exitUnavailable),
+			"check that the arbiter runs and that this machine reaches it")
 	case arbiter.ErrMisconfigured:
-		return hint(withCode(err, exitMisconfigured), "check the URL and the store's settings; docs/arbiters shows those of each store")
+		return hint(withCode(err, exitMisconfigured),
+			"check the URL and the store's settings; docs/arbiters shows those of each store")
 	case arbiter.ErrConflict:
-		return hint(withCode(err, exitConflict), "somebody else wrote the record; look at it with `twok arbiter show` and try again")
+		return hint(withCode(err, exitConflict),
+			"somebody else wrote the record; look at it with `twok arbiter show` and try again")
 	}
-	return hint(withCode(err, exitUnknown), "read the record with `twok arbiter show` to see what happened")
+	return hint(withCode(err, exitUnknown),
+		"read the record with `twok arbiter show` to see what happened")
 }
 
 // showTable prints the record for people. now is only for "… ago".
@@ -205,8 +219,7 @@ func showTable(out io.Writer, r arbiter.Record, now time.Time) error {
 		fmt.Fprintln(out, s)
 	}
 	fmt.Fprintln(out)
-	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
-	row := func(name, format string, args ...any) { fmt.Fprintf(w, "%s\t%s\n", name, fmt.Sprintf(format, args...)) }
+	w, row := newTable(out)
 	row("record", "%s", r.ID)
 	row("cluster", "%s", arbiter.FormatID(r.ClusterID))
 	row("generation", "%d", r.Generation)
@@ -227,7 +240,8 @@ func showTable(out io.Writer, r arbiter.Record, now time.Time) error {
 		row("whole", "no note")
 	} else {
 		row("whole", "at generation %d, %s and %s, %s", r.WholeGeneration,
-			arbiter.FormatID(r.WholeMembers[0]), arbiter.FormatID(r.WholeMembers[1]), showTime(r.WholeAt, now))
+			arbiter.FormatID(r.WholeMembers[0]),
+			arbiter.FormatID(r.WholeMembers[1]), showTime(r.WholeAt, now))
 	}
 	if r.MarkGeneration != 0 {
 		row("commit mark", "index %d at generation %d", r.MarkIndex, r.MarkGeneration)

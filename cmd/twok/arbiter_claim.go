@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -38,19 +37,21 @@ func arbiterClaimCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "claim",
 		Usage: "after a double failure: force a member to go on alone, although writes may be lost",
-		Description: `For the case that no member may claim by the rules: the survivor died before the other member was
-back (also if that one was catching up, as a learner), or its disk was rolled back. A person decides
-which member's data go on. What the other one has beyond them is given up, and stays in its
-directory, set aside: twok lost-writes lists it.
+		Description: `For the case that no member may claim by the rules: the survivor died before the
+other member was back (also if that one was catching up, as a learner), or its disk was rolled back.
+A person decides which member's data go on. What the other one has beyond them is given up, and
+stays in its directory, set aside: twok lost-writes lists it.
 
-The command shows what would be given up, asks for the member's name, and names the member in the record. The member's
-own agent then carries the claim out: it has to run, and its data have to be readable. The data of
-the overridden survivor, should it live, stop within a read of the record (6 s).
+The command shows what would be given up, asks for the member's name, and names the member in the
+record. The member's own agent then carries the claim out: it has to run, and its data have to be
+readable. The data of the overridden survivor, should it live, stop within a read of the record (6
+s).
 
-It is refused while the other member answers at one of --endpoints, or while the record was written within the last three
-minutes: a survivor writes it about once a minute. The command watches the record for three minutes itself, since
-no two clocks are compared. --override-live-survivor skips both: then both members may accept writes for some seconds, or
-for as long as the other one does not reach the arbiter.
+It is refused while the other member answers at one of --endpoints, or while the record was written
+within the last three minutes: a survivor writes it about once a minute. The command watches the
+record for three minutes itself, since no two clocks are compared. --override-live-survivor skips
+both: then both members may accept writes for some seconds, or for as long as the other one does not
+reach the arbiter.
 
 Exit codes:
 0      the member leads, or it was ordered (--wait 0)
@@ -63,32 +64,38 @@ Exit codes:
 		Flags: append([]cli.Flag{
 			arbiterFlag(),
 			&cli.StringFlag{Name: "member", Required: true, Usage: "`NAME|ID` of the member that goes on"},
-			&cli.BoolFlag{Name: "accept-data-loss", Usage: "required: what the other member has beyond this one's data is given up"},
-			&cli.StringFlag{Name: "data-dir", Usage: "the named member's data directory, if it is on this machine: shows where its log ends", EnvVars: []string{"TWOK_DATA_DIR"}},
+			&cli.BoolFlag{Name: "accept-data-loss",
+				Usage: "required: what the other member has beyond this one's data is given up"},
+			&cli.StringFlag{Name: "data-dir", EnvVars: []string{"TWOK_DATA_DIR"},
+				Usage: "the named member's data directory, if it is on this machine: shows where its log ends"},
 			&cli.BoolFlag{Name: "yes", Usage: "do not ask for the member's name"},
-			&cli.DurationFlag{Name: "wait", Value: 2 * time.Minute, Usage: "how long to wait until the member leads; 0: not at all"},
-			&cli.DurationFlag{Name: "timeout", Value: 10 * time.Second, Usage: "of each call to the arbiter"},
+			&cli.DurationFlag{Name: "wait", Value: 2 * time.Minute,
+				Usage: "how long to wait until the member leads; 0: not at all"},
+			&cli.DurationFlag{Name: "timeout", Value: 10 * time.Second,
+				Usage: "of each call to the arbiter"},
 			&cli.BoolFlag{Name: "json", Usage: "print one JSON object; goes with --yes"},
-		}, sightFlags()...),
+		}, livenessFlags()...),
 		Action: arbiterClaim,
 	}
 }
 
-// sightFlags are those of a command that a living member refuses.
-func sightFlags() []cli.Flag {
+// livenessFlags are the flags of a command that is refused while a member may be alive.
+func livenessFlags() []cli.Flag {
 	return append(endpointFlags(),
-		&cli.BoolFlag{Name: "override-live-survivor", Usage: "even if a member answers or the record was written a short while ago"})
+		&cli.BoolFlag{Name: "override-live-survivor",
+			Usage: "even if a member answers or the record was written a short while ago"})
 }
 
 // ownEndpoint is the default of --client-url, as the agent has it.
 const ownEndpoint = "http://127.0.0.1:2379"
 
-// endpointFlags lead to the members' client ports. On a member's machine the agent's settings do,
-// too.
+// endpointFlags say how to reach the members' client ports. On a member's machine the agent's
+// settings can supply their values.
 func endpointFlags(defaults ...string) []cli.Flag {
 	return []cli.Flag{
 		&cli.StringSliceFlag{Name: "endpoints", Aliases: []string{"client-url"},
-			Usage: "client `URL`s of one member or of both, with commas", Value: cli.NewStringSlice(defaults...)},
+			Usage: "client `URL`s of one member or of both, with commas",
+			Value: cli.NewStringSlice(defaults...)},
 		&cli.StringFlag{Name: "client-cert", Usage: "certificate for etcd's client ports"},
 		&cli.StringFlag{Name: "client-key", Usage: "its key"},
 		&cli.StringFlag{Name: "client-ca", Usage: "the CA of etcd's client ports"},
@@ -119,7 +126,8 @@ type claimJSON struct {
 func arbiterClaim(c *cli.Context) error {
 	switch {
 	case !c.Bool("accept-data-loss"):
-		return hint(usageError("a forced claim gives writes up: --accept-data-loss is required"), "nothing else is needed while a survivor lives: the other member returns by itself")
+		return hint(usageError("a forced claim gives writes up: --accept-data-loss is required"),
+			"nothing else is needed while a survivor lives: the other member returns by itself")
 	case c.Bool("json") && !c.Bool("yes"):
 		return usageError("--json asks nothing, it goes with --yes")
 	case c.Duration("wait") < 0:
@@ -135,8 +143,9 @@ func arbiterClaim(c *cli.Context) error {
 		return claimError(err)
 	}
 	by := operator()
-	out := claimJSON{Member: arbiter.FormatID(cs.Member.ID), Name: cs.Member.Name, By: by, Already: cs.Ordered,
-		Over: arbiter.FormatID(cs.Record.Survivor.ID), OverName: cs.Record.Survivor.Name, End: cs.End.Index}
+	out := claimJSON{Member: arbiter.FormatID(cs.Member.ID), Name: cs.Member.Name,
+		By: by, Already: cs.Ordered, End: cs.End.Index,
+		Over: arbiter.FormatID(cs.Record.Survivor.ID), OverName: cs.Record.Survivor.Name}
 	out.Reference, _, _ = cs.Reference()
 	if n, known := cs.GivenUp(); known {
 		out.GivenUp = &n
@@ -153,7 +162,8 @@ func arbiterClaim(c *cli.Context) error {
 			return claimError(err)
 		}
 		if !c.Bool("yes") {
-			if err := ask(c, cmp.Or(cs.Member.Name, arbiter.FormatID(cs.Member.ID)), "let it go on and give the rest up"); err != nil {
+			name := cmp.Or(cs.Member.Name, arbiter.FormatID(cs.Member.ID))
+			if err := confirm(c, name, "let it go on and give the rest up"); err != nil {
 				return err
 			}
 		}
@@ -174,11 +184,11 @@ func arbiterClaim(c *cli.Context) error {
 // considerClaim looks at the record, the members, and the data directory.
 func considerClaim(ctx context.Context, c *cli.Context, reg arbiter.Register) (force.Case, error) {
 	var cs force.Case
-	rec, _, v, err := readWithin(ctx, c, reg)
+	rec, err := readWithin(ctx, c, reg)
 	if err != nil {
 		return cs, err
 	}
-	sights, err := see(ctx, c)
+	sights, err := surveyMembers(ctx, c)
 	if err != nil {
 		return cs, err
 	}
@@ -188,11 +198,11 @@ func considerClaim(ctx context.Context, c *cli.Context, reg arbiter.Register) (f
 			return cs, withCode(hint(err, "give etcd's data directory, or leave --data-dir out"), exitMember)
 		}
 	}
-	return force.Plan(rec, v, sights, local, c.String("member"))
+	return force.Plan(rec.Record, rec.version, sights, local, c.String("member"))
 }
 
-// see asks the members at --endpoints.
-func see(ctx context.Context, c *cli.Context) ([]force.Answer, error) {
+// surveyMembers asks the members at --endpoints.
+func surveyMembers(ctx context.Context, c *cli.Context) ([]force.Answer, error) {
 	d, urls, err := endpoints(c)
 	if err != nil {
 		return nil, err
@@ -216,14 +226,15 @@ func endpoints(c *cli.Context) (*etcdapi.Dialer, []string, error) {
 	return &etcdapi.Dialer{ClientTLS: t}, urls, nil
 }
 
-// localData reads where the log ends, beside whatever runs on it.
+// localData reads where the log in a data directory ends. etcd may be running on it.
 func localData(dir string) (force.Local, error) {
 	l, err := walsurgery.Inspect(zap.NewNop(), filepath.Join(dir, "member", "wal"))
 	if err != nil {
 		return force.Local{}, err
 	}
 	s := l.Summary()
-	local := force.Local{Dir: dir, Member: s.MemberID, Cluster: s.ClusterID, Last: arbiter.Position{Index: s.Last.Index, Term: s.Last.Term}}
+	local := force.Local{Dir: dir, Member: s.MemberID, Cluster: s.ClusterID,
+		Last: arbiter.Position{Index: s.Last.Index, Term: s.Last.Term}}
 	segments, werr := filepath.Glob(filepath.Join(dir, "member", "wal", "*.wal"))
 	if len(segments) > 0 {
 		var newest os.FileInfo
@@ -238,9 +249,10 @@ func localData(dir string) (force.Local, error) {
 	return local, errors.Join(err, werr, l.Close())
 }
 
-// mayClaim fails if something shows that the other side lives, unless that is overridden: then it
-// is returned as text.
-func mayClaim(ctx context.Context, c *cli.Context, reg arbiter.Register, cs force.Case, progress io.Writer) (overridden string, err error) {
+// mayClaim fails if there is a sign that the other side is alive. With --override-live-survivor it
+// returns that sign as text instead.
+func mayClaim(ctx context.Context, c *cli.Context, reg arbiter.Register,
+	cs force.Case, progress io.Writer) (overridden string, err error) {
 	err = cs.Alive(time.Now())
 	if c.Bool("override-live-survivor") {
 		if err != nil {
@@ -252,7 +264,8 @@ func mayClaim(ctx context.Context, c *cli.Context, reg arbiter.Register, cs forc
 	if err != nil {
 		return "", err
 	}
-	fmt.Fprintf(progress, "watching the record for %v: a survivor that lives writes it about once a minute\n", force.QuietFor)
+	fmt.Fprintf(progress, "watching the record for %v: "+
+		"a survivor that lives writes it about once a minute\n", force.QuietFor)
 	next := force.QuietFor
 	return "", cs.Watch(ctx, reg, force.QuietFor, func(left time.Duration) {
 		if left <= next-30*time.Second || left == 0 {
@@ -265,23 +278,26 @@ func mayClaim(ctx context.Context, c *cli.Context, reg arbiter.Register, cs forc
 // showClaim says what would be overridden.
 func showClaim(out io.Writer, cs force.Case, now time.Time) error {
 	r := cs.Record
-	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
-	row := func(name, format string, args ...any) { fmt.Fprintf(w, "%s\t%s\n", name, fmt.Sprintf(format, args...)) }
+	w, row := newTable(out)
 	who := func(m arbiter.Member) string {
 		return strings.TrimSpace(printable(m.Name) + " " + arbiter.FormatID(m.ID))
 	}
 	row("record", "%s, generation %d, written %s", r.ID, r.Generation, showTime(r.WrittenAt, now))
 	switch {
 	case r.WholeGeneration == r.Generation:
-		row("overridden", "a pair that was whole, as noted %s: %s and %s", showTime(r.WholeAt, now), arbiter.FormatID(r.WholeMembers[0]), arbiter.FormatID(r.WholeMembers[1]))
+		row("overridden", "a pair that was whole, as noted %s: %s and %s", showTime(r.WholeAt, now),
+			arbiter.FormatID(r.WholeMembers[0]), arbiter.FormatID(r.WholeMembers[1]))
 	case r.Survivor.ID == 0:
 		row("overridden", "nobody: no member ever claimed")
 	case failover.Ordered(r, r.Survivor.ID):
-		row("overridden", "%s, which was ordered to go on %s and has not: %s", who(r.Survivor), showTime(r.ClaimedAt, now), printable(r.Reason))
+		row("overridden", "%s, which was ordered to go on %s and has not: %s",
+			who(r.Survivor), showTime(r.ClaimedAt, now), printable(r.Reason))
 	case r.Survivor.ID == cs.Member.ID:
-		row("overridden", "what this member itself had: it claimed %s: %s", showTime(r.ClaimedAt, now), printable(r.Reason))
+		row("overridden", "what this member itself had: it claimed %s: %s",
+			showTime(r.ClaimedAt, now), printable(r.Reason))
 	default:
-		row("overridden", "%s, which claimed %s: %s", who(r.Survivor), showTime(r.ClaimedAt, now), printable(r.Reason))
+		row("overridden", "%s, which claimed %s: %s",
+			who(r.Survivor), showTime(r.ClaimedAt, now), printable(r.Reason))
 	}
 	ref, at, what := cs.Reference()
 	if ref == 0 {
@@ -306,9 +322,11 @@ func showClaim(out io.Writer, cs force.Case, now time.Time) error {
 	case !known:
 		row("given up", "not known: whatever the other member acknowledged beyond this one's data")
 	case n == 0:
-		row("given up", "nothing that the record knows of; what came after index %d, %s, is not known to it", ref, since(at, now))
+		row("given up", "nothing that the record knows of; "+
+			"what came after index %d, %s, is not known to it", ref, since(at, now))
 	default:
-		row("given up", "at least %d entries up to index %d, as of %s, and whatever came after", n, ref, since(at, now))
+		row("given up", "at least %d entries up to index %d, as of %s, and whatever came after",
+			n, ref, since(at, now))
 	}
 	for _, s := range cs.Sights {
 		if s.Err != nil && s.Member == 0 {
@@ -321,8 +339,8 @@ func showClaim(out io.Writer, cs force.Case, now time.Time) error {
 	return w.Flush()
 }
 
-// ask asks for a name that a person has to type.
-func ask(c *cli.Context, want, to string) error {
+// confirm has the user type a name, and fails unless that name is want.
+func confirm(c *cli.Context, want, to string) error {
 	fmt.Fprintf(c.App.ErrWriter, "Type %s to %s: ", printable(want), to)
 	in := c.App.Reader
 	if in == nil {
@@ -342,20 +360,24 @@ func ask(c *cli.Context, want, to string) error {
 		fmt.Fprintln(c.App.ErrWriter)
 	}
 	if line != want {
-		return hint(withCode(fmt.Errorf("not confirmed: %q is not %q; nothing was changed", line, want), exitDeclined), "type the name, or give --yes")
+		err := fmt.Errorf("not confirmed: %q is not %q; nothing was changed", line, want)
+		return hint(withCode(err, exitDeclined), "type the name, or give --yes")
 	}
 	return nil
 }
 
 // waitClaim waits until the member leads.
-func waitClaim(ctx context.Context, c *cli.Context, reg arbiter.Register, order arbiter.Record, progress io.Writer, out *claimJSON) error {
+func waitClaim(ctx context.Context, c *cli.Context, reg arbiter.Register,
+	order arbiter.Record, progress io.Writer, out *claimJSON) error {
 	fmt.Fprintf(progress, "ordered as generation %d\n", order.Generation)
 	if c.Duration("wait") <= 0 {
 		return nil
 	}
 	pending := func(why string) error {
-		return hint(withCode(fmt.Errorf("ordered as generation %d, and not carried out yet: %s", order.Generation, why), exitPending),
-			"the order stays in the record: see /health and the log of the member's agent; running this command again waits again")
+		err := fmt.Errorf("ordered as generation %d, and not carried out yet: %s", order.Generation, why)
+		return hint(withCode(err, exitPending),
+			"the order stays in the record: see /health and the log of the member's agent; "+
+				"running this command again waits again")
 	}
 	end := time.Now().Add(c.Duration("wait"))
 	last := "the member's agent did not take it"
@@ -363,19 +385,24 @@ func waitClaim(ctx context.Context, c *cli.Context, reg arbiter.Register, order 
 		one, cancel := context.WithTimeout(ctx, c.Duration("timeout"))
 		p, err := force.Look(one, reg, order)
 		cancel()
+		gen, survivor := p.Record.Generation, arbiter.FormatID(p.Record.Survivor.ID)
 		switch {
 		case err != nil:
 			last = "the arbiter does not answer: " + err.Error()
 		case p.Another:
-			return hint(withCode(fmt.Errorf("the record changed since: it is at generation %d and names %s", p.Record.Generation, arbiter.FormatID(p.Record.Survivor.ID)), exitConflict),
+			err := fmt.Errorf("the record changed since: it is at generation %d and names %s", gen, survivor)
+			return hint(withCode(err, exitConflict),
 				"look at it with `twok arbiter show` and `twok arbiter history`")
 		case p.Void:
 			out.Void = true
-			return hint(withCode(fmt.Errorf("the pair became whole at generation %d, with both members: the order is void, nothing was given up", p.Record.Generation), exitConflict),
+			err := fmt.Errorf("the pair became whole at generation %d, with both members: "+
+				"the order is void, nothing was given up", gen)
+			return hint(withCode(err, exitConflict),
 				"nothing else is needed; look at it with `twok arbiter show`")
 		case p.Leads:
-			out.CarriedOut, out.Leads, out.LeadsAs, out.LeadsAtGen = true, true, arbiter.FormatID(p.Record.Survivor.ID), p.Record.Generation
-			fmt.Fprintf(progress, "%s leads, as generation %d; its own history begins at %s\n", arbiter.FormatID(p.Record.Survivor.ID), p.Record.Generation, showPosition(p.Record.Fork))
+			out.CarriedOut, out.Leads, out.LeadsAs, out.LeadsAtGen = true, true, survivor, gen
+			fmt.Fprintf(progress, "%s leads, as generation %d; its own history begins at %s\n",
+				survivor, gen, showPosition(p.Record.Fork))
 			return nil
 		case p.Taken && !out.CarriedOut:
 			out.CarriedOut, last = true, "it claimed, and does not lead yet"
@@ -392,7 +419,7 @@ func waitClaim(ctx context.Context, c *cli.Context, reg arbiter.Register, order 
 	}
 }
 
-// operator is who gives the order, for the history.
+// operator returns USER@HOST of the person who runs the command, for the history.
 func operator() string {
 	name := os.Getenv("SUDO_USER")
 	if name == "" {
@@ -411,15 +438,20 @@ func operator() string {
 func claimError(err error) error {
 	switch {
 	case errors.Is(err, force.ErrAlive):
-		return hint(withCode(err, exitAlive), "wait: if a survivor lives, the other member returns by itself; if you know that it is dead, wait three minutes, or give --override-live-survivor")
+		return hint(withCode(err, exitAlive), "wait: if a survivor lives, the other member returns "+
+			"by itself; if you know that it is dead, wait three minutes, or give --override-live-survivor")
 	case errors.Is(err, force.ErrMember):
-		return hint(withCode(err, exitMember), "give the member's name or ID: its agent's /health shows member_id; --endpoints with its client URL lets its name be found, or, since a member without a leader may not answer there, --data-dir on its machine")
+		return hint(withCode(err, exitMember), "give the member's name or ID: "+
+			"its agent's /health shows member_id; --endpoints with its client URL lets its name be found, "+
+			"or, since a member without a leader may not answer there, --data-dir on its machine")
 	case errors.Is(err, force.ErrPaused):
 		return hint(withCode(err, exitMember), failover.Paused.Remedy())
 	case errors.Is(err, force.ErrChanged):
-		return hint(withCode(err, exitConflict), "nothing was written; look at it with `twok arbiter show`, and run this again if it is still needed")
+		return hint(withCode(err, exitConflict), "nothing was written; "+
+			"look at it with `twok arbiter show`, and run this again if it is still needed")
 	case errors.Is(err, force.ErrUnknown):
-		return hint(withCode(err, exitUnknown), "the order may be in the record: look with `twok arbiter show`; running this command again is safe")
+		return hint(withCode(err, exitUnknown), "the order may be in the record: "+
+			"look with `twok arbiter show`; running this command again is safe")
 	case codeOf(err) != exitError:
 		return err
 	}

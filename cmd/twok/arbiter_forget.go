@@ -18,17 +18,17 @@ func arbiterForgetCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "forget",
 		Usage: "end a record whose pair is gone for good, so that a new pair can use the same URL",
-		Description: `For the case that both members lost or gave up their data, and a new pair begins under the same URL. While the
-old record stands, an agent keeps etcd from starting on an empty data directory, because the record
-may name a survivor that has every write.
+		Description: `For the case that both members lost or gave up their data, and a new pair begins
+under the same URL. While the old record stands, an agent keeps etcd from starting on an empty data
+directory, because the record may name a survivor that has every write.
 
 Afterwards no member of the old pair can continue alone. If one of them still has data that somebody
 needs, do not use this command: bring that member back, or see "twok arbiter claim".
 
-The command asks for the name of the record, which is the end of its URL. It is refused while a member
-answers at one of --endpoints, or while the record was written within the last three minutes. It watches
-the record for three minutes itself. --override-live-survivor skips both. What the record held is kept in
-a file of the current directory.
+The command asks for the name of the record, which is the end of its URL. It is refused while a
+member answers at one of --endpoints, or while the record was written within the last three minutes.
+It watches the record for three minutes itself. --override-live-survivor skips both. What the record
+held is kept in a file of the current directory.
 
 Exit codes:
 0      the record is ended
@@ -38,27 +38,30 @@ Exit codes:
 42     not confirmed`,
 		Flags: append([]cli.Flag{
 			arbiterFlag(),
-			&cli.BoolFlag{Name: "accept-data-loss", Usage: "required: what only the members of this record have is given up"},
+			&cli.BoolFlag{Name: "accept-data-loss",
+				Usage: "required: what only the members of this record have is given up"},
 			&cli.BoolFlag{Name: "yes", Usage: "do not ask for the record's name"},
-			&cli.DurationFlag{Name: "timeout", Value: 10 * time.Second, Usage: "of each call to the arbiter"},
-		}, sightFlags()...),
+			&cli.DurationFlag{Name: "timeout", Value: 10 * time.Second,
+				Usage: "of each call to the arbiter"},
+		}, livenessFlags()...),
 		Action: arbiterForget,
 	}
 }
 
 func arbiterForget(c *cli.Context) error {
 	if !c.Bool("accept-data-loss") {
-		return usageError("no member of the old pair can continue alone afterwards: --accept-data-loss is required")
+		return usageError("no member of the old pair can continue alone afterwards: " +
+			"--accept-data-loss is required")
 	}
 	reg, err := arbiterRegister(c.String("arbiter"))
 	if err != nil {
 		return err
 	}
 	ctx := c.Context
-	rec, held, v, err := readWithin(ctx, c, reg)
+	rec, err := readWithin(ctx, c, reg)
 	switch codeOf(err) {
 	case 0:
-		for _, s := range words(rec, time.Now()) {
+		for _, s := range words(rec.Record, time.Now()) {
 			fmt.Fprintln(c.App.Writer, s)
 		}
 	case exitEmpty, exitGarbage: // nobody can use it any more
@@ -66,31 +69,34 @@ func arbiterForget(c *cli.Context) error {
 	default:
 		return err
 	}
-	cs := force.Case{Record: rec, Version: v}
-	if cs.Sights, err = see(ctx, c); err != nil {
+	cs := force.Case{Record: rec.Record, Version: rec.version}
+	if cs.Sights, err = surveyMembers(ctx, c); err != nil {
 		return err
 	}
 	if _, err := mayClaim(ctx, c, reg, cs, c.App.ErrWriter); err != nil {
 		return claimError(err)
 	}
 	if !c.Bool("yes") {
-		if err := ask(c, recordName(c.String("arbiter")), "end this record"); err != nil {
+		if err := confirm(c, recordName(c.String("arbiter")), "end this record"); err != nil {
 			return err
 		}
 	}
-	if err := keepRecord(c, held); err != nil {
+	if err := keepRecord(c, rec.data); err != nil {
 		return fmt.Errorf("keep what the record held: %w", err)
 	}
-	if err := end(ctx, c.Duration("timeout"), reg, v, arbiter.Ended(rec.ID, operator(), time.Now())); err != nil {
+	ended := arbiter.Ended(rec.ID, operator(), time.Now())
+	if err := endRecord(ctx, c.Duration("timeout"), reg, rec.version, ended); err != nil {
 		return arbiterError(err)
 	}
-	_, err = fmt.Fprintf(c.App.Writer, "the record is ended: the agents of a new pair create one of their own at %s\n", c.String("arbiter"))
+	_, err = fmt.Fprintf(c.App.Writer, "the record is ended: "+
+		"the agents of a new pair create one of their own at %s\n", c.String("arbiter"))
 	return err
 }
 
-// end swaps the record for the value that ends it. A reply that is lost is looked for in the
-// register (P1).
-func end(ctx context.Context, timeout time.Duration, reg arbiter.Register, v arbiter.Version, ended []byte) error {
+// endRecord swaps the record for the value that ends it. If the reply is lost, it reads the
+// register to learn the outcome (P1).
+func endRecord(ctx context.Context, timeout time.Duration,
+	reg arbiter.Register, v arbiter.Version, ended []byte) error {
 	one, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	err := reg.CompareAndSwap(one, v, ended)

@@ -16,22 +16,23 @@ func arbiterHistoryCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "history",
 		Usage: "read the record once and print who survived, oldest first",
-		Description: fmt.Sprintf(`The record keeps the last %d entries. A run of claims by one survivor, with no whole pair in
-between, is one entry with its first fork. A forced claim begins a new one, and says who ordered it; "yes": it was its
-continuation, under a new member ID. The generation before the first entry had no claim
-that is still known.
+		Description: fmt.Sprintf(`The record keeps the last %d entries. A run of claims by one survivor,
+with no whole pair in between, is one entry with its first fork. A forced claim begins a new one,
+and says who ordered it; "yes": it was its continuation, under a new member ID. The generation
+before the first entry had no claim that is still known.
 
 Exit codes: those of twok arbiter show.`, arbiter.HistoryLen),
 		Flags: recordFlags("print a JSON array of {first, last, survivor, name, fork, forced, by, at}"),
-		Action: withRecord(func(c *cli.Context, _ arbiter.Register, rec arbiter.Record, _ []byte, _ arbiter.Version) error {
+		Action: withRecord(func(c *cli.Context, _ arbiter.Register, rec storedRecord) error {
 			if c.Bool("json") {
-				return printJSON(c, historyOf(&rec))
+				return printJSON(c, historyOf(&rec.Record))
 			}
 			if rec.HistoryCount() == 0 {
-				_, err := fmt.Fprintf(c.App.Writer, "no claim yet: generation %d is the first\n", rec.Generation)
+				_, err := fmt.Fprintf(c.App.Writer, "no claim yet: generation %d is the first\n",
+					rec.Generation)
 				return err
 			}
-			return historyTable(c.App.Writer, rec, time.Now())
+			return historyTable(c.App.Writer, rec.Record, time.Now())
 		}),
 	}
 }
@@ -51,12 +52,14 @@ func historyTable(out io.Writer, r arbiter.Record, now time.Time) error {
 				forced = printable(e.By)
 			}
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", generations, strings.TrimSpace(printable(e.Name)+" "+arbiter.FormatID(e.Survivor)), showPosition(e.Fork), forced, showTime(e.At, now))
+		who := strings.TrimSpace(printable(e.Name) + " " + arbiter.FormatID(e.Survivor))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n",
+			generations, who, showPosition(e.Fork), forced, showTime(e.At, now))
 	}
 	return w.Flush()
 }
 
-// historyEntry is an entry for scripts: IDs as text, since JSON numbers do not hold them.
+// historyEntry is an entry for scripts. IDs are text, because JSON numbers would lose digits.
 type historyEntry struct {
 	First    uint64           `json:"first"`
 	Last     uint64           `json:"last"`
@@ -74,7 +77,8 @@ func historyOf(r *arbiter.Record) []historyEntry {
 		return es
 	}
 	for _, e := range r.History[:r.HistoryCount()] {
-		es = append(es, historyEntry{e.First, e.Last, arbiter.FormatID(e.Survivor), e.Name, e.Fork, e.Forced, e.By, time.UnixMilli(e.At).UTC()})
+		es = append(es, historyEntry{e.First, e.Last, arbiter.FormatID(e.Survivor),
+			e.Name, e.Fork, e.Forced, e.By, time.UnixMilli(e.At).UTC()})
 	}
 	return es
 }

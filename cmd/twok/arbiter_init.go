@@ -28,16 +28,17 @@ func arbiterInitCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "init",
 		Usage: "bind a running pair to a record, or move it to another one",
-		Description: `The agents of a new pair create its record by themselves; init does the same by hand, and moves
-a pair that is bound to one record to another (--rebind): a new store, a record that was lost. With the
---arbiter that the pair has already, --rebind repairs a record that was emptied, damaged or rolled back: it
-makes a new one in its place, and keeps what was there in a file of the current directory.
+		Description: `The agents of a new pair create its record by themselves; init does the same by
+hand, and moves a pair that is bound to one record to another (--rebind): a new store, a record that
+was lost. With the --arbiter that the pair has already, --rebind repairs a record that was emptied,
+damaged or rolled back: it makes a new one in its place, and keeps what was there in a file of the
+current directory.
 
 It needs a running pair, both members answering, or a survivor that leads alone. It creates the
-record, then writes the pair token through the member that leads (docs/design/protocol.md, P3, P14). A
-record of another cluster, or that a pair has used, is never overwritten. The loser of a survivor that is moved
-while alone returns from an empty log. Afterwards start both agents with the new --arbiter:
-until then, each of them says record-elsewhere and the pair is unprotected.
+record, then writes the pair token through the member that leads (docs/design/protocol.md, P3, P14).
+A record of another cluster, or that a pair has used, is never overwritten. The loser of a survivor
+that is moved while alone returns from an empty log. Afterwards start both agents with the new
+--arbiter: until then, each of them says record-elsewhere and the pair is unprotected.
 
 Exit codes:
 0      bound, also if it was before
@@ -49,8 +50,10 @@ Exit codes:
 33     the register holds another record`,
 		Flags: append(endpointFlags(ownEndpoint),
 			arbiterFlag(),
-			&cli.BoolFlag{Name: "rebind", Usage: "replace the binding to another record, or a record that cannot be used any more"},
-			&cli.StringFlag{Name: "old-arbiter", Usage: "`URL` of the record that the pair is bound to, if it can still be read"},
+			&cli.BoolFlag{Name: "rebind",
+				Usage: "replace the binding to another record, or a record that cannot be used any more"},
+			&cli.StringFlag{Name: "old-arbiter",
+				Usage: "`URL` of the record that the pair is bound to, if it can still be read"},
 			&cli.DurationFlag{Name: "timeout", Value: time.Minute, Usage: "give up after this `TIME`"},
 			&cli.BoolFlag{Name: "json", Usage: "print one JSON object"}),
 		Action: arbiterInit,
@@ -89,27 +92,31 @@ func arbiterInit(c *cli.Context) error {
 		what = "the survivor " + res.Member
 	}
 	if !res.Token {
-		_, err = fmt.Fprintf(c.App.Writer, "%s is bound to the record %s already; nothing was changed\n", what, res.RecordID)
+		_, err = fmt.Fprintf(c.App.Writer, "%s is bound to the record %s already; nothing was changed\n",
+			what, res.RecordID)
 		return err
 	}
-	_, err = fmt.Fprintf(c.App.Writer, "%s is bound to the record %s, from generation %d on\n", what, res.RecordID, res.Generation)
+	_, err = fmt.Fprintf(c.App.Writer, "%s is bound to the record %s, from generation %d on\n",
+		what, res.RecordID, res.Generation)
 	switch {
 	case err != nil:
 	case res.Repaired:
-		_, err = fmt.Fprintf(c.App.Writer, "agents that run with --arbiter %s take it by themselves\n", c.String("arbiter"))
+		_, err = fmt.Fprintf(c.App.Writer, "agents that run with --arbiter %s take it by themselves\n",
+			c.String("arbiter"))
 	case res.Before != "":
-		_, err = fmt.Fprintf(c.App.Writer, "it was bound to %s: start both agents with --arbiter %s\n", res.Before, c.String("arbiter"))
+		_, err = fmt.Fprintf(c.App.Writer, "it was bound to %s: start both agents with --arbiter %s\n",
+			res.Before, c.String("arbiter"))
 	}
 	return err
 }
 
-// keepRecord writes what a record held that is about to be replaced into a file of the current
-// directory.
+// keepRecord saves a record's value in a file of the current directory, before it is replaced.
 func keepRecord(c *cli.Context, value []byte) error {
 	if len(bytes.TrimSpace(value)) == 0 {
 		return nil
 	}
-	f, err := os.CreateTemp(".", "twok-record-replaced-"+time.Now().UTC().Format("20060102-150405")+"-")
+	now := time.Now().UTC().Format("20060102-150405")
+	f, err := os.CreateTemp(".", "twok-record-replaced-"+now+"-")
 	if err != nil {
 		return err
 	}
@@ -126,19 +133,25 @@ func initError(err error) error {
 		code int
 		hint string
 	}{
-		{bind.ErrBound, exitBound, "check the name at the end of the arbiter URL; only to move the pair to another record, give --rebind, and --old-arbiter URL if the old record can be read"},
-		{bind.ErrUnusable, exitBound, "give --rebind to make a new record in its place; what it held is kept in a file"},
-		{bind.ErrTaken, exitTaken, "give each pair a key of its own; look at what is there with `twok arbiter show`"},
-		{pairtoken.ErrNotAPair, exitNotAPair, "let the pair become whole first, and both members answer at the client URLs that they publish: etcdctl member list shows who is there"},
-		{bind.ErrNoLeader, exitNoLeader, "give the --client-url of a member of a running pair; the member that leads must be reachable under the client URL that it publishes"},
+		{bind.ErrBound, exitBound, "check the name at the end of the arbiter URL; only to move the " +
+			"pair to another record, give --rebind, and --old-arbiter URL if the old record can be read"},
+		{bind.ErrUnusable, exitBound,
+			"give --rebind to make a new record in its place; what it held is kept in a file"},
+		{bind.ErrTaken, exitTaken,
+			"give each pair a key of its own; look at what is there with `twok arbiter show`"},
+		{pairtoken.ErrNotAPair, exitNotAPair, "let the pair become whole first, and both members " +
+			"answer at the client URLs that they publish: etcdctl member list shows who is there"},
+		{bind.ErrNoLeader, exitNoLeader, "give the --client-url of a member of a running pair; " +
+			"the member that leads must be reachable under the client URL that it publishes"},
 	} {
 		if errors.Is(err, x.is) {
 			return hint(withCode(err, x.code), x.hint)
 		}
 	}
-	// What the old record holds, or what a store said.
-	notARecord := func(e error) bool { return errors.Is(err, e) }
-	if slices.ContainsFunc([]error{arbiter.ErrEmpty, arbiter.ErrWhitespace, arbiter.ErrGarbage, arbiter.ErrForeign, arbiter.ErrFuture}, notARecord) ||
+	// Errors of decoding the old record, and errors of a store, have their own exit codes.
+	notARecord := []error{arbiter.ErrEmpty, arbiter.ErrWhitespace,
+		arbiter.ErrGarbage, arbiter.ErrForeign, arbiter.ErrFuture}
+	if slices.ContainsFunc(notARecord, func(e error) bool { return errors.Is(err, e) }) ||
 		arbiter.Class(err) != arbiter.ErrUnknown {
 		return arbiterError(err)
 	}

@@ -29,8 +29,8 @@ func arbiterProbeCommand() *cli.Command {
 		Name:      "probe",
 		ArgsUsage: "[URL]",
 		Usage:     "try whether a store keeps its promise of compare-and-swap",
-		Description: `Writes to a scratch register beside the record, named after it with ".probe.NAME" behind; the
-record itself is neither read nor written. The scratch register is overwritten, never
+		Description: `Writes to a scratch register beside the record, named after it with ".probe.NAME"
+behind; the record itself is neither read nor written. The scratch register is overwritten, never
 removed. Each agent does the same when it starts, and does not claim until it passes.
 
 A probe can only disprove: a store that is replicated asynchronously, or restored from a
@@ -45,12 +45,15 @@ Exit codes:
 23  unknown: the store could not be tried
 25  untrusted: it does not keep its promise; the output says what it did`,
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "arbiter", EnvVars: []string{"TWOK_ARBITER"}, Usage: "`URL` of the pair's record, if it is not the argument"},
+			&cli.StringFlag{Name: "arbiter", EnvVars: []string{"TWOK_ARBITER"},
+				Usage: "`URL` of the pair's record, if it is not the argument"},
 			&cli.StringFlag{Name: "as", Value: "cli", Usage: "`NAME` of the scratch register"},
 			&cli.IntFlag{Name: "clients", Value: 8, Usage: "how many clients race"},
 			&cli.IntFlag{Name: "rounds", Value: 10, Usage: "how many races"},
-			&cli.DurationFlag{Name: "claim-after", Value: 20 * time.Second, Usage: "the agents' setting: a tenth of it is what a call may take"},
-			&cli.DurationFlag{Name: "timeout", Value: 10 * time.Second, Usage: "give up a call after this `TIME`"},
+			&cli.DurationFlag{Name: "claim-after", Value: 20 * time.Second,
+				Usage: "the agents' setting: a tenth of it is what a call may take"},
+			&cli.DurationFlag{Name: "timeout", Value: 10 * time.Second,
+				Usage: "give up a call after this `TIME`"},
 			&cli.BoolFlag{Name: "json", Usage: "print one JSON object"},
 		},
 		Action: arbiterProbe,
@@ -59,12 +62,14 @@ Exit codes:
 
 func arbiterProbe(c *cli.Context) error {
 	raw := c.String("arbiter")
-	onLine := c.IsSet("arbiter") && raw != os.Getenv(envName("arbiter")) // an argument wins over the environment
+	// An argument wins over the environment.
+	onLine := c.IsSet("arbiter") && raw != os.Getenv(envName("arbiter"))
 	switch {
 	case c.NArg() == 1 && !onLine:
 		raw = c.Args().First()
 	case c.NArg() > 0:
-		return hint(usageError("twok arbiter probe takes one URL, got %q", strings.Join(c.Args().Slice(), " ")), "flags come before it")
+		got := strings.Join(c.Args().Slice(), " ")
+		return hint(usageError("twok arbiter probe takes one URL, got %q", got), "flags come before it")
 	case raw == "":
 		return usageError("twok arbiter probe needs the URL of a record")
 	}
@@ -81,12 +86,13 @@ func arbiterProbe(c *cli.Context) error {
 	}
 	rep, err := probe.Run(c.Context, probe.Config{
 		Open:    func() (arbiter.Register, error) { return arbiterStore(url, nil) },
-		Clients: c.Int("clients"), Rounds: c.Int("rounds"), Timeout: c.Duration("timeout"), ClaimAfter: c.Duration("claim-after"),
-		RunID: arbiter.NewNonce(),
+		Clients: c.Int("clients"), Rounds: c.Int("rounds"), Timeout: c.Duration("timeout"),
+		ClaimAfter: c.Duration("claim-after"), RunID: arbiter.NewNonce(),
 	})
 	if err != nil {
 		if errors.Is(err, probe.ErrBusy) {
-			return hint(withCode(err, exitUnknown), "another probe runs under this name: wait for it, or give another --as NAME")
+			return hint(withCode(err, exitUnknown),
+				"another probe runs under this name: wait for it, or give another --as NAME")
 		}
 		return arbiterError(err)
 	}
@@ -109,13 +115,15 @@ func showProbe(out io.Writer, url string, rep probe.Report) error {
 	}
 	fmt.Fprintf(w, "verdict\t%s\n", verdict)
 	fmt.Fprintf(w, "scratch\t%s\n", url)
-	fmt.Fprintf(w, "races\t%d with one winner of %d, %d repeated\n", rep.Rounds, rep.Clients, rep.Repeated)
+	fmt.Fprintf(w, "races\t%d with one winner of %d, %d repeated\n",
+		rep.Rounds, rep.Clients, rep.Repeated)
 	fmt.Fprintf(w, "storm\t%d swaps applied\n", rep.Storm)
 	for _, l := range []struct {
 		name string
 		probe.Latency
 	}{{"read", rep.Read}, {"swap", rep.Swap}} {
-		fmt.Fprintf(w, "%s\t%d calls, p50 %v, p99 %v, max %v\n", l.name, l.Calls, brief(l.P50), brief(l.P99), brief(l.Max))
+		fmt.Fprintf(w, "%s\t%d calls, p50 %v, p99 %v, max %v\n",
+			l.name, l.Calls, brief(l.P50), brief(l.P99), brief(l.Max))
 	}
 	for _, s := range rep.Warnings {
 		fmt.Fprintf(w, "warning\t%s\n", s)

@@ -25,8 +25,8 @@ func arbiterServeCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "serve",
 		Usage: "run the embedded arbiter on a third machine",
-		Description: `Keeps the records of any number of pairs as files in DIR. It belongs on a machine that fails
-independently of both members. SIGTERM or SIGINT ends it after the requests going on.
+		Description: `Keeps the records of any number of pairs as files in DIR. It belongs on a machine
+that fails independently of both members. SIGTERM or SIGINT ends it after the requests going on.
 
 Without --client-ca, --users-file or --tokens-file whoever reaches the address can write:
 keep it on loopback then. Certificates, authorities and accounts are read again when their
@@ -39,14 +39,19 @@ Exit codes:
 2   wrong usage
 3   another process uses the directory or the address`,
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "listen", Value: "127.0.0.1:7379", Usage: "`ADDRESS` to listen on; port 0 chooses one"},
+			&cli.StringFlag{Name: "listen", Value: "127.0.0.1:7379",
+				Usage: "`ADDRESS` to listen on; port 0 chooses one"},
 			&cli.StringFlag{Name: "dir", Required: true, Usage: "`DIR` for the values, created if needed"},
 			&cli.StringFlag{Name: "cert", Usage: "serve TLS with this certificate `FILE`"},
 			&cli.StringFlag{Name: "key", Usage: "its key `FILE`"},
-			&cli.StringFlag{Name: "client-ca", Usage: "serve only who has a certificate of these authorities (`FILE`)"},
-			&cli.StringFlag{Name: "users-file", Usage: "serve only these: a `FILE` with one USER:PASSWORD a line"},
-			&cli.StringFlag{Name: "tokens-file", Usage: "serve only these: a `FILE` with one bearer token a line"},
-			&cli.BoolFlag{Name: "json", Usage: "print one JSON object {url, listen, dir, pid, leftovers, damaged} when ready"},
+			&cli.StringFlag{Name: "client-ca",
+				Usage: "serve only who has a certificate of these authorities (`FILE`)"},
+			&cli.StringFlag{Name: "users-file",
+				Usage: "serve only these: a `FILE` with one USER:PASSWORD a line"},
+			&cli.StringFlag{Name: "tokens-file",
+				Usage: "serve only these: a `FILE` with one bearer token a line"},
+			&cli.BoolFlag{Name: "json",
+				Usage: "print one JSON object {url, listen, dir, pid, leftovers, damaged} when ready"},
 		},
 		Action: arbiterServe,
 	}
@@ -61,7 +66,8 @@ func arbiterServe(c *cli.Context) error {
 	var accounts *httpcas.Accounts
 	if users, tokens := c.String("users-file"), c.String("tokens-file"); users != "" || tokens != "" {
 		if accounts, err = httpcas.NewAccounts(users, tokens); err != nil {
-			return hint(withCode(err, exitUsage), "--users-file has one USER:PASSWORD a line, --tokens-file one token a line")
+			return hint(withCode(err, exitUsage),
+				"--users-file has one USER:PASSWORD a line, --tokens-file one token a line")
 		}
 	}
 	dir, err := filepath.Abs(c.String("dir"))
@@ -70,7 +76,8 @@ func arbiterServe(c *cli.Context) error {
 	}
 	s, err := httpcas.NewServer(dir)
 	if errors.Is(err, httpcas.ErrLocked) {
-		return hint(withCode(err, exitInUse), "one arbiter serves a directory; choose another --dir, or use the one that runs")
+		return hint(withCode(err, exitInUse),
+			"one arbiter serves a directory; choose another --dir, or use the one that runs")
 	}
 	if err != nil {
 		return hint(err, "check --dir: it must be a directory that this user can write")
@@ -88,8 +95,10 @@ func arbiterServe(c *cli.Context) error {
 	if secure != nil {
 		scheme, l = "https", tls.NewListener(l, secure)
 	}
-	if t, ok := l.Addr().(*net.TCPAddr); ok && !t.IP.IsLoopback() && accounts == nil && c.String("client-ca") == "" {
-		fmt.Fprintln(c.App.ErrWriter, "twok: warning: whoever reaches this address can write every record: see --client-ca, --users-file and --tokens-file")
+	anonymous := accounts == nil && c.String("client-ca") == ""
+	if t, ok := l.Addr().(*net.TCPAddr); ok && !t.IP.IsLoopback() && anonymous {
+		fmt.Fprintln(c.App.ErrWriter, "twok: warning: whoever reaches this address "+
+			"can write every record: see --client-ca, --users-file and --tokens-file")
 	}
 	if err := announce(c, dir, scheme, l.Addr(), s); err != nil {
 		return errors.Join(err, l.Close(), s.Close())
@@ -116,7 +125,8 @@ func serveTLS(c *cli.Context) (*tls.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--cert, --key: %w", err)
 	}
-	cfg := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}, GetCertificate: pair.ForServer}
+	cfg := &tls.Config{MinVersion: tls.VersionTLS12,
+		NextProtos: []string{"http/1.1"}, GetCertificate: pair.ForServer}
 	if ca != "" {
 		a, err := certfile.NewAuthorities(ca, tell)
 		if err != nil {
@@ -137,7 +147,8 @@ func serveTLS(c *cli.Context) (*tls.Config, error) {
 func announce(c *cli.Context, dir, scheme string, addr net.Addr, s *httpcas.Server) error {
 	url := fmt.Sprintf("%s://%s/", scheme, reachable(addr))
 	for _, name := range s.Leftovers() {
-		fmt.Fprintf(c.App.ErrWriter, "twok: %s is not a value (left by an interrupted write, or not the arbiter's); it is not read\n", filepath.Join(dir, name))
+		fmt.Fprintf(c.App.ErrWriter, "twok: %s is not a value (left by an interrupted write, "+
+			"or not the arbiter's); it is not read\n", filepath.Join(dir, name))
 	}
 	for _, what := range s.Damaged() {
 		fmt.Fprintf(c.App.ErrWriter, "twok: warning: %s\n", what)
@@ -157,7 +168,7 @@ func announce(c *cli.Context, dir, scheme string, addr net.Addr, s *httpcas.Serv
 	return err
 }
 
-// usage tells people what to give the agents, who are on other machines.
+// usage says which --arbiter to give to the agents, which run on other machines.
 func usage(url string, addr net.Addr) string {
 	host := ""
 	if t, ok := addr.(*net.TCPAddr); ok && t.IP.IsUnspecified() {

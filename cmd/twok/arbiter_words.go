@@ -8,8 +8,8 @@ import (
 	"twok/internal/failover"
 )
 
-// quietFor is how long the record of a pair with its agents running is not written, at most: the leader's
-// agent marks it about once a minute, a lone survivor confirms as often (P10, P15).
+// quietFor is the longest time without a write to the record while the agents run. The leader's
+// agent marks the record about once a minute, and a lone survivor confirms as often (P10, P15).
 const quietFor = 3 * time.Minute
 
 // words says what a record means, for people: who survives, since when, whether the pair is
@@ -32,19 +32,25 @@ func words(r arbiter.Record, now time.Time) (ws []string) {
 	}
 	switch {
 	case ordered:
-		say("An operator ordered %s to go on alone (%s), %s. Its agent has not carried this out yet: does it run?", name, printable(r.Reason), since(r.ClaimedAt, now))
+		say("An operator ordered %s to go on alone (%s), %s. Its agent has not carried this out yet: "+
+			"does it run?", name, printable(r.Reason), since(r.ClaimedAt, now))
 	case back:
-		say("%s was to go on alone, but its etcd did not start, so its agent gave the claim back %s.", name, since(r.ClaimedAt, now))
+		say("%s was to go on alone, but its etcd did not start, so its agent gave the claim back %s.",
+			name, since(r.ClaimedAt, now))
 	case lone && r.Drain:
-		say("%s goes on alone, it claimed %s: the other member is drained.", name, since(r.ClaimedAt, now))
+		say("%s goes on alone, it claimed %s: the other member is drained.",
+			name, since(r.ClaimedAt, now))
 	case lone && r.Confirmed.Index != 0:
-		say("%s goes on alone: it claimed %s, and last confirmed %s that it leads.", name, since(r.ClaimedAt, now), since(r.ConfirmedAt, now))
+		say("%s goes on alone: it claimed %s, and last confirmed %s that it leads.",
+			name, since(r.ClaimedAt, now), since(r.ConfirmedAt, now))
 	case lone:
-		say("%s claimed %s to go on alone, and has not confirmed yet that it leads.", name, since(r.ClaimedAt, now))
+		say("%s claimed %s to go on alone, and has not confirmed yet that it leads.",
+			name, since(r.ClaimedAt, now))
 	case whole && r.Survivor.ID != 0:
 		say("The pair %s whole, as noted %s. Its last survivor was %s.", is, since(r.WholeAt, now), name)
 	case whole:
-		say("The pair %s whole, as noted %s. No member had to go on alone since this record was made.", is, since(r.WholeAt, now))
+		say("The pair %s whole, as noted %s. No member had to go on alone since this record was made.",
+			is, since(r.WholeAt, now))
 	default:
 		say("The record is new: the pair has not been whole with it yet.")
 	}
@@ -55,29 +61,36 @@ func words(r arbiter.Record, now time.Time) (ws []string) {
 			say("It was %s.", printable(r.Note))
 		}
 	case whole && quiet:
-		say("No agent has written this record for %v. Either the agents are off or do not reach it, and then no member could go on alone, or the pair has another record by now.", silent.Round(time.Second))
+		say("No agent has written this record for %v. Either the agents are off or do not reach it, "+
+			"and then no member could go on alone, or the pair has another record by now.",
+			silent.Round(time.Second))
 	case whole:
-		say("If the link were cut now, one of the two would go on alone, as generation %d, if its agent runs and uses this record.", r.Generation+1)
+		say("If the link were cut now, one of the two would go on alone, "+
+			"as generation %d, if its agent runs and uses this record.", r.Generation+1)
 	case ordered:
 		say("Until then nothing writes, but for a survivor that was overridden and does not know yet.")
 	case back:
 		say("Either member may go on alone now, if its agent runs and reaches this record.")
 	case lone:
-		say("If the link were cut now, only this member could go on; the other one returns when it reaches it.")
+		say("If the link were cut now, only this member could go on; " +
+			"the other one returns when it reaches it.")
 	default:
 		say("If the link were cut now, nothing would write: neither member has the pair token yet.")
 	}
 	switch {
 	case ordered || !r.Forced:
 	case r.Fork.Index == 0:
-		say("An operator had forced a claim (%s). Nobody carried it out before the pair was whole: it is void.", printable(r.Reason))
+		say("An operator had forced a claim (%s). "+
+			"Nobody carried it out before the pair was whole: it is void.", printable(r.Reason))
 	default:
 		say("The last claim was forced by an operator: writes of the other side may have been given up.")
 	}
 	if quiet && !whole {
-		say("Nothing was written to the record for %s: does the agent of the member that leads run, and reach the arbiter?", silent.Round(time.Second))
+		say("Nothing was written to the record for %s: "+
+			"does the agent of the member that leads run, and reach the arbiter?", silent.Round(time.Second))
 		if lone {
-			say("If that member is gone for good, twok arbiter claim lets the other one go on, with what it has.")
+			say("If that member is gone for good, " +
+				"twok arbiter claim lets the other one go on, with what it has.")
 		}
 	}
 	return ws
@@ -94,5 +107,6 @@ func since(ms int64, now time.Time) string {
 	case age >= 0:
 		return fmt.Sprintf("%v ago", age.Round(time.Second))
 	}
-	return "at " + time.UnixMilli(ms).UTC().Format("2006-01-02 15:04:05Z") + ", by a clock ahead of this one"
+	at := time.UnixMilli(ms).UTC().Format("2006-01-02 15:04:05Z")
+	return "at " + at + ", by a clock ahead of this one"
 }

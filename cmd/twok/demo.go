@@ -21,9 +21,9 @@ func demoCommand() *cli.Command {
 	return &cli.Command{
 		Name:  demoName,
 		Usage: "show a failover and the return on a real etcd pair on loopback",
-		Description: `It starts two etcds, their agents and a store, and clients that write all the time. Then it takes
-the sites apart, joins them again, and looks for every acknowledged write at both members. In a
-checkout, ` + "`make demo`" + ` also builds an etcd for it.
+		Description: `It starts two etcds, their agents and a store, and clients that write all the time.
+Then it takes the sites apart, joins them again, and looks for every acknowledged write at both
+members. In a checkout, ` + "`make demo`" + ` also builds an etcd for it.
 
 Cuts:
 link           nothing passes between the sites

@@ -28,9 +28,10 @@ func drainCommand() *cli.Command {
 		Name:      "drain",
 		Usage:     "take a member out of service, while the other one goes on without a gap",
 		ArgsUsage: "MEMBER",
-		Description: `MEMBER is a name or an ID, as etcdctl prints them. The other member takes the leadership and
-continues alone, and writes go on. Then MEMBER's machine may be switched off for as long as you like. Its
-agent keeps its etcd stopped until twok undrain. Then the member returns by itself.
+		Description: `MEMBER is a name or an ID, as etcdctl prints them. The other member takes the
+leadership and continues alone, and writes go on. Then MEMBER's machine may be switched off for as
+long as you like. Its agent keeps its etcd stopped until twok undrain. Then the member returns by
+itself.
 
 The other member has the only copy meanwhile: if it is lost, nothing writes until it is back.
 
@@ -58,7 +59,8 @@ func undrainCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "undrain",
 		Usage: "let a drained member return",
-		Description: `The member returns as after any failover, as soon as it runs and reaches the other one.
+		Description: `The member returns as after any failover, as soon as it runs and reaches the other
+one.
 
 Example:
 twok undrain
@@ -74,7 +76,7 @@ Exit codes:
 }
 
 func undrain(c *cli.Context) error {
-	// A removal that comes after this would count as one by hand, so it is waited for.
+	// Wait for a removal that has begun, because after the undrain it would count as done by hand.
 	removing, end := errors.New("the member is being removed"), time.Now().Add(c.Duration("timeout"))
 	was := false
 	edit := func(r arbiter.Record, st failover.Stamp) (arbiter.Record, error) {
@@ -94,8 +96,8 @@ func undrain(c *cli.Context) error {
 	}
 	switch {
 	case errors.Is(err, removing):
-		return hint(withCode(removing, exitPending), "run this again when that is done: the other member's"+
-			" agent does it as soon as it runs and its member leads")
+		return hint(withCode(removing, exitPending), "run this again when that is done: "+
+			"the other member's agent does it as soon as it runs and its member leads")
 	case err != nil:
 	case c.Bool("json"):
 		err = json.NewEncoder(c.App.Writer).Encode(struct {
@@ -104,7 +106,8 @@ func undrain(c *cli.Context) error {
 		}{was, rec.Generation})
 	case was:
 		_, err = fmt.Fprintln(c.App.Writer,
-			"the drain is taken back: a member that was out returns as soon as it runs and reaches the other one")
+			"the drain is taken back: "+
+				"a member that was out returns as soon as it runs and reaches the other one")
 	default:
 		_, err = fmt.Fprintln(c.App.Writer, "no member was drained")
 	}
@@ -113,14 +116,15 @@ func undrain(c *cli.Context) error {
 
 func drain(c *cli.Context) error {
 	if c.NArg() != 1 {
-		return usageError("%s needs one member, by name or ID, got %q", c.Command.HelpName, c.Args().Slice())
+		return usageError("%s needs one member, by name or ID, got %q",
+			c.Command.HelpName, c.Args().Slice())
 	}
 	reg, err := arbiterRegister(c.String("arbiter"))
 	if err != nil {
 		return err
 	}
 	ctx := c.Context
-	rec, _, v, err := readWithin(ctx, c, reg)
+	rec, err := readWithin(ctx, c, reg)
 	if err != nil {
 		return err
 	}
@@ -133,33 +137,34 @@ func drain(c *cli.Context) error {
 		urls, sights = all, force.Survey(ctx, d, all)
 	}
 	want := c.Args().First()
-	if rec.Drain && strings.HasPrefix(rec.Note, want+drainedBy) { // no list has it any more
+	if rec.Drain && strings.HasPrefix(rec.Note, want+drainedBy) { // no member list has the name now
 		want = arbiter.FormatID(rec.Leaving)
 	}
-	cs, err := force.Plan(rec, v, sights, force.Local{}, want)
+	cs, err := force.Plan(rec.Record, rec.version, sights, force.Local{}, want)
 	if err != nil && !errors.Is(err, force.ErrPaused) {
-		return hint(claimError(err), "give the name or ID that `etcdctl member list` prints, and --endpoints"+
-			" with the client URL of a member that runs")
+		return hint(claimError(err), "give the name or ID that `etcdctl member list` prints, "+
+			"and --endpoints with the client URL of a member that runs")
 	}
 	w := &draining{Context: c, reg: reg, id: cs.Member.ID, began: time.Now()}
 	w.name = cmp.Or(cs.Member.Name, c.Args().First())
 	if rec.Leaving != w.id {
-		if err := maintain.Judge(rec, sights, w.id); err != nil {
+		if err := maintain.Judge(rec.Record, sights, w.id); err != nil {
 			return withCode(err, exitUndrained)
 		}
 		one, cancel := context.WithTimeout(ctx, c.Duration("timeout"))
 		defer cancel()
-		_, err := maintain.Change(one, reg, func(r arbiter.Record, st failover.Stamp) (arbiter.Record, error) {
+		leave := func(r arbiter.Record, st failover.Stamp) (arbiter.Record, error) {
 			return failover.Leave(r, w.id, w.name+drainedBy+operator(), st), maintain.Judge(r, nil, w.id)
-		})
-		if errors.Is(err, maintain.ErrRefused) {
+		}
+		if _, err := maintain.Change(one, reg, leave); errors.Is(err, maintain.ErrRefused) {
 			return withCode(err, exitUndrained)
 		} else if err != nil {
 			return arbiterError(err)
 		}
 		w.say("%s is to leave; the other member's agent takes over", w.name)
 		if err := maintain.Tell(one, d, urls); err != nil {
-			w.say("this may take a minute, since etcd did not take a word for the agents: %s", oneLine(err.Error()))
+			w.say("this may take a minute, since etcd did not take a word for the agents: %s",
+				oneLine(err.Error()))
 		}
 	}
 	return w.wait(ctx)
@@ -179,23 +184,24 @@ func (w *draining) say(format string, args ...any) {
 	fmt.Fprintf(w.App.ErrWriter, "%6.1f s  %s\n", time.Since(w.began).Seconds(), text)
 }
 
-// wait reads the record until the drain is done, refused, or late.
+// wait reads the record until the drain is done or refused, or --wait is over.
 func (w *draining) wait(ctx context.Context) error {
 	step, end := maintain.Asked, w.began.Add(w.Duration("wait"))
 	for {
-		rec, _, _, err := readWithin(ctx, w.Context, w.reg)
-		if next := maintain.StepOf(rec); err == nil && next != step {
+		rec, err := readWithin(ctx, w.Context, w.reg)
+		if next := maintain.StepOf(rec.Record); err == nil && next != step {
 			switch step = next; step {
 			case maintain.Idle:
-				return w.refused(rec)
+				return w.refused(rec.Record)
 			case maintain.Claimed:
-				w.say("%s goes on alone, as generation %d, and removes %s", rec.Survivor.Name, rec.Generation, w.name)
+				w.say("%s goes on alone, as generation %d, and removes %s",
+					rec.Survivor.Name, rec.Generation, w.name)
 			case maintain.Drained:
-				return w.done(rec)
+				return w.done(rec.Record)
 			}
 		}
 		if time.Now().After(end) || ctx.Err() != nil {
-			return w.late(step)
+			return w.giveUp(step)
 		}
 		select {
 		case <-ctx.Done():
@@ -208,7 +214,8 @@ func (w *draining) done(rec arbiter.Record) (err error) {
 	w.say("%s is out of service; %s leads alone", w.name, rec.Survivor.Name)
 	if !w.Bool("json") {
 		_, err = fmt.Fprintf(w.App.Writer,
-			"%s is drained: its machine may be switched off; twok undrain lets it return\n", printable(w.name))
+			"%s is drained: its machine may be switched off; twok undrain lets it return\n",
+			printable(w.name))
 		return err
 	}
 	return json.NewEncoder(w.App.Writer).Encode(struct {
@@ -223,7 +230,8 @@ func (w *draining) done(rec arbiter.Record) (err error) {
 func (w *draining) refused(rec arbiter.Record) error {
 	why, refused := strings.CutPrefix(rec.Note, failover.RefusedDrain)
 	if !refused {
-		err := fmt.Errorf("%s is not drained: somebody took it back, or a member claimed meanwhile", w.name)
+		err := fmt.Errorf("%s is not drained: somebody took it back, or a member claimed meanwhile",
+			w.name)
 		return hint(withCode(err, exitPending), "look at the record with `twok arbiter show`")
 	}
 	what := "`twok agent --check` on the other member's machine says more"
@@ -234,12 +242,14 @@ func (w *draining) refused(rec arbiter.Record) error {
 	return hint(withCode(err, exitUndrained), what)
 }
 
-// late ends the waiting. What no agent has begun is taken back, so that it does not begin when
-// nobody thinks of it any more.
-func (w *draining) late(step maintain.Step) error {
+// giveUp ends the waiting. A drain that no agent has begun is taken back, so that it cannot begin
+// later, when nobody expects it.
+func (w *draining) giveUp(step maintain.Step) error {
 	if step == maintain.Asked {
-		w.say("no agent has begun to drain %s; the order is being taken back (twok undrain does the same)", w.name)
-		one, cancel := context.WithTimeout(context.WithoutCancel(w.Context.Context), w.Duration("timeout"))
+		w.say("no agent has begun to drain %s; "+
+			"the order is being taken back (twok undrain does the same)", w.name)
+		ctx := context.WithoutCancel(w.Context.Context)
+		one, cancel := context.WithTimeout(ctx, w.Duration("timeout"))
 		defer cancel()
 		rec, err := maintain.Change(one, w.reg, maintain.TakeBack)
 		if err != nil {
@@ -251,8 +261,9 @@ func (w *draining) late(step maintain.Step) error {
 	}
 	if step == maintain.Claimed {
 		err := fmt.Errorf("the other member goes on alone, and %s is not removed yet", w.name)
-		return hint(withCode(err, exitPending), "the other member's agent finishes this as soon as it runs and"+
-			" its member leads; switch nothing off before. Running this command again waits again")
+		return hint(withCode(err, exitPending),
+			"the other member's agent finishes this as soon as it runs and its member leads; "+
+				"switch nothing off before. Running this command again waits again")
 	}
 	err := fmt.Errorf("%s is not drained: no agent began, and this was taken back", w.name)
 	return hint(withCode(err, exitPending),

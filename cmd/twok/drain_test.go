@@ -77,7 +77,7 @@ func TestDrainRefuses(t *testing.T) {
 	set.Duration("timeout", time.Minute, "")
 	w := &draining{Context: cli.NewContext(cli.NewApp(), set, nil), reg: reg, name: "b"}
 	w.Context.Context = t.Context()
-	if err := w.late(maintain.Asked); !strings.Contains(err.Error(), "is not removed yet") {
+	if err := w.giveUp(maintain.Asked); !strings.Contains(err.Error(), "is not removed yet") {
 		t.Errorf("an agent was faster: %v", err)
 	}
 

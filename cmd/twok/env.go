@@ -6,17 +6,17 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// typed are the flags that a person has to type: they override a refusal, answer a question, or make another
-// command of it. An environment that somebody set up once must not do that.
+// typed are the flags that a person has to type, because they override a refusal, answer a
+// question, or change what the command does. A variable that was set long ago must not do that.
 var typed = map[string]bool{
-	"check": true, "yes": true, "accept-data-loss": true, "override-live-survivor": true, "rebind": true, "dry-run": true, "for": true, "reason": true, "help": true,
+	"check": true, "yes": true, "accept-data-loss": true, "override-live-survivor": true,
+	"rebind": true, "dry-run": true, "for": true, "reason": true, "help": true,
 }
 
-// environment lets each flag of a command be given as TWOK_ and its name (of `twok arbiter serve`:
-// TWOK_SERVE_ and its name, because an agent's --client-ca is another one than a server's), but for
-// those that a person has to type, and those of the demo: its pair is one of its own, whatever the
-// agents of this machine were told. A flag on the command line wins. No flag holds a secret: those
-// come from files.
+// environment lets each flag of a command be given as TWOK_ and its name. `twok arbiter serve` uses
+// TWOK_SERVE_, because a server's --client-ca is not an agent's. The flags in typed have no
+// variable. Nor have the demo's flags, because its pair is independent of this machine's agents. A
+// flag on the command line wins. No flag holds a secret; secrets come from files.
 func environment(c *cli.Command) {
 	if c.Name == demoName {
 		return
@@ -47,7 +47,7 @@ func envName(flag string) string {
 	return "TWOK_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// envVars is where a flag keeps its variables; nil for a kind that no command has.
+// envVars points to a flag's list of variables. It is nil for a type of flag that no command has.
 func envVars(f cli.Flag) *[]string {
 	switch f := f.(type) {
 	case *cli.StringFlag:
@@ -58,15 +58,7 @@ func envVars(f cli.Flag) *[]string {
 		return &f.EnvVars
 	case *cli.IntFlag:
 		return &f.EnvVars
-	case *cli.Int64Flag:
-		return &f.EnvVars
-	case *cli.UintFlag:
-		return &f.EnvVars
-	case *cli.Uint64Flag:
-		return &f.EnvVars
 	case *cli.DurationFlag:
-		return &f.EnvVars
-	case *cli.PathFlag:
 		return &f.EnvVars
 	}
 	return nil

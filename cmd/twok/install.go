@@ -15,15 +15,16 @@ func installCommand() *cli.Command {
 		Name:      "install",
 		Usage:     "copy this program to a file, for containers that have no cp",
 		ArgsUsage: "FILE",
-		Description: `An init container of twok's image puts the program into a volume, and the container of
-etcd's own image runs it from there:
+		Description: `An init container of twok's image puts the program into a volume, and the container
+of etcd's own image runs it from there:
 
    twok install /twok/twok
 
 A file that is there is replaced as a whole.`,
 		Action: func(c *cli.Context) error {
 			if c.NArg() != 1 {
-				return hint(usageError("twok install needs one FILE, got %d arguments", c.NArg()), "twok install /twok/twok")
+				return hint(usageError("twok install needs one FILE, got %d arguments", c.NArg()),
+					"twok install /twok/twok")
 			}
 			if err := install(c.Args().First()); err != nil {
 				return fmt.Errorf("install: %w", err)

@@ -111,8 +111,8 @@ func lostWrites(c *cli.Context) error {
 	return lostTable(c.App.Writer, l)
 }
 
-// forkSources takes the one source that was named on the command line; TWOK_ARBITER counts where
-// there is none.
+// forkSources returns the source of the fork that the command line names. TWOK_ARBITER is used only
+// if the command line names none.
 func forkSources(ctx context.Context, c *cli.Context) (lostwrites.Sources, error) {
 	var s lostwrites.Sources
 	fork, against := c.String("fork"), c.String("against")
@@ -135,11 +135,11 @@ func forkSources(ctx context.Context, c *cli.Context) (lostwrites.Sources, error
 	if err != nil {
 		return s, err
 	}
-	rec, _, _, err := readRecord(ctx, reg)
+	rec, err := readRecord(ctx, reg)
 	if err != nil {
 		return s, err
 	}
-	s.Record = &rec
+	s.Record = &rec.Record
 	return s, nil
 }
 

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"text/tabwriter"
 	"unicode"
 	"unicode/utf8"
 
@@ -34,7 +33,7 @@ type (
 		Leases   []lostLease         `json:"leases"`
 		Events   []lostEvent         `json:"events"`
 		Notes    []string            `json:"notes"`
-		Changes  []lostChange        `json:"changes,omitempty"` // these two lostJSON adds, also if empty
+		Changes  []lostChange        `json:"changes,omitempty"` // lostJSON adds these two, even if empty
 		Keys     []lostKey           `json:"keys,omitempty"`
 	}
 	lostFork struct {
@@ -67,7 +66,7 @@ type (
 		Bytes   int     `json:"bytes"`
 		Value   []byte  `json:"value"`
 		Text    *string `json:"value_text,omitempty"`
-		// Cut: value is its beginning only.
+		// Cut says that Value holds only the beginning of the value.
 		Cut bool `json:"cut,omitempty"`
 	}
 	// lostState is a key at some moment: not known, absent, or there.
@@ -129,7 +128,7 @@ func stateOf(s lostwrites.State) (lostState, error) {
 	return out, nil
 }
 
-// lostJSON writes the two long lists last, item by item: the values need not fit into memory.
+// lostJSON writes the two long lists last, item by item, so that values need not fit into memory.
 func lostJSON(out io.Writer, l *lostwrites.Listing) error {
 	r := lostReport{Version: 1, Dir: l.Dir, Member: hexID(l.Member), Cluster: hexID(l.Cluster),
 		Fork: lostFork{Index: l.Fork.Index, Other: l.Fork.Other, Source: l.Fork.Source,
@@ -154,18 +153,18 @@ func lostJSON(out io.Writer, l *lostwrites.Listing) error {
 	}
 	w := bufio.NewWriter(out) // keeps its first error
 	w.Write(bytes.TrimSuffix(head, []byte("\n}")))
-	if err := list(w, "changes", l.Changes, changeOf); err != nil {
+	if err := writeList(w, "changes", l.Changes, changeOf); err != nil {
 		return err
 	}
-	if err := list(w, "keys", l.Keys, keyOf); err != nil {
+	if err := writeList(w, "keys", l.Keys, keyOf); err != nil {
 		return err
 	}
 	w.WriteString("\n}\n")
 	return w.Flush()
 }
 
-// list adds a field to an object.
-func list[T, J any](w *bufio.Writer, name string, items []T, form func(T) (J, error)) error {
+// writeList writes an array as one more field of an open JSON object.
+func writeList[T, J any](w *bufio.Writer, name string, items []T, form func(T) (J, error)) error {
 	fmt.Fprintf(w, ",\n  %q: [", name)
 	before, end := "\n    ", "]"
 	for _, item := range items {
@@ -225,10 +224,7 @@ func keyOf(k lostwrites.Key) (lostKey, error) {
 }
 
 func lostTable(out io.Writer, l *lostwrites.Listing) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	row := func(name, format string, args ...any) {
-		fmt.Fprintf(w, "%s\t%s\n", name, fmt.Sprintf(format, args...))
-	}
+	w, row := newTable(out)
 	row("directory", "%s", l.Dir)
 	row("member", "%s of cluster %s%s", hexID(l.Member), hexID(l.Cluster),
 		map[bool]string{true: ", alone at the end of its log"}[l.Alone])
@@ -266,6 +262,9 @@ func lostTable(out io.Writer, l *lostwrites.Listing) error {
 	if len(l.Changes) > 0 {
 		fmt.Fprintf(w, "\nREVISION\tENTRY\tKEY\tOLD\tNEW\tLEASE\tCOMMITTED\tNOW\n")
 	}
+	committed := map[lostwrites.Certainty]string{
+		lostwrites.Committed: "yes", lostwrites.Possibly: "possibly",
+	}
 	for _, c := range l.Changes {
 		old, err := cell(c.Old)
 		if err != nil {
@@ -285,8 +284,7 @@ func lostTable(out io.Writer, l *lostwrites.Listing) error {
 		if c.Index > 0 {
 			entry = fmt.Sprint(c.Index)
 		}
-		sure := map[lostwrites.Certainty]string{lostwrites.Committed: "yes",
-			lostwrites.Possibly: "possibly"}[c.Certainty]
+		sure := committed[c.Certainty]
 		if c.Perhaps {
 			sure += ", perhaps before the fork"
 		}
@@ -304,9 +302,7 @@ func lostTable(out io.Writer, l *lostwrites.Listing) error {
 		fmt.Fprintf(w, "\nBESIDE KEYS\nENTRY\tWHAT\t\tCOMMITTED\n")
 	}
 	for _, e := range l.Events {
-		fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", e.Index, e.Kind, e.Detail,
-			map[lostwrites.Certainty]string{lostwrites.Committed: "yes",
-				lostwrites.Possibly: "possibly"}[e.Certainty])
+		fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", e.Index, e.Kind, e.Detail, committed[e.Certainty])
 	}
 	return w.Flush()
 }

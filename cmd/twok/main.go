@@ -34,10 +34,11 @@ func app() *cli.App {
 		Name:    "twok",
 		Usage:   "keep a two-member etcd cluster writable when one member goes away",
 		Version: version(),
-		Description: `Each command's --help has its exit codes; 0 is success, 1 an error without a code of its own, 2 wrong usage. With
---json a command that comes to a result prints one JSON value on stdout, also if that is bad news; an error
-alone is a line on stderr, and a hint what to do. Flags come before arguments. Nearly each may also come from the environment,
-as TWOK_ and its name (--data-dir is TWOK_DATA_DIR); what a person has to type may not.`,
+		Description: `Each command's --help has its exit codes; 0 is success, 1 an error without a code of
+its own, 2 wrong usage. With --json a command that comes to a result prints one JSON value on
+stdout, also if that is bad news; an error alone is a line on stderr, and a hint what to do. Flags
+come before arguments. Nearly each may also come from the environment, as TWOK_ and its name
+(--data-dir is TWOK_DATA_DIR); what a person has to type may not.`,
 		Commands: []*cli.Command{
 			agentCommand(),
 			arbiterCommand(),
@@ -79,16 +80,16 @@ func prepare(commands []*cli.Command) {
 			c.Action = groupAction
 		}
 		environment(c)
-		refuse(c)
-		interrupt(c)
+		checkUsage(c)
+		cancelOnSignal(c)
 		prepare(c.Subcommands)
 	}
 }
 
-// refuse has a command refuse what is wrong by itself: a required flag that is missing, which cli
-// would say with the whole help; an argument where none is taken; and a --timeout that is over
-// before anything was asked, which would look like a store that is away.
-func refuse(c *cli.Command) {
+// checkUsage makes a command refuse three mistakes: a missing required flag, for which cli would
+// print the whole help; an argument where none is taken; and a --timeout that is not positive,
+// which would look like a store that does not answer.
+func checkUsage(c *cli.Command) {
 	action := c.Action
 	if action == nil || len(c.Subcommands) > 0 {
 		return
@@ -123,10 +124,10 @@ func refuse(c *cli.Command) {
 	}
 }
 
-// interrupt ends a command's context with SIGINT or SIGTERM, and the program with the second one.
-// The agent has its own signals. What only reads or copies files has no use for a context, and ends
-// at once.
-func interrupt(c *cli.Command) {
+// cancelOnSignal cancels a command's context at the first SIGINT or SIGTERM. The second signal ends
+// the program. The agent handles signals itself. Commands that only read or copy files use no
+// context, so the first signal ends them.
+func cancelOnSignal(c *cli.Command) {
 	action := c.Action
 	if action == nil || slices.Contains([]string{"agent", "inspect", "install"}, c.Name) {
 		return
@@ -137,7 +138,8 @@ func interrupt(c *cli.Command) {
 		context.AfterFunc(signals, stop)
 		ctx.Context = signals
 		err := action(ctx)
-		if signals.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, context.Cause(signals))) {
+		canceled := errors.Is(err, context.Canceled) || errors.Is(err, context.Cause(signals))
+		if signals.Err() != nil && canceled {
 			return withCode(errors.New("interrupted"), exitInterrupted)
 		}
 		return err

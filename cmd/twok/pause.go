@@ -17,9 +17,9 @@ func pauseCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "pause",
 		Usage: "forbid failovers and returns for a while, for work on the link or the machines",
-		Description: `While the pair is paused no member continues alone and none returns. The pair itself works as
-before; if the link or a site is lost, writes stop until the pause ends. The agents read the record
-before they do anything, so it holds at once; their /health shows it within a minute.
+		Description: `While the pair is paused no member continues alone and none returns. The pair itself
+works as before; if the link or a site is lost, writes stop until the pause ends. The agents read
+the record before they do anything, so it holds at once; their /health shows it within a minute.
 
 A pause ends by itself, so that nobody forgets it. An agent that restarts measures its time anew.
 Running the command again replaces the pause.
@@ -78,7 +78,7 @@ Exit codes:
 	}
 }
 
-// changePause changes the record and prints what holds then.
+// changePause changes the record and prints whether the pair is paused afterwards.
 func changePause(c *cli.Context, edit maintain.Edit) error {
 	rec, err := changeRecord(c, edit)
 	if err != nil {
@@ -92,7 +92,8 @@ func changePause(c *cli.Context, edit maintain.Edit) error {
 	}
 	say := "not paused: the agents protect the pair again within some seconds"
 	if rec.Pause {
-		say = printable(rec.Note) + "\nno member continues alone, returns or is promoted; twok resume ends this"
+		say = printable(rec.Note) +
+			"\nno member continues alone, returns or is promoted; twok resume ends this"
 	}
 	_, err = fmt.Fprintln(c.App.Writer, say)
 	return err
@@ -106,7 +107,7 @@ func changeRecord(c *cli.Context, edit maintain.Edit) (rec arbiter.Record, err e
 	}
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 	defer cancel()
-	if rec, _, _, err = readRecord(ctx, reg); err != nil { // its errors have hints
+	if _, err := readRecord(ctx, reg); err != nil { // its errors have hints
 		return rec, err
 	}
 	rec, err = maintain.Change(ctx, reg, edit)

@@ -25,12 +25,12 @@ import (
 // settingsEach is the time between two looks at --config-dir.
 const settingsEach = time.Second
 
-// atStart are the settings that a running agent cannot change: what it holds open, and what etcd it has.
+// atStart are the settings that need a restart, because they name open resources or the etcd.
 var atStart = []string{"config-dir", "data-dir", "health-listen", "trace", "json"}
 
-// settings are the flags of `twok agent` that come from the files of a directory: a file is named as
-// its flag and holds the value, as a mounted ConfigMap has them. Names that begin with a dot are not
-// read, which are Kubernetes' own. The command line and the environment win.
+// settings are the flags of `twok agent` that come from the files of a directory. Each file has a
+// flag's name and holds its value, as in a mounted ConfigMap. Names that begin with a dot are
+// skipped, because they are Kubernetes' own. The command line and the environment win.
 type settings struct {
 	given map[string]string // by the command line or the environment
 	files map[string]string // as last read
@@ -52,10 +52,10 @@ func (s *settings) before(c *cli.Context) error {
 	if s.files, err = readSettings(dir); err == nil {
 		err = s.apply(c, s.files)
 	}
-	return hint(withCode(err, exitUsage), "each file in --config-dir is named as a flag of twok agent, such as claim-after, and holds its value")
+	return hint(withCode(err, exitUsage), "each file in --config-dir is named "+
+		"as a flag of twok agent, such as claim-after, and holds its value")
 }
 
-// readSettings reads the files of a directory.
 func readSettings(dir string) (map[string]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -75,10 +75,11 @@ func readSettings(dir string) (map[string]string, error) {
 	return files, nil
 }
 
-// apply sets what nobody typed.
+// apply sets flags from the files, except those that the command line or the environment gave.
 func (s *settings) apply(c *cli.Context, files map[string]string) error {
 	for _, name := range slices.Sorted(maps.Keys(files)) {
-		known := slices.ContainsFunc(c.Command.Flags, func(f cli.Flag) bool { return f.Names()[0] == name })
+		named := func(f cli.Flag) bool { return f.Names()[0] == name }
+		known := slices.ContainsFunc(c.Command.Flags, named)
 		if !known || typed[name] || name == "config-dir" || name == "json" {
 			return fmt.Errorf("the file %s is no setting of twok agent", name)
 		}
@@ -92,8 +93,8 @@ func (s *settings) apply(c *cli.Context, files map[string]string) error {
 	return nil
 }
 
-// again is the command as it would be if it were started with these files now.
-func (s *settings) again(c *cli.Context, files map[string]string) (*cli.Context, error) {
+// withFiles is the command as it would be if it were started with these files now.
+func (s *settings) withFiles(c *cli.Context, files map[string]string) (*cli.Context, error) {
 	for _, name := range atStart {
 		if _, typed := s.given[name]; !typed && files[name] != s.files[name] {
 			return nil, fmt.Errorf("the setting %s changes with a restart of the agent only", name)
@@ -137,7 +138,7 @@ func (r *runner) ServeHTTP(w http.ResponseWriter, q *http.Request) { r.now.Load(
 
 // make prepares an agent with a command's settings.
 func (r *runner) make(c *cli.Context) (*agent.Agent, error) {
-	level, err := checkAgent(c)
+	level, err := validateAgentFlags(c)
 	if err != nil {
 		return nil, err
 	}
@@ -165,8 +166,9 @@ func (r *runner) make(c *cli.Context) (*agent.Agent, error) {
 	return a, nil
 }
 
-// agents runs the first agent, and another one whenever the settings have changed, until ctx ends.
-func (r *runner) agents(ctx context.Context, c *cli.Context, first *agent.Agent) error {
+// runAgents runs the first agent, and another one whenever the settings have changed, until ctx
+// ends.
+func (r *runner) runAgents(ctx context.Context, c *cli.Context, first *agent.Agent) error {
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	r.life, r.end = life, make(chan error, 1)
 	var err error
@@ -175,7 +177,7 @@ func (r *runner) agents(ctx context.Context, c *cli.Context, first *agent.Agent)
 		watch, stop := context.WithCancel(ctx)
 		this := next
 		next = nil
-		wg.Go(func() { next = r.changed(watch, c, this) })
+		wg.Go(func() { next = r.nextAgent(watch, c, this) })
 		err = this.Run(ctx)
 		stop()
 		wg.Wait()
@@ -185,16 +187,17 @@ func (r *runner) agents(ctx context.Context, c *cli.Context, first *agent.Agent)
 	}
 	end()
 	started := true
-	r.run.Do(func() { started = false }) // no agent came so far
+	r.run.Do(func() { started = false }) // no agent got as far as running etcd
 	if started {
 		err = errors.Join(err, <-r.end)
 	}
 	return err
 }
 
-// changed waits for other settings, makes an agent with them, and asks the one that runs to yield.
-// Settings that are wrong are named in log and status, and the agent goes on with those it has.
-func (r *runner) changed(ctx context.Context, c *cli.Context, now *agent.Agent) *agent.Agent {
+// nextAgent waits until the settings change, makes an agent with them, and asks the running agent
+// to yield. Invalid settings are reported in log and status, and the running agent continues with
+// its old settings.
+func (r *runner) nextAgent(ctx context.Context, c *cli.Context, now *agent.Agent) *agent.Agent {
 	dir := c.String("config-dir")
 	if dir == "" {
 		return nil
@@ -219,7 +222,7 @@ func (r *runner) changed(ctx context.Context, c *cli.Context, now *agent.Agent) 
 		var next *agent.Agent
 		if err == nil {
 			var fresh *cli.Context
-			if fresh, err = r.again(c, files); err == nil {
+			if fresh, err = r.withFiles(c, files); err == nil {
 				next, err = r.make(fresh)
 			}
 		}
@@ -233,12 +236,13 @@ func (r *runner) changed(ctx context.Context, c *cli.Context, now *agent.Agent) 
 		}
 		for name, value := range files {
 			if r.files[name] != value {
-				r.log.Info("a setting changed", zap.String("name", name), zap.String("from", r.files[name]), zap.String("to", value))
+				r.log.Info("a setting changed", zap.String("name", name),
+					zap.String("from", r.files[name]), zap.String("to", value))
 			}
 		}
 		r.files = files
 		now.Yield()
-		<-ctx.Done() // it has
+		<-ctx.Done() // the running agent has ended
 		t.Stop()
 		return next
 	}

@@ -51,7 +51,7 @@ func TestSettingsFromFiles(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		next, err := s.again(c, files)
+		next, err := s.withFiles(c, files)
 		if err != nil {
 			return err
 		}
@@ -61,7 +61,7 @@ func TestSettingsFromFiles(t *testing.T) {
 		for name, value := range map[string]string{"claim-after": "soon", "yes": "true", "nothing": "1", "data-dir": "/elsewhere"} {
 			was, had := files[name]
 			files[name] = value
-			if _, err := s.again(c, files); err == nil || !strings.Contains(err.Error(), name) {
+			if _, err := s.withFiles(c, files); err == nil || !strings.Contains(err.Error(), name) {
 				t.Errorf("%s=%s: %v", name, value, err)
 			}
 			if delete(files, name); had {

@@ -27,9 +27,9 @@ func statusCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "status",
 		Usage: "show the whole pair: its members, its agents and its record",
-		Description: `It asks what it reaches, changes nothing, and says what did not answer. One endpoint is
-enough: the other member is found through it. At a member it needs no flag where the environment has the
-agent's settings:
+		Description: `It asks what it reaches, changes nothing, and says what did not answer. One endpoint
+is enough: the other member is found through it. At a member it needs no flag where the environment
+has the agent's settings:
 
    twok status
    twok status --endpoints http://10.0.0.1:2379 --arbiter s3://my-bucket/my-pair
@@ -53,19 +53,19 @@ Exit codes:
 			&cli.BoolFlag{Name: "watch", Usage: "look again each second, until SIGINT"},
 			&cli.BoolFlag{Name: "json",
 				Usage: "print one JSON object {protected, outlook, members, arbiter, failovers, unseen}"},
-			&cli.DurationFlag{Name: "timeout", Value: 2 * time.Second, Usage: "wait so long for each answer"}),
+			&cli.DurationFlag{Name: "timeout", Value: 2 * time.Second,
+				Usage: "wait so long for each answer"}),
 		Action: status,
 	}
 }
 
-// configDirFlag leads a command to the agent's settings, where those are files: see agentSettings.
+// configDirFlag names the directory with the agent's settings; see agentSettings.
 func configDirFlag() cli.Flag {
 	return &cli.StringFlag{Name: "config-dir", DefaultText: "none",
 		Usage: "`DIR` of the agent's settings; flags win"}
 }
 
-// agentSettings takes what the agent's --config-dir says, for the flags that the command has as
-// well.
+// agentSettings sets those flags of a command that have a file in the agent's --config-dir.
 func agentSettings(c *cli.Context) error {
 	dir := c.String("config-dir")
 	if dir == "" {
@@ -208,8 +208,10 @@ func statusTable(out io.Writer, p overview.Pair, seen map[string]time.Time, now 
 	if r := p.Arbiter.Record; r != nil {
 		fmt.Fprintf(out, "The arbiter %s answered in %v. Generation %d, last written %s.\n",
 			p.Arbiter.URL, p.Arbiter.Latency.Round(time.Millisecond), r.Generation, since(r.WrittenAt, now))
-		if alone := time.Duration(r.WholeAt-r.ClaimedAt) * time.Millisecond; r.Survivor.ID != 0 && alone > 0 {
-			fmt.Fprintf(out, "The last failover lasted %v, until both members could take over again.\n", alone.Round(time.Second/10))
+		alone := time.Duration(r.WholeAt-r.ClaimedAt) * time.Millisecond
+		if r.Survivor.ID != 0 && alone > 0 {
+			fmt.Fprintf(out, "The last failover lasted %v, until both members could take over again.\n",
+				alone.Round(time.Second/10))
 		}
 		if r.Note != "" {
 			fmt.Fprintf(out, "The record says: %s.\n", printable(r.Note))

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"text/tabwriter"
 
 	"github.com/urfave/cli/v2"
 )
@@ -25,7 +26,7 @@ const (
 	exitError = 1 // no more specific code
 	exitUsage = 2 // unknown command or flag, wrong value
 
-	exitInterrupted = 130 // as a shell has it of a program that SIGINT ends
+	exitInterrupted = 130 // what a shell reports for a program that SIGINT ended
 )
 
 // uiError adds a remedy, an exit code, or both to an error. errors.Is and
@@ -104,7 +105,16 @@ func report(stderr io.Writer, err error) int {
 
 // oneLine keeps an error on its line, so that a log or a script can read it.
 func oneLine(s string) string {
-	return strings.Join(strings.FieldsFunc(s, func(r rune) bool { return r == '\n' || r == '\r' }), "; ")
+	lineEnd := func(r rune) bool { return r == '\n' || r == '\r' }
+	return strings.Join(strings.FieldsFunc(s, lineEnd), "; ")
+}
+
+// newTable returns a table, which the caller flushes, and a function that adds a named row.
+func newTable(out io.Writer) (*tabwriter.Writer, func(name, format string, args ...any)) {
+	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+	return w, func(name, format string, args ...any) {
+		fmt.Fprintf(w, "%s\t%s\n", name, fmt.Sprintf(format, args...))
+	}
 }
 
 // printJSON prints a result for programs.

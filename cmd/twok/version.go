@@ -22,7 +22,8 @@ type build struct {
 }
 
 func thisBuild() build {
-	b := build{Version: version(), Go: runtime.Version(), OS: runtime.GOOS, Arch: runtime.GOARCH, Etcd: []string{"3.5", "3.6", "3.7"}}
+	b := build{Version: version(), Go: runtime.Version(), OS: runtime.GOOS,
+		Arch: runtime.GOARCH, Etcd: []string{"3.5", "3.6", "3.7"}}
 	if bi, ok := debug.ReadBuildInfo(); ok {
 		for _, s := range bi.Settings {
 			switch s.Key {
@@ -43,7 +44,8 @@ func versionCommand() *cli.Command {
 		Name:  "version",
 		Usage: "print what this binary is",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "json", Usage: "print one JSON object {version, commit, time, modified, go, os, arch, etcd}"},
+			&cli.BoolFlag{Name: "json",
+				Usage: "print one JSON object {version, commit, time, modified, go, os, arch, etcd}"},
 		},
 		Action: func(c *cli.Context) error {
 			b := thisBuild()

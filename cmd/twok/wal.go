@@ -4,12 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"iter"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/urfave/cli/v2"
 	"go.uber.org/zap"
@@ -54,7 +52,8 @@ usage, 30 no WAL there, 31 damaged or not written by etcd 3.5 to 3.7, 1 anything
 
 func walInspect(c *cli.Context) error {
 	if c.NArg() != 1 {
-		return hint(usageError("twok wal inspect takes one directory, not %d arguments", c.NArg()), "give etcd's --data-dir; flags come before it")
+		return hint(usageError("twok wal inspect takes one directory, not %d arguments", c.NArg()),
+			"give etcd's --data-dir; flags come before it")
 	}
 	if c.Int("tail") < 0 {
 		return usageError("--tail %d is negative", c.Int("tail"))
@@ -88,7 +87,8 @@ func walError(err error) error {
 	case errors.Is(err, walsurgery.ErrNoWAL):
 		return hint(withCode(err, exitNoWAL), "give etcd's --data-dir, or its --wal-dir if it has one")
 	case errors.Is(err, walsurgery.ErrCorrupt):
-		return hint(withCode(err, exitDamaged), "keep the directory as it is; return this member from the other one")
+		return hint(withCode(err, exitDamaged),
+			"keep the directory as it is; return this member from the other one")
 	case errors.Is(err, walsurgery.ErrUnexpectedFormat):
 		return hint(withCode(err, exitDamaged), "twok knows etcd 3.5, 3.6 and 3.7")
 	}
@@ -163,22 +163,18 @@ func inspectWAL(dir string, tail int) (*walReport, error) {
 	s := l.Summary()
 	r := &walReport{Dir: dir, Locked: locked, Member: hexID(s.MemberID), Cluster: hexID(s.ClusterID),
 		Term: s.HardState.Term, Vote: hexID(s.Vote), Commit: s.Commit,
-		Snapshot: s.Snapshot, HasConfState: s.HasConfState, Voters: hexIDs(s.Voters), Learners: hexIDs(s.Learners),
-		First: s.First, Last: s.Last, Entries: s.Entries, Unsupported: s.Unsupported, Inconsistent: s.Inconsistent,
+		Snapshot: s.Snapshot, HasConfState: s.HasConfState,
+		Voters: hexIDs(s.Voters), Learners: hexIDs(s.Learners), First: s.First, Last: s.Last,
+		Entries: s.Entries, Unsupported: s.Unsupported, Inconsistent: s.Inconsistent,
 		Torn: s.Torn, TornAt: s.TornAt, Segments: s.Segments, Bytes: s.Bytes, LogBytes: s.LogBytes,
 		Changes: []walEntry{}, Tail: []walEntry{}}
 	for e := range l.Changes() {
 		r.Changes = append(r.Changes, describe(e))
 	}
-	r.Tail = describeAll(r.Tail, l.From(s.Last.Index-min(uint64(tail), s.Last.Index)+1))
-	return r, nil
-}
-
-func describeAll(out []walEntry, seq iter.Seq[walsurgery.Entry]) []walEntry {
-	for e := range seq {
-		out = append(out, describe(e))
+	for e := range l.From(s.Last.Index - min(uint64(tail), s.Last.Index) + 1) {
+		r.Tail = append(r.Tail, describe(e))
 	}
-	return out
+	return r, nil
 }
 
 func describe(e walsurgery.Entry) walEntry {
@@ -204,10 +200,7 @@ func hexIDs(ids []uint64) []hexID {
 
 // print writes the report for people.
 func (r *walReport) print(out io.Writer) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	row := func(name, format string, args ...any) {
-		fmt.Fprintf(w, "%s\t%s\n", name, fmt.Sprintf(format, args...))
-	}
+	w, row := newTable(out)
 	yes := map[bool]string{true: "yes", false: "no"}
 	row("WAL", "%s", r.Dir)
 	row("locked", "%s", map[bool]string{true: "yes, etcd runs", false: "no"}[r.Locked])
@@ -217,7 +210,8 @@ func (r *walReport) print(out io.Writer) error {
 	if !r.HasConfState {
 		row("", "it carries no configuration (written before etcd 3.5)")
 	}
-	row("log", "%s to %s, %d entries, %d after commit", r.First, r.Last, r.Entries, r.Last.Index-min(r.Commit, r.Last.Index))
+	row("log", "%s to %s, %d entries, %d after commit",
+		r.First, r.Last, r.Entries, r.Last.Index-min(r.Commit, r.Last.Index))
 	if r.Unsupported > 0 {
 		row("", "%d entries of an unsupported kind", r.Unsupported)
 	}

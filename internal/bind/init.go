@@ -20,9 +20,11 @@ import (
 )
 
 var (
-	// ErrBound: the data are bound to another record and Options.Rebind is not set. Nothing was changed.
+	// ErrBound: the data are bound to another record and Options.Rebind is not set. Nothing was
+	// changed.
 	ErrBound = errors.New("the pair is bound to another record")
-	// ErrTaken: the register holds a record that is not this cluster's, or that a pair used. Nothing was changed.
+	// ErrTaken: the register holds a record that is not this cluster's, or that a pair used. Nothing
+	// was changed.
 	ErrTaken = errors.New("the register holds another record")
 	// ErrUnusable: the record cannot be read as one, or is older than the pair's token, and
 	// Options.Rebind is not set. Nothing was changed.
@@ -37,9 +39,9 @@ type Options struct {
 	ClientURLs []string         // of members; one that lives is enough
 	Register   arbiter.Register // the new record
 	Old        arbiter.Register // the record that the data are bound to; nil: not readable any more
-	Rebind     bool             // replace a binding to another record, and a record that cannot be used any more
-	// Keep is given what such a record held, before it is replaced. Its error ends the call. Nil:
-	// nobody wants it.
+	Rebind     bool             // replace a binding to another record, or an unusable record
+	// Keep, if not nil, is given the value of an unusable record before that record is replaced. An
+	// error from Keep ends Init.
 	Keep func(value []byte) error
 }
 
@@ -56,18 +58,20 @@ type Result struct {
 	Before     string `json:"bound_before"` // the record ID that the data named; empty: none
 }
 
-// attempts is how often a token is tried whose key or term changed under the transaction.
+// attempts is how often a token's write is tried if its key or the term changes meanwhile.
 const attempts = 5
 
-// Init binds a running pair, or a survivor that leads alone, to the record in Options.Register (P3). After an error
-// that is none of the package's, a record may have been created and the token not: call it again.
+// Init binds a running pair, or a survivor that leads alone, to the record in Options.Register
+// (P3). After an error that is none of the package's, a record may have been created and the token
+// not: call it again.
 func Init(ctx context.Context, o Options) (res Result, err error) {
 	in := &initer{Options: o}
 	if err := in.find(ctx); err != nil {
 		return res, err
 	}
 	defer func() { err = errors.Join(err, in.c.Close()) }()
-	res = Result{Cluster: arbiter.FormatID(in.list.Header.ClusterId), Member: arbiter.FormatID(in.self), Alone: in.alone}
+	res = Result{Cluster: arbiter.FormatID(in.list.Header.ClusterId),
+		Member: arbiter.FormatID(in.self), Alone: in.alone}
 	if in.tok, err = in.token(ctx); err != nil {
 		return res, err
 	}
@@ -117,7 +121,7 @@ type initer struct {
 	tok   failover.Token
 
 	held     []byte // what the register holds
-	unusable bool   // and that no agent can use it: it may be replaced
+	unusable bool   // no agent can use that value, so it may be replaced
 }
 
 // find connects to the member that leads, and judges its linearizable list.
@@ -129,12 +133,7 @@ func (in *initer) find(ctx context.Context) error {
 	if in.c, err = in.Dialer.Once(url); err != nil {
 		return err
 	}
-	fail := func(err error) error {
-		if err == nil {
-			return nil
-		}
-		return errors.Join(err, in.c.Close())
-	}
+	fail := func(err error) error { return errors.Join(err, in.c.Close()) }
 	if in.list, err = in.c.MemberList(ctx); err != nil {
 		return fail(fmt.Errorf("member list of %s: %w: %w", url, ErrNoLeader, err))
 	}
@@ -152,7 +151,8 @@ func (in *initer) find(ctx context.Context) error {
 		in.alone = true
 		return nil
 	}
-	return fail(fmt.Errorf("%w: %d members, %d of them learners", pairtoken.ErrNotAPair, len(in.list.Members), learners(in.list.Members)))
+	return fail(fmt.Errorf("%w: %d members, %d of them learners",
+		pairtoken.ErrNotAPair, len(in.list.Members), learners(in.list.Members)))
 }
 
 func learners(ms []*pb.Member) (n int) {
@@ -178,7 +178,8 @@ func (in *initer) leader(ctx context.Context) (string, error) {
 		}
 		why := errors.New("it knows of no leader")
 		if s.Leader != 0 {
-			why = errors.New("it does not say where the leader is; if it is a learner, give the other member's URL")
+			why = errors.New("it does not say where the leader is; " +
+				"if it is a learner, give the other member's URL")
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", s.URL, cmp.Or(s.Err, why)))
 	}
@@ -194,10 +195,10 @@ func (in *initer) token(ctx context.Context) (failover.Token, error) {
 	return pairtoken.OfThisCluster(get), nil
 }
 
-// record reads the new register. What it may hold is a record of this cluster. One of the pair's
-// own that no agent can use any more is replaced if the caller asks for it: it was emptied or
-// damaged, or the store went back to an older one (P11, P17). Nobody can claim by such a record,
-// and the swap is from the very version that was read.
+// record reads the new register, which may hold only a record of this cluster. The pair's own
+// record is unusable if it was emptied or damaged, or if the store was rolled back (P11, P17). The
+// caller may ask to replace such a record. That is safe because nobody can claim by it, and because
+// the swap expects exactly the version that was read.
 func (in *initer) record(ctx context.Context) (arbiter.Record, arbiter.Version, error) {
 	b, v, err := in.Register.Read(ctx)
 	if err != nil || !v.Exists() {
@@ -208,13 +209,15 @@ func (in *initer) record(ctx context.Context) (arbiter.Record, arbiter.Version, 
 	rec, err := arbiter.Decode(b)
 	switch {
 	case errors.Is(err, arbiter.ErrEmpty), errors.Is(err, arbiter.ErrWhitespace),
-		bound && errors.Is(err, arbiter.ErrGarbage) && bytes.Contains(b, []byte(in.tok.RecordID)): // not another pair's
+		// A damaged value with this pair's record ID in it is not another pair's.
+		bound && errors.Is(err, arbiter.ErrGarbage) && bytes.Contains(b, []byte(in.tok.RecordID)):
 		in.unusable = true
 	case err != nil:
 		return rec, v, fmt.Errorf("%w: %w", ErrTaken, err)
 	case bound && rec.ID == in.tok.RecordID && rec.Generation < in.tok.Generation:
 		in.unusable = true
-		err = fmt.Errorf("it is at generation %d, the pair at %d: the store was rolled back", rec.Generation, in.tok.Generation)
+		err = fmt.Errorf("it is at generation %d, the pair at %d: the store was rolled back",
+			rec.Generation, in.tok.Generation)
 	}
 	if in.unusable {
 		if !in.Rebind {
@@ -223,13 +226,15 @@ func (in *initer) record(ctx context.Context) (arbiter.Record, arbiter.Version, 
 		return rec, v, nil
 	}
 	if rec.ClusterID != in.list.Header.ClusterId {
-		return rec, v, fmt.Errorf("%w: it is of the cluster %s", ErrTaken, arbiter.FormatID(rec.ClusterID))
+		return rec, v, fmt.Errorf("%w: it is of the cluster %s",
+			ErrTaken, arbiter.FormatID(rec.ClusterID))
 	}
 	return rec, v, nil
 }
 
 // next is the record as it must be before the token is written; rec itself if it is that already.
-func (in *initer) next(ctx context.Context, rec arbiter.Record, v arbiter.Version) (arbiter.Record, error) {
+func (in *initer) next(ctx context.Context, rec arbiter.Record, v arbiter.Version,
+) (arbiter.Record, error) {
 	above := uint64(0)
 	if in.tok.Present && !in.tok.Bad {
 		above = in.tok.Generation
@@ -245,26 +250,32 @@ func (in *initer) next(ctx context.Context, rec arbiter.Record, v arbiter.Versio
 				return rec, fmt.Errorf("the old record: %w", err)
 			}
 			if old.ClusterID != in.list.Header.ClusterId {
-				return rec, fmt.Errorf("the old record: %w: it is of the cluster %s", ErrTaken, arbiter.FormatID(old.ClusterID))
+				return rec, fmt.Errorf("the old record: %w: it is of the cluster %s",
+					ErrTaken, arbiter.FormatID(old.ClusterID))
 			}
 			above = max(above, old.Generation)
 			if in.alone && old.Survivor.ID != in.self {
-				return rec, fmt.Errorf("the old record: %w: it does not name the member that leads alone, %s", ErrTaken, arbiter.FormatID(in.self))
+				return rec, fmt.Errorf("the old record: %w: it does not name the member that leads alone, %s",
+					ErrTaken, arbiter.FormatID(in.self))
 			}
 		}
 	}
 	if in.alone && (!in.tok.Present || in.tok.Bad || in.tok.Other(in.self) == 0) {
-		return rec, fmt.Errorf("%w: the member that leads alone has no token that names it: let the other member return first", pairtoken.ErrNotAPair)
+		return rec, fmt.Errorf("%w: the member that leads alone has no token that names it: "+
+			"let the other member return first", pairtoken.ErrNotAPair)
 	}
 	if v.Exists() && !in.unusable {
-		// Left by an Init that was interrupted: a record that no pair has used. Anything else is somebody's.
-		if rec.WholeGeneration != 0 || (rec.Survivor.ID != 0) != in.alone || (in.alone && rec.Survivor.ID != in.self) || rec.Confirmed.Index != 0 {
-			return rec, fmt.Errorf("%w: %s, at generation %d, which a pair has used", ErrTaken, rec.ID, rec.Generation)
+		// Accept only an unused record, as an interrupted Init leaves it. Any other belongs to a pair.
+		if rec.WholeGeneration != 0 || (rec.Survivor.ID != 0) != in.alone ||
+			(in.alone && rec.Survivor.ID != in.self) || rec.Confirmed.Index != 0 {
+			return rec, fmt.Errorf("%w: %s, at generation %d, which a pair has used",
+				ErrTaken, rec.ID, rec.Generation)
 		}
 		if rec.Generation > above {
 			return rec, nil
 		}
-		return rec, fmt.Errorf("%w: %s, at generation %d, not above the data's %d: use another key", ErrTaken, rec.ID, rec.Generation, above)
+		return rec, fmt.Errorf("%w: %s, at generation %d, not above the data's %d: use another key",
+			ErrTaken, rec.ID, rec.Generation, above)
 	}
 	stamp := failover.Stamp{Nonce: arbiter.NewNonce(), Now: time.Now().UnixMilli()}
 	next := failover.Create(arbiter.NewID(), in.list.Header.ClusterId, stamp)
@@ -291,7 +302,8 @@ func (in *initer) end(ctx context.Context) (arbiter.Position, error) {
 		return arbiter.Position{}, fmt.Errorf("status: %w", err)
 	}
 	if st.Leader != in.self {
-		return arbiter.Position{}, fmt.Errorf("%w: %s does not lead any more", ErrNoLeader, arbiter.FormatID(in.self))
+		return arbiter.Position{}, fmt.Errorf("%w: %s does not lead any more",
+			ErrNoLeader, arbiter.FormatID(in.self))
 	}
 	return arbiter.Position{Index: st.RaftAppliedIndex, Term: st.RaftTerm}, nil
 }
@@ -322,7 +334,8 @@ func (in *initer) swap(ctx context.Context, prev arbiter.Version, next arbiter.R
 func (in *initer) write(ctx context.Context, rec arbiter.Record) (err error) {
 	before := in.tok
 	may := func(old failover.Token) error {
-		if old.Present && !old.Bad && old.RecordID != rec.ID && (old.RecordID != before.RecordID || !in.Rebind) {
+		if old.Present && !old.Bad && old.RecordID != rec.ID &&
+			(old.RecordID != before.RecordID || !in.Rebind) {
 			return fmt.Errorf("%w: %s", ErrBound, old.RecordID)
 		}
 		return nil
@@ -330,7 +343,8 @@ func (in *initer) write(ctx context.Context, rec arbiter.Record) (err error) {
 	for range attempts {
 		var t failover.Token
 		if in.alone {
-			t = failover.Token{RecordID: rec.ID, Generation: rec.Generation - 1, Cluster: in.list.Header.ClusterId, Members: before.Members, Term: in.list.Header.RaftTerm}
+			t = failover.Token{RecordID: rec.ID, Generation: rec.Generation - 1,
+				Cluster: in.list.Header.ClusterId, Members: before.Members, Term: in.list.Header.RaftTerm}
 			t, _, err = pairtoken.Put(ctx, in.c, t, may)
 		} else {
 			t, _, err = pairtoken.Write(ctx, in.Dialer, in.c, rec.ID, rec.Generation, may)

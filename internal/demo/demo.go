@@ -24,20 +24,20 @@ import (
 // Cuts are the ways to take the sites apart: nothing passes between them, or one is killed.
 var Cuts = []string{"link", "kill-leader", "kill-follower"}
 
-// patience ends what hangs.
+// patience limits each wait of the demo.
 const patience = 5 * time.Minute
 
 // Config is what a run needs.
 type Config struct {
 	Twok, Etcd string        // the programs
-	Dir        string        // empty: data, logs and traces go there
+	Dir        string        // an empty directory for data, logs and traces
 	Arbiter    string        // URL of the pair's record; empty: in a store of the demo's own
 	Cut        string        // one of Cuts
 	ClaimAfter time.Duration // of the agents
 	Out        io.Writer
 }
 
-// demo is one run. What it knows changes in one goroutine.
+// demo is one run. Only one goroutine changes its fields.
 type demo struct {
 	Config
 	env      []string // of the agents
@@ -122,7 +122,6 @@ func (d *demo) startWrites(ctx context.Context) error {
 	return d.pause(ctx, time.Second)
 }
 
-// takeApart makes the cut.
 func (d *demo) takeApart(ctx context.Context) (err error) {
 	leader, follower := d.sites[0], d.sites[1]
 	err = d.until(ctx, "one member leads the other one", func() bool {
@@ -178,7 +177,7 @@ func (d *demo) audit(ctx context.Context) error {
 	return err
 }
 
-// killBoth ends a run sooner than ctx does: each etcd would look for a successor.
+// killBoth ends a run faster than ctx would, because a stopping etcd first looks for a successor.
 func (d *demo) killBoth(context.Context) error {
 	return errors.Join(d.sites[0].kill(), d.sites[1].kill())
 }
@@ -188,7 +187,7 @@ func (d *demo) pause(ctx context.Context, t time.Duration) error {
 	return d.until(ctx, "time passes", func() bool { return time.Now().After(end) })
 }
 
-// until looks at the agents, and tells what they do, until done says that what is the case.
+// until polls the agents and prints their steps until done is true. what names that condition.
 func (d *demo) until(ctx context.Context, what string, done func() bool) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, patience,
 		fmt.Errorf("within %s it did not happen that %s", patience, what))
@@ -211,7 +210,8 @@ func (d *demo) until(ctx context.Context, what string, done func() bool) error {
 		select {
 		case <-ctx.Done():
 			a, b := d.sites[0].status, d.sites[1].status
-			return fmt.Errorf("%w; a: %s: %s; b: %s: %s", context.Cause(ctx), a.Reason, a.Remedy, b.Reason, b.Remedy)
+			return fmt.Errorf("%w; a: %s: %s; b: %s: %s",
+				context.Cause(ctx), a.Reason, a.Remedy, b.Reason, b.Remedy)
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
@@ -231,7 +231,7 @@ func (d *demo) narrate() error {
 		return nil
 	}
 	if w, ok := d.writes.firstSince(d.cut); ok {
-		// Whoever takes a write leads, whether or not its agent has noticed yet.
+		// A member that acknowledges a write leads, even if its agent has not noticed yet.
 		lead := steps[failover.Alone.String()]
 		lead.at, lead.site = w.ended, w.site.name
 		news = append(news, lead, step{at: w.ended, kind: "first-write",

@@ -7,8 +7,8 @@ import (
 	"sync"
 )
 
-// link carries what the sites send to each other. While it is locked everything stalls, also what
-// begins or ends a connection, and nothing is lost: that is how TCP sees a cut.
+// link carries what the sites send to each other. While it is locked, all traffic stalls, even the
+// opening and closing of connections, and nothing is lost. That is how TCP sees a cut.
 type link struct{ sync.RWMutex }
 
 // forward leads from one address to another one, until ctx ends.
@@ -40,7 +40,7 @@ func (l *link) carry(near net.Conn, to string) {
 	}
 	ended := make(chan struct{}, 2)
 	pass := func(to, from net.Conn) {
-		io.Copy(gate{to, l}, from) // however it ends, the connection does
+		io.Copy(gate{to, l}, from) // the connection is closed with or without an error
 		ended <- struct{}{}
 	}
 	go pass(far, near)

@@ -30,7 +30,7 @@ const (
 	storePort  = "17379"
 )
 
-// address is one of loopback that no other process uses for a demo.
+// address returns a loopback address made from the process ID, so that demos do not collide.
 func address(host int) string {
 	pid := os.Getpid()
 	return fmt.Sprintf("127.%d.%d.%d", pid>>8&0xff, pid&0xff, host)
@@ -93,8 +93,8 @@ func (d *demo) start(ctx context.Context, s *site) error {
 	return <-started
 }
 
-// environment is that of this program, without what it says to the agent and the etcd of a real
-// pair: only the credentials for an arbiter that was named stay.
+// environment returns this program's environment without the settings of a real pair's agent and
+// etcd. The arbiter's credentials stay if the user named an arbiter.
 func environment(arbiter bool) []string {
 	return slices.DeleteFunc(os.Environ(), func(v string) bool {
 		credential := arbiter && strings.HasPrefix(v, "TWOK_ARBITER_")
@@ -113,7 +113,7 @@ func (s *site) kill() error {
 	return errors.Join(err, syscall.Kill(etcd, syscall.SIGKILL))
 }
 
-// step is what happened, as a person is told.
+// step is one event that the demo prints.
 type step struct {
 	at               time.Time
 	site, kind, text string

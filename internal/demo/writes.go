@@ -23,7 +23,7 @@ type write struct {
 	began, ended time.Time
 }
 
-// writes are those of clients that write at either member all the time, each key once.
+// writes records the results of clients that write at either member all the time, each key once.
 type writes struct {
 	stop    context.CancelFunc
 	clients sync.WaitGroup
@@ -73,7 +73,7 @@ func (w *writes) firstSince(moment time.Time) (write, bool) {
 	return w.acked[i], true
 }
 
-// audit ends the writes, looks for each acknowledged one at both members, and compares these.
+// audit stops the clients, looks for each acknowledged write at both members, and compares hashes.
 func (w *writes) audit(ctx context.Context, sites [2]*site) (string, error) {
 	w.stop()
 	w.clients.Wait()

@@ -17,11 +17,11 @@ import (
 	"twok/internal/failover"
 )
 
-// QuietFor is how long a record has to stay as it is, by the observer's own clock, before the survivor that it
-// names counts as dead: a survivor confirms about once a minute (P10, P18, P20).
+// QuietFor is how long a record has to stay as it is, by the observer's own clock, before the
+// survivor that it names counts as dead: a survivor confirms about once a minute (P10, P18, P20).
 const QuietFor = 3 * time.Minute
 
-// readLimit ends one read of a register that is silent.
+// readLimit is the timeout of one read of the register.
 const readLimit = 10 * time.Second
 
 var (
@@ -79,7 +79,8 @@ func ask(ctx context.Context, d *etcdapi.Dialer, url string) Answer {
 		s.Err = err
 		return s
 	}
-	s.Member, s.Cluster, s.Leader, s.Learner = st.Header.MemberId, st.Header.ClusterId, st.Leader, st.IsLearner
+	s.Member, s.Cluster = st.Header.MemberId, st.Header.ClusterId
+	s.Leader, s.Learner = st.Leader, st.IsLearner
 	s.Term, s.Commit, s.Applied, s.Version = st.RaftTerm, st.RaftIndex, st.RaftAppliedIndex, st.Version
 	list, err := c.MemberList(ctx, clientv3.WithSerializable())
 	if err != nil {
@@ -94,7 +95,7 @@ func ask(ctx context.Context, d *etcdapi.Dialer, url string) Answer {
 	return s
 }
 
-// Local is what the named member's data directory says, where the command can read it. Zero: it cannot.
+// Local is what the named member's data directory says. It is zero if the directory was not read.
 type Local struct {
 	Dir     string
 	Member  uint64
@@ -120,15 +121,18 @@ type Case struct {
 // Plan finds the member that want names, by name or by ID in hexadecimal, and judges it.
 //
 // Errors: ErrMember, ErrPaused.
-func Plan(rec arbiter.Record, v arbiter.Version, sights []Answer, local Local, want string) (Case, error) {
+func Plan(rec arbiter.Record, v arbiter.Version, sights []Answer, local Local, want string,
+) (Case, error) {
 	c := Case{Record: rec, Version: v, Sights: sights}
 	for _, s := range sights {
 		if s.Member != 0 && s.Cluster != rec.ClusterID {
-			return c, fmt.Errorf("%s is of cluster %s, the record of %s: %w", s.URL, arbiter.FormatID(s.Cluster), arbiter.FormatID(rec.ClusterID), ErrMember)
+			return c, fmt.Errorf("%s is of cluster %s, the record of %s: %w",
+				s.URL, arbiter.FormatID(s.Cluster), arbiter.FormatID(rec.ClusterID), ErrMember)
 		}
 	}
 	if local.Member != 0 && local.Cluster != rec.ClusterID {
-		return c, fmt.Errorf("%s is of cluster %s, the record of %s: %w", local.Dir, arbiter.FormatID(local.Cluster), arbiter.FormatID(rec.ClusterID), ErrMember)
+		return c, fmt.Errorf("%s is of cluster %s, the record of %s: %w",
+			local.Dir, arbiter.FormatID(local.Cluster), arbiter.FormatID(rec.ClusterID), ErrMember)
 	}
 	var err error
 	if c.Member, c.Unseen, err = find(rec, sights, local, want); err != nil {
@@ -136,7 +140,8 @@ func Plan(rec arbiter.Record, v arbiter.Version, sights []Answer, local Local, w
 	}
 	for _, s := range sights {
 		if s.Member == c.Member.ID && s.Commit > c.End.Index {
-			c.End, c.EndIs = arbiter.Position{Index: s.Commit, Term: s.Term}, "the commit index that "+s.URL+" knows"
+			c.End = arbiter.Position{Index: s.Commit, Term: s.Term}
+			c.EndIs = "the commit index that " + s.URL + " knows"
 		}
 	}
 	if local.Member == c.Member.ID && local.Last.Index >= c.End.Index {
@@ -156,9 +161,10 @@ func printName(m arbiter.Member) string {
 	return fmt.Sprintf("%s (%s)", m.Name, arbiter.FormatID(m.ID))
 }
 
-// find resolves a name or an ID. What a member says of itself comes before what others say of it: after a return a site's
-// member has a new ID, and an old list may not know it.
-func find(rec arbiter.Record, sights []Answer, local Local, want string) (m arbiter.Member, unseen bool, err error) {
+// find resolves a name or an ID. What a member says of itself wins over what others say of it,
+// because a member has a new ID after a return, and an old list may not have that ID.
+func find(rec arbiter.Record, sights []Answer, local Local, want string,
+) (m arbiter.Member, unseen bool, err error) {
 	own, told := map[uint64]string{}, map[uint64]string{}
 	if local.Member != 0 {
 		own[local.Member] = local.Name
@@ -210,7 +216,8 @@ func find(rec arbiter.Record, sights []Answer, local Local, want string) (m arbi
 		}
 	}
 	if len(digits) != len(arbiter.FormatID(0)) {
-		return m, false, fmt.Errorf("no member that can be seen is called %q or has this ID; one that cannot be seen needs all %d digits: %w", want, len(arbiter.FormatID(0)), ErrMember)
+		return m, false, fmt.Errorf("no member that can be seen is called %q or has this ID; "+
+			"one that cannot be seen needs all %d digits: %w", want, len(arbiter.FormatID(0)), ErrMember)
 	}
 	return arbiter.Member{ID: id}, true, nil
 }
@@ -223,8 +230,8 @@ func formatIDs(ids []uint64) string {
 	return strings.Join(s, ", ")
 }
 
-// Reference is how far the history that is overridden surely went: the survivor's confirmation, or the commit mark of a
-// whole pair (P10, P15). Zero: the record does not say.
+// Reference is how far the history that is overridden surely went: the survivor's confirmation, or
+// the commit mark of a whole pair (P10, P15). Zero: the record does not say.
 func (c Case) Reference() (index uint64, at int64, what string) {
 	r := c.Record
 	if r.Confirmed.Index != 0 {
@@ -236,8 +243,9 @@ func (c Case) Reference() (index uint64, at int64, what string) {
 	return 0, 0, ""
 }
 
-// GivenUp is how many entries of the log are given up at least: those that the record shows to be committed
-// and the named member surely lacks. Not every entry is a write. known is false if either end is not known.
+// GivenUp is how many entries of the log are given up at least: those that the record shows to be
+// committed and the named member surely lacks. Not every entry is a write. known is false if either
+// end is not known.
 func (c Case) GivenUp() (entries uint64, known bool) {
 	ref, _, _ := c.Reference()
 	if ref == 0 || c.End.Index == 0 {
@@ -246,17 +254,19 @@ func (c Case) GivenUp() (entries uint64, known bool) {
 	return ref - min(ref, c.End.Index), true
 }
 
-// Alive says what shows that the other side may live: a member that answers, a leader that the named one follows, or a
-// record that was written a short while ago, or will be by this clock. Nil: nothing does.
+// Alive returns the signs that the other side may be alive, or nil if there are none: another
+// member answers, the named member has a leader, or the record's time is recent or in the future.
 func (c Case) Alive(now time.Time) error {
 	var errs []error
 	for _, s := range c.Sights {
 		switch {
 		case s.Member == 0:
 		case s.Member != c.Member.ID:
-			errs = append(errs, fmt.Errorf("%s answers at %s", printName(arbiter.Member{ID: s.Member, Name: s.Name}), s.URL))
+			other := arbiter.Member{ID: s.Member, Name: s.Name}
+			errs = append(errs, fmt.Errorf("%s answers at %s", printName(other), s.URL))
 		case s.Leader != 0 && !s.Learner: // a learner does not notice that its leader is gone
-			errs = append(errs, fmt.Errorf("%s has a leader, %s", printName(c.Member), arbiter.FormatID(s.Leader)))
+			errs = append(errs, fmt.Errorf("%s has a leader, %s",
+				printName(c.Member), arbiter.FormatID(s.Leader)))
 		}
 	}
 	if w := time.UnixMilli(c.Record.WrittenAt); c.Record.WrittenAt != 0 && now.Sub(w) < QuietFor {
@@ -272,11 +282,13 @@ func (c Case) Alive(now time.Time) error {
 	return fmt.Errorf("%w: %w", ErrAlive, errors.Join(errs...))
 }
 
-// Watch reads the record until it has stayed the same for this long by the own clock (P20). tell is called after each
-// read with the time that is left. An arbiter that does not answer makes it longer, not shorter.
+// Watch reads the record until it has not changed for the time quiet, by the local clock (P20).
+// tell is called after each read with the time that is left. Time during which the arbiter does not
+// answer is not counted.
 //
 // Errors: ErrAlive (it was written), ctx's.
-func (c Case) Watch(ctx context.Context, r arbiter.Register, quiet time.Duration, tell func(left time.Duration)) error {
+func (c Case) Watch(ctx context.Context, r arbiter.Register,
+	quiet time.Duration, tell func(left time.Duration)) error {
 	const every = time.Second
 	left, last := quiet, time.Now()
 	t := time.NewTicker(every)
@@ -305,20 +317,22 @@ func (c Case) Watch(ctx context.Context, r arbiter.Register, quiet time.Duration
 	}
 }
 
-// Order names the member in the record, if that is still what the case was considered with. A reply that is lost is
-// looked for in the record (P1).
+// Order names the member in the record, if the record has not changed since Plan. If the reply is
+// lost, Order reads the record to learn the outcome (P1).
 //
 // Errors: ErrChanged, ErrUnknown, or of the arbiter's classes.
 func (c Case) Order(ctx context.Context, r arbiter.Register, by string) (arbiter.Record, error) {
 	ref, _, _ := c.Reference()
 	over := fmt.Sprintf("forced by %s", by)
 	if c.Record.Survivor.ID != 0 {
-		over += fmt.Sprintf(" over %s of generation %d", printName(c.Record.Survivor), c.Record.Generation)
+		over += fmt.Sprintf(" over %s of generation %d",
+			printName(c.Record.Survivor), c.Record.Generation)
 	}
 	if ref != 0 {
 		over += fmt.Sprintf(", index %d", ref)
 	}
-	next := failover.Force(c.Record, c.Member, by, over, failover.Stamp{Nonce: arbiter.NewNonce(), Now: time.Now().UnixMilli()})
+	stamp := failover.Stamp{Nonce: arbiter.NewNonce(), Now: time.Now().UnixMilli()}
+	next := failover.Force(c.Record, c.Member, by, over, stamp)
 	b, err := arbiter.Encode(next)
 	if err != nil {
 		return next, err
@@ -338,10 +352,11 @@ func (c Case) Order(ctx context.Context, r arbiter.Register, by string) (arbiter
 			switch {
 			case derr != nil:
 				return next, fmt.Errorf("%w: %w", ErrChanged, derr)
-			case got.ClaimNonce == next.ClaimNonce || carries(got, next):
+			case got.ClaimNonce == next.ClaimNonce || carriesOut(got, next):
 				return next, nil
 			case got.Generation > c.Record.Generation:
-				return next, fmt.Errorf("%w: it names %s by now, %s", ErrChanged, printName(got.Survivor), got.Reason)
+				return next, fmt.Errorf("%w: it names %s by now, %s",
+					ErrChanged, printName(got.Survivor), got.Reason)
 			case arbiter.Class(err) == arbiter.ErrConflict:
 				return next, ErrChanged
 			}
@@ -378,7 +393,7 @@ func Look(ctx context.Context, r arbiter.Register, order arbiter.Record) (Progre
 	switch {
 	case rec.ClaimNonce == order.ClaimNonce:
 		p.Void = rec.WholeGeneration == rec.Generation
-	case !carries(rec, order):
+	case !carriesOut(rec, order):
 		p.Another = true
 	default:
 		p.Taken, p.Leads = true, rec.Confirmed.Index != 0 || rec.WholeGeneration == rec.Generation
@@ -386,19 +401,22 @@ func Look(ctx context.Context, r arbiter.Register, order arbiter.Record) (Progre
 	return p, nil
 }
 
-// carries says whether the claims that rec shows carry this order out: the newest entry of the history is the
-// order's own, longer by now; or, of a removed member that claimed under a new ID, the one after it, which nobody ordered.
-func carries(rec, order arbiter.Record) bool {
+// carriesOut says whether the claims in rec carry this order out. Either the newest entry of the
+// history is the order's own and has grown. Or a removed member claimed under a new ID; then the
+// newest entry follows the order's entry and names no operator.
+func carriesOut(rec, order arbiter.Record) bool {
 	n := rec.HistoryCount()
 	if n == 0 || rec.Generation <= order.Generation || rec.Fork.Index == 0 {
 		return false
 	}
 	is := func(h arbiter.HistoryEntry) bool {
-		return h.Forced && h.First <= order.Generation && order.Generation <= h.Last && h.Survivor == order.Survivor.ID
+		covers := h.First <= order.Generation && order.Generation <= h.Last
+		return h.Forced && covers && h.Survivor == order.Survivor.ID
 	}
 	last := rec.History[n-1]
 	if is(last) {
 		return last.Last > order.Generation
 	}
-	return n > 1 && is(rec.History[n-2]) && last.Forced && last.By == "" && last.First == order.Generation+1
+	return n > 1 && is(rec.History[n-2]) && last.Forced &&
+		last.By == "" && last.First == order.Generation+1
 }

@@ -17,7 +17,7 @@ var ErrRefused = errors.New("not drained")
 // maxLag is how many entries the member that stays may have to apply yet.
 const maxLag = 1000
 
-// Clients lists the client URLs of all members that these sights know.
+// Clients lists the client URLs of all members, from the first answer that has a member list.
 func Clients(sights []force.Answer) (urls []string) {
 	for _, s := range sights {
 		if len(s.Members) == 0 {
@@ -31,7 +31,7 @@ func Clients(sights []force.Answer) (urls []string) {
 	return nil
 }
 
-// Judge says why a member cannot be drained now. The agent of the other one looks again, at more.
+// Judge says why a member cannot be drained now. The other member's agent checks this and more.
 //
 // Errors: ErrRefused.
 func Judge(rec arbiter.Record, sights []force.Answer, leaving uint64) error {
@@ -59,8 +59,8 @@ func Judge(rec arbiter.Record, sights []force.Answer, leaving uint64) error {
 	return nil
 }
 
-// Tell has the agents read the record now, by a word in etcd. Without it they read it within a
-// minute.
+// Tell makes the agents read the record now, by writing etcdapi.NudgeKey. Otherwise they read the
+// record within a minute.
 func Tell(ctx context.Context, d *etcdapi.Dialer, urls []string) error {
 	c, err := d.Client(urls...)
 	if err != nil {
@@ -73,7 +73,7 @@ func Tell(ctx context.Context, d *etcdapi.Dialer, urls []string) error {
 // Step is how far a drain has come, as the record shows it.
 type Step uint8
 
-// The steps. Each can be the last one for a while, if an agent or a site ends there.
+// The steps. A drain can stay at any of them for a while, if an agent or a site fails.
 const (
 	Idle    Step = iota // nobody is to be drained
 	Asked               // the agent of the member that stays has not begun, or takes the lead

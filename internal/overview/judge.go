@@ -76,7 +76,7 @@ func members(nodes []force.Answer, agents []health) (ms []Member, unseen []strin
 		m.Version = cmp.Or(m.Version, h.st.Etcd.Version)
 		if !armed {
 			m.Reason, m.Remedy = h.st.Reason, h.st.Remedy
-			if m.Reason == failover.None.String() { // nothing is in its way: it is joining, for example
+			if m.Reason == failover.None.String() { // nothing is wrong; it may be joining, for example
 				m.Reason = m.Role
 			}
 		}
@@ -84,7 +84,7 @@ func members(nodes []force.Answer, agents []health) (ms []Member, unseen []strin
 	for i := range ms {
 		if m := &ms[i]; m.Etcd == "ok" {
 			behind := ahead - m.applied
-			if m.leads { // it was asked a moment before the other one
+			if m.leads { // a leader only seems behind, because it was asked a moment earlier
 				behind = 0
 			}
 			m.Behind = &behind
@@ -103,7 +103,7 @@ func (p Pair) Reached() bool {
 }
 
 // Judge says what happens if the link is cut now, and whether the pair is protected. It believes
-// the agents. Without one it repeats what the record means (Arbiter.Words).
+// the agents. If no agent answers, it repeats what the record means (Arbiter.Words).
 func (p *Pair) Judge() {
 	var armed, not, blind []Member
 	for _, m := range p.Members {
@@ -118,9 +118,8 @@ func (p *Pair) Judge() {
 	}
 	alone := slices.IndexFunc(not, func(m Member) bool { return m.Role == failover.Alone.String() })
 	drained := p.Arbiter.Record != nil && p.Arbiter.Record.Drain
-	slices.SortStableFunc(armed, func(a, b Member) int { // who led survives a cut: its agent claims first
-		return cmp.Compare(b.lead(), a.lead())
-	})
+	// The leader survives a cut, because its agent claims first.
+	slices.SortStableFunc(armed, func(a, b Member) int { return cmp.Compare(b.lead(), a.lead()) })
 	say := func(format string, args ...any) { p.Outlook = fmt.Sprintf(format, args...) }
 	why := strings.Join(append(reasons(not), unknown(blind)...), "; ")
 	switch {
@@ -128,7 +127,8 @@ func (p *Pair) Judge() {
 		say("Nothing of the pair was reached.")
 	case alone >= 0 && drained:
 		p.Protected = true
-		say("%s leads alone, because the other member is drained. If it is lost, nothing can write.", not[alone])
+		say("%s leads alone, because the other member is drained. If it is lost, nothing can write.",
+			not[alone])
 	case alone >= 0:
 		say("%s leads alone. If it is lost, nothing can write until it is back."+
 			" The other member returns when the two reach each other.", not[alone])
@@ -145,7 +145,8 @@ func (p *Pair) Judge() {
 	case len(p.Arbiter.Words) > 0:
 		say("No agent answers. The record says: %s", strings.Join(p.Arbiter.Words, " "))
 	default:
-		say("No agent answers, and no record was read: nobody can say what happens if the link is cut now.")
+		say("No agent answers, and no record was read: " +
+			"nobody can say what happens if the link is cut now.")
 	}
 }
 

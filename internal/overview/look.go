@@ -18,7 +18,7 @@ import (
 	"twok/internal/force"
 )
 
-// Config says where to look. What is empty is found by what answers, or left out.
+// Config says where to look. An empty field is found from the answers, or that part is not asked.
 type Config struct {
 	Endpoints  []string // client URLs of one member or of both
 	Agents     []string // HOST:PORT of the agents' health endpoints
@@ -64,7 +64,7 @@ type Arbiter struct {
 	Record  *arbiter.Record `json:"-"`
 }
 
-// health is an agent that was asked.
+// health is the answer of one agent.
 type health struct {
 	at  string
 	st  agent.Status

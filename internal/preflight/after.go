@@ -8,9 +8,9 @@ import (
 	"twok/walsurgery"
 )
 
-// after names the refused check that has to pass before this one can see anything, so that one
-// cause is one refusal. Empty: the check saw what it judged.
-func after(f *Facts, name string, refused func(name string) bool) string {
+// blockedBy names the refused check that must pass before the named check can see anything, so that
+// one cause gives one refusal. It returns "" if the check's own result stands.
+func blockedBy(f *Facts, name string, refused func(name string) bool) string {
 	noDir := errors.Is(f.Dir.Err, fs.ErrNotExist) || f.Etcd.Dir != ""
 	noEtcd := !f.Process.Running && f.Process.Err == nil
 	neverRan := errors.Is(f.Locks.DB, fs.ErrNotExist)
@@ -41,7 +41,8 @@ func after(f *Facts, name string, refused func(name string) bool) string {
 	case "arbiter-circular":
 		unseen = f.Etcd.Err != nil && !f.Arbiter.IsCircular
 	case "record":
-		unseen = f.Etcd.Err != nil && f.Arbiter.Status == failover.Absent || f.Arbiter.ProbeErr != nil && f.Arbiter.ReadErr != nil
+		unseen = f.Etcd.Err != nil && f.Arbiter.Status == failover.Absent ||
+			f.Arbiter.ProbeErr != nil && f.Arbiter.ReadErr != nil
 	case "token":
 		switch f.Arbiter.Reason {
 		case failover.StoreNotTried, failover.StoreUntrusted, failover.EtcdUnsafe:
@@ -55,7 +56,8 @@ func after(f *Facts, name string, refused func(name string) bool) string {
 	if !unseen {
 		return ""
 	}
-	for _, first := range []string{"data-dir", "etcd-process", "etcd-answers", "etcd-flags", "voters", "arbiter-probe", "arbiter-circular"} {
+	for _, first := range []string{"data-dir", "etcd-process", "etcd-answers",
+		"etcd-flags", "voters", "arbiter-probe", "arbiter-circular"} {
 		switch {
 		case first == name:
 			return ""

@@ -12,10 +12,10 @@ import (
 	"time"
 )
 
-// shortTime is how long before its end a certificate is a warning.
+// shortTime is how long before its expiry a certificate causes a warning.
 const shortTime = 30 * 24 * time.Hour
 
-// certificates judges one kind: the worst of what was seen.
+// certificates judges the certificates of one kind of port. The worst finding decides.
 func certificates(f *Facts, c Certificates, kind string) Result {
 	if !c.TLS {
 		return ok("no TLS on the %s port", kind)
@@ -38,14 +38,17 @@ func certificates(f *Facts, c Certificates, kind string) Result {
 		case x.Err != nil:
 			say(&warned, "let the port answer", "%s: not looked at: %v", x.What, x.Err)
 		case f.Now.Before(x.NotBefore):
-			say(&refused, "check this machine's clock, then the certificate", "%s: not valid before %s, this clock says %s", x.What,
+			say(&refused, "check this machine's clock, then the certificate",
+				"%s: not valid before %s, this clock says %s", x.What,
 				x.NotBefore.UTC().Format(time.RFC3339), f.Now.UTC().Format(time.RFC3339))
 		case left <= 0:
 			say(&refused, "", "%s: expired on %s", x.What, x.NotAfter.UTC().Format(time.RFC3339))
 		case x.Invalid != nil:
-			say(&refused, fmt.Sprintf("check --%s-ca and the names in the certificate", kind), "%s: %v", x.What, x.Invalid)
+			say(&refused, fmt.Sprintf("check --%s-ca and the names in the certificate", kind),
+				"%s: %v", x.What, x.Invalid)
 		case left < shortTime:
-			say(&warned, "", "%s: %s left, until %s", x.What, days(left), x.NotAfter.UTC().Format(time.RFC3339))
+			say(&warned, "", "%s: %s left, until %s",
+				x.What, days(left), x.NotAfter.UTC().Format(time.RFC3339))
 		}
 		if x.Err == nil && (end.IsZero() || x.NotAfter.Before(end)) {
 			end, first = x.NotAfter, x.What
@@ -65,7 +68,8 @@ func certificates(f *Facts, c Certificates, kind string) Result {
 	case end.IsZero():
 		return refuse("let etcd answer", "no certificate was seen")
 	}
-	return ok("valid for %s or more, until %s (%s)", days(end.Sub(f.Now)), end.UTC().Format(time.DateOnly), first)
+	return ok("valid for %s or more, until %s (%s)",
+		days(end.Sub(f.Now)), end.UTC().Format(time.DateOnly), first)
 }
 
 func days(d time.Duration) string {
@@ -107,8 +111,8 @@ func LookOwn(cfg *tls.Config, what string) *Certificate {
 	return c
 }
 
-// LookPort says why a port, http://HOST:PORT or https://HOST:PORT, does not take this client: that it does not
-// answer, what is wrong with its certificate, or what it says of ours. nil: nothing of these.
+// LookPort says why a port, http://HOST:PORT or https://HOST:PORT, cannot be used: the port does
+// not answer, its certificate is wrong, or it rejects the client's. Otherwise it returns nil.
 func LookPort(ctx context.Context, cfg *tls.Config, rawURL string) error {
 	u, err := url.Parse(rawURL)
 	if err != nil {
@@ -143,15 +147,16 @@ func LookPort(ctx context.Context, cfg *tls.Config, rawURL string) error {
 	return err
 }
 
-// OfCertificates says whether an error of LookPort is about a certificate, the port's or the client's.
+// OfCertificates says whether an error of LookPort is about the port's or the client's certificate.
 func OfCertificates(err error) bool {
 	var verify *tls.CertificateVerificationError
 	var op *net.OpError // an alert of the other side
 	return errors.As(err, &verify) || (errors.As(err, &op) && op.Op == "remote error")
 }
 
-// LookServed dials a port, https://HOST:PORT, and looks at its certificate: when it is valid, and, apart from
-// that, whether cfg would take it (not asked while its time is wrong). It tells nothing of whether the port takes cfg's own.
+// LookServed dials https://HOST:PORT and reports when the port's certificate is valid. If the
+// certificate is valid now, it also reports whether cfg would accept it. LookServed does not tell
+// whether the port accepts cfg's own certificate.
 func LookServed(ctx context.Context, cfg *tls.Config, rawURL string, now time.Time) Certificate {
 	c := Certificate{What: rawURL}
 	u, err := url.Parse(rawURL)
@@ -169,7 +174,7 @@ func LookServed(ctx context.Context, cfg *tls.Config, rawURL string, now time.Ti
 	var seen []*x509.Certificate
 	look := cfg.Clone()
 	look.ServerName = u.Hostname()
-	look.InsecureSkipVerify = true // looked at below; nothing is said to this port
+	look.InsecureSkipVerify = true // verified below; no data are sent to this port
 	look.VerifyConnection = func(s tls.ConnectionState) error {
 		seen = s.PeerCertificates
 		return nil
@@ -192,7 +197,8 @@ func LookServed(ctx context.Context, cfg *tls.Config, rawURL string, now time.Ti
 		between.AddCert(s)
 	}
 	if !now.Before(leaf.NotBefore) && !now.After(leaf.NotAfter) {
-		_, c.Invalid = leaf.Verify(x509.VerifyOptions{Roots: cfg.RootCAs, Intermediates: between, DNSName: u.Hostname(), CurrentTime: now})
+		_, c.Invalid = leaf.Verify(x509.VerifyOptions{Roots: cfg.RootCAs,
+			Intermediates: between, DNSName: u.Hostname(), CurrentTime: now})
 	}
 	return c
 }

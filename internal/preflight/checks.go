@@ -3,65 +3,89 @@ package preflight
 // checks, in the order in which a person would look.
 var checks = []Check{
 	{Name: "data-dir", Bars: true, judge: dataDir,
-		Meaning: "the data directory is there, belongs to this user (or this is root), can be written; the agent's memory in it can be read; the member that answers at `--client-url` is the one whose data these are",
-		Remedy:  "give etcd's own --data-dir, and run the agent as the directory's owner or as root"},
+		Meaning: "the data directory is there, belongs to this user (or this is root), can be written; " +
+			"the agent's memory in it can be read; " +
+			"the member that answers at `--client-url` is the one whose data these are",
+		Remedy: "give etcd's own --data-dir, and run the agent as the directory's owner or as root"},
 	{Name: "wal-dir", Bars: true, judge: walDir,
-		Meaning: "the WAL is `member/wal` inside the data directory: no `--wal-dir`, no mount of its own, no symbolic link",
-		Remedy:  "twok cannot replace a WAL on a mount of its own: move it into the data directory (stop etcd, copy the directory to member/wal, start etcd without --wal-dir)"},
+		Meaning: "the WAL is `member/wal` inside the data directory: " +
+			"no `--wal-dir`, no mount of its own, no symbolic link",
+		Remedy: "twok cannot replace a WAL on a mount of its own: move it into the data directory " +
+			"(stop etcd, copy the directory to member/wal, start etcd without --wal-dir)"},
 	{Name: "locks", Bars: true, judge: locks,
-		Meaning: "`member/snap/db` and the WAL can be opened, the file system keeps flock and the WAL's locks, and a running etcd is seen to hold its own",
-		Remedy:  "put the data directory on a local file system that both etcd and the agent see"},
+		Meaning: "`member/snap/db` and the WAL can be opened, " +
+			"the file system keeps flock and the WAL's locks, and a running etcd is seen to hold its own",
+		Remedy: "put the data directory on a local file system that both etcd and the agent see"},
 	{Name: "exchange", Bars: true, judge: exchange,
-		Meaning: "two directories beside `wal`, and beside `member`, can be exchanged in one step (RENAME_EXCHANGE): a return needs it",
-		Remedy:  "put the data directory on ext4, xfs, tmpfs or another file system with RENAME_EXCHANGE, and mount nothing below it"},
+		Meaning: "two directories beside `wal`, and beside `member`, " +
+			"can be exchanged in one step (RENAME_EXCHANGE): a return needs it",
+		Remedy: "put the data directory on ext4, xfs, " +
+			"tmpfs or another file system with RENAME_EXCHANGE, and mount nothing below it"},
 	{Name: "free-space", Bars: true, judge: space,
-		Meaning: "what a claim or a return needs is free on the data volume: the size of the WAL and 128 MB (`disk-full`)",
-		Remedy:  "free space on the data volume: the size of the WAL and 128 MB are needed"},
+		Meaning: "what a claim or a return needs is free on the data volume: " +
+			"the size of the WAL and 128 MB (`disk-full`)",
+		Remedy: "free space on the data volume: the size of the WAL and 128 MB are needed"},
 	{Name: "etcd-process", judge: process,
 		Meaning: "one etcd has the database of this data directory open and its lock, and is not paused",
-		Remedy:  "start etcd; run the agent in etcd's PID namespace or the host's, as etcd's user or with CAP_SYS_PTRACE"},
+		Remedy: "start etcd; " +
+			"run the agent in etcd's PID namespace or the host's, as etcd's user or with CAP_SYS_PTRACE"},
 	{Name: "etcd-signal", Bars: true, judge: signalled,
 		Meaning: "the agent may send etcd a signal: it has to stop it for a claim",
 		Remedy:  "run the agent as etcd's user, or with CAP_KILL"},
 	{Name: "etcd-restart", Bars: true, judge: restarted,
-		Meaning: "somebody starts etcd again whenever it ends: the agent stops it for a moment to take over. A kubelet does; a systemd unit needs `Restart=always`",
-		Remedy:  "see to it that etcd is started again whenever it ends, whatever its exit code"},
+		Meaning: "somebody starts etcd again whenever it ends: the agent stops it for " +
+			"a moment to take over. A kubelet does; a systemd unit needs `Restart=always`",
+		Remedy: "see to it that etcd is started again whenever it ends, whatever its exit code"},
 	{Name: "next-start", Bars: true, judge: nextStart,
-		Meaning: "etcd will start when it is started next: its program takes its flags (tried with `--version`), and neither the program nor the unit or the files that it reads are newer than the etcd that runs. If one is newer, the other member takes over first",
-		Remedy:  "correct etcd's flags where they are kept, for example in its unit, or install the etcd that takes them"},
+		Meaning: "etcd will start when it is started next: its program takes its flags (tried " +
+			"with `--version`), and neither the program nor the unit or the files that it reads " +
+			"are newer than the etcd that runs. If one is newer, the other member takes over first",
+		Remedy: "correct etcd's flags where they are kept, " +
+			"for example in its unit, or install the etcd that takes them"},
 	{Name: "etcd-version", Bars: true, judge: version,
-		Meaning: "etcd is of 3.5 (from 3.5.20 on), 3.6 or 3.7; in supervise mode that of the command behind `--`, if it tells one",
-		Remedy:  "use etcd 3.5, 3.6 or 3.7, in a current patch release"},
+		Meaning: "etcd is of 3.5 (from 3.5.20 on), 3.6 or 3.7; " +
+			"in supervise mode that of the command behind `--`, if it tells one",
+		Remedy: "use etcd 3.5, 3.6 or 3.7, in a current patch release"},
 	{Name: "etcd-flags", judge: flags,
-		Meaning: "etcd runs without `--force-new-cluster`, `--unsafe-no-fsync` and `--pre-vote=false` (`etcd-unsafe`), on the agent's data directory; in supervise mode the command behind `--` can be started, and says the same",
-		Remedy:  "start etcd without --force-new-cluster, --unsafe-no-fsync and --pre-vote=false"},
+		Meaning: "etcd runs without `--force-new-cluster`, " +
+			"`--unsafe-no-fsync` and `--pre-vote=false` (`etcd-unsafe`), on the agent's data directory; " +
+			"in supervise mode the command behind `--` can be started, and says the same",
+		Remedy: "start etcd without --force-new-cluster, --unsafe-no-fsync and --pre-vote=false"},
 	{Name: "etcd-answers", judge: answers,
-		Meaning: "client and peer port of the local etcd answer, it has a leader, no NOSPACE alarm, and shows the key `/twok/pair`",
-		Remedy:  "check etcd's log, --client-url and --peer-url"},
+		Meaning: "client and peer port of the local etcd answer, " +
+			"it has a leader, no NOSPACE alarm, and shows the key `/twok/pair`",
+		Remedy: "check etcd's log, --client-url and --peer-url"},
 	{Name: "voters", judge: voters,
 		Meaning: "a linearizable member list shows two voters, this member one of them, and no learner",
 		Remedy:  "twok is for two voters: add the second member, or remove the third"},
 	{Name: "stored-members", Bars: true, judge: storedMembers,
-		Meaning: "the member list in the database, which is all that a claim can read, is the one that etcd shows",
-		Remedy:  "upgrade etcd to its newest patch release; if the lists still differ, remove this member with etcdctl and add it anew"},
+		Meaning: "the member list in the database, " +
+			"which is all that a claim can read, is the one that etcd shows",
+		Remedy: "upgrade etcd to its newest patch release; " +
+			"if the lists still differ, remove this member with etcdctl and add it anew"},
 	{Name: "other-member", judge: otherMember,
 		Meaning: "the other voter answers on the peer and client URLs that it advertises",
 		Remedy:  "check the link, the other member, and that it advertises URLs that this site reaches"},
 	{Name: "mixed-versions", judge: mixed,
 		Meaning: "both members are of one minor version: the older one cannot return to a newer survivor",
 		Remedy:  "upgrade the older member soon"},
-	{Name: "client-certificate", Bars: true, judge: func(f *Facts) Result { return certificates(f, f.Client, "client") },
-		Meaning: "the agent's certificate for client ports and the ones that both client ports serve are valid now and for 30 days, and fit `--client-ca`",
-		Remedy:  "renew the certificate; a new key pair is read without a restart"},
-	{Name: "peer-certificate", Bars: true, judge: func(f *Facts) Result { return certificates(f, f.Peer, "peer") },
+	{Name: "client-certificate", Bars: true,
+		judge: func(f *Facts) Result { return certificates(f, f.Client, "client") },
+		Meaning: "the agent's certificate for client ports and the ones " +
+			"that both client ports serve are valid now and for 30 days, and fit `--client-ca`",
+		Remedy: "renew the certificate; a new key pair is read without a restart"},
+	{Name: "peer-certificate", Bars: true,
+		judge:   func(f *Facts) Result { return certificates(f, f.Peer, "peer") },
 		Meaning: "the same of the peer ports",
 		Remedy:  "renew the certificate; a new key pair is read without a restart"},
 	{Name: "arbiter-probe", judge: probed,
-		Meaning: "the arbiter's store keeps its promise of compare-and-swap, as far as a probe can tell (`store-untrusted`, `store-not-tried`)",
-		Remedy:  "run twok arbiter probe to see what the store does"},
+		Meaning: "the arbiter's store keeps its promise of compare-and-swap, " +
+			"as far as a probe can tell (`store-untrusted`, `store-not-tried`)",
+		Remedy: "run twok arbiter probe to see what the store does"},
 	{Name: "arbiter-circular", judge: circular,
-		Meaning: "the store does not stand on the pair itself; a store on the host of one member is a warning",
-		Remedy:  "put the record into a store at a third place that does not need this pair"},
+		Meaning: "the store does not stand on the pair itself; " +
+			"a store on the host of one member is a warning",
+		Remedy: "put the record into a store at a third place that does not need this pair"},
 	{Name: "record", judge: record,
 		Meaning: "the record can be read and belongs to this cluster, or the pair has none yet",
 		Remedy:  "run twok arbiter show to see what the register holds"},
@@ -69,11 +93,13 @@ var checks = []Check{
 		Meaning: "what the core says: armed, or why not, in the words of the table of reasons",
 		Remedy:  "see the reason's own remedy"},
 	{Name: "timing", judge: timing,
-		Meaning: "claim-after is at least two election timeouts as etcd really has them, and ten times what the arbiter takes (p99)",
-		Remedy:  "raise --claim-after"},
+		Meaning: "claim-after is at least two election timeouts as etcd really has them, " +
+			"and ten times what the arbiter takes (p99)",
+		Remedy: "raise --claim-after"},
 	{Name: "clock", judge: clock,
-		Meaning: "the record was not written in this clock's future: no rule compares clocks, but certificates do",
-		Remedy:  "set the clocks of both machines, by NTP say"},
+		Meaning: "the record was not written in this clock's future: " +
+			"no rule compares clocks, but certificates do",
+		Remedy: "set the clocks of both machines, by NTP say"},
 	{Name: "health-listen", judge: health,
 		Meaning: "the address of the health endpoint is free, or is this member's agent",
 		Remedy:  "give --health-listen a free HOST:PORT, and alarm on unprotected"},

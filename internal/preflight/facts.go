@@ -11,7 +11,7 @@ import (
 // Facts are what the checks judge. An error says that the fact beside it could not be seen.
 type Facts struct {
 	Now     time.Time
-	Running bool // an agent asks about itself; else it is asked once, before there need be one
+	Running bool // a running agent checks itself; false: a single check, which needs no agent
 
 	Settings Settings
 	Dir      Dir
@@ -31,7 +31,7 @@ type Facts struct {
 type Settings struct {
 	DataDir, ClientURL, PeerURL string
 	ClaimAfter                  time.Duration
-	Election                    time.Duration // as the agent reckons with it
+	Election                    time.Duration // the timeout that the agent assumes
 	HealthListen                string        // empty: none
 }
 
@@ -48,7 +48,7 @@ type Dir struct {
 // Locks are the files that etcd locks, looked at and not locked.
 type Locks struct {
 	Seen    bool
-	DB      error // member/snap/db cannot be opened for reading, or is no regular file; fs.ErrNotExist: etcd never ran
+	DB      error // member/snap/db is unreadable or no regular file; fs.ErrNotExist: etcd never ran
 	Trial   error // flock and the locks of the WAL, tried on a scratch file beside them
 	WAL     error // of the look at the WAL's lock
 	WALHeld bool  // somebody has the WAL's lock
@@ -59,8 +59,8 @@ type Trial struct {
 	FileSystem string // empty: nothing was tried
 	Exchange   error  // RENAME_EXCHANGE beside wal and beside member
 	Overlay    bool   // directories may come from a lower layer, which no trial beside them shows
-	Mount      string // of member and member/wal, the one that is a mount point or on another mount; else empty
-	Link       string // of the two, the one that is a symbolic link; else empty
+	Mount      string // member or member/wal, if it is a mount point or on another mount
+	Link       string // member or member/wal, if it is a symbolic link
 }
 
 // Space is the space on the data volume.
@@ -80,7 +80,8 @@ type Process struct {
 	Restarter  Restarter // of a running etcd in signal mode
 	Next       etcdproc.Next
 
-	// Told is what the command that the agent would start says, and why it cannot be told or started; nil in signal mode.
+	// Told are the flags of the command that the agent would start; nil in signal mode. ToldErr says
+	// why that command cannot be read or started.
 	Told    *etcdproc.Flags
 	ToldErr error
 }
@@ -91,7 +92,7 @@ type Etcd struct {
 	Cluster  uint64
 	Member   uint64
 	Data     uint64 // the member whose WAL the data directory holds; 0: not known
-	Dir      string // the data directory that this etcd really uses, if it is another one; empty: not known
+	Dir      string // the data directory that this etcd really uses, if it is known to differ
 	Leader   uint64
 	Voters   []string // names or IDs
 	Learners []string
@@ -118,7 +119,7 @@ type Certificates struct {
 	Served []Certificate
 }
 
-// Certificate is one, or why it was not seen.
+// Certificate describes a certificate, or says why it was not seen.
 type Certificate struct {
 	What      string // a file, or the URL of a port
 	Local     bool   // the own member's
@@ -133,7 +134,7 @@ type Arbiter struct {
 	Probed     bool // the probe came to an end
 	ProbeErr   error
 	Report     probe.Report
-	Circular   error // of the question; nil: it does not stand on the pair
+	Circular   error // from asking whether the store depends on the pair; nil: it does not
 	IsCircular bool
 	Asked      bool   // the question was asked
 	SharedHost string // whose host the store is on; empty: nobody's

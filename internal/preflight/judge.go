@@ -18,10 +18,12 @@ func dataDir(f *Facts) Result {
 	d := f.Dir
 	switch {
 	case f.Etcd.Dir != "":
-		return refuse("give --data-dir "+f.Etcd.Dir+", or the URLs of the etcd that uses "+f.Settings.DataDir,
+		return refuse(
+			"give --data-dir "+f.Etcd.Dir+", or the URLs of the etcd that uses "+f.Settings.DataDir,
 			"the etcd at %s uses %s, not %s", f.Settings.ClientURL, f.Etcd.Dir, f.Settings.DataDir)
 	case errors.Is(d.Err, fs.ErrNotExist):
-		return refuse("give etcd's own --data-dir; start etcd once, so that it makes it", "%s does not exist", f.Settings.DataDir)
+		return refuse("give etcd's own --data-dir; start etcd once, so that it makes it",
+			"%s does not exist", f.Settings.DataDir)
 	case d.Err != nil:
 		return refuse("", "%v", d.Err)
 	case !d.IsDir:
@@ -29,12 +31,15 @@ func dataDir(f *Facts) Result {
 	case d.Write != nil:
 		return refuse("", "state-unwritable: %v", d.Write)
 	case d.User != 0 && d.User != d.Owner:
-		return refuse("", "%s belongs to user %d, this is user %d: etcd could not open what is written here", f.Settings.DataDir, d.Owner, d.User)
+		return refuse("", "%s belongs to user %d, this is user %d: "+
+			"etcd could not open what is written here", f.Settings.DataDir, d.Owner, d.User)
 	case f.Etcd.Err == nil && f.Etcd.Member != 0 && f.Etcd.Data != 0 && f.Etcd.Member != f.Etcd.Data:
-		return refuse("give --client-url and --peer-url of the etcd that runs on this --data-dir", "the data are of member %s, and %s is member %s",
+		return refuse("give --client-url and --peer-url of the etcd that runs on this --data-dir",
+			"the data are of member %s, and %s is member %s",
 			arbiter.FormatID(f.Etcd.Data), f.Settings.ClientURL, arbiter.FormatID(f.Etcd.Member))
 	case d.Memory != nil:
-		return refuse("check the file's owner; without it rollbacks of the store and clones of the disk are not noticed", "the agent's memory: %v", d.Memory)
+		return refuse("check the file's owner; without it rollbacks of the store "+
+			"and clones of the disk are not noticed", "the agent's memory: %v", d.Memory)
 	}
 	return ok("%s, of user %d, writable", f.Settings.DataDir, d.Owner)
 }
@@ -49,12 +54,14 @@ func walDir(f *Facts) Result {
 		return refuse("", "%s is a symbolic link", t.Link)
 	case t.Mount != "" && filepath.Base(t.Mount) == "wal":
 		return refuse("", "%s is on a mount of its own", t.Mount)
-	case p.FlagsErr == nil && p.Flags.WALDir != "" && filepath.Clean(p.Flags.WALDir) != filepath.Join(p.Flags.DataDir, inside):
+	case p.FlagsErr == nil && p.Flags.WALDir != "" &&
+		filepath.Clean(p.Flags.WALDir) != filepath.Join(p.Flags.DataDir, inside):
 		return refuse("", "etcd was told --wal-dir %s", p.Flags.WALDir)
 	case errors.Is(f.Locks.DB, fs.ErrNotExist) && f.Locks.WAL != nil:
 		return refuse("start etcd once", "etcd has never run here: no database and no WAL")
 	case f.Locks.WAL != nil && p.FlagsErr != nil:
-		return refuse("", "what etcd was told is not known, and there is no WAL in the data directory: %v", f.Locks.WAL)
+		return refuse("",
+			"what etcd was told is not known, and there is no WAL in the data directory: %v", f.Locks.WAL)
 	}
 	return ok("the WAL is %s", filepath.Join(f.Settings.DataDir, inside))
 }
@@ -73,13 +80,16 @@ func locks(f *Facts) Result {
 	case l.Trial != nil:
 		return refuse("", "tried beside the data: %v", l.Trial)
 	case p.Running && !p.Waiting && !l.WALHeld:
-		return refuse("", "etcd (process %d) runs, but its lock on the WAL of this directory is not seen: is another directory mounted there for etcd?", p.PID)
+		return refuse("", "etcd (process %d) runs, but its lock on the WAL of this "+
+			"directory is not seen: is another directory mounted there for etcd?", p.PID)
 	case p.Running && p.Waiting:
-		return refuse("see who has the lock: /proc/locks", "etcd (process %d) waits for the lock of its database", p.PID)
+		return refuse("see who has the lock: /proc/locks",
+			"etcd (process %d) waits for the lock of its database", p.PID)
 	case p.Running:
 		return ok("held by etcd")
 	case l.WALHeld:
-		return refuse("run the agent in etcd's PID namespace or the host's, as etcd's user or with CAP_SYS_PTRACE", "wal-in-use: somebody who is not seen holds the WAL")
+		return refuse("run the agent in etcd's PID namespace or the host's, "+
+			"as etcd's user or with CAP_SYS_PTRACE", "wal-in-use: somebody who is not seen holds the WAL")
 	}
 	return ok("free")
 }
@@ -94,7 +104,9 @@ func exchange(f *Facts) Result {
 	case t.FileSystem == "":
 		return refuse("", "not tried: the member directory was not seen")
 	case t.Overlay:
-		return warn("put the data directory on a volume: a directory of the image's layers cannot be exchanged", "on an overlay file system, where it works for what was written since")
+		return warn("put the data directory on a volume: "+
+			"a directory of the image's layers cannot be exchanged",
+			"on an overlay file system, where it works for what was written since")
 	}
 	return ok("RENAME_EXCHANGE works (%s)", t.FileSystem)
 }
@@ -121,9 +133,11 @@ func process(f *Facts) Result {
 	case p.Err != nil:
 		return refuse("", "%v", p.Err)
 	case !p.Running && p.Mode == etcdproc.ModeSupervise:
-		return refuse("the agent starts it: run the agent; to move a running member under it, check while etcd still runs", "etcd-down: no etcd runs on this data directory")
+		return refuse("the agent starts it: run the agent; to move a running member under it, "+
+			"check while etcd still runs", "etcd-down: no etcd runs on this data directory")
 	case !p.Running:
-		return refuse("", "etcd-down: no process has %s open", filepath.Join(f.Settings.DataDir, "member", "snap", "db"))
+		return refuse("", "etcd-down: no process has %s open",
+			filepath.Join(f.Settings.DataDir, "member", "snap", "db"))
 	case p.Others > 0:
 		return refuse("end all but one", "%d processes have the database open", p.Others+1)
 	case p.Paused:
@@ -145,7 +159,7 @@ func signalled(f *Facts) Result {
 	return ok("process %d takes signals from here", p.PID)
 }
 
-// supported are the release lines that twok knows.
+// supported says whether twok knows the release line of this etcd version.
 func supported(v string) bool {
 	return strings.HasPrefix(v, "3.5.") || strings.HasPrefix(v, "3.6.") || strings.HasPrefix(v, "3.7.")
 }
@@ -160,10 +174,12 @@ func version(f *Facts) Result {
 	case !supported(p.Version):
 		return refuse("", "etcd %s", p.Version)
 	case losesPromotions(p.Version):
-		return refuse("upgrade etcd to 3.5.20 or later, one member after the other", "etcd %s does not write into its database that a learner was promoted: "+
-			"after a return, or if a member joined as a learner, no member could take over", p.Version)
+		return refuse("upgrade etcd to 3.5.20 or later, one member after the other",
+			"etcd %s does not write into its database that a learner was promoted: "+
+				"after a return, or if a member joined as a learner, no member could take over", p.Version)
 	case StaleReads(p.Version):
-		return warn("upgrade to 3.5.28, 3.6.9 or later", "etcd %s can serve stale reads as a leader that was paused and woke up (etcd issue 20418)", p.Version)
+		return warn("upgrade to 3.5.28, 3.6.9 or later", "etcd %s can serve stale reads "+
+			"as a leader that was paused and woke up (etcd issue 20418)", p.Version)
 	}
 	return ok("etcd %s", p.Version)
 }
@@ -178,7 +194,8 @@ func flags(f *Facts) Result {
 	case bad != "":
 		return refuse("", "%s: etcd was told %s%s", failover.EtcdUnsafe, bad, where)
 	case p.Mode == etcdproc.ModeSupervise && absolute(p.Flags.DataDir) != absolute(f.Settings.DataDir):
-		return refuse("give both the same --data-dir", "etcd was told --data-dir %s, the agent %s", p.Flags.DataDir, f.Settings.DataDir)
+		return refuse("give both the same --data-dir", "etcd was told --data-dir %s, the agent %s",
+			p.Flags.DataDir, f.Settings.DataDir)
 	case p.ToldErr != nil:
 		return refuse("give etcd's own command behind --", "%v", p.ToldErr)
 	}
@@ -187,19 +204,24 @@ func flags(f *Facts) Result {
 		case next != "":
 			return refuse("", "%s: the command behind -- has %s%s", failover.EtcdUnsafe, next, file)
 		case p.Told.DataDir != "" && absolute(p.Told.DataDir) != absolute(f.Settings.DataDir):
-			return refuse("give both the same --data-dir", "the command behind -- has --data-dir %s, the agent %s", p.Told.DataDir, f.Settings.DataDir)
+			return refuse("give both the same --data-dir",
+				"the command behind -- has --data-dir %s, the agent %s", p.Told.DataDir, f.Settings.DataDir)
 		}
 	}
 	return ok("none that twok refuses%s", where)
 }
 
-// dangerous are the flags under which the rules do not hold, and where they stand if that is a file.
+// dangerous lists the flags under which the rules do not hold, and their config file, if any.
 func dangerous(e etcdproc.Flags) (names, where string) {
 	var bad []string
 	for _, x := range []struct {
 		is   bool
 		name string
-	}{{e.ForceNewCluster, "--force-new-cluster"}, {e.UnsafeNoFsync, "--unsafe-no-fsync"}, {!e.PreVote, "--pre-vote=false"}} {
+	}{
+		{e.ForceNewCluster, "--force-new-cluster"},
+		{e.UnsafeNoFsync, "--unsafe-no-fsync"},
+		{!e.PreVote, "--pre-vote=false"},
+	} {
 		if x.is {
 			bad = append(bad, x.name)
 		}
@@ -229,9 +251,12 @@ func answers(f *Facts) Result {
 	case e.Alarm:
 		return refuse(failover.EtcdAlarm.Remedy(), "etcd-alarm: NOSPACE")
 	case e.Token != nil:
-		return refuse("with etcd's authentication on, the client certificate's common name must be a user with the root role", "the key of the pair token: %v", e.Token)
+		return refuse("with etcd's authentication on, "+
+			"the client certificate's common name must be a user with the root role",
+			"the key of the pair token: %v", e.Token)
 	}
-	return ok("member %s of cluster %s, leader %s", arbiter.FormatID(e.Member), arbiter.FormatID(e.Cluster), arbiter.FormatID(e.Leader))
+	return ok("member %s of cluster %s, leader %s",
+		arbiter.FormatID(e.Member), arbiter.FormatID(e.Cluster), arbiter.FormatID(e.Leader))
 }
 
 func voters(f *Facts) Result {
@@ -241,15 +266,18 @@ func voters(f *Facts) Result {
 	case e.Err != nil:
 		return refuse("let etcd answer first", "not checked: etcd gives no linearizable member list")
 	case !e.Listed:
-		return refuse("wait until this member was promoted, or add it", "%s is none of the voters (%s)", arbiter.FormatID(e.Member), names)
+		return refuse("wait until this member was promoted, or add it", "%s is none of the voters (%s)",
+			arbiter.FormatID(e.Member), names)
 	case len(e.Voters) > 2:
 		return refuse("", "third-voter: %s", names)
 	case len(e.Voters) < 2 && f.Arbiter.Alone:
-		return refuse("bring the other member back: it returns by itself when it answers", "this member is alone: it has the only copy of the newest writes")
+		return refuse("bring the other member back: it returns by itself when it answers",
+			"this member is alone: it has the only copy of the newest writes")
 	case len(e.Voters) < 2:
 		return refuse("", "only %s", names)
 	case len(e.Learners) > 0:
-		return warn("promote it or remove it", "%s, and a learner: %s", names, strings.Join(e.Learners, ", "))
+		return warn("promote it or remove it", "%s, and a learner: %s",
+			names, strings.Join(e.Learners, ", "))
 	}
 	return ok("%s", names)
 }
@@ -271,7 +299,8 @@ func otherMember(f *Facts) Result {
 	for _, o := range f.Other {
 		switch {
 		case o.Self:
-			return refuse("let each member advertise its own address (--advertise-client-urls)", "the client URL of %s leads to this member", o.Name)
+			return refuse("let each member advertise its own address (--advertise-client-urls)",
+				"the client URL of %s leads to this member", o.Name)
 		case o.Peer != nil:
 			return refuse("", "%s: %v", o.Name, o.Peer)
 		case o.Client != nil:
@@ -316,8 +345,9 @@ func probed(f *Facts) Result {
 	case a.Report.Problem != nil:
 		return refuse(a.Report.Problem.Remedy, "store-untrusted: %s", a.Report.Problem)
 	}
-	return ok("%d races, each with one winner; read p50 %v, p99 %v; swap p50 %v, p99 %v", a.Report.Rounds,
-		brief(a.Report.Read.P50), brief(a.Report.Read.P99), brief(a.Report.Swap.P50), brief(a.Report.Swap.P99))
+	read, swap := a.Report.Read, a.Report.Swap
+	return ok("%d races, each with one winner; read p50 %v, p99 %v; swap p50 %v, p99 %v",
+		a.Report.Rounds, brief(read.P50), brief(read.P99), brief(swap.P50), brief(swap.P99))
 }
 
 func brief(d time.Duration) time.Duration {
@@ -337,7 +367,8 @@ func circular(f *Facts) Result {
 	case !a.Asked:
 		return refuse("let etcd answer", "not checked yet")
 	case a.SharedHost != "":
-		return warn("", "the store is on the host of %s: it is lost with it, and nobody goes on alone then", a.SharedHost)
+		return warn("", "the store is on the host of %s: "+
+			"it is lost with it, and nobody goes on alone then", a.SharedHost)
 	}
 	return ok("the store does not stand on the pair")
 }
@@ -346,23 +377,25 @@ func record(f *Facts) Result {
 	a := f.Arbiter
 	why := a.Status.Reason()
 	switch {
-	case a.Status == failover.Absent && f.Etcd.Err == nil && f.Etcd.Member != 0 && f.Etcd.Token == nil && !f.Etcd.HasToken:
+	case a.Status == failover.Absent && f.Etcd.Err == nil &&
+		f.Etcd.Member != 0 && f.Etcd.Token == nil && !f.Etcd.HasToken:
 		return ok("none yet: the agent of the member that leads creates it")
 	case why != failover.None && a.ReadErr != nil:
 		return refuse(why.Remedy(), "%s: %v", why, a.ReadErr)
 	case why != failover.None:
 		return refuse(why.Remedy(), "%s", why)
 	case f.Etcd.Err == nil && a.Cluster != f.Etcd.Cluster:
-		return refuse(failover.RecordForeign.Remedy(), "%s: it is of cluster %s, this is %s", failover.RecordForeign,
-			arbiter.FormatID(a.Cluster), arbiter.FormatID(f.Etcd.Cluster))
+		return refuse(failover.RecordForeign.Remedy(), "%s: it is of cluster %s, this is %s",
+			failover.RecordForeign, arbiter.FormatID(a.Cluster), arbiter.FormatID(f.Etcd.Cluster))
 	}
 	return ok("%s, generation %d", a.Record, a.Gen)
 }
 
-// agentsCure: these end by themselves once agents run.
+// agentsCure says whether a reason goes away by itself once the agents run.
 func agentsCure(r failover.Reason) bool {
 	switch r {
-	case failover.RecordMissing, failover.TokenMissing, failover.TokenBad, failover.TokenMisnamed, failover.TokenLate, failover.TokenPending:
+	case failover.RecordMissing, failover.TokenMissing, failover.TokenBad,
+		failover.TokenMisnamed, failover.TokenLate, failover.TokenPending:
 		return true
 	}
 	return false
@@ -393,23 +426,26 @@ func timing(f *Facts) Result {
 	case s.ClaimAfter <= 0:
 		return refuse("", "not checked: claim-after is not known")
 	case p.FlagsErr == nil && s.ClaimAfter < 2*p.Flags.Election:
-		return refuse("", "claim-after is %v, etcd's election timeout %v: an ordinary election would look like a lost site", s.ClaimAfter, p.Flags.Election)
+		return refuse("", "claim-after is %v, etcd's election timeout %v: "+
+			"an ordinary election would look like a lost site", s.ClaimAfter, p.Flags.Election)
 	case p.FlagsErr == nil && s.Election < p.Flags.Election:
-		return warn("give --election-timeout, or none in supervise mode", "the agent reckons with an election timeout of %v, etcd has %v", s.Election, p.Flags.Election)
+		return warn("give --election-timeout, or none in supervise mode",
+			"the agent assumes an election timeout of %v, etcd has %v", s.Election, p.Flags.Election)
 	case len(f.Arbiter.Report.Warnings) > 0:
-		return warn("raise --claim-after or use a nearer store", "%s", strings.Join(f.Arbiter.Report.Warnings, "; "))
+		return warn("raise --claim-after or use a nearer store",
+			"%s", strings.Join(f.Arbiter.Report.Warnings, "; "))
 	}
 	text := fmt.Sprintf("claim-after %v", s.ClaimAfter)
 	if p.FlagsErr == nil {
 		text += fmt.Sprintf(", election timeout %v", p.Flags.Election)
 	}
-	if f.Arbiter.Probed && f.Arbiter.ProbeErr == nil {
-		text += fmt.Sprintf(", arbiter p99 %v", brief(max(f.Arbiter.Report.Read.P99, f.Arbiter.Report.Swap.P99)))
+	if a := f.Arbiter; a.Probed && a.ProbeErr == nil {
+		text += fmt.Sprintf(", arbiter p99 %v", brief(max(a.Report.Read.P99, a.Report.Swap.P99)))
 	}
 	return ok("%s", text)
 }
 
-// clockSlack is what the clocks of two machines may differ by without a word.
+// clockSlack is how much the clocks of two machines may differ without a warning.
 const clockSlack = 5 * time.Second
 
 func clock(f *Facts) Result {
@@ -418,7 +454,8 @@ func clock(f *Facts) Result {
 	case f.Arbiter.Written.IsZero():
 		return ok("%s; nothing to compare with", f.Now.UTC().Format(time.RFC3339))
 	case ahead > clockSlack:
-		return warn("", "this clock says %s, the record was written at %s by its writer's", f.Now.UTC().Format(time.RFC3339), f.Arbiter.Written.UTC().Format(time.RFC3339))
+		return warn("", "this clock says %s, the record was written at %s by its writer's",
+			f.Now.UTC().Format(time.RFC3339), f.Arbiter.Written.UTC().Format(time.RFC3339))
 	}
 	return ok("%s, not before the record was written", f.Now.UTC().Format(time.RFC3339))
 }

@@ -27,11 +27,11 @@ import (
 // scratchPrefix begins the names of the scratch directories.
 const scratchPrefix = "twok-check-"
 
-// scratchOld is when a scratch directory was left by a look that was killed.
+// scratchOld is the age at which a scratch directory counts as left by a killed process.
 const scratchOld = time.Minute
 
-// LookDir looks at a data directory and at a file of the agent in it, which need not be there. It writes
-// a scratch directory and removes it.
+// LookDir looks at a data directory and at a file of the agent in it, which need not be there. It
+// writes a scratch directory and removes it.
 func LookDir(dataDir, memory string) Dir {
 	d := Dir{User: os.Geteuid()}
 	st, err := os.Stat(dataDir)
@@ -57,12 +57,12 @@ func LookDir(dataDir, memory string) Dir {
 	return d
 }
 
-// scratch runs f in a fresh directory in parent, owned by parent's owner, and removes it.
+// scratch runs f in a fresh directory in parent, and removes that directory.
 func scratch(parent string, f func(dir string) error) (err error) {
 	if old, err := filepath.Glob(filepath.Join(parent, scratchPrefix+"*")); err == nil {
 		for _, o := range old {
 			if st, err := os.Lstat(o); err == nil && st.IsDir() && time.Since(st.ModTime()) > scratchOld {
-				_ = removeScratch(o) // else the next one does
+				_ = removeScratch(o) // if this fails, the next call tries again
 			}
 		}
 	}
@@ -73,7 +73,7 @@ func scratch(parent string, f func(dir string) error) (err error) {
 	return errors.Join(f(dir), removeScratch(dir))
 }
 
-// removeScratch removes names that scratch directories have, and nothing that is not ours.
+// removeScratch removes a scratch directory. It deletes only the names that this package creates.
 func removeScratch(dir string) error {
 	for _, name := range []string{"a/first", "b/second", "a/second", "b/first", "a", "b", "lock", ""} {
 		if err := os.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -116,7 +116,8 @@ func LookTrial(dataDir string) Trial {
 func tryExchange(dir string) error {
 	a, b := filepath.Join(dir, "a"), filepath.Join(dir, "b")
 	err := errors.Join(os.Mkdir(a, 0o700), os.Mkdir(b, 0o700),
-		os.WriteFile(filepath.Join(a, "first"), nil, 0o600), os.WriteFile(filepath.Join(b, "second"), nil, 0o600))
+		os.WriteFile(filepath.Join(a, "first"), nil, 0o600),
+		os.WriteFile(filepath.Join(b, "second"), nil, 0o600))
 	if err != nil {
 		return err
 	}
@@ -138,7 +139,7 @@ func isMount(path string) (bool, error) {
 	if err := unix.Statx(unix.AT_FDCWD, path, flags, unix.STATX_INO, &st); err != nil {
 		return false, &os.PathError{Op: "statx", Path: path, Err: err}
 	}
-	if st.Attributes_mask&unix.STATX_ATTR_MOUNT_ROOT != 0 && st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 {
+	if st.Attributes_mask&st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 {
 		return true, nil
 	}
 	if err := unix.Statx(unix.AT_FDCWD, filepath.Dir(path), flags, unix.STATX_INO, &up); err != nil {
@@ -148,8 +149,9 @@ func isMount(path string) (bool, error) {
 }
 
 var fileSystems = map[int64]string{
-	unix.EXT4_SUPER_MAGIC: "ext2, ext3 or ext4", unix.XFS_SUPER_MAGIC: "xfs", unix.TMPFS_MAGIC: "tmpfs", unix.BTRFS_SUPER_MAGIC: "btrfs",
-	unix.OVERLAYFS_SUPER_MAGIC: "overlay", unix.NFS_SUPER_MAGIC: "nfs", unix.FUSE_SUPER_MAGIC: "fuse", unix.F2FS_SUPER_MAGIC: "f2fs",
+	unix.EXT4_SUPER_MAGIC: "ext2, ext3 or ext4", unix.XFS_SUPER_MAGIC: "xfs",
+	unix.TMPFS_MAGIC: "tmpfs", unix.BTRFS_SUPER_MAGIC: "btrfs", unix.OVERLAYFS_SUPER_MAGIC: "overlay",
+	unix.NFS_SUPER_MAGIC: "nfs", unix.FUSE_SUPER_MAGIC: "fuse", unix.F2FS_SUPER_MAGIC: "f2fs",
 }
 
 func fileSystem(magic int64) string {
@@ -178,7 +180,7 @@ func LookLocks(dataDir string) Locks {
 	return l
 }
 
-// tryLocks: a second descriptor is kept out by each kind of lock.
+// tryLocks checks that each kind of lock keeps a second descriptor out.
 func tryLocks(dir string) (err error) {
 	name := filepath.Join(dir, "lock")
 	open := func() (*os.File, error) { return os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600) }
@@ -215,7 +217,7 @@ func tryLocks(dir string) (err error) {
 	return nil
 }
 
-// LookSpace is what the agent demands before it operates.
+// LookSpace compares the free space with what the agent needs before it changes the WAL.
 func LookSpace(dataDir string) Space {
 	var s Space
 	dir := filepath.Join(dataDir, "member", "wal")
@@ -249,10 +251,10 @@ func LookProcess(ctx context.Context, e etcdproc.Etcd) Process {
 	return p
 }
 
-// healthDeadline is what an agent may take to answer; somebody else's port may never.
+// healthDeadline limits the wait for an agent, because another program's port may never answer.
 const healthDeadline = 2 * time.Second
 
-// LookHealth looks whether an address can be listened on, or whether the agent of that member answers there.
+// LookHealth checks whether an address is free, or whether this member's agent answers there.
 func LookHealth(ctx context.Context, addr, memberID string) Health {
 	if addr == "" {
 		return Health{}
@@ -274,7 +276,8 @@ func LookHealth(ctx context.Context, addr, memberID string) Health {
 	}
 	ctx, cancel := context.WithTimeout(ctx, healthDeadline)
 	defer cancel()
-	req, rerr := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+net.JoinHostPort(host, port)+"/health", nil)
+	url := "http://" + net.JoinHostPort(host, port) + "/health"
+	req, rerr := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if rerr != nil {
 		return h
 	}
@@ -288,6 +291,7 @@ func LookHealth(ctx context.Context, addr, memberID string) Health {
 		Role     string `json:"role"`
 	}
 	b, rerr := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
-	h.Own = rerr == nil && json.Unmarshal(b, &who) == nil && who.Role != "" && strings.EqualFold(who.MemberID, memberID)
+	h.Own = rerr == nil && json.Unmarshal(b, &who) == nil &&
+		who.Role != "" && strings.EqualFold(who.MemberID, memberID)
 	return h
 }

@@ -9,8 +9,8 @@ import (
 // State is the outcome of a check.
 type State uint8
 
-// The states. Refused: this member cannot be armed, or could not come back. NotChecked: the check can
-// look at nothing before another one passes, which refuses (Result.After).
+// The states. Refused means that this member cannot be armed, or could not come back. NotChecked
+// means that the check can see nothing until a refused check (Result.After) passes.
 const (
 	Refused State = iota // the zero value promises nothing
 	Warning
@@ -18,7 +18,9 @@ const (
 	NotChecked
 )
 
-var stateNames = [...]string{Refused: "refused", Warning: "warning", OK: "ok", NotChecked: "not-checked"}
+var stateNames = [...]string{
+	Refused: "refused", Warning: "warning", OK: "ok", NotChecked: "not-checked",
+}
 
 func (s State) String() string {
 	if int(s) >= len(stateNames) {
@@ -46,15 +48,15 @@ type Result struct {
 	State  State  `json:"state"`
 	Detail string `json:"detail"`          // what was seen, one line
 	Remedy string `json:"remedy"`          // what to do; empty if it is ok
-	After  string `json:"after,omitempty"` // of a check that is NotChecked: the one that has to pass first
+	After  string `json:"after,omitempty"` // with NotChecked: the check that has to pass first
 }
 
-// Check is one check.
+// Check is one condition that a member must meet before it is armed.
 type Check struct {
 	Name    string
 	Meaning string // what it looks at, for the documents
 	Remedy  string // what to do in general; a result's own is about what was seen
-	// Bars: a refusal keeps the member from claiming or from returning, and the core does not see that.
+	// Bars says that a refusal prevents a claim or a return, for a cause that the core does not see.
 	Bars bool
 
 	judge func(*Facts) Result
@@ -80,15 +82,15 @@ func Run(f *Facts) []Result {
 		if r.State == OK {
 			continue
 		}
-		if first := after(f, r.Name, refused); first != "" {
+		if first := blockedBy(f, r.Name, refused); first != "" {
 			rs[i].State, rs[i].After = NotChecked, first
 		}
 	}
 	return rs
 }
 
-// Blocking are the refusals of checks that bar, and such checks that could see nothing. What waits
-// for etcd's answers does not bar: without them the core does not arm the member either.
+// Blocking returns the results of checks with Bars that refused or could see nothing. A check that
+// waits for etcd's answers is left out, because the core arms no member without them anyway.
 func Blocking(rs []Result) []Result {
 	var out []Result
 	for i, r := range rs {
@@ -114,7 +116,7 @@ func ok(format string, args ...any) Result {
 	return Result{State: OK, Detail: fmt.Sprintf(format, args...)}
 }
 
-// refuse and warn: an empty remedy is the check's own.
+// refuse and warn make a result. Run replaces an empty remedy by the check's general remedy.
 func refuse(remedy, format string, args ...any) Result {
 	return Result{State: Refused, Detail: fmt.Sprintf(format, args...), Remedy: remedy}
 }

@@ -8,12 +8,12 @@ import (
 	"twok/internal/etcdproc"
 )
 
-// Restarter is who starts etcd again after the agent stopped it for a claim, as far as its process
-// tells. The zero value: nobody can tell.
+// Restarter says who starts etcd again after the agent stopped it for a claim, as far as etcd's
+// process shows that. The zero value means unknown.
 type Restarter struct {
 	etcdproc.Manager
-	Service etcdproc.Service // of the unit; without a Restart=: systemd did not say
-	Err     error            // why it did not
+	Service etcdproc.Service // of the unit; Restart is empty if systemd did not say
+	Err     error            // why manager or service are not known
 }
 
 // lookRestarter looks who manages a process, and asks systemd for its unit.
@@ -39,7 +39,8 @@ func restarted(f *Facts) Result {
 		return ok("%s with Restart=always", r.Unit)
 	case r.Unit != "" && r.Service.Restart != "":
 		return refuse(fmt.Sprintf("set Restart=always for %s (systemctl edit %s)", r.Unit, r.Unit),
-			"%s has Restart=%s: systemd would not start etcd again after the agent stopped it to take over, and nobody could write", r.Unit, r.Service.Restart)
+			"%s has Restart=%s: systemd would not start etcd again "+
+				"after the agent stopped it to take over, and nobody could write", r.Unit, r.Service.Restart)
 	case r.Err != nil:
 		return warn("", "not known: %v", r.Err)
 	}
@@ -54,7 +55,8 @@ func nextStart(f *Facts) Result {
 	case n.Err != nil:
 		return refuse("", "%v", n.Err)
 	case len(n.Changed) > 0:
-		return warn("restart etcd now, while both members are there: a failover would be the first time that this is started",
+		return warn("restart etcd now, while both members are there: "+
+			"a failover would be the first time that this is started",
 			"newer than the etcd that runs: %s", strings.Join(n.Changed, "; "))
 	case n.Version == "":
 		return ok("a wrapper, which is not tried")

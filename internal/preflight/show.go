@@ -45,7 +45,8 @@ func Show(w io.Writer, rs []Result) error {
 		wrap(&b, "  ", strings.Join(names, ", "))
 		b.WriteByte('\n')
 	}
-	fmt.Fprintf(&b, "%d of %d checks are fine; --json shows what each of them saw.\n", len(Names(rs, OK)), len(rs))
+	fmt.Fprintf(&b, "%d of %d checks are fine; --json shows what each of them saw.\n",
+		len(Names(rs, OK)), len(rs))
 	if len(Names(rs, Refused)) == 0 {
 		b.WriteString("Nothing keeps this member from being armed.\n")
 	}
@@ -53,7 +54,8 @@ func Show(w io.Writer, rs []Result) error {
 	return err
 }
 
-// wrap writes text in lines of at most width columns; the first begins with lead, the others below its end.
+// wrap writes text in lines of at most width columns; the first begins with lead, the others below
+// its end.
 func wrap(b *strings.Builder, lead, text string) {
 	line := lead
 	for i, word := range strings.Fields(text) {

@@ -6,7 +6,7 @@ import (
 )
 
 // before says whether an etcd version ("3.5.19") is of this release line and older than the patch
-// release. A version that is not understood is not.
+// release. It is false for a version that cannot be parsed.
 func before(version, line string, patch int) bool {
 	rest, ok := strings.CutPrefix(version, line+".")
 	if !ok {

@@ -9,8 +9,9 @@ import (
 	"twok/walsurgery"
 )
 
-// LookDirOf finds the data directory of a member whose etcd runs on this machine, by the database that
-// the process has open. Empty: no such process can be seen from here, or the directory is this one.
+// LookDirOf finds the data directory of a member whose etcd runs on this machine, by the database
+// that the process has open. Empty: no such process can be seen from here, or the directory is this
+// one.
 func LookDirOf(memberID uint64, this string) string {
 	const db = "/member/snap/db"
 	files, err := filepath.Glob("/proc/[0-9]*/fd/*")
@@ -25,7 +26,8 @@ func LookDirOf(memberID uint64, this string) string {
 			continue
 		}
 		seen = append(seen, dir)
-		if md, err := walsurgery.ReadMetadata(filepath.Join(dir, "member", "wal")); err == nil && md.MemberID == memberID {
+		md, err := walsurgery.ReadMetadata(filepath.Join(dir, "member", "wal"))
+		if err == nil && md.MemberID == memberID {
 			if dir == absolute(this) {
 				return ""
 			}

@@ -12,8 +12,8 @@ import (
 	"twok/internal/agent"
 )
 
-// Circular says whether the store of a scratch register stands on the guarded pair: an etcd that is the pair, or
-// an apiserver that keeps its objects in it.
+// Circular returns agent.ErrCircular if the store of a scratch register depends on the guarded
+// pair: the store is that etcd itself, or an apiserver that keeps its objects there.
 func Circular(ctx context.Context, scratch arbiter.Register, g agent.Guarded) error {
 	switch r := scratch.(type) {
 	case *etcd.Register:
@@ -22,25 +22,29 @@ func Circular(ctx context.Context, scratch arbiter.Register, g agent.Guarded) er
 			return err
 		}
 		if id == g.Cluster {
-			return fmt.Errorf("%w: %s is the cluster %s, which this agent guards", agent.ErrCircular, r, arbiter.FormatID(id))
+			return fmt.Errorf("%w: %s is the cluster %s, which this agent guards",
+				agent.ErrCircular, r, arbiter.FormatID(id))
 		}
 	case *configmap.Register:
 		place, err := r.Mark(ctx)
 		if err != nil {
 			return err
 		}
-		found, err := g.Wrote(ctx, place.Revision, func(key []byte) bool { return place.Is(key, place.Revision) })
+		isMark := func(key []byte) bool { return place.Is(key, place.Revision) }
+		found, err := g.Wrote(ctx, place.Revision, isMark)
 		if err != nil {
 			return err
 		}
 		if found {
-			return fmt.Errorf("%w: the apiserver of %s keeps it in the etcd that this agent guards", agent.ErrCircular, r)
+			return fmt.Errorf("%w: the apiserver of %s keeps it in the etcd that this agent guards",
+				agent.ErrCircular, r)
 		}
 	}
 	return nil
 }
 
-// Host is the host in an arbiter's URL, for the warning about a store beside a member; empty: none, or several.
+// Host returns the host in an arbiter's URL, for the warning about a store beside a member. It
+// returns "" if the URL has no host or several.
 func Host(raw string) string {
 	scheme, _, _ := strings.Cut(raw, "://")
 	u, err := url.Parse(raw)

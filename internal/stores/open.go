@@ -19,9 +19,11 @@ import (
 	"twok/internal/certfile"
 )
 
-// What --arbiter may be, for help and hints.
-const URLs = `http[s]://HOST[:PORT]/NAME (a store with ETag, If-Match and If-None-Match, such as twok arbiter serve), ` +
-	`s3://BUCKET/KEY[?region=…&endpoint=…&path-style=true], etcd://HOST:PORT[,HOST:PORT…]/KEY[?tls=true], configmap://NAMESPACE/NAME`
+// URLs lists the forms of --arbiter, for help and hints.
+const URLs = `http[s]://HOST[:PORT]/NAME ` +
+	`(a store with ETag, If-Match and If-None-Match, such as twok arbiter serve), ` +
+	`s3://BUCKET/KEY[?region=…&endpoint=…&path-style=true], ` +
+	`etcd://HOST:PORT[,HOST:PORT…]/KEY[?tls=true], configmap://NAMESPACE/NAME`
 
 // The environment that holds what must not stand in a URL or a command line.
 const (
@@ -42,8 +44,8 @@ for http also ` + envTokenFile + `; certificates from
 AWS chain (AWS_ACCESS_KEY_ID, AWS_PROFILE, web identity, instance role, AWS_CA_BUNDLE);
 for configmap KUBECONFIG, ~/.kube/config or the pod's service account.`
 
-// Open opens the register that a URL names, with the credentials that the environment names. Nothing
-// is sent. tell, which may be nil, is told of certificates that cannot be read again later.
+// Open opens the register that a URL names, with the credentials that the environment names.
+// Nothing is sent. tell, which may be nil, is told of certificates that cannot be read again later.
 func Open(raw string, tell func(error)) (arbiter.Register, error) {
 	return open(raw, secrets{os.Getenv, tell})
 }
@@ -59,7 +61,8 @@ func open(raw string, env secrets) (arbiter.Register, error) {
 		if scheme == "s3" {
 			what = "the AWS chain has them: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
 		}
-		return nil, fmt.Errorf("%s://…@%s: credentials do not belong into a URL, which logs and ps show; %s", scheme, authority[i+1:], what)
+		return nil, fmt.Errorf("%s://…@%s: credentials do not belong into a URL, "+
+			"which logs and ps show; %s", scheme, authority[i+1:], what)
 	}
 	switch scheme {
 	case "http", "https":
@@ -80,10 +83,12 @@ func openHTTP(raw, scheme string, env secrets) (arbiter.Register, error) {
 	if cfg.TLS, cfg.Roots, err = env.tls(scheme == "https"); err != nil {
 		return nil, err
 	}
-	user, token := env.is(envUser, envPassword, envPasswordFile), env.is(envToken, envTokenFile)
+	user := env.anySet(envUser, envPassword, envPasswordFile)
+	token := env.anySet(envToken, envTokenFile)
 	switch {
 	case user && token:
-		return nil, fmt.Errorf("both a user (%s) and a token (%s) are set; unset one", envUser, envTokenFile)
+		return nil, fmt.Errorf("both a user (%s) and a token (%s) are set; unset one",
+			envUser, envTokenFile)
 	case user:
 		if _, _, err := env.login(); err != nil {
 			return nil, err
@@ -109,8 +114,9 @@ func openS3(raw string, env secrets) (arbiter.Register, error) {
 	if err != nil {
 		return nil, parseError(err)
 	}
-	if names := env.set(); len(names) > 0 {
-		return nil, fmt.Errorf("s3://%s: %s is set, and s3 takes its credentials from the AWS chain alone; unset it", u.Host, names[0])
+	if names := env.namesSet(); len(names) > 0 {
+		return nil, fmt.Errorf("s3://%s: %s is set, "+
+			"and s3 takes its credentials from the AWS chain alone; unset it", u.Host, names[0])
 	}
 	q, err := parameters(u.RawQuery, "region", "endpoint", "path-style")
 	if err != nil {
@@ -124,22 +130,25 @@ func openS3(raw string, env secrets) (arbiter.Register, error) {
 		return nil, fmt.Errorf("s3://%s: it has a fragment (#%s); write # as %%23", u.Host, u.Fragment)
 	}
 	return s3.New(s3.Config{
-		Bucket: u.Host, Key: strings.TrimPrefix(u.Path, "/"), Region: q["region"], Endpoint: q["endpoint"], PathStyle: pathStyle,
+		Bucket: u.Host, Key: strings.TrimPrefix(u.Path, "/"),
+		Region: q["region"], Endpoint: q["endpoint"], PathStyle: pathStyle,
 	})
 }
 
 func openConfigMap(rest string, env secrets) (arbiter.Register, error) {
-	if names := env.set(); len(names) > 0 {
-		return nil, fmt.Errorf("configmap://%s: %s is set, and a ConfigMap's credentials come from the kubeconfig or the pod's service account alone; unset it", rest, names[0])
+	if names := env.namesSet(); len(names) > 0 {
+		return nil, fmt.Errorf("configmap://%s: %s is set, and a ConfigMap's credentials come "+
+			"from the kubeconfig or the pod's service account alone; unset it", rest, names[0])
 	}
 	namespace, name, ok := strings.Cut(rest, "/")
 	if !ok || strings.ContainsAny(rest, "?#") {
-		return nil, fmt.Errorf("configmap://%s: it is configmap://NAMESPACE/NAME, without parameters", rest)
+		return nil, fmt.Errorf("configmap://%s: it is configmap://NAMESPACE/NAME, without parameters",
+			rest)
 	}
 	return configmap.New(configmap.Config{Namespace: namespace, Name: name})
 }
 
-// openEtcd parses by hand: several hosts are no authority of net/url.
+// openEtcd parses the URL by hand, because net/url does not accept several hosts.
 func openEtcd(raw, rest string, env secrets) (arbiter.Register, error) {
 	at, query, _ := strings.Cut(rest, "?")
 	authority, path, _ := strings.Cut(at, "/")
@@ -157,10 +166,11 @@ func openEtcd(raw, rest string, env secrets) (arbiter.Register, error) {
 	if err != nil {
 		return fail(err)
 	}
-	if env.is(envToken, envTokenFile) {
-		return fail(fmt.Errorf("%s or %s is for http; etcd takes %s and %s, or a client certificate", envToken, envTokenFile, envUser, envPasswordFile))
+	if env.anySet(envToken, envTokenFile) {
+		return fail(fmt.Errorf("%s or %s is for http; etcd takes %s and %s, or a client certificate",
+			envToken, envTokenFile, envUser, envPasswordFile))
 	}
-	secure, err := boolean(q, "tls", env.is(envCA, envCert))
+	secure, err := boolean(q, "tls", env.anySet(envCA, envCert))
 	if err != nil {
 		return fail(err)
 	}
@@ -171,7 +181,7 @@ func openEtcd(raw, rest string, env secrets) (arbiter.Register, error) {
 	if secure && cfg.TLS == nil {
 		cfg.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
-	if env.is(envUser, envPassword, envPasswordFile) {
+	if env.anySet(envUser, envPassword, envPasswordFile) {
 		if _, _, err := env.login(); err != nil {
 			return fail(err)
 		}
@@ -183,7 +193,7 @@ func openEtcd(raw, rest string, env secrets) (arbiter.Register, error) {
 	return etcd.New(cfg)
 }
 
-// parseError is without the URL, which may hold a secret.
+// parseError removes the URL from an error, because the URL may hold a secret.
 func parseError(err error) error {
 	var ue *url.Error
 	if errors.As(err, &ue) {
@@ -192,7 +202,7 @@ func parseError(err error) error {
 	return err
 }
 
-// parameters of a query, each at most once and known.
+// parameters parses a query. Each parameter must be known and may appear only once.
 func parameters(query string, known ...string) (map[string]string, error) {
 	values, err := url.ParseQuery(query)
 	if err != nil {
@@ -229,28 +239,31 @@ type secrets struct {
 	tell   func(error) // certfile's; may be nil
 }
 
-// is says whether one of these is set.
-func (s secrets) is(names ...string) bool {
+// anySet says whether any of these variables is set.
+func (s secrets) anySet(names ...string) bool {
 	return slices.ContainsFunc(names, func(n string) bool { return s.getenv(n) != "" })
 }
 
-// set are the names that are set.
-func (s secrets) set() (names []string) {
-	for _, n := range []string{envUser, envPassword, envPasswordFile, envToken, envTokenFile, envCA, envCert, envKey} {
-		if s.is(n) {
+// namesSet returns the names of the credential variables that are set.
+func (s secrets) namesSet() (names []string) {
+	for _, n := range []string{envUser, envPassword, envPasswordFile,
+		envToken, envTokenFile, envCA, envCert, envKey} {
+		if s.anySet(n) {
 			names = append(names, n)
 		}
 	}
 	return names
 }
 
-// secret is the content of the file that one variable names. The other one, which would hold the secret itself, is
-// refused: whoever may look at a process, and every child of it, sees its environment.
+// secret reads the file that the variable file names. The variable value, which would hold the
+// secret itself, is refused, because a process's children and anyone who may inspect the process
+// can see its environment.
 func (s secrets) secret(value, file string) (string, error) {
 	f := s.getenv(file)
 	switch {
 	case s.getenv(value) != "":
-		return "", fmt.Errorf("%s is set: a secret does not belong into the environment, which children and ps show; put it into a file and set %s", value, file)
+		return "", fmt.Errorf("%s is set: a secret does not belong into the environment, "+
+			"which children and ps show; put it into a file and set %s", value, file)
 	case f == "":
 		return "", fmt.Errorf("set %s to a file", file)
 	}
@@ -283,7 +296,8 @@ func (s secrets) tls(secure bool) (cfg *tls.Config, roots func() *x509.CertPool,
 	case ca == "" && cert == "" && key == "":
 		return nil, nil, nil
 	case !secure:
-		return nil, nil, fmt.Errorf("%s or %s is set, and the URL is without TLS; use https:// (etcd: tls=true), or unset it", envCA, envCert)
+		return nil, nil, fmt.Errorf("%s or %s is set, and the URL is without TLS; "+
+			"use https:// (etcd: tls=true), or unset it", envCA, envCert)
 	case (cert == "") != (key == ""):
 		return nil, nil, fmt.Errorf("%s and %s belong together", envCert, envKey)
 	}

@@ -16,7 +16,8 @@ import (
 )
 
 func main() {
-	name := flag.String("name", "localhost/twok:dev", "the image's `NAME:TAG`, as the manifests call it")
+	name := flag.String("name", "localhost/twok:dev",
+		"the image's `NAME:TAG`, as the manifests call it")
 	out := flag.String("out", "bin/twok-image.tar", "the archive to write")
 	arches := flag.String("arch", "amd64,arm64", "processor architectures")
 	flag.Parse()
@@ -30,11 +31,13 @@ func main() {
 
 func run(ctx context.Context, name, out string, arches []string) error {
 	img := image.Image{
-		Name: name, Command: []string{"/bin/twok"}, User: "65532:65532", Files: map[string]map[string]string{},
+		Name: name, Command: []string{"/bin/twok"},
+		User: "65532:65532", Files: map[string]map[string]string{},
 	}
 	for _, arch := range arches {
 		program := filepath.Join(filepath.Dir(out), "image", arch, "twok")
-		cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", program, "./cmd/twok")
+		cmd := exec.CommandContext(ctx, "go", "build", "-trimpath",
+			"-ldflags=-s -w", "-o", program, "./cmd/twok")
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux", "GOARCH="+arch)
 		cmd.Stderr = os.Stderr
 		if err := cmd.Run(); err != nil {
@@ -52,7 +55,8 @@ func run(ctx context.Context, name, out string, arches []string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("%s: %s for %s, %.1f MB\n", out, name, strings.Join(arches, " and "), float64(st.Size())/1e6)
+	fmt.Printf("%s: %s for %s, %.1f MB\n",
+		out, name, strings.Join(arches, " and "), float64(st.Size())/1e6)
 	return nil
 }
 
@@ -63,10 +67,11 @@ func describe(img *image.Image, program string) error {
 		return err
 	}
 	img.Labels = map[string]string{
-		"org.opencontainers.image.title":       "twok",
-		"org.opencontainers.image.description": "keeps a two-member etcd cluster writable when one member goes away",
-		"org.opencontainers.image.licenses":    "Apache-2.0",
-		"org.opencontainers.image.version":     info.Main.Version,
+		"org.opencontainers.image.title": "twok",
+		"org.opencontainers.image.description": "keeps a two-member etcd cluster writable " +
+			"when one member goes away",
+		"org.opencontainers.image.licenses": "Apache-2.0",
+		"org.opencontainers.image.version":  info.Main.Version,
 	}
 	img.Created = time.Unix(0, 0)
 	for _, s := range info.Settings {
