@@ -80,7 +80,7 @@ func undrain(c *cli.Context) error {
 	removing, end := errors.New("the member is being removed"), time.Now().Add(c.Duration("timeout"))
 	was := false
 	edit := func(r arbiter.Record, st failover.Stamp) (arbiter.Record, error) {
-		switch maintain.StepOf(r) {
+		switch maintain.StepOf(r, r.Leaving) {
 		case maintain.Idle:
 			return r, nil
 		case maintain.Claimed:
@@ -189,7 +189,7 @@ func (w *draining) wait(ctx context.Context) error {
 	step, end := maintain.Asked, w.began.Add(w.Duration("wait"))
 	for {
 		rec, err := readWithin(ctx, w.Context, w.reg)
-		if next := maintain.StepOf(rec.Record); err == nil && next != step {
+		if next := maintain.StepOf(rec.Record, w.id); err == nil && next != step {
 			switch step = next; step {
 			case maintain.Idle:
 				return w.refused(rec.Record)
@@ -251,11 +251,11 @@ func (w *draining) giveUp(step maintain.Step) error {
 		ctx := context.WithoutCancel(w.Context.Context)
 		one, cancel := context.WithTimeout(ctx, w.Duration("timeout"))
 		defer cancel()
-		rec, err := maintain.Change(one, w.reg, maintain.TakeBack)
+		rec, err := maintain.Change(one, w.reg, w.takeBack)
 		if err != nil {
 			return hint(arbiterError(err), "the agents may still begin: twok undrain takes it back")
 		}
-		if step = maintain.StepOf(rec); step == maintain.Drained { // an agent was faster
+		if step = maintain.StepOf(rec, w.id); step == maintain.Drained { // an agent was faster
 			return w.done(rec)
 		}
 	}
@@ -268,4 +268,12 @@ func (w *draining) giveUp(step maintain.Step) error {
 	err := fmt.Errorf("%s is not drained: no agent began, and this was taken back", w.name)
 	return hint(withCode(err, exitPending),
 		"does the other member's agent run, and reach the arbiter? Its /health says what it waits for")
+}
+
+// takeBack ends this drain if no agent has begun it.
+func (w *draining) takeBack(rec arbiter.Record, st failover.Stamp) (arbiter.Record, error) {
+	if maintain.StepOf(rec, w.id) != maintain.Asked {
+		return rec, nil
+	}
+	return failover.Undrain(rec, st), nil
 }

@@ -50,6 +50,8 @@ func TestDrainRefuses(t *testing.T) {
 		{"paused", with(func(r *arbiter.Record) { r.Pause = true }), append(ends, "b"), exitUndrained, "the pair is paused"},
 		{"not whole", with(func(r *arbiter.Record) { r.WholeGeneration-- }), append(ends, "b"), exitUndrained, "not whole"},
 		{"the other one is drained", with(func(r *arbiter.Record) { r.Drain, r.Leaving = true, a.MemberId }), append(ends, "b"), exitUndrained, "is drained; twok undrain"},
+		{"the other one is to leave", with(func(r *arbiter.Record) { r.Leaving = a.MemberId }),
+			append(ends, "b"), exitUndrained, "is being drained"},
 		{"another member in the note", with(func(r *arbiter.Record) { r.WholeMembers = [2]uint64{1, a.MemberId} }), append(ends, "b"), exitUndrained, "is no member of the pair"},
 		{"no agent", whole, append(ends, "b"), exitPending, "no agent began, and this was taken back"},
 		{"claimed, and no agent", with(func(r *arbiter.Record) { r.Drain, r.Leaving = true, b }), append(ends, "b"), exitPending, "is not removed yet"},
@@ -75,10 +77,27 @@ func TestDrainRefuses(t *testing.T) {
 	_, reg = claimStore(t, with(func(r *arbiter.Record) { r.Drain, r.Leaving = true, b }))
 	set := flag.NewFlagSet("", flag.PanicOnError)
 	set.Duration("timeout", time.Minute, "")
-	w := &draining{Context: cli.NewContext(cli.NewApp(), set, nil), reg: reg, name: "b"}
+	w := &draining{Context: cli.NewContext(cli.NewApp(), set, nil), reg: reg, id: b, name: "b"}
 	w.Context.Context = t.Context()
 	if err := w.giveUp(maintain.Asked); !strings.Contains(err.Error(), "is not removed yet") {
 		t.Errorf("an agent was faster: %v", err)
+	}
+
+	// Somebody has replaced this drain by a drain of the other member. The command must not call the
+	// survivor drained, and must not take the other drain back.
+	for _, other := range []arbiter.Record{
+		with(func(r *arbiter.Record) { r.Leaving = a.MemberId }),
+		with(func(r *arbiter.Record) { r.Leaving, r.Drain, r.Confirmed = a.MemberId, true, r.Fork }),
+	} {
+		_, w.reg = claimStore(t, other)
+		for _, err := range []error{w.wait(t.Context()), w.giveUp(maintain.Asked)} {
+			if err == nil || !strings.Contains(err.Error(), "b is not drained") {
+				t.Errorf("while a is drained (%t): %v", other.Drain, err)
+			}
+		}
+		if r, _ := current(t, w.reg); r.Leaving != a.MemberId {
+			t.Error("the drain of the other member was taken back")
+		}
 	}
 
 	// The agent's own refusal, with the reason's remedy.

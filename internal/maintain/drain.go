@@ -7,7 +7,6 @@ import (
 
 	"twok/arbiter"
 	"twok/internal/etcdapi"
-	"twok/internal/failover"
 	"twok/internal/force"
 )
 
@@ -43,6 +42,8 @@ func Judge(rec arbiter.Record, sights []force.Answer, leaving uint64) error {
 		return refuse("the pair is paused; twok resume ends that")
 	case rec.Drain:
 		return refuse("the other member is drained; twok undrain lets it return")
+	case rec.Leaving != 0 && rec.Leaving != leaving:
+		return refuse("the other member is being drained; twok undrain takes that back")
 	case rec.WholeGeneration != rec.Generation:
 		return refuse("the pair is not whole, so the other member could not go on alone")
 	case leaving != rec.WholeMembers[0] && leaving != rec.WholeMembers[1]:
@@ -75,15 +76,16 @@ type Step uint8
 
 // The steps. A drain can stay at any of them for a while, if an agent or a site fails.
 const (
-	Idle    Step = iota // nobody is to be drained
+	Idle    Step = iota // this member is not to be drained
 	Asked               // the agent of the member that stays has not begun, or takes the lead
 	Claimed             // it claimed; the drained member may still be a voter
 	Drained             // it leads alone
 )
 
-// StepOf reads the step from a record.
-func StepOf(rec arbiter.Record) Step {
+// StepOf says how far the drain of the member id has come.
+func StepOf(rec arbiter.Record, id uint64) Step {
 	switch {
+	case rec.Leaving != id:
 	case rec.Drain && rec.Confirmed.Index != 0:
 		return Drained
 	case rec.Drain:
@@ -92,12 +94,4 @@ func StepOf(rec arbiter.Record) Step {
 		return Asked
 	}
 	return Idle
-}
-
-// TakeBack ends a drain that no agent has begun.
-func TakeBack(rec arbiter.Record, st failover.Stamp) (arbiter.Record, error) {
-	if StepOf(rec) != Asked {
-		return rec, nil
-	}
-	return failover.Undrain(rec, st), nil
 }

@@ -97,7 +97,7 @@ func (s *Stage) trouble(ctx context.Context) error {
 func (s *Stage) out(ctx context.Context) error {
 	err := lab.Retry(ctx, "the drain is finished", func(ctx context.Context) error {
 		rec, err := s.Record(ctx)
-		switch step := maintain.StepOf(rec); {
+		switch step := maintain.StepOf(rec, rec.Leaving); {
 		case err != nil || step == maintain.Drained:
 			return err
 		case step != maintain.Idle:
