@@ -67,7 +67,7 @@ func Class(err error) error {
 		return nil
 	}
 	for _, c := range []error{ErrConflict, ErrUnavailable, ErrForbidden, ErrMisconfigured} {
-		// An error that claims two classes is not understood.
+		// ErrUnknown wins over every other class.
 		if errors.Is(err, c) && !errors.Is(err, ErrUnknown) {
 			return c
 		}

@@ -153,8 +153,10 @@ func CreateEmpty(lg *zap.Logger, walDir string, md Metadata) (err error) {
 	if err := SyncDir(walDir); err != nil {
 		return fmt.Errorf("create WAL %s: %w", walDir, err)
 	}
-	if got, err := ReadMetadata(walDir); err != nil || got != md {
-		return fmt.Errorf("create WAL %s: it reads back as %s: %w", walDir, got, err)
+	if got, err := ReadMetadata(walDir); err != nil {
+		return fmt.Errorf("create WAL %s: read it back: %w", walDir, err)
+	} else if got != md {
+		return fmt.Errorf("create WAL %s: it reads back as %s", walDir, got)
 	}
 	return nil
 }

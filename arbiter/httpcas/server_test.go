@@ -93,6 +93,7 @@ func TestServerAnswers(t *testing.T) {
 		{"GET", "/a%20b", "", nil, 400},
 		{"GET", "/a%5cb", "", nil, 400},
 		{"GET", "/" + strings.Repeat("k", maxKey+1), "", nil, 400},
+		{"GET", strings.Repeat("/k", maxKey/2), "", nil, 400},
 		{"GET", "/lock", "", nil, 404},
 		{"GET", "/v.a%252Fb", "", nil, 400},
 		{"GET", "/healthz", "", nil, 200},

@@ -33,7 +33,7 @@ const (
 	valuePrefix = "v."
 	tempPrefix  = "t."
 	lockName    = "lock"
-	maxKey      = 180 // bytes; leaves room for the escapes in 255
+	maxKey      = 180 // bytes
 )
 
 var (
@@ -67,6 +67,9 @@ func checkKey(key string) error {
 	}
 	if len(key) > maxKey {
 		return fmt.Errorf("the key has %d bytes, at most %d", len(key), maxKey)
+	}
+	if len(fileName(valuePrefix, key)) > 255 {
+		return errors.New("the key has too many slashes for the name of a file")
 	}
 	for _, segment := range strings.Split(key, "/") {
 		if segment == "" || segment == "." || segment == ".." {

@@ -30,7 +30,7 @@ func Check(ctx context.Context, cfg Config) (rs []preflight.Result, err error) {
 		return nil, err
 	}
 	a.watch = &watcher{cfg: a.cfg, dialer: a.dialer, mem: a.mem, log: a.log, local: local}
-	defer func() { err = errors.Join(err, local.Close()) }()
+	defer func() { err = errors.Join(err, local.Close(), a.served.Close()) }()
 
 	var f preflight.Facts
 	a.look(ctx, &f, true)

@@ -64,8 +64,8 @@ func Survey(ctx context.Context, d *etcdapi.Dialer, urls []string) []Answer {
 	return sights
 }
 
-func ask(ctx context.Context, d *etcdapi.Dialer, url string) Answer {
-	s := Answer{URL: url}
+func ask(ctx context.Context, d *etcdapi.Dialer, url string) (s Answer) {
+	s.URL = url
 	c, err := d.Client(url)
 	if err != nil {
 		s.Err = err

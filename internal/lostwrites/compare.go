@@ -56,6 +56,7 @@ func (l *Listing) Compare(ctx context.Context, c clientv3.KV) (err error) {
 			err = fmt.Errorf("compare with the endpoints: %w", err)
 		}
 	}()
+	c = ofCluster{c, l.Cluster}
 	if err := l.narrow(ctx, c); err != nil {
 		return err
 	}
@@ -67,10 +68,6 @@ func (l *Listing) Compare(ctx context.Context, c clientv3.KV) (err error) {
 		resp, err := c.Get(ctx, string(k.Key))
 		if err != nil {
 			return fmt.Errorf("key %.80q: %w", k.Key, err)
-		}
-		if id := resp.Header.ClusterId; id != l.Cluster {
-			return fmt.Errorf("the endpoints are of cluster %x, the directory of %x: %w", id,
-				l.Cluster, ErrOtherCluster)
 		}
 		now := &Current{Revision: resp.Header.Revision}
 		var value []byte
@@ -87,6 +84,22 @@ func (l *Listing) Compare(ctx context.Context, c clientv3.KV) (err error) {
 		}
 	}
 	return nil
+}
+
+// ofCluster refuses the answers of every other cluster.
+type ofCluster struct {
+	clientv3.KV
+	id uint64
+}
+
+func (c ofCluster) Get(ctx context.Context, key string,
+	opts ...clientv3.OpOption) (*clientv3.GetResponse, error) {
+	resp, err := c.KV.Get(ctx, key, opts...)
+	if err == nil && resp.Header.ClusterId != c.id {
+		return nil, fmt.Errorf("the endpoints are of cluster %x, the directory of %x: %w",
+			resp.Header.ClusterId, c.id, ErrOtherCluster)
+	}
+	return resp, err
 }
 
 func (l *Listing) judge(k Key, value []byte) (Status, error) {

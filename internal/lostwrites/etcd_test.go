@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
 	"twok/testing/lab"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"

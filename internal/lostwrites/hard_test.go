@@ -499,6 +499,11 @@ func TestForkBelowTheOthersEnd(t *testing.T) {
 			t.Errorf("without a source: %v", err)
 		}
 		elsewhere := startPair(t, minor)
+		l := p.open(Sources{Record: &rec})
+		l.Keys, l.Compacted = nil, l.LowRevision+1 // only deleted keys are looked for
+		if err := l.Compare(p.Within(), elsewhere.Client("a")); !errors.Is(err, ErrOtherCluster) {
+			t.Errorf("another pair's endpoints: %v", err)
+		}
 		elsewhere.kill("a")
 		if _, err := Open(p.Site("a").DataDir, p.TempDir(),
 			Sources{Against: elsewhere.Site("a").DataDir}); !errors.Is(err, ErrOtherCluster) {

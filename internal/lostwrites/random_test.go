@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+
 	"twok/testing/lab"
 
 	clientv3 "go.etcd.io/etcd/client/v3"

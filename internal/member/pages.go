@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -200,7 +201,7 @@ func (t *tree) bucket(name string) (*region, error) {
 		}
 		b, err := e.Head(headerLen)
 		if err != nil || len(b) < headerLen {
-			return false, fmt.Errorf("a head of %d bytes: %w", len(b), err)
+			return false, fmt.Errorf("a head of %d bytes: %w", len(b), cmp.Or(err, io.ErrUnexpectedEOF))
 		}
 		if id := binary.NativeEndian.Uint64(b); id != 0 {
 			found, err = t.page(id)

@@ -122,7 +122,7 @@ func (s *storm) end(bad *Problem, err error) {
 
 func (s *storm) endLocked(bad *Problem, err error) {
 	c := arbiter.Class(err)
-	if bad == nil && (c == arbiter.ErrUnknown || c == arbiter.ErrUnavailable) {
+	if bad == nil && err != ErrBusy && (c == arbiter.ErrUnknown || c == arbiter.ErrUnavailable) {
 		if s.failures++; s.failures <= maxRepeats {
 			return
 		}

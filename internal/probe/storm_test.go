@@ -117,7 +117,8 @@ func TestStorm(t *testing.T) {
 			}}, nil
 		})
 		cfg.Rounds, cfg.Clients, cfg.Storm = 1, 4, 200
-		if rep, err := inMemory(t, cfg); !errors.Is(err, want) || rep.Problem != nil {
+		if rep, err := inMemory(t, cfg); !errors.Is(err, want) || rep.Problem != nil ||
+			want != errInconclusive && errors.Is(err, errInconclusive) {
 			t.Errorf("%v: %v, %v", want, rep.Problem, err)
 		}
 	}
