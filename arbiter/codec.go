@@ -108,6 +108,17 @@ func (r *Record) fields() []known {
 	}
 }
 
+// Flags returns the record's flags by their encoded names.
+func (r *Record) Flags() map[string]*bool {
+	flags := map[string]*bool{}
+	for _, f := range r.fields() {
+		if flag, ok := f.at.(*bool); ok {
+			flags[f.name] = flag
+		}
+	}
+	return flags
+}
+
 // fields lists the known fields of a history entry, in the order in which they are written.
 func (e *HistoryEntry) fields() []known {
 	return []known{

@@ -25,7 +25,10 @@ func largest() Record {
 		ClaimEnd: pos, Fork: pos, Confirmed: pos, ConfirmedAt: maxTime,
 		WholeGeneration: n, WholeMembers: [2]uint64{^uint64(0), ^uint64(0) - 1}, WholeAt: maxTime,
 		MarkGeneration: n, MarkIndex: n,
-		Drain: true, Leaving: ^uint64(0), Pause: true, PauseFor: 999_999_999, Forced: true, Note: "n",
+		Leaving: ^uint64(0), PauseFor: 999_999_999, Note: "n",
+	}
+	for _, flag := range r.Flags() {
+		*flag = true
 	}
 	for i := range r.History {
 		g := r.Generation - uint64(2*(HistoryLen-1-i))

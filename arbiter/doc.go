@@ -27,7 +27,7 @@
 //	"confirmed_at":"2026-01-02T03:04:07.678Z",
 //	"whole":{"generation":3,"members":["…","…"],"at":"…"},
 //	"mark":{"generation":3,"index":1000},
-//	"drain":true,                                  also pause, forced
+//	"drain":true,                                  and each other flag that is set
 //	"leaving":"fd422379fda50e48",
 //	"pause_for":7200000,                           milliseconds
 //	"note":"paused by root@m1",

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -246,19 +249,9 @@ func showTable(out io.Writer, r arbiter.Record, now time.Time) error {
 	if r.MarkGeneration != 0 {
 		row("commit mark", "index %d at generation %d", r.MarkIndex, r.MarkGeneration)
 	}
-	flags := ""
-	for _, f := range []struct {
-		name string
-		set  bool
-	}{{"drain", r.Drain}, {"pause", r.Pause}, {"forced", r.Forced}} {
-		if f.set {
-			flags += " " + f.name
-		}
-	}
-	if flags == "" {
-		flags = " none"
-	}
-	row("flags", "%s", flags[1:])
+	flags := r.Flags()
+	maps.DeleteFunc(flags, func(_ string, set *bool) bool { return !*set })
+	row("flags", "%s", cmp.Or(strings.Join(slices.Sorted(maps.Keys(flags)), " "), "none"))
 	row("created", "%s", showTime(r.CreatedAt, now))
 	row("written", "%s", showTime(r.WrittenAt, now))
 	row("nonce", "%s", r.Nonce)

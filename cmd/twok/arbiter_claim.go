@@ -44,8 +44,8 @@ stays in its directory, set aside: twok lost-writes lists it.
 
 The command shows what would be given up, asks for the member's name, and names the member in the
 record. The member's own agent then carries the claim out: it has to run, and its data have to be
-readable. The data of the overridden survivor, should it live, stop within a read of the record (6
-s).
+readable. If the overridden survivor lives, its agent stops it at the next read of the record,
+within 6 s.
 
 It is refused while the other member answers at one of --endpoints, or while the record was written
 within the last three minutes: a survivor writes it about once a minute. The command watches the
@@ -197,6 +197,9 @@ func considerClaim(ctx context.Context, c *cli.Context, reg arbiter.Register) (f
 		if local, err = localData(dir); err != nil {
 			return cs, withCode(hint(err, "give etcd's data directory, or leave --data-dir out"), exitMember)
 		}
+	}
+	if why := failover.Suspended(rec.Record); why != failover.None {
+		return force.Case{}, hint(withCode(fmt.Errorf("the record is %s", why), exitMember), why.Remedy())
 	}
 	return force.Plan(rec.Record, rec.version, sights, local, c.String("member"))
 }
@@ -444,8 +447,6 @@ func claimError(err error) error {
 		return hint(withCode(err, exitMember), "give the member's name or ID: "+
 			"its agent's /health shows member_id; --endpoints with its client URL lets its name be found, "+
 			"or, since a member without a leader may not answer there, --data-dir on its machine")
-	case errors.Is(err, force.ErrPaused):
-		return hint(withCode(err, exitMember), failover.Paused.Remedy())
 	case errors.Is(err, force.ErrChanged):
 		return hint(withCode(err, exitConflict), "nothing was written; "+
 			"look at it with `twok arbiter show`, and run this again if it is still needed")

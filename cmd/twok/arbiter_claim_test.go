@@ -394,7 +394,7 @@ func TestClaimOutcomes(t *testing.T) {
 		code int
 		says string
 	}{
-		{force.ErrAlive, exitAlive, "hint: wait"}, {force.ErrMember, exitMember, "/health shows member_id"}, {force.ErrPaused, exitMember, "paused"},
+		{force.ErrAlive, exitAlive, "hint: wait"}, {force.ErrMember, exitMember, "/health shows member_id"},
 		{force.ErrChanged, exitConflict, "nothing was written"}, {force.ErrUnknown, exitUnknown, "the order may be in the record"},
 		{arbiter.ErrForbidden, exitForbidden, "hint: "}, {errors.Join(force.ErrUnknown, context.DeadlineExceeded), exitUnknown, "again is safe"},
 	} {

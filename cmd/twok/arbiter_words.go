@@ -54,9 +54,9 @@ func words(r arbiter.Record, now time.Time) (ws []string) {
 	default:
 		say("The record is new: the pair has not been whole with it yet.")
 	}
-	switch {
-	case r.Pause:
-		say("If the link were cut now, nothing would write: the pair is paused.")
+	switch why := failover.Suspended(r); {
+	case why != failover.None:
+		say("If the link were cut now, nothing would write: the pair is %s.", why)
 		if r.Note != "" {
 			say("It was %s.", printable(r.Note))
 		}

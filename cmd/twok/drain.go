@@ -141,7 +141,7 @@ func drain(c *cli.Context) error {
 		want = arbiter.FormatID(rec.Leaving)
 	}
 	cs, err := force.Plan(rec.Record, rec.version, sights, force.Local{}, want)
-	if err != nil && !errors.Is(err, force.ErrPaused) {
+	if err != nil {
 		return hint(claimError(err), "give the name or ID that `etcdctl member list` prints, "+
 			"and --endpoints with the client URL of a member that runs")
 	}
@@ -257,6 +257,8 @@ func (w *draining) giveUp(step maintain.Step) error {
 		}
 		if step = maintain.StepOf(rec, w.id); step == maintain.Drained { // an agent was faster
 			return w.done(rec)
+		} else if step == maintain.Idle && rec.Leaving != 0 { // the other member is to leave by now
+			return w.refused(rec)
 		}
 	}
 	if step == maintain.Claimed {

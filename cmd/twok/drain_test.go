@@ -91,7 +91,7 @@ func TestDrainRefuses(t *testing.T) {
 	} {
 		_, w.reg = claimStore(t, other)
 		for _, err := range []error{w.wait(t.Context()), w.giveUp(maintain.Asked)} {
-			if err == nil || !strings.Contains(err.Error(), "b is not drained") {
+			if err == nil || !strings.Contains(err.Error(), "b is not drained: somebody") {
 				t.Errorf("while a is drained (%t): %v", other.Drain, err)
 			}
 		}

@@ -94,6 +94,8 @@ func changePause(c *cli.Context, edit maintain.Edit) error {
 	if rec.Pause {
 		say = printable(rec.Note) +
 			"\nno member continues alone, returns or is promoted; twok resume ends this"
+	} else if why := failover.Suspended(rec); why != failover.None {
+		say = "not paused, but " + why.Remedy()
 	}
 	_, err = fmt.Fprintln(c.App.Writer, say)
 	return err

@@ -53,7 +53,7 @@ const (
 	Sample
 	// WriteToken writes the pair token of Generation for RecordID by P14. Answer: TokenWritten.
 	WriteToken
-	// DiscardOldWALs keeps at most one replaced WAL. Answer: Tidied.
+	// DiscardOldWALs keeps at most one replaced WAL. Answer: OldWALsDiscarded.
 	DiscardOldWALs
 
 	// TakeLead has the other member hand the leadership to the own one, ID (P19). Answer:
@@ -200,7 +200,7 @@ type Event struct {
 
 	Equal    bool             // Compared with Done: the hashes were equal
 	Position arbiter.Position // Sampled
-	Token    Token            // TokenWritten, Sampled: what this member has applied
+	Token    Token            // TokenWritten, Sampled, with Done: what this member has applied
 
 	Stamp    Stamp  // a fresh nonce and the clock
 	RecordID string // a fresh record ID, for Create

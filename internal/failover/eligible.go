@@ -48,7 +48,7 @@ func Eligible(rec arbiter.Record, d Data, seen uint64) (Ground, Reason) {
 	case d.Confs.MaxOthers > 1 || d.Confs.Overflow:
 		return NoGround, ThirdVoter
 	}
-	named := rec.Survivor.ID == d.Member && d.Member != 0
+	named := rec.Survivor.ID == d.Member // not zero, as checkData has seen
 	byName := ClaimEnd
 	if named {
 		if byName = nameGround(rec, d); byName == None {

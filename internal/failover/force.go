@@ -53,7 +53,7 @@ func forceable(rec arbiter.Record, d Data, seen uint64) Reason {
 	t := d.Token
 	bound := t.Present && !t.Bad
 	switch {
-	case d.Last.Index == 0 && d.Member != 0: // nothing has reached it yet, whether or not etcd ran
+	case d.Last.Index == 0: // nothing has reached it yet, whether or not etcd ran
 		return ForcedLearner
 	case d.Problem != None:
 		return d.Problem

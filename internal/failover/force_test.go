@@ -149,6 +149,18 @@ func TestForced(t *testing.T) {
 			d.Confs, d.OwnURLsUnknown = FoldConfs(idA, pairOf(idB), []uint64{idA}, nil), true
 		}, 0, URLsUnknown},
 		{"no voter would be left for a moment", conf(idA, twin[:1], []uint64{idB}), 0, DataInsane},
+		{"as many members as can be removed", func(_ *arbiter.Record, d *Data) {
+			d.Confs.Remove[MaxRemove-1] = 1
+		}, 0, None},
+		{"as many, and its own old ID", func(_ *arbiter.Record, d *Data) {
+			d.Confs.Remove[MaxRemove-1], d.Confs.Learner = 1, true
+		}, 0, ThirdVoter},
+		{"an empty log", func(r *arbiter.Record, d *Data) {
+			r.Survivor.ID, *d = 1, Data{Member: 1}
+		}, 0, ForcedLearner},
+		{"no member ID, nobody named", func(r *arbiter.Record, d *Data) {
+			r.Survivor.ID, *d = 0, Data{}
+		}, 0, DataInsane},
 		{"no generation is left", func(r *arbiter.Record, d *Data) { r.Generation = maxForced }, 0, RecordGarbage},
 		{"the last generation", func(r *arbiter.Record, d *Data) { r.Generation = maxForced - 1 }, 0, None},
 

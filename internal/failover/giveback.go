@@ -7,7 +7,7 @@ import (
 )
 
 // giveBack stops an etcd that does not start after this member's claim, to let the other member
-// claim instead (P21). Returnable decides, under the locks.
+// claim instead (P21). checkGiveBack decides, under the locks.
 func (m *machine) giveBack() bool {
 	s, rec := &m.s, &m.s.Rec
 	if s.P.GiveBack == 0 || s.Away < s.P.GiveBack || s.Obs.Runs || s.PreWait > 0 ||

@@ -170,4 +170,11 @@ func TestTimeWithoutEtcd(t *testing.T) {
 		s, _ = Step(s, tickOf(o))
 		same(t, "ticks without etcd", s.Away, want)
 	}
+	for wait, want := range map[uint32]bool{1: true, 2: false} {
+		s := after(Alone, func(s *State) {
+			s.Obs, s.Rec.Confirmed, s.LastClaim.Mark = obsOf(EtcdAway), arbiter.Position{}, 1
+			s.Away, s.PreWait = s.P.GiveBack, wait
+		}, Event{Kind: Tick})
+		same(t, "the next attempt begins", s.GivingBack, want)
+	}
 }

@@ -39,10 +39,10 @@ func TestDifferentHashesWait(t *testing.T) {
 	s := representative(CatchingUp)
 	s.P.MinRun, s.Site = 120, Compare
 	s, _ = Step(s, Event{Kind: Compared, Outcome: Done})
-	s, _ = Step(s, Event{Kind: Listed, Outcome: Done, List: List{OK: true, Self: ListedLearner}})
+	s, _ = Step(s, Event{Kind: Listed, Outcome: Failed}) // a busy survivor is spared all the more
 	for tick := 1; tick <= 30; tick++ {
 		s, _ = Step(s, tickOf(s.Obs))
-		if s.Why != HashDiffers || (s.Site == Compare) != (tick == 30) {
+		if (s.Site == Compare) != (tick == 30) {
 			t.Fatalf("tick %d: %s, %s", tick, s.Why, s.Site)
 		}
 	}

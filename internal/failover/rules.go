@@ -3,6 +3,8 @@ package failover
 import (
 	"slices"
 	"strings"
+
+	"twok/arbiter"
 )
 
 // Deed is something that a member or its agent does, and may be refused. Deeds form sets.
@@ -13,7 +15,7 @@ const (
 	ToStopForClaim Deed = 1 << iota // etcd is stopped for a claim (P7)
 	ToCarryOut                      // the same for an operator's forced claim (P18)
 	ToClaim                         // a claim is made (Eligible asks more) or given back (P21)
-	ToBeArmed                       // this member could claim now
+	ToBeArmed                       // this member could claim now; ToClaim is asked after it
 	ToGoOnAlone                     // a survivor goes on
 	ToJoin                          // a learner is added at the survivor, the own WAL rewritten (P12)
 	ToBePromoted                    // that learner is promoted
@@ -66,6 +68,12 @@ func (c facts) refuse(d Deed) Reason {
 		}
 	}
 	return None
+}
+
+// Suspended returns the reason of a flag in the record that forbids every claim, or None. Commands
+// ask this, and not the flags, so that the table is the only place that knows what a flag forbids.
+func Suspended(rec arbiter.Record) Reason {
+	return facts{View: &View{Rec: rec}, Memory: &Memory{}}.refuse(ToClaim)
 }
 
 // The rows that concern both members come first. What a claim asks of the data is in eligible.go.
@@ -128,9 +136,6 @@ var refusals = []Refusal{
 	{"P4", TokenMisnamed, ToBeArmed,
 		"the token names others than the two voters",
 		func(c facts) bool { return !c.Tok.Names(c.Obs.Voters.IDs[0], c.Obs.Voters.IDs[1]) }},
-	{"P19", Paused, ToBeArmed, // last, so that a missing token is still written in a pause
-		"the record has the pause flag",
-		func(c facts) bool { return c.Rec.Pause }},
 	{"P4", TokenGeneration, ToStopForClaim,
 		"the token is of another generation, and the record names nobody",
 		func(c facts) bool { return c.otherGeneration() && c.Rec.Survivor.ID == 0 }},

@@ -23,7 +23,8 @@ func TestRefusedDeeds(t *testing.T) {
 		{RecordGarbage, stop | ToJoin, func(s *State) { s.RecStatus, s.RecKnown = Garbage, false }},
 		{RecordForeign, trust, func(s *State) { s.Obs.Cluster++ }},
 		{RecordOld, trust, func(s *State) { s.Seen++ }},
-		{Paused, stop | ToClaim | ToJoin | ToBePromoted | ToWake, func(s *State) { s.Rec.Pause = true }},
+		{Paused, ToStopForClaim | ToCarryOut | ToClaim | ToJoin | ToBePromoted | ToWake,
+			func(s *State) { s.Rec.Pause = true }},
 		{Drained, ToBeArmed | ToJoin | ToBePromoted | ToWriteToken,
 			func(s *State) { s.Rec.Drain = true }},
 	} {

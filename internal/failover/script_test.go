@@ -26,7 +26,7 @@ import (
 //	write N                   client writes
 //	tail S N                  entries in this etcd's log that nobody else has
 //	remove X | add X [learner] [tail S]  membership, by hand, X an ID in hex
-//	record STATUS | flag drain|pause on|off [N, the ticks that it lasts] | rollback N | delete-token [tail S]
+//	record STATUS | flag NAME on|off [N, the ticks that it lasts] | rollback N | delete-token [tail S]
 //	drain S | undrain         the commands (P19)
 //	forge S [leads]           a claim in S's name by somebody else, who leads by it
 //	rebind ID                 another record
@@ -190,13 +190,13 @@ func (w *world) command(cmd string, as []string) error {
 			return fmt.Errorf("no record")
 		}
 		next := w.rec
+		*next.Flags()[arg(0)] = arg(1) == "on"
+		next.PauseFor = 0
+		if len(as) > 2 {
+			next.PauseFor = int64(num(2))
+		}
 		if arg(0) == "drain" {
-			next.Drain, next.Leaving = arg(1) == "on", 0
-		} else {
-			next.Pause, next.PauseFor = arg(1) == "on", 0
-			if len(as) > 2 {
-				next.PauseFor = int64(num(2))
-			}
+			next.Leaving = 0
 		}
 		w.put(w.ver, next)
 	case "rollback":

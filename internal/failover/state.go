@@ -186,7 +186,7 @@ func (s RecordStatus) Reason() Reason {
 type Own struct {
 	RecordID   string
 	Generation uint64
-	Nonces     [4]string        // of the last attempts, newest first; each may be applied late (P1)
+	Nonces     [4]string        // of the own claims that the record may show, newest first (P1)
 	End, Fork  arbiter.Position // of the newest
 	// Mark is the commit mark of the whole pair that the newest ended, zero if there was none, and
 	// Applied what the database held then (P21).
@@ -282,7 +282,8 @@ type Timers struct {
 
 	PreWait   uint32 // until a failed preflight is tried again
 	StopWait  uint32 // of running etcd, until the next stop (P7)
-	JoinWait  uint32 // until a failed return or comparison is tried again
+	JoinWait  uint32 // until a failed return is tried again
+	HashWait  uint32 // until hashes that differed are compared again
 	Hold      uint32 // of hold-down left (F35)
 	TokenWait uint32 // until a failed token write is tried again
 	SwapWait  uint32 // until a swap that failed (not a claim) is tried again

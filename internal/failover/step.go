@@ -158,7 +158,7 @@ func (m *machine) count() {
 	s.TokenAge = up(s.TokenAge, 2*p.TokenEach)
 	s.LossAge = up(s.LossAge, p.HoldWindow)
 	s.Hold, s.JoinWait, s.TokenWait = down(s.Hold), down(s.JoinWait), down(s.TokenWait)
-	s.PreWait, s.SwapWait = down(s.PreWait), down(s.SwapWait)
+	s.PreWait, s.SwapWait, s.HashWait = down(s.PreWait), down(s.SwapWait), down(s.HashWait)
 	if o.Etcd == EtcdNoLeader || o.Etcd == EtcdLed {
 		s.StopWait = down(s.StopWait)
 	}

@@ -1,5 +1,7 @@
 package failover
 
+import "cmp"
+
 // following checks whether this member is armed while the other member leads.
 func (m *machine) following() {
 	s := &m.s
@@ -116,7 +118,7 @@ func (s *State) Armed() (bool, Reason) {
 
 // unarmed is why this member of a pair with a leader could not claim.
 func (m *machine) unarmed() Reason {
-	why := m.refuse(ToBeArmed)
+	why := cmp.Or(m.refuse(ToBeArmed), m.refuse(ToClaim))    // a pause does not hide a missing token
 	if why == None && m.s.TokStale && m.s.Phase == Leading { // it alone writes again
 		return TokenLate
 	}
@@ -137,6 +139,7 @@ func (m *machine) leading() {
 	if m.drain() {
 		return
 	}
+	suspended := Suspended(s.Rec)
 	switch s.Why {
 	case RecordMissing:
 		if o.TokenRead && !o.Token.Present && o.Voters.Count == 2 && o.Voters.Learners == 0 &&
@@ -146,7 +149,7 @@ func (m *machine) leading() {
 		m.poll(s.P.RecordBusy)
 	case TokenMissing, TokenBad, TokenPending, TokenMisnamed, TokenLate:
 		m.writeToken()
-	case None, Paused: // when the pause ends, the pair has to be as ready as it was
+	case None, suspended: // when a pause ends, the pair has to be as ready as it was
 		m.notes()
 		m.renewToken()
 		m.discardOldWALs()
@@ -158,9 +161,10 @@ func (m *machine) leading() {
 	}
 	every := s.P.RecordIdle
 	switch s.Why {
+	case None:
 	case RecordUnread:
 		every = 0
-	case RecordOld, TokenMissing, TokenBad, TokenPending, TokenMisnamed, TokenLate, Paused, Drained:
+	case RecordOld, TokenMissing, TokenBad, TokenPending, TokenMisnamed, TokenLate, Drained, suspended:
 		every = s.P.RecordBusy
 	}
 	m.poll(every)

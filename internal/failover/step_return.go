@@ -287,7 +287,7 @@ func (m *machine) catchingUp() {
 		if s.ListAge >= s.P.ListEvery {
 			m.look()
 		}
-	case s.Why == HashDiffers && s.JoinWait > 0: // each comparison hashes the survivor's database
+	case s.HashWait > 0: // each comparison hashes the survivor's database
 	default:
 		s.Equal = false
 		m.do(Action{Kind: Compare, ID: m.self()})
@@ -306,7 +306,7 @@ func (m *machine) compared() {
 		}
 		m.look() // the survivor may have removed this learner
 	case !m.e.Equal:
-		s.Why, s.JoinWait = HashDiffers, s.P.MinRun/4
+		s.Why, s.HashWait = HashDiffers, s.P.MinRun/4
 		m.look()
 	case s.Hold > 0:
 		s.Equal = true

@@ -29,8 +29,6 @@ var (
 	ErrMember = errors.New("this member cannot be named")
 	// ErrAlive: the other side answers, or its agent wrote the record a short while ago.
 	ErrAlive = errors.New("the other side may be alive")
-	// ErrPaused: the record's pause flag is set.
-	ErrPaused = errors.New("the record is paused")
 	// ErrChanged: the record changed since it was looked at. Nothing was written.
 	ErrChanged = errors.New("the record changed meanwhile")
 	// ErrUnknown: whether the record was written is not known; it may yet be.
@@ -120,7 +118,7 @@ type Case struct {
 
 // Plan finds the member that want names, by name or by ID in hexadecimal, and judges it.
 //
-// Errors: ErrMember, ErrPaused.
+// Errors: ErrMember.
 func Plan(rec arbiter.Record, v arbiter.Version, sights []Answer, local Local, want string,
 ) (Case, error) {
 	c := Case{Record: rec, Version: v, Sights: sights}
@@ -146,9 +144,6 @@ func Plan(rec arbiter.Record, v arbiter.Version, sights []Answer, local Local, w
 	}
 	if local.Member == c.Member.ID && local.Last.Index >= c.End.Index {
 		c.End, c.EndIs, c.EndAt = local.Last, "the end of the log in "+local.Dir, local.Written
-	}
-	if rec.Pause {
-		return c, ErrPaused
 	}
 	c.Ordered = failover.Ordered(rec, c.Member.ID)
 	return c, nil

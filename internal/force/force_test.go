@@ -139,11 +139,6 @@ func TestConsiderEnds(t *testing.T) {
 			t.Errorf("%s: reference %d at %d, %q", c.name, ref, at, what)
 		}
 	}
-	paused := lone()
-	paused.Pause = true
-	if _, err := Plan(paused, arbiter.At("v"), nil, Local{}, name); !errors.Is(err, ErrPaused) {
-		t.Errorf("a paused record: %v", err)
-	}
 }
 
 // What speaks for a living survivor.

@@ -7,6 +7,7 @@ import (
 
 	"twok/arbiter"
 	"twok/internal/etcdapi"
+	"twok/internal/failover"
 	"twok/internal/force"
 )
 
@@ -37,9 +38,9 @@ func Judge(rec arbiter.Record, sights []force.Answer, leaving uint64) error {
 	refuse := func(format string, args ...any) error {
 		return fmt.Errorf("%w: %s", ErrRefused, fmt.Sprintf(format, args...))
 	}
-	switch {
-	case rec.Pause:
-		return refuse("the pair is paused; twok resume ends that")
+	switch why := failover.Suspended(rec); {
+	case why != failover.None:
+		return refuse("the pair is %s; %s", why, why.Remedy())
 	case rec.Drain:
 		return refuse("the other member is drained; twok undrain lets it return")
 	case rec.Leaving != 0 && rec.Leaving != leaving:

@@ -176,7 +176,7 @@ func TestAbandon(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// After 20 ms Queue waits no longer for a thread that gets no processor.
+		// After 20 ms queue waits no longer for a thread that gets no processor.
 		if quick := time.Since(began) < 20*time.Millisecond; i == 0 && quick {
 			if n := lab.Blocked(t, DBPath(dir)); n != 1 {
 				t.Fatalf("%d requests sleep in the kernel after Queue, want 1", n)

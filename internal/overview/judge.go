@@ -117,7 +117,8 @@ func (p *Pair) Judge() {
 		}
 	}
 	alone := slices.IndexFunc(not, func(m Member) bool { return m.Role == failover.Alone.String() })
-	drained := p.Arbiter.Record != nil && p.Arbiter.Record.Drain
+	rec := cmp.Or(p.Arbiter.Record, &arbiter.Record{})
+	suspended := failover.Suspended(*rec)
 	// The leader survives a cut, because its agent claims first.
 	slices.SortStableFunc(armed, func(a, b Member) int { return cmp.Compare(b.lead(), a.lead()) })
 	say := func(format string, args ...any) { p.Outlook = fmt.Sprintf(format, args...) }
@@ -125,15 +126,16 @@ func (p *Pair) Judge() {
 	switch {
 	case !p.Reached():
 		say("Nothing of the pair was reached.")
-	case alone >= 0 && drained:
+	case alone >= 0 && rec.Drain:
 		p.Protected = true
 		say("%s leads alone, because the other member is drained. If it is lost, nothing can write.",
 			not[alone])
 	case alone >= 0:
 		say("%s leads alone. If it is lost, nothing can write until it is back."+
 			" The other member returns when the two reach each other.", not[alone])
-	case p.Arbiter.Record != nil && p.Arbiter.Record.Pause: // the agents may not know it yet
-		say("The pair is paused. If the link or a site is lost, nothing can write until the pause ends.")
+	case suspended != failover.None: // the agents may not know it yet
+		say("The pair is %s. Until that ends, nothing can write if the link or a site is lost.",
+			suspended)
 	case len(armed) == 2:
 		p.Protected = true
 		say("If the link is cut now, %s goes on alone. If its site is lost, %s does.", armed[0], armed[1])

@@ -295,7 +295,7 @@ func TestTexts(t *testing.T) {
 	}
 }
 
-// Only refusals of checks that bar are Barring.
+// Only refusals of checks that bar are Blocking.
 //
 // Rules: P11.
 func TestBarring(t *testing.T) {

@@ -172,7 +172,7 @@ func (n *node) applyConf(ap *toApply, e *raftpb.Entry, v3 bool) {
 	} else if !w.cfg.v37 {
 		ok = accept(&n.v2, &n.v2gone, change)
 		if m, there := n.state.member(change.ID); ok && there && change.Kind == failover.ChangeUpdate {
-			// 3.6 copies the member as the database has it now (failover.UnsureVote).
+			// 3.6 copies the member as the database has it now (failover.Data.VoteMayNotCount).
 			i := slices.IndexFunc(n.v2, func(m failover.ConfMember) bool { return m.ID == change.ID })
 			n.v2[i].Learner = m.Learner
 		}

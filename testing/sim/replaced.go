@@ -29,7 +29,7 @@ func (w *world) replaceDisk(s *site) {
 }
 
 // updateLearner is a script's member update of a learner, to the URLs that it has. The model keeps
-// the whole log then: a change that has left it is not seen (failover.UnsureVote).
+// the whole log then: a change that has left it is not seen (failover.Data.VoteMayNotCount).
 func (w *world) updateLearner() {
 	n := w.leader()
 	if n == nil || n.applied != n.commit || w.cfg.snapCount != 1<<30 {

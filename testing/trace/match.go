@@ -382,7 +382,7 @@ func (c *cand) readRecord(f *facts, l *Line, e *failover.Event, n *need) {
 	n.say("the register never held this since it was asked for: %s, generation %d, %v", real.Status.Reason(), want.Generation, tried)
 }
 
-// housed drops what a member's own peer URLs tell of its data (failover.FoldSite): only a forced claim asks for it.
+// housed drops what a member's own peer URLs tell of its data (failover.Survey): only a forced claim asks for it.
 func housed(d *failover.Data) {
 	d.Confs.Only, d.Confs.FormerIDs, d.OwnURLsUnknown = false, 0, false
 	slices.Sort(d.Confs.Remove[:])
