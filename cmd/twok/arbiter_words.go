@@ -58,7 +58,7 @@ func words(r arbiter.Record, now time.Time) (ws []string) {
 	case why != failover.None:
 		say("If the link were cut now, nothing would write: the pair is %s.", why)
 		if r.Note != "" {
-			say("It was %s.", printable(r.Note))
+			say("The record's note says: %s.", printable(r.Note))
 		}
 	case whole && quiet:
 		say("No agent has written this record for %v. Either the agents are off or do not reach it, "+

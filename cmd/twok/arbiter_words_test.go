@@ -4,11 +4,15 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"twok/arbiter"
+	"twok/internal/failover"
+	"twok/internal/maintain"
+	"twok/internal/overview"
 )
 
 // Rules: P4, P10, P14, P15.
@@ -102,5 +106,32 @@ func TestHistory(t *testing.T) {
 	}
 	if _, _, code = twok(t, "arbiter", "history", "--arbiter", "http://127.0.0.1:1/pair"); code != exitUnavailable {
 		t.Errorf("exit %d", code)
+	}
+}
+
+// Each flag of the record, also one that is added later, is stored and shown. If it forbids claims,
+// show, status and drain say so.
+//
+// Rules: P19.
+func TestEachFlagIsShown(t *testing.T) {
+	for name := range new(arbiter.Record).Flags() {
+		r := claimable(time.Second, time.Now())
+		*r.Flags()[name] = true
+		url, _ := claimStore(t, r)
+		out, _, _ := twok(t, "arbiter", "show", "--arbiter", url)
+		if !regexp.MustCompile(`(?m)^flags +` + name + `$`).MatchString(out) {
+			t.Errorf("%s is not shown:\n%s", name, out)
+		}
+		why := failover.Suspended(r)
+		if why == failover.None {
+			continue
+		}
+		pair := overview.Pair{Arbiter: overview.Arbiter{Record: &r}}
+		pair.Judge()
+		for _, said := range []string{out, pair.Outlook, maintain.Judge(r, nil, 1).Error()} {
+			if !strings.Contains(said, "pair is "+why.String()) {
+				t.Errorf("%s: %s", name, said)
+			}
+		}
 	}
 }

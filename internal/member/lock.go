@@ -82,9 +82,6 @@ func newLock(path string, fd int) (*Lock, error) {
 // the lock is held, so they name no other file.
 func (l *Lock) Inode() (dev, ino uint64) { return l.dev, l.ino }
 
-// Path is the path under which the database was opened.
-func (l *Lock) Path() string { return l.path }
-
 // Verify says whether the lock is still ours: the path names the locked inode
 // (else ErrReplaced) and LOCK_EX is granted to our descriptor at once (else errLost).
 // After errLost the lock is gone for good; Release only closes the descriptor. After
