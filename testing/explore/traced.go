@@ -89,6 +89,11 @@ func (w *World) Effect(i, slot int, how How) bool {
 	if !w.carry(i, a, how, &e) {
 		return false
 	}
+	if a.Kind == failover.Rewrite && !a.Keep && s.Locked {
+		// The locks went aside with the old directory. Whoever else starts etcd can do so on the
+		// new one at once, as the explorer's Release, or its agent's death, does a moment later.
+		s.Locked, w.Nodes[i].Up = false, false
+	}
 	s.Back[slot] = &e
 	w.check()
 	return true

@@ -66,6 +66,14 @@ func TestWaitingEtcd(t *testing.T) {
 	explained(t, "waits")
 }
 
+// TestStartOnNewDirectory: the agent has exchanged the member directory for an empty one, and still
+// holds the locks of the old one. They do not keep out an etcd that somebody else starts now.
+//
+// Rules: P13.
+func TestStartOnNewDirectory(t *testing.T) {
+	explained(t, "exchanged")
+}
+
 // TestLateMessage: bytes that stalled in a cut link arrive after the heal, and the loser's etcd
 // follows its former leader once more; its watcher may have seen that when etcd is stopped already.
 // Nobody else, and in no other term.
