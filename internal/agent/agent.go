@@ -54,6 +54,7 @@ type Agent struct {
 	seen      *walsurgery.Log // read before a stop, for the section; nil: not read
 	campaigns func()          // ends the last release's campaign; nil: there was none
 	compFor   time.Duration   // for the next comparison; zero: compareFirst
+	pace      pace            // of the writes to etcd
 
 	pause pause // belongs to the arbiter action that runs
 }

@@ -63,6 +63,9 @@ func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Ev
 		limit = stopDeadline
 	case failover.Compare:
 		limit = max(compareFirst, a.compFor)
+	case failover.WriteToken, failover.AddLearner, failover.RemoveLearner, failover.Promote:
+		limit = a.pace.deadline(act.Kind, limit)
+		defer a.pace.ended(act.Kind, time.Now())
 	case failover.Preflight, failover.ReadData, failover.Append, failover.Undo, failover.Rewrite, failover.Release, failover.DiscardOldWALs:
 		limit = 5 * time.Minute // local work on files: it ends when the disk lets it
 	}

@@ -1,0 +1,42 @@
+package agent
+
+import (
+	"net"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+
+	"twok/internal/etcdapi"
+	"twok/internal/failover"
+	"twok/testing/lab"
+)
+
+// A write of the token that ran out of time gets more at the next attempt, within a bound.
+//
+// Rules: P14, P20.
+func TestSlowWriteGetsLonger(t *testing.T) {
+	t.Parallel()
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	cfg := Config{ClientURL: "http://" + silent.Addr().String()}
+	a := &Agent{cfg: cfg, log: zap.NewNop(), dialer: &etcdapi.Dialer{}}
+	act, call := failover.Action{Kind: failover.WriteToken}, cfg.callDeadline()
+	for _, want := range []time.Duration{call, 2 * call, 4 * call} {
+		begun := time.Now()
+		err := a.perform(lab.Context(t), act, &failover.Event{})
+		if took := time.Since(begun); err == nil || took < want {
+			t.Errorf("it waited for %s, not %s: %v", took, want, err)
+		}
+	}
+	if got := a.pace.deadline(act.Kind, call); got != 4*call {
+		t.Errorf("the deadline has grown to %s", got)
+	}
+	a.pace.ended(act.Kind, time.Now())
+	if got := a.pace.deadline(act.Kind, time.Minute); got != time.Minute {
+		t.Errorf("after a quick write the deadline is %s", got)
+	}
+}
