@@ -126,6 +126,13 @@ func (w *World) PromoteBehind(i, slot, writes int) bool {
 	return true
 }
 
+// TokenSince is the token that the running etcd i has applied, if it came after this index.
+func (w *World) TokenSince(i, index int) (failover.Token, bool) {
+	n := &w.Nodes[i]
+	t := w.token(n, n.Applied)
+	return coreToken(t), w.alive(i) && index < n.Applied && t.UID != w.token(n, index).UID
+}
+
 // Stamp is a fresh nonce of the model.
 func (w *World) Stamp() failover.Stamp { return w.stamp() }
 

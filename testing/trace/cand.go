@@ -31,7 +31,7 @@ type cand struct {
 	starts [2]struct{ real, model uint32 }
 	lists  [2][]failover.List     // shown since LookAtList was asked for
 	asked  [2]int64               // when the read that is out was asked for
-	from   [2]int                 // what was applied when Sample was asked for
+	from   [2]int                 // what was applied when Sample or WriteToken was asked for
 	wrote  [2]failover.Action     // the last Rewrite that was asked for
 	added  [2]int                 // how many of facts.later were given out
 	last   [2]failover.Obs        // what the agent was shown last

@@ -194,7 +194,7 @@ func (c *cand) same(f *facts, l *Line, model *failover.Action, real failover.Act
 		c.lists[i] = nil
 	case failover.Rewrite:
 		c.wrote[i] = *model
-	case failover.Sample:
+	case failover.Sample, failover.WriteToken:
 		c.from[i] = c.w.Nodes[i].Applied
 	case failover.Undo:
 		real.Own = model.Own // it follows from the records
@@ -396,6 +396,12 @@ func (c *cand) sameReply(f *facts, i int, e *failover.Event, real failover.Event
 			e.Outcome = failover.Conflict
 		}
 		return
+	}
+	if real.Kind == failover.TokenWritten && e.Outcome == failover.Unknown {
+		// The transaction was on its way, perhaps through an election, and was answered after all.
+		if t, ok := c.w.TokenSince(i, c.from[i]); ok {
+			e.Outcome, e.Token = failover.Done, t
+		}
 	}
 	if e.Outcome != real.Outcome {
 		n.say("the model's outcome is %d", e.Outcome)

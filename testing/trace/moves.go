@@ -154,6 +154,21 @@ func (v *env) behind(w *explore.World, i, l int) int {
 	return max(0, int(d.Commit)-at)
 }
 
+// sendLateToken sends off the token that the agent of leader l has out, if it is known to name
+// this term and to get its entry in a later one.
+func (v *env) sendLateToken(w *explore.World, l int) {
+	a, n := w.Sites[l].Out[1], v.reply(l)
+	if a == nil || a.Kind != failover.WriteToken || n < 0 {
+		return
+	}
+	t := v.token(v.lines[n].In.Token)
+	if t.Term == uint64(w.Nodes[l].Term) && t.EntryTerm > t.Term {
+		if v.flow(w); !w.Effect(l, 1, explore.Later) {
+			w.Sites[l].Out[1] = a
+		}
+	}
+}
+
 // theLink is what ends in prepare when no member does.
 const theLink = -1
 
@@ -164,6 +179,7 @@ func (v *env) prepare(w *explore.World, ends int) {
 	if l < 0 || l > 1 || ends > 1 {
 		return
 	}
+	v.sendLateToken(w, l)
 	if n := v.limit(w, 1-l, l); n < 1<<30 {
 		v.fill(w, l, n)
 		v.flow(w)

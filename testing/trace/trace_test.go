@@ -74,6 +74,14 @@ func TestStartOnNewDirectory(t *testing.T) {
 	explained(t, "exchanged")
 }
 
+// TestTokenAcrossElection: a write of the token reads its list in one term, and its transaction is
+// committed and answered in the next.
+//
+// Rules: P14.
+func TestTokenAcrossElection(t *testing.T) {
+	explained(t, "across")
+}
+
 // TestLateMessage: bytes that stalled in a cut link arrive after the heal, and the loser's etcd
 // follows its former leader once more; its watcher may have seen that when etcd is stopped already.
 // Nobody else, and in no other term.
