@@ -54,6 +54,7 @@ type trail struct {
 // view is what a watcher could see, until a moment.
 type view struct {
 	obs   *failover.Obs
+	term  uint32 // of Raft; obs has that of the last applied entry
 	until int64
 }
 
@@ -120,7 +121,7 @@ func (c *cand) note(now int64) {
 		vs := c.views[i]
 		c.top[i] = max(c.top[i], c.w.Nodes[i].Commit)
 		if n := len(vs); n > 0 {
-			if *vs[n-1].obs == o {
+			if *vs[n-1].obs == o && vs[n-1].term == c.w.Nodes[i].Term {
 				continue
 			}
 			vs[n-1].until = now
@@ -129,7 +130,7 @@ func (c *cand) note(now int64) {
 		for k < len(vs) && vs[k].until < now-staleFor {
 			k++
 		}
-		c.views[i] = append(vs[k:], view{&o, forever})
+		c.views[i] = append(vs[k:], view{&o, c.w.Nodes[i].Term, forever})
 	}
 	for i := range 2 {
 		if a := c.w.Sites[i].Out[1]; a != nil && a.Kind == failover.LookAtList {
@@ -147,15 +148,14 @@ func (c *cand) note(now int64) {
 	}
 }
 
-// echo says whether the member of site i may have believed, now or a short while ago, that this one leads, by a message that was
-// under way for long: it led in the term that this member is still in. term is that of its last applied entry.
+// echo says whether the member of site i may have believed, now or a short while ago, that this one
+// leads, by a message that was under way for long: it led in the term that this member was still
+// in. term is that of its last applied entry.
 func (c *cand) echo(i int, now int64, leader, term uint64) bool {
-	n := &c.w.Nodes[i]
-	if n.Leader || leader == n.ID || !slices.Contains(c.led, pair[uint64, uint32]{leader, n.Term}) {
-		return false
-	}
-	return c.w.Alive(i) && c.w.Observe(i).Term == term ||
-		c.seen(i, now, func(v *view) bool { return v.obs.Etcd == failover.EtcdNoLeader && v.obs.Term == term })
+	return c.seen(i, now, func(v *view) bool {
+		return v.obs.Etcd != failover.EtcdAway && v.obs.Member != leader && v.obs.Term == term &&
+			slices.Contains(c.led, pair[uint64, uint32]{leader, v.term})
+	})
 }
 
 func (c *cand) showList(i int) {

@@ -82,6 +82,14 @@ func TestTokenAcrossElection(t *testing.T) {
 	explained(t, "across")
 }
 
+// TestElectedAfterLateMessage: a late message makes a member follow its former leader once more,
+// and its watcher still shows that when the member has been elected itself.
+//
+// Rules: none (the model itself).
+func TestElectedAfterLateMessage(t *testing.T) {
+	explained(t, "echo")
+}
+
 // TestLateMessage: bytes that stalled in a cut link arrive after the heal, and the loser's etcd
 // follows its former leader once more; its watcher may have seen that when etcd is stopped already.
 // Nobody else, and in no other term.
