@@ -97,7 +97,7 @@ func (a *Agent) unblank(empty bool) {
 // fromFlags learns from etcd's flags what a lost data directory cannot tell any more: who this member and the other one are.
 // w.mu is held.
 func (w *watcher) fromFlags(f etcdproc.Flags) {
-	if len(w.mem.site().PeerURLs) > 0 || len(f.Cluster) == 0 || w.obs.Member != 0 {
+	if len(w.mem.site().PeerURLs) > 0 || len(f.Cluster) == 0 {
 		return
 	}
 	err := w.mem.setSite(func(s *siteInfo) bool {
@@ -118,10 +118,7 @@ func (w *watcher) fromFlags(f etcdproc.Flags) {
 // disk takes an ID that was removed, and ends within a tenth of a second; a second later it is started again. pollOwnEtcd, which waits for
 // answers, and readProcess would meet one by chance only.
 func (w *watcher) lookForFlags(ctx context.Context, _ int) {
-	w.mu.Lock()
-	known := w.obs.Member != 0
-	w.mu.Unlock()
-	if known || len(w.mem.site().PeerURLs) > 0 {
+	if len(w.mem.site().PeerURLs) > 0 { // an ID is not enough: its log may list no member
 		return
 	}
 	f, err := w.cfg.Etcd.Flags(ctx)

@@ -34,7 +34,14 @@ func (e briefEtcd) Flags(context.Context) (etcdproc.Flags, error) {
 // the other one are.
 //
 // Rules: P12; F13.
-func TestFlagsOfABriefEtcd(t *testing.T) {
+func TestFlagsOfABriefEtcd(t *testing.T) { learnsFromFlags(t, 0) }
+
+// Such an etcd may have written its ID, and ended before it stored any member.
+//
+// Rules: P12; F23.
+func TestIDWithoutMembers(t *testing.T) { learnsFromFlags(t, 7) }
+
+func learnsFromFlags(t *testing.T, id uint64) {
 	dir := t.TempDir()
 	mem, _, err := loadMemory(dir)
 	if err != nil {
@@ -45,6 +52,7 @@ func TestFlagsOfABriefEtcd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	w.obs.Member = id
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	done := make(chan struct{})
