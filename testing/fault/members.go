@@ -78,7 +78,11 @@ func removedByHand(ctx context.Context, s *Stage) error {
 		return err
 	}
 	s.Note("the log of %s holds its removal", s.Target)
-	if err := errors.Join(s.Kill(s.Target), s.Kill(s.Other())); err != nil { // its etcd may have ended itself by now
+	// The target's etcd may have ended itself by now. The other one has to write once more: only
+	// then its log says that the removal is committed. Killed before that, etcd waits for ever for
+	// the vote of a member that its database knows as removed.
+	err = errors.Join(s.Kill(s.Target), s.WritesAt(ctx, s.Other(), 1), s.Kill(s.Other()))
+	if err != nil {
 		return err
 	}
 	err = do(ctx, func(context.Context) error { return s.Up(s.Target) },
