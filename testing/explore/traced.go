@@ -89,6 +89,11 @@ func (w *World) Effect(i, slot int, how How) bool {
 	if !w.carry(i, a, how, &e) {
 		return false
 	}
+	if a.Kind == failover.Rewrite && !a.Keep && s.Locked {
+		// The locks went aside with the old directory. Whoever else starts etcd can do so on the
+		// new one at once, as the explorer's Release, or its agent's death, does a moment later.
+		s.Locked, w.Nodes[i].Up = false, false
+	}
 	s.Back[slot] = &e
 	w.check()
 	return true
@@ -119,6 +124,13 @@ func (w *World) PromoteBehind(i, slot, writes int) bool {
 	s.Out[slot], s.Back[slot] = nil, &failover.Event{Kind: a.Kind.Reply(), Outcome: failover.Done}
 	w.check()
 	return true
+}
+
+// TokenSince is the token that the running etcd i has applied, if it came after this index.
+func (w *World) TokenSince(i, index int) (failover.Token, bool) {
+	n := &w.Nodes[i]
+	t := w.token(n, n.Applied)
+	return coreToken(t), w.alive(i) && index < n.Applied && t.UID != w.token(n, index).UID
 }
 
 // Stamp is a fresh nonce of the model.

@@ -66,6 +66,30 @@ func TestWaitingEtcd(t *testing.T) {
 	explained(t, "waits")
 }
 
+// TestStartOnNewDirectory: the agent has exchanged the member directory for an empty one, and still
+// holds the locks of the old one. They do not keep out an etcd that somebody else starts now.
+//
+// Rules: P13.
+func TestStartOnNewDirectory(t *testing.T) {
+	explained(t, "exchanged")
+}
+
+// TestTokenAcrossElection: a write of the token reads its list in one term, and its transaction is
+// committed and answered in the next.
+//
+// Rules: P14.
+func TestTokenAcrossElection(t *testing.T) {
+	explained(t, "across")
+}
+
+// TestElectedAfterLateMessage: a late message makes a member follow its former leader once more,
+// and its watcher still shows that when the member has been elected itself.
+//
+// Rules: none (the model itself).
+func TestElectedAfterLateMessage(t *testing.T) {
+	explained(t, "echo")
+}
+
 // TestLateMessage: bytes that stalled in a cut link arrive after the heal, and the loser's etcd
 // follows its former leader once more; its watcher may have seen that when etcd is stopped already.
 // Nobody else, and in no other term.
