@@ -360,6 +360,21 @@ func TestKillOfWhatEndsByItself(t *testing.T) {
 	}
 }
 
+// An etcd that was started, and does not run its program yet, is ended too.
+//
+// Rules: none (the laboratory itself).
+func TestKillOfWhatStarts(t *testing.T) {
+	long(t)
+	s := startPlain(t, Plain).Site("a")
+	err := s.KillEtcd()
+	if err == nil {
+		s.etcd, err = s.c.procs.Start(s.Name, s.etcd.Log, nil, "sleep", "600")
+	}
+	if err := errors.Join(err, s.KillEtcd()); err != nil || s.etcd.Alive() {
+		t.Fatalf("it still runs: %v", err)
+	}
+}
+
 // TestLeaderAndKill: both name one leader; the other one alone does not lead.
 //
 // Rules: none (the laboratory itself).

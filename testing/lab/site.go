@@ -219,8 +219,13 @@ func (s *Site) endEtcd(sig syscall.Signal) error {
 		return err
 	}
 	if pid == 0 {
-		// None, or one that ends by itself: on its way out a process has no environment to find it by, and is not dead yet.
-		return s.ended(20 * time.Second)
+		// An etcd that is just starting or ending has no environment by which it can be found.
+		own := s.etcd
+		if s.Mode() == External {
+			own = s.restarter.running()
+		}
+		own.End(sig, 20*time.Second)
+		return nil
 	}
 	send := func(sig syscall.Signal) error {
 		if err := syscall.Kill(pid, sig); err != nil && !errors.Is(err, syscall.ESRCH) {
@@ -242,23 +247,6 @@ func (s *Site) endEtcd(sig syscall.Signal) error {
 	}
 	s.reap()
 	return nil
-}
-
-// ended waits for the end of an etcd that this program started itself.
-func (s *Site) ended(patience time.Duration) error {
-	x := s.etcd
-	if s.Mode() == External {
-		x = s.restarter.running()
-	}
-	if !x.Alive() {
-		return nil
-	}
-	select {
-	case <-x.Done:
-		return nil
-	case <-time.After(patience):
-		return fmt.Errorf("process %d, the etcd of %s, is not to be found and does not end", x.PID(), s.Name)
-	}
 }
 
 // reap waits until this program knows of the end of the site's processes that ended.
