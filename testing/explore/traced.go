@@ -136,6 +136,17 @@ func (w *World) TokenSince(i, index int) (failover.Token, bool) {
 // Stamp is a fresh nonce of the model.
 func (w *World) Stamp() failover.Stamp { return w.stamp() }
 
+// Campaign lets node i win the pre-vote and raise its term. Its request for the vote is lost, so
+// the other nodes keep their terms.
+func (w *World) Campaign(i int) bool {
+	term, ok := w.canElect(i)
+	if n := &w.Nodes[i]; ok && w.OwnVoters(i).Count > 1 {
+		n.Term, n.Vote = term, n.ID
+		return true
+	}
+	return false
+}
+
 // Down ends etcd i; Up starts it.
 func (w *World) Down(i int) bool {
 	if !w.alive(i) {

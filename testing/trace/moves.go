@@ -169,6 +169,15 @@ func (v *env) sendLateToken(w *explore.World, l int) {
 	}
 }
 
+// aheadInTerm says whether node i is known to reach a term that the other site's node does not.
+func (v *env) aheadInTerm(w *explore.World, i int) bool {
+	if i > 1 {
+		return false
+	}
+	own, other := v.next(i, v.line, w.Nodes[i].ID), v.next(1-i, v.line, w.Nodes[1-i].ID)
+	return own != nil && other != nil && own.Term > max(other.Term, uint64(w.Nodes[i].Term))
+}
+
 // theLink is what ends in prepare when no member does.
 const theLink = -1
 
@@ -396,6 +405,9 @@ func (v *env) hidden(c *cand, n *need, each func(*cand)) {
 		try(site+" is elected and does not hear of it", func(d *cand) bool {
 			return d.w.Apply(explore.Move{Op: explore.ElectLost, A: uint8(i)}) && d.w.Nodes[i].Term <= v.topTerm
 		})
+		if v.aheadInTerm(&c.w, i) {
+			try(site+" asks for a vote, and nobody hears it", func(d *cand) bool { return d.w.Campaign(i) })
+		}
 		try(site+" steps down", func(d *cand) bool {
 			if !d.w.Leads(i) || d.w.Reaches(i) {
 				return false

@@ -90,6 +90,14 @@ func TestElectedAfterLateMessage(t *testing.T) {
 	explained(t, "echo")
 }
 
+// TestLostRequestForVote: on a lossy link a member wins the pre-vote and raises its term, and the
+// other member never hears of that term.
+//
+// Rules: none (the model itself).
+func TestLostRequestForVote(t *testing.T) {
+	explained(t, "candidate")
+}
+
 // TestLateMessage: bytes that stalled in a cut link arrive after the heal, and the loser's etcd
 // follows its former leader once more; its watcher may have seen that when etcd is stopped already.
 // Nobody else, and in no other term.
