@@ -52,4 +52,7 @@
 //     and one that never is behave alike (TestCanonical).
 //  2. Every schedule that is reported has been replayed in a world that was never rewritten.
 //  3. The core has no switches: a rule is off by what the core is told, asks for or gets done (switches.go).
+//
+// The search has no candidate whose request for the vote is lost after the pre-vote. Only
+// testing/trace makes that move (World.Campaign).
 package explore
