@@ -6,8 +6,8 @@ import (
 	"runtime/debug"
 )
 
-// tuneRuntime gives a resting agent a small heap and one processor, which saves a quarter of its
-// memory. A failover runs with Go's defaults. An operator who sets GOGC or GOMAXPROCS decides.
+// tuneRuntime gives a resting agent a small heap and one processor, which saves about 1.5 MB of
+// memory. A failover runs with Go's defaults. Nothing changes if GOGC or GOMAXPROCS is set.
 func tuneRuntime(resting bool) {
 	switch {
 	case os.Getenv("GOGC") != "" || os.Getenv("GOMAXPROCS") != "":
