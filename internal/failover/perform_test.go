@@ -204,7 +204,7 @@ func (s *site) carry(a Action, e *Event) {
 		d.id, d.leads, d.dead = a.ID, false, false
 		if !a.Keep {
 			s.aside = append(s.aside, a.Why)
-			d.log, d.commit, d.term = nil, 0, 0
+			d.log, d.commit, d.behind, d.term = nil, 0, 0, 0
 		}
 		e.Outcome = Done
 	case Compare:
