@@ -140,3 +140,43 @@ func TestDrainInterrupted(t *testing.T) {
 		})
 	})
 }
+
+// TestPowerLostInDrain: both sites are killed right after the removal, and no client has written
+// since. etcd syncs a commit only with the next entry, so the log of the member that stays does not
+// say that the removal is committed, although its database has it. etcd 3.5 and 3.6 then wait for
+// ever for the drained member's vote. The agent has to claim once more, and to keep the drain.
+//
+// Rules: P4, P19; F16.
+func TestPowerLostInDrain(t *testing.T) {
+	long(t)
+	on(t, "3.6", func(t *testing.T, minor string) {
+		p := start(t, minor, external) // etcd outlives its agent
+		p.untraced = "the model has no drains"
+		p.Writer.Stop()
+		stays, leaves := "a", "b"
+		p.restart(stays, kill("agent/remove-voter/after"))
+		p.WaitForWhole()
+		cmd := exec.CommandContext(p.Within(), lab.Twok(p), "drain", "--arbiter", p.Arbiter,
+			"--endpoints", p.Site(stays).ClientURL, leaves)
+		p.Must(cmd.Start())
+		p.died(stays)
+		// This writes the database out, and adds no entry to the log.
+		_, err := p.Client(stays).Defragment(p.Within(), p.Site(stays).ClientURL)
+		p.Must(err)
+		p.Must(errors.Join(p.Site(stays).Kill(), p.Site(leaves).Kill()))
+		before := p.record()
+
+		p.failpoints(stays, "")
+		p.Must(p.Site(stays).Start())
+		p.Must(p.Site(stays).WaitServing(p.Within()))
+		p.Must(cmd.Wait())
+		if rec := p.record(); minor != "3.7" && rec.Generation == before.Generation {
+			t.Errorf("etcd led again without a claim, so this showed nothing")
+		}
+		p.Must(p.Site(leaves).Start())
+		p.health(leaves, "stays down", func(h lab.Health) bool { return h.Role == "fenced" && h.Reason == "drained" })
+		p.maintain(0, "undrain")
+		p.WaitForWhole()
+		p.Log(p.Audit())
+	})
+}
