@@ -194,7 +194,7 @@ func settle(lg *zap.Logger, walDir string) (aside string, err error) {
 func removeCopy(dir string) error {
 	err := removeFiles(dir, func(name string) bool {
 		_, ok := parseSegmentName(name)
-		return ok || preallocated.MatchString(name)
+		return ok || slices.Contains(spares, name)
 	})
 	if err != nil {
 		return fmt.Errorf("remove the unfinished copy: %w", err)
@@ -210,8 +210,14 @@ func dropCopy(err error, staging string) error {
 	return errors.Join(err, removeCopy(staging))
 }
 
-// setAside renames dir to "<walDir>.before-<label>" and syncs the parent.
+// setAside renames dir to "<walDir>.before-<label>" and syncs the parent. It removes etcd's spare
+// segments first, which take 64 MB each and hold no entry.
 func setAside(walDir, dir, label string) (string, error) {
+	for _, name := range spares {
+		if err := os.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return "", fmt.Errorf("set the replaced WAL aside: %w", err)
+		}
+	}
 	base := walDir + replacedInfix + label
 	to := base
 	for n := 1; ; n++ {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 
@@ -212,5 +211,5 @@ func usedAfterAppend(dir string, of uint64) bool {
 	return max(sum.HardState.Term, sum.Last.Term) > of
 }
 
-// preallocated is what etcd's code puts into a log that it has opened for writing.
-var preallocated = regexp.MustCompile(`^[01]\.tmp$`)
+// spares are the files in which etcd reserves the space for its next segment.
+var spares = []string{"0.tmp", "1.tmp"}

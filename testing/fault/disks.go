@@ -18,8 +18,9 @@ import (
 	"twok/testing/lab"
 )
 
-// smallDisk holds etcd's first WAL segments and a database, and is full soon.
-const smallDisk = 400 << 20
+// smallDisk is full soon, but lets a member be armed after a return. That takes 372 MB: a segment,
+// etcd's spare one, the replaced WAL, and what a claim wants to be free. The rest is for the database.
+const smallDisk = 480 << 20
 
 // almostFull is less than a claim wants to be free (walsurgery.CheckSpace), and more than etcd's code needs to open a log.
 const almostFull = 80 << 20
