@@ -32,6 +32,7 @@ type cand struct {
 	lists  [2][]failover.List     // shown since LookAtList was asked for
 	asked  [2]int64               // when the read that is out was asked for
 	from   [2]int                 // what was applied when Sample or WriteToken was asked for
+	sample [2]arbiter.Position    // what the Sample that is out found before etcd ended
 	wrote  [2]failover.Action     // the last Rewrite that was asked for
 	added  [2]int                 // how many of facts.later were given out
 	last   [2]failover.Obs        // what the agent was shown last
@@ -199,7 +200,7 @@ func (c *cand) key() uint64 {
 			}
 		}
 	}
-	put(w.Link, w.Far, bare(w.Rec), w.Late[0] == nil, w.Late[1] == nil, w.Txn == nil, len(w.Hist))
+	put(w.Link, w.Far, bare(w.Rec), w.Late[0] == nil, w.Late[1] == nil, w.Txn == nil, len(w.Hist), c.sample)
 	for i := range w.Sites {
 		s := &w.Sites[i]
 		put(s.S.Phase, s.S.Why, s.S.Arb, s.S.Site, s.Locked, s.Won, s.Added, s.Own.Generation, s.Seen)

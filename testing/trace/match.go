@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"twok/arbiter"
 	"twok/internal/agent"
 	"twok/internal/failover"
 	"twok/testing/explore"
@@ -195,7 +196,7 @@ func (c *cand) same(f *facts, l *Line, model *failover.Action, real failover.Act
 	case failover.Rewrite:
 		c.wrote[i] = *model
 	case failover.Sample, failover.WriteToken:
-		c.from[i] = c.w.Nodes[i].Applied
+		c.from[i], c.sample[i] = c.w.Nodes[i].Applied, arbiter.Position{}
 	case failover.Undo:
 		real.Own = model.Own // it follows from the records
 	case failover.Swap:
@@ -317,10 +318,10 @@ func (c *cand) pure(f *facts, l *Line, out *failover.Action, e *failover.Event, 
 			return
 		}
 		p := f.pos(real.Position)
-		if int(p.Index) > c.w.Nodes[i].Applied {
+		if taken := p == c.sample[i]; !taken && int(p.Index) > c.w.Nodes[i].Applied {
 			n.commit = int(p.Index)
 			n.say("it has applied %d@%d, %d@%d of the model", real.Position.Index, real.Position.Term, p.Index, p.Term)
-		} else if int(p.Index) <= c.from[i] || !c.w.ConfirmedAt(i, p) {
+		} else if int(p.Index) <= c.from[i] || !taken && !c.w.ConfirmedAt(i, p) {
 			n.reply = 2
 			n.say("it may not confirm %d@%d of the model, having applied %d when it was asked", p.Index, p.Term, c.from[i])
 		}

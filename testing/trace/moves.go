@@ -169,6 +169,28 @@ func (v *env) sendLateToken(w *explore.World, l int) {
 	}
 }
 
+// takeSample carries out the sample that agent i has out, before its etcd ends. The answer is then
+// under way, and the agent may take it in when etcd is down, or in a later term.
+func (v *env) takeSample(c *cand, i int) {
+	w := &c.w
+	if i > 1 || !w.Leads(i) || w.Sites[i].Out[1] == nil || w.Sites[i].Out[1].Kind != failover.Sample {
+		return
+	}
+	for _, l := range v.lines[v.line:] {
+		if l.Site != i || l.In == nil || l.In.Kind != failover.Sampled {
+			continue
+		}
+		p := v.pos(l.In.Position)
+		if p.Term == uint64(w.Nodes[i].Term) && v.write(w, i, int(p.Index)) {
+			v.flow(w)
+		}
+		if w.ConfirmedAt(i, p) {
+			c.sample[i] = p
+		}
+		return
+	}
+}
+
 // aheadInTerm says whether node i is known to reach a term that the other site's node does not.
 func (v *env) aheadInTerm(w *explore.World, i int) bool {
 	if i > 1 {
@@ -374,6 +396,7 @@ func (v *env) hidden(c *cand, n *need, each func(*cand)) {
 				if !d.w.Alive(i) {
 					return false
 				}
+				v.takeSample(d, i)
 				v.prepare(&d.w, i)
 				if !lags {
 					v.flush(&d.w, i)

@@ -500,6 +500,12 @@ var mutations = []struct {
 	}},
 }
 
+// TestSampleAcrossRestart: the survivor's etcd is killed and elected again while the answer to a
+// sample is under way. The answer was right when etcd gave it.
+//
+// Rules: P10.
+func TestSampleAcrossRestart(t *testing.T) { explained(t, "late_sample") }
+
 // TestMutations: a trace in which one thing is changed is refused, by the model alone. A short run
 // takes one in five.
 //
