@@ -74,19 +74,19 @@ func (s *Stage) trouble(ctx context.Context) error {
 		return func(context.Context) error { return s.Up(site) }
 	}
 	// A short cut may fall between two packets, so each lasts until it has dropped one.
-	felt := func(ctx context.Context) error {
+	untilDropped := func(ctx context.Context) error {
 		return lab.Retry(ctx, "the cut drops a packet", func(context.Context) error { return s.Idle() })
 	}
 	stays := s.Other()
 	switch s.Rand.IntN(6) {
 	case 0:
-		return do(ctx, func(context.Context) error { return s.CutArbiter(stays) }, soon, felt,
+		return do(ctx, func(context.Context) error { return s.CutArbiter(stays) }, soon, untilDropped,
 			func(context.Context) error { return s.HealArbiter(stays) })
 	case 1:
 		s.Note("SIGKILL of the arbiter")
 		return do(ctx, now(s.KillArbiter), soon, s.StartArbiter)
 	case 2:
-		return do(ctx, now(s.CutLink), long, felt, now(s.HealLink))
+		return do(ctx, now(s.CutLink), long, untilDropped, now(s.HealLink))
 	case 3:
 		return do(ctx, func(context.Context) error { return s.Kill(s.Target) }, soon, up(s.Target))
 	case 4:
