@@ -24,9 +24,15 @@ const campaignWithin = 5 * time.Minute
 // campaign is what the survivor's etcd needs to lead at once after the append (P8), without
 // waiting for its election timeout.
 type campaign struct {
-	owner walsurgery.Metadata
-	term  uint64 // of the append
-	tail  *walsurgery.Tail
+	owner   walsurgery.Metadata
+	term    uint64 // of the append
+	removed uint64 // the member that the append's last entry removes
+	tail    *walsurgery.Tail
+}
+
+// campaignAfter is the campaign for a plan that has removed at least one member from the log.
+func campaignAfter(p walsurgery.Plan, l *walsurgery.Log) *campaign {
+	return &campaign{owner: p.Owner, term: p.Term, removed: p.Remove[len(p.Remove)-1], tail: l.Tail()}
 }
 
 // beginCampaign runs the campaign in the background, for an etcd that was just released. If the
@@ -54,7 +60,8 @@ func (a *Agent) endCampaign() {
 // campaign makes a member that goes on alone the leader. Raft panics if it is asked before it knows
 // which entries are applied, so there are two steps before that:
 //
-//  1. etcd lists this member alone: it has applied the removal, the last committed entry.
+//  1. etcd lists this member alone and has applied this removal, the last committed entry. The list
+//     does not prove that: etcd 3.5 shows the lists of earlier failovers while it replays its log.
 //  2. Raft saves a new term that it was told of after that. Raft hands out a new state only when it
 //     has taken note of everything that was applied before.
 //
@@ -81,7 +88,10 @@ func (a *Agent) campaign(ctx context.Context, c campaign) error {
 	cluster, self := c.owner.ClusterID, c.owner.MemberID
 	err := until(func() (bool, error) {
 		ms, err := a.dialer.PeerMembers(ctx, a.cfg.PeerURL)
-		return err == nil && len(ms) == 1 && ms[0].ID == self, nil // false: still starting or applying
+		if err != nil || len(ms) != 1 || ms[0].ID != self {
+			return false, nil // still starting or applying
+		}
+		return a.dialer.HasRemoved(ctx, a.cfg.PeerURL, cluster, c.removed)
 	})
 	if err == nil {
 		err = failpoint.Hit(stepAlone)

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -76,14 +78,15 @@ func survivor(t *testing.T, minor string) (*lab.Node, campaign) {
 		t.Fatal(err)
 	}
 	plan, err := l.Plan([]uint64{other})
-	if err == nil {
-		err = l.Apply(plan)
+	if err != nil {
+		t.Fatal(err)
 	}
-	alone := campaign{owner: plan.Owner, term: plan.Term, tail: l.Tail()}
+	err = l.Apply(plan)
+	alone := campaignAfter(plan, l)
 	if err := errors.Join(err, l.Close()); err != nil {
 		t.Fatal(err)
 	}
-	return ns[0], alone
+	return ns[0], *alone
 }
 
 // TestCampaign: a survivor leads by the agent's messages, long before its own election timeout.
@@ -131,4 +134,53 @@ func TestNoCampaign(t *testing.T) {
 	if ok, err := alone.tail.Reached(alone.term + 1); ok || err != nil {
 		t.Errorf("etcd was told of a new term: %t, %v", ok, err)
 	}
+}
+
+// TestCampaignWaitsForItsRemoval: an etcd that is alone by an earlier removal gets no message.
+// etcd 3.5 passes through that state when it replays a log with several failovers.
+//
+// Rules: P8.
+func TestCampaignWaitsForItsRemoval(t *testing.T) {
+	lab.EachVersion(t, func(t *testing.T, minor string) {
+		n, later := survivor(t, minor)
+		later.removed++ // a member whose removal etcd has not come to
+		a := campaigner(t, n)
+		n.Start(slow)
+		lab.Until(t, "etcd lists itself alone", func() bool {
+			ms, err := a.dialer.PeerMembers(t.Context(), n.PeerURL)
+			return err == nil && len(ms) == 1
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+		defer cancel()
+		if err := a.campaign(ctx, later); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the campaign did not wait: %v", err)
+		}
+		if ok, err := later.tail.Reached(later.term + 1); ok || err != nil {
+			t.Errorf("etcd was told of a new term: %t, %v", ok, err)
+		}
+	})
+}
+
+// TestHasNotRemoved: the question about a member that is still there opens no stream in its name.
+//
+// Rules: P8.
+func TestHasNotRemoved(t *testing.T) {
+	lab.EachVersion(t, func(t *testing.T, minor string) {
+		ns := lab.NewNodes(t, minor, 2)
+		for _, n := range ns {
+			n.Start()
+		}
+		ms, err := ns[0].Serving().MemberList(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		ns[1].Kill() // or its own stream would replace and end ours
+		for _, m := range ms.Members {
+			// The answer of an open stream would never end.
+			gone, err := new(etcdapi.Dialer).HasRemoved(lab.Context(t), ns[0].PeerURL, ms.Header.ClusterId, m.ID)
+			if gone || err != nil {
+				t.Errorf("member %x: %t, %v", m.ID, gone, err)
+			}
+		}
+	})
 }

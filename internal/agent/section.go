@@ -206,7 +206,7 @@ func (a *Agent) append(act failover.Action) error {
 	} else {
 		err = a.sec.log.Apply(plan)
 		if err == nil && len(plan.Remove) > 0 {
-			a.sec.alone = &campaign{owner: plan.Owner, term: plan.Term, tail: a.sec.log.Tail()}
+			a.sec.alone = campaignAfter(plan, a.sec.log)
 		}
 	}
 	var after walsurgery.Summary

@@ -31,14 +31,28 @@ func (d *Dialer) TellRaft(ctx context.Context, peerURL string, cluster, member, 
 		body = protowire.AppendTag(body, protowire.Number(i+1), protowire.VarintType)
 		body = protowire.AppendVarint(body, v)
 	}
-	b, code, err := d.ask(ctx, http.MethodPost, peerURL, "/raft", body, http.Header{
-		"Content-Type":      {"application/protobuf"},
-		"X-Etcd-Cluster-Id": {strconv.FormatUint(cluster, 16)},
-		// The oldest etcd that this is for. Every later one takes messages from it.
-		"X-Server-Version": {"3.5.0"}, "X-Min-Cluster-Version": {"3.0.0"},
-	})
+	b, code, err := d.ask(ctx, http.MethodPost, peerURL, "/raft", body, raftHeader(cluster))
 	if err == nil && code != http.StatusNoContent {
 		err = fmt.Errorf("peer port %s/raft: HTTP status %d: %s", peerURL, code, bytes.TrimSpace(b))
 	}
 	return err
+}
+
+// HasRemoved says whether the etcd at peerURL has applied the removal of a member. It asks for that
+// member's Raft stream, which etcd answers with 410 Gone from then on. The request names no
+// receiver, so etcd refuses it before that too, and no stream is ever opened.
+func (d *Dialer) HasRemoved(ctx context.Context, peerURL string,
+	cluster, member uint64) (bool, error) {
+	path := "/raft/stream/message/" + strconv.FormatUint(member, 16)
+	_, code, err := d.ask(ctx, http.MethodGet, peerURL, path, nil, raftHeader(cluster))
+	return code == http.StatusGone, err
+}
+
+func raftHeader(cluster uint64) http.Header {
+	return http.Header{
+		"Content-Type":      {"application/protobuf"},
+		"X-Etcd-Cluster-Id": {strconv.FormatUint(cluster, 16)},
+		// The oldest etcd that this is for. Every later one takes messages from it.
+		"X-Server-Version": {"3.5.0"}, "X-Min-Cluster-Version": {"3.0.0"},
+	}
 }
