@@ -122,3 +122,25 @@ func (s *scan) load(e entryRef) Entry {
 	}
 	return out
 }
+
+// entryReader reads ahead, so that entries which are read in order do not cost a system call each.
+type entryReader struct {
+	segs []segment
+	seg  uint32 // where buf was read
+	off  int64
+	buf  []byte
+}
+
+// read returns the encoded entry. The result is valid until the next call.
+func (r *entryReader) read(e entryRef) ([]byte, error) {
+	if e.seg != r.seg || e.off < r.off || e.off+int64(e.n) > r.off+int64(len(r.buf)) {
+		size := max(int(e.n), readAhead)
+		r.buf = slices.Grow(r.buf[:0], size)[:size]
+		n, err := r.segs[e.seg].f.ReadAt(r.buf, e.off)
+		r.seg, r.off, r.buf = e.seg, e.off, r.buf[:n]
+		if n < int(e.n) {
+			return nil, err
+		}
+	}
+	return r.buf[e.off-r.off:][:e.n], nil
+}

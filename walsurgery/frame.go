@@ -41,6 +41,9 @@ type frame struct {
 	dataOff int64 // offset of data in the segment
 }
 
+// readAhead is how many bytes of a segment are read at once.
+const readAhead = 64 << 10
+
 // frameReader reads the frames of one segment and keeps the running CRC.
 type frameReader struct {
 	br   *bufio.Reader
@@ -53,7 +56,7 @@ type frameReader struct {
 }
 
 func newFrameReader(r io.Reader, name string, size, off int64, crc uint32, last bool) *frameReader {
-	br := bufio.NewReaderSize(r, 256<<10)
+	br := bufio.NewReaderSize(r, readAhead)
 	return &frameReader{br: br, name: name, size: size, off: off, crc: crc, last: last}
 }
 

@@ -3,6 +3,7 @@ package walsurgery
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -363,10 +364,17 @@ func (c *copier) frame(fr frame, before uint32) ([]byte, error) {
 	return c.buf, nil
 }
 
-// verifyCopy reads the copy from disk, by this package's reader and by etcd's,
-// and compares it with the source: the same entries by position, kind and
-// content, the same hard state and snapshot records, the same end.
+// verifyCopy reads the copy from disk, with this package's reader and with etcd's at the same time.
 func verifyCopy(src *scan, staging string, newID uint64) error {
+	etcds := make(chan error, 1)
+	go func() { etcds <- verifyAsEtcd(src, staging) }()
+	ours := compareCopy(src, staging, newID)
+	return cmp.Or(ours, <-etcds)
+}
+
+// compareCopy compares the copy with the source: the same entries by position, kind and content,
+// the same hard state and snapshot records, the same end.
+func compareCopy(src *scan, staging string, newID uint64) error {
 	fail := func(what string) error {
 		return fmt.Errorf("verify the copy %s: %w", staging, corrupt("%s differs", what))
 	}
@@ -391,15 +399,14 @@ func verifyCopy(src *scan, staging string, newID uint64) error {
 	case len(dst.ents) != len(src.ents):
 		return fail("the number of entries")
 	}
-	var a, b []byte
+	from, to := entryReader{segs: src.segs}, entryReader{segs: dst.segs}
 	for i, e := range src.ents {
 		d := dst.ents[i]
 		if e.index != d.index || e.term != d.term || e.kind != d.kind || e.n != d.n {
 			return fail(fmt.Sprintf("entry %d", e.index))
 		}
-		a, b = slices.Grow(a[:0], int(e.n))[:e.n], slices.Grow(b[:0], int(e.n))[:e.n]
-		_, err1 := src.segs[e.seg].f.ReadAt(a, e.off)
-		_, err2 := dst.segs[d.seg].f.ReadAt(b, d.off)
+		a, err1 := from.read(e)
+		b, err2 := to.read(d)
 		if err := errors.Join(err1, err2); err != nil {
 			return fmt.Errorf("verify the copy %s: %w", staging, err)
 		}
@@ -407,6 +414,12 @@ func verifyCopy(src *scan, staging string, newID uint64) error {
 			return fail(fmt.Sprintf("entry %d", e.index))
 		}
 	}
+	return nil
+}
+
+// verifyAsEtcd checks that etcd's own reader accepts the copy and finds the source's hard state.
+func verifyAsEtcd(src *scan, staging string) (err error) {
+	defer guard("verify the copy", staging, &err)
 	snap := src.snapshot()
 	hs, err := wal.Verify(nonFatal(nil), staging,
 		&walpb.Snapshot{Index: proto.Uint64(snap.Index), Term: proto.Uint64(snap.Term)})
@@ -414,7 +427,7 @@ func verifyCopy(src *scan, staging string, newID uint64) error {
 		return fmt.Errorf("verify the copy %s: etcd's reader: %w: %w", staging, err, ErrCorrupt)
 	}
 	if (HardState{hs.GetTerm(), hs.GetVote(), hs.GetCommit()}) != src.hs {
-		return fail("the hard state that etcd's reader finds")
+		return corrupt("verify the copy %s: etcd's reader finds another hard state", staging)
 	}
 	return nil
 }
