@@ -197,7 +197,7 @@ func (a *Agent) loop(ctx, life context.Context) {
 	s := failover.New(a.cfg.Params(), a.mem.own())
 	a.trace.step(startLine(s, a.mem.seen(), false))
 	defer a.trace.flush()
-	t := time.NewTicker(a.cfg.Tick)
+	t := time.NewTimer(untilTick(time.Now(), a.cfg.Tick))
 	defer t.Stop()
 	defer a.cfg.OnRest(false)
 	ticks, looked := t.C, a.watch.looked
@@ -230,6 +230,7 @@ func (a *Agent) loop(ctx, life context.Context) {
 				zap.Stringer("phase", s.Phase))
 			return
 		case <-ticks:
+			t.Reset(untilTick(time.Now(), a.cfg.Tick))
 			e.Kind = failover.Tick
 		case <-looked: // at rest
 			e.Kind = failover.Tick
@@ -274,7 +275,7 @@ func (a *Agent) loop(ctx, life context.Context) {
 					a.cfg.OnRest(true)
 				default:
 					a.cfg.OnRest(false)
-					t.Reset(a.cfg.Tick)
+					t.Reset(untilTick(time.Now(), a.cfg.Tick))
 				}
 			}
 			for _, act := range actions {
@@ -291,6 +292,16 @@ func (a *Agent) loop(ctx, life context.Context) {
 			return
 		}
 	}
+}
+
+// untilTick is the time to the next tick, at least half a tick. The watcher looks at each multiple
+// of a tick by the wall clock. The tick comes a quarter later, so that it has that look's answer.
+func untilTick(now time.Time, tick time.Duration) time.Duration {
+	wait := tick + tick/4 - time.Duration(now.UnixNano()%int64(tick))
+	if wait < tick/2 {
+		wait += tick
+	}
+	return wait
 }
 
 // inSection says whether etcd is, or is about to be, stopped by this agent.

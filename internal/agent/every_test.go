@@ -52,3 +52,14 @@ func TestRest(t *testing.T) {
 		}
 	})
 }
+
+// A tick follows each look by a quarter of a tick, and a late tick is not followed by another at once.
+//
+// Rules: P20.
+func TestUntilTick(t *testing.T) {
+	for now, want := range map[int64]int64{1000: 1125, 1024: 1125, 1025: 1125, 1075: 1125, 1076: 1225, 1099: 1225} {
+		if got := now + untilTick(time.UnixMilli(now), 100*time.Millisecond).Milliseconds(); got != want {
+			t.Errorf("at %d ms the next tick is at %d ms, want %d", now, got, want)
+		}
+	}
+}
