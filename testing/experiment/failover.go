@@ -109,6 +109,7 @@ func Cuts(ctx context.Context, cfg lab.Config, kind lab.CutKind, n int, add func
 			return err
 		}
 	}
+	cfg.Poll = 10 * time.Millisecond // the resolution of the time until the pair is whole
 	c, err := lab.NewCluster(cfg)
 	if err != nil {
 		return err

@@ -50,6 +50,8 @@ type Config struct {
 	Mode   Mode
 	Timing Timing
 
+	// Poll is how often WaitWhole asks. Zero: every 50 ms.
+	Poll time.Duration
 	// EtcdOf replaces Etcd at some site (mixed versions).
 	EtcdOf map[string]Binaries
 	// TLS makes etcd's ports https. Nil: plain text.

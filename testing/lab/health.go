@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -183,7 +184,7 @@ func (c *Cluster) WaitWhole(ctx context.Context, progress func(string)) (arbiter
 		select {
 		case <-ctx.Done():
 			return rec, fmt.Errorf("%w: %w", ctx.Err(), err)
-		case <-time.After(50 * time.Millisecond):
+		case <-time.After(cmp.Or(c.cfg.Poll, 50*time.Millisecond)):
 		}
 	}
 }
