@@ -26,8 +26,9 @@ EXPERIMENTS ?= --total 5
 build: bin/twok
 
 # go build knows what is current. Its output goes to stderr: stdout belongs to the demo.
+# The tags leave out man pages and gRPC's trace pages, which twok does not use and which take memory.
 bin/twok: FORCE
-	@go build -o $@ ./cmd/twok >&2
+	@go build -tags urfave_cli_no_docs,grpcnotrace -o $@ ./cmd/twok >&2
 
 image: ## the container image for amd64 and arm64, without docker: make image IMAGE=registry.example/twok:1
 	@go run ./build/image/cmd --name $(IMAGE) --out bin/twok-image.tar

@@ -19,7 +19,7 @@ func TestTuneRuntime(t *testing.T) {
 		resting          bool
 		percent, procs   int
 	}{
-		{"", "", true, 20, 1},
+		{"", "", true, 10, 1},
 		{"", "", false, 100, all},
 		{"100", "", true, 100, all},
 		{"", "2", true, 100, all},

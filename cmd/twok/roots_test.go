@@ -20,9 +20,11 @@ func TestRootsWithoutASystem(t *testing.T) {
 		}
 		return
 	}
-	cmd := exec.Command(os.Args[0], "-test.run=^TestRootsWithoutASystem$")
-	cmd.Env = append(os.Environ(), mark+"=1", "SSL_CERT_FILE=/nonexistent", "SSL_CERT_DIR=/nonexistent")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Errorf("%v: %s", err, out)
+	for _, file := range []string{"/nonexistent", os.DevNull, t.TempDir()} {
+		cmd := exec.Command(os.Args[0], "-test.run=^TestRootsWithoutASystem$")
+		cmd.Env = append(os.Environ(), mark+"=1", "SSL_CERT_FILE="+file, "SSL_CERT_DIR=/nonexistent")
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Errorf("%s: %v: %s", file, err, out)
+		}
 	}
 }

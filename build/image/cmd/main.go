@@ -37,6 +37,7 @@ func run(ctx context.Context, name, out string, arches []string) error {
 	for _, arch := range arches {
 		program := filepath.Join(filepath.Dir(out), "image", arch, "twok")
 		cmd := exec.CommandContext(ctx, "go", "build", "-trimpath",
+			"-tags=urfave_cli_no_docs,grpcnotrace", // as in the Makefile
 			"-ldflags=-s -w", "-o", program, "./cmd/twok")
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux", "GOARCH="+arch)
 		cmd.Stderr = os.Stderr
