@@ -6,7 +6,7 @@ import (
 )
 
 // The moves of a traced run, for testing/trace: those of the explorer, taken apart, with the
-// agents' own settings. Nothing here can do what the moves cannot: a Down with its Up
+// agents' own settings. Most of them do no more than those (doc.go names two that do): a Down with its Up
 // is a Restart that takes its time, Flush is Persist at an earlier moment, Compact too, and an effect
 // with its reply is what Do does in one go.
 
@@ -155,6 +155,24 @@ func (w *World) Down(i int) bool {
 	w.halt(i)
 	w.Nodes[i].Up = false
 	return true
+}
+
+// DownUnsaved ends leader i after it has sent clients' writes up to an index to node j, and before
+// it has saved them itself. etcd's leader sends first. Nothing of that is committed.
+func (w *World) DownUnsaved(i, j, upto int) bool {
+	n := &w.Nodes[i]
+	saved := len(n.Log)
+	if upto <= saved || !w.meets(i, j) || w.OwnVoters(i).Count < 2 {
+		return false
+	}
+	for len(n.Log) < upto {
+		if !w.Put(i) {
+			return false
+		}
+	}
+	w.SendTo(i, j, upto, false)
+	n.Log = n.Log[:saved:saved]
+	return w.Down(i)
 }
 
 // Up starts etcd i after Down, or one that ended because it was removed.

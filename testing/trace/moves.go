@@ -221,6 +221,17 @@ func (v *env) prepare(w *explore.World, ends int) {
 	}
 }
 
+// down ends etcd i. If it leads, and its follower is known to get more of its entries than its own
+// disk does, it has sent those and not saved them.
+func (v *env) down(w *explore.World, i int) bool {
+	if i < 2 && w.Leads(i) && w.Link {
+		if sent := v.limit(w, 1-i, i); sent < 1<<30 && sent > v.limit(w, i, i) {
+			return w.DownUnsaved(i, 1-i, sent) || w.Down(i)
+		}
+	}
+	return w.Down(i)
+}
+
 // flush writes what the disk of node i is known to hold the next time that it is read.
 func (v *env) flush(w *explore.World, i int) {
 	if i > 1 {
@@ -409,7 +420,7 @@ func (v *env) hidden(c *cand, n *need, each func(*cand)) {
 					}
 					d.w.Flush(i, hs, at-1)
 				}
-				return d.w.Down(i)
+				return v.down(&d.w, i)
 			}, each)
 		}
 		for _, quick := range []bool{true, false} {

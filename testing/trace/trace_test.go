@@ -506,6 +506,12 @@ var mutations = []struct {
 // Rules: P10.
 func TestSampleAcrossRestart(t *testing.T) { explained(t, "late_sample") }
 
+// TestSentAndNotSaved: the leader is killed after it has sent an entry and before it has saved it,
+// so the follower's log is the longer one.
+//
+// Rules: none (the check itself).
+func TestSentAndNotSaved(t *testing.T) { explained(t, "unsaved") }
+
 // TestMutations: a trace in which one thing is changed is refused, by the model alone. A short run
 // takes one in five.
 //
