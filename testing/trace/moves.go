@@ -457,7 +457,8 @@ func (v *env) hidden(c *cand, n *need, each func(*cand)) {
 	if v.opt.Disks {
 		for i, site := range []string{"a", "b"} {
 			v.attemptFor(crash, c, "the disk of "+site+" is replaced, etcd makes itself a member of the beginning there", func(d *cand) bool {
-				return d.w.Replace(i)
+				next := v.next(i, v.line, d.w.Nodes[i].ID)
+				return d.w.Replace(i, next == nil || next.Last.Index > 0 || next.Problem != failover.None)
 			}, each)
 		}
 	}

@@ -512,6 +512,20 @@ func TestSampleAcrossRestart(t *testing.T) { explained(t, "late_sample") }
 // Rules: none (the check itself).
 func TestSentAndNotSaved(t *testing.T) { explained(t, "unsaved") }
 
+// TestEmptyLogOnNewDisk: etcd begins anew on a replaced disk, and the agent stops it before it has
+// saved its first entries.
+//
+// Rules: none (the check itself).
+func TestEmptyLogOnNewDisk(t *testing.T) {
+	ls, err := ReadFiles("testdata/empty_log_a.jsonl", "testdata/empty_log_b.jsonl", "")
+	if err == nil {
+		_, err = Check(ls, Options{Disks: true})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 // TestMutations: a trace in which one thing is changed is refused, by the model alone. A short run
 // takes one in five.
 //
