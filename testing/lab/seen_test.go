@@ -22,6 +22,10 @@ func TestSeen(t *testing.T) {
 	if err := s.SignalEtcd(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
+	Until(t, "the signal has stopped etcd", func() bool {
+		etcd, _, err := Seen(s)
+		return err != nil || etcd != Running
+	})
 	look(Frozen)
 	if err := s.SignalEtcd(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
