@@ -22,8 +22,8 @@ var trimmer = sync.OnceValue(func() *time.Ticker {
 	return t
 })
 
-// tuneRuntime gives a resting agent a small heap and one processor, which saves over 2 MB of
-// memory. A failover runs with Go's defaults. Nothing changes if GOGC or GOMAXPROCS is set.
+// tuneRuntime gives a resting agent a small heap and one processor to save memory.
+// A failover runs with Go's defaults. Nothing changes if GOGC or GOMAXPROCS is set.
 func tuneRuntime(resting bool) {
 	switch {
 	case os.Getenv("GOGC") != "" || os.Getenv("GOMAXPROCS") != "":

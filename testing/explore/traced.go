@@ -6,7 +6,8 @@ import (
 )
 
 // The moves of a traced run, for testing/trace: those of the explorer, taken apart, with the
-// agents' own settings. Most of them do no more than those (doc.go names two that do): a Down with its Up
+// agents' own settings. Campaign, DownUnsaved and Replace go beyond the explorer's moves.
+// The others do not: a Down with its Up
 // is a Restart that takes its time, Flush is Persist at an earlier moment, Compact too, and an effect
 // with its reply is what Do does in one go.
 
@@ -187,7 +188,8 @@ func (w *World) Up(i int) bool {
 
 // Replace gives etcd i, which is down, a new disk, on which it makes itself the member that it was at the pair's beginning, as etcd does
 // with an empty directory and the flags of its first start while no other member still lists it. What it had promised is forgotten,
-// which A0 does not allow: no move of the explorer. Without saved, etcd ends before it has saved its first entries.
+// which A0 does not allow: no move of the explorer.
+// If saved is false, etcd ends before it has saved its first entries.
 func (w *World) Replace(i int, saved bool) bool {
 	if w.alive(i) || w.Sites[i].Locked {
 		return false
@@ -197,7 +199,8 @@ func (w *World) Replace(i int, saved bool) bool {
 		if int(e.Site) != i {
 			continue
 		}
-		if w.Nodes[i] = (Node{ID: e.ID}); saved {
+		w.Nodes[i] = Node{ID: e.ID}
+		if saved {
 			w.Nodes[i] = Node{ID: e.ID, Term: 1, Log: first, HS: 2, DB: 2, Commit: 2, Applied: 2}
 		}
 	}

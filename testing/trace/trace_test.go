@@ -219,11 +219,16 @@ func TestUntoldLearner(t *testing.T) {
 // explained: the model allows the recorded trace, to its last line.
 func explained(t *testing.T, name string) {
 	t.Helper()
+	explainedWith(t, name, Options{})
+}
+
+func explainedWith(t *testing.T, name string, o Options) {
+	t.Helper()
 	ls, err := ReadFiles("testdata/"+name+"_a.jsonl", "testdata/"+name+"_b.jsonl", "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r, err := Check(ls, Options{}); err != nil || r.Lines != len(ls) {
+	if r, err := Check(ls, o); err != nil || r.Lines != len(ls) {
 		t.Errorf("%v, %v", r, err)
 	}
 }
@@ -516,15 +521,7 @@ func TestSentAndNotSaved(t *testing.T) { explained(t, "unsaved") }
 // saved its first entries.
 //
 // Rules: none (the check itself).
-func TestEmptyLogOnNewDisk(t *testing.T) {
-	ls, err := ReadFiles("testdata/empty_log_a.jsonl", "testdata/empty_log_b.jsonl", "")
-	if err == nil {
-		_, err = Check(ls, Options{Disks: true})
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+func TestEmptyLogOnNewDisk(t *testing.T) { explainedWith(t, "empty_log", Options{Disks: true}) }
 
 // TestMutations: a trace in which one thing is changed is refused, by the model alone. A short run
 // takes one in five.
