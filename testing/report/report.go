@@ -144,7 +144,8 @@ func (r Result) Line() string {
 		s += "; " + r.How
 	}
 	if r.Trace != nil && r.Trace.Verdict != Explained && r.Trace.Verdict != Untraced {
-		s += "; trace " + string(r.Trace.Verdict)
+		first, _, _ := strings.Cut(r.Trace.Detail, "\n")
+		s += "; trace " + string(r.Trace.Verdict) + ": " + first
 	}
 	if r.Error != "" {
 		s += "  " + r.Error
@@ -254,7 +255,8 @@ func (r *Run) Sum() {
 // OK says whether everything that was planned ran and nothing is red. Nothing planned is not right.
 func (r *Run) OK() bool { return len(r.Planned) > 0 && r.Red == 0 && r.NotRun == 0 }
 
-// Text is for people.
+// Text is the report for people. It ends with the red scenarios, because the end of a long log is
+// often all that CI shows.
 func (r *Run) Text(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d scenarios planned, %d run, %d not run, %d red, in %.0f s; seed %d\n", len(r.Planned), r.Ran, r.NotRun, r.Red, r.Seconds, r.Seed)
@@ -272,7 +274,8 @@ func (r *Run) Text(w io.Writer) error {
 	for _, c := range r.Cells {
 		fmt.Fprintf(&b, "%8d %5d %7d %5d  %s\n", c.Planned, c.Ran, c.NotRun, c.Red, c.Name)
 	}
-	for _, x := range r.Results {
+	red := slices.DeleteFunc(slices.Clone(r.Results), func(x Result) bool { return !x.Red() })
+	for _, x := range append(slices.DeleteFunc(slices.Clone(r.Results), Result.Red), red...) {
 		if x.Trace != nil && x.Trace.Verdict == Undecided {
 			fmt.Fprintf(&b, "trace undecided: %s: %s\n", x.Name, x.Trace.Detail)
 		}
@@ -309,6 +312,9 @@ func (r *Run) Text(w io.Writer) error {
 		if c.NotRun > 0 {
 			fmt.Fprintf(&b, "NOT RUN: %s\n", c.Name)
 		}
+	}
+	for _, x := range red {
+		fmt.Fprintf(&b, "\nred: %s\n", x.Line())
 	}
 	_, err := io.WriteString(w, b.String())
 	return err

@@ -82,6 +82,27 @@ func TestRun(t *testing.T) {
 	}
 }
 
+// The end of the report names what is red and why, although a broken assumption was played later.
+//
+// Rules: none (the harness).
+func TestRedComesLast(t *testing.T) {
+	refused, broken := green("x/1"), green("y/2")
+	refused.Trace = &Trace{Verdict: Refused, Detail: "line 7\nthe model's state"}
+	broken.Broken = "A1"
+	r := Run{Planned: []string{"x/1", "y/2"}, Results: []Result{refused, broken}}
+	r.Sum()
+	var b strings.Builder
+	if err := r.Text(&b); err != nil {
+		t.Fatal(err)
+	}
+	_, end, _ := strings.Cut(b.String(), "BROKEN ASSUMPTION (A1): y/2")
+	_, last, _ := strings.Cut(end, "\nred: ")
+	if !strings.Contains(end, "TRACE REFUSED: x/1") || !strings.Contains(last, "x/1") ||
+		!strings.Contains(last, "line 7") || strings.Count(last, "\n") != 1 {
+		t.Errorf("the report does not end with x/1 and its cause:\n%s", b.String())
+	}
+}
+
 // The summary has a line for each cell with all its rounds, and adds up what serializable reads got.
 //
 // Rules: none (the harness).
