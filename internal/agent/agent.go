@@ -208,6 +208,7 @@ func (a *Agent) loop(ctx, life context.Context) {
 	defer giveUp()
 	last := time.Now()
 	yield := false
+	var hurry hurry
 	end := func() {
 		stop, ticks, looked = nil, nil, nil
 		a.alive.Store(nil) // no ticks any more
@@ -262,6 +263,9 @@ func (a *Agent) loop(ctx, life context.Context) {
 				actions, line.Actions, line.Dropped = nil, []string{}, true
 			}
 			a.note(s, e, next, line, etcd)
+			if hurry.stepped(&s, &next) {
+				a.watch.readSoon()
+			}
 			s = next
 			if s.Obs.Etcd == failover.EtcdLed && s.Site == failover.NoAction {
 				a.forget() // no claim follows, and open files keep the space of segments that etcd removes
@@ -280,7 +284,8 @@ func (a *Agent) loop(ctx, life context.Context) {
 			}
 			for _, act := range actions {
 				out++
-				go func() { a.events <- a.answer(work, act, next) }()
+				ctx := hurry.within(work, act)
+				go func() { a.events <- a.answer(ctx, act, next) }()
 			}
 		}
 		if yield && stop != nil && idle(s) {

@@ -36,7 +36,7 @@ type watcher struct {
 	obs         failover.Obs
 	epoch       int    // grows when the agent changes something that makes a running look stale
 	contact     bool   // the other member answered since the last take
-	readNow     bool   // the arbiter's store fell silent, or is back, since the last take
+	readNow     bool   // see readSoon
 	warned      bool   // of a version with stale reads; only readProcess uses this
 	binary      uint32 // minor version of the binary that the next start runs; zero: not known
 	store       failover.StoreState
@@ -113,6 +113,13 @@ func (w *watcher) wrote(t failover.Token) {
 	w.obs.Holds(t)
 }
 
+// readSoon has the record read at the next tick.
+func (w *watcher) readSoon() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.readNow = true
+}
+
 // take returns the latest observation, and whether the record is to be read now. That and Contact
 // are told once.
 func (w *watcher) take() (o failover.Obs, fresh bool) {
@@ -184,9 +191,7 @@ func (w *watcher) reach(ctx context.Context, dial func(context.Context) error, b
 	defer cancel()
 	now := dial(one)
 	if (now == nil) != (before == nil) && ctx.Err() == nil {
-		w.mu.Lock()
-		w.readNow = true
-		w.mu.Unlock()
+		w.readSoon()
 	}
 	return now
 }
@@ -464,9 +469,7 @@ func (w *watcher) readNudge(ctx context.Context) {
 	}
 	if v := string(get.Kvs[0].Value); v != w.lastNudge && strings.HasPrefix(v, etcdapi.RecordChanged) {
 		w.lastNudge = v
-		w.mu.Lock()
-		w.readNow = true
-		w.mu.Unlock()
+		w.readSoon()
 	}
 }
 

@@ -185,7 +185,7 @@ type Event struct {
 
 	Obs     Obs    // Tick
 	Ticks   uint32 // Tick: how many have passed since the last one; zero counts as one
-	ReadNow bool   // Tick: read the record now, because its store fell silent or is back
+	ReadNow bool   // Tick: read the record now, before its interval is over
 
 	Status    RecordStatus    // RecordRead
 	Record    arbiter.Record  // RecordRead, with Readable

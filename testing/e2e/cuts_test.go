@@ -4,11 +4,13 @@ import (
 	"io"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"twok/testing/lab"
+	"twok/testing/trace"
 )
 
 // failover is one cut, with a survivor or without, its heal and the audit.
@@ -41,10 +43,24 @@ func (p *pair) failover(cut lab.CutKind) {
 	case !cut.Claims() && rec.Generation != before.Generation:
 		p.Errorf("generation %d became %d, and nobody had to claim", before.Generation, rec.Generation)
 	case cut == lab.CutLink: // both agents have lived through all of it
+		p.hurried(survivor)
 		p.measured(survivor, `twok_claims_total{result="won"}`,
 			`twok_step_duration_seconds_count{step="appending"}`)
 		p.measured(lab.Other(survivor), `twok_returns_total`,
 			`twok_hash_comparisons_total{result="equal"}`)
+	}
+}
+
+// hurried says that the survivor's agent did not wait for its next regular read of the record to
+// confirm its claim (P10).
+func (p *pair) hurried(survivor string) {
+	p.Helper()
+	ls, err := trace.ReadFiles(p.Site("a").Trace, p.Site("b").Trace, "")
+	p.Must(err)
+	if !slices.ContainsFunc(ls, func(l trace.Line) bool {
+		return lab.Sites[l.Site] == survivor && l.From == "alone" && l.In != nil && l.In.ReadNow
+	}) {
+		p.Errorf("the agent of %s did not ask for the record when its member began to lead", survivor)
 	}
 }
 

@@ -1,0 +1,45 @@
+package agent
+
+import (
+	"testing"
+
+	"twok/internal/failover"
+)
+
+// TestHurry: when a member begins to lead alone, its look at the other member's list ends, and the
+// record is read once, as soon as the confirmation could follow. Other members keep their look.
+//
+// Rules: P10, P12.
+func TestHurry(t *testing.T) {
+	const look, none = failover.LookAtList, failover.NoAction
+	var h hurry
+	ctx := h.within(t.Context(), failover.Action{Kind: look})
+	swap := h.within(t.Context(), failover.Action{Kind: failover.Swap})
+	before := failover.State{}
+	for i, step := range []struct {
+		phase       failover.Phase
+		site        failover.ActionKind
+		ended, read bool
+	}{
+		{failover.Lost, look, false, false},
+		{failover.Leaderless, look, false, false},
+		{failover.Alone, look, true, false},
+		{failover.Alone, none, true, true},
+		{failover.Alone, none, true, false},
+		{failover.Alone, failover.Sample, true, false},
+		{failover.Alone, none, true, false},
+		{failover.Leaderless, none, true, false},
+		{failover.Alone, none, true, true}, // without a look
+	} {
+		var after failover.State
+		after.Phase, after.Site = step.phase, step.site
+		read := h.stepped(&before, &after)
+		if ended := ctx.Err() != nil; ended != step.ended || read != step.read {
+			t.Errorf("step %d, %+v: the look ended: %t, the record is read: %t", i, step, ended, read)
+		}
+		before = after
+	}
+	if swap.Err() != nil {
+		t.Error("another action was ended with the look")
+	}
+}
