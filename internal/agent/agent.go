@@ -271,7 +271,7 @@ func (a *Agent) loop(ctx, life context.Context) {
 				a.forget() // no claim follows, and open files keep the space of segments that etcd removes
 			}
 			if e.Kind == failover.Tick {
-				seen := etcd.Running && processID(etcd) == s.Obs.Start
+				seen := etcd.Running && ProcessID(etcd) == s.Obs.Start
 				switch rests := s.Whole() && s.Obs.Contact && seen; {
 				case !a.watch.rest(rests): // as before
 				case rests:

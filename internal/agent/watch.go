@@ -226,7 +226,7 @@ func (w *watcher) pollOwnEtcd(ctx context.Context, n int) {
 	o, epoch := w.obs, w.epoch
 	w.mu.Unlock()
 	p := w.cfg.Etcd.Process()
-	o.Start = processID(p)
+	o.Start = ProcessID(p)
 
 	cctx, cancel := context.WithTimeout(ctx, w.cfg.callDeadline())
 	st, err := etcdapi.Status(cctx, w.local)
@@ -473,8 +473,8 @@ func (w *watcher) readNudge(ctx context.Context) {
 	}
 }
 
-// processID folds a process's start into the number that the core compares (P7).
-func processID(p etcdproc.Process) uint32 {
+// ProcessID folds a process's start into the number that the core compares (P7).
+func ProcessID(p etcdproc.Process) uint32 {
 	h := fnv.New32a()
 	fmt.Fprintln(h, p.PID, p.Ticks)
 	return h.Sum32()

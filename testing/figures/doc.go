@@ -5,8 +5,8 @@
 // It starts a pair (--twok, default bin/twok) for each of --versions and --cuts, with etcd's default
 // timing, cuts and heals it --rounds times, and prints for each the medians and maxima of the time
 // from the cut to the first write and from the heal to whole, and how often the former leader won.
-// With --rest it measures a whole pair's agents instead: memory and CPU of a minute without load. On a
-// real store:
+// With --rest it measures a whole pair's agents instead: memory and CPU beside a light load.
+// On a real store:
 //
 //	go run ./testing/tools/store s3 go run ./testing/figures --versions 3.7 --cuts link --rounds 20
 //

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"time"
 
@@ -98,7 +99,8 @@ func one(ctx context.Context, cfg lab.Config, version string, cut lab.CutKind, r
 
 // atRest starts a pair with the agents' own defaults and looks at them for a while.
 func atRest(ctx context.Context, twok string, versions []string, d time.Duration) (err error) {
-	fmt.Printf("%-8s  %-5s  %12s %12s  %8s\n", "etcd", "agent", "RssAnon, kB", "RSS, kB", "CPU, %")
+	fmt.Printf("%-8s  %-5s  %19s %12s  %12s  %8s\n",
+		"etcd", "agent", "RssAnon, kB: median", "maximum", "RSS, kB", "CPU, %")
 	for _, v := range versions {
 		if e := restOf(ctx, twok, v, d); e != nil {
 			err = errors.Join(err, fmt.Errorf("etcd %s: %w", v, e))
@@ -144,10 +146,21 @@ func restOf(ctx context.Context, twok, version string, d time.Duration) (err err
 		}
 	}
 	start := time.Now()
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(d):
+	// Each second has a sample, because an agent's memory grows and shrinks.
+	private := map[string][]int64{}
+	for len(private) == 0 || time.Since(start) < d {
+		for _, name := range lab.Sites {
+			u, err := lab.UsageOf(c.Site(name).AgentPID())
+			if err != nil {
+				return err
+			}
+			private[name] = append(private[name], u.RSSAnon/1024)
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(time.Second):
+		}
 	}
 	for _, name := range lab.Sites {
 		u, err := lab.UsageOf(c.Site(name).AgentPID())
@@ -155,7 +168,9 @@ func restOf(ctx context.Context, twok, version string, d time.Duration) (err err
 			return err
 		}
 		cpu := 100 * (u.CPU - before[name].CPU).Seconds() / time.Since(start).Seconds()
-		fmt.Printf("%-8s  %-5s  %12d %12d  %8.2f\n", etcd.Version, name, u.RSSAnon/1024, u.RSS/1024, cpu)
+		kB := slices.Sorted(slices.Values(private[name]))
+		fmt.Printf("%-8s  %-5s  %19d %12d  %12d  %8.2f\n",
+			etcd.Version, name, kB[len(kB)/2], kB[len(kB)-1], u.RSS/1024, cpu)
 	}
 	return nil
 }

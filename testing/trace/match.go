@@ -6,6 +6,7 @@ import (
 
 	"twok/arbiter"
 	"twok/internal/agent"
+	"twok/internal/etcdproc"
 	"twok/internal/failover"
 	"twok/testing/explore"
 )
@@ -124,8 +125,8 @@ func (c *cand) look(f *facts, l *Line) (fed failover.Obs, n need, blind int) {
 	return fed, n, blind
 }
 
-// noProcess is Obs.Start while no process runs: the hash of nothing.
-const noProcess = 0x69691905
+// noProcess is Obs.Start until the agent has found an etcd process.
+var noProcess = agent.ProcessID(etcdproc.Process{})
 
 // started: zero is not known.
 func started(v uint32) bool { return v != 0 && v != noProcess }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"twok/internal/agent"
+	"twok/internal/etcdproc"
 	"twok/internal/failover"
 	"twok/testing/lab"
 )
@@ -214,6 +215,31 @@ func TestHandedOver(t *testing.T) {
 // Rules: P12.
 func TestUntoldLearner(t *testing.T) {
 	explained(t, "untold")
+}
+
+// TestEtcdNotFoundYet: an etcd answers before its agent has found the process. That is no restart,
+// so the explanation needs no more hidden moves than without it.
+//
+// Rules: none (the check itself).
+func TestEtcdNotFoundYet(t *testing.T) {
+	want, err := Check(recorded(t), Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ls := recorded(t)
+	for site := range 2 {
+		first := slices.IndexFunc(ls, func(l Line) bool {
+			return l.Site == site && l.In != nil && l.In.Obs.Etcd == failover.EtcdLed
+		})
+		for _, l := range ls[:first+1] {
+			if l.Site == site && l.In != nil {
+				l.In.Obs.Start = agent.ProcessID(etcdproc.Process{})
+			}
+		}
+	}
+	if got, err := Check(ls, Options{}); err != nil || got.Hidden > want.Hidden {
+		t.Errorf("%v, %v; without it %v", got, err, want)
+	}
 }
 
 // explained: the model allows the recorded trace, to its last line.
