@@ -456,8 +456,11 @@ func (v *env) hidden(c *cand, n *need, each func(*cand)) {
 	}
 	if v.opt.Disks {
 		for i, site := range []string{"a", "b"} {
-			v.attemptFor(crash, c, "the disk of "+site+" is replaced, etcd makes itself a member of the beginning there", func(d *cand) bool {
-				next := v.next(i, v.line, d.w.Nodes[i].ID)
+			next, cost := v.next(i, v.line, c.w.Nodes[i].ID), crash
+			if next != nil && next.Problem == failover.None && next.Last.Term < 2 {
+				cost = 1 // the trace shows it: the log will hold no entry of any leader
+			}
+			v.attemptFor(cost, c, "the disk of "+site+" is replaced, etcd makes itself a member of the beginning there", func(d *cand) bool {
 				return d.w.Replace(i, next == nil || next.Last.Index > 0 || next.Problem != failover.None)
 			}, each)
 		}

@@ -549,6 +549,22 @@ func TestSentAndNotSaved(t *testing.T) { explained(t, "unsaved") }
 // Rules: none (the check itself).
 func TestEmptyLogOnNewDisk(t *testing.T) { explainedWith(t, "empty_log", Options{Disks: true}) }
 
+// TestNewDiskIsFoundAtOnce: a replaced disk that the trace shows needs no wide search, which may
+// end undecided.
+//
+// Rules: none (the check itself).
+func TestNewDiskIsFoundAtOnce(t *testing.T) {
+	for _, name := range []string{"blank", "empty_log"} {
+		ls, err := ReadFiles("testdata/"+name+"_a.jsonl", "testdata/"+name+"_b.jsonl", "")
+		if err == nil {
+			_, err = inModel(ls, Options{Disks: true})
+		}
+		if err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
 // TestMutations: a trace in which one thing is changed is refused, by the model alone. A short run
 // takes one in five.
 //
