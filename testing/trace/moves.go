@@ -440,7 +440,17 @@ func (v *env) hidden(c *cand, n *need, each func(*cand)) {
 			return d.w.Apply(explore.Move{Op: explore.ElectLost, A: uint8(i)}) && d.w.Nodes[i].Term <= v.topTerm
 		})
 		if v.aheadInTerm(&c.w, i) {
-			try(site+" asks for a vote, and nobody hears it", func(d *cand) bool { return d.w.Campaign(i) })
+			try(site+" asks for a vote, and nobody hears it", func(d *cand) bool {
+				if d.w.Leads(i) { // it stepped down while it did not reach the other etcd for a moment
+					v.prepare(&d.w, theLink)
+					for _, op := range []explore.Op{explore.Cut, explore.StepDown, explore.Heal} {
+						if !d.w.Apply(explore.Move{Op: op, A: uint8(i)}) {
+							return false
+						}
+					}
+				}
+				return d.w.Campaign(i)
+			})
 		}
 		try(site+" steps down", func(d *cand) bool {
 			if !d.w.Leads(i) || d.w.Reaches(i) {

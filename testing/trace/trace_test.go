@@ -99,6 +99,12 @@ func TestLostRequestForVote(t *testing.T) {
 	explained(t, "candidate")
 }
 
+// TestLeaderBecomesCandidate: beside a crash-looping follower the leader steps down, wins a pre-vote
+// and gets no vote. The narrow search finds that, because the wide one ended undecided.
+//
+// Rules: none (the check itself).
+func TestLeaderBecomesCandidate(t *testing.T) { explainedAtOnce(t, "deposed", Options{}) }
+
 // TestLateMessage: bytes that stalled in a cut link arrive after the heal, and the loser's etcd
 // follows its former leader once more; its watcher may have seen that when etcd is stopped already.
 // Nobody else, and in no other term.
@@ -256,6 +262,18 @@ func explainedWith(t *testing.T, name string, o Options) {
 	}
 	if r, err := Check(ls, o); err != nil || r.Lines != len(ls) {
 		t.Errorf("%v, %v", r, err)
+	}
+}
+
+// explainedAtOnce: the narrow search explains the recorded trace.
+func explainedAtOnce(t *testing.T, name string, o Options) {
+	t.Helper()
+	ls, err := ReadFiles("testdata/"+name+"_a.jsonl", "testdata/"+name+"_b.jsonl", "")
+	if err == nil {
+		_, err = inModel(ls, o)
+	}
+	if err != nil {
+		t.Errorf("%s: %v", name, err)
 	}
 }
 
@@ -555,13 +573,7 @@ func TestEmptyLogOnNewDisk(t *testing.T) { explainedWith(t, "empty_log", Options
 // Rules: none (the check itself).
 func TestNewDiskIsFoundAtOnce(t *testing.T) {
 	for _, name := range []string{"blank", "empty_log"} {
-		ls, err := ReadFiles("testdata/"+name+"_a.jsonl", "testdata/"+name+"_b.jsonl", "")
-		if err == nil {
-			_, err = inModel(ls, Options{Disks: true})
-		}
-		if err != nil {
-			t.Errorf("%s: %v", name, err)
-		}
+		explainedAtOnce(t, name, Options{Disks: true})
 	}
 }
 
