@@ -6,9 +6,9 @@ import (
 	"twok/internal/failover"
 )
 
-// hurry lets a survivor confirm its claim (P10) as soon as it leads, because the other member cannot
-// return before that. The core confirms after a read of the record, if no other site action is out.
-// hurry changes only when that happens (P20). Only the loop uses it.
+// hurry lets a survivor confirm its claim (P10) as soon as it leads, because the other member
+// cannot return before that. The core confirms after a read of the record, if no other site action
+// is out. hurry changes only when that happens (P20). Only the loop uses it.
 type hurry struct {
 	endLook context.CancelFunc // of the last look at the other member's list
 }
