@@ -28,9 +28,9 @@ func (h *hurry) end() {
 	}
 }
 
-// stepped is called after each step, and says whether to read the record at the next tick. It ends
-// a look at the lost member's list: that look began while etcd was starting, and would wait for its
-// deadline.
+// stepped is called after each step, and says whether to read the record at the next tick. When the
+// member leads alone, stepped ends the look at the lost member's list, because that look would
+// wait for its deadline.
 func (h *hurry) stepped(before, after *failover.State) (read bool) {
 	alone := after.Phase == failover.Alone
 	if alone {

@@ -146,7 +146,7 @@ func restOf(ctx context.Context, twok, version string, d time.Duration) (err err
 		}
 	}
 	start := time.Now()
-	// Each second has a sample, because an agent's memory grows and shrinks.
+	// Memory is sampled every second, because it grows and shrinks.
 	private := map[string][]int64{}
 	for len(private) == 0 || time.Since(start) < d {
 		for _, name := range lab.Sites {

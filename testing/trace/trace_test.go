@@ -100,7 +100,7 @@ func TestLostRequestForVote(t *testing.T) {
 }
 
 // TestLeaderBecomesCandidate: beside a crash-looping follower the leader steps down, wins a pre-vote
-// and gets no vote. The narrow search finds that, because the wide one ended undecided.
+// and gets no vote. The narrow search has to find that, because the wide one may end undecided.
 //
 // Rules: none (the check itself).
 func TestLeaderBecomesCandidate(t *testing.T) { explainedAtOnce(t, "deposed", Options{}) }
