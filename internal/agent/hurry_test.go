@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"strings"
 	"testing"
 
 	"twok/internal/failover"
@@ -41,5 +42,22 @@ func TestHurry(t *testing.T) {
 	}
 	if swap.Err() != nil {
 		t.Error("another action was ended with the look")
+	}
+}
+
+// TestReadNowIsTraced: a tick that asks for the record keeps its own line, also when it changes
+// nothing because a read is out.
+//
+// Rules: none (the trace).
+func TestReadNowIsTraced(t *testing.T) {
+	var b strings.Builder
+	tr := &tracer{w: &b}
+	var s failover.State
+	for _, now := range []bool{false, true, false} {
+		tr.step(lineOf(s, failover.Event{Kind: failover.Tick, Ticks: 1, ReadNow: now}, s, nil))
+	}
+	tr.flush()
+	if !strings.Contains(b.String(), "ReadNow") {
+		t.Errorf("the trace lacks ReadNow:\n%s", &b)
 	}
 }

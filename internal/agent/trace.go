@@ -206,7 +206,8 @@ func (t *tracer) step(l Line) {
 	if t.w == nil || t.failed != nil {
 		return
 	}
-	quiet := l.Event == failover.Tick.String() && l.From == l.To && len(l.Out) == 0 && !l.Dropped
+	quiet := l.Event == failover.Tick.String() && l.From == l.To && len(l.Out) == 0 && !l.Dropped &&
+		!l.In.ReadNow
 	if p := t.quiet; p != nil {
 		if quiet && p.Reason == l.Reason && sameLook(p.In.Obs, l.In.Obs) {
 			l.Ticks += p.Ticks
