@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -26,6 +27,75 @@ func startOne(t *testing.T) *lab.Node {
 	return n
 }
 
+// behind returns the URL of a proxy in front of n's peer port, which calls hold before each request.
+func behind(t *testing.T, n *lab.Node, hold func(*http.Request)) string {
+	t.Helper()
+	target, err := url.Parse(n.PeerURL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pass := httputil.NewSingleHostReverseProxy(target)
+	pass.ErrorLog = log.New(io.Discard, "", 0) // the hash that is given up
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		hold(r)
+		pass.ServeHTTP(w, r)
+	}))
+	t.Cleanup(proxy.Close)
+	return proxy.URL
+}
+
+func survivorBehind(t *testing.T, n *lab.Node, hold func(*http.Request)) *Survivor {
+	t.Helper()
+	return &Survivor{Dialer: &etcdapi.Dialer{}, ClientURLs: []string{n.ClientURL}, PeerURLs: []string{behind(t, n, hold)}}
+}
+
+// The survivor hashes while the learner does, and once: the learner's hash is held back until the
+// survivor is asked.
+//
+// Rules: P12; F24.
+func TestBothHashAtOnce(t *testing.T) {
+	n := startOne(t)
+	ctx := lab.Context(t)
+	var hashes atomic.Int32
+	asked := make(chan struct{})
+	s := survivorBehind(t, n, func(*http.Request) {
+		if hashes.Add(1) == 1 {
+			close(asked)
+		}
+	})
+	here := behind(t, n, func(*http.Request) {
+		select {
+		case <-asked:
+		case <-ctx.Done():
+		}
+	})
+	equal, err := s.Compare(ctx, Site{PeerURL: here, Client: n.Serving()})
+	if err != nil || !equal || hashes.Load() != 1 {
+		t.Errorf("equal %v, %v; the survivor hashed %d times, want once", equal, err, hashes.Load())
+	}
+}
+
+// A hash holds up the survivor's writes. So the survivor is not asked while the learner is only
+// slow to answer. A second etcd, which has no writes, answers at the learner's client port.
+//
+// Rules: P12; F24.
+func TestSurvivorWaitsForTheLearner(t *testing.T) {
+	n, empty := startOne(t), startOne(t)
+	var answered atomic.Bool
+	here := behind(t, n, func(*http.Request) {
+		time.Sleep(100 * refusalTime)
+		answered.Store(true)
+	})
+	s := survivorBehind(t, n, func(*http.Request) {
+		if !answered.Load() {
+			t.Error("the survivor was asked before the learner had the revision")
+		}
+	})
+	if equal, err := s.Compare(lab.Context(t), Site{PeerURL: here, Client: empty.Serving()}); err != nil || !equal {
+		t.Errorf("equal %v, %v", equal, err)
+	}
+}
+
 // A large key space takes its time to hash, longer than a nudge: the comparison waits for it, and
 // says that it was the hash that did not end in time. One etcd stands for both members, behind a
 // proxy that holds each hash back.
@@ -33,27 +103,13 @@ func startOne(t *testing.T) *lab.Node {
 // Rules: P12; F24.
 func TestCompareSlowHash(t *testing.T) {
 	n := startOne(t)
-	target, err := url.Parse(n.PeerURL)
-	if err != nil {
-		t.Fatal(err)
-	}
-	pass := httputil.NewSingleHostReverseProxy(target)
-	pass.ErrorLog = log.New(io.Discard, "", 0) // the hash that is given up
-	behind := func(hold func(*http.Request)) *Survivor {
-		slow := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			hold(r)
-			pass.ServeHTTP(w, r)
-		}))
-		t.Cleanup(slow.Close)
-		return &Survivor{Dialer: &etcdapi.Dialer{}, ClientURLs: []string{n.ClientURL}, PeerURLs: []string{slow.URL}}
-	}
-	site := Site{PeerURL: n.PeerURL}
-	late := behind(func(*http.Request) { time.Sleep(3 * nudgeEvery) })
+	site := Site{PeerURL: n.PeerURL, Client: n.Serving()}
+	late := survivorBehind(t, n, func(*http.Request) { time.Sleep(3 * nudgeEvery) })
 	if equal, err := late.Compare(lab.Context(t), site); err != nil || !equal {
 		t.Errorf("with time: equal %v, %v", equal, err)
 	}
 	ctx, end := context.WithCancel(lab.Context(t))
-	never := behind(func(r *http.Request) {
+	never := survivorBehind(t, n, func(r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body) // else the server does not notice that the client has gone
 		end()
 		<-r.Context().Done()
@@ -93,5 +149,6 @@ func TestDarkPeerURL(t *testing.T) {
 		list, err := s.List(ctx, Site{ID: 1})
 		return list.OK, err
 	})
-	enough("compare", func(ctx context.Context) (bool, error) { return s.Compare(ctx, Site{PeerURL: n.PeerURL}) })
+	site := Site{PeerURL: n.PeerURL, Client: n.Serving()}
+	enough("compare", func(ctx context.Context) (bool, error) { return s.Compare(ctx, site) })
 }

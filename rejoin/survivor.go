@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -33,7 +34,14 @@ var (
 type Site struct {
 	ID       uint64 // member ID in the own WAL; zero: no data, only PeerURLs identify the site
 	PeerURLs []string
-	PeerURL  string // the local peer port, for hashes
+	PeerURL  string           // the local peer port, for hashes
+	Client   *clientv3.Client // of the local etcd; only Compare uses it
+}
+
+// has says whether the local etcd is known to have the revision.
+func (s Site) has(ctx context.Context, revision int64) bool {
+	st, err := etcdapi.Status(ctx, s.Client)
+	return err == nil && st.Header.Revision >= revision
 }
 
 // Survivor is the other member, as reached from here. Each method opens its own
@@ -203,17 +211,33 @@ func (s *Survivor) Compare(ctx context.Context, site Site) (equal bool, err erro
 	return equal, nil
 }
 
+// refusalTime is about how long a learner takes to say that it lacks a revision. If it takes
+// longer, it is probably hashing.
+const refusalTime = 2 * time.Millisecond
+
 // compareAt waits this long for the learner to have the revision, and for the hashes
-// as long as the context allows.
+// as long as the context allows. Both members hash at the same time. The survivor is asked at most
+// once, and only when the learner has the revision, because a hash holds up the survivor's writes.
 func (s *Survivor) compareAt(ctx context.Context, wait time.Duration, site Site, cluster uint64,
 	revision int64) (done, equal bool, err error) {
 	over := time.NewTimer(wait)
 	defer over.Stop()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	hashThere := sync.OnceValues(func() (etcdapi.Hash, error) {
+		return s.hashThere(ctx, cluster, revision)
+	})
 	for {
+		meanwhile := time.AfterFunc(refusalTime, func() {
+			if site.has(ctx, revision) {
+				_, _ = hashThere() // the call below gets the result
+			}
+		})
 		var here, there etcdapi.Hash
 		here, err = s.Dialer.HashKV(ctx, site.PeerURL, cluster, revision)
+		meanwhile.Stop()
 		if err == nil {
-			there, err = s.hashThere(ctx, cluster, revision)
+			there, err = hashThere()
 		}
 		if err == nil && here.CompactRevision == there.CompactRevision {
 			return true, here.Hash == there.Hash, nil

@@ -105,6 +105,7 @@ func (a *Agent) compare(ctx context.Context, act failover.Action, e *failover.Ev
 		return a.done(e, fmt.Errorf("the WAL carries the ID %s, not %s",
 			arbiter.KnownID(site.ID), arbiter.KnownID(act.ID)))
 	}
+	site.Client = a.watch.local
 	e.Equal, err = s.Compare(ctx, site)
 	switch {
 	case errors.Is(err, rejoin.ErrHashTime):
