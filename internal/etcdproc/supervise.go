@@ -24,7 +24,7 @@ type supervisor struct {
 	wake    chan struct{} // Run looks again
 
 	held      bool
-	unchecked bool // the next start is the first one after Stop
+	stopped   bool // the next start is the first one after Stop
 	gated     bool // held because mayStart said no; it is asked again
 	over      bool // Run's ctx has ended: nothing is started any more
 	cur       *child
@@ -91,12 +91,7 @@ func (s *supervisor) next() (*child, time.Duration) {
 	if d := time.Until(s.notBefore); d > 0 {
 		return nil, d
 	}
-	ps, err := s.find.scan()
-	if err != nil {
-		// If an etcd runs after all, the new one waits for its lock.
-		s.log.Warn("cannot look for a running etcd before starting one", zap.Error(err))
-	}
-	for _, p := range ps {
+	for _, p := range s.running() {
 		if c, ok := s.adopt(p); ok {
 			return c, 0
 		}
@@ -118,10 +113,24 @@ func (s *supervisor) next() (*child, time.Duration) {
 	return c, 0
 }
 
+// running searches for an etcd to adopt; s.mu is held. A search reads every descriptor of every
+// process, so the start after Stop relies on a recent search that left no etcd. If one runs after
+// all, the new one waits for its lock and yields.
+func (s *supervisor) running() []found {
+	if s.stopped && !s.p.Running && time.Since(s.scanned) < s.cfg.ScanEvery {
+		return nil
+	}
+	ps, err := s.find.scan()
+	if err != nil {
+		s.log.Warn("cannot look for a running etcd before starting one", zap.Error(err))
+	}
+	return ps
+}
+
 func (s *supervisor) start() (*child, error) {
 	cmd := exec.Command(s.cfg.Argv[0], s.cfg.Argv[1:]...)
 	cmd.Env = s.cfg.Env
-	if s.unchecked {
+	if s.stopped {
 		cmd.Args, cmd.Env = withoutInitialCheck(cmd.Args), withoutInitialCheck(cmd.Environ())
 	}
 	cmd.Stdout, cmd.Stderr = s.cfg.Stdout, s.cfg.Stderr
@@ -144,7 +153,7 @@ func (s *supervisor) start() (*child, error) {
 	}
 	c := &child{h: h, cmd: cmd, since: time.Now(), gone: make(chan struct{})}
 	s.begin(c, found{id: id})
-	s.unchecked = false
+	s.stopped = false
 	s.log.Info("started etcd", zap.Int("pid", id.PID), zap.Uint64("starts", s.p.Starts))
 	go func() {
 		err := cmd.Wait()
@@ -353,7 +362,7 @@ func (s *supervisor) look(fresh bool) {
 
 func (s *supervisor) Stop(ctx context.Context) error {
 	s.mu.Lock()
-	s.held, s.gated, s.unchecked = true, false, true
+	s.held, s.gated, s.stopped = true, false, true
 	s.mu.Unlock()
 	return s.endNow(ctx, 0)
 }
@@ -370,6 +379,10 @@ func (s *supervisor) endNow(ctx context.Context, grace time.Duration) error {
 	ps, err := s.find.scan()
 	if err != nil {
 		err = fmt.Errorf("stop etcd: %w", err)
+	} else {
+		s.mu.Lock()
+		s.scanned = time.Now() // all that it found are ended now
+		s.mu.Unlock()
 	}
 	var others []found
 	for _, p := range ps {

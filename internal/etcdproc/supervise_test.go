@@ -257,6 +257,30 @@ func TestYieldToEarlierEtcd(t *testing.T) {
 	}
 }
 
+// The start after Stop does not search again. Somebody else's etcd that began in between is
+// adopted all the same, after ours has given way.
+//
+// Rules: P7; F19.
+func TestStartAfterStopMeetsAnotherEtcd(t *testing.T) {
+	s := lab.NewNode(t, "3.7")
+	cfg := config(t, s)
+	cfg.ScanEvery = time.Hour // the search of Stop stays recent
+	e := supervise(t, cfg)
+	s.Serving()
+	if err := e.Stop(lab.Context(t)); err != nil {
+		t.Fatal(err)
+	}
+	pid := lab.NewNode(t, "3.7").At(s.DataDir).StartOrphan() // with other ports: both can live
+	lab.Until(t, "the other one has the lock", holdsDB(t, s))
+	if err := e.Start(lab.Context(t)); err != nil {
+		t.Fatal(err)
+	}
+	lab.Until(t, "the other one is adopted", func() bool { p := e.Process(); return p.Adopted && p.PID == pid })
+	if p := e.Process(); p.Starts != 3 {
+		t.Errorf("%d starts, want 3: the first etcd, ours that gave way, and the other one", p.Starts)
+	}
+}
+
 // Starting is never given up: not for a missing binary, not for one that fails at once.
 //
 // Rules: F18.
