@@ -240,14 +240,11 @@ func setAside(walDir, dir, label string) (string, error) {
 // stage writes the copy and verifies it. After an error it removes the copy, but not a directory
 // that was there before.
 func stage(walDir, staging string, c copier) (err error) {
-	src, err := scanDir(walDir)
+	src, err := openSegments(walDir)
 	if err != nil {
 		return err
 	}
 	defer src.close()
-	if err := src.checkBeyond(); err != nil {
-		return err
-	}
 	if err := os.Mkdir(staging, 0o700); err != nil {
 		return fmt.Errorf("rewrite WAL %s: %w", walDir, err)
 	}
@@ -256,23 +253,23 @@ func stage(walDir, staging string, c copier) (err error) {
 			err = dropCopy(err, staging)
 		}
 	}()
-	if err := copyPermissions(staging, walDir); err != nil {
-		return err
-	}
-	for i, seg := range src.segs {
-		last := i == len(src.segs)-1
-		from, to := filepath.Join(walDir, seg.name), filepath.Join(staging, seg.name)
-		if err := c.segment(seg, from, to, last); err != nil {
-			return fmt.Errorf("rewrite WAL %s: segment %s: %w", walDir, seg.name, err)
-		}
-		if err := failpoint.Hit(c.step); err != nil {
-			return err
-		}
-	}
-	if err := errors.Join(SyncDir(staging), SyncDir(filepath.Dir(staging))); err != nil {
+	// The source is checked while it is copied. What is wrong with it explains a failed copy, too.
+	checked := make(chan error, 1)
+	go func() { checked <- checkSource(src) }()
+	copied := c.segments(src.segs, walDir, staging)
+	if err := cmp.Or(<-checked, copied); err != nil {
 		return err
 	}
 	return verifyCopy(src, staging, c.newID)
+}
+
+// checkSource reads the log that is being copied, and what lies behind its end.
+func checkSource(src *scan) (err error) {
+	defer guard("read WAL", src.dir, &err)
+	if err := src.read(); err != nil {
+		return err
+	}
+	return src.checkBeyond()
 }
 
 // copier copies frames from the old log to the new one, with a CRC for each.
@@ -283,6 +280,24 @@ type copier struct {
 	from, to uint32 // running CRCs
 	buf      []byte
 	check    []byte
+}
+
+// segments copies the segments of walDir into the empty directory staging, and syncs them.
+func (c *copier) segments(segs []segment, walDir, staging string) error {
+	if err := copyPermissions(staging, walDir); err != nil {
+		return err
+	}
+	for i, seg := range segs {
+		last := i == len(segs)-1
+		from, to := filepath.Join(walDir, seg.name), filepath.Join(staging, seg.name)
+		if err := c.segment(seg, from, to, last); err != nil {
+			return fmt.Errorf("rewrite WAL %s: segment %s: %w", walDir, seg.name, err)
+		}
+		if err := failpoint.Hit(c.step); err != nil {
+			return err
+		}
+	}
+	return errors.Join(SyncDir(staging), SyncDir(filepath.Dir(staging)))
 }
 
 func (c *copier) segment(seg segment, from, to string, last bool) (err error) {

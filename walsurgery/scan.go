@@ -109,6 +109,19 @@ func parseSegmentName(name string) (segment, bool) {
 
 // scanDir reads the log in dir. The files stay open; close releases them.
 func scanDir(dir string) (*scan, error) {
+	s, err := openSegments(dir)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.read(); err != nil {
+		s.close()
+		return nil, err
+	}
+	return s, nil
+}
+
+// openSegments returns a scan that has read nothing yet.
+func openSegments(dir string) (*scan, error) {
 	segs, err := segmentNames(dir)
 	if err != nil {
 		return nil, err
@@ -119,10 +132,6 @@ func scanDir(dir string) (*scan, error) {
 			s.close()
 			return nil, err
 		}
-	}
-	if err := s.read(); err != nil {
-		s.close()
-		return nil, err
 	}
 	return s, nil
 }
@@ -293,6 +302,9 @@ func (s *scan) entry(e entryRef) error {
 		default:
 			s.ents = s.ents[:e.index-first]
 		}
+	}
+	if n := len(s.ents); n == cap(s.ents) {
+		s.ents = slices.Grow(s.ents, n) // append's smaller steps cost a third of a scan's time
 	}
 	s.ents = append(s.ents, e)
 	return nil
