@@ -112,6 +112,7 @@ func (m *machine) waitingFor() Reason {
 func (m *machine) join() {
 	s, l := &m.s, &m.s.List
 	if s.Phase == Fenced && (!s.Locked || s.KeepDownFor != Overridden) {
+		s.ListAge = s.P.ListEvery // the list came too early; read it again as soon as possible
 		return
 	}
 	if s.JoinWait > 0 {
