@@ -48,12 +48,24 @@ func (a *Agent) writeToken(ctx context.Context, act failover.Action, e *failover
 // after the term was, and that a pair has committed an entry now.
 func (a *Agent) sample(ctx context.Context, e *failover.Event) error {
 	c := a.watch.local
-	st1, err1 := etcdapi.Status(ctx, c)
-	put, err2 := c.Put(ctx, etcdapi.NudgeKey, arbiter.NewNonce())
-	st2, err3 := etcdapi.Status(ctx, c)
-	get, err4 := c.Get(ctx, pairtoken.Key, clientv3.WithSerializable())
-	if err := errors.Join(err1, err2, err3, err4); err != nil {
-		return a.done(e, fmt.Errorf("confirmation: %w", err))
+	// The first error ends the sample. Put and Get would wait until the deadline for an etcd that
+	// has ended, and a claim or a return would wait for them.
+	fail := func(err error) error { return a.done(e, fmt.Errorf("confirmation: %w", err)) }
+	st1, err := etcdapi.Status(ctx, c)
+	if err != nil {
+		return fail(err)
+	}
+	put, err := c.Put(ctx, etcdapi.NudgeKey, arbiter.NewNonce())
+	if err != nil {
+		return fail(err)
+	}
+	st2, err := etcdapi.Status(ctx, c)
+	if err != nil {
+		return fail(err)
+	}
+	get, err := c.Get(ctx, pairtoken.Key, clientv3.WithSerializable())
+	if err != nil {
+		return fail(err)
 	}
 	self := st1.Header.MemberId
 	switch {
