@@ -1,15 +1,18 @@
 package rejoin
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
 	"log"
+	"math"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -49,6 +52,16 @@ func survivorBehind(t *testing.T, n *lab.Node, hold func(*http.Request)) *Surviv
 	return &Survivor{Dialer: &etcdapi.Dialer{}, ClientURLs: []string{n.ClientURL}, PeerURLs: []string{behind(t, n, hold)}}
 }
 
+// isProbe says whether a request asks for the revision that nobody has.
+func isProbe(t *testing.T, r *http.Request) bool {
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		t.Error(err)
+	}
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	return bytes.Contains(body, []byte(strconv.FormatInt(math.MaxInt64, 10)))
+}
+
 // The survivor hashes while the learner does, and once: the learner's hash is held back until the
 // survivor is asked.
 //
@@ -63,7 +76,10 @@ func TestBothHashAtOnce(t *testing.T) {
 			close(asked)
 		}
 	})
-	here := behind(t, n, func(*http.Request) {
+	here := behind(t, n, func(r *http.Request) {
+		if isProbe(t, r) {
+			return
+		}
 		select {
 		case <-asked:
 		case <-ctx.Done():
@@ -93,6 +109,26 @@ func TestSurvivorWaitsForTheLearner(t *testing.T) {
 	})
 	if equal, err := s.Compare(lab.Context(t), Site{PeerURL: here, Client: empty.Serving()}); err != nil || !equal {
 		t.Errorf("equal %v, %v", equal, err)
+	}
+}
+
+// Nor is the survivor asked while the learner has the revision but its peer port fails.
+//
+// Rules: P12; F24.
+func TestSurvivorIsSparedByAFailingLearner(t *testing.T) {
+	n := startOne(t)
+	ctx, end := context.WithCancel(lab.Context(t))
+	var requests atomic.Int32
+	here := behind(t, n, func(*http.Request) {
+		time.Sleep(25 * refusalTime)
+		if requests.Add(1) == 10 {
+			end()
+		}
+		panic(http.ErrAbortHandler)
+	})
+	s := survivorBehind(t, n, func(*http.Request) { t.Error("the survivor was asked for a hash") })
+	if _, err := s.Compare(ctx, Site{PeerURL: here, Client: n.Serving()}); err == nil {
+		t.Error("no error")
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"sync"
 	"time"
@@ -35,13 +36,7 @@ type Site struct {
 	ID       uint64 // member ID in the own WAL; zero: no data, only PeerURLs identify the site
 	PeerURLs []string
 	PeerURL  string           // the local peer port, for hashes
-	Client   *clientv3.Client // of the local etcd; only Compare uses it
-}
-
-// has says whether the local etcd is known to have the revision.
-func (s Site) has(ctx context.Context, revision int64) bool {
-	st, err := etcdapi.Status(ctx, s.Client)
-	return err == nil && st.Header.Revision >= revision
+	Client   *clientv3.Client // of the local etcd; nil: the members hash one after the other
 }
 
 // Survivor is the other member, as reached from here. Each method opens its own
@@ -211,34 +206,14 @@ func (s *Survivor) Compare(ctx context.Context, site Site) (equal bool, err erro
 	return equal, nil
 }
 
-// refusalTime is about how long a learner takes to say that it lacks a revision. If it takes
-// longer, it is probably hashing.
-const refusalTime = 2 * time.Millisecond
-
 // compareAt waits this long for the learner to have the revision, and for the hashes
-// as long as the context allows. Both members hash at the same time. The survivor is asked at most
-// once, and only when the learner has the revision, because a hash holds up the survivor's writes.
+// as long as the context allows.
 func (s *Survivor) compareAt(ctx context.Context, wait time.Duration, site Site, cluster uint64,
 	revision int64) (done, equal bool, err error) {
 	over := time.NewTimer(wait)
 	defer over.Stop()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	hashThere := sync.OnceValues(func() (etcdapi.Hash, error) {
-		return s.hashThere(ctx, cluster, revision)
-	})
 	for {
-		meanwhile := time.AfterFunc(refusalTime, func() {
-			if site.has(ctx, revision) {
-				_, _ = hashThere() // the call below gets the result
-			}
-		})
-		var here, there etcdapi.Hash
-		here, err = s.Dialer.HashKV(ctx, site.PeerURL, cluster, revision)
-		meanwhile.Stop()
-		if err == nil {
-			there, err = hashThere()
-		}
+		here, there, err := s.hashes(ctx, site, cluster, revision)
 		if err == nil && here.CompactRevision == there.CompactRevision {
 			return true, here.Hash == there.Hash, nil
 		}
@@ -256,6 +231,44 @@ func (s *Survivor) compareAt(ctx context.Context, wait time.Duration, site Site,
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
+}
+
+// refusalTime is about how long a learner takes to say that it lacks a revision. If it takes
+// longer, it is probably hashing.
+const refusalTime = 2 * time.Millisecond
+
+// hashes has both members hash at the same time. A hash holds up the survivor's writes, so the
+// survivor is asked only when the learner can give its own hash, or has given it.
+func (s *Survivor) hashes(ctx context.Context, site Site, cluster uint64,
+	revision int64) (here, there etcdapi.Hash, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	hashThere := sync.OnceValues(func() (etcdapi.Hash, error) {
+		return s.hashThere(ctx, cluster, revision)
+	})
+	meanwhile := time.AfterFunc(refusalTime, func() {
+		if s.canHash(ctx, site, cluster, revision) {
+			_, _ = hashThere() // the call below gets the result
+		}
+	})
+	defer meanwhile.Stop()
+	if here, err = s.Dialer.HashKV(ctx, site.PeerURL, cluster, revision); err == nil {
+		there, err = hashThere()
+	}
+	return here, there, err
+}
+
+// canHash says whether the learner is known to have the revision, and to answer requests for a
+// hash. It asks for a revision that nobody has, which costs the learner nothing.
+func (s *Survivor) canHash(ctx context.Context, site Site, cluster uint64, revision int64) bool {
+	if site.Client == nil {
+		return false
+	}
+	if st, err := etcdapi.Status(ctx, site.Client); err != nil || st.Header.Revision < revision {
+		return false
+	}
+	_, err := s.Dialer.HashKV(ctx, site.PeerURL, cluster, math.MaxInt64)
+	return errors.Is(err, etcdapi.ErrFutureRevision)
 }
 
 func (s *Survivor) hashThere(ctx context.Context, cluster uint64,
