@@ -304,7 +304,8 @@ func (s *scan) entry(e entryRef) error {
 		}
 	}
 	if n := len(s.ents); n == cap(s.ents) {
-		s.ents = slices.Grow(s.ents, n) // append's smaller steps cost a third of a scan's time
+		// append's small steps cost a third of a scan's time. A long log keeps them, to save memory.
+		s.ents = slices.Grow(s.ents, min(n, 1<<16))
 	}
 	s.ents = append(s.ents, e)
 	return nil

@@ -18,8 +18,8 @@
 //
 //	held      Stop was called, or MayStart said no. Nothing runs or starts. Start, Restart → due.
 //	due       Something is to be started when the backoff is over. An etcd that already runs on the
-//	          data directory (an orphan of a killed agent) is adopted instead. Right after Stop
-//	          there is no new search for one.
+//	          data directory (an orphan of a killed agent) is adopted instead. The first start
+//	          after Stop relies on a search of the last ScanEvery, if there was one.
 //	running   A child or an adopted process. Its end → due, with backoff unless it was asked for.
 //
 // Invariants:

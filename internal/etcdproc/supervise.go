@@ -381,7 +381,7 @@ func (s *supervisor) endNow(ctx context.Context, grace time.Duration) error {
 		err = fmt.Errorf("stop etcd: %w", err)
 	} else {
 		s.mu.Lock()
-		s.scanned = time.Now() // all that it found are ended now
+		s.scanned = time.Now() // counts as a search, because what it found is ended below
 		s.mu.Unlock()
 	}
 	var others []found
