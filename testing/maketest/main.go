@@ -64,6 +64,14 @@ func test(ctx context.Context, o options, out io.Writer) error {
 		return err
 	}
 	dir := filepath.Join(root, "bin", "test")
+	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
+		return err
+	}
+	unlock, err := lab.Lock(ctx, dir+".lock", func() { fmt.Fprintf(out, "another run of the tests uses %s, waiting\n", dir) })
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	if err := os.RemoveAll(dir); err != nil {
 		return err
 	}
