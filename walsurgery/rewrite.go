@@ -253,7 +253,8 @@ func stage(walDir, staging string, c copier) (err error) {
 			err = dropCopy(err, staging)
 		}
 	}()
-	// The source is checked while it is copied. What is wrong with it explains a failed copy, too.
+	// The source is checked while it is copied. If both fail, the source's error is returned,
+	// because a damaged source also makes the copy fail.
 	checked := make(chan error, 1)
 	go func() { checked <- checkSource(src) }()
 	copied := c.segments(src.segs, walDir, staging)

@@ -304,7 +304,7 @@ func (s *scan) entry(e entryRef) error {
 		}
 	}
 	if n := len(s.ents); n == cap(s.ents) {
-		// append's small steps cost a third of a scan's time. A long log keeps them, to save memory.
+		// Larger steps than append's save copying. They are limited, to save memory on a long log.
 		s.ents = slices.Grow(s.ents, min(n, 1<<16))
 	}
 	s.ents = append(s.ents, e)

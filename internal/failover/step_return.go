@@ -112,7 +112,7 @@ func (m *machine) waitingFor() Reason {
 func (m *machine) join() {
 	s, l := &m.s, &m.s.List
 	if s.Phase == Fenced && (!s.Locked || s.KeepDownFor != Overridden) {
-		s.ListAge = s.P.ListEvery // the list came too early; read it again as soon as possible
+		s.ListAge = s.P.ListEvery // no return is allowed yet; read the list again as soon as one is
 		return
 	}
 	if s.JoinWait > 0 {
