@@ -5,6 +5,7 @@
 // It starts a pair (--twok, default bin/twok) for each of --versions and --cuts, with etcd's default
 // timing, cuts and heals it --rounds times, and prints for each the medians and maxima of the time
 // from the cut to the first write and from the heal to whole, and how often the former leader won.
+// If a round takes more than three times the median, the pair's logs are kept and named.
 // With --rest it measures a whole pair's agents instead: memory and CPU beside a light load.
 // On a real store:
 //

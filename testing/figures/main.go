@@ -18,6 +18,7 @@ import (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
+	context.AfterFunc(ctx, stop) // a second Ctrl-C ends the check of a trace, which can take minutes
 	if err := run(ctx, os.Args[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, "error:", err)
 		os.Exit(1)
@@ -68,6 +69,9 @@ func run(ctx context.Context, args []string) error {
 	return nil
 }
 
+// outlier: if a round takes this many times the median, the pair's directory is kept.
+const outlier = 3
+
 // one cuts one pair and prints its line.
 func one(ctx context.Context, cfg lab.Config, version string, cut lab.CutKind, rounds int) (err error) {
 	if cfg.Etcd, err = lab.Etcd(ctx, version, os.Stderr); err != nil {
@@ -94,6 +98,10 @@ func one(ctx context.Context, cfg lab.Config, version string, cut lab.CutKind, r
 	first, whole := c.Values["first_write"], c.Values["whole"]
 	fmt.Printf("%-8s  %-20s %6d  %6.2f %12.2f  %6.2f %12.2f  %-13s  %8.0f %5.0f\n", c.Etcd, cut, c.Runs,
 		first.P50, first.Max, whole.P50, whole.Max, former, c.Values["acked"].Sum, c.Values["lost"].Sum)
+	if first.Max > outlier*first.P50 || whole.Max > outlier*whole.P50 {
+		fmt.Printf("          one round was unusually slow: data, logs and traces are in %s\n", cfg.Dir)
+		return nil
+	}
 	return os.RemoveAll(cfg.Dir)
 }
 
