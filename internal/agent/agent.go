@@ -267,8 +267,8 @@ func (a *Agent) loop(ctx, life context.Context) {
 				a.watch.readSoon()
 			}
 			s = next
-			if s.Obs.Etcd == failover.EtcdLed && s.Site == failover.NoAction {
-				a.forget() // no claim follows, and open files keep the space of segments that etcd removes
+			if noStopFollows(&s) {
+				a.forget() // open files keep the space of segments that etcd removes
 			}
 			if e.Kind == failover.Tick {
 				seen := etcd.Running && ProcessID(etcd) == s.Obs.Start
@@ -317,6 +317,12 @@ func inSection(s failover.State) bool {
 		return true
 	}
 	return s.Locked
+}
+
+// noStopFollows says whether etcd has a leader again, so that the log that preflight read can be
+// closed. A loser that sees its former leader after a heal is fenced, and that stop needs the log.
+func noStopFollows(s *failover.State) bool {
+	return s.Obs.Etcd == failover.EtcdLed && s.Site == failover.NoAction && s.Phase != failover.Fenced
 }
 
 // abandon waits for the unanswered actions and releases the locks. It does so for a fenced member

@@ -42,7 +42,7 @@ type watcher struct {
 	store       failover.StoreState
 	certTrouble certTrouble
 
-	lastNudge string // the last nudge that a command wrote; only readProcess uses this
+	lastNudge string // the last nudge that a command wrote; only readNudge uses this
 
 	resting chan struct{} // see rests
 	looked  chan struct{} // of size one: a look at the other member has ended while the agent rests
@@ -165,7 +165,9 @@ func (w *watcher) run(ctx context.Context) {
 	var g sync.WaitGroup
 	g.Go(func() { w.every(ctx, w.cfg.Tick, w.pollOwnEtcd) })
 	g.Go(func() { w.every(ctx, max(w.cfg.Tick, 20*time.Millisecond), w.probeOther) })
-	g.Go(func() { w.every(ctx, max(2*time.Second, 10*w.cfg.Tick), w.readProcess) })
+	rarely := max(2*time.Second, 10*w.cfg.Tick)
+	g.Go(func() { w.every(ctx, rarely, w.readProcess) })
+	g.Go(func() { w.every(ctx, rarely, w.readNudge) })
 	g.Go(func() { w.every(ctx, max(100*time.Millisecond, w.cfg.Tick), w.lookForFlags) })
 	if r, ok := w.cfg.Arbiter.(interface{ Reach(context.Context) error }); ok && w.cfg.Mode != Off {
 		var reached error
@@ -412,7 +414,7 @@ func (w *watcher) probeOther(ctx context.Context, _ int) {
 }
 
 // readProcess learns the version and the dangerous flags of the etcd that runs here, and how far
-// its WAL has come.
+// its WAL has come. It does not wait for etcd's ports, because a return needs the version (P12).
 func (w *watcher) readProcess(ctx context.Context, n int) {
 	if seg, err := walsurgery.NewestSegment(w.cfg.walDir()); err == nil {
 		w.mu.Lock()
@@ -421,12 +423,11 @@ func (w *watcher) readProcess(ctx context.Context, n int) {
 	} else if !errors.Is(err, walsurgery.ErrNoWAL) {
 		w.log.Debug("the WAL's segments", zap.Error(err))
 	}
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	w.readNudge(ctx)
 	if w.rests() != nil && n%restTicks != 0 {
 		return
 	}
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
 	v, verr := w.cfg.Etcd.Version(ctx)
 	f, ferr := w.cfg.Etcd.Flags(ctx)
 	minor := etcdapi.Minor(v)
@@ -460,7 +461,7 @@ func (w *watcher) readProcess(ctx context.Context, n int) {
 }
 
 // readNudge has the record read soon if a command says in etcd that it changed the record.
-func (w *watcher) readNudge(ctx context.Context) {
+func (w *watcher) readNudge(ctx context.Context, _ int) {
 	ctx, cancel := context.WithTimeout(ctx, w.cfg.callDeadline())
 	defer cancel()
 	get, err := w.local.Get(ctx, etcdapi.NudgeKey, clientv3.WithSerializable())
