@@ -177,6 +177,17 @@ func (c *cand) seen(i int, now int64, ok func(*view) bool) bool {
 
 var seed = maphash.MakeSeed()
 
+// lateSwaps are the records of the swaps that the store may still apply. A late swap that expects
+// an older version can have no effect any more, and does not count.
+func (c *cand) lateSwaps() (records [2]arbiter.Record) {
+	for k, a := range c.w.Late {
+		if a != nil && explore.VersionOf(a.Prev) == c.w.Ver {
+			records[k] = bare(a.Record)
+		}
+	}
+	return records
+}
+
 // key is the same for candidates of which one is enough.
 func (c *cand) key() uint64 {
 	var h maphash.Hash
@@ -200,7 +211,7 @@ func (c *cand) key() uint64 {
 			}
 		}
 	}
-	put(w.Link, w.Far, bare(w.Rec), w.Late[0] == nil, w.Late[1] == nil, w.Txn == nil, len(w.Hist), c.sample)
+	put(w.Link, w.Far, bare(w.Rec), c.lateSwaps(), w.Txn == nil, len(w.Hist), c.sample)
 	for i := range w.Sites {
 		s := &w.Sites[i]
 		put(s.S.Phase, s.S.Why, s.S.Arb, s.S.Site, s.Locked, s.Won, s.Added, s.Own.Generation, s.Seen)
@@ -225,7 +236,7 @@ func (c *cand) kind() uint64 {
 		}
 	}
 	w := &c.w
-	put(w.Link, w.Ver, w.Late[0] == nil, w.Late[1] == nil, w.Txn == nil)
+	put(w.Link, w.Ver, c.lateSwaps(), w.Txn == nil)
 	for i := range w.Nodes {
 		n := &w.Nodes[i]
 		put(n.ID, n.Term, n.Leader, n.Up, n.Dead)

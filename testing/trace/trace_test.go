@@ -561,6 +561,12 @@ func TestSampleAcrossRestart(t *testing.T) { explained(t, "late_sample") }
 // Rules: none (the check itself).
 func TestSentAndNotSaved(t *testing.T) { explained(t, "unsaved") }
 
+// TestLateSwap: a swap gets no answer in time. The store applies it after the agent has read the
+// record again, so the agent's next swap conflicts.
+//
+// Rules: none (the check itself).
+func TestLateSwap(t *testing.T) { explainedAtOnce(t, "late_swap", Options{}) }
+
 // TestEmptyLogOnNewDisk: etcd begins anew on a replaced disk, and the agent stops it before it has
 // saved its first entries.
 //
