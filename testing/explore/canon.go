@@ -392,7 +392,7 @@ func encode(w *World) []byte {
 		x.walk(sitePlan, unsafe.Pointer(&c))
 	}
 	for _, a := range w.Late {
-		if w.stale(a) {
+		if w.Stale(a) {
 			x.put(0)
 			continue
 		}
@@ -415,7 +415,7 @@ func encode(w *World) []byte {
 // may come there. out: its swap is not sent yet.
 func (w *World) returnable(o *failover.Own, out bool) bool {
 	for _, a := range w.Late {
-		out = out || !w.stale(a) && slices.Contains(o.Nonces[:], a.Record.ClaimNonce)
+		out = out || !w.Stale(a) && slices.Contains(o.Nonces[:], a.Record.ClaimNonce)
 	}
 	return out || w.Rec.Confirmed.Index == 0 && w.Rec.WholeGeneration == 0 && slices.Contains(o.Nonces[:], w.Rec.ClaimNonce)
 }
@@ -500,14 +500,14 @@ func (x *encoder) claims() {
 		}
 	}
 	for _, a := range w.Late {
-		if !w.stale(a) {
+		if !w.Stale(a) {
 			add(&a.Record)
 		}
 	}
 }
 
-// stale: no store will apply this swap any more.
-func (w *World) stale(a *failover.Action) bool {
+// Stale says whether no store will apply this swap any more.
+func (w *World) Stale(a *failover.Action) bool {
 	return a == nil || (prevOf(a) != w.Ver && !w.Off.has(P1))
 }
 

@@ -108,7 +108,7 @@ func (x *encoder) generations(base *Base) {
 		x.collect(sitePlan, unsafe.Pointer(&w.Sites[i]))
 	}
 	for _, a := range w.Late {
-		if !w.stale(a) {
+		if !w.Stale(a) {
 			x.collect(actionPlan, unsafe.Pointer(a))
 		}
 	}

@@ -343,7 +343,7 @@ func (w *World) apply(m Move, a, b int) bool {
 		s.NoteAge, s.TokenAge = never, never
 		return true
 	case Apply1:
-		if w.stale(w.Late[a]) {
+		if w.Stale(w.Late[a]) {
 			return false
 		}
 		late := w.Late[a]

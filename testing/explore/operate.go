@@ -40,7 +40,7 @@ func (w *World) swap(i int, a *failover.Action, how How, e *failover.Event) bool
 		return true
 	case Later:
 		for k := range w.Late {
-			if w.stale(w.Late[k]) {
+			if w.Stale(w.Late[k]) {
 				w.Late[k] = a
 				return true
 			}

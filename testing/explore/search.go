@@ -311,7 +311,7 @@ func (w *World) may(m Move) bool {
 	case Arrive:
 		return w.Txn != nil
 	case Apply1:
-		return !w.stale(w.Late[m.A])
+		return !w.Stale(w.Late[m.A])
 	}
 	return true
 }

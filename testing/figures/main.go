@@ -69,7 +69,7 @@ func run(ctx context.Context, args []string) error {
 	return nil
 }
 
-// outlier: if a round takes this many times the median, the pair's directory is kept.
+// The pair's directory is kept if a round takes more than outlier times the median.
 const outlier = 3
 
 // one cuts one pair and prints its line.

@@ -177,11 +177,10 @@ func (c *cand) seen(i int, now int64, ok func(*view) bool) bool {
 
 var seed = maphash.MakeSeed()
 
-// lateSwaps are the records of the swaps that the store may still apply. A late swap that expects
-// an older version can have no effect any more, and does not count.
+// lateSwaps are the records of the swaps that the store may still apply.
 func (c *cand) lateSwaps() (records [2]arbiter.Record) {
 	for k, a := range c.w.Late {
-		if a != nil && explore.VersionOf(a.Prev) == c.w.Ver {
+		if !c.w.Stale(a) {
 			records[k] = bare(a.Record)
 		}
 	}
