@@ -23,6 +23,10 @@
 // rebinding, more than one removal under way. The simulation (testing/sim) has the first three; the
 // others are assumptions or operators' deeds.
 //
+// Real etcd does two more things that the search leaves out. A learner with an empty log may get
+// every entry instead of a snapshot. And a follower may apply a change of members whose commit is
+// not on its disk yet. Traced runs have both (traced.go), and so has the simulation.
+//
 // # Properties
 //
 //	S1  committed histories are prefixes of one another

@@ -264,7 +264,9 @@ func (w *World) replicateTo(i, j int, all bool, upto int) bool {
 		f.Term, f.Vote = l.Term, 0
 	}
 	f.Leader = false
-	if len(f.Log) == 0 { // a snapshot
+	// An empty log gets a snapshot, unless the leader's log reaches back to the first members. Only
+	// the log of a traced run does.
+	if len(f.Log) == 0 && (l.Snap > 0 || w.Base.Conf != Conf{}) {
 		k := l.Applied
 		f.Log = l.Log[:k:k]
 		f.Commit, f.Applied, f.HS, f.DB, f.Snap = k, k, k, k, k

@@ -6,10 +6,10 @@ import (
 )
 
 // The moves of a traced run, for testing/trace: those of the explorer, taken apart, with the
-// agents' own settings. Campaign, DownUnsaved and Replace go beyond the explorer's moves.
-// The others do not: a Down with its Up
-// is a Restart that takes its time, Flush is Persist at an earlier moment, Compact too, and an effect
-// with its reply is what Do does in one go.
+// agents' own settings. Campaign, DownUnsaved and Replace go beyond the explorer's moves. So do an
+// empty log that gets every entry (replicateTo), and a commit that was not synced (Flush).
+// The others do not: a Down with its Up is a Restart that takes its time, Flush is otherwise Persist
+// at an earlier moment, Compact too, and an effect with its reply is what Do does in one go.
 
 // NewTraced is a pair that has just been started, with these member IDs, as etcd starts one:
 // the log begins with the members.
@@ -211,6 +211,11 @@ func (w *World) Replace(i int, saved bool) bool {
 // there was no more. What lies below stays, what lies above what is there is cut off.
 func (w *World) Flush(i, hs, db int) {
 	n := &w.Nodes[i]
+	// etcd does not sync a hard state that only raises the commit index. So a follower's disk may
+	// lack the commit of a change that it has applied, while no entry follows the change (A0).
+	if last := len(n.Log); !n.Leader && last > 0 && n.HS == last && hs < last && n.Log[last-1].conf() {
+		n.HS = last - 1
+	}
 	n.HS = max(n.HS, min(hs, n.Commit))
 	n.DB = max(n.DB, min(db, n.Applied))
 }

@@ -45,7 +45,8 @@ const (
 // ErrRefused is a trace that no behaviour of the model explains.
 var ErrRefused = errors.New("the model does not allow this trace")
 
-// ErrUndecided is a trace for which the search came to Options.Limit. Nothing is known about it.
+// ErrUndecided is a trace that the narrow search refused, and for which the wide search came to
+// Options.Limit. Without a limit the wide search may refuse it too.
 var ErrUndecided = errors.New("whether the model allows this trace was not decided")
 
 // Options widen what may happen between the lines.
@@ -72,8 +73,12 @@ func Check(ls []Line, o Options) (r Report, err error) {
 	if r, err = inModel(ls, o); !errors.Is(err, ErrRefused) || o.wide > 0 {
 		return r, err
 	}
+	stuck := r.Lines
 	o.wide = wider
-	return inModel(ls, o)
+	if r, err = inModel(ls, o); errors.Is(err, ErrUndecided) {
+		err = fmt.Errorf("%w; the narrow search could not explain %s", err, &ls[stuck])
+	}
+	return r, err
 }
 
 // Replay gives the core every event of the trace again, and compares what it decides with what the

@@ -242,6 +242,9 @@ func (v *env) flush(w *explore.World, i int) {
 		w.Flush(i, 1<<30, 1<<30)
 		return
 	}
+	if int(d.Applied) > w.Nodes[i].Applied {
+		w.ApplyAll(i)
+	}
 	w.Flush(i, int(d.Commit), int(d.Applied))
 	if d.First > 0 {
 		w.CompactTo(i, int(d.First)-1)

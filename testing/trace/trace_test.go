@@ -567,6 +567,51 @@ func TestSentAndNotSaved(t *testing.T) { explained(t, "unsaved") }
 // Rules: none (the check itself).
 func TestLateSwap(t *testing.T) { explainedAtOnce(t, "late_swap", Options{}) }
 
+// TestLearnerGetsWholeLog: a loser starts from an empty log (P13). The survivor has compacted
+// nothing, so it sends every entry from the first, and no snapshot.
+//
+// Rules: none (the check itself).
+func TestLearnerGetsWholeLog(t *testing.T) { explainedAtOnce(t, "whole_log", Options{}) }
+
+// TestUnsyncedCommit: a follower applies its promotion, the last entry of its log, and is killed.
+// Its database has the promotion, and its WAL does not say that it is committed. A0 allows that.
+// It does not allow the same on the leader, whose log has later entries.
+//
+// Rules: none (the check itself).
+func TestUnsyncedCommit(t *testing.T) {
+	explainedAtOnce(t, "unsynced_commit", Options{})
+
+	ls, err := ReadFiles("testdata/unsynced_commit_a.jsonl", "testdata/unsynced_commit_b.jsonl", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	read := (&book{t, ls}).find(0, "data-read", "swap", 2)
+	read.In.Data.Commit--
+	if _, err := inModel(ls, Options{}); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), read.String()+"\n  given") {
+		t.Errorf("got %v, want a refusal of %s", err, read)
+	}
+}
+
+// TestReplayedBetweenReads: a loser's etcd starts between two reads of its data, and applies the
+// rest of its own log.
+//
+// Rules: none (the check itself).
+func TestReplayedBetweenReads(t *testing.T) { explainedAtOnce(t, "replayed", Options{}) }
+
+// TestUndecidedNamesTheLine: a search that reaches its limit names the line that the narrow search
+// could not explain.
+//
+// Rules: none (the check itself).
+func TestUndecidedNamesTheLine(t *testing.T) {
+	b := &book{t, recorded(t)}
+	l := b.find(0, "data-read", "", 1)
+	l.In.Data.Confs.Others++
+	_, err := Check(b.ls, Options{Limit: 1})
+	if !errors.Is(err, ErrUndecided) || errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), l.String()) {
+		t.Errorf("got %v, want an undecided trace that names %s", err, l)
+	}
+}
+
 // TestEmptyLogOnNewDisk: etcd begins anew on a replaced disk, and the agent stops it before it has
 // saved its first entries.
 //
