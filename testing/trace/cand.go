@@ -248,6 +248,7 @@ func (c *cand) kind() uint64 {
 	for i := range w.Sites {
 		s := &w.Sites[i]
 		put(s.Locked, s.Added, s.Own.Generation, s.Seen)
+		put(w.Nodes[i].Start > c.starts[i].model) // a start that the agent has yet to see
 		for k := range 2 {
 			put(s.Out[k] == nil, s.Back[k] == nil)
 		}

@@ -598,6 +598,12 @@ func TestUnsyncedCommit(t *testing.T) {
 // Rules: none (the check itself).
 func TestReplayedBetweenReads(t *testing.T) { explainedAtOnce(t, "replayed", Options{}) }
 
+// TestBothRestarted: both etcds start again and elect a leader. The follower's agent sees the leader
+// before the leader's agent has seen that its etcd was started.
+//
+// Rules: none (the check itself).
+func TestBothRestarted(t *testing.T) { explained(t, "both_restarted") }
+
 // TestUndecidedNamesTheLine: a search that reaches its limit names the line that the narrow search
 // could not explain.
 //
