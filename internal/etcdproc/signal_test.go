@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -142,6 +143,8 @@ func TestSignalTwo(t *testing.T) {
 	// Whatever the order in /proc: the first one ends, the waiting one takes over.
 	kill(t, one.PID(), syscall.SIGKILL)
 	one.Wait()
+	// Two etcds that start at once remove each other's member/.touch, and one of them ends.
+	second.Serving()
 	s.Start()
 	lab.Until(t, "both have the database open", func() bool {
 		ps, err := f.scan()
@@ -154,15 +157,15 @@ func TestSignalTwo(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := two.PID()
-	for _, p := range ps {
-		if !p.waiting {
-			want = p.id.PID
+	older := slices.Clone(ps) // the lock counts for more than the age
+	for i := range older {
+		if older[i].waiting {
+			older[i].id.Ticks = 0
 		}
 	}
-	for _, order := range [][]found{ps, {ps[1], ps[0]}} {
-		if got := primary(order); got.id.PID != want {
-			t.Fatalf("primary of %+v is %d, want %d", order, got.id.PID, want)
+	for _, order := range [][]found{ps, {ps[1], ps[0]}, older, {older[1], older[0]}} {
+		if got := primary(order); got.id.PID != two.PID() {
+			t.Fatalf("primary of %+v is %d, want %d", order, got.id.PID, two.PID())
 		}
 	}
 	if err := e.Stop(lab.Context(t)); err != nil {
