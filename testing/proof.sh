@@ -13,7 +13,7 @@ case $total in
 *s) seconds=${total%s} ;;
 *) echo "proof.sh: a duration like 120s or 5m, not $total" >&2; exit 2 ;;
 esac
-# The fuzzers get a minute each of the budgeted version's five.
+# The fuzzers get about a minute each of the budgeted version's five.
 explore=36 simulate=24 fuzz=20
 if [ -n "$dir" ]; then
 	mkdir -p "$dir"
@@ -33,8 +33,10 @@ simulation() {
 
 # fuzzer TARGET: the last line of its output has the executions. A failing input is kept in
 # walsurgery/testdata/fuzz/TARGET and fails every go test from then on.
+# It gets 800 executions for each second of its share. With a time limit, Go's fuzzer sometimes
+# reports the end of that time as a failure: "context deadline exceeded".
 fuzzer() {
-	go test -count=1 -timeout 0 ./walsurgery -run '^$' -fuzz "^$1\$" -fuzztime "$(share $fuzz)" -fuzzminimizetime 20x -parallel 2
+	go test -count=1 -timeout 0 ./walsurgery -run '^$' -fuzz "^$1\$" -fuzztime "$((seconds * fuzz * 800 / 100))x" -fuzzminimizetime 20x -parallel 2
 }
 
 explorer
