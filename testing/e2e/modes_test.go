@@ -65,8 +65,8 @@ func TestObserveBesideEnforce(t *testing.T) {
 		p.Site("a").AgentFlags("--config-dir", dir)
 		p.Must(p.Start(p.Within()))
 		p.WaitForWhole()
+		p.MoveLeader("a") // first, because etcd drops writes while the leader changes
 		p.Write()
-		p.MoveLeader("a")
 		p.ready("a", true)
 		p.ready("b", true)
 		before := p.lives()
