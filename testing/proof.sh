@@ -33,8 +33,8 @@ simulation() {
 
 # fuzzer TARGET: the last line of its output has the executions. A failing input is kept in
 # walsurgery/testdata/fuzz/TARGET and fails every go test from then on.
-# It gets 800 executions for each second of its share. With a time limit, Go's fuzzer sometimes
-# reports the end of that time as a failure: "context deadline exceeded".
+# A fuzzer gets 800 executions for each second of its share. It gets no time limit, because Go
+# sometimes reports the end of that limit as a failure ("context deadline exceeded").
 fuzzer() {
 	go test -count=1 -timeout 0 ./walsurgery -run '^$' -fuzz "^$1\$" -fuzztime "$((seconds * fuzz * 800 / 100))x" -fuzzminimizetime 20x -parallel 2
 }

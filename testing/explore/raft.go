@@ -265,7 +265,7 @@ func (w *World) replicateTo(i, j int, all bool, upto int) bool {
 	}
 	f.Leader = false
 	// An empty log gets a snapshot, unless the leader's log reaches back to the first members. Only
-	// the log of a traced run does.
+	// the log of a traced run reaches that far; the explorer keeps its first members in Base.
 	if len(f.Log) == 0 && (l.Snap > 0 || w.Base.Conf != Conf{}) {
 		k := l.Applied
 		f.Log = l.Log[:k:k]

@@ -256,23 +256,26 @@ func explained(t *testing.T, name string) {
 
 func explainedWith(t *testing.T, name string, o Options) {
 	t.Helper()
-	ls, err := ReadFiles("testdata/"+name+"_a.jsonl", "testdata/"+name+"_b.jsonl", "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ls := load(t, name)
 	if r, err := Check(ls, o); err != nil || r.Lines != len(ls) {
 		t.Errorf("%v, %v", r, err)
 	}
 }
 
+// load reads the recorded traces of both agents.
+func load(t *testing.T, name string) []Line {
+	t.Helper()
+	ls, err := ReadFiles("testdata/"+name+"_a.jsonl", "testdata/"+name+"_b.jsonl", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return ls
+}
+
 // explainedAtOnce: the narrow search explains the recorded trace.
 func explainedAtOnce(t *testing.T, name string, o Options) {
 	t.Helper()
-	ls, err := ReadFiles("testdata/"+name+"_a.jsonl", "testdata/"+name+"_b.jsonl", "")
-	if err == nil {
-		_, err = inModel(ls, o)
-	}
-	if err != nil {
+	if _, err := inModel(load(t, name), o); err != nil {
 		t.Errorf("%s: %v", name, err)
 	}
 }
@@ -574,17 +577,14 @@ func TestLateSwap(t *testing.T) { explainedAtOnce(t, "late_swap", Options{}) }
 func TestLearnerGetsWholeLog(t *testing.T) { explainedAtOnce(t, "whole_log", Options{}) }
 
 // TestUnsyncedCommit: a follower applies its promotion, the last entry of its log, and is killed.
-// Its database has the promotion, and its WAL does not say that it is committed. A0 allows that.
-// It does not allow the same on the leader, whose log has later entries.
+// Its database has the promotion, and its WAL does not say that the promotion is committed.
+// A0 allows that. A0 does not allow the same on the leader, whose log has later entries.
 //
 // Rules: none (the check itself).
 func TestUnsyncedCommit(t *testing.T) {
 	explainedAtOnce(t, "unsynced_commit", Options{})
 
-	ls, err := ReadFiles("testdata/unsynced_commit_a.jsonl", "testdata/unsynced_commit_b.jsonl", "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ls := load(t, "unsynced_commit")
 	read := (&book{t, ls}).find(0, "data-read", "swap", 2)
 	read.In.Data.Commit--
 	if _, err := inModel(ls, Options{}); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), read.String()+"\n  given") {
