@@ -33,6 +33,10 @@ keep it on loopback then. Certificates, authorities and accounts are read again 
 files change. An agent gives its part by TWOK_ARBITER_*: see
 'twok arbiter --help'.
 
+Where neither the flag nor its variable has a value, the former variable is used, with a warning:
+TWOK_LISTEN, TWOK_DIR, TWOK_CERT, TWOK_KEY, TWOK_CLIENT_CA, TWOK_USERS_FILE, TWOK_TOKENS_FILE,
+TWOK_JSON. TWOK_CLIENT_CA is also an agent's: if it may be meant for one, the server does not start.
+
 Exit codes:
 0   stopped by a signal
 1   any other error
@@ -53,6 +57,7 @@ Exit codes:
 			&cli.BoolFlag{Name: "json",
 				Usage: "print one JSON object {url, listen, dir, pid, leftovers, damaged} when ready"},
 		},
+		Before: formerServeVariables,
 		Action: arbiterServe,
 	}
 }

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+)
+
+// formerServeFlags were once read from TWOK_ and their name. The CA comes after the certificate,
+// because it is taken only with one.
+var formerServeFlags = []string{
+	"listen", "dir", "cert", "key", "users-file", "tokens-file", "json", "client-ca",
+}
+
+// formerServeVariables gives the server's flags the values of their former variables. A server that
+// ignored them would let in everybody whom it refused before an upgrade. For the same reason an
+// empty flag or new variable does not hide a former one.
+func formerServeVariables(c *cli.Context) error {
+	for _, flag := range formerServeFlags {
+		former, now := envName(flag), variable(c.Command, flag)
+		value := os.Getenv(former)
+		if value == "" {
+			continue
+		}
+		if given := fmt.Sprint(c.Value(flag)); c.IsSet(flag) && given != "" {
+			if given != value && flag != "client-ca" && flag != "json" { // those have other readers
+				fmt.Fprintf(c.App.ErrWriter, "twok: warning: %s is not used, because --%s or %s is set\n",
+					former, flag, now)
+			}
+			continue
+		}
+		if flag == "client-ca" {
+			if doubt := agentsCA(c); doubt != "" {
+				return hint(usageError("%s may be meant for this server or for an agent: %s", former, doubt),
+					"set "+now+" to the CA of this server's clients; if they have no certificates, "+
+						"take "+former+" out of the server's environment")
+			}
+		}
+		if err := c.Set(flag, value); err != nil {
+			return hint(usageError("%s is %q: %w", former, value, err), "see `twok arbiter serve --help`")
+		}
+		fmt.Fprintf(c.App.ErrWriter, "twok: warning: %s is used for --%s; rename it to %s\n",
+			former, flag, now)
+	}
+	return nil
+}
+
+// agentsCA says why TWOK_CLIENT_CA may be the CA of etcd's client ports. It is empty if the
+// environment can only be that of a server with the former names.
+func agentsCA(c *cli.Context) string {
+	for _, f := range agentCommand().Flags {
+		name := f.Names()[0]
+		if name != "client-ca" && name != "json" && os.Getenv(envName(name)) != "" {
+			return "the agent's " + envName(name) + " is set too"
+		}
+	}
+	for _, v := range os.Environ() {
+		if name, value, _ := strings.Cut(v, "="); strings.HasPrefix(name, "TWOK_SERVE_") && value != "" {
+			return "the server has " + name + ", but no TWOK_SERVE_CLIENT_CA"
+		}
+	}
+	if c.String("cert") == "" {
+		return "the server has no certificate of its own"
+	}
+	return ""
+}
