@@ -42,7 +42,6 @@ func TestRestoredPair(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			p := prepare(t, "3.7", func(c *lab.Config) { c.AgentFlags = append(c.AgentFlags, "--token-interval", "1s") })
-			p.untraced = "the model's disks are not replaced"
 			p.Must(p.Start(p.Within()))
 			p.WaitForWhole()
 			for range c.elections {
@@ -103,7 +102,6 @@ func TestRestoredPair(t *testing.T) {
 func TestWipedBench(t *testing.T) {
 	long(t)
 	p := start(t, "3.7")
-	p.untraced = "the model's disks are not replaced"
 	survivor := p.LeaderSite()
 	p.Must(p.Site(lab.Other(survivor)).Kill())
 	p.Written("the survivor leads alone")

@@ -31,7 +31,6 @@ func TestBlankDisk(t *testing.T) {
 				t.Skip("with TWOK_E2E=full")
 			}
 			p := start(t, c.minor)
-			p.untraced = "the model's disks are not replaced"
 			survivor := p.LeaderSite()
 			loser := lab.Other(survivor)
 			old := p.walID(loser)
@@ -65,7 +64,6 @@ func TestBlankDisk(t *testing.T) {
 func TestBlankDiskWithoutArbiter(t *testing.T) {
 	long(t)
 	p := prepare(t, "3.6")
-	p.untraced = "nothing happens before the record is known"
 	for _, name := range lab.Sites {
 		p.Must(p.Site(name).Start())
 	}
@@ -94,7 +92,6 @@ func TestBlankDiskInSignalMode(t *testing.T) {
 				t.Skip("with TWOK_E2E=full")
 			}
 			p := start(t, minor, external)
-			p.untraced = "the model's disks are not replaced"
 			survivor := p.LeaderSite()
 			loser := lab.Other(survivor)
 			p.Must(p.Site(loser).Kill())
@@ -119,7 +116,6 @@ func TestBlankDiskInSignalMode(t *testing.T) {
 func TestSurvivorsDiskReplaced(t *testing.T) {
 	long(t)
 	p := start(t, "3.6", external)
-	p.untraced = "the model's disks are not replaced"
 	survivor := p.LeaderSite()
 	loser := lab.Other(survivor)
 	p.CutLink()
@@ -179,7 +175,6 @@ func TestRestoredFromWhenItWasAlone(t *testing.T) {
 	long(t)
 	on(t, "3.6", func(t *testing.T, minor string) {
 		p := start(t, minor)
-		p.untraced = "the model's disks are not put back"
 		survivor := p.LeaderSite()
 		other := lab.Other(survivor)
 		p.Must(p.Site(other).Kill())

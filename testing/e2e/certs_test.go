@@ -120,7 +120,6 @@ func rotated(t *testing.T, minor string) {
 		c.TLS, c.Arbiter, c.Register, c.CutArbiter = files, server.url, reg, false
 		c.AgentEnv = []string{"TWOK_ARBITER_CA_FILE=" + files.CA, "TWOK_ARBITER_CERT_FILE=" + files.AgentCert, "TWOK_ARBITER_KEY_FILE=" + files.AgentKey}
 	})
-	p.untraced = "each etcd is restarted twice, one right after the other: the search for the elections in between takes minutes"
 	p.Must(p.Start(p.Within()))
 	first := p.WaitForWhole()
 	p.load()

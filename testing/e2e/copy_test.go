@@ -27,7 +27,6 @@ func TestCopyElsewhere(t *testing.T) {
 				files := issue(t, lab.NewAuthority("CA"), t.TempDir())
 				// An election after the copy would leave the pair without its proof.
 				p := prepare(t, minor, calm, func(c *lab.Config) { c.TLS = files })
-				p.untraced = "the model has one copy of a disk"
 				p.Must(p.Start(p.Within()))
 				before := p.WaitForWhole()
 				site := p.LeaderSite()

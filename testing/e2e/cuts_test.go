@@ -55,7 +55,7 @@ func (p *pair) failover(cut lab.CutKind) {
 // confirm its claim (P10).
 func (p *pair) hurried(survivor string) {
 	p.Helper()
-	ls, err := trace.ReadFiles(p.Site("a").Trace, p.Site("b").Trace, "")
+	ls, err := trace.Read(p.Site("a").Trace, p.Site("b").Trace)
 	p.Must(err)
 	if !slices.ContainsFunc(ls, func(l trace.Line) bool {
 		return lab.Sites[l.Site] == survivor && l.From == "alone" && l.In != nil && l.In.ReadNow

@@ -40,7 +40,6 @@ func TestDrain(t *testing.T) {
 	long(t)
 	on(t, "3.6", func(t *testing.T, minor string) {
 		p := start(t, minor, external) // systemd would start it again and again
-		p.untraced = "the model has no drains"
 		leader := p.LeaderSite()
 		other := lab.Other(leader)
 		p.drain(leader)
@@ -79,7 +78,6 @@ func TestDrainInterrupted(t *testing.T) {
 	long(t)
 	on(t, "3.5", func(t *testing.T, minor string) {
 		p := start(t, minor)
-		p.untraced = "the model has no drains"
 		// begin drains the leader, and returns the one that stays, and the command, which runs on.
 		begin := func(failpoints string) (stays, leaves string, cmd *exec.Cmd, says *bufio.Reader) {
 			p.WaitForWhole()
@@ -151,7 +149,6 @@ func TestPowerLostInDrain(t *testing.T) {
 	long(t)
 	on(t, "3.6", func(t *testing.T, minor string) {
 		p := start(t, minor, external) // etcd outlives its agent
-		p.untraced = "the model has no drains"
 		p.Writer.Stop()
 		stays, leaves := "a", "b"
 		p.restart(stays, kill("agent/remove-voter/after"))

@@ -21,7 +21,6 @@ import (
 func forcing(t *testing.T, minor string, opts ...func(*lab.Config)) *pair {
 	t.Helper()
 	p := start(t, minor, opts...)
-	p.untraced = "the model has no forced claims"
 	p.Writer.Stop()
 	// What nobody waits for any more may still be on its way: it is in both logs before these are
 	// answered.

@@ -40,7 +40,6 @@ func TestForcedRemovedKilled(t *testing.T) {
 		beforeAndAfter("stop", "read-data", "swap*", "append", "release"),
 		steps("wal/staged/begin wal/staged/segment wal/append/begin wal/append/hardstate wal/append/entries* wal/append/synced wal/staged/appended wal/staged/exchanged* wal/staged/aside"))
 	p := forcing(t, "3.5")
-	p.users = true
 	for _, point := range points {
 		p.step(point, func() {
 			survivor, loser := p.removedByHand()

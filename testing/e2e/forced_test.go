@@ -322,7 +322,6 @@ func TestForcedRemoved(t *testing.T) {
 	long(t)
 	on(t, "3.7", func(t *testing.T, minor string) {
 		p := forcing(t, minor)
-		p.users = true
 		survivor, loser := p.removedByHand()
 		id := p.walID(loser)
 		p.Must(p.Site(survivor).Kill())
@@ -350,7 +349,6 @@ func TestForcedByHand(t *testing.T) {
 	long(t)
 	on(t, "", func(t *testing.T, minor string) {
 		p := forcing(t, minor, external)
-		p.users = true
 		survivor, loser := p.removedByHand()
 		self := p.Site(loser)
 		p.Must(p.Site(survivor).Kill())

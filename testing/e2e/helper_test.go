@@ -51,8 +51,7 @@ type pair struct {
 	*lab.Pair
 	reg      arbiter.Register // where the test reads and changes the record
 	panicsOK bool             // an etcd may panic in this test
-	untraced string           // why the trace is not validated; empty: it is
-	users    bool             // people change the members in this test
+	noAgents bool             // no agent runs in this test, so there is no trace
 	ledgers  int
 }
 
@@ -228,8 +227,6 @@ func (p *pair) record() arbiter.Record {
 // swap changes the record behind the agents' backs.
 func (p *pair) swap(f func(*arbiter.Record)) {
 	p.Helper()
-	began := time.Now()
-	defer func() { p.edit(began) }()
 	ctx := p.Within() // a swap without an answer must not be repeated
 	lab.Eventually(p, "change the record", func(context.Context) error {
 		b, v, err := p.reg.Read(ctx)
@@ -252,8 +249,6 @@ func (p *pair) swap(f func(*arbiter.Record)) {
 // raw replaces the record's bytes and returns the old ones.
 func (p *pair) raw(next []byte) (old []byte) {
 	p.Helper()
-	began := time.Now()
-	defer func() { p.edit(began) }()
 	ctx := p.Within()
 	lab.Eventually(p, "replace the record", func(context.Context) error {
 		b, v, err := p.reg.Read(ctx)

@@ -150,7 +150,6 @@ func TestKubernetesRoleByExactNames(t *testing.T) {
 func TestKubernetesOnThePair(t *testing.T) {
 	wanted(t)
 	p := prepare(t, "3.7")
-	p.untraced = "the agents go from one register to another"
 	p.Must(p.Start(p.Within()))
 	p.WaitForWhole()
 	k := kubernetes(t, p.Site("a").ClientURL)

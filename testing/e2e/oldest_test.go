@@ -50,7 +50,6 @@ func TestPromotionThatIsNotStored(t *testing.T) {
 	oldest(t)
 	t.Parallel()
 	p := prepare(t, lab.Oldest[0], external)
-	p.users = true
 	bins := []switchable{p.switchable("a", lab.Oldest[0]), p.switchable("b", lab.Oldest[0])}
 	p.Must(p.StartArbiter(p.Within()))
 	a, b := p.Site("a"), p.Site("b")

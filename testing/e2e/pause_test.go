@@ -16,7 +16,6 @@ func TestPause(t *testing.T) {
 	long(t)
 	on(t, "3.7", func(t *testing.T, minor string) {
 		p := start(t, minor)
-		p.untraced = "the model has no pauses"
 		p.maintain(0, "pause", "--for", "0", "--reason", "new switch")
 		for _, site := range lab.Sites {
 			p.reason(site, "paused")

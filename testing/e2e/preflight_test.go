@@ -167,7 +167,7 @@ func TestCheckBeforeAgents(t *testing.T) {
 	p := prepare(t, "3.6", external, func(c *lab.Config) {
 		c.Timing, c.ClaimAfter = lab.Timing{Heartbeat: 200 * time.Millisecond, Election: 2 * time.Second}, 5*time.Second
 	})
-	p.untraced = "no agent runs"
+	p.noAgents = true
 	p.Must(p.StartArbiter(p.Within()))
 	for _, s := range lab.Sites {
 		p.Must(p.Site(s).StartEtcd())

@@ -22,7 +22,6 @@ import (
 func TestRebind(t *testing.T) {
 	long(t)
 	p := start(t, "3.7", func(c *lab.Config) { c.AgentFlags = append(c.AgentFlags, "--record-interval", "200ms") })
-	p.untraced = "the model has one record; a pair that is moved to another one is not in it"
 	url := func(key string) string { return strings.TrimSuffix(p.Arbiter, "/pair") + "/" + key }
 	initTo := func(key, site string, code int, more ...string) (res struct {
 		Record     string

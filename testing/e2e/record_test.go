@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"twok/arbiter"
 	"twok/testing/lab"
@@ -57,9 +56,7 @@ func TestBadRecordWhileWhole(t *testing.T) {
 		p.step(c.name, func() {
 			aside := filepath.Join(p.Config.Dir, "record")
 			if c.value == nil {
-				began := time.Now()
 				p.Must(os.Rename(p.recordFile(), aside))
-				p.edit(began)
 			} else {
 				p.raw(c.value)
 			}
@@ -68,9 +65,7 @@ func TestBadRecordWhileWhole(t *testing.T) {
 			}
 			p.Written("a write beside a bad record")
 			if c.value == nil {
-				began := time.Now()
 				p.Must(os.Rename(aside, p.recordFile()))
-				p.edit(began)
 			} else {
 				p.raw(good)
 			}
@@ -91,7 +86,6 @@ func TestBadRecordWhileWhole(t *testing.T) {
 func TestRecordNamesOther(t *testing.T) {
 	long(t)
 	p := start(t, "3.7")
-	p.untraced = "the record is forged: the claim by hand that it allows lacks what the survivor committed (S4)"
 	p.Writer.Stop() // whatever is acknowledged now is on both
 	first := p.LeaderSite()
 	other := lab.Other(first)

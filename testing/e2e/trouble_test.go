@@ -144,7 +144,6 @@ func (p *pair) removeMember(site string, id uint64) {
 func TestThirdVoter(t *testing.T) {
 	long(t)
 	p := start(t, "3.6")
-	p.users = true
 	leader := p.LeaderSite()
 	third := p.addNobody(leader, (*clientv3.Client).MemberAdd)
 	for _, name := range lab.Sites {
@@ -176,7 +175,6 @@ func TestThirdVoter(t *testing.T) {
 func TestForeignLearner(t *testing.T) {
 	long(t)
 	p := start(t, "3.5")
-	p.users = true
 	survivor := p.LeaderSite()
 	loser := p.Site(lab.Other(survivor))
 	p.Must(loser.Kill())
@@ -195,7 +193,6 @@ func TestForeignLearner(t *testing.T) {
 func TestRemovedByHand(t *testing.T) {
 	long(t)
 	p := start(t, "3.7")
-	p.users = true
 	leader := p.LeaderSite()
 	removed := p.Site(lab.Other(leader))
 	before, err := walsurgery.ReadMetadata(filepath.Join(removed.DataDir, "member", "wal"))

@@ -30,7 +30,6 @@ func TestTwoStores(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := b.under(t, "3.6", func(c *lab.Config) { c.CutArbiter = false })
-	p.untraced = "the agents use two registers"
 	typo := strings.Replace(b.url, "s3://arbiter/", "s3://arbitre/", 1)
 	if typo == b.url {
 		t.Fatalf("no bucket in %s", b.url)

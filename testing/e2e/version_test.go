@@ -138,7 +138,6 @@ func TestUntriedGoesSecond(t *testing.T) {
 func TestUnsafeFlags(t *testing.T) {
 	long(t)
 	p := start(t, "3.6")
-	p.untraced = "one etcd runs without PreVote (A0), the model's all with it"
 	restart := func(a, b []string) {
 		t.Helper()
 		for _, name := range lab.Sites {
@@ -172,7 +171,6 @@ func TestUnsafeFlags(t *testing.T) {
 func TestForceNewCluster(t *testing.T) {
 	long(t)
 	p := start(t, "3.5")
-	p.untraced = "an etcd that makes itself a new cluster is not in the model"
 	p.Writer.Stop()
 	for _, name := range lab.Sites {
 		p.Must(p.Site(name).Kill())

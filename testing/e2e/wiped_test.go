@@ -20,7 +20,6 @@ func TestWipedWhileRunning(t *testing.T) {
 		t.Run(map[bool]string{false: "the other one lives", true: "the other one is lost"}[lost], func(t *testing.T) {
 			t.Parallel()
 			p := start(t, "3.6")
-			p.untraced = "the model's disks are not replaced"
 			other := p.LeaderSite()
 			wiped := lab.Other(other)
 			p.Site(wiped).EtcdFlags("--initial-cluster-state", "existing")
@@ -59,7 +58,6 @@ func TestWipedWhileRunning(t *testing.T) {
 func TestVolumeComesLate(t *testing.T) {
 	long(t)
 	p := start(t, "3.6", patient)
-	p.untraced = "the model's disks are not replaced"
 	late := lab.Other(p.LeaderSite())
 	old := p.walID(late)
 	p.Must(p.Site(late).Stop())

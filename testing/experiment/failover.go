@@ -98,7 +98,7 @@ func startArbiter(ctx context.Context, kind, dir string, log io.Writer, cfg *lab
 }
 
 // Cuts starts a pair, cuts it n times in this way, and lets it come back. add gets what each round took, also if it lost
-// something, which is an error, too. So is what the model does not allow the agents.
+// something, which is an error, too. So is a trace that is refused.
 func Cuts(ctx context.Context, cfg lab.Config, kind lab.CutKind, n int, add func(map[string]float64, map[string]string) error) (err error) {
 	if n > 1 {
 		// Losses every few seconds would hold each promotion down for longer (F35).
@@ -117,9 +117,9 @@ func Cuts(ctx context.Context, cfg lab.Config, kind lab.CutKind, n int, add func
 	if err := errors.Join(cutAll(ctx, c, kind, n, add), c.Close()); err != nil {
 		return err
 	}
-	ls, err := trace.ReadFiles(c.Site("a").Trace, c.Site("b").Trace, "")
+	ls, err := trace.Read(c.Site("a").Trace, c.Site("b").Trace)
 	if err == nil {
-		_, err = trace.Check(ls, trace.Options{})
+		err = errors.Join(trace.Replay(ls), trace.Assert(ls, trace.Allowed{}))
 	}
 	return err
 }

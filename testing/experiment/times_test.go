@@ -69,7 +69,7 @@ func TestLossCounts(t *testing.T) {
 	}
 }
 
-// TestCuts: two cuts of one pair are measured, and the model explains what its agents did.
+// TestCuts: two cuts of one pair are measured, and the traces of its agents are checked.
 //
 // Rules: P1, P2, P4, P7, P8, P10, P12, P13, P14, P15.
 func TestCuts(t *testing.T) {

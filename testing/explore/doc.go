@@ -58,6 +58,5 @@
 //  3. The core has no switches: a rule is off by what the core is told, asks for or gets done (switches.go).
 //
 // The search has no candidate whose request for the vote is lost after the pre-vote, and no leader
-// that ends after it has sent an entry and before it has saved it. testing/trace makes these
-// moves (World.Campaign, World.DownUnsaved). The simulation has both cases.
+// that ends after it has sent an entry and before it has saved it. The simulation has both cases.
 package explore

@@ -248,10 +248,7 @@ func (w *World) meets(i, j int) bool {
 }
 
 // replicate sends node j the next entry, or all of them, with the commit index.
-func (w *World) replicate(i, j int, all bool) bool { return w.replicateTo(i, j, all, 1<<30) }
-
-// replicateTo sends nothing above an index, unless it is a snapshot.
-func (w *World) replicateTo(i, j int, all bool, upto int) bool {
+func (w *World) replicate(i, j int, all bool) bool {
 	if !w.meets(i, j) {
 		return false
 	}
@@ -264,9 +261,7 @@ func (w *World) replicateTo(i, j int, all bool, upto int) bool {
 		f.Term, f.Vote = l.Term, 0
 	}
 	f.Leader = false
-	// An empty log gets a snapshot, unless the leader's log reaches back to the first members. Only
-	// the log of a traced run reaches that far; the explorer keeps its first members in Base.
-	if len(f.Log) == 0 && (l.Snap > 0 || w.Base.Conf != Conf{}) {
+	if len(f.Log) == 0 { // an empty log gets a snapshot
 		k := l.Applied
 		f.Log = l.Log[:k:k]
 		f.Commit, f.Applied, f.HS, f.DB, f.Snap = k, k, k, k, k
@@ -282,7 +277,6 @@ func (w *World) replicateTo(i, j int, all bool, upto int) bool {
 	if all {
 		end = len(l.Log)
 	}
-	end = min(end, max(upto, prev))
 	if end > prev {
 		if prev < f.Commit {
 			w.violate("S2", "%s would overwrite the committed entry %d of %s", w.name(i), prev+1, w.name(j))

@@ -11,7 +11,7 @@
 //
 //	go run ./testing/tools/store s3 go run ./testing/figures --versions 3.7 --cuts link --rounds 20
 //
-// The agents' trace of every run is held against the model (testing/trace). The status is 1 if any
-// run lost a write, did not become whole, did what the model does not allow or failed otherwise; the
+// The agents' trace of every run is replayed and checked (testing/trace). The status is 1 if any
+// run lost a write, did not become whole, left a trace that is refused or failed otherwise; the
 // others still run.
 package main

@@ -76,10 +76,8 @@ type TraceVerdict string
 
 // The verdicts on traces.
 const (
-	Explained TraceVerdict = "explained"
-	Refused   TraceVerdict = "REFUSED"
-	Undecided TraceVerdict = "undecided" // within the limit of the search
-	Untraced  TraceVerdict = "untraced"  // the model does not know the fault
+	Accepted TraceVerdict = "accepted"
+	Refused  TraceVerdict = "REFUSED"
 )
 
 // OK says whether it ran, did what it should, and every check was made and found nothing.
@@ -143,7 +141,7 @@ func (r Result) Line() string {
 	if r.Broken != "" {
 		s += "; " + r.How
 	}
-	if r.Trace != nil && r.Trace.Verdict != Explained && r.Trace.Verdict != Untraced {
+	if r.Trace != nil && r.Trace.Verdict == Refused {
 		first, _, _ := strings.Cut(r.Trace.Detail, "\n")
 		s += "; trace " + string(r.Trace.Verdict) + ": " + first
 	}
@@ -265,8 +263,7 @@ func (r *Run) Text(w io.Writer) error {
 	if r.Of > 0 {
 		fmt.Fprintf(&b, "%d of the %d cells to choose from were begun\n", len(r.Cells), r.Of)
 	}
-	fmt.Fprintf(&b, "traces: %d explained by the model, %d refused, %d undecided, %d of faults that it does not know\n",
-		r.Traces[Explained], r.Traces[Refused], r.Traces[Undecided], r.Traces[Untraced])
+	fmt.Fprintf(&b, "traces: %d accepted, %d refused\n", r.Traces[Accepted], r.Traces[Refused])
 	if r.Broken > 0 {
 		fmt.Fprintf(&b, "%d ended as a broken assumption, by a fault that breaks one: neither green nor red\n", r.Broken)
 	}
@@ -276,9 +273,6 @@ func (r *Run) Text(w io.Writer) error {
 	}
 	red := slices.DeleteFunc(slices.Clone(r.Results), func(x Result) bool { return !x.Red() })
 	for _, x := range append(slices.DeleteFunc(slices.Clone(r.Results), Result.Red), red...) {
-		if x.Trace != nil && x.Trace.Verdict == Undecided {
-			fmt.Fprintf(&b, "trace undecided: %s: %s\n", x.Name, x.Trace.Detail)
-		}
 		if x.OK() {
 			continue
 		}

@@ -36,9 +36,7 @@ func TestRun(t *testing.T) {
 	safe.Holds = true
 	refused.Trace = &Trace{Verdict: Refused, Detail: "line 7"}
 	broken := refused
-	broken.Trace = &Trace{Verdict: Untraced, Detail: "not in the model"}
-	undecided := green("y/2")
-	undecided.Trace = &Trace{Verdict: Undecided, Detail: "300001 states"}
+	broken.Trace = &Trace{Verdict: Accepted}
 	store := green("y/2")
 	store.Refused = "store-untrusted"
 	for _, c := range []struct {
@@ -62,7 +60,6 @@ func TestRun(t *testing.T) {
 		{"an assumption broken, and the pair never whole again", []string{"x/1", "y/2"}, []Result{green("x/1"), dead}, false, "FAILED"},
 		{"an assumption broken, and not all checked", []string{"x/1", "y/2"}, []Result{green("x/1"), half}, false, "NOT CHECKED"},
 		{"a trace refused", []string{"x/1", "y/2"}, []Result{green("x/1"), refused}, false, "trace: line 7"},
-		{"a trace undecided", []string{"x/1", "y/2"}, []Result{green("x/1"), undecided}, true, "trace undecided: y/2: 300001 states"},
 		{"a store refused", []string{"x/1", "y/2"}, []Result{green("x/1"), store}, true, "0 red"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -160,16 +157,16 @@ func TestViolated(t *testing.T) {
 // Rules: none (the harness).
 func TestBroken(t *testing.T) {
 	x, y, z := green("x/1"), green("y/2"), green("z/3")
-	x.Broken, x.How, x.Trace = "A1", "the store lied 3 times", &Trace{Verdict: Untraced}
+	x.Broken, x.How, x.Trace = "A1", "the store lied 3 times", &Trace{Verdict: Accepted}
 	lost := x
 	lost.Check = &check.Report{Results: []check.Result{{Name: "watch", Verdict: check.Violated, Count: 1}}}
 	if l := lost.Line(); strings.Contains(l, string(check.Violated)) || !strings.Contains(l, "watch lost with A1 (1)") {
 		t.Error(l)
 	}
-	y.Trace, z.Trace = &Trace{Verdict: Explained}, &Trace{Verdict: Undecided}
+	y.Trace = &Trace{Verdict: Accepted}
 	r := Run{Planned: []string{"x/1", "y/2", "z/3"}, Results: []Result{x, y, z}}
 	r.Sum()
-	if r.Red != 0 || r.Broken != 1 || r.Traces[Untraced] != 1 || r.Traces[Explained] != 1 || r.Traces[Undecided] != 1 {
+	if r.Red != 0 || r.Broken != 1 || r.Traces[Accepted] != 2 || r.Traces[Refused] != 0 {
 		t.Errorf("%+v", r)
 	}
 	if x.OK() || x.Red() || !x.Breaks() || !strings.Contains(x.Line(), "BROKEN ASSUMPTION (A1)") || !strings.Contains(x.Line(), "the store lied 3 times") {

@@ -13,11 +13,12 @@
 // A selection that plays no cell fails.
 //
 // A cell is green if its fault was in force and did what it says, the pair became whole again, every
-// check was made and found nothing, and the explorer's model explains the agents' traces, or does not
-// know the fault, or was not found to within the limit; the last two are counted.
+// check was made and found nothing, and the agents' traces are accepted (testing/trace).
 //
 // A cell whose fault breaks an assumption on purpose is neither green nor red if the assumption was seen broken and all
 // else is right: see report.Result.
+//
+// [Gate] is twenty cells with each kind of fault, for every commit.
 //
 // The default selection ([Default]) is what fits in nine minutes and a half on two cores: 54 cells,
 // each of another fault, which go round roles, versions, arbiters and modes. It is less than every

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -33,8 +34,6 @@ type Config struct {
 	V6   bool
 	// Keep keeps the data directories of green scenarios; those of others always stay.
 	Keep bool
-	// TraceLimit is how many states are looked at before a trace counts as undecided. 0: as many as it takes, which can be minutes.
-	TraceLimit int
 	// Log is told what takes long.
 	Log io.Writer
 }
@@ -182,7 +181,8 @@ func (p *play) run(ctx context.Context) error {
 		}
 		if played == nil {
 			p.r.Trace = p.traced()
-			played = f.Shown(p.r.Claims)
+			played = errors.Join(f.Shown(p.r.Claims),
+				appendsBeginTerms(p.c.Site("a").DataDir), appendsBeginTerms(p.c.Site("b").DataDir))
 		}
 	}
 	p.load.StopWatches()
@@ -264,30 +264,22 @@ func (p *play) broken() error {
 
 // traced validates the agents' traces, which have ended.
 func (p *play) traced() *report.Trace {
-	return validate(p.cell.Fault, p.c.Site("a").Trace, p.c.Site("b").Trace, p.cfg.TraceLimit)
+	return validate(p.cell.Fault, p.c.Site("a").Trace, p.c.Site("b").Trace)
 }
 
-func validate(f fault.Fault, a, b string, limit int) *report.Trace {
-	if f.Untraced != "" {
-		return &report.Trace{Verdict: report.Untraced, Detail: f.Untraced}
-	}
+func validate(f fault.Fault, a, b string) *report.Trace {
 	begun := time.Now()
-	t := &report.Trace{}
-	ls, err := trace.ReadFiles(a, b, "")
+	ls, err := trace.Read(a, b)
 	if err == nil {
-		var r trace.Report
-		r, err = trace.Check(ls, trace.Options{Users: f.Users, Disks: f.Disks, Limit: limit})
-		t.Detail = r.String()
+		// A store that lies can also make a loser keep a log that is not the survivor's.
+		lies := f.Breaks != ""
+		allowed := trace.Allowed{StaleRecord: lies, OtherKeySpaces: lies || slices.Contains(f.Rows, "F24")}
+		err = errors.Join(trace.Replay(ls), trace.Assert(ls, allowed))
 	}
-	switch t.Took = time.Since(begun); {
-	case errors.Is(err, trace.ErrUndecided):
-		t.Verdict, t.Detail = report.Undecided, err.Error()
-	case err != nil:
-		t.Verdict, t.Detail = report.Refused, err.Error()
-	default:
-		t.Verdict = report.Explained
+	if err != nil {
+		return &report.Trace{Verdict: report.Refused, Detail: err.Error(), Took: time.Since(begun)}
 	}
-	return t
+	return &report.Trace{Verdict: report.Accepted, Detail: fmt.Sprintf("%d lines", len(ls)), Took: time.Since(begun)}
 }
 
 // config writes down how everything was started.
@@ -346,7 +338,7 @@ func (o options) save(dir string) error {
 
 // Replay makes the checks of a scenario's directory again, and validates its traces again if it came to that. What went wrong while it
 // was played cannot be made again and stays as it was: a scenario that failed is not good because its history is.
-func Replay(dir string, traceLimit int) (r report.Result, err error) {
+func Replay(dir string) (r report.Result, err error) {
 	fail := func(err error) (report.Result, error) { return r, fmt.Errorf("replay %s: %w", dir, err) }
 	was, err := played(dir)
 	if err != nil {
@@ -378,7 +370,7 @@ func Replay(dir string, traceLimit int) (r report.Result, err error) {
 	name, _, _ := strings.Cut(was.Name, "/")
 	for _, f := range fault.All() {
 		if f.Name == name {
-			r.Trace = validate(f, filepath.Join(dir, "a", "trace.jsonl"), filepath.Join(dir, "b", "trace.jsonl"), traceLimit)
+			r.Trace = validate(f, filepath.Join(dir, "a", "trace.jsonl"), filepath.Join(dir, "b", "trace.jsonl"))
 			return r, nil
 		}
 	}

@@ -81,7 +81,7 @@ func TestSafety(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	cfg := Config{Dir: dir, Seed: 1, TraceLimit: 300_000, Log: os.Stderr}
+	cfg := Config{Dir: dir, Seed: 1, Log: os.Stderr}
 	if s := os.Getenv("TWOK_SAFETY_SEED"); s != "" {
 		if cfg.Seed, err = strconv.ParseUint(s, 10, 64); err != nil {
 			t.Fatal(err)

@@ -1,4 +1,4 @@
-// Command cmd plays scenarios of testing/scenario: those that fit ten minutes, or a selection. It needs
+// Command cmd plays scenarios of testing/scenario: those that fit ten minutes, the gate, or a selection. It needs
 // root, since each site gets a network namespace; TWOK_HARNESS=proxy plays what a proxy on loopback can show.
 //
 // It prints a line for each scenario as it ends, and a report, which it also leaves in a directory

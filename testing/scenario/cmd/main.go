@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -32,9 +33,9 @@ func main() {
 type flags struct {
 	sel, dir, twok, failpoints, replay, totals string
 	seed                                       uint64
-	rounds, traceLimit                         int
+	rounds                                     int
 	soak                                       time.Duration
-	list, real, v6, keep, untilRed             bool
+	list, gate, real, v6, keep, untilRed       bool
 }
 
 // again are the flags that playing a scenario again needs beside its seed and name.
@@ -70,7 +71,8 @@ func start() (status int, err error) {
 	fs.BoolVar(&f.v6, "v6", false, "IPv6 between the sites")
 	fs.BoolVar(&f.keep, "keep", false, "keep the data directories of green scenarios")
 	fs.BoolVar(&f.untilRed, "until-red", false, "stop after the first scenario that is not green")
-	fs.IntVar(&f.traceLimit, "trace-limit", 300_000, "look at so many `states` before the agents' traces count as undecided; 0: as many as it takes, which can be minutes")
+	fs.Int("trace-limit", 0, "has no effect")
+	fs.BoolVar(&f.gate, "gate", false, "play the twenty scenarios that every commit has to pass, with a fixed seed unless --seed is given")
 	fs.StringVar(&f.replay, "replay", "", "make the checks of a scenario's `directory` again and play nothing")
 	if err := fs.Parse(os.Args[1:]); err != nil {
 		return 2, nil // it was said
@@ -78,14 +80,23 @@ func start() (status int, err error) {
 	if fs.NArg() > 0 {
 		return 2, fmt.Errorf("%q is no flag", fs.Arg(0))
 	}
+	if f.gate && (f.sel != "" || f.soak > 0 || f.replay != "") {
+		return 2, errors.New("--gate chooses the scenarios itself: leave out --select, --for and --replay")
+	}
 	if f.replay != "" {
-		r, err := scenario.Replay(f.replay, f.traceLimit)
+		r, err := scenario.Replay(f.replay)
 		if err != nil {
 			return 1, err
 		}
 		return one(r), nil
 	}
 	cells := scenario.Default()
+	if f.gate {
+		if cells, err = scenario.Gate(); err != nil {
+			return 1, err
+		}
+		f.seed = cmp.Or(f.seed, scenario.GateSeed)
+	}
 	if f.sel != "" {
 		if cells, err = scenario.Select(scenario.Matrix(), f.sel); err != nil {
 			return 2, err
@@ -150,7 +161,7 @@ func play(ctx context.Context, f flags, cells []scenario.Cell) (status int, err 
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return 1, err
 	}
-	cfg := scenario.Config{Dir: dir, Seed: f.seed, Real: f.real, V6: f.v6, Keep: f.keep, TraceLimit: f.traceLimit, Log: os.Stderr}
+	cfg := scenario.Config{Dir: dir, Seed: f.seed, Real: f.real, V6: f.v6, Keep: f.keep, Log: os.Stderr}
 	run := &report.Run{Command: os.Args, Flags: f.again(), Select: f.sel, Seed: f.seed, Started: time.Now()}
 	sum := func() error {
 		run.Seconds = time.Since(run.Started).Seconds()

@@ -1,11 +1,24 @@
 package trace
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
 	"twok/internal/failover"
 )
+
+// ErrRefused is a trace that a right agent cannot have written.
+var ErrRefused = errors.New("the trace is refused")
+
+// Replay gives the core every event of the trace again, and compares what it decides with what the
+// agents did. The error is ErrRefused, with the first line that differs.
+func Replay(ls []Line) error {
+	if err := exact(ls); err != nil {
+		return fmt.Errorf("%w: %w", ErrRefused, err)
+	}
+	return nil
+}
 
 // replay gives the core the events of one line, ticks in two parts as Line.Quiet says.
 func replay(s failover.State, l *Line, step func(failover.State, failover.Event) (failover.State, []failover.Action)) (failover.State, []failover.Action) {
@@ -32,9 +45,6 @@ func exact(ls []Line) error {
 	var alive [2]bool
 	for n := range ls {
 		l := &ls[n]
-		if l.Edit != nil {
-			continue
-		}
 		if l.Start != nil {
 			alive[l.Site] = true
 			s[l.Site] = failover.New(l.Start.Params, l.Start.Own)

@@ -1,0 +1,47 @@
+package scenario
+
+import (
+	"fmt"
+	"slices"
+)
+
+// GateSeed is the seed of the gate, unless another is given.
+const GateSeed = 1
+
+// gate has each kind of fault of docs/harness.md, in that order.
+var gate = []string{
+	"cut-both/pair/3.5/serve/supervise",
+	"cut-one-way/leader/3.6/s3/signal",
+	"isolated/leader/3.7/serve/signal",
+	"store-mute/pair/3.6/serve/signal",
+	"store-lies-probe/pair/3.7/serve/supervise",
+	"site-loss/leader/3.6/etcd/supervise",
+	"etcd-freeze/leader/3.7/s3/supervise",
+	"agent-kill/follower/3.5/etcd/signal",
+	"both-down-one-back/leader/3.7/serve/signal",
+	"wiped/follower/3.5/serve/supervise",
+	"disk-full/follower/3.6/serve/supervise",
+	"auth/pair/3.7/etcd/supervise",
+	"snapshot/pair/3.5/s3/supervise",
+	"drain/leader/3.6/serve/supervise",
+	"step-claim-append-before/leader/3.5/serve/signal",
+	"step-return-promote-after/follower/3.7/etcd/supervise",
+	"step-token-write-token-before/leader/3.6/s3/supervise",
+	"F14/pair/3.7/s3/signal",
+	"F20/follower/3.6/serve/signal",
+	"F24/follower/3.6/serve/supervise",
+}
+
+// Gate is the short selection that every commit has to pass.
+func Gate() ([]Cell, error) {
+	all := Matrix()
+	var cells []Cell
+	for _, name := range gate {
+		i := slices.IndexFunc(all, func(c Cell) bool { return c.Name() == name })
+		if i < 0 {
+			return nil, fmt.Errorf("the gate's scenario %s is no cell of the matrix", name)
+		}
+		cells = append(cells, all[i])
+	}
+	return cells, nil
+}

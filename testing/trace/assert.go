@@ -1,0 +1,115 @@
+package trace
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"twok/internal/failover"
+)
+
+// Allowed is what a run breaks on purpose.
+type Allowed struct {
+	StaleRecord    bool // the store does not keep A1
+	OtherKeySpaces bool // a member's database differs from what its log says
+}
+
+// Assert makes the assertions of the package comment. The error is ErrRefused, with the first line
+// that breaks each of them.
+func Assert(ls []Line, a Allowed) error {
+	errs := []error{claimsDropMark(ls), learnerUntilPromoted(ls)}
+	if !a.StaleRecord {
+		errs = append(errs, readsAreFresh(ls))
+	}
+	if !a.OtherKeySpaces {
+		errs = append(errs, comparisonsAreEqual(ls))
+	}
+	if err := errors.Join(errs...); err != nil {
+		return fmt.Errorf("%w: %w", ErrRefused, err)
+	}
+	return nil
+}
+
+// done says whether the line is a successful reply of this kind.
+func (l *Line) done(k failover.EventKind) bool {
+	return l.In != nil && l.In.Kind == k && l.In.Outcome == failover.Done
+}
+
+// asks returns the action of this kind that the line asks for.
+func (l *Line) asks(k failover.ActionKind) (failover.Action, bool) {
+	for _, a := range l.Out {
+		if a.Kind == k {
+			return a.Action, true
+		}
+	}
+	return failover.Action{}, false
+}
+
+// claimsDropMark leaves out a claim that is given back (P21). It has no fork, and restores the mark.
+func claimsDropMark(ls []Line) error {
+	for _, l := range ls {
+		a, ok := l.asks(failover.Swap)
+		if ok && a.Claim && a.Record.Fork.Index != 0 && a.Record.MarkIndex != 0 {
+			return fmt.Errorf("%s: the claim keeps the commit mark %d (P15)", &l, a.Record.MarkIndex)
+		}
+	}
+	return nil
+}
+
+func readsAreFresh(ls []Line) error {
+	known := map[string]uint64{} // the highest generation, by record ID
+	var atRead [2]map[string]uint64
+	var swap [2]failover.Action
+	for _, l := range ls {
+		switch {
+		case l.done(failover.Swapped):
+			r := swap[l.Site].Record
+			known[r.ID] = max(known[r.ID], r.Generation)
+		case l.done(failover.RecordRead) && l.In.Status == failover.Readable:
+			r := l.In.Record
+			if least := atRead[l.Site][r.ID]; r.Generation < least {
+				return fmt.Errorf("%s: the read shows generation %d, and %d was stored before it began (A1)",
+					&l, r.Generation, least)
+			}
+			known[r.ID] = max(known[r.ID], r.Generation)
+		}
+		if a, ok := l.asks(failover.Swap); ok {
+			swap[l.Site] = a
+		}
+		if _, ok := l.asks(failover.ReadRecord); ok {
+			atRead[l.Site] = maps.Clone(known)
+		}
+	}
+	return nil
+}
+
+func learnerUntilPromoted(ls []Line) error {
+	var learners []uint64
+	for _, l := range ls {
+		if l.In == nil {
+			continue
+		}
+		if l.done(failover.MemberChanged) && l.In.ID != 0 {
+			learners = append(learners, l.In.ID)
+		}
+		for _, id := range slices.Concat(l.In.Obs.Voters.IDs[:], l.In.List.Voters.IDs[:]) {
+			if slices.Contains(learners, id) {
+				return fmt.Errorf("%s: %x is a voter, and nobody has asked to promote it (P12)", &l, id)
+			}
+		}
+		if a, ok := l.asks(failover.Promote); ok {
+			learners = slices.DeleteFunc(learners, func(id uint64) bool { return id == a.ID })
+		}
+	}
+	return nil
+}
+
+func comparisonsAreEqual(ls []Line) error {
+	for _, l := range ls {
+		if l.done(failover.Compared) && !l.In.Equal {
+			return fmt.Errorf("%s: the hashes differ, and nobody has changed a database (P12)", &l)
+		}
+	}
+	return nil
+}
