@@ -21,6 +21,9 @@ const (
 	MaxName   = 64
 	MaxBy     = 40
 
+	// storedReason is the longest reason that any release has stored.
+	storedReason = 128
+
 	// maxForeign bounds what Decode parses to tell garbage from foreign.
 	maxForeign = 64 << 10
 

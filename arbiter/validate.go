@@ -2,6 +2,7 @@ package arbiter
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -231,8 +232,11 @@ const notes = 400
 // MaxReason bytes, the survivor's name to MaxName, the note to MaxNote, and those of the history to
 // MaxBy; the last two are kept as far as there is room, of the newest claims first. A fitted record
 // without Extra and with numbers below 10^16 always encodes.
+//
+// A reason of up to 128 bytes stays whole while the record has room, because stored records have
+// such reasons.
 func Fit(r Record) Record {
-	r.Reason = fitText(r.Reason, MaxReason)
+	r.Reason = fitText(r.Reason, math.MaxInt)
 	r.Survivor.Name = fitText(r.Survivor.Name, MaxName)
 	texts, note := r.History, r.Note
 	r.Note = ""
@@ -240,6 +244,10 @@ func Fit(r Record) Record {
 		r.History[i].Name, r.History[i].By = "", ""
 	}
 	room := MaxSize - notes - len(appendRecord(r))
+	if room < 0 || r.Reason != fitText(r.Reason, storedReason) {
+		r.Reason = fitText(r.Reason, MaxReason)
+		room = MaxSize - notes - len(appendRecord(r))
+	}
 	keep := func(key, text string, limit int) string {
 		if text = fitText(text, limit); text == "" {
 			return ""

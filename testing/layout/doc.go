@@ -6,6 +6,7 @@
 //  3. Stores, the packages below arbiter/, import of this module arbiter only;
 //     their tests arbitertest and testing/lab as well.
 //  4. Nothing outside testing/ imports testing/. Tests may import testing/lab and what is below it.
+//     The one exception to 2, 3 and 4: arbitertest's deprecated.go wraps testing/lab.
 //  5. Outside tests only walsurgery imports raftpb and walpb.
 //  6. testing/lab imports arbiter only, so that it serves the tests inside every other package.
 //  7. A line of the program has at most 100 characters. A tab counts as one.

@@ -99,6 +99,9 @@ func check(files []file) []string {
 				}
 				continue
 			}
+			if f.dir == "arbiter/arbitertest" && f.name == "deprecated.go" && to == "testing/lab" {
+				continue
+			}
 			if l, ok := layer(to); ok && l < from && !f.test() {
 				say(f, "imports %s, which is further out", imp)
 			}
