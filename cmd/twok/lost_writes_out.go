@@ -32,6 +32,7 @@ type (
 		Compared bool                `json:"compared"`
 		Leases   []lostLease         `json:"leases"`
 		Events   []lostEvent         `json:"events"`
+		Unknown  []lostUnknown       `json:"unknown"`
 		Notes    []string            `json:"notes"`
 		Changes  []lostChange        `json:"changes,omitempty"` // lostJSON adds these two, even if empty
 		Keys     []lostKey           `json:"keys,omitempty"`
@@ -56,6 +57,9 @@ type (
 		Old       lostState `json:"old"`
 		Certainty string    `json:"certainty"`
 		Perhaps   bool      `json:"may_predate_fork"`
+		// FromLog would mark a compacted change that was rebuilt from the WAL. Every change is read
+		// from the database, and such entries are in Unknown.
+		FromLog bool `json:"from_log"`
 	}
 	// lostVal is a key with a value.
 	lostVal struct {
@@ -85,7 +89,13 @@ type (
 		Status    string     `json:"status"` // not-compared, lost, same, superseded
 		Certainty string     `json:"certainty"`
 		Perhaps   bool       `json:"may_predate_fork"`
+		Presumed  bool       `json:"deleted_by_what_is_unknown"`
 		Internal  bool       `json:"internal"`
+	}
+	lostUnknown struct {
+		Revision int64  `json:"revision,omitempty"`
+		Index    uint64 `json:"index"`
+		What     string `json:"what"`
 	}
 	lostLease struct {
 		ID  hexID `json:"id"`
@@ -139,6 +149,10 @@ func lostJSON(out io.Writer, l *lostwrites.Listing) error {
 		Leases:  []lostLease{}, Events: []lostEvent{}, Notes: append([]string{}, l.Notes...)}
 	for _, k := range l.Keys {
 		r.Compared = r.Compared || k.Status != lostwrites.NotCompared
+	}
+	r.Unknown = make([]lostUnknown, len(l.Unknown))
+	for i, u := range l.Unknown {
+		r.Unknown[i] = lostUnknown(u)
 	}
 	for _, x := range l.Leases {
 		r.Leases = append(r.Leases, lostLease{hexID(x.ID), x.TTL})
@@ -204,7 +218,7 @@ func changeOf(c lostwrites.Change) (lostChange, error) {
 func keyOf(k lostwrites.Key) (lostKey, error) {
 	out := lostKey{Key: k.Key, KeyText: printableText(k.Key), Changes: k.Changes,
 		Revision: k.Revision, Status: k.Status.String(),
-		Certainty: k.Certainty.String(), Perhaps: k.Perhaps, Internal: k.Internal}
+		Certainty: k.Certainty.String(), Perhaps: k.Perhaps, Presumed: k.Presumed, Internal: k.Internal}
 	var err error
 	if out.AtFork, err = stateOf(k.AtFork); err != nil {
 		return out, err

@@ -168,7 +168,7 @@ func (l *Listing) deleted(ctx context.Context, c clientv3.KV) error {
 			ch := Change{Key: kv.Key, Delete: true, Perhaps: kv.ModRevision > l.LowRevision}
 			found = append(found, ch)
 			l.Keys = append(l.Keys, Key{Key: ch.Key, Changes: 1, Lost: State{Known: true},
-				Perhaps: ch.Perhaps, Internal: internal(ch.Key)})
+				Perhaps: ch.Perhaps, Presumed: true, Internal: internal(ch.Key)})
 		}
 		if !resp.More {
 			break

@@ -35,6 +35,7 @@
 //     older than the fork, is listed, and what may predate the fork is marked Perhaps.
 //   - A compacted database has only the last value of each key, and no deleted key. That is enough
 //     to bring keys back. Compare finds the deleted ones: the survivor still has them.
+//     The entries that may have made the changes that are gone are listed as Unknown.
 //
 // # Invariants
 //

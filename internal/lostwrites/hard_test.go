@@ -134,6 +134,9 @@ func TestCompacted(t *testing.T) {
 			t.Errorf("%d changes of %d; fork %d to %d, compacted %d; %q", len(l.Changes), len(want),
 				l.LowRevision, l.HighRevision, l.Compacted, l.Notes)
 		}
+		if n := len(l.Unknown); n == 0 || l.Unknown[n-1].What != `delete of "shared/1" to "shared/2"` {
+			t.Errorf("the last of the unknown entries is not the deletion of the range: %+v", l.Unknown)
+		}
 		p.lead("b")
 		cb := p.Client("b")
 		_, err = cb.Put(ctx, "shared/11", "survivor's")
@@ -146,6 +149,9 @@ func TestCompacted(t *testing.T) {
 			for _, k := range l.Keys {
 				if k.Status != Lost {
 					t.Errorf("%q: %s, want lost: %+v now %+v", k.Key, k.Status, k.AtFork, k.Now)
+				}
+				if k.Presumed == k.Lost.Exists {
+					t.Errorf("%q: presumed deleted %t, exists %t", k.Key, k.Presumed, k.Lost.Exists)
 				}
 				if !k.Lost.Exists {
 					deleted[string(k.Key)] = true

@@ -35,6 +35,8 @@ type Listing struct {
 	Keys    []Key    // what they come to, in the order of the newest change
 	Leases  []Lease  // those of Keys that existed at the end, by ID
 	Events  []Event  // everything else in the log beyond the fork
+	// Unknown are the entries whose changes may be missing above, because they were compacted.
+	Unknown []Unknown
 	// Notes say what could not be told, and why.
 	Notes []string
 
@@ -96,6 +98,8 @@ type Key struct {
 	Revision  int64 // of the last of them
 	Certainty Certainty
 	Perhaps   bool // all of them may predate the fork
+	// Presumed: no known change deleted it, but the database has nothing of it any more.
+	Presumed bool
 	// Internal: twok's own bookkeeping, which belongs to one history and is never replayed.
 	Internal bool
 
@@ -211,6 +215,7 @@ func (l *Listing) list() error {
 		l.Changes = append(l.Changes, c)
 	}
 	l.summarize()
+	l.unknown(b.madeBy)
 	return l.events()
 }
 

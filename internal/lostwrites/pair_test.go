@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -295,6 +296,15 @@ func covers(t testing.TB, l *Listing, want []made) {
 	for _, m := range is {
 		if m.rev > l.Compacted {
 			t.Errorf("made, and not listed (compacted to %d): %s", l.Compacted, m)
+		}
+		if !slices.ContainsFunc(l.Unknown, func(u Unknown) bool {
+			says := strings.Contains(u.What, fmt.Sprintf("put %q", m.key))
+			if m.tomb {
+				says = strings.Contains(u.What, "delete of ")
+			}
+			return says && (u.Revision == m.rev || u.Revision == 0)
+		}) {
+			t.Errorf("made, and neither listed nor unknown: %s", m)
 		}
 	}
 	keys := map[string]Key{}
