@@ -1,7 +1,6 @@
 package demo
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,32 +8,44 @@ import (
 	"log"
 	"net"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"twok/arbiter/httpcas"
-	"twok/internal/agent"
 	"twok/internal/etcdapi"
 	"twok/internal/failover"
 	"twok/internal/overview"
 )
 
-// Cuts are the ways to take the sites apart: nothing passes between them, or one is killed.
-var Cuts = []string{"link", "kill-leader", "kill-follower"}
+const restartBoth = "restart-both" // the one cut after which nobody has to claim
 
-// patience limits each wait of the demo.
-const patience = 5 * time.Minute
+// Cuts are the ways to take the sites apart: traffic between them stalls, or they are killed.
+var Cuts = []string{
+	"link", "kill-leader", "kill-follower", "one-way-to-leader", "one-way-to-follower", restartBoth,
+}
+
+var (
+	// ErrNotWhole means that nobody took over in time, or the pair did not become whole.
+	ErrNotWhole = errors.New("the pair did not recover")
+	// ErrAudit means that the audit found something, or could not be done.
+	ErrAudit = errors.New("the audit failed, which must never happen")
+)
 
 // Config is what a run needs.
 type Config struct {
-	Twok, Etcd string        // the programs
-	Dir        string        // an empty directory for data, logs and traces
-	Arbiter    string        // URL of the pair's record; empty: in a store of the demo's own
-	Cut        string        // one of Cuts
-	ClaimAfter time.Duration // of the agents
-	Out        io.Writer
+	Twok     string // the program
+	Etcd     Etcd
+	External bool   // a loop runs etcd, and not its agent
+	Dir      string // an empty directory for data, logs and traces
+	Arbiter  string // URL of the pair's record; empty: in a store of the demo's own
+	Cut      string // one of Cuts
+	Rounds   int
+
+	ClaimAfter, HeadStart time.Duration // of the agents
+	Election              time.Duration // of etcd; its heartbeat is a tenth
+
+	Out, Events io.Writer // the timeline for people, and as JSON lines
 }
 
 // demo is one run. Only one goroutine changes its fields.
@@ -42,30 +53,65 @@ type demo struct {
 	Config
 	env      []string // of the agents
 	programs *errgroup.Group
-	link     link
 	sites    [2]*site
-	killed   *site // by the cut; nil: the link is cut
-	writes   *writes
+	writes   writes
+	audited  findings // by the last round
 
-	began, cut, heal time.Time       // zero: not yet
-	told             map[string]bool // each site's kinds of step since the cut
+	round           Round
+	killed, stalled []*site         // by the cut; what is sent to a stalled site waits
+	began           time.Time       // of the run
+	cut, heal       time.Time       // zero: not yet in this round
+	told            map[string]bool // each site's kinds of step since the cut
+
+	t           float64 // of the last event
+	eventsErr   error
+	statusAt    time.Time
+	statusAcked int
 }
 
-// Run takes a pair apart and joins it again, and looks for every write. When it returns, nothing of
-// it runs any more.
-func Run(ctx context.Context, cfg Config) (err error) {
+// Run takes a pair apart and joins it again, and looks for every write. The result is as far as it
+// got. When it returns, nothing of it runs any more.
+func Run(ctx context.Context, cfg Config) (r Result, err error) {
 	ctx, end := context.WithCancel(ctx)
 	d := &demo{Config: cfg, env: environment(cfg.Arbiter != ""),
-		began: time.Now(), told: map[string]bool{}}
+		began: time.Now(), statusAt: time.Now()}
 	d.programs, ctx = errgroup.WithContext(ctx)
+	r = Result{EtcdVersion: d.Etcd.Version, Cut: d.Cut, Rounds: []Round{},
+		ClaimAfter: d.ClaimAfter.Seconds(), HeadStart: d.HeadStart.Seconds()}
 	defer func() {
+		if r.Arbiter = d.Arbiter; err != nil {
+			d.tell(step{at: time.Now(), kind: "failed", text: err.Error(), detail: true})
+		}
 		end()
-		err = errors.Join(err, d.programs.Wait())
+		err = errors.Join(err, d.programs.Wait(), d.eventsErr)
 	}()
-	for _, do := range []func(context.Context) error{
-		d.startPair, d.untilWhole, d.startWrites,
-		d.takeApart, d.untilWritten, d.join, d.untilWhole, d.audit, d.killBoth,
-	} {
+	if err := each(ctx, d.startPair, d.untilWhole); err != nil {
+		return r, err
+	}
+	for n := 1; n <= d.Rounds; n++ {
+		d.round, d.cut, d.heal, d.told = Round{Round: n}, time.Time{}, time.Time{}, map[string]bool{}
+		all := []stage{d.startWrites, d.takeApart, d.untilWritten, d.join, d.untilWhole, d.audit}
+		if d.Cut == restartBoth {
+			all[2], all[3] = d.join, d.untilWritten
+		}
+		if err = each(ctx, all...); err != nil {
+			d.round.Error = err.Error()
+		}
+		if r.add(d.round); err != nil {
+			return r, err
+		}
+	}
+	d.tell(step{at: time.Now(), kind: "done", generation: r.Generation, detail: d.Rounds == 1,
+		text: fmt.Sprintf("nothing was lost; at most %.2f s from a cut to the first write, and "+
+			"%.2f s from a heal to whole", *r.FirstWrite, *r.WholeAfterHeal)})
+	// This is faster than to end ctx, because a stopping etcd first looks for a successor.
+	return r, errors.Join(d.sites[0].kill(), d.sites[1].kill())
+}
+
+type stage func(context.Context) error
+
+func each(ctx context.Context, stages ...stage) error {
+	for _, do := range stages {
 		if err := do(ctx); err != nil {
 			return err
 		}
@@ -73,9 +119,12 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	return nil
 }
 
+// patience limits each wait of the demo.
+func (d *demo) patience() time.Duration { return 5*time.Minute + 3*d.ClaimAfter }
+
 // startPair starts the store, the link and both sites.
 func (d *demo) startPair(ctx context.Context) error {
-	d.say("start", "two etcds and their agents, claim-after %s", d.ClaimAfter)
+	d.say("start", "two etcds %s and their agents, claim-after %s", d.Etcd.Version, d.ClaimAfter)
 	if d.Arbiter == "" {
 		store, err := httpcas.NewServer(filepath.Join(d.Dir, "store"))
 		if err != nil {
@@ -89,10 +138,13 @@ func (d *demo) startPair(ctx context.Context) error {
 		d.Arbiter = "http://" + l.Addr().String() + "/pair"
 	}
 	for i, name := range []string{"a", "b"} {
-		s := &site{name: name, here: address(1 + i), there: address(3 + i), ended: make(chan error, 1)}
-		d.sites[i] = s
+		d.sites[i] = &site{name: name, here: address(1 + i), there: address(3 + i),
+			ended: make(chan error, 1)}
+	}
+	for i, s := range d.sites {
+		l := link{there: &s.way, back: &d.sites[1-i].way}
 		for _, port := range []string{clientPort, peerPort} {
-			if err := d.link.forward(ctx, s.there+":"+port, s.here+":"+port); err != nil {
+			if err := l.forward(ctx, s.there+":"+port, s.here+":"+port); err != nil {
 				return err
 			}
 		}
@@ -106,19 +158,23 @@ func (d *demo) startPair(ctx context.Context) error {
 }
 
 func (d *demo) untilWhole(ctx context.Context) error {
-	var a, b agent.Status
+	a, b := &d.sites[0].status, &d.sites[1].status
 	err := d.until(ctx, "the pair is whole", func() bool {
-		a, b = d.sites[0].status, d.sites[1].status
 		return a.Armed && a.Whole && b.Armed && b.Whole && a.Generation == b.Generation
 	})
-	if err == nil {
-		d.say("whole", "both members could take over, generation %d", a.Generation)
+	if err != nil {
+		return err
 	}
-	return err
+	if !d.heal.IsZero() {
+		d.round.WholeAfterHeal, d.round.Generation = new(time.Since(d.heal).Seconds()), a.Generation
+	}
+	d.tell(step{at: time.Now(), kind: "whole", generation: a.Generation,
+		text: fmt.Sprintf("both members could take over, generation %d", a.Generation)})
+	return nil
 }
 
 func (d *demo) startWrites(ctx context.Context) error {
-	d.writes = startWrites(ctx, d.sites)
+	d.writes.start(ctx, d.sites)
 	return d.pause(ctx, time.Second)
 }
 
@@ -133,73 +189,97 @@ func (d *demo) takeApart(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	d.killed = map[string]*site{"kill-leader": leader, "kill-follower": follower}[d.Cut]
-	if d.killed == nil {
-		d.say("cut", "nothing passes between a and b any more; %s leads", leader.name)
-		d.link.Lock()
-	} else {
-		d.say("cut", "etcd and agent of %s are killed; %s leads", d.killed.name, leader.name)
-		err = d.killed.kill()
+	hit := map[string][]*site{
+		"link": d.sites[:], "one-way-to-leader": {leader}, "one-way-to-follower": {follower},
+		restartBoth: d.sites[:], "kill-leader": {leader}, "kill-follower": {follower},
+	}[d.Cut]
+	what := ""
+	switch d.Cut {
+	case "link":
+		d.stalled, what = hit, "nothing passes between a and b any more"
+	case "one-way-to-leader", "one-way-to-follower":
+		d.stalled, what = hit, "what is sent to "+hit[0].name+" stalls"
+	case restartBoth:
+		d.killed, what = hit, "etcd and agent of both sites are killed"
+	default:
+		d.killed, what = hit, "etcd and agent of "+hit[0].name+" are killed"
+	}
+	d.round.Leader = leader.name
+	d.say("cut", "%s; %s leads", what, leader.name)
+	for _, s := range d.stalled {
+		s.way.Lock()
+	}
+	for _, s := range d.killed {
+		err = errors.Join(err, s.kill())
 	}
 	d.cut = time.Now()
 	return err
 }
 
-// untilWritten waits for a write of the survivor, and lets it be alone for a while.
+// untilWritten waits for a write that began after the cut. A survivor is then alone for a while.
 func (d *demo) untilWritten(ctx context.Context) error {
-	written := func() bool { return d.told["first-write"] }
-	if err := d.until(ctx, "a write is acknowledged again", written); err != nil {
+	written := func() bool { return d.round.FirstWrite != nil }
+	err := d.until(ctx, "a write is acknowledged again", written)
+	if err != nil || d.Cut == restartBoth {
 		return err
 	}
 	return d.pause(ctx, 2*time.Second)
 }
 
 // join undoes the cut.
-func (d *demo) join(ctx context.Context) error {
+func (d *demo) join(ctx context.Context) (err error) {
 	if d.killed == nil {
 		d.say("heal", "what was stalled flows again")
-		d.heal = time.Now()
-		d.link.Unlock()
-		return nil
+	} else {
+		d.say("heal", "what was killed is started")
 	}
-	d.say("heal", "what was killed is started")
 	d.heal = time.Now()
-	return d.start(ctx, d.killed)
-}
-
-func (d *demo) audit(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	found, err := d.writes.audit(ctx, d.sites)
-	if err == nil {
-		d.say("audit", "%s", found)
+	for _, s := range d.stalled {
+		s.way.Unlock()
+	}
+	for _, s := range d.killed {
+		err = errors.Join(err, d.start(ctx, s))
 	}
 	return err
 }
 
-// killBoth ends a run faster than ctx would, because a stopping etcd first looks for a successor.
-func (d *demo) killBoth(context.Context) error {
-	return errors.Join(d.sites[0].kill(), d.sites[1].kill())
+func (d *demo) audit(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, d.patience())
+	defer cancel()
+	f, err := d.writes.audit(ctx, d.sites)
+	r := &d.round
+	if err != nil {
+		r.Audit = "not checked: " + err.Error()
+		return fmt.Errorf("%w: %w", ErrAudit, err)
+	}
+	r.Acked, r.Unknown = f.acked-d.audited.acked, f.unknown-d.audited.unknown
+	r.Lost, r.HashesEqual, r.Audit, d.audited = f.lost, f.equal, f.String(), f
+	d.say("audit", "%s", f)
+	if f.lost > 0 || !f.equal {
+		return fmt.Errorf("%w: %s", ErrAudit, f)
+	}
+	return nil
 }
 
 func (d *demo) pause(ctx context.Context, t time.Duration) error {
 	end := time.Now().Add(t)
-	return d.until(ctx, "time passes", func() bool { return time.Now().After(end) })
+	return d.until(ctx, "", func() bool { return time.Now().After(end) })
 }
 
 // until polls the agents and prints their steps until done is true. what names that condition.
 func (d *demo) until(ctx context.Context, what string, done func() bool) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, patience,
-		fmt.Errorf("within %s it did not happen that %s", patience, what))
+	ctx, cancel := context.WithTimeoutCause(ctx, d.patience(),
+		fmt.Errorf("%w: within %s it did not happen that %s", ErrNotWhole, d.patience(), what))
 	defer cancel()
 	for {
 		for _, s := range d.sites {
 			select {
 			case err := <-s.ended:
-				return fmt.Errorf("the agent of %s ended: %v", s.name, err)
+				return errors.Join(context.Cause(ctx),
+					fmt.Errorf("%w: the agent of %s ended: %v", ErrNotWhole, s.name, err))
 			default:
 			}
-			s.status, _ = overview.AskAgent(ctx, s.here+":"+healthPort) // it does not answer before it runs
+			s.status, s.silent = overview.AskAgent(ctx, s.here+":"+healthPort)
 		}
 		if err := d.narrate(); err != nil {
 			return err
@@ -207,6 +287,7 @@ func (d *demo) until(ctx context.Context, what string, done func() bool) error {
 		if done() {
 			return nil
 		}
+		d.status(what)
 		select {
 		case <-ctx.Done():
 			a, b := d.sites[0].status, d.sites[1].status
@@ -215,52 +296,4 @@ func (d *demo) until(ctx context.Context, what string, done func() bool) error {
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
-}
-
-// narrate tells what happened at the sites since the last call, once the cut is made.
-func (d *demo) narrate() error {
-	var news []step
-	for _, s := range d.sites {
-		n, err := s.news()
-		if err != nil {
-			return err
-		}
-		news = append(news, n...)
-	}
-	if d.cut.IsZero() {
-		return nil
-	}
-	if w, ok := d.writes.firstSince(d.cut); ok {
-		// A member that acknowledges a write leads, even if its agent has not noticed yet.
-		lead := steps[failover.Alone.String()]
-		lead.at, lead.site = w.ended, w.site.name
-		news = append(news, lead, step{at: w.ended, kind: "first-write",
-			text: "a write is acknowledged again"})
-	}
-	slices.SortStableFunc(news, func(x, y step) int { return x.at.Compare(y.at) })
-	for _, n := range news {
-		if id := n.site + n.kind; !d.told[id] && n.at.After(d.cut) {
-			d.told[id] = true
-			d.tell(n)
-		}
-	}
-	return nil
-}
-
-// say tells what the demo itself does now.
-func (d *demo) say(kind, format string, args ...any) {
-	d.tell(step{at: time.Now(), kind: kind, text: fmt.Sprintf(format, args...)})
-}
-
-// tell prints a step with the time since the start, and since the cut or the heal.
-func (d *demo) tell(s step) {
-	since := ""
-	switch {
-	case !d.heal.IsZero() && s.at.After(d.heal):
-		since = fmt.Sprintf("heal+%.2f", s.at.Sub(d.heal).Seconds())
-	case !d.cut.IsZero():
-		since = fmt.Sprintf("cut+%.2f", s.at.Sub(d.cut).Seconds())
-	}
-	fmt.Fprintf(d.Out, "%8.2f s %10s  %s  %-11s  %s\n",
-		s.at.Sub(d.began).Seconds(), since, cmp.Or(s.site, " "), s.kind, s.text)
 }

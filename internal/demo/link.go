@@ -7,12 +7,22 @@ import (
 	"sync"
 )
 
-// link carries what the sites send to each other. While it is locked, all traffic stalls, even the
-// opening and closing of connections, and nothing is lost. That is how TCP sees a cut.
-type link struct{ sync.RWMutex }
+// way carries what is sent to one site. While it is locked, that traffic stalls, even the opening
+// and closing of connections, and nothing is lost. That is how TCP sees a cut.
+type way struct{ sync.RWMutex }
+
+// pass calls f when the way is open.
+func (w *way) pass(f func()) {
+	w.RLock()
+	defer w.RUnlock()
+	f()
+}
+
+// link is the way to a site and the way back.
+type link struct{ there, back *way }
 
 // forward leads from one address to another one, until ctx ends.
-func (l *link) forward(ctx context.Context, from, to string) error {
+func (l link) forward(ctx context.Context, from, to string) error {
 	listener, err := net.Listen("tcp", from)
 	if err != nil {
 		return err
@@ -30,36 +40,31 @@ func (l *link) forward(ctx context.Context, from, to string) error {
 	return nil
 }
 
-func (l *link) carry(near net.Conn, to string) {
-	l.RLock()
-	far, err := net.Dial("tcp", to)
-	l.RUnlock()
+func (l link) carry(near net.Conn, to string) {
+	var far net.Conn
+	var err error
+	l.there.pass(func() { far, err = net.Dial("tcp", to) })
 	if err != nil {
-		near.Close()
+		l.back.pass(func() { near.Close() })
 		return
 	}
-	ended := make(chan struct{}, 2)
-	pass := func(to, from net.Conn) {
-		io.Copy(gate{to, l}, from) // the connection is closed with or without an error
-		ended <- struct{}{}
-	}
-	go pass(far, near)
-	go pass(near, far)
-	<-ended
-	l.RLock()
-	defer l.RUnlock()
-	near.Close()
-	far.Close()
+	go gate{far, l.there}.fill(near)
+	gate{near, l.back}.fill(far)
 }
 
-// gate is the end of the link at which a site receives.
+// gate is the end of a way, at which a site receives.
 type gate struct {
-	net.Conn
-	link *link
+	to  net.Conn
+	way *way
 }
 
-func (g gate) Write(b []byte) (int, error) {
-	g.link.RLock()
-	defer g.link.RUnlock()
-	return g.Conn.Write(b)
+// fill passes on what a connection sends, and then its end.
+func (g gate) fill(from net.Conn) {
+	io.Copy(g, from) // the connection is closed with or without an error
+	g.way.pass(func() { g.to.Close() })
+}
+
+func (g gate) Write(b []byte) (n int, err error) {
+	g.way.pass(func() { n, err = g.to.Write(b) })
+	return n, err
 }

@@ -1,12 +1,9 @@
 package demo
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -43,6 +40,10 @@ type site struct {
 	there  string // the address that the other site knows: it leads through the link
 	client *clientv3.Client
 	status agent.Status // as last seen; empty while the agent does not answer
+	silent error        // why it does not
+
+	way      way    // to this site
+	killEtcd func() // nil if the agent runs etcd
 
 	agent *exec.Cmd
 	ended chan error // gets the agent's end
@@ -54,31 +55,67 @@ func (s *site) is(p failover.Phase) bool { return s.status.Role == p.String() }
 
 func (s *site) url(port string) string { return "http://" + s.here + ":" + port }
 
-// start starts a site's agent, which starts etcd. Both end with ctx, or with this program.
-func (d *demo) start(ctx context.Context, s *site) error {
+// start starts a site's agent and etcd. Both end with ctx, or with this program.
+func (d *demo) start(ctx context.Context, s *site) (err error) {
 	var members []string
 	for _, x := range d.sites {
 		members = append(members, x.name+"=http://"+x.there+":"+peerPort)
 	}
 	dir := filepath.Join(d.Dir, s.name)
 	s.trace = dir + ".trace"
-	cmd := exec.CommandContext(ctx, d.Twok, "agent", "--data-dir", dir,
+	agent := []string{d.Twok, "agent", "--data-dir", dir,
 		"--client-url", s.url(clientPort), "--peer-url", s.url(peerPort),
-		"--health-listen", s.here+":"+healthPort, "--trace", s.trace,
-		"--arbiter", d.Arbiter, "--claim-after", d.ClaimAfter.String(),
-		"--", d.Etcd, "--name", s.name, "--data-dir", dir,
-		"--listen-client-urls", s.url(clientPort), "--listen-peer-urls", s.url(peerPort),
-		"--advertise-client-urls", "http://"+s.there+":"+clientPort,
-		"--initial-advertise-peer-urls", "http://"+s.there+":"+peerPort,
-		"--initial-cluster", strings.Join(members, ","))
-	log, err := os.OpenFile(dir+".log", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
+		"--health-listen", s.here + ":" + healthPort, "--trace", s.trace, "--arbiter", d.Arbiter,
+		"--claim-after", d.ClaimAfter.String(), "--head-start", d.HeadStart.String(),
+		"--election-timeout", d.Election.String()}
+	if d.Rounds > 1 { // losses every few seconds would hold each promotion down for longer
+		agent = append(agent, "--hold-down", "0")
 	}
+	etcd := []string{d.Etcd.Path, "--name", s.name, "--data-dir", dir,
+		"--listen-client-urls", s.url(clientPort), "--listen-peer-urls", s.url(peerPort),
+		"--advertise-client-urls", "http://" + s.there + ":" + clientPort,
+		"--initial-advertise-peer-urls", "http://" + s.there + ":" + peerPort,
+		"--initial-cluster", strings.Join(members, ","),
+		"--election-timeout", fmt.Sprint(d.Election.Milliseconds()),
+		"--heartbeat-interval", fmt.Sprint(d.Election.Milliseconds() / 10)}
+	if d.External {
+		d.restart(ctx, s, dir+".etcd.log", etcd)
+	} else {
+		agent = slices.Concat(agent, []string{"--"}, etcd)
+	}
+	s.agent, err = d.launch(ctx, dir+".log", agent, syscall.SIGTERM, s.ended)
+	return err
+}
+
+// restart starts etcd whenever it has ended, as a kubelet would, until the site is killed.
+func (d *demo) restart(ctx context.Context, s *site, log string, etcd []string) {
+	ctx, stop := context.WithCancel(ctx)
+	stopped := make(chan struct{})
+	s.killEtcd = func() { stop(); <-stopped }
+	d.programs.Go(func() error {
+		defer close(stopped)
+		for ended := make(chan error, 1); ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
+			if _, err := d.launch(ctx, log, etcd, syscall.SIGKILL, ended); err == nil {
+				<-ended
+			} else if ctx.Err() == nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// launch starts a program, which gets the signal when ctx or this program ends.
+func (d *demo) launch(ctx context.Context, logFile string, argv []string, signal syscall.Signal,
+	ended chan<- error) (*exec.Cmd, error) {
+	log, err := os.OpenFile(logFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Stdout, cmd.Stderr, cmd.Env = log, log, d.env
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
-	s.agent = cmd
+	cmd.Cancel = func() error { return cmd.Process.Signal(signal) }
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: signal}
 	started := make(chan error)
 	d.programs.Go(func() error {
 		defer log.Close()
@@ -86,11 +123,11 @@ func (d *demo) start(ctx context.Context, s *site) error {
 		err := cmd.Start()
 		started <- err
 		if err == nil {
-			s.ended <- cmd.Wait()
+			ended <- cmd.Wait()
 		}
 		return nil
 	})
-	return <-started
+	return cmd, <-started
 }
 
 // environment returns this program's environment without the settings of a real pair's agent and
@@ -110,49 +147,9 @@ func (s *site) kill() error {
 	}
 	err := s.agent.Process.Kill()
 	<-s.ended
+	if s.killEtcd != nil {
+		s.killEtcd()
+		return err
+	}
 	return errors.Join(err, syscall.Kill(etcd, syscall.SIGKILL))
-}
-
-// step is one event that the demo prints.
-type step struct {
-	at               time.Time
-	site, kind, text string
-}
-
-// steps are those of an agent, by the phase that begins.
-var steps = map[string]step{
-	failover.Leaderless.String(): {kind: "no-leader", text: "no leader any more"},
-	failover.Stopping.String():   {kind: "claim", text: "claim-after is over: etcd is being stopped"},
-	failover.Appending.String():  {kind: "named", text: "the store names it as the survivor"},
-	failover.Alone.String():      {kind: "lead", text: "leads alone"},
-	failover.Lost.String():       {kind: "lost", text: "sees that the other one continued without it"},
-	failover.CatchingUp.String(): {kind: "learner", text: "comes back as a learner and catches up"},
-	failover.Promoting.String():  {kind: "equal", text: "has every write, and the hashes are equal"},
-}
-
-// news are the steps that the agent's trace has got since the last call.
-func (s *site) news() (news []step, err error) {
-	trace, err := os.ReadFile(s.trace)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil // the agent has just been started
-	}
-	if err != nil {
-		return nil, err
-	}
-	whole := bytes.LastIndexByte(trace, '\n') + 1
-	for line := range bytes.Lines(trace[s.read:whole]) {
-		var x struct {
-			At       int64
-			From, To string
-		}
-		if err := json.Unmarshal(line, &x); err != nil {
-			return nil, fmt.Errorf("%s: %w", s.trace, err)
-		}
-		if next, ok := steps[x.To]; ok && x.From != x.To {
-			next.at, next.site = time.Unix(0, x.At), s.name
-			news = append(news, next)
-		}
-	}
-	s.read = whole
-	return news, nil
 }

@@ -2,7 +2,6 @@ package demo
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -27,19 +26,27 @@ type write struct {
 type writes struct {
 	stop    context.CancelFunc
 	clients sync.WaitGroup
+	started int // clients so far
 
 	mu      sync.Mutex
 	acked   []write
 	unknown int // writes without an answer, which may be there or not
 }
 
-func startWrites(ctx context.Context, sites [2]*site) *writes {
-	w := &writes{}
+// start starts clients, which write until the next audit.
+func (w *writes) start(ctx context.Context, sites [2]*site) {
 	ctx, w.stop = context.WithCancel(ctx)
-	for client := range 8 {
+	for range 8 {
+		client := w.started
+		w.started++
 		w.clients.Go(func() { w.run(ctx, sites, client) })
 	}
-	return w
+}
+
+func (w *writes) count() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.acked)
 }
 
 func (w *writes) run(ctx context.Context, sites [2]*site, client int) {
@@ -73,8 +80,20 @@ func (w *writes) firstSince(moment time.Time) (write, bool) {
 	return w.acked[i], true
 }
 
+// findings are those of an audit, about all writes so far.
+type findings struct {
+	acked, unknown, lost int
+	equal                bool // the hashes
+}
+
+func (f findings) String() string {
+	return fmt.Sprintf("%d acknowledged, %d unknown, %d lost, hashes equal %t",
+		f.acked, f.unknown, f.lost, f.equal)
+}
+
 // audit stops the clients, looks for each acknowledged write at both members, and compares hashes.
-func (w *writes) audit(ctx context.Context, sites [2]*site) (string, error) {
+// It is an error if that cannot be done, or if the members are not two voters.
+func (w *writes) audit(ctx context.Context, sites [2]*site) (findings, error) {
 	w.stop()
 	w.clients.Wait()
 	lost := map[string]bool{}
@@ -84,7 +103,14 @@ func (w *writes) audit(ctx context.Context, sites [2]*site) (string, error) {
 		// A linearizable read is answered from the member's own data, once it has all of them.
 		all, err := s.client.Get(ctx, prefix, clientv3.WithPrefix(), clientv3.WithKeysOnly())
 		if err != nil {
-			return "", fmt.Errorf("audit: read the keys of %s: %w", s.name, err)
+			return findings{}, fmt.Errorf("read the keys of %s: %w", s.name, err)
+		}
+		list, err := s.client.MemberList(ctx)
+		if err != nil {
+			return findings{}, fmt.Errorf("list the members at %s: %w", s.name, err)
+		}
+		if m := list.Members; len(m) != 2 || m[0].IsLearner || m[1].IsLearner {
+			return findings{}, fmt.Errorf("the members at %s are not two voters: %v", s.name, m)
 		}
 		has := map[string]int64{}
 		for _, kv := range all.Kvs {
@@ -100,14 +126,8 @@ func (w *writes) audit(ctx context.Context, sites [2]*site) (string, error) {
 		}
 		hashes[i], err = new(etcdapi.Dialer).HashKV(ctx, s.url(peerPort), all.Header.ClusterId, revision)
 		if err != nil {
-			return "", fmt.Errorf("audit: %w", err)
+			return findings{}, err
 		}
 	}
-	equal := hashes[0].Hash == hashes[1].Hash
-	found := fmt.Sprintf("%d acknowledged, %d unknown, %d lost, hashes equal %t",
-		len(w.acked), w.unknown, len(lost), equal)
-	if len(lost) > 0 || !equal {
-		return "", errors.New("the audit failed, which must never happen: " + found)
-	}
-	return found, nil
+	return findings{len(w.acked), w.unknown, len(lost), hashes[0].Hash == hashes[1].Hash}, nil
 }
