@@ -125,7 +125,7 @@ func twok(t *testing.T) Image {
 	program := lab.Twok(t)
 	return Image{
 		Name: "localhost/twok:dev", Command: []string{"/bin/twok"}, User: "65532:65532", Created: time.Unix(1_700_000_000, 0),
-		Files:  map[string]map[string]string{runtime.GOARCH: {"/bin/twok": program}, "other": {"/below/it/twok": program}},
+		Files:  map[string]map[string]string{runtime.GOARCH: {"/bin/twok": program}, "other": {"/below/it/twok": "doc.go"}},
 		Labels: map[string]string{"a": "b"},
 	}
 }
@@ -220,7 +220,7 @@ func TestContainerfile(t *testing.T) {
 		t.Skip("needs buildah, from a Debian package")
 	}
 	if os.Getuid() != 0 {
-		t.Skip("buildah needs root, or subordinate user IDs")
+		lab.Missing(t, "run this test as root: buildah needs root, or subordinate user IDs")
 	}
 	if err := lab.OnPath(t.Context(), os.Stderr, "buildah"); err != nil {
 		t.Fatal(err)
