@@ -91,6 +91,7 @@ func await(t *testing.T, what string, ch <-chan time.Time) {
 //
 // Rules: none (the laboratory itself).
 func TestCutStopsWritesHealResumes(t *testing.T) {
+	long(t)
 	c := startPlain(t, Plain)
 	w := startWriter(t, c)
 	defer w.Stop()
@@ -147,6 +148,7 @@ func TestAuditWhileWriting(t *testing.T) {
 //
 // Rules: none (the laboratory itself).
 func TestAuditBites(t *testing.T) {
+	long(t)
 	c := startPlain(t, Plain)
 	w := startWriter(t, c)
 	for w.Acked() < 100 {

@@ -8,6 +8,9 @@ import "testing"
 //
 // Rules: P1, P16.
 func TestCopies(t *testing.T) {
+	if testing.Short() {
+		t.Skip("make test-models runs this")
+	}
 	s := newStats(t)
 	calm := 0
 	for seed := uint64(1); seed <= 300; seed++ {

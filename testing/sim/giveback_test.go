@@ -7,6 +7,9 @@ import "testing"
 //
 // Rules: P21, P4, P13, P16.
 func TestGivenBack(t *testing.T) {
+	if testing.Short() {
+		t.Skip("make test-models runs this")
+	}
 	s := newStats(t)
 	calm, leads := 0, 0
 	for seed := uint64(1); seed <= 400; seed++ {

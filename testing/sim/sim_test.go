@@ -63,6 +63,9 @@ func TestRandom(t *testing.T) {
 //
 // Rules: P7, P8, P13, P16, P18.
 func TestForced(t *testing.T) {
+	if testing.Short() {
+		t.Skip("make test-models runs this")
+	}
 	n := *flagForced
 	if n == 0 {
 		n = 400
@@ -82,6 +85,9 @@ func TestForced(t *testing.T) {
 //
 // Rules: P5, P12, P13; F22.
 func TestReplaced(t *testing.T) {
+	if testing.Short() {
+		t.Skip("make test-models runs this")
+	}
 	s := newStats(t)
 	for seed := uint64(1); seed <= uint64(*flagReplaced); seed++ {
 		s.one(t, drawReplaced(seed, *flagSteps))
@@ -97,6 +103,9 @@ func TestReplaced(t *testing.T) {
 //
 // Rules: P8.
 func TestSwift(t *testing.T) {
+	if testing.Short() {
+		t.Skip("make test-models runs this")
+	}
 	s := newStats(t)
 	for seed := uint64(1); seed <= uint64(*flagRuns)/2; seed++ {
 		s.one(t, drawSwift(seed, *flagSteps))
