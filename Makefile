@@ -1,6 +1,6 @@
-# Everything the project does is a target here. Only Go, git and make are needed;
-# the pinned tools (etcd, staticcheck) are built once into a cache outside the
-# checkout (TWOK_CACHE, else the user's cache directory).
+# Everything the project does is a target here; `make help` lists them. Go, git and make are enough
+# for build, demo and test. The pinned tools (etcd, staticcheck) are built once into a cache outside
+# the checkout (TWOK_CACHE, else the user's cache directory). docs/testing.md says what else is needed.
 
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
@@ -21,9 +21,24 @@ SAFETY ?=
 IMAGE ?= localhost/twok:dev
 EXPERIMENTS ?= --total 5
 
-.PHONY: build image tools demo demo-s3 demo-etcd demo-configmap test test-full test-oldest test-kubernetes matrix bench lint rules proof proof-long mutants test-safety soak replay experiments clean FORCE
+# The steps of the gate, and those that a release needs besides.
+GATE := test lint test-compat test-models test-race test-versions test-stores test-scenarios test-pods
+RELEASE := test-full test-oldest test-upgrade proof test-safety test-kubernetes-full
 
-build: bin/twok
+# The packages of the product that start goroutines.
+CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' \
+	'^\s*go [a-zA-Z]|\.Go\b|AfterFunc' ./arbiter ./cmd ./internal ./rejoin ./walsurgery)))
+
+.PHONY: build help image tools etcd demo demo-s3 demo-etcd demo-configmap gate check-all test \
+	test-compat test-models test-race test-versions test-stores test-scenarios test-pods test-upgrade \
+	test-full test-oldest test-kubernetes test-kubernetes-full test-network test-safety matrix bench \
+	lint rules proof proof-long mutants soak replay experiments clean FORCE
+
+build: bin/twok ## the program, as bin/twok
+
+help: ## this list
+	@awk -F ':[^#]*## ' '/^[a-z][a-z0-9 -]*:[^#]*## / { n = split($$1, names, " "); \
+		for (i = 1; i <= n; i++) printf "%-21s %s\n", names[i], $$2 }' Makefile
 
 # go build knows what is current. Its output goes to stderr: stdout belongs to the demo.
 # The tags leave out man pages and gRPC's trace pages, which twok does not use and which take memory.
@@ -41,7 +56,9 @@ tools: ## build the pinned etcd releases, the other tools of the tests and the l
 	@go run ./testing/tools/build lighttpd
 	@go run ./testing/tools/build nginx
 	@go run ./testing/tools/build prometheus
-	@go run ./testing/tools/build kustomize
+
+etcd: ## print the path of a pinned etcd, which is built first: make -s etcd ETCD=3.6
+	@go run ./testing/tools/build etcd $(ETCD)
 
 demo: bin/twok ## make demo ETCD=3.6 DEMO='--cut kill-leader'
 	@etcd=$$(go run ./testing/tools/build etcd $(ETCD)) && exec bin/twok demo --etcd $$etcd $(DEMO)
@@ -50,9 +67,42 @@ demo-s3 demo-etcd demo-configmap: bin/twok ## the demo with its arbiter in a rea
 	@etcd=$$(go run ./testing/tools/build etcd $(ETCD)) && \
 	exec go run ./testing/tools/store $(@:demo-%=%) bin/twok demo --etcd $$etcd $(DEMO)
 
-test: ## what a contributor runs, in three minutes; make test PACKAGES=./internal/failover
+test: ## what a contributor runs: the short tests, on the newest etcd; make test PACKAGES=./internal/failover
 	@echo "compiling the test runner; on a new machine everything together takes some minutes"
 	@go run ./testing/maketest -short $(PACKAGES)
+
+gate: ## what every change must pass, as root; some steps only: make gate GATE='lint test-race'
+	@testing/steps.sh $(GATE)
+
+check-all: ## all that is not in the gate, for a release, as root
+	@testing/steps.sh $(RELEASE)
+
+test-compat: ## gate: what was released still works, and what it stored still opens
+	@go test -count=1 ./testing/repo/compat
+
+test-models: ## gate: the saved counterexamples, and the explorer and the simulation with fixed seeds
+	@go test -count=1 ./internal/failover ./testing/explore ./testing/sim
+
+test-race: ## gate: the race detector on the packages that start goroutines; needs a C compiler
+	@go run ./testing/maketest -name test-race -race -short $(CONCURRENT) ./testing/e2e
+
+test-versions: ## gate: the WAL, the data directory and the assumptions on every etcd line
+	@go run ./testing/maketest -name test-versions ./walsurgery ./internal/member ./testing/assumptions
+
+# The two slowest tests of the ConfigMap are left to test-kubernetes.
+test-stores: ## gate: the arbiters on real S3, etcd, web and Kubernetes API servers
+	@TWOK_KUBERNETES=1 go run ./testing/maketest -name test-stores \
+		-skip '^Test(ConformanceNamed|PlaceOnRealEtcd)$$' ./arbiter/... ./testing/stores
+
+test-scenarios: bin/twok bin/scenario test-network ## gate: a scenario for each kind of fault; as root
+	@exec bin/scenario --twok bin/twok --gate
+
+# twok is built first, because the cluster's namespaces have no network to download its modules.
+test-pods: bin/twok ## gate: one failover of the shipped manifests, in pods on two nodes; as root
+	@TWOK_KUBERNETES=failover go test -count=1 -timeout 20m -v ./testing/kubernetes/stand
+
+test-upgrade: ## a pair under each released program is upgraded, and fails over with mixed agents
+	@TWOK_UPGRADE=1 go test -count=1 -timeout 30m ./testing/repo/compat -run Upgrade
 
 test-full: ## every test on every version of etcd and on every store
 	@go run ./testing/maketest $(PACKAGES)
@@ -61,8 +111,16 @@ test-oldest: ## failovers on the oldest etcd releases that twok supports, which 
 	@go run ./testing/tools/build etcd $(shell cd testing/tools && ls -d etcd-3.*.* | sed s/etcd-//)
 	@TWOK_OLDEST=1 go test -count=1 ./testing/e2e -run 'OldestReleases|PromotionThatIsNotStored'
 
-test-kubernetes: ## the manifests on a real kube-apiserver and on a cluster of two nodes; builds Kubernetes once, in half an hour or more
-	@go run ./testing/kubernetes $(KUBERNETES_FLAGS)
+KUBERNETES_TEST = TWOK_KUBERNETES=$${TWOK_KUBERNETES:-1} go test -count=1 -timeout 2h
+
+test-kubernetes: bin/twok ## the manifests on a real kube-apiserver and on a cluster of two nodes; as root
+	@$(KUBERNETES_TEST) ./arbiter/configmap $(KUBERNETES_FLAGS)
+	@$(KUBERNETES_TEST) ./testing/kubernetes $(KUBERNETES_FLAGS)
+	@$(KUBERNETES_TEST) -v ./testing/kubernetes/stand $(KUBERNETES_FLAGS)
+	@$(KUBERNETES_TEST) -run '^TestKubernetes' ./testing/e2e $(KUBERNETES_FLAGS)
+
+test-kubernetes-full: ## the same with every scenario in pods, and with a control plane; half an hour
+	@TWOK_KUBERNETES=full $(MAKE) --no-print-directory test-kubernetes
 
 matrix: bin/twok ## every cut on every etcd release with etcd's own timing
 	@go run ./testing/figures
@@ -74,7 +132,7 @@ bench: bin/twok ## the figures of the README
 experiments: bin/twok ## what docs/experiments.md reports; runs add up: make experiments EXPERIMENTS='--total 100 --for 30m'
 	@go run ./testing/experiment/cmd $(EXPERIMENTS)
 
-lint: rules
+lint: rules ## formatting, vet, staticcheck and the rules for imports
 	@out=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); if [ -n "$$out" ]; then echo "gofmt -w these:" >&2; echo "$$out" >&2; exit 1; fi
 	go vet ./...
 	go vet -tags failpoints ./...
@@ -96,10 +154,12 @@ mutants: ## the core, changed in one place at a time: each change is noticed by 
 bin/scenario: FORCE
 	@go build -o $@ ./testing/scenario/cmd >&2
 
-# exec, so that a signal reaches the program and not make's shell.
-test-safety: bin/twok bin/scenario ## faults on real pairs in network namespaces, checked for lost writes; ten minutes, as root (docs/harness.md)
+test-network:
 	@if [ "$${TWOK_HARNESS:-}" = proxy ]; then echo "left out, TWOK_HARNESS=proxy: the tests of testing/network, which need namespaces"; \
 	else TWOK_SAFETY=1 go test -count=1 ./testing/network; fi
+
+# exec, so that a signal reaches the program and not make's shell.
+test-safety: bin/twok bin/scenario test-network ## faults on real pairs in network namespaces, checked for lost writes; ten minutes, as root (docs/harness.md)
 	@exec bin/scenario --twok bin/twok $(SAFETY)
 
 soak: bin/twok bin/scenario ## make soak HOURS=1.5: the whole matrix in random order, until the first scenario that is not green
@@ -109,5 +169,5 @@ soak: bin/twok bin/scenario ## make soak HOURS=1.5: the whole matrix in random o
 replay: bin/scenario ## make replay DIR=bin/safety/RUN/SCENARIO: its checks again
 	@exec bin/scenario --replay $(DIR)
 
-clean: ## the cache of tools stays
+clean: ## remove bin; the cache of tools stays
 	rm -rf bin

@@ -26,7 +26,7 @@ const readme = "../../README.md"
 // Rules: none (documents).
 func TestReadmeOnAndOff(t *testing.T) {
 	if _, err := exec.LookPath("openssl"); err != nil {
-		t.Skipf("NOT RUN: README.md makes a certificate with openssl: %v", err)
+		lab.Missing(t, "install openssl: README.md makes a certificate with it")
 	}
 	t.Run("etcd", func(t *testing.T) { onAndOff(t, nil) })
 	t.Run("etcd with TLS", func(t *testing.T) {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"twok/testing/lab"
 )
 
 const systemd = "../../deploy/systemd"
@@ -115,8 +117,7 @@ func TestUnits(t *testing.T) {
 func TestUnitsBySystemd(t *testing.T) {
 	verify, err := exec.LookPath("systemd-analyze")
 	if errors.Is(err, exec.ErrNotFound) {
-		t.Log("NOT RUN: no systemd-analyze on this machine")
-		return
+		lab.Missing(t, "install systemd: this test needs systemd-analyze")
 	}
 	if err != nil {
 		t.Fatal(err)

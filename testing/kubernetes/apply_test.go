@@ -1,4 +1,4 @@
-package main
+package kubernetes
 
 import (
 	"bytes"
@@ -20,6 +20,7 @@ type cluster struct {
 	*testing.T
 	kubectl string
 	env     []string
+	policy  string // the kustomization with the admission policy for this release
 }
 
 // newCluster warns of pods that do not keep to the profile "restricted".
@@ -30,7 +31,16 @@ func newCluster(t *testing.T) cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	k, err := lab.StartKubernetes(t.Context(), t.TempDir(), "", os.Stderr)
+	_, minor, err := lab.KubernetesVersion(t.Context(), os.Stderr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	policy, flags := "operator", []string(nil)
+	if minor < 36 {
+		policy = "operator-v1beta1"
+		flags = commentedFlags(t, filepath.Join(manifests, policy, "kustomization.yaml"))
+	}
+	k, err := lab.StartKubernetes(t.Context(), t.TempDir(), "", os.Stderr, flags...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,12 +49,27 @@ func newCluster(t *testing.T) cluster {
 			t.Error(err)
 		}
 	})
-	c := cluster{t, program, slices.Concat(os.Environ(), k.Env, []string{"HOME=" + t.TempDir()})}
+	c := cluster{t, program, slices.Concat(os.Environ(), k.Env, []string{"HOME=" + t.TempDir()}), policy}
 	c.must("", "label", "namespace", "twok", "pod-security.kubernetes.io/warn=restricted")
 	for _, namespace := range []string{"twok", "kube-system"} { // a controller makes them elsewhere
 		c.must("", "create", "serviceaccount", "default", "--namespace="+namespace)
 	}
 	return c
+}
+
+// commentedFlags are the flags that the comment of a file lists, one in each line.
+func commentedFlags(t *testing.T, file string) (flags []string) {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(text)) {
+		if flag, ok := strings.CutPrefix(line, "#   --"); ok {
+			flags = append(flags, "--"+strings.TrimSpace(flag))
+		}
+	}
+	return flags
 }
 
 // run is kubectl in the namespace twok. A warning of the apiserver is an error.
@@ -101,6 +126,9 @@ func TestKubernetesTakesManifests(t *testing.T) {
 	}
 	for _, file := range files {
 		dir := filepath.Dir(file)
+		if name := filepath.Base(dir); strings.HasPrefix(name, "operator") && name != c.policy {
+			continue // for another release
+		}
 		b, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
@@ -145,7 +173,7 @@ func TestKubernetesTakesManifests(t *testing.T) {
 // Rules: none (deployment).
 func TestKubernetesOperatorsPods(t *testing.T) {
 	c := newCluster(t)
-	c.must("", append(apply, "-k", filepath.Join(manifests, "operator"))...)
+	c.must("", append(apply, "-k", filepath.Join(manifests, c.policy))...)
 	create := func(text string) (etcd container) {
 		t.Helper()
 		var made struct{ Spec podSpec }

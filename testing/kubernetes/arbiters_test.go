@@ -1,4 +1,4 @@
-package main
+package kubernetes
 
 import (
 	"encoding/base64"
@@ -31,6 +31,7 @@ func reached(t *testing.T, overlay string, secret map[string]string, here ...str
 //
 // Rules: none (deployment).
 func TestShippedEtcdArbiter(t *testing.T) {
+	lab.WantKubernetes(t)
 	ca := lab.NewAuthority("CA")
 	cert, key := ca.Files(t)
 	n := lab.NewNode(t, "3.7", "--bcrypt-cost=4", "--cert-file="+cert, "--key-file="+key)
@@ -68,6 +69,7 @@ func TestShippedEtcdArbiter(t *testing.T) {
 //
 // Rules: none (deployment).
 func TestShippedS3Arbiter(t *testing.T) {
+	lab.WantKubernetes(t)
 	s := lab.RunStore(t, "s3")
 	keys := "[default]\naws_access_key_id = " + s.Key + "\naws_secret_access_key = " + s.Secret + "\n"
 	reached(t, "arbiter-s3", map[string]string{"credentials": keys},

@@ -1,4 +1,4 @@
-package main
+package kubernetes
 
 import (
 	"errors"
@@ -29,6 +29,10 @@ func TestKubernetesControlPlane(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	version, _, err := lab.KubernetesVersion(t.Context(), os.Stderr)
+	if err != nil {
+		t.Fatal(err)
+	}
 	patches, err := filepath.Abs(filepath.Join(manifests, "control-plane", "kubeadm"))
 	if err != nil {
 		t.Fatal(err)
@@ -52,9 +56,9 @@ nodeRegistration: {name: %s, criSocket: "unix:///run/none.sock"}
 ---
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: ClusterConfiguration
-kubernetesVersion: v1.37.2
+kubernetesVersion: %s
 certificatesDir: %s
-`, i+1, name, more, certificates), 0o600)
+`, i+1, name, more, version, certificates), 0o600)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -1,4 +1,4 @@
-package main
+package kubernetes
 
 import (
 	"os"
@@ -151,14 +151,12 @@ func (p *pair) audit() {
 //
 // Rules: P7, P12.
 func TestShippedPair(t *testing.T) {
+	lab.WantKubernetes(t)
 	for _, c := range []struct {
 		name       string
 		components []string
 	}{{"with TLS", []string{"tls"}}, {"as it is", nil}, {"as a sidecar", []string{"tls", "sidecar"}}} {
 		t.Run(c.name, func(t *testing.T) {
-			if c.name != "with TLS" {
-				lab.Long(t)
-			}
 			authority := lab.NewAuthority("CA")
 			var tls *lab.TLS
 			if c.components != nil {

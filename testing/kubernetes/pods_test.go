@@ -1,4 +1,4 @@
-package main
+package kubernetes
 
 import (
 	"bytes"
@@ -61,19 +61,19 @@ type get struct {
 // manifests are the shipped ones.
 const manifests = "../../deploy/kubernetes"
 
-// render runs the pinned kustomize on a directory.
+// render runs the kustomize in kubectl on a directory.
 func render(t testing.TB, dir string) []object {
 	t.Helper()
-	program, err := lab.Kustomize(t.Context(), os.Stderr)
+	program, err := lab.Kubectl(t.Context(), os.Stderr)
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.CommandContext(t.Context(), program, "build", dir)
+	cmd := exec.CommandContext(t.Context(), program, "kustomize", dir)
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil || stderr.Len() > 0 { // it warns of what is deprecated
-		t.Fatalf("kustomize build %s: %v: %s", dir, err, &stderr)
+		t.Fatalf("kubectl kustomize %s: %v: %s", dir, err, &stderr)
 	}
 	var all []object
 	for text := range strings.SplitSeq(string(out), "\n---\n") {

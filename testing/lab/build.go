@@ -130,12 +130,6 @@ func (t Tool) Get(ctx context.Context, log io.Writer) (path, version string, err
 	return path, version, nil
 }
 
-// Built says whether Get has nothing to build.
-func (t Tool) Built(ctx context.Context) (bool, error) {
-	_, dir, _, err := t.place(ctx)
-	return err == nil && isProgram(filepath.Join(dir, t.Name)), err
-}
-
 // install fills dir by way of a directory beside it, once, whoever else asks.
 func install(ctx context.Context, dir, what string, log io.Writer, complete func() bool, fill func(tmp string) error) error {
 	unlock, err := Lock(ctx, dir+".lock", func() { fmt.Fprintf(log, "%s: another process builds it, waiting\n", what) })
@@ -182,11 +176,8 @@ func install(ctx context.Context, dir, what string, log io.Writer, complete func
 // key is "<version>-<hash>": the hash covers all that decides what is built.
 func (t Tool) key(ctx context.Context, src string) (version, key string, err error) {
 	h := sha256.New()
-	for _, name := range []string{"go.mod", "go.sum", "main.go"} {
+	for _, name := range []string{"go.mod", "go.sum"} {
 		data, err := os.ReadFile(filepath.Join(src, name))
-		if name == "main.go" && errors.Is(err, os.ErrNotExist) {
-			continue // the program is one of another module
-		}
 		if err != nil {
 			return "", "", err
 		}

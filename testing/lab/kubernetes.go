@@ -33,7 +33,7 @@ type Kubernetes struct {
 	base string
 }
 
-// WantKubernetes leaves a test to make test-kubernetes: the apiserver takes long to build.
+// WantKubernetes leaves a test to make test-kubernetes, because it needs programs of Kubernetes.
 func WantKubernetes(t testing.TB) {
 	t.Helper()
 	if os.Getenv("TWOK_KUBERNETES") == "" {
@@ -43,7 +43,7 @@ func WantKubernetes(t testing.TB) {
 
 // StartKubernetes starts an apiserver with its files in dir, which is created if
 // needed, on the etcd with this client URL, or on one of its own if it is empty. Tools that are
-// missing are built, which log tells: the apiserver takes ten minutes and more.
+// missing are built or installed, which log tells.
 func StartKubernetes(ctx context.Context, dir, etcd string, log io.Writer, flags ...string) (k *Kubernetes, err error) {
 	fail := func(err error) (*Kubernetes, error) {
 		return nil, fmt.Errorf("start a kube-apiserver in %s: %w", dir, err)

@@ -45,6 +45,16 @@ func Long(t testing.TB) {
 	}
 }
 
+// Missing ends a test for which this machine lacks something; cure says what to install. The test
+// fails in `make gate` and `make check-all`, which set TWOK_GATE. Elsewhere it is skipped.
+func Missing(t testing.TB, cure string) {
+	t.Helper()
+	if os.Getenv("TWOK_GATE") != "" {
+		t.Fatal(cure)
+	}
+	t.Skip(cure)
+}
+
 // EachVersion runs f in a subtest for each of Versions.
 func EachVersion(t *testing.T, f func(t *testing.T, minor string)) {
 	for _, v := range Versions() {

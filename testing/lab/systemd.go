@@ -30,13 +30,13 @@ export container=lab SYSTEMD_UNIT_PATH=/run/units
 exec "$0" --system --unit=lab.target --log-target=console --show-status=0`
 
 // StartSystemd starts a systemd without any unit, which ends with the test, and all of its units
-// with it. The test is left out where that cannot be.
+// with it. Where that cannot be, see [Missing].
 func StartSystemd(t testing.TB) *Systemd {
 	t.Helper()
 	const program = "/usr/lib/systemd/systemd"
 	top := cgroup2(t)
 	if _, err := os.Stat(program); err != nil || os.Getuid() != 0 || top == "" {
-		t.Skip("NOT RUN: needs root, systemd and the second version of control groups")
+		Missing(t, "install systemd, mount cgroup v2, and run this test as root")
 	}
 	group, err := os.MkdirTemp(top, "twok-lab-")
 	if err != nil {

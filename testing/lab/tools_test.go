@@ -16,7 +16,7 @@ func TestOnPath(t *testing.T) {
 		t.Skip("make test-full runs this")
 	}
 	if _, err := os.Stat("/usr/bin/apt-get"); err != nil {
-		t.Skip("no Debian")
+		Missing(t, "run this test on Debian, or on a system derived from it")
 	}
 	// A PATH without them, and with everything that unpacking needs.
 	bin := t.TempDir()

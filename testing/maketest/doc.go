@@ -1,4 +1,4 @@
-// Command maketest runs the module's tests: `make test` and `make test-full`.
+// Command maketest runs the module's tests: `make test`, `make test-full` and steps of the gate.
 //
 // It builds everything first (etcd, twok, the stores' servers, one test program a package) and only
 // then runs the tests, because an etcd that shares its processors with a compiler misses its

@@ -21,7 +21,7 @@ import (
 	"twok/testing/lab"
 )
 
-const usage = `usage: maketest [-short] [-parallel N] [-run REGEXP] [PACKAGE ...]
+const usage = `usage: maketest [-short] [-race] [-parallel N] [-run REGEXP] [-skip REGEXP] [-name NAME] [PACKAGE ...]
 
 Builds what the tests need, then runs the tests of these packages (./... if there are none).
 
@@ -30,13 +30,17 @@ example: go run ./testing/maketest -short ./internal/failover ./testing/e2e
 `
 
 // The packages that take longest come first, so that no one of them is left for the end.
-var longest = []string{"testing/e2e", "walsurgery", "cmd/twok", "internal/lostwrites", "internal/member", "internal/etcdproc", "testing/lab"}
+var longest = []string{"testing/e2e", "walsurgery", "cmd/twok", "internal/lostwrites", "internal/member", "internal/etcdproc", "testing/lab",
+	"arbiter/configmap", "arbiter/etcd", "arbiter/httpcas"}
 
 type options struct {
 	short    bool
+	race     bool
 	parallel int
 	timeout  time.Duration
+	name     string // of the directory in bin
 	run      string
+	skip     string
 	packages []string
 }
 
@@ -44,9 +48,12 @@ func main() {
 	o := options{}
 	flag.Usage = func() { fmt.Fprint(flag.CommandLine.Output(), usage); flag.PrintDefaults() }
 	flag.BoolVar(&o.short, "short", false, "the short run: one version of etcd, no other servers")
+	flag.BoolVar(&o.race, "race", false, "with the race detector, in the tests and in the twok that they start")
 	flag.IntVar(&o.parallel, "parallel", 2, "packages that are tested at the same time")
 	flag.DurationVar(&o.timeout, "timeout", 30*time.Minute, "ends a package that hangs")
 	flag.StringVar(&o.run, "run", "", "only the tests whose names match")
+	flag.StringVar(&o.skip, "skip", "", "not the tests whose names match")
+	flag.StringVar(&o.name, "name", "test", "programs and logs go to bin/`NAME`, which is emptied first")
 	flag.Parse()
 	o.packages = flag.Args()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -59,11 +66,19 @@ func main() {
 
 func test(ctx context.Context, o options, out io.Writer) error {
 	start := time.Now()
+	if !strings.HasPrefix(o.name, "test") || strings.Contains(o.name, "/") {
+		return fmt.Errorf("-name %q: give a name that begins with test, such as test-race", o.name)
+	}
 	root, err := lab.Root()
 	if err != nil {
 		return err
 	}
-	dir := filepath.Join(root, "bin", "test")
+	if o.race {
+		if ok, err := haveCompiler(ctx, out); !ok {
+			return err
+		}
+	}
+	dir := filepath.Join(root, "bin", o.name)
 	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
 		return err
 	}
@@ -83,20 +98,25 @@ func test(ctx context.Context, o options, out io.Writer) error {
 		return err
 	}
 	built := time.Since(start)
+	if o.race {
+		if err := reportRacesTo(dir); err != nil {
+			return err
+		}
+	}
 	total := run(ctx, o, packages, dir, out)
 	if ctx.Err() != nil {
 		return errors.New("interrupted")
 	}
-	more := "make test-full runs them on every version of etcd and on every store"
-	if !o.short {
-		more = "make proof, make test-safety and make test-kubernetes run the rest"
-	}
-	fmt.Fprintf(out, "%d passed, %d failed, %d skipped in %s (%s of it to build); %s\n", total.passed, total.failed, total.skipped,
-		seconds(time.Since(start)), seconds(built), more)
+	raced := printRaces(dir, out)
+	fmt.Fprintf(out, "%d passed, %d failed, %d skipped in %s (%s of it to build); make help lists the other tests\n",
+		total.passed, total.failed, total.skipped, seconds(time.Since(start)), seconds(built))
 	if total.failed > 0 || len(total.broken) > 0 {
 		return fmt.Errorf("these packages failed: %s; the whole output is in %s", strings.Join(total.broken, " "), dir)
 	}
-	return nil
+	if raced == nil && o.run != "" && total.passed == 0 {
+		return fmt.Errorf("-run %s: no test ran", o.run)
+	}
+	return raced
 }
 
 func seconds(d time.Duration) string {
@@ -115,7 +135,7 @@ type program struct {
 
 // build makes everything that the tests run.
 func build(ctx context.Context, o options, root, dir string, out io.Writer) ([]*program, error) {
-	tools := []func(context.Context, io.Writer) (string, error){lab.Kustomize}
+	var tools []func(context.Context, io.Writer) (string, error)
 	if !o.short {
 		tools = append(tools, lab.Versitygw, lab.Lighttpd, lab.Nginx, lab.S3rver, lab.Prometheus)
 		for _, tool := range []func(context.Context, string, io.Writer) (string, error){lab.Etcdctl, lab.Etcdutl} {
@@ -147,7 +167,7 @@ func build(ctx context.Context, o options, root, dir string, out io.Writer) ([]*
 	twok := filepath.Join(dir, "twok")
 	done := say("twok")
 	// With the program that the WAL's tests kill; lab.Program finds it beside twok.
-	if err := command(ctx, root, "go", "build", "-tags", "failpoints", "-o", dir+string(filepath.Separator), "./cmd/twok", "./testing/surgeon"); err != nil {
+	if err := goCommand(ctx, o, root, "build", "-tags", "failpoints", "-o", dir+string(filepath.Separator), "./cmd/twok", "./testing/surgeon"); err != nil {
 		return nil, err
 	}
 	done()
@@ -163,7 +183,7 @@ func build(ctx context.Context, o options, root, dir string, out io.Writer) ([]*
 	// equal last parts are built one after the other, into directories of their own.
 	for round, left := 0, packages; len(left) > 0; round++ {
 		into := filepath.Join(dir, fmt.Sprint(round)) + string(filepath.Separator)
-		args := []string{"go", "test", "-c", "-ldflags=-s -w", "-o", into}
+		args := []string{"-c", "-ldflags=-s -w", "-o", into}
 		names := map[string]bool{}
 		var later []*program
 		for _, p := range left {
@@ -175,7 +195,7 @@ func build(ctx context.Context, o options, root, dir string, out io.Writer) ([]*
 			names[base], p.path = true, into+base+".test"
 			args = append(args, "./"+p.name)
 		}
-		if err := command(ctx, root, args...); err != nil {
+		if err := goCommand(ctx, o, root, "test", args...); err != nil {
 			return nil, err
 		}
 		left = later
@@ -216,12 +236,16 @@ func list(ctx context.Context, root string, patterns []string) ([]*program, erro
 	return out, nil
 }
 
-// command runs a program and returns what it says with its error.
-func command(ctx context.Context, dir string, argv ...string) error {
-	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
-	cmd.Dir = dir
+// goCommand runs go build or go test, and returns what it says with its error.
+func goCommand(ctx context.Context, o options, dir, verb string, args ...string) error {
+	env := os.Environ()
+	if o.race {
+		args, env = append([]string{"-race"}, args...), append(env, "CGO_ENABLED=1")
+	}
+	cmd := exec.CommandContext(ctx, "go", append([]string{verb}, args...)...)
+	cmd.Dir, cmd.Env = dir, env
 	if text, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w\n%s", strings.Join(argv, " "), err, bytes.TrimSpace(text))
+		return fmt.Errorf("%s: %w\n%s", strings.Join(cmd.Args, " "), err, bytes.TrimSpace(text))
 	}
 	return nil
 }
@@ -267,7 +291,7 @@ func run(ctx context.Context, o options, packages []*program, dir string, out io
 
 // test runs one package's tests in its directory, as go test does.
 func (p *program) test(ctx context.Context, o options, log string) (result, error) {
-	args := []string{"-test.v", "-test.paniconexit0", "-test.timeout=" + o.timeout.String(), "-test.run=" + o.run}
+	args := []string{"-test.v", "-test.paniconexit0", "-test.timeout=" + o.timeout.String(), "-test.run=" + o.run, "-test.skip=" + o.skip}
 	if o.short {
 		args = append(args, "-test.short")
 	}

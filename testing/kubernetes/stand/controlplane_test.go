@@ -2,7 +2,9 @@ package stand
 
 import (
 	"context"
+	"debug/elf"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,12 +21,17 @@ import (
 // server.
 func (p *pair) controlPlane() {
 	p.Helper()
-	version := strings.Fields(p.kubectl("version", "--client"))[2]
-	program, err := exec.LookPath("kube-apiserver")
+	version, _, err := lab.KubernetesVersion(p.Context(), os.Stderr)
 	p.must(err)
+	program, err := lab.KubeAPIServer(p.Context(), os.Stderr)
+	p.must(err)
+	files := map[string]string{"/bin/kube-apiserver": program}
+	if loader := p.loader(program); loader != "" {
+		files[loader] = loader
+	}
 	p.must(image.Write(filepath.Join(p.Dir, "images", "kube-apiserver.tar"), image.Image{
 		Name: "localhost/kube-apiserver:" + version, Command: []string{"/bin/kube-apiserver"},
-		Files: map[string]map[string]string{runtime.GOARCH: {"/bin/kube-apiserver": program}},
+		Files: map[string]map[string]string{runtime.GOARCH: files},
 	}))
 	etcd, err := lab.Etcd(p.Context(), Etcd, os.Stderr)
 	p.must(err)
@@ -118,6 +125,23 @@ etcd: {local: {imageTag: %s}}
 	for _, site := range lab.Sites {
 		p.must(p.Boot(site))
 	}
+}
+
+// loader is the dynamic loader that a program names, if any. The programs of conda-forge need it,
+// although they use no library.
+func (p *pair) loader(program string) string {
+	p.Helper()
+	f, err := elf.Open(program)
+	p.must(err)
+	defer f.Close()
+	for _, segment := range f.Progs {
+		if segment.Type == elf.PT_INTERP {
+			name, err := io.ReadAll(segment.Open())
+			p.must(err)
+			return strings.TrimRight(string(name), "\x00")
+		}
+	}
+	return ""
 }
 
 // kubeWorks waits until a node's API server takes writes, and returns how long that took since

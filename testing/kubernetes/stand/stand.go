@@ -40,6 +40,9 @@ type Stand struct {
 // Etcd is the release line that the shipped manifests name.
 const Etcd = "3.6"
 
+// etcdctlLine is that of the etcdctl in etcd's image: the one that other tests have built already.
+const etcdctlLine = "3.7"
+
 //go:embed node
 var nodeFiles embed.FS
 
@@ -175,8 +178,8 @@ func (s *Stand) clean() error {
 	return os.RemoveAll(s.Dir)
 }
 
-// Tools sees to it that all programs are there and on PATH. Those that are missing are built, which
-// log tells: on a new machine that takes up to an hour.
+// Tools sees to it that all programs are there and on PATH. Those that are missing are built or
+// installed, which log tells.
 func Tools(ctx context.Context, log io.Writer) error {
 	if err := lab.OnPath(ctx, log, "nft", "ip"); err != nil {
 		return err
@@ -184,20 +187,24 @@ func Tools(ctx context.Context, log io.Writer) error {
 	if _, err := lab.Etcd(ctx, Etcd, log); err != nil {
 		return err
 	}
-	if _, err := lab.Etcdctl(ctx, Etcd, log); err != nil {
+	if _, err := lab.Etcdctl(ctx, etcdctlLine, log); err != nil {
 		return err
 	}
-	path := []string{os.Getenv("PATH")}
-	for _, tool := range []func(context.Context, io.Writer) (string, error){
-		lab.KubeAPIServer, lab.Kubectl, lab.KubeNode, lab.CoreDNS, lab.Containerd,
-	} {
+	// These come first, because the machine may have a kubectl of another release.
+	var path []string
+	for _, tool := range []func(context.Context, io.Writer) (string, error){lab.KubeAPIServer, lab.CoreDNS} {
 		program, err := tool(ctx, log)
 		if err != nil {
 			return err
 		}
 		path = append(path, filepath.Dir(program))
 	}
-	debian := filepath.Join(path[len(path)-1], "root", "usr")
+	containerd, err := lab.Containerd(ctx, log)
+	if err != nil {
+		return err
+	}
+	path = append(path, os.Getenv("PATH"), filepath.Dir(containerd))
+	debian := filepath.Join(filepath.Dir(containerd), "root", "usr")
 	for _, dir := range []string{"bin", "sbin", "lib/cni"} {
 		path = append(path, filepath.Join(debian, dir))
 	}
@@ -214,7 +221,7 @@ func (s *Stand) images(ctx context.Context, log io.Writer) error {
 	if err != nil {
 		return err
 	}
-	etcdctl, err := lab.Etcdctl(ctx, Etcd, log)
+	etcdctl, err := lab.Etcdctl(ctx, etcdctlLine, log)
 	if err != nil {
 		return err
 	}
@@ -259,9 +266,9 @@ func (s *Stand) control() error {
 		},
 		{"kube-scheduler"},
 	} {
-		argv = append(append([]string{"kube-node"}, argv...),
+		argv = append(argv,
 			"--kubeconfig", in("kubeconfig"), "--bind-address", "127.0.0.1", "--leader-elect=false")
-		if err := s.Start(argv[1], argv...); err != nil {
+		if err := s.Start(argv[0], argv...); err != nil {
 			return err
 		}
 	}

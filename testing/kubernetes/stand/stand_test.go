@@ -654,6 +654,10 @@ func TestKubernetesStand(t *testing.T) {
 			remove()
 		})
 	}
+	if os.Getenv("TWOK_KUBERNETES") == "failover" { // make test-pods
+		play("failover", "http", "wrapped", func(p *pair) { p.loss("link cut", p.cut, p.heal) })
+		return
+	}
 	// After a failure the cluster is not what the next scenario needs.
 	ok := play("losses", "http", "wrapped", losses)
 	if os.Getenv("TWOK_KUBERNETES") != "full" {

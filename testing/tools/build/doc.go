@@ -7,12 +7,10 @@
 //	go run ./testing/tools/build lighttpd          (Debian packages)
 //	go run ./testing/tools/build nginx             (Debian packages)
 //	go run ./testing/tools/build prometheus        (Debian packages; promtool, too)
-//	go run ./testing/tools/build kustomize
-//	go run ./testing/tools/build kube-apiserver    (ten minutes or more, once)
-//	go run ./testing/tools/build kubeadm           (mostly the same packages)
+//	go run ./testing/tools/build kube-apiserver    (conda-forge or TWOK_KUBERNETES_DIR; the rest of Kubernetes is beside it)
+//	go run ./testing/tools/build kubeadm
 //	go run ./testing/tools/build kubectl
-//	go run ./testing/tools/build kube-node         (kubelet, kube-proxy, controller-manager and scheduler)
-//	go run ./testing/tools/build coredns
+//	go run ./testing/tools/build coredns           (conda-forge or TWOK_COREDNS_DIR)
 //	go run ./testing/tools/build containerd        (Debian packages: with runc, CNI's plugins and a pause program)
 //
 // Paths go to stdout, one a line; progress goes to stderr. The status is 1

@@ -19,8 +19,8 @@ func main() {
 // one are the tools of one path and one release.
 var one = map[string]func(context.Context, io.Writer) (string, error){
 	"staticcheck": lab.Staticcheck, "versitygw": lab.Versitygw, "s3rver": lab.S3rver,
-	"kube-apiserver": lab.KubeAPIServer, "kubeadm": lab.Kubeadm, "kubectl": lab.Kubectl, "kube-node": lab.KubeNode, "coredns": lab.CoreDNS, "containerd": lab.Containerd,
-	"kustomize": lab.Kustomize, "lighttpd": lab.Lighttpd, "nginx": lab.Nginx, "prometheus": lab.Prometheus, "promtool": lab.Promtool,
+	"kube-apiserver": lab.KubeAPIServer, "kubeadm": lab.Kubeadm, "kubectl": lab.Kubectl, "coredns": lab.CoreDNS, "containerd": lab.Containerd,
+	"lighttpd": lab.Lighttpd, "nginx": lab.Nginx, "prometheus": lab.Prometheus, "promtool": lab.Promtool,
 }
 
 func run(ctx context.Context, args []string) int {
@@ -46,7 +46,7 @@ func run(ctx context.Context, args []string) int {
 		}
 		fmt.Println(path)
 	default:
-		fmt.Fprintln(os.Stderr, "usage: build etcd [3.5 3.6 3.7] | build staticcheck | build versitygw | build s3rver | build kube-apiserver | build kubeadm | build kubectl | build kube-node | build coredns | build containerd | build kustomize | build lighttpd | build nginx | build prometheus")
+		fmt.Fprintln(os.Stderr, "usage: build etcd [3.5 3.6 3.7] | build staticcheck | build versitygw | build s3rver | build kube-apiserver | build kubeadm | build kubectl | build coredns | build containerd | build lighttpd | build nginx | build prometheus")
 		return 2
 	}
 	return 0

@@ -45,8 +45,8 @@ for image in ../images/*.tar; do
   fi
 done
 coredns -conf Corefile >>coredns.log 2>&1 &
-kube-node kube-proxy --config proxy.yaml --hostname-override NODE >>proxy.log 2>&1 &
-kube-node kubelet --config kubelet.yaml --kubeconfig kubeconfig --root-dir DIR/kubelet \
+kube-proxy --config proxy.yaml --hostname-override NODE >>proxy.log 2>&1 &
+kubelet --config kubelet.yaml --kubeconfig kubeconfig --root-dir DIR/kubelet \
   --cert-dir DIR/pki --hostname-override NODE --node-ip ADDRESS \
   --node-labels topology.kubernetes.io/zone=NODE >>kubelet.log 2>&1 &
 wait # and reap

@@ -1,0 +1,136 @@
+package lab
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// prebuilt are programs of one release that are not built here. They come from the directory that a
+// variable names, else from conda-forge.
+type prebuilt struct {
+	name, version string
+	packages      []string // of conda-forge
+	programs      []string
+	variable      string
+}
+
+var (
+	kubernetes = prebuilt{
+		name: "kubernetes", version: "1.34.3", variable: "TWOK_KUBERNETES_DIR",
+		packages: []string{"kubernetes-server", "kubernetes-node", "kubernetes-client"},
+		programs: []string{
+			"kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kube-proxy",
+			"kubeadm", "kubectl",
+		},
+	}
+	coreDNS = prebuilt{
+		name: "coredns", version: "1.8.4", variable: "TWOK_COREDNS_DIR",
+		packages: []string{"coredns"}, programs: []string{"coredns"},
+	}
+)
+
+// KubeAPIServer returns the path of kube-apiserver. The other programs of Kubernetes are in the same
+// directory: the one that TWOK_KUBERNETES_DIR names, else one in the cache that micromamba fills.
+func KubeAPIServer(ctx context.Context, log io.Writer) (string, error) {
+	return kubernetes.get(ctx, log, "kube-apiserver")
+}
+
+// Kubeadm returns the path of the kubeadm beside [KubeAPIServer].
+func Kubeadm(ctx context.Context, log io.Writer) (string, error) {
+	return kubernetes.get(ctx, log, "kubeadm")
+}
+
+// Kubectl returns the path of the kubectl beside [KubeAPIServer].
+func Kubectl(ctx context.Context, log io.Writer) (string, error) {
+	return kubernetes.get(ctx, log, "kubectl")
+}
+
+// CoreDNS returns the path of CoreDNS: in TWOK_COREDNS_DIR, else in the cache.
+func CoreDNS(ctx context.Context, log io.Writer) (string, error) {
+	return coreDNS.get(ctx, log, "coredns")
+}
+
+// KubernetesVersion asks [KubeAPIServer] for its release ("v1.34.3") and its minor number (34).
+func KubernetesVersion(ctx context.Context, log io.Writer) (version string, minor int, err error) {
+	program, err := KubeAPIServer(ctx, log)
+	if err != nil {
+		return "", 0, err
+	}
+	out, err := command(ctx, "", program, "--version")
+	if err != nil {
+		return "", 0, err
+	}
+	version = strings.TrimPrefix(string(bytes.TrimSpace(out)), "Kubernetes ")
+	if _, err := fmt.Sscanf(version, "v1.%d.", &minor); err != nil {
+		return "", 0, fmt.Errorf("%s --version says %q: %w", program, out, err)
+	}
+	return version, minor, nil
+}
+
+// get returns the absolute path of one of the programs, and installs them if that is needed.
+func (p prebuilt) get(ctx context.Context, log io.Writer, program string) (string, error) {
+	if dir := os.Getenv(p.variable); dir != "" {
+		// The tests of each package run in another directory.
+		if !filepath.IsAbs(dir) {
+			return "", fmt.Errorf("%s=%s: give an absolute path", p.variable, dir)
+		}
+		if lacks := p.lacking(dir); len(lacks) > 0 {
+			return "", fmt.Errorf("%s=%s lacks %s; put them there, or unset the variable",
+				p.variable, dir, strings.Join(lacks, ", "))
+		}
+		return filepath.Join(dir, program), nil
+	}
+	cache, err := CacheDir(p.name)
+	if err != nil {
+		return "", fmt.Errorf("install %s: %w", p.name, err)
+	}
+	dir := filepath.Join(cache, p.version)
+	bin := filepath.Join(dir, "env", "bin")
+	complete := func() bool { return len(p.lacking(bin)) == 0 }
+	if !complete() {
+		fill := func(tmp string) error { return p.fill(ctx, tmp, dir, log) }
+		if err := install(ctx, dir, p.name, log, complete, fill); err != nil {
+			return "", fmt.Errorf("install %s %s: %w", p.name, p.version, err)
+		}
+	}
+	return filepath.Join(bin, program), nil
+}
+
+// lacking are the programs that are not in dir.
+func (p prebuilt) lacking(dir string) []string {
+	return slices.DeleteFunc(slices.Clone(p.programs), func(name string) bool {
+		return isProgram(filepath.Join(dir, name))
+	})
+}
+
+// fill installs the packages into tmp, which becomes dir. The programs do not depend on their path.
+func (p prebuilt) fill(ctx context.Context, tmp, dir string, log io.Writer) error {
+	otherwise := fmt.Sprintf("set %s to a directory with %s", p.variable, strings.Join(p.programs, ", "))
+	if _, err := exec.LookPath("micromamba"); err != nil {
+		return fmt.Errorf("%w; install micromamba, or %s", err, otherwise)
+	}
+	fmt.Fprintf(log, "installing %s %s from conda-forge (once; kept in %s)\n", p.name, p.version, dir)
+	env, downloads := filepath.Join(tmp, "env"), filepath.Join(tmp, "mamba")
+	argv := []string{
+		"env", "CONDA_PKGS_DIRS=" + filepath.Join(downloads, "pkgs"),
+		"micromamba", "create", "--yes", "--quiet", "--root-prefix", downloads, "--prefix", env,
+		"--override-channels", "--channel", "conda-forge",
+	}
+	for _, name := range p.packages {
+		argv = append(argv, name+"=="+p.version)
+	}
+	if _, err := command(ctx, tmp, argv...); err != nil {
+		return fmt.Errorf("%w\nwithout conda-forge, %s", err, otherwise)
+	}
+	if lacks := p.lacking(filepath.Join(env, "bin")); len(lacks) > 0 {
+		return fmt.Errorf("the packages lack %s; %s", strings.Join(lacks, ", "), otherwise)
+	}
+	return os.RemoveAll(downloads)
+}
