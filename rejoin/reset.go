@@ -156,8 +156,11 @@ func ReplacedDatabases(dataDir string) ([]string, error) {
 }
 
 // SetAside is the size of the directories that Reset put aside, in bytes.
-func SetAside(dataDir string) (size int64, err error) {
-	names, err := named(dataDir, setAside)
+func SetAside(dataDir string) (size int64, err error) { return SetAsideFor(dataDir, "") }
+
+// SetAsideFor is SetAside of those directories for which the reason given to Reset begins with why.
+func SetAsideFor(dataDir, why string) (size int64, err error) {
+	names, err := named(dataDir, setAside+why)
 	for _, name := range names {
 		err = errors.Join(err, filepath.WalkDir(name, func(_ string, d fs.DirEntry, err error) error {
 			if err == nil && d.Type().IsRegular() {

@@ -32,7 +32,8 @@ func arbiterInitCommand() *cli.Command {
 hand, and moves a pair that is bound to one record to another (--rebind): a new store, a record that
 was lost. With the --arbiter that the pair has already, --rebind repairs a record that was emptied,
 damaged or rolled back: it makes a new one in its place, and keeps what was there in a file of the
-current directory.
+current directory. Garbage without the pair's record ID could be somebody else's file, and is replaced
+only with --yes.
 
 It needs a running pair, both members answering, or a survivor that leads alone. It creates the
 record, then writes the pair token through the member that leads (docs/design/protocol.md, P3, P14).
@@ -52,6 +53,8 @@ Exit codes:
 			arbiterFlag(),
 			&cli.BoolFlag{Name: "rebind",
 				Usage: "replace the binding to another record, or a record that cannot be used any more"},
+			&cli.BoolFlag{Name: "yes",
+				Usage: "with --rebind: replace garbage although nothing shows that it was this pair's record"},
 			&cli.StringFlag{Name: "old-arbiter",
 				Usage: "`URL` of the record that the pair is bound to, if it can still be read"},
 			&cli.DurationFlag{Name: "timeout", Value: time.Minute, Usage: "give up after this `TIME`"},
@@ -64,7 +67,7 @@ func arbiterInit(c *cli.Context) error {
 	if c.String("old-arbiter") != "" && !c.Bool("rebind") {
 		return usageError("--old-arbiter goes with --rebind")
 	}
-	o := bind.Options{Rebind: c.Bool("rebind")}
+	o := bind.Options{Rebind: c.Bool("rebind"), AnyGarbage: c.Bool("yes")}
 	o.Keep = func(value []byte) error { return keepRecord(c, value) }
 	var err error
 	if o.Dialer, o.ClientURLs, err = endpoints(c); err != nil {
@@ -137,6 +140,8 @@ func initError(err error) error {
 			"pair to another record, give --rebind, and --old-arbiter URL if the old record can be read"},
 		{bind.ErrUnusable, exitBound,
 			"give --rebind to make a new record in its place; what it held is kept in a file"},
+		{bind.ErrStrange, exitTaken, "check the arbiter URL; if it is the one that the agents use, " +
+			"give --rebind --yes: what the register holds is kept in a file"},
 		{bind.ErrTaken, exitTaken,
 			"give each pair a key of its own; look at what is there with `twok arbiter show`"},
 		{pairtoken.ErrNotAPair, exitNotAPair, "let the pair become whole first, and both members " +

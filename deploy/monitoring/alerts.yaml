@@ -54,7 +54,10 @@ groups:
           runbook: docs/metrics.md#twokarbiterunreachable
 
       - alert: TwokFlapping
-        expr: changes(twok_generation[1h]) > 2
+        # An older agent has only twok_generation, which counts drains too.
+        expr: >-
+          changes(twok_failover_generation[1h]) > 2
+          or (changes(twok_generation[1h]) > 2 unless last_over_time(twok_failover_generation[1h]))
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} failovers within an hour, as {{ $labels.instance }} saw them"
@@ -69,7 +72,7 @@ groups:
           runbook: docs/metrics.md#twokcertificateends
 
       - alert: TwokSetAside
-        expr: twok_set_aside_bytes > 0
+        expr: twok_set_aside_bytes - (twok_set_aside_drained_bytes or 0 * twok_set_aside_bytes) > 0
         for: 1h
         labels: {severity: info}
         annotations:

@@ -56,6 +56,8 @@ type Agent struct {
 	compFor   time.Duration   // for the next comparison; zero: compareFirst
 	pace      pace            // of the writes to etcd
 
+	signs survivorSigns
+
 	pause pause // belongs to the arbiter action that runs
 }
 
@@ -288,7 +290,7 @@ func (a *Agent) loop(ctx, life context.Context) {
 				go func() { a.events <- a.answer(ctx, act, next) }()
 			}
 		}
-		if yield && stop != nil && idle(s) {
+		if yield && stop != nil && a.cfg.Mode.idle(s) {
 			end()
 		}
 		if stop == nil && (out == 0 || !inSection(s)) {
@@ -349,11 +351,13 @@ func (a *Agent) note(s failover.State, e failover.Event, next failover.State, li
 	if s.Phase != next.Phase ||
 		(s.Why != next.Why && next.Phase != failover.Lost && next.Phase != failover.CatchingUp) {
 		a.log.Info("decision", zap.Stringer("from", s.Phase), zap.Stringer("event", e.Kind),
-			zap.Stringer("to", next.Phase), zap.Stringer("reason", next.Why),
+			zap.Stringer("to", next.Phase), zap.String("reason", a.cfg.Mode.reason(&next)),
 			zap.Strings("actions", line.Actions), zap.Uint64("generation", line.Generation))
 	}
 	st := statusOf(next, a.cfg.ArbiterName, p)
 	st.Name = a.mem.site().Name
+	st.Others = othersOf(a.mem.site())
+	a.signs.onto(&st, &next, time.Now(), a.cfg.ClaimAfter)
 	a.checks.onto(&st)
 	a.cfg.Mode.onto(&st)
 	old := a.status.Swap(&st)

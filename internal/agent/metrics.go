@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"errors"
 	"net/http"
 	"time"
 
@@ -38,6 +39,13 @@ var (
 		func(st *Status, tell tell) {
 			if st.Generation != 0 {
 				tell(float64(st.Generation))
+			}
+		})
+	_ = state("twok_failover_generation", "",
+		"the generation of the last claim that was no drain; 0 if the record knows of none",
+		func(st *Status, tell tell) {
+			if st.Generation != 0 {
+				tell(float64(st.failover))
 			}
 		})
 	_ = state("twok_record_written_timestamp_seconds", "",
@@ -79,6 +87,8 @@ var (
 		"comparisons of both key spaces in a return: `equal`, `different` or `unfinished`")
 	setAside = gauge("twok_set_aside_bytes", "",
 		"size of the member directories that were set aside, which only a person deletes")
+	setAsideDrained = gauge("twok_set_aside_drained_bytes", "",
+		"the part of `twok_set_aside_bytes` that drains left, which holds no write that the pair lacks")
 	certificate = gauge("twok_certificate_expiry_timestamp_seconds", "certificate",
 		"when a certificate ends: the agent's own, or the one that a member's port serves")
 )
@@ -194,7 +204,7 @@ func (a *Agent) measure(s failover.State, e failover.Event, next failover.State,
 	case claiming(s.Phase) && !claiming(next.Phase) && next.Why == failover.None:
 		claims.WithLabelValues("won").Inc()
 	case claiming(s.Phase) && !claiming(next.Phase):
-		claims.WithLabelValues(next.Why.String()).Inc()
+		claims.WithLabelValues(a.cfg.Mode.reason(&next)).Inc()
 	case s.Phase == failover.CatchingUp || s.Phase == failover.Promoting:
 		if next.LossAge == 0 && next.Phase != failover.CatchingUp && next.Phase != failover.Promoting {
 			returns.WithLabelValues().Inc() // the core counts from here to the next loss
@@ -234,11 +244,13 @@ func (a *Agent) measureFacts(f *preflight.Facts) {
 	}
 	a.certificates = seen
 	size, err := rejoin.SetAside(a.cfg.DataDir)
-	if err != nil {
+	drained, derr := rejoin.SetAsideFor(a.cfg.DataDir, failover.Drained.String())
+	if err = errors.Join(err, derr); err != nil {
 		if _, ok := a.logLimit.allow("set aside "+err.Error(), time.Now()); ok {
 			a.log.Warn("the size of what was set aside", zap.Error(err))
 		}
 		return
 	}
 	setAside.WithLabelValues().Set(float64(size))
+	setAsideDrained.WithLabelValues().Set(float64(drained))
 }

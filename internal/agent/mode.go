@@ -18,6 +18,7 @@ const (
 	Enforce Mode = "enforce"
 	// Observe: the agent looks, reads the record, and logs what it would do. It stops no etcd and
 	// writes neither record nor token nor members, so for the pair it is as if no agent ran here.
+	// Only a survivor goes on confirming the claim that it made before (P10).
 	Observe Mode = "observe"
 	// Off: the agent decides nothing and does not ask the arbiter. It runs etcd if it was told to.
 	Off Mode = "off"
@@ -58,7 +59,9 @@ var withheld = map[failover.ActionKind]string{
 // answer carries out one action, or says what it would be. The core takes Failed for "not done".
 func (a *Agent) answer(ctx context.Context, act failover.Action, s failover.State) failover.Event {
 	would, effect := withheld[act.Kind]
-	if a.cfg.Mode != Observe || !effect {
+	// Without a confirmation the other member cannot return, and a forced claim finds no sign of life.
+	confirms := act.Kind == failover.Swap && s.Purpose == failover.ForConfirm
+	if a.cfg.Mode != Observe || !effect || confirms {
 		return a.execute(ctx, act)
 	}
 	if act.Kind == failover.Stop {
@@ -74,10 +77,30 @@ func (a *Agent) answer(ctx context.Context, act failover.Action, s failover.Stat
 	return failover.Event{Kind: act.Kind.Reply(), Outcome: failover.Failed}
 }
 
+// heldBack says whether, in Observe, the core's reason only tells of an action that was withheld.
+func heldBack(s *failover.State) bool {
+	switch s.Why {
+	case failover.LockFailed, failover.CatchingUpLog: // no lock is taken, and nothing is compared
+		return true
+	case failover.NamedOther: // the survivor answers, and would add this member
+		return s.Removed && s.List.OK
+	}
+	return false
+}
+
+// reason is the core's reason as log and metrics name it.
+func (m Mode) reason(s *failover.State) string {
+	if m == Observe && heldBack(s) {
+		return "mode-" + string(m)
+	}
+	return s.Why.String()
+}
+
 // onto adds the mode to a status. A member that the core would arm is protected only in Enforce.
 func (m Mode) onto(st *Status) {
 	st.Mode = string(m)
-	fine := st.Armed || st.Reason == failover.None.String() || st.Role == failover.Alone.String()
+	fine := st.Armed || st.Reason == failover.None.String() || st.Role == failover.Alone.String() ||
+		st.heldBack
 	if m == Enforce || (m == Observe && !fine) {
 		return // the core's own reason comes first
 	}
@@ -97,6 +120,7 @@ func (a *Agent) Yield() {
 }
 
 // idle says whether another agent may take over: this agent neither stops etcd nor keeps it down.
-func idle(s failover.State) bool {
-	return !inSection(s) && s.Phase != failover.Fenced && s.Site != failover.Restart
+func (m Mode) idle(s failover.State) bool {
+	keepsDown := s.Phase == failover.Fenced && m != Observe
+	return !inSection(s) && !keepsDown && s.Site != failover.Restart
 }

@@ -35,7 +35,11 @@ type Status struct {
 	Checks   []preflight.Result `json:"checks"`
 	Warnings []string           `json:"warnings"` // checks that bar arming, whatever the core says
 
-	record recordSeen
+	Others []Other `json:"others"` // as last listed; known also while the own etcd is down
+
+	record   recordSeen
+	heldBack bool   // see heldBack
+	failover uint64 // the generation of the last claim that was no drain
 }
 
 // recordSeen is what the core says, for the checks.
@@ -85,6 +89,7 @@ func statusOf(s failover.State, name string, p etcdproc.Process) Status {
 		Etcd: EtcdStatus{State: etcdStates[s.Obs.Etcd], PID: p.PID,
 			Mode: string(p.Mode), Starts: p.Starts},
 	}
+	st.heldBack, st.failover = heldBack(&s), failover.LastFailover(s.Rec).Last
 	if s.Obs.Version != 0 {
 		st.Etcd.Version = fmt.Sprintf("%d.%d", s.Obs.Version>>16, s.Obs.Version&0xffff)
 	}

@@ -26,6 +26,9 @@ var (
 	// ErrTaken: the register holds a record that is not this cluster's, or that a pair used. Nothing
 	// was changed.
 	ErrTaken = errors.New("the register holds another record")
+	// ErrStrange: the register holds garbage, and nothing in it shows that it was this pair's record.
+	// It is an ErrTaken, too. Nothing was changed.
+	ErrStrange = errors.New("nothing shows that this was the pair's record")
 	// ErrUnusable: the record cannot be read as one, or is older than the pair's token, and
 	// Options.Rebind is not set. Nothing was changed.
 	ErrUnusable = errors.New("the record cannot be used any more")
@@ -40,6 +43,7 @@ type Options struct {
 	Register   arbiter.Register // the new record
 	Old        arbiter.Register // the record that the data are bound to; nil: not readable any more
 	Rebind     bool             // replace a binding to another record, or an unusable record
+	AnyGarbage bool             // garbage is an unusable record even without the pair's record ID
 	// Keep, if not nil, is given the value of an unusable record before that record is replaced. An
 	// error from Keep ends Init.
 	Keep func(value []byte) error
@@ -212,6 +216,10 @@ func (in *initer) record(ctx context.Context) (arbiter.Record, arbiter.Version, 
 		// A damaged value with this pair's record ID in it is not another pair's.
 		bound && errors.Is(err, arbiter.ErrGarbage) && bytes.Contains(b, []byte(in.tok.RecordID)):
 		in.unusable = true
+	case errors.Is(err, arbiter.ErrGarbage) && in.AnyGarbage:
+		in.unusable = true
+	case errors.Is(err, arbiter.ErrGarbage):
+		return rec, v, fmt.Errorf("%w: %w: %w", ErrTaken, ErrStrange, err)
 	case err != nil:
 		return rec, v, fmt.Errorf("%w: %w", ErrTaken, err)
 	case bound && rec.ID == in.tok.RecordID && rec.Generation < in.tok.Generation:

@@ -12,14 +12,16 @@ func TestHoldDownCountsLosses(t *testing.T) {
 	l := joinable()
 	l.Self, l.Voters = ListedVoter, Voters{Count: 2, IDs: [2]uint64{idA, idB}}
 	s, _ = Step(s, Event{Kind: Listed, Outcome: Done, List: l})
-	tick := func(o Obs) { s, _ = Step(s, Event{Kind: Tick, Obs: o}) }
+	tick := func(o Obs) {
+		o.Token.Members = [2]uint64{0x9, idB} // this member was called 9 when it was lost
+		s, _ = Step(s, Event{Kind: Tick, Obs: o})
+	}
 	tick(obsOf(EtcdNoLeader))
 	if s.Phase != Lost || s.HoldLevel != 0 {
 		t.Fatalf("after the promotion: %s, level %d; want lost, 0", s.Phase, s.HoldLevel)
 	}
 	led := obsOf(EtcdLed)
 	led.Leader = idB
-	led.Token.Members = [2]uint64{0x9, idB} // this member was called 9 when it was lost
 	tick(led)
 	if s.Phase != Following {
 		t.Fatalf("with a leader: %s", s.Phase)

@@ -49,7 +49,7 @@ func TakeOut(rec arbiter.Record, me arbiter.Member, at arbiter.Position, st Stam
 	next.Drain, next.Leaving, next.Note = true, rec.Leaving, rec.Note
 	next.ClaimEnd = at
 	next.Fork = arbiter.Position{Index: at.Index + 1, Term: at.Term}
-	return arbiter.Fit(withHistory(rec, next))
+	return arbiter.Fit(asDrain(withHistory(rec, next)))
 }
 
 // Undrain lets a drained member return, and takes back a drain that nobody has begun (P19).

@@ -104,7 +104,7 @@ var reasonText = [numReasons]text{
 	RecordEmpty: {"record-empty", "the record is empty: while the pair has a leader, run twok " +
 		"arbiter init --rebind with the same arbiter URL"},
 	RecordGarbage: {"record-garbage", "the record cannot be read: while the pair has a leader, run " +
-		"twok arbiter init --rebind with the same arbiter URL"},
+		"twok arbiter init --rebind --yes with the same arbiter URL"},
 	RecordForeign: {"record-foreign", "the arbiter URL points to another cluster's record or to " +
 		"something else: give each pair its own; if that cluster is gone for good, twok arbiter forget " +
 		"ends its record"},

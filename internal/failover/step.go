@@ -223,13 +223,14 @@ func (m *machine) enter(p Phase) {
 	if p == Lost && s.Phase != Lost && s.Phase != Joining && s.Phase != Preparing &&
 		s.Phase != CatchingUp && s.Phase != Promoting {
 		// A loss. Frequent losses delay the promotion (F35). It is no loss if the survivor lists this
-		// member as a voter, and only its own etcd does not say so yet.
+		// member as a voter, and only its own etcd does not say so yet: then its token does not name
+		// it. Nor is a drain a loss.
 		switch {
-		case s.List.Self == ListedVoter:
-		case s.LossAge < s.P.HoldWindow:
-			s.HoldLevel = min(s.HoldLevel+1, 32)
-		default:
+		case s.List.Self == ListedVoter && s.Tok.Other(m.self()) == 0:
+		case s.LossAge >= s.P.HoldWindow:
 			s.HoldLevel = 0
+		case s.Rec.Leaving == 0:
+			s.HoldLevel = min(s.HoldLevel+1, 32)
 		}
 	}
 	s.Phase, s.Why = p, None

@@ -210,6 +210,9 @@ func (m *machine) prepareData() {
 		return
 	}
 	why := KeepLog(s.Rec, s.Data)
+	if (why == Overridden || why == RolledBack) && leftByDrain(s.Rec, s.Data) {
+		why = Drained // its log holds its own removal, and nothing that the survivor lacks
+	}
 	m.do(Action{Kind: Rewrite, ID: s.NewID, Keep: why == None, Why: why, Cluster: s.Rec.ClusterID})
 }
 

@@ -1,0 +1,35 @@
+package agent
+
+import (
+	"time"
+
+	"twok/internal/failover"
+)
+
+// confirmsWithin is how long a living survivor needs at most for its next confirmation (P10).
+const confirmsWithin = 90 * time.Second
+
+// survivorSigns is what a drained member's agent has last seen of the member that stays. It changes
+// only what the status says. Only the loop uses it.
+type survivorSigns struct {
+	listed    time.Time // it answered; or this member was not drained
+	confirmed time.Time // it confirmed in the record, although it did not answer
+	index     uint64    // of its last confirmation
+}
+
+// onto takes back the "drained" of a status if the survivor may be lost, because then nothing can
+// write. A link that is down for the maintenance is no loss while the survivor goes on confirming.
+func (v *survivorSigns) onto(st *Status, s *failover.State, now time.Time, patience time.Duration) {
+	out := s.Phase == failover.Fenced && s.Why == failover.Drained
+	switch {
+	case !out || s.List.OK:
+		v.listed, v.confirmed = now, time.Time{}
+	case s.Rec.Confirmed.Index != v.index:
+		v.confirmed = now
+	}
+	v.index = s.Rec.Confirmed.Index
+	if now.Sub(v.listed) > patience && now.Sub(v.confirmed) > confirmsWithin {
+		why := failover.SurvivorSilent
+		st.Unprotected, st.Reason, st.Remedy, st.WaitingFor = true, why.String(), why.Remedy(), waits[why]
+	}
+}
