@@ -47,9 +47,9 @@ record. The member's own agent then carries the claim out: it has to run, and it
 readable. If the overridden survivor lives, its agent stops it at the next read of the record,
 within 6 s.
 
-It is refused while the other member answers at one of --endpoints, or while the record was written
-within the last three minutes: a survivor writes it about once a minute. The command watches the
-record for three minutes itself, since no two clocks are compared. --override-live-survivor skips
+It is refused while the other member answers at one of --endpoints. Otherwise the command watches the
+record for three minutes, and is refused if somebody writes it: a survivor does that about once a
+minute. You need not wait before you start it. --override-live-survivor skips
 both: then both members may accept writes for some seconds, or for as long as the other one does not
 reach the arbiter.
 
@@ -83,7 +83,7 @@ Exit codes:
 func livenessFlags() []cli.Flag {
 	return append(endpointFlags(),
 		&cli.BoolFlag{Name: "override-live-survivor",
-			Usage: "even if a member answers or the record was written a short while ago"})
+			Usage: "even if a member answers, and without watching the record for three minutes"})
 }
 
 // ownEndpoint is the default of --client-url, as the agent has it.
@@ -256,15 +256,14 @@ func localData(dir string) (force.Local, error) {
 // returns that sign as text instead.
 func mayClaim(ctx context.Context, c *cli.Context, reg arbiter.Register,
 	cs force.Case, progress io.Writer) (overridden string, err error) {
-	err = cs.Alive(time.Now())
 	if c.Bool("override-live-survivor") {
-		if err != nil {
+		if err := cs.Alive(time.Now()); err != nil {
 			overridden = err.Error()
 			fmt.Fprintf(progress, "overridden: %s\n", oneLine(overridden))
 		}
 		return overridden, nil
 	}
-	if err != nil {
+	if err := cs.Answering(); err != nil {
 		return "", err
 	}
 	fmt.Fprintf(progress, "watching the record for %v: "+
@@ -442,7 +441,8 @@ func claimError(err error) error {
 	switch {
 	case errors.Is(err, force.ErrAlive):
 		return hint(withCode(err, exitAlive), "wait: if a survivor lives, the other member returns "+
-			"by itself; if you know that it is dead, wait three minutes, or give --override-live-survivor")
+			"by itself; to give it up, stop its etcd and its agent and run this again, "+
+			"or give --override-live-survivor")
 	case errors.Is(err, force.ErrMember):
 		return hint(withCode(err, exitMember), "give the member's name or ID: "+
 			"its agent's /health shows member_id; --endpoints with its client URL lets its name be found, "+

@@ -156,7 +156,6 @@ func TestClaimRefusals(t *testing.T) {
 		{"another cluster's", foreign, append(base, "--yes"), exitMember, []string{"is of cluster 0000000000000007", "hint: "}},
 		{"no directory", claimable(time.Hour, time.Now()), []string{"--accept-data-loss", "--member", "b", "--data-dir", dir + "/none", "--yes"}, exitMember, []string{"hint: give etcd's data directory"}},
 		{"paused", paused, append(base, "--yes"), exitMember, []string{"the record is paused", "hint: " + failover.Paused.Remedy()}},
-		{"written just now", claimable(time.Second, time.Now()), append(base, "--yes"), exitAlive, []string{"the other side may be alive: the record was written", "hint: wait:", "--override-live-survivor"}},
 	} {
 		url, reg := claimStore(t, c.rec)
 		_, before := current(t, reg)
@@ -284,12 +283,12 @@ func writtenWhileWatched(t *testing.T, reg arbiter.Register) hook {
 }
 
 // Without --override-live-survivor the record is watched before anybody is asked; what is written
-// meanwhile ends it.
+// meanwhile ends it. The watch begins at once, also if the record was written a moment ago.
 //
 // Rules: P18, P20.
 func TestClaimWatches(t *testing.T) {
 	t.Parallel()
-	url, reg := claimStore(t, claimable(time.Hour, time.Now()))
+	url, reg := claimStore(t, claimable(time.Second, time.Now()))
 	errs := writtenWhileWatched(t, reg)
 	code := run(t.Context(), []string{"twok", "arbiter", "claim", "--arbiter", url, "--accept-data-loss", "--member", "b", "--data-dir", claimDir(t)}, io.Discard, &errs)
 	if stderr := errs.String(); code != exitAlive || errs.f != nil || !strings.Contains(stderr, "somebody wrote the record while it was watched") || strings.Contains(stderr, "Type b") {

@@ -26,8 +26,8 @@ Afterwards no member of the old pair can continue alone. If one of them still ha
 needs, do not use this command: bring that member back, or see "twok arbiter claim".
 
 The command asks for the name of the record, which is the end of its URL. It is refused while a
-member answers at one of --endpoints, or while the record was written within the last three minutes.
-It watches the record for three minutes itself. --override-live-survivor skips both. What the record
+member of the record's cluster answers at one of --endpoints. Then it watches the record for three
+minutes, and is refused if somebody writes it. --override-live-survivor skips both. What the record
 held is kept in a file of the current directory.
 
 Exit codes:

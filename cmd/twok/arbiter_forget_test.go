@@ -37,7 +37,6 @@ func TestForget(t *testing.T) {
 		says     string
 	}{
 		{"not accepted", "pair\n", time.Hour, []string{over}, exitUsage, "--accept-data-loss is required"},
-		{"written just now", "pair\n", time.Minute, []string{sure}, exitAlive, "the record was written 1m0s ago"},
 		{"another name", "a\n", time.Hour, []string{sure, over}, exitDeclined, `"a" is not "pair"; nothing was changed`},
 		{"its name", "pair\n", time.Hour, []string{sure, over}, 0, "Type pair to end this record"},
 		{"not asked", "", time.Minute, []string{sure, over, "--yes"}, 0, "overridden: the other side may be alive: the record was written"},
@@ -119,7 +118,7 @@ func TestForgetWhatIsNoRecord(t *testing.T) {
 // Rules: P18, P20.
 func TestForgetWatches(t *testing.T) {
 	t.Parallel()
-	url, reg := claimStore(t, claimable(time.Hour, time.Now()))
+	url, reg := claimStore(t, claimable(time.Second, time.Now()))
 	errs := writtenWhileWatched(t, reg)
 	code := run(t.Context(), []string{"twok", "arbiter", "forget", "--arbiter", url, "--accept-data-loss"}, io.Discard, &errs)
 	if stderr := errs.String(); code != exitAlive || errs.f != nil || !strings.Contains(stderr, "somebody wrote the record while it was watched") {

@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"twok/arbiter"
+	"twok/internal/failover"
 )
 
 func arbiterHistoryCommand() *cli.Command {
@@ -19,10 +20,12 @@ func arbiterHistoryCommand() *cli.Command {
 		Description: fmt.Sprintf(`The record keeps the last %d entries. A run of claims by one survivor,
 with no whole pair in between, is one entry with its first fork. A forced claim begins a new one,
 and says who ordered it; "yes": it was its continuation, under a new member ID. The generation
-before the first entry had no claim that is still known.
+before the first entry had no claim that is still known. A planned drain is a claim too, and is
+marked as a drain.
 
 Exit codes: those of twok arbiter show.`, arbiter.HistoryLen),
-		Flags: recordFlags("print a JSON array of {first, last, survivor, name, fork, forced, by, at}"),
+		Flags: recordFlags(
+			"print a JSON array of {first, last, survivor, name, fork, forced, by, at, drain}"),
 		Action: withRecord(func(c *cli.Context, _ arbiter.Register, rec storedRecord) error {
 			if c.Bool("json") {
 				return printJSON(c, historyOf(&rec.Record))
@@ -39,7 +42,7 @@ Exit codes: those of twok arbiter show.`, arbiter.HistoryLen),
 
 func historyTable(out io.Writer, r arbiter.Record, now time.Time) error {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(w, "GENERATIONS\tSURVIVOR\tFORK\tFORCED BY\tCLAIMED")
+	fmt.Fprintln(w, "GENERATIONS\tSURVIVOR\tFORK\tFORCED BY\tCLAIMED\tKIND")
 	for _, e := range r.History[:r.HistoryCount()] {
 		generations := fmt.Sprint(e.First)
 		if e.Last != e.First {
@@ -53,8 +56,12 @@ func historyTable(out io.Writer, r arbiter.Record, now time.Time) error {
 			}
 		}
 		who := strings.TrimSpace(printable(e.Name) + " " + arbiter.FormatID(e.Survivor))
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n",
-			generations, who, showPosition(e.Fork), forced, showTime(e.At, now))
+		kind := "failover"
+		if failover.IsDrain(e) {
+			kind = "drain"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n",
+			generations, who, showPosition(e.Fork), forced, showTime(e.At, now), kind)
 	}
 	return w.Flush()
 }
@@ -69,6 +76,7 @@ type historyEntry struct {
 	Forced   bool             `json:"forced"`
 	By       string           `json:"by"`
 	At       time.Time        `json:"at"`
+	Drain    bool             `json:"drain"` // planned, and so no failover
 }
 
 func historyOf(r *arbiter.Record) []historyEntry {
@@ -77,8 +85,12 @@ func historyOf(r *arbiter.Record) []historyEntry {
 		return es
 	}
 	for _, e := range r.History[:r.HistoryCount()] {
+		drain := failover.IsDrain(e)
+		if drain {
+			e.By = "" // nobody forced it
+		}
 		es = append(es, historyEntry{e.First, e.Last, arbiter.FormatID(e.Survivor),
-			e.Name, e.Fork, e.Forced, e.By, time.UnixMilli(e.At).UTC()})
+			e.Name, e.Fork, e.Forced, e.By, time.UnixMilli(e.At).UTC(), drain})
 	}
 	return es
 }

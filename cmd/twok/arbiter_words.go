@@ -26,6 +26,7 @@ func words(r arbiter.Record, now time.Time) (ws []string) {
 	ordered := failover.Ordered(r, r.Survivor.ID)
 	silent := now.Sub(time.UnixMilli(r.WrittenAt))
 	quiet := r.WrittenAt != 0 && silent > quietFor
+	newest, _ := r.Newest()
 	is := "is"
 	if quiet {
 		is = "was"
@@ -46,6 +47,9 @@ func words(r arbiter.Record, now time.Time) (ws []string) {
 	case lone:
 		say("%s claimed %s to go on alone, and has not confirmed yet that it leads.",
 			name, since(r.ClaimedAt, now))
+	case whole && failover.IsDrain(newest):
+		say("The pair %s whole, as noted %s. Before that, %s was alone for a drain.",
+			is, since(r.WholeAt, now), name)
 	case whole && r.Survivor.ID != 0:
 		say("The pair %s whole, as noted %s. Its last survivor was %s.", is, since(r.WholeAt, now), name)
 	case whole:

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"twok/arbiter"
@@ -48,6 +49,7 @@ type Answer struct {
 	Applied uint64           // how much of that it has applied
 	Version string           // of its etcd
 	Members []etcdapi.Member // its own list; a learner shows none
+	Errors  []string         // the alarms and errors that it reports, but for a missing leader
 	Err     error            // it did not answer
 }
 
@@ -80,6 +82,9 @@ func ask(ctx context.Context, d *etcdapi.Dialer, url string) (s Answer) {
 	s.Member, s.Cluster = st.Header.MemberId, st.Header.ClusterId
 	s.Leader, s.Learner = st.Leader, st.IsLearner
 	s.Term, s.Commit, s.Applied, s.Version = st.RaftTerm, st.RaftIndex, st.RaftAppliedIndex, st.Version
+	s.Errors = slices.DeleteFunc(st.Errors, func(e string) bool {
+		return e == rpctypes.ErrNoLeader.Error()
+	})
 	list, err := c.MemberList(ctx, clientv3.WithSerializable())
 	if err != nil {
 		return s // a learner, or auth: what the status said is enough
@@ -249,13 +254,22 @@ func (c Case) GivenUp() (entries uint64, known bool) {
 	return ref - min(ref, c.End.Index), true
 }
 
-// Alive returns the signs that the other side may be alive, or nil if there are none: another
-// member answers, the named member has a leader, or the record's time is recent or in the future.
-func (c Case) Alive(now time.Time) error {
-	var errs []error
+// Answering returns the signs of life that no waiting takes away, or nil if there are none: another
+// member answers, or the named member has a leader. Watch judges the record.
+func (c Case) Answering() error { return alive(c.answers()) }
+
+func alive(signs []error) error {
+	if len(signs) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: %w", ErrAlive, errors.Join(signs...))
+}
+
+func (c Case) answers() (errs []error) {
 	for _, s := range c.Sights {
 		switch {
 		case s.Member == 0:
+		case c.Record.ClusterID != 0 && s.Cluster != c.Record.ClusterID: // the pair that comes after
 		case s.Member != c.Member.ID:
 			other := arbiter.Member{ID: s.Member, Name: s.Name}
 			errs = append(errs, fmt.Errorf("%s answers at %s", printName(other), s.URL))
@@ -264,6 +278,13 @@ func (c Case) Alive(now time.Time) error {
 				printName(c.Member), arbiter.FormatID(s.Leader)))
 		}
 	}
+	return errs
+}
+
+// Alive returns all signs that the other side may be alive, for a caller that does not watch: those
+// of Answering, and that the record's time is recent or in the future.
+func (c Case) Alive(now time.Time) error {
+	errs := c.answers()
 	if w := time.UnixMilli(c.Record.WrittenAt); c.Record.WrittenAt != 0 && now.Sub(w) < QuietFor {
 		age := fmt.Sprintf("%v ago", now.Sub(w).Round(time.Second))
 		if now.Before(w) {
@@ -271,10 +292,7 @@ func (c Case) Alive(now time.Time) error {
 		}
 		errs = append(errs, fmt.Errorf("the record was written %s", age))
 	}
-	if len(errs) == 0 {
-		return nil
-	}
-	return fmt.Errorf("%w: %w", ErrAlive, errors.Join(errs...))
+	return alive(errs)
 }
 
 // Watch reads the record until it has not changed for the time quiet, by the local clock (P20).

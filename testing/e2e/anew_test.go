@@ -118,12 +118,6 @@ func TestWipedBench(t *testing.T) {
 		p.reason(site, "disk-blank")
 	}
 	forget := []string{"arbiter", "forget", "--arbiter", p.Arbiter, "--yes", "--accept-data-loss"}
-	if code, _, errs := p.run(forget...); code != 40 || !strings.Contains(errs, "the record was written") {
-		t.Errorf("a record that was written just now: %d %s", code, errs)
-	}
-	if rec := p.record(); rec != old {
-		t.Errorf("a refusal changed the record: %+v", rec)
-	}
 	if code, out, errs := p.run(append(forget, "--override-live-survivor")...); code != 0 {
 		t.Fatalf("%d %s%s", code, out, errs)
 	}

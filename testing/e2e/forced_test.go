@@ -72,11 +72,8 @@ func TestForcedSurvivorAlive(t *testing.T) {
 		if _, stderr := p.claim(40, loser, append(both, "--yes")...); !strings.Contains(stderr, survivor+" (") || !strings.Contains(stderr, "answers at") {
 			t.Errorf("with a survivor that answers: %s", stderr)
 		}
-		if _, stderr := p.claim(40, loser, "--yes", "--data-dir", p.Site(loser).DataDir); !strings.Contains(stderr, "the record was written") {
-			t.Errorf("with a record that was written just now: %s", stderr)
-		}
 		if g := p.record().Generation; g != 2 {
-			t.Fatalf("generation %d after two refusals", g)
+			t.Fatalf("generation %d after a refusal", g)
 		}
 		out, _ := p.claim(0, loser, append(both, "--yes", "--override-live-survivor", "--json")...)
 		var said struct {
