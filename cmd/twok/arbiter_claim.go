@@ -47,11 +47,11 @@ record. The member's own agent then carries the claim out: it has to run, and it
 readable. If the overridden survivor lives, its agent stops it at the next read of the record,
 within 6 s.
 
-It is refused while the other member answers at one of --endpoints. Otherwise the command watches the
-record for three minutes, and is refused if somebody writes it: a survivor does that about once a
-minute. You need not wait before you start it. --override-live-survivor skips
-both: then both members may accept writes for some seconds, or for as long as the other one does not
-reach the arbiter.
+It is refused while the other member answers at one of --endpoints. Otherwise the command watches
+the record for three minutes, and is refused if somebody writes it: a survivor does that about once
+a minute. You need not wait before you start it. --override-live-survivor skips both: then both
+members may accept writes for some seconds, or for as long as the other one does not reach the
+arbiter.
 
 Exit codes:
 0      the member leads, or it was ordered (--wait 0)

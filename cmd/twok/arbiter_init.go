@@ -32,8 +32,8 @@ func arbiterInitCommand() *cli.Command {
 hand, and moves a pair that is bound to one record to another (--rebind): a new store, a record that
 was lost. With the --arbiter that the pair has already, --rebind repairs a record that was emptied,
 damaged or rolled back: it makes a new one in its place, and keeps what was there in a file of the
-current directory. Garbage without the pair's record ID could be somebody else's file, and is replaced
-only with --yes.
+current directory. Garbage without the pair's record ID could be somebody else's file, and is
+replaced only with --yes.
 
 It needs a running pair, both members answering, or a survivor that leads alone. It creates the
 record, then writes the pair token through the member that leads (docs/design/protocol.md, P3, P14).

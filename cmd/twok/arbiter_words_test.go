@@ -127,7 +127,7 @@ func TestEachFlagIsShown(t *testing.T) {
 			continue
 		}
 		pair := overview.Pair{Arbiter: overview.Arbiter{Record: &r}}
-		pair.Judge()
+		pair.Judge(time.Now())
 		for _, said := range []string{out, pair.Outlook, maintain.Judge(r, nil, 1).Error()} {
 			if !strings.Contains(said, "pair is "+why.String()) {
 				t.Errorf("%s: %s", name, said)

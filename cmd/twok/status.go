@@ -8,12 +8,14 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
+	"twok/internal/failover"
 	"twok/internal/overview"
 )
 
@@ -35,12 +37,13 @@ has the agent's settings:
    twok status --endpoints http://10.0.0.1:2379 --arbiter s3://my-bucket/my-pair
    kubectl exec etcd-0 -c etcd -- /twok/twok status
 
-The agents are asked at each member's host, at the port of --health-listen. They know best whether a
-member is armed: let that port be reached from the other site.
+The first sentence says who takes writes now. The second line says what comes next, or what happens
+if the link is cut now. Only its agent knows whether a member is armed. The agents are asked at each
+member's host, at the port of --health-listen: let that port be reached from the other site.
 
 Exit codes:
-0  protected, or one member is drained
-1  not protected, or that cannot be seen
+0  protected, or one member is drained and the other one takes writes
+1  not protected, or that cannot be seen; also while etcd reports an alarm or an error
 2  wrong usage
 3  nothing was reached`,
 		Flags: append(endpointFlags(ownEndpoint),
@@ -48,11 +51,12 @@ Exit codes:
 			&cli.StringFlag{Name: "agents", DefaultText: "each member's host",
 				Usage: "`HOST:PORT` of the agents' health endpoints, with commas"},
 			&cli.StringFlag{Name: "health-listen", Value: ":7380",
-				Usage: "the agents' own setting: its port is used"},
+				Usage: "the agents' own setting: its host is asked too, and its port is used for all"},
 			configDirFlag(),
 			&cli.BoolFlag{Name: "watch", Usage: "look again each second, until SIGINT"},
 			&cli.BoolFlag{Name: "json",
-				Usage: "print one JSON object {protected, outlook, members, arbiter, failovers, unseen}"},
+				Usage: "print one JSON object {state, now, protected, protection, outlook, members, " +
+					"arbiter, failovers, drains, unseen, cures}"},
 			&cli.DurationFlag{Name: "timeout", Value: 2 * time.Second,
 				Usage: "wait so long for each answer"}),
 		Action: status,
@@ -103,7 +107,7 @@ func status(c *cli.Context) error {
 		if p.Arbiter.Record != nil {
 			p.Arbiter.Words = words(*p.Arbiter.Record, now)
 		}
-		p.Judge()
+		p.Judge(now)
 		if !c.Bool("watch") {
 			return errors.Join(showStatus(c, p, seen, now), statusCode(p))
 		}
@@ -129,7 +133,8 @@ func status(c *cli.Context) error {
 func statusConfig(c *cli.Context) (cfg overview.Config, err error) {
 	agents := strings.FieldsFunc(c.String("agents"), func(r rune) bool { return r == ',' || r == ' ' })
 	cfg = overview.Config{Agents: agents, Timeout: c.Duration("timeout")}
-	if _, cfg.HealthPort, err = net.SplitHostPort(c.String("health-listen")); err != nil {
+	cfg.HealthHost, cfg.HealthPort, err = net.SplitHostPort(c.String("health-listen"))
+	if err != nil {
 		return cfg, usageError("--health-listen: %v", err)
 	}
 	if cfg.Dialer, cfg.Endpoints, err = endpoints(c); err != nil {
@@ -152,8 +157,11 @@ func statusCode(p overview.Pair) error {
 	case !p.Reached():
 		return hint(withCode(errors.New("nothing of the pair was reached"), exitUnreached),
 			"check --endpoints, --agents and --arbiter: "+strings.Join(p.Unseen, "; "))
+	case p.Protection == overview.Unknown:
+		err := errors.New("whether the pair is protected cannot be seen from here")
+		return hint(withCode(err, exitError), cmp.Or(strings.Join(p.Cures, "; "), "look again"))
 	case !p.Protected:
-		return withCode(errors.New("the pair is not protected, or that cannot be seen"), exitError)
+		return withCode(errors.New("the pair is not protected"), exitError)
 	}
 	return nil
 }
@@ -162,18 +170,24 @@ func showStatus(c *cli.Context, p overview.Pair, seen map[string]time.Time, now 
 	if !c.Bool("json") {
 		return statusTable(c.App.Writer, p, seen, now)
 	}
+	history := func(drains bool) []historyEntry {
+		other := func(e historyEntry) bool { return e.Drain != drains }
+		return slices.DeleteFunc(historyOf(p.Arbiter.Record), other)
+	}
 	return printJSON(c, struct {
 		overview.Pair
 		Failovers []historyEntry `json:"failovers"`
-	}{p, historyOf(p.Arbiter.Record)})
+		Drains    []historyEntry `json:"drains"`
+	}{p, history(false), history(true)})
 }
 
 // statusTable prints the pair for people. seen has the last answer of each member, for --watch.
 func statusTable(out io.Writer, p overview.Pair, seen map[string]time.Time, now time.Time) error {
-	fmt.Fprintln(out, printable(p.Outlook))
+	fmt.Fprintln(out, printable(p.Now))
 	if !p.Reached() {
 		return nil
 	}
+	fmt.Fprintln(out, printable(p.Outlook))
 	fmt.Fprintln(out)
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, "MEMBER\tID\tROLE\tETCD\tARMED\tBEHIND\tSEEN")
@@ -210,8 +224,12 @@ func statusTable(out io.Writer, p overview.Pair, seen map[string]time.Time, now 
 			p.Arbiter.URL, p.Arbiter.Latency.Round(time.Millisecond), r.Generation, since(r.WrittenAt, now))
 		alone := time.Duration(r.WholeAt-r.ClaimedAt) * time.Millisecond
 		if r.Survivor.ID != 0 && alone > 0 {
-			fmt.Fprintf(out, "The last failover lasted %v, until both members could take over again.\n",
-				alone.Round(time.Second/10))
+			what := "failover"
+			if e, _ := r.Newest(); failover.IsDrain(e) {
+				what = "drain"
+			}
+			fmt.Fprintf(out, "The last %s lasted %v, until both members could take over again.\n",
+				what, alone.Round(time.Second/10))
 		}
 		if r.Note != "" {
 			fmt.Fprintf(out, "The record says: %s.\n", printable(r.Note))
@@ -222,12 +240,18 @@ func statusTable(out io.Writer, p overview.Pair, seen map[string]time.Time, now 
 		fmt.Fprintln(out, "The arbiter was not asked: see --arbiter.")
 	}
 	for _, m := range p.Members {
+		for _, e := range m.Errors {
+			fmt.Fprintf(out, "The etcd of %s reports: %s\n", printable(m.String()), printable(e))
+		}
 		if m.Remedy != "" {
-			fmt.Fprintf(out, "%s (%s): %s\n", m, m.Reason, printable(m.Remedy))
+			fmt.Fprintf(out, "%s (%s): %s\n", printable(m.String()), m.Reason, printable(m.Remedy))
 		}
 	}
 	for _, s := range p.Unseen {
 		fmt.Fprintf(out, "No answer from %s\n", printable(s))
+	}
+	for _, s := range p.Cures {
+		fmt.Fprintf(out, "To see more, %s.\n", printable(s))
 	}
 	if r := p.Arbiter.Record; r != nil && r.HistoryCount() > 0 {
 		fmt.Fprintln(out)

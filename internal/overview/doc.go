@@ -1,10 +1,14 @@
 // Package overview looks at a pair from outside, from any machine: at its members, at their agents
-// and at the record, as far as each of them answers.
+// and at the record, as far as each of them answers. Look asks, and Pair.Judge says what it means.
 //
 // Invariants:
 //
 //  1. It only reads. It needs no leader, no agent and no arbiter: what did not answer is in the
-//     result, with its error.
-//  2. A pair is called protected only if both agents say so themselves, or if one member is alone
-//     because somebody drained the other one.
+//     result, with its error. It asks members and agents through no proxy.
+//  2. A pair is called protected only if it takes writes, no etcd reports an alarm or an error, and
+//     both agents say so themselves; or if one member is seen to lead alone because somebody
+//     drained the other one.
+//  3. Silence proves nothing. "Nothing takes writes" needs an answer of a member that every write
+//     needs. What cannot be seen is said to be so, with the cure.
+//  4. A forced claim is mentioned only if the survivor shows no sign of life.
 package overview

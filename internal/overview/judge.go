@@ -3,175 +3,251 @@ package overview
 import (
 	"cmp"
 	"fmt"
-	"net"
-	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"twok/arbiter"
 	"twok/internal/failover"
-	"twok/internal/force"
 )
 
-// members puts together what etcd and the agents say of each site.
-func members(nodes []force.Answer, agents []health) (ms []Member, unseen []string) {
-	at := func(id string) *Member {
-		i := slices.IndexFunc(ms, func(m Member) bool { return m.ID == id })
-		if i < 0 {
-			i = len(ms)
-			ms = append(ms, Member{ID: id, Etcd: "not found", Agent: "not found"})
-		}
-		return &ms[i]
-	}
-	hosts := map[string]string{} // of each member's client URLs
-	var ahead uint64
-	for _, n := range nodes {
-		for _, l := range n.Members {
-			m := at(arbiter.FormatID(l.ID))
-			m.Name = cmp.Or(m.Name, l.Name)
-			for _, raw := range l.ClientURLs {
-				if u, err := url.Parse(raw); err == nil {
-					hosts[u.Hostname()] = m.ID
-				}
-			}
-		}
-	}
-	for _, n := range nodes {
-		switch {
-		case n.Err == nil:
-			m := at(arbiter.FormatID(n.Member))
-			m.Etcd, m.Version, m.applied, m.leads = "ok", n.Version, n.Applied, n.Leader == n.Member
-			ahead = max(ahead, n.Applied)
-			m.Role = "no leader"
-			switch {
-			case n.Learner:
-				m.Role = "learner"
-			case m.leads:
-				m.Role = "leader"
-			case n.Leader != 0:
-				m.Role = "follower"
-			}
-		default:
-			unseen = append(unseen, fmt.Sprintf("etcd at %s: %v", n.URL, n.Err))
-			if u, err := url.Parse(n.URL); err == nil && hosts[u.Hostname()] != "" {
-				if m := at(hosts[u.Hostname()]); m.Etcd != "ok" {
-					m.Etcd = n.Err.Error()
-				}
-			}
-		}
-	}
-	for _, h := range agents {
-		if h.err != nil {
-			unseen = append(unseen, fmt.Sprintf("agent at %s: %v", h.at, h.err))
-			host, _, _ := net.SplitHostPort(h.at)
-			if id := hosts[host]; id != "" && at(id).Agent != "ok" {
-				at(id).Agent = h.err.Error()
-			}
-			continue
-		}
-		m := at(h.st.MemberID)
-		armed := h.st.Armed
-		m.Agent, m.Armed, m.Role = "ok", &armed, h.st.Role
-		m.Name = cmp.Or(m.Name, h.st.Name)
-		m.Version = cmp.Or(m.Version, h.st.Etcd.Version)
-		if !armed {
-			m.Reason, m.Remedy = h.st.Reason, h.st.Remedy
-			if m.Reason == failover.None.String() { // nothing is wrong; it may be joining, for example
-				m.Reason = m.Role
-			}
-		}
-	}
-	for i := range ms {
-		if m := &ms[i]; m.Etcd == "ok" {
-			behind := ahead - m.applied
-			if m.leads { // a leader only seems behind, because it was asked a moment earlier
-				behind = 0
-			}
-			m.Behind = &behind
-		}
-	}
-	slices.SortFunc(ms, func(a, b Member) int {
-		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
-	})
-	return ms, unseen
-}
+// State is Pair.Now in one word, for scripts.
+type State string
+
+// The states.
+const (
+	Together       State = "together"        // both members take writes
+	Alone          State = "alone"           // one does, after a failover or a removal by hand
+	Drained        State = "drained"         // one does, and the other one is out by plan
+	Alarm          State = "alarm"           // there is a leader, and etcd reports an alarm or error
+	Overridden     State = "overridden"      // one takes writes that will be given up
+	NoLeader       State = "no-leader"       // none does, and none has claimed
+	TakingOver     State = "taking-over"     // one is named, and does not lead yet
+	SurvivorDown   State = "survivor-down"   // the survivor is seen without a leader
+	SurvivorUnseen State = "survivor-unseen" // it cannot be seen, and has confirmed a short time ago
+	SurvivorSilent State = "survivor-silent" // it cannot be seen, and its confirmation is overdue
+	Unclear        State = "unknown"         // too little can be seen
+)
+
+// Protection tells "not protected" from "that cannot be seen".
+type Protection string
+
+// The answers to whether the pair is protected.
+const (
+	Yes     Protection = "yes"
+	No      Protection = "no"
+	Unknown Protection = "unknown"
+)
 
 // Reached says whether anything of the pair answered.
 func (p Pair) Reached() bool {
-	answers := func(m Member) bool { return m.Etcd == "ok" || m.Agent == "ok" }
-	return p.Arbiter.Record != nil || slices.ContainsFunc(p.Members, answers)
+	return p.Arbiter.Record != nil || slices.ContainsFunc(p.Members, Member.seen)
 }
 
-// Judge says what happens if the link is cut now, and whether the pair is protected. It believes
-// the agents. If no agent answers, it repeats what the record means (Arbiter.Words).
-func (p *Pair) Judge() {
-	var armed, not, blind []Member
-	for _, m := range p.Members {
-		switch {
-		case m.Armed == nil:
-			blind = append(blind, m)
-		case *m.Armed:
-			armed = append(armed, m)
-		default:
-			not = append(not, m)
-		}
-	}
-	alone := slices.IndexFunc(not, func(m Member) bool { return m.Role == failover.Alone.String() })
-	rec := cmp.Or(p.Arbiter.Record, &arbiter.Record{})
-	suspended := failover.Suspended(*rec)
-	// The leader survives a cut, because its agent claims first.
-	slices.SortStableFunc(armed, func(a, b Member) int { return cmp.Compare(b.lead(), a.lead()) })
-	say := func(format string, args ...any) { p.Outlook = fmt.Sprintf(format, args...) }
-	why := strings.Join(append(reasons(not), unknown(blind)...), "; ")
+// judge is one judgement under way.
+type judge struct {
+	*Pair
+	now   time.Time
+	rec   *arbiter.Record // nil: not read, another cluster's, or older than what an agent has read
+	wrong string          // what is wrong with the store's answer; empty: nothing, or no answer
+}
+
+// Judge says who takes writes now, what comes next, and whether the pair is protected. now is
+// compared with the times in the record, which are by their writers' clocks.
+func (p *Pair) Judge(now time.Time) {
+	j := &judge{Pair: p, now: now}
+	p.Cures, p.Protection = []string{}, No
+	j.takeRecord()
+	leader, alone := j.leader(), j.those(Member.alone)
 	switch {
 	case !p.Reached():
-		say("Nothing of the pair was reached.")
-	case alone >= 0 && rec.Drain:
-		p.Protected = true
-		say("%s leads alone, because the other member is drained. If it is lost, nothing can write.",
-			not[alone])
-	case alone >= 0:
-		say("%s leads alone. If it is lost, nothing can write until it is back."+
-			" The other member returns when the two reach each other.", not[alone])
-	case suspended != failover.None: // the agents may not know it yet
-		say("The pair is %s. Until that ends, nothing can write if the link or a site is lost.",
-			suspended)
-	case len(armed) == 2:
-		p.Protected = true
-		say("If the link is cut now, %s goes on alone. If its site is lost, %s does.", armed[0], armed[1])
-	case len(armed) == 1:
-		say("If the link is cut now, %s goes on alone. If its site is lost, nothing can write,"+
-			" as far as can be seen: %s.", armed[0], why)
-	case len(not) > 0:
-		say("If the link is cut now, nothing can write, as far as can be seen: %s.", why)
-	case len(p.Arbiter.Words) > 0:
-		say("No agent answers. The record says: %s", strings.Join(p.Arbiter.Words, " "))
+		j.is(Unclear, "Nothing of the pair was reached.")
+		j.Outlook, j.Protection = j.Now, Unknown
+	case len(alone) > 0:
+		j.leadsAlone(alone)
+	case leader != "":
+		j.together(leader)
+	case j.rec != nil && lone(j.rec):
+		j.claimed()
 	default:
-		say("No agent answers, and no record was read: " +
-			"nobody can say what happens if the link is cut now.")
+		j.unclaimed()
+	}
+	if j.rec != nil {
+		if why := failover.Suspended(*j.rec); why != failover.None && j.State != Together {
+			j.Outlook += fmt.Sprintf(" The pair is %s: until that ends, no member takes over or returns.",
+				why)
+			if j.Protection == Unknown {
+				j.Protection = No
+			}
+		}
+	}
+	if j.State != SurvivorSilent && j.State != SurvivorDown {
+		j.adviseNoForce()
+	}
+	if leader != "" {
+		j.alarms()
+	}
+	p.Protected = p.Protection == Yes
+}
+
+func (j *judge) is(s State, format string, args ...any) {
+	j.State, j.Now = s, fmt.Sprintf(format, args...)
+}
+
+func (j *judge) next(format string, args ...any) { j.Outlook = fmt.Sprintf(format, args...) }
+
+func (j *judge) cure(format string, args ...any) {
+	j.Cures = append(j.Cures, fmt.Sprintf(format, args...))
+}
+
+func (j *judge) those(are func(Member) bool) []Member {
+	return slices.DeleteFunc(slices.Clone(j.Members), func(m Member) bool { return !are(m) })
+}
+
+// member is the one with this ID, of which perhaps nothing else is known.
+func (j *judge) member(id string) Member {
+	if ms := j.those(func(m Member) bool { return m.ID == id }); len(ms) > 0 {
+		return ms[0]
+	}
+	if r := j.Arbiter.Record; r != nil && arbiter.KnownID(r.Survivor.ID) == id {
+		return Member{ID: id, Name: r.Survivor.Name}
+	}
+	return Member{ID: id}
+}
+
+// takeRecord decides whether the record speaks of these members as they are now.
+func (j *judge) takeRecord() {
+	rec := j.Arbiter.Record
+	if rec == nil {
+		if j.Arbiter.answered {
+			j.wrong = j.Arbiter.State
+		}
+		return
+	}
+	for _, m := range j.Members {
+		switch {
+		case m.etcd != nil && m.etcd.Cluster != rec.ClusterID:
+			j.wrong = "the record is another cluster's"
+			return
+		case m.agent != nil && m.agent.Generation > rec.Generation:
+			j.wrong = fmt.Sprintf("the record is at generation %d, and the agent of %s has read %d",
+				rec.Generation, m, m.agent.Generation)
+			return
+		}
+	}
+	j.rec = rec
+}
+
+// leader is the ID of a member that leads, or empty. A follower's word counts only if that member
+// itself cannot be seen, and has not gone on without the follower, as far as the record says.
+func (j *judge) leader() string {
+	if ms := j.those(Member.leads); len(ms) > 0 {
+		return ms[0].ID
+	}
+	for _, m := range j.Members {
+		id, _ := m.leader()
+		left := j.rec != nil && lone(j.rec) && !m.in(failover.Following)
+		if id != "" && !left && !j.member(id).leaderless() {
+			return id
+		}
+	}
+	return ""
+}
+
+// leadsAlone judges members that are seen to lead alone. There are two after a forced claim, until
+// the overridden one has read the record.
+func (j *judge) leadsAlone(alone []Member) {
+	for _, m := range alone {
+		if j.rec != nil && lone(j.rec) && arbiter.FormatID(j.rec.Survivor.ID) != m.ID {
+			j.is(Overridden, "%s takes writes that will be given up, because the record names %s.",
+				m, j.member(arbiter.FormatID(j.rec.Survivor.ID)))
+			j.next("The agent of %s stops its etcd when it reads the record. "+
+				"If that agent does not run or does not reach the arbiter, stop that etcd.", m)
+			return
+		}
+	}
+	m := alone[0]
+	drained := len(j.those(func(m Member) bool { return m.Reason == failover.Drained.String() })) > 0
+	if j.rec != nil {
+		drained = j.rec.Drain
+	}
+	switch {
+	case len(alone) > 1:
+		j.is(Overridden, "%s each take writes alone, and the writes of one will be given up.",
+			names(alone))
+		j.next("The record says which member goes on. Stop the etcd of the other one.")
+		j.cureRecord()
+	case drained:
+		j.is(Drained, "%s takes writes alone, because the other member is drained.", m)
+		j.next("If %s is lost, nothing can write. twok undrain lets the other member return.", m)
+		j.Protection = Yes
+	default:
+		j.is(Alone, "%s takes writes alone.", m)
+		back := "The other member returns when the two reach each other."
+		if len(j.those(Member.learner)) > 0 {
+			back = "The other member is on its way back."
+		} else if m.Reason == failover.AloneUnclaimed.String() || j.rec != nil && !lone(j.rec) {
+			back = "No claim made it so, and the other member does not return by itself."
+		}
+		j.next("%s leads alone. If it is lost, nothing can write until it is back. %s", m, back)
 	}
 }
 
-func (m Member) lead() int {
-	if m.leads || m.Role == failover.Leading.String() {
-		return 1
+// alarms puts what etcd reports before everything else that is said of a pair with a leader.
+func (j *judge) alarms() {
+	for _, m := range j.Members {
+		said := strings.Join(m.Errors, "; ")
+		if said == "" && m.Reason == failover.EtcdAlarm.String() {
+			said = "an alarm, says its agent"
+		}
+		if said == "" {
+			continue
+		}
+		if j.Protection = No; j.State == Overridden {
+			return
+		}
+		if j.State == Together { // the agents may still say that they are armed
+			j.next("The pair is not protected until that has ended: see etcdctl alarm list and etcd's log.")
+		}
+		for _, alarm := range []string{"CORRUPT", "NOSPACE"} {
+			if strings.Contains(said, "alarm:"+alarm) {
+				j.is(Alarm, "etcd refuses writes, because it has a %s alarm.", alarm)
+				return
+			}
+		}
+		j.is(Alarm, "Writes may fail, because the etcd of %s reports %s.", m, said)
+		return
 	}
-	return 0
 }
 
-// String is how a sentence names a member.
-func (m Member) String() string { return cmp.Or(m.Name, m.ID) }
+// adviseNoForce replaces the remedy of a member that misses its survivor. Its agent mentions the
+// forced claim, which would lose data here: nothing shows that the survivor is gone.
+func (j *judge) adviseNoForce() {
+	for i, m := range j.Members {
+		if m.Reason == failover.SurvivorSilent.String() {
+			j.Members[i].Remedy = "this member does not reach the survivor: " +
+				"check the link, and run twok status at the survivor's site"
+		}
+	}
+}
 
-func reasons(ms []Member) (ws []string) {
+// cureRecord says how to read the record, if it was not read.
+func (j *judge) cureRecord() {
+	switch {
+	case j.rec != nil:
+	case j.Arbiter.URL == "":
+		j.cure("give --arbiter, because the record says which member went on alone")
+	case j.wrong != "":
+		j.cure("check that --arbiter is the URL that the agents use (%s)", j.wrong)
+	default:
+		j.cure("run twok status where the arbiter answers")
+	}
+}
+
+func names(ms []Member) string {
+	var all []string
 	for _, m := range ms {
-		ws = append(ws, fmt.Sprintf("%s is not armed (%s)", m, m.Reason))
+		all = append(all, m.String())
 	}
-	return ws
-}
-
-func unknown(ms []Member) (ws []string) {
-	for _, m := range ms {
-		ws = append(ws, fmt.Sprintf("the agent of %s does not answer", m))
-	}
-	return ws
+	return cmp.Or(strings.Join(all, " and "), "the other member")
 }

@@ -22,7 +22,8 @@ import (
 type Config struct {
 	Endpoints  []string // client URLs of one member or of both
 	Agents     []string // HOST:PORT of the agents' health endpoints
-	HealthPort string   // asked at each member's host as well
+	HealthHost string   // without Agents: asked beside each member's host
+	HealthPort string   // without Agents: asked at each of these hosts
 	Dialer     *etcdapi.Dialer
 	Arbiter    arbiter.Register // nil: not asked
 	Timeout    time.Duration    // of each question
@@ -30,28 +31,34 @@ type Config struct {
 
 // Pair is what was seen.
 type Pair struct {
-	Protected bool     `json:"protected"`
-	Outlook   string   `json:"outlook"` // what happens if the link is cut now
-	Members   []Member `json:"members"`
-	Arbiter   Arbiter  `json:"arbiter"`
-	Unseen    []string `json:"unseen"` // endpoints that did not answer, with the reason
+	State      State      `json:"state"`
+	Now        string     `json:"now"` // who takes writes now, in one sentence
+	Protected  bool       `json:"protected"`
+	Protection Protection `json:"protection"`
+	Outlook    string     `json:"outlook"` // what happens next, or if the link is cut now
+	Members    []Member   `json:"members"`
+	Arbiter    Arbiter    `json:"arbiter"`
+	Unseen     []string   `json:"unseen"` // endpoints that did not answer, with the reason
+	Cures      []string   `json:"cures"`  // how to see what matters and could not be seen
 }
 
 // Member is one site of the pair. Facts that nobody told are null.
 type Member struct {
-	ID      string  `json:"id"`
-	Name    string  `json:"name"`
-	Role    string  `json:"role"` // as its agent says, else as its etcd does
-	Version string  `json:"version"`
-	Behind  *uint64 `json:"behind"` // entries that the leader has applied and this member has not
-	Etcd    string  `json:"etcd"`   // "ok", or why it did not answer
-	Agent   string  `json:"agent"`  // "ok", or why it did not answer
-	Armed   *bool   `json:"armed"`
-	Reason  string  `json:"reason"` // why not armed
-	Remedy  string  `json:"remedy"`
+	ID      string   `json:"id"`
+	Name    string   `json:"name"`
+	Role    string   `json:"role"` // as its agent says, else as its etcd does
+	Version string   `json:"version"`
+	Behind  *uint64  `json:"behind"` // entries that the leader has applied and this member has not
+	Etcd    string   `json:"etcd"`   // "ok", or why it did not answer
+	Agent   string   `json:"agent"`  // "ok", or why it did not answer
+	Armed   *bool    `json:"armed"`
+	Reason  string   `json:"reason"` // why not armed
+	Remedy  string   `json:"remedy"`
+	Errors  []string `json:"errors"` // the alarms and errors that its etcd reports
 
-	leads   bool
-	applied uint64
+	etcd  *force.Answer // nil: it did not answer
+	agent *agent.Status // the same
+	urls  []string      // its client URLs
 }
 
 // Arbiter is the record as it was read.
@@ -62,61 +69,70 @@ type Arbiter struct {
 	Words   []string        `json:"words"`  // what the record means
 	Stored  json.RawMessage `json:"record"` // as it is stored; null if it was not read
 	Record  *arbiter.Record `json:"-"`
+
+	answered bool // the store did, with a record or not
 }
 
 // health is the answer of one agent.
 type health struct {
-	at  string
-	st  agent.Status
-	err error
+	at    string
+	named bool // in Config.Agents
+	st    agent.Status
+	err   error
 }
 
-// Look asks everything that it can find, all at the same time, twice at most: first what the
-// configuration names, then the members that the first answers name.
+// rounds is enough for an agent that names the other member, whose list names a third.
+const rounds = 3
+
+// Look asks everything that it can find, in rounds: first what the configuration names, all at the
+// same time, and then what the answers name.
 func Look(ctx context.Context, cfg Config) Pair {
-	var p Pair
 	read := make(chan Arbiter, 1)
 	go func() { read <- readRecord(ctx, cfg) }()
-
-	see := func(urls []string) []force.Answer {
-		ctx, cancel := context.WithTimeout(ctx, cfg.Timeout)
-		defer cancel()
-		return force.Survey(ctx, cfg.Dialer, urls)
+	var nodes []force.Answer
+	var agents []health
+	asked := map[string]bool{}
+	fresh := func(all []string) (news []string) {
+		for _, s := range all {
+			if !asked[s] {
+				asked[s], news = true, append(news, s)
+			}
+		}
+		return news
 	}
-	nodes := see(cfg.Endpoints)
-	var more []string
-	known := map[uint64]bool{}
-	for _, n := range nodes {
-		known[n.Member] = true
-	}
-	for _, n := range nodes {
-		for _, m := range n.Members {
-			if !known[m.ID] {
-				known[m.ID] = true
-				more = append(more, m.ClientURLs...)
+	urls, silent := cfg.Endpoints, []string(nil)
+	for range rounds {
+		ns, hs := ask(ctx, cfg, fresh(urls), fresh(agentsAt(cfg, slices.Concat(urls, silent))))
+		nodes, agents = append(nodes, ns...), append(agents, hs...)
+		urls, silent = nil, nil
+		for _, m := range collect(nodes, agents) {
+			if m.etcd == nil {
+				urls = append(urls, m.urls...)
+			} else if m.agent == nil {
+				silent = append(silent, m.urls...)
 			}
 		}
 	}
-	nodes = append(nodes, see(more)...)
-	p.Members, p.Unseen = members(nodes, askAgents(ctx, cfg, agentsOf(cfg, nodes)))
-	p.Arbiter = <-read
+	p := Pair{Arbiter: <-read}
+	p.Members, p.Unseen = members(nodes, agents, p.Arbiter.Record)
 	return p
 }
 
-// askAgents asks all of them at the same time.
-func askAgents(ctx context.Context, cfg Config, at []string) []health {
+// ask is one round.
+func ask(ctx context.Context, cfg Config, urls, agents []string) ([]force.Answer, []health) {
 	ctx, cancel := context.WithTimeout(ctx, cfg.Timeout)
 	defer cancel()
-	hs := make([]health, len(at))
+	hs := make([]health, len(agents))
 	var wg sync.WaitGroup
-	for i, at := range at {
+	for i, at := range agents {
 		wg.Go(func() {
 			st, err := AskAgent(ctx, at)
-			hs[i] = health{at, st, err}
+			hs[i] = health{at, len(cfg.Agents) > 0, st, err}
 		})
 	}
+	nodes := force.Survey(ctx, cfg.Dialer, urls)
 	wg.Wait()
-	return hs
+	return nodes, hs
 }
 
 func readRecord(ctx context.Context, cfg Config) Arbiter {
@@ -129,6 +145,7 @@ func readRecord(ctx context.Context, cfg Config) Arbiter {
 	began := time.Now()
 	data, v, err := cfg.Arbiter.Read(ctx)
 	a.Latency = time.Since(began)
+	a.answered = err == nil
 	if err == nil && !v.Exists() {
 		err = errors.New("the register holds no record")
 	}
@@ -144,28 +161,33 @@ func readRecord(ctx context.Context, cfg Config) Arbiter {
 	return a
 }
 
-// agentsOf are the health endpoints to ask.
-func agentsOf(cfg Config, nodes []force.Answer) []string {
+// agentsAt are the health endpoints to ask beside the members with these client URLs.
+func agentsAt(cfg Config, urls []string) (at []string) {
 	if len(cfg.Agents) > 0 {
 		return cfg.Agents
 	}
-	var at []string
-	add := func(raw string) {
-		if u, err := url.Parse(raw); err == nil && u.Hostname() != "" {
-			at = append(at, net.JoinHostPort(u.Hostname(), cfg.HealthPort))
+	hosts := []string{cfg.HealthHost}
+	for _, u := range urls {
+		hosts = append(hosts, hostOf(u))
+	}
+	for _, host := range hosts {
+		if host != "" && !net.ParseIP(host).IsUnspecified() {
+			at = append(at, net.JoinHostPort(host, cfg.HealthPort))
 		}
 	}
-	for _, n := range nodes {
-		add(n.URL)
-		for _, m := range n.Members {
-			for _, u := range m.ClientURLs {
-				add(u)
-			}
-		}
-	}
-	slices.Sort(at)
-	return slices.Compact(at)
+	return at
 }
+
+func hostOf(rawURL string) string {
+	u, err := url.Parse(rawURL)
+	if err != nil {
+		return ""
+	}
+	return u.Hostname()
+}
+
+// direct uses no proxy of the environment, because that is set for the store.
+var direct = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 
 // AskAgent is what the agent with this health endpoint (HOST:PORT) says of itself.
 func AskAgent(ctx context.Context, at string) (st agent.Status, err error) {
@@ -173,7 +195,7 @@ func AskAgent(ctx context.Context, at string) (st agent.Status, err error) {
 	if err != nil {
 		return st, err
 	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := direct.Do(req)
 	if err != nil {
 		return st, errors.Unwrap(err) // without the URL, which is said already
 	}
