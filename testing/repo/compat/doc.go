@@ -1,0 +1,36 @@
+// Package compat has no code, only the tests that nothing released breaks. Additions pass without
+// any change here.
+//
+//	go test ./testing/repo/compat                               # against the files in testdata
+//	TWOK_UPGRADE=1 go test ./testing/repo/compat -run Upgrade   # with the released programs
+//
+// The first command needs no git history. With -short it leaves out the real pair. The second one
+// builds each release from git into the cache of tools.
+//
+// # What is checked
+//
+// Each directory of testdata is a released commit:
+//
+//   - api: the exported declarations of arbiter/..., rejoin and walsurgery, as Go source without
+//     bodies. apidiff compares them with today's packages.
+//   - surface.txt: one fact a line. Commands, flags, defaults, variables, cuts and exit codes are
+//     read from --help, and make targets from the Makefile. Routes, metrics and JSON fields with
+//     their types are those of a tour: a real pair under the program fails over, is paused, drained
+//     and forced, and each command runs with --json.
+//   - stored: records, tokens, twok-memory.json and the arbiter server's directory, as that
+//     commit's program wrote them on the tour. Each must open and be written again with every
+//     field. (long-reason is from that commit's arbiter.Fit and arbiter.Encode.)
+//
+// A JSON field that is left out when empty may not show on one tour. Then a struct anywhere in the
+// program must still declare it, beside one of its released neighbours. The test logs those fields.
+// An internal type in the Go API may move to another package, but keeps its name.
+// What a flag does and what a field means is for the tests of each command.
+//
+// # Adding a release
+//
+//	go test ./testing/repo/compat -run Record -record COMMIT
+//
+// This builds the commit, takes it on the tour, and writes testdata/COMMIT. Read the files and
+// commit them. Before that, give each new command with --json and each new route a step in
+// tour_test.go. Never take anything out of an older release's files: bring back what is missing.
+package compat

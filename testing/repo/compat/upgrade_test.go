@@ -1,0 +1,83 @@
+package compat
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"twok/testing/lab"
+)
+
+// A pair under a released program is upgraded while one member is alone: first the arbiter and the
+// survivor. With one old and one new agent each site is then lost once, so each agent reads the
+// other's record and token. No acknowledged write is lost.
+//
+// Rules: P1, P2, P12, P13, P14, P16.
+func TestUpgrade(t *testing.T) {
+	if os.Getenv("TWOK_UPGRADE") == "" {
+		t.Skip("TWOK_UPGRADE=1 runs this; it builds each release from git's history")
+	}
+	checkout(t)
+	eachRelease(t, func(t *testing.T, commit, _ string) {
+		old, now := programOf(t, commit), lab.Twok(t)
+		installed := filepath.Join(t.TempDir(), "twok")
+		install := func(program string) {
+			check(t, os.RemoveAll(installed))
+			check(t, os.Symlink(program, installed))
+		}
+		install(old)
+		p := lab.StartPair(t, "3.7", func(c *lab.Config) { c.Twok = installed })
+		runs := func(site, program string) {
+			t.Helper()
+			exe := must(os.Stat(fmt.Sprintf("/proc/%d/exe", p.Site(site).AgentPID())))(t)
+			if !os.SameFile(exe, must(os.Stat(program))(t)) {
+				t.Fatalf("the agent of %s is not %s", site, program)
+			}
+		}
+		start := func(site, program string) {
+			install(program)
+			p.Must(p.Site(site).Start())
+			runs(site, program)
+		}
+		p.Write()
+		first, second := aloneByCut(p)
+		p.Written("by the old survivor")
+		alone := must(p.Record(p.Within()))(t)
+
+		install(now)
+		p.Must(p.KillArbiter())
+		p.Must(p.StartArbiter(p.Within()))
+		p.Must(p.Site(first).Stop())
+		start(first, now)
+		p.Written("by the upgraded survivor")
+		if r := must(p.Record(p.Within()))(t); r.ID != alone.ID || r.Generation != alone.Generation ||
+			r.Survivor != alone.Survivor || r.Fork != alone.Fork {
+			t.Fatalf("the upgrade changed the claim from %+v to %+v", alone, r)
+		}
+		p.HealLink()
+		p.WaitForWhole()
+		runs(second, old)
+		p.Audit()
+
+		programs := map[string]string{first: now, second: old}
+		for _, lost := range []string{first, second} {
+			before := p.WaitForWhole()
+			p.Must(p.Site(lost).Kill())
+			p.Written("without " + lost)
+			r := must(p.Record(p.Within()))(t)
+			if r.Generation <= before.Generation || r.Survivor.Name != lab.Other(lost) {
+				t.Fatalf("without %s, the record names %q in generation %d", lost, r.Survivor.Name, r.Generation)
+			}
+			start(lost, programs[lost])
+			p.WaitForWhole()
+			p.Audit()
+		}
+
+		p.Must(p.Site(second).Stop())
+		start(second, now)
+		p.WaitForWhole()
+		p.Written("by the upgraded pair")
+		t.Log(p.Audit())
+	})
+}
