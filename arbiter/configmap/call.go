@@ -14,6 +14,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"twok/arbiter"
 )
 
 // maxBody is above what the apiserver sends: a ConfigMap has at most 1 MiB, and each byte at most
@@ -26,6 +28,7 @@ type answer struct {
 	body    []byte
 	bodyErr error
 	cached  string // the Age header
+	header  http.Header
 }
 
 var (
@@ -36,6 +39,7 @@ var (
 // gate is the innermost round tripper: it sends one request, once, and not after
 // the call was given up.
 type gate struct {
+	sender    *arbiter.Sender
 	transport *http.Transport
 	connected atomic.Bool
 
@@ -47,7 +51,9 @@ type gate struct {
 	done    chan struct{} // closed when the transport has answered
 }
 
-func newGate(t *http.Transport) *gate { return &gate{transport: t, done: make(chan struct{})} }
+func newGate(s *arbiter.Sender, t *http.Transport) *gate {
+	return &gate{sender: s, transport: t, done: make(chan struct{})}
+}
 
 func (g *gate) RoundTrip(req *http.Request) (*http.Response, error) {
 	g.mu.Lock()
@@ -63,7 +69,7 @@ func (g *gate) RoundTrip(req *http.Request) (*http.Response, error) {
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { g.connected.Store(true) }}
 	req = req.WithContext(httptrace.WithClientTrace(req.Context(), trace))
 	req.GetBody = nil // nothing to replay
-	g.resp, g.err = g.transport.RoundTrip(req)
+	g.resp, g.err = g.sender.RoundTrip(g.transport, req)
 	close(g.done)
 	return g.resp, g.err
 }
@@ -94,7 +100,8 @@ func (r *Register) exchange(ctx context.Context, a *answer, body []byte) {
 	select {
 	case r.slots <- struct{}{}:
 	case <-ctx.Done():
-		a.err = fmt.Errorf("earlier calls wait for the credential plugin: %w", ctx.Err())
+		a.err = fmt.Errorf("earlier calls wait for the credential plugin (%w): %w",
+			arbiter.ErrPending, ctx.Err())
 		return
 	}
 	acc, err := r.access()
@@ -103,7 +110,7 @@ func (r *Register) exchange(ctx context.Context, a *answer, body []byte) {
 		a.err = err
 		return
 	}
-	g := newGate(acc.transport())
+	g := newGate(&r.sender, acc.transport())
 	rt, err := acc.roundTripper(g)
 	if err != nil {
 		<-r.slots
@@ -131,7 +138,8 @@ func (r *Register) exchange(ctx context.Context, a *answer, body []byte) {
 		}
 	case <-ctx.Done():
 		if g.close() {
-			a.err = fmt.Errorf("waiting for the credential plugin: %w", ctx.Err())
+			a.err = fmt.Errorf("waiting for the credential plugin (%w): %w",
+				arbiter.ErrPending, ctx.Err())
 			return
 		}
 	}
@@ -144,7 +152,7 @@ func (r *Register) exchange(ctx context.Context, a *answer, body []byte) {
 		return
 	}
 	defer g.resp.Body.Close()
-	a.code, a.cached = g.resp.StatusCode, g.resp.Header.Get("Age")
+	a.code, a.header, a.cached = g.resp.StatusCode, g.resp.Header, g.resp.Header.Get("Age")
 	a.body, a.bodyErr = io.ReadAll(io.LimitReader(g.resp.Body, maxBody))
 }
 
@@ -212,7 +220,7 @@ func (a answer) describe(v verdict) error {
 	if a.err != nil {
 		return fmt.Errorf("%s: %w", text, a.err)
 	}
-	return errors.New(text)
+	return arbiter.Throttle(errors.New(text), a.code, a.header)
 }
 
 func (a answer) refuseCached() error {

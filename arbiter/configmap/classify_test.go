@@ -308,7 +308,7 @@ func TestTransport(t *testing.T) {
 		}
 	}
 	both("nobody listens", at(t, "http://"+lab.FreeAddress(t), "", "token: t"), "unavailable", "nothing was sent")
-	both("no such host", at(t, "http://nowhere.invalid", "", "token: t"), "unavailable", "nothing was sent")
+	both("no such host", at(t, "http://"+lab.NewName(t).Host, "", "token: t"), "unavailable", "nothing was sent")
 
 	block := make(chan struct{})
 	hs := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-block }))
@@ -352,14 +352,14 @@ func TestSecondRequestIsStopped(t *testing.T) {
 		}
 		return err
 	}
-	g := newGate(&http.Transport{})
+	g := newGate(new(arbiter.Sender), &http.Transport{})
 	if err := errors.Join(try(g)); err != nil || g.close() {
 		t.Errorf("%v, or closed after a request", err)
 	}
 	if err := try(g); !errors.Is(err, errSecondRequest) {
 		t.Errorf("a second request: %v", err)
 	}
-	g = newGate(&http.Transport{})
+	g = newGate(new(arbiter.Sender), &http.Transport{})
 	if !g.close() {
 		t.Error("not closed")
 	}

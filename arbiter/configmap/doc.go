@@ -46,9 +46,10 @@
 //	no connection                            unavailable     unavailable     unavailable
 //	connection, no whole answer              unknown         unknown         unavailable
 //
-// 429 comes from the queues before the request is looked at. A ConfigMap that is
-// being deleted, one of another name, a resourceVersion that is no positive number and a
-// value above MaxValue are misconfigured.
+// 429 comes from the queues before the request is looked at. It has arbiter.Throttled in its
+// chain, and arbiter.Sender keeps the pause that Retry-After names. A ConfigMap that is being
+// deleted, one of another name, a resourceVersion that is no positive number and a value above
+// MaxValue are misconfigured.
 //
 // # Invariants
 //
@@ -63,8 +64,8 @@
 //   - R4 Once a connection was handed to a write, no error of the transport is taken
 //     for "not applied".
 //   - R5 Every call ends by the context's deadline or after Config.Timeout, also while a credential
-//     plugin does not answer; what it then answers is not used. The apiserver is told the time that
-//     is left, so that it does not apply a write long after that.
+//     plugin does not answer; what it then answers serves later calls. The apiserver is told the
+//     time that is left, so that it does not apply a write long after that.
 //   - R6 A tag is resourceVersion@UID. Mod revisions of an etcd do not come again,
 //     so that neither a deleted and recreated ConfigMap nor another cluster's matches.
 //   - R7 A patch changes nothing but the key: other keys, labels, annotations stay.

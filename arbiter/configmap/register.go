@@ -44,6 +44,7 @@ type Register struct {
 	timeout              time.Duration
 	kubeconfig           string
 	slots                chan struct{}
+	sender               arbiter.Sender
 }
 
 var _ arbiter.Register = (*Register)(nil)

@@ -22,7 +22,8 @@
 //	404, 410 with If-Match                 conflict
 //	404, 410 otherwise                     misconfigured   absent
 //	408                                    unknown         unavailable
-//	409, 412                               conflict        misconfigured
+//	409 to a create, and a GET says absent misconfigured
+//	409 otherwise, 412                     conflict        misconfigured
 //	423, 429                               unavailable     unavailable
 //	other 4xx                              misconfigured   misconfigured
 //	501, 505                               misconfigured   misconfigured
@@ -34,13 +35,14 @@
 //	connection, no whole answer            unknown         unavailable
 //
 // A bare 503 on PUT is unknown because gateways also send it for a request that they passed on and
-// whose answer they lost. 404 and 409 do not say whether the store's parent directory is missing; a
-// store that answers 409 to a create while a GET says absent has that fault.
+// whose answer they lost. WebDAV answers 409 to a create in a directory that is missing. A 429 and
+// a 503 with Retry-After have arbiter.Throttled in their chain; arbiter.Sender keeps the pause.
 //
 // # Invariants of Register
 //
 //   - R1 One call is one request: no retry, no redirect, no HTTP/2, a connection
-//     of its own for each request, so that net/http has nothing to replay.
+//     of its own for each request, so that net/http has nothing to replay. Only a 409 to a
+//     create is followed by a second request, a GET.
 //   - R2 Every PUT carries exactly one precondition, and never If-Match: *.
 //   - R3 A missing, empty or weak ETag, an Age header (a cache answered), or a
 //     reply without a length is misconfigured, never a value.

@@ -52,8 +52,9 @@ type Register struct {
 	auth    func() (string, error)
 	shown   string // for messages: no query
 	timeout time.Duration
-	client  *http.Client
-	connect func(context.Context) (net.Conn, error)
+	address string             // host:port
+	secure  func() *tls.Config // of the next connection; nil: plain text
+	sender  arbiter.Sender
 }
 
 var _ arbiter.Register = (*Register)(nil)
@@ -89,42 +90,45 @@ func New(cfg Config) (*Register, error) {
 		return nil, fmt.Errorf("the arbiter's timeout: %w: %v is negative",
 			arbiter.ErrMisconfigured, cfg.Timeout)
 	}
-	cfg.Timeout = cmp.Or(cfg.Timeout, DefaultTimeout)
-	http1 := new(http.Protocols)
-	http1.SetHTTP1(true)
-	dialer := &net.Dialer{Timeout: cfg.Timeout}
-	dialTLS := func(ctx context.Context, network, addr string) (net.Conn, error) {
-		d := tls.Dialer{NetDialer: dialer, Config: cfg.TLS.Clone()}
-		if d.Config == nil {
-			d.Config = &tls.Config{MinVersion: tls.VersionTLS12}
-		}
-		if cfg.Roots != nil {
-			d.Config.RootCAs = cfg.Roots()
-		}
-		return d.DialContext(ctx, network, addr)
-	}
-	dial, port := dialer.DialContext, "80"
+	r := &Register{url: u.String(), auth: cfg.Authorization, shown: shown(u),
+		timeout: cmp.Or(cfg.Timeout, DefaultTimeout)}
+	port := "80"
 	if u.Scheme == "https" {
-		dial, port = dialTLS, "443"
+		port = "443"
+		r.secure = func() *tls.Config { return cfg.tlsFor(u.Hostname()) }
 	}
-	address := net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port))
-	return &Register{
-		connect: func(ctx context.Context) (net.Conn, error) { return dial(ctx, "tcp", address) },
-		url:     u.String(), auth: cfg.Authorization, shown: shown(u), timeout: cfg.Timeout,
-		client: &http.Client{
-			Transport: &http.Transport{
-				Proxy: nil, // a proxy from the environment may cache or resend
-				// R1: with a fresh connection for each request net/http never resends.
-				DisableKeepAlives:      true,
-				DisableCompression:     true, // gzip makes ETags weak
-				Protocols:              http1,
-				DialContext:            dialer.DialContext,
-				DialTLSContext:         dialTLS,
-				MaxResponseHeaderBytes: 64 << 10,
-			},
-			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		},
-	}, nil
+	r.address = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port))
+	return r, nil
+}
+
+// tlsFor is the TLS configuration of one connection, with the authorities as they are now.
+func (cfg Config) tlsFor(host string) *tls.Config {
+	c := cfg.TLS.Clone()
+	if c == nil {
+		c = &tls.Config{MinVersion: tls.VersionTLS12}
+	}
+	if cfg.Roots != nil {
+		c.RootCAs = cfg.Roots()
+	}
+	c.ServerName = cmp.Or(c.ServerName, host)
+	return c
+}
+
+// transport serves one request. It follows no redirect.
+func (r *Register) transport() *http.Transport {
+	t := &http.Transport{
+		Proxy: nil, // a proxy from the environment may cache or resend
+		// R1: with a fresh connection for each request net/http never resends.
+		DisableKeepAlives:      true,
+		DisableCompression:     true, // gzip makes ETags weak
+		Protocols:              new(http.Protocols),
+		MaxResponseHeaderBytes: 64 << 10,
+	}
+	t.Protocols.SetHTTP1(true)
+	if r.secure != nil {
+		t.TLSClientConfig = r.secure()
+	}
+	return t
 }
 
 // shown is u for messages: no user, no query (it may hold a signature).
@@ -141,7 +145,14 @@ func (r *Register) String() string { return r.shown }
 func (r *Register) Reach(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
-	c, err := r.connect(ctx)
+	c, err := arbiter.Dial(ctx, r.address)
+	if err == nil && r.secure != nil {
+		secure := tls.Client(c, r.secure())
+		if err = secure.HandshakeContext(ctx); err != nil {
+			c.Close() // the handshake's error says more
+		}
+		c = secure
+	}
 	if err != nil {
 		return fmt.Errorf("connect to %s: %w: %w", r.shown, arbiter.ErrUnavailable, err)
 	}
@@ -168,7 +179,7 @@ func (r *Register) Read(ctx context.Context) ([]byte, arbiter.Version, error) {
 		}
 		return nil, arbiter.Absent, nil
 	case class != nil:
-		return fail(class, "%s", a.describe())
+		return fail(class, "%w", a.refusal())
 	}
 	if err := a.trustworthy(); err != nil {
 		return fail(arbiter.ErrMisconfigured, "%w", err)
@@ -199,6 +210,8 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 				prev.Tag(), err)
 		}
 	}
+	ctx, cancel := context.WithTimeout(ctx, r.timeout) // for the PUT and the read that may follow
+	defer cancel()
 	a, err := r.do(ctx, http.MethodPut, next, func(h http.Header) {
 		if prev.Exists() {
 			h.Set("If-Match", prev.Tag())
@@ -214,10 +227,27 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 		}
 		return fail(class, "%w%s", err, remedy)
 	}
+	if a.status == http.StatusConflict && !prev.Exists() && r.absent(ctx) {
+		return fail(arbiter.ErrMisconfigured, "%w, and there is no value: the directory %s is missing "+
+			"on the server; create it there, or use a name without a directory", a.refusal(), r.directory())
+	}
 	if class := putClass(a.status, prev.Exists(), a.header.Get(HeaderApplied) == "no"); class != nil {
-		return fail(class, "%s", a.describe())
+		return fail(class, "%w", a.refusal())
 	}
 	return nil
+}
+
+// absent says whether a read shows that there is no value. It tells the two meanings of a 409 to a
+// create apart: some stores say so if the value exists, WebDAV says so if its directory does not.
+func (r *Register) absent(ctx context.Context) bool {
+	_, v, err := r.Read(ctx)
+	return err == nil && !v.Exists()
+}
+
+// directory is the URL of the directory that holds the value.
+func (r *Register) directory() string {
+	value := strings.TrimRight(r.shown, "/")
+	return value[:strings.LastIndex(value, "/")+1]
 }
 
 // answer is what came back for one request.
@@ -257,12 +287,9 @@ func (r *Register) do(ctx context.Context, method string, body []byte,
 		}
 		req.Header.Set("Authorization", value)
 	}
-	resp, err := r.client.Do(req)
+	resp, err := r.sender.RoundTrip(r.transport(), req)
 	if err != nil {
 		a.connected = connected.Load()
-		if ue, ok := errors.AsType[*url.Error](err); ok { // it repeats method and URL
-			err = ue.Err
-		}
 		if ctx.Err() != nil && !errors.Is(err, ctx.Err()) {
 			err = fmt.Errorf("%w: %w", ctx.Err(), err)
 		}
@@ -292,6 +319,11 @@ func (a answer) trustworthy() error {
 		return fmt.Errorf("ETag %.80s: %w; a swap needs a strong one", tags[0], err)
 	}
 	return nil
+}
+
+// refusal is the error for a status that is no success.
+func (a answer) refusal() error {
+	return arbiter.Throttle(errors.New(a.describe()), a.status, a.header)
 }
 
 // describe is the status with the beginning of the body, and for some a remedy.

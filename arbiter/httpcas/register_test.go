@@ -114,6 +114,9 @@ func TestStatusTable(t *testing.T) {
 			if got := className(err); got != want {
 				t.Errorf("%d: %s is %s, want %s (%v)", status, what, got, want, err)
 			}
+			if status == http.StatusConflict && what == "create" {
+				n.Add(-1) // the read that looks for a missing directory
+			}
 			if n.Swap(0) != 1 {
 				t.Errorf("%d: %s was not one request", status, what)
 			}

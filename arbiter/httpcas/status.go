@@ -82,7 +82,7 @@ func transportClass(put, connected bool, err error) (remedy string, class error)
 	case errors.As(err, &unverified):
 		return "; check the server's certificate, its dates and names, and TWOK_ARBITER_CA_FILE",
 			arbiter.ErrMisconfigured
-	case errors.As(err, &record), errors.Is(err, http.ErrSchemeMismatch):
+	case errors.As(err, &record):
 		return "; the server speaks no TLS: use http:// if that is right", arbiter.ErrMisconfigured
 	}
 	return "", arbiter.ErrUnavailable
