@@ -3,6 +3,7 @@ package etcd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -50,21 +51,25 @@ var refusals = map[string]verdict{
 	desc(rpctypes.ErrGRPCInvalidAuthMgmt): forbidden("check the user's roles"),
 
 	desc(rpctypes.ErrGRPCAuthOldRevision): unavailable(
-		"its users were changed at this moment; the next call finds the new ones"),
+		"its users or roles were changed at this moment; the next call logs in again"),
 	desc(rpctypes.ErrGRPCNoLeader): tryElsewhere(
 		"the arbiter's etcd has lost its majority; look at its members"),
 	desc(rpctypes.ErrGRPCNotSupportedForLearner): tryElsewhere(
 		"this endpoint is a learner; name the voters"),
 	desc(rpctypes.ErrGRPCNotCapable):             tryElsewhere("it is still starting"),
 	desc(rpctypes.ErrGRPCRequestTooManyRequests): unavailable("the arbiter's etcd is overloaded"),
-	desc(rpctypes.ErrGRPCNoSpace): unavailable(
-		"compact and defragment it, or raise --quota-backend-bytes, then etcdctl alarm disarm"),
 	desc(rpctypes.ErrGRPCCorrupt): unavailable(
 		"its members hold different data: see etcdctl alarm list and repair it before anything else"),
 	desc(rpctypes.ErrGRPCRequestTooLarge):         misconfigured("raise --max-request-bytes"),
 	desc(rpctypes.ErrGRPCEmptyKey):                misconfigured("name a key"),
 	desc(rpctypes.ErrGRPCInvalidClientAPIVersion): misconfigured("its release does not fit this twok"),
 }
+
+// errNoSpace is no refusal: etcd also says so after it has applied the transaction that filled it.
+var errNoSpace = errors.New(desc(rpctypes.ErrGRPCNoSpace))
+
+const freeSpace = "compact and defragment it, or raise --quota-backend-bytes, " +
+	"then etcdctl alarm disarm"
 
 func desc(err error) string { return rpctypes.ErrorDesc(err) }
 
@@ -76,6 +81,8 @@ func classify(o op, sent bool, err error) verdict {
 		return v
 	}
 	switch {
+	case text == errNoSpace.Error() && o == opTxn:
+		return verdict{class: arbiter.ErrUnknown, remedy: freeSpace}
 	case !sent:
 		return unsent(text)
 	case status.Code(err) == codes.Unimplemented:
@@ -118,7 +125,14 @@ func cause(ctx context.Context, err error) error {
 	if end == nil && status.Code(err) == codes.DeadlineExceeded {
 		end = context.DeadlineExceeded // the deadline passed at the server first
 	}
-	err = errors.New(desc(err))
+	switch text := desc(err); text {
+	case errNoSpace.Error():
+		err = errNoSpace
+	case desc(rpctypes.ErrGRPCRequestTooManyRequests):
+		err = fmt.Errorf("%s; %w", text, &arbiter.Throttled{})
+	default:
+		err = errors.New(text)
+	}
 	if end == nil {
 		return err
 	}

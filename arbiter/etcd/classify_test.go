@@ -54,10 +54,11 @@ func TestClassTable(t *testing.T) {
 		{rpctypes.ErrGRPCRequestTooManyRequests, true, unavailable, unavailable, false},
 		// 3.7 sends this one with another code.
 		{status.Error(codes.Unknown, "etcdserver: too many requests"), true, unavailable, unavailable, false},
-		{rpctypes.ErrGRPCNoSpace, true, unavailable, unavailable, false},
 		{rpctypes.ErrGRPCCorrupt, true, unavailable, unavailable, false},
 		{rpctypes.ErrGRPCRequestTooLarge, true, misconfigured, misconfigured, false},
 		{rpctypes.ErrGRPCEmptyKey, true, misconfigured, misconfigured, false},
+		// It may have been applied before the answer.
+		{rpctypes.ErrGRPCNoSpace, true, unknown, unavailable, false},
 		// The proposal may be on its way.
 		{rpctypes.ErrGRPCTimeout, true, unknown, unavailable, false},
 		{rpctypes.ErrGRPCTimeoutDueToLeaderFail, true, unknown, unavailable, false},

@@ -24,13 +24,14 @@
 //	permission denied, user name is empty,        forbidden       forbidden
 //	  wrong password, user name not found
 //	invalid auth token, twice in a row            forbidden       forbidden
-//	auth store revision is old                    unavailable     unavailable
+//	auth store revision is old, twice in a row    unavailable     unavailable
 //	no leader, learner, not capable               unavailable     unavailable
 //	too many requests                             unavailable     unavailable
-//	database space exceeded (NOSPACE)             unavailable     unavailable
+//	NOSPACE, and a read shows the key unchanged   unavailable
 //	corrupt cluster (CORRUPT)                     unavailable     unavailable
 //	request is too large                          misconfigured   misconfigured
 //	no such gRPC method                           misconfigured   misconfigured
+//	NOSPACE otherwise                             unknown
 //	request timed out, leader changed, stopped    unknown         unavailable
 //	deadline exceeded, canceled                   unknown         unavailable
 //	everything else after the request was sent    unknown         unavailable
@@ -39,13 +40,16 @@
 // member alike when it is applied: such a transaction changes nothing, now or later. A value with a
 // lease, a value above MaxValue and an answer of another cluster than before are misconfigured.
 //
+// NOSPACE ("database space exceeded") is not among those refusals: etcd applies the transaction
+// that crosses its quota, and then answers with the error.
+//
 // # Invariants
 //
 //   - R1 One call is at most one request that an etcd may act on. client/v3's retries are off and
 //     every call has a connection of its own, so that gRPC has nothing to replay. Before such a
 //     request: other endpoints are tried while nothing was sent or an endpoint said that it has no
-//     leader or is no voter; a login; one new login and request after "invalid auth token", which
-//     etcd says before it looks at a request.
+//     leader or is no voter; a login; one new login and request after "invalid auth token" or
+//     "revision of auth store is old", with which etcd refuses a request before it carries it out.
 //   - R2 A transaction compares the mod revision and writes in one step. Absent is mod revision 0,
 //     which no key has; a tag that no read gave, 0 among them, is a conflict and is not sent.
 //   - R3 Reads are linearizable. A member without a leader answers none.
@@ -57,4 +61,5 @@
 //   - R7 Mod revisions never come again within one cluster, also not after the key
 //     was deleted. After a restore they do: that breaks A1, and nothing here detects it.
 //   - R8 The key has no lease, and a write by Register detaches one.
+//   - R9 A login outlives the call that began it, and its token serves later calls.
 package etcd

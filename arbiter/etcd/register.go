@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"net"
 	"strconv"
@@ -177,6 +178,8 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 	}
 	put := &pb.PutRequest{Key: []byte(r.cfg.Key), Value: next}
 	compare := clientv3.Compare(clientv3.ModRevision(r.cfg.Key), "=", revision)
+	ctx, cancel := context.WithTimeout(ctx, r.cfg.Timeout) // for the read that may follow, too
+	defer cancel()
 	var resp *pb.TxnResponse
 	err := r.send(ctx, opTxn, func(ctx context.Context, kv pb.KVClient) (err error) {
 		resp, err = kv.Txn(ctx, &pb.TxnRequest{
@@ -185,6 +188,9 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 		})
 		return err
 	})
+	if errors.Is(err, errNoSpace) && r.stillAt(ctx, prev) {
+		return fail(arbiter.ErrUnavailable, "%w, and nothing was stored; %s", errNoSpace, freeSpace)
+	}
 	if err != nil {
 		return fmt.Errorf("swap %s: %w", r.shown, err)
 	}
@@ -202,6 +208,14 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 		return fail(arbiter.ErrConflict, "the key exists")
 	}
 	return nil
+}
+
+// stillAt says whether a read shows the key at v. etcd answers NOSPACE before it proposes a
+// transaction or after it has applied one, never in between. So a key that is unchanged after that
+// answer proves that the transaction was not applied and never will be.
+func (r *Register) stillAt(ctx context.Context, v arbiter.Version) bool {
+	_, now, err := r.Read(ctx)
+	return err == nil && now == v
 }
 
 // at is the version of a key: the cluster's ID in hexadecimal, '-', the mod revision.

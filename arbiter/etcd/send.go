@@ -32,6 +32,7 @@ func (r *Register) send(ctx context.Context, o op, request kvRequest) error {
 	first := r.first
 	r.mu.Unlock()
 	n := len(r.cfg.Endpoints)
+	r.lookAhead(first)
 	class, nowhere := error(nil), []error{}
 	for i := range n {
 		endpoint := (first + i) % n
@@ -65,6 +66,16 @@ func (r *Register) send(ctx context.Context, o op, request kvRequest) error {
 	return fmt.Errorf("%w: %w", class, joined(nowhere))
 }
 
+// lookAhead has the names of the other endpoints looked up. They are needed when the first one is
+// lost, and a name server may be lost with it.
+func (r *Register) lookAhead(first int) {
+	for i, endpoint := range r.cfg.Endpoints {
+		if host, _, err := net.SplitHostPort(endpoint); err == nil && i != first {
+			arbiter.LookAhead(host)
+		}
+	}
+}
+
 // joined is several errors in one line.
 func joined(errs []error) error {
 	err := errs[0]
@@ -84,23 +95,37 @@ func (r *Register) prefer(endpoint int) {
 // may take 1/shares of the time that is left, so that the other endpoints can still be tried.
 func (r *Register) sendTo(ctx context.Context, endpoint string, shares int, o op,
 	request kvRequest) (verdict, error) {
-	var w watcher
-	c, err := r.dial(endpoint, &w)
-	if err != nil {
-		return verdict{class: arbiter.ErrMisconfigured}, err
-	}
-	defer c.Close()
 	early, cancel := ctx, context.CancelFunc(func() {})
 	if end, ok := ctx.Deadline(); ok && shares > 1 {
 		early, cancel = context.WithTimeout(ctx, time.Until(end)/time.Duration(shares))
 	}
 	defer cancel()
+	tcp, err := arbiter.Dial(early, endpoint)
+	if err != nil {
+		return unsent(err.Error()), fmt.Errorf("no connection: %w", err)
+	}
+	unused := make(chan net.Conn, 1)
+	unused <- tcp
+	defer func() {
+		select {
+		case tcp := <-unused:
+			tcp.Close()
+		default:
+		}
+	}()
+	var w watcher
+	client, err := r.client(endpoint, unused, &w)
+	if err != nil {
+		return verdict{class: arbiter.ErrMisconfigured}, err
+	}
+	c := &session{Client: client}
+	defer c.end()
 	if !connected(early, c.ActiveConnection()) {
 		return tryElsewhere(""), fmt.Errorf("no connection: %w", early.Err())
 	}
 	kv := pb.NewKVClient(c.ActiveConnection())
 	for again := false; ; again = true {
-		token, v, err := r.login(early, c, again)
+		token, v, err := r.login(early, c)
 		if err != nil {
 			return v, fmt.Errorf("log in: %w", err)
 		}
@@ -113,15 +138,18 @@ func (r *Register) sendTo(ctx context.Context, endpoint string, shares int, o op
 		switch {
 		case err == nil:
 			return verdict{}, nil
-		case token != "" && !again && desc(err) == desc(rpctypes.ErrGRPCInvalidAuthToken):
-			continue
+		case token != "" && outdated(err):
+			if r.forget(token); !again {
+				continue
+			}
 		}
 		return classify(o, w.sent.Load(), err), cause(ctx, err)
 	}
 }
 
-// dial makes a client of one endpoint. It does not connect yet.
-func (r *Register) dial(endpoint string, w *watcher) (*clientv3.Client, error) {
+// client makes a client of one endpoint, which takes its first connection from the channel.
+func (r *Register) client(endpoint string, first <-chan net.Conn,
+	w *watcher) (*clientv3.Client, error) {
 	scheme, secure := "http://", r.cfg.TLS.Clone()
 	if secure != nil {
 		scheme = "https://"
@@ -139,7 +167,12 @@ func (r *Register) dial(endpoint string, w *watcher) (*clientv3.Client, error) {
 			grpc.WithDisableRetry(),
 			grpc.WithNoProxy(), // a proxy from the environment may resend
 			grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
-				return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+				select {
+				case tcp := <-first:
+					return tcp, nil
+				default:
+					return arbiter.Dial(ctx, addr)
+				}
 			}),
 		},
 	})
@@ -156,39 +189,6 @@ func connected(ctx context.Context, conn *grpc.ClientConn) bool {
 			return false
 		}
 	}
-}
-
-// login returns the token of the last login, or logs in if there is no token or anew is set. The
-// token is "" if no login is needed. No read or swap is sent.
-func (r *Register) login(ctx context.Context, c *clientv3.Client,
-	anew bool) (string, verdict, error) {
-	if r.cfg.Login == nil {
-		return "", verdict{}, nil
-	}
-	r.mu.Lock()
-	token := r.token
-	r.mu.Unlock()
-	if token != "" && !anew {
-		return token, verdict{}, nil
-	}
-	user, password, err := r.cfg.Login()
-	if err != nil {
-		return "", verdict{class: arbiter.ErrMisconfigured}, err
-	}
-	req := &pb.AuthenticateRequest{Name: user, Password: password}
-	resp, err := pb.NewAuthClient(c.ActiveConnection()).Authenticate(ctx, req)
-	switch {
-	case err == nil:
-		token = resp.Token
-	case desc(err) == desc(rpctypes.ErrGRPCAuthNotEnabled):
-		token = "" // everybody may do everything
-	default:
-		return "", classify(opRange, false, err), cause(ctx, err)
-	}
-	r.mu.Lock()
-	r.token = token
-	r.mu.Unlock()
-	return token, verdict{}, nil
 }
 
 // watcher notices that a request of the register was given to a connection (R4).
