@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -13,20 +14,25 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/smithy-go"
+
+	"twok/arbiter"
 )
 
 // call is what happened to the one request of a call.
 type call struct {
+	sender *arbiter.Sender
+
 	mu        sync.Mutex
 	requests  int
 	connected bool
 	resp      *http.Response
+	failed    error // the transport's; after the context's end the SDK drops it
 }
 
 type callKey struct{}
 
-func withCall(ctx context.Context) (context.Context, *call) {
-	c := &call{}
+func withCall(ctx context.Context, s *arbiter.Sender) (context.Context, *call) {
+	c := &call{sender: s}
 	return context.WithValue(ctx, callKey{}, c), c
 }
 
@@ -34,6 +40,13 @@ func (c *call) response() *http.Response {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.resp
+}
+
+// cause is the transport's error if it had one, and otherwise err, the SDK's.
+func (c *call) cause(err error) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return cmp.Or(c.failed, err)
 }
 
 func (c *call) header() http.Header {
@@ -104,12 +117,10 @@ func (h *httpClient) Do(req *http.Request) (*http.Response, error) {
 	}}
 	req = req.WithContext(httptrace.WithClientTrace(req.Context(), trace))
 	req.GetBody = nil // R1: nothing to replay
-	resp, err := h.transport.RoundTrip(req)
-	if err == nil {
-		c.mu.Lock()
-		c.resp = resp
-		c.mu.Unlock()
-	}
+	resp, err := c.sender.RoundTrip(h.transport, req)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.resp, c.failed = resp, err
 	return resp, err
 }
 

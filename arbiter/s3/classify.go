@@ -45,6 +45,8 @@ const (
 	checkBucket  = "create the bucket, or check its name, the endpoint and path-style"
 	damaged      = "the bytes were damaged on the way"
 	noConditions = "this store does not know conditional PUTs; use another"
+	checkPath    = "this store keeps objects as files, and a part of the key is a file " +
+		"where a directory is needed, or the other way round; use another key"
 )
 
 // codes are S3's codes that say more than the HTTP status.
@@ -68,6 +70,11 @@ var codes = map[string]verdict{
 	"NotImplemented":                     {class: arbiter.ErrMisconfigured, remedy: noConditions},
 
 	"XAdminUserNotFound": {class: arbiter.ErrForbidden, remedy: checkSecret}, // versitygw, as 404
+
+	// These come as 409, and no other writer is the cause.
+	"InvalidBucketState":        {class: arbiter.ErrMisconfigured, remedy: checkBucket},
+	"ObjectParentIsFile":        {class: arbiter.ErrMisconfigured, remedy: checkPath},
+	"ExistingObjectIsDirectory": {class: arbiter.ErrMisconfigured, remedy: checkPath},
 }
 
 // classify is the table of the package documentation.
@@ -155,6 +162,10 @@ func transport(o outcome) verdict {
 func failedLocally(err error) bool {
 	if _, ok := errors.AsType[*smithyhttp.RequestSendError](err); ok {
 		return strings.Contains(err.Error(), "no EC2 IMDS role found")
+	}
+	if answer, ok := errors.AsType[*smithyhttp.ResponseError](err); ok &&
+		(answer.HTTPStatusCode() >= 500 || answer.HTTPStatusCode() == http.StatusTooManyRequests) {
+		return false // the service that issues credentials is in trouble
 	}
 	return !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled)
 }

@@ -100,6 +100,9 @@ func TestStatusTable(t *testing.T) {
 		408 -                                  unknown       unknown       unavailable
 		409 ConditionalRequestConflict         conflict      conflict      misconfigured
 		409 OperationAborted                   conflict      conflict      misconfigured
+		409 ObjectParentIsFile                 misconfigured misconfigured misconfigured
+		409 ExistingObjectIsDirectory          misconfigured misconfigured misconfigured
+		409 InvalidBucketState                 misconfigured misconfigured misconfigured
 		409 -                                  conflict      conflict      misconfigured
 		411 MissingContentLength               misconfigured misconfigured misconfigured
 		412 PreconditionFailed                 conflict      conflict      misconfigured
@@ -299,7 +302,7 @@ func TestTransport(t *testing.T) {
 		}
 	}
 	both("nobody listens", at(t, "http://"+lab.FreeAddress(t)), "unavailable", "unavailable", "nothing was sent")
-	both("no such host", at(t, "http://nowhere.invalid"), "unavailable", "unavailable", "nothing was sent")
+	both("no such host", at(t, "http://"+lab.NewName(t).Host), "unavailable", "unavailable", "nothing was sent")
 	none := open(t, Config{Bucket: "arbiter", Key: "pair", Endpoint: "http://" + lab.FreeAddress(t), PathStyle: true})
 	both("no credentials", none, "misconfigured", "misconfigured", "AWS_PROFILE")
 
@@ -364,7 +367,7 @@ func TestSecondRequestIsStopped(t *testing.T) {
 	hs := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { n.Add(1) }))
 	defer hs.Close()
 	h := newHTTPClient(nil)
-	ctx, _ := withCall(t.Context())
+	ctx, _ := withCall(t.Context(), new(arbiter.Sender))
 	for i := range 3 {
 		req, err := http.NewRequestWithContext(ctx, "PUT", hs.URL, nil)
 		if err != nil {

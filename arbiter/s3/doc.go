@@ -2,8 +2,9 @@
 // protocol: Register is one object, swapped by a conditional PUT on its ETag.
 //
 // Credentials come from the default chain of the AWS SDK alone: environment,
-// shared files, web identity, container, instance. What the chain renews by itself is used
-// at once (R9); keys in the environment and in shared files it reads in New.
+// shared files, web identity, container, instance. What expires is renewed in the
+// background (R10) and used at once (R9); keys in the environment and in shared files are
+// read in New.
 //
 // # What a store must do
 //
@@ -39,24 +40,28 @@
 //	404 XAdminUserNotFound (versitygw)          forbidden       forbidden
 //	404 NoSuchBucket, others                    misconfigured   misconfigured
 //	408                                         unknown         unavailable
-//	409, 412                                    conflict        misconfigured
+//	409 ObjectParentIsFile, InvalidBucketState, misconfigured   misconfigured
+//	  ExistingObjectIsDirectory
+//	other 409, 412                              conflict        misconfigured
 //	423, 429                                    unavailable     unavailable
 //	other 4xx                                   misconfigured   misconfigured
 //	501, 505                                    misconfigured   misconfigured
 //	other 5xx, 503 SlowDown among them          unknown         unavailable
 //	no credentials                              misconfigured   misconfigured
+//	their issuer is not reached, or in trouble  unavailable     unavailable
 //	a server certificate that does not verify   misconfigured   misconfigured
 //	no connection                               unavailable     unavailable
 //	connection, no whole answer                 unknown         unavailable
 //
 // A 409 ConditionalRequestConflict means that nothing was written. A wrong
-// secret is forbidden, as every refusal of the credentials is.
+// secret is forbidden, as every refusal of the credentials is. A 429, SlowDown and a 503 with
+// Retry-After have arbiter.Throttled in their chain; arbiter.Sender keeps the pause.
 //
 // # Invariants
 //
-//   - R1 One call is one HTTP request, but for R8: the SDK's retries are off, and a second request
-//     is refused where it would be sent. No redirect, no HTTP/2, a connection of its own for each
-//     request, so that net/http has nothing to replay.
+//   - R1 One call is one HTTP request, but for the reads of R8 and R11: the SDK's retries are
+//     off, and a second request is refused where it would be sent. No redirect, no HTTP/2, a
+//     connection of its own for each request, so that net/http has nothing to replay.
 //   - R2 Every PUT carries exactly one precondition, and never If-Match: *.
 //   - R3 A missing, empty or weak ETag, an Age header (a cache answered) or a
 //     reply without a length is misconfigured, never a value.
@@ -74,4 +79,10 @@
 //     together a second time: then the store makes its ETags in another way (SSE-KMS).
 //   - R9 Each request is signed with the credentials that the chain has then, also when a new
 //     secret comes under the old key ID.
+//   - R10 Credentials are renewed in the background: at the first call after half of their life,
+//     and after the store has refused them. A renewal outlives the call that began it. While it
+//     fails or hangs, the last good credentials are used.
+//   - R11 If-Match has its quotes, unless the object at Config.ProofKey says that a probe has
+//     passed without them. Some stores answer 412 to every quoted tag. That object is read beside
+//     the first read of a process, and after a conflict. No swap is repeated in the other form.
 package s3

@@ -17,7 +17,6 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
-	"github.com/aws/aws-sdk-go-v2/config"
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/smithy-go"
 	"github.com/aws/smithy-go/logging"
@@ -44,6 +43,9 @@ type Config struct {
 	PathStyle bool
 	// Timeout of one call; 0 is DefaultTimeout.
 	Timeout time.Duration
+	// ProofKey names the object in which a probe notes that the store needs If-Match without quotes
+	// (R11). Empty: If-Match always has its quotes.
+	ProofKey string
 
 	credentials aws.CredentialsProvider // for tests; nil: the AWS chain
 }
@@ -53,6 +55,12 @@ type Register struct {
 	bucket, key, shown string
 	timeout            time.Duration
 	client             *awss3.Client
+	sender             *arbiter.Sender
+	keeper             *keeper // is told of refusals; may be nil
+
+	proof    *Register // of Config.ProofKey, or nil
+	form     *form     // what proof says, or nil
+	unquoted bool      // the form of If-Match where there is no proof
 }
 
 var _ arbiter.Register = (*Register)(nil)
@@ -61,7 +69,7 @@ var _ arbiter.Register = (*Register)(nil)
 // Its error is ErrMisconfigured.
 func New(cfg Config) (*Register, error) {
 	r := &Register{bucket: cfg.Bucket, key: cfg.Key, timeout: cmp.Or(cfg.Timeout, DefaultTimeout),
-		shown: "s3://" + cfg.Bucket + "/" + cfg.Key}
+		shown: "s3://" + cfg.Bucket + "/" + cfg.Key, sender: new(arbiter.Sender)}
 	fail := func(format string, args ...any) (*Register, error) {
 		return nil, fmt.Errorf("the arbiter %s: %w: %w",
 			r.shown, arbiter.ErrMisconfigured, fmt.Errorf(format, args...))
@@ -69,7 +77,7 @@ func New(cfg Config) (*Register, error) {
 	if err := cfg.check(); err != nil {
 		return fail("%w", err)
 	}
-	chain, err := config.LoadDefaultConfig(context.Background())
+	chain, err := loadChain()
 	if err != nil {
 		return fail("the AWS configuration: %w; check AWS_PROFILE, AWS_CONFIG_FILE and what they name",
 			err)
@@ -81,14 +89,16 @@ func New(cfg Config) (*Register, error) {
 	if cfg.Region == "" {
 		return fail("no region: add ?region=…, or set AWS_REGION")
 	}
+	r.keeper = &keeper{chain: chain.Credentials}
+	if cfg.credentials != nil {
+		r.keeper.chain = cfg.credentials
+	}
 	r.client = awss3.NewFromConfig(chain, func(o *awss3.Options) {
 		o.Region, o.UsePathStyle = cfg.Region, cfg.PathStyle
 		if cfg.Endpoint != "" {
 			o.BaseEndpoint = aws.String(cfg.Endpoint)
 		}
-		if cfg.credentials != nil {
-			o.Credentials = cfg.credentials
-		}
+		o.Credentials = r.keeper
 		o.HTTPClient, o.HTTPSignerV4 = newHTTPClient(chain.HTTPClient), signer{}
 		o.Retryer, o.RetryMaxAttempts = aws.NopRetryer{}, 0                       // R1
 		o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired // R6
@@ -96,6 +106,9 @@ func New(cfg Config) (*Register, error) {
 		o.Logger, o.ClientLogMode = logging.Nop{}, 0
 		o.ContinueHeaderThresholdBytes = -1 // no Expect, because two answers are harder to read than one
 	})
+	if cfg.ProofKey != "" {
+		r.useProof(aws.ToString(r.client.Options().BaseEndpoint), cfg.ProofKey)
+	}
 	return r, nil
 }
 
@@ -113,6 +126,8 @@ func (cfg Config) check() error {
 	case len(cfg.Key) > 900 || !utf8.ValidString(cfg.Key) ||
 		strings.ContainsFunc(cfg.Key, func(c rune) bool { return c < ' ' || c == 0x7f }):
 		return errors.New("the key must be at most 900 bytes of UTF-8 without control characters")
+	case cfg.ProofKey == cfg.Key:
+		return errors.New("the proof needs another key than the value")
 	case cfg.Timeout < 0:
 		return fmt.Errorf("the timeout %v is negative", cfg.Timeout)
 	}
@@ -144,6 +159,7 @@ func (r *Register) String() string { return r.shown }
 func (r *Register) Read(ctx context.Context) ([]byte, arbiter.Version, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
+	r.learnForm() // beside the read, so that a swap does not have to wait for it
 	var last string
 	for range maxReads {
 		value, tag, err := r.get(ctx)
@@ -181,7 +197,7 @@ func (r *Register) get(ctx context.Context) (value []byte, tag string, err error
 	fail := func(class error, format string, args ...any) ([]byte, string, error) {
 		return nil, "", fmt.Errorf("%w: %w", class, fmt.Errorf(format, args...))
 	}
-	ctx, c := withCall(ctx)
+	ctx, c := withCall(ctx, r.sender)
 	out, err := r.client.GetObject(ctx, &awss3.GetObjectInput{Bucket: &r.bucket, Key: &r.key})
 	if err == nil {
 		defer out.Body.Close()
@@ -197,7 +213,7 @@ func (r *Register) get(ctx context.Context) (value []byte, tag string, err error
 	case v.class == nil && err != nil: // 200, but the SDK could not read the answer
 		return fail(arbiter.ErrUnavailable, "%w", describe(ctx, c, v, err))
 	case v.class != nil:
-		return fail(v.class, "%w", describe(ctx, c, v, err))
+		return fail(v.class, "%w", r.refusal(ctx, c, v, err))
 	}
 	if err := trustworthy(c); err != nil {
 		return fail(arbiter.ErrMisconfigured, "%w", err)
@@ -222,6 +238,8 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 		return fail(arbiter.ErrMisconfigured, "the new value has %d bytes, at most %d",
 			len(next), MaxValue)
 	}
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
+	defer cancel()
 	in := &awss3.PutObjectInput{
 		Bucket: &r.bucket, Key: &r.key, Body: bytes.NewReader(next),
 		ContentLength: aws.Int64(int64(len(next))), ContentType: aws.String("application/json"),
@@ -231,18 +249,31 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 			return fail(arbiter.ErrConflict, "version %.80q is not one that this store gave: %w",
 				prev.Tag(), err)
 		}
-		in.IfMatch = aws.String(prev.Tag())
+		in.IfMatch = aws.String(r.ifMatch(ctx, prev.Tag()))
 	} else {
 		in.IfNoneMatch = aws.String("*")
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.timeout)
-	defer cancel()
-	ctx, c := withCall(ctx)
+	ctx, c := withCall(ctx, r.sender)
 	_, err := r.client.PutObject(ctx, in)
 	if v := classify(c.outcome(true, prev.Exists(), err)); v.class != nil {
-		return fail(v.class, "%w", describe(ctx, c, v, err))
+		return fail(v.class, "%w", r.refusal(ctx, c, v, err))
 	}
 	return nil
+}
+
+// refusal describes a request that failed, and notes what the next call has to do differently.
+func (r *Register) refusal(ctx context.Context, c *call, v verdict, err error) error {
+	o := c.outcome(false, false, err)
+	err = describe(ctx, c, v, err)
+	switch {
+	case v.class == arbiter.ErrConflict:
+		r.doubtForm()
+	case v.class == arbiter.ErrForbidden && r.keeper != nil:
+		return r.keeper.refused(err)
+	case o.code == "SlowDown": // AWS's 429 is a 503 without Retry-After
+		o.status = http.StatusTooManyRequests
+	}
+	return arbiter.Throttle(err, o.status, c.header())
 }
 
 // trustworthy checks R3 on a 200 to a GET.
@@ -264,6 +295,7 @@ func trustworthy(c *call) error {
 // describe says what happened and what to do, and has the context's end in its chain.
 func describe(ctx context.Context, c *call, v verdict, err error) error {
 	o := c.outcome(false, false, err)
+	err = c.cause(err)
 	var text string
 	switch {
 	case o.status == 0 && o.connected:

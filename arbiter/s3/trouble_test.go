@@ -214,3 +214,21 @@ func TestHundredPairs(t *testing.T) {
 	}
 	wg.Wait()
 }
+
+// A store that keeps objects as files answers 409 where a key needs a directory and finds a file,
+// or the other way round. That is no other writer.
+// Rules: P1, P3; F11.
+func TestKeyMeetsAFile(t *testing.T) {
+	g := startGateway(t)
+	create := func(key string) error {
+		return open(t, g.config(g.Addr, key)).CompareAndSwap(t.Context(), arbiter.Absent, []byte("x"))
+	}
+	if err := create("pairs/one"); err != nil {
+		t.Fatal(err)
+	}
+	for _, key := range []string{"pairs", "pairs/one/record"} {
+		if err := create(key); arbiter.Class(err) != arbiter.ErrMisconfigured || !strings.Contains(err.Error(), "use another key") {
+			t.Errorf("%s: %v", key, err)
+		}
+	}
+}

@@ -33,6 +33,9 @@ func arbiterProbeCommand() *cli.Command {
 behind; the record itself is neither read nor written. The scratch register is overwritten, never
 removed. Each agent does the same when it starts, and does not claim until it passes.
 
+If an S3 store refuses every If-Match with quotes and passes without them, that is noted in the
+object ".probe.if_match" beside the record. Agents and commands then leave the quotes out.
+
 A probe can only disprove: a store that is replicated asynchronously, or restored from a
 backup, passes and is wrong all the same (docs/design/protocol.md, A1).
 
@@ -118,6 +121,10 @@ func showProbe(out io.Writer, url string, rep probe.Report) error {
 	fmt.Fprintf(w, "races\t%d with one winner of %d, %d repeated\n",
 		rep.Rounds, rep.Clients, rep.Repeated)
 	fmt.Fprintf(w, "storm\t%d swaps applied\n", rep.Storm)
+	if rep.Unquoted {
+		fmt.Fprintln(w, "if-match\twithout quotes, because this store refuses the quoted form; "+
+			"agents and commands do the same")
+	}
 	for _, l := range []struct {
 		name string
 		probe.Latency

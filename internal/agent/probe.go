@@ -83,6 +83,7 @@ func (a *Agent) probeStore(ctx context.Context) {
 			}
 			a.log.Info("the arbiter's store passed its probe", zap.Int("rounds", rep.Rounds),
 				zap.Duration("took", rep.Took), zap.String("as", arbiter.KnownID(as)),
+				zap.Bool("unquoted_if_match", rep.Unquoted),
 				zap.Duration("read_p50", rep.Read.P50), zap.Duration("read_p99", rep.Read.P99),
 				zap.Duration("swap_p50", rep.Swap.P50), zap.Duration("swap_p99", rep.Swap.P99))
 			for _, w := range rep.Warnings {

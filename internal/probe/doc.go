@@ -4,7 +4,9 @@
 // A probe can only disprove. It looks for what real stores were seen to do: ignore the conditions;
 // take two of many swaps from one version; answer "changed" to a swap that they applied; store
 // other bytes than were sent; show half a value; show one client less than another one was
-// acknowledged. Sequential checks alone do not find a store that fails under concurrency
+// acknowledged; answer "changed" where nothing has.
+//
+// Sequential checks alone do not find a store that fails under concurrency
 // (docs/design/arbiter-facts.md), so it races: several clients, one version, one winner a round.
 // Then a storm: all clients read and swap as fast as they can, and no two swaps from one version
 // may be acknowledged.
@@ -24,9 +26,13 @@
 //
 // # Invariants
 //
-//  1. The scratch register is overwritten, never removed, and nothing else is written.
+//  1. The scratch register is overwritten, never removed. Nothing else is written, but for the
+//     proof of a form of If-Match (5).
 //  2. A swap whose outcome is unknown is settled by reading, never counted as lost.
 //  3. A round that nobody won is repeated; it says nothing, and its swaps may still be applied
 //     until another one from that version is.
 //  4. Run ends by its context.
+//  5. Where a register has two forms of If-Match and the store does not understand the one in use,
+//     the whole probe is made with the other. A form is kept only after it has passed.
+//  6. A store that limits the rate of requests gets the pauses that it asks for, and is not faulty.
 package probe

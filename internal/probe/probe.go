@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"twok/arbiter"
@@ -51,6 +52,7 @@ func Run(ctx context.Context, cfg Config) (rep Report, err error) {
 	defer func() {
 		rep.Clients, rep.Rounds, rep.Repeated, rep.Storm = cfg.Clients, p.won, p.repeated, p.stormed
 		rep.Read, rep.Swap, rep.Took = p.reads.latency(), p.swaps.latency(), time.Since(begin)
+		rep.Throttled, rep.Unquoted = int(p.throttled.Load()), p.unquoted
 		rep.Warnings = p.warnings(rep)
 		err = errors.Join(err, p.close())
 	}()
@@ -59,19 +61,29 @@ func Run(ctx context.Context, cfg Config) (rep Report, err error) {
 		if err != nil {
 			return rep, fmt.Errorf("probe: %w", err)
 		}
-		p.clients = append(p.clients, r)
+		p.opened = append(p.opened, r)
 	}
-	rep.Problem, err = p.run(ctx)
+	rep.Problem, err = p.runForms(ctx)
 	if err != nil {
-		err = fmt.Errorf("probe %v: %w", p.clients[0], err)
+		err = fmt.Errorf("probe %v: %w", p.opened[0], err)
 	}
 	return rep, err
 }
 
 type prober struct {
-	cfg      Config
-	clients  []arbiter.Register // the last one watches
-	turn     int
+	cfg     Config
+	opened  []arbiter.Register
+	clients []arbiter.Register // opened, with one form of If-Match; the last one watches
+	turn    int
+	progress
+
+	reads, swaps samples
+	throttled    atomic.Int64
+}
+
+// progress is how far the probe has come with one form of If-Match.
+type progress struct {
+	unquoted bool
 	now      []byte   // what the register must hold
 	older    int      // turns up to this number are older than the value in now
 	late     [][]byte // of races without a winner: swaps from this version that may still be applied
@@ -79,13 +91,13 @@ type prober struct {
 	repeated int
 	stormed  int  // swaps applied in the storm
 	storming bool // the storm is on, so latencies are not sampled
-
-	reads, swaps samples
+	refusals int  // races in a row in which all were told "changed", and nothing had
+	pauses   int  // after races in a row without a winner
 }
 
 func (p *prober) close() error {
 	var errs []error
-	for _, c := range p.clients {
+	for _, c := range p.opened {
 		if c, ok := c.(interface{ Close() error }); ok {
 			errs = append(errs, c.Close())
 		}
@@ -95,6 +107,10 @@ func (p *prober) close() error {
 
 func (p *prober) warnings(rep Report) []string {
 	ws := []string{}
+	if rep.Throttled > 0 && rep.Rounds > 0 {
+		ws = append(ws, fmt.Sprintf("the store limits the rate of requests and put off %d calls: "+
+			"fewer swaps met in each race, so the probe shows less", rep.Throttled))
+	}
 	if limit := p.cfg.ClaimAfter / 10; limit > 0 {
 		for _, l := range []struct {
 			name string
@@ -123,11 +139,23 @@ func (p *prober) next(writer int) []byte {
 	return value{Run: p.cfg.RunID, Writer: writer, Turn: p.turn}.encode()
 }
 
-func (p *prober) read(ctx context.Context, r arbiter.Register) ([]byte, arbiter.Version, error) {
+// read reads, and makes the pauses that the store asks for.
+func (p *prober) read(ctx context.Context, r arbiter.Register) (b []byte, v arbiter.Version,
+	err error) {
+	err = patiently(ctx, func() error {
+		b, v, err = p.readOnce(ctx, r)
+		return err
+	})
+	return b, v, err
+}
+
+func (p *prober) readOnce(ctx context.Context, r arbiter.Register) ([]byte, arbiter.Version,
+	error) {
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.Timeout)
 	defer cancel()
 	at := time.Now()
 	b, v, err := r.Read(ctx)
+	p.count(err)
 	if err == nil && !p.storming {
 		p.reads.add(time.Since(at))
 	}
@@ -140,6 +168,7 @@ func (p *prober) swap(ctx context.Context, r arbiter.Register, prev arbiter.Vers
 	defer cancel()
 	at := time.Now()
 	err := r.CompareAndSwap(ctx, prev, next)
+	p.count(err)
 	if c := arbiter.Class(err); !p.storming && (c == nil || c == arbiter.ErrConflict) {
 		p.swaps.add(time.Since(at))
 	}
@@ -224,10 +253,13 @@ func (p *prober) judgeRead(b []byte, v arbiter.Version) (*Problem, error) {
 func (p *prober) write(ctx context.Context, k int, v arbiter.Version) (applied bool, err error) {
 	var tried [][]byte
 	older := p.turn
-	for range maxRepeats {
+	for n := range maxRepeats {
 		next := p.next(k)
-		tried = append(tried, next)
 		err := p.swap(ctx, p.clients[k], v, next)
+		if backOff(ctx, err, n) && arbiter.Class(err) == arbiter.ErrUnavailable {
+			continue // it was not applied
+		}
+		tried = append(tried, next)
 		switch arbiter.Class(err) {
 		case nil:
 			p.now, p.older = next, older
@@ -270,8 +302,8 @@ func (p *prober) conditions(ctx context.Context) (*Problem, error) {
 			return bad, err
 		}
 	}
-	if ok, err := p.write(ctx, 0, old); err != nil || !ok {
-		return nil, cmp.Or(err, ErrBusy)
+	if bad, err := p.replace(ctx, old); bad != nil || err != nil {
+		return bad, err
 	}
 	if bad, err := p.readByAll(ctx); bad != nil || err != nil {
 		return bad, err
@@ -317,125 +349,4 @@ func (p *prober) readByAll(ctx context.Context) (*Problem, error) {
 		return first, nil
 	}
 	return nil, errors.Join(errs...)
-}
-
-// race lets all clients swap from one version at once, while the last one reads.
-func (p *prober) race(ctx context.Context, from arbiter.Version) (*Problem, error) {
-	n := p.cfg.Clients
-	values, errs := make([][]byte, n), make([]error, n)
-	older := p.turn
-	for i := range n {
-		values[i] = p.next(i)
-	}
-	before := p.now
-	// A swap of an earlier race from this version may be applied now.
-	values = append(values, p.late...)
-	for range p.late {
-		errs = append(errs, arbiter.ErrUnknown)
-	}
-	var start, done sync.WaitGroup
-	start.Add(1)
-	for i := range n {
-		done.Go(func() {
-			start.Wait()
-			errs[i] = p.swap(ctx, p.clients[i], from, values[i])
-		})
-	}
-	stop := make(chan struct{})
-	seen := make(chan *Problem, 1)
-	go func() { seen <- p.watch(ctx, before, values, stop) }()
-	start.Done()
-	done.Wait()
-	close(stop)
-	if bad := <-seen; bad != nil {
-		return bad, nil
-	}
-	return p.settle(ctx, before, older, values, errs)
-}
-
-// watch reads during a race. Each read must give the earlier value or a whole value of the race.
-func (p *prober) watch(ctx context.Context, before []byte, values [][]byte,
-	stop <-chan struct{}) *Problem {
-	for {
-		select {
-		case <-stop:
-			return nil
-		default:
-		}
-		b, v, err := p.read(ctx, p.clients[p.cfg.Clients])
-		if err != nil {
-			return nil // the race's own calls say what is wrong with the store
-		}
-		if !v.Exists() {
-			if before != nil {
-				return problem(Vanishes, "a read found no value while one was being replaced")
-			}
-			continue
-		}
-		ok := bytes.Equal(b, before) || indexOf(values, b) >= 0
-		if got, whole := decode(b); !ok && !(whole && got.Run != p.cfg.RunID) && before != nil {
-			return problem(TornRead, "a read during a write gave %d bytes that nobody wrote", len(b))
-		}
-	}
-}
-
-// settle finds out who won a race, and whether the register's value agrees with the answers.
-func (p *prober) settle(ctx context.Context, before []byte, older int, values [][]byte,
-	errs []error) (*Problem, error) {
-	var winners, unknown []int
-	for i, err := range errs {
-		switch arbiter.Class(err) {
-		case nil:
-			winners = append(winners, i)
-		case arbiter.ErrConflict:
-		case arbiter.ErrUnknown, arbiter.ErrUnavailable:
-			unknown = append(unknown, i)
-		default:
-			return nil, err
-		}
-	}
-	if len(winners) > 1 {
-		return problem(TwoWinners, "of %d swaps from one version, made at the same time, "+
-			"%d were told that they won", p.cfg.Clients, len(winners)), nil
-	}
-	b, v, err := p.read(ctx, p.clients[0])
-	if err != nil {
-		return nil, err
-	}
-	at := indexOf(values, b)
-	isUnknown := func(i int) bool { return slices.Contains(unknown, i) }
-	switch {
-	case len(winners) == 1 && at >= 0 && at != winners[0] && isUnknown(at):
-		return problem(TwoWinners, "one of %d swaps from one version was told that it won, "+
-			"another one was applied after it", p.cfg.Clients), nil
-	case len(winners) == 1:
-		p.now, p.older, p.late = values[winners[0]], older, nil
-		if bad, err := p.judgeRead(b, v); bad != nil || err != nil {
-			return bad, err
-		}
-		p.won++
-		return p.readByAll(ctx)
-	case at >= 0 && !isUnknown(at):
-		return problem(DeniesWin,
-			"a swap was answered with \"changed\", and is what the register holds"), nil
-	case at >= 0:
-		p.now, p.older, unknown = values[at], older, nil
-	case before != nil:
-		p.now = before
-		if bad, err := p.judgeRead(b, v); bad != nil || err != nil {
-			return bad, err
-		}
-	case v.Exists(): // created by somebody else meanwhile
-		return nil, ErrBusy
-	}
-	p.late = nil
-	for _, i := range unknown {
-		p.late = append(p.late, values[i])
-	}
-	p.repeated++
-	if p.repeated > maxRepeats {
-		return nil, fmt.Errorf("%w: %d races had no winner: %w",
-			errInconclusive, p.repeated, errors.Join(errs...))
-	}
-	return nil, ctx.Err()
 }

@@ -29,6 +29,7 @@ const (
 	TornRead       Fault = "torn-read"       // a value that is neither the old nor a new one
 	StaleRead      Fault = "stale-read"      // a read misses another client's acknowledged swap
 	Vanishes       Fault = "vanishes"        // the value was there and a read says that there is none
+	FalseConflict  Fault = "false-conflict"  // "changed" was the answer, and nothing had changed
 )
 
 var remedies = map[Fault]string{
@@ -50,6 +51,8 @@ var remedies = map[Fault]string{
 		"point the URL at the store itself, or use one with strongly consistent reads",
 	Vanishes: "the store shows no value while one is replaced, or has replicas that lag: " +
 		"use one that replaces atomically and reads consistently",
+	FalseConflict: "the store does not recognise its own versions, or a proxy changes the ETag " +
+		"(compression does): reach the store directly, or use another one",
 }
 
 // Problem is what a store did that it must not do.
@@ -80,6 +83,9 @@ type Report struct {
 	Read     Latency       `json:"read"`
 	Swap     Latency       `json:"swap"`
 	Took     time.Duration `json:"took_ns"`
+
+	Throttled int  `json:"throttled"`         // calls that the store put off
+	Unquoted  bool `json:"unquoted_if_match"` // swaps send If-Match without quotes
 }
 
 // samples collects how long calls took.

@@ -38,7 +38,9 @@ func (p *prober) storm(ctx context.Context) (*Problem, error) {
 		g.Go(func() {
 			// Calls get ctx, not until, because the outcome of a call that has begun is needed.
 			for until.Err() == nil {
-				s.once(ctx, i)
+				if d := s.once(ctx, i); d > 0 {
+					sleep(until, d)
+				}
 			}
 		})
 	}
@@ -53,12 +55,12 @@ func (p *prober) storm(ctx context.Context) (*Problem, error) {
 	return nil, s.err
 }
 
-// once is one read and one swap by client i.
-func (s *storm) once(ctx context.Context, i int) {
+// once is one read and one swap by client i. It returns the pause that the store has asked for.
+func (s *storm) once(ctx context.Context, i int) time.Duration {
 	v, bad, err := s.read(ctx, i)
 	if bad != nil || err != nil {
 		s.end(bad, err)
-		return
+		return 0
 	}
 	s.mu.Lock()
 	next := s.next(i)
@@ -81,8 +83,12 @@ func (s *storm) once(ctx context.Context, i int) {
 		s.failures = 0
 		s.refused[string(next)] = true
 	default:
+		if d, ok := pause(err, 0); ok {
+			return d
+		}
 		s.endLocked(nil, err)
 	}
+	return 0
 }
 
 // read reads by client i and judges what it shows.

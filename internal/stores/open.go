@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -129,10 +130,20 @@ func openS3(raw string, env secrets) (arbiter.Register, error) {
 	if u.Fragment != "" {
 		return nil, fmt.Errorf("s3://%s: it has a fragment (#%s); write # as %%23", u.Host, u.Fragment)
 	}
+	key := strings.TrimPrefix(u.Path, "/")
 	return s3.New(s3.Config{
-		Bucket: u.Host, Key: strings.TrimPrefix(u.Path, "/"),
+		Bucket: u.Host, Key: key, ProofKey: proofKey(key),
 		Region: q["region"], Endpoint: q["endpoint"], PathStyle: pathStyle,
 	})
+}
+
+// scratchSuffix is what the name of a probe's scratch register has after the name of the record.
+var scratchSuffix = regexp.MustCompile(`(\.probe\.[a-z0-9-]*)+$`)
+
+// proofKey is s3.Config.ProofKey for a record and for its scratch registers. A policy that allows
+// the scratch registers allows this key, and no scratch register has its name.
+func proofKey(key string) string {
+	return scratchSuffix.ReplaceAllString(key, "") + ".probe.if_match"
 }
 
 func openConfigMap(rest string, env secrets) (arbiter.Register, error) {

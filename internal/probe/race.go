@@ -1,0 +1,151 @@
+package probe
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"twok/arbiter"
+)
+
+// race lets all clients swap from one version at once, while the last one reads.
+func (p *prober) race(ctx context.Context, from arbiter.Version) (*Problem, error) {
+	n := p.cfg.Clients
+	values, errs := make([][]byte, n), make([]error, n)
+	older := p.turn
+	for i := range n {
+		values[i] = p.next(i)
+	}
+	before := p.now
+	// A swap of an earlier race from this version may be applied now.
+	values = append(values, p.late...)
+	for range p.late {
+		errs = append(errs, arbiter.ErrUnknown)
+	}
+	var start, done sync.WaitGroup
+	start.Add(1)
+	for i := range n {
+		done.Go(func() {
+			start.Wait()
+			errs[i] = p.swap(ctx, p.clients[i], from, values[i])
+		})
+	}
+	stop := make(chan struct{})
+	seen := make(chan *Problem, 1)
+	go func() { seen <- p.watch(ctx, before, values, stop) }()
+	start.Done()
+	done.Wait()
+	close(stop)
+	if bad := <-seen; bad != nil {
+		return bad, nil
+	}
+	won := p.won
+	if bad, err := p.settle(ctx, from, before, older, values, errs); bad != nil || err != nil {
+		return bad, err
+	}
+	if p.won > won {
+		p.refusals, p.pauses = 0, 0
+	}
+	if err := slowest(errs); err != nil {
+		if !backOff(ctx, err, p.pauses) {
+			return nil, err
+		}
+		p.pauses++
+	}
+	return nil, nil
+}
+
+// watch reads during a race. Each read must give the earlier value or a whole value of the race.
+func (p *prober) watch(ctx context.Context, before []byte, values [][]byte,
+	stop <-chan struct{}) *Problem {
+	for {
+		select {
+		case <-stop:
+			return nil
+		default:
+		}
+		b, v, err := p.readOnce(ctx, p.clients[p.cfg.Clients])
+		if err != nil {
+			return nil // the race's own calls say what is wrong with the store
+		}
+		if !v.Exists() {
+			if before != nil {
+				return problem(Vanishes, "a read found no value while one was being replaced")
+			}
+			continue
+		}
+		ok := bytes.Equal(b, before) || indexOf(values, b) >= 0
+		if got, whole := decode(b); !ok && !(whole && got.Run != p.cfg.RunID) && before != nil {
+			return problem(TornRead, "a read during a write gave %d bytes that nobody wrote", len(b))
+		}
+	}
+}
+
+// settle finds out who won a race, and whether the register's value agrees with the answers.
+func (p *prober) settle(ctx context.Context, from arbiter.Version, before []byte, older int,
+	values [][]byte, errs []error) (*Problem, error) {
+	var winners, unknown []int
+	for i, err := range errs {
+		switch arbiter.Class(err) {
+		case nil:
+			winners = append(winners, i)
+		case arbiter.ErrConflict:
+		case arbiter.ErrUnknown, arbiter.ErrUnavailable:
+			unknown = append(unknown, i)
+		default:
+			return nil, err
+		}
+	}
+	if len(winners) > 1 {
+		return problem(TwoWinners, "of %d swaps from one version, made at the same time, "+
+			"%d were told that they won", p.cfg.Clients, len(winners)), nil
+	}
+	b, v, err := p.read(ctx, p.clients[0])
+	if err != nil {
+		return nil, err
+	}
+	at := indexOf(values, b)
+	isUnknown := func(i int) bool { return slices.Contains(unknown, i) }
+	switch {
+	case len(winners) == 1 && at >= 0 && at != winners[0] && isUnknown(at):
+		return problem(TwoWinners, "one of %d swaps from one version was told that it won, "+
+			"another one was applied after it", p.cfg.Clients), nil
+	case len(winners) == 1:
+		p.now, p.older, p.late = values[winners[0]], older, nil
+		if bad, err := p.judgeRead(b, v); bad != nil || err != nil {
+			return bad, err
+		}
+		p.won++
+		return p.readByAll(ctx)
+	case at >= 0 && !isUnknown(at):
+		return problem(DeniesWin,
+			"a swap was answered with \"changed\", and is what the register holds"), nil
+	case at >= 0:
+		p.now, p.older, unknown = values[at], older, nil
+	case before != nil:
+		p.now = before
+		if bad, err := p.judgeRead(b, v); bad != nil || err != nil {
+			return bad, err
+		}
+	case v.Exists(): // created by somebody else meanwhile
+		return nil, ErrBusy
+	}
+	if v != from || len(unknown) > 0 {
+		p.refusals = 0
+	} else if p.refusals++; p.refusals == falseConflicts {
+		return falseConflict(from), nil
+	}
+	p.late = nil
+	for _, i := range unknown {
+		p.late = append(p.late, values[i])
+	}
+	p.repeated++
+	if p.repeated > maxRepeats {
+		return nil, fmt.Errorf("%w: %d races had no winner: %w",
+			errInconclusive, p.repeated, errors.Join(errs...))
+	}
+	return nil, ctx.Err()
+}
