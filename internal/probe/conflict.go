@@ -82,22 +82,23 @@ func (p *prober) runForms(ctx context.Context) (*Problem, error) {
 		other = "with quotes"
 	}
 	worse, err := p.runWith(ctx, !inUse)
-	if err != nil {
-		return nil, err
+	passed := worse == nil && err == nil
+	if passed {
+		if err = p.keep(ctx, store); err == nil {
+			return nil, nil
+		}
 	}
-	if worse != nil {
+	p.unquoted = inUse
+	switch c := arbiter.Class(err); {
+	case worse != nil:
 		bad.What += fmt.Sprintf("; If-Match %s fails, too: %v", other, worse)
-		p.unquoted = inUse
-		return bad, nil
-	}
-	err = p.keep(ctx, store)
-	if c := arbiter.Class(err); c == arbiter.ErrForbidden || c == arbiter.ErrMisconfigured {
+	case passed && (c == arbiter.ErrForbidden || c == arbiter.ErrMisconfigured):
 		bad.What += fmt.Sprintf("; If-Match %s passes, but that could not be noted: %v", other, err)
 		bad.Remedy = "let this user read and write that object, and probe again"
-		p.unquoted = inUse
-		return bad, nil
+	case bad.Fault == FalseConflict:
+		return nil, err // the form in use does no harm, and the other one is to be tried again
 	}
-	return nil, err
+	return bad, nil
 }
 
 // runWith is the whole probe with one form. The turns go on, so that no value comes twice.

@@ -144,7 +144,9 @@ func TestProbeOfIfMatch(t *testing.T) {
 		{[]quirk{likeCeph, proofIsForbidden}, untrusted, "pair.probe.if_match", ""},
 		{[]quirk{likeCeph}, 0, "without quotes, because", `"unquoted"`},
 		{[]quirk{likeCeph}, 0, "without quotes, because", `"unquoted"`},
-		// The store is replaced, and the proof is copied with the bucket.
+		// The store is replaced, and the proof is copied with the bucket. The form in use is unsafe
+		// there, also while the other form cannot be tried.
+		{[]quirk{ignoresUnquoted, refuses(http.StatusLocked, quoted)}, untrusted, "(ignores-version)", `"unquoted"`},
 		{[]quirk{ignoresUnquoted}, 0, "nothing speaks against", `"quoted"`},
 	} {
 		f.quirks.Store(&c.quirks)
