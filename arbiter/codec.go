@@ -21,6 +21,9 @@ const (
 	MaxName   = 64
 	MaxBy     = 40
 
+	// MaxPeers is the length, in encoded bytes, above which Fit leaves Peers out.
+	MaxPeers = 400
+
 	// storedReason is the longest reason that any release has stored.
 	storedReason = 128
 
@@ -107,6 +110,7 @@ func (r *Record) fields() []known {
 		{"pause_for", &r.PauseFor},
 		{"forced", &r.Forced},
 		{"note", &r.Note},
+		{"peers", &r.Peers},
 		{"history", &r.History},
 	}
 }

@@ -125,7 +125,7 @@ func TestLargestRecordFits(t *testing.T) {
 func TestLargestHasEveryField(t *testing.T) {
 	v := reflect.ValueOf(largest())
 	for i := range v.NumField() {
-		if v.Field(i).IsZero() && v.Type().Field(i).Name != "Extra" {
+		if v.Field(i).IsZero() && v.Type().Field(i).Name != "Extra" && v.Type().Field(i).Name != "Peers" { // see TestPeers
 			t.Errorf("%s is zero: the test of the largest record does not cover it", v.Type().Field(i).Name)
 		}
 	}

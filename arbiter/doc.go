@@ -31,6 +31,7 @@
 //	"leaving":"fd422379fda50e48",
 //	"pause_for":7200000,                           milliseconds
 //	"note":"paused by root@m1",
+//	"peers":"https://m1:2380 https://m2:2380",
 //	"history":[
 //	{"first":2,"last":3,"survivor":"…","fork":{"index":9,"term":2},"forced":true,"at":"…"},
 //	{"first":4,"last":4,"survivor":"8e9e05c52164694d","at":"…"}

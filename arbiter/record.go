@@ -1,5 +1,10 @@
 package arbiter
 
+import (
+	"slices"
+	"strings"
+)
+
 // HistoryLen is how many claims a record remembers.
 const HistoryLen = 16
 
@@ -58,6 +63,10 @@ type Record struct {
 	// refused to drain one. It is for people, and left out if the record has no room for it.
 	Note string
 
+	// Peers has the peer URLs of both sites, with a blank between two. A site that has lost its disk
+	// finds the other one by them. They are left out if the record has no room for them.
+	Peers string
+
 	// History has the newest claims, oldest first, unused places zero at the
 	// end. The newest entry describes Generation itself, once there was a claim.
 	History [HistoryLen]HistoryEntry
@@ -75,6 +84,11 @@ func (r *Record) Era() uint64 {
 		return r.WholeGeneration
 	}
 	return r.Generation
+}
+
+// HasPeer says whether url is one of Peers.
+func (r *Record) HasPeer(url string) bool {
+	return url != "" && slices.Contains(strings.Fields(r.Peers), url)
 }
 
 // HistoryEntry is one claim, or a run of claims by one survivor (P13): it

@@ -179,6 +179,9 @@ func checkText(r Record) error {
 	if !utf8.ValidString(r.Reason) || !utf8.ValidString(r.Note) {
 		return fmt.Errorf("reason or note is not UTF-8")
 	}
+	if !utf8.ValidString(r.Peers) {
+		return fmt.Errorf("peers is not UTF-8")
+	}
 	for i, e := range r.History {
 		if !utf8.ValidString(e.Name) || !utf8.ValidString(e.By) {
 			return fmt.Errorf("history[%d] has a text that is not UTF-8", i)
@@ -238,8 +241,8 @@ const notes = 400
 func Fit(r Record) Record {
 	r.Reason = fitText(r.Reason, math.MaxInt)
 	r.Survivor.Name = fitText(r.Survivor.Name, MaxName)
-	texts, note := r.History, r.Note
-	r.Note = ""
+	texts, note, peers := r.History, r.Note, r.Peers
+	r.Note, r.Peers = "", ""
 	for i := range r.History {
 		r.History[i].Name, r.History[i].By = "", ""
 	}
@@ -256,6 +259,9 @@ func Fit(r Record) Record {
 			return ""
 		}
 		return text
+	}
+	if fitText(peers, MaxPeers) == peers { // half a URL is of no use
+		r.Peers = keep(`"peers":,`+"\n", peers, MaxPeers)
 	}
 	r.Note = keep(`"note":,`+"\n", note, MaxNote)
 	for i := HistoryLen - 1; i >= 0; i-- { // the newest first

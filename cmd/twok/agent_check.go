@@ -28,6 +28,9 @@ func agentCheck(c *cli.Context) error {
 	}
 	ctx, stop := signal.NotifyContext(c.Context, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
+	if !c.Bool("json") {
+		cfg.Progress = func(what string) { fmt.Fprintln(c.App.ErrWriter, "checking", what) }
+	}
 	rs, err := agent.Check(ctx, cfg)
 	if err != nil {
 		return err
@@ -44,7 +47,11 @@ func agentCheck(c *cli.Context) error {
 		err = preflight.Show(c.App.Writer, rs)
 	}
 	if err == nil && len(refused) > 0 {
-		err = hint(fmt.Errorf("this member cannot be armed: %s", strings.Join(refused, ", ")),
+		verdict := "this member cannot be armed"
+		if !preflight.Unarms(rs) {
+			verdict = "this member can take over, but these have to be put right"
+		}
+		err = hint(fmt.Errorf("%s: %s", verdict, strings.Join(refused, ", ")),
 			"docs/operations.md#check-"+refused[0]+" explains the first one")
 	}
 	return err

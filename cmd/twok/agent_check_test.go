@@ -40,7 +40,8 @@ func TestAgentCheckUsage(t *testing.T) {
 			t.Errorf("%d columns: %s", len(line)-1, line)
 		}
 	}
-	if !strings.HasPrefix(out, "REFUSED  etcd-process\n") || !strings.Contains(out, "\nNOT CHECKED, because etcd-process ") || strings.Count(stderr, "\n") != 2 ||
+	if !strings.HasPrefix(out, "REFUSED  etcd-process\n") || !strings.Contains(out, "\nNOT CHECKED, because etcd-process ") || strings.Count(stderr, "\n") != 6 ||
+		!strings.HasPrefix(stderr, "checking the data directory") ||
 		!strings.Contains(stderr, "twok: error: this member cannot be armed: ") || !strings.Contains(stderr, "#check-") {
 		t.Errorf("%s%s", out, stderr)
 	}

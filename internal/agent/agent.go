@@ -251,7 +251,7 @@ func (a *Agent) loop(ctx, life context.Context) {
 				last = now
 			}
 			e.Obs, e.ReadNow = a.watch.take()
-			e.Obs.Unfit, e.Obs.Untried = a.checks.refusal(), a.checks.untried()
+			e.Obs.Unfit, e.Obs.Untried = a.checks.unfit(e.Obs.Etcd), a.checks.untried()
 		}
 		if e.Kind != failover.NoEvent {
 			etcd := a.cfg.Etcd.Process()
@@ -355,7 +355,7 @@ func (a *Agent) note(s failover.State, e failover.Event, next failover.State, li
 			zap.Strings("actions", line.Actions), zap.Uint64("generation", line.Generation))
 	}
 	st := statusOf(next, a.cfg.ArbiterName, p)
-	st.Name = a.mem.site().Name
+	st.Name, st.Etcd.Error = a.mem.site().Name, a.watch.troubles()
 	st.Others = othersOf(a.mem.site())
 	a.signs.onto(&st, &next, time.Now(), a.cfg.ClaimAfter)
 	a.checks.onto(&st)
@@ -363,6 +363,9 @@ func (a *Agent) note(s failover.State, e failover.Event, next failover.State, li
 	old := a.status.Swap(&st)
 	a.measure(s, e, next, old, &st)
 	if s.Phase != next.Phase {
+		if inSection(next) {
+			a.checks.sections.Add(1)
+		}
 		a.checks.wake()
 	}
 	if old.differs(st) {
@@ -372,6 +375,7 @@ func (a *Agent) note(s failover.State, e failover.Event, next failover.State, li
 		}
 		f("status", zap.String("role", st.Role), zap.Bool("armed", st.Armed),
 			zap.Bool("unprotected", st.Unprotected), zap.String("reason", st.Reason),
-			zap.String("remedy", st.Remedy), zap.Uint64("generation", st.Generation))
+			zap.String("remedy", st.Remedy), zap.Uint64("generation", st.Generation),
+			zap.String("etcd_error", st.Etcd.Error))
 	}
 }

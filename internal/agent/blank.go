@@ -33,6 +33,8 @@ func (a *Agent) holdBlank() {
 		return
 	}
 	g.MayStart(a.mayStart)
+	// A member that is alone by its data would serve at once, whatever has become of the pair (P16).
+	a.watch.unjudged.Store(a.cfg.Mode == Enforce && a.watch.lone && !a.cfg.Etcd.Process().Running)
 	if _, err := walsurgery.ReadMetadata(a.cfg.walDir()); !errors.Is(err, walsurgery.ErrNoWAL) {
 		return // there is a WAL, readable or not
 	}
@@ -56,6 +58,9 @@ func (a *Agent) hasSeparateWALDir() bool {
 // The WAL can vanish while the agent runs, deleted by a person or lost with its volume. Such a
 // directory is treated like one that is blank when the agent starts (see holdBlank).
 func (a *Agent) mayStart() bool {
+	if a.watch.unjudged.Load() {
+		return false
+	}
 	if _, err := walsurgery.ReadMetadata(a.cfg.walDir()); !errors.Is(err, walsurgery.ErrNoWAL) {
 		a.watch.mayStartEmpty.Store(false)
 		if !a.watch.dirEmpty.Load() {
@@ -85,10 +90,13 @@ func (a *Agent) mayStart() bool {
 	return false
 }
 
-// unblank ends the hold on a blank directory before etcd is let go, if there is a WAL by now, or if
-// the core allows an empty start, because there is no record.
+// unblank ends the agent's holds before etcd is let go. That on a blank directory ends if there is
+// a WAL by now, or if the core allows an empty start, because there is no record.
 func (a *Agent) unblank(empty bool) {
-	if a.watch == nil || !a.watch.dirEmpty.Load() {
+	if a.watch == nil {
+		return
+	}
+	if a.watch.unjudged.Store(false); !a.watch.dirEmpty.Load() {
 		return
 	}
 	_, err := walsurgery.ReadMetadata(a.cfg.walDir())
@@ -103,8 +111,8 @@ func (a *Agent) unblank(empty bool) {
 // fromFlags learns from etcd's flags what a lost data directory cannot tell any more: who this
 // member and the other one are. w.mu is held.
 func (w *watcher) fromFlags(f etcdproc.Flags) {
-	if len(w.mem.site().PeerURLs) > 0 || len(f.Cluster) == 0 {
-		return
+	if len(w.mem.site().PeerURLs) > 0 || len(f.Cluster) == 0 && !f.Advertises {
+		return // a wrapper's flags are etcd's defaults
 	}
 	err := w.mem.setSite(func(s *siteInfo) bool {
 		s.Name, s.PeerURLs = f.Name, f.PeerURLs

@@ -13,6 +13,7 @@ import (
 	"twok/internal/etcdproc"
 	"twok/internal/failover"
 	"twok/internal/member"
+	"twok/internal/preflight"
 	"twok/walsurgery"
 )
 
@@ -71,6 +72,10 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 	}
 	if warn != nil {
 		cfg.Logger.Warn("memory set aside", zap.Error(warn))
+	}
+	if v := mem.site().Version; v != 0 && !preflight.SupportedLine(v) {
+		return res, &RefusedError{failover.Barred,
+			fmt.Errorf("these are the files of etcd %d.%d, which twok does not know", v>>16, v&0xffff)}
 	}
 	etcd, err := etcdproc.NewSignal(etcdproc.Config{DataDir: cfg.DataDir, Logger: cfg.Logger})
 	if err != nil {

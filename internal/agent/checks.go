@@ -30,8 +30,8 @@ const (
 	checkFirst = 5 * time.Second
 )
 
-// reasonPreflight is the reason of a member that the core would arm and a check refuses.
-const reasonPreflight = "preflight"
+// notCheckedYet stands for the check that bars, until the checks have run once.
+const notCheckedYet = "not checked yet"
 
 // checks is what an agent knows of its own fitness (internal/preflight).
 type checks struct {
@@ -44,6 +44,8 @@ type checks struct {
 
 	shown atomic.Pointer[shown]
 	phase chan struct{} // of size one: the core's phase has changed
+
+	sections atomic.Uint64 // grows while the agent works on etcd or its files
 }
 
 // wake makes a running agent look again soon: what was refused a moment ago may be right now.
@@ -81,8 +83,8 @@ func (c *checks) arbiter(a *preflight.Arbiter) {
 	a.Asked, a.Circular, a.IsCircular = c.asked, c.circular, errors.Is(c.circular, ErrCircular)
 }
 
-// onto adds the checks to a status. A blocking refusal overrides the core's "armed", and supplies
-// the reason where the core gives none.
+// onto adds the checks to a status. The core knows only that a check bars the member, so the check
+// supplies the remedy, and the reason too where the core gives none.
 func (c *checks) onto(st *Status) {
 	s := c.shown.Load()
 	if s == nil {
@@ -91,9 +93,9 @@ func (c *checks) onto(st *Status) {
 	}
 	st.Checks, st.Warnings = s.results, s.warnings
 	noReason := st.Reason == failover.None.String() && st.Role != failover.Alone.String()
-	if len(s.barring) > 0 && (st.Armed || noReason) {
+	if len(s.barring) > 0 && (st.Armed || noReason || st.Reason == failover.Barred.String()) {
 		st.Armed, st.Unprotected = false, true
-		st.Reason, st.Remedy = reasonPreflight, s.barring[0].Name+": "+s.barring[0].Remedy
+		st.Reason, st.Remedy = failover.Barred.String(), s.barring[0].Name+": "+s.barring[0].Remedy
 	}
 }
 
@@ -105,13 +107,14 @@ func (a *Agent) runChecks(ctx context.Context) {
 	wait := checkSoon
 	before := map[string]preflight.State{} // of the last pass
 	told := map[string]preflight.State{}
+	a.checkFiles(ctx)
 	for end := time.Now().Add(checkFirst); time.Now().Before(end) && !a.watch.led(); {
 		if !sleep(ctx, 50*time.Millisecond) {
 			return
 		}
 	}
 	for {
-		if a.steady() {
+		if sections := a.checks.sections.Load(); a.steady() || a.fencedAndBarred() {
 			fresh := [2][]byte{leaf(a.cfg.ClientTLS), leaf(a.cfg.PeerTLS)}
 			rotated := !bytes.Equal(own[0], fresh[0]) || !bytes.Equal(own[1], fresh[1])
 			again := rotated || time.Since(deep) >= checkDeep || a.checks.bars()
@@ -123,12 +126,16 @@ func (a *Agent) runChecks(ctx context.Context) {
 			if ctx.Err() != nil {
 				return
 			}
+			if a.checks.sections.Load() != sections {
+				deep = time.Time{} // the agent's own locks and stops are among these facts
+				continue
+			}
 			a.measureFacts(&f)
 			rs := preflight.Run(&f)
-			a.checks.show(rs)
+			a.checks.show(rs, a.returning())
 			changed := a.logChanges(rs, before, told)
 			switch {
-			case changed:
+			case changed, a.checks.bars() && !a.watch.led(): // a claim or a return may be waiting
 				wait = checkSoon
 			case len(preflight.Names(rs, preflight.Refused)) > 0:
 				wait = min(2*wait, checkEach)
@@ -143,6 +150,16 @@ func (a *Agent) runChecks(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// checkFiles is the first pass, which asks neither etcd nor the arbiter. It is quick, because no
+// claim is made before it, and it shows only what bars.
+func (a *Agent) checkFiles(ctx context.Context) {
+	f := preflight.Facts{Running: true, Etcd: preflight.Etcd{Err: errNotAsked}}
+	a.lookLocal(ctx, &f, true)
+	f.Client.Own = preflight.LookOwn(a.cfg.ClientTLS, "--client-cert")
+	f.Peer.Own = preflight.LookOwn(a.cfg.PeerTLS, "--peer-cert")
+	a.checks.show(preflight.Barring(preflight.Run(&f), nil, false), false)
 }
 
 // pause waits at most d, until the phase changes or rest says false. It returns false if ctx ended.
@@ -177,12 +194,36 @@ func (a *Agent) steady() bool {
 	return true
 }
 
-func (c *checks) bars() bool { return c.refusal() != "" }
+// fencedAndBarred says whether the agent keeps etcd down, and a check keeps it from returning.
+func (a *Agent) fencedAndBarred() bool {
+	return a.status.Load().Role == failover.Fenced.String() && a.checks.bars()
+}
 
-// refusal is the first check that keeps this member from being armed.
-func (c *checks) refusal() string {
-	if s := c.shown.Load(); s != nil && len(s.barring) > 0 {
-		return s.barring[0].Name
+// returning says whether this member waits to return to the survivor.
+func (a *Agent) returning() bool {
+	role := a.status.Load().Role
+	return role == failover.Lost.String() || role == failover.Fenced.String()
+}
+
+func (c *checks) bars() bool {
+	s := c.shown.Load()
+	return s != nil && len(s.barring) > 0
+}
+
+// unfit is the first check that forbids the core to touch etcd. Without a leader the core looks at
+// the free space itself, right before it needs it, and says disk-full.
+func (c *checks) unfit(etcd failover.EtcdState) string {
+	s, led := c.shown.Load(), etcd == failover.EtcdLed
+	if s == nil {
+		if led {
+			return ""
+		}
+		return notCheckedYet
+	}
+	for _, r := range s.barring {
+		if led || r.Name != "free-space" {
+			return r.Name
+		}
 	}
 	return ""
 }
@@ -193,8 +234,13 @@ func (c *checks) untried() bool {
 	return s != nil && slices.Contains(preflight.Names(s.results, preflight.Warning), "next-start")
 }
 
-func (c *checks) show(rs []preflight.Result) {
-	s := &shown{results: rs, barring: preflight.Blocking(rs), warnings: []string{}}
+func (c *checks) show(rs []preflight.Result, returning bool) {
+	var before []preflight.Result
+	if s := c.shown.Load(); s != nil {
+		before = s.barring
+	}
+	s := &shown{results: append([]preflight.Result{}, rs...), warnings: []string{},
+		barring: preflight.Barring(rs, before, returning)}
 	for _, r := range s.barring {
 		s.warnings = append(s.warnings, r.Name+": "+r.Detail)
 	}
@@ -209,7 +255,7 @@ func (a *Agent) logChanges(rs []preflight.Result, before, told map[string]prefli
 	bars := map[string]bool{}
 	switch a.status.Load().Role {
 	case failover.Following.String(), failover.Leading.String(), failover.Alone.String():
-		for _, r := range preflight.Blocking(rs) {
+		for _, r := range preflight.Barring(rs, nil, false) {
 			bars[r.Name] = true
 		}
 	}
@@ -242,6 +288,9 @@ func (a *Agent) gather(ctx context.Context, f *preflight.Facts, deep bool) {
 	arb := &f.Arbiter
 	a.checks.arbiter(arb)
 	st := a.status.Load()
+	if st.Role == failover.Fenced.String() {
+		f.Locks.WALHeld = false // by this agent
+	}
 	rec := st.record
 	arb.SharedHost = a.sharedHost()
 	arb.Status, arb.Record, arb.Cluster, arb.Gen = rec.status, rec.id, rec.cluster, st.Generation

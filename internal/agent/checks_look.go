@@ -21,8 +21,11 @@ import (
 	"twok/walsurgery"
 )
 
-// look collects the facts that a running agent and Check have in common.
-func (a *Agent) look(ctx context.Context, f *preflight.Facts, deep bool) {
+// errNotAsked stands for etcd's answers in a pass of the checks that asks for none.
+var errNotAsked = errors.New("etcd was not asked yet")
+
+// lookLocal collects the facts about the data directory and etcd's process.
+func (a *Agent) lookLocal(ctx context.Context, f *preflight.Facts, deep bool) {
 	cfg := a.cfg
 	f.Now = time.Now()
 	f.Settings = preflight.Settings{DataDir: cfg.DataDir, HealthListen: cfg.HealthListen,
@@ -35,6 +38,15 @@ func (a *Agent) look(ctx context.Context, f *preflight.Facts, deep bool) {
 	}
 	f.Space = preflight.LookSpace(cfg.DataDir)
 	a.lookProcess(ctx, f)
+	f.Client.TLS = strings.HasPrefix(cfg.ClientURL, "https:")
+	f.Peer.TLS = strings.HasPrefix(cfg.PeerURL, "https:")
+}
+
+// look collects the facts that a running agent and Check have in common.
+func (a *Agent) look(ctx context.Context, f *preflight.Facts, deep bool) {
+	a.cfg.Progress("the data directory and etcd's process")
+	a.lookLocal(ctx, f, deep)
+	a.cfg.Progress("etcd at " + publicURL(a.cfg.ClientURL))
 	ms := a.lookMembers(ctx, &f.Etcd)
 	for range 5 {
 		// A return changes the ID in the log first and etcd's ID later, so the two can differ briefly. A
@@ -45,12 +57,14 @@ func (a *Agent) look(ctx context.Context, f *preflight.Facts, deep bool) {
 		}
 		ms = a.lookMembers(ctx, &f.Etcd)
 	}
+	if f.Etcd.Err == nil && !(f.Process.Running && f.Locks.WALHeld && f.Locks.DB == nil) {
+		a.lookLocal(ctx, f, true) // etcd may have started while it was asked
+	}
+	a.cfg.Progress("the other member")
 	a.lookOthers(ctx, f, ms)
 	if deep {
 		a.lookCertificates(ctx, f, ms)
 	}
-	f.Client.TLS = strings.HasPrefix(cfg.ClientURL, "https:")
-	f.Peer.TLS = strings.HasPrefix(cfg.PeerURL, "https:")
 }
 
 // lookProcess looks at etcd's process and at the WAL's lock until they agree. They disagree for a
@@ -61,7 +75,7 @@ func (a *Agent) lookProcess(ctx context.Context, f *preflight.Facts) {
 	for range 15 {
 		f.Process = preflight.LookProcess(ctx, a.cfg.Etcd)
 		f.Locks.WALHeld, f.Locks.WAL = walsurgery.Locked(a.cfg.walDir())
-		if f.Locks.WAL != nil || f.Process.Err != nil || f.Process.Waiting ||
+		if f.Locks.WAL != nil || f.Etcd.Err == errNotAsked || f.Process.Err != nil || f.Process.Waiting ||
 			f.Process.Running == f.Locks.WALHeld || !sleep(ctx, 200*time.Millisecond) {
 			return
 		}
@@ -101,7 +115,7 @@ func (a *Agent) lookMembers(ctx context.Context, e *preflight.Etcd) []etcdapi.Me
 	if e.Data != e.Member {
 		e.Dir = preflight.LookDirOf(e.Member, a.cfg.DataDir)
 	}
-	e.Alarm = slices.ContainsFunc(st.Errors, isNoSpace)
+	e.Alarm, e.Errors = etcdapi.Alarms(st)
 	ms := etcdapi.Listed(resp.Members)
 	for _, m := range ms {
 		name := nameOrID(m.Name, m.ID)
@@ -247,32 +261,4 @@ func leaf(cfg *tls.Config) []byte {
 		return nil
 	}
 	return pair.Certificate[0]
-}
-
-// certTrouble says whether connections to the client port fail because of a certificate.
-type certTrouble struct {
-	is       bool
-	at, last time.Time // of the last look, and of the last look that found trouble
-}
-
-// certTroubleLasts is how long trouble counts after its end, because the client waits to retry.
-const certTroubleLasts = 5 * time.Second
-
-// certRefused says whether the local client port is up but its certificate or ours is refused. Only
-// pollOwnEtcd calls it, while the port does not answer. It connects at most once a second.
-func (w *watcher) certRefused(ctx context.Context) bool {
-	if !strings.HasPrefix(w.cfg.ClientURL, "https:") {
-		return false
-	}
-	if time.Since(w.certTrouble.at) > time.Second {
-		ctx, cancel := context.WithTimeout(ctx, w.cfg.probeDeadline())
-		defer cancel()
-		cfg := etcdapi.WithRoots(w.cfg.ClientTLS, w.cfg.ClientRoots)
-		err := preflight.LookPort(ctx, cfg, w.cfg.ClientURL)
-		w.certTrouble.is, w.certTrouble.at = preflight.OfCertificates(err), time.Now()
-		if w.certTrouble.is {
-			w.certTrouble.last = w.certTrouble.at
-		}
-	}
-	return w.certTrouble.is || time.Since(w.certTrouble.last) < certTroubleLasts
 }

@@ -34,6 +34,7 @@ func Check(ctx context.Context, cfg Config) (rs []preflight.Result, err error) {
 
 	var f preflight.Facts
 	a.look(ctx, &f, true)
+	a.cfg.Progress("the arbiter, by a probe of its store")
 	a.askArbiter(ctx, &f)
 	id := f.Etcd.Member
 	if id == 0 { // after a double failure etcd is silent, but this member's agent has the health port

@@ -2,16 +2,9 @@ package agent
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"maps"
-	"math/big"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -31,7 +24,6 @@ import (
 	"twok/internal/failover"
 	"twok/internal/preflight"
 	"twok/internal/probe"
-	"twok/testing/lab"
 )
 
 // results are those of an agent that saw nothing wrong, but for some.
@@ -41,7 +33,7 @@ func results(t *testing.T, other map[string]preflight.State) []preflight.Result 
 	for _, c := range preflight.Checks() {
 		r := preflight.Result{Name: c.Name, State: preflight.OK, Detail: "fine"}
 		if s, ok := other[c.Name]; ok {
-			r = preflight.Result{Name: c.Name, State: s, Detail: "seen", Remedy: "do"}
+			r = preflight.Result{Name: c.Name, State: s, Detail: "seen", Remedy: "do", Bars: c.Bars && s == preflight.Refused}
 			delete(other, c.Name)
 		}
 		rs = append(rs, r)
@@ -81,7 +73,7 @@ func TestStatusWithChecks(t *testing.T) {
 	} {
 		a := &Agent{}
 		rs := results(t, c.other)
-		a.checks.show(rs)
+		a.checks.show(rs, false)
 		got := c.core
 		a.checks.onto(&got)
 		a.status.Store(&got)
@@ -96,6 +88,9 @@ func TestStatusWithChecks(t *testing.T) {
 		}
 		if err := json.Unmarshal(w.Body.Bytes(), &body); err != nil {
 			t.Fatal(err)
+		}
+		for i := range rs {
+			rs[i].Bars = false // the warnings tell that
 		}
 		if w.Code != c.code || !slices.Equal(body.Checks, rs) || !slices.Equal(body.Warnings, c.warns) || body.Warnings == nil {
 			t.Errorf("%s: HTTP %d, %+v", c.name, w.Code, body)
@@ -277,71 +272,6 @@ func TestChecksWaitForSections(t *testing.T) {
 		s := failover.State{Phase: p}
 		if a.steady() == (inSection(s) || p == failover.Fenced) {
 			t.Errorf("%s: steady %t", p, a.steady())
-		}
-	}
-}
-
-// A client port that is up and speaks of certificates is told from one that is silent, as of an etcd that waits for a leader.
-//
-// Rules: P11; F12.
-func TestBarredFrom(t *testing.T) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := &x509.Certificate{SerialNumber: big.NewInt(1), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}}
-	der, err := x509.CreateCertificate(rand.Reader, c, c, &key.PublicKey, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	go func() {
-		for {
-			conn, err := l.Accept()
-			if err != nil {
-				return
-			}
-			go func() {
-				_, _ = conn.Read(make([]byte, 1)) // the handshake
-				conn.Close()
-			}()
-		}
-	}()
-	mute, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer mute.Close()
-	for _, x := range []struct {
-		url  string
-		want bool
-	}{
-		{"https://" + l.Addr().String(), true}, // nobody vouches for it
-		{"https://" + mute.Addr().String(), false},
-		{"http://" + l.Addr().String(), false},
-		{"https://127.0.0.1:1", false},
-	} {
-		// Its deadline for an answer follows from ClaimAfter.
-		w := &watcher{cfg: Config{ClientURL: x.url, ClientTLS: &tls.Config{RootCAs: x509.NewCertPool()}, ClaimAfter: time.Second}.Default()}
-		if !x.want {
-			if w.certRefused(t.Context()) {
-				t.Errorf("barred from %s", x.url)
-			}
-			continue
-		}
-		lab.Until(t, "it is barred", func() bool { return w.certRefused(t.Context()) })
-		w.cfg.ClientURL = "https://" + mute.Addr().String() // as if it took our certificate now
-		w.certTrouble.at = time.Time{}
-		if !w.certRefused(t.Context()) || w.certTrouble.is {
-			t.Error("the client has no time to come back")
-		}
-		w.certTrouble.at, w.certTrouble.last = time.Time{}, time.Now().Add(-certTroubleLasts)
-		if w.certRefused(t.Context()) {
-			t.Error("once barred, for ever barred")
 		}
 	}
 }

@@ -64,6 +64,9 @@ type Config struct {
 	// OnRest is called when the agent begins to rest beside a whole pair, and when the rest ends.
 	OnRest func(resting bool)
 
+	// Progress is told what the checks look at next.
+	Progress func(what string)
+
 	Trace  io.Writer // one JSON line a decision; nil: none
 	Logger *zap.Logger
 }
@@ -72,6 +75,9 @@ type Config struct {
 func (c Config) Default() Config {
 	if c.OnRest == nil {
 		c.OnRest = func(bool) {}
+	}
+	if c.Progress == nil {
+		c.Progress = func(string) {}
 	}
 	def := func(d *time.Duration, v time.Duration) {
 		if *d == 0 {

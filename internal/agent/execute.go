@@ -160,6 +160,7 @@ func (a *Agent) readRecord(ctx context.Context, e *failover.Event) error {
 	e.PauseOver = a.pause.over(rec, time.Now())
 	if a.watch != nil {
 		a.watch.mayStartEmpty.Store(false)
+		a.watch.fromRecord(rec)
 	}
 	a.post.NoteRecord(rec)
 	if e.Seen, err = a.mem.see(rec.ID, rec.Generation); err != nil {
@@ -177,7 +178,7 @@ func (a *Agent) swap(ctx context.Context, act failover.Action, e *failover.Event
 		}
 		act.Record = act.Record.Named()
 	}
-	b, err := arbiter.Encode(act.Record)
+	b, err := arbiter.Encode(withPeers(act.Record, a.mem.site()))
 	if err != nil {
 		e.Outcome, e.Why = failover.Failed, failover.RecordGarbage
 		return err

@@ -201,6 +201,7 @@ func (a *Agent) measure(s failover.State, e failover.Event, next failover.State,
 	}
 	a.since = time.Now()
 	switch {
+	case s.Judging: // no claim
 	case claiming(s.Phase) && !claiming(next.Phase) && next.Why == failover.None:
 		claims.WithLabelValues("won").Inc()
 	case claiming(s.Phase) && !claiming(next.Phase):

@@ -54,11 +54,12 @@ type recordSeen struct {
 
 // EtcdStatus is the local etcd as the agent sees it.
 type EtcdStatus struct {
-	State   string `json:"state"` // away, no-leader, led
+	State   string `json:"state"` // away, no-leader, led, unseen
 	PID     int    `json:"pid"`
 	Mode    string `json:"mode"`
 	Starts  uint64 `json:"starts"`
 	Version string `json:"version"`
+	Error   string `json:"error"` // its alarms, or why the agent cannot see it; empty: none
 }
 
 func (s Status) differs(o Status) bool {
@@ -68,7 +69,7 @@ func (s Status) differs(o Status) bool {
 
 var etcdStates = map[failover.EtcdState]string{
 	failover.EtcdUnknown: "unknown", failover.EtcdAway: "away",
-	failover.EtcdNoLeader: "no-leader", failover.EtcdLed: "led",
+	failover.EtcdNoLeader: "no-leader", failover.EtcdLed: "led", failover.EtcdBlind: "unseen",
 }
 
 func statusOf(s failover.State, name string, p etcdproc.Process) Status {
@@ -169,6 +170,8 @@ var waits = map[failover.Reason]string{
 	failover.RecordAbsent:   "a record in the store",
 	failover.RecordUnread:   "the arbiter",
 	failover.EtcdDown:       "etcd",
+	failover.EtcdUnseen:     "etcd's client port to answer",
+	failover.EtcdAuth:       "etcd to let the agent in",
 	failover.SwapUnknown:    "the outcome of the claim",
 	failover.RateLimited:    "etcd to have run for a while",
 	failover.Drained:        "somebody to run twok undrain",

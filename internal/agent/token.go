@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
@@ -55,7 +56,7 @@ func (a *Agent) sample(ctx context.Context, e *failover.Event) error {
 	if err != nil {
 		return fail(err)
 	}
-	put, err := c.Put(ctx, etcdapi.NudgeKey, arbiter.NewNonce())
+	by, err := writeEntry(ctx, c)
 	if err != nil {
 		return fail(err)
 	}
@@ -70,7 +71,7 @@ func (a *Agent) sample(ctx context.Context, e *failover.Event) error {
 	self := st1.Header.MemberId
 	switch {
 	case st1.Leader == 0 || st2.Leader != st1.Leader ||
-		put.Header.MemberId != self || get.Header.MemberId != self:
+		by != self || get.Header.MemberId != self:
 		return a.done(e, errors.New("confirmation: the leader is changing"))
 	case st1.RaftTerm != st2.RaftTerm || st2.RaftAppliedIndex <= st1.RaftAppliedIndex:
 		// Terms never fall: equal at both ends means equal in between, and the index
@@ -80,4 +81,21 @@ func (a *Agent) sample(ctx context.Context, e *failover.Event) error {
 	e.Position = arbiter.Position{Index: st2.RaftAppliedIndex, Term: st2.RaftTerm}
 	e.Token = pairtoken.OfThisCluster(get)
 	return a.done(e, nil)
+}
+
+// writeEntry has an entry committed, and returns the member that answered. An etcd with a NOSPACE
+// alarm still takes a delete, so its survivor can confirm, and the other member can return.
+func writeEntry(ctx context.Context, c *clientv3.Client) (member uint64, err error) {
+	put, err := c.Put(ctx, etcdapi.NudgeKey, arbiter.NewNonce())
+	if err == nil {
+		return put.Header.MemberId, nil
+	}
+	if !errors.Is(err, rpctypes.ErrNoSpace) {
+		return 0, err
+	}
+	del, err := c.Delete(ctx, etcdapi.NudgeKey)
+	if err != nil {
+		return 0, err
+	}
+	return del.Header.MemberId, nil
 }

@@ -18,7 +18,6 @@ import (
 	"twok/internal/etcdproc"
 	"twok/internal/failover"
 	"twok/internal/member"
-	"twok/internal/pairtoken"
 	"twok/internal/preflight"
 	"twok/walsurgery"
 )
@@ -40,7 +39,10 @@ type watcher struct {
 	warned      bool   // of a version with stale reads; only readProcess uses this
 	binary      uint32 // minor version of the binary that the next start runs; zero: not known
 	store       failover.StoreState
-	certTrouble certTrouble
+	unsupported bool   // twok must not change the files of that binary
+	trouble     string // what the local etcd reports, or why it cannot be seen
+
+	sight sight // only pollOwnEtcd uses this
 
 	lastNudge string // the last nudge that a command wrote; only readNudge uses this
 
@@ -49,6 +51,8 @@ type watcher struct {
 
 	dirEmpty      atomic.Bool // etcd is kept from starting on an empty data directory
 	mayStartEmpty atomic.Bool // etcd may start on an empty one, because no record was seen yet
+	unjudged      atomic.Bool // etcd is kept from starting until the core has read the record
+	lone          bool        // at the agent's start the database had this member as its only voter
 }
 
 func newWatcher(cfg Config, d *etcdapi.Dialer, mem *memory) (*watcher, error) {
@@ -76,6 +80,9 @@ func (w *watcher) peek() {
 	}
 	if p.TokenRead {
 		w.obs.Holds(p.Token)
+		w.obs.Corrupt, w.obs.Founded = p.Corrupt, p.Founded
+		voters := failover.VotersOf(etcdapi.Configuration(p.Members))
+		w.lone = voters.Count == 1 && voters.IDs[0] == p.Member
 	}
 	if len(p.Members) > 0 {
 		w.learnAddresses(p.Members)
@@ -126,7 +133,11 @@ func (w *watcher) take() (o failover.Obs, fresh bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	o, fresh = w.obs, w.readNow
-	o.Contact, o.Store = w.contact, w.store
+	o.Contact, o.Store, o.Unjudged = w.contact, w.store, w.unjudged.Load()
+	o.Unsupported = w.unsupported || o.Version != 0 && !preflight.SupportedLine(o.Version)
+	if urls := w.mem.site().PeerURLs; len(urls) > 0 {
+		o.PeerURL = publicURL(urls[0])
+	}
 	w.contact, w.readNow = false, false
 	return o, fresh
 }
@@ -178,6 +189,7 @@ func (w *watcher) run(ctx context.Context) {
 		})
 	}
 	g.Wait()
+	w.sight.asking.Wait()
 	if err := w.local.Close(); err != nil && ctx.Err() == nil {
 		w.log.Debug("closing the local client", zap.Error(err))
 	}
@@ -216,100 +228,6 @@ func (w *watcher) every(ctx context.Context, d time.Duration, f func(context.Con
 		case <-time.After(pause - time.Duration(time.Now().UnixNano()%int64(pause))):
 		}
 	}
-}
-
-// pollOwnEtcd looks at the local etcd: its client port, and where that does not
-// answer, its peer port, which answers without a leader too.
-func (w *watcher) pollOwnEtcd(ctx context.Context, n int) {
-	if w.rests() != nil && n%restTicks != 0 {
-		return
-	}
-	w.mu.Lock()
-	o, epoch := w.obs, w.epoch
-	w.mu.Unlock()
-	p := w.cfg.Etcd.Process()
-	o.Start = ProcessID(p)
-
-	cctx, cancel := context.WithTimeout(ctx, w.cfg.callDeadline())
-	st, err := etcdapi.Status(cctx, w.local)
-	cancel()
-	if err == nil {
-		o.Answers(st.Header.MemberId, st.Header.ClusterId, st.Leader)
-		o.Term, o.Commit, o.Learner = st.RaftTerm, st.RaftIndex, st.IsLearner
-		o.Version = etcdapi.Minor(st.Version)
-		o.Alarm = slices.ContainsFunc(st.Errors, isNoSpace)
-		w.readMembers(ctx, &o)
-	} else {
-		o.Silent(failover.EtcdAway)
-		cctx, cancel := context.WithTimeout(ctx, w.cfg.probeDeadline())
-		if v, _, err := w.dialer.PeerVersion(cctx, w.cfg.PeerURL); err == nil {
-			o.Etcd = failover.EtcdNoLeader
-			if m := etcdapi.Minor(v); m != 0 {
-				o.Version = m
-			}
-			if n%10 == 0 {
-				if ms, err := w.dialer.PeerMembers(cctx, w.cfg.PeerURL); err == nil {
-					w.mu.Lock()
-					w.learnAddresses(ms)
-					w.mu.Unlock()
-				}
-			}
-		}
-		cancel()
-		if o.Etcd == failover.EtcdNoLeader && w.certRefused(ctx) {
-			o.Etcd = failover.EtcdUnknown // a leader that cannot be seen is not lost
-		}
-	}
-	if ctx.Err() != nil {
-		return
-	}
-	o.Blank = w.dirEmpty.Load()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.epoch != epoch {
-		return // this look is stale
-	}
-	if w.obs.Member != 0 && err != nil {
-		o.Member, o.Cluster = w.obs.Member, w.obs.Cluster
-	}
-	o.Other, o.OtherVersion, o.Peer = w.obs.Other, w.obs.OtherVersion, w.obs.Peer
-	o.Unsafe, o.Segment = w.obs.Unsafe, w.obs.Segment
-	if w.binary != 0 {
-		o.Version = w.binary
-	}
-	w.obs = o
-}
-
-func isNoSpace(alarm string) bool { return strings.Contains(alarm, "NOSPACE") }
-
-// readMembers reads the member's own list and its own token, serializably: what
-// this member has applied, however old.
-func (w *watcher) readMembers(ctx context.Context, o *failover.Obs) {
-	ctx, cancel := context.WithTimeout(ctx, w.cfg.callDeadline())
-	defer cancel()
-	resp, err := w.local.MemberList(ctx, clientv3.WithSerializable())
-	if err != nil || resp.Header.MemberId != o.Member {
-		o.Voters = failover.Voters{}
-		return
-	}
-	ms := etcdapi.Listed(resp.Members)
-	if !o.Lists(etcdapi.Configuration(ms)) {
-		return
-	}
-	get, err := w.local.Get(ctx, pairtoken.Key, clientv3.WithSerializable())
-	if err == nil && get.Header.MemberId == o.Member {
-		t := pairtoken.Stored(get)
-		// The two differ if the data were restored, or if etcd has not read all of its log yet.
-		if o.Leader == o.Member && pairtoken.OfThisCluster(get) != t {
-			if get, err = w.local.Get(ctx, pairtoken.Key); err == nil {
-				t = pairtoken.OfThisCluster(get)
-			}
-		}
-		o.Holds(t)
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.learnAddresses(ms)
 }
 
 // learnAddresses takes addresses from a list. A list without another member leaves the known
@@ -451,6 +369,9 @@ func (w *watcher) readProcess(ctx context.Context, n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.binary = minor
+	if verr == nil {
+		w.unsupported = !preflight.Supported(v)
+	}
 	if minor != 0 {
 		w.obs.Version = minor
 	}

@@ -84,6 +84,7 @@ func (d *Dialer) client(urls []string, opts ...grpc.DialOption) (*clientv3.Clien
 	if len(urls) == 0 {
 		return nil, errors.New("no client URL is known")
 	}
+	opts = append(opts, grpc.WithNoProxy()) // HTTPS_PROXY is meant for the arbiter's store
 	if d.ClientTLS != nil && d.ClientRoots != nil {
 		creds := handshakes{d.ClientTLS, d.ClientRoots, credentials.NewTLS(d.ClientTLS)}
 		opts = append(opts, grpc.WithTransportCredentials(creds))

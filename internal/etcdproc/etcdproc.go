@@ -18,6 +18,9 @@ var (
 	// as etcd's user or with CAP_SYS_PTRACE, in etcd's or the host's PID namespace.
 	ErrNoAccess = errors.New("not allowed to look into other processes " +
 		"(run as etcd's user or with CAP_SYS_PTRACE, in a shared or the host's PID namespace)")
+	// ErrUntried: etcd's program gave no answer in time, or could not be run just now. That says
+	// nothing about the program.
+	ErrUntried = errors.New("etcd's program could not be tried")
 	// errStuck: a process did not end, not even by SIGKILL, before the context did
 	// (waiting for a disk, usually). It may end at any time later.
 	errStuck = errors.New("the process does not end")

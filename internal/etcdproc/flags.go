@@ -33,6 +33,10 @@ type Flags struct {
 	Heartbeat        time.Duration // --heartbeat-interval
 	Election         time.Duration // --election-timeout
 
+	Advertises bool // PeerURLs were given, and are not etcd's default
+	// Founds says that etcd makes a new cluster of this one member on an empty data directory.
+	Founds bool
+
 	// ConfigFile is the file in effect; etcd then ignores its other flags and ETCD_ variables.
 	ConfigFile string
 }
@@ -77,7 +81,8 @@ func argSettings(argv []string) settings {
 func wanted(name string) bool {
 	switch name {
 	case "name", "data-dir", "wal-dir", "initial-advertise-peer-urls", "initial-cluster",
-		"listen-client-urls", "listen-peer-urls", "heartbeat-interval", "election-timeout", "config-file":
+		"listen-client-urls", "listen-peer-urls", "heartbeat-interval", "election-timeout", "config-file",
+		"initial-cluster-state", "discovery", "discovery-srv", "discovery-endpoints":
 		return true
 	}
 	return boolFlags[name]
@@ -187,6 +192,9 @@ func (s settings) flags() (Flags, error) {
 			f.Cluster[name] = append(f.Cluster[name], url)
 		}
 	}
+	f.Advertises = s["initial-advertise-peer-urls"] != ""
+	f.Founds = len(f.Cluster) < 2 && str("initial-cluster-state", "new") == "new" &&
+		s["discovery"]+s["discovery-srv"]+s["discovery-endpoints"] == ""
 	return f, errors.Join(errs...)
 }
 

@@ -24,7 +24,7 @@ func TestParseFlags(t *testing.T) {
 	def := Flags{
 		PreVote: true, Name: "default", DataDir: "default.etcd", PeerURLs: []string{"http://localhost:2380"},
 		ListenClientURLs: []string{"http://localhost:2379"}, ListenPeerURLs: []string{"http://localhost:2380"},
-		Heartbeat: 100 * time.Millisecond, Election: time.Second,
+		Heartbeat: 100 * time.Millisecond, Election: time.Second, Founds: true,
 	}
 	with := func(f func(*Flags)) Flags { g := def; f(&g); return g }
 	tests := []struct {
@@ -47,9 +47,13 @@ func TestParseFlags(t *testing.T) {
 				f.ListenClientURLs = []string{"http://a:1", "http://b:2"}
 				f.Heartbeat, f.Election, f.WALDir = 20*time.Millisecond, 200*time.Millisecond, "/w"
 			})},
+		{name: "itself alone", argv: "--initial-cluster a=http://a:1,a=http://a:2",
+			want: with(func(f *Flags) { f.Cluster = map[string][]string{"a": {"http://a:1", "http://a:2"}} })},
+		{name: "it joins", argv: "--initial-cluster-state existing", want: with(func(f *Flags) { f.Founds = false })},
+		{name: "discovery", argv: "--discovery-srv example.org", want: with(func(f *Flags) { f.Founds = false })},
 		{name: "the cluster", argv: "--initial-advertise-peer-urls http://b:1 --initial-cluster a=http://a:1,b=http://b:1,a=http://a:2",
 			want: with(func(f *Flags) {
-				f.PeerURLs = []string{"http://b:1"}
+				f.PeerURLs, f.Advertises, f.Founds = []string{"http://b:1"}, true, false
 				f.Cluster = map[string][]string{"a": {"http://a:1", "http://a:2"}, "b": {"http://b:1"}}
 			})},
 		{name: "environment", env: "ETCD_FORCE_NEW_CLUSTER=true ETCD_PRE_VOTE=f ETCD_NAME=e ETCD_UNSAFE_NO_FSYNC= PATH=/bin",

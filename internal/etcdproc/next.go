@@ -85,12 +85,18 @@ func (w *watcher) try(ctx context.Context, id StartID, c command, files []string
 	var n Next
 	path := filepath.Join(root, c.program)
 	if _, err := os.Stat(path); err != nil {
+		if _, gone := os.Stat(root + "/"); gone != nil { // etcd has ended, or cannot be looked into
+			err = fmt.Errorf("%w: %w", ErrUntried, err)
+		}
 		n.Err = fmt.Errorf("the program that is started next: %w", err)
 		return n
 	}
 	v, err := w.vers.of(ctx, path)
 	if err != nil {
-		return n // a wrapper
+		if errors.Is(err, ErrUntried) {
+			n.Err = err
+		}
+		return n // else a wrapper
 	}
 	if n.Err = w.vers.takes(ctx, path, c.args); n.Err != nil {
 		return n
@@ -124,7 +130,7 @@ func (v *versions) takes(ctx context.Context, exe string, args []string) error {
 	}
 	file, err := keyOf(exe)
 	if err != nil {
-		return err
+		return fmt.Errorf("%w: %w", ErrUntried, err)
 	}
 	key := taken{file, strings.Join(args, "\x00")}
 	v.mu.Lock()
@@ -141,6 +147,9 @@ func (v *versions) takes(ctx context.Context, exe string, args []string) error {
 	if err == nil {
 		v.taken = key
 		return nil
+	}
+	if err := untried(ctx, err); err != nil {
+		return err
 	}
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {

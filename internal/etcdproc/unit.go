@@ -44,6 +44,7 @@ type Service struct {
 	Name             string
 	Restart          string   // Restart=
 	Program, Command string   // of ExecStart=; words joined by blanks, variables not expanded
+	StartLimit       string   // TimeoutStartSec= of a unit that waits for etcd to be ready, or empty
 	Files            []string // EnvironmentFile=
 	Reload           bool     // its files have changed since systemd read them
 }
@@ -51,7 +52,8 @@ type Service struct {
 // AskSystemd asks for a unit of the system.
 func AskSystemd(ctx context.Context, unit string) (Service, error) {
 	out, err := exec.CommandContext(ctx, "systemctl", "show",
-		"--property=Restart,ExecStart,EnvironmentFiles,NeedDaemonReload", unit).Output()
+		"--property=Restart,ExecStart,EnvironmentFiles,NeedDaemonReload,Type,TimeoutStartUSec",
+		unit).Output()
 	s := parseService(string(out))
 	s.Name = unit
 	var exit *exec.ExitError
@@ -71,11 +73,16 @@ func AskSystemd(ctx context.Context, unit string) (Service, error) {
 //	EnvironmentFiles=/etc/default/etcd (ignore_errors=yes)
 func parseService(show string) Service {
 	var s Service
+	notify := false
 	for line := range strings.Lines(show) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
 		switch name {
 		case "Restart":
 			s.Restart = value
+		case "Type":
+			notify = strings.HasPrefix(value, "notify")
+		case "TimeoutStartUSec":
+			s.StartLimit = value
 		case "NeedDaemonReload":
 			s.Reload = value == "yes"
 		case "EnvironmentFiles":
@@ -86,6 +93,9 @@ func parseService(show string) Service {
 			s.Program, path, _ = strings.Cut(path, " ; argv[]=")
 			s.Command, _, _ = strings.Cut(path, " ; ignore_errors=")
 		}
+	}
+	if !notify || s.StartLimit == "infinity" {
+		s.StartLimit = ""
 	}
 	return s
 }

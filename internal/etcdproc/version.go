@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -77,6 +78,9 @@ var versionLine = regexp.MustCompile(`(?m)^etcd Version: (\S+)\s*$`)
 func (v *versions) of(ctx context.Context, exe string) (string, error) {
 	key, err := keyOf(exe)
 	if err != nil {
+		if strings.HasPrefix(exe, "/proc/") && errors.Is(err, os.ErrNotExist) {
+			err = fmt.Errorf("%w: the process has ended: %w", ErrUntried, err)
+		}
 		return "", fmt.Errorf("version of etcd: %w", err)
 	}
 	v.mu.Lock()
@@ -95,6 +99,9 @@ func (v *versions) of(ctx context.Context, exe string) (string, error) {
 	cmd.WaitDelay = time.Second
 	out, err := cmd.Output()
 	if err != nil {
+		if err := untried(ctx, err); err != nil {
+			return "", fmt.Errorf("version of etcd: %w", err)
+		}
 		var exit *exec.ExitError
 		if errors.As(err, &exit) && len(exit.Stderr) > 0 {
 			err = fmt.Errorf("%w: %s", err, strings.TrimSpace(string(exit.Stderr)))
@@ -112,4 +119,19 @@ func (v *versions) of(ctx context.Context, exe string) (string, error) {
 	v.known[key] = string(m[1])
 	v.latest = string(m[1])
 	return v.latest, nil
+}
+
+// untried returns an ErrUntried if a run of etcd's program failed for a cause outside the program:
+// the time was up, it was killed, or the machine lacked memory, processes or descriptors.
+func untried(ctx context.Context, err error) error {
+	var exit *exec.ExitError
+	switch {
+	case ctx.Err() != nil:
+		return fmt.Errorf("%w: %w", ErrUntried, context.Cause(ctx))
+	case errors.As(err, &exit) && exit.Sys().(syscall.WaitStatus).Signal() == unix.SIGKILL,
+		errors.Is(err, exec.ErrWaitDelay), errors.Is(err, unix.ENOMEM), errors.Is(err, unix.EAGAIN),
+		errors.Is(err, unix.EMFILE), errors.Is(err, unix.ENFILE), errors.Is(err, unix.ETXTBSY):
+		return fmt.Errorf("%w: %w", ErrUntried, err)
+	}
+	return nil
 }

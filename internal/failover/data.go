@@ -39,6 +39,7 @@ type Data struct {
 	TokenIndex      uint64
 	Past            Past // what the log says of applied changes (P5)
 	NoSpace         bool // there is no room on the disk for a claim or a return
+	Corrupt         bool // the database holds another alarm than NOSPACE
 	OwnURLsUnknown  bool // the own peer URLs are not known
 	VoteMayNotCount bool // the other etcd may not count this member's vote; see votes.go
 }

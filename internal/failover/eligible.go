@@ -39,6 +39,8 @@ func Eligible(rec arbiter.Record, d Data, seen uint64) (Ground, Reason) {
 	// P5, for the applied configuration and what the log adds to it. tokenGround and nameGround
 	// ask whether a third voter was there before.
 	switch {
+	case d.Corrupt:
+		return NoGround, EtcdAlarm
 	case d.Confs.Unknown:
 		return NoGround, UnknownConfChange
 	case !d.Confs.Self:

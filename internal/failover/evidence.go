@@ -137,5 +137,6 @@ func (o *Obs) Holds(t Token) {
 // Renamed is what is left of the observation when the WAL has got another member ID.
 func (o Obs) Renamed(member, cluster uint64) Obs {
 	return Obs{Etcd: EtcdAway, Member: member, Cluster: cluster,
-		Version: o.Version, Other: o.Other, OtherVersion: o.OtherVersion, Peer: o.Peer, Unsafe: o.Unsafe}
+		Version: o.Version, Other: o.Other, OtherVersion: o.OtherVersion, Peer: o.Peer, Unsafe: o.Unsafe,
+		Unsupported: o.Unsupported}
 }

@@ -10,8 +10,9 @@ import (
 // claim instead (P21). checkGiveBack decides, under the locks.
 func (m *machine) giveBack() bool {
 	s, rec := &m.s, &m.s.Rec
-	if s.P.GiveBack == 0 || s.Away < s.P.GiveBack || s.Obs.Runs || s.PreWait > 0 ||
-		s.RecStatus != Readable || rec.Confirmed.Index != 0 || rec.WholeGeneration != 0 ||
+	if s.P.GiveBack == 0 || s.Away < s.P.GiveBack || s.Obs.Runs || s.Obs.Unsupported ||
+		s.PreWait > 0 || s.RecStatus != Readable ||
+		rec.Confirmed.Index != 0 || rec.WholeGeneration != 0 ||
 		rec.Survivor.ID != m.claimer() || s.LastClaim.Mark == 0 || m.refuse(ToClaim) != None ||
 		!m.do(Action{Kind: Stop}) {
 		return false

@@ -107,7 +107,7 @@ func TestCounters(t *testing.T) {
 	if s, _ = Step(s, Event{Kind: Tick, Obs: obsOf(EtcdAway)}); s.StopWait != 3 || s.NoLeader != 2 {
 		t.Errorf("etcd away: wait %d, no leader %d", s.StopWait, s.NoLeader)
 	}
-	if s, _ = Step(s, Event{Kind: Tick, Obs: obsOf(EtcdLed)}); s.StopWait != 2 || s.NoLeader != 0 {
+	if s, _ = Step(s, Event{Kind: Tick, Obs: obsOf(EtcdLed)}); s.StopWait != 0 || s.NoLeader != 0 {
 		t.Errorf("etcd led: wait %d, no leader %d", s.StopWait, s.NoLeader)
 	}
 }
@@ -239,7 +239,8 @@ func TestSectionIsNudged(t *testing.T) {
 func TestWholeAndArmed(t *testing.T) {
 	for _, p := range Phases() {
 		for _, why := range []Reason{None, RecordUnread, TokenMissing} {
-			s := State{Phase: p, Why: why}
+			s := representative(Following)
+			s.Phase, s.Why = p, why
 			want := why == None && (p == Following || p == Leading)
 			armed, said := s.Armed()
 			if s.Whole() != want || armed != want || said != why {

@@ -175,7 +175,9 @@ func (s *site) carry(a Action, e *Event) {
 		if s.blank && s.etcd.id == 0 && w.ver != 0 {
 			w.violation("%s starts etcd on an empty disk, and there is a record", s.name)
 		}
-		s.blank = false
+		if s.blank = false; s.waits {
+			s.waits, s.away = false, false
+		}
 		if s.locked || !d.running {
 			s.startEtcd()
 		}

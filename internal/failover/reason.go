@@ -50,7 +50,7 @@ const (
 	// Etcd.
 	EtcdUnsafe      // runs with --force-new-cluster, --unsafe-no-fsync or --pre-vote=false (A0)
 	EtcdDown        // etcd does not run, or does not answer on its peer port
-	EtcdAlarm       // NOSPACE alarm (F31)
+	EtcdAlarm       // etcd reports an alarm or an error (F31)
 	VersionUnknown  // the local etcd's version is not known yet
 	VersionTooOld   // the local etcd is older than the survivor's cluster version
 	LockFailed      // etcd could not be stopped, or the locks not be taken
@@ -85,6 +85,10 @@ const (
 	SwapRefused     // the store answers reads, and did not store an uncontested claim
 	OnlyCopy        // the survivor leads alone as it should; for people, no rule asks for it
 	CopyElsewhere   // a copy of a member's disk claimed, while the pair went on (P16)
+	EtcdUnseen      // etcd runs, and its client port refuses the agent or does not answer
+	EtcdAuth        // etcd's authentication refuses the agent
+	Barred          // one of the agent's checks forbids it to touch etcd (P22)
+	Founded         // etcd founded a new cluster on this site's empty disk (P23)
 	numReasons
 )
 
@@ -163,7 +167,20 @@ var reasonText = [numReasons]text{
 		"--pre-vote=false"},
 	EtcdDown: {"etcd-down",
 		"etcd does not run or its peer port does not answer: see its log"},
-	EtcdAlarm:      {"etcd-alarm", "etcd has a NOSPACE alarm: compact, defragment and disarm it"},
+	EtcdAlarm: {"etcd-alarm", "etcd has an alarm (etcdctl alarm list): for NOSPACE compact, " +
+		"defragment and disarm it; for CORRUPT replace the data of the member that it names, " +
+		"then disarm it"},
+	EtcdUnseen: {"etcd-unseen", "etcd runs, but its client port refuses the agent or does not " +
+		"answer (etcd.error in /health says how): wait if etcd is being defragmented, " +
+		"else check --client-url and the client certificate"},
+	EtcdAuth: {"etcd-auth", "etcd's authentication refuses the agent, which cannot log in with a " +
+		"password: run etcd with --client-cert-auth, and give the agent a --client-cert " +
+		"whose common name is a user with the root role"},
+	Barred: {"preflight", "a check forbids the agent to stop etcd: twok agent --check says " +
+		"which one, and what to do"},
+	Founded: {"founded-anew", "etcd started on an empty disk and founded a cluster of its own, so " +
+		"it is kept down: it returns by itself when the other member leads alone; if you want the " +
+		"new cluster, end the old record with twok arbiter forget"},
 	VersionUnknown: {"version-unknown", "start etcd once, so that its version can be seen"},
 	VersionTooOld: {"version-too-old", "upgrade etcd here to the survivor's version: it then " +
 		"returns by itself"},

@@ -78,6 +78,15 @@ func Suspended(rec arbiter.Record) Reason {
 
 // The rows that concern both members come first. What a claim asks of the data is in eligible.go.
 var refusals = []Refusal{
+	{"P22", EtcdAuth, ToStopForClaim | ToBeArmed | ToWake,
+		"etcd's authentication refuses the agent",
+		func(c facts) bool { return c.Obs.Denied }},
+	{"P22", EtcdUnseen, ToStopForClaim | ToBeArmed | ToWake,
+		"etcd runs, and the agent cannot see whether it has a leader",
+		func(c facts) bool { return c.Obs.Etcd == EtcdBlind }},
+	{"P22", EtcdAlarm, ToStopForClaim | ToBeArmed,
+		"etcd reports an error, or another alarm than NOSPACE",
+		func(c facts) bool { return c.Obs.Corrupt }},
 	{"A0", EtcdUnsafe, ToStopForClaim | ToCarryOut | ToBeArmed,
 		"etcd runs with a flag that breaks the rules",
 		func(c facts) bool { return c.Obs.Unsafe }},
@@ -98,7 +107,10 @@ var refusals = []Refusal{
 		func(c facts) bool { return !c.RecKnown }},
 	{"P3", RecordForeign, ToStopForClaim | ToCarryOut | ToClaim | ToBeArmed | ToGoOnAlone | ToJoin,
 		"the record is another cluster's than the data",
-		func(c facts) bool { return c.Obs.Cluster != 0 && c.Rec.ClusterID != c.Obs.Cluster }},
+		func(c facts) bool { return c.foreign() && !c.founded() }},
+	{"P23", Founded, ToStopForClaim | ToCarryOut | ToClaim | ToBeArmed | ToGoOnAlone,
+		"etcd founded a cluster of its own at a site of the pair",
+		func(c facts) bool { return c.founded() }},
 	{"P12", RecordForeign, ToJoin,
 		"the record is another cluster's than the survivor",
 		func(c facts) bool { return c.Rec.ClusterID != c.List.Cluster }},
@@ -174,10 +186,21 @@ var refusals = []Refusal{
 	{"P12", ForeignLearner, ToJoin,
 		"another site's learner takes the place",
 		func(c facts) bool { return c.List.Stranger != 0 }},
+
+	// These two leave the token and the notes alone, which the other member needs. Armed asks them.
+	{"P22", Barred, ToStopForClaim | ToCarryOut | ToJoin | ToWake,
+		"etcd is of a version that twok does not support",
+		func(c facts) bool { return c.Obs.Unsupported }},
+	{"P22", Barred, ToStopForClaim | ToJoin | ToWake,
+		"another check bars this member",
+		func(c facts) bool { return c.Obs.Unfit != "" }},
 }
 
 // hasToken says whether the own token is known and can be read.
 func (v *View) hasToken() bool { return v.TokKnown && v.Tok.Present && !v.Tok.Bad }
+
+// foreign says whether the own data are known to be of another cluster than the record.
+func (v *View) foreign() bool { return v.Obs.Cluster != 0 && v.Rec.ClusterID != v.Obs.Cluster }
 
 // otherGeneration says whether the own token is known to be of another generation than the record.
 func (c facts) otherGeneration() bool {
@@ -190,7 +213,16 @@ func (c facts) otherGeneration() bool {
 func (c facts) unclaimed() bool {
 	return c.Rec.Survivor.ID == 0 ||
 		c.Rec.Survivor.ID != c.Obs.Member && c.hasToken() && c.Tok.Generation == c.Rec.Generation &&
-			(c.LastClaim.RecordID != c.Rec.ID || c.LastClaim.Generation <= c.Rec.Generation)
+			!c.mayHaveClaimed()
+}
+
+// mayHaveClaimed says whether this member may be alone by a later claim than the record shows. It
+// is not if the pair has committed an entry behind the log end of that claim, because the claim's
+// append would have ended the pair there.
+func (c facts) mayHaveClaimed() bool {
+	own, rec := &c.LastClaim, &c.Rec
+	pairWentOn := rec.MarkGeneration == rec.Generation && rec.MarkIndex > own.End.Index
+	return own.RecordID == rec.ID && own.Generation > rec.Generation && !pairWentOn
 }
 
 // removedByHand says whether a member that the survivor's list lacks was removed by no claim: the

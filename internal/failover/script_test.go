@@ -31,6 +31,8 @@ import (
 //	forge S [leads]           a claim in S's name by somebody else, who leads by it
 //	rebind ID                 another record
 //	version S 3.6|3.7, untried S (its etcd's next start is the first one of something new), blind S on|off, snapshot S, restore S, purge S, segments S N, store S trusted|untested|faulty, apply-late, dup S, prefer S, third up|down
+//	unseen S on|off           etcd's client port refuses the agent
+//	supervise S               agent and etcd start anew, and etcd waits for the agent's verdict
 //	show
 //
 // Rules: P1, P2, P3, P4, P5, P7, P8, P9, P10, P11, P12, P13, P14, P16, P17, P19, P20; F1, F2, F3, F5, F6, F7, F9, F10, F11, F16, F19, F22, F29, F32, F33, F35, F36, F37.
@@ -87,7 +89,7 @@ func (w *world) command(cmd string, as []string) error {
 	}
 	s := w.site(arg(0))
 	needs := map[string]bool{"arbiter": true, "next": true, "hold": true, "carry": true, "go": true, "kill": true, "start": true, "crash": true,
-		"boot": true, "tail": true, "version": true, "untried": true, "blind": true, "snapshot": true, "restore": true, "dup": true, "prefer": true, "purge": true, "segments": true, "store": true, "wipe": true, "drain": true}
+		"boot": true, "tail": true, "version": true, "untried": true, "blind": true, "unseen": true, "supervise": true, "snapshot": true, "restore": true, "dup": true, "prefer": true, "purge": true, "segments": true, "store": true, "wipe": true, "drain": true}
 	if needs[cmd] && s == nil {
 		return fmt.Errorf("%s: which agent?", cmd)
 	}
@@ -227,6 +229,12 @@ func (w *world) command(cmd string, as []string) error {
 		s.untried = s.etcd.start
 	case "blind":
 		s.blind = arg(1) == "on"
+	case "unseen":
+		s.unseen = arg(1) == "on"
+	case "supervise": // the agent starts, and keeps etcd down until it has judged the data
+		s.kill()
+		s.etcd.running, s.etcd.leads, s.away, s.waits = false, false, true, true
+		s.up, s.s = true, New(testParams, s.own)
 	case "snapshot":
 		c := s.etcd
 		c.log = append([]entry(nil), c.log...)

@@ -81,10 +81,11 @@ type EtcdState uint8
 
 // The states of etcd.
 const (
-	EtcdUnknown EtcdState = iota
-	EtcdAway              // not running, hung, or its peer port is silent
-	EtcdNoLeader
+	EtcdUnknown  EtcdState = iota
+	EtcdAway               // not running, hung, or its peer port is silent
+	EtcdNoLeader           // it says so, or it has not opened its client port for want of a leader
 	EtcdLed
+	EtcdBlind // it runs, and the agent cannot see whether it has a leader (P22)
 )
 
 // StoreState is what the probe of the arbiter's store said (A1).
@@ -119,7 +120,7 @@ type Obs struct {
 	Cluster uint64
 	Leader  uint64
 	Term    uint64
-	Commit  uint64
+	Commit  uint64 // zero at a new leader, until an entry of its term is committed (P15)
 	Learner bool   // this member is a learner in its own list
 	Voters  Voters // of its own list; Count zero: not known
 
@@ -135,7 +136,13 @@ type Obs struct {
 	Unsafe       bool   // etcd runs with a flag that A0 excludes
 	Store        StoreState
 	Alarm        bool   // NOSPACE
-	Unfit        string // the check that keeps this member from being armed; empty: none
+	Corrupt      bool   // any other alarm or error, as etcd last reported
+	Denied       bool   // etcd's authentication refused the agent, and has not let it in since
+	Unfit        string // the check that bars this member; empty: none
+	Unsupported  bool   // etcd is of a version whose files twok must not change
+	Unjudged     bool   // a lone member's etcd is kept from starting until the record was read (P16)
+	Founded      bool   // the data never had another member, and hold no token (P23)
+	PeerURL      string // one of this site's peer URLs; empty: not known
 	Untried      bool   // etcd's next start is the first with a new program or new settings
 	Segment      uint64 // number of the newest WAL segment; zero: not known, or the first
 }
@@ -314,6 +321,7 @@ type Section struct {
 	ByOrder     bool   // etcd was stopped for an order, so only a forced claim may follow (P18)
 	Data        Data   // as read in this section
 	GivingBack  bool   // to give the own claim back (P21)
+	Judging     bool   // to judge the data before etcd starts (P16)
 	Retries     uint8
 	NewID       uint64 // this member's next ID, as a learner or by a forced claim
 }

@@ -79,6 +79,9 @@ func (m *machine) tick() {
 		m.fenced()
 		return
 	}
+	if m.blind() {
+		return
+	}
 	m.classify()
 	switch m.s.Phase {
 	case Following:
@@ -112,8 +115,11 @@ func (m *machine) count() {
 	n := max(m.e.Ticks, 1)
 	up := func(counter, limit uint32) uint32 { return min(counter+min(n, limit), limit) }
 	down := func(counter uint32) uint32 { return counter - min(n, counter) }
-	s.Obs = o
 	p := s.P
+	if s.Phase == Leading && o.Etcd == EtcdLed && o.Term != s.Obs.Term {
+		s.NoteAge = p.ConfirmEach // an election, however short, needs a new commit mark (P15)
+	}
+	s.Obs = o
 	switch o.Etcd {
 	case EtcdLed:
 		s.NoLeader, s.Woken, s.PeerGone, s.PeerBack = 0, false, false, 0
@@ -122,6 +128,10 @@ func (m *machine) count() {
 		s.TokStale = s.TokStale || o.Voters.Count > 2
 	case EtcdNoLeader:
 		s.NoLeader = up(s.NoLeader, p.ClaimAfter+2*p.HeadStart)
+	case EtcdBlind:
+		if o.Contact {
+			s.NoLeader = 0 // the pair may have a leader
+		}
 	}
 	switch {
 	case o.Contact:
@@ -199,7 +209,7 @@ func (m *machine) classify() {
 	}
 	if next == Following || next == Leading || next == Alone {
 		s.Removed, s.NewID, s.Equal, s.List = false, 0, false, List{}
-		s.StopLevel, s.Refused = 0, None
+		s.StopLevel, s.StopWait, s.Refused = 0, 0, None // the next loss is a new one (P7)
 		s.ReadForToken, s.NoteAge, s.Retries = false, s.P.ConfirmEach, 0
 		s.TokenAge, s.TokenAt, s.TokenSeg = 0, 0, 0
 		if back {

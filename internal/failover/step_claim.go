@@ -9,6 +9,10 @@ import (
 // leaderless waits until a claim is due. Meanwhile it reads the record, the list and the WAL.
 func (m *machine) leaderless() {
 	s, o, p := &m.s, m.s.Obs, m.s.P
+	if o.Unjudged {
+		m.beginJudging()
+		return
+	}
 	m.poll(p.RecordBusy)
 	later := m.headStarts()
 	wait := p.ClaimAfter + later*p.HeadStart
@@ -268,6 +272,10 @@ func (m *machine) decide() {
 		m.undo()
 		return
 	}
+	if s.Judging {
+		m.judge()
+		return
+	}
 	if m.forcedUnderNewID(s.Data.Member) {
 		rec.Survivor.ID = s.Data.Member
 	}
@@ -420,6 +428,10 @@ func (m *machine) claimer() uint64 {
 // stopped again for a while (P7).
 func (m *machine) giveUp(why Reason) {
 	s := &m.s
+	if s.Judging {
+		m.letStart() // a record that cannot be read does not keep a true survivor down
+		return
+	}
 	wait := s.P.MinRun << s.StopLevel // at most 16
 	if wait == 0 || wait > s.P.MaxRun {
 		wait = s.P.MaxRun

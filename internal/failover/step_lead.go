@@ -111,7 +111,8 @@ func (s *State) Whole() bool {
 func (s *State) Armed() (bool, Reason) {
 	switch s.Phase {
 	case Following, Leading:
-		return s.Why == None, s.Why
+		why := cmp.Or(s.Why, facts{&s.View, &s.Memory, s.Obs.Member}.refuse(ToStopForClaim))
+		return why == None, why
 	}
 	return false, s.Why
 }
@@ -235,7 +236,7 @@ func (m *machine) tokenWritten() {
 // about once a minute (P14, P15).
 func (m *machine) notes() {
 	s, o, rec := &m.s, m.s.Obs, &m.s.Rec
-	if o.Voters.Learners > 0 || s.Arb != NoAction || s.SwapWait > 0 {
+	if o.Voters.Learners > 0 || o.Commit == 0 || s.Arb != NoAction || s.SwapWait > 0 {
 		return
 	}
 	a, b := o.Voters.IDs[0], o.Voters.IDs[1]
@@ -263,8 +264,11 @@ func (m *machine) discardOldWALs() {
 // record that names somebody else.
 func (m *machine) alone() {
 	s := &m.s
-	if m.fenceIfOverridden() {
+	if m.fenceIfFounded() || m.fenceIfOverridden() {
 		return
+	}
+	if s.Why == EtcdUnseen || s.Why == EtcdAuth {
+		s.Why = None
 	}
 	switch {
 	case s.RecStatus == Unread:
@@ -277,7 +281,7 @@ func (m *machine) alone() {
 	switch {
 	case s.RecStatus != Readable:
 		s.Why = s.RecStatus.Reason()
-	case s.Why == None && s.Obs.Alarm:
+	case s.Why == None && (s.Obs.Alarm || s.Obs.Corrupt):
 		s.Why = EtcdAlarm
 	case s.Why == None:
 		s.Why = s.Obs.Store.Reason()
@@ -289,7 +293,8 @@ func (m *machine) alone() {
 // It makes the same exceptions as aloneRecord.
 func (m *machine) fenceIfOverridden() bool {
 	s, o, rec := &m.s, m.s.Obs, &m.s.Rec
-	if !s.current() || o.Etcd != EtcdLed || o.Voters.Count != 1 || rec.ClusterID != o.Cluster ||
+	lone := o.Etcd == EtcdLed && o.Voters.Count == 1 || o.Etcd == EtcdBlind // as it was last seen
+	if !s.current() || !lone || rec.ClusterID != o.Cluster ||
 		rec.Survivor.ID == 0 || rec.Survivor.ID == o.Member || !s.hasToken() ||
 		s.Tok.RecordID != rec.ID || s.Tok.Generation >= rec.Generation {
 		return false
@@ -301,7 +306,7 @@ func (m *machine) fenceIfOverridden() bool {
 // aloneRecord judges the record as just read (P10, P16, P17).
 func (m *machine) aloneRecord() {
 	s, o, rec := &m.s, m.s.Obs, &m.s.Rec
-	if s.RecStatus != Readable || o.Etcd != EtcdLed || o.Voters.Count != 1 {
+	if s.RecStatus != Readable || o.Etcd != EtcdLed || o.Voters.Count != 1 || m.fenceIfFounded() {
 		return
 	}
 	s.Why = s.SwapWhy
@@ -408,6 +413,10 @@ func (m *machine) fenced() {
 
 func (m *machine) fencedRecord() {
 	s := &m.s
+	if s.Obs.Founded && s.RecStatus == Absent && s.Locked && s.Site == NoAction {
+		m.letStart() // a person has ended the old pair's record, and wants the new cluster (P23)
+		return
+	}
 	if !s.current() {
 		return
 	}
@@ -416,7 +425,8 @@ func (m *machine) fencedRecord() {
 	case s.Rec.Survivor.ID != 0 && s.Rec.Survivor.ID != m.claimer():
 		// Also after a clone or a rollback: somebody else leads by now.
 		if s.KeepDownFor != Overridden {
-			s.Why, s.KeepDownFor = Overridden, Overridden
+			s.KeepDownFor = Overridden
+			s.Why = m.waitingFor()
 		}
 	case s.KeepDownFor == Overridden && s.Locked && s.Site == NoAction && m.overridden() == None:
 		// The record names this member again.

@@ -102,6 +102,9 @@ func (m *machine) waiting() Phase {
 
 // waitingFor is what a member says that waits for the survivor that the record names.
 func (m *machine) waitingFor() Reason {
+	if m.s.KeepDown && m.s.founded() {
+		return Founded
+	}
 	if m.s.KeepDown {
 		return Overridden
 	}
@@ -212,6 +215,9 @@ func (m *machine) prepareData() {
 	why := KeepLog(s.Rec, s.Data)
 	if (why == Overridden || why == RolledBack) && leftByDrain(s.Rec, s.Data) {
 		why = Drained // its log holds its own removal, and nothing that the survivor lacks
+	}
+	if why != None && s.founded() {
+		why = Founded
 	}
 	m.do(Action{Kind: Rewrite, ID: s.NewID, Keep: why == None, Why: why, Cluster: s.Rec.ClusterID})
 }

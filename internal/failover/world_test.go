@@ -92,6 +92,8 @@ type site struct {
 	blind   bool   // Obs knows nothing but the state of etcd
 	away    bool   // etcd is not started by anything
 	untried uint32 // the start of etcd after which the next one is the first one of something new
+	unseen  bool   // etcd's client port refuses the agent
+	waits   bool   // etcd is kept from starting until its data are judged
 	blank   bool   // the disk is new, and etcd is kept from starting on it
 
 	queue []Action
@@ -389,7 +391,7 @@ func (w *world) write(n int) string {
 
 func (s *site) obs() Obs {
 	w, e := s.w, &s.etcd
-	o := Obs{Start: e.start, Version: e.version, Member: e.id, Cluster: clusterID, Other: s.other().etcd.id, OtherVersion: s.other().etcd.version, Store: s.trust, Blank: s.blank, Untried: s.untried == e.start}
+	o := Obs{Start: e.start, Version: e.version, Member: e.id, Cluster: clusterID, Other: s.other().etcd.id, OtherVersion: s.other().etcd.version, Store: s.trust, Blank: s.blank, Untried: s.untried == e.start, Unjudged: s.waits}
 	o.Silent(EtcdAway)
 	o.Holds(e.token(e.commit))
 	o.Peer = w.link && s.other().alive()
@@ -398,6 +400,10 @@ func (s *site) obs() Obs {
 		o.Member, o.Cluster, o.TokenRead, o.Token = 0, 0, false, Token{}
 	}
 	if !s.alive() {
+		return o
+	}
+	if s.unseen {
+		o.Silent(EtcdBlind)
 		return o
 	}
 	o.Etcd = EtcdNoLeader

@@ -10,6 +10,7 @@ import (
 	"strconv"
 
 	"go.etcd.io/bbolt"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
@@ -29,12 +30,16 @@ var (
 	ErrInsane = errors.New("WAL and database contradict each other")
 )
 
+// errNoBucket: the database has no bucket of that name.
+var errNoBucket = errors.New("there is none")
+
 // etcd's buckets (server/storage/schema/bucket.go) and keys.
 const (
 	bucketKey     = "key"
 	bucketMeta    = "meta"
 	bucketMembers = "members"
 	bucketRemoved = "members_removed"
+	bucketAlarm   = "alarm"
 	keyApplied    = "consistent_index"
 )
 
@@ -43,6 +48,7 @@ type database struct {
 	applied uint64 // consistent_index, 0: nothing was applied yet
 	members []etcdapi.Member
 	removed []uint64
+	corrupt bool // it holds another alarm than NOSPACE
 	token   appliedToken
 	// newest is the highest main revision in the key bucket.
 	newest int64
@@ -120,18 +126,45 @@ func (db *database) read(t *tree) error {
 	if err != nil {
 		return err
 	}
+	if err := db.readMembers(t); err != nil {
+		return err
+	}
+	if err := db.readAlarms(t); err != nil {
+		return err
+	}
+	return db.findToken(t)
+}
+
+func (db *database) readMembers(t *tree) error {
 	if err := t.each(bucketMembers, false, db.member); err != nil {
 		return err
 	}
-	err = t.each(bucketRemoved, false, func(e Element) (bool, error) {
+	return t.each(bucketRemoved, false, func(e Element) (bool, error) {
 		id, err := parseMemberKey(e.Key)
 		db.removed = append(db.removed, id)
 		return false, err
 	})
-	if err != nil {
-		return err
+}
+
+// readAlarms reads the bucket in which each key is an alarm. etcd makes it at its first start.
+func (db *database) readAlarms(t *tree) error {
+	err := t.each(bucketAlarm, false, func(e Element) (bool, error) {
+		var alarm pb.AlarmMember
+		if err := proto.Unmarshal(e.Key, &alarm); err != nil {
+			return false, fmt.Errorf("%.40q is not an alarm: %w", e.Key, err)
+		}
+		db.corrupt = db.corrupt || alarm.Alarm != pb.AlarmType_NOSPACE
+		return false, nil
+	})
+	if errors.Is(err, errNoBucket) {
+		return nil
 	}
-	return db.findToken(t)
+	return err
+}
+
+// onlyEver says whether no other member than this one was ever added.
+func (db *database) onlyEver(id uint64) bool {
+	return len(db.members) == 1 && db.members[0].ID == id && len(db.removed) == 0
 }
 
 func (db *database) member(e Element) (bool, error) {

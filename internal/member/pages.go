@@ -220,7 +220,7 @@ func (t *tree) bucket(name string) (*region, error) {
 		return true, nil
 	})
 	if err == nil && found == nil {
-		err = errors.New("there is none")
+		err = errNoBucket
 	}
 	if err != nil {
 		return nil, fmt.Errorf("bucket %s: %w", name, err)

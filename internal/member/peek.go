@@ -22,6 +22,8 @@ type Peek struct {
 	Members   []etcdapi.Member
 	Removed   []uint64       // members_removed
 	Token     failover.Token // applied; EntryTerm is not looked for
+	Corrupt   bool           // the database holds another alarm than NOSPACE
+	Founded   bool           // there never was another member, and there is no token
 }
 
 // PeekDir reads a data directory without waiting and without changing anything.
@@ -53,5 +55,6 @@ func PeekDir(dataDir, walDir string) (Peek, error) {
 	p.TokenRead, p.Applied, p.Name = true, db.applied, db.name(p.Member)
 	p.Members, p.Removed = db.members, db.removed
 	p.Token, _ = db.token.decoded() // an error shows as Token.Bad
+	p.Corrupt, p.Founded = db.corrupt, db.onlyEver(p.Member) && !p.Token.Present
 	return p, nil
 }

@@ -54,7 +54,7 @@ func Read(lock *Lock, log *walsurgery.Log, ask uint64, site ...string) (failover
 		d.Problem = failover.DatabaseUnreadable
 		return d, err
 	}
-	d.Applied, d.Name = db.applied, db.name(d.Member)
+	d.Applied, d.Name, d.Corrupt = db.applied, db.name(d.Member), db.corrupt
 	if d.Problem, err = sane(sum, db); err != nil {
 		return d, err
 	}

@@ -1,10 +1,14 @@
 package member
 
 import (
+	"errors"
 	"fmt"
 
 	"twok/internal/etcdapi"
 )
+
+// ErrBusy means that the database of a running etcd could not be read just now.
+var ErrBusy = errors.New("it changed during each attempt")
 
 // storedTries bounds how often StoredMembers begins anew. etcd commits ten times a second while it
 // is written to, and one reading takes less than a millisecond.
@@ -17,33 +21,44 @@ const storedTries = 20
 // bbolt never writes to a page that its newest transaction uses, nor to one that the transaction
 // before used. What was read is therefore of one moment if no transaction was committed meanwhile.
 //
-// Errors: fs.ErrNotExist without a database; ErrDatabase.
-func StoredMembers(dataDir string) (ms []etcdapi.Member, err error) {
+// Errors: fs.ErrNotExist without a database; ErrBusy; ErrDatabase.
+func StoredMembers(dataDir string) ([]etcdapi.Member, error) {
+	db, err := stored(dataDir)
+	return db.members, err
+}
+
+// OnlyEver says whether the database never had another member than this one. It reads as
+// StoredMembers does.
+func OnlyEver(dataDir string, id uint64) (bool, error) {
+	db, err := stored(dataDir)
+	return db.onlyEver(id), err
+}
+
+func stored(dataDir string) (db database, err error) {
 	for range storedTries {
 		var again bool
-		if ms, again, err = storedMembers(DBPath(dataDir)); !again {
+		if db, again, err = storedMembers(DBPath(dataDir)); !again {
 			break
 		}
 	}
-	return ms, err
+	return db, err
 }
 
-func storedMembers(path string) (ms []etcdapi.Member, again bool, err error) {
+func storedMembers(path string) (db database, again bool, err error) {
 	d, err := OpenDB(path)
 	if err != nil {
-		return nil, false, err
+		return db, false, err
 	}
 	defer d.Close()
-	var db database
 	d.t.left = 8 * d.t.pages
-	err = d.t.each(bucketMembers, false, db.member)
+	err = db.readMembers(d.t)
 	now := DBFile{path: path, f: d.f}
 	if nerr := now.open(); nerr != nil || now.tx != d.tx {
-		return nil, true,
-			fmt.Errorf("read database %s: %w: it changed during each attempt", path, ErrDatabase)
+		return database{}, true,
+			fmt.Errorf("read database %s: %w", path, ErrBusy)
 	}
 	if err != nil {
-		return nil, false, d.damaged(err)
+		return database{}, false, d.damaged(err)
 	}
-	return db.members, false, nil
+	return db, false, nil
 }

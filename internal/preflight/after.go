@@ -24,7 +24,7 @@ func blockedBy(f *Facts, name string, refused func(name string) bool) string {
 		unseen = neverRan && !errors.Is(f.Space.Err, walsurgery.ErrNoSpace)
 	case "etcd-process":
 		unseen = noDir
-	case "etcd-signal", "etcd-restart", "next-start":
+	case "etcd-signal", "etcd-restart", "start-limit", "initial-cluster", "next-start":
 		unseen = noEtcd
 	case "etcd-version":
 		unseen = noEtcd && f.Process.VersionErr != nil && f.Process.Told == nil
@@ -45,7 +45,7 @@ func blockedBy(f *Facts, name string, refused func(name string) bool) string {
 			f.Arbiter.ProbeErr != nil && f.Arbiter.ReadErr != nil
 	case "token":
 		switch f.Arbiter.Reason {
-		case failover.StoreNotTried, failover.StoreUntrusted, failover.EtcdUnsafe:
+		case failover.StoreNotTried, failover.StoreUntrusted, failover.EtcdUnsafe, failover.EtcdAlarm:
 			unseen = true
 		case failover.None:
 			unseen = !f.Arbiter.Alone

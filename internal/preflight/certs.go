@@ -30,7 +30,9 @@ func certificates(f *Facts, c Certificates, kind string) Result {
 	}
 	var end time.Time
 	var first string
+	bars := false // by the other member's certificate only that member is lost
 	look := func(x Certificate, own bool) {
+		defer func(n int) { bars = bars || len(refused) > n && (own || x.Local) }(len(refused))
 		left := x.NotAfter.Sub(f.Now)
 		switch {
 		case x.Err != nil && own:
@@ -61,12 +63,14 @@ func certificates(f *Facts, c Certificates, kind string) Result {
 		look(s, false)
 	}
 	switch {
-	case len(refused) > 0:
+	case bars:
 		return refuse(remedy, "%s", strings.Join(append(refused, warned...), "; "))
+	case len(refused) > 0:
+		return advise(remedy, "%s", strings.Join(append(refused, warned...), "; "))
 	case len(warned) > 0:
 		return warn(remedy, "%s", strings.Join(warned, "; "))
 	case end.IsZero():
-		return refuse("let etcd answer", "no certificate was seen")
+		return unchecked("let etcd answer", "no certificate was seen")
 	}
 	return ok("valid for %s or more, until %s (%s)",
 		days(end.Sub(f.Now)), end.UTC().Format(time.DateOnly), first)

@@ -25,7 +25,7 @@ var checks = []Check{
 		Meaning: "what a claim or a return needs is free on the data volume: " +
 			"the size of the WAL and 128 MB (`disk-full`)",
 		Remedy: "free space on the data volume: the size of the WAL and 128 MB are needed"},
-	{Name: "etcd-process", judge: process,
+	{Name: "etcd-process", Bars: true, judge: process,
 		Meaning: "one etcd has the database of this data directory open and its lock, and is not paused",
 		Remedy: "start etcd; " +
 			"run the agent in etcd's PID namespace or the host's, as etcd's user or with CAP_SYS_PTRACE"},
@@ -36,6 +36,15 @@ var checks = []Check{
 		Meaning: "somebody starts etcd again whenever it ends: the agent stops it for " +
 			"a moment to take over. A kubelet does; a systemd unit needs `Restart=always`",
 		Remedy: "see to it that etcd is started again whenever it ends, whatever its exit code"},
+	{Name: "start-limit", judge: startLimit,
+		Meaning: "systemd gives etcd all the time that it needs to start: " +
+			"a member that returns is ready only when it has its copy of the database",
+		Remedy: "set TimeoutStartSec=infinity in etcd's unit"},
+	{Name: "initial-cluster", judge: bootstrap,
+		Meaning: "on an empty disk etcd would not found a cluster of its own, " +
+			"as it does if `--initial-cluster` names this member alone",
+		Remedy: "name both members in etcd's --initial-cluster; " +
+			"an etcd that has data ignores that flag, so the change needs no restart"},
 	{Name: "next-start", Bars: true, judge: nextStart,
 		Meaning: "etcd will start when it is started next: its program takes its flags (tried " +
 			"with `--version`), and neither the program nor the unit or the files that it reads " +
@@ -53,7 +62,7 @@ var checks = []Check{
 		Remedy: "start etcd without --force-new-cluster, --unsafe-no-fsync and --pre-vote=false"},
 	{Name: "etcd-answers", judge: answers,
 		Meaning: "client and peer port of the local etcd answer, " +
-			"it has a leader, no NOSPACE alarm, and shows the key `/twok/pair`",
+			"it has a leader, no alarm, and shows the key `/twok/pair`",
 		Remedy: "check etcd's log, --client-url and --peer-url"},
 	{Name: "voters", judge: voters,
 		Meaning: "a linearizable member list shows two voters, this member one of them, and no learner",
@@ -92,7 +101,7 @@ var checks = []Check{
 	{Name: "token", judge: token,
 		Meaning: "what the core says: armed, or why not, in the words of the table of reasons",
 		Remedy:  "see the reason's own remedy"},
-	{Name: "timing", judge: timing,
+	{Name: "timing", Bars: true, judge: timing,
 		Meaning: "claim-after is at least two election timeouts as etcd really has them, " +
 			"and ten times what the arbiter takes (p99)",
 		Remedy: "raise --claim-after"},

@@ -11,11 +11,10 @@
 //
 // # Invariants
 //
-//  1. A check refuses if its fact could not be seen: "not checked" is never a pass. It only warns
-//     if another check already refuses for the same cause (the other member does not answer, so its
-//     certificates were not seen).
-//  2. Nothing here decides a claim. The core (internal/failover) judges what it knows, and its
-//     reasons are shown unchanged. A check with [Check.Bars] covers what the core does not look at.
+//  1. A check whose fact could not be seen is [NotChecked]: neither a pass nor a refusal.
+//  2. Nothing here allows a claim. The core (internal/failover) judges what it knows, and its
+//     reasons are shown unchanged. A check with [Check.Bars] covers what the core does not look at,
+//     and while it bars ([Barring]) the core stops etcd for no claim and no return (P22).
 //  3. Looking disturbs no etcd. No lock is taken on a file that etcd locks, and `wal` and `member`
 //     are not touched. Trials run in a scratch directory beside them, which is removed afterwards.
 //     If a killed process left a scratch directory, the next trial there removes it once it is a

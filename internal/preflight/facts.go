@@ -96,8 +96,9 @@ type Etcd struct {
 	Leader   uint64
 	Voters   []string // names or IDs
 	Learners []string
-	Listed   bool // this member is one of the voters
-	Alarm    bool // NOSPACE
+	Listed   bool     // this member is one of the voters
+	Alarm    bool     // NOSPACE
+	Errors   []string // every other alarm or error that etcd reports
 	Peer     error
 	Token    error // the token's key could not be read
 	HasToken bool  // it holds something

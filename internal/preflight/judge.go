@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"twok/arbiter"
+	"twok/internal/etcdapi"
 	"twok/internal/etcdproc"
 	"twok/internal/failover"
+	"twok/internal/member"
 	"twok/walsurgery"
 )
 
@@ -38,7 +40,7 @@ func dataDir(f *Facts) Result {
 			"the data are of member %s, and %s is member %s",
 			arbiter.FormatID(f.Etcd.Data), f.Settings.ClientURL, arbiter.FormatID(f.Etcd.Member))
 	case d.Memory != nil:
-		return refuse("check the file's owner; without it rollbacks of the store "+
+		return advise("check the file's owner; without it rollbacks of the store "+
 			"and clones of the disk are not noticed", "the agent's memory: %v", d.Memory)
 	}
 	return ok("%s, of user %d, writable", f.Settings.DataDir, d.Owner)
@@ -49,7 +51,7 @@ func walDir(f *Facts) Result {
 	inside := filepath.Join("member", "wal")
 	switch {
 	case t.FileSystem == "" && f.Dir.Err == nil:
-		return refuse("", "not checked: the member directory was not seen")
+		return unchecked("", "not checked: the member directory was not seen")
 	case t.Link != "":
 		return refuse("", "%s is a symbolic link", t.Link)
 	case t.Mount != "" && filepath.Base(t.Mount) == "wal":
@@ -58,9 +60,9 @@ func walDir(f *Facts) Result {
 		filepath.Clean(p.Flags.WALDir) != filepath.Join(p.Flags.DataDir, inside):
 		return refuse("", "etcd was told --wal-dir %s", p.Flags.WALDir)
 	case errors.Is(f.Locks.DB, fs.ErrNotExist) && f.Locks.WAL != nil:
-		return refuse("start etcd once", "etcd has never run here: no database and no WAL")
+		return advise("start etcd once", "etcd has never run here: no database and no WAL")
 	case f.Locks.WAL != nil && p.FlagsErr != nil:
-		return refuse("",
+		return unchecked("",
 			"what etcd was told is not known, and there is no WAL in the data directory: %v", f.Locks.WAL)
 	}
 	return ok("the WAL is %s", filepath.Join(f.Settings.DataDir, inside))
@@ -70,20 +72,24 @@ func locks(f *Facts) Result {
 	l, p := f.Locks, f.Process
 	switch {
 	case !l.Seen:
-		return refuse("", "not checked")
+		return unchecked("", "not checked")
 	case errors.Is(l.DB, fs.ErrNotExist):
-		return refuse("start etcd once", "etcd has never run here: %v", l.DB)
+		return advise("start etcd once", "etcd has never run here: %v", l.DB)
 	case l.DB != nil:
 		return refuse("run the agent as etcd's user or as root", "%v", l.DB)
+	case errors.Is(l.WAL, walsurgery.ErrNoWAL): // a return makes one
+		return advise("", "%v", l.WAL)
 	case l.WAL != nil:
 		return refuse("", "%v", l.WAL)
 	case l.Trial != nil:
 		return refuse("", "tried beside the data: %v", l.Trial)
+	case p.Running != l.WALHeld && !p.Waiting && p.Err == nil && f.Etcd.Err != nil:
+		return unchecked("let etcd answer first", "not checked: etcd may be starting or ending")
 	case p.Running && !p.Waiting && !l.WALHeld:
 		return refuse("", "etcd (process %d) runs, but its lock on the WAL of this "+
 			"directory is not seen: is another directory mounted there for etcd?", p.PID)
 	case p.Running && p.Waiting:
-		return refuse("see who has the lock: /proc/locks",
+		return advise("see who has the lock: /proc/locks",
 			"etcd (process %d) waits for the lock of its database", p.PID)
 	case p.Running:
 		return ok("held by etcd")
@@ -102,7 +108,7 @@ func exchange(f *Facts) Result {
 	case t.Exchange != nil:
 		return refuse("", "%v", t.Exchange)
 	case t.FileSystem == "":
-		return refuse("", "not tried: the member directory was not seen")
+		return unchecked("", "not tried: the member directory was not seen")
 	case t.Overlay:
 		return warn("put the data directory on a volume: "+
 			"a directory of the image's layers cannot be exchanged",
@@ -117,9 +123,10 @@ func space(f *Facts) Result {
 	case errors.Is(s.Err, walsurgery.ErrNoSpace):
 		return refuse(failover.DiskFull.Remedy(), "%s: %v", failover.DiskFull, s.Err)
 	case s.Err == nil && s.Need == 0:
-		return refuse("", "not checked")
+		return unchecked("", "not checked")
 	case s.Err != nil:
-		return refuse("let the other checks of the data directory pass first", "not checked: %v", s.Err)
+		return unchecked("let the other checks of the data directory pass first",
+			"not checked: %v", s.Err)
 	}
 	if s.Free < 2*s.Need {
 		return warn("", "%d MB free, %d MB needed: less than twice that", s.Free>>20, s.Need>>20)
@@ -127,7 +134,14 @@ func space(f *Facts) Result {
 	return ok("%d MB free, %d MB needed", s.Free>>20, s.Need>>20)
 }
 
+// process bars a member whose etcd answers and cannot be found, because it could not be stopped.
 func process(f *Facts) Result {
+	r := oneProcess(f)
+	r.Bars = r.Bars && !f.Process.Running && f.Etcd.Err == nil
+	return r
+}
+
+func oneProcess(f *Facts) Result {
 	p := f.Process
 	switch {
 	case p.Err != nil:
@@ -152,26 +166,24 @@ func signalled(f *Facts) Result {
 	case !p.Running && p.Mode == etcdproc.ModeSupervise:
 		return ok("etcd will be a child of the agent")
 	case !p.Running:
-		return warn("", "not tried: no etcd was found")
+		return unchecked("start etcd", "not tried: no etcd was found")
 	case p.Signal != nil:
 		return refuse("", "process %d: %v", p.PID, p.Signal)
 	}
 	return ok("process %d takes signals from here", p.PID)
 }
 
-// supported says whether twok knows the release line of this etcd version.
-func supported(v string) bool {
-	return strings.HasPrefix(v, "3.5.") || strings.HasPrefix(v, "3.6.") || strings.HasPrefix(v, "3.7.")
-}
-
 func version(f *Facts) Result {
 	p := f.Process
 	switch {
-	case p.VersionErr != nil && !p.Running && p.Mode == etcdproc.ModeSignal:
-		return warn("", "version-unknown: %v", p.VersionErr)
+	case p.VersionErr != nil && !p.Running && p.Mode == etcdproc.ModeSignal,
+		errors.Is(p.VersionErr, etcdproc.ErrUntried), errors.Is(p.VersionErr, etcdproc.ErrNotRunning):
+		return unchecked("", "version-unknown: %v", p.VersionErr)
+	case p.VersionErr != nil && !p.Running: // a wrapper tells nothing before it has started etcd
+		return advise("", "version-unknown: %v", p.VersionErr)
 	case p.VersionErr != nil:
 		return refuse("", "version-unknown: %v", p.VersionErr)
-	case !supported(p.Version):
+	case !SupportedLine(etcdapi.Minor(p.Version)):
 		return refuse("", "etcd %s", p.Version)
 	case losesPromotions(p.Version):
 		return refuse("upgrade etcd to 3.5.20 or later, one member after the other",
@@ -243,17 +255,20 @@ func answers(f *Facts) Result {
 	e := f.Etcd
 	switch {
 	case e.Err != nil:
+		if etcdapi.Denied(e.Err) {
+			return refuse(failover.EtcdAuth.Remedy(), "%s: %v", failover.EtcdAuth, e.Err)
+		}
 		return refuse("", "%s: a linearizable member list: %v", f.Settings.ClientURL, e.Err)
 	case e.Leader == 0:
 		return refuse("", "no-leader: %s has none", arbiter.FormatID(e.Member))
 	case e.Peer != nil:
 		return refuse("", "etcd-down: %v", e.Peer)
+	case len(e.Errors) > 0:
+		return refuse(failover.EtcdAlarm.Remedy(), "etcd-alarm: %s", strings.Join(e.Errors, "; "))
 	case e.Alarm:
 		return refuse(failover.EtcdAlarm.Remedy(), "etcd-alarm: NOSPACE")
 	case e.Token != nil:
-		return refuse("with etcd's authentication on, "+
-			"the client certificate's common name must be a user with the root role",
-			"the key of the pair token: %v", e.Token)
+		return refuse(failover.EtcdAuth.Remedy(), "the key of the pair token: %v", e.Token)
 	}
 	return ok("member %s of cluster %s, leader %s",
 		arbiter.FormatID(e.Member), arbiter.FormatID(e.Cluster), arbiter.FormatID(e.Leader))
@@ -264,7 +279,7 @@ func voters(f *Facts) Result {
 	names := strings.Join(e.Voters, ", ")
 	switch {
 	case e.Err != nil:
-		return refuse("let etcd answer first", "not checked: etcd gives no linearizable member list")
+		return unchecked("let etcd answer first", "not checked: etcd gives no linearizable member list")
 	case !e.Listed:
 		return refuse("wait until this member was promoted, or add it", "%s is none of the voters (%s)",
 			arbiter.FormatID(e.Member), names)
@@ -285,7 +300,9 @@ func voters(f *Facts) Result {
 func storedMembers(f *Facts) Result {
 	switch {
 	case f.Etcd.Err != nil || f.Etcd.Member == 0:
-		return refuse("let etcd answer first", "not checked: etcd gives no linearizable member list")
+		return unchecked("let etcd answer first", "not checked: etcd gives no linearizable member list")
+	case errors.Is(f.Etcd.Stored, member.ErrBusy):
+		return unchecked("check again", "not checked: %v", f.Etcd.Stored)
 	case f.Etcd.Stored != nil:
 		return refuse("", "%v", f.Etcd.Stored)
 	}
@@ -294,7 +311,7 @@ func storedMembers(f *Facts) Result {
 
 func otherMember(f *Facts) Result {
 	if len(f.Other) == 0 {
-		return refuse("", "not checked: no other voter is known")
+		return unchecked("", "not checked: no other voter is known")
 	}
 	for _, o := range f.Other {
 		switch {
@@ -322,13 +339,13 @@ func mixed(f *Facts) Result {
 	for _, o := range f.Other {
 		switch {
 		case f.Process.VersionErr != nil || o.Version == "":
-			return warn("let both members answer", "not compared: not both versions are known")
+			return unchecked("let both members answer", "not compared: not both versions are known")
 		case minor(o.Version) != minor(f.Process.Version):
 			return warn("", "etcd %s here, %s at %s", f.Process.Version, o.Version, o.Name)
 		}
 	}
 	if len(f.Other) == 0 {
-		return warn("let both members answer", "not compared: no other voter is known")
+		return unchecked("let both members answer", "not compared: no other voter is known")
 	}
 	return ok("etcd %s at both", minor(f.Process.Version))
 }
@@ -408,6 +425,8 @@ func token(f *Facts) Result {
 		return refuse("let etcd and the arbiter answer", "not armed: not known yet")
 	case a.Armed:
 		return ok("armed")
+	case a.Reason == failover.Barred:
+		return ok("the record and the token are in order")
 	case a.Alone && a.Reason == failover.None:
 		return warn("bring the other member back", "not armed: this member leads alone")
 	case a.Reason == failover.None:
@@ -424,7 +443,7 @@ func timing(f *Facts) Result {
 	s, p := f.Settings, f.Process
 	switch {
 	case s.ClaimAfter <= 0:
-		return refuse("", "not checked: claim-after is not known")
+		return unchecked("", "not checked: claim-after is not known")
 	case p.FlagsErr == nil && s.ClaimAfter < 2*p.Flags.Election:
 		return refuse("", "claim-after is %v, etcd's election timeout %v: "+
 			"an ordinary election would look like a lost site", s.ClaimAfter, p.Flags.Election)

@@ -112,7 +112,7 @@ var wrong = []struct {
 	{"--wal-dir", func(f *Facts) { f.Process.Flags.WALDir = "/fast/wal" }, "wal-dir", Refused, "--wal-dir /fast/wal", "without --wal-dir", ""},
 	{"own mount", func(f *Facts) { f.Trial.Mount = "/data/member/wal" }, "wal-dir", Refused, "mount of its own", "", ""},
 	{"symlink", func(f *Facts) { f.Trial.Link = "/data/member/wal" }, "wal-dir", Refused, "symbolic link", "", ""},
-	{"no WAL, flags unknown", func(f *Facts) { f.Locks.WAL, f.Process.FlagsErr = walsurgery.ErrNoWAL, errBoom }, "wal-dir", Refused, "no WAL", "", "locks etcd-flags timing"},
+	{"no WAL, flags unknown", func(f *Facts) { f.Locks.WAL, f.Process.FlagsErr = walsurgery.ErrNoWAL, errBoom }, "wal-dir", NotChecked, "no WAL", "", "locks etcd-flags timing initial-cluster"},
 	{"etcd never ran", func(f *Facts) { f.Locks.WAL, f.Locks.DB = walsurgery.ErrNoWAL, fs.ErrNotExist }, "locks", Refused, "never run", "start etcd once", "wal-dir"},
 	{"etcd never ran, so no WAL", func(f *Facts) { f.Locks.WAL, f.Locks.DB = walsurgery.ErrNoWAL, fs.ErrNotExist }, "wal-dir", Refused, "never run", "start etcd once", "locks"},
 	{"database unreadable", func(f *Facts) { f.Locks.DB = fs.ErrPermission }, "locks", Refused, "permission", "root", ""},
@@ -120,15 +120,15 @@ var wrong = []struct {
 	{"no locks here", func(f *Facts) { f.Locks.Trial = errBoom }, "locks", Refused, "boom", "local file system", ""},
 	{"etcd's WAL elsewhere", func(f *Facts) { f.Locks.WALHeld = false }, "locks", Refused, "another directory", "", ""},
 	{"etcd waits", func(f *Facts) { f.Process.Waiting = true }, "locks", Refused, "waits for the lock", "/proc/locks", ""},
-	{"somebody unseen", func(f *Facts) { f.Process.Running = false }, "locks", Refused, "wal-in-use", "PID namespace", "etcd-process etcd-signal etcd-restart next-start"},
+	{"somebody unseen", func(f *Facts) { f.Process.Running = false }, "locks", Refused, "wal-in-use", "PID namespace", "etcd-process etcd-signal etcd-restart start-limit initial-cluster next-start"},
 	{"member is a mount", func(f *Facts) { f.Trial.Mount = "/data/member" }, "exchange", Refused, "mount point", "parent", ""},
 	{"no exchange", func(f *Facts) { f.Trial.Exchange = walsurgery.ErrCannotExchange }, "exchange", Refused, "", "ext4, xfs", ""},
 	{"overlay", func(f *Facts) { f.Trial.Overlay = true }, "exchange", Warning, "overlay", "volume", ""},
 	{"disk full", func(f *Facts) { f.Space.Err = walsurgery.ErrNoSpace }, "free-space", Refused, "disk-full", "128 MB", ""},
 	{"disk nearly full", func(f *Facts) { f.Space.Free = 200 << 20 }, "free-space", Warning, "200 MB free, 192 MB needed", "", ""},
-	{"space not seen", func(f *Facts) { f.Space.Err = errBoom }, "free-space", Refused, "not checked", "", ""},
-	{"not allowed to look", func(f *Facts) { f.Process.Running, f.Process.Err, f.Locks.WALHeld = false, etcdproc.ErrNoAccess, false }, "etcd-process", Refused, "CAP_SYS_PTRACE", "", "etcd-signal etcd-restart next-start"},
-	{"etcd is down", func(f *Facts) { f.Process.Running, f.Locks.WALHeld = false, false }, "etcd-process", Refused, "etcd-down", "start etcd", "etcd-signal etcd-restart next-start"},
+	{"space not seen", func(f *Facts) { f.Space.Err = errBoom }, "free-space", NotChecked, "not checked", "", ""},
+	{"not allowed to look", func(f *Facts) { f.Process.Running, f.Process.Err, f.Locks.WALHeld = false, etcdproc.ErrNoAccess, false }, "etcd-process", Refused, "CAP_SYS_PTRACE", "", "etcd-signal etcd-restart start-limit initial-cluster next-start"},
+	{"etcd is down", func(f *Facts) { f.Process.Running, f.Locks.WALHeld = false, false }, "etcd-process", Refused, "etcd-down", "start etcd", "etcd-signal etcd-restart start-limit initial-cluster next-start"},
 	{"nobody supervises yet", func(f *Facts) {
 		f.Process.Running, f.Locks.WALHeld, f.Process.Mode = false, false, etcdproc.ModeSupervise
 	}, "etcd-process", Refused, "etcd-down", "the agent starts it", ""},
@@ -138,7 +138,12 @@ var wrong = []struct {
 	{"a unit that nobody starts again", func(f *Facts) {
 		f.Process.Restarter = Restarter{Manager: etcdService, Service: etcdproc.Service{Restart: "on-failure"}}
 	}, "etcd-restart", Refused, "etcd.service has Restart=on-failure", "systemctl edit etcd.service", ""},
-	{"systemd does not answer", func(f *Facts) { f.Process.Restarter = Restarter{Manager: etcdService, Err: errBoom} }, "etcd-restart", Warning, "boom", "started again", ""},
+	{"systemd does not answer", func(f *Facts) { f.Process.Restarter = Restarter{Manager: etcdService, Err: errBoom} }, "etcd-restart", Warning, "boom", "started again", "start-limit"},
+	{"a start limit", func(f *Facts) { f.Process.Restarter.Service.StartLimit = "1min 30s" }, "start-limit", Warning, "TimeoutStartSec=1min 30s", "TimeoutStartSec=infinity for etcd.service", ""},
+	{"itself alone in --initial-cluster", func(f *Facts) { f.Process.Flags.Founds = true }, "initial-cluster", Warning, "cluster of its own", "name both members", ""},
+	{"no time to try its flags", func(f *Facts) { f.Process.Next.Err = etcdproc.ErrUntried }, "next-start", NotChecked, "could not be tried", "check again", ""},
+	{"no time to ask for its version", func(f *Facts) { f.Process.VersionErr = etcdproc.ErrUntried }, "etcd-version", NotChecked, "could not be tried", "", "mixed-versions"},
+	{"a corruption alarm", func(f *Facts) { f.Etcd.Errors = []string{"alarm:CORRUPT"} }, "etcd-answers", Refused, "CORRUPT", "replace the data", ""},
 	{"a typo in its flags", func(f *Facts) { f.Process.Next.Err = errBoom }, "next-start", Refused, "boom", "flags", ""},
 	{"half an upgrade", func(f *Facts) { f.Process.Next.Changed = []string{"/usr/bin/etcd (etcd 3.7.3 now)"} }, "next-start", Warning, "newer than the etcd that runs: /usr/bin/etcd", "restart etcd now", ""},
 	{"a wrapper starts it", func(f *Facts) { f.Process.Next.Version = "" }, "next-start", OK, "wrapper", "", ""},
@@ -146,7 +151,7 @@ var wrong = []struct {
 	{"no version", func(f *Facts) { f.Process.VersionErr = errBoom }, "etcd-version", Refused, "version-unknown", "3.5, 3.6 or 3.7", "mixed-versions"},
 	{"no version, no etcd", func(f *Facts) {
 		f.Process.VersionErr, f.Process.Running, f.Locks.WALHeld = errBoom, false, false
-	}, "etcd-version", NotChecked, "version-unknown", "3.5, 3.6 or 3.7", "etcd-process etcd-signal etcd-restart next-start mixed-versions"},
+	}, "etcd-version", NotChecked, "version-unknown", "3.5, 3.6 or 3.7", "etcd-process etcd-signal etcd-restart start-limit initial-cluster next-start mixed-versions"},
 	{"etcd 3.4", func(f *Facts) { f.Process.Version = "3.4.30" }, "etcd-version", Refused, "3.4.30", "3.5, 3.6 or 3.7", "mixed-versions"},
 	{"etcd 3.8", func(f *Facts) { f.Process.Version = "3.8.0" }, "etcd-version", Refused, "3.8.0", "", "mixed-versions"},
 	{"stale reads", func(f *Facts) { f.Process.Version = "3.6.8" }, "etcd-version", Warning, "20418", "3.6.9", "mixed-versions"},
@@ -168,7 +173,7 @@ var wrong = []struct {
 	{"a wrapper", func(f *Facts) {
 		f.Process.Mode, f.Process.Told = etcdproc.ModeSupervise, &etcdproc.Flags{PreVote: true}
 	}, "etcd-flags", OK, "none that twok refuses", "", ""},
-	{"flags unknown", func(f *Facts) { f.Process.FlagsErr = errBoom }, "etcd-flags", Refused, "boom", "CAP_SYS_PTRACE", ""},
+	{"flags unknown", func(f *Facts) { f.Process.FlagsErr = errBoom }, "etcd-flags", Refused, "boom", "CAP_SYS_PTRACE", "initial-cluster"},
 	{"etcd silent", func(f *Facts) { f.Etcd = Etcd{Err: errBoom} }, "etcd-answers", Refused, "boom", "--client-url", "voters stored-members"},
 	{"no leader", func(f *Facts) { f.Etcd.Leader = 0 }, "etcd-answers", Refused, "no-leader", "", ""},
 	{"peer port silent", func(f *Facts) { f.Etcd.Peer = errBoom }, "etcd-answers", Refused, "boom", "--peer-url", ""},
@@ -184,13 +189,13 @@ var wrong = []struct {
 		f.Etcd.Dir, f.Etcd.Stored = "/var/lib/etcd", errBoom
 	}, "stored-members", NotChecked, "boom", "", "data-dir"},
 	{"another list in the database", func(f *Facts) { f.Etcd.Stored = errBoom }, "stored-members", Refused, "boom", "upgrade etcd", ""},
-	{"other unknown", func(f *Facts) { f.Other = nil }, "other-member", Refused, "not checked", "", "mixed-versions"},
+	{"other unknown", func(f *Facts) { f.Other = nil }, "other-member", NotChecked, "not checked", "", "mixed-versions"},
 	{"other silent", func(f *Facts) { f.Other[0].Peer = errBoom }, "other-member", Refused, "b: boom", "link", ""},
 	{"other's client port", func(f *Facts) { f.Other[0].Client = errBoom }, "other-member", Refused, "client port: boom", "", ""},
 	{"other is myself", func(f *Facts) { f.Other[0].Self = true }, "other-member", Refused, "leads to this member", "--advertise-client-urls", ""},
 	{"mixed", func(f *Facts) { f.Other[0].Version = "3.7.3" }, "mixed-versions", Warning, "3.6.16 here, 3.7.3 at b", "upgrade", ""},
 	{"odd version", func(f *Facts) { f.Other[0].Version = "4" }, "mixed-versions", Warning, "4 at b", "", ""},
-	{"version not known", func(f *Facts) { f.Other[0].Version = "" }, "mixed-versions", Warning, "not compared", "", ""},
+	{"version not known", func(f *Facts) { f.Other[0].Version = "" }, "mixed-versions", NotChecked, "not compared", "", ""},
 	{"client certificate expired", func(f *Facts) { f.Client.Own.NotAfter = now }, "client-certificate", Refused, "--client-cert: expired on 2026-03-04", "renew", ""},
 	{"client certificate of tomorrow", func(f *Facts) { f.Client.Own.NotBefore = now.Add(time.Second) }, "client-certificate", Refused, "not valid before 2026-03-04T05:06:08Z", "clock", ""},
 	{"client certificate short", func(f *Facts) { f.Client.Own.NotAfter = now.Add(shortTime - time.Second) }, "client-certificate", Warning, "29 days left", "renew", ""},
@@ -201,7 +206,7 @@ var wrong = []struct {
 	{"served certificate expired", func(f *Facts) { f.Client.Served[1].NotAfter = now.Add(-time.Hour) }, "client-certificate", Refused, "https://10.0.0.2:2379: expired", "renew", ""},
 	{"served by a stranger", func(f *Facts) { f.Client.Served[0].Invalid = errBoom }, "client-certificate", Refused, "https://10.0.0.1:2379: boom", "--client-ca", ""},
 	{"served, not seen", func(f *Facts) { f.Client.Served[1] = Certificate{What: "https://10.0.0.2:2379", Err: errBoom} }, "client-certificate", Warning, "not looked at", "", ""},
-	{"no certificate at all", func(f *Facts) { f.Client = Certificates{TLS: true} }, "client-certificate", Refused, "no certificate was seen", "", ""},
+	{"no certificate at all", func(f *Facts) { f.Client = Certificates{TLS: true} }, "client-certificate", NotChecked, "no certificate was seen", "", ""},
 	{"peer certificate expired", func(f *Facts) { f.Peer.Own.NotAfter = now }, "peer-certificate", Refused, "--peer-cert: expired", "renew", ""},
 	{"peer served by a stranger", func(f *Facts) { f.Peer.Served[0].Invalid = errBoom }, "peer-certificate", Refused, "boom", "--peer-ca", ""},
 	{"not probed", func(f *Facts) { f.Arbiter.Probed = false }, "arbiter-probe", Refused, "store-not-tried", "wait", ""},
@@ -270,7 +275,7 @@ func TestWrong(t *testing.T) {
 			}
 		}
 	}
-	warns := []string{"mixed-versions", "clock"}
+	warns := []string{"start-limit", "initial-cluster", "mixed-versions", "clock"}
 	for _, c := range Checks() {
 		s, ok := worst[c.Name]
 		if !ok || (s != Refused) != slices.Contains(warns, c.Name) {
@@ -295,7 +300,7 @@ func TestTexts(t *testing.T) {
 	}
 }
 
-// Only refusals of checks that bar are Blocking.
+// Only refusals of checks that bar are Barring.
 //
 // Rules: P11.
 func TestBarring(t *testing.T) {
@@ -305,7 +310,7 @@ func TestBarring(t *testing.T) {
 	f.Etcd.Voters = []string{"a"}       // a refusal that the core knows
 	f.Client.Own.NotAfter = now.Add(-1) // bars
 	var got []string
-	for _, r := range Blocking(Run(f)) {
+	for _, r := range Barring(Run(f), nil, false) {
 		got = append(got, r.Name)
 	}
 	if want := []string{"exchange", "client-certificate"}; !slices.Equal(got, want) {
@@ -331,8 +336,12 @@ func TestOneCauseOneRefusal(t *testing.T) {
 	if got := Names(Run(f), Refused); !slices.Equal(got, []string{"etcd-process"}) {
 		t.Errorf("refused: %q", got)
 	}
-	if got := len(Blocking(Run(f))); got == 0 {
-		t.Error("an agent that cannot look at its WAL is armed")
+	if got := Barring(Run(f), nil, false); len(got) != 0 {
+		t.Errorf("what could not be checked bars the return to an empty disk: %+v", got)
+	}
+	answers := *f
+	if answers.Etcd = fit().Etcd; len(Barring(Run(&answers), nil, false)) == 0 {
+		t.Error("an agent that finds neither the process nor the WAL of an etcd that answers is armed")
 	}
 	f.Space.Err = walsurgery.ErrNoSpace // seen all the same
 	if got := Names(Run(f), Refused); !slices.Equal(got, []string{"free-space", "etcd-process"}) {

@@ -281,7 +281,7 @@ func LookHealth(ctx context.Context, addr, memberID string) Health {
 	if rerr != nil {
 		return h
 	}
-	resp, rerr := http.DefaultClient.Do(req)
+	resp, rerr := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req) // through no proxy
 	if rerr != nil {
 		return h
 	}

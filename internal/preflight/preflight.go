@@ -9,8 +9,9 @@ import (
 // State is the outcome of a check.
 type State uint8
 
-// The states. Refused means that this member cannot be armed, or could not come back. NotChecked
-// means that the check can see nothing until a refused check (Result.After) passes.
+// The states. Refused means that something has to be put right; Result.Bars says whether the agent
+// leaves etcd alone until then. NotChecked means that the check could not see what it looks at,
+// perhaps until a refused check (Result.After) passes. That is neither a pass nor a refusal.
 const (
 	Refused State = iota // the zero value promises nothing
 	Warning
@@ -49,6 +50,8 @@ type Result struct {
 	Detail string `json:"detail"`          // what was seen, one line
 	Remedy string `json:"remedy"`          // what to do; empty if it is ok
 	After  string `json:"after,omitempty"` // with NotChecked: the check that has to pass first
+	// Bars says that the member is not armed, and that etcd is not stopped for a claim or a return.
+	Bars bool `json:"-"`
 }
 
 // Check is one condition that a member must meet before it is armed.
@@ -56,7 +59,7 @@ type Check struct {
 	Name    string
 	Meaning string // what it looks at, for the documents
 	Remedy  string // what to do in general; a result's own is about what was seen
-	// Bars says that a refusal prevents a claim or a return, for a cause that the core does not see.
+	// Bars says that a refusal can bar the member, for a cause that the core does not see.
 	Bars bool
 
 	judge func(*Facts) Result
@@ -70,7 +73,7 @@ func Run(f *Facts) []Result {
 	rs := make([]Result, len(checks))
 	for i, c := range checks {
 		r := c.judge(f)
-		r.Name = c.Name
+		r.Name, r.Bars = c.Name, r.Bars && c.Bars
 		r.Detail, r.Remedy = oneLine(r.Detail), oneLine(r.Remedy)
 		if r.State != OK && r.Remedy == "" {
 			r.Remedy = c.Remedy
@@ -83,22 +86,36 @@ func Run(f *Facts) []Result {
 			continue
 		}
 		if first := blockedBy(f, r.Name, refused); first != "" {
-			rs[i].State, rs[i].After = NotChecked, first
+			rs[i].State, rs[i].After, rs[i].Bars = NotChecked, first, false
 		}
 	}
 	return rs
 }
 
-// Blocking returns the results of checks with Bars that refused or could see nothing. A check that
-// waits for etcd's answers is left out, because the core arms no member without them anyway.
-func Blocking(rs []Result) []Result {
+// Barring returns the results that bar the member. A check that could not run keeps its verdict of
+// before, because many see nothing once the leader is lost, which is when their verdict counts.
+//
+// A member that is returning has no running etcd, so these checks could never pass again. Only a
+// WAL elsewhere keeps barring it, because a return would not replace that WAL.
+func Barring(rs, before []Result, returning bool) []Result {
 	var out []Result
-	for i, r := range rs {
-		if (r.State == Refused || r.State == NotChecked && r.After != "etcd-answers") && checks[i].Bars {
+	for _, r := range rs {
+		last := slices.IndexFunc(before, func(b Result) bool { return b.Name == r.Name })
+		switch {
+		case r.Bars:
 			out = append(out, r)
+		case r.State == NotChecked && last >= 0 && (!returning || r.Name == "wal-dir"):
+			out = append(out, before[last])
 		}
 	}
 	return out
+}
+
+// Unarms says whether a check bars the member, or the core would not arm it.
+func Unarms(rs []Result) bool {
+	return slices.ContainsFunc(rs, func(r Result) bool {
+		return r.Bars || r.Name == "token" && r.State != OK
+	})
 }
 
 // Names are the names of the results in that state.
@@ -118,7 +135,16 @@ func ok(format string, args ...any) Result {
 
 // refuse and warn make a result. Run replaces an empty remedy by the check's general remedy.
 func refuse(remedy, format string, args ...any) Result {
+	return Result{State: Refused, Detail: fmt.Sprintf(format, args...), Remedy: remedy, Bars: true}
+}
+
+// advise is a refusal that does not bar, because a takeover would work all the same.
+func advise(remedy, format string, args ...any) Result {
 	return Result{State: Refused, Detail: fmt.Sprintf(format, args...), Remedy: remedy}
+}
+
+func unchecked(remedy, format string, args ...any) Result {
+	return Result{State: NotChecked, Detail: fmt.Sprintf(format, args...), Remedy: remedy}
 }
 
 func warn(remedy, format string, args ...any) Result {

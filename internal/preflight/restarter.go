@@ -2,7 +2,9 @@ package preflight
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"twok/internal/etcdproc"
@@ -32,26 +34,70 @@ func restarted(f *Facts) Result {
 	case p.Mode == etcdproc.ModeSupervise:
 		return ok("the agent starts etcd itself")
 	case !p.Running:
-		return warn("", "not looked at: no etcd was found")
+		return unchecked("start etcd", "not looked at: no etcd was found")
 	case r.Pod:
 		return ok("a kubelet")
 	case r.Unit != "" && r.Service.Restart == "always":
 		return ok("%s with Restart=always", r.Unit)
 	case r.Unit != "" && r.Service.Restart != "":
-		return refuse(fmt.Sprintf("set Restart=always for %s (systemctl edit %s)", r.Unit, r.Unit),
-			"%s has Restart=%s: systemd would not start etcd again "+
-				"after the agent stopped it to take over, and nobody could write", r.Unit, r.Service.Restart)
+		return notAlways(r, f.Dir.User == 0)
 	case r.Err != nil:
 		return warn("", "not known: %v", r.Err)
 	}
 	return warn("", "not known: process %d is of no pod and no systemd unit", p.PID)
 }
 
+// notAlways judges a unit with another Restart= than always. The agent stops etcd by SIGKILL, after
+// which some of those settings start it again, and an agent of root asks systemd for the start.
+func notAlways(r Restarter, root bool) Result {
+	remedy := fmt.Sprintf("set Restart=always for %s (systemctl edit %s)", r.Unit, r.Unit)
+	restart := r.Service.Restart
+	if root || slices.Contains([]string{"on-failure", "on-abnormal", "on-abort"}, restart) {
+		return advise(remedy, "%s has Restart=%s: this member can take over, but after it has lost, "+
+			"its etcd ends by itself and may stay down", r.Unit, restart)
+	}
+	return refuse(remedy, "%s has Restart=%s: systemd would not start etcd again "+
+		"after the agent stopped it to take over, and nobody could write", r.Unit, restart)
+}
+
+func startLimit(f *Facts) Result {
+	p, r := f.Process, f.Process.Restarter
+	switch {
+	case p.Mode == etcdproc.ModeSupervise:
+		return ok("the agent waits for etcd as long as it takes")
+	case !p.Running:
+		return unchecked("start etcd", "not looked at: no etcd was found")
+	case r.Unit != "" && r.Err != nil:
+		return unchecked("", "not known: %v", r.Err)
+	case r.Service.StartLimit != "":
+		return warn(fmt.Sprintf("set TimeoutStartSec=infinity for %s (systemctl edit %[1]s)", r.Unit),
+			"%s has Type=notify and TimeoutStartSec=%s: systemd would end every return "+
+				"that needs longer to copy the database", r.Unit, r.Service.StartLimit)
+	}
+	return ok("no unit limits the time that etcd takes to start")
+}
+
+func bootstrap(f *Facts) Result {
+	p := f.Process
+	switch {
+	case p.Mode == etcdproc.ModeSupervise:
+		return ok("the agent keeps etcd from starting on an empty disk")
+	case p.FlagsErr != nil || !p.Running:
+		return unchecked("start etcd", "not looked at: the flags of a running etcd are not known")
+	case p.Flags.Founds:
+		return warn("", "--initial-cluster names no other member: on an empty disk etcd would found "+
+			"a cluster of its own, and what it acknowledges until the agent has stopped it is lost")
+	}
+	return ok("on an empty disk etcd founds no cluster of its own")
+}
+
 func nextStart(f *Facts) Result {
 	n := f.Process.Next
 	switch {
 	case !f.Process.Running && f.Process.Mode != etcdproc.ModeSupervise:
-		return warn("start etcd", "not tried: no etcd was found")
+		return unchecked("start etcd", "not tried: no etcd was found")
+	case errors.Is(n.Err, etcdproc.ErrUntried):
+		return unchecked("check again when the machine is less busy", "not tried: %v", n.Err)
 	case n.Err != nil:
 		return refuse("", "%v", n.Err)
 	case len(n.Changed) > 0:

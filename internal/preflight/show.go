@@ -17,9 +17,9 @@ func Show(w io.Writer, rs []Result) error {
 	for _, group := range []struct {
 		state State
 		title string
-	}{{Refused, "REFUSED"}, {Warning, "WARNING"}} {
+	}{{Refused, "REFUSED"}, {Warning, "WARNING"}, {NotChecked, "NOT CHECKED"}} {
 		for _, r := range rs {
-			if r.State != group.state {
+			if r.State != group.state || r.After != "" {
 				continue
 			}
 			fmt.Fprintf(&b, "%s  %s\n", group.title, r.Name)
@@ -47,7 +47,11 @@ func Show(w io.Writer, rs []Result) error {
 	}
 	fmt.Fprintf(&b, "%d of %d checks are fine; --json shows what each of them saw.\n",
 		len(Names(rs, OK)), len(rs))
-	if len(Names(rs, Refused)) == 0 {
+	switch {
+	case len(Names(rs, Refused)) > 0:
+	case len(Names(rs, NotChecked)) > 0:
+		b.WriteString("Nothing that could be checked keeps this member from being armed.\n")
+	default:
 		b.WriteString("Nothing keeps this member from being armed.\n")
 	}
 	_, err := io.WriteString(w, b.String())

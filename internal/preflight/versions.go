@@ -3,7 +3,19 @@ package preflight
 import (
 	"strconv"
 	"strings"
+
+	"twok/internal/etcdapi"
 )
+
+// SupportedLine says whether twok knows the files of an etcd release line (see etcdapi.Minor).
+func SupportedLine(minor uint32) bool {
+	return minor >= etcdapi.Minor("3.5") && minor <= etcdapi.Minor("3.7")
+}
+
+// Supported says whether twok may change the files of this etcd version.
+func Supported(version string) bool {
+	return SupportedLine(etcdapi.Minor(version)) && !losesPromotions(version)
+}
 
 // before says whether an etcd version ("3.5.19") is of this release line and older than the patch
 // release. It is false for a version that cannot be parsed.

@@ -109,7 +109,7 @@ func TestEveryRefusalHasItsAnchor(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	names := []string{"preflight", "agent-stuck", "etcd-not-started", "mode-observe", "mode-off"}
+	names := []string{"agent-stuck", "etcd-not-started", "mode-observe", "mode-off"}
 	for _, r := range failover.Reasons() {
 		names = append(names, r.String())
 	}

@@ -243,7 +243,10 @@ func TestCheckBeforeAgents(t *testing.T) {
 	p.Must(p.Site("b").StopEtcd())
 	p.Must(os.Rename(wal, filepath.Join(p.Config.Dir, "wal-b")))
 	p.Must(p.Site("b").StartEtcd())
-	p.refuses("b", map[string]string{"wal-dir": "--wal-dir " + p.Config.Dir, "locks": "no WAL", "free-space": "not checked"})
+	p.refuses("b", map[string]string{"wal-dir": "--wal-dir " + p.Config.Dir, "locks": "no WAL"})
+	if _, r := p.check("b"); r.get("free-space").State != preflight.NotChecked {
+		t.Errorf("without a WAL: %+v", r.get("free-space"))
+	}
 }
 
 // The other member goes: the survivor's agent says that it is alone, the check refuses. The

@@ -1,9 +1,12 @@
 package e2e
 
 import (
+	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
+	"twok/internal/preflight"
 	"twok/testing/lab"
 )
 
@@ -28,8 +31,8 @@ func TestNobodyStartsEtcdAgain(t *testing.T) {
 }
 
 // TestUnitWithoutRestart: etcd is a unit of systemd that is not started again when it ends. The
-// agent says that this is not enough. If the other site is lost all the same, it stops etcd to take
-// over, and lets systemd start it.
+// check says that this is not enough. An agent of root is armed all the same: if the other site is
+// lost, it stops etcd to take over, and lets systemd start it.
 //
 // Rules: P7, P11.
 func TestUnitWithoutRestart(t *testing.T) {
@@ -45,8 +48,10 @@ func TestUnitWithoutRestart(t *testing.T) {
 	whole := func() {
 		t.Helper()
 		p.health("b", "armed", func(h lab.Health) bool { return h.Armed })
-		p.health("a", "nothing but the check etcd-restart is in the way", func(h lab.Health) bool {
-			return h.Whole && h.Reason == "preflight" && strings.Contains(h.Remedy, "set Restart=always for etcd-a.service")
+		p.shows("a", http.StatusOK, func(st checkStatus) bool {
+			return st.Armed && slices.ContainsFunc(st.Checks, func(r preflight.Result) bool {
+				return r.State == preflight.Refused && strings.Contains(r.Remedy, "set Restart=always for etcd-a.service")
+			})
 		})
 	}
 	whole()

@@ -44,7 +44,7 @@ var classes = map[string]class{
 	"arbiter.Record.Reason": dead, "arbiter.Record.ClaimEnd": since, "arbiter.Record.CreatedAt": dead, "arbiter.Record.ClaimedAt": dead, "arbiter.Record.WrittenAt": dead,
 	"arbiter.Record.ConfirmedAt": dead, "arbiter.Record.WholeAt": dead, "arbiter.Record.WholeGeneration": gen, "arbiter.Record.WholeMembers": ids,
 	"arbiter.Record.MarkGeneration": gen, "arbiter.Record.MarkIndex": index, "arbiter.Record.Extra": dead, "arbiter.Record.ClusterID": plain,
-	"arbiter.Record.Leaving": id, "arbiter.Record.PauseFor": dead, "arbiter.Record.Note": dead,
+	"arbiter.Record.Leaving": id, "arbiter.Record.PauseFor": dead, "arbiter.Record.Note": dead, "arbiter.Record.Peers": dead, "failover.Obs.PeerURL": dead,
 	"arbiter.Member.ID": id, "arbiter.Member.Name": dead,
 	"arbiter.HistoryEntry.First": gen, "arbiter.HistoryEntry.Last": gen, "arbiter.HistoryEntry.Survivor": id, "arbiter.HistoryEntry.At": dead,
 	"arbiter.HistoryEntry.Extra": dead, "arbiter.HistoryEntry.By": dead, "arbiter.HistoryEntry.Name": dead, "arbiter.Version.tag": tagged,

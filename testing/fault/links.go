@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"twok/testing/cluster"
 	"twok/testing/lab"
 	"twok/testing/network"
 )
@@ -16,6 +17,12 @@ func links() []Fault {
 			Run: func(ctx context.Context, s *Stage) error {
 				return do(ctx, now(s.CutLink), s.Resumes, now(s.HealLink))
 			},
+		},
+		{
+			Name: "cut-after-refusal", About: "the target's claim fails and the link heals; when the other site is lost, the target takes over as soon as ever", Claims: 1, Roles: both,
+			Needs:   Needs{Failpoints: true},
+			Prepare: func(o *cluster.Options) { o.AgentFlags = append(o.AgentFlags, "--min-run", "5m") },
+			Run:     cutAfterRefusal,
 		},
 		{
 			Name: "cut-one-way", About: "what is sent to the target is lost, what it sends arrives", Rows: []string{"F34"}, Claims: 1, Roles: both,
@@ -124,4 +131,16 @@ func links() []Fault {
 			},
 		},
 	}
+}
+
+// cutAfterRefusal would wait five minutes for its last write if the failed claim still counted.
+func cutAfterRefusal(ctx context.Context, s *Stage) error {
+	whole := func(ctx context.Context) error { _, err := s.Whole(ctx); return err }
+	return do(ctx,
+		now(func() error { return s.Failpoint(s.Target, "agent/read-data/before=error@1") }), whole,
+		now(func() error { return s.CutArbiter(s.Other()) }), now(s.CutLink),
+		func(ctx context.Context) error { return s.Reason(ctx, s.Target, "lock-failed") },
+		now(s.HealLink), s.Resumes, now(s.HealAll), whole,
+		now(func() error { return s.Kill(s.Other()) }), s.Resumes,
+		now(func() error { return s.Up(s.Other()) }))
 }

@@ -120,6 +120,9 @@ func quota(ctx context.Context, s *Stage) error {
 	if err := s.Reason(ctx, survivor, "etcd-alarm"); err != nil {
 		return err
 	}
+	if err := s.Confirmed(ctx); err != nil {
+		return fmt.Errorf("the alarm keeps the other member from returning: %w", err)
+	}
 	s.Note("%s survives, and says etcd-alarm", survivor)
 	err = s.Client(survivor, func(cl *clientv3.Client) error {
 		if _, err := cl.Put(ctx, quotaPrefix+"more", ""); !errors.Is(err, rpctypes.ErrNoSpace) {
@@ -134,7 +137,7 @@ func quota(ctx context.Context, s *Stage) error {
 		return err
 	}
 	s.Note("there is space at %s, and no alarm", survivor)
-	if err := do(ctx, s.Resumes, s.Confirmed); err != nil { // its confirmation is a put
+	if err := s.Resumes(ctx); err != nil {
 		return err
 	}
 	err = lab.Retry(ctx, "the survivor has no other reason than that it is alone", func(ctx context.Context) error {

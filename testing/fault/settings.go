@@ -76,6 +76,14 @@ func settings() []Fault {
 			},
 		},
 		{
+			Name: "https-proxy", About: "the agents have HTTPS_PROXY, as for S3, and it leads to no member: the target is lost, and returns", Claims: 1, Roles: both,
+			Needs:   Needs{Namespaces: true, Arbiters: []string{"serve"}, Modes: []string{"signal"}}, // Go uses no proxy for loopback
+			Prepare: func(o *cluster.Options) { o.AgentEnv = append(o.AgentEnv, "HTTPS_PROXY=http://127.0.0.1:1") },
+			Run: func(ctx context.Context, s *Stage) error {
+				return do(ctx, func(context.Context) error { return s.Kill(s.Target) }, s.Resumes, func(context.Context) error { return s.Up(s.Target) })
+			},
+		},
+		{
 			Name: "local-peer", About: "the agents ask their own etcd's peer port at loopback; the target is lost, and returns at the URL that it advertises", Claims: 1, Roles: both,
 			Needs: Needs{Namespaces: true}, Prepare: func(o *cluster.Options) { o.LocalPeer = true },
 			Run: func(ctx context.Context, s *Stage) error {

@@ -1,4 +1,4 @@
-// Command rules prints, for each rule P1–P21 and each assumption of
+// Command rules prints, for each rule P1–P23 and each assumption of
 // docs/design/protocol.md, the tests that name it, and likewise the failures from the field F1–F38. It
 // fails when a rule has no test, and when a test names none.
 //

@@ -22,7 +22,7 @@ import (
 // must are the names that need a test. A1 to A3 are what others promise.
 func must() []string {
 	names := []string{"A0"}
-	for i := 1; i <= 21; i++ {
+	for i := 1; i <= 23; i++ {
 		names = append(names, "P"+strconv.Itoa(i))
 	}
 	return names

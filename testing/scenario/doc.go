@@ -26,8 +26,8 @@
 // fault shows at all, but F12 (rotation) and F15 (etcd-term); of the 67 named steps it has five.
 // Not in it, by selection and in a soak, are the other 62 steps and
 //
-//	arbiter-one agent-term auth-jwt auth-simple cut-unclaimed disk-full-claim etcd-hiccup etcd-term lease-expiry local-peer many
-//	mixed-versions rotation snapshot-often store-lies-rollback store-lies-swaps survivor-restart tls wal-dir
+//	arbiter-one agent-term auth-jwt auth-simple cut-after-refusal cut-unclaimed disk-full-claim etcd-hiccup etcd-term
+//	https-proxy lease-expiry local-peer many mixed-versions rotation snapshot-often store-lies-rollback store-lies-swaps survivor-restart tls wal-dir
 //
 // and by selection alone big. Each of these would add seven seconds or more. What
 // a scenario chooses follows from the run's seed and its name, when things happen follows from the machine.

@@ -36,6 +36,8 @@ type agent struct {
 	failing failover.ActionKind
 	side    *job // a token write that the core did not ask for (Off.TokenAnyone)
 
+	blindTo, barredTo int // until then etcd's client port refuses the agent, or a check bars it
+
 	claim   forcedClaim
 	told    int    // ticks since it read that somebody else was named, while its member leads alone; zero: it has not
 	toldInc uint32 // that member's process
@@ -131,6 +133,9 @@ func (a *agent) tick() {
 	}
 	o := a.obs
 	a.obs.Contact = false
+	if a.barredTo > w.now {
+		o.Unfit = "a check"
+	}
 	if a.told > 0 {
 		a.told++
 	}
@@ -156,6 +161,7 @@ func (a *agent) step(e *failover.Event) {
 		w.cover.note(before, e.Kind)
 	}
 	for i := range acts {
+		a.touches(acts[i].Kind)
 		j := w.job()
 		j.act, j.due, j.inc = acts[i], w.now+w.r.IntN(2), a.inc()
 		a.jobs = append(a.jobs, j)
@@ -234,8 +240,14 @@ func (a *agent) look() {
 		o.Silent(failover.EtcdNoLeader)
 		return
 	}
+	if a.blindTo > w.now {
+		o.Silent(w.off.unseen())
+		return
+	}
 	o.Answers(n.id, clusterID, n.lead)
-	o.Term, o.Commit = n.appliedT, n.commit
+	if o.Term, o.Commit = n.appliedT, n.commit; n.leads && n.appliedT != n.term {
+		o.Commit = 0
+	}
 	if o.Lists(n.state.members) {
 		a.home = true
 		o.Holds(n.state.token)

@@ -32,6 +32,8 @@
 //     with its log. What other histories acknowledged is counted.
 //  6. When the faults end the pair becomes whole within a bound, its key spaces and member lists are equal; or it ends in a state
 //     of testdata/refusals, which names why only an operator can go on.
+//  7. An agent that is blind or barred stops etcd for no claim; one that is armed takes over in time when the other
+//     site is lost, and the other member returns (armed.go).
 //
 // # What is left out
 //

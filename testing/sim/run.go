@@ -126,6 +126,9 @@ func run(s schedule, off Off, cov *coverage, log func(string, ...any)) result {
 	if s.forced() && res.end != "whole" && len(w.violations) == 0 {
 		res.end = w.back(res.end)
 	}
+	if w.trial && res.end == "whole" && len(w.violations) == 0 {
+		res.end = w.tryTakeover(int(s.seed % 2))
+	}
 	w.judge(initial)
 	res.violations = w.violations
 	for _, o := range w.ops {
@@ -153,6 +156,7 @@ func (w *world) calm() (string, int) {
 		s.away, s.dud, s.fuse, s.rate = false, false, 0, 100
 		s.slowApply, s.slowDisk, s.dribble, s.noCommit = 0, 0, 0, 0
 		if i < 2 {
+			s.a.blindTo, s.a.barredTo = 0, 0
 			s.a.arb, s.a.fuse, s.a.failing, s.a.swapBad, s.a.rate = arbUp, 0, failover.NoAction, swapFine, 100
 		}
 	}

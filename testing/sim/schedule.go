@@ -213,6 +213,10 @@ func init() {
 		// Drawn by drawDuds only.
 		"dud":   {1, 0, site, func(w *world, a []int) { s := w.sites[a[0]]; s.dud = true; s.crash(-1) }},
 		"undud": {1, 0, site, func(w *world, a []int) { w.sites[a[0]].dud = false }},
+		// Drawn by drawArmed only.
+		"blind":  {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].a.blindTo = w.now + a[1] }},
+		"barred": {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].a.barredTo = w.now + a[1] }},
+		"trial":  {0, 0, none, func(w *world, _ []int) { w.trial = true }},
 		// For scripts.
 		"skew": {2, 0, nil, func(w *world, a []int) { w.setCut(a[0], a[1], true) }},
 		"mend": {2, 0, nil, func(w *world, a []int) { w.setCut(a[0], a[1], false) }},

@@ -40,6 +40,7 @@ type Off struct {
 	VoidOrder    bool // P18: an order counts although the pair was whole under it
 	Copy         bool // P16: a claim by a copy counts as the member's own
 	Fence        bool // P16: a lone survivor does not look at a record that names somebody else
+	Blind        bool // P22: an etcd that cannot be seen counts as one without a leader
 
 	Live Live // no rule: an experiment
 }
@@ -120,6 +121,7 @@ type world struct {
 	ops    []*op
 	seq    int64
 	third  uint64
+	trial  bool // the run ends with the loss of a site (armed.go)
 	swift  bool // survivors campaign at once, as internal/agent makes them
 
 	replaced []uint64 // members whose disks are gone

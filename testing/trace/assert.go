@@ -18,7 +18,7 @@ type Allowed struct {
 // Assert makes the assertions of the package comment. The error is ErrRefused, with the first line
 // that breaks each of them.
 func Assert(ls []Line, a Allowed) error {
-	errs := []error{claimsDropMark(ls), learnerUntilPromoted(ls)}
+	errs := []error{claimsDropMark(ls), learnerUntilPromoted(ls), armedMeansIt(ls)}
 	if !a.StaleRecord {
 		errs = append(errs, readsAreFresh(ls))
 	}
@@ -110,6 +110,36 @@ func comparisonsAreEqual(ls []Line) error {
 		if l.done(failover.Compared) && !l.In.Equal {
 			return fmt.Errorf("%s: the hashes differ, and nobody has changed a database (P12)", &l)
 		}
+	}
+	return nil
+}
+
+// armedMeansIt follows each agent from the moment at which its member has a leader.
+func armedMeansIt(ls []Line) error {
+	var stopped [2]bool // since then
+	var seen [2]failover.Obs
+	for _, l := range ls {
+		if l.In != nil && l.In.Kind == failover.Tick {
+			seen[l.Site] = l.In.Obs
+		}
+		_, stop := l.asks(failover.Stop)
+		_, wake := l.asks(failover.Restart)
+		_, add := l.asks(failover.AddLearner)
+		o := seen[l.Site]
+		switch {
+		case (wake || add) && (o.Unfit != "" || o.Unsupported), wake && o.Etcd != failover.EtcdNoLeader:
+			return fmt.Errorf("%s: etcd is touched, although it is barred or not seen (P22)", &l)
+		case l.To == failover.Following.String(), l.To == failover.Leading.String():
+			stopped[l.Site] = false
+		case l.Reason == failover.RateLimited.String() && !stopped[l.Site]:
+			return fmt.Errorf("%s: the claim waits because of a stop before the last leader (P22)", &l)
+		}
+		a, swap := l.asks(failover.Swap)
+		claim := swap && l.To == failover.Claiming.String() && !a.Record.Forced
+		if claim && o.Unsupported {
+			return fmt.Errorf("%s: a claim for an etcd that twok does not support (P22)", &l)
+		}
+		stopped[l.Site] = stopped[l.Site] || stop
 	}
 	return nil
 }

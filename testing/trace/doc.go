@@ -13,4 +13,6 @@
 //   - A read of the record shows no older generation than an agent knew when the read began (A1).
 //   - A member that returns is no voter before its agent asks for its promotion (P12).
 //   - A comparison of the key spaces finds them equal (P12).
+//   - A member that had a leader takes over without waiting out an earlier stop, and one that a
+//     check bars is neither woken nor brought back (P22).
 package trace

@@ -1,0 +1,74 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"slices"
+
+	"twok/internal/failover"
+)
+
+// unseen is what the core is shown of an etcd whose client port refuses the agent.
+func (o Off) unseen() failover.EtcdState {
+	if o.Blind {
+		return failover.EtcdNoLeader
+	}
+	return failover.EtcdBlind
+}
+
+// touches looks at an action that the core has just asked for: an agent that is blind or barred
+// stops etcd for no claim, and one that is barred begins no return (P22).
+func (a *agent) touches(kind failover.ActionKind) {
+	st := &a.st
+	claim := kind == failover.Stop && st.Phase == failover.Stopping && !st.ByOrder && !st.GivingBack
+	stops := claim || kind == failover.Restart
+	switch {
+	case stops && st.Obs.Etcd != failover.EtcdNoLeader:
+		a.s.w.violation("%s stops an etcd that was not seen without a leader", a.s.name)
+	case (stops || kind == failover.AddLearner) && st.Obs.Unfit != "":
+		a.s.w.violation("%s asks for %s although a check bars it", a.s.name, kind)
+	}
+}
+
+// tryTakeover holds a whole pair to its word: a site is lost, the other agent, which is armed,
+// stops its etcd for the claim when claim-after is over, and the pair becomes whole again.
+func (w *world) tryTakeover(lose int) (end string) {
+	lost, a := w.sites[lose], w.sites[1-lose].a
+	for range 60 { // pauses and slow streams of the schedule end, and so do the effects of its faults
+		w.tick()
+	}
+	if end, _ := w.calm(); end != "whole" {
+		return end
+	}
+	if armed, why := a.st.Armed(); !armed {
+		w.violation("%s is not armed in a whole pair: %s", a.s.name, why)
+	}
+	w.say("> trial")
+	w.power(lost)
+	lost.away = true
+	p := a.st.P
+	due := w.now + int(p.ClaimAfter+2*p.HeadStart+2*p.Election)
+	for a.st.Phase != failover.Stopping && !a.locked {
+		if w.tick(); w.now > due {
+			w.violation("%s was armed, and does not take over in time: %s", a.s.name, a.st.Why)
+			return "violated"
+		}
+	}
+	for range 40 {
+		w.tick()
+	}
+	end, _ = w.calm()
+	return end
+}
+
+// drawArmed is draw with agents that are blind or barred for a while, and a trial at the end.
+func drawArmed(seed uint64, steps int) schedule {
+	s := draw(seed, steps)
+	r := rand.New(rand.NewPCG(seed, 0xb11d))
+	s.events = append(s.events, event{0, "trial", nil})
+	for range 1 + r.IntN(4) {
+		verb := []string{"blind", "barred"}[two(r)]
+		s.events = append(s.events, event{r.IntN(steps), verb, []int{two(r), 1 + r.IntN(120)}})
+	}
+	slices.SortStableFunc(s.events, func(a, b event) int { return a.at - b.at })
+	return s
+}
