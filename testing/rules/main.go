@@ -88,7 +88,7 @@ func table(tests map[string][]string) error {
 
 var (
 	ruleLine = regexp.MustCompile(`(?ms)^Rules: (.*?)\.?\s*\z`)
-	ruleName = regexp.MustCompile(`^(?:P(?:[1-9]|1[0-9]|2[01])|A[0-3]|F(?:[1-9]|[12][0-9]|3[0-8]))$`)
+	ruleName = regexp.MustCompile(`^(?:P(?:[1-9]|1[0-9]|2[0-3])|A[0-3]|F(?:[1-9]|[12][0-9]|3[0-8]))$`)
 	spanName = regexp.MustCompile(`^([PFA])(\d+)(?:–|-)[PFA]?(\d+)$`)
 )
 
