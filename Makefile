@@ -29,6 +29,11 @@ RELEASE := test-full test-oldest test-upgrade proof test-safety test-kubernetes-
 CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' \
 	'^\s*go [a-zA-Z]|\.Go\b|AfterFunc' ./arbiter ./cmd ./internal ./rejoin ./walsurgery)))
 
+# The race detector makes these tests ten times slower. They repeat what one goroutine does with files,
+# or they are further failovers: TestCuts/link stays. `make test` runs them all.
+RACE_SKIP := EveryCall|AtEachStep|TracedCalls|TestReadData|TestUndo|TestDamaged|TreeReadsAsBolt|PagesInCircles
+RACE_SKIP := $(RACE_SKIP)|TestExternal|TestLogApart|TestObserveBesideEnforce|TestCuts/(one-way|kill|restart)
+
 .PHONY: build help image tools etcd demo demo-s3 demo-etcd demo-configmap gate check-all test \
 	test-compat test-models test-race test-versions test-stores test-scenarios test-pods test-upgrade \
 	test-full test-oldest test-kubernetes test-kubernetes-full test-network test-safety matrix bench \
@@ -84,7 +89,7 @@ test-models: ## gate: the saved counterexamples, and the explorer and the simula
 	@go test -count=1 ./internal/failover ./testing/explore ./testing/sim
 
 test-race: ## gate: the race detector on the packages that start goroutines; needs a C compiler
-	@go run ./testing/maketest -name test-race -race -short $(CONCURRENT) ./testing/e2e
+	@go run ./testing/maketest -name test-race -race -short -skip '$(RACE_SKIP)' $(CONCURRENT) ./testing/e2e
 
 test-versions: ## gate: the WAL, the data directory and the assumptions on every etcd line
 	@go run ./testing/maketest -name test-versions ./walsurgery ./internal/member ./testing/assumptions
