@@ -7,9 +7,10 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"iter"
+	"slices"
 
 	"golang.org/x/sys/unix"
-	"google.golang.org/protobuf/encoding/protowire"
 )
 
 // etcd takes a frame that is longer than its file, or a zero length, for the end of the log,
@@ -23,26 +24,29 @@ import (
 // there was once synced, so that the end is damage. Meant for a log that nobody writes to.
 func (s *scan) checkBeyond() error {
 	seg := s.segs[len(s.segs)-1]
-	rest, err := readData(seg, s.off)
+	end, err := dataEnd(seg, s.off)
 	if err != nil {
 		return fmt.Errorf("read WAL %s behind its end: %w", s.dir, err)
 	}
-	rest = append(rest, make([]byte, frameHeader)...) // the padding of the last frame
+	if end == s.off {
+		return nil
+	}
+	rest := remains{seg: seg, end: end + frameHeader} // the padding of the last frame
 	var synced syncOrder
-	for at := 0; at+frameHeader <= len(rest); {
-		run := chain(rest[at:])
-		if run == nil {
-			at += frameHeader
-			continue
-		}
-		for _, f := range run {
+	for at := s.off; at+frameHeader <= rest.end && rest.err == nil; {
+		next := at + frameHeader
+		for f := range rest.chain(at) {
 			if synced.next(f.typ) {
 				return fmt.Errorf("read WAL %s: %w", s.dir, corrupt(
 					"%s: the log ends at %d, but behind it, at %d, are records that were written after a sync",
-					seg.name, s.off, s.off+int64(at)))
+					seg.name, s.off, f.off))
 			}
-			at += len(f.raw)
+			next = f.end
 		}
+		at = next
+	}
+	if rest.err != nil {
+		return fmt.Errorf("read WAL %s behind its end: %w", s.dir, rest.err)
 	}
 	return nil
 }
@@ -68,90 +72,105 @@ func (o *syncOrder) next(typ int64) bool {
 	return false
 }
 
-// chain returns the frames at the start of b that belong together: each record's
-// CRC continues the one before. One frame alone proves nothing; nil then.
-func chain(b []byte) []frame {
-	var run []frame
-	for {
-		f, ok := looseFrame(b)
-		if !ok {
-			break
-		}
-		if n := len(run); n > 0 && f.crc != crc32.Update(run[n-1].crc, castagnoli, f.data) {
-			break
-		}
-		run = append(run, f)
-		b = b[len(f.raw):]
-	}
-	if len(run) < 2 {
-		return nil
-	}
-	return run
+// remains is what lies behind the end of a log. It can be most of a segment, so it is read through
+// a window.
+type remains struct {
+	seg segment
+	end int64
+	off int64 // of buf
+	buf []byte
+	err error // of the first read that failed
 }
 
-// looseFrame decodes what stands at the start of b if it is exactly what etcd's
-// encoder would write; the CRC is not judged.
-func looseFrame(b []byte) (frame, bool) {
-	if len(b) < frameHeader {
-		return frame{}, false
+// at returns n bytes, at most readAhead, which are valid until the next call. Behind the end of the
+// file they are zero.
+func (r *remains) at(off, n int64) []byte {
+	if off < r.off || off+n > r.off+int64(len(r.buf)) {
+		r.off, r.buf = off, slices.Grow(r.buf[:0], readAhead)[:readAhead]
+		got, err := r.seg.f.ReadAt(r.buf, off)
+		if clear(r.buf[got:]); r.err == nil && !errors.Is(err, io.EOF) {
+			r.err = err
+		}
 	}
+	return r.buf[off-r.off:][:n]
+}
+
+// looseFrame is a frame behind the end of a log.
+type looseFrame struct {
+	recordHead
+	off, end int64
+	data     byteRange
+}
+
+// chain gives the frames from off on that belong together: each record's CRC continues the one
+// before. One frame alone proves nothing, and is not given.
+func (r *remains) chain(off int64) iter.Seq[looseFrame] {
+	return func(yield func(looseFrame) bool) {
+		prev, ok := r.frame(off)
+		for ok {
+			f, ok := r.frame(prev.end)
+			if !ok || f.crc != r.crc(prev.crc, f.data) || prev.off == off && !yield(prev) || !yield(f) {
+				return
+			}
+			prev = f
+		}
+	}
+}
+
+func (r *remains) crc(crc uint32, data byteRange) uint32 {
+	for off := data.from; off < data.to; off += readAhead {
+		crc = crc32.Update(crc, castagnoli, r.at(off, min(readAhead, data.to-off)))
+	}
+	return crc
+}
+
+// frame decodes what stands at off if it is exactly what etcd's encoder would write; the CRC is not
+// judged.
+func (r *remains) frame(off int64) (looseFrame, bool) {
+	b := r.at(off, frameHeader+maxRecordHead)
 	l := binary.LittleEndian.Uint64(b)
-	recLen := l &^ (uint64(0xff) << 56)
-	if recLen < 4 || recLen > uint64(len(b)-frameHeader) {
-		return frame{}, false
-	}
-	f := frame{}
-	if f.parse(b[frameHeader:frameHeader+recLen]) != nil ||
-		f.typ < recMetadata || f.typ > recSnapshot || f.typ == recCRC {
-		return frame{}, false
-	}
-	head := appendFrame(make([]byte, 0, 64), f.typ, f.crc, nil, false)
-	head = head[frameHeader : frameHeader+int(binary.LittleEndian.Uint64(head)&0xff)] // no padding
-	if f.hasData {
-		head = protowire.AppendTag(head, 3, protowire.BytesType)
-		head = protowire.AppendVarint(head, uint64(len(f.data)))
-	}
+	recLen := int64(l &^ (uint64(0xff) << 56))
 	pad := (8 - recLen%8) % 8
-	end := frameHeader + recLen + pad
-	if uint64(len(head)+len(f.data)) != recLen || !bytes.HasPrefix(b[frameHeader:], head) ||
-		end > uint64(len(b)) || len(bytes.TrimLeft(b[frameHeader+recLen:end], "\x00")) > 0 ||
-		pad > 0 && l>>56 != 0x80|pad || pad == 0 && l>>56 != 0 {
-		return frame{}, false
+	recEnd := off + frameHeader + recLen
+	if recLen < 4 || recEnd+pad > r.end ||
+		pad > 0 && l>>56 != 0x80|uint64(pad) || pad == 0 && l>>56 != 0 {
+		return looseFrame{}, false
 	}
-	f.raw = b[:end]
-	return f, true
+	h, ok := parseRecordHead(b[frameHeader:], recLen)
+	if !ok || h.typ < recMetadata || h.typ > recSnapshot || h.typ == recCRC ||
+		!bytes.Equal(r.at(recEnd, pad), zeros[:pad]) {
+		return looseFrame{}, false
+	}
+	return looseFrame{h, off, recEnd + pad, byteRange{off + frameHeader + h.size, recEnd}}, true
 }
 
 var zeros [4096]byte
 
-// readData reads seg from off to the end of its last byte that is not zero. It skips holes and
+// dataEnd is the end of the last byte of seg that is not zero, and at least off. It skips holes and
 // preallocated space where the file system tells where they are.
-func readData(seg segment, off int64) ([]byte, error) {
-	var out []byte
+func dataEnd(seg segment, off int64) (int64, error) {
+	end := off
 	buf := make([]byte, 1<<16)
 	for _, r := range dataRanges(seg, off) {
 		for pos := r.from; pos < r.to; {
 			n, err := seg.f.ReadAt(buf[:min(int64(len(buf)), r.to-pos)], pos)
 			if err != nil && !errors.Is(err, io.EOF) {
-				return nil, err
+				return 0, err
 			}
 			if n == 0 {
-				return out, nil
+				return end, nil
 			}
 			used := n
 			for used >= len(zeros) && bytes.Equal(buf[used-len(zeros):used], zeros[:]) {
 				used -= len(zeros) // preallocated space that somebody has read counts as data
 			}
 			if used = len(bytes.TrimRight(buf[:used], "\x00")); used > 0 {
-				if gap := pos - off - int64(len(out)); gap > 0 {
-					out = append(out, make([]byte, gap)...)
-				}
-				out = append(out, buf[:used]...)
+				end = pos + int64(used)
 			}
 			pos += int64(n)
 		}
 	}
-	return out, nil
+	return end, nil
 }
 
 type byteRange struct{ from, to int64 }

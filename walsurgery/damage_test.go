@@ -35,15 +35,23 @@ func TestDamageIsNotATornTail(t *testing.T) {
 				t.Fatal(err)
 			}
 			s.close()
-			e := s.ents[len(s.ents)*3/4]
+			e := s.ents.spans[s.ents.find(s.last().Index*3/4)]
 			file := filepath.Join(dir, s.segs[e.seg].name)
 			b, err := os.ReadFile(file)
 			if err != nil {
 				t.Fatal(err)
 			}
-			frame := e.off - 8
-			for !strings.HasPrefix(string(b[frame+8:]), "\x08\x02\x10") { // back to the record's head
-				frame--
+			frame := e.off
+			r := newFrameReader(bytes.NewReader(b[frame:]), file, e.end, frame, e.before, false)
+			for index := uint64(0); index < s.last().Index*3/4; {
+				frame = r.off
+				f, err := r.next()
+				must(t, err)
+				if f.typ == recEntry {
+					head, err := parseEntry(f.data)
+					must(t, err)
+					index = head.index
+				}
 			}
 			damage(b, frame)
 			must(t, os.WriteFile(file, b, 0o600))
@@ -138,6 +146,17 @@ func youngSegment(t testing.TB, data []byte) segment {
 		t.Fatal(err)
 	}
 	return segment{f: f, size: size}
+}
+
+// readData reads seg from off to its dataEnd.
+func readData(seg segment, off int64) ([]byte, error) {
+	end, err := dataEnd(seg, off)
+	if err != nil {
+		return nil, err
+	}
+	b := make([]byte, end-off)
+	_, err = seg.f.ReadAt(b, off)
+	return b, err
 }
 
 // What is read ends with the last byte that is not zero, wherever holes, preallocated space and

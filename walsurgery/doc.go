@@ -53,4 +53,6 @@
 //     After an error they are released too.
 //  7. Files made here belong to the owner of the files beside them, so that an
 //     etcd under another user still opens them.
+//  8. No operation keeps the log in memory, nor anything for each entry. It needs a few copies of
+//     the largest entry, and 80 bytes for each 128 kB of entries (index.go).
 package walsurgery

@@ -2,7 +2,6 @@ package walsurgery
 
 import (
 	"fmt"
-	"hash/crc32"
 	"slices"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -23,9 +22,9 @@ func parseMetadata(raw []byte) (Metadata, error) {
 	return Metadata{MemberID: m.GetNodeID(), ClusterID: m.GetClusterID()}, nil
 }
 
-// parseEntry reads the head of a raftpb.Entry as protobuf does.
-func parseEntry(b []byte) (entryRef, error) {
-	var e entryRef
+// parseEntry reads the head of a raftpb.Entry as protobuf does, into a span of one entry.
+func parseEntry(b []byte) (span, error) {
+	e := span{count: 1, bytes: len(b)}
 	var typ uint64
 	var data []byte
 	for len(b) > 0 {
@@ -89,58 +88,25 @@ func parseChange(b []byte) (Change, error) {
 	return c, nil
 }
 
-// load reads e's data again and verifies them by the CRC on both sides of it.
-func (s *scan) load(e entryRef) Entry {
-	out := Entry{Index: e.index, Term: e.term, Kind: KindOther}
-	b := make([]byte, e.n)
-	if _, err := s.segs[e.seg].f.ReadAt(b, e.off); err != nil {
-		out.Err = fmt.Errorf("read entry %d again: %w", e.index, err)
-		return out
-	}
-	if crc32.Update(e.before, castagnoli, b) != e.after {
-		out.Err = corrupt("read entry %d again: %s changed meanwhile", e.index, s.segs[e.seg].name)
-		return out
-	}
+// decode fills in the content of e, which is of KindOther until then, from the encoded entry.
+func (e *Entry) decode(kind EntryKind, b []byte) {
 	var pb raftpb.Entry
 	if err := proto.Unmarshal(b, &pb); err != nil {
-		out.Err = unexpected("entry %d does not decode: %v", e.index, err)
-		return out
+		e.Err = unexpected("entry %d does not decode: %v", e.Index, err)
+		return
 	}
-	switch e.kind {
+	switch kind {
 	case KindNormal:
-		out.Kind, out.Data = KindNormal, pb.Data
+		e.Kind, e.Data = KindNormal, pb.Data
 	case KindConfChange:
 		c, err := parseChange(pb.Data)
 		if err != nil {
-			out.Data, out.Err = pb.Data, fmt.Errorf("entry %d: %w", e.index, err)
-			return out
+			e.Data, e.Err = pb.Data, fmt.Errorf("entry %d: %w", e.Index, err)
+			return
 		}
-		out.Kind, out.Change = KindConfChange, c
+		e.Kind, e.Change = KindConfChange, c
 	default:
-		out.Data, out.Err = pb.Data, unexpected(
-			"entry %d is of type %s or holds a change that does not decode", e.index, pb.GetType())
+		e.Data, e.Err = pb.Data, unexpected(
+			"entry %d is of type %s or holds a change that does not decode", e.Index, pb.GetType())
 	}
-	return out
-}
-
-// entryReader reads ahead, so that entries which are read in order do not cost a system call each.
-type entryReader struct {
-	segs []segment
-	seg  uint32 // where buf was read
-	off  int64
-	buf  []byte
-}
-
-// read returns the encoded entry. The result is valid until the next call.
-func (r *entryReader) read(e entryRef) ([]byte, error) {
-	if e.seg != r.seg || e.off < r.off || e.off+int64(e.n) > r.off+int64(len(r.buf)) {
-		size := max(int(e.n), readAhead)
-		r.buf = slices.Grow(r.buf[:0], size)[:size]
-		n, err := r.segs[e.seg].f.ReadAt(r.buf, e.off)
-		r.seg, r.off, r.buf = e.seg, e.off, r.buf[:n]
-		if n < int(e.n) {
-			return nil, err
-		}
-	}
-	return r.buf[e.off-r.off:][:e.n], nil
 }

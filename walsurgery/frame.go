@@ -2,6 +2,7 @@ package walsurgery
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -85,6 +86,11 @@ func (r *frameReader) next() (frame, error) {
 			"frame of %d bytes is longer than the rest of the file", recLen)
 	}
 	n := frameHeader + recLen + pad
+	if n > largeFrame {
+		if err := r.checkLarge(recLen, pad); err != nil {
+			return frame{}, err
+		}
+	}
 	if int64(cap(r.buf)) < n {
 		r.buf = make([]byte, n, n+n/4)
 	}
@@ -114,6 +120,64 @@ func (r *frameReader) next() (frame, error) {
 	}
 	r.off += n
 	return f, nil
+}
+
+// largeFrame is above what etcd's default request limit allows.
+const largeFrame = 2 << 20
+
+// checkLarge refuses a frame whose record does not confirm its length, before memory is taken for
+// it. A damaged length can claim a whole segment.
+func (r *frameReader) checkLarge(recLen, pad int64) error {
+	b, err := r.br.Peek(maxRecordHead)
+	if err != nil {
+		return r.cut(err, "incomplete frame of %d bytes", recLen)
+	}
+	if _, ok := parseRecordHead(b, recLen); ok {
+		return nil
+	}
+	torn := false
+	off := r.off + frameHeader
+	for end := off + recLen + pad; r.last && !torn && off < end; {
+		b, err := r.br.Peek(int(min(sector-off%sector, end-off)))
+		if err != nil {
+			return r.cut(err, "incomplete frame of %d bytes", recLen)
+		}
+		torn = hasZeroSector(b, off)
+		off += int64(len(b))
+		_, _ = r.br.Discard(len(b)) // it is in the buffer
+	}
+	return r.tornOr(torn, "record does not decode: it does not fill its frame of %d bytes", recLen)
+}
+
+// recordHead is what stands in a record before its data.
+type recordHead struct {
+	typ  int64
+	crc  uint32
+	size int64
+}
+
+// maxRecordHead is the most that three tags and their numbers take.
+const maxRecordHead = 3 * (1 + binary.MaxVarintLen64)
+
+// parseRecordHead decodes the start of b if it is exactly how etcd's encoder begins a record of
+// recLen bytes.
+func parseRecordHead(b []byte, recLen int64) (recordHead, bool) {
+	b = b[:min(int64(len(b)), recLen)]
+	var head []byte
+	field := func(num protowire.Number, typ protowire.Type) (uint64, bool) {
+		head = protowire.AppendTag(head, num, typ)
+		v, _ := protowire.ConsumeVarint(b[min(len(head), len(b)):])
+		head = protowire.AppendVarint(head, v)
+		return v, bytes.HasPrefix(b, head)
+	}
+	typ, ok1 := field(1, protowire.VarintType)
+	crc, ok2 := field(2, protowire.VarintType)
+	data, ok3 := uint64(0), true
+	if int64(len(head)) < recLen {
+		data, ok3 = field(3, protowire.BytesType)
+	}
+	h := recordHead{typ: int64(typ), crc: uint32(crc), size: int64(len(head))}
+	return h, ok1 && ok2 && ok3 && crc == uint64(h.crc) && data == uint64(recLen-h.size)
 }
 
 // cut reports a frame that the file ends in.

@@ -9,15 +9,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sort"
 	"time"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
-	"google.golang.org/protobuf/proto"
-
-	"go.etcd.io/etcd/server/v3/storage/wal"
-	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
 
 	"twok/internal/failpoint"
 )
@@ -137,35 +132,6 @@ func Reopen(lg *zap.Logger, walDir string, seen *Log) (l *Log, err error) {
 	return &Log{lg: lg, dir: walDir, s: s, sum: s.summary(), lock: locks}, nil
 }
 
-// sameAsEtcd lets etcd's code read the log from the snapshot where etcd would begin, and compares
-// what the two readers found. That takes the whole log into memory, so a claim that has read the
-// log before skips this check. Both readers agree on a log that etcd wrote.
-func (s *scan) sameAsEtcd(lg *zap.Logger) error {
-	fail := func(err error) error { return fmt.Errorf("open WAL %s: %w", s.dir, err) }
-	sum := s.summary()
-	snap := sum.Snapshot
-	w, err := wal.OpenForRead(lg, s.dir,
-		&walpb.Snapshot{Index: proto.Uint64(snap.Index), Term: proto.Uint64(snap.Term)})
-	if err != nil {
-		return fail(fmt.Errorf("etcd's reader: %w: %w", err, ErrCorrupt))
-	}
-	meta, hs, ents, err := w.ReadAll() // it closes the files
-	if err != nil {
-		return fail(fmt.Errorf("etcd's reader: %w: %w", err, ErrCorrupt))
-	}
-	last := snap
-	if n := len(ents); n > 0 {
-		last = Position{Index: ents[n-1].GetIndex(), Term: ents[n-1].GetTerm()}
-	}
-	got := HardState{hs.GetTerm(), hs.GetVote(), hs.GetCommit()}
-	if !slices.Equal(meta, s.metaRaw) || got != sum.HardState || last != sum.Last ||
-		uint64(len(ents)) != sum.Last.Index-snap.Index {
-		return fail(corrupt("etcd's reader ends at %s with %+v, ours at %s with %+v",
-			last, got, sum.Last, sum.HardState))
-	}
-	return nil
-}
-
 // mustRepair: the end is torn, or would be after an append: what is left of a
 // file whose size is no multiple of 8 looks like an incomplete frame header.
 func (s *scan) mustRepair() bool {
@@ -244,38 +210,25 @@ func (l *Log) Summary() Summary {
 
 // Entries gives all entries from Summary.First to the end of the log, oldest first: those before
 // Summary.Snapshot too, as far back as the segments reach. Each is read again from disk and
-// verified; one that fails comes as KindOther with Err set, and callers deny on it.
+// verified together with its neighbours; those that fail come as KindOther with Err set, and
+// callers deny on them.
 func (l *Log) Entries() iter.Seq[Entry] { return l.From(0) }
 
 // From is Entries from the given index on.
 func (l *Log) From(index uint64) iter.Seq[Entry] {
-	return func(yield func(Entry) bool) {
-		ents := l.s.ents
-		i := sort.Search(len(ents), func(i int) bool { return ents[i].index >= index })
-		for _, e := range ents[i:] {
-			if !yield(l.s.load(e)) {
-				return
-			}
-		}
-	}
+	return l.s.entries(index, func(EntryKind) bool { return true })
 }
 
 // Changes is Entries without those of KindNormal: every membership change in the
 // log, and whatever else is not a plain request. No other entry is read.
 func (l *Log) Changes() iter.Seq[Entry] {
-	return func(yield func(Entry) bool) {
-		for _, e := range l.s.ents {
-			if e.kind != KindNormal && !yield(l.s.load(e)) {
-				return
-			}
-		}
-	}
+	return l.s.entries(0, func(k EntryKind) bool { return k != KindNormal })
 }
 
 // Term returns the term of the entry at index, or of the snapshot there; false
 // if the log no longer or not yet reaches it.
 func (l *Log) Term(index uint64) (uint64, bool) {
-	if t, ok := l.s.term(index); ok {
+	if t, ok := l.s.ents.term(index); ok {
 		return t, true
 	}
 	for _, p := range l.sum.Snapshots {

@@ -101,7 +101,7 @@ func TestReopen(t *testing.T) {
 		if on := got.s == seen.s; on != c.on {
 			t.Errorf("%s: read on: %v", c.name, on)
 		}
-		if g, w := got.Summary(), want.Summary(); g.String() != w.String() || !slices.Equal(got.s.ents, want.s.ents) {
+		if g, w := got.Summary(), want.Summary(); g.String() != w.String() || !slices.Equal(got.s.ents.spans, want.s.ents.spans) {
 			t.Errorf("%s:\n%s, not\n%s", c.name, g, w)
 		}
 		p, err := got.Plan([]uint64{7})

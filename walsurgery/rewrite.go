@@ -20,8 +20,6 @@ import (
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
-	"go.etcd.io/etcd/server/v3/storage/wal"
-	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
 
 	"twok/internal/failpoint"
 )
@@ -412,37 +410,33 @@ func compareCopy(src *scan, staging string, newID uint64) error {
 		return fail("hard state")
 	case !slices.EqualFunc(dst.snaps, src.snaps, sameSnap):
 		return fail("a snapshot record")
-	case len(dst.ents) != len(src.ents):
-		return fail("the number of entries")
+	case len(dst.ents.spans) != len(src.ents.spans):
+		return fail("the number or size of the entries")
 	}
-	from, to := entryReader{segs: src.segs}, entryReader{segs: dst.segs}
-	for i, e := range src.ents {
-		d := dst.ents[i]
-		if e.index != d.index || e.term != d.term || e.kind != d.kind || e.n != d.n {
-			return fail(fmt.Sprintf("entry %d", e.index))
-		}
-		a, err1 := from.read(e)
+	// The same entries make the same spans, because a span's end does not depend on its frames' size.
+	from, to := spanReader{segs: src.segs}, spanReader{segs: dst.segs}
+	for i, p := range src.ents.spans {
+		d := dst.ents.spans[i]
+		a, err1 := from.read(p)
 		b, err2 := to.read(d)
 		if err := errors.Join(err1, err2); err != nil {
 			return fmt.Errorf("verify the copy %s: %w", staging, err)
 		}
-		if !bytes.Equal(a, b) {
-			return fail(fmt.Sprintf("entry %d", e.index))
+		if p.index != d.index || p.term != d.term || p.kind != d.kind ||
+			!slices.EqualFunc(a, b, bytes.Equal) {
+			return fail(fmt.Sprintf("one of the entries %d to %d", p.index, p.last()))
 		}
 	}
 	return nil
 }
 
 // verifyAsEtcd checks that etcd's own reader accepts the copy and finds the source's hard state.
-func verifyAsEtcd(src *scan, staging string) (err error) {
-	defer guard("verify the copy", staging, &err)
-	snap := src.snapshot()
-	hs, err := wal.Verify(nonFatal(nil), staging,
-		&walpb.Snapshot{Index: proto.Uint64(snap.Index), Term: proto.Uint64(snap.Term)})
+func verifyAsEtcd(src *scan, staging string) error {
+	hs, err := etcdVerifies(nonFatal(nil), staging, src.snapshot().Position)
 	if err != nil {
-		return fmt.Errorf("verify the copy %s: etcd's reader: %w: %w", staging, err, ErrCorrupt)
+		return fmt.Errorf("verify the copy %s: %w", staging, err)
 	}
-	if (HardState{hs.GetTerm(), hs.GetVote(), hs.GetCommit()}) != src.hs {
+	if hs != src.hs {
 		return corrupt("verify the copy %s: etcd's reader finds another hard state", staging)
 	}
 	return nil

@@ -25,18 +25,6 @@ type segment struct {
 	size  int64
 }
 
-// entryRef is where an entry is. Its data are read on demand, so that a log of
-// gigabytes needs 56 bytes of memory for each entry.
-type entryRef struct {
-	index, term uint64
-	off         int64 // of the raftpb.Entry in its segment
-	n           uint32
-	seg         uint32
-	before      uint32 // running CRC before and after the entry
-	after       uint32
-	kind        EntryKind
-}
-
 type snapRecord struct {
 	Position
 	hasConf          bool
@@ -55,8 +43,8 @@ type scan struct {
 	hs      HardState
 	rose    End // where the record begins that brought hs.Term; no CRC
 	snaps   []snapRecord
-	ents    []entryRef // contiguous
-	gapEnd  uint64     // largest index that followed a gap, 0 if none did
+	ents    entryIndex
+	gapEnd  uint64 // largest index that followed a gap, 0 if none did
 
 	replacedBy snapRecord // the last received snapshot that replaced entries, see dropReplaced
 
@@ -202,7 +190,7 @@ func (s *scan) read() error {
 func (s *scan) resume() bool {
 	segs, err := segmentNames(s.dir)
 	if err != nil || len(segs) < len(s.segs) ||
-		len(s.ents) == 0 || s.gapEnd > 0 || s.replacedBy.Index > 0 {
+		s.ents.empty() || s.gapEnd > 0 || s.replacedBy.Index > 0 {
 		return false
 	}
 	for i := range s.segs {
@@ -238,7 +226,7 @@ func (s *scan) record(f frame, before, after uint32) error {
 		if err != nil {
 			return unexpected("entry does not decode: %v", err)
 		}
-		e.off, e.n, e.seg = f.dataOff, uint32(len(f.data)), uint32(s.cur)
+		e.seg, e.off, e.end = s.cur, s.off, s.off+int64(len(f.raw))
 		e.before, e.after = before, after
 		return s.entry(e)
 	case recState:
@@ -255,6 +243,7 @@ func (s *scan) record(f frame, before, after uint32) error {
 		if err := proto.Unmarshal(f.data, &sn); err != nil {
 			return unexpected("snapshot record does not decode: %v", err)
 		}
+		s.ents.open = false
 		s.snaps = append(s.snaps, snapRecord{
 			Position: Position{Index: sn.GetIndex(), Term: sn.GetTerm()},
 			hasConf:  sn.ConfState != nil || sn.GetIndex() == 0,
@@ -287,27 +276,15 @@ func (s *scan) metadata(raw []byte) error {
 
 // entry appends e by the overwrite rule of Raft's storage (etcd wal.ReadAll). A gap starts the list
 // anew: it is legal only behind a received snapshot, which finish checks.
-func (s *scan) entry(e entryRef) error {
+func (s *scan) entry(e span) error {
 	if e.index == 0 {
 		return unexpected("entry with index 0")
 	}
-	if n := len(s.ents); n > 0 {
-		first, last := s.ents[0].index, s.ents[n-1].index
-		switch {
-		case e.index > last && e.index-last > 1:
-			s.gapEnd = max(s.gapEnd, e.index)
-			s.ents = s.ents[:0]
-		case e.index < first:
-			s.ents = s.ents[:0]
-		default:
-			s.ents = s.ents[:e.index-first]
-		}
+	if !s.ents.empty() && e.index-1 > s.ents.last().Index {
+		s.gapEnd = max(s.gapEnd, e.index)
+		s.ents = entryIndex{}
 	}
-	if n := len(s.ents); n == cap(s.ents) {
-		// Larger steps than append's save copying. They are limited, to save memory on a long log.
-		s.ents = slices.Grow(s.ents, min(n, 1<<16))
-	}
-	s.ents = append(s.ents, e)
+	s.ents.add(e)
 	return nil
 }
 
@@ -320,7 +297,7 @@ func (s *scan) finish() error {
 	snap := s.snapshot()
 	// The entries that a received snapshot leaves must continue the newest snapshot, too.
 	missing := func() bool {
-		return s.gapEnd > snap.Index+1 || len(s.ents) > 0 && s.ents[0].index > snap.Index+1
+		return s.gapEnd > snap.Index+1 || !s.ents.empty() && s.ents.first().Index > snap.Index+1
 	}
 	gap := missing()
 	if s.dropReplaced(); gap || missing() {
@@ -346,8 +323,8 @@ func (s *scan) snapshot() snapRecord {
 
 func (s *scan) last() Position {
 	snap := s.snapshot().Position
-	if n := len(s.ents); n > 0 && s.ents[n-1].index > snap.Index {
-		return Position{Index: s.ents[n-1].index, Term: s.ents[n-1].term}
+	if !s.ents.empty() && s.ents.last().Index > snap.Index {
+		return s.ents.last()
 	}
 	return snap
 }
@@ -357,22 +334,23 @@ func (s *scan) summary() Summary {
 	sum := Summary{
 		Metadata: s.meta, HardState: s.hs,
 		Snapshot: snap.Position, HasConfState: snap.hasConf, Voters: snap.voters, Learners: snap.learners,
-		Last: s.last(), Entries: len(s.ents), Segments: len(s.segs), LogBytes: s.bytes + s.off,
+		Last: s.last(), Segments: len(s.segs), LogBytes: s.bytes + s.off,
 	}
 	for _, r := range s.snaps {
 		if r.Index <= s.hs.Commit {
 			sum.Snapshots = append(sum.Snapshots, r.Position)
 		}
 	}
-	if len(s.ents) > 0 {
-		sum.First = Position{Index: s.ents[0].index, Term: s.ents[0].term}
+	if !s.ents.empty() {
+		sum.First = s.ents.first()
 	}
-	for _, e := range s.ents {
-		switch e.kind {
+	for _, p := range s.ents.spans {
+		sum.Entries += p.count
+		switch p.kind {
 		case KindConfChange:
-			sum.ConfChanges++
+			sum.ConfChanges += p.count
 		case KindOther:
-			sum.Unsupported++
+			sum.Unsupported += p.count
 		}
 	}
 	sum.Inconsistent = s.inconsistent(snap)
@@ -385,28 +363,19 @@ func (s *scan) summary() Summary {
 	return sum
 }
 
-// term returns the term of the entry at index, if the log holds it.
-func (s *scan) term(index uint64) (uint64, bool) {
-	if n := len(s.ents); n > 0 && index >= s.ents[0].index && index <= s.ents[n-1].index {
-		return s.ents[index-s.ents[0].index].term, true
-	}
-	return 0, false
-}
-
 // dropReplaced takes out of the log what a received snapshot has replaced: the entries up to a
 // valid snapshot record that has another term than the entry there, and all if the log ends before
 // it. The records stay in the WAL, but they are not this member's history.
 func (s *scan) dropReplaced() {
 	for _, r := range s.snaps {
-		if r.Index == 0 || r.Index > s.hs.Commit || len(s.ents) == 0 {
+		if r.Index == 0 || r.Index > s.hs.Commit || s.ents.empty() {
 			continue
 		}
-		first, last := s.ents[0].index, s.ents[len(s.ents)-1].index
-		if last < r.Index {
-			s.ents = nil
-		} else if t, ok := s.term(r.Index); ok && t != r.Term {
+		if s.ents.last().Index < r.Index {
+			s.ents = entryIndex{}
+		} else if t, ok := s.ents.term(r.Index); ok && t != r.Term {
 			s.replacedBy = r
-			s.ents = s.ents[r.Index-first+1:]
+			s.ents.dropThrough(r.Index)
 		}
 	}
 }
@@ -423,23 +392,24 @@ func (s *scan) inconsistent(snap snapRecord) string {
 		if r.Index <= s.hs.Commit {
 			continue
 		}
-		if t, ok := s.term(r.Index); !ok || t != r.Term {
+		if t, ok := s.ents.term(r.Index); !ok || t != r.Term {
 			return fmt.Sprintf("snapshot record %s is above the commit index %d and is not in the log",
 				r.Position, s.hs.Commit)
 		}
 	}
 	prev := snap.Term
-	for _, e := range s.ents {
+	for _, p := range s.ents.spans {
 		r := s.replacedBy
-		if e.index > r.Index && (int(e.seg) < r.seg || int(e.seg) == r.seg && e.off < r.off) {
+		if p.last() > r.Index && (p.seg < r.seg || p.seg == r.seg && p.off < r.off) {
 			return fmt.Sprintf("entry %d@%d was saved before snapshot %s, which replaced it",
-				e.index, e.term, r.Position)
+				max(p.index, r.Index+1), p.term, r.Position)
 		}
-		if e.index > snap.Index {
-			if e.term < prev {
-				return fmt.Sprintf("entry %d@%d follows one of term %d", e.index, e.term, prev)
+		if p.last() > snap.Index {
+			if p.term < prev {
+				return fmt.Sprintf("entry %d@%d follows one of term %d",
+					max(p.index, snap.Index+1), p.term, prev)
 			}
-			prev = e.term
+			prev = p.term
 		}
 	}
 	return ""
