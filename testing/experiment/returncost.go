@@ -144,7 +144,7 @@ func (s *Session) returnOnce(ctx context.Context, c *cluster.Cluster, rc returnC
 		return err
 	}
 	cut := time.Now()
-	survivor, err := survivorOf(ctx, c)
+	survivor, err := survivorOf(ctx, c.Cluster)
 	if err != nil {
 		return err
 	}
@@ -214,7 +214,7 @@ func (s *Session) returnOnce(ctx context.Context, c *cluster.Cluster, rc returnC
 }
 
 // survivorOf waits until a site leads alone and its member answers.
-func survivorOf(ctx context.Context, c *cluster.Cluster) (survivor string, err error) {
+func survivorOf(ctx context.Context, c *lab.Cluster) (survivor string, err error) {
 	err = lab.Retry(ctx, "wait for a survivor", func(ctx context.Context) error {
 		for _, survivor = range lab.Sites {
 			if h, err := c.Site(survivor).Health(ctx); err == nil && h.Role == "alone" {

@@ -38,6 +38,8 @@ func run(ctx context.Context, args []string) error {
 	more := fs.String("agent", "--claim-after 3s", "`flags` of the agents")
 	arbiter := fs.String("arbiter", "", "`URL` of the record, which must be absent: for one version and one cut")
 	rest := fs.Duration("rest", 0, "measure the agents of a whole pair at rest for this `time` instead")
+	sizes := fs.String("memory", "", "measure the agents' memory in a claim, a return and an undrain instead, with so many `MB` of data, such as 200,2000")
+	value := fs.Int("value", 1_000_000, "with --memory: `bytes` of a value")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -45,6 +47,9 @@ func run(ctx context.Context, args []string) error {
 		return errors.New("--arbiter takes one version and one cut: each run needs a record of its own")
 	}
 	cfg := lab.Config{Mode: lab.Supervise, Twok: *twok, Arbiter: *arbiter, AgentFlags: strings.Fields(*more)}
+	if *sizes != "" {
+		return memory(ctx, cfg, strings.Split(*versions, ","), *sizes, *value)
+	}
 	if *rest > 0 {
 		return atRest(ctx, *twok, strings.Split(*versions, ","), *rest)
 	}
