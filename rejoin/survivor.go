@@ -42,7 +42,7 @@ type Site struct {
 // Survivor is the other member, as reached from here. Each method opens its own
 // connection: after a cut a new one is quicker than one in TCP's backoff.
 type Survivor struct {
-	Dialer     *etcdapi.Dialer
+	Dialer     *Dialer
 	ClientURLs []string
 	PeerURLs   []string
 }
@@ -57,8 +57,8 @@ func (s *Survivor) with(f func(*clientv3.Client) error) error {
 
 // List reads the member list, linearizably, and what it says of the site. After
 // an error nothing is known. ErrNoLeader is possible right after an election.
-func (s *Survivor) List(ctx context.Context, site Site) (failover.List, error) {
-	var l failover.List
+func (s *Survivor) List(ctx context.Context, site Site) (List, error) {
+	var l List
 	err := s.with(func(c *clientv3.Client) error {
 		resp, err := c.MemberList(ctx)
 		if err != nil {
@@ -83,7 +83,7 @@ func (s *Survivor) List(ctx context.Context, site Site) (failover.List, error) {
 		return nil
 	})
 	if err != nil {
-		return failover.List{}, fmt.Errorf("member list at %s: %w", strings.Join(s.ClientURLs, ","), err)
+		return List{}, fmt.Errorf("member list at %s: %w", strings.Join(s.ClientURLs, ","), err)
 	}
 	return l, nil
 }

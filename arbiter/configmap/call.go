@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"twok/arbiter"
+	"twok/internal/kube"
 )
 
 // maxBody is above what the apiserver sends: a ConfigMap has at most 1 MiB, and each byte at most
@@ -110,14 +111,14 @@ func (r *Register) exchange(ctx context.Context, a *answer, body []byte) {
 		a.err = err
 		return
 	}
-	g := newGate(&r.sender, acc.transport())
-	rt, err := acc.roundTripper(g)
+	g := newGate(&r.sender, oneRequest(acc))
+	rt, err := acc.RoundTripper(g)
 	if err != nil {
 		<-r.slots
 		a.err = err
 		return
 	}
-	req, err := r.request(ctx, acc.base, a.method, body)
+	req, err := r.request(ctx, acc.Base, a.method, body)
 	if err != nil {
 		<-r.slots
 		a.err = err
@@ -157,12 +158,13 @@ func (r *Register) exchange(ctx context.Context, a *answer, body []byte) {
 }
 
 // access loads the kubeconfig again, and fails if it names another server than at first.
-func (r *Register) access() (access, error) {
-	a, err := load(r.kubeconfig)
-	if err == nil && a.server() != r.server {
-		err = &configError{fmt.Errorf("the kubeconfig names the server %s, and named %s at first: "+
-			"that would be another arbiter; restore it, or start again if the record is to be there",
-			a.server(), r.server)}
+func (r *Register) access() (kube.Access, error) {
+	a, err := kube.Load(r.kubeconfig)
+	if err == nil && a.Server() != r.server {
+		err = &kube.ConfigError{Err: fmt.Errorf(
+			"the kubeconfig names the server %s, and named %s at first: "+
+				"that would be another arbiter; restore it, or start again if the record is to be there",
+			a.Server(), r.server)}
 	}
 	return a, err
 }
@@ -228,4 +230,13 @@ func (a answer) refuseCached() error {
 		return fmt.Errorf("a cache answered (Age: %s); the apiserver must be reached directly", a.cached)
 	}
 	return nil
+}
+
+// oneRequest is a transport for one request, because on a fresh connection net/http never sends a
+// request again (R1).
+func oneRequest(a kube.Access) *http.Transport {
+	t := a.Transport()
+	t.DisableKeepAlives, t.Protocols = true, new(http.Protocols)
+	t.Protocols.SetHTTP1(true)
+	return t
 }

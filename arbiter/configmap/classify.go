@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"twok/arbiter"
+	"twok/internal/kube"
 )
 
 // The three requests.
@@ -168,7 +169,7 @@ func transportVerdict(o outcome) verdict {
 	var unverified *tls.CertificateVerificationError
 	var unknownCA x509.UnknownAuthorityError
 	var record tls.RecordHeaderError
-	var cfg *configError
+	var cfg *kube.ConfigError
 	switch {
 	case errors.As(o.err, &cfg):
 		return verdict{class: arbiter.ErrMisconfigured}

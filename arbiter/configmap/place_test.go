@@ -48,7 +48,7 @@ func TestPlace(t *testing.T) {
 //
 // Rules: none (circularity).
 func TestPlaceOnRealEtcd(t *testing.T) {
-	c := kube(t)
+	c := sharedCluster(t)
 	cl, err := lab.Dial("http://"+c.Etcd.Addr, nil)
 	if err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"twok/arbiter"
+	"twok/internal/kube"
 )
 
 const (
@@ -64,11 +65,11 @@ func New(cfg Config) (*Register, error) {
 	if err := cfg.check(); err != nil {
 		return fail(err)
 	}
-	a, err := load(r.kubeconfig)
+	a, err := kube.Load(r.kubeconfig)
 	if err != nil {
 		return fail(err)
 	}
-	r.server = a.server()
+	r.server = a.Server()
 	return r, nil
 }
 

@@ -52,8 +52,8 @@ func TestMain(m *testing.M) {
 	os.Exit(status)
 }
 
-// kube returns the shared cluster, and skips the test where it is not asked for.
-func kube(t *testing.T) cluster {
+// sharedCluster returns the shared cluster, and skips the test where it is not asked for.
+func sharedCluster(t *testing.T) cluster {
 	t.Helper()
 	lab.WantKubernetes(t)
 	if shared.dir == "" {

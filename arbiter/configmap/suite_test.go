@@ -77,7 +77,7 @@ func (c cluster) fixture(t *testing.T, tokenFile string, made bool) arbitertest.
 //
 // Rules: P1, P3; F1, F2, F11, F13, F28, F29.
 func TestConformanceNamed(t *testing.T) {
-	c := kube(t)
+	c := sharedCluster(t)
 	token := c.tenant(t, named)
 	arbitertest.Run(t, func(t *testing.T) arbitertest.Fixture { return c.fixture(t, token, true) })
 }
@@ -86,7 +86,7 @@ func TestConformanceNamed(t *testing.T) {
 //
 // Rules: P1, P3; F1, F2, F11, F13, F28, F29.
 func TestConformance(t *testing.T) {
-	c := kube(t)
+	c := sharedCluster(t)
 	token := c.tenant(t, wide)
 	arbitertest.Run(t, func(t *testing.T) arbitertest.Fixture { return c.fixture(t, token, false) })
 }
@@ -95,7 +95,7 @@ func TestConformance(t *testing.T) {
 //
 // Rules: P1; F29.
 func TestCutAtEveryByte(t *testing.T) {
-	c := kube(t)
+	c := sharedCluster(t)
 	f := c.fixture(t, c.tenant(t, named), true)
 	seen, err := arbitertest.Sweep(f, 41)
 	if err != nil {
@@ -109,7 +109,7 @@ func TestCutAtEveryByte(t *testing.T) {
 //
 // Rules: P1.
 func TestKillUnderStorm(t *testing.T) {
-	c := kube(t)
+	c := sharedCluster(t)
 	c.fixture(t, c.tenant(t, named), true)
 	// An apiserver without its etcd keeps a request for as long as the client waits.
 	cfg := Config{Namespace: namespace, Name: "pair", Timeout: 10 * time.Second}
@@ -148,7 +148,7 @@ func TestKillUnderStorm(t *testing.T) {
 //
 // Rules: none (readability).
 func TestValueIsText(t *testing.T) {
-	c := kube(t)
+	c := sharedCluster(t)
 	c.tenant(t, named)
 	r := open(t, Config{Namespace: namespace, Name: "pair"})
 	if err := r.CompareAndSwap(t.Context(), arbiter.Absent, []byte("{\n\"format\":\"twok-record\"}\n")); err != nil {

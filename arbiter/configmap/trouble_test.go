@@ -74,7 +74,7 @@ func (c cluster) denied(t *testing.T, token string, requests ...string) {
 //
 // Rules: none (configuration).
 func TestLeastPrivilege(t *testing.T) {
-	c := kube(t)
+	c := sharedCluster(t)
 	t.Run(wide, func(t *testing.T) {
 		c.tenant(t, wide)
 		for _, name := range []string{"pair", "pair.probe.cli", "pair.probe.00000000000000a1"} {
@@ -103,7 +103,7 @@ func TestLeastPrivilege(t *testing.T) {
 //
 // Rules: P1; F28.
 func TestOthersPartsStay(t *testing.T) {
-	c := kube(t)
+	c := sharedCluster(t)
 	c.tenant(t, named)
 	r := open(t, Config{Namespace: namespace, Name: "pair"})
 	v := begin(t, r)
@@ -136,7 +136,7 @@ func TestOthersPartsStay(t *testing.T) {
 //
 // Rules: P1; F28.
 func TestResourceVersion(t *testing.T) {
-	c := kube(t)
+	c := sharedCluster(t)
 	c.tenant(t, named)
 	r := open(t, Config{Namespace: namespace, Name: "pair"})
 	v := begin(t, r)
@@ -188,7 +188,7 @@ func TestResourceVersion(t *testing.T) {
 //
 // Rules: P1; F11.
 func TestConfiguredWrong(t *testing.T) {
-	c := kube(t)
+	c := sharedCluster(t)
 	token := c.tenant(t, named)
 	r := open(t, Config{Namespace: namespace, Name: "pair"})
 	v := begin(t, r)
@@ -268,7 +268,7 @@ func TestConfiguredWrong(t *testing.T) {
 //
 // Rules: P1; F11.
 func TestTerminatingNamespace(t *testing.T) {
-	c := kube(t)
+	c := sharedCluster(t)
 	c.admin(t, "POST", "/api/v1/namespaces", "apiVersion: v1\nkind: Namespace\nmetadata:\n  name: going\n")
 	c.admin(t, "DELETE", "/api/v1/namespaces/going", "")
 	defer c.admin(t, "PUT", "/api/v1/namespaces/going/finalize",
@@ -289,7 +289,7 @@ func TestTerminatingNamespace(t *testing.T) {
 //
 // Rules: P1, P7; F13.
 func TestFlowControl(t *testing.T) {
-	c := kube(t)
+	c := sharedCluster(t)
 	f := c.fixture(t, c.tenant(t, named), true)
 	r, faults, err := f.Disturbed()
 	if err != nil {
@@ -367,7 +367,7 @@ spec:
 //
 // Rules: P1; F13, F29.
 func TestFrozen(t *testing.T) {
-	c := kube(t)
+	c := sharedCluster(t)
 	c.fixture(t, c.tenant(t, named), true)
 	r := open(t, Config{Namespace: namespace, Name: "pair"})
 	slow := open(t, Config{Namespace: namespace, Name: "pair", Timeout: 2 * time.Second})

@@ -3,30 +3,25 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
+	"io"
 	"io/fs"
-	"net"
-	"net/http"
 	"os"
-	"os/signal"
-	"path/filepath"
 	"slices"
 	"syscall"
 	"time"
 
 	"github.com/urfave/cli/v2"
 	"go.uber.org/zap"
-	"go.uber.org/zap/zapcore"
-	"golang.org/x/sync/errgroup"
 
 	"twok/arbiter"
 	"twok/internal/agent"
+	"twok/internal/daemon"
 	"twok/internal/etcdproc"
 	"twok/internal/stores"
 )
 
 func agentCommand() *cli.Command {
-	s := &settings{}
+	f := &frame{atStart: []string{"data-dir", "trace"}, example: "claim-after"}
 	return &cli.Command{
 		Name:      "agent",
 		Usage:     "watch over one member of a pair, and fail over when the other one is lost",
@@ -106,47 +101,36 @@ in the way (there may be warnings), 1 refused or failed, 2 wrong usage.`,
 				"print one JSON object {ok, data_dir, arbiter, checks: [{name, state, detail, remedy}]}"},
 			&cli.StringFlag{Name: "log-level", Usage: "debug, info, warn or error", Value: "info"},
 		},
-		Before: s.before,
-		Action: func(c *cli.Context) error { return runAgent(c, *s) },
+		Before: f.before,
+		Action: func(c *cli.Context) error { return runAgent(c, f) },
 	}
 }
 
-// validateAgentFlags refuses flags whose values are invalid, and returns the log level.
-func validateAgentFlags(c *cli.Context) (level zapcore.Level, err error) {
-	if level, err = zapcore.ParseLevel(c.String("log-level")); err != nil {
-		return level, usageError("--log-level: %v", err)
-	}
+// validateAgentFlags refuses flags whose values are invalid.
+func validateAgentFlags(v values) error {
 	for _, name := range []string{"claim-after", "head-start",
 		"election-timeout", "tick", "record-interval", "token-interval", "min-run"} {
-		if c.IsSet(name) && c.Duration(name) <= 0 {
-			return level, usageError("--%s is %v: it must be positive", name, c.Duration(name))
+		if v.IsSet(name) && v.Duration(name) <= 0 {
+			return usageError("--%s is %v: it must be positive", name, v.Duration(name))
 		}
 	}
-	if d := c.Duration("hold-down"); d < 0 {
-		return level, usageError("--hold-down is %v: it must not be negative", d)
+	if d := v.Duration("hold-down"); d < 0 {
+		return usageError("--hold-down is %v: it must not be negative", d)
 	}
-	if _, err := agent.ParseMode(c.String("mode")); err != nil {
-		return level, usageError("--mode: %v", err)
+	if _, err := agent.ParseMode(v.String("mode")); err != nil {
+		return usageError("--mode: %v", err)
 	}
-	return level, nil
+	return nil
 }
 
-func runAgent(c *cli.Context, s settings) (err error) {
-	first, err := validateAgentFlags(c)
+func runAgent(c *cli.Context, f *frame) (err error) {
+	log, err := f.log()
 	if err != nil {
 		return err
 	}
-	level := zap.NewAtomicLevelAt(first)
-	zc := zap.NewProductionConfig()
-	zc.Level, zc.Sampling, zc.DisableCaller, zc.DisableStacktrace = level, nil, true, true
-	zc.EncoderConfig.EncodeTime = func(t time.Time, e zapcore.PrimitiveArrayEncoder) {
-		e.AppendString(t.UTC().Format("2006-01-02T15:04:05.000Z"))
-	}
-	log, err := zc.Build()
-	if err != nil {
+	if err := validateAgentFlags(c); err != nil {
 		return err
 	}
-	log = log.Named("twok")
 	if c.NArg() > 0 && !slices.Contains(os.Args, "--") {
 		return hint(usageError("%q is not a flag of twok agent", c.Args().First()),
 			"put etcd's command behind --")
@@ -157,61 +141,34 @@ func runAgent(c *cli.Context, s settings) (err error) {
 	if c.Bool("json") && os.Getenv(envName("json")) == "" {
 		return usageError("--json goes with --check")
 	}
-	r := &runner{settings: s, log: log, level: level}
-	if r.etcd, err = agentEtcd(c, log); err != nil {
-		return err
-	}
-	if f := c.String("trace"); f != "" {
-		if r.trace, err = openTrace(f); err != nil {
-			return err
-		}
-		defer func() { err = errors.Join(err, r.trace.Close()) }()
-	}
-	a, err := r.make(c)
+	etcd, err := agentEtcd(c, log.Logger)
 	if err != nil {
 		return err
 	}
-	r.now.Store(a)
-	var l net.Listener
-	if addr := c.String("health-listen"); addr != "" {
-		if l, err = net.Listen("tcp", addr); err != nil {
-			return hint(err, "--health-listen needs a free port")
+	var trace io.WriteCloser
+	if path := c.String("trace"); path != "" {
+		if trace, err = openTrace(path); err != nil {
+			return err
 		}
+		defer func() { err = errors.Join(err, trace.Close()) }()
 	}
-	ctx, stop := signal.NotifyContext(c.Context, endSignals()...)
-	defer stop()
-	g, gctx := errgroup.WithContext(ctx)
-	done := make(chan struct{})
-	g.Go(func() error {
-		defer close(done)
-		return agentHint(r.runAgents(gctx, c, a))
-	})
-	if l != nil {
-		srv := &http.Server{Handler: r, ReadHeaderTimeout: 5 * time.Second}
-		g.Go(func() error {
-			if err := srv.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-				return fmt.Errorf("health endpoint: %w", err)
-			}
-			return nil
-		})
-		g.Go(func() error {
-			<-done
-			return srv.Close()
-		})
-	}
-	return g.Wait()
-}
-
-// endSignals returns the signals that end an agent. A signal that was ignored at the start (nohup,
-// a shell's background job) stays ignored, because it would also end a supervised etcd.
-func endSignals() []os.Signal {
-	sigs := []os.Signal{syscall.SIGTERM}
-	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGHUP} {
-		if !signal.Ignored(s) {
-			sigs = append(sigs, s)
+	shared := etcdproc.Share(etcd)
+	newAgent := func(v daemon.Values) (daemon.Service, error) {
+		if err := validateAgentFlags(v); err != nil {
+			return nil, err
 		}
+		cfg, err := agentConfig(c.Context, v, log.Logger, etcd)
+		if err != nil {
+			return nil, err
+		}
+		if err := sameDirectory(cfg); err != nil {
+			return nil, err
+		}
+		cfg.Trace, cfg.RunEtcd, cfg.OnRest = trace, shared.Run, daemon.TuneRuntime
+		a, err := agent.New(cfg)
+		return a, withCode(err, exitUsage)
 	}
-	return sigs
+	return agentHint(f.run(c, daemon.Config{Log: log, Make: newAgent, End: shared.Close}))
 }
 
 // agentEtcd supervises etcd if its command was given. Otherwise somebody else runs etcd.
@@ -227,7 +184,8 @@ func agentEtcd(c *cli.Context, log *zap.Logger) (etcdproc.Etcd, error) {
 	return etcdproc.NewSignal(pc)
 }
 
-func agentConfig(c *cli.Context, log *zap.Logger, etcd etcdproc.Etcd) (agent.Config, error) {
+func agentConfig(ctx context.Context, c values, log *zap.Logger, etcd etcdproc.Etcd,
+) (agent.Config, error) {
 	cfg := agent.Config{
 		DataDir: c.String("data-dir"), ClientURL: c.String("client-url"), PeerURL: c.String("peer-url"),
 		ClaimAfter: c.Duration("claim-after"), HeadStart: c.Duration("head-start"),
@@ -257,7 +215,7 @@ func agentConfig(c *cli.Context, log *zap.Logger, etcd etcdproc.Etcd) (agent.Con
 		return cfg, err
 	}
 	if cfg.Election == 0 {
-		ctx, cancel := context.WithTimeout(c.Context, 5*time.Second)
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
 		if f, ferr := cfg.Etcd.Flags(ctx); ferr == nil {
 			cfg.Election = f.Election
@@ -270,36 +228,17 @@ func agentConfig(c *cli.Context, log *zap.Logger, etcd etcdproc.Etcd) (agent.Con
 // would start as the voter that the pair knows, but with other data or none, and the agent would
 // guard data that nobody uses.
 func sameDirectory(cfg agent.Config) error {
-	command, ok := cfg.Etcd.(etcdproc.Commander)
-	if !ok {
-		return nil
-	}
-	told, err := command.Command()
-	if err != nil || told.DataDir == "" {
-		// The program may be installed later, and a wrapper may set the directory itself. The running
-		// etcd is checked as well.
-		return nil
-	}
-	etcds, err := filepath.Abs(told.DataDir)
-	if err != nil {
+	other, err := etcdproc.OtherDirectory(cfg.Etcd, cfg.DataDir)
+	if err != nil || other == "" {
 		return err
 	}
-	own, err := filepath.Abs(cfg.DataDir)
-	if err != nil {
-		return err
-	}
-	a, aerr := os.Stat(etcds)
-	b, berr := os.Stat(own)
-	if etcds == own || (aerr == nil && berr == nil && os.SameFile(a, b)) {
-		return nil
-	}
-	err = usageError("etcd's command has --data-dir %s, the agent %s", told.DataDir, cfg.DataDir)
+	err = usageError("etcd's command has --data-dir %s, the agent %s", other, cfg.DataDir)
 	return hint(err, "give both the same --data-dir: another one would make another member of it")
 }
 
 // agentHint adds a remedy to an error that keeps an agent from starting.
 func agentHint(err error) error {
-	if errors.Is(err, fs.ErrPermission) {
+	if errors.Is(err, fs.ErrPermission) && hintOf(err) == "" {
 		return hint(err, "run the agent as the data directory's owner, which is etcd's user, or as root")
 	}
 	return err

@@ -19,7 +19,7 @@ func agentCheck(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	cfg, err := agentConfig(c, zap.NewNop(), etcd)
+	cfg, err := agentConfig(c.Context, c, zap.NewNop(), etcd)
 	if err != nil {
 		return err
 	}

@@ -19,6 +19,7 @@ import (
 
 	"twok/arbiter"
 	"twok/internal/agent"
+	"twok/internal/discover"
 	"twok/internal/etcdapi"
 	"twok/internal/failover"
 	"twok/internal/force"
@@ -205,12 +206,12 @@ func considerClaim(ctx context.Context, c *cli.Context, reg arbiter.Register) (f
 }
 
 // surveyMembers asks the members at --endpoints.
-func surveyMembers(ctx context.Context, c *cli.Context) ([]force.Answer, error) {
+func surveyMembers(ctx context.Context, c *cli.Context) ([]discover.Answer, error) {
 	d, urls, err := endpoints(c)
 	if err != nil {
 		return nil, err
 	}
-	return force.Survey(ctx, d, urls), nil
+	return discover.Survey(ctx, d, urls), nil
 }
 
 // endpoints are the client URLs of --endpoints, and how they are reached.

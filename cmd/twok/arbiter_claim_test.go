@@ -20,6 +20,7 @@ import (
 	"twok/arbiter"
 	"twok/arbiter/arbitertest"
 	"twok/arbiter/httpcas"
+	"twok/internal/discover"
 	"twok/internal/failover"
 	"twok/internal/force"
 	"twok/testing/lab"
@@ -409,7 +410,7 @@ func TestClaimOutcomes(t *testing.T) {
 // Rules: P18.
 func TestClaimShows(t *testing.T) {
 	var out bytes.Buffer
-	section := func(name string, rec arbiter.Record, sights []force.Answer, local force.Local, want string) {
+	section := func(name string, rec arbiter.Record, sights []discover.Answer, local force.Local, want string) {
 		t.Helper()
 		cs, err := force.Plan(rec, arbiter.At("v"), sights, local, want)
 		if err != nil {
@@ -424,13 +425,13 @@ func TestClaimShows(t *testing.T) {
 	lone := claimable(4*time.Minute, claimTime)
 	local := force.Local{Dir: "/var/lib/etcd", Member: claimB, Cluster: claimCluster, Name: "b", Last: arbiter.Position{Index: 60, Term: 3},
 		Written: claimTime.Add(-5 * time.Minute)}
-	at := func(id uint64, name string, commit uint64) force.Answer {
-		return force.Answer{URL: "http://" + name + ":2379", Member: id, Name: name, Cluster: claimCluster, Commit: commit, Term: 3}
+	at := func(id uint64, name string, commit uint64) discover.Answer {
+		return discover.Answer{URL: "http://" + name + ":2379", Member: id, Name: name, Cluster: claimCluster, Commit: commit, Term: 3}
 	}
-	away := force.Answer{URL: "http://a:2379", Err: errors.New("dial tcp: connection refused")}
-	section("the survivor is dead, the named one's log is here", lone, []force.Answer{away}, local, "b")
+	away := discover.Answer{URL: "http://a:2379", Err: errors.New("dial tcp: connection refused")}
+	section("the survivor is dead, the named one's log is here", lone, []discover.Answer{away}, local, "b")
 	section("nothing can be seen", lone, nil, force.Local{}, "bbbbbbbbbbbbbbbb")
-	section("it has all that was confirmed", lone, []force.Answer{at(claimB, "b", 95), at(claimA, "a", 99)}, force.Local{}, "b")
+	section("it has all that was confirmed", lone, []discover.Answer{at(claimB, "b", 95), at(claimA, "a", 99)}, force.Local{}, "b")
 	whole := lone
 	whole.WholeGeneration, whole.WholeMembers, whole.WholeAt = 4, [2]uint64{claimA, claimB}, lone.WrittenAt
 	whole.Confirmed, whole.ConfirmedAt, whole.MarkGeneration, whole.MarkIndex = arbiter.Position{}, 0, 4, 70

@@ -1,12 +1,9 @@
 package main
 
 import (
-	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -19,9 +16,6 @@ import (
 
 // exitUndrained is the exit code of a drain that the command or an agent refuses.
 const exitUndrained = 44
-
-// drainedBy stands in the record's note, between the member's name and who gave the order.
-const drainedBy = " was drained by "
 
 func drainCommand() *cli.Command {
 	return &cli.Command{
@@ -76,29 +70,20 @@ Exit codes:
 }
 
 func undrain(c *cli.Context) error {
-	// Wait for a removal that has begun, because after the undrain it would count as done by hand.
-	removing, end := errors.New("the member is being removed"), time.Now().Add(c.Duration("timeout"))
-	was := false
-	edit := func(r arbiter.Record, st failover.Stamp) (arbiter.Record, error) {
-		switch maintain.StepOf(r, r.Leaving) {
-		case maintain.Idle:
-			return r, nil
-		case maintain.Claimed:
-			return r, removing
-		}
-		was = true
-		return failover.Undrain(r, st), nil
+	reg, err := arbiterRegister(c.String("arbiter"))
+	if err != nil {
+		return err
 	}
-	rec, err := changeRecord(c, edit)
-	for errors.Is(err, removing) && time.Now().Before(end) {
-		time.Sleep(200 * time.Millisecond)
-		rec, err = changeRecord(c, edit)
+	if _, err := readWithin(c.Context, c, reg); err != nil { // its errors have hints
+		return err
 	}
+	rec, was, err := maintain.Undrain(c.Context, reg, c.Duration("timeout"))
 	switch {
-	case errors.Is(err, removing):
-		return hint(withCode(removing, exitPending), "run this again when that is done: "+
+	case errors.Is(err, maintain.ErrRemoving):
+		return hint(withCode(err, exitPending), "run this again when that is done: "+
 			"the other member's agent does it as soon as it runs and its member leads")
 	case err != nil:
+		return arbiterError(err)
 	case c.Bool("json"):
 		err = json.NewEncoder(c.App.Writer).Encode(struct {
 			Was        bool   `json:"was_drained"`
@@ -132,150 +117,65 @@ func drain(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	sights := force.Survey(ctx, d, urls)
-	if all := maintain.Clients(sights); len(all) > 0 {
-		urls, sights = all, force.Survey(ctx, d, all)
+	began := time.Now()
+	say := func(text string) {
+		fmt.Fprintf(c.App.ErrWriter, "%6.1f s  %s\n",
+			time.Since(began).Seconds(), printable(oneLine(text)))
 	}
-	want := c.Args().First()
-	if rec.Drain && strings.HasPrefix(rec.Note, want+drainedBy) { // no member list has the name now
-		want = arbiter.FormatID(rec.Leaving)
-	}
-	cs, err := force.Plan(rec.Record, rec.version, sights, force.Local{}, want)
-	if err != nil {
-		return hint(claimError(err), "give the name or ID that `etcdctl member list` prints, "+
-			"and --endpoints with the client URL of a member that runs")
-	}
-	w := &draining{Context: c, reg: reg, id: cs.Member.ID, began: time.Now()}
-	w.name = cmp.Or(cs.Member.Name, c.Args().First())
-	if rec.Leaving != w.id {
-		if err := maintain.Judge(rec.Record, sights, w.id); err != nil {
-			return withCode(err, exitUndrained)
-		}
-		one, cancel := context.WithTimeout(ctx, c.Duration("timeout"))
-		defer cancel()
-		leave := func(r arbiter.Record, st failover.Stamp) (arbiter.Record, error) {
-			return failover.Leave(r, w.id, w.name+drainedBy+operator(), st), maintain.Judge(r, nil, w.id)
-		}
-		if _, err := maintain.Change(one, reg, leave); errors.Is(err, maintain.ErrRefused) {
-			return withCode(err, exitUndrained)
-		} else if err != nil {
-			return arbiterError(err)
-		}
-		w.say("%s is to leave; the other member's agent takes over", w.name)
-		if err := maintain.Tell(one, d, urls); err != nil {
-			w.say("this may take a minute, since etcd did not take a word for the agents: %s",
-				oneLine(err.Error()))
-		}
-	}
-	return w.wait(ctx)
-}
-
-// draining is a drain that the agents carry out.
-type draining struct {
-	*cli.Context
-	reg   arbiter.Register
-	id    uint64
-	name  string
-	began time.Time
-}
-
-func (w *draining) say(format string, args ...any) {
-	text := printable(fmt.Sprintf(format, args...))
-	fmt.Fprintf(w.App.ErrWriter, "%6.1f s  %s\n", time.Since(w.began).Seconds(), text)
-}
-
-// wait reads the record until the drain is done or refused, or --wait is over.
-func (w *draining) wait(ctx context.Context) error {
-	step, end := maintain.Asked, w.began.Add(w.Duration("wait"))
-	for {
-		rec, err := readWithin(ctx, w.Context, w.reg)
-		if next := maintain.StepOf(rec.Record, w.id); err == nil && next != step {
-			switch step = next; step {
-			case maintain.Idle:
-				return w.refused(rec.Record)
-			case maintain.Claimed:
-				w.say("%s goes on alone, as generation %d, and removes %s",
-					rec.Survivor.Name, rec.Generation, w.name)
-			case maintain.Drained:
-				return w.done(rec.Record)
-			}
-		}
-		if time.Now().After(end) || ctx.Err() != nil {
-			return w.giveUp(step)
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(200 * time.Millisecond):
-		}
-	}
-}
-
-func (w *draining) done(rec arbiter.Record) (err error) {
-	w.say("%s is out of service; %s leads alone", w.name, rec.Survivor.Name)
-	if !w.Bool("json") {
-		_, err = fmt.Fprintf(w.App.Writer,
-			"%s is drained: its machine may be switched off; twok undrain lets it return\n",
-			printable(w.name))
+	order := maintain.Drain{Register: reg, Dialer: d, Endpoints: urls, By: operator(),
+		Timeout: c.Duration("timeout"), Wait: c.Duration("wait"), Say: say}
+	out, err := order.Run(ctx, rec.Record, c.Args().First())
+	if err := drainError(out, err); err != nil {
 		return err
 	}
-	return json.NewEncoder(w.App.Writer).Encode(struct {
+	say(fmt.Sprintf("%s is out of service; %s leads alone", out.Name, out.Record.Survivor.Name))
+	if !c.Bool("json") {
+		_, err = fmt.Fprintf(c.App.Writer,
+			"%s is drained: its machine may be switched off; twok undrain lets it return\n",
+			printable(out.Name))
+		return err
+	}
+	return json.NewEncoder(c.App.Writer).Encode(struct {
 		Member     string  `json:"member"`
 		Name       string  `json:"name"`
 		Generation uint64  `json:"generation"`
 		Seconds    float64 `json:"seconds"`
-	}{arbiter.FormatID(w.id), w.name, rec.Generation, time.Since(w.began).Seconds()})
+	}{arbiter.FormatID(out.ID), out.Name, out.Record.Generation, time.Since(began).Seconds()})
 }
 
-// refused says why an agent took the drain back.
-func (w *draining) refused(rec arbiter.Record) error {
-	why, refused := strings.CutPrefix(rec.Note, failover.RefusedDrain)
-	if !refused {
-		err := fmt.Errorf("%s is not drained: somebody took it back, or a member claimed meanwhile",
-			w.name)
-		return hint(withCode(err, exitPending), "look at the record with `twok arbiter show`")
+// drainError puts a drain that is not done into words.
+func drainError(out maintain.Outcome, err error) error {
+	pending := func(format, what string) error {
+		return hint(withCode(fmt.Errorf(format, out.Name), exitPending), what)
 	}
-	what := "`twok agent --check` on the other member's machine says more"
-	if r := failover.None; r.UnmarshalText([]byte(why)) == nil {
-		what = r.Remedy()
-	}
-	err := fmt.Errorf("%w: the other member's agent refuses: %s", maintain.ErrRefused, printable(why))
-	return hint(withCode(err, exitUndrained), what)
-}
-
-// giveUp ends the waiting. A drain that no agent has begun is taken back, so that it cannot begin
-// later, when nobody expects it.
-func (w *draining) giveUp(step maintain.Step) error {
-	if step == maintain.Asked {
-		w.say("no agent has begun to drain %s; "+
-			"the order is being taken back (twok undrain does the same)", w.name)
-		ctx := context.WithoutCancel(w.Context.Context)
-		one, cancel := context.WithTimeout(ctx, w.Duration("timeout"))
-		defer cancel()
-		rec, err := maintain.Change(one, w.reg, w.takeBack)
-		if err != nil {
-			return hint(arbiterError(err), "the agents may still begin: twok undrain takes it back")
-		}
-		if step = maintain.StepOf(rec, w.id); step == maintain.Drained { // an agent was faster
-			return w.done(rec)
-		} else if step == maintain.Idle && rec.Leaving != 0 { // the other member is to leave by now
-			return w.refused(rec)
-		}
-	}
-	if step == maintain.Claimed {
-		err := fmt.Errorf("the other member goes on alone, and %s is not removed yet", w.name)
-		return hint(withCode(err, exitPending),
+	switch {
+	case errors.Is(err, force.ErrMember):
+		return hint(claimError(err), "give the name or ID that `etcdctl member list` prints, "+
+			"and --endpoints with the client URL of a member that runs")
+	case errors.Is(err, maintain.ErrRefused):
+		return withCode(err, exitUndrained)
+	case out.End == maintain.MayBegin:
+		return hint(arbiterError(err), "the agents may still begin: twok undrain takes it back")
+	case err != nil:
+		return arbiterError(err)
+	case out.End == maintain.Undone:
+		return pending("%s is not drained: somebody took it back, or a member claimed meanwhile",
+			"look at the record with `twok arbiter show`")
+	case out.End == maintain.NotRemoved:
+		return pending("the other member goes on alone, and %s is not removed yet",
 			"the other member's agent finishes this as soon as it runs and its member leads; "+
 				"switch nothing off before. Running this command again waits again")
+	case out.End == maintain.NotBegun:
+		return pending("%s is not drained: no agent began, and this was taken back",
+			"does the other member's agent run, and reach the arbiter? Its /health says what it waits for")
+	case out.End == maintain.AgentRefuses:
+		what := "`twok agent --check` on the other member's machine says more"
+		if r := failover.None; r.UnmarshalText([]byte(out.Why)) == nil {
+			what = r.Remedy()
+		}
+		err := fmt.Errorf("%w: the other member's agent refuses: %s",
+			maintain.ErrRefused, printable(out.Why))
+		return hint(withCode(err, exitUndrained), what)
 	}
-	err := fmt.Errorf("%s is not drained: no agent began, and this was taken back", w.name)
-	return hint(withCode(err, exitPending),
-		"does the other member's agent run, and reach the arbiter? Its /health says what it waits for")
-}
-
-// takeBack ends this drain if no agent has begun it.
-func (w *draining) takeBack(rec arbiter.Record, st failover.Stamp) (arbiter.Record, error) {
-	if maintain.StepOf(rec, w.id) != maintain.Asked {
-		return rec, nil
-	}
-	return failover.Undrain(rec, st), nil
+	return nil
 }

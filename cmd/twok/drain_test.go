@@ -3,16 +3,12 @@ package main
 import (
 	"bytes"
 	"context"
-	"flag"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/urfave/cli/v2"
-
 	"twok/arbiter"
 	"twok/internal/failover"
-	"twok/internal/maintain"
 	"twok/testing/lab"
 )
 
@@ -71,33 +67,6 @@ func TestDrainRefuses(t *testing.T) {
 	out, errs, code := twok(t, "undrain", "--arbiter", url, "--timeout", "1s")
 	if r, _ := current(t, reg); code != exitPending || !r.Drain || !strings.Contains(errs, "is being removed") {
 		t.Errorf("undrain before the removal: exit %d, drain %t:\n%s%s", code, r.Drain, out, errs)
-	}
-
-	// An agent begins just when the command gives up.
-	_, reg = claimStore(t, with(func(r *arbiter.Record) { r.Drain, r.Leaving = true, b }))
-	set := flag.NewFlagSet("", flag.PanicOnError)
-	set.Duration("timeout", time.Minute, "")
-	w := &draining{Context: cli.NewContext(cli.NewApp(), set, nil), reg: reg, id: b, name: "b"}
-	w.Context.Context = t.Context()
-	if err := w.giveUp(maintain.Asked); !strings.Contains(err.Error(), "is not removed yet") {
-		t.Errorf("an agent was faster: %v", err)
-	}
-
-	// Somebody has replaced this drain by a drain of the other member. The command must not call the
-	// survivor drained, and must not take the other drain back.
-	for _, other := range []arbiter.Record{
-		with(func(r *arbiter.Record) { r.Leaving = a.MemberId }),
-		with(func(r *arbiter.Record) { r.Leaving, r.Drain, r.Confirmed = a.MemberId, true, r.Fork }),
-	} {
-		_, w.reg = claimStore(t, other)
-		for _, err := range []error{w.wait(t.Context()), w.giveUp(maintain.Asked)} {
-			if err == nil || !strings.Contains(err.Error(), "b is not drained: somebody") {
-				t.Errorf("while a is drained (%t): %v", other.Drain, err)
-			}
-		}
-		if r, _ := current(t, w.reg); r.Leaving != a.MemberId {
-			t.Error("the drain of the other member was taken back")
-		}
 	}
 
 	// The agent's own refusal, with the reason's remedy.

@@ -11,19 +11,17 @@ import (
 )
 
 // agentWith runs `twok agent` with these arguments and f in the agent's place.
-func agentWith(t *testing.T, f func(*cli.Context, *settings) error, args ...string) error {
+func agentWith(t *testing.T, f cli.ActionFunc, args ...string) error {
 	t.Helper()
-	s := &settings{}
 	c := agentCommand()
-	c.Before = s.before
-	c.Action = func(c *cli.Context) error { return f(c, s) }
+	c.Action = f
 	a := &cli.App{Commands: []*cli.Command{c}, ExitErrHandler: func(*cli.Context, error) {}}
 	prepare(a.Commands)
 	return a.RunContext(t.Context(), append([]string{"twok", "agent"}, args...))
 }
 
-// TestSettingsFromFiles: a file stands for its flag, what was typed or is in the environment wins,
-// and files that change are read as a new start would read them.
+// TestSettingsFromFiles: a file stands for its flag, and what was typed or is in the
+// environment wins.
 //
 // Rules: none (configuration).
 func TestSettingsFromFiles(t *testing.T) {
@@ -41,32 +39,12 @@ func TestSettingsFromFiles(t *testing.T) {
 	put("log-level", "error")
 	put("..data", "Kubernetes' own")
 	t.Setenv("TWOK_LOG_LEVEL", "warn")
-	err := agentWith(t, func(c *cli.Context, s *settings) error {
+	err := agentWith(t, func(c *cli.Context) error {
 		if c.String("data-dir") != dir || c.Duration("claim-after") != 7*time.Second || c.String("mode") != "off" || c.String("log-level") != "warn" {
 			t.Errorf("data-dir %s, claim-after %v, mode %s, log-level %s", c.String("data-dir"), c.Duration("claim-after"), c.String("mode"), c.String("log-level"))
 		}
-		put("claim-after", "9s")
-		put("hold-down", "0s")
-		files, err := readSettings(dir)
-		if err != nil {
-			return err
-		}
-		next, err := s.withFiles(c, files)
-		if err != nil {
-			return err
-		}
-		if next.Duration("claim-after") != 9*time.Second || next.String("mode") != "off" || !next.IsSet("hold-down") || next.IsSet("head-start") {
-			t.Errorf("claim-after %v, mode %s", next.Duration("claim-after"), next.String("mode"))
-		}
-		for name, value := range map[string]string{"claim-after": "soon", "yes": "true", "nothing": "1", "data-dir": "/elsewhere"} {
-			was, had := files[name]
-			files[name] = value
-			if _, err := s.withFiles(c, files); err == nil || !strings.Contains(err.Error(), name) {
-				t.Errorf("%s=%s: %v", name, value, err)
-			}
-			if delete(files, name); had {
-				files[name] = was
-			}
+		if !c.IsSet("claim-after") || c.IsSet("head-start") {
+			t.Error("a file must count as given, and a default must not")
 		}
 		return nil
 	}, "--config-dir", dir, "--mode", "off")
@@ -74,11 +52,11 @@ func TestSettingsFromFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	put("claim-after", "soon")
-	err = agentWith(t, func(*cli.Context, *settings) error { t.Error("it started"); return nil }, "--config-dir", dir)
+	err = agentWith(t, func(*cli.Context) error { t.Error("it started"); return nil }, "--config-dir", dir)
 	if codeOf(err) != exitUsage || !strings.Contains(err.Error(), "claim-after") || hintOf(err) == "" {
 		t.Errorf("a wrong setting at the start: %v", err)
 	}
-	err = agentWith(t, func(*cli.Context, *settings) error { t.Error("it started"); return nil }, "--config-dir", filepath.Join(dir, "none"))
+	err = agentWith(t, func(*cli.Context) error { t.Error("it started"); return nil }, "--config-dir", filepath.Join(dir, "none"))
 	if codeOf(err) != exitUsage {
 		t.Errorf("no directory: %v", err)
 	}

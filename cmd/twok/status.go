@@ -63,34 +63,6 @@ Exit codes:
 	}
 }
 
-// configDirFlag names the directory with the agent's settings; see agentSettings.
-func configDirFlag() cli.Flag {
-	return &cli.StringFlag{Name: "config-dir", DefaultText: "none",
-		Usage: "`DIR` of the agent's settings; flags win"}
-}
-
-// agentSettings sets those flags of a command that have a file in the agent's --config-dir.
-func agentSettings(c *cli.Context) error {
-	dir := c.String("config-dir")
-	if dir == "" {
-		return nil
-	}
-	files, err := readSettings(dir)
-	if err != nil {
-		return withCode(err, exitUsage)
-	}
-	for _, f := range c.Command.Flags {
-		for _, name := range f.Names() {
-			if value, ok := files[name]; ok && !c.IsSet(name) {
-				if err := c.Set(name, value); err != nil {
-					return usageError("the setting %s is %q: %v", name, value, err)
-				}
-			}
-		}
-	}
-	return nil
-}
-
 func status(c *cli.Context) error {
 	if c.Bool("watch") && c.Bool("json") {
 		return usageError("--watch redraws a table: it does not go with --json")

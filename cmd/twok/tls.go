@@ -6,14 +6,12 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/urfave/cli/v2"
-
 	"twok/internal/certfile"
 )
 
 // tlsConfig is certfile.Client with --KIND-cert, --KIND-key and --KIND-ca, so that a rotation needs
 // no restart (F12). Without any of them, and with a --KIND-url of plain text, it is nil.
-func tlsConfig(c *cli.Context, kind string, tell func(error),
+func tlsConfig(c values, kind string, tell func(error),
 ) (cfg *tls.Config, roots func() *x509.CertPool, err error) {
 	cert, key, ca := c.String(kind+"-cert"), c.String(kind+"-key"), c.String(kind+"-ca")
 	if cert+key+ca == "" && !strings.HasPrefix(c.String(kind+"-url"), "https:") {

@@ -1,23 +1,16 @@
 package agent
 
 import (
-	"context"
 	"errors"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"go.uber.org/zap"
 
-	"twok/internal/etcdapi"
 	"twok/internal/etcdproc"
 	"twok/walsurgery"
 )
-
-// errNoClientURL: of the other member only the peer URLs are known, from etcd's flags.
-var errNoClientURL = errors.New("the other member's client URLs are not known yet")
 
 // holdBlank keeps a supervised etcd from starting on a data directory without a WAL until the core
 // knows that there is no record (a new pair). On a replaced disk etcd would start as a known voter
@@ -93,9 +86,6 @@ func (a *Agent) mayStart() bool {
 // unblank ends the agent's holds before etcd is let go. That on a blank directory ends if there is
 // a WAL by now, or if the core allows an empty start, because there is no record.
 func (a *Agent) unblank(empty bool) {
-	if a.watch == nil {
-		return
-	}
 	if a.watch.unjudged.Store(false); !a.watch.dirEmpty.Load() {
 		return
 	}
@@ -106,58 +96,4 @@ func (a *Agent) unblank(empty bool) {
 	}
 	a.watch.mayStartEmpty.Store(none)
 	a.watch.dirEmpty.Store(false)
-}
-
-// fromFlags learns from etcd's flags what a lost data directory cannot tell any more: who this
-// member and the other one are. w.mu is held.
-func (w *watcher) fromFlags(f etcdproc.Flags) {
-	if len(w.mem.site().PeerURLs) > 0 || len(f.Cluster) == 0 && !f.Advertises {
-		return // a wrapper's flags are etcd's defaults
-	}
-	err := w.mem.setSite(func(s *siteInfo) bool {
-		s.Name, s.PeerURLs = f.Name, f.PeerURLs
-		for _, name := range slices.Sorted(maps.Keys(f.Cluster)) {
-			if name != f.Name && len(s.Other) < 8 {
-				s.Other = append(s.Other, etcdapi.Member{Name: name, PeerURLs: f.Cluster[name]})
-			}
-		}
-		return true
-	})
-	if err != nil {
-		w.log.Warn("addresses could not be stored", zap.Error(err))
-	}
-}
-
-// lookForFlags tries to read the flags of a running etcd while this member's identity is unknown.
-// In signal mode an etcd on a replaced disk takes an ID that was removed, ends within a tenth of a
-// second, and is restarted a second later. pollOwnEtcd, which waits for answers, and readProcess
-// would see that process only by chance.
-func (w *watcher) lookForFlags(ctx context.Context, _ int) {
-	if len(w.mem.site().PeerURLs) > 0 { // an ID is not enough: its log may list no member
-		return
-	}
-	f, err := w.cfg.Etcd.Flags(ctx)
-	if err != nil {
-		return // no etcd runs, or it has just ended
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.fromFlags(f)
-}
-
-// learnClientURLs asks the other member's peer ports for its client URLs.
-func (a *Agent) learnClientURLs(ctx context.Context) {
-	for _, m := range a.mem.site().Other {
-		for _, u := range m.PeerURLs {
-			ms, err := a.dialer.PeerMembers(ctx, u)
-			if err != nil {
-				a.log.Debug("the other member's peer port", zap.String("url", u), zap.Error(err))
-				continue
-			}
-			a.watch.mu.Lock()
-			a.watch.learnAddresses(ms)
-			a.watch.mu.Unlock()
-			return
-		}
-	}
 }

@@ -71,7 +71,7 @@ func learnsFromFlags(t *testing.T, id uint64) {
 // Rules: P12, P16, P20.
 func TestDataMountedOver(t *testing.T) {
 	data := t.TempDir()
-	a := &Agent{cfg: Config{DataDir: data, Logger: zap.NewNop()}.Default(), log: zap.NewNop(), watch: &watcher{}}
+	a := &Agent{executor: executor{cfg: Config{DataDir: data, Logger: zap.NewNop()}.Default(), log: zap.NewNop(), beside: unwatched{}}, watch: &watcher{}}
 	var err error
 	if a.dir, err = os.Stat(data); err != nil {
 		t.Fatal(err)

@@ -82,25 +82,25 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 		return res, err
 	}
 	cfg.Etcd = &handsOff{Etcd: etcd}
-	a := &Agent{cfg: cfg, log: cfg.Logger, mem: mem, trace: &tracer{w: cfg.Trace}}
-	a.post.DataDir, a.post.Logger = cfg.DataDir, cfg.Logger
-	defer func() { err = errors.Join(err, a.unlock()); a.post.Close() }()
+	x, trace := newExecutor(cfg, unwatched{}), &tracer{w: cfg.Trace}
+	x.mem = mem
+	defer func() { err = errors.Join(err, x.unlock()); x.post.Close() }()
 
 	s, stop := failover.Offline(cfg.Params(), mem.own())
-	a.trace.step(startLine(s, a.mem.seen(), true))
-	defer a.trace.flush()
+	trace.step(startLine(s, x.mem.seen(), true))
+	defer trace.flush()
 	todo := []failover.Action{stop}
 	var cause error
 	for len(todo) > 0 {
 		act := todo[0]
 		if act.Kind == failover.Swap {
 			res.Before, res.Record, res.Data = s.Rec, act.Record, s.Data
-			if res.Plan, err = a.plan(failover.Surgery(s.Data, act.Record)); err != nil || dryRun {
+			if res.Plan, err = x.plan(failover.Surgery(s.Data, act.Record)); err != nil || dryRun {
 				return res, err
 			}
 		}
 		e := failover.Event{Kind: act.Kind.Reply()}
-		perr := a.perform(ctx, act, &e)
+		perr := x.perform(ctx, act, &e)
 		unread := act.Kind == failover.ReadData && e.Outcome != failover.Done
 		if perr != nil && (act.Kind == failover.Stop || unread) {
 			return res, perr
@@ -112,7 +112,7 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 		e.Stamp = failover.Stamp{Nonce: arbiter.NewNonce(), Now: time.Now().UnixMilli()}
 		e.Random, e.FreshID = rand.Uint32(), rand.Uint64()|1
 		next, actions := failover.Step(s, e)
-		a.trace.step(lineOf(s, e, next, actions))
+		trace.step(lineOf(s, e, next, actions))
 		s, todo = next, append(todo[1:], actions...)
 		switch {
 		case s.Phase == failover.Fenced:
@@ -142,3 +142,11 @@ func (h *handsOff) Stop(context.Context) error {
 }
 
 func (h *handsOff) Start(context.Context) error { return nil }
+
+// unwatched is the companion of a claim by hand, where no agent runs.
+type unwatched struct{}
+
+func (unwatched) dataIsBlank() bool        { return false }
+func (unwatched) sawRecord(arbiter.Record) {}
+func (unwatched) idChanged()               {}
+func (unwatched) beginCampaign(campaign)   {}

@@ -44,7 +44,7 @@ func campaigner(t *testing.T, n *lab.Node) *Agent {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &Agent{cfg: Config{PeerURL: n.PeerURL, Etcd: &seenEtcd{Etcd: etcd}}, log: zap.NewNop(), dialer: &etcdapi.Dialer{}}
+	return &Agent{executor: executor{cfg: Config{PeerURL: n.PeerURL, Etcd: &seenEtcd{Etcd: etcd}}, log: zap.NewNop(), beside: unwatched{}}, dialer: &etcdapi.Dialer{}}
 }
 
 // survivor makes a pair, writes to it, and appends the removal of the second member to the log of the first.

@@ -14,6 +14,7 @@ import (
 	"twok/internal/failover"
 	"twok/internal/preflight"
 	"twok/internal/probe"
+	"twok/internal/stores"
 )
 
 // Cheap checks run every checkEach. While a check refuses, the wait starts at checkSoon and
@@ -80,7 +81,7 @@ func (c *checks) arbiter(a *preflight.Arbiter) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	a.Probed, a.Report, a.ProbeErr = c.probed, c.report, c.probeErr
-	a.Asked, a.Circular, a.IsCircular = c.asked, c.circular, errors.Is(c.circular, ErrCircular)
+	a.Asked, a.Circular, a.IsCircular = c.asked, c.circular, errors.Is(c.circular, stores.ErrCircular)
 }
 
 // onto adds the checks to a status. The core knows only that a check bars the member, so the check

@@ -24,6 +24,7 @@ import (
 	"twok/internal/failover"
 	"twok/internal/preflight"
 	"twok/internal/probe"
+	"twok/internal/stores"
 )
 
 // results are those of an agent that saw nothing wrong, but for some.
@@ -81,7 +82,7 @@ func TestStatusWithChecks(t *testing.T) {
 			t.Errorf("%s: %+v", c.name, got)
 		}
 		w := httptest.NewRecorder()
-		a.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/health", nil))
+		a.serveStatus(w, httptest.NewRequest(http.MethodGet, "/health", nil))
 		var body struct {
 			Checks   []preflight.Result
 			Warnings []string
@@ -108,7 +109,7 @@ func TestStatusWithChecks(t *testing.T) {
 // Rules: P11.
 func TestChecksInTheLog(t *testing.T) {
 	core, logs := observer.New(zapcore.DebugLevel)
-	a := &Agent{log: zap.New(core)}
+	a := &Agent{executor: executor{log: zap.New(core)}}
 	a.status.Store(&Status{Role: "leading"})
 	before, told := map[string]preflight.State{}, map[string]preflight.State{}
 	look := func(other map[string]preflight.State) {
@@ -255,7 +256,7 @@ func TestChecksTakeInTheProbe(t *testing.T) {
 	if c.arbiter(&a); !a.Probed || !a.Asked || a.Report.Rounds != 3 || a.IsCircular || a.Circular != nil {
 		t.Errorf("%+v", a)
 	}
-	c.setCircular(errors.Join(errors.New("x"), ErrCircular))
+	c.setCircular(errors.Join(errors.New("x"), stores.ErrCircular))
 	c.setProbe(probe.Report{}, probe.ErrBusy)
 	if c.arbiter(&a); !a.IsCircular || !errors.Is(a.ProbeErr, probe.ErrBusy) {
 		t.Errorf("%+v", a)

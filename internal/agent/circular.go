@@ -10,19 +10,9 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"twok/internal/stores"
 )
-
-// ErrCircular: the arbiter's store is, or depends on, the pair that it is to decide about. The
-// record would be out of reach as soon as the pair lost its quorum.
-var ErrCircular = errors.New("the arbiter stands on the pair itself")
-
-// Guarded is what Config.Circular may know of the pair, to tell whether a store depends on it.
-type Guarded struct {
-	Cluster uint64
-	// Wrote calls match with each key that the guarded etcd wrote at this revision, until it says
-	// true. False: the etcd wrote nothing there that matches, or has not come so far.
-	Wrote func(ctx context.Context, revision int64, match func(key []byte) bool) (bool, error)
-}
 
 // wrote is Guarded.Wrote. It watches from the revision on, because a range would read all keys.
 func wrote(ctx context.Context, c *clientv3.Client, revision int64,
@@ -72,7 +62,7 @@ func (a *Agent) circular(ctx context.Context, as, cluster uint64) error {
 		found, err := wrote(ctx, c, revision, match)
 		return found, errors.Join(err, c.Close())
 	}
-	err = a.cfg.Circular(ctx, r, Guarded{Cluster: cluster, Wrote: wroteHere})
+	err = a.cfg.Circular(ctx, r, stores.Guarded{Cluster: cluster, Wrote: wroteHere})
 	if c, ok := r.(interface{ Close() error }); ok {
 		err = errors.Join(err, c.Close())
 	}

@@ -16,6 +16,7 @@ import (
 	"twok/arbiter"
 	"twok/internal/etcdproc"
 	"twok/internal/failover"
+	"twok/internal/stores"
 )
 
 // Config is an agent's configuration. Default fills what is zero, Validate says what is wrong.
@@ -29,9 +30,9 @@ type Config struct {
 	// Scratch opens an independent client of the probe's register, whose name is the record's name
 	// plus the suffix. Nil: the store is trusted without a probe.
 	Scratch func(suffix string) (arbiter.Register, error)
-	// Circular returns an ErrCircular if the store of such a register depends on the guarded pair. Any
-	// other error means that the answer is not known. Nil: the question is not asked.
-	Circular func(ctx context.Context, scratch arbiter.Register, g Guarded) error
+	// Circular returns stores.ErrCircular if the store of such a register depends on the guarded pair.
+	// Any other error means that the answer is not known. Nil: the question is not asked.
+	Circular func(ctx context.Context, scratch arbiter.Register, g stores.Guarded) error
 	// ArbiterHost is the host name or address of the store, for a warning; empty: none.
 	ArbiterHost string
 	Etcd        etcdproc.Etcd

@@ -3,10 +3,11 @@
 //
 // # Structure
 //
-// One goroutine (loop) owns the core's state. The watcher keeps looking at etcd and at the
-// other member and hands over its latest observation at each tick. Each action
-// runs in a goroutine of its own, with a deadline, and answers with exactly one event. At most one
-// arbiter action and one site action run at a time; the section (the locks and
+// One goroutine (loop.go) owns the core's state. The watcher (watch*.go) keeps looking at etcd and
+// at the other member and hands over its latest observation at each tick. Each action runs in a
+// goroutine of its own, with a deadline, and answers with exactly one event. The executor carries
+// out those on the record (record.go) and on the files (section*.go), for an agent and for a claim
+// by hand. At most one arbiter action and one site action run at a time; the section (the locks and
 // the open WAL) belongs to whichever site action runs.
 //
 // # Invariants

@@ -29,23 +29,23 @@ func TestLooksAreNumbered(t *testing.T) {
 //
 // Rules: P20.
 func TestRest(t *testing.T) {
-	w := &watcher{cfg: Config{Tick: time.Hour}, mem: &memory{}, looked: make(chan struct{}, 1)}
-	if w.probeOther(t.Context(), 0); len(w.looked) != 0 {
+	w := &watcher{cfg: Config{Tick: time.Hour}, mem: &memory{}, idle: idle{looked: make(chan struct{}, 1)}}
+	if w.probeOther(t.Context(), 0); len(w.idle.looked) != 0 {
 		t.Error("a tick beside those of the loop")
 	}
-	if !w.rest(true) || w.rest(true) {
+	if !w.idle.set(true) || w.idle.set(true) {
 		t.Error("the rest begins once")
 	}
-	if w.probeOther(t.Context(), 0); len(w.looked) != 1 {
+	if w.probeOther(t.Context(), 0); len(w.idle.looked) != 1 {
 		t.Error("a look without an answer brought no tick")
 	}
 	synctest.Test(t, func(t *testing.T) {
 		w := &watcher{cfg: Config{Tick: time.Second}}
-		w.rest(true)
+		w.idle.set(true)
 		begun, looks := time.Now(), 0
 		go w.every(t.Context(), time.Second, func(context.Context, int) { looks++ })
 		synctest.Wait()
-		w.rest(false)
+		w.idle.set(false)
 		synctest.Wait()
 		if looks != 2 || time.Now() != begun {
 			t.Errorf("%d looks after %v, want 2 at once", looks, time.Since(begun))

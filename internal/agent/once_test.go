@@ -94,7 +94,7 @@ func TestClaimIsNotedBeforeItsSwap(t *testing.T) {
 		t.Fatal(err)
 	}
 	reg := &peeking{path: mem.path}
-	a := &Agent{cfg: Config{DataDir: data, Arbiter: reg, Logger: zap.NewNop()}.Default(), log: zap.NewNop(), mem: mem}
+	a := &Agent{executor: executor{cfg: Config{DataDir: data, Arbiter: reg, Logger: zap.NewNop()}.Default(), log: zap.NewNop(), mem: mem, beside: unwatched{}}}
 	rec := failover.Claim(failover.Create("record", 7, failover.Stamp{Nonce: "n0", Now: 1}),
 		failover.Data{Member: 9, Name: "a", Cluster: 7, Term: 2, Last: arbiter.Position{Index: 5, Term: 2}}, "a test", failover.Stamp{Nonce: "n1", Now: 2})
 	own := failover.Own{RecordID: "record", Generation: 2, Nonces: [4]string{"n1"}}
@@ -139,7 +139,7 @@ func TestTokenIsDialledOnce(t *testing.T) {
 			time.AfterFunc(2*time.Second, cancel) // clients dial again after a second
 		}
 	}()
-	a := &Agent{cfg: Config{ClientURL: "http://" + l.Addr().String()}, log: zap.NewNop(), dialer: &etcdapi.Dialer{}}
+	a := &Agent{executor: executor{cfg: Config{ClientURL: "http://" + l.Addr().String()}, log: zap.NewNop(), beside: unwatched{}}, dialer: &etcdapi.Dialer{}}
 	e := failover.Event{}
 	if err := a.writeToken(ctx, failover.Action{Kind: failover.WriteToken, RecordID: "record", Generation: 1}, &e); err == nil || e.Outcome != failover.Failed {
 		t.Errorf("%v, %v", e.Outcome, err)

@@ -23,7 +23,7 @@ func TestSlowWriteGetsLonger(t *testing.T) {
 	}
 	defer silent.Close()
 	cfg := Config{ClientURL: "http://" + silent.Addr().String()}
-	a := &Agent{cfg: cfg, log: zap.NewNop(), dialer: &etcdapi.Dialer{}}
+	a := &Agent{executor: executor{cfg: cfg, log: zap.NewNop(), beside: unwatched{}}, dialer: &etcdapi.Dialer{}}
 	act, call := failover.Action{Kind: failover.WriteToken}, cfg.callDeadline()
 	for _, want := range []time.Duration{call, 2 * call, 4 * call} {
 		begun := time.Now()

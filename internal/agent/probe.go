@@ -10,6 +10,7 @@ import (
 	"twok/arbiter"
 	"twok/internal/failover"
 	"twok/internal/probe"
+	"twok/internal/stores"
 )
 
 // Pauses between two probes that did not pass.
@@ -55,7 +56,7 @@ func (a *Agent) probeStore(ctx context.Context) {
 		}
 		err := a.circular(ctx, as, cluster)
 		a.checks.setCircular(err)
-		if errors.Is(err, ErrCircular) {
+		if errors.Is(err, stores.ErrCircular) {
 			a.distrust("circular", err.Error(),
 				"put the record into a store at a third place that does not need this pair")
 			if !sleep(ctx, probeAgainMax) {

@@ -36,7 +36,7 @@ func sectionAgent(t *testing.T) *Agent {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := &Agent{cfg: cfg, log: cfg.Logger, mem: mem}
+	a := &Agent{executor: executor{cfg: cfg, log: cfg.Logger, mem: mem, beside: unwatched{}}}
 	a.post.DataDir, a.post.Logger = cfg.DataDir, cfg.Logger
 	if err := a.stop(t.Context()); err != nil {
 		t.Fatal(err)

@@ -177,29 +177,12 @@ var waits = map[failover.Reason]string{
 	failover.Drained:        "somebody to run twok undrain",
 }
 
-// ServeHTTP answers GET /health with the status: 200 while armed or alone, as the survivor or
-// because the other member is drained, and no check bars it, 503 otherwise. GET /readyz and /livez
-// are for a kubelet, and GET /metrics is for Prometheus.
-func (a *Agent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	switch r.URL.Path {
-	case "/health", "/readyz", "/livez", "/metrics":
-	default:
-		http.NotFound(w, r)
-		return
-	}
-	if r.Method != http.MethodGet && r.Method != http.MethodHead {
-		w.Header().Set("Allow", "GET, HEAD")
-		http.Error(w, "only GET", http.StatusMethodNotAllowed)
-		return
-	}
-	switch r.URL.Path {
-	case "/metrics":
-		a.metrics.ServeHTTP(w, r)
-		return
-	case "/readyz", "/livez":
-		a.probes(w, r)
-		return
-	}
+// ServeHTTP is the agent's health endpoint; see daemon.Health.
+func (a *Agent) ServeHTTP(w http.ResponseWriter, r *http.Request) { a.health.ServeHTTP(w, r) }
+
+// serveStatus answers GET /health with the status: 200 while armed or alone, as the survivor or
+// because the other member is drained, and no check bars it, 503 otherwise.
+func (a *Agent) serveStatus(w http.ResponseWriter, _ *http.Request) {
 	st := a.Status()
 	b, err := json.MarshalIndent(st, "", "  ")
 	if err != nil {

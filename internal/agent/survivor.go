@@ -51,7 +51,7 @@ func (a *Agent) lookAtList(ctx context.Context, e *failover.Event) error {
 	if err == nil {
 		e.List, err = s.List(ctx, site)
 	}
-	return a.done(e, err)
+	return done(e, err)
 }
 
 func (a *Agent) changeMember(ctx context.Context, act failover.Action, e *failover.Event) error {
@@ -99,10 +99,10 @@ func (a *Agent) drain(ctx context.Context, act failover.Action) error {
 func (a *Agent) compare(ctx context.Context, act failover.Action, e *failover.Event) error {
 	s, site, err := a.survivor()
 	if err != nil {
-		return a.done(e, err)
+		return done(e, err)
 	}
 	if site.ID != act.ID {
-		return a.done(e, fmt.Errorf("the WAL carries the ID %s, not %s",
+		return done(e, fmt.Errorf("the WAL carries the ID %s, not %s",
 			arbiter.KnownID(site.ID), arbiter.KnownID(act.ID)))
 	}
 	site.Client = a.watch.local
@@ -113,5 +113,5 @@ func (a *Agent) compare(ctx context.Context, act failover.Action, e *failover.Ev
 	case err != nil:
 		a.compFor = 0
 	}
-	return a.done(e, err)
+	return done(e, err)
 }

@@ -33,7 +33,7 @@ type sight struct {
 // pollOwnEtcd looks at the local etcd: its client port, and where that does not
 // answer, its peer port, which answers without a leader too.
 func (w *watcher) pollOwnEtcd(ctx context.Context, n int) {
-	if w.rests() != nil && n%restTicks != 0 {
+	if w.idle.is() && n%restTicks != 0 {
 		return
 	}
 	w.mu.Lock()

@@ -13,9 +13,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"twok/arbiter"
+	"twok/internal/discover"
 	"twok/internal/etcdapi"
 	"twok/internal/failover"
-	"twok/internal/force"
 	"twok/internal/pairtoken"
 )
 
@@ -171,7 +171,7 @@ func learners(ms []*pb.Member) (n int) {
 // leader is the client URL of the member that leads: one of the given, or one that it published.
 func (in *initer) leader(ctx context.Context) (string, error) {
 	var errs []error
-	for _, s := range force.Survey(ctx, in.Dialer, in.ClientURLs) {
+	for _, s := range discover.Survey(ctx, in.Dialer, in.ClientURLs) {
 		if s.Err == nil && s.Leader == s.Member {
 			return s.URL, nil
 		}

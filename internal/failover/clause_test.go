@@ -158,7 +158,7 @@ func TestStopForClaim(t *testing.T) {
 		{"no token", func(s *State) { s.Obs.Token = Token{} }, TokenMissing},
 		{"older token", func(s *State) { s.Obs.Token.Generation = 2 }, TokenGeneration},
 		{"preflight failed", func(s *State) { s.Preflight, s.PreWait = DiskFull, 5 }, DiskFull},
-		{"no preflight yet", func(s *State) { s.Preflight = RecordUnread }, NoLeader},
+		{"no preflight yet", func(s *State) { s.Preflight = notRun }, NoLeader},
 		{"stopped a short while ago", func(s *State) { s.StopWait = 5 }, RateLimited},
 		{"stopped a short while ago, refused", func(s *State) { s.StopWait, s.Refused = 5, TokenTail }, TokenTail},
 		{"this start and record were tried", func(s *State) { s.StopVer, s.StopStart = s.RecVer, s.Obs.Start }, RateLimited},

@@ -164,7 +164,7 @@ func clauses() (cs []clause) {
 	add("untried: the peer answers, no leader for so long", Leaderless, func(s *State) { s.NoLeader = 16 }, tickOf(untried))
 	add("untried: and a tick more", Leaderless, func(s *State) { s.NoLeader = 17 }, tickOf(untried))
 	add("untried: the older etcd goes first all the same", Leaderless, func(s *State) { s.PeerLost, s.NoLeader = 9, 1 }, tickOf(edited(untried, func(o *Obs) { o.Version, o.OtherVersion = v36, v37 })))
-	pre := func(s *State) { s.Preflight = RecordUnread }
+	pre := func(s *State) { s.Preflight = notRun }
 	add("preflight: half of the time", Leaderless, func(s *State) { pre(s); s.NoLeader = 4 }, tickOf(none))
 	add("preflight: one tick less", Leaderless, func(s *State) { pre(s); s.NoLeader = 3 }, tickOf(none))
 	add("preflight: half of the peer's time", Leaderless, func(s *State) { pre(s); s.PeerLost = 4 }, tickOf(none))

@@ -301,7 +301,7 @@ type Election struct {
 	WasLeader bool   // the last leader was this member
 	PeerGone  bool   // the peer was silent since the last leader
 	Woken     bool   // etcd was restarted for this return of the peer
-	Preflight Reason // what the last preflight found; RecordUnread: there was none in this time
+	Preflight Reason // what the last preflight found; notRun: there was none in this time
 }
 
 // Stops are what the rate limits remember (P7).
@@ -392,7 +392,7 @@ func Offline(p Params, mine Own) (State, Action) {
 // New is the state of an agent that has just started.
 func New(p Params, mine Own) State {
 	s := State{P: p}
-	s.LastClaim, s.Preflight = mine, RecordUnread
+	s.LastClaim, s.Preflight = mine, notRun
 	s.LossAge, s.RecAge, s.ListAge, s.NoteAge = p.HoldWindow, p.RecordIdle, p.ListEvery, p.ConfirmEach
 	return s
 }

@@ -124,7 +124,7 @@ func (m *machine) count() {
 	case EtcdLed:
 		s.NoLeader, s.Woken, s.PeerGone, s.PeerBack = 0, false, false, 0
 		s.WasLeader = o.Leader == o.Member
-		s.Preflight = RecordUnread
+		s.Preflight = notRun
 		s.TokStale = s.TokStale || o.Voters.Count > 2
 	case EtcdNoLeader:
 		s.NoLeader = up(s.NoLeader, p.ClaimAfter+2*p.HeadStart)

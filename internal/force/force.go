@@ -7,14 +7,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	clientv3 "go.etcd.io/etcd/client/v3"
-
 	"twok/arbiter"
-	"twok/internal/etcdapi"
+	"twok/internal/discover"
 	"twok/internal/failover"
 )
 
@@ -36,68 +32,6 @@ var (
 	ErrUnknown = errors.New("the outcome is not known")
 )
 
-// Answer is what one client URL said.
-type Answer struct {
-	URL     string
-	Member  uint64 // its member ID; zero if it did not answer
-	Cluster uint64
-	Name    string // by its own list
-	Leader  uint64
-	Learner bool
-	Term    uint64
-	Commit  uint64           // the commit index as it knows it
-	Applied uint64           // how much of that it has applied
-	Version string           // of its etcd
-	Members []etcdapi.Member // its own list; a learner shows none
-	Errors  []string         // the alarms and errors that it reports, but for a missing leader
-	Err     error            // it did not answer
-}
-
-// Survey asks each URL, all at the same time.
-func Survey(ctx context.Context, d *etcdapi.Dialer, urls []string) []Answer {
-	sights := make([]Answer, len(urls))
-	var g sync.WaitGroup
-	for i, url := range urls {
-		g.Go(func() { sights[i] = ask(ctx, d, url) })
-	}
-	g.Wait()
-	return sights
-}
-
-func ask(ctx context.Context, d *etcdapi.Dialer, url string) (s Answer) {
-	s.URL = url
-	c, err := d.Client(url)
-	if err != nil {
-		s.Err = err
-		return s
-	}
-	defer func() { s.Err = errors.Join(s.Err, c.Close()) }()
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	st, err := etcdapi.Status(ctx, c)
-	if err != nil {
-		s.Err = err
-		return s
-	}
-	s.Member, s.Cluster = st.Header.MemberId, st.Header.ClusterId
-	s.Leader, s.Learner = st.Leader, st.IsLearner
-	s.Term, s.Commit, s.Applied, s.Version = st.RaftTerm, st.RaftIndex, st.RaftAppliedIndex, st.Version
-	s.Errors = slices.DeleteFunc(st.Errors, func(e string) bool {
-		return e == rpctypes.ErrNoLeader.Error()
-	})
-	list, err := c.MemberList(ctx, clientv3.WithSerializable())
-	if err != nil {
-		return s // a learner, or auth: what the status said is enough
-	}
-	s.Members = etcdapi.Listed(list.Members)
-	for _, m := range s.Members {
-		if m.ID == s.Member {
-			s.Name = m.Name
-		}
-	}
-	return s
-}
-
 // Local is what the named member's data directory says. It is zero if the directory was not read.
 type Local struct {
 	Dir     string
@@ -117,14 +51,14 @@ type Case struct {
 	EndIs   string           // what End is
 	EndAt   time.Time        // nothing up to End is newer; zero: not known
 	Ordered bool             // the record holds this very order already
-	Sights  []Answer
+	Sights  []discover.Answer
 	Unseen  bool // nobody who answered knows the member: only its ID was given
 }
 
 // Plan finds the member that want names, by name or by ID in hexadecimal, and judges it.
 //
 // Errors: ErrMember.
-func Plan(rec arbiter.Record, v arbiter.Version, sights []Answer, local Local, want string,
+func Plan(rec arbiter.Record, v arbiter.Version, sights []discover.Answer, local Local, want string,
 ) (Case, error) {
 	c := Case{Record: rec, Version: v, Sights: sights}
 	for _, s := range sights {
@@ -163,7 +97,7 @@ func printName(m arbiter.Member) string {
 
 // find resolves a name or an ID. What a member says of itself wins over what others say of it,
 // because a member has a new ID after a return, and an old list may not have that ID.
-func find(rec arbiter.Record, sights []Answer, local Local, want string,
+func find(rec arbiter.Record, sights []discover.Answer, local Local, want string,
 ) (m arbiter.Member, unseen bool, err error) {
 	own, told := map[uint64]string{}, map[uint64]string{}
 	if local.Member != 0 {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"twok/arbiter"
+	"twok/internal/discover"
 	"twok/internal/etcdapi"
 )
 
@@ -31,8 +32,8 @@ func lone() arbiter.Record {
 
 func members(list ...etcdapi.Member) []etcdapi.Member { return list }
 
-func sight(id uint64, name string, list ...etcdapi.Member) Answer {
-	return Answer{URL: "http://" + name, Member: id, Name: name, Cluster: cluster, Term: 4, Commit: 40, Members: list}
+func sight(id uint64, name string, list ...etcdapi.Member) discover.Answer {
+	return discover.Answer{URL: "http://" + name, Member: id, Name: name, Cluster: cluster, Term: 4, Commit: 40, Members: list}
 }
 
 // Whom a name or an ID means: what a member says of itself first, then what is said of it; never a guess.
@@ -46,7 +47,7 @@ func TestConsiderFinds(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		rec    arbiter.Record
-		sights []Answer
+		sights []discover.Answer
 		local  Local
 		want   string
 		id     uint64
@@ -54,26 +55,26 @@ func TestConsiderFinds(t *testing.T) {
 		unseen bool
 		says   string // of ErrMember
 	}{
-		{"itself, by name", lone(), []Answer{sight(idB, "b", a, b)}, Local{}, "b", idB, "b", false, ""},
-		{"itself, by ID", lone(), []Answer{sight(idB, "b", a, b)}, Local{}, "b0b0b0b0b0b0b0b0", idB, "b", false, ""},
-		{"with 0x", lone(), []Answer{sight(idB, "b", a, b)}, Local{}, "0xb0b0b0b0b0b0b0b0", idB, "b", false, ""},
+		{"itself, by name", lone(), []discover.Answer{sight(idB, "b", a, b)}, Local{}, "b", idB, "b", false, ""},
+		{"itself, by ID", lone(), []discover.Answer{sight(idB, "b", a, b)}, Local{}, "b0b0b0b0b0b0b0b0", idB, "b", false, ""},
+		{"with 0x", lone(), []discover.Answer{sight(idB, "b", a, b)}, Local{}, "0xb0b0b0b0b0b0b0b0", idB, "b", false, ""},
 		{"a short ID that is known", lone(), nil, Local{}, "0xa", idA, "a", false, ""},
-		{"by the other's list", lone(), []Answer{sight(idA, "a", a, b)}, Local{}, "b", idB, "b", false, ""},
+		{"by the other's list", lone(), []discover.Answer{sight(idA, "a", a, b)}, Local{}, "b", idB, "b", false, ""},
 		{"by its directory", lone(), nil, Local{Dir: "d", Member: idB, Cluster: cluster, Name: "b"}, "b", idB, "b", false, ""},
 		{"the record's survivor", lone(), nil, Local{}, "a", idA, "a", false, ""},
 		{"a voter of the whole note", whole, nil, Local{}, "b0b0b0b0b0b0b0b0", idB, "", false, ""},
-		{"an old list does not matter beside itself", lone(), []Answer{sight(idA, "a", a, old), sight(idB, "b", a, b)}, Local{}, "b", idB, "b", false, ""},
-		{"two lists, two IDs", lone(), []Answer{sight(idA, "a", a, old), {URL: "x", Cluster: cluster, Member: 0xd, Name: "d", Members: members(b)}}, Local{}, "b", 0, "", false, `"b" names the members b0b0b0b0b0b0b0b0, b1b1b1b1b1b1b1b1`},
-		{"two with the same name", lone(), []Answer{sight(idOld, "b"), sight(idB, "b")}, Local{}, "b", 0, "", false, "names the members"},
-		{"a name goes before an ID", lone(), []Answer{sight(0xc, "a", hexName)}, Local{}, "a", 0xc, "a", false, ""},
-		{"a name that begins another", lone(), []Answer{sight(idB, "b10", etcdapi.Member{ID: idB, Name: "b10"})}, Local{}, "b1", 0, "", false, "needs all 16 digits"},
+		{"an old list does not matter beside itself", lone(), []discover.Answer{sight(idA, "a", a, old), sight(idB, "b", a, b)}, Local{}, "b", idB, "b", false, ""},
+		{"two lists, two IDs", lone(), []discover.Answer{sight(idA, "a", a, old), {URL: "x", Cluster: cluster, Member: 0xd, Name: "d", Members: members(b)}}, Local{}, "b", 0, "", false, `"b" names the members b0b0b0b0b0b0b0b0, b1b1b1b1b1b1b1b1`},
+		{"two with the same name", lone(), []discover.Answer{sight(idOld, "b"), sight(idB, "b")}, Local{}, "b", 0, "", false, "names the members"},
+		{"a name goes before an ID", lone(), []discover.Answer{sight(0xc, "a", hexName)}, Local{}, "a", 0xc, "a", false, ""},
+		{"a name that begins another", lone(), []discover.Answer{sight(idB, "b10", etcdapi.Member{ID: idB, Name: "b10"})}, Local{}, "b1", 0, "", false, "needs all 16 digits"},
 		{"an ID that nobody knows", lone(), nil, Local{}, "b0b0b0b0b0b0b0b0", idB, "", true, ""},
 		{"an ID that nobody knows, with 0x", lone(), nil, Local{}, "0xb0b0b0b0b0b0b0b0", idB, "", true, ""},
 		{"a name that could be an ID", lone(), nil, Local{}, "bee", 0, "", false, "needs all 16 digits"},
 		{"a name that nobody knows", lone(), nil, Local{}, "west", 0, "", false, `is called "west"`},
-		{"nothing", lone(), []Answer{{URL: "x", Err: errors.New("away")}}, Local{}, "", 0, "", false, `is called ""`},
+		{"nothing", lone(), []discover.Answer{{URL: "x", Err: errors.New("away")}}, Local{}, "", 0, "", false, `is called ""`},
 		{"zero", lone(), nil, Local{}, "0000000000000000", 0, "", false, "is called"},
-		{"a member of another cluster", lone(), []Answer{{URL: "http://b", Member: idB, Name: "b", Cluster: 8}}, Local{}, "b", 0, "", false, "http://b is of cluster 0000000000000008"},
+		{"a member of another cluster", lone(), []discover.Answer{{URL: "http://b", Member: idB, Name: "b", Cluster: 8}}, Local{}, "b", 0, "", false, "http://b is of cluster 0000000000000008"},
 		{"a directory of another cluster", lone(), nil, Local{Dir: "d", Member: idB, Cluster: 8, Name: "b"}, "b", 0, "", false, "d is of cluster 0000000000000008"},
 	} {
 		got, err := Plan(c.rec, arbiter.At("v"), c.sights, c.local, c.want)
@@ -108,7 +109,7 @@ func TestConsiderEnds(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		rec     arbiter.Record
-		sights  []Answer
+		sights  []discover.Answer
 		local   Local
 		end     uint64
 		endIs   string
@@ -117,10 +118,10 @@ func TestConsiderEnds(t *testing.T) {
 		known   bool
 	}{
 		{"nothing is seen", lone(), nil, Local{}, 0, "", 90, 0, false},
-		{"by its commit index", lone(), []Answer{sight(idB, "b")}, Local{}, 40, "the commit index that http://b knows", 90, 50, true},
-		{"by its log", lone(), []Answer{sight(idB, "b")}, local(60), 60, "the end of the log in d", 90, 30, true},
-		{"the log is no further", lone(), []Answer{sight(idB, "b")}, local(40), 40, "the end of the log in d", 90, 50, true},
-		{"the log was read before", lone(), []Answer{far}, local(60), 95, "the commit index that http://b knows", 90, 0, true},
+		{"by its commit index", lone(), []discover.Answer{sight(idB, "b")}, Local{}, 40, "the commit index that http://b knows", 90, 50, true},
+		{"by its log", lone(), []discover.Answer{sight(idB, "b")}, local(60), 60, "the end of the log in d", 90, 30, true},
+		{"the log is no further", lone(), []discover.Answer{sight(idB, "b")}, local(40), 40, "the end of the log in d", 90, 50, true},
+		{"the log was read before", lone(), []discover.Answer{far}, local(60), 95, "the commit index that http://b knows", 90, 0, true},
 		{"another member's log", lone(), nil, Local{Dir: "d", Member: idA, Cluster: cluster, Last: arbiter.Position{Index: 99}}, 0, "", 90, 0, false},
 		{"beside the mark", marked, nil, local(60), 60, "the end of the log in d", 70, 10, true},
 		{"nothing was confirmed", none, nil, local(60), 60, "the end of the log in d", 0, 0, false},
@@ -149,21 +150,21 @@ func TestAlive(t *testing.T) {
 	led.Leader = idA
 	learner := led
 	learner.Learner = true
-	away := Answer{URL: "http://a", Err: errors.New("refused")}
+	away := discover.Answer{URL: "http://a", Err: errors.New("refused")}
 	for _, c := range []struct {
 		name    string
-		sights  []Answer
+		sights  []discover.Answer
 		written time.Duration // ago
 		says    []string
 	}{
-		{"nothing", []Answer{sight(idB, "b"), away}, 5 * time.Minute, nil},
-		{"a learner keeps a dead leader", []Answer{learner, away}, 5 * time.Minute, nil},
+		{"nothing", []discover.Answer{sight(idB, "b"), away}, 5 * time.Minute, nil},
+		{"a learner keeps a dead leader", []discover.Answer{learner, away}, 5 * time.Minute, nil},
 		{"exactly three minutes", nil, QuietFor, nil},
-		{"the other one answers", []Answer{sight(idA, "a")}, 5 * time.Minute, []string{"a (000000000000000a) answers at http://a"}},
-		{"it has a leader", []Answer{led}, 5 * time.Minute, []string{"b (b0b0b0b0b0b0b0b0) has a leader, 000000000000000a"}},
+		{"the other one answers", []discover.Answer{sight(idA, "a")}, 5 * time.Minute, []string{"a (000000000000000a) answers at http://a"}},
+		{"it has a leader", []discover.Answer{led}, 5 * time.Minute, []string{"b (b0b0b0b0b0b0b0b0) has a leader, 000000000000000a"}},
 		{"written just now", nil, QuietFor - time.Second, []string{"the record was written 2m59s ago"}},
 		{"written by a clock ahead", nil, -time.Hour, []string{"by a clock ahead of this one"}},
-		{"all at once", []Answer{sight(idA, "a"), led}, time.Second, []string{"answers at", "has a leader", "1s ago"}},
+		{"all at once", []discover.Answer{sight(idA, "a"), led}, time.Second, []string{"answers at", "has a leader", "1s ago"}},
 	} {
 		r := lone()
 		r.WrittenAt = theTime.Add(-c.written).UnixMilli()

@@ -6,9 +6,9 @@ import (
 	"fmt"
 
 	"twok/arbiter"
+	"twok/internal/discover"
 	"twok/internal/etcdapi"
 	"twok/internal/failover"
-	"twok/internal/force"
 )
 
 // ErrRefused: the other member could not go on alone. Nothing was changed.
@@ -17,24 +17,10 @@ var ErrRefused = errors.New("not drained")
 // maxLag is how many entries the member that stays may have to apply yet.
 const maxLag = 1000
 
-// Clients lists the client URLs of all members, from the first answer that has a member list.
-func Clients(sights []force.Answer) (urls []string) {
-	for _, s := range sights {
-		if len(s.Members) == 0 {
-			continue
-		}
-		for _, m := range s.Members {
-			urls = append(urls, m.ClientURLs...)
-		}
-		return urls
-	}
-	return nil
-}
-
 // Judge says why a member cannot be drained now. The other member's agent checks this and more.
 //
 // Errors: ErrRefused.
-func Judge(rec arbiter.Record, sights []force.Answer, leaving uint64) error {
+func Judge(rec arbiter.Record, sights []discover.Answer, leaving uint64) error {
 	refuse := func(format string, args ...any) error {
 		return fmt.Errorf("%w: %s", ErrRefused, fmt.Sprintf(format, args...))
 	}

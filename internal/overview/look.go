@@ -14,8 +14,8 @@ import (
 
 	"twok/arbiter"
 	"twok/internal/agent"
+	"twok/internal/discover"
 	"twok/internal/etcdapi"
-	"twok/internal/force"
 )
 
 // Config says where to look. An empty field is found from the answers, or that part is not asked.
@@ -56,9 +56,9 @@ type Member struct {
 	Remedy  string   `json:"remedy"`
 	Errors  []string `json:"errors"` // the alarms and errors that its etcd reports
 
-	etcd  *force.Answer // nil: it did not answer
-	agent *agent.Status // the same
-	urls  []string      // its client URLs
+	etcd  *discover.Answer // nil: it did not answer
+	agent *agent.Status    // the same
+	urls  []string         // its client URLs
 }
 
 // Arbiter is the record as it was read.
@@ -89,7 +89,7 @@ const rounds = 3
 func Look(ctx context.Context, cfg Config) Pair {
 	read := make(chan Arbiter, 1)
 	go func() { read <- readRecord(ctx, cfg) }()
-	var nodes []force.Answer
+	var nodes []discover.Answer
 	var agents []health
 	asked := map[string]bool{}
 	fresh := func(all []string) (news []string) {
@@ -119,7 +119,7 @@ func Look(ctx context.Context, cfg Config) Pair {
 }
 
 // ask is one round.
-func ask(ctx context.Context, cfg Config, urls, agents []string) ([]force.Answer, []health) {
+func ask(ctx context.Context, cfg Config, urls, agents []string) ([]discover.Answer, []health) {
 	ctx, cancel := context.WithTimeout(ctx, cfg.Timeout)
 	defer cancel()
 	hs := make([]health, len(agents))
@@ -130,7 +130,7 @@ func ask(ctx context.Context, cfg Config, urls, agents []string) ([]force.Answer
 			hs[i] = health{at, len(cfg.Agents) > 0, st, err}
 		})
 	}
-	nodes := force.Survey(ctx, cfg.Dialer, urls)
+	nodes := discover.Survey(ctx, cfg.Dialer, urls)
 	wg.Wait()
 	return nodes, hs
 }

@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"twok/arbiter"
+	"twok/internal/discover"
 	"twok/internal/etcdapi"
 	"twok/internal/failover"
-	"twok/internal/force"
 )
 
 // roster are the members that anybody has named.
@@ -42,7 +42,7 @@ func (r roster) beside(endpoint string) (ms []*Member) {
 }
 
 // collect gives each answer to its member.
-func collect(nodes []force.Answer, agents []health) (r roster) {
+func collect(nodes []discover.Answer, agents []health) (r roster) {
 	for _, n := range nodes {
 		if n.Err == nil {
 			r.at(arbiter.FormatID(n.Member), n.Name).etcd = &n
@@ -68,7 +68,7 @@ func collect(nodes []force.Answer, agents []health) (r roster) {
 }
 
 // members puts together what etcd, the agents and the record say of each site.
-func members(nodes []force.Answer, agents []health, rec *arbiter.Record) ([]Member, []string) {
+func members(nodes []discover.Answer, agents []health, rec *arbiter.Record) ([]Member, []string) {
 	r := collect(nodes, agents)
 	if rec != nil && lone(rec) && len(r) > 0 {
 		r.at(arbiter.FormatID(rec.Survivor.ID), rec.Survivor.Name)
@@ -95,7 +95,7 @@ func members(nodes []force.Answer, agents []health, rec *arbiter.Record) ([]Memb
 
 // unanswered lists the questions that got no answer, and notes them at their members. It leaves out
 // an address that was only tried for an agent that has answered at another one.
-func (r roster) unanswered(nodes []force.Answer, agents []health) (unseen []string) {
+func (r roster) unanswered(nodes []discover.Answer, agents []health) (unseen []string) {
 	for _, n := range nodes {
 		if n.Err == nil {
 			continue

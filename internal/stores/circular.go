@@ -2,6 +2,7 @@ package stores
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
 	"strings"
@@ -9,12 +10,23 @@ import (
 	"twok/arbiter"
 	"twok/arbiter/configmap"
 	"twok/arbiter/etcd"
-	"twok/internal/agent"
 )
 
-// Circular returns agent.ErrCircular if the store of a scratch register depends on the guarded
+// ErrCircular: the arbiter's store is, or depends on, the pair that it is to decide about. The
+// record would be out of reach as soon as the pair lost its quorum.
+var ErrCircular = errors.New("the arbiter stands on the pair itself")
+
+// Guarded is what Circular may know of the pair, to tell whether a store depends on it.
+type Guarded struct {
+	Cluster uint64
+	// Wrote calls match with each key that the guarded etcd wrote at this revision, until it says
+	// true. False: the etcd wrote nothing there that matches, or has not come so far.
+	Wrote func(ctx context.Context, revision int64, match func(key []byte) bool) (bool, error)
+}
+
+// Circular returns ErrCircular if the store of a scratch register depends on the guarded
 // pair: the store is that etcd itself, or an apiserver that keeps its objects there.
-func Circular(ctx context.Context, scratch arbiter.Register, g agent.Guarded) error {
+func Circular(ctx context.Context, scratch arbiter.Register, g Guarded) error {
 	switch r := scratch.(type) {
 	case *etcd.Register:
 		id, err := r.ClusterID(ctx)
@@ -23,7 +35,7 @@ func Circular(ctx context.Context, scratch arbiter.Register, g agent.Guarded) er
 		}
 		if id == g.Cluster {
 			return fmt.Errorf("%w: %s is the cluster %s, which this agent guards",
-				agent.ErrCircular, r, arbiter.FormatID(id))
+				ErrCircular, r, arbiter.FormatID(id))
 		}
 	case *configmap.Register:
 		place, err := r.Mark(ctx)
@@ -37,7 +49,7 @@ func Circular(ctx context.Context, scratch arbiter.Register, g agent.Guarded) er
 		}
 		if found {
 			return fmt.Errorf("%w: the apiserver of %s keeps it in the etcd that this agent guards",
-				agent.ErrCircular, r)
+				ErrCircular, r)
 		}
 	}
 	return nil

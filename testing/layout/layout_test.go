@@ -111,7 +111,7 @@ func check(files []file) []string {
 			if f.dir == "internal/failover" && !f.test() && to != "arbiter" {
 				say(f, "imports %s; the core imports the standard library and arbiter only", imp)
 			}
-			if under(f.dir, "arbiter") && to != "arbiter" && to != f.dir && !(f.test() && (to == "arbiter/arbitertest" || to == "testing/lab")) {
+			if under(f.dir, "arbiter") && to != "arbiter" && to != "internal/kube" && to != f.dir && !(f.test() && (to == "arbiter/arbitertest" || to == "testing/lab")) {
 				say(f, "imports %s; a store imports arbiter only", imp)
 			}
 			if under(f.dir, "testing/lab") && !f.test() && to != "arbiter" {

@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"os"
@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// trimEach is how often a resting agent gives its free memory back to the system.
+// trimEach is how often an idle command gives its free memory back to the system.
 const trimEach = 30 * time.Second
 
-// trimmer frees memory at each of its ticks. It is stopped while the agent does not rest.
+// trimmer frees memory at each of its ticks. It is stopped while the command is busy.
 var trimmer = sync.OnceValue(func() *time.Ticker {
 	t := time.NewTicker(trimEach)
 	go func() {
@@ -22,12 +22,12 @@ var trimmer = sync.OnceValue(func() *time.Ticker {
 	return t
 })
 
-// tuneRuntime gives a resting agent a small heap and one processor to save memory.
+// TuneRuntime gives an idle command a small heap and one processor to save memory.
 // A failover runs with Go's defaults. Nothing changes if GOGC or GOMAXPROCS is set.
-func tuneRuntime(resting bool) {
+func TuneRuntime(idle bool) {
 	switch {
 	case os.Getenv("GOGC") != "" || os.Getenv("GOMAXPROCS") != "":
-	case resting:
+	case idle:
 		debug.SetGCPercent(10)
 		runtime.GOMAXPROCS(1)
 		trimmer().Reset(trimEach)

@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"runtime"
@@ -6,9 +6,7 @@ import (
 	"testing"
 )
 
-// The end of a rest brings Go's defaults back, and an operator's settings are left alone.
-//
-// Rules: none (what an agent costs).
+// Work brings Go's defaults back, and an operator's settings are left alone.
 func TestTuneRuntime(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(100))
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
@@ -16,7 +14,7 @@ func TestTuneRuntime(t *testing.T) {
 	all := runtime.GOMAXPROCS(0)
 	for _, c := range []struct {
 		gogc, gomaxprocs string
-		resting          bool
+		idle             bool
 		percent, procs   int
 	}{
 		{"", "", true, 10, 1},
@@ -26,7 +24,7 @@ func TestTuneRuntime(t *testing.T) {
 	} {
 		t.Setenv("GOGC", c.gogc)
 		t.Setenv("GOMAXPROCS", c.gomaxprocs)
-		tuneRuntime(c.resting)
+		TuneRuntime(c.idle)
 		percent, procs := debug.SetGCPercent(c.percent), runtime.GOMAXPROCS(0)
 		if percent != c.percent || procs != c.procs {
 			t.Errorf("%+v: GOGC %d, GOMAXPROCS %d", c, percent, procs)

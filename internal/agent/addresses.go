@@ -1,0 +1,132 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"go.uber.org/zap"
+
+	"twok/internal/etcdapi"
+	"twok/internal/etcdproc"
+)
+
+// learnAddresses takes addresses from a list. A list without another member leaves the known
+// addresses alone, because a survivor has to notice when the other member is back. w.mu is held.
+func (w *watcher) learnAddresses(ms []etcdapi.Member) {
+	self := w.obs.Member
+	var other []etcdapi.Member
+	var me *etcdapi.Member
+	for i := range ms {
+		if ms[i].ID == self {
+			me = &ms[i]
+		} else {
+			other = append(other, ms[i])
+		}
+	}
+	err := w.mem.setSite(func(s *siteInfo) bool {
+		changed := false
+		if me != nil && s.MemberID != self {
+			s.MemberID, changed = self, true
+		}
+		if me != nil && len(me.PeerURLs) > 0 && !slices.Equal(me.PeerURLs, s.PeerURLs) {
+			s.PeerURLs, changed = me.PeerURLs, true
+		}
+		if me != nil && me.Name != "" && me.Name != s.Name {
+			s.Name, changed = me.Name, true
+		}
+		// After a return under a new ID the old one may still stand in the own list.
+		isSelf := func(m etcdapi.Member) bool { return slices.Equal(m.PeerURLs, s.PeerURLs) }
+		other = slices.DeleteFunc(other, isSelf)
+		for i := range other {
+			if len(other[i].ClientURLs) == 0 { // not published yet: keep what was known
+				for _, old := range s.Other {
+					if slices.Equal(old.PeerURLs, other[i].PeerURLs) {
+						other[i].ClientURLs = old.ClientURLs
+					}
+				}
+			}
+		}
+		if len(other) > 0 && !slices.EqualFunc(other, s.Other, sameMember) {
+			s.Other, changed = other, true
+		}
+		return changed
+	})
+	if err != nil {
+		w.log.Warn("addresses could not be stored", zap.Error(err))
+	}
+	w.setOtherID()
+}
+
+func sameMember(a, b etcdapi.Member) bool {
+	return a.ID == b.ID && a.Name == b.Name && a.Learner == b.Learner &&
+		slices.Equal(a.PeerURLs, b.PeerURLs) && slices.Equal(a.ClientURLs, b.ClientURLs)
+}
+
+// setOtherID sets the other member's ID. Among several it prefers a voter. w.mu is held.
+func (w *watcher) setOtherID() {
+	w.obs.Other = 0
+	for _, m := range w.mem.site().Other {
+		if w.obs.Other == 0 || !m.Learner {
+			w.obs.Other = m.ID
+		}
+	}
+}
+
+// errNoClientURL: of the other member only the peer URLs are known, from etcd's flags.
+var errNoClientURL = errors.New("the other member's client URLs are not known yet")
+
+// fromFlags learns from etcd's flags what a lost data directory cannot tell any more: who this
+// member and the other one are. w.mu is held.
+func (w *watcher) fromFlags(f etcdproc.Flags) {
+	if len(w.mem.site().PeerURLs) > 0 || len(f.Cluster) == 0 && !f.Advertises {
+		return // a wrapper's flags are etcd's defaults
+	}
+	err := w.mem.setSite(func(s *siteInfo) bool {
+		s.Name, s.PeerURLs = f.Name, f.PeerURLs
+		for _, name := range slices.Sorted(maps.Keys(f.Cluster)) {
+			if name != f.Name && len(s.Other) < 8 {
+				s.Other = append(s.Other, etcdapi.Member{Name: name, PeerURLs: f.Cluster[name]})
+			}
+		}
+		return true
+	})
+	if err != nil {
+		w.log.Warn("addresses could not be stored", zap.Error(err))
+	}
+}
+
+// lookForFlags tries to read the flags of a running etcd while this member's identity is unknown.
+// In signal mode an etcd on a replaced disk takes an ID that was removed, ends within a tenth of a
+// second, and is restarted a second later. pollOwnEtcd, which waits for answers, and readProcess
+// would see that process only by chance.
+func (w *watcher) lookForFlags(ctx context.Context, _ int) {
+	if len(w.mem.site().PeerURLs) > 0 { // an ID is not enough: its log may list no member
+		return
+	}
+	f, err := w.cfg.Etcd.Flags(ctx)
+	if err != nil {
+		return // no etcd runs, or it has just ended
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.fromFlags(f)
+}
+
+// learnClientURLs asks the other member's peer ports for its client URLs.
+func (a *Agent) learnClientURLs(ctx context.Context) {
+	for _, m := range a.mem.site().Other {
+		for _, u := range m.PeerURLs {
+			ms, err := a.dialer.PeerMembers(ctx, u)
+			if err != nil {
+				a.log.Debug("the other member's peer port", zap.String("url", u), zap.Error(err))
+				continue
+			}
+			a.watch.mu.Lock()
+			a.watch.learnAddresses(ms)
+			a.watch.mu.Unlock()
+			return
+		}
+	}
+}

@@ -1,0 +1,100 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"go.uber.org/zap"
+
+	"twok/arbiter"
+	"twok/internal/failover"
+	"twok/internal/postmortem"
+	"twok/walsurgery"
+)
+
+// executor carries out the actions on the record, on etcd's process and on its files. It needs no
+// running etcd, so it serves an agent and a claim by hand alike.
+type executor struct {
+	cfg      Config
+	log      *zap.Logger
+	mem      *memory
+	post     postmortem.Recorder
+	logLimit logLimiter
+	beside   companion
+
+	// The section belongs to the site action that runs; there is one at a time.
+	sec  section
+	seen *walsurgery.Log // read before a stop, for the section; nil: not read
+
+	pause pause // belongs to the arbiter action that runs
+}
+
+// companion watches the member while an executor changes it.
+type companion interface {
+	// dataIsBlank says whether etcd is kept from starting on an empty data directory.
+	dataIsBlank() bool
+	// sawRecord is called after each read of a valid record.
+	sawRecord(arbiter.Record)
+	// idChanged is called after the WAL got another member ID.
+	idChanged()
+	// beginCampaign is called after etcd was released to go on alone.
+	beginCampaign(campaign)
+}
+
+// newExecutor returns an executor whose memory the caller still has to load.
+func newExecutor(cfg Config, beside companion) executor {
+	return executor{cfg: cfg, log: cfg.Logger, beside: beside,
+		post: postmortem.Recorder{DataDir: cfg.DataDir, Logger: cfg.Logger}}
+}
+
+// fileDeadline is for local work on files, which ends when the disk lets it.
+const fileDeadline = 5 * time.Minute
+
+// perform carries out one action within its deadline, and puts the outcome into e.
+func (x *executor) perform(ctx context.Context, act failover.Action, e *failover.Event) error {
+	limit := fileDeadline
+	switch act.Kind {
+	case failover.ReadRecord, failover.Swap:
+		limit = x.cfg.arbiterDeadline()
+	case failover.Stop, failover.Restart:
+		limit = stopDeadline
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	switch act.Kind {
+	case failover.ReadRecord:
+		return x.readRecord(ctx, e)
+	case failover.Swap:
+		return x.swap(ctx, act, e)
+	case failover.Preflight:
+		return x.preflight(e)
+	case failover.Stop:
+		return done(e, x.stop(ctx))
+	case failover.ReadData:
+		return x.readData(act, e)
+	case failover.Append:
+		return done(e, x.append(act))
+	case failover.Undo:
+		return done(e, x.undo(act))
+	case failover.Release:
+		return done(e, x.release(ctx))
+	case failover.Restart:
+		return done(e, x.cfg.Etcd.Restart(ctx))
+	case failover.Rewrite:
+		return done(e, x.rewrite(ctx, act, e))
+	case failover.DiscardOldWALs:
+		return done(e, x.discardOldWALs())
+	}
+	return fmt.Errorf("unknown action %v", act.Kind)
+}
+
+// done sets the outcome of an action for which an error certainly means "not done".
+func done(e *failover.Event, err error) error {
+	if err == nil {
+		e.Outcome = failover.Done
+	} else {
+		e.Outcome = failover.Failed
+	}
+	return err
+}

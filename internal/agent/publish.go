@@ -1,0 +1,46 @@
+package agent
+
+import (
+	"time"
+
+	"go.uber.org/zap"
+
+	"twok/internal/etcdproc"
+	"twok/internal/failover"
+)
+
+// note logs, traces and publishes a step.
+func (a *Agent) note(s failover.State, e failover.Event, next failover.State, line Line,
+	p etcdproc.Process) {
+	a.trace.step(line)
+	if s.Phase != next.Phase ||
+		(s.Why != next.Why && next.Phase != failover.Lost && next.Phase != failover.CatchingUp) {
+		a.log.Info("decision", zap.Stringer("from", s.Phase), zap.Stringer("event", e.Kind),
+			zap.Stringer("to", next.Phase), zap.String("reason", a.cfg.Mode.reason(&next)),
+			zap.Strings("actions", line.Actions), zap.Uint64("generation", line.Generation))
+	}
+	st := statusOf(next, a.cfg.ArbiterName, p)
+	st.Name, st.Etcd.Error = a.mem.site().Name, a.watch.troubles()
+	st.Others = othersOf(a.mem.site())
+	a.signs.onto(&st, &next, time.Now(), a.cfg.ClaimAfter)
+	a.checks.onto(&st)
+	a.cfg.Mode.onto(&st)
+	old := a.status.Swap(&st)
+	a.measure(s, e, next, old, &st)
+	if s.Phase != next.Phase {
+		if inSection(next) {
+			a.checks.sections.Add(1)
+		}
+		a.checks.wake()
+	}
+	if old.differs(st) {
+		f := a.log.Info
+		if st.Unprotected && !old.Unprotected && s.Phase != failover.Starting {
+			f = a.log.Warn
+		}
+		f("status", zap.String("role", st.Role), zap.Bool("armed", st.Armed),
+			zap.Bool("unprotected", st.Unprotected), zap.String("reason", st.Reason),
+			zap.String("remedy", st.Remedy), zap.Uint64("generation", st.Generation),
+			zap.String("etcd_error", st.Etcd.Error))
+	}
+}

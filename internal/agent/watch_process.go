@@ -1,0 +1,73 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"time"
+
+	"go.uber.org/zap"
+
+	"twok/internal/etcdapi"
+	"twok/internal/etcdproc"
+	"twok/internal/preflight"
+	"twok/walsurgery"
+)
+
+// readProcess learns the version and the dangerous flags of the etcd that runs here, and how far
+// its WAL has come. It does not wait for etcd's ports, because a return needs the version (P12).
+func (w *watcher) readProcess(ctx context.Context, n int) {
+	if seg, err := walsurgery.NewestSegment(w.cfg.walDir()); err == nil {
+		w.mu.Lock()
+		w.obs.Segment = seg
+		w.mu.Unlock()
+	} else if !errors.Is(err, walsurgery.ErrNoWAL) {
+		w.log.Debug("the WAL's segments", zap.Error(err))
+	}
+	if w.idle.is() && n%restTicks != 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	v, verr := w.cfg.Etcd.Version(ctx)
+	f, ferr := w.cfg.Etcd.Flags(ctx)
+	minor := etcdapi.Minor(v)
+	if verr == nil && preflight.StaleReads(v) && !w.warned {
+		w.warned = true
+		w.log.Warn("this etcd can serve stale reads as a leader that was paused and woke up "+
+			"(etcd issue 20418): upgrade to 3.5.28, 3.6.9 or later", zap.String("version", v))
+	}
+	if verr == nil && minor != 0 {
+		err := w.mem.setSite(func(s *siteInfo) bool {
+			changed := s.Version != minor
+			s.Version = minor
+			return changed
+		})
+		if err != nil {
+			w.log.Warn("the etcd version could not be stored", zap.Error(err))
+		}
+	} else {
+		minor = w.mem.site().Version
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.binary = minor
+	if verr == nil {
+		w.unsupported = !preflight.Supported(v)
+	}
+	if minor != 0 {
+		w.obs.Version = minor
+	}
+	if ferr == nil {
+		w.fromFlags(f)
+		w.obs.Unsafe = f.ForceNewCluster || f.UnsafeNoFsync || !f.PreVote
+	}
+}
+
+// ProcessID folds a process's start into the number that the core compares (P7).
+func ProcessID(p etcdproc.Process) uint32 {
+	h := fnv.New32a()
+	fmt.Fprintln(h, p.PID, p.Ticks)
+	return h.Sum32()
+}

@@ -1,0 +1,42 @@
+package daemon
+
+import (
+	"fmt"
+	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+)
+
+// Log writes a JSON object a line to stderr, as etcd does. Its level follows the setting log-level.
+type Log struct {
+	*zap.Logger
+	level zap.AtomicLevel
+}
+
+// NewLog makes a command's log.
+func NewLog(v Values) (*Log, error) {
+	first, err := levelOf(v)
+	if err != nil {
+		return nil, err
+	}
+	level := zap.NewAtomicLevelAt(first)
+	zc := zap.NewProductionConfig()
+	zc.Level, zc.Sampling, zc.DisableCaller, zc.DisableStacktrace = level, nil, true, true
+	zc.EncoderConfig.EncodeTime = func(t time.Time, e zapcore.PrimitiveArrayEncoder) {
+		e.AppendString(t.UTC().Format("2006-01-02T15:04:05.000Z"))
+	}
+	log, err := zc.Build()
+	if err != nil {
+		return nil, err
+	}
+	return &Log{log.Named("twok"), level}, nil
+}
+
+func levelOf(v Values) (zapcore.Level, error) {
+	level, err := zapcore.ParseLevel(v.String(logLevel))
+	if err != nil {
+		return level, fmt.Errorf("--%s: %w", logLevel, err)
+	}
+	return level, nil
+}

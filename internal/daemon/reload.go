@@ -1,0 +1,79 @@
+package daemon
+
+import (
+	"context"
+	"maps"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+)
+
+// pollEach is the time between two reads of --config-dir.
+const pollEach = time.Second
+
+// awaitChange waits until the settings change, makes a service with them, and asks the running one
+// to yield. It returns nil if ctx ends first.
+func (r *runner) awaitChange(ctx context.Context, running Service) Service {
+	if r.Settings.dir() == "" {
+		return nil
+	}
+	t := time.NewTicker(pollEach)
+	defer t.Stop()
+	for reported := ""; ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-t.C:
+		}
+		next, err := r.successor()
+		if next != nil {
+			running.Yield()
+			return next
+		}
+		wrong := ""
+		if err != nil {
+			wrong = strings.ReplaceAll(err.Error(), "\n", "; ")
+		}
+		if wrong == reported {
+			continue
+		}
+		reported = wrong
+		running.Refused(wrong)
+		if err != nil {
+			r.Log.Error("the new settings are not used", zap.Error(err))
+		} else {
+			r.Log.Info("the settings are right again")
+		}
+	}
+}
+
+// successor makes a service if the files differ from those in use. Otherwise it returns nil.
+func (r *runner) successor() (Service, error) {
+	s := r.Settings
+	files, err := ReadDir(s.dir())
+	if err != nil || maps.Equal(files, s.files) {
+		return nil, err
+	}
+	values, err := s.reload(files)
+	if err != nil {
+		return nil, err
+	}
+	level, err := levelOf(values)
+	if err != nil {
+		return nil, err
+	}
+	next, err := r.Make(values)
+	if err != nil {
+		return nil, err
+	}
+	r.Log.level.SetLevel(level)
+	for name, value := range files {
+		if s.files[name] != value {
+			r.Log.Info("a setting changed", zap.String("name", name),
+				zap.String("from", s.files[name]), zap.String("to", value))
+		}
+	}
+	s.files = files
+	return next, nil
+}

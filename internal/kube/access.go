@@ -1,0 +1,127 @@
+package kube
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/clientcmd"
+	"k8s.io/client-go/transport"
+)
+
+// Access is how the apiserver is reached, as the kubeconfig says now.
+type Access struct {
+	Base *url.URL    // of the apiserver
+	TLS  *tls.Config // nil: Go's defaults
+	conf *transport.Config
+}
+
+// ConfigError says that the kubeconfig, or what it names, cannot work.
+type ConfigError struct{ Err error }
+
+func (e *ConfigError) Error() string { return e.Err.Error() }
+func (e *ConfigError) Unwrap() error { return e.Err }
+
+// Load reads the kubeconfig, or the service account, and the files that they name. Its error
+// is a *ConfigError. explicit is a kubeconfig in place of the environment's.
+func Load(explicit string) (Access, error) {
+	a, err := loadConfig(explicit)
+	if err != nil {
+		return Access{}, &ConfigError{Err: err}
+	}
+	return a, nil
+}
+
+func loadConfig(explicit string) (Access, error) {
+	rules := clientcmd.NewDefaultClientConfigLoadingRules()
+	rules.ExplicitPath = explicit
+	rules.MigrationRules = nil // it would write files
+	rules.Warner = func(error) {}
+	list := os.Getenv(clientcmd.RecommendedConfigPathEnvVar)
+	if explicit == "" && list != "" && !anyExists(filepath.SplitList(list)) {
+		// clientcmd would go on to the pod's service account, which may be that of another cluster.
+		return Access{}, fmt.Errorf("KUBECONFIG=%s: there is no such file; correct or unset it", list)
+	}
+	cfg, err := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(rules, nil).ClientConfig()
+	if err != nil {
+		if clientcmd.IsEmptyConfig(err) {
+			err = errors.New("there is neither a kubeconfig (KUBECONFIG, ~/.kube/config) " +
+				"nor a service account of a pod; set KUBECONFIG")
+		}
+		return Access{}, fmt.Errorf("the kubeconfig: %w", err)
+	}
+	return accessFrom(cfg)
+}
+
+func anyExists(files []string) bool {
+	for _, f := range files {
+		if _, err := os.Stat(f); !errors.Is(err, os.ErrNotExist) {
+			return true
+		}
+	}
+	return false
+}
+
+func accessFrom(cfg *rest.Config) (Access, error) {
+	cfg.UserAgent, cfg.DisableCompression = "twok", true
+	if cfg.ExecProvider != nil {
+		cfg.ExecProvider.StdinUnavailable = true
+		cfg.ExecProvider.StdinUnavailableMessage = "an agent has no terminal"
+	}
+	base, _, err := rest.DefaultServerUrlFor(cfg)
+	if err != nil {
+		return Access{}, fmt.Errorf("the kubeconfig's server: %w", err)
+	}
+	if base.User != nil {
+		return Access{}, fmt.Errorf("the kubeconfig's server %s holds a user; put it under users",
+			base.Host)
+	}
+	if base.Scheme != "https" && cfg.Proxy != nil {
+		return Access{}, fmt.Errorf("the kubeconfig has a proxy-url for the server %s without TLS; "+
+			"there a proxy may resend a write", base.Host)
+	}
+	conf, err := cfg.TransportConfig()
+	if err != nil {
+		return Access{}, fmt.Errorf("the kubeconfig: %w", err)
+	}
+	t, err := transport.TLSConfigFor(conf)
+	if err != nil {
+		return Access{}, fmt.Errorf("the kubeconfig's certificates: %w", err)
+	}
+	return Access{base, t, conf}, nil
+}
+
+// RoundTripper adds the credentials to what next sends.
+func (a Access) RoundTripper(next http.RoundTripper) (http.RoundTripper, error) {
+	rt, err := transport.HTTPWrappersForConfig(a.conf, next)
+	if err != nil {
+		return nil, &ConfigError{Err: fmt.Errorf("the kubeconfig's credentials: %w", err)}
+	}
+	return rt, nil
+}
+
+// Server is the apiserver's URL, without a slash at its end.
+func (a Access) Server() string { return strings.TrimRight(a.Base.String(), "/") }
+
+// Transport returns a new transport to the apiserver, without credentials other than a certificate.
+func (a Access) Transport() *http.Transport {
+	t := &http.Transport{
+		DisableCompression:     true,
+		TLSClientConfig:        a.TLS,
+		MaxResponseHeaderBytes: 64 << 10,
+	}
+	switch {
+	case a.Base.Scheme != "https": // without TLS a proxy may cache or resend; with TLS it only tunnels
+	case a.conf.Proxy != nil:
+		t.Proxy = a.conf.Proxy
+	default:
+		t.Proxy = http.ProxyFromEnvironment
+	}
+	return t
+}
