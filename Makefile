@@ -74,30 +74,30 @@ demo-s3 demo-etcd demo-configmap: bin/twok ## the demo with its arbiter in a rea
 
 test: ## what a contributor runs: the short tests, on the newest etcd; make test PACKAGES=./internal/failover
 	@echo "compiling the test runner; on a new machine everything together takes some minutes"
-	@go run ./testing/maketest -short $(PACKAGES)
+	@go run ./testing/tools/maketest -short $(PACKAGES)
 
 gate: ## what every change must pass, as root; some steps only: make gate GATE='lint test-race'
-	@testing/steps.sh $(GATE)
+	@testing/tools/steps.sh $(GATE)
 
 check-all: ## all that is not in the gate, for a release, as root
-	@testing/steps.sh $(RELEASE)
+	@testing/tools/steps.sh $(RELEASE)
 
 test-compat: ## gate: what was released still works, and what it stored still opens
 	@go test -count=1 ./testing/repo/compat
 
 test-models: ## gate: the saved counterexamples, and the explorer and the simulation with fixed seeds
-	@go test -count=1 ./internal/failover ./testing/explore ./testing/sim
+	@go test -count=1 ./internal/failover ./testing/model/explore ./testing/model/sim
 
 test-race: ## gate: the race detector on the packages that start goroutines; needs a C compiler
-	@go run ./testing/maketest -name test-race -race -short -skip '$(RACE_SKIP)' $(CONCURRENT) ./testing/e2e
+	@go run ./testing/tools/maketest -name test-race -race -short -skip '$(RACE_SKIP)' $(CONCURRENT) ./testing/e2e
 
 test-versions: ## gate: the WAL, the data directory and the assumptions on every etcd line
-	@go run ./testing/maketest -name test-versions ./walsurgery ./internal/member ./testing/assumptions
+	@go run ./testing/tools/maketest -name test-versions ./walsurgery ./internal/member ./testing/e2e/assumptions
 
 # The two slowest tests of the ConfigMap are left to test-kubernetes.
 test-stores: ## gate: the arbiters on real S3, etcd, web and Kubernetes API servers
-	@TWOK_KUBERNETES=1 go run ./testing/maketest -name test-stores \
-		-skip '^Test(ConformanceNamed|PlaceOnRealEtcd)$$' ./arbiter/... ./testing/stores
+	@TWOK_KUBERNETES=1 go run ./testing/tools/maketest -name test-stores \
+		-skip '^Test(ConformanceNamed|PlaceOnRealEtcd)$$' ./arbiter/... ./testing/e2e/stores
 
 test-scenarios: bin/twok bin/scenario test-network ## gate: a scenario for each kind of fault; as root
 	@exec bin/scenario --twok bin/twok --gate
@@ -110,7 +110,7 @@ test-upgrade: ## a pair under each released program is upgraded, and fails over 
 	@TWOK_UPGRADE=1 go test -count=1 -timeout 30m ./testing/repo/compat -run Upgrade
 
 test-full: ## every test on every version of etcd and on every store
-	@go run ./testing/maketest $(PACKAGES)
+	@go run ./testing/tools/maketest $(PACKAGES)
 
 test-oldest: ## failovers on the oldest etcd releases that twok supports, which are built first
 	@go run ./testing/tools/build etcd $(shell cd testing/tools && ls -d etcd-3.*.* | sed s/etcd-//)
@@ -128,40 +128,40 @@ test-kubernetes-full: ## the same with every scenario in pods, and with a contro
 	@TWOK_KUBERNETES=full $(MAKE) --no-print-directory test-kubernetes
 
 matrix: bin/twok ## every cut on every etcd release with etcd's own timing
-	@go run ./testing/figures
+	@go run ./testing/bench/figures
 
 bench: bin/twok ## the figures of the README
-	@go run ./testing/figures --cuts link,kill-leader --rounds $(BENCH_ROUNDS)
-	@go run ./testing/figures --rest 60s
+	@go run ./testing/bench/figures --cuts link,kill-leader --rounds $(BENCH_ROUNDS)
+	@go run ./testing/bench/figures --rest 60s
 
 experiments: bin/twok ## what docs/experiments.md reports; runs add up: make experiments EXPERIMENTS='--total 100 --for 30m'
-	@go run ./testing/experiment/cmd $(EXPERIMENTS)
+	@go run ./testing/bench/experiment/cmd $(EXPERIMENTS)
 
 lint: rules ## formatting, vet, staticcheck and the rules for imports
 	@out=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); if [ -n "$$out" ]; then echo "gofmt -w these:" >&2; echo "$$out" >&2; exit 1; fi
 	go vet ./...
 	go vet -tags failpoints ./...
 	$$(go run ./testing/tools/build staticcheck) ./...
-	go test ./testing/layout
+	go test ./testing/repo/layout
 
 rules: ## each rule of the protocol has a test that names it
 	@go run ./testing/rules
 
 proof: ## the machine checks of the safety argument, about five minutes
-	testing/proof.sh 300s
+	testing/tools/proof.sh 300s
 
 proof-long: ## make proof-long FOR=60m; totals add up in bin/proof
-	testing/proof.sh $(FOR) bin/proof
+	testing/tools/proof.sh $(FOR) bin/proof
 
 mutants: ## the core, changed in one place at a time: each change is noticed by a test or explained
-	@nice go run ./testing/mutants $(MUTANTS)
+	@nice go run ./testing/model/mutants $(MUTANTS)
 
 bin/scenario: FORCE
-	@go build -o $@ ./testing/scenario/cmd >&2
+	@go build -o $@ ./testing/chaos/scenario/cmd >&2
 
 test-network:
-	@if [ "$${TWOK_HARNESS:-}" = proxy ]; then echo "left out, TWOK_HARNESS=proxy: the tests of testing/network, which need namespaces"; \
-	else TWOK_SAFETY=1 go test -count=1 ./testing/network; fi
+	@if [ "$${TWOK_HARNESS:-}" = proxy ]; then echo "left out, TWOK_HARNESS=proxy: the tests of testing/lab/network, which need namespaces"; \
+	else TWOK_SAFETY=1 go test -count=1 ./testing/lab/network; fi
 
 # exec, so that a signal reaches the program and not make's shell.
 test-safety: bin/twok bin/scenario test-network ## faults on real pairs in network namespaces, checked for lost writes; ten minutes, as root (docs/harness.md)

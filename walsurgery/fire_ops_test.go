@@ -211,7 +211,7 @@ func (op operation) trace(t testing.TB, b *before, dir string, f *systrace.Fault
 // traced is trace, and the fault may not have come up.
 func (op operation) traced(t testing.TB, b *before, dir string, f *systrace.Fault, env ...string) systrace.Result {
 	t.Helper()
-	r, err := systrace.Run(systrace.Config{Path: lab.Program(t, "testing/surgeon"), Args: op.args(filepath.Join(dir, "wal"), b), Env: append(env, op.vars(b)...), Root: dir, Reads: op.looks}, f)
+	r, err := systrace.Run(systrace.Config{Path: lab.Program(t, "testing/tools/surgeon"), Args: op.args(filepath.Join(dir, "wal"), b), Env: append(env, op.vars(b)...), Root: dir, Reads: op.looks}, f)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,7 +22,7 @@ import (
 // cut runs the surgeon with this environment.
 func cut(t testing.TB, env []string, args ...string) (*os.ProcessState, string) {
 	t.Helper()
-	cmd := exec.Command(lab.Program(t, "testing/surgeon"), args...)
+	cmd := exec.Command(lab.Program(t, "testing/tools/surgeon"), args...)
 	cmd.Env = append(os.Environ(), env...)
 	out, err := cmd.CombinedOutput()
 	if cmd.ProcessState == nil {

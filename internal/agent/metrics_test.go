@@ -15,7 +15,7 @@ import (
 
 // What a failover on a real pair does not show: a claim that was given up, key spaces that differ,
 // a certificate of a port that is gone, and an arbiter that is silent. (testing/e2e and
-// testing/monitoring have the rest.)
+// testing/e2e/monitoring have the rest.)
 //
 // Rules: P11.
 func TestMetrics(t *testing.T) {

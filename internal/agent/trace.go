@@ -15,7 +15,7 @@ import (
 
 // Line is one line of the trace: the agent's start, some ticks, or a reply. The lines of one
 // agent hold every event that its core was given and every action that it asked for, so that
-// failover.Step gives them again; testing/trace does that. Ticks that changed nothing are
+// failover.Step gives them again; testing/chaos/trace does that. Ticks that changed nothing are
 // counted, not written.
 type Line struct {
 	T          int64    `json:"t"`  // Unix milliseconds

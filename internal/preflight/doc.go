@@ -20,5 +20,5 @@
 //     If a killed process left a scratch directory, the next trial there removes it once it is a
 //     minute old. Only names that this package creates are removed.
 //  4. Every refusal and warning has a remedy, and every check an anchor in docs/operations.md
-//     (testing/docs).
+//     (testing/repo/docs).
 package preflight

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"twok/testing/chaos/trace"
 	"twok/testing/lab"
-	"twok/testing/trace"
 )
 
 // failover is one cut, with a survivor or without, its heal and the audit.

@@ -12,7 +12,7 @@
 // Unless a test says otherwise each ends with the pair whole and an audit: every acknowledged write
 // is on both members, and their key spaces hash equally. At the end of each the agents' logs are
 // checked too: no etcd panicked, and no warning was repeated in a flood. The core is given each event
-// of the agents' traces again, and has to decide what the agents did (testing/trace).
+// of the agents' traces again, and has to decide what the agents did (testing/chaos/trace).
 //
 // The pairs are those of package lab. Nothing here asserts a duration. A test in which nobody shall
 // claim has agents that wait for an hour, and one in which no election may happen has an etcd that

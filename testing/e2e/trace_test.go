@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"twok/testing/chaos/trace"
 	"twok/testing/lab"
-	"twok/testing/trace"
 )
 
 // checkTrace ends every test: the agents did what the core decides.

@@ -119,7 +119,7 @@ func (t Tool) Get(ctx context.Context, log io.Writer) (path, version string, err
 	}
 	if os.Getenv("TWOK_TEST_PROGRAM") != "" {
 		return "", "", fmt.Errorf("%s %s is not built, and while tests run nothing is compiled: an etcd beside a compiler misses its elections; "+
-			"add it to what testing/maketest builds, or leave this test out with -short", t.Name, version)
+			"add it to what testing/tools/maketest builds, or leave this test out with -short", t.Name, version)
 	}
 	err = install(ctx, dir, t.Name+" "+version, log, func() bool { return isProgram(path) }, func(tmp string) error {
 		return t.build(ctx, src, dir, tmp, version, log)

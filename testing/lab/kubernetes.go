@@ -63,7 +63,7 @@ func StartKubernetes(ctx context.Context, dir, etcd string, log io.Writer, flags
 		return fail(err)
 	}
 	in := func(name string) string { return filepath.Join(dir, name) }
-	// The router of testing/network has the other two addresses.
+	// The router of testing/lab/network has the other two addresses.
 	k = &Kubernetes{
 		URL: "configmap://twok/pair", Env: []string{"KUBECONFIG=" + in("kubeconfig")}, TokenFile: in("token"), Token: "admin-of-the-lab",
 		Cert: NewAuthority("twok lab", ValidFor(365*24*time.Hour), ValidAt("127.0.0.1", "10.77.1.1", "10.77.2.1")), base: fmt.Sprintf("https://127.0.0.1:%d", ports[0]),

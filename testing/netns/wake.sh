@@ -4,4 +4,4 @@
 #
 #   testing/netns/wake.sh [ROUNDS=1]
 cd "$(dirname "$0")/../.." || exit
-exec go run ./testing/experiment/cmd --only baselines --cases '*-cut-40s' --runs "${1:-1}"
+exec go run ./testing/bench/experiment/cmd --only baselines --cases '*-cut-40s' --runs "${1:-1}"

@@ -21,7 +21,7 @@ import (
 
 	"twok/build/image"
 	"twok/testing/lab"
-	"twok/testing/network"
+	"twok/testing/lab/network"
 )
 
 // Stand is a cluster.

@@ -26,13 +26,13 @@ import (
 
 	"twok/arbiter"
 	"twok/internal/stores"
-	"twok/testing/check"
-	"twok/testing/cluster"
-	"twok/testing/history"
+	"twok/testing/chaos/check"
+	"twok/testing/chaos/history"
+	"twok/testing/chaos/trace"
+	"twok/testing/chaos/workload"
 	"twok/testing/lab"
-	"twok/testing/network"
-	"twok/testing/trace"
-	"twok/testing/workload"
+	"twok/testing/lab/cluster"
+	"twok/testing/lab/network"
 )
 
 func TestMain(m *testing.M) {

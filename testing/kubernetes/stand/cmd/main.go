@@ -9,7 +9,7 @@ import (
 	"os/signal"
 
 	"twok/testing/kubernetes/stand"
-	"twok/testing/network"
+	"twok/testing/lab/network"
 )
 
 func main() {

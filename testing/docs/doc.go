@@ -1,4 +1,0 @@
-// Package docs keeps the documents true. Its tests run the commands of README.md on a real pair, as
-// they are printed, follow the links, and compare the shipped units and the generated parts of
-// docs/ with the program. go test ./testing/docs -update writes those parts anew.
-package docs

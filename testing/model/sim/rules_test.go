@@ -1,0 +1,147 @@
+package sim
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// rules are the rules that can be taken away, with schedules that show it. Found by TestHunt and
+// reduced; a change of the model may make a schedule miss, then the command in TestRules renews it.
+var rules = []struct {
+	name  string
+	rules string
+	off   Off
+	shows []string // none: none was found, see TestRules
+}{
+	{"promotion", "P4 a, P14: the promotion through the survivor counts as completeness", Off{TokenApplied: true}, []string{
+		"5 learning 200 26:isle,1 41:term,0",
+		"12 joining 200 21:cut1,1 61:fuse,1,59 70:agent,0",
+	}},
+	{"anyone", "P14: the token through the returned member, whose apply is ahead of the survivor's", Off{TokenAnyone: true}, []string{
+		"27 learning 200 4:trap,1,30 22:cut",
+		"143 learning 200 1:trap,1,31 23:cut",
+	}},
+	{"pair", "P5: a third voter in the tail", Off{Pair: true}, []string{
+		"38 whole 200 6:apply,0,27 6:third",
+		"8 whole 200 16:apply,1,24 16:third 20:isle,1",
+	}},
+	{"past", "P5: a third voter that came and went", Off{Past: true}, []string{
+		"728 pending 200 21:apply,0,28 21:third 28:isle,0 69:third- 73:kill,1",
+		"2345 whole 200 19:apply,0,11 19:third 20:isle,0 55:third- 101:off,1",
+	}},
+	{"votes", "P5: a learner's peer URLs were changed before its promotion", Off{Votes: true}, []string{
+		"47 rewritten 200 18:update 101:pause,1,17",
+		"175 rewritten 200 10:update 32:swap,1,3 48:fuse,1,13 66:cut",
+	}},
+	{"compacted", "P5: the log need not reach back to the token's entry", Off{Compacted: true}, nil},
+	{"A0", "A0: a restart below a promotion", Off{A0: true}, []string{
+		"50 pending 200 25:cut",
+		"112 rewritten 200 118:isle,0 126:crash,0",
+	}},
+	{"late-token", "P14 and A0: the token's transaction outlives a restart, and the port opens early", Off{TokenRedial: true, Port: true}, []string{
+		"1858 pending 200 3:traptoken,0,19 27:cut1,0",
+		"3599 pending 200 0:batch,0,60 0:traptoken,0,23 25:burst,1 32:cut",
+	}},
+	{"same-term", "P8: the removal in the term that the log has already", Off{NextTerm: true}, []string{
+		"64 whole 200 10:apply,0,17 17:cut",
+		"116 fresh 200 133:cut 146:third",
+	}},
+	{"swap", "P1, A1: the register takes every swap", Off{Swap: true}, []string{
+		"22 pending 200 23:cut 29:afuse,0,26",
+		"263 whole 200 36:afuse,0,2",
+	}},
+	{"keep", "P13: a loser always keeps its log", Off{KeepLog: true}, []string{
+		"7 alone 200 32:drop,3,15 37:isolate,0 193:force,0",
+		"12 joining 200 72:cut 111:force,0",
+	}},
+	{"sync", "A2: what is synced is not durable", Off{Sync: true}, []string{
+		"1 alone 200 33:kill,0",
+		"3 learning 200 156:crash,1",
+	}},
+	{"force-term", "P18: a forced append in the next term, as any other", Off{ForceTerm: true}, []string{
+		"10 alone 200 11:isle,0 70:force,0",
+		"7 alone 200 49:cut 193:force,0",
+	}},
+	{"force-keep", "P13, P18: a forced claim in the history is like any other", Off{KeepForced: true}, []string{
+		"4 whole 200 20:third 45:isle,1 45:burst,24 65:third- 68:third- 70:force,1 71:crash,0",
+		"5 whole 200 20:third 45:isle,0 45:burst,24 65:third- 68:third- 70:force,0 71:crash,1",
+	}},
+	{"order", "P7, P18: one appends on the order, and swaps afterwards", Off{OrderSwap: true}, []string{
+		"12 joining 200 99:fuse,0,37 103:force,0 111:force,0 117:arb,0,2",
+		"150 alone 200 43:off,0 52:force,1 58:arb,1,2 58:force,0",
+	}},
+	{"place", "P18: a forced append is made in the log itself, where a kill can cut it short", Off{InPlace: true}, []string{
+		"2245 whole 200 18:trap,1,18 29:burst,6 29:burst,3 30:cut 107:heal,0 127:cut 138:arb,0,1 140:force,0 153:arbup 158:afuse,0,9 180:heal,0",
+		"2245 whole 200 18:trap,1,14 29:burst,6 29:burst,3 30:cut 106:heal,0 127:cut 138:arb,0,1 140:force,0 153:arbup 158:afuse,0,6 180:heal,0",
+	}},
+	{"void", "P18: an order counts although the pair was whole under it", Off{VoidOrder: true}, []string{
+		"5 whole 200 10:force,0 60:third 80:isle,0",
+		"10 whole 200 10:force,1 60:third 80:isle,1",
+	}},
+	{"fence", "P16: a lone survivor does not look at a record that names somebody else", Off{Fence: true}, []string{
+		"10 alone 200 11:isle,0 70:force,0",
+		"12 joining 200 76:cut1,0 149:force,0",
+	}},
+	{"copy", "P16: a claim by a copy of a member's disk counts as the member's", Off{Copy: true}, []string{
+		"1 whole 140 60:copy,0,0",
+		"2 whole 140 60:copy,1,0",
+	}},
+	{"redial", "P14 alone: see TestRules", Off{TokenRedial: true}, nil},
+	{"port", "A0's second half alone: see TestRules", Off{Port: true}, nil},
+}
+
+func offOf(name string) (Off, error) {
+	if name == "" {
+		return Off{}, nil
+	}
+	var names []string
+	for _, r := range rules {
+		if r.name == name {
+			return r.off, nil
+		}
+		names = append(names, r.name)
+	}
+	return Off{}, fmt.Errorf("no rule %q: %s", name, strings.Join(names, ", "))
+}
+
+// Each rule that is taken away shows in schedules that are harmless with it.
+//
+// Alone, neither the connection dialled once (with the check of the entry's term, "redial") nor the late opening of
+// the client port ("port") was found to be needed: etcd serves nobody before its own publication was applied, and that
+// lies behind the promotion, so a late transaction comes to a member that needs the other one. Both off ("late-token"), it diverges.
+// For "compacted" the explorer has the schedule (testing/model/explore/testdata/off_P5.log.txt); here a third voter would have to send its
+// snapshot just after its removal, in 100,000 random schedules with one it did not.
+// For "keep" (P13) 20,000 random schedules without forced claims show nothing: what a loser has committed lies below the fork in all of
+// them. Where only what P13 says of forced claims is off ("force-keep") the two schedules, made by hand, violate nothing, but the member never comes
+// back: Raft takes what a learner of another history has committed for a match. 12,000 random schedules with forced claims show nothing else.
+//
+// To renew: go test ./testing/model/sim -run TestHunt -v -sim.hunt 5000 -sim.off NAME (with -sim.focus 6 -sim.start learning for
+// anyone, -sim.focus 2 for pair and past, -sim.focus 7 -sim.start pending for late-token,
+// -sim.forced 1 for those of forced claims; "void" and "place" are made by hand: 3,000 random schedules with forced claims do not show them.
+// "place" is a survivor's learner that was promoted, did not get all that the survivor had committed alone, and is killed behind the entries of its
+// forced append: the survivor is in its configuration and knows more. 158:afuse is the kill).
+//
+// Rules: A0, P4, P5, P7, P8, P13, P14, P16, P18; F22, F33.
+func TestRules(t *testing.T) {
+	for _, r := range rules {
+		ends := r.name == "force-keep" || r.name == "copy" // nothing is lost, but the pair does not become whole
+		t.Run(r.name, func(t *testing.T) {
+			for _, text := range r.shows {
+				s, err := parse(text)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if got := run(s, r.off, nil, nil); len(got.violations) == 0 && (!ends || got.end == "whole") {
+					t.Errorf("%s\n%s: no violation, it ends %s", r.rules, text, got.end)
+				}
+				if got := run(s, Off{}, nil, nil); len(got.violations) > 0 || (ends && got.end != "whole") {
+					t.Errorf("%s\nwith the rule: %v, it ends %s", text, got.violations, got.end)
+				}
+			}
+			if len(r.shows) == 0 && r.name != "redial" && r.name != "port" && r.name != "compacted" {
+				t.Errorf("%s: no schedule", r.name)
+			}
+		})
+	}
+}
