@@ -137,15 +137,17 @@ bench: bin/twok ## the figures of the README
 experiments: bin/twok ## what docs/experiments.md reports; runs add up: make experiments EXPERIMENTS='--total 100 --for 30m'
 	@go run ./testing/bench/experiment/cmd $(EXPERIMENTS)
 
-lint: rules ## formatting, vet, staticcheck and the rules for imports
+lint: ## formatting, vet, staticcheck and the rules for imports
 	@out=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); if [ -n "$$out" ]; then echo "gofmt -w these:" >&2; echo "$$out" >&2; exit 1; fi
 	go vet ./...
 	go vet -tags failpoints ./...
 	$$(go run ./testing/tools/build staticcheck) ./...
 	go test ./testing/repo/layout
 
-rules: ## each rule of the protocol has a test that names it
-	@go run ./testing/rules
+rules: ## each rule of the protocol is taken away, and a test notices it
+	@go test -count=1 ./internal/failover
+	@go test -count=1 ./testing/model/explore -run '^Test(Replay|Recorded)$$'
+	@go test -count=1 ./testing/model/sim -run '^Test(Rules|Blind)$$'
 
 proof: ## the machine checks of the safety argument, about five minutes
 	testing/tools/proof.sh 300s
@@ -168,8 +170,7 @@ test-safety: bin/twok bin/scenario test-network ## faults on real pairs in netwo
 	@exec bin/scenario --twok bin/twok $(SAFETY)
 
 soak: bin/twok bin/scenario ## make soak HOURS=1.5: the whole matrix in random order, until the first scenario that is not green
-	@mkdir -p testing/soak
-	@exec bin/scenario --twok bin/twok --for $(HOURS)h --until-red --totals testing/soak/totals.jsonl $(SAFETY)
+	@exec bin/scenario --twok bin/twok --for $(HOURS)h --until-red --totals bin/soak.jsonl $(SAFETY)
 
 replay: bin/scenario ## make replay DIR=bin/safety/RUN/SCENARIO: its checks again
 	@exec bin/scenario --replay $(DIR)

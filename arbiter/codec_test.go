@@ -55,7 +55,6 @@ func newborn() Record {
 	return Record{ID: NewID(), Nonce: NewNonce(), ClusterID: 7, Generation: 1}
 }
 
-// Rules: P1, P2, P3.
 func TestEncodeGolden(t *testing.T) {
 	got, err := Encode(plain())
 	if err != nil {
@@ -76,7 +75,6 @@ func TestEncodeGolden(t *testing.T) {
 	}
 }
 
-// Rules: P11, P13.
 func TestLargestRecordFits(t *testing.T) {
 	r := largest()
 	b, err := Encode(r)
@@ -121,7 +119,6 @@ func TestLargestRecordFits(t *testing.T) {
 }
 
 // A field added to Record and forgotten in the codec would be lost in the next swap.
-// Rules: P1.
 func TestLargestHasEveryField(t *testing.T) {
 	v := reflect.ValueOf(largest())
 	for i := range v.NumField() {
@@ -137,7 +134,6 @@ func TestLargestHasEveryField(t *testing.T) {
 	}
 }
 
-// Rules: P11.
 func TestEncodeRefuses(t *testing.T) {
 	big := plain()
 	big.Reason = strings.Repeat("x", MaxSize)
@@ -212,7 +208,6 @@ func sub(t *testing.T, old, new string) string {
 	return strings.Replace(string(b), old, new, 1)
 }
 
-// Rules: P11; F11.
 func TestDecodeClasses(t *testing.T) {
 	good, err := Encode(plain())
 	if err != nil {
@@ -308,7 +303,6 @@ func TestDecodeClasses(t *testing.T) {
 	}
 }
 
-// Rules: P1, P11.
 func TestUnknownFieldsSurvive(t *testing.T) {
 	in := sub(t, `"history":[`+"\n"+`{"first":1,`, `"zeta":{"b":[1,null,1e400],"a":"\u003c<ü"},"Drain":1,"history":[{"first":1,"why":{"k":0.10},`)
 	r, err := Decode([]byte(in))
@@ -337,7 +331,6 @@ func TestUnknownFieldsSurvive(t *testing.T) {
 	}
 }
 
-// Rules: P1, P2.
 func TestCodecRoundTripRandom(t *testing.T) {
 	seed := time.Now().UnixNano()
 	rnd := rand.New(rand.NewSource(seed))
@@ -422,7 +415,6 @@ func random(rnd *rand.Rand) Record {
 	return r
 }
 
-// Rules: P1, P11; F11.
 func FuzzDecode(f *testing.F) {
 	for _, r := range []Record{plain(), largest(), newborn()} {
 		b, err := Encode(r)
@@ -460,7 +452,6 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// Rules: P13.
 func TestHistoryHelpers(t *testing.T) {
 	r := plain()
 	if e, ok := r.Newest(); !ok || e != r.History[1] {
@@ -477,7 +468,6 @@ func TestHistoryHelpers(t *testing.T) {
 	}
 }
 
-// Rules: none (class of an error).
 func TestClass(t *testing.T) {
 	for _, c := range []struct{ err, want error }{
 		{nil, nil},
@@ -495,7 +485,6 @@ func TestClass(t *testing.T) {
 	}
 }
 
-// Rules: P1, P3.
 func TestFreshNames(t *testing.T) {
 	seen := map[string]bool{}
 	for range 1000 {

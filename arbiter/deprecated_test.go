@@ -5,7 +5,6 @@ import (
 	"testing"
 )
 
-// Rules: P13.
 func TestEntryOf(t *testing.T) {
 	r := plain()
 	for generation, want := range []HistoryEntry{{}, r.History[0], r.History[0], r.History[1], {}} {
@@ -17,8 +16,6 @@ func TestEntryOf(t *testing.T) {
 
 // A reason as long as the first release wrote it outlives a pause. It is cut only in a record that
 // could not be written otherwise.
-//
-// Rules: P1, P19.
 func TestStoredReasonIsKept(t *testing.T) {
 	r := plain()
 	r.Reason, r.Pause, r.Note = strings.Repeat("r", 128), true, "paused"

@@ -6,8 +6,6 @@ import (
 )
 
 // Peers are kept whole or not at all.
-//
-// Rules: P23.
 func TestPeers(t *testing.T) {
 	r := plain()
 	r.Peers = "https://m1:2380 https://m2:2380"
@@ -32,8 +30,6 @@ func TestPeers(t *testing.T) {
 // An older agent carries Peers along as an unknown field, which it cannot leave out. So the longest
 // ones have to fit beside a full history, with the IDs that agents make, the longest reason of any
 // release, and numbers of a cluster that has taken 10,000 writes a second for thirty years.
-//
-// Rules: P23.
 func TestPeersLeaveRoomForOlderAgents(t *testing.T) {
 	const g, index, term = 99_999, 9_999_999_999_999, 99_999 << 32
 	r, at := largest(), Position{Index: index, Term: term}

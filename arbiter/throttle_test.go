@@ -9,7 +9,6 @@ import (
 	"time"
 )
 
-// Rules: P1; F30.
 func TestRetryAfter(t *testing.T) {
 	const noThrottle = -1
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
@@ -45,8 +44,6 @@ func TestRetryAfter(t *testing.T) {
 }
 
 // A pause is kept within the call only if the request still has half of the time.
-//
-// Rules: P1, P7; F30.
 func TestKeepPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)

@@ -64,8 +64,6 @@ func isProbe(t *testing.T, r *http.Request) bool {
 
 // The survivor hashes while the learner does, and once: the learner's hash is held back until the
 // survivor is asked.
-//
-// Rules: P12; F24.
 func TestBothHashAtOnce(t *testing.T) {
 	n := startOne(t)
 	ctx := lab.Context(t)
@@ -93,8 +91,6 @@ func TestBothHashAtOnce(t *testing.T) {
 
 // A hash holds up the survivor's writes. So the survivor is not asked while the learner is only
 // slow to answer. A second etcd, which has no writes, answers at the learner's client port.
-//
-// Rules: P12; F24.
 func TestSurvivorWaitsForTheLearner(t *testing.T) {
 	n, empty := startOne(t), startOne(t)
 	var answered atomic.Bool
@@ -113,8 +109,6 @@ func TestSurvivorWaitsForTheLearner(t *testing.T) {
 }
 
 // Nor is the survivor asked while the learner has the revision but its peer port fails.
-//
-// Rules: P12; F24.
 func TestSurvivorIsSparedByAFailingLearner(t *testing.T) {
 	n := startOne(t)
 	ctx, end := context.WithCancel(lab.Context(t))
@@ -135,8 +129,6 @@ func TestSurvivorIsSparedByAFailingLearner(t *testing.T) {
 // A large key space takes its time to hash, longer than a nudge: the comparison waits for it, and
 // says that it was the hash that did not end in time. One etcd stands for both members, behind a
 // proxy that holds each hash back.
-//
-// Rules: P12; F24.
 func TestCompareSlowHash(t *testing.T) {
 	n := startOne(t)
 	site := Site{PeerURL: n.PeerURL, Client: n.Serving()}
@@ -156,8 +148,6 @@ func TestCompareSlowHash(t *testing.T) {
 }
 
 // A survivor of two peer URLs of which the first does not answer is reached by the second.
-//
-// Rules: P12; F24.
 func TestDarkPeerURL(t *testing.T) {
 	n := startOne(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0") // connects, never answers

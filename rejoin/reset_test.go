@@ -34,8 +34,6 @@ func names(t *testing.T, pattern string) []string {
 
 // Reset keeps the old directory whole, puts an empty log of the new ID in its place,
 // and can be called again.
-//
-// Rules: P12, P13; F20.
 func TestReset(t *testing.T) {
 	dir := t.TempDir()
 	prepare(t, filepath.Join(dir, "member"), 1)
@@ -75,8 +73,6 @@ func TestReset(t *testing.T) {
 
 // A killed Reset leaves a directory that was never used, which goes, or one with the
 // old data, which is kept whatever it still holds.
-//
-// Rules: P13; F20.
 func TestSettle(t *testing.T) {
 	for name, c := range map[string]struct {
 		id   uint64 // of the log in it
@@ -111,8 +107,6 @@ func TestSettle(t *testing.T) {
 }
 
 // Whatever the data directory is called, what a killed Reset left is found. What a person keeps under a like name is not ours.
-//
-// Rules: P12, P13; F20.
 func TestSettleInOddDirectory(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "etcd[1]")
 	prepare(t, filepath.Join(dir, prepared+"0000000000000022"), 0x22)

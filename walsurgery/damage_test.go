@@ -16,8 +16,6 @@ import (
 // One flipped bit in a length, one zeroed length, one lost sector in the middle of
 // the last segment: etcd takes each for the end of the log and drops acknowledged
 // entries. Here it is damage, for every operation, and nothing is changed.
-//
-// Rules: P6, P11.
 func TestDamageIsNotATornTail(t *testing.T) {
 	t.Parallel()
 	lab.EachVersion(t, func(t *testing.T, version string) {
@@ -83,8 +81,6 @@ func TestDamageIsNotATornTail(t *testing.T) {
 
 // Frames of the one save that was not synced yet may follow a torn one: the disk
 // writes pages in any order.
-//
-// Rules: P6.
 func TestUnsyncedFramesBehindATornOne(t *testing.T) {
 	smallSegments(t, 1<<20)
 	build := func(types ...int) string {
@@ -161,8 +157,6 @@ func readData(seg segment, off int64) ([]byte, error) {
 
 // What is read ends with the last byte that is not zero, wherever holes, preallocated space and
 // written zeros are.
-//
-// Rules: none (what a log's reader reads).
 func TestReadData(t *testing.T) {
 	seg := youngSegment(t, []byte("begin"))
 	for _, at := range []int64{70_000, 3 << 20, 3<<20 + 4096, 9<<20 + 17} {

@@ -58,8 +58,6 @@ func failures(o systrace.Op) []systrace.Fault {
 // never after a sync or a write that failed does it report success; the log is one
 // that Raft could have written; done again, by another process or by the same, it
 // completes.
-//
-// Rules: P8, P9, P12, P13.
 func TestEveryCallFails(t *testing.T) {
 	for n, op := range append(operations(), createOp()) {
 		for v, version := range lab.Minors {
@@ -76,8 +74,6 @@ func TestEveryCallFails(t *testing.T) {
 
 // The same for calls that only look: those of the append, with TWOK_LONG those of
 // all. etcd's code then loses some of its locks, which the garbage collector finds.
-//
-// Rules: P6.
 func TestEveryLookFails(t *testing.T) {
 	lab.Long(t)
 	for n, op := range append(operations(), createOp()) {

@@ -65,8 +65,6 @@ func (op operation) everyCall(version string) bool {
 // one that Raft could have written, the old one is where it was, the operation done again completes;
 // and real etcd starts on each distinct result, and then leads alone with every acknowledged write, or
 // runs under the new ID.
-//
-// Rules: P8, P9, P12, P18.
 func TestKilledAtEveryCall(t *testing.T) {
 	t.Parallel()
 	lab.EachVersion(t, func(t *testing.T, version string) {
@@ -140,8 +138,6 @@ func killEverywhere(t *testing.T, cr *crashed, i int, op operation) {
 
 // CreateEmpty, killed at every call: there is a whole log or none, and the next call
 // makes it or finds it.
-//
-// Rules: P13.
 func TestCreateKilledAtEveryCall(t *testing.T) {
 	op := createOp()
 	dir, b := op.onSeed(t, "")
@@ -190,8 +186,6 @@ func (op operation) startOn(t *testing.T, cr *crashed, i int, b *before, results
 
 // A list that misses the calls that matter would let everything pass: those of each
 // operation that it cannot do without.
-//
-// Rules: none (of the tests themselves).
 func TestTracedCalls(t *testing.T) {
 	want := map[string][]string{
 		"append":            {"write wal/S", "fdatasync wal/S"},

@@ -95,8 +95,6 @@ func fuzzDir(t testing.TB, segment []byte) string {
 }
 
 // The bytes of a segment are anything.
-//
-// Rules: P6.
 func FuzzSegment(f *testing.F) {
 	smallSegments(f, 4096)
 	for _, v := range lab.Minors {
@@ -112,8 +110,6 @@ func FuzzSegment(f *testing.F) {
 
 // The frames and CRCs are right, the records are anything: a type byte, a length
 // byte, data.
-//
-// Rules: P6.
 func FuzzRecords(f *testing.F) {
 	smallSegments(f, 4096)
 	add := func(recs ...string) {

@@ -18,8 +18,6 @@ import (
 
 // Entries that are overwritten in the middle of a span, at its edges and across several of them read
 // as etcd reads them, from every index on.
-//
-// Rules: P6.
 func TestOverwrittenSpans(t *testing.T) {
 	smallSegments(t, 1<<20)
 	for seed := range uint64(8) {
@@ -52,8 +50,6 @@ func TestOverwrittenSpans(t *testing.T) {
 
 // Other entries with valid CRCs in the place of those that were read are noticed before one of them
 // is given out.
-//
-// Rules: P6.
 func TestSpanThatWasReplaced(t *testing.T) {
 	smallSegments(t, 1<<20)
 	write := func(last string) string {
@@ -78,8 +74,6 @@ func TestSpanThatWasReplaced(t *testing.T) {
 
 // etcdVerifies and etcdsEnd together refuse what etcd's ReadAll refuses, and find the same end, also
 // from snapshots that are none and in logs that are damaged.
-//
-// Rules: P6.
 func TestEtcdsReaderInParts(t *testing.T) {
 	smallSegments(t, 2048)
 	accepted, refused := 0, 0
@@ -133,8 +127,6 @@ func readAll(dir string, snap Position) (out theirs, err error) {
 
 // A frame above largeFrame is read if it is whole. If its record does not confirm its length it is
 // torn or damaged by the same rule as a small one.
-//
-// Rules: P6.
 func TestLargeFrames(t *testing.T) {
 	data := bytes.Repeat([]byte("v"), largeFrame+3)
 	for _, c := range []struct {

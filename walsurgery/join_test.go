@@ -19,8 +19,6 @@ func aLog(t *testing.T) *Log {
 }
 
 // What a join plans, and what it refuses.
-//
-// Rules: P18.
 func TestJoinPlan(t *testing.T) {
 	l := aLog(t)
 	url := []string{"http://a:2380", "https://[::1]:2380"}
@@ -64,8 +62,6 @@ func TestJoinPlan(t *testing.T) {
 
 // A plan survives JSON, is applied once, and holds what it says; one that was made before anything changed, or that was changed
 // itself, is stale.
-//
-// Rules: P8, P18.
 func TestJoinApply(t *testing.T) {
 	opts := []PlanOption{MinTerm(5 << 32), Join([]string{"http://a:2380"}, 1)}
 	l := aLog(t)
@@ -124,8 +120,6 @@ func TestJoinApply(t *testing.T) {
 }
 
 // readBack notices an append that is not the planned one.
-//
-// Rules: P8, P18.
 func TestJoinReadBack(t *testing.T) {
 	for name, other := range map[string]func(p *Plan){
 		"another URL":    func(p *Plan) { p.Join = []string{"http://b:2380"} },
@@ -148,8 +142,6 @@ func TestJoinReadBack(t *testing.T) {
 // A member that its own data know as removed becomes a new one by a join. And the addition's context
 // is, byte for byte, what etcd itself writes when it adds a member. (A join without a removal before it
 // is one of the operations of TestKilledAtEveryCall.)
-//
-// Rules: P8, P18; F3.
 func TestJoinAfterRemoval(t *testing.T) {
 	lab.Long(t)
 	t.Parallel()

@@ -114,8 +114,6 @@ func applied(metrics string) (index uint64, ok bool) {
 
 // Killed at each step the append has made durable what P8 says, and nothing else. (That etcd starts on
 // the result is in TestKilledAtEveryCall.)
-//
-// Rules: P8, P9.
 func TestAppendKilledAtEachStep(t *testing.T) {
 	op := appendOp("append")
 	for _, version := range lab.Versions() {
@@ -154,8 +152,6 @@ func durableAt(step string, old Summary, p Plan) Summary {
 }
 
 // A step that fails instead leaves what the kill leaves, and an error.
-//
-// Rules: P9.
 func TestAppendFailsAtEachStep(t *testing.T) {
 	op := appendOp("append")
 	dir, b := op.onSeed(t, "3.6")
@@ -173,8 +169,6 @@ func TestAppendFailsAtEachStep(t *testing.T) {
 
 // The rewrite of a log of several segments is killed at each step, and after each segment. The log has
 // its new owner from the exchange on. Done again it completes, and says where the old log is.
-//
-// Rules: P12.
 func TestRewriteKilledAtEachStep(t *testing.T) {
 	op := rewriteOp()
 	op.prepare = func(t testing.TB, wal string) {
@@ -215,8 +209,6 @@ func beginSegment(t testing.TB, wal string) {
 }
 
 // An empty WAL is there whole or not at all.
-//
-// Rules: P13.
 func TestCreateKilled(t *testing.T) {
 	op := createOp()
 	dir, b := op.onSeed(t, "")

@@ -51,8 +51,6 @@ func withinHeapLimit(t *testing.T, what string, f func()) {
 }
 
 // What a claim and a return do to a log needs little memory, whether its entries are large or many.
-//
-// Rules: P7, P13, P18.
 func TestMemoryIsBounded(t *testing.T) {
 	smallSegments(t, 16<<20)
 	for _, c := range []struct {
@@ -97,8 +95,6 @@ func TestMemoryIsBounded(t *testing.T) {
 
 // A damaged length near the head of a full segment is found with as little memory. The member then
 // returns from an empty log, and must not die on the way.
-//
-// Rules: P6, P13.
 func TestMemoryIsBoundedOnDamage(t *testing.T) {
 	smallSegments(t, 64<<20)
 	w := newEtcdLog(t)

@@ -7,7 +7,6 @@ import (
 	"testing"
 )
 
-// Rules: P5.
 func TestNewestSegment(t *testing.T) {
 	dir := t.TempDir()
 	if _, err := NewestSegment(dir); !errors.Is(err, ErrNoWAL) {

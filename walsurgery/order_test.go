@@ -297,8 +297,6 @@ func createOrder(b *before, ops []systrace.Op) error {
 
 // The order of every operation holds on logs of every version. And the check of
 // it bites: each sync before the reply is needed, and each write of the append.
-//
-// Rules: P8, P12, P13, P18.
 func TestOrderOfSyncs(t *testing.T) {
 	for _, version := range lab.Versions() {
 		for _, op := range append(operations(), createOp()) {

@@ -40,8 +40,6 @@ func openRecords(t *testing.T, r ...any) *Log {
 }
 
 // What Plan computes, and what it refuses.
-//
-// Rules: P8, P18.
 func TestPlan(t *testing.T) {
 	smallSegments(t, 4096)
 	l := openRecords(t, recEntry, entry1, recEntry, entry2, recState, state2)
@@ -93,8 +91,6 @@ func TestPlan(t *testing.T) {
 }
 
 // Logs on which no append is legal.
-//
-// Rules: P6, P8, P11; F22.
 func TestPlanRefuses(t *testing.T) {
 	smallSegments(t, 4096)
 	l := openRecords(t, recEntry, entry1, recState, state2, recSnapshot, oldSnap1)
@@ -148,8 +144,6 @@ func TestPlanRefuses(t *testing.T) {
 }
 
 // A plan is good for the log end it was made from and for no other.
-//
-// Rules: P7, P8.
 func TestStalePlan(t *testing.T) {
 	smallSegments(t, 4096)
 	l := openRecords(t, recEntry, entry1, recEntry, entry2, recState, state2)
@@ -201,8 +195,6 @@ func TestStalePlan(t *testing.T) {
 }
 
 // The append's bytes: V1, removal, ID 0, no context, every scalar set.
-//
-// Rules: P8; F21.
 func TestAppendedBytes(t *testing.T) {
 	p := Plan{Term: 9, Remove: []uint64{0xb}, Fork: Position{5, 9}}
 	ents, err := p.entries()
@@ -220,8 +212,6 @@ func TestAppendedBytes(t *testing.T) {
 
 // What a caller must deny on is reported as such: V2 changes, unknown types,
 // changes that do not decode, and entries that changed since they were read.
-//
-// Rules: P5, P6, P11.
 func TestUnsupportedEntries(t *testing.T) {
 	smallSegments(t, 4096)
 	v2, err := proto.Marshal(&raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeAddNode.Enum(), NodeId: proto.Uint64(3)}}})
@@ -275,8 +265,6 @@ func TestUnsupportedEntries(t *testing.T) {
 
 // Leftovers of earlier rewrites are finished or removed by what they are, and
 // nothing foreign is touched.
-//
-// Rules: P12; F20.
 func TestRewriteLeftovers(t *testing.T) {
 	smallSegments(t, 4096)
 	dir := records(recCRC, "", recMetadata, testMeta, recSnapshot, "\x08\x00\x10\x00", recEntry, entry1, recState, state2)(t)
@@ -329,8 +317,6 @@ func TestRewriteLeftovers(t *testing.T) {
 }
 
 // Exchange: both names, or a clear error.
-//
-// Rules: P12.
 func TestExchange(t *testing.T) {
 	root := t.TempDir()
 	a, b := filepath.Join(root, "a"), filepath.Join(root, "sub", "b")
@@ -352,8 +338,6 @@ func TestExchange(t *testing.T) {
 }
 
 // Too little space is refused before anything is written, with both figures.
-//
-// Rules: P7; F31.
 func TestNoSpace(t *testing.T) {
 	if err := SpaceFor(t.TempDir(), math.MaxUint64); !errors.Is(err, ErrNoSpace) || !strings.Contains(err.Error(), "MB free") {
 		t.Fatal(err)
@@ -364,8 +348,6 @@ func TestNoSpace(t *testing.T) {
 }
 
 // Run as root, files made here belong to whoever owns the files beside them.
-//
-// Rules: P8, P12.
 func TestOwnerIsKept(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can give files away")

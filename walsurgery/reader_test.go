@@ -115,8 +115,6 @@ func sameAsEtcd(l *Log, e theirs) error {
 
 // On the WALs of killed etcds, leader and follower, we read what etcd reads, and
 // reading changes nothing.
-//
-// Rules: P6.
 func TestInspectReadsWhatEtcdReads(t *testing.T) {
 	t.Parallel()
 	lab.EachVersion(t, func(t *testing.T, version string) {
@@ -220,8 +218,6 @@ func randomWAL(t testing.TB, rnd *rand.Rand) string {
 
 // On random logs our reading is etcd's, an append can be planned and applied,
 // with the result that was planned, and a rewrite keeps everything.
-//
-// Rules: P6, P8, P12.
 func TestRandomLogs(t *testing.T) {
 	smallSegments(t, 2048)
 	many, rounds := 0, 150
@@ -311,8 +307,6 @@ func typed(err error) bool {
 // Damaged logs: wherever we read a log to its end etcd does so too, with the
 // same result; we call torn what etcd repairs, and Open then goes on where etcd
 // would; all else is a typed error and an unchanged directory.
-//
-// Rules: P6.
 func TestDamagedLogs(t *testing.T) {
 	smallSegments(t, 2048)
 	count := map[string]int{}
@@ -421,8 +415,6 @@ func TestDamagedLogs(t *testing.T) {
 }
 
 // Rewriting under the old ID gives byte-identical segments.
-//
-// Rules: P12.
 func TestRewriteUnderOldIDIsIdentical(t *testing.T) {
 	t.Parallel()
 	lab.EachVersion(t, func(t *testing.T, version string) {
@@ -440,8 +432,6 @@ func TestRewriteUnderOldIDIsIdentical(t *testing.T) {
 }
 
 // Input that no etcd wrote.
-//
-// Rules: P6.
 func TestGarbage(t *testing.T) {
 	smallSegments(t, 2048)
 	name := fmt.Sprintf("%016x-%016x.wal", 0, 0)

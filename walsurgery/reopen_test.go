@@ -44,8 +44,6 @@ func (l *etcdLog) write(t testing.TB, from uint64, n int, data []byte) {
 // A log that was read beside a running etcd is read on from there under the locks, and shows the same
 // as one that is read anew: after more entries, new segments, or entries that replace others. It is
 // read anew after a purge, and where other bytes stand under its name.
-//
-// Rules: P7.
 func TestReopen(t *testing.T) {
 	smallSegments(t, 4096)
 	data := make([]byte, 100)
@@ -117,8 +115,6 @@ func TestReopen(t *testing.T) {
 
 // A crash can leave records behind the end whose first sector was not written. What the append does
 // not cover of them is gone after it; else it would be read behind the append.
-//
-// Rules: P8.
 func TestAppendBeforeLeftovers(t *testing.T) {
 	l := newEtcdLog(t)
 	l.write(t, 1, 5, nil)

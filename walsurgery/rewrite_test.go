@@ -23,8 +23,6 @@ func BenchmarkRewriteID(b *testing.B) {
 
 // TestVerifyCopy: a copy with valid CRCs is refused if one byte of one entry differs, wherever that
 // entry lies in what is read ahead.
-//
-// Rules: P13.
 func TestVerifyCopy(t *testing.T) {
 	sizes := []int{1, readAhead / 2, readAhead / 2, 100, 3 * readAhead, 100}
 	write := func(changed int) string {

@@ -25,8 +25,6 @@ func seed(t testing.TB, version string) string {
 
 // TestMakeSeeds writes the stored WALs anew when TWOK_MAKE_SEEDS is set, and
 // checks that the present ones read otherwise.
-//
-// Rules: none (test data).
 func TestMakeSeeds(t *testing.T) {
 	for _, version := range lab.Minors {
 		if os.Getenv("TWOK_MAKE_SEEDS") != "" {

@@ -17,8 +17,6 @@ import (
 
 // A log of several segments that etcd itself began: the survivor leads alone and the loser returns
 // with its rewritten log.
-//
-// Rules: P8, P9, P12.
 func TestSeveralSegments(t *testing.T) {
 	lab.Long(t) // writes 400 MB
 	smallSegments(t, 64<<20)
@@ -80,8 +78,6 @@ func TestSeveralSegments(t *testing.T) {
 // The kill of a process does not lose what it handed to the kernel; a power
 // failure does. Every prefix of the append's bytes, cut at any sector, is a log
 // that Open repairs and on which the append completes.
-//
-// Rules: P8, P9.
 func TestAppendTornAtAnySector(t *testing.T) {
 	smallSegments(t, 1<<20)
 	for _, version := range lab.Versions() {

@@ -11,8 +11,6 @@ import (
 
 // TestSpareIsNotKept: a killed etcd leaves the 64 MB behind that it had reserved for its next
 // segment. The replaced log keeps everything but that file.
-//
-// Rules: P13; F31.
 func TestSpareIsNotKept(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "wal")
 	if err := CreateEmpty(zap.NewNop(), dir, Metadata{MemberID: 1, ClusterID: 7}); err != nil {

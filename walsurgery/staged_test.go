@@ -12,8 +12,6 @@ import (
 
 // A staged append that is killed at a step leaves the old log or the whole new one. Settle then removes the copy that
 // was not exchanged, sets the old log aside that was, and does nothing the second time.
-//
-// Rules: P18.
 func TestStagedKilledAtEachStep(t *testing.T) {
 	for _, join := range []bool{false, true} {
 		op := stagedOp(join)
@@ -50,8 +48,6 @@ func TestStagedKilledAtEachStep(t *testing.T) {
 }
 
 // Nothing is removed that is not a copy of ours: with a foreign file in it, or where the log has come to the term.
-//
-// Rules: P18.
 func TestSettleRemovesOnlyCopies(t *testing.T) {
 	op := stagedOp(false)
 	dir, b := op.onSeed(t, "3.7")
@@ -73,8 +69,6 @@ func TestSettleRemovesOnlyCopies(t *testing.T) {
 
 // Where the WAL cannot be exchanged with what is beside it nothing is written, and the append can be made in place. A plan for
 // another ID cannot.
-//
-// Rules: P18.
 func TestStagedBesideSymlink(t *testing.T) {
 	op := stagedOp(false)
 	dir, b := op.onSeed(t, "3.7")
@@ -109,8 +103,6 @@ func TestStagedBesideSymlink(t *testing.T) {
 
 // A copy that was a member's log once is none: the exchange was undone (by a power failure after an error of its sync, or by hand), and
 // what etcd has written since is nowhere else.
-//
-// Rules: P18, A2.
 func TestSettleKeepsLogThatLived(t *testing.T) {
 	op := stagedOp(false)
 	dir, b := op.onSeed(t, "3.7")
@@ -140,8 +132,6 @@ func TestSettleKeepsLogThatLived(t *testing.T) {
 }
 
 // What stands under the copy's name and was not made by the call is left alone: no symlink is followed.
-//
-// Rules: P12, P18.
 func TestCopyBesideSymlink(t *testing.T) {
 	op := stagedOp(false)
 	dir, b := op.onSeed(t, "3.7")

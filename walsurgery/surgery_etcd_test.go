@@ -39,8 +39,6 @@ func leadsAlone(t testing.TB, w *lab.Writer, ms ...member) {
 
 // The former leader and the former follower each lead alone after the append, started with the same
 // flags, with every acknowledged write.
-//
-// Rules: P8, P9.
 func TestSurvivorLeadsAlone(t *testing.T) {
 	t.Parallel()
 	lab.EachVersion(t, func(t *testing.T, version string) {
@@ -73,8 +71,6 @@ func rejoin(t testing.TB, w *lab.Writer, survivor, loser member, prepare func(ne
 
 // The loser returns with its own log under a new ID, its tail diverged from the survivor's, on each
 // version.
-//
-// Rules: P8, P12, P13; F23, F24.
 func TestRejoinWithRewrittenWAL(t *testing.T) {
 	lab.EachVersion(t, func(t *testing.T, version string) {
 		t.Parallel()
@@ -101,8 +97,6 @@ func TestRejoinWithRewrittenWAL(t *testing.T) {
 
 // The loser returns with nothing but a prepared log, by snapshot, because the survivor has compacted
 // its log. Then it is a full member: both are killed again and it survives alone in its turn.
-//
-// Rules: P8, P12, P13; F27.
 func TestRejoinFromEmptyThenSurvive(t *testing.T) {
 	lab.Long(t)
 	lab.EachVersion(t, func(t *testing.T, version string) {
@@ -142,8 +136,6 @@ func TestRejoinFromEmptyThenSurvive(t *testing.T) {
 
 // Beside a running etcd under load Inspect is clean every time, sees the log grow, and nothing that
 // needs the lock does anything.
-//
-// Rules: P7.
 func TestBesideRunningEtcd(t *testing.T) {
 	t.Parallel()
 	lab.EachVersion(t, func(t *testing.T, version string) {
@@ -197,8 +189,6 @@ func TestBesideRunningEtcd(t *testing.T) {
 }
 
 // While a Log is open etcd cannot take the WAL; after Close it can.
-//
-// Rules: P7.
 func TestOpenLogKeepsEtcdOut(t *testing.T) {
 	cr := crash(t, "3.7")
 	m := cr.restore(t, 0)
@@ -219,8 +209,6 @@ func TestOpenLogKeepsEtcdOut(t *testing.T) {
 // The next term matters: with the removal in the loser's own term, at an index where the loser has an
 // entry of its own, the two logs look the same there. The loser keeps its entry, never applies the
 // removal, and etcd panics. With P8's term the same loser returns.
-//
-// Rules: P8.
 func TestSameTermRemovalPanicsTheLoser(t *testing.T) {
 	lab.EachVersion(t, func(t *testing.T, version string) {
 		t.Parallel()

@@ -16,8 +16,6 @@ import (
 
 // An append is taken back from wherever it was killed, in one step, and the log is what it was:
 // etcd runs on it, and a claim begins anew. What a leader wrote is never cut off.
-//
-// Rules: P21, P8, P9.
 func TestUndo(t *testing.T) {
 	const segment = "etcd has begun a segment since"
 	op := appendOp("append")
@@ -85,8 +83,6 @@ func TestUndo(t *testing.T) {
 
 // A claim without its append leaves etcd free to vote in the term that the append would have had.
 // Such a vote is not taken back: the member could give it twice.
-//
-// Rules: P21, P8.
 func TestUndoKeepsVote(t *testing.T) {
 	for _, version := range lab.Versions() {
 		dir := seed(t, version)

@@ -15,13 +15,11 @@ import (
 	"twok/arbiter"
 )
 
-// Rules: P1, P3; F1, F2, F11, F29.
 func TestMemory(t *testing.T) {
 	Run(t, func(*testing.T) Fixture { return NewMemory().Fixture() })
 }
 
 // Tags made of the content are harmless because of the nonces.
-// Rules: P1.
 func TestMemoryContentTags(t *testing.T) {
 	Run(t, func(*testing.T) Fixture { return NewMemoryContentTags().Fixture() })
 }
@@ -398,8 +396,6 @@ func mixedVersions() Fixture {
 // Each broken register is caught by the cases that are there for its fault, and each case catches
 // one. Time is that of the test: what one client does while another one waits does not depend on
 // the machine.
-//
-// Rules: P1, P3; F1, F2, F11, F28, F29, F30.
 func TestSuiteBites(t *testing.T) {
 	found := map[string]int{}
 	for _, b := range brokenRegisters {
@@ -423,7 +419,6 @@ func TestSuiteBites(t *testing.T) {
 }
 
 // A fixture that lacks a way without saying so fails; one that says so is excused.
-// Rules: none (the suite's own honesty).
 func TestNotCheckedIsAFailure(t *testing.T) {
 	for _, c := range Cases() {
 		open := func(cannot map[Ability]string) func() (Fixture, error) {

@@ -11,7 +11,6 @@ import (
 	"twok/testing/lab"
 )
 
-// Rules: none (compatibility).
 func TestDeprecatedSetReachable(t *testing.T) {
 	c := NewMemory().Client()
 	for _, on := range []bool{false, true} {
@@ -22,7 +21,6 @@ func TestDeprecatedSetReachable(t *testing.T) {
 	}
 }
 
-// Rules: none (compatibility).
 func TestDeprecatedWebServer(t *testing.T) {
 	ca, dir := lab.NewAuthority("test"), t.TempDir()
 	cert, key := ca.PEM()

@@ -8,7 +8,6 @@ import (
 	"twok/arbiter"
 )
 
-// Rules: P1, P3.
 func TestCurrent(t *testing.T) {
 	Run(t, func(*testing.T) Fixture {
 		return broken(NewMemory(), func(c *Client) arbiter.Register { return arbiter.Current(c) })
@@ -16,8 +15,6 @@ func TestCurrent(t *testing.T) {
 }
 
 // An ended record is none: it reads as absent, and whoever creates the next one replaces it, once.
-//
-// Rules: P1, P3.
 func TestEnded(t *testing.T) {
 	m := NewMemoryContentTags()
 	m.Put(arbiter.Ended("5f0cafe", "eve@host", time.Unix(1_767_322_900, 0)))

@@ -13,7 +13,6 @@ import (
 
 // A right register passes a storm; one that lies about its outcome, and a list
 // that was changed behind its back, do not.
-// Rules: P1; F29.
 func TestStormBites(t *testing.T) {
 	run := func(swap swapFunc) (s *Storm, m *Memory, err error) {
 		synctest.Test(t, func(t *testing.T) {

@@ -16,7 +16,6 @@ import (
 	"twok/testing/lab"
 )
 
-// Rules: none (configuration).
 func TestNewRefuses(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "kubeconfig")
 	write(t, file, kubeconfig("http://127.0.0.1:1", "", "token: a-secret"))
@@ -68,8 +67,6 @@ func TestNewRefuses(t *testing.T) {
 
 // Where the environment says that there is a kubeconfig there must be one: the pod's
 // service account may belong to another cluster.
-//
-// Rules: P1.
 func TestEnvironment(t *testing.T) {
 	cfg := Config{Namespace: "ns", Name: "pair"}
 	missing := filepath.Join(t.TempDir(), "none")
@@ -90,8 +87,6 @@ func TestEnvironment(t *testing.T) {
 }
 
 // What was renewed is noticed at the next call, and another cluster is refused.
-//
-// Rules: P1; F11.
 func TestKubeconfigIsReadAnew(t *testing.T) {
 	var auth string
 	hs := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -139,8 +134,6 @@ func TestKubeconfigIsReadAnew(t *testing.T) {
 
 // A credential plugin gives the token; one that fails or hangs costs the call, not
 // the agent, and nothing is sent afterwards.
-//
-// Rules: P1, P7; F13.
 func TestCredentialPlugin(t *testing.T) {
 	var requests []string
 	hs := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -79,8 +79,6 @@ func className(err error) string {
 }
 
 // The table of the package documentation, by one request each, through HTTP.
-//
-// Rules: P1, P7; F11, F13, F28, F29.
 func TestClassify(t *testing.T) {
 	ours := func(reason string, cause ...string) string { return statusBody(reason, "configmaps", "pair", cause...) }
 	invalid := func(cause ...string) string { return statusBody("Invalid", "ConfigMap", "pair", cause...) }
@@ -176,8 +174,6 @@ func TestClassify(t *testing.T) {
 }
 
 // Without a look at what there is, a create writes nothing.
-//
-// Rules: P1, P3; F11, F28.
 func TestCreateLooksFirst(t *testing.T) {
 	for _, c := range []struct {
 		code       int
@@ -197,7 +193,6 @@ func TestCreateLooksFirst(t *testing.T) {
 	}
 }
 
-// Rules: P1; F11, F28.
 func TestReadRefusesWhatItCannotTrust(t *testing.T) {
 	long := configMap("7", `"record":"`+strings.Repeat("x", MaxValue+1)+`"`)
 	for name, c := range map[string]struct {
@@ -227,8 +222,6 @@ func TestReadRefusesWhatItCannotTrust(t *testing.T) {
 }
 
 // Tags that the apiserver takes for "whatever is there" are conflicts and are not sent.
-//
-// Rules: P1; F28.
 func TestNoWildcardIsSent(t *testing.T) {
 	r, n := answering(t, nil, map[string]int{patch: 200, post: 200, get: 200}, nil)
 	for _, tag := range []string{"", "0", "1", "@", "@u-1", "0@u-1", "00@u-1", "01@u-1", "-1@u-1", "1 @u-1", "1@", "1@u 1", "1@u@1", "x@u-1", "*", strings.Repeat("9", 21) + "@u-1"} {
@@ -245,8 +238,6 @@ func TestNoWildcardIsSent(t *testing.T) {
 }
 
 // What is sent: the precondition, the key, nothing else; the credentials of the kubeconfig.
-//
-// Rules: P1; F28.
 func TestWhatIsSent(t *testing.T) {
 	var got *http.Request
 	var body string
@@ -296,8 +287,6 @@ func TestWhatIsSent(t *testing.T) {
 
 // No request leaves where there is no connection; and a call without an answer is
 // in doubt only if its write had a connection.
-//
-// Rules: P1, P7; F13, F29.
 func TestTransport(t *testing.T) {
 	both := func(what string, r *Register, class string, words string) {
 		t.Helper()
@@ -335,8 +324,6 @@ func TestTransport(t *testing.T) {
 
 // A second request within one call is stopped, whoever asks for it; and one that
 // comes after the call was given up.
-//
-// Rules: P1; F29.
 func TestSecondRequestIsStopped(t *testing.T) {
 	var n atomic.Int64
 	hs := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { n.Add(1) }))

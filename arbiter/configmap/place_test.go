@@ -11,7 +11,6 @@ import (
 	"twok/testing/lab"
 )
 
-// Rules: none (circularity).
 func TestPlace(t *testing.T) {
 	p := Place{Suffix: "configmaps/ns/pair.probe.1", Revision: 7}
 	if p.Key("/registry") != "/registry/configmaps/ns/pair.probe.1" || p.Key("/a/b/") != "/a/b/configmaps/ns/pair.probe.1" {
@@ -45,8 +44,6 @@ func TestPlace(t *testing.T) {
 
 // The key that Mark tells is in the apiserver's etcd, at that revision, under the
 // usual prefix and under another.
-//
-// Rules: none (circularity).
 func TestPlaceOnRealEtcd(t *testing.T) {
 	c := sharedCluster(t)
 	cl, err := lab.Dial("http://"+c.Etcd.Addr, nil)

@@ -74,8 +74,6 @@ func (c cluster) fixture(t *testing.T, tokenFile string, made bool) arbitertest.
 }
 
 // The shipped Role with names and its ConfigMaps, and no right to create one.
-//
-// Rules: P1, P3; F1, F2, F11, F13, F28, F29.
 func TestConformanceNamed(t *testing.T) {
 	c := sharedCluster(t)
 	token := c.tenant(t, named)
@@ -83,8 +81,6 @@ func TestConformanceNamed(t *testing.T) {
 }
 
 // The shipped Role with create, and no ConfigMap.
-//
-// Rules: P1, P3; F1, F2, F11, F13, F28, F29.
 func TestConformance(t *testing.T) {
 	c := sharedCluster(t)
 	token := c.tenant(t, wide)
@@ -92,8 +88,6 @@ func TestConformance(t *testing.T) {
 }
 
 // Every connection is cut after every so many bytes.
-//
-// Rules: P1; F29.
 func TestCutAtEveryByte(t *testing.T) {
 	c := sharedCluster(t)
 	f := c.fixture(t, c.tenant(t, named), true)
@@ -106,8 +100,6 @@ func TestCutAtEveryByte(t *testing.T) {
 
 // The apiserver killed under a storm of writers loses no acknowledged swap, and
 // applies nothing that was refused.
-//
-// Rules: P1.
 func TestKillUnderStorm(t *testing.T) {
 	c := sharedCluster(t)
 	c.fixture(t, c.tenant(t, named), true)
@@ -145,8 +137,6 @@ func TestKillUnderStorm(t *testing.T) {
 }
 
 // What an operator reads in a ConfigMap is text.
-//
-// Rules: none (readability).
 func TestValueIsText(t *testing.T) {
 	c := sharedCluster(t)
 	c.tenant(t, named)

@@ -71,8 +71,6 @@ func (c cluster) denied(t *testing.T, token string, requests ...string) {
 }
 
 // The shipped Roles permit what they must and nothing beside it.
-//
-// Rules: none (configuration).
 func TestLeastPrivilege(t *testing.T) {
 	c := sharedCluster(t)
 	t.Run(wide, func(t *testing.T) {
@@ -100,8 +98,6 @@ func TestLeastPrivilege(t *testing.T) {
 }
 
 // What is not twok's in the ConfigMap stays, and whoever writes there makes a new version.
-//
-// Rules: P1; F28.
 func TestOthersPartsStay(t *testing.T) {
 	c := sharedCluster(t)
 	c.tenant(t, named)
@@ -133,8 +129,6 @@ func TestOthersPartsStay(t *testing.T) {
 }
 
 // The traps of resourceVersion are there, and Register does not fall into them.
-//
-// Rules: P1; F28.
 func TestResourceVersion(t *testing.T) {
 	c := sharedCluster(t)
 	c.tenant(t, named)
@@ -185,8 +179,6 @@ func TestResourceVersion(t *testing.T) {
 }
 
 // What an administrator gets wrong, on a real apiserver, and what the words say.
-//
-// Rules: P1; F11.
 func TestConfiguredWrong(t *testing.T) {
 	c := sharedCluster(t)
 	token := c.tenant(t, named)
@@ -265,8 +257,6 @@ func TestConfiguredWrong(t *testing.T) {
 }
 
 // A namespace that is going takes no ConfigMap.
-//
-// Rules: P1; F11.
 func TestTerminatingNamespace(t *testing.T) {
 	c := sharedCluster(t)
 	c.admin(t, "POST", "/api/v1/namespaces", "apiVersion: v1\nkind: Namespace\nmetadata:\n  name: going\n")
@@ -286,8 +276,6 @@ func TestTerminatingNamespace(t *testing.T) {
 
 // Priority and fairness refuse a request before anybody looks at it; nothing is
 // made again.
-//
-// Rules: P1, P7; F13.
 func TestFlowControl(t *testing.T) {
 	c := sharedCluster(t)
 	f := c.fixture(t, c.tenant(t, named), true)
@@ -364,8 +352,6 @@ spec:
 
 // An apiserver, and then an etcd, that stands still: the swap is unknown, and
 // arrives, or not, when it goes on.
-//
-// Rules: P1; F13, F29.
 func TestFrozen(t *testing.T) {
 	c := sharedCluster(t)
 	c.fixture(t, c.tenant(t, named), true)

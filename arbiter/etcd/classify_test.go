@@ -28,7 +28,6 @@ func className(err error) string {
 }
 
 // Every answer has its class, as the table of the package documentation says.
-// Rules: P1; F11, F29, F30.
 func TestClassTable(t *testing.T) {
 	const unavailable, unknown, forbidden, misconfigured = "unavailable", "unknown", "forbidden", "misconfigured"
 	unreachable := func(text string) error {
@@ -104,7 +103,6 @@ func TestClassTable(t *testing.T) {
 	}
 }
 
-// Rules: P7; F13.
 func TestCauseKeepsTheContextsEnd(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -121,7 +119,6 @@ func TestCauseKeepsTheContextsEnd(t *testing.T) {
 
 // Tags that no read of this store gave are conflicts and are not sent: there is
 // nobody at the endpoint.
-// Rules: P1; F28.
 func TestForeignTagsAreNotSent(t *testing.T) {
 	r := open(t, Config{Endpoints: []string{"127.0.0.1:1"}, Key: "k"})
 	for _, tag := range []string{"", "0", "7", "-", "1-", "-7", "1-0", "1--7", "0-7", "1-07", "01-7", "X-7", "1-7 ", "1-+7", "A-7", "1-9223372036854775808"} {
@@ -139,7 +136,6 @@ func TestForeignTagsAreNotSent(t *testing.T) {
 	}
 }
 
-// Rules: none (configuration).
 func TestNewRefuses(t *testing.T) {
 	ok := []string{"127.0.0.1:2379"}
 	for _, cfg := range []Config{

@@ -12,7 +12,6 @@ import (
 )
 
 // The commands of docs/arbiters/etcd.md give the user what it needs and no more.
-// Rules: P1; F11.
 func TestDocumentedRole(t *testing.T) {
 	lab.Long(t)
 	text, err := os.ReadFile("../../docs/arbiters/etcd.md")

@@ -19,8 +19,6 @@ import (
 
 // Any change of users or roles outdates every JWT. The next call logs in again, and a swap is
 // applied once.
-//
-// Rules: P1; F11.
 func TestJWTIsOutdated(t *testing.T) {
 	lab.EachVersion(t, func(t *testing.T, minor string) {
 		t.Parallel()
@@ -91,8 +89,6 @@ func (g *gatekeeper) register(t *testing.T) *Register {
 }
 
 // A login that takes longer than its call serves the next call. The swap that waited is never sent.
-//
-// Rules: P1, P7; F13.
 func TestLoginOutlivesItsCall(t *testing.T) {
 	ctx, endCall := context.WithCancel(t.Context())
 	answer := make(chan struct{})
@@ -115,8 +111,6 @@ func TestLoginOutlivesItsCall(t *testing.T) {
 }
 
 // A call logs in again only once, and the next call does not begin with the refused token.
-//
-// Rules: P1; F29.
 func TestOneNewLoginInACall(t *testing.T) {
 	g := &gatekeeper{login: func(context.Context) {}}
 	r := g.register(t)

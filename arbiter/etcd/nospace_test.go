@@ -13,8 +13,6 @@ import (
 
 // etcd applies the transactions that cross its quota, and answers them with NOSPACE. Such a swap
 // is unknown. A swap is unavailable only if it was not stored.
-//
-// Rules: P1; F29, F31.
 func TestNoSpaceAfterTheSwapWasApplied(t *testing.T) {
 	lab.Long(t)
 	lab.EachVersion(t, func(t *testing.T, minor string) {

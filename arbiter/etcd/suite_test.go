@@ -11,7 +11,6 @@ import (
 )
 
 // The suite against real etcds that ask for a user, as the least privilege has it.
-// Rules: P1, P3; F1, F2, F11, F13, F28, F29.
 func TestConformance(t *testing.T) {
 	lab.EachVersion(t, func(t *testing.T, minor string) {
 		t.Parallel() // most of it is waiting
@@ -48,7 +47,6 @@ func TestConformance(t *testing.T) {
 
 // A connection that is cut after any number of bytes, in either direction,
 // leaves an outcome that says no more than is known.
-// Rules: P1; F29.
 func TestCutAtEveryByte(t *testing.T) {
 	lab.Long(t)
 	addr := endpoints(start(t, "3.7", 1)...)[0]

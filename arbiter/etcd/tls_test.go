@@ -22,7 +22,6 @@ import (
 
 // TLS with client certificates whose common name is the user, and each way in
 // which it goes wrong, with words that say what to do.
-// Rules: P1; F11, F12.
 func TestTLS(t *testing.T) {
 	lab.Long(t)
 	good, stranger := lab.NewAuthority("good"), lab.NewAuthority("stranger")
@@ -110,7 +109,6 @@ func TestTLS(t *testing.T) {
 
 // Logins: wrong ones, one that a restart of etcd made invalid, a password that
 // is changed in the middle, a role that is taken away.
-// Rules: P1; F11.
 func TestLogin(t *testing.T) {
 	lab.Long(t)
 	node := start(t, "3.7", 1)[0]

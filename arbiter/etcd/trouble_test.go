@@ -35,7 +35,6 @@ func refused(t *testing.T, what string, err error, class error, words ...string)
 // Three members: one is killed in the middle of a storm, and in the next round
 // another one; the storm goes on meanwhile. No acknowledged swap is lost and no refused
 // one appears.
-// Rules: P1; F29.
 func TestMemberKilledUnderStorm(t *testing.T) {
 	lab.Long(t)
 	nodes := start(t, "3.7", 3)
@@ -74,7 +73,6 @@ func TestMemberKilledUnderStorm(t *testing.T) {
 
 // Endpoints that cannot serve cost a call nothing but time: a learner, a member
 // that hangs, one that is gone. Without a majority nothing is applied.
-// Rules: P1, P7; F30.
 func TestEndpointsInTrouble(t *testing.T) {
 	lab.Long(t)
 	nodes := start(t, "3.7", 3, "--strict-reconfig-check=false")
@@ -145,7 +143,6 @@ func TestEndpointsInTrouble(t *testing.T) {
 }
 
 // Endpoints of two clusters are two arbiters (F11's worst case: a typo).
-// Rules: P1, P3; F11.
 func TestTwoClusters(t *testing.T) {
 	lab.Long(t)
 	one, two := start(t, "3.7", 1)[0], start(t, "3.5", 1)[0]
@@ -179,7 +176,6 @@ func TestTwoClusters(t *testing.T) {
 	refused(t, "the first cluster is back", err, arbiter.ErrMisconfigured, "both answered")
 }
 
-// Rules: P1; F11, F31.
 func TestStoreInTrouble(t *testing.T) {
 	lab.Long(t)
 	node := start(t, "3.7", 1)[0]
@@ -230,7 +226,6 @@ func TestStoreInTrouble(t *testing.T) {
 }
 
 // A hundred pairs share one etcd and do not notice each other.
-// Rules: none (costs).
 func TestHundredPairs(t *testing.T) {
 	lab.Long(t)
 	node := start(t, "3.7", 1)[0]

@@ -57,7 +57,6 @@ func asking(ca lab.Certificate) *tls.Config {
 
 // The embedded arbiter with TLS, client certificates and users keeps the
 // contract, and so does one with tokens; the proxy in between speaks TLS too.
-// Rules: P1, P3; F1, F2, F11, F13, F28, F29.
 func TestSecuredConformance(t *testing.T) {
 	lab.Long(t)
 	ca := lab.NewAuthority("CA")
@@ -117,7 +116,6 @@ func TestSecuredConformance(t *testing.T) {
 }
 
 // What is wrong with certificates is told from an arbiter that is away.
-// Rules: P1; F11.
 func TestCertificatesClassed(t *testing.T) {
 	ca, stranger := lab.NewAuthority("CA"), lab.NewAuthority("stranger")
 	_, hs := secured(t, asking(ca), nil)
@@ -164,7 +162,6 @@ func TestCertificatesClassed(t *testing.T) {
 }
 
 // Accounts: who is refused, what a changed, damaged or lost file does.
-// Rules: P1; F11.
 func TestAccounts(t *testing.T) {
 	users := file(t, "u:p\n")
 	a, err := NewAccounts(users, "")
@@ -252,7 +249,6 @@ func TestAccounts(t *testing.T) {
 // The authorities are asked for each connection: the old one, both, the new one, while the server's
 // certificate goes from the old one to the new one. A certificate for another address is refused
 // whoever signed it.
-// Rules: P1; F11, F12.
 func TestRootsForEachConnection(t *testing.T) {
 	old, next := lab.NewAuthority("old"), lab.NewAuthority("next")
 	both := old.Pool()

@@ -18,7 +18,6 @@ import (
 
 // Tags that a server might take for "any", or that would break the header, are
 // conflicts and are not sent.
-// Rules: P1; F28.
 func TestNoWildcardIsSent(t *testing.T) {
 	r, n := answering(t, 204, nil, "")
 	for _, tag := range []string{"", "*", `"*`, `""`, "abc", `W/"a"`, `"a", "b"`, `"a", *`, "\"a\r\nX: y\"", `"` + strings.Repeat("x", 2000) + `"`} {
@@ -128,7 +127,6 @@ func (s *badStore) get(w http.ResponseWriter) {
 
 // Stores that the facts of the field describe are refused by the suite, each by
 // the cases named; a right one of the same make passes.
-// Rules: P1; F28, F29.
 func TestSuiteBitesOverHTTP(t *testing.T) {
 	lab.Long(t)
 	for _, c := range []struct {

@@ -14,8 +14,6 @@ import (
 )
 
 // WebDAV answers 409 to a create in a directory that is missing. That is no other writer.
-//
-// Rules: P1, P3; F11.
 func TestLighttpdWithoutTheDirectory(t *testing.T) {
 	s := lab.StartLighttpd(t, nil, nil)
 	r, err := webFixture(s, "pairs/one").Open()
@@ -40,8 +38,6 @@ func TestLighttpdWithoutTheDirectory(t *testing.T) {
 }
 
 // A 409 to a create is a conflict unless a read shows that there is no value. The PUT is sent once.
-//
-// Rules: P1, P3; F11, F29.
 func TestMeaningOf409(t *testing.T) {
 	for read, want := range map[int]error{
 		http.StatusOK: arbiter.ErrConflict, http.StatusBadGateway: arbiter.ErrConflict, http.StatusNotFound: arbiter.ErrMisconfigured,

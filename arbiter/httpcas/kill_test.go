@@ -79,7 +79,6 @@ func startChild(t *testing.T, dir string) process {
 
 // A server killed under a storm of writers loses no acknowledged swap, and
 // applies nothing that was refused.
-// Rules: P1.
 func TestKillUnderStorm(t *testing.T) {
 	const rounds, writers = 5, 3
 	dir := filepath.Join(t.TempDir(), "arbiter")
@@ -138,7 +137,6 @@ func TestKillUnderStorm(t *testing.T) {
 	}
 }
 
-// Rules: none (shutdown).
 func TestServeFinishesRequests(t *testing.T) {
 	p := startChild(t, t.TempDir())
 	c, err := net.Dial("tcp", p.addr)

@@ -36,8 +36,6 @@ func webFixture(s *lab.WebServer, key string) arbitertest.Fixture {
 }
 
 // The whole suite on a real lighttpd with the shipped configuration.
-//
-// Rules: P1, P3; F1, F2, F11, F13, F28, F29.
 func TestConformanceOfLighttpd(t *testing.T) {
 	s := lab.StartLighttpd(t, nil, nil)
 	n := 0
@@ -50,8 +48,6 @@ func TestConformanceOfLighttpd(t *testing.T) {
 // lighttpd killed under a storm of writers loses no acknowledged swap, and applies nothing that was
 // refused; a swap in flight is unknown. (What a power cut undoes is another matter: it does not
 // fsync.)
-//
-// Rules: P1.
 func TestLighttpdKilledUnderStorm(t *testing.T) {
 	s := lab.StartLighttpd(t, nil, nil)
 	client := func() arbiter.Register {
@@ -88,8 +84,6 @@ func TestLighttpdKilledUnderStorm(t *testing.T) {
 
 // What the shipped configuration adds to a store: TLS, an account, nothing is deleted
 // and nothing is written without a condition.
-//
-// Rules: P1; F11.
 func TestLighttpdAsShipped(t *testing.T) {
 	cert := lab.NewAuthority("lighttpd")
 	s := lab.StartLighttpd(t, &cert, nil)
@@ -137,8 +131,6 @@ func TestLighttpdAsShipped(t *testing.T) {
 
 // Without a type for every name lighttpd sends no ETag: the register says so, and
 // what to set.
-//
-// Rules: P1; F28.
 func TestLighttpdWithoutETags(t *testing.T) {
 	s := lab.StartLighttpd(t, nil, func(config string) string {
 		return strings.Replace(config, "mimetype.assign = ", "# mimetype.assign = ", 1)
@@ -159,8 +151,6 @@ func TestLighttpdWithoutETags(t *testing.T) {
 
 // nginx with its dav module answers 204 to a PUT whose condition does not hold: the
 // suite refuses it, by the cases that are about conditions.
-//
-// Rules: P1; F28.
 func TestNginxIsRefused(t *testing.T) {
 	s := lab.StartNginx(t)
 	n := 0

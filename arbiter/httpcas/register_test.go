@@ -59,7 +59,6 @@ func answering(t *testing.T, status int, header http.Header, body string) (*Regi
 
 // Every status has its class, as the table of the package documentation says, and
 // is one request.
-// Rules: P1; F11, F29, F30.
 func TestStatusTable(t *testing.T) {
 	const table = `
 		200 applied       applied       value
@@ -137,7 +136,6 @@ func TestStatusTable(t *testing.T) {
 	}
 }
 
-// Rules: P1.
 func TestNotAppliedMarker(t *testing.T) {
 	r, _ := answering(t, 503, http.Header{HeaderApplied: {"no"}}, "")
 	if err := r.CompareAndSwap(t.Context(), arbiter.Absent, nil); arbiter.Class(err) != arbiter.ErrUnavailable {
@@ -149,7 +147,6 @@ func TestNotAppliedMarker(t *testing.T) {
 	}
 }
 
-// Rules: P1; F28.
 func TestReadRefusesWhatItCannotTrust(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -214,7 +211,6 @@ func raw(t *testing.T, answer string) (*Register, *atomic.Int64) {
 	return open(t, "http://"+l.Addr().String()+"/pair"), &n
 }
 
-// Rules: P1.
 func TestBrokenAnswers(t *testing.T) {
 	for _, c := range []struct {
 		name, answer, read, swap string
@@ -244,7 +240,6 @@ func TestBrokenAnswers(t *testing.T) {
 }
 
 // A stale idle connection is where net/http would resend by itself. There is none.
-// Rules: P1; F29.
 func TestConnectionOfItsOwn(t *testing.T) {
 	s, err := NewServer(t.TempDir())
 	if err != nil {
@@ -275,7 +270,6 @@ func TestConnectionOfItsOwn(t *testing.T) {
 	}
 }
 
-// Rules: P7; F13.
 func TestDefaultTimeout(t *testing.T) {
 	block := make(chan struct{})
 	hs := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-block }))
@@ -295,7 +289,6 @@ func TestDefaultTimeout(t *testing.T) {
 	}
 }
 
-// Rules: P7.
 func TestNobodyListens(t *testing.T) {
 	r := open(t, "http://"+lab.FreeAddress(t)+"/pair")
 	if _, _, err := r.Read(t.Context()); arbiter.Class(err) != arbiter.ErrUnavailable {
@@ -306,7 +299,6 @@ func TestNobodyListens(t *testing.T) {
 	}
 }
 
-// Rules: none (configuration).
 func TestHTTPToTLS(t *testing.T) {
 	hs := httptest.NewTLSServer(http.NotFoundHandler())
 	t.Cleanup(hs.Close)
@@ -316,7 +308,6 @@ func TestHTTPToTLS(t *testing.T) {
 	}
 }
 
-// Rules: none (configuration).
 func TestNewRefuses(t *testing.T) {
 	for _, url := range []string{
 		"", "pair", "/pair", "127.0.0.1:7379/pair", "ftp://host/pair", "unix:///pair", "http:///pair", "http://:80/pair",
@@ -335,7 +326,6 @@ func TestNewRefuses(t *testing.T) {
 	}
 }
 
-// Rules: none (secrets stay out of messages).
 func TestSecretsAreNotShown(t *testing.T) {
 	r, err := New(Config{URL: "http://" + lab.FreeAddress(t) + "/pair?sig=secret", Authorization: func() (string, error) { return Basic("u", "secret"), nil }})
 	if err != nil {
@@ -351,7 +341,6 @@ func TestSecretsAreNotShown(t *testing.T) {
 }
 
 // What is sent as authorization is asked for each time; without it nothing is sent.
-// Rules: none (configuration).
 func TestAuthorization(t *testing.T) {
 	var got []string
 	hs := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -38,7 +38,6 @@ func newServer(t *testing.T, dir string) *Server {
 	return s
 }
 
-// Rules: P1; F11.
 func TestServerAnswers(t *testing.T) {
 	s := newServer(t, t.TempDir())
 	resp := do(s, "PUT", "/a/b", "one", "If-None-Match: *")
@@ -121,7 +120,6 @@ func TestServerAnswers(t *testing.T) {
 }
 
 // Equal bytes never give an earlier tag again.
-// Rules: P1.
 func TestServerABA(t *testing.T) {
 	s := newServer(t, t.TempDir())
 	tags := map[string]bool{}
@@ -141,7 +139,6 @@ func TestServerABA(t *testing.T) {
 }
 
 // A request that breaks off is not applied.
-// Rules: P1.
 func TestServerTruncatedBody(t *testing.T) {
 	s, hs := serve(t, t.TempDir(), nil)
 	c, err := net.Dial("tcp", hs.Listener.Addr().String())
@@ -159,7 +156,6 @@ func TestServerTruncatedBody(t *testing.T) {
 	}
 }
 
-// Rules: P1.
 func TestServerLock(t *testing.T) {
 	dir := t.TempDir()
 	s := newServer(t, dir)
@@ -184,7 +180,6 @@ func TestServerLock(t *testing.T) {
 	}
 }
 
-// Rules: P1, P11; F11.
 func TestServerLeftoversAndDamage(t *testing.T) {
 	dir := t.TempDir()
 	s := newServer(t, dir)
@@ -253,7 +248,6 @@ func TestServerLeftoversAndDamage(t *testing.T) {
 }
 
 // A directory that cannot be written says unavailable, and means it.
-// Rules: P1; F31.
 func TestServerCannotWrite(t *testing.T) {
 	s, hs := serve(t, t.TempDir(), nil)
 	if err := os.Mkdir(filepath.Join(s.dir, "t.k"), 0o700); err != nil { // in the place of the unfinished file
@@ -271,7 +265,6 @@ func TestServerCannotWrite(t *testing.T) {
 	}
 }
 
-// Rules: none (configuration).
 func TestServerDirectory(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {

@@ -75,7 +75,6 @@ func fixtureOf(t *testing.T, s *Server, hs *httptest.Server, key string) arbiter
 	}
 }
 
-// Rules: P1, P3; F1, F2, F11, F13, F28, F29.
 func TestConformance(t *testing.T) {
 	s, hs := serve(t, t.TempDir(), checkPassword)
 	n := 0
@@ -85,7 +84,6 @@ func TestConformance(t *testing.T) {
 	})
 }
 
-// Rules: P1.
 func TestRestart(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "new", "deep")
 	s, err := NewServer(dir)

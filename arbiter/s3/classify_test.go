@@ -61,7 +61,6 @@ func xml(code string) string {
 
 // Every answer has its class, as the table of the package documentation says, and
 // is one request; the SDK is asked for five (AWS_MAX_ATTEMPTS).
-// Rules: P1; F11, F29, F30.
 func TestStatusTable(t *testing.T) {
 	const table = `
 		200 -                                  applied       applied       value
@@ -162,7 +161,6 @@ func TestStatusTable(t *testing.T) {
 	}
 }
 
-// Rules: P1; F28.
 func TestReadRefusesWhatItCannotTrust(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -197,7 +195,6 @@ func TestReadRefusesWhatItCannotTrust(t *testing.T) {
 
 // Tags that a store might take for "any", or that would break the header, are
 // conflicts and are not sent.
-// Rules: P1; F28.
 func TestNoWildcardIsSent(t *testing.T) {
 	r, n := answering(t, 200, nil, "")
 	for _, tag := range []string{"", "*", `"*`, `""`, "abc", `W/"a"`, `"a", "b"`, `"a", *`, "\"a\r\nX: y\"", `"` + strings.Repeat("x", 2000) + `"`} {
@@ -212,7 +209,6 @@ func TestNoWildcardIsSent(t *testing.T) {
 
 // A value with the ETag of another one is read again; where it never fits, the
 // store's ETags are no MD5 and the second read settles it.
-// Rules: P1; F28.
 func TestTornPair(t *testing.T) {
 	sum := func(s string) string { return fmt.Sprintf(`"%x"`, md5.Sum([]byte(s))) }
 	for _, c := range []struct {
@@ -254,7 +250,6 @@ func TestTornPair(t *testing.T) {
 }
 
 // What is sent: exactly one precondition, the bare bytes, signed with their hash.
-// Rules: P1; F28.
 func TestWhatIsSent(t *testing.T) {
 	var got *http.Request
 	var body []byte
@@ -291,7 +286,6 @@ func TestWhatIsSent(t *testing.T) {
 
 // No request leaves where there is no connection, or no credentials; and a call
 // without an answer is in doubt only if its PUT had a connection.
-// Rules: P1, P7; F13, F29.
 func TestTransport(t *testing.T) {
 	both := func(what string, r *Register, read, swap string, words string) {
 		t.Helper()
@@ -331,7 +325,6 @@ func TestTransport(t *testing.T) {
 }
 
 // A stale idle connection is where net/http would resend by itself. There is none.
-// Rules: P1; F29.
 func TestConnectionOfItsOwn(t *testing.T) {
 	var conns, requests atomic.Int64
 	hs := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -361,7 +354,6 @@ func TestConnectionOfItsOwn(t *testing.T) {
 }
 
 // A second request within one call is stopped, whoever asks for it.
-// Rules: P1; F29.
 func TestSecondRequestIsStopped(t *testing.T) {
 	var n atomic.Int64
 	hs := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { n.Add(1) }))
@@ -386,7 +378,6 @@ func TestSecondRequestIsStopped(t *testing.T) {
 	}
 }
 
-// Rules: none (configuration).
 func TestNewRefuses(t *testing.T) {
 	good := Config{Bucket: "arbiter", Key: "pair", Region: "eu-central-1"}
 	if r := open(t, good); r.String() != "s3://arbiter/pair" {
@@ -425,7 +416,6 @@ func TestNewRefuses(t *testing.T) {
 }
 
 // The chain's own places serve: environment, a profile's region and endpoint.
-// Rules: none (configuration).
 func TestChain(t *testing.T) {
 	var got http.Header
 	hs := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

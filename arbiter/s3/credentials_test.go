@@ -96,8 +96,6 @@ func (i *issuer) key(t *testing.T, r *Register) (key string) {
 }
 
 // The first credentials may take longer than a call. They serve the next one.
-//
-// Rules: P1, P7; F13.
 func TestFirstCredentialsOutliveTheCall(t *testing.T) {
 	r, i := withIssuer(t, time.Hour)
 	i.set(func() { i.held = make(chan struct{}) })
@@ -114,8 +112,6 @@ func TestFirstCredentialsOutliveTheCall(t *testing.T) {
 }
 
 // Credentials are renewed before they expire, also without a name server.
-//
-// Rules: P7; F13.
 func TestCredentialsAreRenewedAhead(t *testing.T) {
 	r, i := withIssuer(t, time.Second)
 	i.key(t, r)
@@ -126,8 +122,6 @@ func TestCredentialsAreRenewedAhead(t *testing.T) {
 
 // While the issuer fails, the store decides about the old credentials. If it refuses them, the
 // error also says why there are no new ones.
-//
-// Rules: P7; F11, F13.
 func TestIssuerInTrouble(t *testing.T) {
 	r, i := withIssuer(t, -time.Second)
 	i.set(func() { i.status = http.StatusServiceUnavailable })
@@ -149,8 +143,6 @@ func TestIssuerInTrouble(t *testing.T) {
 }
 
 // Credentials that the store refuses before their time are replaced at the next call.
-//
-// Rules: P1; F11.
 func TestRefusedCredentialsAreRenewed(t *testing.T) {
 	r, i := withIssuer(t, time.Hour)
 	i.key(t, r)

@@ -16,7 +16,6 @@ import (
 
 // The policy of docs/arbiters/s3.md gives the user what it needs and no more; and
 // without it the user may do nothing.
-// Rules: P1; F11.
 func TestDocumentedPolicy(t *testing.T) {
 	text, err := os.ReadFile("../../docs/arbiters/s3.md")
 	if err != nil {

@@ -11,8 +11,6 @@ import (
 )
 
 // If-Match loses its quotes only where the proof says so, and never becomes a wildcard or a list.
-//
-// Rules: P1; F28.
 func TestFormOfIfMatch(t *testing.T) {
 	for _, c := range []struct {
 		status           int

@@ -13,8 +13,6 @@ import (
 
 // With an issuer that takes longer than a call may, only the first call waits for it. Every later
 // call of a day has credentials that are valid.
-//
-// Rules: P7; F13.
 func TestNoCallWaitsForARenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var issued atomic.Int64

@@ -8,7 +8,6 @@ import (
 	"twok/testing/lab"
 )
 
-// Rules: P1, P3; F1, F2, F11, F13, F28, F29.
 func TestConformance(t *testing.T) {
 	g := startGateway(t)
 	n := 0
@@ -20,7 +19,6 @@ func TestConformance(t *testing.T) {
 
 // s3rver answers 200 to a PUT whose condition does not hold: the suite refuses
 // it, by the cases that are about conditions.
-// Rules: P1; F28.
 func TestS3rverIsRefused(t *testing.T) {
 	g := gateway{lab.RunStore(t, "s3rver")}
 	n := 0

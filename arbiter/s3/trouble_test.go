@@ -18,7 +18,6 @@ import (
 	"twok/testing/lab"
 )
 
-// Rules: P1; F29.
 func TestCutAtEveryByte(t *testing.T) {
 	g := startGateway(t)
 	seen, err := arbitertest.Sweep(g.fixture("pair"), 17)
@@ -30,7 +29,6 @@ func TestCutAtEveryByte(t *testing.T) {
 
 // A server killed under a storm of writers loses no acknowledged swap, and
 // applies nothing that was refused.
-// Rules: P1.
 func TestKillUnderStorm(t *testing.T) {
 	g := startGateway(t)
 	var clients []arbiter.Register
@@ -58,8 +56,6 @@ func TestKillUnderStorm(t *testing.T) {
 }
 
 // A secret that the chain renews is used at the next call, also under the same key ID.
-//
-// Rules: P1; F11.
 func TestSecretIsRenewed(t *testing.T) {
 	g := startGateway(t)
 	now := g.Secret
@@ -84,7 +80,6 @@ func TestSecretIsRenewed(t *testing.T) {
 }
 
 // What an administrator gets wrong, on a real server, and what the words say.
-// Rules: P1; F11.
 func TestConfiguredWrong(t *testing.T) {
 	g := startGateway(t)
 	ok := g.config(g.Addr, "pair")
@@ -150,7 +145,6 @@ func (l late) SignHTTP(ctx context.Context, c aws.Credentials, r *http.Request, 
 
 // Over TLS the SDK would frame the body and append a checksum; the stored bytes
 // are the record's. The authority comes from AWS_CA_BUNDLE.
-// Rules: P1; F28.
 func TestTLS(t *testing.T) {
 	cert, key := lab.NewAuthority("store").Files(t)
 	t.Setenv("AWS_CA_BUNDLE", cert)
@@ -189,7 +183,6 @@ func TestTLS(t *testing.T) {
 }
 
 // A hundred pairs share one bucket and do not notice each other.
-// Rules: none (costs).
 func TestHundredPairs(t *testing.T) {
 	g := startGateway(t)
 	var wg sync.WaitGroup
@@ -217,7 +210,6 @@ func TestHundredPairs(t *testing.T) {
 
 // A store that keeps objects as files answers 409 where a key needs a directory and finds a file,
 // or the other way round. That is no other writer.
-// Rules: P1, P3; F11.
 func TestKeyMeetsAFile(t *testing.T) {
 	g := startGateway(t)
 	create := func(key string) error {

@@ -132,8 +132,6 @@ func twok(t *testing.T) Image {
 
 // TestImageRuns: an archive holds one image for each architecture with nothing but the program,
 // which runs there as user 65532, and the same programs give the same bytes.
-//
-// Rules: none (image).
 func TestImageRuns(t *testing.T) {
 	img := twok(t)
 	archive := filepath.Join(t.TempDir(), "a.tar")
@@ -194,8 +192,6 @@ func TestImageRuns(t *testing.T) {
 }
 
 // TestImageErrors name the image and leave the archive that was there.
-//
-// Rules: none (image).
 func TestImageErrors(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "a.tar")
 	if err := os.WriteFile(file, []byte("before"), 0o644); err != nil {
@@ -213,8 +209,6 @@ func TestImageErrors(t *testing.T) {
 }
 
 // TestContainerfile: buildah makes an image of the same contents from it.
-//
-// Rules: none (image).
 func TestContainerfile(t *testing.T) {
 	if testing.Short() {
 		t.Skip("needs buildah, from a Debian package")

@@ -16,8 +16,6 @@ import (
 )
 
 // Without an etcd the check refuses and says what is missing; with wrong usage it ends with 2. (On real pairs: testing/e2e.)
-//
-// Rules: P11.
 func TestAgentCheckUsage(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -80,8 +78,6 @@ func TestAgentCheckUsage(t *testing.T) {
 
 // An agent does not supervise an etcd that says another data directory than its own, or a default one: nothing is
 // started and nothing is made. A wrapper that says none, and the same directory by another name, pass.
-//
-// Rules: P12, P20.
 func TestSameDirectory(t *testing.T) {
 	dir := t.TempDir()
 	link := filepath.Join(t.TempDir(), "link")

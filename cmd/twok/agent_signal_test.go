@@ -16,8 +16,6 @@ import (
 )
 
 // A signal that the agent's parent had it ignore stays ignored, as nohup means it; the others end the agent.
-//
-// Rules: F4.
 func TestIgnoredSignals(t *testing.T) {
 	twok := lab.Twok(t)
 	for _, c := range []struct {

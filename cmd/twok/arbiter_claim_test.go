@@ -133,8 +133,6 @@ func current(t *testing.T, reg arbiter.Register) (arbiter.Record, arbiter.Versio
 }
 
 // What is refused before anything is written, with which code, and what one can do.
-//
-// Rules: P11, P18.
 func TestClaimRefusals(t *testing.T) {
 	t.Parallel()
 	foreign := claimable(time.Hour, time.Now())
@@ -179,8 +177,6 @@ func TestClaimRefusals(t *testing.T) {
 }
 
 // The member's name has to be typed; or its ID, if it has no name that anybody knows.
-//
-// Rules: P18.
 func TestClaimAsks(t *testing.T) {
 	t.Parallel()
 	dir := claimDir(t)
@@ -216,8 +212,6 @@ func TestClaimAsks(t *testing.T) {
 }
 
 // Ctrl-C at the question ends the command, and nothing was changed.
-//
-// Rules: P18.
 func TestClaimInterrupted(t *testing.T) {
 	t.Parallel()
 	url, reg := claimStore(t, claimable(time.Hour, time.Now()))
@@ -285,8 +279,6 @@ func writtenWhileWatched(t *testing.T, reg arbiter.Register) hook {
 
 // Without --override-live-survivor the record is watched before anybody is asked; what is written
 // meanwhile ends it. The watch begins at once, also if the record was written a moment ago.
-//
-// Rules: P18, P20.
 func TestClaimWatches(t *testing.T) {
 	t.Parallel()
 	url, reg := claimStore(t, claimable(time.Second, time.Now()))
@@ -320,8 +312,6 @@ func claimBack(r arbiter.Record) arbiter.Record {
 }
 
 // The command waits for what becomes of its order, and says it.
-//
-// Rules: P16, P18.
 func TestClaimWaits(t *testing.T) {
 	t.Parallel()
 	dir := claimDir(t)
@@ -360,8 +350,6 @@ func TestClaimWaits(t *testing.T) {
 }
 
 // The outcome of a lost swap is named as what it is.
-//
-// Rules: P1, P18.
 func TestClaimOutcomes(t *testing.T) {
 	t.Parallel()
 	dir := claimDir(t)
@@ -406,8 +394,6 @@ func TestClaimOutcomes(t *testing.T) {
 }
 
 // What a person reads before anything is given up.
-//
-// Rules: P18.
 func TestClaimShows(t *testing.T) {
 	var out bytes.Buffer
 	section := func(name string, rec arbiter.Record, sights []discover.Answer, local force.Local, want string) {

@@ -24,8 +24,6 @@ func forget(t *testing.T, in string, args ...string) (stdout, stderr string, cod
 
 // A record is ended by whoever types its name, if nothing shows that its pair lives. What it held
 // is kept.
-//
-// Rules: P1, P3, P18, P20.
 func TestForget(t *testing.T) {
 	t.Chdir(t.TempDir())
 	const sure, over = "--accept-data-loss", "--override-live-survivor"
@@ -97,8 +95,6 @@ func TestForget(t *testing.T) {
 }
 
 // What nobody can read can be ended, too; what is no record of twok's cannot.
-//
-// Rules: P11.
 func TestForgetWhatIsNoRecord(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for value, want := range map[string]int{"{": 0, " ": 0, `{"format":"twok-record","version":99}`: exitFuture, `{"a":1}`: exitForeign} {
@@ -114,8 +110,6 @@ func TestForgetWhatIsNoRecord(t *testing.T) {
 }
 
 // Whoever writes the record while it is watched lives.
-//
-// Rules: P18, P20.
 func TestForgetWatches(t *testing.T) {
 	t.Parallel()
 	url, reg := claimStore(t, claimable(time.Second, time.Now()))

@@ -118,8 +118,6 @@ func (b *initBench) leaderless(site string) {
 
 // On real etcd: init needs a live member, two voters, both answering, and a leader with a quorum.
 // Each other state is refused and leaves store and token as they were.
-//
-// Rules: P3, P11, P14; F33.
 func TestInitNeedsAPair(t *testing.T) {
 	lab.Long(t)
 	t.Parallel()
@@ -184,8 +182,6 @@ func TestInitNeedsAPair(t *testing.T) {
 
 // On real etcd: what the store and the old record may hold. Everything that somebody else may need
 // stays.
-//
-// Rules: P3, P11; F11, F38.
 func TestInitAndTheStore(t *testing.T) {
 	t.Parallel()
 	b := newInitBench(t)
@@ -251,8 +247,6 @@ func TestInitAndTheStore(t *testing.T) {
 }
 
 // On real etcd, a member that leads alone: only a survivor may be bound, with nobody beside it.
-//
-// Rules: P3, P11; F33.
 func TestInitOfALoneMember(t *testing.T) {
 	t.Parallel()
 	b := newInitBench(t)

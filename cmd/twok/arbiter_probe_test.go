@@ -11,7 +11,6 @@ import (
 	"twok/testing/lab"
 )
 
-// Rules: A1, P1, P11.
 func TestProbe(t *testing.T) {
 	t.Parallel()
 	srv, err := httpcas.NewServer(t.TempDir())
@@ -61,7 +60,6 @@ func TestProbe(t *testing.T) {
 	}
 }
 
-// Rules: none (a URL).
 func TestBesideRecord(t *testing.T) {
 	for url, want := range map[string]string{
 		"http://h:1/a/b":                         "http://h:1/a/b.probe.x",

@@ -14,8 +14,6 @@ import (
 )
 
 // On real etcd: the command that a remedy names repairs the record, whatever the damage was.
-//
-// Rules: P3, P11.
 func TestRemediesOfTheRecordWork(t *testing.T) {
 	b := newInitBench(t)
 	t.Chdir(t.TempDir())
@@ -57,8 +55,6 @@ func TestRemediesOfTheRecordWork(t *testing.T) {
 }
 
 // History and status tell a drain from a failover.
-//
-// Rules: P19.
 func TestHistoryNamesDrains(t *testing.T) {
 	st := failover.Stamp{Nonce: "n", Now: time.Now().UnixMilli()}
 	r := failover.NoteWhole(failover.Create("r", 7, st), 0xa, 0xb, 5, st)

@@ -61,8 +61,6 @@ func create(t *testing.T, client *http.Client, url, token string) int {
 }
 
 // A server with the former variables refuses whom it refused before an upgrade.
-//
-// Rules: P1; F11.
 func TestServeFormerAccounts(t *testing.T) {
 	former, now := write(t, "former\n"), write(t, "now\n")
 	for name, c := range map[string]struct {
@@ -100,8 +98,6 @@ func TestServeFormerAccounts(t *testing.T) {
 }
 
 // TWOK_CLIENT_CA is the server's, or the server does not start. It is never just ignored.
-//
-// Rules: P1; F11.
 func TestServeFormerClientCA(t *testing.T) {
 	ca := lab.NewAuthority("test")
 	cert, key := ca.Files(t)

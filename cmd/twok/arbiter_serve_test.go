@@ -24,8 +24,6 @@ func write(t *testing.T, text string) string {
 }
 
 // What is wrong with the credentials has no hint about URLs.
-//
-// Rules: none (command line).
 func TestHintOfCredentials(t *testing.T) {
 	t.Setenv("TWOK_ARBITER_TOKEN_FILE", filepath.Join(t.TempDir(), "none"))
 	_, err := arbiterRegister("http://127.0.0.1:1/pair")
@@ -39,7 +37,6 @@ func TestHintOfCredentials(t *testing.T) {
 
 // The embedded arbiter with TLS, client certificates and users; an agent's part
 // comes from the environment.
-// Rules: P1; F11, F12.
 func TestServeSecured(t *testing.T) {
 	for listen, everywhere := range map[string]bool{"127.0.0.1:7379": false, "0.0.0.0:7379": true, "[::]:7379": true, "10.0.0.1:7379": false} {
 		addr, err := net.ResolveTCPAddr("tcp", listen)

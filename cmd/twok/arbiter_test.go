@@ -27,7 +27,6 @@ func twok(t testing.TB, args ...string) (stdout, stderr string, code int) {
 	return out.String(), errs.String(), code
 }
 
-// Rules: none (command line).
 func TestUsageErrors(t *testing.T) {
 	for _, c := range []struct {
 		args string
@@ -62,7 +61,6 @@ func TestUsageErrors(t *testing.T) {
 	}
 }
 
-// Rules: none (command line).
 func TestHelp(t *testing.T) {
 	for _, args := range []string{"", "--help", "arbiter", "arbiter --help", "arbiter show --help", "arbiter serve --help"} {
 		stdout, stderr, code := twok(t, strings.Fields(args)...)
@@ -78,7 +76,6 @@ func TestHelp(t *testing.T) {
 	}
 }
 
-// Rules: none (command line).
 func TestHintAndCode(t *testing.T) {
 	base := errors.New("line one\nline two")
 	err := fmt.Errorf("outer: %w", hint(withCode(hint(base, "inner hint"), 7), "outer hint"))
@@ -113,7 +110,6 @@ func aRecord() arbiter.Record {
 	return r
 }
 
-// Rules: P11; F11.
 func TestShowExitCodes(t *testing.T) {
 	good, err := arbiter.Encode(aRecord())
 	if err != nil {
@@ -198,7 +194,6 @@ type lineWriter chan string
 
 func (w lineWriter) Write(b []byte) (int, error) { w <- string(b); return len(b), nil }
 
-// Rules: P1, P3; F11.
 func TestServeAndShow(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "arbiter")
 	ctx, stop := context.WithCancel(t.Context())

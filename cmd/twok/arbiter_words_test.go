@@ -15,7 +15,6 @@ import (
 	"twok/internal/overview"
 )
 
-// Rules: P4, P10, P14, P15.
 func TestWords(t *testing.T) {
 	now := time.UnixMilli(1_767_322_900_000)
 	at := func(d time.Duration) int64 { return now.Add(-d).UnixMilli() }
@@ -67,7 +66,6 @@ func TestWords(t *testing.T) {
 	}
 }
 
-// Rules: P13.
 func TestHistory(t *testing.T) {
 	var rec arbiter.Record
 	hs := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -111,8 +109,6 @@ func TestHistory(t *testing.T) {
 
 // Each flag of the record, also one that is added later, is stored and shown. If it forbids claims,
 // show, status and drain say so.
-//
-// Rules: P19.
 func TestEachFlagIsShown(t *testing.T) {
 	for name := range new(arbiter.Record).Flags() {
 		r := claimable(time.Second, time.Now())

@@ -79,8 +79,6 @@ func demoForPrograms(t *testing.T, during func(event string, pid int), args stri
 }
 
 // Each kind of cut, and each way to run etcd, gives its events in order and a result that adds up.
-//
-// Rules: P1, P2, P7, P8, P12, P13, P14.
 func TestDemoForPrograms(t *testing.T) {
 	const failover = "start token whole cut claim stop named append lead first-write heal " +
 		"learner rewritten caught-up hash promoted token whole audit done"
@@ -124,8 +122,6 @@ func TestDemoForPrograms(t *testing.T) {
 }
 
 // Bad news has its exit code, and is still one JSON object.
-//
-// Rules: none (the demo).
 func TestDemoExitCodes(t *testing.T) {
 	for code, c := range map[int]struct {
 		at string

@@ -12,8 +12,6 @@ import (
 )
 
 // A wrong command line ends with status 2, says why, and leaves nothing behind.
-//
-// Rules: none (the demo).
 func TestDemoUsage(t *testing.T) {
 	newest, tmp := lab.Binary(t, "3.7"), t.TempDir()
 	t.Setenv("TMPDIR", tmp)
@@ -44,8 +42,6 @@ func TestDemoUsage(t *testing.T) {
 
 // A cut is a failover and a return, also in a shell that has the settings of a real pair. No file
 // is left.
-//
-// Rules: P1, P2, P7, P8, P12, P13, P14.
 func TestDemo(t *testing.T) {
 	for i, cut := range demo.Cuts[:3] {
 		t.Run(cut, func(t *testing.T) {

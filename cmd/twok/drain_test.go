@@ -14,8 +14,6 @@ import (
 
 // What twok drain refuses, and what it leaves in the record. No agent runs, so nothing is carried
 // out.
-//
-// Rules: P19; F16.
 func TestDrainRefuses(t *testing.T) {
 	t.Parallel()
 	p := lab.StartPair(t, "3.7", lab.WithoutAgents)

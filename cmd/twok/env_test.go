@@ -24,8 +24,6 @@ func commands(cs []*cli.Command, f func(c *cli.Command)) {
 }
 
 // Each flag of each command is also TWOK_ and its name, but for those that a person has to type and the demo's. Every kind of flag is known.
-//
-// Rules: none (configuration).
 func TestEveryFlagHasItsVariable(t *testing.T) {
 	n := 0
 	commands(app().Commands, func(c *cli.Command) {
@@ -59,8 +57,6 @@ func TestEveryFlagHasItsVariable(t *testing.T) {
 }
 
 // The environment is taken, the command line wins, and what a person has to type is not taken from it.
-//
-// Rules: none (configuration).
 func TestEnvironment(t *testing.T) {
 	serve := func(want string, args ...string) {
 		t.Helper()
@@ -86,7 +82,6 @@ func TestEnvironment(t *testing.T) {
 	serve("--claim-after is -3s", "agent")
 }
 
-// Rules: none (what the binary is).
 func TestVersion(t *testing.T) {
 	var out, errs bytes.Buffer
 	if code := run(t.Context(), []string{"twok", "version", "--json"}, &out, &errs); code != 0 {
@@ -118,8 +113,6 @@ func TestVersion(t *testing.T) {
 }
 
 // The shipped environment file sets nothing that the agent does not know, and no secret.
-//
-// Rules: none (configuration).
 func TestShippedEnvironment(t *testing.T) {
 	known := map[string]bool{}
 	for _, f := range agentCommand().Flags {

@@ -11,8 +11,6 @@ import (
 )
 
 // TestInstall: the copy is the program, also over an older one that runs, and an error leaves nothing.
-//
-// Rules: none (image).
 func TestInstall(t *testing.T) {
 	program := lab.Twok(t)
 	dir := t.TempDir()

@@ -57,8 +57,6 @@ func lostPair(t *testing.T) (aside string, fork walsurgery.Position, p *lab.Pair
 }
 
 // The table, the one JSON object as documented, the script, and the exit codes with their remedies.
-//
-// Rules: P18.
 func TestLostWrites(t *testing.T) {
 	t.Parallel()
 	aside, fork, c := lostPair(t)

@@ -21,8 +21,6 @@ func cliSession(t *testing.T, args ...string) (code int, stdout, stderr string) 
 }
 
 // A command that is interrupted while its store is silent says so, and names no other cause.
-//
-// Rules: none (the command line).
 func TestInterrupted(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

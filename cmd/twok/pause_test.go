@@ -10,8 +10,6 @@ import (
 )
 
 // What pause and resume write, print and refuse.
-//
-// Rules: P19.
 func TestPause(t *testing.T) {
 	t.Parallel()
 	url, reg := claimStore(t, claimable(time.Minute, time.Now()))

@@ -9,8 +9,6 @@ import (
 
 // TestRootsWithoutASystem: on a machine without certificates the program has those of public
 // authorities, so that an arbiter in S3 or behind a public certificate works in an empty image.
-//
-// Rules: none (image).
 func TestRootsWithoutASystem(t *testing.T) {
 	const mark = "TWOK_TEST_ROOTS"
 	if os.Getenv(mark) != "" {

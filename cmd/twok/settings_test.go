@@ -22,8 +22,6 @@ func agentWith(t *testing.T, f cli.ActionFunc, args ...string) error {
 
 // TestSettingsFromFiles: a file stands for its flag, and what was typed or is in the
 // environment wins.
-//
-// Rules: none (configuration).
 func TestSettingsFromFiles(t *testing.T) {
 	dir := t.TempDir()
 	put := func(name, value string) {

@@ -12,8 +12,6 @@ import (
 
 // A real pair, set up as the README says, so that each site sees its own agent only: whole, with an
 // alarm, cut, and drained.
-//
-// Rules: P11, P19.
 func TestStatusFromBothSites(t *testing.T) {
 	lab.Long(t)
 	p := lab.StartPair(t, "3.6", func(c *lab.Config) { c.Mode = lab.External })

@@ -138,8 +138,6 @@ func statusRows() []statusRow {
 
 // The first sentence and the exit code, for each state of the pair and each place. Nothing points
 // to a forced claim, or says that nothing can write, while a survivor shows a sign of life.
-//
-// Rules: P11, P18, P19.
 func TestStatusTable(t *testing.T) {
 	age := regexp.MustCompile(`\b[0-9hm]*[0-9]s ago`)
 	for _, r := range statusRows() {
@@ -169,8 +167,6 @@ func TestStatusTable(t *testing.T) {
 }
 
 // What happens at a cut is said as far as it can be seen, and no further.
-//
-// Rules: P11, P20.
 func TestStatusOutlook(t *testing.T) {
 	whole, _, _, _ := shownRecords(0)
 	foreign := whole

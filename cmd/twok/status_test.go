@@ -12,8 +12,6 @@ import (
 )
 
 // The status of a real pair follows it through a cut, and says what it cannot see.
-//
-// Rules: none (it only reads).
 func TestStatus(t *testing.T) {
 	p := lab.StartPair(t, lab.Versions()[0])
 	a, b := p.Site("a"), p.Site("b")

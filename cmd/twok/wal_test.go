@@ -28,8 +28,6 @@ func dataDir(t *testing.T, version string) (dir, segment string) {
 
 // The report says the same for people and as JSON, for the data directory and
 // for the WAL directory, and changes nothing.
-//
-// Rules: none (command line).
 func TestWALInspect(t *testing.T) {
 	for _, version := range []string{"3.5", "3.6", "3.7"} {
 		dir, segment := dataDir(t, version)
@@ -76,8 +74,6 @@ func TestWALInspect(t *testing.T) {
 }
 
 // A WAL in use is read all the same and reported as locked.
-//
-// Rules: none (command line).
 func TestWALInspectLocked(t *testing.T) {
 	dir, segment := dataDir(t, "3.6")
 	l, err := walsurgery.Open(nil, filepath.Dir(segment))
@@ -91,8 +87,6 @@ func TestWALInspectLocked(t *testing.T) {
 }
 
 // Exit codes, with a remedy, and nothing on stdout.
-//
-// Rules: none (command line).
 func TestWALInspectErrors(t *testing.T) {
 	damaged, segment := dataDir(t, "3.7")
 	b, err := os.ReadFile(segment)

@@ -32,13 +32,9 @@ func (e briefEtcd) Flags(context.Context) (etcdproc.Flags, error) {
 
 // On a replaced disk in signal mode an etcd that lives for a moment only, again and again, still tells who this member and
 // the other one are.
-//
-// Rules: P12; F13.
 func TestFlagsOfABriefEtcd(t *testing.T) { learnsFromFlags(t, 0) }
 
 // Such an etcd may have written its ID, and ended before it stored any member.
-//
-// Rules: P12; F23.
 func TestIDWithoutMembers(t *testing.T) { learnsFromFlags(t, 7) }
 
 func learnsFromFlags(t *testing.T, id uint64) {
@@ -67,8 +63,6 @@ func learnsFromFlags(t *testing.T, id uint64) {
 
 // What lies on a directory that was mounted over the agent's since its start is not started: the agent's lock and memory are another
 // directory's. The agent's own, put back, is.
-//
-// Rules: P12, P16, P20.
 func TestDataMountedOver(t *testing.T) {
 	data := t.TempDir()
 	a := &Agent{executor: executor{cfg: Config{DataDir: data, Logger: zap.NewNop()}.Default(), log: zap.NewNop(), beside: unwatched{}}, watch: &watcher{}}

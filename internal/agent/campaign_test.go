@@ -90,8 +90,6 @@ func survivor(t *testing.T, minor string) (*lab.Node, campaign) {
 }
 
 // TestCampaign: a survivor leads by the agent's messages, long before its own election timeout.
-//
-// Rules: P8.
 func TestCampaign(t *testing.T) {
 	lab.EachVersion(t, func(t *testing.T, minor string) {
 		n, alone := survivor(t, minor)
@@ -111,8 +109,6 @@ func TestCampaign(t *testing.T) {
 }
 
 // TestNoCampaign: nothing is sent to a member that is not alone, nor to another process than the first.
-//
-// Rules: P8.
 func TestNoCampaign(t *testing.T) {
 	n, alone := survivor(t, "3.7")
 	a := campaigner(t, n)
@@ -138,8 +134,6 @@ func TestNoCampaign(t *testing.T) {
 
 // TestCampaignWaitsForItsRemoval: an etcd that is alone by an earlier removal gets no message.
 // etcd 3.5 passes through that state when it replays a log with several failovers.
-//
-// Rules: P8.
 func TestCampaignWaitsForItsRemoval(t *testing.T) {
 	lab.EachVersion(t, func(t *testing.T, minor string) {
 		n, later := survivor(t, minor)
@@ -162,8 +156,6 @@ func TestCampaignWaitsForItsRemoval(t *testing.T) {
 }
 
 // TestHasNotRemoved: the question about a member that is still there opens no stream in its name.
-//
-// Rules: P8.
 func TestHasNotRemoved(t *testing.T) {
 	lab.EachVersion(t, func(t *testing.T, minor string) {
 		ns := lab.NewNodes(t, minor, 2)

@@ -47,8 +47,6 @@ func results(t *testing.T, other map[string]preflight.State) []preflight.Result 
 
 // What the checks add to a status: a refusal that bars is louder than the core's "armed", and nothing else is
 // changed. The HTTP status follows.
-//
-// Rules: P11.
 func TestStatusWithChecks(t *testing.T) {
 	armed := Status{Armed: true, Whole: true, Reason: "none", Role: "leading"}
 	alone := Status{Unprotected: true, Reason: failover.OnlyCopy.String(), Role: "alone"}
@@ -105,8 +103,6 @@ func TestStatusWithChecks(t *testing.T) {
 }
 
 // The log has each change once: a refusal that bars at once, everything else when it was so twice.
-//
-// Rules: P11.
 func TestChecksInTheLog(t *testing.T) {
 	core, logs := observer.New(zapcore.DebugLevel)
 	a := &Agent{executor: executor{log: zap.New(core)}}
@@ -160,8 +156,6 @@ func (silentEtcd) Flags(context.Context) (etcdproc.Flags, error) {
 
 // A check without an agent changes nothing of an agent's: not its memory, readable or not, and not the record. It
 // takes no agent's lock.
-//
-// Rules: P11, P20; F9.
 func TestCheckChangesNothing(t *testing.T) {
 	record := arbitertest.NewMemory()
 	each := func(t *testing.T, memory string) {
@@ -207,8 +201,6 @@ func TestCheckChangesNothing(t *testing.T) {
 
 // An agent that is still probing has the scratch register that is named after its member. A check probes in one
 // of its own beside it; where rights are by exact names there is none, and it takes the agent's.
-//
-// Rules: A1, P11.
 func TestCheckBesideAProbe(t *testing.T) {
 	t.Parallel()
 	own := ScratchSuffix(0)
@@ -243,8 +235,6 @@ func TestCheckBesideAProbe(t *testing.T) {
 }
 
 // What a running agent's probe and its question about circles found is what its checks judge.
-//
-// Rules: A1, P11.
 func TestChecksTakeInTheProbe(t *testing.T) {
 	var c checks
 	var a preflight.Arbiter
@@ -264,8 +254,6 @@ func TestChecksTakeInTheProbe(t *testing.T) {
 }
 
 // While etcd's files are operated on nothing is tried beside them.
-//
-// Rules: P7.
 func TestChecksWaitForSections(t *testing.T) {
 	a := &Agent{}
 	for _, p := range failover.Phases() {
@@ -278,8 +266,6 @@ func TestChecksWaitForSections(t *testing.T) {
 }
 
 // A running agent looks again when its phase changes, when it does not rest, and at the latest after the wait.
-//
-// Rules: P11.
 func TestChecksPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := checks{phase: make(chan struct{}, 1)}

@@ -2,7 +2,6 @@ package agent
 
 import "testing"
 
-// Rules: A1, P11.
 func TestSharedHost(t *testing.T) {
 	names := map[string][]string{"store": {"10.0.0.9"}, "m1": {"10.0.0.1", "fd00::1"}, "m2": {"10.0.0.2"}, "alias": {"10.0.0.2"}}
 	own := []string{"https://127.0.0.1:2379", "https://127.0.0.1:2380", "https://m1:2380"}

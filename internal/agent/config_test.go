@@ -9,8 +9,6 @@ import (
 
 // A kubelet may wait five minutes before it starts a container again. A survivor whose etcd runs in
 // one does not give its claim back meanwhile.
-//
-// Rules: P21.
 func TestClaimWaitsForKubelet(t *testing.T) {
 	etcd, err := etcdproc.NewSignal(etcdproc.Config{DataDir: t.TempDir()})
 	if err != nil {

@@ -9,8 +9,6 @@ import (
 )
 
 // A drained member is unprotected while the survivor neither answers nor confirms.
-//
-// Rules: P11, P19.
 func TestDrainedWithoutSurvivor(t *testing.T) {
 	var s failover.State
 	s.Phase, s.Why = failover.Fenced, failover.Drained

@@ -8,8 +8,6 @@ import (
 )
 
 // Looks are numbered one by one, however long each takes: some are made at every tenth number only.
-//
-// Rules: none (configuration).
 func TestLooksAreNumbered(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	want := 0
@@ -26,8 +24,6 @@ func TestLooksAreNumbered(t *testing.T) {
 
 // While the agent rests, each look at the other member brings a tick, with an answer or without.
 // The end of the rest brings the next look at once, however long it was to wait.
-//
-// Rules: P20.
 func TestRest(t *testing.T) {
 	w := &watcher{cfg: Config{Tick: time.Hour}, mem: &memory{}, idle: idle{looked: make(chan struct{}, 1)}}
 	if w.probeOther(t.Context(), 0); len(w.idle.looked) != 0 {
@@ -54,8 +50,6 @@ func TestRest(t *testing.T) {
 }
 
 // A tick follows each look by a quarter of a tick, and a late tick is not followed by another at once.
-//
-// Rules: P20.
 func TestUntilTick(t *testing.T) {
 	for now, want := range map[int64]int64{1000: 1125, 1024: 1125, 1025: 1125, 1075: 1125, 1076: 1225, 1099: 1225} {
 		if got := now + untilTick(time.UnixMilli(now), 100*time.Millisecond).Milliseconds(); got != want {

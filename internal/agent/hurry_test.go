@@ -9,8 +9,6 @@ import (
 
 // TestHurry: when a member begins to lead alone, its look at the other member's list ends, and the
 // record is read once, as soon as the confirmation could follow. Other members keep their look.
-//
-// Rules: P10, P12.
 func TestHurry(t *testing.T) {
 	const look, none = failover.LookAtList, failover.NoAction
 	var h hurry
@@ -47,8 +45,6 @@ func TestHurry(t *testing.T) {
 
 // TestReadNowIsTraced: a tick that asks for the record keeps its own line, also when it changes
 // nothing because a read is out.
-//
-// Rules: none (the trace).
 func TestReadNowIsTraced(t *testing.T) {
 	var b strings.Builder
 	tr := &tracer{w: &b}

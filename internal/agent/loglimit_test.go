@@ -6,8 +6,6 @@ import (
 )
 
 // TestEcho: a repeated text is told at growing intervals, another one at once.
-//
-// Rules: none (the log).
 func TestEcho(t *testing.T) {
 	var e logLimiter
 	now := time.Unix(0, 0)

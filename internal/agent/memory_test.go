@@ -13,8 +13,6 @@ import (
 
 // What an agent leaves in a data directory belongs to the directory's owner, also when it ran as root: the
 // next one may run as etcd's user.
-//
-// Rules: P16, P20; F9.
 func TestMemoryBelongsToOwner(t *testing.T) {
 	dir, uid := t.TempDir(), os.Geteuid()
 	if uid == 0 {
@@ -47,8 +45,6 @@ func TestMemoryBelongsToOwner(t *testing.T) {
 
 // The name under which a store passed is kept when the member has another ID, and when the store fails; a store that
 // passes under the new one replaces it.
-//
-// Rules: A1; F9.
 func TestProbeAs(t *testing.T) {
 	dir := t.TempDir()
 	for _, c := range []struct {
@@ -81,8 +77,6 @@ func TestProbeAs(t *testing.T) {
 
 // A generation that could not be written, since the disk was full or read-only, is written with the next read of the same: the
 // core, and the next agent, must not take a lower one (P17).
-//
-// Rules: P17; F31.
 func TestGenerationIsWrittenLater(t *testing.T) {
 	dir := t.TempDir()
 	m, _, err := loadMemory(dir)

@@ -16,8 +16,6 @@ import (
 // What a failover on a real pair does not show: a claim that was given up, key spaces that differ,
 // a certificate of a port that is gone, and an arbiter that is silent. (testing/e2e and
 // testing/e2e/monitoring have the rest.)
-//
-// Rules: P11.
 func TestMetrics(t *testing.T) {
 	record := arbitertest.NewMemory()
 	a, err := New(Config{

@@ -7,8 +7,6 @@ import (
 )
 
 // An agent that observes keeps no etcd down, so it takes a new mode although its role is fenced.
-//
-// Rules: P16.
 func TestObserverYieldsWhileFenced(t *testing.T) {
 	fenced := failover.State{Phase: failover.Fenced}
 	if !Observe.idle(fenced) || Enforce.idle(fenced) {

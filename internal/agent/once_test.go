@@ -23,8 +23,6 @@ import (
 )
 
 // As long as an agent runs, another one of the same data directory does not: neither in this process nor in another one.
-//
-// Rules: P20.
 func TestOneAgentRuns(t *testing.T) {
 	data := t.TempDir()
 	reg, err := httpcas.New(httpcas.Config{URL: "http://127.0.0.1:1/pair"})
@@ -85,8 +83,6 @@ func (n *peeking) CompareAndSwap(context.Context, arbiter.Version, []byte) error
 }
 
 // A claim is in the memory file before its swap is sent: who is killed in between knows its nonce. If it cannot be written nothing is sent.
-//
-// Rules: P1, P16.
 func TestClaimIsNotedBeforeItsSwap(t *testing.T) {
 	data := t.TempDir()
 	mem, _, err := loadMemory(data)
@@ -116,8 +112,6 @@ func TestClaimIsNotedBeforeItsSwap(t *testing.T) {
 }
 
 // What writes the token goes over one connection, dialled once: an etcd that was restarted meanwhile is not reached.
-//
-// Rules: P14.
 func TestTokenIsDialledOnce(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(lab.Context(t))

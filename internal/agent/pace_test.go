@@ -13,8 +13,6 @@ import (
 )
 
 // A write of the token that ran out of time gets more at the next attempt, within a bound.
-//
-// Rules: P14, P20.
 func TestSlowWriteGetsLonger(t *testing.T) {
 	t.Parallel()
 	silent, err := net.Listen("tcp", "127.0.0.1:0")

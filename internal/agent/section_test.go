@@ -63,8 +63,6 @@ func reads(t *testing.T, a *Agent) failover.Data {
 }
 
 // A fenced member keeps its locks for as long as it takes. Room that was made meanwhile counts when it is to claim, or to return.
-//
-// Rules: P7, P16, P18; F31.
 func TestHeldSectionSeesRoom(t *testing.T) {
 	a := sectionAgent(t)
 	if err := a.sec.log.Close(); err != nil {
@@ -81,8 +79,6 @@ func TestHeldSectionSeesRoom(t *testing.T) {
 }
 
 // An append that failed uses up the log. The next one, in the same section, is made when its cause is gone.
-//
-// Rules: P7, P16, P18.
 func TestAppendAgainInHeldSection(t *testing.T) {
 	a := sectionAgent(t)
 	d := reads(t, a)
@@ -113,8 +109,6 @@ func TestAppendAgainInHeldSection(t *testing.T) {
 
 // Of what stands beside the WAL only the logs that this program set aside are let go of, all but the newest, and none with
 // anything in it that etcd does not put into a log.
-//
-// Rules: P12, P18.
 func TestTidyKeepsWhatIsNotOurs(t *testing.T) {
 	a := sectionAgent(t)
 	wal := a.cfg.walDir()
@@ -168,8 +162,6 @@ func TestTidyKeepsWhatIsNotOurs(t *testing.T) {
 
 // A log that was replaced when the agent was killed gets its name when the pair is whole, as if nothing had happened: what is beside the
 // WAL does not stay under a name that nobody looks at.
-//
-// Rules: P12; F20.
 func TestTidyNamesReplacedLog(t *testing.T) {
 	a := sectionAgent(t)
 	if err := a.sec.log.Close(); err != nil {

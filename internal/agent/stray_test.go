@@ -15,8 +15,6 @@ import (
 
 // An agent that starts ends an etcd that has a replaced database open: its predecessor was killed
 // between the exchange of the member directory and the end of the etcd that waited for the old lock.
-//
-// Rules: P12, P13.
 func TestStrayEtcdIsEvicted(t *testing.T) {
 	data := t.TempDir()
 	snap := filepath.Join(data, "member.prepared-00000000000000aa", "snap")

@@ -30,8 +30,6 @@ func (e *hungEtcd) Process() etcdproc.Process {
 func (e *hungEtcd) Run(ctx context.Context) error { <-ctx.Done(); return nil }
 
 // An agent that hangs does not go on saying what it saw last: neither 200 nor armed. When it can go on, it says what it sees.
-//
-// Rules: P11; F13.
 func TestHungAgentSaysSo(t *testing.T) {
 	before := stuckAfter
 	stuckAfter = 300 * time.Millisecond

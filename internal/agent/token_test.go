@@ -10,8 +10,6 @@ import (
 
 // A sample of an etcd that has ended fails without waiting for its deadline, because the next site
 // action waits for the sample.
-//
-// Rules: P10, P16.
 func TestSampleOfEndedEtcd(t *testing.T) {
 	c, err := new(etcdapi.Dialer).Client("http://127.0.0.1:1")
 	if err != nil {

@@ -15,8 +15,6 @@ func (installedEtcd) Version(context.Context) (string, error) { return "3.6.16",
 
 // The version is learned without a call to etcd: this watcher has no client. A site that starts
 // again can then return while its etcd is still loading.
-//
-// Rules: P12.
 func TestVersionWithoutACall(t *testing.T) {
 	cfg := Config{DataDir: t.TempDir(), Etcd: installedEtcd{}}.Default()
 	mem, _, err := loadMemory(cfg.DataDir)
@@ -32,8 +30,6 @@ func TestVersionWithoutACall(t *testing.T) {
 
 // The log that was read for a stop is kept until etcd has a leader again. A fenced member keeps it,
 // although its etcd names a leader.
-//
-// Rules: P7, P16.
 func TestNoStopFollows(t *testing.T) {
 	for _, c := range []struct {
 		phase failover.Phase

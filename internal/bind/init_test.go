@@ -81,8 +81,6 @@ func (b *bench) options(key string) Options {
 }
 
 // A new pair, again, elsewhere without being asked to, elsewhere.
-//
-// Rules: P1, P3, P14.
 func TestInitPair(t *testing.T) {
 	b := start(t)
 	res, err := Init(b.Within(), b.options("one"))
@@ -132,8 +130,6 @@ func TestInitPair(t *testing.T) {
 }
 
 // What Init refuses, and leaves as it is.
-//
-// Rules: P3, P11; F33, F38.
 func TestInitRefuses(t *testing.T) {
 	b := start(t)
 	res, err := Init(b.Within(), b.options("bound"))
@@ -196,8 +192,6 @@ func TestInitRefuses(t *testing.T) {
 // A record of the pair's own that no agent can use any more is replaced in its place, if that is
 // asked for: emptied, cut short, or of an older generation than the token. What it held is handed
 // over first.
-//
-// Rules: P3, P11, P17; F11.
 func TestInitRepairs(t *testing.T) {
 	b := start(t)
 	o := b.options("pair")
@@ -257,8 +251,6 @@ func TestInitRepairs(t *testing.T) {
 }
 
 // A lone member whose data hold no token, or one that does not name it, is not bound: it was no survivor.
-//
-// Rules: P3; F33.
 func TestInitAlone(t *testing.T) {
 	b := start(t)
 	// The leader removes the other one: a leader that removes itself leaves nobody who knows that it is done.

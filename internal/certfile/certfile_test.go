@@ -57,8 +57,6 @@ func serial(t *testing.T, p *Pair) int64 {
 
 // A rotated pair is used from the next handshake on, in whichever way the files are replaced; a half-rotated
 // one, and one that is away, leaves the last one in use and is told once.
-//
-// Rules: none (certificates); F12.
 func TestPairFollowsItsFiles(t *testing.T) {
 	dir := t.TempDir()
 	certFile, keyFile := filepath.Join(dir, "tls.crt"), filepath.Join(dir, "tls.key")
@@ -112,8 +110,6 @@ func TestPairFollowsItsFiles(t *testing.T) {
 }
 
 // The first reading has to succeed, and files that did not change are not read again.
-//
-// Rules: none (certificates).
 func TestPairFirstReading(t *testing.T) {
 	dir := t.TempDir()
 	cert, _ := pair(t, 1)
@@ -135,8 +131,6 @@ func TestPairFirstReading(t *testing.T) {
 }
 
 // A bundle that grew is used for the next connection; one that cannot be used leaves the last one.
-//
-// Rules: none (certificates); F12.
 func TestAuthoritiesFollowTheirFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "ca.crt")
 	one, _ := pair(t, 1)

@@ -14,8 +14,6 @@ import (
 )
 
 // Without the right to look, the answer is an error that names the remedy, not "not running".
-//
-// Rules: P11.
 func TestNoAccess(t *testing.T) {
 	s := lab.NewNode(t, "3.7")
 	// A binary that may be run and not read makes its process's files invisible, to its own user too.
@@ -64,8 +62,6 @@ func TestNoAccess(t *testing.T) {
 
 // An etcd in a container: other mount, PID and file-system roots. Its pid 1 is found, asked for its version and
 // flags through its own root, and stopped.
-//
-// Rules: A0, P7.
 func TestContainer(t *testing.T) {
 	s := lab.NewNode(t, "3.7")
 	root := t.TempDir()
@@ -137,8 +133,6 @@ func TestContainer(t *testing.T) {
 }
 
 // A pidfd that is opened late is checked: the start time tells a successor from the one that was meant.
-//
-// Rules: F10.
 func TestHandleIsOneStart(t *testing.T) {
 	_, self, err := stat(os.Getpid())
 	if err != nil {

@@ -19,7 +19,6 @@ import (
 	"twok/testing/lab"
 )
 
-// Rules: A0.
 func TestParseFlags(t *testing.T) {
 	def := Flags{
 		PreVote: true, Name: "default", DataDir: "default.etcd", PeerURLs: []string{"http://localhost:2380"},
@@ -94,8 +93,6 @@ func TestParseFlags(t *testing.T) {
 }
 
 // What the next start will be told, whatever runs; without a data directory where only a wrapper knows it.
-//
-// Rules: A0, P20.
 func TestCommand(t *testing.T) {
 	etcd := filepath.Join(t.TempDir(), "etcd")
 	if err := os.WriteFile(etcd, []byte("#!/bin/sh\n"), 0o700); err != nil {
@@ -128,8 +125,6 @@ func TestCommand(t *testing.T) {
 }
 
 // What is read from a running etcd, from each of the three sources.
-//
-// Rules: A0.
 func TestFlagsOfRunning(t *testing.T) {
 	lab.EachVersion(t, func(t *testing.T, v string) {
 		s := lab.NewNode(t, v)
@@ -192,8 +187,6 @@ func begun(t *testing.T, cmd *exec.Cmd) StartID {
 
 // A process on its way out shows no command line and no environment any more. That is not an etcd
 // without flags: taken for one, it has etcd's defaults, and an agent started in that moment refused its --claim-after by them.
-//
-// Rules: A0.
 func TestFlagsOfEnding(t *testing.T) {
 	cmd := exec.Command("sleep", "60")
 	id := begun(t, cmd)
@@ -234,8 +227,6 @@ func (w waited) Done() <-chan struct{} {
 
 // A question for flags that cannot be answered, since a read hangs, costs one goroutine, however often it is asked; it is answered when
 // the read can go on.
-//
-// Rules: F13.
 func TestHungFlagsAreReadOnce(t *testing.T) {
 	fifo := filepath.Join(t.TempDir(), "etcd.yml")
 	if err := unix.Mkfifo(fifo, 0o600); err != nil {

@@ -12,8 +12,6 @@ import (
 
 // What the next start will run is tried while etcd runs: half an upgrade, a unit with a typo that
 // nobody has started yet, and a configuration file that was changed are noticed.
-//
-// Rules: P7, P11.
 func TestNextStart(t *testing.T) {
 	s := lab.NewNode(t, "3.7")
 	program := filepath.Join(t.TempDir(), "etcd")
@@ -77,8 +75,6 @@ func TestNextStart(t *testing.T) {
 }
 
 // In supervise mode the agent's own command is tried, also before anything runs.
-//
-// Rules: P7, P11.
 func TestNextStartOfSupervisor(t *testing.T) {
 	s := lab.NewNode(t, "3.7")
 	for flag, says := range map[string]string{"--max-txn-ops=200": "", "--max-txn-osp=200": "not defined: -max-txn-osp"} {
@@ -92,7 +88,6 @@ func TestNextStartOfSupervisor(t *testing.T) {
 	}
 }
 
-// Rules: P7.
 func TestParseService(t *testing.T) {
 	got := parseService(`Restart=on-abnormal
 EnvironmentFiles=/etc/default/etcd (ignore_errors=yes)

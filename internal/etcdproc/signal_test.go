@@ -35,8 +35,6 @@ func (l *lockedBuffer) String() string {
 
 // Found by inode on every version: in an empty directory, running, after a defrag replaced
 // the file, waiting for the lock, gone.
-//
-// Rules: P7; F10, F15.
 func TestSignalFinds(t *testing.T) {
 	lab.EachVersion(t, func(t *testing.T, v string) {
 		s := lab.NewNode(t, v)
@@ -117,8 +115,6 @@ func holdOpen(t *testing.T, s *lab.Node, flag int, argv ...string) StartID {
 }
 
 // Of two etcds the one that has the lock is the one to talk about; Stop ends both.
-//
-// Rules: P7; F10.
 func TestSignalTwo(t *testing.T) {
 	s := lab.NewNode(t, "3.7")
 	second := lab.NewNode(t, "3.7").At(s.DataDir)
@@ -177,8 +173,6 @@ func TestSignalTwo(t *testing.T) {
 }
 
 // While its file is defragmented etcd never disappears, so that no poll can take it for a restart.
-//
-// Rules: F10.
 func TestDefragIsNoRestart(t *testing.T) {
 	s := lab.NewNode(t, "3.7")
 	e := newSignalled(t, s)
@@ -218,8 +212,6 @@ func TestDefragIsNoRestart(t *testing.T) {
 
 // Somebody restarts etcd at once: Stop ends the one that is there, and the next
 // one waits for the lock that was queued before. Run leaves etcd alone.
-//
-// Rules: P7; F4.
 func TestSignalWithRestarter(t *testing.T) {
 	s := lab.NewNode(t, "3.7")
 	e := newSignalled(t, s)
@@ -303,8 +295,6 @@ func TestSignalWithRestarter(t *testing.T) {
 
 // A database that is replaced under its lock: the etcd that waits has the old one
 // open and is found by its inode alone.
-//
-// Rules: P7, P13.
 func TestEvict(t *testing.T) {
 	s := lab.NewNode(t, "3.7")
 	cmd := s.Start()

@@ -17,8 +17,6 @@ import (
 )
 
 // The whole life on every version: start, crash, restart, hold, start, restart, end.
-//
-// Rules: P7; F4, F15, F18.
 func TestSuperviseLife(t *testing.T) {
 	lab.EachVersion(t, func(t *testing.T, v string) {
 		s := lab.NewNode(t, v)
@@ -94,8 +92,6 @@ func TestSuperviseLife(t *testing.T) {
 }
 
 // A paused etcd does not delay Stop, and the end of Run by the grace only.
-//
-// Rules: P7; F13.
 func TestStopLadder(t *testing.T) {
 	s := lab.NewNode(t, "3.7")
 	cfg := config(t, s)
@@ -133,8 +129,6 @@ func TestStopLadder(t *testing.T) {
 }
 
 // A clean end by SIGTERM needs no SIGKILL when there is time.
-//
-// Rules: F4.
 func TestEndIsGraceful(t *testing.T) {
 	s := lab.NewNode(t, "3.7")
 	e := supervise(t, config(t, s))
@@ -152,8 +146,6 @@ func TestEndIsGraceful(t *testing.T) {
 
 // An agent that was killed leaves an orphan: it is adopted, used until it ends,
 // and only then replaced. Stop and Flags work on it.
-//
-// Rules: P7; F10, F19.
 func TestAdoptOrphan(t *testing.T) {
 	s := lab.NewNode(t, "3.7")
 	pid := s.StartOrphan("--pre-vote=false")
@@ -220,8 +212,6 @@ func mustNotRun(t *testing.T, id StartID) {
 }
 
 // An orphan that had not opened its database when we looked: ours waits for it and gives way.
-//
-// Rules: P7; F19.
 func TestYieldToEarlierEtcd(t *testing.T) {
 	s := lab.NewNode(t, "3.7")
 	other := lab.NewNode(t, "3.7").At(s.DataDir) // with other ports: both can live
@@ -259,8 +249,6 @@ func TestYieldToEarlierEtcd(t *testing.T) {
 
 // The start after Stop does not search again. Somebody else's etcd that began in between is
 // adopted all the same, after ours has given way.
-//
-// Rules: P7; F19.
 func TestStartAfterStopMeetsAnotherEtcd(t *testing.T) {
 	s := lab.NewNode(t, "3.7")
 	cfg := config(t, s)
@@ -282,8 +270,6 @@ func TestStartAfterStopMeetsAnotherEtcd(t *testing.T) {
 }
 
 // Starting is never given up: not for a missing binary, not for one that fails at once.
-//
-// Rules: F18.
 func TestNeverGivesUp(t *testing.T) {
 	s := lab.NewNode(t, "3.7")
 	cfg := config(t, s)
@@ -316,7 +302,6 @@ func (s *supervisor) backoffNow() time.Duration {
 	return s.backoff
 }
 
-// Rules: F18.
 func TestBackoff(t *testing.T) {
 	cfg, err := Config{DataDir: "x"}.withDefaults()
 	if err != nil {
@@ -335,7 +320,6 @@ func TestBackoff(t *testing.T) {
 	}
 }
 
-// Rules: none (signals).
 func TestForwardsSignals(t *testing.T) {
 	s := lab.NewNode(t, "3.7")
 	cfg := config(t, s)
@@ -350,8 +334,6 @@ func TestForwardsSignals(t *testing.T) {
 }
 
 // A wrapper that dies of SIGTERM and leaves its etcd: that one is ended too.
-//
-// Rules: F4, F15.
 func TestWrapper(t *testing.T) {
 	s := lab.NewNode(t, "3.7")
 	cfg := config(t, s)
@@ -376,8 +358,6 @@ func TestWrapper(t *testing.T) {
 }
 
 // Output that is no file is copied.
-//
-// Rules: none (output).
 func TestOutputIsPassed(t *testing.T) {
 	s := lab.NewNode(t, "3.7")
 	cfg := config(t, s)

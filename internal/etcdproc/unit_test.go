@@ -8,8 +8,6 @@ import (
 )
 
 // Why systemd cannot be asked is told as systemctl tells it: often there is no bus for this user.
-//
-// Rules: P11.
 func TestSystemdCannotBeAsked(t *testing.T) {
 	dir := t.TempDir()
 	const script = "#!/bin/sh\necho 'Failed to connect to bus: No such file or directory' >&2\nexit 1\n"
@@ -23,7 +21,6 @@ func TestSystemdCannotBeAsked(t *testing.T) {
 	}
 }
 
-// Rules: P7.
 func TestManagerOf(t *testing.T) {
 	const (
 		template = "9:pids:/x\n1:name=systemd:/system.slice/system-etcd.slice/etcd@main.service\n0::/\n"

@@ -25,8 +25,6 @@ func quoted(argv []string) string {
 
 // A script that starts etcd whatever it is asked is not run for a version: nothing starts but by Run, least of
 // all on a directory on which etcd is held back.
-//
-// Rules: P12; F13.
 func TestWrapperIsNotAskedForItsVersion(t *testing.T) {
 	s := lab.NewNode(t, "3.7")
 	cfg := config(t, s)
@@ -69,8 +67,6 @@ func TestWrapperIsNotAskedForItsVersion(t *testing.T) {
 
 // A wrapper that stays etcd's parent, and whose command line says nothing that can be read: what counts is what etcd itself was told,
 // also while it is stopped.
-//
-// Rules: P11; A0.
 func TestFlagsBehindAWrapper(t *testing.T) {
 	s := lab.NewNode(t, "3.7")
 	cfg := config(t, s)
@@ -95,8 +91,6 @@ func TestFlagsBehindAWrapper(t *testing.T) {
 
 // What may not start is held, at the first start and after an end that nobody asked for, until it may; what was stopped is not
 // even asked about.
-//
-// Rules: P12.
 func TestMayStart(t *testing.T) {
 	s := lab.NewNode(t, "3.7")
 	e, err := NewSupervisor(config(t, s))
@@ -145,8 +139,6 @@ func TestMayStart(t *testing.T) {
 }
 
 // etcd does without its initial check after Stop, and only then.
-//
-// Rules: none (configuration).
 func TestWithoutInitialCheck(t *testing.T) {
 	for _, c := range [][2]string{
 		{"--experimental-initial-corrupt-check=true", "--experimental-initial-corrupt-check=false"},

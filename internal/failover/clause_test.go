@@ -9,8 +9,6 @@ import (
 
 // What keeps a loser from being added at the survivor, one clause a row; and
 // under the locks of the return, what ends it.
-//
-// Rules: P10, P12, P13, P17; F16, F33, F36.
 func TestUnjoinable(t *testing.T) {
 	cases := []struct {
 		name string
@@ -72,8 +70,6 @@ func TestUnjoinable(t *testing.T) {
 }
 
 // When the leader's agent writes the token, and when it does not.
-//
-// Rules: P3, P14; F33.
 func TestTokenWritten(t *testing.T) {
 	cases := []struct {
 		name string
@@ -128,8 +124,6 @@ func TestTokenWritten(t *testing.T) {
 }
 
 // What the plausibility check says before etcd is stopped, one clause a row (P7).
-//
-// Rules: P3, P7, P11, P17; F11, F36, F38.
 func TestStopForClaim(t *testing.T) {
 	cases := []struct {
 		name string

@@ -29,8 +29,6 @@ func edited[T any](v T, edit func(v *T)) T {
 
 // The steps' clauses, one change a row, in the manner of TestEffects: a row differs from the one above it by a
 // clause of the step that it is about.
-//
-// Rules: P1, P2, P3, P5, P7, P10, P12, P13, P14, P15, P16, P17, P19; F6, F16, F33, F35, F36, F37.
 func TestClauses(t *testing.T) {
 	var b strings.Builder
 	section := ""

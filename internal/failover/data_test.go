@@ -6,7 +6,6 @@ import (
 	"twok/arbiter"
 )
 
-// Rules: P13; F23.
 func TestKeepLog(t *testing.T) {
 	// B lost generation 3 to A's claims 4 and 5, a run with its first fork at 97.
 	rec := func() arbiter.Record {
@@ -73,7 +72,6 @@ func TestKeepLog(t *testing.T) {
 	}
 }
 
-// Rules: P5, P8; F21, F22.
 func TestFoldConfs(t *testing.T) {
 	add := ConfChange{Kind: ChangeAdd, ID: idC, PeerURLs: []string{url(idC)}}
 	addL := ConfChange{Kind: ChangeAddLearner, ID: idC, PeerURLs: []string{url(idC)}}
@@ -139,8 +137,6 @@ func TestFoldConfs(t *testing.T) {
 
 // A learner beside another one is perhaps refused by --max-learners, which no data
 // directory shows. Taken as accepted, its peer URL must not hide a voter that etcd then takes in.
-//
-// Rules: P5.
 func TestFoldConfsMaxLearners(t *testing.T) {
 	const idD, idE = 0xd, 0xe
 	applied := append(pairOf(idA, idB), ConfMember{ID: idC, Learner: true, PeerURLs: []string{url(idC)}})
@@ -179,8 +175,6 @@ func TestFoldConfsMaxLearners(t *testing.T) {
 
 // Surgery removes every other member wherever it shows up, in a fixed order, and
 // says when it cannot.
-//
-// Rules: P5, P8; F21.
 func TestFoldConfsRemoveOrder(t *testing.T) {
 	var ms []ConfMember
 	for _, id := range []uint64{9, 3, 8, 5, 2, 7, 6, 4, idA} {

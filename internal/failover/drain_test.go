@@ -9,8 +9,6 @@ import (
 // The agent of the member that stays dies at each action of a drain, just before it is carried out
 // or just after, or loses the answer; the other agent never runs. The drain is completed all the
 // same, and undrain brings the pair back.
-//
-// Rules: P1, P2, P12, P16, P19; F9, F16, F19.
 func TestDrainKilledAtEveryAction(t *testing.T) {
 	for _, k := range []ActionKind{ReadRecord, TakeLead, Sample, Swap, RemoveVoter} {
 		for _, how := range []string{"before", "after", "forget", "lose", "nothing"} {

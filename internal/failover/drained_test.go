@@ -8,8 +8,6 @@ import (
 
 // A list that showed this member as a voter may be older than the loss: its answer came after the
 // return had ended. The loss counts all the same. A drain does not count.
-//
-// Rules: P12, P19; F35.
 func TestHoldDownCountsEveryLossAndNoDrain(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -30,8 +28,6 @@ func TestHoldDownCountsEveryLossAndNoDrain(t *testing.T) {
 
 // The history tells a drain from a failover, also after the drain has ended. The data of the
 // drained member are called drained only if they hold nothing that the pair has given up.
-//
-// Rules: P13, P18, P19.
 func TestDrainInHistory(t *testing.T) {
 	mine, theirs := baseData(), baseData()
 	theirs.Member = idB

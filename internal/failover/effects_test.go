@@ -10,8 +10,6 @@ import (
 
 // The table of TestTable in full: the same events, on states with a past, with every field that a step changes and
 // every field of its actions. What a step should leave alone or forget shows here.
-//
-// Rules: P1, P2, P7, P10, P12, P13, P14, P16.
 func TestEffects(t *testing.T) {
 	var b strings.Builder
 	for _, p := range Phases() {

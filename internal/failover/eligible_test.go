@@ -57,7 +57,6 @@ type claimCase struct {
 	want Reason
 }
 
-// Rules: P3, P4, P5, P6, P10, P11, P15, P17; F3, F22, F38.
 func TestEligibleByToken(t *testing.T) {
 	conf := func(changes ...ConfChange) func(*arbiter.Record, *Data) {
 		return func(_ *arbiter.Record, d *Data) {
@@ -184,7 +183,6 @@ func TestEligibleByToken(t *testing.T) {
 	}
 }
 
-// Rules: P4, P5, P6, P7, P10; F3, F21.
 func TestEligibleByName(t *testing.T) {
 	cases := []claimCase{
 		{"base", func(*arbiter.Record, *Data) {}, 4, None},
@@ -247,8 +245,6 @@ func TestEligibleByName(t *testing.T) {
 }
 
 // The zero values are eligible for nothing, alone and together.
-//
-// Rules: P11.
 func TestEligibleZero(t *testing.T) {
 	for _, r := range []arbiter.Record{{}, baseRecord(), namedRecord()} {
 		if _, why := Eligible(r, Data{}, 0); why != DataInsane {
@@ -260,7 +256,6 @@ func TestEligibleZero(t *testing.T) {
 	}
 }
 
-// Rules: P11.
 func TestReasonsHaveNamesAndRemedies(t *testing.T) {
 	names := map[string]Reason{None.String(): None}
 	if None.String() == "" || None.Remedy() != "" {
@@ -284,8 +279,6 @@ func TestReasonsHaveNamesAndRemedies(t *testing.T) {
 }
 
 // Every phase, action and event has a name of its own, and every action an answer.
-//
-// Rules: none (names in status and traces).
 func TestNames(t *testing.T) {
 	seen := map[string]bool{}
 	check := func(n string) {

@@ -11,8 +11,6 @@ func same[T comparable](t *testing.T, what string, got, want T) {
 }
 
 // Changes up to the applied index are the past. Later ones make the end-of-log configurations.
-//
-// Rules: P4, P5, P18.
 func TestSurvey(t *testing.T) {
 	m := Membership{Site: []string{"a"}, Applied: pairOf(idA, idB), Changes: []PlacedChange{
 		{ConfChange{Kind: ChangeAddLearner, ID: idA}, 3, 2},
@@ -34,7 +32,6 @@ func TestSurvey(t *testing.T) {
 	same(t, "the term of an entry that has left the log", d.Token.EntryTerm, 0)
 }
 
-// Rules: P4.
 func TestTailWrote(t *testing.T) {
 	var tail Tail
 	tail.Wrote("rec", 3)
@@ -46,8 +43,6 @@ func TestTailWrote(t *testing.T) {
 }
 
 // The order of a member list does not matter, and only a pair has an other voter.
-//
-// Rules: P5, P14, P19.
 func TestVotersOf(t *testing.T) {
 	for _, ids := range [][]uint64{{1, 2, 3}, {1, 3, 2}, {2, 1, 3}, {2, 3, 1}, {3, 1, 2}, {3, 2, 1}} {
 		three := VotersOf(pairOf(ids...))
@@ -60,8 +55,6 @@ func TestVotersOf(t *testing.T) {
 }
 
 // A site finds itself in the survivor's list by its ID, or by its peer URLs if its disk is empty.
-//
-// Rules: P12; F7.
 func TestListOf(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -86,8 +79,6 @@ func TestListOf(t *testing.T) {
 }
 
 // An observation drops what a new answer of etcd has made stale, and keeps the rest.
-//
-// Rules: P12, P20.
 func TestObservation(t *testing.T) {
 	before := obsOf(EtcdLed)
 	before.Learner, before.Alarm, before.Unsafe, before.OtherVersion = true, true, true, v37

@@ -19,8 +19,6 @@ func orderedRecord() arbiter.Record {
 }
 
 // An order names, and nothing else: what it overrides stays in the history.
-//
-// Rules: P2, P13, P18.
 func TestForce(t *testing.T) {
 	got := orderedRecord()
 	want := baseRecord()
@@ -47,7 +45,6 @@ func TestForce(t *testing.T) {
 	}
 }
 
-// Rules: P18.
 func TestOrdered(t *testing.T) {
 	r := orderedRecord()
 	for _, c := range []struct {
@@ -73,8 +70,6 @@ func TestOrdered(t *testing.T) {
 }
 
 // What a forced claim overrides, and what nobody can.
-//
-// Rules: P4, P5, P6, P10, P11, P15, P17, P18; F3.
 func TestForced(t *testing.T) {
 	conf := func(self uint64, members []ConfMember, gone []uint64, changes ...ConfChange) func(*arbiter.Record, *Data) {
 		return func(_ *arbiter.Record, d *Data) {
@@ -211,8 +206,6 @@ func TestForced(t *testing.T) {
 }
 
 // The claim that carries an order out: the end of the log, a term above all others, and a fresh ID for a removed member.
-//
-// Rules: P7, P8, P18.
 func TestForcedClaim(t *testing.T) {
 	r, d := orderedRecord(), baseData()
 	got := ForcedClaim(r, d, 0xf1, Stamp{Nonce: "claim", Now: 9})
@@ -247,8 +240,6 @@ func TestForcedClaim(t *testing.T) {
 }
 
 // A log that was committed to another history is never kept across a forced claim.
-//
-// Rules: P13, P18.
 func TestKeepLogAcrossForce(t *testing.T) {
 	r := orderedRecord()
 	r.History[1].Fork = arbiter.Position{Index: 500, Term: 6 << 32} // far above what B holds
@@ -264,8 +255,6 @@ func TestKeepLogAcrossForce(t *testing.T) {
 }
 
 // What this site's member was called before is removed first: etcd takes no second member with its peer URLs.
-//
-// Rules: P8, P12, P18; F21.
 func TestFoldSite(t *testing.T) {
 	site := []string{url(idA)}
 	m := func(id uint64, learner bool, urls ...string) ConfMember {
@@ -302,8 +291,6 @@ func TestFoldSite(t *testing.T) {
 
 // A pair that was given up stops: the condition, clause by clause. Where a copy may have claimed,
 // an entry that the pair has committed decides.
-//
-// Rules: P10, P16; A2.
 func TestResurrected(t *testing.T) {
 	end := arbiter.Position{Index: 100, Term: 5} // of the claimer's log
 	var entry arbiter.Position

@@ -9,8 +9,6 @@ import (
 // A survivor whose etcd does not run is stopped, to give its claim back. One that runs and takes
 // long to open its database is waited for. Nothing is stopped where the record speaks against it:
 // a person may be repairing that member.
-//
-// Rules: P21, P17, P19.
 func TestSlowStart(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -51,8 +49,6 @@ func TestSlowStart(t *testing.T) {
 
 // A claim is given back only by a member that certainly led nobody since, and only if the token is
 // a ground for another claim afterwards: each condition counts.
-//
-// Rules: P21, P4, P17, P19.
 func TestReturnable(t *testing.T) {
 	pair := [2]uint64{idA, idB}
 	end, fork := arbiter.Position{Index: 20, Term: 5}, arbiter.Position{Index: 21, Term: 6}
@@ -118,8 +114,6 @@ func TestReturnable(t *testing.T) {
 
 // A store may refuse writes for hours. The member still knows the record's claim as its own after
 // any number of attempts to give it back, and knows its newest attempts, which may be applied late.
-//
-// Rules: P21, P16, P1.
 func TestGiveBackAfterRefusals(t *testing.T) {
 	rec := recordOf(idA, "won")
 	own := Own{RecordID: rec.ID, Generation: rec.Generation, Nonces: [4]string{"won", "old"}, Mark: 9}
@@ -135,8 +129,6 @@ func TestGiveBackAfterRefusals(t *testing.T) {
 
 // The record that gives a claim back has the whole note and the commit mark of before the claim,
 // and no fork. The member keeps what it needs for another attempt.
-//
-// Rules: P21, P15, P16.
 func TestGivenBackRecord(t *testing.T) {
 	d := baseData()
 	whole := NoteWhole(baseRecord(), idA, idB, 80, Stamp{Now: 9})
@@ -159,8 +151,6 @@ func TestGivenBackRecord(t *testing.T) {
 
 // The wait before a claim is given back counts only while etcd has no process, and begins again
 // when etcd answers.
-//
-// Rules: P21.
 func TestTimeWithoutEtcd(t *testing.T) {
 	for o, want := range map[Obs]uint32{
 		{Etcd: EtcdAway}: 4, {Etcd: EtcdAway, Runs: true}: 3, {Etcd: EtcdNoLeader}: 0,

@@ -18,8 +18,6 @@ func after(p Phase, edit func(s *State), e Event) State {
 
 // The commit mark and the whole note each show by themselves that a lone leader's disk is an old
 // copy. Nothing less does.
-//
-// Rules: P10, P15.
 func TestRolledBackAlone(t *testing.T) {
 	old := Token{Present: true, RecordID: "rec", Generation: 3}
 	for _, c := range []struct {
@@ -46,8 +44,6 @@ func TestRolledBackAlone(t *testing.T) {
 }
 
 // A pair whose record a copy may have claimed is judged only by an entry that it has committed.
-//
-// Rules: P16.
 func TestEntryAgainstACopy(t *testing.T) {
 	claimed := func(s *State) { s.Rec, s.Site = recordOf(idA, "copy"), Sample }
 	s := after(Leading, claimed, Event{Kind: Sampled, Outcome: Failed})
@@ -68,8 +64,6 @@ func TestEntryAgainstACopy(t *testing.T) {
 }
 
 // An order stops no etcd while the store is not trusted, and its append is a forced one.
-//
-// Rules: P18.
 func TestOrderGuards(t *testing.T) {
 	for _, p := range []Phase{Leaderless, Fenced} {
 		for _, store := range []StoreState{StoreTrusted, StoreFaulty} {
@@ -84,8 +78,6 @@ func TestOrderGuards(t *testing.T) {
 }
 
 // What an agent does, and leaves, during a pause and a drain.
-//
-// Rules: P19.
 func TestMaintenanceGuards(t *testing.T) {
 	tick := Event{Kind: Tick}
 	for _, flag := range []string{"pause", "drain"} {
@@ -112,8 +104,6 @@ func TestMaintenanceGuards(t *testing.T) {
 }
 
 // A comparison that fails does not hide that the survivor is silent.
-//
-// Rules: P11, P12.
 func TestSilentSurvivorStaysNamed(t *testing.T) {
 	s := after(CatchingUp, func(s *State) { s.Site, s.Why = Compare, SurvivorSilent },
 		Event{Kind: Compared, Outcome: Failed})

@@ -4,8 +4,6 @@ import "testing"
 
 // A return is over when the survivor's list shows a voter. That the own etcd shows no leader for a moment
 // after it is no loss, and does not lengthen the next hold-down.
-//
-// Rules: P12; F35.
 func TestHoldDownCountsLosses(t *testing.T) {
 	s := representative(Promoting)
 	s.Removed, s.Site = false, LookAtList
@@ -35,8 +33,6 @@ func TestHoldDownCountsLosses(t *testing.T) {
 
 // A comparison makes the survivor hash its whole database. After hashes that differed, the learner
 // waits before it asks again.
-//
-// Rules: P12; F24.
 func TestDifferentHashesWait(t *testing.T) {
 	s := representative(CatchingUp)
 	s.P.MinRun, s.Site = 120, Compare

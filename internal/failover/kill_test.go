@@ -9,8 +9,6 @@ import (
 // The agent of either site dies at each action of a whole failover, just before
 // it is carried out or just after; it starts again, with its state directory or
 // without, and the pair becomes whole without a violation.
-//
-// Rules: P1, P7, P9, P12, P16; F4, F8, F9, F19.
 func TestKilledAtEveryAction(t *testing.T) {
 	hit := map[ActionKind]int{TakeLead: 1, RemoveVoter: 1} // of a drain: drain_test.go
 	for _, k := range ActionKinds() {

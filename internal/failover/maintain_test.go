@@ -8,8 +8,6 @@ import (
 )
 
 // What each command of planned maintenance writes, and what it leaves as it was.
-//
-// Rules: P19.
 func TestMaintenance(t *testing.T) {
 	st := Stamp{Nonce: "new", Now: 9}
 	type r = arbiter.Record

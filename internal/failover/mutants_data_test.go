@@ -10,7 +10,6 @@ import (
 // What no other table pins down, found by changing the core in one place at a time (make mutants).
 // Each row holds a clause that could be dropped or moved by one without another test's notice.
 
-// Rules: P4, P14.
 func TestTokenNames(t *testing.T) {
 	pair := Token{Members: [2]uint64{idA, idB}}
 	if !pair.Names(idA, idB) || !pair.Names(idB, idA) || pair.Names(idA, idC) || pair.Names(idC, idB) {
@@ -24,7 +23,6 @@ func TestTokenNames(t *testing.T) {
 	}
 }
 
-// Rules: P5.
 func TestFoldPastExact(t *testing.T) {
 	pair, gone := pairOf(idA, idB), []uint64{idC, 0xd, 0xe}
 	change := func(k ConfChangeKind, id uint64) ConfChange { return ConfChange{Kind: k, ID: id} }
@@ -86,7 +84,6 @@ func TestFoldPastExact(t *testing.T) {
 	}
 }
 
-// Rules: P5.
 func TestCrowded(t *testing.T) {
 	gone := []uint64{idC, 0xd, 0x20}
 	add := func(id uint64) ConfChange { return ConfChange{Kind: ChangeAdd, ID: id} }
@@ -133,8 +130,6 @@ func TestCrowded(t *testing.T) {
 }
 
 // Which changes etcd accepts (ValidateConfigurationChange), and what of the members then changes.
-//
-// Rules: P5; F22.
 func TestAccept(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -169,7 +164,6 @@ func TestAccept(t *testing.T) {
 	}
 }
 
-// Rules: P5, P8; F21, F22.
 func TestFoldConfsMore(t *testing.T) {
 	voter := func(id uint64, u string) ConfChange {
 		return ConfChange{Kind: ChangeAdd, ID: id, PeerURLs: []string{u}}
@@ -215,7 +209,6 @@ func TestFoldConfsMore(t *testing.T) {
 	}
 }
 
-// Rules: P3, P4, P5, P6, P10, P11; F3.
 func TestEligibleMore(t *testing.T) {
 	outlived := func(r *arbiter.Record, d *Data) { // named; a third voter came and went after the claim
 		*r = namedRecord()
@@ -316,7 +309,6 @@ func TestEligibleMore(t *testing.T) {
 	}
 }
 
-// Rules: none (names in status and traces).
 func TestNamesOfNothing(t *testing.T) {
 	for _, s := range []string{ActionKind(numActions).String(), ActionKind(255).String(), EventKind(numEvents).String(), EventKind(255).String(),
 		Phase(numPhases).String(), Phase(255).String(), Reason(numReasons).String(), Reason(255).String()} {

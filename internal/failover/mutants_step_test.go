@@ -9,7 +9,6 @@ import (
 
 // What no other test of the steps pins down, found by changing the core in one place at a time (make mutants).
 
-// Rules: P2, P13, P16, P17.
 func TestRecordMore(t *testing.T) {
 	own := Own{RecordID: "rec", Generation: 6, End: arbiter.Position{Index: 100, Term: 5}, Fork: arbiter.Position{Index: 101, Term: 6}}
 	rec := namedRecord()
@@ -67,8 +66,6 @@ func TestRecordMore(t *testing.T) {
 }
 
 // Counters stop at their limits, whatever the number of ticks, and at zero; a tick without a number is one.
-//
-// Rules: P20.
 func TestCounters(t *testing.T) {
 	up := func(s *State) []*uint32 {
 		return []*uint32{&s.NoLeader, &s.PeerLost, &s.RecAge, &s.ListAge, &s.NoteAge, &s.TokenAge, &s.LossAge}
@@ -113,8 +110,6 @@ func TestCounters(t *testing.T) {
 }
 
 // What is remembered of the peer while there is no leader, and forgotten with one.
-//
-// Rules: P20; F37.
 func TestPeerMemory(t *testing.T) {
 	with := func(e EtcdState, peer, contact bool) Obs {
 		o := obsOf(e)
@@ -172,8 +167,6 @@ func TestPeerMemory(t *testing.T) {
 }
 
 // An event that answers nothing that is out changes nothing, whatever else is out.
-//
-// Rules: P1, P7.
 func TestUnaskedWhileBusy(t *testing.T) {
 	for _, p := range Phases() {
 		for _, out := range append(ActionKinds(), NoAction) {
@@ -197,8 +190,6 @@ func TestUnaskedWhileBusy(t *testing.T) {
 }
 
 // A section that lost its read asks again, and only then.
-//
-// Rules: P7, P12.
 func TestSectionIsNudged(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -234,8 +225,6 @@ func TestSectionIsNudged(t *testing.T) {
 }
 
 // Only a pair with a leader and nothing in the way is whole, and armed; all else says what is in the way.
-//
-// Rules: P11.
 func TestWholeAndArmed(t *testing.T) {
 	for _, p := range Phases() {
 		for _, why := range []Reason{None, RecordUnread, TokenMissing} {
@@ -252,8 +241,6 @@ func TestWholeAndArmed(t *testing.T) {
 
 // How long the next stop waits after one that came to nothing (P7): doubling, with a random part of at most a half of
 // the first, never above the most.
-//
-// Rules: P7; F8.
 func TestStopWait(t *testing.T) {
 	for _, c := range []struct {
 		min, most uint32
@@ -286,8 +273,6 @@ func TestStopWait(t *testing.T) {
 }
 
 // How long a promotion is held down (F35).
-//
-// Rules: P12; F35.
 func TestHoldDown(t *testing.T) {
 	for _, c := range []struct {
 		first, most uint32

@@ -7,8 +7,6 @@ import (
 )
 
 // The record's note says that a member was drained only while that is so, or about to be.
-//
-// Rules: P19.
 func TestNoteOfADrain(t *testing.T) {
 	const note = "b was drained by somebody"
 	st := Stamp{Nonce: "n", Now: 1}

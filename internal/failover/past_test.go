@@ -18,8 +18,6 @@ func placed(index, term uint64, cs ...ConfChange) (ps []PlacedChange) {
 // "promoted 200 21:apply,0,21 21:third 22:isle,0 146:third- 187:kill,1"): A is cut off with {A,B,C} at the end
 // of its log; B and C remove C again; B, whose token names {A,B} as ever, claims; C, which has not
 // heard that its removal is committed, is elected by A's vote. Both sides acknowledge writes.
-//
-// Rules: P4, P5, P14; F33.
 func TestThirdVoterThatCameAndWent(t *testing.T) {
 	add := func(id uint64) ConfChange {
 		return ConfChange{Kind: ChangeAdd, ID: id, PeerURLs: []string{"http://" + string(rune(id))}}

@@ -6,7 +6,6 @@ import (
 	"twok/arbiter"
 )
 
-// Rules: P2, P3, P7, P8, P10, P14, P15.
 func TestClaimContent(t *testing.T) {
 	created := Create("rec", clusterID, Stamp{"n1", 1})
 	if want := (arbiter.Record{ID: "rec", ClusterID: clusterID, Generation: 1, Nonce: "n1", CreatedAt: 1, WrittenAt: 1}); created != want {
@@ -45,7 +44,6 @@ func TestClaimContent(t *testing.T) {
 	}
 }
 
-// Rules: P13.
 func TestHistory(t *testing.T) {
 	d, e := baseData(), baseData()
 	e.Member, e.Name = idB, "b"
@@ -88,7 +86,6 @@ func TestHistory(t *testing.T) {
 	}
 }
 
-// Rules: P16, P17.
 func TestReassert(t *testing.T) {
 	rec := namedRecord()
 	rec.Survivor.ID = idB

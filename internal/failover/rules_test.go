@@ -3,8 +3,6 @@ package failover
 import "testing"
 
 // Each trouble of an armed member forbids exactly these deeds for its reason.
-//
-// Rules: P3, P11, P17, P18, P19.
 func TestRefusedDeeds(t *testing.T) {
 	const (
 		stop  = ToStopForClaim | ToCarryOut | ToBeArmed
@@ -44,8 +42,6 @@ func TestRefusedDeeds(t *testing.T) {
 }
 
 // A claim by hand stops etcd, and goes on as an agent's claim does.
-//
-// Rules: P7.
 func TestOffline(t *testing.T) {
 	s, first := Offline(testParams, Own{})
 	same(t, "the first action", first.Kind, Stop)

@@ -34,8 +34,6 @@ import (
 //	unseen S on|off           etcd's client port refuses the agent
 //	supervise S               agent and etcd start anew, and etcd waits for the agent's verdict
 //	show
-//
-// Rules: P1, P2, P3, P4, P5, P7, P8, P9, P10, P11, P12, P13, P14, P16, P17, P19, P20; F1, F2, F3, F5, F6, F7, F9, F10, F11, F16, F19, F22, F29, F32, F33, F35, F36, F37.
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/script", func(t *testing.T, path string) {
 		w := newWorld()

@@ -17,8 +17,6 @@ var update = flag.Bool("update", false, "write testdata/table.golden")
 // outcomes, once with the action out that it answers, also where that action is left over from an
 // earlier phase, and once without (always ignored). A cell is the next phase and
 // reason with the actions; "=" means the same phase and reason, "ignored" an unchanged state without actions.
-//
-// Rules: P1, P2, P4, P7, P10, P12, P13, P14, P16, P17; F8.
 func TestTable(t *testing.T) {
 	got := table(t)
 	const path = "testdata/table.golden"

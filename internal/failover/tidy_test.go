@@ -4,8 +4,6 @@ import "testing"
 
 // What could not be tidied up stays until the next generation. A whole pair is not busy with it at each tick: reading the WAL for it takes
 // the place of the token's renewal (P5, P14).
-//
-// Rules: P14.
 func TestTidyThatFails(t *testing.T) {
 	s := representative(Following)
 	tick := func(s State) (State, int) {

@@ -11,8 +11,6 @@ func asks(acts []Action, kind ActionKind) bool {
 
 // Whatever keeps a member from being armed keeps its agent from stopping or waking etcd, for the
 // same reason.
-//
-// Rules: P22.
 func TestNotArmedIsNotTouched(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -46,8 +44,6 @@ func TestNotArmedIsNotTouched(t *testing.T) {
 }
 
 // A member that a check bars does not return either, because a return rewrites its files.
-//
-// Rules: P22, P12.
 func TestBarredDoesNotReturn(t *testing.T) {
 	for _, o := range []Obs{{Unfit: "wal-dir"}, {Unsupported: true}} {
 		s := representative(Lost)
@@ -61,8 +57,6 @@ func TestBarredDoesNotReturn(t *testing.T) {
 
 // A new leader's commit index is not known until it has committed an entry, and each new term gets
 // a mark of its own.
-//
-// Rules: P15.
 func TestMarkOfTheNewTerm(t *testing.T) {
 	s := representative(Leading)
 	s.NoteAge, s.RecAge, s.DiscardedAt = 0, 0, s.Rec.Generation
@@ -94,8 +88,6 @@ func TestMarkOfTheNewTerm(t *testing.T) {
 }
 
 // What is a cluster that etcd founded in the place of a member, and what is not.
-//
-// Rules: P23; F38.
 func TestFounded(t *testing.T) {
 	const here = "http://a"
 	for _, c := range []struct {

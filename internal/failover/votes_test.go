@@ -8,8 +8,6 @@ import (
 
 // A voter whose peer URLs were changed while it was a learner may not claim, by neither ground: another member may do
 // without its vote. Any other change of URLs is in nobody's way, nor is what happened to others.
-//
-// Rules: P4, P5, P11.
 func TestVoteUnsure(t *testing.T) {
 	update := func(id uint64) ConfChange {
 		return ConfChange{Kind: ChangeUpdate, ID: id, PeerURLs: []string{url(id)}}
@@ -59,8 +57,6 @@ func TestVoteUnsure(t *testing.T) {
 
 // A forced claim of such a member gives it a new ID. Its old one is removed first: Raft may know that
 // as a learner, and would be left without any voter.
-//
-// Rules: P18.
 func TestForcedWithAnUnsureVote(t *testing.T) {
 	d := baseData()
 	d.VoteMayNotCount = true
@@ -68,8 +64,6 @@ func TestForcedWithAnUnsureVote(t *testing.T) {
 }
 
 // The same of a learner, which its survivor did not promote, or only in the log's tail.
-//
-// Rules: P18.
 func TestForcedLearner(t *testing.T) {
 	members := []ConfMember{{ID: idA, Learner: true, PeerURLs: []string{url(idA)}}, {ID: idB, PeerURLs: []string{url(idB)}}}
 	for _, tail := range [][]ConfChange{nil, {{Kind: ChangePromote, ID: idA}}} {

@@ -19,8 +19,6 @@ var walkForce = flag.Bool("walk-force", false, "with -walk-seed: a walk of TestF
 // a fenced etcd; and of the etcds: never two leaders, no acknowledged write missing at a leader, no committed
 // entry overwritten. In the end everything is healed, and the pair becomes whole,
 // unless it is in a state that names why only a person can go on.
-//
-// Rules: P1, P2, P7, P8, P12, P14, P16; F1, F8, F9, F19, F37.
 func TestRandomWalks(t *testing.T) {
 	if *walkSeed != 0 {
 		w, cmds := walk(*walkSeed, false, *walkForce)
@@ -67,8 +65,6 @@ func TestRandomWalks(t *testing.T) {
 // Forced claims at any time, for either member, removals by hand, and replaced disks: no two entries
 // share an index and a term, no committed entry is overwritten where two members talk, each history loses nothing
 // that it acknowledged, and only one of them is left in the end.
-//
-// Rules: P7, P8, P13, P16, P18.
 func TestForcedWalks(t *testing.T) {
 	ends, forks, joined := map[string]int{}, 0, 0
 	for seed := int64(1); seed <= int64(2**walks); seed++ {

@@ -13,8 +13,6 @@ const offStep = "test/off"
 var _ = failpoint.Declare(offStep)
 
 // Without the tag the environment is not even read.
-//
-// Rules: none (test support).
 func TestOff(t *testing.T) {
 	t.Setenv(failpoint.Env, offStep+"=error;garbage")
 	if err := failpoint.Hit(offStep); err != nil {

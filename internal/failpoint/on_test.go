@@ -54,8 +54,6 @@ func child(t *testing.T, spec string) (string, *os.ProcessState, string) {
 }
 
 // Kill, exit and error act at the hit that the specification names.
-//
-// Rules: none (test support).
 func TestActions(t *testing.T) {
 	if out, st, _ := child(t, ""); out != "step\nstep\nstep\n" || st.ExitCode() != 0 {
 		t.Fatalf("no specification: %q, %v", out, st)
@@ -73,8 +71,6 @@ func TestActions(t *testing.T) {
 }
 
 // A specification that cannot act is loud.
-//
-// Rules: none (test support).
 func TestBadSpecificationPanics(t *testing.T) {
 	for _, spec := range []string{"nosuch=kill", stepA, stepA + "=", stepA + "=boom", stepA + "=kill@0", stepA + "=kill@x",
 		stepA + "=pause:", stepA + "=kill:x", stepA + "=kill;" + stepA + "=exit"} {
@@ -92,8 +88,6 @@ func TestBadSpecificationPanics(t *testing.T) {
 }
 
 // A pause announces itself and ends when its file appears.
-//
-// Rules: none (test support).
 func TestPauseSetList(t *testing.T) {
 	defer failpoint.Set("")
 	file := filepath.Join(t.TempDir(), "go@on")

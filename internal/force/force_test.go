@@ -37,8 +37,6 @@ func sight(id uint64, name string, list ...etcdapi.Member) discover.Answer {
 }
 
 // Whom a name or an ID means: what a member says of itself first, then what is said of it; never a guess.
-//
-// Rules: P18; F17.
 func TestConsiderFinds(t *testing.T) {
 	a, b, old := etcdapi.Member{ID: idA, Name: "a"}, etcdapi.Member{ID: idB, Name: "b"}, etcdapi.Member{ID: idOld, Name: "b"}
 	whole := lone()
@@ -91,8 +89,6 @@ func TestConsiderFinds(t *testing.T) {
 }
 
 // How far the named member's log is known to go, and what is given up at least.
-//
-// Rules: P10, P15, P18.
 func TestConsiderEnds(t *testing.T) {
 	name := arbiter.FormatID(idB)
 	far := sight(idB, "b")
@@ -143,8 +139,6 @@ func TestConsiderEnds(t *testing.T) {
 }
 
 // What speaks for a living survivor.
-//
-// Rules: P18, P20.
 func TestAlive(t *testing.T) {
 	led := sight(idB, "b")
 	led.Leader = idA

@@ -50,8 +50,6 @@ func held(t *testing.T, m *arbitertest.Memory) arbiter.Record {
 
 // The record is watched for as long as is asked, by the own clock; what somebody writes ends it, and an arbiter
 // that does not answer makes it longer.
-//
-// Rules: P18, P20; F13.
 func TestWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, c, cs := stored(t, lone())
@@ -97,8 +95,6 @@ func TestWatch(t *testing.T) {
 }
 
 // An order names the member at the next generation, with who gave it and what it overrides, and nothing else.
-//
-// Rules: P1, P2, P18.
 func TestOrder(t *testing.T) {
 	m, c, cs := stored(t, lone())
 	got, err := cs.Order(t.Context(), c, "eve@host")
@@ -122,8 +118,6 @@ func TestOrder(t *testing.T) {
 }
 
 // A reply that is lost is looked for; a swap that was not made is not made again.
-//
-// Rules: P1, P18; F29.
 func TestOrderLostReplies(t *testing.T) {
 	other := func(r arbiter.Record) arbiter.Record { // somebody else's order
 		return failover.Force(r, arbiter.Member{ID: idA, Name: "a"}, "another", "over nobody", failover.Stamp{Nonce: "x", Now: 1})
@@ -217,8 +211,6 @@ func carriedOut(order arbiter.Record, as uint64) arbiter.Record {
 }
 
 // How far an order has come, by the record alone.
-//
-// Rules: P18.
 func TestLook(t *testing.T) {
 	st := failover.Stamp{Nonce: "later", Now: 3}
 	order := failover.Force(lone(), arbiter.Member{ID: idB, Name: "b"}, "eve", "over a", failover.Stamp{Nonce: "order", Now: 1})

@@ -17,8 +17,6 @@ import (
 // A damaged or incomplete directory is an error that says which, or is read; never a panic, and
 // never a change. A directory that was set aside, without "member" above it, is read as well as a
 // data directory.
-//
-// Rules: P18, P11.
 func TestDamaged(t *testing.T) {
 	t.Parallel()
 	p := startPair(t, "3.7")

@@ -162,8 +162,6 @@ func replay(p *pair, l *Listing, overwrite bool) (string, error) {
 // the state before each: when the database had all of it, when it had nothing of it and all is in
 // the log, and in between. The directory does not change by a bit. The script brings the keys back,
 // whatever their bytes, and leaves alone what the survivor wrote since.
-//
-// Rules: P18.
 func TestExactly(t *testing.T) {
 	t.Parallel()
 	lab.EachVersion(t, func(t *testing.T, minor string) {
@@ -363,8 +361,6 @@ func exitCode(err error) int {
 
 // Nothing was written beyond the fork: nothing is listed, whichever way the fork is found. A
 // directory that was not overridden says so.
-//
-// Rules: P18.
 func TestNothingLost(t *testing.T) {
 	t.Parallel()
 	p := startPair(t, "3.7")
@@ -389,8 +385,6 @@ func TestNothingLost(t *testing.T) {
 }
 
 // Killed amid a storm of writers: everything acknowledged is listed, and nothing that nobody tried.
-//
-// Rules: P18.
 func TestStorm(t *testing.T) {
 	lab.Long(t)
 	t.Parallel()

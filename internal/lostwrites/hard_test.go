@@ -43,8 +43,6 @@ const recordID = "0123456789abcdef0123456789abcdef"
 // etcd 3.5 and 3.6 leave out the reads of a transaction that they apply again after a start. So they
 // carry one out that they had refused, because it read a revision that is not there (etcd issue
 // 18667). The list has what clients were told: before that start nothing, and after it the write.
-//
-// Rules: P18.
 func TestCarriedOutLater(t *testing.T) {
 	t.Parallel()
 	lab.EachVersion(t, func(t *testing.T, minor string) {
@@ -75,8 +73,6 @@ func TestCarriedOutLater(t *testing.T) {
 
 // Of what was compacted beyond the fork the last value of each key is listed, and the survivor
 // tells which keys were deleted, by a range too.
-//
-// Rules: P18.
 func TestCompacted(t *testing.T) {
 	t.Parallel()
 	lab.EachVersion(t, func(t *testing.T, minor string) {
@@ -178,8 +174,6 @@ func TestCompacted(t *testing.T) {
 
 // The log was purged beyond the fork, as after days alone: all since the pair token is listed, what
 // may predate the fork is marked, and the survivor tells those apart as the same.
-//
-// Rules: P18, P14.
 func TestPurged(t *testing.T) {
 	lab.Long(t)
 	t.Parallel()
@@ -283,8 +277,6 @@ func purge(t *testing.T, wal string) {
 
 // With users: what etcd refused is not listed, what it took is, also where users and roles change
 // in the part of the log that no database has.
-//
-// Rules: P18; F25.
 func TestUsers(t *testing.T) {
 	t.Parallel()
 	lab.EachVersion(t, func(t *testing.T, minor string) {
@@ -392,8 +384,6 @@ func TestUsers(t *testing.T) {
 
 // The other side's log is longer than this side's was at its own claim: with entries that were
 // never committed. The histories part at this side's claim, whichever source tells.
-//
-// Rules: P18, P8.
 func TestForkBelowTheOthersEnd(t *testing.T) {
 	lab.Long(t)
 	t.Parallel()

@@ -152,8 +152,6 @@ func (h *history) run(c *clientv3.Client, n int) {
 // the member, compacted and defragmented in between, read with the database as it was killed, and
 // with one from before: what is listed was made, and what was made is listed, or, where it was
 // compacted, said to be unknown. Without a compaction the listing is exact.
-//
-// Rules: P18.
 func TestRandomHistories(t *testing.T) {
 	lab.Long(t)
 	t.Parallel()

@@ -8,8 +8,6 @@ import (
 
 // Quote gives back every byte, in characters that neither a shell's single quotes nor a line can
 // end.
-//
-// Rules: none (the script's form; TestExactly runs it).
 func TestQuote(t *testing.T) {
 	var all []byte
 	for i := range 256 {

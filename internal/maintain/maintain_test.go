@@ -45,8 +45,6 @@ func (b *busy) CompareAndSwap(ctx context.Context, v arbiter.Version, value []by
 
 // A command's change outlives what the agents write meanwhile, and is made once although its answer
 // is lost. A refusal, and nothing to do, write nothing.
-//
-// Rules: P1, P19.
 func TestChange(t *testing.T) {
 	r := &busy{Register: arbitertest.NewMemory().Client()}
 	rec := failover.Create("rec", 7, failover.Stamp{Nonce: "first", Now: 1})

@@ -46,8 +46,6 @@ func onFullDisk(t *testing.T, prepare, f func(dir string) error) {
 
 // A full disk keeps no agent from its start: with etcd under it that would end etcd, and a survivor would not be watched over. The lock
 // holds, only who has it is not said.
-//
-// Rules: P20; F31.
 func TestAgentLockOnFullDisk(t *testing.T) {
 	once := func(dir string) error {
 		lock, err := AgentLock(dir)

@@ -9,8 +9,6 @@ import (
 
 // A second agent does not start although somebody removed the lock file of the first one: it would
 // take the other's claim for that of a copy of the disk, and stop the survivor.
-//
-// Rules: P20.
 func TestAgentLockWithoutItsFile(t *testing.T) {
 	dir := t.TempDir()
 	first, err := AgentLock(dir)

@@ -69,8 +69,6 @@ func (p *pair) reader(site string) func(db []byte) (failover.Data, error) {
 
 // Whatever is wrong with the database, the reading ends with a named problem, and
 // never takes the agent with it.
-//
-// Rules: P6, P11.
 func TestDamagedDatabase(t *testing.T) {
 	p := stopped(t)
 	path := DBPath(p.Site("a").DataDir)
@@ -144,7 +142,6 @@ func (p *pair) edit(path string, fn func(tx *bbolt.Tx) error) {
 	p.Must(errors.Join(db.Update(fn), db.Close()))
 }
 
-// Rules: P4, P5, P6, P11.
 func TestWrongDatabase(t *testing.T) {
 	p := stopped(t)
 	whole := p.database("a")
@@ -236,8 +233,6 @@ func TestWrongDatabase(t *testing.T) {
 
 // The additions of the two first members are the log's first entries. With only
 // the first one applied, the second is in the tail: it counts, unless its ID was removed before.
-//
-// Rules: P5.
 func TestRemovedStaysRemoved(t *testing.T) {
 	p := stopped(t)
 	first, second := p.ids["a"], p.ids["b"]
@@ -261,7 +256,6 @@ func TestRemovedStaysRemoved(t *testing.T) {
 	}
 }
 
-// Rules: P7, P11.
 func TestReadLosesTheLock(t *testing.T) {
 	p := stopped(t)
 	dir := p.Site("a").DataDir
@@ -289,8 +283,6 @@ func TestReadLosesTheLock(t *testing.T) {
 
 // An entry that was whole when the WAL was opened and is not when it is read again.
 // And a torn end, which is cut off and leaves the rest.
-//
-// Rules: P6, P11.
 func TestDamagedLog(t *testing.T) {
 	p := stopped(t)
 	segment := filepath.Join(p.Site("a").DataDir, "member", "wal", "0000000000000000-0000000000000000.wal")
@@ -337,7 +329,6 @@ func TestDamagedLog(t *testing.T) {
 	}
 }
 
-// Rules: P6, P11.
 func TestSane(t *testing.T) {
 	sum := walsurgery.Summary{HasConfState: true, Entries: 10, First: walsurgery.Position{Index: 1, Term: 1},
 		Last: walsurgery.Position{Index: 10, Term: 2}, HardState: walsurgery.HardState{Term: 2, Commit: 9}}

@@ -14,8 +14,6 @@ import (
 
 // A database that nobody uses is read as bbolt reads it: small and large buckets and values, one that is not there, and the older of
 // the two metadata pages if the newer one is damaged. It is neither locked nor changed.
-//
-// Rules: P11.
 func TestDBFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	b, err := bbolt.Open(path, 0o600, nil)

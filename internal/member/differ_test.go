@@ -22,8 +22,6 @@ import (
 // Anything that can happen to the token's key, in transactions within transactions, by users who may and may not, with
 // leases, alarms and compactions; SIGKILL at a random moment; then etcd alone again. What it serves is the token that
 // was read, or the tail spoke of an operation.
-//
-// Rules: P4.
 func TestTokenReadingAgainstEtcd(t *testing.T) {
 	lab.Long(t)
 	t.Parallel()

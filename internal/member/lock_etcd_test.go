@@ -43,8 +43,6 @@ func newSignal(t *testing.T, s *lab.Node) etcdproc.Etcd {
 
 // A started etcd waits for the lock before it opens the WAL, through a read of its
 // data by us, and goes on after the release.
-//
-// Rules: P7.
 func TestEtcdWaits(t *testing.T) {
 	t.Parallel()
 	lab.EachVersion(t, func(t *testing.T, minor string) {
@@ -106,8 +104,6 @@ func TestEtcdWaits(t *testing.T) {
 
 // An online defrag replaces the file: the lock is granted beside a living etcd and
 // must not be taken for one.
-//
-// Rules: P7.
 func TestDefragReplaces(t *testing.T) {
 	t.Parallel()
 	lab.EachVersion(t, func(t *testing.T, minor string) {
@@ -154,8 +150,6 @@ func TestDefragReplaces(t *testing.T) {
 // Somebody restarts etcd the moment it ends. The request that sleeps in the kernel gets the lock.
 // (On a very slow machine the next etcd may be up before the sleeper, which then gets the lock when
 // that one ends.)
-//
-// Rules: P7.
 func TestQueueBeatsRestart(t *testing.T) {
 	t.Parallel()
 	rounds := rounds(30)
@@ -207,8 +201,6 @@ func TestQueueBeatsRestart(t *testing.T) {
 }
 
 // Acquire ends with its context, whatever it is doing, and leaves nothing locked.
-//
-// Rules: P7; F13.
 func TestAcquireEnds(t *testing.T) {
 	t.Parallel()
 	dir := fakeDir(t)

@@ -93,7 +93,6 @@ func openFDs(t *testing.T) int {
 	return len(e)
 }
 
-// Rules: P7.
 func TestTryLock(t *testing.T) {
 	dir := fakeDir(t)
 	l := mustTry(t, dir)
@@ -125,7 +124,6 @@ func TestTryLock(t *testing.T) {
 	}
 }
 
-// Rules: P7.
 func TestReplacedWhileWaiting(t *testing.T) {
 	dir := fakeDir(t)
 	held := mustTry(t, dir)
@@ -165,7 +163,6 @@ func TestReplacedWhileWaiting(t *testing.T) {
 	}
 }
 
-// Rules: P7; F13.
 func TestAbandon(t *testing.T) {
 	dir := fakeDir(t)
 	held := mustTry(t, dir)
@@ -206,8 +203,6 @@ func TestAbandon(t *testing.T) {
 
 // The grant and the abandoning come at the same time: whoever wins, the lock is
 // free afterwards or in the caller's hands.
-//
-// Rules: P7.
 func TestAbandonRace(t *testing.T) {
 	dir := fakeDir(t)
 	before := openFDs(t)
@@ -249,8 +244,6 @@ func TestAbandonRace(t *testing.T) {
 
 // A request that was granted and never fetched is released by Close; signals do
 // not end a queued flock.
-//
-// Rules: P7.
 func TestQueueSignalsAndClose(t *testing.T) {
 	dir := fakeDir(t)
 	held := mustTry(t, dir)
@@ -283,7 +276,6 @@ func TestQueueSignalsAndClose(t *testing.T) {
 	mustTry(t, dir)
 }
 
-// Rules: P7.
 func TestBackend(t *testing.T) {
 	dir := fakeDir(t)
 	l := mustTry(t, dir)
@@ -350,8 +342,6 @@ func TestBackend(t *testing.T) {
 }
 
 // The lock is gone when bbolt asks for it: no read happens.
-//
-// Rules: P7.
 func TestBackendOfLostLock(t *testing.T) {
 	dir := fakeDir(t)
 	l := mustTry(t, dir)
@@ -381,7 +371,6 @@ func TestBackendOfLostLock(t *testing.T) {
 	}
 }
 
-// Rules: P7.
 func TestChildInheritsNoLock(t *testing.T) {
 	dir := fakeDir(t)
 	l := mustTry(t, dir)
@@ -412,7 +401,6 @@ func TestChildInheritsNoLock(t *testing.T) {
 	mustTry(t, dir)
 }
 
-// Rules: P20.
 func TestAgentLock(t *testing.T) {
 	dir := t.TempDir()
 	cmd := exec.Command(os.Args[0])

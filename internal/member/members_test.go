@@ -88,8 +88,6 @@ func (l *list) apply(t testing.TB, c walsurgery.Change) (ok bool) {
 // SIGKILL around membership changes: the database's members are exactly those at its
 // consistent_index, neither before nor after it; both are written in one transaction of
 // bbolt. And FoldConfs, from the beginning of the log, judges each change as etcd did.
-//
-// Rules: P5, P6.
 func TestMembersMatchAppliedIndex(t *testing.T) {
 	eachPair(t, func(t *testing.T, p *pair) {
 		lagged, refused, after, adjacent := 0, 0, 0, 0
@@ -256,8 +254,6 @@ func checkFold(t *testing.T, self uint64, db database, all, changes []failover.C
 // A member ID is a hash of the peer URLs and the second: a learner that --max-learners refused and the voter
 // that etcd then takes in at the same URL have one ID, and both entries stand in the log. What was applied says which
 // it was; what was not is a third voter.
-//
-// Rules: P5; F22.
 func TestRefusedLearnerIsTheNextVoter(t *testing.T) {
 	eachPair(t, func(t *testing.T, p *pair) {
 		const url = "http://127.0.0.1:9"

@@ -40,8 +40,6 @@ func someDatabase(t *testing.T, fill func(*bbolt.Tx) error) string {
 
 // The careful reader sees what bbolt sees, in both directions: inline buckets, branches,
 // overflow pages, keys of every length.
-//
-// Rules: P6.
 func TestTreeReadsAsBolt(t *testing.T) {
 	t.Parallel()
 	rnd := rand.New(rand.NewPCG(3, 4))
@@ -108,8 +106,6 @@ func TestTreeReadsAsBolt(t *testing.T) {
 
 // A branch that points to itself, or to its parent, ends in an error. (bbolt's cursor
 // follows it until the process is killed for its memory.)
-//
-// Rules: P6, P11.
 func TestPagesInCircles(t *testing.T) {
 	t.Parallel()
 	dir := someDatabase(t, func(tx *bbolt.Tx) error {

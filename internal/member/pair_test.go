@@ -246,8 +246,6 @@ func (p *pair) propose(requests ...func(context.Context, *clientv3.Client) error
 
 // What is appended but not committed is seen at the one member that has it, and
 // nothing of it at the other one.
-//
-// Rules: P4, P5, P6, P8, P12; F3.
 func TestTailOfRealPair(t *testing.T) {
 	eachPair(t, func(t *testing.T, p *pair) {
 		tok := p.token(1)

@@ -23,8 +23,6 @@ import (
 )
 
 // The newest applied value counts, whatever it is, and its entry's term.
-//
-// Rules: P4, P14.
 func TestTokenOfRealPair(t *testing.T) {
 	lab.Long(t)
 	eachPair(t, func(t *testing.T, p *pair) {
@@ -113,8 +111,6 @@ func TestTokenOfRealPair(t *testing.T) {
 
 // SIGKILL at random moments under load: what was acknowledged is in the token or in the
 // tail of both members, and the token's entry has the term that it names.
-//
-// Rules: P4, P6.
 func TestKilledUnderLoad(t *testing.T) {
 	eachPair(t, func(t *testing.T, p *pair) {
 		generation := uint64(0)
@@ -175,8 +171,6 @@ func TestKilledUnderLoad(t *testing.T) {
 
 // An agent that starts learns who it is and who the others are, from a directory
 // whose etcd is down; from a running one its identity alone. Nothing changes on disk.
-//
-// Rules: P12, P20.
 func TestPeek(t *testing.T) {
 	eachPair(t, func(t *testing.T, p *pair) {
 		dir := p.Site("a").DataDir

@@ -13,8 +13,6 @@ import (
 
 // On real etcd: a third voter that a user added and removed again after the token was written is seen in both
 // members' logs, and denies; with the token written anew it does not. (A learner that came and went never does.)
-//
-// Rules: P4, P5, P14; F33.
 func TestThirdVoterThatCameAndWent(t *testing.T) {
 	lab.Long(t)
 	eachPair(t, func(t *testing.T, p *pair) {
@@ -54,8 +52,6 @@ func TestThirdVoterThatCameAndWent(t *testing.T) {
 
 // On real etcd: once the segment with the token's entry is gone (as etcd's purge takes it: whole, oldest first), the
 // member may not claim; etcd runs on; with the token written anew it may.
-//
-// Rules: P4, P5, P14; F31.
 func TestTokenLeavesTheLog(t *testing.T) {
 	lab.Long(t)
 	t.Parallel()

@@ -12,8 +12,6 @@ import (
 
 // The member list is read beside an etcd that writes: it is never half of one, and it soon is what
 // etcd shows, through the addition of a learner and its removal.
-//
-// Rules: P5.
 func TestStoredMembers(t *testing.T) {
 	eachPair(t, func(t *testing.T, p *pair) {
 		site := p.Site(p.leader)

@@ -37,8 +37,6 @@ func txnOp(t *pb.TxnRequest) *pb.RequestOp {
 }
 
 // Every operation that can touch the token's key is seen, and no other.
-//
-// Rules: P4.
 func TestTailOperations(t *testing.T) {
 	tok := sampleToken()
 	value := encode(t, tok, "n")
@@ -117,8 +115,6 @@ func TestTailOperations(t *testing.T) {
 
 // What is not understood denies, unless it is known to touch no key: an empty entry
 // and etcd 2's requests.
-//
-// Rules: P4, P11.
 func TestTailNotUnderstood(t *testing.T) {
 	b := func(num protowire.Number, v []byte) []byte {
 		return protowire.AppendBytes(protowire.AppendTag(nil, num, protowire.BytesType), v)
@@ -160,7 +156,6 @@ func TestTailNotUnderstood(t *testing.T) {
 	}
 }
 
-// Rules: P5, P11.
 func TestConfChanges(t *testing.T) {
 	const learner, promote = true, true
 	ctx := func(id uint64, isLearner, isPromote bool) []byte {

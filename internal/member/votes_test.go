@@ -18,8 +18,6 @@ import (
 // A member whose peer URLs were changed while it was a learner and that was promoted then: after a restart etcd 3.6 leads
 // without its vote, and acknowledges writes that it does not have, although the list shows two voters. It may not
 // claim, whatever its token says. The other one lacks nothing.
-//
-// Rules: P4, P5, P18; F22.
 func TestVoteThatARestartForgets(t *testing.T) {
 	eachPair(t, func(t *testing.T, p *pair) {
 		a, b := p.Site("a"), p.Site("b") // a leads

@@ -22,7 +22,6 @@ func encode(t testing.TB, tok failover.Token, nonce string) []byte {
 	return b
 }
 
-// Rules: P14.
 func TestTokenCodec(t *testing.T) {
 	b := encode(t, sampleToken(), "n-1")
 	const want = `{"twok_pair":1,"record":"0123456789abcdef0123456789abcdef","generation":7,"cluster":"cdf818194e3a8c32",` +
@@ -60,8 +59,6 @@ func TestTokenCodec(t *testing.T) {
 }
 
 // Every single edit of a good value is refused: each byte dropped, doubled or changed.
-//
-// Rules: P4.
 func TestTokenStrict(t *testing.T) {
 	good := string(encode(t, sampleToken(), "n-1"))
 	refuse := func(v string) {

@@ -18,8 +18,6 @@ import (
 
 // The token is written through the member that leads alone, once each of the two shows the pair at its own client port, and over
 // the value that was read: each of these, left out, and a member that lacks acknowledged writes may claim. Nothing was written then.
-//
-// Rules: P14.
 func TestWriteToken(t *testing.T) {
 	b := lab.StartPair(t, "3.7", lab.WithoutAgents, func(c *lab.Config) {
 		c.Timing = lab.Default // the leader stays, on a busy machine too

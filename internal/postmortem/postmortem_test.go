@@ -41,8 +41,6 @@ func noted(p *Recorder) {
 }
 
 // Every field that a post-mortem has is in docs/postmortem.md, and the other way round.
-//
-// Rules: none (documentation).
 func TestPostMortemIsDocumented(t *testing.T) {
 	p := &Recorder{DataDir: t.TempDir(), Logger: zap.NewNop()}
 	noted(p)
@@ -108,8 +106,6 @@ func TestPostMortemIsDocumented(t *testing.T) {
 
 // After a surgery without a release (P16) it is written after a while; the agent's end writes what is pending; a write that
 // hangs delays that end, and nothing else, for a few seconds. Files never replace each other.
-//
-// Rules: none (documentation beside the data); F13.
 func TestPostMortemTimes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		core, logs := observer.New(zap.InfoLevel)
@@ -153,8 +149,6 @@ func TestPostMortemTimes(t *testing.T) {
 
 // The directory belongs to the owner of the data directory, also when the agent is root, and only the owner reads it. A forced
 // claim is named so.
-//
-// Rules: P18; F9.
 func TestPostMortemBelongsToOwner(t *testing.T) {
 	p := &Recorder{DataDir: t.TempDir(), Logger: zap.NewNop()}
 	uid := os.Geteuid()

@@ -12,8 +12,6 @@ func barringNames(f *Facts, before []Result, returning bool) []string {
 }
 
 // A refusal bars only if a takeover would fail, or would do harm.
-//
-// Rules: P22.
 func TestWhatBars(t *testing.T) {
 	restart := func(setting string, user int) func(*Facts) {
 		return func(f *Facts) { f.Process.Restarter.Service.Restart, f.Dir.User = setting, user }
@@ -50,8 +48,6 @@ func TestWhatBars(t *testing.T) {
 }
 
 // A check that needs a leader keeps barring when the leader is lost, but does not keep a loser out.
-//
-// Rules: P22.
 func TestBarOutlastsTheLeader(t *testing.T) {
 	f := fit()
 	f.Etcd.Stored = errBoom

@@ -91,8 +91,6 @@ func serve(t *testing.T, c *tls.Certificate, clients *x509.CertPool, version uin
 }
 
 // What a port serves is seen though it would be refused, and judged: its time, whose it is, for what name.
-//
-// Rules: F12.
 func TestLookServed(t *testing.T) {
 	ca, stranger := newAuthority(t), newAuthority(t)
 	now := time.Now()
@@ -145,8 +143,6 @@ func TestLookServed(t *testing.T) {
 }
 
 // A port that does not take the client's certificate says so, with TLS 1.3 too, where the handshake is over by then.
-//
-// Rules: F12.
 func TestLookPort(t *testing.T) {
 	ca, stranger := newAuthority(t), newAuthority(t)
 	now := time.Now()
@@ -207,8 +203,6 @@ func TestLookPort(t *testing.T) {
 }
 
 // The agent's own certificate, as it presents it.
-//
-// Rules: F12.
 func TestLookOwn(t *testing.T) {
 	c := newAuthority(t).make(t, "127.0.0.1", time.Now().Add(-time.Hour), time.Now().Add(time.Hour))
 	boom := errors.New("boom")

@@ -62,8 +62,6 @@ func fit() *Facts {
 }
 
 // A member with which nothing is wrong passes every check.
-//
-// Rules: P11.
 func TestFit(t *testing.T) {
 	for _, r := range Run(fit()) {
 		if r.State != OK || r.Remedy != "" {
@@ -73,8 +71,6 @@ func TestFit(t *testing.T) {
 }
 
 // Nothing seen is nothing passed: without any fact every check that looks at something refuses or warns.
-//
-// Rules: P11.
 func TestNothingSeenIsNoPass(t *testing.T) {
 	var passed []string
 	for _, r := range Run(&Facts{Now: now}) {
@@ -253,8 +249,6 @@ var wrong = []struct {
 
 // Each thing that can be wrong is noticed by its check, in words and with a remedy, and by no other one; and each
 // check is made to refuse or, where it never does, to warn.
-//
-// Rules: A0, A1, P11; F26, F28, F31, F38.
 func TestWrong(t *testing.T) {
 	worst := map[string]State{}
 	for _, w := range wrong {
@@ -285,8 +279,6 @@ func TestWrong(t *testing.T) {
 }
 
 // Every check has its texts, and a name that is no reason of the core: both are anchors of one document.
-//
-// Rules: P11.
 func TestTexts(t *testing.T) {
 	seen := map[string]bool{}
 	for _, r := range failover.Reasons() {
@@ -301,8 +293,6 @@ func TestTexts(t *testing.T) {
 }
 
 // Only refusals of checks that bar are Barring.
-//
-// Rules: P11.
 func TestBarring(t *testing.T) {
 	f := fit()
 	f.Trial.Exchange = errBoom          // bars
@@ -328,8 +318,6 @@ func noEtcdYet(f *Facts) {
 }
 
 // One cause is one refusal: without etcd there is nothing that the other checks could look at.
-//
-// Rules: P11.
 func TestOneCauseOneRefusal(t *testing.T) {
 	f := fit()
 	noEtcdYet(f)
@@ -374,8 +362,6 @@ func noStore(f *Facts) {
 }
 
 // What people and programs get.
-//
-// Rules: P11.
 func TestShown(t *testing.T) {
 	cases := map[string]func(*Facts){
 		"fit": func(*Facts) {},

@@ -63,8 +63,6 @@ func files(t *testing.T, dir string) []string {
 
 // On an ordinary directory every look is content, and leaves nothing behind. What an earlier look
 // left behind a minute ago is removed, other people's directories are not.
-//
-// Rules: P7, P12; F20.
 func TestLookAtOrdinaryDirectory(t *testing.T) {
 	dir := dataOf(t)
 	before := files(t, dir)
@@ -103,8 +101,6 @@ func TestLookAtOrdinaryDirectory(t *testing.T) {
 }
 
 // What is not there is said.
-//
-// Rules: P11.
 func TestLookAtNothing(t *testing.T) {
 	none := filepath.Join(t.TempDir(), "none")
 	if d := LookDir(none, "m"); !errors.Is(d.Err, fs.ErrNotExist) {
@@ -137,8 +133,6 @@ func TestLookAtNothing(t *testing.T) {
 }
 
 // A symbolic link in the place of the WAL is seen.
-//
-// Rules: P11.
 func TestLookAtLink(t *testing.T) {
 	dir := dataOf(t)
 	wal := filepath.Join(dir, "member", "wal")
@@ -218,8 +212,6 @@ func without(call uint32, errno syscall.Errno) error {
 const insideEnv = "TWOK_PREFLIGHT_INSIDE"
 
 // TestInside is the other process, and nothing without its environment.
-//
-// Rules: none (a helper process).
 func TestInside(t *testing.T) {
 	what, dir, ok := strings.Cut(os.Getenv(insideEnv), " ")
 	if !ok {
@@ -262,8 +254,6 @@ func runInside(t *testing.T, what, dir string, v any) {
 }
 
 // Real mounts, a real full volume, a read-only one, and calls that the kernel refuses.
-//
-// Rules: P7, P11; F31.
 func TestLookAtTrouble(t *testing.T) {
 	for what, mount := range map[string]string{"wal-mount": "member/wal", "wal-tmpfs": "member/wal", "member-mount": "member"} {
 		var tr struct{ Mount, Link string }
@@ -293,8 +283,6 @@ func TestLookAtTrouble(t *testing.T) {
 }
 
 // A real etcd: its locks are seen, not taken; its own restart waits for nothing.
-//
-// Rules: P7.
 func TestLookAtRunningEtcd(t *testing.T) {
 	lab.EachVersion(t, func(t *testing.T, v string) {
 		s := lab.NewNode(t, v)
@@ -336,8 +324,6 @@ func (o other) Flags(context.Context) (etcdproc.Flags, error)        { return et
 func (o other) Next(context.Context, etcdproc.Service) etcdproc.Next { return etcdproc.Next{} }
 
 // A process that may not be signalled is noticed.
-//
-// Rules: P7, P11.
 func TestLookSignal(t *testing.T) {
 	cmd := exec.Command("sleep", "60") // of this user, which may be root
 	if err := cmd.Start(); err != nil {
@@ -369,8 +355,6 @@ func TestLookSignal(t *testing.T) {
 }
 
 // The port of the health endpoint: free, somebody's, another member's agent's, this one's.
-//
-// Rules: P11.
 func TestLookHealth(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -2,7 +2,6 @@ package preflight
 
 import "testing"
 
-// Rules: P5; F26.
 func TestVersions(t *testing.T) {
 	for version, want := range map[string]struct{ stale, loses bool }{
 		"3.5.4": {true, true}, "3.5.19": {true, true}, "3.5.20": {true, false}, "3.5.27": {true, false}, "3.5.28": {}, "3.5.35": {},

@@ -59,8 +59,6 @@ func (l *limit) probe(t *testing.T, ignoresVersion bool) (Report, error) {
 }
 
 // A store that limits its writes gets its pauses, and then its verdict.
-//
-// Rules: A1, P1; F30.
 func TestThrottledWrites(t *testing.T) {
 	for name, l := range map[string]*limit{
 		"one a second":       {each: time.Second, class: arbiter.ErrUnavailable},
@@ -89,8 +87,6 @@ func TestThrottledWrites(t *testing.T) {
 
 // Reads that are throttled now and then, and clients whose first call ends before they have their
 // credentials, do not end a probe.
-//
-// Rules: A1, P1; F13, F30.
 func TestCallsThatArePutOff(t *testing.T) {
 	m := arbitertest.NewMemory()
 	rep, err := inMemory(t, config(func() (arbiter.Register, error) {

@@ -10,8 +10,6 @@ import (
 )
 
 // "Changed", where nothing has, is a fault by name and no other writer. Once is no fault.
-//
-// Rules: A1, P1, P11.
 func TestFalseConflict(t *testing.T) {
 	for _, c := range []struct {
 		name    string

@@ -31,7 +31,6 @@ func inMemory(t *testing.T, cfg Config) (rep Report, err error) {
 	return rep, err
 }
 
-// Rules: A1, P1.
 func TestGoodStores(t *testing.T) {
 	srv, err := httpcas.NewServer(t.TempDir())
 	if err != nil {
@@ -101,8 +100,6 @@ func (b *broken) CompareAndSwap(ctx context.Context, prev arbiter.Version, next 
 }
 
 // Each store with one fault is refused, by name.
-//
-// Rules: A1, P1, P11.
 func TestBrokenStores(t *testing.T) {
 	type readFunc = func(*broken, context.Context) ([]byte, arbiter.Version, error)
 	type swapFunc = func(*broken, context.Context, arbiter.Version, []byte) error
@@ -218,8 +215,6 @@ func TestBrokenStores(t *testing.T) {
 
 // A store that cannot be reached, or refuses, or is shared with another probe, is not called
 // faulty.
-//
-// Rules: P1, P11; F28, F29.
 func TestNotTried(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -262,7 +257,6 @@ func TestNotTried(t *testing.T) {
 	}
 }
 
-// Rules: none (a warning).
 func TestSlowStore(t *testing.T) {
 	m := arbitertest.NewMemory()
 	cfg := config(func() (arbiter.Register, error) {
@@ -287,7 +281,6 @@ func TestSlowStore(t *testing.T) {
 	}
 }
 
-// Rules: none (the probe's own values).
 func TestValue(t *testing.T) {
 	v := value{Run: "r", Writer: 3, Turn: 9}
 	b := v.encode()

@@ -16,8 +16,6 @@ import (
 )
 
 // A store that is wrong only now and then is found by the storm, by name.
-//
-// Rules: A1, P1, P11.
 func TestStorm(t *testing.T) {
 	const quiet = 40 // swaps before the fault
 	var swaps atomic.Int64
@@ -126,8 +124,6 @@ func TestStorm(t *testing.T) {
 
 // Swaps whose reply did not come in time and which the store applies later, while others
 // go on: no fault.
-//
-// Rules: P1; F28, F29.
 func TestAppliedLate(t *testing.T) {
 	for i := range 4 {
 		m := arbitertest.NewMemory()

@@ -2,7 +2,6 @@ package stores
 
 import "testing"
 
-// Rules: none (command line).
 func TestHost(t *testing.T) {
 	for raw, want := range map[string]string{
 		"http://h:7379/pair": "h", "https://[fd00::1]:7379/pair": "fd00::1", "https://h/pair": "h",

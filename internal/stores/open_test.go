@@ -26,7 +26,6 @@ func write(t *testing.T, text string) string {
 }
 
 // One URL selects the store.
-// Rules: none (configuration).
 func TestOpen(t *testing.T) {
 	t.Setenv("AWS_CONFIG_FILE", os.DevNull)
 	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", os.DevNull)
@@ -59,7 +58,6 @@ func TestOpen(t *testing.T) {
 	}
 }
 
-// Rules: none (configuration; secrets stay out of messages).
 func TestOpenRefuses(t *testing.T) {
 	t.Setenv("AWS_CONFIG_FILE", os.DevNull)
 	t.Setenv("AWS_REGION", "")
@@ -126,7 +124,6 @@ func TestOpenRefuses(t *testing.T) {
 }
 
 // A secret's file is read for each request: a changed one is noticed.
-// Rules: none (configuration).
 func TestSecretIsReadEachTime(t *testing.T) {
 	var got string
 	hs := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { got = r.Header.Get("Authorization") }))

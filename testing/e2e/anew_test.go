@@ -24,8 +24,6 @@ var initialFlags = []string{"--name", "--data-dir", "--initial-advertise-peer-ur
 // and gets a record of its own. The snapshot brings the old pair's token along. With another
 // cluster token, or once the old pair had more elections than the restored one, the agents see that
 // and begin anew.
-//
-// Rules: P3, P11; F11.
 func TestRestoredPair(t *testing.T) {
 	long(t)
 	etcdutl, err := lab.Etcdutl(t.Context(), "3.7", os.Stderr)
@@ -97,8 +95,6 @@ func TestRestoredPair(t *testing.T) {
 // TestWipedBench: both members are emptied, to begin anew under the same URL. Nobody can tell that
 // from two replaced disks, so no etcd starts, and the agents say what is the case. A person ends
 // the old record, and a new pair begins.
-//
-// Rules: P3, P11, P12.
 func TestWipedBench(t *testing.T) {
 	long(t)
 	p := start(t, "3.7")

@@ -101,8 +101,6 @@ func (b *badLink) carry(client net.Conn) {
 
 // An arbiter that fails half its calls at any byte, over and over: what was sent may have arrived,
 // and one survives, and the pair becomes whole.
-//
-// Rules: A1, P1, P3, P7, P8; F29, F30, F37.
 func TestBadLinkToTheArbiter(t *testing.T) {
 	long(t)
 	for i, kind := range backingKinds {
@@ -134,8 +132,6 @@ func onBadLink(t *testing.T, b *backing, minor string) {
 // At the product's own timing: an arbiter that takes 2 s for each call, within a call's deadline of
 // 5 s, costs time and nothing else; one of 10 s is none: nobody writes in a cut until the link is
 // back, or the arbiter is near again. What was sent to it arrives all the same.
-//
-// Rules: A1, P1, P7, P8; F13, F37.
 func TestSlowArbiter(t *testing.T) {
 	if !full {
 		t.Skip("takes some minutes: TWOK_E2E=full")

@@ -15,8 +15,6 @@ import (
 
 // An etcd of a release line that twok does not know is never stopped, and its WAL is never changed.
 // The program is the pinned 3.5 with another version written into it.
-//
-// Rules: P22.
 func TestUnknownVersion(t *testing.T) {
 	long(t)
 	known, err := lab.Etcd(t.Context(), "3.5", os.Stderr)
@@ -52,8 +50,6 @@ func TestUnknownVersion(t *testing.T) {
 
 // etcd's own unit waits 90 s for etcd to be ready. The check sees that, and the shipped drop-in
 // lifts it.
-//
-// Rules: P12.
 func TestUnitWithStartLimit(t *testing.T) {
 	long(t)
 	systemd := lab.StartSystemd(t)

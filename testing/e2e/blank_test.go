@@ -17,7 +17,6 @@ import (
 // TestBlankDisk: the loser's disk is replaced, the agent's own memory with it: while the survivor
 // leads alone, or before it claimed. The member returns by itself, with the flags that its etcd
 // always had: as a new member with an empty log, not as the voter that it was.
-// Rules: P12, P13; F13.
 func TestBlankDisk(t *testing.T) {
 	long(t)
 	for _, c := range []struct {
@@ -60,7 +59,6 @@ func TestBlankDisk(t *testing.T) {
 
 // TestBlankDiskWithoutArbiter: whether there is a record is not known, so etcd is not started on an
 // empty disk, and the agent says why; with the arbiter back it goes on.
-// Rules: P3, P11; F13.
 func TestBlankDiskWithoutArbiter(t *testing.T) {
 	long(t)
 	p := prepare(t, "3.6")
@@ -82,7 +80,6 @@ func TestBlankDiskWithoutArbiter(t *testing.T) {
 
 // TestBlankDiskInSignalMode: somebody else starts etcd on the replaced disk. It takes its old ID,
 // which was removed, and dies again and again; the agent, whose memory is gone too, brings it back.
-// Rules: P12, P13; F13.
 func TestBlankDiskInSignalMode(t *testing.T) {
 	long(t)
 	for _, minor := range []string{"3.5", "3.6", "3.7"} {
@@ -112,7 +109,6 @@ func TestBlankDiskInSignalMode(t *testing.T) {
 // starts etcd on it, as the voter that it was, while the link is cut. With the link back it elects
 // the loser, which knows nothing of the claim: the pair of before, without what the survivor
 // acknowledged. The agents stop it; a person decides.
-// Rules: P10, P16, P18; A2; F13.
 func TestSurvivorsDiskReplaced(t *testing.T) {
 	long(t)
 	p := start(t, "3.6", external)
@@ -170,7 +166,6 @@ func TestSurvivorsDiskReplaced(t *testing.T) {
 // comes up first. By its own data it leads alone, and the record still names it. Its agent stops it,
 // because the record shows that the pair was whole since; the other member has everything. Nobody
 // writes meanwhile: until its agent has read the record the restored member serves.
-// Rules: P10, P15, P16; A2.
 func TestRestoredFromWhenItWasAlone(t *testing.T) {
 	long(t)
 	on(t, "3.6", func(t *testing.T, minor string) {
@@ -214,7 +209,6 @@ func (p *pair) wrote(what string) (ok bool) {
 
 // TestLogApart: with --wal-dir twok protects nothing, and its check says so. An etcd that ends is started again all the same,
 // though its data directory has no log.
-// Rules: P12; F18.
 func TestLogApart(t *testing.T) {
 	p := prepare(t, "3.7")
 	p.Must(p.StartArbiter(p.Within()))

@@ -91,8 +91,6 @@ func trust(t *testing.T, file string, cas ...lab.Certificate) {
 // new, then the CA file holds the new one alone, then the old leaves expire. No agent is restarted;
 // etcd is, once for each CA file, since it reads that at its start only. No role and no generation
 // changes, and then a cut fails over.
-//
-// Rules: P1, P7, P14; F12.
 func TestCertificatesRotated(t *testing.T) {
 	long(t)
 	on(t, "", rotated)

@@ -11,8 +11,6 @@ import (
 // A pair whose arbiter is itself does not arm, and says why; its etcds run and take writes. (In
 // supervise mode such a pair never gets its first data: an etcd with an empty disk waits until the
 // arbiter says whether there is a record.)
-//
-// Rules: A1, P11.
 func TestArbiterIsThePair(t *testing.T) {
 	long(t)
 	p := prepare(t, "3.7", external) // with an arbiter that nobody uses

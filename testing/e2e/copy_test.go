@@ -16,8 +16,6 @@ import (
 // TestCopyElsewhere: somebody copies the disk of one member of an idle pair and starts the copy
 // elsewhere, where it reaches the arbiter and nobody else. The copy claims and leads alone. The
 // pair goes on all the time, takes the record back, and the copy stops.
-//
-// Rules: P1, P16.
 func TestCopyElsewhere(t *testing.T) {
 	long(t)
 	on(t, "3.6", func(t *testing.T, minor string) {

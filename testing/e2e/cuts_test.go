@@ -87,8 +87,6 @@ func external(c *lab.Config) { c.Mode = lab.External }
 // TestCuts is the whole story for each kind of cut: a cut, a failover, its heal, a return and the
 // audit. An ordinary run takes two releases for each, and for the link all; a short one the newest;
 // a full one all for each.
-//
-// Rules: P1, P2, P3, P4, P7, P8, P10, P12, P13, P14; F2, F6, F8, F24, F32, F34.
 func TestCuts(t *testing.T) {
 	t.Parallel()
 	for i, cut := range lab.CutKinds {
@@ -110,8 +108,6 @@ func TestCuts(t *testing.T) {
 
 // TestExternal: somebody else runs and restarts etcd, the agent signals it. A full run takes every
 // cut, a short one the link.
-//
-// Rules: P1, P2, P4, P7, P8, P12, P14.
 func TestExternal(t *testing.T) {
 	t.Parallel()
 	for i, cut := range lab.CutKinds {

@@ -34,8 +34,6 @@ func (p *pair) drain(site string) {
 
 // TestDrain: the leader's site is taken out of service while clients write, is switched off, comes
 // back and stays out, and returns after undrain. Then the other one, by its name.
-//
-// Rules: P2, P12, P16, P19; F16.
 func TestDrain(t *testing.T) {
 	long(t)
 	on(t, "3.6", func(t *testing.T, minor string) {
@@ -72,8 +70,6 @@ func TestDrain(t *testing.T) {
 
 // TestDrainInterrupted: the command is killed, the agent of the member that stays is killed or cut
 // off, in the middle of a drain. Whoever is left finishes it; running the command again says so.
-//
-// Rules: P1, P4, P12, P19; F16, F19.
 func TestDrainInterrupted(t *testing.T) {
 	long(t)
 	on(t, "3.5", func(t *testing.T, minor string) {
@@ -143,8 +139,6 @@ func TestDrainInterrupted(t *testing.T) {
 // since. etcd syncs a commit only with the next entry, so the log of the member that stays does not
 // say that the removal is committed, although its database has it. etcd 3.5 and 3.6 then wait for
 // ever for the drained member's vote. The agent has to claim once more, and to keep the drain.
-//
-// Rules: P4, P19; F16.
 func TestPowerLostInDrain(t *testing.T) {
 	long(t)
 	on(t, "3.6", func(t *testing.T, minor string) {

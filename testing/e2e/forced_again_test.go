@@ -5,8 +5,6 @@ import "testing"
 // TestForcedAppendFails: the append of a member that is fenced as rolled back fails, first before
 // it takes the WAL's place, then after it has. The claim is made anew each time, from where it is,
 // and nobody orders again.
-//
-// Rules: P7, P10, P16, P18; F19.
 func TestForcedAppendFails(t *testing.T) {
 	long(t)
 	p := forcing(t, "3.7")

@@ -10,8 +10,6 @@ import (
 
 // TestForcedKilled: the named member's agent is killed at each step of a forced claim. Started
 // again it completes it, in one history, and the pair becomes whole.
-//
-// Rules: P1, P2, P7, P8, P9, P16, P18; F19.
 func TestForcedKilled(t *testing.T) {
 	long(t)
 	points := slices.Concat(
@@ -32,8 +30,6 @@ func TestForcedKilled(t *testing.T) {
 
 // TestForcedRemovedKilled: the same where the member was removed, and its WAL gets a new ID in the
 // same step.
-//
-// Rules: P7, P8, P9, P12, P16, P18; F19.
 func TestForcedRemovedKilled(t *testing.T) {
 	long(t)
 	points := slices.Concat(

@@ -14,8 +14,6 @@ import (
 // TestForcedLearner: the survivor is lost while the other member is a learner, and a person lets
 // the learner go on. It waits while the survivor answers it. Then it leads with what had reached
 // it. The survivor comes back after all: it is overridden, and what only it had is listed.
-//
-// Rules: P8, P11, P16, P18.
 func TestForcedLearner(t *testing.T) {
 	long(t)
 	on(t, "3.6", func(t *testing.T, minor string) {
@@ -88,8 +86,6 @@ func (p *pair) confirmedAt(index uint64) {
 // TestForcedRolledBack: the lone survivor's disk goes back to an older state (P10). It refuses to
 // serve; a person decides for it all the same, and sees how much is given up. What it had before is
 // kept.
-//
-// Rules: P10, P11, P18.
 func TestForcedRolledBack(t *testing.T) {
 	long(t)
 	on(t, "3.5", func(t *testing.T, minor string) {
@@ -118,8 +114,6 @@ func TestForcedRolledBack(t *testing.T) {
 
 // TestForcedRolledBackPair: one member of a whole pair gets its older disk back while the other one
 // is lost (P15).
-//
-// Rules: P11, P15, P18.
 func TestForcedRolledBackPair(t *testing.T) {
 	long(t)
 	on(t, "", func(t *testing.T, minor string) {

@@ -14,8 +14,6 @@ import (
 
 // TestForcedSurvivorDead: the survivor is lost for good before the loser came back. What both had
 // is kept. What was left of the survivor turns up later and returns.
-//
-// Rules: P2, P7, P8, P13, P18; F13.
 func TestForcedSurvivorDead(t *testing.T) {
 	long(t)
 	on(t, "3.5", func(t *testing.T, minor string) {
@@ -51,8 +49,6 @@ func TestForcedSurvivorDead(t *testing.T) {
 // override it without more words. It stops with its next look at the record, its directory is set
 // aside bit for bit as it stopped, and what it alone had acknowledged is listed exactly. It returns
 // after the cut.
-//
-// Rules: P13, P16, P18; F20.
 func TestForcedSurvivorAlive(t *testing.T) {
 	long(t)
 	on(t, "3.6", func(t *testing.T, minor string) {
@@ -141,8 +137,6 @@ func (p *pair) oneRead(site string, order uint64) {
 
 // TestForcedWeeksLater: the survivor is cut off from everything, the arbiter too, and goes on. It
 // is overridden, and learns of it only when all the machines were off and are started again.
-//
-// Rules: P13, P16, P18; F32.
 func TestForcedWeeksLater(t *testing.T) {
 	long(t)
 	on(t, "", func(t *testing.T, minor string) {
@@ -180,8 +174,6 @@ func TestForcedWeeksLater(t *testing.T) {
 
 // TestForcedSurvivorPaused: the survivor, etcd and agent, is frozen through the whole story. Woken
 // it serves until its agent looks, stops and returns.
-//
-// Rules: P13, P16, P18, P20; F13, F26.
 func TestForcedSurvivorPaused(t *testing.T) {
 	long(t)
 	on(t, "3.7", func(t *testing.T, minor string) {
@@ -215,8 +207,6 @@ func TestForcedSurvivorPaused(t *testing.T) {
 
 // TestForcedTwice: two operators claim for the two members at the same time. One of them wins, the
 // other one is told; in the end there is one history.
-//
-// Rules: P1, P2, P16, P18; F2.
 func TestForcedTwice(t *testing.T) {
 	long(t)
 	on(t, "3.6", func(t *testing.T, minor string) {
@@ -268,8 +258,6 @@ func TestForcedTwice(t *testing.T) {
 
 // TestForcedAndBack: forced to the loser, and then, its site burned too, back to the first
 // survivor. Whatever histories there are by now, from where they part they have no term in common.
-//
-// Rules: P8, P13, P16, P18.
 func TestForcedAndBack(t *testing.T) {
 	long(t)
 	on(t, "3.5", func(t *testing.T, minor string) {
@@ -313,8 +301,6 @@ func TestForcedAndBack(t *testing.T) {
 
 // TestForcedRemoved: the survivor of a removal by hand burns; the removed member becomes a new one.
 // After that the pair is one like any other.
-//
-// Rules: P8, P12, P18; F16.
 func TestForcedRemoved(t *testing.T) {
 	long(t)
 	on(t, "3.7", func(t *testing.T, minor string) {
@@ -340,8 +326,6 @@ func TestForcedRemoved(t *testing.T) {
 
 // TestForcedByHand: the order is carried out by hand, without an agent, on a member that was
 // removed.
-//
-// Rules: P7, P8, P18.
 func TestForcedByHand(t *testing.T) {
 	long(t)
 	on(t, "", func(t *testing.T, minor string) {

@@ -13,8 +13,6 @@ import (
 // TestSurviveByHand: the claim by hand on the stopped follower, after its leader died:
 // refused while anything runs, with the wrong arbiter and at the loser; a dry run changes
 // nothing; etcd started afterwards, without any agent, leads alone with everything.
-//
-// Rules: P4, P7, P8, P11, P12; F5, F15.
 func TestSurviveByHand(t *testing.T) {
 	long(t)
 	p := start(t, "3.6", external, patient)

@@ -9,8 +9,6 @@ import (
 
 // TestHoldDownDoubles: a link that flaps. From the fourth loss on the return takes at least the
 // hold-down, which doubles with each loss.
-//
-// Rules: P12; F35.
 func TestHoldDownDoubles(t *testing.T) {
 	long(t)
 	const first = 2 * time.Second

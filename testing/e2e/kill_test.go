@@ -104,8 +104,6 @@ func (p *pair) loserDown() (survivor string) {
 }
 
 // TestClaimerKilled: the claimer's agent is killed at each step of its claim.
-//
-// Rules: P1, P2, P7, P8, P9, P10, P16; F19.
 func TestClaimerKilled(t *testing.T) {
 	long(t)
 	p := start(t, "3.6")
@@ -119,8 +117,6 @@ func TestClaimerKilled(t *testing.T) {
 
 // TestClaimerKilledOtherClaims: the claimer's agent dies with its etcd stopped, before
 // its swap. The other site claims, and the first one returns as the loser.
-//
-// Rules: P1, P4, P7, P12; F19.
 func TestClaimerKilledOtherClaims(t *testing.T) {
 	long(t)
 	p := start(t, "3.7")
@@ -145,8 +141,6 @@ func TestClaimerKilledOtherClaims(t *testing.T) {
 }
 
 // TestLoserKilled: the loser's agent is killed at each step of its return.
-//
-// Rules: P12, P13; F6, F7, F8, F19.
 func TestLoserKilled(t *testing.T) {
 	long(t)
 	p := start(t, "3.6")
@@ -159,8 +153,6 @@ func TestLoserKilled(t *testing.T) {
 
 // TestKilledInSignalMode: the same where somebody else restarts etcd at once, as soon as
 // the locks are free.
-//
-// Rules: P1, P7, P9, P12; F19.
 func TestKilledInSignalMode(t *testing.T) {
 	long(t)
 	p := start(t, "3.5", external)
@@ -176,8 +168,6 @@ func TestKilledInSignalMode(t *testing.T) {
 
 // TestLoserKilledTwice: the agent dies after its learner was added and before it knows the ID,
 // and again after it removed that leftover.
-//
-// Rules: P12; F6, F7.
 func TestLoserKilledTwice(t *testing.T) {
 	long(t)
 	p := start(t, "3.7")
@@ -195,8 +185,6 @@ func TestLoserKilledTwice(t *testing.T) {
 }
 
 // TestLoserKilledInReset: the same where the loser starts over from an empty log.
-//
-// Rules: P12, P13; F19, F20.
 func TestLoserKilledInReset(t *testing.T) {
 	long(t)
 	p := start(t, "3.5")
@@ -215,8 +203,6 @@ func TestLoserKilledInReset(t *testing.T) {
 }
 
 // TestLeaderKilled: the leader's agent is killed where it makes the pair whole again.
-//
-// Rules: P3, P14, P15; F8, F19.
 func TestLeaderKilled(t *testing.T) {
 	long(t)
 	p := start(t, "3.7")
@@ -236,8 +222,6 @@ func TestLeaderKilled(t *testing.T) {
 
 // TestKilledAtBirth: the first leader's agent is killed where it creates the record,
 // writes the token and the note.
-//
-// Rules: P3, P14; F19.
 func TestKilledAtBirth(t *testing.T) {
 	long(t)
 	for i, point := range append(beforeAndAfter("*write-token*"),

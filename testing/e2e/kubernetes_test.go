@@ -62,24 +62,18 @@ func record(t *testing.T, k *lab.Kubernetes) *configmap.Register {
 }
 
 // With the record in a ConfigMap of a real apiserver: what onStore does.
-//
-// Rules: A1, P1, P2, P4, P7, P8, P12; F29, F30, F37.
 func TestKubernetesArbiter(t *testing.T) {
 	wanted(t)
 	onStore(t, back(t, "configmap"), "3.7")
 }
 
 // The same with a link that cuts half the calls at any byte.
-//
-// Rules: A1, P1, P3, P7, P8; F29, F30, F37.
 func TestKubernetesBadLink(t *testing.T) {
 	wanted(t)
 	onBadLink(t, back(t, "configmap"), "3.6")
 }
 
 // The same with an apiserver that is slow, at the product's own timing; with TWOK_E2E=full.
-//
-// Rules: A1, P1, P7, P8; F13, F37.
 func TestKubernetesSlow(t *testing.T) {
 	wanted(t)
 	if !full {
@@ -90,8 +84,6 @@ func TestKubernetesSlow(t *testing.T) {
 
 // The shipped Role with names, with the two members' IDs in it, and a token of its service account:
 // what namedOneByOne does.
-//
-// Rules: A1, P11; F9, F11.
 func TestKubernetesRoleByExactNames(t *testing.T) {
 	wanted(t)
 	b := back(t, "configmap")
@@ -145,8 +137,6 @@ func TestKubernetesRoleByExactNames(t *testing.T) {
 
 // An apiserver that keeps its objects in the pair is no arbiter of that pair: the agents
 // do not arm, and say why; etcd runs and takes writes.
-//
-// Rules: A1, P11.
 func TestKubernetesOnThePair(t *testing.T) {
 	wanted(t)
 	p := prepare(t, "3.7")

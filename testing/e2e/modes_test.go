@@ -55,8 +55,6 @@ func (p *pair) set(dir, name, value string) {
 // agent ran at that site: the other one continues alone, also without its leader, and nothing is
 // lost. Settings change while the agents run, and no etcd is restarted for it. /readyz says which
 // member serves clients.
-//
-// Rules: P7, P12, P16.
 func TestObserveBesideEnforce(t *testing.T) {
 	on(t, "3.7", func(t *testing.T, minor string) {
 		p := prepare(t, minor)

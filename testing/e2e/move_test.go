@@ -15,8 +15,6 @@ import (
 // mode. One member after the other, the follower first, is moved under its agent: exactly one
 // restart of each, writes stop for that restart alone, none is lost, nobody claims, and the parent
 // has no part in it any more. The other member's etcd goes on.
-//
-// Rules: P3, P12, P14; F4, F12.
 func TestMoveUnderSupervise(t *testing.T) {
 	long(t)
 	on(t, "", func(t *testing.T, minor string) {
@@ -99,8 +97,6 @@ func (p *pair) parents() map[string]*lab.Parent {
 
 // TestParentRestarts: a claim and a return in signal mode under a real parent, which restarts etcd
 // at once.
-//
-// Rules: P7, P12.
 func TestParentRestarts(t *testing.T) {
 	long(t)
 	if !full {

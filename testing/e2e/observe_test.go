@@ -14,8 +14,6 @@ import (
 
 // TestObserveNamesItself: agents that only observe say that the mode keeps them from taking over,
 // and from returning. A survivor confirms its claim although it observes by then.
-//
-// Rules: P10, P11.
 func TestObserveNamesItself(t *testing.T) {
 	long(t)
 	p := prepare(t, "3.6", external)
@@ -58,8 +56,6 @@ func TestObserveNamesItself(t *testing.T) {
 
 // TestSurvivorLostInDrain: nothing can write, and the drained member's agent says so. The drain is
 // no failover in the history, and the directory that it leaves is named after it.
-//
-// Rules: P11, P13, P19.
 func TestSurvivorLostInDrain(t *testing.T) {
 	long(t)
 	p := start(t, "3.6")

@@ -21,8 +21,6 @@ func oldest(t *testing.T) {
 
 // The oldest release of each line that twok supports: a failover, a return under a new ID, and with
 // that member again, because what a promotion left in the data decides the second one.
-//
-// Rules: P4, P5, P7, P8, P12, P14.
 func TestOldestReleases(t *testing.T) {
 	oldest(t)
 	for _, version := range lab.Oldest[1:] {
@@ -44,8 +42,6 @@ func TestOldestReleases(t *testing.T) {
 // etcd 3.5.19 does not write a promotion into its database, where a claim would look for it. The
 // agents compare the lists, whatever they know of versions, and are not armed. With 3.5.20 they
 // are, and the failover works.
-//
-// Rules: P5, P11.
 func TestPromotionThatIsNotStored(t *testing.T) {
 	oldest(t)
 	t.Parallel()

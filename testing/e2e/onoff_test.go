@@ -160,8 +160,6 @@ func (p *pair) beside(site string) (names []string) {
 // TestOnAndOff: twok is put on a healthy pair under load, taken off, put on again: no etcd is
 // stopped, no leader changes, no write fails, and nothing stays but the token's key, the record and
 // two files beside each member's data. Then a cut fails over.
-//
-// Rules: P3, P14; F4, F37.
 func TestOnAndOff(t *testing.T) {
 	long(t)
 	on(t, "3.6", func(t *testing.T, minor string) {
@@ -209,8 +207,6 @@ func TestOnAndOff(t *testing.T) {
 // TestOffWhileAlone: both agents are taken off while one member is alone as the survivor. It goes
 // on alone, also when the link is whole again: nobody adds the other one. Put on again, the pair
 // becomes whole, and the survivor's etcd was never stopped.
-//
-// Rules: P10, P12; F4, F5.
 func TestOffWhileAlone(t *testing.T) {
 	long(t)
 	on(t, "", func(t *testing.T, minor string) {
@@ -263,8 +259,6 @@ func TestOffWhileAlone(t *testing.T) {
 
 // TestOneAgentOff: one agent is taken off, or killed. No etcd notices, and the other agent stays
 // armed: it takes over if the member without an agent is lost.
-//
-// Rules: P14; F4.
 func TestOneAgentOff(t *testing.T) {
 	long(t)
 	on(t, "3.7", func(t *testing.T, minor string) {

@@ -10,8 +10,6 @@ import (
 
 // TestPause: a paused pair that is cut waits until the pause is over, by the agents' own clocks,
 // and goes on then. Resume ends one that has no end.
-//
-// Rules: P19, P20; F36.
 func TestPause(t *testing.T) {
 	long(t)
 	on(t, "3.7", func(t *testing.T, minor string) {

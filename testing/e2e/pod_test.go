@@ -67,8 +67,6 @@ func (p *pod) env(addr string) []string {
 // Agents in pods of the arbiter's own cluster, with a service account and the shipped Role, and
 // nothing else: what onStore does. What expires is the account's token: the account is deleted,
 // made again, and the pods get a new token.
-//
-// Rules: A1, P1, P2, P4, P7, P8, P12; F37.
 func TestKubernetesInCluster(t *testing.T) {
 	wanted(t)
 	b := back(t, "configmap")

@@ -106,8 +106,6 @@ func (p *pair) postMortems(site string, n int) []postMortem {
 
 // TestPostMortems: a claim and a return leave one file each, which say what was planned, what was
 // there before and after, and the record; so does a return from an empty log.
-//
-// Rules: P7, P8, P12, P13.
 func TestPostMortems(t *testing.T) {
 	long(t)
 	on(t, "3.7", func(t *testing.T, minor string) {
@@ -180,8 +178,6 @@ func TestPostMortems(t *testing.T) {
 
 // TestPostMortemByHand: the claim by hand leaves one too, before the command ends; a refused one
 // and a dry run do not.
-//
-// Rules: P7, P8.
 func TestPostMortemByHand(t *testing.T) {
 	long(t)
 	p := start(t, "3.6", external, patient)
@@ -227,8 +223,6 @@ func TestPostMortemByHand(t *testing.T) {
 // TestPostMortemCannotBeWritten: a post-mortem that cannot be written, because its directory is
 // something else, or belongs to nobody, or its disk is full, is told in the log; the failover and
 // the return are as ever.
-//
-// Rules: P7, P8, P12; F31.
 func TestPostMortemCannotBeWritten(t *testing.T) {
 	long(t)
 	t.Run("not a directory", func(t *testing.T) {

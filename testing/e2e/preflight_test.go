@@ -110,8 +110,6 @@ func (p *pair) shows(site string, status int, ok func(st checkStatus) bool) {
 
 // A healthy pair passes, in both modes, while clients write and the agents run; and nothing
 // notices: the same processes, the same leader and term, every write there.
-//
-// Rules: A0, A1, P5, P11.
 func TestCheckHealthy(t *testing.T) {
 	long(t)
 	for _, minor := range lab.Minors {
@@ -160,8 +158,6 @@ func TestCheckHealthy(t *testing.T) {
 // Before any agent runs: a healthy pair passes, nothing is written to the record or to the pair,
 // and each thing that is made wrong is named: a third voter, flags, timing, a store that ignores
 // conditions, the pair as its own arbiter, a port that is taken.
-//
-// Rules: A0, A1, P5, P11; F28, F33.
 func TestCheckBeforeAgents(t *testing.T) {
 	long(t)
 	p := prepare(t, "3.6", external, func(c *lab.Config) {
@@ -252,8 +248,6 @@ func TestCheckBeforeAgents(t *testing.T) {
 // The other member goes: the survivor's agent says that it is alone, the check refuses. The
 // survivor goes, and the other one is back: the check there refuses what needs a leader, and
 // nothing else.
-//
-// Rules: P5, P11.
 func TestCheckAlone(t *testing.T) {
 	long(t)
 	p := start(t, "3.6", external)
@@ -277,8 +271,6 @@ func TestCheckAlone(t *testing.T) {
 }
 
 // Members of different minor versions: a warning at both, no refusal.
-//
-// Rules: P11, P12.
 func TestCheckMixedVersions(t *testing.T) {
 	long(t)
 	p := start(t, "3.7", external, func(c *lab.Config) { c.EtcdOf = map[string]lab.Binaries{"b": {Etcd: lab.Binary(t, "3.6")}} })
@@ -303,8 +295,6 @@ func withFlags(args, more []string) []string {
 // The agents' client certificates expire while everything is well: both say so and that they are
 // not armed, nobody takes a leader that it cannot see for one that is lost, and clients do not
 // notice. Renewed files arm the pair again, by themselves.
-//
-// Rules: P11; F12.
 func TestCertificateExpires(t *testing.T) {
 	long(t)
 	ca, dir := lab.NewAuthority("CA"), t.TempDir()

@@ -16,8 +16,6 @@ import (
 )
 
 // On each real store, with credentials: what onStore does.
-//
-// Rules: A1, P1, P2, P4, P7, P8, P12; F37.
 func TestRealStores(t *testing.T) {
 	long(t)
 	for i, kind := range backingKinds {
@@ -95,8 +93,6 @@ func onStore(t *testing.T, b *backing, minor string) {
 }
 
 // A store that permits keys one by one: what namedOneByOne does.
-//
-// Rules: A1, P11; F9, F11.
 func TestRoleByExactNames(t *testing.T) {
 	long(t)
 	b := back(t, "etcd")

@@ -17,8 +17,6 @@ import (
 // moved once more while it is alone. Until its agents are told, the pair is unprotected, says why,
 // and nothing is stopped. The loser of the second move returns from an empty log, since its token
 // is of a record that nobody looks at any more.
-//
-// Rules: P3, P4, P13, P14; F11, F38.
 func TestRebind(t *testing.T) {
 	long(t)
 	p := start(t, "3.7", func(c *lab.Config) { c.AgentFlags = append(c.AgentFlags, "--record-interval", "200ms") })

@@ -21,8 +21,6 @@ func (p *pair) pids() (a, b int) {
 
 // TestBadRecordWhileWhole: a record that is gone or not understood is named, stops
 // nothing, and arms the pair again when it is restored.
-//
-// Rules: P3, P11, P17; F11, F37, F38.
 func TestBadRecordWhileWhole(t *testing.T) {
 	long(t)
 	p := start(t, "3.6", patient, func(c *lab.Config) { c.AgentFlags = append(c.AgentFlags, "--record-interval", "200ms") })
@@ -81,8 +79,6 @@ func TestBadRecordWhileWhole(t *testing.T) {
 // TestRecordNamesOther: a survivor that is alone finds the record naming the other member. Its
 // etcd stops and stays down, nothing on it may claim, and it returns, its directory
 // set aside, when the other one leads.
-//
-// Rules: P4, P12, P13, P16; F20.
 func TestRecordNamesOther(t *testing.T) {
 	long(t)
 	p := start(t, "3.7")
@@ -151,8 +147,6 @@ func TestRecordNamesOther(t *testing.T) {
 
 // TestRecordRolledBackWhileAlone: the store loses the survivor's claim. The survivor goes on and
 // says so in the store.
-//
-// Rules: P2, P17; F9.
 func TestRecordRolledBackWhileAlone(t *testing.T) {
 	long(t)
 	p := start(t, "3.5")
@@ -192,8 +186,6 @@ func TestRecordRolledBackWhileAlone(t *testing.T) {
 
 // TestArbiterDies: that the arbiter's store ended, or is back, is noticed at once, and not when the
 // record is read the next time, which is in ten minutes here.
-//
-// Rules: P11.
 func TestArbiterDies(t *testing.T) {
 	long(t)
 	p := start(t, "3.7", func(c *lab.Config) {

@@ -12,8 +12,6 @@ import (
 
 // TestNobodyStartsEtcdAgain: the agent stops etcd to take over, and nobody starts it again. The
 // agent says so, and how long ago that was. Once a person starts etcd, it leads alone.
-//
-// Rules: P7, P11.
 func TestNobodyStartsEtcdAgain(t *testing.T) {
 	long(t)
 	p := start(t, "3.7", external)
@@ -33,8 +31,6 @@ func TestNobodyStartsEtcdAgain(t *testing.T) {
 // TestUnitWithoutRestart: etcd is a unit of systemd that is not started again when it ends. The
 // check says that this is not enough. An agent of root is armed all the same: if the other site is
 // lost, it stops etcd to take over, and lets systemd start it.
-//
-// Rules: P7, P11.
 func TestUnitWithoutRestart(t *testing.T) {
 	long(t)
 	systemd := lab.StartSystemd(t)

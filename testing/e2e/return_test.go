@@ -33,8 +33,6 @@ func (p *pair) bulk(site string, n int64) *lab.Writer {
 
 // TestReturnBySnapshot: the survivor is too far ahead for its log to reach the
 // loser, and nobody writes any more when the link is healed.
-//
-// Rules: P12, P13; F24, F27.
 func TestReturnBySnapshot(t *testing.T) {
 	long(t)
 	on(t, "3.6", func(t *testing.T, minor string) {
@@ -62,8 +60,6 @@ var ownKey = regexp.MustCompile(`/(lab[0-9]+|bulk)/[0-9]+/[0-9]+`)
 
 // TestReturnWithDivergentTail: the old leader took writes that nobody acknowledged. They are in
 // its log where the survivor's log has others, and it returns with that log.
-//
-// Rules: P8, P12, P13; F23, F24.
 func TestReturnWithDivergentTail(t *testing.T) {
 	long(t)
 	on(t, "3.7", divergentTail)
@@ -171,8 +167,6 @@ func (s switchable) repair() { s.point(s.real) }
 
 // TestReturnOfCrashLoopingLoser: the loser's etcd program fails at each start. Its agent
 // prepares the return all the same, and completes it when etcd runs again.
-//
-// Rules: P12; F18, F20.
 func TestReturnOfCrashLoopingLoser(t *testing.T) {
 	long(t)
 	p := prepare(t, "3.5")
@@ -265,8 +259,6 @@ func (p *pair) damage(site, where string) {
 // TestReturnWithDamagedWAL: the loser's log cannot be kept: damaged, so that its etcd dies at each
 // start, or of a form that cannot be copied. It returns from an empty log, its directory is set
 // aside, whole.
-//
-// Rules: P12, P13; F20, F23.
 func TestReturnWithDamagedWAL(t *testing.T) {
 	long(t)
 	for _, where := range []string{inData, inPadding, inMetadata} {

@@ -13,8 +13,6 @@ import (
 // A pair on a store that is not atomic does not arm: no record, no token, and a cut stops nothing
 // but the writes; etcd is not stopped for it. On a store that is, it arms, and an agent that starts
 // while the store is away trusts what passed before.
-//
-// Rules: A1, P1, P11; F28.
 func TestStoreFailsItsProbe(t *testing.T) {
 	long(t)
 	store := &lab.LooseStore{}

@@ -27,8 +27,6 @@ func issue(t *testing.T, ca lab.Certificate, dir string, edit ...func(*x509.Cert
 
 // TestTLSAndAuth: certificates on all ports and auth by their common name. New leaf certificates
 // change nothing, and a failover and a return work with them, and another one with the next.
-//
-// Rules: P7, P12, P14; F12, F25.
 func TestTLSAndAuth(t *testing.T) {
 	long(t)
 	on(t, "3.6", func(t *testing.T, minor string) {

@@ -14,8 +14,6 @@ import (
 
 // TestCutBeforeToken: the link is cut after the promotion and before the token. The
 // member that returned is a voter that may not claim; only the survivor can lead.
-//
-// Rules: P4, P14.
 func TestCutBeforeToken(t *testing.T) {
 	long(t)
 	p := start(t, "3.6")
@@ -51,8 +49,6 @@ func TestCutBeforeToken(t *testing.T) {
 // TestTokenIsRenewed: while clients write, the leader's agent writes the token again, the pair
 // stays armed, and a survivor whose data hold a renewed token claims. Without writes the token
 // stays.
-//
-// Rules: P5, P14; F31.
 func TestTokenIsRenewed(t *testing.T) {
 	long(t)
 	p := start(t, "3.7", func(c *lab.Config) {

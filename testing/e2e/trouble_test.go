@@ -21,8 +21,6 @@ import (
 
 // TestStoppedEtcd: an etcd that is frozen by SIGSTOP is as good as away. Its agent
 // answers, and the site returns as the loser, from the frozen process on.
-//
-// Rules: P7, P12; F13, F26.
 func TestStoppedEtcd(t *testing.T) {
 	long(t)
 	p := start(t, "3.6")
@@ -42,8 +40,6 @@ func TestStoppedEtcd(t *testing.T) {
 
 // TestOneAgent: only one agent runs when the link is cut. If it is the follower's, that
 // one claims; the other etcd stays down when it learns of its removal, until its agent runs.
-//
-// Rules: P4, P12; F8.
 func TestOneAgent(t *testing.T) {
 	long(t)
 	p := start(t, "3.6")
@@ -67,8 +63,6 @@ func TestOneAgent(t *testing.T) {
 
 // TestForgottenMemory: what an agent remembers is deleted, in a whole pair, of a
 // survivor and of a loser. No role changes.
-//
-// Rules: P16, P17; F9.
 func TestForgottenMemory(t *testing.T) {
 	long(t)
 	p := start(t, "3.7")
@@ -139,8 +133,6 @@ func (p *pair) removeMember(site string, id uint64) {
 
 // TestThirdVoter: a user adds a voter. Both agents stand back and say so, also when the
 // link is cut; when it is removed they are armed again.
-//
-// Rules: P5, P11; F33.
 func TestThirdVoter(t *testing.T) {
 	long(t)
 	p := start(t, "3.6")
@@ -170,8 +162,6 @@ func TestThirdVoter(t *testing.T) {
 
 // TestForeignLearner: a learner of somebody else takes the place at the survivor. The
 // loser names it, waits, and returns when it is gone.
-//
-// Rules: P12; F21, F33.
 func TestForeignLearner(t *testing.T) {
 	long(t)
 	p := start(t, "3.5")
@@ -188,8 +178,6 @@ func TestForeignLearner(t *testing.T) {
 
 // TestRemovedByHand: a user removes a member of a whole pair. It stays out, with its data, and both
 // say so.
-//
-// Rules: P11, P12; F3, F16, F33.
 func TestRemovedByHand(t *testing.T) {
 	long(t)
 	p := start(t, "3.7")
@@ -214,8 +202,6 @@ func TestRemovedByHand(t *testing.T) {
 
 // TestAgentEnds: an agent that is told to stop leaves the membership alone; etcd
 // runs on in signal mode and ends in supervise mode.
-//
-// Rules: F4.
 func TestAgentEnds(t *testing.T) {
 	long(t)
 	for _, mode := range []lab.Mode{lab.External, lab.Supervise} {
@@ -252,8 +238,6 @@ func TestAgentEnds(t *testing.T) {
 // TestArbiterDown: without the arbiter a whole pair goes on; cut apart nobody
 // writes and no etcd is stopped; healed without a claim the pair goes on; and when
 // the arbiter returns during a cut one survives.
-//
-// Rules: P7, P11; F37.
 func TestArbiterDown(t *testing.T) {
 	long(t)
 	p := start(t, "3.6")
@@ -300,8 +284,6 @@ func TestArbiterDown(t *testing.T) {
 
 // TestLeaderSiteIsolated: the leader's site loses the link and the arbiter. The other one
 // claims; the isolated etcd is not touched, and returns.
-//
-// Rules: P4, P7, P12, P13; F32.
 func TestLeaderSiteIsolated(t *testing.T) {
 	long(t)
 	p := start(t, "3.7")
@@ -323,8 +305,6 @@ func TestLeaderSiteIsolated(t *testing.T) {
 
 // TestSurvivorWithoutArbiter: a survivor goes on without the arbiter. The loser waits for
 // it, and the pair is whole when it is back.
-//
-// Rules: P7, P12; F5, F37.
 func TestSurvivorWithoutArbiter(t *testing.T) {
 	long(t)
 	p := start(t, "3.5")

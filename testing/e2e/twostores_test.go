@@ -21,8 +21,6 @@ import (
 // creates the record in its own; the other agent finds none, says so and never claims, whether the
 // other site dies or the link is cut: at most one survives. With the right name the pair is whole
 // again.
-//
-// Rules: P3, P4, P11; F11, F38.
 func TestTwoStores(t *testing.T) {
 	long(t)
 	b := back(t, "s3")
@@ -120,8 +118,6 @@ func (r *requests) take() (reads, writes int) {
 // What a store is asked at the product's own timing: at rest one read a minute of each agent and
 // one write a minute of the pair; alone a read every five seconds and a write a minute; without a
 // leader, as the loser in a cut, one read a second. With TWOK_E2E=full.
-//
-// Rules: P10, P15; F37.
 func TestCosts(t *testing.T) {
 	if !full {
 		t.Skip("takes ten minutes: TWOK_E2E=full")

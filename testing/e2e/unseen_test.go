@@ -56,8 +56,6 @@ func (p *pair) reports(site, reason, words string) {
 
 // Somebody turns etcd's password authentication on. The agents say that they are locked out, and
 // leave the healthy pair alone. They arm again when it is turned off.
-//
-// Rules: P22; F25.
 func TestAuthTurnedOn(t *testing.T) {
 	long(t)
 	on(t, "3.7", func(t *testing.T, minor string) {
@@ -86,8 +84,6 @@ func TestAuthTurnedOn(t *testing.T) {
 
 // The client port of a healthy etcd gives its agent no answer, or refuses it. The agent says so and
 // stops nothing.
-//
-// Rules: P22.
 func TestClientPortUnseen(t *testing.T) {
 	long(t)
 	on(t, "3.5", func(t *testing.T, minor string) {
@@ -130,8 +126,6 @@ func TestClientPortUnseen(t *testing.T) {
 
 // With a CORRUPT alarm nobody is armed, and nobody becomes the only copy: neither beside the etcd
 // that reported the alarm, nor after a restart, when only the database knows of it.
-//
-// Rules: P22.
 func TestCorruptAlarm(t *testing.T) {
 	long(t)
 	on(t, "3.6", func(t *testing.T, minor string) {

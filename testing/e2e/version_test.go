@@ -17,8 +17,6 @@ import (
 
 // TestMixedVersions: the survivor runs a newer etcd than the loser. The loser is refused, its
 // data stay as they are, and it returns by itself when its binary was upgraded.
-//
-// Rules: P12; F20.
 func TestMixedVersions(t *testing.T) {
 	long(t)
 	for newer, older := range map[string]string{"3.7": "3.6", "3.6": "3.5"} {
@@ -71,8 +69,6 @@ func mixedVersions(t *testing.T, newer, older string) {
 
 // TestOlderGoesFirst: the leader runs a newer etcd than its follower when the link is cut. The older
 // one survives, because it could not return to a newer survivor; the newer one returns.
-//
-// Rules: P12, P20; F20.
 func TestOlderGoesFirst(t *testing.T) {
 	long(t)
 	for newer, older := range map[string]string{"3.7": "3.6", "3.6": "3.5"} {
@@ -101,8 +97,6 @@ func TestOlderGoesFirst(t *testing.T) {
 
 // TestUntriedGoesSecond: the leader's etcd program was replaced, and nobody has started the new one
 // yet. When the link is cut, the other member survives, because the new program may not start.
-//
-// Rules: P20, P7.
 func TestUntriedGoesSecond(t *testing.T) {
 	long(t)
 	p := prepare(t, "3.7", func(c *lab.Config) {
@@ -133,8 +127,6 @@ func TestUntriedGoesSecond(t *testing.T) {
 
 // TestUnsafeFlags: an etcd with a flag that the rules exclude is not armed, and its agent
 // claims nothing. Without the flag it is armed again.
-//
-// Rules: P11, A0.
 func TestUnsafeFlags(t *testing.T) {
 	long(t)
 	p := start(t, "3.6")
@@ -166,8 +158,6 @@ func TestUnsafeFlags(t *testing.T) {
 
 // TestForceNewCluster: an etcd that was started with --force-new-cluster leads alone, by no
 // claim. Its agent names that, and confirms nothing.
-//
-// Rules: P10, P11, A0.
 func TestForceNewCluster(t *testing.T) {
 	long(t)
 	p := start(t, "3.5")

@@ -13,7 +13,6 @@ import (
 // begin at once on nothing, as the voter that the pair knows, and panic at the leader's first
 // message (F23). It is kept down and returns as a new member: while the other one lives, and when
 // that one is lost at the same time, after it is back. Nobody goes on with less than all data.
-// Rules: P12, P13; F23.
 func TestWipedWhileRunning(t *testing.T) {
 	long(t)
 	for _, lost := range []bool{false, true} {
@@ -53,8 +52,6 @@ func TestWipedWhileRunning(t *testing.T) {
 // TestVolumeComesLate: the data are not there when the agent starts, and come a moment later: a
 // volume that is mounted late, or a person who puts back what was moved away. Etcd is held until
 // then and goes on with them, as the member that it was; nobody has to restart the agent.
-//
-// Rules: P12; F18.
 func TestVolumeComesLate(t *testing.T) {
 	long(t)
 	p := start(t, "3.6", patient)

@@ -102,8 +102,6 @@ const certManager = "github.com/cert-manager/cert-manager@v1.21.3"
 
 // TestKubernetesTakesManifests: a real apiserver takes every shipped kustomization without a
 // warning, and no mistyped field.
-//
-// Rules: none (deployment).
 func TestKubernetesTakesManifests(t *testing.T) {
 	c := newCluster(t)
 	cmd := exec.CommandContext(t.Context(), "go", "mod", "download", "-json", certManager)
@@ -169,8 +167,6 @@ func TestKubernetesTakesManifests(t *testing.T) {
 // TestKubernetesOperatorsPods: the shipped policy puts twok before etcd's command in pods as two
 // operators make them, one with a probe that would restart a member that waits, and leaves other
 // pods alone.
-//
-// Rules: none (deployment).
 func TestKubernetesOperatorsPods(t *testing.T) {
 	c := newCluster(t)
 	c.must("", append(apply, "-k", filepath.Join(manifests, c.policy))...)

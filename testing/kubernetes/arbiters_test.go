@@ -28,8 +28,6 @@ func reached(t *testing.T, overlay string, secret map[string]string, here ...str
 }
 
 // TestShippedEtcdArbiter: the overlay for another etcd has what a user with a password needs.
-//
-// Rules: none (deployment).
 func TestShippedEtcdArbiter(t *testing.T) {
 	lab.WantKubernetes(t)
 	ca := lab.NewAuthority("CA")
@@ -66,8 +64,6 @@ func TestShippedEtcdArbiter(t *testing.T) {
 }
 
 // TestShippedS3Arbiter: so has the one for S3.
-//
-// Rules: none (deployment).
 func TestShippedS3Arbiter(t *testing.T) {
 	lab.WantKubernetes(t)
 	s := lab.RunStore(t, "s3")
@@ -78,8 +74,6 @@ func TestShippedS3Arbiter(t *testing.T) {
 }
 
 // TestKubernetesShippedArbiter: so has the one for a ConfigMap, with the shipped role.
-//
-// Rules: none (deployment).
 func TestKubernetesShippedArbiter(t *testing.T) {
 	lab.WantKubernetes(t)
 	k, err := lab.StartKubernetes(t.Context(), t.TempDir(), "", os.Stderr)

@@ -17,8 +17,6 @@ import (
 // TestKubernetesControlPlane: kubeadm itself makes the certificates of two nodes and their static
 // pods of etcd, one with the shipped patches, and one to which the commands of docs/kubernetes.md
 // add them. These pods fail over, and no liveness probe fails meanwhile.
-//
-// Rules: P7, P12.
 func TestKubernetesControlPlane(t *testing.T) {
 	lab.WantKubernetes(t)
 	kubeadm, err := lab.Kubeadm(t.Context(), os.Stderr)

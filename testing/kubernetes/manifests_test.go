@@ -148,8 +148,6 @@ func (p *pair) audit() {
 // TestShippedPair runs the containers of the shipped StatefulSets with their own commands, settings
 // and files: a pair that observes, and then enforces; a link that is cut; a pod that is deleted
 // with its volume.
-//
-// Rules: P7, P12.
 func TestShippedPair(t *testing.T) {
 	lab.WantKubernetes(t)
 	for _, c := range []struct {

@@ -45,8 +45,6 @@ func shell(t *testing.T, kubectl, dir string, env []string, commands string) {
 
 // TestKubernetesPage: the commands of docs/kubernetes.md work as they are printed, but for those
 // that wait for pods or look into them, since nothing runs pods here.
-//
-// Rules: none (documents).
 func TestKubernetesPage(t *testing.T) {
 	c := newCluster(t)
 	root, err := lab.Root()

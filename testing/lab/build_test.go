@@ -38,8 +38,6 @@ func toyTool(t *testing.T) (Tool, string) {
 }
 
 // TestToolIsBuiltOnce by several at the same time, and again only if it is incomplete.
-//
-// Rules: none (tools).
 func TestToolIsBuiltOnce(t *testing.T) {
 	toy, cache := toyTool(t)
 	var mu sync.Mutex
@@ -82,8 +80,6 @@ func TestToolIsBuiltOnce(t *testing.T) {
 }
 
 // TestToolErrors name the operation and the remedy, and leave no half of a tool.
-//
-// Rules: none (tools).
 func TestToolErrors(t *testing.T) {
 	toy, cache := toyTool(t)
 	get := func(ctx context.Context) error {
@@ -160,8 +156,6 @@ func TestToolErrors(t *testing.T) {
 }
 
 // TestRoot finds the checkout from below.
-//
-// Rules: none (tools).
 func TestRoot(t *testing.T) {
 	t.Setenv("TWOK_ROOT", "")
 	root, err := Root()

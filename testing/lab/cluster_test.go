@@ -88,8 +88,6 @@ func await(t *testing.T, what string, ch <-chan time.Time) {
 
 // TestCutStopsWritesHealResumes: a bare pair stops writing when the link is cut,
 // in each single direction too, goes on after the heal, and has lost nothing.
-//
-// Rules: none (the laboratory itself).
 func TestCutStopsWritesHealResumes(t *testing.T) {
 	long(t)
 	c := startPlain(t, Plain)
@@ -125,8 +123,6 @@ func TestCutStopsWritesHealResumes(t *testing.T) {
 }
 
 // TestAuditWhileWriting: the writer may go on.
-//
-// Rules: none (the laboratory itself).
 func TestAuditWhileWriting(t *testing.T) {
 	long(t)
 	c := startPlain(t, Plain)
@@ -145,8 +141,6 @@ func TestAuditWhileWriting(t *testing.T) {
 }
 
 // TestAuditBites: what is done behind the audit's back is reported.
-//
-// Rules: none (the laboratory itself).
 func TestAuditBites(t *testing.T) {
 	long(t)
 	c := startPlain(t, Plain)
@@ -227,8 +221,6 @@ func TestAuditBites(t *testing.T) {
 }
 
 // TestAuditHashesBite: two members of different clusters have different key spaces.
-//
-// Rules: none (the laboratory itself).
 func TestAuditHashesBite(t *testing.T) {
 	long(t)
 	one, two := startPlain(t, Plain), startPlain(t, Plain)
@@ -256,8 +248,6 @@ func TestAuditHashesBite(t *testing.T) {
 }
 
 // TestAuditThatCannotReadIsAnError: a member that is down, or behind, is not "nothing lost".
-//
-// Rules: none (the laboratory itself).
 func TestAuditThatCannotReadIsAnError(t *testing.T) {
 	long(t)
 	c := startPlain(t, Plain)
@@ -274,8 +264,6 @@ func TestAuditThatCannotReadIsAnError(t *testing.T) {
 
 // TestExternalRestarter: etcd comes back after any death, but not after Kill,
 // whose Start brings it back.
-//
-// Rules: none (the laboratory itself).
 func TestExternalRestarter(t *testing.T) {
 	long(t)
 	c := startPlain(t, External)
@@ -328,8 +316,6 @@ func waitPID(t *testing.T, s *Site, ok func(int) bool) int {
 
 // KillEtcd of an etcd that is already on its way out, when /proc shows no environment of it any more,
 // waits for its end too: StartEtcd starts a new one then.
-//
-// Rules: none (the laboratory itself).
 func TestKillOfWhatEndsByItself(t *testing.T) {
 	long(t)
 	for _, mode := range []Mode{Plain, External} {
@@ -363,8 +349,6 @@ func TestKillOfWhatEndsByItself(t *testing.T) {
 }
 
 // An etcd that was started, and does not run its program yet, is ended too.
-//
-// Rules: none (the laboratory itself).
 func TestKillOfWhatStarts(t *testing.T) {
 	long(t)
 	s := startPlain(t, Plain).Site("a")
@@ -378,8 +362,6 @@ func TestKillOfWhatStarts(t *testing.T) {
 }
 
 // TestLeaderAndKill: both name one leader; the other one alone does not lead.
-//
-// Rules: none (the laboratory itself).
 func TestLeaderAndKill(t *testing.T) {
 	long(t)
 	c := startPlain(t, Plain)
@@ -403,8 +385,6 @@ func TestLeaderAndKill(t *testing.T) {
 
 // TestGuard: a lab whose program is killed leaves no process, not even a
 // stopped one or one that left its parent.
-//
-// Rules: none (the laboratory itself).
 func TestGuard(t *testing.T) {
 	if dir := os.Getenv("LAB_GUARD_CHILD"); dir != "" {
 		p, err := NewProcesses(nil)
@@ -466,8 +446,6 @@ func TestGuard(t *testing.T) {
 }
 
 // TestValuesAndKeys: keys are parsed back and only in the form they are written.
-//
-// Rules: none (the laboratory itself).
 func TestValuesAndKeys(t *testing.T) {
 	w := &Writer{cfg: WriterConfig{Prefix: "/lab/"}}
 	for _, c := range []struct{ client, seq int }{{0, 0}, {7, 123456}} {

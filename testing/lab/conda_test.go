@@ -9,8 +9,6 @@ import (
 )
 
 // Kubernetes comes from the directory that its variable names. An error says what to install.
-//
-// Rules: none (tools).
 func TestPrebuilt(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("TWOK_CACHE", t.TempDir())

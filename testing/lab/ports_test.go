@@ -12,8 +12,6 @@ import (
 const holder = "TWOK_FREEPORT_HOLDER"
 
 // A port is one process's until that ends, whether or not anybody listens on it.
-//
-// Rules: none (the tests themselves).
 func TestReserved(t *testing.T) {
 	if path := os.Getenv(holder); path != "" {
 		if mine, err := reserve(path); err != nil || mine {

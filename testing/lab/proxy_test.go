@@ -87,8 +87,6 @@ func hear(t *testing.T, c *net.TCPConn, want string) {
 }
 
 // TestCutStallsEachDirection cuts one direction of an open connection at a time.
-//
-// Rules: none (proxy).
 func TestCutStallsEachDirection(t *testing.T) {
 	n, k := link(t, listen(t, echo))
 	c := dial(t, k.Addr())
@@ -112,8 +110,6 @@ func TestCutStallsEachDirection(t *testing.T) {
 }
 
 // TestOneWayCutLetsRequestsThrough: responses stall, requests do not.
-//
-// Rules: none (proxy).
 func TestOneWayCutLetsRequestsThrough(t *testing.T) {
 	got := make(chan string, 1)
 	n, k := link(t, listen(t, func(c *net.TCPConn) {
@@ -139,8 +135,6 @@ func TestOneWayCutLetsRequestsThrough(t *testing.T) {
 // TestNewConnectionDuringCut is accepted, silent, and works after the heal. The
 // target is not even dialled, as a SYN would not arrive; with the other direction
 // cut it is dialled and gets no byte.
-//
-// Rules: none (proxy).
 func TestNewConnectionDuringCut(t *testing.T) {
 	var accepted atomic.Int64
 	var bytes atomic.Int64
@@ -174,8 +168,6 @@ func TestNewConnectionDuringCut(t *testing.T) {
 }
 
 // TestCloseIsStalled: an end of either kind travels, but not across a cut.
-//
-// Rules: none (proxy).
 func TestCloseIsStalled(t *testing.T) {
 	for _, kind := range []string{"fin", "rst"} {
 		t.Run(kind, func(t *testing.T) {
@@ -205,8 +197,6 @@ func TestCloseIsStalled(t *testing.T) {
 }
 
 // TestRefusedTargetResets: where nobody listens the client hears so, after the heal only.
-//
-// Rules: none (proxy).
 func TestRefusedTargetResets(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -225,8 +215,6 @@ func TestRefusedTargetResets(t *testing.T) {
 }
 
 // TestHalfClose: a FIN in one direction leaves the other one open.
-//
-// Rules: none (proxy).
 func TestHalfClose(t *testing.T) {
 	_, k := link(t, listen(t, func(c *net.TCPConn) {
 		data, _ := io.ReadAll(c)
@@ -243,8 +231,6 @@ func TestHalfClose(t *testing.T) {
 
 // TestCutInterruptsBlockedWrite: bytes that wait for a slow receiver when the
 // cut comes stay behind, and a cut does not wait for that receiver.
-//
-// Rules: none (proxy).
 func TestCutInterruptsBlockedWrite(t *testing.T) {
 	release := make(chan struct{})
 	sum := make(chan string, 1)
@@ -281,8 +267,6 @@ func TestCutInterruptsBlockedWrite(t *testing.T) {
 }
 
 // TestStorm: random cuts and heals of both directions change no byte.
-//
-// Rules: none (proxy).
 func TestStorm(t *testing.T) {
 	n, k := link(t, listen(t, echo))
 	stop := make(chan struct{})
@@ -348,8 +332,6 @@ func TestStorm(t *testing.T) {
 }
 
 // TestCloseEndsCutConnections: Close does not wait for a heal.
-//
-// Rules: none (proxy).
 func TestCloseEndsCutConnections(t *testing.T) {
 	n, k := link(t, listen(t, echo))
 	c := dial(t, k.Addr())

@@ -10,8 +10,6 @@ import (
 
 // What a dead run left is removed; what belongs to a living one, was marked as kept, or is somebody
 // else's, stays.
-//
-// Rules: none (the harness).
 func TestRunDir(t *testing.T) {
 	tmp := t.TempDir()
 	t.Setenv("TMPDIR", tmp)

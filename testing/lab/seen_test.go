@@ -6,8 +6,6 @@ import (
 )
 
 // TestSeen: what runs, is frozen, and is down.
-//
-// Rules: none (the laboratory itself).
 func TestSeen(t *testing.T) {
 	c := StartPair(t, "3.7", WithoutAgents)
 	s := c.Site("a")

@@ -10,8 +10,6 @@ import (
 )
 
 // A store serves, is killed, and serves again what it had.
-//
-// Rules: none (the lab).
 func TestStore(t *testing.T) {
 	for _, kind := range append([]string{"http"}, StoreKinds...) {
 		t.Run(kind, func(t *testing.T) {
@@ -60,7 +58,6 @@ func TestStore(t *testing.T) {
 	}
 }
 
-// Rules: none (the lab).
 func TestArbiterVia(t *testing.T) {
 	link := func(target string) (string, error) {
 		return "via:" + target[strings.LastIndex(target, ":")+1:] + "0", nil

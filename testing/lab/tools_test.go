@@ -9,8 +9,6 @@ import (
 )
 
 // Programs that the machine lacks are unpacked from Debian packages and found by name from then on.
-//
-// Rules: none (tools of the tests).
 func TestOnPath(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make test-full runs this")

@@ -15,8 +15,6 @@ import (
 )
 
 // TestMissing: a write is lost if its key is not there, or is there at another revision than was acknowledged. One without an answer is not lost.
-//
-// Rules: none (counts what experiments find).
 func TestMissing(t *testing.T) {
 	acked := revisions{"a": 5, "b": 6, "c": 7, "unknown": 0}
 	for _, x := range []struct {
@@ -35,8 +33,6 @@ func TestMissing(t *testing.T) {
 }
 
 // TestDistribution: quantiles are measured values, by nearest rank.
-//
-// Rules: none (summarises what experiments find).
 func TestDistribution(t *testing.T) {
 	var v []float64
 	for i := 100; i >= 1; i-- {
@@ -54,8 +50,6 @@ func TestDistribution(t *testing.T) {
 }
 
 // TestSummarize: a failed run is counted, and in no distribution; a value that some runs have not is no zero.
-//
-// Rules: none (summarises what experiments find).
 func TestSummarize(t *testing.T) {
 	run := func(c, v string, values map[string]float64, err string) Run {
 		return Run{Experiment: "commit-lag", Version: v, Etcd: v + ".1", Case: c, Values: values, Notes: map[string]string{"why": c}, Error: err}
@@ -82,8 +76,6 @@ func TestSummarize(t *testing.T) {
 
 // TestPlay: runs add up over invocations, a total counts those that there are, failed sessions are kept, and a cell is given up
 // after two in a row.
-//
-// Rules: none (plays experiments).
 func TestPlay(t *testing.T) {
 	out := t.TempDir()
 	broken := false
@@ -156,8 +148,6 @@ func TestPlay(t *testing.T) {
 
 // TestEvents: what is in etcd's log before the moment does not count, nor does a vote for oneself or one's own request. A leader
 // that is known is not one that was elected.
-//
-// Rules: none (reads etcd's log).
 func TestEvents(t *testing.T) {
 	log := filepath.Join(t.TempDir(), "etcd.log")
 	lines := `{"ts":"2026-01-02T10:00:00Z","msg":"1a became leader at term 2"}
@@ -188,8 +178,6 @@ no JSON
 }
 
 // TestWithoutToken: the switch finds its clause in the core as it is, exactly once.
-//
-// Rules: P4 (a).
 func TestWithoutToken(t *testing.T) {
 	root, err := filepath.Abs("../../..")
 	if err != nil {
@@ -217,8 +205,6 @@ func TestWithoutToken(t *testing.T) {
 }
 
 // TestTables: the tables say what is in the summary, and that sessions failed.
-//
-// Rules: none (prints what experiments find).
 func TestTables(t *testing.T) {
 	s := Summarize([]Run{
 		{Experiment: "commit-lag", Version: "3.6", Etcd: "3.6.16", Case: "8", Values: map[string]float64{"acked": 70, "acked_late": 5, "lost_force": 3, "late_force": 4, "all_force": 7, "lag": 9}},

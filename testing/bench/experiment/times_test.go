@@ -17,8 +17,6 @@ import (
 )
 
 // TestClaimSince: the steps are those of the survivor alone, the first of each since the cut.
-//
-// Rules: none (reads traces).
 func TestClaimSince(t *testing.T) {
 	cut := time.UnixMilli(10_000)
 	line := func(at int, from, to string) string {
@@ -52,8 +50,6 @@ func TestClaimSince(t *testing.T) {
 }
 
 // TestLossCounts: a round that lost something is kept as that, and is an error.
-//
-// Rules: none (measures).
 func TestLossCounts(t *testing.T) {
 	took, notes := map[string]float64{"whole": 1}, map[string]string{"survivor": "the follower"}
 	values, notes, err := audited(took, notes, lab.AuditReport{Acked: 100, HashesEqual: true}, 40)
@@ -70,8 +66,6 @@ func TestLossCounts(t *testing.T) {
 }
 
 // TestCuts: two cuts of one pair are measured, and the traces of its agents are checked.
-//
-// Rules: P1, P2, P4, P7, P8, P10, P12, P13, P14, P15.
 func TestCuts(t *testing.T) {
 	lab.Long(t)
 	etcd, err := lab.Etcd(t.Context(), "3.7", os.Stderr)
@@ -100,8 +94,6 @@ func TestCuts(t *testing.T) {
 }
 
 // TestReturnCases: a case's name says what is done.
-//
-// Rules: none (names of experiments).
 func TestReturnCases(t *testing.T) {
 	all := returnCases()
 	if len(all) != 19 || !slices.Contains(all, "500MB-20000-wiped") {
@@ -123,8 +115,6 @@ func TestReturnCases(t *testing.T) {
 }
 
 // TestWayBack: what was said before the heal does not count; the last rewrite does.
-//
-// Rules: none (reads logs and traces).
 func TestWayBack(t *testing.T) {
 	since := time.Date(2026, 1, 2, 10, 0, 0, 500, time.UTC)
 	for _, c := range []struct{ log, trace, wantLog, wantGot string }{
@@ -149,8 +139,6 @@ func TestWayBack(t *testing.T) {
 }
 
 // TestStopwatch: a write counts if it began and ended in the window; a client does one at a time.
-//
-// Rules: none (measures).
 func TestStopwatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		begun := time.Time{}
@@ -183,8 +171,6 @@ func TestStopwatch(t *testing.T) {
 }
 
 // TestLatencies: rate and quantiles of a window, and the ratios of a pair.
-//
-// Rules: none (summarises what experiments find).
 func TestLatencies(t *testing.T) {
 	var took []time.Duration
 	for i := range 100 {
@@ -207,8 +193,6 @@ func TestLatencies(t *testing.T) {
 }
 
 // TestUsage: CPU is what was used since before, by site; memory that of the end. Without agents there is none.
-//
-// Rules: none (measures).
 func TestUsage(t *testing.T) {
 	at := time.Now()
 	before := usage{at: at, etcd: map[string]lab.Usage{"a": {CPU: time.Second}, "b": {CPU: 5 * time.Second}}, agents: map[string]lab.Usage{"b": {CPU: time.Second}}}
@@ -224,8 +208,6 @@ func TestUsage(t *testing.T) {
 }
 
 // TestTimesTables: the tables say what is in the summary.
-//
-// Rules: none (prints what experiments find).
 func TestTimesTables(t *testing.T) {
 	run := func(e, c string, notes map[string]string, values map[string]float64) Run {
 		return Run{Experiment: e, Version: "3.6", Etcd: "3.6.16", Case: c, Values: values, Notes: notes}

@@ -168,8 +168,6 @@ func verdicts(r Report) map[string]Verdict {
 }
 
 // A history with nothing wrong passes, on several seeds, also when some revisions are compacted.
-//
-// Rules: none (the harness).
 func TestGood(t *testing.T) {
 	for seed := range uint64(20) {
 		h := good(seed)
@@ -276,8 +274,6 @@ func drop[T any](s *[]T, match func(T) bool) {
 }
 
 // Each check finds each of these, and says so itself.
-//
-// Rules: none (the harness).
 func TestBad(t *testing.T) {
 	key := func(h *history.History, n int) string { return find(h, n, is(history.Unique)).Writes[0].Key }
 	kvOf := func(k string) func(history.KV) bool { return func(kv history.KV) bool { return kv.Key == k } }
@@ -607,8 +603,6 @@ func TestBad(t *testing.T) {
 }
 
 // A condition on what only a serializable read has shown is a condition on a write of unknown outcome that happened.
-//
-// Rules: none (the harness).
 func TestConditionOnStale(t *testing.T) {
 	put := func(v string) []history.Write { return []history.Write{{Key: "r0/v", Value: v}} }
 	see := func(v string) []history.KV { return []history.KV{{Key: "r0/v", Value: v, Mod: 1}} }
@@ -638,8 +632,6 @@ func TestConditionOnStale(t *testing.T) {
 }
 
 // A group on which porcupine takes too long is not OK.
-//
-// Rules: none (the harness).
 func TestTimeout(t *testing.T) {
 	h := good(1)
 	var ops []history.Op
@@ -656,8 +648,6 @@ func TestTimeout(t *testing.T) {
 }
 
 // Stale reads are counted, and their age is the time since the first write that they miss.
-//
-// Rules: none (the harness).
 func TestStale(t *testing.T) {
 	w := func(rev, call, ret int64) history.Op {
 		return history.Op{Kind: history.Unique, Outcome: history.OK, Applied: true, Revision: rev, Call: call, Return: ret, Writes: []history.Write{{Key: "u", Value: "v"}}}
@@ -672,8 +662,6 @@ func TestStale(t *testing.T) {
 }
 
 // What is saved is what is loaded, and judged alike.
-//
-// Rules: none (the harness).
 func TestSaved(t *testing.T) {
 	h := good(3)
 	dir := t.TempDir()

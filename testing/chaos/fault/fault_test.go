@@ -28,8 +28,6 @@ import (
 
 // The catalogue: names are unique and can stand in a test's name, every fault says what it is, can
 // be aimed, and needs what there is. Rows are rows of docs/scenarios.md.
-//
-// Rules: none (the harness).
 func TestCatalogue(t *testing.T) {
 	doc, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "scenarios.md"))
 	if err != nil {
@@ -78,8 +76,6 @@ func TestCatalogue(t *testing.T) {
 
 // A fault that may pass without a claim shows in another way that it was in force: by what a cut has dropped, by who was killed, by a
 // silence, by a log.
-//
-// Rules: none (the harness).
 func TestShown(t *testing.T) {
 	without := []string{"cut-large", "loss", "flap", "cut-unclaimed", "etcd-kill", "etcd-term", "etcd-hiccup", "both-down", "chaos", "disk-full", "F3", "F4", "F33",
 		"step-wake-restart-before", "step-wake-restart-after"}
@@ -97,8 +93,6 @@ func TestShown(t *testing.T) {
 }
 
 // Two sites have to ask for the same generation.
-//
-// Rules: F2.
 func TestContested(t *testing.T) {
 	a2, b2, b3 := history.Claim{Site: "a", Generation: 2, Won: true}, history.Claim{Site: "b", Generation: 2}, history.Claim{Site: "b", Generation: 3}
 	if contested([]history.Claim{a2, a2, b3}) || !contested([]history.Claim{a2, b3, b2}) {
@@ -107,8 +101,6 @@ func TestContested(t *testing.T) {
 }
 
 // A signal that meets no process is an error, but SIGCONT, for what was frozen may have been killed.
-//
-// Rules: none (the harness).
 func TestSend(t *testing.T) {
 	gone := exec.Command("true")
 	if err := gone.Run(); err != nil {
@@ -128,8 +120,6 @@ func TestSend(t *testing.T) {
 }
 
 // At every step that the program has stands a scenario, or a reason says why none does; no scenario stands at a step that it has not.
-//
-// Rules: none (the harness).
 func TestSteps(t *testing.T) {
 	program := declared(t, filepath.Join("..", "..", ".."))
 	if len(program) < 50 {
@@ -224,8 +214,6 @@ func declared(t *testing.T, root string) map[string]bool {
 }
 
 // A torn write is one that walsurgery cuts off, keeping the segment, and loses nothing that was there before.
-//
-// Rules: none (the harness).
 func TestTear(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "wal")
 	if _, err := tear(dir); err == nil {
@@ -287,8 +275,6 @@ func TestTear(t *testing.T) {
 }
 
 // What strace saw of a claim and of a return has to have the agents' own files in it.
-//
-// Rules: F14.
 func TestDurable(t *testing.T) {
 	files := func() map[cluster.Sync]int {
 		m := map[cluster.Sync]int{{Site: "b", Path: "data/member/wal/0.wal"}: 7}
@@ -322,8 +308,6 @@ func TestDurable(t *testing.T) {
 }
 
 // A log that was set aside is found if it is whole there, under the name that a killed Reset leaves as well.
-//
-// Rules: F20.
 func TestSetAside(t *testing.T) {
 	for _, name := range []string{"member.set-aside-wal-unreadable-1", "member.prepared-0000000000000001"} {
 		dir := t.TempDir()
@@ -352,8 +336,6 @@ func TestSetAside(t *testing.T) {
 }
 
 // A WAL is spoiled in one bit of a client's entry.
-//
-// Rules: none (the harness).
 func TestSpoil(t *testing.T) {
 	dir := t.TempDir()
 	if _, err := spoil(dir); err == nil {

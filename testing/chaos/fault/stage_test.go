@@ -25,8 +25,6 @@ func call(s *Stage, site string) (answered func(history.Outcome)) {
 }
 
 // Silence is broken by a write that began in it and was acknowledged, and by nothing else.
-//
-// Rules: none (the harness).
 func TestSilence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, c := range []struct {
@@ -67,8 +65,6 @@ func TestSilence(t *testing.T) {
 }
 
 // A silence is longer than claim-after and the head start, with etcd's own timing too: else it would show nothing.
-//
-// Rules: none (the harness).
 func TestLonger(t *testing.T) {
 	var fast, own cluster.Cluster
 	own.Options.Real = true
@@ -81,8 +77,6 @@ func TestLonger(t *testing.T) {
 }
 
 // A key may be missing when its lease may have expired, not before.
-//
-// Rules: none (the harness).
 func TestEarly(t *testing.T) {
 	at := time.Now()
 	keys := map[string]time.Time{"a": at, "b": at.Add(time.Second)}
@@ -105,8 +99,6 @@ func TestEarly(t *testing.T) {
 }
 
 // In a silence in which nobody tries to write, nothing is silent: it goes on.
-//
-// Rules: none (the harness).
 func TestSilenceOfNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := stage()
@@ -135,8 +127,6 @@ func TestSilenceOfNobody(t *testing.T) {
 }
 
 // Writes waits for acknowledged writes that began after the call, at the site that it was asked for.
-//
-// Rules: none (the harness).
 func TestWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := stage()

@@ -6,8 +6,6 @@ import (
 )
 
 // A value up to 8 kB is kept as it is; a longer one by its length and hash, so that two that differ in one byte differ.
-//
-// Rules: none (the harness).
 func TestValue(t *testing.T) {
 	long := strings.Repeat("x", brief)
 	if Value([]byte(long)) != long {

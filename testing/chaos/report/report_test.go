@@ -18,8 +18,6 @@ func green(name string) Result {
 }
 
 // A run is green only if everything that was planned ran, did what it should, and was checked.
-//
-// Rules: none (the harness).
 func TestRun(t *testing.T) {
 	bad := green("y/2")
 	bad.Check.Results[0] = check.Result{Name: "watch", Verdict: check.Violated, Count: 1, Findings: []string{"an event is missing"}}
@@ -80,8 +78,6 @@ func TestRun(t *testing.T) {
 }
 
 // The end of the report names what is red and why, although a broken assumption was played later.
-//
-// Rules: none (the harness).
 func TestRedComesLast(t *testing.T) {
 	refused, broken := green("x/1"), green("y/2")
 	refused.Trace = &Trace{Verdict: Refused, Detail: "line 7\nthe model's state"}
@@ -101,8 +97,6 @@ func TestRedComesLast(t *testing.T) {
 }
 
 // The summary has a line for each cell with all its rounds, and adds up what serializable reads got.
-//
-// Rules: none (the harness).
 func TestSummary(t *testing.T) {
 	again := green("x/1#2")
 	for site, s := range map[string]check.Stale{"a": {Reads: 4, Stale: 1, Oldest: time.Second}, "b": {Reads: 3, Stale: 2, Oldest: 2 * time.Second}} {
@@ -127,8 +121,6 @@ func TestSummary(t *testing.T) {
 }
 
 // What a check found counts, whether the scenario came to its end or not.
-//
-// Rules: none (the harness).
 func TestViolated(t *testing.T) {
 	bad, apart := green("x/1"), green("x/1")
 	bad.Check.Results = append(bad.Check.Results, check.Result{Name: "acknowledged", Verdict: check.Violated})
@@ -153,8 +145,6 @@ func TestViolated(t *testing.T) {
 }
 
 // A broken assumption is counted as that, neither as green nor as red, and traces by their verdicts.
-//
-// Rules: none (the harness).
 func TestBroken(t *testing.T) {
 	x, y, z := green("x/1"), green("y/2"), green("z/3")
 	x.Broken, x.How, x.Trace = "A1", "the store lied 3 times", &Trace{Verdict: Accepted}
@@ -175,8 +165,6 @@ func TestBroken(t *testing.T) {
 }
 
 // Both files are there, and the JSON object has the totals.
-//
-// Rules: none (the harness).
 func TestSave(t *testing.T) {
 	r := Run{Planned: []string{"x/1"}, Results: []Result{green("x/1")}}
 	r.Sum()
@@ -198,8 +186,6 @@ func TestSave(t *testing.T) {
 }
 
 // Each run has a line of its own, which grows with it. A file that is something else is left alone.
-//
-// Rules: none (the harness).
 func TestSaveTotals(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "totals.jsonl")
 	read := func() (seeds, planned []int, red int) {
@@ -252,8 +238,6 @@ func TestSaveTotals(t *testing.T) {
 
 // The page has the moments, the phases and a bar for each tenth of a second with writes, needs nothing
 // else, and escapes what it is given.
-//
-// Rules: none (the harness).
 func TestPage(t *testing.T) {
 	r := green("x/1")
 	r.Dir = t.TempDir()

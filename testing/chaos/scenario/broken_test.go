@@ -13,8 +13,6 @@ import (
 
 // TestBrokenPrograms: the patches with which docs/harness.md shows that the harness bites fit the code as it is, and each has a row
 // there that names a cell in which it is seen.
-//
-// Rules: none (the harness).
 func TestBrokenPrograms(t *testing.T) {
 	root, err := lab.Root()
 	if err != nil {

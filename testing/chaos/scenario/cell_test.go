@@ -15,8 +15,6 @@ import (
 
 // The matrix has every fault, every role that a fault can be aimed at, every release line, every arbiter and both
 // modes; names are unique and select their own cell.
-//
-// Rules: none (the harness).
 func TestMatrix(t *testing.T) {
 	all := Matrix()
 	seen := map[string]bool{}
@@ -69,8 +67,6 @@ func TestMatrix(t *testing.T) {
 }
 
 // go test -run selects the same: faults by name, and rows with every fault that shows them, once each; what names no row has no rows.
-//
-// Rules: none (the harness).
 func TestGroups(t *testing.T) {
 	all := Matrix()
 	of := func(run string) []group {
@@ -139,8 +135,6 @@ func TestGroups(t *testing.T) {
 
 // The default selection has all release lines, both modes, both roles and all arbiters but the
 // apiserver. Of the faults and of the rows that faults show it lacks what doc.go says, and nothing else.
-//
-// Rules: none (the harness).
 func TestDefault(t *testing.T) {
 	parts := map[string]bool{}
 	rows := map[string]bool{}
@@ -212,8 +206,6 @@ func sameNames(a, b []string) bool {
 }
 
 // Without namespaces the subset is smaller, and says what is missing.
-//
-// Rules: none (the harness).
 func TestProxySubset(t *testing.T) {
 	t.Setenv("TWOK_HARNESS", "proxy")
 	all := Default()
@@ -229,8 +221,6 @@ func TestProxySubset(t *testing.T) {
 }
 
 // A cell's seed follows from the run's and its name.
-//
-// Rules: none (the harness).
 func TestSeed(t *testing.T) {
 	a, b := Default()[0], Default()[1]
 	again := Default()[0]

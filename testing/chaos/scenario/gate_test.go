@@ -13,8 +13,6 @@ import (
 
 // The gate has a fault of each kind that the table in docs/harness.md lists, and each role, release
 // line, mode and arbiter but the apiserver.
-//
-// Rules: none (the harness).
 func TestGate(t *testing.T) {
 	cells, err := Gate()
 	if err != nil {

@@ -10,8 +10,6 @@ import (
 )
 
 // TestAbsences: an absence goes on while the state is the same, ends at the first look that shows another, and is each program's own.
-//
-// Rules: none (the harness).
 func TestAbsences(t *testing.T) {
 	var a absences
 	for i, x := range []struct {

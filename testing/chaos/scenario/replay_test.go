@@ -12,8 +12,6 @@ import (
 )
 
 // A replay validates the traces again, keeps what went wrong while the scenario was played, and fails where something is missing.
-//
-// Rules: none (the harness).
 func TestReplay(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name string, v any) {

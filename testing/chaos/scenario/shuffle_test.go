@@ -7,8 +7,6 @@ import (
 )
 
 // TestShuffle: every cell once, each fault before any comes again, and another seed has another order.
-//
-// Rules: none (the harness).
 func TestShuffle(t *testing.T) {
 	names := func(cells []Cell) (out []string) {
 		for _, c := range cells {

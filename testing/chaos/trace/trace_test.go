@@ -43,7 +43,6 @@ func stepped(t *testing.T) []Line {
 	return ls
 }
 
-// Rules: none (the harness).
 func TestReplay(t *testing.T) {
 	if err := Replay(stepped(t)); err != nil {
 		t.Fatal(err)
@@ -65,8 +64,6 @@ func TestReplay(t *testing.T) {
 
 // Traces are merged by time. A last line that a kill has cut short is left out, and any other line
 // that cannot be read is an error.
-//
-// Rules: none (the harness).
 func TestRead(t *testing.T) {
 	write := func(first int64, end string) string {
 		var data []byte
@@ -134,7 +131,6 @@ func claimAndReturn() []Line {
 	}
 }
 
-// Rules: A1, P12, P15.
 func TestAssert(t *testing.T) {
 	if err := Assert(claimAndReturn(), Allowed{}); err != nil {
 		t.Fatal(err)

@@ -11,8 +11,6 @@ import (
 )
 
 // Only what etcd cannot have done was refused. "No space" is the answer to a write that was applied, too.
-//
-// Rules: none (the harness).
 func TestRefused(t *testing.T) {
 	for _, c := range []struct {
 		err  error

@@ -36,8 +36,6 @@ func eachVersion(t *testing.T, f func(p *lab.Pair)) {
 // entry in its WAL that was proposed after the promotion was applied without also having a hard
 // state that commits the promotion. Were it otherwise, a restart could fall back to
 // the configuration in which it commits alone.
-//
-// Rules: A0, P14.
 func TestPromotionIsDurableBeforeWhatNeedsIt(t *testing.T) {
 	eachVersion(t, func(p *lab.Pair) {
 		rounds := 4
@@ -114,8 +112,6 @@ func promoteAndKill(p *lab.Pair, round int) int {
 
 // A member that is restarted without a leader does not open its client port: the
 // list that it shows there is never from before it caught up with its own log. Its peer port answers.
-//
-// Rules: A0, P14.
 func TestClientPortOpensAfterPublication(t *testing.T) {
 	eachVersion(t, func(p *lab.Pair) {
 		a, b, ca := p.Site("a"), p.Site("b"), p.Client("a")
@@ -145,8 +141,6 @@ func TestClientPortOpensAfterPublication(t *testing.T) {
 
 // PreVote is on by default: a member that cannot reach the other one does not
 // raise its term.
-//
-// Rules: A0.
 func TestPreVoteIsOn(t *testing.T) {
 	eachVersion(t, func(p *lab.Pair) {
 		out, err := exec.CommandContext(p.Context(), p.Config.Etcd.Etcd, "--help").CombinedOutput()

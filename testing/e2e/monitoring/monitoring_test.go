@@ -76,8 +76,6 @@ func queries(t *testing.T) []string {
 }
 
 // What alerts and dashboard ask for exists, and the dashboard shows every metric.
-//
-// Rules: none (deployment).
 func TestNamesOfMetrics(t *testing.T) {
 	known := map[string]bool{}
 	for _, m := range agent.Metrics {
@@ -172,8 +170,6 @@ var recordings = []recorded{
 }
 
 // Each alert fires on the data that it is for, after its time and not before. No other one does.
-//
-// Rules: none (deployment).
 func TestAlertsOnRecordedData(t *testing.T) {
 	lab.Long(t)
 	tool, err := lab.Promtool(t.Context(), os.Stderr)
@@ -318,8 +314,6 @@ func (p prometheus) until(what string, want ...string) {
 // A real Prometheus watches a real pair through a cut and a return, without its arbiter, and
 // without an agent. The alerts for that fire, and no other one does. Every query of the dashboard
 // returns data, and GET /metrics is as Prometheus wants it.
-//
-// Rules: P11.
 func TestAlertsAndDashboardOnAPair(t *testing.T) {
 	lab.Long(t)
 	tls, err := lab.NewAuthority("CA").TLS(t.TempDir()) // its certificates end within a day

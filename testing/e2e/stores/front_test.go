@@ -126,8 +126,6 @@ func (f *front) proof(t *testing.T) string {
 }
 
 // The unquoted If-Match is used only if the store needs it and the whole probe passes with it.
-//
-// Rules: A1, P1, P11; F28.
 func TestProbeOfIfMatch(t *testing.T) {
 	f := startFront(t)
 	proofIsForbidden := refuses(http.StatusForbidden, func(r *http.Request) bool { return strings.HasSuffix(r.URL.Path, "if_match") })
@@ -179,8 +177,6 @@ func failsOver(p *lab.Pair, meanwhile func()) {
 }
 
 // Commands and restarted agents use the unquoted If-Match from their first swap on.
-//
-// Rules: A1, P1; F28.
 func TestPairOnAStoreLikeCeph(t *testing.T) {
 	f := startFront(t, likeCeph)
 	p := f.pair(t)
@@ -203,8 +199,6 @@ func TestPairOnAStoreLikeCeph(t *testing.T) {
 }
 
 // A pair arms and fails over on a store that takes one write a second for each key.
-//
-// Rules: A1, P1; F30.
 func TestPairOnAStoreLikeR2(t *testing.T) {
 	f := startFront(t, likeR2())
 	f.twok(t, 0, "limits the rate", "arbiter", "probe", "--rounds", "1")
@@ -213,8 +207,6 @@ func TestPairOnAStoreLikeR2(t *testing.T) {
 
 // Each store over HTTP keeps the pause of Retry-After for its swaps, repeats none, and goes on
 // reading.
-//
-// Rules: P1; F29, F30.
 func TestRetryAfterIsKept(t *testing.T) {
 	var writes atomic.Int64
 	limited := func(w http.ResponseWriter, r *http.Request) {

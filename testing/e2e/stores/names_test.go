@@ -154,8 +154,6 @@ func mute(t *testing.T, address string, full bool) {
 }
 
 // No store needs a name server for a claim, or more than one of its addresses.
-//
-// Rules: A1, P7; F13.
 func TestNames(t *testing.T) {
 	eachKind(t, func(t *testing.T, p place) {
 		t.Run("the name server is lost", func(t *testing.T) {
@@ -215,8 +213,6 @@ func TestNames(t *testing.T) {
 
 // The second endpoint of an etcd is needed only when the first one is lost, and the name server
 // may be lost with it.
-//
-// Rules: A1, P7; F13.
 func TestNameOfASpareEndpoint(t *testing.T) {
 	s := lab.RunStore(t, "etcd")
 	_, port, _ := strings.Cut(s.Addr, ":")
@@ -236,8 +232,6 @@ const inNamespaces = "TWOK_TEST_RESOLV_CONF"
 
 // The first name server of a real resolv.conf is dead, and a process is new, as that of a command
 // always is. Its first call succeeds. The test runs itself again in namespaces of its own.
-//
-// Rules: A1, P7; F13.
 func TestFirstNameServerIsDead(t *testing.T) {
 	lab.Long(t)
 	conf := os.Getenv(inNamespaces)

@@ -42,8 +42,6 @@ var stores = []struct {
 
 // Each real store gets its verdict (with -short only the first), on a scratch register that does
 // not exist yet and on one that does.
-//
-// Rules: A1, P1, P11; F28.
 func TestVerdicts(t *testing.T) {
 	for _, s := range stores {
 		t.Run(s.name, func(t *testing.T) {

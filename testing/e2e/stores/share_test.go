@@ -15,8 +15,6 @@ import (
 // A hundred pairs share one store: two members of each swap their own key, all at once.
 // No key ever shows another one's value, no update is lost, and each conflict is with the other
 // member of the same pair.
-//
-// Rules: A1, P1.
 func TestManyPairs(t *testing.T) {
 	lab.Long(t)
 	const pairs, swaps = 100, 2 // swaps of each member

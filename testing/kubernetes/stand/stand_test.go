@@ -622,8 +622,6 @@ var scenarios = []struct {
 }
 
 // TestKubernetesStand: the shipped manifests on real nodes lose no write, whatever happens.
-//
-// Rules: P7, P12.
 func TestKubernetesStand(t *testing.T) {
 	lab.WantKubernetes(t)
 	// As after a run that was killed.

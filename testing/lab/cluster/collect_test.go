@@ -9,8 +9,6 @@ import (
 )
 
 // What returns have replaced is found by its name, with its segments, and so is a file in it that somebody writes.
-//
-// Rules: F20.
 func TestReplaced(t *testing.T) {
 	data := t.TempDir()
 	const log, aside = "member/wal.before-1", "member.set-aside-wal-unreadable-1"

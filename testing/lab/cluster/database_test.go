@@ -26,8 +26,6 @@ func revision(rev, sub uint64, tombstone bool) []byte {
 }
 
 // A database is read as etcd writes it: revisions, places, deletes, the last compaction. What is none is an error.
-//
-// Rules: none (the harness).
 func TestReadDatabase(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	write := func(f func(meta, key *bbolt.Bucket) error) {
@@ -99,8 +97,6 @@ func TestReadDatabase(t *testing.T) {
 }
 
 // Options that cannot be are refused before anything starts.
-//
-// Rules: none (the harness).
 func TestRefusedOptions(t *testing.T) {
 	t.Setenv("TWOK_HARNESS", "proxy")
 	for _, o := range []Options{
@@ -116,8 +112,6 @@ func TestRefusedOptions(t *testing.T) {
 }
 
 // Certificates are replaced in place, by the same authority.
-//
-// Rules: F12.
 func TestRotate(t *testing.T) {
 	c := &Cluster{Options: Options{Dir: t.TempDir()}, authority: lab.NewAuthority("CA"), hosts: []string{"127.0.0.1", "fd77::1"}}
 	if err := c.Rotate(); err != nil {

@@ -30,8 +30,6 @@ func honestLiar(t *testing.T, lie Lie) (*Liar, func(key string) *httpcas.Registe
 
 // The probe refuses a store that ignores conditions. The one that is to lie later passes it, whatever it is
 // told about the record: else its scenarios would show nothing.
-//
-// Rules: A1; F28.
 func TestLiarAndProbe(t *testing.T) {
 	lies := []Lie{Honest, Ignores, TakesAll, Split, Stale, RolledBack}
 	if testing.Short() {
@@ -58,8 +56,6 @@ func TestLiarAndProbe(t *testing.T) {
 }
 
 // Each lie is told and counted, and no other one.
-//
-// Rules: A1.
 func TestLies(t *testing.T) {
 	ctx := t.Context()
 	rec := func(generation uint64) []byte {
@@ -188,8 +184,6 @@ func TestLies(t *testing.T) {
 }
 
 // A claim that has no answer is of unknown outcome: of a mute store it was not taken, of a silent one it was, and the next one is answered.
-//
-// Rules: P1; F29.
 func TestNoAnswer(t *testing.T) {
 	ctx := t.Context()
 	for _, lie := range []Lie{Mute, Silent} {

@@ -2,7 +2,6 @@ package cluster
 
 import "testing"
 
-// Rules: none (disk space of the harness).
 func TestRoom(t *testing.T) {
 	if err := Room(t.TempDir(), 1); err != nil {
 		t.Error(err)

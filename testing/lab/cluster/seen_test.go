@@ -8,8 +8,6 @@ import (
 )
 
 // A cut that dropped nothing in either direction is an error that names it; one that was met in one direction is none.
-//
-// Rules: none (the harness).
 func TestIdle(t *testing.T) {
 	ab, ba := network.Rule{From: "a", To: "b", Kind: network.All}, network.Rule{From: "b", To: "a", Kind: network.All}
 	large, arb := network.Rule{From: "b", To: "a", Kind: network.Large}, network.Rule{From: "a", To: "arbiter", Kind: network.All}

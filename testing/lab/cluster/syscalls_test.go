@@ -10,8 +10,6 @@ import (
 
 // What strace saw is read as it is: own files are counted by who synced them, of an interrupted call the beginning alone, and a sync of everything, or of somebody
 // else's file, is an error.
-//
-// Rules: F14.
 func TestSynced(t *testing.T) {
 	c := &Cluster{Options: Options{Dir: t.TempDir(), Twok: "/somewhere/twok"}}
 	dir := filepath.Join(c.Options.Dir, "strace")
@@ -40,8 +38,6 @@ func TestSynced(t *testing.T) {
 }
 
 // The kinds of tokens, and that each pair has JWT keys of its own, which etcd alone can read.
-//
-// Rules: F25.
 func TestTokens(t *testing.T) {
 	a, b := t.TempDir(), t.TempDir()
 	for _, dir := range []string{a, b} {

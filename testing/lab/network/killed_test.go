@@ -15,8 +15,6 @@ import (
 )
 
 // A program that is killed from outside, or in its namespaces, itself or their init, leaves nothing, and whoever started it sees the end.
-//
-// Rules: none (the harness).
 func TestKilled(t *testing.T) {
 	root(t)
 	exe, err := os.Executable()

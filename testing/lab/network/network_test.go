@@ -126,8 +126,6 @@ func talk(c net.Conn, size int, d time.Duration) error {
 }
 
 // Each kind of rule stops what it names and lets the rest pass; healed, everything passes.
-//
-// Rules: F34.
 func TestRules(t *testing.T) {
 	for _, v6 := range []bool{false, true} {
 		t.Run(fmt.Sprintf("v6=%t", v6), func(t *testing.T) {
@@ -211,8 +209,6 @@ func TestRules(t *testing.T) {
 
 // What one site sends to another is counted, and nothing else: not the answers, not what the program sends, not what
 // is dropped.
-//
-// Rules: none (the harness).
 func TestCount(t *testing.T) {
 	for _, v6 := range []bool{false, true} {
 		t.Run(fmt.Sprintf("v6=%t", v6), func(t *testing.T) {
@@ -289,8 +285,6 @@ func TestCount(t *testing.T) {
 }
 
 // A third of the packets is lost, not none and not all.
-//
-// Rules: F34.
 func TestLoss(t *testing.T) {
 	n := sites(t, false)
 	var l net.PacketConn
@@ -344,8 +338,6 @@ func TestLoss(t *testing.T) {
 }
 
 // Where namespaces are not allowed the error says so.
-//
-// Rules: none (the harness).
 func TestNotAllowed(t *testing.T) {
 	root(t)
 	if os.Getuid() != 0 {

@@ -133,8 +133,6 @@ func content(root, name string) string {
 }
 
 // The list is what the program did, from every thread, and nothing outside.
-//
-// Rules: none (test support).
 func TestList(t *testing.T) {
 	root, r := traced(t, nil)
 	if r.State.ExitStatus() != 0 || r.Output != "done\n" {
@@ -182,8 +180,6 @@ func TestList(t *testing.T) {
 }
 
 // Each action does what it says, at the op it is for.
-//
-// Rules: none (test support).
 func TestFaults(t *testing.T) {
 	for _, c := range []struct {
 		f          Fault
@@ -220,8 +216,6 @@ func TestFaults(t *testing.T) {
 
 // A fault that never comes up is seen; a program that hangs ends; one that is not
 // there is an error; and the children of others are left to them.
-//
-// Rules: none (test support).
 func TestRunEnds(t *testing.T) {
 	self, err := os.Executable()
 	if err != nil {

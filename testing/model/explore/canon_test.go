@@ -10,8 +10,6 @@ import (
 
 // A world that is rewritten into its canonical form after every move behaves as
 // one that never is: the canonical forms stay the same, and so do the violations.
-//
-// Rules: none (the explorer itself).
 func TestCanonical(t *testing.T) {
 	walks := 400
 	if testing.Short() {

@@ -11,8 +11,6 @@ var update = flag.Bool("update", false, "write testdata/ends.golden")
 // Every schedule up to a small cost, from every seed: no property is violated, from
 // every state the pair becomes whole, and a single member that may claim leads. What only an operator
 // gets out of is in the golden file: where the pair stays, and what a single member says that does not lead.
-//
-// Rules: P1, P2, P4, P5, P7, P8, P12, P13, P14, P16, P19.
 func TestExplore(t *testing.T) {
 	l := NewLiveness(0)
 	l.ByHand = true
@@ -49,8 +47,6 @@ func TestExplore(t *testing.T) {
 }
 
 // Switched-off rules are found again, so the properties bite.
-//
-// Rules: P2, P4, P7, P8.
 func TestBites(t *testing.T) {
 	for _, x := range []Switch{P2, P4Gen, P7Order, P8Term, P8Truncate} {
 		t.Run(x.String(), func(t *testing.T) {
@@ -69,8 +65,6 @@ func TestBites(t *testing.T) {
 // A copy of either member's disk claims at any moment, and nothing that is committed is lost. A
 // pair that is whole takes the record back, also when its link was cut for a moment. (A follower
 // that saw its leader go cannot know that no disk was rolled back, and stops.)
-//
-// Rules: P1, P16.
 func TestCopies(t *testing.T) {
 	l := NewLiveness(0)
 	for _, seed := range []string{"whole", "again"} {
@@ -97,8 +91,6 @@ func TestCopies(t *testing.T) {
 }
 
 // Random walks beyond that bound, from the middle of things.
-//
-// Rules: P1, P2, P4, P5, P7, P8, P12, P13, P14, P16.
 func TestWalk(t *testing.T) {
 	r, err := Walk{Options: Options{Operators: true, Rare: true, Workers: 1}, RandSeed: 3, Steps: 60_000}.Run()
 	if err != nil {
@@ -115,8 +107,6 @@ func TestWalk(t *testing.T) {
 
 // What the codec leaves out by name is there. That it may be left out is what
 // TestCanonical shows, with two worlds side by side of which one forgets it after every move.
-//
-// Rules: none (the explorer itself).
 func TestDeadFields(t *testing.T) {
 	for _, p := range deadPaths {
 		if !deadSeen[p] {

@@ -9,8 +9,6 @@ import (
 
 // The schedules in testdata replay: with their rules off to the violation that they
 // name, and with every rule on to none. What the explorer finds becomes one of these.
-//
-// Rules: A0, P1, P2, P4, P5, P7, P8, P13, P14, P16, P17, P19.
 func TestReplay(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -73,8 +71,6 @@ func TestReplay(t *testing.T) {
 }
 
 // Each rule that can be taken away has a schedule, which replays, or the effort that was spent and why it stays.
-//
-// Rules: A0, A1, P1, P2, P4, P5, P7, P8, P10, P13, P14, P16, P17, P19.
 func TestRecorded(t *testing.T) {
 	var rows []Row
 	for _, c := range Cases() {
@@ -94,8 +90,6 @@ func TestRecorded(t *testing.T) {
 }
 
 // A schedule is read as it was written.
-//
-// Rules: none (the explorer itself).
 func TestScriptFormat(t *testing.T) {
 	for _, m := range allMoves {
 		got, err := parseMove(m.String())

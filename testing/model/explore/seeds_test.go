@@ -8,8 +8,6 @@ import (
 )
 
 // Every seed is reached by its moves, and says what its name says.
-//
-// Rules: none (the explorer itself).
 func TestSeeds(t *testing.T) {
 	for _, s := range seeds {
 		w, err := Seed(s.from, 0)

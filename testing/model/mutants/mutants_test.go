@@ -20,8 +20,6 @@ func root(t *testing.T) string {
 }
 
 // survivors.txt parses, explains each key, and each still names a mutant of the core as it is.
-//
-// Rules: none (the mutation pass: make mutants).
 func TestSurvivorsExist(t *testing.T) {
 	files, err := load(filepath.Join(root(t), core))
 	if err != nil {
@@ -49,8 +47,6 @@ func TestSurvivorsExist(t *testing.T) {
 }
 
 // Every mutant is Go, and so is a file with a clone of its function for each.
-//
-// Rules: none (the mutation pass: make mutants).
 func TestMutantsParse(t *testing.T) {
 	files, err := load(filepath.Join(root(t), core))
 	if err != nil {
@@ -123,8 +119,6 @@ func (m *T) f(a, b int) (Reason, bool) {
 `
 
 // The operators, on an example.
-//
-// Rules: none (the mutation pass: make mutants).
 func TestOperators(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "p.go"), []byte(example), 0o644); err != nil {
@@ -172,7 +166,6 @@ func TestOperators(t *testing.T) {
 	}
 }
 
-// Rules: none (the mutation pass: make mutants).
 func TestSurvivorsFormat(t *testing.T) {
 	list, err := parseSurvivors(strings.NewReader("# head\na\nb\n  both,\n  at length\n\nc\n  one\n"))
 	if err != nil {
@@ -194,8 +187,6 @@ func TestSurvivorsFormat(t *testing.T) {
 }
 
 // Survivors that are not listed and listed ones that die are told apart.
-//
-// Rules: none (the mutation pass: make mutants).
 func TestTotals(t *testing.T) {
 	tot := totals{checks: checks(), listed: map[string]bool{"known": true, "dies": true}, ends: map[string]int{}}
 	for key, end := range map[string]string{"known": lives, "new": lives, "dies": "sim", "hangs": timedOut, "odd": noMutant} {

@@ -19,7 +19,6 @@ type agent struct {
 	st       failover.State
 	jobs     []*job
 	locked   bool   // the locks are held
-	beside   bool   // etcd runs during this claim (Live)
 	appended uint64 // the term of this section's append
 	arb      arbState
 	rate     int
@@ -95,7 +94,7 @@ func (a *agent) start() {
 // kill ends the agent wherever it is. The kernel gives the locks back.
 func (a *agent) kill() {
 	w := a.s.w
-	a.up, a.jobs, a.side, a.locked, a.beside = false, nil, nil, false, false
+	a.up, a.jobs, a.side, a.locked = false, nil, nil, false
 	a.startAt = w.now + 2 + w.r.IntN(8)
 	if a.s.n == nil {
 		a.s.startAt = max(a.s.startAt, w.now+w.r.IntN(3))
@@ -118,7 +117,6 @@ func (a *agent) tick() {
 		return
 	}
 	a.work()
-	a.keepDown()
 	if !a.up {
 		return
 	}

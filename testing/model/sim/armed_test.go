@@ -3,8 +3,6 @@ package sim
 import "testing"
 
 // Agents that are blind or barred, among all other trouble: all checks of doc.go hold.
-//
-// Rules: P22, P7.
 func TestArmed(t *testing.T) {
 	s := newStats(t)
 	const runs = 200
@@ -17,8 +15,6 @@ func TestArmed(t *testing.T) {
 }
 
 // Blind agents beside a healthy pair claim nothing. They do if blindness counts as no leader.
-//
-// Rules: P22.
 func TestBlind(t *testing.T) {
 	for seed := uint64(4); seed <= 40; seed += 4 {
 		sc := schedule{seed: seed, start: whole, steps: 200,

@@ -5,8 +5,6 @@ import "testing"
 // Copies of either member's disk are started elsewhere at any time, at once or later, and claim if
 // their data allow it: all checks of doc.go hold. A pair that is whole then, and has no other
 // trouble, goes on.
-//
-// Rules: P1, P16.
 func TestCopies(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make test-models runs this")

@@ -5,8 +5,6 @@ import "testing"
 // People drain either member and pause the pair at any time, among all other trouble: all checks of
 // doc.go hold, and the pair becomes whole once nobody is to be drained and the pauses have ended by
 // themselves.
-//
-// Rules: P1, P4, P12, P16, P19, P20.
 func TestDrains(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make test-models runs this")

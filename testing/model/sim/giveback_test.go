@@ -4,8 +4,6 @@ import "testing"
 
 // The survivor's etcd does not start, among all other trouble: all checks of doc.go hold. Without
 // other trouble the other member leads before the first one can start again.
-//
-// Rules: P21, P4, P13, P16.
 func TestGivenBack(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make test-models runs this")

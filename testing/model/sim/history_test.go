@@ -8,8 +8,6 @@ import (
 
 // What clients of one history saw is judged without the others: an answer of a history that was given up counts where it
 // lies before the fork and was given before that; a write beyond the fork that another history's clients read is found.
-//
-// Rules: P18.
 func TestHistoriesJudged(t *testing.T) {
 	chain := func(terms ...uint64) (c []link) {
 		for _, x := range terms {

@@ -114,9 +114,6 @@ func (a *agent) stage(j *job) bool {
 		}
 		return j.failed()
 	}
-	if ended, ours := a.live(j); ours {
-		return ended
-	}
 	switch j.act.Kind {
 	case failover.ReadRecord:
 		return a.readRecord(j)
@@ -230,7 +227,7 @@ func (a *agent) swap(j *job) bool {
 			a.claim.prev, a.claim.next = j.act.Prev, b // after the append
 			return j.done()
 		}
-		if j.act.Claim && !a.locked && !a.beside && (w.reg.rec.Drain || !j.act.Record.Drain) { // a drain takes nothing back
+		if j.act.Claim && !a.locked && (w.reg.rec.Drain || !j.act.Record.Drain) { // a drain takes nothing back
 			w.takesBack(&j.act)
 		}
 		fault := a.swapBad

@@ -121,8 +121,6 @@ func offOf(name string) (Off, error) {
 // -sim.forced 1 for those of forced claims; "void" and "place" are made by hand: 3,000 random schedules with forced claims do not show them.
 // "place" is a survivor's learner that was promoted, did not get all that the survivor had committed alone, and is killed behind the entries of its
 // forced append: the survivor is in its configuration and knows more. 158:afuse is the kill).
-//
-// Rules: A0, P4, P5, P7, P8, P13, P14, P16, P18; F22, F33.
 func TestRules(t *testing.T) {
 	for _, r := range rules {
 		ends := r.name == "force-keep" || r.name == "copy" // nothing is lost, but the pair does not become whole

@@ -45,7 +45,6 @@ type result struct {
 	given      int  // acknowledged writes that are not of the history that went on
 	copied     int  // claims by copies of a member's disk while the pair was whole
 	undone     int  // appends that were taken back
-	taken      int  // appends that a running etcd was given
 	leads      bool // somebody led when the schedule ended
 	drained    int  // drains that were claimed, and taken back
 }
@@ -139,7 +138,7 @@ func run(s schedule, off Off, cov *coverage, log func(string, ...any)) result {
 		}
 	}
 	res.generation, res.entries = w.reg.rec.Generation, len(w.lines[0].chain)
-	res.forks, res.joins, res.given, res.copied, res.drained, res.undone, res.taken = len(w.lines)-1, w.joins, w.given, w.copied, w.drained, w.undone, w.taken
+	res.forks, res.joins, res.given, res.copied, res.drained, res.undone = len(w.lines)-1, w.joins, w.given, w.copied, w.drained, w.undone
 	return res
 }
 

@@ -37,8 +37,6 @@ func TestMain(m *testing.M) {
 
 // Random schedules: the real core on the real raft, all checks of doc.go, and each run ends whole or in a
 // state of testdata/refusals.golden.
-//
-// Rules: P1, P2, P4, P5, P6, P7, P8, P9, P10, P12, P13, P14, P15, P16, P17, A0; F1, F2, F5, F6, F7, F8, F9, F19, F22, F23, F24, F29, F32, F33, F34, F37.
 func TestRandom(t *testing.T) {
 	if *flagSeed != 0 {
 		sc := draw(*flagSeed, *flagSteps)
@@ -60,8 +58,6 @@ func TestRandom(t *testing.T) {
 
 // Forced claims at any time, for either member, with removals by hand (P18), in random schedules: in each history
 // all checks of doc.go hold, and one of them is left in the end. What is given up is what an order gave up.
-//
-// Rules: P7, P8, P13, P16, P18.
 func TestForced(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make test-models runs this")
@@ -82,8 +78,6 @@ func TestForced(t *testing.T) {
 
 // Disks that are replaced by empty ones, and learners whose peer URLs are changed before their
 // promotion, in random schedules.
-//
-// Rules: P5, P12, P13; F22.
 func TestReplaced(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make test-models runs this")
@@ -100,8 +94,6 @@ func TestReplaced(t *testing.T) {
 
 // Survivors whose agents make them campaign at once, in random schedules. Raft does not panic, and the
 // survivor leads sooner.
-//
-// Rules: P8.
 func TestSwift(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make test-models runs this")
@@ -117,8 +109,6 @@ func TestSwift(t *testing.T) {
 }
 
 // A schedule decides everything: the same one again tells the same story, and its text is the schedule.
-//
-// Rules: none (the simulation).
 func TestDeterministic(t *testing.T) {
 	for seed := uint64(1); seed <= 25; seed++ {
 		var out [2]strings.Builder
@@ -142,8 +132,6 @@ func TestDeterministic(t *testing.T) {
 }
 
 // Every start is reached, and from it the pair becomes whole without anybody's help.
-//
-// Rules: P12, P14; F5, F8.
 func TestStarts(t *testing.T) {
 	for st := range starts {
 		for seed := uint64(1); seed <= 8; seed++ {
@@ -155,8 +143,6 @@ func TestStarts(t *testing.T) {
 }
 
 // The same for as long as it is told, from a seed on; it prints the seed to go on from.
-//
-// Rules: none (TestRandom, longer).
 func TestLong(t *testing.T) {
 	if *flagFor == 0 {
 		t.Skip("give -sim.for")
@@ -182,8 +168,6 @@ func TestLong(t *testing.T) {
 }
 
 // TestReplay runs one schedule as a failure has printed it.
-//
-// Rules: none (a tool).
 func TestReplay(t *testing.T) {
 	if *flagSchedule == "" {
 		t.Skip("give -sim.schedule")
@@ -204,8 +188,6 @@ func TestReplay(t *testing.T) {
 }
 
 // TestHunt looks for short schedules that show a rule's absence: a tool to renew TestRules.
-//
-// Rules: none (a tool).
 func TestHunt(t *testing.T) {
 	if *flagHunt == 0 {
 		t.Skip("give -sim.hunt and -sim.off")

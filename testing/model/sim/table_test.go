@@ -13,8 +13,6 @@ var flagUpdate = flag.Bool("sim.update", false, "TestTable rewrites its table in
 
 // The table of the rules of forced claims, and of copies, that are taken away here is made from the
 // recorded schedules, each replayed. To renew: go test ./testing/model/sim -run TestTable -sim.update
-//
-// Rules: P7, P13, P16, P18.
 func TestTable(t *testing.T) {
 	rows := []struct{ name, off string }{
 		{"force-term", "P18.term"}, {"order", "P18.own P7"}, {"place", "P18.staged"}, {"void", "P18.void"}, {"keep", "P13"}, {"force-keep", "P13.forced"}, {"fence", "P16"}, {"copy", "P16.copy"},

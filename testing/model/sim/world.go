@@ -41,8 +41,6 @@ type Off struct {
 	Copy         bool // P16: a claim by a copy counts as the member's own
 	Fence        bool // P16: a lone survivor does not look at a record that names somebody else
 	Blind        bool // P22: an etcd that cannot be seen counts as one without a leader
-
-	Live Live // no rule: an experiment
 }
 
 // config is what a schedule draws once.
@@ -134,7 +132,6 @@ type world struct {
 
 	undrains bool // somebody waits to take a drain back
 	undone   int  // appends that were taken back
-	taken    int  // appends that a running etcd was given (Live)
 	drained  int  // drains that were claimed, and taken back
 
 	violations []string
@@ -189,7 +186,7 @@ func (s *site) running() bool { return s.n != nil && s.pausedTo <= s.w.now }
 func (w *world) send(n *node, m *raftpb.Message, state *db) {
 	from, to := n.s.i, n.peer(m.GetTo())
 	lost := to < 0 || to == from || w.sites[to] == nil || w.cut[from][to] || w.slow[from+to-1] > w.now ||
-		(w.cfg.loss > 0 && w.r.IntN(1000) < w.cfg.loss) || w.drop[m.GetType()] > w.now || n.s.muzzled()
+		(w.cfg.loss > 0 && w.r.IntN(1000) < w.cfg.loss) || w.drop[m.GetType()] > w.now
 	if lost {
 		if m.GetType() == raftpb.MsgSnap {
 			n.rn.ReportSnapshot(m.GetTo(), raft.SnapshotFailure)

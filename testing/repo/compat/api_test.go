@@ -96,7 +96,6 @@ func changes(t *testing.T, released []byte, imp types.Importer) (breaking, other
 	return breaking, others
 }
 
-// Rules: none (compatibility).
 func TestGoAPI(t *testing.T) {
 	_, imp := compiled(t, checkout(t))
 	eachRelease(t, func(t *testing.T, commit, dir string) {

@@ -158,7 +158,6 @@ func mayBeEmpty(fact string, released, now surface, structs []jsonStruct) bool {
 	})
 }
 
-// Rules: none (compatibility).
 func TestOutputsBite(t *testing.T) {
 	released := surface{"metric twok_armed gauge": true}
 	released.addJSON(t, "x", []byte(`{"id":1,"note":"n","keys":[{"key":"k","size":1}]}`))

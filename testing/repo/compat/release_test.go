@@ -118,8 +118,6 @@ func programOf(t *testing.T, commit string) string {
 }
 
 // TestRecord adds a release to testdata. Facts that are there already stay.
-//
-// Rules: none (compatibility).
 func TestRecord(t *testing.T) {
 	if *record == "" {
 		t.Skip("-record COMMIT runs this")

@@ -87,7 +87,6 @@ func rewritten(t *testing.T, file string) []byte {
 	return must(arbiter.Encode(arbiter.Fit(r)))(t)
 }
 
-// Rules: P1, P3, P14.
 func TestStoredRecordsAndTokens(t *testing.T) {
 	eachRelease(t, func(t *testing.T, _, dir string) {
 		for _, file := range find(t, dir, "stored", "*", "record.json") {
@@ -108,8 +107,6 @@ func TestStoredRecordsAndTokens(t *testing.T) {
 var loopback = regexp.MustCompile(`127\.0\.0\.1:\d+`)
 
 // An agent that finds a stored memory and a record that it has never seen writes the file again.
-//
-// Rules: P16, P17.
 func TestStoredMemory(t *testing.T) {
 	checkout(t)
 	other := arbiter.Record{ID: arbiter.NewID(), Nonce: arbiter.NewNonce(), ClusterID: 1, Generation: 1}
@@ -147,8 +144,6 @@ func TestStoredMemory(t *testing.T) {
 
 // A server on a stored directory, with a release's variables, serves the same values and ETags to
 // those who have the token, and takes a swap from such an ETag.
-//
-// Rules: P1; F11.
 func TestStoredServer(t *testing.T) {
 	checkout(t)
 	eachRelease(t, func(t *testing.T, _, dir string) {

@@ -104,8 +104,6 @@ func (s surface) addHelp(command, help string) (below []string) {
 }
 
 // Commands, flags, defaults, variables, cuts, exit codes and make targets only grow.
-//
-// Rules: none (compatibility).
 func TestCommandLine(t *testing.T) {
 	now := offered(t, lab.Twok(t), checkout(t))
 	eachRelease(t, func(t *testing.T, _, dir string) {
@@ -118,8 +116,6 @@ func TestCommandLine(t *testing.T) {
 }
 
 // Routes, metrics and JSON fields only grow.
-//
-// Rules: none (compatibility).
 func TestOutputs(t *testing.T) {
 	lab.Long(t)
 	twok, root := lab.Twok(t), checkout(t)

@@ -12,8 +12,6 @@ import (
 // A pair under a released program is upgraded while one member is alone: first the arbiter and the
 // survivor. With one old and one new agent each site is then lost once, so each agent reads the
 // other's record and token. No acknowledged write is lost.
-//
-// Rules: P1, P2, P12, P13, P14, P16.
 func TestUpgrade(t *testing.T) {
 	if os.Getenv("TWOK_UPGRADE") == "" {
 		t.Skip("TWOK_UPGRADE=1 runs this; it builds each release from git's history")

@@ -23,8 +23,6 @@ const operations = "../../../docs/operations.md"
 // The table of refusals is the one the program has: each reason is an anchor, with its remedy as
 // the program says it. What a reason means is written by hand, in the table itself; -update keeps
 // it, and one without fails.
-//
-// Rules: P11.
 func TestReasonsTable(t *testing.T) {
 	b, err := os.ReadFile(operations)
 	if err != nil {
@@ -52,8 +50,6 @@ func TestReasonsTable(t *testing.T) {
 }
 
 // The table of checks is the one the program has.
-//
-// Rules: P11.
 func TestChecksTable(t *testing.T) {
 	var table strings.Builder
 	table.WriteString("\n| Check | | What it looks at | What to do |\n|---|---|---|---|\n")
@@ -69,8 +65,6 @@ func TestChecksTable(t *testing.T) {
 }
 
 // The table of metrics is the one that the agent has, and each alert has its paragraph.
-//
-// Rules: P11.
 func TestMetricsPage(t *testing.T) {
 	const page = "../../../docs/metrics.md"
 	var table strings.Builder
@@ -102,8 +96,6 @@ func cell(s string) string { return strings.ReplaceAll(s, "|", "\\|") }
 
 // Every refusal that the program can name is an anchor of the operator's page: the core's reasons,
 // the checks, and the status's own.
-//
-// Rules: P11.
 func TestEveryRefusalHasItsAnchor(t *testing.T) {
 	has, err := anchors(operations)
 	if err != nil {
@@ -124,8 +116,6 @@ func TestEveryRefusalHasItsAnchor(t *testing.T) {
 }
 
 // Each role that /health can show is in the row that explains them.
-//
-// Rules: P11.
 func TestEveryRoleIsNamed(t *testing.T) {
 	b, err := os.ReadFile(operations)
 	if err != nil {
@@ -196,8 +186,6 @@ func read(t testing.TB, path string) string {
 }
 
 // Every link inside the repository leads to a file, and to an anchor of it if it names one.
-//
-// Rules: none (documents).
 func TestLinks(t *testing.T) {
 	n := 0
 	for _, file := range documents(t) {
@@ -229,8 +217,6 @@ func TestLinks(t *testing.T) {
 
 // The table of the rules that are taken away is made from the explorer's recorded
 // schedules, each replayed: a schedule that no longer breaks anything fails here.
-//
-// Rules: P1, P2, P4, P5, P7, P8, P10, P13, P14, P16, P17, P19.
 func TestRulesTable(t *testing.T) {
 	var rows []explore.Row
 	for _, c := range explore.Cases() {
@@ -247,8 +233,6 @@ func TestRulesTable(t *testing.T) {
 }
 
 // The table of what the core refuses is the one that it judges by, and it has each deed.
-//
-// Rules: P11, P19, P20.
 func TestRefusalsTable(t *testing.T) {
 	var table strings.Builder
 	table.WriteString("\n| Rule | While | a member may not | Reason |\n|---|---|---|---|\n")

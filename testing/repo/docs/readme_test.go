@@ -22,8 +22,6 @@ const readme = "../../../README.md"
 
 // The commands of README.md put twok on a running pair, and off again, as they are printed. Each
 // machine is a directory here. `make build` was done before, and systemd is not asked.
-//
-// Rules: none (documents).
 func TestReadmeOnAndOff(t *testing.T) {
 	if _, err := exec.LookPath("openssl"); err != nil {
 		lab.Missing(t, "install openssl: README.md makes a certificate with it")
@@ -192,8 +190,6 @@ func (m machine) start(commands string) *lab.Process {
 }
 
 // The lines of the demo in README.md are what it prints, but for numbers and for which site leads.
-//
-// Rules: none (documents).
 func TestReadmeDemo(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make test-full runs this")
@@ -228,8 +224,6 @@ func TestReadmeDemo(t *testing.T) {
 }
 
 // The targets of make that the documents name are there.
-//
-// Rules: none (documents).
 func TestMakeTargets(t *testing.T) {
 	makefile := read(t, "../../../Makefile")
 	n := 0

@@ -56,8 +56,6 @@ func (u unit) last(section, key string) string {
 }
 
 // The shipped units say what the modes need, and not what would break them.
-//
-// Rules: none (deployment); F4, F15, F18.
 func TestUnits(t *testing.T) {
 	for _, c := range []struct {
 		file       string
@@ -112,8 +110,6 @@ func TestUnits(t *testing.T) {
 }
 
 // systemd itself takes the units, where it is installed. (TestUnits reads them everywhere.)
-//
-// Rules: none (deployment).
 func TestUnitsBySystemd(t *testing.T) {
 	verify, err := exec.LookPath("systemd-analyze")
 	if errors.Is(err, exec.ErrNotFound) {

@@ -181,8 +181,6 @@ func module(t *testing.T, root string) []file {
 func hasDoc(f *ast.File) bool { return f.Doc != nil && strings.TrimSpace(f.Doc.Text()) != "" }
 
 // TestLayout checks the repository.
-//
-// Rules: none (layout).
 func TestLayout(t *testing.T) {
 	files := module(t, filepath.Join("..", "..", ".."))
 	if len(files) < 10 {
@@ -194,8 +192,6 @@ func TestLayout(t *testing.T) {
 }
 
 // TestLayoutBites: each rule is broken once.
-//
-// Rules: none (layout).
 func TestLayoutBites(t *testing.T) {
 	ok := []file{
 		{dir: "arbiter", name: "doc.go", hasDoc: true},
