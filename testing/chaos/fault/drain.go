@@ -16,13 +16,10 @@ import (
 // drainSteps are those of the agent whose member goes on alone.
 const drainSteps = `agent/take-lead/before agent/take-lead/after agent/remove-voter/before agent/remove-voter/after`
 
-const noDrains = "in the model nobody drains"
-
 // drains are planned maintenance with trouble in the middle (P19).
 func drains() []Fault {
 	return []Fault{{
 		Name: "drain", About: "the target is taken out of service, switched off, started again and let back, with trouble at any moment of the drain", Claims: 1, Roles: both, Rows: []string{"F16"},
-		Untraced: noDrains,
 		Run: func(ctx context.Context, s *Stage) error {
 			soon := func(ctx context.Context) error { return s.Wait(ctx, s.Between(0, 2*time.Second)) }
 			return do(ctx, s.leave, soon, s.trouble, s.out)

@@ -43,9 +43,6 @@ func TestCatalogue(t *testing.T) {
 		if f.Breaks != "" && f.Breaks != "A1" || f.Holds && f.Breaks == "" {
 			t.Errorf("%s breaks %q, and holds: %t", f.Name, f.Breaks, f.Holds)
 		}
-		if (f.Untraced != "") != (f.Breaks != "" || f.Name == "F3" || f.Name == "F24" || strings.Contains(f.Name, "drain")) {
-			t.Errorf("%s: only F3, F24, drains and a fault that breaks an assumption are untraced, and each of these is: %q", f.Name, f.Untraced)
-		}
 		for _, r := range f.Rows {
 			if !strings.Contains(string(doc), "| "+r+" |") {
 				t.Errorf("%s: docs/scenarios.md has no row %s", f.Name, r)

@@ -13,9 +13,6 @@ import (
 // lying are the needs of a store that lies: it is the harness's own, and tells sites apart by their addresses.
 var lying = Needs{Namespaces: true, Arbiters: []string{"serve"}}
 
-// oneRegister is why the traces of a store that lies are not validated.
-const oneRegister = "the model's register is linearizable"
-
 // liars are stores that break A1. What passes no probe is refused and nothing is lost. What passes and lies later is not twok's
 // to see; each of these scripts fails unless the lie was told, so none is green by luck.
 func liars() []Fault {
@@ -28,7 +25,7 @@ func liars() []Fault {
 		},
 		{
 			Name: "store-lies-swaps", About: "the store passes its probe, and takes both members' claims of one generation", Claims: 1, Roles: []string{Pair},
-			Needs: lying, Breaks: "A1", Untraced: oneRegister,
+			Needs: lying, Breaks: "A1",
 			Prepare: func(o *cluster.Options) {
 				o.Lies = true
 				o.AgentFlags = append(o.AgentFlags, "--head-start", "1ms", "--claim-after", cluster.LiarClaimAfter.String())
@@ -37,19 +34,19 @@ func liars() []Fault {
 		},
 		{
 			Name: "store-lies-split", About: "the store passes its probe, then each site has a record of its own, as in a store whose replication broke: both survive", Claims: 1, Roles: []string{Pair},
-			Needs: lying, Breaks: "A1", Untraced: oneRegister,
+			Needs: lying, Breaks: "A1",
 			Prepare: func(o *cluster.Options) { o.Lies = true },
 			Run:     splitStore,
 		},
 		{
 			Name: "store-lies-rollback", About: "the store passes its probe; the record of before the claim is restored while the survivor leads alone, and the loser reads that", Claims: 1, Roles: []string{Pair},
-			Needs: lying, Breaks: "A1", Untraced: oneRegister,
+			Needs: lying, Breaks: "A1",
 			Prepare: func(o *cluster.Options) { o.Lies = true },
 			Run:     rolledBack,
 		},
 		{
 			Name: "store-lies-stale", About: "the store passes its probe; the loser reads the record of before the claim, but swaps are judged rightly", Claims: 1, Roles: []string{Pair},
-			Needs: lying, Breaks: "A1", Holds: true, Untraced: oneRegister,
+			Needs: lying, Breaks: "A1", Holds: true,
 			Prepare: func(o *cluster.Options) { o.Lies = true },
 			Run:     staleReads,
 		},

@@ -23,15 +23,14 @@ import (
 func members() []Fault {
 	return []Fault{
 		{
-			Name: "F21", About: "a learner of somebody else is in the newest snapshot of both members when they are cut apart: the survivor removes it with the loser", Rows: []string{"F21"}, Claims: 1, Roles: []string{Pair}, Users: true,
+			Name: "F21", About: "a learner of somebody else is in the newest snapshot of both members when they are cut apart: the survivor removes it with the loser", Rows: []string{"F21"}, Claims: 1, Roles: []string{Pair},
 			Prepare: func(o *cluster.Options) { o.EtcdFlags = append(o.EtcdFlags, "--snapshot-count", "50") },
 			Run:     learnerInSnapshot,
 		},
 		{
 			Name: "F3", About: "the target is removed by hand, and both sites are lost; alone the target, whose log holds its own removal, says so and nobody writes; with the other one back it stays out until it is added again with etcd's own means",
-			Rows: []string{"F3"}, Roles: both, Users: true, Disks: true,
-			Untraced: "in the model a removed member does not learn that its removal is committed",
-			Run:      removedByHand,
+			Rows: []string{"F3"}, Roles: both,
+			Run: removedByHand,
 		},
 		{
 			Name: "F17", About: "the members are called node1 and node10: each is lost and returns, and the other one keeps its ID", Rows: []string{"F17"}, Claims: 2, Roles: []string{Pair},

@@ -162,7 +162,7 @@ func rows() []Fault {
 			},
 		},
 		{
-			Name: "F23", About: "the target's data are wiped while it is down: it returns with nothing, under a new ID", Rows: []string{"F23"}, Claims: 1, Roles: both, Disks: true,
+			Name: "F23", About: "the target's data are wiped while it is down: it returns with nothing, under a new ID", Rows: []string{"F23"}, Claims: 1, Roles: both,
 			Run: func(ctx context.Context, s *Stage) error {
 				if err := do(ctx, func(ctx context.Context) error { return lost(ctx, s) }, s.Confirmed); err != nil {
 					return err
@@ -176,7 +176,7 @@ func rows() []Fault {
 			},
 		},
 		{
-			Name: "wiped", About: "the target's data are wiped, and it is started again at once: its etcd does not start as the voter that the pair knows, the other one survives, and it returns with nothing", Rows: []string{"F23"}, Claims: 1, Roles: both, Disks: true,
+			Name: "wiped", About: "the target's data are wiped, and it is started again at once: its etcd does not start as the voter that the pair knows, the other one survives, and it returns with nothing", Rows: []string{"F23"}, Claims: 1, Roles: both,
 			Needs: Needs{Modes: []string{"supervise"}}, // with another parent etcd is started before its agent can say anything
 			Run: func(ctx context.Context, s *Stage) error {
 				was, err := s.Site(s.Target).Status(ctx)
@@ -217,12 +217,11 @@ func rows() []Fault {
 			},
 		},
 		{
-			Name: "F24", About: "one value in the target's database is another one when it returns by its log: the comparison finds it, it stays a learner and says so until its data are put away", Rows: []string{"F24"}, Claims: 1, Roles: both, Disks: true,
-			Untraced: "in the model a key space is what its log says",
-			Run:      otherContent,
+			Name: "F24", About: "one value in the target's database is another one when it returns by its log: the comparison finds it, it stays a learner and says so until its data are put away", Rows: []string{"F24"}, Claims: 1, Roles: both,
+			Run: otherContent,
 		},
 		{
-			Name: "F33", About: "somebody adds a third voter: the agents stand back, cut apart nobody writes; removed, all is well", Rows: []string{"F33"}, Roles: []string{Pair}, Users: true,
+			Name: "F33", About: "somebody adds a third voter: the agents stand back, cut apart nobody writes; removed, all is well", Rows: []string{"F33"}, Roles: []string{Pair},
 			Run: func(ctx context.Context, s *Stage) error {
 				var third uint64
 				s.Note("a third voter is added")

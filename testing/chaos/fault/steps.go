@@ -57,7 +57,7 @@ func steps() (all []Fault) {
 			case part.name == "wake": // by the lower member ID, whoever led; nobody can claim
 				f.Roles, f.Claims, f.Needs.Namespaces = []string{Pair}, 0, true
 			case part.name == "drain":
-				f.Rows, f.Untraced = append(f.Rows, "F16"), noDrains
+				f.Rows = append(f.Rows, "F16")
 				if strings.Contains(point, "take-lead") {
 					f.Roles = []string{Leader}
 				}

@@ -80,7 +80,7 @@ func TestRun(t *testing.T) {
 // The end of the report names what is red and why, although a broken assumption was played later.
 func TestRedComesLast(t *testing.T) {
 	refused, broken := green("x/1"), green("y/2")
-	refused.Trace = &Trace{Verdict: Refused, Detail: "line 7\nthe model's state"}
+	refused.Trace = &Trace{Verdict: Refused, Detail: "line 7\nthe core decides otherwise"}
 	broken.Broken = "A1"
 	r := Run{Planned: []string{"x/1", "y/2"}, Results: []Result{refused, broken}}
 	r.Sum()
