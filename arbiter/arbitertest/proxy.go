@@ -9,20 +9,21 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+
+	"twok/internal/linkproxy"
 )
 
 // Proxy passes HTTP/1 between a client and a store, byte for byte, counts the
 // requests and disturbs them. Since the bytes are not changed, signatures over
 // the Host header stay valid. GET and HEAD are reads, everything else is a swap.
 type Proxy struct {
-	listener net.Listener
+	listener *linkproxy.Listener
 	dial     func() (net.Conn, error)
 
 	mu       sync.Mutex
 	faults   [2]struct{ fault, left int }
 	requests [2]int
 	held     []chan chan struct{} // of each held request
-	conns    map[net.Conn]bool
 	closed   chan struct{}
 	wg       sync.WaitGroup
 }
@@ -42,7 +43,7 @@ func NewProxy(addr string) (*Proxy, error) {
 // NewProxyOn uses l and dial: with tls.NewListener and tls.Dial it disturbs a
 // store that speaks TLS.
 func NewProxyOn(l net.Listener, dial func() (net.Conn, error)) *Proxy {
-	p := &Proxy{listener: l, dial: dial, conns: map[net.Conn]bool{}, closed: make(chan struct{})}
+	p := &Proxy{listener: linkproxy.NewListener(l), dial: dial, closed: make(chan struct{})}
 	p.wg.Go(p.accept)
 	return p
 }
@@ -56,10 +57,7 @@ func (p *Proxy) Inject(op Op, f Fault, n int) {
 	defer p.mu.Unlock()
 	p.faults[op].fault, p.faults[op].left = int(f), n
 	if f == Refuse {
-		p.listener.Close()
-		for c := range p.conns {
-			c.Close()
-		}
+		p.listener.Refuse()
 	}
 }
 
@@ -95,9 +93,6 @@ func (p *Proxy) Close() {
 		close(p.closed)
 	}
 	p.listener.Close()
-	for c := range p.conns {
-		c.Close()
-	}
 	p.mu.Unlock()
 	p.wg.Wait()
 }
@@ -108,35 +103,11 @@ func (p *Proxy) accept() {
 		if err != nil {
 			return // closed
 		}
-		if !p.track(c) {
-			continue
-		}
 		p.wg.Go(func() {
-			defer p.untrack(c)
+			defer c.Close()
 			p.serve(c)
 		})
 	}
-}
-
-// track remembers a connection for Close; after Close it closes it.
-func (p *Proxy) track(c net.Conn) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	select {
-	case <-p.closed:
-		c.Close()
-		return false
-	default:
-	}
-	p.conns[c] = true
-	return true
-}
-
-func (p *Proxy) untrack(c net.Conn) {
-	p.mu.Lock()
-	delete(p.conns, c)
-	p.mu.Unlock()
-	c.Close()
 }
 
 // arrived counts a request and says which fault it gets.
@@ -161,7 +132,7 @@ func (p *Proxy) serve(client net.Conn) {
 	var store *recorder
 	defer func() {
 		if store != nil {
-			p.untrack(store.conn)
+			store.conn.Close()
 		}
 	}()
 	for {
@@ -195,7 +166,10 @@ func (p *Proxy) serve(client net.Conn) {
 		}
 		if store == nil {
 			conn, err := p.dial()
-			if err != nil || !p.track(conn) {
+			if err == nil {
+				conn, err = p.listener.Adopt(conn)
+			}
+			if err != nil {
 				finish(delivered)
 				return
 			}

@@ -4,11 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"net"
-	"sync"
 	"time"
 
 	"twok/arbiter"
+	"twok/internal/linkproxy"
 )
 
 // Sweep makes swaps over connections that are cut after 0, step, 2 step, … bytes of the request and
@@ -17,16 +16,17 @@ import (
 // how often it saw each outcome, and an error if the cuts did not reach all of these: nothing sent,
 // sent and not applied, applied and not answered.
 func Sweep(f Fixture, step int) (seen map[string]int, err error) {
-	cut, err := newCutter(f.Addr)
+	network := linkproxy.NewNetwork()
+	defer network.Close()
+	link, err := network.Link("client", "store", f.Addr)
 	if err != nil {
 		return nil, err
 	}
-	defer cut.close()
 	direct, err := f.Open()
 	if err != nil {
 		return nil, err
 	}
-	through, err := f.OpenVia(cut.l.Addr().String())
+	through, err := f.OpenVia(link.Addr())
 	if err != nil {
 		return nil, err
 	}
@@ -35,13 +35,15 @@ func Sweep(f Fixture, step int) (seen map[string]int, err error) {
 	}
 	seen = map[string]int{}
 	var errs []error
-	for _, reply := range []bool{false, true} {
-		whole, err := undisturbed(cut, reply, direct, through)
+	for _, way := range []linkproxy.Way{linkproxy.Request, linkproxy.Reply} {
+		reply := way == linkproxy.Reply
+		link.EndAfter(linkproxy.Never, way)
+		err := undisturbed(reply, direct, through)
 		if err != nil {
 			return seen, err
 		}
-		for n := 0; n <= whole+2*step; n += step {
-			cut.set(n, reply)
+		for n, whole := 0, link.Passed(); n <= whole+2*step; n += step {
+			link.EndAfter(n, way)
 			what, err := cutOnce(direct, through, fmt.Appendf(nil, "reply %v, %d", reply, n))
 			if err != nil {
 				errs = append(errs, fmt.Errorf("cut after %d bytes (of the reply %v): %w", n, reply, err))
@@ -62,14 +64,13 @@ func Sweep(f Fixture, step int) (seen map[string]int, err error) {
 	return seen, errors.Join(errs...)
 }
 
-// undisturbed counts the bytes of one swap in one direction.
-func undisturbed(cut *cutter, reply bool, direct, through arbiter.Register) (int, error) {
-	cut.set(-1, reply)
+// undisturbed makes one whole swap, so that the link can count its bytes.
+func undisturbed(reply bool, direct, through arbiter.Register) error {
 	what, err := cutOnce(direct, through, fmt.Appendf(nil, "whole %v", reply))
 	if err != nil || what != "class none, applied true" {
-		return 0, fmt.Errorf("undisturbed: %s: %w", what, err)
+		return fmt.Errorf("undisturbed: %s: %w", what, err)
 	}
-	return cut.count(), nil
+	return nil
 }
 
 // cutOnce makes a swap and says what became of it. A second, direct swap from the same version
@@ -101,89 +102,4 @@ func cutOnce(direct, through arbiter.Register, next []byte) (what string, err er
 		return what, fmt.Errorf("%s: %w", what, serr)
 	}
 	return what, nil
-}
-
-// cutter passes bytes and cuts a connection once so many have passed one way.
-type cutter struct {
-	l      net.Listener
-	target string
-	wg     sync.WaitGroup
-	mu     sync.Mutex
-	after  int // bytes; negative: never
-	reply  bool
-	passed int
-}
-
-func newCutter(target string) (*cutter, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil, err
-	}
-	c := &cutter{l: l, target: target, after: -1}
-	c.wg.Go(func() {
-		for {
-			conn, err := l.Accept()
-			if err != nil {
-				return
-			}
-			c.wg.Go(func() { c.carry(conn) })
-		}
-	})
-	return c, nil
-}
-
-// close waits for the connections, which their clients have closed by now.
-func (c *cutter) close() {
-	c.l.Close()
-	c.wg.Wait()
-}
-
-func (c *cutter) set(after int, reply bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.after, c.reply, c.passed = after, reply, 0
-}
-
-func (c *cutter) count() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.passed
-}
-
-func (c *cutter) carry(client net.Conn) {
-	defer client.Close()
-	store, err := net.Dial("tcp", c.target)
-	if err != nil {
-		return
-	}
-	defer store.Close()
-	c.mu.Lock()
-	after, reply := c.after, c.reply
-	c.mu.Unlock()
-	pass := func(dst, src net.Conn, counted bool) {
-		defer client.Close()
-		defer store.Close()
-		buf := make([]byte, 4096)
-		total := 0
-		for {
-			n, err := src.Read(buf)
-			if counted && after >= 0 && total+n > after {
-				dst.Write(buf[:after-total])
-				return
-			}
-			total += n
-			if counted {
-				c.mu.Lock()
-				c.passed = max(c.passed, total)
-				c.mu.Unlock()
-			}
-			if _, werr := dst.Write(buf[:n]); werr != nil || err != nil {
-				return
-			}
-		}
-	}
-	done := make(chan struct{})
-	go func() { defer close(done); pass(client, store, reply) }()
-	pass(store, client, !reply)
-	<-done
 }

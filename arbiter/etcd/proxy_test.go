@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"strings"
 	"sync"
@@ -19,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"twok/arbiter/arbitertest"
+	"twok/internal/linkproxy"
 	"twok/testing/lab"
 )
 
@@ -26,7 +26,7 @@ import (
 // decoding them, counts the ranges and transactions and disturbs them. A
 // connection that it cuts is cut on TCP.
 type proxy struct {
-	l     net.Listener
+	l     *linkproxy.Listener
 	s     *grpc.Server
 	store *grpc.ClientConn
 
@@ -34,7 +34,6 @@ type proxy struct {
 	faults   [2]struct{ fault, left int }
 	requests [2]int
 	held     []chan chan struct{}
-	conns    map[string]*cuttable // by the client's address
 	closed   chan struct{}
 }
 
@@ -65,9 +64,9 @@ func newProxy(addr string) (*proxy, error) {
 		l.Close()
 		return nil, err
 	}
-	p := &proxy{l: l, store: store, conns: map[string]*cuttable{}, closed: make(chan struct{})}
+	p := &proxy{l: linkproxy.NewListener(l), store: store, closed: make(chan struct{})}
 	p.s = grpc.NewServer(grpc.ForceServerCodecV2(raw{}), grpc.UnknownServiceHandler(p.serve))
-	go p.s.Serve(&cuttables{l, p})
+	go p.s.Serve(p.l)
 	return p, nil
 }
 
@@ -79,10 +78,7 @@ func (p *proxy) Inject(op arbitertest.Op, f arbitertest.Fault, n int) {
 	defer p.mu.Unlock()
 	p.faults[op].fault, p.faults[op].left = int(f), n
 	if f == arbitertest.Refuse {
-		p.l.Close()
-		for _, c := range p.conns {
-			c.cut()
-		}
+		p.l.Refuse()
 	}
 }
 
@@ -144,15 +140,16 @@ func (p *proxy) serve(_ any, stream grpc.ServerStream) error {
 	if err := stream.RecvMsg(&request); err != nil {
 		return err
 	}
-	fault, held := p.arrived(method)
 	pr, _ := peer.FromContext(stream.Context())
-	p.mu.Lock()
-	conn := p.conns[pr.Addr.String()]
-	p.mu.Unlock()
+	conn := p.l.From(pr.Addr)
+	if conn == nil {
+		return errCut // the client has left
+	}
+	fault, held := p.arrived(method)
 	var delivered chan struct{}
 	switch fault {
 	case arbitertest.CutBefore:
-		conn.cut()
+		conn.Close()
 		return errCut
 	case arbitertest.Stall:
 		select {
@@ -183,58 +180,13 @@ func (p *proxy) serve(_ any, stream grpc.ServerStream) error {
 	err := p.store.Invoke(ctx, method, &request, &reply)
 	switch fault {
 	case arbitertest.LoseReply, arbitertest.Hold:
-		conn.cut()
+		conn.Close()
 		return errCut
 	case arbitertest.TearReply:
-		conn.tear()
+		conn.Tear()
 	}
 	if err != nil {
 		return err
 	}
 	return stream.SendMsg(&reply)
-}
-
-// cuttables are the connections that the listener accepts.
-type cuttables struct {
-	net.Listener
-	p *proxy
-}
-
-func (l *cuttables) Accept() (net.Conn, error) {
-	c, err := l.Listener.Accept()
-	if err != nil {
-		return nil, err
-	}
-	k := &cuttable{Conn: c}
-	l.p.mu.Lock()
-	defer l.p.mu.Unlock()
-	l.p.conns[c.RemoteAddr().String()] = k
-	return k, nil
-}
-
-type cuttable struct {
-	net.Conn
-	mu   sync.Mutex
-	torn bool
-}
-
-func (c *cuttable) cut() { c.Close() }
-
-// tear lets half of the next write pass and cuts.
-func (c *cuttable) tear() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.torn = true
-}
-
-func (c *cuttable) Write(b []byte) (int, error) {
-	c.mu.Lock()
-	torn := c.torn
-	c.mu.Unlock()
-	if !torn {
-		return c.Conn.Write(b)
-	}
-	n, err := c.Conn.Write(b[:len(b)/2])
-	c.cut()
-	return n, errors.Join(err, fmt.Errorf("torn: %w", errCut))
 }

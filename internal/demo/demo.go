@@ -15,6 +15,7 @@ import (
 	"twok/arbiter/httpcas"
 	"twok/internal/etcdapi"
 	"twok/internal/failover"
+	"twok/internal/linkproxy"
 	"twok/internal/overview"
 )
 
@@ -54,6 +55,7 @@ type demo struct {
 	env      []string // of the agents
 	programs *errgroup.Group
 	sites    [2]*site
+	network  *linkproxy.Network
 	writes   writes
 	audited  findings // by the last round
 
@@ -74,7 +76,8 @@ type demo struct {
 func Run(ctx context.Context, cfg Config) (r Result, err error) {
 	ctx, end := context.WithCancel(ctx)
 	d := &demo{Config: cfg, env: environment(cfg.Arbiter != ""),
-		began: time.Now(), statusAt: time.Now()}
+		network: linkproxy.NewNetwork(), began: time.Now(), statusAt: time.Now()}
+	defer d.network.Close()
 	d.programs, ctx = errgroup.WithContext(ctx)
 	r = Result{EtcdVersion: d.Etcd.Version, Cut: d.Cut, Rounds: []Round{},
 		ClaimAfter: d.ClaimAfter.Seconds(), HeadStart: d.HeadStart.Seconds()}
@@ -141,10 +144,9 @@ func (d *demo) startPair(ctx context.Context) error {
 		d.sites[i] = &site{name: name, here: address(1 + i), there: address(3 + i),
 			ended: make(chan error, 1)}
 	}
-	for i, s := range d.sites {
-		l := link{there: &s.way, back: &d.sites[1-i].way}
+	for _, s := range d.sites {
 		for _, port := range []string{clientPort, peerPort} {
-			if err := l.forward(ctx, s.there+":"+port, s.here+":"+port); err != nil {
+			if err := d.link(s, port); err != nil {
 				return err
 			}
 		}
@@ -155,6 +157,23 @@ func (d *demo) startPair(ctx context.Context) error {
 		context.AfterFunc(ctx, func() { s.client.Close() })
 	}
 	return errors.Join(d.start(ctx, d.sites[0]), d.start(ctx, d.sites[1]))
+}
+
+// link leads the other site to one port of s.
+func (d *demo) link(s *site, port string) error {
+	l, err := net.Listen("tcp", s.there+":"+port)
+	if err != nil {
+		return err
+	}
+	_, err = d.network.LinkOn(d.other(s).name, s.name, l, linkproxy.To(s.here+":"+port))
+	return err
+}
+
+func (d *demo) other(s *site) *site {
+	if s == d.sites[0] {
+		return d.sites[1]
+	}
+	return d.sites[0]
 }
 
 func (d *demo) untilWhole(ctx context.Context) error {
@@ -207,7 +226,7 @@ func (d *demo) takeApart(ctx context.Context) (err error) {
 	d.round.Leader = leader.name
 	d.say("cut", "%s; %s leads", what, leader.name)
 	for _, s := range d.stalled {
-		s.way.Lock()
+		d.network.Cut(d.other(s).name, s.name)
 	}
 	for _, s := range d.killed {
 		err = errors.Join(err, s.kill())
@@ -234,9 +253,7 @@ func (d *demo) join(ctx context.Context) (err error) {
 		d.say("heal", "what was killed is started")
 	}
 	d.heal = time.Now()
-	for _, s := range d.stalled {
-		s.way.Unlock()
-	}
+	d.network.HealAll()
 	for _, s := range d.killed {
 		err = errors.Join(err, d.start(ctx, s))
 	}

@@ -42,7 +42,6 @@ type site struct {
 	status agent.Status // as last seen; empty while the agent does not answer
 	silent error        // why it does not
 
-	way      way    // to this site
 	killEtcd func() // nil if the agent runs etcd
 
 	agent *exec.Cmd

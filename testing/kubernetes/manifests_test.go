@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"twok/internal/linkproxy"
 	"twok/testing/lab"
 )
 
@@ -14,7 +15,7 @@ import (
 type pair struct {
 	*host
 	arbiter string // its address
-	network *lab.Network
+	network *linkproxy.Network
 	sites   [2]site
 	members [2]*pod
 	mode    string // the directory of the settings, below the pods'
@@ -39,7 +40,7 @@ func newPair(t *testing.T, tls *lab.TLS, names ...string) *pair {
 	}
 	p := &pair{
 		host:    &host{TB: t, procs: procs, path: filepath.Dir(etcd.Etcd)},
-		network: lab.NewNetwork(), tls: tls, mode: "settings",
+		network: linkproxy.NewNetwork(), tls: tls, mode: "settings",
 	}
 	t.Cleanup(func() {
 		if p.writer != nil {

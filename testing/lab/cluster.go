@@ -16,6 +16,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"twok/arbiter"
+	"twok/internal/linkproxy"
 )
 
 // Mode says who runs etcd.
@@ -83,7 +84,7 @@ type Config struct {
 // passes the network; a site's own clients and its agent use the real ports.
 type Cluster struct {
 	// Network has the sites "a", "b" and ArbiterSite.
-	Network *Network
+	Network *linkproxy.Network
 	// Arbiter is the URL of the arbiter itself, not through the network.
 	Arbiter string
 
@@ -117,7 +118,7 @@ func NewCluster(cfg Config) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Cluster{cfg: cfg, procs: p, Network: NewNetwork(), Arbiter: cfg.Arbiter, sites: map[string]*Site{}}
+	c := &Cluster{cfg: cfg, procs: p, Network: linkproxy.NewNetwork(), Arbiter: cfg.Arbiter, sites: map[string]*Site{}}
 	if err := c.layout(ports); err != nil {
 		return nil, errors.Join(fmt.Errorf("lab cluster in %s: %w", dir, err), c.Close())
 	}

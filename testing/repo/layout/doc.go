@@ -4,10 +4,12 @@
 //  2. Imports point inwards, down the table of packages in docs/architecture.md.
 //     internal/failover imports the standard library, arbiter and nothing else.
 //  3. Stores, the packages below arbiter/, import of this module arbiter and internal/kube only;
-//     their tests arbitertest and testing/lab as well.
+//     their tests arbitertest and testing/lab as well. Tests and arbitertest may import
+//     internal/linkproxy.
 //  4. Nothing outside testing/ imports testing/. Tests may import testing/lab and what is below it.
 //     The one exception to 2, 3 and 4: arbitertest's deprecated.go wraps testing/lab.
 //  5. Outside tests only walsurgery imports raftpb and walpb.
-//  6. testing/lab imports arbiter only, so that it serves the tests inside every other package.
+//  6. testing/lab imports arbiter and internal/linkproxy only, so that it serves the tests inside
+//     every other package. The packages below it may import more.
 //  7. A line of the program has at most 100 characters. A tab counts as one.
 package layout

@@ -111,10 +111,13 @@ func check(files []file) []string {
 			if f.dir == "internal/failover" && !f.test() && to != "arbiter" {
 				say(f, "imports %s; the core imports the standard library and arbiter only", imp)
 			}
+			if to == "internal/linkproxy" && (f.test() || f.dir == "arbiter/arbitertest" || f.dir == "testing/lab") {
+				continue
+			}
 			if under(f.dir, "arbiter") && to != "arbiter" && to != "internal/kube" && to != f.dir && !(f.test() && (to == "arbiter/arbitertest" || to == "testing/lab")) {
 				say(f, "imports %s; a store imports arbiter only", imp)
 			}
-			if under(f.dir, "testing/lab") && !f.test() && to != "arbiter" {
+			if f.dir == "testing/lab" && !f.test() && to != "arbiter" {
 				say(f, "imports %s; the tests inside that package could not use the laboratory", imp)
 			}
 		}
@@ -215,6 +218,7 @@ func TestLayoutBites(t *testing.T) {
 		{file{dir: "internal/failover", name: "a.go", imports: []string{"go.uber.org/zap"}}, "the core imports"},
 		{file{dir: "arbiter/s3", name: "a.go", imports: []string{"twok/arbiter/httpcas"}}, "a store imports"},
 		{file{dir: "arbiter/s3", name: "a.go", imports: []string{"twok/arbiter/arbitertest"}}, "a store imports"},
+		{file{dir: "arbiter/s3", name: "a.go", imports: []string{"twok/internal/linkproxy"}}, "a store imports"},
 		{file{dir: "cmd/twok", name: "a.go", imports: []string{"twok/testing/model/sim"}}, "outside testing/"},
 		{file{dir: "internal/agent", name: "a_test.go", imports: []string{"twok/testing/model/sim"}}, "outside testing/"},
 		{file{dir: "internal/agent", name: "a.go", imports: []string{"go.etcd.io/etcd/server/v3/storage/wal/walpb"}}, "walsurgery's part"},

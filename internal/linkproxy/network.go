@@ -1,12 +1,10 @@
-package lab
+package linkproxy
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -42,9 +40,20 @@ type Link struct {
 	// From is the site of whoever connects, To the site of the target.
 	From, To string
 
-	n      *Network
-	l      net.Listener
-	target string
+	n     *Network
+	l     net.Listener
+	dial  Dialer
+	limit atomic.Pointer[limit]
+}
+
+// Dialer opens a TCP connection to the target of a link.
+type Dialer func(context.Context) (net.Conn, error)
+
+// To is the Dialer of an address.
+func To(addr string) Dialer {
+	return func(ctx context.Context) (net.Conn, error) {
+		return (&net.Dialer{Timeout: 10 * time.Second}).DialContext(ctx, "tcp", addr)
+	}
 }
 
 // errClosed: the network was closed.
@@ -57,12 +66,17 @@ func (n *Network) Link(from, to, target string) (*Link, error) {
 	if err != nil {
 		return nil, fmt.Errorf("link %s to %s at %s: %w", from, to, target, err)
 	}
-	k := &Link{From: from, To: to, n: n, l: l, target: target}
+	return n.LinkOn(from, to, l, To(target))
+}
+
+// LinkOn is Link with the caller's TCP listener, which it takes over.
+func (n *Network) LinkOn(from, to string, l net.Listener, dial Dialer) (*Link, error) {
+	k := &Link{From: from, To: to, n: n, l: l, dial: dial}
 	n.mu.Lock()
 	if n.closed {
 		n.mu.Unlock()
 		l.Close()
-		return nil, fmt.Errorf("link %s to %s at %s: %w", from, to, target, errClosed)
+		return nil, fmt.Errorf("link %s to %s at %s: %w", from, to, l.Addr(), errClosed)
 	}
 	n.links = append(n.links, k)
 	n.wg.Add(1)
@@ -144,11 +158,11 @@ func (k *Link) handle(client *net.TCPConn) {
 	defer k.n.wg.Done()
 	defer client.Close()
 	there, back := k.n.direction(k.From, k.To), k.n.direction(k.To, k.From)
-	ctx := k.n.ctx
+	ctx, limit := k.n.ctx, k.limit.Load()
 	if there.wait(ctx) != nil { // the SYN
 		return
 	}
-	c, err := (&net.Dialer{Timeout: 10 * time.Second}).DialContext(ctx, "tcp", k.target)
+	c, err := k.dial(ctx)
 	if back.wait(ctx) != nil { // its answer, be it a refusal
 		if err == nil {
 			c.Close()
@@ -169,148 +183,13 @@ func (k *Link) handle(client *net.TCPConn) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		(&pump{src: target, dst: client, d: back, reverse: there}).run(ctx)
+		(&pump{src: target, dst: client, d: back, reverse: there, limit: limit.of(Reply)}).run(ctx)
 	}()
-	(&pump{src: client, dst: target, d: there, reverse: back}).run(ctx)
+	(&pump{src: client, dst: target, d: there, reverse: back, limit: limit.of(Request)}).run(ctx)
 	<-done
 }
 
 func reset(c *net.TCPConn) {
 	c.SetLinger(0)
 	c.Close()
-}
-
-// direction is all that one site sends to another, over every link.
-type direction struct {
-	mu      sync.Mutex
-	cut     bool
-	changed chan struct{}      // closed and replaced when cut or active changed
-	active  map[*pump]struct{} // pumps in a Write
-	bytes   atomic.Uint64
-}
-
-func (d *direction) signal() {
-	close(d.changed)
-	d.changed = make(chan struct{})
-}
-
-// past makes a Write return at once with what it got rid of so far.
-var past = time.Unix(1, 0)
-
-func (d *direction) cutNow() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if !d.cut {
-		d.cut = true
-		d.signal()
-	}
-	for p := range d.active {
-		p.dst.SetWriteDeadline(past)
-	}
-	for d.cut && len(d.active) > 0 {
-		ch := d.changed
-		d.mu.Unlock()
-		<-ch
-		d.mu.Lock()
-	}
-}
-
-func (d *direction) heal() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.cut {
-		d.cut = false
-		d.signal()
-	}
-}
-
-// wait returns nil once the direction is open.
-func (d *direction) wait(ctx context.Context) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.waitLocked(ctx)
-}
-
-func (d *direction) waitLocked(ctx context.Context) error {
-	for d.cut {
-		ch := d.changed
-		d.mu.Unlock()
-		select {
-		case <-ch:
-		case <-ctx.Done():
-		}
-		d.mu.Lock()
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// pass runs act while the direction is open and keeps cutNow waiting for it.
-func (d *direction) pass(ctx context.Context, act func()) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if err := d.waitLocked(ctx); err != nil {
-		return err
-	}
-	act()
-	return nil
-}
-
-// pump carries one direction of one connection through a buffer of 32 KiB.
-type pump struct {
-	src, dst   *net.TCPConn
-	d, reverse *direction
-}
-
-func (p *pump) run(ctx context.Context) {
-	buf := make([]byte, 32<<10)
-	for {
-		n, err := p.src.Read(buf)
-		if n > 0 {
-			if werr := p.write(ctx, buf[:n]); werr != nil {
-				// The receiver is gone: that news travels the other way.
-				p.reverse.pass(ctx, func() { reset(p.src) })
-				return
-			}
-		}
-		if errors.Is(err, io.EOF) {
-			p.d.pass(ctx, func() { p.dst.CloseWrite() })
-			return
-		}
-		if err != nil {
-			p.d.pass(ctx, func() { reset(p.dst) })
-			return
-		}
-	}
-}
-
-func (p *pump) write(ctx context.Context, b []byte) error {
-	for len(b) > 0 {
-		p.d.mu.Lock()
-		if err := p.d.waitLocked(ctx); err != nil {
-			p.d.mu.Unlock()
-			return err
-		}
-		// Under the lock: a cut comes before this, or sees p in active.
-		p.dst.SetWriteDeadline(time.Time{})
-		p.d.active[p] = struct{}{}
-		p.d.mu.Unlock()
-
-		n, err := p.dst.Write(b)
-		b = b[n:]
-		p.d.bytes.Add(uint64(n))
-
-		p.d.mu.Lock()
-		delete(p.d.active, p)
-		if p.d.cut {
-			p.d.signal()
-		}
-		p.d.mu.Unlock()
-		if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
-			return err
-		}
-	}
-	return nil
 }
