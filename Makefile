@@ -162,8 +162,8 @@ bin/scenario: FORCE
 	@go build -o $@ ./testing/chaos/scenario/cmd >&2
 
 test-network:
-	@if [ "$${TWOK_HARNESS:-}" = proxy ]; then echo "left out, TWOK_HARNESS=proxy: the tests of testing/lab/network, which need namespaces"; \
-	else TWOK_SAFETY=1 go test -count=1 ./testing/lab/network; fi
+	@if [ "$${TWOK_HARNESS:-}" = proxy ]; then echo "left out, TWOK_HARNESS=proxy: the tests of testing/lab/network and cluster, which need namespaces"; \
+	else TWOK_SAFETY=1 go test -count=1 ./testing/lab/network ./testing/lab/cluster; fi
 
 # exec, so that a signal reaches the program and not make's shell.
 test-safety: bin/twok bin/scenario test-network ## faults on real pairs in network namespaces, checked for lost writes; ten minutes, as root (docs/harness.md)

@@ -19,10 +19,10 @@ type AuditMember struct {
 	TLS                      *TLS // nil: plain text
 }
 
-// AuditMembers are both sites of the cluster.
+// AuditMembers are all members of the cluster.
 func (c *Cluster) AuditMembers() []AuditMember {
 	var m []AuditMember
-	for _, name := range Sites {
+	for _, name := range c.names {
 		s := c.sites[name]
 		m = append(m, AuditMember{Name: name, ClientURL: s.ClientURL, PeerURL: s.PeerURL, TLS: c.cfg.TLS})
 	}
@@ -46,12 +46,12 @@ type AuditReport struct {
 	Revision    int64             `json:"revision"` // at which the hashes were taken
 	Hashes      map[string]uint32 `json:"hashes"`   // by member
 	HashesEqual bool              `json:"hashes_equal"`
-	// Membership is empty if the members' lists are the two voters and nothing
+	// Membership is empty if the members' lists are as many voters as were audited and nothing
 	// else; otherwise it says what is wrong.
 	Membership string `json:"membership"`
 }
 
-// OK: nothing lost, altered or foreign, equal hashes, two voters.
+// OK: nothing lost, altered or foreign, equal hashes, and every member votes.
 func (r AuditReport) OK() bool {
 	return r.Findings == 0 && r.HashesEqual && r.Membership == ""
 }
@@ -80,7 +80,8 @@ const namedKeys = 100
 // there, with its value and its revision, in a linearizable read at the first
 // member and on each member by its own data (serializable reads, once it holds
 // the revision of the linearizable one: what that saw, each must have); the key
-// spaces hash equally at that revision; and the cluster is exactly two voters. The writer may go on writing.
+// spaces hash equally at that revision; and the cluster has as many voters as members are given,
+// and no other member. The writer may go on writing.
 // An error means that it was not checked: retry or count it as a failure; Acked and
 // Unknown are right then, too.
 func Audit(ctx context.Context, w *Writer, members []AuditMember) (AuditReport, error) {
@@ -117,7 +118,7 @@ func Audit(ctx context.Context, w *Writer, members []AuditMember) (AuditReport, 
 		if err := r.scan(ctx, cl, w, log, m.Name, max(newest, r.Revision), bad, clientv3.WithSerializable()); err != nil {
 			return r, fmt.Errorf("audit at %s: %w", m.Name, err)
 		}
-		list, problem, err := memberList(ctx, cl)
+		list, problem, err := memberList(ctx, cl, len(members))
 		if err != nil {
 			return r, fmt.Errorf("audit at %s: member list: %w", m.Name, err)
 		}
@@ -213,7 +214,7 @@ func (w *Writer) wrote(client, seq int) bool {
 }
 
 // memberList is the member's list in one line, and what is wrong with it.
-func memberList(ctx context.Context, cl *clientv3.Client) (list, problem string, err error) {
+func memberList(ctx context.Context, cl *clientv3.Client, want int) (list, problem string, err error) {
 	resp, err := cl.MemberList(ctx)
 	if err != nil {
 		return "", "", err
@@ -231,8 +232,8 @@ func memberList(ctx context.Context, cl *clientv3.Client) (list, problem string,
 	}
 	slices.Sort(out)
 	list = strings.Join(out, ", ")
-	if voters != 2 || len(out) != 2 {
-		problem = "not two voters but " + list
+	if voters != want || len(out) != want {
+		problem = fmt.Sprintf("not %d voters but %s", want, list)
 	}
 	return list, problem, nil
 }

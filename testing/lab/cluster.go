@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"syscall"
@@ -41,16 +43,27 @@ var (
 // ArbiterSite is the site of the arbiter in the network.
 const ArbiterSite = "arbiter"
 
-// Sites are the two member sites. Each is its member's name, too.
+// Sites are the two member sites of a pair. Each is its member's name, too.
 var Sites = [2]string{"a", "b"}
 
-// Config describes a pair. Dir, Etcd and Mode are required; Twok for every Mode but Plain.
+// SitesOf are the member sites of a cluster of n members: a, b and so on. Zero means a pair.
+func SitesOf(n int) ([]string, error) {
+	all := []string{"a", "b", "c", "d", "e"}
+	if n = cmp.Or(n, len(Sites)); n < len(Sites) || n > len(all) {
+		return nil, fmt.Errorf("a cluster of %d members: choose %d to %d", n, len(Sites), len(all))
+	}
+	return all[:n:n], nil
+}
+
+// Config describes a cluster. Dir, Etcd and Mode are required; Twok for every Mode but Plain.
 type Config struct {
 	Dir    string   // data, logs and traces go there, one directory a site; must exist
-	Etcd   Binaries // of both sites
+	Etcd   Binaries // of all sites
 	Mode   Mode
 	Timing Timing
 
+	// Members is their number, 2 to 5; zero means a pair. More than two need a Place.
+	Members int
 	// Poll is how often WaitWhole asks. Zero: every 50 ms.
 	Poll time.Duration
 	// EtcdOf replaces Etcd at some site (mixed versions).
@@ -59,7 +72,7 @@ type Config struct {
 	TLS *TLS
 	// Place is where the sites are. Nil: on loopback, with Network in between.
 	Place *Place
-	// EtcdFlags are added at both sites.
+	// EtcdFlags are added at all sites.
 	EtcdFlags []string
 
 	// Twok is the path of the twok binary.
@@ -75,13 +88,13 @@ type Config struct {
 	CutArbiter bool
 	// ClaimAfter, HeadStart and Tick of the agents; zero: their defaults.
 	ClaimAfter, HeadStart, Tick time.Duration
-	// AgentFlags are added at both sites, AgentEnv to the agents' environment.
+	// AgentFlags are added at all sites, AgentEnv to the agents' environment.
 	AgentFlags, AgentEnv []string
 }
 
-// Cluster is a pair of etcd members on loopback, with its network and, but in
-// mode Plain, its agents and their arbiter. Whatever is sent to the other site
-// passes the network; a site's own clients and its agent use the real ports.
+// Cluster is two to five etcd members and, but in mode Plain, their agents and an arbiter. On
+// loopback, whatever is sent to the other site passes Network; a site's own clients and its agent
+// use the real ports. Package cluster puts each site into a network namespace instead.
 type Cluster struct {
 	// Network has the sites "a", "b" and ArbiterSite.
 	Network *linkproxy.Network
@@ -90,6 +103,7 @@ type Cluster struct {
 
 	cfg   Config
 	procs *Processes
+	names []string
 	sites map[string]*Site
 
 	mu         sync.Mutex
@@ -110,7 +124,15 @@ func NewCluster(cfg Config) (*Cluster, error) {
 		return nil, err
 	}
 	cfg.Dir = dir
-	ports, err := Ports(7)
+	names, err := SitesOf(cfg.Members)
+	if err != nil {
+		return nil, err
+	}
+	if len(names) > len(Sites) && cfg.Place == nil {
+		// A member has one address for all others, so a proxy cannot tell who connects.
+		return nil, fmt.Errorf("lab cluster: %d members need network namespaces; use package cluster", len(names))
+	}
+	ports, err := Ports(3*len(names) + 1)
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +140,7 @@ func NewCluster(cfg Config) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Cluster{cfg: cfg, procs: p, Network: linkproxy.NewNetwork(), Arbiter: cfg.Arbiter, sites: map[string]*Site{}}
+	c := &Cluster{cfg: cfg, procs: p, names: names, Network: linkproxy.NewNetwork(), Arbiter: cfg.Arbiter, sites: map[string]*Site{}}
 	if err := c.layout(ports); err != nil {
 		return nil, errors.Join(fmt.Errorf("lab cluster in %s: %w", dir, err), c.Close())
 	}
@@ -127,7 +149,7 @@ func NewCluster(cfg Config) (*Cluster, error) {
 
 func (c *Cluster) layout(ports []int) error {
 	if c.cfg.Mode != Plain && c.Arbiter == "" {
-		addr := joinPort(c.cfg.Place.Host(ArbiterSite), ports[6])
+		addr := joinPort(c.cfg.Place.Host(ArbiterSite), ports[len(ports)-1])
 		dir := filepath.Join(c.cfg.Dir, "arbiter")
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return err
@@ -141,7 +163,7 @@ func (c *Cluster) layout(ports []int) error {
 			c.register = c.cfg.Register
 		}
 	}
-	for i, name := range Sites {
+	for i, name := range c.names {
 		host := c.cfg.Place.Host(name)
 		s := &Site{
 			Name: name, c: c,
@@ -195,7 +217,13 @@ func (c *Cluster) layout(ports []int) error {
 	return nil
 }
 
-// Site returns site "a" or "b".
+// Members are the names of the member sites.
+func (c *Cluster) Members() []string { return slices.Clone(c.names) }
+
+// Processes are those of the cluster. All of them end with it.
+func (c *Cluster) Processes() *Processes { return c.procs }
+
+// Site returns a member's site.
 func (c *Cluster) Site(name string) *Site {
 	s := c.sites[name]
 	if s == nil {
@@ -204,7 +232,7 @@ func (c *Cluster) Site(name string) *Site {
 	return s
 }
 
-// Other is the site that name is not.
+// Other is the site of a pair that name is not.
 func Other(name string) string {
 	if name == Sites[0] {
 		return Sites[1]
@@ -212,13 +240,13 @@ func Other(name string) string {
 	return Sites[0]
 }
 
-// Start starts the arbiter, if it is the cluster's own, and both sites. It does
+// Start starts the arbiter, if it is the cluster's own, and all sites. It does
 // not wait until they serve; see WaitServing.
 func (c *Cluster) Start(ctx context.Context) error {
 	if err := c.StartArbiter(ctx); err != nil {
 		return err
 	}
-	for _, name := range Sites {
+	for _, name := range c.names {
 		if err := c.sites[name].Start(); err != nil {
 			return err
 		}
@@ -282,9 +310,9 @@ func (c *Cluster) SignalArbiter(sig syscall.Signal) error {
 	return c.arbiter.cmd.Process.Signal(sig)
 }
 
-// WaitServing waits until both members answer a linearizable read.
+// WaitServing waits until all members answer a linearizable read.
 func (c *Cluster) WaitServing(ctx context.Context) error {
-	for _, name := range Sites {
+	for _, name := range c.names {
 		if err := c.sites[name].WaitServing(ctx); err != nil {
 			return err
 		}
@@ -319,7 +347,7 @@ func (c *Cluster) HealLink() {
 	c.Network.Heal(Sites[1], Sites[0])
 }
 
-// Leader is the site whose member leads, by what the members say, as both must.
+// Leader is the site whose member leads, by what the members say, as all must.
 func (c *Cluster) Leader(ctx context.Context) (string, error) {
 	for {
 		site, err := c.leaderOnce(ctx)
@@ -337,7 +365,7 @@ func (c *Cluster) Leader(ctx context.Context) (string, error) {
 func (c *Cluster) leaderOnce(ctx context.Context) (string, error) {
 	ids := map[uint64]string{}
 	var leader uint64
-	for i, name := range Sites {
+	for i, name := range c.names {
 		st, err := c.sites[name].Status(ctx)
 		if err != nil {
 			return "", fmt.Errorf("status of %s: %w", name, err)
@@ -352,7 +380,7 @@ func (c *Cluster) leaderOnce(ctx context.Context) (string, error) {
 		return "", errors.New("the members know no leader")
 	}
 	if ids[leader] == "" {
-		return "", fmt.Errorf("the leader %x is neither member", leader)
+		return "", fmt.Errorf("the leader %x is no member", leader)
 	}
 	return ids[leader], nil
 }

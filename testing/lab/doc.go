@@ -13,25 +13,25 @@
 //		p.Audit()                         // no acknowledged write is missing, at either member
 //	}
 //
-// [StartPair] with [WithoutAgents] is two bare members. [NewNode] is one member, or several of any
-// number, which the test starts and ends itself. [StartStore] is an arbiter store, [StartKubernetes]
-// an API server, [StartLighttpd] a web server. [Twok] is the program itself.
+// [StartPair] with [WithoutAgents] is two bare members. Both run on loopback and need no privileges.
+// Package twok/testing/lab/cluster puts the same [Cluster] into network namespaces, with two to five
+// members. [StartWriter] and [Audit] serve all of them.
+//
+// [NewNode] is a member that the test starts and ends itself. [StartStore] is an arbiter store,
+// [StartKubernetes] an API server, [StartLighttpd] a web server. [Twok] is the program itself.
 //
 // How long anything takes decides nothing: [Patience] ends only what hangs. A test that needs
 // something to have happened waits for that, with [Until] or [Eventually], and never for a time.
 //
 // What holds:
 //
-//  1. The proxy never drops, duplicates or reorders a byte of a connection that
-//     lives. After [Network.Cut] returned, no further byte, FIN or RST crosses in
-//     that direction until [Network.Heal]; those that waited then cross in order.
-//  2. A tool's cache directory appears at once and complete, by a rename, or
+//  1. A tool's cache directory appears at once and complete, by a rename, or
 //     not at all; several processes may ask for it at the same time.
-//  3. A write counts as acknowledged only if etcd said so, with a revision. Every
+//  2. A write counts as acknowledged only if etcd said so, with a revision. Every
 //     other outcome is unknown, whatever the error said.
-//  4. An audit that could not read, or could not compare, is an error: "not
+//  3. An audit that could not read, or could not compare, is an error: "not
 //     checked" is never "nothing lost".
-//  5. Every process that a cluster started, and every child of one, is dead
+//  4. Every process that a cluster started, and every child of one, is dead
 //     when [Cluster.Close] returns, and soon after the program that holds the
 //     cluster died in any way.
 package lab

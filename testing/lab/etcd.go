@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"net"
 	"strconv"
 	"strings"
 	"time"
@@ -74,15 +75,22 @@ func (m Member) Command(more ...string) []string {
 // Dial returns a client of one endpoint that notices within a tenth of a second when the member is
 // back. The caller closes it.
 func Dial(endpoint string, cfg *tls.Config) (*clientv3.Client, error) {
-	return clientv3.New(clientv3.Config{
-		Endpoints: []string{endpoint},
-		TLS:       cfg,
-		Logger:    zap.NewNop(),
-		DialOptions: []grpc.DialOption{grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff:           backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1.3, Jitter: 0.1, MaxDelay: 100 * time.Millisecond},
-			MinConnectTimeout: time.Second,
-		})},
-	})
+	return DialWith(nil, endpoint, cfg)
+}
+
+// Dialer opens a TCP connection to HOST:PORT.
+type Dialer func(ctx context.Context, addr string) (net.Conn, error)
+
+// DialWith is Dial with connections that dial opens, for example from within a site.
+func DialWith(dial Dialer, endpoint string, cfg *tls.Config) (*clientv3.Client, error) {
+	options := []grpc.DialOption{grpc.WithConnectParams(grpc.ConnectParams{
+		Backoff:           backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1.3, Jitter: 0.1, MaxDelay: 100 * time.Millisecond},
+		MinConnectTimeout: time.Second,
+	})}
+	if dial != nil {
+		options = append(options, grpc.WithContextDialer(dial))
+	}
+	return clientv3.New(clientv3.Config{Endpoints: []string{endpoint}, TLS: cfg, Logger: zap.NewNop(), DialOptions: options})
 }
 
 // WaitServing waits until the member answers a linearizable read. If x is not nil it is the

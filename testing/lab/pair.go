@@ -27,7 +27,7 @@ func Twok(t testing.TB) string {
 // else one that is built now.
 func Program(t testing.TB, dir string) string {
 	t.Helper()
-	once, _ := programs.LoadOrStore(dir, sync.OnceValues(func() (string, error) { return program(dir) }))
+	once, _ := programs.LoadOrStore(dir, sync.OnceValues(func() (string, error) { return BuildProgram(dir) }))
 	path, err := once.(func() (string, error))()
 	if err != nil {
 		t.Fatal(err)
@@ -37,7 +37,8 @@ func Program(t testing.TB, dir string) string {
 
 var programs sync.Map // by directory
 
-func program(dir string) (string, error) {
+// BuildProgram is Program for a caller that is no test.
+func BuildProgram(dir string) (string, error) {
 	if twok := os.Getenv("TWOK_TEST_PROGRAM"); twok != "" {
 		path := filepath.Join(filepath.Dir(twok), filepath.Base(dir))
 		if _, err := os.Stat(path); err == nil {

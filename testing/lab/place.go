@@ -4,7 +4,7 @@ package lab
 // cluster must reach every host, cut or not. What comes between the sites is the place's
 // part: they reach each other at these hosts, and Cluster.Network carries nothing.
 type Place struct {
-	// Hosts are the IP addresses of the two sites and of ArbiterSite.
+	// Hosts are the IP addresses of the sites, ArbiterSite among them.
 	Hosts map[string]string
 	// In runs start, which starts a process, in a site's network.
 	In func(site string, start func() error) error

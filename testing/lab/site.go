@@ -52,7 +52,7 @@ func (s *Site) EtcdArgs() []string {
 		bin = s.change.etcd
 	}
 	m := s.member(bin)
-	for _, name := range Sites {
+	for _, name := range s.c.names {
 		m.Initial = append(m.Initial, s.c.sites[name].member(bin))
 	}
 	return m.Command(append(slices.Clone(cfg.EtcdFlags), s.change.etcdFlags...)...)

@@ -71,7 +71,7 @@ func StartStoreAt(ctx context.Context, kind, dir string, log io.Writer, place *P
 	s.ready, s.ok = "/health", true
 	switch kind {
 	case "http":
-		bin, err := program("cmd/twok")
+		bin, err := BuildProgram("cmd/twok")
 		if err != nil {
 			return fail(err)
 		}

@@ -36,6 +36,8 @@ type WriterConfig struct {
 	Prefix string
 	// TLS towards https endpoints. Nil: none, or etcd's defaults.
 	TLS *tls.Config
+	// Dial opens the connections. Nil: this program does, from its own network.
+	Dial Dialer
 	// Put makes a write and returns its revision. Nil: an ordinary put.
 	Put func(ctx context.Context, cl *clientv3.Client, key, value string) (revision int64, err error)
 	// OnAck is called for each acknowledged write before its client goes on, for one at a time. It
@@ -84,7 +86,7 @@ func StartWriter(cfg WriterConfig) (*Writer, error) {
 	cfg.Size = max(cfg.Size, 16)
 	w := &Writer{cfg: cfg, log: make([][]int64, cfg.Clients)}
 	for _, e := range cfg.Endpoints {
-		c, err := Dial(e, cfg.TLS)
+		c, err := DialWith(cfg.Dial, e, cfg.TLS)
 		if err != nil {
 			for _, c := range w.clients {
 				c.Close()

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -16,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"twok/internal/linkproxy"
 	"twok/internal/stores"
 	"twok/testing/chaos/workload"
 	"twok/testing/lab"
@@ -34,13 +36,17 @@ var ErrNoNamespaces = errors.New("needs network namespaces: run as root without 
 // Proxy says whether the subset without namespaces was asked for.
 func Proxy() bool { return os.Getenv("TWOK_HARNESS") == "proxy" }
 
-// Options describe a pair.
+// Options describe a cluster.
 type Options struct {
 	Dir     string // of everything; must exist
-	Twok    string // the program
-	Minor   string // etcd's release line
-	Arbiter string // of Arbiters
-	Mode    string // of Modes
+	Twok    string // the program; needed unless Mode is "bare"
+	Minor   string // etcd's release line, or one of lab.Oldest; empty: the newest
+	Arbiter string // of Arbiters; empty: "serve"
+	Mode    string // of Modes; empty: "bare", which is etcd without agents
+	// Members is their number, 2 to 5; zero means a pair. Their sites are a, b and so on.
+	Members int
+	// Sites are further sites without a member, for clients. A name has at most eight letters.
+	Sites []string
 	// Real is etcd's own timing and the agents' own claim-after. Otherwise both are fast.
 	Real bool
 	// TLS makes etcd's ports ask for certificates. Auth turns authentication on, by their common names.
@@ -49,7 +55,7 @@ type Options struct {
 	// tokens. It takes Auth. Agents go on with their certificates.
 	Tokens string
 	V6     bool
-	// EtcdFlags and AgentFlags are added at both sites, AgentEnv to the agents' environment.
+	// EtcdFlags and AgentFlags are added at all sites, AgentEnv to the agents' environment.
 	EtcdFlags, AgentFlags, AgentEnv []string
 	// MinorOf replaces Minor at some site, SiteEtcdFlags are added at some site, as long as nothing else is said there (lab.Site.EtcdFlags).
 	MinorOf       map[string]string
@@ -72,7 +78,7 @@ type Options struct {
 	Log io.Writer
 }
 
-// Cluster is a pair.
+// Cluster is a lab.Cluster with its network, its certificates and its store.
 type Cluster struct {
 	*lab.Cluster
 	Options Options
@@ -89,8 +95,10 @@ type Cluster struct {
 	hosts     []string        // the addresses that its certificates are for
 }
 
-// New makes networks, stores and directories. Start starts the pair.
+// New makes networks, stores and directories. Start starts the members.
 func New(ctx context.Context, o Options) (c *Cluster, err error) {
+	o.Minor = cmp.Or(o.Minor, lab.Minors[len(lab.Minors)-1])
+	o.Arbiter, o.Mode = cmp.Or(o.Arbiter, "serve"), cmp.Or(o.Mode, "bare")
 	c = &Cluster{Options: o}
 	defer func() {
 		if err != nil {
@@ -107,8 +115,12 @@ func New(ctx context.Context, o Options) (c *Cluster, err error) {
 	if o.Tokens != "" && !o.Auth {
 		return c, errors.New("tokens need Auth")
 	}
+	members, err := lab.SitesOf(o.Members)
+	if err != nil {
+		return c, err
+	}
 	cfg := lab.Config{
-		Dir: o.Dir, Mode: mode, Twok: o.Twok, CutArbiter: true, EtcdFlags: o.EtcdFlags, AgentEnv: o.AgentEnv,
+		Dir: o.Dir, Members: o.Members, Mode: mode, Twok: o.Twok, CutArbiter: true, EtcdFlags: o.EtcdFlags, AgentEnv: o.AgentEnv,
 		// One loss follows another here.
 		AgentFlags: append([]string{"--hold-down", "0", "--min-run", "3s", "--record-interval", "1s"}, o.AgentFlags...),
 	}
@@ -126,13 +138,18 @@ func New(ctx context.Context, o Options) (c *Cluster, err error) {
 	}
 	hosts := []string{"127.0.0.1"}
 	if !Proxy() {
-		if c.net, err = network.New(ctx, network.Config{Sites: append(lab.Sites[:], lab.ArbiterSite), V6: o.V6}); err != nil {
+		sites := slices.Concat(members, []string{lab.ArbiterSite}, o.Sites)
+		if c.net, err = network.New(ctx, network.Config{Sites: sites, V6: o.V6}); err != nil {
 			return c, err
 		}
 		cfg.Place = c.net.Place()
-		hosts = append(hosts, c.net.Host(lab.Sites[0]), c.net.Host(lab.Sites[1]))
+		for _, site := range slices.Concat(members, o.Sites) {
+			hosts = append(hosts, c.net.Host(site))
+		}
 	} else if o.V6 {
 		return c, fmt.Errorf("IPv6: %w", ErrNoNamespaces)
+	} else if len(members) > len(lab.Sites) || len(o.Sites) > 0 {
+		return c, fmt.Errorf("more than two sites: %w", ErrNoNamespaces)
 	}
 	if o.TLS {
 		c.authority, c.hosts = lab.NewAuthority("twok test CA"), hosts
@@ -159,7 +176,7 @@ func New(ctx context.Context, o Options) (c *Cluster, err error) {
 	if c.Cluster, err = lab.NewCluster(cfg); err != nil {
 		return c, err
 	}
-	for _, site := range lab.Sites {
+	for _, site := range members {
 		flags := append(c.named(site), o.SiteEtcdFlags[site]...)
 		if o.LocalPeer {
 			local, err := c.localPeer(site)
@@ -198,7 +215,7 @@ func (c *Cluster) arbiter(ctx context.Context, cfg *lab.Config) (err error) {
 		cfg.CutArbiter = false
 		cfg.Arbiter, cfg.AgentEnv = c.kube.URL, append(slices.Clone(cfg.AgentEnv), c.kube.Env...)
 		cfg.Register, err = stores.Open(c.kube.URL, nil)
-		return errors.Join(err, c.apiserver(c.kube.Addr()))
+		return errors.Join(err, c.apiserver(c.kube.Addr(), cfg.Members))
 	}
 	if c.store, err = lab.StartStoreAt(ctx, c.Options.Arbiter, dir, c.Options.Log, cfg.Place); err != nil {
 		return err
@@ -223,7 +240,7 @@ func setenv(env []string) error {
 
 // apiserver leads from its port on each member site's loopback to the arbiter's site, and from there to
 // the apiserver, whose certificate is for loopback alone. Between the sites it is an ordinary connection.
-func (c *Cluster) apiserver(addr string) error {
+func (c *Cluster) apiserver(addr string, members int) error {
 	if c.net == nil {
 		return nil
 	}
@@ -231,55 +248,30 @@ func (c *Cluster) apiserver(addr string) error {
 	if err != nil {
 		return err
 	}
+	sites, err := lab.SitesOf(members)
+	if err != nil {
+		return err
+	}
+	proxy := linkproxy.NewNetwork() // never cut: the router between the sites does that
+	c.closers = append(c.closers, func() error { proxy.Close(); return nil })
+	forward := func(site, addr string, to linkproxy.Dialer) error {
+		l, err := c.net.Listen(site, addr)
+		if err != nil {
+			return fmt.Errorf("forward %s of site %s: %w", addr, site, err)
+		}
+		_, err = proxy.LinkOn(site, "apiserver", l, to)
+		return err
+	}
 	at := net.JoinHostPort(c.net.Host(lab.ArbiterSite), port)
-	err = c.forward(lab.ArbiterSite, at, func(ctx context.Context) (net.Conn, error) {
-		var d net.Dialer
-		return d.DialContext(ctx, "tcp", addr)
-	})
-	for _, s := range lab.Sites {
-		err = errors.Join(err, c.forward(s, net.JoinHostPort("127.0.0.1", port), func(ctx context.Context) (net.Conn, error) {
+	err = forward(lab.ArbiterSite, at, linkproxy.To(addr))
+	for _, s := range sites {
+		err = errors.Join(err, forward(s, net.JoinHostPort("127.0.0.1", port), func(ctx context.Context) (net.Conn, error) {
+			ctx, cancel := context.WithTimeout(ctx, time.Minute)
+			defer cancel()
 			return c.net.Dial(ctx, s, at)
 		}))
 	}
 	return err
-}
-
-// forward carries connections from a port of a site to wherever to leads.
-func (c *Cluster) forward(site, addr string, to func(context.Context) (net.Conn, error)) error {
-	l, err := c.net.Listen(site, addr)
-	if err != nil {
-		return fmt.Errorf("forward %s of site %s: %w", addr, site, err)
-	}
-	c.closers = append(c.closers, l.Close)
-	go func() {
-		for {
-			a, err := l.Accept()
-			if err != nil {
-				return
-			}
-			go func() {
-				defer a.Close()
-				ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-				b, err := to(ctx)
-				cancel()
-				if err != nil {
-					return // and the caller sees its connection end
-				}
-				defer b.Close()
-				done := make(chan struct{}, 2)
-				for _, x := range [][2]net.Conn{{a, b}, {b, a}} {
-					go func() {
-						io.Copy(x[0], x[1]) // it ends with either connection
-						x[0].(*net.TCPConn).CloseWrite()
-						done <- struct{}{}
-					}()
-				}
-				<-done
-				<-done
-			}()
-		}
-	}()
-	return nil
 }
 
 func (c *Cluster) mount(site string, size int64) error {
@@ -300,7 +292,7 @@ func (c *Cluster) mount(site string, size int64) error {
 // Rotate replaces every certificate but the authority's.
 func (c *Cluster) Rotate() (err error) {
 	if c.hosts == nil {
-		return errors.New("the pair has no certificates")
+		return errors.New("the cluster has no certificates")
 	}
 	dir := filepath.Join(c.Options.Dir, "tls")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -316,7 +308,7 @@ func (c *Cluster) Rotate() (err error) {
 	return err
 }
 
-// Start starts the pair and waits until both members serve; with agents, until it is whole.
+// Start starts the members and waits until all serve. A pair with agents is whole then.
 func (c *Cluster) Start(ctx context.Context) error {
 	if err := c.Cluster.Start(ctx); err != nil {
 		return err
@@ -329,7 +321,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 			return fmt.Errorf("turn authentication on: %w", err)
 		}
 	}
-	if c.Options.Mode == "bare" || c.Options.Unarmed {
+	if c.Options.Mode == "bare" || c.Options.Unarmed || len(c.Members()) > len(lab.Sites) {
 		return nil
 	}
 	_, err := c.WaitWhole(ctx, nil)
@@ -342,59 +334,17 @@ func (c *Cluster) Clients() (sites []workload.Site, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range lab.Sites {
+	for _, name := range c.Members() {
 		s := workload.Site{Name: name, URL: c.Site(name).ClientURL, TLS: tc}
 		if c.Options.Tokens != "" {
 			s.User, s.Password = clientUser, clientPassword
 		}
 		if c.net != nil {
-			s.Dial = func(ctx context.Context, addr string) (net.Conn, error) { return c.net.Dial(ctx, name, addr) }
+			s.Dial = c.From(name)
 		}
 		sites = append(sites, s)
 	}
 	return sites, nil
-}
-
-// Cut forbids what the rules say. Without namespaces there is network.All only, and a cut stalls what it would drop.
-func (c *Cluster) Cut(rules ...network.Rule) error {
-	if c.net != nil {
-		return c.net.Cut(rules...)
-	}
-	for _, r := range rules {
-		if r.Kind != network.All {
-			return fmt.Errorf("cut %s: %w", r.Kind, ErrNoNamespaces)
-		}
-		c.Network.Cut(r.From, r.To)
-	}
-	return nil
-}
-
-// Heal undoes every cut between two sites.
-func (c *Cluster) Heal(a, b string) error {
-	if c.net != nil {
-		return c.net.Heal(a, b)
-	}
-	c.Network.Heal(a, b)
-	c.Network.Heal(b, a)
-	return nil
-}
-
-// HealAll undoes every cut.
-func (c *Cluster) HealAll() error {
-	if c.net != nil {
-		return c.net.Set()
-	}
-	c.Network.HealAll()
-	return nil
-}
-
-// Bytes is what crossed the link of a site so far; without namespaces it is what the other member sent and got.
-func (c *Cluster) Bytes(site string) (from, to uint64, err error) {
-	if c.net != nil {
-		return c.net.Bytes(site)
-	}
-	other := lab.Other(site)
-	return c.Network.Bytes(site, other), c.Network.Bytes(other, site), nil
 }
 
 // KillArbiter ends the arbiter's process by SIGKILL. StartArbiter starts it again on its data.

@@ -60,7 +60,12 @@ func (c *Cluster) pair() Pair {
 }
 
 // Collect looks at the pair at the end of a run.
-func (c *Cluster) Collect(ctx context.Context) (*history.Final, error) { return c.pair().Collect(ctx) }
+func (c *Cluster) Collect(ctx context.Context) (*history.Final, error) {
+	if n := len(c.Members()); n != len(lab.Sites) {
+		return nil, fmt.Errorf("collect the history of %d members: only that of a pair is read; use Audit", n)
+	}
+	return c.pair().Collect(ctx)
+}
 
 // Collect looks at everything at the end of a run: over the API while both members serve, then, after
 // End, in the databases and the agents' traces. What could not be looked at is

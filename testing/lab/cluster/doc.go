@@ -1,15 +1,39 @@
-// Package cluster runs the pair that a scenario needs: real etcds, the built twok, a real arbiter,
-// each site in its own network namespace (testing/lab/network), or with a proxy in between where
-// TWOK_HARNESS=proxy asks for it. Processes are testing/lab's.
+// Package cluster starts two to five real etcd members, each in a network namespace of its own,
+// with or without agents and TLS. Any two sites can be cut apart. The data-safety harness, the
+// benchmarks and tests all start their clusters here. It needs root.
+//
+//	func TestMain(m *testing.M) { os.Exit(cluster.Main(m)) }
+//
+//	func TestPartition(t *testing.T) {
+//		c := cluster.Start(t, cluster.Options{Members: 3}) // sites a, b and c; all serve
+//		w := c.Write("c")            // clients at site c write to all members
+//		c.Must(c.Partition("a", "b"))
+//		c.Written(w)                 // waits for a write that began after the cut
+//		c.Must(c.HealAll())
+//		c.Audit(w)                   // every member has every acknowledged write
+//	}
+//
+// A program calls [network.Enter], [New], [Cluster.Start] and [Cluster.Close] instead.
+//
+// To do something inside a site, which may be one of Options.Sites:
+//
+//	p, err := c.Run("a", "proxy", nil, twok, "proxy", ...) // until the site or the cluster ends
+//	out, err := c.Output(ctx, "a", twok, "status", ...)    // runs to its end
+//	conn, err := c.From("a")(ctx, c.Host("b")+":2379")     // a connection from a
+//	client, err := c.ClientAt("a", c.Site("b").ClientURL)  // an etcd client at a
+//	c.Site("b").Kill()                                     // the site is lost, with all that Run started
+//
+// With TWOK_HARNESS=proxy a pair runs on loopback, behind a proxy, as any user.
 //
 // Invariants:
 //
-//  1. Two members and the arbiter have an address each, and reach each other at these alone.
+//  1. Each site has one address, and the sites reach each other at these alone.
 //  2. The program itself reaches all of them, cut or not: what it reads for a check does not pass
 //     what it cuts.
-//  3. Collect reads the members over the API while they serve, ends them in order, and reads their
+//  3. A program has one cluster at a time, because its own namespace is the router.
+//  4. Collect reads a pair over the API while it serves, ends the members in order, and reads their
 //     databases from disk without etcd's code.
-//  4. A store that lies (Liar) counts each answer that an honest one cannot give.
-//  5. Idle says which cut has met nobody.
-//  6. After Close nothing runs and nothing is mounted. The directory stays.
+//  5. A store that lies (Liar) counts each answer that an honest one cannot give.
+//  6. Idle says which cut has met nobody.
+//  7. After Close nothing runs and nothing is mounted. The directory stays.
 package cluster

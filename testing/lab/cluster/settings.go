@@ -6,8 +6,6 @@ import (
 	"net/url"
 	"strings"
 	"time"
-
-	"twok/testing/lab"
 )
 
 // ClaimAfter is the agents' --claim-after, as long as AgentFlags say nothing else.
@@ -25,7 +23,7 @@ func (c *Cluster) named(site string) []string {
 		return nil
 	}
 	var initial []string
-	for _, s := range lab.Sites {
+	for _, s := range c.Members() {
 		initial = append(initial, names[s]+"="+c.Site(s).AdvertisedPeerURL)
 	}
 	return []string{"--name", names[site], "--initial-cluster", strings.Join(initial, ",")}

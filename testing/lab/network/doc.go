@@ -1,4 +1,4 @@
-// Package network gives each site of a pair a network namespace of its own, with one
+// Package network gives each site a network namespace of its own, with one
 // address and one link to a router, and cuts what passes the router.
 //
 // [Enter] first puts the whole program into a PID, a mount and a network namespace. Whatever
