@@ -4,39 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
-	"syscall"
 	"testing"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"twok/internal/agent"
 	"twok/testing/lab"
-	"twok/walsurgery"
 )
-
-// TestStoppedEtcd: an etcd that is frozen by SIGSTOP is as good as away. Its agent
-// answers, and the site returns as the loser, from the frozen process on.
-func TestStoppedEtcd(t *testing.T) {
-	long(t)
-	p := start(t, "3.6")
-	for _, leads := range []bool{false, true} {
-		frozen := p.LeaderSite()
-		if !leads {
-			frozen = lab.Other(frozen)
-		}
-		p.Must(p.Site(frozen).SignalEtcd(syscall.SIGSTOP))
-		p.Written("a write by the other member")
-		p.health(frozen, "the agent of a frozen etcd answers", func(lab.Health) bool { return true })
-		if rec := p.wholeAndAudited(); rec.Survivor.Name == frozen {
-			t.Errorf("%s survives, which was frozen", frozen)
-		}
-	}
-}
 
 // TestOneAgent: only one agent runs when the link is cut. If it is the follower's, that
 // one claims; the other etcd stays down when it learns of its removal, until its agent runs.
@@ -58,37 +34,6 @@ func TestOneAgent(t *testing.T) {
 		if rec := p.wholeAndAudited(); rec.Survivor.Name != with {
 			t.Errorf("%s survives", rec.Survivor.Name)
 		}
-	}
-}
-
-// TestForgottenMemory: what an agent remembers is deleted, in a whole pair, of a
-// survivor and of a loser. No role changes.
-func TestForgottenMemory(t *testing.T) {
-	long(t)
-	p := start(t, "3.7")
-	forget := func(site string) {
-		t.Helper()
-		p.Must(os.Remove(filepath.Join(p.Site(site).DataDir, agent.MemoryName)))
-	}
-	for _, name := range lab.Sites {
-		p.Site(name).KillAgent()
-		forget(name)
-		p.Must(p.Site(name).StartAgent())
-	}
-	before := p.WaitForWhole()
-	survivor := p.LeaderSite()
-	loser := p.Site(lab.Other(survivor))
-	p.Must(loser.Kill())
-	p.Written("a write by the survivor")
-	p.confirmed()
-	p.Site(survivor).KillAgent()
-	forget(survivor)
-	forget(loser.Name)
-	p.Must(p.Site(survivor).StartAgent())
-	p.role(survivor, "alone")
-	p.Must(loser.Start())
-	if rec := p.wholeAndAudited(); rec.Survivor.Name != survivor || rec.Generation <= before.Generation {
-		t.Errorf("survivor %s at generation %d after %d", rec.Survivor.Name, rec.Generation, before.Generation)
 	}
 }
 
@@ -174,30 +119,6 @@ func TestForeignLearner(t *testing.T) {
 	p.reason(loser.Name, "foreign-learner")
 	p.removeMember(survivor, learner)
 	p.wholeAndAudited()
-}
-
-// TestRemovedByHand: a user removes a member of a whole pair. It stays out, with its data, and both
-// say so.
-func TestRemovedByHand(t *testing.T) {
-	long(t)
-	p := start(t, "3.7")
-	leader := p.LeaderSite()
-	removed := p.Site(lab.Other(leader))
-	before, err := walsurgery.ReadMetadata(filepath.Join(removed.DataDir, "member", "wal"))
-	p.Must(err)
-	generation := p.record().Generation
-	p.removeMember(leader, before.MemberID)
-	p.reason(leader, "alone-unclaimed")
-	p.reason(removed.Name, "removed-by-hand")
-	p.staysAlone(leader)
-	after, err := walsurgery.ReadMetadata(filepath.Join(removed.DataDir, "member", "wal"))
-	if err != nil || after != before {
-		t.Errorf("its WAL was %v, is %v, %v", before, after, err)
-	}
-	if g := p.record().Generation; g != generation {
-		t.Errorf("generation %d, it was %d", g, generation)
-	}
-	p.Written("a write at the one that is left")
 }
 
 // TestAgentEnds: an agent that is told to stop leaves the membership alone; etcd

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 // TestMissing: a write is lost if its key is not there, or is there at another revision than was acknowledged. One without an answer is not lost.
@@ -143,37 +142,6 @@ func TestPlay(t *testing.T) {
 	}
 	if _, err := Read(out); err == nil || !strings.Contains(err.Error(), "line 2") {
 		t.Errorf("half a line: %v", err)
-	}
-}
-
-// TestEvents: what is in etcd's log before the moment does not count, nor does a vote for oneself or one's own request. A leader
-// that is known is not one that was elected.
-func TestEvents(t *testing.T) {
-	log := filepath.Join(t.TempDir(), "etcd.log")
-	lines := `{"ts":"2026-01-02T10:00:00Z","msg":"1a became leader at term 2"}
-no JSON
-{"ts":"2026-01-02T10:00:11Z","msg":"1a received MsgPreVoteResp from 1a at term 2"}
-{"ts":"2026-01-02T10:00:12Z","msg":"1a [logterm: 2, index: 482] sent MsgPreVote request to 2b at term 2"}
-{"ts":"2026-01-02T10:00:12.5Z","msg":"1a [logterm: 2, index: 454, vote: 2b] ignored MsgPreVote from 2b [logterm: 2, index: 482] at term 2"}
-{"ts":"2026-01-02T10:00:13Z","msg":"1a received MsgPreVoteResp from 2b at term 2"}
-{"ts":"2026-01-02T10:00:13.5Z","msg":"raft.node: 1a elected leader 2b at term 2"}
-{"ts":"2026-01-02T10:00:14Z","msg":"1a became leader at term 3"}
-{"ts":"2026-01-02T10:00:14.5Z","msg":"raft.node: 1a elected leader 1a at term 3"}
-`
-	if err := os.WriteFile(log, []byte(lines), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	ev, err := readEvents(log, time.Date(2026, 1, 2, 10, 0, 10, 0, time.UTC))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if want := (events{-1, 2.5, 3.5, 4}); ev != want {
-		t.Errorf("%+v, not %+v", ev, want)
-	}
-	values := map[string]float64{"elected": 9, "heard": 1}
-	ev.add(values)
-	if want := map[string]float64{"elected": 4, "heard": 1, "follows": 3.5}; !maps.Equal(values, want) {
-		t.Errorf("%v, not %v", values, want)
 	}
 }
 

@@ -93,7 +93,7 @@ func runReturn(ctx context.Context, s *Session, n int) error {
 		return fmt.Errorf("%w; choose another --out", err)
 	}
 	flags := append([]string{"--claim-after", claimAfter.String()}, agentDefaults...)
-	return s.withPair(ctx, "supervise", true, flags, func(c *cluster.Cluster, leader string) error { return s.returns(ctx, c, leader, rc, n) })
+	return s.withCluster(ctx, cluster.Options{Mode: "supervise", AgentFlags: flags}, true, func(c *cluster.Cluster, leader string) error { return s.returns(ctx, c, leader, rc, n) })
 }
 
 func (s *Session) returns(ctx context.Context, c *cluster.Cluster, leader string, rc returnCase, n int) error {
@@ -252,7 +252,10 @@ func sameCount(ctx context.Context, front *clientv3.Client, returned *lab.Site) 
 func wayBack(log, trace string, since time.Time) (map[string]string, error) {
 	notes := map[string]string{"log": "not said", "got": "entries"}
 	err := eachLine(log, func(b []byte) {
-		var l logLine
+		var l struct {
+			TS  time.Time `json:"ts"`
+			Msg string    `json:"msg"`
+		}
 		if json.Unmarshal(b, &l) == nil && !l.TS.Before(since) && l.Msg == "applied snapshot" {
 			notes["got"] = "snapshot"
 		}

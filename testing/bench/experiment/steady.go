@@ -48,7 +48,7 @@ func runSteady(ctx context.Context, s *Session, n int) error {
 	ctx, cancel := context.WithTimeout(ctx, 8*time.Minute)
 	defer cancel()
 	// Somebody else runs etcd, so that agents come and go beside the same two processes.
-	return s.withPair(ctx, "signal", false, agentDefaults, func(c *cluster.Cluster, leader string) error {
+	return s.withCluster(ctx, cluster.Options{Mode: "signal", AgentFlags: agentDefaults}, false, func(c *cluster.Cluster, leader string) error {
 		return s.steadyPairs(ctx, c, leader, clients, n)
 	})
 }

@@ -127,24 +127,6 @@ func (c *Cell) distribute() {
 	}
 }
 
-// pool is one cell with the runs of all of these.
-func pool(cells []Cell) Cell {
-	all := Cell{Notes: map[string]map[string]int{}, measured: map[string][]float64{}}
-	for _, c := range cells {
-		all.Runs, all.Failed = all.Runs+c.Runs, all.Failed+c.Failed
-		for name, v := range c.measured {
-			all.measured[name] = append(all.measured[name], v...)
-		}
-		for name, texts := range c.Notes {
-			for text, n := range texts {
-				all.note(name, text, n)
-			}
-		}
-	}
-	all.distribute()
-	return all
-}
-
 // Of are the cells of one experiment.
 func (s Summary) Of(experiment string) (out []Cell) {
 	for _, c := range s.Cells {

@@ -16,35 +16,29 @@ import (
 	"twok/testing/lab"
 )
 
-// TestClaimSince: the steps are those of the survivor alone, the first of each since the cut.
-func TestClaimSince(t *testing.T) {
+// Only a swap that was won after the cut counts, and of two the later one.
+func TestWinnerSince(t *testing.T) {
 	cut := time.UnixMilli(10_000)
-	line := func(at int, from, to string) string {
-		return fmt.Sprintf(`{"t":%d,"from":%q,"to":%q}`+"\n", at, from, to)
-	}
-	a := line(9_000, "leaderless", "stopping") + line(13_000, "leaderless", "stopping") + line(13_100, "stopping", "stopping") +
-		line(13_250, "claiming", "appending") + line(13_500, "appending", "rechecking") + line(14_250, "releasing", "alone") +
-		line(19_000, "leading", "alone") + `{"t":20`
-	b := line(12_900, "leaderless", "stopping") + line(13_000, "stopping", "deciding") + line(13_300, "deciding", "releasing")
+	won := func(at int) string { return fmt.Sprintf(`{"t":%d,"from":"claiming","to":"appending"}`+"\n", at) }
+	lost := `{"t":15000,"from":"claiming","to":"releasing"}` + "\n" + `{"t":20`
 	files := []string{filepath.Join(t.TempDir(), "a"), filepath.Join(t.TempDir(), "b")}
 	for _, c := range []struct {
-		a, b     string
-		survivor int
-		steps    map[string]float64
+		a, b string
+		want int
 	}{
-		{a, b, 0, map[string]float64{"claim": 3, "named": 3.25, "append": 3.5, "lead": 4.25}},
-		{b, a, 1, map[string]float64{"claim": 3, "named": 3.25, "append": 3.5, "lead": 4.25}},
-		{b, b, -1, map[string]float64{}},
+		{won(13_000), lost, 0},
+		{lost, won(13_000), 1},
+		{won(14_000), won(13_000), 0},
+		{won(9_000), lost, -1},
 	} {
 		if err := errors.Join(os.WriteFile(files[0], []byte(c.a), 0o600), os.WriteFile(files[1], []byte(c.b), 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		survivor, steps, err := claimSince(cut, files...)
-		if err != nil || survivor != c.survivor || !maps.Equal(steps, c.steps) {
-			t.Errorf("%d, %v, %v; want %d, %v", survivor, steps, err, c.survivor, c.steps)
+		if got, err := winnerSince(cut, files...); err != nil || got != c.want {
+			t.Errorf("%+v: %d, %v", c, got, err)
 		}
 	}
-	if _, _, err := claimSince(cut, "/nowhere"); err == nil {
+	if _, err := winnerSince(cut, "/nowhere"); err == nil {
 		t.Error("a trace that is not there is no error")
 	}
 }
@@ -80,8 +74,7 @@ func TestCuts(t *testing.T) {
 	rounds := 0
 	if err := Cuts(lab.Context(t), cfg, lab.CutLink, 2, func(v map[string]float64, notes map[string]string) error {
 		rounds++
-		at := []float64{0, v["claim"], v["stop"], v["named"], v["append"], v["lead"], v["first_write"]}
-		if !slices.IsSorted(at) || v["claim"] == 0 || v["whole"] == 0 || v["acked"] == 0 || v["lost"] != 0 || notes["survivor"] == "nobody claimed" {
+		if v["first_write"] == 0 || v["whole"] == 0 || v["acked"] == 0 || v["lost"] != 0 || notes["survivor"] == "nobody claimed" {
 			t.Errorf("%v, %v", v, notes)
 		}
 		return nil
@@ -212,34 +205,20 @@ func TestTimesTables(t *testing.T) {
 	run := func(e, c string, notes map[string]string, values map[string]float64) Run {
 		return Run{Experiment: e, Version: "3.6", Etcd: "3.6.16", Case: c, Values: values, Notes: notes}
 	}
-	led := map[string]string{"survivor": "the former leader"}
 	s := Summarize([]Run{
-		run("failover", "3s-s3-one-way-to-leader", led, map[string]float64{"first_write": 4, "whole": 0.5, "acked": 10, "lost": 0, "claim": 3, "named": 3.5}),
-		run("failover", "3s-s3-one-way-to-leader", map[string]string{"survivor": "the follower"}, map[string]float64{"first_write": 6, "whole": 1.5, "acked": 5, "lost": 1, "claim": 3.5, "named": 4}),
-		run("failover", "3s-etcd-link", led, map[string]float64{"first_write": 5, "whole": 0.7, "acked": 2, "lost": 0, "claim": 3.25, "named": 3.75}),
-		run("failover", "20s-serve-restart-both", map[string]string{"survivor": "nobody claimed"}, map[string]float64{"first_write": 2, "whole": 1, "acked": 7, "lost": 0}),
-		{Experiment: "failover", Version: "3.6", Etcd: "3.6.16", Case: "20s-serve-restart-both", Error: "it broke"},
+		run("baselines", "three", nil, map[string]float64{"first_write": 1.5, "redundant": 0.25, "bytes": 2e6, "acked": 10, "lost": 1}),
 		run("return-cost", "50MB-1000-wiped", map[string]string{"log": "empty", "got": "snapshot"}, map[string]float64{"db": 51e6, "bytes": 52e6, "to_loser": 51.5e6, "link_bytes": 53e6, "whole": 7}),
 		run("steady-state", "32", nil, map[string]float64{"with_rate": 900, "without_rate": 1000, "ratio_rate": 0.9, "with_agent_leader_cpu": 0.015}),
 	})
 	for got, wants := range map[string][]string{
-		tableFailover(s): {
-			"Claim-after 3s;", "| s3 | one-way-to-leader | 3.6.16 | 2 | 4.00 · 4.00 **4.00** 6.00 · 6.00 · 6.00 | 0.50 · 0.50 **0.50** 1.50 · 1.50 · 1.50 | 1 of 2 | 1 of 15 |",
-			"Claim-after 20s;", "| serve | restart-both | 3.6.16 | 1 (1 failed) | 2.00 · 2.00 **2.00** 2.00 · 2.00 · 2.00 | 1.00 · 1.00 **1.00** 1.00 · 1.00 · 1.00 | 0 of 0 | 0 of 7 |",
-			"| one-way-to-leader | 2 | 4.00 · 4.00 **4.00** 6.00 · 6.00 · 6.00 |", "| s3, the leader lives | 2 | 4.00", "| etcd, the leader lives | 1 | 5.00",
-			"| etcd 3.6.16, the leader lives | 3 | 4.00 · 4.00 **5.00** 6.00 · 6.00 · 6.00 | 0.50 · 0.50 **0.70** 1.50 · 1.50 · 1.50 | 2 of 3 | 1 of 17 |",
-			"| one-way-to-leader | 3.00 | – | 3.50 | – | – | 4.00 |", "| etcd 3.6.16, the leader lives | 3.25 | – | 3.75 | – | – | 5.00 |",
-		},
-		tableReturn(s): {"| Filled up to | Missed writes | Disk | etcd 3.6.16 |\n", "| 50 MB | 1000 | wiped | 52.00 MB, 7.0 s, snapshot |\n", "| 51.0 MB | 1000 | wiped | 3.6.16 | 1 | 1 × `empty` | 1 × `snapshot` | 52.00 MB, 52.00 MB | 51.50 MB, 51.50 MB | 53.00 MB, 53.00 MB | 7.00 s, 7.00 s |"},
-		tableSteady(s): {"| 32 | 3.6.16 | 1 | writes/s | 900 (900–900) | 1000 (1000–1000) | 0.900 (0.900–0.900), 0.900, 0.900 |", "| 32 | 3.6.16 | leader | 1.5 (1.5–1.5) | – | – |"},
+		tableBaselines(s): {"| three | 3.6.16 | 1 | 1.50 s, 1.50 s | 0.25 s, 0.25 s | 2.00 MB, 2.00 MB | 1 of 10 |"},
+		tableReturn(s):    {"| Filled up to | Missed writes | Disk | etcd 3.6.16 |\n", "| 50 MB | 1000 | wiped | 52.00 MB, 7.0 s, snapshot |\n", "| 51.0 MB | 1000 | wiped | 3.6.16 | 1 | 1 × `empty` | 1 × `snapshot` | 52.00 MB, 52.00 MB | 51.50 MB, 51.50 MB | 53.00 MB, 53.00 MB | 7.00 s, 7.00 s |"},
+		tableSteady(s):    {"| 32 | 3.6.16 | 1 | writes/s | 900 (900–900) | 1000 (1000–1000) | 0.900 (0.900–0.900), 0.900, 0.900 |", "| 32 | 3.6.16 | leader | 1.5 (1.5–1.5) | – | – |"},
 	} {
 		for _, want := range wants {
 			if !strings.Contains(got, want) {
 				t.Errorf("%s\nwithout\n%s", got, want)
 			}
 		}
-	}
-	if strings.Contains(tableFailover(s), "| restart-both | –") {
-		t.Error("steps of a claim where nobody claimed")
 	}
 }

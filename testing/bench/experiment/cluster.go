@@ -1,0 +1,38 @@
+package experiment
+
+import (
+	"context"
+	"errors"
+	"os"
+
+	"twok/testing/lab/cluster"
+)
+
+// withCluster starts a cluster with etcd's own timing and hands it to f. The data directories are
+// removed afterwards, but a failed session keeps them unless they are large. Logs and traces stay.
+func (s *Session) withCluster(ctx context.Context, o cluster.Options, large bool, f func(c *cluster.Cluster, leader string) error) (err error) {
+	o.Dir, o.Twok, o.Minor, o.Real, o.Log = s.Dir, s.Program(Twok), s.Version, true, s.Log
+	c, err := cluster.New(ctx, o)
+	if err != nil {
+		return err
+	}
+	var dirs []string
+	for _, site := range c.Members() {
+		dirs = append(dirs, c.Site(site).DataDir)
+	}
+	defer func() {
+		if err = errors.Join(err, c.Close()); err == nil || large {
+			for _, dir := range dirs {
+				err = errors.Join(err, os.RemoveAll(dir))
+			}
+		}
+	}()
+	if err := c.Start(ctx); err != nil {
+		return err
+	}
+	leader, err := c.Leader(ctx)
+	if err != nil {
+		return err
+	}
+	return f(c, leader)
+}

@@ -1,0 +1,174 @@
+package experiment
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"twok/internal/stores"
+	"twok/testing/chaos/trace"
+	"twok/testing/lab"
+)
+
+// Cuts starts a pair, cuts it n times in this way, and lets it come back. add gets what each round took, also if it lost
+// something, which is an error, too. So is a trace that is refused.
+func Cuts(ctx context.Context, cfg lab.Config, kind lab.CutKind, n int, add func(map[string]float64, map[string]string) error) (err error) {
+	if n > 1 {
+		// Losses every few seconds would hold each promotion down for longer (F35).
+		cfg.AgentFlags = append(slices.Clone(cfg.AgentFlags), "--hold-down", "0")
+	}
+	if cfg.Arbiter != "" {
+		if cfg.Register, err = stores.Open(cfg.Arbiter, nil); err != nil {
+			return err
+		}
+	}
+	cfg.Poll = 10 * time.Millisecond // the resolution of the time until the pair is whole
+	c, err := lab.NewCluster(cfg)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(cutAll(ctx, c, kind, n, add), c.Close()); err != nil {
+		return err
+	}
+	ls, err := trace.Read(c.Site("a").Trace, c.Site("b").Trace)
+	if err == nil {
+		err = errors.Join(trace.Replay(ls), trace.Assert(ls, trace.Allowed{}))
+	}
+	return err
+}
+
+func cutAll(ctx context.Context, c *lab.Cluster, kind lab.CutKind, n int, add func(map[string]float64, map[string]string) error) error {
+	if err := c.Start(ctx); err != nil {
+		return err
+	}
+	if _, err := c.WaitWhole(ctx, nil); err != nil {
+		return err
+	}
+	w, err := lab.StartWriter(lab.WriterConfig{Endpoints: []string{c.Site("a").ClientURL, c.Site("b").ClientURL},
+		Clients: 8, Deadline: 300 * time.Millisecond, Pause: 10 * time.Millisecond})
+	if err != nil {
+		return err
+	}
+	defer w.Stop()
+	acked := int64(0)
+	for i := range n {
+		values, notes, err := cutOnce(ctx, c, w, kind)
+		if err != nil {
+			return err
+		}
+		if i == n-1 {
+			w.Stop() // so that the last audit sees every write
+		}
+		r, err := lab.Audit(ctx, w, c.AuditMembers())
+		if err != nil {
+			return err
+		}
+		values, notes, err = audited(values, notes, r, acked)
+		acked = r.Acked
+		if values != nil {
+			err = errors.Join(err, add(values, notes))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// audited adds to a round what its audit found, when so many writes had been acknowledged before. Of a round that lost
+// something only that is kept, and of one that is wrong otherwise nothing.
+func audited(values map[string]float64, notes map[string]string, r lab.AuditReport, before int64) (map[string]float64, map[string]string, error) {
+	found := map[string]float64{"acked": float64(r.Acked - before), "lost": float64(r.LostKeys)}
+	switch {
+	case r.OK():
+		maps.Copy(values, found)
+		return values, notes, nil
+	case r.LostKeys > 0:
+		return found, map[string]string{"survivor": "not counted"}, fmt.Errorf("the audit failed: %s", r)
+	}
+	return nil, nil, fmt.Errorf("the audit failed: %s", r)
+}
+
+// cutOnce is one cut and its heal. The values are the seconds from the cut to the first write and
+// from the heal until the pair is whole.
+func cutOnce(ctx context.Context, c *lab.Cluster, w *lab.Writer, kind lab.CutKind) (values map[string]float64, notes map[string]string, err error) {
+	if err := sleepUntil(ctx, time.Now().Add(time.Second)); err != nil { // writes before the cut
+		return nil, nil, err
+	}
+	leader, err := c.Leader(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	cut := time.Now()
+	if err := c.Cut(kind, leader); err != nil {
+		return nil, nil, err
+	}
+	next := w.NextAck()
+	var first time.Time
+	written := func() error {
+		select {
+		case first = <-next:
+			return nil
+		case <-ctx.Done():
+			return fmt.Errorf("wait for a write that began after the cut: %w", ctx.Err())
+		}
+	}
+	if kind.Claims() {
+		if err := written(); err != nil {
+			return nil, nil, err
+		}
+		if err := sleepUntil(ctx, time.Now().Add(2*time.Second)); err != nil { // alone for a while
+			return nil, nil, err
+		}
+	}
+	healed := time.Now()
+	if err := c.Heal(); err != nil {
+		return nil, nil, err
+	}
+	if !kind.Claims() {
+		if err := written(); err != nil {
+			return nil, nil, err
+		}
+	}
+	if _, err := c.WaitWhole(ctx, nil); err != nil {
+		return nil, nil, err
+	}
+	whole := time.Since(healed).Seconds()
+	survivor, err := winnerSince(cut, c.Site("a").Trace, c.Site("b").Trace)
+	if err != nil {
+		return nil, nil, err
+	}
+	values = map[string]float64{"first_write": first.Sub(cut).Seconds(), "whole": whole}
+	notes = map[string]string{"survivor": "nobody claimed"}
+	if survivor >= 0 {
+		notes["survivor"] = "the follower"
+		if lab.Sites[survivor] == leader {
+			notes["survivor"] = "the former leader"
+		}
+	}
+	return values, notes, nil
+}
+
+// winnerSince is whose trace has the last swap that was won since the cut; -1 if there is none.
+func winnerSince(cut time.Time, traces ...string) (winner int, err error) {
+	winner, won := -1, cut
+	for i, file := range traces {
+		err := eachLine(file, func(b []byte) {
+			var l lab.TraceLine
+			if json.Unmarshal(b, &l) != nil { // the agent may be writing its last one
+				return
+			}
+			if l.From == "claiming" && l.To == "appending" && !l.T.Before(won) {
+				winner, won = i, l.T.Time
+			}
+		})
+		if err != nil {
+			return -1, err
+		}
+	}
+	return winner, nil
+}
