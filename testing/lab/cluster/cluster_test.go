@@ -45,7 +45,6 @@ func TestThreeMembers(t *testing.T) {
 		t.Errorf("%s is not cut off", leader)
 	}
 	c.Must(c.HealAll())
-	c.Must(c.Idle())
 	for _, w := range []*lab.Writer{w, majority} {
 		if r := c.Audit(w); len(r.Hashes) != 3 {
 			t.Errorf("not three members were audited: %v", r.Hashes)

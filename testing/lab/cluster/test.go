@@ -16,8 +16,8 @@ import (
 )
 
 var (
-	noNamespaces = errors.New("this package's TestMain must call cluster.Main") // nil: inside
-	routerInUse  sync.Mutex
+	errOutside  = errors.New("this package's TestMain must call cluster.Main") // nil: inside
+	routerInUse sync.Mutex
 )
 
 // Main runs a package's tests in namespaces of their own, and returns the exit code. Nothing can be
@@ -26,21 +26,21 @@ var (
 // and those that call Start are left out.
 func Main(m *testing.M, prepare ...func(context.Context) error) int {
 	flag.Parse()
-	if noNamespaces = network.ErrNotAllowed; testing.Short() || Proxy() || os.Geteuid() != 0 {
+	if errOutside = network.ErrNotAllowed; testing.Short() || Proxy() || os.Geteuid() != 0 {
 		return m.Run()
 	}
 	outside := network.Outside()
 	inside, status, err := enter(outside, prepare)
 	switch {
 	case outside && errors.Is(err, network.ErrNotAllowed):
-		noNamespaces = err
+		errOutside = err
 	case err != nil:
 		fmt.Fprintln(os.Stderr, "error:", err)
 		return 1
 	case !inside:
 		return status
 	default:
-		noNamespaces = nil
+		errOutside = nil
 	}
 	return m.Run()
 }
@@ -83,8 +83,8 @@ type Test struct {
 func Start(t testing.TB, o Options) *Test {
 	t.Helper()
 	lab.Long(t)
-	if noNamespaces != nil {
-		lab.Missing(t, noNamespaces.Error())
+	if errOutside != nil {
+		lab.Missing(t, errOutside.Error())
 	}
 	if !routerInUse.TryLock() {
 		t.Fatal("another cluster is running: a test that starts one cannot be parallel")
