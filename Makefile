@@ -145,7 +145,7 @@ lint: ## formatting, vet, staticcheck and the rules for imports
 	go test ./testing/repo/layout
 
 rules: ## each rule of the protocol is taken away, and a test notices it
-	@go test -count=1 ./internal/failover
+	@go run ./testing/model/mutants -v -checks tables -keys testing/model/mutants/rules.txt
 	@go test -count=1 ./testing/model/explore -run '^Test(Replay|Recorded)$$'
 	@go test -count=1 ./testing/model/sim -run '^Test(Rules|Blind)$$'
 

@@ -6,6 +6,8 @@
 //	go run ./testing/model/mutants -keys FILE   the mutants that FILE lists, in the format of survivors.txt
 //	go run ./testing/model/mutants -list        print the keys, run nothing
 //
+// rules.txt has a mutant for each rule of the protocol; make rules runs those.
+//
 // # Why a tool of its own
 //
 // The maintained tool of the day, gremlins, has none of the operators that matter most to a core made of rules: it removes

@@ -117,6 +117,9 @@ func run(ctx context.Context, o options) (err error) {
 		say("%s", res.key)
 		bad++
 	}
+	if n := t.ends[noMutant]; o.keys != "" && n > 0 {
+		return fmt.Errorf("%d mutants of %s do not compile, so no test was tried on them", n, o.keys)
+	}
 	if bad > 0 {
 		return fmt.Errorf("%d differences from %s: kill a mutant with a test, or explain there why it is harmless", bad, survivorsFile)
 	}

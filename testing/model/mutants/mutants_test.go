@@ -1,11 +1,13 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"go/parser"
 	"go/token"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -43,6 +45,38 @@ func TestSurvivorsExist(t *testing.T) {
 	t.Logf("%d mutants, %d listed", len(all), len(list))
 	if len(all) < 2000 {
 		t.Errorf("only %d mutants: a pass that changes nothing finds nothing", len(all))
+	}
+}
+
+// rules.txt speaks of every rule of the protocol, and its mutants exist and are no known survivors.
+func TestEveryRuleIsListed(t *testing.T) {
+	files, err := load(filepath.Join(root(t), core))
+	if err != nil {
+		t.Fatal(err)
+	}
+	list, err1 := readSurvivors("rules.txt")
+	survivors, err2 := readSurvivors("survivors.txt")
+	text, err3 := os.ReadFile("rules.txt")
+	protocol, err4 := os.ReadFile(filepath.Join(root(t), "docs", "design", "protocol.md"))
+	if err := errors.Join(err1, err2, err3, err4); err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range gone(list, generate(files)) {
+		t.Errorf("rules.txt:%d: there is no such mutant any more; choose one with -list: %s", s.line, s.key)
+	}
+	for _, s := range list {
+		if slices.ContainsFunc(survivors, func(x survivor) bool { return x.key == s.key }) {
+			t.Errorf("rules.txt:%d: survivors.txt says that no test kills it: %s", s.line, s.key)
+		}
+	}
+	rules := regexp.MustCompile(`(?m)^- \*\*(P[0-9]+)\*\*`).FindAllSubmatch(protocol, -1)
+	if len(rules) < 23 {
+		t.Fatalf("only %d rules were found in protocol.md", len(rules))
+	}
+	for _, rule := range rules {
+		if !strings.Contains(string(text), " "+string(rule[1])+": ") {
+			t.Errorf("rules.txt has no mutant that takes %s away", rule[1])
+		}
 	}
 }
 
