@@ -20,6 +20,7 @@ func TestRefusedDeeds(t *testing.T) {
 		{RecordForbidden, stop, func(s *State) { s.RecStatus = Forbidden }},
 		{RecordGarbage, stop | ToJoin, func(s *State) { s.RecStatus, s.RecKnown = Garbage, false }},
 		{RecordForeign, trust, func(s *State) { s.Obs.Cluster++ }},
+		{Founded, stop | ToClaim | ToGoOnAlone, func(s *State) { s.Obs.Founded = true }},
 		{RecordOld, trust, func(s *State) { s.Seen++ }},
 		{Paused, ToStopForClaim | ToCarryOut | ToClaim | ToJoin | ToBePromoted | ToWake,
 			func(s *State) { s.Rec.Pause = true }},
