@@ -72,7 +72,7 @@ func arbiterProbe(c *cli.Context) error {
 		raw = c.Args().First()
 	case c.NArg() > 0:
 		got := strings.Join(c.Args().Slice(), " ")
-		return hint(usageError("twok arbiter probe takes one URL, got %q", got), "flags come before it")
+		return usageError("twok arbiter probe takes one URL, got %q", got)
 	case raw == "":
 		return usageError("twok arbiter probe needs the URL of a record")
 	}

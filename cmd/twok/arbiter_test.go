@@ -49,7 +49,7 @@ func TestUsageErrors(t *testing.T) {
 		{"arbiter probe --timeout -1s http://127.0.0.1:1/x", "--timeout is -1s: it must be positive"},
 		{"arbiter claim --arbiter http://127.0.0.1:1/x --member a --accept-data-loss --wait -1s", "--wait is -1s: it must not be negative"},
 		{"agent --data-dir x --arbiter http://127.0.0.1:1/x --hold-down -1s", "--hold-down is -1s: it must not be negative"},
-		{"arbiter probe http://127.0.0.1:1/x --json", "hint: flags come before it"},
+		{"arbiter probe http://127.0.0.1:1/x --rounds 0", "--rounds at least 1"},
 		{"arbiter probe --arbiter http://127.0.0.1:1/x http://127.0.0.1:1/y", "takes one URL"},
 		{"arbiter serve", "needs --dir"},
 		{"arbiter serve --dir x extra", `no argument, got "extra"`},

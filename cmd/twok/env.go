@@ -10,7 +10,7 @@ import (
 // question, or change what the command does. A variable that was set long ago must not do that.
 var typed = map[string]bool{
 	"check": true, "yes": true, "accept-data-loss": true, "override-live-survivor": true,
-	"rebind": true, "dry-run": true, "for": true, "reason": true, "help": true,
+	"rebind": true, "dry-run": true, "for": true, "reason": true, "help": true, "man": true,
 }
 
 // environment lets each flag of a command be given as TWOK_ and its name. `twok arbiter serve` uses

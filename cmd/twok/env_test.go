@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/urfave/cli/v2"
+
+	"twok/internal/release"
 )
 
 // commands calls f with each command that does something.
@@ -90,7 +92,7 @@ func TestVersion(t *testing.T) {
 	var b build
 	d := json.NewDecoder(&out)
 	d.DisallowUnknownFields()
-	if err := d.Decode(&b); err != nil || b.Version == "" || !strings.HasPrefix(b.Go, "go1.") || b.OS == "" || b.Arch == "" || !slices.Equal(b.Etcd, []string{"3.5", "3.6", "3.7"}) {
+	if err := d.Decode(&b); err != nil || b.Version != release.Version || !strings.HasPrefix(b.Go, "go1.") || b.OS == "" || b.Arch == "" || !slices.Equal(b.Etcd, []string{"3.5", "3.6", "3.7"}) {
 		t.Errorf("%+v, %v", b, err)
 	}
 	out.Reset()
@@ -98,9 +100,9 @@ func TestVersion(t *testing.T) {
 		t.Errorf("exit %d: %q", code, out.String())
 	}
 	for want, b := range map[string]build{
-		"twok v1.2.0, commit 0123456789ab of 2026-03-04, go1, linux/amd64":                      {Version: "v1.2.0", Commit: "0123456789abcdef", Time: "2026-03-04T05:06:07Z"},
-		"twok, not a release, commit 0123456789ab of 2026-03-04 with changes, go1, linux/amd64": {Version: "v0.0.0-2026+dirty", Commit: "0123456789abcdef", Time: "2026-03-04T05:06:07Z", Modified: true},
-		"twok, not a release, commit not known, go1, linux/amd64":                               {Version: "(devel)"},
+		"twok 1.2.0, commit 0123456789ab of 2026-03-04, go1, linux/amd64":              {Version: "1.2.0", Commit: "0123456789abcdef", Time: "2026-03-04T05:06:07Z"},
+		"twok 1.2.0, commit 0123456789ab of 2026-03-04 with changes, go1, linux/amd64": {Version: "1.2.0", Commit: "0123456789abcdef", Time: "2026-03-04T05:06:07Z", Modified: true},
+		"twok 1.2.0, commit not known, go1, linux/amd64":                               {Version: "1.2.0"},
 	} {
 		b.Go, b.OS, b.Arch = "go1", "linux", "amd64"
 		if b.String() != want {

@@ -7,12 +7,13 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"syscall"
 
 	"github.com/urfave/cli/v2"
+
+	"twok/internal/release"
 )
 
 func main() {
@@ -25,7 +26,11 @@ func main() {
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	a := app()
 	a.Writer, a.ErrWriter = stdout, stderr
-	return report(stderr, a.RunContext(ctx, args))
+	args, err := flagsFirst(a, args)
+	if err == nil {
+		err = a.RunContext(ctx, args)
+	}
+	return report(stderr, err)
 }
 
 // app is the whole command line. To add a command, add it to the list.
@@ -33,11 +38,11 @@ func app() *cli.App {
 	a := &cli.App{
 		Name:    "twok",
 		Usage:   "keep a two-member etcd cluster writable when one member goes away",
-		Version: version(),
+		Version: release.Version,
 		Description: `Each command's --help has its exit codes; 0 is success, 1 an error without a code of
 its own, 2 wrong usage. With --json a command that comes to a result prints one JSON value on
 stdout, also if that is bad news; an error alone is a line on stderr, and a hint what to do. Flags
-come before arguments. Nearly each may also come from the environment, as TWOK_ and its name
+may stand before or after arguments. Nearly each may also be a variable, TWOK_ and its name
 (--data-dir is TWOK_DATA_DIR); what a person has to type may not.`,
 		Commands: []*cli.Command{
 			agentCommand(),
@@ -52,12 +57,16 @@ come before arguments. Nearly each may also come from the environment, as TWOK_ 
 			resumeCommand(),
 			walCommand(),
 			versionCommand(),
+			completionCommand(),
+			helpCommand(),
 		},
+		// cli leaves --help out where there is a command of that name.
+		Flags: []cli.Flag{cli.HelpFlag},
 		// run prints the error and chooses the exit code.
 		ExitErrHandler: func(*cli.Context, error) {},
 		OnUsageError:   onUsageError,
 		Action:         groupAction,
-		// A "help" command beside --help would be taken for an argument of commands.
+		// cli would add its "help" to every command, where it hides an argument of that name.
 		HideHelpCommand: true,
 	}
 	prepare(a.Commands)
@@ -146,29 +155,13 @@ func cancelOnSignal(c *cli.Command) {
 	}
 }
 
-func onUsageError(c *cli.Context, err error, _ bool) error {
-	return hint(withCode(err, exitUsage), fmt.Sprintf("see `%s --help`", c.Command.HelpName))
-}
-
 // groupAction runs for a command that only has commands below it.
 func groupAction(c *cli.Context) error {
-	name := c.Command.HelpName
-	if name == "" {
-		name = c.App.Name
-	}
-	if c.NArg() == 0 {
-		if c.Command.Name == c.App.Name || c.Command.Name == "" {
-			return cli.ShowAppHelp(c)
-		}
+	switch {
+	case c.NArg() == 0 && c.Command.Name == c.App.Name:
+		return cli.ShowAppHelp(c)
+	case c.NArg() == 0:
 		return cli.ShowSubcommandHelp(c)
 	}
-	return hint(withCode(fmt.Errorf("%s has no command %q", name, c.Args().First()), exitUsage),
-		fmt.Sprintf("see `%s --help`", name))
-}
-
-func version() string {
-	if bi, ok := debug.ReadBuildInfo(); ok && bi.Main.Version != "" {
-		return bi.Main.Version
-	}
-	return "(devel)"
+	return noCommand(c.App, c.Command.HelpName, c.Command.Subcommands, c.Args().First())
 }

@@ -4,9 +4,10 @@ import (
 	"fmt"
 	"runtime"
 	"runtime/debug"
-	"strings"
 
 	"github.com/urfave/cli/v2"
+
+	"twok/internal/release"
 )
 
 // build is what a binary knows of itself.
@@ -22,7 +23,8 @@ type build struct {
 }
 
 func thisBuild() build {
-	b := build{Version: version(), Go: runtime.Version(), OS: runtime.GOOS,
+	b := build{Version: release.Version, Commit: release.Commit, Time: release.Time,
+		Modified: release.Modified == "true", Go: runtime.Version(), OS: runtime.GOOS,
 		Arch: runtime.GOARCH, Etcd: []string{"3.5", "3.6", "3.7"}}
 	if bi, ok := debug.ReadBuildInfo(); ok {
 		for _, s := range bi.Settings {
@@ -58,12 +60,9 @@ func versionCommand() *cli.Command {
 	}
 }
 
-// String is one line for people: a release by its name, anything else by its commit.
+// String is one line for people.
 func (b build) String() string {
 	s := "twok " + b.Version
-	if b.Version == "(devel)" || strings.HasPrefix(b.Version, "v0.0.0-") {
-		s = "twok, not a release"
-	}
 	switch {
 	case b.Commit == "":
 		s += ", commit not known"

@@ -53,7 +53,7 @@ usage, 30 no WAL there, 31 damaged or not written by etcd 3.5 to 3.7, 1 anything
 func walInspect(c *cli.Context) error {
 	if c.NArg() != 1 {
 		return hint(usageError("twok wal inspect takes one directory, not %d arguments", c.NArg()),
-			"give etcd's --data-dir; flags come before it")
+			"give etcd's --data-dir")
 	}
 	if c.Int("tail") < 0 {
 		return usageError("--tail %d is negative", c.Int("tail"))

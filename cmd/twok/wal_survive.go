@@ -55,7 +55,7 @@ outcome at the arbiter is not known: run it again.`,
 func walSurvive(c *cli.Context) (err error) {
 	if c.NArg() != 1 {
 		return hint(usageError("twok wal survive takes one data directory, not %d arguments", c.NArg()),
-			"give etcd's --data-dir; flags come before it")
+			"give etcd's --data-dir")
 	}
 	reg, err := arbiterRegister(c.String("arbiter"))
 	if err != nil {
