@@ -21,14 +21,18 @@ import (
 // machine is, and also when the other member stands still.
 type pair struct {
 	*lab.Pair
-	leader  string
-	ids     map[string]uint64
+	leader string
+	ids    map[string]uint64
+	nonces int
+
+	mu      sync.Mutex
 	clients map[string]*clientv3.Client
-	nonces  int
 }
 
 // Client returns the one client of a site. (Each client dials for as long as its site is down.)
 func (p *pair) Client(site string) *clientv3.Client {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	if p.clients[site] == nil {
 		p.clients[site] = p.Pair.Client(site)
 	}
