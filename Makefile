@@ -132,7 +132,12 @@ matrix: bin/twok ## every cut on every etcd release with etcd's own timing
 
 bench: bin/twok ## the figures of the README
 	@go run ./testing/bench/figures --cuts link,kill-leader --rounds $(BENCH_ROUNDS)
+	@go run ./testing/bench/figures --cuts link --versions 3.6 --rounds $(BENCH_ROUNDS) \
+		--agent '--claim-after 5s' --arbiter-rtt 50ms
 	@go run ./testing/bench/figures --rest 60s
+	@if [ "$$(id -u)" != 0 ]; then echo "left out: the floor beside three voters and the hand-over need root"; exit; fi; \
+	run="go run ./testing/bench/experiment/cmd --only floor,hand-over --out $$(mktemp -d bin/bench.XXXX)"; \
+	$$run --total 10 && $$run --table
 
 experiments: bin/twok ## what docs/experiments.md reports; runs add up: make experiments EXPERIMENTS='--total 100 --for 30m'
 	@go run ./testing/bench/experiment/cmd $(EXPERIMENTS)

@@ -106,6 +106,7 @@ func (r *Record) fields() []known {
 		{"mark", object{{"generation", &r.MarkGeneration}, {"index", &r.MarkIndex}}},
 		{"drain", &r.Drain},
 		{"leaving", (*hexID)(&r.Leaving)},
+		{"hand_over", &r.HandOver},
 		{"pause", &r.Pause},
 		{"pause_for", &r.PauseFor},
 		{"forced", &r.Forced},

@@ -15,7 +15,7 @@ import (
 // largest has every field set, History full, and every number at the bound for
 // which the package promises that a fitted record encodes.
 func largest() Record {
-	const n = 1e16 - 17
+	const n = 1e15 - 17
 	pos := Position{n, n}
 	r := Record{
 		ID: NewID(), Nonce: NewNonce(), ClaimNonce: NewNonce(), ClusterID: ^uint64(0), Generation: n,

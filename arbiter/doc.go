@@ -29,6 +29,7 @@
 //	"mark":{"generation":3,"index":1000},
 //	"drain":true,                                  and each other flag that is set
 //	"leaving":"fd422379fda50e48",
+//	"hand_over":true,
 //	"pause_for":7200000,                           milliseconds
 //	"note":"paused by root@m1",
 //	"peers":"https://m1:2380 https://m2:2380",

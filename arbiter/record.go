@@ -55,6 +55,7 @@ type Record struct {
 
 	Drain    bool   // the other member is meant to stay out (P19)
 	Leaving  uint64 // the member that is to be drained; with Drain: that was (P19)
+	HandOver bool   // Leaving asked for that itself, and returns at its next start (P24)
 	Pause    bool   // no member claims, returns or is promoted (P19)
 	PauseFor int64  // milliseconds after which an agent ends the pause; zero: a person does
 	Forced   bool   // this generation was claimed by force (P18)

@@ -234,7 +234,7 @@ const notes = 400
 // Fit returns r with the texts that are for people only made valid UTF-8 and cut: the reason to
 // MaxReason bytes, the survivor's name to MaxName, the note to MaxNote, and those of the history to
 // MaxBy; the last two are kept as far as there is room, of the newest claims first. A fitted record
-// without Extra and with numbers below 10^16 always encodes.
+// without Extra and with numbers below 10^15 always encodes.
 //
 // A reason of up to 128 bytes stays whole while the record has room, because stored records have
 // such reasons.

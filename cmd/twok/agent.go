@@ -39,6 +39,9 @@ its state: 200 while it is armed or leads alone as the survivor, 503 otherwise. 
 while this member serves linearizable requests, GET /livez while the agent itself works.
 GET /metrics is for Prometheus.
 
+With --on-stop hand-over a supervised member that is stopped lets the other member go on alone
+first, so writes go on, and it rejoins at its next start. In signal mode "twok hand-over" does that.
+
 With --mode observe the agent does nothing but look and log what it would do. With --config-dir
 settings are read from files, and again when they change; etcd goes on meanwhile:
 
@@ -89,6 +92,10 @@ in the way (there may be warnings), 1 refused or failed, 2 wrong usage.`,
 			&cli.DurationFlag{Name: "hold-down", Value: 5 * time.Second,
 				Usage: "wait before promotion at the fourth loss within ten minutes, " +
 					"doubling with each; 0: none"},
+			&cli.StringFlag{Name: "on-stop", Value: "stop",
+				Usage: "stop, or hand-over: before a supervised etcd stops, the other member goes on alone"},
+			&cli.StringFlag{Name: "on-loss", Value: "serve",
+				Usage: "serve, or stop: after the other member took over, etcd is stopped until it rejoins"},
 			&cli.StringFlag{Name: "health-listen",
 				Usage: "`HOST:PORT` of the health endpoint", DefaultText: "none"},
 			&cli.StringFlag{Name: "mode", Value: string(agent.Enforce),
@@ -116,6 +123,12 @@ func validateAgentFlags(v values) error {
 	}
 	if d := v.Duration("hold-down"); d < 0 {
 		return usageError("--hold-down is %v: it must not be negative", d)
+	}
+	if s := v.String("on-stop"); s != "stop" && s != "hand-over" {
+		return usageError("--on-stop: %q is not stop or hand-over", s)
+	}
+	if s := v.String("on-loss"); s != "serve" && s != "stop" {
+		return usageError("--on-loss: %q is not serve or stop", s)
 	}
 	if _, err := agent.ParseMode(v.String("mode")); err != nil {
 		return usageError("--mode: %v", err)
@@ -194,6 +207,7 @@ func agentConfig(ctx context.Context, c values, log *zap.Logger, etcd etcdproc.E
 		MinRun: c.Duration("min-run"), HoldDown: c.Duration("hold-down"),
 		ArbiterName: c.String("arbiter"), HealthListen: c.String("health-listen"),
 		Etcd: etcd, Mode: agent.Mode(c.String("mode")), Logger: log,
+		HandOver: c.String("on-stop") == "hand-over", StopOnLoss: c.String("on-loss") == "stop",
 	}
 	if c.IsSet("hold-down") && cfg.HoldDown == 0 {
 		cfg.HoldDown = -1

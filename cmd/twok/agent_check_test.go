@@ -65,7 +65,7 @@ func TestAgentCheckUsage(t *testing.T) {
 	}
 
 	check(exitUsage, with("--json")...)
-	check(exitUsage, with("--check", "--claim-after", "1s", "--election-timeout", "1s")...)
+	check(exitUsage, with("--check", "--claim-after", "900ms", "--election-timeout", "1s")...)
 	check(exitUsage, with("--check", "--head-start", "1h")...)
 	check(exitUsage, "--check", "--data-dir", dir)
 	check(exitUsage, "--check", "--data-dir", dir, "--arbiter", "ftp://x/y")

@@ -20,12 +20,12 @@ func arbiterHistoryCommand() *cli.Command {
 		Description: fmt.Sprintf(`The record keeps the last %d entries. A run of claims by one survivor,
 with no whole pair in between, is one entry with its first fork. A forced claim begins a new one,
 and says who ordered it; "yes": it was its continuation, under a new member ID. The generation
-before the first entry had no claim that is still known. A planned drain is a claim too, and is
-marked as a drain.
+before the first entry had no claim that is still known. A drain or a hand-over is a claim too,
+and is marked as such.
 
 Exit codes: those of twok arbiter show.`, arbiter.HistoryLen),
 		Flags: recordFlags(
-			"print a JSON array of {first, last, survivor, name, fork, forced, by, at, drain}"),
+			"print a JSON array of {first, last, survivor, name, fork, forced, by, at, drain, kind}"),
 		Action: withRecord(func(c *cli.Context, _ arbiter.Register, rec storedRecord) error {
 			if c.Bool("json") {
 				return printJSON(c, historyOf(&rec.Record))
@@ -56,14 +56,21 @@ func historyTable(out io.Writer, r arbiter.Record, now time.Time) error {
 			}
 		}
 		who := strings.TrimSpace(printable(e.Name) + " " + arbiter.FormatID(e.Survivor))
-		kind := "failover"
-		if failover.IsDrain(e) {
-			kind = "drain"
-		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n",
-			generations, who, showPosition(e.Fork), forced, showTime(e.At, now), kind)
+			generations, who, showPosition(e.Fork), forced, showTime(e.At, now), kindOf(e))
 	}
 	return w.Flush()
+}
+
+// kindOf names the cause of a claim.
+func kindOf(e arbiter.HistoryEntry) string {
+	switch {
+	case failover.IsHandOver(e):
+		return "hand-over"
+	case failover.IsDrain(e):
+		return "drain"
+	}
+	return "failover"
 }
 
 // historyEntry is an entry for scripts. IDs are text, because JSON numbers would lose digits.
@@ -77,6 +84,7 @@ type historyEntry struct {
 	By       string           `json:"by"`
 	At       time.Time        `json:"at"`
 	Drain    bool             `json:"drain"` // planned, and so no failover
+	Kind     string           `json:"kind"`  // failover, drain or hand-over
 }
 
 func historyOf(r *arbiter.Record) []historyEntry {
@@ -85,12 +93,12 @@ func historyOf(r *arbiter.Record) []historyEntry {
 		return es
 	}
 	for _, e := range r.History[:r.HistoryCount()] {
-		drain := failover.IsDrain(e)
+		drain, kind := failover.IsDrain(e), kindOf(e)
 		if drain {
 			e.By = "" // nobody forced it
 		}
 		es = append(es, historyEntry{e.First, e.Last, arbiter.FormatID(e.Survivor),
-			e.Name, e.Fork, e.Forced, e.By, time.UnixMilli(e.At).UTC(), drain})
+			e.Name, e.Fork, e.Forced, e.By, time.UnixMilli(e.At).UTC(), drain, kind})
 	}
 	return es
 }

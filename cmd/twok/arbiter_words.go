@@ -38,6 +38,9 @@ func words(r arbiter.Record, now time.Time) (ws []string) {
 	case back:
 		say("%s was to go on alone, but its etcd did not start, so its agent gave the claim back %s.",
 			name, since(r.ClaimedAt, now))
+	case lone && r.Drain && r.HandOver:
+		say("%s goes on alone, it claimed %s: the other member handed over, and rejoins when it starts.",
+			name, since(r.ClaimedAt, now))
 	case lone && r.Drain:
 		say("%s goes on alone, it claimed %s: the other member is drained.",
 			name, since(r.ClaimedAt, now))
@@ -48,8 +51,8 @@ func words(r arbiter.Record, now time.Time) (ws []string) {
 		say("%s claimed %s to go on alone, and has not confirmed yet that it leads.",
 			name, since(r.ClaimedAt, now))
 	case whole && failover.IsDrain(newest):
-		say("The pair %s whole, as noted %s. Before that, %s was alone for a drain.",
-			is, since(r.WholeAt, now), name)
+		say("The pair %s whole, as noted %s. Before that, %s was alone for a %s.",
+			is, since(r.WholeAt, now), name, kindOf(newest))
 	case whole && r.Survivor.ID != 0:
 		say("The pair %s whole, as noted %s. Its last survivor was %s.", is, since(r.WholeAt, now), name)
 	case whole:

@@ -50,6 +50,7 @@ may stand before or after arguments. Nearly each may also be a variable, TWOK_ a
 			demoCommand(),
 			drainCommand(),
 			undrainCommand(),
+			handOverCommand(),
 			installCommand(),
 			lostWritesCommand(),
 			statusCommand(),

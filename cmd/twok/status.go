@@ -15,7 +15,6 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"twok/internal/failover"
 	"twok/internal/overview"
 )
 
@@ -196,12 +195,9 @@ func statusTable(out io.Writer, p overview.Pair, seen map[string]time.Time, now 
 			p.Arbiter.URL, p.Arbiter.Latency.Round(time.Millisecond), r.Generation, since(r.WrittenAt, now))
 		alone := time.Duration(r.WholeAt-r.ClaimedAt) * time.Millisecond
 		if r.Survivor.ID != 0 && alone > 0 {
-			what := "failover"
-			if e, _ := r.Newest(); failover.IsDrain(e) {
-				what = "drain"
-			}
+			e, _ := r.Newest()
 			fmt.Fprintf(out, "The last %s lasted %v, until both members could take over again.\n",
-				what, alone.Round(time.Second/10))
+				kindOf(e), alone.Round(time.Second/10))
 		}
 		if r.Note != "" {
 			fmt.Fprintf(out, "The record says: %s.\n", printable(r.Note))

@@ -14,7 +14,7 @@ groups:
       - alert: TwokEtcdStopped
         expr: >-
           max without (role, reason) (twok_role{role="fenced"} or twok_unprotected{reason="etcd-not-started"}) == 1
-          unless max without (reason) (twok_unprotected{reason="drained"}) >= 0
+          unless max without (reason) (twok_unprotected{reason=~"drained|handed-over|stopped-on-loss"}) >= 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -36,6 +36,14 @@ groups:
         annotations:
           summary: "the member of {{ $labels.instance }} has worked alone for an hour and has the only copy of the newest writes"
           runbook: docs/metrics.md#twokalone
+
+      - alert: TwokNotBack
+        expr: twok_unprotected{reason="handed-over"} >= 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "a member handed over 15 minutes ago and has not come back, says {{ $labels.instance }}"
+          runbook: docs/metrics.md#twoknotback
 
       - alert: TwokMaintenance
         expr: twok_unprotected{reason=~"paused|drained"} >= 0

@@ -47,7 +47,8 @@ type Agent struct {
 	compFor   time.Duration // for the next comparison; zero: compareFirst
 	pace      pace          // of the writes to etcd
 
-	signs survivorSigns
+	signs    survivorSigns
+	handOver handOver
 }
 
 // A comparison may take compareFirst. If a hash did not finish in that time, the next comparison
@@ -127,7 +128,12 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 		a.watch.trust(a.storeAtStart())
 		g.Go(func() { a.probeStore(life) })
 	}
-	a.runLoop(ctx, life)
+	running, stop := context.WithCancel(life)
+	g.Go(func() {
+		defer stop()
+		a.awaitStop(ctx, life)
+	})
+	a.runLoop(running, life)
 	a.endCampaign()
 	a.post.Close()
 	end()

@@ -40,6 +40,9 @@ type Config struct {
 	RunEtcd func(context.Context) error
 	Mode    Mode // Enforce
 
+	HandOver   bool // a supervised member hands over before it stops (P24)
+	StopOnLoss bool // the loser keeps its etcd stopped until it returns (P25)
+
 	ClientTLS *tls.Config // towards client ports; nil: plain text
 	PeerTLS   *tls.Config // towards peer ports
 	// ClientRoots and PeerRoots are the authorities for each new connection (etcdapi.Dialer). nil:
@@ -126,9 +129,9 @@ func (c Config) Validate() error {
 	if c.Etcd == nil {
 		bad("no etcd")
 	}
-	if c.ClaimAfter < 2*c.Election {
-		bad("claim-after is %v: it must be at least two election timeouts of etcd (%v), "+
-			"or an ordinary election looks like a lost site", c.ClaimAfter, 2*c.Election)
+	if c.ClaimAfter < c.Election {
+		bad("claim-after is %v: it must be at least etcd's election timeout (%v), "+
+			"because etcd needs that long to notice a lost site", c.ClaimAfter, c.Election)
 	}
 	if c.HeadStart < 0 || c.HeadStart > c.ClaimAfter {
 		bad("head-start is %v: it must be between 0 and claim-after (%v)", c.HeadStart, c.ClaimAfter)
@@ -164,7 +167,7 @@ func (c Config) Params() failover.Params {
 		ListEvery:   t(min(max(c.ClaimAfter/20, 50*time.Millisecond), 250*time.Millisecond)),
 		ConfirmEach: t(time.Minute), TokenEach: t(c.TokenEach), TokenFew: 16, TokenSegs: 2,
 		GiveBack: t(giveBack), MinRun: t(c.MinRun), MaxRun: t(10 * time.Minute),
-		HoldMax: t(5 * time.Minute), HoldWindow: t(10 * time.Minute),
+		HoldMax: t(5 * time.Minute), HoldWindow: t(10 * time.Minute), StopOnLoss: c.StopOnLoss,
 	}
 	if c.HoldDown > 0 {
 		p.HoldFirst = t(c.HoldDown)

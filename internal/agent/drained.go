@@ -17,13 +17,16 @@ type survivorSigns struct {
 	index     uint64    // of its last confirmation
 }
 
-// onto takes back the "drained" of a status if the survivor may be lost, because then nothing can
-// write. A link that is down for the maintenance is no loss while the survivor goes on confirming.
+// onto replaces the reason of an etcd that is stopped on purpose if the survivor may be lost,
+// because then nothing can write. A link that is down is no loss while the survivor confirms.
 func (v *survivorSigns) onto(st *Status, s *failover.State, now time.Time, patience time.Duration) {
-	out := s.Phase == failover.Fenced && s.Why == failover.Drained
+	out := s.Phase == failover.Fenced && (s.Why == failover.Drained || s.Why == failover.StoppedOnLoss)
+	if !out || s.List.OK {
+		v.listed = now
+	}
 	switch {
-	case !out || s.List.OK:
-		v.listed, v.confirmed = now, time.Time{}
+	case s.List.OK:
+		v.confirmed = time.Time{}
 	case s.Rec.Confirmed.Index != v.index:
 		v.confirmed = now
 	}

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -27,7 +28,8 @@ type executor struct {
 	sec  section
 	seen *walsurgery.Log // read before a stop, for the section; nil: not read
 
-	pause pause // belongs to the arbiter action that runs
+	pause    pause        // belongs to the arbiter action that runs
+	readTook atomic.Int64 // the last read of the record that was answered, in nanoseconds
 }
 
 // companion watches the member while an executor changes it.

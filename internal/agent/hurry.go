@@ -33,7 +33,7 @@ func (h *hurry) end() {
 // wait for its deadline.
 func (h *hurry) stepped(before, after *failover.State) (read bool) {
 	alone := after.Phase == failover.Alone
-	if alone {
+	if alone || after.Phase == failover.Fenced && !after.Locked { // a stop waits for that look, too
 		h.end()
 	}
 	waited := before.Phase != failover.Alone || before.Site == failover.LookAtList

@@ -132,7 +132,10 @@ func (l *loop) tick() (e failover.Event) {
 // step gives the core an event, publishes the decision, and returns the actions to carry out.
 func (l *loop) step(e failover.Event) []failover.Action {
 	a, etcd := l.a, l.a.cfg.Etcd.Process()
-	e.Obs.Runs = e.Kind == failover.Tick && etcd.Running
+	if e.Kind == failover.Tick {
+		e.Obs.Runs, e.Obs.Restarted = etcd.Running, a.handOver.restarted(e.Obs, etcd)
+		e.Obs.Lag = a.lag()
+	}
 	e.Stamp = failover.Stamp{Nonce: arbiter.NewNonce(), Now: time.Now().UnixMilli()}
 	e.RecordID, e.Random, e.FreshID = arbiter.NewID(), rand.Uint32(), rand.Uint64()|1
 	next, actions := failover.Step(l.state, e)

@@ -26,6 +26,7 @@ func (x *executor) readRecord(ctx context.Context, e *failover.Event) error {
 		}
 		return err
 	}
+	x.readTook.Store(int64(time.Since(begin)))
 	e.Outcome = failover.Done
 	if !v.Exists() {
 		e.Status = failover.Absent
@@ -95,4 +96,11 @@ func (x *executor) swap(ctx context.Context, act failover.Action, e *failover.Ev
 		e.Outcome = failover.Unknown
 	}
 	return err
+}
+
+// lag is what the arbiter's latency adds to the head start, in ticks. The first claimer reads and
+// swaps the record, and this agent needs one more read to see that. If it stopped its etcd before,
+// its clients would lose their connections for nothing.
+func (x *executor) lag() uint32 {
+	return uint32(min(3*time.Duration(x.readTook.Load()), x.cfg.ClaimAfter/4) / x.cfg.Tick)
 }

@@ -15,7 +15,7 @@ import (
 // Status is what an agent says of itself, on /health and in its log.
 type Status struct {
 	Armed       bool       `json:"armed"`       // could claim now if its leader went away
-	Unprotected bool       `json:"unprotected"` // not armed, unless the reason is a drain
+	Unprotected bool       `json:"unprotected"` // not armed, unless one member is away by plan
 	Whole       bool       `json:"whole"`
 	Reason      string     `json:"reason"` // "none", or why not armed
 	Remedy      string     `json:"remedy"`
@@ -79,8 +79,12 @@ func statusOf(s failover.State, name string, p etcdproc.Process) Status {
 			why = failover.Drained
 		}
 	}
+	if why == failover.Drained && s.Rec.HandOver {
+		why = failover.HandedOver
+	}
+	planned := why == failover.Drained || why == failover.HandedOver
 	st := Status{
-		Armed: armed, Unprotected: !armed && why != failover.Drained, Whole: s.Whole(),
+		Armed: armed, Unprotected: !armed && !planned, Whole: s.Whole(),
 		Reason: why.String(), Remedy: why.Remedy(),
 		Role: s.Phase.String(), Generation: s.Rec.Generation,
 		MemberID: arbiter.KnownID(s.Obs.Member), Leader: arbiter.KnownID(s.Obs.Leader),
@@ -151,6 +155,9 @@ func waitingFor(s failover.State) string {
 	case failover.Starting:
 		return "a first look at etcd"
 	}
+	if s.Rec.HandOver && s.Why == failover.Drained {
+		return "the member that handed over to be started"
+	}
 	if w, ok := waits[s.Why]; ok {
 		return w
 	}
@@ -174,6 +181,7 @@ var waits = map[failover.Reason]string{
 	failover.EtcdAuth:       "etcd to let the agent in",
 	failover.SwapUnknown:    "the outcome of the claim",
 	failover.RateLimited:    "etcd to have run for a while",
+	failover.StoppedOnLoss:  "the survivor to answer",
 	failover.Drained:        "somebody to run twok undrain",
 }
 
@@ -191,7 +199,7 @@ func (a *Agent) serveStatus(w http.ResponseWriter, _ *http.Request) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	alone := st.Role == failover.Alone.String() &&
-		(st.Reason == failover.OnlyCopy.String() || st.Reason == failover.Drained.String())
+		(st.Reason == failover.OnlyCopy.String() || !st.Unprotected)
 	if !(st.Armed || alone) || len(st.Warnings) > 0 {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}

@@ -7,8 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
-	"regexp"
-	"slices"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -132,6 +130,9 @@ func (s *supervisor) start() (*child, error) {
 	cmd.Env = s.cfg.Env
 	if s.stopped {
 		cmd.Args, cmd.Env = withoutInitialCheck(cmd.Args), withoutInitialCheck(cmd.Environ())
+		if err := s.withoutInitialCheckInFile(cmd); err != nil {
+			s.log.Warn("etcd starts with its initial corruption check", zap.Error(err))
+		}
 	}
 	cmd.Stdout, cmd.Stderr = s.cfg.Stdout, s.cfg.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -164,21 +165,6 @@ func (s *supervisor) start() (*child, error) {
 		s.ended(c, exit)
 	}()
 	return c, nil
-}
-
-// initialCheck is how etcd is told to compare its data with the other members' before it serves: a
-// feature gate or, up to 3.6, an experimental flag, on the command line or in the environment.
-var initialCheck = regexp.MustCompile(`(?i)(initial[-_]?corrupt[-_]?check)(=true|=1|$)`)
-
-// withoutInitialCheck turns that check off in arguments or an environment. An etcd that the agent
-// stopped goes on without the other member, and would wait seven seconds for its answer. An etcd
-// that returns would ask itself, by its former ID. twok compares the data before the promotion.
-func withoutInitialCheck(told []string) []string {
-	told = slices.Clone(told)
-	for i := range told {
-		told[i] = initialCheck.ReplaceAllString(told[i], "$1=false")
-	}
-	return told
 }
 
 func (s *supervisor) adopt(p found) (*child, bool) {

@@ -2,12 +2,18 @@ package failover
 
 import "twok/arbiter"
 
-// byDrain stands in a history entry that a drain began, where a forced claim has its operator.
-// Every release keeps that text when it rewrites the record, and no rule reads it.
-const byDrain = "twok drain"
+// These stand in a history entry that a drain or a hand-over began, where a forced claim has its
+// operator. Every release keeps that text when it rewrites the record, and no rule reads it.
+const (
+	byDrain    = "twok drain"
+	byHandOver = "twok hand-over"
+)
 
-// IsDrain says whether an entry of the history is a planned drain, and so no failover (P19).
-func IsDrain(e arbiter.HistoryEntry) bool { return !e.Forced && e.By == byDrain }
+// IsDrain says whether an entry of the history is a drain or a hand-over, and so no failover (P19).
+func IsDrain(e arbiter.HistoryEntry) bool { return !e.Forced && e.By == byDrain || IsHandOver(e) }
+
+// IsHandOver says whether an entry of the history is a hand-over (P24).
+func IsHandOver(e arbiter.HistoryEntry) bool { return !e.Forced && e.By == byHandOver }
 
 // LastFailover is the newest entry of the history that is no drain, or the zero entry.
 func LastFailover(rec arbiter.Record) (last arbiter.HistoryEntry) {
@@ -22,7 +28,9 @@ func LastFailover(rec arbiter.Record) (last arbiter.HistoryEntry) {
 // asDrain marks the newest entry of the history as a drain, if the record's claim began that entry.
 func asDrain(rec arbiter.Record) arbiter.Record {
 	if e := &rec.History[rec.HistoryCount()-1]; e.First == rec.Generation {
-		e.By = byDrain
+		if e.By = byDrain; rec.HandOver {
+			e.By = byHandOver
+		}
 	}
 	return rec
 }
@@ -34,4 +42,18 @@ func leftByDrain(rec arbiter.Record, d Data) bool {
 	t := d.Token
 	return IsDrain(e) && e.Survivor != d.Member && t.Present && t.RecordID == rec.ID &&
 		t.Generation+1 == e.First
+}
+
+// removedByRaft says whether the only claim since these data were part of the pair appended
+// nothing, so that the survivor removed this member through Raft. The two logs are then of one Raft
+// history, which has no fork, although this log may hold its own removal (P13). The survivor
+// confirms with an entry that it wrote alone, so whatever is committed here lies below that.
+func removedByRaft(rec arbiter.Record, d Data) bool {
+	e, _ := rec.Newest()
+	t, c := d.Token, d.Confs
+	oneClaim := t.Present && !t.Bad && t.RecordID == rec.ID && t.Generation+1 == rec.Generation &&
+		e.First == rec.Generation && !e.Forced
+	noAppend := rec.Fork.Index != 0 && rec.Fork.Term == rec.ClaimEnd.Term
+	neverAlone := c.Others == 1 && c.Other == rec.Survivor.ID && !(c.AnyAlone && c.Last)
+	return oneClaim && noAppend && neverAlone && d.Committed() < rec.Confirmed.Index
 }

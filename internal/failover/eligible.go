@@ -196,6 +196,8 @@ func KeepLog(rec arbiter.Record, d Data) Reason {
 		return DataInsane
 	case d.Confs.Unknown:
 		return UnknownConfChange
+	case removedByRaft(rec, d):
+		return None
 	case d.Confs.AnyAlone:
 		return Overridden
 	case !d.Token.Present:

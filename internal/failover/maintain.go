@@ -12,7 +12,7 @@ func Pause(rec arbiter.Record, lasts time.Duration, note string, st Stamp) arbit
 	next := stamped(rec, st)
 	next.Pause, next.PauseFor, next.Note = true, lasts.Milliseconds(), note
 	if !next.Drain {
-		next.Leaving = 0
+		next.Leaving, next.HandOver = 0, false
 	}
 	return arbiter.Fit(next)
 }
@@ -27,7 +27,15 @@ func Resume(rec arbiter.Record, st Stamp) arbiter.Record {
 // Leave asks the agents to take a member out of service (P19).
 func Leave(rec arbiter.Record, id uint64, note string, st Stamp) arbiter.Record {
 	next := stamped(rec, st)
-	next.Leaving, next.Note = id, note
+	next.Leaving, next.HandOver, next.Note = id, false, note
+	return arbiter.Fit(next)
+}
+
+// HandOver is the order of a member that is about to stop: a drain of itself, which ends at its
+// next start (P24).
+func HandOver(rec arbiter.Record, self uint64, note string, st Stamp) arbiter.Record {
+	next := Leave(rec, self, note, st)
+	next.HandOver = true
 	return arbiter.Fit(next)
 }
 
@@ -37,7 +45,7 @@ const RefusedDrain = "not drained: "
 // NotDrained is the answer of the agent whose member cannot go on alone now.
 func NotDrained(rec arbiter.Record, why string, st Stamp) arbiter.Record {
 	next := stamped(rec, st)
-	next.Leaving, next.Note = 0, RefusedDrain+why
+	next.Leaving, next.HandOver, next.Note = 0, false, RefusedDrain+why
 	return arbiter.Fit(next)
 }
 
@@ -46,7 +54,7 @@ func NotDrained(rec arbiter.Record, why string, st Stamp) arbiter.Record {
 // follows, and every entry up to there is in both logs (P13).
 func TakeOut(rec arbiter.Record, me arbiter.Member, at arbiter.Position, st Stamp) arbiter.Record {
 	next := claim(rec, me, rec.Generation+1, "the other member is taken out of service", st)
-	next.Drain, next.Leaving, next.Note = true, rec.Leaving, rec.Note
+	next.Drain, next.Leaving, next.HandOver, next.Note = true, rec.Leaving, rec.HandOver, rec.Note
 	next.ClaimEnd = at
 	next.Fork = arbiter.Position{Index: at.Index + 1, Term: at.Term}
 	return arbiter.Fit(asDrain(withHistory(rec, next)))
@@ -55,7 +63,7 @@ func TakeOut(rec arbiter.Record, me arbiter.Member, at arbiter.Position, st Stam
 // Undrain lets a drained member return, and takes back a drain that nobody has begun (P19).
 func Undrain(rec arbiter.Record, st Stamp) arbiter.Record {
 	next := stamped(rec, st)
-	next.Drain, next.Leaving = false, 0
+	next.Drain, next.Leaving, next.HandOver = false, 0, false
 	if !rec.Pause {
 		next.Note = ""
 	}

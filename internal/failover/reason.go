@@ -93,6 +93,8 @@ const (
 	EtcdAuth        // etcd's authentication refuses the agent
 	Barred          // one of the agent's checks forbids it to touch etcd (P22)
 	Founded         // etcd founded a new cluster on this site's empty disk (P23)
+	HandedOver      // a member stopped by plan, and returns at its next start (P24)
+	StoppedOnLoss   // the loser's etcd is kept stopped, so that its clients leave (P25)
 	numReasons
 )
 
@@ -220,6 +222,10 @@ var reasonText = [numReasons]text{
 		"until when): twok resume ends the pause"},
 	Drained: {"drained", "somebody took one member out of service on purpose: twok undrain lets it " +
 		"return"},
+	HandedOver: {"handed-over", "one member handed over when it was stopped: start it, and it " +
+		"rejoins by itself"},
+	StoppedOnLoss: {"stopped-on-loss", "the other member took over, and this etcd stays stopped " +
+		"(--on-loss stop): it rejoins by itself when it reaches the other member"},
 	HoldDown:      {"hold-down", "wait: the link was lost several times within ten minutes"},
 	CatchingUpLog: {"catching-up", "wait: the learner is catching up with the survivor"},
 	TokenPending: {"token-pending",

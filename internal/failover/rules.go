@@ -21,10 +21,12 @@ const (
 	ToBePromoted                    // that learner is promoted
 	ToWriteToken                    // P14
 	ToWake                          // etcd is restarted, because the peer is back and nobody leads
+	ToStopOnLoss                    // the loser's etcd is stopped, so that its clients leave (P25)
 )
 
 var deedNames = [...]string{"stop etcd for a claim", "carry out a forced claim", "claim",
-	"be armed", "go on alone", "return", "be promoted", "write the token", "wake etcd"}
+	"be armed", "go on alone", "return", "be promoted", "write the token", "wake etcd",
+	"stop etcd on loss"}
 
 // String names the deeds of a set.
 func (d Deed) String() string {
@@ -188,10 +190,10 @@ var refusals = []Refusal{
 		func(c facts) bool { return c.List.Stranger != 0 }},
 
 	// These two leave the token and the notes alone, which the other member needs. Armed asks them.
-	{"P22", Barred, ToStopForClaim | ToCarryOut | ToJoin | ToWake,
+	{"P22", Barred, ToStopForClaim | ToCarryOut | ToJoin | ToWake | ToStopOnLoss,
 		"etcd is of a version that twok does not support",
 		func(c facts) bool { return c.Obs.Unsupported }},
-	{"P22", Barred, ToStopForClaim | ToJoin | ToWake,
+	{"P22", Barred, ToStopForClaim | ToJoin | ToWake | ToStopOnLoss,
 		"another check bars this member",
 		func(c facts) bool { return c.Obs.Unfit != "" }},
 }

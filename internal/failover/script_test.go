@@ -28,6 +28,8 @@ import (
 //	remove X | add X [learner] [tail S]  membership, by hand, X an ID in hex
 //	record STATUS | flag NAME on|off [N, the ticks that it lasts] | rollback N | delete-token [tail S]
 //	drain S | undrain         the commands (P19)
+//	hand-over S | restarted S S is about to stop; its etcd is to run again (P24)
+//	on-loss S                 --on-loss stop (P25)
 //	forge S [leads]           a claim in S's name by somebody else, who leads by it
 //	rebind ID                 another record
 //	version S 3.6|3.7, untried S (its etcd's next start is the first one of something new), blind S on|off, snapshot S, restore S, purge S, segments S N, store S trusted|untested|faulty, apply-late, dup S, prefer S, third up|down
@@ -87,7 +89,7 @@ func (w *world) command(cmd string, as []string) error {
 	}
 	s := w.site(arg(0))
 	needs := map[string]bool{"arbiter": true, "next": true, "hold": true, "carry": true, "go": true, "kill": true, "start": true, "crash": true,
-		"boot": true, "tail": true, "version": true, "untried": true, "blind": true, "unseen": true, "supervise": true, "snapshot": true, "restore": true, "dup": true, "prefer": true, "purge": true, "segments": true, "store": true, "wipe": true, "drain": true}
+		"boot": true, "tail": true, "version": true, "untried": true, "blind": true, "unseen": true, "supervise": true, "snapshot": true, "restore": true, "dup": true, "prefer": true, "purge": true, "segments": true, "store": true, "wipe": true, "drain": true, "hand-over": true, "restarted": true, "on-loss": true}
 	if needs[cmd] && s == nil {
 		return fmt.Errorf("%s: which agent?", cmd)
 	}
@@ -265,6 +267,13 @@ func (w *world) command(cmd string, as []string) error {
 			return fmt.Errorf("no record, or drained already")
 		}
 		w.put(w.ver, Leave(w.rec, s.etcd.id, "drained", Stamp{Nonce: fmt.Sprint("drain", w.ver)}))
+	case "hand-over":
+		w.put(w.ver, HandOver(w.rec, s.etcd.id, "", Stamp{Nonce: fmt.Sprint("hand-over", w.ver)}))
+		s.restarted = false
+	case "restarted":
+		s.restarted = true
+	case "on-loss":
+		s.s.P.StopOnLoss = true
 	case "undrain": // twok undrain
 		w.put(w.ver, Undrain(w.rec, Stamp{Nonce: fmt.Sprint("undrain", w.ver)}))
 	case "third":

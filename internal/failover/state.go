@@ -23,6 +23,7 @@ type Params struct {
 	HoldFirst   uint32 // hold-down before promotion, fourth loss within HoldWindow (F35)
 	HoldMax     uint32
 	HoldWindow  uint32
+	StopOnLoss  bool // the loser keeps its etcd stopped until it returns (P25)
 }
 
 // Phase is where an agent is. It follows from its own data, the record and what
@@ -144,6 +145,8 @@ type Obs struct {
 	Founded      bool   // the data never had another member, and hold no token (P23)
 	PeerURL      string // one of this site's peer URLs; empty: not known
 	Untried      bool   // etcd's next start is the first with a new program or new settings
+	Restarted    bool   // somebody wants etcd to run again, if this member has handed over (P24)
+	Lag          uint32 // ticks by which a slow arbiter lengthens the head start (P20)
 	Segment      uint64 // number of the newest WAL segment; zero: not known, or the first
 }
 
@@ -317,6 +320,7 @@ type Section struct {
 	Locked      bool
 	KeepDown    bool   // etcd has to stay down, whatever else fails (P16)
 	KeepDownFor Reason // why, while KeepDown
+	OnLoss      bool   // with KeepDown: only so that clients leave (P25)
 	Forced      bool   // the claim under way is a forced one
 	ByOrder     bool   // etcd was stopped for an order, so only a forced claim may follow (P18)
 	Data        Data   // as read in this section

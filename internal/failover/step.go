@@ -127,7 +127,7 @@ func (m *machine) count() {
 		s.Preflight = notRun
 		s.TokStale = s.TokStale || o.Voters.Count > 2
 	case EtcdNoLeader:
-		s.NoLeader = up(s.NoLeader, p.ClaimAfter+2*p.HeadStart)
+		s.NoLeader = up(s.NoLeader, p.leaderless()+2*p.HeadStart+o.Lag)
 	case EtcdBlind:
 		if o.Contact {
 			s.NoLeader = 0 // the pair may have a leader
@@ -140,7 +140,7 @@ func (m *machine) count() {
 		}
 		s.PeerLost = 0
 	case o.Etcd != EtcdAway || m.ordered(): // an order needs no running etcd (P18)
-		s.PeerLost = up(s.PeerLost, p.ClaimAfter+2*p.HeadStart)
+		s.PeerLost = up(s.PeerLost, p.ClaimAfter+2*p.HeadStart+o.Lag)
 	}
 	if o.Etcd == EtcdLed && !o.Learner { // a learner keeps a dead leader
 		s.PeerLost = min(s.PeerLost, 4*p.Election) // a leader without contact steps down by then

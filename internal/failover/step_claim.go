@@ -15,11 +15,7 @@ func (m *machine) leaderless() {
 	}
 	m.poll(p.RecordBusy)
 	later := m.headStarts()
-	wait := p.ClaimAfter + later*p.HeadStart
-	// The time runs from the last contact with the other member and not from the lost leader, so
-	// that both agents count from the same moment. A pair that merely elects does not claim.
-	due := s.NoLeader >= max(wait, p.ClaimAfter+p.HeadStart) ||
-		(s.PeerLost >= wait && s.NoLeader >= p.Election)
+	due := m.claimIsDue(later)
 	if o.Blank {
 		m.blank()
 		return
@@ -63,6 +59,24 @@ func (m *machine) leaderless() {
 		m.look()
 	}
 }
+
+// claimIsDue says whether this agent has waited long enough. The time runs from the last contact
+// with the other member and not from the lost leader, so that both agents count from the same
+// moment. A pair that merely elects does not claim: while the other member answers, an election has
+// two election timeouts at least.
+func (m *machine) claimIsDue(headStarts uint32) bool {
+	s, p := &m.s, m.s.P
+	wait := p.ClaimAfter + headStarts*p.HeadStart
+	if headStarts > 0 {
+		wait += s.Obs.Lag
+	}
+	elects := min(p.Election, p.ClaimAfter-min(p.Election, p.ClaimAfter))
+	return s.NoLeader >= max(wait, p.leaderless()+p.HeadStart) ||
+		s.PeerLost >= wait && s.NoLeader >= elects
+}
+
+// leaderless is how long a pair whose members reach each other may be without a leader.
+func (p Params) leaderless() uint32 { return max(p.ClaimAfter, 2*p.Election) }
 
 // headStarts is how many head starts this agent waits before it claims. In a pair of two minor
 // versions of etcd the older one's agent waits for none, because the older etcd cannot return to a
@@ -323,7 +337,7 @@ func (m *machine) rechecked() {
 	if s.current() { // a store rolled back is P17's, which comes before P16
 		if r := m.overridden(); r != None {
 			m.enter(Fenced)
-			s.Why, s.KeepDown, s.KeepDownFor = r, true, r
+			m.keepDown(r)
 			return
 		}
 	}

@@ -56,3 +56,18 @@ func (m *machine) takeOut() {
 	}
 	s.TokenWait = s.P.ListEvery
 }
+
+// endHandOver takes the drain flag away when the member that handed over is to run again, and says
+// whether it is at it (P24). It waits for the survivor's confirmation, as twok undrain does.
+func (m *machine) endHandOver() bool {
+	s, rec := &m.s, &m.s.Rec
+	if !rec.HandOver || !s.Obs.Restarted || rec.Survivor.ID == m.self() {
+		return false
+	}
+	if rec.Confirmed.Index == 0 || !s.current() {
+		m.do(Action{Kind: ReadRecord})
+	} else {
+		m.swap(ForFlags, Undrain(*rec, m.e.Stamp))
+	}
+	return true
+}

@@ -386,8 +386,12 @@ func (m *machine) reassert() {
 // fence stops etcd and keeps it down (P10, P16).
 func (m *machine) fence(why Reason) {
 	m.enter(Fenced)
-	m.s.Why, m.s.KeepDown, m.s.KeepDownFor = why, true, why
+	m.keepDown(why)
 	m.do(Action{Kind: Stop})
+}
+
+func (m *machine) keepDown(why Reason) {
+	m.s.Why, m.s.KeepDown, m.s.KeepDownFor, m.s.OnLoss = why, true, why, false
 }
 
 // fenced: etcd is down and stays down, until this member may return as a loser

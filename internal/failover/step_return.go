@@ -4,6 +4,9 @@ package failover
 // linearizable list at the survivor that lacks it, and for nothing else (P12).
 func (m *machine) lost() {
 	s := &m.s
+	if m.stopOnLoss() {
+		return
+	}
 	m.poll(s.P.RecordBusy)
 	if s.Why == None {
 		s.Why = NamedOther
@@ -52,8 +55,8 @@ func (m *machine) listed() {
 		case Joining, Lost:
 			// A voter again, or still: its leader and its token are waited for.
 			m.enter(m.waiting())
-			if s.Why = s.KeepDownFor; s.Why == None {
-				s.Why = NamedOther
+			if s.Why = s.KeepDownFor; s.Why == None || s.OnLoss {
+				s.Why = m.waitingFor()
 			}
 		}
 	case ListedLearner:
@@ -105,6 +108,9 @@ func (m *machine) waitingFor() Reason {
 	if m.s.KeepDown && m.s.founded() {
 		return Founded
 	}
+	if m.s.KeepDown && m.s.OnLoss {
+		return StoppedOnLoss
+	}
 	if m.s.KeepDown {
 		return Overridden
 	}
@@ -127,8 +133,8 @@ func (m *machine) join() {
 		m.enter(Lost) // a loss
 	}
 	if why := m.refuse(ToJoin); why != None {
-		if why == Drained && !s.KeepDown { // or the removed etcd would crash-loop for days
-			m.fence(Overridden)
+		if why == Drained && !m.endHandOver() && !s.KeepDown {
+			m.fence(Overridden) // or the removed etcd would crash-loop for days
 		}
 		m.enter(m.waiting())
 		if s.Why = why; why == NamedOther {

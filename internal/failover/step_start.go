@@ -19,9 +19,9 @@ func (m *machine) judge() {
 		m.letStart()
 		return
 	}
-	s := &m.s
+	m.s.Judging = false
 	m.enter(Fenced)
-	s.Judging, s.Why, s.KeepDown, s.KeepDownFor = false, why, true, why
+	m.keepDown(why)
 }
 
 // outdated says why the data under the locks must not serve, or None. Where that is in doubt etcd

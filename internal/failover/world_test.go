@@ -96,6 +96,8 @@ type site struct {
 	waits   bool   // etcd is kept from starting until its data are judged
 	blank   bool   // the disk is new, and etcd is kept from starting on it
 
+	restarted bool // after a hand-over
+
 	queue []Action
 	held  map[ActionKind]bool
 	next  map[ActionKind][]string // how the next actions of a kind end
@@ -391,7 +393,7 @@ func (w *world) write(n int) string {
 
 func (s *site) obs() Obs {
 	w, e := s.w, &s.etcd
-	o := Obs{Start: e.start, Version: e.version, Member: e.id, Cluster: clusterID, Other: s.other().etcd.id, OtherVersion: s.other().etcd.version, Store: s.trust, Blank: s.blank, Untried: s.untried == e.start, Unjudged: s.waits}
+	o := Obs{Start: e.start, Version: e.version, Member: e.id, Cluster: clusterID, Other: s.other().etcd.id, OtherVersion: s.other().etcd.version, Store: s.trust, Blank: s.blank, Untried: s.untried == e.start, Unjudged: s.waits, Restarted: s.restarted}
 	o.Silent(EtcdAway)
 	o.Holds(e.token(e.commit))
 	o.Peer = w.link && s.other().alive()

@@ -51,7 +51,7 @@ type Outcome struct {
 	ID     uint64 // of the member that leaves
 	Name   string
 	Why    string         // with AgentRefuses: the agent's reason
-	Record arbiter.Record // with Done: the record that shows it
+	Record arbiter.Record // with Done, of a drain: the record that shows it
 }
 
 // Run drains the member that want names, by name or by ID. rec is the record as last read. If that
@@ -61,7 +61,8 @@ type Outcome struct {
 func (d Drain) Run(ctx context.Context, rec arbiter.Record, want string) (Outcome, error) {
 	answers := discover.Cluster(ctx, d.Dialer, d.Endpoints)
 	named := want
-	if rec.Drain && strings.HasPrefix(rec.Note, want+drainedBy) { // no member list has the name now
+	if rec.Drain && (strings.HasPrefix(rec.Note, want+drainedBy) || rec.Note == want+handsOver) {
+		// No member list has the name now.
 		named = arbiter.FormatID(rec.Leaving)
 	}
 	found, err := force.Plan(rec, arbiter.Version{}, answers, force.Local{}, named)
@@ -70,10 +71,19 @@ func (d Drain) Run(ctx context.Context, rec arbiter.Record, want string) (Outcom
 	}
 	out := Outcome{ID: found.Member.ID, Name: cmp.Or(found.Member.Name, want)}
 	end := time.Now().Add(d.Wait)
-	if rec.Leaving != out.ID {
-		if err := d.order(ctx, rec, answers, out); err != nil {
-			return out, err
-		}
+	switch {
+	case rec.Leaving != out.ID:
+		err = d.order(ctx, rec, answers, out)
+	case rec.HandOver: // the member is out already, and now it has to stay out
+		_, err = d.change(ctx, func(r arbiter.Record, st failover.Stamp) (arbiter.Record, error) {
+			if r.Leaving != out.ID {
+				return r, nil
+			}
+			return failover.Leave(r, out.ID, out.Name+drainedBy+d.By, st), nil
+		})
+	}
+	if err != nil {
+		return out, err
 	}
 	return d.await(ctx, out, end)
 }
@@ -83,15 +93,26 @@ func (d Drain) order(ctx context.Context, rec arbiter.Record, answers []discover
 	if err := Judge(rec, answers, out.ID); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
-	defer cancel()
 	leave := func(r arbiter.Record, st failover.Stamp) (arbiter.Record, error) {
 		return failover.Leave(r, out.ID, out.Name+drainedBy+d.By, st), Judge(r, nil, out.ID)
 	}
-	if _, err := Change(ctx, d.Register, leave); err != nil {
+	if _, err := d.change(ctx, leave); err != nil {
 		return err
 	}
 	d.Say(out.Name + " is to leave; the other member's agent takes over")
+	d.tell(ctx, answers)
+	return nil
+}
+
+func (d Drain) change(ctx context.Context, edit Edit) (arbiter.Record, error) {
+	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
+	defer cancel()
+	return Change(ctx, d.Register, edit)
+}
+
+func (d Drain) tell(ctx context.Context, answers []discover.Answer) {
+	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
+	defer cancel()
 	var urls []string
 	for _, a := range answers {
 		urls = append(urls, a.URL)
@@ -99,7 +120,6 @@ func (d Drain) order(ctx context.Context, rec arbiter.Record, answers []discover
 	if err := Tell(ctx, d.Dialer, urls); err != nil {
 		d.Say("this may take a minute, since etcd did not take a word for the agents: " + err.Error())
 	}
-	return nil
 }
 
 // await reads the record until the drain is done or taken back, or the time is over.
@@ -114,6 +134,10 @@ func (d Drain) await(ctx context.Context, out Outcome, end time.Time) (Outcome, 
 				d.Say(fmt.Sprintf("%s goes on alone, as generation %d, and removes %s",
 					rec.Survivor.Name, rec.Generation, out.Name))
 			}
+		}
+		if context.Cause(ctx) == errRemoved {
+			out.End = Done
+			return out, nil
 		}
 		if time.Now().After(end) || ctx.Err() != nil {
 			if step == Claimed {
@@ -159,15 +183,13 @@ func (o Outcome) at(rec arbiter.Record) Outcome {
 func (d Drain) takeBack(ctx context.Context, out Outcome) (Outcome, error) {
 	d.Say("no agent has begun to drain " + out.Name +
 		"; the order is being taken back (twok undrain does the same)")
-	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
-	defer cancel()
 	undo := func(r arbiter.Record, st failover.Stamp) (arbiter.Record, error) {
 		if StepOf(r, out.ID) != Asked {
 			return r, nil
 		}
 		return failover.Undrain(r, st), nil
 	}
-	rec, err := Change(ctx, d.Register, undo)
+	rec, err := d.change(ctx, undo)
 	switch {
 	case err != nil:
 		out.End = MayBegin

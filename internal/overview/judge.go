@@ -19,6 +19,7 @@ const (
 	Together       State = "together"        // both members take writes
 	Alone          State = "alone"           // one does, after a failover or a removal by hand
 	Drained        State = "drained"         // one does, and the other one is out by plan
+	HandedOver     State = "handed-over"     // one does, and the other one rejoins at its next start
 	Alarm          State = "alarm"           // there is a leader, and etcd reports an alarm or error
 	Overridden     State = "overridden"      // one takes writes that will be given up
 	NoLeader       State = "no-leader"       // none does, and none has claimed
@@ -167,9 +168,12 @@ func (j *judge) leadsAlone(alone []Member) {
 		}
 	}
 	m := alone[0]
-	drained := len(j.those(func(m Member) bool { return m.Reason == failover.Drained.String() })) > 0
+	says := func(why failover.Reason) bool {
+		return len(j.those(func(m Member) bool { return m.Reason == why.String() })) > 0
+	}
+	drained, handedOver := says(failover.Drained), says(failover.HandedOver)
 	if j.rec != nil {
-		drained = j.rec.Drain
+		drained, handedOver = j.rec.Drain, j.rec.Drain && j.rec.HandOver
 	}
 	switch {
 	case len(alone) > 1:
@@ -177,6 +181,8 @@ func (j *judge) leadsAlone(alone []Member) {
 			names(alone))
 		j.next("The record says which member goes on. Stop the etcd of the other one.")
 		j.cureRecord()
+	case handedOver:
+		j.handedOver(m)
 	case drained:
 		j.is(Drained, "%s takes writes alone, because the other member is drained.", m)
 		j.next("If %s is lost, nothing can write. twok undrain lets the other member return.", m)
@@ -190,6 +196,26 @@ func (j *judge) leadsAlone(alone []Member) {
 			back = "No claim made it so, and the other member does not return by itself."
 		}
 		j.next("%s leads alone. If it is lost, nothing can write until it is back. %s", m, back)
+	}
+}
+
+// backWithin is how long a reboot may take before a member that handed over is overdue.
+// The alert TwokNotBack has the same time.
+const backWithin = 15 * time.Minute
+
+// handedOver judges a member that leads alone because the other one was stopped by plan.
+func (j *judge) handedOver(m Member) {
+	j.is(HandedOver,
+		"%s takes writes alone, because the other member handed over when it stopped.", m)
+	j.next("If %s is lost, nothing can write. The other member rejoins when it is started.", m)
+	j.Protection = Yes
+	if j.rec == nil {
+		return
+	}
+	if away := j.now.Sub(time.UnixMilli(j.rec.ClaimedAt)); away > backWithin {
+		j.next("If %s is lost, nothing can write. The other member has not come back for %v: start it.",
+			m, away.Round(time.Minute))
+		j.Protection = No
 	}
 }
 

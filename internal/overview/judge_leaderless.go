@@ -26,7 +26,10 @@ func (j *judge) claimed() {
 	age := j.now.Sub(time.UnixMilli(sign)).Round(time.Second)
 	ago := fmt.Sprintf("%v ago", max(age, 0))
 	alone, others := "went on alone", "The other member returns when the two reach each other."
-	if rec.Drain {
+	switch {
+	case rec.Drain && rec.HandOver:
+		alone, others = "went on alone for a hand-over", "The other member rejoins when it is started."
+	case rec.Drain:
 		alone, others = "went on alone for a drain", "The other member is drained until twok undrain."
 	}
 	switch {

@@ -102,7 +102,7 @@ var checks = []Check{
 		Meaning: "what the core says: armed, or why not, in the words of the table of reasons",
 		Remedy:  "see the reason's own remedy"},
 	{Name: "timing", Bars: true, judge: timing,
-		Meaning: "claim-after is at least two election timeouts as etcd really has them, " +
+		Meaning: "claim-after is at least the election timeout that etcd really has, " +
 			"and ten times what the arbiter takes (p99)",
 		Remedy: "raise --claim-after"},
 	{Name: "clock", judge: clock,

@@ -444,9 +444,9 @@ func timing(f *Facts) Result {
 	switch {
 	case s.ClaimAfter <= 0:
 		return unchecked("", "not checked: claim-after is not known")
-	case p.FlagsErr == nil && s.ClaimAfter < 2*p.Flags.Election:
+	case p.FlagsErr == nil && s.ClaimAfter < p.Flags.Election:
 		return refuse("", "claim-after is %v, etcd's election timeout %v: "+
-			"an ordinary election would look like a lost site", s.ClaimAfter, p.Flags.Election)
+			"etcd needs that long to notice a lost site", s.ClaimAfter, p.Flags.Election)
 	case p.FlagsErr == nil && s.Election < p.Flags.Election:
 		return warn("give --election-timeout, or none in supervise mode",
 			"the agent assumes an election timeout of %v, etcd has %v", s.Election, p.Flags.Election)

@@ -54,6 +54,7 @@ func TestDrain(t *testing.T) {
 		p.maintain(44, "drain", "--endpoints", p.Site(other).ClientURL, other)
 		p.maintain(0, "undrain")
 		p.wholeAndAudited()
+		p.keptLog(leader)
 
 		p.maintain(0, "drain", "--endpoints", p.Site("a").ClientURL, "--json", other)
 		p.maintain(0, "drain", "--endpoints", p.Site(leader).ClientURL, other) // it is done already

@@ -200,7 +200,7 @@ func TestCheckBeforeAgents(t *testing.T) {
 	p.Must(err)
 	p.refuses("a", map[string]string{"health-listen": "address already in use"}, "--health-listen", l.Addr().String())
 	p.Must(l.Close())
-	p.refuses("a", map[string]string{"timing": "election timeout 2s"}, "--election-timeout", "1s", "--claim-after", "3s")
+	p.refuses("a", map[string]string{"timing": "election timeout 2s"}, "--election-timeout", "1s", "--claim-after", "1500ms")
 	nginx := lab.StartNginx(t)
 	p.refuses("a", map[string]string{"arbiter-probe": "store-untrusted"}, "--arbiter", "http://"+nginx.Addr+"/pair")
 	p.refuses("b", map[string]string{"arbiter-circular": "stands on the pair itself"},
@@ -211,7 +211,7 @@ func TestCheckBeforeAgents(t *testing.T) {
 	// own.
 	p.refuses("a", map[string]string{"data-dir": "uses " + p.Site("b").DataDir}, "--client-url", p.Site("b").ClientURL, "--peer-url", p.Site("b").PeerURL)
 	p.refuses("a", map[string]string{"etcd-answers": "perhaps its client port"}, "--peer-url", p.Site("a").ClientURL)
-	if code, _, stderr := p.run("agent", "--check", "--data-dir", p.Site("a").DataDir, "--arbiter", p.Arbiter, "--claim-after", "1s", "--election-timeout", "1s"); code != 2 {
+	if code, _, stderr := p.run("agent", "--check", "--data-dir", p.Site("a").DataDir, "--arbiter", p.Arbiter, "--claim-after", "900ms", "--election-timeout", "1s"); code != 2 {
 		t.Errorf("exit %d: %s", code, stderr)
 	}
 

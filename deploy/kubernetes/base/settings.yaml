@@ -9,5 +9,9 @@ data:
   # other complaint.
   mode: observe
   # How long the pair may be without a leader before a member continues alone.
-  claim-after: 20s
+  claim-after: 5s
+  # A pod that is deleted, evicted or restarted lets the other member go on alone first.
+  on-stop: hand-over
+  # After the other member took over, etcd stays stopped until it rejoins, so that clients leave it.
+  on-loss: stop
   log-level: info

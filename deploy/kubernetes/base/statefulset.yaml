@@ -7,7 +7,7 @@ metadata:
   labels: {app.kubernetes.io/name: etcd-pair}
 spec:
   serviceName: etcd-peers
-  # Never more. With 1, etcd-0 continues alone after claim-after. With 2 again, etcd-1 returns.
+  # Never more. With 1, etcd-0 continues alone. With 2 again, etcd-1 returns.
   replicas: 2
   podManagementPolicy: Parallel # a new pair begins when both members are there
   minReadySeconds: 10 # a rolling restart gives the pair time to be protected again

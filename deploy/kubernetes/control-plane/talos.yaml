@@ -9,6 +9,7 @@ machine:
       permissions: 0o444
       content: https://arbiter.example:7379/control-plane
     - {path: /var/twok/settings/mode, op: create, permissions: 0o444, content: observe}
+    - {path: /var/twok/settings/claim-after, op: create, permissions: 0o444, content: 5s}
     - {path: /var/twok/token, op: create, permissions: 0o444, content: TOKEN}
     - {path: /var/twok/cert.pem, op: create, permissions: 0o444, content: CERTIFICATE}
   pods:

@@ -145,6 +145,9 @@ func cutOnce(ctx context.Context, c *lab.Cluster, w *lab.Writer, kind lab.CutKin
 	values = map[string]float64{"first_write": first.Sub(cut).Seconds(), "whole": whole}
 	notes = map[string]string{"survivor": "nobody claimed"}
 	if survivor >= 0 {
+		if values["needless_stops"], err = stopsSince(cut, c.Site(lab.Sites[1-survivor]).Trace); err != nil {
+			return nil, nil, err
+		}
 		notes["survivor"] = "the follower"
 		if lab.Sites[survivor] == leader {
 			notes["survivor"] = "the former leader"
@@ -171,4 +174,15 @@ func winnerSince(cut time.Time, traces ...string) (winner int, err error) {
 		}
 	}
 	return winner, nil
+}
+
+// stopsSince counts how often an agent has stopped its etcd for a claim since the cut.
+func stopsSince(cut time.Time, file string) (stops float64, err error) {
+	err = eachLine(file, func(b []byte) {
+		var l lab.TraceLine
+		if json.Unmarshal(b, &l) == nil && l.From == "leaderless" && l.To == "stopping" && l.T.After(cut) {
+			stops++
+		}
+	})
+	return stops, err
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -37,6 +38,7 @@ func run(ctx context.Context, args []string) error {
 	rounds := fs.Int("rounds", 1, "`rounds` of each")
 	more := fs.String("agent", "--claim-after 3s", "`flags` of the agents")
 	arbiter := fs.String("arbiter", "", "`URL` of the record, which must be absent: for one version and one cut")
+	rtt := fs.Duration("arbiter-rtt", 0, "put the arbiter so far away: each call takes three round trips of this `time`")
 	rest := fs.Duration("rest", 0, "measure the agents of a whole pair at rest for this `time` instead")
 	sizes := fs.String("memory", "", "measure the agents' memory in a claim, a return and an undrain instead, with so many `MB` of data, such as 200,2000")
 	value := fs.Int("value", 1_000_000, "with --memory: `bytes` of a value")
@@ -53,13 +55,13 @@ func run(ctx context.Context, args []string) error {
 	if *rest > 0 {
 		return atRest(ctx, *twok, strings.Split(*versions, ","), *rest)
 	}
-	fmt.Printf("%-8s  %-20s %6s  %-19s  %-19s  %-13s  %8s %5s\n", "etcd", "cut", "rounds",
-		"first write, s", "whole again, s", "former leader", "writes", "lost")
+	fmt.Printf("%-8s  %-20s %6s  %-19s  %-19s  %-13s  %8s %5s  %s\n", "etcd", "cut", "rounds",
+		"first write, s", "whole again, s", "former leader", "writes", "lost", "loser stopped for nothing")
 	fmt.Printf("%-8s  %-20s %6s  %-19s  %-19s  %-13s\n", "", "", "", "median     maximum", "median     maximum", "survives")
 	failed := 0
 	for _, v := range strings.Split(*versions, ",") {
 		for _, c := range strings.Split(*cuts, ",") {
-			if err := one(ctx, cfg, v, lab.CutKind(c), *rounds); err != nil {
+			if err := one(ctx, cfg, v, lab.CutKind(c), *rounds, *rtt); err != nil {
 				failed++
 				fmt.Printf("%-8s  %-20s FAILED: %v\n", v, c, err)
 			}
@@ -78,12 +80,21 @@ func run(ctx context.Context, args []string) error {
 const outlier = 3
 
 // one cuts one pair and prints its line.
-func one(ctx context.Context, cfg lab.Config, version string, cut lab.CutKind, rounds int) (err error) {
+func one(ctx context.Context, cfg lab.Config, version string, cut lab.CutKind, rounds int,
+	rtt time.Duration) (err error) {
 	if cfg.Etcd, err = lab.Etcd(ctx, version, os.Stderr); err != nil {
 		return err
 	}
 	if cfg.Dir, err = os.MkdirTemp("", "twok-figures-"); err != nil {
 		return err
+	}
+	if rtt > 0 {
+		url, stop, err := farArbiter(filepath.Join(cfg.Dir, "far-arbiter"), rtt)
+		if err != nil {
+			return err
+		}
+		defer stop()
+		cfg.Arbiter = url
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(5+rounds)*time.Minute)
 	defer cancel()
@@ -101,8 +112,9 @@ func one(ctx context.Context, cfg lab.Config, version string, cut lab.CutKind, r
 		former = fmt.Sprintf("%d of %d", survivors["the former leader"], claimed)
 	}
 	first, whole := c.Values["first_write"], c.Values["whole"]
-	fmt.Printf("%-8s  %-20s %6d  %6.2f %12.2f  %6.2f %12.2f  %-13s  %8.0f %5.0f\n", c.Etcd, cut, c.Runs,
-		first.P50, first.Max, whole.P50, whole.Max, former, c.Values["acked"].Sum, c.Values["lost"].Sum)
+	fmt.Printf("%-8s  %-20s %6d  %6.2f %12.2f  %6.2f %12.2f  %-13s  %8.0f %5.0f  %.0f\n", c.Etcd, cut, c.Runs,
+		first.P50, first.Max, whole.P50, whole.Max, former, c.Values["acked"].Sum, c.Values["lost"].Sum,
+		c.Values["needless_stops"].Sum)
 	if first.Max > outlier*first.P50 || whole.Max > outlier*whole.P50 {
 		fmt.Printf("          one round was unusually slow: data, logs and traces are in %s\n", cfg.Dir)
 		return nil

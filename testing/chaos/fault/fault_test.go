@@ -74,7 +74,7 @@ func TestCatalogue(t *testing.T) {
 // A fault that may pass without a claim shows in another way that it was in force: by what a cut has dropped, by who was killed, by a
 // silence, by a log.
 func TestShown(t *testing.T) {
-	without := []string{"cut-large", "loss", "flap", "cut-unclaimed", "etcd-kill", "etcd-term", "etcd-hiccup", "both-down", "chaos", "disk-full", "F3", "F4", "F33",
+	without := []string{"blip", "cut-large", "loss", "flap", "cut-unclaimed", "etcd-kill", "etcd-term", "etcd-hiccup", "both-down", "chaos", "disk-full", "F3", "F4", "F33",
 		"step-wake-restart-before", "step-wake-restart-after"}
 	for _, f := range All() {
 		if free := slices.Contains(without, f.Name); free != (f.Claims == 0) {

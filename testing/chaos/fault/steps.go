@@ -45,7 +45,8 @@ func steps() (all []Fault) {
 	for _, part := range []struct {
 		name, list string
 		run        func(ctx context.Context, s *Stage, point string) error
-	}{{"claim", claimSteps, claimStep}, {"return", returnSteps, returnStep}, {"token", tokenSteps, tokenStep}, {"wake", wakeSteps, wakeStep}, {"drain", drainSteps, drainStep}} {
+	}{{"claim", claimSteps, claimStep}, {"return", returnSteps, returnStep}, {"token", tokenSteps, tokenStep}, {"wake", wakeSteps, wakeStep}, {"drain", drainSteps, drainStep},
+		{"hand-over", drainSteps, handOverStep}} {
 		for point := range strings.FieldsSeq(part.list) {
 			name, _, _ := strings.Cut(strings.TrimPrefix(point, "agent/"), "@")
 			f := Fault{
@@ -56,8 +57,11 @@ func steps() (all []Fault) {
 			switch {
 			case part.name == "wake": // by the lower member ID, whoever led; nobody can claim
 				f.Roles, f.Claims, f.Needs.Namespaces = []string{Pair}, 0, true
-			case part.name == "drain":
+			case part.name == "drain" || part.name == "hand-over":
 				f.Rows = append(f.Rows, "F16")
+				if part.name == "hand-over" {
+					f.Prepare, f.Needs.Modes = handsOver, []string{"supervise"}
+				}
 				if strings.Contains(point, "take-lead") {
 					f.Roles = []string{Leader}
 				}

@@ -20,13 +20,13 @@
 //
 // [Gate] is twenty cells with each kind of fault, for every commit.
 //
-// The default selection ([Default]) is what fits in nine minutes and a half on two cores: 54 cells,
+// The default selection ([Default]) is what fits in ten minutes on two cores: 57 cells,
 // each of another fault, which go round roles, versions, arbiters and modes. It is less than every
 // fault once. It has each row of docs/scenarios.md that is a scenario by name, and each row that a
-// fault shows at all, but F12 (rotation) and F15 (etcd-term); of the 67 named steps it has five.
-// Not in it, by selection and in a soak, are the other 62 steps and
+// fault shows at all, but F12 (rotation) and F15 (etcd-term); of the 71 named steps it has six.
+// Not in it, by selection and in a soak, are the other 65 steps and
 //
-//	arbiter-one agent-term auth-jwt auth-simple cut-after-refusal cut-unclaimed disk-full-claim etcd-hiccup etcd-term
+//	arbiter-one agent-term auth-jwt auth-simple blip cut-after-refusal cut-unclaimed disk-full-claim etcd-hiccup etcd-term
 //	https-proxy lease-expiry local-peer many mixed-versions rotation snapshot-often store-lies-rollback store-lies-swaps survivor-restart tls wal-dir
 //
 // and by selection alone big. Each of these would add seven seconds or more. What

@@ -130,6 +130,14 @@ var recordings = []recorded{
 	{"", "0m", "180m", map[string]string{
 		`twok_unprotected{instance="a",reason="paused"}`: rests,
 	}},
+	{"TwokNotBack", "14m", "16m", map[string]string{
+		`twok_unprotected{instance="a",reason="handed-over"}`: "0x200",
+		`twok_role{instance="a",role="fenced"}`:               rests,
+	}},
+	{"TwokUnprotected", "4m", "6m", map[string]string{
+		`twok_unprotected{instance="a",reason="stopped-on-loss"}`: rests,
+		`twok_role{instance="a",role="fenced"}`:                   rests,
+	}},
 	{"TwokMaintenance", "23h", "25h", map[string]string{
 		`twok_unprotected{instance="a",reason="drained"}`: "0x1600",
 	}},

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,23 +17,27 @@ import (
 	"twok/testing/lab"
 )
 
-// controlPlane makes both nodes those of a control plane: static pods with the API server and the
-// etcd that kubeadm makes, with the shipped patches. Each kubelet belongs to its own node's API
-// server.
+// controllers exit when they cannot renew their lease for ten seconds.
+var controllers = []string{"kube-controller-manager", "kube-scheduler"}
+
+// controlPlane makes both nodes those of a control plane: the static pods that kubeadm makes, with
+// the shipped patches and settings. Each kubelet belongs to its own node's API server.
 func (p *pair) controlPlane() {
 	p.Helper()
 	version, _, err := lab.KubernetesVersion(p.Context(), os.Stderr)
 	p.must(err)
 	program, err := lab.KubeAPIServer(p.Context(), os.Stderr)
 	p.must(err)
-	files := map[string]string{"/bin/kube-apiserver": program}
-	if loader := p.loader(program); loader != "" {
-		files[loader] = loader
+	for _, name := range append(controllers, "kube-apiserver") {
+		files := map[string]string{"/bin/" + name: filepath.Join(filepath.Dir(program), name)}
+		if loader := p.loader(program); loader != "" {
+			files[loader] = loader
+		}
+		p.must(image.Write(filepath.Join(p.Dir, "images", name+".tar"), image.Image{
+			Name: "localhost/" + name + ":" + version, Command: []string{"/bin/" + name},
+			Files: map[string]map[string]string{runtime.GOARCH: files},
+		}))
 	}
-	p.must(image.Write(filepath.Join(p.Dir, "images", "kube-apiserver.tar"), image.Image{
-		Name: "localhost/kube-apiserver:" + version, Command: []string{"/bin/kube-apiserver"},
-		Files: map[string]map[string]string{runtime.GOARCH: files},
-	}))
 	etcd, err := lab.Etcd(p.Context(), Etcd, os.Stderr)
 	p.must(err)
 	kubeadm, err := lab.Kubeadm(p.Context(), os.Stderr)
@@ -90,11 +95,12 @@ etcd: {local: {imageTag: %s}}
 			}
 		}
 		phase(pki, "certs", "all")
-		for _, user := range []string{"kubelet", "super-admin"} {
+		for _, user := range []string{"kubelet", "super-admin", "controller-manager", "scheduler"} {
 			phase(pki, "kubeconfig", user, "--kubeconfig-dir", in("kubernetes"))
 		}
 		phase("/etc/kubernetes/pki", "etcd", "local", "--dry-run")
-		phase("/etc/kubernetes/pki", "control-plane", "apiserver", "--dry-run")
+		phase("/etc/kubernetes/pki", "control-plane", "all", "--dry-run")
+		p.must(os.CopyFS(in("twok/settings"), os.DirFS(filepath.Join(patches, "../settings"))))
 		// The second member joins the cluster of the first; here they begin together.
 		manifest := in("kubernetes/manifests/etcd.yaml")
 		text, err := os.ReadFile(manifest)
@@ -169,25 +175,59 @@ func (p *pair) kubeWorks(site string, since time.Time) time.Duration {
 	return took
 }
 
-// controlPlaneCut cuts the link between the two nodes, and empties one member.
-func (p *pair) controlPlaneCut() {
+// controlPlaneRounds is how often the link is cut, and how often a node is lost.
+const controlPlaneRounds = 5
+
+// controlPlaneOutage begins a fault, and returns how long kubectl had to wait at the site that goes
+// on. No controller there may exit.
+func (p *pair) controlPlaneOutage(begin, end func()) time.Duration {
 	p.Helper()
+	before := map[string][]int{}
 	for _, site := range lab.Sites {
 		p.kubeWorks(site, time.Now())
+		lab.Until(p, "the controllers of "+site+" run", func() bool {
+			before[site] = p.controllerPIDs(site)
+			return len(before[site]) == len(controllers)
+		})
 	}
-	p.cut()
-	cut := time.Now()
+	p.armed()
+	began := time.Now()
+	begin()
 	p.lost = p.rec.Now()
-	first := p.writes(p.lost)
+	p.writes(p.lost)
 	survivor := p.survivor()
-	kubectl := p.kubeWorks(survivor, cut)
-	p.heal()
-	healed, since := time.Now(), p.rec.Now()
-	whole := p.whole(since)
-	returned := p.kubeWorks(lab.Other(survivor), healed)
-	p.Logf("link cut: first write after %.1f s, kubectl after %.1f s", first.Seconds(), kubectl.Seconds())
-	p.Logf("after its end both vote after %.1f s, kubectl at the returned node after %.1f s",
-		whole.Seconds(), returned.Seconds())
+	took := p.kubeWorks(survivor, began)
+	time.Sleep(time.Until(began.Add(19 * time.Second))) // a scheduler exits up to 7 s after its deadline
+	if now := p.controllerPIDs(survivor); !slices.Equal(now, before[survivor]) {
+		p.Errorf("the controllers of %s were the processes %v, and are %v", survivor, before[survivor], now)
+	}
+	end()
+	p.whole(p.rec.Now())
+	return took
+}
+
+func (p *pair) controllerPIDs(site string) (pids []int) {
+	for _, name := range controllers {
+		pids = append(pids, p.processes(site, name+"\x00")...)
+	}
+	return pids
+}
+
+// controlPlaneCut cuts the link between the two nodes, loses a node, and empties one member.
+func (p *pair) controlPlaneCut() {
+	p.Helper()
+	var cuts, losses []time.Duration
+	for range controlPlaneRounds {
+		cuts = append(cuts, p.controlPlaneOutage(p.cut, p.heal).Round(100*time.Millisecond))
+	}
+	p.Logf("link cut: kubectl create works after %v", slices.Sorted(slices.Values(cuts)))
+	for i := range controlPlaneRounds {
+		site := lab.Sites[i%2] // after the first round this is the leader's
+		lose := func() { p.cut(); p.must(p.Lose(site)) }
+		boot := func() { p.heal(); p.must(p.Boot(site)) }
+		losses = append(losses, p.controlPlaneOutage(lose, boot).Round(100*time.Millisecond))
+	}
+	p.Logf("node lost: kubectl create works after %v", slices.Sorted(slices.Values(losses)))
 	p.armed()
 	p.loss("node lost, and back without etcd's data", func() {
 		p.must(p.Lose("a"))
@@ -205,7 +245,7 @@ func (p *pair) stopControlPlane(ctx context.Context) error {
 		}
 		p.health(site, "it is off", func(h health) bool { return h.Mode == "off" })
 	}
-	for _, pod := range []string{"kube-apiserver", "etcd"} {
+	for _, pod := range append(controllers, "kube-apiserver", "etcd") {
 		for _, site := range lab.Sites {
 			file := filepath.Join(p.Dir, site, "etc/kubernetes/manifests", pod+".yaml")
 			if err := os.Remove(file); err != nil {

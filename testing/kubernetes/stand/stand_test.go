@@ -25,6 +25,8 @@ import (
 	"google.golang.org/grpc"
 
 	"twok/arbiter"
+	"twok/internal/failover"
+	"twok/internal/maintain"
 	"twok/internal/stores"
 	"twok/testing/chaos/check"
 	"twok/testing/chaos/history"
@@ -401,7 +403,13 @@ func (p *pair) judge(end func(context.Context) error) {
 			}
 			return arbiter.Decode(data)
 		},
-		End: func() error { return end(ctx) },
+		End: func() error { // without a hand-over, so that both disks hold everything
+			pause := func(r arbiter.Record, st failover.Stamp) (arbiter.Record, error) {
+				return failover.Pause(r, 0, "the end of the test", st), nil
+			}
+			_, err := maintain.Change(ctx, register, pause)
+			return errors.Join(err, end(ctx))
+		},
 	}
 	for i, site := range lab.Sites {
 		m := p.members[site]
@@ -489,26 +497,45 @@ func (p *pair) pause(what string, f func()) {
 	p.Logf("%s: at most %.1f s without a write", what, time.Duration(longest).Seconds())
 }
 
-// kill ends the agent in a node's pod by SIGKILL.
-func (p *pair) kill(site string) {
+// handedOver fails unless the record's history is so many hand-overs, and nothing else.
+func (p *pair) handedOver(n int) {
+	p.Helper()
+	register, err := stores.Open(p.url, nil)
+	p.must(err)
+	data, _, err := register.Read(lab.Context(p))
+	p.must(err)
+	rec, err := arbiter.Decode(data)
+	p.must(err)
+	if rec.HistoryCount() != n || !failover.IsHandOver(rec.History[0]) || failover.LastFailover(rec).First != 0 {
+		p.Errorf("the history should be %d hand-overs: %+v", n, rec.History[:rec.HistoryCount()])
+	}
+}
+
+// processes are those in a node's pods whose command line has this text.
+func (p *pair) processes(site, command string) (pids []int) {
 	p.Helper()
 	files, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	p.must(err)
-	n := 0
 	for _, file := range files {
 		line, _ := os.ReadFile(file) // it may have ended
 		group, _ := os.ReadFile(filepath.Join(filepath.Dir(file), "cgroup"))
-		if bytes.Contains(line, []byte("/twok\x00agent")) &&
-			bytes.Contains(group, []byte("/twok-stand/"+site+"/")) {
+		if bytes.Contains(line, []byte(command)) && bytes.Contains(group, []byte("/twok-stand/"+site+"/")) {
 			pid, err := strconv.Atoi(filepath.Base(filepath.Dir(file)))
 			p.must(err)
-			p.must(syscall.Kill(pid, syscall.SIGKILL))
-			n++
+			pids = append(pids, pid)
 		}
 	}
-	if n != 1 {
-		p.Fatalf("%d agents run at %s", n, site)
+	return pids
+}
+
+// kill ends the agent in a node's pod by SIGKILL.
+func (p *pair) kill(site string) {
+	p.Helper()
+	pids := p.processes(site, "/twok\x00agent")
+	if len(pids) != 1 {
+		p.Fatalf("%d agents run at %s", len(pids), site)
 	}
+	p.must(syscall.Kill(pids[0], syscall.SIGKILL))
 }
 
 // evict is what `kubectl drain` asks for, and says whether the pod goes.
@@ -566,6 +593,7 @@ var scenarios = []struct {
 			p.pause("pod deleted", func() { p.kubectl("delete", "pod", p.pod(site)) })
 			p.armed()
 		}
+		p.handedOver(2)
 	}},
 	{"rollout", func(p *pair) {
 		// Pods that are not available yet are restarted at once, all of them.
@@ -574,6 +602,7 @@ var scenarios = []struct {
 			p.kubectl("rollout", "restart", "statefulset/etcd")
 			p.kubectl("rollout", "status", "statefulset/etcd", wait)
 		})
+		p.handedOver(2)
 	}},
 	{"evict", func(p *pair) {
 		p.loss("link cut", p.cut, func() {

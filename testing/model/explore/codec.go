@@ -51,6 +51,7 @@ var classes = map[string]class{
 
 	"failover.Own.RecordID": text, "failover.Own.Generation": gen, "failover.Own.Nonces": nonce, "failover.Own.Mark": index, "failover.Own.Applied": index,
 	"failover.State.P": dead, "failover.Memory.Seen": gen, "failover.Stops.StopStart": start, "failover.Section.NewID": id, "failover.Duties.DiscardedAt": dead, "failover.Duties.TokenAt": dead, "failover.Duties.TokenSeg": dead, "failover.Obs.Segment": dead, "failover.Obs.Unfit": dead, "failover.Obs.Untried": dead,
+	"failover.Obs.Lag": dead,
 	// Read in the tick that sets them, or not at all; TestDeadFields checks that.
 	"failover.Obs.Start": dead, "failover.Obs.Leader": dead, "failover.Obs.Other": dead, "failover.Obs.Contact": dead, "failover.Obs.Peer": dead,
 	"failover.Obs.Learner": dead, "failover.Obs.Term": dead,

@@ -164,6 +164,9 @@ func (l *Liveness) good(from *World) string {
 		}
 		if seen[turn{k, n % 4}] || n > l.rounds || w.Broken() {
 			end = w.end()
+			if w.Rec.HandOver && strings.Contains(end, "/drained") {
+				end = "a hand-over that nobody ends"
+			}
 			if w.Broken() {
 				end = w.Prop + ": " + w.Text
 			} else if n > l.rounds {

@@ -49,6 +49,7 @@ const (
 	Drain       // the user asks for a drain of the other member, so that A goes on alone
 	DropDrained // the user removes the other member in a drain, whoever survives (P19.leads off)
 	Undrain
+	HandOver // the other member asks for its own drain, and is started again at any time after it
 	CopyDisk // a copy of site A's disk, which reaches the store alone, claims if its data allow it, and confirms
 	Rollback // the store forgets the last claim (A1 off)
 	LoseLast // etcd A crashes and its disk has lost the last entry, which it had synced (A2 off)
@@ -57,7 +58,7 @@ const (
 
 var opNames = [numOps]string{"cut", "heal", "far-cut", "far-heal", "elect", "lead", "elect-lost", "step-down", "send", "send-all", "rep", "apply",
 	"persist", "restart", "compact", "sync", "put", "learn", "run", "tick", "do", "go", "deliver", "die", "forget", "break", "mend", "replace", "due", "late-swap", "late-token",
-	"add-third", "drop-third", "drop-other", "drain", "drop-drained", "undrain", "copy", "rollback", "lose-last"}
+	"add-third", "drop-third", "drop-other", "drain", "drop-drained", "undrain", "hand-over", "copy", "rollback", "lose-last"}
 
 // Move is one step of the environment or of an agent.
 type Move struct {
@@ -177,7 +178,7 @@ func (x Options) moves() (ms []Move) {
 			if !x.Third {
 				continue
 			}
-		case DropOther, Drain, DropDrained, Undrain:
+		case DropOther, Drain, DropDrained, Undrain, HandOver:
 			if !x.Operators {
 				continue
 			}

@@ -36,6 +36,13 @@ func (w *World) operator(m Move, a int) bool {
 		}
 		w.force(failover.Leave(w.Rec, w.Nodes[1-a].ID, "", w.stamp()))
 		return true
+	case HandOver:
+		r := &w.Rec
+		if w.Ver == 0 || r.Drain || r.Leaving != 0 || r.WholeGeneration != r.Generation || !w.alive(a) {
+			return false
+		}
+		w.force(failover.HandOver(w.Rec, w.Nodes[1-a].ID, "", w.stamp()))
+		return true
 	case DropDrained:
 		return w.Off.has(P19Leads) && w.Rec.Drain && w.drop(a)
 	case Undrain:

@@ -25,6 +25,10 @@ var seeds = []struct{ name, from, moves string }{
 	{"again", "returned", "run a; sync; run a; sync; run b; run b; sync"},
 	// A token write for a and b is on its way since before a user removed b, which is back as a learner.
 	{"late", "returned", "tick a; do a arbiter ok; do a site late; drop-other a; rep a b; apply a; sync; run b; sync"},
+	// b hands over: a has claimed, and has not removed it yet.
+	{"handing", "whole", "hand-over a; tick a; do a arbiter ok; do a site ok; do a arbiter ok"},
+	// b has applied its own removal, and a leads alone.
+	{"handed", "handing", "run a; sync; run a; run a"},
 	// a has claimed and died between swap and append.
 	{"dangling", "whole", "cut; step-down a; run a; tick a; do a site ok; do a arbiter ok; do a arbiter ok; die a"},
 }

@@ -53,6 +53,9 @@ func (w *World) step(i int, e failover.Event) {
 		if a.Kind == failover.Rewrite && (a.ID == 0 || a.ID != s.Added) && !w.Off.any() {
 			w.violate("C3", "%s rewrites to an ID that the survivor did not add (P12)", w.name(i))
 		}
+		if a.Claim && a.Record.Drain && !s.Locked {
+			s.Before = [2]int{} // a drain's removal can look like an append, and is never taken back
+		}
 		a.Record.Reason = ""
 		w.Off.action(w, i, &a)
 		s.Out[slot] = &a
@@ -91,7 +94,9 @@ func (w *World) settle(i int) {
 
 // tick lets the agent see what is there now.
 func (w *World) tick(i int) {
-	w.step(i, failover.Event{Kind: failover.Tick, Obs: w.obs(i)})
+	obs := w.obs(i)
+	obs.Restarted = true // a later start is a later tick
+	w.step(i, failover.Event{Kind: failover.Tick, Obs: obs})
 	w.settle(i)
 }
 

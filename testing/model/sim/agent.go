@@ -37,6 +37,7 @@ type agent struct {
 
 	blindTo, barredTo int // until then etcd's client port refuses the agent, or a check bars it
 
+	leaving leaving
 	claim   forcedClaim
 	told    int    // ticks since it read that somebody else was named, while its member leads alone; zero: it has not
 	toldInc uint32 // that member's process
@@ -86,6 +87,7 @@ func (a *agent) start() {
 	w := a.s.w
 	a.up, a.jobs, a.carry = true, nil, 0
 	a.st = failover.New(params(w.cfg), a.own)
+	a.st.P.StopOnLoss, a.leaving = w.onLoss, leaving{}
 	a.obs = failover.Obs{}
 	a.told, a.hush = 0, hush{}
 	a.peek()
@@ -117,6 +119,7 @@ func (a *agent) tick() {
 		return
 	}
 	a.work()
+	a.leave()
 	if !a.up {
 		return
 	}
@@ -130,7 +133,7 @@ func (a *agent) tick() {
 		a.look()
 	}
 	o := a.obs
-	a.obs.Contact = false
+	a.obs.Contact, o.Restarted = false, a.leaving.until == 0
 	if a.barredTo > w.now {
 		o.Unfit = "a check"
 	}

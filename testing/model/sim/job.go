@@ -413,6 +413,7 @@ func (a *agent) rewrite(j *job) bool {
 			s.disk.id = j.act.ID
 		} else {
 			s.disk = &disk{id: j.act.ID}
+			w.resets++
 		}
 		a.reread()
 		return j.wait(w, 1)

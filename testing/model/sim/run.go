@@ -47,6 +47,8 @@ type result struct {
 	undone     int  // appends that were taken back
 	leads      bool // somebody led when the schedule ended
 	drained    int  // drains that were claimed, and taken back
+	handed     int  // hand-overs that ended with the removal
+	resets     int  // returns from an empty log
 }
 
 func newWorld(seed uint64, off Off) *world {
@@ -129,7 +131,7 @@ func run(s schedule, off Off, cov *coverage, log func(string, ...any)) result {
 		res.end = w.tryTakeover(int(s.seed % 2))
 	}
 	w.judge(initial)
-	res.violations = w.violations
+	res.violations, res.handed, res.resets = w.violations, w.handed, w.resets
 	for _, o := range w.ops {
 		if o.ret != 0 && o.write {
 			res.writes++

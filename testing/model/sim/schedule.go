@@ -210,6 +210,9 @@ func init() {
 		"leave":   {1, 0, site, func(w *world, a []int) { w.leave(a[0]) }},
 		"undrain": {0, 0, none, func(w *world, _ []int) { w.undrains = true }},
 		"forbid":  {1, 0, nil, func(w *world, a []int) { w.maintain(pauseFor(a[0])) }},
+		// Drawn by drawHandOvers only.
+		"handover": {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].a.handOver(a[1]) }},
+		"onloss":   {0, 0, none, func(w *world, _ []int) { w.stopOnLoss() }},
 		// Drawn by drawDuds only.
 		"dud":   {1, 0, site, func(w *world, a []int) { s := w.sites[a[0]]; s.dud = true; s.crash(-1) }},
 		"undud": {1, 0, site, func(w *world, a []int) { w.sites[a[0]].dud = false }},

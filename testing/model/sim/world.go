@@ -131,6 +131,9 @@ type world struct {
 	copied int // claims that copies made while the pair was whole
 
 	undrains bool // somebody waits to take a drain back
+	onLoss   bool // the agents have --on-loss stop
+	handed   int  // hand-overs that ended with the removal
+	resets   int  // returns from an empty log
 	undone   int  // appends that were taken back
 	drained  int  // drains that were claimed, and taken back
 

@@ -246,7 +246,7 @@ func TestRefusalsTable(t *testing.T) {
 		fmt.Fprintf(&table, "| %s | %s | %s | %s |\n", r.Rule, r.When, r.Deeds, why)
 	}
 	table.WriteString("\n")
-	if all != failover.ToWake<<1-1 {
+	if all != failover.ToStopOnLoss<<1-1 {
 		t.Errorf("only these deeds are ever refused: %s", all)
 	}
 	current(t, "../../../docs/design/safety.md",

@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -92,7 +91,7 @@ func onAndOff(t *testing.T, tls *lab.TLS) {
 		p.Must(err)
 		shipped, err := readUnit(filepath.Join(systemd, file))
 		p.Must(err)
-		if !reflect.DeepEqual(ours, shipped) {
+		if strings.ReplaceAll(fmt.Sprint(ours), m.dir, "") != fmt.Sprint(shipped) {
 			t.Errorf("README.md makes %s as %v, and deploy/ has %v", file, ours, shipped)
 		}
 		machines[name], agents[name] = m, m.start(agent)

@@ -1,0 +1,125 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"syscall"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"twok/arbiter"
+	"twok/internal/agent"
+	"twok/internal/etcdproc"
+	"twok/internal/maintain"
+)
+
+func handOverCommand() *cli.Command {
+	return &cli.Command{
+		Name:  "hand-over",
+		Usage: "before this member's etcd is stopped: let the other member go on alone, without a gap",
+		Description: `For the ExecStop of etcd's unit or the preStop hook of its pod, beside an agent in
+signal mode. It takes the agent's settings from the environment and from --config-dir. An agent that
+supervises etcd does the same with --on-stop hand-over.
+
+The other member takes the lead and removes this one. When etcd is started here again, it rejoins
+with its log. If the hand-over cannot be made, the command says why and the pair stays as it is.
+
+Example, in a drop-in for etcd.service:
+ExecStop=-/usr/bin/twok hand-over
+
+Exit codes:
+0      the other member goes on alone, or etcd does not run here
+2      wrong usage
+10-24  what the arbiter said, as of twok arbiter show
+43     it was not finished in time
+44     refused: the other member could not go on alone, or the mode is not enforce`,
+		Flags: append(endpointFlags(ownEndpoint),
+			arbiterFlag(),
+			configDirFlag(),
+			&cli.StringFlag{Name: "data-dir",
+				Usage: "etcd's data directory: that etcd is ended once it is removed, so its clients move"},
+			&cli.StringFlag{Name: "mode", Value: string(agent.Enforce),
+				Usage: "the agent's own setting: nothing is handed over unless it is enforce"},
+			&cli.DurationFlag{Name: "wait", Value: maintain.HandOverWithin,
+				Usage: "how long to wait for the other member's agent"},
+			&cli.DurationFlag{Name: "timeout", Value: maintain.HandOverCall,
+				Usage: "of each call to the arbiter"},
+			&cli.BoolFlag{Name: "json", Usage: "print one JSON object {handed_over, member, seconds}"}),
+		Action: handOver,
+	}
+}
+
+func handOver(c *cli.Context) error {
+	began := time.Now()
+	out, err := orderHandOver(c)
+	text := "handed over: the other member goes on alone, and this one rejoins at its next start"
+	switch {
+	case errors.Is(err, syscall.ECONNREFUSED) && errors.Is(err, maintain.ErrNotRunning):
+		text = "etcd does not run here: there is nothing to hand over"
+	case errors.Is(err, maintain.ErrNotRunning):
+		return hint(withCode(err, exitUndrained), "check --client-url and the certificates")
+	case errors.Is(err, maintain.ErrRefused):
+		return withCode(err, exitUndrained)
+	case err != nil && codeOf(err) == exitError:
+		return arbiterError(err)
+	case err != nil:
+		return err
+	case out.End == maintain.AgentRefuses:
+		return withCode(errors.New(printable(out.String())), exitUndrained)
+	case out.End != maintain.Done:
+		return hint(withCode(errors.New(out.String()), exitPending),
+			"the /health of the other member's agent says what it waits for")
+	default:
+		if err := endRemoved(c); err != nil {
+			fmt.Fprintln(c.App.ErrWriter, "etcd ends by itself in a moment:", oneLine(err.Error()))
+		}
+	}
+	if c.Bool("json") {
+		return printJSON(c, struct {
+			HandedOver bool    `json:"handed_over"`
+			Member     string  `json:"member"`
+			Seconds    float64 `json:"seconds"`
+		}{out.End == maintain.Done, arbiter.KnownID(out.ID), time.Since(began).Seconds()})
+	}
+	_, err = fmt.Fprintln(c.App.Writer, text)
+	return err
+}
+
+func orderHandOver(c *cli.Context) (out maintain.Outcome, err error) {
+	mode, err := agent.ParseMode(c.String("mode"))
+	if err != nil {
+		return out, usageError("--mode: %v", err)
+	}
+	if mode != agent.Enforce {
+		return out, fmt.Errorf("%w: the agent's mode is %s", maintain.ErrRefused, mode)
+	}
+	order := maintain.Drain{Timeout: c.Duration("timeout"), Wait: c.Duration("wait"),
+		Say: func(step string) { fmt.Fprintln(c.App.ErrWriter, printable(oneLine(step))) }}
+	if order.Dialer, order.Endpoints, err = endpoints(c); err != nil {
+		return out, err
+	}
+	if len(order.Endpoints) != 1 {
+		return out, usageError("--client-url has %d URLs: give that of the local member alone",
+			len(order.Endpoints))
+	}
+	if order.Register, err = arbiterRegister(c.String("arbiter")); err != nil {
+		return out, err
+	}
+	return order.HandOver(c.Context)
+}
+
+// endRemoved ends the etcd of --data-dir, if that is given.
+func endRemoved(c *cli.Context) error {
+	if c.String("data-dir") == "" {
+		return nil
+	}
+	etcd, err := etcdproc.NewSignal(etcdproc.Config{DataDir: c.String("data-dir")})
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
+	defer cancel()
+	return etcd.Stop(ctx)
+}

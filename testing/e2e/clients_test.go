@@ -1,0 +1,141 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/concurrency"
+	"go.uber.org/zap"
+
+	"twok/testing/lab"
+)
+
+// defaultClient has these sites' addresses and no other setting.
+func (p *pair) defaultClient(sites ...string) *clientv3.Client {
+	p.Helper()
+	cfg := clientv3.Config{Logger: zap.NewNop()}
+	for _, site := range sites {
+		cfg.Endpoints = append(cfg.Endpoints, p.Site(site).ClientURL)
+	}
+	c, err := clientv3.New(cfg)
+	p.Must(err)
+	p.Cleanup(func() { p.Check(c.Close()) })
+	return c
+}
+
+// watch returns a watch that the member has set up.
+func (p *pair) watch(ctx context.Context, c *clientv3.Client, key string) clientv3.WatchChan {
+	p.Helper()
+	w := c.Watch(ctx, key, clientv3.WithCreatedNotify())
+	if r := <-w; !r.Created {
+		p.Fatalf("watch %s: %v", key, r.Err())
+	}
+	return w
+}
+
+// event fails unless the watch's next event has this value.
+func (p *pair) event(w clientv3.WatchChan, value string) {
+	p.Helper()
+	for r := range w {
+		if len(r.Events) > 0 && string(r.Events[0].Kv.Value) == value {
+			return
+		}
+		if !r.Created {
+			p.Fatalf("the watch waits for %q and gets %v, %v", value, r.Events, r.Err())
+		}
+	}
+	p.Fatalf("the watch ended before %q", value)
+}
+
+// TestWhatClientsSee has each statement of docs/clients.md about clients without the proxy.
+func TestWhatClientsSee(t *testing.T) {
+	long(t)
+	on(t, "3.6", func(t *testing.T, minor string) {
+		const gap, lockTTL, shortTTL = 6 * time.Second, 10, 2
+		p := start(t, minor, func(c *lab.Config) { c.ClaimAfter, c.HeadStart = gap, gap })
+		ctx, stays := p.Within(), p.LeaderSite()
+		loses := lab.Other(stays)
+		winner, loser := p.defaultClient(stays), p.defaultClient(loses)
+		briefly := func(call func(context.Context) error) error {
+			ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+			defer cancel()
+			return call(ctx)
+		}
+		_, err := winner.Put(ctx, "/k", "before")
+		p.Must(err)
+		_, err = loser.Get(ctx, "/k")
+		p.Must(err)
+		atWinner, atLoser := p.watch(ctx, winner, "/k"), p.watch(ctx, loser, "/k")
+		needsLeader := p.watch(clientv3.WithRequireLeader(ctx), loser, "/k")
+		lock, err := winner.Grant(ctx, lockTTL) // its holder is gone: nobody renews it
+		p.Must(err)
+		granted := time.Now()
+		short, err := concurrency.NewSession(winner, concurrency.WithTTL(shortTTL))
+		p.Must(err)
+		lasting, err := concurrency.NewSession(winner, concurrency.WithTTL(60))
+		p.Must(err)
+
+		p.CutLink()
+		if r := <-needsLeader; !errors.Is(r.Err(), rpctypes.ErrNoLeader) {
+			t.Errorf("a watch with WithRequireLeader ends with %v", r.Err())
+		}
+		p.Written("a write by the survivor")
+		if got := p.record().Survivor.Name; got != stays {
+			t.Fatalf("%s took over", got)
+		}
+		_, err = winner.Put(ctx, "/k", "after")
+		p.Must(err)
+		p.event(atWinner, "after")
+
+		left, err := winner.TimeToLive(ctx, lock.ID)
+		p.Must(err)
+		if due := lockTTL - int64(time.Since(granted).Seconds()); left.TTL <= due+2 {
+			t.Errorf("the lease has %d s left, and %d s without a new start of its TTL", left.TTL, due)
+		}
+		select {
+		case <-short.Done():
+		default:
+			t.Error("a session whose TTL is below the gap lives on")
+		}
+		select {
+		case <-lasting.Done():
+			t.Error("a session whose TTL is above the gap has ended")
+		default:
+		}
+
+		stale, err := loser.Get(ctx, "/k", clientv3.WithSerializable())
+		if err != nil || string(stale.Kvs[0].Value) != "before" {
+			t.Errorf("a serializable read at the loser: %v, %v", stale, err)
+		}
+		if briefly(func(ctx context.Context) error { _, err := loser.Get(ctx, "/k"); return err }) == nil {
+			t.Error("the loser answers a linearizable read")
+		}
+		put := func(ctx context.Context) error { _, err := loser.Put(ctx, "/lost", "x"); return err }
+		if briefly(put) == nil {
+			t.Error("the loser acknowledges a write")
+		}
+		select {
+		case r := <-atLoser:
+			t.Errorf("a plain watch at the loser is not silent: %v, %v", r.Events, r.Err())
+		default:
+		}
+
+		p.HealLink()
+		p.wholeAndAudited()
+		// The watch goes on without a gap, unless it reached the member while that was a learner.
+		r := <-atLoser
+		for r.Created {
+			r = <-atLoser
+		}
+		if r.Err() == nil && (len(r.Events) != 1 || string(r.Events[0].Kv.Value) != "after") ||
+			r.Err() != nil && !strings.Contains(r.Err().Error(), "not supported for learner") {
+			t.Errorf("the watch at the loser after the rejoin: %v, %v", r.Events, r.Err())
+		}
+		p.Must(lasting.Close())
+	})
+}

@@ -1,0 +1,144 @@
+package e2e
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"twok/rejoin"
+	"twok/testing/lab"
+)
+
+func handsOver(c *lab.Config) {
+	c.AgentFlags = append(c.AgentFlags, "--on-stop", "hand-over")
+	c.ClaimAfter = time.Hour // so only a hand-over lets writes go on
+}
+
+// keptLog fails if a site has set a member directory aside.
+func (p *pair) keptLog(site string) {
+	p.Helper()
+	if size, err := rejoin.SetAside(p.Site(site).DataDir); err != nil || size != 0 {
+		p.Errorf("%s has set %d bytes aside: %v", site, size, err)
+	}
+}
+
+// handedOver checks the pair while one member is away by plan.
+func (p *pair) handedOver(stays string, etcdBefore int) {
+	p.Helper()
+	p.Written("a write by the member that stays")
+	h := p.health(stays, "handed-over", func(h lab.Health) bool { return h.Reason == "handed-over" })
+	if now := p.etcdPID(stays); h.Unprotected || now != etcdBefore {
+		p.Errorf("%s: etcd was process %d and is %d; %s", stays, etcdBefore, now, h)
+	}
+	code, out, errs := p.run("status", "--arbiter", p.Arbiter, "--endpoints", p.Site(stays).ClientURL)
+	if code != 0 || !strings.Contains(out, "handed over when it stopped") ||
+		!strings.Contains(out, "hand-over\n") {
+		p.Errorf("twok status: exit %d\n%s%s", code, out, errs)
+	}
+}
+
+// Each member in turn is stopped and started, the leader first, as in a rolling restart.
+func TestHandOver(t *testing.T) {
+	long(t)
+	for _, minor := range lab.Minors {
+		t.Run(minor, func(t *testing.T) {
+			t.Parallel()
+			p := start(t, minor, handsOver)
+			leader := p.LeaderSite()
+			for _, site := range []string{leader, leader, lab.Other(leader)} {
+				etcd := p.etcdPID(lab.Other(site))
+				p.Must(p.Site(site).Stop())
+				p.handedOver(lab.Other(site), etcd)
+				p.Must(p.Site(site).Start())
+				p.WaitForWhole()
+				p.keptLog(site)
+			}
+			p.wholeAndAudited()
+		})
+	}
+}
+
+// In signal mode the stop of etcd hands over, and a restart of the agent does not.
+func TestHandOverCommand(t *testing.T) {
+	long(t)
+	on(t, "3.6", func(t *testing.T, minor string) {
+		p := start(t, minor, external, handsOver)
+		a, etcd := p.Site("a"), p.etcdPID("b")
+		a.StopAgent()
+		p.Must(a.StartAgent())
+		if rec := p.WaitForWhole(); rec.Generation != 1 {
+			t.Errorf("a restart of the agent led to generation %d", rec.Generation)
+		}
+		args := []string{"--client-url", a.ClientURL, "--data-dir", a.DataDir}
+		p.maintain(44, "hand-over", append(args, "--mode", "observe")...)
+		a.PauseRestarter()
+		p.maintain(0, "hand-over", args...)
+		p.handedOver("b", etcd)
+		p.health("a", "stays out", func(h lab.Health) bool { return h.Reason == "handed-over" })
+		p.staysAlone("b")
+		if out, _ := p.maintain(0, "hand-over", args...); !strings.Contains(out, "nothing to hand over") {
+			t.Errorf("without an etcd: %s", out)
+		}
+		p.Must(a.StartEtcd())
+		p.wholeAndAudited()
+		p.keptLog("a")
+	})
+}
+
+// A member that cannot hand over says why and stops. The pair goes on when it is started again.
+func TestHandOverRefused(t *testing.T) {
+	long(t)
+	on(t, "3.7", func(t *testing.T, minor string) {
+		p := start(t, minor, handsOver)
+		stopAndStart := func(why string, mend func()) {
+			p.Must(p.Site("a").Stop())
+			said := p.logLines(p.Site("a").AgentLog, "stopping without a hand-over")
+			if len(said) == 0 || !strings.Contains(said[len(said)-1], why) {
+				t.Errorf("the log does not say %q: %q", why, said)
+			}
+			mend()
+			p.Must(p.Site("a").Start())
+			if rec := p.WaitForWhole(); rec.Generation != 1 || rec.Leaving != 0 {
+				t.Errorf("%s: generation %d, %x is to leave", why, rec.Generation, rec.Leaving)
+			}
+		}
+		p.maintain(0, "pause")
+		stopAndStart("paused", func() { p.maintain(0, "resume") })
+		p.Must(p.KillArbiter())
+		stopAndStart("unavailable", func() { p.Must(p.StartArbiter(p.Within())) })
+		p.Site("b").KillAgent()
+		stopAndStart("did not begin", func() { p.Must(p.Site("b").StartAgent()) })
+		p.wholeAndAudited()
+	})
+}
+
+// Both sites are shut down, at once or one after the other, and start in either order.
+func TestBothSitesShutDown(t *testing.T) {
+	long(t)
+	on(t, "3.5", func(t *testing.T, minor string) {
+		p := start(t, minor, handsOver, func(c *lab.Config) { c.ClaimAfter = 3 * time.Second })
+		for _, together := range []bool{true, false} {
+			for _, first := range lab.Sites {
+				if together {
+					var g errgroup.Group
+					g.Go(p.Site("a").Stop)
+					g.Go(p.Site("b").Stop)
+					p.Must(g.Wait())
+				} else {
+					p.Must(errors.Join(p.Site("a").Stop(), p.Site("b").Stop()))
+				}
+				p.Must(p.Site(first).Start())
+				if !together && first == "a" { // b has gone on, so a lacks writes
+					p.silent("only the member that left is back", claimTime)
+				}
+				p.Must(p.Site(lab.Other(first)).Start())
+				p.WaitForWhole()
+				p.Written("a write after the start")
+			}
+		}
+		p.wholeAndAudited()
+	})
+}

@@ -1,0 +1,92 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"slices"
+
+	"twok/arbiter"
+	"twok/internal/failover"
+)
+
+// handOverWithin is how many ticks an agent waits for its removal.
+const handOverWithin = 30
+
+// leaving is a planned stop of a site that is under way (P24).
+type leaving struct {
+	until int // the agent stops then, handed over or not; zero: it is not stopping
+	down  int // ticks until the site starts again
+}
+
+// handOver tells the agent to stop, and to stay down for so many ticks. It gives the order, or
+// declines the other member's, as internal/maintain does.
+func (a *agent) handOver(down int) {
+	w, rec, self := a.s.w, &a.s.w.reg.rec, a.s.disk.id
+	if !a.up || a.leaving.until != 0 {
+		return
+	}
+	a.leaving = leaving{until: w.now + 1, down: down}
+	armed, _ := a.st.Armed()
+	switch {
+	case !armed || a.arb != arbUp || w.reg.ver == 0 || rec.Drain || rec.Pause:
+	case rec.HandOver && rec.Leaving != self:
+		w.maintain(func(r arbiter.Record, st failover.Stamp) arbiter.Record {
+			return failover.NotDrained(r, "", st)
+		})
+	case rec.WholeGeneration == rec.Generation && slices.Contains(rec.WholeMembers[:], self):
+		a.leaving.until = w.now + handOverWithin
+		w.maintain(func(r arbiter.Record, st failover.Stamp) arbiter.Record {
+			return failover.HandOver(r, self, "", st)
+		})
+	}
+}
+
+// leave stops the site once the other member has removed it, or when the time is over. An order that
+// nobody has begun stays in the record, as it does when the arbiter is away.
+func (a *agent) leave() {
+	w, s := a.s.w, a.s
+	if !a.up || a.leaving.until == 0 {
+		return
+	}
+	removed := false
+	if n := w.client(s.i, 1-s.i); n != nil {
+		_, listed := n.state.member(s.disk.id)
+		removed = !listed && w.reg.rec.HandOver
+	}
+	if !removed && w.now < a.leaving.until {
+		return
+	}
+	if removed {
+		w.handed++
+	}
+	w.say("%s stops, handed over: %v", s.name, removed)
+	s.crash(len(s.disk.pend))
+	a.kill()
+	s.startAt, a.startAt = w.now+a.leaving.down, w.now+a.leaving.down
+}
+
+// stopOnLoss gives both agents --on-loss stop (P25).
+func (w *world) stopOnLoss() {
+	w.onLoss = true
+	for _, s := range w.sites[:2] {
+		s.a.st.P.StopOnLoss = true
+	}
+}
+
+// drawHandOvers is draw with planned stops of one site or of both, and often with --on-loss stop.
+func drawHandOvers(seed uint64, steps int) schedule {
+	s := draw(seed, steps)
+	r := rand.New(rand.NewPCG(seed, 0x4a2d))
+	if r.IntN(3) > 0 {
+		s.events = append(s.events, event{0, "onloss", nil})
+	}
+	for range 1 + r.IntN(4) {
+		t, site := r.IntN(steps), two(r)
+		s.events = append(s.events, event{t, "handover", []int{site, 1 + r.IntN(60)}})
+		if r.IntN(3) == 0 {
+			both := min(t+r.IntN(20), steps-1)
+			s.events = append(s.events, event{both, "handover", []int{1 - site, 1 + r.IntN(60)}})
+		}
+	}
+	slices.SortStableFunc(s.events, func(a, b event) int { return a.at - b.at })
+	return s
+}
