@@ -1,13 +1,11 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"io"
 	"io/fs"
 	"os"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -27,6 +25,11 @@ func agentCommand() *cli.Command {
 		Usage:     "watch over one member of a pair, and fail over when the other one is lost",
 		ArgsUsage: "[-- etcd FLAGS...]",
 		Description: `Run one agent beside each of the two etcd members, both with the same --arbiter.
+
+   twok agent --arbiter https://arbiter.example:7379/my-pair
+
+The data directory, both URLs, the certificates and the election timeout are taken from etcd's
+flags, variables or configuration file, unless they are given. The log and --check show them.
 
 With "-- etcd FLAGS..." the agent runs etcd itself and ends it when it is ended
 (supervise). Without, etcd is somebody else's process (kubelet, systemd), found by the
@@ -58,12 +61,13 @@ Exit codes: 0 ended by SIGTERM or SIGINT, 1 failed, 2 wrong usage; with --check 
 in the way (there may be warnings), 1 refused or failed, 2 wrong usage.`,
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "data-dir",
-				Usage: "etcd's data directory", EnvVars: []string{"TWOK_DATA_DIR"}, Required: true},
+				Usage: "etcd's data directory", EnvVars: []string{"TWOK_DATA_DIR"}, DefaultText: "etcd's own"},
 			&cli.StringFlag{Name: "arbiter",
 				Usage: "the arbiter's `URL`", EnvVars: []string{"TWOK_ARBITER"}, Required: true},
-			&cli.StringFlag{Name: "client-url", Usage: "the local etcd's client port",
+			&cli.StringFlag{Name: "client-url",
+				Usage: "the local etcd's client port; the default gives way to where etcd listens",
 				Value: "http://127.0.0.1:2379", EnvVars: []string{"TWOK_CLIENT_URL"}},
-			&cli.StringFlag{Name: "peer-url", Usage: "the local etcd's peer port",
+			&cli.StringFlag{Name: "peer-url", Usage: "the same for its peer port",
 				Value: "http://127.0.0.1:2380", EnvVars: []string{"TWOK_PEER_URL"}},
 			&cli.StringFlag{Name: "client-cert",
 				Usage: "certificate for etcd's client ports (with auth on: of a user with the root role)"},
@@ -105,7 +109,8 @@ in the way (there may be warnings), 1 refused or failed, 2 wrong usage.`,
 			&cli.StringFlag{Name: "trace", Usage: "append each decision to `FILE`, a JSON object a line"},
 			&cli.BoolFlag{Name: "check", Usage: "look once whether this member could be armed, and end"},
 			&cli.BoolFlag{Name: "json", Usage: "with --check: " +
-				"print one JSON object {ok, data_dir, arbiter, checks: [{name, state, detail, remedy}]}"},
+				"print one JSON object {ok, data_dir, arbiter, taken: [{name, value, from}], " +
+				"checks: [{name, state, detail, remedy}]}"},
 			&cli.StringFlag{Name: "log-level", Usage: "debug, info, warn or error", Value: "info"},
 		},
 		Before: f.before,
@@ -154,10 +159,7 @@ func runAgent(c *cli.Context, f *frame) (err error) {
 	if c.Bool("json") && os.Getenv(envName("json")) == "" {
 		return usageError("--json goes with --check")
 	}
-	etcd, err := agentEtcd(c, log.Logger)
-	if err != nil {
-		return err
-	}
+	etcd := agentEtcd(c, log.Logger)
 	var trace io.WriteCloser
 	if path := c.String("trace"); path != "" {
 		if trace, err = openTrace(path); err != nil {
@@ -165,40 +167,34 @@ func runAgent(c *cli.Context, f *frame) (err error) {
 		}
 		defer func() { err = errors.Join(err, trace.Close()) }()
 	}
-	shared := etcdproc.Share(etcd)
+	shared := etcdproc.Share()
 	newAgent := func(v daemon.Values) (daemon.Service, error) {
 		if err := validateAgentFlags(v); err != nil {
 			return nil, err
 		}
-		cfg, err := agentConfig(c.Context, v, log.Logger, etcd)
+		cfg, err := inheritedConfig(c.Context, v, log.Logger, etcd)
+		if errors.Is(err, errNoEtcd) {
+			return agent.NewWaiting(agent.Config{Mode: agent.Mode(v.String("mode")),
+				ArbiterName: v.String("arbiter"), Logger: log.Logger}), nil
+		}
 		if err != nil {
 			return nil, err
 		}
 		if err := sameDirectory(cfg); err != nil {
 			return nil, err
 		}
-		cfg.Trace, cfg.RunEtcd, cfg.OnRest = trace, shared.Run, daemon.TuneRuntime
+		cfg.Trace, cfg.RunEtcd, cfg.OnRest = trace, shared.Of(cfg.Etcd), daemon.TuneRuntime
 		a, err := agent.New(cfg)
+		if err == nil {
+			logInherited(log.Logger, cfg.Inherited)
+		}
 		return a, withCode(err, exitUsage)
 	}
-	return agentHint(f.run(c, daemon.Config{Log: log, Make: newAgent, End: shared.Close}))
+	return agentHint(f.run(c,
+		daemon.Config{Log: log, Make: newAgent, Outdated: etcd.Await, End: shared.Close}))
 }
 
-// agentEtcd supervises etcd if its command was given. Otherwise somebody else runs etcd.
-func agentEtcd(c *cli.Context, log *zap.Logger) (etcdproc.Etcd, error) {
-	pc := etcdproc.Config{
-		DataDir: c.String("data-dir"), Argv: c.Args().Slice(), Logger: log,
-		// Not SIGHUP: it would end etcd, as a hang-up ends the agent.
-		Forward: []os.Signal{syscall.SIGUSR1, syscall.SIGUSR2},
-	}
-	if len(pc.Argv) > 0 {
-		return etcdproc.NewSupervisor(pc)
-	}
-	return etcdproc.NewSignal(pc)
-}
-
-func agentConfig(ctx context.Context, c values, log *zap.Logger, etcd etcdproc.Etcd,
-) (agent.Config, error) {
+func agentConfig(c values, log *zap.Logger, etcd etcdproc.Etcd) (agent.Config, error) {
 	cfg := agent.Config{
 		DataDir: c.String("data-dir"), ClientURL: c.String("client-url"), PeerURL: c.String("peer-url"),
 		ClaimAfter: c.Duration("claim-after"), HeadStart: c.Duration("head-start"),
@@ -227,13 +223,6 @@ func agentConfig(ctx context.Context, c values, log *zap.Logger, etcd etcdproc.E
 	}
 	if cfg.PeerTLS, cfg.PeerRoots, err = tlsConfig(c, "peer", tell); err != nil {
 		return cfg, err
-	}
-	if cfg.Election == 0 {
-		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-		defer cancel()
-		if f, ferr := cfg.Etcd.Flags(ctx); ferr == nil {
-			cfg.Election = f.Election
-		}
 	}
 	return cfg, nil
 }

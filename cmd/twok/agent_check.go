@@ -1,7 +1,9 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"os/signal"
 	"strings"
 	"syscall"
@@ -10,16 +12,13 @@ import (
 	"go.uber.org/zap"
 
 	"twok/internal/agent"
+	"twok/internal/inherit"
 	"twok/internal/preflight"
 )
 
 // agentCheck is `twok agent --check`.
 func agentCheck(c *cli.Context) error {
-	etcd, err := agentEtcd(c, zap.NewNop())
-	if err != nil {
-		return err
-	}
-	cfg, err := agentConfig(c.Context, c, zap.NewNop(), etcd)
+	cfg, err := inheritedConfig(c.Context, c, zap.NewNop(), agentEtcd(c, zap.NewNop()))
 	if err != nil {
 		return err
 	}
@@ -41,10 +40,12 @@ func agentCheck(c *cli.Context) error {
 			OK      bool               `json:"ok"`
 			DataDir string             `json:"data_dir"`
 			Arbiter string             `json:"arbiter"`
+			Taken   []inherit.Setting  `json:"taken"`
 			Checks  []preflight.Result `json:"checks"`
-		}{len(refused) == 0, cfg.DataDir, cfg.ArbiterName, rs})
+		}{len(refused) == 0, cfg.DataDir, cfg.ArbiterName,
+			append([]inherit.Setting{}, cfg.Inherited.Taken...), rs})
 	} else {
-		err = preflight.Show(c.App.Writer, rs)
+		err = errors.Join(showTaken(c.App.Writer, cfg.Inherited.Taken), preflight.Show(c.App.Writer, rs))
 	}
 	if err == nil && len(refused) > 0 {
 		verdict := "this member cannot be armed"
@@ -55,4 +56,18 @@ func agentCheck(c *cli.Context) error {
 			"docs/operations.md#check-"+refused[0]+" explains the first one")
 	}
 	return err
+}
+
+// showTaken lists the settings that were taken from etcd.
+func showTaken(out io.Writer, taken []inherit.Setting) error {
+	if len(taken) == 0 {
+		return nil
+	}
+	fmt.Fprintln(out, "TAKEN FROM ETCD")
+	w, row := newTable(out)
+	for _, t := range taken {
+		row("  --"+t.Name, "%s\t%s", t.Value, t.From)
+	}
+	fmt.Fprintln(w)
+	return w.Flush()
 }

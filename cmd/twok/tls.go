@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"twok/internal/certfile"
+	"twok/internal/inherit"
 )
 
 // tlsConfig is certfile.Client with --KIND-cert, --KIND-key and --KIND-ca, so that a rotation needs
@@ -20,9 +21,14 @@ func tlsConfig(c values, kind string, tell func(error),
 	if (cert == "") != (key == "") {
 		return nil, nil, usageError("--%s-cert and --%s-key belong together", kind, kind)
 	}
+	unverified := ca == inherit.Unverified
+	if unverified {
+		ca = ""
+	}
 	if cfg, roots, err = certfile.Client(cert, key, ca, tell); err != nil {
 		err = fmt.Errorf("--%s-cert, --%s-key and --%s-ca: %w", kind, kind, kind, err)
 		return nil, nil, hint(err, "give a certificate with its key, and the authorities, as PEM files")
 	}
+	cfg.InsecureSkipVerify = unverified
 	return cfg, roots, nil
 }

@@ -109,6 +109,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 		a.log.Warn("memory set aside", zap.Error(warn))
 	}
 	a.mem = mem
+	a.rememberEtcd()
 	if a.watch, err = newWatcher(a.cfg, a.dialer, mem); err != nil {
 		return err
 	}

@@ -30,7 +30,8 @@ func (a *Agent) lookLocal(ctx context.Context, f *preflight.Facts, deep bool) {
 	f.Now = time.Now()
 	f.Settings = preflight.Settings{DataDir: cfg.DataDir, HealthListen: cfg.HealthListen,
 		ClientURL: cfg.ClientURL, PeerURL: cfg.PeerURL,
-		ClaimAfter: cfg.ClaimAfter, Election: cfg.Election}
+		ClaimAfter: cfg.ClaimAfter, Election: cfg.Election,
+		Inherited: cfg.Inherited, Doubts: cfg.Doubts}
 	if deep {
 		f.Dir = preflight.LookDir(cfg.DataDir, MemoryName)
 		f.Trial = preflight.LookTrial(cfg.DataDir)
@@ -40,6 +41,8 @@ func (a *Agent) lookLocal(ctx context.Context, f *preflight.Facts, deep bool) {
 	a.lookProcess(ctx, f)
 	f.Client.TLS = strings.HasPrefix(cfg.ClientURL, "https:")
 	f.Peer.TLS = strings.HasPrefix(cfg.PeerURL, "https:")
+	f.Client.Unverified = cfg.ClientTLS != nil && cfg.ClientTLS.InsecureSkipVerify
+	f.Peer.Unverified = cfg.PeerTLS != nil && cfg.PeerTLS.InsecureSkipVerify
 }
 
 // look collects the facts that a running agent and Check have in common.

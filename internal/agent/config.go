@@ -16,6 +16,7 @@ import (
 	"twok/arbiter"
 	"twok/internal/etcdproc"
 	"twok/internal/failover"
+	"twok/internal/inherit"
 	"twok/internal/stores"
 )
 
@@ -42,6 +43,10 @@ type Config struct {
 
 	HandOver   bool // a supervised member hands over before it stops (P24)
 	StopOnLoss bool // the loser keeps its etcd stopped until it returns (P25)
+
+	Inherited inherit.Settings  // what was taken from etcd, for the checks
+	Remember  *inherit.Etcd     // etcd's settings, for the state file; nil: none
+	Doubts    []inherit.Problem // about the settings that were given, for the checks
 
 	ClientTLS *tls.Config // towards client ports; nil: plain text
 	PeerTLS   *tls.Config // towards peer ports

@@ -13,6 +13,7 @@ import (
 	"twok/arbiter"
 	"twok/internal/etcdapi"
 	"twok/internal/failover"
+	"twok/internal/inherit"
 	"twok/internal/member"
 )
 
@@ -37,6 +38,8 @@ type memoryFile struct {
 
 	Probed   string `json:"arbiter_probed,omitempty"` // the arbiter whose store last passed its probe
 	ProbedAs uint64 `json:"probed_as,omitempty"`      // the member ID in that scratch register's name
+
+	Etcd *inherit.Etcd `json:"etcd_settings,omitempty"` // see Remembered
 }
 
 type ownFile struct {

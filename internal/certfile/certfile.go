@@ -12,15 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-var errNoCertificate = errors.New("it holds no certificate in PEM")
-
 // Pair is a certificate and its key. Safe for concurrent use.
 type Pair struct{ f files[*tls.Certificate] }
 
 // NewPair reads both files. tell, if not nil, gets the errors of later reads; it must not block.
 func NewPair(cert, key string, tell func(error)) (*Pair, error) {
 	load := func() (*tls.Certificate, error) {
-		c, err := tls.LoadX509KeyPair(cert, key)
+		c, err := KeyPair(cert, key)
 		if err != nil {
 			return nil, fmt.Errorf("certificate %s, key %s: %w", cert, key, err)
 		}
@@ -44,15 +42,14 @@ type Authorities struct{ f files[*x509.CertPool] }
 // NewAuthorities reads the file, which must hold a certificate. For tell see NewPair.
 func NewAuthorities(file string, tell func(error)) (*Authorities, error) {
 	load := func() (*x509.CertPool, error) {
-		b, err := os.ReadFile(file)
-		if err != nil {
+		certs, err := Certificates(file)
+		if err != nil && !errors.Is(err, ErrDamaged) {
 			return nil, fmt.Errorf("authorities: %w", err)
 		}
-		pool := x509.NewCertPool()
-		if !pool.AppendCertsFromPEM(b) {
-			return nil, fmt.Errorf("authorities %s: %w", file, errNoCertificate)
+		if err != nil && tell != nil {
+			tell(err)
 		}
-		return pool, nil
+		return Pool(certs), nil
 	}
 	a := &Authorities{files[*x509.CertPool]{names: []string{file}, tell: tell, load: load}}
 	return a, a.f.first()

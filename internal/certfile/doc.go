@@ -9,4 +9,5 @@
 //     wording. They are tried again at each question.
 //  3. The first reading has to succeed.
 //  4. An expired certificate is used as it is: the other side decides.
+//  5. Every PEM file is read by [ReadPEM], so it works however it was saved or put together.
 package certfile

@@ -15,18 +15,30 @@ const pollEach = time.Second
 // awaitChange waits until the settings change, makes a service with them, and asks the running one
 // to yield. It returns nil if ctx ends first.
 func (r *runner) awaitChange(ctx context.Context, running Service) Service {
-	if r.Settings.dir() == "" {
-		return nil
-	}
 	t := time.NewTicker(pollEach)
 	defer t.Stop()
+	if r.Settings.dir() == "" {
+		t.Stop()
+	}
+	news, outdated := make(chan struct{}, 1), false
+	if r.Outdated != nil {
+		ctx, stop := context.WithCancel(ctx)
+		defer stop()
+		go func() { r.Outdated(ctx); news <- struct{}{} }()
+	}
 	for reported := ""; ; {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-t.C:
+		case <-news:
+			outdated = true
+			t.Reset(pollEach) // Make is tried until it succeeds
 		}
-		next, err := r.successor()
+		if ctx.Err() != nil {
+			return nil
+		}
+		next, err := r.successor(outdated)
 		if next != nil {
 			running.Yield()
 			return next
@@ -48,11 +60,15 @@ func (r *runner) awaitChange(ctx context.Context, running Service) Service {
 	}
 }
 
-// successor makes a service if the files differ from those in use. Otherwise it returns nil.
-func (r *runner) successor() (Service, error) {
+// successor makes a service if the running one is outdated, or if the files differ from those in
+// use. Otherwise it returns nil.
+func (r *runner) successor(outdated bool) (_ Service, err error) {
 	s := r.Settings
-	files, err := ReadDir(s.dir())
-	if err != nil || maps.Equal(files, s.files) {
+	var files map[string]string
+	if s.dir() != "" {
+		files, err = ReadDir(s.dir())
+	}
+	if err != nil || !outdated && maps.Equal(files, s.files) {
 		return nil, err
 	}
 	values, err := s.reload(files)

@@ -33,6 +33,9 @@ type Config struct {
 	Log      *Log
 	// Make checks the values and prepares a service. Its predecessor may still run.
 	Make func(Values) (Service, error)
+	// Outdated waits until something that Make reads beside the values has changed, or until ctx
+	// ends. Make is then called again. It may be nil.
+	Outdated func(ctx context.Context)
 	// End stops what outlives a service, when the last one has returned. It may be nil.
 	End func() error
 }

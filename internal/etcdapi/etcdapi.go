@@ -85,7 +85,8 @@ func (d *Dialer) client(urls []string, opts ...grpc.DialOption) (*clientv3.Clien
 		return nil, errors.New("no client URL is known")
 	}
 	opts = append(opts, grpc.WithNoProxy()) // HTTPS_PROXY is meant for the arbiter's store
-	if d.ClientTLS != nil && d.ClientRoots != nil {
+	// etcd's client goes by the scheme of the first URL. A member may have plain ports too.
+	if d.ClientTLS != nil && d.ClientRoots != nil && !strings.HasPrefix(urls[0], "http://") {
 		creds := handshakes{d.ClientTLS, d.ClientRoots, credentials.NewTLS(d.ClientTLS)}
 		opts = append(opts, grpc.WithTransportCredentials(creds))
 	}

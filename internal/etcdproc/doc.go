@@ -7,6 +7,8 @@
 //     the host's PID namespace, and etcd's user or CAP_SYS_PTRACE.
 //   - supervise: etcd is a child of the agent (`twok agent … -- etcd …flags…`).
 //
+// [FindLocal] returns the one etcd of this machine, with its data directory, flags, user and unit.
+//
 // How etcd is found: a process that has the inode of member/snap/db, or of a WAL segment, open for
 // writing (/proc/PID/fd, /proc/PID/fdinfo). That holds across mount namespaces, for an etcd that
 // waits for the flock, and needs no knowledge of names or command lines. WAL segments count because

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -33,6 +34,12 @@ type Flags struct {
 	Heartbeat        time.Duration // --heartbeat-interval
 	Election         time.Duration // --election-timeout
 
+	ClientURLs         []string // --advertise-client-urls; empty: not given
+	ClientTLS, PeerTLS TLS
+	// Sources says where each setting that was given is written, by the name of its flag:
+	// "--name", "ETCD_NAME" or "name in /etc/etcd.yml".
+	Sources map[string]string
+
 	Advertises bool // PeerURLs were given, and are not etcd's default
 	// Founds says that etcd makes a new cluster of this one member on an empty data directory.
 	Founds bool
@@ -41,10 +48,26 @@ type Flags struct {
 	ConfigFile string
 }
 
+// TLS are the settings of the client port, or with "peer-" before each flag those of the peer port.
+type TLS struct {
+	Cert       string `json:"cert,omitempty"`        // --cert-file
+	Key        string `json:"key,omitempty"`         // --key-file
+	ClientCert string `json:"client_cert,omitempty"` // --client-cert-file
+	ClientKey  string `json:"client_key,omitempty"`  // --client-key-file
+	CA         string `json:"ca,omitempty"`          // --trusted-ca-file
+	CertAuth   bool   `json:"cert_auth,omitempty"`   // --client-cert-auth
+	Auto       bool   `json:"auto,omitempty"`        // --auto-tls
+}
+
+// tlsFlags are the flags of TLS. A configuration file has them in a section for each port.
+var tlsFlags = []string{"cert-file", "key-file", "client-cert-file", "client-key-file",
+	"trusted-ca-file", "client-cert-auth", "auto-tls"}
+
 // boolFlags are the flags read here that take no value. etcd's other such flags need not be listed,
 // because no plain word can follow one: in Go's flag package "--bool word" ends the parsing.
 var boolFlags = map[string]bool{
 	"force-new-cluster": true, "unsafe-no-fsync": true, "pre-vote": true,
+	"client-cert-auth": true, "peer-client-cert-auth": true, "auto-tls": true, "peer-auto-tls": true,
 }
 
 // settings are the raw values by flag name.
@@ -82,11 +105,14 @@ func wanted(name string) bool {
 	switch name {
 	case "name", "data-dir", "wal-dir", "initial-advertise-peer-urls", "initial-cluster",
 		"listen-client-urls", "listen-peer-urls", "heartbeat-interval", "election-timeout", "config-file",
-		"initial-cluster-state", "discovery", "discovery-srv", "discovery-endpoints":
+		"initial-cluster-state", "discovery", "discovery-srv", "discovery-endpoints",
+		"advertise-client-urls":
 		return true
 	}
-	return boolFlags[name]
+	return boolFlags[name] || ofTLS(name)
 }
+
+func ofTLS(name string) bool { return slices.Contains(tlsFlags, strings.TrimPrefix(name, "peer-")) }
 
 // envSettings reads ETCD_… variables (etcd pkg/flags, FlagToEnv). Empty means not set, as in etcd.
 func envSettings(env []string) settings {
@@ -107,9 +133,18 @@ func fileSettings(b []byte) (settings, error) {
 		return nil, err
 	}
 	s := settings{}
+	sections := map[string]string{"client-transport-security": "", "peer-transport-security": "peer-"}
 	for k, v := range m {
-		if k := strings.ToLower(k); v != nil && wanted(k) {
+		k = strings.ToLower(k)
+		if v != nil && wanted(k) && !ofTLS(k) {
 			s[k] = fmt.Sprint(v)
+		}
+		section, _ := v.(map[any]any)
+		prefix, known := sections[k]
+		for k, v := range section {
+			if k := strings.ToLower(fmt.Sprint(k)); known && v != nil && slices.Contains(tlsFlags, k) {
+				s[prefix+k] = fmt.Sprint(v)
+			}
 		}
 	}
 	return s, nil
@@ -119,7 +154,8 @@ func fileSettings(b []byte) (settings, error) {
 // configuration file nothing else counts, else a flag wins over its variable.
 func parseFlags(argv, env []string, open func(path string) ([]byte, error)) (Flags, error) {
 	s := envSettings(env)
-	maps.Copy(s, argSettings(argv))
+	args := argSettings(argv)
+	maps.Copy(s, args)
 	file := s["config-file"]
 	if file != "" {
 		b, err := open(file)
@@ -134,7 +170,18 @@ func parseFlags(argv, env []string, open func(path string) ([]byte, error)) (Fla
 	if err != nil {
 		return Flags{}, fmt.Errorf("flags of etcd: %w", err)
 	}
-	f.ConfigFile = file
+	f.ConfigFile, f.Sources = file, map[string]string{}
+	for name, value := range s {
+		switch _, typed := args[name]; {
+		case !wanted(name) || value == "":
+		case file != "":
+			f.Sources[name] = name + " in " + file
+		case typed:
+			f.Sources[name] = "--" + name
+		default:
+			f.Sources[name] = "ETCD_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
+		}
+	}
 	return f, nil
 }
 
@@ -168,8 +215,18 @@ func (s settings) flags() (Flags, error) {
 		}
 		return def
 	}
-	urls := func(name, def string) []string {
-		return strings.Split(str(name, def), ",")
+	urls := func(name, def string) (list []string) {
+		for u := range strings.SplitSeq(str(name, def), ",") {
+			if u = strings.TrimSpace(u); u != "" {
+				list = append(list, u)
+			}
+		}
+		return list
+	}
+	tls := func(p string) TLS {
+		return TLS{Cert: s[p+"cert-file"], Key: s[p+"key-file"], CA: s[p+"trusted-ca-file"],
+			ClientCert: s[p+"client-cert-file"], ClientKey: s[p+"client-key-file"],
+			CertAuth: boolean(p+"client-cert-auth", false), Auto: boolean(p+"auto-tls", false)}
 	}
 	f := Flags{
 		ForceNewCluster:  boolean("force-new-cluster", false),
@@ -182,6 +239,7 @@ func (s settings) flags() (Flags, error) {
 		Heartbeat:        millis("heartbeat-interval", 100*time.Millisecond),
 		Election:         millis("election-timeout", time.Second),
 	}
+	f.ClientURLs, f.ClientTLS, f.PeerTLS = urls("advertise-client-urls", ""), tls(""), tls("peer-")
 	f.DataDir = str("data-dir", f.Name+".etcd")
 	f.PeerURLs = urls("initial-advertise-peer-urls", "http://localhost:2380")
 	for _, m := range strings.Split(str("initial-cluster", ""), ",") {

@@ -38,8 +38,14 @@ func TestParseFlags(t *testing.T) {
 			want: with(func(f *Flags) { f.Name, f.DataDir = "b", "b.etcd" })},
 		{name: "values are no flags", argv: "--name --force-new-cluster --initial-cluster-token force-new-cluster --log-outputs x --data-dir /d",
 			want: with(func(f *Flags) { f.Name, f.DataDir = "--force-new-cluster", "/d" })},
-		{name: "unknown boolean before a flag", argv: "--client-cert-auth --unsafe-no-fsync",
+		{name: "unknown boolean before a flag", argv: "--enable-pprof --unsafe-no-fsync",
 			want: with(func(f *Flags) { f.UnsafeNoFsync = true })},
+		{name: "TLS", argv: "--peer-auto-tls --client-cert-auth --key-file k", env: "ETCD_PEER_CLIENT_CERT_FILE=p ETCD_KEY_FILE=e",
+			want: with(func(f *Flags) {
+				f.ClientTLS, f.PeerTLS = TLS{Key: "k", CertAuth: true}, TLS{ClientCert: "p", Auto: true}
+			})},
+		{name: "a file has TLS in its sections only", argv: "--config-file f", file: "cert-file: c\npeer-transport-security: {auto-tls: true}",
+			want: with(func(f *Flags) { f.ConfigFile, f.PeerTLS.Auto = "f", true })},
 		{name: "after the end", argv: "-- --force-new-cluster", want: def},
 		{name: "urls and timing", argv: "--listen-client-urls=http://a:1,http://b:2 --heartbeat-interval 20 --election-timeout=200 --wal-dir /w",
 			want: with(func(f *Flags) {
@@ -63,6 +69,7 @@ func TestParseFlags(t *testing.T) {
 			want: with(func(f *Flags) {
 				f.Name, f.DataDir, f.PreVote, f.ConfigFile = "x", "x.etcd", false, "f"
 				f.ListenPeerURLs, f.Election = []string{"http://p:1", "http://p:2"}, 500*time.Millisecond
+				f.ClientTLS.Cert = "c"
 			})},
 		{name: "a file by the environment, in JSON", env: "ETCD_CONFIG_FILE=f", file: `{"Unsafe-No-Fsync": true, "data-dir": "/d"}`,
 			want: with(func(f *Flags) { f.UnsafeNoFsync, f.DataDir, f.ConfigFile = true, "/d", "f" })},
@@ -85,7 +92,7 @@ func TestParseFlags(t *testing.T) {
 				}
 				return
 			}
-			if err != nil || !reflect.DeepEqual(got, tt.want) {
+			if got.Sources = nil; err != nil || !reflect.DeepEqual(got, tt.want) {
 				t.Fatalf("got  %+v, %v\nwant %+v", got, err, tt.want)
 			}
 		})

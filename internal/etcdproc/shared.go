@@ -7,24 +7,26 @@ import (
 
 // Shared runs one etcd for a series of agents in one process, so that new settings restart nothing.
 type Shared struct {
-	etcd  Etcd
 	start sync.Once
 	stop  context.CancelFunc // nil: etcd was never run
 	ended chan error
 }
 
 // Share prepares a shared run of etcd. Close ends it.
-func Share(etcd Etcd) *Shared { return &Shared{etcd: etcd, ended: make(chan error, 1)} }
+func Share() *Shared { return &Shared{ended: make(chan error, 1)} }
 
-// Run starts etcd's Run at the first call. It returns when ctx ends, and etcd goes on.
-func (s *Shared) Run(ctx context.Context) error {
-	s.start.Do(func() {
-		var life context.Context
-		life, s.stop = context.WithCancel(context.WithoutCancel(ctx))
-		go func() { s.ended <- s.etcd.Run(life) }()
-	})
-	<-ctx.Done()
-	return nil
+// Of returns a function in place of etcd.Run. The first call of any such function starts that Run.
+// Each returns when its ctx ends, and etcd goes on.
+func (s *Shared) Of(etcd Etcd) func(context.Context) error {
+	return func(ctx context.Context) error {
+		s.start.Do(func() {
+			var life context.Context
+			life, s.stop = context.WithCancel(context.WithoutCancel(ctx))
+			go func() { s.ended <- etcd.Run(life) }()
+		})
+		<-ctx.Done()
+		return nil
+	}
 }
 
 // Close ends etcd's Run, waits for it, and returns its error.

@@ -53,10 +53,10 @@ func blockedBy(f *Facts, name string, refused func(name string) bool) string {
 			unseen = !f.Arbiter.Assessed || f.Etcd.Dir != ""
 		}
 	}
-	if !unseen {
+	if !unseen && !(f.Process.K3s && (name == "etcd-version" || name == "etcd-flags")) {
 		return ""
 	}
-	for _, first := range []string{"data-dir", "etcd-process", "etcd-answers",
+	for _, first := range []string{"data-dir", "etcd-process", "settings", "etcd-answers",
 		"etcd-flags", "voters", "arbiter-probe", "arbiter-circular"} {
 		switch {
 		case first == name:

@@ -20,6 +20,11 @@ func certificates(f *Facts, c Certificates, kind string) Result {
 	if !c.TLS {
 		return ok("no TLS on the %s port", kind)
 	}
+	if c.Unverified {
+		return warn("give etcd certificates of a CA, unless only the two sites reach this port",
+			"etcd makes its own certificates for the %s port (auto-tls): "+
+				"the traffic is encrypted, but nobody can verify who answers", kind)
+	}
 	var refused, warned []string
 	remedy := ""
 	say := func(list *[]string, how, format string, args ...any) {

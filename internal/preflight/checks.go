@@ -2,6 +2,10 @@ package preflight
 
 // checks, in the order in which a person would look.
 var checks = []Check{
+	{Name: "settings", judge: settings,
+		Meaning: "what was not given could be taken from etcd, " +
+			"and each `TWOK_` variable in the environment is a setting",
+		Remedy: "give the setting that the check names"},
 	{Name: "data-dir", Bars: true, judge: dataDir,
 		Meaning: "the data directory is there, belongs to this user (or this is root), can be written; " +
 			"the agent's memory in it can be read; " +

@@ -5,6 +5,7 @@ import (
 
 	"twok/internal/etcdproc"
 	"twok/internal/failover"
+	"twok/internal/inherit"
 	"twok/internal/probe"
 )
 
@@ -33,6 +34,9 @@ type Settings struct {
 	ClaimAfter                  time.Duration
 	Election                    time.Duration // the timeout that the agent assumes
 	HealthListen                string        // empty: none
+
+	Inherited inherit.Settings  // what was taken from etcd, and what could not be
+	Doubts    []inherit.Problem // about what was given
 }
 
 // Dir is the data directory.
@@ -77,6 +81,7 @@ type Process struct {
 	FlagsErr   error
 	Version    string
 	VersionErr error
+	K3s        bool      // the process is k3s, with etcd inside
 	Restarter  Restarter // of a running etcd in signal mode
 	Next       etcdproc.Next
 
@@ -118,6 +123,8 @@ type Certificates struct {
 	TLS    bool // of the local port
 	Own    *Certificate
 	Served []Certificate
+
+	Unverified bool // etcd makes its own certificates, which nobody can verify
 }
 
 // Certificate describes a certificate, or says why it was not seen.

@@ -137,7 +137,7 @@ func space(f *Facts) Result {
 // process bars a member whose etcd answers and cannot be found, because it could not be stopped.
 func process(f *Facts) Result {
 	r := oneProcess(f)
-	r.Bars = r.Bars && !f.Process.Running && f.Etcd.Err == nil
+	r.Bars = r.Bars && (f.Process.K3s || !f.Process.Running && f.Etcd.Err == nil)
 	return r
 }
 
@@ -152,6 +152,9 @@ func oneProcess(f *Facts) Result {
 	case !p.Running:
 		return refuse("", "etcd-down: no process has %s open",
 			filepath.Join(f.Settings.DataDir, "member", "snap", "db"))
+	case p.K3s:
+		return refuse("run etcd apart from k3s, as its external datastore",
+			"process %d: %v", p.PID, etcdproc.ErrK3s)
 	case p.Others > 0:
 		return refuse("end all but one", "%d processes have the database open", p.Others+1)
 	case p.Paused:

@@ -16,6 +16,7 @@ import (
 
 	"twok/internal/etcdproc"
 	"twok/internal/failover"
+	"twok/internal/inherit"
 	"twok/internal/probe"
 	"twok/walsurgery"
 )
@@ -79,7 +80,7 @@ func TestNothingSeenIsNoPass(t *testing.T) {
 		}
 	}
 	// The settings say that there is no TLS; there is no record to compare clocks with.
-	want := []string{"client-certificate", "peer-certificate", "clock"}
+	want := []string{"settings", "client-certificate", "peer-certificate", "clock"}
 	if !slices.Equal(passed, want) {
 		t.Errorf("%q pass without a fact, want %q", passed, want)
 	}
@@ -97,6 +98,14 @@ var wrong = []struct {
 	does  string // of the remedy
 	also  string // other checks that may notice it too, by name
 }{
+	{"a setting that cannot be taken", func(f *Facts) {
+		f.Settings.Inherited.Problems = []inherit.Problem{{What: "no clientAuth", Remedy: "give --client-cert"}}
+	}, "settings", Refused, "no clientAuth", "--client-cert", ""},
+	{"an unknown variable", func(f *Facts) {
+		f.Settings.Doubts = []inherit.Problem{{What: "TWOK_MOD", Remedy: "TWOK_MODE"}}
+	}, "settings", Warning, "TWOK_MOD", "TWOK_MODE", ""},
+	{"k3s", func(f *Facts) { f.Process.K3s = true }, "etcd-process", Refused, "k3s is not supported", "external datastore", ""},
+	{"auto-tls", func(f *Facts) { f.Peer.Unverified = true }, "peer-certificate", Warning, "auto-tls", "CA", ""},
 	{"no directory", func(f *Facts) { f.Dir = Dir{Err: fs.ErrNotExist} }, "data-dir", Refused, "/data does not exist", "--data-dir", ""},
 	{"directory not seen", func(f *Facts) { f.Dir = Dir{Err: errBoom} }, "data-dir", Refused, "boom", "", ""},
 	{"a file", func(f *Facts) { f.Dir.IsDir = false }, "data-dir", Refused, "not a directory", "", ""},

@@ -236,6 +236,7 @@ func LookProcess(ctx context.Context, e etcdproc.Etcd) Process {
 			p.Signal = fmt.Errorf("signal 0: %w", err)
 		}
 	}
+	p.K3s = p.Running && etcdproc.IsK3s(p.PID)
 	if p.Running && p.Mode == etcdproc.ModeSignal {
 		p.Restarter = lookRestarter(ctx, p.PID)
 	}

@@ -1,0 +1,67 @@
+package textfile
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"os"
+	"strings"
+	"unicode/utf16"
+)
+
+// Read returns the text of a file; see Decode.
+func Read(name string) (string, error) {
+	b, err := os.ReadFile(name)
+	return Decode(b), err
+}
+
+// plain also removes byte order marks inside a text, because cat leaves one for each file.
+var plain = strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n")
+
+// Decode returns a file's bytes as UTF-8, without byte order marks, and with LF as the line end.
+func Decode(b []byte) string {
+	var order binary.ByteOrder
+	switch {
+	case bytes.HasPrefix(b, []byte{0xff, 0xfe}):
+		order = binary.LittleEndian
+	case bytes.HasPrefix(b, []byte{0xfe, 0xff}):
+		order = binary.BigEndian
+	default:
+		return plain.Replace(string(b))
+	}
+	units := make([]uint16, len(b)/2)
+	for i := range units {
+		units[i] = order.Uint16(b[2*i:])
+	}
+	return plain.Replace(string(utf16.Decode(units)))
+}
+
+// Entries returns the lines of a text that are neither blank nor a comment, which begins with #.
+// Each is as it was written, with its blanks.
+func Entries(text string) (entries []string) {
+	for line := range strings.SplitSeq(text, "\n") {
+		if rest := strings.TrimSpace(line); rest != "" && rest[0] != '#' {
+			entries = append(entries, line)
+		}
+	}
+	return entries
+}
+
+// Secret returns the one entry of a file, with its blanks, because a password may have some. If the
+// file has only one line, that line is the secret, even if it begins with #.
+func Secret(name string) (string, error) {
+	text, err := Read(name)
+	if err != nil {
+		return "", err
+	}
+	if only := strings.Trim(text, "\n"); strings.TrimSpace(only) != "" &&
+		!strings.Contains(only, "\n") {
+		return only, nil
+	}
+	entries := Entries(text)
+	if len(entries) != 1 {
+		return "", fmt.Errorf("%s must hold one line beside comments (#), and holds %d",
+			name, len(entries))
+	}
+	return entries[0], nil
+}
