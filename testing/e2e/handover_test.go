@@ -2,6 +2,9 @@ package e2e
 
 import (
 	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -141,4 +144,42 @@ func TestBothSitesShutDown(t *testing.T) {
 		}
 		p.wholeAndAudited()
 	})
+}
+
+// Under a real systemd the shipped drop-in hands over at `systemctl stop`, leaves the unit stopped
+// and not failed, and does not delay the restart after a takeover.
+func TestHandOverUnderSystemd(t *testing.T) {
+	long(t)
+	systemd := lab.StartSystemd(t)
+	p := prepare(t, "3.6", external)
+	p.Must(p.StartArbiter(p.Within()))
+	shipped, err := os.ReadFile("../../deploy/systemd/etcd.service.d/twok.conf")
+	p.Must(err)
+	for _, name := range lab.Sites {
+		s := p.Site(name)
+		env := filepath.Join(s.Dir, "agent.env")
+		p.Must(os.WriteFile(env, fmt.Appendf(nil, "TWOK_ARBITER=%s\nTWOK_DATA_DIR=%s\nTWOK_CLIENT_URL=%s\n",
+			p.Arbiter, s.DataDir, s.ClientURL), 0o600))
+		dropIn := strings.NewReplacer("/etc/twok/agent.env", env, "/usr/local/bin/twok", lab.Twok(t))
+		systemd.Service("etcd-"+name, s.EtcdLog, s.EtcdArgs(), dropIn.Replace(string(shipped)))
+		systemd.Service("agent-"+name, s.AgentLog, s.AgentArgs())
+	}
+	p.WaitForWhole()
+	p.Write()
+	for _, units := range [][]string{{"etcd-a"}, {"etcd-a", "agent-a"}} { // the second is a reboot
+		systemd.Ctl(append([]string{"stop"}, units...)...)
+		p.Written("a write by the member that stays")
+		p.health("b", "handed-over", func(h lab.Health) bool { return h.Reason == "handed-over" })
+		p.staysAlone("b")
+		if state := systemd.Ctl("show", "--property=ActiveState", "etcd-a"); !strings.Contains(state, "=inactive") {
+			t.Errorf("the unit after its stop: %s", state)
+		}
+		systemd.Ctl(append([]string{"start"}, units...)...)
+		p.WaitForWhole()
+	}
+	p.keptLog("a")
+	p.CutLink()
+	p.Written("a write by the survivor")
+	p.HealLink()
+	p.wholeAndAudited()
 }

@@ -213,6 +213,18 @@ func (p *pair) controllerPIDs(site string) (pids []int) {
 	return pids
 }
 
+// replaceManifest changes the static pod of one etcd, and waits until that member has handed over.
+func (p *pair) replaceManifest() {
+	p.Helper()
+	file := filepath.Join(p.Dir, "a/etc/kubernetes/manifests/etcd.yaml")
+	text, err := os.ReadFile(file)
+	p.must(err)
+	changed := strings.Replace(string(text), "  labels:\n", "  labels:\n    upgraded: \"yes\"\n", 1)
+	p.must(os.WriteFile(filepath.Join(p.Dir, "a/etc/etcd.yaml"), []byte(changed), 0o600))
+	p.must(os.Rename(filepath.Join(p.Dir, "a/etc/etcd.yaml"), file))
+	p.health("b", "a has handed over", func(h health) bool { return h.Reason == "handed-over" })
+}
+
 // controlPlaneCut cuts the link between the two nodes, loses a node, and empties one member.
 func (p *pair) controlPlaneCut() {
 	p.Helper()
@@ -228,6 +240,8 @@ func (p *pair) controlPlaneCut() {
 		losses = append(losses, p.controlPlaneOutage(lose, boot).Round(100*time.Millisecond))
 	}
 	p.Logf("node lost: kubectl create works after %v", slices.Sorted(slices.Values(losses)))
+	p.armed()
+	p.pause("etcd's manifest replaced, as kubeadm upgrade does it", p.replaceManifest)
 	p.armed()
 	p.loss("node lost, and back without etcd's data", func() {
 		p.must(p.Lose("a"))

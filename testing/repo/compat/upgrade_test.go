@@ -72,6 +72,19 @@ func TestUpgrade(t *testing.T) {
 			p.Audit()
 		}
 
+		if commit != "8405b06" { // that release has no drain
+			p.Site(first).AgentFlags("--on-stop", "hand-over")
+			for range 2 { // the first stop is of the agent without that flag
+				p.Must(p.Site(first).Stop())
+				alone = must(p.Record(p.Within()))(t)
+				start(first, now)
+				p.WaitForWhole()
+			}
+			if !alone.Drain || !alone.HandOver {
+				t.Fatalf("the old agent did not carry the hand-over out: %+v", alone)
+			}
+		}
+
 		p.Must(p.Site(second).Stop())
 		start(second, now)
 		p.WaitForWhole()
