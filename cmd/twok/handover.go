@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"syscall"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"twok/internal/agent"
 	"twok/internal/etcdproc"
 	"twok/internal/maintain"
+	"twok/walsurgery"
 )
 
 func handOverCommand() *cli.Command {
@@ -38,7 +40,7 @@ Exit codes:
 		Flags: append(endpointFlags(ownEndpoint),
 			arbiterFlag(),
 			configDirFlag(),
-			&cli.StringFlag{Name: "data-dir",
+			&cli.StringFlag{Name: "data-dir", DefaultText: "that of the one etcd that runs here",
 				Usage: "etcd's data directory: that etcd is ended once it is removed, so its clients move"},
 			&cli.StringFlag{Name: "mode", Value: string(agent.Enforce),
 				Usage: "the agent's own setting: nothing is handed over unless it is enforce"},
@@ -72,7 +74,7 @@ func handOver(c *cli.Context) error {
 		return hint(withCode(errors.New(out.String()), exitPending),
 			"the /health of the other member's agent says what it waits for")
 	default:
-		if err := endRemoved(c); err != nil {
+		if err := endRemoved(c, out.ID); err != nil {
 			fmt.Fprintln(c.App.ErrWriter, "etcd ends by itself in a moment:", oneLine(err.Error()))
 		}
 	}
@@ -110,16 +112,28 @@ func orderHandOver(c *cli.Context) (out maintain.Outcome, err error) {
 	return order.HandOver(c.Context)
 }
 
-// endRemoved ends the etcd of --data-dir, if that is given.
-func endRemoved(c *cli.Context) error {
-	if c.String("data-dir") == "" {
-		return nil
+// endRemoved ends the local etcd, if it is the member that was removed.
+func endRemoved(c *cli.Context, id uint64) error {
+	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
+	defer cancel()
+	dir := c.String("data-dir")
+	if dir == "" {
+		local, err := etcdproc.FindLocal(ctx, "")
+		if err != nil {
+			return err
+		}
+		dir = local.DataDir
 	}
-	etcd, err := etcdproc.NewSignal(etcdproc.Config{DataDir: c.String("data-dir")})
+	owner, err := walsurgery.ReadMetadata(filepath.Join(dir, "member", "wal"))
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
-	defer cancel()
+	if owner.MemberID != id {
+		return fmt.Errorf("%s belongs to another member", dir)
+	}
+	etcd, err := etcdproc.NewSignal(etcdproc.Config{DataDir: dir})
+	if err != nil {
+		return err
+	}
 	return etcd.Stop(ctx)
 }

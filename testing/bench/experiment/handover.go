@@ -103,8 +103,7 @@ func restart(ctx context.Context, c *cluster.Cluster, leader bool) (map[string]f
 		return nil, err
 	}
 	values := map[string]float64{"stop": time.Since(began).Seconds()}
-	from, to, err := c.Bytes(site)
-	if err == nil {
+	if err = c.Count(); err == nil {
 		err = errors.Join(sleepUntil(ctx, time.Now().Add(time.Second)), c.Site(site).Start())
 	}
 	if err == nil {
@@ -113,13 +112,14 @@ func restart(ctx context.Context, c *cluster.Cluster, leader bool) (map[string]f
 	if err != nil {
 		return nil, err
 	}
-	from2, to2, err := c.Bytes(site)
-	if err != nil {
+	there, err := c.Crossed("a", "b")
+	back, berr := c.Crossed("b", "a")
+	if err = errors.Join(err, berr); err != nil {
 		return nil, err
 	}
 	w.Stop()
 	r, err := lab.Audit(ctx, w, c.AuditMembers())
-	values["gap"], values["bytes"] = gap.Seconds(), float64(from2-from+to2-to)
+	values["gap"], values["bytes"] = gap.Seconds(), float64(there+back)
 	values["acked"], values["lost"] = float64(r.Acked), float64(r.LostKeys)
 	if err == nil && !r.OK() {
 		err = fmt.Errorf("the audit failed: %s", r)
