@@ -123,6 +123,8 @@ func TestDrainInterrupted(t *testing.T) {
 			gate := filepath.Join(p.Config.Dir, "gate")
 			stays, leaves, cmd, _ := begin("agent/remove-voter/before=pause:" + gate)
 			lab.Until(p, "the removal begins", func() bool { _, err := os.Stat(gate + ".reached"); return err == nil })
+			p.Written("a write of the pair after the claim")
+			p.Written("one more, so that both know the first to be committed")
 			p.CutLink()
 			p.Must(os.WriteFile(gate, nil, 0o600))
 			p.Written("a write by the member that stays")
@@ -132,6 +134,13 @@ func TestDrainInterrupted(t *testing.T) {
 			}
 			p.HealLink()
 			finished(stays, leaves)
+			// The pair wrote on after the drain's claim, and then a second claim appended to the log.
+			p.setAside(leaves, "drained")
+			lab.Until(p, "the metrics leave that directory out", func() bool {
+				m := p.metrics(leaves)
+				return m["twok_set_aside_bytes"] != "0" &&
+					m["twok_set_aside_drained_bytes"] == m["twok_set_aside_bytes"]
+			})
 		})
 	})
 }

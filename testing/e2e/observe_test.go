@@ -4,8 +4,6 @@ import (
 	"context"
 	"io"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -55,7 +53,7 @@ func TestObserveNamesItself(t *testing.T) {
 }
 
 // TestSurvivorLostInDrain: nothing can write, and the drained member's agent says so. The drain is
-// no failover in the history, and the directory that it leaves is named after it.
+// no failover in the history, and the member keeps its log.
 func TestSurvivorLostInDrain(t *testing.T) {
 	long(t)
 	p := start(t, "3.6")
@@ -73,15 +71,10 @@ func TestSurvivorLostInDrain(t *testing.T) {
 	})
 	p.maintain(0, "undrain")
 	p.wholeAndAudited()
-	aside := p.setAside("b", "drained")
-	if _, err := os.Stat(filepath.Join(aside, "wal")); err != nil {
-		t.Error(err)
+	p.keptLog("b")
+	if got := p.metrics("b")["twok_failover_generation"]; got != "0" {
+		t.Errorf("the drain counts as the failover of generation %s", got)
 	}
-	lab.Until(p, "the metrics leave the drain out", func() bool {
-		m := p.metrics("b")
-		return m["twok_failover_generation"] == "0" && m["twok_set_aside_bytes"] != "0" &&
-			m["twok_set_aside_drained_bytes"] == m["twok_set_aside_bytes"]
-	})
 }
 
 // metrics are the values of a site's metrics, by name and labels.
