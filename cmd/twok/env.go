@@ -37,8 +37,8 @@ func environment(c *cli.Command) {
 
 // variable is the name of a flag of this command in the environment.
 func variable(c *cli.Command, flag string) string {
-	if c.Name == "serve" {
-		return envName("serve-" + flag)
+	if c.Name == "serve" || c.Name == proxyName {
+		return envName(c.Name + "-" + flag)
 	}
 	return envName(flag)
 }

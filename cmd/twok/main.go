@@ -53,6 +53,7 @@ may stand before or after arguments. Nearly each may also be a variable, TWOK_ a
 			handOverCommand(),
 			installCommand(),
 			lostWritesCommand(),
+			proxyCommand(),
 			statusCommand(),
 			pauseCommand(),
 			resumeCommand(),

@@ -1,0 +1,112 @@
+package proxy
+
+import (
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+)
+
+// kindOf reads an answer to /version. An apiserver that denies it still says so in its own words.
+func kindOf(a answer) Kind {
+	var v struct{ EtcdServer, GitVersion, Kind string }
+	switch err := json.Unmarshal(a.body, &v); {
+	case err != nil:
+		return ""
+	case v.EtcdServer != "":
+		return Etcd
+	case v.GitVersion != "" || v.Kind == "Status":
+		return APIServer
+	}
+	return ""
+}
+
+// failedCheck matches a line of a failed /readyz, of etcd and of an apiserver alike.
+var failedCheck = regexp.MustCompile(`(?m)^\[-\]([\w./-]{1,80}) failed`)
+
+// explainAnswer reads an answer to /readyz.
+func explainAnswer(a answer, id identity, at Endpoint) (Condition, string) {
+	status := fmt.Sprintf("/readyz is %d %s", a.status, http.StatusText(a.status))
+	switch {
+	case a.status == http.StatusOK:
+		return Ready, ""
+	case a.status == http.StatusUnauthorized && id.cert == nil:
+		return Denied, status + ": the server wants a client certificate; give one with --cert"
+	case a.status == http.StatusUnauthorized:
+		return Denied, status + ": the server does not accept the certificate of --cert; " +
+			"it may have expired, or be from another CA"
+	case a.status == http.StatusForbidden:
+		return Denied, status + ": this user may not read /readyz; " +
+			"the ClusterRole system:public-info-viewer allows it"
+	case a.status == http.StatusNotFound:
+		return Wrong, status + ": etcd has it since 3.5.11, on its client port; " +
+			"with --listen-client-http-urls write the server as URL=HTTP-URL"
+	case a.status == http.StatusBadRequest && !at.TLS && strings.Contains(string(a.body), "HTTPS"):
+		return Wrong, otherProtocol(at)
+	}
+	var failed []string
+	for _, m := range failedCheck.FindAllSubmatch(a.body, 5) {
+		failed = append(failed, string(m[1]))
+	}
+	switch {
+	case len(failed) == 0:
+		return Failing, status
+	case a.whole && slices.Equal(failed, []string{"shutdown"}):
+		return Ending, "it is shutting down"
+	}
+	slices.Sort(failed) // etcd's order is random
+	return Failing, status + ", failed checks: " + strings.Join(failed, ", ")
+}
+
+// explainError reads the error of a probe.
+func explainError(err error, id identity) (Condition, string) {
+	var verify *tls.CertificateVerificationError
+	var op *net.OpError
+	isOp := errors.As(err, &op)
+	switch {
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return Refused, "connection refused: nothing listens on the port"
+	case isOp && op.Op == "dial":
+		return Unreachable, op.Err.Error()
+	case errors.Is(err, errNoAuthority):
+		return Denied, err.Error()
+	case errors.As(err, &verify):
+		return Denied, fmt.Sprintf("%v; check --ca and --server-name", verify.Err)
+	case isAlert(err) && id.cert == nil:
+		return Denied, fmt.Sprintf("the server says %q; give a client certificate with --cert", op.Err)
+	case isAlert(err):
+		return Denied, fmt.Sprintf("the server says %q; check the certificate of --cert", op.Err)
+	case isOp:
+		err = op.Err // without the local port, which differs each time
+	}
+	return Failing, fmt.Sprintf("no answer to /readyz: %.200v", err.Error())
+}
+
+// isAlert says whether the server has ended a TLS connection with an alert.
+func isAlert(err error) bool {
+	var op *net.OpError
+	return errors.As(err, &op) && op.Op == "remote error"
+}
+
+func otherProtocol(at Endpoint) string {
+	if at.TLS {
+		return "the port speaks plain HTTP, not TLS; write it as http://" + at.String()
+	}
+	return "the port speaks TLS, not plain HTTP; write it as https://" + at.String()
+}
+
+// otherKind makes a server unusable that is not what the others are.
+func otherKind(s sighting, want Kind) sighting {
+	if s.kind != "" && s.kind != want && s.final {
+		s.result = Wrong
+		s.detail = fmt.Sprintf("it is an %s, and another server is an %s; "+
+			"run one proxy for each kind", s.kind, want)
+	}
+	return s
+}

@@ -1,0 +1,76 @@
+package proxy
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+)
+
+// metrics are those of one proxy. docs/clients.md lists them.
+type metrics struct {
+	registry           *prometheus.Registry
+	accepted, switches prometheus.Counter
+	refused, closed    *prometheus.CounterVec
+	probes             prometheus.Histogram
+	toServer, toClient func(bytes int)
+}
+
+func newMetrics(status func() Status) *metrics {
+	opts := func(name, help string) prometheus.CounterOpts {
+		return prometheus.CounterOpts{Name: "twok_proxy_" + name, Help: help}
+	}
+	byReason := func(name, help string) *prometheus.CounterVec {
+		return prometheus.NewCounterVec(opts(name, help), []string{"reason"})
+	}
+	bytes := prometheus.NewCounterVec(opts("bytes_total", "bytes that were forwarded"), []string{"to"})
+	count := func(to string) func(int) {
+		c := bytes.WithLabelValues(to)
+		return func(n int) { c.Add(float64(n)) }
+	}
+	m := &metrics{
+		registry: prometheus.NewRegistry(), toServer: count("server"), toClient: count("client"),
+		accepted: prometheus.NewCounter(opts("forwarded_total", "clients that got a server")),
+		switches: prometheus.NewCounter(opts("switches_total", "changes of the server in use")),
+		refused:  byReason("refused_total", "clients that got no server"),
+		closed:   byReason("closed_total", "connections that were closed to move their clients"),
+		probes: prometheus.NewHistogram(prometheus.HistogramOpts{
+			Name: "twok_proxy_probe_duration_seconds", Help: "how long /readyz took",
+			Buckets: []float64{.005, .025, .1, .25, .5, 1, 2.5, 5, 10},
+		}),
+	}
+	// A counter that appears with its first event shows no increase.
+	for why := range refusals {
+		m.refused.WithLabelValues(string(why))
+	}
+	m.closed.WithLabelValues("unready")
+	m.closed.WithLabelValues("home")
+	m.registry.MustRegister(bytes, m.accepted, m.switches, m.refused, m.closed, m.probes,
+		gauges(status), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	return m
+}
+
+// gauges are read from the status at each scrape.
+type gauges func() Status
+
+// Describe names nothing, because the servers come and go.
+func (gauges) Describe(chan<- *prometheus.Desc) {}
+
+func (g gauges) Collect(out chan<- prometheus.Metric) {
+	st := g()
+	gauge := func(name, help string, value float64, labels prometheus.Labels) {
+		desc := prometheus.NewDesc("twok_proxy_"+name, help, nil, labels)
+		out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, value)
+	}
+	truth := map[bool]float64{true: 1}
+	gauge("ready", "1 while new clients go to a ready server", truth[st.Ready], nil)
+	gauge("connections", "clients, with those that wait", float64(st.Connections), nil)
+	gauge("max_connections", "the limit in force", float64(st.MaxConnections), nil)
+	gauge("held", "clients that wait for a ready server", float64(st.Held), nil)
+	for _, s := range st.Servers {
+		of := prometheus.Labels{"server": s.Server, "address": s.Address}
+		current := s.Address != "" && s.Address == st.Current
+		gauge("server_ready", "1 while the server can serve", truth[s.Ready], of)
+		gauge("server_current", "1 for the server that new clients go to", truth[current], of)
+		gauge("server_connections", "connections to the server", float64(s.Connections), of)
+		gauge("server_round_trip_seconds", "the shortest round trip to it", s.RoundTrip, of)
+	}
+}

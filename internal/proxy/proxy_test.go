@@ -1,0 +1,350 @@
+package proxy
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"twok/testing/lab"
+)
+
+func TestClientsLeaveAServerThatCannotServe(t *testing.T) {
+	t.Parallel()
+	for name, fault := range map[string]http.HandlerFunc{
+		"stuck": noQuorum, "failing": answers(500, "[-]etcd failed\n[-]shutdown failed"),
+		"401": answers(401, ""), "403": answers(403, ""),
+	} {
+		for _, kind := range []Kind{APIServer, Etcd} {
+			t.Run(name+"/"+string(kind), func(t *testing.T) {
+				t.Parallel()
+				p, first, second := startPair(t, kind)
+				c := p.open().reaches(first)
+				first.set("/readyz", fault)
+				c.isClosed()
+				p.open().reaches(second).lives()
+				p.says(name)
+				if got := p.Status().Kind; got != kind {
+					t.Errorf("the kind is %s", got)
+				}
+			})
+		}
+	}
+}
+
+func TestSlowServerKeepsItsClients(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []Kind{APIServer, Etcd} {
+		t.Run(string(kind), func(t *testing.T) {
+			t.Parallel()
+			p, first, _ := startPair(t, kind)
+			c := p.open().reaches(first)
+			first.set("/livez", takes(400*ms))
+			first.set("/readyz", takes(time.Second))
+			p.sees(first, Slow)
+			first.probedAgain(t, 1)
+			c.lives()
+			p.open().reaches(first)
+		})
+	}
+}
+
+func TestEndingServerClosesItsConnectionsItself(t *testing.T) {
+	t.Parallel()
+	p, first, second := startPair(t, APIServer)
+	c := p.open().reaches(first)
+	first.set("/readyz", answers(500, "[+]etcd ok\n[-]shutdown failed: reason withheld"))
+	p.sees(first, Ending)
+	p.open().reaches(second)
+	first.Close() // a hijacked connection stays
+	p.sees(first, Refused)
+	second.probedAgain(t, 2)
+	c.lives()
+}
+
+func TestNoAPIServerIsReady(t *testing.T) {
+	t.Parallel()
+	p, first, second := startPair(t, APIServer, func(c *Config) { c.Hold = time.Hour })
+	c := p.open().reaches(first)
+	second.set("/readyz", answers(500, ""))
+	first.set("/readyz", answers(500, ""))
+	p.sees(first, Failing)
+	p.sees(second, Failing)
+	first.probedAgain(t, 2)
+	c.lives()
+	p.open().reaches(first)
+	first.Close()
+	p.open().reaches(second)
+	second.Close()
+	p.open().isClosed()
+	if err := p.ready(t.Context()); err == nil || p.live() != nil {
+		t.Errorf("ready: %v, live: %v", err, p.live())
+	}
+}
+
+func TestClientsOfEtcdWait(t *testing.T) {
+	t.Parallel()
+	p, first, second := startPair(t, Etcd, func(c *Config) { c.Hold, c.MaxHeld = time.Hour, 1 })
+	c := p.open().reaches(first)
+	second.set("/readyz", answers(503, ""))
+	first.set("/readyz", noQuorum)
+	c.isClosed()
+	held := p.open()
+	p.until("a client is held", func(st Status) bool { return st.Held == 1 })
+	p.open().isClosed()
+	p.says("--max-held")
+	second.set("/readyz", nil)
+	held.reaches(second).lives()
+}
+
+func TestHoldEnds(t *testing.T) {
+	t.Parallel()
+	f := newFake(t, Etcd, nil)
+	f.set("/readyz", answers(503, "[-]non_learner failed: etcdserver: rpc not supported"))
+	cfg := configOf(t, f.URL)
+	cfg.Hold = 300 * ms
+	p := start(t, cfg)
+	p.says("failed checks: non_learner")
+	began := time.Now()
+	if p.open().isClosed(); time.Since(began) < cfg.Hold {
+		t.Errorf("the client was held for %v only", time.Since(began))
+	}
+}
+
+// The probes have a port of their own here, so only the dial can find that a server is gone.
+func TestFailedDialGoesOn(t *testing.T) {
+	t.Parallel()
+	a, b, probes := newFake(t, Etcd, nil), newFake(t, Etcd, nil), newFake(t, Etcd, nil)
+	if weight("", a.addr()) < weight("", b.addr()) {
+		a, b = b, a
+	}
+	p := start(t, configOf(t, a.URL+"="+probes.URL+","+b.URL+"="+probes.URL))
+	p.until("a is in use", func(st Status) bool { return st.Current == a.addr() })
+	p.sees(b, Ready)
+	a.Close()
+	p.open().reaches(b).lives()
+	if a.probes.Load()+b.probes.Load() > 0 {
+		t.Error("the client ports were probed")
+	}
+}
+
+func TestReconfigureMovesQuietConnections(t *testing.T) {
+	t.Parallel()
+	p, first, second := startPair(t, APIServer, func(c *Config) { c.HomeAfter = 0 })
+	c := p.open().reaches(first)
+	if err := p.Reconfigure(configOf(t, p.listen.String())); !errors.Is(err, ErrSelf) {
+		t.Errorf("the proxy as its own server: %v", err)
+	}
+	cfg := configOf(t, second.URL)
+	for _, cfg.HomeAfter = range []time.Duration{0, ms} {
+		c.lives()
+		if err := p.Reconfigure(cfg); err != nil {
+			t.Fatal(err)
+		}
+		p.until("the other one is in use", func(st Status) bool { return st.Current == second.addr() })
+		p.open().reaches(second)
+	}
+	c.isClosed()
+	p.until("the old server is forgotten", func(st Status) bool { return len(st.Servers) == 1 })
+}
+
+func TestNamesAreResolvedAgain(t *testing.T) {
+	t.Parallel()
+	f := newFake(t, APIServer, nil)
+	var answer atomic.Value
+	var asked atomic.Int64
+	answer.Store("")
+	p := start(t, configOf(t, strings.Replace(f.URL, "127.0.0.1", "a.test", 1)), func(p *Proxy) {
+		p.refresh = ms
+		p.lookup = func(context.Context, string, string) ([]netip.Addr, error) {
+			asked.Add(1)
+			if ip, err := netip.ParseAddr(answer.Load().(string)); err == nil {
+				return []netip.Addr{ip}, nil
+			}
+			return nil, &net.DNSError{Err: "no such host"}
+		}
+	})
+	p.says("the name a.test is not resolved: no such host")
+	answer.Store("127.0.0.1")
+	p.sees(f, Ready)
+	answer.Store("")
+	n := asked.Load()
+	lab.Until(t, "DNS has failed twice", func() bool { return asked.Load() > n+2 })
+	p.open().reaches(f)
+	if st := p.Status(); len(st.Servers) != 1 || p.logs.FilterMessageSnippet("no longer").Len() > 0 {
+		t.Errorf("the last good address was not kept: %+v", st)
+	}
+	answer.Store("::1")
+	p.until("the new address is known", func(st Status) bool {
+		return slices.ContainsFunc(st.Servers, func(s ServerStatus) bool { return s.Address[0] == '[' })
+	})
+}
+
+// writeIdentity writes a certificate and its key into one file, as a kubelet does.
+func writeIdentity(t *testing.T, file string, c lab.Certificate) {
+	t.Helper()
+	cert, key := c.PEM()
+	if err := lab.Replace(file, append(cert, key...)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func serving(ca lab.Certificate, auth tls.ClientAuthType) *tls.Config {
+	return &tls.Config{Certificates: []tls.Certificate{ca.Issue("server").Certificate},
+		ClientAuth: auth, ClientCAs: ca.Pool()}
+}
+
+func TestCertificatesAppearLateAndChange(t *testing.T) {
+	t.Parallel()
+	ca := lab.NewAuthority("CA")
+	f := newFake(t, APIServer, serving(ca, tls.VerifyClientCertIfGiven))
+	only := func(name string) {
+		f.set("/readyz", func(w http.ResponseWriter, r *http.Request) {
+			if c := r.TLS.PeerCertificates; len(c) == 0 || c[0].Subject.CommonName != name {
+				w.WriteHeader(http.StatusUnauthorized)
+			}
+		})
+	}
+	only("first")
+	cfg, dir := configOf(t, f.addr()), t.TempDir()
+	cfg.Cert, cfg.CA = filepath.Join(dir, "kubelet.pem"), filepath.Join(dir, "ca.crt")
+	p := start(t, cfg)
+	p.says("the file of --ca cannot be read yet")
+	through := &http.Client{Transport: &http.Transport{TLSClientConfig: ca.Client(), DisableKeepAlives: true}}
+	resp, err := through.Get("https://" + p.listen.String() + "/version")
+	if err != nil {
+		t.Fatalf("a client without any file: %v", err)
+	}
+	resp.Body.Close()
+
+	writeIdentity(t, cfg.CA, lab.NewAuthority("another CA"))
+	p.says("unknown authority")
+	writeIdentity(t, cfg.CA, ca)
+	p.says("401 Unauthorized: the server wants a client certificate")
+	writeIdentity(t, cfg.Cert, ca.Issue("first"))
+	p.sees(f, Ready)
+	only("second")
+	p.says("401 Unauthorized: the server does not accept")
+	writeIdentity(t, cfg.Cert, ca.Issue("second"))
+	p.sees(f, Ready)
+	if err := os.WriteFile(cfg.Cert, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	p.says("the last one is used")
+	f.probedAgain(t, 1)
+	if !p.Status().Ready {
+		t.Error("a broken file has replaced the good certificate")
+	}
+}
+
+func TestDiscovery(t *testing.T) {
+	t.Parallel()
+	ca := lab.NewAuthority("CA")
+	given := newFake(t, APIServer, serving(ca, tls.RequireAndVerifyClientCert))
+	found := newFake(t, APIServer, serving(ca, tls.RequireAndVerifyClientCert))
+	lists := func(addrs ...string) {
+		var subsets []string
+		for _, a := range addrs {
+			subsets = append(subsets, fmt.Sprintf(`{"addresses":[{"ip":"127.0.0.1"}],`+
+				`"ports":[{"name":"https","port":%d}]}`, netip.MustParseAddrPort(a).Port()))
+		}
+		for _, f := range []*fake{given, found} {
+			f.set(endpointsPath, answers(200, `{"subsets":[`+strings.Join(subsets, ",")+`]}`))
+		}
+	}
+	cfg, dir := configOf(t, given.addr()), t.TempDir()
+	cfg.Discover, cfg.Cert, cfg.CA = true, filepath.Join(dir, "cert"), filepath.Join(dir, "ca")
+	writeIdentity(t, cfg.Cert, ca.Issue("node"))
+	writeIdentity(t, cfg.CA, ca)
+	given.set(endpointsPath, answers(403, ""))
+	p := start(t, cfg, func(p *Proxy) { p.refresh = ms })
+	p.says("status 403: --cert must name a user who may get it")
+
+	lists(found.addr(), p.listen.String())
+	if !p.sees(found, Ready).Discovered || p.sees(given, Ready).Discovered || len(p.Status().Servers) != 2 {
+		t.Errorf("%+v", p.Status())
+	}
+	if r := Check(t.Context(), cfg, p.listen); !r.OK || len(r.Servers) != 2 {
+		t.Errorf("check: %+v", r)
+	}
+	lists()
+	p.says("it has no address")
+	given.set("/readyz", answers(500, ""))
+	p.until("the discovered one is in use", func(st Status) bool { return st.Current == found.addr() })
+	given.set("/readyz", nil)
+	lists(given.addr())
+	p.until("only the given one is left", func(st Status) bool { return len(st.Servers) == 1 })
+	p.sees(given, Ready)
+}
+
+func TestCheckNamesTheCause(t *testing.T) {
+	t.Parallel()
+	ca := lab.NewAuthority("CA")
+	plain, secure := newFake(t, Etcd, nil), newFake(t, APIServer, serving(ca, tls.NoClientCert))
+	with := func(h http.HandlerFunc) string {
+		f := newFake(t, Etcd, nil)
+		f.set("/readyz", h)
+		return f.URL
+	}
+	endless := func(status int) http.HandlerFunc {
+		return func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(status)
+			for err := error(nil); err == nil; {
+				_, err = w.Write(make([]byte, 4096))
+			}
+		}
+	}
+	ports, err := lab.Ports(2)
+	if err != nil {
+		t.Fatal(err)
+	}
+	listen := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(ports[0]))
+	for list, want := range map[string]string{
+		plain.URL:                          "true ready",
+		with(endless(200)):                 "true ready",
+		with(endless(500)):                 "false failing /readyz is 500",
+		with(answers(404, "")):             "false wrong /readyz is 404 Not Found: etcd has it since",
+		with(takes(time.Hour)):             "false stuck",
+		plain.addr():                       "false wrong the port speaks plain HTTP, not TLS; write it as " + plain.URL,
+		"http://" + secure.addr():          "false wrong the port speaks TLS",
+		plain.URL + "," + secure.URL:       "false wrong it is an apiserver, and another server is an etcd",
+		listen.String():                    "false wrong it is this proxy itself",
+		fmt.Sprint("127.0.0.1:", ports[1]): "false refused",
+		newFake(t, Etcd, serving(ca, tls.RequireAndVerifyClientCert)).URL: "false denied the server says",
+	} {
+		r := Check(t.Context(), configOf(t, list), listen)
+		last := r.Servers[len(r.Servers)-1]
+		if got := fmt.Sprintln(r.OK, last.State, last.Detail); !strings.HasPrefix(got, want) {
+			t.Errorf("%s: %swant %s", list, got, want)
+		}
+	}
+}
+
+func TestProbesKeepTheirConnection(t *testing.T) {
+	t.Parallel()
+	f := newFake(t, Etcd, nil)
+	var from atomic.Value
+	f.set("/readyz", func(_ http.ResponseWriter, r *http.Request) {
+		if old := from.Swap(r.RemoteAddr); old != nil && old != r.RemoteAddr {
+			t.Errorf("probes came from %s and %s", old, r.RemoteAddr)
+		}
+	})
+	p := start(t, configOf(t, f.URL))
+	f.probedAgain(t, 3)
+	f.set("/readyz", nil)
+	f.CloseClientConnections()
+	f.probedAgain(t, 2)
+	if strings.Contains(p.said(), "not ready") {
+		t.Error("a server that closes an idle connection was taken for failed")
+	}
+}

@@ -1,0 +1,252 @@
+package proxy
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+	logs "go.uber.org/zap/zaptest/observer"
+
+	"twok/testing/lab"
+)
+
+// fake is a server whose answers a test sets. The tests with real servers are below testing/.
+type fake struct {
+	*httptest.Server
+	kind Kind
+	// GET /raw answers with a line that names the server, and then gives raw the connection.
+	raw    func(net.Conn)
+	probes atomic.Int64
+
+	mu     sync.Mutex
+	routes map[string]http.HandlerFunc
+}
+
+func newFake(t testing.TB, kind Kind, secure *tls.Config) *fake {
+	f := &fake{kind: kind, routes: map[string]http.HandlerFunc{}}
+	f.raw = func(c net.Conn) { io.Copy(struct{ io.Writer }{c}, struct{ io.Reader }{c}) }
+	f.Server = httptest.NewUnstartedServer(f)
+	f.Config.ErrorLog = log.New(io.Discard, "", 0)
+	if f.TLS = secure; secure != nil {
+		f.StartTLS()
+	} else {
+		f.Start()
+	}
+	t.Cleanup(func() { f.CloseClientConnections(); f.Close() })
+	return f
+}
+
+func (f *fake) addr() string { return f.Listener.Addr().String() }
+
+// set replaces the answer at a path. nil is the healthy one.
+func (f *fake) set(path string, h http.HandlerFunc) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.routes[path] = h
+}
+
+func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	f.mu.Lock()
+	h := f.routes[r.URL.Path]
+	f.mu.Unlock()
+	if r.URL.Path == "/readyz" {
+		f.probes.Add(1)
+	}
+	switch {
+	case h != nil:
+		h(w, r)
+	case r.URL.Path == "/version" && f.kind == Etcd:
+		io.WriteString(w, `{"etcdserver":"3.6.0","etcdcluster":"3.6.0"}`)
+	case r.URL.Path == "/version":
+		io.WriteString(w, `{"major":"1","gitVersion":"v1.34.0"}`)
+	case r.URL.Path == "/raw":
+		if c, _, err := http.NewResponseController(w).Hijack(); err == nil {
+			defer c.Close()
+			fmt.Fprintln(c, f.addr())
+			f.raw(c)
+		}
+	}
+}
+
+// probedAgain waits until the proxy has had n more results.
+func (f *fake) probedAgain(t *testing.T, n int64) {
+	t.Helper()
+	n += f.probes.Load() + 1
+	lab.Until(t, "the server is probed again", func() bool { return f.probes.Load() >= n })
+}
+
+func answers(status int, body string) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) { http.Error(w, body, status) }
+}
+
+func takes(d time.Duration) http.HandlerFunc {
+	return func(_ http.ResponseWriter, r *http.Request) {
+		select {
+		case <-time.After(d):
+		case <-r.Context().Done():
+		}
+	}
+}
+
+// noQuorum hangs as a real /readyz does, and then fails.
+func noQuorum(w http.ResponseWriter, r *http.Request) {
+	takes(4*time.Second)(w, r)
+	http.Error(w, "[-]etcd failed: reason withheld", http.StatusInternalServerError)
+}
+
+func configOf(t testing.TB, list string) Config {
+	t.Helper()
+	cfg := Defaults()
+	var err error
+	if cfg.Servers, err = ParseTargets(list); err != nil {
+		t.Fatal(err)
+	}
+	cfg.Interval = 2 * margin
+	return cfg
+}
+
+// stand is a proxy in a test.
+type stand struct {
+	*Proxy
+	t    testing.TB
+	logs *logs.ObservedLogs
+	stop func()
+}
+
+func start(t testing.TB, cfg Config, edits ...func(*Proxy)) *stand {
+	t.Helper()
+	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	core, lines := logs.New(zap.DebugLevel)
+	p, err := New(cfg, l, zap.New(core))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, edit := range edits {
+		edit(p)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan error)
+	go func() { done <- p.Run(ctx) }()
+	s := &stand{p, t, lines, sync.OnceFunc(func() {
+		cancel()
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	})}
+	t.Cleanup(func() {
+		if s.stop(); t.Failed() {
+			t.Log(s.said())
+		}
+	})
+	return s
+}
+
+// startPair starts a proxy before two servers, and returns the one in use first.
+func startPair(t *testing.T, kind Kind, edits ...func(*Config)) (p *stand, first, second *fake) {
+	t.Helper()
+	first, second = newFake(t, kind, nil), newFake(t, kind, nil)
+	cfg := configOf(t, first.URL+","+second.URL)
+	for _, edit := range edits {
+		edit(&cfg)
+	}
+	if weight(cfg.Name, first.addr()) < weight(cfg.Name, second.addr()) {
+		first, second = second, first
+	}
+	p = start(t, cfg)
+	p.until("the first server is in use", func(st Status) bool { return st.Current == first.addr() })
+	return p, first, second
+}
+
+func (s *stand) until(what string, ok func(Status) bool) {
+	s.t.Helper()
+	lab.Until(s.t, what, func() bool { return ok(s.Status()) })
+}
+
+// sees waits until the proxy has a server in a condition.
+func (s *stand) sees(f *fake, want Condition) (found ServerStatus) {
+	s.t.Helper()
+	s.until(fmt.Sprint(f.addr(), " is ", want), func(st Status) bool {
+		for _, found = range st.Servers {
+			if found.Address == f.addr() {
+				return found.State == want
+			}
+		}
+		return false
+	})
+	return found
+}
+
+func (s *stand) said() string {
+	var b strings.Builder
+	for _, line := range s.logs.All() {
+		fmt.Fprintln(&b, line.Time.Format("05.000"), line.Message, line.ContextMap())
+	}
+	return b.String()
+}
+
+func (s *stand) says(text string) {
+	s.t.Helper()
+	lab.Until(s.t, "the log says "+text, func() bool { return strings.Contains(s.said(), text) })
+}
+
+// client is a connection through the proxy that has asked for /raw.
+type client struct {
+	*net.TCPConn
+	t testing.TB
+	r *bufio.Reader
+}
+
+// open connects, and leaves errors to the first read.
+func (s *stand) open() *client {
+	c := &client{t: s.t}
+	conn, err := net.DialTCP("tcp", nil, s.listener.Addr().(*net.TCPAddr))
+	if err != nil {
+		c.r = bufio.NewReader(strings.NewReader(""))
+		return c
+	}
+	s.t.Cleanup(func() { conn.Close() })
+	c.TCPConn, c.r = conn, bufio.NewReader(conn)
+	c.SetDeadline(time.Now().Add(lab.Patience))
+	io.WriteString(c, "GET /raw HTTP/1.1\r\nHost: x\r\n\r\n")
+	return c
+}
+
+func (c *client) reaches(f *fake) *client {
+	c.t.Helper()
+	if line, err := c.r.ReadString('\n'); line != f.addr()+"\n" {
+		c.t.Fatalf("the client reached %q (%v), not %s", line, err, f.addr())
+	}
+	return c
+}
+
+func (c *client) lives() {
+	c.t.Helper()
+	io.WriteString(c, "hello\n")
+	if line, err := c.r.ReadString('\n'); line != "hello\n" {
+		c.t.Fatalf("the connection is gone: %q, %v", line, err)
+	}
+}
+
+func (c *client) isClosed() {
+	c.t.Helper()
+	if b, err := c.r.ReadByte(); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+		c.t.Fatalf("the connection was not closed: %q, %v", b, err)
+	}
+}

@@ -1,0 +1,137 @@
+package proxy
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+// Endpoint is a port, and whether it speaks TLS.
+type Endpoint struct {
+	Host string
+	Port uint16
+	TLS  bool
+}
+
+// String is HOST:PORT.
+func (e Endpoint) String() string { return net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))) }
+
+// Target is one entry of the list of servers. Each address of its host is a server.
+type Target struct {
+	Endpoint
+	// Probe is where /readyz is: the same endpoint, unless etcd has --listen-client-http-urls.
+	Probe Endpoint
+}
+
+// ParseTargets reads a list whose entries are separated by commas or white space. An entry is
+// HOST:PORT, which is probed over TLS, or a URL. SERVER=PROBE names another port for the probes.
+// A # begins a comment, because the list may come from a file.
+func ParseTargets(list string) ([]Target, error) {
+	separates := func(r rune) bool {
+		return strings.ContainsRune(",;\"'\ufeff", r) || unicode.IsSpace(r)
+	}
+	var all []Target
+	for line := range strings.Lines(strings.ReplaceAll(list, "\r", "\n")) {
+		line, _, _ = strings.Cut(line, "#")
+		if strings.Contains(line, "@") { // not quoted, because it may hold a password
+			return nil, errors.New("a server has a user or a password: probes use --cert instead")
+		}
+		for _, entry := range strings.FieldsFunc(line, separates) {
+			t, err := parseTarget(entry)
+			if err != nil {
+				return nil, fmt.Errorf("the server %q: %w", entry, err)
+			}
+			i := slices.IndexFunc(all, func(o Target) bool { return o.String() == t.String() })
+			if i < 0 {
+				all = append(all, t)
+			} else if all[i] != t {
+				return nil, fmt.Errorf("the server %s is listed twice, in different ways", t)
+			}
+		}
+	}
+	return all, nil
+}
+
+func parseTarget(entry string) (t Target, err error) {
+	server, probe, apart := strings.Cut(entry, "=")
+	if t.Endpoint, err = parseEndpoint(server); err != nil {
+		return t, err
+	}
+	if t.Probe = t.Endpoint; apart {
+		t.Probe, err = parseEndpoint(probe)
+	}
+	return t, err
+}
+
+func parseEndpoint(text string) (Endpoint, error) {
+	if !strings.Contains(text, "://") {
+		text = "https://" + text
+	}
+	u, err := url.Parse(text)
+	switch {
+	case err != nil || u.Hostname() == "":
+		return Endpoint{}, errors.New("write HOST:PORT, [IPv6]:PORT or http://HOST:PORT")
+	case u.Scheme != "http" && u.Scheme != "https":
+		return Endpoint{}, errors.New("a URL begins with http:// or https://")
+	case strings.Trim(u.Path, "/") != "" || u.RawQuery != "":
+		return Endpoint{}, errors.New("leave out what follows the port")
+	case strings.Contains(u.Hostname(), ":") && !strings.HasPrefix(u.Host, "["):
+		return Endpoint{}, errors.New("write an IPv6 address as [ADDRESS]:PORT")
+	}
+	port, err := strconv.ParseUint(u.Port(), 10, 16)
+	if err != nil || port == 0 {
+		return Endpoint{}, errors.New("it needs a port from 1 to 65535, such as :6443 or :2379")
+	}
+	return Endpoint{strings.ToLower(u.Hostname()), uint16(port), u.Scheme == "https"}, nil
+}
+
+// ListenAddress completes PORT and :PORT with the loopback address.
+func ListenAddress(text string) (*net.TCPAddr, error) {
+	if !strings.Contains(text, ":") {
+		text = ":" + text
+	}
+	host, port, err := net.SplitHostPort(text)
+	if err == nil {
+		_, err = strconv.ParseUint(port, 10, 16)
+	}
+	if err != nil {
+		return nil, errors.New("write HOST:PORT, such as 127.0.0.1:7445")
+	}
+	if host == "" {
+		host = "127.0.0.1"
+	}
+	return net.ResolveTCPAddr("tcp", net.JoinHostPort(host, port))
+}
+
+// ErrSelf is wrapped by the error for a server that is the proxy's own listener.
+var ErrSelf = errors.New("it is this proxy itself: list the real servers, " +
+	"or give --listen another port")
+
+// isSelf says whether a connection to addr would arrive at listen.
+func isSelf(addr, listen netip.AddrPort) bool {
+	ip := addr.Addr().Unmap()
+	switch own := listen.Addr().Unmap(); {
+	case addr.Port() != listen.Port():
+		return false
+	case ip.IsUnspecified(): // a dial takes it for loopback
+		return own.IsUnspecified() || own.IsLoopback()
+	case !own.IsUnspecified():
+		return ip == own
+	case ip.IsLoopback():
+		return true
+	}
+	// The route to an address of this machine has that address as its source. Listing the
+	// interfaces would need netlink, which a hardened service lacks. No packet is sent.
+	c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(addr))
+	if err != nil {
+		return false
+	}
+	defer c.Close()
+	return c.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap() == ip
+}
