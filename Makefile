@@ -18,12 +18,14 @@ BENCH_ROUNDS ?= 20
 FOR ?= 60m
 HOURS ?= 1
 SAFETY ?=
+PROXY_BENCH ?= .
+PROXY_ROUNDS ?= 5
 IMAGE ?= localhost/twok:dev
 EXPERIMENTS ?= --total 5
 
 # The steps of the gate, and those that a release needs besides.
-GATE := test lint test-compat test-models test-race test-versions test-stores test-scenarios test-pods
-RELEASE := test-full test-oldest test-upgrade proof test-safety test-kubernetes-full
+GATE := test lint test-compat test-models test-race test-versions test-stores test-scenarios test-proxy test-pods
+RELEASE := test-full test-oldest test-upgrade proof test-safety test-proxy-full test-kubernetes-full
 
 # The packages of the product that start goroutines.
 CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' \
@@ -37,6 +39,7 @@ RACE_SKIP := $(RACE_SKIP)|TestExternal|TestLogApart|TestObserveBesideEnforce|Tes
 .PHONY: build help image tools etcd demo demo-s3 demo-etcd demo-configmap gate check-all test \
 	test-compat test-models test-race test-versions test-stores test-scenarios test-pods test-upgrade \
 	test-full test-oldest test-kubernetes test-kubernetes-full test-network test-safety matrix bench \
+	test-proxy test-proxy-full bench-proxy \
 	lint rules proof proof-long mutants soak replay experiments clean FORCE
 
 build: bin/twok ## the program, as bin/twok
@@ -101,6 +104,17 @@ test-stores: ## gate: the arbiters on real S3, etcd, web and Kubernetes API serv
 
 test-scenarios: bin/twok bin/scenario test-network ## gate: a scenario for each kind of fault; as root
 	@exec bin/scenario --twok bin/twok --gate
+
+test-proxy: ## gate: clients of a real pair behind twok proxy, through a cut; as root
+	@go test -count=1 ./testing/e2e/proxy -run PairLinkCut
+
+test-proxy-full: bin/twok ## twok proxy in every cut, before three apiservers and behind a kubelet; as root
+	@TWOK_KUBERNETES=1 go test -count=1 -timeout 30m -v ./testing/e2e/proxy
+	@TWOK_KUBERNETES=proxy go test -count=1 -timeout 20m -v ./testing/kubernetes/stand -run KubeletBehindProxy
+
+bench-proxy: bin/twok ## twok proxy beside HAProxy; as root: make bench-proxy PROXY_BENCH=Throughput PROXY_ROUNDS=9
+	@TWOK_BENCH_PROGRAM=$(CURDIR)/bin/twok go test -timeout 2h ./testing/bench/proxy \
+		-run '^$$' -bench '$(PROXY_BENCH)' -benchtime $(PROXY_ROUNDS)x
 
 # twok is built first, because the cluster's namespaces have no network to download its modules.
 test-pods: bin/twok ## gate: one failover of the shipped manifests, in pods on two nodes; as root

@@ -139,7 +139,7 @@ func descriptors(t *testing.T) int {
 
 // It is not parallel, because it counts what the whole process has.
 func TestNothingOutlivesItsConnection(t *testing.T) {
-	silent := make(chan net.Conn, 1)
+	silent, over := make(chan net.Conn, 1), make(chan struct{})
 	f := newFake(t, APIServer, nil)
 	echo := f.raw
 	f.raw = func(c net.Conn) {
@@ -147,7 +147,7 @@ func TestNothingOutlivesItsConnection(t *testing.T) {
 			return
 		}
 		<-silent
-		<-t.Context().Done() // it neither answers nor closes
+		<-over // it neither answers nor closes
 	}
 	settles := func(what string, files, goroutines int) {
 		t.Helper()
@@ -183,7 +183,8 @@ func TestNothingOutlivesItsConnection(t *testing.T) {
 	p.stop()
 	open.isClosed()
 	open.Close()
-	settles("a stopped proxy leaves nothing", files0+1, goroutines0+1) // the silent server's
+	close(over)
+	settles("a stopped proxy leaves nothing", files0, goroutines0)
 }
 
 // It is not parallel, because it takes all descriptors of the process.
@@ -215,13 +216,10 @@ func TestOutOfDescriptors(t *testing.T) {
 		syscall.Setrlimit(syscall.RLIMIT_NOFILE, &old)
 	}
 	defer giveBack()
-	takeAll := func() {
-		for f, err := os.Open(os.DevNull); err == nil; f, err = os.Open(os.DevNull) {
-			taken = append(taken, f)
-		}
-	}
 	p.forward.carriers.release()
-	takeAll()
+	for f, err := os.Open(os.DevNull); err == nil; f, err = os.Open(os.DevNull) {
+		taken = append(taken, f)
+	}
 	for _, fd := range late {
 		to := &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}, Port: int(p.listen.Port())}
 		err := error(syscall.EINTR)
@@ -239,9 +237,10 @@ func TestOutOfDescriptors(t *testing.T) {
 	established.lives()
 
 	// A probe that cannot be made says nothing about the server.
+	syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Max: old.Max})
 	prober := newProber(member{target: configOf(t, f.URL).Servers[0], probe: f.addr()})
 	prober.probe(t.Context(), question{began: time.Now()}, func(s sighting) {
-		if s.final && !s.blind && s.result != Ready {
+		if s.final && !s.blind {
 			t.Errorf("a probe without a descriptor: %+v", s)
 		}
 	})

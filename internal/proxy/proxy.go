@@ -106,7 +106,8 @@ func (p *Proxy) validate(cfg Config) error {
 }
 
 func (p *Proxy) configure(cfg Config) {
-	if !slices.ContainsFunc(cfg.Servers, func(t Target) bool { return p.directory.sources[t] != nil }) {
+	known := func(t Target) bool { return p.directory.sources[t] != nil }
+	if !slices.ContainsFunc(cfg.Servers, known) {
 		p.told = "" // these are other servers altogether
 	}
 	if old := p.cfg; p.credentials == nil || old.Cert != cfg.Cert || old.Key != cfg.Key ||

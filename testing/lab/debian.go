@@ -31,6 +31,11 @@ func Nginx(ctx context.Context, log io.Writer) (string, error) {
 	return debian{name: "nginx", packages: []string{"nginx"}}.get(ctx, log)
 }
 
+// HAProxy returns the path of a script that becomes HAProxy, as Lighttpd does.
+func HAProxy(ctx context.Context, log io.Writer) (string, error) {
+	return debian{name: "haproxy", packages: []string{"haproxy"}}.get(ctx, log)
+}
+
 // Prometheus returns the path of a script that becomes Prometheus, as Lighttpd does.
 func Prometheus(ctx context.Context, log io.Writer) (string, error) {
 	return debian{name: "prometheus", packages: []string{"prometheus"}, path: "usr/bin/prometheus", ask: "--version"}.get(ctx, log)

@@ -1,0 +1,38 @@
+# Alerts on `twok proxy`, for Prometheus. Each proxy is a target of the job "twok-proxy".
+# What each alert means and what to do: docs/clients.md.
+groups:
+  - name: twok-proxy
+    rules:
+      - alert: TwokProxyNoServer
+        expr: twok_proxy_ready == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "the proxy {{ $labels.instance }} has had no ready server for two minutes"
+          runbook: docs/clients.md#twokproxynoserver
+
+      - alert: TwokProxyServerDown
+        # One ready address is enough for a name.
+        expr: >-
+          max without (address) (twok_proxy_server_ready) == 0
+          and ignoring (server) twok_proxy_ready == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "the proxy {{ $labels.instance }} could not fail over to {{ $labels.server }}"
+          runbook: docs/clients.md#twokproxyserverdown
+
+      - alert: TwokProxyRefuses
+        expr: increase(twok_proxy_refused_total{reason!="no-server"}[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "the proxy {{ $labels.instance }} refuses clients: {{ $labels.reason }}"
+          runbook: docs/clients.md#twokproxyrefuses
+
+      - alert: TwokProxyGone
+        expr: up{job="twok-proxy"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the proxy {{ $labels.instance }} does not answer"
+          runbook: docs/clients.md#twokproxygone
