@@ -290,7 +290,7 @@ func (s *Stand) Gateway(site string) string {
 	return strings.TrimSuffix(s.Net.Host(site), "2") + "1"
 }
 
-// prepare writes a node's files, with values in the place of the words in capitals.
+// prepare gives a node its files, its route and its volumes.
 func (s *Stand) prepare(ctx context.Context, i int, site string) error {
 	dir := filepath.Join(s.Dir, site)
 	if err := os.Mkdir(dir, 0o755); err != nil {
@@ -305,11 +305,23 @@ func (s *Stand) prepare(ctx context.Context, i int, site string) error {
 	if err != nil {
 		return err
 	}
+	if err := writeNodeFiles(dir, site, s.Net.Host(site), pods); err != nil {
+		return err
+	}
+	route := exec.CommandContext(ctx, "ip", "route", "add", pods, "via", s.Net.Host(site))
+	if out, err := route.CombinedOutput(); err != nil {
+		return fmt.Errorf("a route to its pods: %w: %s", err, out)
+	}
+	return s.disks(ctx, site)
+}
+
+// writeNodeFiles writes a node's files, with values in the place of the words in capitals.
+func writeNodeFiles(dir, site, address, pods string) error {
 	plugin, err := exec.LookPath("ptp")
 	if err != nil {
 		return err
 	}
-	values := strings.NewReplacer("DIR", dir, "NODE", site, "ADDRESS", s.Net.Host(site),
+	values := strings.NewReplacer("DIR", dir, "NODE", site, "ADDRESS", address,
 		"PODS", pods, "PLUGINS", filepath.Dir(plugin))
 	files, err := nodeFiles.ReadDir("node")
 	if err != nil {
@@ -325,11 +337,7 @@ func (s *Stand) prepare(ctx context.Context, i int, site string) error {
 			return err
 		}
 	}
-	route := exec.CommandContext(ctx, "ip", "route", "add", pods, "via", s.Net.Host(site))
-	if out, err := route.CombinedOutput(); err != nil {
-		return fmt.Errorf("a route to its pods: %w: %s", err, out)
-	}
-	return s.disks(ctx, site)
+	return nil
 }
 
 // disks gives a node empty volumes.
@@ -348,10 +356,13 @@ func (s *Stand) disks(ctx context.Context, site string) error {
 // Boot starts a node, again after Lose.
 func (s *Stand) Boot(site string) error {
 	dir := filepath.Join(s.Dir, site)
-	_, err := s.procs.Start(site, filepath.Join(dir, "node.log"), nil,
-		"unshare", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child",
-		"sh", "-eu", filepath.Join(dir, "node.sh"))
+	_, err := s.procs.Start(site, filepath.Join(dir, "node.log"), nil, bootCommand(dir)...)
 	return err
+}
+
+func bootCommand(dir string) []string {
+	return []string{"unshare", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child",
+		"sh", "-eu", filepath.Join(dir, "node.sh")}
 }
 
 // Lose ends all that runs on a node, pods too, at once.

@@ -171,8 +171,8 @@ func (k *ControlPlane) Overload(site string) (stop func() int64) {
 	k.t.Helper()
 	const maps = "/api/v1/namespaces/default/configmaps"
 	write := func(ctx context.Context, client *http.Client, i int, n int64) error {
-		body := fmt.Sprintf(`{"apiVersion":"v1","kind":"ConfigMap","data":{"d":"%d%s"}}`,
-			n, strings.Repeat("x", 50<<10))
+		body := fmt.Sprintf(`{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"load-%d"},"data":{"d":"%d%s"}}`,
+			i, n, strings.Repeat("x", 50<<10))
 		return call(ctx, client, http.MethodPatch, fmt.Sprint(k.Addr(site), maps, "/load-", i), body, discard)
 	}
 	for i := range 100 {

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"twok/testing/lab"
 )
 
 // Lease is a client that renews a Lease each second and watches it, on one HTTP/2 connection.
@@ -24,12 +26,16 @@ func (k *ControlPlane) Renew(site, addr string) *Lease {
 	l, client, began := &Lease{t: k.t, group: newGroup(k.t)}, k.Client(site), time.Now()
 	name := site + "-" + strings.NewReplacer(":", "-", ".", "-").Replace(addr)
 	leases := addr + "/apis/coordination.k8s.io/v1/namespaces/default/leases"
+	renew := func(ctx context.Context) error {
+		body := fmt.Sprintf(`{"apiVersion":"coordination.k8s.io/v1","kind":"Lease","metadata":{"name":%q},`+
+			`"spec":{"renewTime":%q}}`, name, time.Now().UTC().Format("2006-01-02T15:04:05.000000Z"))
+		return call(ctx, client, http.MethodPatch, leases+"/"+name, body, discard)
+	}
+	lab.Eventually(k.t, "the Lease is renewed", renew)
 	l.group.repeat(time.Second, func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // as a kubelet has
 		defer cancel()
-		body := fmt.Sprintf(`{"apiVersion":"coordination.k8s.io/v1","kind":"Lease","spec":{"renewTime":%q}}`,
-			time.Now().UTC().Format("2006-01-02T15:04:05.000000Z"))
-		if call(ctx, client, http.MethodPatch, leases+"/"+name, body, discard) == nil {
+		if renew(ctx) == nil {
 			l.renewed.add()
 		}
 	})
