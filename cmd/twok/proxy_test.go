@@ -159,3 +159,21 @@ func TestProxyRuns(t *testing.T) {
 		t.Errorf("%v:\n%s", cmd.ProcessState, log.String())
 	}
 }
+
+// Each variable of the shipped file is a flag's, also those that are commented out.
+func TestShippedProxyEnvironment(t *testing.T) {
+	text, err := os.ReadFile("../../deploy/systemd/proxy.env")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, help, _ := cliSession(t, "proxy", "--help")
+	names := regexp.MustCompile(`(?m)^#?(TWOK_\w+)=`).FindAllStringSubmatch(string(text), -1)
+	for _, m := range names {
+		if !strings.Contains(help, "$"+m[1]+"]") {
+			t.Errorf("twok proxy does not read %s", m[1])
+		}
+	}
+	if len(names) < 3 {
+		t.Errorf("the file has %d variables", len(names))
+	}
+}

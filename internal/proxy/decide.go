@@ -12,7 +12,7 @@ const (
 	startWait = time.Second
 	// margin is how long a better server may be later with its answer than another one.
 	margin = 100 * time.Millisecond
-	// holdInterval is the time between probes while clients of etcd wait.
+	// holdInterval is the time between probes while no etcd member is ready.
 	holdInterval = 100 * time.Millisecond
 	// rarely is how many intervals lie between two probes of a server that is not in use.
 	rarely = 10
@@ -234,7 +234,7 @@ func (v view) schedule(p *plan) {
 			continue
 		case s.asked.IsZero(), s.asked.Before(alarm) && s.suspect.Before(alarm):
 			each = 0
-		case s.doubted, v.kind == Etcd && len(p.order) == 0:
+		case s.doubted, v.kind == Etcd && !p.ready:
 			each = holdInterval
 		case inUse(s), !p.ready, !alarm.IsZero(), s.cond == Unknown:
 			each = v.Interval
