@@ -15,9 +15,9 @@ var typed = map[string]bool{
 
 // environment lets each flag of a command be given as TWOK_ and its name. `twok arbiter serve` uses
 // TWOK_SERVE_, because a server's --client-ca is not an agent's, and `twok proxy` uses TWOK_PROXY_.
-// The flags in typed have no variable. Nor have the demo's flags, because its pair is independent of
-// this machine's agents. A flag on the command line wins.
-// No flag holds a secret; secrets come from files.
+// The flags in typed have no variable. Nor have the demo's flags, because its pair is independent
+// of this machine's agents. A flag on the command line wins. No flag holds a secret; secrets come
+// from files.
 func environment(c *cli.Command) {
 	if c.Name == demoName {
 		return

@@ -169,9 +169,16 @@ type Outcome struct {
 func (p *Pair) Play(cut Cut) (o Outcome) {
 	t := p.t
 	t.Helper()
+	// After the last cut all clients are at its survivor. A new proxy takes them to their own site.
+	for site, c := range p.clients {
+		c.proxy.Stop()
+		p.startProxy(site)
+	}
 	for site, c := range p.clients {
 		c.event.await(t, "the clients of "+site+" work", time.Now())
-		c.proxy.Until("it is ready", func(st proxy.Status) bool { return st.Ready })
+		if site != office {
+			c.proxy.Uses(strings.TrimPrefix(p.Site(site).ClientURL, "http://"))
+		}
 	}
 	target := p.LeaderSite()
 	if strings.HasSuffix(cut.Name, "follower") {
