@@ -75,7 +75,8 @@ func BenchmarkPartition(b *testing.B) {
 			k := behind.NewControlPlane(b, c.Cluster)
 			k.Start("a", "b", "c")
 			for i := range crowd {
-				behind.StartProxy(b, c.Cluster, "b", 8000+2*i, "--servers", k.Servers())
+				// They know no other server, so they still probe b each second after a cut.
+				behind.StartProxy(b, c.Cluster, "b", 8000+2*i, "--servers", k.Addr("b"))
 				time.Sleep(rand.N(200 * time.Millisecond))
 			}
 			f := figures{}
