@@ -21,6 +21,8 @@ SAFETY ?=
 PROXY_BENCH ?= .
 PROXY_ROUNDS ?= 5
 IMAGE ?= localhost/twok:dev
+PREFIX ?= /usr/local
+REGISTRY ?= localhost
 EXPERIMENTS ?= --total 5
 
 # The steps of the gate, and those that a release needs besides.
@@ -55,6 +57,19 @@ bin/twok: FORCE
 
 image: ## the container image for amd64 and arm64, without docker: make image IMAGE=registry.example/twok:1
 	@go run ./build/image/cmd --name $(IMAGE) --out bin/twok-image.tar
+
+.PHONY: install dist
+
+# sudo's PATH often has no Go, so a program that was built before will do.
+install: ## program, units, completions and manual: make && sudo make install PREFIX=/usr/local
+	@if command -v go >/dev/null; then $(MAKE) --no-print-directory bin/twok; \
+	elif [ ! -x bin/twok ]; then echo "error: go is not on the PATH: run make first, as a user who has it" >&2; exit 1; fi
+	@DESTDIR='$(DESTDIR)' build/install.sh bin/twok '$(PREFIX)'
+	@echo "installed $(DESTDIR)$(PREFIX)/bin/twok"
+
+dist: ## a release in dist/: archives, .deb, .rpm, image, manifests, SBOM; make dist REGISTRY=registry.example/team
+	@rm -rf dist
+	@go run ./build/dist --out dist --registry '$(REGISTRY)'
 
 tools: ## build the pinned etcd releases, the other tools of the tests and the linter
 	@go run ./testing/tools/build etcd
@@ -194,5 +209,5 @@ soak: bin/twok bin/scenario ## make soak HOURS=1.5: the whole matrix in random o
 replay: bin/scenario ## make replay DIR=bin/safety/RUN/SCENARIO: its checks again
 	@exec bin/scenario --replay $(DIR)
 
-clean: ## remove bin; the cache of tools stays
-	rm -rf bin
+clean: ## remove bin and dist; the cache of tools stays
+	rm -rf bin dist

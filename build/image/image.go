@@ -72,6 +72,33 @@ func Write(file string, img Image) (err error) {
 	return os.Rename(archive, file)
 }
 
+// Digest is the digest by which a pod names the image in an archive: that of the index of all
+// architectures.
+func Digest(file string) (string, error) {
+	f, err := os.Open(file)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	for r := tar.NewReader(f); ; {
+		h, err := r.Next()
+		if err != nil {
+			return "", fmt.Errorf("find index.json in %s: %w", file, err)
+		}
+		if h.Name != "index.json" {
+			continue
+		}
+		top, err := v1.ParseIndexManifest(r)
+		if err != nil {
+			return "", fmt.Errorf("index.json of %s: %w", file, err)
+		}
+		if len(top.Manifests) != 1 {
+			return "", fmt.Errorf("%s holds %d images, not one", file, len(top.Manifests))
+		}
+		return top.Manifests[0].Digest.String(), nil
+	}
+}
+
 // build makes the image of one architecture.
 func (img Image) build(arch string) (v1.Image, error) {
 	text, err := img.layer(arch)

@@ -1,0 +1,12 @@
+#!/bin/sh
+# The package stops nothing, because in supervise mode the agent's end is etcd's end. It only warns.
+case $1 in
+remove | 0) # of dpkg and of rpm; an upgrade says something else
+	for unit in /etc/systemd/system/twok-*.service; do
+		if grep -qs '^ExecStart=/usr/bin/twok ' "$unit"; then
+			echo "twok: warning: $unit cannot start again without this package." >&2
+			echo "twok: install the package again, and run 'twok service remove' first." >&2
+		fi
+	done
+	;;
+esac
