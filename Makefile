@@ -27,7 +27,7 @@ EXPERIMENTS ?= --total 5
 
 # The steps of the gate, and those that a release needs besides.
 GATE := test lint test-compat test-models test-race test-versions test-stores test-scenarios test-proxy test-pods
-RELEASE := test-full test-oldest test-upgrade proof test-safety test-proxy-full test-kubernetes-full
+RELEASE := test-full test-packages test-oldest test-upgrade proof test-safety test-proxy-full test-kubernetes-full
 
 # The packages of the product that start goroutines.
 CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' \
@@ -58,7 +58,7 @@ bin/twok: FORCE
 image: ## the container image for amd64 and arm64, without docker: make image IMAGE=registry.example/twok:1
 	@go run ./build/image/cmd --name $(IMAGE) --out bin/twok-image.tar
 
-.PHONY: install dist
+.PHONY: install dist test-packages
 
 # sudo's PATH often has no Go, so a program that was built before will do.
 install: ## program, units, completions and manual: make && sudo make install PREFIX=/usr/local
@@ -140,6 +140,9 @@ test-upgrade: ## a pair under each released program is upgraded, and fails over 
 
 test-full: ## every test on every version of etcd and on every store
 	@go run ./testing/tools/maketest $(PACKAGES)
+
+test-packages: dist ## dist again for the same bytes; the .deb under a real systemd, with failovers; as root
+	@TWOK_DIST=$(CURDIR)/dist go test -count=1 -p 1 -timeout 30m ./build/dist ./testing/e2e/install
 
 test-oldest: ## failovers on the oldest etcd releases that twok supports, which are built first
 	@go run ./testing/tools/build etcd $(shell cd testing/tools && ls -d etcd-3.*.* | sed s/etcd-//)

@@ -11,6 +11,7 @@ import (
 var typed = map[string]bool{
 	"check": true, "yes": true, "accept-data-loss": true, "override-live-survivor": true,
 	"rebind": true, "dry-run": true, "for": true, "reason": true, "help": true, "man": true,
+	"print": true, "skip-check": true, "purge": true,
 }
 
 // environment lets each flag of a command be given as TWOK_ and its name. `twok arbiter serve` uses
@@ -38,6 +39,9 @@ func environment(c *cli.Command) {
 
 // variable is the name of a flag of this command in the environment.
 func variable(c *cli.Command, flag string) string {
+	if c.Name == "arbiter" { // of twok service install
+		return envName("serve-" + flag)
+	}
 	if c.Name == "serve" || c.Name == proxyName {
 		return envName(c.Name + "-" + flag)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"twok/arbiter"
 	"twok/internal/agent"
 	"twok/internal/etcdproc"
+	"twok/internal/inherit"
 	"twok/internal/maintain"
 	"twok/walsurgery"
 )
@@ -99,6 +101,9 @@ func orderHandOver(c *cli.Context) (out maintain.Outcome, err error) {
 	}
 	order := maintain.Drain{Timeout: c.Duration("timeout"), Wait: c.Duration("wait"),
 		Say: func(step string) { fmt.Fprintln(c.App.ErrWriter, printable(oneLine(step))) }}
+	if err := takeClientPort(c); err != nil {
+		return out, err
+	}
 	if order.Dialer, order.Endpoints, err = endpoints(c); err != nil {
 		return out, err
 	}
@@ -110,6 +115,27 @@ func orderHandOver(c *cli.Context) (out maintain.Outcome, err error) {
 		return out, err
 	}
 	return order.HandOver(c.Context)
+}
+
+// takeClientPort takes the URL and the certificates that were not given from etcd, as the agent
+// does. If that etcd is not found, the flags and their defaults count.
+func takeClientPort(c *cli.Context) error {
+	local, err := etcdproc.FindLocal(c.Context, c.String("data-dir"))
+	if err != nil {
+		return nil
+	}
+	taken := inherit.Take(inherit.Of(local), func(name string) string {
+		if name == "client-url" && c.IsSet("endpoints") {
+			return strings.Join(c.StringSlice("endpoints"), ",")
+		}
+		return given(c)(name)
+	})
+	for _, name := range []string{"client-url", "client-cert", "client-key", "client-ca"} {
+		if value := taken.Value(name); value != "" && !c.IsSet(name) {
+			err = errors.Join(err, c.Set(name, value))
+		}
+	}
+	return err
 }
 
 // endRemoved ends the local etcd, if it is the member that was removed.

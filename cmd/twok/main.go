@@ -54,6 +54,7 @@ may stand before or after arguments. Nearly each may also be a variable, TWOK_ a
 			installCommand(),
 			lostWritesCommand(),
 			proxyCommand(),
+			serviceCommand(),
 			statusCommand(),
 			pauseCommand(),
 			resumeCommand(),
@@ -139,11 +140,13 @@ func checkUsage(c *cli.Command) {
 // the program. The agent handles signals itself. Commands that only read or copy files use no
 // context, so the first signal ends them.
 func cancelOnSignal(c *cli.Command) {
-	action := c.Action
-	if action == nil || slices.Contains([]string{"agent", "inspect", "install"}, c.Name) {
-		return
+	if c.Action != nil && !slices.Contains([]string{"agent", "inspect", "install"}, c.Name) {
+		c.Action = interruptible(c.Action)
 	}
-	c.Action = func(ctx *cli.Context) error {
+}
+
+func interruptible(action cli.ActionFunc) cli.ActionFunc {
+	return func(ctx *cli.Context) error {
 		signals, stop := signal.NotifyContext(ctx.Context, syscall.SIGINT, syscall.SIGTERM)
 		defer stop()
 		context.AfterFunc(signals, stop)

@@ -67,7 +67,9 @@ func (s *signalled) Next(ctx context.Context, unit Service) Next {
 			changed = append(changed, "the command of "+unit.Name)
 		}
 	}
-	files := unit.Files
+	// etcd's drop-in reads the agent's settings for the hand-over. They do not change etcd.
+	files := slices.DeleteFunc(slices.Clone(unit.Files),
+		func(file string) bool { return file == "/etc/twok/agent.env" })
 	if f, err := s.reads.within(ctx, p.StartID); err == nil {
 		files = append(files, f.ConfigFile)
 	}

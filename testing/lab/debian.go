@@ -63,6 +63,9 @@ var tools = map[string]debian{
 	"nft":     {name: "nft", packages: []string{"nftables"}},
 	"ip":      {name: "ip", packages: []string{"iproute2"}, path: "bin/ip", ask: "-V"},
 	"strace":  {name: "strace", packages: []string{"strace"}, path: "usr/bin/strace", ask: "-V"},
+	"rpm":     {name: "rpm", packages: []string{"rpm", "rpm-common"}, path: "usr/bin/rpm", args: `--rcfile "$root/usr/lib/rpm/rpmrc"`, ask: "--version"},
+	"zsh":     {name: "zsh", packages: []string{"zsh", "zsh-common"}, path: "bin/zsh", ask: "--version"},
+	"fish":    {name: "fish", packages: []string{"fish", "fish-common"}, path: "usr/bin/fish", ask: "--version"},
 	"buildah": {name: "buildah", packages: []string{"buildah"}, path: "usr/bin/buildah", ask: "-v"},
 }
 

@@ -33,6 +33,12 @@ exec "$0" --system --unit=lab.target --log-target=console --show-status=0`
 // with it. Where that cannot be, see [Missing].
 func StartSystemd(t testing.TB) *Systemd {
 	t.Helper()
+	return startSystemd(t, nil, "", systemdScript)
+}
+
+// startSystemd runs a script that becomes systemd, in the network of a site.
+func startSystemd(t testing.TB, place *Place, site, script string, args ...string) *Systemd {
+	t.Helper()
 	const program = "/usr/lib/systemd/systemd"
 	top := cgroup2(t)
 	if _, err := os.Stat(program); err != nil || os.Getuid() != 0 || top == "" {
@@ -52,10 +58,11 @@ func StartSystemd(t testing.TB) *Systemd {
 		t.Fatal(err)
 	}
 	cmd := exec.Command("unshare", "--pid", "--fork", "--kill-child", "--mount", "--mount-proc", "--cgroup", "--uts", "--ipc",
-		"sh", "-ec", systemdScript, program)
+		"sh", "-ec", script, program)
+	cmd.Args = append(cmd.Args, args...)
 	cmd.Stdout, cmd.Stderr = out, out
 	cmd.SysProcAttr = &syscall.SysProcAttr{UseCgroupFD: true, CgroupFD: int(dir.Fd())}
-	if err := cmd.Start(); err != nil {
+	if err := place.in(site, cmd.Start); err != nil {
 		t.Fatal(err)
 	}
 	s := &Systemd{TB: t}

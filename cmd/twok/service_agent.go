@@ -1,0 +1,336 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"twok/internal/agent"
+	"twok/internal/etcdproc"
+	"twok/internal/failover"
+	"twok/internal/inherit"
+	"twok/internal/preflight"
+	"twok/internal/service"
+)
+
+const (
+	agentUnit  = "twok-agent.service"
+	etcdDropIn = "twok.conf"
+)
+
+func agentService() serviceKind {
+	return serviceKind{
+		name: "agent", command: agentCommand, unit: "systemd/" + agentUnit,
+		settings: "/etc/twok/agent.env", health: "127.0.0.1:7380",
+		example: "--arbiter https://arbiter.example:7379/my-pair",
+		about: `
+The unit is made for the user and the data directory of the etcd that runs here. etcd's own unit
+gets a drop-in that starts etcd again after every exit. etcd is not restarted.
+
+With "-- etcd FLAGS..." the unit is twok-etcd.service, and replaces etcd's own, whose variables it
+keeps. That restarts etcd, and so does every later change.
+
+The first installation takes claim-after and the like from deploy/systemd/agent.env: see --print.
+An https arbiter gets /etc/twok/arbiter-ca.crt and /etc/twok/arbiter-token, if they exist. AWS_*,
+KUBECONFIG and the variables for a proxy are taken from this command's environment.
+`,
+		flags: func() []cli.Flag {
+			return []cli.Flag{
+				&cli.StringFlag{Name: "arbiter-ca-file", Usage: "`FILE` with the arbiter's CA"},
+				&cli.StringFlag{Name: "arbiter-token-file", Usage: "`FILE` with the arbiter's token"},
+				&cli.StringFlag{Name: "arbiter-user", Usage: "`NAME` of a user of the arbiter"},
+				&cli.StringFlag{Name: "arbiter-password-file", Usage: "`FILE` with that user's password"},
+				&cli.StringFlag{Name: "arbiter-cert-file", Usage: "`FILE` with a certificate for the arbiter"},
+				&cli.StringFlag{Name: "arbiter-key-file", Usage: "`FILE` with its key"},
+			}
+		},
+		plan: planAgent, check: checkAgent, ready: agentReady, removal: agentRemoval,
+	}
+}
+
+func planAgent(in *installation) (err error) {
+	if in.get("arbiter") == "" {
+		return nil // the caller names the missing flag, before anybody looks for etcd
+	}
+	if err := in.arbiterAccess(); err != nil {
+		return err
+	}
+	var dataDir string
+	if in.NArg() > 0 {
+		dataDir, err = planSupervise(in)
+	} else {
+		dataDir, err = planSignal(in)
+	}
+	if err != nil {
+		return err
+	}
+	writes := []string{dataDir}
+	if trace := in.get("trace"); trace != "" {
+		writes, in.Dirs = append(writes, filepath.Dir(trace)), append(in.Dirs, filepath.Dir(trace))
+	}
+	in.Unit.Set("ReadWritePaths", service.Words(writes...))
+	in.Unit.Reveal(writes...)
+	return in.recommend()
+}
+
+// recommend gives a first installation the settings of the shipped agent.env, but for its examples
+// of addresses and files.
+func (in *installation) recommend() error {
+	if _, err := os.Stat(in.kind.settings); err == nil {
+		return nil
+	}
+	shipped, err := service.ShippedSettings("systemd/agent.env")
+	if err != nil {
+		return err
+	}
+	for _, f := range agentCommand().Flags {
+		name := f.Names()[0]
+		value := shipped.Get(envName(name))
+		if value == "" || strings.Contains(value, "/") || in.IsSet(name) {
+			continue
+		}
+		// The shipped claim-after is meant for etcd's default election timeout of a second.
+		if d, err := time.ParseDuration(value); err == nil && name == "claim-after" {
+			value = min(time.Duration(max(1, in.election.Seconds())*float64(d)), in.Duration(name)).String()
+		}
+		in.byDefault(name, value)
+	}
+	return nil
+}
+
+// arbiterAccess adds what the arbiter's store needs beside the flags.
+func (in *installation) arbiterAccess() (err error) {
+	scheme, _, _ := strings.Cut(strings.ToLower(in.get("arbiter")), "://")
+	for _, v := range slices.Sorted(slices.Values(os.Environ())) {
+		name, value, _ := strings.Cut(v, "=")
+		proxy := slices.Contains([]string{"HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY"}, strings.ToUpper(name))
+		if proxy || scheme == "s3" && strings.HasPrefix(name, "AWS_") ||
+			scheme == "configmap" && name == "KUBECONFIG" {
+			err = errors.Join(err, in.give(name, value))
+		}
+	}
+	for _, flag := range []string{"arbiter-ca-file", "arbiter-token-file"} {
+		path := in.kind.copyPath(envName(flag))
+		_, missing := os.Stat(path)
+		login := flag == "arbiter-token-file" && in.get("arbiter-user") != ""
+		if scheme == "https" && missing == nil && !in.IsSet(flag) && !login {
+			in.byDefault(flag, path)
+		}
+	}
+	return err
+}
+
+// planSignal plans the agent beside an etcd that runs, and returns etcd's data directory.
+func planSignal(in *installation) (string, error) {
+	supervising, err := installedUnit(superviseUnit)
+	if err != nil {
+		return "", err
+	}
+	etcd, err := in.findEtcd()
+	if supervising != nil || etcd.Unit == superviseUnit {
+		return "", hint(usageError("the agent supervises etcd here, in %s", superviseUnit),
+			"give etcd's command behind -- again, or run `twok service remove agent` first")
+	}
+	if errors.Is(err, etcdproc.ErrNotRunning) {
+		return planWithoutEtcd(in)
+	}
+	if err != nil {
+		return "", findError(err)
+	}
+	if in.User, err = service.AccountOf(etcd.PID); err != nil {
+		return "", fmt.Errorf("etcd's user: %w", err)
+	}
+	// The unit lets the agent write this directory alone. With its name the agent also finds its
+	// state file while etcd is down.
+	in.byDefault("data-dir", etcd.DataDir)
+	in.fitTo(etcd)
+	return etcd.DataDir, in.addDropIn(etcd.Unit)
+}
+
+// findEtcd finds the etcd that runs here. Its Unit is empty unless that unit has started it.
+func (in *installation) findEtcd() (etcdproc.Local, error) {
+	etcd, err := etcdproc.FindLocal(in.Context.Context, in.get("data-dir"))
+	if err != nil || etcd.Unit == "" || etcd.Unit == superviseUnit {
+		return etcd, err
+	}
+	s, err := service.Show(in.Context.Context, etcd.Unit)
+	if err != nil {
+		return etcd, err
+	}
+	runs, err := s.Runs(etcd.PID)
+	if !runs {
+		etcd.Unit = ""
+	}
+	return etcd, err
+}
+
+// planWithoutEtcd plans for a member whose etcd is down, as is one that has to rejoin.
+func planWithoutEtcd(in *installation) (dataDir string, err error) {
+	if dataDir = in.get("data-dir"); dataDir == "" || !in.Bool("skip-check") && !in.Bool("print") {
+		return "", hint(errors.New("no etcd runs on this machine, or none on that data directory"),
+			"start etcd; if its member has to rejoin first, give --data-dir and --skip-check")
+	}
+	if in.User, err = service.OwnerOf(dataDir); err != nil {
+		return "", hint(err, "--data-dir is etcd's data directory")
+	}
+	unit, err := etcdUnitAtRest(in.Context.Context)
+	if err != nil {
+		return "", err
+	}
+	return dataDir, in.addDropIn(unit)
+}
+
+// etcdUnitAtRest is the unit that has the drop-in, or else etcd.service if that exists.
+func etcdUnitAtRest(ctx context.Context) (string, error) {
+	if found := dropIns(); len(found) > 0 {
+		return strings.TrimSuffix(filepath.Base(filepath.Dir(found[0])), ".d"), nil
+	}
+	if !service.Booted() {
+		return "", nil
+	}
+	if s, err := service.Show(ctx, "etcd.service"); err != nil || !s.Loaded {
+		return "", err
+	}
+	return "etcd.service", nil
+}
+
+// dropIns are the drop-ins that twok has given to units of etcd.
+func dropIns() []string {
+	found, _ := filepath.Glob(service.UnitDir + "/*.service.d/" + etcdDropIn) // the pattern is valid
+	return found
+}
+
+// addDropIn does nothing for an etcd without a unit, such as one in a pod.
+func (in *installation) addDropIn(etcdUnit string) error {
+	if etcdUnit == "" {
+		return nil
+	}
+	text, err := service.Shipped("systemd/etcd.service.d/"+etcdDropIn, in.Program)
+	if err != nil {
+		return err
+	}
+	in.Unit.Rename("etcd.service", etcdUnit)
+	path := filepath.Join(service.UnitDir, etcdUnit+".d", etcdDropIn)
+	in.DropIns = append(in.DropIns, service.File{Path: path, Data: []byte(text.String())})
+	return nil
+}
+
+// fitTo lets the unit see etcd's files, and notes etcd's timing.
+func (in *installation) fitTo(etcd etcdproc.Local) {
+	e := inherit.Of(etcd)
+	in.election = e.Election
+	for _, t := range []etcdproc.TLS{e.Client.TLS, e.Peer.TLS} {
+		in.Unit.Reveal(t.Cert, t.Key, t.ClientCert, t.ClientKey, t.CA)
+	}
+	in.Unit.Reveal(etcd.Path(etcd.Flags.ConfigFile))
+}
+
+// checkAgent runs twok agent --check, and overlooks what the drop-in is about to put right.
+func checkAgent(in *installation, trial *service.Trial) error {
+	args := append([]string{"agent", "--check", "--json", "--"}, in.command...)
+	out, err := in.runCheck(trial, args...)
+	var report struct {
+		Taken  []inherit.Setting  `json:"taken"`
+		Checks []preflight.Result `json:"checks"`
+	}
+	if jerr := json.Unmarshal([]byte(out), &report); jerr != nil {
+		return cmp.Or(err, fmt.Errorf("the result of the check: %w", jerr))
+	}
+	for i, r := range report.Checks {
+		if len(in.DropIns) > 0 && (r.Name == "etcd-restart" || r.Name == "start-limit") {
+			report.Checks[i].State = preflight.OK
+		}
+	}
+	w := in.App.ErrWriter
+	if err := errors.Join(showTaken(w, report.Taken), preflight.Show(w, report.Checks)); err != nil {
+		return err
+	}
+	if refused := preflight.Names(report.Checks, preflight.Refused); len(refused) > 0 {
+		err := fmt.Errorf("nothing was installed: the check refuses: %s", strings.Join(refused, ", "))
+		return hint(err,
+			"docs/operations.md#check-"+refused[0]+" explains the first one; --skip-check installs anyway")
+	}
+	return nil
+}
+
+func agentStatus(ctx context.Context, listen string) (st agent.Status, healthy bool, err error) {
+	code, body, err := getLocal(ctx, listen, "/health")
+	if err == nil {
+		err = json.Unmarshal(body, &st)
+	}
+	return st, code == http.StatusOK, err
+}
+
+func agentReady(in *installation, ctx context.Context) (string, bool) {
+	listen := in.get("health-listen")
+	st, healthy, err := agentStatus(ctx, listen)
+	if err != nil {
+		return "an answer at " + listen, false
+	}
+	return judgeAgent(st, healthy)
+}
+
+// judgeAgent says whether an agent has come as far as it can by itself.
+func judgeAgent(st agent.Status, healthy bool) (string, bool) {
+	unpaired := st.Reason == failover.RecordMissing.String() ||
+		st.Reason == failover.TokenMissing.String()
+	switch {
+	case healthy && st.Armed:
+		return "armed. The pair is protected when the agents of both members are armed.", true
+	case healthy:
+		return "this member leads alone (" + st.Reason + ")", true
+	case st.Reason == "mode-observe" || st.Reason == "mode-off":
+		return "not armed, because its mode is " + st.Mode, true
+	case unpaired && st.Role == failover.Following.String():
+		return "not armed yet. Install the agent at the other member, which leads, " +
+			"and both are armed.", true
+	case len(st.Warnings) > 0:
+		return "these checks to pass: " + strings.Join(st.Warnings, ", "), false
+	case st.Reason == failover.StoreNotTried.String():
+		return "the probe of the arbiter's store", false
+	case st.WaitingFor == st.Reason:
+		return fmt.Sprintf("the end of %s: %s", st.Reason, st.Remedy), false
+	}
+	return st.WaitingFor, false
+}
+
+// agentRemoval refuses while this member needs its agent, and gives a supervised etcd back to its
+// own unit.
+func agentRemoval(c *cli.Context, settings *service.Settings, r *service.Removal) error {
+	r.Files = dropIns()
+	// An agent that does not answer holds nothing back.
+	st, _, err := agentStatus(c.Context, agentService().value(settings, "health-listen"))
+	atRest := []string{failover.Following.String(), failover.Leading.String(),
+		failover.Starting.String()}
+	if err == nil && !slices.Contains(atRest, st.Role) && !c.Bool("yes") {
+		return hint(fmt.Errorf("the pair needs this agent now: its role is %s", st.Role),
+			"wait until `twok status` shows both members; or give --yes, "+
+				"and if the role is fenced stop etcd's unit first")
+	}
+	supervising, err := installedUnit(superviseUnit)
+	if err != nil || supervising == nil {
+		return err
+	}
+	r.Units = append(r.Units, superviseUnit)
+	former, err := service.Show(c.Context, cmp.Or(supervising.Get("Conflicts"), "etcd.service"))
+	switch {
+	case err != nil:
+		return err
+	case former.Loaded:
+		r.Restore = cmp.Or(supervising.Get("Conflicts"), "etcd.service")
+	case !c.Bool("yes"):
+		return hint(fmt.Errorf("%s runs etcd, and there is no other unit to run it", superviseUnit),
+			"give --yes to stop etcd too")
+	}
+	return nil
+}

@@ -1,0 +1,141 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"twok/internal/etcdproc"
+	"twok/internal/service"
+)
+
+const superviseUnit = "twok-etcd.service"
+
+// planSupervise plans the agent as etcd's parent, in place of etcd's own unit. It returns etcd's
+// data directory.
+func planSupervise(in *installation) (dataDir string, err error) {
+	in.Name, in.command = superviseUnit, slices.Clone(in.Args().Slice())
+	if in.command[0], err = exec.LookPath(in.command[0]); err == nil {
+		in.command[0], err = filepath.Abs(in.command[0])
+	}
+	if err != nil {
+		return "", hint(withCode(err, exitUsage), "etcd's program is the first word behind --")
+	}
+	if in.Unit, err = service.Shipped("systemd/"+superviseUnit, in.Program); err != nil {
+		return "", err
+	}
+	running, err := in.findEtcd()
+	if err != nil && !errors.Is(err, etcdproc.ErrNotRunning) {
+		return "", findError(err)
+	}
+	if err := in.replaceUnit(running); err != nil {
+		return "", err
+	}
+	if dataDir, err = in.commandedDirectory(); err != nil {
+		return "", err
+	}
+	if running.PID != 0 && !sameFile(dataDir, running.DataDir) {
+		return "", hint(usageError("etcd runs on %s, but the command behind -- would use %s",
+			running.DataDir, dataDir),
+			"give etcd's own command, which `systemctl cat "+running.Unit+"` shows")
+	}
+	if in.User, err = etcdAccount(running, dataDir); err != nil {
+		return "", err
+	}
+	in.Dirs = append(in.Dirs, dataDir)
+	in.Unit.Set("ExecStart",
+		service.Command(append([]string{in.Program, "agent", "--"}, in.command...)...))
+	in.Unit.Reveal(in.command[0], in.checkDir)
+	// systemd would give /var/lib/etcd to the user, whichever directory etcd has.
+	in.Unit.Set("StateDirectory")
+	in.Unit.Set("StateDirectoryMode")
+	// etcd may write elsewhere too, for example its log.
+	in.Unit.Set("ProtectSystem", "full")
+	in.Obsolete = dropIns()
+	return dataDir, nil
+}
+
+// replaceUnit finds etcd's own unit, and takes over its variables and its working directory.
+func (in *installation) replaceUnit(running etcdproc.Local) error {
+	installed, err := installedUnit(superviseUnit)
+	former := running.Unit
+	switch {
+	case err != nil:
+	case installed != nil && (former == superviseUnit || running.PID == 0):
+		former = installed.Get("Conflicts")
+	case running.PID == 0 || former == superviseUnit:
+		former, err = etcdUnitAtRest(in.Context.Context)
+	case former == "":
+		err = hint(fmt.Errorf("etcd is process %d, which no systemd unit runs", running.PID),
+			"stop that etcd and whatever restarts it; or leave out --, and the agent runs beside it")
+	}
+	in.Replaces = []string{agentUnit}
+	in.Unit.Set("EnvironmentFile", in.kind.settings)
+	if err != nil || former == "" {
+		return err
+	}
+	s, err := service.Show(in.Context.Context, former)
+	if err != nil {
+		return err
+	}
+	s.EnvironmentFiles = slices.DeleteFunc(s.EnvironmentFiles, // the drop-in has added it
+		func(file string) bool { return strings.TrimPrefix(file, "-") == in.kind.settings })
+	if in.checkEnv, err = s.Environ(); err != nil {
+		return fmt.Errorf("the variables of %s: %w", former, err)
+	}
+	in.Replaces = append(in.Replaces, former)
+	in.Unit.Rename("etcd.service", former)
+	in.Unit.Set("EnvironmentFile", append([]string{in.kind.settings}, s.EnvironmentFiles...)...)
+	if len(s.Environment) > 0 {
+		in.Unit.Set("Environment", service.Words(s.Environment...))
+	}
+	if in.checkDir = s.Directory; s.Directory != "" {
+		in.Unit.Set("WorkingDirectory", s.Directory)
+	}
+	return nil
+}
+
+// commandedDirectory is the data directory that etcd's command has in the unit.
+func (in *installation) commandedDirectory() (string, error) {
+	etcd, err := etcdproc.Commanded(in.command, append([]string{}, in.checkEnv...))
+	if err != nil {
+		return "", findError(err)
+	}
+	etcd.WorkDir = in.checkDir
+	in.fitTo(etcd)
+	dataDir := in.get("data-dir")
+	if etcd.DataDir != "" {
+		dataDir = etcd.Path(etcd.Flags.DataDir)
+	}
+	if !filepath.IsAbs(dataDir) {
+		return "", hint(usageError("etcd's command names no absolute data directory"),
+			"give etcd an absolute --data-dir; if the command is a wrapper, give it to the agent")
+	}
+	return dataDir, nil
+}
+
+// etcdAccount is the user of the etcd that runs, or the owner of its data, or etcd, or root.
+func etcdAccount(running etcdproc.Local, dataDir string) (service.Account, error) {
+	if running.PID != 0 {
+		return service.AccountOf(running.PID)
+	}
+	if owner, err := service.OwnerOf(dataDir); !errors.Is(err, os.ErrNotExist) {
+		return owner, err
+	}
+	user, err := service.Lookup("etcd")
+	if user.Missing {
+		user = service.Root
+	}
+	return user, err
+}
+
+func sameFile(a, b string) bool {
+	one, err := os.Stat(a)
+	other, oerr := os.Stat(b)
+	return cmp.Or(err, oerr) == nil && os.SameFile(one, other)
+}

@@ -1,0 +1,69 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"twok/internal/agent"
+	"twok/internal/service"
+)
+
+// The commands themselves run under a real systemd in testing/e2e/install.
+
+// Each service has a shipped unit that runs its command and reads no other settings than its own.
+func TestServiceKinds(t *testing.T) {
+	for _, k := range serviceKinds() {
+		u, err := service.Shipped(k.unit, "/opt/twok")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !strings.HasPrefix(u.Get("ExecStart"), "/opt/twok "+k.name) {
+			t.Errorf("%s: ExecStart=%s", k.unit, u.Get("ExecStart"))
+		}
+		if file := strings.TrimPrefix(u.Get("EnvironmentFile"), "-"); file != "" && file != k.settings {
+			t.Errorf("%s reads %s, and the settings go to %s", k.unit, file, k.settings)
+		}
+		own := k.command()
+		if k.check == nil && flagNamed(own, "check") == nil || k.ready == nil && k.health == "" {
+			t.Errorf("%s can be neither checked nor waited for", k.name)
+		}
+		for _, f := range own.Flags {
+			if name := f.Names()[0]; k.variable(name) != variable(own, name) {
+				t.Errorf("%s --%s is written as %s, and read as %s", k.name, name, k.variable(name), variable(own, name))
+			}
+		}
+	}
+}
+
+func TestWhichSettingsAreFiles(t *testing.T) {
+	const none = service.Secrecy(-1)
+	for name, want := range map[string]service.Secrecy{
+		"TWOK_ARBITER_TOKEN_FILE": service.Secret, "TWOK_ARBITER_PASSWORD_FILE": service.Secret,
+		"TWOK_SERVE_USERS_FILE": service.Secret, "AWS_SHARED_CREDENTIALS_FILE": service.Secret,
+		"TWOK_PEER_KEY": service.Key, "TWOK_ARBITER_KEY_FILE": service.Key, "KUBECONFIG": service.Key,
+		"TWOK_CLIENT_CA": service.Public, "AWS_CA_BUNDLE": service.Public,
+		"AWS_SECRET_ACCESS_KEY": none, "TWOK_TOKEN_INTERVAL": none, "TWOK_DATA_DIR": none,
+	} {
+		if got, isFile := secrecy(name); isFile != (want != none) || isFile && got != want {
+			t.Errorf("%s: %v, %v, want %v", name, got, isFile, want)
+		}
+	}
+}
+
+func TestJudgeAgent(t *testing.T) {
+	for _, c := range []struct {
+		st            agent.Status
+		healthy, done bool
+		text          string
+	}{
+		{agent.Status{Armed: true}, true, true, "armed."},
+		{agent.Status{Armed: true, Warnings: []string{"locks"}}, false, false, "locks"},
+		{agent.Status{Reason: "record-missing", Role: "following"}, false, true, "the other member"},
+		{agent.Status{Reason: "record-missing", Role: "leading", WaitingFor: "the record"}, false, false, "the record"},
+		{agent.Status{Reason: "mode-observe", Mode: "observe"}, false, true, "mode is observe"},
+	} {
+		if text, done := judgeAgent(c.st, c.healthy); done != c.done || !strings.Contains(text, c.text) {
+			t.Errorf("%+v: %q, %v", c, text, done)
+		}
+	}
+}

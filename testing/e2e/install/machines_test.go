@@ -1,0 +1,267 @@
+package install
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"twok/internal/agent"
+	"twok/internal/release"
+	"twok/testing/lab"
+	"twok/testing/lab/network"
+)
+
+var dist = os.Getenv("TWOK_DIST")
+
+func TestMain(m *testing.M) {
+	if dist == "" {
+		os.Exit(m.Run())
+	}
+	_, err := lab.Etcd(context.Background(), "3.7", os.Stderr) // nothing can be downloaded inside
+	inside, status := false, 1
+	if err == nil {
+		inside, status, err = network.Enter()
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "error:", err)
+	} else if inside {
+		status = m.Run()
+	}
+	os.Exit(status)
+}
+
+// member is a machine with an etcd that its operator has set up, before twok came.
+type member struct {
+	*lab.Machine
+	unit, user, dataDir string
+	command             string // as the unit has it
+}
+
+// world is a pair with mutual TLS under load, and a third machine.
+type world struct {
+	*testing.T
+	net    *network.Network
+	third  *lab.Machine
+	a, b   member
+	tls    *lab.TLS
+	writer *lab.Writer
+}
+
+func (w *world) must(err error) {
+	w.Helper()
+	if err != nil {
+		w.Fatal(err)
+	}
+}
+
+func (w *world) read(path string) []byte {
+	w.Helper()
+	data, err := os.ReadFile(path)
+	w.must(err)
+	return data
+}
+
+func (w *world) members() []member { return []member{w.a, w.b} }
+
+func (w *world) url(m member, port string) string {
+	return "https://" + net.JoinHostPort(w.net.Host(m.Name), port)
+}
+
+// newWorld gives a an etcd as Debian configures one, by variables. The etcd of b has flags, another
+// unit, user and directory, and nothing starts it again.
+func newWorld(t *testing.T) *world {
+	if dist == "" {
+		t.Skip("make test-packages runs this")
+	}
+	w := &world{T: t}
+	var err error
+	w.net, err = network.New(t.Context(), network.Config{Sites: []string{"a", "b", "third"}})
+	w.must(err)
+	t.Cleanup(func() { w.must(w.net.Close()) })
+	w.third = w.boot("third")
+	w.a = member{w.boot("a"), "etcd.service", "etcd", "/var/lib/etcd/default", "/usr/bin/etcd"}
+	w.b = member{w.boot("b"), "store.service", "kv", "/srv/kv data", ""}
+	// The audit asks the peer ports, where etcd compares the client's address with its certificate.
+	hosts := []string{"127.0.0.1", w.net.Host("a"), w.net.Host("b")}
+	own, err := net.InterfaceAddrs()
+	w.must(err)
+	for _, address := range own {
+		hosts = append(hosts, address.(*net.IPNet).IP.String())
+	}
+	year := lab.ValidFor(365 * 24 * time.Hour)
+	w.tls, err = lab.NewAuthority("CA", year).TLS(t.TempDir(), year, lab.ValidAt(hosts...))
+	w.must(err)
+
+	variables := ""
+	for _, s := range w.etcdSettings(w.a) {
+		variables += fmt.Sprintf("ETCD_%s=%q\n", strings.ToUpper(strings.ReplaceAll(s[0], "-", "_")), s[1])
+	}
+	w.a.Put("/etc/default/etcd", []byte(variables), 0o644)
+	w.startEtcd(w.a, "Type=notify\nRestart=on-abnormal\nEnvironmentFile=-/etc/default/etcd\n"+
+		"Environment=ETCD_NAME=%H\nEnvironment=ETCD_DATA_DIR="+w.a.dataDir)
+	w.b.command = fmt.Sprintf("/usr/bin/etcd --name b --data-dir %q", w.b.dataDir)
+	for _, s := range w.etcdSettings(w.b) {
+		w.b.command += " --" + s[0] + "=" + s[1]
+	}
+	w.startEtcd(w.b, "")
+
+	client, err := w.tls.Client()
+	w.must(err)
+	w.writer, err = lab.StartWriter(lab.WriterConfig{TLS: client, Clients: 4, Pause: 20 * time.Millisecond,
+		Endpoints: []string{w.url(w.a, "2379"), w.url(w.b, "2379")}})
+	w.must(err)
+	t.Cleanup(w.writer.Stop)
+	w.written()
+	return w
+}
+
+// boot starts a machine with the package in root's home.
+func (w *world) boot(site string) *lab.Machine {
+	m := lab.StartMachine(w.T, w.net.Place(), site)
+	deb := fmt.Sprintf("twok_%s_%s.deb", release.Version, runtime.GOARCH)
+	m.Put("/root/"+deb, w.read(filepath.Join(dist, deb)), 0o644)
+	m.Run("echo " + w.net.Host("third") + " arbiter.example >>/etc/hosts")
+	return m
+}
+
+func (w *world) etcdSettings(m member) [][2]string {
+	settings := [][2]string{
+		{"listen-client-urls", "https://0.0.0.0:2379"}, {"advertise-client-urls", w.url(m, "2379")},
+		{"listen-peer-urls", w.url(m, "2380")}, {"initial-advertise-peer-urls", w.url(m, "2380")},
+		{"initial-cluster", "a=" + w.url(w.a, "2380") + ",b=" + w.url(w.b, "2380")},
+	}
+	for _, port := range []string{"", "peer-"} {
+		settings = append(settings, [][2]string{
+			{port + "cert-file", "/etc/pki/etcd/etcd.crt"}, {port + "key-file", "/etc/pki/etcd/etcd.key"},
+			{port + "trusted-ca-file", "/etc/pki/etcd/ca.crt"}, {port + "client-cert-auth", "true"},
+		}...)
+	}
+	return settings
+}
+
+func (w *world) startEtcd(m member, settings string) {
+	m.Put("/usr/bin/etcd", w.read(lab.Binary(w.T, "3.7")), 0o755)
+	for _, file := range []string{w.tls.CA, w.tls.Cert, w.tls.Key} {
+		m.Put("/etc/pki/etcd/"+filepath.Base(file), w.read(file), 0o600)
+	}
+	m.Put("/usr/lib/systemd/system/"+m.unit, fmt.Appendf(nil,
+		"[Service]\nUser=%s\nExecStart=%s\n%s\n[Install]\nWantedBy=multi-user.target\n",
+		m.user, m.command, settings), 0o644)
+	m.Run(fmt.Sprintf(`id %[1]s || useradd --system %[1]s
+		chown -R %[1]s /etc/pki/etcd
+		mkdir -p %[2]q
+		mount -t tmpfs -o mode=700,uid=%[1]s tmpfs %[2]q
+		systemctl enable --now --no-block %[3]s`, m.user, m.dataDir, m.unit))
+}
+
+// written waits for a write that begins after the call.
+func (w *world) written() {
+	w.Helper()
+	select {
+	case <-w.writer.NextAck():
+	case <-time.After(lab.Patience):
+		w.Fatal("no write is acknowledged")
+	}
+}
+
+func (w *world) audit() {
+	w.Helper()
+	var members []lab.AuditMember
+	for _, m := range w.members() {
+		members = append(members, lab.AuditMember{Name: m.Name, TLS: w.tls,
+			ClientURL: w.url(m, "2379"), PeerURL: w.url(m, "2380")})
+	}
+	r, err := lab.Audit(lab.Context(w.T), w.writer, members)
+	w.must(err)
+	if w.Log(r); !r.OK() || r.Acked == 0 {
+		w.Fatal("the audit failed")
+	}
+}
+
+// until waits for a state of a member's agent.
+func (w *world) until(m member, what string, is func(agent.Status) bool) {
+	w.Helper()
+	lab.Eventually(w.T, m.Name+" "+what, func(context.Context) error {
+		out, _ := m.Try("curl -s http://127.0.0.1:7380/health")
+		var st agent.Status
+		if json.Unmarshal([]byte(out), &st) != nil || !is(st) {
+			time.Sleep(200 * time.Millisecond) // each question costs several processes
+			return errors.New(out)
+		}
+		return nil
+	})
+}
+
+func (w *world) armed() {
+	w.Helper()
+	for _, m := range w.members() {
+		w.until(m, "is armed", func(st agent.Status) bool { return st.Armed && st.Whole })
+	}
+}
+
+// failOver cuts one member off from everything, and lets it rejoin when the other one has taken over.
+func (w *world) failOver(survivor, lost member) {
+	w.Helper()
+	w.armed()
+	w.must(w.net.Set(append(network.Both(lost.Name, survivor.Name, network.All),
+		network.Both(lost.Name, "third", network.All)...)...))
+	w.until(survivor, "takes over", func(st agent.Status) bool { return st.Role == "alone" })
+	w.written()
+	w.must(w.net.Set())
+	w.armed()
+	w.audit()
+}
+
+// leaderLast returns the follower and the leader.
+func (w *world) leaderLast() []member {
+	client, err := w.tls.Client()
+	w.must(err)
+	c, err := lab.Dial(w.url(w.a, "2379"), client)
+	w.must(err)
+	defer c.Close()
+	st, err := c.Status(lab.Context(w.T), w.url(w.a, "2379"))
+	w.must(err)
+	if st.Leader == st.Header.MemberId {
+		return []member{w.b, w.a}
+	}
+	return w.members()
+}
+
+// says runs commands, and expects an exit code and these texts in what they print.
+func (w *world) says(m *lab.Machine, commands string, code int, texts ...string) string {
+	w.Helper()
+	out, got := m.Try(commands)
+	w.Logf("%s# %s\n%s", m.Name, commands, out)
+	if got != code {
+		w.Fatalf("exit %d, want %d", got, code)
+	}
+	for _, text := range texts {
+		if !strings.Contains(out, text) {
+			w.Errorf("that lacks %q", text)
+		}
+	}
+	return out
+}
+
+// same fails if what a command prints is different after f.
+func (w *world) same(m *lab.Machine, command string, f func()) {
+	w.Helper()
+	before := m.Run(command)
+	f()
+	if after := m.Run(command); after != before {
+		w.Errorf("%s: %s was\n%s\nand is\n%s", m.Name, command, before, after)
+	}
+}
+
+// files is a command that shows every change below /etc.
+const files = `find /etc -ignore_readdir_race \( -type f -o -type l \) -printf '%p %m %u %T@\n' | sort | sha256sum`
+
+func pid(unit string) string { return "systemctl show --property MainPID " + unit }
