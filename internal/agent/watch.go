@@ -35,6 +35,7 @@ type watcher struct {
 	binary      uint32 // minor version of the binary that the next start runs; zero: not known
 	store       failover.StoreState
 	unsupported bool   // twok must not change the files of that binary
+	joins       bool   // as Obs.Joins
 	trouble     string // what the local etcd reports, or why it cannot be seen
 
 	sight sight // only pollOwnEtcd uses this
@@ -121,6 +122,7 @@ func (w *watcher) take() (o failover.Obs, fresh bool) {
 	defer w.mu.Unlock()
 	o, fresh = w.obs, w.readNow
 	o.Contact, o.Store, o.Unjudged = w.contact, w.store, w.unjudged.Load()
+	o.Joins = w.joins
 	o.Unsupported = w.unsupported || o.Version != 0 && !preflight.SupportedLine(o.Version)
 	if urls := w.mem.site().PeerURLs; len(urls) > 0 {
 		o.PeerURL = publicURL(urls[0])

@@ -61,6 +61,7 @@ func (w *watcher) readProcess(ctx context.Context, n int) {
 	}
 	if ferr == nil {
 		w.fromFlags(f)
+		w.joins = f.Joins
 		w.obs.Unsafe = f.ForceNewCluster || f.UnsafeNoFsync || !f.PreVote
 	}
 }

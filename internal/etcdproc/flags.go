@@ -43,6 +43,7 @@ type Flags struct {
 	Advertises bool // PeerURLs were given, and are not etcd's default
 	// Founds says that etcd makes a new cluster of this one member on an empty data directory.
 	Founds bool
+	Joins  bool // --initial-cluster-state is existing
 
 	// ConfigFile is the file in effect; etcd then ignores its other flags and ETCD_ variables.
 	ConfigFile string
@@ -251,6 +252,7 @@ func (s settings) flags() (Flags, error) {
 		}
 	}
 	f.Advertises = s["initial-advertise-peer-urls"] != ""
+	f.Joins = s["initial-cluster-state"] == "existing"
 	f.Founds = len(f.Cluster) < 2 && str("initial-cluster-state", "new") == "new" &&
 		s["discovery"]+s["discovery-srv"]+s["discovery-endpoints"] == ""
 	return f, errors.Join(errs...)

@@ -54,7 +54,7 @@ func TestParseFlags(t *testing.T) {
 			})},
 		{name: "itself alone", argv: "--initial-cluster a=http://a:1,a=http://a:2",
 			want: with(func(f *Flags) { f.Cluster = map[string][]string{"a": {"http://a:1", "http://a:2"}} })},
-		{name: "it joins", argv: "--initial-cluster-state existing", want: with(func(f *Flags) { f.Founds = false })},
+		{name: "it joins", argv: "--initial-cluster-state existing", want: with(func(f *Flags) { f.Founds, f.Joins = false, true })},
 		{name: "discovery", argv: "--discovery-srv example.org", want: with(func(f *Flags) { f.Founds = false })},
 		{name: "the cluster", argv: "--initial-advertise-peer-urls http://b:1 --initial-cluster a=http://a:1,b=http://b:1,a=http://a:2",
 			want: with(func(f *Flags) {

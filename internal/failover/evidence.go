@@ -90,7 +90,7 @@ func ListOf(ms []ConfMember, self uint64, site []string) List {
 		case m.ID == self, self == 0 && !m.Learner && here:
 			l.Self = ListedVoter
 		case m.Learner && here:
-			l.Leftover = m.ID
+			l.Leftover, l.Unstarted = m.ID, m.Name == ""
 		case m.Learner:
 			l.Stranger = m.ID
 		}

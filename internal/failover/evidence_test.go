@@ -66,10 +66,10 @@ func TestListOf(t *testing.T) {
 		{"itself, a voter", idC, false, "there", List{Self: ListedVoter}},
 		{"itself, a learner", idC, true, "here", List{Self: ListedLearner}},
 		{"another voter at its URL", idA, false, "here", List{}},
-		{"another learner at its URL", idA, true, "here", List{Leftover: idC}},
+		{"another learner at its URL", idA, true, "here", List{Leftover: idC, Unstarted: true}},
 		{"a learner elsewhere", idA, true, "there", List{Stranger: idC}},
 		{"no ID, a voter at its URL", 0, false, "here", List{Self: ListedVoter}},
-		{"no ID, a learner at its URL", 0, true, "here", List{Leftover: idC}},
+		{"no ID, a learner at its URL", 0, true, "here", List{Leftover: idC, Unstarted: true}},
 		{"no ID, a voter elsewhere", 0, false, "there", List{}},
 	} {
 		ms := append(pairOf(idB), ConfMember{ID: idC, Learner: c.learner, PeerURLs: []string{c.url}})

@@ -165,20 +165,20 @@ var refusals = []Refusal{
 		facts.unclaimed},
 
 	{"P12", DiskBlank, ToJoin,
-		"the data directory is empty, and the record names nobody",
-		func(c facts) bool { return c.Obs.Blank && c.Rec.Survivor.ID == 0 }},
+		"the data directory is empty, the record names nobody, and nobody added this site",
+		func(c facts) bool { return c.Obs.Blank && c.Rec.Survivor.ID == 0 && !c.addedByHand() }},
 	{"P12", RemovedByHand, ToJoin,
-		"no claim removed this member: somebody did (F16)",
-		facts.removedByHand},
+		"no claim removed this member: somebody did, and has not added it again (F16)",
+		func(c facts) bool { return c.removedByHand() && !c.addedByHand() }},
 	{"P12", ThirdVoter, ToJoin,
 		"the survivor does not lead alone",
 		func(c facts) bool { return c.List.Voters.Count != 1 }},
 	{"P12", NamedOther, ToJoin,
-		"the record does not name who leads",
-		func(c facts) bool { return c.List.Voters.IDs[0] != c.Rec.Survivor.ID }},
+		"the record does not name who leads, and nobody added this site",
+		func(c facts) bool { return c.List.Voters.IDs[0] != c.Rec.Survivor.ID && !c.addedByHand() }},
 	{"P10", NotConfirmed, ToJoin,
-		"the survivor has not confirmed yet",
-		func(c facts) bool { return c.Rec.Confirmed.Index == 0 }},
+		"the survivor has not confirmed its claim yet",
+		func(c facts) bool { return c.Rec.Confirmed.Index == 0 && !c.addedByHand() }},
 	{"P12", VersionUnknown, ToJoin,
 		"the own etcd's version is not known",
 		func(c facts) bool { return c.Obs.Version == 0 }},
@@ -234,4 +234,16 @@ func (c facts) removedByHand() bool {
 	return rec.Survivor.ID == 0 || rec.Survivor.ID == c.Self ||
 		rec.WholeGeneration == rec.Generation && slices.Contains(rec.WholeMembers[:], c.Self) ||
 		c.TokKnown && c.Tok.Present && c.Tok.RecordID == rec.ID && c.Tok.Generation == rec.Generation
+}
+
+// invited says whether a site without data finds a learner that waits for it, as kubeadm join adds
+// one. The site takes that ID, because whoever added the learner will promote it.
+func (v *View) invited() bool {
+	return v.Obs.Blank && v.Obs.Joins && v.List.Leftover != 0 && v.List.Unstarted
+}
+
+// addedByHand says whether the site is invited while no claim is open. A person then changes the
+// members, and there is no survivor for the record to name.
+func (c facts) addedByHand() bool {
+	return c.invited() && (c.Rec.Survivor.ID == 0 || c.Rec.WholeGeneration == c.Rec.Generation)
 }

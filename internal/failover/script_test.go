@@ -35,6 +35,7 @@ import (
 //	version S 3.6|3.7, untried S (its etcd's next start is the first one of something new), blind S on|off, snapshot S, restore S, purge S, segments S N, store S trusted|untested|faulty, apply-late, dup S, prefer S, third up|down
 //	unseen S on|off           etcd's client port refuses the agent
 //	supervise S               agent and etcd start anew, and etcd waits for the agent's verdict
+//	wipe S [joins]            the disk is replaced; joins: etcd is told to join a cluster that exists
 //	show
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/script", func(t *testing.T, path string) {
@@ -151,7 +152,7 @@ func (w *world) command(cmd string, as []string) error {
 		s.etcd.running, s.etcd.leads, s.away = false, false, true
 	case "wipe": // the disk is replaced, and the agent's memory with it
 		s.kill()
-		s.own, s.seen, s.blank = Own{}, map[string]uint64{}, true
+		s.own, s.seen, s.blank, s.joins = Own{}, map[string]uint64{}, true, arg(1) == "joins"
 		s.etcd = etcd{version: s.etcd.version, start: s.etcd.start + 1}
 	case "boot":
 		s.away = false

@@ -118,7 +118,8 @@ func (s *site) check(before, after State, acts []Action) {
 				w.violation("%s changes the generation without a claim (P2)", s.name)
 			}
 		case Rewrite:
-			if a.ID == 0 || a.ID != s.added {
+			invited := s.blank && s.joins && s.list(s.other()).Leftover == a.ID
+			if a.ID == 0 || a.ID != s.added && !invited {
 				w.violation("%s rewrites to %x, the survivor added %x (P12)", s.name, a.ID, s.added)
 			}
 			s.added = 0

@@ -129,6 +129,7 @@ type Obs struct {
 	Token     Token
 
 	Runs         bool   // the local etcd has a process, whether it answers or not
+	Joins        bool   // etcd is told to join a cluster that exists (--initial-cluster-state)
 	Blank        bool   // the data directory holds no WAL, and etcd is kept from starting on it
 	Contact      bool   // the other member answered since the last tick
 	Peer         bool   // the other member's peer port answers
@@ -374,6 +375,8 @@ type List struct {
 	Self     Listing // of the ID that the own WAL carries
 	Leftover uint64  // a learner with this site's peer URLs and another ID (F7)
 	Stranger uint64  // a learner of neither
+
+	Unstarted bool // Leftover has published no name, so no etcd has run under that ID
 }
 
 // Listing is what a list says of a member.

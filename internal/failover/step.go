@@ -182,7 +182,7 @@ func (m *machine) classify() {
 	switch {
 	case o.Etcd == EtcdUnknown:
 		return
-	case o.Blank && s.RecStatus == Readable && s.Rec.Survivor.ID != 0:
+	case o.Blank && s.RecStatus == Readable && (s.Rec.Survivor.ID != 0 || s.invited()):
 		next = Lost // a member without data cannot be the survivor
 	case o.Blank:
 		next = Leaderless

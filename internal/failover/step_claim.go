@@ -109,6 +109,9 @@ func (m *machine) blank() {
 			m.enter(Releasing)
 		}
 	case Readable:
+		if s.Obs.Joins && s.ListAge >= s.P.ListEvery {
+			m.look() // somebody may have added a learner for this site
+		}
 	default:
 		s.Why = s.RecStatus.Reason()
 	}

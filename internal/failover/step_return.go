@@ -83,6 +83,9 @@ func (m *machine) listed() {
 			}
 			return
 		}
+		if s.Phase == Leaderless && s.Obs.Blank && !s.invited() {
+			return
+		}
 		s.Removed = true
 		m.join()
 	}
@@ -142,6 +145,13 @@ func (m *machine) join() {
 		}
 		if why == NotConfirmed || why == NamedOther || why == RemovedByHand { // the record may be stale
 			m.do(Action{Kind: ReadRecord})
+		}
+		return
+	}
+	if s.invited() {
+		if m.do(Action{Kind: Stop}) {
+			s.NewID, s.Hold = l.Leftover, 0
+			m.enter(Preparing)
 		}
 		return
 	}

@@ -76,6 +76,8 @@ type etcd struct {
 }
 
 type site struct {
+	joins bool // its etcd is told to join a cluster that exists
+
 	w    *world
 	name string
 	n    int
@@ -393,7 +395,7 @@ func (w *world) write(n int) string {
 
 func (s *site) obs() Obs {
 	w, e := s.w, &s.etcd
-	o := Obs{Start: e.start, Version: e.version, Member: e.id, Cluster: clusterID, Other: s.other().etcd.id, OtherVersion: s.other().etcd.version, Store: s.trust, Blank: s.blank, Untried: s.untried == e.start, Unjudged: s.waits, Restarted: s.restarted}
+	o := Obs{Start: e.start, Version: e.version, Member: e.id, Cluster: clusterID, Other: s.other().etcd.id, OtherVersion: s.other().etcd.version, Store: s.trust, Blank: s.blank, Joins: s.joins, Untried: s.untried == e.start, Unjudged: s.waits, Restarted: s.restarted}
 	o.Silent(EtcdAway)
 	o.Holds(e.token(e.commit))
 	o.Peer = w.link && s.other().alive()

@@ -225,7 +225,7 @@ func (a *agent) look() {
 		_ = m
 		a.neighbour()
 	}
-	o.Version, o.Blank = 3<<16|6, s.disk.id == 0
+	o.Version, o.Blank, o.Joins = 3<<16|6, s.disk.id == 0, s.joins
 	o.Peer = w.reach(s.i, other.i) && other.running()
 	o.Contact = o.Contact || o.Peer
 	n := s.n

@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"slices"
+
 	"google.golang.org/protobuf/proto"
 
 	"twok/arbiter"
@@ -155,6 +157,7 @@ func (a *agent) answered(j *job, n *node) bool {
 
 func (a *agent) list(ms []failover.ConfMember, lead uint64) failover.List {
 	l := failover.ListOf(ms, a.s.disk.id, urls[a.s.i:a.s.i+1])
+	l.Unstarted = l.Unstarted && !slices.Contains(a.s.w.replaced, l.Leftover) // the model has no names
 	l.Leader, l.Cluster, l.Version = lead, clusterID, 3<<16|6
 	return l
 }

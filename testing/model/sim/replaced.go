@@ -28,6 +28,42 @@ func (w *world) replaceDisk(s *site) {
 	s.a.home = true // etcd's flags name the URLs
 }
 
+// invite is kubeadm join for a site without data: its etcd is told to join, and a learner is added
+// for it.
+func (w *world) invite() {
+	n := w.leader()
+	if n == nil || n.s.i > 1 || n.applied != n.commit || len(n.state.members) != 1 {
+		return
+	}
+	if s := w.sites[1-n.s.i]; s.disk.id == 0 {
+		s.joins = true
+		n.propose(payload{kind: payConf, conf: failover.ConfChange{Kind: failover.ChangeAddLearner,
+			ID: w.randomID(), PeerURLs: []string{urls[s.i]}}})
+		w.pump(n.s)
+	}
+}
+
+// drawInvited is draw with a site that is lost or removed by hand, wiped, and added by hand.
+func drawInvited(seed uint64, steps int) schedule {
+	s := draw(seed, steps)
+	s.events = slices.DeleteFunc(s.events, func(e event) bool {
+		return e.verb == "third" || e.verb == "remove"
+	})
+	r := rand.New(rand.NewPCG(seed, 0x101e))
+	at, site := r.IntN(steps/2), []int{two(r)}
+	if seed%2 == 0 {
+		s.events = append(s.events, event{at, "remove", site})
+	}
+	for at += 10; at < steps; at += 1 + r.IntN(4) {
+		if !slices.ContainsFunc(s.events, func(e event) bool { return e.verb == "blank" }) {
+			s.events = append(s.events, event{at, "blank", site})
+		}
+		s.events = append(s.events, event{at, "invite", nil})
+	}
+	slices.SortStableFunc(s.events, func(a, b event) int { return a.at - b.at })
+	return s
+}
+
 // updateLearner is a script's member update of a learner, to the URLs that it has. The model keeps
 // the whole log then: a change that has left it is not seen (failover.Data.VoteMayNotCount).
 func (w *world) updateLearner() {

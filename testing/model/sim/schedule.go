@@ -202,6 +202,7 @@ func init() {
 		"force":  {1, 0, site, func(w *world, a []int) { w.order(a[0]) }},                // drawn by drawForced only
 		"blank":  {1, 0, site, func(w *world, a []int) { w.replaceDisk(w.sites[a[0]]) }}, // drawn by drawReplaced only
 		"update": {0, 0, none, func(w *world, _ []int) { w.updateLearner() }},            // the same
+		"invite": {0, 0, none, func(w *world, _ []int) { w.invite() }},                   // drawn by drawInvited only
 		"swift":  {0, 0, none, func(w *world, _ []int) { w.swift = true }},               // drawn by drawSwift only
 		"copy": {2, 0, nil, func(w *world, a []int) { // drawn by drawCopies only
 			w.copies = append(w.copies, diskCopy{w.now + a[1], w.sites[a[0]].a.data(0)})

@@ -92,6 +92,21 @@ func TestReplaced(t *testing.T) {
 	}
 }
 
+// Sites without data for which somebody adds a learner, in random schedules.
+func TestInvited(t *testing.T) {
+	if testing.Short() {
+		t.Skip("make test-models runs this")
+	}
+	s := newStats(t)
+	for seed := uint64(1); seed <= uint64(*flagReplaced)/2; seed++ {
+		s.one(t, drawInvited(seed, *flagSteps))
+	}
+	t.Log(s)
+	if s.Ends["whole"] < *flagReplaced/2*7/10 {
+		t.Errorf("the schedules reach too little: %s", s)
+	}
+}
+
 // Survivors whose agents make them campaign at once, in random schedules. Raft does not panic, and the
 // survivor leads sooner.
 func TestSwift(t *testing.T) {

@@ -58,6 +58,8 @@ type config struct {
 }
 
 type site struct {
+	joins bool // its etcd is told to join a cluster that exists
+
 	w    *world
 	i    int
 	name string
