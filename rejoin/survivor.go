@@ -45,10 +45,19 @@ type Survivor struct {
 	Dialer     *Dialer
 	ClientURLs []string
 	PeerURLs   []string
+	Self       uint64 // Site.ID, to tell which of several ClientURLs lead back to this site
 }
 
-func (s *Survivor) with(f func(*clientv3.Client) error) error {
-	c, err := s.Dialer.Client(s.ClientURLs...)
+// Client returns a client of the one of ClientURLs that leads to the survivor. The caller closes
+// it.
+func (s *Survivor) Client(ctx context.Context) (*clientv3.Client, error) {
+	return s.Dialer.Reach(ctx, s.ClientURLs, func(st *etcdserverpb.StatusResponse) bool {
+		return st.Header.MemberId != s.Self && !st.IsLearner && st.Leader != 0
+	})
+}
+
+func (s *Survivor) with(ctx context.Context, f func(*clientv3.Client) error) error {
+	c, err := s.Client(ctx)
 	if err != nil {
 		return err
 	}
@@ -59,7 +68,7 @@ func (s *Survivor) with(f func(*clientv3.Client) error) error {
 // an error nothing is known. ErrNoLeader is possible right after an election.
 func (s *Survivor) List(ctx context.Context, site Site) (List, error) {
 	var l List
-	err := s.with(func(c *clientv3.Client) error {
+	err := s.with(ctx, func(c *clientv3.Client) error {
 		resp, err := c.MemberList(ctx)
 		if err != nil {
 			return err
@@ -90,34 +99,19 @@ func (s *Survivor) List(ctx context.Context, site Site) (List, error) {
 
 // clusterVersion asks the survivor's peer ports for its cluster version.
 func (s *Survivor) clusterVersion(ctx context.Context) (uint32, error) {
-	err := errors.New("no peer URL of the survivor is known")
-	for i, u := range s.PeerURLs {
-		var version string
-		part, cancel := share(ctx, len(s.PeerURLs)-i)
-		_, version, err = s.Dialer.PeerVersion(part, u)
-		cancel()
-		if err == nil {
-			return etcdapi.Minor(version), nil
-		}
+	ask := func(ctx context.Context, u string) (uint32, error) {
+		_, version, err := s.Dialer.PeerVersion(ctx, u)
+		return etcdapi.Minor(version), err
 	}
-	return 0, err
-}
-
-// share gives the first of n attempts an equal part of the time that ctx has left, so that a URL
-// that does not answer leaves time for the others.
-func share(ctx context.Context, n int) (context.Context, context.CancelFunc) {
-	end, ok := ctx.Deadline()
-	if !ok || n <= 1 {
-		return context.WithCancel(ctx)
-	}
-	return context.WithTimeout(ctx, time.Until(end)/time.Duration(n))
+	minor, _, err := etcdapi.First(ctx, s.PeerURLs, ask)
+	return minor, err
 }
 
 // AddLearner adds this site as a learner and returns the ID that it got. After an
 // error it may have been added all the same.
 func (s *Survivor) AddLearner(ctx context.Context, site Site) (uint64, error) {
 	var id uint64
-	err := s.with(func(c *clientv3.Client) error {
+	err := s.with(ctx, func(c *clientv3.Client) error {
 		resp, err := c.MemberAddAsLearner(ctx, site.PeerURLs)
 		if err == nil {
 			id = resp.Member.ID
@@ -132,7 +126,7 @@ func (s *Survivor) AddLearner(ctx context.Context, site Site) (uint64, error) {
 
 // Remove removes a member. After an error it may have been removed all the same.
 func (s *Survivor) Remove(ctx context.Context, id uint64) error {
-	err := s.with(func(c *clientv3.Client) error {
+	err := s.with(ctx, func(c *clientv3.Client) error {
 		_, err := c.MemberRemove(ctx, id)
 		return err
 	})
@@ -144,7 +138,7 @@ func (s *Survivor) Remove(ctx context.Context, id uint64) error {
 
 // Promote makes a learner a voter. After an error it may be one all the same.
 func (s *Survivor) Promote(ctx context.Context, id uint64) error {
-	err := s.with(func(c *clientv3.Client) error {
+	err := s.with(ctx, func(c *clientv3.Client) error {
 		_, err := c.MemberPromote(ctx, id)
 		return err
 	})
@@ -179,7 +173,7 @@ func nudge(ctx context.Context, c *clientv3.Client) (*etcdserverpb.ResponseHeade
 // entry up to an index sampled now. ErrNotCaughtUp when the context ends first, and
 // ErrHashTime with it if a hash was under way: no hash is cut short for the next nudge.
 func (s *Survivor) Compare(ctx context.Context, site Site) (equal bool, err error) {
-	err = s.with(func(c *clientv3.Client) error {
+	err = s.with(ctx, func(c *clientv3.Client) error {
 		var pause time.Duration
 		for {
 			now, err := nudge(ctx, c)
@@ -273,15 +267,17 @@ func (s *Survivor) canHash(ctx context.Context, site Site, cluster uint64, revis
 
 func (s *Survivor) hashThere(ctx context.Context, cluster uint64,
 	revision int64) (etcdapi.Hash, error) {
-	err := errors.New("no peer URL of the survivor is known")
-	for i, u := range s.PeerURLs {
-		var h etcdapi.Hash
-		part, cancel := share(ctx, len(s.PeerURLs)-i)
-		h, err = s.Dialer.HashKV(part, u, cluster, revision)
-		cancel()
-		if err == nil {
-			return h, nil
+	// One URL is asked for the hash, because each hash holds up the survivor's writes.
+	answers := func(ctx context.Context, u string) (bool, error) {
+		if len(s.PeerURLs) == 1 {
+			return true, nil
 		}
+		_, _, err := s.Dialer.PeerVersion(ctx, u)
+		return true, err
 	}
-	return etcdapi.Hash{}, err
+	_, url, err := etcdapi.First(ctx, s.PeerURLs, answers)
+	if err != nil {
+		return etcdapi.Hash{}, err
+	}
+	return s.Dialer.HashKV(ctx, url, cluster, revision)
 }

@@ -6,7 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
+	"strings"
 	"syscall"
+	"time"
 
 	"github.com/urfave/cli/v2"
 	"go.uber.org/zap"
@@ -33,7 +36,11 @@ type withEtcds struct {
 }
 
 func (w withEtcds) String(name string) string {
-	return cmp.Or(w.taken.Value(name), w.values.String(name))
+	value := cmp.Or(w.taken.Value(name), w.values.String(name))
+	if kind, isURL := strings.CutSuffix(name, "-url"); isURL && value != "" {
+		return withScheme(value, w, kind)
+	}
+	return value
 }
 
 // given returns the settings that the user has given.
@@ -93,4 +100,36 @@ func logInherited(log *zap.Logger, s inherit.Settings) {
 		log.Info("taken from etcd", zap.String("setting", t.Name), zap.String("value", t.Value),
 			zap.String("from", t.From))
 	}
+}
+
+// ownEtcd returns how the etcd of this machine is reached, for a command that was given no
+// endpoint. That is the etcd of TWOK_DATA_DIR, or the only one if it has the default port.
+func ownEtcd(c *cli.Context) inherit.Settings {
+	if c.IsSet("endpoints") || !slices.Equal(c.StringSlice("endpoints"), []string{ownEndpoint}) {
+		return inherit.Settings{}
+	}
+	ctx, cancel := context.WithTimeout(c.Context, time.Second)
+	defer cancel()
+	dir := os.Getenv(envName("data-dir"))
+	local, err := etcdproc.FindLocal(ctx, dir)
+	if err != nil {
+		return inherit.Settings{} // the default is tried, and its error is reported
+	}
+	s := inherit.Take(inherit.Of(local), given(c))
+	url := cmp.Or(s.Value("client-url"), ownEndpoint)
+	if dir == "" && !strings.HasSuffix(url, ":2379") {
+		return inherit.Settings{}
+	}
+	return s
+}
+
+// withScheme completes HOST:PORT: with https if there are certificates of this kind, else http.
+func withScheme(url string, v values, kind string) string {
+	switch {
+	case strings.Contains(url, "://") || strings.HasPrefix(url, "unix"):
+		return url
+	case v.String(kind+"-cert")+v.String(kind+"-ca") != "":
+		return "https://" + url
+	}
+	return "http://" + url
 }

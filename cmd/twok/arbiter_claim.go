@@ -216,16 +216,17 @@ func surveyMembers(ctx context.Context, c *cli.Context) ([]discover.Answer, erro
 
 // endpoints are the client URLs of --endpoints, and how they are reached.
 func endpoints(c *cli.Context) (*etcdapi.Dialer, []string, error) {
-	t, _, err := tlsConfig(c, "client", nil)
+	v, urls := withEtcds{c, ownEtcd(c)}, c.StringSlice("endpoints")
+	if own := v.taken.Value("client-url"); own != "" {
+		urls = []string{own}
+	}
+	t, _, err := tlsConfig(v, "client", nil)
 	if err != nil {
 		return nil, nil, err
 	}
-	var urls []string
-	for _, u := range c.StringSlice("endpoints") {
-		if !strings.Contains(u, "://") {
-			u = "http://" + u
-		}
-		urls = append(urls, u)
+	urls = slices.Clone(urls)
+	for i := range urls {
+		urls[i] = withScheme(urls[i], v, "client")
 	}
 	return &etcdapi.Dialer{ClientTLS: t}, urls, nil
 }

@@ -22,7 +22,9 @@ func (w *watcher) learnAddresses(ms []etcdapi.Member) {
 		if ms[i].ID == self {
 			me = &ms[i]
 		} else {
-			other = append(other, ms[i])
+			m := ms[i]
+			m.ClientURLs = etcdapi.Dialable(m.ClientURLs, m.PeerURLs)
+			other = append(other, m)
 		}
 	}
 	err := w.mem.setSite(func(s *siteInfo) bool {
@@ -116,17 +118,16 @@ func (w *watcher) lookForFlags(ctx context.Context, _ int) {
 
 // learnClientURLs asks the other member's peer ports for its client URLs.
 func (a *Agent) learnClientURLs(ctx context.Context) {
+	var urls []string
 	for _, m := range a.mem.site().Other {
-		for _, u := range m.PeerURLs {
-			ms, err := a.dialer.PeerMembers(ctx, u)
-			if err != nil {
-				a.log.Debug("the other member's peer port", zap.String("url", u), zap.Error(err))
-				continue
-			}
-			a.watch.mu.Lock()
-			a.watch.learnAddresses(ms)
-			a.watch.mu.Unlock()
-			return
-		}
+		urls = append(urls, m.PeerURLs...)
 	}
+	ms, _, err := etcdapi.First(ctx, urls, a.dialer.PeerMembers)
+	if err != nil {
+		a.log.Debug("the other member's peer port", zap.Error(err))
+		return
+	}
+	a.watch.mu.Lock()
+	defer a.watch.mu.Unlock()
+	a.watch.learnAddresses(ms)
 }

@@ -18,7 +18,6 @@ import (
 	"twok/internal/etcdapi"
 	"twok/internal/etcdproc"
 	"twok/internal/failover"
-	"twok/internal/member"
 )
 
 // Agent is one member's agent.
@@ -90,7 +89,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	if err := a.ensureDataDir(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
-	lock, err := member.AgentLock(a.cfg.DataDir)
+	lock, signLater, err := a.lockDataDir()
 	if err != nil {
 		return err
 	}
@@ -108,7 +107,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	if warn != nil {
 		a.log.Warn("memory set aside", zap.Error(warn))
 	}
-	a.mem = mem
+	a.mem, mem.spareEmpty = mem, true
 	a.rememberEtcd()
 	if a.watch, err = newWatcher(a.cfg, a.dialer, mem); err != nil {
 		return err
@@ -122,6 +121,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	etcdEnd := make(chan error, 1)
 	g.Go(func() { etcdEnd <- a.cfg.RunEtcd(life) })
 	g.Go(func() { a.watch.run(life) })
+	g.Go(func() { signLater(life) })
 	if a.cfg.Mode != Off {
 		g.Go(func() { a.runChecks(life) })
 	}

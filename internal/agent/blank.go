@@ -3,7 +3,6 @@ package agent
 import (
 	"errors"
 	"os"
-	"path/filepath"
 	"time"
 
 	"go.uber.org/zap"
@@ -44,7 +43,7 @@ func (a *Agent) hasSeparateWALDir() bool {
 		return false
 	}
 	f, err := c.Command()
-	return err == nil && f.WALDir != "" && filepath.Clean(f.WALDir) != a.cfg.walDir()
+	return err == nil && f.WALDir != "" && !etcdproc.SamePath(f.WALDir, a.cfg.walDir())
 }
 
 // mayStart is asked before each start of a supervised etcd, and again for as long as it says no.

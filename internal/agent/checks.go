@@ -98,6 +98,15 @@ func (c *checks) onto(st *Status) {
 		st.Armed, st.Unprotected = false, true
 		st.Reason, st.Remedy = failover.Barred.String(), s.barring[0].Name+": "+s.barring[0].Remedy
 	}
+	// The core sees only that it waits. A check may know that waiting will not help.
+	cause := map[string]string{failover.TokenMissing.String(): "other-member",
+		failover.TokenPending.String(): "other-member", failover.RecordMissing.String(): "other-member",
+		failover.EtcdUnseen.String(): "settings"}[st.Reason]
+	for _, r := range s.results {
+		if r.Name == cause && r.State == preflight.Refused {
+			st.Remedy = r.Name + ": " + r.Detail + ": " + r.Remedy
+		}
+	}
 }
 
 // runChecks repeats the checks until ctx ends.

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -60,7 +62,8 @@ func (a *Agent) look(ctx context.Context, f *preflight.Facts, deep bool) {
 		}
 		ms = a.lookMembers(ctx, &f.Etcd)
 	}
-	if f.Etcd.Err == nil && !(f.Process.Running && f.Locks.WALHeld && f.Locks.DB == nil) {
+	seen := f.Process.Running && f.Locks.WALHeld && f.Locks.DB == nil && f.Trial.FileSystem != ""
+	if f.Etcd.Err == nil && !seen {
 		a.lookLocal(ctx, f, true) // etcd may have started while it was asked
 	}
 	a.cfg.Progress("the other member")
@@ -100,6 +103,8 @@ func (a *Agent) lookMembers(ctx context.Context, e *preflight.Etcd) []etcdapi.Me
 			e.Peer = fmt.Errorf("%s is no peer port of etcd, perhaps its client port: %w",
 				a.cfg.PeerURL, err)
 		}
+	} else if cause := wrongScheme(pctx, a.cfg.PeerURL); cause != nil {
+		e.Peer = cause
 	}
 	cancel()
 	ctx, cancel = context.WithTimeout(ctx, checkDeadline)
@@ -168,10 +173,19 @@ func (a *Agent) withCause(clientURL string, err error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), checkDeadline)
 	defer cancel()
 	cfg := etcdapi.WithRoots(a.cfg.ClientTLS, a.cfg.ClientRoots)
-	if cause := preflight.LookPort(ctx, cfg, clientURL); cause != nil {
+	cause := preflight.LookPort(ctx, cfg, clientURL)
+	if cause = cmp.Or(wrongScheme(ctx, clientURL), cause); cause != nil {
 		return fmt.Errorf("%w: %w", err, cause)
 	}
 	return err
+}
+
+// wrongScheme is etcdapi.WrongScheme with a short deadline, because an etcd that waits for its
+// first leader accepts no connection.
+func wrongScheme(ctx context.Context, url string) error {
+	ctx, cancel := context.WithTimeout(ctx, checkDeadline/6)
+	defer cancel()
+	return etcdapi.WrongScheme(ctx, url)
 }
 
 func nameOrID(name string, id uint64) string {
@@ -181,35 +195,61 @@ func nameOrID(name string, id uint64) string {
 	return name
 }
 
-// lookOthers asks the other voters at the URLs that they advertise.
+// lookOthers asks the other voters at the URLs that they advertise. Where one of several URLs has
+// answered, it leaves only that one in ms, because the agent uses no other.
 func (a *Agent) lookOthers(ctx context.Context, f *preflight.Facts, ms []etcdapi.Member) {
 	f.Other = nil
 	ctx, cancel := context.WithTimeout(ctx, checkDeadline)
 	defer cancel()
-	for _, m := range ms {
+	version := func(ctx context.Context, url string) (string, error) {
+		server, _, err := a.dialer.PeerVersion(ctx, url)
+		return server, err
+	}
+	for i, m := range ms {
 		if m.ID == f.Etcd.Member || m.Learner {
 			continue
 		}
-		o := preflight.Other{Name: nameOrID(m.Name, m.ID), Peer: errors.New("it advertises no peer URL")}
-		for _, u := range m.PeerURLs {
-			if o.Version, _, o.Peer = a.dialer.PeerVersion(ctx, u); o.Peer == nil {
-				break
-			}
+		o, at := preflight.Other{Name: nameOrID(m.Name, m.ID)}, ""
+		if o.Version, at, o.Peer = etcdapi.First(ctx, m.PeerURLs, version); at != "" {
+			ms[i].PeerURLs = []string{at}
 		}
-		if len(m.ClientURLs) == 0 {
-			o.Client = errors.New("it has not published its client URLs yet")
-		} else if c, err := a.dialer.Client(m.ClientURLs...); err != nil {
-			o.Client = err
-		} else {
-			st, err := c.MemberList(ctx, clientv3.WithSerializable())
-			if err != nil {
-				err = a.withCause(m.ClientURLs[0], err)
+		var self atomic.Int32
+		_, at, o.Client = etcdapi.First(ctx, m.ClientURLs, func(ctx context.Context, url string,
+		) (uint64, error) {
+			id, err := a.whoAnswers(ctx, url)
+			if id == f.Etcd.Member {
+				self.Add(1)
+				err = fmt.Errorf("%s leads to this member", url)
 			}
-			o.Client = errors.Join(err, c.Close())
-			o.Self = err == nil && st.Header.MemberId == f.Etcd.Member
+			return id, err
+		})
+		switch {
+		case len(m.ClientURLs) == 0:
+			o.Client = errors.New("it has not published its client URLs yet")
+		case at != "":
+			ms[i].ClientURLs = []string{at}
+		default:
+			o.Self = int(self.Load()) == len(m.ClientURLs)
 		}
 		f.Other = append(f.Other, o)
 	}
+}
+
+// whoAnswers returns the ID of the member at a client URL.
+func (a *Agent) whoAnswers(ctx context.Context, url string) (uint64, error) {
+	c, err := a.dialer.Client(url)
+	if err != nil {
+		return 0, err
+	}
+	defer c.Close()
+	list, err := c.MemberList(ctx, clientv3.WithSerializable())
+	switch {
+	case err == nil:
+		return list.Header.MemberId, nil
+	case errors.Is(ctx.Err(), context.Canceled): // another URL has answered
+		return 0, err
+	}
+	return 0, a.withCause(url, err)
 }
 
 // lookCertificates looks at the agent's own certificates, and dials both ports of every member.

@@ -39,7 +39,7 @@ func (a *Agent) rememberEtcd() {
 // answers at the health listener.
 type Waiting struct{ a *Agent }
 
-// NewWaiting needs Mode, ArbiterName and Logger of cfg.
+// NewWaiting needs Mode, ArbiterName, Doubts and Logger of cfg.
 func NewWaiting(cfg Config) Waiting {
 	a := &Agent{yield: make(chan struct{}, 1)}
 	a.log = cfg.Logger
@@ -47,8 +47,9 @@ func NewWaiting(cfg Config) Waiting {
 		Reason: failover.EtcdDown.String(), Remedy: "start etcd, or give its --data-dir",
 		WaitingFor: "an etcd to start on this machine", Mode: string(cfg.Mode),
 		Arbiter: failover.RecordUnread.String(), ArbiterName: cfg.ArbiterName,
-		Etcd:   EtcdStatus{State: etcdStates[failover.EtcdAway], Mode: "signal"},
-		Checks: []preflight.Result{}, Warnings: []string{}, Others: []Other{}})
+		Etcd:     EtcdStatus{State: etcdStates[failover.EtcdAway], Mode: "signal"},
+		Checks:   []preflight.Result{preflight.OfSettings(preflight.Settings{Doubts: cfg.Doubts})},
+		Warnings: []string{}, Others: []Other{}})
 	a.health = daemon.Health{Metrics: a.metricsHandler(), Status: http.HandlerFunc(a.serveStatus),
 		Live:  func() error { return nil },
 		Ready: func(context.Context) error { return errors.New("no etcd runs on this machine") }}

@@ -28,7 +28,9 @@ type memory struct {
 	mu   sync.Mutex
 	path string
 	d    memoryFile
-	due  bool // the file is behind d: its last write failed
+	due  bool // the file is behind d: its last write failed, or was put off
+
+	spareEmpty bool // no file is made in an empty data directory, from which no claim is made either
 }
 
 type memoryFile struct {
@@ -196,7 +198,9 @@ func (m *memory) change(f func(*memoryFile) bool) error {
 	if err != nil {
 		return fmt.Errorf("the agent's memory: %w", err)
 	}
-	m.due = true
+	if m.due = true; m.spareEmpty && member.Empty(filepath.Dir(m.path)) {
+		return nil
+	}
 	if err := member.WriteDurably(m.path, append(b, '\n')); err != nil {
 		return fmt.Errorf("the agent's memory: %w", err)
 	}

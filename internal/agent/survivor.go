@@ -28,7 +28,7 @@ func (a *Agent) survivor() (*rejoin.Survivor, rejoin.Site, error) {
 	default:
 		return nil, site, err
 	}
-	s := &rejoin.Survivor{Dialer: a.dialer}
+	s := &rejoin.Survivor{Dialer: a.dialer, Self: site.ID}
 	for _, m := range info.Other {
 		s.ClientURLs = append(s.ClientURLs, m.ClientURLs...)
 		s.PeerURLs = append(s.PeerURLs, m.PeerURLs...)
@@ -88,7 +88,7 @@ func (a *Agent) drain(ctx context.Context, act failover.Action) error {
 	if err != nil {
 		return err
 	}
-	c, err := a.dialer.Client(s.ClientURLs...)
+	c, err := s.Client(ctx)
 	if err != nil {
 		return err
 	}

@@ -177,7 +177,11 @@ func (in *initer) leader(ctx context.Context) (string, error) {
 		}
 		for _, m := range s.Members {
 			if m.ID == s.Leader && len(m.ClientURLs) > 0 {
-				return m.ClientURLs[0], nil
+				url, err := in.Dialer.Pick(ctx, m.ClientURLs, etcdapi.Is(m.ID))
+				if err != nil {
+					err = fmt.Errorf("%w: %w", ErrNoLeader, err)
+				}
+				return url, err
 			}
 		}
 		why := errors.New("it knows of no leader")

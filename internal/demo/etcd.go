@@ -26,6 +26,9 @@ var etcdVersion = regexp.MustCompile(`etcd Version: (\S+)`)
 // EtcdAt finds a program by its path or in PATH. It must be of the line ("3.6"), if one is given.
 func EtcdAt(ctx context.Context, program, line string) (Etcd, error) {
 	path, err := exec.LookPath(program)
+	if err == nil {
+		path, err = filepath.Abs(path) // the agents may run in another directory
+	}
 	if err != nil {
 		return Etcd{}, fmt.Errorf("%w: %w", ErrNoEtcd, err)
 	}

@@ -1,6 +1,7 @@
 package discover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -51,9 +52,14 @@ func ask(ctx context.Context, d *etcdapi.Dialer, url string) (s Answer) {
 	defer func() { s.Err = errors.Join(s.Err, c.Close()) }()
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
+	cause := make(chan error, 1)
+	slow := time.AfterFunc(200*time.Millisecond, func() { cause <- etcdapi.WrongScheme(ctx, url) })
 	st, err := etcdapi.Status(ctx, c)
-	if err != nil {
-		s.Err = err
+	if unasked := slow.Stop(); err != nil {
+		if unasked {
+			cause <- etcdapi.WrongScheme(ctx, url)
+		}
+		s.Err = cmp.Or(<-cause, err)
 		return s
 	}
 	s.Member, s.Cluster = st.Header.MemberId, st.Header.ClusterId

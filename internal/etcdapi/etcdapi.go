@@ -185,12 +185,12 @@ type Member struct {
 	Learner    bool     `json:"isLearner"`
 }
 
-// Listed is a member list as etcd's client returns it.
+// Listed is a member list as etcd's client returns it, with Dialable client URLs.
 func Listed(list []*pb.Member) []Member {
 	ms := make([]Member, 0, len(list))
 	for _, m := range list {
 		ms = append(ms, Member{ID: m.ID, Name: m.Name, Learner: m.IsLearner,
-			PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs})
+			PeerURLs: m.PeerURLs, ClientURLs: Dialable(m.ClientURLs, m.PeerURLs)})
 	}
 	return ms
 }

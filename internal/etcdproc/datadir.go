@@ -18,18 +18,32 @@ func OtherDirectory(etcd Etcd, dataDir string) (string, error) {
 		// etcd is checked as well.
 		return "", nil
 	}
-	etcds, err := filepath.Abs(told.DataDir)
-	if err != nil {
-		return "", err
-	}
-	own, err := filepath.Abs(dataDir)
-	if err != nil {
-		return "", err
-	}
-	a, aerr := os.Stat(etcds)
-	b, berr := os.Stat(own)
-	if etcds == own || (aerr == nil && berr == nil && os.SameFile(a, b)) {
+	if SamePath(told.DataDir, dataDir) {
 		return "", nil
 	}
 	return told.DataDir, nil
+}
+
+// SamePath says whether two paths lead to one file, or will when that file is made.
+func SamePath(a, b string) bool {
+	one, err := os.Stat(a)
+	two, err2 := os.Stat(b)
+	if err == nil && err2 == nil {
+		return os.SameFile(one, two)
+	}
+	return resolved(a) == resolved(b)
+}
+
+// resolved is the absolute path without symbolic links, as far as it exists.
+func resolved(path string) string {
+	if abs, err := filepath.Abs(path); err == nil {
+		path = abs
+	}
+	if real, err := filepath.EvalSymlinks(path); err == nil {
+		return real
+	}
+	if parent := filepath.Dir(path); parent != path {
+		return filepath.Join(resolved(parent), filepath.Base(path))
+	}
+	return path
 }

@@ -35,6 +35,9 @@ type command struct {
 
 func (s *supervisor) Next(ctx context.Context, _ Service) Next {
 	program, err := exec.LookPath(s.cfg.Argv[0])
+	if err == nil {
+		program, err = filepath.Abs(program) // try looks for it below the root of etcd's process
+	}
 	told, terr := s.told()
 	if err != nil || terr != nil {
 		return Next{} // Command reports the error
@@ -43,7 +46,8 @@ func (s *supervisor) Next(ctx context.Context, _ Service) Next {
 	if !ok {
 		id = StartID{}
 	}
-	return s.try(ctx, id, command{program, s.cfg.Argv[1:]}, []string{told.ConfigFile})
+	file := Local{WorkDir: resolved(".")}.Path(told.ConfigFile)
+	return s.try(ctx, id, command{program, s.cfg.Argv[1:]}, []string{file})
 }
 
 func (s *signalled) Next(ctx context.Context, unit Service) Next {
@@ -71,7 +75,8 @@ func (s *signalled) Next(ctx context.Context, unit Service) Next {
 	files := slices.DeleteFunc(slices.Clone(unit.Files),
 		func(file string) bool { return file == "/etc/twok/agent.env" })
 	if f, err := s.reads.within(ctx, p.StartID); err == nil {
-		files = append(files, f.ConfigFile)
+		cwd, _ := os.Readlink(fmt.Sprintf("/proc/%d/cwd", p.PID)) // without it try skips a relative path
+		files = append(files, Local{WorkDir: cwd}.Path(f.ConfigFile))
 	}
 	n := s.try(ctx, p.StartID, c, files)
 	n.Changed = append(changed, n.Changed...)

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path"
+	"regexp"
 	"strings"
 	"time"
 )
@@ -21,7 +22,30 @@ type Manager struct {
 // ManagerOf reads the control group of a process, which is named after the pod or the unit.
 func ManagerOf(pid int) (Manager, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
-	return managerOf(string(text)), err
+	by := managerOf(string(text))
+	if err != nil || by != (Manager{}) {
+		return by, err
+	}
+	// Under cgroup v2 a container sees only the path from its own group: "/" or "/../CONTAINER".
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // without these it stays unknown
+	mounts, _ := os.ReadFile(fmt.Sprintf("/proc/%d/mountinfo", pid))
+	return Manager{Pod: isContainerOfPod(string(text), string(status), string(mounts))}, nil
+}
+
+var (
+	// podGroup is the control group of a pod, which has the pod's UID in its name.
+	podGroup = regexp.MustCompile(`kubepods|pod[0-9a-f_-]{32,36}\b`)
+	// kubeletsMount is a line of mountinfo for a file that a kubelet puts into each container.
+	kubeletsMount = regexp.MustCompile(
+		`(?m)/[0-9a-f-]{32,36}/(etc-hosts /etc/hosts|containers/\S+ /dev/termination-log) `)
+)
+
+// isContainerOfPod says whether a process has a kubelet's mounts, and is either in another
+// container than this process or the one that the runtime started. A kubelet does not restart what
+// a shell in this container has started.
+func isContainerOfPod(cgroup, status, mountinfo string) bool {
+	own := strings.Contains(cgroup, ":/../") || strings.Contains(status, "\nPPid:\t0\n")
+	return own && kubeletsMount.MatchString(mountinfo)
 }
 
 // managerOf reads /proc/PID/cgroup: lines that end in a path, like 0::/system.slice/etcd.service.
@@ -29,7 +53,7 @@ func managerOf(cgroup string) Manager {
 	for line := range strings.Lines(cgroup) {
 		_, place, _ := strings.Cut(strings.TrimSpace(line), ":/")
 		switch {
-		case strings.Contains(place, "kubepods"):
+		case podGroup.MatchString(place):
 			return Manager{Pod: true}
 		case strings.Contains(place, "user@"): // a unit of a user's own systemd
 		case strings.HasSuffix(place, ".service"):

@@ -41,3 +41,26 @@ func TestManagerOf(t *testing.T) {
 		}
 	}
 }
+
+// Under cgroup v2 a container sees no "kubepods" in the path of a control group.
+func TestPodWithoutItsCgroup(t *testing.T) {
+	const uid = "0b5e6a1c-7d1f-4c59-9d0e-3f6f1b2a4c77"
+	const hosts = "812 790 8:1 /var/lib/kubelet/pods/" + uid + "/etc-hosts /etc/hosts rw - ext4 /dev/sda1 rw\n"
+	const node = "90 25 0:51 / /var/lib/kubelet/pods/" + uid + "/volumes/x rw - tmpfs tmpfs rw\n"
+	const first, child = "Name:\tetcd\nPPid:\t0\n", "Name:\tetcd\nPPid:\t7\n"
+	for _, c := range []struct {
+		name, cgroup, status, mounts string
+		want                         bool
+	}{
+		{"from a sidecar", "0::/../cri-containerd-5f2c.scope\n", child, hosts, true},
+		{"from its own container", "0::/\n", first, hosts, true},
+		{"from another pod", "0::/../../pod" + uid + "/5f2c\n", child, "", true},
+		{"started by a shell in a pod", "0::/\n", child, hosts, false},
+		{"a container of Docker", "0::/../docker-5f2c.scope\n", first, "", false},
+		{"on a node", "0::/../podruntime/etcd\n", child, node, false},
+	} {
+		if got := managerOf(c.cgroup).Pod || isContainerOfPod(c.cgroup, c.status, c.mounts); got != c.want {
+			t.Errorf("%s: %t", c.name, got)
+		}
+	}
+}

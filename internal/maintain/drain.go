@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"twok/arbiter"
 	"twok/internal/discover"
 	"twok/internal/etcdapi"
@@ -50,7 +52,7 @@ func Judge(rec arbiter.Record, sights []discover.Answer, leaving uint64) error {
 // Tell makes the agents read the record now, by writing etcdapi.NudgeKey. Otherwise they read the
 // record within a minute.
 func Tell(ctx context.Context, d *etcdapi.Dialer, urls []string) error {
-	c, err := d.Client(urls...)
+	c, err := d.Reach(ctx, urls, func(st *pb.StatusResponse) bool { return st.Leader != 0 })
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -23,36 +24,56 @@ const AgentLockName = "twok-agent.lock"
 // it holds although somebody removes the file. Closing gives it up and leaves the file. The end of
 // the process, SIGKILL too, gives it up.
 func AgentLock(dataDir string) (io.Closer, error) {
-	path := filepath.Join(dataDir, AgentLockName)
+	l, err := LockDirectory(dataDir)
+	if err != nil {
+		return nil, err
+	}
+	if err := l.Sign(); err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	return l, nil
+}
+
+// LockDirectory is AgentLock without the file, which Sign adds.
+func LockDirectory(dataDir string) (*DirectoryLock, error) {
 	dir, err := os.Open(dataDir)
 	if err != nil {
 		return nil, fmt.Errorf("agent lock: %w", err)
 	}
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|unix.O_NOFOLLOW, 0o600)
-	if err != nil {
-		dir.Close()
-		return nil, fmt.Errorf("agent lock %s: %w", path, err)
+	l := &DirectoryLock{dir: dir, path: filepath.Join(dataDir, AgentLockName)}
+	if err := l.take(dir); err != nil {
+		return nil, err
 	}
-	err = flock(int(dir.Fd()), unix.LOCK_EX|unix.LOCK_NB)
+	return l, nil
+}
+
+// take locks f, or closes it.
+func (l *DirectoryLock) take(f *os.File) error {
+	err := flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 	if err == nil {
-		err = flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
+		return nil
 	}
+	f.Close()
+	if !errors.Is(err, unix.EWOULDBLOCK) {
+		return fmt.Errorf("agent lock %s: flock: %w", l.path, err)
+	}
+	b, _ := os.ReadFile(l.path) // there is none in an empty directory
+	holder := cmp.Or(strings.TrimSpace(string(b[:min(len(b), 64)])), "unknown")
+	return fmt.Errorf("agent lock %s: %w: another agent (pid %s) runs on this data directory: "+
+		"stop it first", l.path, ErrHeld, holder)
+}
+
+// Sign locks the file AgentLockName too, and writes the process ID into it. Call it at most once,
+// and not while Close runs.
+func (l *DirectoryLock) Sign() error {
+	f, err := os.OpenFile(l.path, os.O_RDWR|os.O_CREATE|unix.O_NOFOLLOW, 0o600)
 	if err != nil {
-		holder := ""
-		if b, rerr := io.ReadAll(io.LimitReader(f, 64)); rerr == nil {
-			holder = strings.TrimSpace(string(b))
-		}
-		f.Close()
-		dir.Close()
-		if !errors.Is(err, unix.EWOULDBLOCK) {
-			return nil, fmt.Errorf("agent lock %s: flock: %w", path, err)
-		}
-		if holder == "" {
-			holder = "unknown"
-		}
-		return nil, fmt.Errorf("agent lock %s: %w: another agent (pid %s) runs on this data directory: "+
-			"stop it first", path, ErrHeld, holder)
+		return fmt.Errorf("agent lock %s: %w", l.path, err)
 	}
+	if err := l.take(f); err != nil {
+		return err
+	}
+	l.f = f
 	err = errors.Join(f.Truncate(0), GiveToOwner(f))
 	if err == nil {
 		// The content is only a hint for people, so a full disk must not keep the agent from starting.
@@ -62,10 +83,17 @@ func AgentLock(dataDir string) (io.Closer, error) {
 		}
 	}
 	if err != nil {
-		err = fmt.Errorf("agent lock %s: write the process ID: %w", path, err)
-		return nil, errors.Join(err, f.Close(), dir.Close())
+		return fmt.Errorf("agent lock %s: write the process ID: %w", l.path, err)
 	}
-	return &agentLock{f: f, dir: dir}, nil
+	return nil
+}
+
+// Empty says whether a data directory holds nothing but a file system's lost+found. twok writes no
+// file of its own into such a directory, because Talos, kubeadm and Bitnami's scripts take any file
+// there for the data of a member.
+func Empty(dataDir string) bool {
+	entries, err := os.ReadDir(dataDir)
+	return err == nil && (len(entries) == 0 || len(entries) == 1 && entries[0].Name() == "lost+found")
 }
 
 // GiveToOwner gives a file that this process has just made in a data directory to the directory's
@@ -86,16 +114,21 @@ func GiveToOwner(f *os.File) error {
 	return nil
 }
 
-type agentLock struct {
+// DirectoryLock is an agent's lock on its data directory.
+type DirectoryLock struct {
 	once   sync.Once
-	f, dir *os.File
+	path   string
+	f, dir *os.File // f is nil before Sign
 	err    error
 }
 
-func (a *agentLock) Close() error {
-	a.once.Do(func() {
-		a.err = errors.Join(flock(int(a.f.Fd()), unix.LOCK_UN), a.f.Close(),
-			flock(int(a.dir.Fd()), unix.LOCK_UN), a.dir.Close())
+// Close gives the lock up.
+func (l *DirectoryLock) Close() error {
+	l.once.Do(func() {
+		if l.f != nil {
+			l.err = errors.Join(flock(int(l.f.Fd()), unix.LOCK_UN), l.f.Close())
+		}
+		l.err = errors.Join(l.err, flock(int(l.dir.Fd()), unix.LOCK_UN), l.dir.Close())
 	})
-	return a.err
+	return l.err
 }

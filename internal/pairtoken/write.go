@@ -63,7 +63,8 @@ func Leader(ctx context.Context, c *clientv3.Client,
 func BothShowPair(ctx context.Context, d *etcdapi.Dialer, c *clientv3.Client,
 	list *clientv3.MemberListResponse, self uint64, pair [2]uint64) error {
 	for _, m := range list.Members {
-		err := showsPair(ctx, d, c, m.ID, self, m.ClientURLs, list.Header.ClusterId, pair)
+		urls := etcdapi.Dialable(m.ClientURLs, m.PeerURLs)
+		err := showsPair(ctx, d, c, m.ID, self, urls, list.Header.ClusterId, pair)
 		if err != nil {
 			return err
 		}
@@ -113,8 +114,8 @@ func showsPair(ctx context.Context, d *etcdapi.Dialer, own *clientv3.Client, id,
 			return fmt.Errorf("token: the member %s has not published its client URLs yet", who)
 		}
 		var err error
-		if c, err = d.Client(urls...); err != nil {
-			return err
+		if c, err = d.Reach(ctx, urls, etcdapi.Is(id)); err != nil {
+			return fmt.Errorf("token: local list of %s: %w", who, err)
 		}
 		defer c.Close()
 	}

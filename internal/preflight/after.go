@@ -17,7 +17,7 @@ func blockedBy(f *Facts, name string, refused func(name string) bool) string {
 	var unseen bool // what the check looks at is not there
 	switch name {
 	case "exchange":
-		unseen = noDir
+		unseen = noDir || neverRan && f.Trial == Trial{}
 	case "wal-dir", "locks":
 		unseen = neverRan && f.Trial.Link == "" && f.Trial.Mount == ""
 	case "free-space":

@@ -10,6 +10,8 @@ import (
 	"net/url"
 	"strings"
 	"time"
+
+	"twok/internal/redact"
 )
 
 // shortTime is how long before its expiry a certificate causes a warning.
@@ -167,7 +169,7 @@ func OfCertificates(err error) bool {
 // certificate is valid now, it also reports whether cfg would accept it. LookServed does not tell
 // whether the port accepts cfg's own certificate.
 func LookServed(ctx context.Context, cfg *tls.Config, rawURL string, now time.Time) Certificate {
-	c := Certificate{What: rawURL}
+	c := Certificate{What: redact.URLs(rawURL)}
 	u, err := url.Parse(rawURL)
 	if err != nil {
 		c.Err = err

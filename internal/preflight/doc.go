@@ -18,7 +18,8 @@
 //  3. Looking disturbs no etcd. No lock is taken on a file that etcd locks, and `wal` and `member`
 //     are not touched. Trials run in a scratch directory beside them, which is removed afterwards.
 //     If a killed process left a scratch directory, the next trial there removes it once it is a
-//     minute old. Only names that this package creates are removed.
+//     minute old. Only names that this package creates are removed. An empty data directory
+//     gets no trial, and stays empty.
 //  4. Every refusal and warning has a remedy, and every check an anchor in docs/operations.md
 //     (testing/repo/docs).
 package preflight

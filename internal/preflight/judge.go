@@ -57,7 +57,8 @@ func walDir(f *Facts) Result {
 	case t.Mount != "" && filepath.Base(t.Mount) == "wal":
 		return refuse("", "%s is on a mount of its own", t.Mount)
 	case p.FlagsErr == nil && p.Flags.WALDir != "" &&
-		filepath.Clean(p.Flags.WALDir) != filepath.Join(p.Flags.DataDir, inside):
+		!etcdproc.SamePath(p.Flags.WALDir, filepath.Join(p.Flags.DataDir, inside)) &&
+		!etcdproc.SamePath(p.Flags.WALDir, filepath.Join(f.Settings.DataDir, inside)):
 		return refuse("", "etcd was told --wal-dir %s", p.Flags.WALDir)
 	case errors.Is(f.Locks.DB, fs.ErrNotExist) && f.Locks.WAL != nil:
 		return advise("start etcd once", "etcd has never run here: no database and no WAL")
@@ -208,7 +209,7 @@ func flags(f *Facts) Result {
 	switch {
 	case bad != "":
 		return refuse("", "%s: etcd was told %s%s", failover.EtcdUnsafe, bad, where)
-	case p.Mode == etcdproc.ModeSupervise && absolute(p.Flags.DataDir) != absolute(f.Settings.DataDir):
+	case p.Mode == etcdproc.ModeSupervise && !etcdproc.SamePath(p.Flags.DataDir, f.Settings.DataDir):
 		return refuse("give both the same --data-dir", "etcd was told --data-dir %s, the agent %s",
 			p.Flags.DataDir, f.Settings.DataDir)
 	case p.ToldErr != nil:
@@ -218,7 +219,7 @@ func flags(f *Facts) Result {
 		switch next, file := dangerous(*p.Told); {
 		case next != "":
 			return refuse("", "%s: the command behind -- has %s%s", failover.EtcdUnsafe, next, file)
-		case p.Told.DataDir != "" && absolute(p.Told.DataDir) != absolute(f.Settings.DataDir):
+		case p.Told.DataDir != "" && !etcdproc.SamePath(p.Told.DataDir, f.Settings.DataDir):
 			return refuse("give both the same --data-dir",
 				"the command behind -- has --data-dir %s, the agent %s", p.Told.DataDir, f.Settings.DataDir)
 		}
@@ -245,13 +246,6 @@ func dangerous(e etcdproc.Flags) (names, where string) {
 		where = " in " + e.ConfigFile
 	}
 	return strings.Join(bad, ", "), where
-}
-
-func absolute(dir string) string {
-	if a, err := filepath.Abs(dir); err == nil {
-		return a
-	}
-	return dir
 }
 
 func answers(f *Facts) Result {

@@ -31,7 +31,7 @@ const scratchPrefix = "twok-check-"
 const scratchOld = time.Minute
 
 // LookDir looks at a data directory and at a file of the agent in it, which need not be there. It
-// writes a scratch directory and removes it.
+// writes a scratch directory and removes it, unless the data directory is empty.
 func LookDir(dataDir, memory string) Dir {
 	d := Dir{User: os.Geteuid()}
 	st, err := os.Stat(dataDir)
@@ -46,7 +46,11 @@ func LookDir(dataDir, memory string) Dir {
 	if sys, ok := st.Sys().(*syscall.Stat_t); ok {
 		d.Owner = int(sys.Uid)
 	}
-	d.Write = scratch(dataDir, func(string) error { return nil })
+	if !member.Empty(dataDir) {
+		d.Write = scratch(dataDir, func(string) error { return nil })
+	} else if err := unix.Access(dataDir, unix.W_OK); err != nil {
+		d.Write = &os.PathError{Op: "access", Path: dataDir, Err: err}
+	}
 	if b, err := os.ReadFile(filepath.Join(dataDir, memory)); err == nil {
 		if !json.Valid(b) {
 			d.Memory = fmt.Errorf("%s is not JSON", filepath.Join(dataDir, memory))
@@ -86,6 +90,9 @@ func removeScratch(dir string) error {
 // LookTrial tries RENAME_EXCHANGE beside member and beside member/wal, on directories of its own.
 func LookTrial(dataDir string) Trial {
 	var t Trial
+	if member.Empty(dataDir) {
+		return t
+	}
 	var st unix.Statfs_t
 	memberDir := filepath.Join(dataDir, "member")
 	err := unix.Statfs(memberDir, &st)

@@ -112,7 +112,14 @@ func TestLookAtNothing(t *testing.T) {
 	if tr := LookTrial(none); tr.Exchange == nil {
 		t.Errorf("%+v", tr)
 	}
-	if tr := LookTrial(t.TempDir()); tr.Exchange != nil || tr.FileSystem == "" {
+	fresh := t.TempDir()
+	if tr := LookTrial(fresh); tr != (Trial{}) {
+		t.Errorf("an empty directory was tried: %+v", tr)
+	}
+	if err := os.WriteFile(filepath.Join(fresh, "name"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if tr := LookTrial(fresh); tr.Exchange != nil || tr.FileSystem == "" {
 		t.Errorf("a new member: %+v", tr)
 	}
 	if s := LookSpace(none); s.Err == nil {

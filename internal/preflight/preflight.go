@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"twok/internal/redact"
 )
 
 // State is the outcome of a check.
@@ -151,4 +153,4 @@ func warn(remedy, format string, args ...any) Result {
 	return Result{State: Warning, Detail: fmt.Sprintf(format, args...), Remedy: remedy}
 }
 
-func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
+func oneLine(s string) string { return redact.URLs(strings.Join(strings.Fields(s), " ")) }

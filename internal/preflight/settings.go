@@ -25,3 +25,10 @@ func settings(f *Facts) Result {
 	}
 	return ok("taken from etcd: %s", strings.Join(seen, "; "))
 }
+
+// OfSettings is the result of the check "settings" alone, which needs no etcd.
+func OfSettings(s Settings) Result {
+	r := settings(&Facts{Settings: s})
+	r.Name = "settings"
+	return r
+}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"twok/internal/etcdproc"
 	"twok/walsurgery"
 )
 
@@ -28,7 +29,7 @@ func LookDirOf(memberID uint64, this string) string {
 		seen = append(seen, dir)
 		md, err := walsurgery.ReadMetadata(filepath.Join(dir, "member", "wal"))
 		if err == nil && md.MemberID == memberID {
-			if dir == absolute(this) {
+			if etcdproc.SamePath(dir, this) {
 				return ""
 			}
 			return dir
