@@ -22,14 +22,20 @@ func Basic(user, password string) string {
 func Bearer(token string) string { return "Bearer " + token }
 
 // Accounts says who may use a Server. One file has a USER:PASSWORD on each line, another a token on
-// each line. Empty lines and lines that begin with # do not count. A changed file is read again.
-// While a file cannot be read, every request is refused.
+// each line. These may use every key. A third file has accounts that are limited to some keys:
+//
+//	my-pair,other-pair token TOKEN
+//	team-a/* user USER:PASSWORD
+//
+// A name also allows its scratch registers, NAME.probe.*. A name that ends in * allows every key
+// that begins like it. Empty lines, lines that begin with #, and blanks around a secret do not
+// count. A changed file is read again. While a file cannot be read, every request is refused.
 type Accounts struct {
-	users, tokens string
+	files [3]string // users, tokens, access
 
 	mu      sync.Mutex
-	read    [2]stamp
-	allowed [][sha256.Size]byte // of the Authorization headers
+	read    [3]stamp
+	allowed []account
 	err     error
 }
 
@@ -38,9 +44,20 @@ type stamp struct {
 	size int64
 }
 
+type account struct {
+	sum   [sha256.Size]byte // of the Authorization header
+	bare  [sha256.Size]byte // of that header without what people paste around a secret
+	names []string
+}
+
 // NewAccounts reads the files; "" means no such file. No account at all is an error.
 func NewAccounts(usersFile, tokensFile string) (*Accounts, error) {
-	a := &Accounts{users: usersFile, tokens: tokensFile}
+	return NewLimitedAccounts(usersFile, tokensFile, "")
+}
+
+// NewLimitedAccounts is NewAccounts with the file of limited accounts.
+func NewLimitedAccounts(usersFile, tokensFile, accessFile string) (*Accounts, error) {
+	a := &Accounts{files: [3]string{usersFile, tokensFile, accessFile}}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.refresh()
@@ -49,14 +66,14 @@ func NewAccounts(usersFile, tokensFile string) (*Accounts, error) {
 
 // refresh reads the files if they changed. Under mu.
 func (a *Accounts) refresh() {
-	var now [2]stamp
-	for i, name := range []string{a.users, a.tokens} {
+	var now [3]stamp
+	for i, name := range a.files {
 		if name == "" {
 			continue
 		}
 		fi, err := os.Stat(name)
 		if err != nil {
-			a.read, a.err = [2]stamp{}, fmt.Errorf("the accounts: %w", err)
+			a.read, a.err = [3]stamp{}, fmt.Errorf("the accounts: %w", err)
 			return
 		}
 		now[i] = stamp{fi.ModTime(), fi.Size()}
@@ -64,44 +81,15 @@ func (a *Accounts) refresh() {
 	if now == a.read && a.err == nil && a.allowed != nil {
 		return
 	}
-	users, err := lines(a.users)
-	tokens, err2 := lines(a.tokens)
-	a.allowed, a.read, a.err = nil, now, errors.Join(err, err2)
-	for i, line := range users {
-		user, password, ok := strings.Cut(line, ":")
-		if !ok || user == "" || password == "" {
-			// The line is not shown, because it may be a password.
-			a.err = fmt.Errorf("the accounts: %s: entry %d is not USER:PASSWORD", a.users, i+1)
-			break
-		}
-		a.allowed = append(a.allowed, sha256.Sum256([]byte(Basic(user, password))))
-	}
-	for _, token := range tokens {
-		a.allowed = append(a.allowed, sha256.Sum256([]byte(Bearer(token))))
-	}
-	if a.err == nil && len(a.allowed) == 0 {
-		a.err = fmt.Errorf("the accounts: %s has no entry", strings.TrimSpace(a.users+" "+a.tokens))
+	a.read = now
+	if a.allowed, a.err = readAccounts(a.files); a.err != nil {
+		a.err = fmt.Errorf("the accounts: %w", a.err)
 	}
 }
 
-func lines(file string) (ls []string, err error) {
-	if file == "" {
-		return nil, nil
-	}
-	data, err := os.ReadFile(file)
-	if err != nil {
-		return nil, fmt.Errorf("the accounts: %w", err)
-	}
-	for line := range strings.Lines(string(data)) {
-		if line = strings.TrimRight(line, "\r\n"); line != "" && line[0] != '#' {
-			ls = append(ls, line)
-		}
-	}
-	return ls, nil
-}
-
-// check returns nil for a request with known credentials, and errWho for unknown credentials.
-func (a *Accounts) check(r *http.Request) error {
+// check returns nil if the request's credentials allow the key, errWho for unknown credentials, and
+// errNotYours for known ones that do not allow it.
+func (a *Accounts) check(r *http.Request, key string) error {
 	a.mu.Lock()
 	a.refresh()
 	allowed, err := a.allowed, a.err
@@ -109,18 +97,30 @@ func (a *Accounts) check(r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	sum := sha256.Sum256([]byte(r.Header.Get("Authorization")))
-	found := 0
+	asker := newAccount(r.Header.Get("Authorization"), nil)
+	var known, nearly, may bool
 	for _, other := range allowed {
-		found |= subtle.ConstantTimeCompare(sum[:], other[:])
+		same := subtle.ConstantTimeCompare(asker.sum[:], other.sum[:]) == 1
+		known, may = known || same, may || same && other.allows(key)
+		nearly = subtle.ConstantTimeCompare(asker.bare[:], other.bare[:]) == 1 || nearly
 	}
-	if found == 0 {
-		return errWho
+	switch {
+	case may:
+		return nil
+	case known:
+		return errNotYours
+	case nearly:
+		return errPasted
 	}
-	return nil
+	return errWho
 }
 
-var errWho = errors.New("this needs a user and password, or a token, that the arbiter knows")
+var (
+	errWho    = errors.New("this needs a user and password, or a token, that the arbiter knows")
+	errPasted = errors.New("the secret differs from the arbiter's only by quotes or the word " +
+		"Bearer: remove them from the file that has them")
+	errNotYours = errors.New("this account is limited to other names")
+)
 
 // Require makes the server answer 401 to anyone who has no account in a, except on /healthz. Call
 // it before the server serves.
@@ -131,8 +131,10 @@ func (s *Server) permitted(w http.ResponseWriter, r *http.Request) bool {
 	if s.accounts == nil {
 		return true
 	}
-	switch err := s.accounts.check(r); {
-	case errors.Is(err, errWho):
+	switch err := s.accounts.check(r, strings.TrimPrefix(r.URL.Path, "/")); {
+	case errors.Is(err, errNotYours):
+		refuse(w, http.StatusForbidden, err.Error())
+	case errors.Is(err, errWho), errors.Is(err, errPasted):
 		w.Header().Add("WWW-Authenticate", `Basic realm="twok arbiter"`)
 		w.Header().Add("WWW-Authenticate", `Bearer realm="twok arbiter"`)
 		refuse(w, http.StatusUnauthorized, err.Error())

@@ -260,6 +260,7 @@ type answer struct {
 	bodyErr   error
 	length    int64
 	chunked   bool
+	pasted    bool // the secret that was sent has quotes, or the word Bearer
 }
 
 // do sends one request. After an error only answer.connected is meaningful.
@@ -286,6 +287,8 @@ func (r *Register) do(ctx context.Context, method string, body []byte,
 			return a, &authError{err}
 		}
 		req.Header.Set("Authorization", value)
+		_, secret := credentials(value)
+		a.pasted = bare(secret) != secret
 	}
 	resp, err := r.sender.RoundTrip(r.transport(), req)
 	if err != nil {
@@ -344,6 +347,9 @@ func (a answer) describe() string {
 		}
 	case http.StatusUnauthorized, http.StatusForbidden:
 		s += "; check the credentials and the store's access rules"
+		if a.pasted {
+			s += "; the secret's file has quotes or the word Bearer, which are sent too"
+		}
 	case http.StatusMethodNotAllowed, http.StatusNotImplemented:
 		s += "; is this a store that takes PUT?"
 	}

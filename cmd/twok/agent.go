@@ -167,7 +167,10 @@ func runAgent(c *cli.Context, f *frame) (err error) {
 		}
 		defer func() { err = errors.Join(err, trace.Close()) }()
 	}
-	shared := etcdproc.Share()
+	shared, doubts := etcdproc.Share(), unknownVariables(c.App, c.Command, os.Environ())
+	for _, d := range doubts {
+		log.Warn(d.What, zap.String("remedy", d.Remedy))
+	}
 	newAgent := func(v daemon.Values) (daemon.Service, error) {
 		if err := validateAgentFlags(v); err != nil {
 			return nil, err
@@ -175,7 +178,7 @@ func runAgent(c *cli.Context, f *frame) (err error) {
 		cfg, err := inheritedConfig(c.Context, v, log.Logger, etcd)
 		if errors.Is(err, errNoEtcd) {
 			return agent.NewWaiting(agent.Config{Mode: agent.Mode(v.String("mode")),
-				ArbiterName: v.String("arbiter"), Logger: log.Logger}), nil
+				ArbiterName: v.String("arbiter"), Logger: log.Logger, Doubts: doubts}), nil
 		}
 		if err != nil {
 			return nil, err
@@ -184,6 +187,7 @@ func runAgent(c *cli.Context, f *frame) (err error) {
 			return nil, err
 		}
 		cfg.Trace, cfg.RunEtcd, cfg.OnRest = trace, shared.Of(cfg.Etcd), daemon.TuneRuntime
+		cfg.Doubts = doubts
 		a, err := agent.New(cfg)
 		if err == nil {
 			logInherited(log.Logger, cfg.Inherited)

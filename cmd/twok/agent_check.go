@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"os/signal"
 	"strings"
 	"syscall"
@@ -25,6 +26,7 @@ func agentCheck(c *cli.Context) error {
 	if err := cfg.Default().Validate(); err != nil {
 		return withCode(err, exitUsage)
 	}
+	cfg.Doubts = unknownVariables(c.App, c.Command, os.Environ())
 	ctx, stop := signal.NotifyContext(c.Context, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
 	if !c.Bool("json") {

@@ -13,6 +13,7 @@ import (
 
 	"twok/arbiter"
 	"twok/internal/probe"
+	"twok/internal/stores"
 )
 
 // besideRecord is the URL of another register, named after the record.
@@ -69,7 +70,7 @@ func arbiterProbe(c *cli.Context) error {
 	onLine := c.IsSet("arbiter") && raw != os.Getenv(envName("arbiter"))
 	switch {
 	case c.NArg() == 1 && !onLine:
-		raw = c.Args().First()
+		raw = stores.Tidy(c.Args().First())
 	case c.NArg() > 0:
 		got := strings.Join(c.Args().Slice(), " ")
 		return usageError("twok arbiter probe takes one URL, got %q", got)

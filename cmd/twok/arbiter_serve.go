@@ -28,10 +28,9 @@ func arbiterServeCommand() *cli.Command {
 		Description: `Keeps the records of any number of pairs as files in DIR. It belongs on a machine
 that fails independently of both members. SIGTERM or SIGINT ends it after the requests going on.
 
-Without --client-ca, --users-file or --tokens-file whoever reaches the address can write:
-keep it on loopback then. Certificates, authorities and accounts are read again when their
-files change. An agent gives its part by TWOK_ARBITER_*: see
-'twok arbiter --help'.
+Without --client-ca, --users-file, --tokens-file or --access-file whoever reaches the address can
+write: keep it on loopback then. Certificates, authorities and accounts are read again when their
+files change. An agent gives its part by TWOK_ARBITER_*: see 'twok arbiter --help'.
 
 Where neither the flag nor its variable has a value, the former variable is used, with a warning:
 TWOK_LISTEN, TWOK_DIR, TWOK_CERT, TWOK_KEY, TWOK_CLIENT_CA, TWOK_USERS_FILE, TWOK_TOKENS_FILE,
@@ -54,6 +53,8 @@ Exit codes:
 				Usage: "serve only these: a `FILE` with one USER:PASSWORD a line"},
 			&cli.StringFlag{Name: "tokens-file",
 				Usage: "serve only these: a `FILE` with one bearer token a line"},
+			&cli.StringFlag{Name: "access-file", Usage: "serve these for some records only: " +
+				"a `FILE` with lines 'NAME,… token TOKEN' and 'NAME,… user USER:PASSWORD'"},
 			&cli.BoolFlag{Name: "json",
 				Usage: "print one JSON object {url, listen, dir, pid, leftovers, damaged} when ready"},
 		},
@@ -69,10 +70,12 @@ func arbiterServe(c *cli.Context) error {
 		return withCode(err, exitUsage)
 	}
 	var accounts *httpcas.Accounts
-	if users, tokens := c.String("users-file"), c.String("tokens-file"); users != "" || tokens != "" {
-		if accounts, err = httpcas.NewAccounts(users, tokens); err != nil {
+	users, tokens, access := c.String("users-file"), c.String("tokens-file"), c.String("access-file")
+	if users+tokens+access != "" {
+		if accounts, err = httpcas.NewLimitedAccounts(users, tokens, access); err != nil {
 			return hint(withCode(err, exitUsage),
-				"--users-file has one USER:PASSWORD a line, --tokens-file one token a line")
+				"--users-file has one USER:PASSWORD a line, --tokens-file one token a line, "+
+					"--access-file lines such as: my-pair token TOKEN")
 		}
 	}
 	dir, err := filepath.Abs(c.String("dir"))

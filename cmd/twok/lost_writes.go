@@ -13,8 +13,10 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"twok/internal/etcdapi"
 	"twok/internal/lostwrites"
 	"twok/internal/member"
+	"twok/internal/textfile"
 	"twok/walsurgery"
 )
 
@@ -155,6 +157,9 @@ func parsePosition(text string) (walsurgery.Position, error) {
 }
 
 func compareWith(ctx context.Context, c *cli.Context, l *lostwrites.Listing, urls []string) error {
+	for i := range urls {
+		urls[i] = withScheme(urls[i], c, "client")
+	}
 	cfg := clientv3.Config{Endpoints: urls, Logger: zap.NewNop(), DialTimeout: 10 * time.Second,
 		Context: ctx}
 	var err error
@@ -175,6 +180,9 @@ func compareWith(ctx context.Context, c *cli.Context, l *lostwrites.Listing, url
 		return hint(withCode(err, exitNotCompared), "give the --endpoints of the pair that this "+
 			"directory belonged to")
 	case err != nil:
+		look, cancel := context.WithTimeout(c.Context, time.Second)
+		defer cancel()
+		err = errors.Join(err, etcdapi.WrongScheme(look, urls[0]))
 		return hint(withCode(err, exitNotCompared),
 			"check --endpoints, certificates and user; without --endpoints the list is made all "+
 				"the same")
@@ -189,12 +197,12 @@ func login(user, file string) (name, password string, err error) {
 	if user == "" {
 		return "", "", nil
 	}
-	b, err := os.ReadFile(file)
+	password, err = textfile.Secret(file)
 	if err != nil {
 		return "", "", hint(fmt.Errorf("the password of user %s: %w", user, err),
 			"give a file that holds the password alone")
 	}
-	return user, strings.TrimRight(string(b), "\r\n"), nil
+	return user, password, nil
 }
 
 func lostWritesError(err error) error {

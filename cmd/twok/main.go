@@ -28,6 +28,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	a.Writer, a.ErrWriter = stdout, stderr
 	args, err := flagsFirst(a, args)
 	if err == nil {
+		args, err = tidyInput(a, args)
+	}
+	if err == nil {
 		err = a.RunContext(ctx, args)
 	}
 	return report(stderr, err)

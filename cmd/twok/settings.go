@@ -46,6 +46,7 @@ func (f *frame) option(c *cli.Context, flag cli.Flag) daemon.Option {
 	name := flag.Names()[0]
 	o := daemon.Option{Name: name, Value: c.String(name), Given: c.IsSet(name),
 		AtStart: slices.Contains(f.atStart, name), NoFile: typed[name] || name == "json"}
+	o.Tidy = func(value string) (string, error) { return tidy(flag, value) }
 	switch flag.(type) {
 	case *cli.StringSliceFlag:
 		o.Kind, o.Value = daemon.List, strings.Join(c.StringSlice(name), ",")
@@ -94,7 +95,11 @@ func agentSettings(c *cli.Context) error {
 	for _, f := range c.Command.Flags {
 		for _, name := range f.Names() {
 			if value, ok := files[name]; ok && !c.IsSet(name) {
-				if err := c.Set(name, value); err != nil {
+				tidied, err := tidy(f, value)
+				if err == nil {
+					err = c.Set(name, tidied)
+				}
+				if err != nil {
 					return usageError("the setting %s is %q: %v", name, value, err)
 				}
 			}

@@ -108,6 +108,14 @@ func statusConfig(c *cli.Context) (cfg overview.Config, err error) {
 	if err != nil {
 		return cfg, usageError("--health-listen: %v", err)
 	}
+	for i, at := range agents {
+		if strings.Contains(at, "://") {
+			return cfg, usageError("--agents %s: an agent answers in plain HTTP, at HOST:PORT", at)
+		}
+		if _, _, err := net.SplitHostPort(at); err != nil {
+			agents[i] = net.JoinHostPort(strings.Trim(at, "[]"), cfg.HealthPort)
+		}
+	}
 	if cfg.Dialer, cfg.Endpoints, err = endpoints(c); err != nil {
 		return cfg, err
 	}

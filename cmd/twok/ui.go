@@ -9,6 +9,8 @@ import (
 	"text/tabwriter"
 
 	"github.com/urfave/cli/v2"
+
+	"twok/internal/redact"
 )
 
 // Rules of the user interface:
@@ -96,6 +98,7 @@ func report(stderr io.Writer, err error) int {
 	if err == nil {
 		return 0
 	}
+	stderr = redact.Writer(stderr)
 	fmt.Fprintf(stderr, "twok: error: %s\n", oneLine(err.Error()))
 	if h := hintOf(err); h != "" {
 		fmt.Fprintf(stderr, "hint: %s\n", oneLine(h))

@@ -2,10 +2,13 @@ package daemon
 
 import (
 	"fmt"
+	"os"
 	"time"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
+
+	"twok/internal/redact"
 )
 
 // Log writes a JSON object a line to stderr, as etcd does. Its level follows the setting log-level.
@@ -21,15 +24,12 @@ func NewLog(v Values) (*Log, error) {
 		return nil, err
 	}
 	level := zap.NewAtomicLevelAt(first)
-	zc := zap.NewProductionConfig()
-	zc.Level, zc.Sampling, zc.DisableCaller, zc.DisableStacktrace = level, nil, true, true
-	zc.EncoderConfig.EncodeTime = func(t time.Time, e zapcore.PrimitiveArrayEncoder) {
+	format := zap.NewProductionEncoderConfig()
+	format.EncodeTime = func(t time.Time, e zapcore.PrimitiveArrayEncoder) {
 		e.AppendString(t.UTC().Format("2006-01-02T15:04:05.000Z"))
 	}
-	log, err := zc.Build()
-	if err != nil {
-		return nil, err
-	}
+	out := zapcore.Lock(zapcore.AddSync(redact.Writer(os.Stderr)))
+	log := zap.New(zapcore.NewCore(zapcore.NewJSONEncoder(format), out, level))
 	return &Log{log.Named("twok"), level}, nil
 }
 

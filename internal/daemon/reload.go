@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"twok/internal/redact"
 )
 
 // pollEach is the time between two reads of --config-dir.
@@ -45,7 +47,7 @@ func (r *runner) awaitChange(ctx context.Context, running Service) Service {
 		}
 		wrong := ""
 		if err != nil {
-			wrong = strings.ReplaceAll(err.Error(), "\n", "; ")
+			wrong = strings.ReplaceAll(redact.URLs(err.Error()), "\n", "; ")
 		}
 		if wrong == reported {
 			continue

@@ -1,12 +1,16 @@
 package daemon
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
+
+	"twok/internal/textfile"
 )
 
 // The settings of the frame itself.
@@ -25,6 +29,8 @@ type Option struct {
 
 	AtStart bool // a change needs a restart, because the setting names an open resource
 	NoFile  bool // no file may hold it
+	// Tidy turns what a file holds into the value, or refuses it. It may be nil.
+	Tidy func(string) (string, error)
 }
 
 // Settings are the options of a command together with the files of its --config-dir.
@@ -79,10 +85,14 @@ func (s *Settings) resolve(files map[string]string) (Values, error) {
 		if o.Given {
 			continue
 		}
-		if err := o.Kind.check(files[name]); err != nil {
+		value, err := files[name], error(nil)
+		if o.Tidy != nil {
+			value, err = o.Tidy(value)
+		}
+		if err = cmp.Or(err, o.Kind.check(value)); err != nil {
 			return v, fmt.Errorf("the setting %s is %q: %w", name, files[name], err)
 		}
-		v.text[name], v.set[name] = files[name], true
+		v.text[name], v.set[name] = value, true
 	}
 	return v, nil
 }
@@ -99,8 +109,13 @@ func (s *Settings) reload(files map[string]string) (Values, error) {
 	return s.resolve(files)
 }
 
+// notASetting matches Kubernetes' own files, and the copies that editors, package managers and
+// people leave beside a file.
+var notASetting = regexp.MustCompile(`(?i)^[.#]|~$|^lost\+found$| copy|\(copy\)|` +
+	`\.(bak|backup|old|orig|save|new|tmp|swp|rej|rpm[a-z]+|(dpkg|ucf)-[a-z]+)([.-]?[0-9-]+)?$`)
+
 // ReadDir reads a directory of settings. Each file has a flag's name and holds its value, as in a
-// mounted ConfigMap. Names that begin with a dot are skipped, because they are Kubernetes' own.
+// mounted ConfigMap. Hidden files and backups are skipped, and so are comment lines.
 func ReadDir(dir string) (map[string]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -108,14 +123,14 @@ func ReadDir(dir string) (map[string]string, error) {
 	}
 	files := map[string]string{}
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), ".") {
+		if notASetting.MatchString(e.Name()) {
 			continue
 		}
-		b, err := os.ReadFile(filepath.Join(dir, e.Name())) // a symlink, in a ConfigMap's volume
+		text, err := textfile.Read(filepath.Join(dir, e.Name())) // a symlink, in a ConfigMap's volume
 		if err != nil {
 			return nil, fmt.Errorf("--config-dir: %w", err)
 		}
-		files[e.Name()] = strings.TrimSpace(string(b))
+		files[e.Name()] = strings.TrimSpace(strings.Join(textfile.Entries(text), "\n"))
 	}
 	return files, nil
 }

@@ -136,8 +136,20 @@ func find(rec arbiter.Record, sights []discover.Answer, local Local, want string
 			return m, false, fmt.Errorf("%q names the members %s: %w", want, formatIDs(ids), ErrMember)
 		}
 	}
-	digits := strings.TrimPrefix(want, "0x")
+	digits := strings.TrimPrefix(strings.ToLower(want), "0x")
 	id, perr := strconv.ParseUint(digits, 16, 64)
+	// etcdctl -w json prints IDs in decimal. Digits that can be read both ways count as hexadecimal,
+	// unless only the decimal number is a known member.
+	if decimal, err := strconv.ParseUint(want, 10, 64); err == nil {
+		known := func(id uint64) bool {
+			_, itself := own[id]
+			_, listed := told[id]
+			return itself || listed
+		}
+		if perr != nil || known(decimal) && !known(id) {
+			id, perr, digits = decimal, nil, arbiter.FormatID(decimal)
+		}
+	}
 	if perr != nil || id == 0 {
 		return m, false, fmt.Errorf("no member that can be seen is called %q: %w", want, ErrMember)
 	}

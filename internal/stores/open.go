@@ -18,6 +18,8 @@ import (
 	"twok/arbiter/httpcas"
 	"twok/arbiter/s3"
 	"twok/internal/certfile"
+	"twok/internal/redact"
+	"twok/internal/textfile"
 )
 
 // URLs lists the forms of --arbiter, for help and hints.
@@ -48,7 +50,27 @@ for configmap KUBECONFIG, ~/.kube/config or the pod's service account.`
 // Open opens the register that a URL names, with the credentials that the environment names.
 // Nothing is sent. tell, which may be nil, is told of certificates that cannot be read again later.
 func Open(raw string, tell func(error)) (arbiter.Register, error) {
-	return open(raw, secrets{os.Getenv, tell})
+	return open(Tidy(raw), secrets{os.Getenv, tell})
+}
+
+// Tidy writes a URL's scheme in small letters, and drops a slash at the end of an http or configmap
+// URL. In S3 and etcd that slash is a part of the key.
+func Tidy(raw string) string {
+	scheme, rest, ok := strings.Cut(raw, "://")
+	if !ok {
+		return raw
+	}
+	if scheme = strings.ToLower(scheme); scheme != "s3" && scheme != "etcd" {
+		path, _, _ := strings.Cut(rest, "?")
+		rest = strings.TrimRight(path, "/") + rest[len(path):]
+	}
+	return scheme + "://" + rest
+}
+
+// Variables are the names of the variables that Open reads.
+func Variables() []string {
+	return []string{envUser, envPassword, envPasswordFile, envToken, envTokenFile,
+		envCA, envCert, envKey}
 }
 
 func open(raw string, env secrets) (arbiter.Register, error) {
@@ -57,6 +79,13 @@ func open(raw string, env secrets) (arbiter.Register, error) {
 		return nil, errors.New("it has no scheme")
 	}
 	authority, _, _ := strings.Cut(rest, "/")
+	if decoded, err := url.QueryUnescape(raw); err == nil && redact.URLs(decoded) != decoded ||
+		redact.URLs(raw) != raw { // a password with a slash, or one in the endpoint of S3
+		authority = "@" + rest[strings.LastIndex(rest, "@")+1:]
+		if !strings.Contains(rest, "@") {
+			authority = "@…"
+		}
+	}
 	if i := strings.LastIndex(authority, "@"); i >= 0 { // not printed: it may be a secret
 		what := "set " + envUser + " and " + envPasswordFile
 		if scheme == "s3" {
@@ -104,7 +133,7 @@ func openHTTP(raw, scheme string, env secrets) (arbiter.Register, error) {
 		}
 		cfg.Authorization = func() (string, error) {
 			token, err := env.secret(envToken, envTokenFile)
-			return httpcas.Bearer(token), err
+			return httpcas.Bearer(strings.TrimSpace(token)), err
 		}
 	}
 	return httpcas.New(cfg)
@@ -257,8 +286,7 @@ func (s secrets) anySet(names ...string) bool {
 
 // namesSet returns the names of the credential variables that are set.
 func (s secrets) namesSet() (names []string) {
-	for _, n := range []string{envUser, envPassword, envPasswordFile,
-		envToken, envTokenFile, envCA, envCert, envKey} {
+	for _, n := range Variables() {
 		if s.anySet(n) {
 			names = append(names, n)
 		}
@@ -278,13 +306,9 @@ func (s secrets) secret(value, file string) (string, error) {
 	case f == "":
 		return "", fmt.Errorf("set %s to a file", file)
 	}
-	data, err := os.ReadFile(f)
+	text, err := textfile.Secret(f)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", file, err)
-	}
-	text := strings.TrimRight(string(data), "\r\n")
-	if text == "" || strings.ContainsAny(text, "\r\n") {
-		return "", fmt.Errorf("%s: %s must hold one line", file, f)
 	}
 	return text, nil
 }
