@@ -93,7 +93,7 @@ func planArbiter(in *installation) error {
 
 // admitMembers makes a token, unless the server has another way to know its clients.
 func (in *installation) admitMembers() error {
-	if in.get("tokens-file")+in.get("users-file")+in.get("client-ca") == "" {
+	if in.get("tokens-file")+in.get("users-file")+in.get("access-file")+in.get("client-ca") == "" {
 		if _, err := os.Stat(arbiterClients); err == nil {
 			in.byDefault("client-ca", arbiterClients)
 		} else {

@@ -145,7 +145,7 @@ func (in *installation) byDefault(flag, value string) {
 
 // The variables whose values are paths, by how their names end.
 var (
-	secretVariable = regexp.MustCompile(`_(TOKENS?|PASSWORD|USERS|CREDENTIALS)_FILE$`)
+	secretVariable = regexp.MustCompile(`_(TOKENS?|PASSWORD|USERS|ACCESS|CREDENTIALS)_FILE$`)
 	keyVariable    = regexp.MustCompile(`_KEY(_FILE)?$|KUBECONFIG$|^AWS_CONFIG_FILE$`)
 	publicVariable = regexp.MustCompile(`_(CERT|CA)(_FILE|_BUNDLE)?$`)
 	placeVariable  = regexp.MustCompile(`_(DIR|TRACE)$`)
