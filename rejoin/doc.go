@@ -9,7 +9,7 @@
 //     them is found out by List, never assumed (F6).
 //   - Compare: writes a small key through the survivor until the learner has that revision, then
 //     compares the key-space hashes of both at that one revision (P12, F24). The write also cures a
-//     learner that waits for ever after a snapshot (etcd-facts, "Stall").
+//     learner that waits for ever after a snapshot (facts.md, "Stall").
 //
 // # Here (under the locks)
 //

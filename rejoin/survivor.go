@@ -148,7 +148,7 @@ func (s *Survivor) Promote(ctx context.Context, id uint64) error {
 	return nil
 }
 
-// nudgeEvery is how often the survivor is written to (etcd-facts: every 200 ms).
+// nudgeEvery is how often the survivor is written to (facts.md: every 200 ms).
 const nudgeEvery = 200 * time.Millisecond
 
 // nudge writes through the survivor. If the database is full, the newest revision is used instead,

@@ -13,7 +13,7 @@ import (
 	"twok/walsurgery"
 )
 
-// What `twok lost-writes --json` prints: docs/lost-writes.md. Keys and values are base64, since
+// What `twok lost-writes --json` prints: docs/formats.md. Keys and values are base64, since
 // JSON strings hold no arbitrary bytes; "…_text" repeats what is printable. Positions and revisions
 // are numbers, IDs hexadecimal text.
 type (

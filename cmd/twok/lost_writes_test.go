@@ -89,13 +89,13 @@ func TestLostWrites(t *testing.T) {
 		t.Fatalf("%+v\n%s", c, out)
 	}
 	// Every field is documented.
-	doc, err := os.ReadFile("../../docs/lost-writes.md")
+	doc, err := os.ReadFile("../../docs/formats.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range fieldNames(t, out) {
 		if !bytes.Contains(doc, []byte("`"+name+"`")) {
-			t.Errorf("docs/lost-writes.md does not have `%s`", name)
+			t.Errorf("docs/formats.md does not have `%s`", name)
 		}
 	}
 

@@ -50,7 +50,7 @@ func (d Data) reaches(since uint64) bool {
 }
 
 // Committed is the highest index that this member knows to be committed:
-// consistent_index can be ahead of the hard state, and behind (A0, etcd-facts).
+// consistent_index can be ahead of the hard state, and behind (A0, facts.md).
 func (d Data) Committed() uint64 { return max(d.Commit, d.Applied) }
 
 // Token is the pair token, the key /twok/pair (P14).

@@ -10,7 +10,7 @@ import (
 // Deed is something that a member or its agent does, and may be refused. Deeds form sets.
 type Deed uint16
 
-// The deeds, in the order of the table in docs/design/safety.md.
+// The deeds, in the order of the table in docs/design/rules.md.
 const (
 	ToStopForClaim Deed = 1 << iota // etcd is stopped for a claim (P7)
 	ToCarryOut                      // the same for an operator's forced claim (P18)

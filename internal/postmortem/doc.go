@@ -1,5 +1,5 @@
 // Package postmortem writes one JSON file beside the data after each claim and each return. The
-// files are for people; docs/postmortem.md has their fields.
+// files are for people; docs/formats.md has their fields.
 //
 // # Invariants
 //

@@ -20,7 +20,7 @@ import (
 )
 
 // Dir is the directory in the data directory that gets one small JSON file for each surgery and
-// each return: docs/postmortem.md. twok reads none of them and deletes none of them.
+// each return: docs/formats.md. twok reads none of them and deletes none of them.
 const Dir = "twok-postmortem"
 
 // The kinds of a post-mortem.

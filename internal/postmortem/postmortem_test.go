@@ -40,7 +40,7 @@ func noted(p *Recorder) {
 	p.NoteReturn(nil, failover.Action{ID: 0xc, Cluster: 7}, false, failover.WALUnreadable, "kept")
 }
 
-// Every field that a post-mortem has is in docs/postmortem.md, and the other way round.
+// Every field that a post-mortem has is in docs/formats.md, and the other way round.
 func TestPostMortemIsDocumented(t *testing.T) {
 	p := &Recorder{DataDir: t.TempDir(), Logger: zap.NewNop()}
 	noted(p)
@@ -74,12 +74,14 @@ func TestPostMortemIsDocumented(t *testing.T) {
 		walk("", v)
 	}
 	slices.Sort(have)
-	doc, err := os.ReadFile("../../docs/postmortem.md")
+	doc, err := os.ReadFile("../../docs/formats.md")
 	if err != nil {
 		t.Fatal(err)
 	}
+	_, section, _ := strings.Cut(string(doc), "\n## Post-mortem files\n")
+	section, _, _ = strings.Cut(section, "\n## ")
 	var want []string
-	for _, m := range regexp.MustCompile("(?m)^\\| (`[^|]*`) \\|").FindAllStringSubmatch(string(doc), -1) {
+	for _, m := range regexp.MustCompile("(?m)^\\| (`[^|]*`) \\|").FindAllStringSubmatch(section, -1) {
 		for f := range strings.SplitSeq(m[1], ", ") {
 			want = append(want, strings.Trim(f, "`"))
 		}
@@ -88,18 +90,18 @@ func TestPostMortemIsDocumented(t *testing.T) {
 	if have = slices.Compact(have); !slices.Equal(have, want) {
 		for _, f := range have {
 			if !slices.Contains(want, f) {
-				t.Errorf("docs/postmortem.md lacks %s", f)
+				t.Errorf("docs/formats.md lacks %s", f)
 			}
 		}
 		for _, f := range want {
 			if !slices.Contains(have, f) {
-				t.Errorf("docs/postmortem.md has %s, which no post-mortem has", f)
+				t.Errorf("docs/formats.md has %s, which no post-mortem has", f)
 			}
 		}
 	}
 	for _, kind := range []string{KindClaim, KindForcedClaim, KindReturnLog, KindReturnEmpty} {
 		if !strings.Contains(string(doc), "`"+kind+"`") {
-			t.Errorf("docs/postmortem.md lacks the kind %s", kind)
+			t.Errorf("docs/formats.md lacks the kind %s", kind)
 		}
 	}
 }

@@ -7,7 +7,7 @@
 // acknowledged; answer "changed" where nothing has.
 //
 // Sequential checks alone do not find a store that fails under concurrency
-// (docs/design/arbiter-facts.md), so it races: several clients, one version, one winner a round.
+// (docs/design/facts.md), so it races: several clients, one version, one winner a round.
 // Then a storm: all clients read and swap as fast as they can, and no two swaps from one version
 // may be acknowledged.
 //

@@ -18,7 +18,7 @@ import (
 	"twok/walsurgery"
 )
 
-// postMortem is one file, as docs/postmortem.md has it.
+// postMortem is one file, as docs/formats.md has it.
 type postMortem struct {
 	path string
 

@@ -22,7 +22,7 @@ type Needs struct {
 type Fault struct {
 	Name  string
 	About string
-	// Rows of docs/scenarios.md that it shows.
+	// Rows of testing/chaos/README.md that it shows.
 	Rows  []string
 	Roles []string // that it can be aimed at
 	Needs Needs

@@ -27,9 +27,9 @@ import (
 )
 
 // The catalogue: names are unique and can stand in a test's name, every fault says what it is, can
-// be aimed, and needs what there is. Rows are rows of docs/scenarios.md.
+// be aimed, and needs what there is. Rows are rows of testing/chaos/README.md.
 func TestCatalogue(t *testing.T) {
-	doc, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "scenarios.md"))
+	doc, err := os.ReadFile("../README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func TestCatalogue(t *testing.T) {
 		}
 		for _, r := range f.Rows {
 			if !strings.Contains(string(doc), "| "+r+" |") {
-				t.Errorf("%s: docs/scenarios.md has no row %s", f.Name, r)
+				t.Errorf("%s: testing/chaos/README.md has no row %s", f.Name, r)
 			}
 		}
 		for _, r := range f.Roles {

@@ -19,7 +19,7 @@ import (
 	"twok/walsurgery"
 )
 
-// members are rows of docs/scenarios.md in which somebody else changes the member list, or the names in it mislead.
+// members are rows of testing/chaos/README.md in which somebody else changes the member list, or the names in it mislead.
 func members() []Fault {
 	return []Fault{
 		{

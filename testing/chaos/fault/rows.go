@@ -17,7 +17,7 @@ import (
 	"twok/testing/lab"
 )
 
-// rows are what went wrong elsewhere (docs/scenarios.md) and is not among the other faults.
+// rows are what went wrong elsewhere (testing/chaos/README.md) and is not among the other faults.
 func rows() []Fault {
 	up := func(site func(*Stage) string) func(context.Context, *Stage) error {
 		return func(_ context.Context, s *Stage) error { return s.Up(site(s)) }

@@ -11,14 +11,14 @@ import (
 	"twok/testing/lab"
 )
 
-// TestBrokenPrograms: the patches with which docs/harness.md shows that the harness bites fit the code as it is, and each has a row
+// TestBrokenPrograms: the patches with which testing/chaos/README.md shows that the harness bites fit the code as it is, and each has a row
 // there that names a cell in which it is seen.
 func TestBrokenPrograms(t *testing.T) {
 	root, err := lab.Root()
 	if err != nil {
 		t.Fatal(err)
 	}
-	doc, err := os.ReadFile(filepath.Join(root, "docs", "harness.md"))
+	doc, err := os.ReadFile(filepath.Join(root, "testing", "chaos", "README.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,13 +43,13 @@ func TestBrokenPrograms(t *testing.T) {
 			seen = seen || cells[c[1]]
 		}
 		if !seen {
-			t.Errorf("docs/harness.md names no cell of the matrix that shows %s: %s", name[1], line)
+			t.Errorf("testing/chaos/README.md names no cell of the matrix that shows %s: %s", name[1], line)
 		}
 	}
 	for _, p := range patches {
 		name := strings.TrimSuffix(filepath.Base(p), ".patch")
 		if !told[name] {
-			t.Errorf("docs/harness.md has no row on %s", p)
+			t.Errorf("testing/chaos/README.md has no row on %s", p)
 		}
 		delete(told, name)
 		abs, err := filepath.Abs(p)
@@ -63,6 +63,6 @@ func TestBrokenPrograms(t *testing.T) {
 		}
 	}
 	for name := range told {
-		t.Errorf("docs/harness.md has a row on %s, and testdata no patch", name)
+		t.Errorf("testing/chaos/README.md has a row on %s, and testdata no patch", name)
 	}
 }

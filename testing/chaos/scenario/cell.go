@@ -75,7 +75,7 @@ func Matrix() (all []Cell) {
 
 var aRow = regexp.MustCompile(`^F[0-9]+$`)
 
-// Select is the cells whose name matches. A whole name selects its cell; a row of docs/scenarios.md ("F32", or as the first
+// Select is the cells whose name matches. A whole name selects its cell; a row of testing/chaos/README.md ("F32", or as the first
 // part) the cells of each fault that shows it. Like go test's -run, an expression with slashes is matched
 // part by part, from the left; one without is searched for in the whole name.
 func Select(cells []Cell, expr string) ([]Cell, error) {

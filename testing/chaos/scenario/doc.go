@@ -8,7 +8,7 @@
 //	writes at both sites → clients stop → API, disks, record and traces are read → checks
 //
 // go test -run selects cells by their names, TestSafety/cut-both/pair/3.6/serve/signal, part by part. A row of
-// docs/scenarios.md in the place of the fault selects every fault that shows it, and makes the fault one level more:
+// testing/chaos/README.md in the place of the fault selects every fault that shows it, and makes the fault one level more:
 // TestSafety/F32/leader/3.7/serve/signal/both-down. Several rows are (F31|F32); rows and faults are not mixed, by an error.
 // A selection that plays no cell fails.
 //
@@ -22,7 +22,7 @@
 //
 // The default selection ([Default]) is what fits in ten minutes on two cores: 57 cells,
 // each of another fault, which go round roles, versions, arbiters and modes. It is less than every
-// fault once. It has each row of docs/scenarios.md that is a scenario by name, and each row that a
+// fault once. It has each row of testing/chaos/README.md that is a scenario by name, and each row that a
 // fault shows at all, but F12 (rotation) and F15 (etcd-term); of the 71 named steps it has six.
 // Not in it, by selection and in a soak, are the other 65 steps and
 //

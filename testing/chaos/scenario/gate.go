@@ -8,7 +8,7 @@ import (
 // GateSeed is the seed of the gate, unless another is given.
 const GateSeed = 1
 
-// gate has each kind of fault of docs/harness.md, in that order.
+// gate has each kind of fault of testing/chaos/README.md, in that order.
 var gate = []string{
 	"cut-both/pair/3.5/serve/supervise",
 	"cut-one-way/leader/3.6/s3/signal",

@@ -11,7 +11,7 @@ import (
 	"twok/testing/lab"
 )
 
-// The gate has a fault of each kind that the table in docs/harness.md lists, and each role, release
+// The gate has a fault of each kind that the table in testing/chaos/README.md lists, and each role, release
 // line, mode and arbiter but the apiserver.
 func TestGate(t *testing.T) {
 	cells, err := Gate()
@@ -32,13 +32,13 @@ func TestGate(t *testing.T) {
 		}
 	}
 
-	doc, err := os.ReadFile("../../../docs/harness.md")
+	doc, err := os.ReadFile("../README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, table, found := strings.Cut(string(doc), "| Kind | Names |\n|---|---|\n")
 	if !found {
-		t.Fatal("docs/harness.md has no table of the kinds of fault")
+		t.Fatal("testing/chaos/README.md has no table of the kinds of fault")
 	}
 	table, _, _ = strings.Cut(table, "\n\n")
 	quoted := regexp.MustCompile("`([^`]+)`")

@@ -62,7 +62,7 @@ func run(m *testing.M) (status int, err error) {
 const envRun = "TWOK_SAFETY_RUN"
 
 // TestSafety plays the cells that -run selects, FAULT/ROLE/VERSION/ARBITER/MODE; without -run the whole matrix,
-// which takes half a day. In the place of FAULT a row of docs/scenarios.md, or several ("F32", "(F31|F32)"), stands for every fault that shows it, as one
+// which takes half a day. In the place of FAULT a row of testing/chaos/README.md, or several ("F32", "(F31|F32)"), stands for every fault that shows it, as one
 // level more: TestSafety/F32/leader/3.7/serve/signal/both-down. A selection that plays nothing fails. TWOK_SAFETY_SEED is the seed, 1 by default.
 func TestSafety(t *testing.T) {
 	if !wanted {
@@ -130,7 +130,7 @@ func groups(cells []Cell, run string) (all []group, err error) {
 	rows := len(parts) > 1 && rowsOnly.MatchString(parts[1])
 	for _, row := range someRow.FindAllString(run, -1) {
 		if !rows || strings.Contains(inParens.ReplaceAllString(run, ""), "|") {
-			return nil, fmt.Errorf("-run %q: %s is a row of docs/scenarios.md, and rows are selected by themselves: TestSafety/F32, TestSafety/(F31|F32)//3.6", run, row)
+			return nil, fmt.Errorf("-run %q: %s is a row of testing/chaos/README.md, and rows are selected by themselves: TestSafety/F32, TestSafety/(F31|F32)//3.6", run, row)
 		}
 	}
 	if rows {

@@ -42,7 +42,7 @@
 // work when its apply is far behind, and the stalled publication after it; torn sectors within a
 // record. Users wait with a membership change until the leader has applied what it committed: a
 // lone leader with a lagging apply would take two on top of each other, which is plain etcd's own
-// way to split (etcd-facts). Log compaction stays behind what raft has advanced to.
+// way to split (facts.md). Log compaction stays behind what raft has advanced to.
 //
 // # Determinism
 //
