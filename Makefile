@@ -171,7 +171,7 @@ bench: bin/twok ## the figures of the README
 	run="go run ./testing/bench/experiment/cmd --only floor,hand-over --out $$(mktemp -d bin/bench.XXXX)"; \
 	$$run --total 10 && $$run --table
 
-experiments: bin/twok ## what docs/experiments.md reports; runs add up: make experiments EXPERIMENTS='--total 100 --for 30m'
+experiments: bin/twok ## what docs/testing.md reports; runs add up: make experiments EXPERIMENTS='--total 100 --for 30m'
 	@go run ./testing/bench/experiment/cmd $(EXPERIMENTS)
 
 lint: ## formatting, vet, staticcheck and the rules for imports
@@ -180,6 +180,11 @@ lint: ## formatting, vet, staticcheck and the rules for imports
 	go vet -tags failpoints ./...
 	$$(go run ./testing/tools/build staticcheck) ./...
 	go test ./testing/repo/layout
+
+.PHONY: docs
+docs: ## write the generated parts of docs/ anew: commands and flags, reasons, checks, metrics, rules
+	@go test -count=1 ./cmd/twok -run '^TestReference$$' -update
+	@go test -count=1 ./testing/repo/docs -run 'Table$$|^TestMetricsPage$$' -update
 
 rules: ## each rule of the protocol is taken away, and a test notices it
 	@go run ./testing/model/mutants -v -checks tables -keys testing/model/mutants/rules.txt
@@ -203,7 +208,7 @@ test-network:
 	else TWOK_SAFETY=1 go test -count=1 ./testing/lab/network ./testing/lab/cluster; fi
 
 # exec, so that a signal reaches the program and not make's shell.
-test-safety: bin/twok bin/scenario test-network ## faults on real pairs in network namespaces, checked for lost writes; ten minutes, as root (docs/harness.md)
+test-safety: bin/twok bin/scenario test-network ## faults on real pairs in network namespaces, checked for lost writes; ten minutes, as root (testing/chaos/README.md)
 	@exec bin/scenario --twok bin/twok $(SAFETY)
 
 soak: bin/twok bin/scenario ## make soak HOURS=1.5: the whole matrix in random order, until the first scenario that is not green

@@ -37,7 +37,7 @@ open file member/snap/db; whoever runs it restarts it when the agent has stopped
 and it stays up when the agent ends (signal). The agent then needs etcd's PID namespace, or
 the host's, and etcd's user or CAP_SYS_PTRACE.
 
-While there is a leader the agent does nothing. GET /health on --health-listen tells
+While there is a leader the agent stops nothing. GET /health on --health-listen tells
 its state: 200 while it is armed or leads alone as the survivor, 503 otherwise. GET /readyz is 200
 while this member serves linearizable requests, GET /livez while the agent itself works.
 GET /metrics is for Prometheus.

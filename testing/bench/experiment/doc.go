@@ -1,4 +1,4 @@
-// Package experiment measures what docs/experiments.md reports: one named experiment for each
+// Package experiment measures what docs/testing.md reports: one named experiment for each
 // section, each in cells of a case and a release line of etcd, on real etcds and the built twok.
 //
 // A session makes some runs of one cell, and leaves below the output directory
