@@ -11,7 +11,7 @@ import (
 var typed = map[string]bool{
 	"check": true, "yes": true, "accept-data-loss": true, "override-live-survivor": true,
 	"rebind": true, "dry-run": true, "for": true, "reason": true, "help": true, "man": true,
-	"print": true, "skip-check": true, "purge": true,
+	"print": true, "skip-check": true, "purge": true, "remove": true,
 }
 
 // environment lets each flag of a command be given as TWOK_ and its name. `twok arbiter serve` uses
@@ -42,7 +42,7 @@ func variable(c *cli.Command, flag string) string {
 	if c.Name == "arbiter" { // of twok service install
 		return envName("serve-" + flag)
 	}
-	if c.Name == "serve" || c.Name == proxyName {
+	if c.Name == "serve" || c.Name == proxyName || c.Name == endpointsName {
 		return envName(c.Name + "-" + flag)
 	}
 	return envName(flag)

@@ -54,6 +54,7 @@ may stand before or after arguments. Nearly each may also be a variable, TWOK_ a
 			drainCommand(),
 			undrainCommand(),
 			handOverCommand(),
+			endpointsCommand(),
 			installCommand(),
 			lostWritesCommand(),
 			proxyCommand(),

@@ -47,6 +47,9 @@ func serviceKinds() []serviceKind {
 		{name: proxyName, command: proxyCommand, unit: "systemd/twok-proxy.service",
 			settings: "/etc/twok/proxy.env", health: "127.0.0.1:7446",
 			example: "--servers a:6443,b:6443,c:6443"},
+		{name: endpointsName, command: endpointsCommand, unit: "systemd/twok-endpoints.service",
+			settings: "/etc/twok/endpoints.env", health: "127.0.0.1:7382",
+			example: "--server https://127.0.0.1:7445 --kubeconfig FILE"},
 		arbiterService(),
 	}
 }

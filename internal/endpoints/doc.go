@@ -1,0 +1,28 @@
+// Package endpoints fills the Service default/kubernetes, so that pods reach a working apiserver of
+// their own zone. One publisher runs on each control-plane node and keeps one EndpointSlice.
+//
+//	cfg := endpoints.Defaults()
+//	cfg.Node, cfg.Server = "cp-b", "https://127.0.0.1:7445"
+//	p, err := endpoints.New(cfg, log, os.Stdout)
+//	err = p.Run(ctx)
+//
+// [Check] looks once, and [Remove] deletes the slices.
+//
+// Two pure functions decide. verdict.after (verdict.go) folds the probes of the own server into a
+// verdict, and decide (decide.go) turns that verdict, the slices and the apiservers' identity
+// leases into writes. publisher.go reads, decides and writes in a loop. Nothing is kept on disk.
+//
+// What holds:
+//
+//  1. Only its own publisher calls a server ready, and only by a probe on the same machine.
+//  2. Each endpoint has one to eight zone hints, also while it is not ready.
+//  3. The last ready slice stays ready. Whoever sets a slice to unready first changes another ready
+//     slice, and each write names the version that was read. So of two publishers that rely on each
+//     other's slice, at least one gets a conflict.
+//  4. That first write hands over the zones, so that a zone is not left without a ready endpoint.
+//  5. Another node's slice is set to unready only after 25 s without a sign of life, by the
+//     reader's clock, while the reader's own apiserver kept renewing its lease.
+//  6. The stock slice, which is the one named kubernetes, leaves the Service only while the
+//     writer's own slice is ready. While an apiserver puts it back, the tries are minutes apart.
+//  7. Slices of other programs are never written. While nothing changes, nothing is written.
+package endpoints

@@ -1,0 +1,229 @@
+package endpoints
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+)
+
+// Kubernetes' own names.
+const (
+	serviceName = "kubernetes" // also that of the stock slice and of the Endpoints object
+	namespace   = "default"
+
+	serviceLabel    = "kubernetes.io/service-name"
+	managerLabel    = "endpointslice.kubernetes.io/managed-by"
+	headlessLabel   = "service.kubernetes.io/headless"
+	skipMirrorLabel = "endpointslice.kubernetes.io/skip-mirror"
+	zoneLabel       = "topology.kubernetes.io/zone"
+	hostnameLabel   = "kubernetes.io/hostname"
+	identityLabel   = "apiserver.kubernetes.io/identity"
+
+	maxHints = 8 // of one endpoint
+)
+
+// What publishers tell each other through their slices.
+const (
+	manager = "twok"
+
+	leaseNote    = "twok/lease"          // the identity lease of the node's apiserver
+	beatNote     = "twok/beat"           // a counter: the sign of life while that lease stands still
+	fallbackNote = "twok/fallback"       // "true" at a witness
+	zonesNote    = "twok/zones"          // zones without a server, with commas between them
+	portNote     = "twok/apiserver-port" // for the stock objects, which never name a proxy
+	relievedNote = "twok/relieved"       // the slice that last went unready and relied on this one
+
+	// noZone is the hint of an endpoint that serves no zone. An endpoint without any hint would
+	// switch zones off for the whole Service.
+	noZone = "twok-no-zone"
+)
+
+// The types below have only those fields of the API's objects that a publisher needs.
+
+type meta struct {
+	Name            string            `json:"name"`
+	Namespace       string            `json:"namespace,omitempty"`
+	UID             string            `json:"uid,omitempty"`
+	ResourceVersion string            `json:"resourceVersion,omitempty"`
+	Labels          map[string]string `json:"labels,omitempty"`
+	Annotations     map[string]string `json:"annotations,omitempty"`
+	Owners          []owner           `json:"ownerReferences,omitempty"`
+	Finalizers      []string          `json:"finalizers,omitempty"`
+}
+
+type owner struct {
+	APIVersion string `json:"apiVersion"`
+	Kind       string `json:"kind"`
+	Name       string `json:"name"`
+	UID        string `json:"uid"`
+}
+
+type slice struct {
+	APIVersion  string     `json:"apiVersion"`
+	Kind        string     `json:"kind"`
+	Meta        meta       `json:"metadata"`
+	AddressType string     `json:"addressType"`
+	Ports       []port     `json:"ports"`
+	Endpoints   []endpoint `json:"endpoints"`
+}
+
+type port struct {
+	Name     string `json:"name"`
+	Port     int    `json:"port"`
+	Protocol string `json:"protocol"`
+}
+
+type endpoint struct {
+	Addresses  []string   `json:"addresses"`
+	Conditions conditions `json:"conditions"`
+	NodeName   string     `json:"nodeName,omitempty"`
+	Zone       string     `json:"zone,omitempty"`
+	Hints      hints      `json:"hints,omitzero"`
+}
+
+type conditions struct {
+	Ready   *bool `json:"ready,omitempty"` // nil means true
+	Serving *bool `json:"serving,omitempty"`
+}
+
+type hints struct {
+	ForZones []named `json:"forZones,omitempty"`
+}
+
+type named struct {
+	Name string `json:"name"`
+}
+
+// legacy is an object of the kind Endpoints.
+type legacy struct {
+	APIVersion string   `json:"apiVersion"`
+	Kind       string   `json:"kind"`
+	Meta       meta     `json:"metadata"`
+	Subsets    []subset `json:"subsets"`
+}
+
+type subset struct {
+	Addresses []subsetAddress `json:"addresses"`
+	Ports     []port          `json:"ports"`
+}
+
+type subsetAddress struct {
+	IP string `json:"ip"`
+}
+
+type lease struct {
+	Meta meta `json:"metadata"`
+	Spec struct {
+		Holder  string `json:"holderIdentity"` // new at each start of the apiserver
+		Renewed string `json:"renewTime"`      // compared with itself, never with a clock
+	} `json:"spec"`
+}
+
+type node struct {
+	Meta   meta `json:"metadata"`
+	Status struct {
+		Addresses []nodeAddress `json:"addresses"`
+	} `json:"status"`
+}
+
+type nodeAddress struct {
+	Type    string `json:"type"`
+	Address string `json:"address"`
+}
+
+func sliceName(node string) string { return serviceName + "-" + node }
+
+func familyOf(a netip.Addr) string {
+	if a.Is4() {
+		return "IPv4"
+	}
+	return "IPv6"
+}
+
+func https(number int) []port { return []port{{"https", number, "TCP"}} }
+
+// copy returns metadata whose labels and annotations may be changed.
+func (m meta) copy() meta {
+	labels, notes := map[string]string{}, map[string]string{}
+	maps.Copy(labels, m.Labels)
+	maps.Copy(notes, m.Annotations)
+	m.Labels, m.Annotations, m.Namespace = labels, notes, namespace
+	return m
+}
+
+// note sets an annotation, or removes it if the value is empty.
+func (m meta) note(key, value string) {
+	if m.Annotations[key] = value; value == "" {
+		delete(m.Annotations, key)
+	}
+}
+
+// copy returns a slice that may be changed and written. Items of a list come without a kind.
+func (s slice) copy() slice {
+	s.APIVersion, s.Kind = "discovery.k8s.io/v1", "EndpointSlice"
+	s.Meta, s.Endpoints = s.Meta.copy(), slices.Clone(s.Endpoints)
+	return s
+}
+
+// ours says whether a publisher keeps the slice for its node.
+func (s slice) ours() bool {
+	return s.Meta.Labels[managerLabel] == manager && s.Meta.Name != serviceName
+}
+
+func (s slice) inService() bool { return s.Meta.Labels[serviceLabel] == serviceName }
+
+// sound says whether the slice has the shape that a publisher writes. The next five need that.
+func (s slice) sound() bool { return len(s.Endpoints) == 1 && len(s.Endpoints[0].Addresses) == 1 }
+
+func (s slice) address() string { return s.Endpoints[0].Addresses[0] }
+func (s slice) zone() string    { return s.Endpoints[0].Zone }
+
+func (s slice) hints() (zones []string) {
+	for _, z := range s.Endpoints[0].Hints.ForZones {
+		zones = append(zones, z.Name)
+	}
+	return zones
+}
+
+func (s slice) withHints(zones []string) slice {
+	s = s.copy()
+	s.Endpoints[0].Hints = hints{}
+	for _, z := range zones {
+		s.Endpoints[0].Hints.ForZones = append(s.Endpoints[0].Hints.ForZones, named{z})
+	}
+	return s
+}
+
+func (s slice) withReady(ready bool) slice {
+	s = s.copy()
+	s.Endpoints[0].Conditions = conditions{Ready: &ready, Serving: &ready}
+	return s
+}
+
+func (s slice) fallback() bool { return s.Meta.Annotations[fallbackNote] == "true" }
+
+func (s slice) ready() bool { return len(s.readyAddresses()) > 0 }
+
+func (s slice) readyAddresses() (all []string) {
+	for _, e := range s.Endpoints {
+		if e.Conditions.Ready == nil || *e.Conditions.Ready {
+			all = append(all, e.Addresses...)
+		}
+	}
+	return all
+}
+
+// find returns the slice with this name, or nil.
+func find(all []slice, name string) *slice {
+	for i := range all {
+		if all[i].Meta.Name == name {
+			return &all[i]
+		}
+	}
+	return nil
+}
+
+// where returns the slices that pass a test, in their order.
+func where(all []slice, ok func(slice) bool) []slice {
+	return slices.DeleteFunc(slices.Clone(all), func(s slice) bool { return !ok(s) })
+}

@@ -1,0 +1,66 @@
+package endpoints
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"sigs.k8s.io/yaml"
+)
+
+// foresee returns the writes of the next rounds, if each succeeds and nothing else changes.
+func foresee(cfg Config, m memory, v view) (all []write) {
+	for range burst {
+		var p plan
+		if p, m = decide(cfg, m, v); len(p.writes) == 0 {
+			break
+		}
+		all = append(all, p.writes...)
+		for _, w := range p.writes {
+			v = v.after(w)
+		}
+	}
+	return all
+}
+
+// after returns the view that a write would lead to.
+func (v view) after(w write) view {
+	if w.legacy != nil {
+		v.legacy = w.legacy
+		return v
+	}
+	name := w.slice.Meta.Name
+	v.slices = where(v.slices, func(s slice) bool { return s.Meta.Name != name })
+	if w.slice.inService() {
+		v.slices = slices.Concat(v.slices, []slice{*w.slice})
+	}
+	if name == serviceName {
+		v.stock = w.slice
+	}
+	return v
+}
+
+// print writes the foreseen objects as YAML, each time that they differ from the last ones.
+func (p *Publisher) print(v view) error {
+	if !v.stockRead {
+		return nil // such a round leaves the stock objects out
+	}
+	var text strings.Builder
+	for _, w := range foresee(p.cfg, p.memory, v) {
+		_, _, _, body, err := w.encode()
+		if err == nil {
+			body, err = yaml.JSONToYAML(body)
+		}
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(&text, "---\n# would be written, because %s\n%s", w.why, body)
+	}
+	if text.String() == p.printed {
+		return nil
+	}
+	p.printed = text.String()
+	_, err := io.WriteString(p.out, p.printed)
+	return err
+}

@@ -1,0 +1,247 @@
+package endpoints
+
+import (
+	"context"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"twok/internal/daemon"
+)
+
+const (
+	// interval is the time between two probes, and between two rounds.
+	interval = time.Second
+	// After a write or an error the next round comes soon, but only burst times in a row.
+	soon  = 100 * time.Millisecond
+	burst = 5
+	// longestWait limits what Retry-After can ask for.
+	longestWait = 10 * time.Second
+)
+
+// Publisher keeps one node's slice. It is a [daemon.Service].
+type Publisher struct {
+	daemon.Health
+	cfg     Config
+	log     *zap.Logger
+	out     io.Writer
+	metrics *metrics
+	yield   chan struct{}
+	probed  chan struct{} // a probe has news for the loop
+
+	// Only the loop uses these.
+	reader    reader
+	memory    memory
+	busy      int    // rounds in a row with a write or an error
+	conflicts int    // rounds in a row that lost a race
+	printed   string // in the mode Observe
+
+	mu      sync.Mutex
+	target  netip.AddrPort
+	verdict verdict
+	status  Status
+	turned  time.Time // when the last round ended
+}
+
+// New checks the settings and loads the credentials. In the mode Observe the objects go to out.
+func New(cfg Config, log *zap.Logger, out io.Writer) (*Publisher, error) {
+	if err := cfg.Validate(); err != nil {
+		return nil, err
+	}
+	api, err := connect(cfg)
+	if err != nil {
+		return nil, err
+	}
+	p := &Publisher{
+		cfg: cfg, log: log, out: out, yield: make(chan struct{}), probed: make(chan struct{}, 1),
+		reader: reader{api: api, local: localAddresses}, turned: time.Now(),
+		status: statusAfter(cfg, nil, plan{}),
+	}
+	p.metrics = newMetrics(p.Status)
+	p.Health = daemon.Health{
+		Live: p.live, Ready: p.ready, Metrics: p.metrics.handler, Status: http.HandlerFunc(p.health),
+	}
+	return p, nil
+}
+
+// Run publishes until ctx ends or Yield is called. It leaves the slice as it is, so that a restart
+// moves no pod. It fails only if it cannot print in the mode Observe.
+func (p *Publisher) Run(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	defer p.reader.api.close()
+	wg.Go(func() { p.keepProbing(ctx) })
+	p.log.Info("started", zap.String("node", p.cfg.Node), zap.String("api", p.reader.api.base),
+		zap.String("mode", string(p.cfg.Mode)))
+	for {
+		pause, forced, err := p.turn(ctx)
+		if err != nil {
+			return err
+		}
+		probed := p.probed
+		if forced {
+			probed = nil
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-p.yield:
+			return nil
+		case <-probed:
+		case <-time.After(pause):
+		}
+	}
+}
+
+// Yield makes Run return after the present round.
+func (p *Publisher) Yield() { close(p.yield) }
+
+// keepProbing runs apart from the loop, whose requests hang just when the server fails.
+func (p *Publisher) keepProbing(ctx context.Context) {
+	pr := prober{cfg: p.cfg}
+	defer pr.close()
+	for pause := soon; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+		}
+		p.mu.Lock()
+		target, was := p.target, p.verdict
+		p.mu.Unlock()
+		if !target.IsValid() {
+			pause = soon
+			continue
+		}
+		began := time.Now()
+		now := was.after(pr.probe(ctx, target))
+		if ctx.Err() != nil {
+			return
+		}
+		p.mu.Lock()
+		p.verdict = now
+		p.mu.Unlock()
+		if now.failing() || now.state != was.state {
+			select {
+			case p.probed <- struct{}{}:
+			default:
+			}
+		}
+		pause = interval - time.Since(began)
+	}
+}
+
+// turn reads, decides and writes. It returns the pause before the next round, and whether the API
+// has asked for that pause.
+func (p *Publisher) turn(ctx context.Context) (pause time.Duration, forced bool, _ error) {
+	var (
+		seen *view
+		pl   plan
+	)
+	v, problems, err := p.reader.read(ctx)
+	denied, mayWrite := p.reader.permissions()
+	if err == nil {
+		p.mu.Lock()
+		v.own = p.verdict
+		pl, p.memory = decide(p.cfg, p.memory, v)
+		p.target, seen = pl.target, &v
+		p.mu.Unlock()
+	}
+	wrote := false
+	if err == nil && p.cfg.Mode == Observe {
+		if err := p.print(v); err != nil {
+			return 0, false, err
+		}
+	} else if err == nil && mayWrite {
+		wrote, err = len(pl.writes) > 0, p.apply(ctx, pl.writes)
+	}
+	if ctx.Err() != nil {
+		return 0, false, nil
+	}
+	if statusOf(err) != http.StatusConflict {
+		p.conflicts = 0
+	} else {
+		p.conflicts++
+	}
+	// Publishers race for the same writes, so only a series of conflicts is a problem.
+	if err != nil && (p.conflicts == 0 || p.conflicts >= burst) {
+		problems = append(problems, apiProblem(err))
+	}
+	pl.problems = slices.Concat(denied, problems, pl.problems)
+	p.report(statusAfter(p.cfg, seen, pl))
+
+	if !wrote && err == nil {
+		p.busy = 0
+		return interval, false, nil
+	}
+	if p.busy++; wrote {
+		p.reader.again()
+	}
+	if r, ok := errors.AsType[*refusal](err); ok && r.code == http.StatusTooManyRequests {
+		return min(max(r.wait, interval), longestWait), true, nil
+	}
+	if p.busy > burst {
+		return interval, false, nil
+	}
+	return soon + rand.N(soon), false, nil // two that keep spoiling each other's write drift apart
+}
+
+// apply makes the writes in their order, and ends at the first one that fails.
+func (p *Publisher) apply(ctx context.Context, writes []write) error {
+	for _, w := range writes {
+		fields := []zap.Field{zap.String("object", w.name()), zap.String("reason", w.why)}
+		if s := w.slice; s != nil && s.ours() {
+			fields = append(fields, zap.Bool("ready", s.ready()), zap.Strings("zones", s.hints()))
+		}
+		switch err := p.reader.api.write(ctx, w); {
+		case err == nil:
+			p.metrics.writes.WithLabelValues("ok").Inc()
+			p.log.Info("written", fields...)
+		case statusOf(err) == http.StatusConflict:
+			p.metrics.writes.WithLabelValues("conflict").Inc()
+			p.log.Info("not written, because another writer was first", fields...)
+			return err
+		default:
+			p.metrics.writes.WithLabelValues("error").Inc()
+			return err
+		}
+	}
+	return nil
+}
+
+func (w write) name() string {
+	if w.slice != nil {
+		return "endpointslice/" + w.slice.Meta.Name
+	}
+	return "endpoints/" + w.legacy.Meta.Name
+}
+
+// report keeps the status, and logs each kind of problem when it comes and when it goes.
+func (p *Publisher) report(now Status) {
+	p.mu.Lock()
+	was := p.status
+	now.SettingsError = was.SettingsError
+	p.status, p.turned = now, time.Now()
+	p.mu.Unlock()
+	for _, x := range now.Problems {
+		// The remedy tells causes apart. A detail may hold a port number that changes each time.
+		same := func(o Problem) bool { return o.Code == x.Code && o.Remedy == x.Remedy }
+		if !slices.ContainsFunc(was.Problems, same) {
+			p.log.Warn(x.Detail, zap.String("problem", string(x.Code)), zap.String("remedy", x.Remedy))
+		}
+	}
+	for _, code := range Codes {
+		if was.Has(code) && !now.Has(code) && now.Read {
+			p.log.Info("a problem is over", zap.String("problem", string(code)))
+		}
+	}
+}

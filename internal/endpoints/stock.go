@@ -1,0 +1,119 @@
+package endpoints
+
+import (
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// The stock objects are the EndpointSlice and the Endpoints that apiservers write. Both are named
+// kubernetes. Talos and older programs read them, so they go on naming the ready apiservers. But
+// the slice has no hints, so it is parked: it loses the label that makes it part of the Service.
+
+// keepStock parks the stock slice when that is safe, and keeps both objects current afterwards.
+func (r *round) keepStock() {
+	may := len(r.writes) == 0 && r.own.state == Ready && r.mine != nil && r.mine.ready()
+	if stock := find(r.slices, serviceName); stock != nil {
+		if r.mayPark(*stock) && may {
+			r.tried = stock.Meta.ResourceVersion
+			r.park(*stock, "the publishers' slices replace it in the Service")
+		}
+		return
+	}
+	switch {
+	case !may || !r.stockRead:
+	case r.stock == nil:
+		r.park(slice{Meta: meta{Name: serviceName}, AddressType: r.mine.AddressType}, "it is missing")
+		r.keepLegacy()
+	case !r.stock.inService(): // else it was parked between the two reads
+		r.park(*r.stock, "the ready apiservers have changed")
+		r.keepLegacy()
+	}
+}
+
+// mayPark judges a stock slice that is in the Service, and says why it is.
+func (r *round) mayPark(stock slice) bool {
+	missing := slices.DeleteFunc(stock.readyAddresses(), func(address string) bool {
+		return slices.ContainsFunc(r.servers, func(s slice) bool { return s.address() == address })
+	})
+	const flag = "give each apiserver --endpoint-reconciler-type=none, as docs/endpoints.md describes"
+	switch {
+	case len(missing) > 0:
+		r.say(Unpublished, "start a publisher there, with that --address; if the server is gone for "+
+			"good, take it out with `kubectl edit -n default endpointslice kubernetes`",
+			"zones are off, because no publisher has a slice for the apiserver at %s",
+			strings.Join(missing, ", "))
+		return false
+	case !stock.ready():
+		return true // the last apiserver that reconciled has ended
+	case r.at.Before(r.nextTry):
+		r.say(Reconciler, flag, "zones are off, because an apiserver still reconciles: "+
+			"it has put the slice kubernetes back into the Service")
+		return false
+	}
+	r.say(Reconciler, flag, "zones are off while the slice kubernetes is in the Service")
+	return true
+}
+
+// apiservers returns the addresses of the ready servers, and their port. An object has room for
+// only one port, so a server with another port than the first one's is left out.
+func (r *round) apiservers() (addresses []string, ports []port) {
+	for _, s := range inOrder(where(r.servers, slice.ready)) {
+		n, err := strconv.Atoi(s.Meta.Annotations[portNote])
+		if err == nil && (ports == nil || ports[0].Port == n) {
+			addresses, ports = append(addresses, s.address()), https(n)
+		}
+	}
+	slices.Sort(addresses)
+	return slices.Compact(addresses), ports
+}
+
+// park writes the stock slice if it is not parked or not current.
+func (r *round) park(stock slice, why string) {
+	addresses, ports := r.apiservers()
+	want, ready := stock.copy(), true
+	// kube-proxy keeps the old addresses if only the first label goes. The second one takes the
+	// slice out of what it watches, which it treats as a deletion.
+	delete(want.Meta.Labels, serviceLabel)
+	want.Meta.Labels[headlessLabel] = ""
+	want.Ports, want.Endpoints = ports, nil
+	for _, a := range addresses {
+		want.Endpoints = append(want.Endpoints,
+			endpoint{Addresses: []string{a}, Conditions: conditions{Ready: &ready}})
+	}
+	if len(addresses) > 0 && !reflect.DeepEqual(want, stock.copy()) {
+		r.put(want, "%s", why)
+	}
+}
+
+// keepLegacy writes the Endpoints object if it is not current.
+func (r *round) keepLegacy() {
+	addresses, ports := r.apiservers()
+	if !r.legacyRead || len(addresses) == 0 {
+		return
+	}
+	have := legacy{Meta: meta{Name: serviceName}}
+	if r.legacy != nil {
+		have = *r.legacy
+	}
+	want := legacy{"v1", "Endpoints", have.Meta.copy(), []subset{{Ports: ports}}}
+	want.Meta.Labels[skipMirrorLabel] = "true" // or a controller makes a slice without hints of it
+	for _, a := range addresses {
+		want.Subsets[0].Addresses = append(want.Subsets[0].Addresses, subsetAddress{a})
+	}
+	current := have.Meta.Labels[skipMirrorLabel] == "true" && len(have.Subsets) == 1 &&
+		slices.Equal(have.Subsets[0].Ports, ports) && slices.Equal(have.Subsets[0].ips(), addresses)
+	if !current {
+		r.writes = append(r.writes, write{why: "the ready apiservers have changed", legacy: &want})
+	}
+}
+
+// ips is sorted, because the API may change the order.
+func (s subset) ips() (all []string) {
+	for _, a := range s.Addresses {
+		all = append(all, a.IP)
+	}
+	slices.Sort(all)
+	return all
+}

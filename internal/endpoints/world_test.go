@@ -1,0 +1,346 @@
+package endpoints
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/netip"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+// store keeps objects as the API does: by version, and through JSON.
+type store struct {
+	slices  map[string]slice
+	legacy  *legacy
+	version int
+}
+
+func viaJSON[T any](in T) (out T) {
+	b, err := json.Marshal(in)
+	if err == nil {
+		err = json.Unmarshal(b, &out)
+	}
+	if err != nil {
+		panic(err)
+	}
+	return out
+}
+
+// write is false on a conflict. A write that changes nothing keeps the version.
+func (s *store) write(w write) bool {
+	s.version++
+	version := strconv.Itoa(s.version)
+	if w.legacy != nil {
+		l, have := viaJSON(*w.legacy), ""
+		if s.legacy != nil {
+			have = s.legacy.Meta.ResourceVersion
+		}
+		if l.Meta.ResourceVersion != have {
+			return false
+		}
+		l.Meta.ResourceVersion, s.legacy = version, &l
+		return true
+	}
+	next := viaJSON(*w.slice)
+	next.APIVersion, next.Kind = "", ""
+	old := s.slices[next.Meta.Name]
+	if next.Meta.ResourceVersion != old.Meta.ResourceVersion {
+		return false
+	}
+	if !reflect.DeepEqual(old, next) {
+		next.Meta.ResourceVersion = version
+		s.slices[next.Meta.Name] = next
+	}
+	return true
+}
+
+// edit changes or creates a slice as somebody else would.
+func (s *store) edit(name string, change func(*slice)) {
+	x := viaJSON(s.slices[name]).copy()
+	x.Meta.Name = name
+	change(&x)
+	s.write(write{slice: &x})
+}
+
+func (s *store) inService() (all []slice) {
+	for _, name := range slices.Sorted(maps.Keys(s.slices)) {
+		all = append(all, s.slices[name])
+	}
+	return where(all, slice.inService)
+}
+
+// reconcile is what an apiserver without the flag does.
+func (s *store) reconcile(family string, addresses ...string) {
+	s.edit(serviceName, func(x *slice) {
+		x.Meta.Labels, x.Meta.Annotations = map[string]string{serviceLabel: serviceName}, nil
+		x.AddressType, x.Ports, x.Endpoints = family, nil, nil
+		for _, a := range addresses {
+			x.Ports, x.Endpoints = https(6443), append(x.Endpoints, endpoint{Addresses: []string{a}})
+		}
+	})
+}
+
+// machine is a control-plane node.
+type machine struct {
+	cfg     Config
+	zone    string
+	address netip.Addr
+
+	down       bool // the whole node
+	serverDown bool // the apiserver
+	reconciles bool
+	stopped    bool // the publisher
+	blind      bool // the publisher does not reach the API
+	lease      lease
+
+	memory  memory
+	verdict verdict
+	early   view // what a round reads before the slices
+	pending []write
+	last    plan
+}
+
+// world runs publishers on a store in steps of time.
+type world struct {
+	testing.TB
+	store
+	machines []*machine
+	now      time.Time
+	ticks    int
+	family   string
+	frozen   bool // nobody can write
+	writes   int
+	log      []string
+}
+
+const tick = 250 * time.Millisecond
+
+// newWorld takes machines such as "a", "a2:a" (in zone a), "b:" (no zone) and "c*" (a witness).
+func newWorld(t testing.TB, family string, machines ...string) *world {
+	w := &world{TB: t, store: store{slices: map[string]slice{}}, now: time.Unix(1e9, 0), family: family}
+	for i, text := range machines {
+		m := &machine{cfg: Defaults(), address: netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)})}
+		if family == "IPv6" {
+			m.address = netip.MustParseAddr(fmt.Sprint("fd00::", i+1))
+		}
+		text, m.cfg.Fallback = strings.CutSuffix(text, "*")
+		var given bool
+		if m.cfg.Node, m.zone, given = strings.Cut(text, ":"); !given {
+			m.zone = m.cfg.Node
+		}
+		m.lease.Meta = meta{Name: "apiserver-" + m.cfg.Node, Labels: map[string]string{hostnameLabel: m.cfg.Node}}
+		m.lease.Spec.Renewed = "at the start"
+		w.machines = append(w.machines, m)
+	}
+	w.reconcile(family, w.addresses(func(*machine) bool { return true })...)
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(strings.Join(w.log[max(0, len(w.log)-60):], "\n"))
+		}
+	})
+	return w
+}
+
+func (w *world) at(name string) *machine {
+	return w.machines[slices.IndexFunc(w.machines, func(m *machine) bool { return m.cfg.Node == name })]
+}
+
+func (w *world) addresses(of func(*machine) bool) (all []string) {
+	for _, m := range w.machines {
+		if of(m) {
+			all = append(all, m.address.String())
+		}
+	}
+	return all
+}
+
+func (m *machine) up() bool { return !m.down && !m.serverDown }
+
+// serves says whether the published port works. Any other port than 6443 is a proxy's.
+func (w *world) serves(m *machine) bool {
+	return m.up() || !m.down && m.cfg.Port != 6443 && slices.ContainsFunc(w.machines, (*machine).up)
+}
+
+func (w *world) note(format string, args ...any) {
+	w.log = append(w.log, fmt.Sprintf("%7.2fs ", float64(w.ticks)*tick.Seconds())+fmt.Sprintf(format, args...))
+}
+
+// restart restarts an apiserver. One that reconciles takes its address out when it ends.
+func (w *world) restart(m *machine, reconciles bool) {
+	was := m.reconciles
+	if m.reconciles = false; was {
+		w.reconcile(w.family, w.addresses(func(o *machine) bool { return o.reconciles && o.up() })...)
+	}
+	m.reconciles, m.lease.Spec.Holder = reconciles, strconv.Itoa(w.ticks)
+}
+
+// pass lets one tick pass for apiservers and probes.
+func (w *world) pass() {
+	w.now, w.ticks = w.now.Add(tick), w.ticks+1
+	for i, m := range w.machines {
+		if (w.ticks+7*i)%40 == 0 && m.up() && !w.frozen {
+			if m.lease.Spec.Renewed = w.now.String(); m.reconciles {
+				w.reconcile(w.family, w.addresses(func(o *machine) bool { return o.reconciles && o.up() })...)
+			}
+		}
+		if m.down || m.stopped {
+			m.memory, m.verdict, m.early, m.pending, m.last = memory{}, verdict{}, view{}, nil, plan{}
+		} else if (w.ticks+i)%4 == 0 && m.last.target.IsValid() {
+			state := map[bool]State{true: Ready, false: Unready}[w.serves(m)]
+			m.verdict = m.verdict.after(sample{target: m.last.target, at: w.now, state: state})
+		}
+	}
+}
+
+func (w *world) nodeOf(m *machine) *node {
+	n := &node{Meta: meta{Name: m.cfg.Node, UID: "uid", Labels: map[string]string{zoneLabel: m.zone}}}
+	n.Status.Addresses = []nodeAddress{{"Hostname", m.cfg.Node}, {"InternalIP", m.address.String()}}
+	return n
+}
+
+// readEarly reads all but the slices.
+func (w *world) readEarly(m *machine) view {
+	v := view{
+		node: w.nodeOf(m), local: []netip.Addr{m.address}, legacy: w.legacy,
+		leasesRead: true, stockRead: true, legacyRead: true,
+	}
+	if stock, ok := w.slices[serviceName]; ok {
+		v.stock = &stock
+	}
+	for _, o := range w.machines {
+		v.leases = append(v.leases, o.lease)
+	}
+	return v
+}
+
+// view is what a machine would read now.
+func (w *world) view(m *machine) view {
+	v := w.readEarly(m)
+	v.at, v.slices, v.own = w.now, w.inService(), m.verdict
+	return v
+}
+
+// step lets a publisher make one request.
+func (w *world) step(m *machine) {
+	switch {
+	case m.down || m.stopped || m.blind || !slices.ContainsFunc(w.machines, (*machine).up):
+		m.early, m.pending = view{}, nil
+	case len(m.pending) > 0:
+		next := m.pending[0]
+		if m.pending = m.pending[1:]; w.frozen || !w.checkedWrite(m, next) {
+			m.pending = nil
+		}
+	case !m.early.leasesRead:
+		m.early = w.readEarly(m)
+	default:
+		v := m.early
+		v.at, v.slices, v.own = w.now, w.inService(), m.verdict
+		m.last, m.memory = decide(m.cfg, m.memory, v)
+		m.early, m.pending = view{}, m.last.writes
+	}
+}
+
+// checkedWrite checks what must hold after each single write.
+func (w *world) checkedWrite(m *machine, x write) bool {
+	ready := func(of func(slice) bool) bool {
+		return slices.ContainsFunc(where(w.inService(), of), slice.ready)
+	}
+	all := func(slice) bool { return true }
+	hadOurs, hadAny := ready(slice.ours), ready(all)
+	var old slice
+	if x.slice != nil {
+		old = w.slices[x.slice.Meta.Name]
+	}
+	ok := w.write(x)
+	w.writes++
+	w.note("%s writes %s (%s): %v: %s", m.cfg.Node, x.name(), x.why, ok, w.picture())
+	if hadOurs && !ready(slice.ours) || hadAny && !ready(all) {
+		w.Fatal("the last ready endpoint is gone")
+	}
+	if s := x.slice; ok && s != nil && s.ours() {
+		if n := len(s.hints()); n < 1 || n > maxHints {
+			w.Fatalf("%s has %d hints", s.Meta.Name, n)
+		}
+		if s.ready() && !old.ready() && s.Meta.Name != sliceName(m.cfg.Node) {
+			w.Fatalf("%s has called %s ready", m.cfg.Node, s.Meta.Name)
+		}
+	}
+	return ok
+}
+
+// run lets time pass. In each tick each publisher finishes a round.
+func (w *world) run(d time.Duration) {
+	for range d / tick {
+		w.pass()
+		for _, m := range w.machines {
+			for w.step(m); m.early.leasesRead || len(m.pending) > 0; {
+				w.step(m)
+			}
+		}
+	}
+}
+
+// picture shows the Service, such as "stock a=a !b=b c=c,b". An unready slice has a "!".
+func (w *world) picture() string {
+	var parts []string
+	for _, s := range w.inService() {
+		if name := strings.TrimPrefix(s.Meta.Name, serviceName+"-"); !s.ours() || !s.sound() {
+			parts = append(parts, strings.Replace(name, serviceName, "stock", 1))
+		} else {
+			parts = append(parts, map[bool]string{false: "!"}[s.ready()]+name+"="+strings.Join(s.hints(), ","))
+		}
+	}
+	return strings.Join(parts, " ")
+}
+
+func (w *world) shows(want string) {
+	w.Helper()
+	if got := w.picture(); got != want {
+		w.Fatalf("the Service is %q, want %q", got, want)
+	}
+}
+
+// route returns the addresses that pods of a zone are sent to. kube-proxy needs a hint on each ready
+// endpoint. Cilium up to 1.19, which is strict, needs one on the unready ones too.
+func (w *world) route(zone string, strict bool) []string {
+	var all, hinted []string
+	usable := true
+	for _, s := range w.inService() {
+		for _, e := range s.Endpoints {
+			ready := e.Conditions.Ready == nil || *e.Conditions.Ready
+			usable = usable && (len(e.Hints.ForZones) > 0 || !ready && !strict)
+			if ready {
+				all = append(all, e.Addresses...)
+			}
+			if ready && slices.Contains(e.Hints.ForZones, named{zone}) {
+				hinted = append(hinted, e.Addresses...)
+			}
+		}
+	}
+	if usable && len(hinted) > 0 {
+		return hinted
+	}
+	return all
+}
+
+// rests checks that nothing is written for a while.
+func (w *world) rests(d time.Duration) {
+	w.Helper()
+	before := w.writes
+	if w.run(d); w.writes != before {
+		w.Fatalf("%d writes at rest", w.writes-before)
+	}
+}
+
+func codesOf(problems []Problem) string {
+	var all []string
+	for _, p := range problems {
+		all = append(all, string(p.Code))
+	}
+	return strings.Join(all, " ")
+}
