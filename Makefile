@@ -27,7 +27,7 @@ EXPERIMENTS ?= --total 5
 
 # The steps of the gate, and those that a release needs besides.
 GATE := test lint test-compat test-models test-race test-versions test-stores test-scenarios test-proxy test-pods
-RELEASE := test-full test-packages test-oldest test-upgrade proof test-safety test-proxy-full test-kubernetes-full
+RELEASE := test-full test-packages test-oldest test-upgrade proof test-safety test-proxy-full test-endpoints test-kubernetes-full
 
 # The packages of the product that start goroutines.
 CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' \
@@ -41,7 +41,7 @@ RACE_SKIP := $(RACE_SKIP)|TestExternal|TestLogApart|TestObserveBesideEnforce|Tes
 .PHONY: build help image tools etcd demo demo-s3 demo-etcd demo-configmap gate check-all test \
 	test-compat test-models test-race test-versions test-stores test-scenarios test-pods test-upgrade \
 	test-full test-oldest test-kubernetes test-kubernetes-full test-network test-safety matrix bench \
-	test-proxy test-proxy-full bench-proxy \
+	test-proxy test-proxy-full bench-proxy test-endpoints bench-endpoints \
 	lint rules proof proof-long mutants soak replay experiments clean FORCE
 
 build: bin/twok ## the program, as bin/twok
@@ -130,6 +130,14 @@ test-proxy-full: bin/twok ## twok proxy in every cut, before three apiservers an
 bench-proxy: bin/twok ## twok proxy beside HAProxy; as root: make bench-proxy PROXY_BENCH=Throughput PROXY_ROUNDS=9
 	@TWOK_BENCH_PROGRAM=$(CURDIR)/bin/twok go test -timeout 2h ./testing/bench/proxy \
 		-run '^$$' -bench '$(PROXY_BENCH)' -benchtime $(PROXY_ROUNDS)x
+
+ENDPOINTS_TEST = TWOK_KUBERNETES=1 go test -count=1 -timeout 30m -v ./testing/e2e/endpoints
+
+test-endpoints: ## twok endpoints on three apiservers with kube-proxy: on, faults, mistakes, off; as root
+	@$(ENDPOINTS_TEST)
+
+bench-endpoints: ## the same faults on stock Kubernetes and with twok endpoints, in one run; as root
+	@$(ENDPOINTS_TEST) -run Faults -stock
 
 # twok is built first, because the cluster's namespaces have no network to download its modules.
 test-pods: bin/twok ## gate: one failover of the shipped manifests, in pods on two nodes; as root

@@ -127,6 +127,9 @@ func TestKubernetesTakesManifests(t *testing.T) {
 		if name := filepath.Base(dir); strings.HasPrefix(name, "operator") && name != c.policy {
 			continue // for another release
 		}
+		if filepath.Base(dir) == "endpoints" {
+			continue // it names its own namespaces; testing/e2e/endpoints applies it
+		}
 		b, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

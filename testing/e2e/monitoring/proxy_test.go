@@ -13,36 +13,12 @@ import (
 	"twok/testing/lab"
 )
 
-// Each alert of the proxy has a runbook, and fires on its own data alone, after its time.
 func TestProxyAlerts(t *testing.T) {
-	lab.Long(t)
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	tool, err := lab.Promtool(t.Context(), os.Stderr)
-	must(err)
-	rules, err := filepath.Abs(deploy + "proxy-alerts.yaml")
-	must(err)
-	text, err := os.ReadFile(rules)
-	must(err)
-	page, err := os.ReadFile(deploy + "../../docs/clients.md")
-	must(err)
-	// A test of the command compares the page's metrics with the real ones.
-	for _, name := range regexp.MustCompile(`twok_\w+`).FindAllString(string(text), -1) {
-		if !strings.Contains(string(page), "`"+name+"`") {
-			t.Errorf("there is no metric %s", name)
-		}
-	}
 	const ready, down = `twok_proxy_ready{instance="n"}`, "0x60"
 	server := func(name, address string) string {
 		return `twok_proxy_server_ready{instance="n",server="` + name + `",address="` + address + `"}`
 	}
-	var tests []any
-	untried := string(text)
-	for _, r := range []recorded{
+	testAlerts(t, "proxy-alerts.yaml", "clients.md", []recorded{
 		{"", "0m", "30m", map[string]string{
 			ready: rests, server("a", "1"): rests, server("a", "2"): down,
 			`twok_proxy_refused_total{reason="no-server"}`: "0+1x60",
@@ -55,7 +31,36 @@ func TestProxyAlerts(t *testing.T) {
 			`twok_proxy_refused_total{reason="descriptors"}`: "0x5 3x50",
 		}},
 		{"TwokProxyGone", "4m", "6m", map[string]string{`up{job="twok-proxy"}`: down}},
-	} {
+	})
+}
+
+// testAlerts checks that each alert of a file has a runbook, and fires on its own data alone, after
+// its time.
+func testAlerts(t *testing.T, rulesName, pageName string, recordings []recorded) {
+	lab.Long(t)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	tool, err := lab.Promtool(t.Context(), os.Stderr)
+	must(err)
+	rules, err := filepath.Abs(deploy + rulesName)
+	must(err)
+	text, err := os.ReadFile(rules)
+	must(err)
+	page, err := os.ReadFile(deploy + "../../docs/" + pageName)
+	must(err)
+	// A test of the command compares the page's metrics with the real ones.
+	for _, name := range regexp.MustCompile(`twok_\w+`).FindAllString(string(text), -1) {
+		if !strings.Contains(string(page), "`"+name+"`") {
+			t.Errorf("there is no metric %s", name)
+		}
+	}
+	var tests []any
+	untried := string(text)
+	for _, r := range recordings {
 		series, fires := []any{}, []any{}
 		for name, values := range r.series {
 			series = append(series, map[string]any{"series": name, "values": values})
@@ -64,7 +69,7 @@ func TestProxyAlerts(t *testing.T) {
 			fires = append(fires, map[string]any{"labels": `{alertname="` + r.alert + `"}`, "value": 1})
 			untried = strings.Replace(untried, "- alert: "+r.alert+"\n", "", 1)
 			if !strings.Contains(string(page), "#### "+r.alert+"\n") ||
-				!strings.Contains(string(text), "clients.md#"+strings.ToLower(r.alert)+"\n") {
+				!strings.Contains(string(text), pageName+"#"+strings.ToLower(r.alert)+"\n") {
 				t.Errorf("%s has no runbook", r.alert)
 			}
 		}

@@ -24,6 +24,8 @@ type ControlPlane struct {
 	CA, Key string
 	// Running are the apiservers by site.
 	Running map[string]*lab.Process
+	// Flags are added at the next start of a site's apiserver.
+	Flags map[string][]string
 
 	t         testing.TB
 	c         *cluster.Cluster
@@ -40,7 +42,7 @@ func NewControlPlane(t testing.TB, c *cluster.Cluster) *ControlPlane {
 	k := &ControlPlane{
 		t: t, c: c, dir: dir, authority: lab.NewAuthority("kubernetes"),
 		CA: filepath.Join(dir, "ca.crt"), Key: filepath.Join(dir, "ca.key"),
-		Running: map[string]*lab.Process{},
+		Running: map[string]*lab.Process{}, Flags: map[string][]string{},
 	}
 	must(t, k.authority.Write(filepath.Join(dir, "ca")))
 	var hosts []string
@@ -84,7 +86,7 @@ func (k *ControlPlane) Start(sites ...string) {
 	must(k.t, err)
 	for _, site := range sites {
 		// Apiservers with one host name would share an identity lease.
-		k.Running[site], err = k.c.Run(site, "apiserver", nil,
+		argv := []string{
 			"unshare", "--uts", "sh", "-c", `echo "$0" >/proc/sys/kernel/hostname && exec "$@"`, site,
 			program, "--etcd-servers", k.c.Site(site).ClientURL, "--advertise-address", k.c.Host(site),
 			"--tls-cert-file", filepath.Join(k.dir, "server.crt"),
@@ -92,7 +94,9 @@ func (k *ControlPlane) Start(sites ...string) {
 			"--client-ca-file", k.CA, "--authorization-mode", "Node,RBAC",
 			"--service-cluster-ip-range", "10.0.0.0/24", "--service-account-issuer", "https://kubernetes.invalid",
 			"--service-account-key-file", k.CA, "--service-account-signing-key-file", k.Key,
-			"--shutdown-delay-duration", "3s", "--shutdown-watch-termination-grace-period", "2s")
+			"--shutdown-delay-duration", "3s", "--shutdown-watch-termination-grace-period", "2s",
+		}
+		k.Running[site], err = k.c.Run(site, "apiserver", nil, append(argv, k.Flags[site]...)...)
 		must(k.t, err)
 		k.WaitReady(site)
 	}
