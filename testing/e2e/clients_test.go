@@ -38,18 +38,28 @@ func (p *pair) watch(ctx context.Context, c *clientv3.Client, key string) client
 	return w
 }
 
-// event fails unless the watch's next event has this value.
+// event reads a watch until an event has this value.
 func (p *pair) event(w clientv3.WatchChan, value string) {
 	p.Helper()
+	if err := untilEvent(w, value); err != nil {
+		p.Fatalf("the watch waits for %q: %v", value, err)
+	}
+}
+
+// untilEvent skips other events, because a watch that reconnects before its first event may get the
+// one of the revision at which it was opened.
+func untilEvent(w clientv3.WatchChan, value string) error {
 	for r := range w {
-		if len(r.Events) > 0 && string(r.Events[0].Kv.Value) == value {
-			return
+		if r.Err() != nil {
+			return r.Err()
 		}
-		if !r.Created {
-			p.Fatalf("the watch waits for %q and gets %v, %v", value, r.Events, r.Err())
+		for _, e := range r.Events {
+			if string(e.Kv.Value) == value {
+				return nil
+			}
 		}
 	}
-	p.Fatalf("the watch ended before %q", value)
+	return errors.New("the watch has ended")
 }
 
 // TestWhatClientsSee has each statement of docs/clients.md about clients without the proxy.
@@ -71,18 +81,21 @@ func TestWhatClientsSee(t *testing.T) {
 		_, err = loser.Get(ctx, "/k")
 		p.Must(err)
 		atWinner, atLoser := p.watch(ctx, winner, "/k"), p.watch(ctx, loser, "/k")
-		needsLeader := p.watch(clientv3.WithRequireLeader(ctx), loser, "/k")
+		needLeader := []clientv3.WatchChan{p.watch(clientv3.WithRequireLeader(ctx), loser, "/k"),
+			p.watch(clientv3.WithRequireLeader(ctx), winner, "/k")}
 		lock, err := winner.Grant(ctx, lockTTL) // its holder is gone: nobody renews it
 		p.Must(err)
 		granted := time.Now()
 		short, err := concurrency.NewSession(winner, concurrency.WithTTL(shortTTL))
 		p.Must(err)
-		lasting, err := concurrency.NewSession(winner, concurrency.WithTTL(60))
+		lasting, err := concurrency.NewSession(winner, concurrency.WithTTL(3*int(gap.Seconds())))
 		p.Must(err)
 
 		p.CutLink()
-		if r := <-needsLeader; !errors.Is(r.Err(), rpctypes.ErrNoLeader) {
-			t.Errorf("a watch with WithRequireLeader ends with %v", r.Err())
+		for _, w := range needLeader {
+			if r := <-w; !errors.Is(r.Err(), rpctypes.ErrNoLeader) {
+				t.Errorf("a watch with WithRequireLeader ends with %v", r.Err())
+			}
 		}
 		p.Written("a write by the survivor")
 		if got := p.record().Survivor.Name; got != stays {
@@ -128,13 +141,9 @@ func TestWhatClientsSee(t *testing.T) {
 		p.HealLink()
 		p.wholeAndAudited()
 		// The watch goes on without a gap, unless it reached the member while that was a learner.
-		r := <-atLoser
-		for r.Created {
-			r = <-atLoser
-		}
-		if r.Err() == nil && (len(r.Events) != 1 || string(r.Events[0].Kv.Value) != "after") ||
-			r.Err() != nil && !strings.Contains(r.Err().Error(), "not supported for learner") {
-			t.Errorf("the watch at the loser after the rejoin: %v, %v", r.Events, r.Err())
+		err = untilEvent(atLoser, "after")
+		if err != nil && !strings.Contains(err.Error(), "not supported for learner") {
+			t.Errorf("the watch at the loser after the rejoin: %v", err)
 		}
 		p.Must(lasting.Close())
 	})
