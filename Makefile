@@ -83,7 +83,7 @@ tools: ## build the pinned etcd releases, the other tools of the tests and the l
 etcd: ## print the path of a pinned etcd, which is built first: make -s etcd ETCD=3.6
 	@go run ./testing/tools/build etcd $(ETCD)
 
-demo: bin/twok ## make demo ETCD=3.6 DEMO='--cut kill-leader'
+demo: bin/twok ## a failover and a rejoin on this machine: make demo ETCD=3.6 DEMO='--cut kill-leader'
 	@etcd=$$(go run ./testing/tools/build etcd $(ETCD)) && exec bin/twok demo --etcd $$etcd $(DEMO)
 
 demo-s3 demo-etcd demo-configmap: bin/twok ## the demo with its arbiter in a real store, which is started first
@@ -170,7 +170,7 @@ test-kubernetes-full: ## the same with every scenario in pods, and with a contro
 matrix: bin/twok ## every cut on every etcd release with etcd's own timing
 	@go run ./testing/bench/figures
 
-bench: bin/twok ## the figures of the README
+bench: bin/twok ## failover times, the hand-over and the cost at rest, for docs/testing.md
 	@go run ./testing/bench/figures --cuts link,kill-leader --rounds $(BENCH_ROUNDS)
 	@go run ./testing/bench/figures --cuts link --versions 3.6 --rounds $(BENCH_ROUNDS) \
 		--agent '--claim-after 5s' --arbiter-rtt 50ms

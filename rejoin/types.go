@@ -7,11 +7,14 @@ import (
 
 // The types of this package's signatures, under names that a program outside the module can write.
 type (
-	// Dialer holds the TLS settings for etcd's client and peer ports. The zero value is plain text.
+	// Dialer says how etcd is reached. Its fields ClientTLS and PeerTLS are a *tls.Config each, for
+	// the client and the peer ports. The zero value is plain text.
 	Dialer = etcdapi.Dialer
-	// List is the survivor's member list, as it concerns one site.
+	// List is the survivor's member list, as it concerns one site. Self is the Listing of the site's
+	// ID, and Voters sums up the members. Leftover is the ID of a learner at the site's peer URLs
+	// under another ID, and Stranger that of any other learner. Leader and Cluster are IDs, too.
 	List = failover.List
-	// Voters sums up the members of a List.
+	// Voters sums up a List: the Count of voters, the IDs of the first two, and the Learners.
 	Voters = failover.Voters
 	// Listing is what a List says of a member.
 	Listing = failover.Listing

@@ -60,12 +60,13 @@ func handOver(c *cli.Context) error {
 	out, err := orderHandOver(c)
 	text := "handed over: the other member goes on alone, and this one rejoins at its next start"
 	switch {
-	case errors.Is(err, syscall.ECONNREFUSED) && errors.Is(err, maintain.ErrNotRunning):
+	case errors.Is(err, syscall.ECONNREFUSED) &&
+		errors.Is(err, maintain.ErrNotRunning) && !etcdRuns(c):
 		text = "etcd does not run here: there is nothing to hand over"
 	case errors.Is(err, maintain.ErrNotRunning):
 		return hint(withCode(err, exitUndrained), "check --client-url and the certificates")
 	case errors.Is(err, maintain.ErrRefused):
-		return withCode(err, exitUndrained)
+		return withCode(errors.New("not handed over: "+maintain.Why(err)), exitUndrained)
 	case err != nil && codeOf(err) == exitError:
 		return arbiterError(err)
 	case err != nil:
@@ -136,6 +137,12 @@ func takeClientPort(c *cli.Context) error {
 		}
 	}
 	return err
+}
+
+// etcdRuns says whether there is an etcd here, so that a closed port is the wrong port.
+func etcdRuns(c *cli.Context) bool {
+	_, err := etcdproc.FindLocal(c.Context, c.String("data-dir"))
+	return err == nil
 }
 
 // endRemoved ends the local etcd, if it is the member that was removed.

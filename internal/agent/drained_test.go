@@ -11,7 +11,7 @@ import (
 // A drained member is unprotected while the survivor neither answers nor confirms.
 func TestDrainedWithoutSurvivor(t *testing.T) {
 	var s failover.State
-	s.Phase, s.Why = failover.Fenced, failover.Drained
+	s.Phase, s.Why, s.Rec.Drain = failover.Fenced, failover.Drained, true
 	var signs survivorSigns
 	for _, c := range []struct {
 		what      string

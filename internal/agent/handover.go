@@ -35,18 +35,23 @@ func (h *handOver) restarted(o failover.Obs, etcd etcdproc.Process) bool {
 // awaitStop returns when the loop is to stop: after ctx has ended and, if it is to, the member has
 // handed over. The loop goes on meanwhile, so a site that is lost just now is still survived.
 func (a *Agent) awaitStop(ctx, life context.Context) {
+	supervises := a.cfg.Etcd.Process().Mode == etcdproc.ModeSupervise
+	if a.cfg.HandOver && !supervises {
+		a.log.Info("--on-stop has no effect in signal mode: " +
+			"twok hand-over, run when etcd's unit or pod stops, hands over")
+	}
 	select {
 	case <-life.Done():
 		return
 	case <-ctx.Done():
 	}
 	a.handOver.stopping.Store(true)
-	if !a.cfg.HandOver || a.cfg.Etcd.Process().Mode != etcdproc.ModeSupervise {
+	if !a.cfg.HandOver || !supervises {
 		return
 	}
 	began := time.Now()
 	if err := a.leave(life); err != nil {
-		a.log.Warn("stopping without a hand-over", zap.Error(err))
+		a.log.Warn("stopping without a hand-over", zap.String("error", maintain.Why(err)))
 		return
 	}
 	a.log.Info("handed over: the other member goes on alone", zap.Duration("took", time.Since(began)))

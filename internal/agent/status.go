@@ -79,8 +79,11 @@ func statusOf(s failover.State, name string, p etcdproc.Process) Status {
 			why = failover.Drained
 		}
 	}
-	if why == failover.Drained && s.Rec.HandOver {
+	switch {
+	case why == failover.Drained && s.Rec.HandOver:
 		why = failover.HandedOver
+	case why == failover.Drained && !s.Rec.Drain: // it has just ended
+		why = failover.NamedOther
 	}
 	planned := why == failover.Drained || why == failover.HandedOver
 	st := Status{

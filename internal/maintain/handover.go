@@ -78,7 +78,7 @@ func orderOrDecline(r arbiter.Record, answers []discover.Answer, self Outcome, s
 	case r.Leaving == self.ID, r.HandOver && r.Drain:
 		return r, nil
 	case r.HandOver && r.Leaving != 0:
-		return failover.NotDrained(r, "it is stopping too", st), nil
+		return failover.NotDrained(r, "both members were stopped at the same time", st), nil
 	}
 	return failover.HandOver(r, self.ID, self.Name+handsOver, st), Judge(r, answers, self.ID)
 }
@@ -93,6 +93,8 @@ func (d Drain) pair(ctx context.Context) (self, other discover.Answer, err error
 	}
 	self = discover.Survey(ctx, d.Dialer, d.Endpoints[:1])[0]
 	switch {
+	case etcdapi.Denied(self.Err):
+		return self, other, refuse(failover.EtcdAuth.String() + ": " + failover.EtcdAuth.Remedy())
 	case self.Member == 0:
 		return self, other, fmt.Errorf("%w: %s: %w", ErrNotRunning, self.URL, self.Err)
 	case self.Leader == 0:
@@ -169,3 +171,6 @@ func (o Outcome) String() string {
 	}
 	return "somebody took the order back, or a member claimed meanwhile"
 }
+
+// Why is the text of an error of HandOver, without the words of a drain.
+func Why(err error) string { return strings.TrimPrefix(err.Error(), ErrRefused.Error()+": ") }

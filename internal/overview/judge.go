@@ -203,19 +203,18 @@ func (j *judge) leadsAlone(alone []Member) {
 // The alert TwokNotBack has the same time.
 const backWithin = 15 * time.Minute
 
-// handedOver judges a member that leads alone because the other one was stopped by plan.
+// handedOver judges a member that leads alone because the other one was stopped by plan. That is
+// not protected, so that a script which restarts one machine after the other waits.
 func (j *judge) handedOver(m Member) {
 	j.is(HandedOver,
 		"%s takes writes alone, because the other member handed over when it stopped.", m)
 	j.next("If %s is lost, nothing can write. The other member rejoins when it is started.", m)
-	j.Protection = Yes
 	if j.rec == nil {
 		return
 	}
 	if away := j.now.Sub(time.UnixMilli(j.rec.ClaimedAt)); away > backWithin {
 		j.next("If %s is lost, nothing can write. The other member has not come back for %v: start it.",
 			m, away.Round(time.Minute))
-		j.Protection = No
 	}
 }
 

@@ -28,7 +28,8 @@ func (j *judge) claimed() {
 	alone, others := "went on alone", "The other member returns when the two reach each other."
 	switch {
 	case rec.Drain && rec.HandOver:
-		alone, others = "went on alone for a hand-over", "The other member rejoins when it is started."
+		alone = "went on alone for a hand-over"
+		others = "The other member rejoins when both run. If this one was stopped too, start it."
 	case rec.Drain:
 		alone, others = "went on alone for a drain", "The other member is drained until twok undrain."
 	}
@@ -60,7 +61,7 @@ func (j *judge) claimed() {
 	}
 	if !s.leaderless() {
 		j.cure("run twok status on the machine of %s", s)
-		if rec.Drain && j.State == SurvivorUnseen {
+		if rec.Drain && !rec.HandOver && j.State == SurvivorUnseen {
 			j.Protection = Unknown
 		}
 	}
@@ -69,7 +70,12 @@ func (j *judge) claimed() {
 // unclaimed judges a pair in which no leader is seen, and of which no record names a survivor.
 func (j *judge) unclaimed() {
 	out := j.those(func(m Member) bool { return m.leaderless() || m.learner() })
+	denied := j.those(func(m Member) bool { return m.Reason == failover.EtcdAuth.String() })
 	switch {
+	case len(out) == 0 && len(denied) > 0:
+		j.is(Unclear,
+			"Whether the pair takes writes cannot be seen: etcd's authentication refuses twok.")
+		j.next("%s.", reasons(denied))
 	case len(out) == 0:
 		j.is(Unclear, "Whether the pair takes writes cannot be seen: no etcd answers.")
 		j.Protection = Unknown
