@@ -32,7 +32,7 @@ const (
 	claimCluster   = uint64(7)
 )
 
-var update = flag.Bool("update", false, "write testdata/claim.golden")
+var update = flag.Bool("update", false, "write testdata/claim.golden and docs/reference.md")
 
 var claimTime = time.UnixMilli(1_767_322_900_000)
 
