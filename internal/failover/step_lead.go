@@ -432,6 +432,9 @@ func (m *machine) fencedRecord() {
 			s.KeepDownFor = Overridden
 			s.Why = m.waitingFor()
 		}
+		if s.Why == Drained && s.Rec.Confirmed.Index != 0 {
+			m.endHandOver() // now, because reads may keep the arbiter's slot busy at every other time
+		}
 	case s.KeepDownFor == Overridden && s.Locked && s.Site == NoAction && m.overridden() == None:
 		// The record names this member again.
 		s.KeepDown, s.KeepDownFor = false, None

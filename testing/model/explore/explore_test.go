@@ -119,3 +119,14 @@ func TestDeadFields(t *testing.T) {
 		}
 	}
 }
+
+// A member that was fenced in its hand-over ends it, although each of its ticks reads the record.
+func TestFencedMemberEndsItsHandOver(t *testing.T) {
+	w, err := Seed("handing", 0)
+	if err != nil || !w.Apply(Move{Op: Lead, A: 1}) || !w.Apply(Move{Op: CopyDisk}) {
+		t.Fatalf("the schedule is not possible: %v", err)
+	}
+	if end := NewLiveness(0).good(w); end != "" {
+		t.Errorf("the pair stays in %s", end)
+	}
+}

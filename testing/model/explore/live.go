@@ -164,8 +164,8 @@ func (l *Liveness) good(from *World) string {
 		}
 		if seen[turn{k, n % 4}] || n > l.rounds || w.Broken() {
 			end = w.end()
-			if w.Rec.HandOver && strings.Contains(end, "/drained") {
-				end = "a hand-over that nobody ends"
+			if w.Rec.HandOver { // which needs no person, unless something else does
+				end = strings.ReplaceAll(end, "/drained", "/handed-over")
 			}
 			if w.Broken() {
 				end = w.Prop + ": " + w.Text
