@@ -78,7 +78,7 @@ func eachURL(list string, f func(string) string) string {
 // variables in the environment.
 func tidyInput(a *cli.App, args []string) ([]string, error) {
 	c, n := descend(a, args[1:])
-	args = slices.Clone(args)
+	args, servers := slices.Clone(args), 0
 	for i := 1 + n; i < len(args) && args[i] != "--" && !c.SkipFlagParsing; i++ {
 		name, value, joined := strings.Cut(args[i], "=")
 		f := flagNamed(c, strings.TrimLeft(name, "-"))
@@ -88,6 +88,11 @@ func tidyInput(a *cli.App, args []string) ([]string, error) {
 			prefix, value = "", args[i]
 		} else if !joined || f == nil {
 			continue
+		}
+		if f.Names()[0] == "servers" { // the last one would win, and leave a proxy without failover
+			if servers++; servers > 1 {
+				return nil, usageError("%s is given twice: give one list, with commas", name)
+			}
 		}
 		tidied, err := tidy(f, value)
 		if err != nil {
