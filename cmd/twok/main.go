@@ -56,6 +56,7 @@ may stand before or after arguments. Nearly each may also be a variable, TWOK_ a
 			handOverCommand(),
 			endpointsCommand(),
 			installCommand(),
+			leaderCommand(),
 			lostWritesCommand(),
 			proxyCommand(),
 			serviceCommand(),

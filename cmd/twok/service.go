@@ -50,6 +50,9 @@ func serviceKinds() []serviceKind {
 		{name: endpointsName, command: endpointsCommand, unit: "systemd/twok-endpoints.service",
 			settings: "/etc/twok/endpoints.env", health: "127.0.0.1:7382",
 			example: "--server https://127.0.0.1:7445 --kubeconfig FILE"},
+		{name: "leader", command: leaderCommand, unit: "systemd/twok-leader.service",
+			settings: "/etc/twok/leader.env", health: "127.0.0.1:7381",
+			example: "--client-url http://127.0.0.1:2379 --peer-url http://127.0.0.1:2380"},
 		arbiterService(),
 	}
 }

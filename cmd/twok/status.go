@@ -40,6 +40,9 @@ The first sentence says who takes writes now. The second line says what comes ne
 if the link is cut now. Only its agent knows whether a member is armed. The agents are asked at each
 member's host, at the port of --health-listen: let that port be reached from the other site.
 
+Of three or more voters it says who leads and who has no leader. Those count as protected while all
+follow one leader.
+
 Exit codes:
 0  protected, or one member is drained and the other one takes writes
 1  not protected, or that cannot be seen; also while etcd reports an alarm or an error
@@ -136,6 +139,8 @@ func statusCode(p overview.Pair) error {
 	case !p.Reached():
 		return hint(withCode(errors.New("nothing of the pair was reached"), exitUnreached),
 			"check --endpoints, --agents and --arbiter: "+strings.Join(p.Unseen, "; "))
+	case p.Cluster != nil:
+		return votersCode(p)
 	case p.Protection == overview.Unknown:
 		err := errors.New("whether the pair is protected cannot be seen from here")
 		return hint(withCode(err, exitError), cmp.Or(strings.Join(p.Cures, "; "), "look again"))
@@ -168,6 +173,9 @@ func statusTable(out io.Writer, p overview.Pair, seen map[string]time.Time, now 
 	}
 	fmt.Fprintln(out, printable(p.Outlook))
 	fmt.Fprintln(out)
+	if p.Cluster != nil {
+		return votersTable(out, p)
+	}
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, "MEMBER\tID\tROLE\tETCD\tARMED\tBEHIND\tSEEN")
 	for _, m := range p.Members {

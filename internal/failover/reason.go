@@ -143,8 +143,8 @@ var reasonText = [numReasons]text{
 		"the leader's agent writes it anew"},
 	TokenTail: {"token-tail", "the log's tail holds an operation on /twok/pair that speaks against " +
 		"this member: the other member has to lead"},
-	ThirdVoter: {"third-voter", "this is not a pair of two voters: remove the third member, or do " +
-		"without twok"},
+	ThirdVoter: {"third-voter", "this is not a pair of two voters: remove the third member, or run " +
+		"`twok leader` in place of the agents"},
 	ForeignLearner: {"foreign-learner", "a learner that is not of this pair takes the place: remove " +
 		"it with etcdctl member remove"},
 	OwnRemoval: {"own-removal",

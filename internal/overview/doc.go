@@ -1,7 +1,9 @@
 // Package overview looks at a pair from outside, from any machine: at its members, at their agents
 // and at the record, as far as each of them answers. Look asks, and Pair.Judge says what it means.
 //
-// Invariants:
+// Three or more voters without agents are judged as a [Cluster]: who leads, and who has no leader.
+//
+// Invariants, of a pair:
 //
 //  1. It only reads. It needs no leader, no agent and no arbiter: what did not answer is in the
 //     result, with its error. It asks members and agents through no proxy.

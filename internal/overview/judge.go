@@ -58,6 +58,10 @@ type judge struct {
 func (p *Pair) Judge(now time.Time) {
 	j := &judge{Pair: p, now: now}
 	p.Cures, p.Protection = []string{}, No
+	if voters := p.voters(); voters != nil {
+		j.judgeVoters(voters)
+		return
+	}
 	j.takeRecord()
 	leader, alone := j.leader(), j.those(Member.alone)
 	switch {

@@ -40,6 +40,8 @@ type Pair struct {
 	Arbiter    Arbiter    `json:"arbiter"`
 	Unseen     []string   `json:"unseen"` // endpoints that did not answer, with the reason
 	Cures      []string   `json:"cures"`  // how to see what matters and could not be seen
+
+	Cluster *Cluster `json:"cluster,omitempty"` // only of three or more voters
 }
 
 // Member is one site of the pair. Facts that nobody told are null.

@@ -70,7 +70,8 @@ var checks = []Check{
 		Remedy: "check etcd's log, --client-url and --peer-url"},
 	{Name: "voters", judge: voters,
 		Meaning: "a linearizable member list shows two voters, this member one of them, and no learner",
-		Remedy:  "twok is for two voters: add the second member, or remove the third"},
+		Remedy: "the agent is for two voters: add the second member, or remove the third; " +
+			"for three or five run `twok leader`"},
 	{Name: "stored-members", Bars: true, judge: storedMembers,
 		Meaning: "the member list in the database, " +
 			"which is all that a claim can read, is the one that etcd shows",

@@ -126,6 +126,8 @@ func TestKubernetesTakesManifests(t *testing.T) {
 		dir := filepath.Dir(file)
 		if name := filepath.Base(dir); strings.HasPrefix(name, "operator") && name != c.policy {
 			continue // for another release
+		} else if strings.HasPrefix(name, "leader") {
+			continue // TestKubernetesLeaderPods
 		}
 		if filepath.Base(dir) == "endpoints" {
 			continue // it names its own namespaces; testing/e2e/endpoints applies it

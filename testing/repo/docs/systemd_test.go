@@ -137,7 +137,7 @@ func TestUnitsBySystemd(t *testing.T) {
 		out, err := exec.CommandContext(t.Context(), verify, "verify", "--man=no", path).CombinedOutput()
 		return string(out), err
 	}
-	for _, file := range []string{"twok-agent.service", "twok-etcd.service", "twok-proxy.service", "twok-endpoints.service"} {
+	for _, file := range []string{"twok-agent.service", "twok-etcd.service", "twok-proxy.service", "twok-endpoints.service", "twok-leader.service"} {
 		if out, err := check(file, func(s string) string { return s }); err != nil || strings.Contains(out, file) {
 			t.Errorf("%s: %v: %s", file, err, out)
 		}

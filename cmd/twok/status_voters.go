@@ -1,0 +1,44 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"text/tabwriter"
+
+	"twok/internal/overview"
+)
+
+// votersTable prints the members of a cluster of three or more voters.
+func votersTable(out io.Writer, p overview.Pair) error {
+	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(w, "MEMBER\tID\tROLE\tLEADER\tETCD\tBEHIND")
+	for _, m := range p.Members {
+		behind := ""
+		if m.Behind != nil {
+			behind = fmt.Sprint(*m.Behind)
+		}
+		for _, cell := range []string{m.Name, m.ID, m.Role, p.LeaderOf(m), m.Version} {
+			fmt.Fprintf(w, "%s\t", cmp.Or(printable(cell), "-"))
+		}
+		fmt.Fprintln(w, cmp.Or(behind, "-"))
+	}
+	for _, m := range p.Members {
+		for _, e := range m.Errors {
+			fmt.Fprintf(w, "The etcd of %s reports: %s\n", printable(m.String()), printable(e))
+		}
+	}
+	for _, s := range p.Unseen {
+		fmt.Fprintf(w, "No answer from %s\n", printable(s))
+	}
+	return w.Flush()
+}
+
+// votersCode is statusCode for such a cluster.
+func votersCode(p overview.Pair) error {
+	if p.Protected {
+		return nil
+	}
+	return errors.New("not every voter is seen to take writes")
+}

@@ -1,0 +1,44 @@
+# NOT RUN ON TALOS YET. `twok leader` for the etcd of three or five Talos nodes: a patch for the
+# machine configuration of each. Set the image. docs/leader.md#kubernetes
+machine:
+  pods:
+    - apiVersion: v1
+      kind: Pod
+      metadata:
+        name: twok-leader
+        namespace: kube-system
+      spec:
+        hostNetwork: true
+        priorityClassName: system-node-critical
+        securityContext: # etcd's user, who may read its keys
+          runAsUser: 60
+          runAsGroup: 60
+          seccompProfile: {type: RuntimeDefault}
+        containers:
+          - name: twok-leader
+            image: localhost/twok:dev
+            args: [leader]
+            env:
+              - {name: NODE_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
+              - {name: TWOK_WEIGHT, value: "0"} # -1 at the witness
+              - {name: TWOK_HEALTH_LISTEN, value: "127.0.0.1:7381"}
+              - {name: TWOK_CLIENT_URL, value: "https://127.0.0.1:2379"}
+              - {name: TWOK_CLIENT_CERT, value: /system/secrets/etcd/admin.crt}
+              - {name: TWOK_CLIENT_KEY, value: /system/secrets/etcd/admin.key}
+              - {name: TWOK_CLIENT_CA, value: /system/secrets/etcd/ca.crt}
+              - {name: TWOK_PEER_URL, value: "https://$(NODE_IP):2380"}
+              - {name: TWOK_PEER_CERT, value: /system/secrets/etcd/peer.crt}
+              - {name: TWOK_PEER_KEY, value: /system/secrets/etcd/peer.key}
+              - {name: TWOK_PEER_CA, value: /system/secrets/etcd/ca.crt}
+            livenessProbe:
+              httpGet: {host: 127.0.0.1, path: /livez, port: 7381}
+            resources:
+              requests: {cpu: 10m, memory: 32Mi}
+            volumeMounts:
+              - {name: certificates, mountPath: /system/secrets/etcd, readOnly: true}
+            securityContext:
+              allowPrivilegeEscalation: false
+              readOnlyRootFilesystem: true
+              capabilities: {drop: [ALL]}
+        volumes:
+          - {name: certificates, hostPath: {path: /system/secrets/etcd}}

@@ -1,0 +1,34 @@
+# Alerts on `twok leader`, for Prometheus. Each process is a target of the job "twok-leader".
+groups:
+  - name: twok-leader
+    rules:
+      - alert: TwokLeaderMemberCutOff
+        expr: max without (state) (twok_leader_member{state=~"no-leader|mute|stalled"})
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.member }} is cut off from the leader and takes no writes, says {{ $labels.instance }}"
+          runbook: docs/leader.md#twokleadermembercutoff
+
+      - alert: TwokLeaderMemberUnreached
+        expr: max without (state) (twok_leader_member{state=~"unreached|unclear"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not reach {{ $labels.member }}, or cannot see that it follows"
+          runbook: docs/leader.md#twokleadermemberunreached
+
+      - alert: TwokLeaderFlapping
+        expr: sum without (reason, result) (increase(twok_leader_moves_total[1h])) > 3
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has asked for the lead more than three times within an hour"
+          runbook: docs/leader.md#twokleaderflapping
+
+      - alert: TwokLeaderNotReady
+        expr: twok_leader_ready == 0 or up{job="twok-leader"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} could not take the lead"
+          runbook: docs/leader.md#twokleadernotready
