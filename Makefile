@@ -26,8 +26,8 @@ REGISTRY ?= localhost
 EXPERIMENTS ?= --total 5
 
 # The steps of the gate, and those that a release needs besides.
-GATE := test lint test-compat test-models test-race test-versions test-stores test-scenarios test-proxy test-pods
-RELEASE := test-full test-packages test-oldest test-upgrade proof test-safety test-proxy-full test-endpoints test-kubernetes-full
+GATE := test lint test-compat test-models test-race test-versions test-stores test-scenarios test-proxy test-leader test-pods
+RELEASE := test-full test-packages test-oldest test-upgrade proof test-safety test-proxy-full test-endpoints test-leader-full test-kubernetes-full
 
 # The packages of the product that start goroutines.
 CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' \
@@ -166,6 +166,25 @@ test-kubernetes: bin/twok ## the manifests on a real kube-apiserver and on a clu
 
 test-kubernetes-full: ## the same with every scenario in pods, and with a control plane; half an hour
 	@TWOK_KUBERNETES=full $(MAKE) --no-print-directory test-kubernetes
+
+LEADER_BENCH ?= .
+LEADER_ROUNDS ?= 3
+LEADER_TESTS := Flapping/60s Rows/3.5 Rows/3.6 Rows/3.7 Restarts Flapping/^1s Flapping/3s Flapping/10s \
+	CutFollows AtRest Password Interrupted Membership
+.PHONY: test-leader test-leader-full bench-leader
+
+test-leader: ## gate: twok leader through one partition of three real members; as root
+	@go test -count=1 ./testing/e2e/leader -run Partition
+
+# The busy machine comes last and alone, because it would starve the others.
+test-leader-full: ## twok leader in every partition and fault, six clusters at a time; as root
+	@go test -c -o bin/test-leader ./testing/e2e/leader
+	@TWOK_LEADER=1 testing/tools/side-by-side.sh bin/test-leader 6 $(LEADER_TESTS)
+	@TWOK_LEADER=1 bin/test-leader -test.v -test.run BusyMachine
+
+bench-leader: bin/twok ## twok leader beside plain etcd; as root: make bench-leader LEADER_BENCH=Cut LEADER_ROUNDS=9
+	@TWOK_BENCH_PROGRAM=$(CURDIR)/bin/twok go test -timeout 3h ./testing/bench/leader \
+		-run '^$$' -bench '$(LEADER_BENCH)' -benchtime $(LEADER_ROUNDS)x
 
 matrix: bin/twok ## every cut on every etcd release with etcd's own timing
 	@go run ./testing/bench/figures
