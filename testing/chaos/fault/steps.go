@@ -36,6 +36,7 @@ const (
 // elsewhere are the steps of the program at which no scenario stands, and why.
 var elsewhere = map[string]string{
 	"agent/undo/": "only an etcd that does not start leads there: TestGivenBack of testing/e2e",
+	"leader/":     "twok leader is not for a pair: TestInterruptedMove of testing/e2e/leader",
 	"wal/undo/":   "TestUndo of walsurgery",
 	"wal/staged/": "the append of a forced claim, which a person orders: TestForcedKilled and TestForcedRemovedKilled of testing/e2e",
 }
