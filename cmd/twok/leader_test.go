@@ -88,7 +88,7 @@ func TestLeaderCheckAndStatus(t *testing.T) {
 	if !r.OK || r.Leader == "" || strings.Count(states, " ok;") != 6 {
 		t.Errorf("%+v", r)
 	}
-	status(overview.Together, 0, `^. leads, and all 3 voters take writes.\n.* any 1 of them`)
+	status(overview.Together, 0, `^. leads, and all 3 voters take writes.\n.* with 1 of them down`)
 
 	nodes[2].Kill()
 	status(overview.Unclear, 1, `^[ab] leads. No answer from c.`)

@@ -40,7 +40,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 func app() *cli.App {
 	a := &cli.App{
 		Name:    "twok",
-		Usage:   "keep a two-member etcd cluster writable when one member goes away",
+		Usage:   "keep etcd and Kubernetes working when a site is lost or the network partitions",
 		Version: release.Version,
 		Description: `Each command's --help has its exit codes; 0 is success, 1 an error without a code of
 its own, 2 wrong usage. With --json a command that comes to a result prints one JSON value on

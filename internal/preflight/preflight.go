@@ -116,7 +116,8 @@ func Barring(rs, before []Result, returning bool) []Result {
 // Unarms says whether a check bars the member, or the core would not arm it.
 func Unarms(rs []Result) bool {
 	return slices.ContainsFunc(rs, func(r Result) bool {
-		return r.Bars || r.Name == "token" && r.State != OK
+		return r.Bars || r.Name == "token" && r.State != OK ||
+			r.Name == "voters" && r.State == Refused
 	})
 }
 
