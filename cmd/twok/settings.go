@@ -26,6 +26,22 @@ type frame struct {
 	settings *daemon.Settings
 }
 
+// The flags of the frame are the same in each long-running command.
+
+func healthListenFlag() cli.Flag {
+	return &cli.StringFlag{Name: "health-listen", DefaultText: "none",
+		Usage: "`HOST:PORT` of the health endpoint"}
+}
+
+func settingsDirFlag() cli.Flag {
+	return &cli.StringFlag{Name: "config-dir", DefaultText: "none",
+		Usage: "`DIR` with a file for each setting, named as its flag; flags win"}
+}
+
+func logLevelFlag() cli.Flag {
+	return &cli.StringFlag{Name: "log-level", Usage: "debug, info, warn or error", Value: "info"}
+}
+
 // before reads --config-dir, and gives the command those settings as if they had been typed.
 func (f *frame) before(c *cli.Context) (err error) {
 	var options []daemon.Option
