@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
@@ -122,8 +123,10 @@ func unsent(text string) verdict {
 // cause returns err with the context's error in its chain. gRPC gives that error as text only.
 func cause(ctx context.Context, err error) error {
 	end := ctx.Err()
-	if end == nil && status.Code(err) == codes.DeadlineExceeded {
-		end = context.DeadlineExceeded // the deadline passed at the server first
+	// The server knows the deadline too. Its answer to it, in any words, can come before ctx's timer fires.
+	deadline, set := ctx.Deadline()
+	if end == nil && (status.Code(err) == codes.DeadlineExceeded || set && !time.Now().Before(deadline)) {
+		end = context.DeadlineExceeded
 	}
 	switch text := desc(err); text {
 	case errNoSpace.Error():

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
@@ -152,5 +153,24 @@ func TestNewRefuses(t *testing.T) {
 	r := open(t, Config{Endpoints: []string{"[::1]:2379", "host:2380"}, Key: "a/b"})
 	if r.String() != "etcd://[::1]:2379,host:2380/a/b" {
 		t.Errorf("%v", r)
+	}
+}
+
+// lateTimer is a context whose deadline has passed and whose timer has not fired yet.
+type lateTimer struct{ context.Context }
+
+func (lateTimer) Deadline() (time.Time, bool) { return time.Now().Add(-time.Millisecond), true }
+
+// gRPC sends the deadline along, so the server's answer to it can overtake the client's own timer.
+func TestAnswerOvertakesTheDeadline(t *testing.T) {
+	for _, answer := range []error{rpctypes.ErrGRPCTimeout, status.Error(codes.Unknown, "cut")} {
+		if err := cause(lateTimer{t.Context()}, answer); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("%v after the deadline: %v does not wrap the deadline", answer, err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		if err := cause(ctx, answer); errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("%v before the deadline: %v wraps the deadline", answer, err)
+		}
+		cancel()
 	}
 }
