@@ -26,7 +26,7 @@ func (s *scan) checkBeyond() error {
 	seg := s.segs[len(s.segs)-1]
 	end, err := dataEnd(seg, s.off)
 	if err != nil {
-		return fmt.Errorf("read WAL %s behind its end: %w", s.dir, err)
+		return fmt.Errorf("read WAL %s past its end: %w", s.dir, err)
 	}
 	if end == s.off {
 		return nil
@@ -38,7 +38,7 @@ func (s *scan) checkBeyond() error {
 		for f := range rest.chain(at) {
 			if synced.next(f.typ) {
 				return fmt.Errorf("read WAL %s: %w", s.dir, corrupt(
-					"%s: the log ends at %d, but behind it, at %d, are records that were written after a sync",
+					"%s: the log ends at %d, but after it, at %d, are records that were written after a sync",
 					seg.name, s.off, f.off))
 			}
 			next = f.end
@@ -46,7 +46,7 @@ func (s *scan) checkBeyond() error {
 		at = next
 	}
 	if rest.err != nil {
-		return fmt.Errorf("read WAL %s behind its end: %w", s.dir, rest.err)
+		return fmt.Errorf("read WAL %s past its end: %w", s.dir, rest.err)
 	}
 	return nil
 }

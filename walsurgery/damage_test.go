@@ -55,7 +55,7 @@ func TestDamageIsNotATornTail(t *testing.T) {
 			must(t, os.WriteFile(file, b, 0o600))
 			before := dirHash(t, dir)
 			alone(func() {
-				if _, err := Inspect(nil, dir); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), "behind it") {
+				if _, err := Inspect(nil, dir); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), "after it") {
 					t.Errorf("%s: Inspect: %v", name, err)
 				}
 				if l, err := Open(nil, dir); !errors.Is(err, ErrCorrupt) {

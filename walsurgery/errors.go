@@ -18,7 +18,8 @@ var (
 	// are missing from the sequence, entries are missing from the log, or terms or
 	// the commit index contradict it. A torn tail is not corruption.
 	ErrCorrupt = errors.New(
-		"the WAL is damaged: do not start or operate on this member, return it from the other one")
+		"the WAL is damaged: do not start this member or append to its WAL; " +
+			"let it rejoin with a fresh copy of the data")
 
 	// ErrUnexpectedFormat: intact, but not as any supported etcd writes it.
 	ErrUnexpectedFormat = errors.New("not a WAL as etcd 3.5 to 3.7 write it")

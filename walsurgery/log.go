@@ -161,7 +161,7 @@ func repair(lg *zap.Logger, s *scan, f *os.File) (*scan, error) {
 	if err := f.Sync(); err != nil {
 		return nil, fmt.Errorf("repair WAL %s: %w", s.dir, err)
 	}
-	lg.Info("cut off a torn write at the end of the WAL", zap.String("segment", f.Name()),
+	lg.Info("truncated a torn write at the end of the WAL", zap.String("segment", f.Name()),
 		zap.Int64("offset", s.off), zap.String("kept", copied), zap.Error(s.torn))
 	again, err := scanDir(s.dir)
 	if err == nil && again.mustRepair() {

@@ -356,7 +356,7 @@ func TestDamagedLogs(t *testing.T) {
 			count["refused"]++
 			if e.err == nil {
 				count["refused, etcd reads it"]++
-				if !strings.Contains(err.Error(), "no metadata record") && !strings.Contains(err.Error(), "behind it") {
+				if !strings.Contains(err.Error(), "no metadata record") && !strings.Contains(err.Error(), "after it") {
 					t.Fatalf("%d: stricter than etcd: %v", n, err)
 				}
 			}

@@ -178,7 +178,7 @@ func Settle(lg *zap.Logger, walDir string) (aside string, err error) {
 		}
 		if term < of {
 			if usedAfterAppend(dir, of) {
-				return aside, fmt.Errorf("settle WAL %s: %s goes on after its append, so it was this "+
+				return aside, fmt.Errorf("settle WAL %s: %s has entries after its append, so it was this "+
 					"member's log once, and the exchange was undone: move one of them away", walDir, dir)
 			}
 			if err := removeCopy(dir); err != nil {

@@ -35,7 +35,7 @@ func (r *Register) decode(a answer) (object, error) {
 		return o, fmt.Errorf("the answer is no ConfigMap: %w; "+checkServer, err)
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return o, errors.New("the answer has something behind the ConfigMap; " + checkServer)
+		return o, errors.New("the answer has something after the ConfigMap; " + checkServer)
 	}
 	m := o.Metadata
 	switch {
@@ -43,7 +43,7 @@ func (r *Register) decode(a answer) (object, error) {
 		return o, fmt.Errorf("the answer is %.40q %.40q %.80q in %.80q; "+checkServer,
 			o.APIVersion, o.Kind, m.Name, m.Namespace)
 	case !decimal(m.ResourceVersion):
-		return o, fmt.Errorf("resourceVersion %.40q is no positive number; a swap needs one",
+		return o, fmt.Errorf("resourceVersion %.40q is no positive number; compare-and-swap needs one",
 			m.ResourceVersion)
 	case !validUID(m.UID):
 		return o, fmt.Errorf("UID %.80q is none", m.UID)

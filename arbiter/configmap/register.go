@@ -177,7 +177,7 @@ func (r *Register) swap(ctx context.Context, prev arbiter.Version, next []byte) 
 	}
 	o, exists, err := r.get(ctx)
 	if err != nil {
-		return fmt.Errorf("look whether it exists: %w", err)
+		return fmt.Errorf("check whether it exists: %w", err)
 	}
 	if !exists {
 		return r.write(ctx, post, "", "", next)

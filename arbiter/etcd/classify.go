@@ -123,9 +123,10 @@ func unsent(text string) verdict {
 // cause returns err with the context's error in its chain. gRPC gives that error as text only.
 func cause(ctx context.Context, err error) error {
 	end := ctx.Err()
-	// The server knows the deadline too. Its answer to it, in any words, can come before ctx's timer fires.
+	// The server knows the deadline too. Its answer, in any words, can overtake ctx's timer.
 	deadline, set := ctx.Deadline()
-	if end == nil && (status.Code(err) == codes.DeadlineExceeded || set && !time.Now().Before(deadline)) {
+	passed := set && !time.Now().Before(deadline)
+	if end == nil && (passed || status.Code(err) == codes.DeadlineExceeded) {
 		end = context.DeadlineExceeded
 	}
 	switch text := desc(err); text {

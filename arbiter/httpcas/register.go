@@ -311,7 +311,7 @@ func (a answer) trustworthy() error {
 		return fmt.Errorf("a cache answered (Age: %s); the store must be reached directly", age)
 	}
 	if a.length < 0 && !a.chunked {
-		return errors.New("the reply has no length; a cut one could not be told from a whole one")
+		return errors.New("the reply has no length; a truncated one would look complete")
 	}
 	tags := a.header.Values("ETag")
 	if len(tags) != 1 {
@@ -319,7 +319,7 @@ func (a answer) trustworthy() error {
 			"(for lighttpd: set mimetype.assign and etag.use-*)", len(tags))
 	}
 	if err := arbiter.StrongETag(tags[0]); err != nil {
-		return fmt.Errorf("ETag %.80s: %w; a swap needs a strong one", tags[0], err)
+		return fmt.Errorf("ETag %.80s: %w; compare-and-swap needs a strong one", tags[0], err)
 	}
 	return nil
 }

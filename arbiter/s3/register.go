@@ -280,14 +280,14 @@ func (r *Register) refusal(ctx context.Context, c *call, v verdict, err error) e
 func trustworthy(c *call) error {
 	resp := c.response()
 	if resp.ContentLength < 0 && len(resp.TransferEncoding) == 0 {
-		return errors.New("the reply has no length; a cut one could not be told from a whole one")
+		return errors.New("the reply has no length; a truncated one would look complete")
 	}
 	tags := resp.Header.Values("ETag")
 	if len(tags) != 1 {
 		return fmt.Errorf("the reply has %d ETags; the store must send one strong ETag", len(tags))
 	}
 	if err := arbiter.StrongETag(tags[0]); err != nil {
-		return fmt.Errorf("ETag %.80s: %w; a swap needs a strong one", tags[0], err)
+		return fmt.Errorf("ETag %.80s: %w; compare-and-swap needs a strong one", tags[0], err)
 	}
 	return nil
 }

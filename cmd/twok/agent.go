@@ -22,7 +22,7 @@ func agentCommand() *cli.Command {
 	f := &frame{atStart: []string{"data-dir", "trace"}, example: "claim-after"}
 	return &cli.Command{
 		Name:      "agent",
-		Usage:     "watch over one member of a pair, and fail over when the other one is lost",
+		Usage:     "run beside one member of a pair, and take over when the other one is lost",
 		ArgsUsage: "[-- etcd FLAGS...]",
 		Description: `Run one agent beside each of the two etcd members, both with the same --arbiter.
 
@@ -31,10 +31,10 @@ func agentCommand() *cli.Command {
 The data directory, both URLs, the certificates and the election timeout are taken from etcd's
 flags, variables or configuration file, unless they are given. The log and --check show them.
 
-With "-- etcd FLAGS..." the agent runs etcd itself and ends it when it is ended
+With "-- etcd FLAGS..." the agent runs etcd itself and stops it when the agent is stopped
 (supervise). Without, etcd is somebody else's process (kubelet, systemd), found by the
 open file member/snap/db; whoever runs it restarts it when the agent has stopped it,
-and it stays up when the agent ends (signal). The agent then needs etcd's PID namespace, or
+and it stays up when the agent exits (signal). The agent then needs etcd's PID namespace, or
 the host's, and etcd's user or CAP_SYS_PTRACE.
 
 While there is a leader the agent stops nothing. GET /health on --health-listen tells
@@ -42,32 +42,33 @@ its state: 200 while it is armed or leads alone as the survivor, 503 otherwise. 
 while this member serves linearizable requests, GET /livez while the agent itself works.
 GET /metrics is for Prometheus.
 
-With --on-stop hand-over a supervised member that is stopped lets the other member go on alone
-first, so writes go on, and it rejoins at its next start. In signal mode "twok hand-over" does that.
+With --on-stop hand-over a supervised member that is stopped lets the other member take over
+first, so writes continue, and it rejoins at its next start. In signal mode "twok hand-over" does
+that.
 
-With --mode observe the agent does nothing but look and log what it would do. With --config-dir
-settings are read from files, and again when they change; etcd goes on meanwhile:
+With --mode observe the agent only polls, and logs what it would do. With --config-dir
+settings are read from files, and again when they change; etcd keeps running:
 
    twok agent --config-dir /etc/twok/settings     # files mode, claim-after, arbiter, ...
 
-With --check it looks once, with the same flags, at everything that has to be right before it arms,
-prints what is in the way with what to do about it, and ends. It may be used beside a running agent
+With --check it checks once, with the same flags, everything that has to be right before it arms,
+prints each problem with its remedy, and exits. It may be used beside a running agent
 and a running etcd: it stops nothing, takes no lock of theirs, and writes only the probe's scratch
-register and, for a moment, scratch directories in the data directory.
+key and, for a moment, scratch directories in the data directory.
 
 Each flag but --check may also come from the environment, as TWOK_ and its name.
 
-Exit codes: 0 ended by SIGTERM or SIGINT, 1 failed, 2 wrong usage; with --check 0 nothing is
-in the way (there may be warnings), 1 refused or failed, 2 wrong usage.`,
+Exit codes: 0 stopped by SIGTERM or SIGINT, 1 failed, 2 wrong usage; with --check 0 no
+check refuses (there may be warnings), 1 refused or failed, 2 wrong usage.`,
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "data-dir",
 				Usage: "etcd's data directory", EnvVars: []string{"TWOK_DATA_DIR"}, DefaultText: "etcd's own"},
 			&cli.StringFlag{Name: "arbiter",
 				Usage: "the arbiter's `URL`", EnvVars: []string{"TWOK_ARBITER"}, Required: true},
 			&cli.StringFlag{Name: "client-url",
-				Usage: "the local etcd's client port; the default gives way to where etcd listens",
+				Usage: "the local etcd's client port; by default, where etcd listens",
 				Value: "http://127.0.0.1:2379", EnvVars: []string{"TWOK_CLIENT_URL"}},
-			&cli.StringFlag{Name: "peer-url", Usage: "the same for its peer port",
+			&cli.StringFlag{Name: "peer-url", Usage: "the local etcd's peer port, likewise",
 				Value: "http://127.0.0.1:2380", EnvVars: []string{"TWOK_PEER_URL"}},
 			&cli.StringFlag{Name: "client-cert",
 				Usage: "certificate for etcd's client ports (with auth on: of a user with the root role)"},
@@ -78,26 +79,26 @@ in the way (there may be warnings), 1 refused or failed, 2 wrong usage.`,
 			&cli.StringFlag{Name: "peer-key", Usage: "its key"},
 			&cli.StringFlag{Name: "peer-ca", Usage: "the CA of etcd's peer ports"},
 			&cli.DurationFlag{Name: "claim-after", Value: 20 * time.Second,
-				Usage: "`TIME` that the member that led waits without the other one before it continues alone"},
+				Usage: "`TIME` that the former leader waits for the other member before it takes over"},
 			&cli.DurationFlag{Name: "head-start", DefaultText: "500ms, or less with a short claim-after",
-				Usage: "`TIME` that a member that did not lead waits longer; " +
+				Usage: "extra `TIME` that the follower waits; " +
 					"in a pair of two minor versions the member with the newer etcd"},
 			&cli.DurationFlag{Name: "election-timeout",
 				Usage: "etcd's election timeout", DefaultText: "as etcd's flags say, else 1s"},
 			&cli.DurationFlag{Name: "tick",
-				Usage: "time between two looks at etcd", DefaultText: "claim-after/100, 10ms to 100ms"},
+				Usage: "time between two polls of etcd", DefaultText: "claim-after/100, 10ms to 100ms"},
 			&cli.DurationFlag{Name: "record-interval",
 				Usage: "time between two reads of the record while the pair is whole", Value: time.Minute},
 			&cli.DurationFlag{Name: "token-interval", Value: time.Minute,
-				Usage: "the pair token is written again so often, if anything was written; " +
-					"after a sixth of it if the WAL got two new segments"},
+				Usage: "time between two writes of the pair token while clients " +
+					"write; a sixth of it if the WAL got two new segments"},
 			&cli.DurationFlag{Name: "min-run",
 				Usage: "etcd runs at least this long between two stops of a claim", Value: 30 * time.Second},
 			&cli.DurationFlag{Name: "hold-down", Value: 5 * time.Second,
 				Usage: "wait before promotion at the fourth loss within ten minutes, " +
 					"doubling with each; 0: none"},
 			&cli.StringFlag{Name: "on-stop", Value: "stop",
-				Usage: "stop, or hand-over: before a supervised etcd stops, the other member goes on alone"},
+				Usage: "stop, or hand-over: before a supervised etcd stops, the other member takes over"},
 			&cli.StringFlag{Name: "on-loss", Value: "serve",
 				Usage: "serve, or stop: after the other member took over, etcd is stopped until it rejoins"},
 			healthListenFlag(),
@@ -105,7 +106,7 @@ in the way (there may be warnings), 1 refused or failed, 2 wrong usage.`,
 				Usage: "off, observe (log what would be done, and change nothing) or enforce"},
 			settingsDirFlag(),
 			&cli.StringFlag{Name: "trace", Usage: "append each decision to `FILE`, a JSON object a line"},
-			&cli.BoolFlag{Name: "check", Usage: "look once whether this member could be armed, and end"},
+			&cli.BoolFlag{Name: "check", Usage: "check whether this member could be armed, and exit"},
 			&cli.BoolFlag{Name: "json", Usage: "with --check: " +
 				"print one JSON object {ok, data_dir, arbiter, taken: [{name, value, from}], " +
 				"checks: [{name, state, detail, remedy}]}"},
@@ -149,7 +150,7 @@ func runAgent(c *cli.Context, f *frame) (err error) {
 	}
 	if c.NArg() > 0 && !slices.Contains(os.Args, "--") {
 		return hint(usageError("%q is not a flag of twok agent", c.Args().First()),
-			"put etcd's command behind --")
+			"put etcd's command after --")
 	}
 	if c.Bool("check") {
 		return agentCheck(c)

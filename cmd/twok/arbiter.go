@@ -38,7 +38,7 @@ const (
 func arbiterCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "arbiter",
-		Usage: "serve or look at the record that decides who survives",
+		Usage: "serve or inspect the record that decides who survives",
 		Description: "The record is one value in a store with an atomic compare-and-swap, " +
 			"named by a URL:\n" +
 			"http[s]://HOST[:PORT]/NAME\n" +
@@ -95,7 +95,7 @@ func arbiterShowCommand() *cli.Command {
 		Description: `Exit codes:
 0   a record was read
 2   wrong usage
-10  absent: the register holds no value
+10  absent: the key holds no value
 11  empty: a value without bytes, or white space only
 12  garbage: not a record, truncated or contradictory
 13  foreign: JSON that is not a twok record
@@ -167,7 +167,7 @@ func readRecord(ctx context.Context, r arbiter.Register) (storedRecord, error) {
 		return storedRecord{}, arbiterError(err)
 	}
 	if !v.Exists() {
-		err := fmt.Errorf("read %v: absent: the register holds no value", r)
+		err := fmt.Errorf("read %v: absent: the key holds no value", r)
 		return storedRecord{}, hint(withCode(err, exitAbsent),
 			"check the name at the end of the URL; the agents of a new pair create the record")
 	}

@@ -37,10 +37,10 @@ const (
 func arbiterClaimCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "claim",
-		Usage: "after a double failure: force a member to go on alone, although writes may be lost",
+		Usage: "after a double failure: force a member to take over, although writes may be lost",
 		Description: `For the case that no member may claim by the rules: the survivor died before the
 other member was back (also if that one was catching up, as a learner), or its disk was rolled back.
-A person decides which member's data go on. What the other one has beyond them is given up, and
+A person decides which member's data are kept. What the other one has beyond them is given up, and
 stays in its directory, set aside: twok lost-writes lists it.
 
 The command shows what would be given up, asks for the member's name, and names the member in the
@@ -57,14 +57,14 @@ arbiter.
 Exit codes:
 0      the member leads, or it was ordered (--wait 0)
 2      wrong usage
-10-24  what the arbiter said, as of twok arbiter show
+10-24  an error of the arbiter, as for twok arbiter show
 40     the other side may be alive
 41     this member cannot be named: unknown, ambiguous, another cluster's
 42     not confirmed
 43     ordered, and not carried out yet`,
 		Flags: append([]cli.Flag{
 			arbiterFlag(),
-			&cli.StringFlag{Name: "member", Required: true, Usage: "`NAME|ID` of the member that goes on"},
+			&cli.StringFlag{Name: "member", Required: true, Usage: "`NAME|ID` of the new survivor"},
 			&cli.BoolFlag{Name: "accept-data-loss",
 				Usage: "required: what the other member has beyond this one's data is given up"},
 			&cli.StringFlag{Name: "data-dir", EnvVars: []string{"TWOK_DATA_DIR"},
@@ -73,7 +73,7 @@ Exit codes:
 			&cli.DurationFlag{Name: "wait", Value: 2 * time.Minute,
 				Usage: "how long to wait until the member leads; 0: not at all"},
 			&cli.DurationFlag{Name: "timeout", Value: 10 * time.Second,
-				Usage: "of each call to the arbiter"},
+				Usage: "for each call to the arbiter"},
 			&cli.BoolFlag{Name: "json", Usage: "print one JSON object; goes with --yes"},
 		}, livenessFlags()...),
 		Action: arbiterClaim,
@@ -128,7 +128,7 @@ func arbiterClaim(c *cli.Context) error {
 	switch {
 	case !c.Bool("accept-data-loss"):
 		return hint(usageError("a forced claim gives writes up: --accept-data-loss is required"),
-			"nothing else is needed while a survivor lives: the other member returns by itself")
+			"nothing else is needed while a survivor lives: the other member rejoins by itself")
 	case c.Bool("json") && !c.Bool("yes"):
 		return usageError("--json asks nothing, it goes with --yes")
 	case c.Duration("wait") < 0:
@@ -164,7 +164,7 @@ func arbiterClaim(c *cli.Context) error {
 		}
 		if !c.Bool("yes") {
 			name := cmp.Or(cs.Member.Name, arbiter.FormatID(cs.Member.ID))
-			if err := confirm(c, name, "let it go on and give the rest up"); err != nil {
+			if err := confirm(c, name, "let it take over and give up newer writes"); err != nil {
 				return err
 			}
 		}
@@ -294,7 +294,7 @@ func showClaim(out io.Writer, cs force.Case, now time.Time) error {
 	case r.Survivor.ID == 0:
 		row("overridden", "nobody: no member ever claimed")
 	case failover.Ordered(r, r.Survivor.ID):
-		row("overridden", "%s, which was ordered to go on %s and has not: %s",
+		row("overridden", "%s, which was ordered to take over %s and has not: %s",
 			who(r.Survivor), showTime(r.ClaimedAt, now), printable(r.Reason))
 	case r.Survivor.ID == cs.Member.ID:
 		row("overridden", "what this member itself had: it claimed %s: %s",
@@ -309,7 +309,7 @@ func showClaim(out io.Writer, cs force.Case, now time.Time) error {
 	} else {
 		row("its log", "at least to index %d, %s %s", ref, what, showTime(at, now))
 	}
-	row("to go on", "%s", who(cs.Member))
+	row("to take over", "%s", who(cs.Member))
 	if cs.Unseen {
 		row("", "no member that answers knows this ID: is it the one in this member's own log?")
 	}
@@ -410,7 +410,7 @@ func waitClaim(ctx context.Context, c *cli.Context, reg arbiter.Register,
 			return nil
 		case p.Taken && !out.CarriedOut:
 			out.CarriedOut, last = true, "it claimed, and does not lead yet"
-			fmt.Fprintln(progress, "its agent claimed, and operates")
+			fmt.Fprintln(progress, "its agent claimed, and appends to the WAL")
 		}
 		if time.Now().After(end) {
 			return pending(last)
@@ -442,7 +442,7 @@ func operator() string {
 func claimError(err error) error {
 	switch {
 	case errors.Is(err, force.ErrAlive):
-		return hint(withCode(err, exitAlive), "wait: if a survivor lives, the other member returns "+
+		return hint(withCode(err, exitAlive), "wait: if a survivor lives, the other member rejoins "+
 			"by itself; to give it up, stop its etcd and its agent and run this again, "+
 			"or give --override-live-survivor")
 	case errors.Is(err, force.ErrMember):

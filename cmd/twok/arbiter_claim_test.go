@@ -189,7 +189,7 @@ func TestClaimAsks(t *testing.T) {
 		code int
 		says string
 	}{
-		{"its name", "b\n", byName, 0, "Type b to let it go on"},
+		{"its name", "b\n", byName, 0, "Type b to let it take over"},
 		{"without a line's end", "b", byName, 0, "Type b"},
 		{"another name", "a\n", byName, exitDeclined, `not confirmed: "a" is not "b"; nothing was changed`},
 		{"its beginning", "bb\n", byName, exitDeclined, "not confirmed"},

@@ -19,10 +19,10 @@ func arbiterForgetCommand() *cli.Command {
 		Name:  "forget",
 		Usage: "end a record whose pair is gone for good, so that a new pair can use the same URL",
 		Description: `For the case that both members lost or gave up their data, and a new pair begins
-under the same URL. While the old record stands, an agent keeps etcd from starting on an empty data
+under the same URL. While the old record exists, an agent keeps etcd from starting on an empty data
 directory, because the record may name a survivor that has every write.
 
-Afterwards no member of the old pair can continue alone. If one of them still has data that somebody
+Afterwards no member of the old pair can take over. If one of them still has data that somebody
 needs, do not use this command: bring that member back, or see "twok arbiter claim".
 
 The command asks for the name of the record, which is the end of its URL. It is refused while a
@@ -33,7 +33,7 @@ held is kept in a file of the current directory.
 Exit codes:
 0      the record is ended
 2      wrong usage
-10-24  what the arbiter said, as of twok arbiter show
+10-24  an error of the arbiter, as for twok arbiter show
 40     a member may be alive
 42     not confirmed`,
 		Flags: append([]cli.Flag{
@@ -42,7 +42,7 @@ Exit codes:
 				Usage: "required: what only the members of this record have is given up"},
 			&cli.BoolFlag{Name: "yes", Usage: "do not ask for the record's name"},
 			&cli.DurationFlag{Name: "timeout", Value: 10 * time.Second,
-				Usage: "of each call to the arbiter"},
+				Usage: "for each call to the arbiter"},
 		}, livenessFlags()...),
 		Action: arbiterForget,
 	}
@@ -50,7 +50,7 @@ Exit codes:
 
 func arbiterForget(c *cli.Context) error {
 	if !c.Bool("accept-data-loss") {
-		return usageError("no member of the old pair can continue alone afterwards: " +
+		return usageError("no member of the old pair can take over afterwards: " +
 			"--accept-data-loss is required")
 	}
 	reg, err := arbiterRegister(c.String("arbiter"))

@@ -38,17 +38,17 @@ replaced only with --yes.
 It needs a running pair, both members answering, or a survivor that leads alone. It creates the
 record, then writes the pair token through the member that leads (docs/design/protocol.md, P3, P14).
 A record of another cluster, or that a pair has used, is never overwritten. The loser of a survivor
-that is moved while alone returns from an empty log. Afterwards start both agents with the new
+that is moved while alone rejoins with an empty log. Afterwards start both agents with the new
 --arbiter: until then, each of them says record-elsewhere and the pair is unprotected.
 
 Exit codes:
 0      bound, also if it was before
 2      wrong usage
-10-24  what the arbiter said, as of twok arbiter show
+10-24  an error of the arbiter, as for twok arbiter show
 30     not a pair of two voters that both answer, nor a survivor alone
 31     no member leads, or it cannot be reached
 32     the pair is bound to another record, or its record cannot be used any more: give --rebind
-33     the register holds another record`,
+33     the key holds another record`,
 		Flags: append(endpointFlags(ownEndpoint),
 			arbiterFlag(),
 			&cli.BoolFlag{Name: "rebind",
@@ -141,7 +141,7 @@ func initError(err error) error {
 		{bind.ErrUnusable, exitBound,
 			"give --rebind to make a new record in its place; what it held is kept in a file"},
 		{bind.ErrStrange, exitTaken, "check the arbiter URL; if it is the one that the agents use, " +
-			"give --rebind --yes: what the register holds is kept in a file"},
+			"give --rebind --yes: what the key holds is kept in a file"},
 		{bind.ErrTaken, exitTaken,
 			"give each pair a key of its own; look at what is there with `twok arbiter show`"},
 		{pairtoken.ErrNotAPair, exitNotAPair, "let the pair become whole first, and both members " +
@@ -160,5 +160,5 @@ func initError(err error) error {
 		arbiter.Class(err) != arbiter.ErrUnknown {
 		return arbiterError(err)
 	}
-	return hint(err, "run it again: it goes on where it stopped; check that both members answer")
+	return hint(err, "run it again: it continues where it stopped; check that both members answer")
 }

@@ -227,7 +227,7 @@ func TestInitAndTheStore(t *testing.T) {
 	} {
 		b.write(key, value)
 		if key != "space" {
-			b.refuses("a register that holds "+key, exitTaken, "the register holds another record", key, "a", "--rebind")
+			b.refuses("a register that holds "+key, exitTaken, "the key holds another record", key, "a", "--rebind")
 		}
 		if key == "low" || key == "used" {
 			continue // as an old record these are good

@@ -29,10 +29,10 @@ func arbiterProbeCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "probe",
 		ArgsUsage: "[URL]",
-		Usage:     "try whether a store keeps its promise of compare-and-swap",
-		Description: `Writes to a scratch register beside the record, named after it with ".probe.NAME"
-behind; the record itself is neither read nor written. The scratch register is overwritten, never
-removed. Each agent does the same when it starts, and does not claim until it passes.
+		Usage:     "test whether a store's compare-and-swap is atomic",
+		Description: `Writes to a scratch key beside the record, named
+RECORD.probe.NAME; the record itself is neither read nor written. The scratch key is overwritten,
+never removed. Each agent does the same when it starts, and does not claim until it passes.
 
 If an S3 store refuses every If-Match with quotes and passes without them, that is noted in the
 object ".probe.if_match" beside the record. Agents and commands then leave the quotes out.
@@ -47,11 +47,11 @@ Exit codes:
 21  unavailable: the store was not reached or is not serving
 22  misconfigured: this URL does not lead to a usable store
 23  unknown: the store could not be tried
-25  untrusted: it does not keep its promise; the output says what it did`,
+25  untrusted: its compare-and-swap is not atomic; the output says what it did`,
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "arbiter", EnvVars: []string{"TWOK_ARBITER"},
 				Usage: "`URL` of the pair's record, if it is not the argument"},
-			&cli.StringFlag{Name: "as", Value: "cli", Usage: "`NAME` of the scratch register"},
+			&cli.StringFlag{Name: "as", Value: "cli", Usage: "`NAME` of the scratch key"},
 			&cli.IntFlag{Name: "clients", Value: 8, Usage: "how many clients race"},
 			&cli.IntFlag{Name: "rounds", Value: 10, Usage: "how many races"},
 			&cli.DurationFlag{Name: "claim-after", Value: 20 * time.Second,

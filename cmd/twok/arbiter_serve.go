@@ -24,12 +24,12 @@ const exitInUse = 3 // of serve: directory or address taken
 func arbiterServeCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "serve",
-		Usage: "run the embedded arbiter on a third machine",
+		Usage: "run twok's own arbiter on a third machine",
 		Description: `Keeps the records of any number of pairs as files in DIR. It belongs on a machine
-that fails independently of both members. SIGTERM or SIGINT ends it after the requests going on.
+that fails independently of both members. SIGTERM or SIGINT stops it after the requests in flight.
 
 Without --client-ca, --users-file, --tokens-file or --access-file whoever reaches the address can
-write: keep it on loopback then. Certificates, authorities and accounts are read again when their
+write: keep it on loopback then. Certificates, CAs and accounts are read again when their
 files change. An agent gives its part by TWOK_ARBITER_*: see 'twok arbiter --help'.
 
 Where neither the flag nor its variable has a value, the former variable is used, with a warning:
@@ -48,11 +48,11 @@ Exit codes:
 			&cli.StringFlag{Name: "cert", Usage: "serve TLS with this certificate `FILE`"},
 			&cli.StringFlag{Name: "key", Usage: "its key `FILE`"},
 			&cli.StringFlag{Name: "client-ca",
-				Usage: "serve only who has a certificate of these authorities (`FILE`)"},
+				Usage: "serve only clients with a certificate from these CAs (`FILE`)"},
 			&cli.StringFlag{Name: "users-file",
-				Usage: "serve only these: a `FILE` with one USER:PASSWORD a line"},
+				Usage: "serve only the clients in this `FILE` with one USER:PASSWORD a line"},
 			&cli.StringFlag{Name: "tokens-file",
-				Usage: "serve only these: a `FILE` with one bearer token a line"},
+				Usage: "serve only the clients in this `FILE` with one bearer token a line"},
 			&cli.StringFlag{Name: "access-file", Usage: "serve these for some records only: " +
 				"a `FILE` with lines 'NAME,… token TOKEN' and 'NAME,… user USER:PASSWORD'"},
 			&cli.BoolFlag{Name: "json",

@@ -44,7 +44,7 @@ func TestUsageErrors(t *testing.T) {
 		{"arbiter show --arbiter 127.0.0.1:7379", "--arbiter"},
 		{"arbiter show --arbiter host/name", "it has no scheme"},
 		{"arbiter show --arbiter http://127.0.0.1:7379", "no path"},
-		{"arbiter show http://127.0.0.1:1/x", "a URL goes behind its flag: --arbiter http://127.0.0.1:1/x"},
+		{"arbiter show http://127.0.0.1:1/x", "a URL goes after its flag: --arbiter http://127.0.0.1:1/x"},
 		{"arbiter show --arbiter http://127.0.0.1:1/x --timeout 0s", "--timeout is 0s: it must be positive"},
 		{"arbiter probe --timeout -1s http://127.0.0.1:1/x", "--timeout is -1s: it must be positive"},
 		{"arbiter claim --arbiter http://127.0.0.1:1/x --member a --accept-data-loss --wait -1s", "--wait is -1s: it must not be negative"},

@@ -33,22 +33,22 @@ func words(r arbiter.Record, now time.Time) (ws []string) {
 	}
 	switch {
 	case ordered:
-		say("An operator ordered %s to go on alone (%s), %s. Its agent has not carried this out yet: "+
+		say("An operator ordered %s to take over (%s), %s. Its agent has not carried this out yet: "+
 			"does it run?", name, printable(r.Reason), since(r.ClaimedAt, now))
 	case back:
-		say("%s was to go on alone, but its etcd did not start, so its agent gave the claim back %s.",
+		say("%s was to take over, but its etcd did not start, so its agent gave the claim back %s.",
 			name, since(r.ClaimedAt, now))
 	case lone && r.Drain && r.HandOver:
-		say("%s goes on alone, it claimed %s: the other member handed over, and rejoins when it starts.",
+		say("%s leads alone, and claimed %s: the other member handed over, and rejoins when it starts.",
 			name, since(r.ClaimedAt, now))
 	case lone && r.Drain:
-		say("%s goes on alone, it claimed %s: the other member is drained.",
+		say("%s leads alone, and claimed %s: the other member is drained.",
 			name, since(r.ClaimedAt, now))
 	case lone && r.Confirmed.Index != 0:
-		say("%s goes on alone: it claimed %s, and last confirmed %s that it leads.",
+		say("%s leads alone: it claimed %s, and last confirmed %s that it leads.",
 			name, since(r.ClaimedAt, now), since(r.ConfirmedAt, now))
 	case lone:
-		say("%s claimed %s to go on alone, and has not confirmed yet that it leads.",
+		say("%s claimed %s to take over, and has not confirmed yet that it leads.",
 			name, since(r.ClaimedAt, now))
 	case whole && failover.IsDrain(newest):
 		say("The pair %s whole, as noted %s. Before that, %s was alone for a %s.",
@@ -56,33 +56,33 @@ func words(r arbiter.Record, now time.Time) (ws []string) {
 	case whole && r.Survivor.ID != 0:
 		say("The pair %s whole, as noted %s. Its last survivor was %s.", is, since(r.WholeAt, now), name)
 	case whole:
-		say("The pair %s whole, as noted %s. No member had to go on alone since this record was made.",
+		say("The pair %s whole, as noted %s. No member had to take over since this record was made.",
 			is, since(r.WholeAt, now))
 	default:
 		say("The record is new: the pair has not been whole with it yet.")
 	}
 	switch why := failover.Suspended(r); {
 	case why != failover.None:
-		say("If the link were cut now, nothing would write: the pair is %s.", why)
+		say("If the network partitioned now, nothing would write: the pair is %s.", why)
 		if r.Note != "" {
 			say("The record's note says: %s.", printable(r.Note))
 		}
 	case whole && quiet:
 		say("No agent has written this record for %v. Either the agents are off or do not reach it, "+
-			"and then no member could go on alone, or the pair has another record by now.",
+			"and then no member could take over, or the pair has another record by now.",
 			silent.Round(time.Second))
 	case whole:
-		say("If the link were cut now, one of the two would go on alone, "+
+		say("If the network partitioned now, one of the two would take over, "+
 			"as generation %d, if its agent runs and uses this record.", r.Generation+1)
 	case ordered:
 		say("Until then nothing writes, but for a survivor that was overridden and does not know yet.")
 	case back:
-		say("Either member may go on alone now, if its agent runs and reaches this record.")
+		say("Either member may take over now, if its agent runs and reaches this record.")
 	case lone:
-		say("If the link were cut now, only this member could go on; " +
-			"the other one returns when it reaches it.")
+		say("If the network partitioned now, only this member could take over; " +
+			"the other one rejoins when it reaches it.")
 	default:
-		say("If the link were cut now, nothing would write: neither member has the pair token yet.")
+		say("If the network partitioned now, nothing would write: neither member has the pair token yet.")
 	}
 	switch {
 	case ordered || !r.Forced:
@@ -97,7 +97,7 @@ func words(r arbiter.Record, now time.Time) (ws []string) {
 			"does the agent of the member that leads run, and reach the arbiter?", silent.Round(time.Second))
 		if lone {
 			say("If that member is gone for good, " +
-				"twok arbiter claim lets the other one go on, with what it has.")
+				"twok arbiter claim lets the other one take over, with what it has.")
 		}
 	}
 	return ws

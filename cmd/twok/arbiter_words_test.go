@@ -27,14 +27,14 @@ func TestWords(t *testing.T) {
 	}{
 		{"new", func(*arbiter.Record) {}, []string{"is new", "nothing would write: neither member has the pair token"}, "alone"},
 		{"whole, never lost", func(r *arbiter.Record) { r.WholeGeneration, r.WholeAt = 3, at(time.Minute) },
-			[]string{"whole, as noted 1m0s ago", "No member had to go on alone since this record was made.", "as generation 4"}, "paused"},
+			[]string{"whole, as noted 1m0s ago", "No member had to take over since this record was made.", "as generation 4"}, "paused"},
 		{"whole again", func(r *arbiter.Record) {
 			r.WholeGeneration, r.Survivor = 3, arbiter.Member{ID: 0xa, Name: "a"}
 		}, []string{"last survivor was a (000000000000000a)", "at an unknown time", "as generation 4"}, "goes on"},
 		{"alone", func(r *arbiter.Record) {
 			r.Survivor, r.ClaimedAt = arbiter.Member{ID: 0xa, Name: "a\x1b"}, at(72*time.Hour)
 			r.Confirmed.Index, r.ConfirmedAt = 9, at(30*time.Second)
-		}, []string{`"a\x1b" (000000000000000a) goes on alone: it claimed 3 days ago`, "confirmed 30s ago", "only this member"}, "\x1b"},
+		}, []string{`"a\x1b" (000000000000000a) leads alone: it claimed 3 days ago`, "confirmed 30s ago", "only this member"}, "\x1b"},
 		{"alone, not confirmed", func(r *arbiter.Record) { r.Survivor.ID, r.ClaimedAt = 0xa, at(time.Second) },
 			[]string{"the member 000000000000000a claimed 1s ago", "has not confirmed"}, "goes on"},
 		{"given back", func(r *arbiter.Record) { r.Survivor.ID, r.WholeGeneration = 0xa, 1 },
@@ -44,7 +44,7 @@ func TestWords(t *testing.T) {
 		{"forced", func(r *arbiter.Record) { r.Survivor.ID, r.Forced, r.Fork.Index = 0xa, true, 9 }, []string{"has not confirmed", "was forced by an operator"}, "ordered"},
 		{"ordered", func(r *arbiter.Record) {
 			r.Survivor, r.Forced, r.Reason, r.ClaimedAt = arbiter.Member{ID: 0xa, Name: "a"}, true, "forced by eve\x1b", at(time.Minute)
-		}, []string{`ordered a (000000000000000a) to go on alone ("forced by eve\x1b"), 1m0s ago`, "not carried this out", "Until then nothing writes"}, "was forced"},
+		}, []string{`ordered a (000000000000000a) to take over ("forced by eve\x1b"), 1m0s ago`, "not carried this out", "Until then nothing writes"}, "was forced"},
 		{"ordered in vain", func(r *arbiter.Record) {
 			r.Survivor.ID, r.Forced, r.WholeGeneration, r.Reason = 0xa, true, 3, "forced by eve"
 		}, []string{"The pair is whole", "forced a claim (forced by eve)", "it is void"}, "given up"},

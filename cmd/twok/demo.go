@@ -27,9 +27,9 @@ const (
 func demoCommand() *cli.Command {
 	return &cli.Command{
 		Name:  demoName,
-		Usage: "show a failover and the return on a real etcd pair on loopback",
+		Usage: "show a failover and the rejoin on a real etcd pair on loopback",
 		Description: `It starts two etcds, their agents and a store, and clients that write all the time.
-Then it takes the sites apart, joins them again, and looks for every acknowledged write at both
+Then it partitions the sites, heals the link, and looks for every acknowledged write at both
 members.
 
    twok demo --fast --claim-after 1s --cut kill-leader --rounds 3 --json
@@ -62,13 +62,13 @@ Exit codes:
 				Usage: "`WHO` runs etcd: supervise (its agent) or external (a loop, as a kubelet would)"},
 			&cli.BoolFlag{Name: "fast",
 				Usage: "etcd with a heartbeat of 20 ms and an election timeout of 200 ms"},
-			&cli.StringFlag{Name: "cut", Value: demo.Cuts[0], Usage: "`KIND` of cut, see above"},
+			&cli.StringFlag{Name: "cut", Value: demo.Cuts[0], Usage: "`KIND` of fault, see above"},
 			&cli.IntFlag{Name: "rounds", Value: 1,
-				Usage: "cut and heal the same pair `N` times; with more than one there is no hold-down"},
+				Usage: "fail and heal the same pair `N` times; with more than one there is no hold-down"},
 			&cli.DurationFlag{Name: "claim-after", Value: 3 * time.Second,
-				Usage: "`TIME` that a member waits before it continues alone (outside the demo: 20s)"},
+				Usage: "`TIME` that a member waits before it takes over (outside the demo: 20s)"},
 			&cli.DurationFlag{Name: "head-start", DefaultText: "500ms, or less with a short claim-after",
-				Usage: "`TIME` that a member that did not lead waits longer"},
+				Usage: "extra `TIME` that the follower waits"},
 			&cli.StringFlag{Name: "arbiter", DefaultText: "a store of the demo's own",
 				Usage: "`URL` of a record that does not exist yet, in a store of yours"},
 			&cli.StringFlag{Name: "dir", DefaultText: "a temporary one, kept after a failure",

@@ -20,11 +20,11 @@ const exitUndrained = 44
 func drainCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "drain",
-		Usage:     "take a member out of service, while the other one goes on without a gap",
+		Usage:     "take a member out of service, while the other one continues without downtime",
 		ArgsUsage: "MEMBER",
-		Description: `MEMBER is a name or an ID, as etcdctl prints them. The other member takes the
-leadership and continues alone, and writes go on. Then MEMBER's machine may be switched off for as
-long as you like. Its agent keeps its etcd stopped until twok undrain. Then the member returns by
+		Description: `MEMBER is a name or an ID, as etcdctl prints them. The other member
+takes over, and writes continue. Then MEMBER's machine may be switched off for as
+long as you like. Its agent keeps its etcd stopped until twok undrain. Then the member rejoins by
 itself.
 
 The other member has the only copy meanwhile: if it is lost, nothing writes until it is back.
@@ -38,10 +38,10 @@ twok drain --endpoints http://10.0.0.1:2379 etcd-b
 Exit codes:
 0      MEMBER is drained
 2      wrong usage
-10-24  what the arbiter said, as of twok arbiter show
+10-24  an error of the arbiter, as for twok arbiter show
 41     MEMBER is not known
 43     it is not finished
-44     refused: the other member could not go on alone`,
+44     refused: the other member could not take over`,
 		Flags: append(append(recordFlags("print one JSON object {member, name, generation, seconds}"),
 			endpointFlags(ownEndpoint)...),
 			&cli.DurationFlag{Name: "wait", Value: time.Minute, Usage: "how long to wait for the agents"}),
@@ -52,8 +52,8 @@ Exit codes:
 func undrainCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "undrain",
-		Usage: "let a drained member return",
-		Description: `The member returns as after any failover, as soon as it runs and reaches the other
+		Usage: "let a drained member rejoin",
+		Description: `The member rejoins as after any failover, as soon as it runs and reaches the other
 one.
 
 Example:
@@ -62,7 +62,7 @@ twok undrain
 Exit codes:
 0      no member is drained
 2      wrong usage
-10-24  what the arbiter said, as of twok arbiter show
+10-24  an error of the arbiter, as for twok arbiter show
 43     the member is still being removed: nothing was changed`,
 		Flags:  recordFlags("print one JSON object {was_drained, generation}"),
 		Action: undrain,
@@ -92,7 +92,7 @@ func undrain(c *cli.Context) error {
 	case was:
 		_, err = fmt.Fprintln(c.App.Writer,
 			"the drain is taken back: "+
-				"a member that was out returns as soon as it runs and reaches the other one")
+				"a member that was out rejoins as soon as it runs and reaches the other one")
 	default:
 		_, err = fmt.Fprintln(c.App.Writer, "no member was drained")
 	}
@@ -131,7 +131,7 @@ func drain(c *cli.Context) error {
 	say(fmt.Sprintf("%s is out of service; %s leads alone", out.Name, out.Record.Survivor.Name))
 	if !c.Bool("json") {
 		_, err = fmt.Fprintf(c.App.Writer,
-			"%s is drained: its machine may be switched off; twok undrain lets it return\n",
+			"%s is drained: its machine may be switched off; twok undrain lets it rejoin\n",
 			printable(out.Name))
 		return err
 	}
@@ -162,7 +162,7 @@ func drainError(out maintain.Outcome, err error) error {
 		return pending("%s is not drained: somebody took it back, or a member claimed meanwhile",
 			"look at the record with `twok arbiter show`")
 	case out.End == maintain.NotRemoved:
-		return pending("the other member goes on alone, and %s is not removed yet",
+		return pending("the other member has taken over, and %s is not removed yet",
 			"the other member's agent finishes this as soon as it runs and its member leads; "+
 				"switch nothing off before. Running this command again waits again")
 	case out.End == maintain.NotBegun:

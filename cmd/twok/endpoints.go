@@ -31,20 +31,20 @@ func endpointsCommand() *cli.Command {
 
 It keeps an EndpointSlice with zone hints for this node in the Service default/kubernetes. When the
 node's apiserver cannot serve, another server takes its zone. The last ready endpoint always stays.
-The slice stays when the command ends.
+The slice stays when the command exits.
 
 Zones take effect when each apiserver has --endpoint-reconciler-type=none. Set that flag only after
 all publishers run, or the Service is empty. docs/endpoints.md has the steps, and the way back.
 
-With --mode observe it prints the objects that it would write. With --check it looks once, prints
-what is wrong and ends. With --remove it deletes the slices of all nodes, if the apiservers fill the
-Service again. --health-listen answers /livez, /readyz, /health and /metrics.
+With --mode observe it prints the objects that it would write. With --check it checks once, prints
+what is wrong and exits. With --remove it deletes the slices of all nodes, if the apiservers fill
+the Service again. --health-listen answers /livez, /readyz, /health and /metrics.
 
 Each flag but --check and --remove may also come from the environment, as TWOK_ENDPOINTS_ and its
 name, or from a file in --config-dir.
 
 Exit codes:
-0   ended by a signal; with --check, this node can be published; with --remove, no slice is left
+0   stopped by a signal; with --check, this node can be published; with --remove, no slice is left
 1   any other error; with --check, there is a problem
 2   wrong usage`,
 		Flags: []cli.Flag{
@@ -73,8 +73,8 @@ Exit codes:
 				Usage: "observe (print the objects, and write nothing) or enforce"},
 			healthListenFlag(),
 			settingsDirFlag(),
-			&cli.BoolFlag{Name: "check", Usage: "look once whether this node can be published, and end"},
-			&cli.BoolFlag{Name: "remove", Usage: "delete the slices of all publishers, and end"},
+			&cli.BoolFlag{Name: "check", Usage: "check whether this node can be published, and exit"},
+			&cli.BoolFlag{Name: "remove", Usage: "delete the slices of all publishers, and exit"},
 			&cli.BoolFlag{Name: "json", Usage: "print one JSON object: with --check " +
 				"{ok, node, address, server, slices, problems}, with --remove {deleted}"},
 			logLevelFlag(),
@@ -146,7 +146,7 @@ func endpointsHint(err error) error {
 		return hint(err, "nothing was deleted; first restart the apiservers "+
 			"without --endpoint-reconciler-type=none")
 	case errors.Is(err, publisher.ErrStillPublished):
-		return hint(err, "end twok endpoints on each node, and repeat this command")
+		return hint(err, "stop twok endpoints on each node, and repeat this command")
 	case errors.As(err, new(*kube.ConfigError)):
 		return hint(withCode(err, exitUsage), "give --kubeconfig")
 	}

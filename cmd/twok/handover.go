@@ -22,7 +22,7 @@ import (
 func handOverCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "hand-over",
-		Usage: "before this member's etcd is stopped: let the other member go on alone, without a gap",
+		Usage: "before this member's etcd is stopped: let the other member take over, without downtime",
 		Description: `For the ExecStop of etcd's unit or the preStop hook of its pod, beside an agent in
 signal mode. It takes the agent's settings from the environment and from --config-dir. An agent that
 supervises etcd does the same with --on-stop hand-over.
@@ -34,22 +34,22 @@ Example, in a drop-in for etcd.service:
 ExecStop=-/usr/bin/twok hand-over
 
 Exit codes:
-0      the other member goes on alone, or etcd does not run here
+0      the other member has taken over, or etcd does not run here
 2      wrong usage
-10-24  what the arbiter said, as of twok arbiter show
+10-24  an error of the arbiter, as for twok arbiter show
 43     it was not finished in time
-44     refused: the other member could not go on alone, or the mode is not enforce`,
+44     refused: the other member could not take over, or the mode is not enforce`,
 		Flags: append(endpointFlags(ownEndpoint),
 			arbiterFlag(),
 			configDirFlag(),
 			&cli.StringFlag{Name: "data-dir", DefaultText: "that of the one etcd that runs here",
-				Usage: "etcd's data directory: that etcd is ended once it is removed, so its clients move"},
+				Usage: "etcd's data directory: that etcd is stopped once it is removed, so its clients move"},
 			&cli.StringFlag{Name: "mode", Value: string(agent.Enforce),
 				Usage: "the agent's own setting: nothing is handed over unless it is enforce"},
 			&cli.DurationFlag{Name: "wait", Value: maintain.HandOverWithin,
 				Usage: "how long to wait for the other member's agent"},
 			&cli.DurationFlag{Name: "timeout", Value: maintain.HandOverCall,
-				Usage: "of each call to the arbiter"},
+				Usage: "for each call to the arbiter"},
 			&cli.BoolFlag{Name: "json", Usage: "print one JSON object {handed_over, member, seconds}"}),
 		Action: handOver,
 	}
@@ -58,7 +58,7 @@ Exit codes:
 func handOver(c *cli.Context) error {
 	began := time.Now()
 	out, err := orderHandOver(c)
-	text := "handed over: the other member goes on alone, and this one rejoins at its next start"
+	text := "handed over: the other member leads alone, and this one rejoins at its next start"
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED) &&
 		errors.Is(err, maintain.ErrNotRunning) && !etcdRuns(c):
@@ -78,7 +78,7 @@ func handOver(c *cli.Context) error {
 			"the /health of the other member's agent says what it waits for")
 	default:
 		if err := endRemoved(c, out.ID); err != nil {
-			fmt.Fprintln(c.App.ErrWriter, "etcd ends by itself in a moment:", oneLine(err.Error()))
+			fmt.Fprintln(c.App.ErrWriter, "etcd exits by itself in a moment:", oneLine(err.Error()))
 		}
 	}
 	if c.Bool("json") {

@@ -15,7 +15,7 @@ func helpCommand() *cli.Command {
 		Name:      "help",
 		Usage:     "explain a command",
 		ArgsUsage: "[COMMAND...]",
-		Description: `The same as --help behind the command:
+		Description: `The same as --help after the command:
 
    twok help arbiter serve`,
 		Flags: []cli.Flag{

@@ -27,7 +27,7 @@ func flagsFirst(a *cli.App, args []string) ([]string, error) {
 			return slices.Concat(head, flags, rest[:1]), nil
 		case !isFlag(word) && strings.HasPrefix(c.ArgsUsage, "[--"): // the flags after it are etcd's
 			return nil, hint(usageError("%q is not a flag of %s", word, commandName(head[1:])),
-				"put etcd's command behind --")
+				"put etcd's command after --")
 		case !isFlag(word):
 			arguments = append(arguments, word)
 		case !wantsValue(c, word):

@@ -51,7 +51,7 @@ func TestMistypedCommandLines(t *testing.T) {
 		"x":                      "see `twok --help`",
 		"status --arbitter x":    "did you mean `--arbiter`?",
 		"--json status":          "flags follow their command: twok COMMAND --json",
-		"agent etcd --name a":    "put etcd's command behind --",
+		"agent etcd --name a":    "put etcd's command after --",
 		"version now --json":     `takes no argument, got "now"`,
 		"drain a --timeout":      "flag needs an argument: -timeout",
 		"wal inspect . --tail x": `invalid value "x" for flag -tail`,

@@ -196,7 +196,7 @@ func TestValuesAsTyped(t *testing.T) {
 			files: map[string]string{"arbiter": url, "claim-after": "20\n"}},
 		{args: "arbiter show --arbiter https://me:s3cr3t/s3cr3t@" + dead + "/pair", want: "credentials do not belong"},
 		{args: "arbiter show --arbiter s3://b/k?endpoint=http://me:s3cr3t@" + dead, want: "credentials do not belong"},
-		{args: "arbiter show http://me:s3cr3t@" + dead + "/pair", want: "a URL goes behind its flag"},
+		{args: "arbiter show http://me:s3cr3t@" + dead + "/pair", want: "a URL goes after its flag"},
 		{args: "status --timeout 100ms --agents " + dead + " --endpoints http://me:s3cr3t,s3cr3t@" + dead, want: "are not used"},
 	} {
 		t.Run(strings.Join(strings.Fields(c.args)[:2], " "), func(t *testing.T) {

@@ -31,16 +31,16 @@ When the link between the leader and one member breaks, etcd leaves that member 
 A member that still reaches everybody then asks for the lead. It needs no data directory, arbiter
 or privilege: only the client and peer ports of all members.
 
-With --weight the lead returns to a preferred member, when all have followed for --return-after.
+With --weight the lead moves back to a preferred member, when all have followed for --return-after.
 With --mode observe it only logs what it would do. With --check it polls once, prints whether this
-member could take the lead, and ends. --health-listen answers /livez, /readyz, /health and /metrics.
-docs/leader.md explains each decision.
+member could take the lead, and exits. --health-listen answers /livez, /readyz, /health and
+/metrics. docs/leader.md explains each decision.
 
 Each flag but --check may also come from the environment, as TWOK_ and its name, or from a file in
 --config-dir, which is read again when it changes. So are certificates and the password.
 
 Exit codes:
-0   ended by a signal; with --check, nothing is refused (there may be warnings)
+0   stopped by a signal; with --check, nothing is refused (there may be warnings)
 1   any other error; with --check, something is refused
 2   wrong usage`,
 		Flags: []cli.Flag{

@@ -31,36 +31,36 @@ const (
 func lostWritesCommand() *cli.Command {
 	return &cli.Command{
 		Name: "lost-writes",
-		Usage: "list what an overridden member had committed beyond the fork, from its directory " +
+		Usage: "list the writes that a forced claim gave up, from the directory " +
 			"that was set aside",
 		Description: `After a forced claim the overridden survivor's directory is set aside whole
 (member.set-aside-…). This command lists what is in it that the other history does not have: keys,
 revisions, old and new values, leases. It changes nothing, in the directory or at the endpoints. If
 the log holds writes that the database does not have yet, the command works on a copy of the
-database in $TMPDIR, which is gone when the command ends. See docs/backup.md#lost-writes.
+database in $TMPDIR, which is gone when the command exits. See docs/backup.md#lost-writes.
 
-Where the histories part comes from one of
+The point where the histories forked comes from one of
   --arbiter URL       the record's history
-  --fork INDEX/TERM   the fork of the claim that overrode it, as of twok arbiter history
+  --fork INDEX/TERM   the fork of the claim that overrode it, as shown by twok arbiter history
   --against DIR       the other side's data directory, its etcd stopped
 
-With --endpoints each key's present value is read from the survivor and judged:
+With --endpoints each key's present value is read from the survivor, and is:
   lost        not written since the fork; replaying brings it back
   same        it has this value now
   superseded  the survivor's history has written it since
 
-Exit codes: 0 listed, also when nothing is lost; 2 wrong usage; 10-24 what the arbiter said, as of
-twok arbiter show; 30 no member directory or WAL there; 31 damaged; 32 the fork cannot be told, or
-the directory was not overridden; 33 etcd runs on it; 34 the endpoints could not be read; 1 anything
-else.`,
+Exit codes: 0 listed, also when nothing is lost; 2 wrong usage; 10-24 an error of the arbiter, as
+for twok arbiter show; 30 no member directory or WAL there; 31 damaged; 32 the fork cannot be
+told, or the directory was not overridden; 33 etcd runs on it; 34 the endpoints could not be read;
+1 anything else.`,
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "data-dir", Usage: "the `DIR`ectory that was set aside, or a " +
+			&cli.StringFlag{Name: "data-dir", Usage: "the `DIR` that was set aside, or a " +
 				"data directory", Required: true},
 			&cli.StringFlag{Name: "arbiter", Usage: "the arbiter's `URL`",
 				EnvVars: []string{"TWOK_ARBITER"}},
 			&cli.StringFlag{Name: "fork", Usage: "`INDEX/TERM` of the other history's first own " +
 				"entry"},
-			&cli.StringFlag{Name: "against", Usage: "the other side's data `DIR`ectory"},
+			&cli.StringFlag{Name: "against", Usage: "the other member's data `DIR`"},
 			&cli.StringSliceFlag{Name: "endpoints", Usage: "client `URL`s of the survivor; may be " +
 				"given several times"},
 			&cli.StringFlag{Name: "client-cert", Usage: "certificate for etcd's client ports"},

@@ -45,8 +45,8 @@ func app() *cli.App {
 		Description: `Each command's --help has its exit codes; 0 is success, 1 an error without a code of
 its own, 2 wrong usage. With --json a command that comes to a result prints one JSON value on
 stdout, also if that is bad news; an error alone is a line on stderr, and a hint what to do. Flags
-may stand before or after arguments. Nearly each may also be a variable, TWOK_ and its name
-(--data-dir is TWOK_DATA_DIR); what a person has to type may not.`,
+may come before or after arguments. Nearly each may also be a variable, TWOK_ and its name
+(--data-dir is TWOK_DATA_DIR); flags that confirm something may not.`,
 		Commands: []*cli.Command{
 			agentCommand(),
 			arbiterCommand(),
@@ -126,7 +126,7 @@ func checkUsage(c *cli.Command) {
 			if ctx.String(name) == "" {
 				what := fmt.Sprintf("see `%s --help`", c.HelpName)
 				if ctx.NArg() == 1 && strings.Contains(ctx.Args().First(), "://") {
-					what = fmt.Sprintf("a URL goes behind its flag: --%s %s", name, ctx.Args().First())
+					what = fmt.Sprintf("a URL goes after its flag: --%s %s", name, ctx.Args().First())
 				}
 				return hint(usageError("%s needs --%s", c.HelpName, name), what)
 			}

@@ -16,12 +16,12 @@ import (
 func pauseCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "pause",
-		Usage: "forbid failovers and returns for a while, for work on the link or the machines",
-		Description: `While the pair is paused no member continues alone and none returns. The pair itself
+		Usage: "forbid failovers and rejoins for a while, for work on the link or the machines",
+		Description: `While the pair is paused no member takes over and none rejoins. The pair itself
 works as before; if the link or a site is lost, writes stop until the pause ends. The agents read
 the record before they do anything, so it holds at once; their /health shows it within a minute.
 
-A pause ends by itself, so that nobody forgets it. An agent that restarts measures its time anew.
+A pause expires, so that nobody forgets it. An agent that restarts measures its time anew.
 Running the command again replaces the pause.
 
 Example:
@@ -30,10 +30,10 @@ twok pause --for 30m --reason "new switch at site b"
 Exit codes:
 0      the pair is paused
 2      wrong usage
-10-24  what the arbiter said, as of twok arbiter show`,
+10-24  an error of the arbiter, as for twok arbiter show`,
 		Flags: append(recordFlags("print one JSON object {paused, note}"),
 			&cli.DurationFlag{Name: "for", Value: 2 * time.Hour,
-				Usage: "`TIME` after which the pause ends by itself; 0: it stays until twok resume"},
+				Usage: "`TIME` after which the pause expires; 0: it stays until twok resume"},
 			&cli.StringFlag{Name: "reason", Usage: "`TEXT` that status shows"}),
 		Action: func(c *cli.Context) error {
 			lasts := c.Duration("for")
@@ -65,7 +65,7 @@ twok resume
 Exit codes:
 0      the pair is not paused
 2      wrong usage
-10-24  what the arbiter said, as of twok arbiter show`,
+10-24  an error of the arbiter, as for twok arbiter show`,
 		Flags: recordFlags("print one JSON object {paused, note}"),
 		Action: func(c *cli.Context) error {
 			return changePause(c, func(r arbiter.Record, st failover.Stamp) (arbiter.Record, error) {
@@ -93,7 +93,7 @@ func changePause(c *cli.Context, edit maintain.Edit) error {
 	say := "not paused: the agents protect the pair again within some seconds"
 	if rec.Pause {
 		say = printable(rec.Note) +
-			"\nno member continues alone, returns or is promoted; twok resume ends this"
+			"\nno member takes over, rejoins or is promoted; twok resume ends this"
 	} else if why := failover.Suspended(rec); why != failover.None {
 		say = "not paused, but " + why.Remedy()
 	}

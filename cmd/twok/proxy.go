@@ -39,13 +39,13 @@ Bytes pass untouched, so the servers' certificates must be valid for the address
 
 A server is HOST:PORT, which is probed over TLS, or a URL. If /readyz is on another port, write
 https://a:2379=http://a:2381. --health-listen answers /livez, /readyz, /health and /metrics.
-With --check it probes each server once, prints the result and ends.
+With --check it probes each server once, prints the result and exits.
 
 Each flag but --check may also come from the environment, as TWOK_PROXY_ and its name, or from a
 file in --config-dir. A change of those files closes no connection.
 
 Exit codes:
-0   ended by a signal; with --check, each server is ready
+0   stopped by a signal; with --check, each server is ready
 1   any other error; with --check, a server or a file is not right
 2   wrong usage
 3   another process uses the address`,
@@ -79,7 +79,7 @@ Exit codes:
 				Usage: "`NUMBER` of clients; further ones are refused"},
 			healthListenFlag(),
 			settingsDirFlag(),
-			&cli.BoolFlag{Name: "check", Usage: "probe each server once, and end"},
+			&cli.BoolFlag{Name: "check", Usage: "probe each server once, and exit"},
 			&cli.BoolFlag{Name: "json",
 				Usage: "with --check: print one JSON object {ok, kind, current, servers, problems}"},
 			logLevelFlag(),

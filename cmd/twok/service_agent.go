@@ -139,7 +139,7 @@ func planSignal(in *installation) (string, error) {
 	etcd, err := in.findEtcd()
 	if supervising != nil || etcd.Unit == superviseUnit {
 		return "", hint(usageError("the agent supervises etcd here, in %s", superviseUnit),
-			"give etcd's command behind -- again, or run `twok service remove agent` first")
+			"give etcd's command after -- again, or run `twok service remove agent` first")
 	}
 	if errors.Is(err, etcdproc.ErrNotRunning) {
 		return planWithoutEtcd(in)

@@ -233,7 +233,7 @@ func checkArbiter(in *installation, trial *service.Trial) error {
 		stop()
 	}
 	if err := cmd.Wait(); !serves {
-		err = cmp.Or(err, errors.New("the server ended at once"))
+		err = cmp.Or(err, errors.New("the server exited at once"))
 		return in.checkError(err, cmd.ProcessState.ExitCode(), trial.Original(said.String()))
 	}
 	if s, err := service.Show(in.Context.Context, in.Name); err != nil || s.PID != 0 {

@@ -24,7 +24,7 @@ func planSupervise(in *installation) (dataDir string, err error) {
 		in.command[0], err = filepath.Abs(in.command[0])
 	}
 	if err != nil {
-		return "", hint(withCode(err, exitUsage), "etcd's program is the first word behind --")
+		return "", hint(withCode(err, exitUsage), "etcd's program is the first word after --")
 	}
 	if in.Unit, err = service.Shipped("systemd/"+superviseUnit, in.Program); err != nil {
 		return "", err
@@ -40,7 +40,7 @@ func planSupervise(in *installation) (dataDir string, err error) {
 		return "", err
 	}
 	if running.PID != 0 && !sameFile(dataDir, running.DataDir) {
-		return "", hint(usageError("etcd runs on %s, but the command behind -- would use %s",
+		return "", hint(usageError("etcd runs on %s, but the command after -- would use %s",
 			running.DataDir, dataDir),
 			"give etcd's own command, which `systemctl cat "+running.Unit+"` shows")
 	}

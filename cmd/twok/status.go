@@ -36,9 +36,10 @@ has the agent's settings:
    twok status --endpoints http://10.0.0.1:2379 --arbiter s3://my-bucket/my-pair
    kubectl exec etcd-0 -c etcd -- /twok/twok status
 
-The first sentence says who takes writes now. The second line says what comes next, or what happens
-if the link is cut now. Only its agent knows whether a member is armed. The agents are asked at each
-member's host, at the port of --health-listen: let that port be reached from the other site.
+The first sentence says who takes writes now. The second line says what comes next, or what
+a network partition would do. Only its agent knows whether a member is armed. The agents are asked
+at each member's host, at the port of --health-listen: let that port be reached from the other
+site.
 
 Of three or more voters it says who leads and who has no leader. Those count as protected while all
 follow one leader.
@@ -55,12 +56,12 @@ Exit codes:
 			&cli.StringFlag{Name: "health-listen", Value: ":7380",
 				Usage: "the agents' own setting: its host is asked too, and its port is used for all"},
 			configDirFlag(),
-			&cli.BoolFlag{Name: "watch", Usage: "look again each second, until SIGINT"},
+			&cli.BoolFlag{Name: "watch", Usage: "poll again each second, until SIGINT"},
 			&cli.BoolFlag{Name: "json",
 				Usage: "print one JSON object {state, now, protected, protection, outlook, members, " +
 					"arbiter, failovers, drains, unseen, cures}"},
 			&cli.DurationFlag{Name: "timeout", Value: 2 * time.Second,
-				Usage: "wait so long for each answer"}),
+				Usage: "how long to wait for each answer"}),
 		Action: status,
 	}
 }

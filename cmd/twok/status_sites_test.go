@@ -64,7 +64,7 @@ func TestStatusFromBothSites(t *testing.T) {
 	})
 	loser := lab.Other(survivor)
 	says(survivor, exitError, survivor+" takes writes alone.")
-	says(loser, exitError, survivor+" went on alone and took writes", "survivor-silent")
+	says(loser, exitError, survivor+" took over and took writes", "survivor-silent")
 	p.HealLink()
 	p.WaitForWhole()
 

@@ -65,13 +65,13 @@ func statusRows() []statusRow {
 		aDrains    = said{"a takes writes alone, because the other member is drained.", 0}
 		starts     = said{"Nothing takes writes now: a claimed T ago, and does not lead yet.", 1}
 		takesOver  = said{"a is taking over: it claimed T ago, and cannot be seen from here.", 1}
-		down       = said{"Nothing takes writes now: a went on alone, and its etcd does not lead.", 1}
+		down       = said{"Nothing takes writes now: a took over, and its etcd does not lead.", 1}
 		order      = said{"A forced claim names b, and its agent has not carried it out yet.", 1}
 		givenUp    = said{"a takes writes that will be given up, because the record names b.", 1}
 		corrupt    = said{"etcd refuses writes, because it has a CORRUPT alarm.", 1}
 		noSpace    = said{"etcd refuses writes, because it has a NOSPACE alarm.", 1}
 		otherError = said{"Writes may fail, because the etcd of b reports something new.", 1}
-		skewed     = said{"a went on alone, and whether it takes writes cannot be seen from here.", 1}
+		skewed     = said{"a took over, and whether it takes writes cannot be seen from here.", 1}
 	)
 	unseen := func(who string) said {
 		return said{who + " and took writes T ago, says the record; it cannot be seen from here.", 1}
@@ -79,9 +79,9 @@ func statusRows() []statusRow {
 	silent := func(who, last string) said {
 		return said{who + " and may be lost: it cannot be seen from here, and it " + last + " T ago.", 1}
 	}
-	lives, livesDrain := unseen("a went on alone"), unseen("a went on alone for a drain")
-	gone, goneEarly := silent("a went on alone", "last confirmed"), silent("a went on alone", "claimed")
-	goneDrain := silent("a went on alone for a drain", "last confirmed")
+	lives, livesDrain := unseen("a took over"), unseen("a took over for a drain")
+	gone, goneEarly := silent("a took over", "last confirmed"), silent("a took over", "claimed")
+	goneDrain := silent("a took over for a drain", "last confirmed")
 	const full = "memberID:10 alarm:NOSPACE "
 	row := func(name string, a, b shownSite, cut bool, r arbiter.Record, want ...said) statusRow {
 		return statusRow{name, shownPair{a, b, cut, r}, [5]said(want)}
@@ -119,8 +119,8 @@ func statusRows() []statusRow {
 		row("the survivor is lost", off, lost, true, confirmedOld, gone, gone, gone, onlyB, gone),
 		row("the survivor's etcd is down", shownSite{role: f.Leaderless, why: "etcd-down"}, lost, false,
 			confirmed, down, down, lives, onlyB, lives),
-		row("b returns", alone, learner, false, confirmed, aAlone, aAlone, aAlone, aAlone, lives),
-		row("the survivor is lost while b returns", off, learner, true, confirmedOld,
+		row("b rejoins", alone, learner, false, confirmed, aAlone, aAlone, aAlone, aAlone, lives),
+		row("the survivor is lost while b rejoins", off, learner, true, confirmedOld,
 			gone, gone, gone, onlyB, gone),
 		row("b is drained", with(alone, "drained"), out, false, drained,
 			aDrains, aDrains, aDrains, aDrains, livesDrain),
@@ -130,9 +130,9 @@ func statusRows() []statusRow {
 			noSpace, noSpace, noSpace, noSpace, livesDrain),
 		row("the survivor is lost in a drain", off, with(out, "survivor-silent"), true, drainedOld,
 			goneDrain, goneDrain, goneDrain, onlyB, goneDrain),
-		row("b is ordered to go on", off, lost, true, ordered, order, order, order, onlyB, order),
+		row("b is ordered to take over", off, lost, true, ordered, order, order, order, onlyB, order),
 		row("a is overridden and does not know", shownSite{etcd: "alone"}, alone, true, forced,
-			givenUp, givenUp, bAlone, bAlone, unseen("b went on alone")),
+			givenUp, givenUp, bAlone, bAlone, unseen("b took over")),
 	}
 }
 
@@ -158,7 +158,7 @@ func TestStatusTable(t *testing.T) {
 				if strings.Contains(out+errs, "rpc error") {
 					t.Errorf("gRPC's words:\n%s%s", out, errs)
 				}
-				if r.pair.cut && strings.Contains(out, "If the link is cut now") {
+				if r.pair.cut && strings.Contains(out, "If the network partitions now") {
 					t.Errorf("the link is cut already:\n%s", out)
 				}
 			})
@@ -183,19 +183,19 @@ func TestStatusOutlook(t *testing.T) {
 		outlook    string
 	}{
 		{shownPair{leads, follows, false, whole}, "outside", overview.Yes,
-			"If the link is cut now, a goes on alone. If its site is lost, b does."},
+			"If the network partitions now, a takes over. If its site is lost, b does."},
 		{shownPair{leads, older, false, whole}, "outside", overview.Yes,
-			"If the link is cut now, b goes on alone. If its site is lost, a does."},
+			"If the network partitions now, b takes over. If its site is lost, a does."},
 		{shownPair{leads, follows, false, whole}, "a", overview.Unknown,
 			"a could take over. Whether b could cannot be seen, because its agent does not answer."},
 		{shownPair{leads, follows, false, whole}, "b", overview.Unknown,
 			"b could take over. Whether a could cannot be seen, because its agent does not answer."},
 		{shownPair{leads, full, false, whole}, "b", overview.No, "b is not armed (disk-full). " +
 			"Whether a is armed cannot be seen, because its agent does not answer."},
-		{shownPair{leads, full, false, whole}, "outside", overview.No, "If the link is cut now, " +
-			"a goes on alone. If its site is lost, nothing can write: b is not armed (disk-full)."},
+		{shownPair{leads, full, false, whole}, "outside", overview.No, "If the network partitions now, " +
+			"a takes over. If its site is lost, nothing can write: b is not armed (disk-full)."},
 		{shownPair{leads, follows, false, foreign}, "outside", overview.Unknown,
-			"What happens if the link is cut now cannot be said: the record is another cluster's."},
+			"What a network partition would do is not known: the record is another cluster's."},
 		{shownPair{waits, waits, true, whole}, "b", overview.No, "A failover is under way: " +
 			"unless a leader is elected first, one member takes over when claim-after has passed."},
 	} {

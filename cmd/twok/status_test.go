@@ -40,7 +40,7 @@ func TestStatus(t *testing.T) {
 	all := []string{"--endpoints", a.ClientURL, "--agents", agents, "--arbiter", p.Arbiter}
 	s := until("the pair is protected", func(s overview.Pair, code int) bool { return code == 0 && s.Protected }, all...)
 	leader := p.LeaderSite()
-	if len(s.Members) != 2 || !strings.HasPrefix(s.Outlook, "If the link is cut now, "+leader+" goes on alone. If its site is lost, "+lab.Other(leader)+" does") {
+	if len(s.Members) != 2 || !strings.HasPrefix(s.Outlook, "If the network partitions now, "+leader+" takes over. If its site is lost, "+lab.Other(leader)+" does") {
 		t.Errorf("whole, led by %s: %+v", leader, s)
 	}
 	// Without the agents the record speaks, and that protects nobody.

@@ -27,7 +27,7 @@ func tlsConfig(c values, kind string, tell func(error),
 	}
 	if cfg, roots, err = certfile.Client(cert, key, ca, tell); err != nil {
 		err = fmt.Errorf("--%s-cert, --%s-key and --%s-ca: %w", kind, kind, kind, err)
-		return nil, nil, hint(err, "give a certificate with its key, and the authorities, as PEM files")
+		return nil, nil, hint(err, "give a certificate with its key, and the CAs, as PEM files")
 	}
 	cfg.InsecureSkipVerify = unverified
 	return cfg, roots, nil

@@ -44,7 +44,7 @@ func thisBuild() build {
 func versionCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "version",
-		Usage: "print what this binary is",
+		Usage: "print the version",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "json",
 				Usage: "print one JSON object {version, commit, time, modified, go, os, arch, etcd}"},

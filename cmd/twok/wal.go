@@ -24,7 +24,7 @@ const (
 func walCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "wal",
-		Usage: "look into the write-ahead log of an etcd member, or claim with it by hand",
+		Usage: "inspect the write-ahead log of an etcd member, or claim with it by hand",
 		Subcommands: []*cli.Command{
 			walInspectCommand(),
 			walSurviveCommand(),
@@ -88,7 +88,7 @@ func walError(err error) error {
 		return hint(withCode(err, exitNoWAL), "give etcd's --data-dir, or its --wal-dir if it has one")
 	case errors.Is(err, walsurgery.ErrCorrupt):
 		return hint(withCode(err, exitDamaged),
-			"keep the directory as it is; return this member from the other one")
+			"keep the directory as it is; let this member rejoin with a fresh copy of the data")
 	case errors.Is(err, walsurgery.ErrUnexpectedFormat):
 		return hint(withCode(err, exitDamaged), "twok knows etcd 3.5, 3.6 and 3.7")
 	}

@@ -29,10 +29,10 @@ func walSurviveCommand() *cli.Command {
 		Usage:     "claim by hand: make this member the survivor, if its data allow it",
 		ArgsUsage: "DIR",
 		Description: `What an agent does when claim-after has passed, by hand, on a member whose etcd and
-agent are stopped: the record and the data are read under etcd's locks, the rules decide, the record
-is swapped to the next generation, and the removal of the other member is appended to the WAL in the
-next term. Nothing is truncated, no acknowledged write is lost. Afterwards start etcd with the same
-flags as before: it leads alone.
+agent are stopped: the record and the data are read under etcd's locks, the rules decide, a
+compare-and-swap moves the record to the next generation, and the removal of the other member is
+appended to the WAL in the next term. Nothing is truncated, no acknowledged write is lost.
+Afterwards start etcd with the same flags as before: it leads alone.
 
 It overrides nothing. A member that may not claim is refused, with the reason.
 
@@ -136,7 +136,7 @@ func surviveError(dir string, err error) error {
 		return withCode(hint(err, "stop etcd and the agent of this data directory first"), exitRunning)
 	case errors.Is(err, agent.ErrAnotherSurvivor):
 		return hint(withCode(err, exitMustStay),
-			"see `twok arbiter show`; this member returns when the survivor leads and its agent runs")
+			"see `twok arbiter show`; this member rejoins when the survivor leads and its agent runs")
 	case errors.Is(err, walsurgery.ErrNoWAL):
 		return hint(withCode(err, exitNoWAL), "give etcd's --data-dir")
 	}

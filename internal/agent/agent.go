@@ -105,7 +105,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 		return err
 	}
 	if warn != nil {
-		a.log.Warn("memory set aside", zap.Error(warn))
+		a.log.Warn("state file set aside", zap.Error(warn))
 	}
 	a.mem, mem.spareEmpty = mem, true
 	a.rememberEtcd()

@@ -76,7 +76,7 @@ func (a *Agent) mayStart() bool {
 	}
 	if !a.watch.dirEmpty.Swap(true) {
 		a.log.Warn("the data directory holds no data any more: etcd stays down, "+
-			"and returns as a new member once the other one leads alone",
+			"and rejoins as a new member once the other one leads alone",
 			zap.String("data-dir", a.cfg.DataDir))
 	}
 	return false

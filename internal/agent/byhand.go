@@ -71,7 +71,7 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 		return res, err
 	}
 	if warn != nil {
-		cfg.Logger.Warn("memory set aside", zap.Error(warn))
+		cfg.Logger.Warn("state file set aside", zap.Error(warn))
 	}
 	if v := mem.site().Version; v != 0 && !preflight.SupportedLine(v) {
 		return res, &RefusedError{failover.Barred,

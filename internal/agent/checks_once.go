@@ -58,7 +58,7 @@ func (a *Agent) askArbiter(ctx context.Context, f *preflight.Facts) {
 		a.checks.setCircular(a.circular(ctx, as, cluster))
 	}
 	if a.cfg.Scratch == nil {
-		a.checks.setProbe(probe.Report{}, errors.New("no way to a scratch register"))
+		a.checks.setProbe(probe.Report{}, errors.New("no way to a scratch key"))
 	} else {
 		suffix := ScratchSuffix(as) + "-check" // this member's agent may be probing under its own name
 		rep, err := a.probe(ctx, suffix)

@@ -54,7 +54,7 @@ func (a *Agent) awaitStop(ctx, life context.Context) {
 		a.log.Warn("stopping without a hand-over", zap.String("error", maintain.Why(err)))
 		return
 	}
-	a.log.Info("handed over: the other member goes on alone", zap.Duration("took", time.Since(began)))
+	a.log.Info("handed over: the other member leads alone", zap.Duration("took", time.Since(began)))
 }
 
 // leave has the other member remove this one, and then stops etcd so that its clients move.

@@ -57,7 +57,7 @@ func (a *Agent) runLoop(ctx, life context.Context) {
 	for !l.stopping() || l.out > 0 && inSection(l.state) {
 		e, inTime := l.next(ctx)
 		if !inTime {
-			a.log.Error("an operation did not end in time; stopping all the same",
+			a.log.Error("an operation did not finish in time; stopping all the same",
 				zap.Stringer("phase", l.state.Phase))
 			return
 		}

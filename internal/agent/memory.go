@@ -74,7 +74,7 @@ func readMemory(dataDir string) (d memoryFile, err error) {
 		err = nil
 	}
 	if err != nil {
-		d, err = memoryFile{}, fmt.Errorf("the agent's memory %s: %w", path, err)
+		d, err = memoryFile{}, fmt.Errorf("the agent's state file %s: %w", path, err)
 	}
 	if d.Seen == nil {
 		d.Seen = map[string]uint64{}
@@ -196,13 +196,13 @@ func (m *memory) change(f func(*memoryFile) bool) error {
 	}
 	b, err := json.MarshalIndent(m.d, "", "  ")
 	if err != nil {
-		return fmt.Errorf("the agent's memory: %w", err)
+		return fmt.Errorf("the agent's state file: %w", err)
 	}
 	if m.due = true; m.spareEmpty && member.Empty(filepath.Dir(m.path)) {
 		return nil
 	}
 	if err := member.WriteDurably(m.path, append(b, '\n')); err != nil {
-		return fmt.Errorf("the agent's memory: %w", err)
+		return fmt.Errorf("the agent's state file: %w", err)
 	}
 	m.due = false
 	return nil

@@ -81,16 +81,16 @@ var (
 	returns = counter("twok_returns_total", "",
 		"how often this member became a voter again after it had lost")
 	stepTime = histogram("twok_step_duration_seconds", "step",
-		"how long each step of a claim or of a return took; the steps are roles",
+		"how long each step of a claim or of a rejoin took; the steps are roles",
 		.05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300, 1800)
 	comparisons = counter("twok_hash_comparisons_total", "result",
-		"comparisons of both key spaces in a return: `equal`, `different` or `unfinished`")
+		"comparisons of both key spaces in a rejoin: `equal`, `different` or `unfinished`")
 	setAside = gauge("twok_set_aside_bytes", "",
 		"size of the member directories that were set aside, which only a person deletes")
 	setAsideDrained = gauge("twok_set_aside_drained_bytes", "",
 		"the part of `twok_set_aside_bytes` that drains left, which holds no write that the pair lacks")
 	certificate = gauge("twok_certificate_expiry_timestamp_seconds", "certificate",
-		"when a certificate ends: the agent's own, or the one that a member's port serves")
+		"when a certificate expires: the agent's own, or the one that a member's port serves")
 )
 
 type tell func(value float64, label ...string)

@@ -46,7 +46,7 @@ var withheld = map[failover.ActionKind]string{
 	failover.Undo:           "take an append to the WAL back",
 	failover.Restart:        "restart etcd, because the other member is back and there is no leader",
 	failover.RemoveLearner:  "remove a learner from the survivor's member list",
-	failover.AddLearner:     "return to the survivor as a learner",
+	failover.AddLearner:     "rejoin the survivor as a learner",
 	failover.Rewrite:        "give the WAL its new member ID",
 	failover.Compare:        "compare this member with the survivor",
 	failover.Promote:        "become a voter again",
@@ -65,7 +65,7 @@ func (a *Agent) answer(ctx context.Context, act failover.Action, s failover.Stat
 		return a.execute(ctx, act)
 	}
 	if act.Kind == failover.Stop {
-		if would += ", to continue alone"; s.Phase == failover.Fenced {
+		if would += ", to take over"; s.Phase == failover.Fenced {
 			would = "stop etcd and keep it down: " + s.Why.String()
 		}
 	}

@@ -47,8 +47,8 @@ func (a *Agent) probeStore(ctx context.Context) {
 		}
 		if who := a.sharedHost(); who != "" && !warned {
 			warned = true
-			a.log.Warn("the arbiter's store is on the host of "+who+": it is lost with it, "+
-				"and nobody goes on alone then", zap.String("host", a.cfg.ArbiterHost))
+			a.log.Warn("the arbiter's store is on the host of "+who+": if that host is "+
+				"lost, no member can take over", zap.String("host", a.cfg.ArbiterHost))
 		}
 		as := a.mem.probeAs(member)
 		if as == refused {

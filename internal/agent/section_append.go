@@ -102,7 +102,7 @@ func (x *executor) appendStaged(plan walsurgery.Plan, act failover.Action,
 	x.sec.log = l
 	if inPlace {
 		x.log.Warn("a copy of the WAL cannot take its place, so the append is made in the WAL itself: "+
-			"if this is cut short the claim must be repeated before the other member is started",
+			"if this is interrupted the claim must be repeated before the other member is started",
 			zap.Error(err))
 		return "", l.Apply(plan)
 	}

@@ -108,12 +108,12 @@ func statusOf(s failover.State, name string, p etcdproc.Process) Status {
 		(s.Phase == failover.Leaderless && s.Why == failover.EtcdDown)
 	down := time.Since(p.Ended)
 	if needed && !p.Running && !p.Ended.IsZero() && down > notStartedAfter {
-		how := "it ended"
+		how := "it exited"
 		if p.Stopped {
 			how = "twok stopped it"
 		}
 		st.Reason = reasonNotStarted
-		st.Remedy = "start etcd, and see to it that it is started again whenever it ends"
+		st.Remedy = "start etcd, and have it restarted whenever it exits"
 		st.WaitingFor = fmt.Sprintf("somebody to start etcd: %s %v ago, and none has run since",
 			how, down.Round(time.Second))
 		if p.NotStarted != nil {
@@ -156,7 +156,7 @@ func waitingFor(s failover.State) string {
 	case failover.Promoting:
 		return "the promotion"
 	case failover.Starting:
-		return "a first look at etcd"
+		return "the first poll of etcd"
 	}
 	if s.Rec.HandOver && s.Why == failover.Drained {
 		return "the member that handed over to be started"

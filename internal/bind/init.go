@@ -25,7 +25,7 @@ var (
 	ErrBound = errors.New("the pair is bound to another record")
 	// ErrTaken: the register holds a record that is not this cluster's, or that a pair used. Nothing
 	// was changed.
-	ErrTaken = errors.New("the register holds another record")
+	ErrTaken = errors.New("the key holds another record")
 	// ErrStrange: the register holds garbage, and nothing in it shows that it was this pair's record.
 	// It is an ErrTaken, too. Nothing was changed.
 	ErrStrange = errors.New("nothing shows that this was the pair's record")
@@ -274,7 +274,7 @@ func (in *initer) next(ctx context.Context, rec arbiter.Record, v arbiter.Versio
 	}
 	if in.alone && (!in.tok.Present || in.tok.Bad || in.tok.Other(in.self) == 0) {
 		return rec, fmt.Errorf("%w: the member that leads alone has no token that names it: "+
-			"let the other member return first", pairtoken.ErrNotAPair)
+			"let the other member rejoin first", pairtoken.ErrNotAPair)
 	}
 	if v.Exists() && !in.unusable {
 		// Accept only an unused record, as an interrupted Init leaves it. Any other belongs to a pair.

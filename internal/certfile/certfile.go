@@ -44,7 +44,7 @@ func NewAuthorities(file string, tell func(error)) (*Authorities, error) {
 	load := func() (*x509.CertPool, error) {
 		certs, err := Certificates(file)
 		if err != nil && !errors.Is(err, ErrDamaged) {
-			return nil, fmt.Errorf("authorities: %w", err)
+			return nil, fmt.Errorf("CA file: %w", err)
 		}
 		if err != nil && tell != nil {
 			tell(err)

@@ -105,7 +105,7 @@ func Run(ctx context.Context, cfg Config) (r Result, err error) {
 		}
 	}
 	d.tell(step{at: time.Now(), kind: "done", generation: r.Generation, detail: d.Rounds == 1,
-		text: fmt.Sprintf("nothing was lost; at most %.2f s from a cut to the first write, and "+
+		text: fmt.Sprintf("nothing was lost; at most %.2f s from the fault to the first write, and "+
 			"%.2f s from a heal to whole", *r.FirstWrite, *r.WholeAfterHeal)})
 	// This is faster than to end ctx, because a stopping etcd first looks for a successor.
 	return r, errors.Join(d.sites[0].kill(), d.sites[1].kill())
@@ -293,7 +293,7 @@ func (d *demo) until(ctx context.Context, what string, done func() bool) error {
 			select {
 			case err := <-s.ended:
 				return errors.Join(context.Cause(ctx),
-					fmt.Errorf("%w: the agent of %s ended: %v", ErrNotWhole, s.name, err))
+					fmt.Errorf("%w: the agent of %s exited: %v", ErrNotWhole, s.name, err))
 			default:
 			}
 			s.status, s.silent = overview.AskAgent(ctx, s.here+":"+healthPort)

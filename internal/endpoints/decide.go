@@ -69,7 +69,7 @@ func decide(cfg Config, m memory, v view) (plan, memory) {
 	r.memory = m.seeVerdict(v).seeStock(v).seeLeases(v, leaseName)
 	for _, s := range v.slices {
 		if !s.ours() && s.Meta.Name != serviceName {
-			r.say(ForeignSlice, "end the program that writes it, and delete it",
+			r.say(ForeignSlice, "stop the program that writes it, and delete it",
 				"the slice %s is in the Service and is not twok's", s.Meta.Name)
 		}
 	}
@@ -101,7 +101,7 @@ func (r *round) publish(want slice) {
 			"%v is not ready: %s", r.target, cmp.Or(r.own.detail, "it has only begun to answer"))
 	case r.own.state == Unknown && r.own.detail != "" && !r.own.failing():
 		r.say(NoVerdict, "check --port, --server-name and the credentials",
-			"%v cannot be judged, so the slice stays as it is: %s", r.target, r.own.detail)
+			"%v cannot be evaluated, so the slice stays as it is: %s", r.target, r.own.detail)
 	}
 	listed := r.mine != nil && r.mine.ready()
 	switch {
@@ -132,7 +132,7 @@ func (r *round) offer(want slice, listed bool) {
 	case !reflect.DeepEqual(want, r.mine.copy()):
 		why, beat = "its zones or settings have changed", false
 	case r.mustBeat(want, r.at):
-		why = "the server is ready although the apiserver's lease stands still"
+		why = "the server is ready although the apiserver's lease is not renewed"
 	default:
 		return
 	}

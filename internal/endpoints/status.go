@@ -97,7 +97,7 @@ func (p *Publisher) live() error {
 	defer p.mu.Unlock()
 	// This is more than all requests of a round can take together.
 	if d := time.Since(p.turned); d > 2*time.Minute {
-		return fmt.Errorf("no round has ended for %v", d.Round(time.Second))
+		return fmt.Errorf("no round has finished for %v", d.Round(time.Second))
 	}
 	return nil
 }

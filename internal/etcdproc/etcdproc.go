@@ -23,7 +23,7 @@ var (
 	ErrUntried = errors.New("etcd's program could not be tried")
 	// errStuck: a process did not end, not even by SIGKILL, before the context did
 	// (waiting for a disk, usually). It may end at any time later.
-	errStuck = errors.New("the process does not end")
+	errStuck = errors.New("the process does not exit")
 )
 
 // Mode says who starts etcd.
@@ -210,7 +210,7 @@ func NewSupervisor(cfg Config) (Etcd, error) {
 		return nil, err
 	}
 	if len(cfg.Argv) == 0 || cfg.Argv[0] == "" {
-		return nil, errors.New("etcdproc: no command of etcd to supervise (put it behind --)")
+		return nil, errors.New("etcdproc: no command of etcd to supervise (put it after --)")
 	}
 	w, err := newWatcher(cfg, ModeSupervise)
 	if err != nil {

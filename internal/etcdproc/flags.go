@@ -304,7 +304,7 @@ func (r *flagReads) within(ctx context.Context, id StartID) (Flags, error) {
 func words(pid int, name string) ([]string, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, name))
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, unix.ESRCH) {
-		return nil, fmt.Errorf("flags of etcd: process %d has ended: %w", pid, ErrNotRunning)
+		return nil, fmt.Errorf("flags of etcd: process %d has exited: %w", pid, ErrNotRunning)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("flags of etcd: %w", noAccess(err))
@@ -329,7 +329,7 @@ func flagsOf(id StartID) (Flags, error) {
 		return Flags{}, err
 	}
 	if len(argv) == 0 {
-		return Flags{}, fmt.Errorf("flags of etcd: process %d is ending: %w", id.PID, ErrNotRunning)
+		return Flags{}, fmt.Errorf("flags of etcd: process %d is exiting: %w", id.PID, ErrNotRunning)
 	}
 	f, err := parseFlags(argv, env, func(path string) ([]byte, error) { return readIn(id.PID, path) })
 	if err != nil {
@@ -337,7 +337,7 @@ func flagsOf(id StartID) (Flags, error) {
 	}
 	// Another process may have got the same PID meanwhile.
 	if _, now, err := stat(id.PID); err != nil || now != id {
-		return Flags{}, fmt.Errorf("flags of etcd: process %d ended meanwhile: %w", id.PID, ErrNotRunning)
+		return Flags{}, fmt.Errorf("flags of etcd: process %d just exited: %w", id.PID, ErrNotRunning)
 	}
 	return f, nil
 }

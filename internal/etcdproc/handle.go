@@ -119,7 +119,7 @@ func (h *handle) end(ctx context.Context, grace time.Duration, log *zap.Logger) 
 		if err = h.wait(term); err == nil {
 			return nil
 		}
-		log.Info("etcd did not end by SIGTERM", zap.Int("pid", h.id.PID), zap.Duration("grace", grace))
+		log.Info("etcd did not exit by SIGTERM", zap.Int("pid", h.id.PID), zap.Duration("grace", grace))
 	}
 	if ctx.Err() == nil {
 		if err := h.signal(unix.SIGKILL); err != nil {

@@ -78,9 +78,9 @@ func (w *watcher) see(p found) {
 
 func (w *watcher) lost() {
 	w.p.Running, w.p.Waiting, w.p.Paused = false, false, false
-	w.p.LastExit = fmt.Sprintf("process %d ended (not a child: how is not known)", w.p.PID)
+	w.p.LastExit = fmt.Sprintf("process %d exited (not a child: how is not known)", w.p.PID)
 	w.p.Ended = time.Now()
-	w.log.Info("etcd ended", zap.Int("pid", w.p.PID))
+	w.log.Info("etcd exited", zap.Int("pid", w.p.PID))
 }
 
 // signalled is signal mode.

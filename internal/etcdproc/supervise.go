@@ -178,7 +178,7 @@ func (s *supervisor) adopt(p found) (*child, bool) {
 		zap.Int("pid", p.id.PID), zap.Uint64("starts", s.p.Starts))
 	go func() {
 		h.wait(context.Background())
-		s.ended(c, fmt.Sprintf("process %d ended (adopted: how is not known)", p.id.PID))
+		s.ended(c, fmt.Sprintf("process %d exited (adopted: how is not known)", p.id.PID))
 	}()
 	return c, true
 }
@@ -208,7 +208,7 @@ func (s *supervisor) ended(c *child, exit string) {
 	} else {
 		d = s.backOff(ran)
 	}
-	s.log.Info("etcd ended", zap.Int("pid", c.h.id.PID), zap.String("exit", exit),
+	s.log.Info("etcd exited", zap.Int("pid", c.h.id.PID), zap.String("exit", exit),
 		zap.Duration("ran", ran), zap.Bool("asked_for", c.wanted), zap.Duration("restart_in", d))
 	c.h.close()
 	close(c.gone)
@@ -258,13 +258,13 @@ func (s *supervisor) yield(ctx context.Context, c *child) {
 	}
 	for _, p := range ps {
 		if p.id != c.h.id && !p.waiting {
-			s.log.Info("another etcd has the database, ending ours which waits for it",
+			s.log.Info("another etcd has the database, stopping ours which waits for it",
 				zap.Int("other_pid", p.id.PID), zap.Int("pid", c.h.id.PID))
 			s.mu.Lock()
 			c.wanted = true
 			s.mu.Unlock()
 			if err := s.finish(ctx, c, 0); err != nil {
-				s.log.Warn("ending our etcd", zap.Error(err))
+				s.log.Warn("stopping our etcd", zap.Error(err))
 			}
 			return
 		}
@@ -286,7 +286,7 @@ func (s *supervisor) finish(ctx context.Context, c *child, grace time.Duration) 
 	case <-c.gone:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("stop etcd, process %d: wait for its end: %w: %w",
+		return fmt.Errorf("stop etcd, process %d: wait for its exit: %w: %w",
 			c.h.id.PID, errStuck, context.Cause(ctx))
 	}
 }

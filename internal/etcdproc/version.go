@@ -79,7 +79,7 @@ func (v *versions) of(ctx context.Context, exe string) (string, error) {
 	key, err := keyOf(exe)
 	if err != nil {
 		if strings.HasPrefix(exe, "/proc/") && errors.Is(err, os.ErrNotExist) {
-			err = fmt.Errorf("%w: the process has ended: %w", ErrUntried, err)
+			err = fmt.Errorf("%w: the process has exited: %w", ErrUntried, err)
 		}
 		return "", fmt.Errorf("version of etcd: %w", err)
 	}

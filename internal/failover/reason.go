@@ -104,7 +104,7 @@ var reasonText = [numReasons]text{
 	None:         {"none", ""},
 	RecordUnread: {"record-unread", "wait: the record has not been read yet"},
 	RecordUnavailable: {"arbiter-unavailable", "check that the arbiter runs and is reachable from " +
-		"this site; a healthy pair goes on without it"},
+		"this site; a healthy pair works without it"},
 	RecordForbidden: {"arbiter-forbidden", "check the arbiter's credentials and permissions"},
 	RecordMisconfigured: {"arbiter-misconfigured", "check the arbiter URL and the store's settings; " +
 		"see the log for the store's answer"},
@@ -124,11 +124,11 @@ var reasonText = [numReasons]text{
 		"to the same arbiter URL"},
 	RecordOld: {"record-old", "the record is older than one seen before, so the store was rolled " +
 		"back: while the pair has a leader, run twok arbiter init --rebind with the same arbiter URL"},
-	StoreUntrusted: {"store-untrusted", "the store cannot decide about this pair, because it breaks " +
-		"the promise of compare-and-swap or stands on the pair itself: twok agent --check says which; " +
-		"use another store"},
-	StoreNotTried: {"store-not-tried", "wait: the store has not passed its probe yet; if it goes " +
-		"on, see the log, or run twok arbiter probe"},
+	StoreUntrusted: {"store-untrusted", "the store cannot decide about this pair, because its " +
+		"compare-and-swap is not atomic or it depends on the pair itself: twok agent --check says " +
+		"which; use another store"},
+	StoreNotTried: {"store-not-tried", "wait: the store has not passed its probe yet; if this " +
+		"lasts, see the log, or run twok arbiter probe"},
 	RecordMissing: {"record-missing", "wait for a running pair with a leader: its agent creates the " +
 		"record"},
 	TokenMissing: {"token-missing", "wait until the pair is whole: the leader's agent writes the " +
@@ -136,7 +136,7 @@ var reasonText = [numReasons]text{
 	TokenBad: {"token-bad", "the key /twok/pair holds something that twok did not write: let the " +
 		"pair become whole, its agent writes it anew"},
 	TokenGeneration: {"token-generation", "this member's data are of another generation than the " +
-		"record: the survivor has to lead, this member returns by itself"},
+		"record: the survivor has to lead, this member rejoins by itself"},
 	TokenMisnamed: {"token-misnamed", "the token names other members than the two voters: wait " +
 		"until the leader's agent writes it anew"},
 	TokenLate: {"token-late", "the token was written under another term than it names: wait until " +
@@ -148,25 +148,25 @@ var reasonText = [numReasons]text{
 	ForeignLearner: {"foreign-learner", "a learner that is not of this pair takes the place: remove " +
 		"it with etcdctl member remove"},
 	OwnRemoval: {"own-removal",
-		"this member was removed: it returns when the survivor leads"},
+		"this member was removed: it rejoins when the survivor leads"},
 	UnknownConfChange: {"unknown-conf-change", "the log holds a membership change that this twok " +
 		"does not understand: upgrade twok"},
 	WALUnreadable: {"wal-unreadable", "the WAL is damaged: run twok wal inspect; let the other " +
-		"member lead and this one return from a snapshot"},
+		"member lead, and this one rejoin with a fresh copy of the data"},
 	WALOld: {"wal-old", "the WAL was written by an etcd before 3.5: upgrade etcd while the pair is " +
 		"whole"},
 	WALInUse: {"wal-in-use", "another process holds the WAL: stop it"},
-	DatabaseUnreadable: {"database-unreadable", "the database is damaged: let the other member lead " +
-		"and this one return from a snapshot"},
-	DataInsane: {"data-insane", "WAL and database contradict each other (a partial restore?): let " +
-		"the other member lead and this one return from a snapshot"},
+	DatabaseUnreadable: {"database-unreadable", "the database is damaged: let the other member " +
+		"lead, and this one rejoin with a fresh copy of the data"},
+	DataInsane: {"data-insane", "the WAL and the database are inconsistent (a partial restore?): " +
+		"let the other member lead, and this one rejoin with a fresh copy of the data"},
 	RolledBack: {"rolled-back", "the data are older than what this member once held: its disk was " +
 		"restored, or a copy of its disk runs elsewhere and has to be stopped; let the other member " +
 		"lead, or force a claim"},
 	DiskFull: {"disk-full", "free space on the data volume: the size of the WAL and 128 MB are " +
 		"needed"},
 	ClaimEnd: {"claim-end", "the log ends before what this member held when it claimed: only an " +
-		"operator's forced claim can go on"},
+		"operator's forced claim helps"},
 	WholeUnknown: {"whole-unknown", "the record says that the pair was whole at this generation, " +
 		"but these data do not know it: they were rolled back"},
 	EtcdUnsafe: {"etcd-unsafe", "start etcd without --force-new-cluster, --unsafe-no-fsync and " +
@@ -185,16 +185,16 @@ var reasonText = [numReasons]text{
 	Barred: {"preflight", "a check forbids the agent to stop etcd: twok agent --check says " +
 		"which one, and what to do"},
 	Founded: {"founded-anew", "etcd started on an empty disk and founded a cluster of its own, so " +
-		"it is kept down: it returns by itself when the other member leads alone; if you want the " +
+		"it is kept down: it rejoins by itself when the other member leads alone; if you want the " +
 		"new cluster, end the old record with twok arbiter forget"},
 	VersionUnknown: {"version-unknown", "start etcd once, so that its version can be seen"},
 	VersionTooOld: {"version-too-old", "upgrade etcd here to the survivor's version: it then " +
-		"returns by itself"},
+		"rejoins by itself"},
 	LockFailed: {"lock-failed",
 		"etcd could not be stopped or its files not be locked: see the log"},
 	AppendFailed: {"append-failed", "the WAL could not be written: check the disk; the claim is " +
 		"tried again"},
-	RewriteFailed: {"rewrite-failed", "the WAL could not be prepared for the return: check the disk " +
+	RewriteFailed: {"rewrite-failed", "the WAL could not be prepared for the rejoin: check the disk " +
 		"and the log; it is tried again"},
 	HashDiffers: {"hash-differs", "the key spaces differ at one revision: keep both data " +
 		"directories and compare them; remove this member's data directory's contents by hand only " +
@@ -202,14 +202,14 @@ var reasonText = [numReasons]text{
 	StateUnwritable: {"state-unwritable", "the agent cannot write beside the data directory: check " +
 		"permissions and space"},
 	NoLeader: {"no-leader", "wait: the claim is made when claim-after has passed"},
-	NamedOther: {"named-other", "the record names the other member: this one returns when the " +
+	NamedOther: {"named-other", "the record names the other member: this one rejoins when the " +
 		"survivor answers"},
 	NotConfirmed: {"not-confirmed", "wait: the survivor has not yet confirmed in the record that it " +
 		"leads"},
 	SurvivorSilent: {"survivor-silent", "the survivor does not answer: check the link and the " +
-		"survivor; if it is gone for good, twok arbiter claim lets this member go on: " +
+		"survivor; if it is gone for good, twok arbiter claim lets this member take over: " +
 		"docs/operations.md#after-a-double-failure"},
-	SwapLost: {"swap-lost", "another swap won: the record is read again"},
+	SwapLost: {"swap-lost", "another write to the record came first: the record is read again"},
 	SwapRefused: {"claim-not-stored", "the arbiter answers reads but did not store this member's " +
 		"claim, and nobody else changed the record: check the arbiter's disk, quota and log; the claim " +
 		"is tried again within a minute"},
@@ -221,7 +221,7 @@ var reasonText = [numReasons]text{
 	Paused: {"paused", "somebody paused the pair for maintenance (twok arbiter show says who, and " +
 		"until when): twok resume ends the pause"},
 	Drained: {"drained", "somebody took one member out of service on purpose: twok undrain lets it " +
-		"return"},
+		"rejoin"},
 	HandedOver: {"handed-over", "one member handed over when it was stopped: start it, and it " +
 		"rejoins by itself"},
 	StoppedOnLoss: {"stopped-on-loss", "the other member took over, and this etcd stays stopped " +
@@ -233,23 +233,23 @@ var reasonText = [numReasons]text{
 	Clone: {"clone", "the record shows a later claim of this member than its own: another copy of " +
 		"this data directory runs somewhere; keep only one"},
 	Overridden: {"overridden", "the record names another survivor: this member's etcd stays down " +
-		"and returns when that one leads; if that one is gone for good, only an operator's forced " +
-		"claim goes on"},
+		"and rejoins when that one leads; if that one is gone for good, only an operator's forced " +
+		"claim helps"},
 	ThirdVoterSince: {"third-voter-since", "a third member came and went after the token was " +
 		"written: wait until the leader's agent writes it anew; if no leader comes back, the other " +
 		"member has to lead"},
 	DiskBlank: {"disk-blank", "the data directory is empty: if this member's disk was replaced, it " +
-		"returns by itself when the other one leads alone; if both members were emptied to begin anew, " +
+		"rejoins by itself when the other one leads alone; if both members were emptied to begin anew, " +
 		"end the old record with twok arbiter forget, or give the new pair another --arbiter"},
 	URLsUnknown: {"urls-unknown", "a removed member can only be added anew with its peer URLs: let " +
 		"its etcd run once beside the agent, or run it in supervise mode with " +
 		"--initial-advertise-peer-urls"},
-	ForcedLearner: {"forced-learner", "a forced claim names this member, which was on its way back: " +
+	ForcedLearner: {"forced-learner", "a forced claim names this member, which was rejoining: " +
 		"if the survivor still answers, stop its etcd; if this member's log is empty, see " +
 		"docs/operations.md#after-a-double-failure"},
 	VoteUnsure: {"vote-unsure", "the other member's etcd may do without this one's vote after a " +
 		"restart, and writes without it then: stop this member's etcd and agent until the other one " +
-		"has claimed, and start them again: it returns under a new ID; if the other one goes on " +
+		"has claimed, and start them again: it rejoins under a new ID; if the other one keeps writing " +
 		"without a claim, remove this one with etcdctl and add it anew"},
 	LogCompacted: {"log-compacted", "this member's log no longer shows what came after the pair " +
 		"token was written: while there is a leader, its agent writes the token again within a minute " +
@@ -257,7 +257,7 @@ var reasonText = [numReasons]text{
 	RemovedByHand: {"removed-by-hand", "this member was removed while the pair was whole: add it " +
 		"again with etcdctl, or retire it"},
 	CopyElsewhere: {"copy-elsewhere", "a copy of a member's disk runs elsewhere, and claimed the " +
-		"record: find it and stop it; this pair goes on, and takes the record back by itself"},
+		"record: find it and stop it; this pair keeps working, and takes the record back by itself"},
 	AloneUnclaimed: {"alone-unclaimed", "the other member was removed by somebody: add a member " +
 		"again, or do without twok"},
 }

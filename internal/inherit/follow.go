@@ -13,7 +13,7 @@ import (
 )
 
 // ErrWrapped says that the command is a wrapper, and does not name etcd's data directory.
-var ErrWrapped = errors.New("the command behind -- is a wrapper that names no data directory")
+var ErrWrapped = errors.New("the command after -- is a wrapper that names no data directory")
 
 // A Follower looks for an etcd that it has never seen every soon, because an etcd whose member was
 // removed runs only for a tenth of a second at a time. Otherwise it looks every rarely.

@@ -105,7 +105,7 @@ func span(key, end []byte) string {
 	case len(end) == 0:
 		return fmt.Sprintf("%q", key)
 	case len(end) == 1 && end[0] == 0:
-		return fmt.Sprintf("%q and all keys behind it", key)
+		return fmt.Sprintf("%q and all keys after it", key)
 	}
 	return fmt.Sprintf("%q to %q", key, end)
 }

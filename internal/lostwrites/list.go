@@ -149,15 +149,15 @@ func (l *Listing) note(format string, args ...any) {
 func (l *Listing) list() error {
 	d := l.d
 	if d.sum.Torn {
-		l.note("the WAL ends in an incomplete write, which etcd would cut off too: %s",
+		l.note("the WAL ends in an incomplete write, which etcd would truncate too: %s",
 			d.sum.TornAt)
 	}
 	if d.sum.Inconsistent != "" {
-		l.note("the WAL is not one history: %s; what lies behind its snapshot is doubtful",
+		l.note("the WAL is not one history: %s; what follows its snapshot is doubtful",
 			d.sum.Inconsistent)
 	}
 	if d.strange > 0 {
-		l.note("entry %d is not understood: what it and the entries behind it did to keys is doubtful",
+		l.note("entry %d is not understood: what it and the entries after it did to keys is doubtful",
 			d.strange)
 	}
 	if !l.Fork.Exact {

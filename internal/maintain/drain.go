@@ -30,11 +30,11 @@ func Judge(rec arbiter.Record, sights []discover.Answer, leaving uint64) error {
 	case why != failover.None:
 		return refuse("the pair is %s; %s", why, why.Remedy())
 	case rec.Drain:
-		return refuse("the other member is drained; twok undrain lets it return")
+		return refuse("the other member is drained; twok undrain lets it rejoin")
 	case rec.Leaving != 0 && rec.Leaving != leaving:
 		return refuse("the other member is being drained; twok undrain takes that back")
 	case rec.WholeGeneration != rec.Generation:
-		return refuse("the pair is not whole, so the other member could not go on alone")
+		return refuse("the pair is not whole, so the other member could not take over")
 	case leaving != rec.WholeMembers[0] && leaving != rec.WholeMembers[1]:
 		return refuse("%s is no member of the pair that the record knows", arbiter.FormatID(leaving))
 	}

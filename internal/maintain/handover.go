@@ -161,9 +161,9 @@ var errRemoved = errors.New("removed")
 func (o Outcome) String() string {
 	switch o.End {
 	case Done:
-		return "the other member goes on alone"
+		return "the other member has taken over"
 	case AgentRefuses:
-		return "the other member cannot go on alone: " + o.Why
+		return "the other member cannot take over: " + o.Why
 	case NotRemoved:
 		return "the other member has claimed, and has not removed this one in time"
 	case NotBegun, MayBegin:

@@ -131,7 +131,7 @@ func (d Drain) await(ctx context.Context, out Outcome, end time.Time) (Outcome, 
 			case Idle, Drained:
 				return out.at(rec), nil
 			case Claimed:
-				d.Say(fmt.Sprintf("%s goes on alone, as generation %d, and removes %s",
+				d.Say(fmt.Sprintf("%s takes over, as generation %d, and removes %s",
 					rec.Survivor.Name, rec.Generation, out.Name))
 			}
 		}

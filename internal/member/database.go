@@ -25,9 +25,10 @@ var (
 	// errReleased say how). What was read is worth nothing. Remedy: take the locks anew.
 	ErrLockLost = errors.New("the data directory's lock was lost while reading")
 	// ErrDatabase: the database is damaged, or not one of etcd 3.5 to 3.7.
-	ErrDatabase = errors.New("the database is damaged: return this member from the other one")
+	ErrDatabase = errors.New("the database is damaged: " +
+		"let this member rejoin with a fresh copy of the data")
 	// ErrInsane: the parts of the data directory contradict each other (P6).
-	ErrInsane = errors.New("WAL and database contradict each other")
+	ErrInsane = errors.New("the WAL and the database are inconsistent")
 )
 
 // errNoBucket: the database has no bucket of that name.

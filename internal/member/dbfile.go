@@ -105,7 +105,7 @@ func (d *DBFile) open() error {
 		return errors.New("neither metadata page is whole")
 	}
 	if best.pages > uint64(st.Size())/best.pageSize {
-		return fmt.Errorf("the file has %d bytes, its %d pages need more: it was cut off",
+		return fmt.Errorf("the file has %d bytes, its %d pages need more: it is truncated",
 			st.Size(), best.pages)
 	}
 	d.tx = best.tx

@@ -43,7 +43,7 @@ func newTree(tx *bbolt.Tx, r io.ReaderAt, size int64) (*tree, error) {
 	root := uint64(tx.Cursor().Bucket().Root())
 	t := &tree{r: r, pageSize: int64(tx.DB().Info().PageSize), root: root}
 	if tx.Size() > size || tx.Size() < 0 {
-		return nil, fmt.Errorf("the file has %d bytes, its pages need %d: it was cut off",
+		return nil, fmt.Errorf("the file has %d bytes, its pages need %d: it is truncated",
 			size, tx.Size())
 	}
 	t.pages = uint64(tx.Size() / t.pageSize)

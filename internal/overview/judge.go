@@ -79,7 +79,7 @@ func (p *Pair) Judge(now time.Time) {
 	}
 	if j.rec != nil {
 		if why := failover.Suspended(*j.rec); why != failover.None && j.State != Together {
-			j.Outlook += fmt.Sprintf(" The pair is %s: until that ends, no member takes over or returns.",
+			j.Outlook += fmt.Sprintf(" The pair is %s: until that ends, no member takes over or rejoins.",
 				why)
 			if j.Protection == Unknown {
 				j.Protection = No
@@ -183,21 +183,21 @@ func (j *judge) leadsAlone(alone []Member) {
 	case len(alone) > 1:
 		j.is(Overridden, "%s each take writes alone, and the writes of one will be given up.",
 			names(alone))
-		j.next("The record says which member goes on. Stop the etcd of the other one.")
+		j.next("The record says which member is the survivor. Stop the etcd of the other one.")
 		j.cureRecord()
 	case handedOver:
 		j.handedOver(m)
 	case drained:
 		j.is(Drained, "%s takes writes alone, because the other member is drained.", m)
-		j.next("If %s is lost, nothing can write. twok undrain lets the other member return.", m)
+		j.next("If %s is lost, nothing can write. twok undrain lets the other member rejoin.", m)
 		j.Protection = Yes
 	default:
 		j.is(Alone, "%s takes writes alone.", m)
-		back := "The other member returns when the two reach each other."
+		back := "The other member rejoins when the two reach each other."
 		if len(j.those(Member.learner)) > 0 {
 			back = "The other member is on its way back."
 		} else if m.Reason == failover.AloneUnclaimed.String() || j.rec != nil && !lone(j.rec) {
-			back = "No claim made it so, and the other member does not return by itself."
+			back = "No claim made it so, and the other member does not rejoin by itself."
 		}
 		j.next("%s leads alone. If it is lost, nothing can write until it is back. %s", m, back)
 	}
@@ -265,7 +265,7 @@ func (j *judge) cureRecord() {
 	switch {
 	case j.rec != nil:
 	case j.Arbiter.URL == "":
-		j.cure("give --arbiter, because the record says which member went on alone")
+		j.cure("give --arbiter, because the record says which member took over")
 	case j.wrong != "":
 		j.cure("check that --arbiter is the URL that the agents use (%s)", j.wrong)
 	default:

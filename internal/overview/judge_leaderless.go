@@ -25,24 +25,24 @@ func (j *judge) claimed() {
 	}
 	age := j.now.Sub(time.UnixMilli(sign)).Round(time.Second)
 	ago := fmt.Sprintf("%v ago", max(age, 0))
-	alone, others := "went on alone", "The other member returns when the two reach each other."
+	alone, others := "took over", "The other member rejoins when the two reach each other."
 	switch {
 	case rec.Drain && rec.HandOver:
-		alone = "went on alone for a hand-over"
+		alone = "took over for a hand-over"
 		others = "The other member rejoins when both run. If this one was stopped too, start it."
 	case rec.Drain:
-		alone, others = "went on alone for a drain", "The other member is drained until twok undrain."
+		alone, others = "took over for a drain", "The other member is drained until twok undrain."
 	}
 	switch {
 	case failover.Ordered(*rec, rec.Survivor.ID):
 		j.is(TakingOver, "A forced claim names %s, and its agent has not carried it out yet.", s)
-		j.next("Writes go on when it has. Until then only an overridden survivor could take writes.")
+		j.next("Writes resume when it has. Until then only an overridden survivor could take writes.")
 	case s.leaderless() && !confirmed:
 		j.is(TakingOver, "Nothing takes writes now: %s claimed %s, and does not lead yet.", s, ago)
-		j.next("Writes go on at %s when its etcd has started.", s)
+		j.next("Writes resume at %s when its etcd has started.", s)
 	case s.leaderless():
 		j.is(SurvivorDown, "Nothing takes writes now: %s %s, and its etcd does not lead.", s, alone)
-		j.next("Writes go on when the etcd of %s leads again. Only it has the newest writes.", s)
+		j.next("Writes resume when the etcd of %s leads again. Only it has the newest writes.", s)
 	case age < -overdue:
 		j.is(Unclear, "%s %s, and whether it takes writes cannot be seen from here.", s, alone)
 		j.next("The times in the record tell nothing, because this clock is %v behind them.", -age)
@@ -50,10 +50,10 @@ func (j *judge) claimed() {
 		j.is(SurvivorSilent, "%s %s and may be lost: it cannot be seen from here, and %s %s.",
 			s, alone, last, ago)
 		j.next("If %s is lost, nothing can write until it is back. If it only does not reach the "+
-			"arbiter, or its agent has ended, it still takes writes: find that out first.", s)
+			"arbiter, or its agent has exited, it still takes writes: find that out first.", s)
 	case !confirmed:
 		j.is(TakingOver, "%s is taking over: it claimed %s, and cannot be seen from here.", s, ago)
-		j.next("Writes go on at %s when its etcd has started. %s", s, others)
+		j.next("Writes resume at %s when its etcd has started. %s", s, others)
 	default:
 		j.is(SurvivorUnseen, "%s %s and took writes %s, says the record; it cannot be seen from here.",
 			s, alone, ago)
@@ -90,7 +90,7 @@ func (j *judge) unclaimed() {
 		others := j.those(func(m Member) bool { return m.ID != out[0].ID })
 		j.is(Unclear, "%s takes no writes, and whether %s does cannot be seen from here.",
 			out[0], names(others))
-		j.next("If %s went on alone, %s returns when the two reach each other.", names(others), out[0])
+		j.next("If %s took over, %s rejoins when the two reach each other.", names(others), out[0])
 		j.cureRecord()
 		j.cure("run twok status on the machine of %s", names(others))
 	default:

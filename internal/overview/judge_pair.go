@@ -37,18 +37,18 @@ func (j *judge) together(leader string) {
 			suspended)
 		return
 	case len(not) == 0 && j.wrong != "": // the agents may not have read it yet
-		j.next("What happens if the link is cut now cannot be said: %s.", j.wrong)
+		j.next("What a network partition would do is not known: %s.", j.wrong)
 		j.Protection = Unknown
 		j.cureRecord()
 	case len(armed) == 2:
-		j.next("If the link is cut now, %s goes on alone. If its site is lost, %s does.",
+		j.next("If the network partitions now, %s takes over. If its site is lost, %s does.",
 			armed[0], armed[1])
 		j.Protection = Yes
 	case len(armed) == 1 && !blind:
-		j.next("If the link is cut now, %s goes on alone. If its site is lost, nothing can write: %s.",
-			armed[0], reasons(not))
+		j.next("If the network partitions now, %s takes over. "+
+			"If its site is lost, nothing can write: %s.", armed[0], reasons(not))
 	case !blind:
-		j.next("If the link is cut now, nothing can write: %s.", reasons(not))
+		j.next("If the network partitions now, nothing can write: %s.", reasons(not))
 	case len(armed) == 1:
 		j.next("%s could take over. Whether %s could cannot be seen, because its agent does not answer.",
 			armed[0], names(unseen))
@@ -101,7 +101,7 @@ func (j *judge) noAgent() {
 		return
 	}
 	j.next("No agent answers, and no record was read: " +
-		"nobody can say what happens if the link is cut now.")
+		"nobody can say what a network partition would do.")
 }
 
 // cureAgents says how to see the agents of these members.

@@ -149,7 +149,7 @@ func readRecord(ctx context.Context, cfg Config) Arbiter {
 	a.Latency = time.Since(began)
 	a.answered = err == nil
 	if err == nil && !v.Exists() {
-		err = errors.New("the register holds no record")
+		err = errors.New("the key holds no record")
 	}
 	if err == nil {
 		var rec arbiter.Record

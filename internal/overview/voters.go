@@ -97,8 +97,8 @@ func (j *judge) judgeVoters(voters []Member) {
 		j.alarms()
 	}
 	if j.State == Together {
-		j.next("Writes go on with %d of them down, if the rest reach each other. "+
-			"A cut between two followers shows only at those two.", (len(voters)-1)/2)
+		j.next("Writes continue with %d of them down, if the rest reach each other. "+
+			"A partition between two followers shows only at those two.", (len(voters)-1)/2)
 	} else if j.State == Alarm {
 		j.next("See etcdctl alarm list and etcd's log.")
 	}

@@ -76,7 +76,7 @@ func Explanations() []Explanation {
 			"give --client-cert, or --user and --password-file, of a user with the root role"},
 		{ModeObserve, "this member would ask for the lead", "set --mode enforce"},
 		{ModeOff, "nothing is polled", "set --mode enforce"},
-		{Starting, "the first poll has not ended yet", ""},
+		{Starting, "the first poll has not finished yet", ""},
 	}
 }
 

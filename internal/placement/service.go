@@ -29,7 +29,7 @@ type Runner struct {
 // NewRunner makes a runner that has seen nothing.
 func NewRunner(log *zap.Logger) *Runner {
 	r := &Runner{log: log, began: time.Now()}
-	r.status.Store(&Status{Reason: Starting, Detail: "the first poll has not ended yet",
+	r.status.Store(&Status{Reason: Starting, Detail: "the first poll has not finished yet",
 		Members: []MemberStatus{}, Problems: []string{}, at: r.began})
 	r.metrics = newMetrics(r.status.Load)
 	return r

@@ -210,7 +210,7 @@ func (p *Recorder) Flush() {
 			defer p.writing.Unlock()
 			if path, err := m.write(p.DataDir); err != nil {
 				p.Logger.Warn("the post-mortem of what was just done could not be written; "+
-					"everything else goes on", zap.Error(err))
+					"the agent continues", zap.Error(err))
 			} else {
 				p.Logger.Info("post-mortem", zap.String("kind", m.Kind), zap.String("path", path))
 			}

@@ -45,7 +45,7 @@ func certificates(f *Facts, c Certificates, kind string) Result {
 		case x.Err != nil && own:
 			say(&refused, "give a PEM certificate and its key", "%s: %v", x.What, x.Err)
 		case x.Err != nil:
-			say(&warned, "let the port answer", "%s: not looked at: %v", x.What, x.Err)
+			say(&warned, "let the port answer", "%s: not checked: %v", x.What, x.Err)
 		case f.Now.Before(x.NotBefore):
 			say(&refused, "check this machine's clock, then the certificate",
 				"%s: not valid before %s, this clock says %s", x.What,

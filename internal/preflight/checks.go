@@ -8,7 +8,7 @@ var checks = []Check{
 		Remedy: "give the setting that the check names"},
 	{Name: "data-dir", Bars: true, judge: dataDir,
 		Meaning: "the data directory is there, belongs to this user (or this is root), can be written; " +
-			"the agent's memory in it can be read; " +
+			"the state file in it can be read; " +
 			"the member that answers at `--client-url` is the one whose data these are",
 		Remedy: "give etcd's own --data-dir, and run the agent as the directory's owner or as root"},
 	{Name: "wal-dir", Bars: true, judge: walDir,
@@ -22,11 +22,11 @@ var checks = []Check{
 		Remedy: "put the data directory on a local file system that both etcd and the agent see"},
 	{Name: "exchange", Bars: true, judge: exchange,
 		Meaning: "two directories beside `wal`, and beside `member`, " +
-			"can be exchanged in one step (RENAME_EXCHANGE): a return needs it",
+			"can be exchanged in one step (RENAME_EXCHANGE): a rejoin needs it",
 		Remedy: "put the data directory on ext4, xfs, " +
 			"tmpfs or another file system with RENAME_EXCHANGE, and mount nothing below it"},
 	{Name: "free-space", Bars: true, judge: space,
-		Meaning: "what a claim or a return needs is free on the data volume: " +
+		Meaning: "what a claim or a rejoin needs is free on the data volume: " +
 			"the size of the WAL and 128 MB (`disk-full`)",
 		Remedy: "free space on the data volume: the size of the WAL and 128 MB are needed"},
 	{Name: "etcd-process", Bars: true, judge: process,
@@ -37,12 +37,12 @@ var checks = []Check{
 		Meaning: "the agent may send etcd a signal: it has to stop it for a claim",
 		Remedy:  "run the agent as etcd's user, or with CAP_KILL"},
 	{Name: "etcd-restart", Bars: true, judge: restarted,
-		Meaning: "somebody starts etcd again whenever it ends: the agent stops it for " +
+		Meaning: "etcd is restarted whenever it exits: the agent stops it for " +
 			"a moment to take over. A kubelet does; a systemd unit needs `Restart=always`",
-		Remedy: "see to it that etcd is started again whenever it ends, whatever its exit code"},
+		Remedy: "have etcd restarted whenever it exits, whatever its exit code"},
 	{Name: "start-limit", judge: startLimit,
 		Meaning: "systemd gives etcd all the time that it needs to start: " +
-			"a member that returns is ready only when it has its copy of the database",
+			"a member that rejoins is ready only when it has its copy of the database",
 		Remedy: "set TimeoutStartSec=infinity in etcd's unit"},
 	{Name: "initial-cluster", judge: bootstrap,
 		Meaning: "on an empty disk etcd would not found a cluster of its own, " +
@@ -56,13 +56,13 @@ var checks = []Check{
 		Remedy: "correct etcd's flags where they are kept, " +
 			"for example in its unit, or install the etcd that takes them"},
 	{Name: "etcd-version", Bars: true, judge: version,
-		Meaning: "etcd is of 3.5 (from 3.5.20 on), 3.6 or 3.7; " +
-			"in supervise mode that of the command behind `--`, if it tells one",
+		Meaning: "etcd is 3.5.20 or later, 3.6 " +
+			"or 3.7; in supervise mode, the command after `--`",
 		Remedy: "use etcd 3.5, 3.6 or 3.7, in a current patch release"},
 	{Name: "etcd-flags", judge: flags,
 		Meaning: "etcd runs without `--force-new-cluster`, " +
 			"`--unsafe-no-fsync` and `--pre-vote=false` (`etcd-unsafe`), on the agent's data directory; " +
-			"in supervise mode the command behind `--` can be started, and says the same",
+			"in supervise mode the command after `--` can be started, and says the same",
 		Remedy: "start etcd without --force-new-cluster, --unsafe-no-fsync and --pre-vote=false"},
 	{Name: "etcd-answers", judge: answers,
 		Meaning: "client and peer port of the local etcd answer, " +
@@ -81,7 +81,7 @@ var checks = []Check{
 		Meaning: "the other voter answers on the peer and client URLs that it advertises",
 		Remedy:  "check the link, the other member, and that it advertises URLs that this site reaches"},
 	{Name: "mixed-versions", judge: mixed,
-		Meaning: "both members are of one minor version: the older one cannot return to a newer survivor",
+		Meaning: "both members are of one minor version: the older one cannot rejoin a newer survivor",
 		Remedy:  "upgrade the older member soon"},
 	{Name: "client-certificate", Bars: true,
 		judge: func(f *Facts) Result { return certificates(f, f.Client, "client") },
@@ -90,21 +90,21 @@ var checks = []Check{
 		Remedy: "renew the certificate; a new key pair is read without a restart"},
 	{Name: "peer-certificate", Bars: true,
 		judge:   func(f *Facts) Result { return certificates(f, f.Peer, "peer") },
-		Meaning: "the same of the peer ports",
+		Meaning: "the same for the peer ports",
 		Remedy:  "renew the certificate; a new key pair is read without a restart"},
 	{Name: "arbiter-probe", judge: probed,
-		Meaning: "the arbiter's store keeps its promise of compare-and-swap, " +
+		Meaning: "the store's compare-and-swap is atomic, " +
 			"as far as a probe can tell (`store-untrusted`, `store-not-tried`)",
 		Remedy: "run twok arbiter probe to see what the store does"},
 	{Name: "arbiter-circular", judge: circular,
-		Meaning: "the store does not stand on the pair itself; " +
+		Meaning: "the store does not depend on the pair itself; " +
 			"a store on the host of one member is a warning",
 		Remedy: "put the record into a store at a third place that does not need this pair"},
 	{Name: "record", judge: record,
 		Meaning: "the record can be read and belongs to this cluster, or the pair has none yet",
-		Remedy:  "run twok arbiter show to see what the register holds"},
+		Remedy:  "run twok arbiter show to see what the key holds"},
 	{Name: "token", judge: token,
-		Meaning: "what the core says: armed, or why not, in the words of the table of reasons",
+		Meaning: "the member is armed; otherwise the check gives the reason",
 		Remedy:  "see the reason's own remedy"},
 	{Name: "timing", Bars: true, judge: timing,
 		Meaning: "claim-after is at least the election timeout that etcd really has, " +
@@ -113,8 +113,8 @@ var checks = []Check{
 	{Name: "clock", judge: clock,
 		Meaning: "the record was not written in this clock's future: " +
 			"no rule compares clocks, but certificates do",
-		Remedy: "set the clocks of both machines, by NTP say"},
+		Remedy: "set the clocks of both machines, for example with NTP"},
 	{Name: "health-listen", judge: health,
 		Meaning: "the address of the health endpoint is free, or is this member's agent",
-		Remedy:  "give --health-listen a free HOST:PORT, and alarm on unprotected"},
+		Remedy:  "give --health-listen a free HOST:PORT, and alert on unprotected"},
 }

@@ -41,7 +41,7 @@ func dataDir(f *Facts) Result {
 			arbiter.FormatID(f.Etcd.Data), f.Settings.ClientURL, arbiter.FormatID(f.Etcd.Member))
 	case d.Memory != nil:
 		return advise("check the file's owner; without it rollbacks of the store "+
-			"and clones of the disk are not noticed", "the agent's memory: %v", d.Memory)
+			"and clones of the disk are not noticed", "the agent's state file: %v", d.Memory)
 	}
 	return ok("%s, of user %d, writable", f.Settings.DataDir, d.Owner)
 }
@@ -85,7 +85,7 @@ func locks(f *Facts) Result {
 	case l.Trial != nil:
 		return refuse("", "tried beside the data: %v", l.Trial)
 	case p.Running != l.WALHeld && !p.Waiting && p.Err == nil && f.Etcd.Err != nil:
-		return unchecked("let etcd answer first", "not checked: etcd may be starting or ending")
+		return unchecked("let etcd answer first", "not checked: etcd may be starting or exiting")
 	case p.Running && !p.Waiting && !l.WALHeld:
 		return refuse("", "etcd (process %d) runs, but its lock on the WAL of this "+
 			"directory is not seen: is another directory mounted there for etcd?", p.PID)
@@ -157,9 +157,9 @@ func oneProcess(f *Facts) Result {
 		return refuse("run etcd apart from k3s, as its external datastore",
 			"process %d: %v", p.PID, etcdproc.ErrK3s)
 	case p.Others > 0:
-		return refuse("end all but one", "%d processes have the database open", p.Others+1)
+		return refuse("stop all but one", "%d processes have the database open", p.Others+1)
 	case p.Paused:
-		return refuse("let it go on (SIGCONT)", "process %d is paused", p.PID)
+		return refuse("resume it (SIGCONT)", "process %d is paused", p.PID)
 	}
 	return ok("process %d, %s mode", p.PID, p.Mode)
 }
@@ -192,7 +192,7 @@ func version(f *Facts) Result {
 	case losesPromotions(p.Version):
 		return refuse("upgrade etcd to 3.5.20 or later, one member after the other",
 			"etcd %s does not write into its database that a learner was promoted: "+
-				"after a return, or if a member joined as a learner, no member could take over", p.Version)
+				"after a rejoin, or if a member joined as a learner, no member could take over", p.Version)
 	case StaleReads(p.Version):
 		return warn("upgrade to 3.5.28, 3.6.9 or later", "etcd %s can serve stale reads "+
 			"as a leader that was paused and woke up (etcd issue 20418)", p.Version)
@@ -213,15 +213,15 @@ func flags(f *Facts) Result {
 		return refuse("give both the same --data-dir", "etcd was told --data-dir %s, the agent %s",
 			p.Flags.DataDir, f.Settings.DataDir)
 	case p.ToldErr != nil:
-		return refuse("give etcd's own command behind --", "%v", p.ToldErr)
+		return refuse("give etcd's own command after --", "%v", p.ToldErr)
 	}
 	if p.Told != nil {
 		switch next, file := dangerous(*p.Told); {
 		case next != "":
-			return refuse("", "%s: the command behind -- has %s%s", failover.EtcdUnsafe, next, file)
+			return refuse("", "%s: the command after -- has %s%s", failover.EtcdUnsafe, next, file)
 		case p.Told.DataDir != "" && !etcdproc.SamePath(p.Told.DataDir, f.Settings.DataDir):
 			return refuse("give both the same --data-dir",
-				"the command behind -- has --data-dir %s, the agent %s", p.Told.DataDir, f.Settings.DataDir)
+				"the command after -- has --data-dir %s, the agent %s", p.Told.DataDir, f.Settings.DataDir)
 		}
 	}
 	return ok("none that twok refuses%s", where)
@@ -283,7 +283,7 @@ func voters(f *Facts) Result {
 	case len(e.Voters) > 2:
 		return refuse("", "third-voter: %s", names)
 	case len(e.Voters) < 2 && f.Arbiter.Alone:
-		return refuse("bring the other member back: it returns by itself when it answers",
+		return refuse("bring the other member back: it rejoins by itself when it answers",
 			"this member is alone: it has the only copy of the newest writes")
 	case len(e.Voters) < 2:
 		return refuse("", "only %s", names)
@@ -351,7 +351,7 @@ func probed(f *Facts) Result {
 	a := f.Arbiter
 	switch {
 	case !a.Probed:
-		return refuse("wait for the probe", "store-not-tried: the probe has not ended yet")
+		return refuse("wait for the probe", "store-not-tried: the probe has not finished yet")
 	case a.ProbeErr != nil && a.ReadErr != nil:
 		return refuse(a.Status.Reason().Remedy(), "store-not-tried: %v", a.ProbeErr)
 	case a.ProbeErr != nil:
@@ -382,9 +382,9 @@ func circular(f *Facts) Result {
 		return refuse("let etcd answer", "not checked yet")
 	case a.SharedHost != "":
 		return warn("", "the store is on the host of %s: "+
-			"it is lost with it, and nobody goes on alone then", a.SharedHost)
+			"if that host is lost, no member can take over", a.SharedHost)
 	}
-	return ok("the store does not stand on the pair")
+	return ok("the store does not depend on the pair")
 }
 
 func record(f *Facts) Result {

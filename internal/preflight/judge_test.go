@@ -137,7 +137,7 @@ var wrong = []struct {
 	{"nobody supervises yet", func(f *Facts) {
 		f.Process.Running, f.Locks.WALHeld, f.Process.Mode = false, false, etcdproc.ModeSupervise
 	}, "etcd-process", Refused, "etcd-down", "the agent starts it", ""},
-	{"two etcds", func(f *Facts) { f.Process.Others = 1 }, "etcd-process", Refused, "2 processes", "end all but one", ""},
+	{"two etcds", func(f *Facts) { f.Process.Others = 1 }, "etcd-process", Refused, "2 processes", "stop all but one", ""},
 	{"paused", func(f *Facts) { f.Process.Paused = true }, "etcd-process", Refused, "paused", "SIGCONT", ""},
 	{"not to be signalled", func(f *Facts) { f.Process.Signal = fs.ErrPermission }, "etcd-signal", Refused, "4711", "CAP_KILL", ""},
 	{"a unit that nobody starts again", func(f *Facts) {
@@ -168,10 +168,10 @@ var wrong = []struct {
 	{"another directory", func(f *Facts) { f.Process.Mode, f.Process.Flags.DataDir = etcdproc.ModeSupervise, "/other" }, "etcd-flags", Refused, "/other", "same --data-dir", ""},
 	{"the next command's directory", func(f *Facts) {
 		f.Process.Mode, f.Process.Told = etcdproc.ModeSupervise, &etcdproc.Flags{PreVote: true, DataDir: "/other"}
-	}, "etcd-flags", Refused, "behind -- has --data-dir /other, the agent /data", "same --data-dir", ""},
+	}, "etcd-flags", Refused, "after -- has --data-dir /other, the agent /data", "same --data-dir", ""},
 	{"the next command is unsafe", func(f *Facts) {
 		f.Process.Mode, f.Process.Told = etcdproc.ModeSupervise, &etcdproc.Flags{DataDir: "/data", ConfigFile: "/etc/etcd.yml"}
-	}, "etcd-flags", Refused, "etcd-unsafe: the command behind -- has --pre-vote=false in /etc/etcd.yml", "", ""},
+	}, "etcd-flags", Refused, "etcd-unsafe: the command after -- has --pre-vote=false in /etc/etcd.yml", "", ""},
 	{"no such command", func(f *Facts) {
 		f.Process.Mode, f.Process.Told, f.Process.ToldErr = etcdproc.ModeSupervise, &etcdproc.Flags{}, errBoom
 	}, "etcd-flags", Refused, "boom", "own command", ""},
@@ -187,7 +187,7 @@ var wrong = []struct {
 	{"no list", func(f *Facts) { f.Etcd = Etcd{Err: errBoom} }, "voters", NotChecked, "not checked", "etcd answer", "etcd-answers stored-members"},
 	{"three voters", func(f *Facts) { f.Etcd.Voters = []string{"a", "b", "c"} }, "voters", Refused, "third-voter: a, b, c", "two voters", ""},
 	{"one voter", func(f *Facts) { f.Etcd.Voters = []string{"a"} }, "voters", Refused, "only a", "two voters", ""},
-	{"alone", func(f *Facts) { f.Etcd.Voters, f.Arbiter.Alone, f.Arbiter.Armed = []string{"a"}, true, false }, "voters", Refused, "only copy", "returns by itself", "token"},
+	{"alone", func(f *Facts) { f.Etcd.Voters, f.Arbiter.Alone, f.Arbiter.Armed = []string{"a"}, true, false }, "voters", Refused, "only copy", "rejoins by itself", "token"},
 	{"not a voter", func(f *Facts) { f.Etcd.Listed = false }, "voters", Refused, "none of the voters", "promoted", ""},
 	{"a learner", func(f *Facts) { f.Etcd.Learners = []string{"l"} }, "voters", Warning, "learner: l", "remove", ""},
 	{"no database, since the directory is not etcd's", func(f *Facts) {
@@ -210,7 +210,7 @@ var wrong = []struct {
 	{"client certificate unreadable", func(f *Facts) { f.Client.Own = &Certificate{What: "--client-cert", Err: errBoom} }, "client-certificate", Refused, "boom", "PEM", ""},
 	{"served certificate expired", func(f *Facts) { f.Client.Served[1].NotAfter = now.Add(-time.Hour) }, "client-certificate", Refused, "https://10.0.0.2:2379: expired", "renew", ""},
 	{"served by a stranger", func(f *Facts) { f.Client.Served[0].Invalid = errBoom }, "client-certificate", Refused, "https://10.0.0.1:2379: boom", "--client-ca", ""},
-	{"served, not seen", func(f *Facts) { f.Client.Served[1] = Certificate{What: "https://10.0.0.2:2379", Err: errBoom} }, "client-certificate", Warning, "not looked at", "", ""},
+	{"served, not seen", func(f *Facts) { f.Client.Served[1] = Certificate{What: "https://10.0.0.2:2379", Err: errBoom} }, "client-certificate", Warning, "not checked", "", ""},
 	{"no certificate at all", func(f *Facts) { f.Client = Certificates{TLS: true} }, "client-certificate", NotChecked, "no certificate was seen", "", ""},
 	{"peer certificate expired", func(f *Facts) { f.Peer.Own.NotAfter = now }, "peer-certificate", Refused, "--peer-cert: expired", "renew", ""},
 	{"peer served by a stranger", func(f *Facts) { f.Peer.Served[0].Invalid = errBoom }, "peer-certificate", Refused, "boom", "--peer-ca", ""},
@@ -334,7 +334,7 @@ func TestOneCauseOneRefusal(t *testing.T) {
 		t.Errorf("refused: %q", got)
 	}
 	if got := Barring(Run(f), nil, false); len(got) != 0 {
-		t.Errorf("what could not be checked bars the return to an empty disk: %+v", got)
+		t.Errorf("what could not be checked bars the rejoin to an empty disk: %+v", got)
 	}
 	answers := *f
 	if answers.Etcd = fit().Etcd; len(Barring(Run(&answers), nil, false)) == 0 {

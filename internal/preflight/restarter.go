@@ -34,7 +34,7 @@ func restarted(f *Facts) Result {
 	case p.Mode == etcdproc.ModeSupervise:
 		return ok("the agent starts etcd itself")
 	case !p.Running:
-		return unchecked("start etcd", "not looked at: no etcd was found")
+		return unchecked("start etcd", "not checked: no etcd was found")
 	case r.Pod:
 		return ok("a kubelet")
 	case r.Unit != "" && r.Service.Restart == "always":
@@ -54,7 +54,7 @@ func notAlways(r Restarter, root bool) Result {
 	restart := r.Service.Restart
 	if root || slices.Contains([]string{"on-failure", "on-abnormal", "on-abort"}, restart) {
 		return advise(remedy, "%s has Restart=%s: this member can take over, but after it has lost, "+
-			"its etcd ends by itself and may stay down", r.Unit, restart)
+			"its etcd exits by itself and may stay down", r.Unit, restart)
 	}
 	return refuse(remedy, "%s has Restart=%s: systemd would not start etcd again "+
 		"after the agent stopped it to take over, and nobody could write", r.Unit, restart)
@@ -66,12 +66,12 @@ func startLimit(f *Facts) Result {
 	case p.Mode == etcdproc.ModeSupervise:
 		return ok("the agent waits for etcd as long as it takes")
 	case !p.Running:
-		return unchecked("start etcd", "not looked at: no etcd was found")
+		return unchecked("start etcd", "not checked: no etcd was found")
 	case r.Unit != "" && r.Err != nil:
 		return unchecked("", "not known: %v", r.Err)
 	case r.Service.StartLimit != "":
 		return warn(fmt.Sprintf("set TimeoutStartSec=infinity for %s (systemctl edit %[1]s)", r.Unit),
-			"%s has Type=notify and TimeoutStartSec=%s: systemd would end every return "+
+			"%s has Type=notify and TimeoutStartSec=%s: systemd would abort every rejoin "+
 				"that needs longer to copy the database", r.Unit, r.Service.StartLimit)
 	}
 	return ok("no unit limits the time that etcd takes to start")
@@ -83,7 +83,7 @@ func bootstrap(f *Facts) Result {
 	case p.Mode == etcdproc.ModeSupervise:
 		return ok("the agent keeps etcd from starting on an empty disk")
 	case p.FlagsErr != nil || !p.Running:
-		return unchecked("start etcd", "not looked at: the flags of a running etcd are not known")
+		return unchecked("start etcd", "not checked: the flags of a running etcd are not known")
 	case p.Flags.Founds:
 		return warn("", "--initial-cluster names no other member: on an empty disk etcd would found "+
 			"a cluster of its own, and what it acknowledges until the agent has stopped it is lost")

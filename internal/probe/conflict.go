@@ -18,9 +18,9 @@ const (
 )
 
 func falseConflict(from arbiter.Version) *Problem {
-	what := "a swap from the version that was just read"
+	what := "a compare-and-swap from the version that was just read"
 	if !from.Exists() {
-		what = "a create of a register without a value"
+		what = "a create of a key without a value"
 	}
 	return problem(FalseConflict, "%s was answered with \"changed\" %d times, and nothing had changed",
 		what, falseConflicts)

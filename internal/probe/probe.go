@@ -109,7 +109,7 @@ func (p *prober) warnings(rep Report) []string {
 	ws := []string{}
 	if rep.Throttled > 0 && rep.Rounds > 0 {
 		ws = append(ws, fmt.Sprintf("the store limits the rate of requests and put off %d calls: "+
-			"fewer swaps met in each race, so the probe shows less", rep.Throttled))
+			"fewer conditional writes met in each race, so the probe shows less", rep.Throttled))
 	}
 	if limit := p.cfg.ClaimAfter / 10; limit > 0 {
 		for _, l := range []struct {
@@ -287,7 +287,7 @@ func (p *prober) write(ctx context.Context, k int, v arbiter.Version) (applied b
 			return false, ctx.Err()
 		}
 	}
-	return false, fmt.Errorf("%w: %d swaps in a row without a known outcome",
+	return false, fmt.Errorf("%w: %d conditional writes in a row without a known outcome",
 		errInconclusive, maxRepeats)
 }
 
@@ -315,8 +315,8 @@ func (p *prober) conditions(ctx context.Context) (*Problem, error) {
 		fault Fault
 		what  string
 	}{
-		{old, IgnoresVersion, "a swap from a version that had been replaced was taken"},
-		{arbiter.Absent, IgnoresAbsence, "a create, meant for a register without a value, overwrote one"},
+		{old, IgnoresVersion, "a compare-and-swap from a version that had been replaced was taken"},
+		{arbiter.Absent, IgnoresAbsence, "a create, meant for a key without a value, overwrote one"},
 	} {
 		if ok, err := p.write(ctx, 1, c.from); err != nil {
 			return nil, err

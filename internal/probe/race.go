@@ -100,7 +100,7 @@ func (p *prober) settle(ctx context.Context, from arbiter.Version, before []byte
 		}
 	}
 	if len(winners) > 1 {
-		return problem(TwoWinners, "of %d swaps from one version, made at the same time, "+
+		return problem(TwoWinners, "of %d conditional writes from one version, made at the same time, "+
 			"%d were told that they won", p.cfg.Clients, len(winners)), nil
 	}
 	b, v, err := p.read(ctx, p.clients[0])
@@ -111,7 +111,7 @@ func (p *prober) settle(ctx context.Context, from arbiter.Version, before []byte
 	isUnknown := func(i int) bool { return slices.Contains(unknown, i) }
 	switch {
 	case len(winners) == 1 && at >= 0 && at != winners[0] && isUnknown(at):
-		return problem(TwoWinners, "one of %d swaps from one version was told that it won, "+
+		return problem(TwoWinners, "one of %d conditional writes from one version was told that it won, "+
 			"another one was applied after it", p.cfg.Clients), nil
 	case len(winners) == 1:
 		p.now, p.older, p.late = values[winners[0]], older, nil
@@ -122,7 +122,7 @@ func (p *prober) settle(ctx context.Context, from arbiter.Version, before []byte
 		return p.readByAll(ctx)
 	case at >= 0 && !isUnknown(at):
 		return problem(DeniesWin,
-			"a swap was answered with \"changed\", and is what the register holds"), nil
+			"a compare-and-swap was answered with \"changed\", and is what the key holds"), nil
 	case at >= 0:
 		p.now, p.older, unknown = values[at], older, nil
 	case before != nil:

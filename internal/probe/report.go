@@ -10,7 +10,7 @@ import (
 
 var (
 	// ErrBusy: another probe changed the scratch register meanwhile. Nothing is known.
-	ErrBusy = errors.New("somebody else writes the scratch register")
+	ErrBusy = errors.New("somebody else writes the scratch key")
 	// errInconclusive: too many rounds had no winner, or too many outcomes stayed unknown.
 	errInconclusive = errors.New("the store could not be tried")
 )

@@ -72,7 +72,7 @@ func (s *storm) once(ctx context.Context, i int) time.Duration {
 	case c == nil:
 		s.failures = 0
 		if _, twice := s.applied[v]; twice {
-			s.endLocked(problem(TwoWinners, "of %d clients that swap as fast as they can, "+
+			s.endLocked(problem(TwoWinners, "of %d clients that write as fast as they can, "+
 				"two were told that they won from one version", s.cfg.Clients), nil)
 		}
 		s.applied[v] = time.Now()
@@ -111,7 +111,7 @@ func (s *storm) read(ctx context.Context, i int) (arbiter.Version, *Problem, err
 		return v, nil, ErrBusy
 	case s.refused[string(b)]:
 		return v, problem(DeniesWin,
-			"a swap was answered with \"changed\", and is what a read gave later"), nil
+			"a compare-and-swap was answered with \"changed\", and is what a read gave later"), nil
 	case known && replaced.Before(at):
 		return v, problem(StaleRead,
 			"a read gave value %d after a client had been told that it is replaced", got.Turn), nil

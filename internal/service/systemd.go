@@ -149,7 +149,7 @@ func Wait(ctx context.Context, unit string, log io.Writer, ready Ready) (string,
 		case err != nil:
 			return "", err
 		case s.Active == "failed" || s.Sub == "auto-restart" || pid != 0 && s.PID != pid:
-			return "", fmt.Errorf("%s has ended: %s", unit, journal(ctx, unit))
+			return "", fmt.Errorf("%s has exited: %s", unit, journal(ctx, unit))
 		case ok && s.Active == "active":
 			return text, nil
 		case ok:

@@ -14,7 +14,7 @@ import (
 
 // ErrCircular: the arbiter's store is, or depends on, the pair that it is to decide about. The
 // record would be out of reach as soon as the pair lost its quorum.
-var ErrCircular = errors.New("the arbiter stands on the pair itself")
+var ErrCircular = errors.New("the arbiter depends on the pair itself")
 
 // Guarded is what Circular may know of the pair, to tell whether a store depends on it.
 type Guarded struct {

@@ -81,7 +81,7 @@ func TestObserveBesideEnforce(t *testing.T) {
 		if code := p.get("a", "/livez"); code != http.StatusOK {
 			t.Errorf("/livez of the member that lost: %d", code)
 		}
-		lab.Until(p, "a says what it would do", func() bool { return p.says("a", "to continue alone") })
+		lab.Until(p, "a says what it would do", func() bool { return p.says("a", "to take over") })
 		if pid := p.etcdPID("a"); pid != before[0].pid {
 			t.Errorf("the etcd of a was process %d, is %d", before[0].pid, pid)
 		}

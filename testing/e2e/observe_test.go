@@ -28,7 +28,7 @@ func TestObserveNamesItself(t *testing.T) {
 	}
 	p.CutLink()
 	for site := range dirs {
-		lab.Until(p, site+" would claim", func() bool { return p.says(site, "to continue alone") })
+		lab.Until(p, site+" would claim", func() bool { return p.says(site, "to take over") })
 		h := p.health(site, "has not claimed", func(h lab.Health) bool { return h.Role == "leaderless" })
 		if h.Reason != "mode-observe" || p.says(site, "lock-failed") {
 			t.Errorf("%s blames something else than its mode: %s", site, h)
@@ -45,7 +45,7 @@ func TestObserveNamesItself(t *testing.T) {
 	lab.Until(p, "a confirms", func() bool { return p.record().Confirmed.Index != 0 })
 
 	p.HealLink()
-	p.health("b", "would return", func(h lab.Health) bool { return h.Reason == "mode-observe" })
+	p.health("b", "would rejoin", func(h lab.Health) bool { return h.Reason == "mode-observe" })
 	for _, dir := range dirs {
 		p.set(dir, "mode", "enforce")
 	}

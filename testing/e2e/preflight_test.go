@@ -203,7 +203,7 @@ func TestCheckBeforeAgents(t *testing.T) {
 	p.refuses("a", map[string]string{"timing": "election timeout 2s"}, "--election-timeout", "1s", "--claim-after", "1500ms")
 	nginx := lab.StartNginx(t)
 	p.refuses("a", map[string]string{"arbiter-probe": "store-untrusted"}, "--arbiter", "http://"+nginx.Addr+"/pair")
-	p.refuses("b", map[string]string{"arbiter-circular": "stands on the pair itself"},
+	p.refuses("b", map[string]string{"arbiter-circular": "depends on the pair itself"},
 		"--arbiter", "etcd://"+strings.TrimPrefix(p.Site("a").ClientURL, "http://")+"/pair")
 	p.refuses("a", map[string]string{"arbiter-probe": "connection refused"},
 		"--arbiter", "http://"+lab.FreeAddress(t)+"/pair")

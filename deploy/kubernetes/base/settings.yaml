@@ -10,7 +10,7 @@ data:
   mode: observe
   # How long the pair may be without a leader before a member continues alone.
   claim-after: 5s
-  # A pod that is deleted, evicted or restarted lets the other member go on alone first.
+  # A pod that is deleted, evicted or restarted lets the other member take over first.
   on-stop: hand-over
   # After the other member took over, etcd stays stopped until it rejoins, so that clients leave it.
   on-loss: stop

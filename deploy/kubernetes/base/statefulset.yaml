@@ -7,7 +7,7 @@ metadata:
   labels: {app.kubernetes.io/name: etcd-pair}
 spec:
   serviceName: etcd-peers
-  # Never more. With 1, etcd-0 continues alone. With 2 again, etcd-1 returns.
+  # Never more. With 1, etcd-0 takes over. With 2 again, etcd-1 rejoins.
   replicas: 2
   podManagementPolicy: Parallel # a new pair begins when both members are there
   minReadySeconds: 10 # a rolling restart gives the pair time to be protected again
@@ -33,7 +33,7 @@ spec:
             - topologyKey: kubernetes.io/hostname # for two zones: topology.kubernetes.io/zone
               labelSelector:
                 matchLabels: {app.kubernetes.io/name: etcd-pair}
-      # A node behind a cut keeps its member, which returns by itself when the cut is over.
+      # A node behind a partition keeps its member, which rejoins when the partition heals.
       tolerations:
         - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute}
         - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute}

@@ -1,5 +1,5 @@
 # twok beside etcd's container instead of inside it, for those who may not change etcd's command.
-# The kubelet then restarts etcd at each failover and each return: at once the first time, and after
+# The kubelet then restarts etcd at each failover and each rejoin: at once the first time, and after
 # 10 s, 20 s, up to 5 min when it happens again within ten minutes. Nothing keeps etcd from starting
 # on an emptied volume, so never empty one while the other member does not lead alone. Add it as the
 # last component:

@@ -20,7 +20,7 @@
 - op: add
   path: /spec/template/spec/initContainers/0/livenessProbe
   value: {httpGet: {path: /livez, port: 7380}}
-# Before the pod ends, the other member goes on alone. etcd has to run until then.
+# Before the pod ends, the other member takes over. etcd has to run until then.
 - op: add
   path: /spec/template/spec/initContainers/0/lifecycle
   value: {preStop: {exec: {command: [/bin/twok, hand-over]}}}
