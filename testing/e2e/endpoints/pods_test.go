@@ -3,7 +3,6 @@ package endpoints
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -13,7 +12,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"twok/testing/lab"
@@ -32,14 +30,22 @@ type pod struct {
 	mu       sync.Mutex
 	failed   []time.Time // the beginnings of the connections
 	lastErr  error
-	retried  []string  // when a connection was refused once
 	finished time.Time // the latest beginning of those that have ended
 }
 
 func (s *stand) startPod(zone string) *pod {
+	family, counters, rules := map[bool]string{false: "ip", true: "ip6"}[s.Options.V6], "", ""
+	// A connection from before kube-proxy's first rules leaves a conntrack entry without DNAT. For
+	// two minutes, each connection that gets the same source port would be refused.
+	s.until("kube-proxy knows the Service", func(ctx context.Context) error {
+		out, err := s.Output(ctx, worker(zone), "nft", "list", "set", family, "kube-proxy", "cluster-ips")
+		if err == nil && !strings.Contains(out, s.clusterIP) {
+			err = fmt.Errorf("it has %s", out)
+		}
+		return err
+	})
 	// The kernel counts where kube-proxy's rules send each new connection: 0x20 is a changed
 	// destination, and 0x08 is set after the first packet.
-	family, counters, rules := map[bool]string{false: "ip", true: "ip6"}[s.Options.V6], "", ""
 	for _, z := range s.zones {
 		counters += fmt.Sprintf("counter to_%s { }\n", z)
 		rules += fmt.Sprintf("ct status & 0x28 == 0x20 %s daddr %s counter name to_%s\n", family, s.Host(z), z)
@@ -72,10 +78,7 @@ type filter hook postrouting priority 200;
 	}}
 	p := &pod{}
 	var wg sync.WaitGroup
-	s.t.Cleanup(func() {
-		wg.Wait()
-		s.t.Logf("zone %s: refused once at %v", zone, p.retried)
-	})
+	s.t.Cleanup(wg.Wait)
 	wg.Go(func() {
 		for tick := time.Tick(podEach); s.t.Context().Err() == nil; <-tick {
 			wg.Go(func() { p.connect(client, net.JoinHostPort(s.clusterIP, "443")) })
@@ -88,17 +91,6 @@ func (p *pod) connect(client *http.Client, service string) {
 	began := time.Now()
 	url := "https://" + service + "/api/v1/namespaces/default"
 	resp, err := client.Get(url)
-	if errors.Is(err, syscall.ECONNREFUSED) {
-		// About one connection in a thousand is refused while the Service has ready endpoints and
-		// their servers work. An empty Service refuses the second try too, because kube-proxy keeps
-		// its rules for a second.
-		time.Sleep(podEach)
-		if resp, err = client.Get(url); err == nil {
-			p.mu.Lock()
-			p.retried = append(p.retried, began.UTC().Format("15:04:05.000"))
-			p.mu.Unlock()
-		}
-	}
 	if err == nil {
 		_, err = io.Copy(io.Discard, resp.Body)
 		if resp.Body.Close(); resp.StatusCode != http.StatusOK {
