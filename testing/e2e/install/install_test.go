@@ -125,7 +125,7 @@ func (w *world) repeatArbiter() {
 	w.same(w.third, "cat /etc/twok-arbiter/{token,ca.pem}", func() {
 		w.says(w.third, "twok service install arbiter --host "+w.net.Host("third"), 0, "cert.pem")
 		w.says(w.third, "twok service install arbiter --skip-check --listen "+w.net.Host("a")+":7379", 1,
-			"has ended", "cannot assign requested address")
+			"has exited", "cannot assign requested address")
 		w.says(w.third, "twok service install arbiter --listen ''", 0, "serves at 0.0.0.0:7379")
 	})
 	for _, host := range []string{"arbiter.example", w.net.Host("third")} {
