@@ -31,16 +31,14 @@ func agentCommand() *cli.Command {
 The data directory, both URLs, the certificates and the election timeout are taken from etcd's
 flags, variables or configuration file, unless they are given. The log and --check show them.
 
-With "-- etcd FLAGS..." the agent runs etcd itself and stops it when the agent is stopped
-(supervise). Without, etcd is somebody else's process (kubelet, systemd), found by the
-open file member/snap/db; whoever runs it restarts it when the agent has stopped it,
-and it stays up when the agent exits (signal). The agent then needs etcd's PID namespace, or
-the host's, and etcd's user or CAP_SYS_PTRACE.
+In signal mode, systemd or a kubelet runs etcd, and restarts it when the agent has stopped it. etcd
+keeps running when the agent exits. The agent finds etcd by its open file member/snap/db, so it
+needs etcd's PID namespace or the host's, and etcd's user or CAP_SYS_PTRACE. In supervise mode,
+with "-- etcd FLAGS...", the agent starts and stops etcd itself.
 
-While there is a leader the agent stops nothing. GET /health on --health-listen tells
-its state: 200 while it is armed or leads alone as the survivor, 503 otherwise. GET /readyz is 200
-while this member serves linearizable requests, GET /livez while the agent itself works.
-GET /metrics is for Prometheus.
+The agent never stops the etcd of a healthy pair. On --health-listen, /health is 200 while the
+member is armed or is the survivor, and 503 otherwise. /readyz is 200 while the member serves
+linearizable requests, and /livez while the agent works. /metrics is for Prometheus.
 
 With --on-stop hand-over a supervised member that is stopped lets the other member take over
 first, so writes continue, and it rejoins at its next start. In signal mode "twok hand-over" does
@@ -51,10 +49,9 @@ settings are read from files, and again when they change; etcd keeps running:
 
    twok agent --config-dir /etc/twok/settings     # files mode, claim-after, arbiter, ...
 
-With --check it checks once, with the same flags, everything that has to be right before it arms,
-prints each problem with its remedy, and exits. It may be used beside a running agent
-and a running etcd: it stops nothing, takes no lock of theirs, and writes only the probe's scratch
-key and, for a moment, scratch directories in the data directory.
+With --check it runs every check once, prints each problem with its remedy, and exits. That is safe
+beside a running agent and etcd: it stops nothing, and writes only the probe's scratch key and, for
+a moment, scratch directories in the data directory.
 
 Each flag but --check may also come from the environment, as TWOK_ and its name.
 
@@ -82,7 +79,7 @@ check refuses (there may be warnings), 1 refused or failed, 2 wrong usage.`,
 				Usage: "`TIME` that the former leader waits for the other member before it takes over"},
 			&cli.DurationFlag{Name: "head-start", DefaultText: "500ms, or less with a short claim-after",
 				Usage: "extra `TIME` that the follower waits; " +
-					"in a pair of two minor versions the member with the newer etcd"},
+					"if the minor versions of etcd differ, the newer member waits"},
 			&cli.DurationFlag{Name: "election-timeout",
 				Usage: "etcd's election timeout", DefaultText: "as etcd's flags say, else 1s"},
 			&cli.DurationFlag{Name: "tick",

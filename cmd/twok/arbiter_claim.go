@@ -40,8 +40,8 @@ func arbiterClaimCommand() *cli.Command {
 		Usage: "after a double failure: force a member to take over, although writes may be lost",
 		Description: `For the case that no member may claim by the rules: the survivor died before the
 other member was back (also if that one was catching up, as a learner), or its disk was rolled back.
-A person decides which member's data are kept. What the other one has beyond them is given up, and
-stays in its directory, set aside: twok lost-writes lists it.
+A person decides which member's data are kept. Writes that only the other member has are lost, but
+stay in its set-aside directory: twok lost-writes lists them.
 
 The command shows what would be given up, asks for the member's name, and names the member in the
 record. The member's own agent then carries the claim out: it has to run, and its data have to be
@@ -64,6 +64,7 @@ Exit codes:
 43     ordered, and not carried out yet`,
 		Flags: append([]cli.Flag{
 			arbiterFlag(),
+			configDirFlag(),
 			&cli.StringFlag{Name: "member", Required: true, Usage: "`NAME|ID` of the new survivor"},
 			&cli.BoolFlag{Name: "accept-data-loss",
 				Usage: "required: what the other member has beyond this one's data is given up"},

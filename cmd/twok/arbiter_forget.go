@@ -38,6 +38,7 @@ Exit codes:
 42     not confirmed`,
 		Flags: append([]cli.Flag{
 			arbiterFlag(),
+			configDirFlag(),
 			&cli.BoolFlag{Name: "accept-data-loss",
 				Usage: "required: what only the members of this record have is given up"},
 			&cli.BoolFlag{Name: "yes", Usage: "do not ask for the record's name"},

@@ -17,11 +17,10 @@ func arbiterHistoryCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "history",
 		Usage: "read the record once and print who survived, oldest first",
-		Description: fmt.Sprintf(`The record keeps the last %d entries. A run of claims by one survivor,
-with no whole pair in between, is one entry with its first fork. A forced claim begins a new one,
-and says who ordered it; "yes": it was its continuation, under a new member ID. The generation
-before the first entry had no claim that is still known. A drain or a hand-over is a claim too,
-and is marked as such.
+		Description: fmt.Sprintf(`The record keeps the last %d entries. Claims by one survivor without a
+rejoin between them are one entry, which shows the first fork. A forced claim begins a new entry,
+and shows who ordered it, or "yes" if it continues a forced claim under a new member ID. A drain or
+a hand-over is a claim too, and is marked as such.
 
 Exit codes: those of twok arbiter show.`, arbiter.HistoryLen),
 		Flags: recordFlags(

@@ -37,8 +37,8 @@ replaced only with --yes.
 
 It needs a running pair, both members answering, or a survivor that leads alone. It creates the
 record, then writes the pair token through the member that leads (docs/design/protocol.md, P3, P14).
-A record of another cluster, or that a pair has used, is never overwritten. The loser of a survivor
-that is moved while alone rejoins with an empty log. Afterwards start both agents with the new
+A record of another cluster, or that a pair has used, is never overwritten. If one member is alone
+during the move, the other one rejoins with an empty log. Afterwards start both agents with the new
 --arbiter: until then, each of them says record-elsewhere and the pair is unprotected.
 
 Exit codes:
@@ -51,6 +51,7 @@ Exit codes:
 33     the key holds another record`,
 		Flags: append(endpointFlags(ownEndpoint),
 			arbiterFlag(),
+			configDirFlag(),
 			&cli.BoolFlag{Name: "rebind",
 				Usage: "replace the binding to another record, or a record that cannot be used any more"},
 			&cli.BoolFlag{Name: "yes",

@@ -35,7 +35,7 @@ RECORD.probe.NAME; the record itself is neither read nor written. The scratch ke
 never removed. Each agent does the same when it starts, and does not claim until it passes.
 
 If an S3 store refuses every If-Match with quotes and passes without them, that is noted in the
-object ".probe.if_match" beside the record. Agents and commands then leave the quotes out.
+object RECORD.probe.if_match. Agents and commands then leave the quotes out.
 
 A probe can only disprove: a store that is replicated asynchronously, or restored from a
 backup, passes and is wrong all the same (docs/design/protocol.md, A1).

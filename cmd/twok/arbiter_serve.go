@@ -34,7 +34,7 @@ files change. An agent gives its part by TWOK_ARBITER_*: see 'twok arbiter --hel
 
 Where neither the flag nor its variable has a value, the former variable is used, with a warning:
 TWOK_LISTEN, TWOK_DIR, TWOK_CERT, TWOK_KEY, TWOK_CLIENT_CA, TWOK_USERS_FILE, TWOK_TOKENS_FILE,
-TWOK_JSON. TWOK_CLIENT_CA is also an agent's: if it may be meant for one, the server does not start.
+TWOK_JSON. The server does not start if TWOK_CLIENT_CA might be meant for an agent.
 
 Exit codes:
 0   stopped by a signal

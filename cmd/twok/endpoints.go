@@ -59,7 +59,7 @@ Exit codes:
 			&cli.BoolFlag{Name: "fallback",
 				Usage: "this is the witness: it takes orphaned zones first, and shares no zone"},
 			&cli.StringFlag{Name: "witness",
-				Usage: "`NAME` of the node that has --fallback, where all nodes share their settings"},
+				Usage: "`NAME` of the witness node; replaces --fallback where all nodes share their settings"},
 			&cli.StringSliceFlag{Name: "zones", Usage: "`LIST` of zones that have pods and no apiserver"},
 			&cli.StringFlag{Name: "server", DefaultText: "the kubeconfig's",
 				Usage: "`URL` of the API, best the local twok proxy"},

@@ -42,11 +42,10 @@ func app() *cli.App {
 		Name:    "twok",
 		Usage:   "keep etcd and Kubernetes working when a site is lost or the network partitions",
 		Version: release.Version,
-		Description: `Each command's --help has its exit codes; 0 is success, 1 an error without a code of
-its own, 2 wrong usage. With --json a command that comes to a result prints one JSON value on
-stdout, also if that is bad news; an error alone is a line on stderr, and a hint what to do. Flags
-may come before or after arguments. Nearly each may also be a variable, TWOK_ and its name
-(--data-dir is TWOK_DATA_DIR); flags that confirm something may not.`,
+		Description: `Each command's --help lists its exit codes: 0 is success, 2 wrong usage, and 1 an
+error without a code of its own. With --json a result, good or bad, is one JSON value on stdout.
+Without a result, the error and a hint go to stderr. Flags may come before or after arguments.
+Most flags have a variable, which the help shows: --data-dir is TWOK_DATA_DIR.`,
 		Commands: []*cli.Command{
 			agentCommand(),
 			arbiterCommand(),

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,6 +31,8 @@ type serviceKind struct {
 
 	about string            // more help
 	flags func() []cli.Flag // beside those of the command
+	// defaults are, by flag, what the help shows in place of the command's own default.
+	defaults map[string]string
 	// plan completes the plan, after the given settings were put into it.
 	plan func(*installation) error
 	// check runs the command's own check. Nil: the command with --check.
@@ -83,10 +86,14 @@ func (k serviceKind) settingFlags() []cli.Flag {
 		return typed[f.Names()[0]] || f.Names()[0] == "json"
 	})
 	for _, f := range flags {
-		if s, ok := f.(*cli.StringFlag); ok {
-			if s.Required = false; s.Name == "health-listen" {
-				s.DefaultText = k.health
+		switch f := f.(type) {
+		case *cli.StringFlag:
+			f.Required, f.DefaultText = false, cmp.Or(k.defaults[f.Name], f.DefaultText)
+			if f.Name == "health-listen" {
+				f.DefaultText = k.health
 			}
+		case *cli.DurationFlag:
+			f.DefaultText = cmp.Or(k.defaults[f.Name], f.DefaultText)
 		}
 	}
 	if k.flags != nil {

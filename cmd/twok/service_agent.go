@@ -40,10 +40,12 @@ gets a drop-in that starts etcd again after every exit. etcd is not restarted.
 With "-- etcd FLAGS..." the unit is twok-etcd.service, and replaces etcd's own, whose variables it
 keeps. That restarts etcd, and so does every later change.
 
-The first installation takes claim-after and the like from deploy/systemd/agent.env: see --print.
+The defaults of --claim-after, --on-stop and --on-loss apply to the first installation only.
 An https arbiter gets /etc/twok/arbiter-ca.crt and /etc/twok/arbiter-token, if they exist. AWS_*,
 KUBECONFIG and the variables for a proxy are taken from this command's environment.
 `,
+		defaults: map[string]string{"on-stop": "hand-over", "on-loss": "stop",
+			"claim-after": "5s; more if etcd's election timeout is above 1s"},
 		flags: func() []cli.Flag {
 			return []cli.Flag{
 				&cli.StringFlag{Name: "arbiter-ca-file", Usage: "`FILE` with the arbiter's CA"},

@@ -110,7 +110,7 @@ func agentSettings(c *cli.Context) error {
 	}
 	for _, f := range c.Command.Flags {
 		for _, name := range f.Names() {
-			if value, ok := files[name]; ok && !c.IsSet(name) {
+			if value, ok := files[name]; ok && !c.IsSet(name) && !typed[name] {
 				tidied, err := tidy(f, value)
 				if err == nil {
 					err = c.Set(name, tidied)

@@ -247,8 +247,8 @@ var reasonText = [numReasons]text{
 	ForcedLearner: {"forced-learner", "a forced claim names this member, which was rejoining: " +
 		"if the survivor still answers, stop its etcd; if this member's log is empty, see " +
 		"docs/operations.md#after-a-double-failure"},
-	VoteUnsure: {"vote-unsure", "the other member's etcd may do without this one's vote after a " +
-		"restart, and writes without it then: stop this member's etcd and agent until the other one " +
+	VoteUnsure: {"vote-unsure", "after a restart the other member may commit writes without " +
+		"this one: stop this member's etcd and agent until the other one " +
 		"has claimed, and start them again: it rejoins under a new ID; if the other one keeps writing " +
 		"without a claim, remove this one with etcdctl and add it anew"},
 	LogCompacted: {"log-compacted", "this member's log no longer shows what came after the pair " +

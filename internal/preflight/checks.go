@@ -51,8 +51,8 @@ var checks = []Check{
 			"an etcd that has data ignores that flag, so the change needs no restart"},
 	{Name: "next-start", Bars: true, judge: nextStart,
 		Meaning: "etcd will start when it is started next: its program takes its flags (tried " +
-			"with `--version`), and neither the program nor the unit or the files that it reads " +
-			"are newer than the etcd that runs. If one is newer, the other member takes over first",
+			"with `--version`), and its program, unit and configuration are unchanged since it " +
+			"started. After a change, the other member takes over first",
 		Remedy: "correct etcd's flags where they are kept, " +
 			"for example in its unit, or install the etcd that takes them"},
 	{Name: "etcd-version", Bars: true, judge: version,
@@ -107,8 +107,8 @@ var checks = []Check{
 		Meaning: "the member is armed; otherwise the check gives the reason",
 		Remedy:  "see the reason's own remedy"},
 	{Name: "timing", Bars: true, judge: timing,
-		Meaning: "claim-after is at least the election timeout that etcd really has, " +
-			"and ten times what the arbiter takes (p99)",
+		Meaning: "claim-after is at least the election timeout that etcd really has. " +
+			"Less than ten times the arbiter's latency (p99) is a warning",
 		Remedy: "raise --claim-after"},
 	{Name: "clock", judge: clock,
 		Meaning: "the record was not written in this clock's future: " +

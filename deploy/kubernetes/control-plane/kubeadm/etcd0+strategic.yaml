@@ -3,7 +3,7 @@
 # steps. Set the image, and the variables of your arbiter. The settings and secrets are files in
 # /etc/twok.
 #
-# THE ARBITER MUST NOT STAND ON THIS CLUSTER: without its etcd this cluster answers nothing.
+# THE ARBITER MUST NOT DEPEND ON THIS CLUSTER: without its etcd this cluster answers nothing.
 apiVersion: v1
 kind: Pod
 metadata:
