@@ -30,13 +30,13 @@ func TestWords(t *testing.T) {
 			[]string{"whole, as noted 1m0s ago", "No member had to take over since this record was made.", "as generation 4"}, "paused"},
 		{"whole again", func(r *arbiter.Record) {
 			r.WholeGeneration, r.Survivor = 3, arbiter.Member{ID: 0xa, Name: "a"}
-		}, []string{"last survivor was a (000000000000000a)", "at an unknown time", "as generation 4"}, "goes on"},
+		}, []string{"last survivor was a (000000000000000a)", "at an unknown time", "as generation 4"}, "leads alone"},
 		{"alone", func(r *arbiter.Record) {
 			r.Survivor, r.ClaimedAt = arbiter.Member{ID: 0xa, Name: "a\x1b"}, at(72*time.Hour)
 			r.Confirmed.Index, r.ConfirmedAt = 9, at(30*time.Second)
 		}, []string{`"a\x1b" (000000000000000a) leads alone: it claimed 3 days ago`, "confirmed 30s ago", "only this member"}, "\x1b"},
 		{"alone, not confirmed", func(r *arbiter.Record) { r.Survivor.ID, r.ClaimedAt = 0xa, at(time.Second) },
-			[]string{"the member 000000000000000a claimed 1s ago", "has not confirmed"}, "goes on"},
+			[]string{"the member 000000000000000a claimed 1s ago", "has not confirmed"}, "leads alone"},
 		{"given back", func(r *arbiter.Record) { r.Survivor.ID, r.WholeGeneration = 0xa, 1 },
 			[]string{"its agent gave the claim back", "Either member"}, "only this member"},
 		{"drained", func(r *arbiter.Record) { r.Survivor.ID, r.Drain = 0xa, true }, []string{"is drained"}, "confirmed"},

@@ -113,7 +113,7 @@ var wrong = []struct {
 	{"another user's", func(f *Facts) { f.Dir.User = 9 }, "data-dir", Refused, "user 123, this is user 9", "", ""},
 	{"another member's URLs", func(f *Facts) { f.Etcd.Data = 0xb }, "data-dir", Refused, "the data are of member 000000000000000b, and https://10.0.0.1:2379 is member 000000000000000a", "--client-url and --peer-url", ""},
 	{"another directory's URLs", func(f *Facts) { f.Etcd.Dir = "/var/lib/etcd" }, "data-dir", Refused, "the etcd at https://10.0.0.1:2379 uses /var/lib/etcd, not /data", "--data-dir /var/lib/etcd", ""},
-	{"memory unreadable", func(f *Facts) { f.Dir.Memory = errBoom }, "data-dir", Refused, "memory: boom", "owner", ""},
+	{"memory unreadable", func(f *Facts) { f.Dir.Memory = errBoom }, "data-dir", Refused, "state file: boom", "owner", ""},
 	{"--wal-dir", func(f *Facts) { f.Process.Flags.WALDir = "/fast/wal" }, "wal-dir", Refused, "--wal-dir /fast/wal", "without --wal-dir", ""},
 	{"own mount", func(f *Facts) { f.Trial.Mount = "/data/member/wal" }, "wal-dir", Refused, "mount of its own", "", ""},
 	{"symlink", func(f *Facts) { f.Trial.Link = "/data/member/wal" }, "wal-dir", Refused, "symbolic link", "", ""},
@@ -143,7 +143,7 @@ var wrong = []struct {
 	{"a unit that nobody starts again", func(f *Facts) {
 		f.Process.Restarter = Restarter{Manager: etcdService, Service: etcdproc.Service{Restart: "on-failure"}}
 	}, "etcd-restart", Refused, "etcd.service has Restart=on-failure", "systemctl edit etcd.service", ""},
-	{"systemd does not answer", func(f *Facts) { f.Process.Restarter = Restarter{Manager: etcdService, Err: errBoom} }, "etcd-restart", Warning, "boom", "started again", "start-limit"},
+	{"systemd does not answer", func(f *Facts) { f.Process.Restarter = Restarter{Manager: etcdService, Err: errBoom} }, "etcd-restart", Warning, "boom", "restarted whenever", "start-limit"},
 	{"a start limit", func(f *Facts) { f.Process.Restarter.Service.StartLimit = "1min 30s" }, "start-limit", Warning, "TimeoutStartSec=1min 30s", "TimeoutStartSec=infinity for etcd.service", ""},
 	{"itself alone in --initial-cluster", func(f *Facts) { f.Process.Flags.Founds = true }, "initial-cluster", Warning, "cluster of its own", "name both members", ""},
 	{"no time to try its flags", func(f *Facts) { f.Process.Next.Err = etcdproc.ErrUntried }, "next-start", NotChecked, "could not be tried", "check again", ""},
@@ -152,7 +152,7 @@ var wrong = []struct {
 	{"a typo in its flags", func(f *Facts) { f.Process.Next.Err = errBoom }, "next-start", Refused, "boom", "flags", ""},
 	{"half an upgrade", func(f *Facts) { f.Process.Next.Changed = []string{"/usr/bin/etcd (etcd 3.7.3 now)"} }, "next-start", Warning, "newer than the etcd that runs: /usr/bin/etcd", "restart etcd now", ""},
 	{"a wrapper starts it", func(f *Facts) { f.Process.Next.Version = "" }, "next-start", OK, "wrapper", "", ""},
-	{"neither unit nor pod", func(f *Facts) { f.Process.Restarter = Restarter{} }, "etcd-restart", Warning, "no pod and no systemd unit", "started again", ""},
+	{"neither unit nor pod", func(f *Facts) { f.Process.Restarter = Restarter{} }, "etcd-restart", Warning, "no pod and no systemd unit", "restarted whenever", ""},
 	{"no version", func(f *Facts) { f.Process.VersionErr = errBoom }, "etcd-version", Refused, "version-unknown", "3.5, 3.6 or 3.7", "mixed-versions"},
 	{"no version, no etcd", func(f *Facts) {
 		f.Process.VersionErr, f.Process.Running, f.Locks.WALHeld = errBoom, false, false
