@@ -143,5 +143,5 @@ func TestCompletionInShells(t *testing.T) {
 		"Z="+filepath.Join(filepath.Dir(zsh), "root")), `"version": "`+release.Version)
 	has(t, "fish", sh(t, unpack+`fish -c 'source share/fish/vendor_completions.d/twok.fish
 		complete -C "twok vers"; complete -C "twok version --js"; complete -C "twok wal inspect sha"'`),
-		"version\tprint what", "--json\t", "share/")
+		"version\tprint the version", "--json\t", "share/")
 }
