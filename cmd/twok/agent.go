@@ -57,7 +57,7 @@ Each flag but --check may also come from the environment, as TWOK_ and its name.
 
 Exit codes: 0 stopped by SIGTERM or SIGINT, 1 failed, 2 wrong usage; with --check 0 no
 check refuses (there may be warnings), 1 refused or failed, 2 wrong usage.`,
-		Flags: []cli.Flag{
+		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{Name: "data-dir",
 				Usage: "etcd's data directory", EnvVars: []string{"TWOK_DATA_DIR"}, DefaultText: "etcd's own"},
 			&cli.StringFlag{Name: "arbiter",
@@ -67,14 +67,7 @@ check refuses (there may be warnings), 1 refused or failed, 2 wrong usage.`,
 				Value: "http://127.0.0.1:2379", EnvVars: []string{"TWOK_CLIENT_URL"}},
 			&cli.StringFlag{Name: "peer-url", Usage: "the local etcd's peer port, likewise",
 				Value: "http://127.0.0.1:2380", EnvVars: []string{"TWOK_PEER_URL"}},
-			&cli.StringFlag{Name: "client-cert",
-				Usage: "certificate for etcd's client ports (with auth on: of a user with the root role)"},
-			&cli.StringFlag{Name: "client-key", Usage: "its key"},
-			&cli.StringFlag{Name: "client-ca", Usage: "the CA of etcd's client ports"},
-			&cli.StringFlag{Name: "peer-cert",
-				Usage: "certificate for etcd's peer ports: the member's own peer certificate"},
-			&cli.StringFlag{Name: "peer-key", Usage: "its key"},
-			&cli.StringFlag{Name: "peer-ca", Usage: "the CA of etcd's peer ports"},
+		}, certificateFlags(), []cli.Flag{
 			&cli.DurationFlag{Name: "claim-after", Value: 20 * time.Second,
 				Usage: "`TIME` that the former leader waits for the other member before it takes over"},
 			&cli.DurationFlag{Name: "head-start", DefaultText: "500ms, or less with a short claim-after",
@@ -108,7 +101,7 @@ check refuses (there may be warnings), 1 refused or failed, 2 wrong usage.`,
 				"print one JSON object {ok, data_dir, arbiter, taken: [{name, value, from}], " +
 				"checks: [{name, state, detail, remedy}]}"},
 			logLevelFlag(),
-		},
+		}),
 		Before: f.before,
 		Action: func(c *cli.Context) error { return runAgent(c, f) },
 	}

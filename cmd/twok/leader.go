@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -43,19 +44,12 @@ Exit codes:
 0   stopped by a signal; with --check, nothing is refused (there may be warnings)
 1   any other error; with --check, something is refused
 2   wrong usage`,
-		Flags: []cli.Flag{
+		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{Name: "client-url", Value: "http://127.0.0.1:2379",
 				Usage: "`URL` of the local etcd's client port"},
 			&cli.StringFlag{Name: "peer-url", Value: "http://127.0.0.1:2380",
 				Usage: "`URL` of the local etcd's peer port"},
-			&cli.StringFlag{Name: "client-cert",
-				Usage: "certificate `FILE` for the client ports (with auth on: of a user with the root role)"},
-			&cli.StringFlag{Name: "client-key", Usage: "its key `FILE`"},
-			&cli.StringFlag{Name: "client-ca", Usage: "`FILE` with the CA of the client ports"},
-			&cli.StringFlag{Name: "peer-cert",
-				Usage: "certificate `FILE` for the peer ports: the member's own peer certificate"},
-			&cli.StringFlag{Name: "peer-key", Usage: "its key `FILE`"},
-			&cli.StringFlag{Name: "peer-ca", Usage: "`FILE` with the CA of the peer ports"},
+		}, certificateFlags(), []cli.Flag{
 			&cli.StringFlag{Name: "user", Usage: "`NAME` of an etcd user with the root role"},
 			&cli.StringFlag{Name: "password-file", Usage: "`FILE` with that user's password"},
 			&cli.IntFlag{Name: "weight",
@@ -76,7 +70,7 @@ Exit codes:
 			&cli.BoolFlag{Name: "json", Usage: "with --check: print one JSON object " +
 				"{ok, leader, members, checks: [{name, state, detail, remedy}]}"},
 			logLevelFlag(),
-		},
+		}),
 		Before: f.before,
 		Action: func(c *cli.Context) error { return runLeader(c, f) },
 	}

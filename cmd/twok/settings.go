@@ -109,8 +109,11 @@ func agentSettings(c *cli.Context) error {
 		return withCode(err, exitUsage)
 	}
 	for _, f := range c.Command.Flags {
+		if b, ok := f.(*cli.BoolFlag); ok && typed[b.Name] {
+			continue // no file confirms anything
+		}
 		for _, name := range f.Names() {
-			if value, ok := files[name]; ok && !c.IsSet(name) && !typed[name] {
+			if value, ok := files[name]; ok && !c.IsSet(name) {
 				tidied, err := tidy(f, value)
 				if err == nil {
 					err = c.Set(name, tidied)

@@ -6,9 +6,25 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/urfave/cli/v2"
+
 	"twok/internal/certfile"
 	"twok/internal/inherit"
 )
+
+// certificateFlags are those of a command that uses etcd's client ports and its peer ports.
+func certificateFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringFlag{Name: "client-cert",
+			Usage: "certificate `FILE` for the client ports (with auth on: of a user with the root role)"},
+		&cli.StringFlag{Name: "client-key", Usage: "its key `FILE`"},
+		&cli.StringFlag{Name: "client-ca", Usage: "`FILE` with the CA of the client ports"},
+		&cli.StringFlag{Name: "peer-cert",
+			Usage: "certificate `FILE` for the peer ports: the member's own peer certificate"},
+		&cli.StringFlag{Name: "peer-key", Usage: "its key `FILE`"},
+		&cli.StringFlag{Name: "peer-ca", Usage: "`FILE` with the CA of the peer ports"},
+	}
+}
 
 // tlsConfig is certfile.Client with --KIND-cert, --KIND-key and --KIND-ca, so that a rotation needs
 // no restart (F12). Without any of them, and with a --KIND-url of plain text, it is nil.

@@ -184,18 +184,7 @@ func TestKubernetesOperatorsPods(t *testing.T) {
 		}
 		return made.Spec.Containers[0]
 	}
-	const pod = `
-apiVersion: v1
-kind: Pod
-metadata: {name: one-0, labels: {twok: guard}}
-spec:
-  automountServiceAccountToken: false
-  securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}
-  containers:
-    - name: etcd
-      image: localhost/etcd:3.6.16
-      securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
-`
+	pod := operatorsPod("guard")
 	agent := []string{"/twok/twok", "agent", "--"}
 	lab.Until(t, "the policy is in force", func() bool {
 		etcd := create(pod + `
@@ -217,4 +206,20 @@ spec:
 	if !slices.Equal(etcd.Command, []string{"etcd"}) || len(etcd.Env) > 0 {
 		t.Errorf("a pod without the label: %+v", etcd)
 	}
+}
+
+// operatorsPod is an etcd pod with this label twok. Further fields of its container may be appended.
+func operatorsPod(label string) string {
+	return `
+apiVersion: v1
+kind: Pod
+metadata: {name: one-0, labels: {twok: ` + label + `}}
+spec:
+  automountServiceAccountToken: false
+  securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}
+  containers:
+    - name: etcd
+      image: localhost/etcd:3.6.16
+      securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+`
 }

@@ -54,18 +54,7 @@ func TestKubernetesLeaderPods(t *testing.T) {
 		}
 		return paths
 	}
-	const pod = `
-apiVersion: v1
-kind: Pod
-metadata: {name: one-0, labels: {twok: leader}}
-spec:
-  automountServiceAccountToken: false
-  securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}
-  containers:
-    - name: etcd
-      image: localhost/etcd:3.6.16
-      securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
-`
+	pod := operatorsPod("leader")
 	lab.Until(t, "the policy is in force", func() bool { return slices.Equal(mounts(pod), []string{"/etc/twok/leader"}) })
 	got := mounts(pod + `      volumeMounts: [{name: data, mountPath: /data}, {name: tls, mountPath: /tls}]
   volumes: [{name: data, emptyDir: {}}, {name: tls, secret: {secretName: tls}}]
@@ -73,7 +62,7 @@ spec:
 	if !slices.Equal(got, []string{"/etc/twok/leader", "/tls"}) {
 		t.Errorf("the sidecar mounts %q", got)
 	}
-	if got := mounts(strings.Replace(pod, "twok: leader", "twok: other", 1)); got != nil {
+	if got := mounts(operatorsPod("other")); got != nil {
 		t.Errorf("a pod without the label mounts %q", got)
 	}
 }
