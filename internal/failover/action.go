@@ -62,13 +62,16 @@ const (
 	// RemoveVoter removes the voter ID through the own member, which leads (P19). Answer:
 	// MemberChanged.
 	RemoveVoter
+	// UpdateURLs gives the own member, the voter ID, its present peer URLs in the member list (P28).
+	// Answer: MemberChanged.
+	UpdateURLs
 	numActions
 )
 
 var actionNames = [numActions]string{
 	"none", "read-record", "swap", "preflight", "stop", "read-data", "append", "undo",
 	"release", "restart", "look-at-list", "remove-learner", "add-learner", "rewrite", "compare",
-	"promote", "sample", "write-token", "tidy", "take-lead", "remove-voter",
+	"promote", "sample", "write-token", "tidy", "take-lead", "remove-voter", "update-urls",
 }
 
 func (k ActionKind) String() string {
@@ -106,6 +109,7 @@ type Action struct {
 	Term       uint64 // Append: the term of the appended entries
 	Forced     bool   // Append: of a forced claim, so in force in one step or not at all (P18)
 	Empty      bool   // Release: etcd may start on an empty data directory
+	Halted     bool   // Release: a person has stopped etcd, so the agent must not start it
 	ID         uint64 // the member, for the kinds that name one
 	Keep       bool   // Rewrite
 	Cluster    uint64 // Rewrite: the cluster ID of the prepared log
@@ -231,7 +235,7 @@ func (k ActionKind) Reply() EventKind {
 		return Restarted
 	case LookAtList:
 		return Listed
-	case RemoveLearner, AddLearner, Promote, TakeLead, RemoveVoter:
+	case RemoveLearner, AddLearner, Promote, TakeLead, RemoveVoter, UpdateURLs:
 		return MemberChanged
 	case Rewrite:
 		return Rewritten

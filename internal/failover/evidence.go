@@ -79,12 +79,16 @@ func (v Voters) other(self uint64) uint64 {
 
 // ListOf is what another member's list says of this site: of self, the ID in its own WAL, and of
 // its peer URLs. Without data there is no ID; the site then is known by its peer URLs alone.
-func ListOf(ms []ConfMember, self uint64, site []string) List {
+// former are peer URLs that the site has left. A learner there is a leftover, whatever its ID,
+// because the survivor could send it no snapshot (P28).
+func ListOf(ms []ConfMember, self uint64, site []string, former ...string) List {
 	l := List{OK: true, Voters: VotersOf(ms)}
 	for i := range ms {
 		m := &ms[i]
 		here := m.at(site)
 		switch {
+		case m.Learner && !here && m.at(former):
+			l.Leftover = m.ID
 		case m.ID == self && m.Learner:
 			l.Self = ListedLearner
 		case m.ID == self, self == 0 && !m.Learner && here:

@@ -95,6 +95,8 @@ const (
 	Founded         // etcd founded a new cluster on this site's empty disk (P23)
 	HandedOver      // a member stopped by plan, and returns at its next start (P24)
 	StoppedOnLoss   // the loser's etcd is kept stopped, so that its clients leave (P25)
+	FoundedInUse    // a site of the pair has a cluster of its own that is not plainly new (P23)
+	SurvivorError   // the survivor answers, with an error; for people, no rule asks for it
 	numReasons
 )
 
@@ -187,6 +189,12 @@ var reasonText = [numReasons]text{
 	Founded: {"founded-anew", "etcd started on an empty disk and founded a cluster of its own, so " +
 		"it is kept down: it rejoins by itself when the other member leads alone; if you want the " +
 		"new cluster, end the old record with twok arbiter forget"},
+	FoundedInUse: {"own-cluster", "this etcd is a cluster of its own with data, and the record " +
+		"belongs to a pair that had a member here; twok changes nothing: to keep this cluster, give " +
+		"the agent another --arbiter; to give it up and rejoin that pair, stop etcd and move the " +
+		"directory member out of its data directory"},
+	SurvivorError: {"survivor-error", "the survivor runs, and this member cannot use its ports: " +
+		"correct the error that twok status shows, and this member rejoins; do not force a claim"},
 	VersionUnknown: {"version-unknown", "start etcd once, so that its version can be seen"},
 	VersionTooOld: {"version-too-old", "upgrade etcd here to the survivor's version: it then " +
 		"rejoins by itself"},

@@ -21,6 +21,7 @@ func TestRefusedDeeds(t *testing.T) {
 		{RecordGarbage, stop | ToJoin, func(s *State) { s.RecStatus, s.RecKnown = Garbage, false }},
 		{RecordForeign, trust, func(s *State) { s.Obs.Cluster++ }},
 		{Founded, stop | ToClaim | ToGoOnAlone, func(s *State) { s.Obs.Founded = true }},
+		{FoundedInUse, trust, func(s *State) { s.Obs.Founded, s.Obs.InUse = true, true }},
 		{RecordOld, trust, func(s *State) { s.Seen++ }},
 		{Paused, ToStopForClaim | ToCarryOut | ToClaim | ToJoin | ToBePromoted | ToWake,
 			func(s *State) { s.Rec.Pause = true }},

@@ -23,7 +23,8 @@ type Params struct {
 	HoldFirst   uint32 // hold-down before promotion, fourth loss within HoldWindow (F35)
 	HoldMax     uint32
 	HoldWindow  uint32
-	StopOnLoss  bool // the loser keeps its etcd stopped until it returns (P25)
+	Outages     uint8 // from so many outages in a row on, their times add up (P26); zero: never
+	StopOnLoss  bool  // the loser keeps its etcd stopped until it returns (P25)
 }
 
 // Phase is where an agent is. It follows from its own data, the record and what
@@ -89,6 +90,16 @@ const (
 	EtcdBlind // it runs, and the agent cannot see whether it has a leader (P22)
 )
 
+// Launch is what etcd's service manager does about an etcd that does not run (P27).
+type Launch uint8
+
+// The states of the service manager.
+const (
+	LaunchFree      Launch = iota // etcd runs, or may be started at any moment without notice
+	LaunchHalted                  // etcd was stopped, and its next start will be announced
+	LaunchAnnounced               // etcd is about to start, with flags that are not known yet
+)
+
 // StoreState is what the probe of the arbiter's store said (A1).
 type StoreState uint8
 
@@ -133,6 +144,7 @@ type Obs struct {
 	Blank        bool   // the data directory holds no WAL, and etcd is kept from starting on it
 	Contact      bool   // the other member answered since the last tick
 	Peer         bool   // the other member's peer port answers
+	Stalled      bool   // that port is silent, and no linearizable read has succeeded since (P26)
 	Other        uint64 // the other member's ID, as last known
 	OtherVersion uint32 // the version of the other member's etcd, as Version, as last known
 	Unsafe       bool   // etcd runs with a flag that A0 excludes
@@ -144,6 +156,9 @@ type Obs struct {
 	Unsupported  bool   // etcd is of a version whose files twok must not change
 	Unjudged     bool   // a lone member's etcd is kept from starting until the record was read (P16)
 	Founded      bool   // the data never had another member, and hold no token (P23)
+	InUse        bool   // with Founded: that cluster is not plainly new
+	Moved        bool   // the own member list has peer URLs that this member has left (P28)
+	Launch       Launch
 	PeerURL      string // one of this site's peer URLs; empty: not known
 	Untried      bool   // etcd's next start is the first with a new program or new settings
 	Restarted    bool   // somebody wants etcd to run again, if this member has handed over (P24)
@@ -245,6 +260,7 @@ type State struct {
 	Out
 	Timers
 	Election
+	Flapping
 	Stops
 	Section
 	Return
@@ -298,6 +314,7 @@ type Timers struct {
 	Hold      uint32 // of hold-down left (F35)
 	TokenWait uint32 // until a failed token write is tried again
 	SwapWait  uint32 // until a swap that failed (not a claim) is tried again
+	MoveWait  uint32 // until the own peer URLs are updated again (P28)
 }
 
 // Election is what is known of a time without a leader.
@@ -322,6 +339,7 @@ type Section struct {
 	KeepDown    bool   // etcd has to stay down, whatever else fails (P16)
 	KeepDownFor Reason // why, while KeepDown
 	OnLoss      bool   // with KeepDown: only so that clients leave (P25)
+	Optional    bool   // with KeepDown: these data cannot lead, so safety needs no lock (P27)
 	Forced      bool   // the claim under way is a forced one
 	ByOrder     bool   // etcd was stopped for an order, so only a forced claim may follow (P18)
 	Data        Data   // as read in this section

@@ -97,6 +97,7 @@ func (m *machine) tick() {
 	case CatchingUp, Promoting:
 		m.catchingUp()
 	}
+	m.updateURLs()
 }
 
 // resumeSection sends the section's read when the arbiter slot was taken by an
@@ -119,12 +120,18 @@ func (m *machine) count() {
 	if s.Phase == Leading && o.Etcd == EtcdLed && o.Term != s.Obs.Term {
 		s.NoteAge = p.ConfirmEach // an election, however short, needs a new commit mark (P15)
 	}
+	s.Flapping = s.Flapping.after(o, o.Start != s.Obs.Start, n, p)
+	if s.flaps() && o.Etcd == EtcdLed && o.Stalled {
+		o.Silent(EtcdNoLeader) // etcd notices that only after an election timeout or two (P26)
+	}
 	s.Obs = o
 	switch o.Etcd {
 	case EtcdLed:
 		s.NoLeader, s.Woken, s.PeerGone, s.PeerBack = 0, false, false, 0
 		s.WasLeader = o.Leader == o.Member
-		s.Preflight = notRun
+		if !s.flaps() { // a large WAL is not read within one short outage
+			s.Preflight = notRun
+		}
 		s.TokStale = s.TokStale || o.Voters.Count > 2
 	case EtcdNoLeader:
 		s.NoLeader = up(s.NoLeader, p.leaderless()+2*p.HeadStart+o.Lag)
@@ -169,6 +176,7 @@ func (m *machine) count() {
 	s.LossAge = up(s.LossAge, p.HoldWindow)
 	s.Hold, s.JoinWait, s.TokenWait = down(s.Hold), down(s.JoinWait), down(s.TokenWait)
 	s.PreWait, s.SwapWait, s.HashWait = down(s.PreWait), down(s.SwapWait), down(s.HashWait)
+	s.MoveWait = down(s.MoveWait)
 	if o.Etcd == EtcdNoLeader || o.Etcd == EtcdLed {
 		s.StopWait = down(s.StopWait)
 	}
@@ -362,6 +370,8 @@ func (m *machine) siteReply(kind ActionKind) {
 		m.sampled()
 	case TakeLead, RemoveVoter:
 		s.TokenWait = s.P.ListEvery // the next look shows what became of it
+	case UpdateURLs:
+		s.MoveWait = max(s.P.MinRun/4, 1) // the own member list shows what became of it
 	case WriteToken:
 		m.tokenWritten()
 	case DiscardOldWALs:

@@ -49,7 +49,7 @@ func (m *machine) leaderless() {
 	if s.Preflight != None && s.PreWait == 0 {
 		s.Preflight = notRun // what was in the way may be gone
 	}
-	half := 2*max(s.NoLeader, s.PeerLost) >= p.ClaimAfter
+	half := 2*max(s.NoLeader, s.PeerLost, s.flappedFor()) >= p.ClaimAfter
 	if s.Preflight == notRun && half && o.Etcd == EtcdNoLeader {
 		m.do(Action{Kind: Preflight})
 	}
@@ -72,7 +72,8 @@ func (m *machine) claimIsDue(headStarts uint32) bool {
 	}
 	elects := min(p.Election, p.ClaimAfter-min(p.Election, p.ClaimAfter))
 	return s.NoLeader >= max(wait, p.leaderless()+p.HeadStart) ||
-		s.PeerLost >= wait && s.NoLeader >= elects
+		s.PeerLost >= wait && s.NoLeader >= elects ||
+		s.flappedFor() >= max(wait, p.leaderless())
 }
 
 // leaderless is how long a pair whose members reach each other may be without a leader.

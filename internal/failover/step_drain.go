@@ -7,6 +7,9 @@ import "twok/arbiter"
 // removes the other one through etcd. The next step follows from the record and the member list.
 func (m *machine) drain() bool {
 	s, o, rec := &m.s, &m.s.Obs, &m.s.Rec
+	if m.replaced() {
+		m.swap(ForFlags, Undrain(*rec, m.e.Stamp))
+	}
 	if !m.toDrain() {
 		return false
 	}
@@ -38,6 +41,16 @@ func (m *machine) drain() bool {
 		m.do(Action{Kind: Sample})
 	}
 	return true
+}
+
+// replaced says whether a person has given the survivor of a drain another voter. The drain is then
+// over, because the drained member has no place to return to, and its flag would keep the new pair
+// from being armed.
+func (m *machine) replaced() bool {
+	s, rec := &m.s, &m.s.Rec
+	other := s.Obs.Voters.other(rec.Survivor.ID)
+	return s.current() && rec.Drain && rec.Confirmed.Index != 0 && rec.Leaving != 0 &&
+		other != 0 && other != rec.Leaving
 }
 
 // toDrain says whether the record wants this member to go on without the other one, which is there.

@@ -392,12 +392,20 @@ func (m *machine) fence(why Reason) {
 
 func (m *machine) keepDown(why Reason) {
 	m.s.Why, m.s.KeepDown, m.s.KeepDownFor, m.s.OnLoss = why, true, why, false
+	m.s.Optional = false
 }
 
 // fenced: etcd is down and stays down, until this member may return as a loser
 // or the record names it again.
 func (m *machine) fenced() {
 	s := &m.s
+	if m.leaveHalted() {
+		return
+	}
+	if s.foundedInUse() && s.Locked && s.Site == NoAction { // it grew while it was being stopped
+		m.letStart()
+		return
+	}
 	if !s.Locked {
 		m.do(Action{Kind: Stop})
 	}

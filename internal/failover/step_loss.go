@@ -1,21 +1,56 @@
 package failover
 
-// stopOnLoss stops the etcd of a member that the record shows to be removed, so that its clients
-// move to the survivor and read nothing stale here (P25). It says whether it did.
-//
-// Two things prove the removal. The survivor has confirmed that it leads alone, so it cannot give
-// its claim back. And an older token names this member, so its ID is from before that claim. A
-// member with a newer ID may be the survivor's voter again, which must not be stopped.
-func (m *machine) stopOnLoss() bool {
-	s, rec := &m.s, &m.s.Rec
-	removed := s.current() && rec.Confirmed.Index != 0 && rec.Survivor.ID != m.self() &&
+// claimedAgainst says whether the record has a claim of another member, and an older token names
+// this one, so that its ID is from before that claim. A member with a newer ID may be the
+// survivor's voter again.
+func (s *State) claimedAgainst() bool {
+	rec, self := &s.Rec, s.Obs.Member
+	return s.current() && rec.Survivor.ID != 0 && rec.Survivor.ID != self && !s.Obs.Blank &&
 		s.hasToken() && s.Tok.RecordID == rec.ID && s.Tok.Generation < rec.Era() &&
-		s.Tok.Other(m.self()) != 0
-	comesBack := rec.HandOver && s.Obs.Restarted // its etcd serves nobody before it has a leader
-	if !s.P.StopOnLoss || !removed || s.Obs.Blank || comesBack || m.refuse(ToStopOnLoss) != None {
+		s.Tok.Other(self) != 0
+}
+
+// stopOnLoss keeps the etcd of a removed member down, and says whether it does. With --on-loss stop
+// its clients then move to the survivor and read nothing stale here (P25). An etcd whose start was
+// announced waits for the lock until the rejoin is prepared, and so need not be killed (P27).
+//
+// The removal is certain once the survivor has confirmed, because it cannot give its claim back.
+func (m *machine) stopOnLoss() bool {
+	s := &m.s
+	comesBack := s.Rec.HandOver && s.Obs.Restarted // its etcd serves nobody before it has a leader
+	wanted := s.Obs.Launch == LaunchAnnounced ||
+		s.Obs.Launch == LaunchFree && s.P.StopOnLoss && !comesBack
+	if !wanted || !s.claimedAgainst() || s.Rec.Confirmed.Index == 0 || m.refuse(ToStopOnLoss) != None {
 		return false
 	}
-	m.fence(Overridden)
-	s.Why, s.OnLoss = StoppedOnLoss, true
+	m.fenceRemoved()
+	s.Why = StoppedOnLoss
+	s.OnLoss = true
 	return true
+}
+
+// fenceRemoved keeps down an etcd that could not lead if it ran.
+func (m *machine) fenceRemoved() {
+	m.fence(Overridden)
+	m.s.Optional = true
+}
+
+// leaveHalted gives up a lock that safety does not need when a person has stopped etcd, and says
+// whether it does. A tool such as etcdutl would wait for that lock for ever (P27).
+func (m *machine) leaveHalted() bool {
+	s := &m.s
+	if !s.Optional || s.Obs.Launch != LaunchHalted || !m.do(Action{Kind: Release, Halted: true}) {
+		return false
+	}
+	s.KeepDown = false
+	s.KeepDownFor = None
+	m.enter(Releasing)
+	return true
+}
+
+// AwaitsLock says whether an announced start of etcd should wait, because this agent is about to
+// take the locks (P27).
+func (s *State) AwaitsLock() bool {
+	allowed := facts{&s.View, &s.Memory, s.Obs.Member}.refuse(ToStopOnLoss) == None
+	return !s.Locked && (s.Phase == Fenced || s.claimedAgainst() && allowed)
 }

@@ -24,6 +24,7 @@ func (m *machine) listed() {
 	s.ListAge = 0
 	if m.e.Outcome != Done || !l.OK {
 		s.List = List{}
+		m.forgetUnclaimedRemoval()
 		switch s.Phase {
 		case Lost:
 			s.Why = SurvivorSilent
@@ -86,8 +87,25 @@ func (m *machine) listed() {
 		if s.Phase == Leaderless && s.Obs.Blank && !s.invited() {
 			return
 		}
-		s.Removed = true
+		if s.Obs.Cluster != 0 && l.Cluster != s.Obs.Cluster && !m.s.founded() {
+			// Another cluster's list says nothing about this member.
+			m.forgetUnclaimedRemoval()
+			if s.Phase == Leaderless {
+				return
+			}
+		} else {
+			s.Removed = true
+		}
 		m.join()
+	}
+}
+
+// forgetUnclaimedRemoval lets a list that the record does not support count only while it is seen.
+// It may be that of a cluster that the other site founded on an empty disk, which can have the
+// pair's cluster ID. A member that was really removed has that in its log, and cannot claim (P12).
+func (m *machine) forgetUnclaimedRemoval() {
+	if (facts{&m.s.View, &m.s.Memory, m.claimer()}).removedByHand() {
+		m.s.Removed = false
 	}
 }
 
@@ -136,8 +154,8 @@ func (m *machine) join() {
 		m.enter(Lost) // a loss
 	}
 	if why := m.refuse(ToJoin); why != None {
-		if why == Drained && !m.endHandOver() && !s.KeepDown {
-			m.fence(Overridden) // or the removed etcd would crash-loop for days
+		if why == Drained && !m.endHandOver() && !s.KeepDown && s.Obs.Launch != LaunchHalted {
+			m.fenceRemoved() // or the removed etcd would crash-loop for days
 		}
 		m.enter(m.waiting())
 		if s.Why = why; why == NamedOther {
@@ -146,6 +164,11 @@ func (m *machine) join() {
 		if why == NotConfirmed || why == NamedOther || why == RemovedByHand { // the record may be stale
 			m.do(Action{Kind: ReadRecord})
 		}
+		return
+	}
+	if s.Obs.Launch != LaunchFree { // etcd may come back with other URLs, or under repair (P27)
+		m.enter(m.waiting())
+		s.Why = EtcdDown
 		return
 	}
 	if s.invited() {

@@ -31,6 +31,8 @@ func (m *machine) outdated() Reason {
 	switch {
 	case !s.current() || d.Problem != None || m.ordered() || m.unfinished():
 		return None
+	case s.foundedInUse():
+		return None
 	case s.founded():
 		return Founded
 	case rec.ClusterID != d.Cluster || !s.hasToken() || s.Tok.RecordID != rec.ID,
@@ -66,9 +68,13 @@ func (v *View) founded() bool {
 	return o.Founded && ran && (rec.ClusterID == o.Cluster || rec.HasPeer(o.PeerURL))
 }
 
-// fenceIfFounded stops such a cluster, because whatever it acknowledges is lost.
+// foundedInUse says whether such a cluster may be somebody's real one, whose agent was given an old
+// pair's record. Only a person can tell which of the two is wanted.
+func (v *View) foundedInUse() bool { return v.Obs.InUse && v.founded() }
+
+// fenceIfFounded stops such a cluster if it is plainly new, because whatever it acknowledges is lost.
 func (m *machine) fenceIfFounded() bool {
-	if !m.s.current() || !m.s.founded() {
+	if !m.s.current() || !m.s.founded() || m.s.Obs.InUse {
 		return false
 	}
 	m.fence(Founded)

@@ -102,6 +102,7 @@ func TestFounded(t *testing.T) {
 		}, true},
 		{"another cluster, with a wrong arbiter URL", func(s *State) { s.Rec.Peers = "http://ab http://b" }, false},
 		{"data that had other members, or a token", func(s *State) { s.Obs.Founded = false }, false},
+		{"a cluster that is in use", func(s *State) { s.Obs.InUse = true }, false},
 		{"a record that was just made for it", func(s *State) {
 			s.Rec.Survivor.ID, s.Rec.Confirmed.Index, s.Rec.WholeGeneration = s.Obs.Member, 0, 0
 		}, false},

@@ -67,7 +67,7 @@ func params(cfg config) failover.Params {
 	e := uint32(cfg.election)
 	p := failover.Params{
 		ClaimAfter: 2*e + 2, HeadStart: 3, Election: e, WakeAfter: 4, WakeOther: 12, RecordIdle: 10, RecordAlone: 2, RecordBusy: 2,
-		ListEvery: 2, ConfirmEach: 20, GiveBack: 12, MinRun: 12, MaxRun: 60, HoldMax: 12, HoldWindow: 100,
+		ListEvery: 2, ConfirmEach: 20, GiveBack: 12, MinRun: 12, MaxRun: 60, HoldMax: 12, HoldWindow: 100, Outages: 3,
 	}
 	if cfg.renew {
 		p.TokenEach, p.TokenFew = 20, 2
@@ -88,6 +88,9 @@ func (a *agent) start() {
 	a.up, a.jobs, a.carry = true, nil, 0
 	a.st = failover.New(params(w.cfg), a.own)
 	a.st.P.StopOnLoss, a.leaving = w.onLoss, leaving{}
+	if w.off.Flapping {
+		a.st.P.Outages = 0
+	}
 	a.obs = failover.Obs{}
 	a.told, a.hush = 0, hush{}
 	a.peek()
@@ -134,6 +137,7 @@ func (a *agent) tick() {
 	}
 	o := a.obs
 	a.obs.Contact, o.Restarted = false, a.leaving.until == 0
+	o.Launch = a.s.launch()
 	if a.barredTo > w.now {
 		o.Unfit = "a check"
 	}
@@ -226,7 +230,8 @@ func (a *agent) look() {
 		a.neighbour()
 	}
 	o.Version, o.Blank, o.Joins = 3<<16|6, s.disk.id == 0, s.joins
-	o.Peer = w.reach(s.i, other.i) && other.running()
+	o.Peer = w.reach(s.i, other.i) && (other.running() || other.foreignTo > w.now)
+	o.Stalled = !o.Peer && w.third == 0
 	o.Contact = o.Contact || o.Peer
 	n := s.n
 	if n == nil || s.pausedTo > w.now {
@@ -251,6 +256,7 @@ func (a *agent) look() {
 	}
 	if o.Lists(n.state.members) {
 		a.home = true
+		o.Moved = s.movedIn(n.state.members, n.id)
 		o.Holds(n.state.token)
 	}
 }
@@ -262,10 +268,9 @@ func (a *agent) neighbour() {
 	if n := a.s.n; n != nil && n.open {
 		ms = n.state.members
 	}
-	self := urls[a.s.i]
 	other, voter := uint64(0), false
 	for _, m := range ms {
-		if m.ID == id || m.PeerURLs[0] == self {
+		if m.ID == id || a.s.w.siteOf(m.PeerURLs[0]) == a.s.i {
 			continue
 		}
 		if other == 0 || (!m.Learner && !voter) {
@@ -317,7 +322,7 @@ func (a *agent) data(asked uint64) failover.Data {
 	out.Token = d.db.token
 	m := failover.Membership{Applied: d.db.members, Removed: d.db.removed}
 	if a.home {
-		m.Site = urls[a.s.i : a.s.i+1]
+		m.Site = append(a.s.peerURLs(), a.s.former...)
 	}
 	for _, e := range kept {
 		if e.GetIndex() > d.db.ci {

@@ -26,6 +26,8 @@ func (a *agent) touches(kind failover.ActionKind) {
 		a.s.w.violation("%s stops an etcd that was not seen without a leader", a.s.name)
 	case (stops || kind == failover.AddLearner) && st.Obs.Unfit != "":
 		a.s.w.violation("%s asks for %s although a check bars it", a.s.name, kind)
+	case kind == failover.AddLearner && st.Obs.Launch != failover.LaunchFree:
+		a.s.w.violation("%s begins to rejoin before its etcd was started", a.s.name)
 	}
 }
 

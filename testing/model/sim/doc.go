@@ -34,6 +34,8 @@
 //     of testdata/refusals, which names why only an operator can go on.
 //  7. An agent that is blind or barred stops etcd for no claim; one that is armed takes over in time when the other
 //     site is lost, and the other member returns (armed.go).
+//  8. A member in a crash loop is lost. Another cluster at a member's address keeps nobody from taking over once it has
+//     ended. After a change of address the member list has the new URLs. No rejoin begins beside a stopped etcd (routine.go).
 //
 // # What is left out
 //

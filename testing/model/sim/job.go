@@ -142,7 +142,7 @@ func (a *agent) stage(j *job) bool {
 			return j.done() // etcd is kept from starting (internal/agent, mayStart)
 		}
 		a.locked = false
-		if a.s.n == nil && !a.s.away && !a.s.dud {
+		if a.s.n == nil && !a.s.away && !a.s.dud && a.s.launch() == failover.LaunchFree {
 			a.s.startAt = w.now
 			a.s.boot()
 			if a.s.n != nil && w.swift {
@@ -374,7 +374,7 @@ func (a *agent) changes(j *job, last uint64) (ents []*raftpb.Entry) {
 	for i, id := range act.Remove {
 		if act.ID != 0 && i == int(act.FormerIDs) {
 			index, term := place()
-			p := w.pay(payload{kind: payConf, conf: failover.ConfChange{Kind: failover.ChangeAdd, ID: act.ID, PeerURLs: []string{urls[a.s.i]}}})
+			p := w.pay(payload{kind: payConf, conf: failover.ConfChange{Kind: failover.ChangeAdd, ID: act.ID, PeerURLs: a.s.peerURLs()}})
 			cc := raftpb.ConfChange{Id: ptr(uint64(0)), Type: raftpb.ConfChangeAddNode.Enum(), NodeId: ptr(act.ID), Context: payBytes(p)}
 			ents = append(ents, &raftpb.Entry{Type: raftpb.EntryConfChange.Enum(), Index: index, Term: term, Data: marshal(&cc)})
 		}

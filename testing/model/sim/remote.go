@@ -31,8 +31,12 @@ func (w *world) client(from, to int) *node {
 func (a *agent) remote(j *job) bool {
 	w, s := a.s.w, a.s
 	far := 1 - s.i
-	if j.act.Kind == failover.RemoveVoter {
+	if j.act.Kind == failover.RemoveVoter || j.act.Kind == failover.UpdateURLs {
 		far = s.i
+	}
+	if o := w.sites[far]; j.act.Kind == failover.LookAtList && o.foreignTo > w.now && w.reach(s.i, far) {
+		j.e.List = o.foreignList
+		return j.done()
 	}
 	n := w.client(s.i, far)
 	if j.stage == 0 {
@@ -82,7 +86,9 @@ func (a *agent) ask(j *job, n *node) bool {
 		j.req = n.propose(payload{kind: payConf, conf: failover.ConfChange{Kind: failover.ChangeRemove, ID: j.act.ID}})
 	case failover.AddLearner:
 		j.e.ID = w.randomID()
-		j.req = n.propose(payload{kind: payConf, conf: failover.ConfChange{Kind: failover.ChangeAddLearner, ID: j.e.ID, PeerURLs: []string{urls[s.i]}}})
+		j.req = n.propose(payload{kind: payConf, conf: failover.ConfChange{Kind: failover.ChangeAddLearner, ID: j.e.ID, PeerURLs: s.peerURLs()}})
+	case failover.UpdateURLs:
+		j.req = n.propose(payload{kind: payConf, conf: failover.ConfChange{Kind: failover.ChangeUpdate, ID: j.act.ID, PeerURLs: s.peerURLs()}})
 	case failover.Promote:
 		if n.applied < n.commit || !n.learnerReady(j.act.ID) {
 			return false
@@ -116,7 +122,7 @@ func (a *agent) answered(j *job, n *node) bool {
 		}
 		j.e.List = a.list(j.req.res.members, n.lead)
 		return j.done()
-	case failover.TakeLead:
+	case failover.TakeLead, failover.UpdateURLs:
 		return j.done()
 	case failover.RemoveLearner, failover.AddLearner, failover.Promote, failover.RemoveVoter:
 		if !j.req.ok {
@@ -156,7 +162,7 @@ func (a *agent) answered(j *job, n *node) bool {
 }
 
 func (a *agent) list(ms []failover.ConfMember, lead uint64) failover.List {
-	l := failover.ListOf(ms, a.s.disk.id, urls[a.s.i:a.s.i+1])
+	l := failover.ListOf(ms, a.s.disk.id, a.s.peerURLs(), a.s.former...)
 	l.Unstarted = l.Unstarted && !slices.Contains(a.s.w.replaced, l.Leftover) // the model has no names
 	l.Leader, l.Cluster, l.Version = lead, clusterID, 3<<16|6
 	return l

@@ -38,7 +38,7 @@ func (w *world) invite() {
 	if s := w.sites[1-n.s.i]; s.disk.id == 0 {
 		s.joins = true
 		n.propose(payload{kind: payConf, conf: failover.ConfChange{Kind: failover.ChangeAddLearner,
-			ID: w.randomID(), PeerURLs: []string{urls[s.i]}}})
+			ID: w.randomID(), PeerURLs: s.peerURLs()}})
 		w.pump(n.s)
 	}
 }

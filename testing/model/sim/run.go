@@ -155,6 +155,8 @@ func (w *world) calm() (string, int) {
 			continue
 		}
 		s.away, s.dud, s.fuse, s.rate = false, false, 0, 100
+		s.loopsTo = 0
+		s.foreignTo = 0
 		s.slowApply, s.slowDisk, s.dribble, s.noCommit = 0, 0, 0, 0
 		if i < 2 {
 			s.a.blindTo, s.a.barredTo = 0, 0
@@ -220,6 +222,9 @@ func (w *world) whole() bool {
 		return false
 	}
 	if w.reg.rec.WholeGeneration != w.reg.rec.Generation || a.n.state.ci != b.n.state.ci || !a.n.open || !b.n.open || !a.a.up || !b.a.up {
+		return false
+	}
+	if a.movedIn(a.n.state.members, a.n.id) || b.movedIn(b.n.state.members, b.n.id) {
 		return false
 	}
 	if a.n.state.hash != b.n.state.hash || a.n.state.rev != b.n.state.rev {

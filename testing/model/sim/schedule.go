@@ -130,7 +130,7 @@ var dropTypes = []raftpb.MessageType{raftpb.MsgApp, raftpb.MsgAppResp, raftpb.Ms
 	raftpb.MsgReadIndex, raftpb.MsgReadIndexResp, raftpb.MsgTimeoutNow}
 
 func init() {
-	kinds := failover.ActionKinds()
+	kinds := failover.ActionKinds()[:failover.RemoveVoter] // more kinds would change every schedule
 	site := func(r *rand.Rand) []int { return []int{two(r)} }
 	siteN := func(n int) func(r *rand.Rand) []int {
 		return func(r *rand.Rand) []int { return []int{two(r), 1 + r.IntN(n)} }
@@ -221,6 +221,12 @@ func init() {
 		"blind":  {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].a.blindTo = w.now + a[1] }},
 		"barred": {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].a.barredTo = w.now + a[1] }},
 		"trial":  {0, 0, none, func(w *world, _ []int) { w.trial = true }},
+		// Drawn by drawRoutine only.
+		"loop":     {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].loopsTo = w.now + a[1] }},
+		"foreign":  {3, 0, nil, func(w *world, a []int) { w.foundCluster(w.sites[a[0]], a[1], a[2] == 1) }},
+		"relocate": {2, 0, nil, func(w *world, a []int) { w.relocate(w.sites[a[0]], a[1]) }},
+		"announce": {0, 0, none, func(w *world, _ []int) { w.announces = true }},
+		"halt":     {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].halt(a[1]) }},
 		// For scripts.
 		"skew": {2, 0, nil, func(w *world, a []int) { w.setCut(a[0], a[1], true) }},
 		"mend": {2, 0, nil, func(w *world, a []int) { w.setCut(a[0], a[1], false) }},

@@ -169,6 +169,8 @@ func TestLong(t *testing.T) {
 	for ; time.Now().Before(end) && !t.Failed(); s.Next++ {
 		if s.Next%4 == 3 {
 			s.one(t, drawForced(s.Next, *flagSteps, *flagThird))
+		} else if s.Next%8 == 1 {
+			s.one(t, drawRoutine(s.Next, *flagSteps))
 		} else {
 			s.one(t, draw(s.Next, *flagSteps))
 		}

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"slices"
+	"strings"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
@@ -40,6 +41,7 @@ type Off struct {
 	VoidOrder    bool // P18: an order counts although the pair was whole under it
 	Copy         bool // P16: a claim by a copy counts as the member's own
 	Fence        bool // P16: a lone survivor does not look at a record that names somebody else
+	Flapping     bool // P26: outages do not add up
 	Blind        bool // P22: an etcd that cannot be seen counts as one without a leader
 }
 
@@ -81,6 +83,8 @@ type site struct {
 	trap      int // a promotion is appended here: the apply lags from then on, for so many ticks
 	trapFuse  int // and: the fuse is lit
 	trapToken int // the agent is about to send its token: etcd is killed, its apply lags from then on
+
+	routine
 
 	a *agent // nil at the third site
 }
@@ -132,6 +136,8 @@ type world struct {
 	copies []diskCopy
 	copied int // claims that copies made while the pair was whole
 
+	announces bool // the service manager announces each start of etcd (P27)
+
 	undrains bool // somebody waits to take a drain back
 	onLoss   bool // the agents have --on-loss stop
 	handed   int  // hand-overs that ended with the removal
@@ -178,7 +184,12 @@ func (w *world) pay(p payload) uint64 {
 	return uint64(len(w.pays) - 1)
 }
 
-func (w *world) siteOf(url string) int { return slices.Index(urls[:], url) }
+// siteOf finds a site by any URL that it ever had, because a member that has moved still opens the
+// streams itself. Only snapshots need the present URL.
+func (w *world) siteOf(url string) int {
+	first, _, _ := strings.Cut(url, ".")
+	return slices.Index(urls[:], first)
+}
 
 // reach says whether a call from one site to the other's etcd gets there and back.
 func (w *world) reach(from, to int) bool {
@@ -191,7 +202,8 @@ func (s *site) running() bool { return s.n != nil && s.pausedTo <= s.w.now }
 func (w *world) send(n *node, m *raftpb.Message, state *db) {
 	from, to := n.s.i, n.peer(m.GetTo())
 	lost := to < 0 || to == from || w.sites[to] == nil || w.cut[from][to] || w.slow[from+to-1] > w.now ||
-		(w.cfg.loss > 0 && w.r.IntN(1000) < w.cfg.loss) || w.drop[m.GetType()] > w.now
+		(w.cfg.loss > 0 && w.r.IntN(1000) < w.cfg.loss) || w.drop[m.GetType()] > w.now ||
+		m.GetType() == raftpb.MsgSnap && w.sites[to].movedIn(n.state.members, m.GetTo())
 	if lost {
 		if m.GetType() == raftpb.MsgSnap {
 			n.rn.ReportSnapshot(m.GetTo(), raft.SnapshotFailure)
@@ -319,6 +331,7 @@ func (w *world) tick() {
 		if s == nil {
 			continue
 		}
+		s.crashLoop()
 		w.supervise(s)
 		if s.running() {
 			n := s.n

@@ -1,0 +1,45 @@
+package failover
+
+// Flapping adds up the outages of a pair whose other member comes back only for moments, as an etcd
+// in a crash loop does. Each moment with a leader resets the claim's own timers (P26).
+type Flapping struct {
+	// Downtime grows by each tick in which nothing can be written, and shrinks by each other tick. So
+	// it grows only while the pair is down for more than half of the time.
+	Downtime uint32
+	Outages  uint8 // that have begun since Downtime was zero
+	Down     bool  // at the last tick
+}
+
+// after returns the count after so many ticks with this observation. An agent whose own etcd was
+// restarted begins anew, so that the member that keeps running claims, and not the one that crashes.
+func (f Flapping) after(o Obs, restarted bool, ticks uint32, p Params) Flapping {
+	lone := o.Etcd == EtcdLed && o.Voters.Count == 1
+	switch {
+	case p.Outages == 0, restarted, lone, o.Learner, o.Etcd == EtcdAway:
+		return Flapping{}
+	case o.Etcd == EtcdNoLeader, o.Etcd == EtcdLed && o.Stalled:
+		if !f.Down {
+			f.Outages = min(f.Outages+1, p.Outages)
+		}
+		f.Down = true
+		f.Downtime = min(f.Downtime+ticks, 2*(p.ClaimAfter+p.HeadStart))
+	case f.Downtime <= ticks:
+		return Flapping{}
+	default:
+		f.Down = false
+		f.Downtime -= ticks
+	}
+	return f
+}
+
+// flaps says whether the outages count together. One or two do not, so that a single short
+// partition, with the election after it, is judged by claim-after alone.
+func (s *State) flaps() bool { return s.P.Outages != 0 && s.Outages >= s.P.Outages }
+
+// flappedFor is the time that counts towards claim-after because the other member flaps.
+func (s *State) flappedFor() uint32 {
+	if !s.flaps() {
+		return 0
+	}
+	return s.Downtime
+}

@@ -1,0 +1,148 @@
+package failover
+
+import "testing"
+
+// stalls runs a leader's agent through outages of the other member, in which etcd still says that
+// it leads. It returns the ticks until the agent stops etcd for a claim, or zero.
+func stalls(down, up, outages int, edit func(o *Obs, outage int)) int {
+	s := representative(Leading)
+	ticks := 0
+	for outage := range outages {
+		for i := range down + up {
+			o := obsOf(EtcdLed)
+			o.Stalled = i < down
+			o.Peer = !o.Stalled
+			o.Contact = o.Peer
+			edit(&o, outage)
+			ticks++
+			s.Arb = NoAction
+			s, _ = Step(s, Event{Kind: Tick, Obs: o})
+			if s.Site == Preflight {
+				s, _ = Step(s, Event{Kind: Preflighted, Outcome: Done})
+			}
+			if s.Phase == Stopping {
+				return ticks
+			}
+			s.Site = NoAction
+		}
+	}
+	return 0
+}
+
+// Outages add up if there are several, and if the pair is down for most of the time.
+func TestOutagesAddUp(t *testing.T) {
+	plain := func(*Obs, int) {}
+	same(t, "a crash loop", stalls(5, 1, 10, plain), 14)
+	same(t, "two outages", stalls(9, 1, 2, plain), 0)
+	same(t, "down for half of the time", stalls(4, 4, 50, plain), 0)
+	same(t, "only the peer port is silent", stalls(5, 1, 10, func(o *Obs, _ int) { o.Stalled = false }), 0)
+	same(t, "the own etcd is the one that restarts",
+		stalls(5, 1, 10, func(o *Obs, outage int) { o.Start = uint32(outage) }), 0)
+}
+
+// A list that no claim explains counts only while it is seen, and another cluster's never does.
+func TestListWithoutAClaim(t *testing.T) {
+	look := func(s State, e Event) State {
+		s.Site = LookAtList
+		e.Kind = Listed
+		s, _ = Step(s, e)
+		s, _ = Step(s, Event{Kind: Tick, Obs: s.Obs})
+		return s
+	}
+	s := look(representative(Leaderless), Event{Outcome: Done, List: joinable()})
+	same(t, "while it is seen", s.Why, RemovedByHand)
+	same(t, "afterwards", look(s, Event{Outcome: Failed}).Phase, Leaderless)
+
+	foreign := edited(joinable(), func(l *List) { l.Cluster++ })
+	s = look(representative(Leaderless), Event{Outcome: Done, List: foreign})
+	same(t, "another cluster's", s.Phase, Leaderless)
+
+	s = look(representative(Lost), Event{Outcome: Failed})
+	same(t, "a removal by a claim stays", s.Removed, true)
+}
+
+// A drain ends when a person has given its survivor another voter.
+func TestDrainEndsWithAReplacement(t *testing.T) {
+	for _, c := range []struct {
+		name string
+		edit func(*State)
+		ends bool
+	}{
+		{"another voter", func(*State) {}, true},
+		{"the member that is to leave", func(s *State) { s.Rec.Leaving = idC }, false},
+		{"not confirmed", func(s *State) { s.Rec.Confirmed.Index = 0 }, false},
+	} {
+		s := representative(Leading)
+		s.Rec = recordOf(idA, "mine")
+		s.Rec.Drain, s.Rec.HandOver, s.Rec.Leaving = true, true, idB
+		s.Obs.Voters.IDs[1] = idC
+		c.edit(&s)
+		_, acts := Step(s, Event{Kind: Tick, Obs: s.Obs})
+		ends := len(acts) > 0 && acts[0].Kind == Swap && !acts[0].Record.Drain
+		same(t, c.name, ends, c.ends)
+	}
+}
+
+// Beside an etcd that a person has stopped, a removed member's agent holds no lock and does not
+// rejoin. It takes the lock when the start is announced, and rejoins when etcd waits for that lock.
+func TestHaltedEtcd(t *testing.T) {
+	s := representative(Lost)
+	s.P.StopOnLoss = true
+	var acts []Action
+	tick := func(l Launch) {
+		o := obsOf(EtcdAway)
+		o.Launch = l
+		s.Arb, s.Site = NoAction, NoAction
+		s, acts = Step(s, Event{Kind: Tick, Obs: o})
+	}
+	list := func() {
+		s.Site = LookAtList
+		s, acts = Step(s, Event{Kind: Listed, Outcome: Done, List: joinable()})
+	}
+	tick(LaunchHalted)
+	same(t, "halted: a stop", asks(acts, Stop), false)
+	list()
+	same(t, "halted: a learner", asks(acts, AddLearner), false)
+	same(t, "halted: the reason", s.Why, EtcdDown)
+	same(t, "a start has to wait", s.AwaitsLock(), true)
+
+	tick(LaunchAnnounced)
+	same(t, "announced: the locks", asks(acts, Stop), true)
+	s, _ = Step(s, Event{Kind: Stopped, Outcome: Done})
+	same(t, "a start has to wait under the locks", s.AwaitsLock(), false)
+	list()
+	same(t, "announced: a learner", asks(acts, AddLearner), false)
+
+	locked := s
+	tick(LaunchHalted)
+	same(t, "halted again", len(acts) == 1 && acts[0] == Action{Kind: Release, Halted: true}, true)
+
+	s = locked
+	tick(LaunchFree)
+	list()
+	same(t, "etcd waits for the lock: a learner", asks(acts, AddLearner), true)
+
+	s = representative(Fenced)
+	tick(LaunchHalted)
+	same(t, "an overridden survivor's locks are given up", asks(acts, Release), false)
+}
+
+// A voter updates its URLs. A learner under former URLs is added anew.
+func TestFormerURLs(t *testing.T) {
+	moved := func(s *State) {
+		s.Obs.Moved = true
+		s.DiscardedAt = s.Rec.Generation
+		s.Rec.WholeGeneration = s.Rec.Generation
+	}
+	for p, want := range map[Phase]bool{Alone: true, Following: true, CatchingUp: false} {
+		same(t, p.String(), after(p, moved, Event{Kind: Tick}).Site == UpdateURLs, want)
+	}
+	s := after(Alone, func(s *State) { moved(s); s.Site = UpdateURLs }, Event{Kind: MemberChanged})
+	s, _ = Step(s, Event{Kind: Tick, Obs: s.Obs})
+	same(t, "at once again", s.Site, NoAction)
+
+	ms := []ConfMember{{ID: idB}, {ID: idC, Learner: true, PeerURLs: []string{"http://old"}}}
+	l := ListOf(ms, idC, []string{"http://new"}, "http://old")
+	same(t, "the learner's listing", l.Self, NotListed)
+	same(t, "the leftover", l.Leftover, idC)
+}

@@ -1,0 +1,12 @@
+package failover
+
+// updateURLs has a voter put its new peer URLs into the member list, where the other member's etcd
+// and agent look for it (P28). A learner is added anew instead, because an update could leave it
+// with a vote that does not count (P5). The token and the notes come first.
+func (m *machine) updateURLs() {
+	s := &m.s
+	voter := s.Phase == Alone || s.Whole()
+	if voter && s.Obs.Moved && s.Obs.Etcd == EtcdLed && !s.Obs.Learner && s.MoveWait == 0 {
+		m.do(Action{Kind: UpdateURLs, ID: m.self()})
+	}
+}
