@@ -37,6 +37,9 @@ type Site struct {
 	PeerURLs []string
 	PeerURL  string           // the local peer port, for hashes
 	Client   *clientv3.Client // of the local etcd; nil: the members hash one after the other
+
+	// FormerPeerURLs are those that the site has left. List shows a learner there as a leftover.
+	FormerPeerURLs []string
 }
 
 // Survivor is the other member, as reached from here. Each method opens its own
@@ -87,7 +90,8 @@ func (s *Survivor) List(ctx context.Context, site Site) (List, error) {
 		if err != nil {
 			return err
 		}
-		l = failover.ListOf(etcdapi.Configuration(etcdapi.Listed(resp.Members)), site.ID, site.PeerURLs)
+		members := etcdapi.Configuration(etcdapi.Listed(resp.Members))
+		l = failover.ListOf(members, site.ID, site.PeerURLs, site.FormerPeerURLs...)
 		l.Leader, l.Cluster, l.Version = st.Leader, resp.Header.ClusterId, cluster
 		return nil
 	})

@@ -147,3 +147,8 @@ func WrongScheme(ctx context.Context, rawURL string) error {
 	}
 	return nil
 }
+
+// SameURLs says whether two lists have the same URLs, in any order.
+func SameURLs(a, b []string) bool {
+	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
+}

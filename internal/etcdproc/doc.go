@@ -11,8 +11,9 @@
 //
 // How etcd is found: a process that has the inode of member/snap/db, or of a WAL segment, open for
 // writing (/proc/PID/fd, /proc/PID/fdinfo). That holds across mount namespaces, for an etcd that
-// waits for the flock, and needs no knowledge of names or command lines. WAL segments count because
-// an online defrag closes the database for a moment. Readers (tar, cp) are not matched. Never
+// waits for the flock, and needs no knowledge of command lines. WAL segments count because
+// an online defrag closes the database for a moment. Readers (tar, cp) are not matched, nor are
+// tools (etcdutl, bbolt), which listen on no port and are not called etcd. Never
 // matched: this process and every process of the same executable, which covers its children between
 // fork and exec (they have a copy of the lock's descriptor) and other twok commands.
 //

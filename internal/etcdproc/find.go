@@ -184,6 +184,9 @@ func (f *finder) look(pid int, files map[inode]bool) (found, bool, error) {
 	if exe, err := inodeAt(exeOf(pid)); err == nil && exe == f.exe {
 		return found{}, false, nil
 	}
+	if is, err := isEtcd(pid); !is {
+		return found{}, false, err
+	}
 	best.paused = state == 'T' || state == 't'
 	return best, true, nil
 }

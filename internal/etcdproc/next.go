@@ -71,9 +71,9 @@ func (s *signalled) Next(ctx context.Context, unit Service) Next {
 			changed = append(changed, "the command of "+unit.Name)
 		}
 	}
-	// etcd's drop-in reads the agent's settings for the hand-over. They do not change etcd.
+	// The check etcd-environment reports a unit that reads the agent's settings.
 	files := slices.DeleteFunc(slices.Clone(unit.Files),
-		func(file string) bool { return file == "/etc/twok/agent.env" })
+		func(file string) bool { return file == AgentSettings })
 	if f, err := s.reads.within(ctx, p.StartID); err == nil {
 		cwd, _ := os.Readlink(fmt.Sprintf("/proc/%d/cwd", p.PID)) // without it try skips a relative path
 		files = append(files, Local{WorkDir: cwd}.Path(f.ConfigFile))

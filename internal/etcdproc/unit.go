@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 )
@@ -71,13 +72,15 @@ type Service struct {
 	StartLimit       string   // TimeoutStartSec= of a unit that waits for etcd to be ready, or empty
 	Files            []string // EnvironmentFile=
 	Reload           bool     // its files have changed since systemd read them
+	Dependents       []string // services that systemd stops or restarts together with this one
+	Conflicts        []string // services whose start stops this one
 }
 
 // AskSystemd asks for a unit of the system.
 func AskSystemd(ctx context.Context, unit string) (Service, error) {
 	out, err := exec.CommandContext(ctx, "systemctl", "show",
-		"--property=Restart,ExecStart,EnvironmentFiles,NeedDaemonReload,Type,TimeoutStartUSec",
-		unit).Output()
+		"--property=Restart,ExecStart,EnvironmentFiles,NeedDaemonReload,Type,TimeoutStartUSec,"+
+			"RequiredBy,RequisiteOf,BoundBy,ConsistsOf,Conflicts", unit).Output()
 	s := parseService(string(out))
 	s.Name = unit
 	var exit *exec.ExitError
@@ -107,6 +110,10 @@ func parseService(show string) Service {
 			notify = strings.HasPrefix(value, "notify")
 		case "TimeoutStartUSec":
 			s.StartLimit = value
+		case "RequiredBy", "RequisiteOf", "BoundBy", "ConsistsOf":
+			s.Dependents = withServices(s.Dependents, value)
+		case "Conflicts":
+			s.Conflicts = withServices(s.Conflicts, value)
 		case "NeedDaemonReload":
 			s.Reload = value == "yes"
 		case "EnvironmentFiles":
@@ -122,6 +129,27 @@ func parseService(show string) Service {
 		s.StartLimit = ""
 	}
 	return s
+}
+
+// withServices adds the services of a list of units, in order and each once.
+func withServices(services []string, units string) []string {
+	for _, unit := range strings.Fields(units) {
+		if strings.HasSuffix(unit, ".service") {
+			services = append(services, unit)
+		}
+	}
+	slices.Sort(services)
+	return slices.Compact(services)
+}
+
+// AgentSettings is the file of variables that the shipped units give to the agent.
+const AgentSettings = "/etc/twok/agent.env"
+
+// HasVariable says whether a process was started with a variable.
+func HasVariable(pid int, name string) (bool, error) {
+	environ, err := words(pid, "environ")
+	has := func(variable string) bool { return strings.HasPrefix(variable, name+"=") }
+	return slices.ContainsFunc(environ, has), err
 }
 
 // startUnit asks systemd to start a unit, which does nothing to one that runs or is starting.

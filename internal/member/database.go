@@ -51,6 +51,9 @@ type database struct {
 	removed []uint64
 	corrupt bool // it holds another alarm than NOSPACE
 	token   appliedToken
+	// revisions are those in the key bucket of a cluster that never had another member, counted up
+	// to one more than newRevisions.
+	revisions int
 	// newest is the highest main revision in the key bucket.
 	newest int64
 }
@@ -140,10 +143,17 @@ func (db *database) readMembers(t *tree) error {
 	if err := t.each(bucketMembers, false, db.member); err != nil {
 		return err
 	}
-	return t.each(bucketRemoved, false, func(e Element) (bool, error) {
+	err := t.each(bucketRemoved, false, func(e Element) (bool, error) {
 		id, err := parseMemberKey(e.Key)
 		db.removed = append(db.removed, id)
 		return false, err
+	})
+	if err != nil || len(db.members) != 1 || len(db.removed) != 0 {
+		return err
+	}
+	return t.each(bucketKey, false, func(Element) (bool, error) {
+		db.revisions++
+		return db.revisions > newRevisions, nil
 	})
 }
 

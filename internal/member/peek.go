@@ -3,6 +3,7 @@ package member
 import (
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 
 	"twok/internal/etcdapi"
@@ -24,6 +25,7 @@ type Peek struct {
 	Token     failover.Token // applied; EntryTerm is not looked for
 	Corrupt   bool           // the database holds another alarm than NOSPACE
 	Founded   bool           // there never was another member, and there is no token
+	InUse     bool           // with Founded: that cluster is not plainly new
 }
 
 // PeekDir reads a data directory without waiting and without changing anything.
@@ -56,5 +58,14 @@ func PeekDir(dataDir, walDir string) (Peek, error) {
 	p.Members, p.Removed = db.members, db.removed
 	p.Token, _ = db.token.decoded() // an error shows as Token.Bad
 	p.Corrupt, p.Founded = db.corrupt, db.onlyEver(p.Member) && !p.Token.Present
-	return p, nil
+	if !p.Founded {
+		return p, nil
+	}
+	// A cluster does not age while its etcd is kept down.
+	file, err := os.Stat(DBPath(dataDir))
+	p.InUse = true
+	if err == nil {
+		p.InUse, err = db.inUse(dataDir, file.ModTime())
+	}
+	return p, err
 }

@@ -3,6 +3,7 @@ package member
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"twok/internal/etcdapi"
 )
@@ -27,11 +28,15 @@ func StoredMembers(dataDir string) ([]etcdapi.Member, error) {
 	return db.members, err
 }
 
-// OnlyEver says whether the database never had another member than this one. It reads as
-// StoredMembers does.
-func OnlyEver(dataDir string, id uint64) (bool, error) {
+// OnlyEver says whether the database never had another member than this one, and if so, whether
+// that cluster is in use by now. It reads as StoredMembers does.
+func OnlyEver(dataDir string, id uint64, now time.Time) (only, inUse bool, err error) {
 	db, err := stored(dataDir)
-	return db.onlyEver(id), err
+	if !db.onlyEver(id) {
+		return false, false, err
+	}
+	inUse, err = db.inUse(dataDir, now)
+	return true, inUse, err
 }
 
 func stored(dataDir string) (db database, err error) {

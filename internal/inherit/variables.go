@@ -1,0 +1,37 @@
+package inherit
+
+import (
+	"slices"
+	"strings"
+)
+
+// Without returns the environment of a supervised etcd: the agent's, without the TWOK_ variables
+// and the private ones. private has names with commas, and * at the end of one matches any text.
+func Without(environ []string, private string) []string {
+	patterns := strings.Fields("TWOK_* " + strings.ReplaceAll(private, ",", " "))
+	return slices.DeleteFunc(append([]string{}, environ...), func(variable string) bool {
+		name, _, _ := strings.Cut(variable, "=")
+		return slices.ContainsFunc(patterns, func(pattern string) bool {
+			prefix, open := strings.CutSuffix(pattern, "*")
+			return name == pattern || open && strings.HasPrefix(name, prefix)
+		})
+	})
+}
+
+// ForArbiter names those variables of an environment by which an arbiter's store is reached. etcd
+// must not get the agent's: it would send Raft through the proxy, and hold the secrets.
+func ForArbiter(environ []string) (names []string) {
+	for _, variable := range environ {
+		name, value, _ := strings.Cut(variable, "=")
+		if value != "" && (IsProxy(name) || strings.HasPrefix(name, "AWS_") || name == "KUBECONFIG") {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// IsProxy says whether a variable decides which HTTP proxy a Go program uses.
+func IsProxy(name string) bool {
+	return slices.Contains([]string{"HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY"}, strings.ToUpper(name))
+}

@@ -1,0 +1,19 @@
+package inherit
+
+import (
+	"slices"
+	"testing"
+)
+
+func TestVariables(t *testing.T) {
+	environ := []string{"TWOK_ARBITER=x", "AWS_REGION=y", "https_proxy=z", "ETCD_NAME=a", "AWSOME=1"}
+	if got, want := Without(environ, "AWS_*, https_proxy,ETCD"), environ[3:]; !slices.Equal(got, want) {
+		t.Errorf("etcd gets %q, want %q", got, want)
+	}
+	if got := Without(environ[:1], ""); got == nil {
+		t.Error("a nil environment would give etcd all of the agent's")
+	}
+	if got, want := ForArbiter(environ), []string{"AWS_REGION", "https_proxy"}; !slices.Equal(got, want) {
+		t.Errorf("for the arbiter are %q, want %q", got, want)
+	}
+}
