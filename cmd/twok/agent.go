@@ -15,11 +15,12 @@ import (
 	"twok/internal/agent"
 	"twok/internal/daemon"
 	"twok/internal/etcdproc"
+	"twok/internal/inherit"
 	"twok/internal/stores"
 )
 
 func agentCommand() *cli.Command {
-	f := &frame{atStart: []string{"data-dir", "trace"}, example: "claim-after"}
+	f := &frame{atStart: []string{"data-dir", "trace", "private-variables"}, example: "claim-after"}
 	return &cli.Command{
 		Name:      "agent",
 		Usage:     "run beside one member of a pair, and take over when the other one is lost",
@@ -91,6 +92,11 @@ check refuses (there may be warnings), 1 refused or failed, 2 wrong usage.`,
 				Usage: "stop, or hand-over: before a supervised etcd stops, the other member takes over"},
 			&cli.StringFlag{Name: "on-loss", Value: "serve",
 				Usage: "serve, or stop: after the other member took over, etcd is stopped until it rejoins"},
+			&cli.BoolFlag{Name: "announced-starts", Usage: "etcd's unit runs twok announce-start, " +
+				"so the agent leaves the files of a stopped etcd alone until then"},
+			&cli.StringFlag{Name: "private-variables", DefaultText: "TWOK_*",
+				Usage: "`NAMES` of variables that a supervised etcd does not get, with commas; " +
+					"* at the end matches any text, and TWOK_* always counts"},
 			healthListenFlag(),
 			&cli.StringFlag{Name: "mode", Value: string(agent.Enforce),
 				Usage: "off, observe (log what would be done, and change nothing) or enforce"},
@@ -197,6 +203,10 @@ func agentConfig(c values, log *zap.Logger, etcd etcdproc.Etcd) (agent.Config, e
 		ArbiterName: c.String("arbiter"), HealthListen: c.String("health-listen"),
 		Etcd: etcd, Mode: agent.Mode(c.String("mode")), Logger: log,
 		HandOver: c.String("on-stop") == "hand-over", StopOnLoss: c.String("on-loss") == "stop",
+		AnnouncedStarts: c.Bool("announced-starts") && etcd.Process().Mode == etcdproc.ModeSignal,
+	}
+	if !c.IsSet("private-variables") {
+		cfg.SharedVariables = inherit.ForArbiter(os.Environ())
 	}
 	if c.IsSet("hold-down") && cfg.HoldDown == 0 {
 		cfg.HoldDown = -1

@@ -24,6 +24,7 @@ import (
 func agentEtcd(c *cli.Context, log *zap.Logger) *inherit.Follower {
 	return &inherit.Follower{Remembered: agent.Remembered, Config: etcdproc.Config{
 		DataDir: c.String("data-dir"), Argv: c.Args().Slice(), Logger: log,
+		Env: inherit.Without(os.Environ(), c.String("private-variables")),
 		// Not SIGHUP: it would end etcd, as a hang-up ends the agent.
 		Forward: []os.Signal{syscall.SIGUSR1, syscall.SIGUSR2},
 	}}

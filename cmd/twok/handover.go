@@ -13,9 +13,11 @@ import (
 
 	"twok/arbiter"
 	"twok/internal/agent"
+	"twok/internal/control"
 	"twok/internal/etcdproc"
 	"twok/internal/inherit"
 	"twok/internal/maintain"
+	"twok/internal/stores"
 	"twok/walsurgery"
 )
 
@@ -24,11 +26,14 @@ func handOverCommand() *cli.Command {
 		Name:  "hand-over",
 		Usage: "before this member's etcd is stopped: let the other member take over, without downtime",
 		Description: `For the ExecStop of etcd's unit or the preStop hook of its pod, beside an agent in
-signal mode. It takes the agent's settings from the environment and from --config-dir. An agent that
-supervises etcd does the same with --on-stop hand-over.
+signal mode. An agent that supervises etcd does the same with --on-stop hand-over.
 
 The other member takes the lead and removes this one. When etcd is started here again, it rejoins
-with its log. If the hand-over cannot be made, the command says why and the pair stays as it is.
+with its log. So the command first asks this member's agent whether it could rejoin. If not, or if
+the hand-over cannot be made, the command says why and the pair stays as it is.
+
+Without --arbiter the agent does the work, and the command needs no other setting. With --arbiter
+it takes the agent's settings from the environment and from --config-dir.
 
 Example, in a drop-in for etcd.service:
 ExecStop=-/usr/bin/twok hand-over
@@ -38,9 +43,12 @@ Exit codes:
 2      wrong usage
 10-24  an error of the arbiter, as for twok arbiter show
 43     it was not finished in time
-44     refused: the other member could not take over, or the mode is not enforce`,
+44     refused: this member could not rejoin, or the other one could not take over`,
 		Flags: append(endpointFlags(ownEndpoint),
-			arbiterFlag(),
+			&cli.StringFlag{Name: "arbiter", DefaultText: "the agent's",
+				Usage: "`URL` of the pair's record: " + stores.URLs},
+			&cli.StringFlag{Name: "health-listen", DefaultText: "none",
+				Usage: "the agent's own setting: an agent that has no local socket is asked there"},
 			configDirFlag(),
 			&cli.StringFlag{Name: "data-dir", DefaultText: "that of the one etcd that runs here",
 				Usage: "etcd's data directory: that etcd is stopped once it is removed, so its clients move"},
@@ -60,7 +68,7 @@ func handOver(c *cli.Context) error {
 	out, err := orderHandOver(c)
 	text := "handed over: the other member leads alone, and this one rejoins at its next start"
 	switch {
-	case errors.Is(err, syscall.ECONNREFUSED) &&
+	case errors.Is(err, maintain.ErrNoProcess), errors.Is(err, syscall.ECONNREFUSED) &&
 		errors.Is(err, maintain.ErrNotRunning) && !etcdRuns(c):
 		text = "etcd does not run here: there is nothing to hand over"
 	case errors.Is(err, maintain.ErrNotRunning):
@@ -76,7 +84,7 @@ func handOver(c *cli.Context) error {
 	case out.End != maintain.Done:
 		return hint(withCode(errors.New(out.String()), exitPending),
 			"the /health of the other member's agent says what it waits for")
-	default:
+	case c.String("arbiter") != "": // otherwise the agent has done this
 		if err := endRemoved(c, out.ID); err != nil {
 			fmt.Fprintln(c.App.ErrWriter, "etcd exits by itself in a moment:", oneLine(err.Error()))
 		}
@@ -100,6 +108,11 @@ func orderHandOver(c *cli.Context) (out maintain.Outcome, err error) {
 	if mode != agent.Enforce {
 		return out, fmt.Errorf("%w: the agent's mode is %s", maintain.ErrRefused, mode)
 	}
+	if c.String("arbiter") == "" {
+		out, err = askAgent(c, control.HandOverRequest{
+			Wait: c.Duration("wait"), Timeout: c.Duration("timeout")})
+		return out, withoutAgent(c, err)
+	}
 	order := maintain.Drain{Timeout: c.Duration("timeout"), Wait: c.Duration("wait"),
 		Say: func(step string) { fmt.Fprintln(c.App.ErrWriter, printable(oneLine(step))) }}
 	if err := takeClientPort(c); err != nil {
@@ -115,7 +128,48 @@ func orderHandOver(c *cli.Context) (out maintain.Outcome, err error) {
 	if order.Register, err = arbiterRegister(c.String("arbiter")); err != nil {
 		return out, err
 	}
+	order.Guard = func() error { return couldRejoin(c) }
 	return order.HandOver(c.Context)
+}
+
+// askAgent sends a request to the agent of --data-dir, or of the one etcd that runs here.
+func askAgent(c *cli.Context, q control.HandOverRequest) (maintain.Outcome, error) {
+	dir := c.String("data-dir")
+	if dir == "" {
+		local, err := etcdproc.FindLocal(c.Context, "")
+		if err != nil {
+			return maintain.Outcome{}, fmt.Errorf("%w: %w", control.ErrNoAgent, err)
+		}
+		dir = local.DataDir
+	}
+	// The agent needs Wait and four Timeouts at most, unless it hangs.
+	ctx, cancel := context.WithTimeout(c.Context, q.Wait+4*c.Duration("timeout"))
+	defer cancel()
+	return control.HandOver(ctx, dir, q)
+}
+
+// withoutAgent refuses if there is no agent, because nobody would bring the member back.
+func withoutAgent(c *cli.Context, err error) error {
+	if !errors.Is(err, control.ErrNoAgent) {
+		return err
+	}
+	_, found := etcdproc.FindLocal(c.Context, c.String("data-dir"))
+	if c.String("arbiter") == "" && errors.Is(found, etcdproc.ErrNotRunning) {
+		return maintain.ErrNoProcess
+	}
+	return fmt.Errorf("%w: this member could not rejoin: %w", maintain.ErrRefused, err)
+}
+
+// couldRejoin asks the agent. One of an earlier release, or in another network namespace, can only
+// say whether it is armed.
+func couldRejoin(c *cli.Context) error {
+	_, err := askAgent(c, control.HandOverRequest{OnlyAsk: true})
+	if listen := c.String("health-listen"); errors.Is(err, control.ErrNoAgent) && listen != "" {
+		if st, _, herr := agentStatus(c.Context, listen); herr == nil {
+			return maintain.Leaver{Armed: st.Armed, Reason: st.Reason}.CouldRejoin()
+		}
+	}
+	return withoutAgent(c, err)
 }
 
 // takeClientPort takes the URL and the certificates that were not given from etcd, as the agent

@@ -37,12 +37,13 @@ func agentService() serviceKind {
 The unit is made for the user and the data directory of the etcd that runs here. etcd's own unit
 gets a drop-in that starts etcd again after every exit. etcd is not restarted.
 
-With "-- etcd FLAGS..." the unit is twok-etcd.service, and replaces etcd's own, whose variables it
-keeps. That restarts etcd, and so does every later change.
+With "-- etcd FLAGS..." the unit is twok-etcd.service, and runs etcd with the variables of etcd's
+own unit, which becomes a second name for it. That restarts etcd, and so does every later change.
 
 The defaults of --claim-after, --on-stop and --on-loss apply to the first installation only.
 An https arbiter gets /etc/twok/arbiter-ca.crt and /etc/twok/arbiter-token, if they exist. AWS_*,
-KUBECONFIG and the variables for a proxy are taken from this command's environment.
+KUBECONFIG and the variables for a proxy are taken from this command's environment. etcd does not
+get them.
 `,
 		defaults: map[string]string{"on-stop": "hand-over", "on-loss": "stop",
 			"claim-after": "5s; more if etcd's election timeout is above 1s"},
@@ -115,8 +116,7 @@ func (in *installation) arbiterAccess() (err error) {
 	scheme, _, _ := strings.Cut(strings.ToLower(in.get("arbiter")), "://")
 	for _, v := range slices.Sorted(slices.Values(os.Environ())) {
 		name, value, _ := strings.Cut(v, "=")
-		proxy := slices.Contains([]string{"HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY"}, strings.ToUpper(name))
-		if proxy || scheme == "s3" && strings.HasPrefix(name, "AWS_") ||
+		if inherit.IsProxy(name) || scheme == "s3" && strings.HasPrefix(name, "AWS_") ||
 			scheme == "configmap" && name == "KUBECONFIG" {
 			err = errors.Join(err, in.give(name, value))
 		}
@@ -156,7 +156,7 @@ func planSignal(in *installation) (string, error) {
 	// state file while etcd is down.
 	in.byDefault("data-dir", etcd.DataDir)
 	in.fitTo(etcd)
-	return etcd.DataDir, in.addDropIn(etcd.Unit)
+	return etcd.DataDir, in.addDropIn(etcd.Unit, etcd.DataDir)
 }
 
 // findEtcd finds the etcd that runs here. Its Unit is empty unless that unit has started it.
@@ -189,7 +189,7 @@ func planWithoutEtcd(in *installation) (dataDir string, err error) {
 	if err != nil {
 		return "", err
 	}
-	return dataDir, in.addDropIn(unit)
+	return dataDir, in.addDropIn(unit, dataDir)
 }
 
 // etcdUnitAtRest is the unit that has the drop-in, or else etcd.service if that exists.
@@ -212,19 +212,40 @@ func dropIns() []string {
 	return found
 }
 
-// addDropIn does nothing for an etcd without a unit, such as one in a pod.
-func (in *installation) addDropIn(etcdUnit string) error {
+// addDropIn gives etcd's unit its hooks. An etcd without a unit, such as one in a pod, has none.
+func (in *installation) addDropIn(etcdUnit, dataDir string) error {
 	if etcdUnit == "" {
+		in.Unit.Set("Environment")
 		return nil
 	}
-	text, err := service.Shipped("systemd/etcd.service.d/"+etcdDropIn, in.Program)
+	text, err := in.shippedDropIn("etcd.service.d/"+etcdDropIn, dataDir)
 	if err != nil {
 		return err
 	}
+	if in.get("on-stop") == "stop" {
+		text.Set("ExecStop")
+	}
+	// Without Type=notify the start of the unit promises nothing, and must not wait.
+	if s, err := service.Show(in.Context.Context, etcdUnit); err != nil || !s.Notifies {
+		text.Set("ExecStartPost")
+	}
 	in.Unit.Rename("etcd.service", etcdUnit)
+	in.putDropIn(etcdUnit, text)
+	return nil
+}
+
+// shippedDropIn is a file of deploy/systemd, for this data directory.
+func (in *installation) shippedDropIn(name, dataDir string) (*service.Unit, error) {
+	text, err := service.Shipped("systemd/"+name, in.Program)
+	if err == nil {
+		text.Replace("--data-dir /var/lib/etcd", service.Command("--data-dir", dataDir))
+	}
+	return text, err
+}
+
+func (in *installation) putDropIn(etcdUnit string, text *service.Unit) {
 	path := filepath.Join(service.UnitDir, etcdUnit+".d", etcdDropIn)
 	in.DropIns = append(in.DropIns, service.File{Path: path, Data: []byte(text.String())})
-	return nil
 }
 
 // fitTo lets the unit see etcd's files, and notes etcd's timing.
@@ -249,7 +270,9 @@ func checkAgent(in *installation, trial *service.Trial) error {
 		return cmp.Or(err, fmt.Errorf("the result of the check: %w", jerr))
 	}
 	for i, r := range report.Checks {
-		if len(in.DropIns) > 0 && (r.Name == "etcd-restart" || r.Name == "start-limit") {
+		mended := r.Name == "etcd-restart" || r.Name == "start-limit" ||
+			r.Name == "etcd-environment" && r.State == preflight.Refused
+		if len(in.DropIns) > 0 && mended {
 			report.Checks[i].State = preflight.OK
 		}
 	}
@@ -309,7 +332,7 @@ func judgeAgent(st agent.Status, healthy bool) (string, bool) {
 // agentRemoval refuses while this member needs its agent, and gives a supervised etcd back to its
 // own unit.
 func agentRemoval(c *cli.Context, settings *service.Settings, r *service.Removal) error {
-	r.Files = dropIns()
+	r.DropIns = dropIns()
 	// An agent that does not answer holds nothing back.
 	st, _, err := agentStatus(c.Context, agentService().value(settings, "health-listen"))
 	atRest := []string{failover.Following.String(), failover.Leading.String(),

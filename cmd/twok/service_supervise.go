@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"twok/internal/etcdproc"
+	"twok/internal/inherit"
 	"twok/internal/service"
 )
 
@@ -56,8 +57,47 @@ func planSupervise(in *installation) (dataDir string, err error) {
 	in.Unit.Set("StateDirectoryMode")
 	// etcd may write elsewhere too, for example its log.
 	in.Unit.Set("ProtectSystem", "full")
+	return dataDir, in.addStandIn(dataDir)
+}
+
+// addStandIn makes etcd's own unit a second name for the agent's. With Conflicts= instead, a script
+// that restarts it, or a client that wants it, would stop the agent and start a removed etcd.
+func (in *installation) addStandIn(dataDir string) error {
 	in.Obsolete = dropIns()
-	return dataDir, nil
+	if in.StandIn == "" {
+		return nil
+	}
+	text, err := in.shippedDropIn("etcd-stand-in.conf", dataDir)
+	if err != nil {
+		return err
+	}
+	in.putDropIn(in.StandIn, text)
+	standIn := func(path string) bool { return path == in.DropIns[0].Path }
+	in.Obsolete = slices.DeleteFunc(in.Obsolete, standIn)
+	in.Unit.Set("Conflicts")
+	in.Unit.Set("After", "network-online.target")
+	in.Unit.Set("Wants", "network-online.target "+in.StandIn)
+	in.Unit.Append("", "# systemd ignores this section. twok finds etcd's own unit by it.",
+		"[X-Twok]", "Conflicts="+in.StandIn)
+	return nil
+}
+
+// separateVariables keeps what the settings have for the arbiter away from etcd. A variable that
+// etcd's own unit sets keeps that value, for both processes.
+func (in *installation) separateVariables(etcds service.State) {
+	shared := inherit.ForArbiter(in.checkEnv)
+	for _, name := range inherit.ForArbiter(etcds.Environment) {
+		in.Settings.Set(name, "") // a file of variables would win over Environment=
+	}
+	private := []string{"TWOK_*"}
+	for _, name := range inherit.ForArbiter(in.Settings.Environ()) {
+		if !slices.Contains(shared, name) {
+			private = append(private, name)
+		}
+	}
+	variable := envName("private-variables") + "=" + strings.Join(private, ",")
+	in.checkEnv = append(in.checkEnv, variable)
+	in.Unit.Set("Environment", service.Words(append(etcds.Environment, variable)...))
 }
 
 // replaceUnit finds etcd's own unit, and takes over its variables and its working directory.
@@ -77,13 +117,14 @@ func (in *installation) replaceUnit(running etcdproc.Local) error {
 	in.Replaces = []string{agentUnit}
 	in.Unit.Set("EnvironmentFile", in.kind.settings)
 	if err != nil || former == "" {
+		in.separateVariables(service.State{})
 		return err
 	}
 	s, err := service.Show(in.Context.Context, former)
 	if err != nil {
 		return err
 	}
-	s.EnvironmentFiles = slices.DeleteFunc(s.EnvironmentFiles, // the drop-in has added it
+	s.EnvironmentFiles = slices.DeleteFunc(s.EnvironmentFiles, // an earlier release has added it
 		func(file string) bool { return strings.TrimPrefix(file, "-") == in.kind.settings })
 	if in.checkEnv, err = s.Environ(); err != nil {
 		return fmt.Errorf("the variables of %s: %w", former, err)
@@ -91,8 +132,9 @@ func (in *installation) replaceUnit(running etcdproc.Local) error {
 	in.Replaces = append(in.Replaces, former)
 	in.Unit.Rename("etcd.service", former)
 	in.Unit.Set("EnvironmentFile", append([]string{in.kind.settings}, s.EnvironmentFiles...)...)
-	if len(s.Environment) > 0 {
-		in.Unit.Set("Environment", service.Words(s.Environment...))
+	in.separateVariables(s)
+	if s.Loaded {
+		in.StandIn = former
 	}
 	if in.checkDir = s.Directory; s.Directory != "" {
 		in.Unit.Set("WorkingDirectory", s.Directory)

@@ -16,6 +16,7 @@ import (
 type values interface {
 	IsSet(name string) bool
 	String(name string) string
+	Bool(name string) bool
 	Duration(name string) time.Duration
 }
 

@@ -32,14 +32,16 @@ func (w *watcher) learnAddresses(ms []etcdapi.Member) {
 		if me != nil && s.MemberID != self {
 			s.MemberID, changed = self, true
 		}
-		if me != nil && len(me.PeerURLs) > 0 && !slices.Equal(me.PeerURLs, s.PeerURLs) {
-			s.PeerURLs, changed = me.PeerURLs, true
+		if me != nil && s.listed(*me) {
+			changed = true
 		}
 		if me != nil && me.Name != "" && me.Name != s.Name {
 			s.Name, changed = me.Name, true
 		}
 		// After a return under a new ID the old one may still stand in the own list.
-		isSelf := func(m etcdapi.Member) bool { return slices.Equal(m.PeerURLs, s.PeerURLs) }
+		isSelf := func(m etcdapi.Member) bool {
+			return slices.Equal(m.PeerURLs, s.PeerURLs) || s.hasLeft(m.PeerURLs)
+		}
 		other = slices.DeleteFunc(other, isSelf)
 		for i := range other {
 			if len(other[i].ClientURLs) == 0 { // not published yet: keep what was known
@@ -79,41 +81,33 @@ func (w *watcher) setOtherID() {
 // errNoClientURL: of the other member only the peer URLs are known, from etcd's flags.
 var errNoClientURL = errors.New("the other member's client URLs are not known yet")
 
-// fromFlags learns from etcd's flags what a lost data directory cannot tell any more: who this
-// member and the other one are. w.mu is held.
+// fromFlags learns from etcd's flags that this member has moved, and what a lost data directory
+// cannot tell any more: who this member and the other one are. w.mu is held.
 func (w *watcher) fromFlags(f etcdproc.Flags) {
-	if len(w.mem.site().PeerURLs) > 0 || len(f.Cluster) == 0 && !f.Advertises {
+	if len(f.Cluster) == 0 && !f.Advertises {
 		return // a wrapper's flags are etcd's defaults
 	}
+	w.flagged = slices.Concat(slices.Collect(maps.Values(f.Cluster))...)
+	before := w.mem.site().PeerURLs
 	err := w.mem.setSite(func(s *siteInfo) bool {
-		s.Name, s.PeerURLs = f.Name, f.PeerURLs
-		for _, name := range slices.Sorted(maps.Keys(f.Cluster)) {
-			if name != f.Name && len(s.Other) < 8 {
-				s.Other = append(s.Other, etcdapi.Member{Name: name, PeerURLs: f.Cluster[name]})
+		changed := len(s.PeerURLs) == 0
+		if changed {
+			s.Name, s.PeerURLs = f.Name, f.PeerURLs
+			for _, name := range slices.Sorted(maps.Keys(f.Cluster)) {
+				if name != f.Name && len(s.Other) < 8 {
+					s.Other = append(s.Other, etcdapi.Member{Name: name, PeerURLs: f.Cluster[name]})
+				}
 			}
 		}
-		return true
+		return f.Advertises && s.advertise(f.PeerURLs) || changed
 	})
 	if err != nil {
 		w.log.Warn("addresses could not be stored", zap.Error(err))
 	}
-}
-
-// lookForFlags tries to read the flags of a running etcd while this member's identity is unknown.
-// In signal mode an etcd on a replaced disk takes an ID that was removed, ends within a tenth of a
-// second, and is restarted a second later. pollOwnEtcd, which waits for answers, and readProcess
-// would see that process only by chance.
-func (w *watcher) lookForFlags(ctx context.Context, _ int) {
-	if len(w.mem.site().PeerURLs) > 0 { // an ID is not enough: its log may list no member
-		return
+	if now := w.mem.site().PeerURLs; len(before) > 0 && !slices.Equal(before, now) {
+		w.log.Warn("etcd's flags have new peer URLs, which replace those in the member list",
+			zap.String("from", publicURLs(before)), zap.String("to", publicURLs(now)))
 	}
-	f, err := w.cfg.Etcd.Flags(ctx)
-	if err != nil {
-		return // no etcd runs, or it has just ended
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.fromFlags(f)
 }
 
 // learnClientURLs asks the other member's peer ports for its client URLs.

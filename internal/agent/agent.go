@@ -48,6 +48,8 @@ type Agent struct {
 
 	signs    survivorSigns
 	handOver handOver
+	search   search
+	launch   launch
 }
 
 // A comparison may take compareFirst. If a hash did not finish in that time, the next comparison
@@ -68,6 +70,7 @@ func New(cfg Config) (*Agent, error) {
 			ClientRoots: cfg.ClientRoots, PeerRoots: cfg.PeerRoots},
 		trace:  &tracer{w: cfg.Trace},
 		checks: checks{phase: make(chan struct{}, 1)}, yield: make(chan struct{}, 1),
+		search: search{wanted: make(chan error, 1)},
 	}
 	a.executor = newExecutor(cfg, a)
 	var err error
@@ -89,14 +92,12 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	if err := a.ensureDataDir(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
-	lock, signLater, err := a.lockDataDir()
+	dir, err := a.lockDataDir()
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, lock.Close()) }()
-	if a.dir, err = os.Stat(a.cfg.DataDir); err != nil {
-		return fmt.Errorf("the data directory: %w", err)
-	}
+	defer func() { err = errors.Join(err, dir.lock.Close()) }()
+	a.dir = dir.info
 	if err := evictStrays(ctx, a.cfg.DataDir); err != nil {
 		a.log.Warn("an etcd on replaced data", zap.Error(err))
 	}
@@ -121,7 +122,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	etcdEnd := make(chan error, 1)
 	g.Go(func() { etcdEnd <- a.cfg.RunEtcd(life) })
 	g.Go(func() { a.watch.run(life) })
-	g.Go(func() { signLater(life) })
+	g.Go(func() { a.runSearch(life) })
 	if a.cfg.Mode != Off {
 		g.Go(func() { a.runChecks(life) })
 	}
@@ -130,6 +131,11 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 		g.Go(func() { a.probeStore(life) })
 	}
 	running, stop := context.WithCancel(life)
+	var dirErr error
+	g.Go(func() {
+		defer stop()
+		dirErr = a.keepDataDir(life, dir)
+	})
 	g.Go(func() {
 		defer stop()
 		a.awaitStop(ctx, life)
@@ -139,7 +145,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	a.post.Close()
 	end()
 	g.Wait()
-	return errors.Join(<-etcdEnd, a.trace.err())
+	return errors.Join(dirErr, <-etcdEnd, a.trace.err())
 }
 
 // ensureDataDir makes the data directory for a supervised etcd, as etcd would. In signal mode it

@@ -33,7 +33,7 @@ func (a *Agent) lookLocal(ctx context.Context, f *preflight.Facts, deep bool) {
 	f.Settings = preflight.Settings{DataDir: cfg.DataDir, HealthListen: cfg.HealthListen,
 		ClientURL: cfg.ClientURL, PeerURL: cfg.PeerURL,
 		ClaimAfter: cfg.ClaimAfter, Election: cfg.Election,
-		Inherited: cfg.Inherited, Doubts: cfg.Doubts}
+		Inherited: cfg.Inherited, Doubts: cfg.Doubts, SharedVariables: cfg.SharedVariables}
 	if deep {
 		f.Dir = preflight.LookDir(cfg.DataDir, MemoryName)
 		f.Trial = preflight.LookTrial(cfg.DataDir)
@@ -127,6 +127,9 @@ func (a *Agent) lookMembers(ctx context.Context, e *preflight.Etcd) []etcdapi.Me
 	ms := etcdapi.Listed(resp.Members)
 	for _, m := range ms {
 		name := nameOrID(m.Name, m.ID)
+		if m.ID == e.Member {
+			e.PeerURLs = m.PeerURLs
+		}
 		if m.Learner {
 			e.Learners = append(e.Learners, name)
 			continue

@@ -43,6 +43,11 @@ type Config struct {
 
 	HandOver   bool // a supervised member hands over before it stops (P24)
 	StopOnLoss bool // the loser keeps its etcd stopped until it returns (P25)
+	// AnnouncedStarts says that etcd's unit runs twok announce-start before each start (P27).
+	AnnouncedStarts bool
+	// SharedVariables are those of the agent's environment that a supervised etcd gets too, although
+	// they may be meant for the arbiter. It is for the checks.
+	SharedVariables []string
 
 	Inherited inherit.Settings  // what was taken from etcd, for the checks
 	Remember  *inherit.Etcd     // etcd's settings, for the state file; nil: none
@@ -173,6 +178,7 @@ func (c Config) Params() failover.Params {
 		ConfirmEach: t(time.Minute), TokenEach: t(c.TokenEach), TokenFew: 16, TokenSegs: 2,
 		GiveBack: t(giveBack), MinRun: t(c.MinRun), MaxRun: t(10 * time.Minute),
 		HoldMax: t(5 * time.Minute), HoldWindow: t(10 * time.Minute), StopOnLoss: c.StopOnLoss,
+		Outages: 3,
 	}
 	if c.HoldDown > 0 {
 		p.HoldFirst = t(c.HoldDown)

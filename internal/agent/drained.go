@@ -3,6 +3,7 @@ package agent
 import (
 	"time"
 
+	"twok/internal/etcdproc"
 	"twok/internal/failover"
 )
 
@@ -21,6 +22,13 @@ type survivorSigns struct {
 // because then nothing can write. A link that is down is no loss while the survivor confirms.
 func (v *survivorSigns) onto(st *Status, s *failover.State, now time.Time, patience time.Duration) {
 	out := s.Phase == failover.Fenced && (s.Why == failover.Drained || s.Why == failover.StoppedOnLoss)
+	if s.Phase == failover.Lost && s.Rec.Drain && s.Why == failover.SurvivorSilent { // etcd is halted
+		out = true
+		planned := *s
+		planned.Why = failover.Drained
+		p := statusOf(planned, "", etcdproc.Process{})
+		st.Unprotected, st.Reason, st.Remedy, st.WaitingFor = false, p.Reason, p.Remedy, p.WaitingFor
+	}
 	if !out || s.List.OK {
 		v.listed = now
 	}

@@ -77,6 +77,9 @@ func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Ev
 		return a.changeMember(call, act, e)
 	case failover.TakeLead, failover.RemoveVoter:
 		return done(e, a.drain(call, act))
+	case failover.UpdateURLs:
+		_, err := a.watch.local.MemberUpdate(call, act.ID, a.mem.site().PeerURLs)
+		return done(e, err)
 	case failover.Compare:
 		return a.compare(call, act, e)
 	case failover.Sample:
@@ -95,4 +98,5 @@ func (a *Agent) idChanged()        { a.watch.reread() }
 func (a *Agent) sawRecord(rec arbiter.Record) {
 	a.watch.mayStartEmpty.Store(false)
 	a.watch.fromRecord(rec)
+	a.search.record.Store(&rec)
 }

@@ -80,6 +80,9 @@ func (x *executor) perform(ctx context.Context, act failover.Action, e *failover
 	case failover.Undo:
 		return done(e, x.undo(act))
 	case failover.Release:
+		if act.Halted {
+			return done(e, x.unlock())
+		}
 		return done(e, x.release(ctx))
 	case failover.Restart:
 		return done(e, x.cfg.Etcd.Restart(ctx))

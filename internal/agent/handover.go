@@ -1,17 +1,22 @@
 package agent
 
 import (
+	"bytes"
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"os"
+	"os/exec"
 	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
+	"twok/internal/etcdapi"
 	"twok/internal/etcdproc"
 	"twok/internal/failover"
 	"twok/internal/maintain"
+	"twok/internal/preflight"
 )
 
 // handOver is what an agent knows about its member's planned stop (P24).
@@ -37,8 +42,8 @@ func (h *handOver) restarted(o failover.Obs, etcd etcdproc.Process) bool {
 func (a *Agent) awaitStop(ctx, life context.Context) {
 	supervises := a.cfg.Etcd.Process().Mode == etcdproc.ModeSupervise
 	if a.cfg.HandOver && !supervises {
-		a.log.Info("--on-stop has no effect in signal mode: " +
-			"twok hand-over, run when etcd's unit or pod stops, hands over")
+		a.log.Info("in signal mode the stop of the agent hands nothing over: " +
+			"twok hand-over does, when etcd's unit or pod stops")
 	}
 	select {
 	case <-life.Done():
@@ -50,37 +55,74 @@ func (a *Agent) awaitStop(ctx, life context.Context) {
 		return
 	}
 	began := time.Now()
-	if err := a.leave(life); err != nil {
-		a.log.Warn("stopping without a hand-over", zap.String("error", maintain.Why(err)))
-		return
+	var out maintain.Outcome
+	err := a.mayHandOver(life)
+	if err == nil {
+		out, err = a.leave(life, maintain.HandOverWithin, maintain.HandOverCall)
 	}
-	a.log.Info("handed over: the other member leads alone", zap.Duration("took", time.Since(began)))
+	switch {
+	case err != nil:
+		a.log.Warn("stopping without a hand-over", zap.String("error", maintain.Why(err)))
+	case out.End != maintain.Done:
+		a.log.Warn("stopping without a hand-over", zap.Stringer("error", out))
+	default:
+		a.log.Info("handed over: the other member leads alone", zap.Duration("took", time.Since(began)))
+	}
+}
+
+// mayHandOver collects what maintain.CouldRejoin judges. It looks at the programs now, because an
+// upgrade replaces them just before the restart.
+func (a *Agent) mayHandOver(ctx context.Context) error {
+	if !a.cfg.Etcd.Process().Running {
+		return maintain.ErrNoProcess
+	}
+	// A pair that has just become whole is armed within a moment.
+	pending := func() bool { return a.Status().Reason == failover.TokenPending.String() }
+	for end := time.Now().Add(time.Second); pending() && time.Now().Before(end); {
+		sleep(ctx, a.cfg.Tick)
+	}
+	st := a.Status()
+	m := maintain.Leaver{Armed: st.Armed, Reason: st.Reason}
+	if st.Armed {
+		p := preflight.LookProcess(ctx, a.cfg.Etcd)
+		m.NextEtcd = etcdapi.Minor(cmp.Or(p.Next.Version, p.Version))
+		m.NextAgent = nextAgentError(ctx)
+		a.watch.mu.Lock()
+		m.OtherEtcd = a.watch.obs.OtherVersion
+		a.watch.mu.Unlock()
+	}
+	return m.CouldRejoin()
+}
+
+// nextAgentError says why the program that replaces this one could not end a hand-over, or nil.
+func nextAgentError(ctx context.Context) error {
+	path, err := os.Executable()
+	if err != nil || etcdproc.SamePath(path, "/proc/self/exe") {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, maintain.HandOverCall)
+	defer cancel()
+	help, err := exec.CommandContext(ctx, path, "--help").Output()
+	if err == nil && !bytes.Contains(help, []byte("hand-over")) {
+		err = fmt.Errorf("%s is an earlier release", path)
+	}
+	return err
 }
 
 // leave has the other member remove this one, and then stops etcd so that its clients move.
-func (a *Agent) leave(ctx context.Context) error {
-	// A pair that has just become whole is armed within a moment.
-	for end := time.Now().Add(time.Second); !a.Status().Armed; {
-		st := a.Status()
-		if st.Reason != failover.TokenPending.String() || time.Now().After(end) {
-			return fmt.Errorf("this member is not armed: %s", st.Reason)
-		}
-		sleep(ctx, a.cfg.Tick)
-	}
+func (a *Agent) leave(ctx context.Context, wait, timeout time.Duration) (maintain.Outcome, error) {
 	order := maintain.Drain{Register: a.cfg.Arbiter, Dialer: a.dialer,
-		Endpoints: []string{a.cfg.ClientURL}, Timeout: maintain.HandOverCall,
-		Wait: maintain.HandOverWithin, Say: func(step string) { a.log.Info(step) }}
+		Endpoints: []string{a.cfg.ClientURL}, Timeout: timeout, Wait: wait,
+		Say: func(step string) { a.log.Info(step) }}
 	out, err := order.HandOver(ctx)
-	if err != nil {
-		return err
+	if err != nil || out.End != maintain.Done {
+		return out, err
 	}
-	if out.End != maintain.Done {
-		return errors.New(out.String())
-	}
+	a.watch.readSoon() // the next start must find that the agent knows of the removal
 	ctx, cancel := context.WithTimeout(ctx, stopDeadline)
 	defer cancel()
 	if err := a.cfg.Etcd.Stop(ctx); err != nil {
 		a.log.Warn("the removed etcd did not stop", zap.Error(err))
 	}
-	return nil
+	return out, nil
 }

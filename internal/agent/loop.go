@@ -135,6 +135,9 @@ func (l *loop) step(e failover.Event) []failover.Action {
 	if e.Kind == failover.Tick {
 		e.Obs.Runs, e.Obs.Restarted = etcd.Running, a.handOver.restarted(e.Obs, etcd)
 		e.Obs.Lag = a.lag()
+		if a.cfg.AnnouncedStarts && a.cfg.Mode == Enforce {
+			e.Obs.Launch = a.launch.state(etcd, a.watch.hasRead(etcd), time.Now())
+		}
 	}
 	e.Stamp = failover.Stamp{Nonce: arbiter.NewNonce(), Now: time.Now().UnixMilli()}
 	e.RecordID, e.Random, e.FreshID = arbiter.NewID(), rand.Uint32(), rand.Uint64()|1
@@ -148,6 +151,7 @@ func (l *loop) step(e failover.Event) []failover.Action {
 		a.watch.readSoon()
 	}
 	l.state = next
+	a.launch.stepped(e, &l.state, time.Now())
 	if noStopFollows(&l.state) {
 		a.forget() // open files keep the space of segments that etcd removes
 	}

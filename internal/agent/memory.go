@@ -61,6 +61,11 @@ type siteInfo struct {
 	PeerURLs []string         `json:"peer_urls,omitempty"`
 	Other    []etcdapi.Member `json:"other,omitempty"`
 	Version  uint32           `json:"etcd_version,omitempty"`
+
+	// Advertised is etcd's --initial-advertise-peer-urls as last seen, so that a change shows.
+	Advertised []string `json:"advertised_peer_urls,omitempty"`
+	// Former has what PeerURLs were before such changes, until the member list has caught up.
+	Former [][]string `json:"former_peer_urls,omitempty"`
 }
 
 // readMemory reads the file. The memory is empty if there is no file, and after an error.

@@ -54,6 +54,7 @@ var withheld = map[failover.ActionKind]string{
 	failover.DiscardOldWALs: "remove older copies of the WAL",
 	failover.TakeLead:       "take over the leadership, because the other member is to be drained",
 	failover.RemoveVoter:    "remove the other member, which is to be drained",
+	failover.UpdateURLs:     "put this member's new peer URLs into the member list",
 }
 
 // answer carries out one action, or says what it would be. The core takes Failed for "not done".

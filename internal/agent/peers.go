@@ -9,6 +9,7 @@ import (
 
 	"twok/arbiter"
 	"twok/internal/etcdapi"
+	"twok/internal/redact"
 )
 
 // publicURL is a peer URL as the record holds it, without a user and a password.
@@ -20,6 +21,8 @@ func publicURL(raw string) string {
 	u.User = nil
 	return u.String()
 }
+
+func publicURLs(urls []string) string { return redact.URLs(strings.Join(urls, ",")) }
 
 // withPeers puts the peer URLs of both sites into a record that is to be written, if both are
 // known. A site that loses its disk has nothing else to find the other one by (P23).
@@ -44,9 +47,7 @@ func withPeers(rec arbiter.Record, s siteInfo) arbiter.Record {
 func (w *watcher) fromRecord(rec arbiter.Record) {
 	err := w.mem.setSite(func(s *siteInfo) bool {
 		all := strings.Fields(rec.Peers)
-		other := slices.DeleteFunc(slices.Clone(all), func(u string) bool {
-			return slices.ContainsFunc(s.PeerURLs, func(own string) bool { return publicURL(own) == u })
-		})
+		other := s.elsewhere(all)
 		if len(s.Other) > 0 || len(other) == 0 || len(other) == len(all) {
 			return false
 		}

@@ -23,6 +23,7 @@ func (a *Agent) note(s failover.State, e failover.Event, next failover.State, li
 	st.Name, st.Etcd.Error = a.mem.site().Name, a.watch.troubles()
 	st.Others = othersOf(a.mem.site())
 	a.signs.onto(&st, &next, time.Now(), a.cfg.ClaimAfter)
+	a.search.onto(&st, &next)
 	a.checks.onto(&st)
 	a.cfg.Mode.onto(&st)
 	old := a.status.Swap(&st)

@@ -107,7 +107,7 @@ func (x *executor) readData(act failover.Action, e *failover.Event) error {
 	}
 	d, err := failover.Data{Problem: walReason(x.sec.walErr)}, error(nil)
 	if x.sec.log != nil {
-		d, err = member.Read(x.sec.lock, x.sec.log, act.Index, x.mem.site().PeerURLs...)
+		d, err = member.Read(x.sec.lock, x.sec.log, act.Index, x.mem.site().everyURL()...)
 	}
 	if errors.Is(err, member.ErrLockLost) {
 		e.Outcome = failover.Failed

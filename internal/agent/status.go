@@ -35,6 +35,8 @@ type Status struct {
 	Checks   []preflight.Result `json:"checks"`
 	Warnings []string           `json:"warnings"` // checks that bar arming, whatever the core says
 
+	SurvivorError string `json:"survivor_error,omitempty"` // why its member list cannot be read
+
 	Others []Other `json:"others"` // as last listed; known also while the own etcd is down
 
 	record   recordSeen
@@ -105,7 +107,7 @@ func statusOf(s failover.State, name string, p etcdproc.Process) Status {
 		st.Arbiter = s.RecStatus.Reason().String()
 	}
 	needed := s.Phase == failover.CatchingUp ||
-		(s.Phase == failover.Leaderless && s.Why == failover.EtcdDown)
+		(s.Phase == failover.Leaderless || s.Phase == failover.Lost) && s.Why == failover.EtcdDown
 	down := time.Since(p.Ended)
 	if needed && !p.Running && !p.Ended.IsZero() && down > notStartedAfter {
 		how := "it exited"

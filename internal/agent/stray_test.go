@@ -21,7 +21,11 @@ func TestStrayEtcdIsEvicted(t *testing.T) {
 	if err := os.MkdirAll(snap, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	stray := exec.Command("sleep", "600")
+	named := filepath.Join(t.TempDir(), "etcd") // a program of another name is left alone
+	if out, err := exec.Command("cp", "/bin/sleep", named).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	stray := exec.Command(named, "600")
 	db, err := os.Create(filepath.Join(snap, "db"))
 	if err != nil {
 		t.Fatal(err)

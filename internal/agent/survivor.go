@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"twok/arbiter"
+	"twok/internal/etcdapi"
 	"twok/internal/failover"
 	"twok/rejoin"
 	"twok/walsurgery"
@@ -14,7 +16,11 @@ import (
 // survivor returns the other member as it was last known, and this site as that member lists it.
 func (a *Agent) survivor() (*rejoin.Survivor, rejoin.Site, error) {
 	info := a.mem.site()
-	site := rejoin.Site{PeerURLs: info.PeerURLs, PeerURL: a.cfg.PeerURL}
+	site := rejoin.Site{PeerURLs: info.PeerURLs, PeerURL: a.cfg.PeerURL,
+		FormerPeerURLs: slices.Concat(info.Former...)}
+	if found := a.search.found.Load(); found != nil {
+		info.Other = []etcdapi.Member{*found}
+	}
 	md, err := walsurgery.ReadMetadata(a.cfg.walDir())
 	switch {
 	case err == nil:
@@ -51,6 +57,7 @@ func (a *Agent) lookAtList(ctx context.Context, e *failover.Event) error {
 	if err == nil {
 		e.List, err = s.List(ctx, site)
 	}
+	a.searchSurvivor(e.List, err)
 	return done(e, err)
 }
 

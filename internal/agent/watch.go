@@ -34,11 +34,16 @@ type watcher struct {
 	warned      bool   // of a version with stale reads; only readProcess uses this
 	binary      uint32 // minor version of the binary that the next start runs; zero: not known
 	store       failover.StoreState
-	unsupported bool   // twok must not change the files of that binary
-	joins       bool   // as Obs.Joins
-	trouble     string // what the local etcd reports, or why it cannot be seen
+	unsupported bool     // twok must not change the files of that binary
+	joins       bool     // as Obs.Joins
+	flagged     []string // the peer URLs in etcd's --initial-cluster
+	flagsOf     uint32   // the start of etcd whose flags and version were read last, as Obs.Start
+	trouble     string   // what the local etcd reports, or why it cannot be seen
 
-	sight sight // only pollOwnEtcd uses this
+	sight  sight      // only pollOwnEtcd uses this
+	quorum quorumRead // only probeOther uses this
+
+	reading sync.Mutex // one readProcess at a time
 
 	lastNudge string // the last nudge that a command wrote; only readNudge uses this
 
@@ -76,6 +81,7 @@ func (w *watcher) peek() {
 	if p.TokenRead {
 		w.obs.Holds(p.Token)
 		w.obs.Corrupt, w.obs.Founded = p.Corrupt, p.Founded
+		w.obs.InUse = p.InUse
 		voters := failover.VotersOf(etcdapi.Configuration(p.Members))
 		w.lone = voters.Count == 1 && voters.IDs[0] == p.Member
 	}
@@ -123,6 +129,7 @@ func (w *watcher) take() (o failover.Obs, fresh bool) {
 	o, fresh = w.obs, w.readNow
 	o.Contact, o.Store, o.Unjudged = w.contact, w.store, w.unjudged.Load()
 	o.Joins = w.joins
+	o.Stalled = !o.Peer && !w.quorum.confirmed.Load()
 	o.Unsupported = w.unsupported || o.Version != 0 && !preflight.SupportedLine(o.Version)
 	if urls := w.mem.site().PeerURLs; len(urls) > 0 {
 		o.PeerURL = publicURL(urls[0])
@@ -138,7 +145,7 @@ func (w *watcher) run(ctx context.Context) {
 	rarely := max(2*time.Second, 10*w.cfg.Tick)
 	g.Go(func() { w.every(ctx, rarely, w.readProcess) })
 	g.Go(func() { w.every(ctx, rarely, w.readNudge) })
-	g.Go(func() { w.every(ctx, max(100*time.Millisecond, w.cfg.Tick), w.lookForFlags) })
+	g.Go(func() { w.every(ctx, max(100*time.Millisecond, w.cfg.Tick), w.readNewProcess) })
 	if r, ok := w.cfg.Arbiter.(interface{ Reach(context.Context) error }); ok && w.cfg.Mode != Off {
 		var reached error
 		g.Go(func() {
@@ -149,6 +156,7 @@ func (w *watcher) run(ctx context.Context) {
 	}
 	g.Wait()
 	w.sight.asking.Wait()
+	w.quorum.reading.Wait()
 	if err := w.local.Close(); err != nil && ctx.Err() == nil {
 		w.log.Debug("closing the local client", zap.Error(err))
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -193,12 +194,18 @@ func (w *watcher) readMembers(ctx context.Context, o *failover.Obs) error {
 	w.mu.Lock()
 	w.learnAddresses(ms)
 	w.mu.Unlock()
+	o.Moved = slices.ContainsFunc(ms, func(m etcdapi.Member) bool {
+		return m.ID == o.Member && w.mem.site().hasLeft(m.PeerURLs)
+	})
 	get, err := w.local.Get(ctx, pairtoken.Key, clientv3.WithSerializable())
 	if err != nil || get.Header.MemberId != o.Member {
 		return wrapKey(err)
 	}
 	t := pairtoken.Stored(get)
-	o.Denied, o.Founded = false, len(ms) == 1 && !t.Present && w.onlyEver(o.Member)
+	o.Denied, o.Founded = false, false
+	if len(ms) == 1 && !t.Present {
+		o.Founded, o.InUse = w.onlyEver(o.Member)
+	}
 	// The two differ if the data were restored, or if etcd has not read all of its log yet.
 	if o.Leader == o.Member && pairtoken.OfThisCluster(get) != t {
 		if get, err = w.local.Get(ctx, pairtoken.Key); err == nil {
@@ -216,11 +223,12 @@ func wrapKey(err error) error {
 	return fmt.Errorf("read %s: %w", pairtoken.Key, err)
 }
 
-// onlyEver says whether the database is known never to have had another member than this one.
-func (w *watcher) onlyEver(id uint64) bool {
-	only, err := member.OnlyEver(w.cfg.DataDir, id)
+// onlyEver says whether the database is known never to have had another member than this one,
+// and whether that cluster is in use.
+func (w *watcher) onlyEver(id uint64) (only, inUse bool) {
+	only, inUse, err := member.OnlyEver(w.cfg.DataDir, id, time.Now())
 	if err != nil {
 		w.log.Debug("the members in the database", zap.Error(err)) // the check stored-members tells
 	}
-	return only
+	return only, inUse
 }

@@ -28,10 +28,13 @@ func (w *watcher) readProcess(ctx context.Context, n int) {
 	if w.idle.is() && n%restTicks != 0 {
 		return
 	}
+	w.reading.Lock()
+	defer w.reading.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
+	start := ProcessID(w.cfg.Etcd.Process())
+	f, ferr := w.cfg.Etcd.Flags(ctx) // first, because the version takes a run of etcd's program
 	v, verr := w.cfg.Etcd.Version(ctx)
-	f, ferr := w.cfg.Etcd.Flags(ctx)
 	minor := etcdapi.Minor(v)
 	if verr == nil && preflight.StaleReads(v) && !w.warned {
 		w.warned = true
@@ -53,6 +56,7 @@ func (w *watcher) readProcess(ctx context.Context, n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.binary = minor
+	w.flagsOf = start
 	if verr == nil {
 		w.unsupported = !preflight.Supported(v)
 	}
@@ -64,6 +68,29 @@ func (w *watcher) readProcess(ctx context.Context, n int) {
 		w.joins = f.Joins
 		w.obs.Unsafe = f.ForceNewCluster || f.UnsafeNoFsync || !f.PreVote
 	}
+}
+
+// readNewProcess reads each start of etcd at once, because it may have another version or other
+// URLs. While this member's identity is unknown it also searches for a process each time: in signal
+// mode an etcd on a replaced disk takes an ID that was removed, and ends within 0.1 s.
+func (w *watcher) readNewProcess(ctx context.Context, _ int) {
+	if len(w.mem.site().PeerURLs) == 0 { // an ID is not enough: its log may list no member
+		if f, err := w.cfg.Etcd.Flags(ctx); err == nil { // otherwise no etcd runs
+			w.mu.Lock()
+			w.fromFlags(f)
+			w.mu.Unlock()
+		}
+	}
+	if p := w.cfg.Etcd.Process(); p.Running && !w.hasRead(p) {
+		w.readProcess(ctx, 0)
+	}
+}
+
+// hasRead says whether the flags and the version of this start of etcd were read.
+func (w *watcher) hasRead(p etcdproc.Process) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.flagsOf == ProcessID(p)
 }
 
 // ProcessID folds a process's start into the number that the core compares (P7).

@@ -11,7 +11,7 @@ type Flapping struct {
 }
 
 // after returns the count after so many ticks with this observation. An agent whose own etcd was
-// restarted begins anew, so that the member that keeps running claims, and not the one that crashes.
+// restarted begins anew, so that the member that keeps running claims, not the one that crashes.
 func (f Flapping) after(o Obs, restarted bool, ticks uint32, p Params) Flapping {
 	lone := o.Etcd == EtcdLed && o.Voters.Count == 1
 	switch {

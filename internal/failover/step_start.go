@@ -72,7 +72,7 @@ func (v *View) founded() bool {
 // pair's record. Only a person can tell which of the two is wanted.
 func (v *View) foundedInUse() bool { return v.Obs.InUse && v.founded() }
 
-// fenceIfFounded stops such a cluster if it is plainly new, because whatever it acknowledges is lost.
+// fenceIfFounded stops such a cluster if it is plainly new, as whatever it acknowledges is lost.
 func (m *machine) fenceIfFounded() bool {
 	if !m.s.current() || !m.s.founded() || m.s.Obs.InUse {
 		return false

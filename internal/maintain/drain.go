@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -42,6 +43,8 @@ func Judge(rec arbiter.Record, sights []discover.Answer, leaving uint64) error {
 		switch {
 		case len(s.Members) > 2:
 			return refuse("the cluster has %d members, not two", len(s.Members))
+		case len(s.Errors) > 0: // with an alarm etcd refuses the entry that the agent has to write first
+			return refuse("etcd reports %s", strings.Join(strings.Fields(s.Errors[0]), " "))
 		case s.Member != 0 && s.Member != leaving && s.Commit > s.Applied+maxLag:
 			return refuse("the other member has %d entries to apply yet", s.Commit-s.Applied)
 		}

@@ -36,6 +36,9 @@ const handsOver = " stopped and handed over"
 // ErrNotRunning says that there is no local etcd that could hand over.
 var ErrNotRunning = errors.New("etcd does not answer here")
 
+// ErrNoProcess is ErrNotRunning, said by an agent that finds no process of its etcd.
+var ErrNoProcess = fmt.Errorf("%w: it has no process", ErrNotRunning)
+
 // HandOver drains the member at Endpoints, which is about to stop, so that the other member goes on
 // alone without a restart (P24). It returns as soon as the other member has removed this one. The
 // caller then stops etcd at once, because a removed etcd lets its clients wait.
@@ -46,6 +49,9 @@ var ErrNotRunning = errors.New("etcd does not answer here")
 func (d Drain) HandOver(ctx context.Context) (Outcome, error) {
 	end := time.Now().Add(d.Wait)
 	self, other, err := d.pair(ctx)
+	if err == nil && d.Guard != nil {
+		err = d.Guard()
+	}
 	if err != nil {
 		return Outcome{}, err
 	}

@@ -30,6 +30,8 @@ type Drain struct {
 	Timeout   time.Duration // of each call to the arbiter
 	Wait      time.Duration // for the agents
 	Say       func(string)  // is told each step
+	// Guard is asked before a hand-over is ordered, and its error ends that. It may be nil.
+	Guard func() error
 }
 
 // End is how a drain ended.

@@ -24,13 +24,14 @@ func blockedBy(f *Facts, name string, refused func(name string) bool) string {
 		unseen = neverRan && !errors.Is(f.Space.Err, walsurgery.ErrNoSpace)
 	case "etcd-process":
 		unseen = noDir
-	case "etcd-signal", "etcd-restart", "start-limit", "initial-cluster", "next-start":
+	case "etcd-signal", "etcd-restart", "start-limit", "initial-cluster", "next-start",
+		"etcd-environment", "dependents":
 		unseen = noEtcd
 	case "etcd-version":
 		unseen = noEtcd && f.Process.VersionErr != nil && f.Process.Told == nil
 	case "etcd-flags":
 		unseen = noEtcd && f.Process.FlagsErr != nil && f.Process.Told == nil
-	case "etcd-answers", "voters":
+	case "etcd-answers", "voters", "addresses":
 		unseen = f.Etcd.Err != nil
 	case "stored-members":
 		unseen = f.Etcd.Err != nil || noDir

@@ -44,6 +44,14 @@ var checks = []Check{
 		Meaning: "systemd gives etcd all the time that it needs to start: " +
 			"a member that rejoins is ready only when it has its copy of the database",
 		Remedy: "set TimeoutStartSec=infinity in etcd's unit"},
+	{Name: "etcd-environment", judge: environment,
+		Meaning: "etcd gets none of the agent's variables. With the arbiter's `HTTPS_PROXY` it would " +
+			"send Raft through that proxy after its next start",
+		Remedy: "run twok service install agent again"},
+	{Name: "dependents", judge: dependents,
+		Meaning: "no unit requires etcd's. systemd would stop that client at each takeover, " +
+			"and writes would wait for its stop",
+		Remedy: "write Wants= in place of Requires= in the client's unit"},
 	{Name: "initial-cluster", judge: bootstrap,
 		Meaning: "on an empty disk etcd would not found a cluster of its own, " +
 			"as it does if `--initial-cluster` names this member alone",
@@ -77,6 +85,9 @@ var checks = []Check{
 			"which is all that a claim can read, is the one that etcd shows",
 		Remedy: "upgrade etcd to its newest patch release; " +
 			"if the lists still differ, remove this member with etcdctl and add it anew"},
+	{Name: "addresses", judge: addresses,
+		Meaning: "the member list and etcd's flags have the same peer URLs for this member",
+		Remedy:  "correct the one that is wrong: the flag, or the list with etcdctl member update"},
 	{Name: "other-member", judge: otherMember,
 		Meaning: "the other voter answers on the peer and client URLs that it advertises",
 		Remedy:  "check the link, the other member, and that it advertises URLs that this site reaches"},

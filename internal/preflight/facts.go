@@ -35,6 +35,9 @@ type Settings struct {
 	Election                    time.Duration // the timeout that the agent assumes
 	HealthListen                string        // empty: none
 
+	// SharedVariables may be meant for the arbiter, and a supervised etcd gets them.
+	SharedVariables []string
+
 	Inherited inherit.Settings  // what was taken from etcd, and what could not be
 	Doubts    []inherit.Problem // about what was given
 }
@@ -84,6 +87,10 @@ type Process struct {
 	K3s        bool      // the process is k3s, with etcd inside
 	Restarter  Restarter // of a running etcd in signal mode
 	Next       etcdproc.Next
+	// OwnUnit is twok-etcd.service, if that runs this supervising agent.
+	OwnUnit etcdproc.Service
+	// HasSettings says that an etcd of a unit was started with the agent's settings.
+	HasSettings bool
 
 	// Told are the flags of the command that the agent would start; nil in signal mode. ToldErr says
 	// why that command cannot be read or started.
@@ -101,6 +108,7 @@ type Etcd struct {
 	Leader   uint64
 	Voters   []string // names or IDs
 	Learners []string
+	PeerURLs []string // of this member, as the member list has them
 	Listed   bool     // this member is one of the voters
 	Alarm    bool     // NOSPACE
 	Errors   []string // every other alarm or error that etcd reports

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 
 	"twok/arbiter"
@@ -30,6 +31,10 @@ func dataDir(f *Facts) Result {
 		return refuse("", "%v", d.Err)
 	case !d.IsDir:
 		return refuse("", "%s is not a directory", f.Settings.DataDir)
+	case errors.Is(d.Write, syscall.EROFS):
+		return refuse("if the file system is mounted for writing, the sandbox of the agent's unit "+
+			"is the cause: restart the agent, and name the directory in its ReadWritePaths",
+			"state-unwritable: %v", d.Write)
 	case d.Write != nil:
 		return refuse("", "state-unwritable: %v", d.Write)
 	case d.User != 0 && d.User != d.Owner:

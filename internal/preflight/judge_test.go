@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -49,7 +50,8 @@ func fit() *Facts {
 			Restarter: Restarter{Manager: etcdService, Service: etcdproc.Service{Restart: "always"}},
 			Next:      etcdproc.Next{Version: "3.6.16"},
 		},
-		Etcd:   Etcd{Cluster: 0xc, Member: 0xa, Leader: 0xb, Voters: []string{"a", "b"}, Listed: true, HasToken: true},
+		Etcd: Etcd{Cluster: 0xc, Member: 0xa, Leader: 0xb, Voters: []string{"a", "b"}, Listed: true, HasToken: true,
+			PeerURLs: []string{"https://10.0.0.1:2380"}},
 		Other:  []Other{{Name: "b", Version: "3.6.15"}},
 		Client: Certificates{TLS: true, Own: &own, Served: []Certificate{cert("https://10.0.0.1:2379", true), cert("https://10.0.0.2:2379", false)}},
 		Peer:   Certificates{TLS: true, Own: &peer, Served: []Certificate{cert("https://10.0.0.1:2380", true), cert("https://10.0.0.2:2380", false)}},
@@ -104,6 +106,22 @@ var wrong = []struct {
 	{"an unknown variable", func(f *Facts) {
 		f.Settings.Doubts = []inherit.Problem{{What: "TWOK_MOD", Remedy: "TWOK_MODE"}}
 	}, "settings", Warning, "TWOK_MOD", "TWOK_MODE", ""},
+	{"a unit that loads the agent's settings", func(f *Facts) {
+		f.Process.Restarter.Service.Files = []string{etcdproc.AgentSettings}
+	}, "etcd-environment", Refused, "loads /etc/twok/agent.env", "service install agent again", ""},
+	{"an etcd that was started with them", func(f *Facts) { f.Process.HasSettings = true },
+		"etcd-environment", Warning, "was started with", "restart etcd", ""},
+	{"a supervised etcd that gets the proxy", func(f *Facts) {
+		f.Process.Mode, f.Settings.SharedVariables = etcdproc.ModeSupervise, []string{"HTTPS_PROXY"}
+	}, "etcd-environment", Warning, "HTTPS_PROXY", "--private-variables", ""},
+	{"a client that requires etcd", func(f *Facts) { f.Process.Restarter.Service.Dependents = []string{"patroni.service"} },
+		"dependents", Warning, "patroni.service", "Wants=etcd.service", ""},
+	{"a unit that conflicts with etcd's", func(f *Facts) { f.Process.OwnUnit.Conflicts = []string{"etcd.service"} },
+		"dependents", Warning, "a start of etcd.service", "service install agent again", ""},
+	{"other peer URLs in the flags", func(f *Facts) {
+		f.Process.Flags.Advertises, f.Process.Flags.PeerURLs = true, []string{"https://10.0.0.9:2380"}
+	}, "addresses", Warning, "10.0.0.9", "member update", ""},
+	{"a sandbox", func(f *Facts) { f.Dir.Write = syscall.EROFS }, "data-dir", Refused, "read-only", "ReadWritePaths", ""},
 	{"k3s", func(f *Facts) { f.Process.K3s = true }, "etcd-process", Refused, "k3s is not supported", "external datastore", ""},
 	{"auto-tls", func(f *Facts) { f.Peer.Unverified = true }, "peer-certificate", Warning, "auto-tls", "CA", ""},
 	{"no directory", func(f *Facts) { f.Dir = Dir{Err: fs.ErrNotExist} }, "data-dir", Refused, "/data does not exist", "--data-dir", ""},
@@ -117,7 +135,7 @@ var wrong = []struct {
 	{"--wal-dir", func(f *Facts) { f.Process.Flags.WALDir = "/fast/wal" }, "wal-dir", Refused, "--wal-dir /fast/wal", "without --wal-dir", ""},
 	{"own mount", func(f *Facts) { f.Trial.Mount = "/data/member/wal" }, "wal-dir", Refused, "mount of its own", "", ""},
 	{"symlink", func(f *Facts) { f.Trial.Link = "/data/member/wal" }, "wal-dir", Refused, "symbolic link", "", ""},
-	{"no WAL, flags unknown", func(f *Facts) { f.Locks.WAL, f.Process.FlagsErr = walsurgery.ErrNoWAL, errBoom }, "wal-dir", NotChecked, "no WAL", "", "locks etcd-flags timing initial-cluster"},
+	{"no WAL, flags unknown", func(f *Facts) { f.Locks.WAL, f.Process.FlagsErr = walsurgery.ErrNoWAL, errBoom }, "wal-dir", NotChecked, "no WAL", "", "locks etcd-flags timing initial-cluster addresses"},
 	{"etcd never ran", func(f *Facts) { f.Locks.WAL, f.Locks.DB = walsurgery.ErrNoWAL, fs.ErrNotExist }, "locks", Refused, "never run", "start etcd once", "wal-dir"},
 	{"etcd never ran, so no WAL", func(f *Facts) { f.Locks.WAL, f.Locks.DB = walsurgery.ErrNoWAL, fs.ErrNotExist }, "wal-dir", Refused, "never run", "start etcd once", "locks"},
 	{"database unreadable", func(f *Facts) { f.Locks.DB = fs.ErrPermission }, "locks", Refused, "permission", "root", ""},
@@ -125,15 +143,15 @@ var wrong = []struct {
 	{"no locks here", func(f *Facts) { f.Locks.Trial = errBoom }, "locks", Refused, "boom", "local file system", ""},
 	{"etcd's WAL elsewhere", func(f *Facts) { f.Locks.WALHeld = false }, "locks", Refused, "another directory", "", ""},
 	{"etcd waits", func(f *Facts) { f.Process.Waiting = true }, "locks", Refused, "waits for the lock", "/proc/locks", ""},
-	{"somebody unseen", func(f *Facts) { f.Process.Running = false }, "locks", Refused, "wal-in-use", "PID namespace", "etcd-process etcd-signal etcd-restart start-limit initial-cluster next-start"},
+	{"somebody unseen", func(f *Facts) { f.Process.Running = false }, "locks", Refused, "wal-in-use", "PID namespace", "etcd-process etcd-signal etcd-restart start-limit initial-cluster next-start etcd-environment dependents"},
 	{"member is a mount", func(f *Facts) { f.Trial.Mount = "/data/member" }, "exchange", Refused, "mount point", "parent", ""},
 	{"no exchange", func(f *Facts) { f.Trial.Exchange = walsurgery.ErrCannotExchange }, "exchange", Refused, "", "ext4, xfs", ""},
 	{"overlay", func(f *Facts) { f.Trial.Overlay = true }, "exchange", Warning, "overlay", "volume", ""},
 	{"disk full", func(f *Facts) { f.Space.Err = walsurgery.ErrNoSpace }, "free-space", Refused, "disk-full", "128 MB", ""},
 	{"disk nearly full", func(f *Facts) { f.Space.Free = 200 << 20 }, "free-space", Warning, "200 MB free, 192 MB needed", "", ""},
 	{"space not seen", func(f *Facts) { f.Space.Err = errBoom }, "free-space", NotChecked, "not checked", "", ""},
-	{"not allowed to look", func(f *Facts) { f.Process.Running, f.Process.Err, f.Locks.WALHeld = false, etcdproc.ErrNoAccess, false }, "etcd-process", Refused, "CAP_SYS_PTRACE", "", "etcd-signal etcd-restart start-limit initial-cluster next-start"},
-	{"etcd is down", func(f *Facts) { f.Process.Running, f.Locks.WALHeld = false, false }, "etcd-process", Refused, "etcd-down", "start etcd", "etcd-signal etcd-restart start-limit initial-cluster next-start"},
+	{"not allowed to look", func(f *Facts) { f.Process.Running, f.Process.Err, f.Locks.WALHeld = false, etcdproc.ErrNoAccess, false }, "etcd-process", Refused, "CAP_SYS_PTRACE", "", "etcd-signal etcd-restart start-limit initial-cluster next-start etcd-environment dependents"},
+	{"etcd is down", func(f *Facts) { f.Process.Running, f.Locks.WALHeld = false, false }, "etcd-process", Refused, "etcd-down", "start etcd", "etcd-signal etcd-restart start-limit initial-cluster next-start etcd-environment dependents"},
 	{"nobody supervises yet", func(f *Facts) {
 		f.Process.Running, f.Locks.WALHeld, f.Process.Mode = false, false, etcdproc.ModeSupervise
 	}, "etcd-process", Refused, "etcd-down", "the agent starts it", ""},
@@ -143,7 +161,7 @@ var wrong = []struct {
 	{"a unit that nobody starts again", func(f *Facts) {
 		f.Process.Restarter = Restarter{Manager: etcdService, Service: etcdproc.Service{Restart: "on-failure"}}
 	}, "etcd-restart", Refused, "etcd.service has Restart=on-failure", "systemctl edit etcd.service", ""},
-	{"systemd does not answer", func(f *Facts) { f.Process.Restarter = Restarter{Manager: etcdService, Err: errBoom} }, "etcd-restart", Warning, "boom", "restarted whenever", "start-limit"},
+	{"systemd does not answer", func(f *Facts) { f.Process.Restarter = Restarter{Manager: etcdService, Err: errBoom} }, "etcd-restart", Warning, "boom", "restarted whenever", "start-limit dependents"},
 	{"a start limit", func(f *Facts) { f.Process.Restarter.Service.StartLimit = "1min 30s" }, "start-limit", Warning, "TimeoutStartSec=1min 30s", "TimeoutStartSec=infinity for etcd.service", ""},
 	{"itself alone in --initial-cluster", func(f *Facts) { f.Process.Flags.Founds = true }, "initial-cluster", Warning, "cluster of its own", "name both members", ""},
 	{"no time to try its flags", func(f *Facts) { f.Process.Next.Err = etcdproc.ErrUntried }, "next-start", NotChecked, "could not be tried", "check again", ""},
@@ -156,7 +174,7 @@ var wrong = []struct {
 	{"no version", func(f *Facts) { f.Process.VersionErr = errBoom }, "etcd-version", Refused, "version-unknown", "3.5, 3.6 or 3.7", "mixed-versions"},
 	{"no version, no etcd", func(f *Facts) {
 		f.Process.VersionErr, f.Process.Running, f.Locks.WALHeld = errBoom, false, false
-	}, "etcd-version", NotChecked, "version-unknown", "3.5, 3.6 or 3.7", "etcd-process etcd-signal etcd-restart start-limit initial-cluster next-start mixed-versions"},
+	}, "etcd-version", NotChecked, "version-unknown", "3.5, 3.6 or 3.7", "etcd-process etcd-signal etcd-restart start-limit initial-cluster next-start mixed-versions etcd-environment dependents"},
 	{"etcd 3.4", func(f *Facts) { f.Process.Version = "3.4.30" }, "etcd-version", Refused, "3.4.30", "3.5, 3.6 or 3.7", "mixed-versions"},
 	{"etcd 3.8", func(f *Facts) { f.Process.Version = "3.8.0" }, "etcd-version", Refused, "3.8.0", "", "mixed-versions"},
 	{"stale reads", func(f *Facts) { f.Process.Version = "3.6.8" }, "etcd-version", Warning, "20418", "3.6.9", "mixed-versions"},
@@ -178,13 +196,13 @@ var wrong = []struct {
 	{"a wrapper", func(f *Facts) {
 		f.Process.Mode, f.Process.Told = etcdproc.ModeSupervise, &etcdproc.Flags{PreVote: true}
 	}, "etcd-flags", OK, "none that twok refuses", "", ""},
-	{"flags unknown", func(f *Facts) { f.Process.FlagsErr = errBoom }, "etcd-flags", Refused, "boom", "CAP_SYS_PTRACE", "initial-cluster"},
-	{"etcd silent", func(f *Facts) { f.Etcd = Etcd{Err: errBoom} }, "etcd-answers", Refused, "boom", "--client-url", "voters stored-members"},
+	{"flags unknown", func(f *Facts) { f.Process.FlagsErr = errBoom }, "etcd-flags", Refused, "boom", "CAP_SYS_PTRACE", "initial-cluster addresses"},
+	{"etcd silent", func(f *Facts) { f.Etcd = Etcd{Err: errBoom} }, "etcd-answers", Refused, "boom", "--client-url", "voters stored-members addresses"},
 	{"no leader", func(f *Facts) { f.Etcd.Leader = 0 }, "etcd-answers", Refused, "no-leader", "", ""},
 	{"peer port silent", func(f *Facts) { f.Etcd.Peer = errBoom }, "etcd-answers", Refused, "boom", "--peer-url", ""},
 	{"alarm", func(f *Facts) { f.Etcd.Alarm = true }, "etcd-answers", Refused, "NOSPACE", "disarm", ""},
 	{"no right to the token", func(f *Facts) { f.Etcd.Token = errBoom }, "etcd-answers", Refused, "boom", "root role", ""},
-	{"no list", func(f *Facts) { f.Etcd = Etcd{Err: errBoom} }, "voters", NotChecked, "not checked", "etcd answer", "etcd-answers stored-members"},
+	{"no list", func(f *Facts) { f.Etcd = Etcd{Err: errBoom} }, "voters", NotChecked, "not checked", "etcd answer", "etcd-answers stored-members addresses"},
 	{"three voters", func(f *Facts) { f.Etcd.Voters = []string{"a", "b", "c"} }, "voters", Refused, "third-voter: a, b, c", "two voters", ""},
 	{"one voter", func(f *Facts) { f.Etcd.Voters = []string{"a"} }, "voters", Refused, "only a", "two voters", ""},
 	{"alone", func(f *Facts) { f.Etcd.Voters, f.Arbiter.Alone, f.Arbiter.Armed = []string{"a"}, true, false }, "voters", Refused, "only copy", "rejoins by itself", "token"},
@@ -278,7 +296,7 @@ func TestWrong(t *testing.T) {
 			}
 		}
 	}
-	warns := []string{"start-limit", "initial-cluster", "mixed-versions", "clock"}
+	warns := []string{"start-limit", "initial-cluster", "dependents", "addresses", "mixed-versions", "clock"}
 	for _, c := range Checks() {
 		s, ok := worst[c.Name]
 		if !ok || (s != Refused) != slices.Contains(warns, c.Name) {

@@ -247,6 +247,12 @@ func LookProcess(ctx context.Context, e etcdproc.Etcd) Process {
 	if p.Running && p.Mode == etcdproc.ModeSignal {
 		p.Restarter = lookRestarter(ctx, p.PID)
 	}
+	if p.Restarter.Unit != "" {
+		p.HasSettings, _ = etcdproc.HasVariable(p.PID, "TWOK_ARBITER") // etcd-flags reports the error
+	}
+	if p.Mode == etcdproc.ModeSupervise {
+		p.OwnUnit = lookOwnUnit(ctx)
+	}
 	if p.Running || p.Mode == etcdproc.ModeSupervise {
 		p.Next = e.Next(ctx, p.Restarter.Service)
 	}

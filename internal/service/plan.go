@@ -27,6 +27,8 @@ type Plan struct {
 	// Replaces are units that are stopped and disabled, in this order, before this one starts.
 	// Those of twok are removed.
 	Replaces []string
+	// StandIn is one of Replaces that its drop-in makes a second name of this unit, or empty.
+	StandIn string
 }
 
 func (p *Plan) unitFile() File {
@@ -91,7 +93,7 @@ func (p *Plan) Apply(ctx context.Context, log io.Writer) (changed bool, err erro
 	// From here on an interruption could leave the machine without its etcd.
 	ctx = context.WithoutCancel(ctx)
 	for _, unit := range p.Replaces {
-		if err := disable(ctx, log, unit); err != nil {
+		if err := p.replace(ctx, log, unit); err != nil {
 			return changed, err
 		}
 	}
@@ -103,6 +105,16 @@ func (p *Plan) Apply(ctx context.Context, log io.Writer) (changed bool, err erro
 		err = errors.Join(removeFiles(log, retired), systemctl(ctx, log, "daemon-reload"))
 	}
 	return changed, err
+}
+
+// replace stops a unit, unless it is the stand-in already, whose stop would stop this service.
+func (p *Plan) replace(ctx context.Context, log io.Writer, unit string) error {
+	if unit == p.StandIn {
+		if s, err := Show(ctx, unit); err != nil || s.Sub == "exited" {
+			return err
+		}
+	}
+	return disable(ctx, log, unit)
 }
 
 // retired are the files of twok's own units among those that are replaced.

@@ -16,6 +16,7 @@ import (
 // Removal is all that removing a service stops and deletes.
 type Removal struct {
 	Units   []string // they are stopped and disabled, and their files in UnitDir are deleted
+	DropIns []string // that were given to other units
 	Files   []string // further files to delete
 	Restore string   // a unit that takes over from them, or empty
 }
@@ -25,7 +26,7 @@ type Removal struct {
 const killAll = "[Service]\nKillMode=control-group\nKillSignal=SIGKILL\nSuccessExitStatus=SIGKILL\n"
 
 func (r Removal) paths() []string {
-	paths := slices.Clone(r.Files)
+	paths := slices.Concat(r.DropIns, r.Files)
 	for _, unit := range r.Units {
 		paths = append(paths, filepath.Join(UnitDir, unit))
 	}
@@ -76,12 +77,30 @@ func (r Removal) Apply(ctx context.Context, log io.Writer) error {
 		err = errors.Join(err, disable(ctx, log, unit))
 	}
 	if err == nil && r.Restore != "" {
-		err = systemctl(ctx, log, "start", "--no-block", r.Restore)
+		err = r.restore(ctx, log)
 	}
 	if err == nil {
 		err = removeFiles(log, r.paths())
 	}
 	return errors.Join(err, removeFiles(io.Discard, temporary), systemctl(ctx, log, "daemon-reload"))
+}
+
+// restore lets the unit that was only a stand-in run its own command again.
+func (r Removal) restore(ctx context.Context, log io.Writer) error {
+	s, err := Show(ctx, r.Restore)
+	if err == nil && s.PID == 0 {
+		err = systemctl(ctx, log, "stop", r.Restore)
+	}
+	if err == nil {
+		err = removeFiles(log, r.DropIns)
+	}
+	if err == nil {
+		err = systemctl(ctx, log, "daemon-reload")
+	}
+	if err != nil {
+		return err
+	}
+	return systemctl(ctx, log, "start", "--no-block", r.Restore)
 }
 
 // disable stops a unit and keeps it from starting at boot, if systemd knows it.

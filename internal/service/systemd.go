@@ -29,6 +29,7 @@ type State struct {
 	Loaded      bool
 	Active, Sub string // ActiveState and SubState
 	PID         int
+	Notifies    bool      // Type=notify
 	Started     time.Time // of the main process
 
 	Environment      []string // NAME=VALUE
@@ -39,7 +40,7 @@ type State struct {
 // Show asks systemd for the state of a unit, which need not exist.
 func Show(ctx context.Context, unit string) (State, error) {
 	out, err := output(ctx, "systemctl", "show", "--property=LoadState,ActiveState,SubState,MainPID,"+
-		"ExecMainStartTimestampMonotonic,Environment,EnvironmentFiles,WorkingDirectory", unit)
+		"Type,ExecMainStartTimestampMonotonic,Environment,EnvironmentFiles,WorkingDirectory", unit)
 	if err != nil {
 		return State{}, err
 	}
@@ -60,6 +61,8 @@ func parseState(show string, boot time.Time) (s State, err error) {
 			s.Loaded = value == "loaded"
 		case "ActiveState":
 			s.Active = value
+		case "Type":
+			s.Notifies = strings.HasPrefix(value, "notify")
 		case "SubState":
 			s.Sub = value
 		case "MainPID":

@@ -67,6 +67,18 @@ func (u *Unit) Set(key string, values ...string) {
 	}
 }
 
+// Replace replaces a text in all values.
+func (u *Unit) Replace(old, text string) {
+	for i, line := range u.lines {
+		if !strings.HasPrefix(line, "#") {
+			u.lines[i] = strings.ReplaceAll(line, old, text)
+		}
+	}
+}
+
+// Append adds lines at the end.
+func (u *Unit) Append(lines ...string) { u.lines = append(u.lines, lines...) }
+
 // Rename replaces the name of another unit wherever a value has it as a word.
 func (u *Unit) Rename(from, to string) {
 	for i, line := range u.lines {

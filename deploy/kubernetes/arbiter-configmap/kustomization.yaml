@@ -25,3 +25,4 @@ patches:
               - name: etcd
                 env:
                   - {name: KUBECONFIG, value: /etc/twok/arbiter/kubeconfig}
+                  - {name: TWOK_PRIVATE_VARIABLES, value: "KUBECONFIG"}

@@ -25,3 +25,4 @@ patches:
               - name: etcd
                 env:
                   - {name: AWS_SHARED_CREDENTIALS_FILE, value: /etc/twok/arbiter/credentials}
+                  - {name: TWOK_PRIVATE_VARIABLES, value: "AWS_*"}

@@ -1,0 +1,85 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"twok/internal/agent"
+	"twok/internal/control"
+	"twok/internal/service"
+)
+
+func announceStartCommand() *cli.Command {
+	return hookCommand("announce-start", control.AnnounceStart,
+		"before etcd is started: let the agent prepare a rejoin, so that the start does not fail",
+		`For the ExecStartPre of etcd's unit, beside an agent with --announced-starts. If this
+member was removed, etcd then waits for the agent, and comes up under its new ID.
+
+Example, in a drop-in for etcd.service:
+ExecStartPre=-/usr/bin/twok announce-start --data-dir /var/lib/etcd`)
+}
+
+func awaitRejoinCommand() *cli.Command {
+	return hookCommand("await-rejoin", control.AwaitRejoin,
+		"after etcd was started: wait until a member that rejoins is a voter again",
+		`For the ExecStartPost of a unit with Type=notify. etcd says that it is ready while it is
+still a learner, which refuses most requests.
+
+Example, in a drop-in for etcd.service:
+ExecStartPost=-/usr/bin/twok await-rejoin --data-dir /var/lib/etcd`)
+}
+
+// hookCommand is a command that etcd's unit runs, and that waits for the agent's answer.
+func hookCommand(name string, call func(ctx context.Context, dataDir string) error,
+	usage, description string) *cli.Command {
+	return &cli.Command{
+		Name: name, Usage: usage,
+		Description: description + fmt.Sprintf(`
+
+It waits for %v at most. twok service install puts it into the unit.
+
+Exit codes:
+0  the agent has answered, or none runs
+1  the agent could not be asked
+2  wrong usage`, agent.HookTimeout),
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "data-dir", Required: true, Usage: "etcd's data directory"},
+		},
+		Action: func(c *cli.Context) error {
+			ctx, cancel := context.WithTimeout(c.Context, agent.HookTimeout+time.Second)
+			defer cancel()
+			dir := c.String("data-dir")
+			err := call(ctx, dir)
+			for errors.Is(err, control.ErrNoAgent) && agentIsStarting(ctx, dir) {
+				time.Sleep(50 * time.Millisecond)
+				err = call(ctx, dir)
+			}
+			if errors.Is(err, control.ErrNoAgent) {
+				_, err = fmt.Fprintln(c.App.Writer, err)
+			}
+			return err
+		},
+	}
+}
+
+// agentStartTime is more than an agent needs to open its socket.
+const agentStartTime = 5 * time.Second
+
+// agentIsStarting says whether systemd has just started an agent, as at boot.
+func agentIsStarting(ctx context.Context, dataDir string) bool {
+	if _, err := os.Stat(dataDir); err != nil || !service.Booted() {
+		return false
+	}
+	for _, unit := range []string{agentUnit, superviseUnit} {
+		s, err := service.Show(ctx, unit)
+		if err == nil && s.PID != 0 && time.Since(s.Started) < agentStartTime {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,32 @@
+package maintain
+
+import "fmt"
+
+// Leaver is a member that is about to stop, as its agent sees it.
+type Leaver struct {
+	Armed  bool
+	Reason string // why it is not armed
+	// NextEtcd is the minor version that its next start runs, and OtherEtcd that of the other member,
+	// as etcdapi.Minor gives them. Zero: not known.
+	NextEtcd, OtherEtcd uint32
+	// NextAgent says why the program that is started as its agent next could not end a hand-over.
+	NextAgent error
+}
+
+// CouldRejoin is the guard of every hand-over. A hand-over removes the member, so it is made only
+// if the member will come back by itself (P24).
+//
+// Errors: ErrRefused.
+func (m Leaver) CouldRejoin() error {
+	switch {
+	case !m.Armed:
+		return fmt.Errorf("%w: this member is not armed: %s", ErrRefused, m.Reason)
+	case m.NextEtcd != 0 && m.NextEtcd < m.OtherEtcd:
+		return fmt.Errorf("%w: this member's etcd is older than the other one, "+
+			"and could not rejoin it", ErrRefused)
+	case m.NextAgent != nil:
+		return fmt.Errorf("%w: the next agent could not bring this member back: %w",
+			ErrRefused, m.NextAgent)
+	}
+	return nil
+}
