@@ -26,8 +26,8 @@ REGISTRY ?= localhost
 EXPERIMENTS ?= --total 5
 
 # The steps of the gate, and those that a release needs besides.
-GATE := test lint test-compat test-models test-race test-versions test-stores test-scenarios test-proxy test-leader test-pods
-RELEASE := test-full test-packages test-oldest test-upgrade proof test-safety test-proxy-full test-endpoints test-leader-full test-kubernetes-full
+GATE := test lint test-compat test-models test-race test-versions test-stores test-scenarios test-proxy test-leader test-routine test-pods
+RELEASE := test-full test-packages test-routine-full test-oldest test-upgrade proof test-safety test-proxy-full test-endpoints test-leader-full test-kubernetes-full
 
 # The packages of the product that start goroutines.
 CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' \
@@ -150,7 +150,20 @@ test-full: ## every test on every version of etcd and on every store
 	@go run ./testing/tools/maketest $(PACKAGES)
 
 test-packages: dist ## dist again for the same bytes; the .deb under a real systemd, with failovers; as root
-	@TWOK_DIST=$(CURDIR)/dist go test -count=1 -p 1 -timeout 30m ./build/dist ./testing/e2e/install
+	@TWOK_DIST=$(CURDIR)/dist go test -count=1 -p 1 -timeout 30m -skip Routine ./build/dist ./testing/e2e/install
+
+# The .deb of this machine's processor alone.
+bin/dist: FORCE
+	@rm -rf $@ && mkdir -p bin && go run ./build/dist --out $@ --arch $$(go env GOARCH) >/dev/null
+
+ROUTINE_TEST = TWOK_DIST=$(CURDIR)/bin/dist go test -count=1 -timeout 40m ./testing/e2e/install -run Routine
+.PHONY: test-routine test-routine-full
+
+test-routine: bin/dist ## gate: restart, reboot, repair, new address and removal under a real systemd; as root
+	@$(ROUTINE_TEST)
+
+test-routine-full: bin/dist ## every routine action in both modes, with upgrades and downgrades; as root
+	@TWOK_ROUTINE=full $(ROUTINE_TEST)
 
 test-oldest: ## failovers on the oldest etcd releases that twok supports, which are built first
 	@go run ./testing/tools/build etcd $(shell cd testing/tools && ls -d etcd-3.*.* | sed s/etcd-//)

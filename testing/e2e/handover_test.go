@@ -2,9 +2,7 @@ package e2e
 
 import (
 	"errors"
-	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -158,10 +156,8 @@ func TestHandOverUnderSystemd(t *testing.T) {
 	p.Must(err)
 	for _, name := range lab.Sites {
 		s := p.Site(name)
-		env := filepath.Join(s.Dir, "agent.env")
-		p.Must(os.WriteFile(env, fmt.Appendf(nil, "TWOK_ARBITER=%s\nTWOK_DATA_DIR=%s\nTWOK_CLIENT_URL=%s\n",
-			p.Arbiter, s.DataDir, s.ClientURL), 0o600))
-		dropIn := strings.NewReplacer("/etc/twok/agent.env", env, "/usr/local/bin/twok", lab.Twok(t))
+		s.AgentFlags("--announced-starts")
+		dropIn := strings.NewReplacer("/var/lib/etcd", s.DataDir, "/usr/local/bin/twok", lab.Twok(t))
 		systemd.Service("etcd-"+name, s.EtcdLog, s.EtcdArgs(), dropIn.Replace(string(shipped)))
 		systemd.Service("agent-"+name, s.AgentLog, s.AgentArgs())
 	}

@@ -46,9 +46,11 @@ mkdir /etc/systemd/system
 printf '[Journal]\nStorage=volatile\nReadKMsg=no\nAudit=\n' >/etc/systemd/journald.conf
 cd /usr/lib/systemd/system
 cp /run/kept/* .
-for target in sysinit basic sockets network-online; do echo '[Unit]' >$target.target; done
+for target in sysinit sockets network network-online; do echo '[Unit]' >$target.target; done
+printf '[Unit]\nRequires=sysinit.target\nAfter=sysinit.target\n' >basic.target
+printf '[Unit]\nDefaultDependencies=no\n' >shutdown.target
 printf '[Unit]\nDefaultDependencies=no\n[Service]\nExecStart=/usr/lib/systemd/systemd-journald\nSockets=systemd-journald.socket\nStandardOutput=null\nType=notify\n' >systemd-journald.service
-printf '[Unit]\nWants=systemd-journald.socket systemd-journald.service dbus.socket dbus.service\n' >multi-user.target
+printf '[Unit]\nRequires=basic.target\nAfter=basic.target\nWants=systemd-journald.socket systemd-journald.service dbus.socket dbus.service\n' >multi-user.target
 cd /
 exec env -i container=lab SYSTEMD_UNIT_PATH=/etc/systemd/system:/run/systemd/system:/usr/lib/systemd/system \
 	"$0" --system --unit=multi-user.target --log-target=console --show-status=0`
@@ -102,6 +104,15 @@ func (m *Machine) Run(commands string) string {
 		m.Fatalf("%s: %s: exit %d:\n%s", m.Name, commands, code, out)
 	}
 	return out
+}
+
+// Reboot stops all services in the order of a shutdown, runs commands, and starts the enabled ones
+// in the order of a boot. systemd itself and the files stay.
+func (m *Machine) Reboot(meanwhile string) {
+	m.Helper()
+	m.Run("systemctl start --job-mode=replace-irreversibly shutdown.target\n" +
+		"while systemctl list-jobs --no-legend | grep -q .; do sleep 0.1; done\n" +
+		meanwhile + "\nsystemctl start multi-user.target")
 }
 
 // Put writes a file of the machine, and the directories above it.

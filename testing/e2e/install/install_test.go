@@ -12,13 +12,8 @@ import (
 
 // The life of the package on a pair that serves clients all the time.
 func TestPackage(t *testing.T) {
-	w := newWorld(t)
-	blocks := regexp.MustCompile("(?ms)^```sh\n(apt install .*?)\n(.*?)^```$").
-		FindAllStringSubmatch(string(w.read("../../../README.md")), -1)
-	if len(blocks) != 2 {
-		t.Fatalf("README.md has %d blocks that install the package; this test knows two", len(blocks))
-	}
-	atThird, atMembers := blocks[0], blocks[1]
+	w := newWorld(t, "3.7")
+	atThird, atMembers := w.readmeSteps()
 
 	w.installPackage(atThird[1], atMembers[1])
 	w.installArbiter(atThird[2], atMembers[2])
@@ -36,6 +31,16 @@ func TestPackage(t *testing.T) {
 	w.proxy()
 	w.supervise()
 	w.removeAll()
+}
+
+// readmeSteps returns README's two blocks. Each is the block, its apt command, and the rest.
+func (w *world) readmeSteps() (atThird, atMembers []string) {
+	blocks := regexp.MustCompile("(?ms)^```sh\n(apt install .*?)\n(.*?)^```$").
+		FindAllStringSubmatch(string(w.read("../../../README.md")), -1)
+	if len(blocks) != 2 {
+		w.Fatalf("README.md has %d blocks that install the package; this test knows two", len(blocks))
+	}
+	return blocks[0], blocks[1]
 }
 
 func (w *world) installPackage(atThird, atMembers string) {

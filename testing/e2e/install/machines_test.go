@@ -1,11 +1,13 @@
 package install
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -25,7 +27,7 @@ func TestMain(m *testing.M) {
 	if dist == "" {
 		os.Exit(m.Run())
 	}
-	_, err := lab.Etcd(context.Background(), "3.7", os.Stderr) // nothing can be downloaded inside
+	err := buildTools(context.Background()) // nothing can be downloaded inside
 	inside, status := false, 1
 	if err == nil {
 		inside, status, err = network.Enter()
@@ -53,6 +55,8 @@ type world struct {
 	a, b   member
 	tls    *lab.TLS
 	writer *lab.Writer
+	etcd   string            // the minor version that the members begin with
+	moved  map[string]string // the addresses of the machines that have left their first one
 }
 
 func (w *world) must(err error) {
@@ -72,16 +76,23 @@ func (w *world) read(path string) []byte {
 func (w *world) members() []member { return []member{w.a, w.b} }
 
 func (w *world) url(m member, port string) string {
-	return "https://" + net.JoinHostPort(w.net.Host(m.Name), port)
+	return "https://" + net.JoinHostPort(w.host(m), port)
+}
+
+func (w *world) host(m member) string { return cmp.Or(w.moved[m.Name], w.net.Host(m.Name)) }
+
+// secondHost is another address of a member's network.
+func (w *world) secondHost(m member) string {
+	return netip.MustParseAddr(w.net.Host(m.Name)).Next().String()
 }
 
 // newWorld gives a an etcd as Debian configures one, by variables. The etcd of b has flags, another
 // unit, user and directory, and nothing starts it again.
-func newWorld(t *testing.T) *world {
+func newWorld(t *testing.T, etcd string) *world {
 	if dist == "" {
 		t.Skip("make test-packages runs this")
 	}
-	w := &world{T: t}
+	w := &world{T: t, etcd: etcd, moved: map[string]string{}}
 	var err error
 	w.net, err = network.New(t.Context(), network.Config{Sites: []string{"a", "b", "third"}})
 	w.must(err)
@@ -90,7 +101,7 @@ func newWorld(t *testing.T) *world {
 	w.a = member{w.boot("a"), "etcd.service", "etcd", "/var/lib/etcd/default", "/usr/bin/etcd"}
 	w.b = member{w.boot("b"), "store.service", "kv", "/srv/kv data", ""}
 	// The audit asks the peer ports, where etcd compares the client's address with its certificate.
-	hosts := []string{"127.0.0.1", w.net.Host("a"), w.net.Host("b")}
+	hosts := []string{"127.0.0.1", w.net.Host("a"), w.net.Host("b"), w.secondHost(w.a)}
 	own, err := net.InterfaceAddrs()
 	w.must(err)
 	for _, address := range own {
@@ -148,17 +159,18 @@ func (w *world) etcdSettings(m member) [][2]string {
 }
 
 func (w *world) startEtcd(m member, settings string) {
-	m.Put("/usr/bin/etcd", w.read(lab.Binary(w.T, "3.7")), 0o755)
+	m.Put("/usr/bin/etcd", w.read(lab.Binary(w.T, w.etcd)), 0o755)
 	for _, file := range []string{w.tls.CA, w.tls.Cert, w.tls.Key} {
 		m.Put("/etc/pki/etcd/"+filepath.Base(file), w.read(file), 0o600)
 	}
 	m.Put("/usr/lib/systemd/system/"+m.unit, fmt.Appendf(nil,
-		"[Service]\nUser=%s\nExecStart=%s\n%s\n[Install]\nWantedBy=multi-user.target\n",
+		"[Unit]\nAfter=network.target\n[Service]\nUser=%s\nExecStart=%s\n%s\n[Install]\nWantedBy=multi-user.target\n",
 		m.user, m.command, settings), 0o644)
 	m.Run(fmt.Sprintf(`id %[1]s || useradd --system %[1]s
 		chown -R %[1]s /etc/pki/etcd
-		mkdir -p %[2]q
-		mount -t tmpfs -o mode=700,uid=%[1]s tmpfs %[2]q
+		mkdir -p /var/lib/etcd
+		mount -t tmpfs -o mode=755 tmpfs /var/lib/etcd
+		install -d -m 700 -o %[1]s %[2]q
 		systemctl enable --now --no-block %[3]s`, m.user, m.dataDir, m.unit))
 }
 

@@ -1,0 +1,275 @@
+package install
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"twok/internal/agent"
+	"twok/internal/preflight"
+	"twok/testing/lab"
+)
+
+// The rows of the table in routine_test.go. The unit of a has Type=notify, and that of b has not.
+
+func (p *pair) restart() {
+	rounds := []member{p.a, p.b}
+	if everything {
+		rounds = append(rounds, slices.Repeat([]member{p.a}, 7)...)
+	}
+	for _, m := range rounds {
+		p.handsOver(true, func() {
+			p.systemctl(m, "restart")
+			if m.unit == p.a.unit {
+				p.says(m.Machine, "ctl put after-restart yes", 0)
+			}
+			p.armed()
+		})
+		p.plainEnvironment(m)
+	}
+}
+
+// client is a unit that releases a key when it stops, as Patroni does. That takes it a second.
+const client = `[Unit]
+%s=etcd.service
+After=etcd.service
+[Service]
+ExecStart=/usr/bin/sleep infinity
+ExecStop=/usr/bin/sleep 1
+ExecStop=/usr/local/bin/ctl --endpoints https://127.0.0.1:%d put released yes
+[Install]
+WantedBy=multi-user.target
+`
+
+// reboot has a client of the proxy, which knows nothing of twok's units.
+func (p *pair) reboot() {
+	m := p.a
+	m.Run("cd /etc/pki/etcd; twok service install proxy --cert etcd.crt --key etcd.key --ca ca.crt " +
+		"--servers " + p.url(p.a, "2379") + "," + p.url(p.b, "2379"))
+	m.Put("/etc/systemd/system/client.service", fmt.Appendf(nil, client, "Wants", 7445), 0o644)
+	m.Run("ctl del released; systemctl enable --now client")
+	p.handsOver(true, func() {
+		m.Reboot("if pgrep -x 'etcd|twok'; then exit 1; fi")
+		p.armed()
+	})
+	p.says(m.Machine, "ctl get released; systemctl is-active client twok-proxy", 0, "released\nyes\n")
+	m.Run("systemctl disable --now client; twok service remove proxy --purge")
+}
+
+// repairOffline runs a tool as etcd's user, whose processes the agent may signal, and as root.
+func (p *pair) repairOffline() {
+	defrag := fmt.Sprintf("timeout 60 etcdutl defrag --data-dir %q", p.a.dataDir)
+	p.says(p.a.Machine, "systemctl stop etcd && runuser -u etcd -- "+defrag, 0)
+	p.says(p.a.Machine, "sleep 3; "+defrag+"; chown -R etcd "+p.a.dataDir, 0)
+	p.until(p.b, "stays alone", func(st agent.Status) bool { return st.Reason == "handed-over" })
+	p.systemctl(p.a, "start")
+}
+
+// move gives a, whose etcd is stopped, the other one of its two addresses.
+func (p *pair) move() {
+	from, to := p.host(p.a), p.secondHost(p.a)
+	if from == to {
+		to = p.net.Host(p.a.Name)
+	}
+	p.moved[p.a.Name] = to
+	p.a.Run(fmt.Sprintf(`gateway=$(ip route show default | cut -d ' ' -f 3)
+		ip address del %[1]s/24 dev eth0
+		ip address add %[2]s/24 dev eth0
+		ip route add default via $gateway
+		sed -i 's/%[1]s/%[2]s/g' /etc/default/etcd`, from, to))
+}
+
+// listed waits until the member list has a under its present address.
+func (p *pair) listed() {
+	p.armed()
+	lab.Until(p.T, "the member list has the new peer URL", func() bool {
+		return strings.Contains(p.b.Run("ctl member list"), ", a, "+p.url(p.a, "2380")+", ")
+	})
+}
+
+// newAddress moves a member that is out. Then the other one has to find it.
+func (p *pair) newAddress() {
+	p.systemctl(p.a, "stop")
+	p.move()
+	p.systemctl(p.a, "start")
+	p.listed()
+	p.handsOver(true, func() {
+		p.systemctl(p.b, "restart")
+		p.armed()
+	})
+}
+
+// survivorMoves moves the member that is alone. The other one has only the record to find it by.
+func (p *pair) survivorMoves() {
+	p.systemctl(p.b, "stop")
+	p.until(p.a, "is alone", func(st agent.Status) bool { return st.Role == "alone" })
+	p.systemctl(p.a, "stop")
+	p.move()
+	p.systemctl(p.a, "start")
+	p.systemctl(p.b, "start")
+	p.listed()
+}
+
+func (p *pair) newDisk() {
+	p.systemctl(p.b, "stop")
+	p.b.Run(fmt.Sprintf("mv %[1]q /srv/old; install -d -m 700 -o %s %[1]q", p.b.dataDir, p.b.user))
+	p.systemctl(p.b, "start")
+	p.armed()
+	p.b.Run("rm -r /srv/old")
+}
+
+func (p *pair) restartWithoutAgent() {
+	p.a.Run("systemctl stop twok-agent")
+	p.handsOver(false, func() { p.systemctl(p.a, "restart") })
+	p.says(p.a.Machine, "journalctl -u etcd | grep -a 'not handed over'", 0, "could not rejoin")
+	p.a.Run("systemctl start twok-agent")
+}
+
+// restartWithoutHandOver also stays down for longer than claim-after, so that the other member claims.
+func (p *pair) restartWithoutHandOver() {
+	p.install(p.a, "--on-stop stop")
+	p.armed()
+	p.handsOver(false, func() {
+		p.systemctl(p.a, "stop")
+		p.until(p.b, "takes over", func(st agent.Status) bool { return st.Role == "alone" })
+		p.systemctl(p.a, "start")
+		p.armed()
+	})
+	p.install(p.a, "--on-stop hand-over")
+}
+
+// requiringClient is named by the check in signal mode. In supervise mode a takeover leaves it alone.
+func (p *pair) requiringClient() {
+	m := p.a
+	m.Put("/etc/systemd/system/client.service", fmt.Appendf(nil, client, "Requires", 2379), 0o644)
+	m.Run("systemctl daemon-reload; systemctl start client")
+	if p.mode == supervise {
+		p.same(m.Machine, pid("client"), func() { p.failOver(p.a, p.b) })
+	} else if out := p.install(m, ""); !strings.Contains(out, "WARNING  dependents\n  seen:  client.service") {
+		p.Error("the check does not name the client's unit")
+	}
+	m.Run("systemctl stop client; rm /etc/systemd/system/client.service; systemctl daemon-reload")
+}
+
+// restartWhenFull raises NOSPACE by a small quota, and then gives etcd its usual one again.
+func (p *pair) restartWhenFull() {
+	p.a.Run("echo ETCD_QUOTA_BACKEND_BYTES=1000000 >>/etc/default/etcd")
+	p.a.Run("systemctl restart etcd")
+	lab.Until(p.T, "the alarm", func() bool {
+		out, _ := p.a.Try("ctl put full yes; ctl alarm list")
+		return strings.Contains(out, "NOSPACE") || strings.Contains(out, "space exceeded")
+	})
+	p.until(p.a, "votes", func(st agent.Status) bool { return st.Role == "following" || st.Role == "leading" })
+	p.a.Run("sed -i /QUOTA/d /etc/default/etcd")
+	p.handsOver(false, func() { p.systemctl(p.a, "restart") })
+	if log := p.a.Run("journalctl --output cat -u etcd -u twok-etcd"); strings.Contains(log, "did not begin in time") {
+		p.Error("the stop has waited for a hand-over that cannot be made")
+	}
+	lab.Until(p.T, "the alarm ends", func() bool {
+		_, code := p.b.Try("ctl alarm disarm && ctl put full no")
+		return code == 0
+	})
+}
+
+// replaceByHand follows etcd's own guide after a stop that has handed over.
+func (p *pair) replaceByHand() {
+	p.a.Run("systemctl stop etcd twok-agent; rm -r " + p.a.dataDir + "/*; " +
+		"echo ETCD_INITIAL_CLUSTER_STATE=existing >>/etc/default/etcd")
+	p.until(p.b, "is alone", func(st agent.Status) bool { return st.Reason == "handed-over" })
+	p.written()
+	p.b.Run("ctl member add a --learner --peer-urls " + p.url(p.a, "2380"))
+	p.systemctl(p.a, "start")
+	lab.Until(p.T, "the promotion", func() bool {
+		_, code := p.b.Try("ctl member promote $(ctl member list | grep 'true$' | cut -d , -f 1)")
+		return code == 0
+	})
+	p.a.Run("systemctl start twok-agent")
+}
+
+func (p *pair) replaceEtcd(m member, minor string) {
+	m.Put("/usr/bin/etcd.new", p.read(lab.Binary(p.T, minor)), 0o755)
+	m.Run("mv /usr/bin/etcd.new /usr/bin/etcd")
+	p.systemctl(m, "restart")
+	p.until(m, "runs "+minor, func(st agent.Status) bool { return st.Etcd.Version == minor })
+	p.armed()
+}
+
+// upgradeEtcd reboots the older member halfway. It could not rejoin, so it must not hand over.
+func (p *pair) upgradeEtcd() {
+	p.handsOver(true, func() { p.replaceEtcd(p.a, "3.7") })
+	p.handsOver(false, func() { p.b.Reboot("") })
+	p.written()
+	p.replaceEtcd(p.b, "3.7")
+}
+
+func (p *pair) downgradeEtcd() {
+	lab.Until(p.T, "the downgrade is enabled", func() bool {
+		_, code := p.a.Try("ctl downgrade enable 3.6")
+		return code == 0
+	})
+	for _, m := range p.members() {
+		lab.Until(p.T, "the data have the format of 3.6", func() bool {
+			return strings.Contains(m.Run("ctl endpoint status -w json"), `"storageVersion":"3.6`)
+		})
+	}
+	p.replaceEtcd(p.a, "3.6")
+	p.replaceEtcd(p.b, "3.6")
+}
+
+// downgradeTwok follows the manual to the last release and back. That release gives etcd the
+// agent's variables, which the check has to find and a new installation has to mend.
+func (p *pair) downgradeTwok() {
+	m := p.b
+	deb, err := releasedPackage(p.Context())
+	p.must(err)
+	m.Put("/root/released.deb", p.read(deb), 0o644)
+	m.Run("dpkg -i released.deb")
+	p.install(m, "--skip-check --wait 0")
+	if p.mode == signal { // a supervised etcd of that release sends Raft to the proxy
+		p.armed()
+	}
+
+	m.Run("dpkg -i twok_*.deb")
+	unit := map[modes]string{signal: "twok-agent", supervise: "twok-etcd"}[p.mode]
+	m.Run("systemctl kill -s KILL --kill-whom=main " + unit)
+	p.until(m, "names the variables", func(st agent.Status) bool {
+		return slices.ContainsFunc(st.Checks, func(r preflight.Result) bool {
+			return r.Name == "etcd-environment" && strings.Contains(r.Remedy, "service install agent again")
+		})
+	})
+	p.install(m, "--skip-check")
+	p.armed()
+	p.systemctl(m, "restart")
+	p.armed()
+	p.plainEnvironment(m)
+	if out := p.install(m, ""); strings.Contains(out, "etcd-environment") || strings.Contains(out, "dependents") {
+		p.Error("the installation is not mended")
+	}
+}
+
+// downgradeBeforeHandOver puts a program in place that would take a hand-over for a drain.
+func (p *pair) downgradeBeforeHandOver() {
+	program, err := releasedProgram(p.Context())
+	p.must(err)
+	p.a.Put("/usr/bin/twok.new", p.read(program), 0o755)
+	p.a.Run("mv /usr/bin/twok.new /usr/bin/twok")
+	p.a.Run("systemctl stop twok-etcd")
+	p.says(p.a.Machine, "journalctl -u twok-etcd | grep -a 'without a hand-over' | tail -n 1", 0, "an earlier release")
+	p.a.Run("dpkg -i twok_*.deb; systemctl start twok-etcd")
+}
+
+// removal ends with a restart of each etcd under its own unit, as it was.
+func (p *pair) removal() {
+	for _, m := range p.members() {
+		p.until(m, "is at rest", func(st agent.Status) bool { return st.Whole })
+		p.says(m.Machine, "twok service remove agent --purge", 0)
+		p.written()
+	}
+	p.removed = true
+	for _, m := range p.members() {
+		p.says(m.Machine, "dpkg --purge twok; ls /etc/systemd/system | grep -c 'twok\\|service.d' || true", 0, "\n0\n")
+		p.systemctl(m, "restart")
+		p.written()
+		p.plainEnvironment(m)
+	}
+}

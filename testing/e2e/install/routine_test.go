@@ -1,0 +1,180 @@
+package install
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"twok/internal/agent"
+	"twok/testing/lab"
+)
+
+// modes is a set of the agent's modes.
+type modes uint8
+
+const (
+	signal modes = 1 << iota
+	supervise
+	both = signal | supervise
+)
+
+// routine is what an administrator does to a pair without thinking of twok. Each command must exit
+// as it does without twok, and the pair must then become whole by itself, with every write.
+var routine = []struct {
+	name     string
+	in, gate modes
+	do       func(*pair)
+}{
+	{"restart", both, both, (*pair).restart},
+	{"reboot", both, both, (*pair).reboot},
+	{"repair offline", both, signal, (*pair).repairOffline},
+	{"new address", both, signal, (*pair).newAddress},
+	{"new address of the survivor", both, 0, (*pair).survivorMoves},
+	{"new disk", both, signal, (*pair).newDisk},
+	{"partition", both, 0, func(p *pair) { p.failOver(p.a, p.b) }},
+	{"restart without the agent", signal, 0, (*pair).restartWithoutAgent},
+	{"restart without a hand-over", both, 0, (*pair).restartWithoutHandOver},
+	{"client that requires etcd", both, 0, (*pair).requiringClient},
+	{"restart with a full database", both, 0, (*pair).restartWhenFull},
+	{"replacement by hand", signal, 0, (*pair).replaceByHand},
+	{"upgrade of etcd", both, 0, (*pair).upgradeEtcd},
+	{"downgrade of etcd", both, 0, (*pair).downgradeEtcd},
+	{"downgrade and upgrade of twok", both, 0, (*pair).downgradeTwok},
+	{"downgrade to a twok without hand-over", supervise, 0, (*pair).downgradeBeforeHandOver},
+	{"removal", both, both, (*pair).removal},
+}
+
+func TestRoutine(t *testing.T) {
+	for _, mode := range []modes{signal, supervise} {
+		t.Run(map[modes]string{signal: "signal", supervise: "supervise"}[mode], func(t *testing.T) {
+			p := newPair(t, mode)
+			for _, r := range routine {
+				if r.in&mode == 0 || !everything && r.gate&mode == 0 {
+					continue
+				}
+				ok := t.Run(r.name, func(row *testing.T) {
+					p.use(row)
+					defer p.use(t)
+					r.do(p)
+					if !p.removed {
+						p.armed()
+					}
+					p.written()
+					p.audit()
+				})
+				if !ok {
+					return // the later rows need a whole pair
+				}
+			}
+		})
+	}
+}
+
+// pair is a world in which twok is installed.
+type pair struct {
+	*world
+	mode    modes
+	removed bool
+}
+
+// use makes a test the one that fails.
+func (p *pair) use(t *testing.T) {
+	p.T = t
+	for _, m := range []*lab.Machine{p.a.Machine, p.b.Machine, p.third} {
+		m.TB = t
+	}
+}
+
+// proxied is a shell whose HTTP proxy does not reach the members.
+const proxied = "export HTTPS_PROXY=http://127.0.0.1:9 NO_PROXY=arbiter.example; "
+
+// newPair follows README's steps, with a database of 60 MB.
+func newPair(t *testing.T, mode modes) *pair {
+	etcd := "3.7"
+	if everything {
+		etcd = "3.6"
+	}
+	p := &pair{world: newWorld(t, etcd), mode: mode}
+	atThird, atMembers := p.readmeSteps()
+	p.installPackage(atThird[1], atMembers[1])
+	p.installArbiter(atThird[2], atMembers[2])
+	ctl, err := lab.Etcdctl(t.Context(), "3.7", t.Output())
+	p.must(err)
+	utl, err := lab.Etcdutl(t.Context(), "3.7", t.Output())
+	p.must(err)
+	for _, m := range p.leaderLast() {
+		m.Put("/usr/bin/etcdctl", p.read(ctl), 0o755)
+		m.Put("/usr/bin/etcdutl", p.read(utl), 0o755)
+		m.Put("/usr/local/bin/ctl", []byte("#!/bin/sh\ncd /etc/pki/etcd\n"+
+			`exec etcdctl --cacert ca.crt --cert etcd.crt --key etcd.key "$@"`+"\n"), 0o755)
+		// The test's own load makes the pair fail over many times within ten minutes.
+		m.Run(proxied + strings.TrimSpace(atMembers[2]) + " --hold-down 0")
+	}
+	p.armed()
+	if mode == supervise {
+		for _, m := range p.members() {
+			p.install(m, "")
+			p.armed()
+		}
+	}
+	p.a.Run("for i in $(seq 60); do head -c 750000 /dev/urandom | base64 | ctl put ballast/$i; done")
+	return p
+}
+
+// install runs the installer again, in this pair's mode.
+func (p *pair) install(m member, flags string) string {
+	p.Helper()
+	if p.mode == supervise {
+		flags += " -- " + m.command
+	}
+	return p.says(m.Machine, proxied+"twok service install agent "+flags, 0)
+}
+
+// status is the /health of a member's agent.
+func (p *pair) status(m member) (st agent.Status) {
+	p.Helper()
+	p.must(json.Unmarshal([]byte(m.Run("curl -s http://127.0.0.1:7380/health")), &st))
+	return st
+}
+
+// handedOver is the generation of the last hand-over in the record's history.
+func (p *pair) handedOver() (generation uint64) {
+	p.Helper()
+	var status struct {
+		Drains []struct {
+			Last uint64 `json:"last"`
+		} `json:"drains"`
+	}
+	out, _ := p.a.Try("set -a; . /etc/twok/agent.env; twok status --json 2>/dev/null")
+	p.must(json.Unmarshal([]byte(out), &status))
+	for _, d := range status.Drains {
+		generation = max(generation, d.Last)
+	}
+	return generation
+}
+
+// handsOver fails unless an action makes a hand-over, or makes none.
+func (p *pair) handsOver(want bool, action func()) {
+	p.Helper()
+	before := p.handedOver()
+	action()
+	if got := p.handedOver() != before; got != want {
+		p.Errorf("handed over: %t, want %t", got, want)
+	}
+}
+
+// systemctl runs a command on etcd's own unit, in both modes, and expects exit code 0.
+func (p *pair) systemctl(m member, verb string) {
+	p.Helper()
+	p.says(m.Machine, fmt.Sprintf("systemctl %s %s", verb, m.unit), 0)
+}
+
+// plainEnvironment fails if a member's etcd has a variable that is meant for the agent.
+func (p *pair) plainEnvironment(m member) {
+	p.Helper()
+	environ := m.Run(`tr '\0' '\n' </proc/$(pgrep -x etcd)/environ`)
+	if strings.Contains(environ, "TWOK_") || strings.Contains(environ, "_PROXY=") {
+		p.Errorf("the etcd of %s has these variables:\n%s", m.Name, environ)
+	}
+}

@@ -1,0 +1,97 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"twok/testing/lab"
+)
+
+// A site gets a new disk before the other member has claimed, and its etcd founds a cluster. The
+// other member sees that cluster's member list, and takes over all the same.
+func TestFoundedBeforeTheClaim(t *testing.T) {
+	long(t)
+	p := grown(t, "3.7", lab.External)
+	a, b := p.Site("a"), p.Site("b")
+	p.Writer.Stop()
+	b.StopAgent()
+	p.Must(a.Kill())
+	p.Must(os.RemoveAll(a.DataDir))
+	p.Must(a.StartEtcd())
+	p.Must(a.WaitServing(p.Within()))
+	p.Must(b.StartAgent())
+	p.reason("b", "removed-by-hand")
+	p.Must(a.StartAgent())
+	if rec := p.WaitForWhole(); rec.Survivor.Name != "b" {
+		t.Errorf("the record names %q", rec.Survivor.Name)
+	}
+	p.Log(p.Audit())
+}
+
+// A real cluster of one member stands where a member of an old pair was, and its agent gets that
+// pair's record. It keeps its data and its clients, until a person gives it up.
+func TestOwnClusterIsKept(t *testing.T) {
+	long(t)
+	p := grown(t, "3.7", lab.External)
+	a := p.Site("a")
+	p.Must(a.Kill())
+	p.Written("the survivor leads alone")
+	p.confirmed()
+	p.Writer.Stop()
+	p.Must(os.RemoveAll(a.DataDir))
+	p.Must(a.StartEtcd())
+	p.Must(a.WaitServing(p.Within()))
+	for batch := range 50 {
+		var puts []clientv3.Op
+		for i := range 100 {
+			puts = append(puts, clientv3.OpPut(fmt.Sprint("own/", batch, "/", i), "x"))
+		}
+		lab.Eventually(p, "write", func(ctx context.Context) error {
+			_, err := p.Client("a").Txn(ctx).Then(puts...).Commit()
+			return err
+		})
+	}
+	etcd := p.etcdPID("a")
+	p.Must(a.StartAgent())
+	p.reason("a", "own-cluster")
+	p.staysAlone("b")
+	got, err := p.Client("a").Get(p.Within(), "own/", clientv3.WithPrefix(), clientv3.WithCountOnly())
+	p.Must(err)
+	if now := p.etcdPID("a"); got.Count != 5000 || now != etcd {
+		t.Errorf("%d keys are left; etcd was process %d and is %d", got.Count, etcd, now)
+	}
+
+	a.PauseRestarter() // the remedy for a person who wants the pair
+	p.Must(a.StopEtcd())
+	p.Must(os.Rename(filepath.Join(a.DataDir, "member"), filepath.Join(a.Dir, "given-up")))
+	p.Must(a.StartEtcd())
+	p.WaitForWhole()
+	p.Log(p.Audit())
+}
+
+// The survivor's certificate has expired when the other member comes back. Its agent says that, and
+// suggests no forced claim.
+func TestSurvivorWithExpiredCertificate(t *testing.T) {
+	long(t)
+	ca, dir := lab.NewAuthority("CA"), t.TempDir()
+	p := start(t, "3.7", func(c *lab.Config) { c.TLS = issue(t, ca, dir) })
+	p.Must(p.Site("b").Kill())
+	p.Written("the survivor leads alone")
+	p.confirmed()
+	expired := ca.Issue("", lab.ValidFor(-time.Minute))
+	p.Must(expired.Write(filepath.Join(dir, "etcd")))
+	p.Must(p.Site("b").Start())
+	h := p.health("b", "names the error", func(h lab.Health) bool { return h.Reason == "survivor-error" })
+	if !strings.Contains(h.Remedy, "expired") || strings.Contains(h.Remedy, "twok arbiter claim") {
+		t.Errorf("the remedy is %q", h.Remedy)
+	}
+	issue(t, ca, dir)
+	p.wholeAndAudited()
+}
