@@ -291,7 +291,7 @@ func (in *installation) runCheck(trial *service.Trial, args ...string) (string, 
 	var said strings.Builder
 	cmd := trial.Command(in.Context.Context, args...)
 	cmd.Env, cmd.Dir, cmd.Stderr = append(cmd.Env, in.checkEnv...), cmp.Or(in.checkDir, "/"), &said
-	out, err := cmd.Output()
+	out, err := trial.Output(cmd)
 	return trial.Original(string(out)),
 		in.checkError(err, cmd.ProcessState.ExitCode(), trial.Original(said.String()))
 }

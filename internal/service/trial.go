@@ -7,9 +7,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // systemPath is the PATH that systemd gives to a service.
@@ -60,6 +64,29 @@ func (t *Trial) Command(ctx context.Context, args ...string) *exec.Cmd {
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = 10 * time.Second
 	return cmd
+}
+
+// Output runs a Command. If the unit has no capabilities, neither has the command: root without them
+// cannot read the private files of other users.
+func (t *Trial) Output(cmd *exec.Cmd) (out []byte, err error) {
+	if t.plan.User.UID != 0 || !slices.Contains(t.plan.Unit.lines, "CapabilityBoundingSet=") {
+		return cmd.Output()
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		runtime.LockOSThread() // never unlocked, so the thread ends with this goroutine
+		for capability := uintptr(0); err == nil; capability++ {
+			err = unix.Prctl(unix.PR_CAPBSET_DROP, capability, 0, 0, 0)
+		}
+		if errors.Is(err, unix.EINVAL) { // past the last one
+			out, err = cmd.Output()
+		} else {
+			err = fmt.Errorf("drop the capabilities for the check: %w", err)
+		}
+	}()
+	<-done
+	return out, err
 }
 
 // Original replaces the trial's paths in what a command printed by those that a person knows.

@@ -86,7 +86,8 @@ certificatesDir: %s
 			there := strings.NewReplacer("/etc/kubernetes/manifests/", dir+"/", "/etc/kubernetes/", dir+"/",
 				"/etc/twok/patches/", patches+"/", "/etc/twok/", dir+"/")
 			env := append(os.Environ(), "HOME="+dir, "KUBECONFIG=")
-			shell(t, kubectl, dir, env, there.Replace(printed(t, "kubectl patch --local")))
+			block := lab.Printed(t, "kubernetes.md", "kubectl patch --local")
+			shell(t, kubectl, dir, env, there.Replace(block))
 		}
 		made, err := os.ReadFile(manifest)
 		if err != nil {

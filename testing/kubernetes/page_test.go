@@ -4,33 +4,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"twok/testing/lab"
 )
-
-// printed is the one block of commands of docs/kubernetes.md that has this text.
-func printed(t *testing.T, text string) string {
-	t.Helper()
-	page, err := os.ReadFile("../../docs/kubernetes.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var found []string
-	blocks := regexp.MustCompile("(?ms)^```sh\n(.*?)^```$")
-	for _, m := range blocks.FindAllStringSubmatch(string(page), -1) {
-		if strings.Contains(m[1], text) {
-			found = append(found, m[1])
-		}
-	}
-	if len(found) != 1 {
-		t.Fatalf("docs/kubernetes.md has %d blocks with %q", len(found), text)
-	}
-	return found[0]
-}
 
 // shell runs commands in dir with this kubectl.
 func shell(t *testing.T, kubectl, dir string, env []string, commands string) {
@@ -44,7 +23,7 @@ func shell(t *testing.T, kubectl, dir string, env []string, commands string) {
 }
 
 // TestKubernetesPage: the commands of docs/kubernetes.md work as they are printed, but for those
-// that wait for pods or look into them, since nothing runs pods here.
+// that wait for pods or look into them, since nothing runs pods here. Package stand has the removals.
 func TestKubernetesPage(t *testing.T) {
 	c := newCluster(t)
 	root, err := lab.Root()
@@ -85,7 +64,8 @@ spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
 	}
 	run := func(text string) {
 		t.Helper()
-		shell(t, c.kubectl, dir, c.env, strings.ReplaceAll(printed(t, text), "sleep 60", ""))
+		block := lab.Printed(t, "kubernetes.md", text)
+		shell(t, c.kubectl, dir, c.env, strings.ReplaceAll(block, "sleep 60", ""))
 	}
 	const containers = ".spec.template.spec.containers[0]"
 	run("kubectl apply -k my-pair")
@@ -93,8 +73,6 @@ spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
 	is(get("configmap/twok", ".data.mode"), "enforce")
 	run("kubectl scale")
 	is(get("statefulset/etcd", ".spec.replicas"), "2")
-	run("kubectl patch statefulset/etcd")
-	is(get("statefulset/etcd", containers+".command"), `["etcd"]`)
 	run("kubectl delete -k my-pair")
 	left := c.must("", "get", "--namespace=default", "statefulsets,configmaps,secrets,pdb", "-o", "name")
 	is(left, "")

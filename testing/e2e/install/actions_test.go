@@ -44,8 +44,10 @@ WantedBy=multi-user.target
 // reboot has a client of the proxy, which knows nothing of twok's units.
 func (p *pair) reboot() {
 	m := p.a
-	m.Run("cd /etc/pki/etcd; twok service install proxy --cert etcd.crt --key etcd.key --ca ca.crt " +
-		"--servers " + p.url(p.a, "2379") + "," + p.url(p.b, "2379"))
+	install := "cd /etc/pki/etcd; twok service install proxy --cert etcd.crt --key etcd.key " +
+		"--ca ca.crt --servers " + p.url(p.a, "2379") + "," + p.url(p.b, "2379")
+	p.says(m.Machine, install, 1, "permission denied", "--run-as") // root has no capabilities there
+	m.Run(install + " --run-as etcd")
 	m.Put("/etc/systemd/system/client.service", fmt.Appendf(nil, client, "Wants", 7445), 0o644)
 	m.Run("ctl del released; systemctl enable --now client")
 	p.handsOver(true, func() {

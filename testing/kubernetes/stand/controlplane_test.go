@@ -57,6 +57,7 @@ func (p *pair) controlPlane() {
 	for i, site := range lab.Sites {
 		p.must(p.Lose(site))
 		in := func(name string) string { return filepath.Join(p.Dir, site, "etc", name) }
+		patched := ""
 		phase := func(certificates string, args ...string) {
 			p.Helper()
 			config := in("kubeadm.yaml")
@@ -64,7 +65,7 @@ func (p *pair) controlPlane() {
 kind: InitConfiguration
 localAPIEndpoint: {advertiseAddress: %s}
 nodeRegistration: {name: %s, criSocket: "unix:///run/none.sock"}
-patches: {directory: %s}
+%s
 ---
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: ClusterConfiguration
@@ -72,7 +73,7 @@ kubernetesVersion: %s
 imageRepository: localhost
 certificatesDir: %s
 etcd: {local: {imageTag: %s}}
-`, p.Net.Host(site), site, patches, version, certificates, etcd.Version), 0o600))
+`, p.Net.Host(site), site, patched, version, certificates, etcd.Version), 0o600))
 			args = append([]string{"init", "phase", "--config", config}, args...)
 			cmd := exec.CommandContext(lab.Context(p), kubeadm, args...)
 			cmd.Env = append(os.Environ(), "KUBEADM_INIT_DRYRUN_DIR="+in("kubernetes/manifests"))
@@ -98,11 +99,14 @@ etcd: {local: {imageTag: %s}}
 		for _, user := range []string{"kubelet", "super-admin", "controller-manager", "scheduler"} {
 			phase(pki, "kubeconfig", user, "--kubeconfig-dir", in("kubernetes"))
 		}
+		manifest := in("kubernetes/manifests/etcd.yaml")
+		phase("/etc/kubernetes/pki", "etcd", "local", "--dry-run")
+		p.must(os.Rename(manifest, in("kubernetes/etcd-without-twok.yaml")))
+		patched = "patches: {directory: " + patches + "}"
 		phase("/etc/kubernetes/pki", "etcd", "local", "--dry-run")
 		phase("/etc/kubernetes/pki", "control-plane", "all", "--dry-run")
 		p.must(os.CopyFS(in("twok/settings"), os.DirFS(filepath.Join(patches, "../settings"))))
 		// The second member joins the cluster of the first; here they begin together.
-		manifest := in("kubernetes/manifests/etcd.yaml")
 		text, err := os.ReadFile(manifest)
 		p.must(err)
 		both := strings.Replace(string(text), "--initial-cluster="+members[i],
@@ -216,12 +220,10 @@ func (p *pair) controllerPIDs(site string) (pids []int) {
 // replaceManifest changes the static pod of one etcd, and waits until that member has handed over.
 func (p *pair) replaceManifest() {
 	p.Helper()
-	file := filepath.Join(p.Dir, "a/etc/kubernetes/manifests/etcd.yaml")
-	text, err := os.ReadFile(file)
+	text, err := os.ReadFile(filepath.Join(p.Dir, "a/etc/kubernetes/manifests/etcd.yaml"))
 	p.must(err)
 	changed := strings.Replace(string(text), "  labels:\n", "  labels:\n    upgraded: \"yes\"\n", 1)
-	p.must(os.WriteFile(filepath.Join(p.Dir, "a/etc/etcd.yaml"), []byte(changed), 0o600))
-	p.must(os.Rename(filepath.Join(p.Dir, "a/etc/etcd.yaml"), file))
+	p.setManifest("a", []byte(changed))
 	p.health("b", "a has handed over", func(h health) bool { return h.Reason == "handed-over" })
 }
 
@@ -249,16 +251,8 @@ func (p *pair) controlPlaneCut() {
 	}, func() { p.must(p.Boot("a")) })
 }
 
-// stopControlPlane ends the static pods, as a person does who moves their manifests away.
+// stopControlPlane ends the static pods, which have no agent any more.
 func (p *pair) stopControlPlane(ctx context.Context) error {
-	// The kubelets notice it at different times, and the member that is left would claim.
-	for _, site := range lab.Sites {
-		file := filepath.Join(p.Dir, site, "etc/twok/settings/mode")
-		if err := os.WriteFile(file, []byte("off"), 0o600); err != nil {
-			return err
-		}
-		p.health(site, "it is off", func(h health) bool { return h.Mode == "off" })
-	}
 	for _, pod := range append(controllers, "kube-apiserver", "etcd") {
 		for _, site := range lab.Sites {
 			file := filepath.Join(p.Dir, site, "etc/kubernetes/manifests", pod+".yaml")
@@ -269,9 +263,8 @@ func (p *pair) stopControlPlane(ctx context.Context) error {
 	}
 	return lab.Retry(ctx, "the members end", func(ctx context.Context) error {
 		for _, site := range lab.Sites {
-			if c, err := p.Net.Dial(ctx, site, p.members[site].health); err == nil {
-				c.Close()
-				return fmt.Errorf("the agent of %s runs", site)
+			if len(p.processes(site, "etcd\x00")) > 0 {
+				return fmt.Errorf("the etcd of %s runs", site)
 			}
 		}
 		return nil

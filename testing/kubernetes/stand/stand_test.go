@@ -698,6 +698,7 @@ func TestKubernetesStand(t *testing.T) {
 		for _, x := range scenarios {
 			ok = ok && play(x.name, "http", way, x.play)
 		}
+		ok = ok && play("removal", "http", way, func(p *pair) { p.removeFromPods(way) })
 	}
 	t.Run("control-plane", func(t *testing.T) {
 		p := &pair{TB: t, Stand: s}
@@ -705,6 +706,9 @@ func TestKubernetesStand(t *testing.T) {
 		p.controlPlane()
 		p.write()
 		p.controlPlaneCut()
+		p.armed()
+		p.removeTooEarly()
+		p.removeFromControlPlane()
 		p.writes(p.rec.Now(), lab.Sites[:]...)
 		p.judge(p.stopControlPlane)
 	})
