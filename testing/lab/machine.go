@@ -71,7 +71,8 @@ func StartMachine(t testing.TB, place *Place, site string) *Machine {
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			log, _ := m.Try("journalctl --lines 60 | cut -c 1-400")
+			log, _ := m.Try(`journalctl | grep -av '"caller":' | tail -n 150 | cut -c 1-400
+				journalctl | grep -a '"caller":' | tail -n 20 | cut -c 1-400`) // etcd writes far more
 			t.Logf("the journal of %s:\n%s", site, log)
 		}
 	})

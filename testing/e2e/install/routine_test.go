@@ -141,15 +141,15 @@ func (p *pair) status(m member) (st agent.Status) {
 // handedOver is the generation of the last hand-over in the record's history.
 func (p *pair) handedOver() (generation uint64) {
 	p.Helper()
-	var status struct {
-		Drains []struct {
-			Last uint64 `json:"last"`
-		} `json:"drains"`
+	var history []struct {
+		Last  uint64 `json:"last"`
+		Drain bool   `json:"drain"`
 	}
-	out, _ := p.a.Try("set -a; . /etc/twok/agent.env; twok status --json 2>/dev/null")
-	p.must(json.Unmarshal([]byte(out), &status))
-	for _, d := range status.Drains {
-		generation = max(generation, d.Last)
+	p.must(json.Unmarshal([]byte(p.a.Run("twok arbiter history --json --timeout 30s")), &history))
+	for _, claim := range history {
+		if claim.Drain {
+			generation = max(generation, claim.Last)
+		}
 	}
 	return generation
 }
@@ -159,8 +159,8 @@ func (p *pair) handsOver(want bool, action func()) {
 	p.Helper()
 	before := p.handedOver()
 	action()
-	if got := p.handedOver() != before; got != want {
-		p.Errorf("handed over: %t, want %t", got, want)
+	if after := p.handedOver(); (after != before) != want {
+		p.Errorf("the last hand-over was generation %d, and is %d; want a new one: %t", before, after, want)
 	}
 }
 
