@@ -16,10 +16,15 @@
 //   - surface.txt: one fact a line. Commands, flags, defaults, variables, cuts and exit codes are
 //     read from --help, and make targets from the Makefile. Routes, metrics and JSON fields with
 //     their types are those of a tour: a real pair under the program fails over, is paused, drained
-//     and forced, and each command runs with --json.
+//     and forced, and each command runs with --json. Beside it a second pair gets a proxy and a
+//     hand-over, three members get `twok leader`, and `twok endpoints` gets a small fake of the API.
+//     `twok service install` needs root and systemd, so its files and JSON fields are those that
+//     its help names.
 //   - stored: records, tokens, twok-memory.json and the arbiter server's directory, as that
 //     commit's program wrote them on the tour. Each must open and be written again with every
-//     field. (long-reason is from that commit's arbiter.Fit and arbiter.Encode.)
+//     field. (long-reason is from that commit's arbiter.Fit and arbiter.Encode.) Each
+//     service must start on the settings that the installer printed, `twok leader` must read the
+//     stored weights, and `twok endpoints` the stored slices.
 //
 // A JSON field that is left out when empty may not show on one tour. Then a struct anywhere in the
 // program must still declare it, beside one of its released neighbours. The test logs those fields.
@@ -32,5 +37,6 @@
 //
 // This builds the commit, takes it on the tour, and writes testdata/COMMIT. Read the files and
 // commit them. Before that, give each new command with --json and each new route a step in
-// tour_test.go. Never take anything out of an older release's files: bring back what is missing.
+// tour_test.go or tour_side_test.go. Record on a machine without /etc/twok and /etc/twok-arbiter.
+// Never take anything out of an older release's files: bring back what is missing.
 package compat

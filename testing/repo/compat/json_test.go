@@ -18,6 +18,7 @@ import (
 
 var (
 	recordID = regexp.MustCompile(`[0-9a-f]{32}`)
+	memberID = regexp.MustCompile(`^\.weights\.[0-9a-f]+$`)
 	index    = regexp.MustCompile(`\[\d+\]`)
 )
 
@@ -52,6 +53,7 @@ func (s surface) addJSON(t testing.TB, source string, text []byte) {
 	t.Helper()
 	walkJSON(t, text, func(path string, v any) {
 		path = index.ReplaceAllString(recordID.ReplaceAllString(path, "RECORD-ID"), "[]")
+		path = memberID.ReplaceAllString(path, ".weights.MEMBER-ID")
 		if path != "" && !strings.HasSuffix(path, "[]") {
 			s.add("json", source, path)
 		}

@@ -70,7 +70,8 @@ func output(t testing.TB, dir string, argv ...string) []byte {
 }
 
 // cleanEnv is the environment without the settings of a real pair.
-func cleanEnv(more ...string) (env []string) {
+func cleanEnv(more ...string) []string {
+	env := []string{"TWOK_SETTINGS_FILE=" + os.DevNull}
 	for _, v := range os.Environ() {
 		if !strings.HasPrefix(v, "TWOK_") || strings.HasPrefix(v, "TWOK_CACHE=") {
 			env = append(env, v)
@@ -127,6 +128,7 @@ func TestRecord(t *testing.T) {
 	recordAPI(t, source, filepath.Join(dir, "api"))
 	s := offered(t, twok, source)
 	takeTour(t, twok, s, filepath.Join(dir, "stored"))
+	recordSettings(t, twok, s, filepath.Join(dir, "stored", "settings"))
 	if _, err := os.Stat(filepath.Join(dir, surfaceFile)); err == nil {
 		maps.Copy(s, readSurface(t, dir))
 	}

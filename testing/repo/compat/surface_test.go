@@ -56,10 +56,14 @@ func offered(t *testing.T, twok, root string) surface {
 			s.add("make", name)
 		}
 	}
+	structs := declaredStructs(t, root)
 	for todo := []string{"twok"}; len(todo) > 0; todo = todo[1:] {
 		help := output(t, "", slices.Concat([]string{twok}, strings.Fields(todo[0])[1:], []string{"--help"})...)
 		for _, sub := range s.addHelp(todo[0], string(help)) {
 			todo = append(todo, todo[0]+" "+sub)
+		}
+		if strings.HasPrefix(todo[0], "twok service install ") {
+			s.addInstaller(todo[0], string(help), structs)
 		}
 	}
 	return s

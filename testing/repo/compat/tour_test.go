@@ -16,6 +16,8 @@ import (
 	"strings"
 	"testing"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"twok/arbiter"
 	"twok/testing/lab"
 )
@@ -37,20 +39,27 @@ func takeTour(t *testing.T, twok string, s surface, stored string) {
 	if s["flag twok demo --json"] {
 		defer startDemo(t, twok, s)()
 	}
-	certificates := must(lab.NewAuthority("pair").TLS(t.TempDir()))(t)
-	p := &tour{twok: twok, seen: s, stored: stored, Pair: lab.StartPair(t, "3.7", func(c *lab.Config) {
-		c.Twok, c.TLS, c.Dir = twok, certificates, t.TempDir()
-	})}
-	args := p.Site("a").AgentArgs()
-	for _, name := range []string{"cert", "key", "ca"} {
-		p.env = append(p.env, "TWOK_CLIENT_"+strings.ToUpper(name)+"="+args[slices.Index(args, "--client-"+name)+1])
-	}
+	defer startSideTour(t, twok, s, stored)()
+	p := newTour(t, twok, s, stored, lab.Supervise)
 	p.atRest()
 	p.failover()
 	p.maintenance()
 	p.forced()
 	p.byHand()
 	p.server()
+}
+
+// newTour starts a pair with TLS.
+func newTour(t *testing.T, twok string, s surface, stored string, mode lab.Mode) *tour {
+	certificates := must(lab.NewAuthority("pair").TLS(t.TempDir()))(t)
+	p := &tour{twok: twok, seen: s, stored: stored, Pair: lab.StartPair(t, "3.7", func(c *lab.Config) {
+		c.Twok, c.TLS, c.Dir, c.Mode = twok, certificates, t.TempDir(), mode
+	})}
+	args := p.Site("a").AgentArgs()
+	for _, name := range []string{"cert", "key", "ca"} {
+		p.env = append(p.env, "TWOK_CLIENT_"+strings.ToUpper(name)+"="+args[slices.Index(args, "--client-"+name)+1])
+	}
+	return p
 }
 
 // startDemo runs a demo beside the tour. The function that it returns waits for the result.
@@ -86,14 +95,21 @@ func (p *tour) run(command string, args ...string) {
 	if !p.seen["command twok "+command] {
 		return
 	}
-	cmd := exec.CommandContext(p.Within(), p.twok, slices.Concat(strings.Fields(command), []string{"--json"}, args)...)
+	p.seen.addJSON(p, "twok "+command,
+		printed(p, p.twok, append(p.env, "TWOK_ARBITER="+p.Arbiter), command, args...))
+}
+
+// printed is what a command prints with --json, whatever its exit code.
+func printed(t testing.TB, twok string, env []string, command string, args ...string) []byte {
+	t.Helper()
+	cmd := exec.CommandContext(lab.Context(t), twok, slices.Concat(strings.Fields(command), []string{"--json"}, args)...)
 	var said bytes.Buffer
-	cmd.Env, cmd.Stderr = cleanEnv(append(p.env, "TWOK_ARBITER="+p.Arbiter)...), &said
+	cmd.Env, cmd.Stderr = cleanEnv(env...), &said
 	out, err := cmd.Output()
 	if len(out) == 0 {
-		p.Fatalf("twok %s %q: %v: %s", command, args, err, &said)
+		t.Fatalf("twok %s %q: %v: %s", command, args, err, &said)
 	}
-	p.seen.addJSON(p, "twok "+command, out)
+	return out
 }
 
 // request returns an answer with its body. header has names and values.
@@ -115,29 +131,35 @@ var (
 	metricLabel = regexp.MustCompile(`(\w+)="`)
 )
 
+// addRoutes takes in what the health listener of a long-running command shows now.
+func (s surface) addRoutes(t testing.TB, command, base string) {
+	t.Helper()
+	for _, route := range []string{"/health", "/livez", "/readyz", "/metrics"} {
+		resp, body := request(t, "GET", base+route, "")
+		if resp.StatusCode == http.StatusOK {
+			s.add("route", command, "GET", route)
+		}
+		if route == "/health" {
+			s.addJSON(t, strings.TrimPrefix(command+" GET /health", "agent "), body)
+		}
+		for _, m := range metricType.FindAllSubmatch(body, -1) {
+			s.add("metric", string(m[1]))
+		}
+		for _, m := range metricLine.FindAllSubmatch(body, -1) {
+			for _, label := range metricLabel.FindAllSubmatch(m[2], -1) {
+				s.add("metric-label", string(m[1]), string(label[1]))
+			}
+		}
+	}
+}
+
 // look takes in what the agents of these sites, their files and the record show now.
 func (p *tour) look(sites ...string) {
 	var agents []string
 	for _, name := range sites {
 		base := strings.TrimSuffix(p.Site(name).HealthURL, "/health")
 		agents = append(agents, strings.TrimPrefix(base, "http://"))
-		for _, route := range []string{"/health", "/livez", "/readyz", "/metrics"} {
-			resp, body := request(p, "GET", base+route, "")
-			if resp.StatusCode == http.StatusOK {
-				p.seen.add("route agent GET", route)
-			}
-			if route == "/health" {
-				p.seen.addJSON(p, "GET /health", body)
-			}
-			for _, m := range metricType.FindAllSubmatch(body, -1) {
-				p.seen.add("metric", string(m[1]))
-			}
-			for _, m := range metricLine.FindAllSubmatch(body, -1) {
-				for _, label := range metricLabel.FindAllSubmatch(m[2], -1) {
-					p.seen.add("metric-label", string(m[1]), string(label[1]))
-				}
-			}
-		}
+		p.seen.addRoutes(p, "agent", base)
 		dir := p.Site(name).DataDir
 		p.seen.addJSON(p, memoryFile, must(os.ReadFile(filepath.Join(dir, memoryFile)))(p))
 		for _, file := range must(filepath.Glob(filepath.Join(dir, "twok-postmortem", "*.json")))(p) {
@@ -163,6 +185,9 @@ func (p *tour) keep(moment, site string) {
 	})
 	p.seen.addJSON(p, "record", record)
 	p.seen.addJSON(p, "token", token)
+	for _, kv := range must(p.Client(site).Get(p.Within(), "/twok/agent/", clientv3.WithPrefix()))(p).Kvs {
+		p.seen.addJSON(p, "/twok/agent/ID", kv.Value)
+	}
 	for name, data := range map[string][]byte{"record.json": record, "token.json": token,
 		memoryFile: must(os.ReadFile(filepath.Join(p.Site(site).DataDir, memoryFile)))(p)} {
 		write(p, filepath.Join(p.stored, moment, name), data)
