@@ -51,6 +51,7 @@ func arbiterService() serviceKind {
 		about: `
 Unless others are given, it makes a CA, a certificate and a token, and prints what to run at the
 two members. A new --host gets a new certificate from the same CA, so the members need no change.
+Run it again to renew that certificate, and the CA, in their last 90 days or after they expired.
 `,
 		flags: func() []cli.Flag {
 			return []cli.Flag{&cli.StringSliceFlag{Name: hostFlag, DefaultText: "this machine's name",
@@ -87,7 +88,8 @@ func planArbiter(in *installation) error {
 	if err != nil {
 		return err
 	}
-	in.next = memberSteps(hosts[0], port, ca, in.get("tokens-file") == arbiterToken)
+	in.next = append(in.next,
+		memberSteps(hosts[0], port, ca, in.get("tokens-file") == arbiterToken)...)
 	return nil
 }
 
@@ -112,8 +114,9 @@ func (in *installation) admitMembers() error {
 
 var hostName = regexp.MustCompile(`^[a-z0-9_]([a-z0-9_.-]*[a-z0-9])?$`)
 
-// serverCertificate makes the certificate, unless there is one for these hosts or one was given. It
-// returns the hosts, the preferred one first, and the file that the members have to trust.
+// serverCertificate makes the certificate, unless one was given, or there is one for these hosts
+// that is far from its end. It returns the hosts, the preferred one first, and the file that the
+// members have to trust.
 func (in *installation) serverCertificate() (hosts []string, ca string, err error) {
 	for _, host := range in.StringSlice(hostFlag) {
 		host = strings.ToLower(strings.Trim(host, " []."))
@@ -151,18 +154,25 @@ func (in *installation) serverCertificate() (hosts []string, ca string, err erro
 			hosts = append(hosts, host)
 		}
 	}
+	end, expiring := pair.Expiring(time.Now())
+	_, caExpiring := authority.Expiring(time.Now())
+	given, handMade := in.get("cert") != arbiterCert, authority.Key == nil && pair.Cert != nil
+	if expiring && (given || handMade) {
+		in.next = append(in.next, "", fmt.Sprintf("%s is valid until %s. twok has not made it, "+
+			"so renew it yourself.", in.get("cert"), end.Format(time.DateOnly)))
+	}
 	switch {
-	case in.get("cert") != arbiterCert:
+	case given:
 		return hosts, "", nil
-	case authority.Key == nil && pair.Cert != nil: // a person made it
+	case handMade:
 		return hosts, arbiterCert, nil
-	case unusable == nil && !lacks:
+	case unusable == nil && !lacks && !expiring && !caExpiring:
 		return hosts, arbiterCA, nil
 	}
 	return hosts, arbiterCA, in.issue(authority, hosts)
 }
 
-// issue adds a new certificate to the plan, and a CA if there is none yet.
+// issue adds a new certificate to the plan, and a CA if there is none or it is near its end.
 func (in *installation) issue(authority service.KeyPair, hosts []string) (err error) {
 	if authority.Key == nil {
 		if authority, err = service.NewAuthority(time.Now()); err != nil {
@@ -170,6 +180,15 @@ func (in *installation) issue(authority service.KeyPair, hosts []string) (err er
 		}
 		in.Files = append(in.Files, service.File{Path: arbiterCA, Data: authority.Cert},
 			service.File{Path: arbiterCAKey, Data: authority.Key, Secrecy: service.RootOnly})
+	}
+	if end, expiring := authority.Expiring(time.Now()); expiring {
+		if authority, err = authority.Renew(time.Now()); err != nil {
+			return hint(fmt.Errorf("%s: %w", arbiterCA, err),
+				"replace it, or remove it with its key and "+arbiterCert+" to get a new CA")
+		}
+		in.Files = append(in.Files, service.File{Path: arbiterCA, Data: authority.Cert})
+		in.next = append(in.next, "", fmt.Sprintf("The CA is renewed. Copy %s to both members as "+
+			"below, because their copy is valid only until %s.", arbiterCA, end.Format(time.DateOnly)))
 	}
 	pair, err := authority.Issue(hosts)
 	if err != nil {

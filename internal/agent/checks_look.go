@@ -71,6 +71,7 @@ func (a *Agent) look(ctx context.Context, f *preflight.Facts, deep bool) {
 	if deep {
 		a.lookCertificates(ctx, f, ms)
 	}
+	a.lookArbiterCertificate(ctx, f, deep)
 }
 
 // lookProcess looks at etcd's process and at the WAL's lock until they agree. They disagree for a

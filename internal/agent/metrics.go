@@ -90,7 +90,7 @@ var (
 	setAsideDrained = gauge("twok_set_aside_drained_bytes", "",
 		"the part of `twok_set_aside_bytes` that drains left, which holds no write that the pair lacks")
 	certificate = gauge("twok_certificate_expiry_timestamp_seconds", "certificate",
-		"when a certificate expires: the agent's own, or the one that a member's port serves")
+		"when a certificate expires: the agent's own, a member's, or the arbiter's and its CA's")
 )
 
 type tell func(value float64, label ...string)
@@ -226,7 +226,7 @@ func claiming(p failover.Phase) bool {
 // measureFacts takes in what the agent's checks saw.
 func (a *Agent) measureFacts(f *preflight.Facts) {
 	seen := map[string]bool{}
-	for _, cs := range []preflight.Certificates{f.Client, f.Peer} {
+	for _, cs := range []preflight.Certificates{f.Client, f.Peer, f.Arbiter.Certificates} {
 		all := cs.Served
 		if cs.Own != nil {
 			all = append(all[:len(all):len(all)], *cs.Own)

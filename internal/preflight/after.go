@@ -3,6 +3,7 @@ package preflight
 import (
 	"errors"
 	"io/fs"
+	"slices"
 
 	"twok/internal/failover"
 	"twok/walsurgery"
@@ -41,6 +42,9 @@ func blockedBy(f *Facts, name string, refused func(name string) bool) string {
 		unseen = len(f.Other) == 0 || noDir
 	case "arbiter-circular":
 		unseen = f.Etcd.Err != nil && !f.Arbiter.IsCircular
+	case "arbiter-certificate":
+		unseen = slices.ContainsFunc(f.Arbiter.Certificates.Served,
+			func(c Certificate) bool { return c.Err != nil })
 	case "record":
 		unseen = f.Etcd.Err != nil && f.Arbiter.Status == failover.Absent ||
 			f.Arbiter.ProbeErr != nil && f.Arbiter.ReadErr != nil

@@ -111,6 +111,9 @@ var checks = []Check{
 		Meaning: "the store does not depend on the pair itself; " +
 			"a store on the host of one member is a warning",
 		Remedy: "put the record into a store at a third place that does not need this pair"},
+	{Name: "arbiter-certificate", judge: arbiterCertificate,
+		Meaning: "the certificate of an `https` arbiter and its CA are valid for 30 days",
+		Remedy:  renewArbiter},
 	{Name: "record", judge: record,
 		Meaning: "the record can be read and belongs to this cluster, or the pair has none yet",
 		Remedy:  "run twok arbiter show to see what the key holds"},

@@ -155,6 +155,8 @@ type Arbiter struct {
 	Asked      bool   // the question was asked
 	SharedHost string // whose host the store is on; empty: nobody's
 
+	Certificates Certificates // of an https arbiter: its own, and then those of its CAs
+
 	Status   failover.RecordStatus
 	ReadErr  error
 	Record   string // its ID

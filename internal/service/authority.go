@@ -1,6 +1,7 @@
 package service
 
 import (
+	"bytes"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -16,8 +17,8 @@ import (
 // KeyPair is a certificate and its key, in PEM.
 type KeyPair struct{ Cert, Key []byte }
 
-// NewAuthority makes a CA. It is valid for twenty years, because nothing renews it, and a pair
-// cannot fail over once it has expired.
+// NewAuthority makes a CA. It is valid for twenty years, because only a person renews it, and a
+// pair cannot fail over once it has expired.
 func NewAuthority(now time.Time) (KeyPair, error) {
 	return sign(&x509.Certificate{
 		Subject: pkix.Name{CommonName: "twok arbiter CA"},
@@ -25,6 +26,42 @@ func NewAuthority(now time.Time) (KeyPair, error) {
 		NotBefore: now.AddDate(0, 0, -1), NotAfter: now.AddDate(20, 0, 0),
 		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign,
 	}, nil)
+}
+
+// renewWithin is how long before its end a certificate is renewed. It is longer than the 30 days
+// for which the agents warn, so that a renewal always ends the warning.
+const renewWithin = 90 * 24 * time.Hour
+
+// Expiring returns when the certificate expires, and whether that is past or near. It is false for
+// what is no certificate with its key.
+func (p KeyPair) Expiring(now time.Time) (end time.Time, soon bool) {
+	pair, err := tls.X509KeyPair(p.Cert, p.Key)
+	if err != nil {
+		return time.Time{}, false // Hosts and Issue say what is wrong with it
+	}
+	return pair.Leaf.NotAfter, pair.Leaf.NotAfter.Sub(now) < renewWithin
+}
+
+// Renew gives a CA another twenty years. It keeps the CA's name and key, so what it issues is also
+// trusted by a member that still has the former certificate, until that expires.
+func (ca KeyPair) Renew(now time.Time) (KeyPair, error) {
+	old, err := tls.X509KeyPair(ca.Cert, ca.Key)
+	if err != nil {
+		return KeyPair{}, fmt.Errorf("the CA and its key: %w", err)
+	}
+	if !bytes.Equal(old.Leaf.RawIssuer, old.Leaf.RawSubject) {
+		return KeyPair{}, fmt.Errorf("the CA expires on %s, and only its issuer %s can renew it",
+			old.Leaf.NotAfter.Format(time.DateOnly), old.Leaf.Issuer)
+	}
+	c := *old.Leaf
+	c.SerialNumber = nil // a new random one
+	c.NotAfter = now.AddDate(20, 0, 0)
+	der, err := x509.CreateCertificate(rand.Reader, &c, &c, c.PublicKey, old.PrivateKey)
+	if err != nil {
+		return KeyPair{}, fmt.Errorf("renew the CA: %w", err)
+	}
+	return KeyPair{Cert: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}),
+		Key: ca.Key}, nil
 }
 
 // Issue makes a server's certificate for names and IP addresses, valid as long as the CA.

@@ -1,0 +1,18 @@
+package agent
+
+import (
+	"context"
+
+	"twok/internal/preflight"
+)
+
+// lookArbiterCertificate connects to the arbiter with the costly checks. While there is something
+// to warn of it does so at each pass, so that the warning ends soon after a renewal.
+func (a *Agent) lookArbiterCertificate(ctx context.Context, f *preflight.Facts, deep bool) {
+	if !deep && f.Arbiter.Certificates.Lasting(f.Now) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(a.cfg.arbiterDeadline(), checkDeadline))
+	defer cancel()
+	f.Arbiter.Certificates = preflight.LookArbiter(ctx, a.cfg.ArbiterName)
+}

@@ -1,0 +1,53 @@
+package preflight
+
+import (
+	"crypto/tls"
+	"io"
+	"log"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"twok/testing/lab"
+)
+
+func TestArbiterCertificate(t *testing.T) {
+	const day, year = 24 * time.Hour, 365 * 24 * time.Hour
+	for name, c := range map[string]struct {
+		ca, server time.Duration
+		state      State
+		says       string
+	}{
+		"lasting":     {2 * year, year, OK, "valid for 364 days"},
+		"ending":      {year, 10 * day, Warning, "the arbiter: 9 days left"},
+		"its CA ends": {10 * day, year, Warning, "copy the new CA"},
+		"expired":     {year, -time.Hour, Refused, "the arbiter: expired on"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ca := lab.NewAuthority("CA", lab.ValidFor(c.ca))
+			file, _ := ca.Files(t)
+			t.Setenv("TWOK_ARBITER_CA_FILE", file)
+			s := httptest.NewUnstartedServer(nil)
+			s.Config.ErrorLog = log.New(io.Discard, "", 0)
+			served := ca.Issue("arbiter", lab.ValidFor(c.server))
+			s.TLS = &tls.Config{Certificates: []tls.Certificate{served.Certificate}}
+			s.StartTLS()
+			defer s.Close()
+			f := &Facts{Arbiter: Arbiter{Certificates: LookArbiter(lab.Context(t), s.URL+"/pair")}}
+			f.Now = time.Now()
+			r := arbiterCertificate(f)
+			if r.State != c.state || r.Bars || !strings.Contains(r.Detail+r.Remedy, c.says) ||
+				f.Arbiter.Certificates.Lasting(f.Now) != (c.state == OK) {
+				t.Errorf("%+v", r)
+			}
+		})
+	}
+	nobody := lab.FreeAddress(t)
+	for url, want := range map[string]State{"http://" + nobody: OK, "https://" + nobody: NotChecked} {
+		f := &Facts{Arbiter: Arbiter{Certificates: LookArbiter(lab.Context(t), url+"/pair")}}
+		if r := arbiterCertificate(f); r.State != want {
+			t.Errorf("%s: %+v", url, r)
+		}
+	}
+}

@@ -1,0 +1,61 @@
+package stores
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"os"
+	"slices"
+	"time"
+
+	"twok/arbiter"
+)
+
+// ErrNotHTTPS says that a store's certificate is not watched, because its URL is not https.
+var ErrNotHTTPS = errors.New("the arbiter's URL is not https")
+
+// Certificates connects to an https store as its register does, and sends no request. It returns
+// the store's certificate, followed by the CAs that this machine trusts it by. A certificate that
+// has expired is returned alone.
+func Certificates(ctx context.Context, raw string) ([]*x509.Certificate, error) {
+	u, err := url.Parse(Tidy(raw))
+	if err != nil || u.Scheme != "https" {
+		return nil, ErrNotHTTPS
+	}
+	cfg, _, err := secrets{getenv: os.Getenv}.tls(true)
+	if err != nil {
+		return nil, err
+	}
+	cfg = cmp.Or(cfg, &tls.Config{MinVersion: tls.VersionTLS12})
+	cfg.ServerName = u.Hostname()
+	conn, err := arbiter.Dial(ctx, net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "443")))
+	if err != nil {
+		return nil, fmt.Errorf("connect to %s: %w", u.Host, err)
+	}
+	secure := tls.Client(conn, cfg)
+	defer secure.Close() // nothing was written that could be lost
+	err = secure.HandshakeContext(ctx)
+	if refused, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		if leaf := refused.UnverifiedCertificates[:1]; time.Now().After(leaf[0].NotAfter) {
+			return leaf, nil
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("connect to %s: %w", u.Host, err)
+	}
+	// During a rotation the old and the new CA are both trusted, and one valid chain is enough.
+	return slices.MaxFunc(secure.ConnectionState().VerifiedChains,
+		func(a, b []*x509.Certificate) int { return expiry(a).Compare(expiry(b)) }), nil
+}
+
+// expiry is when the first certificate of a chain expires.
+func expiry(chain []*x509.Certificate) time.Time {
+	return slices.MinFunc(chain, func(a, b *x509.Certificate) int {
+		return a.NotAfter.Compare(b.NotAfter)
+	}).NotAfter
+}
