@@ -47,12 +47,12 @@ func arbiterCommand() *cli.Command {
 			"configmap://NAMESPACE/NAME\n\n" + stores.Environment,
 		Subcommands: []*cli.Command{
 			arbiterServeCommand(),
-			arbiterInitCommand(),
-			arbiterClaimCommand(),
-			arbiterForgetCommand(),
-			arbiterShowCommand(),
-			arbiterHistoryCommand(),
-			arbiterProbeCommand(),
+			operatesPair(arbiterInitCommand()),
+			operatesPair(arbiterClaimCommand()),
+			operatesPair(arbiterForgetCommand()),
+			operatesPair(arbiterShowCommand()),
+			operatesPair(arbiterHistoryCommand()),
+			operatesPair(arbiterProbeCommand()),
 		},
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 
 	"twok/internal/etcdapi"
 	"twok/internal/lostwrites"
@@ -161,7 +162,7 @@ func compareWith(ctx context.Context, c *cli.Context, l *lostwrites.Listing, url
 		urls[i] = withScheme(urls[i], c, "client")
 	}
 	cfg := clientv3.Config{Endpoints: urls, Logger: zap.NewNop(), DialTimeout: 10 * time.Second,
-		Context: ctx}
+		Context: ctx, DialOptions: []grpc.DialOption{grpc.WithNoProxy()}} // a proxy is for the arbiter
 	var err error
 	if cfg.TLS, _, err = tlsConfig(c, "client", nil); err != nil {
 		return err

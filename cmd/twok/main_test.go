@@ -10,7 +10,10 @@ import (
 	"twok/testing/lab"
 )
 
-func TestMain(m *testing.M) { os.Exit(lab.RunParallel(m, 4)) }
+func TestMain(m *testing.M) {
+	installedFile = os.DevNull // this machine may have a real pair
+	os.Exit(lab.RunParallel(m, 4))
+}
 
 // cliSession runs the real command line in this process.
 func cliSession(t *testing.T, args ...string) (code int, stdout, stderr string) {

@@ -101,6 +101,18 @@ func groupName(id uint32) string {
 	return fmt.Sprint(id)
 }
 
+// groupID is the inverse of groupName.
+func groupID(name string) (uint32, error) {
+	if g, err := user.LookupGroup(name); err == nil {
+		name = g.Gid
+	}
+	id, err := strconv.ParseUint(name, 10, 32)
+	if err != nil {
+		return 0, fmt.Errorf("the group %s does not exist", name)
+	}
+	return uint32(id), nil
+}
+
 // Create adds a system user who cannot log in.
 func Create(ctx context.Context, name string) (Account, error) {
 	_, err := output(ctx, "useradd", "--system", "--user-group", "--no-create-home",

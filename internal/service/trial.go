@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// systemPath is the PATH that systemd gives to a service.
-const systemPath = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+// SystemPath is the PATH that systemd gives to a service.
+const SystemPath = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 // Trial runs the program as the service would run, before anything is installed.
 type Trial struct {
@@ -55,11 +55,17 @@ func (p *Plan) Try() (_ *Trial, err error) {
 
 // Command is the program with these arguments, as the service's user and with its settings alone.
 func (t *Trial) Command(ctx context.Context, args ...string) *exec.Cmd {
-	user := t.plan.User
-	cmd := exec.CommandContext(ctx, t.plan.Program, args...)
-	cmd.Dir, cmd.Env = "/", append([]string{systemPath}, t.env...)
+	cmd := t.plan.User.Command(ctx, t.plan.Program, args...)
+	cmd.Env = append([]string{SystemPath}, t.env...)
+	return cmd
+}
+
+// Command runs a program as this user, in the directory that systemd gives to a service.
+func (a Account) Command(ctx context.Context, program string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Dir = "/"
 	cmd.SysProcAttr = &syscall.SysProcAttr{
-		Credential: &syscall.Credential{Uid: user.UID, Gid: user.GID, Groups: user.Groups},
+		Credential: &syscall.Credential{Uid: a.UID, Gid: a.GID, Groups: a.Groups},
 	}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = 10 * time.Second

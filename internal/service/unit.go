@@ -1,6 +1,10 @@
 package service
 
 import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os/user"
 	"regexp"
 	"slices"
 	"strconv"
@@ -154,3 +158,31 @@ func Words(words ...string) string {
 
 // Command is Words for ExecStart=, where systemd also expands variables.
 func Command(argv ...string) string { return strings.ReplaceAll(Words(argv...), "$", "$$") }
+
+// Account is the user and the groups that RunAs has put into a unit.
+func (u *Unit) Account() (Account, error) {
+	name := cmp.Or(u.Get("User"), Root.Name)
+	a, err := Lookup(name)
+	if errors.As(err, new(user.UnknownUserIdError)) {
+		a, err = accountOf([]string{name, name})
+	}
+	if err != nil {
+		return Account{}, err
+	}
+	if a.Missing {
+		return Account{}, fmt.Errorf("the unit's user %s does not exist", name)
+	}
+	if group := u.Get("Group"); group != "" {
+		if a.GID, err = groupID(group); err != nil {
+			return Account{}, err
+		}
+	}
+	for group := range strings.FieldsSeq(u.Get("SupplementaryGroups")) {
+		id, err := groupID(group)
+		if err != nil {
+			return Account{}, err
+		}
+		a.Groups = append(a.Groups, id)
+	}
+	return a, nil
+}

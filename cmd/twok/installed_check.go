@@ -1,0 +1,92 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"twok/internal/service"
+)
+
+// checksInstalled lets `twok agent --check` without an arbiter check the installed agent. It has to
+// wrap the action after checkUsage, which would ask for --arbiter.
+func checksInstalled(agent *cli.Command) {
+	action := agent.Action
+	agent.Action = func(c *cli.Context) error {
+		if !c.Bool("check") || c.String("arbiter") != "" {
+			return action(c)
+		}
+		path := cmp.Or(os.Getenv(envName(settingsFileFlag)), installedFile)
+		settings, err := service.ReadSettings(path)
+		if err != nil {
+			return withCode(settingsError(err), exitUsage)
+		}
+		if agentService().value(settings, "arbiter") == "" {
+			return action(c)
+		}
+		return interruptible(func(c *cli.Context) error { return checkAsService(c, settings) })(c)
+	}
+}
+
+// checkAsService repeats the command line with the service's settings, and as the service's user.
+// The check tries etcd's program and writes into etcd's directory, which root must not do for
+// another user. It would also pass where only root has access.
+func checkAsService(c *cli.Context, settings *service.Settings) error {
+	program, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	cmd := exec.CommandContext(c.Context, program, os.Args[1:]...)
+	if os.Geteuid() == 0 {
+		user, err := serviceUser(settings)
+		if err != nil {
+			return hint(err, "run `twok service install agent`, which checks too")
+		}
+		cmd = user.Command(c.Context, program, os.Args[1:]...)
+	}
+	// Of the caller's environment only twok's own variables count, as the service has no others.
+	given := slices.DeleteFunc(os.Environ(), func(v string) bool {
+		name, value, _ := strings.Cut(v, "=")
+		return !strings.HasPrefix(name, envName("")) || value == "" || name == envName(settingsFileFlag)
+	})
+	// The last variable keeps the child from starting another one, whatever its flags say.
+	cmd.Env = slices.Concat([]string{service.SystemPath}, settings.Environ(), given,
+		[]string{envName(settingsFileFlag) + "=" + os.DevNull})
+	var said strings.Builder
+	cmd.Stdout, cmd.Stderr = c.App.Writer, &said
+	err = cmd.Run()
+	progress, verdict, failed := strings.Cut(said.String(), "twok: error: ")
+	fmt.Fprint(c.App.ErrWriter, progress)
+	if failed {
+		text, remedy, _ := strings.Cut(strings.TrimSpace(verdict), "\nhint: ")
+		return hint(withCode(errors.New(text), cmd.ProcessState.ExitCode()), remedy)
+	}
+	if err != nil {
+		return fmt.Errorf("run the check as the agent's user: %w", cmp.Or(c.Err(), err))
+	}
+	return nil
+}
+
+// serviceUser is the user of the installed unit, or without one the owner of the data directory.
+func serviceUser(settings *service.Settings) (service.Account, error) {
+	for _, name := range []string{superviseUnit, agentUnit} {
+		unit, err := installedUnit(name)
+		if err != nil {
+			return service.Account{}, err
+		}
+		if unit != nil && settings.Path == installedFile {
+			return unit.Account()
+		}
+	}
+	user, err := service.OwnerOf(agentService().value(settings, "data-dir"))
+	if err != nil {
+		return user, fmt.Errorf("the owner of the data directory in %s: %w", settings.Path, err)
+	}
+	return user, nil
+}
