@@ -29,8 +29,8 @@ func statusCommand() *cli.Command {
 		Name:  "status",
 		Usage: "show the whole pair: its members, its agents and its record",
 		Description: `It asks what it reaches, changes nothing, and says what did not answer. One endpoint
-is enough: the other member is found through it. At a member it needs no flag where the environment
-has the agent's settings:
+is enough: the other member is found through it. At a member it needs no flag, because it reads the
+installed agent's settings:
 
    twok status
    twok status --endpoints http://10.0.0.1:2379 --arbiter s3://my-bucket/my-pair
@@ -38,15 +38,17 @@ has the agent's settings:
 
 The first sentence says who takes writes now. The second line says what comes next, or what
 a network partition would do. Only its agent knows whether a member is armed. The agents are asked
-at each member's host, at the port of --health-listen: let that port be reached from the other
-site.
+at each member's host, at the port of --health-listen. If that port cannot be reached, the report
+that the agent keeps in etcd counts. The checks' warnings and the newest claims follow, as far as
+they fit on one screen; --json has them all.
 
 Of three or more voters it says who leads and who has no leader. Those count as protected while all
 follow one leader.
 
 Exit codes:
 0  protected, or one member is drained and the other one takes writes
-1  not protected, or that cannot be seen; also while etcd reports an alarm or an error
+1  not protected, or that cannot be seen; also while etcd reports an alarm or an error, and while
+   the arbiter of a whole pair cannot be read
 2  wrong usage
 3  nothing was reached`,
 		Flags: append(endpointFlags(ownEndpoint),
@@ -145,6 +147,9 @@ func statusCode(p overview.Pair) error {
 	case p.Protection == overview.Unknown:
 		err := errors.New("whether the pair is protected cannot be seen from here")
 		return hint(withCode(err, exitError), cmp.Or(strings.Join(p.Cures, "; "), "look again"))
+	case p.State == overview.Restored:
+		return hint(errors.New("the pair does not fit its record after a restore"),
+			"the steps are in "+overview.RestoreSteps)
 	case !p.Protected:
 		return withCode(errors.New("the pair is not protected"), exitError)
 	}
@@ -168,6 +173,19 @@ func showStatus(c *cli.Context, p overview.Pair, seen map[string]time.Time, now 
 
 // statusTable prints the pair for people. seen has the last answer of each member, for --watch.
 func statusTable(out io.Writer, p overview.Pair, seen map[string]time.Time, now time.Time) error {
+	var text strings.Builder
+	if err := statusFacts(&text, p, seen, now); err != nil {
+		return err
+	}
+	// The error and its hint share the screen.
+	var verdict strings.Builder
+	report(&verdict, statusCode(p))
+	_, err := io.WriteString(out, fillScreen(text.String(), p, now, screenRows-rows(verdict.String())))
+	return err
+}
+
+// statusFacts prints what is never left out.
+func statusFacts(out io.Writer, p overview.Pair, seen map[string]time.Time, now time.Time) error {
 	fmt.Fprintln(out, printable(p.Now))
 	if !p.Reached() {
 		return nil
@@ -237,10 +255,6 @@ func statusTable(out io.Writer, p overview.Pair, seen map[string]time.Time, now 
 	}
 	for _, s := range p.Cures {
 		fmt.Fprintf(out, "To see more, %s.\n", printable(s))
-	}
-	if r := p.Arbiter.Record; r != nil && r.HistoryCount() > 0 {
-		fmt.Fprintln(out)
-		return historyTable(out, *r, now)
 	}
 	return nil
 }

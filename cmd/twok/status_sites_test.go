@@ -10,8 +10,8 @@ import (
 	"twok/testing/lab"
 )
 
-// A real pair, set up as the README says, so that each site sees its own agent only: whole, with an
-// alarm, cut, and drained.
+// A real pair, set up as the README says, so that each site reaches its own health port only: whole,
+// with an alarm, cut, and drained.
 func TestStatusFromBothSites(t *testing.T) {
 	lab.Long(t)
 	p := lab.StartPair(t, "3.6", func(c *lab.Config) { c.Mode = lab.External })
@@ -39,8 +39,7 @@ func TestStatusFromBothSites(t *testing.T) {
 		})
 	}
 	for _, site := range lab.Sites {
-		says(site, exitError, "The pair takes writes", "Whether "+lab.Other(site)+" could cannot be seen",
-			"give each agent a --health-listen")
+		says(site, 0, "The pair takes writes", "If the network partitions now, a takes over.")
 	}
 
 	alarms := pb.NewMaintenanceClient(p.Client("a").ActiveConnection())

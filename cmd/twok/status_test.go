@@ -43,10 +43,10 @@ func TestStatus(t *testing.T) {
 	if len(s.Members) != 2 || !strings.HasPrefix(s.Outlook, "If the network partitions now, "+leader+" takes over. If its site is lost, "+lab.Other(leader)+" does") {
 		t.Errorf("whole, led by %s: %+v", leader, s)
 	}
-	// Without the agents the record speaks, and that protects nobody.
-	if s, _, code := look("--endpoints", a.ClientURL, "--agents", "127.0.0.1:1", "--arbiter", p.Arbiter); code != exitError || !strings.Contains(s.Outlook, "The record says: The pair is whole") {
-		t.Errorf("no agent: exit %d, %+v", code, s)
-	}
+	// Without their health ports the agents' reports speak.
+	until("both reports are read", func(s overview.Pair, code int) bool {
+		return code == 0 && s.Members[0].AgentSource == "report" && s.Members[1].AgentSource == "report"
+	}, "--endpoints", a.ClientURL, "--agents", lab.FreeAddress(t), "--arbiter", p.Arbiter)
 	// A pause holds at once, whatever the agents say until they read the record again.
 	if _, errs, code := twok(t, "pause", "--arbiter", p.Arbiter); code != 0 {
 		t.Fatalf("pause: exit %d, %s", code, errs)

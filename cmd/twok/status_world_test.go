@@ -40,8 +40,9 @@ type shownPair struct {
 
 var shownIDs = map[string]uint64{"a": 0xa, "b": 0xb}
 
-// shownEtcd answers the two calls of twok status.
+// shownEtcd answers the three calls of twok status. It has no reports, as beside older agents.
 type shownEtcd struct {
+	pb.UnimplementedKVServer
 	pb.UnimplementedMaintenanceServer
 	pb.UnimplementedClusterServer
 	status  *pb.StatusResponse
@@ -50,6 +51,10 @@ type shownEtcd struct {
 
 func (e *shownEtcd) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
 	return e.status, nil
+}
+
+func (e *shownEtcd) Range(context.Context, *pb.RangeRequest) (*pb.RangeResponse, error) {
+	return &pb.RangeResponse{Header: e.status.Header}, nil
 }
 
 func (e *shownEtcd) MemberList(context.Context, *pb.MemberListRequest,
@@ -99,6 +104,7 @@ func (p shownPair) serve(t *testing.T, place string) []string {
 				srv, l := grpc.NewServer(), listen(host, client)
 				pb.RegisterMaintenanceServer(srv, e)
 				pb.RegisterClusterServer(srv, e)
+				pb.RegisterKVServer(srv, e)
 				go srv.Serve(l) // it ends with Stop
 				t.Cleanup(srv.Stop)
 			}

@@ -33,9 +33,12 @@ type Agent struct {
 
 	yield chan struct{} // of size one: another agent of this process is to take over
 
+	statusChanged chan struct{} // of size one; see reportSoon
+
 	status   atomic.Pointer[Status]
 	alive    atomic.Pointer[time.Time] // the loop's last turn; nil: the loop does not run
 	settings atomic.Pointer[string]    // what is wrong with changed settings
+	restored atomic.Bool               // see detectRestore
 
 	health       daemon.Health
 	since        time.Time       // when the core entered its phase
@@ -72,6 +75,7 @@ func New(cfg Config) (*Agent, error) {
 		checks: checks{phase: make(chan struct{}, 1)}, yield: make(chan struct{}, 1),
 		search: search{wanted: make(chan error, 1)},
 	}
+	a.statusChanged = make(chan struct{}, 1)
 	a.executor = newExecutor(cfg, a)
 	var err error
 	if a.served, err = a.dialer.Client(cfg.ClientURL); err != nil {
@@ -140,6 +144,8 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 		defer stop()
 		a.awaitStop(ctx, life)
 	})
+	g.Go(func() { a.runReport(running) })
+	g.Go(func() { a.detectRestore(life) })
 	a.runLoop(running, life)
 	a.endCampaign()
 	a.post.Close()

@@ -20,5 +20,5 @@
 //  4. The memory file may be lost: no role depends on it (F9).
 //
 // After each surgery and each return, internal/postmortem writes a file for people. That file
-// decides nothing and delays nothing.
+// decides nothing and delays nothing. Nor does the report that report.go keeps in etcd.
 package agent

@@ -35,6 +35,7 @@ func (a *Agent) note(s failover.State, e failover.Event, next failover.State, li
 		a.checks.wake()
 	}
 	if old.differs(st) {
+		a.reportSoon()
 		f := a.log.Info
 		if st.Unprotected && !old.Unprotected && s.Phase != failover.Starting {
 			f = a.log.Warn

@@ -39,6 +39,9 @@ type Status struct {
 
 	Others []Other `json:"others"` // as last listed; known also while the own etcd is down
 
+	// Restored: the pair was restored from a snapshot, and has not written its token since.
+	Restored bool `json:"restored"`
+
 	record   recordSeen
 	heldBack bool   // see heldBack
 	failover uint64 // the generation of the last claim that was no drain
@@ -220,6 +223,7 @@ const reasonStuck = "agent-stuck"
 // Status is the agent's latest status. While the agent itself hangs, the member is unprotected.
 func (a *Agent) Status() Status {
 	st := *a.status.Load()
+	st.Restored = a.restored.Load()
 	if wrong := a.settings.Load(); wrong != nil {
 		st.Settings = *wrong
 	}

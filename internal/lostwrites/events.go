@@ -6,6 +6,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"twok/internal/agentreport"
 	"twok/internal/member"
 	"twok/walsurgery"
 )
@@ -51,6 +52,8 @@ func (l *Listing) events() error {
 // Passwords are not shown.
 func event(r *pb.InternalRaftRequest) (kind, detail string) {
 	switch {
+	case agentreport.OwnsLease(r.LeaseGrant.GetID()), agentreport.OwnsLease(r.LeaseRevoke.GetID()):
+		return "", "" // no client has lost anything by it
 	case r.LeaseGrant != nil:
 		return "lease-grant", fmt.Sprintf("lease %016x, TTL %d s", uint64(r.LeaseGrant.ID),
 			r.LeaseGrant.TTL)

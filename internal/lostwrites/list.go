@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
+	"twok/internal/agentreport"
 	"twok/internal/etcdapi"
 	"twok/internal/pairtoken"
 	"twok/walsurgery"
@@ -252,9 +254,10 @@ func (l *Listing) summarize() {
 	slices.SortFunc(l.Leases, func(x, y Lease) int { return cmp.Compare(x.ID, y.ID) })
 }
 
-// internal: twok's token and nudges.
+// internal: twok's token, nudges and reports.
 func internal(key []byte) bool {
-	return string(key) == pairtoken.Key || string(key) == etcdapi.NudgeKey
+	return string(key) == pairtoken.Key || string(key) == etcdapi.NudgeKey ||
+		strings.HasPrefix(string(key), agentreport.Prefix)
 }
 
 // before is a key's state before a revision that is not compacted.

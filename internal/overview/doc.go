@@ -13,4 +13,7 @@
 //  3. Silence proves nothing. "Nothing takes writes" needs an answer of a member that every write
 //     needs. What cannot be seen is said to be so, with the cure.
 //  4. A forced claim is mentioned only if the survivor shows no sign of life.
+//  5. No takeover is promised while the arbiter was asked and could not be read.
+//  6. An agent's report in etcd counts only in place of its health port, and only if it was read
+//     with a quorum.
 package overview

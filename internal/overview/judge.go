@@ -27,6 +27,7 @@ const (
 	SurvivorDown   State = "survivor-down"   // the survivor is seen without a leader
 	SurvivorUnseen State = "survivor-unseen" // it cannot be seen, and has confirmed a short time ago
 	SurvivorSilent State = "survivor-silent" // it cannot be seen, and its confirmation is overdue
+	Restored       State = "restored"        // both were restored from a snapshot; the record is newer
 	Unclear        State = "unknown"         // too little can be seen
 )
 
@@ -70,6 +71,8 @@ func (p *Pair) Judge(now time.Time) {
 		j.Outlook, j.Protection = j.Now, Unknown
 	case len(alone) > 0:
 		j.leadsAlone(alone)
+	case j.restored():
+		j.explainRestore(leader)
 	case leader != "":
 		j.together(leader)
 	case j.rec != nil && lone(j.rec):
@@ -134,9 +137,9 @@ func (j *judge) takeRecord() {
 		case m.etcd != nil && m.etcd.Cluster != rec.ClusterID:
 			j.wrong = "the record is another cluster's"
 			return
-		case m.agent != nil && m.agent.Generation > rec.Generation:
+		case m.said() != nil && m.said().Generation > rec.Generation:
 			j.wrong = fmt.Sprintf("the record is at generation %d, and the agent of %s has read %d",
-				rec.Generation, m, m.agent.Generation)
+				rec.Generation, m, m.said().Generation)
 			return
 		}
 	}

@@ -108,6 +108,11 @@ func (j *judge) whoTakesOver() {
 		return (waits || acts) && m.agent.Mode != string(agent.Observe)
 	})
 	paused := j.rec != nil && failover.Suspended(*j.rec) != failover.None
+	if len(claims) > 0 && j.Arbiter.failed() {
+		j.next("Whether a member takes over is not known: " + arbiterNeeded)
+		j.cureRecord()
+		return
+	}
 	if len(claims) > 0 && !paused {
 		j.next("A failover is under way: unless a leader is elected first, " +
 			"one member takes over when claim-after has passed.")

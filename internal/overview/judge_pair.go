@@ -6,10 +6,14 @@ import (
 	"slices"
 	"strings"
 
+	"twok/internal/agentreport"
 	"twok/internal/etcdapi"
 	"twok/internal/failover"
 	"twok/internal/preflight"
 )
+
+// arbiterNeeded is said in place of a promise that a member takes over.
+const arbiterNeeded = "that needs the arbiter, which cannot be read from here."
 
 // together judges a pair that has a leader. Only its agent knows whether a member is armed.
 func (j *judge) together(leader string) {
@@ -39,6 +43,12 @@ func (j *judge) together(leader string) {
 	case len(not) == 0 && j.wrong != "": // the agents may not have read it yet
 		j.next("What a network partition would do is not known: %s.", j.wrong)
 		j.Protection = Unknown
+		j.cureRecord()
+	case len(armed) > 0 && j.Arbiter.failed(): // the agents read the record only once a minute
+		j.next("Whether a member could take over is not known: " + arbiterNeeded)
+		if len(not) == 0 {
+			j.Protection = Unknown
+		}
 		j.cureRecord()
 	case len(armed) == 2:
 		j.next("If the network partitions now, %s takes over. If its site is lost, %s does.",
@@ -78,12 +88,14 @@ func (j *judge) pairOf(leader string) []Member {
 		newer := func(o Member) bool { return minor != 0 && minor < etcdapi.Minor(o.Version) }
 		return len(j.those(newer)) > 0
 	}
+	untried := func(c agentreport.Check) bool {
+		return c.Name == "next-start" && c.State == preflight.Warning.String()
+	}
 	turn := func(m Member) int {
 		switch {
 		case older(m):
 			return 0
-		case m.agent != nil &&
-			slices.Contains(preflight.Names(m.agent.Checks, preflight.Warning), "next-start"):
+		case slices.ContainsFunc(m.Checks, untried):
 			return 3
 		case m.ID == leader:
 			return 1

@@ -14,6 +14,7 @@ import (
 
 	"twok/arbiter"
 	"twok/internal/agent"
+	"twok/internal/agentreport"
 	"twok/internal/discover"
 	"twok/internal/etcdapi"
 )
@@ -58,9 +59,13 @@ type Member struct {
 	Remedy  string   `json:"remedy"`
 	Errors  []string `json:"errors"` // the alarms and errors that its etcd reports
 
-	etcd  *discover.Answer // nil: it did not answer
-	agent *agent.Status    // the same
-	urls  []string         // its client URLs
+	AgentSource string              `json:"agent_source"` // "health-port", "report", or empty
+	Checks      []agentreport.Check `json:"checks"`       // those of its agent that warn or refuse
+
+	etcd   *discover.Answer    // nil: it did not answer
+	agent  *agent.Status       // the same, of its health port
+	report *agentreport.Report // nil: there is none, or the health port has answered
+	urls   []string            // its client URLs
 }
 
 // Arbiter is the record as it was read.
@@ -74,6 +79,9 @@ type Arbiter struct {
 
 	answered bool // the store did, with a record or not
 }
+
+// failed says whether the store was asked, and gave an error or no answer.
+func (a Arbiter) failed() bool { return a.URL != "" && !a.answered }
 
 // health is the answer of one agent.
 type health struct {
@@ -115,8 +123,13 @@ func Look(ctx context.Context, cfg Config) Pair {
 			}
 		}
 	}
+	r := collect(nodes, agents)
+	err := r.addReports(ctx, cfg)
 	p := Pair{Arbiter: <-read}
-	p.Members, p.Unseen = members(nodes, agents, p.Arbiter.Record)
+	p.Members, p.Unseen = members(r, nodes, agents, p.Arbiter.Record)
+	if err != nil {
+		p.Unseen = append(p.Unseen, err.Error())
+	}
 	return p
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"twok/arbiter"
+	"twok/internal/agentreport"
 	"twok/internal/discover"
 	"twok/internal/etcdapi"
 	"twok/internal/failover"
@@ -22,7 +23,8 @@ func (r *roster) at(id, name string, urls ...string) *Member {
 	i := slices.IndexFunc(*r, func(m Member) bool { return m.ID == id })
 	if i < 0 {
 		i = len(*r)
-		*r = append(*r, Member{ID: id, Etcd: "not found", Agent: "not found", Errors: []string{}})
+		*r = append(*r, Member{ID: id, Etcd: "not found", Agent: "not found", Errors: []string{},
+			Checks: []agentreport.Check{}})
 	}
 	m := &(*r)[i]
 	m.Name, m.urls = cmp.Or(m.Name, name), append(m.urls, urls...)
@@ -68,8 +70,8 @@ func collect(nodes []discover.Answer, agents []health) (r roster) {
 }
 
 // members puts together what etcd, the agents and the record say of each site.
-func members(nodes []discover.Answer, agents []health, rec *arbiter.Record) ([]Member, []string) {
-	r := collect(nodes, agents)
+func members(r roster, nodes []discover.Answer, agents []health, rec *arbiter.Record,
+) ([]Member, []string) {
 	if rec != nil && lone(rec) && len(r) > 0 {
 		r.at(arbiter.FormatID(rec.Survivor.ID), rec.Survivor.Name)
 	}
@@ -114,7 +116,7 @@ func (r roster) unanswered(nodes []discover.Answer, agents []health) (unseen []s
 		ms := r.beside(h.at)
 		missed := h.named || len(ms) == 0
 		for _, m := range ms {
-			if m.agent == nil {
+			if m.said() == nil {
 				m.Agent, missed = h.err.Error(), true
 			}
 		}
@@ -154,9 +156,14 @@ func (m *Member) describe(ahead uint64) {
 			m.Role = "follower"
 		}
 	}
-	if st := m.agent; st != nil {
+	if st := m.said(); st != nil {
 		m.Agent, m.Armed, m.Role = "ok", &st.Armed, st.Role
-		m.Version = cmp.Or(m.Version, st.Etcd.Version)
+		m.Checks = append(m.Checks, st.Checks...)
+		m.AgentSource = viaReport
+		if m.agent != nil {
+			m.AgentSource = viaHealthPort
+			m.Version = cmp.Or(m.Version, m.agent.Etcd.Version)
+		}
 		if !st.Armed {
 			m.Reason, m.Remedy = st.Reason, st.Remedy
 			if m.Reason == failover.None.String() { // nothing is wrong; it may be joining, for example
@@ -169,7 +176,7 @@ func (m *Member) describe(ahead uint64) {
 // String is how a sentence names a member.
 func (m Member) String() string { return cmp.Or(m.Name, m.ID, "a member without a name") }
 
-func (m Member) seen() bool { return m.etcd != nil || m.agent != nil }
+func (m Member) seen() bool { return m.etcd != nil || m.said() != nil }
 
 func (m Member) in(roles ...failover.Phase) bool {
 	return m.agent != nil &&

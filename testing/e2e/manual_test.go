@@ -55,21 +55,21 @@ func (r *reader) block(text string) string {
 	return found[0]
 }
 
-// at runs commands at a site, whose agent's variables are loaded. It answers a question with the
+// at runs commands at a site, where an agent is installed. It answers a question with the
 // member's name. more are further pairs of what is printed and what is typed.
 func (r *reader) at(site, commands string, more ...string) string {
 	r.Helper()
-	s, env := r.Site(site), filepath.Join(r.Config.Dir, site+".env")
-	r.Must(os.WriteFile(env, fmt.Appendf(nil, "TWOK_ARBITER=%s\nTWOK_DATA_DIR=%s\n", r.Arbiter, s.DataDir), 0o600))
-	commands = strings.NewReplacer(append(more, "/etc/twok/agent.env", env, "/var/lib/etcd", s.DataDir,
+	s, env := r.Site(site), r.installed(site)
+	commands = strings.NewReplacer(append(more, "/var/lib/etcd", s.DataDir,
 		"https://a:2379", s.ClientURL, "https://arbiter.example:7379/my-pair", r.Arbiter)...).Replace(commands)
 	// A forced claim watches the record for three minutes.
 	ctx, cancel := context.WithTimeout(r.Context(), 3*time.Minute+lab.Patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c",
-		fmt.Sprintf("twok() { %q \"$@\"; }; set -a; . %q; set +a\n%s", lab.Twok(r), env, commands))
+		fmt.Sprintf("twok() { %q \"$@\"; }\n%s", lab.Twok(r), commands))
 	cmd.Dir, cmd.Stdin = r.Config.Dir, strings.NewReader(site+"\n")
-	cmd.Env = []string{"PATH=" + strings.Join(r.path, ":"), "HOME=" + cmd.Dir, "ETCDCTL_ENDPOINTS=" + s.ClientURL}
+	cmd.Env = []string{"PATH=" + strings.Join(r.path, ":"), "HOME=" + cmd.Dir, "ETCDCTL_ENDPOINTS=" + s.ClientURL,
+		"TWOK_SETTINGS_FILE=" + env}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		r.Fatalf("at %s:\n%s\n%v: %s", site, commands, err, out)
@@ -126,7 +126,7 @@ func TestOperationsAsPrinted(t *testing.T) {
 }
 
 func (r *reader) maintenance() {
-	r.at("a", r.block("agent --check"), "sudo --preserve-env -u etcd ", "")
+	r.at("a", r.block("agent --check"), "sudo ", "")
 
 	drain, undrain, _ := strings.Cut(r.block("twok drain"), "\n")
 	r.at("a", drain, "etcd-b", "b")
@@ -145,7 +145,7 @@ func (r *reader) maintenance() {
 	r.raw([]byte(" "))
 	r.reason("a", "record-empty")
 	r.reason("b", "record-empty")
-	r.at("a", r.block("--rebind"), "URL", r.Arbiter)
+	r.at("a", r.block("--rebind"))
 	r.armed()
 }
 
@@ -171,6 +171,16 @@ func (r *reader) doubleFailure() {
 	r.has("alone", true)
 }
 
+// restoreAt restores the snapshot at a site. more is as for at.
+func (r *reader) restoreAt(site string, more ...string) {
+	r.Helper()
+	args := r.Site(site).EtcdArgs()
+	flag := func(name string) string { return args[slices.Index(args, name)+1] }
+	r.at(site, r.block("snapshot restore"), append(more, "--name a", "--name "+site,
+		"a=https://a:2380,b=https://b:2380", flag("--initial-cluster"),
+		"https://a:2380", flag("--initial-advertise-peer-urls"))...)
+}
+
 func (r *reader) restore() {
 	newest := r.put("a", "not saved")
 	for _, site := range lab.Sites {
@@ -179,10 +189,7 @@ func (r *reader) restore() {
 	for _, site := range lab.Sites {
 		s := r.Site(site)
 		r.Must(os.Rename(s.DataDir, s.DataDir+".old"))
-		flag := func(name string) string { return s.EtcdArgs()[slices.Index(s.EtcdArgs(), name)+1] }
-		r.at(site, r.block("snapshot restore"), "--name a", "--name "+site,
-			"a=https://a:2380,b=https://b:2380", flag("--initial-cluster"),
-			"https://a:2380", flag("--initial-advertise-peer-urls"))
+		r.restoreAt(site)
 		s.AgentFlags("--arbiter", r.Arbiter+"-restored")
 		r.Must(s.Start())
 	}

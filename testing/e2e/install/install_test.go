@@ -23,6 +23,7 @@ func TestPackage(t *testing.T) {
 			w.installAgents(atMembers[2])
 		})
 	})
+	w.dailyCommands()
 	w.repeatArbiter()
 	w.failOver(w.a, w.b)
 	w.replaceHandWritten()

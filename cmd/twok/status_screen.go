@@ -1,0 +1,116 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"twok/arbiter"
+	"twok/internal/agentreport"
+	"twok/internal/overview"
+	"twok/internal/preflight"
+)
+
+// The screen that twok status fills at most, if only warnings and history would make it longer. Of
+// a terminal's 24 rows, one is left for the prompt.
+const (
+	screenRows    = 23
+	screenColumns = 80
+	// claimsShown is how many entries of the history are shown if there is room.
+	claimsShown = 3
+)
+
+// rows is the height of a text on a terminal, which wraps long lines.
+func rows(text string) (n int) {
+	for line := range strings.Lines(text) {
+		width := utf8.RuneCountInString(strings.TrimSuffix(line, "\n"))
+		n += max(1, (width+screenColumns-1)/screenColumns)
+	}
+	return n
+}
+
+// finding is a check that warns or refuses, with the members whose agents say the same.
+type finding struct {
+	agentreport.Check
+	members []string
+}
+
+// findings lists refusals before warnings. While a member is out, the checks that refuse only
+// repeat that, so they are left out.
+func findings(p overview.Pair) (all []finding) {
+	states := []preflight.State{preflight.Refused, preflight.Warning}
+	if p.State != overview.Together {
+		states = states[1:]
+	}
+	for _, state := range states {
+		for _, m := range p.Members {
+			for _, c := range m.Checks {
+				if c.State != state.String() {
+					continue
+				}
+				i := slices.IndexFunc(all, func(f finding) bool { return f.Check == c })
+				if i < 0 {
+					i = len(all)
+					all = append(all, finding{Check: c})
+				}
+				all[i].members = append(all[i].members, m.String())
+			}
+		}
+	}
+	return all
+}
+
+// findingsText has as many findings in full as fit into room rows, and the names of the others.
+func findingsText(all []finding, room int) (text string) {
+	for shown := len(all); shown >= 0; shown-- {
+		text = ""
+		for _, f := range all[:shown] {
+			text += printable(fmt.Sprintf("%s at %s, %s: %s.", strings.ToUpper(f.State),
+				strings.Join(f.members, " and "), f.Name, f.Detail)) + "\n"
+			text += "  To do: " + printable(f.Remedy) + ".\n"
+		}
+		var names []string
+		for _, f := range all[shown:] {
+			names = append(names, fmt.Sprintf("%s (%s)", f.Name, strings.Join(f.members, ", ")))
+		}
+		if len(names) > 0 {
+			text += "More warnings, see --json: " + printable(strings.Join(names, ", ")) + ".\n"
+		}
+		if rows(text) <= room {
+			break
+		}
+	}
+	return text
+}
+
+// claimsText has the newest entries of the history, as far as they fit into room rows.
+func claimsText(r *arbiter.Record, now time.Time, room int) string {
+	entries := historyOf(r)
+	for shown := min(len(entries), claimsShown); shown > 0; shown-- {
+		text := "\n"
+		for _, e := range slices.Backward(entries[len(entries)-shown:]) {
+			kind := e.Kind
+			if e.Forced {
+				kind = "forced claim"
+			}
+			text += fmt.Sprintf("Generation %d: %s to %s, %s.\n", e.Last, kind,
+				printable(overview.Member{ID: e.Survivor, Name: e.Name}.String()),
+				since(e.At.UnixMilli(), now))
+		}
+		if shown < len(entries) {
+			text += fmt.Sprintf("twok arbiter history shows %d more.\n", len(entries)-shown)
+		}
+		if rows(text) <= room {
+			return text
+		}
+	}
+	return ""
+}
+
+// fillScreen adds the checks' findings and the history to what twok status always prints.
+func fillScreen(text string, p overview.Pair, now time.Time, room int) string {
+	text += findingsText(findings(p), room-rows(text))
+	return text + claimsText(p.Arbiter.Record, now, room-rows(text))
+}

@@ -1,0 +1,41 @@
+package agent
+
+import (
+	"testing"
+	"time"
+)
+
+func TestReportAction(t *testing.T) {
+	status := func(mode Mode, role, survivor, trouble string) Status {
+		return Status{Mode: string(mode), Role: role, MemberID: "a", Survivor: survivor,
+			Etcd: EtcdStatus{Error: trouble}}
+	}
+	for _, c := range []struct {
+		st   Status
+		want reportAction
+	}{
+		{status(Enforce, "leading", "", ""), reportPublished},
+		{status(Enforce, "following", "b", ""), reportPublished},
+		{status(Enforce, "alone", "a", ""), reportPublished},
+		{status(Enforce, "alone", "b", ""), reportExpires}, // overridden, or a cluster of its own
+		{status(Enforce, "leaderless", "", ""), reportExpires},
+		{status(Enforce, "catching-up", "b", ""), reportExpires},
+		{status(Enforce, "leading", "", "alarm:NOSPACE"), reportWithdrawn},
+		{status(Observe, "leading", "", ""), reportExpires},
+		{status(Off, "leading", "", ""), reportExpires},
+	} {
+		if got := reportActionFor(c.st); got != c.want {
+			t.Errorf("%+v: %d, want %d", c.st, got, c.want)
+		}
+	}
+}
+
+func TestStuckAgentReportsNotArmed(t *testing.T) {
+	var a Agent
+	a.status.Store(&Status{Armed: true, Role: "leading"})
+	lastTurn := time.Now().Add(-time.Hour)
+	a.alive.Store(&lastTurn)
+	if r := a.Status().Report(); r.Armed || r.Reason != reasonStuck {
+		t.Errorf("%+v", r)
+	}
+}

@@ -1,0 +1,78 @@
+package agentreport
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+// Prefix is followed by the member's ID, in 16 hexadecimal digits.
+const Prefix = "/twok/agent/"
+
+const format = 1
+
+// Report is what an agent says of itself. The fields mean the same as in its /health.
+type Report struct {
+	Armed      bool    `json:"armed"`
+	Reason     string  `json:"reason"`
+	Remedy     string  `json:"remedy"`
+	Role       string  `json:"role"`
+	Mode       string  `json:"mode"`
+	Arbiter    string  `json:"arbiter"`
+	Generation uint64  `json:"generation"`
+	Checks     []Check `json:"checks"` // only those that warn or refuse
+}
+
+// Check is the result of one of the agent's checks.
+type Check struct {
+	Name   string `json:"name"`
+	State  string `json:"state"`
+	Detail string `json:"detail"`
+	Remedy string `json:"remedy"`
+}
+
+// stored is the value of a key.
+type stored struct {
+	Format int `json:"format"`
+	Report
+}
+
+// decode returns false for a value that is no agent's report in a known format. A key without a
+// lease is none, because it would outlive its agent.
+func decode(kv *mvccpb.KeyValue) (Report, bool) {
+	var s stored
+	err := json.Unmarshal(kv.Value, &s)
+	return s.Report, err == nil && s.Format == format && s.Role != "" && kv.Lease != 0
+}
+
+// Read returns the reports by member ID. It leaves out keys that hold anything else.
+func Read(ctx context.Context, kv clientv3.KV) (map[string]Report, error) {
+	get, err := kv.Get(clientv3.WithRequireLeader(ctx), Prefix, clientv3.WithPrefix())
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", Prefix, err)
+	}
+	reports := map[string]Report{}
+	for _, kv := range get.Kvs {
+		if r, ok := decode(kv); ok {
+			reports[strings.TrimPrefix(string(kv.Key), Prefix)] = r
+		}
+	}
+	return reports, nil
+}
+
+// outdated says whether a stored report has to be replaced by the present one. The details of
+// checks hold figures that drift, such as the time that a certificate has left, so they count only
+// if withDetails is set.
+func outdated(old, now Report, withDetails bool) bool {
+	same := func(a, b Check) bool {
+		return a.Name == b.Name && a.State == b.State && (a == b || !withDetails)
+	}
+	return old.Armed != now.Armed || old.Reason != now.Reason || old.Role != now.Role ||
+		old.Mode != now.Mode || old.Arbiter != now.Arbiter || old.Generation != now.Generation ||
+		old.Remedy != now.Remedy || !slices.EqualFunc(old.Checks, now.Checks, same)
+}

@@ -1,0 +1,251 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"twok/arbiter"
+	"twok/internal/agentreport"
+	"twok/testing/lab"
+)
+
+// installed writes the settings that `twok service install agent` would at a site, and returns the
+// file. Each site's health port is another one, so that it cannot reach the other agent. The
+// client URL keeps a command away from etcd's default port while the site's etcd is down.
+func (p *pair) installed(site string) string {
+	p.Helper()
+	s, file := p.Site(site), filepath.Join(p.Config.Dir, site+".env")
+	health, err := url.Parse(s.HealthURL)
+	p.Must(err)
+	p.Must(os.WriteFile(file, fmt.Appendf(nil,
+		"TWOK_ARBITER=%s\nTWOK_DATA_DIR=%s\nTWOK_HEALTH_LISTEN=%s\nTWOK_CLIENT_URL=%s\n",
+		p.Arbiter, s.DataDir, health.Host, s.ClientURL), 0o600))
+	return file
+}
+
+// statusSays waits until twok status, without a flag at a site, exits so and has these words.
+func (p *pair) statusSays(site string, code int, words ...string) (out string) {
+	p.Helper()
+	lab.Eventually(p, "twok status at "+site, func(context.Context) error {
+		got, stdout, stderr := p.run("status", "--settings-file", p.installed(site))
+		out = stdout + stderr
+		lacks := func(w string) bool { return !strings.Contains(out, w) }
+		if got != code || slices.ContainsFunc(words, lacks) {
+			return fmt.Errorf("exit code %d, want %d and %q:\n%s", got, code, words, out)
+		}
+		return nil
+	})
+	p.Logf("at %s:\n%s", site, out)
+	return out
+}
+
+// reported waits until exactly the agents of these sites have a report in etcd.
+func (p *pair) reported(sites ...string) {
+	p.Helper()
+	lab.Eventually(p, fmt.Sprint("the reports of ", sites), func(ctx context.Context) error {
+		return p.hasReports(ctx, sites...)
+	})
+}
+
+func (p *pair) hasReports(ctx context.Context, sites ...string) error {
+	got, err := agentreport.Read(ctx, p.Client("a"))
+	lacks := func(site string) bool { return got[arbiter.FormatID(p.ID(site))].Role == "" }
+	if err == nil && (len(got) != len(sites) || slices.ContainsFunc(sites, lacks)) {
+		err = fmt.Errorf("there are %+v", got)
+	}
+	return err
+}
+
+// logRests checks that the log does not grow for longer than a lease lasts. It waits for the
+// agents' first checks, which change the reports.
+func (p *pair) logRests(sites ...string) {
+	p.Helper()
+	for range 4 {
+		before := p.Status("a").RaftIndex
+		p.steady("the reports", agentreport.TTL+agentreport.RenewInterval,
+			func(ctx context.Context) error { return p.hasReports(ctx, sites...) })
+		if p.Status("a").RaftIndex == before {
+			return
+		}
+	}
+	p.Error("the log of a pair at rest keeps growing")
+}
+
+// withTLS gives etcd certificates that end tomorrow.
+func withTLS(t *testing.T) func(*lab.Config) {
+	return func(c *lab.Config) {
+		var err error
+		if c.TLS, err = lab.NewAuthority("pair").TLS(t.TempDir()); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// At either member twok status needs no flag and no open health port, and never shows a report
+// that has stopped being true.
+func TestStatusAtEitherMember(t *testing.T) {
+	long(t)
+	on(t, "3.6", func(t *testing.T, minor string) {
+		p := prepare(t, minor, external, withTLS(t))
+		p.Must(p.Start(p.Within()))
+		p.WaitForWhole()
+		const unseen = "Whether b could cannot be seen, because its agent does not answer"
+		p.step("both are seen", func() {
+			for _, site := range lab.Sites {
+				p.statusSays(site, 0, "If the network partitions now", "WARNING", "client-certificate")
+			}
+		})
+		p.step("at rest", func() { p.logRests("a", "b") })
+		p.step("a deleted report", func() {
+			_, err := p.Client("a").Delete(p.Within(), agentreport.Prefix+arbiter.FormatID(p.ID("b")))
+			p.Must(err)
+			p.reported("a", "b")
+		})
+		p.step("a stopped agent", func() {
+			p.Site("b").StopAgent()
+			ctx, cancel := context.WithTimeout(p.Within(), agentreport.TTL/2)
+			defer cancel()
+			for p.hasReports(ctx, "a") != nil {
+				p.Must(ctx.Err()) // it was left to expire
+			}
+			p.statusSays("a", 1, unseen)
+		})
+		p.step("an observing agent", func() {
+			p.Site("b").AgentFlags("--mode", "observe")
+			p.Must(p.Site("b").StartAgent())
+			p.reason("b", "mode-observe")
+			p.steady("it writes no report", agentreport.RenewInterval*2,
+				func(ctx context.Context) error { return p.hasReports(ctx, "a") })
+			p.Site("b").AgentFlags()
+			p.restart("b", "")
+			p.statusSays("a", 0)
+		})
+		p.step("a frozen agent", func() {
+			p.Must(syscall.Kill(p.Site("b").AgentPID(), syscall.SIGSTOP))
+			p.statusSays("a", 1, unseen)
+			p.Must(syscall.Kill(p.Site("b").AgentPID(), syscall.SIGCONT))
+			p.statusSays("a", 0)
+		})
+		p.step("a full database", func() {
+			alarms := pb.NewMaintenanceClient(p.Client("a").ActiveConnection())
+			alarm := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: p.ID("b"),
+				Alarm: pb.AlarmType_NOSPACE}
+			_, err := alarms.Alarm(p.Within(), alarm)
+			p.Must(err)
+			p.reported()
+			p.logRests()
+			alarm.Action = pb.AlarmRequest_DEACTIVATE
+			_, err = alarms.Alarm(p.Within(), alarm)
+			p.Must(err)
+			p.statusSays("a", 0)
+		})
+		p.step("the other commands", func() {
+			for _, command := range []string{"arbiter show", "arbiter history", "arbiter probe --rounds 1",
+				"arbiter init --rebind", "pause", "resume", "drain b"} {
+				if command != "resume" {
+					p.WaitForWhole()
+				}
+				args := append(strings.Fields(command), "--settings-file", p.installed("b"))
+				if code, out, errs := p.run(args...); code != 0 {
+					p.Errorf("twok %s: exit code %d: %s%s", command, code, out, errs)
+				}
+			}
+			p.role("b", "fenced")
+			p.statusSays("b", 0, "a takes writes alone, because the other member is drained.")
+		})
+	})
+}
+
+// Both members are restored with their old cluster token, after one has handed over as it does at
+// each stop. twok status says so, and the page that it names gets the pair out of that state.
+func TestStatusAfterRestoreWithOldToken(t *testing.T) {
+	long(t)
+	for name, c := range map[string]struct {
+		failover bool // before the snapshot, so that its token has a term that a new log lacks
+		says     string
+	}{
+		"fenced":  {false, "Nothing takes writes now: the pair was restored from a snapshot"},
+		"serving": {true, "The pair takes writes, but it was restored from a snapshot"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := prepare(t, "3.7", external)
+			r := newReader(p, "backup.md")
+			restoreBoth := func(aside string, more ...string) {
+				for _, site := range lab.Sites {
+					p.Must(p.Site(site).Stop())
+				}
+				for _, site := range lab.Sites {
+					p.Must(os.Rename(p.Site(site).DataDir, p.Site(site).DataDir+aside))
+					r.restoreAt(site, more...)
+				}
+			}
+			startBoth := func() {
+				for _, site := range lab.Sites {
+					p.Must(p.Site(site).Start())
+				}
+			}
+			p.Must(p.Start(p.Within()))
+			p.WaitForWhole()
+			if c.failover {
+				p.Must(p.Site("b").Kill())
+				p.role("a", "alone")
+				startBoth()
+				p.WaitForWhole()
+			}
+			r.put("a", "saved")
+			r.at("a", r.block("snapshot save"))
+			r.at("b", "twok hand-over --data-dir /var/lib/etcd --arbiter "+p.Arbiter)
+			p.Must(p.Site("b").Stop())
+			p.confirmed()
+			if out := p.statusSays("a", 1, "handed over"); strings.Contains(out, "restore") {
+				t.Errorf("nothing was restored yet:\n%s", out)
+			}
+
+			args := p.Site("a").EtcdArgs()
+			oldToken := "etcd-cluster"
+			if i := slices.Index(args, "--initial-cluster-token"); i >= 0 {
+				oldToken = args[i+1]
+			}
+			restoreBoth(".first", "restored-1", oldToken)
+			startBoth()
+			for _, site := range lab.Sites {
+				out := p.statusSays(site, 1, c.says, "docs/backup.md#restore")
+				if strings.Contains(out, "force a claim") || strings.Contains(out, "arbiter claim") {
+					t.Errorf("it points to a forced claim:\n%s", out)
+				}
+			}
+
+			restoreBoth(".second")
+			if c.failover { // the page offers two ways
+				p.Arbiter += "-restored"
+				for _, site := range lab.Sites {
+					p.Site(site).AgentFlags("--arbiter", p.Arbiter)
+				}
+			} else {
+				r.at("a", "twok arbiter forget --accept-data-loss --yes --override-live-survivor")
+			}
+			startBoth()
+			for _, site := range lab.Sites {
+				p.statusSays(site, 0, "The pair takes writes, and")
+			}
+			r.has("saved", true)
+
+			// A failover of a pair that was restored properly is no more than a failover.
+			p.Must(p.Site("b").Kill())
+			p.role("a", "alone")
+			p.statusSays("a", 1, "a takes writes alone.")
+			startBoth()
+			r.armed()
+		})
+	}
+}
