@@ -93,7 +93,8 @@ func status(c *cli.Context) error {
 			screen.WriteString(clearScreen)
 		}
 		fmt.Fprintf(&screen, "%s\n", now.UTC().Format("2006-01-02 15:04:05Z"))
-		if err := statusTable(&screen, p, seen, now); err != nil {
+		// The time and an empty line take two rows.
+		if err := statusTable(&screen, p, seen, now, screenRows-2); err != nil {
 			return err
 		}
 		if _, err := fmt.Fprintln(c.App.Writer, screen.String()); err != nil {
@@ -158,7 +159,9 @@ func statusCode(p overview.Pair) error {
 
 func showStatus(c *cli.Context, p overview.Pair, seen map[string]time.Time, now time.Time) error {
 	if !c.Bool("json") {
-		return statusTable(c.App.Writer, p, seen, now)
+		var verdict strings.Builder // the error and its hint share the screen
+		report(&verdict, statusCode(p))
+		return statusTable(c.App.Writer, p, seen, now, screenRows-rows(verdict.String()))
 	}
 	history := func(drains bool) []historyEntry {
 		other := func(e historyEntry) bool { return e.Drain != drains }
@@ -171,16 +174,15 @@ func showStatus(c *cli.Context, p overview.Pair, seen map[string]time.Time, now 
 	}{p, history(false), history(true)})
 }
 
-// statusTable prints the pair for people. seen has the last answer of each member, for --watch.
-func statusTable(out io.Writer, p overview.Pair, seen map[string]time.Time, now time.Time) error {
+// statusTable prints the pair for people, in room rows if it can. seen has the last answer of each
+// member, for --watch.
+func statusTable(out io.Writer, p overview.Pair, seen map[string]time.Time, now time.Time,
+	room int) error {
 	var text strings.Builder
 	if err := statusFacts(&text, p, seen, now); err != nil {
 		return err
 	}
-	// The error and its hint share the screen.
-	var verdict strings.Builder
-	report(&verdict, statusCode(p))
-	_, err := io.WriteString(out, fillScreen(text.String(), p, now, screenRows-rows(verdict.String())))
+	_, err := io.WriteString(out, fillScreen(text.String(), p, now, room))
 	return err
 }
 

@@ -38,7 +38,7 @@ func TestStatusFitsOneScreen(t *testing.T) {
 			p.Members = append(p.Members, overview.Member{Name: name, Armed: &armed, Checks: checks})
 		}
 		var out strings.Builder
-		if err := statusTable(&out, p, map[string]time.Time{}, time.Now()); err != nil {
+		if err := statusTable(&out, p, map[string]time.Time{}, time.Now(), screenRows); err != nil {
 			t.Fatal(err)
 		}
 		text := out.String()

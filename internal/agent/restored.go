@@ -3,7 +3,10 @@ package agent
 import (
 	"bytes"
 	"context"
+	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -38,6 +41,11 @@ func (a *Agent) detectRestore(ctx context.Context) {
 // and holds no write of the pair token. Only a restore makes a snapshot of term 1, because the
 // first leader is elected in term 2. A leader shows that the other member was restored too.
 func restoredPair(dataDir string) (bool, error) {
+	names, err := os.ReadDir(filepath.Join(dataDir, "member", "snap"))
+	ofTermOne := func(e os.DirEntry) bool { return strings.HasPrefix(e.Name(), "0000000000000001-") }
+	if !slices.ContainsFunc(names, ofTermOne) {
+		return false, err // so an ordinary member's WAL is not read at all
+	}
 	wal := filepath.Join(dataDir, "member", "wal")
 	// The first segment of a log is small enough to be read beside a failover.
 	if newest, err := walsurgery.NewestSegment(wal); err != nil || newest > 0 {
