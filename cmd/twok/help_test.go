@@ -107,7 +107,8 @@ func TestChangelogBeginsWithThisVersion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, first, _ := strings.Cut(string(text), "\n## ")
+	released := strings.Replace(string(text), "\n## Unreleased\n", "", 1)
+	_, first, _ := strings.Cut(released, "\n## ")
 	if !strings.HasPrefix(first, release.Version+"\n") {
 		t.Errorf("the first section of CHANGELOG.md is not %s", release.Version)
 	}

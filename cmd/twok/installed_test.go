@@ -114,7 +114,8 @@ func TestInstalledSettings(t *testing.T) {
 		"agent.env": "TWOK_CONFIG_DIR=" + dir + "/settings\nTWOK_JSON=true\n" +
 			`TWOK_ARBITER_TOKEN_FILE="` + dir + `/token"` + "\n"} {
 		path := filepath.Join(dir, name)
-		err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o755))
+		err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755),
+			os.WriteFile(path, []byte(text), 0o755))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -122,7 +123,8 @@ func TestInstalledSettings(t *testing.T) {
 	if err := errors.Join(os.Chmod(dir, 0o755), os.Chmod(filepath.Dir(dir), 0o755)); err != nil {
 		t.Fatal(err)
 	}
-	nobody := " --endpoints " + lab.FreeAddress(t) + " --agents " + lab.FreeAddress(t) + " --timeout 1s"
+	nobody := " --endpoints " + lab.FreeAddress(t) + " --agents " + lab.FreeAddress(t) +
+		" --timeout 1s"
 	for command, want := range map[string]string{
 		"arbiter show":              ours + "/pair Bearer secret",
 		"arbiter history":           ours + "/pair Bearer secret",

@@ -20,7 +20,8 @@ func TestStatusFitsOneScreen(t *testing.T) {
 	rec, _, _, _ := shownRecords(time.Hour)
 	for i := range arbiter.HistoryLen {
 		g := uint64(i + 2)
-		rec.History[i] = arbiter.HistoryEntry{First: g, Last: g, Survivor: 0xa, Name: "a", At: rec.WholeAt}
+		rec.History[i] = arbiter.HistoryEntry{First: g, Last: g, Survivor: 0xa, Name: "a",
+			At: rec.WholeAt}
 	}
 	armed := true
 	for warnings := range 9 {

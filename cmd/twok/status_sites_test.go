@@ -10,8 +10,8 @@ import (
 	"twok/testing/lab"
 )
 
-// A real pair, set up as the README says, so that each site reaches its own health port only: whole,
-// with an alarm, cut, and drained.
+// A real pair, set up as the README says, so that each site reaches its own health port only:
+// whole, with an alarm, cut, and drained.
 func TestStatusFromBothSites(t *testing.T) {
 	lab.Long(t)
 	p := lab.StartPair(t, "3.6", func(c *lab.Config) { c.Mode = lab.External })

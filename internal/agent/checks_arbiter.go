@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"twok/internal/preflight"
+	"twok/internal/stores"
 )
 
 // lookArbiterCertificate connects to the arbiter with the costly checks. While there is something
@@ -14,5 +15,5 @@ func (a *Agent) lookArbiterCertificate(ctx context.Context, f *preflight.Facts, 
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(a.cfg.arbiterDeadline(), checkDeadline))
 	defer cancel()
-	f.Arbiter.Certificates = preflight.LookArbiter(ctx, a.cfg.ArbiterName)
+	f.Arbiter.Certificates = preflight.ArbiterChain(stores.Certificates(ctx, a.cfg.ArbiterName))
 }

@@ -1,25 +1,19 @@
 package preflight
 
 import (
-	"context"
-	"errors"
+	"crypto/x509"
 	"slices"
 	"time"
-
-	"twok/internal/stores"
 )
 
-// LookArbiter returns the certificate of an https arbiter, and those of its CAs.
-func LookArbiter(ctx context.Context, rawURL string) Certificates {
+// ArbiterChain describes the certificate of an arbiter and those of its CAs, or why they were not
+// seen. An arbiter that is not https has neither a chain nor an error.
+func ArbiterChain(chain []*x509.Certificate, err error) Certificates {
 	const what = "the arbiter"
-	chain, err := stores.Certificates(ctx, rawURL)
-	if errors.Is(err, stores.ErrNotHTTPS) {
-		return Certificates{}
-	}
 	if err != nil {
 		return Certificates{TLS: true, Served: []Certificate{{What: what, Err: err}}}
 	}
-	c := Certificates{TLS: true}
+	c := Certificates{TLS: len(chain) > 0}
 	for i, x := range chain {
 		name := what
 		if i > 0 {

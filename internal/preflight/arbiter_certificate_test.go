@@ -9,8 +9,13 @@ import (
 	"testing"
 	"time"
 
+	"twok/internal/stores"
 	"twok/testing/lab"
 )
+
+func arbiterAt(t *testing.T, url string) Arbiter {
+	return Arbiter{Certificates: ArbiterChain(stores.Certificates(lab.Context(t), url+"/pair"))}
+}
 
 func TestArbiterCertificate(t *testing.T) {
 	const day, year = 24 * time.Hour, 365 * 24 * time.Hour
@@ -34,7 +39,7 @@ func TestArbiterCertificate(t *testing.T) {
 			s.TLS = &tls.Config{Certificates: []tls.Certificate{served.Certificate}}
 			s.StartTLS()
 			defer s.Close()
-			f := &Facts{Arbiter: Arbiter{Certificates: LookArbiter(lab.Context(t), s.URL+"/pair")}}
+			f := &Facts{Arbiter: arbiterAt(t, s.URL)}
 			f.Now = time.Now()
 			r := arbiterCertificate(f)
 			if r.State != c.state || r.Bars || !strings.Contains(r.Detail+r.Remedy, c.says) ||
@@ -45,7 +50,7 @@ func TestArbiterCertificate(t *testing.T) {
 	}
 	nobody := lab.FreeAddress(t)
 	for url, want := range map[string]State{"http://" + nobody: OK, "https://" + nobody: NotChecked} {
-		f := &Facts{Arbiter: Arbiter{Certificates: LookArbiter(lab.Context(t), url+"/pair")}}
+		f := &Facts{Arbiter: arbiterAt(t, url)}
 		if r := arbiterCertificate(f); r.State != want {
 			t.Errorf("%s: %+v", url, r)
 		}

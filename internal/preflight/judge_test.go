@@ -82,7 +82,8 @@ func TestNothingSeenIsNoPass(t *testing.T) {
 		}
 	}
 	// The settings say that there is no TLS; there is no record to compare clocks with.
-	want := []string{"settings", "client-certificate", "peer-certificate", "arbiter-certificate", "clock"}
+	want := []string{"settings", "client-certificate", "peer-certificate", "arbiter-certificate",
+		"clock"}
 	if !slices.Equal(passed, want) {
 		t.Errorf("%q pass without a fact, want %q", passed, want)
 	}
@@ -223,7 +224,9 @@ var wrong = []struct {
 	{"client certificate of tomorrow", func(f *Facts) { f.Client.Own.NotBefore = now.Add(time.Second) }, "client-certificate", Refused, "not valid before 2026-03-04T05:06:08Z", "clock", ""},
 	{"client certificate short", func(f *Facts) { f.Client.Own.NotAfter = now.Add(shortTime - time.Second) }, "client-certificate", Warning, "29 days left", "renew", ""},
 	{"client certificate very short", func(f *Facts) { f.Client.Own.NotAfter = now.Add(30 * time.Hour) }, "client-certificate", Warning, "30h0m0s left", "renew", ""},
-	{"arbiter's certificate expired", func(f *Facts) { f.Arbiter.Certificates.Served = []Certificate{{NotAfter: now}} }, "arbiter-certificate", Refused, "expired on", "service install arbiter", ""},
+	{"arbiter's certificate expired", func(f *Facts) {
+		f.Arbiter.Certificates.Served = []Certificate{{NotAfter: now}}
+	}, "arbiter-certificate", Refused, "expired on", "service install arbiter", ""},
 	{"no TLS", func(f *Facts) { f.Client = Certificates{} }, "client-certificate", OK, "no TLS on the client port", "", ""},
 	{"client certificate enough", func(f *Facts) { f.Client.Own.NotAfter = now.Add(shortTime) }, "client-certificate", OK, "30 days", "", ""},
 	{"client certificate unreadable", func(f *Facts) { f.Client.Own = &Certificate{What: "--client-cert", Err: errBoom} }, "client-certificate", Refused, "boom", "PEM", ""},

@@ -11,21 +11,22 @@ import (
 	"net/url"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"twok/arbiter"
 )
 
-// ErrNotHTTPS says that a store's certificate is not watched, because its URL is not https.
-var ErrNotHTTPS = errors.New("the arbiter's URL is not https")
-
 // Certificates connects to an https store as its register does, and sends no request. It returns
 // the store's certificate, followed by the CAs that this machine trusts it by. A certificate that
-// has expired is returned alone.
+// has expired is returned alone. Any other store has none.
 func Certificates(ctx context.Context, raw string) ([]*x509.Certificate, error) {
-	u, err := url.Parse(Tidy(raw))
-	if err != nil || u.Scheme != "https" {
-		return nil, ErrNotHTTPS
+	if !strings.HasPrefix(Tidy(raw), "https://") {
+		return nil, nil
+	}
+	u, err := url.Parse(raw)
+	if err != nil {
+		return nil, parseError(err)
 	}
 	cfg, _, err := secrets{getenv: os.Getenv}.tls(true)
 	if err != nil {

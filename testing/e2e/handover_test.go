@@ -36,7 +36,7 @@ func (p *pair) handedOver(stays string, etcdBefore int) {
 	}
 	code, out, errs := p.run("status", "--arbiter", p.Arbiter, "--endpoints", p.Site(stays).ClientURL)
 	if code != 1 || !strings.Contains(out, "handed over when it stopped") ||
-		!strings.Contains(out, "hand-over\n") {
+		!strings.Contains(out, ": hand-over to "+stays) {
 		p.Errorf("twok status: exit %d\n%s%s", code, out, errs)
 	}
 }

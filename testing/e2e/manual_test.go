@@ -68,8 +68,8 @@ func (r *reader) at(site, commands string, more ...string) string {
 	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c",
 		fmt.Sprintf("twok() { %q \"$@\"; }\n%s", lab.Twok(r), commands))
 	cmd.Dir, cmd.Stdin = r.Config.Dir, strings.NewReader(site+"\n")
-	cmd.Env = []string{"PATH=" + strings.Join(r.path, ":"), "HOME=" + cmd.Dir, "ETCDCTL_ENDPOINTS=" + s.ClientURL,
-		"TWOK_SETTINGS_FILE=" + env}
+	cmd.Env = []string{"PATH=" + strings.Join(r.path, ":"), "HOME=" + cmd.Dir,
+		"ETCDCTL_ENDPOINTS=" + s.ClientURL, "TWOK_SETTINGS_FILE=" + env}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		r.Fatalf("at %s:\n%s\n%v: %s", site, commands, err, out)

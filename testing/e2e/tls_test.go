@@ -51,6 +51,7 @@ func TestTLSAndAuth(t *testing.T) {
 		p.failover(lab.CutLink)
 		issue(t, ca, dir)
 		p.failover(lab.CutKillLeader)
+		p.reported("a", "b")
 	})
 }
 

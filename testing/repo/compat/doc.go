@@ -17,7 +17,7 @@
 //     read from --help, and make targets from the Makefile. Routes, metrics and JSON fields with
 //     their types are those of a tour: a real pair under the program fails over, is paused, drained
 //     and forced, and each command runs with --json. Beside it a second pair gets a proxy and a
-//     hand-over, three members get `twok leader`, and `twok endpoints` gets a small fake of the API.
+//     hand-over, three members get `twok leader`, and `twok endpoints` gets a fake of the API.
 //     `twok service install` needs root and systemd, so its files and JSON fields are those that
 //     its help names.
 //   - stored: records, tokens, twok-memory.json and the arbiter server's directory, as that

@@ -39,7 +39,8 @@ type kubeAPI struct {
 const slicesPath = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
 
 // stockSlice is what apiservers keep in the Service themselves.
-const stockSlice = `{"metadata":{"name":"kubernetes","labels":{"kubernetes.io/service-name":"kubernetes"}},
+const stockSlice = `{"metadata":{"name":"kubernetes",
+"labels":{"kubernetes.io/service-name":"kubernetes"}},
 "addressType":"IPv4","ports":[{"name":"https","port":6443,"protocol":"TCP"}],
 "endpoints":[{"addresses":["127.0.0.1"],"conditions":{"ready":true}}]}`
 
@@ -63,7 +64,8 @@ clusters: [{name: x, cluster: {server: "` + server + `", insecure-skip-tls-verif
 func (k *kubeAPI) flags(node string) []string {
 	config := filepath.Join(k.t.TempDir(), "kubeconfig")
 	write(k.t, config, kubeconfig(k.url))
-	return []string{"--node", node, "--kubeconfig", config, "--port", must(url.Parse(k.url))(k.t).Port()}
+	return []string{"--node", node, "--kubeconfig", config,
+		"--port", must(url.Parse(k.url))(k.t).Port()}
 }
 
 // put stores an object in a collection, under a new version.
@@ -160,12 +162,13 @@ func tourEndpoints(t *testing.T, twok string, s surface, stored string) {
 		server := startKubeAPI(t) // of a
 		a := append(k.flags("a"), "--port", must(url.Parse(server.url))(t).Port())
 		daemon(t, slices.Concat([]string{twok, "endpoints"}, a)...)
-		health := daemon(t, slices.Concat([]string{twok, "endpoints", "--fallback", "--zones", "far,near"},
-			k.flags("b"))...)
+		health := daemon(t, slices.Concat([]string{twok, "endpoints", "--fallback"},
+			[]string{"--zones", "far,near"}, k.flags("b"))...)
 		s.addRoutes(t, "endpoints", health)
 		server.unready.Store(true)
 		k.slice("a", `"ready": false`)
-		s.addJSON(t, "twok endpoints --check", printed(t, twok, nil, "endpoints", append(a, "--check")...))
+		s.addJSON(t, "twok endpoints --check",
+			printed(t, twok, nil, "endpoints", append(a, "--check")...))
 		witness := k.slice("b", "twok/relieved")
 		s.addJSON(t, "slice", witness)
 		write(t, filepath.Join(stored, "endpoints", "slice.json"), witness)
@@ -191,7 +194,8 @@ func TestStoredSlices(t *testing.T) {
 			k.flags("b")...)...)
 		now := values(t, k.slice("b", `"ready": true`))
 		for at, was := range values(t, stored) {
-			noted := strings.HasPrefix(at, ".metadata.annotations.") || strings.HasPrefix(at, ".metadata.labels.")
+			noted := strings.HasPrefix(at, ".metadata.annotations.") ||
+				strings.HasPrefix(at, ".metadata.labels.")
 			if counter := strings.HasSuffix(at, "twok/beat"); noted && (now[at] == was) == counter {
 				t.Errorf("%s was %s, and is written again as %s", at, was, now[at])
 			}

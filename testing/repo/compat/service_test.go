@@ -55,8 +55,8 @@ func recordSettings(t *testing.T, twok string, s surface, stored string) {
 		}
 	}
 	dir := t.TempDir()
-	data, ca, token := filepath.Join(dir, "etcd data"), filepath.Join(dir, "ca.crt"), filepath.Join(dir, "token")
-	config := filepath.Join(dir, "kubeconfig")
+	in := func(name string) string { return filepath.Join(dir, name) }
+	data, ca, token, config := in("etcd data"), in("ca.crt"), in("token"), in("kubeconfig")
 	check(t, os.Mkdir(data, 0o700))
 	for _, file := range []string{ca, token, config} {
 		fillFile(t, file, lab.NewAuthority("CA"))
@@ -70,7 +70,8 @@ func recordSettings(t *testing.T, twok string, s surface, stored string) {
 		"endpoints": {"--kubeconfig", config, "--fallback", "--zones", "far,near"},
 		"arbiter":   {"--host", "arbiter.example"},
 	} {
-		out := output(t, "", slices.Concat([]string{twok, "service", "install", name, "--print"}, flags)...)
+		out := output(t, "",
+			slices.Concat([]string{twok, "service", "install", name, "--print"}, flags)...)
 		settings := regexp.MustCompile(`(?s)==> /etc/\S+\.env [^\n]*\n(.*?)\n==> `).FindSubmatch(out)
 		if settings == nil {
 			t.Fatalf("the installer of the %s prints no settings: %s", name, out)
@@ -114,7 +115,8 @@ func TestStoredSettings(t *testing.T) {
 					if !now["flag-env twok "+command+" "+variable] && !now["flag-env twok arbiter "+variable] {
 						t.Errorf("twok %s does not read %s any more", command, variable)
 					}
-					value = storedAddress.ReplaceAllStringFunc(value, func(string) string { return lab.FreeAddress(t) })
+					value = storedAddress.ReplaceAllStringFunc(value,
+						func(string) string { return lab.FreeAddress(t) })
 					switch {
 					case strings.HasSuffix(variable, "_DIR"):
 						if variable == "TWOK_DATA_DIR" && value != storedDataDir {

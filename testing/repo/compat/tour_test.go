@@ -102,7 +102,8 @@ func (p *tour) run(command string, args ...string) {
 // printed is what a command prints with --json, whatever its exit code.
 func printed(t testing.TB, twok string, env []string, command string, args ...string) []byte {
 	t.Helper()
-	cmd := exec.CommandContext(lab.Context(t), twok, slices.Concat(strings.Fields(command), []string{"--json"}, args)...)
+	cmd := exec.CommandContext(lab.Context(t), twok,
+		slices.Concat(strings.Fields(command), []string{"--json"}, args)...)
 	var said bytes.Buffer
 	cmd.Env, cmd.Stderr = cleanEnv(env...), &said
 	out, err := cmd.Output()
@@ -185,7 +186,8 @@ func (p *tour) keep(moment, site string) {
 	})
 	p.seen.addJSON(p, "record", record)
 	p.seen.addJSON(p, "token", token)
-	for _, kv := range must(p.Client(site).Get(p.Within(), "/twok/agent/", clientv3.WithPrefix()))(p).Kvs {
+	reports := must(p.Client(site).Get(p.Within(), "/twok/agent/", clientv3.WithPrefix()))(p)
+	for _, kv := range reports.Kvs {
 		p.seen.addJSON(p, "/twok/agent/ID", kv.Value)
 	}
 	for name, data := range map[string][]byte{"record.json": record, "token.json": token,
