@@ -18,8 +18,9 @@ import (
 )
 
 // marker is the environment variable that every process of a lab and all its
-// children carry: TWOK_LAB=<lab>/<site>. It finds children that a killed agent left.
-const marker = "TWOK_LAB="
+// children carry: LAB_OF_TWOK=<lab>/<site>. It finds children that a killed agent left. It does not
+// begin with TWOK_, because an agent keeps such variables from the etcd that it supervises.
+const marker = "LAB_OF_TWOK="
 
 // Processes starts processes and ends all of them. A guard, a shell on the other
 // end of a pipe, ends them if this program dies without having done so.
