@@ -181,6 +181,7 @@ func tourEndpoints(t *testing.T, twok string, s surface, stored string) {
 // A publisher adopts the zones that a released one has noted, when that one's server is not ready.
 // The publisher of the slice's own node keeps each annotation as it was.
 func TestStoredSlices(t *testing.T) {
+	t.Parallel()
 	eachReleaseWith(t, "endpoints", func(t *testing.T, dir string) {
 		stored := must(os.ReadFile(filepath.Join(dir, "stored", "endpoints", "slice.json")))(t)
 		k := startKubeAPI(t)

@@ -101,6 +101,7 @@ var storedAddress = regexp.MustCompile(`(127\.0\.0\.1|0\.0\.0\.0):\d+`)
 // Today's installer reads each stored settings file, and today's service knows each of its
 // variables and starts with them. Paths and ports are replaced by the test's own.
 func TestStoredSettings(t *testing.T) {
+	t.Parallel()
 	now := offered(t, lab.Twok(t), checkout(t))
 	eachReleaseWith(t, "service", func(t *testing.T, dir string) {
 		for _, file := range find(t, dir, "stored", "settings", "*.env") {

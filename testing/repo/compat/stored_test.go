@@ -108,6 +108,7 @@ var loopback = regexp.MustCompile(`127\.0\.0\.1:\d+`)
 
 // An agent that finds a stored memory and a record that it has never seen writes the file again.
 func TestStoredMemory(t *testing.T) {
+	t.Parallel()
 	checkout(t)
 	other := arbiter.Record{ID: arbiter.NewID(), Nonce: arbiter.NewNonce(), ClusterID: 1, Generation: 1}
 	record := must(arbiter.Encode(other))(t)

@@ -121,6 +121,7 @@ func TestCommandLine(t *testing.T) {
 
 // Routes, metrics and JSON fields only grow.
 func TestOutputs(t *testing.T) {
+	t.Parallel()
 	lab.Long(t)
 	twok, root := lab.Twok(t), checkout(t)
 	now, structs := offered(t, twok, root), declaredStructs(t, root)

@@ -144,6 +144,7 @@ func eachReleaseWith(t *testing.T, command string, f func(t *testing.T, dir stri
 
 // A member reads the weight that a released program has stored for another one.
 func TestStoredWeights(t *testing.T) {
+	t.Parallel()
 	lab.Long(t)
 	eachReleaseWith(t, "leader", func(t *testing.T, dir string) {
 		stored := must(os.ReadFile(filepath.Join(dir, "stored", "leader", weightsFile)))(t)
