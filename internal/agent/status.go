@@ -223,7 +223,9 @@ const reasonStuck = "agent-stuck"
 // Status is the agent's latest status. While the agent itself hangs, the member is unprotected.
 func (a *Agent) Status() Status {
 	st := *a.status.Load()
-	st.Restored = a.restored.Load()
+	if st.Restored = a.restored.Load(); st.Restored && !st.Armed {
+		st.Unprotected = true // also if the record says that a member is away by plan
+	}
 	if wrong := a.settings.Load(); wrong != nil {
 		st.Settings = *wrong
 	}

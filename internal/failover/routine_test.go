@@ -146,3 +146,18 @@ func TestFormerURLs(t *testing.T) {
 	same(t, "the learner's listing", l.Self, NotListed)
 	same(t, "the leftover", l.Leftover, idC)
 }
+
+// A leader below the commit mark has a restored log, which lacks the token's entry.
+func TestRestoredPairWritesItsToken(t *testing.T) {
+	for above, want := range map[uint64]bool{0: false, 1: true} {
+		s := representative(Leading)
+		s.NoteAge = s.P.ConfirmEach
+		s.Arb = ReadRecord
+		rec := s.Rec
+		rec.MarkGeneration = rec.Generation
+		rec.MarkIndex = s.Obs.Commit + above
+		s, _ = Step(s, readOf(rec))
+		same(t, "the mark is written", s.Purpose, ForMark)
+		same(t, "the token is written again", s.TokStale, want)
+	}
+}

@@ -245,6 +245,9 @@ func (m *machine) notes() {
 		rec.Confirmed.Index != 0:
 		m.swap(ForWhole, NoteWhole(*rec, a, b, o.Commit, m.e.Stamp))
 	case m.noteDue():
+		// Both members were restored. Their new log lacks the token's entry, which a claim needs (P15).
+		restored := rec.MarkGeneration == rec.Generation && o.Commit < rec.MarkIndex
+		s.TokStale = s.TokStale || restored
 		m.swap(ForMark, Mark(*rec, o.Commit, m.e.Stamp))
 	case s.NoteAge >= s.P.ConfirmEach:
 		m.do(Action{Kind: ReadRecord})

@@ -72,8 +72,8 @@ func (a Account) Command(ctx context.Context, program string, args ...string) *e
 	return cmd
 }
 
-// Output runs a Command. If the unit has no capabilities, neither has the command: root without them
-// cannot read the private files of other users.
+// Output runs a Command. If the unit has no capabilities, neither has the command: root without
+// them cannot read the private files of other users.
 func (t *Trial) Output(cmd *exec.Cmd) (out []byte, err error) {
 	if t.plan.User.UID != 0 || !slices.Contains(t.plan.Unit.lines, "CapabilityBoundingSet=") {
 		return cmd.Output()

@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"twok/internal/pairtoken"
 	"twok/testing/lab"
 )
 
@@ -94,4 +96,54 @@ func TestSurvivorWithExpiredCertificate(t *testing.T) {
 	}
 	issue(t, ca, dir)
 	p.wholeAndAudited()
+}
+
+// TestRestoreUnderWholeRecord: a restore with the old cluster token, whose snapshot is as new as the
+// record. A member that then says that it is armed takes over.
+func TestRestoreUnderWholeRecord(t *testing.T) {
+	long(t)
+	for _, failover := range []bool{false, true} {
+		t.Run(fmt.Sprint("after a failover ", failover), func(t *testing.T) {
+			t.Parallel()
+			p := prepare(t, "3.7", external)
+			r := newReader(p, "backup.md")
+			p.Must(p.Start(p.Within()))
+			p.WaitForWhole()
+			if failover {
+				p.Must(p.Site("b").Kill())
+				p.role("a", "alone")
+				p.Must(p.Site("b").Start())
+				p.WaitForWhole()
+			}
+			r.put("a", "saved")
+			r.at("a", r.block("snapshot save"))
+			args, oldToken := p.Site("a").EtcdArgs(), "etcd-cluster"
+			if i := slices.Index(args, "--initial-cluster-token"); i >= 0 {
+				oldToken = args[i+1]
+			}
+			for _, site := range lab.Sites {
+				p.Must(p.Site(site).Kill())
+			}
+			for _, site := range lab.Sites {
+				p.Must(os.Rename(p.Site(site).DataDir, p.Site(site).DataDir+".old"))
+				r.restoreAt(site, "restored-1", oldToken)
+			}
+			for _, site := range lab.Sites {
+				p.Must(p.Site(site).Start())
+			}
+			r.armed()
+			lab.Eventually(t, "the token is written again", func(ctx context.Context) error {
+				got, err := p.Client("a").Get(ctx, pairtoken.Key)
+				if err == nil && got.Kvs[0].ModRevision < 1e9 { // the page's --bump-revision
+					err = fmt.Errorf("it is of revision %d", got.Kvs[0].ModRevision)
+				}
+				return err
+			})
+			r.armed()
+			p.Must(p.Site("b").Kill())
+			p.role("a", "alone")
+			p.Must(p.Site("b").Start())
+			r.has("saved", true)
+		})
+	}
 }

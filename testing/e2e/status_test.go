@@ -223,6 +223,7 @@ func TestStatusAfterRestoreWithOldToken(t *testing.T) {
 				if strings.Contains(out, "force a claim") || strings.Contains(out, "arbiter claim") {
 					t.Errorf("it points to a forced claim:\n%s", out)
 				}
+				p.health(site, "the alert fires", func(h lab.Health) bool { return h.Unprotected })
 			}
 
 			restoreBoth(".second")

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"twok/internal/agent"
 	"twok/testing/lab"
 )
 
@@ -129,13 +128,6 @@ func (p *pair) install(m member, flags string) string {
 		flags += " -- " + m.command
 	}
 	return p.says(m.Machine, proxied+"twok service install agent "+flags, 0)
-}
-
-// status is the /health of a member's agent.
-func (p *pair) status(m member) (st agent.Status) {
-	p.Helper()
-	p.must(json.Unmarshal([]byte(m.Run("curl -s http://127.0.0.1:7380/health")), &st))
-	return st
 }
 
 // handedOver is the generation of the last hand-over in the record's history.
