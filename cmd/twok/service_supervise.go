@@ -89,12 +89,7 @@ func (in *installation) separateVariables(etcds service.State) {
 	for _, name := range inherit.ForArbiter(etcds.Environment) {
 		in.Settings.Set(name, "") // a file of variables would win over Environment=
 	}
-	private := []string{"TWOK_*"}
-	for _, name := range inherit.ForArbiter(in.Settings.Environ()) {
-		if !slices.Contains(shared, name) {
-			private = append(private, name)
-		}
-	}
+	private := inherit.Private(shared, in.Settings.Environ())
 	variable := envName("private-variables") + "=" + strings.Join(private, ",")
 	in.checkEnv = append(in.checkEnv, variable)
 	in.Unit.Set("Environment", service.Words(append(etcds.Environment, variable)...))

@@ -87,7 +87,9 @@ func (w *watcher) fromFlags(f etcdproc.Flags) {
 	if len(f.Cluster) == 0 && !f.Advertises {
 		return // a wrapper's flags are etcd's defaults
 	}
-	w.flagged = slices.Concat(slices.Collect(maps.Values(f.Cluster))...)
+	others := maps.Clone(f.Cluster)
+	delete(others, f.Name) // the list may spell the own URLs differently
+	w.flagged = slices.Concat(slices.Collect(maps.Values(others))...)
 	before := w.mem.site().PeerURLs
 	err := w.mem.setSite(func(s *siteInfo) bool {
 		changed := len(s.PeerURLs) == 0

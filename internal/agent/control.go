@@ -36,13 +36,16 @@ func (a *Agent) serveControl(ctx context.Context, dir fs.FileInfo) {
 		}
 		_ = json.NewEncoder(w).Encode(control.AnswerOf(out, err)) // it fails if the command has gone
 	})
-	l, err := control.Listen(dir)
-	if err == nil {
-		srv := &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second}
-		defer context.AfterFunc(ctx, func() { srv.Close() })()
-		err = srv.Serve(l)
-	}
-	if !errors.Is(err, http.ErrServerClosed) {
-		a.log.Warn("twok hand-over and the hooks of etcd's unit cannot reach this agent", zap.Error(err))
+	srv := &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second}
+	defer context.AfterFunc(ctx, func() { srv.Close() })()
+	for failures := 0; ctx.Err() == nil; failures++ {
+		l, err := control.Listen(dir)
+		if err == nil {
+			err = srv.Serve(l)
+		}
+		if !errors.Is(err, http.ErrServerClosed) && failures%60 == 0 {
+			a.log.Warn("twok hand-over and the hooks of etcd's unit cannot reach this agent", zap.Error(err))
+		}
+		sleep(ctx, time.Second) // another process may have the socket's name
 	}
 }

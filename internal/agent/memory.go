@@ -66,6 +66,9 @@ type siteInfo struct {
 	Advertised []string `json:"advertised_peer_urls,omitempty"`
 	// Former has what PeerURLs were before such changes, until the member list has caught up.
 	Former [][]string `json:"former_peer_urls,omitempty"`
+
+	// FencedAsNew: the cluster that etcd has founded here is kept down, and so does not age (P23).
+	FencedAsNew bool `json:"fenced_as_new,omitempty"`
 }
 
 // readMemory reads the file. The memory is empty if there is no file, and after an error.

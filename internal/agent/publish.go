@@ -19,6 +19,7 @@ func (a *Agent) note(s failover.State, e failover.Event, next failover.State, li
 			zap.Stringer("to", next.Phase), zap.String("reason", a.cfg.Mode.reason(&next)),
 			zap.Strings("actions", line.Actions), zap.Uint64("generation", line.Generation))
 	}
+	a.noteFounded(&next)
 	st := statusOf(next, a.cfg.ArbiterName, p)
 	st.Name, st.Etcd.Error = a.mem.site().Name, a.watch.troubles()
 	st.Others = othersOf(a.mem.site())
@@ -44,5 +45,21 @@ func (a *Agent) note(s failover.State, e failover.Event, next failover.State, li
 			zap.Bool("unprotected", st.Unprotected), zap.String("reason", st.Reason),
 			zap.String("remedy", st.Remedy), zap.Uint64("generation", st.Generation),
 			zap.String("etcd_error", st.Etcd.Error))
+	}
+}
+
+// noteFounded keeps siteInfo.FencedAsNew, until the member has rejoined or the record has ended.
+func (a *Agent) noteFounded(s *failover.State) {
+	fenced := s.KeepDown && s.KeepDownFor == failover.Founded
+	if !fenced && !s.Whole() && s.RecStatus != failover.Absent {
+		return
+	}
+	err := a.mem.setSite(func(site *siteInfo) bool {
+		changed := site.FencedAsNew != fenced
+		site.FencedAsNew = fenced
+		return changed
+	})
+	if err != nil {
+		a.log.Warn("that this cluster is new could not be stored", zap.Error(err))
 	}
 }

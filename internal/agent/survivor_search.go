@@ -89,7 +89,9 @@ func (a *Agent) findSurvivor(ctx context.Context, rec arbiter.Record) {
 	ask := func(ctx context.Context, url string) (etcdapi.Member, error) {
 		ms, err := a.dialer.PeerMembers(ctx, url)
 		i := slices.IndexFunc(ms, func(m etcdapi.Member) bool { return m.ID == rec.Survivor.ID })
-		if i < 0 {
+		// The list of this member's own etcd names the survivor too, beside a second voter.
+		another := func(m etcdapi.Member) bool { return m.ID != rec.Survivor.ID && !m.Learner }
+		if i < 0 || slices.ContainsFunc(ms, another) {
 			return etcdapi.Member{}, errors.Join(err, etcdapi.ErrAnotherMember)
 		}
 		return ms[i], nil

@@ -81,6 +81,9 @@ func (w *watcher) peek() {
 	if p.TokenRead {
 		w.obs.Holds(p.Token)
 		w.obs.Corrupt, w.obs.Founded = p.Corrupt, p.Founded
+		if p.InUse && w.mem.site().FencedAsNew {
+			_, p.InUse = w.onlyEver(p.Member)
+		}
 		w.obs.InUse = p.InUse
 		voters := failover.VotersOf(etcdapi.Configuration(p.Members))
 		w.lone = voters.Count == 1 && voters.IDs[0] == p.Member

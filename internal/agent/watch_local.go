@@ -226,7 +226,11 @@ func wrapKey(err error) error {
 // onlyEver says whether the database is known never to have had another member than this one,
 // and whether that cluster is in use.
 func (w *watcher) onlyEver(id uint64) (only, inUse bool) {
-	only, inUse, err := member.OnlyEver(w.cfg.DataDir, id, time.Now())
+	servedUntil := time.Now()
+	if w.mem.site().FencedAsNew {
+		servedUntil = time.Time{}
+	}
+	only, inUse, err := member.OnlyEver(w.cfg.DataDir, id, servedUntil)
 	if err != nil {
 		w.log.Debug("the members in the database", zap.Error(err)) // the check stored-members tells
 	}

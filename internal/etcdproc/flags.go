@@ -40,7 +40,7 @@ type Flags struct {
 	// "--name", "ETCD_NAME" or "name in /etc/etcd.yml".
 	Sources map[string]string
 
-	Advertises bool // PeerURLs were given, and are not etcd's default
+	Advertises bool // this start of etcd is known to have been given PeerURLs
 	// Founds says that etcd makes a new cluster of this one member on an empty data directory.
 	Founds bool
 	Joins  bool // --initial-cluster-state is existing
@@ -335,11 +335,29 @@ func flagsOf(id StartID) (Flags, error) {
 	if err != nil {
 		return Flags{}, err
 	}
+	if f.ConfigFile != "" && editedSince(id, f.ConfigFile) {
+		f.Advertises = false // its URLs may be meant for the next start
+	}
 	// Another process may have got the same PID meanwhile.
 	if _, now, err := stat(id.PID); err != nil || now != id {
 		return Flags{}, fmt.Errorf("flags of etcd: process %d just exited: %w", id.PID, ErrNotRunning)
 	}
 	return f, nil
+}
+
+// editedSince says whether a file of a process may have changed since that process started.
+func editedSince(id StartID, path string) bool {
+	base := "root"
+	if !filepath.IsAbs(path) {
+		base = "cwd"
+	}
+	var st unix.Stat_t
+	started, err := startedAt(id)
+	if err != nil || unix.Stat(fmt.Sprintf("/proc/%d/%s/%s", id.PID, base, path), &st) != nil {
+		return true
+	}
+	const precision = 20 * time.Millisecond // of the start's time
+	return time.Unix(st.Ctim.Unix()).After(started.Add(precision))
 }
 
 // readIn reads a file by the process's root (symbolic links stay inside) and working directory.

@@ -177,6 +177,18 @@ func TestFlagsOfRunning(t *testing.T) {
 		if g, err := e2.Flags(ctx); err != nil || !reflect.DeepEqual(f, g) {
 			t.Fatalf("of the next start: %+v, %v", g, err)
 		}
+
+		// URLs in a file that was edited after the start are not this etcd's.
+		if err := e2.Start(ctx); err != nil {
+			t.Fatal(err)
+		}
+		s.Serving()
+		if err := os.WriteFile(dir+"/real.yaml", []byte(text+"# edited\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if g, err := e2.Flags(ctx); err != nil || !f.Advertises || g.Advertises {
+			t.Fatalf("advertises before the edit: %t, after it: %t, %v", f.Advertises, g.Advertises, err)
+		}
 	})
 }
 

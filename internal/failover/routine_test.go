@@ -1,6 +1,10 @@
 package failover
 
-import "testing"
+import (
+	"testing"
+
+	"twok/arbiter"
+)
 
 // stalls runs a leader's agent through outages of the other member, in which etcd still says that
 // it leads. It returns the ticks until the agent stops etcd for a claim, or zero.
@@ -125,6 +129,26 @@ func TestHaltedEtcd(t *testing.T) {
 	s = representative(Fenced)
 	tick(LaunchHalted)
 	same(t, "an overridden survivor's locks are given up", asks(acts, Release), false)
+}
+
+// A former survivor would serve as soon as it runs, also if the arbiter is away by then. So it is
+// kept down although a person has stopped it.
+func TestHaltedFormerSurvivor(t *testing.T) {
+	for _, onLoss := range []bool{false, true} {
+		s := representative(Lost)
+		s.P.StopOnLoss = onLoss
+		s.Rec.Generation++
+		s.Rec.History[s.Rec.HistoryCount()] = arbiter.HistoryEntry{
+			First: s.Rec.Generation, Last: s.Rec.Generation, Survivor: idB, Forced: true}
+		s.Rec.History[s.Rec.HistoryCount()-2].Survivor = idA
+		halted := Event{Kind: Tick, Obs: obsOf(EtcdAway)}
+		halted.Obs.Launch = LaunchHalted
+		s, acts := Step(s, halted)
+		same(t, "the locks are taken", asks(acts, Stop), true)
+		s, _ = Step(s, Event{Kind: Stopped, Outcome: Done})
+		_, acts = Step(s, halted)
+		same(t, "the locks are given up", asks(acts, Release), false)
+	}
 }
 
 // A voter updates its URLs. A learner under former URLs is added anew.

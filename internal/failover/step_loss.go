@@ -18,7 +18,7 @@ func (s *State) claimedAgainst() bool {
 func (m *machine) stopOnLoss() bool {
 	s := &m.s
 	comesBack := s.Rec.HandOver && s.Obs.Restarted // its etcd serves nobody before it has a leader
-	wanted := s.Obs.Launch == LaunchAnnounced ||
+	wanted := s.Obs.Launch == LaunchAnnounced || s.Obs.Launch == LaunchHalted && s.mayLeadAlone() ||
 		s.Obs.Launch == LaunchFree && s.P.StopOnLoss && !comesBack
 	if !wanted || !s.claimedAgainst() || s.Rec.Confirmed.Index == 0 || m.refuse(ToStopOnLoss) != None {
 		return false
@@ -29,10 +29,19 @@ func (m *machine) stopOnLoss() bool {
 	return true
 }
 
-// fenceRemoved keeps down an etcd that could not lead if it ran.
+// fenceRemoved keeps down the etcd of a member that the survivor has removed.
 func (m *machine) fenceRemoved() {
 	m.fence(Overridden)
-	m.s.Optional = true
+	m.s.Optional = !m.s.mayLeadAlone()
+}
+
+// mayLeadAlone says whether these data may hold a claim of their own, so that etcd would serve as
+// soon as it runs (P16). They do not if all claims since their token are the present survivor's.
+func (s *State) mayLeadAlone() bool {
+	rec, n := &s.Rec, s.Rec.HistoryCount()
+	theirs := n > 0 && s.hasToken() && s.Tok.RecordID == rec.ID &&
+		rec.History[n-1].First == s.Tok.Generation+1
+	return !s.Obs.Blank && !theirs
 }
 
 // leaveHalted gives up a lock that safety does not need when a person has stopped etcd, and says

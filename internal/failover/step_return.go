@@ -154,7 +154,8 @@ func (m *machine) join() {
 		m.enter(Lost) // a loss
 	}
 	if why := m.refuse(ToJoin); why != None {
-		if why == Drained && !m.endHandOver() && !s.KeepDown && s.Obs.Launch != LaunchHalted {
+		leftAlone := s.Obs.Launch == LaunchHalted && !s.mayLeadAlone()
+		if why == Drained && !m.endHandOver() && !s.KeepDown && !leftAlone {
 			m.fenceRemoved() // or the removed etcd would crash-loop for days
 		}
 		m.enter(m.waiting())
@@ -167,6 +168,9 @@ func (m *machine) join() {
 		return
 	}
 	if s.Obs.Launch != LaunchFree { // etcd may come back with other URLs, or under repair (P27)
+		if !s.KeepDown && s.mayLeadAlone() {
+			m.fenceRemoved()
+		}
 		m.enter(m.waiting())
 		s.Why = EtcdDown
 		return

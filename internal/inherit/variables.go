@@ -35,3 +35,14 @@ func ForArbiter(environ []string) (names []string) {
 func IsProxy(name string) bool {
 	return slices.Contains([]string{"HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY"}, strings.ToUpper(name))
 }
+
+// Private lists the variables that a supervised etcd must not get. It also has those that may be
+// added to the agent's settings later, but not the shared ones, which etcd's own unit sets.
+func Private(shared, settings []string) []string {
+	private := append(ForArbiter(settings), "AWS_*", "KUBECONFIG",
+		"HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "http_proxy", "https_proxy", "no_proxy")
+	slices.Sort(private)
+	return slices.DeleteFunc(slices.Compact(private), func(pattern string) bool {
+		return len(Without(shared, pattern)) < len(shared)
+	})
+}

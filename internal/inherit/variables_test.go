@@ -2,6 +2,7 @@ package inherit
 
 import (
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -15,5 +16,14 @@ func TestVariables(t *testing.T) {
 	}
 	if got, want := ForArbiter(environ), []string{"AWS_REGION", "https_proxy"}; !slices.Equal(got, want) {
 		t.Errorf("for the arbiter are %q, want %q", got, want)
+	}
+}
+
+func TestPrivate(t *testing.T) {
+	environ := []string{"AWS_REGION=etcd", "AWS_PROFILE=agent", "NO_PROXY=etcd", "https_proxy=later"}
+	private := Private([]string{"AWS_REGION", "NO_PROXY"}, []string{"AWS_PROFILE=agent"})
+	got := Without(environ, strings.Join(private, ","))
+	if want := []string{"AWS_REGION=etcd", "NO_PROXY=etcd"}; !slices.Equal(got, want) {
+		t.Errorf("etcd gets %q, want %q", got, want)
 	}
 }

@@ -151,8 +151,11 @@ func (db *database) readMembers(t *tree) error {
 	if err != nil || len(db.members) != 1 || len(db.removed) != 0 {
 		return err
 	}
-	return t.each(bucketKey, false, func(Element) (bool, error) {
+	return t.each(bucketKey, true, func(e Element) (bool, error) {
 		db.revisions++
+		if len(e.Key) >= 8 && binary.BigEndian.Uint64(e.Key) > newRevisions { // others were compacted
+			db.revisions = newRevisions + 1
+		}
 		return db.revisions > newRevisions, nil
 	})
 }

@@ -109,12 +109,17 @@ func (p *Plan) Apply(ctx context.Context, log io.Writer) (changed bool, err erro
 
 // replace stops a unit, unless it is the stand-in already, whose stop would stop this service.
 func (p *Plan) replace(ctx context.Context, log io.Writer, unit string) error {
-	if unit == p.StandIn {
-		if s, err := Show(ctx, unit); err != nil || s.Sub == "exited" {
-			return err
-		}
+	if unit != p.StandIn {
+		return disable(ctx, log, unit)
 	}
-	return disable(ctx, log, unit)
+	s, err := Show(ctx, unit)
+	if err != nil || s.Sub == "exited" {
+		return err
+	}
+	if err := systemctl(ctx, log, "disable", unit); err != nil {
+		return err
+	}
+	return stopAlone(ctx, log, unit)
 }
 
 // retired are the files of twok's own units among those that are replaced.

@@ -35,10 +35,11 @@ const (
 
 // elsewhere are the steps of the program at which no scenario stands, and why.
 var elsewhere = map[string]string{
-	"agent/undo/": "only an etcd that does not start leads there: TestGivenBack of testing/e2e",
-	"leader/":     "twok leader is not for a pair: TestInterruptedMove of testing/e2e/leader",
-	"wal/undo/":   "TestUndo of walsurgery",
-	"wal/staged/": "the append of a forced claim, which a person orders: TestForcedKilled and TestForcedRemovedKilled of testing/e2e",
+	"agent/undo/":        "only an etcd that does not start leads there: TestGivenBack of testing/e2e",
+	"agent/update-urls/": "one request to etcd, and no state of the agent's: TestRoutine of testing/e2e/install",
+	"leader/":            "twok leader is not for a pair: TestInterruptedMove of testing/e2e/leader",
+	"wal/undo/":          "TestUndo of walsurgery",
+	"wal/staged/":        "the append of a forced claim, which a person orders: TestForcedKilled and TestForcedRemovedKilled of testing/e2e",
 }
 
 // steps are scenarios that stop an agent at a step and do something to it there. What, follows from the seed.

@@ -112,6 +112,28 @@ func (p *pair) survivorMoves() {
 	p.listed()
 }
 
+// stopDuringRejoin stops a member whose start still waits, because the other one is out of reach.
+func (p *pair) stopDuringRejoin() {
+	p.systemctl(p.a, "stop")
+	p.systemctl(p.b, "stop")
+	p.a.Run("systemctl start --no-block etcd; sleep 2")
+	p.systemctl(p.a, "stop")
+	p.says(p.a.Machine, "pgrep -x etcd", 1)
+	p.systemctl(p.b, "start")
+	p.systemctl(p.a, "start")
+}
+
+// newPath moves the data directory and back. The agent's sandbox has to be told, as the manual says.
+func (p *pair) newPath() {
+	for _, move := range [][2]string{{p.a.dataDir, "/srv/moved"}, {"/srv/moved", p.a.dataDir}} {
+		p.systemctl(p.a, "stop")
+		p.a.Run(fmt.Sprintf("mv %[1]s %[2]s; echo ETCD_DATA_DIR=%[2]s >>/etc/default/etcd", move[0], move[1]))
+		p.install(p.a, "--data-dir "+move[1]+" --skip-check --wait 0")
+		p.systemctl(p.a, "start")
+		p.armed()
+	}
+}
+
 func (p *pair) newDisk() {
 	p.systemctl(p.b, "stop")
 	p.b.Run(fmt.Sprintf("mv %[1]q /srv/old; install -d -m 700 -o %s %[1]q", p.b.dataDir, p.b.user))
@@ -262,11 +284,14 @@ func (p *pair) downgradeBeforeHandOver() {
 
 // removal ends with a restart of each etcd under its own unit, as it was.
 func (p *pair) removal() {
+	p.a.Put("/etc/systemd/system/client.service", fmt.Appendf(nil, client, "Requires", 2379), 0o644)
+	p.a.Run("systemctl daemon-reload; systemctl start client")
 	for _, m := range p.members() {
 		p.until(m, "is at rest", func(st agent.Status) bool { return st.Whole })
 		p.says(m.Machine, "twok service remove agent --purge", 0)
 		p.written()
 	}
+	p.says(p.a.Machine, "systemctl is-active client && systemctl stop client", 0)
 	p.removed = true
 	for _, m := range p.members() {
 		p.says(m.Machine, "dpkg --purge twok; ls /etc/systemd/system | grep -c 'twok\\|service.d' || true", 0, "\n0\n")
