@@ -156,7 +156,7 @@ func (in *installation) serverCertificate() (hosts []string, ca string, err erro
 	}
 	end, expiring := pair.Expiring(time.Now())
 	_, caExpiring := authority.Expiring(time.Now())
-	given, handMade := in.get("cert") != arbiterCert, authority.Key == nil && pair.Cert != nil
+	given, handMade := in.get("cert") != arbiterCert, !authority.MayReplace(pair)
 	if expiring && (given || handMade) {
 		in.next = append(in.next, "", fmt.Sprintf("%s is valid until %s. twok has not made it, "+
 			"so renew it yourself.", in.get("cert"), end.Format(time.DateOnly)))

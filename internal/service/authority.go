@@ -86,6 +86,30 @@ func (ca KeyPair) Issue(hosts []string) (KeyPair, error) {
 	return sign(c, &signer)
 }
 
+// MayReplace says whether a server's certificate may be overwritten by one from this CA. One that
+// another CA has signed may not, because the members may trust that CA alone.
+func (ca KeyPair) MayReplace(server KeyPair) bool {
+	if ca.Key == nil {
+		return server.Cert == nil
+	}
+	leaf := firstCertificate(server.Cert)
+	if leaf == nil {
+		return true // missing or damaged, so no member can rely on it
+	}
+	issuer := firstCertificate(ca.Cert)
+	return issuer != nil && leaf.CheckSignatureFrom(issuer) == nil
+}
+
+// firstCertificate is nil if the PEM text has none that can be parsed.
+func firstCertificate(text []byte) *x509.Certificate {
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		if c, err := x509.ParseCertificate(block.Bytes); err == nil {
+			return c
+		}
+	}
+	return nil
+}
+
 // Hosts lists the names and addresses of the certificate.
 func (p KeyPair) Hosts() ([]string, error) {
 	pair, err := tls.X509KeyPair(p.Cert, p.Key)

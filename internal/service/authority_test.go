@@ -42,3 +42,34 @@ func TestRenewedAuthority(t *testing.T) {
 		}
 	}
 }
+
+func TestAuthorityReplacesOnlyItsOwn(t *testing.T) {
+	must := func(p KeyPair, err error) KeyPair {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return p
+	}
+	ours := must(NewAuthority(time.Now().AddDate(-21, 0, 0)))
+	other := must(NewAuthority(time.Now())) // of the same name, so only the signature differs
+	own := must(ours.Issue([]string{"arbiter.example"}))
+	foreign := must(other.Issue([]string{"arbiter.example"}))
+	for name, c := range map[string]struct {
+		ca, server KeyPair
+		want       bool
+	}{
+		"its own, expired":      {ours, own, true},
+		"from before a renewal": {must(ours.Renew(time.Now())), own, true},
+		"none":                  {ours, KeyPair{}, true},
+		"damaged":               {ours, KeyPair{Cert: []byte("x")}, true},
+		"a first installation":  {KeyPair{}, KeyPair{}, true},
+		"another CA's":          {ours, foreign, false},
+		"another CA's, no key":  {ours, KeyPair{Cert: foreign.Cert}, false},
+		"a CA without its key":  {KeyPair{Cert: ours.Cert}, own, false},
+	} {
+		if got := c.ca.MayReplace(c.server); got != c.want {
+			t.Errorf("%s: %t", name, got)
+		}
+	}
+}
