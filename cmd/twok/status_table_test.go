@@ -1,7 +1,10 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
+	"net/http"
+	"net/http/httptest"
 	"regexp"
 	"strings"
 	"testing"
@@ -208,6 +211,56 @@ func TestStatusOutlook(t *testing.T) {
 			(len(got.Cures) > 0) != (c.protection == overview.Unknown || got.Members[0].Armed == nil &&
 				got.State == overview.Together) {
 			t.Errorf("at %s, want %s, %q:\n%s", c.place, c.protection, c.outlook, out)
+		}
+	}
+}
+
+// No agent can claim in a store that answers without a usable record.
+func TestStatusPromisesNothingWithoutRecord(t *testing.T) {
+	whole, _, _, _ := shownRecords(0)
+	leads := shownSite{etcd: "leads", role: f.Leading}
+	full := shownSite{etcd: "follows", role: f.Following, why: "disk-full"}
+	waits := shownSite{etcd: "no-leader", role: f.Leaderless, why: "no-leader"}
+	for name, value := range map[string][]byte{"absent": nil, "empty": {}, "garbage": []byte("x")} {
+		store := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if value == nil {
+				w.WriteHeader(http.StatusNotFound)
+				return
+			}
+			w.Header().Set("ETag", `"1"`)
+			http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(value))
+		}))
+		t.Cleanup(store.Close)
+		for _, pair := range []shownPair{{leads, full, false, whole}, {waits, waits, true, whole}} {
+			args := pair.serve(t, "outside")
+			args[len(args)-1] = store.URL + "/pair"
+			out, _, _ := twok(t, append(args, "--json")...)
+			var got overview.Pair
+			if err := json.Unmarshal([]byte(out), &got); err != nil {
+				t.Fatal(err)
+			}
+			if !strings.HasSuffix(got.Outlook, "is not known: "+got.Arbiter.State+".") ||
+				got.Protection != overview.No {
+				t.Errorf("%s:\n%s", name, out)
+			}
+		}
+	}
+}
+
+// An open health port is advised only where the agents' reports cannot be read.
+func TestStatusOfAgentWithoutReport(t *testing.T) {
+	whole, _, _, _ := shownRecords(0)
+	leads := shownSite{etcd: "leads", role: f.Leading}
+	alarmed := shownSite{etcd: "leads", role: f.Leading, errors: []string{"alarm:NOSPACE"}}
+	stuck := shownSite{etcd: "no-leader", role: f.Leaderless, why: "disk-full"}
+	for want, pair := range map[string]shownPair{
+		"no report in etcd, because it is stopped": {leads, shownSite{etcd: "follows"}, false, whole},
+		"no report in etcd, because etcd has an":   {alarmed, shownSite{etcd: "follows"}, false, whole},
+		"a --health-listen":                        {stuck, stuck, true, whole},
+	} {
+		out, _, _ := twok(t, pair.serve(t, "a")...)
+		if !strings.Contains(out, want) || strings.Contains(out, "--health-listen") != pair.cut {
+			t.Errorf("want %q:\n%s", want, out)
 		}
 	}
 }

@@ -113,6 +113,11 @@ func (j *judge) whoTakesOver() {
 		j.cureRecord()
 		return
 	}
+	if len(claims) > 0 && j.wrong != "" {
+		j.next("Whether a member takes over is not known: %s.", j.wrong)
+		j.cureRecord()
+		return
+	}
 	if len(claims) > 0 && !paused {
 		j.next("A failover is under way: unless a leader is elected first, " +
 			"one member takes over when claim-after has passed.")

@@ -40,9 +40,11 @@ func (j *judge) together(leader string) {
 		j.next("The pair is %s. Until that ends, nothing can write if the link or a site is lost.",
 			suspended)
 		return
-	case len(not) == 0 && j.wrong != "": // the agents may not have read it yet
+	case (len(not) == 0 || len(armed) > 0) && j.wrong != "": // the agents may not have read it yet
 		j.next("What a network partition would do is not known: %s.", j.wrong)
-		j.Protection = Unknown
+		if len(not) == 0 {
+			j.Protection = Unknown
+		}
 		j.cureRecord()
 	case len(armed) > 0 && j.Arbiter.failed(): // the agents read the record only once a minute
 		j.next("Whether a member could take over is not known: " + arbiterNeeded)
@@ -118,6 +120,19 @@ func (j *judge) noAgent() {
 
 // cureAgents says how to see the agents of these members.
 func (j *judge) cureAgents(unseen []Member) {
+	alarm := slices.ContainsFunc(j.Members, func(m Member) bool {
+		return strings.Contains(strings.Join(m.Errors, " "), "alarm:")
+	})
+	mayReport := func(m Member) bool { return !m.keepsNoReport }
+	if len(unseen) > 0 && !slices.ContainsFunc(unseen, mayReport) {
+		why := "it is stopped, not in mode enforce, or of an earlier release"
+		if alarm {
+			why = "etcd has an alarm"
+		}
+		j.cure("run twok status on the machine of %s: its agent keeps no report in etcd, because %s",
+			names(unseen), why)
+		return
+	}
 	j.cure("run twok status on the machine of %s; to see both members from one place, "+
 		"give each agent a --health-listen that is not on loopback (such as :7380), or give --agents",
 		names(unseen))

@@ -66,6 +66,8 @@ type Member struct {
 	agent  *agent.Status       // the same, of its health port
 	report *agentreport.Report // nil: there is none, or the health port has answered
 	urls   []string            // its client URLs
+
+	keepsNoReport bool // the reports were read, and none is its agent's
 }
 
 // Arbiter is the record as it was read.

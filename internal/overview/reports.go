@@ -34,9 +34,11 @@ func (r roster) addReports(ctx context.Context, cfg Config) error {
 	}
 	for i, m := range r {
 		// The report of a member that was removed stays until its lease expires.
-		if report, ok := reports[m.ID]; ok && lacks(m) && lists(r[led].etcd, m.ID) {
+		report, ok := reports[m.ID]
+		if ok && lacks(m) && lists(r[led].etcd, m.ID) {
 			r[i].report = &report
 		}
+		r[i].keepsNoReport = !ok
 	}
 	return nil
 }
