@@ -27,7 +27,7 @@ const (
 	SurvivorDown   State = "survivor-down"   // the survivor is seen without a leader
 	SurvivorUnseen State = "survivor-unseen" // it cannot be seen, and has confirmed a short time ago
 	SurvivorSilent State = "survivor-silent" // it cannot be seen, and its confirmation is overdue
-	Restored       State = "restored"        // both were restored from a snapshot; the record is newer
+	Restored       State = "restored"        // one or both are from a snapshot; the record is newer
 	Unclear        State = "unknown"         // too little can be seen
 )
 
@@ -71,7 +71,7 @@ func (p *Pair) Judge(now time.Time) {
 		j.Outlook, j.Protection = j.Now, Unknown
 	case len(alone) > 0:
 		j.leadsAlone(alone)
-	case j.restored():
+	case len(j.restored()) > 0:
 		j.explainRestore(leader)
 	case leader != "":
 		j.together(leader)
@@ -89,7 +89,7 @@ func (p *Pair) Judge(now time.Time) {
 			}
 		}
 	}
-	if j.State != SurvivorSilent && j.State != SurvivorDown {
+	if j.State != SurvivorSilent && j.State != SurvivorDown && j.State != Restored {
 		j.adviseNoForce()
 	}
 	if leader != "" {

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -171,14 +173,20 @@ func TestStatusAfterRestoreWithOldToken(t *testing.T) {
 	long(t)
 	for name, c := range map[string]struct {
 		failover bool // before the snapshot, so that its token has a term that a new log lacks
+		bFirst   bool // with --on-loss stop, so that b is fenced before any election
 		says     string
 	}{
-		"fenced":  {false, "Nothing takes writes now: the pair was restored from a snapshot"},
-		"serving": {true, "The pair takes writes, but it was restored from a snapshot"},
+		"fenced":      {says: "takes no writes: it was restored from a snapshot"},
+		"serving":     {failover: true, says: "The pair takes writes, but it was restored"},
+		"no election": {bFirst: true, says: "takes no writes: it was restored from a snapshot"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := prepare(t, "3.7", external)
+			p := prepare(t, "3.7", external, func(cfg *lab.Config) {
+				if c.bFirst {
+					cfg.AgentFlags = append(cfg.AgentFlags, "--on-loss", "stop")
+				}
+			})
 			r := newReader(p, "backup.md")
 			restoreBoth := func(aside string, more ...string) {
 				for _, site := range lab.Sites {
@@ -217,6 +225,10 @@ func TestStatusAfterRestoreWithOldToken(t *testing.T) {
 				oldToken = args[i+1]
 			}
 			restoreBoth(".first", "restored-1", oldToken)
+			if c.bFirst {
+				p.Must(p.Site("b").Start())
+				p.role("b", "fenced")
+			}
 			startBoth()
 			for _, site := range lab.Sites {
 				out := p.statusSays(site, 1, c.says, "docs/backup.md#restore")
@@ -227,6 +239,21 @@ func TestStatusAfterRestoreWithOldToken(t *testing.T) {
 			}
 
 			restoreBoth(".second")
+			// Alone, b stays in term 1 as it did with the old token.
+			notCalledRestored := func() {
+				p.Must(p.Site("b").Start())
+				p.steady("a new token is no fault", 5*time.Second, func(context.Context) error {
+					_, out, _ := p.run("status", "--settings-file", p.installed("b"))
+					if strings.Contains(out, "old cluster token") {
+						return errors.New(out)
+					}
+					return nil
+				})
+				p.Must(p.Site("b").Stop())
+			}
+			if c.bFirst {
+				notCalledRestored() // beside the old record
+			}
 			if c.failover { // the page offers two ways
 				p.Arbiter += "-restored"
 				for _, site := range lab.Sites {
@@ -234,6 +261,9 @@ func TestStatusAfterRestoreWithOldToken(t *testing.T) {
 				}
 			} else {
 				r.at("a", "twok arbiter forget --accept-data-loss --yes --override-live-survivor")
+			}
+			if c.bFirst {
+				notCalledRestored()
 			}
 			startBoth()
 			for _, site := range lab.Sites {
