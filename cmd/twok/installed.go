@@ -78,7 +78,25 @@ func readInstalled(given string) (map[string]string, error) {
 			vars[name] = value
 		}
 	}
+	// Earlier releases store no data directory in supervise mode, where etcd's command has it.
+	if dataDir := envName("data-dir"); vars[dataDir] == "" && len(vars) > 0 {
+		unit, err := unitOf(settings, superviseUnit)
+		if err != nil {
+			return nil, err
+		}
+		if unit != nil {
+			vars[dataDir] = unit.DataDir()
+		}
+	}
 	return vars, nil
+}
+
+// unitOf is nil if that unit is not installed, or if these are not the settings that it reads.
+func unitOf(settings *service.Settings, name string) (*service.Unit, error) {
+	if settings.Path != installedFile {
+		return nil, nil
+	}
+	return installedUnit(name)
 }
 
 // aim is what the user has said of the pair that a command is for.

@@ -76,11 +76,11 @@ func checkAsService(c *cli.Context, settings *service.Settings) error {
 // serviceUser is the user of the installed unit, or without one the owner of the data directory.
 func serviceUser(settings *service.Settings) (service.Account, error) {
 	for _, name := range []string{superviseUnit, agentUnit} {
-		unit, err := installedUnit(name)
+		unit, err := unitOf(settings, name)
 		if err != nil {
 			return service.Account{}, err
 		}
-		if unit != nil && settings.Path == installedFile {
+		if unit != nil {
 			return unit.Account()
 		}
 	}

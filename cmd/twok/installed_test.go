@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"testing"
 
+	"twok/internal/service"
 	"twok/testing/lab"
 )
 
@@ -164,6 +165,41 @@ func TestInstalledSettings(t *testing.T) {
 		code, said := withSettings(t, file, strings.Fields(c.command)...)
 		if code != c.code || strings.Contains(said, "sudo") != c.sudo {
 			t.Errorf("twok %s, which cannot read the file: exit code %d: %s", c.command, code, said)
+		}
+	}
+}
+
+// installAs makes these settings, and this twok-etcd.service, the installed ones for a test.
+func installAs(t *testing.T, settings, unit string) {
+	t.Helper()
+	file, units := installedFile, unitDir
+	t.Cleanup(func() { installedFile, unitDir = file, units })
+	unitDir = t.TempDir()
+	installedFile = filepath.Join(unitDir, "agent.env")
+	err := errors.Join(os.WriteFile(installedFile, []byte(settings), 0o600),
+		os.WriteFile(filepath.Join(unitDir, superviseUnit), []byte(unit), 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestDataDirectoryOfSupervisingUnit(t *testing.T) {
+	const dir, settings = `/srv/100% "etcd"`, "TWOK_ARBITER=https://arbiter/pair\n"
+	unit := service.ParseUnit("[Service]")
+	unit.Set("ReadWritePaths", service.Words(dir, "/var/log/trace"))
+	another := filepath.Join(t.TempDir(), "another.env")
+	if err := os.WriteFile(another, []byte(settings), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct{ settings, unit, file, want string }{
+		"the unit's":       {settings, unit.String(), "", dir},
+		"the settings win": {settings + "TWOK_DATA_DIR=/given", unit.String(), "", "/given"},
+		"a unit by hand":   {settings, "[Service]\nReadWritePaths=/var/log/trace", "", ""},
+		"other settings":   {settings, unit.String(), another, ""},
+	} {
+		installAs(t, c.settings, c.unit)
+		if vars, err := readInstalled(c.file); err != nil || vars["TWOK_DATA_DIR"] != c.want {
+			t.Errorf("%s: %q, %v", name, vars, err)
 		}
 	}
 }

@@ -260,9 +260,12 @@ func (in *installation) chooseUser() (err error) {
 	return err
 }
 
+// unitDir is a variable for tests.
+var unitDir = service.UnitDir
+
 // installedUnit is nil if there is none.
 func installedUnit(name string) (*service.Unit, error) {
-	text, err := os.ReadFile(filepath.Join(service.UnitDir, name))
+	text, err := os.ReadFile(filepath.Join(unitDir, name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

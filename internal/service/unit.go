@@ -54,6 +54,19 @@ func (u *Unit) Get(key string) string {
 	return ""
 }
 
+// DataDir is the directory that `twok service install` has let the unit write, which it names
+// first. It is empty for a unit written by hand, whose ReadWritePaths= may be for anything.
+func (u *Unit) DataDir() string {
+	if u.lines[0]+"\n" != header {
+		return ""
+	}
+	dir := shownWord.FindString(u.Get("ReadWritePaths"))
+	if plain, err := strconv.Unquote(dir); err == nil {
+		dir = plain
+	}
+	return strings.ReplaceAll(dir, "%%", "%")
+}
+
 // Set replaces all assignments of a key, where the first one stands. A new key goes into [Service].
 // Without values the key is removed, and so are the comments above it.
 func (u *Unit) Set(key string, values ...string) {
