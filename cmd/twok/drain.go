@@ -33,7 +33,7 @@ The agents do the work. If this command is interrupted, they finish what has beg
 again shows how far they are. twok undrain takes it back.
 
 Example:
-twok drain --endpoints http://10.0.0.1:2379 etcd-b
+twok drain --endpoints http://10.0.0.1:2379 --arbiter s3://my-bucket/my-pair etcd-b
 
 Exit codes:
 0      MEMBER is drained

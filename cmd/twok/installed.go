@@ -134,7 +134,9 @@ type share struct {
 // shareOf decides by the installed arbiter and client URL.
 func shareOf(a aim, arbiter, clientURL string) share {
 	own := len(a.members) == 0 || slices.Equal(a.members, []string{clientURL})
-	if arbiter == "" || a.arbiter == "" && !own && !a.needsArbiter {
+	// Other members may be another pair's. If they are down nothing shows that, and a command would
+	// take their silence for the end of this pair.
+	if arbiter == "" || a.arbiter == "" && !own {
 		return share{}
 	}
 	used := cmp.Or(a.arbiter, arbiter)
@@ -311,7 +313,7 @@ func unreadableSettings(c *cli.Context, a aim, err error) error {
 	switch {
 	case c.String(settingsFileFlag) != "" && errors.Is(err, fs.ErrNotExist):
 		return hint(withCode(err, exitUsage), "check --"+settingsFileFlag)
-	case a.arbiter != "" || !a.needsArbiter && len(a.members) > 0:
+	case a.arbiter != "" || len(a.members) > 0:
 		return nil // the user has named a pair, which may be another one
 	case a.needsArbiter:
 		return hint(withCode(err, exitUsage), remedy)

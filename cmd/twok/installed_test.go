@@ -36,7 +36,7 @@ func TestShareOfInstalledSettings(t *testing.T) {
 		"the same arbiter":      {aim{arbiter: ours}, ours, all},
 		"the own member":        {aim{members: []string{own}}, ours, all},
 		"status of another one": {aim{members: elsewhere}, ours, share{}},
-		"a claim with members":  {aim{members: elsewhere, needsArbiter: true}, ours, all},
+		"a claim with members":  {aim{members: elsewhere, needsArbiter: true}, ours, share{}},
 		"another record": {aim{arbiter: ours + "2"}, ours,
 			share{credentials: true, client: true}},
 		"another pair": {aim{arbiter: ours + "2", members: elsewhere}, ours,
@@ -146,6 +146,17 @@ func TestInstalledSettings(t *testing.T) {
 		_, said := withSettings(t, file, strings.Fields(command)...)
 		if got := authorization.Load(); got != want || strings.Contains(said, "secret") {
 			t.Errorf("twok %s asks %q, want %q: %s", command, got, want, said)
+		}
+	}
+
+	for _, command := range []string{"arbiter forget --accept-data-loss", "arbiter init --rebind",
+		"arbiter claim --accept-data-loss --member a", "drain"} {
+		authorization.Store("")
+		args := append(strings.Fields(command), "--endpoints", lab.FreeAddress(t))
+		code, said := withSettings(t, file, args...)
+		asked := authorization.Load() != ""
+		if code != exitUsage || !strings.Contains(said, "needs --arbiter") || asked {
+			t.Errorf("twok %s with another pair's endpoints: exit code %d: %s", command, code, said)
 		}
 	}
 
