@@ -126,8 +126,7 @@ func aimOf(c *cli.Context) aim {
 type share struct {
 	pair        bool // the arbiter's URL, and how this member and its agent are reached
 	credentials bool // for the arbiter
-	// client: only the settings for etcd's client port. The command names another record, and no
-	// member, so it asks the etcd at the default port, as `arbiter init --rebind` does for a move.
+	// client: only how this member is reached. The command names another record, and no member.
 	client bool
 }
 
@@ -140,11 +139,10 @@ func shareOf(a aim, arbiter, clientURL string) share {
 		return share{}
 	}
 	used := cmp.Or(a.arbiter, arbiter)
-	defaultPort := clientURL == "" || strings.HasSuffix(clientURL, ":2379")
 	return share{
 		pair:        used == arbiter,
 		credentials: sameStore(used, arbiter) && sameStore(cmp.Or(a.oldArbiter, used), arbiter),
-		client:      used != arbiter && len(a.members) == 0 && defaultPort,
+		client:      used != arbiter && len(a.members) == 0,
 	}
 }
 
@@ -226,6 +224,22 @@ func takeInstalled(c *cli.Context) error {
 	}
 	asksOwnEtcd := slices.Equal(c.StringSlice("endpoints"), []string{ownEndpoint}) &&
 		!c.IsSet("endpoints")
+	dataDir := cmp.Or(os.Getenv(envName("data-dir")), installed[envName("data-dir")])
+	if !s.pair && !(s.client && asksOwnEtcd) {
+		return nil
+	}
+	// Only a move is known to be about this member. With another record any other command may be
+	// meant for a second etcd, and keeps the default port.
+	if !s.pair && !c.Bool("rebind") && !atDefaultPort(c, clientURL, dataDir) {
+		return nil
+	}
+	if c.Command.Name == "init" && asksOwnEtcd && clientURL == "" && dataDir != "" {
+		// Whatever answers at the default port instead would be bound to the record.
+		if _, err := etcdproc.FindLocal(c.Context, dataDir); err != nil {
+			err = fmt.Errorf("the installed agent's etcd at %s: %w", dataDir, err)
+			return hint(withCode(err, exitNoLeader), "start that etcd, or give --endpoints and --arbiter")
+		}
+	}
 	names := []string{"client-ca"}
 	if asksOwnEtcd || a.arbiter == "" {
 		names = append(names, "client-url")
@@ -234,14 +248,9 @@ func takeInstalled(c *cli.Context) error {
 	if c.String("client-cert")+c.String("client-key") == "" {
 		names = append(names, "client-cert", "client-key")
 	}
-	switch {
-	case s.client && asksOwnEtcd:
-		return setFlags(c, installed, names)
-	case !s.pair:
-		return nil
+	if s.pair {
+		names = append(names, "health-listen", "agents", "claim-after")
 	}
-	names = append(names, "health-listen", "agents", "claim-after")
-	dataDir := cmp.Or(os.Getenv(envName("data-dir")), installed[envName("data-dir")])
 	if a.arbiter == "" {
 		names = append(names, "arbiter")
 		// That of lost-writes is another one. A claim for the other member works without data here.
@@ -253,6 +262,18 @@ func takeInstalled(c *cli.Context) error {
 		return err
 	}
 	return takeFromEtcd(c, dataDir, asksOwnEtcd)
+}
+
+// atDefaultPort says whether the installed member is the one that a command asks by default.
+func atDefaultPort(c *cli.Context, clientURL, dataDir string) bool {
+	if clientURL == "" && dataDir != "" {
+		local, err := etcdproc.FindLocal(c.Context, dataDir)
+		if err != nil {
+			return false
+		}
+		clientURL = inherit.Take(inherit.Of(local), given(c)).Value("client-url")
+	}
+	return strings.HasSuffix(cmp.Or(clientURL, ownEndpoint), ":2379")
 }
 
 // setFlags sets those of the named flags that the command has and that were not given.

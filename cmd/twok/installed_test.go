@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/urfave/cli/v2"
+
 	"twok/internal/service"
 	"twok/testing/lab"
 )
@@ -53,9 +55,6 @@ func TestShareOfInstalledSettings(t *testing.T) {
 		if got := shareOf(c.aim, c.installed, own); got != c.want {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)
 		}
-	}
-	if got := shareOf(aim{arbiter: "https://b/x"}, ours, "https://127.0.0.1:3379"); got != (share{}) {
-		t.Errorf("the etcd at the default port is not the installed one, and gets %+v", got)
 	}
 }
 
@@ -212,5 +211,33 @@ func TestDataDirectoryOfSupervisingUnit(t *testing.T) {
 		if vars, err := readInstalled(c.file); err != nil || vars["TWOK_DATA_DIR"] != c.want {
 			t.Errorf("%s: %q, %v", name, vars, err)
 		}
+	}
+}
+
+// endpointsOf returns whom a command would ask, and asks nobody.
+func endpointsOf(t *testing.T, command *cli.Command, args ...string) (urls string, err error) {
+	command.Action = func(c *cli.Context) error {
+		urls = strings.Join(c.StringSlice("endpoints"), ",")
+		return nil
+	}
+	app := &cli.App{Commands: []*cli.Command{operatesPair(command)},
+		ExitErrHandler: func(*cli.Context, error) {}}
+	err = app.RunContext(t.Context(), append([]string{"twok", command.Name}, args...))
+	return urls, err
+}
+
+func TestMoveAsksTheInstalledMember(t *testing.T) {
+	const ours, own = "TWOK_ARBITER=https://old.example/pair\n", "http://127.0.0.1:3379"
+	move := []string{"--rebind", "--arbiter", "https://new.example/pair"}
+	installAs(t, ours+"TWOK_CLIENT_URL="+own, "")
+	if urls, err := endpointsOf(t, arbiterInitCommand(), move...); urls != own || err != nil {
+		t.Errorf("a move asks %s: %v", urls, err)
+	}
+	if urls, err := endpointsOf(t, statusCommand(), move[1:]...); urls != ownEndpoint || err != nil {
+		t.Errorf("the status of another record asks %s: %v", urls, err)
+	}
+	installAs(t, ours+"TWOK_DATA_DIR="+t.TempDir(), "")
+	if urls, err := endpointsOf(t, arbiterInitCommand(), move...); codeOf(err) != exitNoLeader {
+		t.Errorf("while the installed etcd is down, a move asks %s: %v", urls, err)
 	}
 }

@@ -150,6 +150,16 @@ func TestStatusAtEitherMember(t *testing.T) {
 			p.Must(err)
 			p.statusSays("a", 0)
 		})
+		p.step("the member of the data directory", func() {
+			file := filepath.Join(p.Config.Dir, "moved.env")
+			p.Must(os.WriteFile(file, fmt.Appendf(nil, "TWOK_ARBITER=%s-old\nTWOK_DATA_DIR=%s\n",
+				p.Arbiter, p.Site("b").DataDir), 0o600))
+			code, out, errs := p.run("arbiter", "init", "--rebind", "--arbiter", p.Arbiter,
+				"--settings-file", file)
+			if code != 0 {
+				p.Errorf("exit code %d: %s%s", code, out, errs)
+			}
+		})
 		p.step("the other commands", func() {
 			for _, command := range []string{"arbiter show", "arbiter history", "arbiter probe --rounds 1",
 				"arbiter init --rebind", "pause", "resume", "drain b"} {
