@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -34,30 +35,59 @@ func checksInstalled(agent *cli.Command) {
 	}
 }
 
-// checkAsService repeats the command line with the service's settings, and as the service's user.
+// checkCommand repeats the command line with the service's settings, and as the service's user.
 // The check tries etcd's program and writes into etcd's directory, which root must not do for
 // another user. It would also pass where only root has access.
-func checkAsService(c *cli.Context, settings *service.Settings) error {
+func checkCommand(ctx context.Context, settings *service.Settings) (*exec.Cmd, error) {
 	program, err := os.Executable()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	cmd := exec.CommandContext(c.Context, program, os.Args[1:]...)
+	cmd := exec.CommandContext(ctx, program, os.Args[1:]...)
 	if os.Geteuid() == 0 {
 		user, err := serviceUser(settings)
 		if err != nil {
-			return hint(err, "run `twok service install agent`, which checks too")
+			return nil, hint(err, "run `twok service install agent`, which checks too")
 		}
-		cmd = user.Command(c.Context, program, os.Args[1:]...)
+		cmd = user.Command(ctx, program, os.Args[1:]...)
 	}
+	ofUnit, dir, err := supervisedEnvironment(ctx, settings)
+	if err != nil {
+		return nil, fmt.Errorf("the variables of %s: %w", superviseUnit, err)
+	}
+	cmd.Dir = cmp.Or(dir, cmd.Dir)
 	// Of the caller's environment only twok's own variables count, as the service has no others.
 	given := slices.DeleteFunc(os.Environ(), func(v string) bool {
 		name, value, _ := strings.Cut(v, "=")
 		return !strings.HasPrefix(name, envName("")) || value == "" || name == envName(settingsFileFlag)
 	})
 	// The last variable keeps the child from starting another one, whatever its flags say.
-	cmd.Env = slices.Concat([]string{service.SystemPath}, settings.Environ(), given,
+	cmd.Env = slices.Concat([]string{service.SystemPath}, settings.Environ(), ofUnit, given,
 		[]string{envName(settingsFileFlag) + "=" + os.DevNull})
+	return cmd, nil
+}
+
+// supervisedEnvironment returns the variables and the working directory of twok-etcd.service, where
+// most of etcd's settings may be. It asks systemd, which also knows the unit's drop-ins.
+func supervisedEnvironment(ctx context.Context, settings *service.Settings,
+) (env []string, dir string, err error) {
+	if unit, err := unitOf(settings, superviseUnit); unit == nil || err != nil {
+		return nil, "", err
+	}
+	state, err := service.Show(ctx, superviseUnit)
+	if err != nil {
+		return nil, "", err
+	}
+	env, err = state.Environ()
+	return env, state.Directory, err
+}
+
+// checkAsService runs checkCommand, and returns its error with its hint and exit code.
+func checkAsService(c *cli.Context, settings *service.Settings) error {
+	cmd, err := checkCommand(c.Context, settings)
+	if err != nil {
+		return err
+	}
 	var said strings.Builder
 	cmd.Stdout, cmd.Stderr = c.App.Writer, &said
 	err = cmd.Run()

@@ -241,3 +241,31 @@ func TestMoveAsksTheInstalledMember(t *testing.T) {
 		t.Errorf("while the installed etcd is down, a move asks %s: %v", urls, err)
 	}
 }
+
+func TestCheckHasEnvironmentOfUnit(t *testing.T) {
+	installAs(t, "TWOK_ARBITER=https://arbiter/pair\nTWOK_MODE=observe", "[Service]")
+	etcds := filepath.Join(unitDir, "etcd.env")
+	systemctl := "#!/bin/sh\nprintf '%s\\n' 'Environment=ETCD_NAME=a ETCD_DATA_DIR=unit' " +
+		"'EnvironmentFiles=" + etcds + " (ignore_errors=yes)' WorkingDirectory=/srv/etcd\n"
+	err := errors.Join(os.WriteFile(etcds, []byte("ETCD_DATA_DIR=file"), 0o600),
+		os.WriteFile(filepath.Join(unitDir, "systemctl"), []byte(systemctl), 0o755))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", unitDir)
+	t.Setenv("TWOK_MODE", "off")
+	settings, err := service.ReadSettings(installedFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd, err := checkCommand(t.Context(), settings)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"ETCD_NAME=a", "ETCD_DATA_DIR=file", "TWOK_MODE=off",
+		"TWOK_ARBITER=https://arbiter/pair"} {
+		if !slices.Contains(cmd.Environ(), want) || cmd.Dir != "/srv/etcd" {
+			t.Errorf("want %s: in %s, %q", want, cmd.Dir, cmd.Environ())
+		}
+	}
+}
