@@ -77,8 +77,8 @@ func arbiterInit(c *cli.Context) error {
 	if o.Register, err = arbiterRegister(c.String("arbiter")); err != nil {
 		return err
 	}
-	if url := c.String("old-arbiter"); url != "" {
-		if o.Old, err = arbiterRegister(url); err != nil {
+	if c.String("old-arbiter") != "" {
+		if o.Old, err = oldRegister(c); err != nil {
 			return err
 		}
 	}

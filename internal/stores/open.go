@@ -53,6 +53,12 @@ func Open(raw string, tell func(error)) (arbiter.Register, error) {
 	return open(Tidy(raw), secrets{os.Getenv, tell})
 }
 
+// OpenWith is Open with vars in place of the environment's Variables. The libraries for s3 and
+// configmap read the process's environment all the same.
+func OpenWith(raw string, vars map[string]string) (arbiter.Register, error) {
+	return open(Tidy(raw), secrets{getenv: func(name string) string { return vars[name] }})
+}
+
 // Tidy writes a URL's scheme in small letters, and drops a slash at the end of an http or configmap
 // URL. In S3 and etcd that slash is a part of the key.
 func Tidy(raw string) string {
