@@ -105,11 +105,13 @@ type aim struct {
 	members             []string // given as --endpoints or --agents
 	// needsArbiter: the command fails without one, so no script relies on having none.
 	needsArbiter bool
+	// anyMembers: the record is only read, and belongs to the data on this machine.
+	anyMembers bool
 }
 
 func aimOf(c *cli.Context) aim {
 	a := aim{arbiter: c.String("arbiter"), oldArbiter: c.String("old-arbiter"),
-		needsArbiter: c.Command.Name != "status"}
+		needsArbiter: c.Command.Name != "status", anyMembers: c.Command.Name == "lost-writes"}
 	if c.Command.Name == "probe" && c.NArg() > 0 {
 		a.arbiter = stores.Tidy(c.Args().First())
 	}
@@ -135,7 +137,7 @@ func shareOf(a aim, arbiter, clientURL string) share {
 	own := len(a.members) == 0 || slices.Equal(a.members, []string{clientURL})
 	// Other members may be another pair's. If they are down nothing shows that, and a command would
 	// take their silence for the end of this pair.
-	if arbiter == "" || a.arbiter == "" && !own {
+	if arbiter == "" || a.arbiter == "" && !own && !a.anyMembers {
 		return share{}
 	}
 	used := cmp.Or(a.arbiter, arbiter)
@@ -334,7 +336,7 @@ func unreadableSettings(c *cli.Context, a aim, err error) error {
 	switch {
 	case c.String(settingsFileFlag) != "" && errors.Is(err, fs.ErrNotExist):
 		return hint(withCode(err, exitUsage), "check --"+settingsFileFlag)
-	case a.arbiter != "" || len(a.members) > 0:
+	case a.arbiter != "" || len(a.members) > 0 && !a.anyMembers:
 		return nil // the user has named a pair, which may be another one
 	case a.needsArbiter:
 		return hint(withCode(err, exitUsage), remedy)

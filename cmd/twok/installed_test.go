@@ -39,6 +39,7 @@ func TestShareOfInstalledSettings(t *testing.T) {
 		"the own member":        {aim{members: []string{own}}, ours, all},
 		"status of another one": {aim{members: elsewhere}, ours, share{}},
 		"a claim with members":  {aim{members: elsewhere, needsArbiter: true}, ours, share{}},
+		"lost-writes":           {aim{members: elsewhere, anyMembers: true}, ours, all},
 		"another record": {aim{arbiter: ours + "2"}, ours,
 			share{credentials: true, client: true}},
 		"another pair": {aim{arbiter: ours + "2", members: elsewhere}, ours,

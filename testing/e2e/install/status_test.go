@@ -31,7 +31,9 @@ func (w *world) dailyCommands() {
 	}
 	w.says(w.a.Machine, "twok arbiter init --rebind", 0, "already")
 	w.says(w.a.Machine, "twok arbiter claim --accept-data-loss --member a --yes --endpoints "+
-		w.url(w.b, "2379"), 40)
+		w.url(w.b, "2379"), 2, "needs --arbiter")
+	w.says(w.a.Machine, `. /etc/twok/agent.env; twok arbiter claim --arbiter "$TWOK_ARBITER" `+
+		"--accept-data-loss --member a --yes --endpoints "+w.url(w.b, "2379"), 40)
 	w.says(w.a.Machine, "twok pause && twok resume", 0)
 	w.statusUntil(w.a, "If the network partitions now")
 	w.statusUntil(w.b, "If the network partitions now")
