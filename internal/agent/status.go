@@ -39,7 +39,7 @@ type Status struct {
 
 	Others []Other `json:"others"` // as last listed; known also while the own etcd is down
 
-	// Restored: the pair was restored from a snapshot, and has not written its token since.
+	// Restored: this member was restored from a snapshot, and the token was not written since.
 	Restored bool `json:"restored"`
 
 	record   recordSeen

@@ -40,6 +40,15 @@ func Write(ctx context.Context, d *etcdapi.Dialer, c *clientv3.Client, recordID 
 	if err := BothShowPair(ctx, d, c, list, self, pair); err != nil {
 		return t, false, err
 	}
+	// A transaction that fails with NOSPACE may have been applied, so it would put the stored token
+	// in doubt for as long as the alarm lasts.
+	st, err := etcdapi.Status(ctx, c)
+	if err != nil {
+		return t, false, fmt.Errorf("token: status: %w", err)
+	}
+	if noSpace, _ := etcdapi.Alarms(st); noSpace {
+		return t, false, errors.New("token: etcd has a NOSPACE alarm")
+	}
 	t = failover.Token{RecordID: recordID, Generation: generation, Cluster: list.Header.ClusterId,
 		Members: pair, Term: list.Header.RaftTerm}
 	return Put(ctx, c, t, may)

@@ -97,7 +97,9 @@ func withTLS(t *testing.T) func(*lab.Config) {
 func TestStatusAtEitherMember(t *testing.T) {
 	long(t)
 	on(t, "3.6", func(t *testing.T, minor string) {
-		p := prepare(t, minor, external, withTLS(t))
+		p := prepare(t, minor, external, withTLS(t), func(c *lab.Config) {
+			c.AgentFlags = append(c.AgentFlags, "--token-interval", "2s")
+		})
 		p.Must(p.Start(p.Within()))
 		p.WaitForWhole()
 		const unseen = "Whether b could cannot be seen, because its agent does not answer"
@@ -144,7 +146,14 @@ func TestStatusAtEitherMember(t *testing.T) {
 			_, err := alarms.Alarm(p.Within(), alarm)
 			p.Must(err)
 			p.reported()
+			for range 20 { // so many entries make the token due
+				_, err = p.Client("a").Delete(p.Within(), "nothing")
+				p.Must(err)
+			}
 			p.logRests()
+			for _, site := range lab.Sites {
+				p.health(site, "it stays armed", func(h lab.Health) bool { return h.Armed })
+			}
 			alarm.Action = pb.AlarmRequest_DEACTIVATE
 			_, err = alarms.Alarm(p.Within(), alarm)
 			p.Must(err)
