@@ -82,11 +82,36 @@ func supervisedEnvironment(ctx context.Context, settings *service.Settings,
 	return env, state.Directory, err
 }
 
+// supervisedCommand is "--" and etcd's command as twok-etcd.service runs it. Signal mode: nil.
+func supervisedCommand(ctx context.Context, settings *service.Settings) ([]string, error) {
+	if unit, err := unitOf(settings, superviseUnit); unit == nil || err != nil {
+		return nil, err
+	}
+	state, err := service.Show(ctx, superviseUnit)
+	if err != nil {
+		return nil, err
+	}
+	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", state.PID))
+	argv := strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
+	if i := slices.Index(argv, "--"); err == nil && i >= 0 {
+		return argv[i:], nil
+	}
+	return nil, hint(usageError("%s does not run, so etcd's command is not known", superviseUnit),
+		"add -- and the command, which `systemctl cat "+superviseUnit+"` shows")
+}
+
 // checkAsService runs checkCommand, and returns its error with its hint and exit code.
 func checkAsService(c *cli.Context, settings *service.Settings) error {
 	cmd, err := checkCommand(c.Context, settings)
 	if err != nil {
 		return err
+	}
+	if c.Args().Len() == 0 {
+		command, err := supervisedCommand(c.Context, settings)
+		if err != nil {
+			return err
+		}
+		cmd.Args = append(cmd.Args, command...)
 	}
 	var said strings.Builder
 	cmd.Stdout, cmd.Stderr = c.App.Writer, &said

@@ -54,7 +54,10 @@ func (s Status) Report() agentreport.Report {
 		Mode: s.Mode, Arbiter: s.Arbiter, Generation: s.Generation, Checks: []agentreport.Check{}}
 	for _, c := range s.Checks {
 		repeats := c.State == preflight.Refused && slices.Contains(checksOfReason, c.Name)
-		if !repeats && (c.State == preflight.Warning || c.State == preflight.Refused) {
+		// These two refuse while the member is a learner, and are run again only after some seconds.
+		outdated := s.Armed && (c.Name == "etcd-answers" || c.Name == "voters") &&
+			c.State == preflight.Refused
+		if !repeats && !outdated && (c.State == preflight.Warning || c.State == preflight.Refused) {
 			r.Checks = append(r.Checks, agentreport.Check{Name: c.Name, State: c.State.String(),
 				Detail: c.Detail, Remedy: c.Remedy})
 		}

@@ -89,6 +89,9 @@ func (p *Pair) Judge(now time.Time) {
 			}
 		}
 	}
+	if len(alone) == 1 && j.Arbiter.failed() {
+		j.Outlook += " No member rejoins until its agent can read the arbiter."
+	}
 	if j.State != SurvivorSilent && j.State != SurvivorDown && j.State != Restored {
 		j.adviseNoForce()
 	}

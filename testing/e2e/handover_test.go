@@ -159,7 +159,8 @@ func TestHandOverUnderSystemd(t *testing.T) {
 		s.AgentFlags("--announced-starts")
 		dropIn := strings.NewReplacer("/var/lib/etcd", s.DataDir, "/usr/local/bin/twok", lab.Twok(t))
 		systemd.Service("etcd-"+name, s.EtcdLog, s.EtcdArgs(), dropIn.Replace(string(shipped)))
-		systemd.Service("agent-"+name, s.AgentLog, s.AgentArgs())
+		systemd.Service("agent-"+name, s.AgentLog, s.AgentArgs(),
+			"[Unit]", "Before=etcd-"+name+".service") // as in the shipped unit
 	}
 	p.WaitForWhole()
 	p.Write()

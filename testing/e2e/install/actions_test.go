@@ -27,6 +27,11 @@ func (p *pair) restart() {
 		})
 		p.plainEnvironment(m)
 	}
+	p.says(p.a.Machine, "twok agent --check", 0)
+	lab.Until(p.T, "twok status exits with 0", func() bool {
+		out, code := p.a.Try("twok status")
+		return code == 0 && !strings.Contains(out, "REFUSED")
+	})
 }
 
 // client is a unit that releases a key when it stops, as Patroni does. That takes it a second.
