@@ -206,7 +206,7 @@ func agentConfig(c values, log *zap.Logger, etcd etcdproc.Etcd) (agent.Config, e
 		AnnouncedStarts: c.Bool("announced-starts") && etcd.Process().Mode == etcdproc.ModeSignal,
 	}
 	if !c.IsSet("private-variables") {
-		cfg.SharedVariables = inherit.ForArbiter(os.Environ())
+		cfg.SharedVariables = inherit.Harmful(os.Environ())
 	}
 	if c.IsSet("hold-down") && cfg.HoldDown == 0 {
 		cfg.HoldDown = -1

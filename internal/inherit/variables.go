@@ -31,6 +31,15 @@ func ForArbiter(environ []string) (names []string) {
 	return slices.Compact(names)
 }
 
+// Harmful names those of ForArbiter that redirect etcd's traffic or are secrets. Others, such as
+// AWS_REGION, are often set for a whole machine.
+func Harmful(environ []string) []string {
+	harmful := []string{"HTTP_PROXY", "HTTPS_PROXY", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"}
+	return slices.DeleteFunc(ForArbiter(environ), func(name string) bool {
+		return !slices.Contains(harmful, strings.ToUpper(name))
+	})
+}
+
 // IsProxy says whether a variable decides which HTTP proxy a Go program uses.
 func IsProxy(name string) bool {
 	return slices.Contains([]string{"HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY"}, strings.ToUpper(name))

@@ -27,3 +27,10 @@ func TestPrivate(t *testing.T) {
 		t.Errorf("etcd gets %q, want %q", got, want)
 	}
 }
+
+func TestHarmful(t *testing.T) {
+	got := Harmful([]string{"AWS_CA_BUNDLE=x", "AWS_SESSION_TOKEN=x", "NO_PROXY=x", "https_proxy=x"})
+	if want := []string{"AWS_SESSION_TOKEN", "https_proxy"}; !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
