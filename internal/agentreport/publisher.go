@@ -35,6 +35,7 @@ type Publisher struct {
 	Client *clientv3.Client // of the agent's own member
 
 	lease   clientv3.LeaseID // zero: none
+	key     string           // that the lease is for
 	written time.Time
 }
 
@@ -44,6 +45,13 @@ func (p *Publisher) Publish(ctx context.Context, memberID string, r Report) erro
 	// Without a leader the calls fail at once, and leave no proposal waiting in etcd.
 	ctx = clientv3.WithRequireLeader(ctx)
 	key := Prefix + memberID
+	if key != p.key {
+		// The member has rejoined under a new ID. The lease would keep the old report for ever.
+		if err := p.Withdraw(ctx); err != nil {
+			return err
+		}
+		p.key = key
+	}
 	get, err := p.Client.Get(ctx, key, clientv3.WithSerializable())
 	if err != nil {
 		return fmt.Errorf("read %s: %w", key, err)

@@ -299,3 +299,23 @@ func TestStatusAfterRestoreWithOldToken(t *testing.T) {
 		})
 	}
 }
+
+// A member that rejoins within the lease's TTL has a new ID, and its agent still has the lease.
+func TestReportOfAFormerIDIsWithdrawn(t *testing.T) {
+	t.Parallel()
+	p := &pair{Pair: lab.NewPair(t, "3.6", external)}
+	for _, site := range p.Members() {
+		p.Must(p.Site(site).StartEtcd())
+	}
+	var publisher agentreport.Publisher
+	for _, site := range p.Members() {
+		publisher.Client = p.Client(site)
+		lab.Eventually(p, "a leader", func(ctx context.Context) error {
+			_, err := agentreport.Read(ctx, publisher.Client)
+			return err
+		})
+		id := arbiter.FormatID(p.ID(site))
+		p.Must(publisher.Publish(p.Within(), id, agentreport.Report{Role: "following"}))
+		p.Must(p.hasReports(p.Within(), site))
+	}
+}
