@@ -12,6 +12,10 @@ export GOTOOLCHAIN ?= local
 export CGO_ENABLED := 0
 export GOFLAGS := -trimpath
 
+# cities, far or lossy: the links of every harness scenario and benchmark; make test-safety LINKS=cities
+LINKS ?= $(TWOK_LINKS)
+export TWOK_LINKS := $(LINKS)
+
 PACKAGES ?=
 ETCD ?= 3.7
 BENCH_ROUNDS ?= 20

@@ -32,6 +32,8 @@ type Config struct {
 	// Real is etcd's and the agents' own timing.
 	Real bool
 	V6   bool
+	// Links names the profile of the links, as cluster.Options.Links does.
+	Links string
 	// Keep keeps the data directories of green scenarios; those of others always stay.
 	Keep bool
 	// Log is told what takes long.
@@ -40,7 +42,7 @@ type Config struct {
 
 // patience ends what hangs; nothing takes a tenth of it on an idle machine.
 func (c Config) patience() time.Duration {
-	if c.Real {
+	if c.Real || c.Links != "" {
 		return 15 * time.Minute
 	}
 	return 3 * time.Minute
@@ -121,7 +123,7 @@ func (p *play) run(ctx context.Context) error {
 		return err
 	}
 	o := cluster.Options{
-		Dir: p.dir, Twok: twok, Minor: p.cell.Minor, Arbiter: p.cell.Arbiter, Mode: p.cell.Mode, Real: p.cfg.Real, V6: p.cfg.V6, Log: p.cfg.Log,
+		Dir: p.dir, Twok: twok, Minor: p.cell.Minor, Arbiter: p.cell.Arbiter, Mode: p.cell.Mode, Real: p.cfg.Real, V6: p.cfg.V6, Links: p.cfg.Links, Log: p.cfg.Log,
 	}
 	if f.Needs.Failpoints {
 		o.Twok = failpoints
@@ -289,7 +291,7 @@ func (p *play) config() error {
 		commands["etcd of "+site], commands["agent of "+site] = p.c.Site(site).EtcdArgs(), p.c.Site(site).AgentArgs()
 	}
 	data, err := json.MarshalIndent(map[string]any{
-		"cell": p.cell.Name(), "about": p.cell.Fault.About, "seed": p.cfg.Seed, "real": p.cfg.Real, "v6": p.cfg.V6, "commands": commands,
+		"cell": p.cell.Name(), "about": p.cell.Fault.About, "seed": p.cfg.Seed, "real": p.cfg.Real, "v6": p.cfg.V6, "links": p.c.Options.Links, "commands": commands,
 	}, "", " ")
 	if err != nil {
 		return err

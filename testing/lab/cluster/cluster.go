@@ -47,8 +47,13 @@ type Options struct {
 	Members int
 	// Sites are further sites without a member, for clients. A name has at most eight letters.
 	Sites []string
-	// Real is etcd's own timing and the agents' own claim-after. Otherwise both are fast.
+	// Real is etcd's own timing and the agents' own claim-after. Otherwise both are as fast as the
+	// links allow.
 	Real bool
+	// Links names a profile of network.ProfileNames; empty: that of TWOK_LINKS, or links without delay.
+	Links string
+	// Keys is the size of the lab.DataSet that the members start with. It needs PrepareDataSet.
+	Keys int
 	// TLS makes etcd's ports ask for certificates. Auth turns authentication on, by their common names.
 	TLS, Auth bool
 	// Tokens makes the workload's clients log in with a user and a password, and a certificate that names nobody: "simple" or "jwt", etcd's kinds of
@@ -99,6 +104,7 @@ type Cluster struct {
 func New(ctx context.Context, o Options) (c *Cluster, err error) {
 	o.Minor = cmp.Or(o.Minor, lab.Minors[len(lab.Minors)-1])
 	o.Arbiter, o.Mode = cmp.Or(o.Arbiter, "serve"), cmp.Or(o.Mode, "bare")
+	o.Links = cmp.Or(o.Links, os.Getenv(LinksVariable))
 	c = &Cluster{Options: o}
 	defer func() {
 		if err != nil {
@@ -133,19 +139,28 @@ func New(ctx context.Context, o Options) (c *Cluster, err error) {
 			return c, err
 		}
 	}
+	links, err := network.ProfileNamed(o.Links)
+	if err != nil {
+		return c, err
+	}
 	if !o.Real {
-		cfg.Timing, cfg.ClaimAfter = lab.Fast, c.ClaimAfter()
+		cfg.ClaimAfter = c.ClaimAfter()
+	}
+	if !o.Real && !c.distant() {
+		cfg.Timing = lab.Fast
 	}
 	hosts := []string{"127.0.0.1"}
 	if !Proxy() {
 		sites := slices.Concat(members, []string{lab.ArbiterSite}, o.Sites)
-		if c.net, err = network.New(ctx, network.Config{Sites: sites, V6: o.V6}); err != nil {
+		if c.net, err = network.New(ctx, network.Config{Sites: sites, V6: o.V6, Links: links}); err != nil {
 			return c, err
 		}
 		cfg.Place = c.net.Place()
 		for _, site := range slices.Concat(members, o.Sites) {
 			hosts = append(hosts, c.net.Host(site))
 		}
+	} else if links != nil {
+		return c, fmt.Errorf("links with delay: %w", ErrNoNamespaces)
 	} else if o.V6 {
 		return c, fmt.Errorf("IPv6: %w", ErrNoNamespaces)
 	} else if len(members) > len(lab.Sites) || len(o.Sites) > 0 {
@@ -193,7 +208,7 @@ func New(ctx context.Context, o Options) (c *Cluster, err error) {
 			return c, err
 		}
 	}
-	return c, nil
+	return c, c.restoreDataSet(ctx)
 }
 
 // arbiter starts the store, but for the embedded one, which is lab's.

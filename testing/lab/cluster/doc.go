@@ -23,6 +23,7 @@
 //	client, err := c.ClientAt("a", c.Site("b").ClientURL)  // an etcd client at a
 //	c.Site("b").Kill()                                     // the site is lost, with all that Run started
 //
+// TWOK_LINKS=cities, far or lossy gives every cluster the links of that [network.Profile].
 // With TWOK_HARNESS=proxy a pair runs on loopback, behind a proxy, as any user.
 //
 // Invariants:

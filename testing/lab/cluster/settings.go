@@ -6,6 +6,9 @@ import (
 	"net/url"
 	"strings"
 	"time"
+
+	"twok/testing/lab"
+	"twok/testing/lab/network"
 )
 
 // ClaimAfter is the agents' --claim-after, as long as AgentFlags say nothing else.
@@ -13,7 +16,19 @@ func (c *Cluster) ClaimAfter() time.Duration {
 	if c.Options.Real {
 		return 20 * time.Second // their own default
 	}
+	if c.distant() {
+		return 5 * time.Second // as shipped
+	}
 	return 800 * time.Millisecond
+}
+
+// LinksVariable names the link profile of every cluster whose options have none.
+const LinksVariable = "TWOK_LINKS"
+
+// distant says whether a round trip is too long for lab.Fast.
+func (c *Cluster) distant() bool {
+	links, err := network.ProfileNamed(c.Options.Links)
+	return err == nil && links != nil && 2*links("a", "b").Delay > lab.Fast.Election/5
 }
 
 // named are etcd's flags for a member that is not called like its site. Of a flag that is given twice etcd takes the second.

@@ -23,7 +23,7 @@ func (n *Network) Count() error {
 			}
 			name := counter(i, j)
 			fmt.Fprintf(&counters, " counter %s { }\n", name)
-			fmt.Fprintf(&rules, "  iifname %q oifname %q counter name %q\n", link(from), link(to), name)
+			fmt.Fprintf(&rules, "  iifname %q oifname %q counter name %q\n", n.ingress(from), link(to), name)
 		}
 	}
 	script := fmt.Sprintf("table inet %[1]s\ndelete table inet %[1]s\ntable inet %[1]s {\n%[2]s chain forward {\n  type filter hook forward priority 10; policy accept;\n%[3]s }\n}\n",

@@ -1,5 +1,6 @@
 // Package network gives each site a network namespace of its own, with one
-// address and one link to a router, and cuts what passes the router.
+// address and one link to a router, and cuts what passes the router. With a [Profile] each packet
+// between two sites also has its link's delay, jitter, loss and rate.
 //
 // [Enter] first puts the whole program into a PID, a mount and a network namespace. Whatever
 // the program makes there (processes, mounts, further namespaces, firewall rules) has no name

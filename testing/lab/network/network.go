@@ -25,6 +25,8 @@ type Config struct {
 	Sites []string
 	// V6 gives the sites IPv6 addresses only.
 	V6 bool
+	// Links are the ways between the sites. Nil: they have no delay, no loss and no limit.
+	Links Profile
 }
 
 // Network is a router and its sites. Its methods may be called by several goroutines at a time.
@@ -32,6 +34,8 @@ type Network struct {
 	cfg  Config
 	home int // the router's namespace
 	ns   map[string]int
+
+	forwarder *forwarder // nil without Config.Links
 
 	mu      sync.Mutex
 	rules   []Rule
@@ -60,6 +64,11 @@ func New(ctx context.Context, cfg Config) (n *Network, err error) {
 	for i, s := range cfg.Sites {
 		if err := n.add(ctx, i, s); err != nil {
 			return n, fmt.Errorf("site %s: %w", s, err)
+		}
+	}
+	if cfg.Links != nil {
+		if err := n.shape(ctx); err != nil {
+			return n, err
 		}
 	}
 	return n, n.Set()
@@ -97,18 +106,30 @@ link set %[1]s up
 	if err != nil {
 		return err
 	}
+	congestion := ""
+	if n.cfg.Links != nil {
+		congestion = " congctl cubic" // the default of most systems; BBR would hide what loss costs
+	}
 	return n.In(name, func() error {
 		return run(ctx, fmt.Sprintf(`link set lo up
 link set eth0 gso_max_segs 1
 addr add %s/%d dev eth0 nodad
 link set eth0 up
-route add default via %s
-`, site, bits, router), "ip", "-batch", "-")
+route add default via %s%s
+`, site, bits, router, congestion), "ip", "-batch", "-")
 	})
 }
 
 // link is the router's end of a site's link.
 func link(site string) string { return "tw-" + site }
+
+// ingress is the device at which the rules see what a site sends to another.
+func (n *Network) ingress(site string) string {
+	if n.cfg.Links != nil {
+		return delayed(site)
+	}
+	return link(site)
+}
 
 // run runs a tool in the namespace of this thread.
 func run(ctx context.Context, stdin string, argv ...string) error {
@@ -192,6 +213,10 @@ func (n *Network) Listen(site, addr string) (l net.Listener, err error) {
 // Close removes rules and links. The sites' namespaces end with the last process in them.
 func (n *Network) Close() error {
 	var errs []error
+	if n.forwarder != nil {
+		errs = append(errs, n.forwarder.close())
+		n.forwarder = nil
+	}
 	for s, fd := range n.ns {
 		errs = append(errs, run(context.Background(), "", "ip", "link", "del", link(s)), unix.Close(fd))
 	}

@@ -83,7 +83,7 @@ func (n *Network) set(rules []Rule) error {
 		if !ok || !slices.Contains(n.cfg.Sites, r.From) || !slices.Contains(n.cfg.Sites, r.To) {
 			return fmt.Errorf("network: no rule %+v", r)
 		}
-		fmt.Fprintf(&b, "  iifname %q oifname %q %scounter drop\n", link(r.From), link(r.To), m)
+		fmt.Fprintf(&b, "  iifname %q oifname %q %scounter drop\n", n.ingress(r.From), link(r.To), m)
 	}
 	b.WriteString(" }\n}\n")
 	before, err := n.count()
