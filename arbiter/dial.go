@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"twok/internal/connect"
 )
 
 // ErrPending is in the chain of an ErrUnavailable if the call ended while it waited for something
@@ -38,7 +40,7 @@ func Dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 	n := named(host)
 	if n == nil {
-		return new(net.Dialer).DialContext(ctx, "tcp", address)
+		return connect.Dial(ctx, address)
 	}
 	l := n.lookUp()
 	select {
@@ -62,7 +64,7 @@ func (n *name) connect(ctx context.Context, l *lookup, port string) (net.Conn, e
 	defer cancel()
 	attempts := make(chan attempt)
 	try := func(addr string) {
-		conn, err := new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(addr, port))
+		conn, err := connect.Dial(ctx, net.JoinHostPort(addr, port))
 		select {
 		case attempts <- attempt{addr, conn, err}:
 		case <-ctx.Done():

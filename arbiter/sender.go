@@ -1,14 +1,18 @@
 package arbiter
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"twok/internal/connect"
 )
 
 const (
@@ -27,9 +31,11 @@ type Sender struct {
 	// Reads have a pause of their own, because a limit on writes must not keep anybody from
 	// learning who has won.
 	readAt, writeAt time.Time
+
+	spares connect.Spares[*http.ClientConn]
 }
 
-// RoundTrip sends req over a new connection with the settings of t. During a pause it waits, if
+// RoundTrip sends req over a connection of its own with the settings of t. During a pause it waits, if
 // that takes at most half of the time that req has left. Otherwise it sends nothing and returns
 // Throttled.
 func (s *Sender) RoundTrip(t *http.Transport, req *http.Request) (*http.Response, error) {
@@ -46,8 +52,9 @@ func (s *Sender) RoundTrip(t *http.Transport, req *http.Request) (*http.Response
 		}
 		return nil, err
 	}
-	resp, err := roundTrip(t, req)
+	resp, err := s.send(t, req)
 	if err != nil {
+		s.spares.Drop()
 		return nil, err
 	}
 	now := time.Now()
@@ -75,6 +82,33 @@ func keepPause(ctx context.Context, pause time.Duration) error {
 	case <-ctx.Done():
 		return fmt.Errorf("the store has asked for a pause: %w", ctx.Err())
 	}
+}
+
+// send uses a connection that was opened ahead, if there is one.
+func (s *Sender) send(t *http.Transport, req *http.Request) (*http.Response, error) {
+	scheme := req.URL.Scheme
+	port := cmp.Or(req.URL.Port(), map[string]string{"http": "80", "https": "443"}[scheme])
+	address := net.JoinHostPort(req.URL.Hostname(), port)
+	conn, ok := s.spares.Take(req.Context(), address, func(ctx context.Context) (*http.ClientConn, error) {
+		t := t.Clone()
+		t.DisableKeepAlives = true // closes the connection after the response
+		t.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) {
+			return Dial(ctx, address)
+		}
+		return t.NewClientConn(ctx, scheme, address)
+	})
+	if !ok {
+		return roundTrip(t, req)
+	}
+	// From here on a write may have left, which is what the registers learn from GotConn.
+	if trace := httptrace.ContextClientTrace(req.Context()); trace != nil && trace.GotConn != nil {
+		trace.GotConn(httptrace.GotConnInfo{})
+	}
+	resp, err := conn.RoundTrip(req)
+	if err != nil {
+		conn.Close() // the request's error says more
+	}
+	return resp, err
 }
 
 // roundTrip ties the connection to the request. net/http alone goes on connecting after a request

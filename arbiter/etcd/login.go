@@ -8,6 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/connectivity"
 
 	"twok/arbiter"
 )
@@ -18,7 +19,16 @@ const loginLimit = 30 * time.Second
 // session is the client of one call at one endpoint.
 type session struct {
 	*clientv3.Client
+	watcher   watcher
 	loggingIn chan struct{} // closed when the last login has ended; nil: there was none
+}
+
+// Err is nil while the session has its connection.
+func (s *session) Err() error {
+	if state := s.ActiveConnection().GetState(); state != connectivity.Ready {
+		return fmt.Errorf("the connection is %v", state)
+	}
+	return nil
 }
 
 // end closes the client as soon as no login needs it.

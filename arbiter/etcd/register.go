@@ -17,6 +17,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"twok/arbiter"
+	"twok/internal/connect"
 )
 
 const (
@@ -49,6 +50,8 @@ type Config struct {
 type Register struct {
 	cfg   Config
 	shown string
+
+	spares connect.Spares[*session]
 
 	mu      sync.Mutex
 	first   int    // the endpoint that is tried first

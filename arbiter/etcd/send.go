@@ -45,6 +45,7 @@ func (r *Register) send(ctx context.Context, o op, request kvRequest) error {
 			r.prefer(endpoint)
 			return nil
 		}
+		r.spares.Drop()
 		if n > 1 {
 			err = fmt.Errorf("%s: %w", r.cfg.Endpoints[endpoint], err)
 		}
@@ -100,29 +101,18 @@ func (r *Register) sendTo(ctx context.Context, endpoint string, shares int, o op
 		early, cancel = context.WithTimeout(ctx, time.Until(end)/time.Duration(shares))
 	}
 	defer cancel()
-	tcp, err := arbiter.Dial(early, endpoint)
-	if err != nil {
-		return unsent(err.Error()), fmt.Errorf("no connection: %w", err)
-	}
-	unused := make(chan net.Conn, 1)
-	unused <- tcp
-	defer func() {
-		select {
-		case tcp := <-unused:
-			tcp.Close()
-		default:
+	c, ok := r.spares.Take(ctx, endpoint, func(ctx context.Context) (*session, error) {
+		c, _, err := r.open(ctx, endpoint)
+		return c, err
+	})
+	if !ok {
+		var v verdict
+		var err error
+		if c, v, err = r.open(early, endpoint); err != nil {
+			return v, err
 		}
-	}()
-	var w watcher
-	client, err := r.client(endpoint, unused, &w)
-	if err != nil {
-		return verdict{class: arbiter.ErrMisconfigured}, err
 	}
-	c := &session{Client: client}
 	defer c.end()
-	if !connected(early, c.ActiveConnection()) {
-		return tryElsewhere(""), fmt.Errorf("no connection: %w", early.Err())
-	}
 	kv := pb.NewKVClient(c.ActiveConnection())
 	for again := false; ; again = true {
 		token, v, err := r.login(early, c)
@@ -133,7 +123,7 @@ func (r *Register) sendTo(ctx context.Context, endpoint string, shares int, o op
 		if token != "" {
 			rctx = metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, token)
 		}
-		w.sent.Store(false)
+		c.watcher.sent.Store(false)
 		err = request(rctx, kv)
 		switch {
 		case err == nil:
@@ -143,8 +133,34 @@ func (r *Register) sendTo(ctx context.Context, endpoint string, shares int, o op
 				continue
 			}
 		}
-		return classify(o, w.sent.Load(), err), cause(ctx, err)
+		return classify(o, c.watcher.sent.Load(), err), cause(ctx, err)
 	}
+}
+
+// open connects to one endpoint, and sends no request.
+func (r *Register) open(ctx context.Context, endpoint string) (*session, verdict, error) {
+	tcp, err := arbiter.Dial(ctx, endpoint)
+	if err != nil {
+		return nil, unsent(err.Error()), fmt.Errorf("no connection: %w", err)
+	}
+	unused := make(chan net.Conn, 1)
+	unused <- tcp
+	defer func() {
+		select {
+		case tcp := <-unused:
+			tcp.Close()
+		default:
+		}
+	}()
+	c := &session{}
+	if c.Client, err = r.client(endpoint, unused, &c.watcher); err != nil {
+		return nil, verdict{class: arbiter.ErrMisconfigured}, err
+	}
+	if !connected(ctx, c.ActiveConnection()) {
+		c.end()
+		return nil, tryElsewhere(""), fmt.Errorf("no connection: %w", ctx.Err())
+	}
+	return c, verdict{}, nil
 }
 
 // client makes a client of one endpoint, which takes its first connection from the channel.

@@ -24,6 +24,7 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials"
 
+	"twok/internal/connect"
 	"twok/internal/failover"
 )
 
@@ -54,30 +55,34 @@ var fast = grpc.WithConnectParams(grpc.ConnectParams{
 	Backoff: backoff.Config{
 		BaseDelay: 50 * time.Millisecond, Multiplier: 1.2, MaxDelay: 200 * time.Millisecond,
 	},
-	MinConnectTimeout: 500 * time.Millisecond,
+	MinConnectTimeout: connect.Timeout,
 })
 
 // Client is a client of the members at these client URLs. It does not connect
 // before its first call. The caller closes it.
 func (d *Dialer) Client(urls ...string) (*clientv3.Client, error) {
-	return d.client(urls, fast)
+	return d.client(urls, fast, grpc.WithContextDialer(dial))
 }
 
 // Once is a client whose single connection is dialled now or never: after its
 // loss every call fails instead of reaching whoever listens there by then (P14).
 func (d *Dialer) Once(url string) (*clientv3.Client, error) {
 	var dialled atomic.Bool
-	dial := func(ctx context.Context, addr string) (net.Conn, error) {
+	once := func(ctx context.Context, addr string) (net.Conn, error) {
 		if dialled.Swap(true) {
 			return nil, errDialledOnce
 		}
-		network := "tcp"
-		if p, ok := strings.CutPrefix(addr, "unix:"); ok {
-			network, addr = "unix", strings.TrimPrefix(p, "//")
-		}
-		return (&net.Dialer{}).DialContext(ctx, network, addr)
+		return dial(ctx, addr)
 	}
-	return d.client([]string{url}, grpc.WithContextDialer(dial))
+	return d.client([]string{url}, grpc.WithContextDialer(once))
+}
+
+// dial connects to an address as gRPC gives it.
+func dial(ctx context.Context, addr string) (net.Conn, error) {
+	if path, ok := strings.CutPrefix(addr, "unix:"); ok {
+		return new(net.Dialer).DialContext(ctx, "unix", strings.TrimPrefix(path, "//"))
+	}
+	return connect.Dial(ctx, addr)
 }
 
 func (d *Dialer) client(urls []string, opts ...grpc.DialOption) (*clientv3.Client, error) {
@@ -105,10 +110,11 @@ func (d *Dialer) http() *http.Client {
 	if c := d.peers.Load(); c != nil {
 		return c
 	}
-	dialer := &net.Dialer{Timeout: 2 * time.Second}
+	// net/http goes on connecting after a request has ended, so both steps need a limit of their own.
+	dialer := &net.Dialer{Timeout: connect.Timeout}
 	t := &http.Transport{
 		TLSClientConfig: d.PeerTLS, MaxIdleConnsPerHost: 2, IdleConnTimeout: time.Minute,
-		DialContext: dialer.DialContext,
+		DialContext: dialer.DialContext, TLSHandshakeTimeout: connect.Timeout,
 	}
 	if d.PeerTLS != nil && d.PeerRoots != nil {
 		t.DialTLSContext = func(ctx context.Context, network, addr string) (net.Conn, error) {

@@ -5,10 +5,13 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"regexp"
 	"strconv"
 	"strings"
+
+	"twok/internal/connect"
 )
 
 // Links is what a member's metrics say of its Raft connections. etcd notices a connection that has
@@ -27,6 +30,8 @@ func (d *Dialer) Links(ctx context.Context, clientURL string) (Links, error) {
 	}
 	t := &http.Transport{
 		TLSClientConfig: WithRoots(d.ClientTLS, d.ClientRoots), DisableKeepAlives: true,
+		DialContext:         (&net.Dialer{Timeout: connect.Timeout}).DialContext,
+		TLSHandshakeTimeout: connect.Timeout,
 	}
 	resp, err := t.RoundTrip(req)
 	if err != nil {

@@ -303,7 +303,7 @@ func TestStatusAfterRestoreWithOldToken(t *testing.T) {
 // A member that rejoins within the lease's TTL has a new ID, and its agent still has the lease.
 func TestReportOfAFormerIDIsWithdrawn(t *testing.T) {
 	t.Parallel()
-	p := &pair{Pair: lab.NewPair(t, "3.6", external)}
+	p := &pair{Pair: lab.NewPair(t, lab.Minors[len(lab.Minors)-1], external)}
 	for _, site := range p.Members() {
 		p.Must(p.Site(site).StartEtcd())
 	}

@@ -1,0 +1,51 @@
+package connect
+
+import (
+	"context"
+	"net"
+	"time"
+)
+
+// Timeout bounds a connection with its TLS handshake. That is three round trips, and room for lost
+// packets.
+const Timeout = 4 * time.Second
+
+// The kernel repeats a SYN after 1, 3 and 7 seconds. A new attempt is sooner, after a lost packet as
+// after a partition. Beyond Timeout the kernel's own pace is enough.
+const redialAfter = 300 * time.Millisecond
+
+// Dial makes a TCP connection to host:port. While no attempt has ended, it begins another one every
+// 300 ms. The first that ends decides.
+func Dial(ctx context.Context, address string) (net.Conn, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	type attempt struct {
+		conn net.Conn
+		err  error
+	}
+	first := make(chan attempt)
+	decided := make(chan struct{})
+	defer close(decided)
+	try := func() {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+		select {
+		case first <- attempt{conn, err}:
+		case <-decided:
+			if err == nil {
+				conn.Close() // nothing was sent here
+			}
+		}
+	}
+	for n := 1; ; n++ {
+		go try()
+		var again <-chan time.Time
+		if n < int(Timeout/redialAfter) {
+			again = time.After(redialAfter)
+		}
+		select {
+		case a := <-first:
+			return a.conn, a.err
+		case <-again:
+		}
+	}
+}
