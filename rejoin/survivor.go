@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"twok/internal/etcdapi"
@@ -155,23 +154,6 @@ func (s *Survivor) Promote(ctx context.Context, id uint64) error {
 // nudgeEvery is how often the survivor is written to (facts.md: every 200 ms).
 const nudgeEvery = 200 * time.Millisecond
 
-// nudge writes through the survivor. If the database is full, the newest revision is used instead,
-// because the learner's database may have raised the alarm, and only a voter can make space.
-func nudge(ctx context.Context, c *clientv3.Client) (*etcdserverpb.ResponseHeader, error) {
-	put, err := c.Put(ctx, etcdapi.NudgeKey, time.Now().UTC().Format(time.RFC3339Nano))
-	if err == nil {
-		return put.Header, nil
-	}
-	if !errors.Is(err, rpctypes.ErrNoSpace) {
-		return nil, err
-	}
-	get, err := c.Get(ctx, etcdapi.NudgeKey)
-	if err != nil {
-		return nil, err
-	}
-	return get.Header, nil
-}
-
 // Compare says whether both members have the same key space at one revision that
 // the survivor had at the time of the call, so that the learner also has every
 // entry up to an index sampled now. ErrNotCaughtUp when the context ends first, and
@@ -180,7 +162,7 @@ func (s *Survivor) Compare(ctx context.Context, site Site) (equal bool, err erro
 	err = s.with(ctx, func(c *clientv3.Client) error {
 		var pause time.Duration
 		for {
-			now, err := nudge(ctx, c)
+			now, err := etcdapi.Nudge(ctx, c)
 			if err != nil {
 				return err
 			}

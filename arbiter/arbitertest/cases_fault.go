@@ -157,7 +157,10 @@ func caseRefused(k *kit) {
 	r, faults := k.disturbed(f)
 	first, v := k.created(r)
 	faults.Inject(Swap, Refuse, 1)
-	k.classed("swap, refused", swap(r, v, record(2)), arbiter.ErrUnavailable)
+	// On a connection that was opened ahead, the outcome could only be unknown.
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	k.classed("swap, refused", r.CompareAndSwap(ctx, v, record(2)), arbiter.ErrUnavailable)
 	_, _, err := read(r)
 	k.classed("read, refused", err, arbiter.ErrUnavailable)
 	k.holds("after that", k.client(f), first)

@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
 
 	"twok/arbiter"
+	"twok/internal/connect"
 )
 
 // Run runs every case of the suite, each on registers of its own. open makes a
@@ -170,14 +172,23 @@ func (k *kit) disturbed(f Fixture) (arbiter.Register, Faults) {
 // patience limits a call whose duration the case does not test. Only a call that hangs reaches it.
 const patience = 3 * time.Minute
 
+// callContext lets half of the calls use a connection that was opened ahead, as those of a claim do.
+func callContext() (context.Context, context.CancelFunc) {
+	ctx := context.Background()
+	if rand.N(2) == 0 {
+		ctx = connect.Ahead(ctx)
+	}
+	return context.WithTimeout(ctx, patience)
+}
+
 func read(r arbiter.Register) ([]byte, arbiter.Version, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := callContext()
 	defer cancel()
 	return r.Read(ctx)
 }
 
 func swap(r arbiter.Register, prev arbiter.Version, next []byte) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := callContext()
 	defer cancel()
 	return r.CompareAndSwap(ctx, prev, next)
 }

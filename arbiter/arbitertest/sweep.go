@@ -2,6 +2,7 @@ package arbitertest
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -80,7 +81,9 @@ func cutOnce(direct, through arbiter.Register, next []byte) (what string, err er
 	if err != nil {
 		return "", err
 	}
-	serr := swap(through, v, next)
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	serr := through.CompareAndSwap(ctx, v, next) // on the one connection that is cut
 	time.Sleep(settled / 10)
 	err = swap(direct, v, append([]byte("instead of "), next...))
 	applied := arbiter.Class(err) == arbiter.ErrConflict

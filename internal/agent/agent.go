@@ -45,22 +45,15 @@ type Agent struct {
 	certificates map[string]bool // those with an expiry metric; only runChecks uses this
 
 	// These belong to the site action that runs; there is one at a time.
-	campaigns func()        // ends the last release's campaign; nil: there was none
-	compFor   time.Duration // for the next comparison; zero: compareFirst
-	pace      pace          // of the writes to etcd
+	campaigns func() // ends the last release's campaign; nil: there was none
+	differs   uint64 // the member ID under which etcd's own hashes have differed
+	pace      pace   // of the writes to etcd
 
 	signs    survivorSigns
 	handOver handOver
 	search   search
 	launch   launch
 }
-
-// A comparison may take compareFirst. If a hash did not finish in that time, the next comparison
-// gets twice as long, up to compareMax.
-const (
-	compareFirst = 2 * time.Second
-	compareMax   = 5 * time.Minute
-)
 
 // New checks the configuration and prepares an agent; Run runs it.
 func New(cfg Config) (*Agent, error) {
@@ -129,6 +122,9 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	g.Go(func() { a.runSearch(life) })
 	if a.cfg.Mode != Off {
 		g.Go(func() { a.runChecks(life) })
+	}
+	if a.cfg.Mode == Enforce {
+		g.Go(func() { a.serveDigests(life) })
 	}
 	if a.cfg.Scratch != nil && a.cfg.Mode != Off {
 		a.watch.trust(a.storeAtStart())

@@ -90,7 +90,7 @@ func (a *Agent) askArbiter(ctx context.Context, f *preflight.Facts) {
 	obs, _ := a.watch.take()
 	tick := failover.Event{Kind: failover.Tick, Ticks: 1, Obs: obs}
 	read := failover.Event{Kind: failover.RecordRead}
-	rctx, cancel := context.WithTimeout(ctx, a.cfg.arbiterDeadline())
+	rctx, cancel := context.WithTimeout(ctx, arbiterDeadline)
 	arb.ReadErr = a.readRecord(rctx, &read)
 	cancel()
 	arb.Status = read.Status

@@ -48,7 +48,7 @@ func (a *Agent) circular(ctx context.Context, as, cluster uint64) error {
 	if a.cfg.Circular == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, 4*a.cfg.arbiterDeadline())
+	ctx, cancel := context.WithTimeout(ctx, 2*arbiterDeadline)
 	defer cancel()
 	r, err := a.cfg.Scratch(ScratchSuffix(as))
 	if err != nil {

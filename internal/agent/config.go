@@ -178,7 +178,7 @@ func (c Config) Params() failover.Params {
 		ConfirmEach: t(time.Minute), TokenEach: t(c.TokenEach), TokenFew: 16, TokenSegs: 2,
 		GiveBack: t(giveBack), MinRun: t(c.MinRun), MaxRun: t(10 * time.Minute),
 		HoldMax: t(5 * time.Minute), HoldWindow: t(10 * time.Minute), StopOnLoss: c.StopOnLoss,
-		Outages: 3,
+		Outages: 3, RetryFor: t(arbiterDeadline),
 	}
 	if c.HoldDown > 0 {
 		p.HoldFirst = t(c.HoldDown)
@@ -188,11 +188,15 @@ func (c Config) Params() failover.Params {
 
 func (c Config) walDir() string { return filepath.Join(c.DataDir, "member", "wal") }
 
-// The deadlines of calls. They scale with ClaimAfter so that a silent arbiter or
-// member never costs more than a part of it.
-func (c Config) arbiterDeadline() time.Duration {
-	return min(max(c.ClaimAfter/4, 300*time.Millisecond), 5*time.Second)
-}
+// The deadlines of calls to another site. They leave room for a new connection with TLS, several
+// round trips of 200 ms, and lost packets. A claim does not wait for them: see readHedged and hurry.
+const (
+	arbiterDeadline = 5 * time.Second
+	memberDeadline  = 4 * time.Second
+)
+
+// The deadlines of the watcher. They scale with ClaimAfter, so that a silent member never costs
+// more than a part of it.
 func (c Config) callDeadline() time.Duration {
 	return min(max(c.ClaimAfter/4, 250*time.Millisecond), 2*time.Second)
 }

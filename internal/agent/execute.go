@@ -54,7 +54,7 @@ func (a *Agent) execute(ctx context.Context, act failover.Action) failover.Event
 
 // perform carries out the actions that talk to etcd, and hands the others to the executor.
 func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Event) error {
-	limit := a.cfg.callDeadline()
+	limit := memberDeadline
 	switch act.Kind {
 	case failover.Stop:
 		a.endCampaign()
@@ -63,7 +63,7 @@ func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Ev
 		a.unblank(act.Empty)
 		return a.executor.perform(ctx, act, e)
 	case failover.Compare:
-		limit = max(compareFirst, a.compFor)
+		limit = compareDeadline
 	case failover.WriteToken, failover.AddLearner, failover.RemoveLearner, failover.Promote:
 		limit = a.pace.deadline(act.Kind, limit)
 		defer a.pace.ended(act.Kind, time.Now())

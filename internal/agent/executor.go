@@ -58,7 +58,7 @@ func (x *executor) perform(ctx context.Context, act failover.Action, e *failover
 	limit := fileDeadline
 	switch act.Kind {
 	case failover.ReadRecord, failover.Swap:
-		limit = x.cfg.arbiterDeadline()
+		limit = arbiterDeadline
 	case failover.Stop, failover.Restart:
 		limit = stopDeadline
 	}

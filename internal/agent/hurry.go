@@ -3,37 +3,52 @@ package agent
 import (
 	"context"
 
+	"twok/internal/connect"
 	"twok/internal/failover"
 )
 
-// hurry lets a survivor confirm its claim (P10) as soon as it leads, because the other member
-// cannot return before that. The core confirms after a read of the record, if no other site action
-// is out. hurry changes only when that happens (P20). Only the loop uses it.
+// hurry keeps the deadlines that a distant site needs from delaying a failover. It changes only when
+// something happens (P20). Only the loop uses it.
 type hurry struct {
-	endLook context.CancelFunc // of the last look at the other member's list
+	endCall context.CancelFunc // of the last site action that may wait for the other member
 }
 
-// within returns the context for an action.
-func (h *hurry) within(ctx context.Context, act failover.Action) context.Context {
-	if act.Kind == failover.LookAtList {
-		h.end() // the last look is answered; this frees its context
-		ctx, h.endLook = context.WithCancel(ctx)
+// within returns the context for an action that begins in a phase.
+func (h *hurry) within(ctx context.Context, act failover.Action, p failover.Phase) context.Context {
+	switch {
+	case waitsForOther(act.Kind):
+		h.end() // the last call is answered; this frees its context
+		ctx, h.endCall = context.WithCancel(ctx)
+	case p == failover.Leaderless, p == failover.Deciding, p == failover.Claiming,
+		p == failover.Rechecking:
+		ctx = connect.Ahead(ctx) // the connections of a claim are opened while claim-after runs
 	}
 	return ctx
 }
 
+func waitsForOther(k failover.ActionKind) bool {
+	switch k {
+	case failover.LookAtList, failover.Compare, failover.WriteToken, failover.Sample,
+		failover.TakeLead, failover.RemoveVoter, failover.UpdateURLs:
+		return true
+	}
+	return false
+}
+
 func (h *hurry) end() {
-	if h.endLook != nil {
-		h.endLook()
+	if h.endCall != nil {
+		h.endCall()
 	}
 }
 
-// stepped is called after each step, and says whether to read the record at the next tick. When the
-// member leads alone, stepped ends the look at the lost member's list, because that look would
-// wait for its deadline.
-func (h *hurry) stepped(before, after *failover.State) (read bool) {
+// stepped is called after each step. It ends a call that is in the way of a claim, and one of a
+// rejoin once this member is a voter with a leader. It says whether to read the record at the next
+// tick: a survivor confirms its claim (P10) after a read, and the other member waits for that.
+func (h *hurry) stepped(before, after *failover.State, e failover.Event) (read bool) {
 	alone := after.Phase == failover.Alone
-	if alone || after.Phase == failover.Fenced && !after.Locked { // a stop waits for that look, too
+	led := alone || after.Phase == failover.Leading || after.Phase == failover.Following
+	if led && (after.Site == failover.LookAtList || after.Site == failover.Compare) ||
+		e.Kind == failover.Tick && waitsForOther(before.Site) && before.SiteBlocks(e) {
 		h.end()
 	}
 	waited := before.Phase != failover.Alone || before.Site == failover.LookAtList

@@ -12,8 +12,8 @@ import (
 func TestHurry(t *testing.T) {
 	const look, none = failover.LookAtList, failover.NoAction
 	var h hurry
-	ctx := h.within(t.Context(), failover.Action{Kind: look})
-	swap := h.within(t.Context(), failover.Action{Kind: failover.Swap})
+	ctx := h.within(t.Context(), failover.Action{Kind: look}, failover.Lost)
+	swap := h.within(t.Context(), failover.Action{Kind: failover.Swap}, failover.Lost)
 	before := failover.State{}
 	for i, step := range []struct {
 		phase       failover.Phase
@@ -32,7 +32,7 @@ func TestHurry(t *testing.T) {
 	} {
 		var after failover.State
 		after.Phase, after.Site = step.phase, step.site
-		read := h.stepped(&before, &after)
+		read := h.stepped(&before, &after, failover.Event{})
 		if ended := ctx.Err() != nil; ended != step.ended || read != step.read {
 			t.Errorf("step %d, %+v: the look ended: %t, the record is read: %t", i, step, ended, read)
 		}

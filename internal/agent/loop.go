@@ -147,7 +147,7 @@ func (l *loop) step(e failover.Event) []failover.Action {
 		actions, line.Actions, line.Dropped = nil, []string{}, true
 	}
 	a.note(l.state, e, next, line, etcd)
-	if l.hurry.stepped(&l.state, &next) {
+	if l.hurry.stepped(&l.state, &next, e) {
 		a.watch.readSoon()
 	}
 	l.state = next
@@ -179,7 +179,7 @@ func (l *loop) dispatch(actions []failover.Action) {
 	state := l.state
 	for _, act := range actions {
 		l.out++
-		ctx := l.hurry.within(l.work, act)
+		ctx := l.hurry.within(l.work, act, state.Phase)
 		go func() { l.answers <- l.a.answer(ctx, act, state) }()
 	}
 }

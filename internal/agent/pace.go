@@ -12,7 +12,7 @@ import (
 type pace map[failover.ActionKind]time.Duration
 
 // deadline is twice what the action took the last time, and between one and four times the
-// deadline of a call: a claim has to wait for an action that is out.
+// deadline of a call.
 func (p *pace) deadline(kind failover.ActionKind, call time.Duration) time.Duration {
 	return min(max(2*(*p)[kind], call), 4*call)
 }

@@ -22,14 +22,14 @@ func TestSlowWriteGetsLonger(t *testing.T) {
 	defer silent.Close()
 	cfg := Config{ClientURL: "http://" + silent.Addr().String()}
 	a := &Agent{executor: executor{cfg: cfg, log: zap.NewNop(), beside: unwatched{}}, dialer: &etcdapi.Dialer{}}
-	act, call := failover.Action{Kind: failover.WriteToken}, cfg.callDeadline()
-	for _, want := range []time.Duration{call, 2 * call, 4 * call} {
-		begun := time.Now()
-		err := a.perform(lab.Context(t), act, &failover.Event{})
-		if took := time.Since(begun); err == nil || took < want {
-			t.Errorf("it waited for %s, not %s: %v", took, want, err)
-		}
+	act, call := failover.Action{Kind: failover.WriteToken}, memberDeadline
+	if err := a.perform(lab.Context(t), act, &failover.Event{}); err == nil {
+		t.Error("a silent etcd has taken the token")
 	}
+	if got := a.pace.deadline(act.Kind, call); got < 2*call {
+		t.Errorf("after a write that ran out of time the deadline is %s", got)
+	}
+	a.pace.ended(act.Kind, time.Now().Add(-time.Hour))
 	if got := a.pace.deadline(act.Kind, call); got != 4*call {
 		t.Errorf("the deadline has grown to %s", got)
 	}

@@ -13,7 +13,8 @@ import (
 
 func (x *executor) readRecord(ctx context.Context, e *failover.Event) error {
 	begin := time.Now()
-	b, v, err := x.cfg.Arbiter.Read(ctx)
+	got := readHedged(ctx, x.cfg.Arbiter, x.readOverdue())
+	b, v, err := got.value, got.version, got.err
 	arbiterTime.WithLabelValues("read").Observe(time.Since(begin).Seconds())
 	if err != nil {
 		switch arbiter.Class(err) {
@@ -26,7 +27,7 @@ func (x *executor) readRecord(ctx context.Context, e *failover.Event) error {
 		}
 		return err
 	}
-	x.readTook.Store(int64(time.Since(begin)))
+	x.readTook.Store(int64(got.took))
 	e.Outcome = failover.Done
 	if !v.Exists() {
 		e.Status = failover.Absent

@@ -3,10 +3,8 @@ package agent
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
-	"twok/arbiter"
 	"twok/internal/etcdapi"
 	"twok/internal/failover"
 	"twok/rejoin"
@@ -101,24 +99,4 @@ func (a *Agent) drain(ctx context.Context, act failover.Action) error {
 	}
 	_, err = c.MoveLeader(ctx, act.ID)
 	return errors.Join(err, c.Close())
-}
-
-func (a *Agent) compare(ctx context.Context, act failover.Action, e *failover.Event) error {
-	s, site, err := a.survivor()
-	if err != nil {
-		return done(e, err)
-	}
-	if site.ID != act.ID {
-		return done(e, fmt.Errorf("the WAL carries the ID %s, not %s",
-			arbiter.KnownID(site.ID), arbiter.KnownID(act.ID)))
-	}
-	site.Client = a.watch.local
-	e.Equal, err = s.Compare(ctx, site)
-	switch {
-	case errors.Is(err, rejoin.ErrHashTime):
-		a.compFor = min(2*max(compareFirst, a.compFor), compareMax)
-	case err != nil:
-		a.compFor = 0
-	}
-	return done(e, err)
 }

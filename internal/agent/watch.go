@@ -39,6 +39,7 @@ type watcher struct {
 	flagged     []string // the peer URLs in etcd's --initial-cluster
 	flagsOf     uint32   // the start of etcd whose flags and version were read last, as Obs.Start
 	trouble     string   // what the local etcd reports, or why it cannot be seen
+	other       otherMember
 
 	sight  sight      // only pollOwnEtcd uses this
 	quorum quorumRead // only probeOther uses this
@@ -159,6 +160,7 @@ func (w *watcher) run(ctx context.Context) {
 	}
 	g.Wait()
 	w.sight.asking.Wait()
+	w.other.asking.Wait()
 	w.quorum.reading.Wait()
 	if err := w.local.Close(); err != nil && ctx.Err() == nil {
 		w.log.Debug("closing the local client", zap.Error(err))

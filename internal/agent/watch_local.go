@@ -95,7 +95,7 @@ func (w *watcher) answered(ctx context.Context, o *failover.Obs,
 	if o.Alarm, o.Corrupt = noSpace, len(others) > 0; noSpace {
 		others = append(others, "alarm:NOSPACE")
 	}
-	ctx, cancel := context.WithTimeout(ctx, w.cfg.callDeadline())
+	ctx, cancel := context.WithTimeout(ctx, w.quorumDeadline())
 	defer cancel()
 	if err := w.readMembers(ctx, o); etcdapi.Denied(err) {
 		return "", err
@@ -162,7 +162,7 @@ func (w *watcher) unanswered(ctx context.Context, o *failover.Obs, n int, cause 
 // a connection, or the peer port shows a quorum. Those questions wait for their deadline, so they
 // run beside the looks. The first answer is there after half of claim-after at most.
 func (w *watcher) portIsOpen(ctx context.Context) bool {
-	s, now, wait := &w.sight, time.Now(), w.cfg.callDeadline()
+	s, now, wait := &w.sight, time.Now(), w.quorumDeadline()
 	if s.next.IsZero() { // an ordinary start is over before the first question
 		s.next, s.open = now.Add(wait/2), new(atomic.Bool)
 	}

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,44 +12,93 @@ import (
 )
 
 // probeOther asks the other members' peer ports, and learns the version of the etcd there. While no
-// port answers, the last known version counts.
+// port answers, the last known version counts. The look ends at its deadline, but the questions go
+// on, because on a distant or lossy link an answer may be late.
 func (w *watcher) probeOther(ctx context.Context, _ int) {
 	deadline := w.cfg.probeDeadline()
 	if w.idle.is() {
 		deadline = min(deadline, restTicks*w.cfg.Tick) // then the next look is due
 	}
-	life := ctx
-	ctx, cancel := context.WithTimeout(ctx, deadline)
-	defer cancel()
-	var g sync.WaitGroup
-	var answers atomic.Bool
-	var version atomic.Uint32
+	var urls []string
 	for _, m := range w.mem.site().Other {
-		for _, u := range m.PeerURLs {
-			g.Go(func() { // in parallel, because a URL that does not answer uses up the deadline
-				if v, _, err := w.dialer.PeerVersion(ctx, u); err == nil {
-					answers.Store(true)
-					version.Store(etcdapi.Minor(v))
-				}
-			})
-		}
+		urls = append(urls, m.PeerURLs...)
 	}
-	g.Wait()
-	answered := answers.Load()
+	answered := make(chan bool, 1)
+	w.other.asking.Go(func() { answered <- w.askOther(ctx, urls) })
+	late, peer := false, false
+	select {
+	case peer = <-answered:
+	case <-time.After(deadline):
+		late = true
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.obs.Peer = answered
-	if answered {
-		w.quorum.forget()
-	} else if w.obs.Etcd == failover.EtcdLed && w.obs.Voters.Count > 1 {
-		w.readQuorum(life)
+	w.obs.Peer = peer || late && w.other.stillThere(time.Now(), deadline)
+	if !w.obs.Peer && w.obs.Etcd == failover.EtcdLed && w.obs.Voters.Count > 1 {
+		w.readQuorum(ctx)
 	}
-	w.contact = w.contact || answered
 	w.idle.lookEnded()
-	if v := version.Load(); v != 0 {
+}
+
+// askOther takes in the first answer of these peer ports, whenever it comes.
+func (w *watcher) askOther(ctx context.Context, urls []string) (answered bool) {
+	ctx, cancel := context.WithTimeout(ctx, memberDeadline)
+	defer cancel()
+	asked := time.Now()
+	version, _, err := etcdapi.First(ctx, urls, func(ctx context.Context, url string) (string, error) {
+		v, _, err := w.dialer.PeerVersion(ctx, url)
+		return v, err
+	})
+	if err != nil {
+		return false
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.other.answered(asked, time.Now())
+	w.obs.Peer = true
+	w.contact = true
+	w.quorum.forget()
+	if v := etcdapi.Minor(version); v != 0 {
 		w.obs.OtherVersion = v
 	}
+	return true
 }
+
+// otherMember is how the other member's peer port has answered. watcher.mu guards it.
+type otherMember struct {
+	heard  time.Time
+	took   []time.Duration // of the last answers
+	asking sync.WaitGroup
+}
+
+func (o *otherMember) answered(asked, now time.Time) {
+	const kept = 16
+	o.heard = now
+	o.took = append(o.took[max(0, len(o.took)-kept+1):], now.Sub(asked))
+}
+
+// roundTrip is the quickest of the last answers, because the others had a handshake or a lost packet.
+func (o *otherMember) roundTrip() time.Duration {
+	if len(o.took) == 0 {
+		return 0
+	}
+	return slices.Min(o.took)
+}
+
+// stillThere says whether a silence is one that the distance explains. A lost packet is repeated
+// after two or three round trips.
+func (o *otherMember) stillThere(now time.Time, deadline time.Duration) bool {
+	return now.Sub(o.heard) < deadline+4*o.roundTrip()
+}
+
+func (w *watcher) roundTrip() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.other.roundTrip()
+}
+
+// quorumDeadline is for a call to the own etcd that needs the other member's answer.
+func (w *watcher) quorumDeadline() time.Duration { return w.cfg.callDeadline() + 3*w.roundTrip() }
 
 // quorumRead tells a member that is down from one whose peer port only this agent does not reach.
 // etcd names a leader for an election timeout or two in both cases (P26).

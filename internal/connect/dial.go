@@ -17,6 +17,10 @@ const redialAfter = 300 * time.Millisecond
 // Dial makes a TCP connection to host:port. While no attempt has ended, it begins another one every
 // 300 ms. The first that ends decides.
 func Dial(ctx context.Context, address string) (net.Conn, error) {
+	return dial(ctx, &net.Dialer{}, address)
+}
+
+func dial(ctx context.Context, d *net.Dialer, address string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type attempt struct {
@@ -27,7 +31,7 @@ func Dial(ctx context.Context, address string) (net.Conn, error) {
 	decided := make(chan struct{})
 	defer close(decided)
 	try := func() {
-		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+		conn, err := d.DialContext(ctx, "tcp", address)
 		select {
 		case first <- attempt{conn, err}:
 		case <-decided:

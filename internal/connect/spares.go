@@ -22,6 +22,11 @@ func Ahead(ctx context.Context) context.Context {
 	return context.WithValue(ctx, aheadKey{}, true)
 }
 
+// Fresh undoes Ahead, for a call that must not rely on an earlier connection.
+func Fresh(ctx context.Context) context.Context {
+	return context.WithValue(ctx, aheadKey{}, false)
+}
+
 // Conn is a connection on which nothing has been asked yet.
 type Conn interface {
 	// Err is nil while the connection is open.
@@ -47,7 +52,7 @@ type spare[C Conn] struct {
 // the background. It does nothing unless ctx is of Ahead. The caller closes the connection.
 func (s *Spares[C]) Take(ctx context.Context, address string,
 	open func(context.Context) (C, error)) (conn C, ok bool) {
-	if ctx.Value(aheadKey{}) == nil {
+	if ctx.Value(aheadKey{}) != true {
 		return conn, false
 	}
 	s.mu.Lock()

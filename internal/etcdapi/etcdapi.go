@@ -276,10 +276,3 @@ func Minor(v string) uint32 {
 	}
 	return uint32(major)<<16 | uint32(minor)
 }
-
-// NudgeKey is the key that twok writes when it needs a new entry in etcd's log. A value that begins
-// with RecordChanged tells the agents to read the record now. Other values mean nothing.
-const (
-	NudgeKey      = "/twok/nudge"
-	RecordChanged = "record changed "
-)

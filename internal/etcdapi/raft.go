@@ -3,9 +3,11 @@ package etcdapi
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 
 	"google.golang.org/protobuf/encoding/protowire"
 )
@@ -46,6 +48,28 @@ func (d *Dialer) HasRemoved(ctx context.Context, peerURL string,
 	path := "/raft/stream/message/" + strconv.FormatUint(member, 16)
 	_, code, err := d.ask(ctx, http.MethodGet, peerURL, path, nil, raftHeader(cluster))
 	return code == http.StatusGone, err
+}
+
+// ResetAppendStream makes a leader drop the appends that it has queued for a member. It asks for
+// that member's stream of appends, which ends the one that there is, and hangs up. The member connects
+// again by itself. To Raft that is a loss of messages, and no message is sent.
+func (d *Dialer) ResetAppendStream(ctx context.Context, leaderURL string,
+	cluster, leader, member uint64) error {
+	target := strings.TrimSuffix(leaderURL, "/") + "/raft/stream/msgapp/" + strconv.FormatUint(member, 16)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
+	if err != nil {
+		return fmt.Errorf("peer port %s: %w", leaderURL, err)
+	}
+	req.Header = raftHeader(cluster)
+	req.Header.Set("X-Raft-To", strconv.FormatUint(leader, 16))
+	resp, err := d.http().Do(req)
+	if err != nil {
+		return fmt.Errorf("peer port: %w", err)
+	}
+	if resp.StatusCode != http.StatusOK {
+		err = fmt.Errorf("peer port %s: HTTP status %d for a stream", leaderURL, resp.StatusCode)
+	}
+	return errors.Join(err, resp.Body.Close())
 }
 
 func raftHeader(cluster uint64) http.Header {

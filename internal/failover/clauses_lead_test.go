@@ -220,7 +220,7 @@ func aloneClauses(rec editRecord, none, led, lone Obs, mine, theirs arbiter.Reco
 	add("unclaimed: own token older", by(func(s *State) { s.Tok.Generation = 3 }), readOf(theirs))
 	add("unclaimed: own token bad", by(func(s *State) { s.Tok.Bad = true }), readOf(theirs))
 	add("unclaimed: this member named", by(func(s *State) { s.NoteAge = 30 }), readOf(mine))
-	for i := range uint8(maxResolve + 1) {
+	for i := range uint8(tokenWaitReads + 1) {
 		add("unclaimed: own token not known, again "+string('0'+rune(i)), func(s *State) { s.TokKnown, s.Retries = false, i }, readOf(theirs))
 	}
 	add("unclaimed: own token not known, this member named", func(s *State) { s.TokKnown, s.NoteAge = false, 30 }, readOf(mine))

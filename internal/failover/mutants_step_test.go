@@ -201,7 +201,7 @@ func TestSectionIsNudged(t *testing.T) {
 		{"the record is being read", func(s *State) { s.Arb = ReadRecord }, false},
 		{"a swap is out", func(s *State) { s.Arb = Swap }, false},
 	} {
-		for _, p := range []Phase{Deciding, Preparing} {
+		for _, p := range []Phase{Deciding, Claiming, Preparing} {
 			s := representative(p)
 			s.ReadUnderLocks = false
 			c.edit(&s)
@@ -211,7 +211,7 @@ func TestSectionIsNudged(t *testing.T) {
 			}
 		}
 	}
-	for _, p := range []Phase{Stopping, Claiming, Appending, Rechecking, Releasing, Joining} {
+	for _, p := range []Phase{Stopping, Appending, Rechecking, Releasing, Joining} {
 		s := representative(p)
 		if next, acts := Step(s, Event{Kind: Tick, Obs: s.Obs}); len(acts) > 0 || next.Phase != p {
 			t.Errorf("%s: %v", p, acts)
@@ -265,8 +265,8 @@ func TestStopWait(t *testing.T) {
 	} {
 		s := representative(Deciding)
 		s.P.MinRun, s.P.MaxRun, s.StopLevel, s.Arb = c.min, c.most, c.level, ReadRecord
-		s, _ = Step(s, Event{Kind: RecordRead, Status: Unavailable, Random: c.random})
-		if s.Phase != Releasing || s.StopWait != c.want || s.StopLevel != c.next || s.Refused != RecordUnavailable {
+		s, _ = Step(s, Event{Kind: RecordRead, Status: Forbidden, Random: c.random})
+		if s.Phase != Releasing || s.StopWait != c.want || s.StopLevel != c.next || s.Refused != RecordForbidden {
 			t.Errorf("%+v: %s, wait %d, level %d, %s", c, s.Phase, s.StopWait, s.StopLevel, s.Refused)
 		}
 	}

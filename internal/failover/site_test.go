@@ -142,7 +142,7 @@ func (s *site) check(before, after State, acts []Action) {
 	if after.Arb == NoAction && after.Site == NoAction {
 		switch after.Phase {
 		case Stopping, Deciding, Claiming, Appending, Rechecking, Releasing, Joining, Preparing:
-			if next, as := Step(after, Event{Kind: Tick, Obs: after.Obs}); len(as) == 0 && next.Phase == after.Phase {
+			if next, as := Step(after, Event{Kind: Tick, Ticks: after.P.ListEvery, Obs: after.Obs}); len(as) == 0 && next.Phase == after.Phase {
 				w.violation("%s is stuck in %s", s.name, after.Phase)
 			}
 		}

@@ -19,6 +19,7 @@ type Params struct {
 	TokenSegs   uint32 // or after a sixth of that time with so many new WAL segments (P5, P14)
 	MinRun      uint32 // etcd runs at least this long between two stops (P7)
 	MaxRun      uint32
+	RetryFor    uint32 // a claim repeats calls that the arbiter did not answer for so long; zero: never
 	GiveBack    uint32 // a survivor's etcd may be down so long before it answers (P21); zero: for ever
 	HoldFirst   uint32 // hold-down before promotion, fourth loss within HoldWindow (F35)
 	HoldMax     uint32
@@ -223,7 +224,11 @@ type Own struct {
 func (o Own) With(rec, claim arbiter.Record) Own {
 	next := Own{RecordID: claim.ID, Generation: claim.Generation, End: claim.ClaimEnd,
 		Fork: claim.Fork}
-	if o.RecordID == claim.ID {
+	switch {
+	case o.RecordID != claim.ID:
+	case o.Nonces[0] == claim.ClaimNonce: // the same claim is sent again (P1)
+		next.Nonces = o.Nonces
+	default:
 		copy(next.Nonces[1:], o.Nonces[:])
 	}
 	next.Nonces[0] = claim.ClaimNonce
@@ -300,6 +305,7 @@ type Timers struct {
 	PeerLost uint32 // etcd was up, without contact with the peer
 	PeerBack uint32 // the peer has been answering again
 	Away     uint32 // no etcd ran, since one answered
+	Held     uint32 // etcd has been down for the calls of a claim, which RetryFor limits
 
 	RecAge   uint32 // since the last attempt to read the record ended
 	ListAge  uint32 // since the last look at the list
@@ -345,7 +351,8 @@ type Section struct {
 	Data        Data   // as read in this section
 	GivingBack  bool   // to give the own claim back (P21)
 	Judging     bool   // to judge the data before etcd starts (P16)
-	Retries     uint8
+	Retried     bool   // a call of this claim was repeated
+	Retries     uint8  // reads of the record in which a lone member's token was not known yet
 	NewID       uint64 // this member's next ID, as a learner or by a forced claim
 }
 
@@ -354,6 +361,7 @@ type Return struct {
 	Removed          bool // a linearizable list at the survivor lacked this member
 	Equal            bool // the hashes were equal, promotion waits for Hold
 	PromotionPending bool // a promotion was asked for, and no list has been read since (F6)
+	Promoted         bool // the survivor lists a voter, where the own etcd may still show a learner
 	HoldLevel        uint8
 }
 
@@ -409,6 +417,7 @@ const (
 
 // Offline is the state of a claim by hand, which begins with a stop, and that stop.
 func Offline(p Params, mine Own) (State, Action) {
+	p.RetryFor = 0 // there are no ticks
 	s := New(p, mine)
 	s.Phase, s.Site = Stopping, Stop
 	return s, Action{Kind: Stop}

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"slices"
 	"sync"
 
 	"twok/arbiter"
@@ -100,12 +101,13 @@ func (m *machine) tick() {
 	m.updateURLs()
 }
 
-// resumeSection sends the section's read when the arbiter slot was taken by an
-// older operation at the time the locks were granted.
+// resumeSection sends the section's read if it is not out: the arbiter slot was taken by an older
+// operation when the locks were granted, or a call has failed and the pause after it is over.
 func (m *machine) resumeSection() {
 	s := &m.s
-	waits := s.Site == NoAction && (s.Phase == Deciding || s.Phase == Preparing && s.Locked)
-	if waits && s.Arb == NoAction {
+	reads := s.Phase == Deciding || s.Phase == Claiming || s.Phase == Preparing && s.Locked
+	pauses := s.Retried && s.RecAge < s.P.ListEvery
+	if reads && !pauses && s.Site == NoAction && s.Arb == NoAction {
 		s.ReadUnderLocks = m.do(Action{Kind: ReadRecord})
 	}
 }
@@ -169,6 +171,9 @@ func (m *machine) count() {
 	case !o.Runs:
 		s.Away = up(s.Away, p.GiveBack)
 	}
+	if s.Phase == Deciding || s.Phase == Claiming {
+		s.Held = up(s.Held, p.RetryFor)
+	}
 	s.RecAge = up(s.RecAge, max(p.RecordIdle, p.RecordBusy))
 	s.ListAge = up(s.ListAge, p.ListEvery)
 	s.NoteAge = up(s.NoteAge, p.ConfirmEach)
@@ -195,7 +200,7 @@ func (m *machine) classify() {
 	case o.Blank:
 		next = Leaderless
 	case o.Etcd == EtcdLed && o.Learner: // a learner refuses to show its list
-		if !back {
+		if !back && !s.Promoted {
 			next = CatchingUp
 		}
 	case o.Etcd == EtcdLed && o.Voters.Count == 0:
@@ -217,6 +222,7 @@ func (m *machine) classify() {
 	}
 	if next == Following || next == Leading || next == Alone {
 		s.Removed, s.NewID, s.Equal, s.List = false, 0, false, List{}
+		s.Promoted = false
 		s.StopLevel, s.StopWait, s.Refused = 0, 0, None // the next loss is a new one (P7)
 		s.ReadForToken, s.NoteAge, s.Retries = false, s.P.ConfirmEach, 0
 		s.TokenAge, s.TokenAt, s.TokenSeg = 0, 0, 0
@@ -250,6 +256,10 @@ func (m *machine) enter(p Phase) {
 		case s.Rec.Leaving == 0:
 			s.HoldLevel = min(s.HoldLevel+1, 32)
 		}
+	}
+	if p != Claiming { // a claim's count begins with Deciding
+		s.Held = 0
+		s.Retried = false
 	}
 	s.Phase, s.Why = p, None
 }
@@ -404,4 +414,18 @@ func (m *machine) swap(p Purpose, next arbiter.Record) bool {
 	}
 	m.s.Purpose = p
 	return true
+}
+
+// SiteBlocks says whether the site action that is out keeps this tick from beginning something that
+// is more urgent: a claim, or a stop or start of etcd. The shell then ends a call to the other member
+// before its deadline, which changes only when that call is answered (P20).
+func (s State) SiteBlocks(tick Event) bool {
+	if s.Site == NoAction {
+		return false
+	}
+	s.Site = NoAction
+	next, actions := Step(s, tick)
+	return next.Phase == Deciding || slices.ContainsFunc(actions, func(a Action) bool {
+		return a.Kind == Preflight || a.Kind == Stop || a.Kind == Restart || a.Kind == Release
+	})
 }

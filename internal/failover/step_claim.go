@@ -13,14 +13,17 @@ func (m *machine) leaderless() {
 		m.beginJudging()
 		return
 	}
-	m.poll(p.RecordBusy)
-	later := m.headStarts()
-	due := m.claimIsDue(later)
 	if o.Blank {
+		m.poll(p.RecordBusy)
 		m.blank()
 		return
 	}
+	later := m.headStarts()
 	s.Why = m.claimable()
+	claims := s.Why == None && m.claimIsDue(later) && !m.ordered() && o.Etcd != EtcdAway
+	if !claims {
+		m.poll(p.RecordBusy)
+	}
 	switch {
 	case m.ordered():
 		if m.carryOut() {
@@ -31,12 +34,14 @@ func (m *machine) leaderless() {
 			return
 		}
 		s.Why = EtcdDown
-	case due && s.Why == None:
-		if m.do(Action{Kind: Stop}) {
+	case claims:
+		// A call that is still out may mean that the arbiter is lost too. Then a stop gains nothing.
+		if s.Arb == NoAction && m.do(Action{Kind: Stop}) {
 			s.StopStart, s.StopVer = o.Start, s.RecVer
 			m.enter(Stopping)
 			return
 		}
+		s.Why = NoLeader
 	case s.Why == None:
 		s.Why = NoLeader
 		if later > 0 && s.PeerLost >= p.ClaimAfter {
@@ -189,6 +194,7 @@ func (m *machine) decideRecord() {
 		return // the data are being read already
 	case !s.ReadUnderLocks:
 		s.ReadUnderLocks = m.do(Action{Kind: ReadRecord})
+	case s.RecStatus == Unavailable && m.retry(): // resumeSection reads again
 	case s.RecStatus != Readable:
 		m.giveUp(s.RecStatus.Reason())
 	default:
@@ -261,49 +267,59 @@ func (m *machine) decide() {
 		m.giveUp(SwapUnknown)
 		return
 	}
-	s.Retries = 0
 	m.enter(Claiming)
+}
+
+// retry says whether a call that failed under the locks is made again, and notes that. The next stop
+// would be min-run away. But while etcd is down it cannot notice that the link has healed, so only
+// the first failure is always forgiven (P7).
+func (m *machine) retry() bool {
+	s := &m.s
+	if s.P.RetryFor == 0 || s.Judging || s.Retried && (s.Obs.Peer || s.Held >= s.P.RetryFor) {
+		return false
+	}
+	s.Retried = true
+	return true
 }
 
 func (m *machine) claimSwapped() {
 	if m.s.Phase != Claiming {
 		return
 	}
-	switch m.e.Outcome {
-	case Done:
+	why := cmp.Or(m.e.Why, RecordUnavailable)
+	switch {
+	case m.e.Outcome == Done:
 		m.won()
-	case Failed:
-		why := m.e.Why
-		if why == None {
-			why = RecordUnavailable
-		}
+	case m.e.Outcome == Failed && (why != RecordUnavailable || m.s.P.RetryFor == 0):
 		m.giveUp(why)
-	default:
-		// Lost or unknown: the own nonce decides, even on a conflict, since
-		// something below may have repeated the swap (P1, F29).
+	case !m.s.Retried: // else resumeSection reads, after a pause
+		// The own nonce decides, even on a conflict, since something below may have repeated the swap
+		// (P1, F29).
 		m.do(Action{Kind: ReadRecord})
 	}
 }
 
-// maxResolve is how often the record is read, under the locks, for the outcome
-// of a claim. After that etcd runs again and the reading goes on beside it.
-const maxResolve = 3
-
+// resolve finds out from the record what became of the claim. If that stays open, etcd runs again
+// and the reading goes on beside it.
 func (m *machine) resolve() {
 	s := &m.s
 	switch {
-	case s.RecStatus == Readable && s.Rec.ID == s.LastClaim.RecordID &&
-		s.Rec.ClaimNonce == s.LastClaim.Nonces[0]:
+	case s.RecStatus != Readable:
+		if !m.retry() {
+			m.giveUp(SwapUnknown)
+		}
+	case s.Rec.ID == s.LastClaim.RecordID && s.Rec.ClaimNonce == s.LastClaim.Nonces[0]:
 		m.won()
-	case s.RecStatus == Readable && s.RecVer == s.StopVer:
-		m.giveUp(SwapRefused)
-	case s.RecStatus == Readable:
+	case s.RecVer != s.StopVer:
 		m.giveUp(SwapLost)
-	case s.Retries+1 < maxResolve:
-		s.Retries++
-		m.do(Action{Kind: ReadRecord})
+	case m.retry():
+		// The earlier swap may still arrive. Both are from one version and make the same claim, so it
+		// does not matter which of them is applied (P1).
+		m.e.Stamp.Nonce = s.LastClaim.Nonces[0]
+		m.e.FreshID = cmp.Or(s.NewID, m.e.FreshID)
+		m.decide()
 	default:
-		m.giveUp(SwapUnknown)
+		m.giveUp(SwapRefused)
 	}
 }
 

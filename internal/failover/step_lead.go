@@ -14,15 +14,21 @@ func (m *machine) following() {
 			return
 		}
 	}
-	switch {
+	m.pollInPair()
+	m.discardOldWALs()
+}
+
+// pollInPair reads the record rarely while this member is armed, and else often.
+func (m *machine) pollInPair() {
+	s := &m.s
+	switch armed, _ := s.Armed(); {
 	case s.RecStatus == Unread:
 		m.poll(0)
-	case s.Why != None:
-		m.poll(s.P.RecordBusy) // unprotected: look often
-	default:
+	case armed:
 		m.poll(s.P.RecordIdle)
+	default:
+		m.poll(s.P.RecordBusy)
 	}
-	m.discardOldWALs()
 }
 
 // stopIfGivenUp deals with a pair that the record gives up (P10, P16): it is stopped, unless only a
@@ -147,7 +153,6 @@ func (m *machine) leading() {
 			m.e.RecordID != "" && s.RecAge == 0 {
 			m.swap(ForCreate, Create(m.e.RecordID, o.Cluster, m.e.Stamp))
 		}
-		m.poll(s.P.RecordBusy)
 	case TokenMissing, TokenBad, TokenPending, TokenMisnamed, TokenLate:
 		m.writeToken()
 	case None, suspended: // when a pause ends, the pair has to be as ready as it was
@@ -160,15 +165,7 @@ func (m *machine) leading() {
 	if s.SwapWhy != None && (s.Why == None || s.Why == RecordMissing) {
 		s.Why = s.SwapWhy
 	}
-	every := s.P.RecordIdle
-	switch s.Why {
-	case None:
-	case RecordUnread:
-		every = 0
-	case RecordOld, TokenMissing, TokenBad, TokenPending, TokenMisnamed, TokenLate, Drained, suspended:
-		every = s.P.RecordBusy
-	}
-	m.poll(every)
+	m.pollInPair()
 }
 
 // noteDue says whether the record was read just now, and the next note is almost due. A note that
@@ -306,6 +303,9 @@ func (m *machine) fenceIfOverridden() bool {
 	return true
 }
 
+// tokenWaitReads is for how many reads of the record a lone member waits for its own token.
+const tokenWaitReads = 3
+
 // aloneRecord judges the record as just read (P10, P16, P17).
 func (m *machine) aloneRecord() {
 	s, o, rec := &m.s, m.s.Obs, &m.s.Rec
@@ -322,7 +322,7 @@ func (m *machine) aloneRecord() {
 		m.reassert()
 	case why != None:
 		s.Why = why
-	case rec.Survivor.ID != o.Member && !s.TokKnown && s.Retries < maxResolve:
+	case rec.Survivor.ID != o.Member && !s.TokKnown && s.Retries < tokenWaitReads:
 		// The agent has just started. The token may yet show that nobody has claimed.
 		s.Retries++
 		s.Why = NamedOther

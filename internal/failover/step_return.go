@@ -37,10 +37,13 @@ func (m *machine) listed() {
 		case CatchingUp, Promoting:
 			m.enter(CatchingUp)
 			s.Why, s.Equal = SurvivorSilent, false
+		case Fenced:
+			m.fencedRecord() // in a partition a look is nearly always out when the record arrives
 		}
 		return
 	}
 	s.List, s.PromotionPending = l, false
+	s.Promoted = s.Promoted && l.Self == ListedVoter
 	switch s.Phase {
 	case Leaderless, Lost, Joining, CatchingUp, Promoting, Fenced:
 	default:
@@ -113,6 +116,7 @@ func (m *machine) forgetUnclaimedRemoval() {
 func (m *machine) settle() {
 	s := &m.s
 	s.LossAge, s.NewID, s.Equal, s.NoLeader = 0, 0, false, 0
+	s.Promoted = true
 	m.enter(Leaderless)
 }
 
@@ -340,6 +344,8 @@ func (m *machine) catchingUp() {
 		if s.ListAge >= s.P.ListEvery {
 			m.look()
 		}
+	case s.PromotionPending:
+		m.look() // a member that was promoted is not compared again (F6)
 	case s.HashWait > 0: // each comparison hashes the survivor's database
 	default:
 		s.Equal = false
@@ -367,8 +373,6 @@ func (m *machine) compared() {
 	case why != None:
 		s.Equal = true
 		s.Why = why
-	case s.PromotionPending:
-		m.look() // the first promotion may have happened (F6)
 	default:
 		m.enter(Promoting)
 		m.promote()

@@ -137,7 +137,7 @@ func stuck(t *testing.T, from Phase, name string, s State, acts []Action) {
 	}
 	switch s.Phase {
 	case Stopping, Deciding, Claiming, Appending, Rechecking, Releasing, Joining, Preparing:
-		if next, as := Step(s, Event{Kind: Tick, Obs: s.Obs}); len(as) == 0 && next.Phase == s.Phase {
+		if next, as := Step(s, Event{Kind: Tick, Ticks: s.P.ListEvery, Obs: s.Obs}); len(as) == 0 && next.Phase == s.Phase {
 			t.Errorf("%s × %s: stuck in %s", from, name, s.Phase)
 		}
 	}

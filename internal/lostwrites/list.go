@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"twok/internal/agentreport"
+	"twok/internal/digest"
 	"twok/internal/etcdapi"
 	"twok/internal/pairtoken"
 	"twok/walsurgery"
@@ -254,10 +255,10 @@ func (l *Listing) summarize() {
 	slices.SortFunc(l.Leases, func(x, y Lease) int { return cmp.Compare(x.ID, y.ID) })
 }
 
-// internal: twok's token, nudges and reports.
+// internal: twok's token, nudges, digests and reports.
 func internal(key []byte) bool {
 	return string(key) == pairtoken.Key || string(key) == etcdapi.NudgeKey ||
-		strings.HasPrefix(string(key), agentreport.Prefix)
+		string(key) == digest.Key || strings.HasPrefix(string(key), agentreport.Prefix)
 }
 
 // before is a key's state before a revision that is not compacted.

@@ -1,6 +1,7 @@
 package member
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"errors"
@@ -186,6 +187,54 @@ func (t *tree) walk(g *region, back bool, depth int,
 		}
 	}
 	return false, nil
+}
+
+// walkAfter is walk for the elements whose keys are greater than after.
+func (t *tree) walkAfter(g *region, after []byte, depth int,
+	visit func(Element) (stop bool, err error)) (stop bool, err error) {
+	if g.leaf || depth > maxDepth {
+		return t.walk(g, false, depth, func(e Element) (bool, error) {
+			if bytes.Compare(e.Key, after) <= 0 {
+				return false, nil
+			}
+			return visit(e)
+		})
+	}
+	for i := range g.count {
+		if i+1 < g.count {
+			next, _, err := g.branchElement(i + 1)
+			if err != nil {
+				return false, err
+			}
+			if bytes.Compare(next, after) <= 0 {
+				continue
+			}
+		}
+		_, id, err := g.branchElement(i)
+		if err != nil {
+			return false, err
+		}
+		child, err := t.page(id)
+		if err != nil {
+			return false, err
+		}
+		if stop, err = t.walkAfter(child, after, depth+1, visit); stop || err != nil {
+			return stop, err
+		}
+	}
+	return false, nil
+}
+
+// branchElement returns a child's first key and its page.
+func (g *region) branchElement(i int64) (key []byte, page uint64, err error) {
+	off := headerLen + i*elementLen
+	b, err := g.at(off, elementLen)
+	if err != nil {
+		return nil, 0, err
+	}
+	u := binary.NativeEndian.Uint32
+	key, err = g.at(off+int64(u(b)), int64(u(b[4:])))
+	return key, binary.NativeEndian.Uint64(b[8:]), err
 }
 
 // bucket is the root of a bucket; an error if there is none.

@@ -48,10 +48,20 @@ func backOff(ctx context.Context, err error, n int) bool {
 	return ok && sleep(ctx, d)
 }
 
-// patiently makes a call, which must be safe to repeat, again after each pause.
+// maxUnanswered is how often in a row a call without an answer is repeated. On a lossy link some
+// of a probe's hundreds of calls always fail.
+const maxUnanswered = 2
+
+// unanswered says whether to repeat a call at once, which has failed n times before.
+func unanswered(err error, n int) bool {
+	_, throttled := errors.AsType[*arbiter.Throttled](err)
+	return n < maxUnanswered && !throttled && arbiter.Class(err) == arbiter.ErrUnavailable
+}
+
+// patiently makes a call, which must be safe to repeat, again after a pause or a lost answer.
 func patiently(ctx context.Context, call func() error) error {
 	for n := 0; ; n++ {
-		if err := call(); !backOff(ctx, err, n) {
+		if err := call(); !backOff(ctx, err, n) && !unanswered(err, n) {
 			return err
 		}
 	}

@@ -139,7 +139,7 @@ func (p *prober) next(writer int) []byte {
 	return value{Run: p.cfg.RunID, Writer: writer, Turn: p.turn}.encode()
 }
 
-// read reads, and makes the pauses that the store asks for.
+// read reads. It makes the pauses that the store asks for, and asks again if there is no answer.
 func (p *prober) read(ctx context.Context, r arbiter.Register) (b []byte, v arbiter.Version,
 	err error) {
 	err = patiently(ctx, func() error {
@@ -256,7 +256,8 @@ func (p *prober) write(ctx context.Context, k int, v arbiter.Version) (applied b
 	for n := range maxRepeats {
 		next := p.next(k)
 		err := p.swap(ctx, p.clients[k], v, next)
-		if backOff(ctx, err, n) && arbiter.Class(err) == arbiter.ErrUnavailable {
+		paused := backOff(ctx, err, n)
+		if (paused || unanswered(err, n)) && arbiter.Class(err) == arbiter.ErrUnavailable {
 			continue // it was not applied
 		}
 		tried = append(tried, next)

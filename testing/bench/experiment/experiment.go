@@ -18,6 +18,8 @@ type Experiment struct {
 	Cases []string
 	// Namespaces says that it needs network namespaces (root).
 	Namespaces bool
+	// DataSet says that some cases start with lab.DataSet.
+	DataSet bool
 	// Batch is how many runs one session makes at most; 0: one. A session is for what runs can share.
 	Batch int
 	// Programs are the forms of twok that it needs.
@@ -30,7 +32,7 @@ type Experiment struct {
 
 // All is the registry, in the order of the document.
 func All() []Experiment {
-	return []Experiment{commitLag(), promotionHole(), baselines(), floor(), handOver(), returnCost(), steadyState()}
+	return []Experiment{commitLag(), promotionHole(), baselines(), floor(), handOver(), returnCost(), distant(), distantRejoin(), steadyState()}
 }
 
 // Select returns the experiments of these names, all if there are none.

@@ -8,9 +8,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"twok/testing/lab"
+	"twok/testing/lab/cluster"
 )
 
 // Program is a form of twok.
@@ -65,6 +67,11 @@ func Prepare(ctx context.Context, es []Experiment, versions []string, log io.Wri
 	for _, v := range versions {
 		if _, err := lab.Etcd(ctx, v, log); err != nil {
 			return nil, err
+		}
+		if slices.ContainsFunc(es, func(e Experiment) bool { return e.DataSet }) {
+			if err := cluster.PrepareDataSet(ctx, v, log); err != nil {
+				return nil, err
+			}
 		}
 	}
 	dir, clean, err := lab.RunDir("twok-experiment-bin-")

@@ -1,17 +1,12 @@
 package fault
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"time"
 
-	"go.etcd.io/bbolt"
-	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/protobuf/proto"
 
 	"twok/internal/member"
 	"twok/testing/lab"
@@ -32,7 +27,7 @@ func otherContent(ctx context.Context, s *Stage) error {
 	err = do(ctx, func(ctx context.Context) error { return s.Writes(ctx, 30) },
 		func(ctx context.Context) error { return s.Wait(ctx, 500*time.Millisecond) }, // etcd's database is a tenth of a second behind
 		func(context.Context) error { return s.Kill(s.Target) }, s.Resumes, s.Confirmed,
-		func(context.Context) error { return alter(member.DBPath(x.DataDir), contentKey) },
+		func(context.Context) error { return lab.AlterValue(member.DBPath(x.DataDir), contentKey) },
 		func(context.Context) error {
 			s.Note("in the database of %s the value of %s is another one", s.Target, contentKey)
 			return s.Up(s.Target)
@@ -74,45 +69,4 @@ func otherContent(ctx context.Context, s *Stage) error {
 		return err
 	}
 	return s.Up(s.Target)
-}
-
-// alter changes the last byte of a key's newest value in the database of an etcd that does not run.
-func alter(path, key string) error {
-	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: 5 * time.Second})
-	if err != nil {
-		return fmt.Errorf("open %s: %w", path, err)
-	}
-	err = db.Update(func(tx *bbolt.Tx) error {
-		b := tx.Bucket([]byte("key"))
-		if b == nil {
-			return errors.New("it has no bucket \"key\"")
-		}
-		for c, k, v := b.Cursor(), []byte(nil), []byte(nil); ; {
-			if k == nil {
-				k, v = c.Last()
-			} else {
-				k, v = c.Prev()
-			}
-			if k == nil {
-				return fmt.Errorf("it does not hold %s", key)
-			}
-			var kv mvccpb.KeyValue
-			if err := proto.Unmarshal(v, &kv); err != nil {
-				return fmt.Errorf("revision %x: %w", k, err)
-			}
-			if string(kv.Key) != key || len(kv.Value) == 0 {
-				continue
-			}
-			kv.Value[len(kv.Value)-1] ^= 1
-			v, err := proto.Marshal(&kv)
-			if err != nil {
-				return err
-			}
-			return b.Put(bytes.Clone(k), v)
-		}
-	})
-	if err = errors.Join(err, db.Close()); err != nil {
-		return fmt.Errorf("alter %s: %w", path, err)
-	}
-	return nil
 }

@@ -65,7 +65,7 @@ var both = []string{Leader, Follower}
 // All is the catalogue.
 func All() []Fault {
 	var all []Fault
-	for _, part := range [][]Fault{links(), blip(), crashLoop(), arbiters(), liars(), processes(), disks(), settings(), rows(), drains(), handOvers(), steps(), second()} {
+	for _, part := range [][]Fault{links(), blip(), crashLoop(), distant(), arbiters(), liars(), processes(), disks(), settings(), rows(), drains(), handOvers(), steps(), second()} {
 		all = append(all, part...)
 	}
 	return all

@@ -20,7 +20,7 @@
 //
 // [Gate] is twenty cells with each kind of fault, for every commit.
 //
-// The default selection ([Default]) is what fits in ten minutes on two cores: 58 cells,
+// The default selection ([Default]) is what fits in ten minutes on two cores: 60 cells,
 // each of another fault, which go round roles, versions, arbiters and modes. It is less than every
 // fault once. It has each row of testing/chaos/README.md that is a scenario by name, and each row that a
 // fault shows at all, but F12 (rotation) and F15 (etcd-term); of the 71 named steps it has six.

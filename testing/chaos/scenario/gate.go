@@ -12,6 +12,7 @@ const GateSeed = 1
 var gate = []string{
 	"cut-both/pair/3.5/serve/supervise",
 	"cut-one-way/leader/3.6/s3/signal",
+	"far/pair/3.7/serve/supervise",
 	"isolated/leader/3.7/serve/signal",
 	"store-mute/pair/3.6/serve/signal",
 	"store-lies-probe/pair/3.7/serve/supervise",

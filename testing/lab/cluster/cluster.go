@@ -52,6 +52,7 @@ type Options struct {
 	Real bool
 	// Links names a profile of network.ProfileNames; empty: that of TWOK_LINKS, or links without delay.
 	Links string
+	BBR   bool // as network.Config.BBR
 	// Keys is the size of the lab.DataSet that the members start with. It needs PrepareDataSet.
 	Keys int
 	// TLS makes etcd's ports ask for certificates. Auth turns authentication on, by their common names.
@@ -152,7 +153,7 @@ func New(ctx context.Context, o Options) (c *Cluster, err error) {
 	hosts := []string{"127.0.0.1"}
 	if !Proxy() {
 		sites := slices.Concat(members, []string{lab.ArbiterSite}, o.Sites)
-		if c.net, err = network.New(ctx, network.Config{Sites: sites, V6: o.V6, Links: links}); err != nil {
+		if c.net, err = network.New(ctx, network.Config{Sites: sites, V6: o.V6, Links: links, BBR: o.BBR}); err != nil {
 			return c, err
 		}
 		cfg.Place = c.net.Place()

@@ -35,13 +35,19 @@ const (
 	RolledBack Lie = "rolled the record back"
 )
 
-// What is no lie, but keeps a site in the dark. Neither counts in Liar.Lies.
+// What is no lie, but keeps a site in the dark. None counts in Liar.Lies.
 const (
 	// Mute: one site's claim is not taken, its connection ends, and from then on the site gets no answer.
 	Mute Lie = "took no claim of one site, and answered it no more"
 	// Silent: one site's first claim is taken, and its connection ends without an answer.
 	Silent Lie = "took a claim of one site and did not answer"
+	// Slow: each call of one site takes slowCall.
+	Slow Lie = "answered one site slowly"
+	// Lossy: one site's first claim, and every other read of that site, get no answer and have no effect.
+	Lossy Lie = "lost calls of one site"
 )
+
+const slowCall = 1400 * time.Millisecond
 
 // holds is how long TakesAll holds a claim at most: less than an agent waits for a swap at a claim-after of LiarClaimAfter.
 const holds = 700 * time.Millisecond
@@ -56,8 +62,9 @@ type Liar struct {
 
 	mu     sync.Mutex
 	lie    Lie
-	to     string // of Stale, Mute and Silent: the site
-	gone   bool   // of Mute: the site's claim has come
+	to     string // of Stale, Mute, Silent, Slow and Lossy: the site
+	gone   bool   // of Mute and Lossy: the site's claim has come
+	reads  int    // of Lossy
 	regs   map[string]entry
 	past   entry            // the record as it was when the lie began
 	copies map[string]entry // of Split, by site
@@ -104,7 +111,7 @@ func (c *Cluster) liar(cfg *lab.Config) error {
 	return nil
 }
 
-// Tell lets the store lie from now on. Stale, Mute and Silent take the site that it lies to.
+// Tell lets the store lie from now on. Some lies take the site that it lies to.
 func (l *Liar) Tell(lie Lie, site string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -164,6 +171,13 @@ func (l *Liar) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		panic(http.ErrAbortHandler) // the client has gone
 	}
 	site := l.site(r.RemoteAddr)
+	switch l.hinders(r, site, body) {
+	case Slow:
+		time.Sleep(slowCall)
+	case Lossy:
+		<-r.Context().Done()
+		panic(http.ErrAbortHandler)
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.lie == Mute && site == l.to && (l.gone || r.Method == http.MethodPut && r.URL.Path == l.pair && claims(l.regs[l.pair].value, body)) {
@@ -181,6 +195,29 @@ func (l *Liar) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 		w.WriteHeader(http.StatusMethodNotAllowed)
 	}
+}
+
+// hinders says whether a call is slow or lost.
+func (l *Liar) hinders(r *http.Request, site string, body []byte) Lie {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case site != l.to || r.URL.Path != l.pair:
+		return Honest
+	case l.lie == Slow:
+	case l.lie != Lossy:
+		return Honest
+	case r.Method == http.MethodGet:
+		if l.reads++; l.reads%2 == 0 {
+			return Honest
+		}
+	case l.gone || !claims(l.regs[l.pair].value, body):
+		return Honest
+	default:
+		l.gone = true
+	}
+	l.told[l.lie]++
+	return l.lie
 }
 
 func (l *Liar) get(w http.ResponseWriter, path, site string) {

@@ -25,11 +25,17 @@ func (c *Cluster) ClaimAfter() time.Duration {
 // LinksVariable names the link profile of every cluster whose options have none.
 const LinksVariable = "TWOK_LINKS"
 
-// distant says whether a round trip is too long for lab.Fast.
-func (c *Cluster) distant() bool {
+// RoundTrip is the delay between two sites and back.
+func (c *Cluster) RoundTrip(from, to string) time.Duration {
 	links, err := network.ProfileNamed(c.Options.Links)
-	return err == nil && links != nil && 2*links("a", "b").Delay > lab.Fast.Election/5
+	if err != nil || links == nil {
+		return 0
+	}
+	return links(from, to).Delay + links(to, from).Delay
 }
+
+// distant says whether a round trip is too long for lab.Fast.
+func (c *Cluster) distant() bool { return c.RoundTrip("a", "b") > lab.Fast.Election/5 }
 
 // named are etcd's flags for a member that is not called like its site. Of a flag that is given twice etcd takes the second.
 func (c *Cluster) named(site string) []string {

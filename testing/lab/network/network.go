@@ -27,6 +27,9 @@ type Config struct {
 	V6 bool
 	// Links are the ways between the sites. Nil: they have no delay, no loss and no limit.
 	Links Profile
+	// BBR makes the sites use that congestion control on such links. The default is cubic, as on most
+	// systems, which slows down with each lost packet.
+	BBR bool
 }
 
 // Network is a router and its sites. Its methods may be called by several goroutines at a time.
@@ -107,8 +110,11 @@ link set %[1]s up
 		return err
 	}
 	congestion := ""
-	if n.cfg.Links != nil {
-		congestion = " congctl cubic" // the default of most systems; BBR would hide what loss costs
+	switch {
+	case n.cfg.BBR:
+		congestion = " congctl bbr"
+	case n.cfg.Links != nil:
+		congestion = " congctl cubic"
 	}
 	return n.In(name, func() error {
 		return run(ctx, fmt.Sprintf(`link set lo up

@@ -67,7 +67,7 @@ func params(cfg config) failover.Params {
 	e := uint32(cfg.election)
 	p := failover.Params{
 		ClaimAfter: 2*e + 2, HeadStart: 3, Election: e, WakeAfter: 4, WakeOther: 12, RecordIdle: 10, RecordAlone: 2, RecordBusy: 2,
-		ListEvery: 2, ConfirmEach: 20, GiveBack: 12, MinRun: 12, MaxRun: 60, HoldMax: 12, HoldWindow: 100, Outages: 3,
+		ListEvery: 2, ConfirmEach: 20, GiveBack: 12, MinRun: 12, MaxRun: 60, HoldMax: 12, HoldWindow: 100, Outages: 3, RetryFor: 4,
 	}
 	if cfg.renew {
 		p.TokenEach, p.TokenFew = 20, 2

@@ -15,7 +15,7 @@ var rules = []struct {
 	shows []string // none: none was found, see TestRules
 }{
 	{"promotion", "P4 a, P14: the promotion through the survivor counts as completeness", Off{TokenApplied: true}, []string{
-		"5 learning 200 26:isle,1 41:term,0",
+		"7 learning 200 26:isle,1 41:term,0",
 		"12 joining 200 21:cut1,1 61:fuse,1,59 70:agent,0",
 	}},
 	{"anyone", "P14: the token through the returned member, whose apply is ahead of the survivor's", Off{TokenAnyone: true}, []string{
@@ -27,8 +27,8 @@ var rules = []struct {
 		"8 whole 200 16:apply,1,24 16:third 20:isle,1",
 	}},
 	{"past", "P5: a third voter that came and went", Off{Past: true}, []string{
-		"728 pending 200 21:apply,0,28 21:third 28:isle,0 69:third- 73:kill,1",
-		"2345 whole 200 19:apply,0,11 19:third 20:isle,0 55:third- 101:off,1",
+		"480 pending 200 21:apply,0,28 21:third 28:isle,0 69:third- 73:kill,1",
+		"1010 whole 200 19:apply,0,11 19:third 20:isle,0 55:third- 101:off,1",
 	}},
 	{"votes", "P5: a learner's peer URLs were changed before its promotion", Off{Votes: true}, []string{
 		"47 rewritten 200 18:update 101:pause,1,17",
@@ -40,20 +40,20 @@ var rules = []struct {
 		"112 rewritten 200 118:isle,0 126:crash,0",
 	}},
 	{"late-token", "P14 and A0: the token's transaction outlives a restart, and the port opens early", Off{TokenRedial: true, Port: true}, []string{
-		"1858 pending 200 3:traptoken,0,19 27:cut1,0",
-		"3599 pending 200 0:batch,0,60 0:traptoken,0,23 25:burst,1 32:cut",
+		"99 pending 200 3:traptoken,0,19 27:cut1,0",
+		"1128 pending 200 0:batch,0,60 0:traptoken,0,23 25:burst,1 32:cut",
 	}},
 	{"same-term", "P8: the removal in the term that the log has already", Off{NextTerm: true}, []string{
 		"64 whole 200 10:apply,0,17 17:cut",
 		"116 fresh 200 133:cut 146:third",
 	}},
 	{"swap", "P1, A1: the register takes every swap", Off{Swap: true}, []string{
-		"22 pending 200 23:cut 29:afuse,0,26",
-		"263 whole 200 36:afuse,0,2",
+		"19 pending 200 23:cut 29:afuse,0,26",
+		"1018 whole 200 36:afuse,0,2",
 	}},
 	{"keep", "P13: a loser always keeps its log", Off{KeepLog: true}, []string{
-		"7 alone 200 32:drop,3,15 37:isolate,0 193:force,0",
-		"12 joining 200 72:cut 111:force,0",
+		"1 alone 200 32:drop,3,15 37:isolate,0 193:force,0",
+		"1008 joining 200 72:cut 111:force,0",
 	}},
 	{"sync", "A2: what is synced is not durable", Off{Sync: true}, []string{
 		"1 alone 200 33:kill,0",
@@ -72,8 +72,8 @@ var rules = []struct {
 		"150 alone 200 43:off,0 52:force,1 58:arb,1,2 58:force,0",
 	}},
 	{"place", "P18: a forced append is made in the log itself, where a kill can cut it short", Off{InPlace: true}, []string{
-		"2245 whole 200 18:trap,1,18 29:burst,6 29:burst,3 30:cut 107:heal,0 127:cut 138:arb,0,1 140:force,0 153:arbup 158:afuse,0,9 180:heal,0",
-		"2245 whole 200 18:trap,1,14 29:burst,6 29:burst,3 30:cut 106:heal,0 127:cut 138:arb,0,1 140:force,0 153:arbup 158:afuse,0,6 180:heal,0",
+		"86 whole 200 18:trap,1,18 29:burst,6 29:burst,3 30:cut 107:heal,0 127:cut 138:arb,0,1 140:force,0 153:arbup 158:afuse,0,9 180:heal,0",
+		"1034 whole 200 18:trap,1,14 29:burst,6 29:burst,3 30:cut 106:heal,0 127:cut 138:arb,0,1 140:force,0 153:arbup 158:afuse,0,6 180:heal,0",
 	}},
 	{"void", "P18: an order counts although the pair was whole under it", Off{VoidOrder: true}, []string{
 		"5 whole 200 10:force,0 60:third 80:isle,0",
@@ -116,7 +116,7 @@ func offOf(name string) (Off, error) {
 // them. Where only what P13 says of forced claims is off ("force-keep") the two schedules, made by hand, violate nothing, but the member never comes
 // back: Raft takes what a learner of another history has committed for a match. 12,000 random schedules with forced claims show nothing else.
 //
-// To renew: go test ./testing/model/sim -run TestHunt -v -sim.hunt 5000 -sim.off NAME (with -sim.focus 6 -sim.start learning for
+// To renew, try the same schedule with other seeds. Or: go test ./testing/model/sim -run TestHunt -v -sim.hunt 5000 -sim.off NAME (with -sim.focus 6 -sim.start learning for
 // anyone, -sim.focus 2 for pair and past, -sim.focus 7 -sim.start pending for late-token,
 // -sim.forced 1 for those of forced claims; "void" and "place" are made by hand: 3,000 random schedules with forced claims do not show them.
 // "place" is a survivor's learner that was promoted, did not get all that the survivor had committed alone, and is killed behind the entries of its

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"twok/testing/lab"
@@ -37,6 +38,9 @@ func TestUpgrade(t *testing.T) {
 			install(program)
 			p.Must(p.Site(site).Start())
 			runs(site, program)
+		}
+		for i := range 20 { // so large that a new agent asks the other one for a digest
+			must(p.Client("a").Put(p.Within(), fmt.Sprint("/large/", i), strings.Repeat("v", 1<<20)))(t)
 		}
 		p.Write()
 		first, second := aloneByCut(p)

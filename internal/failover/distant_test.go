@@ -1,0 +1,65 @@
+package failover
+
+import "testing"
+
+func TestUnarmedMemberReadsOften(t *testing.T) {
+	for name, edit := range map[string]func(*State){
+		"a read has failed":    func(s *State) { s.RecStatus = Unavailable },
+		"the record is absent": func(s *State) { s.RecStatus = Absent },
+		"another record":       func(s *State) { s.Rec.ID = "another" },
+		"a check bars it":      func(s *State) { s.Obs.Unfit = "timing" },
+	} {
+		for _, phase := range []Phase{Leading, Following} {
+			s := representative(phase)
+			s.RecAge = 0
+			s.NoteAge = 0
+			tick := Event{Kind: Tick, Ticks: s.P.RecordBusy, Obs: s.Obs}
+			if _, actions := Step(s, tick); asks(actions, ReadRecord) {
+				t.Fatalf("%s: an armed member reads the record often", phase)
+			}
+			edit(&s)
+			tick.Obs = s.Obs
+			if _, actions := Step(s, tick); !asks(actions, ReadRecord) {
+				t.Errorf("%s, %s: the record is not read", phase, name)
+			}
+		}
+	}
+}
+
+// A distant member applies its promotion a round trip after the survivor, and the survivor's member
+// list may be lost on the way.
+func TestPromotedMemberIsNotComparedAgain(t *testing.T) {
+	voter := Event{Kind: Listed, Outcome: Done, List: List{OK: true, Self: ListedVoter}}
+	lost := Event{Kind: Listed, Outcome: Failed}
+	for _, answers := range [][]Event{{voter, voter}, {lost, voter}, {voter, lost}} {
+		s := representative(Promoting)
+		s.Obs.Etcd = EtcdLed
+		s.Obs.Learner = true
+		s.PromotionPending = true
+		for i, answer := range answers {
+			s.Site = LookAtList
+			s, _ = Step(s, answer)
+			var actions []Action
+			if s, actions = Step(s, Event{Kind: Tick, Obs: s.Obs}); asks(actions, Compare) {
+				t.Errorf("it compares after answer %d, %v", i, answer.Outcome)
+			}
+		}
+	}
+}
+
+func TestSiteBlocks(t *testing.T) {
+	s := representative(Leaderless)
+	s.Preflight = None
+	s.Site = LookAtList
+	tick := Event{Kind: Tick, Obs: s.Obs}
+	if s.SiteBlocks(tick) {
+		t.Error("a read of the member list is ended long before the claim")
+	}
+	s.NoLeader = 10 * s.P.ClaimAfter
+	if !s.SiteBlocks(tick) {
+		t.Error("a claim that is due waits for a read of the member list")
+	}
+	if s.Site = NoAction; s.SiteBlocks(tick) {
+		t.Error("nothing is out, and yet something blocks")
+	}
+}
