@@ -126,15 +126,11 @@ func (w *watcher) leadsLearner() bool {
 // has been silent for memberDeadline. An etcd answers there even while it hashes.
 func (a *Agent) whileBothAnswer(ctx context.Context, survivor []string) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	version := func(ctx context.Context, url string) (string, error) {
-		v, _, err := a.dialer.PeerVersion(ctx, url)
-		return v, err
-	}
 	for _, urls := range [][]string{{a.cfg.PeerURL}, survivor} {
 		go func() {
 			for heard := time.Now(); sleep(ctx, memberDeadline/4); {
 				ask, end := context.WithTimeout(ctx, memberDeadline/2)
-				_, _, err := etcdapi.First(ask, urls, version)
+				_, _, err := etcdapi.First(ask, urls, a.dialer.ServerVersion)
 				end()
 				if err == nil {
 					heard = time.Now()

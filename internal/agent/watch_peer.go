@@ -45,10 +45,7 @@ func (w *watcher) askOther(ctx context.Context, urls []string) (answered bool) {
 	ctx, cancel := context.WithTimeout(ctx, memberDeadline)
 	defer cancel()
 	asked := time.Now()
-	version, _, err := etcdapi.First(ctx, urls, func(ctx context.Context, url string) (string, error) {
-		v, _, err := w.dialer.PeerVersion(ctx, url)
-		return v, err
-	})
+	version, _, err := etcdapi.First(ctx, urls, w.dialer.ServerVersion)
 	if err != nil {
 		return false
 	}

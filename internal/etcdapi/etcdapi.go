@@ -182,6 +182,12 @@ func (d *Dialer) PeerVersion(ctx context.Context, url string) (server, cluster s
 	return v.Server, v.Cluster, err
 }
 
+// ServerVersion is the first result of PeerVersion, in the form that First takes.
+func (d *Dialer) ServerVersion(ctx context.Context, url string) (string, error) {
+	server, _, err := d.PeerVersion(ctx, url)
+	return server, err
+}
+
 // Member is a member as its list shows it.
 type Member struct {
 	ID         uint64   `json:"id"`
