@@ -75,8 +75,19 @@ func (c *checker) index(addr string) int {
 func (c *checker) probe(ctx context.Context, members []member) {
 	seen := make([]sighting, len(members))
 	var wg sync.WaitGroup
+	// The probes share what they measure, because each verdict depends on all distances.
+	var mu sync.Mutex
+	measured := append(make([]server, len(members)), c.servers...)
 	for i, m := range members {
-		wg.Go(func() { seen[i] = c.verdict(ctx, m) })
+		measure := func(d distance) time.Duration {
+			mu.Lock()
+			defer mu.Unlock()
+			if d.measured {
+				measured[i].distance = d
+			}
+			return allowance(measured)
+		}
+		wg.Go(func() { seen[i] = c.verdict(ctx, m, measure) })
 	}
 	wg.Wait()
 	for i, m := range members {
@@ -93,8 +104,10 @@ func (c *checker) probe(ctx context.Context, members []member) {
 	c.Current = best.addr
 }
 
-// verdict returns the first report of a probe that says something about the server.
-func (c *checker) verdict(ctx context.Context, m member) (first sighting) {
+// verdict returns the first report of a probe that says something about the server. measure takes
+// the server's distance, and returns the allowance.
+func (c *checker) verdict(ctx context.Context, m member, measure func(distance) time.Duration,
+) (first sighting) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	p := newProber(m)
@@ -102,6 +115,7 @@ func (c *checker) verdict(ctx context.Context, m member) (first sighting) {
 	q := question{began: time.Now(), id: c.id, kind: c.Kind, identify: c.cfg.Kind == Auto}
 	first.blind = true
 	p.probe(ctx, q, func(s sighting) {
+		s.allowance = measure(s.distance)
 		if first.blind && observe(health{cond: Unknown}, s, q.kind, c.cfg.Timing).cond != Unknown {
 			first = s
 			cancel()

@@ -5,11 +5,15 @@ import (
 	"encoding/binary"
 	"slices"
 	"time"
+
+	"twok/internal/roundtrip"
 )
 
 const (
 	// startWait is how long the first clients wait for servers that are late with their answer.
-	startWait = time.Second
+	// Between distant sites they wait up to longestStartWait.
+	startWait        = time.Second
+	longestStartWait = 3 * time.Second
 	// margin is how long a better server may be later with its answer than another one.
 	margin = 100 * time.Millisecond
 	// holdInterval is the time between probes while no etcd member is ready.
@@ -65,7 +69,8 @@ func (p *plan) wakeBy(t time.Time) {
 func decide(v view) plan {
 	p := plan{current: v.current, wake: v.now.Add(v.Interval)}
 	unknown := func(s server) bool { return s.cond == Unknown }
-	if end := v.started.Add(startWait); v.current == "" && v.now.Before(end) &&
+	wait := min(max(startWait, allowance(v.servers)), longestStartWait)
+	if end := v.started.Add(wait); v.current == "" && v.now.Before(end) &&
 		(v.resolving || slices.ContainsFunc(v.servers, unknown)) {
 		p.starting = true
 		p.wakeBy(end)
@@ -77,6 +82,22 @@ func decide(v view) plan {
 	}
 	v.schedule(&p)
 	return p
+}
+
+// allowance is how long the links alone may delay /readyz. Even a server on this machine has to ask
+// a majority, so the round trip that counts is the one from here to the nearest majority.
+func allowance(servers []server) time.Duration {
+	var rtts []time.Duration
+	for _, s := range servers {
+		if s.measured && !s.retired {
+			rtts = append(rtts, s.rtt)
+		}
+	}
+	if len(rtts) == 0 {
+		return 0
+	}
+	slices.Sort(rtts)
+	return roundtrip.Allowance(rtts[len(rtts)/2])
 }
 
 // choose returns the server in use, or the zero server if none has been ready yet.

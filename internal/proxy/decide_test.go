@@ -246,3 +246,34 @@ func broken(v view, p plan) string {
 	}
 	return ""
 }
+
+func TestStartWaitsLongerForDistantServers(t *testing.T) {
+	unknown := func(s *server) { s.cond = Unknown }
+	v := viewOf(Etcd, "", up("a", 200, 0, unknown), up("b", 200, 0), up("c", 200, 0, unknown))
+	v.started = v.now.Add(-startWait)
+	if p := decide(v); !p.starting {
+		t.Errorf("%s is chosen before the others could answer", p.current)
+	}
+	v.started = v.now.Add(-longestStartWait)
+	if p := decide(v); p.current != "b" {
+		t.Errorf("%+v", p)
+	}
+}
+
+func TestAllowanceFollowsTheNearestMajority(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		servers []server
+		want    time.Duration
+	}{
+		{"none has been reached", []server{{}, {}}, 0},
+		{"a distant witness", []server{up("a", 0, 0), up("b", 1, 0), up("c", 200, 0)}, 24 * ms},
+		{"three cities", []server{up("a", 20, 0), up("b", 0, 0), up("c", 43, 0)}, 480 * ms},
+		{"a distant pair", []server{up("a", 0, 0), up("b", 200, 0)}, 2700 * ms},
+		{"one of three is down", []server{up("a", 0, 0), up("b", 200, 0), {}}, 2700 * ms},
+	} {
+		if got := allowance(c.servers); got != c.want {
+			t.Errorf("%s: %v, want %v", c.name, got, c.want)
+		}
+	}
+}

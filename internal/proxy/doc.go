@@ -23,7 +23,7 @@
 //  4. A client of apiservers waits only for dials, and for the first probes after the start. A
 //     kubelet that is kept waiting starts no static pods.
 //  5. No new client reaches an etcd member that is known to have no quorum. It waits instead.
-//  6. A server that is only slow keeps its clients.
+//  6. A server that is only slow, or far from the others, keeps its clients.
 //  7. A shortage on this machine, of descriptors or of processor time, is no evidence against a
 //     server.
 //  8. A server that was given is never dropped because of what DNS or discovery says.

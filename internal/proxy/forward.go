@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// dialTimeout allows for one lost SYN.
+	// dialTimeout allows for one lost SYN, at a round trip of up to half a second.
 	dialTimeout = 1500 * time.Millisecond
 	// redialEach is how often a waiting client tries again if the route stays the same.
 	redialEach = 500 * time.Millisecond

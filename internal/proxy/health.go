@@ -27,6 +27,7 @@ func (c Condition) usable() bool { return c == Ready || c == Slow }
 
 const (
 	// suspectAfter is how long /readyz hangs before /livez and the other servers are asked.
+	// Between distant sites it is a third of the allowance.
 	suspectAfter = 250 * time.Millisecond
 	// muteAfter is how long a server that was prompt may answer nothing at all.
 	muteAfter = 3 * time.Second
@@ -53,6 +54,7 @@ type sighting struct {
 	waited, silent time.Duration
 	alive          bool          // /livez has answered during this probe
 	lag            time.Duration // of the slowest /livez, answered or not, without the round trips
+	allowance      time.Duration // how long the links alone may delay /readyz
 
 	distance
 }
@@ -100,22 +102,26 @@ func observe(h health, s sighting, kind Kind, t Timing) health {
 	if s.at.Sub(h.patienceAt) > loadMemory {
 		h.patience = 0
 	}
+	stuckAfter := max(t.StuckAfter, s.allowance)
 	if s.result == Ready {
-		return h.answered(s, t)
+		return h.answered(s, stuckAfter)
 	}
 	if h.suspect.IsZero() {
 		h.suspect, h.trouble = s.at, s.began
 	}
 	// Probes that failed before this one count like time that it has hung.
 	waited := s.began.Sub(h.trouble) + s.waited
-	limit := min(max(t.StuckAfter, h.patience, liveFactor*s.lag), probeTimeout)
+	limit := min(max(stuckAfter, h.patience, liveFactor*s.lag), probeTimeout)
 	cond, detail := s.result, s.detail
 	switch {
+	case cond == "" && h.lost(s, t):
+		cond = Unreachable
+		detail = "its machine does not answer: it is down, or the network is partitioned"
 	case cond == "":
-		if cond, detail = h.hanging(s, waited, limit, t); cond == "" {
+		if cond, detail = h.hanging(s, waited, limit, stuckAfter); cond == "" {
 			return h
 		}
-	case cond == Failing && h.cond.usable() && limit > t.StuckAfter && waited < limit:
+	case cond == Failing && h.cond.usable() && limit > stuckAfter && waited < limit:
 		// Under load the server's own check of etcd times out now and then.
 		cond = Slow
 	}
@@ -128,33 +134,34 @@ func observe(h health, s sighting, kind Kind, t Timing) health {
 }
 
 // answered takes in a 200.
-func (h health) answered(s sighting, t Timing) health {
+func (h health) answered(s sighting, stuckAfter time.Duration) health {
 	took := s.at.Sub(s.began)
 	if !h.cond.usable() {
 		h.since = s.at // and the time that it took is the outage, not load
 	} else if earned := max(readyFactor*took, liveFactor*s.lag); earned >= h.patience {
 		h.patience, h.patienceAt = earned, s.at
-	} else if earned > t.StuckAfter {
+	} else if earned > stuckAfter {
 		h.patienceAt = s.at
 	}
 	h.cond, h.detail, h.draining = Ready, "", false
-	if took >= t.StuckAfter {
+	if took >= stuckAfter {
 		h.cond, h.detail = Slow, fmt.Sprintf("/readyz took %v", took.Round(time.Millisecond))
 	}
 	h.good, h.goodAt, h.suspect, h.trouble = s.began, s.at, time.Time{}, time.Time{}
 	return h
 }
 
+// lost says whether the server's machine has been silent for too long.
+func (h health) lost(s sighting, t Timing) bool { return s.silent >= t.StuckAfter+2*h.rtt }
+
 // hanging judges a probe without an answer. It returns no condition if it is too early to say.
-func (h health) hanging(s sighting, waited, limit time.Duration, t Timing) (Condition, string) {
-	mute := !s.alive && s.waited >= max(muteAfter, t.StuckAfter, h.patience)
+func (h health) hanging(s sighting, waited, limit, stuckAfter time.Duration) (Condition, string) {
+	mute := !s.alive && s.waited >= max(muteAfter, stuckAfter, h.patience)
 	switch {
-	case s.silent >= t.StuckAfter+2*h.rtt:
-		return Unreachable, "its machine does not answer: it is down, or the network is partitioned"
-	case s.alive && limit < probeTimeout && waited >= limit && s.waited >= t.StuckAfter:
+	case s.alive && limit < probeTimeout && waited >= limit && s.waited >= stuckAfter:
 		return Stuck, "/readyz hangs while /livez answers: its etcd has no quorum"
 	case !mute && !s.final && (waited < probeTimeout || !h.cond.usable()):
-		if h.cond.usable() && s.waited >= t.StuckAfter {
+		if h.cond.usable() && s.waited >= stuckAfter {
 			return Slow, "/readyz and /livez are both slow"
 		}
 		return "", ""

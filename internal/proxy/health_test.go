@@ -37,6 +37,10 @@ func TestObserve(t *testing.T) {
 	blind := ended(s, ms, Unreachable)
 	blind.blind = true
 	slow := ended(s, 900*ms, Ready)
+	distant := func(x sighting) sighting {
+		x.allowance = 2700 * ms
+		return x
+	}
 	for _, c := range []struct {
 		name     string
 		kind     Kind
@@ -58,6 +62,11 @@ func TestObserve(t *testing.T) {
 			[]sighting{hangs(s, s, ms), ended(s, 3*s, Ready), hangs(5*s, s, ms)}, Stuck, false},
 		{"no acknowledgement", APIServer, []sighting{silent(750 * ms)}, Unreachable, false},
 		{"a far server has longer", APIServer, []sighting{far, silent(750 * ms)}, Slow, false},
+		{"a read between distant sites", Etcd, []sighting{distant(hangs(s, 2*s, ms))}, Ready, false},
+		{"its answer", Etcd, []sighting{distant(slow)}, Ready, false},
+		{"no quorum between distant sites", Etcd, []sighting{distant(hangs(s, 3*s, ms))}, Stuck, false},
+		{"a 500 from a distant site", Etcd, []sighting{distant(ended(s, ms, Failing))}, Failing, false},
+		{"a distant machine is down", Etcd, []sighting{far, distant(silent(1150 * ms))}, Unreachable, false},
 		{"a 500 counts at once", APIServer, []sighting{ended(s, ms, Failing)}, Failing, false},
 		{"one 500 under load", APIServer, []sighting{slow, ended(3*s, ms, Failing)}, Slow, false},
 		{"only 500 under load", APIServer,

@@ -17,7 +17,8 @@ import (
 const answerLimit = 16 << 10
 
 // link is one kept HTTP/1.1 connection. It is no http.Transport, because a probe has to ask the
-// kernel about its socket. One goroutine uses a link; only acknowledged is for others.
+// kernel about its socket. One goroutine uses a link; acknowledged and distanceNow are for
+// others too.
 type link struct {
 	to   Endpoint
 	addr string // the IP address and port of to
@@ -51,7 +52,7 @@ func (l *link) get(ctx context.Context, id identity, path string, limit int64) (
 
 func (l *link) connect(ctx context.Context, id identity) error {
 	l.close()
-	tcp, err := dial(ctx, l.addr)
+	tcp, err := dialProbe(ctx, l.addr)
 	if err != nil {
 		return err
 	}
@@ -100,6 +101,14 @@ func (l *link) exchange(ctx context.Context, path string, limit int64) (a answer
 		l.distance = d
 	}
 	return a, nil
+}
+
+// distanceNow is known as soon as there is a connection, long before the first answer.
+func (l *link) distanceNow() distance {
+	if tcp := l.tcp.Load(); tcp != nil {
+		return distanceOf(tcp)
+	}
+	return distance{}
 }
 
 // acknowledged says whether the server's machine has acknowledged all that was sent, or anything

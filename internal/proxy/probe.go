@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"twok/internal/roundtrip"
 )
 
 const (
@@ -38,6 +40,8 @@ type question struct {
 	id       identity
 	kind     Kind // the proxy's, or its guess
 	identify bool // ask the server what it is
+	// allowance is how long the links alone may delay /readyz.
+	allowance time.Duration
 }
 
 // probe reports each tick while /readyz hangs, and once more at its end.
@@ -57,6 +61,9 @@ func (p *prober) probe(parent context.Context, q question, report func(sighting)
 		liveEnded      chan struct{}
 	)
 	stamp := func(s sighting) sighting {
+		if s.measured {
+			rtt = s.rtt
+		}
 		s.began, s.at, s.waited, s.silent = q.began, time.Now(), waited, silent
 		s.alive, s.lag, _ = live.state()
 		s.lag = max(0, s.lag-4*rtt) // connect, handshake and request
@@ -74,13 +81,13 @@ func (p *prober) probe(parent context.Context, q question, report func(sighting)
 				// Breaking off /livez would cost a busy server a new handshake at each probe.
 				select {
 				case <-liveEnded:
-				case <-time.After(holdInterval):
+				case <-time.After(holdInterval + 4*rtt):
 				}
 			}
 			return
 		case <-ticker.C:
 		}
-		if waited += tick; waited < suspectAfter {
+		if waited += tick; waited < max(suspectAfter, q.allowance/3) {
 			continue
 		}
 		if liveEnded == nil {
@@ -94,7 +101,7 @@ func (p *prober) probe(parent context.Context, q question, report func(sighting)
 		} else {
 			silent += tick
 		}
-		report(stamp(sighting{}))
+		report(stamp(sighting{distance: p.ready.distanceNow()}))
 	}
 }
 
@@ -126,7 +133,7 @@ func (p *prober) ask(ctx context.Context, q question) sighting {
 // speaksOther tries the port with TLS if it was probed without, and the reverse. etcd answers the
 // wrong protocol only by closing the connection.
 func (p *prober) speaksOther(ctx context.Context, id identity) bool {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, max(time.Second, roundtrip.Allowance(p.ready.rtt)))
 	defer cancel()
 	other := link{to: p.ready.to, addr: p.ready.addr}
 	defer other.close()

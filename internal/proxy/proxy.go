@@ -192,15 +192,20 @@ func (p *Proxy) backend(addr string) *backend {
 	return nil
 }
 
+func (p *Proxy) servers() []server {
+	all := make([]server, len(p.backends))
+	for i, b := range p.backends {
+		all[i] = b.server
+	}
+	return all
+}
+
 // step decides, carries the plan out, and returns the time of the next step.
 func (p *Proxy) step(ctx context.Context, now time.Time) time.Time {
 	p.reconcile()
 	v := view{
 		now: now, started: p.started, kind: p.kind(), name: p.cfg.Name, Timing: p.cfg.Timing,
-		current: p.plan.current, resolving: p.directory.resolving(),
-	}
-	for _, b := range p.backends {
-		v.servers = append(v.servers, b.server)
+		current: p.plan.current, resolving: p.directory.resolving(), servers: p.servers(),
 	}
 	old := p.plan
 	p.plan = decide(v)
@@ -223,7 +228,7 @@ func (p *Proxy) route() *route {
 		r.hold = p.cfg.Hold
 	}
 	if p.plan.starting {
-		r.hold, r.maxHeld = max(r.hold, 2*startWait), p.maxConns
+		r.hold, r.maxHeld = max(r.hold, longestStartWait+startWait), p.maxConns
 	}
 	return r
 }
@@ -255,6 +260,7 @@ func (p *Proxy) ask(ctx context.Context, b *backend, now time.Time) {
 	probing, abort := context.WithCancel(ctx)
 	b.pending, b.asked, b.doubted, b.abort = true, now, false, abort
 	q, creds := question{began: now, kind: p.kind(), identify: p.cfg.Kind == Auto}, p.credentials
+	q.allowance = allowance(p.servers())
 	b.questions <- func(prober *prober) {
 		defer abort()
 		if prober.ready.to.TLS {
@@ -272,9 +278,10 @@ func (p *Proxy) saw(b *backend, s sighting) {
 		}
 		s = otherKind(s, p.told)
 	}
+	s.allowance = allowance(p.servers())
 	old := b.health
 	b.health = observe(old, s, p.kind(), p.cfg.Timing)
-	if !s.final && b.cond == Unreachable && s.silent >= p.cfg.StuckAfter+2*b.rtt {
+	if !s.final && b.cond == Unreachable && b.lost(s, p.cfg.Timing) {
 		b.abort() // TCP's back-off would delay the news that the server is back
 	}
 	if s.final && !s.blind {

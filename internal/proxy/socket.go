@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"twok/internal/connect"
 )
 
 // deadAfter is how long the other end may acknowledge nothing, on an idle or a busy connection.
@@ -16,7 +18,16 @@ const deadAfter = 30 * time.Second
 
 // dial connects to an IP address with its port.
 func dial(ctx context.Context, addr string) (*net.TCPConn, error) {
-	c, err := (&net.Dialer{KeepAlive: -1}).DialContext(ctx, "tcp", addr)
+	return watched((&net.Dialer{KeepAlive: -1}).DialContext(ctx, "tcp", addr))
+}
+
+// dialProbe repeats a lost SYN sooner than the kernel, whose second of silence would pass for a lost
+// machine. That takes several descriptors, which the limit on clients does not leave to each client.
+func dialProbe(ctx context.Context, addr string) (*net.TCPConn, error) {
+	return watched(connect.Dial(ctx, addr))
+}
+
+func watched(c net.Conn, err error) (*net.TCPConn, error) {
 	if err != nil {
 		return nil, err
 	}
