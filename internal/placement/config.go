@@ -16,7 +16,7 @@ type Config struct {
 	Mode               agent.Mode // it sets Settings.Observe
 	ClientURL, PeerURL string     // of the local member
 	Dialer             *etcdapi.Dialer
-	Timeout            time.Duration // of each question to a member
+	Timeout            time.Duration // of each question to a member, or more between distant sites
 
 	// User logs in with Password, which is called for each login. Empty: etcd has no
 	// authentication, or goes by the client certificate.

@@ -12,6 +12,8 @@ type Look struct {
 	At      time.Duration // on a monotonic clock
 	Self    Member        // the local member; its ID is zero until it has answered
 	Members []Member      // by the local member's list, with the local member; nil: not known
+
+	RoundTrip time.Duration // the longest one to another voter
 }
 
 // Member is what was seen of one member.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"twok/internal/etcdapi"
+	"twok/internal/roundtrip"
 )
 
 // listEach is how often the member list and the weights are read while nothing happens.
@@ -34,7 +35,7 @@ type arrival struct {
 
 func newPoller(cfg *Config) *poller {
 	return &poller{
-		cfg: cfg, self: &remote{session: session{cfg: cfg, url: cfg.ClientURL}},
+		cfg: cfg, self: &remote{session: session{cfg: cfg, url: cfg.ClientURL, timeout: cfg.Timeout}},
 		others: map[uint64]*remote{}, arrived: make(chan arrival),
 	}
 }
@@ -66,8 +67,23 @@ func (p *poller) poll(ctx context.Context, q questions, all bool) (Look, error) 
 	return p.look(), err
 }
 
+// roundTrip is the longest one to another voter.
+func (p *poller) roundTrip() (longest time.Duration) {
+	for _, r := range p.others {
+		longest = max(longest, r.meter.RoundTrip())
+	}
+	return longest
+}
+
+// timeout is the same for all members, because the local one too has to ask the others for a login,
+// a read or a write.
+func (p *poller) timeout() time.Duration {
+	return max(p.cfg.Timeout, roundtrip.Allowance(p.roundTrip()))
+}
+
 func (p *poller) start(ctx context.Context, r *remote, q questions) {
 	r.busy = true
+	r.timeout = r.meter.Timeout(p.timeout())
 	last := r.last
 	go func() { p.arrived <- arrival{r, r.ask(ctx, q, last)} }()
 }
@@ -89,6 +105,11 @@ func (p *poller) collect(awaited []*remote) {
 			a.ID = a.from.last.ID
 		}
 		a.from.busy, a.from.last = false, a.answer
+		if a.Answered {
+			a.from.meter.Add(a.took)
+		} else {
+			a.from.meter.Miss()
+		}
 	}
 }
 
@@ -141,7 +162,7 @@ func (p *poller) answerOf(id uint64) answer {
 }
 
 func (p *poller) look() Look {
-	l := Look{Self: p.self.last.Member}
+	l := Look{Self: p.self.last.Member, RoundTrip: p.roundTrip()}
 	for _, listed := range p.list {
 		m := p.answerOf(listed.ID).Member
 		m.ID, m.Name, m.Learner = listed.ID, listed.Name, listed.Learner

@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"twok/internal/etcdapi"
+	"twok/internal/roundtrip"
 )
 
 // metricsEach spaces the reads of a member's /metrics, which are costly for etcd.
@@ -26,14 +27,16 @@ type remote struct {
 	linksRead time.Time
 
 	// These are the poller's alone.
-	busy bool
-	last answer
+	busy  bool
+	last  answer
+	meter roundtrip.Meter
 }
 
 // answer is what a member has said at one poll, and why it has not said more.
 type answer struct {
 	Member
 	clientErr, peerErr, metricsErr error
+	took                           time.Duration // by the client port
 }
 
 // questions are those beside the status.
@@ -41,7 +44,7 @@ type questions struct{ probe, metrics bool }
 
 // ask puts all questions at the same time. last is the answer before.
 func (r *remote) ask(ctx context.Context, q questions, last answer) (a answer) {
-	within, cancel := context.WithTimeout(ctx, r.cfg.Timeout)
+	within, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	var peer answer
@@ -79,7 +82,9 @@ func (r *remote) askClient(ctx context.Context) (a answer) {
 	if r.url == "" {
 		return answer{clientErr: errors.New("it has no client URL, because it has never started")}
 	}
+	began := time.Now()
 	st, err := r.status(ctx)
+	a.took = time.Since(began)
 	switch {
 	case errors.Is(err, rpctypes.ErrNoLeader):
 		a.Answered = true

@@ -122,11 +122,11 @@ func (s *Service) round(ctx context.Context, q questions) (d Decision) {
 // move asks for the lead. The time for the call runs from the poll, so a process that was frozen
 // meanwhile does not act on what it saw before.
 func (s *Service) move(ctx context.Context, l Look, d Decision) {
-	ctx, cancel := context.WithDeadline(ctx, s.began.Add(l.At+moveTimeouts*s.cfg.Timeout))
+	leader := s.poller.others[d.Leader]
+	ctx, cancel := context.WithDeadline(ctx, s.began.Add(l.At+leader.moveTimeout()))
 	defer cancel()
 	err := failpoint.Hit(beforeMove)
 	// A leader that has answered late is being asked again already.
-	leader := s.poller.others[d.Leader]
 	if s.poller.collect([]*remote{leader}); err == nil {
 		err = leader.moveLeader(ctx, l.Self.ID)
 	}

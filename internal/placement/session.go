@@ -34,9 +34,11 @@ var errPassword = errors.New("--password-file")
 // With a password it has a token of its own from that member, because a member that is cut off
 // does not know the tokens that others have issued since.
 type session struct {
-	cfg    *Config
-	url    string
-	client *clientv3.Client // nil: not connected
+	cfg *Config
+	url string
+	// timeout is that of each question: Config.Timeout, or more between distant sites.
+	timeout time.Duration
+	client  *clientv3.Client // nil: not connected
 
 	loggedIn bool
 	token    string    // empty while authentication is off
@@ -92,7 +94,8 @@ func (s *session) login(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", errPassword, err)
 	}
-	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), loginTimeouts*s.cfg.Timeout)
+	timeout := max(loginTimeouts*s.cfg.Timeout, s.timeout)
+	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), timeout)
 	defer cancel()
 	resp, err := pb.NewAuthClient(s.client.ActiveConnection()).Authenticate(ctx,
 		&pb.AuthenticateRequest{Name: s.cfg.User, Password: password})
@@ -138,17 +141,18 @@ func (s *session) close() error {
 }
 
 func (s *session) status(ctx context.Context) (st *pb.StatusResponse, err error) {
-	err = s.call(ctx, s.cfg.Timeout, func(ctx context.Context, c *grpc.ClientConn) error {
+	err = s.call(ctx, s.timeout, func(ctx context.Context, c *grpc.ClientConn) error {
 		st, err = pb.NewMaintenanceClient(c).Status(ctx, &pb.StatusRequest{})
 		return err
 	})
 	return st, err
 }
 
+func (s *session) moveTimeout() time.Duration { return max(moveTimeouts*s.cfg.Timeout, s.timeout) }
+
 // moveLeader asks this member to hand the lead to another one.
 func (s *session) moveLeader(ctx context.Context, to uint64) error {
-	timeout := moveTimeouts * s.cfg.Timeout
-	return s.call(ctx, timeout, func(ctx context.Context, c *grpc.ClientConn) error {
+	return s.call(ctx, s.moveTimeout(), func(ctx context.Context, c *grpc.ClientConn) error {
 		_, err := pb.NewMaintenanceClient(c).MoveLeader(ctx, &pb.MoveLeaderRequest{TargetID: to})
 		return err
 	})
@@ -157,7 +161,7 @@ func (s *session) moveLeader(ctx context.Context, to uint64) error {
 // mayMove tries a call that needs the root role, as a move does. A refused move would tell the
 // same, but etcd's usual alerts count it as a failed request.
 func (s *session) mayMove(ctx context.Context) error {
-	return s.call(ctx, s.cfg.Timeout, func(ctx context.Context, c *grpc.ClientConn) error {
+	return s.call(ctx, s.timeout, func(ctx context.Context, c *grpc.ClientConn) error {
 		ctx = clientv3.WithRequireLeader(ctx)
 		_, err := pb.NewAuthClient(c).RoleList(ctx, &pb.AuthRoleListRequest{})
 		return err

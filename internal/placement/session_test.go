@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"twok/internal/etcdapi"
+	"twok/internal/roundtrip"
 )
 
 func TestRenewal(t *testing.T) {
@@ -29,5 +30,45 @@ func TestWeightsOfFormerMembersAreDropped(t *testing.T) {
 	got := w.with(0xa, 0, []etcdapi.Member{{ID: 0xa}, {ID: 0xb}, {ID: 0xd}})
 	if want := (weights{ByID: map[string]int{"b": 2}, revision: 7}); !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v", got)
+	}
+}
+
+func TestTimeoutFollowsTheFarthestVoter(t *testing.T) {
+	cfg := Defaults()
+	p := newPoller(&cfg)
+	add := func(id uint64, rtt time.Duration) {
+		p.others[id] = &remote{}
+		p.others[id].meter.Add(rtt)
+	}
+	if add(1, time.Millisecond); p.timeout() != cfg.Timeout {
+		t.Errorf("on a LAN: %v", p.timeout())
+	}
+	if add(2, roundtrip.Far); p.timeout() != roundtrip.Allowance(roundtrip.Far) {
+		t.Errorf("with a distant voter: %v", p.timeout())
+	}
+}
+
+// Of five voters, 1 leads and 2 is cut off. 3 may ask first, and 4 is the local member.
+func TestTurnsAreLongerBetweenDistantSites(t *testing.T) {
+	set := Defaults().Settings
+	asksAt := func(rtt time.Duration) time.Duration {
+		l := Look{RoundTrip: rtt}
+		for id := range uint64(5) {
+			l.Members = append(l.Members, Member{ID: id + 1, Answered: true, Leader: 1, Peer: Reached})
+		}
+		l.Members[1].Leader = 0
+		l.Self = l.Members[3]
+		var s State
+		for ; l.At < time.Minute; l.At += soon {
+			var d Decision
+			if s, d = Step(s, l, set); d.Move() {
+				break
+			}
+		}
+		return l.At
+	}
+	lan, far := asksAt(time.Millisecond), asksAt(roundtrip.Far)
+	if lan != set.Hold+set.Interval+2*soon || far != set.Hold+set.Interval+7*roundtrip.Far {
+		t.Errorf("it asks after %v on a LAN, and after %v between distant sites", lan, far)
 	}
 }

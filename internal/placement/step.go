@@ -257,8 +257,10 @@ func (j *judge) inTurn(due time.Duration) bool {
 		return v.standing == Follows && v.ID != self &&
 			(v.Weight > j.set.Weight || v.Weight == j.set.Weight && v.ID < self)
 	})
-	// Two members may first see a sign one interval apart.
-	turn := due + time.Duration(len(ahead))*(j.set.Interval+2*soon)
+	// Two members may first see a sign one interval and one poll apart. The other member then needs
+	// a poll with new connections to the peer ports, and a transfer. Each takes three round trips.
+	gap := j.set.Interval + max(2*soon, 7*j.look.RoundTrip)
+	turn := due + time.Duration(len(ahead))*gap
 	return j.after(turn, OthersFirst, names(ahead)+" may ask first") &&
 		j.after(j.retryAt, MoveFailed, "the last request for the lead has failed")
 }

@@ -43,7 +43,7 @@ func (w weights) with(id uint64, weight int, list []etcdapi.Member) weights {
 
 // readWeights needs no leader.
 func (s *session) readWeights(ctx context.Context) (w weights, err error) {
-	err = s.call(ctx, s.cfg.Timeout, func(ctx context.Context, c *grpc.ClientConn) error {
+	err = s.call(ctx, s.timeout, func(ctx context.Context, c *grpc.ClientConn) error {
 		read := &pb.RangeRequest{Key: []byte(WeightsKey), Serializable: true}
 		resp, err := pb.NewKVClient(c).Range(ctx, read)
 		for _, kv := range resp.GetKvs() {
@@ -71,7 +71,7 @@ func (s *session) writeWeights(ctx context.Context, w weights) error {
 		change = clientv3.OpDelete(WeightsKey)
 	}
 	unchanged := clientv3.Compare(clientv3.ModRevision(WeightsKey), "=", w.revision)
-	err = s.call(ctx, s.cfg.Timeout, func(ctx context.Context, c *grpc.ClientConn) error {
+	err = s.call(ctx, s.timeout, func(ctx context.Context, c *grpc.ClientConn) error {
 		kv := clientv3.NewKVFromKVClient(pb.NewKVClient(c), nil)
 		_, err := kv.Txn(clientv3.WithRequireLeader(ctx)).If(unchanged).Then(change).Commit()
 		return err
