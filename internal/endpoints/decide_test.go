@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"twok/internal/roundtrip"
 )
 
 const second = time.Second
@@ -364,6 +366,30 @@ func TestVerdict(t *testing.T) {
 		}
 		if v.state != want {
 			t.Errorf("%s: %s, want %s", probes, v.state, want)
+		}
+	}
+}
+
+// After an election a read that began in it may end two reads later than the API's first answer.
+func TestDistantServerHasLongerAfterAnElection(t *testing.T) {
+	answered := time.Unix(100, 0)
+	m := memory{answered: answered}
+	v := verdict{state: Unready, failingSince: answered.Add(-second), failedAt: answered.Add(2 * margin)}
+	if !m.failsAlone(v) {
+		t.Error("on a LAN it has not failed alone")
+	}
+	if v.roundTrip = roundtrip.Far; m.failsAlone(v) {
+		t.Error("between distant sites it has failed alone")
+	}
+}
+
+func TestSlowRoundBetweenDistantSitesCountsAsWatched(t *testing.T) {
+	last := time.Unix(100, 0)
+	for rtt, watched := range map[time.Duration]bool{time.Millisecond: false, roundtrip.Far: true} {
+		m := memory{watched: last, trusted: last, ownLease: sign{"renewed", last}}
+		v := view{at: last.Add(7 * second), leasesRead: true, own: verdict{roundTrip: rtt}}
+		if got := !m.seeLeases(v, "own").trusted.IsZero(); got != watched {
+			t.Errorf("at a round trip of %v: watched is %t", rtt, got)
 		}
 	}
 }

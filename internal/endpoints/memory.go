@@ -1,9 +1,14 @@
 package endpoints
 
-import "time"
+import (
+	"time"
+
+	"twok/internal/roundtrip"
+)
 
 const (
 	// margin is how much later than the API the own server may answer again after an outage.
+	// Between distant sites it is the time of two linearizable reads.
 	margin = 250 * time.Millisecond
 
 	// An apiserver renews its identity lease each 10 s. After lateAfter the lease stands still,
@@ -12,6 +17,7 @@ const (
 	deadAfter = 25 * time.Second
 	beatEach  = 10 * time.Second
 	// blindAfter is the longest gap between two reads that counts as having watched.
+	// Between distant sites it is longer, because a round has five reads.
 	blindAfter = 6 * time.Second
 
 	// retryAfter is the pause after an apiserver has put the stock slice back.
@@ -60,12 +66,13 @@ func (m memory) seeVerdict(v view) memory {
 // servers fail, and the first write that succeeds afterwards must not take a good server out.
 func (m memory) failsAlone(v verdict) bool {
 	return v.state == Unready && v.failing() && !m.answered.Before(v.failingSince) &&
-		v.failedAt.Sub(m.answered) >= margin
+		v.failedAt.Sub(m.answered) >= max(margin, 4*v.roundTrip)
 }
 
 // seeLeases notes the signs of life. own is the name of the own lease.
 func (m memory) seeLeases(v view, own string) memory {
-	if !v.leasesRead || v.at.Sub(m.watched) > blindAfter {
+	longestGap := max(blindAfter, 3*roundtrip.Allowance(v.own.roundTrip))
+	if !v.leasesRead || v.at.Sub(m.watched) > longestGap {
 		m.signs, m.ownLease, m.trusted = nil, sign{}, time.Time{}
 	}
 	if !v.leasesRead {

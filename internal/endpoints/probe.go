@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"twok/internal/kube"
+	"twok/internal/roundtrip"
 )
 
 // prober asks the server at the published address, which is on this machine. Asking at loopback
@@ -18,6 +19,7 @@ import (
 type prober struct {
 	cfg    Config
 	client *client
+	meter  roundtrip.Meter // of the server's etcd to its quorum
 }
 
 func (p *prober) close() {
@@ -34,24 +36,35 @@ func (p *prober) probe(ctx context.Context, target netip.AddrPort) sample {
 		p.close()
 		p.client = &client{cfg: p.cfg, server: server, direct: true}
 	}
-	ctx, cancel := context.WithTimeout(ctx, p.cfg.ProbeTimeout)
+	timeout := p.meter.Timeout(p.cfg.ProbeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	what := "/readyz"
 	_, err := p.client.call(ctx, http.MethodGet, "/readyz?exclude=etcd&exclude=etcd-readiness", nil)
 	if err == nil {
 		what = "a read from its etcd"
-		_, err = p.client.call(ctx, http.MethodGet, slicesPath+"/"+serviceName, nil)
-		if statusOf(err) == http.StatusNotFound {
-			err = nil
-		}
+		err = p.read(ctx)
 	}
-	s := sample{target: target, at: time.Now(), state: stateOf(err)}
+	s := sample{target: target, at: time.Now(), state: stateOf(err), roundTrip: p.meter.RoundTrip()}
 	if errors.Is(err, context.DeadlineExceeded) {
-		s.detail = fmt.Sprintf("%s: no answer within %v", what, p.cfg.ProbeTimeout)
+		p.meter.Miss()
+		s.detail = fmt.Sprintf("%s: no answer within %v", what, timeout.Round(time.Millisecond))
 	} else if err != nil {
 		s.detail = fmt.Sprintf("%s: %v", what, err)
 	}
 	return s
+}
+
+// read makes a linearizable read. A follower needs two round trips for it, one to the leader and one
+// from there to a majority.
+func (p *prober) read(ctx context.Context) error {
+	began := time.Now()
+	_, err := p.client.call(ctx, http.MethodGet, slicesPath+"/"+serviceName, nil)
+	if err != nil && statusOf(err) != http.StatusNotFound {
+		return err
+	}
+	p.meter.Add(time.Since(began) / 2)
+	return nil
 }
 
 // stateOf tells a failure of the server from one of the publisher's own.

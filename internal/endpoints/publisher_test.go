@@ -284,3 +284,18 @@ func TestRemoveWaitsForTheAPIServers(t *testing.T) {
 	}
 	f.until("stock")
 }
+
+func TestReadThatAlwaysOutlastsTheTimeoutIsWaitedFor(t *testing.T) {
+	f := newFakeAPI(t)
+	f.cfg.ProbeTimeout = 2 * margin
+	f.refuse = func(r *http.Request) int {
+		if r.URL.Path == slicesPath+"/"+serviceName {
+			time.Sleep(3 * margin)
+		}
+		return 0
+	}
+	p := prober{cfg: f.cfg}
+	defer p.close()
+	target := netip.AddrPortFrom(f.at("a").address, uint16(f.cfg.Port))
+	lab.Until(t, "a probe succeeds", func() bool { return p.probe(t.Context(), target).state == Ready })
+}

@@ -24,6 +24,8 @@ type sample struct {
 	at     time.Time // of its end
 	state  State
 	detail string
+
+	roundTrip time.Duration // between etcd's members, as the probes so far show it
 }
 
 // verdict is what the probes so far say.
@@ -32,6 +34,8 @@ type verdict struct {
 	state  State
 	detail string // why the last probe did not succeed
 	streak int    // probes in a row that disagree with state
+
+	roundTrip time.Duration // of the last sample
 
 	// The ends of the first and of the last failure since the last success.
 	failingSince, failedAt time.Time
@@ -43,6 +47,7 @@ func (v verdict) after(s sample) verdict {
 		v = verdict{target: s.target, state: Unknown}
 	}
 	v.detail = s.detail
+	v.roundTrip = s.roundTrip
 	switch s.state {
 	case Ready:
 		v.failingSince, v.failedAt = time.Time{}, time.Time{}

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -13,6 +14,8 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 	"k8s.io/client-go/transport"
+
+	"twok/internal/connect"
 )
 
 // Access is how the apiserver is reached, as the kubeconfig says now.
@@ -112,6 +115,9 @@ func (a Access) Server() string { return strings.TrimRight(a.Base.String(), "/")
 // Transport returns a new transport to the apiserver, without credentials other than a certificate.
 func (a Access) Transport() *http.Transport {
 	t := &http.Transport{
+		// net/http goes on connecting after a request has ended, so both steps need a limit.
+		DialContext:            (&net.Dialer{Timeout: connect.Timeout}).DialContext,
+		TLSHandshakeTimeout:    connect.Timeout,
 		DisableCompression:     true,
 		TLSClientConfig:        a.TLS,
 		MaxResponseHeaderBytes: 64 << 10,
