@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -29,20 +30,29 @@ type Answer struct {
 	Members []etcdapi.Member // its own list; a learner shows none
 	Errors  []string         // the alarms and errors that it reports, but for a missing leader
 	Err     error            // it did not answer
+
+	RoundTrip time.Duration // of the question for its list; zero: it showed none
 }
 
 // Survey asks each URL, all at the same time.
 func Survey(ctx context.Context, d *etcdapi.Dialer, urls []string) []Answer {
+	return SurveyWithin(ctx, d, urls, 5*time.Second)
+}
+
+// SurveyWithin is Survey with a timeout for each answer. A member gives two, and the first includes
+// the connection.
+func SurveyWithin(ctx context.Context, d *etcdapi.Dialer, urls []string, timeout time.Duration,
+) []Answer {
 	answers := make([]Answer, len(urls))
 	var g sync.WaitGroup
 	for i, url := range urls {
-		g.Go(func() { answers[i] = ask(ctx, d, url) })
+		g.Go(func() { answers[i] = ask(ctx, d, url, timeout) })
 	}
 	g.Wait()
 	return answers
 }
 
-func ask(ctx context.Context, d *etcdapi.Dialer, url string) (s Answer) {
+func ask(ctx context.Context, d *etcdapi.Dialer, url string, timeout time.Duration) (s Answer) {
 	s.URL = url
 	c, err := d.Client(url)
 	if err != nil {
@@ -50,16 +60,9 @@ func ask(ctx context.Context, d *etcdapi.Dialer, url string) (s Answer) {
 		return s
 	}
 	defer func() { s.Err = errors.Join(s.Err, c.Close()) }()
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	cause := make(chan error, 1)
-	slow := time.AfterFunc(200*time.Millisecond, func() { cause <- etcdapi.WrongScheme(ctx, url) })
-	st, err := etcdapi.Status(ctx, c)
-	if unasked := slow.Stop(); err != nil {
-		if unasked {
-			cause <- etcdapi.WrongScheme(ctx, url)
-		}
-		s.Err = cmp.Or(<-cause, err)
+	st, err := status(ctx, c, url, timeout)
+	if err != nil {
+		s.Err = err
 		return s
 	}
 	s.Member, s.Cluster = st.Header.MemberId, st.Header.ClusterId
@@ -68,10 +71,14 @@ func ask(ctx context.Context, d *etcdapi.Dialer, url string) (s Answer) {
 	s.Errors = slices.DeleteFunc(st.Errors, func(e string) bool {
 		return e == rpctypes.ErrNoLeader.Error()
 	})
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	began := time.Now()
 	list, err := c.MemberList(ctx, clientv3.WithSerializable())
 	if err != nil {
 		return s // a learner, or auth: what the status said is enough
 	}
+	s.RoundTrip = time.Since(began)
 	s.Members = etcdapi.Listed(list.Members)
 	for _, m := range s.Members {
 		if m.ID == s.Member {
@@ -79,6 +86,27 @@ func ask(ctx context.Context, d *etcdapi.Dialer, url string) (s Answer) {
 		}
 	}
 	return s
+}
+
+// status names a wrong scheme as the cause of a failure. It looks for one only after half of the
+// time, because etcd logs that connection as rejected, and a distant member is always a bit late.
+func status(ctx context.Context, c *clientv3.Client, url string, timeout time.Duration,
+) (*pb.StatusResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	end, _ := ctx.Deadline()
+	cause := make(chan error, 1)
+	look := func() { cause <- etcdapi.WrongScheme(ctx, url) }
+	slow := time.AfterFunc(time.Until(end)/2, look)
+	st, err := etcdapi.Status(ctx, c)
+	unasked := slow.Stop()
+	if err == nil {
+		return st, nil
+	}
+	if unasked {
+		look()
+	}
+	return nil, cmp.Or(<-cause, err)
 }
 
 // ClientURLs lists the client URLs of all members, from the first answer that has a member list.

@@ -27,7 +27,8 @@ const HandOverWithin = 12 * time.Second
 // HandOverCall bounds each call to the arbiter in a hand-over.
 const HandOverCall = 3 * time.Second
 
-// surveyWithin bounds the questions to the members, because a stop must not wait for a lost site.
+// surveyWithin bounds each answer of a member, because a stop must not wait for a lost site. It
+// covers a new connection with TLS to a distant one.
 const surveyWithin = 2 * time.Second
 
 // handsOver stands in the record's note, behind the member's name.
@@ -91,13 +92,11 @@ func orderOrDecline(r arbiter.Record, answers []discover.Answer, self Outcome, s
 
 // pair asks the local member and the other one. Both have to be voters with a leader.
 func (d Drain) pair(ctx context.Context) (self, other discover.Answer, err error) {
-	ctx, cancel := context.WithTimeout(ctx, surveyWithin)
-	defer cancel()
 	refuse := func(why string) error { return fmt.Errorf("%w: %s", ErrRefused, why) }
 	if err := listens(ctx, d.Endpoints[0]); err != nil {
 		return self, other, fmt.Errorf("%w: %w", ErrNotRunning, err)
 	}
-	self = discover.Survey(ctx, d.Dialer, d.Endpoints[:1])[0]
+	self = discover.SurveyWithin(ctx, d.Dialer, d.Endpoints[:1], surveyWithin)[0]
 	switch {
 	case etcdapi.Denied(self.Err):
 		return self, other, refuse(failover.EtcdAuth.String() + ": " + failover.EtcdAuth.Remedy())
@@ -111,7 +110,7 @@ func (d Drain) pair(ctx context.Context) (self, other discover.Answer, err error
 	others := slices.DeleteFunc(slices.Clone(self.Members), func(m etcdapi.Member) bool {
 		return m.ID == self.Member
 	})
-	for _, other = range discover.Survey(ctx, d.Dialer, others[0].ClientURLs) {
+	for _, other = range discover.SurveyWithin(ctx, d.Dialer, others[0].ClientURLs, surveyWithin) {
 		if other.Member == others[0].ID {
 			return self, other, nil
 		}
@@ -127,7 +126,7 @@ func listens(ctx context.Context, clientURL string) error {
 	if err != nil {
 		return err
 	}
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", u.Host)
+	conn, err := (&net.Dialer{Timeout: surveyWithin}).DialContext(ctx, "tcp", u.Host)
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"twok/arbiter"
 	"twok/internal/agent"
 	"twok/internal/agentreport"
+	"twok/internal/connect"
 	"twok/internal/discover"
 	"twok/internal/etcdapi"
 )
@@ -137,17 +138,17 @@ func Look(ctx context.Context, cfg Config) Pair {
 
 // ask is one round.
 func ask(ctx context.Context, cfg Config, urls, agents []string) ([]discover.Answer, []health) {
-	ctx, cancel := context.WithTimeout(ctx, cfg.Timeout)
-	defer cancel()
 	hs := make([]health, len(agents))
 	var wg sync.WaitGroup
 	for i, at := range agents {
 		wg.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, cfg.Timeout)
+			defer cancel()
 			st, err := AskAgent(ctx, at)
 			hs[i] = health{at, len(cfg.Agents) > 0, st, err}
 		})
 	}
-	nodes := discover.Survey(ctx, cfg.Dialer, urls)
+	nodes := discover.SurveyWithin(ctx, cfg.Dialer, urls, cfg.Timeout)
 	wg.Wait()
 	return nodes, hs
 }
@@ -204,7 +205,15 @@ func hostOf(rawURL string) string {
 }
 
 // direct uses no proxy of the environment, because that is set for the store.
-var direct = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+var direct = &http.Client{Transport: &http.Transport{
+	DisableKeepAlives: true,
+	// net/http goes on dialling after a request has ended.
+	DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, connect.Timeout)
+		defer cancel()
+		return connect.Dial(ctx, address)
+	},
+}}
 
 // AskAgent is what the agent with this health endpoint (HOST:PORT) says of itself.
 func AskAgent(ctx context.Context, at string) (st agent.Status, err error) {

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"twok/arbiter"
 	"twok/internal/agentreport"
 	"twok/internal/discover"
 	"twok/internal/etcdapi"
+	"twok/internal/roundtrip"
 )
 
 // The values of Member.AgentSource.
@@ -28,6 +30,7 @@ func (r roster) addReports(ctx context.Context, cfg Config) error {
 	if led < 0 || !slices.ContainsFunc(r, lacks) || (&Pair{Members: r}).voters() != nil {
 		return nil
 	}
+	cfg.Timeout = max(cfg.Timeout, roundtrip.Allowance(r.roundTrip()))
 	reports, err := readReports(ctx, cfg, r[led].etcd)
 	if err != nil {
 		return fmt.Errorf("etcd at %s, for the agents' reports: %s", r[led].etcd.URL, cause(err))
@@ -41,6 +44,16 @@ func (r roster) addReports(ctx context.Context, cfg Config) error {
 		r[i].keepsNoReport = !ok
 	}
 	return nil
+}
+
+// roundTrip is the longest one to a member. A read at any member may have to go that way.
+func (r roster) roundTrip() (longest time.Duration) {
+	for _, m := range r {
+		if m.etcd != nil {
+			longest = max(longest, m.etcd.RoundTrip)
+		}
+	}
+	return longest
 }
 
 func readReports(ctx context.Context, cfg Config, at *discover.Answer,
