@@ -68,7 +68,8 @@ Exit codes:
 			&cli.StringFlag{Name: "server-name", Value: d.ServerName,
 				Usage: "`NAME` in the apiservers' certificates, for --server and the probes"},
 			&cli.DurationFlag{Name: "probe-timeout", Value: d.ProbeTimeout,
-				Usage: "`TIME` that a probe may take; two failures make the server unready"},
+				Usage: "`TIME` that a probe may take, longer between distant sites; " +
+					"two failures make the server unready"},
 			&cli.StringFlag{Name: "mode", Value: string(d.Mode),
 				Usage: "observe (print the objects, and write nothing) or enforce"},
 			healthListenFlag(),

@@ -61,7 +61,7 @@ Exit codes:
 					"doubles with each change of leader within ten minutes"},
 			&cli.DurationFlag{Name: "interval", Value: d.Interval, Usage: "`TIME` between two polls"},
 			&cli.DurationFlag{Name: "timeout", Value: d.Timeout,
-				Usage: "`TIME` that a member has for an answer"},
+				Usage: "`TIME` that a member has for an answer; longer between distant sites"},
 			&cli.StringFlag{Name: "mode", Value: string(d.Mode),
 				Usage: "off, observe (log what would be done, and change nothing) or enforce"},
 			healthListenFlag(),

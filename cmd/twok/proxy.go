@@ -69,7 +69,8 @@ Exit codes:
 			&cli.DurationFlag{Name: "interval", Value: d.Interval,
 				Usage: "`TIME` between two probes of the server in use; ten times that for the others"},
 			&cli.DurationFlag{Name: "stuck-after", Value: d.StuckAfter,
-				Usage: "`TIME` that /readyz may hang on a server that is otherwise prompt"},
+				Usage: "`TIME` that /readyz may hang on a server that is otherwise prompt; " +
+					"longer between distant sites"},
 			&cli.DurationFlag{Name: "home-after", Value: d.HomeAfter,
 				Usage: "`TIME` that a nearer server is ready before old connections move to it; 0: never"},
 			&cli.DurationFlag{Name: "hold", Value: d.Hold,

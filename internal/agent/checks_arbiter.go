@@ -13,7 +13,7 @@ func (a *Agent) lookArbiterCertificate(ctx context.Context, f *preflight.Facts, 
 	if !deep && f.Arbiter.Certificates.Lasting(f.Now) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(a.cfg.arbiterDeadline(), checkDeadline))
+	ctx, cancel := context.WithTimeout(ctx, checkDeadline)
 	defer cancel()
 	f.Arbiter.Certificates = preflight.ArbiterChain(stores.Certificates(ctx, a.cfg.ArbiterName))
 }

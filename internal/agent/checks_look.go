@@ -20,6 +20,7 @@ import (
 	"twok/internal/member"
 	"twok/internal/pairtoken"
 	"twok/internal/preflight"
+	"twok/internal/roundtrip"
 	"twok/walsurgery"
 )
 
@@ -89,7 +90,7 @@ func (a *Agent) lookProcess(ctx context.Context, f *preflight.Facts) {
 	}
 }
 
-// checkDeadline is what one call of a check may take.
+// checkDeadline is what one call of a check may take. It is above the allowance for a distant site.
 const checkDeadline = 3 * time.Second
 
 // lookMembers reads the member list (linearizably) and the token's key at the local client port.
@@ -185,9 +186,9 @@ func (a *Agent) withCause(clientURL string, err error) error {
 }
 
 // wrongScheme is etcdapi.WrongScheme with a short deadline, because an etcd that waits for its
-// first leader accepts no connection.
+// first leader accepts no connection. It covers the two round trips to a distant port.
 func wrongScheme(ctx context.Context, url string) error {
-	ctx, cancel := context.WithTimeout(ctx, checkDeadline/6)
+	ctx, cancel := context.WithTimeout(ctx, 3*roundtrip.Far)
 	defer cancel()
 	return etcdapi.WrongScheme(ctx, url)
 }
@@ -205,37 +206,67 @@ func (a *Agent) lookOthers(ctx context.Context, f *preflight.Facts, ms []etcdapi
 	f.Other = nil
 	ctx, cancel := context.WithTimeout(ctx, checkDeadline)
 	defer cancel()
+	for i := range ms {
+		m := &ms[i]
+		if m.ID == f.Etcd.Member || m.Learner {
+			continue
+		}
+		o := preflight.Other{Name: nameOrID(m.Name, m.ID)}
+		// Each port needs a new connection, and a distant member leaves no time for one after the other.
+		var g sync.WaitGroup
+		g.Go(func() { a.lookPeerPort(ctx, m, &o) })
+		a.lookClientPort(ctx, m, &o, f.Etcd.Member)
+		g.Wait()
+		f.Other = append(f.Other, o)
+	}
+}
+
+func (a *Agent) lookPeerPort(ctx context.Context, m *etcdapi.Member, o *preflight.Other) {
 	version := func(ctx context.Context, url string) (string, error) {
 		server, _, err := a.dialer.PeerVersion(ctx, url)
 		return server, err
 	}
-	for i, m := range ms {
-		if m.ID == f.Etcd.Member || m.Learner {
-			continue
+	var at string
+	if o.Version, at, o.Peer = etcdapi.First(ctx, m.PeerURLs, version); at != "" {
+		m.PeerURLs = []string{at}
+		o.RoundTrip = a.roundTrip(ctx, at)
+	}
+}
+
+// roundTrip is the shortest of three probes of a peer port. It is zero if one fails, because the
+// others alone may have met a lost packet.
+func (a *Agent) roundTrip(ctx context.Context, peerURL string) time.Duration {
+	var took [3]time.Duration
+	for i := range took {
+		began := time.Now()
+		if a.dialer.Probe(ctx, peerURL) != nil {
+			return 0
 		}
-		o, at := preflight.Other{Name: nameOrID(m.Name, m.ID)}, ""
-		if o.Version, at, o.Peer = etcdapi.First(ctx, m.PeerURLs, version); at != "" {
-			ms[i].PeerURLs = []string{at}
+		took[i] = time.Since(began)
+	}
+	return slices.Min(took[:])
+}
+
+func (a *Agent) lookClientPort(ctx context.Context, m *etcdapi.Member, o *preflight.Other,
+	own uint64) {
+	var self atomic.Int32
+	who := func(ctx context.Context, url string) (uint64, error) {
+		id, err := a.whoAnswers(ctx, url)
+		if id == own {
+			self.Add(1)
+			err = fmt.Errorf("%s leads to this member", url)
 		}
-		var self atomic.Int32
-		_, at, o.Client = etcdapi.First(ctx, m.ClientURLs, func(ctx context.Context, url string,
-		) (uint64, error) {
-			id, err := a.whoAnswers(ctx, url)
-			if id == f.Etcd.Member {
-				self.Add(1)
-				err = fmt.Errorf("%s leads to this member", url)
-			}
-			return id, err
-		})
-		switch {
-		case len(m.ClientURLs) == 0:
-			o.Client = errors.New("it has not published its client URLs yet")
-		case at != "":
-			ms[i].ClientURLs = []string{at}
-		default:
-			o.Self = int(self.Load()) == len(m.ClientURLs)
-		}
-		f.Other = append(f.Other, o)
+		return id, err
+	}
+	var at string
+	_, at, o.Client = etcdapi.First(ctx, m.ClientURLs, who)
+	switch {
+	case len(m.ClientURLs) == 0:
+		o.Client = errors.New("it has not published its client URLs yet")
+	case at != "":
+		m.ClientURLs = []string{at}
+	default:
+		o.Self = int(self.Load()) == len(m.ClientURLs)
 	}
 }
 

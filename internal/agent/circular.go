@@ -7,10 +7,10 @@ import (
 	"net"
 	"net/url"
 	"slices"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"twok/internal/roundtrip"
 	"twok/internal/stores"
 )
 
@@ -88,8 +88,9 @@ func (a *Agent) sharedHost() string {
 	})
 }
 
-// lookupDeadline is for all names together.
-const lookupDeadline = 300 * time.Millisecond
+// lookupDeadline is for all names together: those of both members and of the store, at a distant
+// name server.
+const lookupDeadline = 5 * roundtrip.Far
 
 func sharedHost(store string, own, other []string, lookup func(host string) []string) string {
 	known := map[string][]string{}

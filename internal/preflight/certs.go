@@ -143,11 +143,14 @@ func LookPort(ctx context.Context, cfg *tls.Config, rawURL string) error {
 	}
 	look.ServerName, look.NextProtos = u.Hostname(), []string{"h2", "http/1.1"}
 	secure := tls.Client(conn, look)
+	began := time.Now()
 	if err := secure.HandshakeContext(ctx); err != nil {
 		return err
 	}
-	// With TLS 1.3 the server refuses a certificate only after the client is done.
-	if err := secure.SetReadDeadline(time.Now().Add(300 * time.Millisecond)); err != nil {
+	// With TLS 1.3 the server refuses a certificate only after the client is done. That takes one
+	// more round trip, as the handshake did.
+	wait := 300*time.Millisecond + time.Since(began)
+	if err := secure.SetReadDeadline(time.Now().Add(wait)); err != nil {
 		return err
 	}
 	_, err = secure.Read(make([]byte, 1))

@@ -122,7 +122,8 @@ var checks = []Check{
 		Remedy:  "see the reason's own remedy"},
 	{Name: "timing", Bars: true, judge: timing,
 		Meaning: "claim-after is at least the election timeout that etcd really has. " +
-			"Less than ten times the arbiter's latency (p99) is a warning",
+			"One that is too short for the measured round trips, " +
+			"to the other member or to the arbiter, is a warning",
 		Remedy: "raise --claim-after"},
 	{Name: "clock", judge: clock,
 		Meaning: "the record was not written in this clock's future: " +

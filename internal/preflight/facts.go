@@ -124,6 +124,8 @@ type Other struct {
 	Peer, Client error  // of a look at its peer port and its client port
 	Version      string // empty: not known
 	Self         bool   // its client URL leads to this member
+
+	RoundTrip time.Duration // the shortest of a few to its peer port; zero: not known
 }
 
 // Certificates are those of one kind of port: the agent's own, and what the ports serve.

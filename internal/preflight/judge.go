@@ -2,7 +2,6 @@ package preflight
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"path/filepath"
 	"strings"
@@ -439,31 +438,6 @@ func token(f *Facts) Result {
 		return warn(a.Reason.Remedy(), "not armed: %s", a.Reason)
 	}
 	return refuse(a.Reason.Remedy(), "not armed: %s", a.Reason)
-}
-
-func timing(f *Facts) Result {
-	s, p := f.Settings, f.Process
-	switch {
-	case s.ClaimAfter <= 0:
-		return unchecked("", "not checked: claim-after is not known")
-	case p.FlagsErr == nil && s.ClaimAfter < p.Flags.Election:
-		return refuse("", "claim-after is %v, etcd's election timeout %v: "+
-			"etcd needs that long to notice a lost site", s.ClaimAfter, p.Flags.Election)
-	case p.FlagsErr == nil && s.Election < p.Flags.Election:
-		return warn("give --election-timeout, or none in supervise mode",
-			"the agent assumes an election timeout of %v, etcd has %v", s.Election, p.Flags.Election)
-	case len(f.Arbiter.Report.Warnings) > 0:
-		return warn("raise --claim-after or use a nearer store",
-			"%s", strings.Join(f.Arbiter.Report.Warnings, "; "))
-	}
-	text := fmt.Sprintf("claim-after %v", s.ClaimAfter)
-	if p.FlagsErr == nil {
-		text += fmt.Sprintf(", election timeout %v", p.Flags.Election)
-	}
-	if a := f.Arbiter; a.Probed && a.ProbeErr == nil {
-		text += fmt.Sprintf(", arbiter p99 %v", brief(max(a.Report.Read.P99, a.Report.Swap.P99)))
-	}
-	return ok("%s", text)
 }
 
 // clockSlack is how much the clocks of two machines may differ without a warning.

@@ -269,7 +269,9 @@ var wrong = []struct {
 	{"leaderless, no reason", func(f *Facts) { f.Arbiter.Armed = false }, "token", Refused, "no leader", "", ""},
 	{"claim-after too short", func(f *Facts) { f.Process.Flags.Election = 21 * time.Second }, "timing", Refused, "election timeout 21s", "claim-after", ""},
 	{"wrong election timeout", func(f *Facts) { f.Process.Flags.Election = 2 * time.Second }, "timing", Warning, "assumes an election timeout of 1s, etcd has 2s", "--election-timeout", ""},
-	{"slow arbiter", func(f *Facts) { f.Arbiter.Report.Warnings = []string{"the p99 is high"} }, "timing", Warning, "the p99 is high", "nearer store", ""},
+	{"slow arbiter", func(f *Facts) { f.Arbiter.Report.Swap.P50 = 6 * time.Second }, "timing", Warning, "call to the arbiter 6s", "to 27s at both members, or use a nearer store", ""},
+	{"arbiter with a rate limit", func(f *Facts) { f.Arbiter.Report.Throttled = 3 }, "timing", Warning, "put off 3 calls", "higher limit", ""},
+	{"distant member", func(f *Facts) { far(f); f.Settings.ClaimAfter = time.Second }, "timing", Warning, "round trip to the other member 200ms", "--claim-after to 4s", ""},
 	{"no clock to compare with", func(f *Facts) { f.Arbiter.Written = time.Time{} }, "clock", OK, "nothing to compare", "", ""},
 	{"clock behind", func(f *Facts) { f.Arbiter.Written = now.Add(clockSlack + time.Second) }, "clock", Warning, "05:06:13", "NTP", ""},
 	{"clock a little behind", func(f *Facts) { f.Arbiter.Written = now.Add(clockSlack) }, "clock", OK, "", "", ""},
@@ -453,5 +455,24 @@ func TestShown(t *testing.T) {
 	}
 	if err := json.Unmarshal([]byte(`{"state":"fine"}`), &Result{}); err == nil {
 		t.Error("a state that is none is taken")
+	}
+}
+
+// far has 200 ms to both other sites, and TLS at the arbiter. Some of the probe's packets were lost.
+func far(f *Facts) {
+	f.Other[0].RoundTrip = 200 * time.Millisecond
+	calls := probe.Latency{P50: 800 * time.Millisecond, P99: 3 * time.Second}
+	f.Arbiter.Report.Read = calls
+	f.Arbiter.Report.Swap = calls
+	f.Arbiter.Report.Warnings = []string{"the p99 is high"}
+}
+
+func TestShippedClaimAfterFitsDistantSites(t *testing.T) {
+	f := fit()
+	far(f)
+	f.Settings.ClaimAfter = 5 * time.Second
+	const want = "round trip to the other member 200ms, call to the arbiter 800ms"
+	if r := timing(f); r.State != OK || !strings.HasSuffix(r.Detail, want) {
+		t.Errorf("%+v", r)
 	}
 }

@@ -11,7 +11,8 @@ import (
 const width = 80
 
 // Show writes for people what keeps a member from being armed, with what to do about it, then the
-// warnings, then what could not be checked yet. What is fine is a count.
+// warnings, then what could not be checked yet. What is fine is a count, but for the timing,
+// whose round trips are needed to choose claim-after.
 func Show(w io.Writer, rs []Result) error {
 	var b strings.Builder
 	for _, group := range []struct {
@@ -44,6 +45,11 @@ func Show(w io.Writer, rs []Result) error {
 		fmt.Fprintf(&b, "NOT CHECKED, because %s has to pass first\n", first)
 		wrap(&b, "  ", strings.Join(names, ", "))
 		b.WriteByte('\n')
+	}
+	for _, r := range rs {
+		if r.Name == "timing" && r.State == OK {
+			wrap(&b, "Timing: ", r.Detail)
+		}
 	}
 	fmt.Fprintf(&b, "%d of %d checks are fine; --json shows what each of them saw.\n",
 		len(Names(rs, OK)), len(rs))
