@@ -31,7 +31,7 @@ EXPERIMENTS ?= --total 5
 
 # The steps of the gate, and those that a release needs besides.
 GATE := test lint test-compat test-models test-race test-versions test-stores test-scenarios test-proxy test-leader test-routine test-pods
-RELEASE := test-full test-packages test-routine-full test-oldest test-upgrade proof test-safety test-proxy-full test-endpoints test-leader-full test-kubernetes-full
+RELEASE := test-full test-packages test-routine-full test-oldest test-upgrade proof test-safety test-proxy-full test-endpoints test-leader-full test-links test-kubernetes-full
 
 # The packages of the product that start goroutines.
 CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' \
@@ -202,6 +202,15 @@ test-leader-full: ## twok leader in every partition and fault, six clusters at a
 bench-leader: bin/twok ## twok leader beside plain etcd; as root: make bench-leader LEADER_BENCH=Cut LEADER_ROUNDS=9
 	@TWOK_BENCH_PROGRAM=$(CURDIR)/bin/twok go test -timeout 3h ./testing/bench/leader \
 		-run '^$$' -bench '$(LEADER_BENCH)' -benchtime $(LEADER_ROUNDS)x
+
+LINKS_FOR ?= 10m
+.PHONY: test-links
+
+# Nine apiservers start at once, and over slow links that takes minutes.
+test-links: ## no needless reaction on any link profile in ten minutes; as root: make test-links LINKS_FOR=1m
+	@go test -c -o bin/test-links ./testing/e2e/links
+	@TWOK_LINKS_FOR=$(LINKS_FOR) TWOK_KUBERNETES=1 TWOK_TEST_TIMEOUT=1h \
+		testing/tools/side-by-side.sh bin/test-links 3 /cities /far /lossy
 
 matrix: bin/twok ## every cut on every etcd release with etcd's own timing
 	@go run ./testing/bench/figures

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # side-by-side.sh PROGRAM JOBS PATTERN...: runs a test program once for each pattern of -test.run,
 # JOBS at a time. Each run has namespaces of its own, so tests that mostly wait can share a machine.
+# TWOK_TEST_TIMEOUT bounds each run, 15m by default.
 set -euo pipefail
 if [ $# -lt 3 ]; then
 	echo "usage: side-by-side.sh PROGRAM JOBS PATTERN..." >&2
@@ -10,5 +11,5 @@ program=$1 jobs=$2
 shift 2
 # shellcheck disable=SC2016 # the inner shell expands them
 printf '%s\n' "$@" | xargs -d '\n' -n 1 -P "$jobs" bash -c \
-	'out=$("$0" -test.v -test.timeout 15m -test.run "$1" 2>&1); status=$?; echo "$out"; exit $((status > 0))' \
+	'out=$("$0" -test.v -test.timeout "${TWOK_TEST_TIMEOUT:-15m}" -test.run "$1" 2>&1); status=$?; echo "$out"; exit $((status > 0))' \
 	"$program"

@@ -1,0 +1,107 @@
+package links
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"twok/testing/lab"
+	"twok/testing/lab/cluster"
+)
+
+// The commands that operate a pair with TLS work with their default deadlines. They run at the site
+// without a member, from where everything is far.
+func TestMaintenance(t *testing.T) {
+	onEachProfile(t, func(t *testing.T, profile string, _ time.Duration) {
+		p := operated{t: t, Test: cluster.Start(t, cluster.Options{
+			Mode: "supervise", TLS: true, Links: profile, Sites: []string{worker},
+			AgentFlags: []string{"--on-stop", "hand-over", "--record-interval", "1m"},
+		})}
+		w := p.Write(worker)
+		for range 10 {
+			p.run("status", p.endpointFlags()...)
+		}
+
+		if p.warnsOfTiming("5s") {
+			t.Error("the shipped claim-after causes a warning")
+		}
+		warns := p.warnsOfTiming("1s")
+		if distant := profile != "cities"; warns != distant {
+			t.Errorf("a claim-after of 1s: warning %t, want %t", warns, distant)
+		}
+
+		p.run("pause")
+		p.run("resume")
+		p.awaitWhole()
+
+		p.run("drain", append(p.endpointFlags(), p.LeaderSite())...)
+		p.Written(w)
+		p.run("undrain")
+		p.awaitWhole()
+
+		// The follower's turn comes right after a rejoin, when etcd refuses a removal for a while.
+		leader := p.LeaderSite()
+		p.handOver(leader)
+		p.handOver(leader)
+		p.Audit(w)
+	})
+}
+
+// operated is a pair with agents.
+type operated struct {
+	*cluster.Test
+	t *testing.T
+}
+
+func (p operated) endpointFlags() []string {
+	tls := p.TLS()
+	return []string{"--endpoints", p.Site("a").ClientURL,
+		"--client-cert", tls.AgentCert, "--client-key", tls.AgentKey, "--client-ca", tls.CA}
+}
+
+func (p operated) run(command string, args ...string) {
+	p.t.Helper()
+	began := time.Now()
+	argv := append([]string{lab.Twok(p.t), command, "--arbiter", p.Arbiter}, args...)
+	if out, err := p.Output(lab.Context(p.t), worker, argv...); err != nil {
+		p.t.Fatalf("%v\n%s", err, out)
+	}
+	p.t.Logf("twok %s: %.1f s", command, time.Since(began).Seconds())
+}
+
+func (p operated) awaitWhole() {
+	p.t.Helper()
+	_, err := p.WaitWhole(lab.Context(p.t), nil)
+	p.Must(err)
+}
+
+// warnsOfTiming runs `twok agent --check` at a.
+func (p operated) warnsOfTiming(claimAfter string) bool {
+	p.t.Helper()
+	argv := p.Site("a").AgentArgs()
+	argv = slices.Insert(argv, slices.Index(argv, "--"), "--check", "--claim-after", claimAfter)
+	out, err := p.Output(lab.Context(p.t), "a", argv...)
+	if err != nil {
+		p.t.Fatalf("%v\n%s", err, out)
+	}
+	if p.t.Log(out); !strings.Contains(strings.Join(strings.Fields(out), " "), "round trip to") {
+		p.t.Error("the check reports no round trip")
+	}
+	return strings.Contains(out, "WARNING  timing")
+}
+
+// handOver stops and starts a site.
+func (p operated) handOver(site string) {
+	p.t.Helper()
+	began := time.Now()
+	p.Must(p.Site(site).Stop())
+	p.t.Logf("the stop of %s: %.1f s", site, time.Since(began).Seconds())
+	rec, err := p.Record(lab.Context(p.t))
+	p.Must(err)
+	if !rec.HandOver || !rec.Drain {
+		p.t.Errorf("%s has stopped without a hand-over: %+v", site, rec)
+	}
+	p.Must(p.Site(site).Start())
+	p.awaitWhole()
+}
