@@ -55,8 +55,8 @@ func (p *prober) probe(ctx context.Context, target netip.AddrPort) sample {
 	return s
 }
 
-// read makes a linearizable read. A follower needs two round trips for it, one to the leader and one
-// from there to a majority.
+// read makes a linearizable read. A follower needs two round trips for it, one to the leader and
+// one from there to a majority.
 func (p *prober) read(ctx context.Context) error {
 	began := time.Now()
 	_, err := p.client.call(ctx, http.MethodGet, slicesPath+"/"+serviceName, nil)

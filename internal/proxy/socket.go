@@ -21,8 +21,8 @@ func dial(ctx context.Context, addr string) (*net.TCPConn, error) {
 	return watched((&net.Dialer{KeepAlive: -1}).DialContext(ctx, "tcp", addr))
 }
 
-// dialProbe repeats a lost SYN sooner than the kernel, whose second of silence would pass for a lost
-// machine. That takes several descriptors, which the limit on clients does not leave to each client.
+// dialProbe repeats a lost SYN sooner than the kernel, whose second of silence would pass for a
+// lost machine. Clients do without, because their limit leaves each only two descriptors.
 func dialProbe(ctx context.Context, addr string) (*net.TCPConn, error) {
 	return watched(connect.Dial(ctx, addr))
 }

@@ -48,8 +48,8 @@ func (m Meter) RoundTrip() time.Duration {
 	return min(slices.Min(m.samples[:min(m.count, len(m.samples))]), Far)
 }
 
-// Timeout is that of the next request, and never below least. A server that has missed every request
-// may be too far for least, and could then never be measured. So it is taken to be Far.
+// Timeout is that of the next request, and never below least. A server that has missed every
+// request may be too far for least, and could then never be measured. So it is taken to be Far.
 func (m Meter) Timeout(least time.Duration) time.Duration {
 	if m.count == 0 && m.missed {
 		return max(least, Allowance(Far))
