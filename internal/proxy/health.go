@@ -27,7 +27,7 @@ func (c Condition) usable() bool { return c == Ready || c == Slow }
 
 const (
 	// suspectAfter is how long /readyz hangs before /livez and the other servers are asked.
-	// Between distant sites it is a third of the allowance.
+	// Between distant sites it is the usual delay.
 	suspectAfter = 250 * time.Millisecond
 	// muteAfter is how long a server that was prompt may answer nothing at all.
 	muteAfter = 3 * time.Second
@@ -39,6 +39,9 @@ const (
 	liveFactor, readyFactor = 10, 4
 	loadMemory              = 15 * time.Second
 )
+
+// usualDelay is the part of an allowance that an answer may need without any lost packet.
+func usualDelay(allowance time.Duration) time.Duration { return allowance / 3 }
 
 // sighting is a report of a probe: its result, or how it stands while it hangs.
 type sighting struct {
@@ -140,7 +143,7 @@ func (h health) answered(s sighting, stuckAfter time.Duration) health {
 		h.since = s.at // and the time that it took is the outage, not load
 	} else if earned := max(readyFactor*took, liveFactor*s.lag); earned >= h.patience {
 		h.patience, h.patienceAt = earned, s.at
-	} else if earned > stuckAfter {
+	} else if earned > stuckAfter+readyFactor*usualDelay(s.allowance) { // load, and not distance
 		h.patienceAt = s.at
 	}
 	h.cond, h.detail, h.draining = Ready, "", false

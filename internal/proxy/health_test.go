@@ -65,6 +65,8 @@ func TestObserve(t *testing.T) {
 		{"a read between distant sites", Etcd, []sighting{distant(hangs(s, 2*s, ms))}, Ready, false},
 		{"its answer", Etcd, []sighting{distant(slow)}, Ready, false},
 		{"no quorum between distant sites", Etcd, []sighting{distant(hangs(s, 3*s, ms))}, Stuck, false},
+		{"distance alone does not keep patience", Etcd, []sighting{distant(ended(s, 2*s, Ready)),
+			distant(ended(10*s, 800*ms, Ready)), distant(hangs(20*s, 3*s, ms))}, Stuck, false},
 		{"a 500 from a distant site", Etcd, []sighting{distant(ended(s, ms, Failing))}, Failing, false},
 		{"a distant machine is down", Etcd, []sighting{far, distant(silent(1150 * ms))}, Unreachable, false},
 		{"a 500 counts at once", APIServer, []sighting{ended(s, ms, Failing)}, Failing, false},

@@ -87,7 +87,7 @@ func (p *prober) probe(parent context.Context, q question, report func(sighting)
 			return
 		case <-ticker.C:
 		}
-		if waited += tick; waited < max(suspectAfter, q.allowance/3) {
+		if waited += tick; waited < max(suspectAfter, usualDelay(q.allowance)) {
 			continue
 		}
 		if liveEnded == nil {
