@@ -298,6 +298,7 @@ func (a *Agent) gather(ctx context.Context, f *preflight.Facts, deep bool) {
 	arb := &f.Arbiter
 	a.checks.arbiter(arb)
 	st := a.status.Load()
+	f.Now = time.Now() // the record may have been written during the look
 	if st.Role == failover.Fenced.String() {
 		f.Locks.WALHeld = false // by this agent
 	}

@@ -36,6 +36,7 @@ func Check(ctx context.Context, cfg Config) (rs []preflight.Result, err error) {
 	a.look(ctx, &f, true)
 	a.cfg.Progress("the arbiter, by a probe of its store")
 	a.askArbiter(ctx, &f)
+	f.Now = time.Now() // the probe of a distant store is long, and the record may be written meanwhile
 	id := f.Etcd.Member
 	if id == 0 { // after a double failure etcd is silent, but this member's agent has the health port
 		id = f.Etcd.Data
