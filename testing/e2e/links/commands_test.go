@@ -266,6 +266,7 @@ func (s *sites) leaderCures() {
 func (s *sites) proxyCures() {
 	s.StopAll()
 	s.Linked()
+	time.Sleep(20 * time.Second) // until the proxies have forgotten the last partition's slow answers
 	uses := func(member string) {
 		s.proxies["etcd at b"].Uses(strings.TrimPrefix(s.Site(member).ClientURL, "https://"))
 	}

@@ -1,6 +1,7 @@
 package links
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -15,8 +16,8 @@ import (
 func TestMaintenance(t *testing.T) {
 	onEachProfile(t, func(t *testing.T, profile string, _ time.Duration) {
 		p := operated{t: t, Test: cluster.Start(t, cluster.Options{
-			Mode: "supervise", TLS: true, Links: profile, Sites: []string{worker},
-			AgentFlags: []string{"--on-stop", "hand-over", "--record-interval", "1m"},
+			Mode: "supervise", Real: true, TLS: true, Links: profile, Sites: []string{worker},
+			AgentFlags: []string{"--claim-after", "5s", "--on-stop", "hand-over", "--record-interval", "1m"},
 		})}
 		w := p.Write(worker)
 		for range 10 {
@@ -40,7 +41,8 @@ func TestMaintenance(t *testing.T) {
 		p.run("undrain")
 		p.awaitWhole()
 
-		// The follower's turn comes right after a rejoin, when etcd refuses a removal for a while.
+		// Each stop comes right after a rejoin, when etcd refuses a removal for a while. The second
+		// one is a follower's.
 		leader := p.LeaderSite()
 		p.handOver(leader)
 		p.handOver(leader)
@@ -76,6 +78,8 @@ func (p operated) awaitWhole() {
 	p.Must(err)
 }
 
+var roundTrips = regexp.MustCompile(`round trip to the other member \S+, call to the arbiter \w+`)
+
 // warnsOfTiming runs `twok agent --check` at a.
 func (p operated) warnsOfTiming(claimAfter string) bool {
 	p.t.Helper()
@@ -85,9 +89,11 @@ func (p operated) warnsOfTiming(claimAfter string) bool {
 	if err != nil {
 		p.t.Fatalf("%v\n%s", err, out)
 	}
-	if p.t.Log(out); !strings.Contains(strings.Join(strings.Fields(out), " "), "round trip to") {
-		p.t.Error("the check reports no round trip")
+	trips := roundTrips.FindString(strings.Join(strings.Fields(out), " "))
+	if trips == "" {
+		p.t.Errorf("the check reports no round trips:\n%s", out)
 	}
+	p.t.Log(trips)
 	return strings.Contains(out, "WARNING  timing")
 }
 
