@@ -108,8 +108,10 @@ func (s *sites) startKubernetes() {
 	for _, site := range s.Members() {
 		s.k.Flags[site] = []string{"--endpoint-reconciler-type=none", "--etcd-cafile", tls.CA,
 			"--etcd-certfile", tls.AgentCert, "--etcd-keyfile", tls.AgentKey}
+		s.Lead(site) // a start makes hundreds of reads, which are quickest at the leader
+		s.k.Start(site)
 	}
-	s.k.Start(s.Members()...)
+	s.Lead("a")
 	s.startProxy("apiservers", worker, 7445, "--servers", s.k.Servers())
 	admin := s.k.Identity("admin", "system:masters")
 	for _, site := range s.Members() {
