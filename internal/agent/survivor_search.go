@@ -117,7 +117,7 @@ func (a *Agent) diagnose(ctx context.Context, err error) *survivorFailure {
 	if err != nil {
 		return f
 	}
-	ctx, cancel := context.WithTimeout(ctx, a.cfg.callDeadline())
+	ctx, cancel := context.WithTimeout(ctx, checkDeadline)
 	defer cancel()
 	var mu sync.Mutex
 	var causes []string
