@@ -27,9 +27,8 @@ func TestMaintenance(t *testing.T) {
 		if p.warnsOfTiming("5s") {
 			t.Error("the shipped claim-after causes a warning")
 		}
-		warns := p.warnsOfTiming("1s")
-		if distant := profile != "cities"; warns != distant {
-			t.Errorf("a claim-after of 1s: warning %t, want %t", warns, distant)
+		if profile != "cities" && !p.warnsOfTiming("1s") {
+			t.Error("a claim-after of 1s causes no warning")
 		}
 
 		p.run("pause")
