@@ -35,8 +35,8 @@ type Sender struct {
 	spares connect.Spares[*http.ClientConn]
 }
 
-// RoundTrip sends req over a connection of its own with the settings of t. During a pause it waits, if
-// that takes at most half of the time that req has left. Otherwise it sends nothing and returns
+// RoundTrip sends req over a connection of its own with the settings of t. During a pause it waits,
+// if that takes at most half of the time that req has left. Otherwise it sends nothing and returns
 // Throttled.
 func (s *Sender) RoundTrip(t *http.Transport, req *http.Request) (*http.Response, error) {
 	notBefore, unsaid := &s.writeAt, defaultPause
@@ -89,7 +89,7 @@ func (s *Sender) send(t *http.Transport, req *http.Request) (*http.Response, err
 	scheme := req.URL.Scheme
 	port := cmp.Or(req.URL.Port(), map[string]string{"http": "80", "https": "443"}[scheme])
 	address := net.JoinHostPort(req.URL.Hostname(), port)
-	conn, ok := s.spares.Take(req.Context(), address, func(ctx context.Context) (*http.ClientConn, error) {
+	open := func(ctx context.Context) (*http.ClientConn, error) {
 		t := t.Clone()
 		t.DisableKeepAlives = true // closes the connection after the response
 		t.MaxConnsPerHost = 0      // with a limit, Go 1.26 panics when a ClientConn is closed
@@ -97,7 +97,8 @@ func (s *Sender) send(t *http.Transport, req *http.Request) (*http.Response, err
 			return Dial(ctx, address)
 		}
 		return t.NewClientConn(ctx, scheme, address)
-	})
+	}
+	conn, ok := s.spares.Take(req.Context(), address, open)
 	if !ok {
 		return roundTrip(t, req)
 	}

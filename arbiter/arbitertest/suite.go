@@ -172,7 +172,8 @@ func (k *kit) disturbed(f Fixture) (arbiter.Register, Faults) {
 // patience limits a call whose duration the case does not test. Only a call that hangs reaches it.
 const patience = 3 * time.Minute
 
-// callContext lets half of the calls use a connection that was opened ahead, as those of a claim do.
+// callContext lets half of the calls use a connection that was opened ahead, as those of a claim
+// do.
 func callContext() (context.Context, context.CancelFunc) {
 	ctx := context.Background()
 	if rand.N(2) == 0 {

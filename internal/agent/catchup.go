@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"os"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -17,8 +16,8 @@ import (
 // time, so it gets fewer and fewer writes.
 var catchUpWaits = []time.Duration{200 * time.Millisecond, 400 * time.Millisecond, time.Second}
 
-// catchUp writes through the survivor until the learner applies such a write soon enough. It returns
-// the size of the learner's database.
+// catchUp writes through the survivor until the learner applies such a write soon enough. It
+// returns the size of the learner's database.
 func (a *Agent) catchUp(ctx context.Context, survivor *clientv3.Client, peerURLs []string,
 	learner uint64) (size int64, err error) {
 	for n := 0; ; n++ {
@@ -26,7 +25,7 @@ func (a *Agent) catchUp(ctx context.Context, survivor *clientv3.Client, peerURLs
 		if err != nil {
 			return 0, err
 		}
-		if n == len(catchUpWaits) && os.Getenv("NORESET") == "" {
+		if n == len(catchUpWaits) {
 			a.dropQueuedAppends(ctx, peerURLs, written, learner)
 		}
 		wait := catchUpWaits[min(n, len(catchUpWaits)-1)]
@@ -55,9 +54,9 @@ func (a *Agent) awaitRevision(ctx context.Context, wait time.Duration, id uint64
 	}
 }
 
-// dropQueuedAppends helps a learner on a slow link (P12). Until the learner has acknowledged a first
-// append, the leader sends it again at each heartbeat, up to 1 MB each time. So while one copy takes
-// four seconds, forty more queue up, and all newer entries wait behind them.
+// dropQueuedAppends helps a learner on a slow link (P12). Until the learner has acknowledged a
+// first append, the leader sends it again at each heartbeat, up to 1 MB each time. So while one
+// copy takes four seconds, forty more queue up, and all newer entries wait behind them.
 func (a *Agent) dropQueuedAppends(ctx context.Context, peerURLs []string, leader *pb.ResponseHeader,
 	learner uint64) {
 	_, _, err := etcdapi.First(ctx, peerURLs, func(ctx context.Context, url string) (bool, error) {

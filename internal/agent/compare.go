@@ -27,9 +27,9 @@ const (
 	smallDatabase = 16 << 20
 )
 
-// compare waits until the learner has caught up, and compares both key spaces (P12). etcd's own hash
-// stops the survivor's writes, so for a large database the agents' digests come first. They can only
-// show that the two are equal. Without that, etcd's hash decides.
+// compare waits until the learner has caught up, and compares both key spaces (P12). etcd's own
+// hash stops the survivor's writes, so for a large database the agents' digests come first. They
+// can only show that the two are equal. Without that, etcd's hash decides.
 func (a *Agent) compare(ctx context.Context, act failover.Action, e *failover.Event) error {
 	s, site, err := a.survivor()
 	if err != nil {
@@ -84,7 +84,8 @@ func (a *Agent) compareWith(ctx context.Context, s *rejoin.Survivor,
 // digestAttempts bounds the comparisons that a compaction spoils.
 const digestAttempts = 3
 
-func (a *Agent) compareDigests(ctx context.Context, survivor *clientv3.Client) (equal bool, err error) {
+func (a *Agent) compareDigests(ctx context.Context,
+	survivor *clientv3.Client) (equal bool, err error) {
 	for range digestAttempts {
 		if equal, err = digest.Compare(ctx, survivor, a.digestOwn); !errors.Is(err, member.ErrCompacted) {
 			return equal, err

@@ -189,7 +189,8 @@ func (c Config) Params() failover.Params {
 func (c Config) walDir() string { return filepath.Join(c.DataDir, "member", "wal") }
 
 // The deadlines of calls to another site. They leave room for a new connection with TLS, several
-// round trips of 200 ms, and lost packets. A claim does not wait for them: see readHedged and hurry.
+// round trips of 200 ms, and lost packets. A claim does not wait for them: see readHedged and
+// hurry.
 const (
 	arbiterDeadline = 5 * time.Second
 	memberDeadline  = 4 * time.Second

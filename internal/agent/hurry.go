@@ -7,8 +7,8 @@ import (
 	"twok/internal/failover"
 )
 
-// hurry keeps the deadlines that a distant site needs from delaying a failover. It changes only when
-// something happens (P20). Only the loop uses it.
+// hurry keeps the deadlines that a distant site needs from delaying a failover. It changes only
+// when something happens (P20). Only the loop uses it.
 type hurry struct {
 	endCall context.CancelFunc // of the last site action that may wait for the other member
 }

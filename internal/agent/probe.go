@@ -112,8 +112,8 @@ func (a *Agent) probeStore(ctx context.Context) {
 
 func (a *Agent) probe(ctx context.Context, suffix string) (probe.Report, error) {
 	return probe.Run(ctx, probe.Config{
-		Open:       func() (arbiter.Register, error) { return a.cfg.Scratch(suffix) },
-		ClaimAfter: a.cfg.ClaimAfter, Timeout: arbiterDeadline, RunID: arbiter.NewNonce(),
+		Open:    func() (arbiter.Register, error) { return a.cfg.Scratch(suffix) },
+		Timeout: arbiterDeadline, RunID: arbiter.NewNonce(),
 	})
 }
 

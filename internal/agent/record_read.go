@@ -48,7 +48,7 @@ func readHedged(ctx context.Context, r arbiter.Register, overdue time.Duration) 
 		}()
 	}
 	ask(ctx)
-	var failed *reading // the first failure says most, because the others may only have met the deadline
+	var failed *reading // the first failure, because the others may only have met the deadline
 	for out > 0 {
 		select {
 		case <-time.After(overdue):
@@ -71,5 +71,6 @@ func readHedged(ctx context.Context, r arbiter.Register, overdue time.Duration) 
 // readOverdue follows from the last read that was answered. A new connection takes three times as
 // long as one that was opened ahead.
 func (x *executor) readOverdue() time.Duration {
-	return min(max(4*time.Duration(x.readTook.Load()), 500*time.Millisecond), arbiterDeadline/readAttempts)
+	last := time.Duration(x.readTook.Load())
+	return min(max(4*last, 500*time.Millisecond), arbiterDeadline/readAttempts)
 }

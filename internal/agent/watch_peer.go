@@ -2,13 +2,13 @@ package agent
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"twok/internal/etcdapi"
 	"twok/internal/failover"
+	"twok/internal/roundtrip"
 )
 
 // probeOther asks the other members' peer ports, and learns the version of the etcd there. While no
@@ -63,39 +63,28 @@ func (w *watcher) askOther(ctx context.Context, urls []string) (answered bool) {
 
 // otherMember is how the other member's peer port has answered. watcher.mu guards it.
 type otherMember struct {
-	heard  time.Time
-	took   []time.Duration // of the last answers
-	asking sync.WaitGroup
+	heard    time.Time
+	distance roundtrip.Meter
+	asking   sync.WaitGroup
 }
 
 func (o *otherMember) answered(asked, now time.Time) {
-	const kept = 16
 	o.heard = now
-	o.took = append(o.took[max(0, len(o.took)-kept+1):], now.Sub(asked))
-}
-
-// roundTrip is the quickest of the last answers, because the others had a handshake or a lost packet.
-func (o *otherMember) roundTrip() time.Duration {
-	if len(o.took) == 0 {
-		return 0
-	}
-	return slices.Min(o.took)
+	o.distance.Add(now.Sub(asked))
 }
 
 // stillThere says whether a silence is one that the distance explains. A lost packet is repeated
 // after two or three round trips.
 func (o *otherMember) stillThere(now time.Time, deadline time.Duration) bool {
-	return now.Sub(o.heard) < deadline+4*o.roundTrip()
-}
-
-func (w *watcher) roundTrip() time.Duration {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.other.roundTrip()
+	return now.Sub(o.heard) < deadline+4*o.distance.RoundTrip()
 }
 
 // quorumDeadline is for a call to the own etcd that needs the other member's answer.
-func (w *watcher) quorumDeadline() time.Duration { return w.cfg.callDeadline() + 3*w.roundTrip() }
+func (w *watcher) quorumDeadline() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.cfg.callDeadline() + 3*w.other.distance.RoundTrip()
+}
 
 // quorumRead tells a member that is down from one whose peer port only this agent does not reach.
 // etcd names a leader for an election timeout or two in both cases (P26).

@@ -1,8 +1,8 @@
 package connect
 
 import (
+	"container/list"
 	"context"
-	"slices"
 	"sync"
 	"time"
 )
@@ -38,7 +38,7 @@ type Conn interface {
 // because each connection is closed after five seconds.
 type Spares[C Conn] struct {
 	mu      sync.Mutex
-	ready   []*spare[C] // oldest first
+	ready   list.List // of *spare[C], oldest first; a slice would make the registers incomparable
 	opening int
 }
 
@@ -48,8 +48,8 @@ type spare[C Conn] struct {
 	expiry  *time.Timer
 }
 
-// Take returns a spare connection to the address, if there is one, and has the missing ones opened in
-// the background. It does nothing unless ctx is of Ahead. The caller closes the connection.
+// Take returns a spare connection to the address, if there is one, and has the missing ones opened
+// in the background. It does nothing unless ctx is of Ahead. The caller closes the connection.
 func (s *Spares[C]) Take(ctx context.Context, address string,
 	open func(context.Context) (C, error)) (conn C, ok bool) {
 	if ctx.Value(aheadKey{}) != true {
@@ -57,9 +57,8 @@ func (s *Spares[C]) Take(ctx context.Context, address string,
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for len(s.ready) > 0 && !ok {
-		next := s.ready[0]
-		s.ready = s.ready[1:]
+	for s.ready.Len() > 0 && !ok {
+		next := s.ready.Remove(s.ready.Front()).(*spare[C])
 		next.expiry.Stop()
 		if ok = next.address == address && next.conn.Err() == nil; ok {
 			conn = next.conn
@@ -67,7 +66,7 @@ func (s *Spares[C]) Take(ctx context.Context, address string,
 			next.conn.Close() // nothing was sent here
 		}
 	}
-	for ; len(s.ready)+s.opening < spareCount; s.opening++ {
+	for ; s.ready.Len()+s.opening < spareCount; s.opening++ {
 		go s.add(address, open)
 	}
 	return conn, ok
@@ -88,7 +87,7 @@ func (s *Spares[C]) add(address string, open func(context.Context) (C, error)) {
 	added.expiry = time.AfterFunc(spareLife, func() {
 		s.drop(func(x *spare[C]) bool { return x == added })
 	})
-	s.ready = append(s.ready, added)
+	s.ready.PushBack(added)
 }
 
 // Drop closes all spares. After a call without an answer, they probably lead nowhere either.
@@ -97,12 +96,13 @@ func (s *Spares[C]) Drop() { s.drop(func(*spare[C]) bool { return true }) }
 func (s *Spares[C]) drop(which func(*spare[C]) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ready = slices.DeleteFunc(s.ready, func(x *spare[C]) bool {
-		if !which(x) {
-			return false
+	for e := s.ready.Front(); e != nil; {
+		x, next := e.Value.(*spare[C]), e.Next()
+		if which(x) {
+			s.ready.Remove(e)
+			x.expiry.Stop()
+			x.conn.Close() // nothing was sent here
 		}
-		x.expiry.Stop()
-		x.conn.Close() // nothing was sent here
-		return true
-	})
+		e = next
+	}
 }

@@ -123,8 +123,8 @@ func await(ctx context.Context, survivor clientv3.KV, revision int64) (member.Di
 	}
 }
 
-// Answer answers the request in the local etcd, if there is one. It also completes an answer that an
-// earlier process has begun.
+// Answer answers the request in the local etcd, if there is one. It also completes an answer that
+// an earlier process has begun.
 func Answer(ctx context.Context, local clientv3.KV, own Reader) error {
 	ctx = clientv3.WithRequireLeader(ctx)
 	get, err := local.Get(ctx, Key, clientv3.WithSerializable())

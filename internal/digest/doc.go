@@ -1,6 +1,7 @@
 // Package digest is the home of the key /twok/digest in etcd. By it the agents of a learner and of
-// the survivor compare their key spaces (P12), each from its own database file. etcd's own hash would
-// stop the survivor's writes for seconds, and reading the keys would send them all over the link.
+// the survivor compare their key spaces (P12), each from its own database file. etcd's own hash
+// would stop the survivor's writes for seconds, and reading the keys would send them all over the
+// link.
 //
 //	the learner's agent writes   {"format":1,"state":"wanted"}
 //	the survivor's agent writes  {"format":1,"state":"running","revision":R}

@@ -51,11 +51,12 @@ func (d *Dialer) HasRemoved(ctx context.Context, peerURL string,
 }
 
 // ResetAppendStream makes a leader drop the appends that it has queued for a member. It asks for
-// that member's stream of appends, which ends the one that there is, and hangs up. The member connects
-// again by itself. To Raft that is a loss of messages, and no message is sent.
+// that member's stream of appends, which ends the one that there is, and hangs up. The member
+// connects again by itself. To Raft that is a loss of messages, and no message is sent.
 func (d *Dialer) ResetAppendStream(ctx context.Context, leaderURL string,
 	cluster, leader, member uint64) error {
-	target := strings.TrimSuffix(leaderURL, "/") + "/raft/stream/msgapp/" + strconv.FormatUint(member, 16)
+	path := "/raft/stream/msgapp/" + strconv.FormatUint(member, 16)
+	target := strings.TrimSuffix(leaderURL, "/") + path
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
 	if err != nil {
 		return fmt.Errorf("peer port %s: %w", leaderURL, err)

@@ -19,7 +19,7 @@ type Params struct {
 	TokenSegs   uint32 // or after a sixth of that time with so many new WAL segments (P5, P14)
 	MinRun      uint32 // etcd runs at least this long between two stops (P7)
 	MaxRun      uint32
-	RetryFor    uint32 // a claim repeats calls that the arbiter did not answer for so long; zero: never
+	RetryFor    uint32 // a claim repeats unanswered calls to the arbiter for so long; zero: never
 	GiveBack    uint32 // a survivor's etcd may be down so long before it answers (P21); zero: for ever
 	HoldFirst   uint32 // hold-down before promotion, fourth loss within HoldWindow (F35)
 	HoldMax     uint32

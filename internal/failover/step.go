@@ -417,8 +417,8 @@ func (m *machine) swap(p Purpose, next arbiter.Record) bool {
 }
 
 // SiteBlocks says whether the site action that is out keeps this tick from beginning something that
-// is more urgent: a claim, or a stop or start of etcd. The shell then ends a call to the other member
-// before its deadline, which changes only when that call is answered (P20).
+// is more urgent: a claim, or a stop or start of etcd. The shell then ends a call to the other
+// member before its deadline, which changes only when that call is answered (P20).
 func (s State) SiteBlocks(tick Event) bool {
 	if s.Site == NoAction {
 		return false

@@ -270,9 +270,9 @@ func (m *machine) decide() {
 	m.enter(Claiming)
 }
 
-// retry says whether a call that failed under the locks is made again, and notes that. The next stop
-// would be min-run away. But while etcd is down it cannot notice that the link has healed, so only
-// the first failure is always forgiven (P7).
+// retry says whether a call that failed under the locks is made again, and notes that. The next
+// stop would be min-run away. But while etcd is down it cannot notice that the link has healed, so
+// only the first failure is always forgiven (P7).
 func (m *machine) retry() bool {
 	s := &m.s
 	if s.P.RetryFor == 0 || s.Judging || s.Retried && (s.Obs.Peer || s.Held >= s.P.RetryFor) {

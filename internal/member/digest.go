@@ -67,7 +67,8 @@ func DigestAt(ctx context.Context, dataDir string, revision int64) (Digest, erro
 }
 
 // openAt opens the file anew for each look, because a snapshot or a defragmentation replaces it.
-func openAt(ctx context.Context, path string, revision int64) (d *DBFile, compacted int64, err error) {
+func openAt(ctx context.Context, path string,
+	revision int64) (d *DBFile, compacted int64, err error) {
 	for {
 		if d, err = OpenDB(path); err != nil {
 			return nil, 0, err

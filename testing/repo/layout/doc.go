@@ -3,8 +3,8 @@
 //  1. Every package has a doc.go whose comment is its contract.
 //  2. Imports point inwards, down the table of packages in docs/architecture.md.
 //     internal/failover imports the standard library, arbiter and nothing else.
-//  3. Stores, the packages below arbiter/, import of this module arbiter and internal/kube only;
-//     their tests arbitertest and testing/lab as well. Tests and arbitertest may import
+//  3. Stores, the packages below arbiter/, import of this module only arbiter, internal/connect,
+//     internal/kube and internal/textfile; their tests arbitertest and testing/lab as well. Tests and arbitertest may import
 //     internal/linkproxy.
 //  4. Nothing outside testing/ imports testing/. Tests may import testing/lab and what is below it.
 //     The one exception to 2, 3 and 4: arbitertest's deprecated.go wraps testing/lab.
