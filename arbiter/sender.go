@@ -54,7 +54,9 @@ func (s *Sender) RoundTrip(t *http.Transport, req *http.Request) (*http.Response
 	}
 	resp, err := s.send(t, req)
 	if err != nil {
-		s.spares.Drop()
+		if !errors.Is(req.Context().Err(), context.Canceled) { // else it says nothing of the store
+			s.spares.Drop()
+		}
 		return nil, err
 	}
 	now := time.Now()

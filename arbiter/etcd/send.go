@@ -2,6 +2,7 @@ package etcd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"sync/atomic"
@@ -45,7 +46,10 @@ func (r *Register) send(ctx context.Context, o op, request kvRequest) error {
 			r.prefer(endpoint)
 			return nil
 		}
-		r.spares.Drop()
+		abandoned := errors.Is(ctx.Err(), context.Canceled) // that says nothing of the endpoint
+		if !abandoned {
+			r.spares.Drop()
+		}
 		if n > 1 {
 			err = fmt.Errorf("%s: %w", r.cfg.Endpoints[endpoint], err)
 		}
@@ -54,7 +58,7 @@ func (r *Register) send(ctx context.Context, o op, request kvRequest) error {
 		}
 		if !v.elsewhere {
 			// The next call begins elsewhere if this one got no answer that settles it.
-			if v.class == arbiter.ErrUnknown || v.class == arbiter.ErrUnavailable {
+			if !abandoned && (v.class == arbiter.ErrUnknown || v.class == arbiter.ErrUnavailable) {
 				r.prefer((endpoint + 1) % n)
 			}
 			return fmt.Errorf("%w: %w", v.class, err)

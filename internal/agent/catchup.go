@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -26,7 +27,9 @@ func (a *Agent) catchUp(ctx context.Context, survivor *clientv3.Client, peerURLs
 			return 0, err
 		}
 		if n == len(catchUpWaits) {
-			a.dropQueuedAppends(ctx, peerURLs, written, learner)
+			if err := a.dropQueuedAppends(ctx, survivor, peerURLs, learner); err != nil {
+				a.log.Debug("the survivor keeps the appends that it has queued", zap.Error(err))
+			}
 		}
 		wait := catchUpWaits[min(n, len(catchUpWaits)-1)]
 		if st := a.awaitRevision(ctx, wait, learner, written.Revision); st != nil {
@@ -57,12 +60,20 @@ func (a *Agent) awaitRevision(ctx context.Context, wait time.Duration, id uint64
 // dropQueuedAppends helps a learner on a slow link (P12). Until the learner has acknowledged a
 // first append, the leader sends it again at each heartbeat, up to 1 MB each time. So while one
 // copy takes four seconds, forty more queue up, and all newer entries wait behind them.
-func (a *Agent) dropQueuedAppends(ctx context.Context, peerURLs []string, leader *pb.ResponseHeader,
-	learner uint64) {
-	_, _, err := etcdapi.First(ctx, peerURLs, func(ctx context.Context, url string) (bool, error) {
-		return true, a.dialer.ResetAppendStream(ctx, url, leader.ClusterId, leader.MemberId, learner)
-	})
+func (a *Agent) dropQueuedAppends(ctx context.Context, survivor *clientv3.Client,
+	peerURLs []string, learner uint64) error {
+	list, err := survivor.MemberList(ctx)
 	if err != nil {
-		a.log.Debug("the survivor keeps the appends that it has queued", zap.Error(err))
+		return err
 	}
+	// Somebody else may have promoted it, and the survivor's writes depend on a voter's stream.
+	isLearner := func(m *pb.Member) bool { return m.ID == learner && m.IsLearner }
+	if !slices.ContainsFunc(list.Members, isLearner) {
+		return nil
+	}
+	cluster, leader := list.Header.ClusterId, list.Header.MemberId
+	_, _, err = etcdapi.First(ctx, peerURLs, func(ctx context.Context, url string) (bool, error) {
+		return true, a.dialer.ResetAppendStream(ctx, url, cluster, leader, learner)
+	})
+	return err
 }

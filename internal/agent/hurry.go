@@ -10,18 +10,30 @@ import (
 // hurry keeps the deadlines that a distant site needs from delaying a failover. It changes only
 // when something happens (P20). Only the loop uses it.
 type hurry struct {
-	endCall context.CancelFunc // of the last site action that may wait for the other member
+	endCall    context.CancelFunc // of the last site action that may wait for the other member
+	endArbiter context.CancelFunc // of the last call to the arbiter
 }
+
+// recheckDeadline is for the read after the append. etcd starts whether that is answered or not.
+const recheckDeadline = arbiterDeadline / 3
 
 // within returns the context for an action that begins in a phase.
 func (h *hurry) within(ctx context.Context, act failover.Action, p failover.Phase) context.Context {
 	switch {
 	case waitsForOther(act.Kind):
-		h.end() // the last call is answered; this frees its context
+		endIfBegun(h.endCall) // the last call is answered; this frees its context
 		ctx, h.endCall = context.WithCancel(ctx)
-	case p == failover.Leaderless, p == failover.Deciding, p == failover.Claiming,
-		p == failover.Rechecking:
-		ctx = connect.Ahead(ctx) // the connections of a claim are opened while claim-after runs
+	case act.Kind == failover.ReadRecord, act.Kind == failover.Swap:
+		endIfBegun(h.endArbiter)
+		deadline := arbiterDeadline
+		switch p {
+		case failover.Rechecking:
+			deadline = recheckDeadline
+			fallthrough
+		case failover.Leaderless, failover.Deciding, failover.Claiming:
+			ctx = connect.Ahead(ctx) // the connections of a claim are opened while claim-after runs
+		}
+		ctx, h.endArbiter = context.WithTimeout(ctx, deadline)
 	}
 	return ctx
 }
@@ -35,9 +47,9 @@ func waitsForOther(k failover.ActionKind) bool {
 	return false
 }
 
-func (h *hurry) end() {
-	if h.endCall != nil {
-		h.endCall()
+func endIfBegun(cancel context.CancelFunc) {
+	if cancel != nil {
+		cancel()
 	}
 }
 
@@ -49,7 +61,10 @@ func (h *hurry) stepped(before, after *failover.State, e failover.Event) (read b
 	led := alone || after.Phase == failover.Leading || after.Phase == failover.Following
 	if led && (after.Site == failover.LookAtList || after.Site == failover.Compare) ||
 		e.Kind == failover.Tick && waitsForOther(before.Site) && before.SiteBlocks(e) {
-		h.end()
+		endIfBegun(h.endCall)
+	}
+	if after.KeepsPairDown() {
+		endIfBegun(h.endArbiter)
 	}
 	waited := before.Phase != failover.Alone || before.Site == failover.LookAtList
 	return alone && waited && after.Site == failover.NoAction

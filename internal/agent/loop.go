@@ -54,7 +54,7 @@ func (a *Agent) runLoop(ctx, life context.Context) {
 	defer l.timer.Stop()
 	defer a.cfg.OnRest(false)
 	defer a.alive.Store(nil)
-	for !l.stopping() || l.out > 0 && inSection(l.state) {
+	for !l.stopping() || l.out > 0 && inSection(l.state) || l.state.CallsArbiter() {
 		e, inTime := l.next(ctx)
 		if !inTime {
 			a.log.Error("an operation did not finish in time; stopping all the same",
@@ -81,10 +81,18 @@ func (l *loop) beginStop() {
 }
 
 // next waits for a tick, an answer, or the order to stop or yield. An order is no event. An agent
-// that is stopping takes answers only, and inTime is false when it has waited too long for one.
+// that is stopping takes only answers, and the ticks by which a claim repeats a call. inTime is
+// false when it has waited too long.
 func (l *loop) next(ctx context.Context) (e failover.Event, inTime bool) {
 	if l.stopping() {
+		var ticks <-chan time.Time
+		if l.state.CallsArbiter() {
+			ticks = l.timer.C
+		}
 		select {
+		case <-ticks:
+			l.setTimer()
+			return l.tick(), true
 		case e = <-l.answers:
 			l.out--
 			return e, true

@@ -143,10 +143,13 @@ func Answer(ctx context.Context, local clientv3.KV, own Reader) error {
 	}
 	reading, cancel := context.WithTimeout(ctx, finishWithin)
 	defer cancel()
+	go cancelWhenReplaced(reading, cancel, local, at)
 	var unread error
 	switch m.Digest, unread = own(reading, m.Revision); {
 	case unread == nil:
 		m.State = done
+	case errors.Is(unread, context.Canceled):
+		return nil
 	case errors.Is(unread, member.ErrCompacted):
 		m.State = compacted
 		unread = nil
@@ -154,8 +157,22 @@ func Answer(ctx context.Context, local clientv3.KV, own Reader) error {
 		m.State = failed
 		m.Error = unread.Error()
 	}
-	_, err = replace(ctx, local, at, m)
+	if _, err = replace(ctx, local, at, m); errors.Is(err, rpctypes.ErrNoSpace) {
+		_, err = local.Delete(ctx, Key) // a full database still takes that, and both agents give up
+	}
 	return errors.Join(unread, err)
+}
+
+// cancelWhenReplaced ends the work for a request when there is a newer one, which will not wait.
+func cancelWhenReplaced(ctx context.Context, cancel func(), local clientv3.KV, revision int64) {
+	for ctx.Err() == nil {
+		time.Sleep(pollEach)
+		if get, err := local.Get(ctx, Key, clientv3.WithSerializable()); err == nil {
+			if _, at := decode(get); at != revision {
+				cancel()
+			}
+		}
+	}
 }
 
 // replace writes m over the value of a revision, and returns the new one. Zero means that a newer

@@ -63,3 +63,25 @@ func TestSiteBlocks(t *testing.T) {
 		t.Error("nothing is out, and yet something blocks")
 	}
 }
+
+func TestKeepsPairDown(t *testing.T) {
+	for name, c := range map[string]struct {
+		edit func(*State)
+		want bool
+	}{
+		"the link has healed":            {func(*State) {}, true},
+		"the other member is silent":     {func(s *State) { s.Obs.Peer = false }, false},
+		"it has answered all the time":   {func(s *State) { s.PeerGone = false }, false},
+		"the arbiter is not slow yet":    {func(s *State) { s.Held = 1 }, false},
+		"the claim is won":               {func(s *State) { s.Phase = Rechecking }, false},
+		"a person has ordered the claim": {func(s *State) { s.ByOrder = true }, false},
+	} {
+		s := representative(Claiming)
+		s.Obs.Peer = true
+		s.PeerGone = true
+		s.Held = s.P.RetryFor
+		if c.edit(&s); s.KeepsPairDown() != c.want {
+			t.Errorf("%s: want %t", name, c.want)
+		}
+	}
+}

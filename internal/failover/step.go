@@ -1,7 +1,6 @@
 package failover
 
 import (
-	"slices"
 	"sync"
 
 	"twok/arbiter"
@@ -105,7 +104,7 @@ func (m *machine) tick() {
 // operation when the locks were granted, or a call has failed and the pause after it is over.
 func (m *machine) resumeSection() {
 	s := &m.s
-	reads := s.Phase == Deciding || s.Phase == Claiming || s.Phase == Preparing && s.Locked
+	reads := s.CallsArbiter() || s.Phase == Preparing && s.Locked
 	pauses := s.Retried && s.RecAge < s.P.ListEvery
 	if reads && !pauses && s.Site == NoAction && s.Arb == NoAction {
 		s.ReadUnderLocks = m.do(Action{Kind: ReadRecord})
@@ -171,7 +170,7 @@ func (m *machine) count() {
 	case !o.Runs:
 		s.Away = up(s.Away, p.GiveBack)
 	}
-	if s.Phase == Deciding || s.Phase == Claiming {
+	if s.CallsArbiter() {
 		s.Held = up(s.Held, p.RetryFor)
 	}
 	s.RecAge = up(s.RecAge, max(p.RecordIdle, p.RecordBusy))
@@ -414,18 +413,4 @@ func (m *machine) swap(p Purpose, next arbiter.Record) bool {
 	}
 	m.s.Purpose = p
 	return true
-}
-
-// SiteBlocks says whether the site action that is out keeps this tick from beginning something that
-// is more urgent: a claim, or a stop or start of etcd. The shell then ends a call to the other
-// member before its deadline, which changes only when that call is answered (P20).
-func (s State) SiteBlocks(tick Event) bool {
-	if s.Site == NoAction {
-		return false
-	}
-	s.Site = NoAction
-	next, actions := Step(s, tick)
-	return next.Phase == Deciding || slices.ContainsFunc(actions, func(a Action) bool {
-		return a.Kind == Preflight || a.Kind == Stop || a.Kind == Restart || a.Kind == Release
-	})
 }

@@ -11,15 +11,19 @@ import (
 	"twok/testing/lab/cluster"
 )
 
-// The commands that operate a pair with TLS work with their default deadlines. They run at the site
-// without a member, from where everything is far.
+// A pair with TLS makes no needless failover, and the commands that operate it work with their default
+// deadlines. They run at the site without a member, from where everything is far.
 func TestMaintenance(t *testing.T) {
-	onEachProfile(t, func(t *testing.T, profile string, _ time.Duration) {
+	onEachProfile(t, func(t *testing.T, profile string, watch time.Duration) {
 		p := operated{t: t, Test: cluster.Start(t, cluster.Options{
 			Mode: "supervise", Real: true, TLS: true, Links: profile, Sites: []string{worker},
 			AgentFlags: []string{"--claim-after", "5s", "--on-stop", "hand-over", "--record-interval", "1m"},
 		})}
 		w := p.Write(worker)
+		time.Sleep(watch)
+		if rec, err := p.Record(lab.Context(t)); err != nil || rec.Generation != 1 {
+			t.Errorf("after %v without a fault the record is at generation %d: %v", watch, rec.Generation, err)
+		}
 		for range 10 {
 			p.run("status", p.endpointFlags()...)
 		}

@@ -1,0 +1,29 @@
+package failover
+
+import "slices"
+
+// This file tells the shell when a call that is out should end before its deadline.
+
+// CallsArbiter says whether etcd is down for the calls of a claim, which need ticks to be repeated.
+func (s *State) CallsArbiter() bool { return s.Phase == Deciding || s.Phase == Claiming }
+
+// KeepsPairDown says whether the other member is back while a slow arbiter keeps etcd stopped.
+// Without the claim the pair would write again.
+func (s *State) KeepsPairDown() bool {
+	ordinary := !s.ByOrder && !s.KeepDown && !s.GivingBack && !s.Judging
+	return ordinary && s.CallsArbiter() && s.Obs.Peer && s.PeerGone && 4*s.Held > s.P.RetryFor
+}
+
+// SiteBlocks says whether the site action that is out keeps this tick from beginning something that
+// is more urgent: a claim, or a stop or start of etcd. The shell then ends a call to the other
+// member before its deadline, which changes only when that call is answered (P20).
+func (s State) SiteBlocks(tick Event) bool {
+	if s.Site == NoAction {
+		return false
+	}
+	s.Site = NoAction
+	next, actions := Step(s, tick)
+	return next.Phase == Deciding || slices.ContainsFunc(actions, func(a Action) bool {
+		return a.Kind == Preflight || a.Kind == Stop || a.Kind == Restart || a.Kind == Release
+	})
+}
