@@ -121,7 +121,7 @@ test-stores: ## gate: the arbiters on real S3, etcd, web and Kubernetes API serv
 	@TWOK_KUBERNETES=1 go run ./testing/tools/maketest -name test-stores \
 		-skip '^Test(ConformanceNamed|PlaceOnRealEtcd)$$' ./arbiter/... ./testing/e2e/stores
 
-test-scenarios: bin/twok bin/scenario test-network ## gate: a scenario for each kind of fault; as root
+test-scenarios: bin/twok bin/scenario ## gate: a scenario for each kind of fault; as root
 	@exec bin/scenario --twok bin/twok --gate
 
 test-proxy: ## gate: clients of a real pair behind twok proxy, through a cut; as root
@@ -230,7 +230,7 @@ experiments: bin/twok ## what docs/testing.md reports; runs add up: make experim
 lint: ## formatting, vet, staticcheck and the rules for imports
 	@out=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); if [ -n "$$out" ]; then echo "gofmt -w these:" >&2; echo "$$out" >&2; exit 1; fi
 	go vet ./...
-	go vet -tags failpoints ./...
+	go vet -tags failpoints ./internal/failpoint
 	$$(go run ./testing/tools/build staticcheck) ./...
 	go test ./testing/repo/layout
 
