@@ -154,17 +154,19 @@ func TestHandOverUnderSystemd(t *testing.T) {
 	p.Must(p.StartArbiter(p.Within()))
 	shipped, err := os.ReadFile("../../deploy/systemd/etcd.service.d/twok.conf")
 	p.Must(err)
+	// At a boot the drop-in waits for an agent that is starting, which it knows by the unit's name.
+	agents := map[string]string{"a": "twok-agent", "b": "agent-b"}
 	for _, name := range lab.Sites {
 		s := p.Site(name)
 		s.AgentFlags("--announced-starts")
 		dropIn := strings.NewReplacer("/var/lib/etcd", s.DataDir, "/usr/local/bin/twok", lab.Twok(t))
 		systemd.Service("etcd-"+name, s.EtcdLog, s.EtcdArgs(), dropIn.Replace(string(shipped)))
-		systemd.Service("agent-"+name, s.AgentLog, s.AgentArgs(),
+		systemd.Service(agents[name], s.AgentLog, s.AgentArgs(),
 			"[Unit]", "Before=etcd-"+name+".service") // as in the shipped unit
 	}
 	p.WaitForWhole()
 	p.Write()
-	for _, units := range [][]string{{"etcd-a"}, {"etcd-a", "agent-a"}} { // the second is a reboot
+	for _, units := range [][]string{{"etcd-a"}, {"etcd-a", agents["a"]}} { // the second is a reboot
 		systemd.Ctl(append([]string{"stop"}, units...)...)
 		p.Written("a write by the member that stays")
 		p.health("b", "handed-over", func(h lab.Health) bool { return h.Reason == "handed-over" })
