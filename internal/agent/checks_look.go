@@ -222,12 +222,8 @@ func (a *Agent) lookOthers(ctx context.Context, f *preflight.Facts, ms []etcdapi
 }
 
 func (a *Agent) lookPeerPort(ctx context.Context, m *etcdapi.Member, o *preflight.Other) {
-	version := func(ctx context.Context, url string) (string, error) {
-		server, _, err := a.dialer.PeerVersion(ctx, url)
-		return server, err
-	}
 	var at string
-	if o.Version, at, o.Peer = etcdapi.First(ctx, m.PeerURLs, version); at != "" {
+	if o.Version, at, o.Peer = etcdapi.First(ctx, m.PeerURLs, a.dialer.ServerVersion); at != "" {
 		m.PeerURLs = []string{at}
 		o.RoundTrip = a.roundTrip(ctx, at)
 	}

@@ -85,3 +85,18 @@ func TestKeepsPairDown(t *testing.T) {
 		}
 	}
 }
+
+// A member that was back before the stop has had its chance to elect a leader.
+func TestClaimBesideAMemberThatWasBackBeforeIsNotCutShort(t *testing.T) {
+	s := representative(Leaderless)
+	s.Preflight = None
+	s.NoLeader = 10 * s.P.ClaimAfter
+	s.PeerGone = true
+	s.Obs.Peer = true
+	s, _ = Step(s, Event{Kind: Tick, Obs: s.Obs})
+	s, _ = Step(s, Event{Kind: Stopped, Outcome: Done})
+	s, _ = Step(s, Event{Kind: Tick, Ticks: s.P.RetryFor, Obs: s.Obs})
+	if s.Phase != Deciding || s.KeepsPairDown() {
+		t.Errorf("%s: the calls of a slow claim are ended: %t", s.Phase, s.KeepsPairDown())
+	}
+}

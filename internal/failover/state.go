@@ -326,7 +326,7 @@ type Timers struct {
 // Election is what is known of a time without a leader.
 type Election struct {
 	WasLeader bool   // the last leader was this member
-	PeerGone  bool   // the peer was silent since the last leader
+	PeerGone  bool   // the peer was silent since the last leader, or stop for a claim
 	Woken     bool   // etcd was restarted for this return of the peer
 	Preflight Reason // what the last preflight found; notRun: there was none in this time
 }

@@ -37,6 +37,7 @@ func (m *machine) leaderless() {
 	case claims:
 		// A call that is still out may mean that the arbiter is lost too. Then a stop gains nothing.
 		if s.Arb == NoAction && m.do(Action{Kind: Stop}) {
+			s.PeerGone = !o.Peer // only a return after the stop cuts the claim short
 			s.StopStart, s.StopVer = o.Start, s.RecVer
 			m.enter(Stopping)
 			return

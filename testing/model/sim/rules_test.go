@@ -15,7 +15,7 @@ var rules = []struct {
 	shows []string // none: none was found, see TestRules
 }{
 	{"promotion", "P4 a, P14: the promotion through the survivor counts as completeness", Off{TokenApplied: true}, []string{
-		"7 learning 200 26:isle,1 41:term,0",
+		"13 learning 200 26:isle,1 41:term,0",
 		"12 joining 200 21:cut1,1 61:fuse,1,59 70:agent,0",
 	}},
 	{"anyone", "P14: the token through the returned member, whose apply is ahead of the survivor's", Off{TokenAnyone: true}, []string{
