@@ -185,3 +185,20 @@ func TestRestoredPairWritesItsToken(t *testing.T) {
 		same(t, "the token is written again", s.TokStale, want)
 	}
 }
+
+// An etcd that began on an empty disk may know the other member only by an address that it has left.
+func TestNoTokenLooksForTheSurvivor(t *testing.T) {
+	looks := func(rec arbiter.Record, token bool) bool {
+		s := representative(Leaderless)
+		s.Rec, s.ListAge, s.Site, s.TokKnown = rec, s.P.ListEvery, NoAction, false
+		o := obsOf(EtcdNoLeader)
+		o.Peer, o.Contact, o.TokenRead = false, false, token
+		s, _ = Step(s, Event{Kind: Tick, Obs: o})
+		return s.Site == LookAtList
+	}
+	whole := representative(Leaderless).Rec
+	whole.Survivor.ID = idB
+	same(t, "no token", looks(recordOf(idB, "theirs"), false), true)
+	same(t, "a token, so that a claim may need the site's slot", looks(whole, true), false)
+	same(t, "the record names this member", looks(recordOf(idA, "mine"), false), false)
+}

@@ -60,8 +60,10 @@ func (m *machine) leaderless() {
 		m.do(Action{Kind: Preflight})
 	}
 	// Whether the other side leads without this member (P12). A crash-looping
-	// member asks as well: its etcd may be down because it was removed.
-	if s.ListAge >= p.ListEvery && (o.Peer || o.Etcd == EtcdAway) {
+	// member asks as well: its etcd may be down because it was removed. So does one that began on an
+	// empty disk, which may know the survivor only by an address that it has left (P28).
+	began := !s.hasToken() && s.current() && s.Rec.Survivor.ID != 0 && s.Rec.Survivor.ID != m.self()
+	if s.ListAge >= p.ListEvery && (o.Peer || o.Etcd == EtcdAway || began) {
 		m.look()
 	}
 }

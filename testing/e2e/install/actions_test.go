@@ -147,6 +147,22 @@ func (p *pair) newDisk() {
 	p.b.Run("rm -r /srv/old")
 }
 
+// newDiskWithoutAgent lets etcd begin the old cluster again. Its --initial-cluster has the address
+// that a has left, so no member tells it that it is out.
+func (p *pair) newDiskWithoutAgent() {
+	if p.host(p.a) == p.net.Host(p.a.Name) {
+		p.newAddress()
+	}
+	p.systemctl(p.b, "stop")
+	p.b.Run(fmt.Sprintf("systemctl stop twok-agent; find %q -mindepth 1 -delete", p.b.dataDir))
+	p.systemctl(p.b, "start")
+	lab.Until(p.T, "etcd holds an election", func() bool {
+		_, code := p.b.Try("journalctl _PID=$(pgrep -x etcd) | grep -a 'starting a new election'")
+		return code == 0
+	})
+	p.b.Run("systemctl start twok-agent")
+}
+
 func (p *pair) restartWithoutAgent() {
 	p.a.Run("systemctl stop twok-agent")
 	p.handsOver(false, func() { p.systemctl(p.a, "restart") })

@@ -31,6 +31,7 @@ var routine = []struct {
 	{"new address", both, signal, (*pair).newAddress},
 	{"new address of the survivor", both, 0, (*pair).survivorMoves},
 	{"new disk", both, signal, (*pair).newDisk},
+	{"new disk, and etcd starts first", signal, 0, (*pair).newDiskWithoutAgent},
 	{"new path of the data", both, 0, (*pair).newPath},
 	{"stop during a rejoin", both, 0, (*pair).stopDuringRejoin},
 	{"partition", both, 0, func(p *pair) { p.failOver(p.a, p.b) }},

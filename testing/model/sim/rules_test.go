@@ -27,7 +27,7 @@ var rules = []struct {
 		"8 whole 200 16:apply,1,24 16:third 20:isle,1",
 	}},
 	{"past", "P5: a third voter that came and went", Off{Past: true}, []string{
-		"480 pending 200 21:apply,0,28 21:third 28:isle,0 69:third- 73:kill,1",
+		"577 pending 200 21:apply,0,28 21:third 28:isle,0 69:third- 73:kill,1",
 		"1010 whole 200 19:apply,0,11 19:third 20:isle,0 55:third- 101:off,1",
 	}},
 	{"votes", "P5: a learner's peer URLs were changed before its promotion", Off{Votes: true}, []string{
