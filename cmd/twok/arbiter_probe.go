@@ -55,7 +55,7 @@ Exit codes:
 			&cli.IntFlag{Name: "clients", Value: 8, Usage: "how many clients race"},
 			&cli.IntFlag{Name: "rounds", Value: 10, Usage: "how many races"},
 			&cli.DurationFlag{Name: "claim-after", Value: 20 * time.Second,
-				Usage: "the agents' setting: a tenth of it is what a call may take"},
+				Usage: "the agents' setting: a quarter of it is what a call may take"},
 			&cli.DurationFlag{Name: "timeout", Value: 10 * time.Second,
 				Usage: "give up a call after this `TIME`"},
 			&cli.BoolFlag{Name: "json", Usage: "print one JSON object"},

@@ -4,12 +4,9 @@ import (
 	"fmt"
 	"time"
 
+	"twok/internal/probe"
 	"twok/internal/roundtrip"
 )
-
-// A claim reads the record and then writes it. With this factor the two calls take at most half as
-// long as claim-after.
-const arbiterCalls = 4
 
 func timing(f *Facts) Result {
 	s, p := f.Settings, f.Process
@@ -51,13 +48,13 @@ func roundTripsOf(f *Facts) (r roundTrips) {
 		r.member = max(r.member, o.RoundTrip)
 	}
 	if a := f.Arbiter; a.Probed && a.ProbeErr == nil {
-		r.arbiter = max(a.Report.Read.P50, a.Report.Swap.P50)
+		r.arbiter = a.Report.Call()
 	}
 	return r
 }
 
 func (r roundTrips) forMember() time.Duration  { return roundtrip.Allowance(r.member) }
-func (r roundTrips) forArbiter() time.Duration { return arbiterCalls * r.arbiter }
+func (r roundTrips) forArbiter() time.Duration { return probe.LeastClaimAfter(r.arbiter) }
 
 // remedy adds a tenth, so that the next measurement does not ask for more again.
 func (r roundTrips) remedy() string {

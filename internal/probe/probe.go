@@ -24,7 +24,7 @@ type Config struct {
 	Rounds  int           // races with a winner; default 10
 	Storm   int           // swaps to apply in the storm, if 2 s suffice; default 10 for each round
 	Timeout time.Duration // of a call; default 10 s
-	// ClaimAfter is the agents' setting. A p99 above a tenth of it is a warning. Zero: none.
+	// ClaimAfter is the agents' setting. A store too slow for it is a warning. Zero: none.
 	ClaimAfter time.Duration
 	// RunID tells this probe's values from another one's: a fresh nonce.
 	RunID string
@@ -111,17 +111,10 @@ func (p *prober) warnings(rep Report) []string {
 		ws = append(ws, fmt.Sprintf("the store limits the rate of requests and put off %d calls: "+
 			"fewer conditional writes met in each race, so the probe shows less", rep.Throttled))
 	}
-	if limit := p.cfg.ClaimAfter / 10; limit > 0 {
-		for _, l := range []struct {
-			name string
-			Latency
-		}{{"read", rep.Read}, {"swap", rep.Swap}} {
-			if l.P99 > limit {
-				ws = append(ws, fmt.Sprintf("the p99 of a %s, %v, is above a tenth of claim-after (%v): "+
-					"a failover waits for it; raise --claim-after or use a nearer store",
-					l.name, l.P99.Round(time.Millisecond), p.cfg.ClaimAfter))
-			}
-		}
+	if after := p.cfg.ClaimAfter; after > 0 && after < LeastClaimAfter(rep.Call()) {
+		ws = append(ws, fmt.Sprintf("a call takes %v, which is more than a quarter of claim-after (%v): "+
+			"a failover waits for two calls; raise --claim-after or use a nearer store",
+			rep.Call().Round(time.Millisecond), after))
 	}
 	return ws
 }

@@ -265,9 +265,9 @@ func TestSlowStore(t *testing.T) {
 			return b.c.Read(ctx)
 		}}, nil
 	})
-	cfg.ClaimAfter, cfg.Rounds = 20*time.Millisecond, 2
+	cfg.ClaimAfter, cfg.Rounds = 10*time.Millisecond, 2
 	rep, err := inMemory(t, cfg)
-	if err != nil || rep.Problem != nil || len(rep.Warnings) == 0 || !strings.Contains(rep.Warnings[0], "p99 of a read") {
+	if err != nil || rep.Problem != nil || len(rep.Warnings) == 0 || !strings.Contains(rep.Warnings[0], "more than a quarter of claim-after") {
 		t.Errorf("%+v %v", rep, err)
 	}
 	cfg.ClaimAfter = time.Hour

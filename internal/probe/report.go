@@ -110,3 +110,9 @@ func (s *samples) latency() (l Latency) {
 	at := func(percent int) time.Duration { return s.d[(len(s.d)-1)*percent/100] }
 	return Latency{Calls: len(s.d), P50: at(50), P99: at(99), Max: s.d[len(s.d)-1]}
 }
+
+// Call is how long a call takes, with its connection. A lost packet does not change it.
+func (r Report) Call() time.Duration { return max(r.Read.P50, r.Swap.P50) }
+
+// LeastClaimAfter is the claim-after at which the read and the write of a claim add half of it.
+func LeastClaimAfter(call time.Duration) time.Duration { return 4 * call }
