@@ -1,10 +1,12 @@
 package e2e
 
 import (
+	"bufio"
 	"io"
 	"math/rand/v2"
 	"net"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,6 +26,8 @@ type badLink struct {
 	delay time.Duration // before anything of a new connection passes
 	cut   bool          // every second connection, on average, is cut somewhere
 	cuts  int
+
+	dropsWrites atomic.Bool // a connection that begins with an HTTP PUT is cut at once
 }
 
 func newBadLink(t *testing.T, target string) *badLink {
@@ -67,6 +71,12 @@ func (b *badLink) carry(client net.Conn) {
 		b.cuts++
 	}
 	b.mu.Unlock()
+	sent := bufio.NewReader(client)
+	if b.dropsWrites.Load() {
+		if verb, err := sent.Peek(3); err != nil || string(verb) == "PUT" && b.dropsWrites.Load() {
+			return
+		}
+	}
 	time.Sleep(delay) // what the client has sent waits, and arrives also if the client has gone
 	store, err := net.Dial("tcp", b.target)
 	if err != nil {
@@ -89,7 +99,7 @@ func (b *badLink) carry(client net.Conn) {
 			store.Close()
 		}
 	}()
-	io.CopyN(store, client, there)
+	io.CopyN(store, sent, there)
 	if there < whole {
 		client.Close()
 		store.Close()
@@ -127,6 +137,26 @@ func onBadLink(t *testing.T, b *backing, minor string) {
 	if cuts := b.link.count(); cuts < 5 {
 		t.Errorf("only %d connections were cut", cuts)
 	}
+}
+
+// An agent that is told to stop between two attempts of a claim goes on with it.
+func TestAgentStopsDuringAClaim(t *testing.T) {
+	long(t)
+	b := back(t, "http")
+	p := b.under(t, "3.7", external)
+	p.Must(p.Start(p.Within()))
+	p.WaitForWhole()
+	survivor := p.LeaderSite()
+	p.Write(survivor)
+	b.link.dropsWrites.Store(true)
+	p.Must(p.Site(lab.Other(survivor)).Kill())
+	p.role(survivor, "claiming")
+	var stop sync.WaitGroup
+	defer stop.Wait()
+	stop.Go(p.Site(survivor).StopAgent)
+	lab.Until(t, "the agent begins to stop", func() bool { return p.says(survivor, `"msg":"stopping","phase"`) })
+	b.link.dropsWrites.Store(false)
+	p.Written("a write by the survivor")
 }
 
 // At the product's own timing: an arbiter that takes 2 s for each call, within a call's deadline of
