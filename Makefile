@@ -30,12 +30,16 @@ REGISTRY ?= localhost
 EXPERIMENTS ?= --total 5
 
 # The steps of the gate, and those that a release needs besides.
-GATE := test lint test-compat test-models test-race test-versions test-stores test-scenarios test-proxy test-leader test-routine test-pods
+GATE := test test-scenarios test-routine test-proxy test-leader test-pods test-compat test-stores test-versions test-race \
+	build-tests lint test-models
 RELEASE := test-full test-packages test-routine-full test-oldest test-upgrade proof test-safety test-proxy-full test-endpoints test-leader-full test-links test-kubernetes-full
 
 # The packages of the product that start goroutines.
 CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' \
 	'^\s*go [a-zA-Z]|\.Go\b|AfterFunc' ./arbiter ./cmd ./internal ./rejoin ./walsurgery)))
+
+# The packages that depend on how a line of etcd behaves.
+VERSIONED := ./walsurgery ./internal/member ./testing/e2e/assumptions
 
 # The race detector makes these tests ten times slower. They repeat what one goroutine does with files,
 # or they are further failovers: TestCuts/link stays. `make test` runs them all.
@@ -99,10 +103,15 @@ test: ## what a contributor runs: the short tests, on the newest etcd; make test
 	@go run ./testing/tools/maketest -short $(PACKAGES)
 
 gate: ## what every change must pass, as root; some steps only: make gate GATE='lint test-race'
-	@testing/tools/steps.sh $(GATE)
+	@IDLE='build-tests lint test-models' testing/tools/steps.sh $(GATE)
 
 check-all: ## all that is not in the gate, for a release, as root
 	@testing/tools/steps.sh $(RELEASE)
+
+.PHONY: build-tests
+build-tests: ## gate: build what the later steps run, while the first ones wait for their servers
+	@go run ./testing/tools/maketest -build -name test-versions $(VERSIONED)
+	@go run ./testing/tools/maketest -build -name test-race -race -short $(CONCURRENT) ./testing/e2e
 
 test-compat: ## gate: what was released still works, and what it stored still opens
 	@go test -count=1 ./testing/repo/compat
@@ -114,7 +123,7 @@ test-race: ## gate: the race detector on the packages that start goroutines; nee
 	@go run ./testing/tools/maketest -name test-race -race -short -skip '$(RACE_SKIP)' $(CONCURRENT) ./testing/e2e
 
 test-versions: ## gate: the WAL, the data directory and the assumptions on every etcd line
-	@go run ./testing/tools/maketest -name test-versions ./walsurgery ./internal/member ./testing/e2e/assumptions
+	@go run ./testing/tools/maketest -name test-versions $(VERSIONED)
 
 # The two slowest tests of the ConfigMap are left to test-kubernetes.
 test-stores: ## gate: the arbiters on real S3, etcd, web and Kubernetes API servers
@@ -223,6 +232,11 @@ bench: bin/twok ## failover times, the hand-over and the cost at rest, for docs/
 	@if [ "$$(id -u)" != 0 ]; then echo "left out: the floor beside three voters and the hand-over need root"; exit; fi; \
 	run="go run ./testing/bench/experiment/cmd --only floor,hand-over --out $$(mktemp -d bin/bench.XXXX)"; \
 	$$run --total 10 && $$run --table
+
+.PHONY: bench-links
+bench-links: bin/twok ## failover, hand-over and rejoin on links with delay, beside three members; as root
+	@run="go run ./testing/bench/experiment/cmd --only distant,distant-rejoin --out $$(mktemp -d bin/bench.XXXX)"; \
+	$$run --versions 3.7 --total 3 && $$run --table
 
 experiments: bin/twok ## what docs/testing.md reports; runs add up: make experiments EXPERIMENTS='--total 100 --for 30m'
 	@go run ./testing/bench/experiment/cmd $(EXPERIMENTS)

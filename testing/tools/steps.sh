@@ -4,36 +4,54 @@
 #
 # A step that prints NOT RUN has failed. A step that prints a line "left out: WHY" is counted as
 # skipped. TWOK_GATE makes a test fail if the machine lacks something that the test needs.
+#
+# Tests on real servers mostly wait. So the targets that IDLE names, which only compute, run beside
+# them whenever a processor has nothing else to do. Their output comes last.
 set -uo pipefail
 cd "$(dirname "$0")/../.." || exit
 if [ $# -eq 0 ]; then
-	echo "usage: steps.sh TARGET..." >&2
+	echo "usage: [IDLE='TARGET...'] steps.sh TARGET..." >&2
 	exit 2
 fi
 export TWOK_GATE=1
-log=$(mktemp) || exit
-trap 'rm -f "$log"' EXIT
+dir=$(mktemp -d) || exit
+lane=
+trap '[ -z "$lane" ] || kill -- "-$lane"; rm -rf "$dir"' EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
 
-passed=0 failed=0 skipped=0 summary=
-for step in "$@"; do
-	echo "== $step"
-	begin=$SECONDS
-	if ! make --no-print-directory "$step" 2>&1 | tee "$log"; then
-		verdict=FAILED failed=$((failed + 1))
+# step TARGET [WRAPPER...] makes one target, and adds its verdict to the summary.
+step() {
+	local begin=$SECONDS log=$dir/$1.log verdict
+	echo "== $1"
+	if ! "${@:2}" make --no-print-directory "$1" 2>&1 | tee "$log"; then
+		verdict=FAILED
 	elif grep -aq 'NOT RUN' "$log"; then
-		verdict="FAILED, because it did not run everything" failed=$((failed + 1))
-	elif why=$(grep -a -m 1 '^left out: ' "$log"); then
-		verdict=$why skipped=$((skipped + 1))
-	else
-		verdict=ok passed=$((passed + 1))
+		verdict="FAILED, because it did not run everything"
+	elif ! verdict=$(grep -a -m 1 '^left out: ' "$log"); then
+		verdict=ok
 	fi
-	line="step $step $((SECONDS - begin)) s $verdict"
-	echo "$line"
-	summary+=$line$'\n'
+	echo "step $1 $((SECONDS - begin)) s $verdict" | tee -a "$dir/summary"
+}
+
+first=() idle=()
+for target in "$@"; do
+	if [[ " ${IDLE:-} " == *" $target "* ]]; then idle+=("$target"); else first+=("$target"); fi
 done
 
-printf '== all steps: %d min %d s\n%s' $((SECONDS / 60)) $((SECONDS % 60)) "$summary"
+set -m # a process group for the second lane, so that an interrupt can end all of it
+for target in "${idle[@]}"; do step "$target" chrt --idle 0; done </dev/null >"$dir/idle" 2>&1 &
+lane=$!
+set +m
+for target in "${first[@]}"; do step "$target"; done
+wait "$lane"
+lane=
+cat "$dir/idle"
+
+printf '== all steps: %d min %d s\n' $((SECONDS / 60)) $((SECONDS % 60))
+cat "$dir/summary"
+passed=$(grep -c ' s ok$' "$dir/summary")
+skipped=$(grep -c ' s left out: ' "$dir/summary")
+failed=$(($# - passed - skipped))
 echo "steps: $passed passed, $failed failed, $skipped skipped"
 [ "$failed" -eq 0 ]

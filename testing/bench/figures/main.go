@@ -27,6 +27,9 @@ func main() {
 }
 
 func run(ctx context.Context, args []string) error {
+	if links := os.Getenv("TWOK_LINKS"); links != "" {
+		return fmt.Errorf("these pairs run on loopback, and cannot have the links %s: use make bench-links", links)
+	}
 	var kinds []string
 	for _, k := range lab.CutKinds {
 		kinds = append(kinds, string(k))

@@ -21,7 +21,7 @@ import (
 	"twok/testing/lab"
 )
 
-const usage = `usage: maketest [-short] [-race] [-parallel N] [-run REGEXP] [-skip REGEXP] [-name NAME] [PACKAGE ...]
+const usage = `usage: maketest [-short] [-race] [-build] [-parallel N] [-run REGEXP] [-skip REGEXP] [-name NAME] [PACKAGE ...]
 
 Builds what the tests need, then runs the tests of these packages (./... if there are none).
 
@@ -36,6 +36,7 @@ var longest = []string{"testing/e2e", "walsurgery", "cmd/twok", "internal/lostwr
 type options struct {
 	short    bool
 	race     bool
+	build    bool // and run nothing
 	parallel int
 	timeout  time.Duration
 	name     string // of the directory in bin
@@ -49,11 +50,12 @@ func main() {
 	flag.Usage = func() { fmt.Fprint(flag.CommandLine.Output(), usage); flag.PrintDefaults() }
 	flag.BoolVar(&o.short, "short", false, "the short run: one version of etcd, no other servers")
 	flag.BoolVar(&o.race, "race", false, "with the race detector, in the tests and in the twok that they start")
+	flag.BoolVar(&o.build, "build", false, "only build, so that a later run of the same name starts at once")
 	flag.IntVar(&o.parallel, "parallel", 2, "packages that are tested at the same time")
 	flag.DurationVar(&o.timeout, "timeout", 30*time.Minute, "ends a package that hangs")
 	flag.StringVar(&o.run, "run", "", "only the tests whose names match")
 	flag.StringVar(&o.skip, "skip", "", "not the tests whose names match")
-	flag.StringVar(&o.name, "name", "test", "programs and logs go to bin/`NAME`, which is emptied first")
+	flag.StringVar(&o.name, "name", "test", "programs and logs go to bin/`NAME`")
 	flag.Parse()
 	o.packages = flag.Args()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -87,14 +89,11 @@ func test(ctx context.Context, o options, out io.Writer) error {
 		return err
 	}
 	defer unlock()
-	if err := os.RemoveAll(dir); err != nil {
-		return err
-	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := removeLogs(dir); err != nil {
 		return err
 	}
 	packages, err := build(ctx, o, root, dir, out)
-	if err != nil {
+	if err != nil || o.build {
 		return err
 	}
 	built := time.Since(start)
@@ -117,6 +116,21 @@ func test(ctx context.Context, o options, out io.Writer) error {
 		return fmt.Errorf("-run %s: no test ran", o.run)
 	}
 	return raced
+}
+
+// removeLogs makes dir, or clears it of an earlier run's output. The programs stay, because the go
+// command does not link one again that is current.
+func removeLogs(dir string) error {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	files, err := os.ReadDir(dir)
+	for _, f := range files {
+		if strings.HasSuffix(f.Name(), ".log") || strings.HasPrefix(f.Name(), raceLog+".") {
+			err = errors.Join(err, os.Remove(filepath.Join(dir, f.Name())))
+		}
+	}
+	return err
 }
 
 func seconds(d time.Duration) string {
