@@ -17,7 +17,10 @@ import (
 	"twok/internal/proxy"
 )
 
-const proxyName = "proxy"
+const (
+	proxyName     = "proxy"
+	proxyStateDir = "/var/lib/twok-proxy"
+)
 
 func proxyCommand() *cli.Command {
 	f := &frame{atStart: []string{"listen"}, example: "servers"}
@@ -32,7 +35,8 @@ func proxyCommand() *cli.Command {
 
 Clients go to the nearest server whose /readyz is 200. When that server cannot serve any more,
 their connections are closed, so that they connect again and reach another one. While no server is
-ready, clients of apiservers go to any that accepts them, and clients of etcd wait.
+ready, clients of apiservers go to any that accepts them, and clients of etcd wait. A server with
+the data of another cluster gets no clients.
 
 Bytes pass untouched, so the servers' certificates must be valid for the address that clients use.
 --cert and --ca are for the probes only. Their files may appear later, and may change.
@@ -64,6 +68,8 @@ Exit codes:
 				Usage: "`NAME` that probes expect in the servers' certificates"},
 			&cli.BoolFlag{Name: "discover",
 				Usage: "add the apiservers of the Endpoints default/kubernetes; needs --cert and --ca"},
+			&cli.StringFlag{Name: "state-dir", Value: proxyStateDir,
+				Usage: "`DIRECTORY` where --discover keeps its servers across restarts; empty: nowhere"},
 			&cli.StringFlag{Name: "name", DefaultText: "the host name",
 				Usage: "`NAME` of this machine, which spreads machines over equally near servers"},
 			&cli.DurationFlag{Name: "interval", Value: d.Interval,
@@ -82,7 +88,8 @@ Exit codes:
 			settingsDirFlag(),
 			&cli.BoolFlag{Name: "check", Usage: "probe each server once, and exit"},
 			&cli.BoolFlag{Name: "json",
-				Usage: "with --check: print one JSON object {ok, kind, current, servers, problems}"},
+				Usage: "with --check: print one JSON object {ok, kind, current, servers, problems, " +
+					"warnings}"},
 			logLevelFlag(),
 		},
 		Before: f.before,
@@ -95,6 +102,7 @@ func proxyConfig(v daemon.Values) (cfg proxy.Config, err error) {
 		Kind: proxy.Kind(strings.ToLower(v.String("kind"))), Name: v.String("name"),
 		Cert: v.String("cert"), Key: v.String("key"), CA: v.String("ca"),
 		ServerName: v.String("server-name"), Discover: v.Bool("discover"),
+		StateDir: v.String("state-dir"),
 		Timing: proxy.Timing{
 			Interval: v.Duration("interval"), StuckAfter: v.Duration("stuck-after"),
 			HomeAfter: v.Duration("home-after"),
@@ -171,6 +179,14 @@ func proxyCheck(c *cli.Context, r proxy.Report) (err error) {
 		}
 		if r.Current != "" {
 			fmt.Fprintf(w, "\nclients would go to the %s at %s\n", r.Kind, r.Current)
+		}
+		for _, s := range r.Servers {
+			if s.ClusterError != "" {
+				fmt.Fprintf(w, "note: the cluster of %s is not known: %s\n", s.Address, s.ClusterError)
+			}
+		}
+		for _, warning := range r.Warnings {
+			fmt.Fprintf(w, "warning: %s\n", warning.Detail)
 		}
 		err = w.Flush()
 	}

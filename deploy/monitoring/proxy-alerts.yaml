@@ -29,6 +29,14 @@ groups:
           summary: "the proxy {{ $labels.instance }} refuses clients: {{ $labels.reason }}"
           runbook: docs/clients.md#twokproxyrefuses
 
+      - alert: TwokProxyWarning
+        expr: twok_proxy_warning == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "the proxy {{ $labels.instance }} has the warning {{ $labels.code }}"
+          runbook: docs/clients.md#twokproxywarning
+
       - alert: TwokProxyGone
         expr: up{job="twok-proxy"} == 0
         for: 5m

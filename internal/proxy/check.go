@@ -19,41 +19,38 @@ type Report struct {
 	Current  string         `json:"current"`
 	Servers  []ServerStatus `json:"servers"`
 	Problems []string       `json:"problems"`
+	Warnings []Warning      `json:"warnings"`
 }
 
-// Check probes each server once. It listens nowhere, so it may run beside a proxy with the same
-// settings. listen is that proxy's address. cfg must be valid.
+// Check probes each server. It listens nowhere and writes nothing, so it may run beside a proxy
+// with the same settings. listen is that proxy's address. cfg must be valid.
 func Check(ctx context.Context, cfg Config, listen netip.AddrPort) Report {
 	c := checker{cfg: cfg, Report: Report{Kind: cfg.guess(), Problems: []string{}}}
 	var err error
-	if c.id, err = newCredentials(cfg, func(error) {}).now(); err != nil {
-		c.Problems = append(c.Problems, err.Error())
-	}
-	var d directory
+	c.id, err = newCredentials(cfg, func(error) {}).now()
+	c.problem(err)
+	d := directory{discovery: &source{}}
 	d.retarget(cfg.Servers)
 	var wg sync.WaitGroup
 	for t, s := range d.sources {
 		wg.Go(func() { s.members, s.err = resolve(ctx, net.DefaultResolver.LookupNetIP, t, listen) })
 	}
 	wg.Wait()
-	c.probe(ctx, d.members())
+	if cfg.Discover {
+		d.discovery.members, err = loadDiscovered(statePath(cfg.StateDir, listen), listen)
+		c.problem(err)
+	}
+	c.probeNew(ctx, &d)
 	if i := c.index(c.Current); cfg.Discover && i >= 0 {
-		if d.discovery.members, err = discover(ctx, c.members[i], c.id, listen); err != nil {
-			c.Problems = append(c.Problems, err.Error())
-		}
-		c.probe(ctx, d.members()[len(c.members):])
+		d.discovery.members, err = discover(ctx, c.members[i], c.id, listen)
+		c.problem(err)
+		c.probeNew(ctx, &d)
 	}
 	for _, t := range cfg.Servers {
-		s := d.sources[t]
-		if len(s.members) == 0 {
-			c.Servers = append(c.Servers, unresolved(t, s.err))
-		}
-		if !slices.ContainsFunc(s.members, func(m member) bool {
-			return c.Servers[c.index(m.addr)].Ready
-		}) {
-			c.Problems = append(c.Problems, fmt.Sprintf("the server %s is not ready", t))
-		}
+		c.judgeGiven(t, d.sources[t])
 	}
+	c.Warnings = append([]Warning{}, expiryWarnings(c.id, time.Now())...)
+	c.Warnings = append(c.Warnings, serverWarnings(c.Servers)...)
 	c.OK = len(c.Problems) == 0
 	return c.Report
 }
@@ -61,24 +58,72 @@ func Check(ctx context.Context, cfg Config, listen netip.AddrPort) Report {
 // checker has the same order in members, servers and Report.Servers.
 type checker struct {
 	Report
-	cfg     Config
-	id      identity
-	told    bool
-	members []member
-	servers []server
+	cfg      Config
+	id       identity
+	told     bool
+	clusters clusters
+	members  []member
+	servers  []*server
+}
+
+func (c *checker) problem(err error) {
+	if err != nil {
+		c.Problems = append(c.Problems, err.Error())
+	}
 }
 
 func (c *checker) index(addr string) int {
 	return slices.IndexFunc(c.members, func(m member) bool { return m.addr == addr })
 }
 
-func (c *checker) probe(ctx context.Context, members []member) {
-	seen := make([]sighting, len(members))
+func (c *checker) judgeGiven(t Target, s *source) {
+	if len(s.members) == 0 {
+		c.Servers = append(c.Servers, unresolved(t, s.err))
+	}
+	ready, foreign := false, false
+	for _, m := range s.members {
+		st := c.Servers[c.index(m.addr)]
+		ready = ready || st.Ready
+		foreign = foreign || st.State == Foreign
+	}
+	if foreign {
+		c.problem(fmt.Errorf("the server %s is of another cluster", t))
+	} else if !ready {
+		c.problem(fmt.Errorf("the server %s is not ready", t))
+	}
+}
+
+// probeNew probes the servers that were not probed yet, and brings the report up to date.
+func (c *checker) probeNew(ctx context.Context, d *directory) {
+	for _, m := range d.members() {
+		if c.index(m.addr) < 0 {
+			c.members = append(c.members, m)
+			c.servers = append(c.servers, &server{addr: m.addr, health: health{cond: Unknown}})
+		}
+	}
+	c.probe(ctx, func(s *server) bool { return s.cond == Unknown })
+	c.clusters.settle(c.servers, d.listed(), true, time.Now())
+	c.probe(ctx, func(s *server) bool { return c.clusters.unconfirmed(s.membership) })
+	v := view{name: c.cfg.Name}
+	c.Servers = nil
+	for i, s := range c.servers {
+		v.servers = append(v.servers, c.clusters.apply(*s, false))
+		c.Servers = append(c.Servers, serverStatus(c.members[i], *s, c.clusters.trust))
+	}
+	best, _ := v.best(func(s server) bool { return s.cond.usable() })
+	c.Current = best.addr
+}
+
+func (c *checker) probe(ctx context.Context, due func(*server) bool) {
+	seen := make([]sighting, len(c.servers))
 	var wg sync.WaitGroup
 	// The probes share what they measure, because each verdict depends on all distances.
 	var mu sync.Mutex
-	measured := append(make([]server, len(members)), c.servers...)
-	for i, m := range members {
+	measured := make([]server, len(c.servers))
+	for i, s := range c.servers {
+		measured[i] = *s
+	}
+	for i, s := range c.servers {
 		measure := func(d distance) time.Duration {
 			mu.Lock()
 			defer mu.Unlock()
@@ -87,21 +132,22 @@ func (c *checker) probe(ctx context.Context, members []member) {
 			}
 			return allowance(measured)
 		}
-		wg.Go(func() { seen[i] = c.verdict(ctx, m, measure) })
+		if due(s) {
+			wg.Go(func() { seen[i] = c.verdict(ctx, c.members[i], measure) })
+		}
 	}
 	wg.Wait()
-	for i, m := range members {
+	for i, s := range c.servers {
+		if seen[i].began.IsZero() {
+			continue
+		}
 		if !c.told && seen[i].kind != "" {
 			c.told, c.Kind = true, seen[i].kind
 		}
-		h := observe(health{cond: Unknown}, otherKind(seen[i], c.Kind), c.Kind, c.cfg.Timing)
-		c.members = append(c.members, m)
-		c.servers = append(c.servers, server{addr: m.addr, health: h})
-		c.Servers = append(c.Servers, serverStatus(m, h))
+		result := otherKind(seen[i], c.Kind)
+		s.health = observe(health{cond: Unknown}, result, c.Kind, c.cfg.Timing)
+		c.clusters.observe(s, result)
 	}
-	v := view{name: c.cfg.Name, servers: c.servers}
-	best, _ := v.best(func(s server) bool { return s.cond.usable() })
-	c.Current = best.addr
 }
 
 // verdict returns the first report of a probe that says something about the server. measure takes
@@ -112,7 +158,8 @@ func (c *checker) verdict(ctx context.Context, m member, measure func(distance) 
 	defer cancel()
 	p := newProber(m)
 	defer p.close()
-	q := question{began: time.Now(), id: c.id, kind: c.Kind, identify: c.cfg.Kind == Auto}
+	q := question{began: time.Now(), id: c.id, kind: c.Kind, identify: c.cfg.Kind == Auto,
+		floor: c.clusters.revision}
 	first.blind = true
 	p.probe(ctx, q, func(s sighting) {
 		s.allowance = measure(s.distance)

@@ -29,6 +29,8 @@ type Config struct {
 	ServerName string
 	// Discover adds the addresses of the Endpoints object default/kubernetes.
 	Discover bool
+	// StateDir keeps what was discovered across restarts. Empty: nothing is kept.
+	StateDir string
 
 	Timing
 	// Hold is how long a new client of etcd waits for a ready member.

@@ -31,10 +31,14 @@ const (
 type server struct {
 	addr string
 	health
+	membership
 	conns   int
 	retired bool // no longer listed, and known only until its connections have ended
 	doubted bool // a client's dial has failed since the last probe began
 }
+
+// mayServe says whether nothing is known against a server but that the probes cannot judge it.
+func (s server) mayServe() bool { return s.unjudged && s.cond != Foreign }
 
 // view is all that decide looks at.
 type view struct {
@@ -204,6 +208,10 @@ func (v view) order(cur server) []string {
 		if cur.cond.usable() || cur.cond == Overloaded {
 			all = append(all, cur.addr)
 			add(Ready, Slow)
+		} else if _, hope := v.best(func(s server) bool { return s.cond.usable() }); !hope {
+			for _, s := range v.rank(server.mayServe) {
+				all = append(all, s.addr)
+			}
 		}
 		return all
 	}
@@ -224,14 +232,14 @@ func (v view) order(cur server) []string {
 func (v view) move(p *plan, cur server) {
 	for _, s := range v.servers {
 		switch {
-		case s.cond == Unknown || s.draining:
+		case s.cond == Unknown || s.draining && s.cond != Foreign:
 		case s.cond.usable():
 			if v.HomeAfter > 0 && s.conns > 0 && s.addr != cur.addr && cur.cond == Ready &&
 				cur.suspect.IsZero() && (s.retired || cur.nearer(s.distance)) &&
 				v.now.Sub(cur.since) >= v.HomeAfter {
 				p.home = append(p.home, s.addr)
 			}
-		case relieves(cur, s), v.kind == Etcd && s.cond != Overloaded:
+		case relieves(cur, s), s.cond == Foreign, v.kind == Etcd && s.cond != Overloaded && !s.mayServe():
 			p.close = append(p.close, s.addr)
 		}
 	}
@@ -255,7 +263,7 @@ func (v view) schedule(p *plan) {
 			continue
 		case s.asked.IsZero(), s.asked.Before(alarm) && s.suspect.Before(alarm):
 			each = 0
-		case s.doubted, v.kind == Etcd && !p.ready:
+		case s.doubted, v.kind == Etcd && !p.ready && !s.unjudged && s.cond != Foreign:
 			each = holdInterval
 		case inUse(s), !p.ready, !alarm.IsZero(), s.cond == Unknown:
 			each = v.Interval

@@ -17,6 +17,8 @@ const (
 	refreshEach = 30 * time.Second
 	// retryEach replaces it after a failure, because DNS and apiservers are often late at boot.
 	retryEach = 2 * time.Second
+	// soonestRefresh replaces it just after a server has failed.
+	soonestRefresh = 250 * time.Millisecond
 	// lookupTimeout ends one resolution or discovery.
 	lookupTimeout = 10 * time.Second
 
@@ -30,6 +32,7 @@ type member struct {
 	target      Target
 	addr, probe string // IP addresses with their ports
 	discovered  bool
+	unlistedAt  int64 // when a discovered server left the Endpoints, in Unix seconds; zero: it has not
 }
 
 // lookup is net.Resolver.LookupNetIP.
@@ -118,8 +121,7 @@ func parseEndpoints(body []byte, listen netip.AddrPort) ([]member, error) {
 					len(all) == maxDiscovered || isSelf(addr, listen) {
 					continue
 				}
-				e := Endpoint{addr.Addr().String(), addr.Port(), true}
-				all = append(all, member{Target{e, e}, addr.String(), addr.String(), true})
+				all = append(all, discoveredMember(addr))
 			}
 		}
 	}
@@ -135,14 +137,27 @@ type source struct {
 	err     error    // of the last attempt
 	tried   bool
 	pending bool
-	due     time.Time
+	ended   time.Time // the last attempt
+}
+
+// due is when a source is asked next. A server that has failed may come back at another address, so
+// the pause is short after a failure, and grows with the time since. It stays short while no server
+// is ready.
+func (s *source) due(each time.Duration, failed time.Time, ready bool) time.Time {
+	if len(s.members) == 0 || !ready {
+		each = min(each, retryEach)
+	}
+	if !failed.IsZero() {
+		each = min(each, max(soonestRefresh, s.ended.Sub(failed)/8))
+	}
+	return s.ended.Add(each)
 }
 
 // directory knows which addresses are servers.
 type directory struct {
 	targets   []Target
 	sources   map[Target]*source
-	discovery source
+	discovery *source
 }
 
 // retarget replaces the given servers. What is known about those that stay is kept.
@@ -158,13 +173,11 @@ func (d *directory) retarget(targets []Target) {
 
 // note takes in a result, and says whether its error is news. After an error the last good
 // addresses stay.
-func (s *source) note(members []member, err error, now time.Time, each time.Duration) bool {
+func (s *source) note(members []member, err error, now time.Time) bool {
 	news := err != nil && (s.err == nil || s.err.Error() != err.Error())
-	s.err, s.tried, s.pending, s.due = err, true, false, now.Add(each)
+	s.err, s.tried, s.pending, s.ended = err, true, false, now
 	if err == nil {
 		s.members = members
-	} else if len(s.members) == 0 {
-		s.due = now.Add(min(each, retryEach))
 	}
 	return news
 }
@@ -182,8 +195,23 @@ func (d *directory) members() []member {
 	for _, t := range d.targets {
 		add(d.sources[t])
 	}
-	add(&d.discovery)
+	add(d.discovery)
 	return all
+}
+
+// listed counts the servers that are meant to run. A name without an address counts as one.
+func (d *directory) listed() (n int) {
+	for _, m := range d.members() {
+		if m.unlistedAt == 0 {
+			n++
+		}
+	}
+	for _, s := range d.sources {
+		if len(s.members) == 0 {
+			n++
+		}
+	}
+	return n
 }
 
 func (d *directory) resolving() bool {

@@ -11,7 +11,8 @@
 // Two pure functions decide. observe (health.go) folds what a probe saw into the health of one
 // server, and decide (decide.go) turns the health of all servers into a plan. One goroutine
 // (proxy.go) owns that state, starts the probes (probe.go) and hands the plan to the forwarder
-// (forward.go). Nothing is kept on disk.
+// (forward.go). cluster.go says which servers are of the cluster in use. Only discovered addresses
+// are kept on disk.
 //
 // What holds:
 //
@@ -27,4 +28,6 @@
 //  7. A shortage on this machine, of descriptors or of processor time, is no evidence against a
 //     server.
 //  8. A server that was given is never dropped because of what DNS or discovery says.
+//  9. No client reaches a server that is known to be of another cluster than the one in use.
+//  10. While no server is ready, one that the probes cannot judge keeps and gets clients.
 package proxy

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"context"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
@@ -88,6 +89,15 @@ func explainError(err error, id identity) (Condition, string) {
 	return Failing, fmt.Sprintf("no answer to /readyz: %.200v", err.Error())
 }
 
+// fail notes the error of a request. There is no result if the probe's time has run out.
+func (s *sighting) fail(ctx context.Context, err error, id identity) {
+	s.blind = shortage(err)
+	s.result, s.detail = "", ""
+	if ctx.Err() == nil {
+		s.result, s.detail = explainError(err, id)
+	}
+}
+
 // isAlert says whether the server has ended a TLS connection with an alert.
 func isAlert(err error) bool {
 	var op *net.OpError
@@ -105,6 +115,8 @@ func otherProtocol(at Endpoint) string {
 func otherKind(s sighting, want Kind) sighting {
 	if s.kind != "" && s.kind != want && s.final {
 		s.result = Wrong
+		s.unjudged = false
+		s.position = position{}
 		s.detail = fmt.Sprintf("it is an %s, and another server is an %s; "+
 			"run one proxy for each kind", s.kind, want)
 	}

@@ -21,6 +21,7 @@ const (
 	Failing     Condition = "failing"     // any other status, or a broken answer
 	Denied      Condition = "denied"      // 401, 403, or a certificate is not accepted
 	Wrong       Condition = "wrong"       // the port has another protocol or another program
+	Foreign     Condition = "foreign"     // it is ready, but has the data of another cluster
 )
 
 func (c Condition) usable() bool { return c == Ready || c == Slow }
@@ -51,6 +52,10 @@ type sighting struct {
 	result    Condition // empty while there is no answer
 	detail    string
 	kind      Kind // empty until the server has told it
+	unjudged  bool // the result may be a fault of the probe alone
+
+	position  position // zero if it was not asked for
+	unlocated string   // why it cannot be read
 
 	// waited is the age of the probe, and silent the time since the server's machine last
 	// acknowledged something. Neither grows while this process gets no processor.
@@ -75,6 +80,8 @@ type health struct {
 	detail string
 	// draining: the server ends its connections by itself.
 	draining bool
+	// unjudged: its clients may be served, because they have other certificates or another port.
+	unjudged bool
 	distance
 
 	pending      bool      // a probe is under way
@@ -133,6 +140,7 @@ func observe(h health, s sighting, kind Kind, t Timing) health {
 	h.draining = kind == APIServer &&
 		(cond == Ending || cond == Refused && (h.draining || h.cond.usable()))
 	h.cond, h.detail = cond, detail
+	h.unjudged = s.unjudged
 	return h
 }
 
@@ -147,6 +155,7 @@ func (h health) answered(s sighting, stuckAfter time.Duration) health {
 		h.patienceAt = s.at
 	}
 	h.cond, h.detail, h.draining = Ready, "", false
+	h.unjudged = false
 	if took >= stuckAfter {
 		h.cond, h.detail = Slow, fmt.Sprintf("/readyz took %v", took.Round(time.Millisecond))
 	}

@@ -26,6 +26,7 @@ type link struct {
 	tcp    atomic.Pointer[net.TCPConn]
 	conn   net.Conn
 	id     identity // that conn was made with
+	opened int      // connections so far
 	worked bool     // it has had an answer other than 400, so its protocol is right
 	distance
 }
@@ -56,6 +57,7 @@ func (l *link) connect(ctx context.Context, id identity) error {
 	if err != nil {
 		return err
 	}
+	l.opened++
 	l.tcp.Store(tcp)
 	l.conn, l.id, l.distance = tcp, id, distanceOf(tcp)
 	if !l.to.TLS {

@@ -1,6 +1,8 @@
 package proxy
 
 import (
+	"slices"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 )
@@ -65,7 +67,15 @@ func (g gauges) Collect(out chan<- prometheus.Metric) {
 	gauge("connections", "clients, with those that wait", float64(st.Connections), nil)
 	gauge("max_connections", "the limit in force", float64(st.MaxConnections), nil)
 	gauge("held", "clients that wait for a ready server", float64(st.Held), nil)
+	for _, code := range warningCodes {
+		applies := slices.ContainsFunc(st.Warnings, func(w Warning) bool { return w.Code == code })
+		gauge("warning", "1 while there is this warning", truth[applies],
+			prometheus.Labels{"code": string(code)})
+	}
 	for _, s := range st.Servers {
+		if s.Unlisted && !s.Ready {
+			continue // it may have been removed on purpose
+		}
 		of := prometheus.Labels{"server": s.Server, "address": s.Address}
 		current := s.Address != "" && s.Address == st.Current
 		gauge("server_ready", "1 while the server can serve", truth[s.Ready], of)

@@ -1,7 +1,9 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
+	"net/http"
 	"sync"
 	"time"
 
@@ -20,10 +22,18 @@ const (
 type prober struct {
 	ready, live link
 	kind        Kind // as the server has told it
+
+	reads      bool     // the apiserver lets the probes read an object
+	refusedFor identity // which it last refused that
+	refusedAt  time.Time
+
+	etcd        etcdPort
+	locatedOn   int  // the connection of ready during which the member was asked for its position
+	unlocatable bool // that has failed, and each try would be a line in etcd's log
 }
 
 func newProber(m member) *prober {
-	p := &prober{}
+	p := &prober{etcd: etcdPort{to: m.target.Endpoint, addr: m.addr}}
 	p.ready.to, p.ready.addr = m.target.Probe, m.probe
 	p.live.to, p.live.addr = m.target.Probe, m.probe
 	return p
@@ -32,14 +42,17 @@ func newProber(m member) *prober {
 func (p *prober) close() {
 	p.ready.close()
 	p.live.close()
+	p.etcd.close()
 }
 
 // question is what one probe needs to know.
 type question struct {
 	began    time.Time
 	id       identity
-	kind     Kind // the proxy's, or its guess
-	identify bool // ask the server what it is
+	kind     Kind  // the proxy's, or its guess
+	identify bool  // ask the server what it is
+	locate   bool  // ask an etcd member for its position
+	floor    int64 // see position
 	// allowance is how long the links alone may delay /readyz.
 	allowance time.Duration
 }
@@ -105,29 +118,63 @@ func (p *prober) probe(parent context.Context, q question, report func(sighting)
 	}
 }
 
-// ask returns the result of /readyz. It has none if the time ran out.
-func (p *prober) ask(ctx context.Context, q question) sighting {
-	var a answer
-	var err error
-	if q.identify && p.kind == "" && (p.ready.conn == nil || p.ready.id != q.id) {
-		if a, err = p.ready.get(ctx, q.id, "/version", answerLimit); err == nil {
-			p.kind = kindOf(a)
-		}
-	}
-	if err == nil {
-		a, err = p.ready.get(ctx, q.id, "/readyz", answerLimit)
-	}
-	s := sighting{kind: p.kind, distance: p.ready.distance, blind: shortage(err)}
-	switch {
-	case err == nil:
+// ask returns the result of a probe. It has none if the time ran out.
+func (p *prober) ask(ctx context.Context, q question) (s sighting) {
+	if a, err := p.askReady(ctx, q); err != nil {
+		s.fail(ctx, err, q.id)
+	} else {
 		s.result, s.detail = explainAnswer(a, q.id, p.ready.to)
-	case ctx.Err() == nil:
-		s.result, s.detail = explainError(err, q.id)
 	}
-	if s.result == Failing && !s.blind && !p.ready.worked && p.speaksOther(ctx, q.id) {
+	switch kind := cmp.Or(p.kind, q.kind); {
+	case s.result == Ready && kind == Etcd:
+		p.locateEtcd(ctx, q, &s)
+	case s.result == Ready:
+		p.readService(ctx, q, &s)
+	case s.result == Failing && !s.blind && !p.ready.worked && p.speaksOther(ctx, q.id):
 		s.result, s.detail = Wrong, otherProtocol(p.ready.to)
 	}
+	ownPort := p.ready.addr != p.etcd.addr
+	s.unjudged = s.result == Denied || s.result == Wrong || s.result == Refused && ownPort
+	s.kind = p.kind
+	s.distance = p.ready.distance
 	return s
+}
+
+// askReady asks for /readyz. On each new connection it asks for the kind too, because another
+// program may have the port by now.
+func (p *prober) askReady(ctx context.Context, q question) (answer, error) {
+	if p.ready.conn == nil || p.ready.id != q.id {
+		if err := p.greet(ctx, q); err != nil {
+			return answer{}, err
+		}
+	}
+	path := "/readyz"
+	if p.reads {
+		path += "?exclude=etcd&exclude=etcd-readiness" // the read tells that sooner
+	}
+	opened := p.ready.opened
+	a, err := p.ready.get(ctx, q.id, path, answerLimit)
+	if err == nil && p.ready.opened != opened && a.status == http.StatusOK {
+		err = p.greet(ctx, q)
+	}
+	return a, err
+}
+
+// greet begins anew with a server that may have restarted.
+func (p *prober) greet(ctx context.Context, q question) error {
+	p.etcd.close()
+	if !q.identify {
+		return nil
+	}
+	a, err := p.ready.get(ctx, q.id, "/version", answerLimit)
+	if err != nil {
+		return err
+	}
+	p.kind = cmp.Or(kindOf(a), p.kind)
+	if p.kind == Etcd && !p.unlocatable {
+		_ = p.etcd.open(q.id) // ahead of locateEtcd, which gets the error again
+	}
+	return nil
 }
 
 // speaksOther tries the port with TLS if it was probed without, and the reverse. etcd answers the

@@ -1,11 +1,11 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
 	"net/netip"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -40,7 +40,11 @@ type Proxy struct {
 	cfg         Config
 	credentials *credentials
 	maxConns    int
-	told        Kind // by the first server that answered
+	identity    identity // of the last probe
+	told        Kind     // by the first listed server that answered
+	clusters    clusters
+	waits       bool  // no client has got a server, because the cluster that answers may be a new one
+	stateErr    error // of the last access to the state file
 	directory   directory
 	backends    []*backend
 	started     time.Time
@@ -53,6 +57,7 @@ type Proxy struct {
 type backend struct {
 	server
 	member    member
+	kind      Kind // as the server has told it
 	questions chan func(*prober)
 	abort     context.CancelFunc // ends the probe that is under way
 }
@@ -106,21 +111,22 @@ func (p *Proxy) validate(cfg Config) error {
 }
 
 func (p *Proxy) configure(cfg Config) {
-	known := func(t Target) bool { return p.directory.sources[t] != nil }
-	if !slices.ContainsFunc(cfg.Servers, known) {
-		p.told = "" // these are other servers altogether
-	}
 	if old := p.cfg; p.credentials == nil || old.Cert != cfg.Cert || old.Key != cfg.Key ||
 		old.CA != cfg.CA || old.ServerName != cfg.ServerName {
 		p.credentials = newCredentials(cfg, func(err error) {
 			p.log.Warn("a certificate cannot be read", zap.Error(err))
 		})
 	}
+	if p.directory.discovery == nil || cfg.Discover != p.cfg.Discover {
+		p.directory.discovery = &source{}
+		p.stateErr = nil
+		if cfg.Discover {
+			path := statePath(cfg.StateDir, p.listen)
+			p.directory.discovery.members, p.stateErr = loadDiscovered(path, p.listen)
+		}
+	}
 	p.cfg, p.maxConns = cfg, cfg.MaxConnections
 	p.directory.retarget(cfg.Servers)
-	if !cfg.Discover {
-		p.directory.discovery = source{}
-	}
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {
 		return
@@ -183,6 +189,43 @@ func (p *Proxy) kind() Kind {
 	return p.cfg.guess()
 }
 
+// settleKind keeps the kind for as long as a listed server has it, and then takes another one's.
+func (p *Proxy) settleKind() {
+	var first Kind
+	for _, b := range p.backends {
+		if b.retired || b.kind == "" {
+			continue
+		}
+		if b.kind == p.told {
+			return
+		}
+		first = cmp.Or(first, b.kind)
+	}
+	p.told = first
+}
+
+// settleCluster chooses the cluster in use, and has the servers probed again that may not be of it.
+func (p *Proxy) settleCluster(now time.Time) {
+	all := make([]*server, len(p.backends))
+	for i, b := range p.backends {
+		all[i] = &b.server
+	}
+	before := p.clusters.cluster
+	listed := p.directory.listed()
+	moved := p.clusters.settle(all, listed, p.plan.current == "", now)
+	p.waits = p.plan.current == "" && now.Sub(p.started) < restoreAfter &&
+		p.clusters.mayBeNew(all, listed)
+	if moved {
+		p.log.Warn("another cluster is in use from now on",
+			zap.String("from", before), zap.String("to", p.clusters.cluster))
+	}
+	for _, s := range all {
+		if moved || s.cond.usable() && !s.pending && p.clusters.unconfirmed(s.membership) {
+			s.doubted = true
+		}
+	}
+}
+
 func (p *Proxy) backend(addr string) *backend {
 	for _, b := range p.backends {
 		if b.addr == addr {
@@ -195,7 +238,10 @@ func (p *Proxy) backend(addr string) *backend {
 func (p *Proxy) servers() []server {
 	all := make([]server, len(p.backends))
 	for i, b := range p.backends {
-		all[i] = b.server
+		all[i] = p.clusters.apply(b.server, p.plan.starting)
+		if p.waits && all[i].cond.usable() {
+			all[i].cond = Unknown
+		}
 	}
 	return all
 }
@@ -203,6 +249,8 @@ func (p *Proxy) servers() []server {
 // step decides, carries the plan out, and returns the time of the next step.
 func (p *Proxy) step(ctx context.Context, now time.Time) time.Time {
 	p.reconcile()
+	p.settleKind()
+	p.settleCluster(now)
 	v := view{
 		now: now, started: p.started, kind: p.kind(), name: p.cfg.Name, Timing: p.cfg.Timing,
 		current: p.plan.current, resolving: p.directory.resolving(), servers: p.servers(),
@@ -258,25 +306,37 @@ func (p *Proxy) announce(old plan, closed map[string]int) {
 // ask starts a probe.
 func (p *Proxy) ask(ctx context.Context, b *backend, now time.Time) {
 	probing, abort := context.WithCancel(ctx)
-	b.pending, b.asked, b.doubted, b.abort = true, now, false, abort
 	q, creds := question{began: now, kind: p.kind(), identify: p.cfg.Kind == Auto}, p.credentials
 	q.allowance = allowance(p.servers())
+	q.floor = p.clusters.revision
+	q.locate = b.doubted || b.foreign() || now.Sub(b.locatedAt) >= locateInterval
+	b.pending, b.asked, b.doubted, b.abort = true, now, false, abort
+	secure := b.member.target.TLS || b.member.target.Probe.TLS
 	b.questions <- func(prober *prober) {
 		defer abort()
-		if prober.ready.to.TLS {
+		if secure {
 			q.id, _ = creds.now() // it logs its error, and the probe goes with what there is
 		}
-		prober.probe(probing, q, func(s sighting) { p.send(ctx, func() { p.saw(b, s) }) })
+		prober.probe(probing, q, func(s sighting) {
+			p.send(ctx, func() {
+				if secure {
+					p.identity = q.id
+				}
+				p.saw(b, s)
+			})
+		})
 	}
 }
 
 // saw takes in the report of a probe.
 func (p *Proxy) saw(b *backend, s sighting) {
+	b.kind = cmp.Or(s.kind, b.kind)
 	if p.cfg.Kind == Auto && !b.retired {
-		if p.told == "" {
-			p.told = s.kind
-		}
+		p.settleKind()
 		s = otherKind(s, p.told)
+	}
+	if s.final && !s.blind && !b.retired {
+		p.clusters.observe(&b.server, s)
 	}
 	s.allowance = allowance(p.servers())
 	old := b.health

@@ -283,7 +283,7 @@ func TestDiscovery(t *testing.T) {
 	p.until("the discovered one is in use", func(st Status) bool { return st.Current == found.addr() })
 	given.set("/readyz", nil)
 	lists(given.addr())
-	p.until("only the given one is left", func(st Status) bool { return len(st.Servers) == 1 })
+	p.until("the other one is unlisted", func(st Status) bool { return st.Servers[1].Unlisted })
 	p.sees(given, Ready)
 }
 

@@ -10,15 +10,25 @@ import (
 
 // lookUp starts the resolutions and the discovery that are due.
 func (p *Proxy) lookUp(ctx context.Context, now time.Time) {
+	var failed time.Time
+	for _, b := range p.backends {
+		if b.suspect.After(failed) {
+			failed = b.suspect
+		}
+	}
 	start := func(s *source, what string, find func() ([]member, error), fields ...zap.Field) {
-		if s.pending || now.Before(s.due) {
+		if s.pending {
+			return
+		}
+		if due := s.due(p.refresh, failed, p.plan.ready); now.Before(due) {
+			p.plan.wakeBy(due)
 			return
 		}
 		s.pending = true
 		p.wg.Go(func() {
 			members, err := find()
 			p.send(ctx, func() {
-				if s.note(members, err, time.Now(), p.refresh) {
+				if s.note(members, err, time.Now()) {
 					p.log.Warn(what, append(fields, zap.Error(err),
 						zap.Int("addresses_kept", len(s.members)))...)
 				}
@@ -31,14 +41,27 @@ func (p *Proxy) lookUp(ctx context.Context, now time.Time) {
 			zap.Stringer("server", t))
 	}
 	if p.cfg.Discover && p.plan.ready {
-		m, creds := p.backend(p.plan.current).member, p.credentials
-		start(&p.directory.discovery, "servers are not discovered", func() ([]member, error) {
-			id, err := creds.now()
-			if err != nil {
-				return nil, err
-			}
-			return discover(ctx, m, id, p.listen)
-		})
+		start(p.directory.discovery, "servers are not discovered", p.discovery(ctx))
+	}
+}
+
+// discovery returns a function that asks the server in use, and stores the result.
+func (p *Proxy) discovery(ctx context.Context) func() ([]member, error) {
+	from, creds := p.backend(p.plan.current).member, p.credentials
+	known, path := p.directory.discovery.members, statePath(p.cfg.StateDir, p.listen)
+	return func() ([]member, error) {
+		id, err := creds.now()
+		if err != nil {
+			return nil, err
+		}
+		listed, err := discover(ctx, from, id, p.listen)
+		if err != nil {
+			return nil, err
+		}
+		all := mergeDiscovered(known, listed, time.Now())
+		stateErr := storeDiscovered(path, all)
+		p.send(ctx, func() { p.stateErr = stateErr })
+		return all, nil
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"os"
 	"strings"
 	"sync"
@@ -129,7 +130,12 @@ type stand struct {
 
 func start(t testing.TB, cfg Config, edits ...func(*Proxy)) *stand {
 	t.Helper()
-	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	return startAt(t, netip.MustParseAddrPort("127.0.0.1:0"), cfg, edits...)
+}
+
+func startAt(t testing.TB, listen netip.AddrPort, cfg Config, edits ...func(*Proxy)) *stand {
+	t.Helper()
+	l, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(listen))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,6 +18,7 @@ type Status struct {
 	Held           int            `json:"held"`
 	MaxConnections int            `json:"max_connections"`
 	Servers        []ServerStatus `json:"servers"`
+	Warnings       []Warning      `json:"warnings"`
 	// DiscoveryError is why the last discovery failed.
 	DiscoveryError string `json:"discovery_error,omitempty"`
 	// SettingsError is why changed settings are not used.
@@ -37,13 +38,24 @@ type ServerStatus struct {
 	Local       bool      `json:"local"`
 	Discovered  bool      `json:"discovered"`
 	Connections int       `json:"connections"`
+	// Unlisted is set for a discovered server that has left the Endpoints.
+	Unlisted bool `json:"unlisted,omitempty"`
+	// Cluster is etcd's cluster ID, or the UID of an apiserver's Service default/kubernetes.
+	Cluster string `json:"cluster,omitempty"`
+	// ClusterError is why the cluster is not known. Such a server counts as one of the cluster in use.
+	ClusterError string `json:"cluster_error,omitempty"`
 }
 
-func serverStatus(m member, h health) ServerStatus {
+func serverStatus(m member, s server, t trust) ServerStatus {
+	if s.cond.usable() { // any other state says more than that the server was foreign
+		s = t.apply(s, false)
+	}
 	return ServerStatus{
-		Server: m.target.String(), Address: m.addr, Discovered: m.discovered,
-		Ready: h.cond.usable(), State: h.cond, Detail: h.detail,
-		RoundTrip: h.rtt.Seconds(), Local: h.local,
+		Server: m.target.String(), Address: m.addr,
+		Discovered: m.discovered, Unlisted: m.unlistedAt != 0,
+		Ready: s.cond.usable(), State: s.cond, Detail: s.detail,
+		RoundTrip: s.rtt.Seconds(), Local: s.local,
+		Cluster: s.cluster, ClusterError: s.unlocated,
 	}
 }
 
@@ -82,7 +94,7 @@ func (p *Proxy) publish(now time.Time) {
 		st.Current = p.plan.order[0]
 	}
 	for _, b := range p.backends {
-		st.Servers = append(st.Servers, serverStatus(b.member, b.health))
+		st.Servers = append(st.Servers, serverStatus(b.member, b.server, p.clusters.trust))
 	}
 	for _, t := range p.directory.targets {
 		if s := p.directory.sources[t]; len(s.members) == 0 {
@@ -92,5 +104,6 @@ func (p *Proxy) publish(now time.Time) {
 	if err := p.directory.discovery.err; err != nil {
 		st.DiscoveryError = err.Error()
 	}
+	st.Warnings = p.warnings(st.Servers, now)
 	p.status.Store(st)
 }

@@ -37,7 +37,7 @@ machine:
               - proxy
               - --servers=cp-a.example:6443,cp-b.example:6443,cp-c.example:6443
               - --listen=127.0.0.1:7445
-              - --health-listen=127.0.0.1:7446
+              - --health-listen=:7446 # for Prometheus; 127.0.0.1:7446 hides it
               - --cert=/var/lib/kubelet/pki/kubelet-client-current.pem
               - --ca=/etc/kubernetes/pki/ca.crt
               - --server-name=kubernetes
@@ -50,6 +50,7 @@ machine:
             volumeMounts:
               - {name: kubelet-pki, mountPath: /var/lib/kubelet/pki, readOnly: true}
               - {name: ca, mountPath: /etc/kubernetes/pki/ca.crt, readOnly: true}
+              - {name: state, mountPath: /var/lib/twok-proxy}
             securityContext:
               allowPrivilegeEscalation: false
               readOnlyRootFilesystem: true
@@ -59,3 +60,4 @@ machine:
           - {name: kubelet-pki, hostPath: {path: /var/lib/kubelet/pki, type: DirectoryOrCreate}}
           # Restart the pod when this file is replaced.
           - {name: ca, hostPath: {path: /etc/kubernetes/pki/ca.crt, type: File}}
+          - {name: state, hostPath: {path: /var/lib/twok-proxy, type: DirectoryOrCreate}}

@@ -22,7 +22,7 @@ spec:
         - proxy
         - --servers=cp-a.example:6443,cp-b.example:6443,cp-c.example:6443
         - --listen=127.0.0.1:7445
-        - --health-listen=127.0.0.1:7446
+        - --health-listen=:7446 # for Prometheus; 127.0.0.1:7446 hides it
         - --cert=/var/lib/kubelet/pki/kubelet-client-current.pem
         - --ca=/etc/kubernetes/pki/ca.crt
         - --server-name=kubernetes
@@ -35,6 +35,7 @@ spec:
       volumeMounts:
         - {name: kubelet-pki, mountPath: /var/lib/kubelet/pki, readOnly: true}
         - {name: ca, mountPath: /etc/kubernetes/pki/ca.crt, readOnly: true}
+        - {name: state, mountPath: /var/lib/twok-proxy}
       securityContext:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true
@@ -45,3 +46,4 @@ spec:
     # The file alone, because a control-plane node has the CA's key beside it. Restart the pod
     # when this file is replaced.
     - {name: ca, hostPath: {path: /etc/kubernetes/pki/ca.crt, type: File}}
+    - {name: state, hostPath: {path: /var/lib/twok-proxy, type: DirectoryOrCreate}}

@@ -74,14 +74,15 @@ func BenchmarkPartition(b *testing.B) {
 			c := cluster.Start(b, cluster.Options{Members: 3, Real: true})
 			k := behind.NewControlPlane(b, c.Cluster)
 			k.Start("a", "b", "c")
+			kubelet := k.Identity("system:node:b", "system:nodes")
 			for i := range crowd {
 				// They know no other server, so they still probe b each second after a cut.
-				behind.StartProxy(b, c.Cluster, "b", 8000+2*i, "--servers", k.Addr("b"))
+				behind.StartProxy(b, c.Cluster, "b", 8000+2*i, "--servers", k.Addr("b"), "--cert", kubelet)
 				time.Sleep(rand.N(200 * time.Millisecond))
 			}
 			f := figures{}
 			for b.Loop() {
-				partition(b, c, k, f)
+				partition(b, c, k, kubelet, f)
 			}
 			f.report(b)
 			b.ReportMetric(f.median("twok-s")/f.median("haproxy-tuned-s"), "twok/tuned")
@@ -89,11 +90,11 @@ func BenchmarkPartition(b *testing.B) {
 	}
 }
 
-func partition(b *testing.B, c *cluster.Test, k *behind.ControlPlane, f figures) {
+func partition(b *testing.B, c *cluster.Test, k *behind.ControlPlane, kubelet string, f figures) {
 	k.Lead("a")
 	// Random pauses keep probes, renewals and the cut from falling into step.
 	pause := func() { time.Sleep(rand.N(time.Second)) }
-	p := behind.StartProxy(b, c.Cluster, "b", 7445, "--servers", k.Servers())
+	p := behind.StartProxy(b, c.Cluster, "b", 7445, "--servers", k.Servers(), "--cert", kubelet)
 	defer p.Stop()
 	addrs := map[string]string{"twok": p.Addr, "haproxy": "127.0.0.1:7451", "haproxy-tuned": "127.0.0.1:7452"}
 	for name, timing := range map[string]string{"haproxy": "", "haproxy-tuned": "inter 1s fastinter 100ms fall 2"} {
@@ -126,6 +127,60 @@ func partition(b *testing.B, c *cluster.Test, k *behind.ControlPlane, f figures)
 	}
 	c.Must(c.HealAll())
 	k.WaitReady("b")
+}
+
+// The processor time that an apiserver and all etcd members need for the probes of one proxy. Forty
+// proxies at five times the usual rate stand for 200 nodes.
+func BenchmarkProbeCost(b *testing.B) {
+	const proxies, rate, lasts = 40, 5, 10 * time.Second
+	c := cluster.Start(b, cluster.Options{Members: 3, Real: true})
+	k := behind.NewControlPlane(b, c.Cluster)
+	k.Start("b")
+	k.Lead("a")
+	pids := []int{k.Running["b"].PID()}
+	for _, site := range c.Members() {
+		pid, err := c.Site(site).EtcdPID()
+		must(b, err)
+		pids = append(pids, pid)
+	}
+	used := func() (all time.Duration) {
+		for _, pid := range pids {
+			u, err := lab.UsageOf(pid)
+			must(b, err)
+			all += u.CPU
+		}
+		return all
+	}
+	during := func() time.Duration {
+		before := used()
+		time.Sleep(lasts)
+		return used() - before
+	}
+	f := figures{}
+	for b.Loop() {
+		idle := during()
+		for unit, cert := range map[string]string{
+			"readyz-ms/probe": "", "read-ms/probe": k.Identity("system:node:b", "system:nodes"),
+		} {
+			var all []*behind.Proxy
+			for i := range proxies {
+				all = append(all, behind.StartProxy(b, c.Cluster, "b", 8000+2*i, "--servers", k.Addr("b"),
+					"--cert", cert, "--interval", fmt.Sprint(time.Second/rate)))
+			}
+			probes := func() (n float64) {
+				for _, p := range all {
+					n += p.Metric("probe_duration_seconds_count")
+				}
+				return n
+			}
+			before := probes()
+			f.add(unit, float64((during()-idle).Milliseconds())/(probes()-before))
+			for _, p := range all {
+				p.Stop()
+			}
+		}
+	}
+	f.report(b)
 }
 
 // Clients of a pair, counted from the survivor's first write. Each round has every cut with a short

@@ -112,11 +112,12 @@ func (s *sites) startKubernetes() {
 		s.k.Start(site)
 	}
 	s.Lead("a")
-	s.startProxy("apiservers", worker, 7445, "--servers", s.k.Servers())
+	flags := []string{"--servers", s.k.Servers(), "--cert", s.k.Identity("system:node:x", "system:nodes")}
+	s.startProxy("apiservers", worker, 7445, flags...)
 	admin := s.k.Identity("admin", "system:masters")
 	for _, site := range s.Members() {
 		s.addNode(site)
-		p := s.startProxy("apiservers", site, 7445, "--servers", s.k.Servers())
+		p := s.startProxy("apiservers", site, 7445, flags...)
 		config := filepath.Join(s.Options.Dir, site+".conf")
 		s.Must(os.WriteFile(config, fmt.Appendf(nil, kubeconfig, p.Addr, s.k.CA, admin), 0o600))
 		argv := []string{s.Program, "endpoints", "--kubeconfig", config, "--node", site}

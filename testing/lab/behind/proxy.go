@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -53,7 +54,8 @@ func StartProxy(t testing.TB, c *cluster.Cluster, site string, port int, flags .
 	p := ProxyAt(t, c, site, port)
 	var err error
 	p.Process, err = c.Run(site, fmt.Sprint("proxy-", port), nil, append([]string{
-		lab.Twok(t), "proxy", "--listen", p.Addr, "--health-listen", p.health}, flags...)...)
+		lab.Twok(t), "proxy", "--listen", p.Addr, "--health-listen", p.health,
+		"--state-dir", filepath.Join(c.Options.Dir, "proxy-state-"+site)}, flags...)...)
 	must(t, err)
 	t.Cleanup(p.Stop)
 	p.Until("it answers", func(proxy.Status) bool { return true })

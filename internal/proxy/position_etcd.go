@@ -1,0 +1,108 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"net"
+	"strconv"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	grpctls "google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
+)
+
+// etcdPort asks a member for its position. That takes gRPC at the client port, because no HTTP
+// route that every member has shows the cluster ID.
+type etcdPort struct {
+	to   Endpoint
+	addr string
+
+	conn   *grpc.ClientConn
+	id     identity // that conn was made with
+	denied bool     // etcd's authentication refuses the status
+}
+
+// open begins to connect, and does not wait.
+func (e *etcdPort) open(id identity) (err error) {
+	if e.conn != nil && e.id == id {
+		return nil
+	}
+	e.close()
+	secure := insecure.NewCredentials()
+	if e.to.TLS {
+		if id.noRoots {
+			return errNoAuthority
+		}
+		cfg := id.config(e.to.Host)
+		cfg.NextProtos = nil
+		secure = grpctls.NewTLS(cfg)
+	}
+	dial := func(ctx context.Context, addr string) (net.Conn, error) { return dialProbe(ctx, addr) }
+	e.conn, err = grpc.NewClient("passthrough:///"+e.addr, grpc.WithTransportCredentials(secure),
+		grpc.WithContextDialer(dial), grpc.WithUserAgent("twok-proxy"))
+	if err == nil {
+		e.id = id
+		e.conn.Connect()
+	}
+	return err
+}
+
+func (e *etcdPort) close() {
+	if e.conn != nil {
+		_ = e.conn.Close() // it fails only if it is closed
+	}
+	e.conn = nil
+	e.denied = false
+}
+
+func (e *etcdPort) position(ctx context.Context, id identity) (position, error) {
+	if err := e.open(id); err != nil {
+		return position{}, err
+	}
+	if !e.denied {
+		st, err := pb.NewMaintenanceClient(e.conn).Status(ctx, &pb.StatusRequest{})
+		switch status.Code(err) {
+		case codes.OK:
+			p := positionOf(st.GetHeader())
+			// Each revision takes an entry of the log, unless it came from a snapshot.
+			p.founded = st.RaftTerm <= 2 && uint64(p.revision) <= st.RaftIndex
+			return p, nil
+		case codes.InvalidArgument, codes.PermissionDenied, codes.Unauthenticated:
+			e.denied = true
+		default:
+			return position{}, err
+		}
+	}
+	header, err := e.watchHeader(ctx)
+	return positionOf(header), err
+}
+
+// watchHeader is for a cluster with authentication, for which the probes have no password. etcd
+// refuses their watch too, but that refusal has the header of every response.
+func (e *etcdPort) watchHeader(ctx context.Context) (*pb.ResponseHeader, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := pb.NewWatchClient(e.conn).Watch(ctx)
+	if err != nil {
+		return nil, err
+	}
+	create := &pb.WatchRequest_CreateRequest{
+		CreateRequest: &pb.WatchCreateRequest{Key: []byte("/twok")},
+	}
+	sendErr := stream.Send(&pb.WatchRequest{RequestUnion: create})
+	resp, err := stream.Recv() // it has the cause of a failed Send
+	if err != nil {
+		return nil, errors.Join(err, sendErr)
+	}
+	return resp.GetHeader(), nil
+}
+
+func positionOf(h *pb.ResponseHeader) position {
+	return position{
+		cluster:  strconv.FormatUint(h.GetClusterId(), 16),
+		revision: h.GetRevision(), seniority: h.GetRevision(),
+	}
+}
