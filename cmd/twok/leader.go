@@ -1,9 +1,11 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"text/tabwriter"
 
@@ -13,8 +15,11 @@ import (
 	"twok/internal/agent"
 	"twok/internal/daemon"
 	"twok/internal/etcdapi"
+	"twok/internal/etcdproc"
+	"twok/internal/inherit"
 	"twok/internal/placement"
 	"twok/internal/preflight"
+	"twok/internal/service"
 	"twok/internal/textfile"
 )
 
@@ -25,6 +30,11 @@ func leaderCommand() *cli.Command {
 		Name:  "leader",
 		Usage: "keep the leader of three or five members where every member reaches it",
 		Description: `Run it beside each member, or at least beside the one at the third site:
+
+   twok leader
+
+It takes URLs and certificates from the etcd of this machine, if it may read that process.
+Otherwise give them:
 
    twok leader --client-url http://127.0.0.1:2379 --peer-url http://127.0.0.1:2380
 
@@ -49,6 +59,10 @@ Exit codes:
 				Usage: "`URL` of the local etcd's client port"},
 			&cli.StringFlag{Name: "peer-url", Value: "http://127.0.0.1:2380",
 				Usage: "`URL` of the local etcd's peer port"},
+			&cli.StringFlag{Name: "data-dir", DefaultText: "that of the only etcd here",
+				Usage: "`DIRECTORY` of the etcd to take settings from, if this machine has several"},
+			&cli.IntFlag{Name: "metrics-port", DefaultText: "the client port",
+				Usage: "`PORT` of etcd's --listen-client-http-urls, the same at all members"},
 		}, certificateFlags(), []cli.Flag{
 			&cli.StringFlag{Name: "user", Usage: "`NAME` of an etcd user with the root role"},
 			&cli.StringFlag{Name: "password-file", Usage: "`FILE` with that user's password"},
@@ -58,7 +72,7 @@ Exit codes:
 				Usage: "`TIME` that all voters follow before the lead moves to a higher weight"},
 			&cli.DurationFlag{Name: "hold", Value: d.Hold,
 				Usage: "`TIME` that a voter has no leader before the lead moves; " +
-					"doubles with each change of leader within ten minutes"},
+					"doubles with each rescue within ten minutes"},
 			&cli.DurationFlag{Name: "interval", Value: d.Interval, Usage: "`TIME` between two polls"},
 			&cli.DurationFlag{Name: "timeout", Value: d.Timeout,
 				Usage: "`TIME` that a member has for an answer; longer between distant sites"},
@@ -68,7 +82,7 @@ Exit codes:
 			settingsDirFlag(),
 			&cli.BoolFlag{Name: "check", Usage: "poll once whether this member could take the lead"},
 			&cli.BoolFlag{Name: "json", Usage: "with --check: print one JSON object " +
-				"{ok, leader, members, checks: [{name, state, detail, remedy}]}"},
+				"{ok, member, leader, taken, members, checks: [{name, state, detail, remedy}]}"},
 			logLevelFlag(),
 		}),
 		Before: f.before,
@@ -76,15 +90,20 @@ Exit codes:
 	}
 }
 
-func leaderConfig(v daemon.Values, log *zap.Logger) (cfg placement.Config, err error) {
-	d := &etcdapi.Dialer{}
+// leaderConfig has the given settings, completed by those that were taken from etcd.
+func leaderConfig(own daemon.Values, taken inherit.Settings, log *zap.Logger,
+) (cfg placement.Config, err error) {
+	d, v := &etcdapi.Dialer{}, withEtcds{own, taken}
 	cfg = placement.Config{
 		Mode: agent.Mode(v.String("mode")), Dialer: d, Timeout: v.Duration("timeout"),
 		ClientURL: v.String("client-url"), PeerURL: v.String("peer-url"), User: v.String("user"),
 		Settings: placement.Settings{
-			Weight: v.Int("weight"), ReturnAfter: v.Duration("return-after"),
+			Weight: own.Int("weight"), ReturnAfter: v.Duration("return-after"),
 			Hold: v.Duration("hold"), Interval: v.Duration("interval"),
 		},
+	}
+	if cfg.MetricsPort = own.Int("metrics-port"); cfg.MetricsPort == 0 {
+		cfg.MetricsPort, _ = strconv.Atoi(taken.Value("metrics-port")) // zero if none was taken
 	}
 	if strings.Contains(cfg.User, ":") { // as etcdctl takes it
 		return cfg, usageError("--user takes a name only: put the password into --password-file")
@@ -120,19 +139,41 @@ func runLeader(c *cli.Context, f *frame) error {
 		return usageError("--json goes with --check")
 	}
 	runner := placement.NewRunner(log.Logger)
-	return f.run(c, daemon.Config{Log: log, Make: func(v daemon.Values) (daemon.Service, error) {
-		cfg, err := leaderConfig(v, log.Logger)
+	var etcd inherit.Optional
+	newService := func(v daemon.Values) (daemon.Service, error) {
+		taken, _ := etcd.Resolve(c.Context, leaderGiven(v)) // the given settings may be enough
+		cfg, err := leaderConfig(v, taken, log.Logger)
 		if err != nil {
 			return nil, err
 		}
+		logInherited(log.Logger, taken)
+		for _, p := range taken.Problems {
+			log.Warn(p.What, zap.String("remedy", p.Remedy))
+		}
 		daemon.TuneRuntime(true)
 		return runner.Service(cfg)
-	}})
+	}
+	return f.run(c, daemon.Config{Log: log, Make: newService, Outdated: etcd.Await})
+}
+
+// leaderGiven is given for the flags of `twok leader`, which has no election timeout.
+func leaderGiven(v daemon.Values) inherit.Given {
+	return func(name string) string {
+		switch {
+		case name == "election-timeout" || !v.IsSet(name):
+			return ""
+		case name == "metrics-port":
+			return strconv.Itoa(v.Int(name))
+		}
+		return given(v)(name)
+	}
 }
 
 // leaderCheck is `twok leader --check`.
 func leaderCheck(c *cli.Context, v daemon.Values) error {
-	cfg, err := leaderConfig(v, zap.NewNop())
+	var etcd inherit.Optional
+	taken, unseen := etcd.Resolve(c.Context, leaderGiven(v))
+	cfg, err := leaderConfig(v, taken, zap.NewNop())
 	if err != nil {
 		return err
 	}
@@ -140,10 +181,16 @@ func leaderCheck(c *cli.Context, v daemon.Values) error {
 	if err != nil {
 		return err
 	}
+	if !r.OK {
+		r.Checks = append(r.Checks, settingsChecks(taken, unseen)...)
+	}
 	if c.Bool("json") {
-		err = printJSON(c, r)
+		err = printJSON(c, struct {
+			placement.Report
+			Taken []inherit.Setting `json:"taken"`
+		}{r, append([]inherit.Setting{}, taken.Taken...)})
 	} else {
-		err = showLeaderCheck(c, r)
+		err = errors.Join(showTaken(c.App.Writer, taken.Taken), showLeaderCheck(c, r))
 	}
 	for _, check := range r.Checks {
 		if err == nil && check.State == preflight.Refused {
@@ -152,6 +199,39 @@ func leaderCheck(c *cli.Context, v daemon.Values) error {
 		}
 	}
 	return err
+}
+
+// settingsChecks say what could not be taken from etcd, which may be the cause of a refusal.
+func settingsChecks(taken inherit.Settings, notFound error) (all []preflight.Result) {
+	problems := taken.Problems
+	if notFound != nil {
+		problems = append(problems, inherit.Problem{
+			What:   "nothing was taken from etcd: " + notFound.Error(),
+			Remedy: "run as etcd's user, give --data-dir among several, or give the URLs and certificates",
+		})
+	}
+	for _, p := range problems {
+		all = append(all,
+			preflight.Result{Name: "settings", State: preflight.Warning, Detail: p.What, Remedy: p.Remedy})
+	}
+	return all
+}
+
+// planLeader runs the service as etcd's user, who can read etcd's process and certificates.
+func planLeader(in *installation) error {
+	etcd, err := etcdproc.FindLocal(in.Context.Context, in.get("data-dir"))
+	if err != nil {
+		return nil // the check says so if the given settings are not enough
+	}
+	in.fitTo(etcd)
+	in.Unit.Reveal(etcd.DataDir)
+	if installed, err := installedUnit(in.Name); installed != nil || err != nil {
+		return err // it keeps its user
+	}
+	if in.User, err = service.AccountOf(etcd.PID); err != nil {
+		return fmt.Errorf("etcd's user: %w", err)
+	}
+	return nil
 }
 
 func showLeaderCheck(c *cli.Context, r placement.Report) error {

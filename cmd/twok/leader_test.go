@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -129,6 +130,38 @@ func TestLeaderShippedSettings(t *testing.T) {
 			if !slices.ContainsFunc(leaderCommand().Flags, is) {
 				t.Errorf("%s sets %s", file, name)
 			}
+		}
+	}
+}
+
+// The members advertise 0.0.0.0, and have /metrics at a port of its own, as on Talos.
+func TestLeaderTakesItsSettingsFromEtcd(t *testing.T) {
+	nodes := lab.NewNodes(t, lab.Versions()[0], 3)
+	ports, err := lab.Ports(2)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, n := range nodes {
+		host := fmt.Sprint("127.0.0.", i+2)
+		at := func(host string, port int) string { return fmt.Sprintf("http://%s:%d", host, port) }
+		n.ClientURL = at(host, ports[0])
+		n.PeerURL = strings.Replace(n.PeerURL, "127.0.0.1", host, 1)
+		n.AdvertisedClientURL = at("0.0.0.0", ports[0])
+		n.Flags = append(slices.Clone(n.Flags), "--listen-client-http-urls", at(host, ports[1]))
+	}
+	for _, n := range nodes {
+		n.Initial = []lab.Member{nodes[0].Member, nodes[1].Member, nodes[2].Member}
+	}
+	for _, n := range nodes {
+		n.Start()
+	}
+	for _, n := range nodes {
+		n.Serving()
+	}
+	stdout, stderr, code := twok(t, "leader", "--check", "--timeout", "5s", "--data-dir", nodes[1].DataDir)
+	for _, want := range []string{"answers as the member b", "--metrics-port", "--peer-url"} {
+		if code != 0 || !strings.Contains(stdout, want) || strings.Count(stdout, "both ports answer") != 2 {
+			t.Fatalf("want %q; exit code %d: %s%s", want, code, stdout, stderr)
 		}
 	}
 }

@@ -55,7 +55,7 @@ func serviceKinds() []serviceKind {
 			example: "--server https://127.0.0.1:7445 --kubeconfig FILE"},
 		{name: "leader", command: leaderCommand, unit: "systemd/twok-leader.service",
 			settings: "/etc/twok/leader.env", health: "127.0.0.1:7381",
-			example: "--client-url http://127.0.0.1:2379 --peer-url http://127.0.0.1:2380"},
+			example: "--weight 10", plan: planLeader},
 		arbiterService(),
 	}
 }
@@ -123,7 +123,7 @@ Exit codes:
 			&cli.BoolFlag{Name: "print", Usage: "show what would be written and run, and change nothing"},
 			&cli.BoolFlag{Name: "skip-check", Usage: "install without the check"},
 			&cli.StringFlag{Name: "run-as", Usage: "the service's `USER`",
-				DefaultText: "etcd's for the agent; else as before, or as --print shows"},
+				DefaultText: "etcd's for the agent and the leader; else as before, or as --print shows"},
 			&cli.DurationFlag{Name: "wait", Value: 2 * time.Minute,
 				Usage: "`TIME` to wait until the service works; 0: do not wait"},
 			&cli.BoolFlag{Name: "json", Usage: "print one JSON object {unit, changed, state, next}"}),

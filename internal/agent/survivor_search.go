@@ -100,8 +100,7 @@ func (a *Agent) findSurvivor(ctx context.Context, rec arbiter.Record) {
 	if err != nil {
 		return // diagnose says why
 	}
-	m.PeerURLs = []string{at}
-	m.ClientURLs = etcdapi.Dialable(m.ClientURLs, m.PeerURLs)
+	m = m.FoundAt(at)
 	before := a.search.found.Swap(&m)
 	if !slices.Contains(listed, at) && (before == nil || !sameMember(*before, m)) {
 		a.log.Warn("the survivor answers at another peer URL than this member's list has",

@@ -218,10 +218,14 @@ func Configuration(list []Member) []failover.ConfMember {
 }
 
 // PeerMembers reads the member list from a peer port: for addresses only (invariant 3).
+// Its client URLs are Dialable.
 func (d *Dialer) PeerMembers(ctx context.Context, peerURL string) ([]Member, error) {
 	var ms []Member
 	if err := d.getOK(ctx, peerURL, "/members", &ms); err != nil {
 		return nil, err
+	}
+	for i, m := range ms {
+		ms[i].ClientURLs = Dialable(m.ClientURLs, m.PeerURLs)
 	}
 	return ms, nil
 }

@@ -124,6 +124,30 @@ func Dialable(clientURLs, peerURLs []string) (urls []string) {
 	return urls
 }
 
+// FoundAt returns the member with the one peer URL at which it has answered. If its list does not
+// have that host yet, a client URL with a listed peer host gets a copy with the new one.
+func (m Member) FoundAt(peerURL string) Member {
+	host := func(text string) string {
+		if u, err := url.Parse(text); err == nil {
+			return u.Hostname()
+		}
+		return ""
+	}
+	urls := slices.Clone(m.ClientURLs)
+	for _, text := range m.ClientURLs {
+		u, err := url.Parse(text)
+		sameHost := func(peer string) bool { return host(peer) == host(text) }
+		if err != nil || !slices.ContainsFunc(m.PeerURLs, sameHost) {
+			continue
+		}
+		if u.Host = net.JoinHostPort(host(peerURL), u.Port()); !slices.Contains(urls, u.String()) {
+			urls = append(urls, u.String())
+		}
+	}
+	m.ClientURLs, m.PeerURLs = urls, []string{peerURL}
+	return m
+}
+
 // WrongScheme returns an error if a port speaks TLS and its URL says http, or the reverse. It is
 // for a port that has not answered, where gRPC says only "deadline exceeded".
 func WrongScheme(ctx context.Context, rawURL string) error {

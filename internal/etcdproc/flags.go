@@ -31,6 +31,7 @@ type Flags struct {
 	Cluster          map[string][]string
 	ListenClientURLs []string
 	ListenPeerURLs   []string
+	ListenHTTPURLs   []string      // --listen-client-http-urls
 	Heartbeat        time.Duration // --heartbeat-interval
 	Election         time.Duration // --election-timeout
 
@@ -107,7 +108,7 @@ func wanted(name string) bool {
 	case "name", "data-dir", "wal-dir", "initial-advertise-peer-urls", "initial-cluster",
 		"listen-client-urls", "listen-peer-urls", "heartbeat-interval", "election-timeout", "config-file",
 		"initial-cluster-state", "discovery", "discovery-srv", "discovery-endpoints",
-		"advertise-client-urls":
+		"advertise-client-urls", "listen-client-http-urls":
 		return true
 	}
 	return boolFlags[name] || ofTLS(name)
@@ -237,6 +238,7 @@ func (s settings) flags() (Flags, error) {
 		WALDir:           str("wal-dir", ""),
 		ListenClientURLs: urls("listen-client-urls", "http://localhost:2379"),
 		ListenPeerURLs:   urls("listen-peer-urls", "http://localhost:2380"),
+		ListenHTTPURLs:   urls("listen-client-http-urls", ""),
 		Heartbeat:        millis("heartbeat-interval", 100*time.Millisecond),
 		Election:         millis("election-timeout", time.Second),
 	}

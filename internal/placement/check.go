@@ -11,7 +11,8 @@ import (
 
 // Report is the result of Check.
 type Report struct {
-	OK      bool               `json:"ok"` // no check is refused
+	OK      bool               `json:"ok"`     // no check is refused
+	Member  string             `json:"member"` // the local one
 	Leader  string             `json:"leader"`
 	Members []MemberStatus     `json:"members"`
 	Checks  []preflight.Result `json:"checks"`
@@ -33,7 +34,7 @@ func Check(ctx context.Context, cfg Config) (r Report, err error) {
 	}
 	_, d := Step(State{}, l, cfg.Settings)
 	st := p.describe(l, d)
-	r = Report{Leader: st.Leader, Members: st.Members}
+	r = Report{Member: st.Member, Leader: st.Leader, Members: st.Members}
 	r.checkLocal(ctx, p, l, d)
 	if l.Self.ID != 0 {
 		r.checkOthers(p, l, d)
@@ -52,7 +53,7 @@ func (r *Report) checkLocal(ctx context.Context, p *poller, l Look, d Decision) 
 	case err != nil:
 		r.add("client-port", preflight.Refused, err.Error(), d.Reason.Remedy())
 	default:
-		r.add("client-port", preflight.OK, p.cfg.ClientURL+" answers", "")
+		r.add("client-port", preflight.OK, p.cfg.ClientURL+" answers as the member "+l.Self.String(), "")
 	}
 	listed := slices.ContainsFunc(l.Members, func(m Member) bool { return m.ID == l.Self.ID })
 	voters := fmt.Sprintf("%d of %d members vote", len(d.Standings), len(l.Members))
@@ -105,7 +106,7 @@ func (r *Report) checkOthers(p *poller, l Look, d Decision) {
 			r.add(name, preflight.Warning, "it"+signWords[standing], "repair its link to the leader")
 		case a.metricsErr != nil:
 			r.add(name, preflight.Warning, a.metricsErr.Error(),
-				"without /metrics at the client port, the lead is not moved while a voter is down")
+				"give --metrics-port: without /metrics the lead is not moved while a voter is down")
 		default:
 			r.add(name, preflight.OK, "both ports answer", "")
 		}

@@ -15,6 +15,7 @@ type Config struct {
 	Settings
 	Mode               agent.Mode // it sets Settings.Observe
 	ClientURL, PeerURL string     // of the local member
+	MetricsPort        int        // of every member, if /metrics is not at the client port
 	Dialer             *etcdapi.Dialer
 	Timeout            time.Duration // of each question to a member, or more between distant sites
 
@@ -49,6 +50,9 @@ func (c Config) Validate() error {
 		if t.value < t.min || t.value > t.max {
 			errs = append(errs, fmt.Errorf("--%s is %v: give %v to %v", t.flag, t.value, t.min, t.max))
 		}
+	}
+	if c.MetricsPort < 0 || c.MetricsPort > 65535 {
+		errs = append(errs, fmt.Errorf("--metrics-port is %d: give 1 to 65535", c.MetricsPort))
 	}
 	if (c.User == "") != (c.Password == nil) {
 		errs = append(errs, errors.New("--user and --password-file belong together"))

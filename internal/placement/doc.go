@@ -19,7 +19,8 @@
 //  3. The member that asks reaches the peer port of every voter, except for one to which neither
 //     the leader nor any follower has a link. So a move cuts nobody off, and needs no second one.
 //  4. A guard without evidence denies. Each decision has a [Reason].
-//  5. The hold doubles with each change of leader, and each failed call, within ten minutes.
+//  5. The hold doubles with each rescue, and each failed call, within ten minutes.
 //  6. Learners neither cause a move nor prevent one.
 //  7. The only key that is written is [WeightsKey], and only when a weight changes.
+//  8. A voter whom a transfer would help gets it within a bound that only transfers raise.
 package placement

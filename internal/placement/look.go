@@ -58,6 +58,8 @@ func (l Look) member(id uint64) Member {
 	return Member{ID: id}
 }
 
+func (l Look) selfLeads() bool { return l.Self.ID != 0 && l.Self.Leader == l.Self.ID }
+
 // leader is the leader of the newest term that any member names, or zero.
 func (l Look) leader() (id uint64) {
 	var term uint64

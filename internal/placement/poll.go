@@ -53,7 +53,7 @@ func (p *poller) poll(ctx context.Context, q questions, all bool) (Look, error) 
 	}
 	err := p.follow()
 	awaited := []*remote{p.self}
-	p.start(ctx, p.self, questions{})
+	p.start(ctx, p.self, questions{metrics: q.metrics && p.self.last.Leader == p.self.last.ID})
 	for _, r := range p.others {
 		if r.busy {
 			continue

@@ -60,7 +60,7 @@ func Explanations() []Explanation {
 		{Behind, "this member's log is behind the leader's", "check this member's disk and link"},
 		{CatchingUp, "the leader reaches the member in question, which starts or gets a snapshot",
 			"wait; if it lasts, read that member's log"},
-		{InVain, "the cut-off voter was no better off when this member led, in the last ten minutes",
+		{InVain, "the cut-off voter was no better off when this member led, and has not recovered since",
 			"check that member's disk, and the MTU of its links"},
 		{MoveFailed, "the last request for the lead has failed, and the next one waits",
 			"read the error in the log"},

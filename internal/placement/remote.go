@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"net/url"
+	"strconv"
 	"sync"
 	"time"
 
@@ -54,7 +57,7 @@ func (r *remote) ask(ctx context.Context, q questions, last answer) (a answer) {
 	metrics := q.metrics && last.Answered
 	if url := r.url; metrics && time.Since(r.linksRead) >= metricsEach {
 		wg.Go(func() {
-			r.links, r.linksErr = r.cfg.Dialer.Links(within, url)
+			r.links, r.linksErr = r.readLinks(within, url)
 			r.linksRead = time.Now()
 		})
 	}
@@ -66,6 +69,23 @@ func (r *remote) ask(ctx context.Context, q questions, last answer) (a answer) {
 		a.Links, a.Snapshots = r.links.Active, r.links.Snapshots
 	}
 	return a
+}
+
+// readLinks tries the metrics port, and then the client port, because the members may differ during
+// an upgrade.
+func (r *remote) readLinks(ctx context.Context, clientURL string) (etcdapi.Links, error) {
+	var errs [2]error
+	var links etcdapi.Links
+	if u, err := url.Parse(clientURL); err == nil && r.cfg.MetricsPort != 0 {
+		u.Host = net.JoinHostPort(u.Hostname(), strconv.Itoa(r.cfg.MetricsPort))
+		if links, errs[0] = r.cfg.Dialer.Links(ctx, u.String()); errs[0] == nil {
+			return links, nil
+		}
+	}
+	if links, errs[1] = r.cfg.Dialer.Links(ctx, clientURL); errs[1] == nil {
+		return links, nil
+	}
+	return links, errors.Join(errs[:]...)
 }
 
 func reach(err error) Reach {

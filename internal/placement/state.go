@@ -1,12 +1,13 @@
 package placement
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
 
 const (
-	// memory is how long a change of leader, or a move in vain, counts.
+	// memory is how long a transfer raises the hold, and the longest cooldown.
 	memory = 10 * time.Minute
 	// maxHold ends the doubling of the hold.
 	maxHold = 5 * time.Minute
@@ -18,10 +19,10 @@ const (
 	stallGrace, stalledFor = 2 * time.Second, 10 * time.Second
 	// mayLag is how far a commit index may be behind the leader's, and still count as current.
 	mayLag = 500 * time.Millisecond
-	// helpWithin is the time after which a move that has not helped was in vain.
-	helpWithin = 10 * time.Second
-	// retryAfter is added to the hold after a failed call.
-	retryAfter = 2 * time.Second
+	// cooldownFactor times as long as a voter was cut off under this member, it does not ask again.
+	cooldownFactor = 60
+	// republishWithin is how long a process needs to write its weight again after the key was deleted.
+	republishWithin = 3 * listEach
 	// maxGap is the longest time between two polls across which a sign counts as unbroken.
 	maxGap = 30 * time.Second
 )
@@ -39,14 +40,19 @@ type Settings struct {
 type State struct {
 	at      time.Duration   // of the last poll
 	leader  uint64          // the last one that was seen
-	changes []time.Duration // of the leader, and failed calls
-	retryAt time.Duration   // no call before
+	changes []time.Duration // transfers that may have been rescues, and failed calls
+	// strained is set if the leader was alive at the last poll, and some voter did not follow it. A
+	// new leader after that is taken for a rescue. One after a crash is not, because damping cannot
+	// prevent crashes.
+	strained bool
+	retryAt  time.Duration // no call before
 
 	// The leader's commit index was mark at markedAt, and current at least mayLag before that.
 	mark, current uint64
 	markedAt      time.Duration
 
 	calmSince time.Duration // all voters have followed this leader since
+	weightsAt time.Duration // the weights are complete again, after one has vanished
 	probation time.Duration // to lose a lead that was taken by weight before then is a setback
 	setbacks  int
 
@@ -60,11 +66,10 @@ type voter struct {
 	since    time.Duration // it has had this standing under this leader
 	progress time.Duration // its commit index was last seen to grow, or to be current
 
-	// These two last until the voter has recovered.
-	ledUntil time.Duration // it was cut off while the local member led, ten minutes before this
-	helpBy   time.Duration // the local member has taken the lead for it; zero: it has not
-
-	vainUntil time.Duration
+	// A voter may be cut off from this member although its peer port answers, as when large packets
+	// are lost. Only this member's own leadership shows that. unhelpedSince is when it began to, and
+	// cooldownUntil is the next transfer for that voter. Both are zero once the voter has recovered.
+	unhelpedSince, cooldownUntil time.Duration
 }
 
 // hold is how long a voter has to be without a leader now.
@@ -92,6 +97,7 @@ func (s State) see(l Look) State {
 		s.current, s.mark, s.markedAt = s.mark, m.Commit, l.At
 	}
 	before := s.voters
+	s.strained = false
 	s.at, s.voters = l.At, make([]voter, 0, len(l.Members))
 	for _, m := range l.Members {
 		if m.Learner {
@@ -102,7 +108,13 @@ func (s State) see(l Look) State {
 			v = before[i]
 		}
 		last := v.standing
+		if v.Weight != 0 && m.Weight == 0 {
+			s.weightsAt = l.At + republishWithin
+		}
 		v = v.see(m, l, leader, s.current)
+		if !v.standing.served() && l.member(leader).Leader == leader && leader != 0 {
+			s.strained = true
+		}
 		if anew || v.standing != last {
 			v.since = l.At
 		}
@@ -116,7 +128,7 @@ func (s State) see(l Look) State {
 
 // changed notes a new leader.
 func (s State) changed(l Look, leader uint64) State {
-	if s.leader != 0 {
+	if s.strained {
 		s.changes = append(s.changes, l.At)
 	}
 	if s.leader == l.Self.ID && l.At < s.probation {
@@ -134,15 +146,35 @@ func (v voter) see(m Member, l Look, leader, current uint64) voter {
 	}
 	v.Member, v.standing = m, standing(m, leader, l.At-v.progress >= stallGrace)
 	if v.standing.served() && upToDate {
-		v.ledUntil, v.helpBy = 0, 0
+		v.cooldownUntil = 0
 	}
-	if v.standing.CutOff() && leader == l.Self.ID {
-		v.ledUntil = l.At + memory
+	if !v.unhelped(l) {
+		v.unhelpedSince = 0
+		return v
 	}
-	if v.standing.CutOff() && v.helpBy != 0 && l.At >= v.helpBy {
-		v.vainUntil, v.helpBy = l.At+memory, 0
-	}
+	v.unhelpedSince = cmp.Or(v.unhelpedSince, l.At)
+	// Each new leader sees a sign for a moment, so a short one must not block the next rescue for
+	// long.
+	cooldown := min(cooldownFactor*(l.At-v.unhelpedSince+soon), memory)
+	v.cooldownUntil = max(v.cooldownUntil, l.At+cooldown)
 	return v
+}
+
+// unhelped says whether the voter is cut off although this member leads and reaches it. Only the
+// own etcd can say that it leads, because followers name a dead leader until their election
+// timeout.
+func (v voter) unhelped(l Look) bool {
+	self := l.member(l.Self.ID)
+	if !l.selfLeads() || !v.standing.CutOff() || v.Peer != Reached {
+		return false
+	}
+	return v.standing == NoLeader || self.Metrics != NotAsked && !v.catchesUpWith(self)
+}
+
+// catchesUpWith says whether a leader's metrics show that it is bringing the voter up to date.
+func (v voter) catchesUpWith(leader Member) bool {
+	return slices.Contains(leader.Snapshots, v.ID) ||
+		v.standing == Mute && slices.Contains(leader.Links, v.ID)
 }
 
 func standing(m Member, leader uint64, stands bool) Standing {
@@ -180,16 +212,10 @@ func (s State) Asked(d Decision, o Outcome, at time.Duration, set Settings) Stat
 	switch o {
 	case Failed:
 		s.changes = append(slices.Clone(s.changes), at)
-		s.retryAt = at + retryAfter + s.hold(set)
+		s.retryAt = at + s.hold(set)
 	case Moved:
 		if d.Reason == Preferred {
 			s.probation = at + memory
-		}
-		s.voters = slices.Clone(s.voters)
-		for i, v := range s.voters {
-			if slices.Contains(d.For, v.ID) {
-				s.voters[i].helpBy = at + helpWithin
-			}
 		}
 	}
 	return s

@@ -63,6 +63,9 @@ func (p *poller) describe(l Look, d Decision) *Status {
 		Weight: p.cfg.Weight, Hold: d.Hold.Seconds(),
 		Members: []MemberStatus{}, Problems: []string{}, at: time.Now(),
 	}
+	if l.member(d.Leader).Serves {
+		st.Ready = false // the leader works, and no request from here would reach it
+	}
 	problem := func(what string, err error) {
 		if err != nil {
 			st.Problems = append(st.Problems, what+": "+err.Error())

@@ -17,7 +17,6 @@ type Decision struct {
 	Detail string // the reason with the members' names
 
 	Leader    uint64              // zero: no member names one
-	For       []uint64            // with Rescue: the voters that the move is for
 	Standings map[uint64]Standing // of the voters
 	Hold      time.Duration       // in force now
 
@@ -47,6 +46,9 @@ func Step(s State, l Look, set Settings) (State, Decision) {
 		j.rescue(cutOff)
 	default:
 		j.prefer()
+	}
+	if j.Reason == Leading {
+		j.examine(cutOff)
 	}
 	if j.Move() && set.Observe {
 		j.is(ModeObserve, "would ask for the lead: %s", j.Detail)
@@ -108,6 +110,18 @@ func (j *judge) follows() bool {
 	return true
 }
 
+// examine has the next poll find out whether voters are cut off although this leader reaches them.
+// It comes soon, because another member is about to take the leadership.
+func (j *judge) examine(cutOff []voter) {
+	for _, v := range cutOff {
+		j.Probe = true
+		j.Metrics = j.Metrics || v.Peer == Reached && v.standing != NoLeader
+		if v.Peer == NotAsked {
+			j.Again = soon
+		}
+	}
+}
+
 // rescue decides whether to take the lead for voters that are cut off.
 func (j *judge) rescue(cutOff []voter) {
 	now, leader := j.look.At, j.look.member(j.Leader)
@@ -116,7 +130,7 @@ func (j *judge) rescue(cutOff []voter) {
 		return
 	}
 	helped := slices.DeleteFunc(slices.Clone(cutOff), func(v voter) bool {
-		return now < max(v.ledUntil, v.vainUntil)
+		return now < v.cooldownUntil
 	})
 	if len(helped) == 0 {
 		j.is(InVain, "%s, as when this member led", signs(cutOff))
@@ -139,9 +153,6 @@ func (j *judge) rescue(cutOff []voter) {
 		return
 	}
 	if j.inTurn(j.due(first)) {
-		for _, v := range helped {
-			j.For = append(j.For, v.ID)
-		}
 		j.is(Rescue, "%s while %s leads", signs(helped), leader)
 	}
 }
@@ -170,7 +181,7 @@ func (j *judge) withoutCatchingUp(cutOff []voter) (rest []voter) {
 			j.pending()
 		case slices.Contains(leader.Snapshots, v.ID):
 			j.is(CatchingUp, "%s is sending a snapshot to %s", leader, v)
-		case v.standing == Mute && slices.Contains(leader.Links, v.ID):
+		case v.catchesUpWith(leader):
 			j.is(CatchingUp, "%s does not serve yet, but %s has a link to it", v, leader)
 		default:
 			rest = append(rest, v)
@@ -197,7 +208,7 @@ func (j *judge) prefer() {
 	}
 	why := fmt.Sprintf("this member's weight is %d, and that of the leader %s is %d",
 		j.set.Weight, leader, leader.Weight)
-	due := j.calmSince + j.set.ReturnAfter<<j.setbacks
+	due := max(j.calmSince+j.set.ReturnAfter<<j.setbacks, j.weightsAt)
 	if !j.after(due, Settling, why) {
 		return
 	}
