@@ -150,7 +150,7 @@ test-endpoints: ## twok endpoints on three apiservers with kube-proxy: on, fault
 	@$(ENDPOINTS_TEST)
 
 bench-endpoints: ## the same faults on stock Kubernetes and with twok endpoints, in one run; as root
-	@$(ENDPOINTS_TEST) -run Faults -stock
+	@$(ENDPOINTS_TEST) -run 'Faults|Pair' -stock
 
 # twok is built first, because the cluster's namespaces have no network to download its modules.
 test-pods: bin/twok ## gate: one failover of the shipped manifests, in pods on two nodes; as root

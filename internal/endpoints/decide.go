@@ -3,6 +3,7 @@ package endpoints
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -16,7 +17,9 @@ type view struct {
 	at     time.Time // when the slices were read
 	slices []slice   // those in the Service
 	own    verdict
-	local  []netip.Addr // this machine's addresses
+	local  []netip.Addr             // this machine's addresses
+	reach  map[netip.AddrPort]reach // of the other nodes
+	dryRun bool                     // nothing is written, so no other node would confirm a port
 
 	leases     []lease
 	leasesRead bool
@@ -40,7 +43,9 @@ type write struct {
 type plan struct {
 	// writes are made in their order. After one that fails, the rest must not be made.
 	writes   []write
-	target   netip.AddrPort // to be probed; zero if there is nothing to publish
+	target   netip.AddrPort   // to be probed; zero if there is nothing to publish
+	peers    []netip.AddrPort // of the other nodes, to be probed
+	pause    time.Duration    // the longest time until the next round
 	problems []Problem
 }
 
@@ -65,31 +70,77 @@ func (r *round) put(s slice, format string, args ...any) {
 // decide is the whole policy. A plan makes one change, and the next round sees its effect.
 func decide(cfg Config, m memory, v view) (plan, memory) {
 	r := &round{cfg: cfg, view: v, mine: find(v.slices, sliceName(cfg.Node))}
+	r.pause = interval
 	leaseName := r.ownLease()
-	r.memory = m.seeVerdict(v).seeStock(v).seeLeases(v, leaseName)
+	r.memory = m.seeVerdict(v).seeStock(v).seeSuspicions(v).seeLeases(v, leaseName)
 	for _, s := range v.slices {
 		if !s.ours() && s.Meta.Name != serviceName {
 			r.say(ForeignSlice, "stop the program that writes it, and delete it",
 				"the slice %s is in the Service and is not twok's", s.Meta.Name)
 		}
 	}
-	if r.mine != nil && !r.mine.ours() {
-		return r.plan, r.memory
+	if r.mine == nil || r.mine.ours() {
+		r.work(leaseName)
 	}
+	r.reportEmpty()
+	return r.plan, r.memory
+}
+
+// work takes the most urgent step that has something to write.
+func (r *round) work(leaseName string) {
 	address, ok := r.locate()
 	if !ok {
-		return r.plan, r.memory
+		return
 	}
-	if r.target = netip.AddrPortFrom(address, uint16(cfg.Port)); r.own.target != r.target {
-		r.own = verdict{state: Unknown}
-	}
-	r.servers = where(v.slices, func(s slice) bool {
+	r.servers = where(r.slices, func(s slice) bool {
 		return s.ours() && s.sound() && s.AddressType == familyOf(address)
 	})
+	r.target = netip.AddrPortFrom(address, uint16(r.choosePort(address)))
+	if r.own.target != r.target {
+		r.own = verdict{state: Unknown}
+	}
+	for _, s := range r.others() {
+		r.peers = append(r.peers, s.target(), s.announced())
+	}
+	r.peers = slices.DeleteFunc(r.peers, func(a netip.AddrPort) bool { return !a.IsValid() })
 	r.publish(r.describe(address, leaseName))
+	if len(r.writes) == 0 {
+		r.noteStock(r.stockVersion())
+	}
 	r.buryDead()
+	r.announce()
 	r.keepStock()
-	return r.plan, r.memory
+}
+
+// others are the slices of the other nodes.
+func (r *round) others() []slice {
+	return where(r.servers, func(s slice) bool { return s.Meta.Name != sliceName(r.cfg.Node) })
+}
+
+// announce writes what this publisher has to tell the others.
+func (r *round) announce() {
+	if len(r.writes) > 0 || r.mine == nil || !r.mine.sound() || r.dryRun {
+		return
+	}
+	want := r.mine.copy()
+	want.Meta.note(unreachedNote, strings.Join(r.unreached(), ","))
+	want.Meta.note(nextPortNote, r.nextPort())
+	want.Meta.note(reachedNote, strings.Join(r.confirmed(), ","))
+	if !maps.Equal(want.Meta.Annotations, r.mine.Meta.Annotations) {
+		r.put(want, "it tells the others which addresses it reaches, or which port it wants")
+	}
+}
+
+// reportEmpty names a Service without a ready endpoint, unless this round fills it.
+func (r *round) reportEmpty() {
+	fills := r.cfg.Mode == Enforce && slices.ContainsFunc(r.writes, func(w write) bool {
+		return w.slice != nil && w.slice.inService() && w.slice.ready()
+	})
+	if !fills && !slices.ContainsFunc(r.slices, slice.ready) {
+		r.say(ServiceEmpty, "set the mode enforce, or restart an apiserver without "+
+			"--endpoint-reconciler-type=none",
+			"the Service has no ready endpoint, so no pod reaches the API")
+	}
 }
 
 // publish brings the own slice in line with the verdict. want is that slice if the server is ready.
@@ -130,7 +181,9 @@ func (r *round) offer(want slice, listed bool) {
 	switch {
 	case !listed:
 	case !reflect.DeepEqual(want, r.mine.copy()):
-		why, beat = "its zones or settings have changed", false
+		why, beat = "its zones, its settings or the slice kubernetes have changed", false
+	case suspected(*r.mine, r.slices):
+		why = "the server is ready although another node does not reach it"
 	case r.mustBeat(want, r.at):
 		why = "the server is ready although the apiserver's lease is not renewed"
 	default:
@@ -147,13 +200,13 @@ func (r *round) offer(want slice, listed bool) {
 func (r *round) buryDead() {
 	for _, s := range inOrder(r.servers) {
 		if len(r.writes) == 0 && s.ready() && r.gone(s) {
-			r.withdraw(s, fmt.Sprintf("its node has shown no sign of life for %v", deadAfter))
+			r.withdraw(s, "its node shows no sign of life")
 		}
 	}
 }
 
 func (r *round) gone(s slice) bool {
-	return s.Meta.Name != sliceName(r.cfg.Node) && r.dead(s, r.at)
+	return s.Meta.Name != sliceName(r.cfg.Node) && (r.dead(s, r.at) || r.unanswered(s))
 }
 
 // withdraw hands a slice's zones to other ready slices, and then sets it to unready.

@@ -87,7 +87,7 @@ func (r *round) ownLease() string {
 		r.say(NoLease, "run the publisher beside an apiserver, with its host name; "+
 			"keep the feature APIServerIdentity on",
 			"no apiserver with the host name %s has an identity lease in kube-system, "+
-				"so nobody would notice if this node died", cmp.Or(r.cfg.Hostname, r.cfg.Node))
+				"so this node would stay published if it lost the API", cmp.Or(r.cfg.Hostname, r.cfg.Node))
 	}
 	return r.noted(leaseNote)
 }
@@ -128,13 +128,14 @@ func (r *round) apiserverPort() string {
 // that it had.
 func (r *round) describe(address netip.Addr, leaseName string) slice {
 	s := slice{Meta: meta{Name: sliceName(r.cfg.Node)}}.copy()
-	e := endpoint{Addresses: []string{address.String()}, NodeName: r.cfg.Node, Zone: r.ownZone()}
+	e := endpoint{Addresses: []string{address.String()}, NodeName: r.cfg.Node}
+	e.Zone = cmp.Or(r.ownZone(), noZone)
 	if r.mine != nil {
 		if s = r.mine.copy(); s.sound() {
 			e.Hints = s.Endpoints[0].Hints
 		}
 	}
-	s.AddressType, s.Ports, s.Endpoints = familyOf(address), https(r.cfg.Port), []endpoint{e}
+	s.AddressType, s.Ports, s.Endpoints = familyOf(address), https(int(r.target.Port())), []endpoint{e}
 	s.Meta.Labels[serviceLabel], s.Meta.Labels[managerLabel] = serviceName, manager
 	if r.node != nil {
 		s.Meta.Owners = []owner{{"v1", "Node", r.cfg.Node, r.node.Meta.UID}}
@@ -145,5 +146,6 @@ func (r *round) describe(address netip.Addr, leaseName string) slice {
 	if s.Meta.note(fallbackNote, ""); r.cfg.Fallback {
 		s.Meta.note(fallbackNote, "true")
 	}
+	s.Meta.note(stockNote, r.stockVersion())
 	return s.withReady(true)
 }

@@ -35,6 +35,9 @@ type memory struct {
 	ownLease sign
 	trusted  time.Time // since when the own lease moves; zero while it does not
 
+	readAt     time.Time       // when the slices were last read
+	suspicions map[string]sign // that are not answered, by slice
+
 	holders map[string]string // of the leases
 	parked  bool              // the stock slice was outside the Service in the last round
 	tried   string            // the version of the stock slice that was to be taken out

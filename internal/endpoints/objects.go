@@ -33,8 +33,15 @@ const (
 	portNote     = "twok/apiserver-port" // for the stock objects, which never name a proxy
 	relievedNote = "twok/relieved"       // the slice that last went unready and relied on this one
 
-	// noZone is the hint of an endpoint that serves no zone. An endpoint without any hint would
-	// switch zones off for the whole Service.
+	unreachedNote = "twok/unreached"     // SLICE=BEAT of each node that is not reached from here
+	nextPortNote  = "twok/next-port"     // a port that waits for another node's confirmation
+	reachedNote   = "twok/reached"       // IP:PORT of each such port that answers from here
+	stockNote     = "twok/stock-version" // of the stock slice, while that is in the Service
+	removingNote  = "twok/removing"      // at the stock slice, while `twok endpoints --remove` runs
+
+	// noZone is the hint of an endpoint that serves no zone, and the zone of one that is in none. An
+	// endpoint without a hint would switch zones off for the whole Service, and with Cilium so would
+	// one without a zone.
 	noZone = "twok-no-zone"
 )
 
@@ -176,7 +183,13 @@ func (s slice) inService() bool { return s.Meta.Labels[serviceLabel] == serviceN
 func (s slice) sound() bool { return len(s.Endpoints) == 1 && len(s.Endpoints[0].Addresses) == 1 }
 
 func (s slice) address() string { return s.Endpoints[0].Addresses[0] }
-func (s slice) zone() string    { return s.Endpoints[0].Zone }
+
+func (s slice) zone() string {
+	if z := s.Endpoints[0].Zone; z != noZone {
+		return z
+	}
+	return ""
+}
 
 func (s slice) hints() (zones []string) {
 	for _, z := range s.Endpoints[0].Hints.ForZones {

@@ -11,13 +11,14 @@ import (
 
 // foresee returns the writes of the next rounds, if each succeeds and nothing else changes.
 func foresee(cfg Config, m memory, v view) (all []write) {
-	for range burst {
+	for range 3 * burst {
 		var p plan
 		if p, m = decide(cfg, m, v); len(p.writes) == 0 {
 			break
 		}
-		all = append(all, p.writes...)
 		for _, w := range p.writes {
+			// Only the last state of each object is of interest, and not the steps that lead to it.
+			all = append(slices.DeleteFunc(all, func(o write) bool { return o.name() == w.name() }), w)
 			v = v.after(w)
 		}
 	}

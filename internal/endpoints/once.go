@@ -26,6 +26,7 @@ func Check(ctx context.Context, cfg Config) (Status, error) {
 	if err != nil {
 		return statusAfter(cfg, nil, plan{problems: append(denied, apiProblem(err))}), ctx.Err()
 	}
+	v.dryRun = true
 	p, _ := decide(cfg, memory{}, v)
 	if p.target.IsValid() {
 		pr := prober{cfg: cfg}
@@ -63,18 +64,32 @@ func Remove(ctx context.Context, cfg Config, tell func(string)) (deleted []strin
 		return nil, err
 	}
 	defer api.close()
-	ours, err := awaitStock(ctx, api, tell)
-	if err != nil || len(ours) == 0 {
+	ours, stock, err := awaitStock(ctx, api, tell)
+	if err != nil {
 		return nil, err
 	}
+	if len(ours) == 0 {
+		return nil, touchStock(ctx, api, "") // an earlier run may have been interrupted
+	}
+	// Cilium drops an address with each slice, and takes it back when the stock slice changes. The
+	// slices with addresses of their own go last, because they carry the pods until then.
+	ours = slices.Concat(
+		where(ours, func(s slice) bool { return s.sound() && stock.has(s) }),
+		where(ours, func(s slice) bool { return !s.sound() || !stock.has(s) }))
 	for _, s := range ours {
 		name := s.Meta.Name
+		if err := touchStock(ctx, api, name); err != nil {
+			return deleted, err
+		}
 		_, err := ask[struct{}](ctx, api, "delete the EndpointSlice "+name,
 			http.MethodDelete, slicesPath+"/"+name, nil)
 		if err != nil && statusOf(err) != http.StatusNotFound {
 			return deleted, err
 		}
 		deleted = append(deleted, name)
+	}
+	if err := touchStock(ctx, api, ""); err != nil {
+		return deleted, err
 	}
 	if err := sleep(ctx, 2*interval); err != nil {
 		return deleted, err
@@ -86,24 +101,42 @@ func Remove(ctx context.Context, cfg Config, tell func(string)) (deleted []strin
 	return deleted, err
 }
 
-// awaitStock returns the publishers' slices as soon as the Service can do without them.
-func awaitStock(ctx context.Context, api *client, tell func(string)) ([]slice, error) {
+// touchStock changes the stock slice, by a note that names the slice which is deleted next.
+func touchStock(ctx context.Context, api *client, next string) (err error) {
+	for range burst {
+		var stock *slice
+		stock, err = get[slice](ctx, api, "EndpointSlice", slicesPath, serviceName)
+		if err != nil || stock == nil || stock.Meta.Annotations[removingNote] == next {
+			return err
+		}
+		touched := stock.copy()
+		touched.Meta.note(removingNote, next)
+		if err = api.write(ctx, write{slice: &touched}); statusOf(err) != http.StatusConflict {
+			break
+		}
+	}
+	return err
+}
+
+// awaitStock returns the publishers' slices as soon as the Service can do without them, and the
+// stock slice.
+func awaitStock(ctx context.Context, api *client, tell func(string)) ([]slice, *slice, error) {
 	for end, first := time.Now().Add(reconcileWithin), true; ; first = false {
 		all, err := api.slicesInService(ctx)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		ours, stock := where(all, slice.ours), find(all, serviceName)
 		switch {
 		case len(ours) == 0, stock != nil && stock.ready():
-			return ours, nil
+			return ours, stock, nil
 		case time.Now().After(end):
-			return nil, ErrWouldBeEmpty
+			return nil, nil, ErrWouldBeEmpty
 		case first:
 			tell(fmt.Sprintf("waiting up to %v for an apiserver to fill the Service", reconcileWithin))
 		}
 		if err := sleep(ctx, interval); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
 }

@@ -20,11 +20,15 @@ const (
 	Unpublished  Code = "unpublished"
 	ForeignSlice Code = "foreign-slice"
 	TooManyZones Code = "too-many-zones"
+
+	ServiceEmpty    Code = "service-empty"
+	PortUnconfirmed Code = "port-unconfirmed"
 )
 
 // Codes are all of them.
 var Codes = []Code{NoAPI, NoPermission, NoNode, WrongAddress, NoZoneLabel, NoLease, ServerDown,
-	NoVerdict, LastReady, Reconciler, Unpublished, ForeignSlice, TooManyZones}
+	NoVerdict, LastReady, Reconciler, Unpublished, ForeignSlice, TooManyZones, ServiceEmpty,
+	PortUnconfirmed}
 
 // Problem is something that is not as it should be, with what to do about it.
 type Problem struct {

@@ -33,6 +33,7 @@ type Publisher struct {
 	log     *zap.Logger
 	out     io.Writer
 	metrics *metrics
+	peers   *peers
 	yield   chan struct{}
 	probed  chan struct{} // a probe has news for the loop
 
@@ -64,6 +65,7 @@ func New(cfg Config, log *zap.Logger, out io.Writer) (*Publisher, error) {
 		reader: reader{api: api, local: localAddresses}, turned: time.Now(),
 		status: statusAfter(cfg, nil, plan{}),
 	}
+	p.peers = newPeers(cfg, p.wake)
 	p.metrics = newMetrics(p.Status)
 	p.Health = daemon.Health{
 		Live: p.live, Ready: p.ready, Metrics: p.metrics.handler, Status: http.HandlerFunc(p.health),
@@ -77,6 +79,7 @@ func (p *Publisher) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
+	defer p.peers.wg.Wait()
 	defer cancel()
 	defer p.reader.api.close()
 	wg.Go(func() { p.keepProbing(ctx) })
@@ -105,6 +108,14 @@ func (p *Publisher) Run(ctx context.Context) error {
 // Yield makes Run return after the present round.
 func (p *Publisher) Yield() { close(p.yield) }
 
+// wake ends the pause before the next round.
+func (p *Publisher) wake() {
+	select {
+	case p.probed <- struct{}{}:
+	default:
+	}
+}
+
 // keepProbing runs apart from the loop, whose requests hang just when the server fails.
 func (p *Publisher) keepProbing(ctx context.Context) {
 	pr := prober{cfg: p.cfg}
@@ -131,10 +142,7 @@ func (p *Publisher) keepProbing(ctx context.Context) {
 		p.verdict = now
 		p.mu.Unlock()
 		if now.failing() || now.state != was.state {
-			select {
-			case p.probed <- struct{}{}:
-			default:
-			}
+			p.wake()
 		}
 		pause = interval - time.Since(began)
 	}
@@ -150,6 +158,8 @@ func (p *Publisher) turn(ctx context.Context) (pause time.Duration, forced bool,
 	v, problems, err := p.reader.read(ctx)
 	denied, mayWrite := p.reader.permissions()
 	if err == nil {
+		v.reach = p.peers.results()
+		v.dryRun = p.cfg.Mode == Observe
 		p.mu.Lock()
 		v.own = p.verdict
 		pl, p.memory = decide(p.cfg, p.memory, v)
@@ -162,6 +172,7 @@ func (p *Publisher) turn(ctx context.Context) (pause time.Duration, forced bool,
 			return 0, false, err
 		}
 	} else if err == nil && mayWrite {
+		p.peers.follow(ctx, pl.peers)
 		wrote, err = len(pl.writes) > 0, p.apply(ctx, pl.writes)
 	}
 	if ctx.Err() != nil {
@@ -181,7 +192,7 @@ func (p *Publisher) turn(ctx context.Context) (pause time.Duration, forced bool,
 
 	if !wrote && err == nil {
 		p.busy = 0
-		return interval, false, nil
+		return pl.pause, false, nil
 	}
 	if p.busy++; wrote {
 		p.reader.again()

@@ -37,12 +37,17 @@ type fakeAPI struct {
 func newFakeAPI(t *testing.T) *fakeAPI {
 	t.Parallel()
 	f := &fakeAPI{world: settled(t, "a", "b"), refuse: func(*http.Request) int { return 0 }}
-	delete(f.slices, "kubernetes-a")
+	f.remove("kubernetes-a")
+	f.racing = true // both machines have one address
 	s := httptest.NewTLSServer(f)
 	t.Cleanup(s.Close)
 	addr := netip.MustParseAddrPort(s.Listener.Addr().String())
 	f.at("a").address, f.cfg = addr.Addr(), f.at("a").cfg
 	f.cfg.Port, f.cfg.Server, f.cfg.ProbeTimeout = int(addr.Port()), s.URL, 10*second
+	f.cfg.APIServerPort = f.cfg.Port
+	f.edit("kubernetes-b", func(s *slice) { // the publisher probes it
+		s.Endpoints[0].Addresses, s.Ports = []string{addr.Addr().String()}, https(f.cfg.Port)
+	})
 	f.cfg.Kubeconfig = filepath.Join(t.TempDir(), "config")
 	err := os.WriteFile(f.cfg.Kubeconfig, []byte(`{current-context: x, contexts: [{name: x, context: {cluster: x}}],
 clusters: [{name: x, cluster: {server: "`+s.URL+`", insecure-skip-tls-verify: true}}]}`), 0o600)
@@ -81,7 +86,7 @@ func (f *fakeAPI) answer(method, at string, body []byte) (int, any) {
 		allowed := !strings.Contains(string(body), `"verb":"`+f.denied+`"`)
 		return 201, map[string]any{"status": map[string]bool{"allowed": allowed}}
 	case method == http.MethodDelete:
-		delete(f.slices, path.Base(at))
+		f.remove(path.Base(at))
 		return 200, nil
 	case method != http.MethodGet:
 		var x write
@@ -298,4 +303,20 @@ func TestReadThatAlwaysOutlastsTheTimeoutIsWaitedFor(t *testing.T) {
 	defer p.close()
 	target := netip.AddrPortFrom(f.at("a").address, uint16(f.cfg.Port))
 	lab.Until(t, "a probe succeeds", func() bool { return p.probe(t.Context(), target).state == Ready })
+}
+
+func TestRemoveLeavesEachConsumerABackend(t *testing.T) {
+	for _, reconciling := range [][]string{{"10.0.0.1", "10.0.0.2", "10.0.0.3"}, {"10.0.0.3"}} {
+		t.Run(fmt.Sprint(reconciling), func(t *testing.T) {
+			f := newFakeAPI(t)
+			f.world = settled(t, "a", "b", "c")
+			f.reconcile("IPv4", reconciling...)
+			if _, err := Remove(t.Context(), f.cfg, func(string) {}); err != nil {
+				t.Fatal(err)
+			}
+			if got := f.route("a"); !slices.Equal(got, reconciling) || len(f.slices[serviceName].Meta.Annotations) > 0 {
+				t.Errorf("pods go to %v: %+v", got, f.slices)
+			}
+		})
+	}
 }

@@ -21,6 +21,7 @@ func TestRandomSchedules(t *testing.T) {
 			t.Parallel()
 			rnd := rand.New(rand.NewPCG(uint64(seed), 0))
 			w := newWorld(t, []string{"IPv4", "IPv6"}[rnd.IntN(2)], strings.Fields(layouts[seed%len(layouts)])...)
+			w.racing = true
 			port := []int{6443, 6443, 7443}[rnd.IntN(3)]
 			for _, m := range w.machines {
 				m.cfg.Port, m.reconciles = port, true
@@ -105,7 +106,7 @@ func (w *world) isRight() {
 	w.stockNames(working...)
 	roomy := len(w.machines[0].cfg.Zones)+len(w.machines) <= maxHints
 	for _, m := range w.machines {
-		got := w.route(m.zone, true)
+		got := w.route(m.zone)
 		local := w.addresses(func(o *machine) bool { return w.serves(o) && o.zone == m.zone && !o.cfg.Fallback })
 		witness := w.addresses(func(o *machine) bool { return w.serves(o) && o.cfg.Fallback })
 		switch {

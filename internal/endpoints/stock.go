@@ -15,9 +15,12 @@ import (
 func (r *round) keepStock() {
 	may := len(r.writes) == 0 && r.own.state == Ready && r.mine != nil && r.mine.ready()
 	if stock := find(r.slices, serviceName); stock != nil {
-		if r.mayPark(*stock) && may {
-			r.tried = stock.Meta.ResourceVersion
-			r.park(*stock, "the publishers' slices replace it in the Service")
+		switch {
+		case !r.mayPark(*stock) || !may:
+		case stock.ready():
+			r.empty(*stock)
+		default:
+			r.park(*stock, "the publishers' slices have replaced it in the Service")
 		}
 		return
 	}
@@ -46,7 +49,7 @@ func (r *round) mayPark(stock slice) bool {
 			strings.Join(missing, ", "))
 		return false
 	case !stock.ready():
-		return true // the last apiserver that reconciled has ended
+		return true // it was emptied, or the last apiserver that reconciled has ended
 	case r.at.Before(r.nextTry):
 		r.say(Reconciler, flag, "zones are off, because an apiserver still reconciles: "+
 			"it has put the slice kubernetes back into the Service")

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"twok/testing/lab/consumer"
 )
 
 // store keeps objects as the API does: by version, and through JSON.
@@ -18,9 +20,33 @@ type store struct {
 	slices  map[string]slice
 	legacy  *legacy
 	version int
+
+	consumers map[string]consumer.Consumer // they get each event
+	starved   []string                     // the consumers that an event has left without a backend
 }
 
-func viaJSON[T any](in T) (out T) {
+// notify gives the consumers the present state of a slice.
+func (s *store) notify(name string) {
+	var event *consumer.Slice
+	if x, ok := s.slices[name]; ok {
+		event = new(convert[consumer.Slice](x))
+	}
+	for who, c := range s.consumers {
+		had := len(c.Route("")) > 0
+		if c.Apply(name, event); had && len(c.Route("")) == 0 {
+			s.starved = append(s.starved, who)
+		}
+	}
+}
+
+func (s *store) remove(name string) {
+	delete(s.slices, name)
+	s.notify(name)
+}
+
+func viaJSON[T slice | legacy](in T) T { return convert[T](in) }
+
+func convert[To, From slice | legacy | consumer.Slice](in From) (out To) {
 	b, err := json.Marshal(in)
 	if err == nil {
 		err = json.Unmarshal(b, &out)
@@ -55,6 +81,7 @@ func (s *store) write(w write) bool {
 	if !reflect.DeepEqual(old, next) {
 		next.Meta.ResourceVersion = version
 		s.slices[next.Meta.Name] = next
+		s.notify(next.Meta.Name)
 	}
 	return true
 }
@@ -100,6 +127,8 @@ type machine struct {
 
 	memory  memory
 	verdict verdict
+	reach   map[netip.AddrPort]reach
+	cutFrom []*machine
 	early   view // what a round reads before the slices
 	pending []write
 	last    plan
@@ -114,6 +143,8 @@ type world struct {
 	ticks    int
 	family   string
 	frozen   bool // nobody can write
+	firewall bool // only the port 6443 is open between the nodes
+	racing   bool // apiservers and publishers may leave Cilium without a backend for a moment
 	writes   int
 	log      []string
 }
@@ -123,6 +154,7 @@ const tick = 250 * time.Millisecond
 // newWorld takes machines such as "a", "a2:a" (in zone a), "b:" (no zone) and "c*" (a witness).
 func newWorld(t testing.TB, family string, machines ...string) *world {
 	w := &world{TB: t, store: store{slices: map[string]slice{}}, now: time.Unix(1e9, 0), family: family}
+	w.consumers = consumer.All()
 	for i, text := range machines {
 		m := &machine{cfg: Defaults(), address: netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)})}
 		if family == "IPv6" {
@@ -139,6 +171,10 @@ func newWorld(t testing.TB, family string, machines ...string) *world {
 	}
 	w.reconcile(family, w.addresses(func(*machine) bool { return true })...)
 	t.Cleanup(func() {
+		// With one address no order of the writes helps. They follow each other at once.
+		if len(w.starved) > 0 && !w.racing && len(w.machines) > 1 {
+			t.Errorf("without a backend: %q", w.starved)
+		}
 		if t.Failed() {
 			t.Log(strings.Join(w.log[max(0, len(w.log)-60):], "\n"))
 		}
@@ -161,9 +197,34 @@ func (w *world) addresses(of func(*machine) bool) (all []string) {
 
 func (m *machine) up() bool { return !m.down && !m.serverDown }
 
-// serves says whether the published port works. Any other port than 6443 is a proxy's.
-func (w *world) serves(m *machine) bool {
-	return m.up() || !m.down && m.cfg.Port != 6443 && slices.ContainsFunc(w.machines, (*machine).up)
+// serves says whether the wanted port works.
+func (w *world) serves(m *machine) bool { return w.servesAt(m, uint16(m.cfg.Port)) }
+
+// servesAt takes any other port than 6443 for a proxy's.
+func (w *world) servesAt(m *machine, port uint16) bool {
+	return m.up() || !m.down && port != 6443 && slices.ContainsFunc(w.machines, (*machine).up)
+}
+
+func target(m *machine, port uint16) netip.AddrPort { return netip.AddrPortFrom(m.address, port) }
+
+func (w *world) cut(a, b string) {
+	w.at(a).cutFrom = append(w.at(a).cutFrom, w.at(b))
+	w.at(b).cutFrom = append(w.at(b).cutFrom, w.at(a))
+}
+
+// probePeers is one probe of each address that a publisher follows.
+func (w *world) probePeers(m *machine) {
+	results := map[netip.AddrPort]reach{}
+	for _, peer := range m.last.peers {
+		results[peer] = reach{misses: m.reach[peer].misses + 1}
+		for _, o := range w.machines {
+			open := !slices.Contains(m.cutFrom, o) && (!w.firewall || peer.Port() == 6443)
+			if o.address == peer.Addr() && open && w.servesAt(o, peer.Port()) {
+				results[peer] = reach{answered: true}
+			}
+		}
+	}
+	m.reach = results
 }
 
 func (w *world) note(format string, args ...any) {
@@ -190,8 +251,10 @@ func (w *world) pass() {
 		}
 		if m.down || m.stopped {
 			m.memory, m.verdict, m.early, m.pending, m.last = memory{}, verdict{}, view{}, nil, plan{}
+			m.reach = nil
 		} else if (w.ticks+i)%4 == 0 && m.last.target.IsValid() {
-			state := map[bool]State{true: Ready, false: Unready}[w.serves(m)]
+			state := map[bool]State{true: Ready, false: Unready}[w.servesAt(m, m.last.target.Port())]
+			w.probePeers(m)
 			m.verdict = m.verdict.after(sample{target: m.last.target, at: w.now, state: state})
 		}
 	}
@@ -221,7 +284,7 @@ func (w *world) readEarly(m *machine) view {
 // view is what a machine would read now.
 func (w *world) view(m *machine) view {
 	v := w.readEarly(m)
-	v.at, v.slices, v.own = w.now, w.inService(), m.verdict
+	v.at, v.slices, v.own, v.reach = w.now, w.inService(), m.verdict, m.reach
 	return v
 }
 
@@ -239,7 +302,7 @@ func (w *world) step(m *machine) {
 		m.early = w.readEarly(m)
 	default:
 		v := m.early
-		v.at, v.slices, v.own = w.now, w.inService(), m.verdict
+		v.at, v.slices, v.own, v.reach = w.now, w.inService(), m.verdict, m.reach
 		m.last, m.memory = decide(m.cfg, m.memory, v)
 		m.early, m.pending = view{}, m.last.writes
 	}
@@ -305,27 +368,19 @@ func (w *world) shows(want string) {
 	}
 }
 
-// route returns the addresses that pods of a zone are sent to. kube-proxy needs a hint on each ready
-// endpoint. Cilium up to 1.19, which is strict, needs one on the unready ones too.
-func (w *world) route(zone string, strict bool) []string {
-	var all, hinted []string
-	usable := true
-	for _, s := range w.inService() {
-		for _, e := range s.Endpoints {
-			ready := e.Conditions.Ready == nil || *e.Conditions.Ready
-			usable = usable && (len(e.Hints.ForZones) > 0 || !ready && !strict)
-			if ready {
-				all = append(all, e.Addresses...)
-			}
-			if ready && slices.Contains(e.Hints.ForZones, named{zone}) {
-				hinted = append(hinted, e.Addresses...)
-			}
+// route returns the addresses that pods of a zone are sent to, on which all consumers must agree.
+func (w *world) route(zone string) (addresses []string) {
+	w.Helper()
+	want := w.consumers["kube-proxy"].Route(zone)
+	for who, c := range w.consumers {
+		if got := c.Route(zone); !slices.Equal(got, want) {
+			w.Fatalf("%s: %s sends zone %s to %v, and kube-proxy to %v", w.picture(), who, zone, got, want)
 		}
 	}
-	if usable && len(hinted) > 0 {
-		return hinted
+	for _, target := range want {
+		addresses = append(addresses, netip.MustParseAddrPort(target).Addr().String())
 	}
-	return all
+	return addresses
 }
 
 // rests checks that nothing is written for a while.

@@ -108,18 +108,37 @@ func TestIPv6(t *testing.T) {
 	s.goes("an apiserver is killed", o.after, "a>a b>a")
 }
 
+// On a pair with agents, the node dies whose etcd leads.
+func TestDeadNodeOfAPair(t *testing.T) {
+	o := cluster.Options{Real: true, Mode: "supervise", AgentFlags: []string{"--claim-after", "5s"}}
+	o.Members = 2
+	s := newStand(t, o, "10.0.0.1", none)
+	s.fromStart()
+	s.k.Lead("b")
+	s.settle()
+	_, err := s.WaitWhole(lab.Context(t), nil)
+	s.Must(err)
+	met := s.follow(s.faults()[2].begin)
+	s.note("twok, a node of a pair dies: %v", met)
+	if s.goes("a node dies", met.after, "a>a b>a"); !met.over {
+		t.Errorf("%v: %v", met, met.err)
+	}
+}
+
 // fault hits zone b.
 type fault struct {
 	name       string
 	begin, end func()
 }
 
+func (s *stand) nft(site, script string) {
+	_, err := s.Output(lab.Context(s.t), site, "nft", "-f", s.write("rules.nft", script))
+	s.Must(err)
+}
+
 func (s *stand) faults() []fault {
 	nft := func(script string) func() {
-		return func() {
-			_, err := s.Output(lab.Context(s.t), "b", "nft", "-f", s.write("quorum.nft", script))
-			s.Must(err)
-		}
+		return func() { s.nft("b", script) }
 	}
 	drops := ""
 	for _, z := range s.zones {
@@ -323,8 +342,15 @@ func (s *stand) stockNames(sites ...string) {
 // apiserver, so no slice changes.
 func (s *stand) publishProxy() {
 	const proxies = "a:7445=a b:7445=b c:7445=c"
-	s.works("the proxies are published", atHome, func() {
+	s.nft("b", fmt.Sprintf("table inet wall {\nchain in {\ntype filter hook input priority 0;\n"+
+		"iifname != lo tcp dport %d drop\n}\n}\n", proxyPort))
+	s.works("a firewall closes the proxy's port at b", atHome, func() {
 		s.mountSettings("port", strconv.Itoa(proxyPort))
+		s.shows("a:7445=a b=b c:7445=c")
+		s.says("b", "no other publisher has reached")
+	})
+	s.works("the proxies are published", atHome, func() {
+		s.nft("b", "delete table inet wall\n")
 		s.shows(proxies)
 	})
 	s.stockNames(s.zones...)

@@ -83,6 +83,7 @@ func newStand(t *testing.T, o cluster.Options, clusterIP string, flags ...string
 		s.k.Flags[z] = flags
 	}
 	s.k.Start(s.zones...)
+	s.replay()
 	for _, z := range s.zones {
 		s.addNode(z, z, `"node-role.kubernetes.io/control-plane": "",`)
 		s.addNode(worker(z), z, "")

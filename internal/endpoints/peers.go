@@ -1,0 +1,92 @@
+package endpoints
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"net/http"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"twok/internal/roundtrip"
+)
+
+// peerInterval is the time between two probes of another node.
+const peerInterval = interval / 2
+
+// peers probes the addresses of the other nodes. That never makes a slice ready.
+type peers struct {
+	cfg  Config
+	news func() // an address is lost, or answers again
+	wg   sync.WaitGroup
+
+	mu    sync.Mutex
+	stops map[netip.AddrPort]context.CancelFunc
+	reach map[netip.AddrPort]reach
+}
+
+func newPeers(cfg Config, news func()) *peers {
+	return &peers{cfg: cfg, news: news,
+		stops: map[netip.AddrPort]context.CancelFunc{}, reach: map[netip.AddrPort]reach{}}
+}
+
+// follow probes these addresses from now on, until ctx ends.
+func (p *peers) follow(ctx context.Context, targets []netip.AddrPort) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for target, stop := range p.stops {
+		if !slices.Contains(targets, target) {
+			stop()
+			delete(p.stops, target)
+			delete(p.reach, target)
+		}
+	}
+	for _, target := range targets {
+		if p.stops[target] == nil {
+			ctx, stop := context.WithCancel(ctx)
+			p.stops[target] = stop
+			p.wg.Go(func() { p.keepProbing(ctx, target) })
+		}
+	}
+}
+
+func (p *peers) results() map[netip.AddrPort]reach {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return maps.Clone(p.reach)
+}
+
+func (p *peers) keepProbing(ctx context.Context, target netip.AddrPort) {
+	c := &client{cfg: p.cfg, server: "https://" + target.String(), direct: true}
+	defer c.close()
+	var meter roundtrip.Meter
+	for was := (reach{}); ctx.Err() == nil; {
+		began := time.Now()
+		within, cancel := context.WithTimeout(ctx, meter.Timeout(p.cfg.ProbeTimeout))
+		_, err := c.call(within, http.MethodGet, "/livez?exclude=etcd", nil)
+		cancel()
+		var now reach
+		switch {
+		case err == nil || statusOf(err) != 0:
+			now.answered = true
+			meter.Add(time.Since(began))
+		case stateOf(err) == Unready:
+			now.misses = was.misses + 1
+		}
+		if errors.Is(err, context.DeadlineExceeded) {
+			meter.Miss()
+		}
+		p.mu.Lock()
+		if ctx.Err() == nil {
+			p.reach[target] = now
+		}
+		p.mu.Unlock()
+		if now.lost() != was.lost() {
+			p.news()
+		}
+		was = now
+		_ = sleep(ctx, peerInterval-time.Since(began)) // the loop's condition has its error
+	}
+}

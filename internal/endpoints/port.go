@@ -1,0 +1,63 @@
+package endpoints
+
+import (
+	"net/netip"
+	"slices"
+	"strconv"
+)
+
+// A probe from the same machine passes a firewall that pods on other nodes do not. So a port other
+// than the apiserver's is first only announced, and is published when another node has reached it.
+
+// choosePort returns the port to publish now.
+func (r *round) choosePort(address netip.Addr) int {
+	wanted := netip.AddrPortFrom(address, uint16(r.cfg.Port))
+	apiserver, err := strconv.Atoi(r.apiserverPort())
+	current := apiserver
+	if r.mine != nil && len(r.mine.Ports) > 0 {
+		current = r.mine.Ports[0].Port
+	}
+	confirms := func(s slice) bool { return slices.Contains(s.list(reachedNote), wanted.String()) }
+	known := err != nil || r.cfg.Port == current || r.cfg.Port == apiserver
+	if known || r.dryRun || r.alone(address) || slices.ContainsFunc(r.others(), confirms) {
+		return r.cfg.Port
+	}
+	r.say(PortUnconfirmed, "let that port listen on this address, and open it in the firewall",
+		"no other publisher has reached %v, so the port %d stays published", wanted, current)
+	return current
+}
+
+// alone says whether the cluster has no other control-plane node that could confirm a port.
+func (r *round) alone(address netip.Addr) bool {
+	another := func(a string) bool { return a != address.String() }
+	stock := r.stockSlice()
+	return len(r.others()) == 0 &&
+		(stock == nil || !slices.ContainsFunc(stock.readyAddresses(), another))
+}
+
+// nextPort is the own slice's announcement.
+func (r *round) nextPort() string {
+	if len(r.mine.Ports) > 0 && r.mine.Ports[0].Port == r.cfg.Port {
+		return ""
+	}
+	return strconv.Itoa(r.cfg.Port)
+}
+
+// announced is the address that a slice's publisher wants confirmed. It is not valid without one.
+func (s slice) announced() netip.AddrPort {
+	port, err := strconv.ParseUint(s.Meta.Annotations[nextPortNote], 10, 16)
+	if err != nil || !s.target().IsValid() {
+		return netip.AddrPort{}
+	}
+	return netip.AddrPortFrom(s.target().Addr(), uint16(port))
+}
+
+// confirmed returns the announced addresses that answer from here.
+func (r *round) confirmed() (entries []string) {
+	for _, s := range r.others() {
+		if r.reach[s.announced()].answered {
+			entries = append(entries, s.announced().String())
+		}
+	}
+	return entries
+}

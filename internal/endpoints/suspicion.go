@@ -1,0 +1,108 @@
+package endpoints
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+)
+
+// A dead node cannot withdraw its slice. So each publisher probes the other nodes, and lists in its
+// own slice those that it does not reach, each with that node's beat. A node that lives answers by
+// raising its beat. The list stays as it is for as long as the node is not reached, so a partial
+// partition costs two writes, however long it lasts.
+
+// answerWithin is how long a node has for its answer, beside the time of the links: one round that
+// has just begun, and the next one.
+const answerWithin = 2 * interval
+
+// reach is what the probes of another node's address say.
+type reach struct {
+	answered bool // the last one was
+	misses   int  // in a row
+}
+
+func (r reach) lost() bool { return r.misses >= inARow }
+
+// target is what pods connect to. It is not valid for a slice that somebody has spoiled.
+func (s slice) target() netip.AddrPort {
+	address, err := netip.ParseAddr(s.address())
+	if err != nil || len(s.Ports) == 0 {
+		return netip.AddrPort{}
+	}
+	return netip.AddrPortFrom(address, uint16(s.Ports[0].Port))
+}
+
+func (s slice) list(note string) []string {
+	return strings.FieldsFunc(s.Meta.Annotations[note], func(r rune) bool { return r == ',' })
+}
+
+// suspicion is the entry that asks a slice's publisher for an answer.
+func (s slice) suspicion() string { return s.Meta.Name + "=" + s.Meta.Annotations[beatNote] }
+
+// entryFor returns the slice's entry about another one, answered or not, or "".
+func (s slice) entryFor(other slice) string {
+	for _, entry := range s.list(unreachedNote) {
+		if strings.HasPrefix(entry, other.Meta.Name+"=") {
+			return entry
+		}
+	}
+	return ""
+}
+
+// suspected says whether a ready slice has an entry about s that is not answered.
+func suspected(s slice, all []slice) bool {
+	return slices.ContainsFunc(all, func(o slice) bool {
+		return o.ours() && o.ready() && o.entryFor(s) == s.suspicion()
+	})
+}
+
+func answerTimeout(v view) time.Duration { return answerWithin + 10*v.own.roundTrip }
+
+// seeSuspicions notes since when each one is open. The time begins anew after the API or the own
+// server has failed, because then nobody may have been able to answer.
+func (m memory) seeSuspicions(v view) memory {
+	before := m.suspicions
+	if v.own.failing() || v.at.Sub(m.readAt) > answerTimeout(v) {
+		before = nil
+	}
+	m.suspicions = map[string]sign{}
+	for _, s := range v.slices {
+		if s.ours() && s.ready() && suspected(s, v.slices) {
+			m.suspicions[s.Meta.Name] = before[s.Meta.Name].see(s.suspicion(), v.at)
+		}
+	}
+	m.readAt = v.at
+	return m
+}
+
+// unreached returns the entries that the own slice should have.
+func (r *round) unreached() (entries []string) {
+	for _, s := range r.others() {
+		probes, entry := r.reach[s.target()], r.mine.entryFor(s)
+		if entry == "" && probes.lost() && s.ready() {
+			entry = s.suspicion()
+		}
+		if entry != "" && !probes.answered {
+			entries = append(entries, entry)
+		}
+	}
+	return entries
+}
+
+// unanswered says whether nobody reaches a node, and it has not answered in time. A node that is
+// reached from here and does not list it speaks for it, because in a partial partition the node's
+// own publisher may need some seconds to find another apiserver.
+func (r *round) unanswered(s slice) bool {
+	open, ok := r.suspicions[s.Meta.Name]
+	if !ok || !r.reach[s.target()].lost() {
+		return false
+	}
+	if left := answerTimeout(r.view) - r.at.Sub(open.since); left > 0 {
+		r.pause = min(r.pause, left)
+		return false
+	}
+	return !slices.ContainsFunc(r.others(), func(o slice) bool {
+		return o.ready() && !r.reach[o.target()].lost() && o.entryFor(s) == ""
+	})
+}

@@ -1,0 +1,109 @@
+package endpoints
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestDeadNodeIsWithdrawnSoon(t *testing.T) {
+	for machines, want := range map[string]string{
+		"a b c*": "a=a !b=b c=c,b", "a b": "a=a,b !b=b", "a b c d e": "a=a,b !b=b c=c d=d e=e",
+	} {
+		w := settled(t, strings.Fields(machines)...)
+		w.at("b").down = true
+		w.run(5 * second)
+		w.shows(want)
+		w.rests(time.Minute)
+	}
+}
+
+// Nobody reaches the API until the takeover, however long that takes.
+func TestDeadNodeOfAPair(t *testing.T) {
+	w := settled(t, "a", "b")
+	w.at("b").down, w.at("a").serverDown = true, true
+	w.run(20 * second)
+	w.at("a").serverDown = false
+	w.run(5 * second)
+	w.shows("a=a,b !b=b")
+}
+
+func TestLivingNodeIsNotWithdrawn(t *testing.T) {
+	for name, fault := range map[string]func(*world){
+		"a partial partition": func(w *world) { w.cut("a", "b") },
+		"and its publisher has ended": func(w *world) {
+			w.cut("a", "b")
+			w.at("b").stopped = true
+		},
+		"no other node reaches it": func(w *world) {
+			w.cut("a", "b")
+			w.cut("c", "b")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := settled(t, "a", "b", "c*")
+			fault(w)
+			for range 40 {
+				w.run(tick)
+				w.shows("a=a b=b c=c")
+			}
+			w.rests(5 * time.Minute)
+		})
+	}
+}
+
+func TestNodeDiesDuringAPartialPartition(t *testing.T) {
+	w := settled(t, "a", "b", "c*")
+	w.cut("a", "b")
+	w.run(time.Minute)
+	w.at("b").down = true
+	w.run(5 * second)
+	w.shows("a=a !b=b c=c,b")
+}
+
+func TestNewPortIsConfirmedFirst(t *testing.T) {
+	w := settled(t, "a", "b", "c*")
+	ports := func(want int) {
+		t.Helper()
+		for _, s := range w.inService() {
+			if s.Ports[0].Port != want || !s.ready() {
+				t.Fatalf("%+v, want the port %d", s, want)
+			}
+		}
+	}
+	w.firewall = true
+	for _, m := range w.machines {
+		m.cfg.Port = 7445
+	}
+	w.run(10 * second)
+	w.rests(time.Minute)
+	if ports(6443); codesOf(w.at("a").last.problems) != "port-unconfirmed" {
+		t.Errorf("a says %v", w.at("a").last.problems)
+	}
+	w.firewall = false
+	w.run(10 * second)
+	ports(7445)
+	w.rests(time.Minute)
+}
+
+func TestOnlyNodeNeedsNoConfirmation(t *testing.T) {
+	w := newWorld(t, "IPv4", "a")
+	w.at("a").cfg.Port = 7445
+	if w.run(10 * second); w.slices["kubernetes-a"].Ports[0].Port != 7445 {
+		t.Error(w.slices)
+	}
+}
+
+func TestEmptyServiceIsAProblem(t *testing.T) {
+	w := newWorld(t, "IPv4", "a", "b")
+	w.remove(serviceName)
+	w.starved = nil
+	m := w.at("a")
+	m.verdict = m.verdict.after(sample{target: target(m, 6443), state: Ready})
+	for mode, want := range map[Mode]string{Observe: "service-empty", Enforce: ""} {
+		m.cfg.Mode = mode
+		if p, _ := decide(m.cfg, memory{}, w.view(m)); codesOf(p.problems) != want {
+			t.Errorf("%s: %v", mode, p.problems)
+		}
+	}
+}
