@@ -120,7 +120,8 @@ func TestManifests(t *testing.T) {
 		t.Errorf("%+v, %v", index, err)
 	}
 	has(t, "the manifests with the image", sh(t, "grep -rl "+digest+" manifests"),
-		"arbiter-http.yaml", "arbiter-server.yaml", "operator.yaml", "control-plane/talos.yaml")
+		"arbiter-http.yaml", "arbiter-server.yaml", "operator.yaml", "control-plane/talos.yaml",
+		"proxy/twok-proxy.yaml", "leader-sidecar/pod.yaml")
 	has(t, "arbiter-s3.yaml", sh(t, "cat manifests/arbiter-s3.yaml"), "kind: StatefulSet", "s3://")
 }
 

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -14,7 +15,10 @@ const (
 	placeholder  = "localhost/twok:dev"
 )
 
-// manifests renders each kustomization to one file, and copies the patches for control planes. The
+// copied are the folders of static pods and patches, which no kustomization renders.
+var copied = []string{"control-plane", "leader-sidecar", "proxy"}
+
+// manifests renders each kustomization to one file, and copies the static pods and patches. The
 // image's name is replaced as text, because kustomize does not find it in a policy or a patch.
 func (d dist) manifests(ctx context.Context, image string) error {
 	return eachFile(manifestsDir, func(name string, text []byte) (err error) {
@@ -28,7 +32,7 @@ func (d dist) manifests(ctx context.Context, image string) error {
 			if text, err = tool(ctx, "kustomize", "build", path.Join(manifestsDir, dir)); err != nil {
 				return err
 			}
-		case !strings.HasPrefix(name, "control-plane/"):
+		case !slices.Contains(copied, strings.Split(name, "/")[0]):
 			return nil
 		}
 		file := filepath.Join(d.out, "manifests", name)

@@ -22,7 +22,7 @@ spec:
         # and put brackets around $(NODE_IP) below if it is an IPv6 address.
         - {name: NODE_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
         - {name: TWOK_CONFIG_DIR, value: /etc/twok/leader}
-        - {name: TWOK_HEALTH_LISTEN, value: "127.0.0.1:7381"}
+        - {name: TWOK_HEALTH_LISTEN, value: ":7381"}
         - {name: TWOK_CLIENT_URL, value: "https://127.0.0.1:2379"}
         - {name: TWOK_CLIENT_CERT, value: /etc/kubernetes/pki/etcd/healthcheck-client.crt}
         - {name: TWOK_CLIENT_KEY, value: /etc/kubernetes/pki/etcd/healthcheck-client.key}

@@ -34,7 +34,7 @@ machine:
               - {name: NODE_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
               - {name: TWOK_CONFIG_DIR, value: /etc/twok/settings}
               - {name: TWOK_DATA_DIR, value: /var/lib/etcd}
-              - {name: TWOK_HEALTH_LISTEN, value: "127.0.0.1:7380"}
+              - {name: TWOK_HEALTH_LISTEN, value: ":7380"}
               - {name: TWOK_CLIENT_URL, value: "https://127.0.0.1:2379"}
               - {name: TWOK_CLIENT_CERT, value: /system/secrets/etcd/admin.crt}
               - {name: TWOK_CLIENT_KEY, value: /system/secrets/etcd/admin.key}

@@ -22,9 +22,13 @@ spec:
             httpGet: {path: /livez, port: 7381}
           resources:
             requests: {cpu: 10m, memory: 32Mi}
+            limits: {cpu: 200m, memory: 128Mi} # a quota may refuse a pod without them
           volumeMounts:
             - {name: twok-leader, mountPath: /etc/twok/leader}
+          # For the Pod Security level restricted. If etcd runs as root, give runAsUser: 65532 here.
           securityContext:
+            runAsNonRoot: true
+            seccompProfile: {type: RuntimeDefault}
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}

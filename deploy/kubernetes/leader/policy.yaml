@@ -1,5 +1,6 @@
 # Set the image of twok. Settings are the keys of the ConfigMap twok-leader in the pods' namespace,
-# which may be missing. The sidecar gets the Secrets that etcd's container has, at the same paths.
+# which may be missing. The sidecar gets the Secrets that etcd's container has, at the same paths,
+# and that container's user, so that Pod Security admits both or neither.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicy
 metadata:
@@ -22,6 +23,9 @@ spec:
       expression: >
         object.spec.containers.filter(c, c.name == "etcd")[0].?volumeMounts.orValue([]).filter(m,
           object.spec.volumes.exists(v, v.name == m.name && (has(v.secret) || has(v.projected))))
+    - name: user
+      expression: >
+        dyn(object.spec.containers.filter(c, c.name == "etcd")[0]).?securityContext.orValue({})
   mutations:
     - patchType: JSONPatch
       jsonPatch:
@@ -52,7 +56,8 @@ spec:
                   httpGet: Object.spec.containers.livenessProbe.httpGet{path: "/livez", port: 7381}
                 },
                 resources: Object.spec.containers.resources{
-                  requests: {"cpu": "10m", "memory": "32Mi"}
+                  requests: {"cpu": "10m", "memory": "32Mi"},
+                  limits: {"cpu": "200m", "memory": "128Mi"}
                 },
                 volumeMounts: [
                   Object.spec.containers.volumeMounts{
@@ -62,6 +67,9 @@ spec:
                 securityContext: Object.spec.containers.securityContext{
                   allowPrivilegeEscalation: false,
                   readOnlyRootFilesystem: true,
+                  seccompProfile: Object.spec.containers.securityContext.seccompProfile{
+                    type: "RuntimeDefault"
+                  },
                   capabilities: Object.spec.containers.securityContext.capabilities{drop: ["ALL"]}
                 }
               }
@@ -72,7 +80,11 @@ spec:
             value: Object.spec.containers.volumeMounts{
               name: m.name, mountPath: m.mountPath, subPath: m.?subPath.orValue(""), readOnly: true
             }
-          })
+          }) + ["runAsNonRoot", "runAsUser", "runAsGroup"].filter(k, k in variables.user).map(k,
+            JSONPatch{
+              op: "add", value: variables.user[k],
+              path: "/spec/containers/" + string(size(object.spec.containers)) + "/securityContext/" + k
+            })
 ---
 # The policy holds in all namespaces.
 apiVersion: admissionregistration.k8s.io/v1

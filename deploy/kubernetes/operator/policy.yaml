@@ -15,6 +15,14 @@ spec:
   matchConditions:
     - name: etcd-first
       expression: object.spec.containers[0].name == "etcd" && has(object.spec.containers[0].command)
+  # The init container gets the user and the resources of etcd's container. So Pod Security and a
+  # quota admit the pod as before, and it keeps its QoS class.
+  variables:
+    - name: init
+      expression: >
+        "/spec/initContainers/" + string(size(object.spec.?initContainers.orValue([])))
+    - name: user
+      expression: dyn(object.spec.containers[0]).?securityContext.orValue({})
   mutations:
     - patchType: ApplyConfiguration
       applyConfiguration:
@@ -80,6 +88,9 @@ spec:
                 ],
                 securityContext: Object.spec.initContainers.securityContext{
                   allowPrivilegeEscalation: false,
+                  seccompProfile: Object.spec.initContainers.securityContext.seccompProfile{
+                    type: "RuntimeDefault"
+                  },
                   capabilities: Object.spec.initContainers.securityContext.capabilities{
                     drop: ["ALL"]
                   }
@@ -95,8 +106,14 @@ spec:
               value: Object.spec.containers.livenessProbe{
                 httpGet: Object.spec.containers.livenessProbe.httpGet{path: "/livez", port: 7380}
               }
+            },
+            JSONPatch{
+              op: "copy", from: "/spec/containers/0/resources", path: variables.init + "/resources"
             }
-          ]
+          ] + ["runAsNonRoot", "runAsUser", "runAsGroup"].filter(k, k in variables.user).map(k,
+            JSONPatch{
+              op: "add", path: variables.init + "/securityContext/" + k, value: variables.user[k]
+            })
 ---
 # The policy holds in all namespaces.
 apiVersion: admissionregistration.k8s.io/v1
