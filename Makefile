@@ -44,6 +44,8 @@ VERSIONED := ./walsurgery ./internal/member ./testing/e2e/assumptions
 # The race detector makes these tests ten times slower. They repeat what one goroutine does with files,
 # or they are further failovers: TestCuts/link stays. `make test` runs them all.
 RACE_SKIP := EveryCall|AtEachStep|TracedCalls|TestReadData|TestUndo|TestDamaged|TreeReadsAsBolt|PagesInCircles
+RACE_SKIP := $(RACE_SKIP)|EveryCutOf|RandomCutsOf|RandomHistories|RandomSchedules|TestScenarios|ThereAndBack
+RACE_SKIP := $(RACE_SKIP)|TestFlapping|MoveInVain|HungMember|WayBackSlows
 RACE_SKIP := $(RACE_SKIP)|TestExternal|TestLogApart|TestObserveBesideEnforce|TestCuts/(one-way|kill|restart)
 
 .PHONY: build help image tools etcd demo demo-s3 demo-etcd demo-configmap gate check-all test \

@@ -21,8 +21,8 @@
 //     other's slice, at least one gets a conflict.
 //  4. That first write hands over the zones, so that a zone is not left without a ready endpoint.
 //  5. Another node's slice is set to unready only if no publisher reaches that node and it does not
-//     answer them (suspicion.go), or after 25 s without a sign of life, by the reader's clock, while
-//     the reader's own apiserver kept renewing its lease.
+//     answer them (suspicion.go), or after 25 s without a sign of life, by the reader's clock,
+//     while the reader's own apiserver kept renewing its lease.
 //  6. The stock slice, which is the one named kubernetes, leaves the Service only while the
 //     writer's own slice is ready. While an apiserver puts it back, the tries are minutes apart.
 //  7. Slices of other programs are never written. While nothing changes, nothing is written.

@@ -19,7 +19,7 @@ const rescueWithin = 40 * time.Second
 // would help gets it within a bound, which only earlier transfers may raise.
 func TestRandomHistories(t *testing.T) {
 	moves, snapshots := 0, 0
-	for n := range uint64(*histories) {
+	for n := range uint64(rounds(*histories)) {
 		seed(t, n)
 		r := rand.New(rand.NewPCG(n, 3))
 		w := newWorld(3+2*r.IntN(2), a)
@@ -37,7 +37,7 @@ func TestRandomHistories(t *testing.T) {
 		moves += len(w.moves)
 		snapshots += w.snapshots
 	}
-	if t.Logf("%d moves, %d snapshots", moves, snapshots); min(moves, snapshots) < *histories {
+	if t.Logf("%d moves, %d snapshots", moves, snapshots); min(moves, snapshots) < rounds(*histories) {
 		t.Error("the histories are too quiet")
 	}
 }

@@ -9,6 +9,14 @@ import (
 
 const a, b, c, d, e = 0, 1, 2, 3, 4
 
+// rounds is n, or a quarter of it in a short run.
+func rounds(n int) int {
+	if testing.Short() {
+		return n / 4
+	}
+	return n
+}
+
 // cutBy cuts the links by the digits of a number.
 func (w *world) cutBy(number, kinds int) {
 	for i := range w.nodes {
@@ -25,6 +33,9 @@ func TestEveryCutOfThree(t *testing.T) {
 	moved := 0
 	for cuts := range 4 * 4 * 4 {
 		for leader := range 3 {
+			if testing.Short() && leader != cuts%3 {
+				continue
+			}
 			for running := 1; running < 8; running++ {
 				for restarted := -1; restarted < 3; restarted++ {
 					w := newWorld(3, leader)
@@ -76,7 +87,7 @@ func TestEveryCutOfFive(t *testing.T) {
 func TestRandomCutsOfFive(t *testing.T) {
 	seed(t, 1)
 	r, moved := rand.New(rand.NewPCG(1, 2)), 0
-	for range 200 {
+	for range rounds(200) {
 		for leader := range 5 {
 			w := newWorld(5, leader)
 			for i, n := range w.nodes {
@@ -103,7 +114,7 @@ func TestRandomCutsOfFive(t *testing.T) {
 		}
 	}
 	t.Logf("%d moves", moved)
-	if moved < 100 {
+	if moved < rounds(200)/2 {
 		t.Error("too few cases have a move")
 	}
 }
