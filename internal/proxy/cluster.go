@@ -26,6 +26,16 @@ type position struct {
 	seniority int64
 	// founded is set if the cluster is in its first term, and has no data from a snapshot.
 	founded bool
+	// restarted is set for the first position on a connection of the probes.
+	restarted bool
+	// version is the resourceVersion of an apiserver's Service.
+	version int64
+}
+
+// recreates says whether the Service was deleted and made again in the same cluster. A new cluster
+// makes it within its first few hundred revisions.
+func (p position) recreates(old position) bool {
+	return old.version != 0 && p.version > old.version+1000
 }
 
 // membership is a server's relation to the cluster in use.
@@ -34,7 +44,10 @@ type membership struct {
 	locatedAt time.Time
 	// foreignSince is when the server was first seen to be of another cluster. Zero: it is not.
 	foreignSince time.Time
-	unlocated    string // why its position cannot be read
+	// outvoted is set if its cluster was in use until a majority showed another one. It may have the
+	// same ID and the higher revision, as after --force-new-cluster, so only a restart ends that.
+	outvoted  bool
+	unlocated string // why its position cannot be read
 }
 
 func (m membership) foreign() bool { return !m.foreignSince.IsZero() }
@@ -47,17 +60,21 @@ type trust struct {
 
 // place takes in the position of a server.
 func (t trust) place(m membership, p position, at time.Time) (trust, membership) {
-	if p.cluster == m.cluster && p.revision >= m.revision {
-		p.founded = m.founded // restarts raise the term, and do not make a cluster a restored one
-	} else {
-		m.foreignSince = time.Time{}
+	if m.cluster == t.cluster && !m.foreign() && p.recreates(t.position) {
+		t.position = p
 	}
+	if p.cluster != m.cluster || p.revision < m.revision {
+		m.foreignSince = time.Time{}
+	} else if m.foreign() {
+		p.founded = m.founded // restarts raise the term, and do not make a cluster a restored one
+	}
+	m.outvoted = m.outvoted && m.foreign() && !p.restarted
 	m.position = p
 	m.locatedAt = at
 	m.unlocated = ""
 	// The floor is out of date if another cluster came into use during the probe.
 	behind := p.revision < min(p.floor, t.revision)
-	if t.cluster != "" && (p.cluster != t.cluster || behind) {
+	if t.cluster != "" && (p.cluster != t.cluster || behind || m.outvoted) {
 		if !m.foreign() {
 			m.foreignSince = at
 		}
@@ -93,8 +110,10 @@ func (t trust) review(servers []server, listed int, starting bool, now time.Time
 			return false
 		}
 		theirs := count(func(o server) bool { return o.foreign() && o.cluster == s.cluster })
-		// A cluster that has run beside the one in use is no restore of it.
-		restored := !s.founded && t.readyAt.Before(s.foreignSince) && now.Sub(t.readyAt) >= restoreAfter
+		// A cluster that has run beside the one in use is no restore of it. An apiserver, which shows no
+		// revision, has the same UID after a restore.
+		restored := s.revision > 0 && !s.founded &&
+			t.readyAt.Before(s.foreignSince) && now.Sub(t.readyAt) >= restoreAfter
 		return theirs > listed/2 || own == 0 && restored ||
 			starting && (theirs > own || theirs == own && s.seniority > t.seniority)
 	})
@@ -123,6 +142,7 @@ func (m membership) after(chosen membership, now time.Time) membership {
 	case m.foreign() && m.cluster == chosen.cluster:
 		m.foreignSince = time.Time{}
 	default:
+		m.outvoted = true
 		m.foreignSince = now
 	}
 	return m
@@ -146,6 +166,9 @@ func (t trust) explain(p position) string {
 	if p.cluster != t.cluster {
 		return fmt.Sprintf("it is of the cluster %s, and the cluster in use is %s", p.cluster, t.cluster)
 	}
+	if p.revision >= t.revision {
+		return "a majority of the servers has other data under the same cluster ID"
+	}
 	return "its revision is below that of the cluster in use: it has begun anew on an empty disk, " +
 		"or from a backup"
 }
@@ -158,6 +181,8 @@ func (c *clusters) observe(s *server, seen sighting) {
 	switch {
 	case seen.position.cluster != "":
 		c.trust, s.membership = c.place(s.membership, seen.position, seen.at)
+	case seen.unlocated != "" && s.foreign():
+		s.unlocated = seen.unlocated
 	case seen.unlocated != "":
 		s.membership = membership{unlocated: seen.unlocated}
 	}

@@ -54,7 +54,7 @@ func (f *fleet) usable() (names string) {
 }
 
 func TestWhichClusterIsUsed(t *testing.T) {
-	real := position{cluster: "1", revision: 100}
+	real := position{cluster: "1", revision: 100, founded: true}
 	founded := position{cluster: "2", revision: 1, founded: true}
 	refounded := position{cluster: "1", revision: 1, founded: true}
 	restored := position{cluster: "2", revision: 90}
@@ -84,9 +84,17 @@ func TestWhichClusterIsUsed(t *testing.T) {
 			f.ready("a", real)
 		}, "a"},
 		{"a forced claim", 2, func(f *fleet) {
+			f.ready("b", position{cluster: "1", revision: 110})
 			f.down("b", time.Minute)
-			f.ready("a", position{cluster: "1", revision: 99})
+			f.ready("a", position{cluster: "1", revision: 101})
 		}, "a"},
+		{"--force-new-cluster beside a majority", 3, func(f *fleet) {
+			for range 2 {
+				f.ready("a", position{cluster: "1", revision: 200})
+				f.ready("bc", real)
+			}
+			f.ready("a", position{cluster: "1", revision: 200})
+		}, "bc"},
 		{"a restore on one member", 3, func(f *fleet) {
 			f.down("abc", time.Minute)
 			f.ready("a", restored)
@@ -108,6 +116,17 @@ func TestWhichClusterIsUsed(t *testing.T) {
 		f.ready("abc"[:c.servers], real)
 		if c.events(f); f.usable() != c.want {
 			t.Errorf("%s: clients may go to %q, want %q", c.name, f.usable(), c.want)
+		}
+	}
+}
+
+func TestWhichAPIServersAreUsed(t *testing.T) {
+	for version, want := range map[int64]string{230: "", 50_000: "a"} { // an empty etcd; a deleted Service
+		f := newFleet(2)
+		f.ready("ab", position{cluster: "one", version: 200})
+		f.down("b", time.Hour)
+		if f.ready("a", position{cluster: "another", version: version}); f.usable() != want {
+			t.Errorf("a new Service at version %d: %q", version, f.usable())
 		}
 	}
 }

@@ -23,6 +23,8 @@ const (
 	// settle is how many intervals a server is ready before new clients prefer it to a working
 	// one. An apiserver that has lost its quorum repeats a cached 200 for up to three seconds.
 	settle = 5
+	// startsWithin is how long a member with an empty disk needs to open all its ports.
+	startsWithin = 3 * time.Second
 	// sameSite is the difference between round trips that does not count.
 	sameSite = 2 * time.Millisecond
 )
@@ -210,7 +212,10 @@ func (v view) order(cur server) []string {
 			add(Ready, Slow)
 		} else if _, hope := v.best(func(s server) bool { return s.cond.usable() }); !hope {
 			for _, s := range v.rank(server.mayServe) {
-				all = append(all, s.addr)
+				// A member that starts opens its client port before its other ports.
+				if s.cond != Refused || v.now.Sub(s.unjudgedAt) >= startsWithin {
+					all = append(all, s.addr)
+				}
 			}
 		}
 		return all

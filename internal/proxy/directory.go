@@ -19,6 +19,8 @@ const (
 	retryEach = 2 * time.Second
 	// soonestRefresh replaces it just after a server has failed.
 	soonestRefresh = 250 * time.Millisecond
+	// soonestDiscovery is longer, because all nodes then ask the apiservers that are left.
+	soonestDiscovery = 10 * time.Second
 	// lookupTimeout ends one resolution or discovery.
 	lookupTimeout = 10 * time.Second
 
@@ -143,12 +145,12 @@ type source struct {
 // due is when a source is asked next. A server that has failed may come back at another address, so
 // the pause is short after a failure, and grows with the time since. It stays short while no server
 // is ready.
-func (s *source) due(each time.Duration, failed time.Time, ready bool) time.Time {
+func (s *source) due(each, soonest time.Duration, failed time.Time, ready bool) time.Time {
 	if len(s.members) == 0 || !ready {
 		each = min(each, retryEach)
 	}
 	if !failed.IsZero() {
-		each = min(each, max(soonestRefresh, s.ended.Sub(failed)/8))
+		each = min(each, max(soonest, s.ended.Sub(failed)/8))
 	}
 	return s.ended.Add(each)
 }

@@ -81,7 +81,8 @@ type health struct {
 	// draining: the server ends its connections by itself.
 	draining bool
 	// unjudged: its clients may be served, because they have other certificates or another port.
-	unjudged bool
+	unjudged   bool
+	unjudgedAt time.Time // since when
 	distance
 
 	pending      bool      // a probe is under way
@@ -140,6 +141,9 @@ func observe(h health, s sighting, kind Kind, t Timing) health {
 	h.draining = kind == APIServer &&
 		(cond == Ending || cond == Refused && (h.draining || h.cond.usable()))
 	h.cond, h.detail = cond, detail
+	if !h.unjudged {
+		h.unjudgedAt = s.at
+	}
 	h.unjudged = s.unjudged
 	return h
 }

@@ -70,7 +70,8 @@ func (e *etcdPort) position(ctx context.Context, id identity) (position, error) 
 			// Each revision takes an entry of the log, unless it came from a snapshot.
 			p.founded = st.RaftTerm <= 2 && uint64(p.revision) <= st.RaftIndex
 			return p, nil
-		case codes.InvalidArgument, codes.PermissionDenied, codes.Unauthenticated:
+		case codes.InvalidArgument, codes.FailedPrecondition, codes.PermissionDenied,
+			codes.Unauthenticated:
 			e.denied = true
 		default:
 			return position{}, err

@@ -23,25 +23,25 @@ type prober struct {
 	ready, live link
 	kind        Kind // as the server has told it
 
-	reads      bool     // the apiserver lets the probes read an object
-	refusedFor identity // which it last refused that
-	refusedAt  time.Time
-
+	reader      reader
+	locator     locator
 	etcd        etcdPort
-	locatedOn   int  // the connection of ready during which the member was asked for its position
-	unlocatable bool // that has failed, and each try would be a line in etcd's log
+	service     link
+	serviceGone bool // the apiserver has shown the Service before
 }
 
 func newProber(m member) *prober {
 	p := &prober{etcd: etcdPort{to: m.target.Endpoint, addr: m.addr}}
 	p.ready.to, p.ready.addr = m.target.Probe, m.probe
 	p.live.to, p.live.addr = m.target.Probe, m.probe
+	p.service.to, p.service.addr = m.target.Probe, m.probe
 	return p
 }
 
 func (p *prober) close() {
 	p.ready.close()
 	p.live.close()
+	p.service.close()
 	p.etcd.close()
 }
 
@@ -51,7 +51,7 @@ type question struct {
 	id       identity
 	kind     Kind  // the proxy's, or its guess
 	identify bool  // ask the server what it is
-	locate   bool  // ask an etcd member for its position
+	locate   bool  // ask the server for its position
 	floor    int64 // see position
 	// allowance is how long the links alone may delay /readyz.
 	allowance time.Duration
@@ -127,17 +127,32 @@ func (p *prober) ask(ctx context.Context, q question) (s sighting) {
 	}
 	switch kind := cmp.Or(p.kind, q.kind); {
 	case s.result == Ready && kind == Etcd:
-		p.locateEtcd(ctx, q, &s)
+		p.locate(ctx, q, &s, p.etcd.position)
 	case s.result == Ready:
-		p.readService(ctx, q, &s)
+		p.readObject(ctx, q, &s)
 	case s.result == Failing && !s.blind && !p.ready.worked && p.speaksOther(ctx, q.id):
 		s.result, s.detail = Wrong, otherProtocol(p.ready.to)
 	}
-	ownPort := p.ready.addr != p.etcd.addr
-	s.unjudged = s.result == Denied || s.result == Wrong || s.result == Refused && ownPort
+	s.unjudged = s.result == Denied || s.result == Wrong ||
+		s.result == Refused && p.acceptsClients(ctx)
 	s.kind = p.kind
 	s.distance = p.ready.distance
 	return s
+}
+
+// acceptsClients says whether the port of the clients is another one than that of the probes, and
+// is open.
+func (p *prober) acceptsClients(ctx context.Context) bool {
+	if p.ready.addr == p.etcd.addr {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	c, err := dialProbe(ctx, p.etcd.addr)
+	if err == nil {
+		reset(c)
+	}
+	return err == nil
 }
 
 // askReady asks for /readyz. On each new connection it asks for the kind too, because another
@@ -149,7 +164,7 @@ func (p *prober) askReady(ctx context.Context, q question) (answer, error) {
 		}
 	}
 	path := "/readyz"
-	if p.reads {
+	if p.reader.works {
 		path += "?exclude=etcd&exclude=etcd-readiness" // the read tells that sooner
 	}
 	opened := p.ready.opened
@@ -171,8 +186,8 @@ func (p *prober) greet(ctx context.Context, q question) error {
 		return err
 	}
 	p.kind = cmp.Or(kindOf(a), p.kind)
-	if p.kind == Etcd && !p.unlocatable {
-		_ = p.etcd.open(q.id) // ahead of locateEtcd, which gets the error again
+	if p.kind == Etcd && time.Now().After(p.locator.retryAt) {
+		_ = p.etcd.open(q.id) // ahead of locate, which gets the error again
 	}
 	return nil
 }

@@ -238,7 +238,7 @@ func (p *Proxy) backend(addr string) *backend {
 func (p *Proxy) servers() []server {
 	all := make([]server, len(p.backends))
 	for i, b := range p.backends {
-		all[i] = p.clusters.apply(b.server, p.plan.starting)
+		all[i] = p.clusters.apply(b.server, p.plan.current == "")
 		if p.waits && all[i].cond.usable() {
 			all[i].cond = Unknown
 		}
@@ -336,7 +336,11 @@ func (p *Proxy) saw(b *backend, s sighting) {
 		s = otherKind(s, p.told)
 	}
 	if s.final && !s.blind && !b.retired {
+		was := b.foreign()
 		p.clusters.observe(&b.server, s)
+		for _, o := range p.backends { // the others may have changed too, and then are a majority
+			o.doubted = o.doubted || b.foreign() && !was
+		}
 	}
 	s.allowance = allowance(p.servers())
 	old := b.health

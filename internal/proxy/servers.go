@@ -12,7 +12,7 @@ import (
 func (p *Proxy) lookUp(ctx context.Context, now time.Time) {
 	var failed time.Time
 	for _, b := range p.backends {
-		if b.suspect.After(failed) {
+		if !b.cond.usable() && b.suspect.After(failed) {
 			failed = b.suspect
 		}
 	}
@@ -20,7 +20,11 @@ func (p *Proxy) lookUp(ctx context.Context, now time.Time) {
 		if s.pending {
 			return
 		}
-		if due := s.due(p.refresh, failed, p.plan.ready); now.Before(due) {
+		soonest := soonestRefresh
+		if s == p.directory.discovery {
+			soonest = soonestDiscovery
+		}
+		if due := s.due(p.refresh, soonest, failed, p.plan.ready); now.Before(due) {
 			p.plan.wakeBy(due)
 			return
 		}

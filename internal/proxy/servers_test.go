@@ -42,8 +42,8 @@ func TestMistypedProbePortClosesNoConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.sees(member, Refused)
-	c.lives()
 	p.open().reaches(member)
+	c.lives()
 }
 
 func TestFailedServerIsResolvedAgain(t *testing.T) {
@@ -80,7 +80,7 @@ func TestRefreshSlowsDownAfterAFailure(t *testing.T) {
 		{epoch, true, refreshEach},
 		{epoch, false, retryEach},
 	} {
-		if got := s.due(refreshEach, c.failed, c.ready).Sub(s.ended); got != c.want {
+		if got := s.due(refreshEach, soonestRefresh, c.failed, c.ready).Sub(s.ended); got != c.want {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}
@@ -93,7 +93,7 @@ func kubelet(t *testing.T) (cfg Config, first, second *fake) {
 	second = newFake(t, APIServer, serving(ca, tls.RequireAndVerifyClientCert))
 	cfg, dir := configOf(t, first.addr()), t.TempDir()
 	cfg.Cert, cfg.CA = filepath.Join(dir, "cert"), filepath.Join(dir, "ca")
-	writeIdentity(t, cfg.Cert, ca.Issue("node"))
+	writeIdentity(t, cfg.Cert, ca.Issue("system:node:n"))
 	writeIdentity(t, cfg.CA, ca)
 	return cfg, first, second
 }
@@ -163,7 +163,7 @@ func serviceWith(uid string) http.HandlerFunc {
 func TestReadShowsWhatReadyzHides(t *testing.T) {
 	t.Parallel()
 	for want, answer := range map[Condition]http.HandlerFunc{
-		Stuck: takes(time.Hour), Failing: answers(500, ""), Foreign: serviceWith("another"),
+		Stuck: takes(time.Hour), Failing: answers(500, ""), Foreign: answers(404, ""),
 	} {
 		t.Run(string(want), func(t *testing.T) {
 			t.Parallel()
@@ -173,18 +173,51 @@ func TestReadShowsWhatReadyzHides(t *testing.T) {
 			second.set(servicePath, serviceWith("one"))
 			p := start(t, cfg)
 			p.sees(first, Ready)
-			first.set(servicePath, answer)
+			first.set(servicePath, serviceWith("another"))
+			first.set(leasesPath+"n", answer)
 			p.sees(first, want)
 			p.uses(second.addr())
 		})
 	}
 }
 
+// The lists of all kubelets fill the queue in which the read of the Service waits.
+func TestQueueAtTheAPIServerIsNoFailure(t *testing.T) {
+	t.Parallel()
+	cfg, f, _ := kubelet(t)
+	f.set(servicePath, serviceWith("one"))
+	p := start(t, cfg)
+	p.sees(f, Ready)
+	var queued atomic.Int64
+	f.set(servicePath, func(_ http.ResponseWriter, r *http.Request) {
+		queued.Add(1)
+		<-r.Context().Done()
+	})
+	lab.Until(t, "it asks for the Service again", func() bool { return queued.Load() > 0 })
+	if f.probedAgain(t, 2); strings.Contains(p.said(), "not ready") {
+		t.Error("the queue was taken for a failure")
+	}
+}
+
+func TestAPIServerOnAnEmptyEtcdFails(t *testing.T) {
+	t.Parallel()
+	cfg, f, _ := kubelet(t)
+	f.set(servicePath, serviceWith("one"))
+	p := start(t, cfg)
+	p.sees(f, Ready)
+	f.set(servicePath, answers(404, ""))
+	f.set(leasesPath+"n", answers(404, ""))
+	p.says("it has lost the Service")
+	f.set(servicePath, serviceWith("one"))
+	p.sees(f, Ready)
+}
+
 func TestRefusedReadIsNoFailure(t *testing.T) {
 	t.Parallel()
-	for _, status := range []int{403, 404, 429} {
+	for _, status := range []int{403, 429} {
 		cfg, f, _ := kubelet(t)
 		f.set(servicePath, answers(status, ""))
+		f.set(leasesPath+"n", answers(status, ""))
 		f.set("/readyz", func(_ http.ResponseWriter, r *http.Request) {
 			if r.URL.RawQuery != "" {
 				t.Errorf("%d: nothing checks etcd: %s", status, r.URL)
