@@ -45,6 +45,7 @@ type plan struct {
 	writes   []write
 	target   netip.AddrPort   // to be probed; zero if there is nothing to publish
 	peers    []netip.AddrPort // of the other nodes, to be probed
+	probeNow bool             // the own server, ahead of its interval
 	pause    time.Duration    // the longest time until the next round
 	problems []Problem
 }
@@ -182,7 +183,7 @@ func (r *round) offer(want slice, listed bool) {
 	case !listed:
 	case !reflect.DeepEqual(want, r.mine.copy()):
 		why, beat = "its zones, its settings or the slice kubernetes have changed", false
-	case suspected(*r.mine, r.slices):
+	case r.answers():
 		why = "the server is ready although another node does not reach it"
 	case r.mustBeat(want, r.at):
 		why = "the server is ready although the apiserver's lease is not renewed"

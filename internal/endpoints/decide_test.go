@@ -62,12 +62,12 @@ func TestScenarios(t *testing.T) {
 			w.at("b").serverDown = false
 		}, "a=a b=b c=c", ""},
 		{"one failed probe", "a b", func(w *world) {
-			before := w.writes
 			w.at("b").serverDown = true
 			w.run(second)
 			w.at("b").serverDown = false
-			if w.run(5 * second); w.writes != before {
-				w.Error("something was written")
+			for range 20 {
+				w.run(tick)
+				w.shows("a=a b=b")
 			}
 		}, "a=a b=b", ""},
 		{"the last ready slice stays", "a b c", func(w *world) {

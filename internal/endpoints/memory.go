@@ -38,6 +38,8 @@ type memory struct {
 	readAt     time.Time       // when the slices were last read
 	suspicions map[string]sign // that are not answered, by slice
 
+	lastResort int // a port that needs no confirmation, because the last ready slice has failed
+
 	holders map[string]string // of the leases
 	parked  bool              // the stock slice was outside the Service in the last round
 	tried   string            // the version of the stock slice that was to be taken out

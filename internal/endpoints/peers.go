@@ -67,10 +67,10 @@ func (p *peers) keepProbing(ctx context.Context, target netip.AddrPort) {
 		within, cancel := context.WithTimeout(ctx, meter.Timeout(p.cfg.ProbeTimeout))
 		_, err := c.call(within, http.MethodGet, "/livez?exclude=etcd", nil)
 		cancel()
-		var now reach
+		now := reach{reached: was.reached}
 		switch {
 		case err == nil || statusOf(err) != 0:
-			now.answered = true
+			now.answered, now.reached = true, true
 			meter.Add(time.Since(began))
 		case stateOf(err) == Unready:
 			now.misses = was.misses + 1

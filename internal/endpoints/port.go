@@ -18,7 +18,11 @@ func (r *round) choosePort(address netip.Addr) int {
 		current = r.mine.Ports[0].Port
 	}
 	confirms := func(s slice) bool { return slices.Contains(s.list(reachedNote), wanted.String()) }
-	known := err != nil || r.cfg.Port == current || r.cfg.Port == apiserver
+	fails := int(r.own.target.Port()) == current && r.failsAlone(r.own)
+	if fails && !slices.ContainsFunc(r.others(), slice.ready) {
+		r.lastResort = r.cfg.Port // the Service has nothing to lose
+	}
+	known := err != nil || slices.Contains([]int{current, apiserver, r.lastResort}, r.cfg.Port)
 	if known || r.dryRun || r.alone(address) || slices.ContainsFunc(r.others(), confirms) {
 		return r.cfg.Port
 	}

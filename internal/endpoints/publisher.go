@@ -35,6 +35,7 @@ type Publisher struct {
 	metrics *metrics
 	peers   *peers
 	yield   chan struct{}
+	urgent  chan struct{} // the loop waits for a probe
 	probed  chan struct{} // a probe has news for the loop
 
 	// Only the loop uses these.
@@ -65,6 +66,7 @@ func New(cfg Config, log *zap.Logger, out io.Writer) (*Publisher, error) {
 		reader: reader{api: api, local: localAddresses}, turned: time.Now(),
 		status: statusAfter(cfg, nil, plan{}),
 	}
+	p.urgent = make(chan struct{}, 1)
 	p.peers = newPeers(cfg, p.wake)
 	p.metrics = newMetrics(p.Status)
 	p.Health = daemon.Health{
@@ -109,9 +111,11 @@ func (p *Publisher) Run(ctx context.Context) error {
 func (p *Publisher) Yield() { close(p.yield) }
 
 // wake ends the pause before the next round.
-func (p *Publisher) wake() {
+func (p *Publisher) wake() { signal(p.probed) }
+
+func signal(c chan struct{}) {
 	select {
-	case p.probed <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
@@ -121,9 +125,12 @@ func (p *Publisher) keepProbing(ctx context.Context) {
 	pr := prober{cfg: p.cfg}
 	defer pr.close()
 	for pause := soon; ; {
+		awaited := false
 		select {
 		case <-ctx.Done():
 			return
+		case <-p.urgent:
+			awaited = true
 		case <-time.After(pause):
 		}
 		p.mu.Lock()
@@ -141,7 +148,7 @@ func (p *Publisher) keepProbing(ctx context.Context) {
 		p.mu.Lock()
 		p.verdict = now
 		p.mu.Unlock()
-		if now.failing() || now.state != was.state {
+		if awaited || now.failing() || now.state != was.state {
 			p.wake()
 		}
 		pause = interval - time.Since(began)
@@ -173,6 +180,9 @@ func (p *Publisher) turn(ctx context.Context) (pause time.Duration, forced bool,
 		}
 	} else if err == nil && mayWrite {
 		p.peers.follow(ctx, pl.peers)
+		if pl.probeNow {
+			signal(p.urgent)
+		}
 		wrote, err = len(pl.writes) > 0, p.apply(ctx, pl.writes)
 	}
 	if ctx.Err() != nil {

@@ -20,9 +20,12 @@ const answerWithin = 2 * interval
 type reach struct {
 	answered bool // the last one was
 	misses   int  // in a row
+	// reached is set once a probe was answered. An address that never was may be behind a firewall
+	// that lets pods through.
+	reached bool
 }
 
-func (r reach) lost() bool { return r.misses >= inARow }
+func (r reach) lost() bool { return r.reached && r.misses >= inARow }
 
 // target is what pods connect to. It is not valid for a slice that somebody has spoiled.
 func (s slice) target() netip.AddrPort {
@@ -76,6 +79,17 @@ func (m memory) seeSuspicions(v view) memory {
 	return m
 }
 
+// answers says whether the own slice is suspected, and the server has passed a probe since. An
+// older probe may be from before a shutdown, and the answer would keep a dead node published.
+func (r *round) answers() bool {
+	open, ok := r.suspicions[r.mine.Meta.Name]
+	if ok && r.own.passedAt.Before(open.since) {
+		r.probeNow = !r.own.failing()
+		return false
+	}
+	return ok
+}
+
 // unreached returns the entries that the own slice should have.
 func (r *round) unreached() (entries []string) {
 	for _, s := range r.others() {
@@ -103,6 +117,6 @@ func (r *round) unanswered(s slice) bool {
 		return false
 	}
 	return !slices.ContainsFunc(r.others(), func(o slice) bool {
-		return o.ready() && !r.reach[o.target()].lost() && o.entryFor(s) == ""
+		return o.ready() && r.reach[o.target()].misses < inARow && o.entryFor(s) == ""
 	})
 }

@@ -107,3 +107,28 @@ func TestEmptyServiceIsAProblem(t *testing.T) {
 		}
 	}
 }
+
+// The apiserver stops first, and the publisher a moment later.
+func TestNodeThatShutsDownDoesNotAnswer(t *testing.T) {
+	for delay := range 8 {
+		w := settled(t, "a", "b", "c*")
+		w.run(time.Duration(delay%4) * tick)
+		w.at("b").serverDown = true
+		w.run(time.Duration(4+delay/4) * tick)
+		w.at("b").down = true
+		w.run(5 * second)
+		w.shows("a=a !b=b c=c,b")
+	}
+}
+
+func TestLastReadySliceLeavesADeadPort(t *testing.T) {
+	w := settled(t, "a", "b")
+	w.at("a").cfg.Port = 7445
+	w.run(10 * second)
+	w.at("b").down = true
+	w.run(10 * second)
+	w.closedPort, w.at("a").cfg.Port = 7445, 7446
+	if w.run(10 * second); w.slices["kubernetes-a"].Ports[0].Port != 7446 {
+		t.Error(w.slices)
+	}
+}

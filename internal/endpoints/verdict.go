@@ -39,6 +39,7 @@ type verdict struct {
 
 	// The ends of the first and of the last failure since the last success.
 	failingSince, failedAt time.Time
+	passedAt               time.Time // the end of the last success
 }
 
 // after returns the verdict after one more probe.
@@ -51,6 +52,7 @@ func (v verdict) after(s sample) verdict {
 	switch s.state {
 	case Ready:
 		v.failingSince, v.failedAt = time.Time{}, time.Time{}
+		v.passedAt = s.at
 	case Unready:
 		if v.failedAt = s.at; v.failingSince.IsZero() {
 			v.failingSince = s.at

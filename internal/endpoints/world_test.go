@@ -138,15 +138,16 @@ type machine struct {
 type world struct {
 	testing.TB
 	store
-	machines []*machine
-	now      time.Time
-	ticks    int
-	family   string
-	frozen   bool // nobody can write
-	firewall bool // only the port 6443 is open between the nodes
-	racing   bool // apiservers and publishers may leave Cilium without a backend for a moment
-	writes   int
-	log      []string
+	machines   []*machine
+	now        time.Time
+	ticks      int
+	family     string
+	frozen     bool   // nobody can write
+	closedPort uint16 // nothing listens there
+	firewall   bool   // only the port 6443 is open between the nodes
+	racing     bool   // apiservers and publishers may leave Cilium without a backend for a moment
+	writes     int
+	log        []string
 }
 
 const tick = 250 * time.Millisecond
@@ -202,7 +203,7 @@ func (w *world) serves(m *machine) bool { return w.servesAt(m, uint16(m.cfg.Port
 
 // servesAt takes any other port than 6443 for a proxy's.
 func (w *world) servesAt(m *machine, port uint16) bool {
-	return m.up() || !m.down && port != 6443 && slices.ContainsFunc(w.machines, (*machine).up)
+	return port != w.closedPort && (m.up() || !m.down && port != 6443 && slices.ContainsFunc(w.machines, (*machine).up))
 }
 
 func target(m *machine, port uint16) netip.AddrPort { return netip.AddrPortFrom(m.address, port) }
@@ -216,11 +217,11 @@ func (w *world) cut(a, b string) {
 func (w *world) probePeers(m *machine) {
 	results := map[netip.AddrPort]reach{}
 	for _, peer := range m.last.peers {
-		results[peer] = reach{misses: m.reach[peer].misses + 1}
+		results[peer] = reach{misses: m.reach[peer].misses + 1, reached: m.reach[peer].reached}
 		for _, o := range w.machines {
 			open := !slices.Contains(m.cutFrom, o) && (!w.firewall || peer.Port() == 6443)
 			if o.address == peer.Addr() && open && w.servesAt(o, peer.Port()) {
-				results[peer] = reach{answered: true}
+				results[peer] = reach{answered: true, reached: true}
 			}
 		}
 	}
@@ -252,10 +253,12 @@ func (w *world) pass() {
 		if m.down || m.stopped {
 			m.memory, m.verdict, m.early, m.pending, m.last = memory{}, verdict{}, view{}, nil, plan{}
 			m.reach = nil
-		} else if (w.ticks+i)%4 == 0 && m.last.target.IsValid() {
+		} else if ((w.ticks+i)%4 == 0 || m.last.probeNow) && m.last.target.IsValid() {
 			state := map[bool]State{true: Ready, false: Unready}[w.servesAt(m, m.last.target.Port())]
-			w.probePeers(m)
 			m.verdict = m.verdict.after(sample{target: m.last.target, at: w.now, state: state})
+		}
+		if (w.ticks+i)%2 == 0 {
+			w.probePeers(m)
 		}
 	}
 }
