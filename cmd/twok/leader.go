@@ -223,6 +223,7 @@ func planLeader(in *installation) error {
 	if err != nil {
 		return nil // the check says so if the given settings are not enough
 	}
+	in.byDefault("data-dir", etcd.DataDir) // another etcd may come to this machine
 	in.fitTo(etcd)
 	in.Unit.Reveal(etcd.DataDir)
 	if installed, err := installedUnit(in.Name); installed != nil || err != nil {

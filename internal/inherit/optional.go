@@ -65,8 +65,15 @@ func (o *Optional) changed(ctx context.Context) (bool, time.Duration) {
 func (o *Optional) find(ctx context.Context) Settings {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
+	dir := o.given("data-dir")
+	if dir == "" && o.etcd != nil {
+		dir = o.etcd.DataDir // while it restarts, another etcd of this machine may be the only one
+	}
+	if dir == "" && errors.Is(o.err, etcdproc.ErrSeveral) {
+		return Settings{}
+	}
 	var l etcdproc.Local
-	if l, o.err = etcdproc.FindLocal(ctx, o.given("data-dir")); o.err == nil {
+	if l, o.err = etcdproc.FindLocal(ctx, dir); o.err == nil {
 		o.etcd = &l
 	}
 	if o.pid = l.PID; o.etcd == nil {

@@ -167,3 +167,20 @@ func TestDeletedWeightsMoveNothing(t *testing.T) {
 		t.Error(w)
 	}
 }
+
+// Under load a follower is always some entries behind its leader, however often it is polled.
+func TestFollowerThatLagsALittleStillAsks(t *testing.T) {
+	var s State
+	var d Decision
+	for at := soon; !d.Move(); at += soon {
+		if at > 5*time.Second {
+			t.Fatal(d.Reason, d.Detail)
+		}
+		commit := uint64(1000 + at.Milliseconds())
+		self := Member{ID: 3, Answered: true, Leader: 1, Commit: commit - 300}
+		s, d = Step(s, Look{At: at, Self: self, Members: []Member{
+			{ID: 1, Answered: true, Leader: 1, Commit: commit, Peer: Reached},
+			{ID: 2, Answered: true, Peer: Reached}, self,
+		}}, Defaults().Settings)
+	}
+}

@@ -25,7 +25,7 @@ spec:
             limits: {cpu: 200m, memory: 128Mi} # a quota may refuse a pod without them
           volumeMounts:
             - {name: twok-leader, mountPath: /etc/twok/leader}
-          # For the Pod Security level restricted. If etcd runs as root, give runAsUser: 65532 here.
+          # For the Pod Security level restricted. If the pod has runAsUser: 0, give 65532 here.
           securityContext:
             runAsNonRoot: true
             seccompProfile: {type: RuntimeDefault}
