@@ -231,6 +231,19 @@ func (p *pair) replaceByHand() {
 	p.a.Run("systemctl start twok-agent")
 }
 
+// installLeader prepares for a third member. The service has to find etcd's user, URLs and
+// certificates from within its sandbox.
+func (p *pair) installLeader() {
+	m := p.b.Machine
+	p.says(m, "twok service install leader", 1, "answers as the member b", "2 of 2 members vote")
+	m.Run("twok service install leader --skip-check --wait 0")
+	lab.Until(p.T, "the service sees both members", func() bool {
+		out, _ := m.Try("curl -s http://127.0.0.1:7381/health")
+		return strings.Contains(out, `"too-few-voters"`) && strings.Contains(out, `"problems":[]`)
+	})
+	m.Run("twok service remove leader --purge")
+}
+
 func (p *pair) replaceEtcd(m member, minor string) {
 	m.Put("/usr/bin/etcd.new", p.read(lab.Binary(p.T, minor)), 0o755)
 	m.Run("mv /usr/bin/etcd.new /usr/bin/etcd")

@@ -40,6 +40,7 @@ var routine = []struct {
 	{"client that requires etcd", both, 0, (*pair).requiringClient},
 	{"restart with a full database", both, 0, (*pair).restartWhenFull},
 	{"replacement by hand", signal, 0, (*pair).replaceByHand},
+	{"twok leader without a flag", signal, 0, (*pair).installLeader},
 	{"upgrade of etcd", both, 0, (*pair).upgradeEtcd},
 	{"downgrade of etcd", both, 0, (*pair).downgradeEtcd},
 	{"downgrade and upgrade of twok", both, 0, (*pair).downgradeTwok},
