@@ -32,7 +32,7 @@ func arbiterProbeCommand() *cli.Command {
 		Usage:     "test whether a store's compare-and-swap is atomic",
 		Description: `Writes to a scratch key beside the record, named
 RECORD.probe.NAME; the record itself is neither read nor written. The scratch key is overwritten,
-never removed. Each agent does the same when it starts, and does not claim until it passes.
+never removed. Each agent does the same when it starts, and claims only after a first pass.
 
 If an S3 store refuses every If-Match with quotes and passes without them, that is noted in the
 object RECORD.probe.if_match. Agents and commands then leave the quotes out.

@@ -181,7 +181,7 @@ func leaderCheck(c *cli.Context, v daemon.Values) error {
 	if err != nil {
 		return err
 	}
-	if !r.OK {
+	if !r.OK || v.IsSet("data-dir") {
 		r.Checks = append(r.Checks, settingsChecks(taken, unseen)...)
 	}
 	if c.Bool("json") {

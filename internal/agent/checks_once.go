@@ -34,7 +34,7 @@ func Check(ctx context.Context, cfg Config) (rs []preflight.Result, err error) {
 
 	var f preflight.Facts
 	a.look(ctx, &f, true)
-	a.cfg.Progress("the arbiter, by a probe of its store")
+	a.cfg.Progress("the arbiter, by a probe of its store, which takes as long as sixty calls")
 	a.askArbiter(ctx, &f)
 	f.Now = time.Now() // the probe of a distant store is long, and the record may be written meanwhile
 	id := f.Etcd.Member

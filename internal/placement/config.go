@@ -52,7 +52,7 @@ func (c Config) Validate() error {
 		}
 	}
 	if c.MetricsPort < 0 || c.MetricsPort > 65535 {
-		errs = append(errs, fmt.Errorf("--metrics-port is %d: give 1 to 65535", c.MetricsPort))
+		errs = append(errs, fmt.Errorf("--metrics-port is %d: give 0 to 65535", c.MetricsPort))
 	}
 	if (c.User == "") != (c.Password == nil) {
 		errs = append(errs, errors.New("--user and --password-file belong together"))

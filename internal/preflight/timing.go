@@ -25,7 +25,8 @@ func timing(f *Facts) Result {
 			s.ClaimAfter, trips)
 	case s.ClaimAfter < trips.forArbiter():
 		return warn(trips.remedy()+", or use a nearer store",
-			"claim-after %v%s: a failover would wait long for the store", s.ClaimAfter, trips)
+			"claim-after %v%s: a short partition would stop etcd for longer than it lasts",
+			s.ClaimAfter, trips)
 	case f.Arbiter.Report.Throttled > 0:
 		return warn("use a store with a higher limit", "the store limits the rate of requests, "+
 			"and put off %d calls of the probe: a failover may wait for it", f.Arbiter.Report.Throttled)

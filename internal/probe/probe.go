@@ -113,7 +113,8 @@ func (p *prober) warnings(rep Report) []string {
 	}
 	if after := p.cfg.ClaimAfter; after > 0 && after < LeastClaimAfter(rep.Call()) {
 		ws = append(ws, fmt.Sprintf("a call takes %v, which is more than a quarter of claim-after (%v): "+
-			"a failover waits for two calls; raise --claim-after or use a nearer store",
+			"a short partition would stop etcd for longer than it lasts; "+
+			"raise --claim-after or use a nearer store",
 			rep.Call().Round(time.Millisecond), after))
 	}
 	return ws

@@ -51,6 +51,10 @@ func Check(ctx context.Context, cfg Config, listen netip.AddrPort) Report {
 	}
 	c.Warnings = append([]Warning{}, expiryWarnings(c.id, time.Now())...)
 	c.Warnings = append(c.Warnings, serverWarnings(c.Servers)...)
+	if c.Current != "" && c.clusters.mayBeNew(c.servers, d.listed()) {
+		c.Warnings = append(c.Warnings, Warning{OtherCluster, "only a minority answers, " +
+			"and its cluster may be a new one: a proxy that has seen the others may send nobody there"})
+	}
 	c.OK = len(c.Problems) == 0
 	return c.Report
 }

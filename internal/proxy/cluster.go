@@ -163,6 +163,10 @@ func (t trust) apply(s server, starting bool) server {
 }
 
 func (t trust) explain(p position) string {
+	if p.cluster != t.cluster && p.founded {
+		return fmt.Sprintf("it is of the cluster %s, which has begun on an empty disk or from a "+
+			"snapshot with hardly a write, and the cluster in use is %s", p.cluster, t.cluster)
+	}
 	if p.cluster != t.cluster {
 		return fmt.Sprintf("it is of the cluster %s, and the cluster in use is %s", p.cluster, t.cluster)
 	}

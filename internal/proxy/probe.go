@@ -135,6 +135,9 @@ func (p *prober) ask(ctx context.Context, q question) (s sighting) {
 	}
 	s.unjudged = s.result == Denied || s.result == Wrong ||
 		s.result == Refused && p.acceptsClients(ctx)
+	if s.result == Refused && p.ready.addr != p.etcd.addr {
+		s.detail += " of the probes, " + p.ready.addr
+	}
 	s.kind = p.kind
 	s.distance = p.ready.distance
 	return s

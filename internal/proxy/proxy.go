@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -291,7 +292,8 @@ func (p *Proxy) announce(old plan, closed map[string]int) {
 		p.log.Info("new clients go to a ready server", zap.String("from", old.current),
 			zap.String("to", now.current), zap.String("kind", string(p.kind())))
 	case now.ready || now.starting || !old.ready && !old.starting:
-	case p.kind() == Etcd && len(now.order) == 0:
+	case p.kind() == Etcd && len(now.order) == 0 &&
+		!slices.ContainsFunc(p.servers(), server.mayServe):
 		p.log.Warn("no server is known to be ready: new clients wait")
 	default:
 		p.log.Warn("no server is known to be ready: clients go to any that accepts them")
@@ -353,6 +355,9 @@ func (p *Proxy) saw(b *backend, s sighting) {
 	}
 	if b.cond == old.cond && (b.detail == old.detail || b.cond.usable()) {
 		return
+	}
+	if b.cond.usable() && b.foreign() {
+		return // a warning names it
 	}
 	level, message := zap.WarnLevel, "a server is not ready"
 	if b.cond.usable() {

@@ -53,7 +53,8 @@ func serverWarnings(servers []ServerStatus) (all []Warning) {
 	for _, s := range servers {
 		if s.State == Foreign {
 			all = append(all, Warning{OtherCluster, fmt.Sprintf("%s gets no clients: %s; "+
-				"let it join the cluster, or take it out of --servers", s.Address, s.Detail)})
+				"let it join the cluster in use; if it is the right one, list only its cluster in --servers",
+				s.Address, s.Detail)})
 		}
 	}
 	ready := func(discovered bool) bool {
