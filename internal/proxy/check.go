@@ -10,6 +10,10 @@ import (
 	"time"
 )
 
+// checkStuckAfter is longer than a proxy's time. A check has only one probe, which opens all its
+// connections, and knows nothing of the server's load.
+const checkStuckAfter = 3 * time.Second
+
 // Report is the result of Check.
 type Report struct {
 	// OK: the files can be read, each given server has a ready address, and discovery works.
@@ -25,6 +29,7 @@ type Report struct {
 // Check probes each server. It listens nowhere and writes nothing, so it may run beside a proxy
 // with the same settings. listen is that proxy's address. cfg must be valid.
 func Check(ctx context.Context, cfg Config, listen netip.AddrPort) Report {
+	cfg.StuckAfter = max(cfg.StuckAfter, checkStuckAfter)
 	c := checker{cfg: cfg, Report: Report{Kind: cfg.guess(), Problems: []string{}}}
 	var err error
 	c.id, err = newCredentials(cfg, func(error) {}).now()

@@ -54,6 +54,9 @@ type sighting struct {
 	kind      Kind // empty until the server has told it
 	unjudged  bool // the result may be a fault of the probe alone
 
+	// connects: the probe opens two connections and asks four questions, which takes twice as long.
+	connects bool
+
 	position  position // zero if it was not asked for
 	unlocated string   // why it cannot be read
 
@@ -112,6 +115,9 @@ func observe(h health, s sighting, kind Kind, t Timing) health {
 	}
 	if s.at.Sub(h.patienceAt) > loadMemory {
 		h.patience = 0
+	}
+	if s.connects {
+		s.allowance *= 2
 	}
 	stuckAfter := max(t.StuckAfter, s.allowance)
 	if s.result == Ready {

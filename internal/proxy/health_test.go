@@ -41,6 +41,10 @@ func TestObserve(t *testing.T) {
 		x.allowance = 2700 * ms
 		return x
 	}
+	first := func(x sighting) sighting {
+		x.connects = true
+		return x
+	}
 	for _, c := range []struct {
 		name     string
 		kind     Kind
@@ -63,6 +67,7 @@ func TestObserve(t *testing.T) {
 		{"no acknowledgement", APIServer, []sighting{silent(750 * ms)}, Unreachable, false},
 		{"a far server has longer", APIServer, []sighting{far, silent(750 * ms)}, Slow, false},
 		{"a read between distant sites", Etcd, []sighting{distant(hangs(s, 2*s, ms))}, Ready, false},
+		{"the first probe between distant sites", APIServer, []sighting{first(distant(hangs(s, 4*s, ms)))}, Ready, false},
 		{"its answer", Etcd, []sighting{distant(slow)}, Ready, false},
 		{"no quorum between distant sites", Etcd, []sighting{distant(hangs(s, 3*s, ms))}, Stuck, false},
 		{"distance alone does not keep patience", Etcd, []sighting{distant(ended(s, 2*s, Ready)),

@@ -63,7 +63,7 @@ func (p *prober) probe(parent context.Context, q question, report func(sighting)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	rtt := p.ready.rtt
+	rtt, connects := p.ready.rtt, p.ready.conn == nil
 	result := make(chan sighting, 1)
 	wg.Go(func() { result <- p.ask(ctx, q) })
 
@@ -78,6 +78,7 @@ func (p *prober) probe(parent context.Context, q question, report func(sighting)
 			rtt = s.rtt
 		}
 		s.began, s.at, s.waited, s.silent = q.began, time.Now(), waited, silent
+		s.connects = connects
 		s.alive, s.lag, _ = live.state()
 		s.lag = max(0, s.lag-4*rtt) // connect, handshake and request
 		return s
