@@ -62,12 +62,16 @@ func TestScenarios(t *testing.T) {
 			w.at("b").serverDown = false
 		}, "a=a b=b c=c", ""},
 		{"one failed probe", "a b", func(w *world) {
+			before := w.writes
 			w.at("b").serverDown = true
 			w.run(second)
 			w.at("b").serverDown = false
 			for range 20 {
 				w.run(tick)
 				w.shows("a=a b=b")
+			}
+			if n := w.writes - before; n > 3 { // a's entry, b's answer, and the entry's removal
+				w.Errorf("%d writes", n)
 			}
 		}, "a=a b=b", ""},
 		{"the last ready slice stays", "a b c", func(w *world) {

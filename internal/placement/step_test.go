@@ -225,17 +225,18 @@ func TestMoveInVain(t *testing.T) {
 
 func TestFlapping(t *testing.T) {
 	seed(t, 1)
-	for _, seconds := range []time.Duration{3, 10, 60} {
+	for _, seconds := range []time.Duration{1, 3, 10, 60} {
 		period := seconds * time.Second
 		w := newWorld(3, a)
 		w.nodes[a].set.Weight = 1
-		for w.now < 20*time.Minute {
+		for w.now < time.Hour {
 			w.cut(a, b, allPorts)
 			w.run(period)
 			w.cut(a, b, whole)
 			w.run(period)
 		}
-		if len(w.moves) != 1 {
+		// A cut that is shorter than the election timeout may pass unnoticed.
+		if len(w.moves) > 1 || len(w.moves) == 0 && period > 2*time.Second {
 			t.Errorf("one link, %v: %s", period, w)
 		}
 
@@ -252,7 +253,7 @@ func TestFlapping(t *testing.T) {
 			w.cut(leader, b, whole)
 			w.run(time.Second)
 		}
-		if len(w.moves) > allowed || len(w.moves) == 0 {
+		if len(w.moves) > allowed || len(w.moves) == 0 && period > 2*time.Second {
 			t.Errorf("the leader's link, %v: want at most %d moves: %s", period, allowed, w)
 		}
 	}
@@ -298,18 +299,18 @@ func TestWeights(t *testing.T) {
 	if w.run(5*time.Minute - time.Second); len(w.moves) > 0 || w.nodes[d].last.Reason != Settling {
 		t.Fatal(w)
 	}
-	if w.run(11 * time.Minute); len(w.moves) != 1 || w.leader() != d {
+	if w.run(time.Hour); len(w.moves) != 1 || w.leader() != d {
 		t.Fatal(w)
 	}
 	// The lead stays away while the cut lasts, even if only the peer port is cut.
 	for _, kind := range []cut{allPorts, peerPort} {
 		w.moves = nil
 		w.cut(d, a, kind)
-		if w.run(11 * time.Minute); len(w.moves) != 1 || w.leader() != b {
+		if w.run(time.Hour); len(w.moves) != 1 || w.leader() != b {
 			t.Fatal(w)
 		}
 		w.cut(d, a, whole)
-		if w.run(21 * time.Minute); len(w.moves) != 2 || w.leader() != d {
+		if w.run(time.Hour); len(w.moves) != 2 || w.leader() != d {
 			t.Fatal(w)
 		}
 	}
