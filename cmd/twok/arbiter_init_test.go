@@ -67,10 +67,15 @@ func (b *initBench) write(key, value string) {
 	b.Must(r.CompareAndSwap(b.Within(), v, []byte(value)))
 }
 
-// token is the pair token as that member has applied it; empty: none.
+// token is the pair token at that member; empty: none. Init writes it through the leader, so a
+// follower has to read it linearizably. Without a leader, it is what the member has applied.
 func (b *initBench) token(site string) string {
 	b.Helper()
-	get, err := b.Client(site).Get(b.Within(), pairtoken.Key, clientv3.WithSerializable())
+	var opts []clientv3.OpOption
+	if b.Status(site).Leader == 0 {
+		opts = append(opts, clientv3.WithSerializable())
+	}
+	get, err := b.Client(site).Get(b.Within(), pairtoken.Key, opts...)
 	b.Must(err)
 	if len(get.Kvs) == 0 {
 		return ""
