@@ -39,7 +39,7 @@ CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.g
 	'^\s*go [a-zA-Z]|\.Go\b|AfterFunc' ./arbiter ./cmd ./internal ./rejoin ./walsurgery)))
 
 # The packages that depend on how a line of etcd behaves.
-VERSIONED := ./walsurgery ./internal/member ./testing/e2e/assumptions
+VERSIONED := ./walsurgery ./internal/pair/member ./testing/e2e/assumptions
 
 # The race detector makes these tests ten times slower. They repeat what one goroutine does with files,
 # or they are further failovers: TestCuts/link stays. `make test` runs them all.
@@ -100,7 +100,7 @@ demo-s3 demo-etcd demo-configmap: bin/twok ## the demo with its arbiter in a rea
 	@etcd=$$(go run ./testing/tools/build etcd $(ETCD)) && \
 	exec go run ./testing/tools/store $(@:demo-%=%) bin/twok demo --etcd $$etcd $(DEMO)
 
-test: ## what a contributor runs: the short tests, on the newest etcd; make test PACKAGES=./internal/failover
+test: ## what a contributor runs: the short tests, on the newest etcd; make test PACKAGES=./internal/pair/failover
 	@echo "compiling the test runner; on a new machine everything together takes some minutes"
 	@go run ./testing/tools/maketest -short $(PACKAGES)
 
@@ -119,7 +119,7 @@ test-compat: ## gate: what was released still works, and what it stored still op
 	@go test -count=1 ./testing/repo/compat
 
 test-models: ## gate: the saved counterexamples, and the explorer and the simulation with fixed seeds
-	@go test -count=1 ./internal/failover ./testing/model/explore ./testing/model/sim
+	@go test -count=1 ./internal/pair/failover ./testing/model/explore ./testing/model/sim
 
 test-race: ## gate: the race detector on the packages that start goroutines; needs a C compiler
 	@go run ./testing/tools/maketest -name test-race -race -short -skip '$(RACE_SKIP)' $(CONCURRENT) ./testing/e2e

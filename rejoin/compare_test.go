@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"twok/internal/etcdapi"
+	etcdapi "twok/internal/etcd/api"
 	"twok/testing/lab"
 )
 

@@ -1,6 +1,6 @@
 package rejoin
 
-import "twok/internal/etcdapi"
+import etcdapi "twok/internal/etcd/api"
 
 // NudgeKey is the key that is written through the survivor to move the learner on.
 //

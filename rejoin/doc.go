@@ -1,6 +1,6 @@
 // Package rejoin is the way back of a loser, as far as it touches the world: the
 // calls to the survivor and the change of the local data. What is done when, and
-// whether, is decided by internal/failover; every call here is one of its actions.
+// whether, is decided by internal/pair/failover; every call here is one of its actions.
 //
 // # At the survivor (its client port, for the hash its peer port)
 //

@@ -34,7 +34,7 @@ const (
 // member.set-aside-<why>-<time>, whose path is returned.
 //
 // The caller holds the flock of the old member/snap/db. Before it releases the lock, also after an
-// error, it must end every process that has that file open (etcdproc.Evict), because an etcd that
+// error, it must end every process that has that file open (etcdprocess.Evict), because an etcd that
 // waits for the lock would go on with the old database and the new log.
 //
 // After an error before the exchange the old directory is in place and

@@ -12,8 +12,9 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"twok/internal/etcdapi"
-	"twok/internal/failover"
+	etcdapi "twok/internal/etcd/api"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/member"
 )
 
 var (
@@ -89,7 +90,7 @@ func (s *Survivor) List(ctx context.Context, site Site) (List, error) {
 		if err != nil {
 			return err
 		}
-		members := etcdapi.Configuration(etcdapi.Listed(resp.Members))
+		members := member.Configuration(etcdapi.Listed(resp.Members))
 		l = failover.ListOf(members, site.ID, site.PeerURLs, site.FormerPeerURLs...)
 		l.Leader, l.Cluster, l.Version = st.Leader, resp.Header.ClusterId, cluster
 		return nil

@@ -1,8 +1,8 @@
 package rejoin
 
 import (
-	"twok/internal/etcdapi"
-	"twok/internal/failover"
+	etcdapi "twok/internal/etcd/api"
+	"twok/internal/pair/failover"
 )
 
 // The types of this package's signatures, under names that a program outside the module can write.

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"twok/internal/agent"
-	"twok/internal/etcdproc"
-	"twok/internal/preflight"
+	"twok/internal/daemon/check"
+	"twok/internal/pair/preflight"
+	"twok/internal/ui"
 	"twok/testing/lab"
 )
 
@@ -19,7 +19,7 @@ import (
 func TestAgentCheckUsage(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	check := func(want int, args ...string) (string, string) {
+	runCheck := func(want int, args ...string) (string, string) {
 		t.Helper()
 		var out, errs bytes.Buffer
 		cmd := exec.Command(lab.Twok(t), append([]string{"agent"}, args...)...)
@@ -32,7 +32,7 @@ func TestAgentCheckUsage(t *testing.T) {
 	base := []string{"--data-dir", dir, "--arbiter", "http://127.0.0.1:1/pair", "--client-url", "http://127.0.0.1:1", "--peer-url", "http://127.0.0.1:1"}
 	with := func(more ...string) []string { return append(append([]string{}, base...), more...) }
 
-	out, stderr := check(exitError, with("--check")...)
+	out, stderr := runCheck(ui.ExitError, with("--check")...)
 	for line := range strings.Lines(out) {
 		if words := strings.Fields(line); len(line) > 81 && len(words) > 3 {
 			t.Errorf("%d columns: %s", len(line)-1, line)
@@ -45,17 +45,17 @@ func TestAgentCheckUsage(t *testing.T) {
 	}
 
 	// In supervise mode a program that is no etcd is named, and what it was told is read.
-	out, _ = check(exitError, with("--check", "--json", "--", "/bin/true", "--data-dir", "/elsewhere")...)
+	out, _ = runCheck(ui.ExitError, with("--check", "--json", "--", "/bin/true", "--data-dir", "/elsewhere")...)
 	var r struct {
 		OK     bool
-		Checks []preflight.Result
+		Checks []check.Result
 	}
 	if err := json.Unmarshal([]byte(out), &r); err != nil || r.OK || len(r.Checks) != len(preflight.Checks()) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	for _, c := range r.Checks {
 		for name, says := range map[string]string{"etcd-version": "is it etcd?", "etcd-flags": "/elsewhere", "etcd-process": "etcd-down", "arbiter-probe": "arbiter is unavailable"} {
-			if c.Name == name && (c.State != preflight.Refused || !strings.Contains(c.Detail, says)) {
+			if c.Name == name && (c.State != check.Refused || !strings.Contains(c.Detail, says)) {
 				t.Errorf("%+v, want %q", c, says)
 			}
 		}
@@ -64,65 +64,14 @@ func TestAgentCheckUsage(t *testing.T) {
 		t.Errorf("left behind: %q, %v", left, err)
 	}
 
-	check(exitUsage, with("--json")...)
-	check(exitUsage, with("--check", "--claim-after", "900ms", "--election-timeout", "1s")...)
-	check(exitUsage, with("--check", "--head-start", "1h")...)
-	check(exitUsage, "--check", "--data-dir", dir)
-	check(exitUsage, "--check", "--data-dir", dir, "--arbiter", "ftp://x/y")
-	check(exitUsage, with("--check", "--client-cert", "x")...)
-	check(exitUsage, with("--check", "etcd")...)
+	runCheck(ui.ExitUsage, with("--json")...)
+	runCheck(ui.ExitUsage, with("--check", "--claim-after", "900ms", "--election-timeout", "1s")...)
+	runCheck(ui.ExitUsage, with("--check", "--head-start", "1h")...)
+	runCheck(ui.ExitUsage, "--check", "--data-dir", dir)
+	runCheck(ui.ExitUsage, "--check", "--data-dir", dir, "--arbiter", "ftp://x/y")
+	runCheck(ui.ExitUsage, with("--check", "--client-cert", "x")...)
+	runCheck(ui.ExitUsage, with("--check", "etcd")...)
 	if _, err := os.Stat(dir); err != nil {
 		t.Error(err)
-	}
-}
-
-// An agent does not supervise an etcd that says another data directory than its own, or a default one: nothing is
-// started and nothing is made. A wrapper that says none, and the same directory by another name, pass.
-func TestSameDirectory(t *testing.T) {
-	dir := t.TempDir()
-	link := filepath.Join(t.TempDir(), "link")
-	if err := os.Symlink(dir, link); err != nil {
-		t.Fatal(err)
-	}
-	config := filepath.Join(t.TempDir(), "etcd.yml")
-	if err := os.WriteFile(config, []byte("data-dir: /elsewhere\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	etcd := filepath.Join(t.TempDir(), "etcd")
-	if err := os.WriteFile(etcd, []byte("#!/bin/sh\n"), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range []struct {
-		argv []string
-		want string // empty: the same
-	}{
-		{[]string{etcd, "--data-dir", dir}, ""},
-		{[]string{etcd, "--data-dir=" + dir + "/"}, ""},
-		{[]string{etcd, "--data-dir", link}, ""},
-		{[]string{"/bin/sh", "-c", "exec etcd --data-dir x"}, ""},
-		{[]string{"/no/such/etcd", "--data-dir", "/elsewhere"}, ""},
-		{[]string{etcd, "--data-dir", "/elsewhere"}, "has --data-dir /elsewhere, the agent " + dir},
-		{[]string{etcd, "--config-file", config}, "has --data-dir /elsewhere"},
-		{[]string{"/bin/sh", "-c", `"$@"`, "sh", etcd, "--data-dir", "/elsewhere"}, "has --data-dir /elsewhere"},
-		{[]string{etcd}, "has --data-dir default.etcd"},
-	} {
-		e, err := etcdproc.NewSupervisor(etcdproc.Config{DataDir: dir, Argv: c.argv})
-		if err != nil {
-			t.Fatal(err)
-		}
-		err = sameDirectory(agent.Config{DataDir: dir, Etcd: e})
-		if (c.want == "") != (err == nil) || (err != nil && (!strings.Contains(err.Error(), c.want) || codeOf(err) != exitUsage || hintOf(err) == "")) {
-			t.Errorf("%q: %v, want %q", c.argv, err, c.want)
-		}
-	}
-	process := os.Args
-	os.Args = []string{"twok", "agent", "--data-dir", filepath.Join(dir, "new"), "--arbiter", "http://127.0.0.1:1/pair", "--", etcd, "--data-dir", dir}
-	defer func() { os.Args = process }()
-	var out, errs bytes.Buffer
-	if code := run(lab.Context(t), os.Args, &out, &errs); code != exitUsage || !strings.Contains(errs.String(), "give both the same --data-dir") {
-		t.Errorf("exit %d: %s", code, errs.String())
-	}
-	if names, err := os.ReadDir(dir); err != nil || len(names) != 0 {
-		t.Errorf("made: %v, %v", names, err)
 	}
 }

@@ -16,7 +16,8 @@ import (
 
 	"twok/arbiter"
 	"twok/arbiter/httpcas"
-	"twok/internal/stores"
+	"twok/internal/pair/stores"
+	"twok/internal/ui"
 )
 
 // Exit codes of `twok arbiter show`, and of every command that ends because of
@@ -67,25 +68,11 @@ func arbiterFlag() cli.Flag {
 
 // arbiterRegister opens the register of a record. Nothing is sent.
 func arbiterRegister(raw string) (arbiter.Register, error) {
-	r, err := arbiterStore(raw, nil)
+	r, err := stores.OpenFlag(raw, nil)
 	if err != nil {
 		return nil, err
 	}
 	return arbiter.Current(r), nil
-}
-
-// arbiterStore opens the register at a URL, without the wrapper arbiter.Current. tell may be nil;
-// see stores.Open.
-func arbiterStore(raw string, tell func(error)) (arbiter.Register, error) {
-	r, err := stores.Open(raw, tell)
-	if err != nil {
-		what := "supported are " + stores.URLs
-		if strings.Contains(err.Error(), "TWOK_ARBITER_") { // the URL is right
-			what = "how an arbiter's credentials are given: see `twok arbiter --help`"
-		}
-		return nil, hint(withCode(fmt.Errorf("--arbiter: %w", err), exitUsage), what)
-	}
-	return r, nil
 }
 
 func arbiterShowCommand() *cli.Command {
@@ -107,7 +94,7 @@ func arbiterShowCommand() *cli.Command {
 		Flags: recordFlags("print one JSON object {arbiter, version, words, record}"),
 		Action: withRecord(func(c *cli.Context, r arbiter.Register, rec storedRecord) error {
 			if c.Bool("json") {
-				return printJSON(c, struct {
+				return ui.PrintJSON(c.App.Writer, struct {
 					Arbiter string          `json:"arbiter"`
 					Version string          `json:"version"`
 					Words   []string        `json:"words"`
@@ -168,7 +155,7 @@ func readRecord(ctx context.Context, r arbiter.Register) (storedRecord, error) {
 	}
 	if !v.Exists() {
 		err := fmt.Errorf("read %v: absent: the key holds no value", r)
-		return storedRecord{}, hint(withCode(err, exitAbsent),
+		return storedRecord{}, ui.Hint(ui.WithCode(err, exitAbsent),
 			"check the name at the end of the URL; the agents of a new pair create the record")
 	}
 	rec, err := arbiter.Decode(data)
@@ -193,26 +180,26 @@ func arbiterError(err error) error {
 		{arbiter.ErrFuture, exitFuture, "upgrade this twok to the version that wrote the record"},
 	} {
 		if errors.Is(err, c.is) {
-			return hint(withCode(err, c.code), c.hint)
+			return ui.Hint(ui.WithCode(err, c.code), c.hint)
 		}
 	}
 	switch arbiter.Class(err) {
 	case nil:
 		return nil
 	case arbiter.ErrForbidden:
-		return hint(withCode(err, exitForbidden),
+		return ui.Hint(ui.WithCode(err, exitForbidden),
 			"check the credentials (see `twok arbiter --help`) and the store's access rules")
 	case arbiter.ErrUnavailable:
-		return hint(withCode(err, exitUnavailable),
+		return ui.Hint(ui.WithCode(err, exitUnavailable),
 			"check that the arbiter runs and that this machine reaches it")
 	case arbiter.ErrMisconfigured:
-		return hint(withCode(err, exitMisconfigured),
+		return ui.Hint(ui.WithCode(err, exitMisconfigured),
 			"check the URL and the store's settings; docs/arbiters shows those of each store")
 	case arbiter.ErrConflict:
-		return hint(withCode(err, exitConflict),
+		return ui.Hint(ui.WithCode(err, exitConflict),
 			"somebody else wrote the record; look at it with `twok arbiter show` and try again")
 	}
-	return hint(withCode(err, exitUnknown),
+	return ui.Hint(ui.WithCode(err, exitUnknown),
 		"read the record with `twok arbiter show` to see what happened")
 }
 
@@ -222,15 +209,15 @@ func showTable(out io.Writer, r arbiter.Record, now time.Time) error {
 		fmt.Fprintln(out, s)
 	}
 	fmt.Fprintln(out)
-	w, row := newTable(out)
+	w, row := ui.NewTable(out)
 	row("record", "%s", r.ID)
 	row("cluster", "%s", arbiter.FormatID(r.ClusterID))
 	row("generation", "%d", r.Generation)
 	if r.Survivor.ID == 0 {
 		row("survivor", "nobody yet")
 	} else {
-		row("survivor", "%s %s", arbiter.FormatID(r.Survivor.ID), printable(r.Survivor.Name))
-		row("claimed", "%s, %s", showTime(r.ClaimedAt, now), printable(r.Reason))
+		row("survivor", "%s %s", arbiter.FormatID(r.Survivor.ID), ui.Printable(r.Survivor.Name))
+		row("claimed", "%s, %s", showTime(r.ClaimedAt, now), ui.Printable(r.Reason))
 		row("claim end", "%s", showPosition(r.ClaimEnd))
 		row("fork", "%s", showPosition(r.Fork))
 		if r.Confirmed == (arbiter.Position{}) {
@@ -256,7 +243,7 @@ func showTable(out io.Writer, r arbiter.Record, now time.Time) error {
 	row("written", "%s", showTime(r.WrittenAt, now))
 	row("nonce", "%s", r.Nonce)
 	if r.Extra != "" {
-		row("unknown fields", "%s", printable(r.Extra))
+		row("unknown fields", "%s", ui.Printable(r.Extra))
 	}
 	if err := w.Flush(); err != nil {
 		return err
@@ -288,13 +275,4 @@ func showTime(ms int64, now time.Time) string {
 		return fmt.Sprintf("%s (%v ago)", s, age)
 	}
 	return s + " (by a clock ahead of this one)"
-}
-
-// printable keeps a stored text from controlling the terminal.
-func printable(s string) string {
-	q := fmt.Sprintf("%q", s)
-	if plain := q[1 : len(q)-1]; plain == s {
-		return s
-	}
-	return q
 }

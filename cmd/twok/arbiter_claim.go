@@ -18,11 +18,11 @@ import (
 	"go.uber.org/zap"
 
 	"twok/arbiter"
-	"twok/internal/agent"
-	"twok/internal/discover"
-	"twok/internal/etcdapi"
-	"twok/internal/failover"
-	"twok/internal/force"
+	etcdapi "twok/internal/etcd/api"
+	"twok/internal/pair/agent"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/force"
+	"twok/internal/ui"
 	"twok/walsurgery"
 )
 
@@ -128,12 +128,12 @@ type claimJSON struct {
 func arbiterClaim(c *cli.Context) error {
 	switch {
 	case !c.Bool("accept-data-loss"):
-		return hint(usageError("a forced claim gives writes up: --accept-data-loss is required"),
+		return ui.Hint(ui.UsageError("a forced claim gives writes up: --accept-data-loss is required"),
 			"nothing else is needed while a survivor lives: the other member rejoins by itself")
 	case c.Bool("json") && !c.Bool("yes"):
-		return usageError("--json asks nothing, it goes with --yes")
+		return ui.UsageError("--json asks nothing, it goes with --yes")
 	case c.Duration("wait") < 0:
-		return usageError("--wait is %v: it must not be negative", c.Duration("wait"))
+		return ui.UsageError("--wait is %v: it must not be negative", c.Duration("wait"))
 	}
 	reg, err := arbiterRegister(c.String("arbiter"))
 	if err != nil {
@@ -178,7 +178,7 @@ func arbiterClaim(c *cli.Context) error {
 	out.Ordered, out.Generation = true, order.Generation
 	werr := waitClaim(ctx, c, reg, order, progress, &out)
 	if c.Bool("json") {
-		return errors.Join(printJSON(c, out), werr)
+		return errors.Join(ui.PrintJSON(c.App.Writer, out), werr)
 	}
 	return werr
 }
@@ -197,37 +197,38 @@ func considerClaim(ctx context.Context, c *cli.Context, reg arbiter.Register) (f
 	var local force.Local
 	if dir := c.String("data-dir"); dir != "" {
 		if local, err = localData(dir); err != nil {
-			return cs, withCode(hint(err, "give etcd's data directory, or leave --data-dir out"), exitMember)
+			return cs, ui.WithCode(ui.Hint(err, "give etcd's data directory, or leave --data-dir out"), exitMember)
 		}
 	}
 	if why := failover.Suspended(rec.Record); why != failover.None {
-		return force.Case{}, hint(withCode(fmt.Errorf("the record is %s", why), exitMember), why.Remedy())
+		return force.Case{}, ui.Hint(ui.WithCode(fmt.Errorf("the record is %s", why), exitMember), why.Remedy())
 	}
 	return force.Plan(rec.Record, rec.version, sights, local, c.String("member"))
 }
 
 // surveyMembers asks the members at --endpoints.
-func surveyMembers(ctx context.Context, c *cli.Context) ([]discover.Answer, error) {
+func surveyMembers(ctx context.Context, c *cli.Context) ([]etcdapi.Answer, error) {
 	d, urls, err := endpoints(c)
 	if err != nil {
 		return nil, err
 	}
-	return discover.Survey(ctx, d, urls), nil
+	return etcdapi.Survey(ctx, d, urls), nil
 }
 
 // endpoints are the client URLs of --endpoints, and how they are reached.
 func endpoints(c *cli.Context) (*etcdapi.Dialer, []string, error) {
-	v, urls := withEtcds{c, ownEtcd(c)}, c.StringSlice("endpoints")
-	if own := v.taken.Value("client-url"); own != "" {
+	taken, urls := ownEtcd(c), c.StringSlice("endpoints")
+	if own := taken.Values.Client.URL; own != "" {
 		urls = []string{own}
 	}
-	t, _, err := tlsConfig(v, "client", nil)
+	client := taken.Complete(givenAccess(c)).Client
+	t, _, err := client.TLS("client", nil)
 	if err != nil {
 		return nil, nil, err
 	}
 	urls = slices.Clone(urls)
 	for i := range urls {
-		urls[i] = withScheme(urls[i], v, "client")
+		urls[i] = client.WithScheme(urls[i])
 	}
 	return &etcdapi.Dialer{ClientTLS: t}, urls, nil
 }
@@ -262,7 +263,7 @@ func mayClaim(ctx context.Context, c *cli.Context, reg arbiter.Register,
 	if c.Bool("override-live-survivor") {
 		if err := cs.Alive(time.Now()); err != nil {
 			overridden = err.Error()
-			fmt.Fprintf(progress, "overridden: %s\n", oneLine(overridden))
+			fmt.Fprintf(progress, "overridden: %s\n", ui.OneLine(overridden))
 		}
 		return overridden, nil
 	}
@@ -283,9 +284,9 @@ func mayClaim(ctx context.Context, c *cli.Context, reg arbiter.Register,
 // showClaim says what would be overridden.
 func showClaim(out io.Writer, cs force.Case, now time.Time) error {
 	r := cs.Record
-	w, row := newTable(out)
+	w, row := ui.NewTable(out)
 	who := func(m arbiter.Member) string {
-		return strings.TrimSpace(printable(m.Name) + " " + arbiter.FormatID(m.ID))
+		return strings.TrimSpace(ui.Printable(m.Name) + " " + arbiter.FormatID(m.ID))
 	}
 	row("record", "%s, generation %d, written %s", r.ID, r.Generation, showTime(r.WrittenAt, now))
 	switch {
@@ -296,13 +297,13 @@ func showClaim(out io.Writer, cs force.Case, now time.Time) error {
 		row("overridden", "nobody: no member ever claimed")
 	case failover.Ordered(r, r.Survivor.ID):
 		row("overridden", "%s, which was ordered to take over %s and has not: %s",
-			who(r.Survivor), showTime(r.ClaimedAt, now), printable(r.Reason))
+			who(r.Survivor), showTime(r.ClaimedAt, now), ui.Printable(r.Reason))
 	case r.Survivor.ID == cs.Member.ID:
 		row("overridden", "what this member itself had: it claimed %s: %s",
-			showTime(r.ClaimedAt, now), printable(r.Reason))
+			showTime(r.ClaimedAt, now), ui.Printable(r.Reason))
 	default:
 		row("overridden", "%s, which claimed %s: %s",
-			who(r.Survivor), showTime(r.ClaimedAt, now), printable(r.Reason))
+			who(r.Survivor), showTime(r.ClaimedAt, now), ui.Printable(r.Reason))
 	}
 	ref, at, what := cs.Reference()
 	if ref == 0 {
@@ -335,7 +336,7 @@ func showClaim(out io.Writer, cs force.Case, now time.Time) error {
 	}
 	for _, s := range cs.Sights {
 		if s.Err != nil && s.Member == 0 {
-			row("no answer", "%s: %s", s.URL, oneLine(s.Err.Error()))
+			row("no answer", "%s: %s", s.URL, ui.OneLine(s.Err.Error()))
 		}
 	}
 	if cs.Ordered {
@@ -346,7 +347,7 @@ func showClaim(out io.Writer, cs force.Case, now time.Time) error {
 
 // confirm has the user type a name, and fails unless that name is want.
 func confirm(c *cli.Context, want, to string) error {
-	fmt.Fprintf(c.App.ErrWriter, "Type %s to %s: ", printable(want), to)
+	fmt.Fprintf(c.App.ErrWriter, "Type %s to %s: ", ui.Printable(want), to)
 	in := c.App.Reader
 	if in == nil {
 		in = os.Stdin
@@ -366,7 +367,7 @@ func confirm(c *cli.Context, want, to string) error {
 	}
 	if line != want {
 		err := fmt.Errorf("not confirmed: %q is not %q; nothing was changed", line, want)
-		return hint(withCode(err, exitDeclined), "type the name, or give --yes")
+		return ui.Hint(ui.WithCode(err, exitDeclined), "type the name, or give --yes")
 	}
 	return nil
 }
@@ -380,7 +381,7 @@ func waitClaim(ctx context.Context, c *cli.Context, reg arbiter.Register,
 	}
 	pending := func(why string) error {
 		err := fmt.Errorf("ordered as generation %d, and not carried out yet: %s", order.Generation, why)
-		return hint(withCode(err, exitPending),
+		return ui.Hint(ui.WithCode(err, exitPending),
 			"the order stays in the record: see /health and the log of the member's agent; "+
 				"running this command again waits again")
 	}
@@ -396,13 +397,13 @@ func waitClaim(ctx context.Context, c *cli.Context, reg arbiter.Register,
 			last = "the arbiter does not answer: " + err.Error()
 		case p.Another:
 			err := fmt.Errorf("the record changed since: it is at generation %d and names %s", gen, survivor)
-			return hint(withCode(err, exitConflict),
+			return ui.Hint(ui.WithCode(err, exitConflict),
 				"look at it with `twok arbiter show` and `twok arbiter history`")
 		case p.Void:
 			out.Void = true
 			err := fmt.Errorf("the pair became whole at generation %d, with both members: "+
 				"the order is void, nothing was given up", gen)
-			return hint(withCode(err, exitConflict),
+			return ui.Hint(ui.WithCode(err, exitConflict),
 				"nothing else is needed; look at it with `twok arbiter show`")
 		case p.Leads:
 			out.CarriedOut, out.Leads, out.LeadsAs, out.LeadsAtGen = true, true, survivor, gen
@@ -443,20 +444,20 @@ func operator() string {
 func claimError(err error) error {
 	switch {
 	case errors.Is(err, force.ErrAlive):
-		return hint(withCode(err, exitAlive), "wait: if a survivor lives, the other member rejoins "+
+		return ui.Hint(ui.WithCode(err, exitAlive), "wait: if a survivor lives, the other member rejoins "+
 			"by itself; to give it up, stop its etcd and its agent and run this again, "+
 			"or give --override-live-survivor")
 	case errors.Is(err, force.ErrMember):
-		return hint(withCode(err, exitMember), "give the member's name or ID: "+
+		return ui.Hint(ui.WithCode(err, exitMember), "give the member's name or ID: "+
 			"its agent's /health shows member_id; --endpoints with its client URL lets its name be found, "+
 			"or, since a member without a leader may not answer there, --data-dir on its machine")
 	case errors.Is(err, force.ErrChanged):
-		return hint(withCode(err, exitConflict), "nothing was written; "+
+		return ui.Hint(ui.WithCode(err, exitConflict), "nothing was written; "+
 			"look at it with `twok arbiter show`, and run this again if it is still needed")
 	case errors.Is(err, force.ErrUnknown):
-		return hint(withCode(err, exitUnknown), "the order may be in the record: "+
+		return ui.Hint(ui.WithCode(err, exitUnknown), "the order may be in the record: "+
 			"look with `twok arbiter show`; running this command again is safe")
-	case codeOf(err) != exitError:
+	case ui.CodeOf(err) != ui.ExitError:
 		return err
 	}
 	return arbiterError(err)

@@ -20,9 +20,10 @@ import (
 	"twok/arbiter"
 	"twok/arbiter/arbitertest"
 	"twok/arbiter/httpcas"
-	"twok/internal/discover"
-	"twok/internal/failover"
-	"twok/internal/force"
+	etcdapi "twok/internal/etcd/api"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/force"
+	"twok/internal/ui"
 	"twok/testing/lab"
 	"twok/walsurgery"
 )
@@ -115,7 +116,7 @@ func claiming(t *testing.T, in string, args ...string) (stdout, stderr string, c
 	var out, errs bytes.Buffer
 	a := app()
 	a.Reader, a.Writer, a.ErrWriter = strings.NewReader(in), &out, &errs
-	code = report(&errs, a.RunContext(t.Context(), append([]string{"twok", "arbiter", "claim"}, args...)))
+	code = ui.Report(&errs, a.RunContext(t.Context(), append([]string{"twok", "arbiter", "claim"}, args...)))
 	return out.String(), errs.String(), code
 }
 
@@ -148,9 +149,9 @@ func TestClaimRefusals(t *testing.T) {
 		code int
 		says []string
 	}{
-		{"without the words", claimable(time.Hour, time.Now()), []string{"--member", "b"}, exitUsage, []string{"--accept-data-loss is required", "hint: nothing else is needed while a survivor lives"}},
-		{"an argument", claimable(time.Hour, time.Now()), append(base, "b"), exitUsage, []string{`no argument, got "b"`}},
-		{"JSON that would ask", claimable(time.Hour, time.Now()), append(base, "--json"), exitUsage, []string{"it goes with --yes"}},
+		{"without the words", claimable(time.Hour, time.Now()), []string{"--member", "b"}, ui.ExitUsage, []string{"--accept-data-loss is required", "hint: nothing else is needed while a survivor lives"}},
+		{"an argument", claimable(time.Hour, time.Now()), append(base, "b"), ui.ExitUsage, []string{`no argument, got "b"`}},
+		{"JSON that would ask", claimable(time.Hour, time.Now()), append(base, "--json"), ui.ExitUsage, []string{"it goes with --yes"}},
 		{"an unknown member", claimable(time.Hour, time.Now()), []string{"--accept-data-loss", "--member", "b", "--yes"}, exitMember, []string{"no member that can be seen is called \"b\"", "hint: give the member's name or ID"}},
 		{"another cluster's", foreign, append(base, "--yes"), exitMember, []string{"is of cluster 0000000000000007", "hint: "}},
 		{"no directory", claimable(time.Hour, time.Now()), []string{"--accept-data-loss", "--member", "b", "--data-dir", dir + "/none", "--yes"}, exitMember, []string{"hint: give etcd's data directory"}},
@@ -387,7 +388,7 @@ func TestClaimOutcomes(t *testing.T) {
 		{arbiter.ErrForbidden, exitForbidden, "hint: "}, {errors.Join(force.ErrUnknown, context.DeadlineExceeded), exitUnknown, "again is safe"},
 	} {
 		var errs bytes.Buffer
-		if code := report(&errs, claimError(c.err)); code != c.code || !strings.Contains(errs.String(), c.says) {
+		if code := ui.Report(&errs, claimError(c.err)); code != c.code || !strings.Contains(errs.String(), c.says) {
 			t.Errorf("%v: exit %d: %s", c.err, code, errs.String())
 		}
 	}
@@ -396,7 +397,7 @@ func TestClaimOutcomes(t *testing.T) {
 // What a person reads before anything is given up.
 func TestClaimShows(t *testing.T) {
 	var out bytes.Buffer
-	section := func(name string, rec arbiter.Record, sights []discover.Answer, local force.Local, want string) {
+	section := func(name string, rec arbiter.Record, sights []etcdapi.Answer, local force.Local, want string) {
 		t.Helper()
 		cs, err := force.Plan(rec, arbiter.At("v"), sights, local, want)
 		if err != nil {
@@ -411,13 +412,13 @@ func TestClaimShows(t *testing.T) {
 	lone := claimable(4*time.Minute, claimTime)
 	local := force.Local{Dir: "/var/lib/etcd", Member: claimB, Cluster: claimCluster, Name: "b", Last: arbiter.Position{Index: 60, Term: 3},
 		Written: claimTime.Add(-5 * time.Minute)}
-	at := func(id uint64, name string, commit uint64) discover.Answer {
-		return discover.Answer{URL: "http://" + name + ":2379", Member: id, Name: name, Cluster: claimCluster, Commit: commit, Term: 3}
+	at := func(id uint64, name string, commit uint64) etcdapi.Answer {
+		return etcdapi.Answer{URL: "http://" + name + ":2379", Member: id, Name: name, Cluster: claimCluster, Commit: commit, Term: 3}
 	}
-	away := discover.Answer{URL: "http://a:2379", Err: errors.New("dial tcp: connection refused")}
-	section("the survivor is dead, the named one's log is here", lone, []discover.Answer{away}, local, "b")
+	away := etcdapi.Answer{URL: "http://a:2379", Err: errors.New("dial tcp: connection refused")}
+	section("the survivor is dead, the named one's log is here", lone, []etcdapi.Answer{away}, local, "b")
 	section("nothing can be seen", lone, nil, force.Local{}, "bbbbbbbbbbbbbbbb")
-	section("it has all that was confirmed", lone, []discover.Answer{at(claimB, "b", 95), at(claimA, "a", 99)}, force.Local{}, "b")
+	section("it has all that was confirmed", lone, []etcdapi.Answer{at(claimB, "b", 95), at(claimA, "a", 99)}, force.Local{}, "b")
 	whole := lone
 	whole.WholeGeneration, whole.WholeMembers, whole.WholeAt = 4, [2]uint64{claimA, claimB}, lone.WrittenAt
 	whole.Confirmed, whole.ConfirmedAt, whole.MarkGeneration, whole.MarkIndex = arbiter.Position{}, 0, 4, 70

@@ -11,7 +11,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"twok/arbiter"
-	"twok/internal/force"
+	"twok/internal/pair/force"
+	"twok/internal/ui"
 )
 
 func arbiterForgetCommand() *cli.Command {
@@ -51,7 +52,7 @@ Exit codes:
 
 func arbiterForget(c *cli.Context) error {
 	if !c.Bool("accept-data-loss") {
-		return usageError("no member of the old pair can take over afterwards: " +
+		return ui.UsageError("no member of the old pair can take over afterwards: " +
 			"--accept-data-loss is required")
 	}
 	reg, err := arbiterRegister(c.String("arbiter"))
@@ -60,13 +61,13 @@ func arbiterForget(c *cli.Context) error {
 	}
 	ctx := c.Context
 	rec, err := readWithin(ctx, c, reg)
-	switch codeOf(err) {
+	switch ui.CodeOf(err) {
 	case 0:
 		for _, s := range words(rec.Record, time.Now()) {
 			fmt.Fprintln(c.App.Writer, s)
 		}
 	case exitEmpty, exitGarbage: // nobody can use it any more
-		fmt.Fprintln(c.App.Writer, oneLine(err.Error()))
+		fmt.Fprintln(c.App.Writer, ui.OneLine(err.Error()))
 	default:
 		return err
 	}

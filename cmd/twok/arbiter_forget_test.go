@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"twok/arbiter"
+	"twok/internal/ui"
 )
 
 // forget runs the command with this input.
@@ -18,7 +19,7 @@ func forget(t *testing.T, in string, args ...string) (stdout, stderr string, cod
 	var out, errs bytes.Buffer
 	a := app()
 	a.Reader, a.Writer, a.ErrWriter = strings.NewReader(in), &out, &errs
-	code = report(&errs, a.RunContext(t.Context(), append([]string{"twok", "arbiter", "forget"}, args...)))
+	code = ui.Report(&errs, a.RunContext(t.Context(), append([]string{"twok", "arbiter", "forget"}, args...)))
 	return out.String(), errs.String(), code
 }
 
@@ -34,7 +35,7 @@ func TestForget(t *testing.T) {
 		code     int
 		says     string
 	}{
-		{"not accepted", "pair\n", time.Hour, []string{over}, exitUsage, "--accept-data-loss is required"},
+		{"not accepted", "pair\n", time.Hour, []string{over}, ui.ExitUsage, "--accept-data-loss is required"},
 		{"another name", "a\n", time.Hour, []string{sure, over}, exitDeclined, `"a" is not "pair"; nothing was changed`},
 		{"its name", "pair\n", time.Hour, []string{sure, over}, 0, "Type pair to end this record"},
 		{"not asked", "", time.Minute, []string{sure, over, "--yes"}, 0, "overridden: the other side may be alive: the record was written"},

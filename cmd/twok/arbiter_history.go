@@ -10,7 +10,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"twok/arbiter"
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
+	"twok/internal/ui"
 )
 
 func arbiterHistoryCommand() *cli.Command {
@@ -27,7 +28,7 @@ Exit codes: those of twok arbiter show.`, arbiter.HistoryLen),
 			"print a JSON array of {first, last, survivor, name, fork, forced, by, at, drain, kind}"),
 		Action: withRecord(func(c *cli.Context, _ arbiter.Register, rec storedRecord) error {
 			if c.Bool("json") {
-				return printJSON(c, historyOf(&rec.Record))
+				return ui.PrintJSON(c.App.Writer, historyOf(&rec.Record))
 			}
 			if rec.HistoryCount() == 0 {
 				_, err := fmt.Fprintf(c.App.Writer, "no claim yet: generation %d is the first\n",
@@ -51,10 +52,10 @@ func historyTable(out io.Writer, r arbiter.Record, now time.Time) error {
 		if e.Forced {
 			forced = "yes"
 			if e.By != "" {
-				forced = printable(e.By)
+				forced = ui.Printable(e.By)
 			}
 		}
-		who := strings.TrimSpace(printable(e.Name) + " " + arbiter.FormatID(e.Survivor))
+		who := strings.TrimSpace(ui.Printable(e.Name) + " " + arbiter.FormatID(e.Survivor))
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n",
 			generations, who, showPosition(e.Fork), forced, showTime(e.At, now), kindOf(e))
 	}

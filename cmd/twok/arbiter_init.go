@@ -12,8 +12,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"twok/arbiter"
-	"twok/internal/bind"
-	"twok/internal/pairtoken"
+	"twok/internal/pair/bind"
+	pairtoken "twok/internal/pair/token"
+	"twok/internal/ui"
 )
 
 // Exit codes of `twok arbiter init` beside those of the arbiter's answers.
@@ -66,7 +67,7 @@ Exit codes:
 
 func arbiterInit(c *cli.Context) error {
 	if c.String("old-arbiter") != "" && !c.Bool("rebind") {
-		return usageError("--old-arbiter goes with --rebind")
+		return ui.UsageError("--old-arbiter goes with --rebind")
 	}
 	o := bind.Options{Rebind: c.Bool("rebind"), AnyGarbage: c.Bool("yes")}
 	o.Keep = func(value []byte) error { return keepRecord(c, value) }
@@ -89,7 +90,7 @@ func arbiterInit(c *cli.Context) error {
 		return initError(err)
 	}
 	if c.Bool("json") {
-		return printJSON(c, res)
+		return ui.PrintJSON(c.App.Writer, res)
 	}
 	what := "the pair"
 	if res.Alone {
@@ -151,7 +152,7 @@ func initError(err error) error {
 			"the member that leads must be reachable under the client URL that it publishes"},
 	} {
 		if errors.Is(err, x.is) {
-			return hint(withCode(err, x.code), x.hint)
+			return ui.Hint(ui.WithCode(err, x.code), x.hint)
 		}
 	}
 	// Errors of decoding the old record, and errors of a store, have their own exit codes.
@@ -161,5 +162,5 @@ func initError(err error) error {
 		arbiter.Class(err) != arbiter.ErrUnknown {
 		return arbiterError(err)
 	}
-	return hint(err, "run it again: it continues where it stopped; check that both members answer")
+	return ui.Hint(err, "run it again: it continues where it stopped; check that both members answer")
 }

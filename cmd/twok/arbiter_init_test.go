@@ -14,8 +14,9 @@ import (
 
 	"twok/arbiter"
 	"twok/arbiter/httpcas"
-	"twok/internal/failover"
-	"twok/internal/pairtoken"
+	"twok/internal/pair/failover"
+	pairtoken "twok/internal/pair/token"
+	"twok/internal/ui"
 	"twok/testing/lab"
 )
 
@@ -200,7 +201,7 @@ func TestInitAndTheStore(t *testing.T) {
 		hs.Close()
 	}
 	for _, args := range [][]string{{"more"}, {"--old-arbiter", b.store + "one"}, {"--arbiter", "ftp://h/x"}} {
-		if _, _, code := twok(t, append([]string{"arbiter", "init", "--arbiter", b.store + "one"}, args...)...); code != exitUsage {
+		if _, _, code := twok(t, append([]string{"arbiter", "init", "--arbiter", b.store + "one"}, args...)...); code != ui.ExitUsage {
 			t.Errorf("%q: exit %d", args, code)
 		}
 	}

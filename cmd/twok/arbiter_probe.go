@@ -12,18 +12,10 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"twok/arbiter"
-	"twok/internal/probe"
-	"twok/internal/stores"
+	"twok/internal/pair/probe"
+	"twok/internal/pair/stores"
+	"twok/internal/ui"
 )
-
-// besideRecord is the URL of another register, named after the record.
-func besideRecord(raw, suffix string) string {
-	at, query, _ := strings.Cut(raw, "?")
-	if query != "" {
-		query = "?" + query
-	}
-	return at + suffix + query
-}
 
 func arbiterProbeCommand() *cli.Command {
 	return &cli.Command{
@@ -73,40 +65,40 @@ func arbiterProbe(c *cli.Context) error {
 		raw = stores.Tidy(c.Args().First())
 	case c.NArg() > 0:
 		got := strings.Join(c.Args().Slice(), " ")
-		return usageError("twok arbiter probe takes one URL, got %q", got)
+		return ui.UsageError("twok arbiter probe takes one URL, got %q", got)
 	case raw == "":
-		return usageError("twok arbiter probe needs the URL of a record")
+		return ui.UsageError("twok arbiter probe needs the URL of a record")
 	}
 	if c.Int("clients") < 2 || c.Int("rounds") < 1 || c.Int("clients") > 64 {
-		return usageError("--clients is 2 to 64, --rounds at least 1")
+		return ui.UsageError("--clients is 2 to 64, --rounds at least 1")
 	}
 	name := c.String("as")
 	if name == "" || strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789-") != "" {
-		return usageError("--as %q: small letters, digits and hyphens", name)
+		return ui.UsageError("--as %q: small letters, digits and hyphens", name)
 	}
-	url := besideRecord(raw, ".probe."+name)
-	if _, err := arbiterStore(raw, nil); err != nil {
+	url := stores.BesideRecord(raw, ".probe."+name)
+	if _, err := stores.OpenFlag(raw, nil); err != nil {
 		return err
 	}
 	rep, err := probe.Run(c.Context, probe.Config{
-		Open:    func() (arbiter.Register, error) { return arbiterStore(url, nil) },
+		Open:    func() (arbiter.Register, error) { return stores.OpenFlag(url, nil) },
 		Clients: c.Int("clients"), Rounds: c.Int("rounds"), Timeout: c.Duration("timeout"),
 		ClaimAfter: c.Duration("claim-after"), RunID: arbiter.NewNonce(),
 	})
 	if err != nil {
 		if errors.Is(err, probe.ErrBusy) {
-			return hint(withCode(err, exitUnknown),
+			return ui.Hint(ui.WithCode(err, exitUnknown),
 				"another probe runs under this name: wait for it, or give another --as NAME")
 		}
 		return arbiterError(err)
 	}
 	if c.Bool("json") {
-		err = printJSON(c, rep)
+		err = ui.PrintJSON(c.App.Writer, rep)
 	} else {
 		err = showProbe(c.App.Writer, url, rep)
 	}
 	if err == nil && rep.Problem != nil {
-		err = hint(withCode(fmt.Errorf("%s: %s", url, rep.Problem), exitUntrusted), rep.Problem.Remedy)
+		err = ui.Hint(ui.WithCode(fmt.Errorf("%s: %s", url, rep.Problem), exitUntrusted), rep.Problem.Remedy)
 	}
 	return err
 }

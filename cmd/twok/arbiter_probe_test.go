@@ -7,7 +7,9 @@ import (
 	"testing"
 
 	"twok/arbiter/httpcas"
-	"twok/internal/probe"
+	"twok/internal/pair/probe"
+	"twok/internal/pair/stores"
+	"twok/internal/ui"
 	"twok/testing/lab"
 )
 
@@ -36,7 +38,7 @@ func TestProbe(t *testing.T) {
 	if _, errs, code := twok(t, "arbiter", "probe", "--rounds", "1", good.URL+"/argument"); code != 0 {
 		t.Errorf("the URL as an argument: exit %d: %s", code, errs)
 	}
-	if _, errs, code := twok(t, "arbiter", "probe"); code != exitUsage {
+	if _, errs, code := twok(t, "arbiter", "probe"); code != ui.ExitUsage {
 		t.Errorf("no URL: exit %d: %s", code, errs)
 	}
 	out, errs, code = twok(t, "arbiter", "probe", "--arbiter", bad.URL+"/pair", "--json")
@@ -54,7 +56,7 @@ func TestProbe(t *testing.T) {
 		t.Errorf("nobody listens: exit %d: %s", code, errs)
 	}
 	for _, args := range []string{"--as UPPER", "--as", "--clients 1", "--rounds 0", "extra"} {
-		if _, errs, code := twok(t, append([]string{"arbiter", "probe", "--arbiter", good.URL + "/pair"}, strings.Fields(args)...)...); code != exitUsage {
+		if _, errs, code := twok(t, append([]string{"arbiter", "probe", "--arbiter", good.URL + "/pair"}, strings.Fields(args)...)...); code != ui.ExitUsage {
 			t.Errorf("%s: exit %d: %s", args, code, errs)
 		}
 	}
@@ -66,7 +68,7 @@ func TestBesideRecord(t *testing.T) {
 		"s3://bucket/key?region=r&endpoint=http": "s3://bucket/key.probe.x?region=r&endpoint=http",
 		"etcd://a:1,b:2/key":                     "etcd://a:1,b:2/key.probe.x",
 	} {
-		if got := besideRecord(url, ".probe.x"); got != want {
+		if got := stores.BesideRecord(url, ".probe.x"); got != want {
 			t.Errorf("%s: %s", url, got)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 	"twok/arbiter"
 	"twok/arbiter/httpcas"
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // On real etcd: the command that a remedy names repairs the record, whatever the damage was.

@@ -17,6 +17,7 @@ import (
 
 	"twok/arbiter/httpcas"
 	"twok/internal/certfile"
+	"twok/internal/ui"
 )
 
 const exitInUse = 3 // of serve: directory or address taken
@@ -67,13 +68,13 @@ func arbiterServe(c *cli.Context) error {
 	ctx := c.Context
 	secure, err := serveTLS(c)
 	if err != nil {
-		return withCode(err, exitUsage)
+		return ui.WithCode(err, ui.ExitUsage)
 	}
 	var accounts *httpcas.Accounts
 	users, tokens, access := c.String("users-file"), c.String("tokens-file"), c.String("access-file")
 	if users+tokens+access != "" {
 		if accounts, err = httpcas.NewLimitedAccounts(users, tokens, access); err != nil {
-			return hint(withCode(err, exitUsage),
+			return ui.Hint(ui.WithCode(err, ui.ExitUsage),
 				"--users-file has one USER:PASSWORD a line, --tokens-file one token a line, "+
 					"--access-file lines such as: my-pair token TOKEN")
 		}
@@ -84,19 +85,19 @@ func arbiterServe(c *cli.Context) error {
 	}
 	s, err := httpcas.NewServer(dir)
 	if errors.Is(err, httpcas.ErrLocked) {
-		return hint(withCode(err, exitInUse),
+		return ui.Hint(ui.WithCode(err, exitInUse),
 			"one arbiter serves a directory; choose another --dir, or use the one that runs")
 	}
 	if err != nil {
-		return hint(err, "check --dir: it must be a directory that this user can write")
+		return ui.Hint(err, "check --dir: it must be a directory that this user can write")
 	}
 	l, err := net.Listen("tcp", c.String("listen"))
 	if err != nil {
 		err = errors.Join(fmt.Errorf("listen on %s: %w", c.String("listen"), err), s.Close())
 		if errors.Is(err, syscall.EADDRINUSE) {
-			return hint(withCode(err, exitInUse), "choose another --listen address; port 0 takes a free one")
+			return ui.Hint(ui.WithCode(err, exitInUse), "choose another --listen address; port 0 takes a free one")
 		}
-		return hint(err, "--listen is HOST:PORT with an address of this machine")
+		return ui.Hint(err, "--listen is HOST:PORT with an address of this machine")
 	}
 	s.Require(accounts)
 	scheme := "http"

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/urfave/cli/v2"
+
+	"twok/internal/ui"
 )
 
 // formerServeFlags were once read from TWOK_ and their name. The CA comes after the certificate,
@@ -33,13 +35,13 @@ func formerServeVariables(c *cli.Context) error {
 		}
 		if flag == "client-ca" {
 			if doubt := agentsCA(c); doubt != "" {
-				return hint(usageError("%s may be meant for this server or for an agent: %s", former, doubt),
+				return ui.Hint(ui.UsageError("%s may be meant for this server or for an agent: %s", former, doubt),
 					"set "+now+" to the CA of this server's clients; if they have no certificates, "+
 						"take "+former+" out of the server's environment")
 			}
 		}
 		if err := c.Set(flag, value); err != nil {
-			return hint(usageError("%s is %q: %w", former, value, err), "see `twok arbiter serve --help`")
+			return ui.Hint(ui.UsageError("%s is %q: %w", former, value, err), "see `twok arbiter serve --help`")
 		}
 		fmt.Fprintf(c.App.ErrWriter, "twok: warning: %s is used for --%s; rename it to %s\n",
 			former, flag, now)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"twok/internal/ui"
 	"twok/testing/lab"
 )
 
@@ -124,7 +125,7 @@ func TestServeFormerClientCA(t *testing.T) {
 					t.Errorf("%d without a certificate, %d with one", a, b)
 				}
 			})
-			refused := code == exitUsage && strings.Contains(said, "hint: set TWOK_SERVE_CLIENT_CA")
+			refused := code == ui.ExitUsage && strings.Contains(said, "hint: set TWOK_SERVE_CLIENT_CA")
 			if c.refusal == "" && code != 0 || c.refusal != "" && !(refused && strings.Contains(said, c.refusal)) {
 				t.Errorf("exit %d: %s", code, said)
 			}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"twok/internal/ui"
 	"twok/testing/lab"
 )
 
@@ -27,11 +28,11 @@ func write(t *testing.T, text string) string {
 func TestHintOfCredentials(t *testing.T) {
 	t.Setenv("TWOK_ARBITER_TOKEN_FILE", filepath.Join(t.TempDir(), "none"))
 	_, err := arbiterRegister("http://127.0.0.1:1/pair")
-	if codeOf(err) != exitUsage || !strings.Contains(hintOf(err), "twok arbiter --help") || strings.Contains(hintOf(err), "supported") {
-		t.Errorf("%v, hint %q", err, hintOf(err))
+	if ui.CodeOf(err) != ui.ExitUsage || !strings.Contains(ui.HintOf(err), "twok arbiter --help") || strings.Contains(ui.HintOf(err), "supported") {
+		t.Errorf("%v, hint %q", err, ui.HintOf(err))
 	}
-	if _, err := arbiterRegister("ftp://127.0.0.1:1/pair"); !strings.HasPrefix(hintOf(err), "supported are ") {
-		t.Errorf("%v, hint %q", err, hintOf(err))
+	if _, err := arbiterRegister("ftp://127.0.0.1:1/pair"); !strings.HasPrefix(ui.HintOf(err), "supported are ") {
+		t.Errorf("%v, hint %q", err, ui.HintOf(err))
 	}
 }
 
@@ -142,7 +143,7 @@ func TestServeSecured(t *testing.T) {
 		"--cert " + cert + " --key " + key + " --client-ca " + key: "no certificate",
 	} {
 		_, stderr, code := twok(t, append([]string{"arbiter", "serve", "--listen", "127.0.0.1:0", "--dir", t.TempDir()}, strings.Fields(args)...)...)
-		if code != exitUsage || !strings.Contains(stderr, says) {
+		if code != ui.ExitUsage || !strings.Contains(stderr, says) {
 			t.Errorf("%s: exit %d: %s", args, code, stderr)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"twok/arbiter"
+	"twok/internal/ui"
 	"twok/testing/lab"
 )
 
@@ -48,14 +49,14 @@ func TestUsageErrors(t *testing.T) {
 		{"arbiter show --arbiter http://127.0.0.1:1/x --timeout 0s", "--timeout is 0s: it must be positive"},
 		{"arbiter probe --timeout -1s http://127.0.0.1:1/x", "--timeout is -1s: it must be positive"},
 		{"arbiter claim --arbiter http://127.0.0.1:1/x --member a --accept-data-loss --wait -1s", "--wait is -1s: it must not be negative"},
-		{"agent --data-dir x --arbiter http://127.0.0.1:1/x --hold-down -1s", "--hold-down is -1s: it must not be negative"},
+		{"agent --data-dir x --arbiter http://127.0.0.1:1/x --hold-down -1s", `--hold-down is "-1s": it must not be negative`},
 		{"arbiter probe http://127.0.0.1:1/x --rounds 0", "--rounds at least 1"},
 		{"arbiter probe --arbiter http://127.0.0.1:1/x http://127.0.0.1:1/y", "takes one URL"},
 		{"arbiter serve", "needs --dir"},
 		{"arbiter serve --dir x extra", `no argument, got "extra"`},
 	} {
 		stdout, stderr, code := twok(t, strings.Fields(c.args)...)
-		if code != exitUsage || stdout != "" || !strings.HasPrefix(stderr, "twok: error: ") || !strings.Contains(stderr, c.says) {
+		if code != ui.ExitUsage || stdout != "" || !strings.HasPrefix(stderr, "twok: error: ") || !strings.Contains(stderr, c.says) {
 			t.Errorf("twok %s: exit %d\nstdout: %s\nstderr: %s", c.args, code, stdout, stderr)
 		}
 	}
@@ -78,9 +79,9 @@ func TestHelp(t *testing.T) {
 
 func TestHintAndCode(t *testing.T) {
 	base := errors.New("line one\nline two")
-	err := fmt.Errorf("outer: %w", hint(withCode(hint(base, "inner hint"), 7), "outer hint"))
+	err := fmt.Errorf("outer: %w", ui.Hint(ui.WithCode(ui.Hint(base, "inner hint"), 7), "outer hint"))
 	var b bytes.Buffer
-	if code := report(&b, err); code != 7 {
+	if code := ui.Report(&b, err); code != 7 {
 		t.Errorf("code %d", code)
 	}
 	if want := "twok: error: outer: line one; line two\nhint: outer hint\n"; b.String() != want {
@@ -90,10 +91,10 @@ func TestHintAndCode(t *testing.T) {
 		t.Error("errors.Is does not see through")
 	}
 	b.Reset()
-	if code := report(&b, hint(base, "only")); code != exitError || !strings.HasSuffix(b.String(), "hint: only\n") {
+	if code := ui.Report(&b, ui.Hint(base, "only")); code != ui.ExitError || !strings.HasSuffix(b.String(), "hint: only\n") {
 		t.Errorf("%d %q", code, b.String())
 	}
-	if hint(nil, "x") != nil || withCode(nil, 3) != nil || report(&b, nil) != 0 {
+	if ui.Hint(nil, "x") != nil || ui.WithCode(nil, 3) != nil || ui.Report(&b, nil) != 0 {
 		t.Error("nil is not nil")
 	}
 }

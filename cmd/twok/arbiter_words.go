@@ -5,7 +5,8 @@ import (
 	"time"
 
 	"twok/arbiter"
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
+	"twok/internal/ui"
 )
 
 // quietFor is the longest time without a write to the record while the agents run. The leader's
@@ -18,7 +19,7 @@ func words(r arbiter.Record, now time.Time) (ws []string) {
 	say := func(format string, args ...any) { ws = append(ws, fmt.Sprintf(format, args...)) }
 	name := fmt.Sprintf("the member %s", arbiter.FormatID(r.Survivor.ID))
 	if r.Survivor.Name != "" {
-		name = fmt.Sprintf("%s (%s)", printable(r.Survivor.Name), arbiter.FormatID(r.Survivor.ID))
+		name = fmt.Sprintf("%s (%s)", ui.Printable(r.Survivor.Name), arbiter.FormatID(r.Survivor.ID))
 	}
 	whole := r.WholeGeneration == r.Generation
 	back := r.WholeGeneration != 0 && !whole // P21
@@ -34,7 +35,7 @@ func words(r arbiter.Record, now time.Time) (ws []string) {
 	switch {
 	case ordered:
 		say("An operator ordered %s to take over (%s), %s. Its agent has not carried this out yet: "+
-			"does it run?", name, printable(r.Reason), since(r.ClaimedAt, now))
+			"does it run?", name, ui.Printable(r.Reason), since(r.ClaimedAt, now))
 	case back:
 		say("%s was to take over, but its etcd did not start, so its agent gave the claim back %s.",
 			name, since(r.ClaimedAt, now))
@@ -65,7 +66,7 @@ func words(r arbiter.Record, now time.Time) (ws []string) {
 	case why != failover.None:
 		say("If the network partitioned now, nothing would write: the pair is %s.", why)
 		if r.Note != "" {
-			say("The record's note says: %s.", printable(r.Note))
+			say("The record's note says: %s.", ui.Printable(r.Note))
 		}
 	case whole && quiet:
 		say("No agent has written this record for %v. Either the agents are off or do not reach it, "+
@@ -88,7 +89,7 @@ func words(r arbiter.Record, now time.Time) (ws []string) {
 	case ordered || !r.Forced:
 	case r.Fork.Index == 0:
 		say("An operator had forced a claim (%s). "+
-			"Nobody carried it out before the pair was whole: it is void.", printable(r.Reason))
+			"Nobody carried it out before the pair was whole: it is void.", ui.Printable(r.Reason))
 	default:
 		say("The last claim was forced by an operator: writes of the other side may have been given up.")
 	}

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"twok/arbiter"
-	"twok/internal/failover"
-	"twok/internal/maintain"
-	"twok/internal/overview"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/maintain"
+	"twok/internal/status"
 )
 
 func TestWords(t *testing.T) {
@@ -122,7 +122,7 @@ func TestEachFlagIsShown(t *testing.T) {
 		if why == failover.None {
 			continue
 		}
-		pair := overview.Pair{Arbiter: overview.Arbiter{Record: &r}}
+		pair := status.Pair{Arbiter: status.Arbiter{Record: &r}}
 		pair.Judge(time.Now())
 		for _, said := range []string{out, pair.Outlook, maintain.Judge(r, nil, 1).Error()} {
 			if !strings.Contains(said, "pair is "+why.String()) {

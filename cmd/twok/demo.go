@@ -13,7 +13,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"twok/internal/demo"
+	"twok/internal/pair/demo"
+	"twok/internal/ui"
 )
 
 const demoName = "demo"
@@ -87,7 +88,7 @@ func showDemo(c *cli.Context) error {
 		return err
 	}
 	if cfg.Etcd, err = demoEtcd(c); errors.Is(err, demo.ErrNoEtcd) {
-		return hint(withCode(err, exitUsage), "install etcd 3.5.20 or later and name it with --etcd, "+
+		return ui.Hint(ui.WithCode(err, ui.ExitUsage), "install etcd 3.5.20 or later and name it with --etcd, "+
 			"or run `make demo ETCD=LINE` in a checkout of twok")
 	} else if err != nil {
 		return err
@@ -102,7 +103,7 @@ func showDemo(c *cli.Context) error {
 		err = os.MkdirAll(cfg.Dir, 0o700)
 	}
 	if err != nil {
-		return hint(err, "--dir names another directory for the demo's files")
+		return ui.Hint(err, "--dir names another directory for the demo's files")
 	}
 	result, err := demo.Run(c.Context, cfg)
 	if err != nil && c.Context.Err() == nil {
@@ -111,13 +112,13 @@ func showDemo(c *cli.Context) error {
 		err = errors.Join(err, os.RemoveAll(cfg.Dir))
 	}
 	if c.Bool("json") {
-		err = errors.Join(err, printJSON(c, result))
+		err = errors.Join(err, ui.PrintJSON(c.App.Writer, result))
 	}
 	switch {
 	case errors.Is(err, demo.ErrAudit):
-		return withCode(err, exitDemoAudit)
+		return ui.WithCode(err, exitDemoAudit)
 	case errors.Is(err, demo.ErrNotWhole):
-		return withCode(err, exitDemoNotWhole)
+		return ui.WithCode(err, exitDemoNotWhole)
 	}
 	return err
 }
@@ -145,18 +146,18 @@ func demoConfig(c *cli.Context) (cfg demo.Config, err error) {
 	}
 	switch line := c.String("etcd-version"); {
 	case !slices.Contains(demo.Cuts, cfg.Cut):
-		return cfg, usageError("--cut %q: choose one of %s", cfg.Cut, strings.Join(demo.Cuts, ", "))
+		return cfg, ui.UsageError("--cut %q: choose one of %s", cfg.Cut, strings.Join(demo.Cuts, ", "))
 	case !cfg.External && c.String("etcd-run") != "supervise":
-		return cfg, usageError("--etcd-run %q: choose supervise or external", c.String("etcd-run"))
+		return cfg, ui.UsageError("--etcd-run %q: choose supervise or external", c.String("etcd-run"))
 	case !slices.Contains([]string{"3.5", "3.6", "3.7"}, line):
-		return cfg, usageError("--etcd-version %q: choose one of 3.5, 3.6, 3.7", line)
+		return cfg, ui.UsageError("--etcd-version %q: choose one of 3.5, 3.6, 3.7", line)
 	case cfg.Rounds < 1:
-		return cfg, usageError("--rounds is %d: it must be positive", cfg.Rounds)
+		return cfg, ui.UsageError("--rounds is %d: it must be positive", cfg.Rounds)
 	case cfg.ClaimAfter < 2*cfg.Election:
-		return cfg, usageError("--claim-after %s: at least %s, two election timeouts of etcd",
+		return cfg, ui.UsageError("--claim-after %s: at least %s, two election timeouts of etcd",
 			cfg.ClaimAfter, 2*cfg.Election)
 	case cfg.HeadStart < 0 || cfg.HeadStart > cfg.ClaimAfter:
-		return cfg, usageError("--head-start %s: between 0 and --claim-after", cfg.HeadStart)
+		return cfg, ui.UsageError("--head-start %s: between 0 and --claim-after", cfg.HeadStart)
 	}
 	if cfg.Arbiter != "" {
 		if _, err := arbiterRegister(cfg.Arbiter); err != nil {
@@ -169,7 +170,7 @@ func demoConfig(c *cli.Context) (cfg demo.Config, err error) {
 			return cfg, fmt.Errorf("--dir: %w", err)
 		}
 		if len(entries) > 0 {
-			return cfg, hint(usageError("--dir %s is not empty", dir),
+			return cfg, ui.Hint(ui.UsageError("--dir %s is not empty", dir),
 				"choose a new directory: the demo starts with empty members and deletes nothing of yours")
 		}
 		cfg.Dir, err = filepath.Abs(dir)

@@ -15,7 +15,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"twok/internal/demo"
+	"twok/internal/pair/demo"
+	"twok/internal/ui"
 	"twok/testing/lab"
 )
 
@@ -127,7 +128,7 @@ func TestDemoExitCodes(t *testing.T) {
 		at string
 		do func(t *testing.T, pid int) error
 	}{
-		exitInterrupted: {"heal", func(_ *testing.T, pid int) error { return syscall.Kill(pid, syscall.SIGINT) }},
+		ui.ExitInterrupted: {"heal", func(_ *testing.T, pid int) error { return syscall.Kill(pid, syscall.SIGINT) }},
 		exitDemoNotWhole: {"claim", func(t *testing.T, pid int) error { // an agent ends
 			lists, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid))
 			for _, list := range lists {

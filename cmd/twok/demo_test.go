@@ -7,7 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"twok/internal/demo"
+	"twok/internal/pair/demo"
+	"twok/internal/ui"
 	"twok/testing/lab"
 )
 
@@ -31,7 +32,7 @@ func TestDemoUsage(t *testing.T) {
 		", not 3.5":                     {"--etcd-version", "3.5", "--etcd", newest},
 	} {
 		code, stdout, stderr := cliSession(t, append([]string{"demo"}, args...)...)
-		if code != exitUsage || !strings.Contains(stderr, want) || stdout != "" {
+		if code != ui.ExitUsage || !strings.Contains(stderr, want) || stdout != "" {
 			t.Errorf("demo %q: status %d, stdout %q, stderr %q", args, code, stdout, stderr)
 		}
 	}

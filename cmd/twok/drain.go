@@ -9,9 +9,10 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"twok/arbiter"
-	"twok/internal/failover"
-	"twok/internal/force"
-	"twok/internal/maintain"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/force"
+	"twok/internal/pair/maintain"
+	"twok/internal/ui"
 )
 
 // exitUndrained is the exit code of a drain that the command or an agent refuses.
@@ -80,7 +81,7 @@ func undrain(c *cli.Context) error {
 	rec, was, err := maintain.Undrain(c.Context, reg, c.Duration("timeout"))
 	switch {
 	case errors.Is(err, maintain.ErrRemoving):
-		return hint(withCode(err, exitPending), "run this again when that is done: "+
+		return ui.Hint(ui.WithCode(err, exitPending), "run this again when that is done: "+
 			"the other member's agent does it as soon as it runs and its member leads")
 	case err != nil:
 		return arbiterError(err)
@@ -101,7 +102,7 @@ func undrain(c *cli.Context) error {
 
 func drain(c *cli.Context) error {
 	if c.NArg() != 1 {
-		return usageError("%s needs one member, by name or ID, got %q",
+		return ui.UsageError("%s needs one member, by name or ID, got %q",
 			c.Command.HelpName, c.Args().Slice())
 	}
 	reg, err := arbiterRegister(c.String("arbiter"))
@@ -120,7 +121,7 @@ func drain(c *cli.Context) error {
 	began := time.Now()
 	say := func(text string) {
 		fmt.Fprintf(c.App.ErrWriter, "%6.1f s  %s\n",
-			time.Since(began).Seconds(), printable(oneLine(text)))
+			time.Since(began).Seconds(), ui.Printable(ui.OneLine(text)))
 	}
 	order := maintain.Drain{Register: reg, Dialer: d, Endpoints: urls, By: operator(),
 		Timeout: c.Duration("timeout"), Wait: c.Duration("wait"), Say: say}
@@ -132,7 +133,7 @@ func drain(c *cli.Context) error {
 	if !c.Bool("json") {
 		_, err = fmt.Fprintf(c.App.Writer,
 			"%s is drained: its machine may be switched off; twok undrain lets it rejoin\n",
-			printable(out.Name))
+			ui.Printable(out.Name))
 		return err
 	}
 	return json.NewEncoder(c.App.Writer).Encode(struct {
@@ -146,16 +147,16 @@ func drain(c *cli.Context) error {
 // drainError puts a drain that is not done into words.
 func drainError(out maintain.Outcome, err error) error {
 	pending := func(format, what string) error {
-		return hint(withCode(fmt.Errorf(format, out.Name), exitPending), what)
+		return ui.Hint(ui.WithCode(fmt.Errorf(format, out.Name), exitPending), what)
 	}
 	switch {
 	case errors.Is(err, force.ErrMember):
-		return hint(claimError(err), "give the name or ID that `etcdctl member list` prints, "+
+		return ui.Hint(claimError(err), "give the name or ID that `etcdctl member list` prints, "+
 			"and --endpoints with the client URL of a member that runs")
 	case errors.Is(err, maintain.ErrRefused):
-		return withCode(err, exitUndrained)
+		return ui.WithCode(err, exitUndrained)
 	case out.End == maintain.MayBegin:
-		return hint(arbiterError(err), "the agents may still begin: twok undrain takes it back")
+		return ui.Hint(arbiterError(err), "the agents may still begin: twok undrain takes it back")
 	case err != nil:
 		return arbiterError(err)
 	case out.End == maintain.Undone:
@@ -174,8 +175,8 @@ func drainError(out maintain.Outcome, err error) error {
 			what = r.Remedy()
 		}
 		err := fmt.Errorf("%w: the other member's agent refuses: %s",
-			maintain.ErrRefused, printable(out.Why))
-		return hint(withCode(err, exitUndrained), what)
+			maintain.ErrRefused, ui.Printable(out.Why))
+		return ui.Hint(ui.WithCode(err, exitUndrained), what)
 	}
 	return nil
 }

@@ -8,7 +8,8 @@ import (
 	"time"
 
 	"twok/arbiter"
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
+	"twok/internal/ui"
 	"twok/testing/lab"
 )
 
@@ -39,7 +40,7 @@ func TestDrainRefuses(t *testing.T) {
 		code int
 		says string
 	}{
-		{"no member", whole, ends, exitUsage, "needs one member"},
+		{"no member", whole, ends, ui.ExitUsage, "needs one member"},
 		{"an unknown member", whole, append(ends, "c"), exitMember, `is called "c"`},
 		{"paused", with(func(r *arbiter.Record) { r.Pause = true }), append(ends, "b"), exitUndrained, "the pair is paused"},
 		{"not whole", with(func(r *arbiter.Record) { r.WholeGeneration-- }), append(ends, "b"), exitUndrained, "not whole"},

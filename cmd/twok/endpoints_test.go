@@ -40,7 +40,7 @@ clusters: [{name: x, cluster: {server: "`+api.URL+`", insecure-skip-tls-verify: 
 		{"--server https://user:secret@127.0.0.1", 2, "--server must be https"},
 		{"--kubeconfig /no/such/file", 2, "/no/such/file"},
 		{"--json", 2, "--json goes with"},
-		{"--remove --check", 2, "--remove deletes"},
+		{"--remove --check", 2, "does not go with --check"},
 		{"--remove --mode observe", 2, "--remove deletes"},
 		{"--check", 1, "403 Forbidden: not for you"},
 		{"--check --server " + api.Listener.Addr().String(), 1, "rbac.yaml"},

@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"github.com/urfave/cli/v2"
+
+	"twok/internal/daemon/setting"
 )
 
 // typed are the flags that a person has to type, because they override a refusal, answer a
@@ -55,6 +57,8 @@ func envName(flag string) string {
 // envVars points to a flag's list of variables. It is nil for a type of flag that no command has.
 func envVars(f cli.Flag) *[]string {
 	switch f := f.(type) {
+	case *setting.Setting:
+		return &f.Variables
 	case *cli.StringFlag:
 		return &f.EnvVars
 	case *cli.StringSliceFlag:

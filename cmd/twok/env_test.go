@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"twok/internal/release"
+	"twok/internal/ui"
 )
 
 // commands calls f with each command that does something.
@@ -109,7 +110,7 @@ func TestVersion(t *testing.T) {
 			t.Errorf("%q, want %q", b, want)
 		}
 	}
-	if code := run(t.Context(), []string{"twok", "version", "x"}, &out, &errs); code != exitUsage {
+	if code := run(t.Context(), []string{"twok", "version", "x"}, &out, &errs); code != ui.ExitUsage {
 		t.Errorf("exit %d", code)
 	}
 }

@@ -5,19 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"twok/arbiter"
-	"twok/internal/agent"
-	"twok/internal/control"
-	"twok/internal/etcdproc"
-	"twok/internal/inherit"
-	"twok/internal/maintain"
-	"twok/internal/stores"
+	"twok/internal/daemon"
+	etcdprocess "twok/internal/etcd/process"
+	etcdsettings "twok/internal/etcd/settings"
+	"twok/internal/pair/control"
+	"twok/internal/pair/maintain"
+	"twok/internal/pair/stores"
+	"twok/internal/ui"
 	"twok/walsurgery"
 )
 
@@ -52,7 +52,7 @@ Exit codes:
 			configDirFlag(),
 			&cli.StringFlag{Name: "data-dir", DefaultText: "that of the one etcd that runs here",
 				Usage: "etcd's data directory: that etcd is stopped once it is removed, so its clients move"},
-			&cli.StringFlag{Name: "mode", Value: string(agent.Enforce),
+			&cli.StringFlag{Name: "mode", Value: string(daemon.Enforce),
 				Usage: "the agent's own setting: nothing is handed over unless it is enforce"},
 			&cli.DurationFlag{Name: "wait", Value: maintain.HandOverWithin,
 				Usage: "how long to wait for the other member's agent"},
@@ -72,25 +72,25 @@ func handOver(c *cli.Context) error {
 		errors.Is(err, maintain.ErrNotRunning) && !etcdRuns(c):
 		text = "etcd does not run here: there is nothing to hand over"
 	case errors.Is(err, maintain.ErrNotRunning):
-		return hint(withCode(err, exitUndrained), "check --client-url and the certificates")
+		return ui.Hint(ui.WithCode(err, exitUndrained), "check --client-url and the certificates")
 	case errors.Is(err, maintain.ErrRefused):
-		return withCode(errors.New("not handed over: "+maintain.Why(err)), exitUndrained)
-	case err != nil && codeOf(err) == exitError:
+		return ui.WithCode(errors.New("not handed over: "+maintain.Why(err)), exitUndrained)
+	case err != nil && ui.CodeOf(err) == ui.ExitError:
 		return arbiterError(err)
 	case err != nil:
 		return err
 	case out.End == maintain.AgentRefuses:
-		return withCode(errors.New(printable(out.String())), exitUndrained)
+		return ui.WithCode(errors.New(ui.Printable(out.String())), exitUndrained)
 	case out.End != maintain.Done:
-		return hint(withCode(errors.New(out.String()), exitPending),
+		return ui.Hint(ui.WithCode(errors.New(out.String()), exitPending),
 			"the /health of the other member's agent says what it waits for")
 	case c.String("arbiter") != "": // otherwise the agent has done this
 		if err := endRemoved(c, out.ID); err != nil {
-			fmt.Fprintln(c.App.ErrWriter, "etcd exits by itself in a moment:", oneLine(err.Error()))
+			fmt.Fprintln(c.App.ErrWriter, "etcd exits by itself in a moment:", ui.OneLine(err.Error()))
 		}
 	}
 	if c.Bool("json") {
-		return printJSON(c, struct {
+		return ui.PrintJSON(c.App.Writer, struct {
 			HandedOver bool    `json:"handed_over"`
 			Member     string  `json:"member"`
 			Seconds    float64 `json:"seconds"`
@@ -101,11 +101,11 @@ func handOver(c *cli.Context) error {
 }
 
 func orderHandOver(c *cli.Context) (out maintain.Outcome, err error) {
-	mode, err := agent.ParseMode(c.String("mode"))
-	if err != nil {
-		return out, usageError("--mode: %v", err)
+	var mode daemon.Mode
+	if err := daemon.ModeSetting(&mode).Offer("--mode", c.String("mode")); err != nil {
+		return out, ui.WithCode(err, ui.ExitUsage)
 	}
-	if mode != agent.Enforce {
+	if mode != daemon.Enforce {
 		return out, fmt.Errorf("%w: the agent's mode is %s", maintain.ErrRefused, mode)
 	}
 	if c.String("arbiter") == "" {
@@ -114,7 +114,7 @@ func orderHandOver(c *cli.Context) (out maintain.Outcome, err error) {
 		return out, withoutAgent(c, err)
 	}
 	order := maintain.Drain{Timeout: c.Duration("timeout"), Wait: c.Duration("wait"),
-		Say: func(step string) { fmt.Fprintln(c.App.ErrWriter, printable(oneLine(step))) }}
+		Say: func(step string) { fmt.Fprintln(c.App.ErrWriter, ui.Printable(ui.OneLine(step))) }}
 	if err := takeClientPort(c); err != nil {
 		return out, err
 	}
@@ -122,7 +122,7 @@ func orderHandOver(c *cli.Context) (out maintain.Outcome, err error) {
 		return out, err
 	}
 	if len(order.Endpoints) != 1 {
-		return out, usageError("--client-url has %d URLs: give that of the local member alone",
+		return out, ui.UsageError("--client-url has %d URLs: give that of the local member alone",
 			len(order.Endpoints))
 	}
 	if order.Register, err = arbiterRegister(c.String("arbiter")); err != nil {
@@ -136,7 +136,7 @@ func orderHandOver(c *cli.Context) (out maintain.Outcome, err error) {
 func askAgent(c *cli.Context, q control.HandOverRequest) (maintain.Outcome, error) {
 	dir := c.String("data-dir")
 	if dir == "" {
-		local, err := etcdproc.FindLocal(c.Context, "")
+		local, err := etcdprocess.FindLocal(c.Context, "")
 		if err != nil {
 			return maintain.Outcome{}, fmt.Errorf("%w: %w", control.ErrNoAgent, err)
 		}
@@ -153,8 +153,8 @@ func withoutAgent(c *cli.Context, err error) error {
 	if !errors.Is(err, control.ErrNoAgent) {
 		return err
 	}
-	_, found := etcdproc.FindLocal(c.Context, c.String("data-dir"))
-	if c.String("arbiter") == "" && errors.Is(found, etcdproc.ErrNotRunning) {
+	_, found := etcdprocess.FindLocal(c.Context, c.String("data-dir"))
+	if c.String("arbiter") == "" && errors.Is(found, etcdprocess.ErrNotRunning) {
 		return maintain.ErrNoProcess
 	}
 	return fmt.Errorf("%w: this member could not rejoin: %w", maintain.ErrRefused, err)
@@ -175,18 +175,15 @@ func couldRejoin(c *cli.Context) error {
 // takeClientPort takes the URL and the certificates that were not given from etcd, as the agent
 // does. If that etcd is not found, the flags and their defaults count.
 func takeClientPort(c *cli.Context) error {
-	local, err := etcdproc.FindLocal(c.Context, c.String("data-dir"))
+	local, err := etcdprocess.FindLocal(c.Context, c.String("data-dir"))
 	if err != nil {
 		return nil
 	}
-	taken := inherit.Take(inherit.Of(local), func(name string) string {
-		if name == "client-url" && c.IsSet("endpoints") {
-			return strings.Join(c.StringSlice("endpoints"), ",")
-		}
-		return given(c)(name)
-	})
-	for _, name := range []string{"client-url", "client-cert", "client-key", "client-ca"} {
-		if value := taken.Value(name); value != "" && !c.IsSet(name) {
+	taken := etcdsettings.Take(etcdsettings.Of(local), givenAccess(c)).Values.Client
+	for name, value := range map[string]string{
+		"client-url": taken.URL, "client-cert": taken.Cert, "client-key": taken.Key, "client-ca": taken.CA,
+	} {
+		if value != "" && !c.IsSet(name) {
 			err = errors.Join(err, c.Set(name, value))
 		}
 	}
@@ -195,7 +192,7 @@ func takeClientPort(c *cli.Context) error {
 
 // etcdRuns says whether there is an etcd here, so that a closed port is the wrong port.
 func etcdRuns(c *cli.Context) bool {
-	_, err := etcdproc.FindLocal(c.Context, c.String("data-dir"))
+	_, err := etcdprocess.FindLocal(c.Context, c.String("data-dir"))
 	return err == nil
 }
 
@@ -205,7 +202,7 @@ func endRemoved(c *cli.Context, id uint64) error {
 	defer cancel()
 	dir := c.String("data-dir")
 	if dir == "" {
-		local, err := etcdproc.FindLocal(ctx, "")
+		local, err := etcdprocess.FindLocal(ctx, "")
 		if err != nil {
 			return err
 		}
@@ -218,7 +215,7 @@ func endRemoved(c *cli.Context, id uint64) error {
 	if owner.MemberID != id {
 		return fmt.Errorf("%s belongs to another member", dir)
 	}
-	etcd, err := etcdproc.NewSignal(etcdproc.Config{DataDir: dir})
+	etcd, err := etcdprocess.NewSignal(etcdprocess.Config{DataDir: dir})
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	f "twok/internal/failover"
+	f "twok/internal/pair/failover"
 )
 
 // Only a member that could rejoin hands over (P24). Here its agent is barred, or does not run.

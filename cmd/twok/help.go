@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/urfave/cli/v2"
+
+	"twok/internal/ui"
 )
 
 func helpCommand() *cli.Command {
@@ -87,7 +89,7 @@ func noCommand(a *cli.App, group string, commands []*cli.Command, word string) e
 			meant = append(meant, group+" "+name)
 		}
 	}
-	return hint(usageError("%s has no command %q", group, word), suggestion(meant, group))
+	return ui.Hint(ui.UsageError("%s has no command %q", group, word), suggestion(meant, group))
 }
 
 func onUsageError(c *cli.Context, err error, _ bool) error {
@@ -96,7 +98,7 @@ func onUsageError(c *cli.Context, err error, _ bool) error {
 		if c.Command.Command(name) != nil {
 			meant = append(meant, c.Command.HelpName+" "+name)
 		} else if len(c.Command.Subcommands) > 0 && flagBelow(c.Command, name) {
-			return hint(withCode(err, exitUsage),
+			return ui.Hint(ui.WithCode(err, ui.ExitUsage),
 				fmt.Sprintf("flags follow their command: %s COMMAND --%s", c.Command.HelpName, name))
 		}
 		var names []string
@@ -107,7 +109,7 @@ func onUsageError(c *cli.Context, err error, _ bool) error {
 			meant = append(meant, "--"+name)
 		}
 	}
-	return hint(withCode(err, exitUsage), suggestion(meant, c.Command.HelpName))
+	return ui.Hint(ui.WithCode(err, ui.ExitUsage), suggestion(meant, c.Command.HelpName))
 }
 
 // flagBelow says whether a command below a group has this flag.

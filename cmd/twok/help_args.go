@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/urfave/cli/v2"
+
+	"twok/internal/ui"
 )
 
 // flagsFirst moves a command's flags before its arguments, because cli reads flags only up to the
@@ -26,7 +28,7 @@ func flagsFirst(a *cli.App, args []string) ([]string, error) {
 		case isHelp(word):
 			return slices.Concat(head, flags, rest[:1]), nil
 		case !isFlag(word) && strings.HasPrefix(c.ArgsUsage, "[--"): // the flags after it are etcd's
-			return nil, hint(usageError("%q is not a flag of %s", word, commandName(head[1:])),
+			return nil, ui.Hint(ui.UsageError("%q is not a flag of %s", word, commandName(head[1:])),
 				"put etcd's command after --")
 		case !isFlag(word):
 			arguments = append(arguments, word)

@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"twok/internal/release"
+	"twok/internal/ui"
 	"twok/testing/lab"
 )
 
@@ -57,7 +58,7 @@ func TestMistypedCommandLines(t *testing.T) {
 		"wal inspect . --tail x": `invalid value "x" for flag -tail`,
 	} {
 		code, out, errs := cliSession(t, strings.Fields(line)...)
-		if code != exitUsage || out != "" || !strings.Contains(errs, want) {
+		if code != ui.ExitUsage || out != "" || !strings.Contains(errs, want) {
 			t.Errorf("%s: exit %d: %s%s, want %q", line, code, out, errs, want)
 		}
 	}

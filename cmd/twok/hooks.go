@@ -9,9 +9,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"twok/internal/agent"
-	"twok/internal/control"
-	"twok/internal/service"
+	"twok/internal/install/systemd"
+	"twok/internal/pair/agent"
+	"twok/internal/pair/control"
 )
 
 func announceStartCommand() *cli.Command {
@@ -72,11 +72,11 @@ const agentStartTime = 5 * time.Second
 
 // agentIsStarting says whether systemd has just started an agent, as at boot.
 func agentIsStarting(ctx context.Context, dataDir string) bool {
-	if _, err := os.Stat(dataDir); err != nil || !service.Booted() {
+	if _, err := os.Stat(dataDir); err != nil || !systemd.Booted() {
 		return false
 	}
 	for _, unit := range []string{agentUnit, superviseUnit} {
-		s, err := service.Show(ctx, unit)
+		s, err := systemd.Show(ctx, unit)
 		if err == nil && s.PID != 0 && time.Since(s.Started) < agentStartTime {
 			return true
 		}

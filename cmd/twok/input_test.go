@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"twok/internal/ui"
 	"twok/testing/lab"
 )
 
@@ -126,7 +127,7 @@ func TestAccountsLimitedToNames(t *testing.T) {
 	for _, line := range []string{"s3cr3t", "a*b token s3cr3t", "shop user s3cr3t"} {
 		out, code := program(t, map[string]string{"access": line}, nil, "arbiter", "serve",
 			"--listen", "127.0.0.1:0", "--dir", "records", "--access-file", "access")
-		if code != exitUsage || !strings.Contains(out, "entry 1") || strings.Contains(out, "s3cr3t") {
+		if code != ui.ExitUsage || !strings.Contains(out, "entry 1") || strings.Contains(out, "s3cr3t") {
 			t.Errorf("%q: exit %d: %s", line, code, out)
 		}
 	}

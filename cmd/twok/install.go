@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 
 	"github.com/urfave/cli/v2"
+
+	"twok/internal/ui"
 )
 
 func installCommand() *cli.Command {
@@ -23,7 +25,7 @@ of etcd's own image runs it from there:
 A file that is there is replaced as a whole.`,
 		Action: func(c *cli.Context) error {
 			if c.NArg() != 1 {
-				return hint(usageError("twok install needs one FILE, got %d arguments", c.NArg()),
+				return ui.Hint(ui.UsageError("twok install needs one FILE, got %d arguments", c.NArg()),
 					"twok install /twok/twok")
 			}
 			if err := install(c.Args().First()); err != nil {

@@ -14,14 +14,15 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"twok/internal/agent"
-	"twok/internal/daemon"
-	"twok/internal/etcdproc"
+	"twok/internal/daemon/setting"
+	etcdprocess "twok/internal/etcd/process"
+	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/failpoint"
-	"twok/internal/inherit"
-	"twok/internal/member"
-	"twok/internal/service"
-	"twok/internal/stores"
+	"twok/internal/install/systemd"
+	"twok/internal/pair/agent"
+	"twok/internal/pair/member"
+	"twok/internal/pair/stores"
+	"twok/internal/ui"
 )
 
 // This file lets the commands that operate a pair use the settings of the agent that is installed
@@ -36,7 +37,7 @@ var installedFile = func() string {
 	if failpoint.Enabled {
 		return os.DevNull
 	}
-	return agentService().settings
+	return agentSettingsFile
 }()
 
 // operatesPair lets a command read the installed agent's settings.
@@ -45,7 +46,7 @@ func operatesPair(c *cli.Command) *cli.Command {
 		DefaultText: agentService().settings,
 		Usage:       "`FILE` with the installed agent's settings; flags and variables win"})
 	c.Before = func(c *cli.Context) error {
-		if err := agentSettings(c); err != nil {
+		if err := readConfigDir(c); err != nil {
 			return err
 		}
 		return takeInstalled(c)
@@ -59,18 +60,18 @@ func readInstalled(given string) (map[string]string, error) {
 	if _, err := os.Stat(given); given != "" && err != nil {
 		return nil, err
 	}
-	settings, err := service.ReadSettings(cmp.Or(given, installedFile))
+	settings, err := systemd.ReadSettings(cmp.Or(given, installedFile))
 	if err != nil {
 		return nil, err
 	}
 	vars := map[string]string{}
 	if dir := settings.Get(envName("config-dir")); dir != "" {
-		files, err := daemon.ReadDir(dir)
+		files, err := setting.ReadDir(dir)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", settings.Path, err)
 		}
 		for name, value := range files {
-			vars[envName(name)] = unquoted(value)
+			vars[envName(name)] = setting.Unquote(value)
 		}
 	}
 	for _, v := range settings.Environ() {
@@ -92,7 +93,7 @@ func readInstalled(given string) (map[string]string, error) {
 }
 
 // unitOf is nil if that unit is not installed, or if these are not the settings that it reads.
-func unitOf(settings *service.Settings, name string) (*service.Unit, error) {
+func unitOf(settings *systemd.Settings, name string) (*systemd.Unit, error) {
 	if settings.Path != installedFile {
 		return nil, nil
 	}
@@ -214,7 +215,7 @@ func takeInstalled(c *cli.Context) error {
 	if err != nil {
 		return unreadableSettings(c, a, err)
 	}
-	clientURL := eachURL(installed[envName("client-url")], func(url string) string { return url })
+	clientURL := setting.EtcdURLs(installed[envName("client-url")])
 	s := shareOf(a, stores.Tidy(installed[envName("arbiter")]), clientURL)
 	if s.credentials {
 		// The stores, and the libraries below them, read their credentials from the environment.
@@ -237,9 +238,9 @@ func takeInstalled(c *cli.Context) error {
 	}
 	if c.Command.Name == "init" && asksOwnEtcd && clientURL == "" && dataDir != "" {
 		// Whatever answers at the default port instead would be bound to the record.
-		if _, err := etcdproc.FindLocal(c.Context, dataDir); err != nil {
+		if _, err := etcdprocess.FindLocal(c.Context, dataDir); err != nil {
 			err = fmt.Errorf("the installed agent's etcd at %s: %w", dataDir, err)
-			return hint(withCode(err, exitNoLeader), "start that etcd, or give --endpoints and --arbiter")
+			return ui.Hint(ui.WithCode(err, exitNoLeader), "start that etcd, or give --endpoints and --arbiter")
 		}
 	}
 	names := []string{"client-ca"}
@@ -269,11 +270,11 @@ func takeInstalled(c *cli.Context) error {
 // atDefaultPort says whether the installed member is the one that a command asks by default.
 func atDefaultPort(c *cli.Context, clientURL, dataDir string) bool {
 	if clientURL == "" && dataDir != "" {
-		local, err := etcdproc.FindLocal(c.Context, dataDir)
+		local, err := etcdprocess.FindLocal(c.Context, dataDir)
 		if err != nil {
 			return false
 		}
-		clientURL = inherit.Take(inherit.Of(local), given(c)).Value("client-url")
+		clientURL = etcdsettings.Take(etcdsettings.Of(local), givenAccess(c)).Values.Client.URL
 	}
 	return strings.HasSuffix(cmp.Or(clientURL, ownEndpoint), ":2379")
 }
@@ -290,7 +291,7 @@ func setFlags(c *cli.Context, vars map[string]string, names []string) error {
 			err = c.Set(f.Names()[0], tidied)
 		}
 		if err != nil { // the value is not shown, because a URL may hold a password
-			return usageError("the installed agent's %s: %v", envName(name), err)
+			return ui.UsageError("the installed agent's %s: %v", envName(name), err)
 		}
 	}
 	return nil
@@ -302,27 +303,19 @@ func takeFromEtcd(c *cli.Context, dataDir string, withURL bool) error {
 	if dataDir == "" || flagNamed(c.Command, "endpoints") == nil {
 		return nil
 	}
-	etcd := inherit.Follower{Remembered: agent.Remembered, Config: etcdproc.Config{DataDir: dataDir}}
-	found, err := etcd.Resolve(c.Context, func(name string) string {
-		if name == "client-url" {
-			if urls := c.StringSlice("endpoints"); c.IsSet("endpoints") && len(urls) > 0 {
-				return urls[0]
-			}
-			return ""
-		}
-		return given(c)(name)
-	})
+	etcd := etcdsettings.Follower{Remembered: agent.Remembered, Config: etcdprocess.Config{DataDir: dataDir}}
+	found, err := etcd.Resolve(c.Context, givenAccess(c))
 	if err != nil {
 		return fmt.Errorf("the installed agent's etcd at %s: %w", dataDir, err)
 	}
 	vars := map[string]string{}
 	if withURL {
-		vars[envName("client-url")] = cmp.Or(found.Value("client-url"), ownEndpoint)
+		vars[envName("client-url")] = cmp.Or(found.Values.Client.URL, ownEndpoint)
 	}
 	names := []string{"client-cert", "client-key", "client-ca"}
-	for _, name := range names {
-		vars[envName(name)] = found.Value(name)
-	}
+	vars[envName("client-cert")] = found.Values.Client.Cert
+	vars[envName("client-key")] = found.Values.Client.Key
+	vars[envName("client-ca")] = found.Values.Client.CA
 	return setFlags(c, vars, append(names, "client-url"))
 }
 
@@ -335,12 +328,12 @@ func unreadableSettings(c *cli.Context, a aim, err error) error {
 	}
 	switch {
 	case c.String(settingsFileFlag) != "" && errors.Is(err, fs.ErrNotExist):
-		return hint(withCode(err, exitUsage), "check --"+settingsFileFlag)
+		return ui.Hint(ui.WithCode(err, ui.ExitUsage), "check --"+settingsFileFlag)
 	case a.arbiter != "" || len(a.members) > 0 && !a.anyMembers:
 		return nil // the user has named a pair, which may be another one
 	case a.needsArbiter:
-		return hint(withCode(err, exitUsage), remedy)
+		return ui.Hint(ui.WithCode(err, ui.ExitUsage), remedy)
 	}
-	_, err = fmt.Fprintf(c.App.ErrWriter, "twok: warning: %s; %s\n", oneLine(err.Error()), remedy)
+	_, err = fmt.Fprintf(c.App.ErrWriter, "twok: warning: %s; %s\n", ui.OneLine(err.Error()), remedy)
 	return err
 }

@@ -12,24 +12,25 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"twok/internal/service"
+	"twok/internal/install/systemd"
+	"twok/internal/ui"
 )
 
-// checksInstalled lets `twok agent --check` without an arbiter check the installed agent. It has to
-// wrap the action after checkUsage, which would ask for --arbiter.
+// checksInstalled lets `twok agent --check` without an arbiter check the installed agent.
 func checksInstalled(agent *cli.Command) {
 	action := agent.Action
 	agent.Action = func(c *cli.Context) error {
-		if !c.Bool("check") || c.String("arbiter") != "" {
-			return action(c)
+		missing := action(c)
+		if !errors.As(missing, new(ui.MissingFlag)) || !c.Bool("check") {
+			return missing
 		}
 		path := cmp.Or(os.Getenv(envName(settingsFileFlag)), installedFile)
-		settings, err := service.ReadSettings(path)
+		settings, err := systemd.ReadSettings(path)
 		if err != nil {
-			return withCode(settingsError(err), exitUsage)
+			return ui.WithCode(settingsError(err), ui.ExitUsage)
 		}
 		if agentService().value(settings, "arbiter") == "" {
-			return action(c)
+			return missing
 		}
 		return interruptible(func(c *cli.Context) error { return checkAsService(c, settings) })(c)
 	}
@@ -38,7 +39,7 @@ func checksInstalled(agent *cli.Command) {
 // checkCommand repeats the command line with the service's settings, and as the service's user.
 // The check tries etcd's program and writes into etcd's directory, which root must not do for
 // another user. It would also pass where only root has access.
-func checkCommand(ctx context.Context, settings *service.Settings) (*exec.Cmd, error) {
+func checkCommand(ctx context.Context, settings *systemd.Settings) (*exec.Cmd, error) {
 	program, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -47,7 +48,7 @@ func checkCommand(ctx context.Context, settings *service.Settings) (*exec.Cmd, e
 	if os.Geteuid() == 0 {
 		user, err := serviceUser(settings)
 		if err != nil {
-			return nil, hint(err, "run `twok service install agent`, which checks too")
+			return nil, ui.Hint(err, "run `twok service install agent`, which checks too")
 		}
 		cmd = user.Command(ctx, program, os.Args[1:]...)
 	}
@@ -62,19 +63,19 @@ func checkCommand(ctx context.Context, settings *service.Settings) (*exec.Cmd, e
 		return !strings.HasPrefix(name, envName("")) || value == "" || name == envName(settingsFileFlag)
 	})
 	// The last variable keeps the child from starting another one, whatever its flags say.
-	cmd.Env = slices.Concat([]string{service.SystemPath}, settings.Environ(), ofUnit, given,
+	cmd.Env = slices.Concat([]string{systemd.SystemPath}, settings.Environ(), ofUnit, given,
 		[]string{envName(settingsFileFlag) + "=" + os.DevNull})
 	return cmd, nil
 }
 
 // supervisedEnvironment returns the variables and the working directory of twok-etcd.service, where
 // most of etcd's settings may be. It asks systemd, which also knows the unit's drop-ins.
-func supervisedEnvironment(ctx context.Context, settings *service.Settings,
+func supervisedEnvironment(ctx context.Context, settings *systemd.Settings,
 ) (env []string, dir string, err error) {
 	if unit, err := unitOf(settings, superviseUnit); unit == nil || err != nil {
 		return nil, "", err
 	}
-	state, err := service.Show(ctx, superviseUnit)
+	state, err := systemd.Show(ctx, superviseUnit)
 	if err != nil {
 		return nil, "", err
 	}
@@ -83,11 +84,11 @@ func supervisedEnvironment(ctx context.Context, settings *service.Settings,
 }
 
 // supervisedCommand is "--" and etcd's command as twok-etcd.service runs it. Signal mode: nil.
-func supervisedCommand(ctx context.Context, settings *service.Settings) ([]string, error) {
+func supervisedCommand(ctx context.Context, settings *systemd.Settings) ([]string, error) {
 	if unit, err := unitOf(settings, superviseUnit); unit == nil || err != nil {
 		return nil, err
 	}
-	state, err := service.Show(ctx, superviseUnit)
+	state, err := systemd.Show(ctx, superviseUnit)
 	if err != nil {
 		return nil, err
 	}
@@ -96,12 +97,12 @@ func supervisedCommand(ctx context.Context, settings *service.Settings) ([]strin
 	if i := slices.Index(argv, "--"); err == nil && i >= 0 {
 		return argv[i:], nil
 	}
-	return nil, hint(usageError("%s does not run, so etcd's command is not known", superviseUnit),
+	return nil, ui.Hint(ui.UsageError("%s does not run, so etcd's command is not known", superviseUnit),
 		"add -- and the command, which `systemctl cat "+superviseUnit+"` shows")
 }
 
 // checkAsService runs checkCommand, and returns its error with its hint and exit code.
-func checkAsService(c *cli.Context, settings *service.Settings) error {
+func checkAsService(c *cli.Context, settings *systemd.Settings) error {
 	cmd, err := checkCommand(c.Context, settings)
 	if err != nil {
 		return err
@@ -120,7 +121,7 @@ func checkAsService(c *cli.Context, settings *service.Settings) error {
 	fmt.Fprint(c.App.ErrWriter, progress)
 	if failed {
 		text, remedy, _ := strings.Cut(strings.TrimSpace(verdict), "\nhint: ")
-		return hint(withCode(errors.New(text), cmd.ProcessState.ExitCode()), remedy)
+		return ui.Hint(ui.WithCode(errors.New(text), cmd.ProcessState.ExitCode()), remedy)
 	}
 	if err != nil {
 		return fmt.Errorf("run the check as the agent's user: %w", cmp.Or(c.Err(), err))
@@ -129,17 +130,17 @@ func checkAsService(c *cli.Context, settings *service.Settings) error {
 }
 
 // serviceUser is the user of the installed unit, or without one the owner of the data directory.
-func serviceUser(settings *service.Settings) (service.Account, error) {
+func serviceUser(settings *systemd.Settings) (systemd.Account, error) {
 	for _, name := range []string{superviseUnit, agentUnit} {
 		unit, err := unitOf(settings, name)
 		if err != nil {
-			return service.Account{}, err
+			return systemd.Account{}, err
 		}
 		if unit != nil {
 			return unit.Account()
 		}
 	}
-	user, err := service.OwnerOf(agentService().value(settings, "data-dir"))
+	user, err := systemd.OwnerOf(agentService().value(settings, "data-dir"))
 	if err != nil {
 		return user, fmt.Errorf("the owner of the data directory in %s: %w", settings.Path, err)
 	}

@@ -9,7 +9,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"twok/arbiter"
-	"twok/internal/stores"
+	"twok/internal/pair/stores"
+	"twok/internal/ui"
 )
 
 // oldRegister opens --old-arbiter. In a move away from the installed store the environment has the
@@ -40,7 +41,7 @@ func oldRegister(c *cli.Context) (arbiter.Register, error) {
 	}
 	r, err := stores.OpenWith(old, installed)
 	if err != nil {
-		err = hint(usageError("--old-arbiter, with the installed credentials: %v", err),
+		err = ui.Hint(ui.UsageError("--old-arbiter, with the installed credentials: %v", err),
 			"correct the installed agent's settings, or leave out --old-arbiter")
 		return nil, errors.Join(err, replaceAWSVariables(given))
 	}

@@ -17,7 +17,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"twok/internal/service"
+	"twok/internal/install/systemd"
+	"twok/internal/ui"
 	"twok/testing/lab"
 )
 
@@ -155,7 +156,7 @@ func TestInstalledSettings(t *testing.T) {
 		args := append(strings.Fields(command), "--endpoints", lab.FreeAddress(t))
 		code, said := withSettings(t, file, args...)
 		asked := authorization.Load() != ""
-		if code != exitUsage || !strings.Contains(said, "needs --arbiter") || asked {
+		if code != ui.ExitUsage || !strings.Contains(said, "needs --arbiter") || asked {
 			t.Errorf("twok %s with another pair's endpoints: exit code %d: %s", command, code, said)
 		}
 	}
@@ -168,8 +169,8 @@ func TestInstalledSettings(t *testing.T) {
 		code    int
 		sudo    bool
 	}{
-		{"arbiter show", exitUsage, true},
-		{"agent --check", exitUsage, true},
+		{"arbiter show", ui.ExitUsage, true},
+		{"agent --check", ui.ExitUsage, true},
 		{"arbiter show --arbiter http://" + other + "/b", exitForbidden, false},
 		{"status" + nobody, exitUnreached, false},
 	} {
@@ -196,8 +197,8 @@ func installAs(t *testing.T, settings, unit string) {
 
 func TestDataDirectoryOfSupervisingUnit(t *testing.T) {
 	const dir, settings = `/srv/100% "etcd"`, "TWOK_ARBITER=https://arbiter/pair\n"
-	unit := service.ParseUnit("[Service]")
-	unit.Set("ReadWritePaths", service.Words(dir, "/var/log/trace"))
+	unit := systemd.ParseUnit("[Service]")
+	unit.Set("ReadWritePaths", systemd.Words(dir, "/var/log/trace"))
 	another := filepath.Join(t.TempDir(), "another.env")
 	if err := os.WriteFile(another, []byte(settings), 0o600); err != nil {
 		t.Fatal(err)
@@ -238,7 +239,7 @@ func TestMoveAsksTheInstalledMember(t *testing.T) {
 		t.Errorf("the status of another record asks %s: %v", urls, err)
 	}
 	installAs(t, ours+"TWOK_DATA_DIR="+t.TempDir(), "")
-	if urls, err := endpointsOf(t, arbiterInitCommand(), move...); codeOf(err) != exitNoLeader {
+	if urls, err := endpointsOf(t, arbiterInitCommand(), move...); ui.CodeOf(err) != exitNoLeader {
 		t.Errorf("while the installed etcd is down, a move asks %s: %v", urls, err)
 	}
 }
@@ -255,7 +256,7 @@ func TestCheckHasEnvironmentOfUnit(t *testing.T) {
 	}
 	t.Setenv("PATH", unitDir)
 	t.Setenv("TWOK_MODE", "off")
-	settings, err := service.ReadSettings(installedFile)
+	settings, err := systemd.ReadSettings(installedFile)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,8 +14,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"twok/internal/overview"
-	"twok/internal/placement"
+	"twok/internal/leader"
+	"twok/internal/status"
 	"twok/testing/lab"
 )
 
@@ -61,7 +61,7 @@ func TestLeaderCheckAndStatus(t *testing.T) {
 		n.Serving()
 	}
 	a := nodes[0]
-	check := func() (r placement.Report, states string) {
+	check := func() (r leader.Report, states string) {
 		stdout, stderr, code := twok(t, "leader", "--check", "--json", "--timeout", "5s",
 			"--client-url", a.ClientURL, "--peer-url", a.PeerURL)
 		if err := json.Unmarshal([]byte(stdout), &r); err != nil || r.OK != (code == 0) {
@@ -72,14 +72,14 @@ func TestLeaderCheckAndStatus(t *testing.T) {
 		}
 		return r, states
 	}
-	status := func(want overview.State, wantCode int, text string) {
+	shows := func(want status.State, wantCode int, text string) {
 		t.Helper()
 		args := []string{"status", "--endpoints", a.ClientURL, "--agents", lab.FreeAddress(t)}
 		lab.Until(t, "the status is "+text, func() bool {
 			stdout, _, code := twok(t, args...)
 			return code == wantCode && regexp.MustCompile(text).MatchString(stdout)
 		})
-		var p overview.Pair
+		var p status.Pair
 		stdout, _, _ := twok(t, append(args, "--json")...)
 		if err := json.Unmarshal([]byte(stdout), &p); err != nil || p.State != want || p.Cluster.Voters != 3 {
 			t.Errorf("%v: %s", err, stdout)
@@ -89,15 +89,15 @@ func TestLeaderCheckAndStatus(t *testing.T) {
 	if !r.OK || r.Leader == "" || strings.Count(states, " ok;") != 6 {
 		t.Errorf("%+v", r)
 	}
-	status(overview.Together, 0, `^. leads, and all 3 voters take writes.\n.* with 1 of them down`)
+	shows(status.Together, 0, `^. leads, and all 3 voters take writes.\n.* with 1 of them down`)
 
 	nodes[2].Kill()
-	status(overview.Unclear, 1, `^[ab] leads. No answer from c.`)
+	shows(status.Unclear, 1, `^[ab] leads. No answer from c.`)
 	if r, states := check(); !r.OK || !strings.Contains(states, "member c warning;") {
 		t.Errorf("%+v", r)
 	}
 	nodes[1].Kill()
-	status(overview.Unclear, 1, `^No leader at a, and no answer from b, c.`)
+	shows(status.Unclear, 1, `^No leader at a, and no answer from b, c.`)
 
 	nodes[1].Start()
 	list, err := a.Serving().MemberList(lab.Context(t))

@@ -14,10 +14,12 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
-	"twok/internal/etcdapi"
-	"twok/internal/lostwrites"
-	"twok/internal/member"
+	etcdapi "twok/internal/etcd/api"
+	etcdsettings "twok/internal/etcd/settings"
+	"twok/internal/pair/lostwrites"
+	"twok/internal/pair/member"
 	"twok/internal/textfile"
+	"twok/internal/ui"
 	"twok/walsurgery"
 )
 
@@ -84,10 +86,10 @@ told, or the directory was not overridden; 33 etcd runs on it; 34 the endpoints 
 
 func lostWrites(c *cli.Context) error {
 	if c.Bool("json") && c.Bool("script") {
-		return usageError("--json and --script exclude each other")
+		return ui.UsageError("--json and --script exclude each other")
 	}
 	if c.Bool("overwrite-conflicts") && !c.Bool("script") {
-		return usageError("--overwrite-conflicts goes with --script")
+		return ui.UsageError("--overwrite-conflicts goes with --script")
 	}
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 	defer cancel()
@@ -121,7 +123,7 @@ func forkSources(ctx context.Context, c *cli.Context) (lostwrites.Sources, error
 	fork, against := c.String("fork"), c.String("against")
 	switch {
 	case fork != "" && against != "":
-		return s, usageError("--fork and --against exclude each other")
+		return s, ui.UsageError("--fork and --against exclude each other")
 	case fork != "":
 		p, err := parsePosition(fork)
 		s.At = &p
@@ -130,7 +132,7 @@ func forkSources(ctx context.Context, c *cli.Context) (lostwrites.Sources, error
 		s.Against = against
 		return s, nil
 	case c.String("arbiter") == "":
-		return s, hint(usageError("twok lost-writes needs --arbiter, --fork or --against"),
+		return s, ui.Hint(ui.UsageError("twok lost-writes needs --arbiter, --fork or --against"),
 			"where the two histories part must come from one of them; see `twok lost-writes "+
 				"--help`")
 	}
@@ -151,20 +153,23 @@ func parsePosition(text string) (walsurgery.Position, error) {
 	i, err1 := strconv.ParseUint(index, 10, 64)
 	t, err2 := strconv.ParseUint(term, 10, 64)
 	if !ok || err1 != nil || err2 != nil || i == 0 || t == 0 {
-		return walsurgery.Position{}, hint(usageError("--fork %q is not INDEX/TERM", text),
+		return walsurgery.Position{}, ui.Hint(ui.UsageError("--fork %q is not INDEX/TERM", text),
 			"take it from the FORK column of `twok arbiter history`")
 	}
 	return walsurgery.Position{Index: i, Term: t}, nil
 }
 
 func compareWith(ctx context.Context, c *cli.Context, l *lostwrites.Listing, urls []string) error {
+	port := etcdsettings.Endpoint{
+		Cert: c.String("client-cert"), Key: c.String("client-key"), CA: c.String("client-ca"),
+	}
 	for i := range urls {
-		urls[i] = withScheme(urls[i], c, "client")
+		urls[i] = port.WithScheme(urls[i])
 	}
 	cfg := clientv3.Config{Endpoints: urls, Logger: zap.NewNop(), DialTimeout: 10 * time.Second,
 		Context: ctx, DialOptions: []grpc.DialOption{grpc.WithNoProxy()}} // a proxy is for the arbiter
 	var err error
-	if cfg.TLS, _, err = tlsConfig(c, "client", nil); err != nil {
+	if cfg.TLS, _, err = port.TLS("client", nil); err != nil {
 		return err
 	}
 	cfg.Username, cfg.Password, err = login(c.String("user"), c.String("password-file"))
@@ -178,13 +183,13 @@ func compareWith(ctx context.Context, c *cli.Context, l *lostwrites.Listing, url
 	}
 	switch {
 	case errors.Is(err, lostwrites.ErrOtherCluster):
-		return hint(withCode(err, exitNotCompared), "give the --endpoints of the pair that this "+
+		return ui.Hint(ui.WithCode(err, exitNotCompared), "give the --endpoints of the pair that this "+
 			"directory belonged to")
 	case err != nil:
 		look, cancel := context.WithTimeout(c.Context, time.Second)
 		defer cancel()
 		err = errors.Join(err, etcdapi.WrongScheme(look, urls[0]))
-		return hint(withCode(err, exitNotCompared),
+		return ui.Hint(ui.WithCode(err, exitNotCompared),
 			"check --endpoints, certificates and user; without --endpoints the list is made all "+
 				"the same")
 	}
@@ -193,14 +198,14 @@ func compareWith(ctx context.Context, c *cli.Context, l *lostwrites.Listing, url
 
 func login(user, file string) (name, password string, err error) {
 	if (user == "") != (file == "") {
-		return "", "", usageError("--user and --password-file belong together")
+		return "", "", ui.UsageError("--user and --password-file belong together")
 	}
 	if user == "" {
 		return "", "", nil
 	}
 	password, err = textfile.Secret(file)
 	if err != nil {
-		return "", "", hint(fmt.Errorf("the password of user %s: %w", user, err),
+		return "", "", ui.Hint(fmt.Errorf("the password of user %s: %w", user, err),
 			"give a file that holds the password alone")
 	}
 	return user, password, nil
@@ -209,26 +214,26 @@ func login(user, file string) (name, password string, err error) {
 func lostWritesError(err error) error {
 	switch {
 	case errors.Is(err, walsurgery.ErrNoSpace):
-		return hint(err, "set TMPDIR to a directory with more room")
+		return ui.Hint(err, "set TMPDIR to a directory with more room")
 	case errors.Is(err, lostwrites.ErrNoMember), errors.Is(err, walsurgery.ErrNoWAL):
-		return hint(withCode(err, exitNoWAL), "give the member.set-aside-… directory beside etcd's "+
+		return ui.Hint(ui.WithCode(err, exitNoWAL), "give the member.set-aside-… directory beside etcd's "+
 			"member directory")
 	case errors.Is(err, lostwrites.ErrNoDatabase), errors.Is(err, member.ErrDatabase),
 		errors.Is(err, member.ErrInsane):
-		return hint(withCode(err, exitDamaged), "keep the directory as it is; `twok wal inspect` "+
+		return ui.Hint(ui.WithCode(err, exitDamaged), "keep the directory as it is; `twok wal inspect` "+
 			"shows what its WAL holds")
 	case errors.Is(err, walsurgery.ErrCorrupt), errors.Is(err, walsurgery.ErrUnexpectedFormat):
-		return hint(withCode(err, exitDamaged), "keep the directory as it is; its database may be "+
+		return ui.Hint(ui.WithCode(err, exitDamaged), "keep the directory as it is; its database may be "+
 			"whole: `etcdutl snapshot restore --skip-hash-check` on a copy of snap/db shows the "+
 			"keys")
 	case errors.Is(err, lostwrites.ErrSameHistory):
-		return hint(withCode(err, exitForkUnknown), "compare with `twok arbiter history`: is this "+
+		return ui.Hint(ui.WithCode(err, exitForkUnknown), "compare with `twok arbiter history`: is this "+
 			"the directory of the overridden member?")
 	case errors.Is(err, lostwrites.ErrForkUnknown), errors.Is(err, lostwrites.ErrOtherCluster):
-		return hint(withCode(err, exitForkUnknown), "give another source: --arbiter, --fork from "+
+		return ui.Hint(ui.WithCode(err, exitForkUnknown), "give another source: --arbiter, --fork from "+
 			"`twok arbiter history`, or --against the other side's directory")
 	case errors.Is(err, lostwrites.ErrInUse):
-		return hint(withCode(err, exitDirInUse), "give the directory that was set aside")
+		return ui.Hint(ui.WithCode(err, exitDirInUse), "give the directory that was set aside")
 	}
 	return err
 }

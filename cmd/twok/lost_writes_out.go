@@ -9,7 +9,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"twok/internal/lostwrites"
+	"twok/internal/pair/lostwrites"
+	"twok/internal/ui"
 	"twok/walsurgery"
 )
 
@@ -238,7 +239,7 @@ func keyOf(k lostwrites.Key) (lostKey, error) {
 }
 
 func lostTable(out io.Writer, l *lostwrites.Listing) error {
-	w, row := newTable(out)
+	w, row := ui.NewTable(out)
 	row("directory", "%s", l.Dir)
 	row("member", "%s of cluster %s%s", hexID(l.Member), hexID(l.Cluster),
 		map[bool]string{true: ", alone at the end of its log"}[l.Alone])

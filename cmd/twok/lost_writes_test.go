@@ -15,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"twok/arbiter"
+	"twok/internal/ui"
 	"twok/testing/lab"
 	"twok/walsurgery"
 )
@@ -144,20 +145,20 @@ func TestLostWrites(t *testing.T) {
 		code int
 		says string
 	}{
-		{[]string{"--data-dir", aside}, exitUsage, "needs --arbiter"},
-		{[]string{"--fork", at}, exitUsage, "needs --data-dir"},
-		{[]string{"--data-dir", aside, "--fork", "7"}, exitUsage, "INDEX/TERM"},
-		{[]string{"--data-dir", aside, "--fork", at, "--against", empty}, exitUsage, "exclude"},
-		{[]string{"--data-dir", aside, "--fork", at, "--json", "--script"}, exitUsage, "exclude"},
-		{[]string{"--data-dir", aside, "--fork", at, "--overwrite-conflicts"}, exitUsage, "--script"},
-		{[]string{"--data-dir", aside, "--fork", at, "--endpoints", endpoint, "--user", "u"}, exitUsage, "--password-file"},
+		{[]string{"--data-dir", aside}, ui.ExitUsage, "needs --arbiter"},
+		{[]string{"--fork", at}, ui.ExitUsage, "needs --data-dir"},
+		{[]string{"--data-dir", aside, "--fork", "7"}, ui.ExitUsage, "INDEX/TERM"},
+		{[]string{"--data-dir", aside, "--fork", at, "--against", empty}, ui.ExitUsage, "exclude"},
+		{[]string{"--data-dir", aside, "--fork", at, "--json", "--script"}, ui.ExitUsage, "exclude"},
+		{[]string{"--data-dir", aside, "--fork", at, "--overwrite-conflicts"}, ui.ExitUsage, "--script"},
+		{[]string{"--data-dir", aside, "--fork", at, "--endpoints", endpoint, "--user", "u"}, ui.ExitUsage, "--password-file"},
 		{[]string{"--data-dir", empty, "--fork", at}, exitNoWAL, "hint: give the member.set-aside"},
 		{[]string{"--data-dir", c.Site("b").DataDir, "--fork", at}, exitDirInUse, "etcd runs"},
 		{[]string{"--data-dir", aside, "--against", empty}, exitNoWAL, "hint:"},
 		{[]string{"--data-dir", aside, "--fork", at, "--endpoints", "http://127.0.0.1:1", "--timeout", "1s"}, exitNotCompared, "hint: check --endpoints"},
 		{[]string{"--data-dir", aside, "--arbiter", unknown}, exitForkUnknown, "hint: give another source"},
 		{[]string{"--data-dir", aside, "--arbiter", "http://127.0.0.1:1/pair"}, exitUnavailable, "hint:"},
-		{[]string{"--data-dir", aside, "--arbiter", "nonsense"}, exitUsage, "--arbiter"},
+		{[]string{"--data-dir", aside, "--arbiter", "nonsense"}, ui.ExitUsage, "--arbiter"},
 	} {
 		out, errs, code := twok(t, append([]string{"lost-writes"}, x.args...)...)
 		if code != x.code || !strings.Contains(errs, x.says) || out != "" {

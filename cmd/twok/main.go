@@ -13,7 +13,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"twok/internal/daemon/setting"
 	"twok/internal/release"
+	"twok/internal/ui"
 )
 
 func main() {
@@ -33,7 +35,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if err == nil {
 		err = a.RunContext(ctx, args)
 	}
-	return report(stderr, err)
+	return ui.Report(stderr, err)
 }
 
 // app is the whole command line. To add a command, add it to the list.
@@ -92,9 +94,7 @@ func prepare(commands []*cli.Command) {
 		if c.OnUsageError == nil {
 			c.OnUsageError = onUsageError
 		}
-		if c.Before == nil {
-			c.Before = agentSettings
-		}
+		loadSettings(c)
 		if len(c.Subcommands) > 0 && c.Action == nil {
 			c.Action = groupAction
 		}
@@ -102,6 +102,27 @@ func prepare(commands []*cli.Command) {
 		checkUsage(c)
 		cancelOnSignal(c)
 		prepare(c.Subcommands)
+	}
+}
+
+// loadSettings makes a command parse its flags and variables before anything else.
+func loadSettings(c *cli.Command) {
+	settings, before := setting.Of(c), c.Before
+	if before == nil && len(settings) == 0 {
+		before = readConfigDir
+	}
+	c.Before = func(ctx *cli.Context) error {
+		if err := settings.Load(os.LookupEnv); err != nil {
+			return ui.WithCode(err, ui.ExitUsage)
+		}
+		for _, origin := range settings.DroppedLogins() {
+			fmt.Fprintf(ctx.App.ErrWriter, "twok: warning: the user and password in %s are not used; "+
+				"etcd knows twok by its client certificate\n", origin)
+		}
+		if before == nil {
+			return nil
+		}
+		return before(ctx)
 	}
 }
 
@@ -116,7 +137,8 @@ func checkUsage(c *cli.Command) {
 	var required []string
 	timeout := false
 	for _, f := range c.Flags {
-		timeout = timeout || f.Names()[0] == "timeout"
+		_, isDuration := f.(*cli.DurationFlag)
+		timeout = timeout || isDuration && f.Names()[0] == "timeout"
 		if s, ok := f.(*cli.StringFlag); ok && s.Required {
 			s.Required = false
 			s.Usage += " (required)"
@@ -130,14 +152,14 @@ func checkUsage(c *cli.Command) {
 				if ctx.NArg() == 1 && strings.Contains(ctx.Args().First(), "://") {
 					what = fmt.Sprintf("a URL goes after its flag: --%s %s", name, ctx.Args().First())
 				}
-				return hint(usageError("%s needs --%s", c.HelpName, name), what)
+				return ui.Hint(ui.UsageError("%s needs --%s", c.HelpName, name), what)
 			}
 		}
 		if ctx.NArg() > 0 && c.ArgsUsage == "" {
-			return usageError("%s takes no argument, got %q", c.HelpName, ctx.Args().First())
+			return ui.UsageError("%s takes no argument, got %q", c.HelpName, ctx.Args().First())
 		}
 		if d := ctx.Duration("timeout"); timeout && d <= 0 {
-			return usageError("--timeout is %v: it must be positive", d)
+			return ui.UsageError("--timeout is %v: it must be positive", d)
 		}
 		return action(ctx)
 	}
@@ -161,7 +183,7 @@ func interruptible(action cli.ActionFunc) cli.ActionFunc {
 		err := action(ctx)
 		canceled := errors.Is(err, context.Canceled) || errors.Is(err, context.Cause(signals))
 		if signals.Err() != nil && canceled {
-			return withCode(errors.New("interrupted"), exitInterrupted)
+			return ui.WithCode(errors.New("interrupted"), ui.ExitInterrupted)
 		}
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"testing"
 
+	"twok/internal/ui"
 	"twok/testing/lab"
 )
 
@@ -43,7 +44,7 @@ func TestInterrupted(t *testing.T) {
 	if err := cmd.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
 	}
-	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != exitInterrupted || said.String() != "twok: error: interrupted\n" {
+	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != ui.ExitInterrupted || said.String() != "twok: error: interrupted\n" {
 		t.Errorf("%v: %s", err, said.String())
 	}
 }

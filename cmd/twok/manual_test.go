@@ -7,8 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"twok/internal/failover"
-	"twok/internal/service"
+	"twok/internal/install/systemd"
+	"twok/internal/pair/failover"
+	"twok/internal/ui"
 )
 
 // In a pod the arbiter's URL is a file of TWOK_CONFIG_DIR. The commands for an emergency find it
@@ -28,16 +29,16 @@ func TestEmergencyInAPod(t *testing.T) {
 		code     int
 		says     string
 	}{
-		{claim, "", exitUsage, "--accept-data-loss is required"},
+		{claim, "", ui.ExitUsage, "--accept-data-loss is required"},
 		{claim + " --accept-data-loss", "", exitDeclined, "not confirmed"},
 		{"forget --accept-data-loss --override-live-survivor", "", exitDeclined, "not confirmed"},
-		{"init --old-arbiter " + url, "", exitUsage, "goes with --rebind"},
+		{"init --old-arbiter " + url, "", ui.ExitUsage, "goes with --rebind"},
 		{claim + " --accept-data-loss", "bbbbbbbbbbbbbbbb\n", 0, "ordered"},
 	} {
 		var out strings.Builder
 		a := app()
 		a.Reader, a.Writer, a.ErrWriter = strings.NewReader(c.in), &out, &out
-		code := report(&out, a.RunContext(t.Context(), strings.Fields("twok arbiter "+c.args)))
+		code := ui.Report(&out, a.RunContext(t.Context(), strings.Fields("twok arbiter "+c.args)))
 		if code != c.code || !strings.Contains(out.String(), c.says) {
 			t.Errorf("%s: exit %d, want %d and %q:\n%s", c.args, code, c.code, c.says, &out)
 		}
@@ -49,7 +50,7 @@ func TestEmergencyInAPod(t *testing.T) {
 
 // The help of `twok service install agent` shows the defaults that it installs.
 func TestInstalledDefaultsInHelp(t *testing.T) {
-	shipped, err := service.ShippedSettings("systemd/agent.env")
+	shipped, err := systemd.ShippedSettings("systemd/agent.env")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,8 +9,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"twok/arbiter"
-	"twok/internal/failover"
-	"twok/internal/maintain"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/maintain"
+	"twok/internal/ui"
 )
 
 func pauseCommand() *cli.Command {
@@ -38,7 +39,7 @@ Exit codes:
 		Action: func(c *cli.Context) error {
 			lasts := c.Duration("for")
 			if lasts < 0 || lasts > 0 && lasts < time.Second {
-				return usageError("--for is %v: give at least 1s, or 0", lasts)
+				return ui.UsageError("--for is %v: give at least 1s, or 0", lasts)
 			}
 			until := ""
 			if lasts > 0 {
@@ -92,7 +93,7 @@ func changePause(c *cli.Context, edit maintain.Edit) error {
 	}
 	say := "not paused: the agents protect the pair again within some seconds"
 	if rec.Pause {
-		say = printable(rec.Note) +
+		say = ui.Printable(rec.Note) +
 			"\nno member takes over, rejoins or is promoted; twok resume ends this"
 	} else if why := failover.Suspended(rec); why != failover.None {
 		say = "not paused, but " + why.Remedy()

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"twok/internal/ui"
 )
 
 // What pause and resume write, print and refuse.
@@ -32,8 +34,8 @@ func TestPause(t *testing.T) {
 		{[]string{"pause", "--arbiter", url, "--for", "90m", "--reason", "new switch"}, 0, ": new switch\n", true, 90 * time.Minute},
 		{[]string{"pause", "--arbiter", url, "--for", "0", "--json"}, 0, `{"paused":true,"note":"paused by `, true, 0},
 		{[]string{"pause", "--arbiter", url}, 0, " until about 20", true, 2 * time.Hour},
-		{[]string{"pause", "--arbiter", url, "--for", "-1s"}, exitUsage, "at least 1s", true, 2 * time.Hour},
-		{[]string{"pause", "--arbiter", url, "1h"}, exitUsage, "takes no argument", true, 2 * time.Hour},
+		{[]string{"pause", "--arbiter", url, "--for", "-1s"}, ui.ExitUsage, "at least 1s", true, 2 * time.Hour},
+		{[]string{"pause", "--arbiter", url, "1h"}, ui.ExitUsage, "takes no argument", true, 2 * time.Hour},
 		{[]string{"resume", "--config-dir", dir}, 0, "not paused", false, 0},
 		{[]string{"resume", "--arbiter", url, "--json"}, 0, `{"paused":false,"note":""}`, false, 0},
 		{[]string{"resume", "--arbiter", "http://127.0.0.1:1/pair"}, exitUnavailable, "hint: ", false, 0},

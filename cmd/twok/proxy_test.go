@@ -46,7 +46,7 @@ func TestProxyRefusesAndChecks(t *testing.T) {
 	}{
 		{"", 2, "needs --servers"},
 		{"--servers a:1 --servers=b:1", 2, "--servers is given twice"},
-		{"--servers ,", 2, "--servers names no server"},
+		{"--servers ,", 2, "needs --servers"},
 		{"--servers a", 2, `--servers: the server "a": it needs a port`},
 		{"--servers a:1 --listen here", 2, "--listen here: write HOST:PORT"},
 		{"--servers a:1 --json", 2, "--json goes with --check"},

@@ -16,7 +16,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"twok/internal/service"
+	"twok/internal/daemon/setting"
+	etcdprocess "twok/internal/etcd/process"
+	"twok/internal/install/systemd"
+	"twok/internal/ui"
 )
 
 // serviceKind is a command that can run as a systemd service. A command with --check and
@@ -36,11 +39,11 @@ type serviceKind struct {
 	// plan completes the plan, after the given settings were put into it.
 	plan func(*installation) error
 	// check runs the command's own check. Nil: the command with --check.
-	check func(*installation, *service.Trial) error
+	check func(*installation, *systemd.Trial) error
 	// ready asks the service whether it works. Nil: /readyz.
 	ready func(*installation, context.Context) (text string, ok bool)
 	// removal completes what is removed, or refuses.
-	removal func(*cli.Context, *service.Settings, *service.Removal) error
+	removal func(*cli.Context, *systemd.Settings, *systemd.Removal) error
 }
 
 // serviceKinds are the services. To add one, add it to the list.
@@ -87,6 +90,11 @@ func (k serviceKind) settingFlags() []cli.Flag {
 	})
 	for _, f := range flags {
 		switch f := f.(type) {
+		case *setting.Setting:
+			f.Optional().Default(cmp.Or(k.defaults[f.Name], f.DefaultText))
+			if f.Name == "health-listen" {
+				f.DefaultText = k.health
+			}
 		case *cli.StringFlag:
 			f.Required, f.DefaultText = false, cmp.Or(k.defaults[f.Name], f.DefaultText)
 			if f.Name == "health-listen" {
@@ -160,10 +168,10 @@ func mayManage(c *cli.Context) error {
 	case c.Bool("print"):
 		return nil
 	case os.Geteuid() != 0:
-		return hint(fmt.Errorf("%s needs root", c.Command.HelpName),
+		return ui.Hint(fmt.Errorf("%s needs root", c.Command.HelpName),
 			"run it with sudo; --print shows what it would do")
-	case !service.Booted():
-		return hint(errors.New("systemd does not run this machine"),
+	case !systemd.Booted():
+		return ui.Hint(errors.New("systemd does not run this machine"),
 			"--print shows the settings for another service manager; for pods see docs/kubernetes.md")
 	}
 	return nil
@@ -173,11 +181,11 @@ func (k serviceKind) remove(c *cli.Context) error {
 	if err := mayManage(c); err != nil {
 		return err
 	}
-	settings, err := service.ReadSettings(k.settings)
+	settings, err := systemd.ReadSettings(k.settings)
 	if err != nil {
 		return settingsError(err)
 	}
-	r := service.Removal{Units: []string{k.unitName()}}
+	r := systemd.Removal{Units: []string{k.unitName()}}
 	if k.removal != nil {
 		if err := k.removal(c, settings, &r); err != nil {
 			return err
@@ -196,10 +204,10 @@ func (k serviceKind) remove(c *cli.Context) error {
 	if r.Restore != "" {
 		ctx, cancel := context.WithTimeout(c.Context, 2*time.Minute)
 		defer cancel()
-		_, err := service.Wait(ctx, r.Restore, c.App.ErrWriter,
+		_, err := systemd.Wait(ctx, r.Restore, c.App.ErrWriter,
 			func(context.Context) (string, bool) { return "", true })
 		if err != nil {
-			return hint(err, "see `journalctl -u "+r.Restore+"`; if the other member has taken over "+
+			return ui.Hint(err, "see `journalctl -u "+r.Restore+"`; if the other member has taken over "+
 				"meanwhile, this one rejoins only with an agent: `twok service install agent`")
 		}
 	}
@@ -209,9 +217,9 @@ func (k serviceKind) remove(c *cli.Context) error {
 
 func settingsError(err error) error {
 	if errors.Is(err, os.ErrPermission) {
-		return hint(err, "only root can read the settings: run it with sudo")
+		return ui.Hint(err, "only root can read the settings: run it with sudo")
 	}
-	return hint(err, "correct that file, or remove it")
+	return ui.Hint(err, "correct that file, or remove it")
 }
 
 // getLocal asks a service of this machine at the address where it listens.
@@ -249,7 +257,25 @@ func readyz(in *installation, ctx context.Context) (string, bool) {
 	case err != nil:
 		return "an answer at " + listen, false
 	case status != http.StatusOK:
-		return "/readyz, which says: " + printable(strings.TrimSpace(string(body))), false
+		return "/readyz, which says: " + ui.Printable(strings.TrimSpace(string(body))), false
 	}
 	return "ready", true
+}
+
+// planLeader runs the service as etcd's user, who can read etcd's process and certificates.
+func planLeader(in *installation) error {
+	etcd, err := etcdprocess.FindLocal(in.Context.Context, in.get("data-dir"))
+	if err != nil {
+		return nil // the check says so if the given settings are not enough
+	}
+	in.byDefault("data-dir", etcd.DataDir) // another etcd may come to this machine
+	in.fitTo(etcd)
+	in.Unit.Reveal(etcd.DataDir)
+	if installed, err := installedUnit(in.Name); installed != nil || err != nil {
+		return err // it keeps its user
+	}
+	if in.User, err = systemd.AccountOf(etcd.PID); err != nil {
+		return fmt.Errorf("etcd's user: %w", err)
+	}
+	return nil
 }

@@ -15,23 +15,26 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"twok/internal/agent"
-	"twok/internal/etcdproc"
-	"twok/internal/failover"
-	"twok/internal/inherit"
-	"twok/internal/preflight"
-	"twok/internal/service"
+	"twok/internal/daemon/check"
+	etcdprocess "twok/internal/etcd/process"
+	etcdsettings "twok/internal/etcd/settings"
+	"twok/internal/install/systemd"
+	"twok/internal/pair/agent"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/preflight"
+	"twok/internal/ui"
 )
 
 const (
-	agentUnit  = "twok-agent.service"
-	etcdDropIn = "twok.conf"
+	agentUnit         = "twok-agent.service"
+	agentSettingsFile = "/etc/twok/agent.env"
+	etcdDropIn        = "twok.conf"
 )
 
 func agentService() serviceKind {
 	return serviceKind{
 		name: "agent", command: agentCommand, unit: "systemd/" + agentUnit,
-		settings: "/etc/twok/agent.env", health: "127.0.0.1:7380",
+		settings: agentSettingsFile, health: "127.0.0.1:7380",
 		example: "--arbiter https://arbiter.example:7379/my-pair",
 		about: `
 The unit is made for the user and the data directory of the etcd that runs here. etcd's own unit
@@ -81,7 +84,7 @@ func planAgent(in *installation) (err error) {
 	if trace := in.get("trace"); trace != "" {
 		writes, in.Dirs = append(writes, filepath.Dir(trace)), append(in.Dirs, filepath.Dir(trace))
 	}
-	in.Unit.Set("ReadWritePaths", service.Words(writes...))
+	in.Unit.Set("ReadWritePaths", systemd.Words(writes...))
 	in.Unit.Reveal(writes...)
 	return in.recommend()
 }
@@ -92,7 +95,7 @@ func (in *installation) recommend() error {
 	if _, err := os.Stat(in.kind.settings); err == nil {
 		return nil
 	}
-	shipped, err := service.ShippedSettings("systemd/agent.env")
+	shipped, err := systemd.ShippedSettings("systemd/agent.env")
 	if err != nil {
 		return err
 	}
@@ -116,7 +119,7 @@ func (in *installation) arbiterAccess() (err error) {
 	scheme, _, _ := strings.Cut(strings.ToLower(in.get("arbiter")), "://")
 	for _, v := range slices.Sorted(slices.Values(os.Environ())) {
 		name, value, _ := strings.Cut(v, "=")
-		if inherit.IsProxy(name) || scheme == "s3" && strings.HasPrefix(name, "AWS_") ||
+		if etcdsettings.IsProxy(name) || scheme == "s3" && strings.HasPrefix(name, "AWS_") ||
 			scheme == "configmap" && name == "KUBECONFIG" {
 			err = errors.Join(err, in.give(name, value))
 		}
@@ -140,16 +143,16 @@ func planSignal(in *installation) (string, error) {
 	}
 	etcd, err := in.findEtcd()
 	if supervising != nil || etcd.Unit == superviseUnit {
-		return "", hint(usageError("the agent supervises etcd here, in %s", superviseUnit),
+		return "", ui.Hint(ui.UsageError("the agent supervises etcd here, in %s", superviseUnit),
 			"give etcd's command after -- again, or run `twok service remove agent` first")
 	}
-	if errors.Is(err, etcdproc.ErrNotRunning) {
+	if errors.Is(err, etcdprocess.ErrNotRunning) {
 		return planWithoutEtcd(in)
 	}
 	if err != nil {
-		return "", findError(err)
+		return "", etcdsettings.Explain(err)
 	}
-	if in.User, err = service.AccountOf(etcd.PID); err != nil {
+	if in.User, err = systemd.AccountOf(etcd.PID); err != nil {
 		return "", fmt.Errorf("etcd's user: %w", err)
 	}
 	// The unit lets the agent write this directory alone. With its name the agent also finds its
@@ -160,12 +163,12 @@ func planSignal(in *installation) (string, error) {
 }
 
 // findEtcd finds the etcd that runs here. Its Unit is empty unless that unit has started it.
-func (in *installation) findEtcd() (etcdproc.Local, error) {
-	etcd, err := etcdproc.FindLocal(in.Context.Context, in.get("data-dir"))
+func (in *installation) findEtcd() (etcdprocess.Local, error) {
+	etcd, err := etcdprocess.FindLocal(in.Context.Context, in.get("data-dir"))
 	if err != nil || etcd.Unit == "" || etcd.Unit == superviseUnit {
 		return etcd, err
 	}
-	s, err := service.Show(in.Context.Context, etcd.Unit)
+	s, err := systemd.Show(in.Context.Context, etcd.Unit)
 	if err != nil {
 		return etcd, err
 	}
@@ -179,11 +182,11 @@ func (in *installation) findEtcd() (etcdproc.Local, error) {
 // planWithoutEtcd plans for a member whose etcd is down, as is one that has to rejoin.
 func planWithoutEtcd(in *installation) (dataDir string, err error) {
 	if dataDir = in.get("data-dir"); dataDir == "" || !in.Bool("skip-check") && !in.Bool("print") {
-		return "", hint(errors.New("no etcd runs on this machine, or none on that data directory"),
+		return "", ui.Hint(errors.New("no etcd runs on this machine, or none on that data directory"),
 			"start etcd; if its member has to rejoin first, give --data-dir and --skip-check")
 	}
-	if in.User, err = service.OwnerOf(dataDir); err != nil {
-		return "", hint(err, "--data-dir is etcd's data directory")
+	if in.User, err = systemd.OwnerOf(dataDir); err != nil {
+		return "", ui.Hint(err, "--data-dir is etcd's data directory")
 	}
 	unit, err := etcdUnitAtRest(in.Context.Context)
 	if err != nil {
@@ -197,10 +200,10 @@ func etcdUnitAtRest(ctx context.Context) (string, error) {
 	if found := dropIns(); len(found) > 0 {
 		return strings.TrimSuffix(filepath.Base(filepath.Dir(found[0])), ".d"), nil
 	}
-	if !service.Booted() {
+	if !systemd.Booted() {
 		return "", nil
 	}
-	if s, err := service.Show(ctx, "etcd.service"); err != nil || !s.Loaded {
+	if s, err := systemd.Show(ctx, "etcd.service"); err != nil || !s.Loaded {
 		return "", err
 	}
 	return "etcd.service", nil
@@ -208,7 +211,7 @@ func etcdUnitAtRest(ctx context.Context) (string, error) {
 
 // dropIns are the drop-ins that twok has given to units of etcd.
 func dropIns() []string {
-	found, _ := filepath.Glob(service.UnitDir + "/*.service.d/" + etcdDropIn) // the pattern is valid
+	found, _ := filepath.Glob(systemd.UnitDir + "/*.service.d/" + etcdDropIn) // the pattern is valid
 	return found
 }
 
@@ -226,7 +229,7 @@ func (in *installation) addDropIn(etcdUnit, dataDir string) error {
 		text.Set("ExecStop")
 	}
 	// Without Type=notify the start of the unit promises nothing, and must not wait.
-	if s, err := service.Show(in.Context.Context, etcdUnit); err != nil || !s.Notifies {
+	if s, err := systemd.Show(in.Context.Context, etcdUnit); err != nil || !s.Notifies {
 		text.Set("ExecStartPost")
 	}
 	in.Unit.Rename("etcd.service", etcdUnit)
@@ -235,54 +238,54 @@ func (in *installation) addDropIn(etcdUnit, dataDir string) error {
 }
 
 // shippedDropIn is a file of deploy/systemd, for this data directory.
-func (in *installation) shippedDropIn(name, dataDir string) (*service.Unit, error) {
-	text, err := service.Shipped("systemd/"+name, in.Program)
+func (in *installation) shippedDropIn(name, dataDir string) (*systemd.Unit, error) {
+	text, err := systemd.Shipped("systemd/"+name, in.Program)
 	if err == nil {
-		text.Replace("--data-dir /var/lib/etcd", service.Command("--data-dir", dataDir))
+		text.Replace("--data-dir /var/lib/etcd", systemd.Command("--data-dir", dataDir))
 	}
 	return text, err
 }
 
-func (in *installation) putDropIn(etcdUnit string, text *service.Unit) {
-	path := filepath.Join(service.UnitDir, etcdUnit+".d", etcdDropIn)
-	in.DropIns = append(in.DropIns, service.File{Path: path, Data: []byte(text.String())})
+func (in *installation) putDropIn(etcdUnit string, text *systemd.Unit) {
+	path := filepath.Join(systemd.UnitDir, etcdUnit+".d", etcdDropIn)
+	in.DropIns = append(in.DropIns, systemd.File{Path: path, Data: []byte(text.String())})
 }
 
 // fitTo lets the unit see etcd's files, and notes etcd's timing.
-func (in *installation) fitTo(etcd etcdproc.Local) {
-	e := inherit.Of(etcd)
+func (in *installation) fitTo(etcd etcdprocess.Local) {
+	e := etcdsettings.Of(etcd)
 	in.election = e.Election
-	for _, t := range []etcdproc.TLS{e.Client.TLS, e.Peer.TLS} {
+	for _, t := range []etcdprocess.TLS{e.Client.TLS, e.Peer.TLS} {
 		in.Unit.Reveal(t.Cert, t.Key, t.ClientCert, t.ClientKey, t.CA)
 	}
 	in.Unit.Reveal(etcd.Path(etcd.Flags.ConfigFile))
 }
 
 // checkAgent runs twok agent --check, and overlooks what the drop-in is about to put right.
-func checkAgent(in *installation, trial *service.Trial) error {
+func checkAgent(in *installation, trial *systemd.Trial) error {
 	args := append([]string{"agent", "--check", "--json", "--"}, in.command...)
 	out, err := in.runCheck(trial, args...)
 	var report struct {
-		Taken  []inherit.Setting  `json:"taken"`
-		Checks []preflight.Result `json:"checks"`
+		Taken  []etcdsettings.Setting `json:"taken"`
+		Checks []check.Result         `json:"checks"`
 	}
 	if jerr := json.Unmarshal([]byte(out), &report); jerr != nil {
 		return cmp.Or(err, fmt.Errorf("the result of the check: %w", jerr))
 	}
 	for i, r := range report.Checks {
 		mended := r.Name == "etcd-restart" || r.Name == "start-limit" ||
-			r.Name == "etcd-environment" && r.State == preflight.Refused
+			r.Name == "etcd-environment" && r.State == check.Refused
 		if len(in.DropIns) > 0 && mended {
-			report.Checks[i].State = preflight.OK
+			report.Checks[i].State = check.OK
 		}
 	}
 	w := in.App.ErrWriter
-	if err := errors.Join(showTaken(w, report.Taken), preflight.Show(w, report.Checks)); err != nil {
+	if err := errors.Join(etcdsettings.Show(w, report.Taken), preflight.Show(w, report.Checks)); err != nil {
 		return err
 	}
-	if refused := preflight.Names(report.Checks, preflight.Refused); len(refused) > 0 {
+	if refused := check.Names(report.Checks, check.Refused); len(refused) > 0 {
 		err := fmt.Errorf("nothing was installed: the check refuses: %s", strings.Join(refused, ", "))
-		return hint(err,
+		return ui.Hint(err,
 			"docs/operations.md#check-"+refused[0]+" explains the first one; --skip-check installs anyway")
 	}
 	return nil
@@ -331,14 +334,14 @@ func judgeAgent(st agent.Status, healthy bool) (string, bool) {
 
 // agentRemoval refuses while this member needs its agent, and gives a supervised etcd back to its
 // own unit.
-func agentRemoval(c *cli.Context, settings *service.Settings, r *service.Removal) error {
+func agentRemoval(c *cli.Context, settings *systemd.Settings, r *systemd.Removal) error {
 	r.DropIns = dropIns()
 	// An agent that does not answer holds nothing back.
 	st, _, err := agentStatus(c.Context, agentService().value(settings, "health-listen"))
 	atRest := []string{failover.Following.String(), failover.Leading.String(),
 		failover.Starting.String()}
 	if err == nil && !slices.Contains(atRest, st.Role) && !c.Bool("yes") {
-		return hint(fmt.Errorf("the pair needs this agent now: its role is %s", st.Role),
+		return ui.Hint(fmt.Errorf("the pair needs this agent now: its role is %s", st.Role),
 			"wait until `twok status` shows both members; or give --yes, "+
 				"and if the role is fenced stop etcd's unit first")
 	}
@@ -347,14 +350,14 @@ func agentRemoval(c *cli.Context, settings *service.Settings, r *service.Removal
 		return err
 	}
 	r.Units = append(r.Units, superviseUnit)
-	former, err := service.Show(c.Context, cmp.Or(supervising.Get("Conflicts"), "etcd.service"))
+	former, err := systemd.Show(c.Context, cmp.Or(supervising.Get("Conflicts"), "etcd.service"))
 	switch {
 	case err != nil:
 		return err
 	case former.Loaded:
 		r.Restore = cmp.Or(supervising.Get("Conflicts"), "etcd.service")
 	case !c.Bool("yes"):
-		return hint(fmt.Errorf("%s runs etcd, and there is no other unit to run it", superviseUnit),
+		return ui.Hint(fmt.Errorf("%s runs etcd, and there is no other unit to run it", superviseUnit),
 			"give --yes to stop etcd too")
 	}
 	return nil

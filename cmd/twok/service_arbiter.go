@@ -19,7 +19,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"twok/internal/certfile"
-	"twok/internal/service"
+	"twok/internal/install/systemd"
+	"twok/internal/ui"
 )
 
 const (
@@ -58,7 +59,7 @@ Run it again to renew that certificate, and the CA, in their last 90 days or aft
 				Usage: "`NAME` or IP address by which the members reach this machine; may be repeated"}}
 		},
 		plan: planArbiter, check: checkArbiter, ready: arbiterReady,
-		removal: func(c *cli.Context, _ *service.Settings, r *service.Removal) error {
+		removal: func(c *cli.Context, _ *systemd.Settings, r *systemd.Removal) error {
 			if c.Bool("purge") {
 				r.Files = []string{arbiterToken, arbiterKey, arbiterCert, arbiterCAKey, arbiterCA}
 			}
@@ -72,14 +73,14 @@ func planArbiter(in *installation) error {
 	in.byDefault("dir", arbiterData)
 	_, port, err := net.SplitHostPort(in.get("listen"))
 	if n, perr := net.LookupPort("tcp", port); err != nil || perr != nil || n == 0 {
-		return usageError("--listen is %q: it must be HOST:PORT, with a fixed port", in.get("listen"))
+		return ui.UsageError("--listen is %q: it must be HOST:PORT, with a fixed port", in.get("listen"))
 	} else if n < 1024 {
 		in.Unit.Set("CapabilityBoundingSet", "CAP_NET_BIND_SERVICE")
 		in.Unit.Set("AmbientCapabilities", "CAP_NET_BIND_SERVICE")
 	}
 	in.Dirs = append(in.Dirs, in.get("dir"))
-	in.Unit.Set("ExecStart", service.Command(in.Program, "arbiter", "serve"))
-	in.Unit.Set("ReadWritePaths", service.Words(in.get("dir")))
+	in.Unit.Set("ExecStart", systemd.Command(in.Program, "arbiter", "serve"))
+	in.Unit.Set("ReadWritePaths", systemd.Words(in.get("dir")))
 	in.Unit.Reveal(in.get("dir"))
 	if err := in.admitMembers(); err != nil {
 		return err
@@ -108,7 +109,7 @@ func (in *installation) admitMembers() error {
 		return settingsError(err)
 	}
 	in.Files = append(in.Files,
-		service.File{Path: arbiterToken, Data: []byte(rand.Text() + "\n"), Secrecy: service.Secret})
+		systemd.File{Path: arbiterToken, Data: []byte(rand.Text() + "\n"), Secrecy: systemd.Secret})
 	return nil
 }
 
@@ -123,7 +124,7 @@ func (in *installation) serverCertificate() (hosts []string, ca string, err erro
 		if ip := net.ParseIP(host); ip != nil {
 			host = ip.String()
 		} else if !hostName.MatchString(host) {
-			return nil, "", hint(usageError("--host %q is neither a name nor an IP address", host),
+			return nil, "", ui.Hint(ui.UsageError("--host %q is neither a name nor an IP address", host),
 				"give it without scheme and port; the port belongs to --listen")
 		}
 		hosts = append(hosts, host)
@@ -144,7 +145,7 @@ func (in *installation) serverCertificate() (hosts []string, ca string, err erro
 	if len(hosts) == 0 && len(has) == 0 {
 		name, err := os.Hostname()
 		if err != nil {
-			return nil, "", hint(err, "give --host")
+			return nil, "", ui.Hint(err, "give --host")
 		}
 		hosts = []string{strings.ToLower(name)}
 	}
@@ -173,20 +174,20 @@ func (in *installation) serverCertificate() (hosts []string, ca string, err erro
 }
 
 // issue adds a new certificate to the plan, and a CA if there is none or it is near its end.
-func (in *installation) issue(authority service.KeyPair, hosts []string) (err error) {
+func (in *installation) issue(authority systemd.KeyPair, hosts []string) (err error) {
 	if authority.Key == nil {
-		if authority, err = service.NewAuthority(time.Now()); err != nil {
+		if authority, err = systemd.NewAuthority(time.Now()); err != nil {
 			return err
 		}
-		in.Files = append(in.Files, service.File{Path: arbiterCA, Data: authority.Cert},
-			service.File{Path: arbiterCAKey, Data: authority.Key, Secrecy: service.RootOnly})
+		in.Files = append(in.Files, systemd.File{Path: arbiterCA, Data: authority.Cert},
+			systemd.File{Path: arbiterCAKey, Data: authority.Key, Secrecy: systemd.RootOnly})
 	}
 	if end, expiring := authority.Expiring(time.Now()); expiring {
 		if authority, err = authority.Renew(time.Now()); err != nil {
-			return hint(fmt.Errorf("%s: %w", arbiterCA, err),
+			return ui.Hint(fmt.Errorf("%s: %w", arbiterCA, err),
 				"replace it, or remove it with its key and "+arbiterCert+" to get a new CA")
 		}
-		in.Files = append(in.Files, service.File{Path: arbiterCA, Data: authority.Cert})
+		in.Files = append(in.Files, systemd.File{Path: arbiterCA, Data: authority.Cert})
 		in.next = append(in.next, "", fmt.Sprintf("The CA is renewed. Copy %s to both members as "+
 			"below, because their copy is valid only until %s.", arbiterCA, end.Format(time.DateOnly)))
 	}
@@ -194,13 +195,13 @@ func (in *installation) issue(authority service.KeyPair, hosts []string) (err er
 	if err != nil {
 		return fmt.Errorf("%s, %s: %w", arbiterCA, arbiterCAKey, err)
 	}
-	in.Files = append(in.Files, service.File{Path: arbiterKey, Data: pair.Key, Secrecy: service.Key},
-		service.File{Path: arbiterCert, Data: pair.Cert})
+	in.Files = append(in.Files, systemd.File{Path: arbiterKey, Data: pair.Key, Secrecy: systemd.Key},
+		systemd.File{Path: arbiterCert, Data: pair.Cert})
 	return nil
 }
 
 // readKeyPair leaves a part nil whose file is missing.
-func readKeyPair(cert, key string) (p service.KeyPair, err error) {
+func readKeyPair(cert, key string) (p systemd.KeyPair, err error) {
 	if p.Cert, err = certfile.ReadPEM(cert); err == nil || errors.Is(err, fs.ErrNotExist) {
 		p.Key, err = certfile.ReadPEM(key)
 	}
@@ -233,7 +234,7 @@ func memberSteps(host, port, ca string, token bool) []string {
 
 // checkArbiter starts a server with these certificates and accounts on a port and a directory of
 // its own, and tries whether the real address is free.
-func checkArbiter(in *installation, trial *service.Trial) error {
+func checkArbiter(in *installation, trial *systemd.Trial) error {
 	ctx, stop := context.WithCancel(in.Context.Context)
 	defer stop()
 	var said strings.Builder
@@ -245,7 +246,7 @@ func checkArbiter(in *installation, trial *service.Trial) error {
 		return err
 	}
 	if err := cmd.Start(); err != nil {
-		return in.checkError(err, exitError, "")
+		return in.checkError(err, ui.ExitError, "")
 	}
 	serves := bufio.NewScanner(out).Scan()
 	if serves {
@@ -255,12 +256,12 @@ func checkArbiter(in *installation, trial *service.Trial) error {
 		err = cmp.Or(err, errors.New("the server exited at once"))
 		return in.checkError(err, cmd.ProcessState.ExitCode(), trial.Original(said.String()))
 	}
-	if s, err := service.Show(in.Context.Context, in.Name); err != nil || s.PID != 0 {
+	if s, err := systemd.Show(in.Context.Context, in.Name); err != nil || s.PID != 0 {
 		return err // the address may be its own
 	}
 	l, err := net.Listen("tcp", in.get("listen"))
 	if err != nil {
-		return hint(fmt.Errorf("nothing was installed: %w", err),
+		return ui.Hint(fmt.Errorf("nothing was installed: %w", err),
 			"stop what listens there, or give another --listen")
 	}
 	return l.Close()

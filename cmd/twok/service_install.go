@@ -15,14 +15,15 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"twok/internal/daemon"
-	"twok/internal/service"
+	"twok/internal/daemon/setting"
+	"twok/internal/install/systemd"
+	"twok/internal/ui"
 )
 
 // installation is one run of twok service install.
 type installation struct {
 	*cli.Context
-	service.Plan
+	systemd.Plan
 	kind  serviceKind
 	given []string // the variables that this run has set
 	next  []string // lines that say what to do next
@@ -46,8 +47,8 @@ func (k serviceKind) install(c *cli.Context) error {
 	}
 	if in.User.Missing {
 		fmt.Fprintln(c.App.ErrWriter, "creating the user", in.User.Name)
-		if in.User, err = service.Create(c.Context, in.User.Name); err != nil {
-			return hint(err, "create that user, or give --run-as")
+		if in.User, err = systemd.Create(c.Context, in.User.Name); err != nil {
+			return ui.Hint(err, "create that user, or give --run-as")
 		}
 	}
 	if !c.Bool("skip-check") {
@@ -57,14 +58,14 @@ func (k serviceKind) install(c *cli.Context) error {
 	}
 	changed, err := in.Apply(c.Context, c.App.ErrWriter)
 	if err != nil {
-		return hint(err, "correct the cause, and run the same command again")
+		return ui.Hint(err, "correct the cause, and run the same command again")
 	}
 	state, err := in.wait()
 	if err != nil {
 		return err
 	}
 	if c.Bool("json") {
-		return printJSON(c, struct {
+		return ui.PrintJSON(c.App.Writer, struct {
 			Unit    string   `json:"unit"`
 			Changed bool     `json:"changed"`
 			State   string   `json:"state"`
@@ -82,17 +83,17 @@ func (k serviceKind) install(c *cli.Context) error {
 // prepare makes the plan, and changes nothing.
 func (k serviceKind) prepare(c *cli.Context) (in *installation, err error) {
 	if c.Duration("wait") < 0 {
-		return nil, usageError("--wait is %v: it must not be negative", c.Duration("wait"))
+		return nil, ui.UsageError("--wait is %v: it must not be negative", c.Duration("wait"))
 	}
 	in = &installation{Context: c, kind: k}
 	in.Name = k.unitName()
 	if in.Program, err = os.Executable(); err != nil {
 		return nil, err
 	}
-	if in.Unit, err = service.Shipped(k.unit, in.Program); err != nil {
+	if in.Unit, err = systemd.Shipped(k.unit, in.Program); err != nil {
 		return nil, err
 	}
-	if in.Settings, err = service.ReadSettings(k.settings); err != nil {
+	if in.Settings, err = systemd.ReadSettings(k.settings); err != nil {
 		return nil, settingsError(err)
 	}
 	if err := in.takeFlags(); err != nil {
@@ -104,8 +105,8 @@ func (k serviceKind) prepare(c *cli.Context) (in *installation, err error) {
 		}
 	}
 	for _, f := range k.command().Flags {
-		if s, ok := f.(*cli.StringFlag); ok && s.Required && in.get(s.Name) == "" {
-			return nil, hint(usageError("%s needs --%s", c.Command.HelpName, s.Name),
+		if s, ok := f.(*setting.Setting); ok && s.IsMissing() && in.get(s.Name) == "" {
+			return nil, ui.Hint(ui.UsageError("%s needs --%s", c.Command.HelpName, s.Name),
 				fmt.Sprintf("for example: %s %s", c.Command.HelpName, k.example))
 		}
 	}
@@ -129,9 +130,9 @@ func (k serviceKind) variable(flag string) string {
 }
 
 // value is a setting as the service gets it: from its environment, or else from its --config-dir.
-func (k serviceKind) value(s *service.Settings, flag string) string {
+func (k serviceKind) value(s *systemd.Settings, flag string) string {
 	// The command's own check reports a directory that cannot be read.
-	files, _ := daemon.ReadDir(s.Get(k.variable("config-dir")))
+	files, _ := setting.ReadDir(s.Get(k.variable("config-dir")))
 	return cmp.Or(s.Get(k.variable(flag)), files[flag])
 }
 
@@ -152,17 +153,17 @@ var (
 )
 
 // secrecy says whether a variable names a file that the service reads, and who else may read it.
-func secrecy(variable string) (service.Secrecy, bool) {
+func secrecy(variable string) (systemd.Secrecy, bool) {
 	switch {
 	case strings.HasSuffix(variable, "_ACCESS_KEY"): // the secret itself
 	case variable == "AWS_WEB_IDENTITY_TOKEN_FILE": // it is renewed where it is
-		return service.Key, true
+		return systemd.Key, true
 	case secretVariable.MatchString(variable):
-		return service.Secret, true
+		return systemd.Secret, true
 	case keyVariable.MatchString(variable):
-		return service.Key, true
+		return systemd.Key, true
 	case publicVariable.MatchString(variable):
-		return service.Public, true
+		return systemd.Public, true
 	}
 	return 0, false
 }
@@ -174,7 +175,7 @@ func (in *installation) takeFlags() (err error) {
 		if !in.IsSet(name) || name == hostFlag {
 			continue
 		}
-		value := fmt.Sprint(in.Value(name))
+		value := in.String(name)
 		if _, ok := f.(*cli.StringSliceFlag); ok {
 			value = strings.Join(in.StringSlice(name), ",")
 		}
@@ -197,7 +198,7 @@ func (in *installation) give(variable, value string) (err error) {
 func (k serviceKind) copyPath(variable string) string {
 	name := strings.TrimSuffix(strings.TrimPrefix(variable, "TWOK_"), "_FILE")
 	name = strings.ToLower(strings.ReplaceAll(name, "_", "-"))
-	if s, _ := secrecy(variable); s == service.Public {
+	if s, _ := secrecy(variable); s == systemd.Public {
 		name += ".crt"
 	}
 	if k.name != "agent" && !strings.HasPrefix(name, k.name+"-") { // they share a directory
@@ -207,7 +208,7 @@ func (k serviceKind) copyPath(variable string) string {
 }
 
 // copies are the files that an installation has copied, or has found under those names.
-func (k serviceKind) copies(s *service.Settings) (paths []string) {
+func (k serviceKind) copies(s *systemd.Settings) (paths []string) {
 	for _, v := range s.Environ() {
 		if name, value, _ := strings.Cut(v, "="); value == k.copyPath(name) {
 			paths = append(paths, value)
@@ -230,7 +231,7 @@ func (in *installation) keepFiles() error {
 			to = ""
 		}
 		if err := in.Keep(name, s, to); err != nil {
-			return usageError("%s: %w", name, err)
+			return ui.UsageError("%s: %w", name, err)
 		}
 	}
 	return nil
@@ -254,22 +255,22 @@ func (in *installation) chooseUser() (err error) {
 			name = own
 		}
 	}
-	if in.User, err = service.Lookup(name); err == nil && in.User.Missing && name != own {
-		err = hint(usageError("this machine has no user %q", name), "create it, or give --run-as")
+	if in.User, err = systemd.Lookup(name); err == nil && in.User.Missing && name != own {
+		err = ui.Hint(ui.UsageError("this machine has no user %q", name), "create it, or give --run-as")
 	}
 	return err
 }
 
 // unitDir is a variable for tests.
-var unitDir = service.UnitDir
+var unitDir = systemd.UnitDir
 
 // installedUnit is nil if there is none.
-func installedUnit(name string) (*service.Unit, error) {
+func installedUnit(name string) (*systemd.Unit, error) {
 	text, err := os.ReadFile(filepath.Join(unitDir, name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	return service.ParseUnit(string(text)), err
+	return systemd.ParseUnit(string(text)), err
 }
 
 // check runs the command's own check as the service's user.
@@ -290,7 +291,7 @@ func (in *installation) check() (err error) {
 }
 
 // runCheck returns what the program prints on stdout, and its error with its hint and exit code.
-func (in *installation) runCheck(trial *service.Trial, args ...string) (string, error) {
+func (in *installation) runCheck(trial *systemd.Trial, args ...string) (string, error) {
 	var said strings.Builder
 	cmd := trial.Command(in.Context.Context, args...)
 	cmd.Env, cmd.Dir, cmd.Stderr = append(cmd.Env, in.checkEnv...), cmp.Or(in.checkDir, "/"), &said
@@ -308,16 +309,16 @@ func (in *installation) checkError(err error, code int, said string) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, fs.ErrPermission):
-		return hint(fmt.Errorf("the user %s cannot run %s: %w", in.User.Name, in.Program, err),
+		return ui.Hint(fmt.Errorf("the user %s cannot run %s: %w", in.User.Name, in.Program, err),
 			"install the package, or run `make install`, and use that twok")
 	case !refused:
 		return fmt.Errorf("the check failed: %w: %s", err, said)
 	case strings.Contains(text, "permission denied"):
 		remedy = "let the user " + in.User.Name + " read it, or give --run-as"
 	}
-	err = hint(fmt.Errorf("nothing was installed: %s", text), remedy)
-	if code == exitUsage {
-		return withCode(err, exitUsage)
+	err = ui.Hint(fmt.Errorf("nothing was installed: %s", text), remedy)
+	if code == ui.ExitUsage {
+		return ui.WithCode(err, ui.ExitUsage)
 	}
 	return err
 }
@@ -332,8 +333,8 @@ func (in *installation) wait() (string, error) {
 	}
 	ctx, cancel := context.WithTimeout(in.Context.Context, in.Duration("wait"))
 	defer cancel()
-	state, err := service.Wait(ctx, in.Name, in.App.ErrWriter,
+	state, err := systemd.Wait(ctx, in.Name, in.App.ErrWriter,
 		func(ctx context.Context) (string, bool) { return ready(in, ctx) })
-	return state, hint(err, fmt.Sprintf("it stays installed: see `journalctl -u %s`, "+
+	return state, ui.Hint(err, fmt.Sprintf("it stays installed: see `journalctl -u %s`, "+
 		"or undo it with `twok service remove %s`", in.Name, in.kind.name))
 }

@@ -10,9 +10,10 @@ import (
 	"slices"
 	"strings"
 
-	"twok/internal/etcdproc"
-	"twok/internal/inherit"
-	"twok/internal/service"
+	etcdprocess "twok/internal/etcd/process"
+	etcdsettings "twok/internal/etcd/settings"
+	"twok/internal/install/systemd"
+	"twok/internal/ui"
 )
 
 const superviseUnit = "twok-etcd.service"
@@ -25,14 +26,14 @@ func planSupervise(in *installation) (dataDir string, err error) {
 		in.command[0], err = filepath.Abs(in.command[0])
 	}
 	if err != nil {
-		return "", hint(withCode(err, exitUsage), "etcd's program is the first word after --")
+		return "", ui.Hint(ui.WithCode(err, ui.ExitUsage), "etcd's program is the first word after --")
 	}
-	if in.Unit, err = service.Shipped("systemd/"+superviseUnit, in.Program); err != nil {
+	if in.Unit, err = systemd.Shipped("systemd/"+superviseUnit, in.Program); err != nil {
 		return "", err
 	}
 	running, err := in.findEtcd()
-	if err != nil && !errors.Is(err, etcdproc.ErrNotRunning) {
-		return "", findError(err)
+	if err != nil && !errors.Is(err, etcdprocess.ErrNotRunning) {
+		return "", etcdsettings.Explain(err)
 	}
 	if err := in.replaceUnit(running); err != nil {
 		return "", err
@@ -41,7 +42,7 @@ func planSupervise(in *installation) (dataDir string, err error) {
 		return "", err
 	}
 	if running.PID != 0 && !sameFile(dataDir, running.DataDir) {
-		return "", hint(usageError("etcd runs on %s, but the command after -- would use %s",
+		return "", ui.Hint(ui.UsageError("etcd runs on %s, but the command after -- would use %s",
 			running.DataDir, dataDir),
 			"give etcd's own command, which `systemctl cat "+running.Unit+"` shows")
 	}
@@ -50,7 +51,7 @@ func planSupervise(in *installation) (dataDir string, err error) {
 	}
 	in.Dirs = append(in.Dirs, dataDir)
 	in.Unit.Set("ExecStart",
-		service.Command(append([]string{in.Program, "agent", "--"}, in.command...)...))
+		systemd.Command(append([]string{in.Program, "agent", "--"}, in.command...)...))
 	in.Unit.Reveal(in.command[0], in.checkDir)
 	// systemd would give /var/lib/etcd to the user, whichever directory etcd has.
 	in.Unit.Set("StateDirectory")
@@ -84,19 +85,19 @@ func (in *installation) addStandIn(dataDir string) error {
 
 // separateVariables keeps what the settings have for the arbiter away from etcd. A variable that
 // etcd's own unit sets keeps that value, for both processes.
-func (in *installation) separateVariables(etcds service.State) {
-	shared := inherit.ForArbiter(in.checkEnv)
-	for _, name := range inherit.ForArbiter(etcds.Environment) {
+func (in *installation) separateVariables(etcds systemd.State) {
+	shared := etcdsettings.ForArbiter(in.checkEnv)
+	for _, name := range etcdsettings.ForArbiter(etcds.Environment) {
 		in.Settings.Set(name, "") // a file of variables would win over Environment=
 	}
-	private := inherit.Private(shared, in.Settings.Environ())
+	private := etcdsettings.Private(shared, in.Settings.Environ())
 	variable := envName("private-variables") + "=" + strings.Join(private, ",")
 	in.checkEnv = append(in.checkEnv, variable)
-	in.Unit.Set("Environment", service.Words(append(etcds.Environment, variable)...))
+	in.Unit.Set("Environment", systemd.Words(append(etcds.Environment, variable)...))
 }
 
 // replaceUnit finds etcd's own unit, and takes over its variables and its working directory.
-func (in *installation) replaceUnit(running etcdproc.Local) error {
+func (in *installation) replaceUnit(running etcdprocess.Local) error {
 	installed, err := installedUnit(superviseUnit)
 	former := running.Unit
 	switch {
@@ -106,16 +107,16 @@ func (in *installation) replaceUnit(running etcdproc.Local) error {
 	case running.PID == 0 || former == superviseUnit:
 		former, err = etcdUnitAtRest(in.Context.Context)
 	case former == "":
-		err = hint(fmt.Errorf("etcd is process %d, which no systemd unit runs", running.PID),
+		err = ui.Hint(fmt.Errorf("etcd is process %d, which no systemd unit runs", running.PID),
 			"stop that etcd and whatever restarts it; or leave out --, and the agent runs beside it")
 	}
 	in.Replaces = []string{agentUnit}
 	in.Unit.Set("EnvironmentFile", in.kind.settings)
 	if err != nil || former == "" {
-		in.separateVariables(service.State{})
+		in.separateVariables(systemd.State{})
 		return err
 	}
-	s, err := service.Show(in.Context.Context, former)
+	s, err := systemd.Show(in.Context.Context, former)
 	if err != nil {
 		return err
 	}
@@ -139,9 +140,9 @@ func (in *installation) replaceUnit(running etcdproc.Local) error {
 
 // commandedDirectory is the data directory that etcd's command has in the unit.
 func (in *installation) commandedDirectory() (string, error) {
-	etcd, err := etcdproc.Commanded(in.command, append([]string{}, in.checkEnv...))
+	etcd, err := etcdprocess.Commanded(in.command, append([]string{}, in.checkEnv...))
 	if err != nil {
-		return "", findError(err)
+		return "", etcdsettings.Explain(err)
 	}
 	etcd.WorkDir = in.checkDir
 	in.fitTo(etcd)
@@ -150,23 +151,23 @@ func (in *installation) commandedDirectory() (string, error) {
 		dataDir = etcd.Path(etcd.Flags.DataDir)
 	}
 	if !filepath.IsAbs(dataDir) {
-		return "", hint(usageError("etcd's command names no absolute data directory"),
+		return "", ui.Hint(ui.UsageError("etcd's command names no absolute data directory"),
 			"give etcd an absolute --data-dir; if the command is a wrapper, give it to the agent")
 	}
 	return dataDir, nil
 }
 
 // etcdAccount is the user of the etcd that runs, or the owner of its data, or etcd, or root.
-func etcdAccount(running etcdproc.Local, dataDir string) (service.Account, error) {
+func etcdAccount(running etcdprocess.Local, dataDir string) (systemd.Account, error) {
 	if running.PID != 0 {
-		return service.AccountOf(running.PID)
+		return systemd.AccountOf(running.PID)
 	}
-	if owner, err := service.OwnerOf(dataDir); !errors.Is(err, os.ErrNotExist) {
+	if owner, err := systemd.OwnerOf(dataDir); !errors.Is(err, os.ErrNotExist) {
 		return owner, err
 	}
-	user, err := service.Lookup("etcd")
+	user, err := systemd.Lookup("etcd")
 	if user.Missing {
-		user = service.Root
+		user = systemd.Root
 	}
 	return user, err
 }

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"twok/internal/agent"
-	"twok/internal/service"
+	"twok/internal/install/systemd"
+	"twok/internal/pair/agent"
 )
 
 // The commands themselves run under a real systemd in testing/e2e/install.
@@ -13,7 +13,7 @@ import (
 // Each service has a shipped unit that runs its command and reads no other settings than its own.
 func TestServiceKinds(t *testing.T) {
 	for _, k := range serviceKinds() {
-		u, err := service.Shipped(k.unit, "/opt/twok")
+		u, err := systemd.Shipped(k.unit, "/opt/twok")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -36,12 +36,12 @@ func TestServiceKinds(t *testing.T) {
 }
 
 func TestWhichSettingsAreFiles(t *testing.T) {
-	const none = service.Secrecy(-1)
-	for name, want := range map[string]service.Secrecy{
-		"TWOK_ARBITER_TOKEN_FILE": service.Secret, "TWOK_ARBITER_PASSWORD_FILE": service.Secret,
-		"TWOK_SERVE_USERS_FILE": service.Secret, "AWS_SHARED_CREDENTIALS_FILE": service.Secret,
-		"TWOK_PEER_KEY": service.Key, "TWOK_ARBITER_KEY_FILE": service.Key, "KUBECONFIG": service.Key,
-		"TWOK_CLIENT_CA": service.Public, "AWS_CA_BUNDLE": service.Public,
+	const none = systemd.Secrecy(-1)
+	for name, want := range map[string]systemd.Secrecy{
+		"TWOK_ARBITER_TOKEN_FILE": systemd.Secret, "TWOK_ARBITER_PASSWORD_FILE": systemd.Secret,
+		"TWOK_SERVE_USERS_FILE": systemd.Secret, "AWS_SHARED_CREDENTIALS_FILE": systemd.Secret,
+		"TWOK_PEER_KEY": systemd.Key, "TWOK_ARBITER_KEY_FILE": systemd.Key, "KUBECONFIG": systemd.Key,
+		"TWOK_CLIENT_CA": systemd.Public, "AWS_CA_BUNDLE": systemd.Public,
 		"AWS_SECRET_ACCESS_KEY": none, "TWOK_TOKEN_INTERVAL": none, "TWOK_DATA_DIR": none,
 	} {
 		if got, isFile := secrecy(name); isFile != (want != none) || isFile && got != want {

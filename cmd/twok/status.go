@@ -15,7 +15,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"twok/internal/overview"
+	"twok/internal/status"
+	"twok/internal/ui"
 )
 
 const (
@@ -64,13 +65,13 @@ Exit codes:
 					"arbiter, failovers, drains, unseen, cures}"},
 			&cli.DurationFlag{Name: "timeout", Value: 2 * time.Second,
 				Usage: "how long to wait for each answer"}),
-		Action: status,
+		Action: runStatus,
 	}
 }
 
-func status(c *cli.Context) error {
+func runStatus(c *cli.Context) error {
 	if c.Bool("watch") && c.Bool("json") {
-		return usageError("--watch redraws a table: it does not go with --json")
+		return ui.UsageError("--watch redraws a table: it does not go with --json")
 	}
 	cfg, err := statusConfig(c)
 	if err != nil {
@@ -79,7 +80,7 @@ func status(c *cli.Context) error {
 	ctx := c.Context
 	seen := map[string]time.Time{}
 	for {
-		p := overview.Look(ctx, cfg)
+		p := status.Look(ctx, cfg)
 		now := time.Now()
 		if p.Arbiter.Record != nil {
 			p.Arbiter.Words = words(*p.Arbiter.Record, now)
@@ -108,16 +109,16 @@ func status(c *cli.Context) error {
 	}
 }
 
-func statusConfig(c *cli.Context) (cfg overview.Config, err error) {
+func statusConfig(c *cli.Context) (cfg status.Config, err error) {
 	agents := strings.FieldsFunc(c.String("agents"), func(r rune) bool { return r == ',' || r == ' ' })
-	cfg = overview.Config{Agents: agents, Timeout: c.Duration("timeout")}
+	cfg = status.Config{Agents: agents, Timeout: c.Duration("timeout")}
 	cfg.HealthHost, cfg.HealthPort, err = net.SplitHostPort(c.String("health-listen"))
 	if err != nil {
-		return cfg, usageError("--health-listen: %v", err)
+		return cfg, ui.UsageError("--health-listen: %v", err)
 	}
 	for i, at := range agents {
 		if strings.Contains(at, "://") {
-			return cfg, usageError("--agents %s: an agent answers in plain HTTP, at HOST:PORT", at)
+			return cfg, ui.UsageError("--agents %s: an agent answers in plain HTTP, at HOST:PORT", at)
 		}
 		if _, _, err := net.SplitHostPort(at); err != nil {
 			agents[i] = net.JoinHostPort(strings.Trim(at, "[]"), cfg.HealthPort)
@@ -138,37 +139,37 @@ func terminal(f *os.File) bool {
 }
 
 // statusCode is the exit code for scripts.
-func statusCode(p overview.Pair) error {
+func statusCode(p status.Pair) error {
 	switch {
 	case !p.Reached():
-		return hint(withCode(errors.New("nothing of the pair was reached"), exitUnreached),
+		return ui.Hint(ui.WithCode(errors.New("nothing of the pair was reached"), exitUnreached),
 			"check --endpoints, --agents and --arbiter: "+strings.Join(p.Unseen, "; "))
 	case p.Cluster != nil:
 		return votersCode(p)
-	case p.Protection == overview.Unknown:
+	case p.Protection == status.Unknown:
 		err := errors.New("whether the pair is protected cannot be seen from here")
-		return hint(withCode(err, exitError), cmp.Or(strings.Join(p.Cures, "; "), "look again"))
-	case p.State == overview.Restored:
-		return hint(errors.New("the pair does not fit its record after a restore"),
-			"the steps are in "+overview.RestoreSteps)
+		return ui.Hint(ui.WithCode(err, ui.ExitError), cmp.Or(strings.Join(p.Cures, "; "), "look again"))
+	case p.State == status.Restored:
+		return ui.Hint(errors.New("the pair does not fit its record after a restore"),
+			"the steps are in "+status.RestoreSteps)
 	case !p.Protected:
-		return withCode(errors.New("the pair is not protected"), exitError)
+		return ui.WithCode(errors.New("the pair is not protected"), ui.ExitError)
 	}
 	return nil
 }
 
-func showStatus(c *cli.Context, p overview.Pair, seen map[string]time.Time, now time.Time) error {
+func showStatus(c *cli.Context, p status.Pair, seen map[string]time.Time, now time.Time) error {
 	if !c.Bool("json") {
 		var verdict strings.Builder // the error and its hint share the screen
-		report(&verdict, statusCode(p))
+		ui.Report(&verdict, statusCode(p))
 		return statusTable(c.App.Writer, p, seen, now, screenRows-rows(verdict.String()))
 	}
 	history := func(drains bool) []historyEntry {
 		other := func(e historyEntry) bool { return e.Drain != drains }
 		return slices.DeleteFunc(historyOf(p.Arbiter.Record), other)
 	}
-	return printJSON(c, struct {
-		overview.Pair
+	return ui.PrintJSON(c.App.Writer, struct {
+		status.Pair
 		Failovers []historyEntry `json:"failovers"`
 		Drains    []historyEntry `json:"drains"`
 	}{p, history(false), history(true)})
@@ -176,7 +177,7 @@ func showStatus(c *cli.Context, p overview.Pair, seen map[string]time.Time, now 
 
 // statusTable prints the pair for people, in room rows if it can. seen has the last answer of each
 // member, for --watch.
-func statusTable(out io.Writer, p overview.Pair, seen map[string]time.Time, now time.Time,
+func statusTable(out io.Writer, p status.Pair, seen map[string]time.Time, now time.Time,
 	room int) error {
 	var text strings.Builder
 	if err := statusFacts(&text, p, seen, now); err != nil {
@@ -187,12 +188,12 @@ func statusTable(out io.Writer, p overview.Pair, seen map[string]time.Time, now 
 }
 
 // statusFacts prints what is never left out.
-func statusFacts(out io.Writer, p overview.Pair, seen map[string]time.Time, now time.Time) error {
-	fmt.Fprintln(out, printable(p.Now))
+func statusFacts(out io.Writer, p status.Pair, seen map[string]time.Time, now time.Time) error {
+	fmt.Fprintln(out, ui.Printable(p.Now))
 	if !p.Reached() {
 		return nil
 	}
-	fmt.Fprintln(out, printable(p.Outlook))
+	fmt.Fprintln(out, ui.Printable(p.Outlook))
 	fmt.Fprintln(out)
 	if p.Cluster != nil {
 		return votersTable(out, p)
@@ -219,7 +220,7 @@ func statusFacts(out io.Writer, p overview.Pair, seen map[string]time.Time, now 
 		}
 		cells := []string{m.Name, m.ID, m.Role, m.Version, armed, behind, last}
 		for i, s := range cells {
-			cells[i] = cmp.Or(printable(s), "-")
+			cells[i] = cmp.Or(ui.Printable(s), "-")
 		}
 		fmt.Fprintln(w, strings.Join(cells, "\t"))
 	}
@@ -237,26 +238,26 @@ func statusFacts(out io.Writer, p overview.Pair, seen map[string]time.Time, now 
 				kindOf(e), alone.Round(time.Second/10))
 		}
 		if r.Note != "" {
-			fmt.Fprintf(out, "The record says: %s.\n", printable(r.Note))
+			fmt.Fprintf(out, "The record says: %s.\n", ui.Printable(r.Note))
 		}
 	} else if p.Arbiter.URL != "" {
-		fmt.Fprintf(out, "The arbiter %s: %s\n", p.Arbiter.URL, printable(p.Arbiter.State))
+		fmt.Fprintf(out, "The arbiter %s: %s\n", p.Arbiter.URL, ui.Printable(p.Arbiter.State))
 	} else {
 		fmt.Fprintln(out, "The arbiter was not asked: see --arbiter.")
 	}
 	for _, m := range p.Members {
 		for _, e := range m.Errors {
-			fmt.Fprintf(out, "The etcd of %s reports: %s\n", printable(m.String()), printable(e))
+			fmt.Fprintf(out, "The etcd of %s reports: %s\n", ui.Printable(m.String()), ui.Printable(e))
 		}
 		if m.Remedy != "" {
-			fmt.Fprintf(out, "%s (%s): %s\n", printable(m.String()), m.Reason, printable(m.Remedy))
+			fmt.Fprintf(out, "%s (%s): %s\n", ui.Printable(m.String()), m.Reason, ui.Printable(m.Remedy))
 		}
 	}
 	for _, s := range p.Unseen {
-		fmt.Fprintf(out, "No answer from %s\n", printable(s))
+		fmt.Fprintf(out, "No answer from %s\n", ui.Printable(s))
 	}
 	for _, s := range p.Cures {
-		fmt.Fprintf(out, "To see more, %s.\n", printable(s))
+		fmt.Fprintf(out, "To see more, %s.\n", ui.Printable(s))
 	}
 	return nil
 }

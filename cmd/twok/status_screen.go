@@ -8,9 +8,10 @@ import (
 	"unicode/utf8"
 
 	"twok/arbiter"
-	"twok/internal/agentreport"
-	"twok/internal/overview"
-	"twok/internal/preflight"
+	"twok/internal/daemon/check"
+	"twok/internal/pair/agentreport"
+	"twok/internal/status"
+	"twok/internal/ui"
 )
 
 // The screen that twok status fills at most, if only warnings and history would make it longer. Of
@@ -39,9 +40,9 @@ type finding struct {
 
 // findings lists refusals before warnings. While a member is out, the checks that refuse only
 // repeat that, so they are left out.
-func findings(p overview.Pair) (all []finding) {
-	states := []preflight.State{preflight.Refused, preflight.Warning}
-	if p.State != overview.Together {
+func findings(p status.Pair) (all []finding) {
+	states := []check.State{check.Refused, check.Warning}
+	if p.State != status.Together {
 		states = states[1:]
 	}
 	for _, state := range states {
@@ -67,16 +68,16 @@ func findingsText(all []finding, room int) (text string) {
 	for shown := len(all); shown >= 0; shown-- {
 		text = ""
 		for _, f := range all[:shown] {
-			text += printable(fmt.Sprintf("%s at %s, %s: %s.", strings.ToUpper(f.State),
+			text += ui.Printable(fmt.Sprintf("%s at %s, %s: %s.", strings.ToUpper(f.State),
 				strings.Join(f.members, " and "), f.Name, f.Detail)) + "\n"
-			text += "  To do: " + printable(f.Remedy) + ".\n"
+			text += "  To do: " + ui.Printable(f.Remedy) + ".\n"
 		}
 		var names []string
 		for _, f := range all[shown:] {
 			names = append(names, fmt.Sprintf("%s (%s)", f.Name, strings.Join(f.members, ", ")))
 		}
 		if len(names) > 0 {
-			text += "More warnings, see --json: " + printable(strings.Join(names, ", ")) + ".\n"
+			text += "More warnings, see --json: " + ui.Printable(strings.Join(names, ", ")) + ".\n"
 		}
 		if rows(text) <= room {
 			break
@@ -96,7 +97,7 @@ func claimsText(r *arbiter.Record, now time.Time, room int) string {
 				kind = "forced claim"
 			}
 			text += fmt.Sprintf("Generation %d: %s to %s, %s.\n", e.Last, kind,
-				printable(overview.Member{ID: e.Survivor, Name: e.Name}.String()),
+				ui.Printable(status.Member{ID: e.Survivor, Name: e.Name}.String()),
 				since(e.At.UnixMilli(), now))
 		}
 		if shown < len(entries) {
@@ -110,7 +111,7 @@ func claimsText(r *arbiter.Record, now time.Time, room int) string {
 }
 
 // fillScreen adds the checks' findings and the history to what twok status always prints.
-func fillScreen(text string, p overview.Pair, now time.Time, room int) string {
+func fillScreen(text string, p status.Pair, now time.Time, room int) string {
 	text += findingsText(findings(p), room-rows(text))
 	return text + claimsText(p.Arbiter.Record, now, room-rows(text))
 }

@@ -10,9 +10,10 @@ import (
 	"time"
 
 	"twok/arbiter"
-	"twok/internal/agentreport"
-	"twok/internal/failover"
-	"twok/internal/overview"
+	"twok/internal/pair/agentreport"
+	"twok/internal/pair/failover"
+	"twok/internal/status"
+	"twok/internal/ui"
 )
 
 // A long history and any number of warnings fit one screen, and no warning goes unnamed.
@@ -25,10 +26,10 @@ func TestStatusFitsOneScreen(t *testing.T) {
 	}
 	armed := true
 	for warnings := range 9 {
-		p := overview.Pair{State: overview.Together, Protected: true,
+		p := status.Pair{State: status.Together, Protected: true,
 			Now:     "The pair takes writes, and a leads.",
 			Outlook: "If the network partitions now, a takes over. If its site is lost, b does.",
-			Arbiter: overview.Arbiter{URL: "https://arbiter.example:7379/my-pair", Record: &rec}}
+			Arbiter: status.Arbiter{URL: "https://arbiter.example:7379/my-pair", Record: &rec}}
 		var checks []agentreport.Check
 		for i := range warnings {
 			checks = append(checks, agentreport.Check{Name: fmt.Sprint("check-", i), State: "warning",
@@ -36,7 +37,7 @@ func TestStatusFitsOneScreen(t *testing.T) {
 				Remedy: "renew the certificate; a new key pair is read without a restart"})
 		}
 		for _, name := range []string{"a", "b"} {
-			p.Members = append(p.Members, overview.Member{Name: name, Armed: &armed, Checks: checks})
+			p.Members = append(p.Members, status.Member{Name: name, Armed: &armed, Checks: checks})
 		}
 		var out strings.Builder
 		if err := statusTable(&out, p, map[string]time.Time{}, time.Now(), screenRows); err != nil {
@@ -70,7 +71,7 @@ func TestStatusPromisesNothingWithoutArbiter(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			out, _, code := twok(t, append(p.serve(t, "outside"), "--arbiter", store.URL+"/pair")...)
 			outlook := strings.Split(out, "\n")[1]
-			if code != exitError || !strings.HasSuffix(outlook, "is not known: that needs the arbiter, "+
+			if code != ui.ExitError || !strings.HasSuffix(outlook, "is not known: that needs the arbiter, "+
 				"which cannot be read from here.") {
 				t.Errorf("exit code %d:\n%s", code, out)
 			}

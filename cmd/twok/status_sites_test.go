@@ -7,6 +7,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"twok/internal/ui"
 	"twok/testing/lab"
 )
 
@@ -47,7 +48,7 @@ func TestStatusFromBothSites(t *testing.T) {
 		alarm := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: p.ID("b"), Alarm: kind}
 		_, err := alarms.Alarm(p.Within(), alarm)
 		p.Must(err)
-		says("a", exitError, "etcd refuses writes, because it has a "+kind.String(), "is not protected")
+		says("a", ui.ExitError, "etcd refuses writes, because it has a "+kind.String(), "is not protected")
 		alarm.Action = pb.AlarmRequest_DEACTIVATE
 		_, err = alarms.Alarm(p.Within(), alarm)
 		p.Must(err)
@@ -62,8 +63,8 @@ func TestStatusFromBothSites(t *testing.T) {
 		return err == nil && survivor != ""
 	})
 	loser := lab.Other(survivor)
-	says(survivor, exitError, survivor+" takes writes alone.")
-	says(loser, exitError, survivor+" took over and took writes", "survivor-silent")
+	says(survivor, ui.ExitError, survivor+" takes writes alone.")
+	says(loser, ui.ExitError, survivor+" took over and took writes", "survivor-silent")
 	p.HealLink()
 	p.WaitForWhole()
 

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"twok/arbiter"
-	"twok/internal/agent"
-	f "twok/internal/failover"
-	"twok/internal/overview"
+	"twok/internal/daemon"
+	f "twok/internal/pair/failover"
+	"twok/internal/status"
 )
 
 // statusPlaces are the places from which twok status is asked; see shownPair.serve.
@@ -51,7 +51,7 @@ func statusRows() []statusRow {
 		leads    = shownSite{etcd: "leads", role: f.Leading}
 		follows  = shownSite{etcd: "follows", role: f.Following}
 		waits    = shownSite{etcd: "no-leader", role: f.Leaderless, why: "no-leader"}
-		observes = shownSite{etcd: "no-leader", role: f.Leaderless, why: "mode-observe", mode: agent.Observe}
+		observes = shownSite{etcd: "no-leader", role: f.Leaderless, why: "mode-observe", mode: daemon.Observe}
 		alone    = shownSite{etcd: "alone", role: f.Alone, why: "alone"}
 		lost     = shownSite{etcd: "no-leader", role: f.Lost, why: "survivor-silent"}
 		learner  = shownSite{etcd: "learner", role: f.CatchingUp, why: "catching-up"}
@@ -182,34 +182,34 @@ func TestStatusOutlook(t *testing.T) {
 	for _, c := range []struct {
 		pair       shownPair
 		place      string
-		protection overview.Protection
+		protection status.Protection
 		outlook    string
 	}{
-		{shownPair{leads, follows, false, whole}, "outside", overview.Yes,
+		{shownPair{leads, follows, false, whole}, "outside", status.Yes,
 			"If the network partitions now, a takes over. If its site is lost, b does."},
-		{shownPair{leads, older, false, whole}, "outside", overview.Yes,
+		{shownPair{leads, older, false, whole}, "outside", status.Yes,
 			"If the network partitions now, b takes over. If its site is lost, a does."},
-		{shownPair{leads, follows, false, whole}, "a", overview.Unknown,
+		{shownPair{leads, follows, false, whole}, "a", status.Unknown,
 			"a could take over. Whether b could cannot be seen, because its agent does not answer."},
-		{shownPair{leads, follows, false, whole}, "b", overview.Unknown,
+		{shownPair{leads, follows, false, whole}, "b", status.Unknown,
 			"b could take over. Whether a could cannot be seen, because its agent does not answer."},
-		{shownPair{leads, full, false, whole}, "b", overview.No, "b is not armed (disk-full). " +
+		{shownPair{leads, full, false, whole}, "b", status.No, "b is not armed (disk-full). " +
 			"Whether a is armed cannot be seen, because its agent does not answer."},
-		{shownPair{leads, full, false, whole}, "outside", overview.No, "If the network partitions now, " +
+		{shownPair{leads, full, false, whole}, "outside", status.No, "If the network partitions now, " +
 			"a takes over. If its site is lost, nothing can write: b is not armed (disk-full)."},
-		{shownPair{leads, follows, false, foreign}, "outside", overview.Unknown,
+		{shownPair{leads, follows, false, foreign}, "outside", status.Unknown,
 			"What a network partition would do is not known: the record is another cluster's."},
-		{shownPair{waits, waits, true, whole}, "b", overview.No, "A failover is under way: " +
+		{shownPair{waits, waits, true, whole}, "b", status.No, "A failover is under way: " +
 			"unless a leader is elected first, one member takes over when claim-after has passed."},
 	} {
 		out, _, _ := twok(t, append(c.pair.serve(t, c.place), "--json")...)
-		var got overview.Pair
+		var got status.Pair
 		if err := json.Unmarshal([]byte(out), &got); err != nil {
 			t.Fatal(err)
 		}
 		if got.Outlook != c.outlook || got.Protection != c.protection ||
-			(len(got.Cures) > 0) != (c.protection == overview.Unknown || got.Members[0].Armed == nil &&
-				got.State == overview.Together) {
+			(len(got.Cures) > 0) != (c.protection == status.Unknown || got.Members[0].Armed == nil &&
+				got.State == status.Together) {
 			t.Errorf("at %s, want %s, %q:\n%s", c.place, c.protection, c.outlook, out)
 		}
 	}
@@ -235,12 +235,12 @@ func TestStatusPromisesNothingWithoutRecord(t *testing.T) {
 			args := pair.serve(t, "outside")
 			args[len(args)-1] = store.URL + "/pair"
 			out, _, _ := twok(t, append(args, "--json")...)
-			var got overview.Pair
+			var got status.Pair
 			if err := json.Unmarshal([]byte(out), &got); err != nil {
 				t.Fatal(err)
 			}
 			if !strings.HasSuffix(got.Outlook, "is not known: "+got.Arbiter.State+".") ||
-				got.Protection != overview.No {
+				got.Protection != status.No {
 				t.Errorf("%s:\n%s", name, out)
 			}
 		}

@@ -15,8 +15,9 @@ import (
 	"google.golang.org/grpc"
 
 	"twok/arbiter"
-	"twok/internal/agent"
-	"twok/internal/failover"
+	"twok/internal/daemon"
+	"twok/internal/pair/agent"
+	"twok/internal/pair/failover"
 	"twok/testing/lab"
 )
 
@@ -28,7 +29,7 @@ type shownSite struct {
 	version string
 	role    failover.Phase // Starting: the agent does not run
 	why     string         // empty: none
-	mode    agent.Mode
+	mode    daemon.Mode
 }
 
 // shownPair is a pair that stands still, so that twok status can look at it from several places.

@@ -9,18 +9,21 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"twok/internal/daemon"
-	"twok/internal/inherit"
-	"twok/internal/stores"
+	"twok/internal/daemon/setting"
+	etcdsettings "twok/internal/etcd/settings"
+	"twok/internal/pair/stores"
+	"twok/internal/ui"
 )
 
 // tidy turns a value as people type and save it into the form that the flag takes. The command
 // line, the environment and --config-dir all pass through here.
 func tidy(f cli.Flag, value string) (string, error) {
-	word := unquoted(value)
+	word := setting.Unquote(value)
 	switch f.(type) {
+	case *setting.Setting:
+		return value, nil
 	case *cli.DurationFlag:
-		d, err := daemon.ParseDuration(word)
+		d, err := setting.ParseDuration(word)
 		return d.String(), err
 	case *cli.IntFlag:
 		return word, nil
@@ -37,48 +40,18 @@ func tidy(f cli.Flag, value string) (string, error) {
 	case "arbiter", "old-arbiter":
 		return stores.Tidy(word), nil
 	case "client-url", "peer-url", "endpoints":
-		return eachURL(word, func(url string) string { return url }), nil
+		return setting.EtcdURLs(word), nil
 	case "agents", "health-listen":
-		return eachURL(word, func(url string) string {
-			return strings.TrimSuffix(strings.TrimPrefix(url, "http://"), "/health")
-		}), nil
+		return setting.HealthAddresses(word), nil
 	}
 	return value, nil
-}
-
-// unquoted removes blanks, and the quotes that `docker --env-file` and files of settings keep.
-func unquoted(text string) string {
-	text = strings.TrimSpace(text)
-	if n := len(text); n >= 2 && text[0] == text[n-1] && strings.Contains(`"'`, text[:1]) {
-		return text[1 : n-1]
-	}
-	return text
-}
-
-var schemes = regexp.MustCompile(`(?i)https?://`)
-
-// eachURL tidies a list of etcd's or agents' addresses, and gives each to f. It drops a user and a
-// password, which neither takes from a URL, so that nothing can print them.
-func eachURL(list string, f func(string) string) string {
-	if strings.HasPrefix(list, "unix") { // @ begins the name of an abstract socket
-		return list
-	}
-	parts := strings.Split(schemes.ReplaceAllStringFunc(list, strings.ToLower), "://")
-	for i, part := range parts {
-		parts[i] = part[strings.LastIndex(part, "@")+1:]
-	}
-	urls := strings.Fields(strings.ReplaceAll(strings.Join(parts, "://"), ",", " "))
-	for i, url := range urls {
-		urls[i] = f(strings.TrimRight(url, "/"))
-	}
-	return strings.Join(urls, ",")
 }
 
 // tidyInput tidies the flags of a command line that flagsFirst has ordered, and the command's
 // variables in the environment.
 func tidyInput(a *cli.App, args []string) ([]string, error) {
 	c, n := descend(a, args[1:])
-	args, servers := slices.Clone(args), 0
+	args = slices.Clone(args)
 	for i := 1 + n; i < len(args) && args[i] != "--" && !c.SkipFlagParsing; i++ {
 		name, value, joined := strings.Cut(args[i], "=")
 		f := flagNamed(c, strings.TrimLeft(name, "-"))
@@ -89,14 +62,9 @@ func tidyInput(a *cli.App, args []string) ([]string, error) {
 		} else if !joined || f == nil {
 			continue
 		}
-		if f.Names()[0] == "servers" { // the last one would win, and leave a proxy without failover
-			if servers++; servers > 1 {
-				return nil, usageError("%s is given twice: give one list, with commas", name)
-			}
-		}
 		tidied, err := tidy(f, value)
 		if err != nil {
-			return nil, usageError("%s is %q: %v", name, value, err)
+			return nil, ui.UsageError("%s is %q: %v", name, value, err)
 		}
 		warnOfPassword(a, name, value, tidied)
 		args[i] = prefix + tidied
@@ -110,14 +78,14 @@ func tidyEnvironment(a *cli.App, c *cli.Command) error {
 		if !strings.HasPrefix(name, envName("")) {
 			continue
 		}
-		value := unquoted(raw) // also the CR of a file from Windows that a shell has read
+		value := setting.Unquote(raw) // also the CR of a file from Windows that a shell has read
 		for _, f := range c.Flags {
 			if vars := envVars(f); vars == nil || !slices.Contains(*vars, name) || value == "" {
 				continue
 			}
 			tidied, err := tidy(f, value)
 			if err != nil {
-				return usageError("%s is %q: %v", name, value, err)
+				return ui.UsageError("%s is %q: %v", name, value, err)
 			}
 			warnOfPassword(a, name, value, tidied)
 			value = tidied
@@ -146,7 +114,8 @@ var notOurs = regexp.MustCompile(`_SERVICE_(HOST|PORT)|_PORT(_\d+_[A-Z_]+)?$|^TW
 
 // unknownVariables names the TWOK_ variables that no command reads, with the nearest one that this
 // command reads. A mistyped TWOK_MODE would otherwise let an agent enforce without a word.
-func unknownVariables(a *cli.App, c *cli.Command, environ []string) (doubts []inherit.Problem) {
+func unknownVariables(a *cli.App, c *cli.Command, environ []string,
+) (doubts []etcdsettings.Problem) {
 	variables := func(c *cli.Command) (names []string) {
 		for _, f := range c.Flags {
 			if vars := envVars(f); vars != nil {
@@ -172,7 +141,7 @@ func unknownVariables(a *cli.App, c *cli.Command, environ []string) (doubts []in
 		nearest := slices.MinFunc(near, func(x, y string) int {
 			return mistakes(strings.ToUpper(name), x) - mistakes(strings.ToUpper(name), y)
 		})
-		doubts = append(doubts, inherit.Problem{What: name + " is no setting, and is ignored",
+		doubts = append(doubts, etcdsettings.Problem{What: name + " is no setting, and is ignored",
 			Remedy: fmt.Sprintf("remove %s, or correct it: the nearest setting is %s", name, nearest)})
 	}
 	return doubts

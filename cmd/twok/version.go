@@ -8,6 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"twok/internal/release"
+	"twok/internal/ui"
 )
 
 // build is what a binary knows of itself.
@@ -52,7 +53,7 @@ func versionCommand() *cli.Command {
 		Action: func(c *cli.Context) error {
 			b := thisBuild()
 			if c.Bool("json") {
-				return printJSON(c, b)
+				return ui.PrintJSON(c.App.Writer, b)
 			}
 			_, err := fmt.Fprintln(c.App.Writer, b)
 			return err

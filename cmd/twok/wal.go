@@ -12,6 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 	"go.uber.org/zap"
 
+	"twok/internal/ui"
 	"twok/walsurgery"
 )
 
@@ -52,18 +53,18 @@ usage, 30 no WAL there, 31 damaged or not written by etcd 3.5 to 3.7, 1 anything
 
 func walInspect(c *cli.Context) error {
 	if c.NArg() != 1 {
-		return hint(usageError("twok wal inspect takes one directory, not %d arguments", c.NArg()),
+		return ui.Hint(ui.UsageError("twok wal inspect takes one directory, not %d arguments", c.NArg()),
 			"give etcd's --data-dir")
 	}
 	if c.Int("tail") < 0 {
-		return usageError("--tail %d is negative", c.Int("tail"))
+		return ui.UsageError("--tail %d is negative", c.Int("tail"))
 	}
 	r, err := inspectWAL(walDirOf(c.Args().First()), c.Int("tail"))
 	if err != nil {
 		return walError(err)
 	}
 	if c.Bool("json") {
-		return printJSON(c, r)
+		return ui.PrintJSON(c.App.Writer, r)
 	}
 	return r.print(c.App.Writer)
 }
@@ -85,12 +86,12 @@ func isDir(name string) bool {
 func walError(err error) error {
 	switch {
 	case errors.Is(err, walsurgery.ErrNoWAL):
-		return hint(withCode(err, exitNoWAL), "give etcd's --data-dir, or its --wal-dir if it has one")
+		return ui.Hint(ui.WithCode(err, exitNoWAL), "give etcd's --data-dir, or its --wal-dir if it has one")
 	case errors.Is(err, walsurgery.ErrCorrupt):
-		return hint(withCode(err, exitDamaged),
+		return ui.Hint(ui.WithCode(err, exitDamaged),
 			"keep the directory as it is; let this member rejoin with a fresh copy of the data")
 	case errors.Is(err, walsurgery.ErrUnexpectedFormat):
-		return hint(withCode(err, exitDamaged), "twok knows etcd 3.5, 3.6 and 3.7")
+		return ui.Hint(ui.WithCode(err, exitDamaged), "twok knows etcd 3.5, 3.6 and 3.7")
 	}
 	return err
 }
@@ -200,7 +201,7 @@ func hexIDs(ids []uint64) []hexID {
 
 // print writes the report for people.
 func (r *walReport) print(out io.Writer) error {
-	w, row := newTable(out)
+	w, row := ui.NewTable(out)
 	yes := map[bool]string{true: "yes", false: "no"}
 	row("WAL", "%s", r.Dir)
 	row("locked", "%s", map[bool]string{true: "yes, etcd runs", false: "no"}[r.Locked])

@@ -10,9 +10,10 @@ import (
 	"go.uber.org/zap"
 
 	"twok/arbiter"
-	"twok/internal/agent"
-	"twok/internal/failover"
-	"twok/internal/member"
+	"twok/internal/pair/agent"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/member"
+	"twok/internal/ui"
 	"twok/walsurgery"
 )
 
@@ -54,7 +55,7 @@ outcome at the arbiter is not known: run it again.`,
 
 func walSurvive(c *cli.Context) (err error) {
 	if c.NArg() != 1 {
-		return hint(usageError("twok wal survive takes one data directory, not %d arguments", c.NArg()),
+		return ui.Hint(ui.UsageError("twok wal survive takes one data directory, not %d arguments", c.NArg()),
 			"give etcd's --data-dir")
 	}
 	reg, err := arbiterRegister(c.String("arbiter"))
@@ -66,7 +67,7 @@ func walSurvive(c *cli.Context) (err error) {
 	dir := c.Args().First()
 	cfg := agent.Config{DataDir: dir, Arbiter: reg, Logger: zap.NewNop()}
 	if f := c.String("trace"); f != "" {
-		w, oerr := openTrace(f)
+		w, oerr := agent.OpenTrace(f)
 		if oerr != nil {
 			return oerr
 		}
@@ -78,7 +79,7 @@ func walSurvive(c *cli.Context) (err error) {
 		return surviveError(dir, err)
 	}
 	if c.Bool("json") {
-		return printJSON(c, surviveJSON(res))
+		return ui.PrintJSON(c.App.Writer, surviveJSON(res))
 	}
 	w := c.App.Writer
 	verb := "would be"
@@ -125,20 +126,20 @@ func surviveError(dir string, err error) error {
 		err = fmt.Errorf("%s: %w", dir, err)
 		switch refused.Reason {
 		case failover.AppendFailed: // the swap was won
-			return hint(err, "the record names this member by now, its WAL is not written: "+
+			return ui.Hint(err, "the record names this member by now, its WAL is not written: "+
 				"check the disk, then run the same command again")
 		case failover.SwapUnknown:
-			return hint(err, "the record may name this member by now or soon: "+
+			return ui.Hint(err, "the record may name this member by now or soon: "+
 				"see `twok arbiter show`, then run the same command again")
 		}
-		return withCode(hint(err, refused.Reason.Remedy()), exitRefused)
+		return ui.WithCode(ui.Hint(err, refused.Reason.Remedy()), exitRefused)
 	case errors.Is(err, agent.ErrEtcdRuns), errors.Is(err, member.ErrHeld):
-		return withCode(hint(err, "stop etcd and the agent of this data directory first"), exitRunning)
+		return ui.WithCode(ui.Hint(err, "stop etcd and the agent of this data directory first"), exitRunning)
 	case errors.Is(err, agent.ErrAnotherSurvivor):
-		return hint(withCode(err, exitMustStay),
+		return ui.Hint(ui.WithCode(err, exitMustStay),
 			"see `twok arbiter show`; this member rejoins when the survivor leads and its agent runs")
 	case errors.Is(err, walsurgery.ErrNoWAL):
-		return hint(withCode(err, exitNoWAL), "give etcd's --data-dir")
+		return ui.Hint(ui.WithCode(err, exitNoWAL), "give etcd's --data-dir")
 	}
 	return fmt.Errorf("survive %s: %w", dir, err)
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"twok/internal/ui"
 	"twok/walsurgery"
 )
 
@@ -110,9 +111,9 @@ func TestWALInspectErrors(t *testing.T) {
 		{[]string{foreign}, exitDamaged, "hint: twok knows etcd"},
 		{[]string{t.TempDir()}, exitNoWAL, "hint: give etcd's --data-dir"},
 		{[]string{"/nonexistent"}, exitNoWAL, "hint: give etcd's --data-dir"},
-		{nil, exitUsage, "one directory"},
-		{[]string{"a", "b"}, exitUsage, "one directory"},
-		{[]string{"--tail", "-1", damaged}, exitUsage, "--tail"},
+		{nil, ui.ExitUsage, "one directory"},
+		{[]string{"a", "b"}, ui.ExitUsage, "one directory"},
+		{[]string{"--tail", "-1", damaged}, ui.ExitUsage, "--tail"},
 	} {
 		out, errs, code := twok(t, append([]string{"wal", "inspect", "--json"}, c.args...)...)
 		if code != c.code || !strings.Contains(errs, c.says) || out != "" {

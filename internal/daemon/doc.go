@@ -1,19 +1,16 @@
-// Package daemon is the frame of a long-running command: its settings, its log, its health
-// listener, and its end.
+// Package daemon is the frame of the four long-running commands. It owns their flags --config-dir,
+// --health-listen, --log-level, --check and --json, their log, their routes and metrics, and their
+// end.
 //
-//	settings, err := daemon.Load("twok proxy", options) // flags, environment and --config-dir
-//	log, err := daemon.NewLog(settings.Values())
-//	err = daemon.Run(ctx, daemon.Config{Settings: settings, Log: log, Make: newService})
-//
-// A command gives a function that makes a [Service] of its [Values]. Run calls it at the start, and
-// again when a file in --config-dir has changed. The new service then replaces the old one.
-// Settings that are wrong replace nothing: the log and the running service report them.
-//
-// Three settings belong to the frame: config-dir, health-listen and log-level.
+// A [Command] declares its settings, and makes one [Daemon] of them, which lives as long as the
+// process. When a file in --config-dir changes, the frame loads all settings again and offers them
+// to Daemon.Reload.
 //
 // Invariants:
 //
-//  1. The command line and the environment win over a file.
-//  2. One service runs at a time. The next one starts when its predecessor has returned.
-//  3. The health listener stays open from the first service until everything has ended.
+//  1. A reload is in force, refused with a cause, or pending. /health shows which ([Reload]), and
+//     the log says that a setting has changed only when the new value is in force.
+//  2. Only what the files hold now is offered, so a change that was taken back never runs.
+//  3. A reload resets no counter and no timer.
+//  4. The health listener stays open until Daemon.Run has returned.
 package daemon

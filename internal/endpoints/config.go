@@ -1,21 +1,18 @@
 package endpoints
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
 	"net/url"
+	"os"
 	"regexp"
+	"strings"
 	"time"
-)
 
-// Mode says whether a publisher writes.
-type Mode string
-
-// The modes.
-const (
-	Observe Mode = "observe" // print the objects in place of writing them
-	Enforce Mode = "enforce"
+	"twok/internal/daemon"
+	"twok/internal/ui"
 )
 
 // Config holds the settings. Each but Hostname is a flag of `twok endpoints`, and errors name that
@@ -32,10 +29,12 @@ type Config struct {
 	APIServerPort int
 	// Fallback marks a witness. It adopts zones first, and leaves its own zone to other servers.
 	Fallback bool
+	// Witness is the name of the node that has Fallback, for settings that all nodes share.
+	Witness string
 	// Zones have pods and no server.
 	Zones []string
 
-	Mode Mode
+	Mode daemon.Mode
 	// Kubeconfig is a file in place of the environment's, and Server a URL in place of its server.
 	Kubeconfig, Server string
 	// ServerName is expected in the certificate at Server and at the published address.
@@ -45,7 +44,22 @@ type Config struct {
 
 // Defaults is a Config that lacks only Node and Hostname.
 func Defaults() Config {
-	return Config{Port: 6443, Mode: Enforce, ServerName: serviceName, ProbeTimeout: time.Second}
+	return Config{Port: 6443, Mode: daemon.Enforce, ServerName: serviceName, ProbeTimeout: time.Second}
+}
+
+// Complete fills in what follows from the host name, and checks the settings.
+func (c *Config) Complete() error {
+	hostname, err := os.Hostname()
+	if err != nil {
+		return fmt.Errorf("read the host name: %w", err)
+	}
+	c.Hostname = cmp.Or(c.Hostname, hostname)
+	c.Node = strings.ToLower(cmp.Or(c.Node, c.Hostname)) // as a kubelet does
+	c.Fallback = c.Fallback || strings.EqualFold(c.Witness, c.Node)
+	if c.Server != "" && !strings.Contains(c.Server, "://") {
+		c.Server = "https://" + c.Server
+	}
+	return ui.WithCode(c.Validate(), ui.ExitUsage)
 }
 
 var (
@@ -64,7 +78,7 @@ func (c Config) Validate() error {
 		return fmt.Errorf("--port is %d: it must be 1 to 65535", c.Port)
 	case c.APIServerPort < 0 || c.APIServerPort > 65535:
 		return fmt.Errorf("--apiserver-port is %d: it must be 1 to 65535", c.APIServerPort)
-	case c.Mode != Observe && c.Mode != Enforce:
+	case c.Mode != daemon.Observe && c.Mode != daemon.Enforce:
 		return fmt.Errorf("--mode is %q: it must be observe or enforce", c.Mode)
 	case c.ProbeTimeout < 2*margin || c.ProbeTimeout > 10*time.Second:
 		return fmt.Errorf("--probe-timeout is %v: it must be %v to 10s", c.ProbeTimeout, 2*margin)

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"twok/internal/daemon"
 )
 
 // view is all that decide looks at.
@@ -134,7 +136,7 @@ func (r *round) announce() {
 
 // reportEmpty names a Service without a ready endpoint, unless this round fills it.
 func (r *round) reportEmpty() {
-	fills := r.cfg.Mode == Enforce && slices.ContainsFunc(r.writes, func(w write) bool {
+	fills := r.cfg.Mode == daemon.Enforce && slices.ContainsFunc(r.writes, func(w write) bool {
 		return w.slice != nil && w.slice.inService() && w.slice.ready()
 	})
 	if !fills && !slices.ContainsFunc(r.slices, slice.ready) {

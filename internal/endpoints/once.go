@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"slices"
 	"time"
+
+	"twok/internal/daemon"
 )
 
 // Check reads and probes as a publisher does, and writes nothing. Its error is about the settings
@@ -91,8 +93,8 @@ func Remove(ctx context.Context, cfg Config, tell func(string)) (deleted []strin
 	if err := touchStock(ctx, api, ""); err != nil {
 		return deleted, err
 	}
-	if err := sleep(ctx, 2*interval); err != nil {
-		return deleted, err
+	if !daemon.Sleep(ctx, 2*interval) {
+		return deleted, ctx.Err()
 	}
 	all, err := api.slicesInService(ctx)
 	if back := where(all, slice.ours); len(back) > 0 {
@@ -135,17 +137,8 @@ func awaitStock(ctx context.Context, api *client, tell func(string)) ([]slice, *
 		case first:
 			tell(fmt.Sprintf("waiting up to %v for an apiserver to fill the Service", reconcileWithin))
 		}
-		if err := sleep(ctx, interval); err != nil {
-			return nil, nil, err
+		if !daemon.Sleep(ctx, interval) {
+			return nil, nil, ctx.Err()
 		}
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
 	}
 }

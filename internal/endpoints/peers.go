@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"twok/internal/daemon"
 	"twok/internal/roundtrip"
 )
 
@@ -40,9 +41,11 @@ func (p *peers) follow(ctx context.Context, targets []netip.AddrPort) {
 		if !slices.Contains(targets, target) {
 			stop()
 			delete(p.stops, target)
-			delete(p.reach, target)
 		}
 	}
+	maps.DeleteFunc(p.reach, func(target netip.AddrPort, _ reach) bool {
+		return !slices.Contains(targets, target)
+	})
 	for _, target := range targets {
 		if p.stops[target] == nil {
 			ctx, stop := context.WithCancel(ctx)
@@ -50,6 +53,12 @@ func (p *peers) follow(ctx context.Context, targets []netip.AddrPort) {
 			p.wg.Go(func() { p.keepProbing(ctx, target) })
 		}
 	}
+}
+
+// stop waits for the probes, whose ctx has ended. Their results stay for the next call of follow.
+func (p *peers) stop() {
+	p.wg.Wait()
+	clear(p.stops)
 }
 
 func (p *peers) results() map[netip.AddrPort]reach {
@@ -62,7 +71,7 @@ func (p *peers) keepProbing(ctx context.Context, target netip.AddrPort) {
 	c := &client{cfg: p.cfg, server: "https://" + target.String(), direct: true}
 	defer c.close()
 	var meter roundtrip.Meter
-	for was := (reach{}); ctx.Err() == nil; {
+	for was := p.results()[target]; ctx.Err() == nil; {
 		began := time.Now()
 		within, cancel := context.WithTimeout(ctx, meter.Timeout(p.cfg.ProbeTimeout))
 		_, err := c.call(within, http.MethodGet, "/livez?exclude=etcd", nil)
@@ -87,6 +96,6 @@ func (p *peers) keepProbing(ctx context.Context, target netip.AddrPort) {
 			p.news()
 		}
 		was = now
-		_ = sleep(ctx, peerInterval-time.Since(began)) // the loop's condition has its error
+		daemon.Sleep(ctx, peerInterval-time.Since(began))
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
 	"twok/internal/daemon"
@@ -26,19 +27,18 @@ const (
 	longestWait = 10 * time.Second
 )
 
-// Publisher keeps one node's slice. It is a [daemon.Service].
+// Publisher keeps one node's slice. It is a [daemon.Daemon].
 type Publisher struct {
-	daemon.Health
-	cfg     Config
 	log     *zap.Logger
 	out     io.Writer
-	metrics *metrics
+	writes  *prometheus.CounterVec
 	peers   *peers
-	yield   chan struct{}
-	urgent  chan struct{} // the loop waits for a probe
-	probed  chan struct{} // a probe has news for the loop
+	reloads chan connected // of size one: for the loop to take before its next round
+	urgent  chan struct{}  // the loop waits for a probe
+	probed  chan struct{}  // a probe has news for the loop
 
 	// Only the loop uses these.
+	cfg       Config // the probes read it too, and do not run while it changes
 	reader    reader
 	memory    memory
 	busy      int    // rounds in a row with a write or an error
@@ -52,45 +52,87 @@ type Publisher struct {
 	turned  time.Time // when the last round ended
 }
 
-// New checks the settings and loads the credentials. In the mode Observe the objects go to out.
+// connected is a configuration with its client for the API.
+type connected struct {
+	cfg Config
+	api *client
+}
+
+// New checks the settings and loads the credentials. In the mode observe the objects go to out.
 func New(cfg Config, log *zap.Logger, out io.Writer) (*Publisher, error) {
-	if err := cfg.Validate(); err != nil {
-		return nil, err
+	p := &Publisher{
+		log: log, out: out, writes: newWriteCounter(), turned: time.Now(),
+		reloads: make(chan connected, 1),
+		urgent:  make(chan struct{}, 1),
+		probed:  make(chan struct{}, 1),
 	}
-	api, err := connect(cfg)
+	first, err := prepare(cfg)
 	if err != nil {
 		return nil, err
 	}
-	p := &Publisher{
-		cfg: cfg, log: log, out: out, yield: make(chan struct{}), probed: make(chan struct{}, 1),
-		reader: reader{api: api, local: localAddresses}, turned: time.Now(),
-		status: statusAfter(cfg, nil, plan{}),
-	}
-	p.urgent = make(chan struct{}, 1)
-	p.peers = newPeers(cfg, p.wake)
-	p.metrics = newMetrics(p.Status)
-	p.Health = daemon.Health{
-		Live: p.live, Ready: p.ready, Metrics: p.metrics.handler, Status: http.HandlerFunc(p.health),
-	}
+	p.peers = newPeers(first.cfg, p.wake)
+	p.configure(first)
+	p.status = statusAfter(first.cfg, nil, plan{})
 	return p, nil
 }
 
-// Run publishes until ctx ends or Yield is called. It leaves the slice as it is, so that a restart
-// moves no pod. It fails only if it cannot print in the mode Observe.
+func prepare(cfg Config) (connected, error) {
+	if err := cfg.Complete(); err != nil {
+		return connected{}, err
+	}
+	api, err := connect(cfg)
+	return connected{cfg, api}, err
+}
+
+// Reload checks the settings, which count from the next round on. What the publisher has observed
+// stays, so that a dead node is withdrawn no later because of a reload.
+func (p *Publisher) Reload(_ context.Context, cfg Config) error {
+	next, err := prepare(cfg)
+	if err != nil {
+		return err
+	}
+	select {
+	case <-p.reloads: // the loop has not taken it, and it has no connection yet
+	default:
+	}
+	p.reloads <- next
+	return nil
+}
+
+func (p *Publisher) configure(c connected) {
+	p.cfg = c.cfg
+	p.peers.cfg = c.cfg
+	p.reader = reader{api: c.api, local: localAddresses}
+	p.printed = ""
+}
+
+// Run publishes until ctx ends. It leaves the slice as it is, so that a restart moves no pod. It
+// fails only if it cannot print in the mode observe.
 func (p *Publisher) Run(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	defer p.peers.wg.Wait()
-	defer cancel()
-	defer p.reader.api.close()
-	wg.Go(func() { p.keepProbing(ctx) })
 	p.log.Info("started", zap.String("node", p.cfg.Node), zap.String("api", p.reader.api.base),
 		zap.String("mode", string(p.cfg.Mode)))
 	for {
+		next, err := p.publishUntilReload(ctx)
+		if next == nil {
+			return err
+		}
+		p.configure(*next)
+	}
+}
+
+// publishUntilReload returns the next configuration, or nil if Run is to end.
+func (p *Publisher) publishUntilReload(ctx context.Context) (*connected, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer p.peers.stop()
+	defer cancel()
+	defer p.reader.api.close()
+	wg.Go(func() { p.keepProbing(ctx) })
+	for {
 		pause, forced, err := p.turn(ctx)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		probed := p.probed
 		if forced {
@@ -98,17 +140,14 @@ func (p *Publisher) Run(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return nil
-		case <-p.yield:
-			return nil
+			return nil, nil
+		case next := <-p.reloads:
+			return &next, nil
 		case <-probed:
 		case <-time.After(pause):
 		}
 	}
 }
-
-// Yield makes Run return after the present round.
-func (p *Publisher) Yield() { close(p.yield) }
 
 // wake ends the pause before the next round.
 func (p *Publisher) wake() { signal(p.probed) }
@@ -166,7 +205,7 @@ func (p *Publisher) turn(ctx context.Context) (pause time.Duration, forced bool,
 	denied, mayWrite := p.reader.permissions()
 	if err == nil {
 		v.reach = p.peers.results()
-		v.dryRun = p.cfg.Mode == Observe
+		v.dryRun = p.cfg.Mode == daemon.Observe
 		p.mu.Lock()
 		v.own = p.verdict
 		pl, p.memory = decide(p.cfg, p.memory, v)
@@ -174,7 +213,8 @@ func (p *Publisher) turn(ctx context.Context) (pause time.Duration, forced bool,
 		p.mu.Unlock()
 	}
 	wrote := false
-	if err == nil && p.cfg.Mode == Observe {
+	if err == nil && p.cfg.Mode == daemon.Observe {
+		p.peers.follow(ctx, nil)
 		if err := p.print(v); err != nil {
 			return 0, false, err
 		}
@@ -225,14 +265,14 @@ func (p *Publisher) apply(ctx context.Context, writes []write) error {
 		}
 		switch err := p.reader.api.write(ctx, w); {
 		case err == nil:
-			p.metrics.writes.WithLabelValues("ok").Inc()
+			p.writes.WithLabelValues("ok").Inc()
 			p.log.Info("written", fields...)
 		case statusOf(err) == http.StatusConflict:
-			p.metrics.writes.WithLabelValues("conflict").Inc()
+			p.writes.WithLabelValues("conflict").Inc()
 			p.log.Info("not written, because another writer was first", fields...)
 			return err
 		default:
-			p.metrics.writes.WithLabelValues("error").Inc()
+			p.writes.WithLabelValues("error").Inc()
 			return err
 		}
 	}
@@ -250,7 +290,6 @@ func (w write) name() string {
 func (p *Publisher) report(now Status) {
 	p.mu.Lock()
 	was := p.status
-	now.SettingsError = was.SettingsError
 	p.status, p.turned = now, time.Now()
 	p.mu.Unlock()
 	for _, x := range now.Problems {

@@ -21,6 +21,7 @@ import (
 
 	"go.uber.org/zap/zaptest"
 
+	"twok/internal/daemon"
 	"twok/testing/lab"
 )
 
@@ -115,9 +116,9 @@ func (f *fakeAPI) start(t *testing.T, out io.Writer) *Publisher {
 		t.Fatal(err)
 	}
 	done := make(chan error)
-	go func() { done <- p.Run(context.Background()) }()
+	go func() { done <- p.Run(t.Context()) }()
 	t.Cleanup(func() {
-		if p.Yield(); <-done != nil {
+		if <-done != nil {
 			t.Error("Run has failed")
 		}
 	})
@@ -134,7 +135,8 @@ func (f *fakeAPI) until(want string) {
 
 func request(p *Publisher, route string) (int, string) {
 	w := httptest.NewRecorder()
-	p.ServeHTTP(w, httptest.NewRequest(http.MethodGet, route, nil))
+	inForce := func() daemon.Reload { return daemon.Reload{State: daemon.InForce} }
+	daemon.Routes(p, inForce).ServeHTTP(w, httptest.NewRequest(http.MethodGet, route, nil))
 	return w.Code, w.Body.String()
 }
 
@@ -225,7 +227,7 @@ func TestNoSliceWithoutTheRightToWithdrawIt(t *testing.T) {
 
 func TestObserve(t *testing.T) {
 	f := newFakeAPI(t)
-	f.cfg.Mode = Observe
+	f.cfg.Mode = daemon.Observe
 	before := f.writes
 	out, err := os.Create(filepath.Join(t.TempDir(), "out"))
 	if err != nil {

@@ -3,23 +3,19 @@ package endpoints
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/collectors"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"twok/internal/daemon"
 )
 
 // Status is the answer of /health, and the result of Check.
 type Status struct {
-	Node string `json:"node"`
-	Mode Mode   `json:"mode"`
+	Node string      `json:"node"`
+	Mode daemon.Mode `json:"mode"`
 	// Read says whether the last round could read the API. Otherwise only Problems is set below.
 	Read bool `json:"read"`
 	// Address is what this node publishes, and Server the verdict on it.
@@ -29,6 +25,7 @@ type Status struct {
 	Slices        []SliceStatus `json:"slices"`
 	Problems      []Problem     `json:"problems"`
 	SettingsError string        `json:"settings_error,omitempty"`
+	Reload        daemon.Reload `json:"reload,omitzero"`
 }
 
 // SliceStatus is one slice of the Service.
@@ -85,14 +82,8 @@ func (p *Publisher) Status() Status {
 	return p.status
 }
 
-// Refused keeps what is wrong with changed settings, for /health.
-func (p *Publisher) Refused(why string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.status.SettingsError = why
-}
-
-func (p *Publisher) live() error {
+// Live fails if no round ends.
+func (p *Publisher) Live() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// This is more than all requests of a round can take together.
@@ -102,10 +93,10 @@ func (p *Publisher) live() error {
 	return nil
 }
 
-// ready passes while pods can use this node's slice, or could if it were written.
-func (p *Publisher) ready(context.Context) error {
+// Ready passes while pods can use this node's slice, or could if it were written.
+func (p *Publisher) Ready(context.Context) error {
 	st := p.Status()
-	if st.Server == Ready && (st.Mode == Observe || len(st.Own().Ready) > 0) {
+	if st.Server == Ready && (st.Mode == daemon.Observe || len(st.Own().Ready) > 0) {
 		return nil
 	}
 	var details []string
@@ -115,65 +106,12 @@ func (p *Publisher) ready(context.Context) error {
 	return errors.New(cmp.Or(strings.Join(details, "; "), "the slice is not written yet"))
 }
 
-func (p *Publisher) health(w http.ResponseWriter, _ *http.Request) {
-	st := p.Status()
-	w.Header().Set("Content-Type", "application/json")
-	if st.Server != Ready || len(st.Problems) > 0 {
-		w.WriteHeader(http.StatusServiceUnavailable)
-	}
-	enc := json.NewEncoder(w)
-	enc.SetIndent("", "  ")
-	_ = enc.Encode(st) // it fails only if the reader has gone
-}
+// Healthy implements daemon.Status.
+func (s Status) Healthy() bool { return s.Server == Ready && len(s.Problems) == 0 }
 
-// metrics are those of one publisher. docs/endpoints.md lists them.
-type metrics struct {
-	handler http.Handler
-	writes  *prometheus.CounterVec
-}
-
-const metricPrefix = "twok_endpoints_"
-
-func newMetrics(status func() Status) *metrics {
-	writes := prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: metricPrefix + "writes_total", Help: "writes to the API"}, []string{"result"})
-	for _, result := range []string{"ok", "conflict", "error"} {
-		writes.WithLabelValues(result)
-	}
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(writes, gauges(status),
-		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	opts := promhttp.HandlerOpts{DisableCompression: true}
-	return &metrics{promhttp.HandlerFor(registry, opts), writes}
-}
-
-// gauges are read from the status at each scrape.
-type gauges func() Status
-
-// Describe names nothing, because some gauges are missing while the API cannot be read.
-func (gauges) Describe(chan<- *prometheus.Desc) {}
-
-func (g gauges) Collect(out chan<- prometheus.Metric) {
-	st, truth := g(), map[bool]int{true: 1}
-	gauge := func(name, help string, value int, labels prometheus.Labels) {
-		desc := prometheus.NewDesc(metricPrefix+name, help, nil, labels)
-		out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, float64(value))
-	}
-	for _, code := range Codes {
-		gauge("problem", "1 while there is this problem", truth[st.Has(code)],
-			prometheus.Labels{"code": string(code)})
-	}
-	if !st.Read {
-		return
-	}
-	own, all, adopted := st.Own(), 0, 0
-	for _, s := range st.Slices {
-		all += len(s.Ready)
-	}
-	for _, z := range own.Hints {
-		adopted += truth[len(own.Ready) > 0 && z != own.Zone && z != noZone]
-	}
-	gauge("ready", "1 while this node's slice is ready", len(own.Ready), nil)
-	gauge("adopted_zones", "other zones that this node serves", adopted, nil)
-	gauge("service_ready", "ready endpoints in the Service", all, nil)
+// WithReload implements daemon.Status.
+func (s Status) WithReload(r daemon.Reload) Status {
+	s.Reload = r
+	s.SettingsError = r.Refusal()
+	return s
 }

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"twok/internal/daemon"
 )
 
 func TestDeadNodeIsWithdrawnSoon(t *testing.T) {
@@ -100,7 +102,7 @@ func TestEmptyServiceIsAProblem(t *testing.T) {
 	w.starved = nil
 	m := w.at("a")
 	m.verdict = m.verdict.after(sample{target: target(m, 6443), state: Ready})
-	for mode, want := range map[Mode]string{Observe: "service-empty", Enforce: ""} {
+	for mode, want := range map[daemon.Mode]string{daemon.Observe: "service-empty", daemon.Enforce: ""} {
 		m.cfg.Mode = mode
 		if p, _ := decide(m.cfg, memory{}, w.view(m)); codesOf(p.problems) != want {
 			t.Errorf("%s: %v", mode, p.problems)

@@ -1,12 +1,17 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
+	"text/tabwriter"
 	"time"
 )
 
@@ -24,6 +29,42 @@ type Report struct {
 	Servers  []ServerStatus `json:"servers"`
 	Problems []string       `json:"problems"`
 	Warnings []Warning      `json:"warnings"`
+}
+
+// Show implements daemon.Report.
+func (r Report) Show(out io.Writer) error {
+	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(w, "SERVER\tADDRESS\tSTATE\tDISTANCE\tDETAIL")
+	for _, s := range r.Servers {
+		distance := "-"
+		if rtt := time.Duration(s.RoundTrip * float64(time.Second)); s.Local {
+			distance = "local"
+		} else if rtt > 0 {
+			distance = rtt.Round(time.Microsecond).String()
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n",
+			s.Server, cmp.Or(s.Address, "-"), s.State, distance, cmp.Or(s.Detail, "-"))
+	}
+	if r.Current != "" {
+		fmt.Fprintf(w, "\nclients would go to the %s at %s\n", r.Kind, r.Current)
+	}
+	for _, s := range r.Servers {
+		if s.ClusterError != "" {
+			fmt.Fprintf(w, "note: the cluster of %s is not known: %s\n", s.Address, s.ClusterError)
+		}
+	}
+	for _, warning := range r.Warnings {
+		fmt.Fprintf(w, "warning: %s\n", warning.Detail)
+	}
+	return w.Flush()
+}
+
+// Err has the problems.
+func (r Report) Err() error {
+	if r.OK {
+		return nil
+	}
+	return errors.New(strings.Join(r.Problems, "; "))
 }
 
 // Check probes each server. It listens nowhere and writes nothing, so it may run beside a proxy

@@ -19,7 +19,9 @@ const (
 // Config holds the settings. Each is a flag of `twok proxy`, and errors name that flag.
 type Config struct {
 	Servers []Target
-	Kind    Kind
+	// Listen is the address for clients, as ListenAddress reads it.
+	Listen string
+	Kind   Kind
 	// Name spreads the machines over equally near servers. It is usually the host name.
 	Name string
 	// Cert, Key and CA are PEM files for the probes. They need not exist yet. Without Key the key
@@ -52,7 +54,7 @@ type Timing struct {
 // Defaults is a Config that lacks only Servers and Name.
 func Defaults() Config {
 	return Config{
-		Kind: Auto, MaxConnections: 10000, MaxHeld: 1000,
+		Listen: "127.0.0.1:7445", Kind: Auto, MaxConnections: 10000, MaxHeld: 1000,
 		Timing: Timing{
 			Interval: time.Second, StuckAfter: 750 * time.Millisecond, HomeAfter: 5 * time.Minute,
 		},

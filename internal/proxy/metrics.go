@@ -4,19 +4,20 @@ import (
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/collectors"
+
+	"twok/internal/daemon"
 )
 
 // metrics are those of one proxy. docs/clients.md lists them.
 type metrics struct {
-	registry           *prometheus.Registry
+	collectors         []prometheus.Collector // all of the following
 	accepted, switches prometheus.Counter
 	refused, closed    *prometheus.CounterVec
 	probes             prometheus.Histogram
 	toServer, toClient func(bytes int)
 }
 
-func newMetrics(status func() Status) *metrics {
+func newMetrics() *metrics {
 	opts := func(name, help string) prometheus.CounterOpts {
 		return prometheus.CounterOpts{Name: "twok_proxy_" + name, Help: help}
 	}
@@ -29,7 +30,7 @@ func newMetrics(status func() Status) *metrics {
 		return func(n int) { c.Add(float64(n)) }
 	}
 	m := &metrics{
-		registry: prometheus.NewRegistry(), toServer: count("server"), toClient: count("client"),
+		toServer: count("server"), toClient: count("client"),
 		accepted: prometheus.NewCounter(opts("forwarded_total", "clients that got a server")),
 		switches: prometheus.NewCounter(opts("switches_total", "changes of the server in use")),
 		refused:  byReason("refused_total", "clients that got no server"),
@@ -45,31 +46,22 @@ func newMetrics(status func() Status) *metrics {
 	}
 	m.closed.WithLabelValues("unready")
 	m.closed.WithLabelValues("home")
-	m.registry.MustRegister(bytes, m.accepted, m.switches, m.refused, m.closed, m.probes,
-		gauges(status), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	m.collectors = []prometheus.Collector{bytes, m.accepted, m.switches, m.refused, m.closed, m.probes}
 	return m
 }
 
-// gauges are read from the status at each scrape.
-type gauges func() Status
-
-// Describe names nothing, because the servers come and go.
-func (gauges) Describe(chan<- *prometheus.Desc) {}
-
-func (g gauges) Collect(out chan<- prometheus.Metric) {
-	st := g()
+// Gauges implements daemon.Status.
+func (st Status) Gauges(report daemon.Gauge) {
 	gauge := func(name, help string, value float64, labels prometheus.Labels) {
-		desc := prometheus.NewDesc("twok_proxy_"+name, help, nil, labels)
-		out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, value)
+		report("twok_proxy_"+name, help, value, labels)
 	}
-	truth := map[bool]float64{true: 1}
-	gauge("ready", "1 while new clients go to a ready server", truth[st.Ready], nil)
+	gauge("ready", "1 while new clients go to a ready server", daemon.Truth(st.Ready), nil)
 	gauge("connections", "clients, with those that wait", float64(st.Connections), nil)
 	gauge("max_connections", "the limit in force", float64(st.MaxConnections), nil)
 	gauge("held", "clients that wait for a ready server", float64(st.Held), nil)
 	for _, code := range warningCodes {
 		applies := slices.ContainsFunc(st.Warnings, func(w Warning) bool { return w.Code == code })
-		gauge("warning", "1 while there is this warning", truth[applies],
+		gauge("warning", "1 while there is this warning", daemon.Truth(applies),
 			prometheus.Labels{"code": string(code)})
 	}
 	for _, s := range st.Servers {
@@ -78,8 +70,8 @@ func (g gauges) Collect(out chan<- prometheus.Metric) {
 		}
 		of := prometheus.Labels{"server": s.Server, "address": s.Address}
 		current := s.Address != "" && s.Address == st.Current
-		gauge("server_ready", "1 while the server can serve", truth[s.Ready], of)
-		gauge("server_current", "1 for the server that new clients go to", truth[current], of)
+		gauge("server_ready", "1 while the server can serve", daemon.Truth(s.Ready), of)
+		gauge("server_current", "1 for the server that new clients go to", daemon.Truth(current), of)
 		gauge("server_connections", "connections to the server", float64(s.Connections), of)
 		gauge("server_round_trip_seconds", "the shortest round trip to it", s.RoundTrip, of)
 	}

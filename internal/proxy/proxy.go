@@ -74,7 +74,7 @@ func New(cfg Config, l *net.TCPListener, log *zap.Logger) (*Proxy, error) {
 		return nil, err
 	}
 	p.configure(cfg)
-	p.metrics = newMetrics(p.Status)
+	p.metrics = newMetrics()
 	p.plan.starting = true
 	p.forward = newForwarder(log, p.metrics, p.route())
 	p.publish(time.Now())
@@ -152,6 +152,7 @@ func (p *Proxy) Run(ctx context.Context) error {
 		}
 		p.wg.Wait()
 	}()
+	p.log.Info("listening", zap.Stringer("address", p.listener.Addr()))
 	p.started = time.Now()
 	timer := time.NewTimer(0)
 	defer timer.Stop()

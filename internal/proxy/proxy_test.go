@@ -87,8 +87,8 @@ func TestNoAPIServerIsReady(t *testing.T) {
 	p.open().reaches(second)
 	second.Close()
 	p.open().isClosed()
-	if err := p.ready(t.Context()); err == nil || p.live() != nil {
-		t.Errorf("ready: %v, live: %v", err, p.live())
+	if err := p.Ready(t.Context()); err == nil || p.Live() != nil {
+		t.Errorf("ready: %v, live: %v", err, p.Live())
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"twok/internal/daemon"
 )
 
 // Status is the answer to GET /health.
@@ -22,7 +24,8 @@ type Status struct {
 	// DiscoveryError is why the last discovery failed.
 	DiscoveryError string `json:"discovery_error,omitempty"`
 	// SettingsError is why changed settings are not used.
-	SettingsError string `json:"settings_error,omitempty"`
+	SettingsError string        `json:"settings_error,omitempty"`
+	Reload        daemon.Reload `json:"reload,omitzero"`
 
 	at time.Time
 }
@@ -77,8 +80,8 @@ func (p *Proxy) Status() Status {
 	return st
 }
 
-// live fails if the loop does not turn, which it does each second whatever the servers do.
-func (p *Proxy) live() error {
+// Live fails if the loop does not turn, which it does each second whatever the servers do.
+func (p *Proxy) Live() error {
 	if age := time.Since(p.status.Load().at); age > 30*time.Second {
 		return fmt.Errorf("the proxy has decided nothing for %v", age.Round(time.Second))
 	}

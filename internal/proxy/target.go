@@ -29,6 +29,27 @@ type Target struct {
 	Probe Endpoint
 }
 
+// FormatTargets returns a list that ParseTargets reads.
+func FormatTargets(targets []Target) string {
+	var entries []string
+	for _, t := range targets {
+		entry := t.Endpoint.url()
+		if t.Probe != t.Endpoint {
+			entry += "=" + t.Probe.url()
+		}
+		entries = append(entries, entry)
+	}
+	return strings.Join(entries, ",")
+}
+
+// url has the scheme too.
+func (e Endpoint) url() string {
+	if e.TLS {
+		return "https://" + e.String()
+	}
+	return "http://" + e.String()
+}
+
 // ParseTargets reads a list whose entries are separated by commas or white space. An entry is
 // HOST:PORT, which is probed over TLS, or a URL. SERVER=PROBE names another port for the probes.
 // A # begins a comment, because the list may come from a file.

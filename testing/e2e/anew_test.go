@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"twok/arbiter"
-	"twok/internal/pairtoken"
+	pairtoken "twok/internal/pair/token"
 	"twok/testing/lab"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"twok/internal/preflight"
+	"twok/internal/daemon/check"
 	"twok/testing/lab"
 )
 
@@ -60,17 +60,17 @@ func TestUnitWithStartLimit(t *testing.T) {
 	systemd.Service("etcd-a", p.Site("a").EtcdLog, p.Site("a").EtcdArgs(), "Restart=always")
 	systemd.Service("etcd-b", p.Site("b").EtcdLog, p.Site("b").EtcdArgs(), "Type=notify", "Restart=always")
 	systemd.Service("agent-b", p.Site("b").AgentLog, p.Site("b").AgentArgs())
-	says := func(state preflight.State) {
+	says := func(state check.State) {
 		t.Helper()
 		p.shows("b", http.StatusOK, func(st checkStatus) bool {
-			return slices.ContainsFunc(st.Checks, func(r preflight.Result) bool {
+			return slices.ContainsFunc(st.Checks, func(r check.Result) bool {
 				return r.Name == "start-limit" && r.State == state
 			})
 		})
 	}
 	systemd.Service("agent-a", p.Site("a").AgentLog, p.Site("a").AgentArgs())
-	says(preflight.Warning)
+	says(check.Warning)
 	systemd.Service("etcd-b", p.Site("b").EtcdLog, p.Site("b").EtcdArgs(), "Type=notify", string(dropIn))
 	systemd.Ctl("restart", "agent-b")
-	says(preflight.OK)
+	says(check.OK)
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"twok/internal/member"
+	"twok/internal/pair/member"
 	"twok/testing/lab"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"twok/internal/preflight"
+	"twok/internal/daemon/check"
 	"twok/testing/lab"
 )
 
@@ -30,7 +30,7 @@ func TestOldestReleases(t *testing.T) {
 			for range 2 {
 				p.failover(lab.CutKillLeader)
 				for _, site := range lab.Sites {
-					if _, r := p.check(site); r.get("stored-members").State != preflight.OK {
+					if _, r := p.check(site); r.get("stored-members").State != check.OK {
 						t.Errorf("%s: %+v", site, r.get("stored-members"))
 					}
 				}

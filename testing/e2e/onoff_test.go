@@ -14,9 +14,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"twok/internal/agent"
-	"twok/internal/member"
-	"twok/internal/pairtoken"
+	"twok/internal/pair/agent"
+	"twok/internal/pair/member"
+	pairtoken "twok/internal/pair/token"
 	"twok/testing/lab"
 )
 

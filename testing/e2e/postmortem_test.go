@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"twok/arbiter"
-	"twok/internal/postmortem"
+	"twok/internal/pair/postmortem"
 	"twok/testing/lab"
 	"twok/walsurgery"
 )

@@ -16,30 +16,31 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"twok/internal/preflight"
+	"twok/internal/daemon/check"
+	"twok/internal/pair/preflight"
 	"twok/testing/lab"
 )
 
 // checkReport is what `twok agent --check --json` prints.
 type checkReport struct {
-	OK     bool               `json:"ok"`
-	Checks []preflight.Result `json:"checks"`
+	OK     bool           `json:"ok"`
+	Checks []check.Result `json:"checks"`
 }
 
-func (r checkReport) get(name string) preflight.Result {
+func (r checkReport) get(name string) check.Result {
 	for _, c := range r.Checks {
 		if c.Name == name {
 			return c
 		}
 	}
-	return preflight.Result{Name: name, Detail: "not among the checks"}
+	return check.Result{Name: name, Detail: "not among the checks"}
 }
 
 // checkStatus is the part of /health that is about the checks.
 type checkStatus struct {
 	Armed    bool
 	Reason   string
-	Checks   []preflight.Result
+	Checks   []check.Result
 	Warnings []string
 }
 
@@ -52,7 +53,7 @@ func (p *pair) check(site string, more ...string) (int, checkReport) {
 	if err := json.Unmarshal([]byte(out), &r); err != nil {
 		p.Fatalf("check %s: exit %d: %v: %s%s", site, code, err, out, stderr)
 	}
-	if names := preflight.Names(r.Checks, preflight.Refused); r.OK != (code == 0) || r.OK != (len(names) == 0) {
+	if names := check.Names(r.Checks, check.Refused); r.OK != (code == 0) || r.OK != (len(names) == 0) {
 		p.Errorf("check %s: exit %d, ok %t, refused %q", site, code, r.OK, names)
 	}
 	return code, r
@@ -65,13 +66,13 @@ func (p *pair) refuses(site string, words map[string]string, more ...string) {
 	lab.Eventually(p, fmt.Sprintf("the check at %s refuses %v", site, words), func(context.Context) error {
 		var code int
 		code, r = p.check(site, more...)
-		for _, name := range preflight.Names(r.Checks, preflight.Refused) {
+		for _, name := range check.Names(r.Checks, check.Refused) {
 			if _, ok := words[name]; !ok {
 				return fmt.Errorf("%+v", r.get(name))
 			}
 		}
 		for name, w := range words {
-			if c := r.get(name); c.State != preflight.Refused || !strings.Contains(c.Detail, w) || c.Remedy == "" {
+			if c := r.get(name); c.State != check.Refused || !strings.Contains(c.Detail, w) || c.Remedy == "" {
 				return fmt.Errorf("%+v, want %q", c, w)
 			}
 		}
@@ -135,7 +136,7 @@ func TestCheckHealthy(t *testing.T) {
 					for _, c := range r.Checks {
 						got = append(got, c.Name)
 						// The parent of these etcds is no systemd and no kubelet.
-						if c.State != preflight.OK && (c.Name != "etcd-restart" || mode != lab.External) {
+						if c.State != check.OK && (c.Name != "etcd-restart" || mode != lab.External) {
 							t.Errorf("%+v", c)
 						}
 					}
@@ -146,7 +147,7 @@ func TestCheckHealthy(t *testing.T) {
 				p.undisturbed("the checks", before)
 				for _, site := range lab.Sites {
 					p.shows(site, http.StatusOK, func(st checkStatus) bool {
-						return st.Armed && len(st.Checks) == len(want) && len(st.Warnings) == 0 && len(preflight.Names(st.Checks, preflight.Refused)) == 0
+						return st.Armed && len(st.Checks) == len(want) && len(st.Warnings) == 0 && len(check.Names(st.Checks, check.Refused)) == 0
 					})
 				}
 				p.wholeAndAudited()
@@ -184,7 +185,7 @@ func TestCheckBeforeAgents(t *testing.T) {
 	for _, s := range lab.Sites {
 		r := passes(s)
 		for name, says := range map[string]string{"record": "none yet", "token": "record-missing", "health-listen": "free", "etcd-process": "signal mode"} {
-			if c := r.get(name); c.State != preflight.OK || !strings.Contains(c.Detail, says) {
+			if c := r.get(name); c.State != check.OK || !strings.Contains(c.Detail, says) {
 				t.Errorf("%+v, want %q", c, says)
 			}
 		}
@@ -240,7 +241,7 @@ func TestCheckBeforeAgents(t *testing.T) {
 	p.Must(os.Rename(wal, filepath.Join(p.Config.Dir, "wal-b")))
 	p.Must(p.Site("b").StartEtcd())
 	p.refuses("b", map[string]string{"wal-dir": "--wal-dir " + p.Config.Dir, "locks": "no WAL"})
-	if _, r := p.check("b"); r.get("free-space").State != preflight.NotChecked {
+	if _, r := p.check("b"); r.get("free-space").State != check.NotChecked {
 		t.Errorf("without a WAL: %+v", r.get("free-space"))
 	}
 }
@@ -265,7 +266,7 @@ func TestCheckAlone(t *testing.T) {
 	p.wholeAndAudited()
 	for _, s := range lab.Sites {
 		p.shows(s, http.StatusOK, func(st checkStatus) bool {
-			return st.Armed && len(preflight.Names(st.Checks, preflight.Refused)) == 0
+			return st.Armed && len(check.Names(st.Checks, check.Refused)) == 0
 		})
 	}
 }
@@ -276,7 +277,7 @@ func TestCheckMixedVersions(t *testing.T) {
 	p := start(t, "3.7", external, func(c *lab.Config) { c.EtcdOf = map[string]lab.Binaries{"b": {Etcd: lab.Binary(t, "3.6")}} })
 	for _, s := range lab.Sites {
 		code, r := p.check(s)
-		if c := r.get("mixed-versions"); code != 0 || c.State != preflight.Warning || !strings.Contains(c.Detail, "3.6.") || !strings.Contains(c.Detail, "3.7.") {
+		if c := r.get("mixed-versions"); code != 0 || c.State != check.Warning || !strings.Contains(c.Detail, "3.6.") || !strings.Contains(c.Detail, "3.7.") {
 			t.Errorf("%s: exit %d, %+v", s, code, c)
 		}
 	}
@@ -305,7 +306,7 @@ func TestCertificateExpires(t *testing.T) {
 	for _, s := range lab.Sites {
 		lab.Eventually(p, s+": a day is left, a warning", func(context.Context) error {
 			code, r := p.check(s)
-			if code != 0 || r.get("client-certificate").State != preflight.Warning || r.get("peer-certificate").State != preflight.Warning {
+			if code != 0 || r.get("client-certificate").State != check.Warning || r.get("peer-certificate").State != check.Warning {
 				return fmt.Errorf("exit %d, %+v", code, r)
 			}
 			return nil

@@ -11,7 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"twok/arbiter"
-	"twok/internal/agent"
+	"twok/internal/pair/agent"
 	"twok/testing/lab"
 )
 

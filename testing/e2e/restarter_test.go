@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"twok/internal/preflight"
+	"twok/internal/daemon/check"
 	"twok/testing/lab"
 )
 
@@ -45,8 +45,8 @@ func TestUnitWithoutRestart(t *testing.T) {
 		t.Helper()
 		p.health("b", "armed", func(h lab.Health) bool { return h.Armed })
 		p.shows("a", http.StatusOK, func(st checkStatus) bool {
-			return st.Armed && slices.ContainsFunc(st.Checks, func(r preflight.Result) bool {
-				return r.State == preflight.Refused && strings.Contains(r.Remedy, "set Restart=always for etcd-a.service")
+			return st.Armed && slices.ContainsFunc(st.Checks, func(r check.Result) bool {
+				return r.State == check.Refused && strings.Contains(r.Remedy, "set Restart=always for etcd-a.service")
 			})
 		})
 	}

@@ -12,7 +12,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"twok/internal/pairtoken"
+	pairtoken "twok/internal/pair/token"
 	"twok/testing/lab"
 )
 

@@ -16,7 +16,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"twok/arbiter"
-	"twok/internal/agentreport"
+	"twok/internal/pair/agentreport"
 	"twok/testing/lab"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"twok/internal/pairtoken"
+	pairtoken "twok/internal/pair/token"
 	"twok/testing/lab"
 )
 

@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/metadata"
 
-	"twok/internal/agent"
+	"twok/internal/pair/agent"
 	"twok/testing/lab"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"twok/internal/preflight"
+	"twok/internal/daemon/check"
 	"twok/testing/lab"
 	"twok/walsurgery"
 )
@@ -114,7 +114,7 @@ func TestUntriedGoesSecond(t *testing.T) {
 	p.Site("a").KillAgent() // the next one looks at once
 	p.Must(p.Site("a").StartAgent())
 	p.shows("a", http.StatusOK, func(st checkStatus) bool {
-		return st.Armed && slices.Contains(preflight.Names(st.Checks, preflight.Warning), "next-start")
+		return st.Armed && slices.Contains(check.Names(st.Checks, check.Warning), "next-start")
 	})
 	p.CutLink()
 	p.Written("the survivor leads alone")

@@ -2,6 +2,7 @@ package lab
 
 // change is what a test gave one site in the middle of a run.
 type change struct {
+	noArbiterFlag         bool
 	etcd                  Binaries
 	etcdFlags, agentFlags []string
 	agentEnv              []string
@@ -18,6 +19,9 @@ func (s *Site) EtcdFlags(flags ...string) { s.change.etcdFlags = flags }
 // AgentFlags replaces the flags that this site's agent gets beyond
 // Config.AgentFlags, from its next start on.
 func (s *Site) AgentFlags(flags ...string) { s.change.agentFlags = flags }
+
+// WithoutArbiterFlag leaves --arbiter out, so that a file in --config-dir counts.
+func (s *Site) WithoutArbiterFlag() { s.change.noArbiterFlag = true }
 
 // AgentEnv replaces what this site's agent has in its environment beyond
 // Config.AgentEnv ("NAME=value"), from its next start on.

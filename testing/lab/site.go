@@ -74,9 +74,11 @@ func (s *Site) AgentArgs() []string {
 		"--data-dir", s.DataDir,
 		"--client-url", s.ClientURL,
 		"--peer-url", s.PeerURL,
-		"--arbiter", s.arbiter,
 		"--trace", s.Trace,
 		"--health-listen", s.health,
+	}
+	if !s.change.noArbiterFlag {
+		args = append(args, "--arbiter", s.arbiter)
 	}
 	for _, f := range []struct {
 		name string

@@ -7,7 +7,7 @@ import (
 )
 
 // TraceLine is one decision of an agent, a line of its --trace file. The names
-// of phases, events, actions and reasons are those of internal/failover.
+// of phases, events, actions and reasons are those of internal/pair/failover.
 type TraceLine struct {
 	T          TraceTime `json:"t"`
 	From       string    `json:"from"`

@@ -17,8 +17,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"twok/internal/failover"
-	"twok/internal/member"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/member"
 	"twok/testing/lab"
 	"twok/walsurgery"
 )
@@ -212,7 +212,7 @@ func lagOnce(ctx context.Context, s *Session, c *lab.Cluster, clients, i int) (*
 	return r, errors.Join(os.RemoveAll(force), os.RemoveAll(twok))
 }
 
-// operate does on a copy what the agent does (internal/agent, stop, readData and append): it takes both
+// operate does on a copy what the agent does (internal/pair/agent, stop, readData and append): it takes both
 // locks, reads the data, and appends the removal of everybody whom these know, in the next term.
 func (r *lagRun) operate(ctx context.Context, s *Session, dir, peerURL string) (err error) {
 	lock, err := member.Acquire(ctx, dir, func(context.Context) error { return nil })

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"twok/internal/stores"
+	"twok/internal/pair/stores"
 	"twok/testing/chaos/trace"
 	"twok/testing/lab"
 )

@@ -163,7 +163,7 @@ func TestWithoutToken(t *testing.T) {
 		t.Error("the clause is still there")
 	}
 	other := t.TempDir()
-	path := filepath.Join(other, "internal", "failover")
+	path := filepath.Join(other, "internal", "pair", "failover")
 	if err := errors.Join(os.MkdirAll(path, 0o700), os.WriteFile(filepath.Join(path, "eligible.go"), changed, 0o600)); err != nil {
 		t.Fatal(err)
 	}

@@ -44,7 +44,7 @@ const (
 
 // withoutToken writes an overlay for go build, which replaces one file of the core.
 func withoutToken(root, dir string) (string, error) {
-	path := filepath.Join(root, "internal", "failover", "eligible.go")
+	path := filepath.Join(root, "internal", "pair", "failover", "eligible.go")
 	src, err := os.ReadFile(path)
 	if err != nil {
 		return "", err

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"twok/internal/placement"
+	"twok/internal/leader"
 	"twok/testing/lab/behind"
 	"twok/testing/lab/cluster"
 	"twok/testing/lab/placed"
@@ -39,7 +39,7 @@ func BenchmarkApiservers(b *testing.B) {
 		r.Must(r.Partition("a", "b"))
 		at := time.Now()
 		if moves { // the move may interrupt a client that has left b already
-			r.Says("c", placement.Leading)
+			r.Says("c", leader.Leading)
 			time.Sleep(1500 * time.Millisecond)
 		}
 		for name, l := range leases {

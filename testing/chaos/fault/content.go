@@ -8,7 +8,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"twok/internal/member"
+	"twok/internal/pair/member"
 	"twok/testing/lab"
 )
 

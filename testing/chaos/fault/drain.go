@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"twok/arbiter"
-	core "twok/internal/failover"
-	"twok/internal/maintain"
-	"twok/internal/stores"
+	core "twok/internal/pair/failover"
+	"twok/internal/pair/maintain"
+	"twok/internal/pair/stores"
 	"twok/testing/lab"
 )
 

@@ -19,7 +19,7 @@ import (
 
 	"go.uber.org/zap"
 
-	core "twok/internal/failover"
+	core "twok/internal/pair/failover"
 	"twok/testing/chaos/history"
 	"twok/testing/lab"
 	"twok/testing/lab/cluster"
@@ -153,7 +153,7 @@ func TestSteps(t *testing.T) {
 	}
 }
 
-// declared are the steps that the packages of the program hand to failpoint.Declare: literals, and in internal/agent one
+// declared are the steps that the packages of the program hand to failpoint.Declare: literals, and in internal/pair/agent one
 // before and one after each action. A declaration of another form fails the test.
 func declared(t *testing.T, root string) map[string]bool {
 	t.Helper()

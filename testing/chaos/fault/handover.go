@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"time"
 
-	core "twok/internal/failover"
+	core "twok/internal/pair/failover"
 	"twok/testing/lab"
 	"twok/testing/lab/cluster"
 )

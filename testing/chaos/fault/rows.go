@@ -12,7 +12,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"twok/internal/agent"
+	"twok/internal/pair/agent"
 	"twok/testing/chaos/history"
 	"twok/testing/lab"
 )

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // Allowed is what a run breaks on purpose.

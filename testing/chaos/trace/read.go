@@ -8,7 +8,7 @@ import (
 	"os"
 	"slices"
 
-	"twok/internal/agent"
+	"twok/internal/pair/agent"
 )
 
 // Line is a line of a trace with where it is from.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // ErrRefused is a trace that a right agent cannot have written.
@@ -24,6 +24,9 @@ func Replay(ls []Line) error {
 func replay(s failover.State, l *Line, step func(failover.State, failover.Event) (failover.State, []failover.Action)) (failover.State, []failover.Action) {
 	var all []failover.Action
 	e := l.In.Event
+	if l.Reload != nil {
+		return s.Reloaded(*l.Reload)
+	}
 	if e.Kind != failover.Tick {
 		return step(s, e)
 	}
@@ -56,7 +59,7 @@ func exact(ls []Line) error {
 		if !alive[l.Site] {
 			return fmt.Errorf("%s: a step of an agent whose start is not in the trace", l)
 		}
-		if l.Ticks < l.Quiet || (l.In.Kind == failover.Tick) != (l.Ticks > 0) || l.In.Kind.String() != l.Event {
+		if l.Ticks < l.Quiet || (l.In.Kind == failover.Tick) != (l.Ticks > 0) || l.In.Kind.String() != l.Event && l.Reload == nil {
 			return fmt.Errorf("%s: the line contradicts itself", l)
 		}
 		old := s[l.Site]

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"twok/arbiter"
-	"twok/internal/agent"
-	"twok/internal/failover"
+	"twok/internal/pair/agent"
+	"twok/internal/pair/failover"
 )
 
 func step(site int, e failover.Event, out ...failover.Action) Line {

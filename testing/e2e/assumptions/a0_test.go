@@ -16,7 +16,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"twok/internal/etcdapi"
+	etcdapi "twok/internal/etcd/api"
 	"twok/testing/lab"
 	"twok/walsurgery"
 )

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"twok/internal/agent"
-	"twok/internal/preflight"
+	"twok/internal/daemon/check"
+	"twok/internal/pair/agent"
 	"twok/testing/lab"
 )
 
@@ -291,7 +291,7 @@ func (p *pair) downgradeTwok() {
 	unit := map[modes]string{signal: "twok-agent", supervise: "twok-etcd"}[p.mode]
 	m.Run("systemctl kill -s KILL --kill-whom=main " + unit)
 	p.until(m, "names the variables", func(st agent.Status) bool {
-		return slices.ContainsFunc(st.Checks, func(r preflight.Result) bool {
+		return slices.ContainsFunc(st.Checks, func(r check.Result) bool {
 			return r.Name == "etcd-environment" && strings.Contains(r.Remedy, "service install agent again")
 		})
 	})

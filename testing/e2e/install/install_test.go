@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"twok/internal/agent"
+	"twok/internal/pair/agent"
 	"twok/internal/release"
 )
 

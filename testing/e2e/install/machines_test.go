@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"twok/internal/agent"
+	"twok/internal/pair/agent"
 	"twok/internal/release"
 	"twok/testing/lab"
 	"twok/testing/lab/network"

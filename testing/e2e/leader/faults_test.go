@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"twok/internal/placement"
+	"twok/internal/leader"
 	"twok/testing/lab"
 	"twok/testing/lab/cluster"
 	"twok/testing/lab/placed"
@@ -148,7 +148,7 @@ func TestInterruptedMove(t *testing.T) {
 		r.Lead("a")
 		r.Env = []string{"TWOK_FAILPOINTS=leader/move=" + action}
 		r.Launch("c", flags...)
-		r.Says("c", placement.AllFollow)
+		r.Says("c", leader.AllFollow)
 		r.Must(r.Partition("a", "b"))
 	}
 	paused := func(flags ...string) (resume func()) {
@@ -171,7 +171,7 @@ func TestInterruptedMove(t *testing.T) {
 	time.Sleep(3 * time.Second)
 	r.Written(atB)
 	resume()
-	r.Says("c", placement.AllFollow)
+	r.Says("c", leader.AllFollow)
 	if wantMoves(t, r, 1); r.LeaderSite() != "a" {
 		t.Error("the lead has moved")
 	}

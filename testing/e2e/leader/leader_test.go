@@ -10,7 +10,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"twok/internal/placement"
+	"twok/internal/leader"
 	"twok/testing/lab"
 	"twok/testing/lab/cluster"
 	"twok/testing/lab/placed"
@@ -52,8 +52,8 @@ func TestPartition(t *testing.T) {
 	r.Calm()
 	w, atB := r.Load(), r.Write("b", r.Site("b").ClientURL)
 	r.Must(r.Partition("a", "b"))
-	r.Says("c", placement.ModeObserve)
-	r.Says("b", placement.Leaderless)
+	r.Says("c", leader.ModeObserve)
+	r.Says("b", leader.Leaderless)
 	tls := r.TLS()
 	out, err := r.Output(t.Context(), "c", r.Program, "status", "--endpoints", r.Site("c").ClientURL,
 		"--client-cert", tls.AgentCert, "--client-key", tls.AgentKey, "--client-ca", tls.CA)
@@ -63,9 +63,9 @@ func TestPartition(t *testing.T) {
 	wantMoves(t, r, 0)
 
 	r.Must(lab.Replace(filepath.Join(settings, "mode"), []byte("enforce\n")))
-	r.Says("c", placement.Leading)
+	r.Says("c", leader.Leading)
 	r.Written(atB)
-	r.Says("a", placement.MemberUnreached)
+	r.Says("a", leader.MemberUnreached)
 	wantMoves(t, r, 1)
 	const series = `twok_leader_moves_total{reason="cut-off",result="moved"} 1`
 	if metrics, err := r.Get(t.Context(), "c", "/metrics"); err != nil || !strings.Contains(metrics, series) {
@@ -73,7 +73,7 @@ func TestPartition(t *testing.T) {
 	}
 
 	r.Must(r.HealAll())
-	r.Says("a", placement.Leading)
+	r.Says("a", leader.Leading)
 	wantMoves(t, r, 2)
 	for _, w := range []*lab.Writer{w, atB} {
 		w.Stop()
@@ -114,11 +114,11 @@ func TestPassword(t *testing.T) {
 			w := r.Write("b", r.Site("b").ClientURL)
 			r.Must(r.Partition("a", "b"))
 			r.Launch("b", login...)
-			r.Says("b", placement.Leaderless)
+			r.Says("b", leader.Leaderless)
 			r.Launch("c", login...)
-			r.Says("c", placement.Leading)
+			r.Says("c", leader.Leading)
 			r.Written(w)
-			r.Says("b", placement.MemberUnreached)
+			r.Says("b", leader.MemberUnreached)
 			wantMoves(t, r, 1)
 			if r.Said("a password") > 0 {
 				t.Error("the log has the password")
@@ -146,10 +146,10 @@ func TestMembershipChanges(t *testing.T) {
 	r.Must(err)
 	defer func() { r.Must(r.Processes().Kill("d")) }()
 	r.Launch("d", "--client-url", d.ClientURL, "--peer-url", d.PeerURL)
-	r.Says("d", placement.Learner)
+	r.Says("d", leader.Learner)
 	w := r.Write("b", r.Site("b").ClientURL)
 	r.Must(r.Partition("a", "b"))
-	r.Says("c", placement.Leading)
+	r.Says("c", leader.Leading)
 	r.Written(w)
 
 	r.Must(r.HealAll())
@@ -157,9 +157,9 @@ func TestMembershipChanges(t *testing.T) {
 	r.Lead("a")
 	lab.PromoteMember(t, atA, id)
 	lab.RemoveMember(t, atA, r.ID("c"))
-	r.Says("d", placement.AllFollow)
+	r.Says("d", leader.AllFollow)
 	r.Must(r.Partition("a", "b"))
-	r.Says("d", placement.Leading)
+	r.Says("d", leader.Leading)
 	r.Written(w)
 	wantMoves(t, r, 2)
 }
@@ -171,14 +171,14 @@ func TestAtRest(t *testing.T) {
 		cl, err := r.Site("a").Client()
 		r.Must(err)
 		defer cl.Close()
-		_, err = cl.Put(lab.Context(t), placement.WeightsKey, "no JSON")
+		_, err = cl.Put(lab.Context(t), leader.WeightsKey, "no JSON")
 		r.Must(err)
 		r.Launch("a", "--weight", "2")
 		r.Launch("b", "--weight", "1")
 		r.Launch("c")
 		var key *clientv3.GetResponse
 		read := func(ctx context.Context) (err error) {
-			key, err = cl.Get(ctx, placement.WeightsKey)
+			key, err = cl.Get(ctx, leader.WeightsKey)
 			return err
 		}
 		lab.Until(t, "both weights are written", func() bool {

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"twok/internal/placement"
+	"twok/internal/leader"
 	"twok/internal/proxy"
 	"twok/testing/lab"
 	"twok/testing/lab/behind"
@@ -259,7 +259,7 @@ func (s *sites) leaderCures() {
 		return err
 	})
 	after("b takes writes")
-	s.Says("c", placement.Leading)
+	s.Says("c", leader.Leading)
 	s.Must(s.HealAll())
 	s.Audit(s.writers["b"])
 }

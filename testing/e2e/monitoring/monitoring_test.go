@@ -18,7 +18,7 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"twok/internal/agent"
+	"twok/internal/pair/agent"
 	"twok/testing/lab"
 )
 

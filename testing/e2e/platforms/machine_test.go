@@ -24,7 +24,7 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 
-	"twok/internal/agent"
+	"twok/internal/pair/agent"
 	"twok/testing/lab"
 )
 

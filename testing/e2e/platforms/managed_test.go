@@ -10,7 +10,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"twok/internal/agent"
+	"twok/internal/pair/agent"
 )
 
 // The loser's agent starts while its etcd is down, after etcd's certificates were taken from it.

@@ -18,7 +18,7 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	"twok/arbiter"
-	byurl "twok/internal/stores"
+	byurl "twok/internal/pair/stores"
 	"twok/testing/lab"
 )
 

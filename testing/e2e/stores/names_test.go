@@ -21,7 +21,7 @@ import (
 
 	"twok/arbiter"
 	"twok/arbiter/httpcas"
-	byurl "twok/internal/stores"
+	byurl "twok/internal/pair/stores"
 	"twok/testing/lab"
 )
 

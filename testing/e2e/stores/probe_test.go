@@ -10,7 +10,7 @@ import (
 	"twok/arbiter/etcd"
 	"twok/arbiter/httpcas"
 	"twok/arbiter/s3"
-	"twok/internal/probe"
+	"twok/internal/pair/probe"
 	"twok/testing/lab"
 )
 

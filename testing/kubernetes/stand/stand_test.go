@@ -25,9 +25,9 @@ import (
 	"google.golang.org/grpc"
 
 	"twok/arbiter"
-	"twok/internal/failover"
-	"twok/internal/maintain"
-	"twok/internal/stores"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/maintain"
+	"twok/internal/pair/stores"
 	"twok/testing/chaos/check"
 	"twok/testing/chaos/history"
 	"twok/testing/chaos/trace"

@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"twok/internal/linkproxy"
-	"twok/internal/stores"
+	"twok/internal/pair/stores"
 	"twok/testing/chaos/workload"
 	"twok/testing/lab"
 	"twok/testing/lab/network"

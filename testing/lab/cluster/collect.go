@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"twok/arbiter"
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 	"twok/testing/chaos/history"
 	"twok/testing/chaos/trace"
 	"twok/testing/lab"

@@ -9,7 +9,7 @@ import (
 
 	"twok/arbiter"
 	"twok/arbiter/httpcas"
-	"twok/internal/probe"
+	"twok/internal/pair/probe"
 	"twok/testing/lab"
 )
 

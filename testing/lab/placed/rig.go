@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"twok/internal/etcdapi"
-	"twok/internal/placement"
+	etcdapi "twok/internal/etcd/api"
+	"twok/internal/leader"
 	"twok/testing/lab"
 	"twok/testing/lab/cluster"
 )
@@ -77,9 +77,9 @@ func (r *Rig) LaunchAll(flags ...string) {
 func (r *Rig) Calm() {
 	r.t.Helper()
 	for _, site := range r.Members() {
-		r.Until(site, "all follow", func(st placement.Status) bool {
-			return st.Ready && !slices.ContainsFunc(st.Members, func(m placement.MemberStatus) bool {
-				return m.State.CutOff() || m.State == placement.Unreached || m.State == placement.Unclear
+		r.Until(site, "all follow", func(st leader.Status) bool {
+			return st.Ready && !slices.ContainsFunc(st.Members, func(m leader.MemberStatus) bool {
+				return m.State.CutOff() || m.State == leader.Unreached || m.State == leader.Unclear
 			})
 		})
 	}
@@ -114,10 +114,10 @@ func (r *Rig) Get(ctx context.Context, site, path string) (string, error) {
 }
 
 // Until waits for a status at a site.
-func (r *Rig) Until(site, what string, ok func(placement.Status) bool) {
+func (r *Rig) Until(site, what string, ok func(leader.Status) bool) {
 	r.t.Helper()
 	lab.Eventually(r.t, "at "+site+": "+what, func(ctx context.Context) error {
-		var st placement.Status
+		var st leader.Status
 		text, err := r.Get(ctx, site, "/health")
 		if err == nil {
 			err = json.Unmarshal([]byte(text), &st)
@@ -130,9 +130,9 @@ func (r *Rig) Until(site, what string, ok func(placement.Status) bool) {
 }
 
 // Says waits for a reason at a site.
-func (r *Rig) Says(site string, reason placement.Reason) {
+func (r *Rig) Says(site string, reason leader.Reason) {
 	r.t.Helper()
-	r.Until(site, string(reason), func(st placement.Status) bool { return st.Reason == reason })
+	r.Until(site, string(reason), func(st leader.Status) bool { return st.Reason == reason })
 }
 
 // Said counts a text in the logs of all processes that have run.

@@ -13,7 +13,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"twok/internal/placement"
+	"twok/internal/leader"
 	"twok/testing/lab"
 	"twok/testing/lab/network"
 )
@@ -163,7 +163,7 @@ func (r *Rig) Play(row Row, twok bool) Outcome {
 		lab.Until(t, row.Name+": the lead moves", func() bool { return r.Moves() > moves })
 		r.Written(writer)
 		time.Sleep(2500 * time.Millisecond) // for a second move, and for writes that hang
-		r.Until(row.Leaders[:1], "one of "+row.Leaders+" leads", func(st placement.Status) bool {
+		r.Until(row.Leaders[:1], "one of "+row.Leaders+" leads", func(st leader.Status) bool {
 			return st.Leader != "" && strings.Contains(row.Leaders, st.Leader)
 		})
 	} else {

@@ -7,7 +7,7 @@ import (
 	"unsafe"
 
 	"twok/arbiter"
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // The canonical form. Two states that differ only in what follows have one:

@@ -7,7 +7,7 @@ import (
 	"unsafe"
 
 	"twok/arbiter"
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // The codec writes a World in its canonical form and reads it back. It follows the

@@ -5,7 +5,7 @@ import (
 	"unsafe"
 
 	"twok/arbiter"
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // decoder reads the canonical form back into a World that behaves as the one

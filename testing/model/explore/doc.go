@@ -1,4 +1,4 @@
-// Package explore explores the core, internal/failover, exhaustively within a bound and
+// Package explore explores the core, internal/pair/failover, exhaustively within a bound and
 // by random walks beyond it: two instances of failover.Step and Eligible as they run in the
 // agent, one register, and an abstract Raft pair.
 //

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // Liveness decides from single states whether the pair gets out of them, by good

@@ -1,6 +1,6 @@
 package explore
 
-import "twok/internal/failover"
+import "twok/internal/pair/failover"
 
 // list is a linearizable member list through the other member's client port.
 func (w *World) list(i int, l *failover.List) bool {

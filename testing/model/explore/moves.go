@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // Op is what a move does.

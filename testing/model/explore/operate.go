@@ -3,7 +3,7 @@ package explore
 import (
 	"slices"
 
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // swap: late swaps stay in the store's queue; of those that can still be applied.

@@ -2,7 +2,7 @@ package explore
 
 import (
 	"twok/arbiter"
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // operator has the moves of people.

@@ -1,6 +1,6 @@
 package explore
 
-import "twok/internal/failover"
+import "twok/internal/pair/failover"
 
 // Node is one abstract etcd: a Raft member and what its disk holds. Log, Term, Vote,
 // HS and DB survive a crash.

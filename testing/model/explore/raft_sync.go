@@ -1,6 +1,6 @@
 package explore
 
-import "twok/internal/failover"
+import "twok/internal/pair/failover"
 
 // stepDown is CheckQuorum.
 func (w *World) stepDown(i int) bool {

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // Every seed is reached by its moves, and says what its name says.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // Switch turns one rule, or one clause of a rule, off. The core has no such

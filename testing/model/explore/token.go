@@ -1,6 +1,6 @@
 package explore
 
-import "twok/internal/failover"
+import "twok/internal/pair/failover"
 
 // writeToken is the shell's part of P14: the list, the two local lists, the
 // transaction. OK waits until the own member has applied it, Lose proposes it, Late

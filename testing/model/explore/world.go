@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"twok/arbiter"
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // World is one state: everything that the next move depends on.

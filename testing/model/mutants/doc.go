@@ -1,4 +1,4 @@
-// Command mutants changes the core, internal/failover, in one place at a time and
+// Command mutants changes the core, internal/pair/failover, in one place at a time and
 // asks whether the checks notice: mutation testing.
 //
 //	go run ./testing/model/mutants              the whole pass
@@ -37,7 +37,7 @@
 //
 // # How a mutant dies
 //
-// By the first of these whose tests fail, panic, or exceed the limit of processor time: the tables and scripts of internal/failover; its random
+// By the first of these whose tests fail, panic, or exceed the limit of processor time: the tables and scripts of internal/pair/failover; its random
 // walks and the deaths at every action; testing/model/explore; testing/model/sim. A mutant that does not compile
 // is none. All seeds are fixed: a mutant has the same end each time.
 //

@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-const core = "internal/failover"
+const core = "internal/pair/failover"
 
 // check is one set of tests that may kill a mutant.
 type check struct {

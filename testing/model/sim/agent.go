@@ -5,12 +5,14 @@ import (
 	"strconv"
 
 	"twok/arbiter"
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // agent is one member's agent: the real core, and a shell that answers each
-// action as internal/agent does.
+// action as internal/pair/agent does.
 type agent struct {
+	reload int // the kind of the reload that waits
+
 	s        *site
 	up       bool
 	startAt  int
@@ -126,6 +128,7 @@ func (a *agent) tick() {
 	if !a.up {
 		return
 	}
+	a.reloadIfDue()
 	a.phase += a.rate
 	if a.phase < 100 {
 		return
@@ -165,12 +168,7 @@ func (a *agent) step(e *failover.Event) {
 	if w.cover != nil {
 		w.cover.note(before, e.Kind)
 	}
-	for i := range acts {
-		a.touches(acts[i].Kind)
-		j := w.job()
-		j.act, j.due, j.inc = acts[i], w.now+w.r.IntN(2), a.inc()
-		a.jobs = append(a.jobs, j)
-	}
+	a.begin(acts)
 	if w.log != nil && (before != a.st.Phase || why != a.st.Why || interesting(acts)) {
 		w.say("%s %s %s: %s -> %s/%s %s", a.s.name, e.Kind, outcomes[e.Outcome], before, a.st.Phase, a.st.Why, describe(acts))
 	}
@@ -296,7 +294,7 @@ func (a *agent) peek() {
 	a.neighbour()
 }
 
-// data is internal/member.Read: what the data directory says under the locks.
+// data is internal/pair/member.Read: what the data directory says under the locks.
 func (a *agent) data(asked uint64) failover.Data {
 	d, w := a.s.disk, a.s.w
 	if d.id == 0 {
@@ -394,5 +392,16 @@ func (a *agent) weaken(out *failover.Data, changes []failover.ConfChange) {
 	if w.off.VoidOrder && w.reg.rec.Forced && w.reg.rec.Survivor.ID == d.id {
 		out.Token.Generation = min(out.Token.Generation, w.reg.rec.Generation-1)
 		out.Tail.Generation = min(out.Tail.Generation, w.reg.rec.Generation-1)
+	}
+}
+
+// begin makes a job of each action.
+func (a *agent) begin(acts []failover.Action) {
+	w := a.s.w
+	for i := range acts {
+		a.touches(acts[i].Kind)
+		j := w.job()
+		j.act, j.due, j.inc = acts[i], w.now+w.r.IntN(2), a.inc()
+		a.jobs = append(a.jobs, j)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // apply is etcd's apply routine: applySnapshot, applyEntries, then, when the

@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // unseen is what the core is shown of an etcd whose client port refuses the agent.

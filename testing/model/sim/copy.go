@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"twok/arbiter"
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // diskCopy is a copy of a member's disk that somebody starts elsewhere, where it reaches the

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // coverage counts the cells of phase and event that the cores went through.

@@ -5,7 +5,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // keys is how many keys clients write.

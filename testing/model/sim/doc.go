@@ -1,9 +1,9 @@
 // Package sim runs two agents on the real raft library, deterministically.
 //
 // What is real: go.etcd.io/raft/v3 (RawNode and MemoryStorage, configured as
-// etcd's raftConfig does), internal/failover (Step, Eligible, KeepLog, FoldConfs), the record's codec,
+// etcd's raftConfig does), internal/pair/failover (Step, Eligible, KeepLog, FoldConfs), the record's codec,
 // and a linearizability checker. What is modelled: the etcd server around raft, after its source
-// (etcdserver/raft.go, server.go, bootstrap.go), the shell around the core, after internal/agent, the
+// (etcdserver/raft.go, server.go, bootstrap.go), the shell around the core, after internal/pair/agent, the
 // network, disks, clocks, processes and the arbiter.
 //
 // # The model of etcd

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"twok/arbiter"
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // hush is the record's pause as an agent has read it first.
@@ -24,7 +24,7 @@ func (h *hush) over(rec *arbiter.Record, now int) bool {
 	return h.lasts != 0 && now-h.since >= int(h.lasts)
 }
 
-// maintain is an operator's command of planned maintenance (internal/maintain).
+// maintain is an operator's command of planned maintenance (internal/pair/maintain).
 func (w *world) maintain(edit func(arbiter.Record, failover.Stamp) arbiter.Record) {
 	g := &w.reg
 	if g.ver == 0 {

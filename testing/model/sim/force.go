@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"twok/arbiter"
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // forcedClaim is what the shell has to know of the claim that it is about to append for.
@@ -23,7 +23,7 @@ type shown struct {
 	ver arbiter.Version
 }
 
-// order is an operator's forced claim: twok arbiter claim --accept-data-loss --override-live-survivor (internal/force).
+// order is an operator's forced claim: twok arbiter claim --accept-data-loss --override-live-survivor (internal/pair/force).
 func (w *world) order(i int) {
 	g, s := &w.reg, w.sites[i]
 	if g.ver == 0 {

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"twok/arbiter"
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // handOverWithin is how many ticks an agent waits for its removal.
@@ -18,7 +18,7 @@ type leaving struct {
 }
 
 // handOver tells the agent to stop, and to stay down for so many ticks. It gives the order, or
-// declines the other member's, as internal/maintain does.
+// declines the other member's, as internal/pair/maintain does.
 func (a *agent) handOver(down int) {
 	w, rec, self := a.s.w, &a.s.w.reg.rec, a.s.disk.id
 	if !a.up || a.leaving.until != 0 {

@@ -6,7 +6,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"twok/arbiter"
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // history is what is committed from the beginning of the cluster to its newest entry, without a forced

@@ -6,7 +6,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"twok/arbiter"
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // job is an action that is being carried out. Each stage of it is one point at
@@ -139,7 +139,7 @@ func (a *agent) stage(j *job) bool {
 				w.violation("%s lets etcd start on an empty disk, and there is a record", a.s.name)
 			}
 			a.locked = false
-			return j.done() // etcd is kept from starting (internal/agent, mayStart)
+			return j.done() // etcd is kept from starting (internal/pair/agent, mayStart)
 		}
 		a.locked = false
 		if a.s.n == nil && !a.s.away && !a.s.dud && a.s.launch() == failover.LaunchFree {

@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // payKind says what an entry does.
@@ -154,7 +154,7 @@ func (s *site) boot() {
 	}
 }
 
-// campaign gives a survivor's Raft the messages of its agent (internal/agent/campaign.go): a new term once
+// campaign gives a survivor's Raft the messages of its agent (internal/pair/agent/campaign.go): a new term once
 // the removal is applied, and the call for an election once that term is saved.
 func (n *node) campaign() {
 	if ms := n.state.members; n.alone == 0 || len(ms) != 1 || ms[0].ID != n.id {

@@ -6,7 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"twok/arbiter"
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 func marshal(m proto.Message) []byte {
@@ -205,7 +205,7 @@ func pairOf(ms []failover.ConfMember) (p [2]uint64, ok bool) {
 	return v.IDs, true
 }
 
-// writeToken is P14, stage by stage as internal/agent/token.go does it.
+// writeToken is P14, stage by stage as internal/pair/agent/token.go does it.
 func (a *agent) writeToken(j *job) bool {
 	w, s := a.s.w, a.s
 	n := w.client(s.i, s.i)

@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // replaceDisk gives a machine that lost its disk a new one. The agent starts without its memory and

@@ -5,7 +5,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // request is a call to one etcd process. After the process is gone it stays not done.

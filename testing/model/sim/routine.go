@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // routine is what people and service managers do to a site.

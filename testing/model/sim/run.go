@@ -9,7 +9,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // raftRandom replaces crypto/rand.Reader, where raft draws its election timeouts

@@ -9,7 +9,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"twok/internal/failover"
+	"twok/internal/pair/failover"
 )
 
 // schedule is everything that a run depends on: a seed for what is drawn along
@@ -227,6 +227,7 @@ func init() {
 		"relocate": {2, 0, nil, func(w *world, a []int) { w.relocate(w.sites[a[0]], a[1]) }},
 		"announce": {0, 0, none, func(w *world, _ []int) { w.announces = true }},
 		"halt":     {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].halt(a[1]) }},
+		"reload":   {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].a.reload = a[1] }},
 		// For scripts.
 		"skew": {2, 0, nil, func(w *world, a []int) { w.setCut(a[0], a[1], true) }},
 		"mend": {2, 0, nil, func(w *world, a []int) { w.setCut(a[0], a[1], false) }},

@@ -171,6 +171,8 @@ func TestLong(t *testing.T) {
 			s.one(t, drawForced(s.Next, *flagSteps, *flagThird))
 		} else if s.Next%8 == 1 {
 			s.one(t, drawRoutine(s.Next, *flagSteps))
+		} else if s.Next%16 == 2 {
+			s.one(t, drawReloads(s.Next, *flagSteps))
 		} else {
 			s.one(t, draw(s.Next, *flagSteps))
 		}

@@ -126,7 +126,7 @@ type world struct {
 	seq    int64
 	third  uint64
 	trial  bool // the run ends with the loss of a site (armed.go)
-	swift  bool // survivors campaign at once, as internal/agent makes them
+	swift  bool // survivors campaign at once, as internal/pair/agent makes them
 
 	replaced []uint64 // members whose disks are gone
 	stranded bool     // one of them went while the other member could not go on alone

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"twok/internal/service"
+	"twok/internal/install/systemd"
 	"twok/testing/lab"
 )
 
@@ -111,7 +111,7 @@ func TestStoredSettings(t *testing.T) {
 				root, certificate := t.TempDir(), lab.NewAuthority("CA")
 				var env []string
 				var listen string
-				for _, v := range must(service.ReadSettings(file))(t).Environ() {
+				for _, v := range must(systemd.ReadSettings(file))(t).Environ() {
 					variable, value, _ := strings.Cut(v, "=")
 					if !now["flag-env twok "+command+" "+variable] && !now["flag-env twok arbiter "+variable] {
 						t.Errorf("twok %s does not read %s any more", command, variable)

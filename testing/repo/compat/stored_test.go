@@ -17,7 +17,7 @@ import (
 	"testing"
 
 	"twok/arbiter"
-	"twok/internal/pairtoken"
+	pairtoken "twok/internal/pair/token"
 	"twok/testing/lab"
 )
 

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"twok/internal/agent"
-	"twok/internal/failover"
-	"twok/internal/preflight"
+	"twok/internal/pair/agent"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/preflight"
 	"twok/testing/model/explore"
 )
 

@@ -1,8 +1,9 @@
 // Package layout has no code, only the test of the repository's layout:
 //
 //  1. Every package has a doc.go whose comment is its contract.
-//  2. Imports point inwards, down the table of packages in docs/architecture.md.
-//     internal/failover imports the standard library, arbiter and nothing else.
+//  2. No command imports another one's folder, and what is shared imports no command. Only
+//     internal/status, internal/install and cmd/twok know all four.
+//     internal/pair/failover imports the standard library, arbiter and nothing else.
 //  3. Stores, the packages below arbiter/, import of this module only arbiter, internal/connect,
 //     internal/kube and internal/textfile; their tests arbitertest and testing/lab as well. Tests and arbitertest may import
 //     internal/linkproxy.

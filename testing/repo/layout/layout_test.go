@@ -9,7 +9,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,34 +27,34 @@ type file struct {
 
 func (f file) test() bool { return strings.HasSuffix(f.name, "_test.go") }
 
-// layers are the rows of the table in docs/architecture.md, from the outside to the inside: a package
-// imports only packages of its own row or further in. A package that is not listed has the layer of the
-// longest listed path above it.
-var layers = func() map[string]int {
-	text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "architecture.md"))
-	if err != nil {
-		panic(err)
-	}
-	_, table, _ := strings.Cut(string(text), "\n## The packages\n")
-	rows := map[string]int{}
-	for i, line := range strings.Split(table, "\n") {
-		cell, _, _ := strings.Cut(strings.TrimPrefix(line, "| "), " | ")
-		for _, m := range packages.FindAllStringSubmatch(cell, -1) {
-			rows[m[1]] = i
+// commands are the folders of the four commands. The public package rejoin is part of the pair.
+var commands = map[string]string{
+	"internal/pair": "pair", "rejoin": "pair",
+	"internal/proxy": "proxy", "internal/leader": "leader", "internal/endpoints": "endpoints",
+}
+
+// aboveCommands may import every command. Each may also import those that follow it.
+var aboveCommands = []string{"testing", "build", "cmd", "internal/install", "internal/status"}
+
+// commandOf is empty for a package that belongs to no command.
+func commandOf(dir string) string {
+	for folder, command := range commands {
+		if under(dir, folder) {
+			return command
 		}
 	}
-	return rows
-}()
+	return ""
+}
 
-var packages = regexp.MustCompile("`([a-z/]+)`")
-
-func layer(dir string) (int, bool) {
-	for d := dir; d != "." && d != "/"; d = path.Dir(d) {
-		if l, ok := layers[d]; ok {
-			return l, true
-		}
+// height orders the packages: what is shared, the commands, and then aboveCommands from its end.
+func height(dir string) int {
+	if i := slices.IndexFunc(aboveCommands, func(folder string) bool { return under(dir, folder) }); i >= 0 {
+		return 1 + len(aboveCommands) - i
 	}
-	return 0, false
+	if commandOf(dir) != "" {
+		return 1
+	}
+	return 0
 }
 
 func under(dir, parent string) bool { return dir == parent || strings.HasPrefix(dir, parent+"/") }
@@ -79,10 +78,6 @@ func check(files []file) []string {
 		}
 	}
 	for _, f := range files {
-		from, known := layer(f.dir)
-		if !known {
-			say(f, "its package has no layer; add it to the table in docs/architecture.md")
-		}
 		if len(f.wide) > 0 && !f.test() && !under(f.dir, "testing") {
 			say(f, "the lines %v are longer than %d characters", f.wide, maxColumns)
 		}
@@ -94,7 +89,7 @@ func check(files []file) []string {
 			}
 			to, ours := strings.CutPrefix(imp, "twok/")
 			if !ours {
-				if f.dir == "internal/failover" && !f.test() && strings.Contains(strings.Split(imp, "/")[0], ".") {
+				if f.dir == "internal/pair/failover" && !f.test() && strings.Contains(strings.Split(imp, "/")[0], ".") {
 					say(f, "imports %s; the core imports the standard library and arbiter only", imp)
 				}
 				continue
@@ -102,13 +97,17 @@ func check(files []file) []string {
 			if f.dir == "arbiter/arbitertest" && f.name == "deprecated.go" && to == "testing/lab" {
 				continue
 			}
-			if l, ok := layer(to); ok && l < from && !f.test() {
+			switch {
+			case f.test():
+			case height(to) > height(f.dir):
 				say(f, "imports %s, which is further out", imp)
+			case height(f.dir) == 1 && height(to) == 1 && commandOf(to) != commandOf(f.dir):
+				say(f, "imports %s, which is another command's", imp)
 			}
 			if under(to, "testing") && !under(f.dir, "testing") && !(f.test() && under(to, "testing/lab")) {
 				say(f, "imports %s from outside testing/", imp)
 			}
-			if f.dir == "internal/failover" && !f.test() && to != "arbiter" {
+			if f.dir == "internal/pair/failover" && !f.test() && to != "arbiter" {
 				say(f, "imports %s; the core imports the standard library and arbiter only", imp)
 			}
 			if to == "internal/linkproxy" && (f.test() || f.dir == "arbiter/arbitertest" || f.dir == "testing/lab") {
@@ -198,12 +197,12 @@ func TestLayout(t *testing.T) {
 func TestLayoutBites(t *testing.T) {
 	ok := []file{
 		{dir: "arbiter", name: "doc.go", hasDoc: true},
-		{dir: "internal/agent", name: "doc.go", hasDoc: true, imports: []string{"twok/internal/failover", "go.uber.org/zap"}},
-		{dir: "internal/agent", name: "x_test.go", imports: []string{"twok/testing/lab", "twok/testing/lab/systrace", "go.etcd.io/raft/v3/raftpb"}},
+		{dir: "internal/pair/agent", name: "doc.go", hasDoc: true, imports: []string{"twok/internal/pair/failover", "go.uber.org/zap"}},
+		{dir: "internal/pair/agent", name: "x_test.go", imports: []string{"twok/testing/lab", "twok/testing/lab/systrace", "go.etcd.io/raft/v3/raftpb"}},
 		{dir: "arbiter/s3", name: "doc.go", hasDoc: true, imports: []string{"twok/arbiter"}},
 		{dir: "arbiter/s3", name: "x_test.go", imports: []string{"twok/arbiter/arbitertest", "twok/testing/lab"}},
 		{dir: "walsurgery", name: "doc.go", hasDoc: true, imports: []string{"go.etcd.io/raft/v3/raftpb"}},
-		{dir: "testing/model/sim", name: "doc.go", hasDoc: true, imports: []string{"twok/testing/lab", "twok/internal/failover"}},
+		{dir: "testing/model/sim", name: "doc.go", hasDoc: true, imports: []string{"twok/testing/lab", "twok/internal/pair/failover"}},
 	}
 	if bad := check(ok); len(bad) > 0 {
 		t.Errorf("nothing is wrong, but: %q", bad)
@@ -212,21 +211,24 @@ func TestLayoutBites(t *testing.T) {
 		f    file
 		want string
 	}{
-		{file{dir: "internal/agent", name: "a.go", imports: []string{"twok/cmd/twok"}}, "further out"},
-		{file{dir: "internal/failover", name: "a.go", imports: []string{"twok/walsurgery"}}, "further out"},
-		{file{dir: "internal/failover", name: "a.go", imports: []string{"twok/arbiter/httpcas"}}, "the core imports"},
-		{file{dir: "internal/failover", name: "a.go", imports: []string{"go.uber.org/zap"}}, "the core imports"},
+		{file{dir: "internal/pair/agent", name: "a.go", imports: []string{"twok/cmd/twok"}}, "further out"},
+		{file{dir: "internal/pair/failover", name: "a.go", imports: []string{"twok/walsurgery"}}, "the core imports"},
+		{file{dir: "internal/leader", name: "a.go", imports: []string{"twok/internal/pair/agent"}}, "another command's"},
+		{file{dir: "internal/proxy", name: "a.go", imports: []string{"twok/rejoin"}}, "another command's"},
+		{file{dir: "internal/etcd/api", name: "a.go", imports: []string{"twok/internal/pair/failover"}}, "further out"},
+		{file{dir: "internal/pair/demo", name: "a.go", imports: []string{"twok/internal/status"}}, "further out"},
+		{file{dir: "internal/pair/failover", name: "a.go", imports: []string{"twok/arbiter/httpcas"}}, "the core imports"},
+		{file{dir: "internal/pair/failover", name: "a.go", imports: []string{"go.uber.org/zap"}}, "the core imports"},
 		{file{dir: "arbiter/s3", name: "a.go", imports: []string{"twok/arbiter/httpcas"}}, "a store imports"},
 		{file{dir: "arbiter/s3", name: "a.go", imports: []string{"twok/arbiter/arbitertest"}}, "a store imports"},
 		{file{dir: "arbiter/s3", name: "a.go", imports: []string{"twok/internal/linkproxy"}}, "a store imports"},
 		{file{dir: "cmd/twok", name: "a.go", imports: []string{"twok/testing/model/sim"}}, "outside testing/"},
-		{file{dir: "internal/agent", name: "a_test.go", imports: []string{"twok/testing/model/sim"}}, "outside testing/"},
-		{file{dir: "internal/agent", name: "a.go", imports: []string{"go.etcd.io/etcd/server/v3/storage/wal/walpb"}}, "walsurgery's part"},
-		{file{dir: "internal/agent", name: "a.go", imports: []string{"twok/testing/lab"}}, "outside testing/"},
+		{file{dir: "internal/pair/agent", name: "a_test.go", imports: []string{"twok/testing/model/sim"}}, "outside testing/"},
+		{file{dir: "internal/pair/agent", name: "a.go", imports: []string{"go.etcd.io/etcd/server/v3/storage/wal/walpb"}}, "walsurgery's part"},
+		{file{dir: "internal/pair/agent", name: "a.go", imports: []string{"twok/testing/lab"}}, "outside testing/"},
 		{file{dir: "testing/lab", name: "a.go", imports: []string{"twok/arbiter/httpcas"}}, "could not use"},
-		{file{dir: "internal/agent/sub", name: "a.go"}, "no doc.go"},
-		{file{dir: "newpackage", name: "doc.go", hasDoc: true}, "no layer"},
-		{file{dir: "internal/agent", name: "a.go", wide: []int{7}}, "longer than"},
+		{file{dir: "internal/pair/agent/sub", name: "a.go"}, "no doc.go"},
+		{file{dir: "internal/pair/agent", name: "a.go", wide: []int{7}}, "longer than"},
 	} {
 		bad := check(append(slices.Clone(ok), c.f))
 		if !slices.ContainsFunc(bad, func(s string) bool { return strings.Contains(s, c.want) }) {

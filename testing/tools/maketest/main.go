@@ -25,12 +25,12 @@ const usage = `usage: maketest [-short] [-race] [-build] [-parallel N] [-run REG
 
 Builds what the tests need, then runs the tests of these packages (./... if there are none).
 
-example: go run ./testing/tools/maketest -short ./internal/failover ./testing/e2e
+example: go run ./testing/tools/maketest -short ./internal/pair/failover ./testing/e2e
 
 `
 
 // The packages that take longest come first, so that no one of them is left for the end.
-var longest = []string{"testing/e2e", "walsurgery", "cmd/twok", "internal/lostwrites", "internal/member", "internal/etcdproc", "testing/lab",
+var longest = []string{"testing/e2e", "walsurgery", "cmd/twok", "internal/pair/lostwrites", "internal/pair/member", "internal/etcd/process", "testing/lab",
 	"arbiter/configmap", "arbiter/etcd", "arbiter/httpcas"}
 
 type options struct {

@@ -1,0 +1,178 @@
+package api
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/url"
+	"slices"
+	"strings"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+// ErrAnotherMember says that a URL leads to a member that was not asked for.
+var ErrAnotherMember = errors.New("another member answers there")
+
+// First asks all URLs of one member at the same time, because a URL that does not answer uses up
+// the deadline. It returns the first answer without an error, and its URL, or else all errors.
+func First[T any](ctx context.Context, urls []string,
+	ask func(ctx context.Context, url string) (T, error)) (first T, at string, err error) {
+	if len(urls) == 0 {
+		return first, "", errors.New("no URL is known")
+	}
+	type answer struct {
+		value T
+		url   string
+		err   error
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	answers := make(chan answer, len(urls))
+	for _, u := range urls {
+		go func() {
+			value, err := ask(ctx, u)
+			answers <- answer{value, u, err}
+		}()
+	}
+	var errs []error
+	for range urls { // all of them, so that no question outlives the call
+		if a := <-answers; a.err != nil {
+			errs = append(errs, a.err)
+		} else if at == "" {
+			first, at = a.value, a.url
+			cancel()
+		}
+	}
+	if at == "" {
+		return first, "", errors.Join(errs...)
+	}
+	return first, at, nil
+}
+
+// Pick returns the one of a member's client URLs that leads to it. The others may be dead, or lead
+// to another member, as localhost and the address of a Service do. A single URL is returned without
+// a question, so the caller still has to check who answers.
+func (d *Dialer) Pick(ctx context.Context, urls []string,
+	wanted func(*pb.StatusResponse) bool) (string, error) {
+	if len(urls) == 1 {
+		return urls[0], nil
+	}
+	_, at, err := First(ctx, urls, func(ctx context.Context, url string) (struct{}, error) {
+		c, err := d.Client(url)
+		if err != nil {
+			return struct{}{}, err
+		}
+		defer c.Close()
+		st, err := Status(ctx, c)
+		if err == nil && !wanted(st) {
+			err = ErrAnotherMember
+		}
+		if err != nil {
+			err = fmt.Errorf("%s: %w", url, err)
+		}
+		return struct{}{}, err
+	})
+	return at, err
+}
+
+// Reach is a client of the URL that Pick returns. The caller closes it.
+func (d *Dialer) Reach(ctx context.Context, urls []string,
+	wanted func(*pb.StatusResponse) bool) (*clientv3.Client, error) {
+	url, err := d.Pick(ctx, urls, wanted)
+	if err != nil {
+		return nil, err
+	}
+	return d.Client(url)
+}
+
+// Is wants the member with this ID.
+func Is(id uint64) func(*pb.StatusResponse) bool {
+	return func(st *pb.StatusResponse) bool { return st.Header.MemberId == id }
+}
+
+// Dialable returns a member's client URLs as another machine can use them. A member that advertises
+// 0.0.0.0 listens on all of its addresses, so the hosts of its peer URLs take that place. A user
+// and password are left out, because etcd's client ignores them.
+func Dialable(clientURLs, peerURLs []string) (urls []string) {
+	for _, text := range clientURLs {
+		u, err := url.Parse(text)
+		if err != nil || !strings.HasPrefix(u.Scheme, "http") {
+			urls = append(urls, text)
+			continue
+		}
+		u.User = nil
+		hosts := []string{u.Host}
+		if (u.Hostname() == "" || net.ParseIP(u.Hostname()).IsUnspecified()) && len(peerURLs) > 0 {
+			hosts = nil
+			for _, peer := range peerURLs {
+				if p, err := url.Parse(peer); err == nil {
+					hosts = append(hosts, net.JoinHostPort(p.Hostname(), u.Port()))
+				}
+			}
+		}
+		for _, u.Host = range hosts {
+			if !slices.Contains(urls, u.String()) {
+				urls = append(urls, u.String())
+			}
+		}
+	}
+	return urls
+}
+
+// FoundAt returns the member with the one peer URL at which it has answered. If its list does not
+// have that host yet, a client URL with a listed peer host gets a copy with the new one.
+func (m Member) FoundAt(peerURL string) Member {
+	host := func(text string) string {
+		if u, err := url.Parse(text); err == nil {
+			return u.Hostname()
+		}
+		return ""
+	}
+	urls := slices.Clone(m.ClientURLs)
+	for _, text := range m.ClientURLs {
+		u, err := url.Parse(text)
+		sameHost := func(peer string) bool { return host(peer) == host(text) }
+		if err != nil || !slices.ContainsFunc(m.PeerURLs, sameHost) {
+			continue
+		}
+		if u.Host = net.JoinHostPort(host(peerURL), u.Port()); !slices.Contains(urls, u.String()) {
+			urls = append(urls, u.String())
+		}
+	}
+	m.ClientURLs, m.PeerURLs = urls, []string{peerURL}
+	return m
+}
+
+// WrongScheme returns an error if a port speaks TLS and its URL says http, or the reverse. It is
+// for a port that has not answered, where gRPC says only "deadline exceeded".
+func WrongScheme(ctx context.Context, rawURL string) error {
+	u, err := url.Parse(rawURL)
+	if err != nil {
+		return nil
+	}
+	speaks := false
+	look := &tls.Config{InsecureSkipVerify: true, // nothing is sent after the handshake
+		VerifyConnection: func(tls.ConnectionState) error { speaks = true; return nil }}
+	conn, err := (&tls.Dialer{Config: look}).DialContext(ctx, "tcp", u.Host)
+	if err == nil {
+		conn.Close()
+	}
+	_, plain := errors.AsType[tls.RecordHeaderError](err)
+	switch {
+	case speaks && u.Scheme == "http":
+		return fmt.Errorf("%s speaks TLS: write https://%[1]s", u.Host)
+	case (plain || errors.Is(err, io.EOF)) && u.Scheme == "https": // etcd closes the connection
+		return fmt.Errorf("%s does not answer in TLS: if it has none, write http://%[1]s", u.Host)
+	}
+	return nil
+}
+
+// SameURLs says whether two lists have the same URLs, in any order.
+func SameURLs(a, b []string) bool {
+	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
+}

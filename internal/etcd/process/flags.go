@@ -1,0 +1,395 @@
+package process
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"go.yaml.in/yaml/v2"
+	"golang.org/x/sys/unix"
+)
+
+// Flags are the settings of an etcd that matter here, with etcd's defaults for what was not said.
+type Flags struct {
+	ForceNewCluster bool // refused by A0's reasoning: it rewrites the membership at every start
+	UnsafeNoFsync   bool // refused: A0, A2
+	PreVote         bool // false is refused: A0
+
+	Name            string
+	DataDir, WALDir string // as etcd was told: its own mount namespace and working directory
+	// PeerURLs is --initial-advertise-peer-urls. Cluster is --initial-cluster: peer URLs by name.
+	PeerURLs         []string
+	Cluster          map[string][]string
+	ListenClientURLs []string
+	ListenPeerURLs   []string
+	ListenHTTPURLs   []string      // --listen-client-http-urls
+	Heartbeat        time.Duration // --heartbeat-interval
+	Election         time.Duration // --election-timeout
+
+	ClientURLs         []string // --advertise-client-urls; empty: not given
+	ClientTLS, PeerTLS TLS
+	// Sources says where each setting that was given is written, by the name of its flag:
+	// "--name", "ETCD_NAME" or "name in /etc/etcd.yml".
+	Sources map[string]string
+
+	Advertises bool // this start of etcd is known to have been given PeerURLs
+	// Founds says that etcd makes a new cluster of this one member on an empty data directory.
+	Founds bool
+	Joins  bool // --initial-cluster-state is existing
+
+	// ConfigFile is the file in effect; etcd then ignores its other flags and ETCD_ variables.
+	ConfigFile string
+}
+
+// TLS are the settings of the client port, or with "peer-" before each flag those of the peer port.
+type TLS struct {
+	Cert       string `json:"cert,omitempty"`        // --cert-file
+	Key        string `json:"key,omitempty"`         // --key-file
+	ClientCert string `json:"client_cert,omitempty"` // --client-cert-file
+	ClientKey  string `json:"client_key,omitempty"`  // --client-key-file
+	CA         string `json:"ca,omitempty"`          // --trusted-ca-file
+	CertAuth   bool   `json:"cert_auth,omitempty"`   // --client-cert-auth
+	Auto       bool   `json:"auto,omitempty"`        // --auto-tls
+}
+
+// tlsFlags are the flags of TLS. A configuration file has them in a section for each port.
+var tlsFlags = []string{"cert-file", "key-file", "client-cert-file", "client-key-file",
+	"trusted-ca-file", "client-cert-auth", "auto-tls"}
+
+// boolFlags are the flags read here that take no value. etcd's other such flags need not be listed,
+// because no plain word can follow one: in Go's flag package "--bool word" ends the parsing.
+var boolFlags = map[string]bool{
+	"force-new-cluster": true, "unsafe-no-fsync": true, "pre-vote": true,
+	"client-cert-auth": true, "peer-client-cert-auth": true, "auto-tls": true, "peer-auto-tls": true,
+}
+
+// settings are the raw values by flag name.
+type settings map[string]string
+
+// argSettings reads a command line as Go's flag package does: -f, --f, =value or the
+// next word, the last one wins. It does not know all of etcd's flags: a value that
+// follows an unknown flag is skipped unless it looks like a flag.
+func argSettings(argv []string) settings {
+	s := settings{}
+	for i := 1; i < len(argv); i++ {
+		a := argv[i]
+		if len(a) < 2 || a[0] != '-' {
+			continue
+		}
+		if a == "--" {
+			break
+		}
+		name, value, has := strings.Cut(strings.TrimPrefix(a[1:], "-"), "=")
+		if !has {
+			switch {
+			case boolFlags[name]:
+				value = "true"
+			case i+1 < len(argv) && (wanted(name) || !strings.HasPrefix(argv[i+1], "-")):
+				i++
+				value = argv[i]
+			}
+		}
+		s[name] = value
+	}
+	return s
+}
+
+func wanted(name string) bool {
+	switch name {
+	case "name", "data-dir", "wal-dir", "initial-advertise-peer-urls", "initial-cluster",
+		"listen-client-urls", "listen-peer-urls", "heartbeat-interval", "election-timeout", "config-file",
+		"initial-cluster-state", "discovery", "discovery-srv", "discovery-endpoints",
+		"advertise-client-urls", "listen-client-http-urls":
+		return true
+	}
+	return boolFlags[name] || ofTLS(name)
+}
+
+func ofTLS(name string) bool { return slices.Contains(tlsFlags, strings.TrimPrefix(name, "peer-")) }
+
+// envSettings reads ETCD_… variables (etcd pkg/flags, FlagToEnv). Empty means not set, as in etcd.
+func envSettings(env []string) settings {
+	s := settings{}
+	for _, e := range env {
+		k, v, _ := strings.Cut(e, "=")
+		if k, ok := strings.CutPrefix(k, "ETCD_"); ok && v != "" {
+			s[strings.ReplaceAll(strings.ToLower(k), "_", "-")] = v
+		}
+	}
+	return s
+}
+
+// fileSettings reads a --config-file (YAML or JSON; etcd matches keys without case).
+func fileSettings(b []byte) (settings, error) {
+	m := map[string]any{}
+	if err := yaml.Unmarshal(b, &m); err != nil {
+		return nil, err
+	}
+	s := settings{}
+	sections := map[string]string{"client-transport-security": "", "peer-transport-security": "peer-"}
+	for k, v := range m {
+		k = strings.ToLower(k)
+		if v != nil && wanted(k) && !ofTLS(k) {
+			s[k] = fmt.Sprint(v)
+		}
+		section, _ := v.(map[any]any)
+		prefix, known := sections[k]
+		for k, v := range section {
+			if k := strings.ToLower(fmt.Sprint(k)); known && v != nil && slices.Contains(tlsFlags, k) {
+				s[prefix+k] = fmt.Sprint(v)
+			}
+		}
+	}
+	return s, nil
+}
+
+// parseFlags puts the sources together as etcd does (etcdmain/config.go, parse): with a
+// configuration file nothing else counts, else a flag wins over its variable.
+func parseFlags(argv, env []string, open func(path string) ([]byte, error)) (Flags, error) {
+	s := envSettings(env)
+	args := argSettings(argv)
+	maps.Copy(s, args)
+	file := s["config-file"]
+	if file != "" {
+		b, err := open(file)
+		if err != nil {
+			return Flags{}, fmt.Errorf("flags of etcd: read its --config-file %s: %w", file, err)
+		}
+		if s, err = fileSettings(b); err != nil {
+			return Flags{}, fmt.Errorf("flags of etcd: --config-file %s: %w", file, err)
+		}
+	}
+	f, err := s.flags()
+	if err != nil {
+		return Flags{}, fmt.Errorf("flags of etcd: %w", err)
+	}
+	f.ConfigFile, f.Sources = file, map[string]string{}
+	for name, value := range s {
+		switch _, typed := args[name]; {
+		case !wanted(name) || value == "":
+		case file != "":
+			f.Sources[name] = name + " in " + file
+		case typed:
+			f.Sources[name] = "--" + name
+		default:
+			f.Sources[name] = "ETCD_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
+		}
+	}
+	return f, nil
+}
+
+func (s settings) flags() (Flags, error) {
+	var errs []error
+	boolean := func(name string, def bool) bool {
+		v, ok := s[name]
+		if !ok {
+			return def
+		}
+		b, err := strconv.ParseBool(v)
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s: %q is neither true nor false", name, v))
+		}
+		return b
+	}
+	millis := func(name string, def time.Duration) time.Duration {
+		v, ok := s[name]
+		if !ok {
+			return def
+		}
+		n, err := strconv.ParseUint(v, 0, 32)
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s: %q is not a number of milliseconds", name, v))
+		}
+		return time.Duration(n) * time.Millisecond
+	}
+	str := func(name, def string) string {
+		if v := s[name]; v != "" {
+			return v
+		}
+		return def
+	}
+	urls := func(name, def string) (list []string) {
+		for u := range strings.SplitSeq(str(name, def), ",") {
+			if u = strings.TrimSpace(u); u != "" {
+				list = append(list, u)
+			}
+		}
+		return list
+	}
+	tls := func(p string) TLS {
+		return TLS{Cert: s[p+"cert-file"], Key: s[p+"key-file"], CA: s[p+"trusted-ca-file"],
+			ClientCert: s[p+"client-cert-file"], ClientKey: s[p+"client-key-file"],
+			CertAuth: boolean(p+"client-cert-auth", false), Auto: boolean(p+"auto-tls", false)}
+	}
+	f := Flags{
+		ForceNewCluster:  boolean("force-new-cluster", false),
+		UnsafeNoFsync:    boolean("unsafe-no-fsync", false),
+		PreVote:          boolean("pre-vote", true),
+		Name:             str("name", "default"),
+		WALDir:           str("wal-dir", ""),
+		ListenClientURLs: urls("listen-client-urls", "http://localhost:2379"),
+		ListenPeerURLs:   urls("listen-peer-urls", "http://localhost:2380"),
+		ListenHTTPURLs:   urls("listen-client-http-urls", ""),
+		Heartbeat:        millis("heartbeat-interval", 100*time.Millisecond),
+		Election:         millis("election-timeout", time.Second),
+	}
+	f.ClientURLs, f.ClientTLS, f.PeerTLS = urls("advertise-client-urls", ""), tls(""), tls("peer-")
+	f.DataDir = str("data-dir", f.Name+".etcd")
+	f.PeerURLs = urls("initial-advertise-peer-urls", "http://localhost:2380")
+	for _, m := range strings.Split(str("initial-cluster", ""), ",") {
+		if name, url, ok := strings.Cut(strings.TrimSpace(m), "="); ok {
+			if f.Cluster == nil {
+				f.Cluster = map[string][]string{}
+			}
+			f.Cluster[name] = append(f.Cluster[name], url)
+		}
+	}
+	f.Advertises = s["initial-advertise-peer-urls"] != ""
+	f.Joins = s["initial-cluster-state"] == "existing"
+	f.Founds = len(f.Cluster) < 2 && str("initial-cluster-state", "new") == "new" &&
+		s["discovery"]+s["discovery-srv"]+s["discovery-endpoints"] == ""
+	return f, errors.Join(errs...)
+}
+
+// flagReads reads the flags of each process by one goroutine at a time. A read may hang if the
+// process is stuck in the kernel or its configuration file is a pipe. Later callers wait for the
+// same read, so that only one goroutine is left behind.
+type flagReads struct {
+	mu  sync.Mutex
+	out map[StartID]*flagRead
+}
+
+type flagRead struct {
+	done chan struct{} // closed when f and err are set
+	f    Flags
+	err  error
+}
+
+// within is flagsOf with a deadline.
+func (r *flagReads) within(ctx context.Context, id StartID) (Flags, error) {
+	r.mu.Lock()
+	x := r.out[id]
+	if x == nil {
+		x = &flagRead{done: make(chan struct{})}
+		if r.out == nil {
+			r.out = map[StartID]*flagRead{}
+		}
+		r.out[id] = x
+		go func() {
+			x.f, x.err = flagsOf(id)
+			r.mu.Lock()
+			delete(r.out, id)
+			r.mu.Unlock()
+			close(x.done)
+		}()
+	}
+	r.mu.Unlock()
+	select {
+	case <-x.done:
+		return x.f, x.err
+	case <-ctx.Done():
+		return Flags{}, fmt.Errorf("flags of etcd, process %d: %w", id.PID, context.Cause(ctx))
+	}
+}
+
+// words reads a file of /proc/PID whose words end in a zero byte. ErrNotRunning: the process has
+// ended.
+func words(pid int, name string) ([]string, error) {
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, name))
+	if errors.Is(err, os.ErrNotExist) || errors.Is(err, unix.ESRCH) {
+		return nil, fmt.Errorf("flags of etcd: process %d has exited: %w", pid, ErrNotRunning)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("flags of etcd: %w", noAccess(err))
+	}
+	if len(b) == 0 {
+		return nil, nil
+	}
+	return strings.Split(strings.TrimSuffix(string(b), "\x00"), "\x00"), nil
+}
+
+// flagsOf reads the flags of a running process. ErrNotRunning: it has ended, or is about to.
+func flagsOf(id StartID) (Flags, error) {
+	// Read the environment first. An ending process shows an empty environment and command line, which
+	// would look like etcd's defaults. Every etcd has a command line, so finding one afterwards proves
+	// that the environment was real.
+	env, err := words(id.PID, "environ")
+	if err != nil {
+		return Flags{}, err
+	}
+	argv, err := words(id.PID, "cmdline")
+	if err != nil {
+		return Flags{}, err
+	}
+	if len(argv) == 0 {
+		return Flags{}, fmt.Errorf("flags of etcd: process %d is exiting: %w", id.PID, ErrNotRunning)
+	}
+	f, err := parseFlags(argv, env, func(path string) ([]byte, error) { return readIn(id.PID, path) })
+	if err != nil {
+		return Flags{}, err
+	}
+	if f.ConfigFile != "" && editedSince(id, f.ConfigFile) {
+		f.Advertises = false // its URLs may be meant for the next start
+	}
+	// Another process may have got the same PID meanwhile.
+	if _, now, err := stat(id.PID); err != nil || now != id {
+		return Flags{}, fmt.Errorf("flags of etcd: process %d just exited: %w", id.PID, ErrNotRunning)
+	}
+	return f, nil
+}
+
+// editedSince says whether a file of a process may have changed since that process started.
+func editedSince(id StartID, path string) bool {
+	base := "root"
+	if !filepath.IsAbs(path) {
+		base = "cwd"
+	}
+	var st unix.Stat_t
+	started, err := startedAt(id)
+	if err != nil || unix.Stat(fmt.Sprintf("/proc/%d/%s/%s", id.PID, base, path), &st) != nil {
+		return true
+	}
+	const precision = 20 * time.Millisecond // of the start's time
+	return time.Unix(st.Ctim.Unix()).After(started.Add(precision))
+}
+
+// readIn reads a file by the process's root (symbolic links stay inside) and working directory.
+func readIn(pid int, path string) ([]byte, error) {
+	base := fmt.Sprintf("/proc/%d/root", pid)
+	if !filepath.IsAbs(path) {
+		cwd, err := os.Readlink(fmt.Sprintf("/proc/%d/cwd", pid))
+		if err != nil {
+			return nil, noAccess(err)
+		}
+		path = filepath.Join(cwd, path)
+	}
+	root, err := unix.Open(base, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, noAccess(&os.PathError{Op: "open", Path: base, Err: err})
+	}
+	defer unix.Close(root)
+	how := &unix.OpenHow{Flags: unix.O_RDONLY | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT}
+	fd, err := unix.Openat2(root, path, how)
+	if err != nil {
+		return nil, noAccess(&os.PathError{Op: "openat2 (Linux 5.6)", Path: base + path, Err: err})
+	}
+	f := os.NewFile(uintptr(fd), base+path)
+	defer f.Close()
+	return io.ReadAll(io.LimitReader(f, 1<<20))
+}
+
+func noAccess(err error) error {
+	if errors.Is(err, os.ErrPermission) {
+		return fmt.Errorf("%w: %w", err, ErrNoAccess)
+	}
+	return err
+}

@@ -1,0 +1,253 @@
+package process
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+var (
+	// ErrSeveral says that more than one etcd runs here, so the data directory has to be given.
+	ErrSeveral = errors.New("more than one etcd runs on this machine")
+	// ErrElsewhere says that etcd's data directory has another path here, or none.
+	ErrElsewhere = errors.New("etcd sees other files than this process")
+	// ErrK3s says that the database belongs to k3s, which twok does not support.
+	ErrK3s = errors.New("k3s is not supported: its etcd is a part of the k3s process, " +
+		"and k3s moves the data of a removed member away")
+)
+
+// Local is an etcd of this machine.
+type Local struct {
+	PID      int // zero: it does not run, and this is the command that will start it
+	UID, GID int // of the process
+	Manager      // its systemd unit, or that it is in a pod
+	// DataDir is absolute, and a path of this process. It is empty if only a wrapper knows it.
+	DataDir string
+	WorkDir string // where the relative paths in Flags begin
+	Flags   Flags
+
+	OtherNetwork bool // it has its own network namespace, so its addresses may mean nothing here
+	Wrapped      bool // Flags are those of a wrapper, which may give etcd others
+}
+
+// FindLocal returns the running etcd of a data directory or, if dataDir is empty, the only etcd
+// that runs on this machine. It only reads /proc. Errors: ErrNotRunning, ErrSeveral, ErrNoAccess,
+// ErrElsewhere, ErrK3s.
+func FindLocal(ctx context.Context, dataDir string) (Local, error) {
+	if dataDir == "" {
+		var err error
+		if dataDir, err = onlyDataDir(); err != nil {
+			return Local{}, err
+		}
+	}
+	e, err := NewSignal(Config{DataDir: dataDir})
+	if err != nil {
+		return Local{}, err
+	}
+	return e.(Describer).Describe(ctx)
+}
+
+// Describer is an Etcd that says what its etcd is. Both modes are.
+type Describer interface {
+	// Describe returns the etcd that has the data open. Without one, signal mode returns
+	// ErrNotRunning, and supervise mode the command of the next start.
+	Describe(ctx context.Context) (Local, error)
+}
+
+func (s *signalled) Describe(ctx context.Context) (Local, error) {
+	s.mu.Lock()
+	s.observe(true)
+	p := s.p
+	s.mu.Unlock()
+	switch {
+	case p.Err != nil:
+		return Local{}, p.Err
+	case !p.Running:
+		return Local{}, ErrNotRunning
+	}
+	return s.describe(ctx, p.StartID)
+}
+
+func (s *supervisor) Describe(ctx context.Context) (Local, error) {
+	if id, has, _ := s.etcd(); has {
+		if l, err := s.describe(ctx, id); !errors.Is(err, ErrNotRunning) {
+			return l, err
+		}
+	}
+	return Commanded(s.cfg.Argv, s.cfg.Env)
+}
+
+// Commanded describes the etcd that a command would start. env nil: this process's environment.
+func Commanded(argv, env []string) (Local, error) {
+	s := &supervisor{watcher: &watcher{cfg: Config{Argv: argv, Env: env}}}
+	if isK3s(argv[0]) {
+		return Local{}, ErrK3s
+	}
+	f, err := s.told()
+	if err != nil {
+		return Local{}, err
+	}
+	l := Local{UID: os.Geteuid(), GID: os.Getegid(), Flags: f, Wrapped: s.wrapped()}
+	if l.WorkDir, err = os.Getwd(); err != nil {
+		return Local{}, fmt.Errorf("etcd's working directory: %w", err)
+	}
+	if !l.Wrapped || f.Sources["data-dir"] != "" {
+		l.DataDir = l.Path(f.DataDir)
+	}
+	return l, nil
+}
+
+// Path makes a path in etcd's flags absolute. An empty path stays empty.
+func (l Local) Path(path string) string {
+	if path == "" || filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(l.WorkDir, path)
+}
+
+func (w *watcher) describe(ctx context.Context, id StartID) (Local, error) {
+	if IsK3s(id.PID) {
+		return Local{}, fmt.Errorf("process %d: %w", id.PID, ErrK3s)
+	}
+	proc := fmt.Sprintf("/proc/%d", id.PID)
+	l := Local{PID: id.PID}
+	var errs [5]error
+	l.DataDir, errs[0] = filepath.Abs(w.cfg.DataDir)
+	l.WorkDir, errs[1] = os.Readlink(proc + "/cwd")
+	l.Manager, errs[2] = ManagerOf(id.PID)
+	var st unix.Stat_t
+	errs[3] = unix.Stat(proc, &st)
+	l.UID, l.GID = int(st.Uid), int(st.Gid)
+	theirs, err := os.Readlink(proc + "/ns/net")
+	ours, _ := os.Readlink("/proc/self/ns/net") // a kernel without namespaces has neither
+	l.OtherNetwork = err == nil && theirs != ours
+	// The flags come last, because their reader notices that the process has ended meanwhile.
+	if l.Flags, errs[4] = w.reads.within(ctx, id); errs[4] != nil {
+		return Local{}, errs[4]
+	}
+	if err := errors.Join(errs[:]...); err != nil {
+		return Local{}, fmt.Errorf("etcd, process %d: %w", id.PID, noAccess(err))
+	}
+	return l, nil
+}
+
+// IsK3s says whether a process is k3s. Anybody may read a command line.
+func IsK3s(pid int) bool {
+	argv, err := words(pid, "cmdline")
+	return err == nil && len(argv) > 0 && isK3s(argv[0])
+}
+
+// isK3s takes the first word of a command line, which k3s overwrites with "PATH/k3s server".
+func isK3s(first string) bool {
+	program, _, _ := strings.Cut(first, " ")
+	return slices.Contains([]string{"k3s", "k3s-server"}, filepath.Base(program))
+}
+
+// holder is a process that has an etcd database open, or is called etcd and cannot be looked into.
+type holder struct {
+	pid int
+	dir string // as the process sees it; empty: not known
+	db  inode
+}
+
+// onlyDataDir returns the data directory of the one etcd that runs here.
+func onlyDataDir() (string, error) {
+	all, err := holders()
+	if err != nil {
+		return "", fmt.Errorf("find etcd: %w", err)
+	}
+	if len(all) == 0 {
+		return "", ErrNotRunning
+	}
+	if len(all) > 1 {
+		var each []string
+		for _, h := range all {
+			if h.dir == "" {
+				h.dir = "a directory that this user cannot see"
+			}
+			each = append(each, fmt.Sprintf("process %d on %s", h.pid, h.dir))
+		}
+		return "", fmt.Errorf("%w: %s", ErrSeveral, strings.Join(each, ", "))
+	}
+	h := all[0]
+	if h.dir == "" {
+		return "", fmt.Errorf("etcd is process %d: %w", h.pid, ErrNoAccess)
+	}
+	if here, err := inodeAt(filepath.Join(h.dir, database)); err != nil || here != h.db {
+		return "", fmt.Errorf("%w: process %d has its data in %s, which is not that directory here",
+			ErrElsewhere, h.pid, h.dir)
+	}
+	return h.dir, nil
+}
+
+const database = "/member/snap/db"
+
+// holders returns one process for each etcd database that is open for writing.
+func holders() (all []holder, err error) {
+	f, err := newFinder("")
+	if err != nil {
+		return nil, err
+	}
+	entries, err := os.ReadDir("/proc")
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		pid, err := strconv.Atoi(e.Name())
+		if err != nil || pid == f.pid {
+			continue
+		}
+		h, ok, err := f.holder(pid)
+		switch {
+		case errors.Is(err, os.ErrPermission):
+			if calledEtcd(pid) {
+				all = append(all, holder{pid: pid})
+			}
+		case unlessGone(err) != nil:
+			return nil, err
+		case ok && !slices.ContainsFunc(all, func(o holder) bool { return o.db == h.db }):
+			all = append(all, h)
+		}
+	}
+	return all, nil
+}
+
+func (f *finder) holder(pid int) (holder, bool, error) {
+	fds := fmt.Sprintf("/proc/%d/fd/", pid)
+	entries, err := os.ReadDir(fds)
+	if err != nil {
+		return holder{}, false, err
+	}
+	for _, e := range entries {
+		path, err := os.Readlink(fds + e.Name())
+		if unlessGone(err) != nil {
+			return holder{}, false, err
+		}
+		dir, isDB := strings.CutSuffix(path, database)
+		if !isDB {
+			continue
+		}
+		db, err := inodeAt(fds + e.Name())
+		if err != nil {
+			return holder{}, false, err
+		}
+		if _, writes, err := f.look(pid, map[inode]bool{db: true}); writes || err != nil {
+			return holder{pid, dir, db}, writes, err
+		}
+	}
+	return holder{}, false, nil
+}
+
+// calledEtcd says whether a command line is that of an etcd server, and not of its proxies.
+func calledEtcd(pid int) bool {
+	argv, err := words(pid, "cmdline")
+	return err == nil && len(argv) > 0 && filepath.Base(argv[0]) == "etcd" &&
+		(len(argv) == 1 || strings.HasPrefix(argv[1], "-"))
+}

@@ -1,0 +1,180 @@
+package process
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Next is what the next start of etcd will run, compared with the etcd that runs now.
+type Next struct {
+	// Version is the program's version, if it accepts its flags. Empty: the program is not etcd
+	// itself, or it is not known what will be run.
+	Version string
+	// Err: the program cannot be run, or does not take its flags.
+	Err error
+	// Changed lists what was replaced or modified since the running etcd was started.
+	Changed []string
+}
+
+// command is a program with its arguments, as a process sees its path.
+type command struct {
+	program string
+	args    []string
+}
+
+func (s *supervisor) Next(ctx context.Context, _ Service) Next {
+	program, err := exec.LookPath(s.cfg.Argv[0])
+	if err == nil {
+		program, err = filepath.Abs(program) // try looks for it below the root of etcd's process
+	}
+	told, terr := s.told()
+	if err != nil || terr != nil {
+		return Next{} // Command reports the error
+	}
+	id, _, ok := s.etcd()
+	if !ok {
+		id = StartID{}
+	}
+	file := Local{WorkDir: resolved(".")}.Path(told.ConfigFile)
+	return s.try(ctx, id, command{program, s.cfg.Argv[1:]}, []string{file})
+}
+
+func (s *signalled) Next(ctx context.Context, unit Service) Next {
+	p := s.Process()
+	program, err := os.Readlink(exeOf(p.PID))
+	argv, aerr := words(p.PID, "cmdline")
+	if !p.Running || err != nil || aerr != nil || len(argv) == 0 {
+		return Next{} // other checks report this
+	}
+	c := command{strings.TrimSuffix(program, " (deleted)"), argv[1:]}
+	var changed []string
+	if unit.Reload {
+		changed = append(changed,
+			"the files of "+unit.Name+", which systemd has not read yet (systemctl daemon-reload)")
+	}
+	w := strings.Fields(unit.Command)
+	if len(w) > 0 && unit.Command != strings.Join(argv, " ") && !strings.Contains(unit.Command, "$") {
+		// A wrapper has another command than the etcd that it started.
+		if _, err := s.vers.of(ctx, fmt.Sprintf("/proc/%d/root%s", p.PID, unit.Program)); err == nil {
+			c = command{unit.Program, w[1:]}
+			changed = append(changed, "the command of "+unit.Name)
+		}
+	}
+	// The check etcd-environment reports a unit that reads the agent's settings.
+	files := slices.DeleteFunc(slices.Clone(unit.Files),
+		func(file string) bool { return file == AgentSettings })
+	if f, err := s.reads.within(ctx, p.StartID); err == nil {
+		cwd, _ := os.Readlink(fmt.Sprintf("/proc/%d/cwd", p.PID)) // without it try skips a relative path
+		files = append(files, Local{WorkDir: cwd}.Path(f.ConfigFile))
+	}
+	n := s.try(ctx, p.StartID, c, files)
+	n.Changed = append(changed, n.Changed...)
+	return n
+}
+
+// try looks at a command without starting it, beside the etcd that runs.
+func (w *watcher) try(ctx context.Context, id StartID, c command, files []string) Next {
+	root := ""
+	if id.PID != 0 {
+		root = fmt.Sprintf("/proc/%d/root", id.PID)
+	}
+	var n Next
+	path := filepath.Join(root, c.program)
+	if _, err := os.Stat(path); err != nil {
+		if _, gone := os.Stat(root + "/"); gone != nil { // etcd has ended, or cannot be looked into
+			err = fmt.Errorf("%w: %w", ErrUntried, err)
+		}
+		n.Err = fmt.Errorf("the program that is started next: %w", err)
+		return n
+	}
+	v, err := w.vers.of(ctx, path)
+	if err != nil {
+		if errors.Is(err, ErrUntried) {
+			n.Err = err
+		}
+		return n // else a wrapper
+	}
+	if n.Err = w.vers.takes(ctx, path, c.args); n.Err != nil {
+		return n
+	}
+	n.Version = v
+	if id.PID == 0 {
+		return n
+	}
+	now, err := inodeAt(exeOf(id.PID))
+	file, ferr := inodeAt(path)
+	if err == nil && ferr == nil && now != file {
+		n.Changed = append(n.Changed, fmt.Sprintf("%s (etcd %s now)", c.program, v))
+	}
+	started, err := startedAt(id)
+	for _, f := range files {
+		var st unix.Stat_t
+		if err == nil && filepath.IsAbs(f) && unix.Stat(filepath.Join(root, f), &st) == nil &&
+			time.Unix(st.Ctim.Unix()).After(started) {
+			n.Changed = append(n.Changed, f)
+		}
+	}
+	return n
+}
+
+// takes says whether an etcd takes a command line. It reads all of its flags before it prints its
+// version, and starts nothing then.
+func (v *versions) takes(ctx context.Context, exe string, args []string) error {
+	isVersion := func(a string) bool { return strings.HasPrefix(strings.TrimLeft(a, "-"), "version") }
+	if slices.ContainsFunc(args, isVersion) {
+		return nil // --version=false would start it
+	}
+	file, err := keyOf(exe)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrUntried, err)
+	}
+	key := taken{file, strings.Join(args, "\x00")}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.taken == key {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, exe, append([]string{"--version"}, args...)...)
+	cmd.Env = []string{}
+	cmd.WaitDelay = time.Second
+	out, err := cmd.Output()
+	if err == nil {
+		v.taken = key
+		return nil
+	}
+	if err := untried(ctx, err); err != nil {
+		return err
+	}
+	var exit *exec.ExitError
+	if errors.As(err, &exit) {
+		out = append(exit.Stderr, out...)
+	}
+	first, _, _ := bytes.Cut(bytes.TrimSpace(out), []byte("\n"))
+	return fmt.Errorf("etcd does not take its command line: %w: %s", err, first)
+}
+
+func startedAt(id StartID) (time.Time, error) {
+	b, err := os.ReadFile("/proc/uptime")
+	if err != nil {
+		return time.Time{}, err
+	}
+	up, err := strconv.ParseFloat(strings.Fields(string(b))[0], 64)
+	if err != nil {
+		return time.Time{}, err
+	}
+	const ticks = 100 // a second, on every architecture that Go knows
+	return time.Now().Add(-time.Duration((up - float64(id.Ticks)/ticks) * float64(time.Second))), nil
+}

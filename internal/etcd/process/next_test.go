@@ -1,0 +1,103 @@
+package process
+
+import (
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+
+	"twok/testing/lab"
+)
+
+// What the next start will run is tried while etcd runs: half an upgrade, a unit with a typo that
+// nobody has started yet, and a configuration file that was changed are noticed.
+func TestNextStart(t *testing.T) {
+	s := lab.NewNode(t, "3.7")
+	program := filepath.Join(t.TempDir(), "etcd")
+	install := func(minor string) {
+		t.Helper()
+		b, err := os.ReadFile(lab.Binary(t, minor))
+		if err == nil {
+			err = os.WriteFile(program+".new", b, 0o755)
+		}
+		if err == nil {
+			err = os.Rename(program+".new", program)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	install("3.7")
+	s.Program = program
+	e := newSignalled(t, s)
+	ctx := lab.Context(t)
+	if n := e.Next(ctx, Service{}); !reflect.DeepEqual(n, Next{}) {
+		t.Errorf("without an etcd: %+v", n)
+	}
+	s.Start()
+	s.Serving()
+	unit := Service{Name: "etcd.service", Program: program, Command: strings.Join(s.Command(), " ")}
+	for name, u := range map[string]Service{"no unit": {}, "its unit": unit} {
+		if n := e.Next(ctx, u); n.Err != nil || !strings.HasPrefix(n.Version, "3.7.") || len(n.Changed) > 0 {
+			t.Errorf("%s: %+v", name, n)
+		}
+	}
+	other := unit
+	other.Command += " --max-txn-ops 200"
+	if n := e.Next(ctx, other); n.Err != nil || !reflect.DeepEqual(n.Changed, []string{"the command of etcd.service"}) {
+		t.Errorf("another command: %+v", n)
+	}
+	other.Command += " --nmae b"
+	if n := e.Next(ctx, other); n.Err == nil || !strings.Contains(n.Err.Error(), "not defined: -nmae") {
+		t.Errorf("a typo: %+v", n)
+	}
+	read := filepath.Join(t.TempDir(), "etcd.env")
+	if err := os.WriteFile(read, []byte("ETCD_NAME=a\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if n := e.Next(ctx, Service{Files: []string{read}}); n.Err != nil || !reflect.DeepEqual(n.Changed, []string{read}) {
+		t.Errorf("a newer file: %+v", n)
+	}
+	if n := e.Next(ctx, Service{Name: "etcd.service", Reload: true}); len(n.Changed) != 1 || !strings.Contains(n.Changed[0], "daemon-reload") {
+		t.Errorf("a unit that was not read again: %+v", n)
+	}
+	install("3.7")
+	if n := e.Next(ctx, unit); n.Err != nil || len(n.Changed) != 1 || !strings.HasPrefix(n.Changed[0], program+" (etcd 3.7.") {
+		t.Errorf("an upgrade: %+v", n)
+	}
+	if err := os.Remove(program); err != nil {
+		t.Fatal(err)
+	}
+	if n := e.Next(ctx, unit); n.Err == nil || !strings.Contains(n.Err.Error(), program) {
+		t.Errorf("no program: %+v", n)
+	}
+}
+
+// In supervise mode the agent's own command is tried, also before anything runs.
+func TestNextStartOfSupervisor(t *testing.T) {
+	s := lab.NewNode(t, "3.7")
+	for flag, says := range map[string]string{"--max-txn-ops=200": "", "--max-txn-osp=200": "not defined: -max-txn-osp"} {
+		e, err := NewSupervisor(config(t, s, flag))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if n := e.Next(t.Context(), Service{}); (n.Err != nil) != (says != "") || n.Err != nil && !strings.Contains(n.Err.Error(), says) {
+			t.Errorf("%s: %+v", flag, n)
+		}
+	}
+}
+
+func TestParseService(t *testing.T) {
+	got := parseService(`Restart=on-abnormal
+EnvironmentFiles=/etc/default/etcd (ignore_errors=yes)
+EnvironmentFiles=/etc/etcd.env (ignore_errors=no)
+ExecStart={ path=/usr/bin/etcd ; argv[]=/usr/bin/etcd --name a $DAEMON_ARGS ; ignore_errors=no ; start_time=[n/a] ; stop_time=[n/a] ; pid=0 ; code=(null) ; status=0/0 }
+NeedDaemonReload=yes
+`)
+	want := Service{Restart: "on-abnormal", Program: "/usr/bin/etcd", Command: "/usr/bin/etcd --name a $DAEMON_ARGS",
+		Files: []string{"/etc/default/etcd", "/etc/etcd.env"}, Reload: true}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("%+v", got)
+	}
+}

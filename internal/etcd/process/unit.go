@@ -1,0 +1,165 @@
+package process
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Manager is who starts the etcd of a process, as far as its control group tells. The zero value:
+// nobody can tell.
+type Manager struct {
+	Pod  bool   // a kubelet
+	Unit string // a unit of the system's systemd
+}
+
+// ManagerOf reads the control group of a process, which is named after the pod or the unit.
+func ManagerOf(pid int) (Manager, error) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
+	by := managerOf(string(text))
+	if err != nil || by != (Manager{}) {
+		return by, err
+	}
+	// Under cgroup v2 a container sees only the path from its own group: "/" or "/../CONTAINER".
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // without these it stays unknown
+	mounts, _ := os.ReadFile(fmt.Sprintf("/proc/%d/mountinfo", pid))
+	return Manager{Pod: isContainerOfPod(string(text), string(status), string(mounts))}, nil
+}
+
+var (
+	// podGroup is the control group of a pod, which has the pod's UID in its name.
+	podGroup = regexp.MustCompile(`kubepods|pod[0-9a-f_-]{32,36}\b`)
+	// kubeletsMount is a line of mountinfo for a file that a kubelet puts into each container.
+	kubeletsMount = regexp.MustCompile(
+		`(?m)/[0-9a-f-]{32,36}/(etc-hosts /etc/hosts|containers/\S+ /dev/termination-log) `)
+)
+
+// isContainerOfPod says whether a process has a kubelet's mounts, and is either in another
+// container than this process or the one that the runtime started. A kubelet does not restart what
+// a shell in this container has started.
+func isContainerOfPod(cgroup, status, mountinfo string) bool {
+	own := strings.Contains(cgroup, ":/../") || strings.Contains(status, "\nPPid:\t0\n")
+	return own && kubeletsMount.MatchString(mountinfo)
+}
+
+// managerOf reads /proc/PID/cgroup: lines that end in a path, like 0::/system.slice/etcd.service.
+func managerOf(cgroup string) Manager {
+	for line := range strings.Lines(cgroup) {
+		_, place, _ := strings.Cut(strings.TrimSpace(line), ":/")
+		switch {
+		case podGroup.MatchString(place):
+			return Manager{Pod: true}
+		case strings.Contains(place, "user@"): // a unit of a user's own systemd
+		case strings.HasSuffix(place, ".service"):
+			return Manager{Unit: path.Base(place)}
+		}
+	}
+	return Manager{}
+}
+
+// Service is what systemd says of a unit.
+type Service struct {
+	Name             string
+	Restart          string   // Restart=
+	Program, Command string   // of ExecStart=; words joined by blanks, variables not expanded
+	StartLimit       string   // TimeoutStartSec= of a unit that waits for etcd to be ready, or empty
+	Files            []string // EnvironmentFile=
+	Reload           bool     // its files have changed since systemd read them
+	Dependents       []string // services that systemd stops or restarts together with this one
+	Conflicts        []string // services whose start stops this one
+}
+
+// AskSystemd asks for a unit of the system.
+func AskSystemd(ctx context.Context, unit string) (Service, error) {
+	out, err := exec.CommandContext(ctx, "systemctl", "show",
+		"--property=Restart,ExecStart,EnvironmentFiles,NeedDaemonReload,Type,TimeoutStartUSec,"+
+			"RequiredBy,RequisiteOf,BoundBy,ConsistsOf,Conflicts", unit).Output()
+	s := parseService(string(out))
+	s.Name = unit
+	var exit *exec.ExitError
+	switch {
+	case errors.As(err, &exit):
+		said := strings.Join(strings.Fields(string(exit.Stderr)), " ")
+		err = fmt.Errorf("systemctl show %s: %w: %s", unit, err, said)
+	case err == nil && s.Restart == "":
+		err = fmt.Errorf("systemctl show %s says %q", unit, out)
+	}
+	return s, err
+}
+
+// parseService reads lines like
+//
+//	ExecStart={ path=/usr/bin/etcd ; argv[]=/usr/bin/etcd --name a ; ignore_errors=no ; … }
+//	EnvironmentFiles=/etc/default/etcd (ignore_errors=yes)
+func parseService(show string) Service {
+	var s Service
+	notify := false
+	for line := range strings.Lines(show) {
+		name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+		switch name {
+		case "Restart":
+			s.Restart = value
+		case "Type":
+			notify = strings.HasPrefix(value, "notify")
+		case "TimeoutStartUSec":
+			s.StartLimit = value
+		case "RequiredBy", "RequisiteOf", "BoundBy", "ConsistsOf":
+			s.Dependents = withServices(s.Dependents, value)
+		case "Conflicts":
+			s.Conflicts = withServices(s.Conflicts, value)
+		case "NeedDaemonReload":
+			s.Reload = value == "yes"
+		case "EnvironmentFiles":
+			file, _, _ := strings.Cut(value, " (")
+			s.Files = append(s.Files, file)
+		case "ExecStart":
+			_, path, _ := strings.Cut(value, "path=")
+			s.Program, path, _ = strings.Cut(path, " ; argv[]=")
+			s.Command, _, _ = strings.Cut(path, " ; ignore_errors=")
+		}
+	}
+	if !notify || s.StartLimit == "infinity" {
+		s.StartLimit = ""
+	}
+	return s
+}
+
+// withServices adds the services of a list of units, in order and each once.
+func withServices(services []string, units string) []string {
+	for _, unit := range strings.Fields(units) {
+		if strings.HasSuffix(unit, ".service") {
+			services = append(services, unit)
+		}
+	}
+	slices.Sort(services)
+	return slices.Compact(services)
+}
+
+// AgentSettings is the file of variables that the shipped units give to the agent.
+const AgentSettings = "/etc/twok/agent.env"
+
+// HasVariable says whether a process was started with a variable.
+func HasVariable(pid int, name string) (bool, error) {
+	environ, err := words(pid, "environ")
+	has := func(variable string) bool { return strings.HasPrefix(variable, name+"=") }
+	return slices.ContainsFunc(environ, has), err
+}
+
+// startUnit asks systemd to start a unit, which does nothing to one that runs or is starting.
+func startUnit(ctx context.Context, unit string) error {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "systemctl", "start", "--no-block", "--no-ask-password", unit)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		said := strings.Join(strings.Fields(string(out)), " ")
+		return fmt.Errorf("systemctl start %s: %w: %s", unit, err, said)
+	}
+	return nil
+}

@@ -1,0 +1,106 @@
+package settings
+
+import (
+	"context"
+	"errors"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	etcdprocess "twok/internal/etcd/process"
+)
+
+// hiddenInterval is the time between two searches for an etcd that runs and cannot be read.
+const hiddenInterval = 30 * time.Second
+
+// Optional follows the local etcd for `twok leader`, which also works where it cannot see that
+// process. What was taken stays while etcd is down. Safe for concurrent use.
+type Optional struct {
+	mu    sync.Mutex
+	err   error // why the last search found no etcd
+	given Access
+	pid   int
+	etcd  *etcdprocess.Local
+	last  Settings
+}
+
+// Resolve returns what to take from etcd, which may be nothing, and why no etcd is seen now.
+func (o *Optional) Resolve(ctx context.Context, given Access) (s Settings, unseen error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.given = given
+	o.last = o.find(ctx)
+	return o.last, o.err
+}
+
+// Await returns when Resolve would give another result than at its last call, or when ctx ends.
+func (o *Optional) Await(ctx context.Context) {
+	for changed, wait := false, rarely; !changed; changed, wait = o.changed(ctx) {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(wait):
+		}
+	}
+}
+
+// changed searches for etcd unless the one that was read still runs.
+func (o *Optional) changed(ctx context.Context) (bool, time.Duration) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	runs := o.pid != 0 && !errors.Is(syscall.Kill(o.pid, 0), syscall.ESRCH)
+	if runs && len(o.last.Problems) == 0 { // otherwise a file may have been put right
+		return false, rarely
+	}
+	changed := !o.find(ctx).Same(o.last)
+	if runs || o.err != nil && !errors.Is(o.err, etcdprocess.ErrNotRunning) {
+		return changed, hiddenInterval
+	}
+	return changed, rarely
+}
+
+func (o *Optional) find(ctx context.Context) Settings {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	dir := o.given.DataDir
+	if dir == "" && o.etcd != nil {
+		dir = o.etcd.DataDir // while it restarts, another etcd of this machine may be the only one
+	}
+	if dir == "" && errors.Is(o.err, etcdprocess.ErrSeveral) {
+		return Settings{}
+	}
+	var l etcdprocess.Local
+	if l, o.err = etcdprocess.FindLocal(ctx, dir); o.err == nil {
+		o.etcd = &l
+	}
+	if o.pid = l.PID; o.etcd == nil {
+		return Settings{}
+	}
+	return ForLeader(*o.etcd, o.given)
+}
+
+// ForLeader is Take for `twok leader`. It takes nothing from an etcd that has none of its ports at
+// the given client URL, because that URL leads to another one.
+func ForLeader(l etcdprocess.Local, given Access) (s Settings) {
+	e := Of(l)
+	own := strings.TrimSuffix(given.Client.URL, "/")
+	atPort := func(u *url.URL) bool { return strings.HasSuffix(own, ":"+u.Port()) }
+	if l.OtherNetwork || own != "" && !slices.ContainsFunc(parse(e.Client.Listen), atPort) {
+		return s
+	}
+	e.Election = 0
+	s = Take(e, given)
+	for _, u := range parse(l.Flags.ListenHTTPURLs) {
+		port, err := strconv.Atoi(u.Port())
+		if err == nil && given.MetricsPort == 0 {
+			s.Values.MetricsPort = port
+			s.list("metrics-port", u.Port(), e.source("listen-client-http-urls"))
+			break
+		}
+	}
+	return s
+}

@@ -1,0 +1,20 @@
+// Package systemd installs a command of twok as a systemd service, and removes it again.
+//
+//	unit, err := service.Shipped("systemd/twok-agent.service", program)
+//	settings, err := service.ReadSettings("/etc/twok/agent.env")
+//	plan := &service.Plan{Name: "twok-agent.service", Unit: unit, Settings: settings, ...}
+//	trial, err := plan.Try()          // runs the command's own check as the service's user
+//	changed, err := plan.Apply(ctx, os.Stderr)
+//	state, err := service.Wait(ctx, plan.Name, os.Stderr, ready)
+//
+// What a command needs is for its caller to say. This package knows files, users and systemd.
+//
+// Invariants:
+//
+//  1. Making, printing and trying a [Plan] changes no setting and no unit.
+//  2. A file is replaced as a whole, and has its owner and mode before it has its name.
+//  3. Apply can be repeated after any interruption. It restarts a service only if the process is
+//     older than its unit, its settings or its program.
+//  4. No secret is printed, and none is written to a file that others can read.
+//  5. Nothing here deletes data.
+package systemd

@@ -1,0 +1,189 @@
+package systemd
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// Plan is all that installing a service writes and starts.
+type Plan struct {
+	Name     string // of the unit
+	Program  string
+	User     Account
+	Unit     *Unit
+	Settings *Settings
+	Files    []File   // certificates and secrets
+	DropIns  []File   // for other units
+	Dirs     []string // that the service writes; they are created if they are missing
+	Obsolete []string // files to remove
+	// Replaces are units that are stopped and disabled, in this order, before this one starts.
+	// Those of twok are removed.
+	Replaces []string
+	// StandIn is one of Replaces that its drop-in makes a second name of this unit, or empty.
+	StandIn string
+}
+
+func (p *Plan) unitFile() File {
+	return File{Path: filepath.Join(UnitDir, p.Name), Data: []byte(p.Unit.String())}
+}
+
+// files are in the order of writing: nothing names a file that is not there yet.
+func (p *Plan) files() []File {
+	settings := File{Path: p.Settings.Path, Data: []byte(p.Settings.text(false)), Secrecy: RootOnly}
+	return slices.Concat(p.Files, []File{settings}, p.DropIns, []File{p.unitFile()})
+}
+
+// Print shows what Apply would write and run, without any secret.
+func (p *Plan) Print(w io.Writer) error {
+	var b strings.Builder
+	for _, f := range p.files() {
+		mode, owner := f.access(p.User)
+		fmt.Fprintf(&b, "==> %s (mode %04o, owner %s)\n", f.Path, mode, owner.Name)
+		switch {
+		case f.Path == p.Settings.Path:
+			b.WriteString(p.Settings.text(true))
+		case f.From != "":
+			fmt.Fprintf(&b, "(a copy of %s)\n", f.From)
+		case p.has(f.Path):
+			b.WriteString("(not shown)\n")
+		default:
+			b.Write(f.Data)
+		}
+		b.WriteString("\n")
+	}
+	b.WriteString("==> commands\n")
+	if p.User.Missing {
+		fmt.Fprintln(&b, "useradd --system", p.User.Name)
+	}
+	for _, path := range slices.Concat(p.Obsolete, p.retired()) {
+		fmt.Fprintln(&b, "rm -f", path)
+	}
+	fmt.Fprintf(&b, "systemctl daemon-reload\nsystemctl enable %s\n", p.Name)
+	for _, unit := range p.Replaces {
+		fmt.Fprintln(&b, "systemctl disable --now", unit)
+	}
+	fmt.Fprintf(&b, "systemctl restart %s  # unless it already runs with all this\n", p.Name)
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// Apply writes the files and starts the service, and logs each step. It says whether it changed a
+// file or started anything. The user must exist.
+func (p *Plan) Apply(ctx context.Context, log io.Writer) (changed bool, err error) {
+	if changed, err = p.writeFiles(log); err != nil {
+		return changed, err
+	}
+	if err := removeFiles(log, p.Obsolete); err != nil {
+		return changed, err
+	}
+	if err := systemctl(ctx, log, "daemon-reload"); err != nil {
+		return changed, err
+	}
+	if err := systemctl(ctx, log, "enable", p.Name); err != nil {
+		return changed, err
+	}
+	// From here on an interruption could leave the machine without its etcd.
+	ctx = context.WithoutCancel(ctx)
+	for _, unit := range p.Replaces {
+		if err := p.replace(ctx, log, unit); err != nil {
+			return changed, err
+		}
+	}
+	s, err := Show(ctx, p.Name)
+	if err == nil && !p.current(s) {
+		changed, err = true, systemctl(ctx, log, "restart", p.Name)
+	}
+	if retired := p.retired(); err == nil && len(retired) > 0 {
+		err = errors.Join(removeFiles(log, retired), systemctl(ctx, log, "daemon-reload"))
+	}
+	return changed, err
+}
+
+// replace stops a unit, unless it is the stand-in already, whose stop would stop this service.
+func (p *Plan) replace(ctx context.Context, log io.Writer, unit string) error {
+	if unit != p.StandIn {
+		return disable(ctx, log, unit)
+	}
+	s, err := Show(ctx, unit)
+	if err != nil || s.Sub == "exited" {
+		return err
+	}
+	if err := systemctl(ctx, log, "disable", unit); err != nil {
+		return err
+	}
+	return stopAlone(ctx, log, unit)
+}
+
+// retired are the files of twok's own units among those that are replaced.
+func (p *Plan) retired() (paths []string) {
+	for _, unit := range p.Replaces {
+		if strings.HasPrefix(unit, "twok-") {
+			paths = append(paths, filepath.Join(UnitDir, unit))
+		}
+	}
+	return paths
+}
+
+func (p *Plan) writeFiles(log io.Writer) (changed bool, err error) {
+	for _, dir := range p.Dirs {
+		if err := MakeDir(dir, 0o700, p.User); err != nil {
+			return false, err
+		}
+	}
+	for _, f := range p.files() {
+		if err := MakeDir(filepath.Dir(f.Path), 0o755, Root); err != nil {
+			return changed, err
+		}
+		if err := backUp(log, f); err != nil {
+			return changed, err
+		}
+		mode, owner := f.access(p.User)
+		wrote, err := write(f.Path, f.Data, mode, owner)
+		if err != nil {
+			return changed, err
+		}
+		if changed = changed || wrote; wrote && f.From != "" {
+			fmt.Fprintf(log, "wrote %s, a copy of %s\n", f.Path, f.From)
+		} else if wrote {
+			fmt.Fprintln(log, "wrote", f.Path)
+		}
+	}
+	return changed, letIn(filepath.Dir(p.Settings.Path))
+}
+
+// backUp keeps a unit or drop-in that a person wrote. systemd ignores the copy.
+func backUp(log io.Writer, f File) error {
+	old, err := os.ReadFile(f.Path)
+	switch {
+	case !below(f.Path, UnitDir), errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil || bytes.HasPrefix(old, []byte(header)):
+		return err
+	}
+	fmt.Fprintf(log, "kept the former %s as %[1]s.bak\n", f.Path)
+	_, err = write(f.Path+".bak", old, 0o600, Root)
+	return err
+}
+
+// current says whether the unit's process was started with today's program, unit and settings.
+func (p *Plan) current(s State) bool {
+	running, err := os.Stat(fmt.Sprintf("/proc/%d/exe", s.PID))
+	program, perr := os.Stat(p.Program)
+	if s.Active != "active" || err != nil || perr != nil || !os.SameFile(running, program) {
+		return false
+	}
+	for _, path := range []string{p.Settings.Path, p.unitFile().Path} {
+		if info, err := os.Stat(path); err != nil || info.ModTime().After(s.Started) {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,144 @@
+package systemd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+)
+
+// Removal is all that removing a service stops and deletes.
+type Removal struct {
+	Units   []string // they are stopped and disabled, and their files in UnitDir are deleted
+	DropIns []string // that were given to other units
+	Files   []string // further files to delete
+	Restore string   // a unit that takes over from them, or empty
+}
+
+// killAll ends a supervising agent together with its etcd. An orderly stop may hand over to the
+// other member first, and no agent would be left here to rejoin.
+const killAll = "[Service]\nKillMode=control-group\nKillSignal=SIGKILL\nSuccessExitStatus=SIGKILL\n"
+
+func (r Removal) paths() []string {
+	paths := slices.Concat(r.DropIns, r.Files)
+	for _, unit := range r.Units {
+		paths = append(paths, filepath.Join(UnitDir, unit))
+	}
+	return paths
+}
+
+// Print shows what Apply would run.
+func (r Removal) Print(w io.Writer) error {
+	var b strings.Builder
+	for _, unit := range r.Units {
+		fmt.Fprintln(&b, "systemctl disable --now", unit)
+	}
+	if r.Restore != "" {
+		fmt.Fprintln(&b, "systemctl enable --now", r.Restore)
+	}
+	for _, path := range r.paths() {
+		fmt.Fprintln(&b, "rm -f", path)
+	}
+	b.WriteString("systemctl daemon-reload\n")
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// Apply removes the service, and logs each step. It does not wait for Restore to be ready. The
+// units' files go last, so that a removal that failed can be repeated.
+func (r Removal) Apply(ctx context.Context, log io.Writer) error {
+	ctx = context.WithoutCancel(ctx) // an interruption could leave the machine without its etcd
+	var temporary []string
+	if r.Restore != "" {
+		for _, unit := range r.Units {
+			path := filepath.Join("/run/systemd/system", unit+".d", "zz-twok-remove.conf")
+			if err := MakeDir(filepath.Dir(path), 0o755, Root); err != nil {
+				return err
+			}
+			if _, err := write(path, []byte(killAll), 0o644, Root); err != nil {
+				return err
+			}
+			temporary = append(temporary, path)
+		}
+		err := errors.Join(systemctl(ctx, log, "daemon-reload"),
+			systemctl(ctx, log, "enable", r.Restore))
+		if err != nil {
+			return errors.Join(err, removeFiles(io.Discard, temporary))
+		}
+	}
+	var err error
+	for _, unit := range r.Units {
+		err = errors.Join(err, disable(ctx, log, unit))
+	}
+	if err == nil && r.Restore != "" {
+		err = r.restore(ctx, log)
+	}
+	if err == nil {
+		err = removeFiles(log, r.paths())
+	}
+	return errors.Join(err, removeFiles(io.Discard, temporary), systemctl(ctx, log, "daemon-reload"))
+}
+
+// restore lets the unit that was only a stand-in run its own command again.
+func (r Removal) restore(ctx context.Context, log io.Writer) error {
+	s, err := Show(ctx, r.Restore)
+	if err == nil && s.PID == 0 {
+		err = stopAlone(ctx, log, r.Restore)
+	}
+	if err == nil {
+		err = removeFiles(log, r.DropIns)
+	}
+	if err == nil {
+		err = systemctl(ctx, log, "daemon-reload")
+	}
+	if err != nil {
+		return err
+	}
+	return systemctl(ctx, log, "start", "--no-block", r.Restore)
+}
+
+// stopAlone stops etcd's unit, and not the clients that require it. They would stay stopped, and
+// while systemd waits for them the other member would take over.
+func stopAlone(ctx context.Context, log io.Writer, unit string) error {
+	return systemctl(ctx, log, "stop", "--job-mode=ignore-dependencies", unit)
+}
+
+// disable stops a unit and keeps it from starting at boot, if systemd knows it.
+func disable(ctx context.Context, log io.Writer, unit string) error {
+	s, err := Show(ctx, unit)
+	switch {
+	case err != nil:
+		return err
+	case s.Loaded:
+		return systemctl(ctx, log, "disable", "--now", unit)
+	case s.PID != 0: // its file is gone
+		return systemctl(ctx, log, "stop", unit)
+	}
+	return nil
+}
+
+// removeFiles removes the files that exist, and a directory of drop-ins that is empty afterwards.
+func removeFiles(log io.Writer, paths []string) error {
+	for _, path := range paths {
+		err := os.Remove(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		fmt.Fprintln(log, "removed", path)
+		if dir := filepath.Dir(path); strings.HasSuffix(dir, ".service.d") {
+			if err := os.Remove(dir); err != nil && !errors.Is(err, syscall.ENOTEMPTY) {
+				return err
+			}
+		}
+	}
+	return nil
+}

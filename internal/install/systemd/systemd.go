@@ -1,0 +1,180 @@
+package systemd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// UnitDir holds the units that this package writes. They override those of a package.
+const UnitDir = "/etc/systemd/system"
+
+// Booted says whether systemd runs this machine.
+func Booted() bool {
+	_, err := os.Stat("/run/systemd/system")
+	return err == nil
+}
+
+// State is what systemd says of a unit.
+type State struct {
+	Loaded      bool
+	Active, Sub string // ActiveState and SubState
+	PID         int
+	Notifies    bool      // Type=notify
+	Started     time.Time // of the main process
+
+	Environment      []string // NAME=VALUE
+	EnvironmentFiles []string // with "-" before a file that may be missing
+	Directory        string   // WorkingDirectory=, without its prefix
+}
+
+// Show asks systemd for the state of a unit, which need not exist.
+func Show(ctx context.Context, unit string) (State, error) {
+	out, err := output(ctx, "systemctl", "show", "--property=LoadState,ActiveState,SubState,MainPID,"+
+		"Type,ExecMainStartTimestampMonotonic,Environment,EnvironmentFiles,WorkingDirectory", unit)
+	if err != nil {
+		return State{}, err
+	}
+	var up unix.Timespec
+	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &up); err != nil {
+		return State{}, err
+	}
+	return parseState(out, time.Now().Add(-time.Duration(up.Nano())))
+}
+
+var shownWord = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\S+`)
+
+func parseState(show string, boot time.Time) (s State, err error) {
+	for line := range strings.Lines(show) {
+		name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+		switch name {
+		case "LoadState":
+			s.Loaded = value == "loaded"
+		case "ActiveState":
+			s.Active = value
+		case "Type":
+			s.Notifies = strings.HasPrefix(value, "notify")
+		case "SubState":
+			s.Sub = value
+		case "MainPID":
+			s.PID, err = strconv.Atoi(value)
+		case "ExecMainStartTimestampMonotonic":
+			var micros int64
+			micros, err = strconv.ParseInt(value, 10, 64)
+			s.Started = boot.Add(time.Duration(micros) * time.Microsecond)
+		case "Environment":
+			for _, word := range shownWord.FindAllString(value, -1) {
+				word, _ = unquote(word)
+				s.Environment = append(s.Environment, word)
+			}
+		case "EnvironmentFiles":
+			file, optional := strings.CutSuffix(value, " (ignore_errors=yes)")
+			if file = strings.TrimSuffix(file, " (ignore_errors=no)"); optional {
+				file = "-" + file
+			}
+			if file != "" {
+				s.EnvironmentFiles = append(s.EnvironmentFiles, file)
+			}
+		case "WorkingDirectory":
+			s.Directory = strings.TrimLeft(value, "!-")
+		}
+		if err != nil {
+			return s, fmt.Errorf("systemctl show: %s: %w", name, err)
+		}
+	}
+	return s, nil
+}
+
+// Runs says whether a process is the unit's main process, or a child of that wrapper. A process
+// that somebody started by hand may be in the unit of sshd or cron, but is neither.
+func (s State) Runs(pid int) (bool, error) {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	child := strings.Contains(string(status), fmt.Sprintf("\nPPid:\t%d\n", s.PID))
+	return s.PID != 0 && (s.PID == pid || child), err
+}
+
+// Environ is the environment that the unit's settings give to its process.
+func (s State) Environ() ([]string, error) {
+	env := s.Environment
+	for _, file := range s.EnvironmentFiles {
+		settings, err := readSettings(strings.TrimPrefix(file, "-"), false)
+		if err != nil {
+			return nil, err
+		}
+		env = append(env, settings.Environ()...)
+	}
+	return env, nil
+}
+
+// systemctl says what it runs, and runs it.
+func systemctl(ctx context.Context, log io.Writer, args ...string) error {
+	fmt.Fprintln(log, "systemctl", strings.Join(args, " "))
+	_, err := output(ctx, "systemctl", args...)
+	return err
+}
+
+func output(ctx context.Context, program string, args ...string) (string, error) {
+	out, err := exec.CommandContext(ctx, program, args...).Output()
+	if ctx.Err() != nil {
+		return "", ctx.Err()
+	}
+	if exit := new(exec.ExitError); errors.As(err, &exit) {
+		err = fmt.Errorf("%w: %s", err, strings.TrimSpace(string(exit.Stderr)))
+	}
+	if err != nil {
+		return "", fmt.Errorf("%s %s: %w", program, strings.Join(args, " "), err)
+	}
+	return string(out), nil
+}
+
+// Ready says whether a service works. The text is its state, or else what it waits for.
+type Ready func(context.Context) (text string, ok bool)
+
+// Wait returns the state of a unit once it works, and logs each new thing that it waits for. It
+// fails if the unit's process ends, or at ctx's deadline.
+func Wait(ctx context.Context, unit string, log io.Writer, ready Ready) (string, error) {
+	last, pid := "systemd", 0
+	for {
+		text, ok := ready(ctx)
+		s, err := Show(ctx, unit)
+		switch {
+		case errors.Is(ctx.Err(), context.DeadlineExceeded):
+			return "", fmt.Errorf("%s was started, and still waits for %s", unit, last)
+		case err != nil:
+			return "", err
+		case s.Active == "failed" || s.Sub == "auto-restart" || pid != 0 && s.PID != pid:
+			return "", fmt.Errorf("%s has exited: %s", unit, journal(ctx, unit))
+		case ok && s.Active == "active":
+			return text, nil
+		case ok:
+			text = unit + " to be active"
+		}
+		if text != last {
+			fmt.Fprintln(log, "waiting for", text)
+		}
+		last, pid = text, s.PID
+		select {
+		case <-ctx.Done():
+		case <-time.After(250 * time.Millisecond):
+		}
+	}
+}
+
+// journal is the end of what a unit's processes wrote.
+func journal(ctx context.Context, unit string) string {
+	out, err := output(ctx, "journalctl", "--quiet", "--output=cat", "--lines=3",
+		"_SYSTEMD_UNIT="+unit)
+	if err != nil || out == "" {
+		return "its journal has no last words"
+	}
+	return strings.TrimSpace(out)
+}

@@ -1,0 +1,91 @@
+package leader
+
+// Reason names a decision.
+type Reason string
+
+// The reasons. Only Rescue and Preferred ask for the lead.
+const (
+	Rescue    Reason = "cut-off"
+	Preferred Reason = "preferred"
+
+	AllFollow         Reason = "all-follow"
+	Leading           Reason = "leading"
+	Learner           Reason = "learner"
+	Holding           Reason = "holding"
+	OthersFirst       Reason = "others-first"
+	Settling          Reason = "settling"
+	Election          Reason = "election"
+	Leaderless        Reason = "no-leader"
+	LeaderUnreached   Reason = "leader-unreached"
+	MemberUnreached   Reason = "member-unreached"
+	NoQuorum          Reason = "no-quorum"
+	Behind            Reason = "behind"
+	CatchingUp        Reason = "catching-up"
+	InVain            Reason = "in-vain"
+	MoveFailed        Reason = "move-failed"
+	WeightUnpublished Reason = "weight-unpublished"
+	TooFewVoters      Reason = "too-few-voters"
+	EtcdUnreached     Reason = "etcd-unreached"
+	NoMemberList      Reason = "no-member-list"
+	NoAccess          Reason = "no-access"
+	ModeObserve       Reason = "mode-observe"
+	ModeOff           Reason = "mode-off"
+	Starting          Reason = "starting"
+)
+
+// Explanation says what a reason means, and what an operator can do.
+type Explanation struct {
+	Reason          Reason
+	Meaning, Remedy string
+}
+
+// Explanations has every reason. The table in docs/leader.md is made from it.
+func Explanations() []Explanation {
+	return []Explanation{
+		{Rescue, "this member asks for the lead, because a voter is cut off from the leader", ""},
+		{Preferred, "this member asks for the lead, because its weight is higher", ""},
+		{AllFollow, "every voter follows the leader", ""},
+		{Leading, "this member leads; only a follower asks for the lead", ""},
+		{Learner, "this member is a learner, and cannot lead", ""},
+		{Holding, "a voter is cut off, and the hold has not passed yet", ""},
+		{OthersFirst, "a member with a higher weight or a lower ID may ask first", ""},
+		{Settling, "this member is preferred, and waits for --return-after", ""},
+		{Election, "the members do not name the same leader yet", ""},
+		{Leaderless, "this member has no leader", "see the reason at the other members"},
+		{LeaderUnreached, "the leader's client port does not answer from here",
+			"open the members' advertised client URLs to each other"},
+		{MemberUnreached, "a voter is not reached from here, so a move might cut it off",
+			"repair that member or the link to it; run twok leader at every member"},
+		{NoQuorum, "no majority is seen to follow the leader", "repair the members or their links"},
+		{Behind, "this member's log is behind the leader's", "check this member's disk and link"},
+		{CatchingUp, "the leader reaches the member in question, which starts or gets a snapshot",
+			"wait; if it lasts, read that member's log"},
+		{InVain, "the cut-off voter was no better off when this member led, and has not recovered since",
+			"check that member's disk, and the MTU of its links"},
+		{MoveFailed, "the last request for the lead has failed, and the next one waits",
+			"read the error in the log"},
+		{WeightUnpublished, "this member's weight is not in etcd yet",
+			"see the problems in /health; an alarm such as NOSPACE prevents the write"},
+		{TooFewVoters, "the cluster has fewer than three voters",
+			"two voters are the job of twok agent"},
+		{EtcdUnreached, "the local etcd's client port does not answer",
+			"start etcd, or correct --client-url and the --client-* certificates"},
+		{NoMemberList, "the local etcd's peer port gives no list that has this member",
+			"correct --peer-url and the --peer-* certificates"},
+		{NoAccess, "etcd refuses the credentials",
+			"give --client-cert, or --user and --password-file, of a user with the root role"},
+		{ModeObserve, "this member would ask for the lead", "set --mode enforce"},
+		{ModeOff, "nothing is polled", "set --mode enforce"},
+		{Starting, "the first poll has not finished yet", ""},
+	}
+}
+
+// Remedy is what an operator can do. It is empty if there is nothing to do.
+func (r Reason) Remedy() string {
+	for _, e := range Explanations() {
+		if e.Reason == r {
+			return e.Remedy
+		}
+	}
+	return ""
+}

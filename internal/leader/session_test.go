@@ -1,0 +1,74 @@
+package leader
+
+import (
+	"encoding/base64"
+	"reflect"
+	"testing"
+	"time"
+
+	etcdapi "twok/internal/etcd/api"
+	"twok/internal/roundtrip"
+)
+
+func TestRenewal(t *testing.T) {
+	now := time.Unix(1000, 0)
+	jwt := func(claims string) string {
+		return "e30." + base64.RawURLEncoding.EncodeToString([]byte(claims)) + ".c2ln"
+	}
+	for token, want := range map[string]time.Time{
+		jwt(`{"exp":1300}`): time.Unix(1150, 0),
+		jwt(`{"exp":900}`):  {}, jwt(`[`): {}, "simple.17": {}, "": {},
+	} {
+		if got := renewal(token, now); !got.Equal(want) {
+			t.Errorf("%q: %v, want %v", token, got, want)
+		}
+	}
+}
+
+func TestWeightsOfFormerMembersAreDropped(t *testing.T) {
+	w := weights{ByID: map[string]int{"a": 1, "b": 2, "c": 3}, revision: 7}
+	got := w.with(0xa, 0, []etcdapi.Member{{ID: 0xa}, {ID: 0xb}, {ID: 0xd}})
+	if want := (weights{ByID: map[string]int{"b": 2}, revision: 7}); !reflect.DeepEqual(got, want) {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestTimeoutFollowsTheFarthestVoter(t *testing.T) {
+	cfg := Defaults()
+	p := newPoller(&cfg)
+	add := func(id uint64, rtt time.Duration) {
+		p.others[id] = &remote{}
+		p.others[id].meter.Add(rtt)
+	}
+	if add(1, time.Millisecond); p.timeout() != cfg.Timeout {
+		t.Errorf("on a LAN: %v", p.timeout())
+	}
+	if add(2, roundtrip.Far); p.timeout() != roundtrip.Allowance(roundtrip.Far) {
+		t.Errorf("with a distant voter: %v", p.timeout())
+	}
+}
+
+// Of five voters, 1 leads and 2 is cut off. 3 may ask first, and 4 is the local member.
+func TestTurnsAreLongerBetweenDistantSites(t *testing.T) {
+	set := Defaults().Settings
+	asksAt := func(rtt time.Duration) time.Duration {
+		l := Look{RoundTrip: rtt}
+		for id := range uint64(5) {
+			l.Members = append(l.Members, Member{ID: id + 1, Answered: true, Leader: 1, Peer: Reached})
+		}
+		l.Members[1].Leader = 0
+		l.Self = l.Members[3]
+		var s State
+		for ; l.At < time.Minute; l.At += soon {
+			var d Decision
+			if s, d = Step(s, l, set); d.Move() {
+				break
+			}
+		}
+		return l.At
+	}
+	lan, far := asksAt(time.Millisecond), asksAt(roundtrip.Far)
+	if lan != set.Hold+set.Interval+2*soon || far != set.Hold+set.Interval+7*roundtrip.Far {
+		t.Errorf("it asks after %v on a LAN, and after %v between distant sites", lan, far)
+	}
+}

@@ -1,0 +1,129 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"go.uber.org/zap"
+
+	etcdapi "twok/internal/etcd/api"
+	etcdprocess "twok/internal/etcd/process"
+)
+
+// learnAddresses takes addresses from a list. A list without another member leaves the known
+// addresses alone, because a survivor has to notice when the other member is back. w.mu is held.
+func (w *watcher) learnAddresses(ms []etcdapi.Member) {
+	self := w.obs.Member
+	var other []etcdapi.Member
+	var me *etcdapi.Member
+	for i := range ms {
+		if ms[i].ID == self {
+			me = &ms[i]
+		} else {
+			m := ms[i]
+			m.ClientURLs = etcdapi.Dialable(m.ClientURLs, m.PeerURLs)
+			other = append(other, m)
+		}
+	}
+	err := w.mem.setSite(func(s *siteInfo) bool {
+		changed := false
+		if me != nil && s.MemberID != self {
+			s.MemberID, changed = self, true
+		}
+		if me != nil && s.listed(*me) {
+			changed = true
+		}
+		if me != nil && me.Name != "" && me.Name != s.Name {
+			s.Name, changed = me.Name, true
+		}
+		// After a return under a new ID the old one may still stand in the own list.
+		isSelf := func(m etcdapi.Member) bool {
+			return slices.Equal(m.PeerURLs, s.PeerURLs) || s.hasLeft(m.PeerURLs)
+		}
+		other = slices.DeleteFunc(other, isSelf)
+		for i := range other {
+			if len(other[i].ClientURLs) == 0 { // not published yet: keep what was known
+				for _, old := range s.Other {
+					if slices.Equal(old.PeerURLs, other[i].PeerURLs) {
+						other[i].ClientURLs = old.ClientURLs
+					}
+				}
+			}
+		}
+		if len(other) > 0 && !slices.EqualFunc(other, s.Other, sameMember) {
+			s.Other, changed = other, true
+		}
+		return changed
+	})
+	if err != nil {
+		w.log.Warn("addresses could not be stored", zap.Error(err))
+	}
+	w.setOtherID()
+}
+
+func sameMember(a, b etcdapi.Member) bool {
+	return a.ID == b.ID && a.Name == b.Name && a.Learner == b.Learner &&
+		slices.Equal(a.PeerURLs, b.PeerURLs) && slices.Equal(a.ClientURLs, b.ClientURLs)
+}
+
+// setOtherID sets the other member's ID. Among several it prefers a voter. w.mu is held.
+func (w *watcher) setOtherID() {
+	w.obs.Other = 0
+	for _, m := range w.mem.site().Other {
+		if w.obs.Other == 0 || !m.Learner {
+			w.obs.Other = m.ID
+		}
+	}
+}
+
+// errNoClientURL: of the other member only the peer URLs are known, from etcd's flags.
+var errNoClientURL = errors.New("the other member's client URLs are not known yet")
+
+// fromFlags learns from etcd's flags that this member has moved, and what a lost data directory
+// cannot tell any more: who this member and the other one are. w.mu is held.
+func (w *watcher) fromFlags(f etcdprocess.Flags) {
+	if len(f.Cluster) == 0 && !f.Advertises {
+		return // a wrapper's flags are etcd's defaults
+	}
+	others := maps.Clone(f.Cluster)
+	delete(others, f.Name) // the list may spell the own URLs differently
+	w.flagged = slices.Concat(slices.Collect(maps.Values(others))...)
+	before := w.mem.site().PeerURLs
+	err := w.mem.setSite(func(s *siteInfo) bool {
+		changed := len(s.PeerURLs) == 0
+		if changed {
+			s.Name, s.PeerURLs = f.Name, f.PeerURLs
+			for _, name := range slices.Sorted(maps.Keys(f.Cluster)) {
+				if name != f.Name && len(s.Other) < 8 {
+					s.Other = append(s.Other, etcdapi.Member{Name: name, PeerURLs: f.Cluster[name]})
+				}
+			}
+		}
+		return f.Advertises && s.advertise(f.PeerURLs) || changed
+	})
+	if err != nil {
+		w.log.Warn("addresses could not be stored", zap.Error(err))
+	}
+	if now := w.mem.site().PeerURLs; len(before) > 0 && !slices.Equal(before, now) {
+		w.log.Warn("etcd's flags have new peer URLs, which replace those in the member list",
+			zap.String("from", publicURLs(before)), zap.String("to", publicURLs(now)))
+	}
+}
+
+// learnClientURLs asks the other member's peer ports for its client URLs.
+func (a *Agent) learnClientURLs(ctx context.Context) {
+	var urls []string
+	for _, m := range a.mem.site().Other {
+		urls = append(urls, m.PeerURLs...)
+	}
+	ms, _, err := etcdapi.First(ctx, urls, a.cfg().Dialer.PeerMembers)
+	if err != nil {
+		a.log.Debug("the other member's peer port", zap.Error(err))
+		return
+	}
+	a.watch.mu.Lock()
+	defer a.watch.mu.Unlock()
+	a.watch.learnAddresses(ms)
+}

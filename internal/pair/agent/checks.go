@@ -1,0 +1,328 @@
+package agent
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"twok/internal/daemon"
+	"twok/internal/daemon/check"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/preflight"
+	"twok/internal/pair/probe"
+	"twok/internal/pair/stores"
+)
+
+// Cheap checks run every checkEach. While a check refuses, the wait starts at checkSoon and
+// doubles. Checks that write or dial (trials, certificates) run every checkDeep, when the agent's
+// own certificates have changed, and while a check bars the member.
+const (
+	checkEach = time.Minute
+	checkSoon = 2 * time.Second
+	checkDeep = time.Hour
+	checkCert = 5 * time.Second // between two looks at the agent's own certificates
+	checkMin  = time.Second     // between two looks, whatever happens
+
+	// The first look waits this long for etcd to have a leader, because it would see little before.
+	checkFirst = 5 * time.Second
+)
+
+// notCheckedYet stands for the check that bars, until the checks have run once.
+const notCheckedYet = "not checked yet"
+
+// checks is what an agent knows of its own fitness (internal/pair/preflight).
+type checks struct {
+	mu       sync.Mutex
+	probed   bool
+	probeErr error
+	report   probe.Report
+	asked    bool
+	circular error
+
+	shown atomic.Pointer[shown]
+	phase chan struct{} // of size one: the core's phase has changed
+
+	sections atomic.Uint64 // grows while the agent works on etcd or its files
+}
+
+// wake makes a running agent look again soon: what was refused a moment ago may be right now.
+func (c *checks) wake() {
+	select {
+	case c.phase <- struct{}{}:
+	default:
+	}
+}
+
+// shown is what the status shows of the checks. It is never changed once it is stored.
+type shown struct {
+	results  []check.Result
+	barring  []check.Result
+	warnings []string
+}
+
+func (c *checks) setProbe(rep probe.Report, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.probed, c.report, c.probeErr = true, rep, err
+}
+
+// forgetArbiter drops what is known of a store that is not used any more.
+func (c *checks) forgetArbiter() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.probed = false
+	c.report = probe.Report{}
+	c.probeErr = nil
+	c.asked = false
+	c.circular = nil
+}
+
+// setCircular stores the answer to whether the store depends on the pair.
+func (c *checks) setCircular(err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.asked, c.circular = true, err
+}
+
+func (c *checks) arbiter(a *preflight.Arbiter) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	a.Probed, a.Report, a.ProbeErr = c.probed, c.report, c.probeErr
+	a.Asked, a.Circular, a.IsCircular = c.asked, c.circular, errors.Is(c.circular, stores.ErrCircular)
+}
+
+// onto adds the checks to a status. The core knows only that a check bars the member, so the check
+// supplies the remedy, and the reason too where the core gives none.
+func (c *checks) onto(st *Status) {
+	s := c.shown.Load()
+	if s == nil {
+		st.Checks, st.Warnings = []check.Result{}, []string{}
+		return
+	}
+	st.Checks, st.Warnings = s.results, s.warnings
+	noReason := st.Reason == failover.None.String() && st.Role != failover.Alone.String()
+	if len(s.barring) > 0 && (st.Armed || noReason || st.Reason == failover.Barred.String()) {
+		st.Armed, st.Unprotected = false, true
+		st.Reason, st.Remedy = failover.Barred.String(), s.barring[0].Name+": "+s.barring[0].Remedy
+	}
+	// The core sees only that it waits. A check may know that waiting will not help.
+	cause := map[string]string{failover.TokenMissing.String(): "other-member",
+		failover.TokenPending.String(): "other-member", failover.RecordMissing.String(): "other-member",
+		failover.EtcdUnseen.String(): "settings"}[st.Reason]
+	for _, r := range s.results {
+		if r.Name == cause && r.State == check.Refused {
+			st.Remedy = r.Name + ": " + r.Detail + ": " + r.Remedy
+		}
+	}
+}
+
+// runChecks repeats the checks until ctx ends.
+func (a *Agent) runChecks(ctx context.Context) {
+	var f preflight.Facts
+	var deep time.Time
+	var own [2][]byte
+	wait := checkSoon
+	before := map[string]check.State{} // of the last pass
+	told := map[string]check.State{}
+	a.checkFiles(ctx)
+	for end := time.Now().Add(checkFirst); time.Now().Before(end) && !a.watch.led(); {
+		if !daemon.Sleep(ctx, 50*time.Millisecond) {
+			return
+		}
+	}
+	for {
+		if sections := a.checks.sections.Load(); a.steady() || a.fencedAndBarred() {
+			fresh := [2][]byte{leaf(a.cfg().Dialer.ClientTLS), leaf(a.cfg().Dialer.PeerTLS)}
+			rotated := !bytes.Equal(own[0], fresh[0]) || !bytes.Equal(own[1], fresh[1])
+			again := rotated || time.Since(deep) >= checkDeep || a.checks.bars()
+			own = fresh
+			if again {
+				deep = time.Now()
+			}
+			a.gather(ctx, &f, again)
+			if ctx.Err() != nil {
+				return
+			}
+			if a.checks.sections.Load() != sections {
+				deep = time.Time{} // the agent's own locks and stops are among these facts
+				continue
+			}
+			a.measureFacts(&f)
+			rs := preflight.Run(&f)
+			a.checks.show(rs, a.returning())
+			changed := a.logChanges(rs, before, told)
+			switch {
+			case changed, a.checks.bars() && !a.watch.led(): // a claim or a return may be waiting
+				wait = checkSoon
+			case len(check.Names(rs, check.Refused)) > 0:
+				wait = min(2*wait, checkEach)
+			default:
+				wait = checkEach
+			}
+		}
+		rest := func() bool {
+			return bytes.Equal(own[0], leaf(a.cfg().Dialer.ClientTLS)) && bytes.Equal(own[1], leaf(a.cfg().Dialer.PeerTLS))
+		}
+		if !daemon.Sleep(ctx, checkMin) || !a.checks.pause(ctx, wait-checkMin, rest) {
+			return
+		}
+	}
+}
+
+// checkFiles is the first pass, which asks neither etcd nor the arbiter. It is quick, because no
+// claim is made before it, and it shows only what bars.
+func (a *Agent) checkFiles(ctx context.Context) {
+	f := preflight.Facts{Running: true, Etcd: preflight.Etcd{Err: errNotAsked}}
+	a.lookLocal(ctx, &f, true)
+	f.Client.Own = preflight.LookOwn(a.cfg().Dialer.ClientTLS, "--client-cert")
+	f.Peer.Own = preflight.LookOwn(a.cfg().Dialer.PeerTLS, "--peer-cert")
+	a.checks.show(preflight.Barring(preflight.Run(&f), nil, false), false)
+}
+
+// pause waits at most d, until the phase changes or rest says false. It returns false if ctx ended.
+func (c *checks) pause(ctx context.Context, d time.Duration, rest func() bool) bool {
+	for end := time.Now().Add(d); time.Now().Before(end) && rest(); {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-c.phase:
+			return true
+		case <-time.After(min(checkCert, time.Until(end))):
+		}
+	}
+	return ctx.Err() == nil
+}
+
+// led says whether the local etcd was seen with a leader.
+func (w *watcher) led() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.obs.Etcd == failover.EtcdLed
+}
+
+// steady: nothing is being done to etcd or its files.
+func (a *Agent) steady() bool {
+	switch a.status.Load().Role {
+	case failover.Stopping.String(), failover.Deciding.String(), failover.Claiming.String(),
+		failover.Appending.String(), failover.Rechecking.String(), failover.Releasing.String(),
+		failover.Preparing.String(), failover.Fenced.String():
+		return false
+	}
+	return true
+}
+
+// fencedAndBarred says whether the agent keeps etcd down, and a check keeps it from returning.
+func (a *Agent) fencedAndBarred() bool {
+	return a.status.Load().Role == failover.Fenced.String() && a.checks.bars()
+}
+
+// returning says whether this member waits to return to the survivor.
+func (a *Agent) returning() bool {
+	role := a.status.Load().Role
+	return role == failover.Lost.String() || role == failover.Fenced.String()
+}
+
+func (c *checks) bars() bool {
+	s := c.shown.Load()
+	return s != nil && len(s.barring) > 0
+}
+
+// unfit is the first check that forbids the core to touch etcd. Without a leader the core looks at
+// the free space itself, right before it needs it, and says disk-full.
+func (c *checks) unfit(etcd failover.EtcdState) string {
+	s, led := c.shown.Load(), etcd == failover.EtcdLed
+	if s == nil {
+		if led {
+			return ""
+		}
+		return notCheckedYet
+	}
+	for _, r := range s.barring {
+		if led || r.Name != "free-space" {
+			return r.Name
+		}
+	}
+	return ""
+}
+
+// untried says whether etcd's next start would run a program or settings that have not run yet.
+func (c *checks) untried() bool {
+	s := c.shown.Load()
+	return s != nil && slices.Contains(check.Names(s.results, check.Warning), "next-start")
+}
+
+func (c *checks) show(rs []check.Result, returning bool) {
+	var before []check.Result
+	if s := c.shown.Load(); s != nil {
+		before = s.barring
+	}
+	s := &shown{results: append([]check.Result{}, rs...), warnings: []string{},
+		barring: preflight.Barring(rs, before, returning)}
+	for _, r := range s.barring {
+		s.warnings = append(s.warnings, r.Name+": "+r.Detail)
+	}
+	c.shown.Store(s)
+}
+
+// logChanges logs the results that changed, and says whether any differs from the last pass. A
+// refusal that bars a member with a leader is logged at once. Anything else is logged only when
+// seen twice, because a starting etcd and every failover cause short-lived results.
+func (a *Agent) logChanges(rs []check.Result, before, told map[string]check.State) bool {
+	changed := false
+	bars := map[string]bool{}
+	switch a.status.Load().Role {
+	case failover.Following.String(), failover.Leading.String(), failover.Alone.String():
+		for _, r := range preflight.Barring(rs, nil, false) {
+			bars[r.Name] = true
+		}
+	}
+	for _, r := range rs {
+		last, known := before[r.Name]
+		before[r.Name] = r.State
+		changed = changed || !known || last != r.State
+		was, any := told[r.Name]
+		if !any {
+			was = check.OK
+		}
+		if was == r.State || !(bars[r.Name] || (known && last == r.State)) {
+			continue
+		}
+		told[r.Name] = r.State
+		say := a.log.Info
+		if bars[r.Name] || r.State == check.Warning {
+			say = a.log.Warn
+		}
+		say("check", zap.String("action", r.Name), zap.Stringer("state", r.State),
+			zap.String("detail", r.Detail), zap.String("remedy", r.Remedy))
+	}
+	return changed
+}
+
+// gather collects the facts of a running agent. Without deep it reuses the expensive ones.
+func (a *Agent) gather(ctx context.Context, f *preflight.Facts, deep bool) {
+	f.Running = true
+	a.look(ctx, f, deep)
+	arb := &f.Arbiter
+	a.checks.arbiter(arb)
+	st := a.status.Load()
+	f.Now = time.Now() // the record may have been written during the look
+	if st.Role == failover.Fenced.String() {
+		f.Locks.WALHeld = false // by this agent
+	}
+	rec := st.record
+	arb.SharedHost = a.sharedHost()
+	arb.Status, arb.Record, arb.Cluster, arb.Gen = rec.status, rec.id, rec.cluster, st.Generation
+	arb.Written = time.Time{}
+	if rec.written != 0 {
+		arb.Written = time.UnixMilli(rec.written)
+	}
+	arb.Armed, arb.Reason, arb.Assessed = rec.armed, rec.why, st.Role != failover.Starting.String()
+	arb.Alone = st.Role == failover.Alone.String()
+	f.Health = preflight.Health{Own: true}
+}

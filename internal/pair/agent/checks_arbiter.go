@@ -1,0 +1,19 @@
+package agent
+
+import (
+	"context"
+
+	"twok/internal/pair/preflight"
+	"twok/internal/pair/stores"
+)
+
+// lookArbiterCertificate connects to the arbiter with the costly checks. While there is something
+// to warn of it does so at each pass, so that the warning ends soon after a renewal.
+func (a *Agent) lookArbiterCertificate(ctx context.Context, f *preflight.Facts, deep bool) {
+	if !deep && f.Arbiter.Certificates.Lasting(f.Now) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkDeadline)
+	defer cancel()
+	f.Arbiter.Certificates = preflight.ArbiterChain(stores.Certificates(ctx, a.cfg().ArbiterName))
+}

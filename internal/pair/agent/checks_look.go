@@ -1,0 +1,339 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"twok/arbiter"
+	"twok/internal/daemon"
+	etcdapi "twok/internal/etcd/api"
+	"twok/internal/pair/member"
+	"twok/internal/pair/preflight"
+	pairtoken "twok/internal/pair/token"
+	"twok/internal/roundtrip"
+	"twok/walsurgery"
+)
+
+// errNotAsked stands for etcd's answers in a pass of the checks that asks for none.
+var errNotAsked = errors.New("etcd was not asked yet")
+
+// lookLocal collects the facts about the data directory and etcd's process.
+func (a *Agent) lookLocal(ctx context.Context, f *preflight.Facts, deep bool) {
+	cfg := a.cfg()
+	f.Now = time.Now()
+	f.Settings = preflight.Settings{DataDir: cfg.DataDir, HealthListen: cfg.HealthListen,
+		ClientURL: cfg.ClientURL, PeerURL: cfg.PeerURL,
+		ClaimAfter: cfg.ClaimAfter, Election: cfg.Election,
+		Inherited: cfg.Inherited, Doubts: cfg.Doubts, SharedVariables: cfg.SharedVariables}
+	if deep {
+		f.Dir = preflight.LookDir(cfg.DataDir, MemoryName)
+		f.Trial = preflight.LookTrial(cfg.DataDir)
+		f.Locks = preflight.LookLocks(cfg.DataDir)
+	}
+	f.Space = preflight.LookSpace(cfg.DataDir)
+	a.lookProcess(ctx, f)
+	f.Client.TLS = strings.HasPrefix(cfg.ClientURL, "https:")
+	f.Peer.TLS = strings.HasPrefix(cfg.PeerURL, "https:")
+	f.Client.Unverified = cfg.Dialer.ClientTLS != nil && cfg.Dialer.ClientTLS.InsecureSkipVerify
+	f.Peer.Unverified = cfg.Dialer.PeerTLS != nil && cfg.Dialer.PeerTLS.InsecureSkipVerify
+}
+
+// look collects the facts that a running agent and Check have in common.
+func (a *Agent) look(ctx context.Context, f *preflight.Facts, deep bool) {
+	a.cfg().Progress("the data directory and etcd's process")
+	a.lookLocal(ctx, f, deep)
+	a.cfg().Progress("etcd at " + publicURL(a.cfg().ClientURL))
+	ms := a.lookMembers(ctx, &f.Etcd)
+	for range 5 {
+		// A return changes the ID in the log first and etcd's ID later, so the two can differ briefly. A
+		// changed member list also reaches the database a moment late.
+		idsDiffer := f.Etcd.Member != 0 && f.Etcd.Data != 0 && f.Etcd.Member != f.Etcd.Data
+		if settled := !idsDiffer && f.Etcd.Stored == nil; settled || !daemon.Sleep(ctx, 300*time.Millisecond) {
+			break
+		}
+		ms = a.lookMembers(ctx, &f.Etcd)
+	}
+	seen := f.Process.Running && f.Locks.WALHeld && f.Locks.DB == nil && f.Trial.FileSystem != ""
+	if f.Etcd.Err == nil && !seen {
+		a.lookLocal(ctx, f, true) // etcd may have started while it was asked
+	}
+	a.cfg().Progress("the other member")
+	a.lookOthers(ctx, f, ms)
+	if deep {
+		a.lookCertificates(ctx, f, ms)
+	}
+	a.lookArbiterCertificate(ctx, f, deep)
+}
+
+// lookProcess looks at etcd's process and at the WAL's lock until they agree. They disagree for a
+// moment while etcd starts or ends.
+func (a *Agent) lookProcess(ctx context.Context, f *preflight.Facts) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	for range 15 {
+		f.Process = preflight.LookProcess(ctx, a.cfg().Etcd)
+		f.Locks.WALHeld, f.Locks.WAL = walsurgery.Locked(a.cfg().walDir())
+		if f.Locks.WAL != nil || f.Etcd.Err == errNotAsked || f.Process.Err != nil || f.Process.Waiting ||
+			f.Process.Running == f.Locks.WALHeld || !daemon.Sleep(ctx, 200*time.Millisecond) {
+			return
+		}
+	}
+}
+
+// checkDeadline is what one call of a check may take. It is above the allowance for a distant site.
+const checkDeadline = 3 * time.Second
+
+// lookMembers reads the member list (linearizably) and the token's key at the local client port.
+func (a *Agent) lookMembers(ctx context.Context, e *preflight.Etcd) []etcdapi.Member {
+	*e = preflight.Etcd{}
+	if md, err := walsurgery.ReadMetadata(a.cfg().walDir()); err == nil { // the WAL's check reports err
+		e.Data = md.MemberID
+	}
+	pctx, cancel := context.WithTimeout(ctx, checkDeadline)
+	if _, _, e.Peer = a.cfg().Dialer.PeerVersion(pctx, a.cfg().PeerURL); e.Peer == nil {
+		if err := a.cfg().Dialer.Probe(pctx, a.cfg().PeerURL); err != nil { // a client port has a version too
+			e.Peer = fmt.Errorf("%s is no peer port of etcd, perhaps its client port: %w",
+				a.cfg().PeerURL, err)
+		}
+	} else if cause := wrongScheme(pctx, a.cfg().PeerURL); cause != nil {
+		e.Peer = cause
+	}
+	cancel()
+	ctx, cancel = context.WithTimeout(ctx, checkDeadline)
+	defer cancel()
+	resp, err := a.watch.local.MemberList(ctx)
+	if err != nil {
+		e.Err = a.withCause(a.cfg().ClientURL, err)
+		return nil
+	}
+	st, err := etcdapi.Status(ctx, a.watch.local)
+	if err != nil {
+		e.Err = err
+		return nil
+	}
+	e.Member, e.Cluster, e.Leader = st.Header.MemberId, st.Header.ClusterId, st.Leader
+	if e.Data != e.Member {
+		e.Dir = preflight.LookDirOf(e.Member, a.cfg().DataDir)
+	}
+	e.Alarm, e.Errors = etcdapi.Alarms(st)
+	ms := etcdapi.Listed(resp.Members)
+	for _, m := range ms {
+		name := nameOrID(m.Name, m.ID)
+		if m.ID == e.Member {
+			e.PeerURLs = m.PeerURLs
+		}
+		if m.Learner {
+			e.Learners = append(e.Learners, name)
+			continue
+		}
+		e.Voters = append(e.Voters, name)
+		e.Listed = e.Listed || m.ID == e.Member
+	}
+	e.Stored = compareStored(a.cfg().DataDir, ms)
+	get, err := a.watch.local.Get(ctx, pairtoken.Key,
+		clientv3.WithSerializable(), clientv3.WithKeysOnly())
+	e.Token, e.HasToken = err, err == nil && len(get.Kvs) > 0
+	return ms
+}
+
+// compareStored says how the member list in the database, which is all that a claim can read (P5),
+// differs from the list that etcd shows.
+func compareStored(dataDir string, shown []etcdapi.Member) error {
+	stored, err := member.StoredMembers(dataDir)
+	if err != nil {
+		return err
+	}
+	ids := func(ms []etcdapi.Member) string {
+		var all []string
+		for _, m := range ms {
+			id := arbiter.FormatID(m.ID)
+			if m.Learner {
+				id += " (learner)"
+			}
+			all = append(all, id)
+		}
+		slices.Sort(all)
+		return strings.Join(all, ", ")
+	}
+	if in, out := ids(stored), ids(shown); in != out {
+		return fmt.Errorf("etcd shows the members %s, its database has %s: no member could take over",
+			out, in)
+	}
+	return nil
+}
+
+// withCause adds to an error of a client port what a plain connection to that port shows, because
+// gRPC mostly says only "deadline exceeded".
+func (a *Agent) withCause(clientURL string, err error) error {
+	ctx, cancel := context.WithTimeout(context.Background(), checkDeadline)
+	defer cancel()
+	cfg := etcdapi.WithRoots(a.cfg().Dialer.ClientTLS, a.cfg().Dialer.ClientRoots)
+	cause := preflight.LookPort(ctx, cfg, clientURL)
+	if cause = cmp.Or(wrongScheme(ctx, clientURL), cause); cause != nil {
+		return fmt.Errorf("%w: %w", err, cause)
+	}
+	return err
+}
+
+// wrongScheme is etcdapi.WrongScheme with a short deadline, because an etcd that waits for its
+// first leader accepts no connection. It covers the two round trips to a distant port.
+func wrongScheme(ctx context.Context, url string) error {
+	ctx, cancel := context.WithTimeout(ctx, 3*roundtrip.Far)
+	defer cancel()
+	return etcdapi.WrongScheme(ctx, url)
+}
+
+func nameOrID(name string, id uint64) string {
+	if name == "" {
+		return arbiter.FormatID(id)
+	}
+	return name
+}
+
+// lookOthers asks the other voters at the URLs that they advertise. Where one of several URLs has
+// answered, it leaves only that one in ms, because the agent uses no other.
+func (a *Agent) lookOthers(ctx context.Context, f *preflight.Facts, ms []etcdapi.Member) {
+	f.Other = nil
+	ctx, cancel := context.WithTimeout(ctx, checkDeadline)
+	defer cancel()
+	for i := range ms {
+		m := &ms[i]
+		if m.ID == f.Etcd.Member || m.Learner {
+			continue
+		}
+		o := preflight.Other{Name: nameOrID(m.Name, m.ID)}
+		// Each port needs a new connection, and a distant member leaves no time for one after the other.
+		var g sync.WaitGroup
+		g.Go(func() { a.lookPeerPort(ctx, m, &o) })
+		a.lookClientPort(ctx, m, &o, f.Etcd.Member)
+		g.Wait()
+		f.Other = append(f.Other, o)
+	}
+}
+
+func (a *Agent) lookPeerPort(ctx context.Context, m *etcdapi.Member, o *preflight.Other) {
+	var at string
+	if o.Version, at, o.Peer = etcdapi.First(ctx, m.PeerURLs, a.cfg().Dialer.ServerVersion); at != "" {
+		m.PeerURLs = []string{at}
+		o.RoundTrip = a.roundTrip(ctx, at)
+	}
+}
+
+// roundTrip is the shortest of three probes of a peer port. It is zero if one fails, because the
+// others alone may have met a lost packet.
+func (a *Agent) roundTrip(ctx context.Context, peerURL string) time.Duration {
+	var took [3]time.Duration
+	for i := range took {
+		began := time.Now()
+		if a.cfg().Dialer.Probe(ctx, peerURL) != nil {
+			return 0
+		}
+		took[i] = time.Since(began)
+	}
+	return slices.Min(took[:])
+}
+
+func (a *Agent) lookClientPort(ctx context.Context, m *etcdapi.Member, o *preflight.Other,
+	own uint64) {
+	var self atomic.Int32
+	who := func(ctx context.Context, url string) (uint64, error) {
+		id, err := a.whoAnswers(ctx, url)
+		if id == own {
+			self.Add(1)
+			err = fmt.Errorf("%s leads to this member", url)
+		}
+		return id, err
+	}
+	var at string
+	_, at, o.Client = etcdapi.First(ctx, m.ClientURLs, who)
+	switch {
+	case len(m.ClientURLs) == 0:
+		o.Client = errors.New("it has not published its client URLs yet")
+	case at != "":
+		m.ClientURLs = []string{at}
+	default:
+		o.Self = int(self.Load()) == len(m.ClientURLs)
+	}
+}
+
+// whoAnswers returns the ID of the member at a client URL.
+func (a *Agent) whoAnswers(ctx context.Context, url string) (uint64, error) {
+	c, err := a.cfg().Dialer.Client(url)
+	if err != nil {
+		return 0, err
+	}
+	defer c.Close()
+	list, err := c.MemberList(ctx, clientv3.WithSerializable())
+	switch {
+	case err == nil:
+		return list.Header.MemberId, nil
+	case errors.Is(ctx.Err(), context.Canceled): // another URL has answered
+		return 0, err
+	}
+	return 0, a.withCause(url, err)
+}
+
+// lookCertificates looks at the agent's own certificates, and dials both ports of every member.
+func (a *Agent) lookCertificates(ctx context.Context, f *preflight.Facts, ms []etcdapi.Member) {
+	ctx, cancel := context.WithTimeout(ctx, checkDeadline)
+	defer cancel()
+	client, peer := []string{a.cfg().ClientURL}, []string{a.cfg().PeerURL}
+	for _, m := range ms {
+		if m.ID != f.Etcd.Member {
+			client, peer = append(client, m.ClientURLs...), append(peer, m.PeerURLs...)
+		}
+	}
+	for _, k := range []struct {
+		to    *preflight.Certificates
+		cfg   *tls.Config
+		roots func() *x509.CertPool
+		what  string
+		urls  []string
+	}{
+		{&f.Client, a.cfg().Dialer.ClientTLS, a.cfg().Dialer.ClientRoots, "--client-cert", client},
+		{&f.Peer, a.cfg().Dialer.PeerTLS, a.cfg().Dialer.PeerRoots, "--peer-cert", peer},
+	} {
+		k.to.Own, k.to.Served = preflight.LookOwn(k.cfg, k.what), nil
+		k.cfg = etcdapi.WithRoots(k.cfg, k.roots)
+		served := make([]*preflight.Certificate, len(k.urls))
+		var g sync.WaitGroup
+		for i, u := range k.urls {
+			if strings.HasPrefix(u, "https:") {
+				g.Go(func() {
+					c := preflight.LookServed(ctx, k.cfg, u, f.Now)
+					c.Local = i == 0
+					served[i] = &c
+				})
+			}
+		}
+		g.Wait()
+		for _, c := range served {
+			if c != nil {
+				k.to.Served = append(k.to.Served, *c)
+			}
+		}
+	}
+}
+
+// leaf is the certificate that cfg presents now, as bytes to compare.
+func leaf(cfg *tls.Config) []byte {
+	if cfg == nil || cfg.GetClientCertificate == nil {
+		return nil
+	}
+	pair, err := cfg.GetClientCertificate(&tls.CertificateRequestInfo{Version: tls.VersionTLS13})
+	if err != nil || len(pair.Certificate) == 0 {
+		return nil
+	}
+	return pair.Certificate[0]
+}

@@ -1,0 +1,162 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"twok/arbiter"
+	"twok/internal/daemon"
+	"twok/internal/daemon/check"
+	etcdsettings "twok/internal/etcd/settings"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/preflight"
+	"twok/internal/pair/probe"
+	"twok/internal/ui"
+	"twok/walsurgery"
+)
+
+// Report is the result of `twok agent --check`.
+type Report struct {
+	OK      bool                   `json:"ok"`
+	DataDir string                 `json:"data_dir"`
+	Arbiter string                 `json:"arbiter"`
+	Taken   []etcdsettings.Setting `json:"taken"`
+	Checks  []check.Result         `json:"checks"`
+}
+
+// Show implements daemon.Report.
+func (r Report) Show(out io.Writer) error {
+	return errors.Join(etcdsettings.Show(out, r.Taken), preflight.Show(out, r.Checks))
+}
+
+// Err names the checks that refuse.
+func (r Report) Err() error {
+	refused := check.Names(r.Checks, check.Refused)
+	if len(refused) == 0 {
+		return nil
+	}
+	consequence := "this member cannot be armed"
+	if !preflight.Unarms(r.Checks) {
+		consequence = "this member can take over, but these have to be put right"
+	}
+	return ui.Hint(fmt.Errorf("%s: %s", consequence, strings.Join(refused, ", ")),
+		"docs/operations.md#check-"+refused[0]+" explains the first one")
+}
+
+// CheckSettings completes the settings as a [Daemon] does, and runs Check.
+func CheckSettings(ctx context.Context, given Config, p daemon.Process) (daemon.Report, error) {
+	cfg, err := newDaemon(given, p).complete(ctx, given)
+	if err != nil {
+		return nil, err
+	}
+	if !p.JSON {
+		cfg.Progress = func(what string) { fmt.Fprintln(p.Stderr, "checking", what) }
+	}
+	results, err := Check(ctx, cfg)
+	r := Report{DataDir: cfg.DataDir, Arbiter: cfg.ArbiterName, Checks: results,
+		Taken: append([]etcdsettings.Setting{}, cfg.Inherited.Taken...)}
+	r.OK = r.Err() == nil
+	return r, err
+}
+
+// Check runs, once, the checks that an agent with this configuration runs before it arms. It needs
+// no agent and may run beside one. It stops nothing and locks nothing. It writes only the probe's
+// scratch register and, for a moment, scratch directories in the data directory. An error means
+// that the configuration is wrong or that ctx has ended.
+func Check(ctx context.Context, cfg Config) (rs []check.Result, err error) {
+	a, err := New(cfg)
+	if err != nil {
+		return nil, err
+	}
+	// Work on a copy of the memory that is never written back, because the directory's agent may be
+	// running. If the file cannot be read, a check reports that.
+	d, _ := readMemory(a.cfg().DataDir)
+	a.mem = &memory{d: d}
+	local, err := a.cfg().Dialer.Client(a.cfg().ClientURL)
+	if err != nil {
+		return nil, err
+	}
+	a.watch = &watcher{cfg: *a.cfg(), mem: a.mem, log: a.log, local: local}
+	defer func() { err = errors.Join(err, local.Close(), a.cfg().served.Close()) }()
+
+	var f preflight.Facts
+	a.look(ctx, &f, true)
+	a.cfg().Progress("the arbiter, by a probe of its store, which takes as long as sixty calls")
+	a.askArbiter(ctx, &f)
+	f.Now = time.Now() // the probe of a distant store is long, and the record may be written meanwhile
+	id := f.Etcd.Member
+	if id == 0 { // after a double failure etcd is silent, but this member's agent has the health port
+		id = f.Etcd.Data
+	}
+	f.Health = preflight.LookHealth(ctx, a.cfg().HealthListen, arbiter.KnownID(id))
+	return preflight.Run(&f), ctx.Err()
+}
+
+// askArbiter probes the store, reads the record, and asks the core whether it would arm the member.
+func (a *Agent) askArbiter(ctx context.Context, f *preflight.Facts) {
+	id, cluster := f.Etcd.Member, f.Etcd.Cluster
+	if id == 0 {
+		if md, err := walsurgery.ReadMetadata(a.cfg().walDir()); err == nil {
+			id, cluster = md.MemberID, md.ClusterID
+		}
+	}
+	as := a.mem.probeAs(id)
+	arb := &f.Arbiter
+	if f.Etcd.Err == nil || a.cfg().Circular == nil {
+		a.checks.setCircular(a.circular(ctx, as, cluster))
+	}
+	if a.cfg().Scratch == nil {
+		a.checks.setProbe(probe.Report{}, errors.New("no way to a scratch key"))
+	} else {
+		suffix := ScratchSuffix(as) + "-check" // this member's agent may be probing under its own name
+		rep, err := a.probe(ctx, suffix)
+		if arbiter.Class(err) == arbiter.ErrForbidden { // the store may allow exact names only
+			suffix = ScratchSuffix(as)
+			rep, err = a.probe(ctx, suffix)
+		}
+		for try := 0; errors.Is(err, probe.ErrBusy) && try < 5 && daemon.Sleep(ctx, probeAgain); try++ {
+			rep, err = a.probe(ctx, suffix)
+		}
+		a.checks.setProbe(rep, err)
+	}
+	a.checks.arbiter(arb)
+	if !arb.Asked {
+		arb.Circular = errors.New(
+			"etcd does not answer, so its store cannot be compared with the arbiter's")
+	}
+	arb.SharedHost = a.sharedHost()
+
+	a.watch.pollOwnEtcd(ctx, 0)
+	a.watch.probeOther(ctx, 0)
+	a.watch.readProcess(ctx, 0)
+	switch {
+	case arb.IsCircular || arb.Report.Problem != nil:
+		a.watch.trust(failover.StoreFaulty)
+	case arb.ProbeErr != nil || arb.Circular != nil:
+		a.watch.trust(failover.StoreUntested)
+	}
+	obs, _ := a.watch.take()
+	tick := failover.Event{Kind: failover.Tick, Ticks: 1, Obs: obs}
+	read := failover.Event{Kind: failover.RecordRead}
+	rctx, cancel := context.WithTimeout(ctx, arbiterDeadline)
+	arb.ReadErr = a.readRecord(rctx, &read)
+	cancel()
+	arb.Status = read.Status
+	s, _ := failover.Step(failover.New(a.cfg().Params(), a.mem.own()), tick)
+	asks := s.Arb == failover.ReadRecord
+	for _, e := range []failover.Event{read, tick} {
+		s, _ = failover.Step(s, e) // the actions are not carried out
+	}
+	arb.Armed, arb.Reason = s.Armed()
+	arb.Assessed = asks && obs.Etcd == failover.EtcdLed && obs.Voters.Count > 0
+	arb.Alone = s.Phase == failover.Alone
+	if read.Status == failover.Readable {
+		r := read.Record
+		arb.Record, arb.Cluster, arb.Gen = r.ID, r.ClusterID, r.Generation
+		arb.Written = time.UnixMilli(r.WrittenAt)
+	}
+}

@@ -1,0 +1,307 @@
+package agent
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+	"go.uber.org/zap/zaptest/observer"
+
+	"twok/arbiter"
+	"twok/arbiter/arbitertest"
+	"twok/internal/daemon/check"
+	etcdprocess "twok/internal/etcd/process"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/preflight"
+	"twok/internal/pair/probe"
+	"twok/internal/pair/stores"
+)
+
+// results are those of an agent that saw nothing wrong, but for some.
+func results(t *testing.T, other map[string]check.State) []check.Result {
+	t.Helper()
+	var rs []check.Result
+	for _, c := range preflight.Checks() {
+		r := check.Result{Name: c.Name, State: check.OK, Detail: "fine"}
+		if s, ok := other[c.Name]; ok {
+			r = check.Result{Name: c.Name, State: s, Detail: "seen", Remedy: "do", Bars: c.Bars && s == check.Refused}
+			delete(other, c.Name)
+		}
+		rs = append(rs, r)
+	}
+	if len(other) != 0 {
+		t.Fatalf("no such checks: %v", other)
+	}
+	return rs
+}
+
+// What the checks add to a status: a refusal that bars is louder than the core's "armed", and nothing else is
+// changed. The HTTP status follows.
+func TestStatusWithChecks(t *testing.T) {
+	armed := Status{Armed: true, Whole: true, Reason: "none", Role: "leading"}
+	alone := Status{Unprotected: true, Reason: failover.OnlyCopy.String(), Role: "alone"}
+	elsewhere := Status{Unprotected: true, Reason: "record-elsewhere", Remedy: "x", Role: "leading"}
+	for _, c := range []struct {
+		name  string
+		core  Status
+		other map[string]check.State
+		want  Status
+		code  int
+		warns []string
+	}{
+		{"nothing wrong", armed, nil, armed, 200, nil},
+		{"a warning", armed, map[string]check.State{"exchange": check.Warning}, armed, 200, nil},
+		{"what the core knows", armed, map[string]check.State{"record": check.Refused, "voters": check.Refused}, armed, 200, nil},
+		{"barred", armed, map[string]check.State{"exchange": check.Refused, "free-space": check.Refused},
+			Status{Unprotected: true, Whole: true, Reason: "preflight", Remedy: "exchange: do", Role: "leading"}, 503, []string{"exchange: seen", "free-space: seen"}},
+		{"nothing is known of etcd", Status{Unprotected: true, Reason: "none", Role: "starting"}, map[string]check.State{"client-certificate": check.Refused},
+			Status{Unprotected: true, Reason: "preflight", Remedy: "client-certificate: do", Role: "starting"}, 503, []string{"client-certificate: seen"}},
+		{"alone", alone, nil, alone, 200, nil},
+		{"alone and barred", alone, map[string]check.State{"wal-dir": check.Refused}, alone, 503, []string{"wal-dir: seen"}},
+		{"the core's own reason stays", elsewhere, map[string]check.State{"wal-dir": check.Refused}, elsewhere, 503, []string{"wal-dir: seen"}},
+	} {
+		a := &Agent{}
+		rs := results(t, c.other)
+		a.checks.show(rs, false)
+		got := c.core
+		a.checks.onto(&got)
+		a.status.Store(&got)
+		if got.Armed != c.want.Armed || got.Unprotected != c.want.Unprotected || got.Reason != c.want.Reason || got.Remedy != c.want.Remedy || got.Role != c.want.Role || got.Whole != c.want.Whole {
+			t.Errorf("%s: %+v", c.name, got)
+		}
+		w := httptest.NewRecorder()
+		routesOf(a).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/health", nil))
+		var body struct {
+			Checks   []check.Result
+			Warnings []string
+		}
+		if err := json.Unmarshal(w.Body.Bytes(), &body); err != nil {
+			t.Fatal(err)
+		}
+		for i := range rs {
+			rs[i].Bars = false // the warnings tell that
+		}
+		if w.Code != c.code || !slices.Equal(body.Checks, rs) || !slices.Equal(body.Warnings, c.warns) || body.Warnings == nil {
+			t.Errorf("%s: HTTP %d, %+v", c.name, w.Code, body)
+		}
+	}
+	var none checks
+	st := armed
+	if none.onto(&st); !st.Armed || st.Checks == nil || st.Warnings == nil {
+		t.Errorf("before the first look: %+v", st)
+	}
+}
+
+// The log has each change once: a refusal that bars at once, everything else when it was so twice.
+func TestChecksInTheLog(t *testing.T) {
+	core, logs := observer.New(zapcore.DebugLevel)
+	a := &Agent{executor: executor{log: zap.New(core)}}
+	a.status.Store(&Status{Role: "leading"})
+	before, told := map[string]check.State{}, map[string]check.State{}
+	look := func(other map[string]check.State) {
+		rs := results(t, other)
+		a.logChanges(rs, before, told)
+	}
+	expect := func(what string, want ...string) {
+		t.Helper()
+		var got []string
+		for _, l := range logs.TakeAll() {
+			m := l.ContextMap()
+			got = append(got, l.Level.String()+" "+m["action"].(string)+" "+m["state"].(string))
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: %q, want %q", what, got, want)
+		}
+	}
+	look(map[string]check.State{"voters": check.Refused, "exchange": check.Refused, "mixed-versions": check.Warning})
+	expect("first", "warn exchange refused")
+	look(map[string]check.State{"voters": check.Refused, "exchange": check.Refused, "mixed-versions": check.Warning})
+	expect("again", "info voters refused", "warn mixed-versions warning")
+	look(map[string]check.State{"voters": check.Refused, "exchange": check.Refused, "mixed-versions": check.Warning})
+	expect("and again")
+	look(nil)
+	expect("well")
+	look(map[string]check.State{"voters": check.Refused}) // a failover passes by
+	expect("a flap", "info exchange ok", "info mixed-versions ok")
+	look(nil)
+	look(nil)
+	expect("well again", "info voters ok")
+	a.status.Store(&Status{Role: "starting"}) // a new member: nothing is there yet
+	look(map[string]check.State{"locks": check.Refused})
+	expect("a new member")
+	look(map[string]check.State{"locks": check.Refused})
+	expect("still new", "info locks refused")
+}
+
+// silentEtcd is one that does not run.
+type silentEtcd struct{ etcdprocess.Etcd }
+
+func (silentEtcd) Process() etcdprocess.Process {
+	return etcdprocess.Process{Mode: etcdprocess.ModeSignal}
+}
+func (silentEtcd) Version(context.Context) (string, error) {
+	return "", etcdprocess.ErrNotRunning
+}
+func (silentEtcd) Flags(context.Context) (etcdprocess.Flags, error) {
+	return etcdprocess.Flags{}, etcdprocess.ErrNotRunning
+}
+
+// A check without an agent changes nothing of an agent's: not its memory, readable or not, and not the record. It
+// takes no agent's lock.
+func TestCheckChangesNothing(t *testing.T) {
+	record := arbitertest.NewMemory()
+	each := func(t *testing.T, memory string) {
+		t.Parallel()
+		scratch := arbitertest.NewMemory()
+		dir := t.TempDir()
+		path := filepath.Join(dir, MemoryName)
+		if err := os.WriteFile(path, []byte(memory), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		rs, err := Check(t.Context(), Config{
+			DataDir: dir, ClientURL: "http://127.0.0.1:1", PeerURL: "http://127.0.0.1:1", Etcd: silentEtcd{},
+			Arbiter: record.Client(), Scratch: func(string) (arbiter.Register, error) { return scratch.Client(), nil },
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		state := map[string]check.Result{}
+		for _, r := range rs {
+			state[r.Name] = r
+		}
+		if want := map[bool]check.State{true: check.Refused, false: check.OK}[memory == "garbage"]; state["data-dir"].State != want {
+			t.Errorf("%q: %+v", memory, state["data-dir"])
+		}
+		if state["arbiter-probe"].State != check.OK || state["record"].State != check.NotChecked || state["etcd-process"].State != check.Refused {
+			t.Errorf("%+v", rs)
+		}
+		if b, err := os.ReadFile(path); err != nil || string(b) != memory {
+			t.Errorf("the memory is %q now, %v", b, err)
+		}
+		if names, err := filepath.Glob(filepath.Join(dir, "*")); err != nil || len(names) != 1 {
+			t.Errorf("%q, %v", names, err)
+		}
+	}
+	t.Run("memory", func(t *testing.T) { // each waits for an etcd that does not answer
+		t.Run("right", func(t *testing.T) { each(t, `{"generations_seen":{"x":7},"site":{}}`) })
+		t.Run("garbage", func(t *testing.T) { each(t, "garbage") })
+	})
+	if _, ok := record.Get(); ok {
+		t.Error("there is a record now")
+	}
+}
+
+// An agent that is still probing has the scratch register that is named after its member. A check probes in one
+// of its own beside it; where rights are by exact names there is none, and it takes the agent's.
+func TestCheckBesideAProbe(t *testing.T) {
+	t.Parallel()
+	own := ScratchSuffix(0)
+	for name, forbidden := range map[string]bool{"any name": false, "exact names": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			scratch := map[string]*arbitertest.Memory{}
+			rs, err := Check(t.Context(), Config{
+				DataDir: t.TempDir(), ClientURL: "http://127.0.0.1:1", PeerURL: "http://127.0.0.1:1", Etcd: silentEtcd{},
+				Arbiter: arbitertest.NewMemory().Client(),
+				Scratch: func(suffix string) (arbiter.Register, error) {
+					if forbidden && suffix != own {
+						return nil, arbiter.ErrForbidden
+					}
+					if scratch[suffix] == nil {
+						scratch[suffix] = arbitertest.NewMemory()
+					}
+					return scratch[suffix].Client(), nil
+				},
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if (scratch[own] != nil) != forbidden || len(scratch) != 1 {
+				t.Errorf("it wrote %v", slices.Collect(maps.Keys(scratch)))
+			}
+			if i := slices.IndexFunc(rs, func(r check.Result) bool { return r.Name == "arbiter-probe" }); rs[i].State != check.OK {
+				t.Errorf("%+v", rs[i])
+			}
+		})
+	}
+}
+
+// What a running agent's probe and its question about circles found is what its checks judge.
+func TestChecksTakeInTheProbe(t *testing.T) {
+	var c checks
+	var a preflight.Arbiter
+	if c.arbiter(&a); a.Probed || a.Asked || a.IsCircular {
+		t.Errorf("%+v", a)
+	}
+	c.setCircular(nil)
+	c.setProbe(probe.Report{Rounds: 3}, nil)
+	if c.arbiter(&a); !a.Probed || !a.Asked || a.Report.Rounds != 3 || a.IsCircular || a.Circular != nil {
+		t.Errorf("%+v", a)
+	}
+	c.setCircular(errors.Join(errors.New("x"), stores.ErrCircular))
+	c.setProbe(probe.Report{}, probe.ErrBusy)
+	if c.arbiter(&a); !a.IsCircular || !errors.Is(a.ProbeErr, probe.ErrBusy) {
+		t.Errorf("%+v", a)
+	}
+}
+
+// While etcd's files are operated on nothing is tried beside them.
+func TestChecksWaitForSections(t *testing.T) {
+	a := &Agent{}
+	for _, p := range failover.Phases() {
+		a.status.Store(&Status{Role: p.String()})
+		s := failover.State{Phase: p}
+		if a.steady() == (inSection(s) || p == failover.Fenced) {
+			t.Errorf("%s: steady %t", p, a.steady())
+		}
+	}
+}
+
+// A running agent looks again when its phase changes, when it does not rest, and at the latest after the wait.
+func TestChecksPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := checks{phase: make(chan struct{}, 1)}
+		rests := func() bool { return true }
+		took := func(f func()) time.Duration {
+			began := time.Now()
+			f()
+			return time.Since(began)
+		}
+		if d := took(func() { c.pause(t.Context(), time.Minute, rests) }); d != time.Minute {
+			t.Errorf("undisturbed: %v", d)
+		}
+		c.wake()
+		c.wake()
+		if d := took(func() { c.pause(t.Context(), time.Minute, rests) }); d != 0 {
+			t.Errorf("after a change: %v", d)
+		}
+		go func() {
+			time.Sleep(7 * time.Second)
+			c.wake()
+		}()
+		if d := took(func() { c.pause(t.Context(), time.Minute, rests) }); d != 7*time.Second {
+			t.Errorf("a change meanwhile: %v", d)
+		}
+		n := 0
+		if d := took(func() { c.pause(t.Context(), time.Minute, func() bool { n++; return n < 4 }) }); d != 3*checkCert {
+			t.Errorf("a new certificate: %v", d)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if c.pause(ctx, time.Minute, rests) {
+			t.Error("it goes on although the agent ends")
+		}
+		(&checks{}).wake() // of an agent that makes no checks
+	})
+}

@@ -1,0 +1,146 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"twok/arbiter"
+	"twok/internal/daemon"
+	etcdapi "twok/internal/etcd/api"
+	"twok/internal/pair/digest"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/member"
+	"twok/rejoin"
+)
+
+const (
+	// compareDeadline is long, because etcd goes on with a hash that was cut off, and the next
+	// comparison would hold the survivor's writes up once more.
+	compareDeadline = 5 * time.Minute
+	// catchUpDeadline ends the wait for the learner, so that the core reads the member list again.
+	catchUpDeadline = memberDeadline
+	// smallDatabase is one that etcd hashes so quickly that no writer notices.
+	smallDatabase = 16 << 20
+)
+
+// compare waits until the learner has caught up, and compares both key spaces (P12). etcd's own
+// hash stops the survivor's writes, so for a large database the agents' digests come first. They
+// can only show that the two are equal. Without that, etcd's hash decides.
+func (a *Agent) compare(ctx context.Context, act failover.Action, e *failover.Event) error {
+	s, site, err := a.survivor()
+	if err != nil {
+		return done(e, err)
+	}
+	if site.ID != act.ID {
+		return done(e, fmt.Errorf("the WAL carries the ID %s, not %s",
+			arbiter.KnownID(site.ID), arbiter.KnownID(act.ID)))
+	}
+	site.Client = a.watch.local
+	ctx, stop := a.whileBothAnswer(ctx, s.PeerURLs)
+	defer stop()
+	e.Equal, err = a.compareWith(ctx, s, site)
+	if cause := context.Cause(ctx); err != nil && cause != nil {
+		err = cause
+	}
+	return done(e, err)
+}
+
+func (a *Agent) compareWith(ctx context.Context, s *rejoin.Survivor,
+	site rejoin.Site) (equal bool, err error) {
+	soon, cancel := context.WithTimeout(ctx, catchUpDeadline)
+	defer cancel()
+	c, err := s.Client(soon)
+	if err != nil {
+		return false, err
+	}
+	defer func() { err = errors.Join(err, c.Close()) }()
+	size, err := a.catchUp(soon, c, s.PeerURLs, site.ID)
+	if err != nil {
+		return false, err
+	}
+	if size > smallDatabase {
+		switch equal, err := a.compareDigests(ctx, c); {
+		case equal:
+			return true, nil
+		case err == nil && a.differs == site.ID:
+			return false, nil // no need to stop the survivor's writes again
+		case errors.Is(err, digest.ErrUnanswered), errors.Is(err, digest.ErrUnreadable), err == nil:
+			a.log.Warn("comparing by etcd's own hash, which holds up the survivor's writes",
+				zap.Bool("digests_differ", err == nil), zap.Error(err))
+		default:
+			return false, err
+		}
+	}
+	if equal, err = s.Compare(ctx, site); err == nil && !equal {
+		a.differs = site.ID
+	}
+	return equal, err
+}
+
+// digestAttempts bounds the comparisons that a compaction spoils.
+const digestAttempts = 3
+
+func (a *Agent) compareDigests(ctx context.Context,
+	survivor *clientv3.Client) (equal bool, err error) {
+	for range digestAttempts {
+		if equal, err = digest.Compare(ctx, survivor, a.digestOwn); !errors.Is(err, member.ErrCompacted) {
+			return equal, err
+		}
+	}
+	return false, fmt.Errorf("%w: %w", digest.ErrUnreadable, err)
+}
+
+func (a *Agent) digestOwn(ctx context.Context, revision int64) (member.Digest, error) {
+	return member.DigestAt(ctx, a.cfg().DataDir, revision)
+}
+
+// serveDigests answers the learner's agent while this member leads alone.
+func (a *Agent) serveDigests(ctx context.Context) {
+	a.watch.every(ctx, 100*time.Millisecond, func(ctx context.Context, _ int) {
+		if !a.watch.leadsLearner() {
+			return
+		}
+		ctx, cancel := context.WithTimeout(ctx, compareDeadline)
+		defer cancel()
+		err := digest.Answer(ctx, a.watch.local, a.digestOwn)
+		if err == nil || ctx.Err() != nil {
+			return
+		}
+		if repeated, ok := a.logLimit.allow("digest "+err.Error(), time.Now()); ok {
+			a.log.Warn("no digest for the learner", zap.Error(err), zap.Int("repeated", repeated))
+		}
+	})
+}
+
+func (w *watcher) leadsLearner() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	o := &w.obs
+	return o.Etcd == failover.EtcdLed && o.Leader == o.Member && o.Voters.Learners > 0
+}
+
+// whileBothAnswer returns a context that ends when the peer port of the own etcd or of the survivor
+// has been silent for memberDeadline. An etcd answers there even while it hashes.
+func (a *Agent) whileBothAnswer(ctx context.Context, survivor []string) (context.Context, func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	for _, urls := range [][]string{{a.cfg().PeerURL}, survivor} {
+		go func() {
+			for heard := time.Now(); daemon.Sleep(ctx, memberDeadline/4); {
+				ask, end := context.WithTimeout(ctx, memberDeadline/2)
+				_, _, err := etcdapi.First(ask, urls, a.cfg().Dialer.ServerVersion)
+				end()
+				if err == nil {
+					heard = time.Now()
+				} else if time.Since(heard) > memberDeadline {
+					cancel(fmt.Errorf("comparing the key spaces: %w", err))
+				}
+			}
+		}()
+	}
+	return ctx, func() { cancel(nil) }
+}

@@ -1,0 +1,235 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"path/filepath"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"twok/arbiter"
+	"twok/internal/daemon"
+	etcdapi "twok/internal/etcd/api"
+	etcdprocess "twok/internal/etcd/process"
+	etcdsettings "twok/internal/etcd/settings"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/stores"
+	"twok/internal/ui"
+)
+
+// Config is an agent's configuration. Default fills what is zero, Validate says what is wrong.
+//
+// The settings of `twok agent` are bound to Given, ArbiterName, Mode and the fields from HandOver to
+// HoldDown. [Daemon] works out the others from those, and from etcd's settings.
+type Config struct {
+	Given etcdsettings.Access // what is not given here is taken from etcd
+
+	DataDir   string // etcd's data directory
+	ClientURL string // the local etcd's client port
+	PeerURL   string // the local etcd's peer port
+
+	Arbiter     arbiter.Register
+	ArbiterName string // for status and log
+	// Scratch opens an independent client of the probe's register, whose name is the record's name
+	// plus the suffix. Nil: the store is trusted without a probe.
+	Scratch func(suffix string) (arbiter.Register, error)
+	// Circular returns stores.ErrCircular if the store of such a register depends on the guarded pair.
+	// Any other error means that the answer is not known. Nil: the question is not asked.
+	Circular func(ctx context.Context, scratch arbiter.Register, g stores.Guarded) error
+	// ArbiterHost is the host name or address of the store, for a warning; empty: none.
+	ArbiterHost string
+	Etcd        etcdprocess.Etcd
+	Dialer      *etcdapi.Dialer // nil: plain text
+	Mode        daemon.Mode     // enforce
+
+	HandOver   bool // a supervised member hands over before it stops (P24)
+	StopOnLoss bool // the loser keeps its etcd stopped until it returns (P25)
+	// AnnouncedStarts says that etcd's unit runs twok announce-start before each start (P27).
+	AnnouncedStarts bool
+	// PrivateVariables names the variables that a supervised etcd does not get; nil: not given.
+	PrivateVariables *string
+	TraceFile        string // becomes Trace
+
+	ClaimAfter time.Duration // from the last contact with the other member until a claim; 20 s
+	// HeadStart is added to ClaimAfter for everyone but the former leader, or the older etcd; 0.5 s,
+	// less with a short ClaimAfter.
+	HeadStart  time.Duration
+	Election   time.Duration // etcd's election timeout; 1 s
+	Tick       time.Duration // between two looks; ClaimAfter/100 within 10 and 100 ms
+	RecordIdle time.Duration // between two reads of the record in a whole pair; 1 min
+	// RecordAlone is the same of a survivor that leads alone; 5 s, or RecordIdle if that is less.
+	RecordAlone time.Duration
+	RecordBusy  time.Duration // the same otherwise; 1 s, less with a short ClaimAfter
+	TokenEach   time.Duration // between the leader's token renewals, if etcd was written (P5); 1 min
+	MinRun      time.Duration // etcd runs at least this long between two stops; 30 s
+	HoldDown    time.Duration // before promotion, at the 4th loss in 10 min; 5 s, negative: none
+
+	// SharedVariables are those of the agent's environment that a supervised etcd gets too, although
+	// they may be meant for the arbiter. It is for the checks.
+	SharedVariables []string
+
+	Inherited etcdsettings.Settings  // what was taken from etcd, for the checks
+	Remember  *etcdsettings.Etcd     // etcd's settings, for the state file; nil: none
+	Doubts    []etcdsettings.Problem // about the settings that were given, for the checks
+
+	HealthListen string // where the health endpoint listens, for the checks; empty: none
+
+	// OnRest is called when the agent begins to rest beside a whole pair, and when the rest ends.
+	OnRest func(resting bool)
+
+	// Progress is told what the checks look at next.
+	Progress func(what string)
+
+	Trace  io.Writer // one JSON line a decision; nil: none
+	Logger *zap.Logger
+
+	served *clientv3.Client // asks whether this member serves clients; see connect
+}
+
+// Defaults has the default of each setting that does not depend on another one.
+func Defaults() Config {
+	return Config{
+		Mode: daemon.Enforce, ClaimAfter: 20 * time.Second, RecordIdle: time.Minute,
+		TokenEach: time.Minute, MinRun: 30 * time.Second, HoldDown: 5 * time.Second,
+	}
+}
+
+// connect completes and checks a configuration, and prepares its client. It dials nothing yet.
+func (c Config) connect() (*Config, error) {
+	c = c.Default()
+	if err := c.Validate(); err != nil {
+		return nil, ui.WithCode(err, ui.ExitUsage)
+	}
+	served, err := c.Dialer.Client(c.ClientURL)
+	c.served = served
+	return &c, err
+}
+
+// Default returns c with everything set that has a default.
+func (c Config) Default() Config {
+	if c.OnRest == nil {
+		c.OnRest = func(bool) {}
+	}
+	if c.Progress == nil {
+		c.Progress = func(string) {}
+	}
+	def := func(d *time.Duration, v time.Duration) {
+		if *d == 0 {
+			*d = v
+		}
+	}
+	def(&c.ClaimAfter, Defaults().ClaimAfter)
+	def(&c.Election, time.Second)
+	def(&c.Tick, min(max(c.ClaimAfter/100, 10*time.Millisecond), 100*time.Millisecond))
+	def(&c.HeadStart, min(200*time.Millisecond+3*c.Tick, c.ClaimAfter/4))
+	def(&c.RecordIdle, Defaults().RecordIdle)
+	def(&c.RecordAlone, min(5*time.Second, c.RecordIdle))
+	def(&c.RecordBusy, min(max(c.ClaimAfter/4, 100*time.Millisecond), time.Second))
+	def(&c.TokenEach, Defaults().TokenEach)
+	def(&c.MinRun, Defaults().MinRun)
+	def(&c.HoldDown, Defaults().HoldDown)
+	if c.Mode == "" {
+		c.Mode = daemon.Enforce
+	}
+	if c.Dialer == nil {
+		c.Dialer = &etcdapi.Dialer{}
+	}
+	if c.Logger == nil {
+		c.Logger = zap.NewNop()
+	}
+	return c
+}
+
+// Validate checks a configuration after Default. It touches nothing.
+func (c Config) Validate() error {
+	var errs []error
+	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
+	if c.DataDir == "" {
+		bad("no data directory: give etcd's --data-dir")
+	}
+	for name, u := range map[string]string{"client URL": c.ClientURL, "peer URL": c.PeerURL} {
+		p, err := url.Parse(u)
+		if err != nil || p.Host == "" || (p.Scheme != "http" && p.Scheme != "https") {
+			bad("the %s %q is not http://HOST:PORT or https://HOST:PORT", name, u)
+		}
+	}
+	if c.Arbiter == nil {
+		bad("no arbiter")
+	}
+	if c.Etcd == nil {
+		bad("no etcd")
+	}
+	if c.ClaimAfter < c.Election {
+		bad("claim-after is %v: it must be at least etcd's election timeout (%v), "+
+			"because etcd needs that long to notice a lost site", c.ClaimAfter, c.Election)
+	}
+	if c.HeadStart < 0 || c.HeadStart > c.ClaimAfter {
+		bad("head-start is %v: it must be between 0 and claim-after (%v)", c.HeadStart, c.ClaimAfter)
+	}
+	if c.Tick < time.Millisecond || c.Tick > c.ClaimAfter/4 {
+		bad("tick is %v: it must be between 1ms and a quarter of claim-after", c.Tick)
+	}
+	positive := map[string]time.Duration{
+		"record interval": c.RecordIdle, "token interval": c.TokenEach, "min-run": c.MinRun,
+	}
+	for name, d := range positive {
+		if d <= 0 {
+			bad("%s is %v: it must be positive", name, d)
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// kubeletWaits is how long a kubelet waits at most before it starts a container again.
+const kubeletWaits = 5 * time.Minute
+
+// Params turns durations into the core's ticks.
+func (c Config) Params() failover.Params {
+	t := func(d time.Duration) uint32 { return uint32(max(1, (d+c.Tick-1)/c.Tick)) }
+	giveBack := max(3*c.ClaimAfter, 10*time.Second)
+	if c.Etcd != nil && c.Etcd.Process().Mode == etcdprocess.ModeSignal {
+		giveBack += kubeletWaits
+	}
+	p := failover.Params{
+		ClaimAfter: t(c.ClaimAfter), HeadStart: uint32((c.HeadStart + c.Tick - 1) / c.Tick),
+		Election: t(c.Election), WakeAfter: t(2 * time.Second), WakeOther: t(15 * time.Second),
+		RecordIdle: t(c.RecordIdle), RecordAlone: t(c.RecordAlone), RecordBusy: t(c.RecordBusy),
+		ListEvery:   t(min(max(c.ClaimAfter/20, 50*time.Millisecond), 250*time.Millisecond)),
+		ConfirmEach: t(time.Minute), TokenEach: t(c.TokenEach), TokenFew: 16, TokenSegs: 2,
+		GiveBack: t(giveBack), MinRun: t(c.MinRun), MaxRun: t(10 * time.Minute),
+		HoldMax: t(5 * time.Minute), HoldWindow: t(10 * time.Minute), StopOnLoss: c.StopOnLoss,
+		Outages: 3, RetryFor: t(arbiterDeadline),
+	}
+	if c.HoldDown > 0 {
+		p.HoldFirst = t(c.HoldDown)
+	}
+	return p
+}
+
+func (c Config) walDir() string { return filepath.Join(c.DataDir, "member", "wal") }
+
+// The deadlines of calls to another site. They leave room for a new connection with TLS, several
+// round trips of 200 ms, and lost packets. A claim does not wait for them: see readHedged and
+// hurry.
+const (
+	arbiterDeadline = 5 * time.Second
+	memberDeadline  = 4 * time.Second
+)
+
+// The deadlines of the watcher. They scale with ClaimAfter, so that a silent member never costs
+// more than a part of it.
+func (c Config) callDeadline() time.Duration {
+	return min(max(c.ClaimAfter/4, 250*time.Millisecond), 2*time.Second)
+}
+func (c Config) probeDeadline() time.Duration {
+	return min(max(c.ClaimAfter/8, 100*time.Millisecond), time.Second)
+}
+
+// stopDeadline bounds stopping etcd and taking the locks; after SIGKILL only a
+// disk that hangs takes longer.
+const stopDeadline = 15 * time.Second

@@ -1,0 +1,52 @@
+package agent
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"net/http"
+	"time"
+
+	"go.uber.org/zap"
+
+	"twok/internal/daemon"
+	"twok/internal/pair/control"
+	"twok/internal/pair/maintain"
+)
+
+// serveControl answers the commands that run in etcd's unit until ctx ends.
+func (a *Agent) serveControl(ctx context.Context, dir fs.FileInfo) {
+	mux := http.NewServeMux()
+	mux.HandleFunc("POST "+control.StartRoute, func(_ http.ResponseWriter, r *http.Request) {
+		a.holdStart(r.Context())
+	})
+	mux.HandleFunc("POST "+control.RejoinRoute, func(_ http.ResponseWriter, r *http.Request) {
+		a.awaitRejoin(r.Context())
+	})
+	mux.HandleFunc("POST "+control.HandOverRoute, func(w http.ResponseWriter, r *http.Request) {
+		var q control.HandOverRequest
+		if err := json.NewDecoder(r.Body).Decode(&q); err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		var out maintain.Outcome
+		err := a.mayHandOver(r.Context())
+		if err == nil && !q.OnlyAsk {
+			out, err = a.leave(r.Context(), q.Wait, q.Timeout)
+		}
+		_ = json.NewEncoder(w).Encode(control.AnswerOf(out, err)) // it fails if the command has gone
+	})
+	srv := &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second}
+	defer context.AfterFunc(ctx, func() { srv.Close() })()
+	for failures := 0; ctx.Err() == nil; failures++ {
+		l, err := control.Listen(dir)
+		if err == nil {
+			err = srv.Serve(l)
+		}
+		if !errors.Is(err, http.ErrServerClosed) && failures%60 == 0 {
+			a.log.Warn("twok hand-over and the hooks of etcd's unit cannot reach this agent", zap.Error(err))
+		}
+		daemon.Sleep(ctx, time.Second) // another process may have the socket's name
+	}
+}

@@ -1,0 +1,98 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+	"golang.org/x/sys/unix"
+
+	"twok/internal/daemon"
+	etcdprocess "twok/internal/etcd/process"
+	"twok/internal/pair/member"
+)
+
+// dataDirInterval is the time between two checks that the data directory is still the same one.
+const dataDirInterval = 500 * time.Millisecond
+
+// lockedDir is a data directory with the agent's lock.
+type lockedDir struct {
+	lock   *member.DirectoryLock
+	info   fs.FileInfo
+	signed bool // the lock's file is written
+}
+
+// lockDataDir takes the agent's lock. An empty directory stays empty (member.Empty).
+func (a *Agent) lockDataDir() (*lockedDir, error) {
+	lock, err := member.LockDirectory(a.cfg().DataDir)
+	if err != nil {
+		return nil, err
+	}
+	d := &lockedDir{lock: lock, signed: !member.Empty(a.cfg().DataDir)}
+	if d.info, err = os.Stat(a.cfg().DataDir); err == nil && d.signed {
+		err = lock.Sign()
+	}
+	if err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	return d, nil
+}
+
+// keepDataDir serves the directory's control socket until ctx ends. If a person puts another
+// directory in its place, the agent moves there, and d is changed.
+func (a *Agent) keepDataDir(ctx context.Context, d *lockedDir) error {
+	for {
+		same, end := context.WithCancel(ctx)
+		var g sync.WaitGroup
+		g.Go(func() { a.serveControl(same, d.info) })
+		g.Go(func() { a.signLater(same, d) })
+		for daemon.Sleep(ctx, dataDirInterval) && !a.replaced(d) {
+		}
+		end()
+		g.Wait()
+		if ctx.Err() != nil {
+			return nil
+		}
+		if errors.Is(unix.Access(a.cfg().DataDir, unix.W_OK), unix.EROFS) {
+			return fmt.Errorf("%s was replaced, and the sandbox of this process lets it write only the "+
+				"former directory: it exits, so that its service manager starts it anew", a.cfg().DataDir)
+		}
+		next, err := a.lockDataDir()
+		if err != nil {
+			return err
+		}
+		a.log.Warn("the data directory was replaced", zap.NamedError("unlock", d.lock.Close()))
+		*d = *next
+	}
+}
+
+// replaced says whether the data directory's path leads to another directory by now. A supervised
+// etcd is kept from starting on that: see mayStart.
+func (a *Agent) replaced(d *lockedDir) bool {
+	now, err := os.Stat(a.cfg().DataDir)
+	return err == nil && !os.SameFile(now, d.info) && a.cfg().Etcd.Process().Mode == etcdprocess.ModeSignal
+}
+
+// signLater waits for etcd's files in a directory that was empty, and adds the agent's own.
+func (a *Agent) signLater(ctx context.Context, d *lockedDir) {
+	if d.signed {
+		return
+	}
+	for member.Empty(a.cfg().DataDir) {
+		if !daemon.Sleep(ctx, a.cfg().Tick) {
+			return
+		}
+	}
+	if a.replaced(d) {
+		return
+	}
+	always := func(*memoryFile) bool { return true }
+	if err := errors.Join(d.lock.Sign(), a.mem.change(always)); err != nil {
+		a.log.Warn("the agent's files in the data directory", zap.Error(err))
+	}
+}

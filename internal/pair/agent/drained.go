@@ -1,0 +1,46 @@
+package agent
+
+import (
+	"time"
+
+	etcdprocess "twok/internal/etcd/process"
+	"twok/internal/pair/failover"
+)
+
+// confirmsWithin is how long a living survivor needs at most for its next confirmation (P10).
+const confirmsWithin = 90 * time.Second
+
+// survivorSigns is what a drained member's agent has last seen of the member that stays. It changes
+// only what the status says. Only the loop uses it.
+type survivorSigns struct {
+	listed    time.Time // it answered; or this member was not drained
+	confirmed time.Time // it confirmed in the record, although it did not answer
+	index     uint64    // of its last confirmation
+}
+
+// onto replaces the reason of an etcd that is stopped on purpose if the survivor may be lost,
+// because then nothing can write. A link that is down is no loss while the survivor confirms.
+func (v *survivorSigns) onto(st *Status, s *failover.State, now time.Time, patience time.Duration) {
+	out := s.Phase == failover.Fenced && (s.Why == failover.Drained || s.Why == failover.StoppedOnLoss)
+	if s.Phase == failover.Lost && s.Rec.Drain && s.Why == failover.SurvivorSilent { // etcd is halted
+		out = true
+		planned := *s
+		planned.Why = failover.Drained
+		p := statusOf(planned, "", etcdprocess.Process{})
+		st.Unprotected, st.Reason, st.Remedy, st.WaitingFor = false, p.Reason, p.Remedy, p.WaitingFor
+	}
+	if !out || s.List.OK {
+		v.listed = now
+	}
+	switch {
+	case s.List.OK:
+		v.confirmed = time.Time{}
+	case s.Rec.Confirmed.Index != v.index:
+		v.confirmed = now
+	}
+	v.index = s.Rec.Confirmed.Index
+	if now.Sub(v.listed) > patience && now.Sub(v.confirmed) > confirmsWithin {
+		why := failover.SurvivorSilent
+		st.Unprotected, st.Reason, st.Remedy, st.WaitingFor = true, why.String(), why.Remedy(), waits[why]
+	}
+}

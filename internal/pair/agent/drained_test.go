@@ -1,0 +1,39 @@
+package agent
+
+import (
+	"testing"
+	"time"
+
+	etcdprocess "twok/internal/etcd/process"
+	"twok/internal/pair/failover"
+)
+
+// A drained member is unprotected while the survivor neither answers nor confirms.
+func TestDrainedWithoutSurvivor(t *testing.T) {
+	var s failover.State
+	s.Phase, s.Why, s.Rec.Drain = failover.Fenced, failover.Drained, true
+	var signs survivorSigns
+	for _, c := range []struct {
+		what      string
+		second    int64
+		answers   bool
+		confirmed uint64
+		want      string
+	}{
+		{"the survivor answers", 0, true, 7, "drained"},
+		{"it confirms", 5, true, 8, "drained"},
+		{"its etcd restarts", 10, false, 8, "drained"},
+		{"it is silent for claim-after", 26, false, 8, "survivor-silent"},
+		{"it confirms, so only the link is down", 65, false, 9, "drained"},
+		{"its next confirmation is due", 125, false, 9, "drained"},
+		{"that confirmation did not come", 156, false, 9, "survivor-silent"},
+		{"it is back", 200, true, 9, "drained"},
+	} {
+		s.List.OK, s.Rec.Confirmed.Index = c.answers, c.confirmed
+		st := statusOf(s, "", etcdprocess.Process{})
+		signs.onto(&st, &s, time.Unix(c.second, 0), 20*time.Second)
+		if st.Reason != c.want || st.Unprotected != (c.want != "drained") {
+			t.Errorf("%s: %s, unprotected %t; want %s", c.what, st.Reason, st.Unprotected, c.want)
+		}
+	}
+}

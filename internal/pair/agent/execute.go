@@ -1,0 +1,102 @@
+package agent
+
+import (
+	"context"
+	"time"
+
+	"go.uber.org/zap"
+
+	"twok/arbiter"
+	"twok/internal/failpoint"
+	"twok/internal/pair/failover"
+)
+
+// Every action has a failpoint before it is carried out and one after, named
+// agent/<action>/before and agent/<action>/after.
+var steps = func() map[failover.ActionKind][2]string {
+	m := map[failover.ActionKind][2]string{}
+	for _, k := range failover.ActionKinds() {
+		m[k] = [2]string{
+			failpoint.Declare("agent/" + k.String() + "/before"),
+			failpoint.Declare("agent/" + k.String() + "/after"),
+		}
+	}
+	return m
+}()
+
+// execute carries out one action and answers it.
+func (a *Agent) execute(ctx context.Context, act failover.Action) failover.Event {
+	e := failover.Event{Kind: act.Kind.Reply()}
+	err := failpoint.Hit(steps[act.Kind][0])
+	if err == nil {
+		err = a.perform(ctx, act, &e)
+	}
+	if err == nil {
+		err = failpoint.Hit(steps[act.Kind][1])
+	}
+	if err != nil {
+		if e.Outcome == failover.Done {
+			e.Outcome = failover.Unknown
+		}
+		lvl := a.log.Warn
+		switch act.Kind {
+		case failover.LookAtList, failover.Compare: // expected while the other side is away
+			lvl = a.log.Debug
+		case failover.ReadRecord:
+			lvl = a.log.Info
+		}
+		if repeated, ok := a.logLimit.allow(act.Kind.String()+" "+err.Error(), time.Now()); ok {
+			lvl("action", zap.Stringer("action", act.Kind), zap.Error(err), zap.Int("repeated", repeated))
+		}
+	}
+	return e
+}
+
+// perform carries out the actions that talk to etcd, and hands the others to the executor.
+func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Event) error {
+	limit := memberDeadline
+	switch act.Kind {
+	case failover.Stop:
+		a.endCampaign()
+		return a.executor.perform(ctx, act, e)
+	case failover.Release:
+		a.unblank(act.Empty)
+		return a.executor.perform(ctx, act, e)
+	case failover.Compare:
+		limit = compareDeadline
+	case failover.WriteToken, failover.AddLearner, failover.RemoveLearner, failover.Promote:
+		limit = a.pace.deadline(act.Kind, limit)
+		defer a.pace.ended(act.Kind, time.Now())
+	}
+	call, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	switch act.Kind {
+	case failover.LookAtList:
+		return a.lookAtList(call, e)
+	case failover.RemoveLearner, failover.AddLearner, failover.Promote:
+		return a.changeMember(call, act, e)
+	case failover.TakeLead, failover.RemoveVoter:
+		return done(e, a.drain(call, act))
+	case failover.UpdateURLs:
+		_, err := a.watch.local.MemberUpdate(call, act.ID, a.mem.site().PeerURLs)
+		return done(e, err)
+	case failover.Compare:
+		return a.compare(call, act, e)
+	case failover.Sample:
+		return a.sample(call, e)
+	case failover.WriteToken:
+		return a.writeToken(call, act, e)
+	}
+	return a.executor.perform(ctx, act, e)
+}
+
+// An agent is its executor's companion. beginCampaign is in campaign.go.
+
+func (a *Agent) dataIsBlank() bool { return a.watch.dirEmpty.Load() }
+func (a *Agent) idChanged()        { a.watch.reread() }
+
+func (a *Agent) sawRecord(rec arbiter.Record) {
+	a.watch.mayStartEmpty.Store(false)
+	a.watch.fromRecord(rec)
+	a.search.record.Store(&rec)
+}

@@ -1,0 +1,111 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"twok/arbiter"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/postmortem"
+	"twok/walsurgery"
+)
+
+// executor carries out the actions on the record, on etcd's process and on its files. It needs no
+// running etcd, so it serves an agent and a claim by hand alike.
+type executor struct {
+	// config is replaced as a whole by a reload, while no action is out. See cfg.
+	config   *atomic.Pointer[Config]
+	log      *zap.Logger
+	mem      *memory
+	post     postmortem.Recorder
+	logLimit logLimiter
+	beside   companion
+
+	// The section belongs to the site action that runs; there is one at a time.
+	sec  section
+	seen *walsurgery.Log // read before a stop, for the section; nil: not read
+
+	pause    pause        // belongs to the arbiter action that runs
+	readTook atomic.Int64 // the last read of the record that was answered, in nanoseconds
+}
+
+// companion watches the member while an executor changes it.
+type companion interface {
+	// dataIsBlank says whether etcd is kept from starting on an empty data directory.
+	dataIsBlank() bool
+	// sawRecord is called after each read of a valid record.
+	sawRecord(arbiter.Record)
+	// idChanged is called after the WAL got another member ID.
+	idChanged()
+	// beginCampaign is called after etcd was released to go on alone.
+	beginCampaign(campaign)
+}
+
+// newExecutor returns an executor whose memory the caller still has to load.
+func newExecutor(cfg Config, beside companion) executor {
+	config := new(atomic.Pointer[Config])
+	config.Store(&cfg)
+	return executor{config: config, log: cfg.Logger, beside: beside,
+		post: postmortem.Recorder{DataDir: cfg.DataDir, Logger: cfg.Logger}}
+}
+
+// cfg returns the configuration that is in force.
+func (x *executor) cfg() *Config { return x.config.Load() }
+
+// fileDeadline is for local work on files, which ends when the disk lets it.
+const fileDeadline = 5 * time.Minute
+
+// perform carries out one action within its deadline, and puts the outcome into e.
+func (x *executor) perform(ctx context.Context, act failover.Action, e *failover.Event) error {
+	limit := fileDeadline
+	switch act.Kind {
+	case failover.ReadRecord, failover.Swap:
+		limit = arbiterDeadline
+	case failover.Stop, failover.Restart:
+		limit = stopDeadline
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	switch act.Kind {
+	case failover.ReadRecord:
+		return x.readRecord(ctx, e)
+	case failover.Swap:
+		return x.swap(ctx, act, e)
+	case failover.Preflight:
+		return x.preflight(e)
+	case failover.Stop:
+		return done(e, x.stop(ctx))
+	case failover.ReadData:
+		return x.readData(act, e)
+	case failover.Append:
+		return done(e, x.append(act))
+	case failover.Undo:
+		return done(e, x.undo(act))
+	case failover.Release:
+		if act.Halted {
+			return done(e, x.unlock())
+		}
+		return done(e, x.release(ctx))
+	case failover.Restart:
+		return done(e, x.cfg().Etcd.Restart(ctx))
+	case failover.Rewrite:
+		return done(e, x.rewrite(ctx, act, e))
+	case failover.DiscardOldWALs:
+		return done(e, x.discardOldWALs())
+	}
+	return fmt.Errorf("unknown action %v", act.Kind)
+}
+
+// done sets the outcome of an action for which an error certainly means "not done".
+func done(e *failover.Event, err error) error {
+	if err == nil {
+		e.Outcome = failover.Done
+	} else {
+		e.Outcome = failover.Failed
+	}
+	return err
+}

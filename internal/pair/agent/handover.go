@@ -1,0 +1,129 @@
+package agent
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"twok/internal/daemon"
+	etcdapi "twok/internal/etcd/api"
+	etcdprocess "twok/internal/etcd/process"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/maintain"
+	"twok/internal/pair/preflight"
+)
+
+// handOver is what an agent knows about its member's planned stop (P24).
+type handOver struct {
+	stopping atomic.Bool // the agent was asked to stop
+	voter    uint32      // the last etcd process that voted, as Obs.Start; only the loop uses it
+}
+
+// restarted says whether somebody wants etcd to run again after a hand-over. A supervising agent
+// wants that unless it is stopping. Otherwise a new etcd process shows it.
+func (h *handOver) restarted(o failover.Obs, etcd etcdprocess.Process) bool {
+	if o.Etcd == failover.EtcdLed && !o.Learner {
+		h.voter = o.Start
+	}
+	if etcd.Mode == etcdprocess.ModeSupervise {
+		return !h.stopping.Load()
+	}
+	return etcd.Running && ProcessID(etcd) != h.voter
+}
+
+// awaitStop returns when the loop is to stop: after ctx has ended and, if it is to, the member has
+// handed over. The loop goes on meanwhile, so a site that is lost just now is still survived.
+func (a *Agent) awaitStop(ctx, life context.Context) {
+	supervises := a.cfg().Etcd.Process().Mode == etcdprocess.ModeSupervise
+	if a.cfg().HandOver && !supervises {
+		a.log.Info("in signal mode the stop of the agent hands nothing over: " +
+			"twok hand-over does, when etcd's unit or pod stops")
+	}
+	select {
+	case <-life.Done():
+		return
+	case <-ctx.Done():
+	}
+	a.handOver.stopping.Store(true)
+	if !a.cfg().HandOver || !supervises {
+		return
+	}
+	began := time.Now()
+	var out maintain.Outcome
+	err := a.mayHandOver(life)
+	if err == nil {
+		out, err = a.leave(life, maintain.HandOverWithin, maintain.HandOverCall)
+	}
+	switch {
+	case err != nil:
+		a.log.Warn("stopping without a hand-over", zap.String("error", maintain.Why(err)))
+	case out.End != maintain.Done:
+		a.log.Warn("stopping without a hand-over", zap.Stringer("error", out))
+	default:
+		a.log.Info("handed over: the other member leads alone", zap.Duration("took", time.Since(began)))
+	}
+}
+
+// mayHandOver collects what maintain.CouldRejoin judges. It looks at the programs now, because an
+// upgrade replaces them just before the restart.
+func (a *Agent) mayHandOver(ctx context.Context) error {
+	if !a.cfg().Etcd.Process().Running {
+		return maintain.ErrNoProcess
+	}
+	// A pair that has just become whole is armed within a moment.
+	pending := func() bool { return a.Status().Reason == failover.TokenPending.String() }
+	for end := time.Now().Add(time.Second); pending() && time.Now().Before(end); {
+		daemon.Sleep(ctx, a.cfg().Tick)
+	}
+	st := a.Status()
+	m := maintain.Leaver{Armed: st.Armed, Reason: st.Reason}
+	if st.Armed {
+		p := preflight.LookProcess(ctx, a.cfg().Etcd)
+		m.NextEtcd = etcdapi.Minor(cmp.Or(p.Next.Version, p.Version))
+		m.NextAgent = nextAgentError(ctx)
+		a.watch.mu.Lock()
+		m.OtherEtcd = a.watch.obs.OtherVersion
+		a.watch.mu.Unlock()
+	}
+	return m.CouldRejoin()
+}
+
+// nextAgentError says why the program that replaces this one could not end a hand-over, or nil.
+func nextAgentError(ctx context.Context) error {
+	path, err := os.Executable()
+	if err != nil || etcdprocess.SamePath(path, "/proc/self/exe") {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, maintain.HandOverCall)
+	defer cancel()
+	help, err := exec.CommandContext(ctx, path, "--help").Output()
+	if err == nil && !bytes.Contains(help, []byte("hand-over")) {
+		err = fmt.Errorf("%s is an earlier release", path)
+	}
+	return err
+}
+
+// leave has the other member remove this one, and then stops etcd so that its clients move.
+func (a *Agent) leave(ctx context.Context, wait, timeout time.Duration) (maintain.Outcome, error) {
+	order := maintain.Drain{Register: a.cfg().Arbiter, Dialer: a.cfg().Dialer,
+		Endpoints: []string{a.cfg().ClientURL}, Timeout: timeout, Wait: wait,
+		Say: func(step string) { a.log.Info(step) }}
+	out, err := order.HandOver(ctx)
+	if err != nil || out.End != maintain.Done {
+		return out, err
+	}
+	a.watch.readSoon() // the next start must find that the agent knows of the removal
+	ctx, cancel := context.WithTimeout(ctx, stopDeadline)
+	defer cancel()
+	if err := a.cfg().Etcd.Stop(ctx); err != nil {
+		a.log.Warn("the removed etcd did not stop", zap.Error(err))
+	}
+	return out, nil
+}

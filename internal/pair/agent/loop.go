@@ -1,0 +1,238 @@
+package agent
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"go.uber.org/zap"
+
+	"twok/arbiter"
+	"twok/internal/daemon"
+	"twok/internal/pair/failover"
+)
+
+// shutdownGrace is how long an open section may take to end when the agent is
+// told to stop.
+const shutdownGrace = 20 * time.Second
+
+// maxTicks is how many ticks one tick event may stand for. A busy machine delivers
+// ticks late; a machine that was suspended has not watched etcd in the meantime, so that
+// time does not count.
+const maxTicks = 2 * restTicks
+
+// stuckAfter is how long a turn of the loop may take before the status reports it. The loop waits
+// only for the files of the data directory and for the reader of the log.
+var stuckAfter = 10 * time.Second
+
+// loop owns the core's state. Each turn takes the next event, steps the core, and dispatches the
+// actions that the core asks for.
+type loop struct {
+	a     *Agent
+	state failover.State
+	hurry hurry
+
+	timer    *time.Timer // of the next tick; stopped while the agent is idle
+	lastTick time.Time
+
+	work    context.Context // of the actions
+	answers chan failover.Event
+	out     int // actions that are not answered yet
+
+	frozen bool             // the mode is off, so the core gets no ticks
+	reload *reloadRequest   // waits for a moment in which no action is out; nil: none
+	grace  <-chan time.Time // ends the wait for an open section; nil: the agent is not stopping
+}
+
+// runLoop runs the core until ctx has ended and no section is open. The actions end with life.
+func (a *Agent) runLoop(ctx, life context.Context) {
+	work, giveUp := context.WithCancel(life)
+	defer giveUp()
+	l := &loop{a: a, state: failover.New(a.cfg().Params(), a.mem.own()), work: work,
+		frozen:  a.cfg().Mode == daemon.Off,
+		answers: make(chan failover.Event, 8), lastTick: time.Now(),
+		timer: time.NewTimer(untilTick(time.Now(), a.cfg().Tick))}
+	a.trace.step(startLine(l.state, a.mem.seen(), false))
+	defer a.trace.flush()
+	defer l.timer.Stop()
+	defer a.cfg().OnRest(false)
+	defer a.alive.Store(nil)
+	for !l.stopping() || l.out > 0 && inSection(l.state) || l.state.CallsArbiter() {
+		e, inTime := l.next(ctx)
+		if !inTime {
+			a.log.Error("an operation did not finish in time; stopping all the same",
+				zap.Stringer("phase", l.state.Phase))
+			return
+		}
+		if e.Kind != failover.NoEvent {
+			l.dispatch(l.step(e))
+		}
+		if l.reload != nil && !l.stopping() {
+			l.tryReload(ctx, life)
+		}
+	}
+	giveUp() // a comparison, say, may take minutes
+	l.abandon()
+}
+
+func (l *loop) stopping() bool { return l.grace != nil }
+
+func (l *loop) beginStop() {
+	l.a.alive.Store(nil) // no ticks any more
+	l.grace = time.After(shutdownGrace)
+	l.a.log.Info("stopping", zap.Stringer("phase", l.state.Phase))
+}
+
+// next waits for a tick, an answer, or the order to stop or reload. An order is no event. An agent
+// that is stopping takes only answers, and the ticks by which a claim repeats a call. inTime is
+// false when it has waited too long.
+func (l *loop) next(ctx context.Context) (e failover.Event, inTime bool) {
+	if l.stopping() {
+		var ticks <-chan time.Time
+		if l.state.CallsArbiter() {
+			ticks = l.timer.C
+		}
+		select {
+		case <-ticks:
+			l.setTimer()
+			return l.tick(), true
+		case e = <-l.answers:
+			l.out--
+			return e, true
+		case <-l.grace:
+			return e, false
+		}
+	}
+	turn := time.Now()
+	l.a.alive.Store(&turn)
+	select {
+	case <-ctx.Done():
+		l.beginStop()
+	case l.reload = <-l.a.reloads:
+	case <-l.timer.C:
+		l.setTimer()
+		e = l.tick()
+	case <-l.a.watch.idle.looked:
+		e = l.tick()
+	case e = <-l.answers:
+		l.out--
+	}
+	return e, true
+}
+
+func (l *loop) setTimer() { l.timer.Reset(untilTick(time.Now(), l.a.cfg().Tick)) }
+
+// tick makes the event for the time since the last tick. In the mode Off there is none.
+func (l *loop) tick() (e failover.Event) {
+	a, now, tick := l.a, time.Now(), l.a.cfg().Tick
+	if a.cfg().Mode == daemon.Off {
+		return e
+	}
+	e.Kind = failover.Tick
+	e.Ticks = uint32(min(max((now.Sub(l.lastTick)+tick/2)/tick, 1), maxTicks))
+	l.lastTick = l.lastTick.Add(time.Duration(e.Ticks) * tick)
+	if now.Sub(l.lastTick) > tick {
+		l.lastTick = now
+	}
+	e.Obs, e.ReadNow = a.watch.take()
+	e.Obs.Unfit, e.Obs.Untried = a.checks.unfit(e.Obs.Etcd), a.checks.untried()
+	return e
+}
+
+// step gives the core an event, publishes the decision, and returns the actions to carry out.
+func (l *loop) step(e failover.Event) []failover.Action {
+	a, etcd := l.a, l.a.cfg().Etcd.Process()
+	if e.Kind == failover.Tick {
+		e.Obs.Runs, e.Obs.Restarted = etcd.Running, a.handOver.restarted(e.Obs, etcd)
+		e.Obs.Lag = a.lag()
+		if a.cfg().AnnouncedStarts && a.cfg().Mode == daemon.Enforce {
+			e.Obs.Launch = a.launch.state(etcd, a.watch.hasRead(etcd), time.Now())
+		}
+	}
+	e.Stamp = failover.Stamp{Nonce: arbiter.NewNonce(), Now: time.Now().UnixMilli()}
+	e.RecordID, e.Random, e.FreshID = arbiter.NewID(), rand.Uint32(), rand.Uint64()|1
+	next, actions := failover.Step(l.state, e)
+	line := lineOf(l.state, e, next, actions)
+	if l.stopping() && !inSection(next) { // a section is completed, but nothing new is begun
+		actions, line.Actions, line.Dropped = nil, []string{}, true
+	}
+	a.note(l.state, e, next, line, etcd)
+	if l.hurry.stepped(&l.state, &next, e) {
+		a.watch.readSoon()
+	}
+	l.state = next
+	a.launch.stepped(e, &l.state, time.Now())
+	if noStopFollows(&l.state) {
+		a.forget() // open files keep the space of segments that etcd removes
+	}
+	if e.Kind == failover.Tick {
+		sameEtcd := etcd.Running && ProcessID(etcd) == next.Obs.Start
+		l.setIdle(next.Whole() && next.Obs.Contact && sameEtcd)
+	}
+	return actions
+}
+
+// setIdle hands the ticks to the watcher's looks at the other member, or takes them back.
+func (l *loop) setIdle(idle bool) {
+	if changed := l.a.watch.idle.set(idle); !changed {
+		return
+	}
+	if l.a.cfg().OnRest(idle); idle {
+		l.timer.Stop()
+	} else {
+		l.setTimer()
+	}
+}
+
+// dispatch runs each action in a goroutine of its own, which answers with one event.
+func (l *loop) dispatch(actions []failover.Action) {
+	state := l.state
+	for _, act := range actions {
+		l.out++
+		ctx := l.hurry.within(l.work, act, state.Phase)
+		go func() { l.answers <- l.a.answer(ctx, act, state) }()
+	}
+}
+
+// abandon waits for the unanswered actions and releases the locks. It does so for a fenced member
+// too, because ending the agent is the operator's decision.
+func (l *loop) abandon() {
+	end := time.After(shutdownGrace)
+	for ; l.out > 0; l.out-- {
+		select {
+		case <-l.answers:
+		case <-end:
+			l.a.log.Warn("operations are still out", zap.Int("count", l.out))
+			return
+		}
+	}
+	if err := l.a.unlock(); err != nil {
+		l.a.log.Warn("the locks", zap.Error(err))
+	}
+}
+
+// untilTick is the time to the next tick, at least half a tick. The watcher looks at each multiple
+// of a tick by the wall clock. The tick comes a quarter later, so that it has that look's answer.
+func untilTick(now time.Time, tick time.Duration) time.Duration {
+	wait := tick + tick/4 - time.Duration(now.UnixNano()%int64(tick))
+	if wait < tick/2 {
+		wait += tick
+	}
+	return wait
+}
+
+// inSection says whether etcd is, or is about to be, stopped by this agent.
+func inSection(s failover.State) bool {
+	switch s.Phase {
+	case failover.Stopping, failover.Deciding, failover.Claiming, failover.Appending,
+		failover.Rechecking, failover.Releasing, failover.Preparing:
+		return true
+	}
+	return s.Locked
+}
+
+// noStopFollows says whether etcd has a leader again, so that the log that preflight read can be
+// closed. A loser that sees its former leader after a heal is fenced, and that stop needs the log.
+func noStopFollows(s *failover.State) bool {
+	return s.Obs.Etcd == failover.EtcdLed && s.Site == failover.NoAction && s.Phase != failover.Fenced
+}

@@ -1,0 +1,237 @@
+package agent
+
+import (
+	"errors"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
+
+	"twok/internal/daemon"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/preflight"
+	"twok/rejoin"
+)
+
+// Metric is what GET /metrics tells under one name. docs/metrics.md lists them all.
+type Metric struct{ Name, Label, Type, Help string }
+
+// Metrics are all that are declared here, in this order.
+var Metrics []Metric
+
+// What the status says, whenever somebody asks.
+var (
+	_ = state("twok_role", "role", "1 for the role that the agent has, 0 for each other one",
+		func(st *Status, tell tell) {
+			for _, p := range failover.Phases() {
+				tell(daemon.Truth(p.String() == st.Role), p.String())
+			}
+		})
+	_ = state("twok_armed", "", "1 while this member could take over if its leader went away",
+		func(st *Status, tell tell) { tell(daemon.Truth(st.Armed)) })
+	_ = state("twok_unprotected", "reason", "1 while it could not, with the reason; else 0",
+		func(st *Status, tell tell) { tell(daemon.Truth(st.Unprotected), st.Reason) })
+	_ = state("twok_has_leader", "", "1 while the local etcd names a leader",
+		func(st *Status, tell tell) { tell(daemon.Truth(st.Leader != "")) })
+	_ = state("twok_generation", "", "the record's generation, which grows by one with each claim",
+		func(st *Status, tell tell) {
+			if st.Generation != 0 {
+				tell(float64(st.Generation))
+			}
+		})
+	_ = state("twok_failover_generation", "",
+		"the generation of the last claim that was no drain; 0 if the record knows of none",
+		func(st *Status, tell tell) {
+			if st.Generation != 0 {
+				tell(float64(st.failover))
+			}
+		})
+	_ = state("twok_record_written_timestamp_seconds", "",
+		"when the record was last written, by the writer's clock",
+		func(st *Status, tell tell) {
+			if st.record.written != 0 {
+				tell(float64(st.record.written) / 1000)
+			}
+		})
+	_ = state("twok_arbiter_up", "", "1 if the arbiter answered when the record was last read",
+		func(st *Status, tell tell) {
+			switch st.record.status {
+			case failover.Unread:
+			case failover.Unavailable, failover.Forbidden, failover.Misconfigured:
+				tell(0)
+			default:
+				tell(1)
+			}
+		})
+)
+
+// What happens.
+var (
+	arbiterTime = histogram("twok_arbiter_request_duration_seconds", "operation",
+		"how long the arbiter took to `read` or to `swap` the record",
+		.005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10)
+	tokenWritten = gauge("twok_token_written_timestamp_seconds", "",
+		"when this agent last wrote the pair token; only the leader's agent does")
+	refusals = counter("twok_refusals_total", "reason",
+		"how often this member began to be unprotected for this reason")
+	claims = counter("twok_claims_total", "result",
+		"claims of this member that ended: `won`, or the reason why it gave up")
+	returns = counter("twok_returns_total", "",
+		"how often this member became a voter again after it had lost")
+	stepTime = histogram("twok_step_duration_seconds", "step",
+		"how long each step of a claim or of a rejoin took; the steps are roles",
+		.05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300, 1800)
+	comparisons = counter("twok_hash_comparisons_total", "result",
+		"comparisons of both key spaces in a rejoin: `equal`, `different` or `unfinished`")
+	setAside = gauge("twok_set_aside_bytes", "",
+		"size of the member directories that were set aside, which only a person deletes")
+	setAsideDrained = gauge("twok_set_aside_drained_bytes", "",
+		"the part of `twok_set_aside_bytes` that drains left, which holds no write that the pair lacks")
+	certificate = gauge("twok_certificate_expiry_timestamp_seconds", "certificate",
+		"when a certificate expires: the agent's own, a member's, or the arbiter's and its CA's")
+)
+
+type tell func(value float64, label ...string)
+
+// states are read from the status, events count by themselves.
+var (
+	states []stateMetric
+	events []prometheus.Collector
+)
+
+type stateMetric struct {
+	Metric
+	read func(*Status, tell)
+}
+
+func state(name, label, help string, read func(*Status, tell)) struct{} {
+	m := Metric{name, label, "gauge", help}
+	Metrics = append(Metrics, m)
+	states = append(states, stateMetric{m, read})
+	return struct{}{}
+}
+
+func gauge(name, label, help string) *prometheus.GaugeVec {
+	o := prometheus.GaugeOpts{Name: name, Help: help}
+	return event(Metric{name, label, "gauge", help}, prometheus.NewGaugeVec(o, labels(label)))
+}
+
+func counter(name, label, help string) *prometheus.CounterVec {
+	o := prometheus.CounterOpts{Name: name, Help: help}
+	c := event(Metric{name, label, "counter", help}, prometheus.NewCounterVec(o, labels(label)))
+	if label == "" {
+		c.WithLabelValues() // begins at 0
+	}
+	return c
+}
+
+func histogram(name, label, help string, buckets ...float64) *prometheus.HistogramVec {
+	o := prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets}
+	return event(Metric{name, label, "histogram", help}, prometheus.NewHistogramVec(o, labels(label)))
+}
+
+func event[C prometheus.Collector](m Metric, c C) C {
+	Metrics, events = append(Metrics, m), append(events, c)
+	return c
+}
+
+func labels(label string) []string {
+	if label == "" {
+		return nil
+	}
+	return []string{label}
+}
+
+// Gauges implements daemon.Status.
+func (st Status) Gauges(gauge daemon.Gauge) {
+	for _, s := range states {
+		s.read(&st, func(value float64, label ...string) {
+			labels := prometheus.Labels{}
+			if s.Label != "" {
+				labels[s.Label] = label[0]
+			}
+			gauge(s.Name, s.Help, value, labels)
+		})
+	}
+}
+
+// measure updates the metrics from one step of the core and from the change of the status.
+func (a *Agent) measure(s failover.State, e failover.Event, next failover.State, old, now *Status) {
+	if now.Reason != old.Reason && now.Unprotected {
+		refusals.WithLabelValues(now.Reason).Inc()
+	}
+	switch {
+	case e.Kind == failover.TokenWritten && e.Outcome == failover.Done:
+		tokenWritten.WithLabelValues().SetToCurrentTime()
+	case e.Kind == failover.Compared && e.Outcome != failover.Done:
+		comparisons.WithLabelValues("unfinished").Inc()
+	case e.Kind == failover.Compared && e.Equal:
+		comparisons.WithLabelValues("equal").Inc()
+	case e.Kind == failover.Compared:
+		comparisons.WithLabelValues("different").Inc()
+	}
+	if s.Phase == next.Phase {
+		return
+	}
+	switch s.Phase {
+	case failover.Starting, failover.Following, failover.Leading, failover.Alone, failover.Lost,
+		failover.Fenced: // no steps
+	default:
+		stepTime.WithLabelValues(s.Phase.String()).Observe(time.Since(a.since).Seconds())
+	}
+	a.since = time.Now()
+	switch {
+	case s.Judging: // no claim
+	case claiming(s.Phase) && !claiming(next.Phase) && next.Why == failover.None:
+		claims.WithLabelValues("won").Inc()
+	case claiming(s.Phase) && !claiming(next.Phase):
+		claims.WithLabelValues(reasonIn(a.cfg().Mode, &next)).Inc()
+	case s.Phase == failover.CatchingUp || s.Phase == failover.Promoting:
+		if next.LossAge == 0 && next.Phase != failover.CatchingUp && next.Phase != failover.Promoting {
+			returns.WithLabelValues().Inc() // the core counts from here to the next loss
+		}
+	}
+}
+
+// claiming says whether a claim is under way.
+func claiming(p failover.Phase) bool {
+	switch p {
+	case failover.Stopping, failover.Deciding, failover.Claiming, failover.Appending,
+		failover.Rechecking:
+		return true
+	}
+	return false
+}
+
+// measureFacts takes in what the agent's checks saw.
+func (a *Agent) measureFacts(f *preflight.Facts) {
+	seen := map[string]bool{}
+	for _, cs := range []preflight.Certificates{f.Client, f.Peer, f.Arbiter.Certificates} {
+		all := cs.Served
+		if cs.Own != nil {
+			all = append(all[:len(all):len(all)], *cs.Own)
+		}
+		for _, c := range all {
+			if c.Err == nil {
+				seen[c.What] = true
+				certificate.WithLabelValues(c.What).Set(float64(c.NotAfter.Unix()))
+			}
+		}
+	}
+	for what := range a.certificates {
+		if !seen[what] {
+			certificate.DeleteLabelValues(what)
+		}
+	}
+	a.certificates = seen
+	size, err := rejoin.SetAside(a.cfg().DataDir)
+	drained, derr := rejoin.SetAsideFor(a.cfg().DataDir, failover.Drained.String())
+	if err = errors.Join(err, derr); err != nil {
+		if _, ok := a.logLimit.allow("set aside "+err.Error(), time.Now()); ok {
+			a.log.Warn("the size of what was set aside", zap.Error(err))
+		}
+		return
+	}
+	setAside.WithLabelValues().Set(float64(size))
+	setAsideDrained.WithLabelValues().Set(float64(drained))
+}

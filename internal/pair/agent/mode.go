@@ -1,0 +1,93 @@
+package agent
+
+import (
+	"context"
+	"time"
+
+	"go.uber.org/zap"
+
+	"twok/internal/daemon"
+	"twok/internal/pair/failover"
+)
+
+// In the mode observe the agent polls, reads the record, and logs what it would do. It stops no etcd
+// and writes neither record nor token nor members, so for the pair it is as if no agent ran here.
+// Only a survivor goes on confirming the claim that it made before (P10). In the mode off the agent
+// does not ask the arbiter. It still runs a supervised etcd.
+
+// withheldFor is how long Observe delays the answer to an action that it withholds, because the
+// core asks for most of them again at once and reads the record each time.
+const withheldFor = time.Second
+
+// withheld are the actions that Observe does not carry out, in words. The others read only; Release
+// gives locks back that were never taken, and lets etcd start where no pair exists yet.
+var withheld = map[failover.ActionKind]string{
+	failover.Swap:           "write the record",
+	failover.Stop:           "stop etcd",
+	failover.Append:         "write the WAL",
+	failover.Undo:           "take an append to the WAL back",
+	failover.Restart:        "restart etcd, because the other member is back and there is no leader",
+	failover.RemoveLearner:  "remove a learner from the survivor's member list",
+	failover.AddLearner:     "rejoin the survivor as a learner",
+	failover.Rewrite:        "give the WAL its new member ID",
+	failover.Compare:        "compare this member with the survivor",
+	failover.Promote:        "become a voter again",
+	failover.WriteToken:     "write the pair token",
+	failover.DiscardOldWALs: "remove older copies of the WAL",
+	failover.TakeLead:       "take over the leadership, because the other member is to be drained",
+	failover.RemoveVoter:    "remove the other member, which is to be drained",
+	failover.UpdateURLs:     "put this member's new peer URLs into the member list",
+}
+
+// answer carries out one action, or says what it would be. The core takes Failed for "not done".
+func (a *Agent) answer(ctx context.Context, act failover.Action, s failover.State) failover.Event {
+	would, effect := withheld[act.Kind]
+	// Without a confirmation the other member cannot return, and a forced claim finds no sign of life.
+	confirms := act.Kind == failover.Swap && s.Purpose == failover.ForConfirm
+	if a.cfg().Mode != daemon.Observe || !effect || confirms {
+		return a.execute(ctx, act)
+	}
+	if act.Kind == failover.Stop {
+		if would += ", to take over"; s.Phase == failover.Fenced {
+			would = "stop etcd and keep it down: " + s.Why.String()
+		}
+	}
+	if repeated, ok := a.logLimit.allow("observe "+would, time.Now()); ok {
+		a.log.Warn("observing: not done",
+			zap.String("would", would), zap.Stringer("phase", s.Phase), zap.Int("repeated", repeated))
+	}
+	daemon.Sleep(ctx, withheldFor)
+	return failover.Event{Kind: act.Kind.Reply(), Outcome: failover.Failed}
+}
+
+// heldBack says whether, in Observe, the core's reason only tells of an action that was withheld.
+func heldBack(s *failover.State) bool {
+	switch s.Why {
+	case failover.LockFailed, failover.CatchingUpLog: // no lock is taken, and nothing is compared
+		return true
+	case failover.NamedOther: // the survivor answers, and would add this member
+		return s.Removed && s.List.OK
+	}
+	return false
+}
+
+// reasonIn is the core's reason as log and metrics name it in a mode.
+func reasonIn(m daemon.Mode, s *failover.State) string {
+	if m == daemon.Observe && heldBack(s) {
+		return "mode-" + string(m)
+	}
+	return s.Why.String()
+}
+
+// addMode adds the mode. A member that the core would arm is protected only in the mode enforce.
+func (st *Status) addMode(m daemon.Mode) {
+	st.Mode = string(m)
+	fine := st.Armed || st.Reason == failover.None.String() || st.Role == failover.Alone.String() ||
+		st.heldBack
+	if m == daemon.Enforce || (m == daemon.Observe && !fine) {
+		return // the core's own reason comes first
+	}
+	st.Armed, st.Unprotected = false, true
+	st.Reason = "mode-" + string(m)
+	st.Remedy = "set --mode enforce, or the file mode in --config-dir, at both members"
+}

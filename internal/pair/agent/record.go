@@ -1,0 +1,107 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"go.uber.org/zap"
+
+	"twok/arbiter"
+	"twok/internal/pair/failover"
+)
+
+func (x *executor) readRecord(ctx context.Context, e *failover.Event) error {
+	begin := time.Now()
+	got := readHedged(ctx, x.cfg().Arbiter, x.readOverdue())
+	b, v, err := got.value, got.version, got.err
+	arbiterTime.WithLabelValues("read").Observe(time.Since(begin).Seconds())
+	if err != nil {
+		switch arbiter.Class(err) {
+		case arbiter.ErrForbidden:
+			e.Status = failover.Forbidden
+		case arbiter.ErrMisconfigured:
+			e.Status = failover.Misconfigured
+		default:
+			e.Status = failover.Unavailable
+		}
+		return err
+	}
+	x.readTook.Store(int64(got.took))
+	e.Outcome = failover.Done
+	if !v.Exists() {
+		e.Status = failover.Absent
+		return nil
+	}
+	rec, err := arbiter.Decode(b)
+	switch {
+	case err == nil:
+	case errors.Is(err, arbiter.ErrEmpty), errors.Is(err, arbiter.ErrWhitespace):
+		e.Status = failover.Empty
+	case errors.Is(err, arbiter.ErrForeign):
+		e.Status = failover.Foreign
+	case errors.Is(err, arbiter.ErrFuture):
+		e.Status = failover.Future
+	default:
+		e.Status = failover.Garbage
+	}
+	if err != nil {
+		return err
+	}
+	e.Status, e.Record, e.Version = failover.Readable, rec, v
+	e.PauseOver = x.pause.over(rec, time.Now())
+	x.beside.sawRecord(rec)
+	x.post.NoteRecord(rec)
+	if e.Seen, err = x.mem.see(rec.ID, rec.Generation); err != nil {
+		if repeated, ok := x.logLimit.allow("see "+err.Error(), time.Now()); ok {
+			x.log.Warn("the generation could not be stored", zap.Error(err), zap.Int("repeated", repeated))
+		}
+	}
+	return nil
+}
+
+func (x *executor) swap(ctx context.Context, act failover.Action, e *failover.Event) error {
+	if act.Claim {
+		if act.Record.Survivor.Name == "" {
+			act.Record.Survivor.Name = x.mem.site().Name // for people; the record may have lost it (P17)
+		}
+		act.Record = act.Record.Named()
+	}
+	b, err := arbiter.Encode(withPeers(act.Record, x.mem.site()))
+	if err != nil {
+		e.Outcome, e.Why = failover.Failed, failover.RecordGarbage
+		return err
+	}
+	if act.Claim {
+		if err := x.mem.setOwn(act.Own); err != nil {
+			e.Outcome, e.Why = failover.Failed, failover.StateUnwritable
+			return err
+		}
+		x.post.NoteClaim(act.Record)
+	}
+	begin := time.Now()
+	err = x.cfg().Arbiter.CompareAndSwap(ctx, act.Prev, b)
+	arbiterTime.WithLabelValues("swap").Observe(time.Since(begin).Seconds())
+	switch arbiter.Class(err) {
+	case nil:
+		e.Outcome = failover.Done
+	case arbiter.ErrConflict:
+		e.Outcome = failover.Conflict
+	case arbiter.ErrUnavailable:
+		e.Outcome, e.Why = failover.Failed, failover.RecordUnavailable
+	case arbiter.ErrForbidden:
+		e.Outcome, e.Why = failover.Failed, failover.RecordForbidden
+	case arbiter.ErrMisconfigured:
+		e.Outcome, e.Why = failover.Failed, failover.RecordMisconfigured
+	default:
+		e.Outcome = failover.Unknown
+	}
+	return err
+}
+
+// lag is what the arbiter's latency adds to the head start, in ticks. The first claimer reads and
+// swaps the record, and this agent needs one more read to see that. If it stopped its etcd before,
+// its clients would lose their connections for nothing.
+func (x *executor) lag() uint32 {
+	return uint32(min(3*time.Duration(x.readTook.Load()), x.cfg().ClaimAfter/4) / x.cfg().Tick)
+}

@@ -1,0 +1,132 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"twok/internal/daemon"
+	"twok/internal/pair/failover"
+)
+
+const (
+	// reloadGap is how long a reload waits for a moment in which no call is out, before it cancels
+	// the calls. In a partition one is nearly always out.
+	reloadGap = time.Second
+	// reloadTimeout is how long a reload waits in all before it counts as pending.
+	reloadTimeout = 3 * time.Second
+)
+
+// reloadRequest is a configuration on its way to the loop.
+type reloadRequest struct {
+	cfg   *Config
+	local *clientv3.Client // for the watcher
+	began time.Time
+	done  chan error // of size one; the loop answers once, unless the agent is stopping
+}
+
+func busy(why string) error { return fmt.Errorf("%w: %s", daemon.ErrBusy, why) }
+
+// Reload puts a configuration in force, between two operations (P29). The data directory, the etcd
+// and the trace must be the same as before.
+func (a *Agent) Reload(ctx context.Context, cfg Config) error {
+	next, err := cfg.connect()
+	if err != nil {
+		return err
+	}
+	local, err := next.Dialer.Client(next.ClientURL)
+	if err != nil {
+		return errors.Join(err, next.served.Close())
+	}
+	q := &reloadRequest{cfg: next, local: local, began: time.Now(), done: make(chan error, 1)}
+	select {
+	case a.reloads <- q:
+		select {
+		case err = <-q.done:
+		case <-ctx.Done():
+			return ctx.Err() // the loop may still take the clients, and the process is ending
+		}
+	case <-time.After(reloadTimeout):
+		err = busy("the agent waits for its data directory")
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	if err != nil {
+		return errors.Join(err, next.served.Close(), local.Close())
+	}
+	return nil
+}
+
+// tryReload applies the waiting configuration, gives it back, or lets it wait for the next turn.
+func (l *loop) tryReload(running, life context.Context) {
+	q, old := l.reload, l.a.cfg()
+	change := failover.Reload{
+		Params: q.cfg.Params(), OldTick: uint64(old.Tick), NewTick: uint64(q.cfg.Tick),
+		NewArbiter: q.cfg.ArbiterName != old.ArbiterName, NewMode: q.cfg.Mode != old.Mode,
+	}
+	waited := time.Since(q.began)
+	var err error
+	switch {
+	case change.NewMode && l.state.MustEnforce():
+		err = busy("this member's etcd could lead alone, so the agent keeps it stopped " +
+			"until it has rejoined")
+	case l.state.MayReload(change):
+		l.a.reconfigure(running, life, q, change)
+		l.reloadCore(change)
+	case waited > reloadTimeout:
+		err = busy("a claim or a rejoin is under way")
+	default:
+		cancellable := l.state.Site == failover.NoAction || waitsForOther(l.state.Site)
+		if waited > reloadGap && l.state.Settled() && cancellable {
+			l.hurry.endCalls()
+		}
+		return
+	}
+	q.done <- err
+	l.reload = nil
+}
+
+// reconfigure gives the new configuration to everything but the core. No action is out.
+func (a *Agent) reconfigure(running, life context.Context, q *reloadRequest, c failover.Reload) {
+	a.stopWorkers()
+	old := a.config.Swap(q.cfg)
+	time.AfterFunc(time.Second, func() { // a request to /readyz may still use it
+		if err := old.served.Close(); err != nil {
+			a.log.Debug("closing the former client", zap.Error(err))
+		}
+	})
+	a.watch.cfg = *q.cfg
+	a.watch.local = q.local
+	if c.NewArbiter {
+		a.checks.forgetArbiter()
+	}
+	if c.NewMode {
+		a.watch.peek()
+		a.holdBlank()
+	}
+	a.rememberEtcd()
+	a.startWorkers(running, life)
+}
+
+// reloadCore gives the core its new settings.
+func (l *loop) reloadCore(change failover.Reload) {
+	a := l.a
+	if change.NewMode && l.frozen {
+		// There were no ticks in the mode off, so what the core knows may be of any age.
+		l.state = failover.New(l.state.P, a.mem.own())
+		a.trace.step(startLine(l.state, a.mem.seen(), false))
+	}
+	l.frozen = a.cfg().Mode == daemon.Off
+	next, actions := l.state.Reloaded(change)
+	line := lineOf(l.state, failover.Event{}, next, actions)
+	line.Event = reloadEvent
+	line.Reload = &change
+	a.note(l.state, failover.Event{}, next, line, a.cfg().Etcd.Process())
+	l.state = next
+	l.setIdle(false)
+	l.dispatch(actions)
+}

@@ -1,0 +1,119 @@
+package agent
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"twok/internal/daemon"
+	"twok/internal/daemon/check"
+	"twok/internal/pair/agentreport"
+	"twok/internal/pair/failover"
+)
+
+const (
+	// reportPause is the least time between two writes of the report, if the status flaps.
+	reportPause = 250 * time.Millisecond
+	// withdrawTimeout is all that the report may add to the agent's stop. etcd completes a
+	// revocation that it has received, also when the agent no longer waits for the answer.
+	withdrawTimeout = 200 * time.Millisecond
+)
+
+// reportAction is what becomes of an agent's report in etcd.
+type reportAction uint8
+
+const (
+	// reportExpires: etcd is not asked. A member in a claim or a rejoin has no quorum to write with,
+	// and a cluster that the record does not know is left as it is.
+	reportExpires reportAction = iota
+	reportPublished
+	reportWithdrawn
+)
+
+// reportActionFor decides by the agent's status.
+func reportActionFor(st Status) reportAction {
+	inPair := st.Role == failover.Following.String() || st.Role == failover.Leading.String()
+	survivor := st.Role == failover.Alone.String() && st.Survivor == st.MemberID
+	switch {
+	case st.Mode != string(daemon.Enforce) || st.MemberID == "" || !inPair && !survivor:
+		return reportExpires
+	case st.Etcd.Error != "":
+		// Under an alarm etcd refuses each write, but only after it has added it to the log.
+		return reportWithdrawn
+	}
+	return reportPublished
+}
+
+// checksOfReason are the checks whose refusal repeats the status's reason, but up to a minute late.
+var checksOfReason = []string{"token", "record", "arbiter-probe", "arbiter-circular"}
+
+// Report is the part of a status that an agent keeps in etcd.
+func (s Status) Report() agentreport.Report {
+	r := agentreport.Report{Armed: s.Armed, Reason: s.Reason, Remedy: s.Remedy, Role: s.Role,
+		Mode: s.Mode, Arbiter: s.Arbiter, Generation: s.Generation, Checks: []agentreport.Check{}}
+	for _, c := range s.Checks {
+		repeats := c.State == check.Refused && slices.Contains(checksOfReason, c.Name)
+		// These two refuse while the member is a learner, and are run again only after some seconds.
+		outdated := s.Armed && (c.Name == "etcd-answers" || c.Name == "voters") &&
+			c.State == check.Refused
+		if !repeats && !outdated && (c.State == check.Warning || c.State == check.Refused) {
+			r.Checks = append(r.Checks, agentreport.Check{Name: c.Name, State: c.State.String(),
+				Detail: c.Detail, Remedy: c.Remedy})
+		}
+	}
+	return r
+}
+
+// reportSoon has the report brought up to date now. It never blocks.
+func (a *Agent) reportSoon() {
+	select {
+	case a.statusChanged <- struct{}{}:
+	default:
+	}
+}
+
+// runReport keeps the agent's report in etcd until ctx ends. The loop never waits for it. It reads
+// the status as /health does, so a loop that hangs is reported as not armed.
+func (a *Agent) runReport(ctx context.Context) {
+	p := agentreport.Publisher{Client: a.cfg().served}
+	for failures := 0; ctx.Err() == nil; {
+		err := a.updateReport(ctx, &p)
+		if failures++; err == nil {
+			failures = 0
+		}
+		// Each election and each failover makes a call or two fail.
+		if failures == 4 && ctx.Err() == nil {
+			a.log.Warn("twok status cannot see this agent from the other member, "+
+				"because its report cannot be kept in etcd", zap.Error(err))
+		}
+		daemon.Sleep(ctx, reportPause)
+		select {
+		case <-ctx.Done():
+		case <-a.statusChanged:
+		case <-time.After(agentreport.RenewInterval - reportPause):
+		}
+	}
+	if reportActionFor(a.Status()) == reportExpires {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), withdrawTimeout)
+	defer cancel()
+	if err := p.Withdraw(ctx); err != nil {
+		a.log.Debug("the report is left to expire", zap.Error(err))
+	}
+}
+
+func (a *Agent) updateReport(ctx context.Context, p *agentreport.Publisher) error {
+	ctx, cancel := context.WithTimeout(ctx, agentreport.RenewInterval)
+	defer cancel()
+	st := a.Status()
+	switch reportActionFor(st) {
+	case reportPublished:
+		return p.Publish(ctx, st.MemberID, st.Report())
+	case reportWithdrawn:
+		return p.Withdraw(ctx)
+	}
+	return nil
+}

@@ -1,0 +1,107 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"go.uber.org/zap"
+	"golang.org/x/sys/unix"
+
+	"twok/arbiter"
+	etcdprocess "twok/internal/etcd/process"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/member"
+	"twok/rejoin"
+	"twok/walsurgery"
+)
+
+// rewrite gives the local WAL its new member ID (P13). If the log is not kept, e.Why says why.
+func (x *executor) rewrite(ctx context.Context, act failover.Action, e *failover.Event) error {
+	if x.sec.lock == nil {
+		return errors.New("the locks are not held")
+	}
+	if err := x.sec.lock.Verify(); err != nil {
+		return err
+	}
+	var before *walsurgery.Summary
+	if x.sec.log != nil {
+		s := x.sec.log.Summary()
+		before = &s
+		if err := x.sec.log.Close(); err != nil {
+			return err
+		}
+		x.sec.log = nil
+	}
+	keep, why, kept := act.Keep, act.Why, ""
+	if keep {
+		aside, err := walsurgery.RewriteID(x.log, x.cfg().walDir(), act.ID)
+		switch {
+		case err == nil:
+			x.log.Info("the WAL carries the new member ID",
+				zap.String("id", arbiter.KnownID(act.ID)), zap.String("replaced", aside))
+			kept = aside
+		case x.unrewritable(err, act.ID):
+			// The log can be read, but no copy of it can be verified, so it counts as unreadable (P13).
+			x.log.Warn("the log cannot be kept", zap.Error(err))
+			keep, why = false, failover.WALUnreadable
+		default:
+			return err
+		}
+	}
+	if !keep {
+		e.Why = why
+		md := walsurgery.Metadata{MemberID: act.ID, ClusterID: act.Cluster}
+		aside, err := rejoin.Reset(x.log, x.cfg().DataDir, md, why.String()+x.post.GenerationSuffix())
+		if err != nil {
+			if errors.Is(x.sec.lock.Verify(), member.ErrReplaced) { // after the exchange
+				err = errors.Join(err, evictStrays(ctx, x.cfg().DataDir))
+			}
+			return err
+		}
+		x.log.Warn("the member directory was set aside and replaced by an empty one",
+			zap.String("reason", why.String()), zap.String("kept", aside),
+			zap.String("id", arbiter.KnownID(act.ID)))
+		kept = aside
+		dev, ino := x.sec.lock.Inode()
+		if err := etcdprocess.Evict(ctx, dev, ino); err != nil {
+			return err
+		}
+	}
+	x.post.NoteReturn(before, act, keep, why, kept)
+	x.beside.idChanged()
+	return nil
+}
+
+// evictStrays ends every etcd that has a replaced database open. If the agent was killed, or
+// failed, between the exchange of the member directory and Evict, an etcd that waited for the lock
+// goes on with the old database and the new log.
+func evictStrays(ctx context.Context, dataDir string) error {
+	dbs, err := rejoin.ReplacedDatabases(dataDir)
+	if err != nil {
+		return err
+	}
+	var errs []error
+	for _, db := range dbs {
+		var st unix.Stat_t
+		if err := unix.Stat(db, &st); err != nil {
+			if !errors.Is(err, fs.ErrNotExist) {
+				errs = append(errs, fmt.Errorf("replaced database %s: %w", db, err))
+			}
+			continue
+		}
+		errs = append(errs, etcdprocess.Evict(ctx, uint64(st.Dev), st.Ino))
+	}
+	return errors.Join(errs...)
+}
+
+// unrewritable says whether RewriteID failed for good, on the content of the log, and
+// before anything was exchanged.
+func (x *executor) unrewritable(err error, id uint64) bool {
+	if !errors.Is(err, walsurgery.ErrUnexpectedFormat) && !errors.Is(err, walsurgery.ErrCorrupt) {
+		return false
+	}
+	md, merr := walsurgery.ReadMetadata(x.cfg().walDir())
+	return merr == nil && md.MemberID != id
+}

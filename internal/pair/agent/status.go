@@ -1,0 +1,229 @@
+package agent
+
+import (
+	"fmt"
+	"time"
+
+	"twok/arbiter"
+	"twok/internal/daemon"
+	"twok/internal/daemon/check"
+	etcdprocess "twok/internal/etcd/process"
+	"twok/internal/pair/failover"
+)
+
+// Status is what an agent says of itself, on /health and in its log.
+type Status struct {
+	Armed       bool       `json:"armed"`       // could claim now if its leader went away
+	Unprotected bool       `json:"unprotected"` // not armed, unless one member is away by plan
+	Whole       bool       `json:"whole"`
+	Reason      string     `json:"reason"` // "none", or why not armed
+	Remedy      string     `json:"remedy"`
+	Role        string     `json:"role"` // the phase
+	Generation  uint64     `json:"generation"`
+	Name        string     `json:"name"`
+	MemberID    string     `json:"member_id"`
+	Leader      string     `json:"leader"` // member ID, empty without one
+	Survivor    string     `json:"survivor"`
+	Arbiter     string     `json:"arbiter"` // "ok", or why not
+	ArbiterName string     `json:"arbiter_url"`
+	Etcd        EtcdStatus `json:"etcd"`
+	WaitingFor  string     `json:"waiting_for"`
+	Mode        string     `json:"mode"`     // off, observe, enforce
+	Settings    string     `json:"settings"` // what is wrong with a changed setting, or empty
+
+	Reload daemon.Reload `json:"reload,omitzero"`
+
+	Checks   []check.Result `json:"checks"`
+	Warnings []string       `json:"warnings"` // checks that bar arming, whatever the core says
+
+	SurvivorError string `json:"survivor_error,omitempty"` // why its member list cannot be read
+
+	Others []Other `json:"others"` // as last listed; known also while the own etcd is down
+
+	// Restored: this member was restored from a snapshot, and the token was not written since.
+	Restored bool `json:"restored"`
+
+	record   recordSeen
+	heldBack bool   // see heldBack
+	failover uint64 // the generation of the last claim that was no drain
+}
+
+// recordSeen is what the core says, for the checks.
+type recordSeen struct {
+	status  failover.RecordStatus
+	id      string
+	cluster uint64
+	written int64
+	armed   bool
+	why     failover.Reason
+}
+
+// EtcdStatus is the local etcd as the agent sees it.
+type EtcdStatus struct {
+	State   string `json:"state"` // away, no-leader, led, unseen
+	PID     int    `json:"pid"`
+	Mode    string `json:"mode"`
+	Starts  uint64 `json:"starts"`
+	Version string `json:"version"`
+	Error   string `json:"error"` // its alarms, or why the agent cannot see it; empty: none
+}
+
+func (s Status) differs(o Status) bool {
+	return s.Armed != o.Armed || s.Unprotected != o.Unprotected || s.Reason != o.Reason ||
+		s.Role != o.Role || s.Generation != o.Generation
+}
+
+var etcdStates = map[failover.EtcdState]string{
+	failover.EtcdUnknown: "unknown", failover.EtcdAway: "away",
+	failover.EtcdNoLeader: "no-leader", failover.EtcdLed: "led", failover.EtcdBlind: "unseen",
+}
+
+func statusOf(s failover.State, name string, p etcdprocess.Process) Status {
+	armed, why := s.Armed()
+	if s.Phase == failover.Alone && why == failover.None {
+		if why = failover.OnlyCopy; s.Rec.Drain {
+			why = failover.Drained
+		}
+	}
+	switch {
+	case why == failover.Drained && s.Rec.HandOver:
+		why = failover.HandedOver
+	case why == failover.Drained && !s.Rec.Drain: // it has just ended
+		why = failover.NamedOther
+	}
+	planned := why == failover.Drained || why == failover.HandedOver
+	st := Status{
+		Armed: armed, Unprotected: !armed && !planned, Whole: s.Whole(),
+		Reason: why.String(), Remedy: why.Remedy(),
+		Role: s.Phase.String(), Generation: s.Rec.Generation,
+		MemberID: arbiter.KnownID(s.Obs.Member), Leader: arbiter.KnownID(s.Obs.Leader),
+		Survivor: arbiter.KnownID(s.Rec.Survivor.ID),
+		Arbiter:  "ok", ArbiterName: name, WaitingFor: waitingFor(s),
+		record: recordSeen{s.RecStatus, s.Rec.ID, s.Rec.ClusterID, s.Rec.WrittenAt, armed, why},
+		Etcd: EtcdStatus{State: etcdStates[s.Obs.Etcd], PID: p.PID,
+			Mode: string(p.Mode), Starts: p.Starts},
+	}
+	st.heldBack, st.failover = heldBack(&s), failover.LastFailover(s.Rec).Last
+	if s.Obs.Version != 0 {
+		st.Etcd.Version = fmt.Sprintf("%d.%d", s.Obs.Version>>16, s.Obs.Version&0xffff)
+	}
+	if s.RecStatus != failover.Readable {
+		st.Arbiter = s.RecStatus.Reason().String()
+	}
+	needed := s.Phase == failover.CatchingUp ||
+		(s.Phase == failover.Leaderless || s.Phase == failover.Lost) && s.Why == failover.EtcdDown
+	down := time.Since(p.Ended)
+	if needed && !p.Running && !p.Ended.IsZero() && down > notStartedAfter {
+		how := "it exited"
+		if p.Stopped {
+			how = "twok stopped it"
+		}
+		st.Reason = reasonNotStarted
+		st.Remedy = "start etcd, and have it restarted whenever it exits"
+		st.WaitingFor = fmt.Sprintf("somebody to start etcd: %s %v ago, and none has run since",
+			how, down.Round(time.Second))
+		if p.NotStarted != nil {
+			st.WaitingFor += " (" + p.NotStarted.Error() + ")"
+		}
+	}
+	return st
+}
+
+// reasonNotStarted is the reason of a member that only waits for somebody to start its etcd.
+// Systemd and a kubelet start etcd in less than notStartedAfter.
+const (
+	reasonNotStarted = "etcd-not-started"
+	notStartedAfter  = 10 * time.Second
+)
+
+// waitingFor says in words what the agent's next move depends on.
+func waitingFor(s failover.State) string {
+	switch s.Phase {
+	case failover.Following, failover.Leading:
+		if s.Why == failover.None {
+			return "nothing: the pair is whole"
+		}
+	case failover.Alone:
+		if s.Why == failover.None {
+			return "the other member to come back"
+		}
+	case failover.Stopping:
+		return "etcd to stop and its locks"
+	case failover.Deciding, failover.Claiming, failover.Rechecking:
+		return "the arbiter"
+	case failover.Appending:
+		return "the append to the WAL"
+	case failover.Releasing:
+		return "etcd to start"
+	case failover.Joining:
+		return "the survivor's member list"
+	case failover.Preparing:
+		return "the WAL under its new member ID"
+	case failover.Promoting:
+		return "the promotion"
+	case failover.Starting:
+		return "the first poll of etcd"
+	}
+	if s.Rec.HandOver && s.Why == failover.Drained {
+		return "the member that handed over to be started"
+	}
+	if w, ok := waits[s.Why]; ok {
+		return w
+	}
+	return s.Why.String()
+}
+
+var waits = map[failover.Reason]string{
+	failover.NoLeader:       "a leader, or claim-after",
+	failover.NamedOther:     "the survivor",
+	failover.SurvivorSilent: "the survivor to answer",
+	failover.NotConfirmed:   "the survivor's confirmation",
+	failover.HoldDown:       "the hold-down",
+	failover.CatchingUpLog:  "the learner to catch up",
+	failover.TokenPending:   "the pair token",
+	failover.TokenMissing:   "the pair token",
+	failover.RecordMissing:  "the record to be created",
+	failover.RecordAbsent:   "a record in the store",
+	failover.RecordUnread:   "the arbiter",
+	failover.EtcdDown:       "etcd",
+	failover.EtcdUnseen:     "etcd's client port to answer",
+	failover.EtcdAuth:       "etcd to let the agent in",
+	failover.SwapUnknown:    "the outcome of the claim",
+	failover.RateLimited:    "etcd to have run for a while",
+	failover.StoppedOnLoss:  "the survivor to answer",
+	failover.Drained:        "somebody to run twok undrain",
+}
+
+// Healthy says whether the member is armed or alone, as the survivor or because the other member is
+// drained, and no check bars it.
+func (st Status) Healthy() bool {
+	alone := st.Role == failover.Alone.String() &&
+		(st.Reason == failover.OnlyCopy.String() || !st.Unprotected)
+	return (st.Armed || alone) && len(st.Warnings) == 0
+}
+
+// WithReload implements daemon.Status.
+func (st Status) WithReload(r daemon.Reload) Status {
+	st.Reload = r
+	st.Settings = r.Refusal()
+	return st
+}
+
+// reasonStuck is the reason of a member whose agent has not looked at anything for a while (F13).
+const reasonStuck = "agent-stuck"
+
+// Status is the agent's latest status. While the agent itself hangs, the member is unprotected.
+func (a *Agent) Status() Status {
+	st := *a.status.Load()
+	if st.Restored = a.restored.Load(); st.Restored && !st.Armed {
+		st.Unprotected = true // also if the record says that a member is away by plan
+	}
+	if at := a.alive.Load(); at != nil && time.Since(*at) > stuckAfter {
+		st.Armed, st.Whole, st.Unprotected = false, false, true
+		st.Reason = reasonStuck
+		st.Remedy = "the agent waits for the data directory's file system " +
+			"or for whoever reads its log: look at these, then restart it"
+		st.WaitingFor = fmt.Sprintf("the agent itself, for %v", time.Since(*at).Round(time.Second))
+	}
+	return st
+}

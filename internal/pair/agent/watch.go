@@ -1,0 +1,187 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"twok/internal/daemon"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/member"
+	"twok/internal/pair/preflight"
+	"twok/walsurgery"
+)
+
+// watcher keeps looking at the local etcd and at the other member. Its latest
+// observation is what the next tick shows the core.
+type watcher struct {
+	cfg   Config // a reload replaces it, and local, while run does not run
+	mem   *memory
+	log   *zap.Logger
+	local *clientv3.Client
+
+	mu          sync.Mutex
+	obs         failover.Obs
+	epoch       int    // grows when the agent changes something that makes a running look stale
+	contact     bool   // the other member answered since the last take
+	readNow     bool   // see readSoon
+	warned      bool   // of a version with stale reads; only readProcess uses this
+	binary      uint32 // minor version of the binary that the next start runs; zero: not known
+	store       failover.StoreState
+	unsupported bool     // twok must not change the files of that binary
+	joins       bool     // as Obs.Joins
+	flagged     []string // the peer URLs in etcd's --initial-cluster
+	flagsOf     uint32   // the start of etcd whose flags and version were read last, as Obs.Start
+	trouble     string   // what the local etcd reports, or why it cannot be seen
+	other       otherMember
+
+	sight  sight      // only pollOwnEtcd uses this
+	quorum quorumRead // only probeOther uses this
+
+	reading sync.Mutex // one readProcess at a time
+
+	lastNudge string // the last nudge that a command wrote; only readNudge uses this
+
+	idle idle
+
+	dirEmpty      atomic.Bool // etcd is kept from starting on an empty data directory
+	mayStartEmpty atomic.Bool // etcd may start on an empty one, because no record was seen yet
+	unjudged      atomic.Bool // etcd is kept from starting until the core has read the record
+	lone          bool        // at the agent's start the database had this member as its only voter
+}
+
+func newWatcher(cfg Config, mem *memory) (*watcher, error) {
+	c, err := cfg.Dialer.Client(cfg.ClientURL)
+	if err != nil {
+		return nil, err
+	}
+	w := &watcher{cfg: cfg, mem: mem, log: cfg.Logger, local: c,
+		idle: idle{looked: make(chan struct{}, 1)}}
+	w.peek()
+	return w, nil
+}
+
+// peek learns from the data directory what a silent etcd cannot be asked for.
+func (w *watcher) peek() {
+	p, err := member.PeekDir(w.cfg.DataDir, w.cfg.walDir())
+	if err != nil && !errors.Is(err, member.ErrHeld) {
+		w.log.Info("the data directory tells nothing yet", zap.Error(err))
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.obs.Member = w.mem.site().MemberID
+	if p.Member != 0 {
+		w.obs.Member, w.obs.Cluster = p.Member, p.Cluster
+	}
+	if p.TokenRead {
+		w.obs.Holds(p.Token)
+		w.obs.Corrupt, w.obs.Founded = p.Corrupt, p.Founded
+		if p.InUse && w.mem.site().FencedAsNew {
+			_, p.InUse = w.onlyEver(p.Member)
+		}
+		w.obs.InUse = p.InUse
+		voters := failover.VotersOf(member.Configuration(p.Members))
+		w.lone = voters.Count == 1 && voters.IDs[0] == p.Member
+	}
+	if len(p.Members) > 0 {
+		w.learnAddresses(p.Members)
+	}
+	w.setOtherID()
+}
+
+// reread takes the member ID from the WAL, after it was rewritten.
+func (w *watcher) reread() {
+	md, err := walsurgery.ReadMetadata(w.cfg.walDir())
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if err != nil {
+		w.log.Warn("the WAL's metadata cannot be read", zap.Error(err))
+		return
+	}
+	err = w.mem.setSite(func(s *siteInfo) bool {
+		changed := s.MemberID != md.MemberID
+		s.MemberID = md.MemberID
+		return changed
+	})
+	if err != nil {
+		w.log.Warn("the new member ID could not be stored", zap.Error(err))
+	}
+	w.epoch++
+	w.obs = w.obs.Renamed(md.MemberID, md.ClusterID)
+}
+
+// wrote notes a token that the agent has just written. A look that began earlier is dropped,
+// because it would show the old token, and the token would be written again.
+func (w *watcher) wrote(t failover.Token) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.epoch++
+	w.obs.Holds(t)
+}
+
+// take returns the latest observation, and whether the record is to be read now. That and Contact
+// are told once.
+func (w *watcher) take() (o failover.Obs, fresh bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	o, fresh = w.obs, w.readNow
+	o.Contact, o.Store, o.Unjudged = w.contact, w.store, w.unjudged.Load()
+	o.Joins = w.joins
+	o.Stalled = !o.Peer && !w.quorum.confirmed.Load()
+	o.Unsupported = w.unsupported || o.Version != 0 && !preflight.SupportedLine(o.Version)
+	if urls := w.mem.site().PeerURLs; len(urls) > 0 {
+		o.PeerURL = publicURL(urls[0])
+	}
+	w.contact, w.readNow = false, false
+	return o, fresh
+}
+
+func (w *watcher) run(ctx context.Context) {
+	var g sync.WaitGroup
+	g.Go(func() { w.every(ctx, w.cfg.Tick, w.pollOwnEtcd) })
+	g.Go(func() { w.every(ctx, max(w.cfg.Tick, 20*time.Millisecond), w.probeOther) })
+	rarely := max(2*time.Second, 10*w.cfg.Tick)
+	g.Go(func() { w.every(ctx, rarely, w.readProcess) })
+	g.Go(func() { w.every(ctx, rarely, w.readNudge) })
+	g.Go(func() { w.every(ctx, max(100*time.Millisecond, w.cfg.Tick), w.readNewProcess) })
+	if r, ok := w.cfg.Arbiter.(interface{ Reach(context.Context) error }); ok && w.cfg.Mode != daemon.Off {
+		var reached error
+		g.Go(func() {
+			w.every(ctx, reachEach, func(ctx context.Context, _ int) {
+				reached = w.reach(ctx, r.Reach, reached)
+			})
+		})
+	}
+	g.Wait()
+	w.sight.asking.Wait()
+	w.other.asking.Wait()
+	w.quorum.reading.Wait()
+	if err := w.local.Close(); err != nil && ctx.Err() == nil {
+		w.log.Debug("closing the local client", zap.Error(err))
+	}
+}
+
+// every calls f at once, and then at each multiple of d by the wall clock. So the agents of both
+// sites look at each other at the same moments, and count a loss from the same one. Where the
+// clocks differ, the wrong member may claim first (P20). While the agent rests, there are at least
+// restTicks between two calls, and the end of the rest brings one at once.
+func (w *watcher) every(ctx context.Context, d time.Duration, f func(context.Context, int)) {
+	for n := 0; ; n++ {
+		f(ctx, n)
+		pause, over := d, w.idle.until()
+		if over != nil {
+			pause = max(d, restTicks*w.cfg.Tick)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-over:
+		case <-time.After(pause - time.Duration(time.Now().UnixNano()%int64(pause))):
+		}
+	}
+}

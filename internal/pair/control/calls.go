@@ -1,0 +1,129 @@
+package control
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"time"
+
+	"twok/arbiter"
+	"twok/internal/pair/maintain"
+)
+
+// The routes. All take POST.
+const (
+	RejoinRoute   = "/rejoin"
+	StartRoute    = "/start"
+	HandOverRoute = "/hand-over"
+)
+
+// AnnounceStart tells the agent that etcd is about to start, and returns when etcd may.
+//
+// Errors: ErrNoAgent, or of the connection.
+func AnnounceStart(ctx context.Context, dataDir string) error {
+	_, err := post(ctx, dataDir, StartRoute, nil)
+	return err
+}
+
+// AwaitRejoin returns when a member that was out is a voter again, or when the agent gives up.
+//
+// Errors: ErrNoAgent, or of the connection.
+func AwaitRejoin(ctx context.Context, dataDir string) error {
+	_, err := post(ctx, dataDir, RejoinRoute, nil)
+	return err
+}
+
+// HandOverRequest asks the agent for a hand-over. The times are those of maintain.Drain.
+type HandOverRequest struct {
+	OnlyAsk       bool // the agent only says whether its member could rejoin
+	Wait, Timeout time.Duration
+}
+
+// HandOverAnswer is an outcome and an error, as they cross the socket.
+type HandOverAnswer struct {
+	End       maintain.End
+	ID        uint64
+	Name, Why string
+	Error     string
+	Is        []string // the texts of those sentinels that the error wraps
+}
+
+// sentinels are the errors by which twok hand-over chooses its exit code.
+var sentinels = []error{maintain.ErrNoProcess, maintain.ErrNotRunning, maintain.ErrRefused,
+	arbiter.ErrEmpty, arbiter.ErrWhitespace, arbiter.ErrGarbage, arbiter.ErrForeign, arbiter.ErrFuture,
+	arbiter.ErrForbidden, arbiter.ErrUnavailable, arbiter.ErrMisconfigured, arbiter.ErrConflict,
+	arbiter.ErrUnknown}
+
+// AnswerOf prepares the result of a hand-over for the socket.
+func AnswerOf(out maintain.Outcome, err error) HandOverAnswer {
+	a := HandOverAnswer{End: out.End, ID: out.ID, Name: out.Name, Why: out.Why}
+	if err != nil {
+		a.Error = err.Error()
+	}
+	for _, s := range sentinels {
+		if errors.Is(err, s) {
+			a.Is = append(a.Is, s.Error())
+		}
+	}
+	return a
+}
+
+// agentError is the agent's error in the command's process.
+type agentError struct {
+	text  string
+	wraps []string
+}
+
+func (e agentError) Error() string { return e.text }
+
+func (e agentError) Is(target error) bool { return slices.Contains(e.wraps, target.Error()) }
+
+// HandOver has the agent hand over.
+//
+// Errors: ErrNoAgent, of the connection, or those of maintain.Drain.HandOver.
+func HandOver(ctx context.Context, dataDir string, q HandOverRequest) (maintain.Outcome, error) {
+	body, err := json.Marshal(q)
+	if err == nil {
+		body, err = post(ctx, dataDir, HandOverRoute, body)
+	}
+	var a HandOverAnswer
+	if err == nil {
+		err = json.Unmarshal(body, &a)
+	}
+	if err == nil && a.Error != "" {
+		err = agentError{a.Error, a.Is}
+	}
+	return maintain.Outcome{End: a.End, ID: a.ID, Name: a.Name, Why: a.Why}, err
+}
+
+func post(ctx context.Context, dataDir, route string, body []byte) ([]byte, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://agent"+route,
+		bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	t := &http.Transport{DisableKeepAlives: true,
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return dial(ctx, dataDir)
+		}}
+	resp, err := t.RoundTrip(req)
+	if errors.Is(err, ErrNoAgent) {
+		return nil, err
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the agent of %s, which answers only root and etcd's user: %w",
+			dataDir, err)
+	}
+	defer resp.Body.Close()
+	answer, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
+	if err == nil && resp.StatusCode != http.StatusOK {
+		err = fmt.Errorf("the agent of %s: %s: %s", dataDir, resp.Status, bytes.TrimSpace(answer))
+	}
+	return answer, err
+}

@@ -1,0 +1,316 @@
+package demo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"twok/arbiter/httpcas"
+	etcdapi "twok/internal/etcd/api"
+	"twok/internal/linkproxy"
+	"twok/internal/pair/agent"
+	"twok/internal/pair/failover"
+)
+
+const restartBoth = "restart-both" // the one cut after which nobody has to claim
+
+// Cuts are the ways to take the sites apart: traffic between them stalls, or they are killed.
+var Cuts = []string{
+	"link", "kill-leader", "kill-follower", "one-way-to-leader", "one-way-to-follower", restartBoth,
+}
+
+var (
+	// ErrNotWhole means that nobody took over in time, or the pair did not become whole.
+	ErrNotWhole = errors.New("the pair did not recover")
+	// ErrAudit means that the audit found something, or could not be done.
+	ErrAudit = errors.New("the audit failed, which must never happen")
+)
+
+// Config is what a run needs.
+type Config struct {
+	Twok     string // the program
+	Etcd     Etcd
+	External bool   // a loop runs etcd, and not its agent
+	Dir      string // an empty directory for data, logs and traces
+	Arbiter  string // URL of the pair's record; empty: in a store of the demo's own
+	Cut      string // one of Cuts
+	Rounds   int
+
+	ClaimAfter, HeadStart time.Duration // of the agents
+	Election              time.Duration // of etcd; its heartbeat is a tenth
+
+	Out, Events io.Writer // the timeline for people, and as JSON lines
+}
+
+// demo is one run. Only one goroutine changes its fields.
+type demo struct {
+	Config
+	env      []string // of the agents
+	programs *errgroup.Group
+	sites    [2]*site
+	network  *linkproxy.Network
+	writes   writes
+	audited  findings // by the last round
+
+	round           Round
+	killed, stalled []*site         // by the cut; what is sent to a stalled site waits
+	began           time.Time       // of the run
+	cut, heal       time.Time       // zero: not yet in this round
+	told            map[string]bool // each site's kinds of step since the cut
+
+	t           float64 // of the last event
+	eventsErr   error
+	statusAt    time.Time
+	statusAcked int
+}
+
+// Run takes a pair apart and joins it again, and looks for every write. The result is as far as it
+// got. When it returns, nothing of it runs any more.
+func Run(ctx context.Context, cfg Config) (r Result, err error) {
+	ctx, end := context.WithCancel(ctx)
+	d := &demo{Config: cfg, env: environment(cfg.Arbiter != ""),
+		network: linkproxy.NewNetwork(), began: time.Now(), statusAt: time.Now()}
+	defer d.network.Close()
+	d.programs, ctx = errgroup.WithContext(ctx)
+	r = Result{EtcdVersion: d.Etcd.Version, Cut: d.Cut, Rounds: []Round{},
+		ClaimAfter: d.ClaimAfter.Seconds(), HeadStart: d.HeadStart.Seconds()}
+	defer func() {
+		if r.Arbiter = d.Arbiter; err != nil {
+			d.tell(step{at: time.Now(), kind: "failed", text: err.Error(), detail: true})
+		}
+		end()
+		err = errors.Join(err, d.programs.Wait(), d.eventsErr)
+	}()
+	if err := each(ctx, d.startPair, d.untilWhole); err != nil {
+		return r, err
+	}
+	for n := 1; n <= d.Rounds; n++ {
+		d.round, d.cut, d.heal, d.told = Round{Round: n}, time.Time{}, time.Time{}, map[string]bool{}
+		all := []stage{d.startWrites, d.takeApart, d.untilWritten, d.join, d.untilWhole, d.audit}
+		if d.Cut == restartBoth {
+			all[2], all[3] = d.join, d.untilWritten
+		}
+		if err = each(ctx, all...); err != nil {
+			d.round.Error = err.Error()
+		}
+		if r.add(d.round); err != nil {
+			return r, err
+		}
+	}
+	d.tell(step{at: time.Now(), kind: "done", generation: r.Generation, detail: d.Rounds == 1,
+		text: fmt.Sprintf("nothing was lost; at most %.2f s from the fault to the first write, and "+
+			"%.2f s from a heal to whole", *r.FirstWrite, *r.WholeAfterHeal)})
+	// This is faster than to end ctx, because a stopping etcd first looks for a successor.
+	return r, errors.Join(d.sites[0].kill(), d.sites[1].kill())
+}
+
+type stage func(context.Context) error
+
+func each(ctx context.Context, stages ...stage) error {
+	for _, do := range stages {
+		if err := do(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// patience limits each wait of the demo.
+func (d *demo) patience() time.Duration { return 5*time.Minute + 3*d.ClaimAfter }
+
+// startPair starts the store, the link and both sites.
+func (d *demo) startPair(ctx context.Context) error {
+	d.say("start", "two etcds %s and their agents, claim-after %s", d.Etcd.Version, d.ClaimAfter)
+	if d.Arbiter == "" {
+		store, err := httpcas.NewServer(filepath.Join(d.Dir, "store"))
+		if err != nil {
+			return err
+		}
+		l, err := net.Listen("tcp", address(5)+":"+storePort)
+		if err != nil {
+			return errors.Join(err, store.Close())
+		}
+		d.programs.Go(func() error { return store.Serve(ctx, l, 10*time.Second, log.Default()) })
+		d.Arbiter = "http://" + l.Addr().String() + "/pair"
+	}
+	for i, name := range []string{"a", "b"} {
+		d.sites[i] = &site{name: name, here: address(1 + i), there: address(3 + i),
+			ended: make(chan error, 1)}
+	}
+	for _, s := range d.sites {
+		for _, port := range []string{clientPort, peerPort} {
+			if err := d.link(s, port); err != nil {
+				return err
+			}
+		}
+		var err error
+		if s.client, err = new(etcdapi.Dialer).Client(s.url(clientPort)); err != nil {
+			return err
+		}
+		context.AfterFunc(ctx, func() { s.client.Close() })
+	}
+	return errors.Join(d.start(ctx, d.sites[0]), d.start(ctx, d.sites[1]))
+}
+
+// link leads the other site to one port of s.
+func (d *demo) link(s *site, port string) error {
+	l, err := net.Listen("tcp", s.there+":"+port)
+	if err != nil {
+		return err
+	}
+	_, err = d.network.LinkOn(d.other(s).name, s.name, l, linkproxy.To(s.here+":"+port))
+	return err
+}
+
+func (d *demo) other(s *site) *site {
+	if s == d.sites[0] {
+		return d.sites[1]
+	}
+	return d.sites[0]
+}
+
+func (d *demo) untilWhole(ctx context.Context) error {
+	a, b := &d.sites[0].status, &d.sites[1].status
+	err := d.until(ctx, "the pair is whole", func() bool {
+		return a.Armed && a.Whole && b.Armed && b.Whole && a.Generation == b.Generation
+	})
+	if err != nil {
+		return err
+	}
+	if !d.heal.IsZero() {
+		d.round.WholeAfterHeal, d.round.Generation = new(time.Since(d.heal).Seconds()), a.Generation
+	}
+	d.tell(step{at: time.Now(), kind: "whole", generation: a.Generation,
+		text: fmt.Sprintf("both members could take over, generation %d", a.Generation)})
+	return nil
+}
+
+func (d *demo) startWrites(ctx context.Context) error {
+	d.writes.start(ctx, d.sites)
+	return d.pause(ctx, time.Second)
+}
+
+func (d *demo) takeApart(ctx context.Context) (err error) {
+	leader, follower := d.sites[0], d.sites[1]
+	err = d.until(ctx, "one member leads the other one", func() bool {
+		if follower.is(failover.Leading) {
+			leader, follower = follower, leader
+		}
+		return leader.is(failover.Leading) && follower.is(failover.Following)
+	})
+	if err != nil {
+		return err
+	}
+	hit := map[string][]*site{
+		"link": d.sites[:], "one-way-to-leader": {leader}, "one-way-to-follower": {follower},
+		restartBoth: d.sites[:], "kill-leader": {leader}, "kill-follower": {follower},
+	}[d.Cut]
+	what := ""
+	switch d.Cut {
+	case "link":
+		d.stalled, what = hit, "nothing passes between a and b any more"
+	case "one-way-to-leader", "one-way-to-follower":
+		d.stalled, what = hit, "what is sent to "+hit[0].name+" stalls"
+	case restartBoth:
+		d.killed, what = hit, "etcd and agent of both sites are killed"
+	default:
+		d.killed, what = hit, "etcd and agent of "+hit[0].name+" are killed"
+	}
+	d.round.Leader = leader.name
+	d.say("cut", "%s; %s leads", what, leader.name)
+	for _, s := range d.stalled {
+		d.network.Cut(d.other(s).name, s.name)
+	}
+	for _, s := range d.killed {
+		err = errors.Join(err, s.kill())
+	}
+	d.cut = time.Now()
+	return err
+}
+
+// untilWritten waits for a write that began after the cut. A survivor is then alone for a while.
+func (d *demo) untilWritten(ctx context.Context) error {
+	written := func() bool { return d.round.FirstWrite != nil }
+	err := d.until(ctx, "a write is acknowledged again", written)
+	if err != nil || d.Cut == restartBoth {
+		return err
+	}
+	return d.pause(ctx, 2*time.Second)
+}
+
+// join undoes the cut.
+func (d *demo) join(ctx context.Context) (err error) {
+	if d.killed == nil {
+		d.say("heal", "what was stalled flows again")
+	} else {
+		d.say("heal", "what was killed is started")
+	}
+	d.heal = time.Now()
+	d.network.HealAll()
+	for _, s := range d.killed {
+		err = errors.Join(err, d.start(ctx, s))
+	}
+	return err
+}
+
+func (d *demo) audit(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, d.patience())
+	defer cancel()
+	f, err := d.writes.audit(ctx, d.sites)
+	r := &d.round
+	if err != nil {
+		r.Audit = "not checked: " + err.Error()
+		return fmt.Errorf("%w: %w", ErrAudit, err)
+	}
+	r.Acked, r.Unknown = f.acked-d.audited.acked, f.unknown-d.audited.unknown
+	r.Lost, r.HashesEqual, r.Audit, d.audited = f.lost, f.equal, f.String(), f
+	d.say("audit", "%s", f)
+	if f.lost > 0 || !f.equal {
+		return fmt.Errorf("%w: %s", ErrAudit, f)
+	}
+	return nil
+}
+
+func (d *demo) pause(ctx context.Context, t time.Duration) error {
+	end := time.Now().Add(t)
+	return d.until(ctx, "", func() bool { return time.Now().After(end) })
+}
+
+// until polls the agents and prints their steps until done is true. what names that condition.
+func (d *demo) until(ctx context.Context, what string, done func() bool) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, d.patience(),
+		fmt.Errorf("%w: within %s it did not happen that %s", ErrNotWhole, d.patience(), what))
+	defer cancel()
+	for {
+		for _, s := range d.sites {
+			select {
+			case err := <-s.ended:
+				return errors.Join(context.Cause(ctx),
+					fmt.Errorf("%w: the agent of %s exited: %v", ErrNotWhole, s.name, err))
+			default:
+			}
+			s.status, s.silent = agent.FetchStatus(ctx, s.here+":"+healthPort)
+		}
+		if err := d.narrate(); err != nil {
+			return err
+		}
+		if done() {
+			return nil
+		}
+		d.status(what)
+		select {
+		case <-ctx.Done():
+			a, b := d.sites[0].status, d.sites[1].status
+			return fmt.Errorf("%w; a: %s: %s; b: %s: %s",
+				context.Cause(ctx), a.Reason, a.Remedy, b.Reason, b.Remedy)
+		case <-time.After(20 * time.Millisecond):
+		}
+	}
+}

@@ -1,0 +1,95 @@
+package failover
+
+import "twok/arbiter"
+
+// Reload is a change of the settings of an agent that keeps running (P29).
+type Reload struct {
+	Params Params
+	// OldTick and NewTick are the length of a tick before and after, in any one unit. The timers
+	// count ticks, so they have to be converted.
+	OldTick, NewTick uint64
+	NewArbiter       bool // the record is in another place now
+	NewMode          bool // the agent begins or ceases to carry out what the core decides
+}
+
+// Settled says whether the agent is between two operations: it neither stops etcd nor changes the
+// member list. It may keep etcd down.
+func (s *State) Settled() bool {
+	switch s.Phase {
+	case Stopping, Deciding, Claiming, Appending, Rechecking, Releasing, Joining, Preparing:
+		return false
+	case Fenced:
+		return true
+	}
+	return !s.Locked && s.Site != Restart
+}
+
+// MustEnforce says whether the agent keeps down an etcd that could lead alone. In another mode it
+// would have to let that etcd start (P16).
+func (s *State) MustEnforce() bool { return s.Phase == Fenced && s.Locked && !s.Optional }
+
+// MayReload says whether Reloaded may be called now.
+func (s *State) MayReload(r Reload) bool {
+	return s.Settled() && s.Site == NoAction && s.Arb == NoAction && !(r.NewMode && s.MustEnforce())
+}
+
+// Reloaded returns the state with the new settings, and what to do. Every timer keeps its time, and
+// an etcd that is kept down stays down, unless the settings that asked for that are gone.
+func (s State) Reloaded(r Reload) (State, []Action) {
+	m := machine{s: s}
+	m.s.P = r.Params
+	m.s.convertTimers(r.OldTick, r.NewTick)
+	if r.NewArbiter {
+		m.s.forgetRecord()
+	}
+	if r.NewMode {
+		m.s.forgetAttempts()
+	}
+	unwanted := r.NewMode || s.OnLoss && s.P.StopOnLoss && !r.Params.StopOnLoss
+	switch {
+	case s.Phase != Fenced || !unwanted:
+	case s.Locked && s.Optional:
+		m.letStart()
+	case r.NewMode: // it never got the locks, as is so for an agent that observes
+		m.s.Section = Section{}
+		m.enter(Starting)
+	}
+	return m.s, m.out
+}
+
+func (s *State) convertTimers(from, to uint64) {
+	for _, ticks := range []*uint32{
+		&s.NoLeader, &s.PeerLost, &s.PeerBack, &s.Away, &s.Held,
+		&s.RecAge, &s.ListAge, &s.NoteAge, &s.TokenAge, &s.LossAge,
+		&s.PreWait, &s.StopWait, &s.JoinWait, &s.HashWait, &s.Hold, &s.TokenWait, &s.SwapWait,
+		&s.MoveWait, &s.Downtime,
+	} {
+		*ticks = uint32((uint64(*ticks)*from + to/2) / to)
+	}
+}
+
+// forgetRecord drops what the old arbiter has said, and has the new one read at the next tick. A
+// version of one store must never be the condition of a swap in another.
+func (s *State) forgetRecord() {
+	s.Rec = arbiter.Record{}
+	s.RecVer = arbiter.Absent
+	s.RecKnown = false
+	s.RecStatus = Unread
+	s.RecAge = max(s.P.RecordIdle, s.P.RecordBusy)
+	s.Seen = 0
+	s.StopVer = arbiter.Absent
+	s.SwapWait = 0
+	s.SwapWhy = None
+}
+
+// forgetAttempts ends the pauses after failed actions. In the mode observe every action fails, and
+// a claim would wait for minutes after the change to enforce.
+func (s *State) forgetAttempts() {
+	s.Stops = Stops{}
+	s.StopWait = 0
+	s.JoinWait = 0
+	s.TokenWait = 0
+	s.MoveWait = 0
+	s.SwapWait = 0
+	s.SwapWhy = None
+}

@@ -1,0 +1,100 @@
+package failover
+
+import (
+	"reflect"
+	"testing"
+
+	"twok/arbiter"
+)
+
+func TestReloadKeepsEveryTimer(t *testing.T) {
+	s := New(testParams, Own{})
+	s.Downtime = 10
+	s.HoldLevel = 3
+	timers := reflect.ValueOf(&s.Timers).Elem()
+	for i := range timers.NumField() {
+		timers.Field(i).SetUint(10)
+	}
+	s, actions := s.Reloaded(Reload{Params: testParams, OldTick: 100, NewTick: 50})
+	for i := range timers.NumField() {
+		if ticks := timers.Field(i).Uint(); ticks != 20 {
+			t.Errorf("%s is %d ticks of half the length, want 20", timers.Type().Field(i).Name, ticks)
+		}
+	}
+	if s.Downtime != 20 || s.HoldLevel != 3 || len(actions) > 0 {
+		t.Errorf("downtime %d, hold level %d, actions %v", s.Downtime, s.HoldLevel, actions)
+	}
+}
+
+func TestReloadOfAFencedMember(t *testing.T) {
+	stops := testParams
+	stops.StopOnLoss = true
+	serves := testParams
+	serves.StopOnLoss = false
+	onLoss := Section{Locked: true, KeepDown: true, OnLoss: true, Optional: true}
+	couldLead := Section{Locked: true, KeepDown: true, OnLoss: true}
+	for name, c := range map[string]struct {
+		section Section
+		reload  Reload
+		want    string // the next phase, or "pending"
+	}{
+		"another arbiter":             {onLoss, Reload{Params: stops, NewArbiter: true}, "fenced"},
+		"on-loss serve":               {onLoss, Reload{Params: serves}, "releasing"},
+		"another mode":                {onLoss, Reload{Params: stops, NewMode: true}, "releasing"},
+		"could lead, another arbiter": {couldLead, Reload{Params: stops, NewArbiter: true}, "fenced"},
+		"could lead, on-loss serve":   {couldLead, Reload{Params: serves}, "fenced"},
+		"could lead, another mode":    {couldLead, Reload{Params: stops, NewMode: true}, "pending"},
+		"it has only observed":        {Section{KeepDown: true}, Reload{Params: stops, NewMode: true}, "starting"},
+	} {
+		s := State{P: stops, Phase: Fenced, Section: c.section}
+		c.reload.OldTick = 1
+		c.reload.NewTick = 1
+		got := "pending"
+		if s.MayReload(c.reload) {
+			next, actions := s.Reloaded(c.reload)
+			got = next.Phase.String()
+			if releases := len(actions) == 1 && actions[0].Kind == Release; releases != (got == "releasing") {
+				t.Errorf("%s: %s, with the actions %v", name, got, actions)
+			}
+			if next.KeepDown != (got == "fenced") {
+				t.Errorf("%s: %s, and KeepDown is %t", name, got, next.KeepDown)
+			}
+		}
+		if got != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestReloadWaitsForOperations(t *testing.T) {
+	for _, s := range []State{
+		{Phase: Deciding}, {Phase: Joining}, {Phase: Releasing},
+		{Phase: Leading, Out: Out{Arb: Swap}}, {Phase: Fenced, Out: Out{Site: Stop}},
+	} {
+		if s.MayReload(Reload{}) {
+			t.Errorf("a reload in the phase %s, with %v out", s.Phase, s.Out)
+		}
+	}
+}
+
+func TestReloadForgetsTheOldArbiter(t *testing.T) {
+	s := State{P: testParams, Phase: Fenced, Section: Section{Locked: true, KeepDown: true}}
+	s.View = View{RecStatus: Readable, RecKnown: true, Rec: arbiter.Record{ID: "old"}, RecVer: arbiter.At("7")}
+	s, _ = s.Reloaded(Reload{Params: testParams, OldTick: 1, NewTick: 1, NewArbiter: true})
+	if s.View != (View{}) {
+		t.Errorf("it still knows %+v", s.View)
+	}
+	if _, actions := Step(s, Event{Kind: Tick}); len(actions) != 1 || actions[0].Kind != ReadRecord {
+		t.Errorf("the next tick asks for %v", actions)
+	}
+}
+
+func TestNewModeEndsThePausesAfterFailures(t *testing.T) {
+	s := State{P: testParams, Phase: Leaderless, Stops: Stops{Refused: LockFailed, StopLevel: 4}}
+	s.StopWait = 500
+	s.NoLeader = 7
+	s, _ = s.Reloaded(Reload{Params: testParams, OldTick: 1, NewTick: 1, NewMode: true})
+	if s.StopWait != 0 || s.Stops != (Stops{}) || s.NoLeader != 7 {
+		t.Errorf("%+v, %+v", s.Stops, s.Timers)
+	}
+}

@@ -1,0 +1,381 @@
+package force
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"twok/arbiter"
+	etcdapi "twok/internal/etcd/api"
+	"twok/internal/pair/failover"
+)
+
+// QuietFor is how long a record has to stay as it is, by the observer's own clock, before the
+// survivor that it names counts as dead: a survivor confirms about once a minute (P10, P18, P20).
+const QuietFor = 3 * time.Minute
+
+// readLimit is the timeout of one read of the register.
+const readLimit = 10 * time.Second
+
+var (
+	// ErrMember: the member is not known, ambiguous, or of another cluster. Nothing overrides this.
+	ErrMember = errors.New("this member cannot be named")
+	// ErrAlive: the other side answers, or its agent wrote the record a short while ago.
+	ErrAlive = errors.New("the other side may be alive")
+	// ErrChanged: the record changed since it was looked at. Nothing was written.
+	ErrChanged = errors.New("the record changed meanwhile")
+	// ErrUnknown: whether the record was written is not known; it may yet be.
+	ErrUnknown = errors.New("the outcome is not known")
+)
+
+// Local is what the named member's data directory says. It is zero if the directory was not read.
+type Local struct {
+	Dir     string
+	Member  uint64
+	Cluster uint64
+	Name    string
+	Last    arbiter.Position // the end of the log
+	Written time.Time        // nothing in the log is newer
+}
+
+// Case is a forced claim that is being considered.
+type Case struct {
+	Record  arbiter.Record
+	Version arbiter.Version
+	Member  arbiter.Member
+	End     arbiter.Position // how far the named member's log surely goes; zero: not known
+	EndIs   string           // what End is
+	EndAt   time.Time        // nothing up to End is newer; zero: not known
+	Ordered bool             // the record holds this very order already
+	Sights  []etcdapi.Answer
+	Unseen  bool // nobody who answered knows the member: only its ID was given
+}
+
+// Plan finds the member that want names, by name or by ID in hexadecimal, and judges it.
+//
+// Errors: ErrMember.
+func Plan(rec arbiter.Record, v arbiter.Version, sights []etcdapi.Answer, local Local, want string,
+) (Case, error) {
+	c := Case{Record: rec, Version: v, Sights: sights}
+	for _, s := range sights {
+		if s.Member != 0 && s.Cluster != rec.ClusterID {
+			return c, fmt.Errorf("%s is of cluster %s, the record of %s: %w",
+				s.URL, arbiter.FormatID(s.Cluster), arbiter.FormatID(rec.ClusterID), ErrMember)
+		}
+	}
+	if local.Member != 0 && local.Cluster != rec.ClusterID {
+		return c, fmt.Errorf("%s is of cluster %s, the record of %s: %w",
+			local.Dir, arbiter.FormatID(local.Cluster), arbiter.FormatID(rec.ClusterID), ErrMember)
+	}
+	var err error
+	if c.Member, c.Unseen, err = find(rec, sights, local, want); err != nil {
+		return c, err
+	}
+	for _, s := range sights {
+		if s.Member == c.Member.ID && s.Commit > c.End.Index {
+			c.End = arbiter.Position{Index: s.Commit, Term: s.Term}
+			c.EndIs = "the commit index that " + s.URL + " knows"
+		}
+	}
+	if local.Member == c.Member.ID && local.Last.Index >= c.End.Index {
+		c.End, c.EndIs, c.EndAt = local.Last, "the end of the log in "+local.Dir, local.Written
+	}
+	c.Ordered = failover.Ordered(rec, c.Member.ID)
+	return c, nil
+}
+
+func printName(m arbiter.Member) string {
+	if m.Name == "" {
+		return arbiter.FormatID(m.ID)
+	}
+	return fmt.Sprintf("%s (%s)", m.Name, arbiter.FormatID(m.ID))
+}
+
+// find resolves a name or an ID. What a member says of itself wins over what others say of it,
+// because a member has a new ID after a return, and an old list may not have that ID.
+func find(rec arbiter.Record, sights []etcdapi.Answer, local Local, want string,
+) (m arbiter.Member, unseen bool, err error) {
+	own, told := map[uint64]string{}, map[uint64]string{}
+	if local.Member != 0 {
+		own[local.Member] = local.Name
+	}
+	for _, s := range sights {
+		if s.Member != 0 {
+			own[s.Member] = s.Name
+		}
+		for _, x := range s.Members {
+			if told[x.ID] == "" {
+				told[x.ID] = x.Name
+			}
+		}
+	}
+	for _, id := range []uint64{rec.WholeMembers[0], rec.WholeMembers[1], rec.Survivor.ID} {
+		if id != 0 && told[id] == "" {
+			told[id] = ""
+		}
+	}
+	if told[rec.Survivor.ID] == "" && rec.Survivor.ID != 0 {
+		told[rec.Survivor.ID] = rec.Survivor.Name
+	}
+	for _, known := range []map[uint64]string{own, told} {
+		var ids []uint64
+		for id, name := range known {
+			if name == want && name != "" {
+				ids = append(ids, id)
+			}
+		}
+		slices.Sort(ids)
+		switch {
+		case len(ids) == 1:
+			return arbiter.Member{ID: ids[0], Name: want}, false, nil
+		case len(ids) > 1:
+			return m, false, fmt.Errorf("%q names the members %s: %w", want, formatIDs(ids), ErrMember)
+		}
+	}
+	digits := strings.TrimPrefix(strings.ToLower(want), "0x")
+	id, perr := strconv.ParseUint(digits, 16, 64)
+	// etcdctl -w json prints IDs in decimal. Digits that can be read both ways count as hexadecimal,
+	// unless only the decimal number is a known member.
+	if decimal, err := strconv.ParseUint(want, 10, 64); err == nil {
+		known := func(id uint64) bool {
+			_, itself := own[id]
+			_, listed := told[id]
+			return itself || listed
+		}
+		if perr != nil || known(decimal) && !known(id) {
+			id, perr, digits = decimal, nil, arbiter.FormatID(decimal)
+		}
+	}
+	if perr != nil || id == 0 {
+		return m, false, fmt.Errorf("no member that can be seen is called %q: %w", want, ErrMember)
+	}
+	for _, known := range []map[uint64]string{own, told} {
+		if name, ok := known[id]; ok {
+			if name == "" {
+				name = told[id]
+			}
+			return arbiter.Member{ID: id, Name: name}, false, nil
+		}
+	}
+	if len(digits) != len(arbiter.FormatID(0)) {
+		return m, false, fmt.Errorf("no member that can be seen is called %q or has this ID; "+
+			"one that cannot be seen needs all %d digits: %w", want, len(arbiter.FormatID(0)), ErrMember)
+	}
+	return arbiter.Member{ID: id}, true, nil
+}
+
+func formatIDs(ids []uint64) string {
+	var s []string
+	for _, id := range ids {
+		s = append(s, arbiter.FormatID(id))
+	}
+	return strings.Join(s, ", ")
+}
+
+// Reference is how far the history that is overridden surely went: the survivor's confirmation, or
+// the commit mark of a whole pair (P10, P15). Zero: the record does not say.
+func (c Case) Reference() (index uint64, at int64, what string) {
+	r := c.Record
+	if r.Confirmed.Index != 0 {
+		return r.Confirmed.Index, r.ConfirmedAt, "confirmed by the survivor"
+	}
+	if r.MarkGeneration == r.Generation && r.MarkIndex != 0 {
+		return r.MarkIndex, r.WrittenAt, "the commit mark of the whole pair"
+	}
+	return 0, 0, ""
+}
+
+// GivenUp is how many entries of the log are given up at least: those that the record shows to be
+// committed and the named member surely lacks. Not every entry is a write. known is false if either
+// end is not known.
+func (c Case) GivenUp() (entries uint64, known bool) {
+	ref, _, _ := c.Reference()
+	if ref == 0 || c.End.Index == 0 {
+		return 0, false
+	}
+	return ref - min(ref, c.End.Index), true
+}
+
+// Answering returns the signs of life that no waiting takes away, or nil if there are none: another
+// member answers, or the named member has a leader. Watch judges the record.
+func (c Case) Answering() error { return alive(c.answers()) }
+
+func alive(signs []error) error {
+	if len(signs) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: %w", ErrAlive, errors.Join(signs...))
+}
+
+func (c Case) answers() (errs []error) {
+	for _, s := range c.Sights {
+		switch {
+		case s.Member == 0:
+		case c.Record.ClusterID != 0 && s.Cluster != c.Record.ClusterID: // the pair that comes after
+		case s.Member != c.Member.ID:
+			other := arbiter.Member{ID: s.Member, Name: s.Name}
+			errs = append(errs, fmt.Errorf("%s answers at %s", printName(other), s.URL))
+		case s.Leader != 0 && !s.Learner: // a learner does not notice that its leader is gone
+			errs = append(errs, fmt.Errorf("%s has a leader, %s",
+				printName(c.Member), arbiter.FormatID(s.Leader)))
+		}
+	}
+	return errs
+}
+
+// Alive returns all signs that the other side may be alive, for a caller that does not watch: those
+// of Answering, and that the record's time is recent or in the future.
+func (c Case) Alive(now time.Time) error {
+	errs := c.answers()
+	if w := time.UnixMilli(c.Record.WrittenAt); c.Record.WrittenAt != 0 && now.Sub(w) < QuietFor {
+		age := fmt.Sprintf("%v ago", now.Sub(w).Round(time.Second))
+		if now.Before(w) {
+			age = "at " + w.UTC().Format("2006-01-02 15:04:05Z") + ", by a clock ahead of this one"
+		}
+		errs = append(errs, fmt.Errorf("the record was written %s", age))
+	}
+	return alive(errs)
+}
+
+// Watch reads the record until it has not changed for the time quiet, by the local clock (P20).
+// tell is called after each read with the time that is left. Time during which the arbiter does not
+// answer is not counted.
+//
+// Errors: ErrAlive (it was written), ctx's.
+func (c Case) Watch(ctx context.Context, r arbiter.Register,
+	quiet time.Duration, tell func(left time.Duration)) error {
+	const every = time.Second
+	left, last := quiet, time.Now()
+	t := time.NewTicker(every)
+	defer t.Stop()
+	for {
+		one, cancel := context.WithTimeout(ctx, readLimit)
+		_, v, err := r.Read(one)
+		cancel()
+		now := time.Now()
+		if err == nil {
+			if v != c.Version {
+				return fmt.Errorf("%w: somebody wrote the record while it was watched", ErrAlive)
+			}
+			left -= now.Sub(last)
+		}
+		last = now
+		tell(max(left, 0))
+		if left <= 0 {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-t.C:
+		}
+	}
+}
+
+// Order names the member in the record, if the record has not changed since Plan. If the reply is
+// lost, Order reads the record to learn the outcome (P1).
+//
+// Errors: ErrChanged, ErrUnknown, or of the arbiter's classes.
+func (c Case) Order(ctx context.Context, r arbiter.Register, by string) (arbiter.Record, error) {
+	ref, _, _ := c.Reference()
+	over := fmt.Sprintf("forced by %s", by)
+	if c.Record.Survivor.ID != 0 {
+		over += fmt.Sprintf(" over %s of generation %d",
+			printName(c.Record.Survivor), c.Record.Generation)
+	}
+	if ref != 0 {
+		over += fmt.Sprintf(", index %d", ref)
+	}
+	stamp := failover.Stamp{Nonce: arbiter.NewNonce(), Now: time.Now().UnixMilli()}
+	next := failover.Force(c.Record, c.Member, by, over, stamp)
+	b, err := arbiter.Encode(next)
+	if err != nil {
+		return next, err
+	}
+	err = r.CompareAndSwap(ctx, c.Version, b)
+	switch arbiter.Class(err) {
+	case nil:
+		return next, nil
+	case arbiter.ErrConflict, arbiter.ErrUnknown:
+	default:
+		return next, err
+	}
+	for range 5 {
+		data, _, rerr := r.Read(ctx)
+		if rerr == nil {
+			got, derr := arbiter.Decode(data)
+			switch {
+			case derr != nil:
+				return next, fmt.Errorf("%w: %w", ErrChanged, derr)
+			case got.ClaimNonce == next.ClaimNonce || carriesOut(got, next):
+				return next, nil
+			case got.Generation > c.Record.Generation:
+				return next, fmt.Errorf("%w: it names %s by now, %s",
+					ErrChanged, printName(got.Survivor), got.Reason)
+			case arbiter.Class(err) == arbiter.ErrConflict:
+				return next, ErrChanged
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return next, fmt.Errorf("%w: %w", ErrUnknown, errors.Join(err, ctx.Err()))
+		case <-time.After(500 * time.Millisecond):
+		}
+	}
+	return next, fmt.Errorf("%w: %w", ErrUnknown, err)
+}
+
+// Progress is how far an order has come.
+type Progress struct {
+	Record  arbiter.Record
+	Taken   bool // the agent has claimed, and operates
+	Leads   bool // the member confirmed that it leads
+	Another bool // somebody else was named since
+	Void    bool // nobody carried it out, and the pair became whole under it: nothing was given up
+}
+
+// Look reads how far an order of this generation has come.
+func Look(ctx context.Context, r arbiter.Register, order arbiter.Record) (Progress, error) {
+	b, _, err := r.Read(ctx)
+	if err != nil {
+		return Progress{}, err
+	}
+	rec, err := arbiter.Decode(b)
+	if err != nil {
+		return Progress{}, err
+	}
+	p := Progress{Record: rec}
+	switch {
+	case rec.ClaimNonce == order.ClaimNonce:
+		p.Void = rec.WholeGeneration == rec.Generation
+	case !carriesOut(rec, order):
+		p.Another = true
+	default:
+		p.Taken, p.Leads = true, rec.Confirmed.Index != 0 || rec.WholeGeneration == rec.Generation
+	}
+	return p, nil
+}
+
+// carriesOut says whether the claims in rec carry this order out. Either the newest entry of the
+// history is the order's own and has grown. Or a removed member claimed under a new ID; then the
+// newest entry follows the order's entry and names no operator.
+func carriesOut(rec, order arbiter.Record) bool {
+	n := rec.HistoryCount()
+	if n == 0 || rec.Generation <= order.Generation || rec.Fork.Index == 0 {
+		return false
+	}
+	is := func(h arbiter.HistoryEntry) bool {
+		covers := h.First <= order.Generation && order.Generation <= h.Last
+		return h.Forced && covers && h.Survivor == order.Survivor.ID
+	}
+	last := rec.History[n-1]
+	if is(last) {
+		return last.Last > order.Generation
+	}
+	return n > 1 && is(rec.History[n-2]) && last.Forced &&
+		last.By == "" && last.First == order.Generation+1
+}

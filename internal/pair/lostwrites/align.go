@@ -1,0 +1,181 @@
+package lostwrites
+
+import (
+	"bytes"
+	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"twok/internal/pair/member"
+	"twok/walsurgery"
+)
+
+// boundary says where the fork lies in the revisions: those up to lo are older, those above hi are
+// younger, and those in between may be either.
+type boundary struct {
+	lo, hi int64
+	madeBy map[int64]uint64 // the entry that made a revision, where only one can have made it
+}
+
+// align lays the log's entries up to d.applied beside the revisions of the database. Both are in
+// the same order, and each entry made one revision or none. Hence the latest entry that can have
+// made a revision, and whose successors can have made the revisions behind it, is an upper bound
+// for the entry that did; the earliest one is a lower bound. An entry that can have made a revision
+// is assumed to be in the log and not before its beginning.
+//
+// floor is a revision that is surely older than the fork, for a log that begins behind it.
+func (d *dir) align(fork uint64, floor int64) (boundary, error) {
+	b := boundary{lo: floor, hi: d.newest, madeBy: map[int64]uint64{}}
+	first := d.sum.First.Index
+	if first == 0 || first > d.applied {
+		return b, nil // the log has nothing of what was applied
+	}
+	latest := map[int64]uint64{}
+	base, at := d.newest, d.applied // base will be the revision before the log's first entry
+	for ; base > 1; base-- {
+		for at >= first {
+			ok, err := d.canHaveMade(at, base)
+			if err != nil {
+				return b, err
+			}
+			if ok {
+				break
+			}
+			at--
+		}
+		if at < first {
+			break
+		}
+		latest[base] = at
+		at--
+	}
+	if first <= fork {
+		b.lo = max(b.lo, base)
+		for latest[b.lo+1] > 0 && latest[b.lo+1] < fork {
+			b.lo++
+		}
+	}
+	at = first
+	for rev := base + 1; rev <= d.newest; rev++ {
+		for ; at < latest[rev]; at++ {
+			if ok, err := d.canHaveMade(at, rev); err != nil {
+				return b, err
+			} else if ok {
+				break
+			}
+		}
+		if at >= fork {
+			b.hi = min(b.hi, rev-1)
+		}
+		if at == latest[rev] {
+			b.madeBy[rev] = at
+		}
+		at++
+	}
+	b.hi = max(b.hi, b.lo)
+	return b, nil
+}
+
+// canHaveMade says whether an entry can have made a revision. The key space at that time is not
+// known, so only the answer false is certain.
+func (d *dir) canHaveMade(index uint64, rev int64) (bool, error) {
+	var w writes
+	for e := range d.log.From(index) {
+		r, err := member.DecodeRequest(e.Data)
+		switch {
+		case e.Kind == walsurgery.KindConfChange:
+			return false, nil
+		case e.Kind != walsurgery.KindNormal || err != nil:
+			return true, nil
+		}
+		w = writesOf(r)
+		break
+	}
+	i := d.from(rev)
+	if i == len(d.revs) || d.revs[i].main != rev { // compacted
+		writes := len(w.puts) > 0 || len(w.deletes) > 0 || w.revoke
+		return writes && rev <= d.compacted && rev > w.after, nil
+	}
+	for ; i < len(d.revs) && d.revs[i].main == rev; i++ {
+		if ok, err := w.include(d.revs[i]); !ok || err != nil {
+			return false, err
+		}
+	}
+	return rev > w.after, nil
+}
+
+// writes are those of a request, in both branches of its transactions.
+type writes struct {
+	puts    []*pb.PutRequest
+	deletes []*pb.DeleteRangeRequest
+	revoke  bool
+	after   int64 // what the request wrote, if anything, has a later revision than this
+}
+
+func writesOf(r *pb.InternalRaftRequest) writes {
+	w := writes{revoke: r.GetLeaseRevoke() != nil}
+	if r.GetPut() != nil {
+		w.puts = append(w.puts, r.Put)
+	}
+	if r.GetDeleteRange() != nil {
+		w.deletes = append(w.deletes, r.DeleteRange)
+	}
+	w.add(r.GetTxn().GetSuccess())
+	n := len(w.puts) + len(w.deletes)
+	w.add(r.GetTxn().GetFailure())
+	if n == len(w.puts)+len(w.deletes) { // it writes only if its compares hold, as Kubernetes does
+		for _, c := range r.GetTxn().GetCompare() {
+			if c.Target == pb.Compare_MOD && c.Result == pb.Compare_EQUAL {
+				w.after = max(w.after, c.GetModRevision())
+			}
+		}
+	}
+	return w
+}
+
+func (w *writes) add(ops []*pb.RequestOp) {
+	for _, op := range ops {
+		switch {
+		case op.GetRequestPut() != nil:
+			w.puts = append(w.puts, op.GetRequestPut())
+		case op.GetRequestDeleteRange() != nil:
+			w.deletes = append(w.deletes, op.GetRequestDeleteRange())
+		case op.GetRequestTxn() != nil:
+			w.add(op.GetRequestTxn().Success)
+			w.add(op.GetRequestTxn().Failure)
+		}
+	}
+}
+
+// include says whether one of the writes can have made a change.
+func (w *writes) include(r revision) (bool, error) {
+	if r.tomb {
+		return w.revoke || slices.ContainsFunc(w.deletes,
+			func(q *pb.DeleteRangeRequest) bool { return within(r.key, q.Key, q.RangeEnd) }), nil
+	}
+	for _, p := range w.puts {
+		switch {
+		case string(p.Key) != r.key || !p.IgnoreLease && p.Lease != r.lease:
+			continue
+		case p.IgnoreValue:
+			return true, nil
+		case len(p.Value) != r.value.Len():
+			continue
+		}
+		if v, err := r.value.Bytes(); err != nil || bytes.Equal(v, p.Value) {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+// within says whether a key is in the range of a request.
+func within(key string, from, end []byte) bool {
+	switch {
+	case len(end) == 0:
+		return key == string(from)
+	case len(end) == 1 && end[0] == 0:
+		return key >= string(from)
+	}
+	return key >= string(from) && key < string(end)
+}

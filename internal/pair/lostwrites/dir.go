@@ -1,0 +1,286 @@
+package lostwrites
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sort"
+
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.etcd.io/etcd/server/v3/lease/leasepb"
+	"google.golang.org/protobuf/proto"
+
+	"twok/internal/pair/failover"
+	"twok/internal/pair/member"
+	pairtoken "twok/internal/pair/token"
+	"twok/walsurgery"
+)
+
+// dir is a member directory, open for reading, with what its database says.
+type dir struct {
+	path string // holds wal and snap
+	log  *walsurgery.Log
+	sum  walsurgery.Summary
+
+	applied    uint64 // consistent_index
+	newest     int64  // the revision that was current then
+	voters     map[uint64]bool
+	token      failover.Token
+	tokenFound int64            // revision of the token, 0: there is none
+	later      map[int64]uint64 // the entry behind applied that made a revision (see replay)
+	strange    uint64           // the first entry that replay did not understand, 0: none
+
+	// The rest is as of the end of the log.
+	db        *member.DBFile
+	compacted int64 // older revisions may be gone; 0: none is
+	revs      []revision
+	byKey     map[string][]int32 // indices in revs, oldest first
+	leases    map[int64]int64    // TTL
+}
+
+// revision is one element of etcd's key bucket.
+type revision struct {
+	main, sub              int64
+	tomb                   bool
+	key                    string
+	create, version, lease int64
+	value                  Value
+}
+
+// memberDir accepts a data directory, or a member directory such as one that was set aside.
+func memberDir(path string) (string, error) {
+	for _, p := range []string{filepath.Join(path, "member"), path} {
+		for _, sub := range []string{"wal", "snap"} {
+			if st, err := os.Stat(filepath.Join(p, sub)); err == nil && st.IsDir() {
+				return p, nil
+			}
+		}
+	}
+	if _, err := os.Stat(path); err != nil {
+		return "", fmt.Errorf("%s: %w: %w", path, ErrNoMember, err)
+	}
+	return "", fmt.Errorf("%s: %w", path, ErrNoMember)
+}
+
+// openDir reads a directory. Nothing in it is changed. A copy of its database may be made in
+// copyDir.
+func openDir(path, copyDir string) (d *dir, err error) {
+	d = &dir{}
+	if d.path, err = memberDir(path); err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(fmt.Errorf("read %s: %w", d.path, err), d.close())
+			d = nil
+		}
+	}()
+	wal := filepath.Join(d.path, "wal")
+	if locked, err := walsurgery.Locked(wal); err == nil && locked {
+		return d, ErrInUse
+	}
+	if d.log, err = walsurgery.Inspect(nil, wal); err != nil {
+		return d, err
+	}
+	d.sum = d.log.Summary()
+	d.db, err = member.OpenDB(filepath.Join(d.path, "snap", "db"))
+	if errors.Is(err, fs.ErrNotExist) {
+		return d, fmt.Errorf("%w: %w", ErrNoDatabase, err)
+	}
+	if err != nil {
+		return d, err
+	}
+	if err := d.readDatabase(); err != nil {
+		return d, err
+	}
+	if d.applied > d.sum.Last.Index {
+		return d, fmt.Errorf("consistent_index %d is beyond the end of the log, %s: %w", d.applied,
+			d.sum.Last, member.ErrInsane)
+	}
+	if bytes := d.unapplied(); bytes > 0 {
+		if err := d.replay(copyDir, bytes); err != nil {
+			return d, fmt.Errorf("apply what its log has after entry %d to a copy of its "+
+				"database: %w", d.applied, err)
+		}
+		err = d.readKeys()
+	}
+	return d, err
+}
+
+func (d *dir) close() error {
+	var err error
+	if d.log != nil {
+		err = d.log.Close()
+	}
+	if d.db != nil {
+		err = errors.Join(err, d.db.Close())
+	}
+	return err
+}
+
+// committed is up to where the member itself knew its log to be committed.
+func (d *dir) committed() uint64 { return max(d.applied, d.sum.HardState.Commit) }
+
+func (d *dir) readDatabase() error {
+	if err := d.readKeys(); err != nil {
+		return err
+	}
+	for _, r := range d.revs {
+		if r.key != pairtoken.Key || r.tomb {
+			continue
+		}
+		v, err := r.value.Bytes()
+		if err != nil {
+			return err
+		}
+		if tok, _, err := pairtoken.Decode(v); err == nil {
+			d.token, d.tokenFound = tok, r.main
+		}
+	}
+	d.newest = max(1, d.compacted)
+	if n := len(d.revs); n > 0 {
+		d.newest = max(d.newest, d.revs[n-1].main)
+	}
+	err := d.db.Each("meta", func(e member.Element) (bool, error) {
+		var err error
+		if string(e.Key) == "consistent_index" {
+			d.applied, err = number(e, 8)
+		}
+		return false, err
+	})
+	if err != nil {
+		return err
+	}
+	// The applied configuration.
+	d.voters = map[uint64]bool{}
+	return d.db.Each("members", func(e member.Element) (bool, error) {
+		b, err := e.Value()
+		if err != nil {
+			return false, err
+		}
+		var m struct {
+			ID        uint64 `json:"id"`
+			IsLearner bool   `json:"isLearner"`
+		}
+		if err := json.Unmarshal(b, &m); err != nil {
+			return false, fmt.Errorf("member %s: %w: %w", e.Key, member.ErrDatabase, err)
+		}
+		if !m.IsLearner {
+			d.voters[m.ID] = true
+		}
+		return false, nil
+	})
+}
+
+// number reads a number at the beginning of a value of n bytes.
+func number(e member.Element, n int) (uint64, error) {
+	b, err := e.Head(int64(n) + 1)
+	if err == nil && len(b) != n {
+		err = fmt.Errorf("%s has %d bytes, not %d: %w", e.Key, len(b), n, member.ErrDatabase)
+	}
+	if err != nil {
+		return 0, err
+	}
+	return binary.BigEndian.Uint64(b), nil
+}
+
+// readKeys reads all revisions and leases. The keys of the key bucket are main, '_', sub and, for a
+// tombstone, 't' (etcd storage/mvcc/revision.go).
+func (d *dir) readKeys() error {
+	d.compacted, d.revs, d.byKey, d.leases = 0, nil, map[string][]int32{}, map[int64]int64{}
+	err := d.db.Each("meta", func(e member.Element) (bool, error) {
+		if k := string(e.Key); k != "scheduledCompactRev" && k != "finishedCompactRev" {
+			return false, nil
+		}
+		rev, err := number(e, 17)
+		d.compacted = max(d.compacted, int64(rev))
+		return false, err
+	})
+	if err != nil {
+		return err
+	}
+	err = d.db.Each("lease", func(e member.Element) (bool, error) {
+		b, err := e.Value()
+		if err != nil {
+			return false, err
+		}
+		var l leasepb.Lease
+		if err := proto.Unmarshal(b, &l); err != nil {
+			return false, fmt.Errorf("lease %x: %w: %w", e.Key, member.ErrDatabase, err)
+		}
+		d.leases[l.ID] = l.TTL
+		return false, nil
+	})
+	if err != nil {
+		return err
+	}
+	names := map[string]string{} // one copy of each key
+	return d.db.Each("key", func(e member.Element) (bool, error) {
+		tomb := len(e.Key) == 18 && e.Key[17] == 't'
+		if len(e.Key) != 17 && !tomb || e.Key[8] != '_' || e.Key[0]&0x80 != 0 {
+			return false, fmt.Errorf("%.40q is not a revision: %w", e.Key, member.ErrDatabase)
+		}
+		b, err := e.Value()
+		if err != nil {
+			return false, err
+		}
+		var kv mvccpb.KeyValue
+		if err := proto.Unmarshal(b, &kv); err != nil {
+			return false, fmt.Errorf("revision %x: %w: %w", e.Key, member.ErrDatabase, err)
+		}
+		key, ok := names[string(kv.Key)]
+		if !ok {
+			key = string(kv.Key)
+			names[key] = key
+		}
+		r := revision{main: int64(binary.BigEndian.Uint64(e.Key)),
+			sub:  int64(binary.BigEndian.Uint64(e.Key[9:])),
+			tomb: tomb, key: key, create: kv.CreateRevision, version: kv.Version, lease: kv.Lease,
+			value: Value{n: len(kv.Value), d: d}}
+		if ref, ok := e.Ref(); ok {
+			r.value.db = ref
+		} else {
+			r.value.mem = slices.Clone(kv.Value)
+		}
+		if n := len(d.revs); n > 0 && (r.main < d.revs[n-1].main || r.main == d.revs[n-1].main &&
+			r.sub <= d.revs[n-1].sub) {
+			return false, fmt.Errorf("revision %d.%d follows %d.%d: %w", r.main, r.sub,
+				d.revs[n-1].main, d.revs[n-1].sub, member.ErrDatabase)
+		}
+		d.byKey[key] = append(d.byKey[key], int32(len(d.revs)))
+		d.revs = append(d.revs, r)
+		return false, nil
+	})
+}
+
+// from is where in revs the revisions from main on begin.
+func (d *dir) from(main int64) int {
+	return sort.Search(len(d.revs), func(i int) bool { return d.revs[i].main >= main })
+}
+
+// alone says whether the member is the only voter at the end of its log, where whatever it synced
+// counts as committed. An added voter counts even if etcd would reject it, so in doubt it says no.
+func (d *dir) alone() bool {
+	voters := maps.Clone(d.voters)
+	for e := range d.log.From(d.applied + 1) {
+		if e.Kind == walsurgery.KindOther {
+			return false
+		}
+		if e.Kind != walsurgery.KindConfChange {
+			continue
+		}
+		switch e.Change.Type {
+		case walsurgery.RemoveNode:
+			delete(voters, e.Change.NodeID)
+		case walsurgery.AddNode:
+			voters[e.Change.NodeID] = true
+		}
+	}
+	return len(voters) == 1 && voters[d.sum.MemberID]
+}

@@ -1,0 +1,275 @@
+package lostwrites
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	etcdapi "twok/internal/etcd/api"
+	"twok/internal/pair/agentreport"
+	"twok/internal/pair/digest"
+	pairtoken "twok/internal/pair/token"
+	"twok/walsurgery"
+)
+
+// Listing is what a directory's own history had committed beyond the fork. It keeps the directory's
+// files open, for the values, until Close.
+type Listing struct {
+	Dir             string // the member directory
+	Member, Cluster uint64
+	Fork            Fork
+	// LowRevision and HighRevision bound the revision at the fork: what has a revision up to the
+	// low one predates it, what has one above the high one is beyond it. They are equal where the
+	// log tells.
+	LowRevision, HighRevision int64
+	// Applied is consistent_index, Committed up to where the member itself knew its log to be
+	// committed, Last its end.
+	Applied, Committed uint64
+	First, Last        walsurgery.Position
+	// Alone: the member was the only voter at the end of its log, so whatever it had synced may
+	// have been acknowledged.
+	Alone bool
+	// Compacted is the revision up to which the database was compacted, 0 if it was not.
+	Compacted int64
+
+	Changes []Change // in the order of their revisions
+	Keys    []Key    // what they come to, in the order of the newest change
+	Leases  []Lease  // those of Keys that existed at the end, by ID
+	Events  []Event  // everything else in the log beyond the fork
+	// Unknown are the entries whose changes may be missing above, because they were compacted.
+	Unknown []Unknown
+	// Notes say what could not be told, and why.
+	Notes []string
+
+	d *dir
+}
+
+// Close closes the files; the values can no longer be read.
+func (l *Listing) Close() error { return l.d.close() }
+
+// Certainty says whether a write was committed.
+type Certainty int
+
+const (
+	// Committed in the member's own history, beyond doubt.
+	Committed Certainty = iota
+	// Possibly committed: in the log, behind the commit index that reached the disk. A member that
+	// is alone commits whatever it has synced, so it may have acknowledged it.
+	Possibly
+)
+
+func (c Certainty) String() string {
+	if c == Possibly {
+		return "possibly-committed"
+	}
+	return "committed"
+}
+
+// Change is one change of one key.
+type Change struct {
+	Revision, Sub int64  // 0: a delete that was compacted, and that Compare found
+	Index         uint64 // of the entry that made it, 0 where that cannot be told
+	Key           []byte
+	Delete        bool
+	Value         Value // of a put
+	Create        int64 // create revision and version of a put
+	Version       int64
+	Lease         int64
+	Old           State // before
+	Certainty     Certainty
+	// Perhaps: it may predate the fork.
+	Perhaps bool
+}
+
+// State is a key at some moment. Unless Known nothing else is set.
+type State struct {
+	Known, Exists   bool
+	Mod, Lease      int64
+	Value           Value
+	Create, Version int64
+}
+
+// Key is what the changes of one key come to.
+type Key struct {
+	Key       []byte
+	Changes   int
+	AtFork    State // before the first of them
+	Lost      State // after the last of them
+	First     int64 // revision of the first of them
+	Revision  int64 // of the last of them
+	Certainty Certainty
+	Perhaps   bool // all of them may predate the fork
+	// Presumed: no known change deleted it, but the database has nothing of it any more.
+	Presumed bool
+	// Internal: twok's own bookkeeping, which belongs to one history and is never replayed.
+	Internal bool
+
+	// Now is the key at the endpoints, nil until Compare.
+	Now    *Current
+	Status Status
+}
+
+// Lease is a lease to which lost keys were bound.
+type Lease struct{ ID, TTL int64 }
+
+// Event is an entry beyond the fork that changes no key by itself.
+type Event struct {
+	Index     uint64
+	Term      uint64
+	Kind      string
+	Detail    string
+	Certainty Certainty
+}
+
+// Open reads a directory that was set aside, a data directory or a member directory, and lists what
+// is lost. Nothing in it is changed. Where the log holds writes that the database has not, a copy
+// of the database is made in copyDir; it has no name there, and is gone after Close. Errors: those
+// of this package; walsurgery's (ErrNoSpace for the copy) and member's for a damaged directory.
+func Open(path, copyDir string, s Sources) (*Listing, error) {
+	d, err := openDir(path, copyDir)
+	if err != nil {
+		return nil, fmt.Errorf("list lost writes: %w", err)
+	}
+	l := &Listing{Dir: d.path, Member: d.sum.MemberID, Cluster: d.sum.ClusterID, Applied: d.applied,
+		Committed: d.committed(),
+		First:     d.sum.First, Last: d.sum.Last, Alone: d.alone(), Compacted: d.compacted, d: d}
+	if l.Fork, err = d.fork(s); err == nil {
+		err = l.list()
+	}
+	if err != nil {
+		d.close()
+		return nil, fmt.Errorf("list lost writes of %s: %w", d.path, err)
+	}
+	return l, nil
+}
+
+func (l *Listing) note(format string, args ...any) {
+	l.Notes = append(l.Notes, fmt.Sprintf(format, args...))
+}
+
+func (l *Listing) list() error {
+	d := l.d
+	if d.sum.Torn {
+		l.note("the WAL ends in an incomplete write, which etcd would truncate too: %s",
+			d.sum.TornAt)
+	}
+	if d.sum.Inconsistent != "" {
+		l.note("the WAL is not one history: %s; what follows its snapshot is doubtful",
+			d.sum.Inconsistent)
+	}
+	if d.strange > 0 {
+		l.note("entry %d is not understood: what it and the entries after it did to keys is doubtful",
+			d.strange)
+	}
+	if !l.Fork.Exact {
+		l.note("entries below %d may differ from the other history too, if they were in the log "+
+			"but not yet committed when the histories parted; --against tells", l.Fork.Index)
+	}
+	b := boundary{lo: d.newest, madeBy: d.later}
+	for rev, index := range d.later {
+		if index < l.Fork.Index {
+			b.lo = max(b.lo, rev)
+		}
+	}
+	b.hi = b.lo
+	if l.Fork.Index <= d.applied {
+		floor := int64(0)
+		if d.token.Present {
+			// Tokens are written by a whole pair (P14), so its revision is older than any claim
+			// behind it.
+			floor = d.tokenFound
+		}
+		var err error
+		if b, err = d.align(l.Fork.Index, floor); err != nil {
+			return err
+		}
+		maps.Copy(b.madeBy, d.later)
+	}
+	l.LowRevision, l.HighRevision = b.lo, b.hi
+	switch {
+	case b.lo == b.hi:
+	case d.sum.First.Index > l.Fork.Index || d.sum.First.Index == 0:
+		l.note("the WAL begins at entry %d, the fork is at %d: the entries between are gone; "+
+			"revisions %d to %d may predate the fork", d.sum.First.Index, l.Fork.Index, b.lo+1,
+			b.hi)
+	default:
+		l.note("the log does not tell which revision the fork is at: revisions %d to %d may "+
+			"predate it", b.lo+1, b.hi)
+	}
+	if l.Compacted > b.lo {
+		l.note("COMPACTED: of each key that was written up to revision %d only the last value is "+
+			"left, and what was deleted up to there is found only by a comparison with the "+
+			"survivor (--endpoints)", l.Compacted)
+	}
+	for _, r := range d.revs[d.from(b.lo+1):] {
+		c := Change{Revision: r.main, Sub: r.sub, Index: b.madeBy[r.main], Key: []byte(r.key),
+			Delete: r.tomb, Value: r.value, Create: r.create, Version: r.version, Lease: r.lease,
+			Perhaps: r.main <= b.hi}
+		if r.main > d.newest && c.Index > l.Committed {
+			c.Certainty = Possibly
+		}
+		if r.main > l.Compacted {
+			c.Old = d.before(r.key, r.main)
+		} else {
+			c.Old.Known = r.version == 1
+		}
+		l.Changes = append(l.Changes, c)
+	}
+	l.summarize()
+	l.unknown(b.madeBy)
+	return l.events()
+}
+
+// summarize tells what the changes come to.
+func (l *Listing) summarize() {
+	at := map[string]int{} // in l.Keys
+	leases := map[int64]bool{}
+	for _, c := range l.Changes {
+		i, seen := at[string(c.Key)]
+		if !seen {
+			i = len(l.Keys)
+			at[string(c.Key)] = i
+			l.Keys = append(l.Keys, Key{Key: c.Key, First: c.Revision, AtFork: c.Old, Perhaps: true,
+				Internal: internal(c.Key)})
+		}
+		k := &l.Keys[i]
+		k.Changes++
+		k.Revision = c.Revision
+		k.Certainty = max(k.Certainty, c.Certainty)
+		k.Perhaps = k.Perhaps && c.Perhaps
+		k.Lost = State{Known: true}
+		if !c.Delete {
+			k.Lost = State{Known: true, Exists: true, Mod: c.Revision, Lease: c.Lease,
+				Value: c.Value, Create: c.Create, Version: c.Version}
+		}
+	}
+	slices.SortStableFunc(l.Keys, func(x, y Key) int { return cmp.Compare(x.Revision, y.Revision) })
+	for _, k := range l.Keys {
+		if k.Lost.Exists && k.Lost.Lease != 0 && !k.Internal && !leases[k.Lost.Lease] {
+			leases[k.Lost.Lease] = true
+			l.Leases = append(l.Leases, Lease{ID: k.Lost.Lease, TTL: l.d.leases[k.Lost.Lease]})
+		}
+	}
+	slices.SortFunc(l.Leases, func(x, y Lease) int { return cmp.Compare(x.ID, y.ID) })
+}
+
+// internal: twok's token, nudges, digests and reports.
+func internal(key []byte) bool {
+	return string(key) == pairtoken.Key || string(key) == etcdapi.NudgeKey ||
+		string(key) == digest.Key || strings.HasPrefix(string(key), agentreport.Prefix)
+}
+
+// before is a key's state before a revision that is not compacted.
+func (d *dir) before(key string, main int64) State {
+	at := d.byKey[key]
+	i, _ := slices.BinarySearchFunc(at, main,
+		func(i int32, m int64) int { return cmp.Compare(d.revs[i].main, m) })
+	if i == 0 || d.revs[at[i-1]].tomb {
+		return State{Known: true}
+	}
+	r := d.revs[at[i-1]]
+	return State{Known: true, Exists: true, Mod: r.main, Lease: r.lease, Value: r.value,
+		Create: r.create, Version: r.version}
+}

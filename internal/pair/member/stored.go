@@ -1,0 +1,69 @@
+package member
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	etcdapi "twok/internal/etcd/api"
+)
+
+// ErrBusy means that the database of a running etcd could not be read just now.
+var ErrBusy = errors.New("it changed during each attempt")
+
+// storedTries bounds how often StoredMembers begins anew. etcd commits ten times a second while it
+// is written to, and one reading takes less than a millisecond.
+const storedTries = 20
+
+// StoredMembers reads the member list that a claim would find in the database (P5), beside a
+// running etcd: without a lock, and without a change. An etcd that was just told of a change writes
+// it within a tenth of a second.
+//
+// bbolt never writes to a page that its newest transaction uses, nor to one that the transaction
+// before used. What was read is therefore of one moment if no transaction was committed meanwhile.
+//
+// Errors: fs.ErrNotExist without a database; ErrBusy; ErrDatabase.
+func StoredMembers(dataDir string) ([]etcdapi.Member, error) {
+	db, err := stored(dataDir)
+	return db.members, err
+}
+
+// OnlyEver says whether the database never had another member than this one, and if so, whether
+// that cluster is in use by now. It reads as StoredMembers does.
+func OnlyEver(dataDir string, id uint64, now time.Time) (only, inUse bool, err error) {
+	db, err := stored(dataDir)
+	if !db.onlyEver(id) {
+		return false, false, err
+	}
+	inUse, err = db.inUse(dataDir, now)
+	return true, inUse, err
+}
+
+func stored(dataDir string) (db database, err error) {
+	for range storedTries {
+		var again bool
+		if db, again, err = storedMembers(DBPath(dataDir)); !again {
+			break
+		}
+	}
+	return db, err
+}
+
+func storedMembers(path string) (db database, again bool, err error) {
+	d, err := OpenDB(path)
+	if err != nil {
+		return db, false, err
+	}
+	defer d.Close()
+	d.t.left = 8 * d.t.pages
+	err = db.readMembers(d.t)
+	now := DBFile{path: path, f: d.f}
+	if nerr := now.open(); nerr != nil || now.tx != d.tx {
+		return database{}, true,
+			fmt.Errorf("read database %s: %w", path, ErrBusy)
+	}
+	if err != nil {
+		return database{}, false, d.damaged(err)
+	}
+	return db, false, nil
+}

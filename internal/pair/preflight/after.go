@@ -1,0 +1,74 @@
+package preflight
+
+import (
+	"errors"
+	"io/fs"
+	"slices"
+
+	"twok/internal/pair/failover"
+	"twok/walsurgery"
+)
+
+// blockedBy names the refused check that must pass before the named check can see anything, so that
+// one cause gives one refusal. It returns "" if the check's own result stands.
+func blockedBy(f *Facts, name string, refused func(name string) bool) string {
+	noDir := errors.Is(f.Dir.Err, fs.ErrNotExist) || f.Etcd.Dir != ""
+	noEtcd := !f.Process.Running && f.Process.Err == nil
+	neverRan := errors.Is(f.Locks.DB, fs.ErrNotExist)
+	var unseen bool // what the check looks at is not there
+	switch name {
+	case "exchange":
+		unseen = noDir || neverRan && f.Trial == Trial{}
+	case "wal-dir", "locks":
+		unseen = neverRan && f.Trial.Link == "" && f.Trial.Mount == ""
+	case "free-space":
+		unseen = neverRan && !errors.Is(f.Space.Err, walsurgery.ErrNoSpace)
+	case "etcd-process":
+		unseen = noDir
+	case "etcd-signal", "etcd-restart", "start-limit", "initial-cluster", "next-start",
+		"etcd-environment", "dependents":
+		unseen = noEtcd
+	case "etcd-version":
+		unseen = noEtcd && f.Process.VersionErr != nil && f.Process.Told == nil
+	case "etcd-flags":
+		unseen = noEtcd && f.Process.FlagsErr != nil && f.Process.Told == nil
+	case "etcd-answers", "voters", "addresses":
+		unseen = f.Etcd.Err != nil
+	case "stored-members":
+		unseen = f.Etcd.Err != nil || noDir
+	case "other-member":
+		unseen = len(f.Other) == 0
+	case "mixed-versions":
+		unseen = len(f.Other) == 0 || noDir
+	case "arbiter-circular":
+		unseen = f.Etcd.Err != nil && !f.Arbiter.IsCircular
+	case "arbiter-certificate":
+		unseen = slices.ContainsFunc(f.Arbiter.Certificates.Served,
+			func(c Certificate) bool { return c.Err != nil })
+	case "record":
+		unseen = f.Etcd.Err != nil && f.Arbiter.Status == failover.Absent ||
+			f.Arbiter.ProbeErr != nil && f.Arbiter.ReadErr != nil
+	case "token":
+		switch f.Arbiter.Reason {
+		case failover.StoreNotTried, failover.StoreUntrusted, failover.EtcdUnsafe, failover.EtcdAlarm:
+			unseen = true
+		case failover.None:
+			unseen = !f.Arbiter.Alone
+		default:
+			unseen = !f.Arbiter.Assessed || f.Etcd.Dir != ""
+		}
+	}
+	if !unseen && !(f.Process.K3s && (name == "etcd-version" || name == "etcd-flags")) {
+		return ""
+	}
+	for _, first := range []string{"data-dir", "etcd-process", "settings", "etcd-answers",
+		"etcd-flags", "voters", "arbiter-probe", "arbiter-circular"} {
+		switch {
+		case first == name:
+			return ""
+		case refused(first):
+			return first
+		}
+	}
+	return ""
+}

@@ -1,0 +1,99 @@
+package preflight
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"twok/internal/daemon/check"
+	"twok/internal/redact"
+)
+
+// Check is one condition that a member must meet before it is armed.
+type Check struct {
+	Name    string
+	Meaning string // what it looks at, for the documents
+	Remedy  string // what to do in general; a result's own is about what was seen
+	// Bars says that a refusal can bar the member, for a cause that the core does not see.
+	Bars bool
+
+	judge func(*Facts) check.Result
+}
+
+// Checks are all checks, in the order of results.
+func Checks() []Check { return slices.Clone(checks) }
+
+// Run judges facts by every check.
+func Run(f *Facts) []check.Result {
+	rs := make([]check.Result, len(checks))
+	for i, c := range checks {
+		r := c.judge(f)
+		r.Name, r.Bars = c.Name, r.Bars && c.Bars
+		r.Detail, r.Remedy = oneLine(r.Detail), oneLine(r.Remedy)
+		if r.State != check.OK && r.Remedy == "" {
+			r.Remedy = c.Remedy
+		}
+		rs[i] = r
+	}
+	refused := func(name string) bool { return slices.Contains(check.Names(rs, check.Refused), name) }
+	for i, r := range rs {
+		if r.State == check.OK {
+			continue
+		}
+		if first := blockedBy(f, r.Name, refused); first != "" {
+			rs[i].State, rs[i].After, rs[i].Bars = check.NotChecked, first, false
+		}
+	}
+	return rs
+}
+
+// Barring returns the results that bar the member. A check that could not run keeps its verdict of
+// before, because many see nothing once the leader is lost, which is when their verdict counts.
+//
+// A member that is returning has no running etcd, so these checks could never pass again. Only a
+// WAL elsewhere keeps barring it, because a return would not replace that WAL.
+func Barring(rs, before []check.Result, returning bool) []check.Result {
+	var out []check.Result
+	for _, r := range rs {
+		last := slices.IndexFunc(before, func(b check.Result) bool { return b.Name == r.Name })
+		switch {
+		case r.Bars:
+			out = append(out, r)
+		case r.State == check.NotChecked && last >= 0 && (!returning || r.Name == "wal-dir"):
+			out = append(out, before[last])
+		}
+	}
+	return out
+}
+
+// Unarms says whether a check bars the member, or the core would not arm it.
+func Unarms(rs []check.Result) bool {
+	return slices.ContainsFunc(rs, func(r check.Result) bool {
+		return r.Bars || r.Name == "token" && r.State != check.OK ||
+			r.Name == "voters" && r.State == check.Refused
+	})
+}
+
+func ok(format string, args ...any) check.Result {
+	return check.Result{State: check.OK, Detail: fmt.Sprintf(format, args...)}
+}
+
+// refuse and warn make a result. Run replaces an empty remedy by the check's general remedy.
+func refuse(remedy, format string, args ...any) check.Result {
+	return check.Result{State: check.Refused, Detail: fmt.Sprintf(format, args...), Remedy: remedy, Bars: true}
+}
+
+// advise is a refusal that does not bar, because a takeover would work all the same.
+func advise(remedy, format string, args ...any) check.Result {
+	return check.Result{State: check.Refused, Detail: fmt.Sprintf(format, args...), Remedy: remedy}
+}
+
+func unchecked(remedy, format string, args ...any) check.Result {
+	return check.Result{State: check.NotChecked, Detail: fmt.Sprintf(format, args...), Remedy: remedy}
+}
+
+func warn(remedy, format string, args ...any) check.Result {
+	return check.Result{State: check.Warning, Detail: fmt.Sprintf(format, args...), Remedy: remedy}
+}
+
+func oneLine(s string) string { return redact.URLs(strings.Join(strings.Fields(s), " ")) }

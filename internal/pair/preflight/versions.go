@@ -1,0 +1,41 @@
+package preflight
+
+import (
+	"strconv"
+	"strings"
+
+	etcdapi "twok/internal/etcd/api"
+)
+
+// SupportedLine says whether twok knows the files of an etcd release line (see etcdapi.Minor).
+func SupportedLine(minor uint32) bool {
+	return minor >= etcdapi.Minor("3.5") && minor <= etcdapi.Minor("3.7")
+}
+
+// Supported says whether twok may change the files of this etcd version.
+func Supported(version string) bool {
+	return SupportedLine(etcdapi.Minor(version)) && !losesPromotions(version)
+}
+
+// before says whether an etcd version ("3.5.19") is of this release line and older than the patch
+// release. It is false for a version that cannot be parsed.
+func before(version, line string, patch int) bool {
+	rest, ok := strings.CutPrefix(version, line+".")
+	if !ok {
+		return false
+	}
+	number, _, _ := strings.Cut(rest, "-")
+	n, err := strconv.Atoi(number)
+	return err == nil && n < patch
+}
+
+// StaleReads says whether this etcd can serve a stale read as a leader that was paused and woke up
+// (F26, etcd issue 20418).
+func StaleReads(version string) bool {
+	return before(version, "3.5", 28) || before(version, "3.6", 9)
+}
+
+// losesPromotions says whether this etcd does not write the promotion of a learner into its
+// database. Its Raft starts from another file, so it works by itself; but a claim is judged by the
+// database (P5), in which the member is a learner for ever.
+func losesPromotions(version string) bool { return before(version, "3.5", 20) }

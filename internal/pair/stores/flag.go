@@ -1,0 +1,31 @@
+package stores
+
+import (
+	"fmt"
+	"strings"
+
+	"twok/arbiter"
+	"twok/internal/ui"
+)
+
+// OpenFlag is Open for the value of --arbiter. Its error has a remedy and an exit code.
+func OpenFlag(raw string, tell func(error)) (arbiter.Register, error) {
+	r, err := Open(raw, tell)
+	if err != nil {
+		what := "supported are " + URLs
+		if strings.Contains(err.Error(), "TWOK_ARBITER_") { // the URL is right
+			what = "how an arbiter's credentials are given: see `twok arbiter --help`"
+		}
+		return nil, ui.Hint(ui.WithCode(fmt.Errorf("--arbiter: %w", err), ui.ExitUsage), what)
+	}
+	return r, nil
+}
+
+// BesideRecord is the URL of another register, named after the record.
+func BesideRecord(raw, suffix string) string {
+	at, query, _ := strings.Cut(raw, "?")
+	if query != "" {
+		query = "?" + query
+	}
+	return at + suffix + query
+}

@@ -1,0 +1,202 @@
+package status
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"slices"
+	"sync"
+	"time"
+
+	"twok/arbiter"
+	etcdapi "twok/internal/etcd/api"
+	"twok/internal/pair/agent"
+	"twok/internal/pair/agentreport"
+)
+
+// Config says where to look. An empty field is found from the answers, or that part is not asked.
+type Config struct {
+	Endpoints  []string // client URLs of one member or of both
+	Agents     []string // HOST:PORT of the agents' health endpoints
+	HealthHost string   // without Agents: asked beside each member's host
+	HealthPort string   // without Agents: asked at each of these hosts
+	Dialer     *etcdapi.Dialer
+	Arbiter    arbiter.Register // nil: not asked
+	Timeout    time.Duration    // of each question
+}
+
+// Pair is what was seen.
+type Pair struct {
+	State      State      `json:"state"`
+	Now        string     `json:"now"` // who takes writes now, in one sentence
+	Protected  bool       `json:"protected"`
+	Protection Protection `json:"protection"`
+	Outlook    string     `json:"outlook"` // what happens next, or if the link is cut now
+	Members    []Member   `json:"members"`
+	Arbiter    Arbiter    `json:"arbiter"`
+	Unseen     []string   `json:"unseen"` // endpoints that did not answer, with the reason
+	Cures      []string   `json:"cures"`  // how to see what matters and could not be seen
+
+	Cluster *Cluster `json:"cluster,omitempty"` // only of three or more voters
+}
+
+// Member is one site of the pair. Facts that nobody told are null.
+type Member struct {
+	ID      string   `json:"id"`
+	Name    string   `json:"name"`
+	Role    string   `json:"role"` // as its agent says, else as its etcd does
+	Version string   `json:"version"`
+	Behind  *uint64  `json:"behind"` // entries that the leader has applied and this member has not
+	Etcd    string   `json:"etcd"`   // "ok", or why it did not answer
+	Agent   string   `json:"agent"`  // "ok", or why it did not answer
+	Armed   *bool    `json:"armed"`
+	Reason  string   `json:"reason"` // why not armed
+	Remedy  string   `json:"remedy"`
+	Errors  []string `json:"errors"` // the alarms and errors that its etcd reports
+
+	AgentSource string              `json:"agent_source"` // "health-port", "report", or empty
+	Checks      []agentreport.Check `json:"checks"`       // those of its agent that warn or refuse
+
+	etcd   *etcdapi.Answer     // nil: it did not answer
+	agent  *agent.Status       // the same, of its health port
+	report *agentreport.Report // nil: there is none, or the health port has answered
+	urls   []string            // its client URLs
+
+	keepsNoReport bool // the reports were read, and none is its agent's
+}
+
+// Arbiter is the record as it was read.
+type Arbiter struct {
+	URL     string          `json:"url"`
+	State   string          `json:"state"` // "ok", "not asked", or why it was not read
+	Latency time.Duration   `json:"latency_ns"`
+	Words   []string        `json:"words"`  // what the record means
+	Stored  json.RawMessage `json:"record"` // as it is stored; null if it was not read
+	Record  *arbiter.Record `json:"-"`
+
+	answered bool // the store did, with a record or not
+}
+
+// failed says whether the store was asked, and gave an error or no answer.
+func (a Arbiter) failed() bool { return a.URL != "" && !a.answered }
+
+// health is the answer of one agent.
+type health struct {
+	at    string
+	named bool // in Config.Agents
+	st    agent.Status
+	err   error
+}
+
+// rounds is enough for an agent that names the other member, whose list names a third.
+const rounds = 3
+
+// Look asks everything that it can find, in rounds: first what the configuration names, all at the
+// same time, and then what the answers name.
+func Look(ctx context.Context, cfg Config) Pair {
+	read := make(chan Arbiter, 1)
+	go func() { read <- readRecord(ctx, cfg) }()
+	var nodes []etcdapi.Answer
+	var agents []health
+	asked := map[string]bool{}
+	fresh := func(all []string) (news []string) {
+		for _, s := range all {
+			if !asked[s] {
+				asked[s], news = true, append(news, s)
+			}
+		}
+		return news
+	}
+	urls, silent := cfg.Endpoints, []string(nil)
+	for range rounds {
+		ns, hs := ask(ctx, cfg, fresh(urls), fresh(agentsAt(cfg, slices.Concat(urls, silent))))
+		nodes, agents = append(nodes, ns...), append(agents, hs...)
+		urls, silent = nil, nil
+		for _, m := range collect(nodes, agents) {
+			if m.etcd == nil {
+				urls = append(urls, m.urls...)
+			} else if m.agent == nil {
+				silent = append(silent, m.urls...)
+			}
+		}
+	}
+	r := collect(nodes, agents)
+	err := r.addReports(ctx, cfg)
+	p := Pair{Arbiter: <-read}
+	p.Members, p.Unseen = members(r, nodes, agents, p.Arbiter.Record)
+	if err != nil {
+		p.Unseen = append(p.Unseen, err.Error())
+	}
+	return p
+}
+
+// ask is one round.
+func ask(ctx context.Context, cfg Config, urls, agents []string) ([]etcdapi.Answer, []health) {
+	hs := make([]health, len(agents))
+	var wg sync.WaitGroup
+	for i, at := range agents {
+		wg.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, cfg.Timeout)
+			defer cancel()
+			st, err := agent.FetchStatus(ctx, at)
+			hs[i] = health{at, len(cfg.Agents) > 0, st, err}
+		})
+	}
+	nodes := etcdapi.SurveyWithin(ctx, cfg.Dialer, urls, cfg.Timeout)
+	wg.Wait()
+	return nodes, hs
+}
+
+func readRecord(ctx context.Context, cfg Config) Arbiter {
+	if cfg.Arbiter == nil {
+		return Arbiter{State: "not asked"}
+	}
+	a := Arbiter{URL: fmt.Sprint(cfg.Arbiter), State: "ok"}
+	ctx, cancel := context.WithTimeout(ctx, cfg.Timeout)
+	defer cancel()
+	began := time.Now()
+	data, v, err := cfg.Arbiter.Read(ctx)
+	a.Latency = time.Since(began)
+	a.answered = err == nil
+	if err == nil && !v.Exists() {
+		err = errors.New("the key holds no record")
+	}
+	if err == nil {
+		var rec arbiter.Record
+		if rec, err = arbiter.Decode(data); err == nil {
+			a.Record, a.Stored = &rec, data
+		}
+	}
+	if err != nil {
+		a.State = err.Error()
+	}
+	return a
+}
+
+// agentsAt are the health endpoints to ask beside the members with these client URLs.
+func agentsAt(cfg Config, urls []string) (at []string) {
+	if len(cfg.Agents) > 0 {
+		return cfg.Agents
+	}
+	hosts := []string{cfg.HealthHost}
+	for _, u := range urls {
+		hosts = append(hosts, hostOf(u))
+	}
+	for _, host := range hosts {
+		if host != "" && !net.ParseIP(host).IsUnspecified() {
+			at = append(at, net.JoinHostPort(host, cfg.HealthPort))
+		}
+	}
+	return at
+}
+
+func hostOf(rawURL string) string {
+	u, err := url.Parse(rawURL)
+	if err != nil {
+		return ""
+	}
+	return u.Hostname()
+}

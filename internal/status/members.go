@@ -1,0 +1,229 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"twok/arbiter"
+	etcdapi "twok/internal/etcd/api"
+	"twok/internal/pair/agentreport"
+	"twok/internal/pair/failover"
+)
+
+// roster are the members that anybody has named.
+type roster []Member
+
+// at is the member with this ID, which is added if it is new.
+func (r *roster) at(id, name string, urls ...string) *Member {
+	i := slices.IndexFunc(*r, func(m Member) bool { return m.ID == id })
+	if i < 0 {
+		i = len(*r)
+		*r = append(*r, Member{ID: id, Etcd: "not found", Agent: "not found", Errors: []string{},
+			Checks: []agentreport.Check{}})
+	}
+	m := &(*r)[i]
+	m.Name, m.urls = cmp.Or(m.Name, name), append(m.urls, urls...)
+	return m
+}
+
+// beside are the members at the host of a health endpoint.
+func (r roster) beside(endpoint string) (ms []*Member) {
+	host, _, err := net.SplitHostPort(endpoint)
+	here := func(url string) bool { return err == nil && hostOf(url) == host }
+	for i, m := range r {
+		if slices.ContainsFunc(m.urls, here) || m.etcd != nil && here(m.etcd.URL) {
+			ms = append(ms, &r[i])
+		}
+	}
+	return ms
+}
+
+// collect gives each answer to its member.
+func collect(nodes []etcdapi.Answer, agents []health) (r roster) {
+	for _, n := range nodes {
+		if n.Err == nil {
+			r.at(arbiter.FormatID(n.Member), n.Name).etcd = &n
+		}
+		for _, l := range n.Members {
+			r.at(arbiter.FormatID(l.ID), l.Name, l.ClientURLs...)
+		}
+	}
+	for _, h := range agents {
+		if h.err != nil {
+			continue
+		}
+		id := h.st.MemberID // an agent that is off, or has not seen its etcd yet, does not know it
+		if ms := r.beside(h.at); id == "" && len(ms) == 1 {
+			id = ms[0].ID
+		}
+		r.at(id, h.st.Name).agent = &h.st
+		for _, o := range h.st.Others {
+			r.at(o.ID, o.Name, o.ClientURLs...)
+		}
+	}
+	return r
+}
+
+// members puts together what etcd, the agents and the record say of each site.
+func members(r roster, nodes []etcdapi.Answer, agents []health, rec *arbiter.Record,
+) ([]Member, []string) {
+	if rec != nil && lone(rec) && len(r) > 0 {
+		r.at(arbiter.FormatID(rec.Survivor.ID), rec.Survivor.Name)
+	}
+	// An old list has a member under the ID that it had before its return.
+	seen := slices.DeleteFunc(slices.Clone(r), func(m Member) bool { return !m.seen() })
+	r = slices.DeleteFunc(r, func(m Member) bool {
+		same := func(o Member) bool { return o.Name == m.Name }
+		return !m.seen() && m.Name != "" && slices.ContainsFunc(seen, same)
+	})
+	var ahead uint64
+	for _, n := range nodes {
+		ahead = max(ahead, n.Applied)
+	}
+	for i := range r {
+		r[i].describe(ahead)
+	}
+	unseen := r.unanswered(nodes, agents)
+	slices.SortFunc(r, func(a, b Member) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
+	})
+	return r, unseen
+}
+
+// unanswered lists the questions that got no answer, and notes them at their members. It leaves out
+// an address that was only tried for an agent that has answered at another one.
+func (r roster) unanswered(nodes []etcdapi.Answer, agents []health) (unseen []string) {
+	for _, n := range nodes {
+		if n.Err == nil {
+			continue
+		}
+		unseen = append(unseen, fmt.Sprintf("etcd at %s: %v", n.URL, cause(n.Err)))
+		for i, m := range r {
+			if m.etcd == nil && slices.Contains(m.urls, n.URL) {
+				r[i].Etcd = cause(n.Err)
+			}
+		}
+	}
+	for _, h := range agents {
+		if h.err == nil {
+			continue
+		}
+		ms := r.beside(h.at)
+		missed := h.named || len(ms) == 0
+		for _, m := range ms {
+			if m.said() == nil {
+				m.Agent, missed = h.err.Error(), true
+			}
+		}
+		if missed {
+			unseen = append(unseen, fmt.Sprintf("agent at %s: %v", h.at, h.err))
+		}
+	}
+	return unseen
+}
+
+// cause is an error of etcd's client without gRPC's wrapping.
+func cause(err error) string {
+	text := err.Error()
+	if _, quoted, ok := strings.Cut(text, "connection error: desc = "); ok {
+		if inner, err := strconv.Unquote(quoted); err == nil {
+			text = strings.TrimPrefix(inner, "transport: Error while dialing: ")
+		}
+	}
+	if strings.HasSuffix(text, net.ErrClosed.Error()) { // gRPC closed it, at its own deadline
+		return "it took the connection and did not answer in time"
+	}
+	return text
+}
+
+// describe fills in the exported fields. ahead is the highest index that any member has applied.
+func (m *Member) describe(ahead uint64) {
+	if n := m.etcd; n != nil {
+		behind := ahead - n.Applied
+		m.Etcd, m.Version, m.Behind, m.Role = "ok", n.Version, &behind, "no leader"
+		m.Errors = append(m.Errors, n.Errors...)
+		switch {
+		case n.Learner:
+			m.Role = "learner"
+		case n.Leader == n.Member: // a leader only seems behind, because it was asked a moment earlier
+			m.Role, behind = "leader", 0
+		case n.Leader != 0:
+			m.Role = "follower"
+		}
+	}
+	if st := m.said(); st != nil {
+		m.Agent, m.Armed, m.Role = "ok", &st.Armed, st.Role
+		m.Checks = append(m.Checks, st.Checks...)
+		m.AgentSource = viaReport
+		if m.agent != nil {
+			m.AgentSource = viaHealthPort
+			m.Version = cmp.Or(m.Version, m.agent.Etcd.Version)
+		}
+		if !st.Armed {
+			m.Reason, m.Remedy = st.Reason, st.Remedy
+			if m.Reason == failover.None.String() { // nothing is wrong; it may be joining, for example
+				m.Reason = m.Role
+			}
+		}
+	}
+}
+
+// String is how a sentence names a member.
+func (m Member) String() string { return cmp.Or(m.Name, m.ID, "a member without a name") }
+
+func (m Member) seen() bool { return m.etcd != nil || m.said() != nil }
+
+func (m Member) in(roles ...failover.Phase) bool {
+	return m.agent != nil &&
+		slices.ContainsFunc(roles, func(p failover.Phase) bool { return p.String() == m.agent.Role })
+}
+
+func (m Member) learner() bool {
+	if m.etcd != nil {
+		return m.etcd.Learner
+	}
+	return m.in(failover.CatchingUp, failover.Promoting)
+}
+
+// leader is the ID of the leader that this member has, or empty. It is not known if the member
+// cannot be seen, nor at a learner, which does not notice that its leader is gone.
+func (m Member) leader() (id string, known bool) {
+	switch {
+	case m.learner():
+	case m.etcd != nil:
+		return arbiter.KnownID(m.etcd.Leader), true
+	case m.agent == nil || m.agent.Reason == "agent-stuck":
+	case m.agent.Etcd.State == "led":
+		return m.agent.Leader, m.agent.Leader != ""
+	case m.agent.Etcd.State == "no-leader" || m.agent.Etcd.State == "away":
+		return "", true
+	}
+	return "", false
+}
+
+func (m Member) leads() bool {
+	id, _ := m.leader()
+	return id != "" && id == m.ID
+}
+
+// leaderless says whether this member is known to have no leader.
+func (m Member) leaderless() bool {
+	id, known := m.leader()
+	return known && id == ""
+}
+
+// alone says whether this member leads, and is the only voter.
+func (m Member) alone() bool {
+	if m.etcd != nil && len(m.etcd.Members) > 0 {
+		other := func(l etcdapi.Member) bool { return !l.Learner && l.ID != m.etcd.Member }
+		return m.leads() && !slices.ContainsFunc(m.etcd.Members, other)
+	}
+	return m.leads() && m.in(failover.Alone)
+}
+
+// lone says whether the record names a survivor with which the pair has not been whole since.
+func lone(rec *arbiter.Record) bool { return rec.Survivor.ID != 0 && rec.WholeGeneration == 0 }
