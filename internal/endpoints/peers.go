@@ -19,7 +19,7 @@ const peerInterval = interval / 2
 // peers probes the addresses of the other nodes. That never makes a slice ready.
 type peers struct {
 	cfg  Config
-	news func() // an address is lost, or answers again
+	news func() // an address has missed a probe, is lost, or answers again
 	wg   sync.WaitGroup
 
 	mu    sync.Mutex
@@ -83,7 +83,7 @@ func (p *peers) keepProbing(ctx context.Context, target netip.AddrPort) {
 			p.reach[target] = now
 		}
 		p.mu.Unlock()
-		if now.lost() != was.lost() {
+		if now.doubted() != was.doubted() || now.lost() != was.lost() {
 			p.news()
 		}
 		was = now

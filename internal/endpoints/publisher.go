@@ -19,7 +19,8 @@ import (
 const (
 	// interval is the time between two probes, and between two rounds.
 	interval = time.Second
-	// After a write or an error the next round comes soon, but only burst times in a row.
+	// The next round comes at once after a write, and soon after an error, but only burst times in
+	// a row.
 	soon  = 100 * time.Millisecond
 	burst = 5
 	// longestWait limits what Retry-After can ask for.
@@ -212,6 +213,9 @@ func (p *Publisher) turn(ctx context.Context) (pause time.Duration, forced bool,
 	}
 	if p.busy > burst {
 		return interval, false, nil
+	}
+	if err == nil {
+		return 0, false, nil
 	}
 	return soon + rand.N(soon), false, nil // two that keep spoiling each other's write drift apart
 }

@@ -25,6 +25,10 @@ type reach struct {
 	reached bool
 }
 
+// doubted is enough to ask the node for an answer, which costs it one write. So the time for that
+// answer runs while the next probe does.
+func (r reach) doubted() bool { return r.reached && r.misses > 0 }
+
 func (r reach) lost() bool { return r.reached && r.misses >= inARow }
 
 // target is what pods connect to. It is not valid for a slice that somebody has spoiled.
@@ -94,7 +98,7 @@ func (r *round) answers() bool {
 func (r *round) unreached() (entries []string) {
 	for _, s := range r.others() {
 		probes, entry := r.reach[s.target()], r.mine.entryFor(s)
-		if entry == "" && probes.lost() && s.ready() {
+		if entry == "" && probes.doubted() && s.ready() {
 			entry = s.suspicion()
 		}
 		if entry != "" && !probes.answered {

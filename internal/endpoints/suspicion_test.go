@@ -132,3 +132,24 @@ func TestLastReadySliceLeavesADeadPort(t *testing.T) {
 		t.Error(w.slices)
 	}
 }
+
+// One missed probe asks for an answer. Only the second one lets silence count.
+func TestOneMissedProbeWithdrawsNothing(t *testing.T) {
+	w := settled(t, "a", "b")
+	a, b := w.at("a"), w.at("b")
+	b.stopped = true
+	a.reach[target(b, 6443)] = reach{reached: true, misses: 1}
+	asked := false
+	for range 40 {
+		w.now = w.now.Add(tick)
+		var p plan
+		p, a.memory = decide(a.cfg, a.memory, w.view(a))
+		for _, x := range p.writes {
+			asked = w.write(x)
+		}
+		w.shows("a=a b=b")
+	}
+	if !asked {
+		t.Error("a has not asked b for an answer")
+	}
+}
