@@ -9,12 +9,12 @@ import (
 	"time"
 )
 
-// trimEach is how often an idle command gives its free memory back to the system.
-const trimEach = 30 * time.Second
+// trimInterval is how often an idle command gives its free memory back to the system.
+const trimInterval = 30 * time.Second
 
 // trimmer frees memory at each of its ticks. It is stopped while the command is busy.
 var trimmer = sync.OnceValue(func() *time.Ticker {
-	t := time.NewTicker(trimEach)
+	t := time.NewTicker(trimInterval)
 	go func() {
 		for range t.C {
 			debug.FreeOSMemory()
@@ -31,7 +31,7 @@ func TuneRuntime(idle bool) {
 	case idle:
 		debug.SetGCPercent(10)
 		runtime.GOMAXPROCS(1)
-		trimmer().Reset(trimEach)
+		trimmer().Reset(trimInterval)
 	default:
 		trimmer().Stop()
 		debug.SetGCPercent(100)
