@@ -1,6 +1,8 @@
 package s3
 
 import (
+	"os"
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -14,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials/endpointcreds"
 
 	"twok/arbiter"
+	"twok/internal/textfile"
 )
 
 const (
@@ -29,6 +32,14 @@ const (
 // loadChain reads the AWS configuration. The services that issue credentials are dialled as the
 // store is.
 func loadChain() (aws.Config, error) {
+	err := textfile.CheckLimit(
+		cmp.Or(os.Getenv("AWS_CONFIG_FILE"), config.DefaultSharedConfigFilename()),
+		cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), config.DefaultSharedCredentialsFilename()),
+		os.Getenv("AWS_CA_BUNDLE"), os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"),
+		os.Getenv("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"))
+	if err != nil {
+		return aws.Config{}, err
+	}
 	client := awshttp.NewBuildableClient().WithTimeout(issuerTimeout).WithTransportOptions(
 		func(t *http.Transport) {
 			t.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) {

@@ -7,7 +7,6 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"os"
 	"regexp"
 	"strings"
 
@@ -26,7 +25,7 @@ var boundary = regexp.MustCompile(`-----(BEGIN|END) [A-Z0-9 ]+-----`)
 // ReadPEM reads a PEM file into the form that encoding/pem takes. That package silently skips a
 // block that is indented, follows a byte order mark, or begins on the last line of its predecessor.
 func ReadPEM(file string) ([]byte, error) {
-	raw, err := os.ReadFile(file)
+	raw, err := textfile.ReadBytes(file)
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,7 @@ import (
 	"k8s.io/client-go/transport"
 
 	"twok/internal/connect"
+	"twok/internal/textfile"
 )
 
 // Access is how the apiserver is reached, as the kubeconfig says now.
@@ -51,7 +52,11 @@ func loadConfig(explicit string) (Access, error) {
 		// clientcmd would go on to the pod's service account, which may be that of another cluster.
 		return Access{}, fmt.Errorf("KUBECONFIG=%s: there is no such file; correct or unset it", list)
 	}
-	cfg, err := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(rules, nil).ClientConfig()
+	loader := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(rules, nil)
+	if err := checkLimits(rules, loader); err != nil {
+		return Access{}, fmt.Errorf("the kubeconfig: %w", err)
+	}
+	cfg, err := loader.ClientConfig()
 	if err != nil {
 		if clientcmd.IsEmptyConfig(err) {
 			err = errors.New("there is neither a kubeconfig (KUBECONFIG, ~/.kube/config) " +
@@ -60,6 +65,27 @@ func loadConfig(explicit string) (Access, error) {
 		return Access{}, fmt.Errorf("the kubeconfig: %w", err)
 	}
 	return accessFrom(cfg)
+}
+
+// checkLimits refuses the files that client-go would read without end: the kubeconfigs, and those
+// that the current context names.
+func checkLimits(rules *clientcmd.ClientConfigLoadingRules, loader clientcmd.ClientConfig) error {
+	if err := textfile.CheckLimit(rules.GetLoadingPrecedence()...); err != nil {
+		return err
+	}
+	raw, err := loader.RawConfig() // the loader keeps it, so that no file is read twice
+	current := raw.Contexts[raw.CurrentContext]
+	if err != nil || current == nil {
+		return err
+	}
+	var files []string
+	if cluster := raw.Clusters[current.Cluster]; cluster != nil {
+		files = append(files, cluster.CertificateAuthority)
+	}
+	if user := raw.AuthInfos[current.AuthInfo]; user != nil {
+		files = append(files, user.ClientCertificate, user.ClientKey, user.TokenFile)
+	}
+	return textfile.CheckLimit(files...)
 }
 
 func anyExists(files []string) bool {

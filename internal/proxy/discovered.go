@@ -94,7 +94,9 @@ func storeDiscovered(path string, members []member) error {
 	}
 	err = os.MkdirAll(filepath.Dir(path), 0o755)
 	if err == nil {
-		err = textfile.Replace(path, string(text)+"\n")
+		err = textfile.Replace(path, append(text, '\n'), func(f *os.File) error {
+			return f.Chmod(0o644)
+		})
 	}
 	if err != nil {
 		return fmt.Errorf("the discovered servers will not outlast a restart: %w; "+

@@ -3,35 +3,15 @@ package textfile
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"unicode/utf16"
 )
 
 // Read returns the text of a file; see Decode.
 func Read(name string) (string, error) {
-	b, err := os.ReadFile(name)
+	b, err := ReadBytes(name)
 	return Decode(b), err
-}
-
-// Replace writes a file beside the old one and renames it, so that a crash leaves one of the two.
-func Replace(name, text string) error {
-	f, err := os.CreateTemp(filepath.Dir(name), "."+filepath.Base(name))
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(text)
-	err = errors.Join(err, f.Chmod(0o644), f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), name)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return nil
 }
 
 // plain also removes byte order marks inside a text, because cat leaves one for each file.

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"twok/internal/textfile"
 )
 
 // initialCheck is how etcd is told to compare its data with the other members' before it serves: a
@@ -38,7 +40,7 @@ func (s *supervisor) withoutInitialCheckInFile(cmd *exec.Cmd) error {
 	if err != nil || told.ConfigFile == "" {
 		return err
 	}
-	text, err := os.ReadFile(told.ConfigFile)
+	text, err := textfile.ReadBytes(told.ConfigFile)
 	if err != nil || !initialCheckInFile.Match(text) {
 		return err
 	}

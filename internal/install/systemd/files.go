@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"twok/internal/textfile"
 )
 
 // Secrecy says who may read a file that a setting names.
@@ -69,7 +71,7 @@ func (p *Plan) Keep(variable string, secrecy Secrecy, copyTo string) error {
 		p.Unit.Reveal(path)
 		return nil
 	}
-	if f.Data, err = os.ReadFile(path); err != nil {
+	if f.Data, err = textfile.ReadBytes(path); err != nil {
 		return err
 	}
 	p.Settings.Set(variable, f.Path)
@@ -93,24 +95,13 @@ func write(path string, data []byte, mode fs.FileMode, owner Account) (changed b
 		info.Mode() == mode && info.Sys().(*syscall.Stat_t).Uid == owner.UID {
 		return false, nil
 	}
-	dir := filepath.Dir(path)
-	f, err := os.CreateTemp(dir, "."+filepath.Base(path)+"-")
+	err = textfile.Replace(path, data, func(f *os.File) error {
+		return errors.Join(f.Chown(int(owner.UID), int(owner.GID)), f.Chmod(mode))
+	})
 	if err != nil {
 		return false, fmt.Errorf("write %s: %w", path, err)
 	}
-	_, err = f.Write(data)
-	err = errors.Join(err, f.Chown(int(owner.UID), int(owner.GID)), f.Chmod(mode), f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return false, errors.Join(fmt.Errorf("write %s: %w", path, err), os.Remove(f.Name()))
-	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return true, err
-	}
-	return true, errors.Join(d.Sync(), d.Close())
+	return true, nil
 }
 
 // MakeDir creates a directory for an owner, whatever the umask. One that exists is left alone.

@@ -15,6 +15,7 @@ import (
 	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/member"
+	"twok/internal/textfile"
 )
 
 // MemoryName is the file beside the member directory that keeps what an agent
@@ -74,7 +75,7 @@ type siteInfo struct {
 // readMemory reads the file. The memory is empty if there is no file, and after an error.
 func readMemory(dataDir string) (d memoryFile, err error) {
 	path := filepath.Join(dataDir, MemoryName)
-	b, err := os.ReadFile(path)
+	b, err := textfile.ReadBytes(path)
 	switch {
 	case err == nil:
 		err = json.Unmarshal(b, &d)

@@ -7,9 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"golang.org/x/sys/unix"
-
-	"twok/walsurgery"
+	"twok/internal/textfile"
 )
 
 // Touch makes an empty database file if there is none, so that there is something to lock. etcd
@@ -45,19 +43,6 @@ func Touch(dataDir string) error {
 }
 
 // WriteDurably replaces a file: written beside it, synced, renamed, the directory synced.
-func WriteDurably(path string, b []byte) (err error) {
-	tmp := path + ".tmp"
-	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY|unix.O_NOFOLLOW, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(b)
-	err = errors.Join(err, GiveToOwner(f), f.Sync(), f.Close())
-	if err != nil {
-		return err
-	}
-	if err := os.Rename(tmp, path); err != nil {
-		return err
-	}
-	return walsurgery.SyncDir(filepath.Dir(path))
+func WriteDurably(path string, b []byte) error {
+	return textfile.Replace(path, b, GiveToOwner)
 }

@@ -21,6 +21,7 @@ import (
 
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/member"
+	"twok/internal/textfile"
 	"twok/walsurgery"
 )
 
@@ -51,7 +52,7 @@ func LookDir(dataDir, memory string) Dir {
 	} else if err := unix.Access(dataDir, unix.W_OK); err != nil {
 		d.Write = &os.PathError{Op: "access", Path: dataDir, Err: err}
 	}
-	if b, err := os.ReadFile(filepath.Join(dataDir, memory)); err == nil {
+	if b, err := textfile.ReadBytes(filepath.Join(dataDir, memory)); err == nil {
 		if !json.Valid(b) {
 			d.Memory = fmt.Errorf("%s is not JSON", filepath.Join(dataDir, memory))
 		}
