@@ -92,9 +92,9 @@ func TestRestoredPair(t *testing.T) {
 	}
 }
 
-// TestWipedBench: both members are emptied, to begin anew under the same URL. Nobody can tell that
-// from two replaced disks, so no etcd starts, and the agents say what is the case. A person ends
-// the old record, and a new pair begins.
+// TestWipedBench: both members are emptied, to start over under the same URL. That looks the same
+// as two replaced disks, so no etcd starts, and the agents say why. An operator retires the old
+// record, and a new pair begins.
 func TestWipedBench(t *testing.T) {
 	long(t)
 	p := start(t, "3.7")

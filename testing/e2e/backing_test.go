@@ -49,16 +49,17 @@ type backing struct {
 // backingKinds are those that need no long build.
 var backingKinds = []string{"http", "s3", "etcd"}
 
-// back starts a store of that kind.
-func back(t *testing.T, kind string) *backing {
+// startBacking starts a store of that kind.
+func startBacking(t *testing.T, kind string) *backing {
 	t.Helper()
 	b := &backing{kind: kind}
 	map[string]func(*testing.T){"http": b.http, "s3": b.s3, "etcd": b.etcd, "configmap": b.configmap}[kind](t)
 	return b
 }
 
-// under is a pair on it, not started yet. The agents reach the store through the network too.
-func (b *backing) under(t *testing.T, minor string, opts ...func(*lab.Config)) *pair {
+// newPair returns a pair on this store, not started yet. The agents reach the store through the
+// network too.
+func (b *backing) newPair(t *testing.T, minor string, opts ...func(*lab.Config)) *pair {
 	t.Helper()
 	p := prepare(t, minor, append([]func(*lab.Config){func(c *lab.Config) {
 		c.Arbiter, c.Register, c.CutArbiter, c.AgentEnv = b.url, b.reg, b.k == nil, b.env

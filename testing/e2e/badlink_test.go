@@ -116,14 +116,14 @@ func TestBadLinkToTheArbiter(t *testing.T) {
 	for i, kind := range backingKinds {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
-			onBadLink(t, back(t, kind), lab.Minors[(i+1)%len(lab.Minors)])
+			onBadLink(t, startBacking(t, kind), lab.Minors[(i+1)%len(lab.Minors)])
 		})
 	}
 }
 
 func onBadLink(t *testing.T, b *backing, minor string) {
 	t.Helper()
-	p := b.under(t, minor)
+	p := b.newPair(t, minor)
 	p.Must(p.Start(p.Within()))
 	before := p.WaitForWhole().Generation
 	p.Write()
@@ -139,11 +139,11 @@ func onBadLink(t *testing.T, b *backing, minor string) {
 	}
 }
 
-// An agent that is told to stop between two attempts of a claim goes on with it.
+// An agent that gets SIGTERM between two attempts of a claim goes on with it.
 func TestAgentStopsDuringAClaim(t *testing.T) {
 	long(t)
-	b := back(t, "http")
-	p := b.under(t, "3.7", external)
+	b := startBacking(t, "http")
+	p := b.newPair(t, "3.7", external)
 	p.Must(p.Start(p.Within()))
 	p.WaitForWhole()
 	survivor := p.LeaderSite()
@@ -154,7 +154,7 @@ func TestAgentStopsDuringAClaim(t *testing.T) {
 	var stop sync.WaitGroup
 	defer stop.Wait()
 	stop.Go(p.Site(survivor).StopAgent)
-	lab.Until(t, "the agent begins to stop", func() bool { return p.says(survivor, `"msg":"stopping","phase"`) })
+	lab.Until(t, "the agent begins to stop", func() bool { return p.logContains(survivor, `"msg":"stopping","phase"`) })
 	b.link.dropsWrites.Store(false)
 	p.Written("a write by the survivor")
 }
@@ -167,13 +167,13 @@ func TestSlowArbiter(t *testing.T) {
 		t.Skip("takes some minutes: TWOK_E2E=full")
 	}
 	for _, kind := range backingKinds {
-		t.Run(kind, func(t *testing.T) { onSlowLink(t, back(t, kind)) })
+		t.Run(kind, func(t *testing.T) { onSlowLink(t, startBacking(t, kind)) })
 	}
 }
 
 func onSlowLink(t *testing.T, b *backing) {
 	t.Helper()
-	p := b.under(t, "3.7", func(c *lab.Config) { c.ClaimAfter, c.Timing, c.AgentFlags = 0, lab.Default, nil })
+	p := b.newPair(t, "3.7", func(c *lab.Config) { c.ClaimAfter, c.Timing, c.AgentFlags = 0, lab.Default, nil })
 	p.Must(p.Start(p.Within()))
 	before := p.WaitForWhole().Generation
 	p.Write()
@@ -204,7 +204,7 @@ func onSlowLink(t *testing.T, b *backing) {
 			p.role(name, "leaderless")
 			p.reason(name, "arbiter-unavailable")
 		}
-		p.silent("a cut pair whose arbiter is far away", 40*time.Second)
+		p.expectNoWrites("a cut pair whose arbiter is far away", 40*time.Second)
 	}
 	far()
 	begin := time.Now()

@@ -14,8 +14,8 @@ import (
 	"twok/walsurgery"
 )
 
-// TestBlankDisk: the loser's disk is replaced, the agent's own memory with it: while the survivor
-// leads alone, or before it claimed. The member returns by itself, with the flags that its etcd
+// TestBlankDisk: the loser's disk is replaced, the agent's state file with it: while the survivor
+// leads alone, or before it claimed. The member rejoins by itself, with the flags that its etcd
 // always had: as a new member with an empty log, not as the voter that it was.
 func TestBlankDisk(t *testing.T) {
 	long(t)
@@ -50,7 +50,7 @@ func TestBlankDisk(t *testing.T) {
 			}
 			// It is a full member: the next failover is its own.
 			p.Must(p.Site(survivor).Kill())
-			p.Written("the returned member leads alone")
+			p.Written("the rejoined member leads alone")
 			p.Must(p.Site(survivor).Start())
 			p.wholeAndAudited()
 		})
@@ -79,7 +79,7 @@ func TestBlankDiskWithoutArbiter(t *testing.T) {
 }
 
 // TestBlankDiskInSignalMode: somebody else starts etcd on the replaced disk. It takes its old ID,
-// which was removed, and dies again and again; the agent, whose memory is gone too, brings it back.
+// which was removed, and dies again and again; the agent, whose state file is gone too, brings it back.
 func TestBlankDiskInSignalMode(t *testing.T) {
 	long(t)
 	for _, minor := range []string{"3.5", "3.6", "3.7"} {
@@ -98,7 +98,7 @@ func TestBlankDiskInSignalMode(t *testing.T) {
 			p.Must(p.Site(loser).Start())
 			p.wholeAndAudited()
 			p.Must(p.Site(survivor).Kill())
-			p.Written("the returned member leads alone")
+			p.Written("the rejoined member leads alone")
 			p.Must(p.Site(survivor).Start())
 			p.wholeAndAudited()
 		})
@@ -141,7 +141,7 @@ func TestSurvivorsDiskReplaced(t *testing.T) {
 		}
 		return nil
 	})
-	p.steady("nobody serves", claimTime, func(context.Context) error {
+	p.consistently("nobody serves", claimTime, func(context.Context) error {
 		if p.wrote("nobody serves") {
 			return errors.New("a write was acknowledged")
 		}
@@ -149,7 +149,7 @@ func TestSurvivorsDiskReplaced(t *testing.T) {
 	})
 	before := len(p.trace(loser))
 	p.claim(0, fmt.Sprintf("%016x", p.walID(loser)), "--yes", "--override-live-survivor")
-	lab.Eventually(p, loser+": was alone", func(context.Context) error { // the other may be back before anybody looks
+	lab.Eventually(p, loser+": was alone", func(context.Context) error { // the other may be back before the next poll
 		if !slices.ContainsFunc(p.trace(loser)[before:], func(l lab.TraceLine) bool { return l.To == "alone" }) {
 			return errors.New("it was not")
 		}
@@ -162,7 +162,7 @@ func TestSurvivorsDiskReplaced(t *testing.T) {
 }
 
 // TestRestoredFromWhenItWasAlone: a member survives alone, and its disk is backed up then. The other
-// one returns, the pair writes on, and both sites fail. The survivor's disk is put back, and its site
+// one rejoins, the pair writes on, and both sites fail. The survivor's disk is put back, and its site
 // comes up first. By its own data it leads alone, and the record still names it. Its agent stops it,
 // because the record shows that the pair was whole since; the other member has everything. Nobody
 // writes meanwhile: until its agent has read the record the restored member serves.

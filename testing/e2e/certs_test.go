@@ -17,7 +17,7 @@ import (
 	"twok/testing/lab"
 )
 
-// arbiterTLS is an embedded arbiter that asks for client certificates and remembers whose it saw
+// arbiterTLS is an embedded arbiter that asks for client certificates and records whose it saw
 // last.
 type arbiterTLS struct {
 	url string
@@ -73,7 +73,7 @@ func serveTLS(t *testing.T, files *lab.TLS) *arbiterTLS {
 	return a
 }
 
-// trust puts these authorities into the one CA file.
+// trust puts these CAs into the one CA file.
 func trust(t *testing.T, file string, cas ...lab.Certificate) {
 	t.Helper()
 	var all []byte
@@ -86,7 +86,7 @@ func trust(t *testing.T, file string, cas ...lab.Certificate) {
 	}
 }
 
-// TestCertificatesRotated: everything is rotated from one authority to another in a running pair:
+// TestCertificatesRotated: everything is rotated from one CA to another in a running pair:
 // the CA file holds both, then the leaves of clients, peers and the arbiter's client and server are
 // new, then the CA file holds the new one alone, then the old leaves expire. No agent is restarted;
 // etcd is, once for each CA file, since it reads that at its start only. No role and no generation
@@ -114,7 +114,7 @@ func rotated(t *testing.T, minor string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := prepare(t, minor, external, calm, patient, func(c *lab.Config) {
+	p := prepare(t, minor, external, slowElections, neverClaims, func(c *lab.Config) {
 		c.TLS, c.Arbiter, c.Register, c.CutArbiter = files, server.url, reg, false
 		c.AgentEnv = []string{"TWOK_ARBITER_CA_FILE=" + files.CA, "TWOK_ARBITER_CERT_FILE=" + files.AgentCert, "TWOK_ARBITER_KEY_FILE=" + files.AgentKey}
 	})
@@ -138,7 +138,7 @@ func rotated(t *testing.T, minor string) {
 		}
 	}
 	// asked waits until the agents have asked the arbiter again, with certificates of that
-	// authority.
+	// CA.
 	asked := func(what, issuer string) {
 		t.Helper()
 		server.forget()
@@ -166,16 +166,16 @@ func rotated(t *testing.T, minor string) {
 	}
 
 	trust(t, files.CA, old, next)
-	asked("both authorities", "old CA")
-	restart("both authorities")
-	unchanged("both authorities")
+	asked("both CAs", "old CA")
+	restart("both CAs")
+	unchanged("both CAs")
 
 	// The last old leaves end when nobody has them any more: the next step ends within
 	// lab.Patience, or the test does.
 	issue(t, old, dir, lab.ValidFor(lab.Patience))
 	expire := time.Now().Add(lab.Patience)
 	asked("the last old leaves", "old CA")
-	was := p.lives()
+	was := p.etcdStates()
 	issue(t, next, dir)
 	asked("new leaves", "new CA")
 	p.load()
@@ -183,11 +183,11 @@ func rotated(t *testing.T, minor string) {
 	unchanged("new leaves")
 
 	trust(t, files.CA, next)
-	asked("the new authority", "new CA")
-	restart("the new authority")
-	unchanged("the new authority")
+	asked("the new CA", "new CA")
+	restart("the new CA")
+	unchanged("the new CA")
 
-	was = p.lives()
+	was = p.etcdStates()
 	time.Sleep(time.Until(expire.Add(time.Second)))
 	p.undisturbed("the old leaves expired", was)
 	unchanged("the old leaves expired")

@@ -21,7 +21,7 @@ func TestArbiterIsThePair(t *testing.T) {
 	p.Must(p.Start(p.Within()))
 	for _, s := range lab.Sites {
 		p.reason(s, "store-untrusted")
-		lab.Until(p, s+" says why", func() bool { return p.says(s, "the arbiter depends on the pair itself") })
+		lab.Until(p, s+" says why", func() bool { return p.logContains(s, "the arbiter depends on the pair itself") })
 	}
 	a, b := p.pids()
 	p.Write()

@@ -24,7 +24,7 @@ func TestCopyElsewhere(t *testing.T) {
 				t.Parallel()
 				files := issue(t, lab.NewAuthority("CA"), t.TempDir())
 				// An election after the copy would leave the pair without its proof.
-				p := prepare(t, minor, calm, func(c *lab.Config) { c.TLS = files })
+				p := prepare(t, minor, slowElections, func(c *lab.Config) { c.TLS = files })
 				p.Must(p.Start(p.Within()))
 				before := p.WaitForWhole()
 				site := p.LeaderSite()
@@ -56,7 +56,7 @@ func TestCopyElsewhere(t *testing.T) {
 				if now := [2]int{p.etcdPID("a"), p.etcdPID("b")}; now != pids {
 					t.Errorf("the etcds were %v, are %v", pids, now)
 				}
-				if !p.says(site, "copy-elsewhere") {
+				if !p.logContains(site, "copy-elsewhere") {
 					t.Errorf("the agent of %s does not say what happened", site)
 				}
 			})
@@ -65,7 +65,7 @@ func TestCopyElsewhere(t *testing.T) {
 }
 
 // startCopy copies the data directory of a running site and starts an agent with an etcd on the
-// copy. No other etcd knows its authority, so nothing but the arbiter talks to it. It returns the
+// copy. No other etcd trusts its CA, so nothing but the arbiter talks to it. It returns the
 // log of both.
 func (p *pair) startCopy(site string) (log string) {
 	p.Helper()

@@ -28,7 +28,7 @@ func (p *pair) failover(cut lab.CutKind) {
 	if cut.Claims() != (claimed.Generation > before.Generation) || rec.Generation < claimed.Generation {
 		p.Errorf("generation %d became %d in the cut, and then %d", before.Generation, claimed.Generation, rec.Generation)
 	}
-	// After the heal a machine that stands still may make one more claim.
+	// After the heal a stalled machine may make one more claim.
 	if rec.Generation == claimed.Generation && rec.Survivor != claimed.Survivor {
 		p.Errorf("%+v survived, the record names %+v", claimed.Survivor, rec.Survivor)
 	}
@@ -43,7 +43,7 @@ func (p *pair) failover(cut lab.CutKind) {
 	case !cut.Claims() && rec.Generation != before.Generation:
 		p.Errorf("generation %d became %d, and nobody had to claim", before.Generation, rec.Generation)
 	case cut == lab.CutLink: // both agents have lived through all of it
-		p.hurried(survivor)
+		p.confirmedEarly(survivor)
 		p.measured(survivor, `twok_claims_total{result="won"}`,
 			`twok_step_duration_seconds_count{step="appending"}`)
 		p.measured(lab.Other(survivor), `twok_returns_total`,
@@ -51,9 +51,9 @@ func (p *pair) failover(cut lab.CutKind) {
 	}
 }
 
-// hurried says that the survivor's agent did not wait for its next regular read of the record to
-// confirm its claim (P10).
-func (p *pair) hurried(survivor string) {
+// confirmedEarly checks that the survivor's agent confirmed its claim without waiting for its next
+// regular poll of the record (P10).
+func (p *pair) confirmedEarly(survivor string) {
 	p.Helper()
 	ls, err := trace.Read(p.Site("a").Trace, p.Site("b").Trace)
 	p.Must(err)
@@ -79,12 +79,12 @@ func (p *pair) measured(site string, counters ...string) {
 	}
 }
 
-// patient agents claim nothing while a test runs.
-func patient(c *lab.Config) { c.ClaimAfter = time.Hour }
+// neverClaims makes the agents wait so long that they claim nothing during a test.
+func neverClaims(c *lab.Config) { c.ClaimAfter = time.Hour }
 
 func external(c *lab.Config) { c.Mode = lab.External }
 
-// TestCuts is the whole story for each kind of cut: a cut, a failover, its heal, a return and the
+// TestCuts is the whole story for each kind of cut: a cut, a failover, its heal, a rejoin and the
 // audit. An ordinary run takes two releases for each, and for the link all; a short one the newest;
 // a full one all for each.
 func TestCuts(t *testing.T) {
@@ -98,7 +98,7 @@ func TestCuts(t *testing.T) {
 				t.Parallel()
 				var opts []func(*lab.Config)
 				if !cut.Claims() {
-					opts = append(opts, patient)
+					opts = append(opts, neverClaims)
 				}
 				start(t, minor, opts...).failover(cut)
 			})
@@ -118,7 +118,7 @@ func TestExternal(t *testing.T) {
 			t.Parallel()
 			opts := []func(*lab.Config){external}
 			if !cut.Claims() {
-				opts = append(opts, patient)
+				opts = append(opts, neverClaims)
 			}
 			start(t, lab.Minors[(i+2)%len(lab.Minors)], opts...).failover(cut)
 		})

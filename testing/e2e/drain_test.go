@@ -33,7 +33,7 @@ func (p *pair) drain(site string) {
 }
 
 // TestDrain: the leader's site is taken out of service while clients write, is switched off, comes
-// back and stays out, and returns after undrain. Then the other one, by its name.
+// back and stays out, and rejoins after undrain. Then the other one, by its name.
 func TestDrain(t *testing.T) {
 	long(t)
 	on(t, "3.6", func(t *testing.T, minor string) {

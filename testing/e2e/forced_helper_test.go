@@ -201,7 +201,7 @@ type lostWrites struct {
 // lostExactly: of the overridden member's ledger, what the pair does not have is what the command
 // lists from its directory, and nothing else, but for writes of unknown outcome that were under way
 // at an end. It returns how many acknowledged ones there are. passed are the ledgers of the other
-// member from before the cut: what it had passed on to this one, and was never told the end of, may
+// member from before the cut: what it had passed on to this one, and never got an answer for, may
 // be listed too.
 func (l *ledger) lostExactly(dir string, passed ...*ledger) int {
 	l.Helper()
@@ -276,9 +276,9 @@ func (p *pair) logOf(dir string) (map[uint64]entry, uint64) {
 	return m, l.Summary().Last.Index
 }
 
-// apart: the two logs share a beginning, part, and have no term in common from there on. It returns
+// checkDiverged: the two logs share a beginning, part, and have no term in common from there on. It returns
 // the terms of both.
-func (p *pair) apart(one, two string) (a, b map[uint64]bool) {
+func (p *pair) checkDiverged(one, two string) (a, b map[uint64]bool) {
 	p.Helper()
 	x, xLast := p.logOf(one)
 	y, yLast := p.logOf(two)

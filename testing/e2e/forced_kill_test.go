@@ -46,7 +46,7 @@ func TestForcedRemovedKilled(t *testing.T) {
 }
 
 // killedInClaim: an order for the loser, whose agent dies at the point, comes back and leads; then
-// the survivor returns to it.
+// the survivor rejoins it.
 func (p *pair) killedInClaim(survivor, loser, point string) {
 	p.Helper()
 	before := p.record()

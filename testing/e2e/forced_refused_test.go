@@ -40,7 +40,7 @@ func TestForcedLearner(t *testing.T) {
 		}
 		here := p.ledger(loser)
 		here.more(20)
-		there.more(20) // nobody has told the survivor yet
+		there.more(20) // the survivor does not know yet
 		there.end()
 		p.HealLink()
 		p.restart(survivor, "")

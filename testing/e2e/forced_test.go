@@ -13,7 +13,7 @@ import (
 )
 
 // TestForcedSurvivorDead: the survivor is lost for good before the loser came back. What both had
-// is kept. What was left of the survivor turns up later and returns.
+// is kept. What was left of the survivor turns up later and rejoins.
 func TestForcedSurvivorDead(t *testing.T) {
 	long(t)
 	on(t, "3.5", func(t *testing.T, minor string) {
@@ -46,8 +46,8 @@ func TestForcedSurvivorDead(t *testing.T) {
 }
 
 // TestForcedSurvivorAlive: the survivor lives behind a cut and goes on writing. It is refused to
-// override it without more words. It stops with its next look at the record, its directory is set
-// aside bit for bit as it stopped, and what it alone had acknowledged is listed exactly. It returns
+// override it without more words. It stops with its next poll of the record, its directory is set
+// aside bit for bit as it stopped, and what it alone had acknowledged is listed exactly. It rejoins
 // after the cut.
 func TestForcedSurvivorAlive(t *testing.T) {
 	long(t)
@@ -82,7 +82,7 @@ func TestForcedSurvivorAlive(t *testing.T) {
 		if err := json.Unmarshal([]byte(out), &said); err != nil || !said.Leads || !said.CarriedOut || said.Over != survivor || said.By == "" || !strings.Contains(said.Objection, "answers at") {
 			t.Errorf("%v: %s", err, out)
 		}
-		here.more(20) // both write, until the survivor looks
+		here.more(20) // both write, until the survivor polls the record
 		p.reason(survivor, "overridden")
 		p.ended(survivor)
 		there.end()
@@ -119,8 +119,8 @@ func TestForcedSurvivorAlive(t *testing.T) {
 	})
 }
 
-// oneRead: between the claim of that generation and its stop the survivor's agent read the record
-// once with another survivor in it: at that read it stopped etcd.
+// oneRead checks that the survivor's agent stopped etcd at the first read of the record that showed
+// the forced claim of this generation.
 func (p *pair) oneRead(site string, order uint64) {
 	p.Helper()
 	for _, l := range p.trace(site) {
@@ -128,7 +128,7 @@ func (p *pair) oneRead(site string, order uint64) {
 			continue
 		}
 		if l.From != "alone" || l.To != "fenced" || len(l.Actions) != 1 || l.Actions[0] != "stop" {
-			p.Errorf("its first look at generation %d: %s -> %s, %v", l.Generation, l.From, l.To, l.Actions)
+			p.Errorf("its first poll of generation %d: %s -> %s, %v", l.Generation, l.From, l.To, l.Actions)
 		}
 		return
 	}
@@ -172,8 +172,8 @@ func TestForcedWeeksLater(t *testing.T) {
 	})
 }
 
-// TestForcedSurvivorPaused: the survivor, etcd and agent, is frozen through the whole story. Woken
-// it serves until its agent looks, stops and returns.
+// TestForcedSurvivorPaused: the survivor, etcd and agent, is frozen through the whole story. Thawed,
+// it serves until its agent polls the record, stops and rejoins.
 func TestForcedSurvivorPaused(t *testing.T) {
 	long(t)
 	on(t, "3.7", func(t *testing.T, minor string) {
@@ -189,7 +189,7 @@ func TestForcedSurvivorPaused(t *testing.T) {
 		here.more(20)
 		p.HealLink()
 		p.Must(p.Site(survivor).SignalEtcd(syscall.SIGCONT))
-		there.more(1) // nobody told it yet
+		there.more(1) // it does not know yet
 		p.Must(syscall.Kill(agent, syscall.SIGCONT))
 		rec := p.WaitForWhole()
 		here.more(20)
@@ -206,7 +206,7 @@ func TestForcedSurvivorPaused(t *testing.T) {
 }
 
 // TestForcedTwice: two operators claim for the two members at the same time. One of them wins, the
-// other one is told; in the end there is one history.
+// other one gets an error; in the end there is one history.
 func TestForcedTwice(t *testing.T) {
 	long(t)
 	on(t, "3.6", func(t *testing.T, minor string) {
@@ -274,7 +274,7 @@ func TestForcedAndBack(t *testing.T) {
 		here.end()
 		first := p.record()
 		p.force(survivor, "--data-dir", p.Site(survivor).DataDir)
-		x, y := p.apart(p.memberDir(survivor, "wal"), p.memberDir(loser, "wal"))
+		x, y := p.checkDiverged(p.memberDir(survivor, "wal"), p.memberDir(loser, "wal"))
 		for term := range y {
 			if term < first.Generation<<32 {
 				t.Errorf("the forced history at generation %d has the terms %v", first.Generation, y)
@@ -294,8 +294,8 @@ func TestForcedAndBack(t *testing.T) {
 		if n := here.lostExactly(aside); n < 20 {
 			t.Errorf("only %d acknowledged writes were lost", n)
 		}
-		there.complete()                                    // given up once, and back
-		p.apart(p.memberDir(survivor, "wal"), aside+"/wal") // what it is by now, too
+		there.complete()                                            // given up once, and back
+		p.checkDiverged(p.memberDir(survivor, "wal"), aside+"/wal") // what it is by now, too
 	})
 }
 
@@ -313,7 +313,7 @@ func TestForcedRemoved(t *testing.T) {
 		if now := p.walID(loser); now == id {
 			t.Errorf("it leads under the ID %x, which was removed", now)
 		}
-		// Started again it leads its own history until its agent looks: nobody writes there.
+		// Started again it leads its own history until its agent polls the record: nobody writes there.
 		p.Write(loser)
 		p.Must(p.Site(survivor).Start())
 		p.wholeAndAudited()

@@ -33,7 +33,7 @@ func grown(t *testing.T, minor string, mode lab.Mode) *pair {
 }
 
 // A site loses its whole disk, and its flags name no other member. It finds the survivor through
-// the record, and returns with the same flags. Where somebody else starts etcd first, the cluster
+// the record, and rejoins with the same flags. Where somebody else starts etcd first, the cluster
 // that it founds is stopped and set aside: at a it has the pair's own cluster ID, at b another one.
 func TestFlagsNameOneMember(t *testing.T) {
 	long(t)
@@ -75,7 +75,7 @@ func TestFlagsNameOneMember(t *testing.T) {
 
 // A disk is restored to the time when its member was alone. In supervise mode its etcd never starts
 // on those data. The true survivor starts although the arbiter is away.
-func TestJudgedBeforeItStarts(t *testing.T) {
+func TestDataCheckedBeforeEtcdStarts(t *testing.T) {
 	long(t)
 	p := start(t, "3.7")
 	survivor := p.LeaderSite()

@@ -10,7 +10,7 @@ import (
 )
 
 // TestGivenBack: the survivor's etcd does not start, because another program has taken its port
-// while it was down. The other member leads instead, and the first one returns with its log.
+// while it was down. The other member leads instead, and the first one rejoins with its log.
 func TestGivenBack(t *testing.T) {
 	long(t)
 	on(t, "3.6", func(t *testing.T, minor string) {

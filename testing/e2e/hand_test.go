@@ -15,7 +15,7 @@ import (
 // nothing; etcd started afterwards, without any agent, leads alone with everything.
 func TestSurviveByHand(t *testing.T) {
 	long(t)
-	p := start(t, "3.6", external, patient)
+	p := start(t, "3.6", external, neverClaims)
 	leader := p.LeaderSite()
 	dead, self := p.Site(leader), p.Site(lab.Other(leader))
 	survive := func(want int, arbiter, dir string, more ...string) (stdout, stderr string) {

@@ -95,13 +95,13 @@ func TestHandOverRefused(t *testing.T) {
 	long(t)
 	on(t, "3.7", func(t *testing.T, minor string) {
 		p := start(t, minor, handsOver)
-		stopAndStart := func(why string, mend func()) {
+		stopAndStart := func(why string, fix func()) {
 			p.Must(p.Site("a").Stop())
 			said := p.logLines(p.Site("a").AgentLog, "stopping without a hand-over")
 			if len(said) == 0 || !strings.Contains(said[len(said)-1], why) {
 				t.Errorf("the log does not say %q: %q", why, said)
 			}
-			mend()
+			fix()
 			p.Must(p.Site("a").Start())
 			if rec := p.WaitForWhole(); rec.Generation != 1 || rec.Leaving != 0 {
 				t.Errorf("%s: generation %d, %x is to leave", why, rec.Generation, rec.Leaving)
@@ -134,7 +134,7 @@ func TestBothSitesShutDown(t *testing.T) {
 				}
 				p.Must(p.Site(first).Start())
 				if !together && first == "a" { // b has gone on, so a lacks writes
-					p.silent("only the member that left is back", claimTime)
+					p.expectNoWrites("only the member that left is back", claimTime)
 				}
 				p.Must(p.Site(lab.Other(first)).Start())
 				p.WaitForWhole()

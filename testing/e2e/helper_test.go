@@ -99,8 +99,8 @@ func (p *pair) step(name string, f func()) {
 // would have come.
 const claimTime = 6 * time.Second
 
-// steady checks again and again for a while that something stays so.
-func (p *pair) steady(what string, d time.Duration, f func(context.Context) error) {
+// consistently checks repeatedly, for d, that a condition keeps holding.
+func (p *pair) consistently(what string, d time.Duration, f func(context.Context) error) {
 	p.Helper()
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		if err := f(p.Context()); err != nil {
@@ -112,7 +112,7 @@ func (p *pair) steady(what string, d time.Duration, f func(context.Context) erro
 // staysAlone: nobody adds the other member to the list of the one that leads there.
 func (p *pair) staysAlone(site string) {
 	p.Helper()
-	p.steady(site+" stays alone", 3*time.Second, func(ctx context.Context) error {
+	p.consistently(site+" stays alone", 3*time.Second, func(ctx context.Context) error {
 		list, err := p.Client(site).MemberList(ctx)
 		if err == nil && len(list.Members) != 1 {
 			err = fmt.Errorf("the list has %d members", len(list.Members))
@@ -121,8 +121,8 @@ func (p *pair) staysAlone(site string) {
 	})
 }
 
-// silent says that no write that begins from now on is acknowledged for a while.
-func (p *pair) silent(what string, d time.Duration) {
+// expectNoWrites checks that for d no write is acknowledged that begins from now on.
+func (p *pair) expectNoWrites(what string, d time.Duration) {
 	p.Helper()
 	select {
 	case <-p.Writer.NextAck():
@@ -303,8 +303,8 @@ func (p *pair) agentLines(site string) []string {
 	return p.logLines(p.Site(site).AgentLog, `"logger":"twok`)
 }
 
-// says tells whether the log of the site's agent has these words.
-func (p *pair) says(site, words string) bool {
+// logContains says whether the log of the site's agent has these words.
+func (p *pair) logContains(site, words string) bool {
 	return len(p.logLines(p.Site(site).AgentLog, words)) > 0
 }
 
@@ -351,7 +351,7 @@ func (p *pair) checkLogs() {
 			}
 		}
 		seen := map[string][]time.Time{}
-		told := map[string]bool{}
+		reported := map[string]bool{}
 		for _, line := range p.agentLines(name) {
 			var m struct {
 				Level, Msg, Action, Error, Reason, Role, From, To string
@@ -366,8 +366,8 @@ func (p *pair) checkLogs() {
 				limit = floodWarnings
 			}
 			seen[key] = append(seen[key], m.TS)
-			if n := len(seen[key]); n > limit && m.TS.Sub(seen[key][n-1-limit]) < floodWindow && !told[key] {
-				told[key] = true
+			if n := len(seen[key]); n > limit && m.TS.Sub(seen[key][n-1-limit]) < floodWindow && !reported[key] {
+				reported[key] = true
 				p.Errorf("the agent of %s floods its log: %s", name, line)
 			}
 		}

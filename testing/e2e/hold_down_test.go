@@ -7,7 +7,7 @@ import (
 	"twok/testing/lab"
 )
 
-// TestHoldDownDoubles: a link that flaps. From the fourth loss on the return takes at least the
+// TestHoldDownDoubles: a link that flaps. From the fourth loss on the rejoin takes at least the
 // hold-down, which doubles with each loss.
 func TestHoldDownDoubles(t *testing.T) {
 	long(t)

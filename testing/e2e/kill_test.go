@@ -44,7 +44,7 @@ func kill(point string) string {
 }
 
 // wholeWith starts the site's agent anew with a failpoint of a claim, and waits until the pair is
-// whole. On a machine that stands still the agent may claim by itself meanwhile; then all of it is
+// whole. On a stalled machine the agent may claim by itself meanwhile; then all of it is
 // done again.
 func (p *pair) wholeWith(site, point string) {
 	p.Helper()
@@ -79,7 +79,7 @@ func (p *pair) killClaimer(point string) {
 	p.wholeAndAudited()
 }
 
-// killLoser kills the loser's agent at a step of its return.
+// killLoser kills the loser's agent at a step of its rejoin.
 func (p *pair) killLoser(point string) {
 	p.Helper()
 	survivor := p.loserDown()
@@ -116,7 +116,7 @@ func TestClaimerKilled(t *testing.T) {
 }
 
 // TestClaimerKilledOtherClaims: the claimer's agent dies with its etcd stopped, before
-// its swap. The other site claims, and the first one returns as the loser.
+// its swap. The other site claims, and the first one rejoins as the loser.
 func TestClaimerKilledOtherClaims(t *testing.T) {
 	long(t)
 	p := start(t, "3.7")
@@ -140,7 +140,7 @@ func TestClaimerKilledOtherClaims(t *testing.T) {
 	}
 }
 
-// TestLoserKilled: the loser's agent is killed at each step of its return.
+// TestLoserKilled: the loser's agent is killed at each step of its rejoin.
 func TestLoserKilled(t *testing.T) {
 	long(t)
 	p := start(t, "3.6")
@@ -228,7 +228,7 @@ func TestKilledAtBirth(t *testing.T) {
 		steps("agent/swap/before=kill@1 agent/swap/after=kill@1* agent/swap/before=kill@2 agent/swap/after=kill@2")...) {
 		t.Run(point, func(t *testing.T) {
 			t.Parallel()
-			p := prepare(t, lab.Minors[i%len(lab.Minors)], patient)
+			p := prepare(t, lab.Minors[i%len(lab.Minors)], neverClaims)
 			for _, name := range lab.Sites {
 				p.failpoints(name, kill(point))
 			}

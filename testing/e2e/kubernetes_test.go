@@ -64,13 +64,13 @@ func record(t *testing.T, k *lab.Kubernetes) *configmap.Register {
 // With the record in a ConfigMap of a real apiserver: what onStore does.
 func TestKubernetesArbiter(t *testing.T) {
 	wanted(t)
-	onStore(t, back(t, "configmap"), "3.7")
+	onStore(t, startBacking(t, "configmap"), "3.7")
 }
 
 // The same with a link that cuts half the calls at any byte.
 func TestKubernetesBadLink(t *testing.T) {
 	wanted(t)
-	onBadLink(t, back(t, "configmap"), "3.6")
+	onBadLink(t, startBacking(t, "configmap"), "3.6")
 }
 
 // The same with an apiserver that is slow, at the product's own timing; with TWOK_E2E=full.
@@ -79,14 +79,14 @@ func TestKubernetesSlow(t *testing.T) {
 	if !full {
 		t.Skip("takes some minutes: TWOK_E2E=full")
 	}
-	onSlowLink(t, back(t, "configmap"))
+	onSlowLink(t, startBacking(t, "configmap"))
 }
 
 // The shipped Role with names, with the two members' IDs in it, and a token of its service account:
 // what namedOneByOne does.
 func TestKubernetesRoleByExactNames(t *testing.T) {
 	wanted(t)
-	b := back(t, "configmap")
+	b := startBacking(t, "configmap")
 	root, err := lab.Root()
 	if err != nil {
 		t.Fatal(err)
@@ -151,7 +151,7 @@ func TestKubernetesOnThePair(t *testing.T) {
 	}
 	for _, s := range lab.Sites {
 		p.reason(s, "store-untrusted")
-		lab.Until(p, s+" says why", func() bool { return p.says(s, "keeps it in the etcd that this agent guards") })
+		lab.Until(p, s+" says why", func() bool { return p.logContains(s, "keeps it in the etcd that this agent guards") })
 	}
 	// What the apiserver itself writes to the pair went on all the time.
 	if _, v, err := record(t, k).Read(t.Context()); err != nil || v.Exists() {

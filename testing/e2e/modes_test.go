@@ -67,7 +67,7 @@ func TestObserveBesideEnforce(t *testing.T) {
 		p.Write()
 		p.ready("a", true)
 		p.ready("b", true)
-		before := p.lives()
+		before := p.etcdStates()
 
 		p.set(dir, "mode", "observe")
 		p.reason("a", "mode-observe")
@@ -81,7 +81,7 @@ func TestObserveBesideEnforce(t *testing.T) {
 		if code := p.get("a", "/livez"); code != http.StatusOK {
 			t.Errorf("/livez of the member that lost: %d", code)
 		}
-		lab.Until(p, "a says what it would do", func() bool { return p.says("a", "to take over") })
+		lab.Until(p, "a says what it would do", func() bool { return p.logContains("a", "to take over") })
 		if pid := p.etcdPID("a"); pid != before[0].pid {
 			t.Errorf("the etcd of a was process %d, is %d", before[0].pid, pid)
 		}

@@ -18,7 +18,7 @@ import (
 func TestMoveUnderSupervise(t *testing.T) {
 	long(t)
 	on(t, "", func(t *testing.T, minor string) {
-		p := prepare(t, minor, external, calm, patient)
+		p := prepare(t, minor, external, slowElections, neverClaims)
 		p.Must(p.StartArbiter(p.Within()))
 		parents := p.parents()
 		p.Must(p.WaitServing(p.Within()))
@@ -30,7 +30,7 @@ func TestMoveUnderSupervise(t *testing.T) {
 			moved := p.Site(lab.Other(leader))
 			if i == 1 { // the guide: give the leadership to the member that was moved
 				moved = p.Site(leader)
-				to := p.life(lab.Other(leader)).id
+				to := p.etcdState(lab.Other(leader)).id
 				cl := p.Client(leader)
 				_, err := cl.MoveLeader(p.Within(), to)
 				p.Must(err)
@@ -40,7 +40,7 @@ func TestMoveUnderSupervise(t *testing.T) {
 			if moved.Name == leader {
 				t.Fatalf("%s is to be moved and leads", leader)
 			}
-			was, stays := p.life(moved.Name), p.life(leader)
+			was, stays := p.etcdState(moved.Name), p.etcdState(leader)
 			moved.StopAgent()
 			parents[moved.Name].Stop()
 			if pid := p.etcdPID(moved.Name); pid != 0 {
@@ -52,16 +52,16 @@ func TestMoveUnderSupervise(t *testing.T) {
 			if rec := p.WaitForWhole(); rec.Generation != first.Generation || rec.Survivor != first.Survivor || rec.WholeMembers != first.WholeMembers {
 				t.Errorf("%s moved: the record was %+v, is %+v", moved.Name, first, rec)
 			}
-			now := p.life(moved.Name)
+			now := p.etcdState(moved.Name)
 			if now.id != was.id || now.pid == was.pid {
 				t.Errorf("%s was %+v, is %+v", moved.Name, was, now)
 			}
-			if other := p.life(leader); other.pid != stays.pid || other.started != stays.started || other.id != stays.id {
+			if other := p.etcdState(leader); other.pid != stays.pid || other.started != stays.started || other.id != stays.id {
 				t.Errorf("%s was %+v, is %+v", leader, stays, other)
 			}
 			p.Log(p.Audit())
 			p.load() // what begins now is answered, and nobody restarts it any more
-			p.steady("it runs on under its agent", 2*time.Second, func(context.Context) error {
+			p.consistently("it runs on under its agent", 2*time.Second, func(context.Context) error {
 				if pid := p.etcdPID(moved.Name); pid != now.pid {
 					return fmt.Errorf("etcd was %d, is %d", now.pid, pid)
 				}
@@ -95,7 +95,7 @@ func (p *pair) parents() map[string]*lab.Parent {
 	return all
 }
 
-// TestParentRestarts: a claim and a return in signal mode under a real parent, which restarts etcd
+// TestParentRestarts: a claim and a rejoin in signal mode under a real parent, which restarts etcd
 // at once.
 func TestParentRestarts(t *testing.T) {
 	long(t)

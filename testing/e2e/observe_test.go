@@ -11,7 +11,7 @@ import (
 )
 
 // TestObserveNamesItself: agents that only observe say that the mode keeps them from taking over,
-// and from returning. A survivor confirms its claim although it observes by then.
+// and from rejoining. A survivor confirms its claim although it observes by then.
 func TestObserveNamesItself(t *testing.T) {
 	long(t)
 	p := prepare(t, "3.6", external)
@@ -28,9 +28,9 @@ func TestObserveNamesItself(t *testing.T) {
 	}
 	p.CutLink()
 	for site := range dirs {
-		lab.Until(p, site+" would claim", func() bool { return p.says(site, "to take over") })
+		lab.Until(p, site+" would claim", func() bool { return p.logContains(site, "to take over") })
 		h := p.health(site, "has not claimed", func(h lab.Health) bool { return h.Role == "leaderless" })
-		if h.Reason != "mode-observe" || p.says(site, "lock-failed") {
+		if h.Reason != "mode-observe" || p.logContains(site, "lock-failed") {
 			t.Errorf("%s blames something else than its mode: %s", site, h)
 		}
 	}

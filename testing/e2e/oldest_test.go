@@ -19,7 +19,7 @@ func oldest(t *testing.T) {
 	}
 }
 
-// The oldest release of each line that twok supports: a failover, a return under a new ID, and with
+// The oldest release of each line that twok supports: a failover, a rejoin under a new ID, and with
 // that member again, because what a promotion left in the data decides the second one.
 func TestOldestReleases(t *testing.T) {
 	oldest(t)

@@ -20,8 +20,8 @@ import (
 	"twok/testing/lab"
 )
 
-// etcdLife is what must not change while twok is put on and taken off.
-type etcdLife struct {
+// etcdState is what must not change while twok is installed and removed.
+type etcdState struct {
 	pid     int
 	started string // the process's start, in the kernel's ticks
 	id      uint64 // member ID
@@ -30,10 +30,10 @@ type etcdLife struct {
 	changes float64 // etcd_server_leader_changes_seen_total
 }
 
-func (p *pair) life(site string) etcdLife {
+func (p *pair) etcdState(site string) etcdState {
 	p.Helper()
 	s := p.Site(site)
-	l := etcdLife{pid: p.etcdPID(site)}
+	l := etcdState{pid: p.etcdPID(site)}
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", l.pid))
 	p.Must(err)
 	_, rest, _ := strings.Cut(string(stat), ") ")
@@ -68,14 +68,14 @@ func (p *pair) metric(url, name string) float64 {
 	return 0
 }
 
-func (p *pair) lives() [2]etcdLife { return [2]etcdLife{p.life("a"), p.life("b")} }
+func (p *pair) etcdStates() [2]etcdState { return [2]etcdState{p.etcdState("a"), p.etcdState("b")} }
 
 // undisturbed: both etcds are the same processes, with the same leader in the same term, and every
 // write was answered.
-func (p *pair) undisturbed(what string, before [2]etcdLife) {
+func (p *pair) undisturbed(what string, before [2]etcdState) {
 	p.Helper()
 	p.Written(what + ": a write")
-	if now := p.lives(); now != before {
+	if now := p.etcdStates(); now != before {
 		p.Errorf("%s: the etcds were %+v, are %+v", what, before, now)
 	}
 	if n := p.Writer.Unknown(); n != 0 {
@@ -84,11 +84,11 @@ func (p *pair) undisturbed(what string, before [2]etcdLife) {
 }
 
 // load writes all the time; a write that takes longer than any election failed.
-func (p *pair) load(sites ...string) { p.Helper(); p.WriteWithin(time.Minute, sites...) }
+func (p *pair) load(sites ...string) { p.Helper(); p.WriteWithTimeout(time.Minute, sites...) }
 
-// calm is for tests in which no election may happen: with a short election timeout a busy machine
-// is enough for one.
-func calm(c *lab.Config) {
+// slowElections is for tests in which no election may happen. With a short election timeout a busy
+// machine is enough to cause one.
+func slowElections(c *lab.Config) {
 	c.Timing, c.ClaimAfter = lab.Timing{Heartbeat: 100 * time.Millisecond, Election: 5 * time.Second}, 11*time.Second
 }
 
@@ -105,7 +105,7 @@ func (p *pair) claimAfter(d time.Duration) {
 // bare is a pair of etcds that nobody watches over, under load.
 func bare(t *testing.T, minor string, opts ...func(*lab.Config)) *pair {
 	t.Helper()
-	p := prepare(t, minor, append([]func(*lab.Config){external, calm}, opts...)...)
+	p := prepare(t, minor, append([]func(*lab.Config){external, slowElections}, opts...)...)
 	p.Must(p.StartArbiter(p.Within()))
 	for _, name := range lab.Sites {
 		p.Must(p.Site(name).StartEtcd())
@@ -144,8 +144,8 @@ func (p *pair) twokKeys() (keys []string) {
 	return keys
 }
 
-// beside are the names beside etcd's own directory.
-func (p *pair) beside(site string) (names []string) {
+// extraFiles returns the names beside etcd's own directory.
+func (p *pair) extraFiles(site string) (names []string) {
 	p.Helper()
 	ds, err := os.ReadDir(p.Site(site).DataDir)
 	p.Must(err)
@@ -157,17 +157,17 @@ func (p *pair) beside(site string) (names []string) {
 	return names
 }
 
-// TestOnAndOff: twok is put on a healthy pair under load, taken off, put on again: no etcd is
+// TestOnAndOff: twok is installed on a healthy pair under load, removed, installed again: no etcd is
 // stopped, no leader changes, no write fails, and nothing stays but the token's key, the record and
 // two files beside each member's data. Then a cut fails over.
 func TestOnAndOff(t *testing.T) {
 	long(t)
 	on(t, "3.6", func(t *testing.T, minor string) {
 		p := bare(t, minor)
-		if keys := p.twokKeys(); len(keys) != 0 || len(p.beside("a"))+len(p.beside("b")) != 0 {
-			t.Fatalf("before twok: keys %q, files %q %q", keys, p.beside("a"), p.beside("b"))
+		if keys := p.twokKeys(); len(keys) != 0 || len(p.extraFiles("a"))+len(p.extraFiles("b")) != 0 {
+			t.Fatalf("before twok: keys %q, files %q %q", keys, p.extraFiles("a"), p.extraFiles("b"))
 		}
-		before := p.lives()
+		before := p.etcdStates()
 		p.on()
 		first := p.WaitForWhole()
 		p.undisturbed("on", before)
@@ -177,7 +177,7 @@ func TestOnAndOff(t *testing.T) {
 			t.Errorf("off: the keys %q", keys)
 		}
 		for _, name := range lab.Sites {
-			if names := p.beside(name); !slices.Equal(names, []string{member.AgentLockName, agent.MemoryName}) {
+			if names := p.extraFiles(name); !slices.Equal(names, []string{member.AgentLockName, agent.MemoryName}) {
 				t.Errorf("off: beside the data of %s: %q", name, names)
 			}
 			if _, err := p.Site(name).Health(p.Within()); err == nil {
@@ -185,7 +185,7 @@ func TestOnAndOff(t *testing.T) {
 			}
 		}
 		rec := p.record()
-		p.steady("nothing touches the record", 3*time.Second, func(context.Context) error {
+		p.consistently("nothing touches the record", 3*time.Second, func(context.Context) error {
 			if now := p.record(); now != rec {
 				return fmt.Errorf("it was %+v, is %+v", rec, now)
 			}
@@ -204,8 +204,8 @@ func TestOnAndOff(t *testing.T) {
 	})
 }
 
-// TestOffWhileAlone: both agents are taken off while one member is alone as the survivor. It goes
-// on alone, also when the link is whole again: nobody adds the other one. Put on again, the pair
+// TestOffWhileAlone: both agents are removed while one member is alone as the survivor. It goes
+// on alone, also when the link is whole again: nobody adds the other one. Once they are back, the pair
 // becomes whole, and the survivor's etcd was never stopped.
 func TestOffWhileAlone(t *testing.T) {
 	long(t)
@@ -221,11 +221,11 @@ func TestOffWhileAlone(t *testing.T) {
 		survivor := p.Site(alone.Survivor.Name)
 		p.role(survivor.Name, "alone")
 		p.load(survivor.Name)
-		was := p.life(survivor.Name)
+		was := p.etcdState(survivor.Name)
 		same := func(what string) {
 			t.Helper()
 			p.Written(what + ": a write")
-			if now := p.life(survivor.Name); now != was {
+			if now := p.etcdState(survivor.Name); now != was {
 				t.Errorf("%s: the survivor's etcd was %+v, is %+v", what, was, now)
 			}
 			if n := p.Writer.Unknown(); n != 0 {
@@ -244,7 +244,7 @@ func TestOffWhileAlone(t *testing.T) {
 		if rec := p.WaitForWhole(); rec.Generation != alone.Generation || rec.Survivor != alone.Survivor {
 			t.Errorf("on again: the record was %+v, is %+v", alone, rec)
 		}
-		if now := p.life(survivor.Name); now.pid != was.pid || now.started != was.started || now.leader != was.leader {
+		if now := p.etcdState(survivor.Name); now.pid != was.pid || now.started != was.started || now.leader != was.leader {
 			t.Errorf("on again: the survivor's etcd was %+v, is %+v", was, now)
 		}
 		if n := p.Writer.Unknown(); n != 0 {
@@ -257,13 +257,13 @@ func TestOffWhileAlone(t *testing.T) {
 	})
 }
 
-// TestOneAgentOff: one agent is taken off, or killed. No etcd notices, and the other agent stays
+// TestOneAgentOff: one agent is removed, or killed. No etcd notices, and the other agent stays
 // armed: it takes over if the member without an agent is lost.
 func TestOneAgentOff(t *testing.T) {
 	long(t)
 	on(t, "3.7", func(t *testing.T, minor string) {
 		p := bare(t, minor)
-		before := p.lives()
+		before := p.etcdStates()
 		p.on()
 		p.WaitForWhole()
 		var gone *lab.Site

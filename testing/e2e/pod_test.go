@@ -69,7 +69,7 @@ func (p *pod) env(addr string) []string {
 // made again, and the pods get a new token.
 func TestKubernetesInCluster(t *testing.T) {
 	wanted(t)
-	b := back(t, "configmap")
+	b := startBacking(t, "configmap")
 	ctx := t.Context()
 	must := func(err error) {
 		t.Helper()

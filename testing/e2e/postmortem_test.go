@@ -104,8 +104,8 @@ func (p *pair) postMortems(site string, n int) []postMortem {
 	return out
 }
 
-// TestPostMortems: a claim and a return leave one file each, which say what was planned, what was
-// there before and after, and the record; so does a return from an empty log.
+// TestPostMortems: a claim and a rejoin leave one file each, which say what was planned, what was
+// there before and after, and the record; so does a rejoin from an empty log.
 func TestPostMortems(t *testing.T) {
 	long(t)
 	on(t, "3.7", func(t *testing.T, minor string) {
@@ -180,7 +180,7 @@ func TestPostMortems(t *testing.T) {
 // and a dry run do not.
 func TestPostMortemByHand(t *testing.T) {
 	long(t)
-	p := start(t, "3.6", external, patient)
+	p := start(t, "3.6", external, neverClaims)
 	self := p.Site(p.LeaderSite())
 	other := p.Site(lab.Other(self.Name))
 	p.Writer.Stop()
@@ -221,8 +221,8 @@ func TestPostMortemByHand(t *testing.T) {
 }
 
 // TestPostMortemCannotBeWritten: a post-mortem that cannot be written, because its directory is
-// something else, or belongs to nobody, or its disk is full, is told in the log; the failover and
-// the return are as ever.
+// something else, or belongs to nobody, or its disk is full, is logged; the failover and
+// the rejoin are as ever.
 func TestPostMortemCannotBeWritten(t *testing.T) {
 	long(t)
 	t.Run("not a directory", func(t *testing.T) {
@@ -266,7 +266,7 @@ func unwritable(t *testing.T, says string, spoil func(dir string) error) {
 	p.Write()
 	p.failover(lab.CutLink)
 	for _, name := range lab.Sites {
-		lab.Eventually(p, "the log of "+name+" tells of it", func(context.Context) error {
+		lab.Eventually(p, "the log of "+name+" mentions it", func(context.Context) error {
 			if l := strings.Join(p.agentLines(name), "\n"); !strings.Contains(l, "post-mortem in ") || !strings.Contains(l, says) {
 				return errors.New("not yet")
 			}

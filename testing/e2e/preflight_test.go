@@ -120,9 +120,9 @@ func TestCheckHealthy(t *testing.T) {
 			}
 			t.Run(minor+"/"+string(mode), func(t *testing.T) {
 				t.Parallel()
-				p := start(t, minor, calm, patient, func(c *lab.Config) { c.Mode = mode })
+				p := start(t, minor, slowElections, neverClaims, func(c *lab.Config) { c.Mode = mode })
 				p.load()
-				before := p.lives()
+				before := p.etcdStates()
 				var want []string
 				for _, c := range preflight.Checks() {
 					want = append(want, c.Name)
@@ -300,7 +300,7 @@ func TestCertificateExpires(t *testing.T) {
 	long(t)
 	ca, dir := lab.NewAuthority("CA"), t.TempDir()
 	files := issue(t, ca, dir)
-	p := start(t, "3.6", external, patient, func(c *lab.Config) { c.TLS = files })
+	p := start(t, "3.6", external, neverClaims, func(c *lab.Config) { c.TLS = files })
 	before := p.record()
 	a, b := p.pids()
 	for _, s := range lab.Sites {
@@ -327,7 +327,7 @@ func TestCertificateExpires(t *testing.T) {
 		p.Site(s).AgentFlags("--claim-after", "3s")
 		p.Must(p.Site(s).StartAgent())
 	}
-	p.steady("the pair goes on", claimTime, func(ctx context.Context) error {
+	p.consistently("the pair goes on", claimTime, func(ctx context.Context) error {
 		if x, y := p.pids(); x != a || y != b {
 			return fmt.Errorf("the etcds were %d and %d, are %d and %d", a, b, x, y)
 		}

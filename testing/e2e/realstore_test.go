@@ -21,19 +21,19 @@ func TestRealStores(t *testing.T) {
 	for i, kind := range backingKinds {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
-			onStore(t, back(t, kind), lab.Minors[i%len(lab.Minors)])
+			onStore(t, startBacking(t, kind), lab.Minors[i%len(lab.Minors)])
 		})
 	}
 }
 
-// onStore takes a pair through what happens to a store: a cut and a return; a cut while the store
+// onStore takes a pair through what happens to a store: a cut and a rejoin; a cut while the store
 // is down, in which nobody writes until the link is back, and one in which nobody does until the
 // store is; a cut in which only one member, not the leader, reaches the store, and survives; and
 // one while the credentials have expired, in which nobody writes until they are renewed. No agent
 // is started again in all of it.
 func onStore(t *testing.T, b *backing, minor string) {
 	t.Helper()
-	p := b.under(t, minor)
+	p := b.newPair(t, minor)
 	p.Must(p.Start(p.Within()))
 	generation := p.WaitForWhole().Generation
 	p.Write()
@@ -59,7 +59,7 @@ func onStore(t *testing.T, b *backing, minor string) {
 		for _, name := range lab.Sites {
 			p.role(name, "leaderless")
 		}
-		p.silent("a cut pair: "+reason, claimTime)
+		p.expectNoWrites("a cut pair: "+reason, claimTime)
 	}
 	p.CutLink()
 	claimed("the store answers")
@@ -95,7 +95,7 @@ func onStore(t *testing.T, b *backing, minor string) {
 // A store that permits keys one by one: what namedOneByOne does.
 func TestRoleByExactNames(t *testing.T) {
 	long(t)
-	b := back(t, "etcd")
+	b := startBacking(t, "etcd")
 	if _, err := b.admin.RoleRevokePermission(t.Context(), "agents", "pair", clientv3.GetPrefixRangeEnd("pair")); err != nil {
 		t.Fatal(err)
 	}
@@ -110,12 +110,12 @@ func TestRoleByExactNames(t *testing.T) {
 }
 
 // namedOneByOne permits the record and the scratch registers of the two members that a new pair
-// has. A member that returns has a new ID; its agent, started again, probes under the name that it
-// may use, and passes. One that lost its memory knows the new ID only: it is unprotected, says what
+// has. A member that rejoins has a new ID; its agent, started again, probes under the name that it
+// may use, and passes. One that lost its state file knows the new ID only: it is unprotected, says what
 // is forbidden, and is armed when that name is permitted too.
 func namedOneByOne(t *testing.T, b *backing, permit func(names ...string) error) {
 	t.Helper()
-	p := b.under(t, "3.7")
+	p := b.newPair(t, "3.7")
 	p.Must(permit("pair")) // etcd starts on an empty disk when it is known that there is no record
 	p.Must(p.Start(p.Within()))
 	scratch := func(id uint64) string { return "pair" + agent.ScratchSuffix(id) }
@@ -129,10 +129,10 @@ func namedOneByOne(t *testing.T, b *backing, permit func(names ...string) error)
 	loser := p.Site(lab.Other(p.wholeAndAudited().Survivor.Name))
 	now := p.ID(loser.Name)
 	if now == first[loser.Name] {
-		t.Fatalf("%s returned under its old ID", loser.Name)
+		t.Fatalf("%s rejoined under its old ID", loser.Name)
 	}
 	// lines of the agent that runs now
-	told := func(from int, words ...string) func(context.Context) error {
+	logged := func(from int, words ...string) func(context.Context) error {
 		return func(context.Context) error {
 			for _, l := range p.agentLines(loser.Name)[from:] {
 				n := 0
@@ -151,7 +151,7 @@ func namedOneByOne(t *testing.T, b *backing, permit func(names ...string) error)
 	loser.KillAgent()
 	from := len(p.agentLines(loser.Name))
 	p.Must(loser.StartAgent())
-	lab.Eventually(p, "it passes under its first name", told(from, "passed its probe", fmt.Sprintf(`"as":"%s"`, arbiter.FormatID(first[loser.Name]))))
+	lab.Eventually(p, "it passes under its first name", logged(from, "passed its probe", fmt.Sprintf(`"as":"%s"`, arbiter.FormatID(first[loser.Name]))))
 	p.wholeAndAudited()
 
 	loser.KillAgent()
@@ -159,8 +159,8 @@ func namedOneByOne(t *testing.T, b *backing, permit func(names ...string) error)
 	from = len(p.agentLines(loser.Name))
 	p.Must(loser.StartAgent())
 	p.reason(loser.Name, "store-not-tried")
-	lab.Eventually(p, "it says what is forbidden", told(from, "could not be probed", scratch(now)))
+	lab.Eventually(p, "it says what is forbidden", logged(from, "could not be probed", scratch(now)))
 	p.Must(permit(scratch(now)))
-	lab.Eventually(p, "it passes under its new name", told(from, "passed its probe", fmt.Sprintf(`"as":"%s"`, arbiter.FormatID(now))))
+	lab.Eventually(p, "it passes under its new name", logged(from, "passed its probe", fmt.Sprintf(`"as":"%s"`, arbiter.FormatID(now))))
 	p.wholeAndAudited()
 }

@@ -14,9 +14,9 @@ import (
 )
 
 // TestRebind: a running pair is moved to another record, fails over there, and the survivor is
-// moved once more while it is alone. Until its agents are told, the pair is unprotected, says why,
-// and nothing is stopped. The loser of the second move returns from an empty log, since its token
-// is of a record that nobody looks at any more.
+// moved once more while it is alone. Until its agents are reconfigured, the pair is unprotected, says why,
+// and nothing is stopped. The loser of the second move rejoins from an empty log, since its token
+// is of a record that nobody reads any more.
 func TestRebind(t *testing.T) {
 	long(t)
 	p := start(t, "3.7", func(c *lab.Config) { c.AgentFlags = append(c.AgentFlags, "--record-interval", "200ms") })
@@ -58,7 +58,7 @@ func TestRebind(t *testing.T) {
 			p.health(s, "armed", func(h lab.Health) bool { return h.Armed && h.Whole })
 		}
 	}
-	record := func() arbiter.Record { // where the agents look by now
+	record := func() arbiter.Record { // the record that the agents use by now
 		t.Helper()
 		b, _, err := p.reg.Read(p.Within())
 		p.Must(err)
@@ -85,7 +85,7 @@ func TestRebind(t *testing.T) {
 	for _, s := range lab.Sites {
 		p.reason(s, "record-elsewhere")
 	}
-	p.Written("a write while the agents look at the old record")
+	p.Written("a write while the agents poll the old record")
 	if a, b := p.pids(); a != x || b != y {
 		t.Error("an etcd was stopped for it")
 	}

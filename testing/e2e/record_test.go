@@ -13,7 +13,7 @@ import (
 	"twok/testing/lab"
 )
 
-// starts says that neither etcd was stopped or started since before.
+// pids returns the process IDs of both etcds, to show that neither was restarted.
 func (p *pair) pids() (a, b int) {
 	p.Helper()
 	return p.etcdPID("a"), p.etcdPID("b")
@@ -23,7 +23,7 @@ func (p *pair) pids() (a, b int) {
 // nothing, and arms the pair again when it is restored.
 func TestBadRecordWhileWhole(t *testing.T) {
 	long(t)
-	p := start(t, "3.6", patient, func(c *lab.Config) { c.AgentFlags = append(c.AgentFlags, "--record-interval", "200ms") })
+	p := start(t, "3.6", neverClaims, func(c *lab.Config) { c.AgentFlags = append(c.AgentFlags, "--record-interval", "200ms") })
 	a, b := p.pids()
 	good := p.raw([]byte(" "))
 	change := func(f func(*arbiter.Record)) []byte {
@@ -77,7 +77,7 @@ func TestBadRecordWhileWhole(t *testing.T) {
 }
 
 // TestRecordNamesOther: a survivor that is alone finds the record naming the other member. Its
-// etcd stops and stays down, nothing on it may claim, and it returns, its directory
+// etcd stops and stays down, nothing on it may claim, and it rejoins, its directory
 // set aside, when the other one leads.
 func TestRecordNamesOther(t *testing.T) {
 	long(t)
@@ -104,7 +104,7 @@ func TestRecordNamesOther(t *testing.T) {
 	p.role(first, "fenced")
 	p.reason(first, "overridden")
 	p.ended(first)
-	p.steady("etcd of the overridden survivor stays down", claimTime, func(context.Context) error {
+	p.consistently("etcd of the overridden survivor stays down", claimTime, func(context.Context) error {
 		if pid := p.etcdPID(first); pid != 0 {
 			return fmt.Errorf("etcd runs as %d", pid)
 		}
@@ -135,7 +135,7 @@ func TestRecordNamesOther(t *testing.T) {
 		t.Errorf("%s survives", rec.Survivor.Name)
 	}
 	p.Log(p.Audit())
-	// Once, as overridden; where the survivor had to claim again (a busy machine), a return that
+	// Once, as overridden; where the survivor had to claim again (a busy machine), a rejoin that
 	// this cut short once more.
 	all, err := filepath.Glob(filepath.Join(p.Site(first).DataDir, "member.set-aside-*"))
 	p.Must(err)

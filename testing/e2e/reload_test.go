@@ -47,7 +47,7 @@ func TestFencedAgentFollowsAMovedStore(t *testing.T) {
 	register, err := httpcas.New(httpcas.Config{URL: moved})
 	p.Must(err)
 	p.reg = register
-	lab.Until(p, "the loser takes the new arbiter", func() bool { return p.says(loser, "a setting changed") })
+	lab.Until(p, "the loser takes the new arbiter", func() bool { return p.logContains(loser, "a setting changed") })
 	h := p.health(loser, "answers", func(lab.Health) bool { return true })
 	if h.Role != "fenced" || p.did(loser, "release") != releases {
 		t.Errorf("the reload has let the loser's etcd go: %+v", h)

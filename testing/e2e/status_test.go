@@ -67,13 +67,13 @@ func (p *pair) hasReports(ctx context.Context, sites ...string) error {
 	return err
 }
 
-// logRests checks that the log does not grow for longer than a lease lasts. It waits for the
+// logStopsGrowing checks that the log does not grow for longer than a lease lasts. It waits for the
 // agents' first checks, which change the reports.
-func (p *pair) logRests(sites ...string) {
+func (p *pair) logStopsGrowing(sites ...string) {
 	p.Helper()
 	for range 4 {
 		before := p.Status("a").RaftIndex
-		p.steady("the reports", agentreport.TTL+agentreport.RenewInterval,
+		p.consistently("the reports", agentreport.TTL+agentreport.RenewInterval,
 			func(ctx context.Context) error { return p.hasReports(ctx, sites...) })
 		if p.Status("a").RaftIndex == before {
 			return
@@ -108,7 +108,7 @@ func TestStatusAtEitherMember(t *testing.T) {
 				p.statusSays(site, 0, "If the network partitions now", "WARNING", "client-certificate")
 			}
 		})
-		p.step("at rest", func() { p.logRests("a", "b") })
+		p.step("at rest", func() { p.logStopsGrowing("a", "b") })
 		p.step("a deleted report", func() {
 			_, err := p.Client("a").Delete(p.Within(), agentreport.Prefix+arbiter.FormatID(p.ID("b")))
 			p.Must(err)
@@ -127,7 +127,7 @@ func TestStatusAtEitherMember(t *testing.T) {
 			p.Site("b").AgentFlags("--mode", "observe")
 			p.Must(p.Site("b").StartAgent())
 			p.reason("b", "mode-observe")
-			p.steady("it writes no report", agentreport.RenewInterval*2,
+			p.consistently("it writes no report", agentreport.RenewInterval*2,
 				func(ctx context.Context) error { return p.hasReports(ctx, "a") })
 			p.Site("b").AgentFlags()
 			p.restart("b", "")
@@ -150,7 +150,7 @@ func TestStatusAtEitherMember(t *testing.T) {
 				_, err = p.Client("a").Delete(p.Within(), "nothing")
 				p.Must(err)
 			}
-			p.logRests()
+			p.logStopsGrowing()
 			for _, site := range lab.Sites {
 				p.health(site, "it stays armed", func(h lab.Health) bool { return h.Armed })
 			}
@@ -261,7 +261,7 @@ func TestStatusAfterRestoreWithOldToken(t *testing.T) {
 			// Alone, b stays in term 1 as it did with the old token.
 			notCalledRestored := func() {
 				p.Must(p.Site("b").Start())
-				p.steady("a new token is no fault", 5*time.Second, func(context.Context) error {
+				p.consistently("a new token is no fault", 5*time.Second, func(context.Context) error {
 					_, out, _ := p.run("status", "--settings-file", p.installed("b"))
 					if strings.Contains(out, "old cluster token") {
 						return errors.New(out)

@@ -28,7 +28,7 @@ func TestStoreFailsItsProbe(t *testing.T) {
 	}
 	a, b := p.pids()
 	p.CutLink()
-	p.steady("both stay unarmed and their etcds run", claimTime, func(context.Context) error {
+	p.consistently("both stay unarmed and their etcds run", claimTime, func(context.Context) error {
 		if x, y := p.pids(); x != a || y != b {
 			return fmt.Errorf("etcds %d and %d, they were %d and %d", x, y, a, b)
 		}
@@ -38,7 +38,7 @@ func TestStoreFailsItsProbe(t *testing.T) {
 		return nil
 	})
 	p.HealLink()
-	store.Tighten()
+	store.MakeAtomic()
 	for _, s := range lab.Sites { // the next probe would come within a minute
 		p.restart(s, "")
 	}

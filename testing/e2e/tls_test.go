@@ -26,19 +26,19 @@ func issue(t *testing.T, ca lab.Certificate, dir string, edit ...func(*x509.Cert
 }
 
 // TestTLSAndAuth: certificates on all ports and auth by their common name. New leaf certificates
-// change nothing, and a failover and a return work with them, and another one with the next.
+// change nothing, and a failover and a rejoin work with them, and another one with the next.
 func TestTLSAndAuth(t *testing.T) {
 	long(t)
 	on(t, "3.6", func(t *testing.T, minor string) {
 		ca, dir := lab.NewAuthority("CA"), t.TempDir()
 		files := issue(t, ca, dir)
-		p := start(t, minor, patient, func(c *lab.Config) { c.TLS = files })
+		p := start(t, minor, neverClaims, func(c *lab.Config) { c.TLS = files })
 		enableAuth(p, ca.Issue("nobody"))
 		before := p.WaitForWhole()
 		a, b := p.pids()
 		issue(t, ca, dir)
 		p.Written("a write after the rotation")
-		p.steady("the rotation changes nothing", 2*time.Second, func(context.Context) error {
+		p.consistently("the rotation changes nothing", 2*time.Second, func(context.Context) error {
 			if a2, b2 := p.pids(); a2 != a || b2 != b {
 				return fmt.Errorf("the etcds were %d and %d, are %d and %d", a, b, a2, b2)
 			}

@@ -13,7 +13,7 @@ import (
 )
 
 // TestCutBeforeToken: the link is cut after the promotion and before the token. The
-// member that returned is a voter that may not claim; only the survivor can lead.
+// member that rejoined is a voter that may not claim; only the survivor can lead.
 func TestCutBeforeToken(t *testing.T) {
 	long(t)
 	p := start(t, "3.6")
@@ -34,7 +34,7 @@ func TestCutBeforeToken(t *testing.T) {
 	p.Written("a write in a pair without its token")
 	p.CutLink()
 	// The survivor's agent is held. The other one could claim now, if it might.
-	p.silent("a cut before the token", claimTime)
+	p.expectNoWrites("a cut before the token", claimTime)
 	if rec := p.record(); rec.Generation != claimed || rec.Survivor.Name != survivor {
 		t.Fatalf("generation %d, survivor %q", rec.Generation, rec.Survivor.Name)
 	}

@@ -76,7 +76,7 @@ func (p *pair) removeMember(site string, id uint64) {
 	})
 }
 
-// TestThirdVoter: a user adds a voter. Both agents stand back and say so, also when the
+// TestThirdVoter: a user adds a voter. Both agents do nothing and say so, also when the
 // link is cut; when it is removed they are armed again.
 func TestThirdVoter(t *testing.T) {
 	long(t)
@@ -89,16 +89,16 @@ func TestThirdVoter(t *testing.T) {
 	a, b := p.pids()
 	before := p.record().Generation
 	p.CutLink()
-	p.steady("nobody claims", claimTime, func(context.Context) error {
+	p.consistently("nobody claims", claimTime, func(context.Context) error {
 		if a2, b2 := p.pids(); a2 != a || b2 != b {
-			// A stop for a look at the data is allowed once (P7), a claim is not.
+			// The agent may stop etcd once to inspect the data (P7), but must not claim.
 			if g := p.record().Generation; g != before {
 				return fmt.Errorf("generation %d", g)
 			}
 		}
 		return nil
 	})
-	p.silent("a cut pair with a third voter", time.Second)
+	p.expectNoWrites("a cut pair with a third voter", time.Second)
 	p.HealLink()
 	p.Written("a write after the heal")
 	p.removeMember(leader, third)
@@ -106,7 +106,7 @@ func TestThirdVoter(t *testing.T) {
 }
 
 // TestForeignLearner: a learner of somebody else takes the place at the survivor. The
-// loser names it, waits, and returns when it is gone.
+// loser names it, waits, and rejoins when it is gone.
 func TestForeignLearner(t *testing.T) {
 	long(t)
 	p := start(t, "3.5")
@@ -121,14 +121,14 @@ func TestForeignLearner(t *testing.T) {
 	p.wholeAndAudited()
 }
 
-// TestAgentEnds: an agent that is told to stop leaves the membership alone; etcd
+// TestAgentEnds: an agent that gets SIGTERM leaves the membership alone; etcd
 // runs on in signal mode and ends in supervise mode.
 func TestAgentEnds(t *testing.T) {
 	long(t)
 	for _, mode := range []lab.Mode{lab.External, lab.Supervise} {
 		t.Run(string(mode), func(t *testing.T) {
 			t.Parallel()
-			p := start(t, "3.6", patient, func(c *lab.Config) { c.Mode = mode }) // one ends after the other, and nobody shall claim
+			p := start(t, "3.6", neverClaims, func(c *lab.Config) { c.Mode = mode }) // one ends after the other, and nobody shall claim
 			a, b := p.pids()
 			before := p.record()
 			for _, name := range lab.Sites {
@@ -158,7 +158,7 @@ func TestAgentEnds(t *testing.T) {
 
 // TestArbiterDown: without the arbiter a whole pair goes on; cut apart nobody
 // writes and no etcd is stopped; healed without a claim the pair goes on; and when
-// the arbiter returns during a cut one survives.
+// the arbiter rejoins during a cut one survives.
 func TestArbiterDown(t *testing.T) {
 	long(t)
 	p := start(t, "3.6")
@@ -174,14 +174,14 @@ func TestArbiterDown(t *testing.T) {
 	for _, name := range lab.Sites {
 		p.reason(name, "arbiter-unavailable")
 	}
-	p.steady("no etcd is touched in a whole pair", 2*time.Second, same)
+	p.consistently("no etcd is touched in a whole pair", 2*time.Second, same)
 	p.Written("a write without the arbiter")
 
 	p.CutLink()
 	for _, name := range lab.Sites {
 		p.role(name, "leaderless")
 	}
-	p.silent("a cut pair without an arbiter", claimTime)
+	p.expectNoWrites("a cut pair without an arbiter", claimTime)
 	p.Must(same(p.Context()))
 
 	p.HealLink()
@@ -194,7 +194,7 @@ func TestArbiterDown(t *testing.T) {
 	}
 
 	p.CutLink()
-	p.silent("a cut pair without an arbiter", claimTime)
+	p.expectNoWrites("a cut pair without an arbiter", claimTime)
 	p.Must(p.StartArbiter(p.Within()))
 	p.Written("a write after the arbiter came back")
 	p.HealLink()
@@ -204,7 +204,7 @@ func TestArbiterDown(t *testing.T) {
 }
 
 // TestLeaderSiteIsolated: the leader's site loses the link and the arbiter. The other one
-// claims; the isolated etcd is not touched, and returns.
+// claims; the isolated etcd is not touched, and rejoins.
 func TestLeaderSiteIsolated(t *testing.T) {
 	long(t)
 	p := start(t, "3.7")

@@ -23,11 +23,11 @@ import (
 // again.
 func TestTwoStores(t *testing.T) {
 	long(t)
-	b := back(t, "s3")
+	b := startBacking(t, "s3")
 	if err := os.Mkdir(filepath.Join(b.data, "arbitre"), 0o700); err != nil { // a directory is a bucket
 		t.Fatal(err)
 	}
-	p := b.under(t, "3.6", func(c *lab.Config) { c.CutArbiter = false })
+	p := b.newPair(t, "3.6", func(c *lab.Config) { c.CutArbiter = false })
 	typo := strings.Replace(b.url, "s3://arbiter/", "s3://arbitre/", 1)
 	if typo == b.url {
 		t.Fatalf("no bucket in %s", b.url)
@@ -59,7 +59,7 @@ func TestTwoStores(t *testing.T) {
 	}
 	p.Must(p.Site(right).Kill())
 	p.role(wrong, "leaderless")
-	p.silent("the site with the record is dead", claimTime)
+	p.expectNoWrites("the site with the record is dead", claimTime)
 	never("the other site died")
 	p.Must(p.Site(right).Start())
 	p.Written("a write in the pair")
@@ -75,7 +75,7 @@ func TestTwoStores(t *testing.T) {
 		}
 		return errors.Join(err, errors.New("it was asked to"))
 	})
-	p.steady("it creates no record of its own", 3*time.Second, func(ctx context.Context) error {
+	p.consistently("it creates no record of its own", 3*time.Second, func(ctx context.Context) error {
 		if h, err := p.Site(wrong).Health(ctx); err != nil || h.Armed {
 			return errors.Join(err, fmt.Errorf("it says %s", h))
 		}

@@ -23,7 +23,7 @@ func (p *pair) untouched(what string) {
 	p.Helper()
 	a, b := p.pids()
 	before := p.record().Generation
-	p.steady(what, claimTime, func(ctx context.Context) error {
+	p.consistently(what, claimTime, func(ctx context.Context) error {
 		if x, y := p.pids(); x != a || y != b {
 			return fmt.Errorf("the etcds were %d and %d, are %d and %d", a, b, x, y)
 		}

@@ -16,7 +16,7 @@ import (
 )
 
 // TestMixedVersions: the survivor runs a newer etcd than the loser. The loser is refused, its
-// data stay as they are, and it returns by itself when its binary was upgraded.
+// data stay as they are, and it rejoins by itself when its binary was upgraded.
 func TestMixedVersions(t *testing.T) {
 	long(t)
 	for newer, older := range map[string]string{"3.7": "3.6", "3.6": "3.5"} {
@@ -68,7 +68,7 @@ func mixedVersions(t *testing.T, newer, older string) {
 }
 
 // TestOlderGoesFirst: the leader runs a newer etcd than its follower when the link is cut. The older
-// one survives, because it could not return to a newer survivor; the newer one returns.
+// one survives, because it could not rejoin a newer survivor; the newer one rejoins.
 func TestOlderGoesFirst(t *testing.T) {
 	long(t)
 	for newer, older := range map[string]string{"3.7": "3.6", "3.6": "3.5"} {
@@ -111,7 +111,7 @@ func TestUntriedGoesSecond(t *testing.T) {
 	p.Must(err)
 	p.Must(os.WriteFile(etcd.link+".newer", program, 0o755))
 	etcd.point(etcd.link + ".newer")
-	p.Site("a").KillAgent() // the next one looks at once
+	p.Site("a").KillAgent() // a new agent inspects the program at once
 	p.Must(p.Site("a").StartAgent())
 	p.shows("a", http.StatusOK, func(st checkStatus) bool {
 		return st.Armed && slices.Contains(check.Names(st.Checks, check.Warning), "next-start")
@@ -145,7 +145,7 @@ func TestUnsafeFlags(t *testing.T) {
 	}
 	p.Written("a write with unsafe flags")
 	p.CutLink()
-	p.silent("a cut pair with unsafe flags", claimTime)
+	p.expectNoWrites("a cut pair with unsafe flags", claimTime)
 	for _, name := range lab.Sites {
 		if n := p.did(name, "stop"); n != 0 {
 			t.Errorf("the etcd of %s was stopped %d times", name, n)

@@ -11,7 +11,7 @@ import (
 // TestWipedWhileRunning: a person empties a member's data beside its running agent, as guides to
 // etcd say, and ends its etcd. With --initial-cluster-state existing, as guides say too, etcd would
 // begin at once on nothing, as the voter that the pair knows, and panic at the leader's first
-// message (F23). It is kept down and returns as a new member: while the other one lives, and when
+// message (F23). It is kept down and rejoins as a new member: while the other one lives, and when
 // that one is lost at the same time, after it is back. Nobody goes on with less than all data.
 func TestWipedWhileRunning(t *testing.T) {
 	long(t)
@@ -34,7 +34,7 @@ func TestWipedWhileRunning(t *testing.T) {
 			p.Must(p.Site(wiped).KillEtcd())
 			if lost {
 				p.reason(wiped, "disk-blank")
-				p.silent("without the other one", claimTime)
+				p.expectNoWrites("without the other one", claimTime)
 				p.Must(p.Site(other).Start())
 			}
 			p.Written("the other one leads")
@@ -54,7 +54,7 @@ func TestWipedWhileRunning(t *testing.T) {
 // then and goes on with them, as the member that it was; nobody has to restart the agent.
 func TestVolumeComesLate(t *testing.T) {
 	long(t)
-	p := start(t, "3.6", patient)
+	p := start(t, "3.6", neverClaims)
 	late := lab.Other(p.LeaderSite())
 	old := p.walID(late)
 	p.Must(p.Site(late).Stop())

@@ -86,7 +86,7 @@ certificatesDir: %s
 			there := strings.NewReplacer("/etc/kubernetes/manifests/", dir+"/", "/etc/kubernetes/", dir+"/",
 				"/etc/twok/patches/", patches+"/", "/etc/twok/", dir+"/")
 			env := append(os.Environ(), "HOME="+dir, "KUBECONFIG=")
-			block := lab.Printed(t, "kubernetes.md", "kubectl patch --local")
+			block := lab.ManualCommands(t, "kubernetes.md", "kubectl patch --local")
 			shell(t, kubectl, dir, env, there.Replace(block))
 		}
 		made, err := os.ReadFile(manifest)

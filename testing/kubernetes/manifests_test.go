@@ -156,18 +156,18 @@ func TestShippedPair(t *testing.T) {
 		components []string
 	}{{"with TLS", []string{"tls"}}, {"as it is", nil}, {"as a sidecar", []string{"tls", "sidecar"}}} {
 		t.Run(c.name, func(t *testing.T) {
-			authority := lab.NewAuthority("CA")
+			issuer := lab.NewAuthority("CA")
 			var tls *lab.TLS
 			if c.components != nil {
 				var err error
-				if tls, err = authority.TLS(t.TempDir()); err != nil {
+				if tls, err = issuer.TLS(t.TempDir()); err != nil {
 					t.Fatal(err)
 				}
 			}
 			objects := render(t, own(t, "arbiter-http", c.components...))
 			p := newPair(t, tls, "etcd-0", "etcd-1")
-			ca, _ := authority.PEM()
-			cert, key := authority.Issue("etcd").PEM()
+			ca, _ := issuer.PEM()
+			cert, key := issuer.Issue("etcd").PEM()
 			p.files["Secret/etcd-tls"] = map[string]string{
 				"ca.crt": string(ca), "tls.crt": string(cert), "tls.key": string(key),
 			}

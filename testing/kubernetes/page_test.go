@@ -64,7 +64,7 @@ spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
 	}
 	run := func(text string) {
 		t.Helper()
-		block := lab.Printed(t, "kubernetes.md", text)
+		block := lab.ManualCommands(t, "kubernetes.md", text)
 		shell(t, c.kubectl, dir, c.env, strings.ReplaceAll(block, "sleep 60", ""))
 	}
 	const containers = ".spec.template.spec.containers[0]"

@@ -13,7 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// AuditMember is one member as the audit reaches it: by its real ports.
+// AuditMember is one member as the audit reaches it: on its real ports, not through the link proxy.
 type AuditMember struct {
 	Name, ClientURL, PeerURL string
 	TLS                      *TLS // nil: plain text
@@ -29,13 +29,13 @@ func (c *Cluster) AuditMembers() []AuditMember {
 	return m
 }
 
-// AuditReport is what an audit found. OK says whether it is as it must be.
+// AuditReport is the result of an audit. OK says whether it passed.
 type AuditReport struct {
-	Acked   int64 `json:"acked"`   // acknowledged writes that were looked for
+	Acked   int64 `json:"acked"`   // acknowledged writes that were checked
 	Unknown int64 `json:"unknown"` // writes without an answer, which may be there or not
-	// Lost keys were acknowledged and are not there, Altered ones have another
-	// value or revision than was acknowledged, Foreign ones nobody wrote. Each as
-	// "member key", or "linearizable key". At most 100 are named; Findings counts all.
+	// Lost keys were acknowledged and are missing. Altered ones have another value or revision than
+	// was acknowledged. Foreign ones were written by no client. Each entry is "member key" or
+	// "linearizable key". Each list has at most 100 entries; Findings counts all.
 	Lost    []string `json:"lost"`
 	Altered []string `json:"altered"`
 	Foreign []string `json:"foreign"`
@@ -46,12 +46,13 @@ type AuditReport struct {
 	Revision    int64             `json:"revision"` // at which the hashes were taken
 	Hashes      map[string]uint32 `json:"hashes"`   // by member
 	HashesEqual bool              `json:"hashes_equal"`
-	// Membership is empty if the members' lists are as many voters as were audited and nothing
-	// else; otherwise it says what is wrong.
+	// Membership is empty if each member lists exactly as many voters as were audited, and no other
+	// member. Otherwise it says what is wrong.
 	Membership string `json:"membership"`
 }
 
-// OK: nothing lost, altered or foreign, equal hashes, and every member votes.
+// OK says that no key is lost, altered or foreign, that the hashes are equal, and that every member
+// votes.
 func (r AuditReport) OK() bool {
 	return r.Findings == 0 && r.HashesEqual && r.Membership == ""
 }
@@ -74,16 +75,15 @@ func (r AuditReport) String() string {
 	return s
 }
 
-const namedKeys = 100
+const maxListedKeys = 100
 
-// Audit checks what the writer knows at this moment: every acknowledged write is
-// there, with its value and its revision, in a linearizable read at the first
-// member and on each member by its own data (serializable reads, once it holds
-// the revision of the linearizable one: what that saw, each must have); the key
-// spaces hash equally at that revision; and the cluster has as many voters as members are given,
-// and no other member. The writer may go on writing.
-// An error means that it was not checked: retry or count it as a failure; Acked and
-// Unknown are right then, too.
+// Audit checks the writes that the writer has recorded so far. Every acknowledged write must be
+// there with its value and revision: in a linearizable read at the first member, and in a
+// serializable read at each member, once that member has reached the revision of the linearizable
+// read. The key spaces must have equal hashes at that revision. The cluster must have as many
+// voters as members are given, and no other member. The writer may keep writing. An error means
+// that the audit was not completed: retry, or count it as a failure. Acked and Unknown are valid
+// even then.
 func Audit(ctx context.Context, w *Writer, members []AuditMember) (AuditReport, error) {
 	r := AuditReport{Hashes: map[string]uint32{}}
 	log := w.outcomes()
@@ -134,7 +134,7 @@ func Audit(ctx context.Context, w *Writer, members []AuditMember) (AuditReport, 
 	return r, r.compareHashes(ctx, members)
 }
 
-// scan reads every key of the writer in pages at one revision, which is least or later.
+// scan reads all of the writer's keys, page by page, at one revision that is at least least.
 func (r *AuditReport) scan(ctx context.Context, cl *clientv3.Client, w *Writer, log [][]int64, where string, least int64, bad map[string]bool, opts ...clientv3.OpOption) error {
 	seen := make([][]bool, len(log))
 	for i, l := range log {
@@ -149,11 +149,12 @@ func (r *AuditReport) scan(ctx context.Context, cl *clientv3.Client, w *Writer, 
 			return fmt.Errorf("read the keys: %w", err)
 		}
 		if at == 0 {
-			if at = resp.Header.Revision; len(opts) == 0 {
+			at = resp.Header.Revision
+			if len(opts) == 0 {
 				r.Revision = at
 			}
 			if at < least {
-				at = 0 // this member is behind: its own data do not count yet
+				at = 0 // this member lags: read again when it has caught up
 				select {
 				case <-ctx.Done():
 					return fmt.Errorf("wait for revision %d, which was acknowledged or read (it is at %d): %w", least, resp.Header.Revision, ctx.Err())
@@ -166,20 +167,20 @@ func (r *AuditReport) scan(ctx context.Context, cl *clientv3.Client, w *Writer, 
 			key := string(kv.Key)
 			client, seq, ok := w.parse(key)
 			if !ok || client >= len(log) {
-				r.find(&r.Foreign, where+" "+key)
+				r.addFinding(&r.Foreign, where+" "+key)
 				continue
 			}
 			if seq >= len(log[client]) {
 				if w.wrote(client, seq) {
-					continue // since this audit began
+					continue // written after this audit began
 				}
-				r.find(&r.Foreign, where+" "+key)
+				r.addFinding(&r.Foreign, where+" "+key)
 				continue
 			}
 			seen[client][seq] = true
 			want := log[client][seq]
 			if string(kv.Value) != value(key, w.cfg.Size) || kv.Version != 1 || want != 0 && kv.ModRevision != want {
-				r.find(&r.Altered, where+" "+key)
+				r.addFinding(&r.Altered, where+" "+key)
 				bad[key] = true
 			}
 		}
@@ -192,7 +193,7 @@ func (r *AuditReport) scan(ctx context.Context, cl *clientv3.Client, w *Writer, 
 		for seq, rev := range l {
 			if rev != 0 && !seen[client][seq] {
 				key := w.key(client, seq)
-				r.find(&r.Lost, where+" "+key)
+				r.addFinding(&r.Lost, where+" "+key)
 				bad[key] = true
 			}
 		}
@@ -200,9 +201,9 @@ func (r *AuditReport) scan(ctx context.Context, cl *clientv3.Client, w *Writer, 
 	return nil
 }
 
-func (r *AuditReport) find(list *[]string, what string) {
+func (r *AuditReport) addFinding(list *[]string, what string) {
 	r.Findings++
-	if len(*list) < namedKeys {
+	if len(*list) < maxListedKeys {
 		*list = append(*list, what)
 	}
 }
@@ -213,7 +214,7 @@ func (w *Writer) wrote(client, seq int) bool {
 	return seq < len(w.log[client])
 }
 
-// memberList is the member's list in one line, and what is wrong with it.
+// memberList returns a member's view of the member list as one line, and what is wrong with it.
 func memberList(ctx context.Context, cl *clientv3.Client, want int) (list, problem string, err error) {
 	resp, err := cl.MemberList(ctx)
 	if err != nil {

@@ -22,12 +22,11 @@ import (
 // Minors are the etcd release lines that twok is built and tested for.
 var Minors = []string{"3.5", "3.6", "3.7"}
 
-// Oldest are the oldest releases that twok supports, one of each release line, and before them the
-// newest one that it refuses. They are pinned in testing/tools as the newest ones are.
+// Oldest are the newest release that twok refuses, followed by the oldest supported release of each
+// line. They are pinned in testing/tools, like the newest ones.
 var Oldest = []string{"3.5.19", "3.5.20", "3.6.0", "3.7.0"}
 
-// errNoSource: the tools have to be built and the source of twok, which pins
-// them, was not found.
+// errNoSource means that a tool has to be built, but twok's source, which pins it, was not found.
 var errNoSource = errors.New("the source of twok was not found")
 
 // Binaries are the programs of one etcd release.
@@ -43,7 +42,7 @@ func Etcd(ctx context.Context, minor string, log io.Writer) (Binaries, error) {
 		return Binaries{}, fmt.Errorf("etcd %q: no such release is pinned; choose one of %s", minor, strings.Join(Minors, ", "))
 	}
 	path, version, err := Tool{
-		Name: "etcd", Module: "etcd-" + minor, Pins: "go.etcd.io/etcd/server/v3", Package: "go.etcd.io/etcd/server/v3", Ask: "--version",
+		Name: "etcd", Module: "etcd-" + minor, Pins: "go.etcd.io/etcd/server/v3", Package: "go.etcd.io/etcd/server/v3", VersionArgs: "--version",
 	}.Get(ctx, log)
 	return Binaries{Etcd: path, Version: version}, err
 }
@@ -79,22 +78,22 @@ func isRoot(dir string) bool {
 
 // Tool is a program that is built from a module of testing/tools, which pins its release.
 type Tool struct {
-	Name    string // of the program
-	Module  string // the directory in testing/tools
-	Pins    string // the required module whose version is the tool's
-	Package string // that is built
-	Ldflags string // for the linker; the version is appended
-	Ask     string // the arguments with which the program tells its version
+	Name        string // of the program
+	Module      string // the directory in testing/tools
+	Pins        string // the required module whose version is the tool's
+	Package     string // that is built
+	Ldflags     string // for the linker; the version is appended
+	VersionArgs string // the arguments that make the program print its version
 }
 
-// place is where the tool is or will be, and the module it comes from.
-func (t Tool) place(ctx context.Context) (version, dir, src string, err error) {
+// locate returns the tool's version, its directory in the cache, and the module that pins it.
+func (t Tool) locate(ctx context.Context) (version, dir, src string, err error) {
 	root, err := Root()
 	if err != nil {
 		return "", "", "", fmt.Errorf("build %s: %w", t.Name, err)
 	}
 	src = filepath.Join(root, "testing", "tools", t.Module)
-	version, key, err := t.key(ctx, src)
+	version, key, err := t.cacheKey(ctx, src)
 	if err != nil {
 		return "", "", "", fmt.Errorf("build %s from %s: %w", t.Name, src, err)
 	}
@@ -105,11 +104,11 @@ func (t Tool) place(ctx context.Context) (version, dir, src string, err error) {
 	return version, filepath.Join(cache, key), src, nil
 }
 
-// Get returns the program's absolute path and its version. It builds the program with the Go
-// toolchain at hand if the cache does not have it, and says so on log. The cache is TWOK_CACHE, else
-// the user's cache directory with "twok" added. After an error the cache is as before.
+// Get returns the program's absolute path and its version. If the cache does not have it, Get
+// builds it with the local Go toolchain and logs that. The cache is TWOK_CACHE, or else "twok" in
+// the user's cache directory. After an error the cache is unchanged.
 func (t Tool) Get(ctx context.Context, log io.Writer) (path, version string, err error) {
-	version, dir, src, err := t.place(ctx)
+	version, dir, src, err := t.locate(ctx)
 	if err != nil {
 		return "", "", err
 	}
@@ -130,7 +129,8 @@ func (t Tool) Get(ctx context.Context, log io.Writer) (path, version string, err
 	return path, version, nil
 }
 
-// install fills dir by way of a directory beside it, once, whoever else asks.
+// install fills a temporary directory and renames it to dir. A lock makes sure that this happens
+// once, however many processes ask.
 func install(ctx context.Context, dir, what string, log io.Writer, complete func() bool, fill func(tmp string) error) error {
 	unlock, err := Lock(ctx, dir+".lock", func() { fmt.Fprintf(log, "%s: another process builds it, waiting\n", what) })
 	if err != nil {
@@ -140,7 +140,7 @@ func install(ctx context.Context, dir, what string, log io.Writer, complete func
 	if complete() {
 		return nil
 	}
-	// What a killed build left; the lock says that nobody works in it.
+	// Remove what a killed build left. We hold the lock, so no other build uses it.
 	left, err := filepath.Glob(dir + ".tmp-*")
 	if err != nil {
 		return err
@@ -162,7 +162,7 @@ func install(ctx context.Context, dir, what string, log io.Writer, complete func
 		return err
 	}
 	if _, err := os.Stat(dir); err == nil {
-		// Incomplete: somebody removed a file. Move it aside, it then belongs to tmp.
+		// dir is incomplete: a file was removed. Move it into tmp, to be deleted below.
 		if err := os.Rename(dir, filepath.Join(tmp, "incomplete")); err != nil {
 			return err
 		}
@@ -173,8 +173,8 @@ func install(ctx context.Context, dir, what string, log io.Writer, complete func
 	return os.RemoveAll(filepath.Join(dir, "incomplete"))
 }
 
-// key is "<version>-<hash>": the hash covers all that decides what is built.
-func (t Tool) key(ctx context.Context, src string) (version, key string, err error) {
+// cacheKey returns "<version>-<hash>". The hash covers every input of the build.
+func (t Tool) cacheKey(ctx context.Context, src string) (version, key string, err error) {
 	h := sha256.New()
 	for _, name := range []string{"go.mod", "go.sum"} {
 		data, err := os.ReadFile(filepath.Join(src, name))
@@ -224,30 +224,30 @@ func (t Tool) build(ctx context.Context, src, dir, tmp, version string, log io.W
 		args = append(args, "-ldflags="+t.Ldflags+version)
 	}
 	cmd := goCommand(ctx, src, append(args, t.Package)...)
-	said := &progress{what: t.Name, log: log, begin: start, told: start}
-	cmd.Stderr = said
+	output := &progress{what: t.Name, log: log, begin: start, lastLogged: start}
+	cmd.Stderr = output
 	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("%s: %w\n%s", strings.Join(cmd.Args, " "), err, bytes.TrimSpace(said.other))
+		return fmt.Errorf("%s: %w\n%s", strings.Join(cmd.Args, " "), err, bytes.TrimSpace(output.other))
 	}
 	fmt.Fprintf(log, "built %s %s in %.0f s\n", t.Name, version, time.Since(start).Seconds())
-	out, err := exec.CommandContext(ctx, path, strings.Fields(t.Ask)...).CombinedOutput()
+	out, err := exec.CommandContext(ctx, path, strings.Fields(t.VersionArgs)...).CombinedOutput()
 	if err != nil {
-		return fmt.Errorf("run %s %s: %w: %s", t.Name, t.Ask, err, bytes.TrimSpace(out))
+		return fmt.Errorf("run %s %s: %w: %s", t.Name, t.VersionArgs, err, bytes.TrimSpace(out))
 	}
 	if !bytes.Contains(out, []byte(version)) {
-		return fmt.Errorf("%s %s does not say that it is %s: %s", t.Name, t.Ask, version, bytes.TrimSpace(out))
+		return fmt.Errorf("%s %s does not say that it is %s: %s", t.Name, t.VersionArgs, version, bytes.TrimSpace(out))
 	}
 	return nil
 }
 
-// progress reads what "go build -v" says, which is a package a line, and tells log every twenty
-// seconds how many packages are done. Lines that are no package are kept: they are errors.
+// progress reads the output of "go build -v", which is one package a line, and logs the number of
+// packages every twenty seconds. It keeps all other lines, because they are errors.
 type progress struct {
-	what        string
-	log         io.Writer
-	begin, told time.Time
-	packages    int
-	rest, other []byte
+	what              string
+	log               io.Writer
+	begin, lastLogged time.Time
+	packages          int
+	rest, other       []byte
 }
 
 func (p *progress) Write(b []byte) (int, error) {
@@ -264,15 +264,15 @@ func (p *progress) Write(b []byte) (int, error) {
 		}
 		p.packages++
 	}
-	if time.Since(p.told) > 20*time.Second {
-		p.told = time.Now()
+	if time.Since(p.lastLogged) > 20*time.Second {
+		p.lastLogged = time.Now()
 		fmt.Fprintf(p.log, "building %s: %d packages in %.0f s\n", p.what, p.packages, time.Since(p.begin).Seconds())
 	}
 	return len(b), nil
 }
 
-// goCommand is a go command on the tool module in dir, with the toolchain at
-// hand: GOTOOLCHAIN=local makes an old one say so instead of fetching another.
+// goCommand returns a go command for the tool module in dir. With GOTOOLCHAIN=local a toolchain
+// that is too old fails instead of downloading another.
 func goCommand(ctx context.Context, dir string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Dir = dir

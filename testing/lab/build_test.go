@@ -34,10 +34,10 @@ func toyTool(t *testing.T) (Tool, string) {
 	t.Setenv("TWOK_TEST_PROGRAM", "") // a toy may be built beside other tests
 	t.Setenv("TWOK_ROOT", root)
 	t.Setenv("TWOK_CACHE", cache)
-	return Tool{Name: "toy", Module: "toy", Pins: "toy.invalid/toy", Package: "toy.invalid/toy/cmd", Ask: "-v"}, cache
+	return Tool{Name: "toy", Module: "toy", Pins: "toy.invalid/toy", Package: "toy.invalid/toy/cmd", VersionArgs: "-v"}, cache
 }
 
-// TestToolIsBuiltOnce by several at the same time, and again only if it is incomplete.
+// Concurrent callers build a tool once. It is built again only if it is incomplete.
 func TestToolIsBuiltOnce(t *testing.T) {
 	toy, cache := toyTool(t)
 	var mu sync.Mutex
@@ -79,7 +79,7 @@ func TestToolIsBuiltOnce(t *testing.T) {
 	}
 }
 
-// TestToolErrors name the operation and the remedy, and leave no half of a tool.
+// Errors name the operation and the remedy, and leave no partial tool in the cache.
 func TestToolErrors(t *testing.T) {
 	toy, cache := toyTool(t)
 	get := func(ctx context.Context) error {
@@ -118,7 +118,7 @@ func TestToolErrors(t *testing.T) {
 	}
 	toy.Pins = "toy.invalid/toy"
 
-	_, key, err := toy.key(t.Context(), filepath.Join(os.Getenv("TWOK_ROOT"), "testing", "tools", "toy"))
+	_, key, err := toy.cacheKey(t.Context(), filepath.Join(os.Getenv("TWOK_ROOT"), "testing", "tools", "toy"))
 	if err != nil {
 		t.Fatal(err)
 	}

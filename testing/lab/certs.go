@@ -24,11 +24,10 @@ import (
 //	expired := ca.Issue("client", lab.ValidFor(-time.Hour))
 //	files, err := ca.TLS(dir) // of a pair, for Config.TLS or Member.TLS
 //
-// What an edit does not change is good for a day, for servers and clients, at 127.0.0.1.
+// Unless an edit changes that, it is valid for a day, for servers and clients, at 127.0.0.1.
 type Certificate struct{ tls.Certificate }
 
-// NewAuthority is a certificate that has signed itself and signs others. A server or a client can
-// use it as it is.
+// NewAuthority returns a self-signed CA certificate. A server or a client can also use it directly.
 func NewAuthority(name string, edit ...func(*x509.Certificate)) Certificate {
 	return Certificate{}.Issue(name, append(edit, func(c *x509.Certificate) {
 		c.IsCA, c.KeyUsage = true, c.KeyUsage|x509.KeyUsageCertSign
@@ -59,12 +58,12 @@ func (c Certificate) Issue(name string, edit ...func(*x509.Certificate)) Certifi
 		x, err = x509.ParseCertificate(der)
 	}
 	if err != nil {
-		panic(err) // an edit made nonsense of it
+		panic(err) // an edit made the template invalid
 	}
 	return Certificate{tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: x}}
 }
 
-// ValidFor is an edit: the certificate ends after d, or did so before now if d is negative.
+// ValidFor is an edit: the certificate expires after d, or has expired if d is negative.
 func ValidFor(d time.Duration) func(*x509.Certificate) {
 	return func(c *x509.Certificate) { c.NotAfter = time.Now().Add(d) }
 }
@@ -79,8 +78,8 @@ func ValidAt(addresses ...string) func(*x509.Certificate) {
 	}
 }
 
-// Client is the configuration of a client that trusts what c has signed, and nothing else. Its own
-// certificates are for a server that asks for one.
+// Client returns the configuration of a client that trusts only what c has signed. own are its
+// client certificates.
 func (c Certificate) Client(own ...Certificate) *tls.Config {
 	cfg := &tls.Config{RootCAs: c.Pool()}
 	for _, x := range own {
@@ -105,8 +104,7 @@ func (c Certificate) PEM() (cert, key []byte) {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Leaf.Raw}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})
 }
 
-// Write writes PATH.crt and PATH.key. It replaces each by a rename, as whoever renews certificates
-// does.
+// Write writes PATH.crt and PATH.key. It replaces each by a rename, as certificate renewers do.
 func (c Certificate) Write(path string) error {
 	cert, key := c.PEM()
 	return errors.Join(Replace(path+".crt", cert), Replace(path+".key", key))
@@ -122,9 +120,9 @@ func (c Certificate) Files(t testing.TB) (cert, key string) {
 	return path + ".crt", path + ".key"
 }
 
-// TLS writes the files of a pair into dir: ca.crt, which stays as it is if it is there, etcd.crt
-// without a common name, and root.crt for the agents and the clients, whose user is root. The edits
-// are of the last two. Called once more it replaces these two: a rotation.
+// TLS writes the files of a pair into dir: ca.crt, unless it exists; etcd.crt, without a common
+// name; and root.crt for the agents and the clients, whose user is root. The edits apply to the
+// last two. A second call replaces those two, which is a rotation.
 func (c Certificate) TLS(dir string, edit ...func(*x509.Certificate)) (*TLS, error) {
 	in := func(name string) string { return filepath.Join(dir, name) }
 	_, err := os.Stat(in("ca.crt"))
@@ -137,7 +135,7 @@ func (c Certificate) TLS(dir string, edit ...func(*x509.Certificate)) (*TLS, err
 	}, errors.Join(err, c.Issue("", edit...).Write(in("etcd")), c.Issue("root", edit...).Write(in("root")))
 }
 
-// Replace writes a file and puts it in the place of path by a rename.
+// Replace replaces the file at path atomically, by a rename.
 func Replace(path string, data []byte) error {
 	return errors.Join(os.WriteFile(path+".new", data, 0o600), os.Rename(path+".new", path))
 }

@@ -43,13 +43,14 @@ var (
 // ArbiterSite is the site of the arbiter in the network.
 const ArbiterSite = "arbiter"
 
-// Sites are the two member sites of a pair. Each is its member's name, too.
+// Sites are the two member sites of a pair. Each member is named after its site.
 var Sites = [2]string{"a", "b"}
 
 // SitesOf are the member sites of a cluster of n members: a, b and so on. Zero means a pair.
 func SitesOf(n int) ([]string, error) {
 	all := []string{"a", "b", "c", "d", "e"}
-	if n = cmp.Or(n, len(Sites)); n < len(Sites) || n > len(all) {
+	n = cmp.Or(n, len(Sites))
+	if n < len(Sites) || n > len(all) {
 		return nil, fmt.Errorf("a cluster of %d members: choose %d to %d", n, len(Sites), len(all))
 	}
 	return all[:n:n], nil
@@ -64,8 +65,8 @@ type Config struct {
 
 	// Members is their number, 2 to 5; zero means a pair. More than two need a Place.
 	Members int
-	// Poll is how often WaitWhole asks. Zero: every 50 ms.
-	Poll time.Duration
+	// PollInterval is how often WaitWhole polls. Zero means 50 ms.
+	PollInterval time.Duration
 	// EtcdOf replaces Etcd at some site (mixed versions).
 	EtcdOf map[string]Binaries
 	// TLS makes etcd's ports https. Nil: plain text.
@@ -80,11 +81,12 @@ type Config struct {
 	// Arbiter is the URL that the agents use. Empty: Start runs the embedded
 	// arbiter from Twok.
 	Arbiter string
-	// Register reads the record for Whole. Nil: Arbiter is an
-	// embedded one without TLS.
+	// Register reads the record for Whole. If it is nil, Arbiter must be an embedded arbiter without
+	// TLS.
 	Register arbiter.Register
-	// CutArbiter leads the agents to the arbiter through the network, so that
-	// Network.Cut("a", ArbiterSite) and back reach it. Not for https; a Place needs none.
+	// CutArbiter routes the agents' connections to the arbiter through Network, so that
+	// Network.Cut("a", ArbiterSite) and its reverse affect them. It does not work with https, and a
+	// Place does not need it.
 	CutArbiter bool
 	// ClaimAfter, HeadStart and Tick of the agents; zero: their defaults.
 	ClaimAfter, HeadStart, Tick time.Duration
@@ -92,9 +94,9 @@ type Config struct {
 	AgentFlags, AgentEnv []string
 }
 
-// Cluster is two to five etcd members and, but in mode Plain, their agents and an arbiter. On
-// loopback, whatever is sent to the other site passes Network; a site's own clients and its agent
-// use the real ports. Package cluster puts each site into a network namespace instead.
+// Cluster is two to five etcd members and, except in mode Plain, their agents and an arbiter. On
+// loopback, all traffic to the other site passes through Network; a site's own clients and its
+// agent use the real ports. Package cluster puts each site into a network namespace instead.
 type Cluster struct {
 	// Network has the sites "a", "b" and ArbiterSite.
 	Network *linkproxy.Network
@@ -109,7 +111,7 @@ type Cluster struct {
 	mu         sync.Mutex
 	register   reader
 	arbiter    *Process
-	arbiterCmd []string // nil: somebody else's arbiter
+	arbiterCmd []string // nil if the cluster does not run its own arbiter
 	closeOnce  sync.Once
 	closeErr   error
 }
@@ -220,7 +222,7 @@ func (c *Cluster) layout(ports []int) error {
 // Members are the names of the member sites.
 func (c *Cluster) Members() []string { return slices.Clone(c.names) }
 
-// Processes are those of the cluster. All of them end with it.
+// Processes returns the cluster's processes. Close kills all of them.
 func (c *Cluster) Processes() *Processes { return c.procs }
 
 // Site returns a member's site.
@@ -232,7 +234,7 @@ func (c *Cluster) Site(name string) *Site {
 	return s
 }
 
-// Other is the site of a pair that name is not.
+// Other returns the other site of a pair.
 func Other(name string) string {
 	if name == Sites[0] {
 		return Sites[1]
@@ -347,7 +349,7 @@ func (c *Cluster) HealLink() {
 	c.Network.Heal(Sites[1], Sites[0])
 }
 
-// Leader is the site whose member leads, by what the members say, as all must.
+// Leader waits until all members name the same leader, and returns its site.
 func (c *Cluster) Leader(ctx context.Context) (string, error) {
 	for {
 		site, err := c.leaderOnce(ctx)

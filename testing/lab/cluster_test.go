@@ -15,8 +15,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
-// patience ends what hangs.
-const patience = 3 * time.Minute
+// waitTimeout only ends a test that hangs.
+const waitTimeout = 3 * time.Minute
 
 func etcdBin(t *testing.T) Binaries {
 	t.Helper()
@@ -27,9 +27,9 @@ func etcdBin(t *testing.T) Binaries {
 	return b
 }
 
-// within is a context that ends after d, or patience.
-func within(t *testing.T, d ...time.Duration) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), append(d, patience)[0])
+// timeoutContext returns a context that expires after d, or else after waitTimeout.
+func timeoutContext(t *testing.T, d ...time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), append(d, waitTimeout)[0])
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -59,7 +59,7 @@ func startPlain(t *testing.T, mode Mode) *Cluster {
 			t.Fatal(err)
 		}
 	}
-	if err := c.WaitServing(within(t)); err != nil {
+	if err := c.WaitServing(timeoutContext(t)); err != nil {
 		t.Fatal(err)
 	}
 	return c
@@ -81,8 +81,8 @@ func await(t *testing.T, what string, ch <-chan time.Time) {
 	t.Helper()
 	select {
 	case <-ch:
-	case <-time.After(patience):
-		t.Fatalf("%s: none within %s", what, patience)
+	case <-time.After(waitTimeout):
+		t.Fatalf("%s: none within %s", what, waitTimeout)
 	}
 }
 
@@ -109,7 +109,7 @@ func TestCutStopsWritesHealResumes(t *testing.T) {
 		await(t, "write after the heal", w.NextAck())
 	}
 	w.Stop()
-	r, err := Audit(within(t), w, c.AuditMembers())
+	r, err := Audit(timeoutContext(t), w, c.AuditMembers())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,7 +130,7 @@ func TestAuditWhileWriting(t *testing.T) {
 	defer w.Stop()
 	for range 3 {
 		await(t, "write", w.NextAck())
-		r, err := Audit(within(t), w, c.AuditMembers())
+		r, err := Audit(timeoutContext(t), w, c.AuditMembers())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -140,8 +140,8 @@ func TestAuditWhileWriting(t *testing.T) {
 	}
 }
 
-// TestAuditBites: what is done behind the audit's back is reported.
-func TestAuditBites(t *testing.T) {
+// The audit reports writes and membership changes that bypassed the writer.
+func TestAuditDetectsTampering(t *testing.T) {
 	long(t)
 	c := startPlain(t, Plain)
 	w := startWriter(t, c)
@@ -154,7 +154,7 @@ func TestAuditBites(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	ctx := within(t)
+	ctx := timeoutContext(t)
 	audit := func() AuditReport {
 		t.Helper()
 		r, err := Audit(ctx, w, c.AuditMembers())
@@ -220,8 +220,8 @@ func TestAuditBites(t *testing.T) {
 	}
 }
 
-// TestAuditHashesBite: two members of different clusters have different key spaces.
-func TestAuditHashesBite(t *testing.T) {
+// Members of different clusters have different key spaces, and the audit reports that.
+func TestAuditDetectsDifferentHashes(t *testing.T) {
 	long(t)
 	one, two := startPlain(t, Plain), startPlain(t, Plain)
 	w := startWriter(t, one)
@@ -238,7 +238,7 @@ func TestAuditHashesBite(t *testing.T) {
 		}
 	}
 	members := []AuditMember{one.AuditMembers()[0], two.AuditMembers()[1]}
-	r, err := Audit(within(t), w, members)
+	r, err := Audit(timeoutContext(t), w, members)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -257,7 +257,7 @@ func TestAuditThatCannotReadIsAnError(t *testing.T) {
 	if err := c.Site("b").Kill(); err != nil {
 		t.Fatal(err)
 	}
-	if r, err := Audit(within(t, 3*time.Second), w, c.AuditMembers()); err == nil {
+	if r, err := Audit(timeoutContext(t, 3*time.Second), w, c.AuditMembers()); err == nil {
 		t.Errorf("no error but %s", r)
 	}
 }
@@ -288,7 +288,7 @@ func TestExternalRestarter(t *testing.T) {
 	if err := s.StartEtcd(); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.WaitServing(within(t)); err != nil {
+	if err := c.WaitServing(timeoutContext(t)); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.Close(); err != nil {
@@ -301,7 +301,7 @@ func TestExternalRestarter(t *testing.T) {
 
 func waitPID(t *testing.T, s *Site, ok func(int) bool) int {
 	t.Helper()
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		pid, err := s.EtcdPID()
 		if err != nil {
 			t.Fatal(err)
@@ -310,12 +310,12 @@ func waitPID(t *testing.T, s *Site, ok func(int) bool) int {
 			return pid
 		}
 	}
-	t.Fatalf("no such process within %s", patience)
+	t.Fatalf("no such process within %s", waitTimeout)
 	return 0
 }
 
-// KillEtcd of an etcd that is already on its way out, when /proc shows no environment of it any more,
-// waits for its end too: StartEtcd starts a new one then.
+// An etcd that is already exiting has no environment in /proc any more. KillEtcd still waits for
+// it, so that StartEtcd starts a new one.
 func TestKillOfWhatEndsByItself(t *testing.T) {
 	long(t)
 	for _, mode := range []Mode{Plain, External} {
@@ -340,7 +340,7 @@ func TestKillOfWhatEndsByItself(t *testing.T) {
 				if err := s.StartEtcd(); err != nil {
 					t.Fatal(err)
 				}
-				if err := s.WaitServing(within(t)); err != nil {
+				if err := s.WaitServing(timeoutContext(t)); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -348,7 +348,7 @@ func TestKillOfWhatEndsByItself(t *testing.T) {
 	}
 }
 
-// An etcd that was started, and does not run its program yet, is ended too.
+// KillEtcd also kills an etcd that was forked and has not called exec yet.
 func TestKillOfWhatStarts(t *testing.T) {
 	long(t)
 	s := startPlain(t, Plain).Site("a")
@@ -365,20 +365,20 @@ func TestKillOfWhatStarts(t *testing.T) {
 func TestLeaderAndKill(t *testing.T) {
 	long(t)
 	c := startPlain(t, Plain)
-	leader, err := c.Leader(within(t))
+	leader, err := c.Leader(timeoutContext(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := c.Site(leader).Kill(); err != nil {
 		t.Fatal(err)
 	}
-	if other, err := c.Leader(within(t, time.Second)); err == nil {
+	if other, err := c.Leader(timeoutContext(t, time.Second)); err == nil {
 		t.Errorf("with %s dead the leader is %s", leader, other)
 	}
 	if err := c.Site(leader).Start(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Leader(within(t)); err != nil {
+	if _, err := c.Leader(timeoutContext(t)); err != nil {
 		t.Error(err)
 	}
 }
@@ -418,7 +418,7 @@ func TestGuard(t *testing.T) {
 		t.Fatal(err)
 	}
 	var p Processes
-	for end := time.Now().Add(patience); p.id == "" && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); p.id == "" && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		if id, err := os.ReadFile(dir + "/id"); err == nil {
 			p.id = string(id)
 		}
@@ -430,7 +430,7 @@ func TestGuard(t *testing.T) {
 	cmd.Process.Kill()
 	cmd.Wait()
 	var pids []int
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		var err error
 		if pids, err = p.Marked(""); err != nil {
 			t.Fatal(err)

@@ -81,7 +81,7 @@ func (p prebuilt) get(ctx context.Context, log io.Writer, program string) (strin
 		if !filepath.IsAbs(dir) {
 			return "", fmt.Errorf("%s=%s: give an absolute path", p.variable, dir)
 		}
-		if lacks := p.lacking(dir); len(lacks) > 0 {
+		if lacks := p.missing(dir); len(lacks) > 0 {
 			return "", fmt.Errorf("%s=%s lacks %s; put them there, or unset the variable",
 				p.variable, dir, strings.Join(lacks, ", "))
 		}
@@ -93,7 +93,7 @@ func (p prebuilt) get(ctx context.Context, log io.Writer, program string) (strin
 	}
 	dir := filepath.Join(cache, p.version)
 	bin := filepath.Join(dir, "env", "bin")
-	complete := func() bool { return len(p.lacking(bin)) == 0 }
+	complete := func() bool { return len(p.missing(bin)) == 0 }
 	if !complete() {
 		fill := func(tmp string) error { return p.fill(ctx, tmp, dir, log) }
 		if err := install(ctx, dir, p.name, log, complete, fill); err != nil {
@@ -103,8 +103,8 @@ func (p prebuilt) get(ctx context.Context, log io.Writer, program string) (strin
 	return filepath.Join(bin, program), nil
 }
 
-// lacking are the programs that are not in dir.
-func (p prebuilt) lacking(dir string) []string {
+// missing returns the programs that are not in dir.
+func (p prebuilt) missing(dir string) []string {
 	return slices.DeleteFunc(slices.Clone(p.programs), func(name string) bool {
 		return isProgram(filepath.Join(dir, name))
 	})
@@ -129,7 +129,7 @@ func (p prebuilt) fill(ctx context.Context, tmp, dir string, log io.Writer) erro
 	if _, err := command(ctx, tmp, argv...); err != nil {
 		return fmt.Errorf("%w\nwithout conda-forge, %s", err, otherwise)
 	}
-	if lacks := p.lacking(filepath.Join(env, "bin")); len(lacks) > 0 {
+	if lacks := p.missing(filepath.Join(env, "bin")); len(lacks) > 0 {
 		return fmt.Errorf("the packages lack %s; %s", strings.Join(lacks, ", "), otherwise)
 	}
 	return os.RemoveAll(downloads)

@@ -5,11 +5,11 @@ import (
 	"fmt"
 )
 
-// CutKind is a way to take the two sites apart.
+// CutKind is a way to separate the two sites: a network partition or a kill.
 type CutKind string
 
-// The kinds. A kill ends the site's agent and etcd together and its heal starts
-// both; a one-way cut stalls what is sent towards that site, etcd's and the agent's.
+// The kinds. A kill ends the site's agent and etcd together, and Heal starts both. A one-way cut
+// stalls all traffic towards that site, both etcd's and the agent's.
 const (
 	CutLink             CutKind = "link"
 	CutKillLeader       CutKind = "kill-leader"
@@ -22,7 +22,7 @@ const (
 // CutKinds are all of them.
 var CutKinds = []CutKind{CutLink, CutKillLeader, CutKillFollower, CutOneWayToLeader, CutOneWayToFollower, CutRestartBoth}
 
-// Claims says whether the cut leaves one member that has to claim.
+// Claims says whether a member has to claim after this cut.
 func (k CutKind) Claims() bool { return k != CutRestartBoth }
 
 // Cut makes the cut; leader is the site that leads now.
@@ -47,7 +47,7 @@ func (c *Cluster) Cut(k CutKind, leader string) error {
 	return nil
 }
 
-// Heal undoes any cut: the link is whole and everything runs.
+// Heal undoes any cut: it restores the link and starts every process.
 func (c *Cluster) Heal() error {
 	c.HealLink()
 	return errors.Join(c.sites[Sites[0]].Start(), c.sites[Sites[1]].Start())

@@ -55,7 +55,7 @@ func DataSet(ctx context.Context, minor string, keys int, log io.Writer) (string
 	return db, nil
 }
 
-// fillDatabase leaves dir/db, which an etcd of its own has written.
+// fillDatabase starts a temporary etcd, fills it, and leaves its database as dir/db.
 func fillDatabase(ctx context.Context, bin Binaries, dir string, keys int) (err error) {
 	ports, err := Ports(2)
 	if err != nil {

@@ -16,9 +16,9 @@ import (
 	"strings"
 )
 
-// Lighttpd returns the path of a script that becomes lighttpd with its modules for
-// WebDAV and TLS, from the packages of the Debian that this runs on. They are unpacked
-// in the cache, as Etcd is built there; nothing is installed and no root is needed.
+// Lighttpd returns the path of a script that execs lighttpd with its WebDAV and TLS modules, from
+// the packages of this machine's Debian release. They are unpacked into the tool cache, so nothing
+// is installed and root is not needed.
 func Lighttpd(ctx context.Context, log io.Writer) (string, error) {
 	return debian{
 		name: "lighttpd", packages: []string{"lighttpd", "lighttpd-mod-openssl", "lighttpd-mod-webdav"},
@@ -26,19 +26,19 @@ func Lighttpd(ctx context.Context, log io.Writer) (string, error) {
 	}.get(ctx, log)
 }
 
-// Nginx returns the path of a script that becomes nginx, as Lighttpd does.
+// Nginx returns the path of a script that execs nginx, as Lighttpd does.
 func Nginx(ctx context.Context, log io.Writer) (string, error) {
 	return debian{name: "nginx", packages: []string{"nginx"}}.get(ctx, log)
 }
 
-// HAProxy returns the path of a script that becomes HAProxy, as Lighttpd does.
+// HAProxy returns the path of a script that execs HAProxy, as Lighttpd does.
 func HAProxy(ctx context.Context, log io.Writer) (string, error) {
 	return debian{name: "haproxy", packages: []string{"haproxy"}}.get(ctx, log)
 }
 
-// Prometheus returns the path of a script that becomes Prometheus, as Lighttpd does.
+// Prometheus returns the path of a script that execs Prometheus, as Lighttpd does.
 func Prometheus(ctx context.Context, log io.Writer) (string, error) {
-	return debian{name: "prometheus", packages: []string{"prometheus"}, path: "usr/bin/prometheus", ask: "--version"}.get(ctx, log)
+	return debian{name: "prometheus", packages: []string{"prometheus"}, path: "usr/bin/prometheus", versionFlag: "--version"}.get(ctx, log)
 }
 
 // Promtool returns the path of the promtool that comes with Prometheus.
@@ -47,7 +47,7 @@ func Promtool(ctx context.Context, log io.Writer) (string, error) {
 	return filepath.Join(filepath.Dir(bin), "root", "usr", "bin", "promtool"), err
 }
 
-// Containerd returns the path of a script that becomes containerd, as Lighttpd does. The directory
+// Containerd returns the path of a script that execs containerd, as Lighttpd does. The directory
 // "root" beside it also has ctr, its shims, runc, CNI's plugins, and catatonit for pause
 // containers.
 func Containerd(ctx context.Context, log io.Writer) (string, error) {
@@ -57,21 +57,21 @@ func Containerd(ctx context.Context, log io.Writer) (string, error) {
 	}.get(ctx, log)
 }
 
-// tools are programs that a machine may lack: where they are in Debian's packages, and how they
-// tell their version.
+// tools are programs that a machine may lack, with their paths in Debian's packages and the flags
+// that print their versions.
 var tools = map[string]debian{
 	"nft":     {name: "nft", packages: []string{"nftables"}},
-	"ip":      {name: "ip", packages: []string{"iproute2"}, path: "bin/ip", ask: "-V"},
-	"strace":  {name: "strace", packages: []string{"strace"}, path: "usr/bin/strace", ask: "-V"},
-	"rpm":     {name: "rpm", packages: []string{"rpm", "rpm-common"}, path: "usr/bin/rpm", args: `--rcfile "$root/usr/lib/rpm/rpmrc"`, ask: "--version"},
-	"zsh":     {name: "zsh", packages: []string{"zsh", "zsh-common"}, path: "bin/zsh", ask: "--version"},
-	"fish":    {name: "fish", packages: []string{"fish", "fish-common"}, path: "usr/bin/fish", ask: "--version"},
-	"buildah": {name: "buildah", packages: []string{"buildah"}, path: "usr/bin/buildah", ask: "-v"},
+	"ip":      {name: "ip", packages: []string{"iproute2"}, path: "bin/ip", versionFlag: "-V"},
+	"strace":  {name: "strace", packages: []string{"strace"}, path: "usr/bin/strace", versionFlag: "-V"},
+	"rpm":     {name: "rpm", packages: []string{"rpm", "rpm-common"}, path: "usr/bin/rpm", args: `--rcfile "$root/usr/lib/rpm/rpmrc"`, versionFlag: "--version"},
+	"zsh":     {name: "zsh", packages: []string{"zsh", "zsh-common"}, path: "bin/zsh", versionFlag: "--version"},
+	"fish":    {name: "fish", packages: []string{"fish", "fish-common"}, path: "usr/bin/fish", versionFlag: "--version"},
+	"buildah": {name: "buildah", packages: []string{"buildah"}, path: "usr/bin/buildah", versionFlag: "-v"},
 }
 
-// OnPath sees to it that this process and its children find these programs (nft, ip, strace,
-// buildah): those that the machine lacks come from Debian packages, as Lighttpd does, and are put at
-// the end of PATH.
+// OnPath makes sure that this process and its children find these programs (nft, ip, strace,
+// buildah). Those that the machine lacks are unpacked from Debian packages, like Lighttpd, and
+// appended to PATH.
 func OnPath(ctx context.Context, log io.Writer, names ...string) error {
 	for _, name := range names {
 		if _, err := exec.LookPath(name); err == nil {
@@ -94,11 +94,11 @@ func OnPath(ctx context.Context, log io.Writer, names ...string) error {
 
 // debian is a program in Debian packages.
 type debian struct {
-	name     string
-	packages []string
-	args     string // that it always gets; $root is where the packages are
-	path     string // in the packages; usr/sbin/NAME
-	ask      string // the flag for its version; -v
+	name        string
+	packages    []string
+	args        string // always passed; $root is the directory of the unpacked packages
+	path        string // within the packages; default usr/sbin/NAME
+	versionFlag string // prints the version; default -v
 }
 
 func (d debian) file() string {
@@ -108,7 +108,7 @@ func (d debian) file() string {
 	return "usr/sbin/" + d.name
 }
 
-// script runs the program out of root beside it. exec keeps the process ID.
+// script runs the program from the directory "root" beside it. exec keeps the process ID.
 const script = `#!/bin/sh
 root=${0%%/*}/root
 %sexec "$root/%s" %s "$@"
@@ -157,13 +157,13 @@ func (d debian) fill(ctx context.Context, tmp, dir string, log io.Writer) error 
 	}
 	err := d.download(ctx, debs, nil)
 	if err != nil && ctx.Err() == nil {
-		// The machine's package lists are missing or old; a user may have lists of their own.
+		// The machine's package lists are missing or stale. Private lists need no root.
 		apt := filepath.Join(tmp, "apt")
 		if err := os.MkdirAll(filepath.Join(apt, "lists", "partial"), 0o755); err != nil {
 			return err
 		}
 		own := []string{"-o", "Dir::State::Lists=" + filepath.Join(apt, "lists"), "-o", "Dir::Cache=" + apt}
-		fmt.Fprintln(log, "the package lists of this machine do not serve; getting own ones")
+		fmt.Fprintln(log, "the package lists of this machine are missing or stale; downloading private ones")
 		if _, uerr := command(ctx, debs, append([]string{"apt-get", "-q"}, append(own, "update")...)...); uerr != nil {
 			return errors.Join(err, uerr)
 		}
@@ -205,11 +205,11 @@ func (d debian) fill(ctx context.Context, tmp, dir string, log io.Writer) error 
 	if err := os.WriteFile(bin, fmt.Appendf(nil, script, env, d.file(), d.args), 0o755); err != nil {
 		return err
 	}
-	ask := d.ask
-	if ask == "" {
-		ask = "-v"
+	versionFlag := d.versionFlag
+	if versionFlag == "" {
+		versionFlag = "-v"
 	}
-	out, err := command(ctx, tmp, bin, ask)
+	out, err := command(ctx, tmp, bin, versionFlag)
 	if err == nil {
 		line, _, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
 		fmt.Fprintln(log, line)
@@ -217,8 +217,7 @@ func (d debian) fill(ctx context.Context, tmp, dir string, log io.Writer) error 
 	return err
 }
 
-// download gets the packages, and of the libraries they depend on those that this
-// machine does not have, into debs.
+// download fetches into debs the packages, and the libraries that they need and this machine lacks.
 func (d debian) download(ctx context.Context, debs string, opts []string) error {
 	get := slices.Clone(d.packages)
 	for i := 0; i < len(get); i++ {
@@ -241,7 +240,7 @@ func (d debian) download(ctx context.Context, debs string, opts []string) error 
 	return err
 }
 
-// command runs a program in dir and returns what it prints; an error has it too.
+// command runs a program in dir and returns its output. An error includes the output.
 func command(ctx context.Context, dir string, argv ...string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), "LC_ALL=C")

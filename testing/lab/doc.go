@@ -1,5 +1,5 @@
-// Package lab is the laboratory of the tests: real etcds, real pairs under real agents, real stores.
-// Any test may import it, and nothing else does, but for the programs below testing/.
+// Package lab provides the tests' fixtures: real etcds, real pairs under real agents, and real
+// stores. Only tests and the programs below testing/ may import it.
 //
 // A pair with its agents, an arbiter, clients that write, and the audit:
 //
@@ -20,10 +20,10 @@
 // [NewNode] is a member that the test starts and ends itself. [StartStore] is an arbiter store,
 // [StartKubernetes] an API server, [StartLighttpd] a web server. [Twok] is the program itself.
 //
-// How long anything takes decides nothing: [Patience] ends only what hangs. A test that needs
-// something to have happened waits for that, with [Until] or [Eventually], and never for a time.
+// No result depends on timing: [Patience] only ends a test that hangs. A test that needs something
+// to have happened waits for it with [Until] or [Eventually], and never sleeps instead.
 //
-// What holds:
+// Invariants:
 //
 //  1. A tool's cache directory appears at once and complete, by a rename, or
 //     not at all; several processes may ask for it at the same time.

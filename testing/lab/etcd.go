@@ -16,7 +16,7 @@ import (
 )
 
 // Member is one etcd member as its command line describes it. Everything in this repository that
-// starts an etcd gets the command line here.
+// starts an etcd builds the command line here.
 type Member struct {
 	Program string // the path of etcd
 	Name    string
@@ -26,11 +26,11 @@ type Member struct {
 	// What it advertises; empty: where it listens.
 	AdvertisedClientURL, AdvertisedPeerURL string
 
-	Initial []Member // the cluster that it starts in; empty: this member alone
+	Initial []Member // the initial cluster; empty: this member alone
 	Joins   bool     // the cluster exists already
 	Timing  Timing
 	TLS     *TLS
-	Flags   []string // added at the end; of a flag that is given twice etcd takes the second
+	Flags   []string // appended; if a flag is given twice, etcd takes the last
 }
 
 func (m Member) advertised() (client, peer string) {
@@ -72,8 +72,8 @@ func (m Member) Command(more ...string) []string {
 	return append(append(append(args, m.TLS.etcdFlags()...), m.Flags...), more...)
 }
 
-// Dial returns a client of one endpoint that notices within a tenth of a second when the member is
-// back. The caller closes it.
+// Dial returns a client of one endpoint that reconnects within 100 ms when the member is back. The
+// caller closes it.
 func Dial(endpoint string, cfg *tls.Config) (*clientv3.Client, error) {
 	return DialWith(nil, endpoint, cfg)
 }
@@ -94,7 +94,7 @@ func DialWith(dial Dialer, endpoint string, cfg *tls.Config) (*clientv3.Client, 
 }
 
 // WaitServing waits until the member answers a linearizable read. If x is not nil it is the
-// member's process, and its end is an error.
+// member's process, and its exit is an error.
 func WaitServing(ctx context.Context, cl *clientv3.Client, x *Process) error {
 	for {
 		try, cancel := context.WithTimeout(ctx, time.Second)

@@ -51,7 +51,7 @@ func (s *Site) Health(ctx context.Context) (Health, error) {
 		return h, err
 	}
 	defer resp.Body.Close()
-	// The status may say "not armed"; the body says it in any case.
+	// The HTTP status may signal "not armed". The body has the details in either case.
 	data, err := io.ReadAll(resp.Body)
 	if err != nil {
 		return h, err
@@ -62,10 +62,10 @@ func (s *Site) Health(ctx context.Context) (Health, error) {
 	return h, nil
 }
 
-// errNotWhole: the pair is not whole (yet); the error says what is missing.
+// errNotWhole means that the pair is not whole yet. The wrapping error says what is missing.
 var errNotWhole = errors.New("the pair is not whole")
 
-// ErrAgentEnded: an agent ended by itself, which none should.
+// ErrAgentEnded means that an agent exited by itself, which must never happen.
 var ErrAgentEnded = errors.New("an agent ended")
 
 // Record reads the pair's record.
@@ -113,11 +113,10 @@ func (u embedded) Read(ctx context.Context) ([]byte, arbiter.Version, error) {
 	return data, arbiter.At(resp.Header.Get("ETag")), nil
 }
 
-// Whole is nil if the pair is whole as everybody sees it: both agents are armed
-// at the record's generation, the record has the whole note of that generation for
-// the two members, and both members name one leader of the two. It returns the
-// record. Every other error than errNotWhole means the question had no answer,
-// which is not whole either.
+// Whole returns the record if everybody sees the pair as whole: both agents are armed at the
+// record's generation, the record notes that these two members are whole in that generation, and
+// exactly one of the members leads. An error other than errNotWhole means that this could not be
+// determined, which does not count as whole either.
 func (c *Cluster) Whole(ctx context.Context) (arbiter.Record, error) {
 	not := func(format string, args ...any) (arbiter.Record, error) {
 		return arbiter.Record{}, fmt.Errorf("%w: %s", errNotWhole, fmt.Sprintf(format, args...))
@@ -163,8 +162,8 @@ func (c *Cluster) Whole(ctx context.Context) (arbiter.Record, error) {
 	return rec, nil
 }
 
-// WaitWhole waits until Whole holds, or an agent ended by itself. progress, if not nil, gets what is missing
-// whenever that changes.
+// WaitWhole waits until Whole succeeds or an agent has exited by itself. If progress is not nil, it
+// is called with what is missing whenever that changes.
 func (c *Cluster) WaitWhole(ctx context.Context, progress func(string)) (arbiter.Record, error) {
 	last := ""
 	for {
@@ -184,7 +183,7 @@ func (c *Cluster) WaitWhole(ctx context.Context, progress func(string)) (arbiter
 		select {
 		case <-ctx.Done():
 			return rec, fmt.Errorf("%w: %w", ctx.Err(), err)
-		case <-time.After(cmp.Or(c.cfg.Poll, 50*time.Millisecond)):
+		case <-time.After(cmp.Or(c.cfg.PollInterval, 50*time.Millisecond)):
 		}
 	}
 }

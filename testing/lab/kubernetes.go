@@ -13,21 +13,20 @@ import (
 	"time"
 )
 
-// Kubernetes is a real kube-apiserver on loopback, with RBAC and the namespace "twok":
-// an arbiter store, or with the pair's etcd behind it a mistake.
+// Kubernetes is a real kube-apiserver on loopback, with RBAC and the namespace "twok". It serves as
+// an arbiter store or, when backed by the pair's own etcd, as a misconfiguration.
 type Kubernetes struct {
 	server
 
 	// URL of the record "pair", for --arbiter.
 	URL string
-	// Env is what a process needs besides: KUBECONFIG, for an administrator.
+	// Env is the environment that a client needs: KUBECONFIG, for an administrator.
 	Env []string
-	// TokenFile is read by whoever uses that kubeconfig, Token what it holds at first.
+	// TokenFile is the token file that this kubeconfig names. Token is its initial content.
 	TokenFile, Token string
-	// Cert is the apiserver's certificate, which has signed itself. Its key signs the tokens of
-	// service accounts, too.
+	// Cert is the apiserver's self-signed certificate. Its key also signs service account tokens.
 	Cert Certificate
-	// Etcd is the apiserver's own; nil if it uses somebody else's.
+	// Etcd is the apiserver's own etcd. It is nil if the apiserver uses an existing one.
 	Etcd *Store
 
 	base string
@@ -41,9 +40,9 @@ func WantKubernetes(t testing.TB) {
 	}
 }
 
-// StartKubernetes starts an apiserver with its files in dir, which is created if
-// needed, on the etcd with this client URL, or on one of its own if it is empty. Tools that are
-// missing are built or installed, which log tells.
+// StartKubernetes starts an apiserver with its files in dir, which is created if needed. It uses
+// the etcd at this client URL, or starts its own if the URL is empty. Missing tools are built or
+// installed, with progress on log.
 func StartKubernetes(ctx context.Context, dir, etcd string, log io.Writer, flags ...string) (k *Kubernetes, err error) {
 	fail := func(err error) (*Kubernetes, error) {
 		return nil, fmt.Errorf("start a kube-apiserver in %s: %w", dir, err)
@@ -91,13 +90,13 @@ users: [{name: admin, user: {tokenFile: %q}}]
 		}
 		etcd = "http://" + k.Etcd.Addr
 	}
-	k.server = server{what: "the apiserver", site: "kube-apiserver", Log: in("apiserver.log"), ready: k.base + "/readyz", ok: true, argv: append([]string{
+	k.server = server{what: "the apiserver", site: "kube-apiserver", Log: in("apiserver.log"), readyURL: k.base + "/readyz", needsOK: true, argv: append([]string{
 		bin, "--etcd-servers", etcd, "--bind-address", "127.0.0.1", "--secure-port", fmt.Sprint(ports[0]), "--advertise-address", "127.0.0.1",
 		"--endpoint-reconciler-type", "none", "--tls-cert-file", in("server.crt"), "--tls-private-key-file", in("server.key"), "--cert-dir", dir,
 		"--authorization-mode", "Node,RBAC", "--token-auth-file", in("tokens.csv"), "--service-cluster-ip-range", "10.0.0.0/24",
 		"--service-account-issuer", "https://kubernetes.invalid", "--service-account-key-file", in("server.crt"), "--service-account-signing-key-file", in("server.key"),
 	}, flags...)}
-	err = k.first(ctx, nil)
+	err = k.launch(ctx, nil)
 	if err == nil {
 		// It is there already if the etcd was used before.
 		var code int

@@ -10,9 +10,9 @@ import (
 	"strings"
 )
 
-// Via writes a kubeconfig to file that leads to the apiserver through what link returns for its
-// address, with the token in tokenFile, and returns what a process needs in its environment. It is
-// ArbiterVia for a URL that names no address.
+// Via writes to file a kubeconfig that uses the token in tokenFile, and the address that link
+// returns for the apiserver's. It returns the environment that a client needs. It is the
+// counterpart of ArbiterVia for a URL that names no address.
 func (k *Kubernetes) Via(file, tokenFile string, link func(target string) (string, error)) (env []string, err error) {
 	addr, err := link(strings.TrimPrefix(k.base, "https://"))
 	if err != nil {
@@ -102,7 +102,7 @@ func (k *Kubernetes) ServiceAccountToken(ctx context.Context, account string) (s
 	return out.Status.Token, nil
 }
 
-// CA is the authority of the apiserver's certificate, in PEM.
+// CA returns the CA of the apiserver's certificate, in PEM.
 func (k *Kubernetes) CA() ([]byte, error) {
 	cert, _ := k.Cert.PEM()
 	return cert, nil

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Blocked counts the requests for the flock of a file that sleep in the kernel.
+// Blocked counts the callers that are blocked waiting for the flock of a file.
 func Blocked(t testing.TB, path string) int {
 	t.Helper()
 	var st unix.Stat_t

@@ -10,9 +10,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// AddMember adds a member, as a learner or as a voter, and returns its ID. Like RemoveMember and
-// PromoteMember it goes on until that is so, also if an answer is lost. etcd takes it without waiting
-// for five seconds if its flags have --strict-reconfig-check=false.
+// AddMember adds a learner or a voter, and returns its ID. Like RemoveMember and PromoteMember it
+// retries until the change is made, even if a response is lost. etcd accepts it without the usual
+// wait of five seconds if it has --strict-reconfig-check=false.
 func AddMember(t testing.TB, c *clientv3.Client, peerURL string, learner bool) (id uint64) {
 	t.Helper()
 	add := c.MemberAdd
@@ -58,8 +58,8 @@ func PromoteMember(t testing.TB, c *clientv3.Client, id uint64) {
 	Eventually(t, "promote a learner", func(ctx context.Context) error { return TryPromote(ctx, c, id) })
 }
 
-// TryPromote is one attempt of PromoteMember. Before it, it writes: a leader without anything to send
-// does not learn that the learner has caught up.
+// TryPromote is one attempt of PromoteMember. It writes first, because a leader with nothing to
+// send does not learn that the learner has caught up.
 func TryPromote(ctx context.Context, c *clientv3.Client, id uint64) error {
 	if _, err := c.Put(ctx, "nudge", "x"); err != nil {
 		return err

@@ -12,13 +12,13 @@ import (
 	"testing"
 )
 
-// Name is a host name that only the laboratory's name server knows.
+// Name is a host name that only the lab's name server knows.
 type Name struct {
 	Host string
 
 	mu       sync.Mutex
 	addrs    []netip.Addr
-	held     chan struct{} // closed when questions are answered again; nil: they are
+	held     chan struct{} // non-nil while queries are held; Release closes it
 	answered int
 }
 
@@ -27,7 +27,7 @@ var (
 	nameCount  atomic.Int64
 )
 
-// ownResolver starts the name server of this process, and lets net.DefaultResolver ask no other.
+// ownResolver starts this process's name server, and points net.DefaultResolver at it alone.
 var ownResolver = sync.OnceValue(func() error {
 	server, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
@@ -40,8 +40,8 @@ var ownResolver = sync.OnceValue(func() error {
 	return nil
 })
 
-// NewName returns a new name with these IPv4 addresses; without any there is no such host. From the
-// first call on, this process asks no name server but the laboratory's, on loopback.
+// NewName returns a new name with these IPv4 addresses; without any, the name does not resolve.
+// From the first call on, this process queries only the lab's name server, on loopback.
 func NewName(t testing.TB, addrs ...string) *Name {
 	t.Helper()
 	if err := ownResolver(); err != nil {
@@ -69,7 +69,7 @@ func (n *Name) Point(addrs ...string) {
 	}
 }
 
-// Hold leaves questions for this name without an answer, until Release.
+// Hold leaves queries for this name unanswered until Release.
 func (n *Name) Hold() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -78,7 +78,7 @@ func (n *Name) Hold() {
 	}
 }
 
-// Release answers the questions that wait, and those that come.
+// Release answers the held queries, and all later ones.
 func (n *Name) Release() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -95,7 +95,7 @@ func (n *Name) Answered() int {
 	return n.answered
 }
 
-// ServeNames answers DNS questions until the socket is closed.
+// ServeNames answers DNS queries until the socket is closed.
 func ServeNames(server net.PacketConn) {
 	for {
 		query := make([]byte, 1500)

@@ -27,7 +27,7 @@ func Binary(t testing.TB, minor string) string {
 	return b.Etcd
 }
 
-var binaries sync.Map // by release line: each look at the cache asks the go command for its version
+var binaries sync.Map // paths by release line, because each cache lookup runs the go command
 
 // Versions are the release lines that a test runs on: all of them, or with -short the newest.
 func Versions() []string {
@@ -45,14 +45,14 @@ func Long(t testing.TB) {
 	}
 }
 
-// Missing ends a test for which this machine lacks something; cure says what to install. The test
+// Missing ends a test whose prerequisite this machine lacks; remedy says what to install. The test
 // fails in `make gate` and `make check-all`, which set TWOK_GATE. Elsewhere it is skipped.
-func Missing(t testing.TB, cure string) {
+func Missing(t testing.TB, remedy string) {
 	t.Helper()
 	if os.Getenv("TWOK_GATE") != "" {
-		t.Fatal(cure)
+		t.Fatal(remedy)
 	}
-	t.Skip(cure)
+	t.Skip(remedy)
 }
 
 // EachVersion runs f in a subtest for each of Versions.
@@ -62,7 +62,7 @@ func EachVersion(t *testing.T, f func(t *testing.T, minor string)) {
 	}
 }
 
-// FreeAddress is HOST:PORT on loopback where nobody listens. It belongs to this process until that ends.
+// FreeAddress returns an unused HOST:PORT on loopback. It is reserved until this process exits.
 func FreeAddress(t testing.TB) string {
 	t.Helper()
 	ports, err := Ports(1)
@@ -80,7 +80,7 @@ type Node struct {
 
 	t       testing.TB
 	procs   *Processes
-	started *[]*Process // of At's nodes, too
+	started *[]*Process // shared with the copies that At returns
 }
 
 // NewNode is the only member of a new cluster. It does not run yet.
@@ -93,7 +93,7 @@ func NewNode(t testing.TB, minor string, flags ...string) *Node {
 func NewNodes(t testing.TB, minor string, n int, flags ...string) []*Node {
 	t.Helper()
 	bin := Binary(t, minor)
-	root := t.TempDir() // before the processes: what is asked for first is cleaned up last
+	root := t.TempDir() // before the processes, because cleanups run in reverse order
 	ports, err := Ports(2 * n)
 	if err != nil {
 		t.Fatal(err)
@@ -124,7 +124,8 @@ func NewNodes(t testing.TB, minor string, n int, flags ...string) []*Node {
 				t.Logf("the end of %s's log:\n%s", x.Name, x.Tail())
 			}
 		})
-		nodes, initial = append(nodes, x), append(initial, x.Member)
+		nodes = append(nodes, x)
+		initial = append(initial, x.Member)
 	}
 	for _, x := range nodes {
 		x.Initial = initial
@@ -164,7 +165,7 @@ func (n *Node) Start(more ...string) *Process {
 	return n.start(n.Command(more...)...)
 }
 
-// StartOrphan starts etcd as a child of a shell that ends, as an agent that was killed leaves it.
+// StartOrphan starts etcd from a shell that exits, so that it is orphaned as by a killed agent.
 func (n *Node) StartOrphan(more ...string) (pid int) {
 	n.t.Helper()
 	file := filepath.Join(n.t.TempDir(), "pid")
@@ -193,7 +194,7 @@ func (n *Node) Kill() {
 		n.t.Fatal(err)
 	}
 	for _, x := range *n.started {
-		x.Wait() // a process is dead before all of its threads are, which have its files open
+		x.Wait() // a process looks dead while some of its threads still hold its files
 	}
 }
 
@@ -231,13 +232,13 @@ func (n *Node) Silent() bool {
 	return err != nil
 }
 
-// Freeze stops a process by SIGSTOP and waits until all of its threads stand still.
+// Freeze stops a process with SIGSTOP, and waits until all of its threads have stopped.
 func Freeze(t testing.TB, pid int) {
 	t.Helper()
 	if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	Until(t, fmt.Sprintf("process %d stands still", pid), func() bool {
+	Until(t, fmt.Sprintf("process %d has stopped", pid), func() bool {
 		tasks, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 		if err != nil || len(tasks) == 0 {
 			t.Fatalf("process %d: %v, %d threads", pid, err, len(tasks))

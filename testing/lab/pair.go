@@ -22,9 +22,9 @@ func Twok(t testing.TB) string {
 	return Program(t, "cmd/twok")
 }
 
-// Program returns the path of a program of this repository, built with the tag failpoints from this
-// directory of it: that beside TWOK_TEST_PROGRAM, which `make test` builds before it runs a test,
-// else one that is built now.
+// Program returns the path of the program in this directory of the repository, built with the tag
+// failpoints. It uses the one beside TWOK_TEST_PROGRAM, which `make test` builds in advance, and
+// otherwise builds it now.
 func Program(t testing.TB, dir string) string {
 	t.Helper()
 	once, _ := programs.LoadOrStore(dir, sync.OnceValues(func() (string, error) { return BuildProgram(dir) }))
@@ -82,20 +82,19 @@ func buildProgram(ctx context.Context, dir, path string, flags ...string) error 
 	return nil
 }
 
-// Pair is a pair in a test. Its methods end the test when something fails, or does not come within
-// Patience.
+// Pair is a pair in a test. Its methods fail the test on an error, or if a wait exceeds Patience.
 type Pair struct {
 	testing.TB
 	*Cluster
 	Config Config
 	Writer *Writer // nil before Write
 
-	writers int // that were started
+	writers int // how many were started, for unique key prefixes
 	clients map[string]*clientv3.Client
 }
 
-// WithoutAgents makes a pair of two bare members, which nothing starts again. They have short
-// election timeouts.
+// WithoutAgents makes a pair of two bare members with short election timeouts. Nothing restarts
+// them.
 func WithoutAgents(c *Config) { c.Mode, c.Timing = Plain, Fast }
 
 // NewPair chooses ports and directories, and starts nothing. The pair's members have etcd's own
@@ -103,12 +102,11 @@ func WithoutAgents(c *Config) { c.Mode, c.Timing = Plain, Fast }
 // kept if the test fails.
 func NewPair(t testing.TB, minor string, options ...func(*Config)) *Pair {
 	t.Helper()
-	// A busy machine must be able to hold an election, and to keep the agents' own deadlines, which
-	// are a fourth of claim-after and less.
+	// A busy machine must be able to hold an election, and to meet the agents' own deadlines, which
+	// are at most a quarter of claim-after.
 	cfg := Config{Mode: Supervise, ClaimAfter: 3 * time.Second, CutArbiter: true,
-		HeadStart: time.Second, // so long the leader's agent may take on a busy machine
-		// Several losses follow one another in one test, and each return waits for a look at the
-		// record.
+		HeadStart: time.Second, // the leader's agent may need that long on a busy machine
+		// A test may have several failovers in a row, and each rejoin waits for a poll of the record.
 		AgentFlags: []string{"--hold-down", "0", "--min-run", "3s", "--record-interval", "1s"}}
 	for _, o := range options {
 		o(&cfg)
@@ -170,7 +168,7 @@ func StartPair(t testing.TB, minor string, options ...func(*Config)) *Pair {
 	return p
 }
 
-// Must ends the test if there is an error.
+// Must fails the test at once if err is not nil.
 func (p *Pair) Must(err error) {
 	p.Helper()
 	if err != nil {
@@ -178,7 +176,7 @@ func (p *Pair) Must(err error) {
 	}
 }
 
-// Check notes an error and goes on.
+// Check marks the test as failed if err is not nil, and continues.
 func (p *Pair) Check(err error) {
 	p.Helper()
 	if err != nil {
@@ -186,7 +184,7 @@ func (p *Pair) Check(err error) {
 	}
 }
 
-// Within is a context that ends after Patience.
+// Within returns a context that expires after Patience.
 func (p *Pair) Within() context.Context { return Context(p.TB) }
 
 // Client returns the test's client of one member alone, which is closed when the test ends.
@@ -244,14 +242,14 @@ func (p *Pair) WaitForWhole() arbiter.Record {
 }
 
 // Write starts eight clients of these sites, or of both if none is named, and waits for the first
-// write. They go on until the test ends or others are started, which have keys of their own.
+// write. They run until the test ends or the next call replaces them. Each call uses its own keys.
 func (p *Pair) Write(sites ...string) {
 	p.Helper()
-	p.WriteWithin(400*time.Millisecond, sites...)
+	p.WriteWithTimeout(400*time.Millisecond, sites...)
 }
 
-// WriteWithin is Write with a deadline for each write.
-func (p *Pair) WriteWithin(deadline time.Duration, sites ...string) {
+// WriteWithTimeout is Write with a timeout for each write.
+func (p *Pair) WriteWithTimeout(deadline time.Duration, sites ...string) {
 	p.Helper()
 	if p.Writer != nil {
 		p.Writer.Stop()
@@ -276,11 +274,11 @@ func (p *Pair) WriteWithin(deadline time.Duration, sites ...string) {
 // Written waits until a write is acknowledged that began after the call.
 func (p *Pair) Written(what string) {
 	p.Helper()
-	p.Answered(what, p.Writer.NextAck())
+	p.WaitForAck(what, p.Writer.NextAck())
 }
 
-// Answered waits for what Writer.NextAck returned.
-func (p *Pair) Answered(what string, ack <-chan time.Time) {
+// WaitForAck waits on a channel that Writer.NextAck returned.
+func (p *Pair) WaitForAck(what string, ack <-chan time.Time) {
 	p.Helper()
 	select {
 	case <-ack:
@@ -294,7 +292,7 @@ func (p *Pair) Audit() AuditReport {
 	p.Helper()
 	r, err := Audit(p.Within(), p.Writer, p.AuditMembers())
 	if err == nil && r.Findings == 0 && r.Membership != "" && p.Config.Mode != Plain {
-		p.WaitForWhole() // on a machine that stands still an agent may have claimed just then
+		p.WaitForWhole() // on a stalled machine an agent may have just claimed
 		r, err = Audit(p.Within(), p.Writer, p.AuditMembers())
 	}
 	if err != nil {

@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// Parent is a small process that is etcd's parent, as systemd with Restart=always or a kubelet is: it starts etcd again a tenth of a
-// second after every end, and SIGTERM ends both. It has a life of its own: neither this program nor
-// an agent has anything to do with it.
+// Parent is a small process that runs etcd, like systemd with Restart=always or a kubelet. It
+// restarts etcd 100 ms after every exit, and SIGTERM stops both. It is independent of this program
+// and of the agent.
 type Parent struct {
 	s *Site
 	x *Process
@@ -40,8 +40,8 @@ func StartParent(s *Site) (*Parent, error) {
 	return &Parent{s, x}, nil
 }
 
-// Restarting is the command line of such a parent for any command. It appends each process that it
-// starts to log.
+// Restarting returns the command line of such a parent for any command. The parent appends the PID
+// of each child to log.
 func Restarting(log string, argv ...string) []string {
 	return append([]string{"sh", "-c", parentScript, log}, argv...)
 }
@@ -57,7 +57,7 @@ func (p *Parent) Alive() bool { return p.x.Alive() }
 // Stop ends etcd and its parent by SIGTERM, as stopping a unit does, and waits for both.
 func (p *Parent) Stop() { p.x.End(syscall.SIGTERM, 20*time.Second) }
 
-// Starts are the processes that the site's parents have started so far, oldest first.
+// Starts returns the PIDs that the site's parents have started so far, oldest first.
 func (p *Parent) Starts() ([]string, error) {
 	b, err := os.ReadFile(parentLog(p.s))
 	return strings.Fields(string(b)), err

@@ -1,8 +1,8 @@
 package lab
 
-// Place puts the sites into networks of their own instead of on loopback. Whoever holds the
-// cluster must reach every host, cut or not. What comes between the sites is the place's
-// part: they reach each other at these hosts, and Cluster.Network carries nothing.
+// Place puts the sites into their own networks instead of on loopback. The test process must reach
+// every host, even during a partition. The sites reach each other directly at these hosts, so
+// partitions are up to the place, and Cluster.Network carries nothing.
 type Place struct {
 	// Hosts are the IP addresses of the sites, ArbiterSite among them.
 	Hosts map[string]string

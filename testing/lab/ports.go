@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Ports returns n ports of 127.0.0.1 on which nobody listens. They belong to this process until it
-// ends: no other caller gets them, in any process, while an etcd that used one is down. They lie
-// below the range from which the kernel takes the ports of outgoing connections.
+// Ports returns n unused ports of 127.0.0.1. They are reserved until this process exits, so no
+// caller in any process gets one while the etcd that used it is down. They are below the kernel's
+// range of ephemeral ports.
 func Ports(n int) ([]int, error) {
 	var ports []int
 	seen := map[int]bool{}
@@ -49,7 +49,8 @@ func Ports(n int) ([]int, error) {
 	return ports, nil
 }
 
-// reserve takes a lock for the life of this process. False: another process has it, or this one already.
+// reserve takes a lock for the life of this process. It returns false if this or another process
+// holds it already.
 func reserve(path string) (bool, error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {

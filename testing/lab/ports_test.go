@@ -11,7 +11,7 @@ import (
 
 const holder = "TWOK_FREEPORT_HOLDER"
 
-// A port is one process's until that ends, whether or not anybody listens on it.
+// A port stays reserved until its process exits, whether or not anything listens on it.
 func TestReserved(t *testing.T) {
 	if path := os.Getenv(holder); path != "" {
 		if mine, err := reserve(path); err != nil || mine {

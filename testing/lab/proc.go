@@ -17,13 +17,13 @@ import (
 	"time"
 )
 
-// marker is the environment variable that every process of a lab and all its
-// children carry: LAB_OF_TWOK=<lab>/<site>. It finds children that a killed agent left. It does not
-// begin with TWOK_, because an agent keeps such variables from the etcd that it supervises.
+// marker is the environment variable that every process of a lab and all its children carry:
+// LAB_OF_TWOK=<lab>/<site>. It identifies children that a killed agent left behind. It does not
+// begin with TWOK_, because an agent hides such variables from the etcd that it supervises.
 const marker = "LAB_OF_TWOK="
 
-// Processes starts processes and ends all of them. A guard, a shell on the other
-// end of a pipe, ends them if this program dies without having done so.
+// Processes starts processes, and kills all of them on Close. If this program dies first, a guard
+// kills them: a shell that waits on the other end of a pipe.
 type Processes struct {
 	id    string
 	place *Place
@@ -42,7 +42,8 @@ for round in 1 2 3 4 5 6 7 8 9 10; do
 	sleep 0.1
 done 2>/dev/null`
 
-// NewProcesses starts the guard. In a place the processes run in the networks of their sites; nil: on loopback.
+// NewProcesses starts the guard. With a place, the processes run in the networks of their sites.
+// With nil they run on loopback.
 func NewProcesses(place *Place) (*Processes, error) {
 	var raw [8]byte
 	rand.Read(raw[:])
@@ -107,7 +108,7 @@ func (x *Process) Alive() bool {
 	}
 }
 
-// Wait waits until a process that was killed is not alive any more: it is dead a moment before it is reaped.
+// Wait waits until the process has been reaped, which is a moment after a kill.
 func (x *Process) Wait() {
 	if x != nil {
 		<-x.Done
@@ -124,15 +125,15 @@ func (x *Process) Signal(s os.Signal) {
 	}
 }
 
-// End sends s and waits; after patience it kills.
-func (x *Process) End(s os.Signal, patience time.Duration) {
+// End sends s and waits for the exit. After timeout it sends SIGKILL.
+func (x *Process) End(s os.Signal, timeout time.Duration) {
 	if !x.Alive() {
 		return
 	}
 	x.Signal(s)
 	select {
 	case <-x.Done:
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		x.Signal(syscall.SIGKILL)
 		<-x.Done
 	}
@@ -149,11 +150,11 @@ func (p *Processes) Marked(site string) ([]int, error) {
 	for _, dir := range dirs {
 		env, err := os.ReadFile(filepath.Join(dir, "environ"))
 		if err != nil {
-			continue // ended, or somebody else's
+			continue // it has exited, or belongs to another user
 		}
 		for kv := range bytes.SplitSeq(env, []byte{0}) {
 			if bytes.Equal(kv, want) || site == "" && bytes.HasPrefix(kv, want) {
-				if pid, err := strconv.Atoi(filepath.Base(dir)); err == nil && !dying(dir) {
+				if pid, err := strconv.Atoi(filepath.Base(dir)); err == nil && !isDead(dir) {
 					pids = append(pids, pid)
 				}
 				break
@@ -163,8 +164,8 @@ func (p *Processes) Marked(site string) ([]int, error) {
 	return pids, nil
 }
 
-// dying: a zombie, or dead.
-func dying(dir string) bool {
+// isDead says whether the process with this directory in /proc is a zombie or gone.
+func isDead(dir string) bool {
 	stat, err := os.ReadFile(filepath.Join(dir, "stat"))
 	if err != nil {
 		return true
@@ -184,8 +185,8 @@ func (p *Processes) Kill(site string) error {
 			return err
 		}
 		for pid := range sent {
-			// On its way out a process has no environment any more, and is not dead yet.
-			if dying(filepath.Join("/proc", strconv.Itoa(pid))) {
+			// An exiting process loses its environment before it is dead, so Marked misses it.
+			if isDead(filepath.Join("/proc", strconv.Itoa(pid))) {
 				delete(sent, pid)
 			}
 		}
@@ -222,8 +223,8 @@ func (p *Processes) Close() error {
 	return nil
 }
 
-// restarter keeps a process running as a kubelet would: it starts it again a
-// tenth of a second after every end, whatever the reason, until it is paused.
+// restarter keeps a process running as a kubelet would: it restarts it 100 ms after every exit,
+// whatever the reason, until it is paused.
 type restarter struct {
 	start func() (*Process, error)
 
@@ -275,7 +276,7 @@ func (r *restarter) run() {
 	}
 }
 
-// setPaused: when setPaused(true) returned, nothing is started any more.
+// setPaused pauses or resumes. Once setPaused(true) has returned, nothing more is started.
 func (r *restarter) setPaused(p bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -39,13 +39,13 @@ scrape_configs: [{job_name: twok, static_configs: [{targets: %s}]}]
 	address := FreeAddress(t)
 	s := &PrometheusServer{URL: "http://" + address, server: server{
 		what: "prometheus", Log: filepath.Join(dir, "log"),
-		ready: "http://" + address + "/-/ready", ok: true,
+		readyURL: "http://" + address + "/-/ready", needsOK: true,
 		argv: []string{bin, "--config.file", config, "--storage.tsdb.path", filepath.Join(dir, "data"),
 			"--web.listen-address", address, "--log.level", "warn"},
 	}}
-	if err := s.first(Context(t), nil); err != nil {
+	if err := s.launch(Context(t), nil); err != nil {
 		t.Fatal(err)
 	}
-	s.endWith(t)
+	s.closeWithTest(t)
 	return s
 }

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// Kept is a file that keeps the directory in which it is from being removed by RunDir.
-const Kept = "kept"
+// KeepFile is the name of a marker file. RunDir does not remove a directory that contains it.
+const KeepFile = "kept"
 
 // RunDir makes a temporary directory for this run of a program, and remove removes it. Directories
 // with the same prefix that killed runs have left are removed first.
@@ -32,7 +32,7 @@ func RunDir(prefix string) (dir string, remove func() error, err error) {
 }
 
 func removeRun(dir string) error {
-	if _, err := os.Stat(filepath.Join(dir, Kept)); err == nil {
+	if _, err := os.Stat(filepath.Join(dir, KeepFile)); err == nil {
 		return nil
 	}
 	return os.RemoveAll(dir)

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// What a dead run left is removed; what belongs to a living one, was marked as kept, or is somebody
-// else's, stays.
+// RunDir removes the directories of dead runs. It leaves those of live runs, those with KeepFile,
+// and unrelated ones.
 func TestRunDir(t *testing.T) {
 	tmp := t.TempDir()
 	t.Setenv("TMPDIR", tmp)
@@ -30,7 +30,7 @@ func TestRunDir(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := os.WriteFile(filepath.Join(tmp, fmt.Sprintf("twok-x-%d-2", dead.Process.Pid), Kept), nil, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(tmp, fmt.Sprintf("twok-x-%d-2", dead.Process.Pid), KeepFile), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	other, _, err := RunDir("twok-x-")

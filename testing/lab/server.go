@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// server is a process that serves. It may be killed and started again on its data.
+// server is a server process. It may be killed, and restarted on its data.
 type server struct {
 	// Log is the file with its output.
 	Log string
@@ -20,15 +20,15 @@ type server struct {
 	what      string // for messages
 	site      string // of the Processes; empty: ArbiterSite
 	argv, env []string
-	ready     string // the URL that answers when it serves
-	ok        bool   // only the status 200 counts as such an answer
+	readyURL  string // answers once the server is ready
+	needsOK   bool   // readyURL must answer with status 200
 
 	procs *Processes
 	proc  *Process
 }
 
-// first makes the processes and starts the server. After an error nothing of it runs.
-func (s *server) first(ctx context.Context, place *Place) (err error) {
+// launch creates the Processes and starts the server. After an error nothing is left running.
+func (s *server) launch(ctx context.Context, place *Place) (err error) {
 	if s.site == "" {
 		s.site = ArbiterSite
 	}
@@ -47,16 +47,16 @@ func (s *server) Start(ctx context.Context) error {
 	if s.proc, err = s.procs.Start(s.site, s.Log, s.env, s.argv...); err != nil {
 		return err
 	}
-	// Whoever asks only whether it is there takes any certificate.
+	// The readiness probe accepts any certificate.
 	client := &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	for {
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.ready, nil)
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.readyURL, nil)
 		if err != nil {
 			return err
 		}
 		if resp, err := client.Do(req); err == nil {
 			resp.Body.Close()
-			if !s.ok || resp.StatusCode == http.StatusOK {
+			if !s.needsOK || resp.StatusCode == http.StatusOK {
 				return nil
 			}
 		}
@@ -75,7 +75,7 @@ func (s *server) PID() int { return s.proc.PID() }
 
 // Kill ends the server, with its children, by SIGKILL.
 func (s *server) Kill() error {
-	s.proc.Signal(syscall.SIGKILL) // at once; its children are looked for
+	s.proc.Signal(syscall.SIGKILL) // at once, because finding its children takes time
 	if err := s.procs.Kill(s.site); err != nil {
 		return err
 	}
@@ -95,8 +95,8 @@ func (s *server) Signal(sig syscall.Signal) error {
 // Close ends the server. Its data stay.
 func (s *server) Close() error { return s.procs.Close() }
 
-// endWith ends the server with the test, which shows what it said if it failed.
-func (s *server) endWith(t testing.TB) {
+// closeWithTest stops the server when the test ends, and prints its log if the test failed.
+func (s *server) closeWithTest(t testing.TB) {
 	t.Cleanup(func() {
 		if err := s.Close(); err != nil {
 			t.Error(err)

@@ -16,8 +16,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// Site is one member's site: its etcd, its agent and what restarts etcd. Its
-// methods that start or end processes are for one goroutine at a time.
+// Site is one member's site: its etcd, its agent and etcd's restarter. The methods that start or
+// stop processes are not safe for concurrent use.
 type Site struct {
 	Name    string
 	Dir     string // the site's directory
@@ -30,7 +30,7 @@ type Site struct {
 	EtcdLog, AgentLog, Trace string // files
 
 	c         *Cluster
-	change    change
+	overrides siteOverrides
 	health    string
 	arbiter   string
 	restarter *restarter // mode External
@@ -38,7 +38,7 @@ type Site struct {
 	agent     *Process
 }
 
-// Processes are those of the cluster; the site's have its name.
+// Processes returns the cluster's processes. Those of this site are marked with its name.
 func (s *Site) Processes() *Processes { return s.c.procs }
 
 // EtcdArgs is the command line of the site's etcd, its program first.
@@ -48,14 +48,14 @@ func (s *Site) EtcdArgs() []string {
 	if b, ok := cfg.EtcdOf[s.Name]; ok {
 		bin = b
 	}
-	if s.change.etcd.Etcd != "" {
-		bin = s.change.etcd
+	if s.overrides.etcd.Etcd != "" {
+		bin = s.overrides.etcd
 	}
 	m := s.member(bin)
 	for _, name := range s.c.names {
 		m.Initial = append(m.Initial, s.c.sites[name].member(bin))
 	}
-	return m.Command(append(slices.Clone(cfg.EtcdFlags), s.change.etcdFlags...)...)
+	return m.Command(append(slices.Clone(cfg.EtcdFlags), s.overrides.etcdFlags...)...)
 }
 
 func (s *Site) member(bin Binaries) Member {
@@ -77,7 +77,7 @@ func (s *Site) AgentArgs() []string {
 		"--trace", s.Trace,
 		"--health-listen", s.health,
 	}
-	if !s.change.noArbiterFlag {
+	if !s.overrides.noArbiterFlag {
 		args = append(args, "--arbiter", s.arbiter)
 	}
 	for _, f := range []struct {
@@ -88,11 +88,11 @@ func (s *Site) AgentArgs() []string {
 			args = append(args, f.name, f.d.String())
 		}
 	}
-	if cfg.Timing != Default && s.Mode() != Supervise { // with etcd's flags behind "--" the agent knows
+	if cfg.Timing != Default && s.Mode() != Supervise { // a supervising agent reads it from etcd's flags
 		args = append(args, "--election-timeout", cfg.Timing.Election.String())
 	}
 	args = append(args, cfg.TLS.agentFlags()...)
-	args = append(append(args, cfg.AgentFlags...), s.change.agentFlags...)
+	args = append(append(args, cfg.AgentFlags...), s.overrides.agentFlags...)
 	if s.Mode() == Supervise {
 		args = append(append(args, "--"), s.EtcdArgs()...)
 	}
@@ -108,8 +108,8 @@ func (s *Site) Start() error {
 	return errors.Join(s.StartEtcd(), s.StartAgent())
 }
 
-// StartEtcd starts etcd, or lets the restarter do so. In mode Supervise that is
-// the agent's part and nothing happens.
+// StartEtcd starts etcd, or lets the restarter do so. In mode Supervise it does nothing, because
+// the agent starts etcd.
 func (s *Site) StartEtcd() error {
 	switch s.Mode() {
 	case External:
@@ -132,7 +132,7 @@ func (s *Site) StartAgent() error {
 	if s.c.cfg.Mode == Plain || s.agent.Alive() {
 		return nil
 	}
-	x, err := s.c.procs.Start(s.Name, s.AgentLog, append(slices.Clone(s.c.cfg.AgentEnv), s.change.agentEnv...), s.AgentArgs()...)
+	x, err := s.c.procs.Start(s.Name, s.AgentLog, append(slices.Clone(s.c.cfg.AgentEnv), s.overrides.agentEnv...), s.AgentArgs()...)
 	if err != nil {
 		return err
 	}
@@ -152,8 +152,7 @@ func (s *Site) Kill() error {
 	return nil
 }
 
-// Stop ends everything of the site by SIGTERM, agent first, and by SIGKILL what
-// is left 20 seconds later.
+// Stop stops the agent and then etcd with SIGTERM. What is left after 20 seconds gets SIGKILL.
 func (s *Site) Stop() error {
 	if s.restarter != nil {
 		s.restarter.setPaused(true)
@@ -196,7 +195,7 @@ func (s *Site) EtcdPID() (int, error) {
 	return 0, nil
 }
 
-// SignalEtcd sends sig to the site's etcd; none running is an error.
+// SignalEtcd sends sig to the site's etcd. It is an error if none is running.
 func (s *Site) SignalEtcd(sig syscall.Signal) error {
 	pid, err := s.EtcdPID()
 	if err != nil {
@@ -239,7 +238,7 @@ func (s *Site) endEtcd(sig syscall.Signal) error {
 		return err
 	}
 	deadline := time.Now().Add(20 * time.Second)
-	for !dying(filepath.Join("/proc", strconv.Itoa(pid))) {
+	for !isDead(filepath.Join("/proc", strconv.Itoa(pid))) {
 		if time.Now().After(deadline) {
 			if err := send(syscall.SIGKILL); err != nil {
 				return err
@@ -251,10 +250,10 @@ func (s *Site) endEtcd(sig syscall.Signal) error {
 	return nil
 }
 
-// reap waits until this program knows of the end of the site's processes that ended.
+// reap waits until those processes of the site that have exited are reaped.
 func (s *Site) reap() {
 	for _, x := range []*Process{s.etcd, s.agent} {
-		if x != nil && dying(filepath.Join("/proc", strconv.Itoa(x.PID()))) {
+		if x != nil && isDead(filepath.Join("/proc", strconv.Itoa(x.PID()))) {
 			<-x.Done
 		}
 	}

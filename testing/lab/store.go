@@ -14,8 +14,8 @@ import (
 	"testing"
 )
 
-// StoreKinds are the stores of others that StartStore knows. Besides it has "http", which is twok's
-// own arbiter, and "s3rver", which is wrong: it ignores conditions.
+// StoreKinds are the third-party stores that StartStore knows. It also accepts "http", which is
+// twok's own arbiter, and "s3rver", which is faulty: it ignores conditions.
 var StoreKinds = []string{"s3", "etcd"}
 
 // Store is a real arbiter store on loopback: versitygw, s3rver, an etcd of one member, or twok's
@@ -25,7 +25,7 @@ type Store struct {
 
 	// URL of the record "pair", for --arbiter.
 	URL string
-	// Env is what a process needs besides ("NAME=value").
+	// Env is the environment that a client needs ("NAME=value").
 	Env []string
 	// Addr is the store's host and port. Bucket, Key and Secret are those of an S3 store.
 	Addr, Bucket, Key, Secret string
@@ -42,12 +42,12 @@ func RunStore(t testing.TB, kind string, flags ...string) *Store {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.endWith(t)
+	s.closeWithTest(t)
 	return s
 }
 
-// StartStore starts a store with its data in dir, which is created if needed. Tools
-// that are missing are built, which log tells.
+// StartStore starts a store with its data in dir, which is created if needed. Missing tools are
+// built, with progress on log.
 func StartStore(ctx context.Context, kind, dir string, log io.Writer, flags ...string) (*Store, error) {
 	return StartStoreAt(ctx, kind, dir, log, nil, flags...)
 }
@@ -68,7 +68,7 @@ func StartStoreAt(ctx context.Context, kind, dir string, log io.Writer, place *P
 	host := place.Host(ArbiterSite)
 	s := &Store{Addr: address(host, ports[0]), server: server{what: "the " + kind + " store", Log: filepath.Join(dir, "store.log")}}
 	data, scheme := filepath.Join(dir, "store"), "http"
-	s.ready, s.ok = "/health", true
+	s.readyURL, s.needsOK = "/health", true
 	switch kind {
 	case "http":
 		bin, err := BuildProgram("cmd/twok")
@@ -76,7 +76,7 @@ func StartStoreAt(ctx context.Context, kind, dir string, log io.Writer, place *P
 			return fail(err)
 		}
 		s.argv = append([]string{bin, "arbiter", "serve", "--listen", s.Addr, "--dir", data}, flags...)
-		s.URL, s.ready = "http://"+s.Addr+"/pair", "/healthz"
+		s.URL, s.readyURL = "http://"+s.Addr+"/pair", "/healthz"
 	case "s3":
 		bin, err := Versitygw(ctx, log)
 		if err != nil {
@@ -93,7 +93,7 @@ func StartStoreAt(ctx context.Context, kind, dir string, log io.Writer, place *P
 		if err != nil {
 			return fail(err)
 		}
-		s.Key, s.Secret, s.ok = "S3RVER", "S3RVER", false
+		s.Key, s.Secret, s.needsOK = "S3RVER", "S3RVER", false
 		s.argv = append([]string{"node", "--no-deprecation", script, "-d", data, "-a", host, "-p", strconv.Itoa(ports[0]),
 			"--silent", "--configure-bucket", "arbiter"}, flags...)
 	case "etcd":
@@ -116,8 +116,8 @@ func StartStoreAt(ctx context.Context, kind, dir string, log io.Writer, place *P
 	if err := os.MkdirAll(filepath.Join(data, s.Bucket), 0o700); err != nil { // a directory is a bucket
 		return fail(err)
 	}
-	s.ready = scheme + "://" + s.Addr + s.ready
-	if err := s.first(ctx, place); err != nil {
+	s.readyURL = scheme + "://" + s.Addr + s.readyURL
+	if err := s.launch(ctx, place); err != nil {
 		return nil, err
 	}
 	return s, nil

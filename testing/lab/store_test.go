@@ -25,7 +25,7 @@ func TestStore(t *testing.T) {
 				t.Errorf("URL %s", s.URL)
 			}
 			ask := func() error {
-				resp, err := http.Get(s.ready)
+				resp, err := http.Get(s.readyURL)
 				if err == nil {
 					err = resp.Body.Close()
 				}

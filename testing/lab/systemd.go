@@ -29,14 +29,14 @@ echo '[Unit]' >/run/units/lab.target
 export container=lab SYSTEMD_UNIT_PATH=/run/units
 exec "$0" --system --unit=lab.target --log-target=console --show-status=0`
 
-// StartSystemd starts a systemd without any unit, which ends with the test, and all of its units
-// with it. Where that cannot be, see [Missing].
+// StartSystemd starts a systemd without any unit. It is killed with all its units when the test
+// ends. If the machine cannot run it, see [Missing].
 func StartSystemd(t testing.TB) *Systemd {
 	t.Helper()
 	return startSystemd(t, nil, "", systemdScript)
 }
 
-// startSystemd runs a script that becomes systemd, in the network of a site.
+// startSystemd runs a script that execs systemd, in the network of a site.
 func startSystemd(t testing.TB, place *Place, site, script string, args ...string) *Systemd {
 	t.Helper()
 	const program = "/usr/lib/systemd/systemd"
@@ -67,7 +67,7 @@ func startSystemd(t testing.TB, place *Place, site, script string, args ...strin
 	}
 	s := &Systemd{TB: t}
 	t.Cleanup(func() {
-		if err := cmd.Process.Kill(); err != nil { // with it systemd, and with that all of its units
+		if err := cmd.Process.Kill(); err != nil { // this kills systemd, and so all of its units
 			t.Error(err)
 		}
 		if err := cmd.Wait(); err == nil {
@@ -90,7 +90,7 @@ func startSystemd(t testing.TB, place *Place, site, script string, args ...strin
 	return s
 }
 
-// cgroup2 is where the second version of control groups is mounted.
+// cgroup2 returns the mount point of cgroup v2.
 func cgroup2(t testing.TB) string {
 	f, err := os.Open("/proc/mounts")
 	if err != nil {

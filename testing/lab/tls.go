@@ -7,16 +7,15 @@ import (
 	"os"
 )
 
-// TLS are the PEM files of a pair with certificates on all of etcd's ports, which
-// ask for one in turn. All are read when they are needed, so that they can be
-// replaced in a run.
+// TLS names the PEM files of a pair with mutual TLS on all of etcd's ports. The files are read each
+// time that they are needed, so that a test can replace them.
 type TLS struct {
 	CA string // of all certificates
 	// Cert and Key of both etcds, client and peer ports: for 127.0.0.1, server and
 	// client authentication, no common name.
 	Cert, Key string
-	// AgentCert and AgentKey of the agents and of the laboratory's own clients
-	// towards client ports. With auth the common name is the user.
+	// AgentCert and AgentKey are what the agents and the lab's own clients present at client ports.
+	// With authentication on, the common name is the user.
 	AgentCert, AgentKey string
 }
 
@@ -27,22 +26,22 @@ func (t *TLS) scheme() string {
 	return "https"
 }
 
-// Client is the configuration of the laboratory's clients; nil for a nil TLS.
+// Client is the configuration of the lab's clients; nil for a nil TLS.
 func (t *TLS) Client() (*tls.Config, error) {
 	if t == nil {
 		return nil, nil
 	}
 	pair, err := tls.LoadX509KeyPair(t.AgentCert, t.AgentKey)
 	if err != nil {
-		return nil, fmt.Errorf("the laboratory's certificate: %w", err)
+		return nil, fmt.Errorf("the lab's certificate: %w", err)
 	}
 	ca, err := os.ReadFile(t.CA)
 	if err != nil {
-		return nil, fmt.Errorf("the laboratory's CA: %w", err)
+		return nil, fmt.Errorf("the lab's CA: %w", err)
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(ca) {
-		return nil, fmt.Errorf("the laboratory's CA %s holds no certificate", t.CA)
+		return nil, fmt.Errorf("the lab's CA %s holds no certificate", t.CA)
 	}
 	return &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}, RootCAs: pool}, nil
 }

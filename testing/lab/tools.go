@@ -7,9 +7,9 @@ import (
 
 // The tools that the tests and the linter need beside etcd. [Tool.Get] says where they are kept.
 var (
-	staticcheck = Tool{Name: "staticcheck", Module: "lint", Pins: "honnef.co/go/tools", Package: "honnef.co/go/tools/cmd/staticcheck", Ask: "-version"}
+	staticcheck = Tool{Name: "staticcheck", Module: "lint", Pins: "honnef.co/go/tools", Package: "honnef.co/go/tools/cmd/staticcheck", VersionArgs: "-version"}
 	versitygw   = Tool{
-		Name: "versitygw", Module: "versitygw", Pins: "github.com/versity/versitygw", Package: "github.com/versity/versitygw/cmd/versitygw", Ask: "--version",
+		Name: "versitygw", Module: "versitygw", Pins: "github.com/versity/versitygw", Package: "github.com/versity/versitygw/cmd/versitygw", VersionArgs: "--version",
 		Ldflags: "-s -w -X main.Version=", // it says "git" otherwise
 	}
 )
@@ -34,7 +34,7 @@ func Etcdutl(ctx context.Context, minor string, log io.Writer) (string, error) {
 
 func etcdTool(ctx context.Context, name, minor string, log io.Writer) (string, error) {
 	module := "go.etcd.io/etcd/" + name + "/v3"
-	return path(ctx, Tool{Name: name, Module: "etcd-" + minor, Pins: module, Package: module, Ask: "version"}, log)
+	return path(ctx, Tool{Name: name, Module: "etcd-" + minor, Pins: module, Package: module, VersionArgs: "version"}, log)
 }
 
 func path(ctx context.Context, t Tool, log io.Writer) (string, error) {

@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// ArbiterVia returns the arbiter's URL with its address replaced by what link
-// returns for it: an http URL's host, an s3 URL's endpoint, each host of an etcd URL. A ConfigMap's names no
-// address: Kubernetes.Via.
+// ArbiterVia returns the arbiter's URL with each address replaced by what link returns for it: the
+// host of an http URL, the endpoint of an s3 URL, or each host of an etcd URL. A ConfigMap's URL
+// names no address: use Kubernetes.Via.
 func ArbiterVia(raw string, link func(target string) (string, error)) (string, error) {
 	bad := fmt.Errorf("arbiter %q: CutArbiter needs http://HOST:PORT/…, s3://…?endpoint=http://HOST:PORT or etcd://HOST:PORT/…", raw)
 	if rest, ok := strings.CutPrefix(raw, "etcd://"); ok {

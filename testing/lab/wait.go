@@ -7,10 +7,11 @@ import (
 	"time"
 )
 
-// Patience ends what hangs. Nothing here takes a tenth of it, on a busy machine either.
+// Patience is the timeout of every wait. It only ends a test that hangs: nothing takes a tenth of
+// it, even on a busy machine.
 const Patience = 3 * time.Minute
 
-// Context ends after Patience.
+// Context returns a context that expires after Patience.
 func Context(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), Patience)
 	t.Cleanup(cancel)
@@ -27,7 +28,7 @@ func Until(t testing.TB, what string, ok func() bool) {
 	}
 }
 
-// Eventually tries f until it succeeds, each time with a context of two seconds.
+// Eventually calls f until it succeeds. Each attempt has a timeout of two seconds.
 func Eventually(t testing.TB, what string, f func(context.Context) error) {
 	t.Helper()
 	err := Retry(Context(t), what, func(ctx context.Context) error {
@@ -40,8 +41,8 @@ func Eventually(t testing.TB, what string, f func(context.Context) error) {
 	}
 }
 
-// Retry is for programs that are no tests: it tries f until that succeeds or ctx ends. what begins
-// the error, in which f's last one is, too.
+// Retry is Eventually for programs that are not tests: it calls f until it succeeds or ctx ends.
+// The error begins with what, and wraps f's last error.
 func Retry(ctx context.Context, what string, f func(context.Context) error) error {
 	for {
 		err := f(ctx)

@@ -40,8 +40,8 @@ func source(t testing.TB, name string) string {
 	return string(b)
 }
 
-// startWeb starts a server from its shipped or documented configuration, in which
-// each of replace must occur. It leaves the test to make test-full.
+// startWeb starts a server from its shipped or documented configuration, in which each key of
+// replace must occur once. It leaves the test to make test-full.
 func startWeb(t testing.TB, name, scheme, config string, replace map[string]string, args func(conf string) []string) *WebServer {
 	t.Helper()
 	Long(t)
@@ -58,7 +58,7 @@ func startWeb(t testing.TB, name, scheme, config string, replace map[string]stri
 	dir := t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }
 	s := &WebServer{Addr: FreeAddress(t), Values: in("values"), server: server{what: name, Log: in("log"), argv: append([]string{bin}, args(in("conf"))...)}}
-	s.ready = scheme + "://" + s.Addr + "/"
+	s.readyURL = scheme + "://" + s.Addr + "/"
 	_, port, _ := strings.Cut(s.Addr, ":")
 	config = strings.NewReplacer("ADDR", s.Addr, "PORT", port, "DIR", dir).Replace(config)
 	for file, text := range map[string]string{"conf": config, "users": WebUser + ":" + WebPassword + "\n"} {
@@ -66,10 +66,10 @@ func startWeb(t testing.TB, name, scheme, config string, replace map[string]stri
 			t.Fatal(err)
 		}
 	}
-	if err := errors.Join(os.Mkdir(s.Values, 0o700), os.Mkdir(in("tmp"), 0o700), s.first(Context(t), nil)); err != nil {
+	if err := errors.Join(os.Mkdir(s.Values, 0o700), os.Mkdir(in("tmp"), 0o700), s.launch(Context(t), nil)); err != nil {
 		t.Fatal(err)
 	}
-	s.endWith(t)
+	s.closeWithTest(t)
 	return s
 }
 

@@ -27,8 +27,8 @@ type WriterConfig struct {
 	Clients int
 	// Deadline of one write. Default 1 s.
 	Deadline time.Duration
-	// Pause of each client after a write. Default none. With one it is at least three times as long
-	// as the write took, so that the load leaves a slow machine to etcd.
+	// Pause of each client after a write. Default none. If set, the pause is at least three times as
+	// long as the write took, so that the load does not starve etcd on a slow machine.
 	Pause time.Duration
 	// Size of a value in bytes, at least 16. Default 16.
 	Size int
@@ -40,8 +40,8 @@ type WriterConfig struct {
 	Dial Dialer
 	// Put makes a write and returns its revision. Nil: an ordinary put.
 	Put func(ctx context.Context, cl *clientv3.Client, key, value string) (revision int64, err error)
-	// OnAck is called for each acknowledged write before its client goes on, for one at a time. It
-	// must not call the writer.
+	// OnAck is called for each acknowledged write before its client continues. Calls are serialized.
+	// It must not call the writer.
 	OnAck func(key string, revision int64)
 }
 
@@ -189,7 +189,7 @@ func (w *Writer) parse(key string) (client, seq int, ok bool) {
 	return client, seq, err1 == nil && err2 == nil && key == w.key(client, seq)
 }
 
-// value follows from the key, so that nothing has to be remembered.
+// value derives a value from its key, so that no value has to be stored.
 func value(key string, size int) string {
 	h := fnv.New64a()
 	h.Write([]byte(key))
@@ -201,9 +201,9 @@ func value(key string, size int) string {
 func (w *Writer) Acked() int64   { return w.acked.Load() }
 func (w *Writer) Unknown() int64 { return w.unknown.Load() }
 
-// NextAck receives the time of the first acknowledgement of a write that began
-// after this call. (One that began before may have been committed before, and
-// be answered only now.)
+// NextAck returns a channel that receives the time of the first acknowledgement of a write that
+// began after this call. Earlier writes do not count: they may have been committed before the call,
+// and only be answered now.
 func (w *Writer) NextAck() <-chan time.Time {
 	ch := make(chan time.Time, 1)
 	w.mu.Lock()
@@ -226,7 +226,7 @@ func (w *Writer) Writes() map[string]int64 {
 // Value is what the writer writes to a key of its own.
 func (w *Writer) Value(key string) string { return value(key, w.cfg.Size) }
 
-// outcomes is the log so far; entry 0 is unknown as of now.
+// outcomes returns a copy of the log. A 0 means that the outcome is unknown so far.
 func (w *Writer) outcomes() [][]int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -27,7 +27,7 @@ func baselines() Experiment {
 	}
 	return Experiment{
 		Name:       "baselines",
-		About:      "the leader's site is killed and returns: three members, and a pair under twok",
+		About:      "the leader's site is killed and rejoins: three members, and a pair under twok",
 		Cases:      []string{"three", "twok"},
 		Namespaces: true,
 		Programs:   []Program{Twok},
@@ -47,7 +47,7 @@ func baselines() Experiment {
 }
 
 // loseLeader kills the leader's site under load and starts it again. Clients use the other members
-// only, so that the bytes on the lost site's link are those of its return.
+// only, so that the bytes on the lost site's link are those of its rejoin.
 func loseLeader(ctx context.Context, c *cluster.Cluster, leader string) (map[string]float64, error) {
 	var others []string
 	for _, site := range c.Members() {
@@ -119,8 +119,9 @@ func bringBack(ctx context.Context, c *cluster.Cluster, site string, front *clie
 	return at.Sub(begin).Seconds(), float64(from2 - from + to2 - to), err
 }
 
-// redundant waits until all n members are voters of each other's lists and the returned one, asked at back, has
-// applied what the one asked at front had when it was asked. It returns when that was.
+// redundant waits until each of the n members lists all as voters, and the rejoined member (back)
+// has applied what the other one (front) had when it was asked. It returns the time at which that
+// was so.
 func redundant(ctx context.Context, front, back *clientv3.Client, n int) (time.Time, error) {
 	err := lab.Retry(ctx, "wait for full redundancy", func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
@@ -139,7 +140,7 @@ func redundant(ctx context.Context, front, back *clientv3.Client, n int) (time.T
 			return err
 		}
 		if got.Header.Revision < st.Header.Revision || bst.RaftAppliedIndex < st.RaftAppliedIndex || bst.IsLearner {
-			return fmt.Errorf("the returned member has applied %d of %d, learner %t", bst.RaftAppliedIndex, st.RaftAppliedIndex, bst.IsLearner)
+			return fmt.Errorf("the rejoined member has applied %d of %d, learner %t", bst.RaftAppliedIndex, st.RaftAppliedIndex, bst.IsLearner)
 		}
 		for _, cl := range []*clientv3.Client{front, back} {
 			list, err := cl.MemberList(ctx)

@@ -176,12 +176,13 @@ func lagOnce(ctx context.Context, s *Session, c *lab.Cluster, clients, i int) (*
 			return nil, err
 		}
 	}
-	// The leader is lost, too: a copy is the killed member to it, and would get from it what it lacks. (With
-	// --force-new-cluster it may panic then: the leader's heartbeat tells of a commit beyond the truncated log.)
+	// Kill the leader too. It would take a copy for the killed member, and send it what it lacks. With
+	// --force-new-cluster the copy may then panic, because the leader's heartbeat carries a commit
+	// index beyond the truncated log.
 	if err := c.Site(leader).Kill(); err != nil {
 		return nil, err
 	}
-	if err := r.operate(ctx, s, twok, follower.AdvertisedPeerURL); err != nil {
+	if err := r.appendOffline(ctx, s, twok, follower.AdvertisedPeerURL); err != nil {
 		return nil, fmt.Errorf("twok's append: %w", err)
 	}
 	type result struct {
@@ -212,9 +213,9 @@ func lagOnce(ctx context.Context, s *Session, c *lab.Cluster, clients, i int) (*
 	return r, errors.Join(os.RemoveAll(force), os.RemoveAll(twok))
 }
 
-// operate does on a copy what the agent does (internal/pair/agent, stop, readData and append): it takes both
-// locks, reads the data, and appends the removal of everybody whom these know, in the next term.
-func (r *lagRun) operate(ctx context.Context, s *Session, dir, peerURL string) (err error) {
+// appendOffline does to a copy what the agent does in a claim: it takes both locks, reads the data,
+// and appends the removal of every other known member, in the next term.
+func (r *lagRun) appendOffline(ctx context.Context, s *Session, dir, peerURL string) (err error) {
 	lock, err := member.Acquire(ctx, dir, func(context.Context) error { return nil })
 	if err != nil {
 		return err

@@ -14,8 +14,8 @@ import (
 	"twok/testing/lab"
 )
 
-// Cuts starts a pair, cuts it n times in this way, and lets it come back. add gets what each round took, also if it lost
-// something, which is an error, too. So is a trace that is refused.
+// Cuts starts a pair, and cuts and heals it n times in this way. add gets the times of each round,
+// even of one that lost a write. A lost write is an error, and so is a refused trace.
 func Cuts(ctx context.Context, cfg lab.Config, kind lab.CutKind, n int, add func(map[string]float64, map[string]string) error) (err error) {
 	if n > 1 {
 		// Losses every few seconds would hold each promotion down for longer (F35).
@@ -26,7 +26,7 @@ func Cuts(ctx context.Context, cfg lab.Config, kind lab.CutKind, n int, add func
 			return err
 		}
 	}
-	cfg.Poll = 10 * time.Millisecond // the resolution of the time until the pair is whole
+	cfg.PollInterval = 10 * time.Millisecond // the resolution of the time until the pair is whole
 	c, err := lab.NewCluster(cfg)
 	if err != nil {
 		return err
@@ -79,8 +79,9 @@ func cutAll(ctx context.Context, c *lab.Cluster, kind lab.CutKind, n int, add fu
 	return nil
 }
 
-// audited adds to a round what its audit found, when so many writes had been acknowledged before. Of a round that lost
-// something only that is kept, and of one that is wrong otherwise nothing.
+// audited adds an audit's findings to a round; before is the number of writes acknowledged earlier.
+// Of a round that lost writes only the loss is kept. Of a round with any other fault nothing is
+// kept.
 func audited(values map[string]float64, notes map[string]string, r lab.AuditReport, before int64) (map[string]float64, map[string]string, error) {
 	found := map[string]float64{"acked": float64(r.Acked - before), "lost": float64(r.LostKeys)}
 	switch {

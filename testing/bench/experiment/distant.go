@@ -82,7 +82,7 @@ func runDistant(ctx context.Context, s *Session, n int) error {
 func loseAndRestart(ctx context.Context, c *cluster.Cluster) (map[string]float64, error) {
 	v := map[string]float64{}
 	for _, planned := range []bool{false, true} {
-		leader, err := leadAtACity(ctx, c)
+		leader, err := leaderInACity(ctx, c)
 		if err != nil {
 			return nil, err
 		}
@@ -126,8 +126,9 @@ func loseAndRestart(ctx context.Context, c *cluster.Cluster) (map[string]float64
 	return v, nil
 }
 
-// leadAtACity returns the leader, after it was moved to a if it was at the third place.
-func leadAtACity(ctx context.Context, c *cluster.Cluster) (string, error) {
+// leaderInACity returns the leader. If that is at the third place, it first transfers leadership to
+// a.
+func leaderInACity(ctx context.Context, c *cluster.Cluster) (string, error) {
 	leader, err := c.Leader(ctx)
 	if err != nil || leader == "a" || leader == "b" {
 		return leader, err
@@ -167,8 +168,9 @@ func startGapWriter(ctx context.Context, c *cluster.Cluster, site string) (*gapW
 		return nil, err
 	}
 	w := &gapWriter{}
-	// A write that waits for a dead leader would hide when the next one is there. So each is given up
-	// soon, and the clients take turns. The writer's own pause grows after a slow write, and would count.
+	// A write that waits for a dead leader would hide when the next leader is ready. So each write has
+	// a short timeout, and the clients take turns. The writer's own pause is not used: it grows after
+	// a slow write, and would be measured too.
 	deadline := 250*time.Millisecond + 3*c.RoundTrip("a", "b")
 	w.Writer, err = lab.StartWriter(lab.WriterConfig{
 		Endpoints: []string{c.Site(site).ClientURL}, TLS: tls, Clients: 4, Deadline: deadline,

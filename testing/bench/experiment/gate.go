@@ -7,9 +7,10 @@ import (
 	"sync"
 )
 
-// gate carries the peers' connections and ends the connection between them at one place of the stream: after the
-// read that holds a pattern in what goes to one side, and some more reads of that connection, nothing
-// passes any more, either way, on any connection (a read that was being passed on at that moment still arrives). Connections of then stay open and silent until heal.
+// gate forwards the peers' connections, and cuts them at a chosen point of the stream. It waits for
+// the read that contains a pattern in one direction, and for some more reads of that connection.
+// After that nothing passes, in either direction, on any connection, except a read that was already
+// being forwarded. The connections stay open and silent until heal.
 type gate struct {
 	pattern []byte
 
@@ -29,8 +30,8 @@ func newGate(pattern string) *gate {
 	return &gate{pattern: []byte(pattern), fired: make(chan struct{}), healed: make(chan struct{}), conns: map[net.Conn]bool{}}
 }
 
-// open listens for connections to target and returns the address. requests says that what the side that connects sends
-// is looked at; otherwise it is what it gets.
+// open listens for connections to target, and returns the address. If requests is set, the pattern
+// is searched in what the connecting side sends, and otherwise in what it receives.
 func (g *gate) open(target string, requests bool) (string, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -114,14 +115,14 @@ func (g *gate) drop(c net.Conn) {
 }
 
 // pump ends both connections with either.
-func (g *gate) pump(src, dst net.Conn, look bool) {
+func (g *gate) pump(src, dst net.Conn, scan bool) {
 	defer dst.Close()
 	defer src.Close()
 	buf := make([]byte, 32<<10)
 	var tail []byte
 	for {
 		n, err := src.Read(buf)
-		if n > 0 && !g.pass(src, dst, buf[:n], look, &tail) {
+		if n > 0 && !g.pass(src, dst, buf[:n], scan, &tail) {
 			return
 		}
 		if err != nil {
@@ -129,30 +130,30 @@ func (g *gate) pump(src, dst net.Conn, look bool) {
 			cut, healed := g.cut, g.healed
 			g.mu.Unlock()
 			if cut {
-				<-healed // an end is news, too
+				<-healed // a closed connection would reveal something too
 			}
 			return
 		}
 	}
 }
 
-// verdict is what becomes of a read.
-type verdict int
+// action is what the gate does with a read.
+type action int
 
 const (
-	passes verdict = iota
+	passes action = iota
 	passesLast
 	stays
 )
 
-// decide looks at a read of src. tail is the end of what it has looked at in src before.
-func (g *gate) decide(src net.Conn, b []byte, look bool, tail *[]byte) (verdict, chan struct{}) {
+// decide chooses the action for a read of src. tail is the end of what was scanned in src before.
+func (g *gate) decide(src net.Conn, b []byte, scan bool, tail *[]byte) (action, chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
 	case g.cut:
 		return stays, g.healed
-	case !look || !g.armed:
+	case !scan || !g.armed:
 		return passes, nil
 	case g.found == nil:
 		all := append(*tail, b...)
@@ -175,8 +176,8 @@ func (g *gate) decide(src net.Conn, b []byte, look bool, tail *[]byte) (verdict,
 }
 
 // pass passes b on, unless the gate is closed: then it waits for heal, and b is lost.
-func (g *gate) pass(src, dst net.Conn, b []byte, look bool, tail *[]byte) bool {
-	v, healed := g.decide(src, b, look, tail)
+func (g *gate) pass(src, dst net.Conn, b []byte, scan bool, tail *[]byte) bool {
+	v, healed := g.decide(src, b, scan, tail)
 	if v != stays {
 		if _, err := dst.Write(b); err != nil {
 			return false

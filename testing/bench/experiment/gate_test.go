@@ -10,7 +10,7 @@ import (
 )
 
 // TestGate: the read with the pattern passes, and so many more, and nothing after it, until heal ends the connections; a
-// pattern in two reads is found, one in the other direction is not looked for.
+// pattern in two reads is found, one in the other direction is ignored.
 func TestGate(t *testing.T) {
 	for more, want := range map[int]string{0: "before pattern", 2: "before pattern12"} {
 		g := newGate("pattern")

@@ -27,11 +27,11 @@ import (
 // promotion is in the log entry of a promotion, and of no other change (etcd membership.ConfigChangeContext).
 const promotion = `"isPromote":true`
 
-// promotionHole lets the promotion of a returned member reach it, and nothing later, and loses the survivor.
+// promotionHole lets the promotion of a rejoined member reach it, and nothing later, and loses the survivor.
 func promotionHole() Experiment {
 	return Experiment{
 		Name:  "promotion-hole",
-		About: "the promotion reaches the returned member, what follows does not, the survivor is killed; CASE is how many more reads pass",
+		About: "the promotion reaches the rejoined member, what follows does not, the survivor is killed; CASE is how many more reads pass",
 		Cases: []string{"0", "1", "2"},
 		// One run is one pair.
 		Programs: []Program{Twok, NoToken},
@@ -47,7 +47,7 @@ func promotionHole() Experiment {
 // holeRun is one run, as it is left among the raw logs.
 type holeRun struct {
 	Acked      int64     `json:"acked"`      // by the survivor, until it was killed
-	Promotion  uint64    `json:"promotion"`  // the index of its entry in the returned member's log; 0: it is not there
+	Promotion  uint64    `json:"promotion"`  // the index of its entry in the rejoined member's log; 0: it is not there
 	Last       uint64    `json:"last"`       // the end of that log
 	Applied    uint64    `json:"applied"`    // of its database
 	Reason     string    `json:"reason"`     // why its agent does not claim
@@ -60,7 +60,7 @@ type holeRun struct {
 	Audit lab.AuditReport `json:"audit"` // when the pair was whole again
 }
 
-// waitAfter is how long the returned member's agent has for a claim that it must not make.
+// waitAfter is how long the rejoined member's agent has for a claim that it must not make.
 const (
 	holeClaimAfter = 800 * time.Millisecond
 	waitAfter      = 5 * holeClaimAfter
@@ -103,7 +103,7 @@ func (r *holeRun) values() (map[string]float64, map[string]string) {
 	return v, map[string]string{"agent": r.Reason, "by_hand": r.ByHand, "rule_off": r.RuleOff}
 }
 
-// hole: site a survives alone, site b returns and is promoted. With an error there is a run only if the audit failed.
+// hole: site a survives alone, site b rejoins and is promoted. With an error there is a run only if the audit failed.
 func hole(ctx context.Context, s *Session, c *lab.Cluster, g *gate) (*holeRun, error) {
 	more, err := strconv.Atoi(s.Case)
 	if err != nil {
@@ -158,7 +158,7 @@ func hole(ctx context.Context, s *Session, c *lab.Cluster, g *gate) (*holeRun, e
 	r := &holeRun{}
 	// Raft keeps the survivor's configuration of one until the promotion is applied. Writes that read much keep the
 	// applying behind, so that there are writes in between.
-	clients, err := patientClients(ctx, cl)
+	clients, err := clientLimit(ctx, cl)
 	if err != nil {
 		return nil, err
 	}
@@ -207,13 +207,13 @@ func hole(ctx context.Context, s *Session, c *lab.Cluster, g *gate) (*holeRun, e
 		return nil, err
 	}
 	if !r.Audit.OK() {
-		return r, fmt.Errorf("the returned member did not claim, and yet: %s", r.Audit)
+		return r, fmt.Errorf("the rejoined member did not claim, and yet: %s", r.Audit)
 	}
 	return r, nil
 }
 
-// patientClients is how many clients may write at a time: holeClients, and fewer on a busy machine.
-func patientClients(ctx context.Context, cl *clientv3.Client) (int, error) {
+// clientLimit is how many clients may write at a time: holeClients, or fewer on a busy machine.
+func clientLimit(ctx context.Context, cl *clientv3.Client) (int, error) {
 	const tries = 20
 	begun := time.Now()
 	for i := range tries {
@@ -245,8 +245,9 @@ func (r *holeRun) refused(ctx context.Context, s *Session, c *lab.Cluster, b *la
 	if err != nil {
 		return err
 	}
-	if r.Generation = rec.Generation; rec.Survivor.Name != "a" {
-		return fmt.Errorf("the returned member claimed generation %d without the token; it must not", rec.Generation)
+	r.Generation = rec.Generation
+	if rec.Survivor.Name != "a" {
+		return fmt.Errorf("the rejoined member claimed generation %d without the token; it must not", rec.Generation)
 	}
 	b.KillAgent()
 	if err := b.StopEtcd(); err != nil {
@@ -256,7 +257,8 @@ func (r *holeRun) refused(ctx context.Context, s *Session, c *lab.Cluster, b *la
 	if err != nil {
 		return err
 	}
-	if r.ByHand = text; status != 32 {
+	r.ByHand = text
+	if status != 32 {
 		return fmt.Errorf("twok wal survive ended with status %d, not 32: %s", status, text)
 	}
 	// What the promotion left in its log.

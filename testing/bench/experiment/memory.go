@@ -18,7 +18,7 @@ import (
 	"twok/walsurgery"
 )
 
-// MemoryLimit is what an agent may need for a claim, a return or an undrain, in bytes.
+// MemoryLimit is what an agent may need for a claim, a rejoin or an undrain, in bytes.
 const MemoryLimit = 100e6
 
 // Footprint is what the agents needed for one step.
@@ -30,11 +30,11 @@ type Footprint struct {
 }
 
 // Memory starts a pair, writes so many megabytes in values of valueSize bytes, and hands add what a
-// claim, a return and an undrain needed. The kernel refuses the agents memory beyond MemoryLimit. An
+// claim, a rejoin and an undrain needed. The kernel refuses the agents memory beyond MemoryLimit. An
 // agent that dies of that, or whose resident size is above it, is an error.
 func Memory(ctx context.Context, cfg lab.Config, megabytes, valueSize int, add func(Footprint)) (err error) {
 	// Each site has its log, a copy of it, and a database that is up to twice as large.
-	if err := cluster.Room(cfg.Dir, int64(megabytes)*10e6+1e9); err != nil {
+	if err := cluster.CheckFreeSpace(cfg.Dir, int64(megabytes)*10e6+1e9); err != nil {
 		return err
 	}
 	cfg.Mode = lab.External // a supervised etcd would inherit the limit

@@ -32,8 +32,8 @@ type cell struct {
 	left, failed  int
 }
 
-// giveUp is after how many failed sessions in a row a cell is left.
-const giveUp = 2
+// maxFailedSessions is the number of consecutive failed sessions after which a cell is skipped.
+const maxFailedSessions = 2
 
 // Play plays sessions, the cell that has most left first, until nothing is left. Its error says what failed, too.
 func Play(ctx context.Context, es []Experiment, cfg Config) error {
@@ -68,7 +68,8 @@ func Play(ctx context.Context, es []Experiment, cfg Config) error {
 		if err != nil {
 			errs = append(errs, err)
 			fmt.Fprintln(cfg.Log, "error:", err)
-			if c.failed++; c.failed >= giveUp {
+			c.failed++
+			if c.failed >= maxFailedSessions {
 				c.left = 0
 			}
 		} else {

@@ -22,12 +22,12 @@ import (
 	"twok/testing/lab/network"
 )
 
-// returnCost lets a member come back after a cut, and counts what crosses the link for it.
+// returnCost lets a member rejoin after a cut, and counts the bytes that cross the link for that.
 func returnCost() Experiment {
 	return Experiment{
 		Name:       "return-cost",
-		About:      "bytes and time of a return, by the size of the database, the writes that were missed, and whether the disk was replaced",
-		Cases:      returnCases(),
+		About:      "bytes and time of a rejoin, by the size of the database, the writes that were missed, and whether the disk was replaced",
+		Cases:      rejoinCases(),
 		Namespaces: true,
 		Batch:      3,
 		Programs:   []Program{Twok},
@@ -37,14 +37,14 @@ func returnCost() Experiment {
 }
 
 var (
-	returnSizes  = []int{1, 50, 500} // of the database, MB
+	rejoinSizes  = []int{1, 50, 500} // of the database, MB
 	returnMissed = []int{0, 1000, 20_000}
 	returnDisks  = []string{"kept", "wiped"}
 )
 
-// returnCases are SIZE-MISSED-DISK.
-func returnCases() (out []string) {
-	for _, size := range returnSizes {
+// rejoinCases are SIZE-MISSED-DISK.
+func rejoinCases() (out []string) {
+	for _, size := range rejoinSizes {
 		for _, missed := range returnMissed {
 			for _, disk := range returnDisks {
 				out = append(out, fmt.Sprintf("%dMB-%d-%s", size, missed, disk))
@@ -54,12 +54,12 @@ func returnCases() (out []string) {
 	return append(out, "1900MB-0-kept") // etcd's default quota ends at 2,147 MB
 }
 
-type returnCase struct {
+type rejoinCase struct {
 	size, missed int
 	wiped        bool
 }
 
-func parseReturn(name string) (c returnCase, err error) {
+func parseRejoinCase(name string) (c rejoinCase, err error) {
 	f := strings.Split(name, "-")
 	if len(f) != 3 || !slices.Contains(returnDisks, f[2]) {
 		return c, fmt.Errorf("case %q is not SIZE-MISSED-DISK", name)
@@ -83,20 +83,20 @@ const (
 )
 
 func runReturn(ctx context.Context, s *Session, n int) error {
-	rc, err := parseReturn(s.Case)
+	rc, err := parseRejoinCase(s.Case)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, 8*time.Minute)
 	defer cancel()
-	if err := cluster.Room(s.Dir, int64(rc.size)*8e6+2e9); err != nil {
+	if err := cluster.CheckFreeSpace(s.Dir, int64(rc.size)*8e6+2e9); err != nil {
 		return fmt.Errorf("%w; choose another --out", err)
 	}
 	flags := append([]string{"--claim-after", claimAfter.String()}, agentDefaults...)
-	return s.withCluster(ctx, cluster.Options{Mode: "supervise", AgentFlags: flags}, true, func(c *cluster.Cluster, leader string) error { return s.returns(ctx, c, leader, rc, n) })
+	return s.withCluster(ctx, cluster.Options{Mode: "supervise", AgentFlags: flags}, true, func(c *cluster.Cluster, leader string) error { return s.rejoins(ctx, c, leader, rc, n) })
 }
 
-func (s *Session) returns(ctx context.Context, c *cluster.Cluster, leader string, rc returnCase, n int) error {
+func (s *Session) rejoins(ctx context.Context, c *cluster.Cluster, leader string, rc rejoinCase, n int) error {
 	cl, err := c.Site(leader).Client()
 	if err != nil {
 		return err
@@ -110,7 +110,7 @@ func (s *Session) returns(ctx context.Context, c *cluster.Cluster, leader string
 		return err
 	}
 	for i := range n {
-		if err := s.returnOnce(ctx, c, rc, i); err != nil {
+		if err := s.rejoinOnce(ctx, c, rc, i); err != nil {
 			return err
 		}
 	}
@@ -138,8 +138,8 @@ func writes(ctx context.Context, cl *clientv3.Client, prefix string, n, keys int
 	return g.Wait()
 }
 
-// returnOnce cuts the link, has the survivor write, heals the link and waits until the pair is whole.
-func (s *Session) returnOnce(ctx context.Context, c *cluster.Cluster, rc returnCase, i int) error {
+// rejoinOnce cuts the link, has the survivor write, heals the link and waits until the pair is whole.
+func (s *Session) rejoinOnce(ctx context.Context, c *cluster.Cluster, rc rejoinCase, i int) error {
 	if err := c.Cut(network.Both("a", "b", network.All)...); err != nil {
 		return err
 	}
@@ -206,7 +206,7 @@ func (s *Session) returnOnce(ctx context.Context, c *cluster.Cluster, rc returnC
 	if err := sameCount(ctx, front, loser); err != nil {
 		return err
 	}
-	notes, err := wayBack(loser.AgentLog, loser.Trace, healed)
+	notes, err := rejoinMethod(loser.AgentLog, loser.Trace, healed)
 	if err != nil {
 		return err
 	}
@@ -226,7 +226,7 @@ func survivorOf(ctx context.Context, c *lab.Cluster) (survivor string, err error
 	return survivor, err
 }
 
-// sameCount compares how many keys the returned member's own data have with a linearizable read.
+// sameCount compares how many keys the rejoined member's own data have with a linearizable read.
 func sameCount(ctx context.Context, front *clientv3.Client, returned *lab.Site) error {
 	back, err := returned.Client()
 	if err != nil {
@@ -242,14 +242,15 @@ func sameCount(ctx context.Context, front *clientv3.Client, returned *lab.Site) 
 		return err
 	}
 	if got.Count != want.Count {
-		return fmt.Errorf("the returned member has %d keys of %d", got.Count, want.Count)
+		return fmt.Errorf("the rejoined member has %d keys of %d", got.Count, want.Count)
 	}
 	return nil
 }
 
-// wayBack is how a member came back after a moment: what its agent says of the log ("kept", "empty"), and whether etcd
-// got the entries alone or a snapshot of the database ("entries", "snapshot").
-func wayBack(log, trace string, since time.Time) (map[string]string, error) {
+// rejoinMethod returns how a member rejoined after since: what its agent says of the log ("kept",
+// "empty"), and whether etcd received only entries or a snapshot of the database ("entries",
+// "snapshot").
+func rejoinMethod(log, trace string, since time.Time) (map[string]string, error) {
 	notes := map[string]string{"log": "not said", "got": "entries"}
 	err := eachLine(log, func(b []byte) {
 		var l struct {
@@ -309,7 +310,7 @@ func eachLine(path string, do func([]byte)) (err error) {
 // tableReturn is a row a case with the medians of each etcd, and then each cell.
 func tableReturn(s Summary) string {
 	cells := slices.DeleteFunc(s.Of("return-cost"), func(c Cell) bool {
-		_, err := parseReturn(c.Case) // a case of before has no row now
+		_, err := parseRejoinCase(c.Case) // a case of before has no row now
 		return err != nil
 	})
 	var etcds, cases []string
@@ -325,7 +326,7 @@ func tableReturn(s Summary) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "| Filled up to | Missed writes | Disk | etcd %s |\n|---|---|---|%s\n", strings.Join(etcds, " | etcd "), strings.Repeat("---|", len(etcds)))
 	for _, name := range cases {
-		rc, _ := parseReturn(name)
+		rc, _ := parseRejoinCase(name)
 		fmt.Fprintf(&b, "| %d MB | %d | %s |", rc.size, rc.missed, rc.disk())
 		for _, v := range etcds {
 			i := slices.IndexFunc(cells, func(c Cell) bool { return c.Case == name && c.Etcd == v })
@@ -340,7 +341,7 @@ func tableReturn(s Summary) string {
 	}
 	b.WriteString("\nEach cell:\n\n| Database | Missed writes | Disk | etcd | Runs | Log | It got | Bytes between the members: median, max | of them to the returned one | All bytes on its link | Heal → whole: median, max | Cut → the survivor serves | of it under the locks |\n|---|---|---|---|---|---|---|---|---|---|---|---|---|\n")
 	for _, c := range cells {
-		rc, _ := parseReturn(c.Case)
+		rc, _ := parseRejoinCase(c.Case)
 		v := c.Values
 		fmt.Fprintf(&b, "| %.1f MB | %d | %s | %s | %s | %s | %s | %s | %s | %s | %s | %s | %s |\n", v["db"].P50/1e6, rc.missed, rc.disk(), c.Etcd, runs(c),
 			tally(c.Notes["log"]), tally(c.Notes["got"]), megabytes(v["bytes"]), megabytes(v["to_loser"]), megabytes(v["link_bytes"]), seconds(v["whole"]),
@@ -349,7 +350,7 @@ func tableReturn(s Summary) string {
 	return b.String()
 }
 
-func (c returnCase) disk() string {
+func (c rejoinCase) disk() string {
 	if c.wiped {
 		return "wiped"
 	}

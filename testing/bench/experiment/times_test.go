@@ -86,29 +86,29 @@ func TestCuts(t *testing.T) {
 	}
 }
 
-// TestReturnCases: a case's name says what is done.
-func TestReturnCases(t *testing.T) {
-	all := returnCases()
+// TestRejoinCases: a case's name says what is done.
+func TestRejoinCases(t *testing.T) {
+	all := rejoinCases()
 	if len(all) != 19 || !slices.Contains(all, "500MB-20000-wiped") {
 		t.Errorf("%q", all)
 	}
 	for _, name := range all {
-		if _, err := parseReturn(name); err != nil {
+		if _, err := parseRejoinCase(name); err != nil {
 			t.Error(err)
 		}
 	}
-	if c, err := parseReturn("50MB-1000-wiped"); err != nil || c != (returnCase{50, 1000, true}) {
+	if c, err := parseRejoinCase("50MB-1000-wiped"); err != nil || c != (rejoinCase{50, 1000, true}) {
 		t.Errorf("%+v, %v", c, err)
 	}
 	for _, name := range []string{"50MB-1000", "50MB-1000-torn", "MB-1000-kept", "50MB-many-kept"} {
-		if _, err := parseReturn(name); err == nil {
+		if _, err := parseRejoinCase(name); err == nil {
 			t.Errorf("%q is taken", name)
 		}
 	}
 }
 
-// TestWayBack: what was said before the heal does not count; the last rewrite does.
-func TestWayBack(t *testing.T) {
+// TestRejoinMethod: what was said before the heal does not count; the last rewrite does.
+func TestRejoinMethod(t *testing.T) {
 	since := time.Date(2026, 1, 2, 10, 0, 0, 500, time.UTC)
 	for _, c := range []struct{ log, trace, wantLog, wantGot string }{
 		{`{"ts":"2026-01-02T09:59:00Z","msg":"applied snapshot"}`, `{"t":"2026-01-02T09:59:00Z","keep_log":true}`, "not said", "entries"},
@@ -121,12 +121,12 @@ func TestWayBack(t *testing.T) {
 		if err := errors.Join(os.WriteFile(log, []byte("no JSON\n"+c.log+"\n"), 0o600), os.WriteFile(trace, []byte(c.trace+"\n"), 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		notes, err := wayBack(log, trace, since)
+		notes, err := rejoinMethod(log, trace, since)
 		if err != nil || notes["log"] != c.wantLog || notes["got"] != c.wantGot {
 			t.Errorf("%s, %s: %v, %v", c.log, c.trace, notes, err)
 		}
 	}
-	if _, err := wayBack("/nowhere", "/nowhere", since); err == nil {
+	if _, err := rejoinMethod("/nowhere", "/nowhere", since); err == nil {
 		t.Error("files that are not there are no error")
 	}
 }

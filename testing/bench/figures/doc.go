@@ -8,7 +8,7 @@
 // If a round takes more than three times the median, the pair's logs are kept and named.
 // With --rest it measures a whole pair's agents instead: memory and CPU beside a light load.
 // With --memory 200,2000 it fills a pair with so many MB, and measures the agents' peak memory in a
-// claim, a return and an undrain, under a limit of 100 MB.
+// claim, a rejoin and an undrain, under a limit of 100 MB.
 // On a real store:
 //
 //	go run ./testing/tools/store s3 go run ./testing/bench/figures --versions 3.7 --cuts link --rounds 20

@@ -43,7 +43,7 @@ func run(ctx context.Context, args []string) error {
 	arbiter := fs.String("arbiter", "", "`URL` of the record, which must be absent: for one version and one cut")
 	rtt := fs.Duration("arbiter-rtt", 0, "put the arbiter so far away: each call takes three round trips of this `time`")
 	rest := fs.Duration("rest", 0, "measure the agents of a whole pair at rest for this `time` instead")
-	sizes := fs.String("memory", "", "measure the agents' memory in a claim, a return and an undrain instead, with so many `MB` of data, such as 200,2000")
+	sizes := fs.String("memory", "", "measure the agents' memory in a claim, a rejoin and an undrain instead, with so many `MB` of data, such as 200,2000")
 	value := fs.Int("value", 1_000_000, "with --memory: `bytes` of a value")
 	if err := fs.Parse(args); err != nil {
 		return err
@@ -125,7 +125,7 @@ func one(ctx context.Context, cfg lab.Config, version string, cut lab.CutKind, r
 	return os.RemoveAll(cfg.Dir)
 }
 
-// atRest starts a pair with the agents' own defaults and looks at them for a while.
+// atRest starts a pair with the agents' own defaults and measures them for a while.
 func atRest(ctx context.Context, twok string, versions []string, d time.Duration) (err error) {
 	fmt.Printf("%-8s  %-5s  %19s %12s  %12s  %8s\n",
 		"etcd", "agent", "RssAnon, kB: median", "maximum", "RSS, kB", "CPU, %")

@@ -14,7 +14,7 @@ import (
 	"twok/testing/lab"
 )
 
-// memory prints what the agents need for a claim, a return and an undrain, for each size in MB.
+// memory prints what the agents need for a claim, a rejoin and an undrain, for each size in MB.
 func memory(ctx context.Context, cfg lab.Config, versions []string, sizes string, valueSize int) (err error) {
 	var megabytes []int
 	for s := range strings.SplitSeq(sizes, ",") {

@@ -8,8 +8,8 @@ import (
 	"twok/testing/chaos/history"
 )
 
-// clients says whether a key is the clients' own.
-func clients(key string) bool {
+// isClientKey says whether a key is the isClientKey' own.
+func isClientKey(key string) bool {
 	if len(key) < 2 {
 		return false
 	}
@@ -17,12 +17,12 @@ func clients(key string) bool {
 	return i > 0 && strings.ContainsRune("ulrt", rune(key[0]))
 }
 
-// once says whether the operation's keys are written by it alone.
-func once(o *history.Op) bool { return o.Kind == history.Unique || o.Kind == history.LeasePut }
+// writesOnce says whether no other operation writes this operation's keys.
+func writesOnce(o *history.Op) bool { return o.Kind == history.Unique || o.Kind == history.LeasePut }
 
 func acknowledged(r *Result, h history.History, _ Options) {
 	if h.Final == nil {
-		r.missing("nobody looked at what is there at the end")
+		r.notChecked("the final state was not collected")
 		return
 	}
 	byValue := map[string]*history.Op{}
@@ -38,7 +38,7 @@ func acknowledged(r *Result, h history.History, _ Options) {
 			}
 		}
 		if o.Lease != 0 && o.Outcome == history.Failed && noLease(o) {
-			r.bad("the lease %x was granted, and %s of client %d was told that there is none", o.Lease, o.Kind, o.Client)
+			r.violation("the lease %x was granted, and %s of client %d got the answer that there is none", o.Lease, o.Kind, o.Client)
 		}
 	}
 	places := []place{{name: "linearizable read", live: h.Final.Linear}}
@@ -47,11 +47,11 @@ func acknowledged(r *Result, h history.History, _ Options) {
 			place{name: "disk of " + m.Site, live: liveOf(m.Disk), disk: m.Disk, compact: m.DiskCompact})
 	}
 	if len(h.Final.Members) != 2 {
-		r.missing("%d members were looked at, want 2", len(h.Final.Members))
+		r.notChecked("%d members were inspected, want 2", len(h.Final.Members))
 	}
 	for _, p := range places {
 		if len(p.live) == 0 {
-			r.missing("nothing was found in the %s", p.name)
+			r.notChecked("nothing was found in the %s", p.name)
 			continue
 		}
 		p.check(r, h.Ops, byValue, revoked)
@@ -61,8 +61,9 @@ func acknowledged(r *Result, h history.History, _ Options) {
 
 func noLease(o *history.Op) bool { return strings.Contains(o.Error, "lease not found") }
 
-// gone says whether the lease that o revokes is gone after it: because of it, or of its first try, whose answer was lost.
-func gone(o *history.Op) bool { return o.Outcome == history.OK || noLease(o) }
+// leaseGone says whether the lease that o revokes is gone afterwards: because of o, or because of
+// its first attempt, whose response was lost.
+func leaseGone(o *history.Op) bool { return o.Outcome == history.OK || noLease(o) }
 
 // leases: each lease that was granted and not revoked is known, over the API and on disk, and each that was revoked is not.
 func leases(r *Result, h history.History) {
@@ -85,23 +86,23 @@ func leases(r *Result, h history.History) {
 			leases []int64
 		}{{"API of " + m.Site, m.Leases}, {"disk of " + m.Site, m.DiskLeases}} {
 			if p.leases == nil {
-				r.missing("nobody looked for leases in the %s", p.where)
+				r.notChecked("the leases in the %s were not read", p.where)
 				continue
 			}
 			for id := range granted {
 				r.Checked++
 				there, o := slices.Contains(p.leases, id), revoked[id]
 				if !there && o == nil {
-					r.bad("%s: the lease %x, which was granted, is not there", p.where, id)
-				} else if there && o != nil && gone(o) {
-					r.bad("%s: the lease %x is there, which was revoked", p.where, id)
+					r.violation("%s: the lease %x, which was granted, is not there", p.where, id)
+				} else if there && o != nil && leaseGone(o) {
+					r.violation("%s: the lease %x is there, which was revoked", p.where, id)
 				}
 			}
 		}
 	}
 }
 
-// place is somewhere where writes have to be.
+// place is one view of the final data, which must contain the acknowledged writes.
 type place struct {
 	name    string
 	live    []history.KV
@@ -124,21 +125,21 @@ func (p place) check(r *Result, ops []history.Op, byValue, revoked map[string]*h
 		at[c.Rev][c.Key] = c
 		if !c.Delete {
 			p.foreign(r, byValue, c.Key, c.Value, c.Rev)
-			if rev, twice := first[c.Value]; twice && clients(c.Key) {
-				r.bad("%s: %s = %s was written at revision %d and once more at %d", p.name, c.Key, short(c.Value), rev, c.Rev)
+			if rev, twice := first[c.Value]; twice && isClientKey(c.Key) {
+				r.violation("%s: %s = %s was written at revision %d and once more at %d", p.name, c.Key, short(c.Value), rev, c.Rev)
 			}
 			first[c.Value] = c.Rev
 		}
 	}
 	newest := map[string]history.Write{} // acknowledged, by key
 	newestAt := map[string]int64{}
-	deleted := map[string]bool{} // perhaps: nobody knows
+	deleted := map[string]bool{} // by a delete of unknown outcome
 	for i := range ops {
 		o := &ops[i]
 		if o.Kind == history.Delete && o.Outcome == history.Unknown {
 			deleted[o.Writes[0].Key] = true
 		}
-		if !o.Wrote() && !(o.Kind == history.Revoke && gone(o)) {
+		if !o.Wrote() && !(o.Kind == history.Revoke && leaseGone(o)) {
 			continue
 		}
 		r.Checked++
@@ -147,16 +148,16 @@ func (p place) check(r *Result, ops []history.Op, byValue, revoked map[string]*h
 			switch {
 			case o.Kind == history.Revoke:
 				if there {
-					r.bad("%s: %s is there, whose lease was revoked", p.name, w.Key)
+					r.violation("%s: %s is there, whose lease was revoked", p.name, w.Key)
 				}
-			case once(o):
+			case writesOnce(o):
 				if by := revoked[w.Key]; !there && by != nil && by.Outcome != history.Failed {
 					break
 				}
 				if !there {
-					r.bad("%s: %s = %s, acknowledged at revision %d, is not there", p.name, w.Key, short(w.Value), o.Revision)
+					r.violation("%s: %s = %s, acknowledged at revision %d, is not there", p.name, w.Key, short(w.Value), o.Revision)
 				} else if kv.Value != w.Value || kv.Mod != o.Revision || kv.Version != 1 {
-					r.bad("%s: %s = %s was acknowledged at revision %d; there is %s of revision %d, version %d",
+					r.violation("%s: %s = %s was acknowledged at revision %d; there is %s of revision %d, version %d",
 						p.name, w.Key, short(w.Value), o.Revision, short(kv.Value), kv.Mod, kv.Version)
 				}
 			default:
@@ -172,7 +173,7 @@ func (p place) check(r *Result, ops []history.Op, byValue, revoked map[string]*h
 				continue
 			}
 			if !ok || c.Delete != w.Delete || c.Value != w.Value {
-				r.bad("%s: revision %d is not the %s of %s by client %d that was acknowledged with it", p.name, o.Revision, o.Kind, w.Key, o.Client)
+				r.violation("%s: revision %d is not the %s of %s by client %d that was acknowledged with it", p.name, o.Revision, o.Kind, w.Key, o.Client)
 			}
 		}
 	}
@@ -181,11 +182,11 @@ func (p place) check(r *Result, ops []history.Op, byValue, revoked map[string]*h
 		rev := newestAt[key]
 		switch kv, there := live[key]; {
 		case there && kv.Mod < rev:
-			r.bad("%s: %s is of revision %d, acknowledged was %d", p.name, key, kv.Mod, rev)
+			r.violation("%s: %s is of revision %d, acknowledged was %d", p.name, key, kv.Mod, rev)
 		case there && kv.Mod == rev && (kv.Value != w.Value || w.Delete):
-			r.bad("%s: %s is %s at revision %d, acknowledged was %s", p.name, key, short(kv.Value), rev, short(w.Value))
+			r.violation("%s: %s is %s at revision %d, acknowledged was %s", p.name, key, short(kv.Value), rev, short(w.Value))
 		case !there && !w.Delete && !deleted[key]:
-			r.bad("%s: %s, acknowledged at revision %d, is not there, and nobody deleted it", p.name, key, rev)
+			r.violation("%s: %s, acknowledged at revision %d, is not there, and nobody deleted it", p.name, key, rev)
 		}
 	}
 }
@@ -199,21 +200,22 @@ func seenPresent(o *history.Op, key string) bool {
 	return false
 }
 
-// foreign: what is there was written, by an operation that did not fail, and at its revision.
+// foreign checks that a value was written by an operation that did not fail, at that operation's
+// revision.
 func (p place) foreign(r *Result, byValue map[string]*history.Op, key, value string, rev int64) {
-	if !clients(key) {
+	if !isClientKey(key) {
 		return
 	}
 	o := byValue[value]
 	switch {
 	case o == nil || !writes(o, key, value):
-		r.bad("%s: %s = %s of revision %d was written by nobody", p.name, key, short(value), rev)
+		r.violation("%s: %s = %s of revision %d was written by nobody", p.name, key, short(value), rev)
 	case o.Outcome == history.Failed:
-		r.bad("%s: %s = %s of revision %d is there, although etcd refused it (%s)", p.name, key, short(value), rev, o.Error)
+		r.violation("%s: %s = %s of revision %d is there, although etcd refused it (%s)", p.name, key, short(value), rev, o.Error)
 	case o.Outcome == history.OK && !o.Applied:
-		r.bad("%s: %s = %s of revision %d is there, although its condition did not hold", p.name, key, short(value), rev)
+		r.violation("%s: %s = %s of revision %d is there, although its condition did not hold", p.name, key, short(value), rev)
 	case o.Outcome == history.OK && o.Revision != rev:
-		r.bad("%s: %s = %s was acknowledged at revision %d and is there at %d", p.name, key, short(value), o.Revision, rev)
+		r.violation("%s: %s = %s was acknowledged at revision %d and is there at %d", p.name, key, short(value), o.Revision, rev)
 	}
 }
 
@@ -226,7 +228,7 @@ func writes(o *history.Op, key, value string) bool {
 	return false
 }
 
-func wordsOf(kv history.KV) string {
+func describeKV(kv history.KV) string {
 	if !kv.Present() {
 		return kv.Key + " absent"
 	}

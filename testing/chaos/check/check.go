@@ -22,22 +22,22 @@ const (
 type Result struct {
 	Name     string   `json:"name"`
 	Verdict  Verdict  `json:"verdict"`
-	Checked  int      `json:"checked"`            // facts that were looked at
+	Checked  int      `json:"checked"`            // facts that were checked
 	Count    int      `json:"count,omitempty"`    // findings
 	Findings []string `json:"findings,omitempty"` // the first ones
 }
 
-// named is how many findings are kept in words.
-const named = 20
+// maxFindings is how many findings are kept as text.
+const maxFindings = 20
 
-// bad notes a violation.
-func (r *Result) bad(format string, args ...any) {
+// violation records a violation.
+func (r *Result) violation(format string, args ...any) {
 	r.Verdict = Violated
 	r.note(format, args...)
 }
 
-// missing notes that something could not be checked. A violation stays one.
-func (r *Result) missing(format string, args ...any) {
+// notChecked records that something could not be checked. An earlier violation takes precedence.
+func (r *Result) notChecked(format string, args ...any) {
 	if r.Verdict == OK {
 		r.Verdict = NotChecked
 	}
@@ -45,19 +45,20 @@ func (r *Result) missing(format string, args ...any) {
 }
 
 func (r *Result) note(format string, args ...any) {
-	if r.Count++; len(r.Findings) < named {
+	r.Count++
+	if len(r.Findings) < maxFindings {
 		r.Findings = append(r.Findings, fmt.Sprintf(format, args...))
 	}
 }
 
-// Stale is what serializable reads got.
+// Stale counts the serializable reads, and those that missed an acknowledged write.
 type Stale struct {
 	Reads  int           `json:"reads"`
 	Stale  int           `json:"stale"`
 	Oldest time.Duration `json:"oldest_ns"` // the longest time since a write that was missed was acknowledged
 }
 
-// Report is all of it.
+// Report has the results of all checks of one history.
 type Report struct {
 	Results []Result         `json:"results"`
 	Stale   map[string]Stale `json:"stale"` // by site
@@ -93,10 +94,10 @@ func (r Report) String() string {
 
 // Options of a check.
 type Options struct {
-	// Compaction: etcd compacted in this run, so that a watch which was away may have missed
-	// revisions, if it was told so.
+	// Compaction says that etcd compacted in this run. A disconnected watch may then have missed
+	// revisions, provided that it received a compaction error.
 	Compaction bool
-	// NoClaims: there were no agents, so neither record nor traces.
+	// NoClaims says that there were no agents, and so there is no record and no trace.
 	NoClaims bool
 	// Timeout of porcupine for each group. Default one minute.
 	Timeout time.Duration
@@ -131,7 +132,7 @@ func Run(h history.History, o Options) Report {
 		res := Result{Name: c.name, Verdict: OK}
 		c.f(&res, h, o)
 		if res.Checked == 0 {
-			res.missing("there was nothing to check")
+			res.notChecked("there was nothing to check")
 		}
 		r.Results = append(r.Results, res)
 	}

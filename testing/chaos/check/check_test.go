@@ -138,10 +138,10 @@ func good(seed uint64) history.History {
 	s.h.Watches = map[string][]history.Event{}
 	s.h.Final = &history.Final{
 		HashRevision: s.rev, Linear: slices.Clone(live),
-		Record:  &history.Record{Generation: 4, Reigns: []history.Reign{{First: 2, Last: 3, Survivor: 0xa}, {First: 4, Last: 4, Survivor: 0xb2}}},
+		Record:  &history.Record{Generation: 4, Tenures: []history.Tenure{{First: 2, Last: 3, Survivor: 0xa}, {First: 4, Last: 4, Survivor: 0xb2}}},
 		IDs:     map[string][]uint64{"a": {0xa}, "b": {0xb, 0xb2}},
 		Claims:  []history.Claim{{Site: "a", Generation: 2, Won: true}, {Site: "b", Generation: 2}, {Site: "a", Generation: 3}, {Site: "b", Generation: 4, Won: true}},
-		Returns: []history.Return{{Site: "b", ID: 0xb2}, {Site: "b", ID: 0xb3, Kept: true}, {Site: "a", ID: 0xa2}},
+		Rejoins: []history.Rejoin{{Site: "b", ID: 0xb2}, {Site: "b", ID: 0xb3, Kept: true}, {Site: "a", ID: 0xa2}},
 	}
 	for _, site := range []string{"a", "b"} {
 		for _, c := range s.disk {
@@ -180,12 +180,12 @@ func TestGood(t *testing.T) {
 			t.Errorf("seed %d, compacted although nobody compacts: %s", seed, r)
 		}
 		if r := Run(h, Options{Compaction: true}); verdicts(r)["watch"] != Violated {
-			t.Errorf("seed %d, a watch was told of a compaction that no member has made: %s", seed, r)
+			t.Errorf("seed %d, a watch reported a compaction that no member has made: %s", seed, r)
 		}
 		unknown := *h.Final
 		unknown.HashRevision = 0
 		if r := Run(history.History{Ops: h.Ops, Watches: h.Watches, Final: &unknown}, Options{Compaction: true}); verdicts(r)["watch"] != NotChecked {
-			t.Errorf("seed %d, a watch was told of a compaction, and nobody knows what the members made: %s", seed, r)
+			t.Errorf("seed %d, a watch reported a compaction, and nobody knows what the members made: %s", seed, r)
 		}
 		for i := range h.Final.Members {
 			m := &h.Final.Members[i]
@@ -377,10 +377,10 @@ func TestBad(t *testing.T) {
 				Call: 1 << 40, Return: 1<<40 + 1, Writes: []history.Write{{Key: o.Writes[0].Key, Delete: true}}})
 			drop(&h.Final.Linear, kvOf(o.Writes[0].Key))
 		}},
-		{"acknowledged", NotChecked, "nobody looked which leases there are", func(h *history.History) { m(h, 1).Leases = nil }},
-		{"acknowledged", NotChecked, "nobody looked", func(h *history.History) { h.Final = nil }},
+		{"acknowledged", NotChecked, "the leases were not read", func(h *history.History) { m(h, 1).Leases = nil }},
+		{"acknowledged", NotChecked, "it was not collected", func(h *history.History) { h.Final = nil }},
 		{"acknowledged", NotChecked, "a disk was not read", func(h *history.History) { m(h, 1).Disk = nil }},
-		{"acknowledged", NotChecked, "only one member was looked at", func(h *history.History) { h.Final.Members = h.Final.Members[:1] }},
+		{"acknowledged", NotChecked, "only one member was inspected", func(h *history.History) { h.Final.Members = h.Final.Members[:1] }},
 		{"acknowledged", NotChecked, "nothing was acknowledged", func(h *history.History) {
 			for i := range h.Ops {
 				h.Ops[i].Outcome = history.Unknown
@@ -559,19 +559,19 @@ func TestBad(t *testing.T) {
 		{"equal", Violated, "the lists differ", func(h *history.History) { m(h, 0).Members[0] = "c a voter" }},
 		{"equal", NotChecked, "the hashes are of different compactions", func(h *history.History) { m(h, 0).Compact = 5 }},
 		{"equal", NotChecked, "there is no hash", func(h *history.History) { h.Final.HashRevision = 0 }},
-		{"equal", NotChecked, "one member was not looked at", func(h *history.History) { h.Final.Members = h.Final.Members[:1] }},
+		{"equal", NotChecked, "one member was not inspected", func(h *history.History) { h.Final.Members = h.Final.Members[:1] }},
 
 		{"record", Violated, "a claim that was won is not in the record", func(h *history.History) {
-			h.Final.Record.Generation, h.Final.Record.Reigns = 3, h.Final.Record.Reigns[:1]
+			h.Final.Record.Generation, h.Final.Record.Tenures = 3, h.Final.Record.Tenures[:1]
 		}},
-		{"record", Violated, "it is in the record for the other one", func(h *history.History) { h.Final.Record.Reigns[1].Survivor = 0xa }},
-		{"record", Violated, "for nobody of the pair", func(h *history.History) { h.Final.Record.Reigns[1].Survivor = 0xc }},
+		{"record", Violated, "it is in the record for the other one", func(h *history.History) { h.Final.Record.Tenures[1].Survivor = 0xa }},
+		{"record", Violated, "for nobody of the pair", func(h *history.History) { h.Final.Record.Tenures[1].Survivor = 0xc }},
 		{"record", Violated, "a generation that nobody claimed", func(h *history.History) {
 			h.Final.Record.Generation = 5
-			h.Final.Record.Reigns[1].Last = 5
+			h.Final.Record.Tenures[1].Last = 5
 		}},
 		{"record", Violated, "a generation without a history", func(h *history.History) { h.Final.Record.Generation = 5 }},
-		{"record", Violated, "a hole in the history", func(h *history.History) { h.Final.Record.Reigns[0].Last = 2 }},
+		{"record", Violated, "a hole in the history", func(h *history.History) { h.Final.Record.Tenures[0].Last = 2 }},
 		{"record", Violated, "both won", func(h *history.History) {
 			h.Final.Claims = append(h.Final.Claims, history.Claim{Site: "a", Generation: 4, Won: true})
 		}},
@@ -587,7 +587,7 @@ func TestBad(t *testing.T) {
 			m(h, 0).Replaced = map[string]int{"member.set-aside-log-diverged-20260101T000000Z": 0}
 		}},
 		{"replaced", Violated, "somebody writes to it", func(h *history.History) { m(h, 0).Touched = []string{"snap/db"} }},
-		{"replaced", NotChecked, "nobody looked", func(h *history.History) { m(h, 1).Replaced = nil }},
+		{"replaced", NotChecked, "it was not collected", func(h *history.History) { m(h, 1).Replaced = nil }},
 	} {
 		t.Run(b.check+"/"+b.name, func(t *testing.T) {
 			for seed := range uint64(3) {
@@ -661,7 +661,7 @@ func TestStale(t *testing.T) {
 	}
 }
 
-// What is saved is what is loaded, and judged alike.
+// What is saved is what is loaded, and gets the same results.
 func TestSaved(t *testing.T) {
 	h := good(3)
 	dir := t.TempDir()

@@ -53,16 +53,16 @@ func linearizable(r *Result, h history.History, opt Options) {
 		ops := groups[name]
 		keys, ok := keysOf(ops)
 		if !ok {
-			r.missing("group %s has more than three keys, or an empty value", name)
+			r.notChecked("group %s has more than three keys, or an empty value", name)
 			continue
 		}
-		history, answered := possible(ops)
+		history, answered := porcupineOps(ops)
 		r.Checked += answered
 		switch porcupine.CheckOperationsTimeout(model(keys), history, opt.Timeout) {
 		case porcupine.Illegal:
-			r.bad("the %d operations on %s are not linearizable", len(history), strings.Join(keys, ", "))
+			r.violation("the %d operations on %s are not linearizable", len(history), strings.Join(keys, ", "))
 		case porcupine.Unknown:
-			r.missing("the %d operations on %s took longer than %s", len(history), strings.Join(keys, ", "), opt.Timeout)
+			r.notChecked("the %d operations on %s took longer than %s", len(history), strings.Join(keys, ", "), opt.Timeout)
 		}
 	}
 }
@@ -90,11 +90,12 @@ func keysOf(ops []*history.Op) (keys []string, ok bool) {
 	return keys, len(keys) <= len(values{})
 }
 
-// possible are the operations for porcupine. Every operation that was answered says what it saw, of all keys that
-// it wrote, so one without an answer whose values nobody saw can be put at the end of any order, or left out: it decides
-// nothing and is left out. One whose value was seen took effect before the first answer that showed it. A condition shows a value
-// as well: its client has it from a serializable read.
-func possible(ops []*history.Op) (out []porcupine.Operation, answered int) {
+// porcupineOps converts operations for porcupine. Every answered operation reports what it saw in
+// all keys that it wrote. So an unanswered one whose values nobody saw fits at the end of any
+// order: it decides nothing, and is left out. One whose value was seen took effect before the first
+// response that showed it. A condition also shows a value, because its client has it from a
+// serializable read.
+func porcupineOps(ops []*history.Op) (out []porcupine.Operation, answered int) {
 	shown := map[string]int64{}  // value → first answer that shows it
 	absent := map[string]int64{} // key → last answer that shows that it is absent
 	for _, o := range ops {
@@ -131,7 +132,8 @@ func possible(ops []*history.Op) (out []porcupine.Operation, answered int) {
 			if w.Delete {
 				matters = matters || absent[w.Key] > o.Call
 			} else if at, ok := shown[w.Value]; ok {
-				matters, p.Return = true, min(p.Return, at)
+				matters = true
+				p.Return = min(p.Return, at)
 			}
 		}
 		if matters {

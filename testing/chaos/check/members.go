@@ -14,7 +14,7 @@ import (
 
 func watch(r *Result, h history.History, opt Options) {
 	if len(h.Watches) != 2 {
-		r.missing("%d sites had a watch, want 2", len(h.Watches))
+		r.notChecked("%d sites had a watch, want 2", len(h.Watches))
 	}
 	var newest int64
 	for i := range h.Ops {
@@ -36,7 +36,7 @@ func watch(r *Result, h history.History, opt Options) {
 					continue
 				}
 				if e, ok := streams[s].find(o.Revision, w.Key); !ok || e.Value != w.Value || e.Delete != w.Delete {
-					r.bad("the watch of %s does not show %s of %s, acknowledged at revision %d", s, o.Kind, w.Key, o.Revision)
+					r.violation("the watch of %s does not show %s of %s, acknowledged at revision %d", s, o.Kind, w.Key, o.Revision)
 				}
 			}
 		}
@@ -45,12 +45,12 @@ func watch(r *Result, h history.History, opt Options) {
 		a, b := streams[sites[0]], streams[sites[1]]
 		for rev, es := range a.at {
 			if !b.skipped(rev) && rev <= b.last && !slices.EqualFunc(es, b.at[rev], same) {
-				r.bad("the watches of %s and %s differ at revision %d: %s, %s", sites[0], sites[1], rev, words(es), words(b.at[rev]))
+				r.violation("the watches of %s and %s differ at revision %d: %s, %s", sites[0], sites[1], rev, describeEvents(es), describeEvents(b.at[rev]))
 			}
 		}
 		for rev := range b.at {
 			if _, ok := a.at[rev]; !ok && !a.skipped(rev) && rev <= a.last {
-				r.bad("revision %d is in the watch of %s only", rev, sites[1])
+				r.violation("revision %d is in the watch of %s only", rev, sites[1])
 			}
 		}
 	}
@@ -72,7 +72,7 @@ func watch(r *Result, h history.History, opt Options) {
 				}
 				for _, e := range es {
 					if c, ok := onDisk[rev][e.Key]; !ok || e.Value != c.Value || e.Delete != c.Delete {
-						r.bad("the watch of %s shows %s at revision %d, and the disk of %s does not", s, e.Key, rev, m.Site)
+						r.violation("the watch of %s shows %s at revision %d, and the disk of %s does not", s, e.Key, rev, m.Site)
 					}
 				}
 			}
@@ -86,7 +86,7 @@ func watch(r *Result, h history.History, opt Options) {
 					continue
 				}
 				if e, ok := streams[s].find(c.Rev, c.Key); !ok || e.Value != c.Value || e.Delete != c.Delete {
-					r.bad("the watch of %s does not show revision %d of %s as it is on the disk of %s", s, c.Rev, c.Key, m.Site)
+					r.violation("the watch of %s does not show revision %d of %s as it is on the disk of %s", s, c.Rev, c.Key, m.Site)
 				}
 			}
 		}
@@ -133,12 +133,12 @@ func follow(r *Result, h history.History, site string, newest int64, opt Options
 	for _, e := range events {
 		if e.Compacted {
 			if !opt.Compaction {
-				r.bad("the watch of %s was told that what follows revision %d is compacted, and nobody compacts here", site, s.last)
+				r.violation("the watch of %s got the answer that what follows revision %d is compacted, and nobody compacts here", site, s.last)
 			}
 			if compacted == math.MaxInt64 {
-				r.missing("the watch of %s was told of a compaction at %d, and what the members have compacted is not known", site, e.Rev)
+				r.notChecked("the watch of %s reported a compaction at %d, and what the members have compacted is not known", site, e.Rev)
 			} else if e.Rev > compacted {
-				r.bad("the watch of %s was told that what is below %d is compacted; the members have compacted at %d", site, e.Rev, compacted)
+				r.violation("the watch of %s got the answer that what is below %d is compacted; the members have compacted at %d", site, e.Rev, compacted)
 			}
 			if e.Rev > s.last+1 {
 				s.holes = append(s.holes, [2]int64{s.last + 1, e.Rev})
@@ -149,20 +149,20 @@ func follow(r *Result, h history.History, site string, newest int64, opt Options
 		r.Checked++
 		switch {
 		case e.Rev < s.last:
-			r.bad("the watch of %s shows revision %d after %d", site, e.Rev, s.last)
+			r.violation("the watch of %s shows revision %d after %d", site, e.Rev, s.last)
 		case e.Rev > s.last+1:
-			r.bad("the watch of %s shows revision %d after %d, and nothing in between", site, e.Rev, s.last)
+			r.violation("the watch of %s shows revision %d after %d, and nothing in between", site, e.Rev, s.last)
 		}
 		if _, twice := s.find(e.Rev, e.Key); twice {
-			r.bad("the watch of %s shows %s at revision %d twice", site, e.Key, e.Rev)
+			r.violation("the watch of %s shows %s at revision %d twice", site, e.Key, e.Rev)
 		}
 		s.at[e.Rev] = append(s.at[e.Rev], e)
 		s.last = max(s.last, e.Rev)
 	}
 	if h.Final == nil && s.last < newest {
-		r.missing("the watch of %s was not waited for", site)
+		r.notChecked("the watch of %s was not waited for", site)
 	} else if s.last < newest {
-		r.bad("the watch of %s ends at revision %d; %d was acknowledged", site, s.last, newest)
+		r.violation("the watch of %s ends at revision %d; %d was acknowledged", site, s.last, newest)
 	}
 	return s
 }
@@ -171,7 +171,7 @@ func same(a, b history.Event) bool {
 	return a.Rev == b.Rev && a.Key == b.Key && a.Value == b.Value && a.Delete == b.Delete
 }
 
-func words(es []history.Event) string {
+func describeEvents(es []history.Event) string {
 	var out []string
 	for _, e := range es {
 		out = append(out, fmt.Sprintf("%s=%s", e.Key, short(e.Value)))
@@ -181,7 +181,7 @@ func words(es []history.Event) string {
 
 func equal(r *Result, h history.History, _ Options) {
 	if h.Final == nil || len(h.Final.Members) != 2 {
-		r.missing("both members have to be looked at")
+		r.notChecked("both members have to be inspected")
 		return
 	}
 	a, b := &h.Final.Members[0], &h.Final.Members[1]
@@ -193,28 +193,28 @@ func equal(r *Result, h history.History, _ Options) {
 			}
 		}
 		if voters != 2 || len(m.Members) != 2 {
-			r.bad("%s has the members %s, want two voters", m.Site, strings.Join(m.Members, ", "))
+			r.violation("%s has the members %s, want two voters", m.Site, strings.Join(m.Members, ", "))
 		}
 		if len(m.Disk) == 0 || len(m.Keys) == 0 {
-			r.missing("nothing was read of %s", m.Site)
+			r.notChecked("nothing was read of %s", m.Site)
 		}
 	}
 	if !slices.Equal(a.Members, b.Members) {
-		r.bad("the members' lists differ: %s; %s", strings.Join(a.Members, ", "), strings.Join(b.Members, ", "))
+		r.violation("the members' lists differ: %s; %s", strings.Join(a.Members, ", "), strings.Join(b.Members, ", "))
 	}
 	switch {
 	case h.Final.HashRevision == 0 || a.Compact != b.Compact:
-		r.missing("the key spaces were not hashed at one revision and one compaction (%d; %d, %d)", h.Final.HashRevision, a.Compact, b.Compact)
+		r.notChecked("the key spaces were not hashed at one revision and one compaction (%d; %d, %d)", h.Final.HashRevision, a.Compact, b.Compact)
 	case a.Hash != b.Hash:
-		r.bad("at revision %d the key spaces hash to %x and %x", h.Final.HashRevision, a.Hash, b.Hash)
+		r.violation("at revision %d the key spaces hash to %x and %x", h.Final.HashRevision, a.Hash, b.Hash)
 	}
 	name := func(kv history.KV) string { return kv.Key }
 	compare(r, "the linearizable read and "+a.Site+"'s own data", h.Final.Linear, a.Keys, name)
 	for _, m := range []*history.Member{a, b} {
 		if v := versionsOf(m); len(m.Disk) == 0 || h.Final.HashRevision == 0 {
-			continue // it was said
+			continue // reported above
 		} else if v.compact > h.Final.HashRevision {
-			r.missing("the disk of %s is compacted at %d, and what it held at %d is not known", m.Site, v.compact, h.Final.HashRevision)
+			r.notChecked("the disk of %s is compacted at %d, and what it held at %d is not known", m.Site, v.compact, h.Final.HashRevision)
 		} else {
 			compare(r, "the API and the disk of "+m.Site, m.Keys, v.live(h.Final.HashRevision), name)
 		}
@@ -242,39 +242,39 @@ func compare[T comparable](r *Result, where string, a, b []T, name func(T) strin
 		r.Checked++
 		n := name(x)
 		if y, ok := mb[n]; !ok {
-			r.bad("%s: %s is at the first one only", where, n)
+			r.violation("%s: %s is at the first one only", where, n)
 		} else if x != y {
-			r.bad("%s: %s differs: %.200v, %.200v", where, n, fmt.Sprint(x), fmt.Sprint(y))
+			r.violation("%s: %s differs: %.200v, %.200v", where, n, fmt.Sprint(x), fmt.Sprint(y))
 		}
 		delete(mb, n)
 	}
 	for _, n := range slices.Sorted(maps.Keys(mb)) {
-		r.bad("%s: %s is at the second one only", where, n)
+		r.violation("%s: %s is at the second one only", where, n)
 	}
 }
 
 func record(r *Result, h history.History, _ Options) {
 	if h.Final == nil || h.Final.Record == nil {
-		r.missing("the record was not read")
+		r.notChecked("the record was not read")
 		return
 	}
 	rec := h.Final.Record
 	if len(h.Final.IDs) != 2 {
-		r.missing("the traces do not show the member IDs of both sites")
+		r.notChecked("the traces do not show the member IDs of both sites")
 		return
 	}
 	siteOf := map[uint64]string{}
 	for s, ids := range h.Final.IDs {
 		for _, id := range ids {
 			if t := siteOf[id]; t != "" && t != s {
-				r.bad("member %x was at both sites", id)
+				r.violation("member %x was at both sites", id)
 			}
 			siteOf[id] = s
 		}
 	}
 	r.Checked++
 	if rec.Generation == 0 {
-		r.bad("the record is of generation 0")
+		r.violation("the record is of generation 0")
 	}
 	claims := slices.SortedFunc(slices.Values(h.Final.Claims), func(a, b history.Claim) int { return cmp.Compare(a.Generation, b.Generation) })
 	won, asked := map[uint64]string{}, map[uint64][]string{}
@@ -285,15 +285,15 @@ func record(r *Result, h history.History, _ Options) {
 			continue
 		}
 		if s := won[c.Generation]; s != "" && s != c.Site {
-			r.bad("both sites won generation %d", c.Generation)
+			r.violation("both sites won generation %d", c.Generation)
 		}
 		won[c.Generation] = c.Site
 		if c.Generation > rec.Generation {
-			r.bad("%s won generation %d, and the record is of generation %d", c.Site, c.Generation, rec.Generation)
+			r.violation("%s won generation %d, and the record is of generation %d", c.Site, c.Generation, rec.Generation)
 			continue
 		}
 		named := ""
-		for _, x := range rec.Reigns {
+		for _, x := range rec.Tenures {
 			if x.First <= c.Generation && c.Generation <= x.Last {
 				named = siteOf[x.Survivor]
 				if named == "" {
@@ -302,26 +302,26 @@ func record(r *Result, h history.History, _ Options) {
 			}
 		}
 		if named != c.Site {
-			r.bad("%s won generation %d; the record has %q", c.Site, c.Generation, named)
+			r.violation("%s won generation %d; the record has %q", c.Site, c.Generation, named)
 		}
 	}
 	next := uint64(2) // 1 is the record's creation, by no claim
-	if len(rec.Reigns) == arbiter.HistoryLen {
-		next = rec.Reigns[0].First // the record forgets older ones
+	if len(rec.Tenures) == arbiter.HistoryLen {
+		next = rec.Tenures[0].First // the record forgets older ones
 	}
-	for _, x := range rec.Reigns {
+	for _, x := range rec.Tenures {
 		if x.First != next || x.Last < x.First {
-			r.bad("the record's history has generations %d to %d where %d begins", x.First, x.Last, next)
+			r.violation("the record's history has generations %d to %d where %d begins", x.First, x.Last, next)
 		}
 		next = x.Last + 1
 		for g := x.First; g <= x.Last; g++ {
 			r.Checked++
 			if !slices.Contains(asked[g], siteOf[x.Survivor]) {
-				r.bad("the record has generation %d for %s (%x), whose agent's trace does not show that claim", g, siteOf[x.Survivor], x.Survivor)
+				r.violation("the record has generation %d for %s (%x), whose agent's trace does not show that claim", g, siteOf[x.Survivor], x.Survivor)
 			}
 		}
 	}
 	if next != rec.Generation+1 {
-		r.bad("the record is of generation %d, its history ends at %d", rec.Generation, next-1)
+		r.violation("the record is of generation %d, its history ends at %d", rec.Generation, next-1)
 	}
 }

@@ -48,17 +48,18 @@ func (v versions) live(rev int64) (out []history.KV) {
 	return out
 }
 
-// reads: whatever anybody was shown, serializable reads among it, was there at the revision of the answer. With that and
-// the order of revisions (revisions) all operations on all keys are in one order.
+// reads checks that every value in a response, including serializable reads, existed at the
+// response's revision. Together with the check revisions, this puts all operations on all keys into
+// one order.
 func reads(r *Result, h history.History, _ Options) {
 	if h.Final == nil || len(h.Final.Members) == 0 {
-		r.missing("nobody looked at what is there at the end")
+		r.notChecked("the final state was not collected")
 		return
 	}
 	for i := range h.Final.Members {
 		m := &h.Final.Members[i]
 		if len(m.Disk) == 0 {
-			r.missing("nothing was found on the disk of %s", m.Site)
+			r.notChecked("nothing was found on the disk of %s", m.Site)
 			continue
 		}
 		v := versionsOf(m)
@@ -74,15 +75,15 @@ func reads(r *Result, h history.History, _ Options) {
 			switch {
 			case o.Revision > v.newest:
 				r.Checked++
-				r.bad("%s of client %d was answered at revision %d; the disk of %s ends at %d", o.Kind, o.Client, o.Revision, m.Site, v.newest)
+				r.violation("%s of client %d was answered at revision %d; the disk of %s ends at %d", o.Kind, o.Client, o.Revision, m.Site, v.newest)
 				continue
 			case at < v.compact:
-				continue // nobody knows any more
+				continue // compacted, so it cannot be checked
 			}
 			for _, kv := range o.Seen {
 				r.Checked++
 				if want := v.at(kv.Key, at); kv != want {
-					r.bad("%s of client %d at %s was shown %s at revision %d; on the disk of %s that is %s", o.Kind, o.Client, o.Site, wordsOf(kv), at, m.Site, wordsOf(want))
+					r.violation("%s of client %d at %s was shown %s at revision %d; on the disk of %s that is %s", o.Kind, o.Client, o.Site, describeKV(kv), at, m.Site, describeKV(want))
 				}
 			}
 		}

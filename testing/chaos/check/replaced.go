@@ -6,27 +6,28 @@ import (
 	"twok/testing/chaos/history"
 )
 
-// replaced: what the last return of each site replaced stands beside what took its place, with its log, and nobody has written to it since.
+// replaced checks that what each site's last rejoin has replaced is still beside its replacement,
+// with its log, and has not been modified since.
 func replaced(r *Result, h history.History, _ Options) {
 	if h.Final == nil {
-		r.missing("nobody looked at the data directories")
+		r.notChecked("the data directories were not inspected")
 		return
 	}
-	last := map[string]history.Return{}
-	for _, x := range h.Final.Returns {
+	last := map[string]history.Rejoin{}
+	for _, x := range h.Final.Rejoins {
 		last[x.Site] = x
 	}
 	for _, m := range h.Final.Members {
 		r.Checked++
 		if m.Replaced == nil {
-			r.missing("nobody looked for what %s has replaced", m.Site)
+			r.notChecked("what %s has replaced was not listed", m.Site)
 			continue
 		}
 		for _, what := range m.Touched {
-			r.bad("at %s somebody writes what was put away: %s", m.Site, what)
+			r.violation("at %s somebody writes what was set aside: %s", m.Site, what)
 		}
-		x, returned := last[m.Site]
-		if !returned {
+		x, rejoined := last[m.Site]
+		if !rejoined {
 			continue
 		}
 		prefix := "member.set-aside-"
@@ -38,7 +39,7 @@ func replaced(r *Result, h history.History, _ Options) {
 			found = found || strings.HasPrefix(name, prefix) && (segments > 0 || x.Blank)
 		}
 		if !found {
-			r.bad("%s returned as member %x, and no %s… beside its data holds the log that it had: %v", m.Site, x.ID, prefix, m.Replaced)
+			r.violation("%s rejoined as member %x, and no %s… beside its data holds the log that it had: %v", m.Site, x.ID, prefix, m.Replaced)
 		}
 	}
 }

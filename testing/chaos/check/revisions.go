@@ -20,7 +20,7 @@ func revisions(r *Result, h history.History, _ Options) {
 			continue
 		}
 		if o.Revision <= 0 {
-			r.bad("%s of client %d was acknowledged with revision %d", o.Kind, o.Client, o.Revision)
+			r.violation("%s of client %d was acknowledged with revision %d", o.Kind, o.Client, o.Revision)
 			continue
 		}
 		ops = append(ops, o)
@@ -28,11 +28,11 @@ func revisions(r *Result, h history.History, _ Options) {
 			continue
 		}
 		if p := at[o.Revision]; p != nil {
-			r.bad("revision %d was acknowledged to %s of client %d and to %s of client %d", o.Revision, p.Kind, p.Client, o.Kind, o.Client)
+			r.violation("revision %d was acknowledged to %s of client %d and to %s of client %d", o.Revision, p.Kind, p.Client, o.Kind, o.Client)
 		}
 		at[o.Revision] = o
 	}
-	late := happened(h) // what was found of writes without an answer
+	late := unknownButApplied(h) // what was found of writes without an answer
 	calls := slices.SortedFunc(slices.Values(append(slices.Clone(ops), slices.Collect(maps.Keys(late))...)), func(a, b *history.Op) int { return cmp.Compare(a.Call, b.Call) })
 	returns := slices.SortedFunc(slices.Values(ops), func(a, b *history.Op) int { return cmp.Compare(a.Return, b.Return) })
 	var acked int64              // the highest revision of what had returned
@@ -49,22 +49,22 @@ func revisions(r *Result, h history.History, _ Options) {
 		switch {
 		case unanswered:
 			if rev <= acked {
-				r.bad("%s of client %d, which had no answer, is at revision %d; somebody had got %d before it was asked for", o.Kind, o.Client, rev, acked)
+				r.violation("%s of client %d, which had no answer, is at revision %d; somebody had got %d before it was asked for", o.Kind, o.Client, rev, acked)
 			}
 		case o.Kind == history.StaleGet:
 			if o.Revision < member[o.Site] {
-				r.bad("the member of %s answered client %d with revision %d, after it had answered somebody with %d", o.Site, o.Client, o.Revision, member[o.Site])
+				r.violation("the member of %s answered client %d with revision %d, after it had answered somebody with %d", o.Site, o.Client, o.Revision, member[o.Site])
 			}
 		case o.Wrote() && o.Revision <= acked:
-			r.bad("%s of client %d got revision %d, after somebody had got %d", o.Kind, o.Client, o.Revision, acked)
+			r.violation("%s of client %d got revision %d, after somebody had got %d", o.Kind, o.Client, o.Revision, acked)
 		case o.Revision < acked:
-			r.bad("%s of client %d got revision %d, after somebody had got %d", o.Kind, o.Client, o.Revision, acked)
+			r.violation("%s of client %d got revision %d, after somebody had got %d", o.Kind, o.Client, o.Revision, acked)
 		}
 	}
 }
 
-// happened are the writes of unknown outcome that are on a disk, with their revisions.
-func happened(h history.History) map[*history.Op]int64 {
+// unknownButApplied are the writes of unknown outcome that are on a disk, with their revisions.
+func unknownButApplied(h history.History) map[*history.Op]int64 {
 	at := map[string]int64{} // by value
 	if h.Final != nil {
 		for _, m := range h.Final.Members {

@@ -17,18 +17,18 @@ var signalled = []string{"serve", "s3", "etcd"}
 func arbiters() []Fault {
 	return []Fault{
 		{
-			Name: "arbiter-one", About: "the target alone is cut from the arbiter, and the pair writes on; the other site is lost: the target says why it does not claim, and nobody writes; it reaches the arbiter again, and claims", Rows: []string{"F37"}, Claims: 1, Roles: both,
+			Name: "arbiter-one", About: "the target alone is cut from the arbiter, and the pair writes on; the other site is lost: the target says why it does not claim, and nobody writes; it reaches the arbiter again, and claims", Rows: []string{"F37"}, Claims: 1, Roles: bothRoles,
 			Run: func(ctx context.Context, s *Stage) error {
 				return do(ctx, func(context.Context) error { return s.CutArbiter(s.Target) },
-					func(ctx context.Context) error { return s.Reason(ctx, s.Target, "arbiter-unavailable") },
+					func(ctx context.Context) error { return s.WaitForReason(ctx, s.Target, "arbiter-unavailable") },
 					func(ctx context.Context) error { return s.WritesAt(ctx, s.Target, 50) },
 					func(context.Context) error { return s.Kill(s.Other()) },
 					func(ctx context.Context) error {
-						return s.Silence(ctx, "alone, and cut from the arbiter", s.Between(2*time.Second, 4*time.Second))
-					}, func(ctx context.Context) error { return s.Reason(ctx, s.Target, "arbiter-unavailable") },
+						return s.ExpectNoWrites(ctx, "alone, and cut from the arbiter", s.Between(2*time.Second, 4*time.Second))
+					}, func(ctx context.Context) error { return s.WaitForReason(ctx, s.Target, "arbiter-unavailable") },
 					func(context.Context) error { s.Note("%s says arbiter-unavailable", s.Target); return nil },
-					func(context.Context) error { return s.HealArbiter(s.Target) }, s.Resumes,
-					func(ctx context.Context) error { return s.Survives(ctx, s.Target) },
+					func(context.Context) error { return s.HealArbiter(s.Target) }, s.WaitForResume,
+					func(ctx context.Context) error { return s.CheckSurvivor(ctx, s.Target) },
 					func(context.Context) error { return s.Up(s.Other()) })
 			},
 		},
@@ -37,10 +37,10 @@ func arbiters() []Fault {
 			Run: func(ctx context.Context, s *Stage) error {
 				kill := func(context.Context) error { s.Note("SIGKILL of the arbiter"); return s.KillArbiter() }
 				start := func(ctx context.Context) error { s.Note("start the arbiter"); return s.StartArbiter(ctx) }
-				return do(ctx, kill, func(ctx context.Context) error { return s.Writes(ctx, 200) }, now(s.CutLink),
+				return do(ctx, kill, func(ctx context.Context) error { return s.Writes(ctx, 200) }, asStep(s.CutLink),
 					func(ctx context.Context) error {
-						return s.Silence(ctx, "cut apart, and no arbiter", s.Between(time.Second, 3*time.Second))
-					}, start, s.Resumes, now(s.HealLink))
+						return s.ExpectNoWrites(ctx, "cut apart, and no arbiter", s.Between(time.Second, 3*time.Second))
+					}, start, s.WaitForResume, asStep(s.HealLink))
 			},
 		},
 		{
@@ -51,7 +51,7 @@ func arbiters() []Fault {
 				}
 				for range 8 {
 					s.Note("SIGKILL of the arbiter")
-					err := do(ctx, now(s.KillArbiter), func(ctx context.Context) error {
+					err := do(ctx, asStep(s.KillArbiter), func(ctx context.Context) error {
 						return s.Wait(ctx, s.Between(10*time.Millisecond, 400*time.Millisecond))
 					},
 						s.StartArbiter, func(ctx context.Context) error {
@@ -61,11 +61,11 @@ func arbiters() []Fault {
 						return err
 					}
 				}
-				return do(ctx, s.Resumes, now(s.HealLink))
+				return do(ctx, s.WaitForResume, asStep(s.HealLink))
 			},
 		},
 		{
-			Name: "store-slow", About: "the arbiter answers late: it is frozen most of the time, from before the cut to after the return", Claims: 1, Roles: []string{Pair},
+			Name: "store-slow", About: "the arbiter answers late: it is frozen most of the time, from before the cut to after the rejoin", Claims: 1, Roles: []string{Pair},
 			Needs: Needs{Arbiters: signalled},
 			Run: func(ctx context.Context, s *Stage) error {
 				s.Note("the arbiter is slow")
@@ -87,7 +87,7 @@ func arbiters() []Fault {
 					}
 					ended <- nil
 				}()
-				err := do(ctx, now(s.CutLink), s.Resumes, now(s.HealLink), func(ctx context.Context) error { _, err := s.Whole(ctx); return err })
+				err := do(ctx, asStep(s.CutLink), s.WaitForResume, asStep(s.HealLink), func(ctx context.Context) error { _, err := s.WaitForWhole(ctx); return err })
 				stop()
 				if e := <-ended; err == nil {
 					err = e
@@ -104,21 +104,22 @@ func arbiters() []Fault {
 	}
 }
 
-// unanswered: what comes of a swap that has no answer is read from the record, or is not known.
+// unanswered checks that an agent learns the outcome of an unanswered swap from the record, or else
+// treats it as unknown.
 func unanswered(ctx context.Context, s *Stage) error {
 	round := func(lie cluster.Lie, survivor func(leader string) string) error {
 		leader, err := s.Cluster.Leader(ctx)
 		if err != nil {
 			return err
 		}
-		before, err := s.Whole(ctx)
+		before, err := s.WaitForWhole(ctx)
 		if err != nil {
 			return err
 		}
-		s.Liar.Tell(lie, leader)
-		err = do(ctx, now(s.CutLink), func(ctx context.Context) error {
+		s.Liar.SetLie(lie, leader)
+		err = do(ctx, asStep(s.CutLink), func(ctx context.Context) error {
 			return lab.Retry(ctx, "the leader's claim", func(context.Context) error {
-				if s.Liar.Told(lie) == 0 {
+				if s.Liar.Count(lie) == 0 {
 					return errors.New("it does not come")
 				}
 				return nil
@@ -126,7 +127,7 @@ func unanswered(ctx context.Context, s *Stage) error {
 		}, func(ctx context.Context) error {
 			s.Note("the store %s, %s", lie, leader)
 			return s.WritesAt(ctx, survivor(leader), 80)
-		}, func(ctx context.Context) error { return s.Survives(ctx, survivor(leader)) })
+		}, func(ctx context.Context) error { return s.CheckSurvivor(ctx, survivor(leader)) })
 		if err != nil {
 			return err
 		}
@@ -137,7 +138,7 @@ func unanswered(ctx context.Context, s *Stage) error {
 		if err != nil {
 			return err
 		}
-		s.Liar.Tell(cluster.Honest, "")
+		s.Liar.SetLie(cluster.Honest, "")
 		return s.HealLink()
 	}
 	return do(ctx, func(context.Context) error { return round(cluster.Mute, lab.Other) },

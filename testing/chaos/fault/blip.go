@@ -20,10 +20,10 @@ func blip() []Fault {
 		Run: func(ctx context.Context, s *Stage) error {
 			for _, ms := range []time.Duration{300, 1000, 1500, 2000, 2500, 3000} {
 				down := func(ctx context.Context) error { return s.Wait(ctx, ms*time.Millisecond) }
-				if err := do(ctx, now(s.CutLink), down, now(s.HealLink), s.Resumes); err != nil {
+				if err := do(ctx, asStep(s.CutLink), down, asStep(s.HealLink), s.WaitForResume); err != nil {
 					return err
 				}
-				rec, err := s.Whole(ctx)
+				rec, err := s.WaitForWhole(ctx)
 				if err != nil {
 					return err
 				}

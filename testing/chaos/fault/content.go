@@ -12,11 +12,13 @@ import (
 	"twok/testing/lab"
 )
 
-// contentKey is the key that otherContent alters. It is no client's: those may read it at the learner.
+// contentKey is the key that alteredValue changes. The workload does not use it, because its
+// clients may read at the learner.
 const contentKey = "/content"
 
-// otherContent: the target comes back with its log, and one value in its database is another one. No entry of the log mends that.
-func otherContent(ctx context.Context, s *Stage) error {
+// alteredValue lets the target rejoin with its log, but with one value changed in its database. No
+// log entry repairs that.
+func alteredValue(ctx context.Context, s *Stage) error {
 	err := s.Client(s.Leader, func(cl *clientv3.Client) error {
 		return lab.Retry(ctx, "write the key", func(ctx context.Context) error { _, err := cl.Put(ctx, contentKey, "right"); return err })
 	})
@@ -26,7 +28,7 @@ func otherContent(ctx context.Context, s *Stage) error {
 	x := s.Site(s.Target)
 	err = do(ctx, func(ctx context.Context) error { return s.Writes(ctx, 30) },
 		func(ctx context.Context) error { return s.Wait(ctx, 500*time.Millisecond) }, // etcd's database is a tenth of a second behind
-		func(context.Context) error { return s.Kill(s.Target) }, s.Resumes, s.Confirmed,
+		func(context.Context) error { return s.Kill(s.Target) }, s.WaitForResume, s.WaitForConfirmation,
 		func(context.Context) error { return lab.AlterValue(member.DBPath(x.DataDir), contentKey) },
 		func(context.Context) error {
 			s.Note("in the database of %s the value of %s is another one", s.Target, contentKey)
@@ -36,7 +38,7 @@ func otherContent(ctx context.Context, s *Stage) error {
 		return err
 	}
 	waits := func(ctx context.Context) error {
-		if err := s.Reason(ctx, s.Target, "hash-differs"); err != nil {
+		if err := s.WaitForReason(ctx, s.Target, "hash-differs"); err != nil {
 			return err
 		}
 		return s.Client(s.Other(), func(cl *clientv3.Client) error {

@@ -11,7 +11,7 @@ import (
 // crashLoop lets an etcd come back only for moments, so that no single outage lasts for claim-after.
 func crashLoop() []Fault {
 	return []Fault{{
-		Name: "crash-loop", Roles: both, Claims: 1, Needs: Needs{Modes: []string{"signal"}},
+		Name: "crash-loop", Roles: bothRoles, Claims: 1, Needs: Needs{Modes: []string{"signal"}},
 		About: "the target's etcd dies 0.2 s after each time that it has a leader, and is restarted " +
 			"after 1 s, with etcd's own timing and claim-after 5s: the other member takes over",
 		Prepare: func(o *cluster.Options) {
@@ -19,7 +19,7 @@ func crashLoop() []Fault {
 		},
 		Run: func(ctx context.Context, s *Stage) error {
 			site, began := s.Site(s.Target), time.Now()
-			for rounds := 0; s.Survives(ctx, s.Other()) != nil; rounds++ {
+			for rounds := 0; s.CheckSurvivor(ctx, s.Other()) != nil; rounds++ {
 				if rounds == 20 {
 					return errors.New("no takeover in 20 crashes")
 				}
@@ -29,19 +29,19 @@ func crashLoop() []Fault {
 				}
 				down := func(ctx context.Context) error { return s.Wait(ctx, time.Second) }
 				up := func(ctx context.Context) error { return s.Wait(ctx, 200*time.Millisecond) }
-				if err := do(ctx, down, now(site.StartEtcd), s.targetHasLeader, up); err != nil {
+				if err := do(ctx, down, asStep(site.StartEtcd), s.targetHasLeader, up); err != nil {
 					return err
 				}
 			}
 			s.Note("%s has taken over, %v after the first crash", s.Other(), time.Since(began))
-			return s.Resumes(ctx)
+			return s.WaitForResume(ctx)
 		},
 	}}
 }
 
 // targetHasLeader waits until the target's etcd has a leader, or the other member has taken over.
 func (s *Stage) targetHasLeader(ctx context.Context) error {
-	for ctx.Err() == nil && s.Survives(ctx, s.Other()) != nil {
+	for ctx.Err() == nil && s.CheckSurvivor(ctx, s.Other()) != nil {
 		ask, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
 		st, err := s.Site(s.Target).Status(ask)
 		cancel()

@@ -18,14 +18,16 @@ import (
 	"twok/testing/lab/cluster"
 )
 
-// smallDisk is full soon, but lets a member be armed after a return. That takes 372 MB: a segment,
-// etcd's spare one, the replaced WAL, and what a claim wants to be free. The rest is for the database.
+// smallDisk fills up quickly, but lets a member be armed after a rejoin. That takes 372 MB: a
+// segment, etcd's spare one, the replaced WAL, and the free space that a claim requires. The rest
+// is for the database.
 const smallDisk = 480 << 20
 
-// almostFull is less than a claim wants to be free (walsurgery.CheckSpace), and more than etcd's code needs to open a log.
+// almostFull is less free space than a claim requires (walsurgery.CheckSpace), and more than etcd's
+// code needs to open a log.
 const almostFull = 80 << 20
 
-// fill writes until so many bytes are left and returns what undoes it.
+// fill writes to the disk until only leave bytes are free, and returns a function that undoes this.
 func fill(dir string, leave int64) (free func() error, err error) {
 	path := filepath.Join(dir, "filler")
 	f, err := os.Create(path)
@@ -69,7 +71,7 @@ func disks() []Fault {
 	}
 	all := []Fault{
 		{
-			Name: "disk-full", About: "the target's disk is full for some seconds of writing", Rows: []string{"F31"}, Roles: both,
+			Name: "disk-full", About: "the target's disk is full for some seconds of writing", Rows: []string{"F31"}, Roles: bothRoles,
 			Needs: Needs{Namespaces: true}, Prepare: small, Large: true,
 			Run: func(ctx context.Context, s *Stage) error {
 				err := full(ctx, s, 0, func(ctx context.Context) error { return s.Wait(ctx, s.Between(4*time.Second, 8*time.Second)) })
@@ -81,39 +83,39 @@ func disks() []Fault {
 					}
 					return fmt.Errorf("nobody at %s noticed the full disk: this showed nothing", s.Target)
 				})
-				return errors.Join(err, s.Resumes(ctx))
+				return errors.Join(err, s.WaitForResume(ctx))
 			},
 		},
 		{
-			Name: "disk-full-claim", About: "the target's disk is full, or almost, when it would have to claim: it does not, and nobody writes until there is room", Rows: []string{"F31"}, Claims: 1, Roles: both,
+			Name: "disk-full-claim", About: "the target's disk is full, or almost, when it would have to claim: it does not, and nobody writes until there is room", Rows: []string{"F31"}, Claims: 1, Roles: bothRoles,
 			Needs: Needs{Namespaces: true}, Prepare: small,
 			Run: func(ctx context.Context, s *Stage) error {
-				// Full and alone at once: first alone would be a race with its claim.
+				// Fill the disk before the other site is killed. The reverse order would race with the claim.
 				err := full(ctx, s, almostFull*int64(s.Rand.IntN(2)), func(ctx context.Context) error {
 					return do(ctx, func(context.Context) error { return s.Kill(s.Other()) }, func(ctx context.Context) error {
-						return s.Silence(ctx, "alone with a full disk", s.Between(3*time.Second, 5*time.Second))
-					}, func(ctx context.Context) error { return s.Reason(ctx, s.Target, "disk-full") },
+						return s.ExpectNoWrites(ctx, "alone with a full disk", s.Between(3*time.Second, 5*time.Second))
+					}, func(ctx context.Context) error { return s.WaitForReason(ctx, s.Target, "disk-full") },
 						func(context.Context) error { s.Note("%s says disk-full", s.Target); return nil })
 				})
-				return errors.Join(err, s.Resumes(ctx), s.Up(s.Other()))
+				return errors.Join(err, s.WaitForResume(ctx), s.Up(s.Other()))
 			},
 		},
 		{
-			Name: "slow-fsync", About: "each fdatasync of the target's etcd takes long, before, during and after a cut", Claims: 1, Roles: both,
+			Name: "slow-fsync", About: "each fdatasync of the target's etcd takes long, before, during and after a cut", Claims: 1, Roles: bothRoles,
 			Needs: Needs{Strace: true},
 			Run: func(ctx context.Context, s *Stage) error {
 				slow, stop := context.WithCancel(ctx)
 				defer stop()
-				// Longer than an election timeout and nobody leads for long; that is a fault of another kind.
+				// With a delay above the election timeout no leader lasts, which is a different fault.
 				delay := s.Between(5*time.Millisecond, 40*time.Millisecond)
 				if s.Options.Real {
 					delay *= 5
 				}
 				ended := make(chan error, 1)
 				go func() { ended <- s.slowFsync(slow, s.Target, delay) }()
-				err := do(ctx, func(ctx context.Context) error { return s.Writes(ctx, 30) }, now(s.CutLink),
-					func(ctx context.Context) error { return s.Writes(ctx, 20) }, now(s.HealLink),
-					func(ctx context.Context) error { _, err := s.Whole(ctx); return err })
+				err := do(ctx, func(ctx context.Context) error { return s.Writes(ctx, 30) }, asStep(s.CutLink),
+					func(ctx context.Context) error { return s.Writes(ctx, 20) }, asStep(s.HealLink),
+					func(ctx context.Context) error { _, err := s.WaitForWhole(ctx); return err })
 				stop()
 				if e := <-ended; err == nil {
 					err = e
@@ -125,7 +127,8 @@ func disks() []Fault {
 	return append(all, quotas()...)
 }
 
-// slowFsync delays each fdatasync of whatever etcd runs at the site, until ctx ends. That strace never took hold of one is an error.
+// slowFsync delays each fdatasync of whichever etcd runs at the site, until ctx ends. It is an
+// error if strace never delayed one.
 func (s *Stage) slowFsync(ctx context.Context, site string, delay time.Duration) error {
 	s.Note("each fdatasync at %s takes %s longer", site, delay)
 	held := 0
@@ -141,7 +144,7 @@ func (s *Stage) slowFsync(ctx context.Context, site string, delay time.Duration)
 		log := filepath.Join(s.Options.Dir, "strace-"+site+".log")
 		cmd := exec.CommandContext(ctx, "strace", "-f", "-qq", "-o", log, "-e", "trace=fdatasync",
 			"-e", "inject=fdatasync:delay_enter="+strconv.FormatInt(delay.Microseconds(), 10), "-p", strconv.Itoa(pid))
-		cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // it lets go of etcd
+		cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // strace then detaches from etcd
 		cmd.WaitDelay = 10 * time.Second
 		out, err := cmd.CombinedOutput()
 		if fi, serr := os.Stat(log); serr == nil && fi.Size() > 0 {

@@ -40,7 +40,7 @@ func distant() []Fault {
 }
 
 func claimDespite(ctx context.Context, s *Stage, lie cluster.Lie) error {
-	if _, err := s.Whole(ctx); err != nil {
+	if _, err := s.WaitForWhole(ctx); err != nil {
 		return err
 	}
 	leader, err := s.Cluster.Leader(ctx)
@@ -48,19 +48,19 @@ func claimDespite(ctx context.Context, s *Stage, lie cluster.Lie) error {
 		return err
 	}
 	s.Note("the store %s, %s", lie, leader)
-	s.Liar.Tell(lie, leader)
+	s.Liar.SetLie(lie, leader)
 	if err := s.Cluster.Isolate(lab.Other(leader)); err != nil {
 		return err
 	}
 	if err := s.WritesAt(ctx, leader, 80); err != nil {
 		return err
 	}
-	if err := lab.Retry(ctx, "the takeover", func(ctx context.Context) error { return s.Survives(ctx, leader) }); err != nil {
+	if err := lab.Retry(ctx, "the takeover", func(ctx context.Context) error { return s.CheckSurvivor(ctx, leader) }); err != nil {
 		return err
 	}
-	if s.Liar.Told(lie) < 2 {
-		return fmt.Errorf("the store has hindered only %d calls", s.Liar.Told(lie))
+	if s.Liar.Count(lie) < 2 {
+		return fmt.Errorf("the store has hindered only %d calls", s.Liar.Count(lie))
 	}
-	s.Liar.Tell(cluster.Honest, "")
+	s.Liar.SetLie(cluster.Honest, "")
 	return s.HealAll()
 }

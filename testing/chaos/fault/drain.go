@@ -13,31 +13,31 @@ import (
 	"twok/testing/lab"
 )
 
-// drainSteps are those of the agent whose member goes on alone.
+// drainSteps are the failpoints of the agent whose member stays in service.
 const drainSteps = `agent/take-lead/before agent/take-lead/after agent/remove-voter/before agent/remove-voter/after`
 
-// drains are planned maintenance with trouble in the middle (P19).
+// drains are planned maintenance with a fault in the middle (P19).
 func drains() []Fault {
 	return []Fault{{
-		Name: "drain", About: "the target is taken out of service, switched off, started again and let back, with trouble at any moment of the drain", Claims: 1, Roles: both, Rows: []string{"F16"},
+		Name: "drain", About: "the target is taken out of service, switched off, started again and let back, with trouble at any moment of the drain", Claims: 1, Roles: bothRoles, Rows: []string{"F16"},
 		Run: func(ctx context.Context, s *Stage) error {
-			soon := func(ctx context.Context) error { return s.Wait(ctx, s.Between(0, 2*time.Second)) }
-			return do(ctx, s.leave, soon, s.trouble, s.out)
+			shortDelay := func(ctx context.Context) error { return s.Wait(ctx, s.Between(0, 2*time.Second)) }
+			return do(ctx, s.requestDrain, shortDelay, s.disturbDrain, s.finishDrain)
 		},
 	}}
 }
 
-// drainStep: the agent of the member that stays stands at a step of a drain of the target.
+// drainStep drains the target, and pauses the other member's agent at a failpoint.
 func drainStep(ctx context.Context, s *Stage, point string) error {
 	gate := s.Gate()
 	if err := s.Failpoint(s.Other(), pauseAt(point, gate)); err != nil {
 		return err
 	}
-	if _, err := s.Whole(ctx); err != nil {
+	if _, err := s.WaitForWhole(ctx); err != nil {
 		return err
 	}
-	return do(ctx, s.leave, func(ctx context.Context) error { return s.Reached(ctx, gate) }, s.trouble,
-		func(ctx context.Context) error { return s.act(ctx, s.Other(), gate) }, s.out)
+	return do(ctx, s.requestDrain, func(ctx context.Context) error { return s.WaitForFailpoint(ctx, gate) }, s.disturbDrain,
+		func(ctx context.Context) error { return s.disrupt(ctx, s.Other(), gate) }, s.finishDrain)
 }
 
 // change changes the record as a command does.
@@ -50,8 +50,8 @@ func (s *Stage) change(ctx context.Context, edit maintain.Edit) error {
 	return err
 }
 
-// leave asks for a drain of the target.
-func (s *Stage) leave(ctx context.Context) error {
+// requestDrain asks for a drain of the target.
+func (s *Stage) requestDrain(ctx context.Context) error {
 	st, err := s.Site(s.Target).Status(ctx)
 	if err != nil {
 		return err
@@ -63,39 +63,40 @@ func (s *Stage) leave(ctx context.Context) error {
 	})
 }
 
-// trouble is what may happen in the middle of a drain. It is undone when this returns.
-func (s *Stage) trouble(ctx context.Context) error {
-	soon := func(ctx context.Context) error { return s.Wait(ctx, s.Between(0, time.Second)) }
-	long := func(ctx context.Context) error { return s.Wait(ctx, s.Between(0, 3*s.ClaimAfter())) }
+// disturbDrain injects a random fault into a drain. The fault is undone when this returns.
+func (s *Stage) disturbDrain(ctx context.Context) error {
+	shortDelay := func(ctx context.Context) error { return s.Wait(ctx, s.Between(0, time.Second)) }
+	longDelay := func(ctx context.Context) error { return s.Wait(ctx, s.Between(0, 3*s.ClaimAfter())) }
 	up := func(site string) func(context.Context) error {
 		return func(context.Context) error { return s.Up(site) }
 	}
 	// A short cut may fall between two packets, so each lasts until it has dropped one.
 	untilDropped := func(ctx context.Context) error {
-		return lab.Retry(ctx, "the cut drops a packet", func(context.Context) error { return s.Idle() })
+		return lab.Retry(ctx, "the cut drops a packet", func(context.Context) error { return s.CheckCutsDropped() })
 	}
 	stays := s.Other()
 	switch s.Rand.IntN(6) {
 	case 0:
-		return do(ctx, func(context.Context) error { return s.CutArbiter(stays) }, soon, untilDropped,
+		return do(ctx, func(context.Context) error { return s.CutArbiter(stays) }, shortDelay, untilDropped,
 			func(context.Context) error { return s.HealArbiter(stays) })
 	case 1:
 		s.Note("SIGKILL of the arbiter")
-		return do(ctx, now(s.KillArbiter), soon, s.StartArbiter)
+		return do(ctx, asStep(s.KillArbiter), shortDelay, s.StartArbiter)
 	case 2:
-		return do(ctx, now(s.CutLink), long, untilDropped, now(s.HealLink))
+		return do(ctx, asStep(s.CutLink), longDelay, untilDropped, asStep(s.HealLink))
 	case 3:
-		return do(ctx, func(context.Context) error { return s.Kill(s.Target) }, soon, up(s.Target))
+		return do(ctx, func(context.Context) error { return s.Kill(s.Target) }, shortDelay, up(s.Target))
 	case 4:
 		s.Note("SIGKILL of the agent of %s", stays)
 		s.Site(stays).KillAgent()
-		return do(ctx, soon, up(stays))
+		return do(ctx, shortDelay, up(stays))
 	}
 	return nil
 }
 
-// out waits until the target is out of service, switches it off for a moment, and lets it return.
-func (s *Stage) out(ctx context.Context) error {
+// finishDrain waits until the target is out of service, switches it off for a moment, and lets it
+// rejoin.
+func (s *Stage) finishDrain(ctx context.Context) error {
 	err := lab.Retry(ctx, "the drain is finished", func(ctx context.Context) error {
 		rec, err := s.Record(ctx)
 		switch step := maintain.StepOf(rec, rec.Leaving); {
@@ -104,20 +105,20 @@ func (s *Stage) out(ctx context.Context) error {
 		case step != maintain.Idle:
 			return fmt.Errorf("it is at step %d", step)
 		}
-		// A member claimed because of the trouble, or a check saw it and refused: as a person, once
-		// more.
-		return errors.Join(fmt.Errorf("nobody is to leave: %s", rec.Note), s.leave(ctx))
+		// A member claimed because of the fault, or a check saw the fault and refused. Ask again, as an
+		// operator would.
+		return errors.Join(fmt.Errorf("nobody is to leave: %s", rec.Note), s.requestDrain(ctx))
 	})
 	if err != nil {
 		return err
 	}
-	return do(ctx, func(context.Context) error { return s.Kill(s.Target) }, s.Resumes,
+	return do(ctx, func(context.Context) error { return s.Kill(s.Target) }, s.WaitForResume,
 		func(context.Context) error { return s.Up(s.Target) }, func(ctx context.Context) error {
-			s.Note("%s may return", s.Target)
+			s.Note("%s may rejoin", s.Target)
 			return lab.Retry(ctx, "take the drain back", func(ctx context.Context) error {
 				return s.change(ctx, func(r arbiter.Record, stamp core.Stamp) (arbiter.Record, error) {
 					return core.Undrain(r, stamp), nil
 				})
 			})
-		}, s.Resumes)
+		}, s.WaitForResume)
 }

@@ -10,7 +10,7 @@ import (
 
 // Needs of a fault beyond processes.
 type Needs struct {
-	Namespaces bool // more than the proxy can show
+	Namespaces bool // the link proxy cannot inject it
 	Failpoints bool // a twok built with the tag failpoints
 	Strace     bool
 	Modes      []string // of cluster.Modes; empty: both with agents
@@ -22,7 +22,7 @@ type Needs struct {
 type Fault struct {
 	Name  string
 	About string
-	// Rows of testing/chaos/README.md that it shows.
+	// Rows are the rows of testing/chaos/README.md that it covers.
 	Rows  []string
 	Roles []string // that it can be aimed at
 	Needs Needs
@@ -30,24 +30,25 @@ type Fault struct {
 	Prepare func(*cluster.Options)
 	// Large makes some of the clients' values longer than a packet that passes network.Large.
 	Large bool
-	// Claims is how many claims have to be won, at least, as the agents' traces show it: fewer, and the fault was not in force. 0: it
-	// may pass without one, and something else shows that it was.
+	// Claims is the least number of won claims that the agents' traces must show. With fewer, the
+	// fault did not take effect. If it is 0, the fault proves its effect in another way.
 	Claims int
-	// Random: its cuts may meet nobody. Every other one fails if a cut dropped no packet.
+	// Random says that its cuts may have no effect. Any other fault fails if a cut dropped no packet.
 	Random bool
 	// Compacts says that a watch may miss what was compacted.
 	Compacts bool
-	// Breaks is the assumption that the fault breaks on purpose ("A1"), empty for every other one: what is lost then is lost by that, not
-	// by twok. Run has to see it broken, else it fails.
+	// Breaks is the assumption that the fault breaks on purpose ("A1"), or empty. Lost writes are then
+	// due to that assumption, and not to twok. The scenario fails unless it sees the assumption
+	// broken.
 	Breaks string
-	// Holds: even so nothing may be lost.
+	// Holds says that nothing may be lost although the assumption is broken.
 	Holds bool
-	// Slow: it takes minutes and much disk; a soak leaves it out.
+	// Slow says that it takes minutes and much disk space. A soak leaves it out.
 	Slow bool
 	Run  func(context.Context, *Stage) error
 }
 
-// Possible says why the fault cannot be made here; nil: it can.
+// Possible returns an error if the fault cannot be injected here.
 func (f Fault) Possible() error {
 	if f.Needs.Namespaces && cluster.Proxy() {
 		return fmt.Errorf("%s: %w", f.Name, cluster.ErrNoNamespaces)
@@ -60,19 +61,19 @@ func (f Fault) Possible() error {
 	return nil
 }
 
-var both = []string{Leader, Follower}
+var bothRoles = []string{Leader, Follower}
 
 // All is the catalogue.
 func All() []Fault {
 	var all []Fault
-	for _, part := range [][]Fault{links(), blip(), crashLoop(), distant(), arbiters(), liars(), processes(), disks(), settings(), rows(), drains(), handOvers(), steps(), second()} {
+	for _, part := range [][]Fault{links(), blip(), crashLoop(), distant(), arbiters(), liars(), processes(), disks(), settings(), rows(), drains(), handOvers(), steps(), extended()} {
 		all = append(all, part...)
 	}
 	return all
 }
 
-// Shown is an error if so few claims were won that the fault cannot have been in force.
-func (f Fault) Shown(claims int) error {
+// CheckClaims returns an error if so few claims were won that the fault cannot have taken effect.
+func (f Fault) CheckClaims(claims int) error {
 	if claims < f.Claims {
 		return fmt.Errorf("%d claims were won, and %s takes %d at least: this showed nothing", claims, f.Name, f.Claims)
 	}
@@ -89,7 +90,7 @@ func do(ctx context.Context, steps ...func(context.Context) error) error {
 	return nil
 }
 
-// now makes a step of what needs no context.
-func now(f func() error) func(context.Context) error {
+// asStep turns a function without a context into a step for do.
+func asStep(f func() error) func(context.Context) error {
 	return func(context.Context) error { return f() }
 }

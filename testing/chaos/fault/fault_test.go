@@ -71,9 +71,9 @@ func TestCatalogue(t *testing.T) {
 	}
 }
 
-// A fault that may pass without a claim shows in another way that it was in force: by what a cut has dropped, by who was killed, by a
-// silence, by a log.
-func TestShown(t *testing.T) {
+// A fault that may pass without a claim proves its effect in another way: by dropped packets, a
+// killed process, a time without writes, or a log.
+func TestCheckClaims(t *testing.T) {
 	without := []string{"blip", "cut-large", "loss", "flap", "cut-unclaimed", "etcd-kill", "etcd-term", "etcd-hiccup", "both-down", "chaos", "disk-full", "F3", "F4", "F33",
 		"step-wake-restart-before", "step-wake-restart-after"}
 	for _, f := range All() {
@@ -83,8 +83,8 @@ func TestShown(t *testing.T) {
 		if f.Random != (f.Name == "chaos") {
 			t.Errorf("%s is random: %t", f.Name, f.Random)
 		}
-		if f.Claims > 0 && f.Shown(f.Claims-1) == nil || f.Shown(f.Claims) != nil {
-			t.Errorf("%s, which takes %d claims: %v, %v", f.Name, f.Claims, f.Shown(f.Claims-1), f.Shown(f.Claims))
+		if f.Claims > 0 && f.CheckClaims(f.Claims-1) == nil || f.CheckClaims(f.Claims) != nil {
+			t.Errorf("%s, which takes %d claims: %v, %v", f.Name, f.Claims, f.CheckClaims(f.Claims-1), f.CheckClaims(f.Claims))
 		}
 	}
 }
@@ -97,7 +97,8 @@ func TestContested(t *testing.T) {
 	}
 }
 
-// A signal that meets no process is an error, but SIGCONT, for what was frozen may have been killed.
+// A signal to a missing process is an error, except SIGCONT, because a frozen process may have been
+// killed since.
 func TestSend(t *testing.T) {
 	gone := exec.Command("true")
 	if err := gone.Run(); err != nil {
@@ -116,14 +117,15 @@ func TestSend(t *testing.T) {
 	}
 }
 
-// At every step that the program has stands a scenario, or a reason says why none does; no scenario stands at a step that it has not.
+// Every failpoint of the program has a scenario, or a reason why it has none. No scenario names a
+// failpoint that does not exist.
 func TestSteps(t *testing.T) {
 	program := declared(t, filepath.Join("..", "..", ".."))
 	if len(program) < 50 {
 		t.Fatalf("only %d steps were found in the program", len(program))
 	}
 	played := map[string]bool{}
-	for _, list := range []string{claimSteps, returnSteps, tokenSteps, wakeSteps, drainSteps} {
+	for _, list := range []string{claimSteps, rejoinSteps, tokenSteps, wakeSteps, drainSteps} {
 		for step := range strings.FieldsSeq(list) {
 			name, _, _ := strings.Cut(step, "@")
 			if played[name] = true; !program[name] {
@@ -134,16 +136,16 @@ func TestSteps(t *testing.T) {
 	used := map[string]bool{}
 	for step := range program {
 		explained := ""
-		for prefix := range elsewhere {
+		for prefix := range testedElsewhere {
 			if strings.HasPrefix(step, prefix) {
 				explained, used[prefix] = prefix, true
 			}
 		}
 		if played[step] == (explained != "") {
-			t.Errorf("%s: a scenario stands there: %t; why none does: %q", step, played[step], elsewhere[explained])
+			t.Errorf("%s: a scenario stands there: %t; why none does: %q", step, played[step], testedElsewhere[explained])
 		}
 	}
-	for prefix := range elsewhere {
+	for prefix := range testedElsewhere {
 		if !used[prefix] {
 			t.Errorf("the program has no step %s", prefix)
 		}
@@ -271,7 +273,7 @@ func TestTear(t *testing.T) {
 	}
 }
 
-// What strace saw of a claim and of a return has to have the agents' own files in it.
+// The syncs of a claim and of a rejoin must include the agents' own files.
 func TestDurable(t *testing.T) {
 	files := func() map[cluster.Sync]int {
 		m := map[cluster.Sync]int{{Site: "b", Path: "data/member/wal/0.wal"}: 7}
@@ -284,22 +286,22 @@ func TestDurable(t *testing.T) {
 		return m
 	}
 	claims := []history.Claim{{Site: "a", Generation: 2, Won: true}, {Site: "b", Generation: 2}}
-	judge := func(m map[cluster.Sync]int) error {
-		return durable(m, claims, map[string]bool{"b": true}, func(string, ...any) {})
+	check := func(m map[cluster.Sync]int) error {
+		return checkDurable(m, claims, map[string]bool{"b": true}, func(string, ...any) {})
 	}
-	if err := judge(files()); err != nil {
+	if err := check(files()); err != nil {
 		t.Error(err)
 	}
 	for f := range files() {
 		m := files()
-		if delete(m, f); f.Agent && judge(m) == nil {
+		if delete(m, f); f.Agent && check(m) == nil {
 			t.Errorf("without %v nobody says anything", f)
 		}
 	}
 	m := files()
 	delete(m, cluster.Sync{Agent: true, Site: "a", Path: "data/member/wal/0.wal"})
 	m[cluster.Sync{Site: "a", Path: "data/member/wal/0.wal"}] = 9
-	if judge(m) == nil {
+	if check(m) == nil {
 		t.Error("etcd's sync was taken for the agent's")
 	}
 }
@@ -317,7 +319,7 @@ func TestSetAside(t *testing.T) {
 			} else if err := os.MkdirAll(filepath.Join(dir, name, "wal"), 0o700); err != nil {
 				t.Fatal(err)
 			}
-			if setAside(dir, want) == nil {
+			if checkSetAside(dir, want) == nil {
 				t.Errorf("%s with %q counts as the log", name, got)
 			}
 		}
@@ -326,23 +328,23 @@ func TestSetAside(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := setAside(dir, want); err != nil {
+		if err := checkSetAside(dir, want); err != nil {
 			t.Error(err)
 		}
 	}
 }
 
-// A WAL is spoiled in one bit of a client's entry.
-func TestSpoil(t *testing.T) {
+// corruptWAL flips one bit in a client's entry.
+func TestCorruptWAL(t *testing.T) {
 	dir := t.TempDir()
-	if _, err := spoil(dir); err == nil {
+	if _, err := corruptWAL(dir); err == nil {
 		t.Error("an empty directory was spoiled")
 	}
 	before := append([]byte("head u/1/1 more and more and then u/2/2 end"), make([]byte, 100)...)
 	if err := os.WriteFile(filepath.Join(dir, "0.wal"), before, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := spoil(dir); err != nil {
+	if _, err := corruptWAL(dir); err != nil {
 		t.Fatal(err)
 	}
 	after, err := os.ReadFile(filepath.Join(dir, "0.wal"))

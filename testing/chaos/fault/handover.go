@@ -10,17 +10,18 @@ import (
 	"twok/testing/lab/cluster"
 )
 
-// handOvers are planned stops with trouble in the middle (P24), and a loser that stops (P25).
+// handOvers are planned stops with a fault in the middle (P24), and a loser that stops its etcd
+// (P25).
 func handOvers() []Fault {
 	return []Fault{{
-		Name: "hand-over", Roles: both, Claims: 1, Rows: []string{"F4"},
+		Name: "hand-over", Roles: bothRoles, Claims: 1, Rows: []string{"F4"},
 		About:   "the target is stopped and hands over, with trouble at any moment, and is started again",
 		Needs:   Needs{Modes: []string{"supervise"}},
 		Prepare: handsOver,
 		Run: func(ctx context.Context, s *Stage) error {
 			stopped := s.beginStop()
 			return do(ctx, func(ctx context.Context) error { return s.Wait(ctx, s.Between(0, time.Second)) },
-				s.troubleElsewhere, stopped, s.Resumes, s.startTarget, s.Resumes)
+				s.disturbHandOver, stopped, s.WaitForResume, s.startTarget, s.WaitForResume)
 		},
 	}, {
 		Name: "stop-on-loss", Roles: []string{Pair}, Claims: 2,
@@ -32,11 +33,11 @@ func handOvers() []Fault {
 				if err != nil {
 					return err
 				}
-				return s.Reason(ctx, lab.Other(rec.Survivor.Name), core.StoppedOnLoss.String())
+				return s.WaitForReason(ctx, lab.Other(rec.Survivor.Name), core.StoppedOnLoss.String())
 			}
-			whole := func(ctx context.Context) error { _, err := s.Whole(ctx); return err }
+			whole := func(ctx context.Context) error { _, err := s.WaitForWhole(ctx); return err }
 			once := func(ctx context.Context) error {
-				return do(ctx, now(s.CutLink), s.Resumes, s.Confirmed, stops, now(s.HealLink), whole)
+				return do(ctx, asStep(s.CutLink), s.WaitForResume, s.WaitForConfirmation, stops, asStep(s.HealLink), whole)
 			}
 			return do(ctx, once, once)
 		},
@@ -45,14 +46,14 @@ func handOvers() []Fault {
 
 func handsOver(o *cluster.Options) { o.AgentFlags = append(o.AgentFlags, "--on-stop", "hand-over") }
 
-// handOverStep: the agent of the member that stays stands at a step of the target's hand-over. The
-// target is killed there, or goes on waiting.
+// handOverStep lets the target hand over, and pauses the other member's agent at a failpoint. The
+// target is killed then, or keeps waiting.
 func handOverStep(ctx context.Context, s *Stage, point string) error {
 	gate := s.Gate()
 	if err := s.Failpoint(s.Other(), pauseAt(point, gate)); err != nil {
 		return err
 	}
-	if _, err := s.Whole(ctx); err != nil {
+	if _, err := s.WaitForWhole(ctx); err != nil {
 		return err
 	}
 	agent := s.Site(s.Target).AgentPID()
@@ -64,9 +65,9 @@ func handOverStep(ctx context.Context, s *Stage, point string) error {
 		s.Note("SIGKILL of the agent of %s", s.Target)
 		return syscall.Kill(agent, syscall.SIGKILL)
 	}
-	return do(ctx, func(ctx context.Context) error { return s.Reached(ctx, gate) }, kill,
-		func(ctx context.Context) error { return s.act(ctx, s.Other(), gate) },
-		stopped, s.Resumes, s.startTarget, s.Resumes)
+	return do(ctx, func(ctx context.Context) error { return s.WaitForFailpoint(ctx, gate) }, kill,
+		func(ctx context.Context) error { return s.disrupt(ctx, s.Other(), gate) },
+		stopped, s.WaitForResume, s.startTarget, s.WaitForResume)
 }
 
 // beginStop shuts the target down in the background, and returns a step that waits for that.
@@ -79,19 +80,20 @@ func (s *Stage) beginStop() func(context.Context) error {
 
 func (s *Stage) startTarget(context.Context) error { return s.Up(s.Target) }
 
-// troubleElsewhere hits the arbiter or the member that stays, and is undone when it returns.
-func (s *Stage) troubleElsewhere(ctx context.Context) error {
-	soon := func(ctx context.Context) error { return s.Wait(ctx, s.Between(0, time.Second)) }
+// disturbHandOver injects a fault into the arbiter or the member that stays. The fault is undone
+// when this returns.
+func (s *Stage) disturbHandOver(ctx context.Context) error {
+	shortDelay := func(ctx context.Context) error { return s.Wait(ctx, s.Between(0, time.Second)) }
 	up := func(context.Context) error { return s.Up(s.Other()) }
 	switch s.Rand.IntN(4) {
 	case 0:
 		s.Note("SIGKILL of the arbiter")
-		return do(ctx, now(s.KillArbiter), soon, s.StartArbiter)
+		return do(ctx, asStep(s.KillArbiter), shortDelay, s.StartArbiter)
 	case 1:
-		return do(ctx, func(context.Context) error { return s.Kill(s.Other()) }, soon, up)
+		return do(ctx, func(context.Context) error { return s.Kill(s.Other()) }, shortDelay, up)
 	case 2:
 		s.Note("%s is shut down too", s.Other())
-		return do(ctx, now(s.Site(s.Other()).Stop), soon, up)
+		return do(ctx, asStep(s.Site(s.Other()).Stop), shortDelay, up)
 	}
 	return nil
 }

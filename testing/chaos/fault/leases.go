@@ -10,41 +10,43 @@ import (
 	"twok/testing/lab"
 )
 
-// The leases of expiry, which nobody keeps alive. The prefix is no client's: the checks of the history ask for no owner of what is below it.
+// The leases of the fault lease-expiry, which nobody keeps alive. The workload does not use the
+// prefix, so the checks of the history ignore keys below it.
 const (
 	expiryTTL    = 3 // seconds
 	expiryLeases = 20
 	expiryPrefix = "/expiry/"
 )
 
-// expiries are faults of what ends by time alone.
+// expiries are the faults about lease expiry.
 func expiries() []Fault {
 	return []Fault{{
-		Name: "lease-expiry", About: "leases that nobody keeps alive, granted right before the target is lost and right before it returns: no key goes before its time, all go in the end, at both members", Claims: 1, Roles: both,
+		Name: "lease-expiry", About: "leases that nobody keeps alive, granted right before the target is lost and right before it rejoins: no key goes before its time, all go in the end, at both members", Claims: 1, Roles: bothRoles,
 		Run: func(ctx context.Context, s *Stage) error {
-			before, err := s.expiring(ctx, s.Leader, "before")
+			before, err := s.grantExpiring(ctx, s.Leader, "before")
 			if err != nil {
 				return err
 			}
-			if err := do(ctx, func(context.Context) error { return s.Kill(s.Target) }, s.Resumes); err != nil {
+			if err := do(ctx, func(context.Context) error { return s.Kill(s.Target) }, s.WaitForResume); err != nil {
 				return err
 			}
-			if err := s.expire(ctx, before, s.Other()); err != nil {
+			if err := s.waitForExpiry(ctx, before, s.Other()); err != nil {
 				return err
 			}
-			alone, err := s.expiring(ctx, s.Other(), "alone")
+			alone, err := s.grantExpiring(ctx, s.Other(), "alone")
 			if err != nil {
 				return err
 			}
-			return do(ctx, func(context.Context) error { return s.Up(s.Target) }, func(ctx context.Context) error { return s.expire(ctx, alone, s.Other()) },
-				func(ctx context.Context) error { _, err := s.Whole(ctx); return err },
-				func(ctx context.Context) error { return s.expire(ctx, alone, lab.Sites[:]...) })
+			return do(ctx, func(context.Context) error { return s.Up(s.Target) }, func(ctx context.Context) error { return s.waitForExpiry(ctx, alone, s.Other()) },
+				func(ctx context.Context) error { _, err := s.WaitForWhole(ctx); return err },
+				func(ctx context.Context) error { return s.waitForExpiry(ctx, alone, lab.Sites[:]...) })
 		},
 	}}
 }
 
-// expiring grants leases at a site, each with a key, and returns the keys with the moment before which none of them may go.
-func (s *Stage) expiring(ctx context.Context, site, name string) (map[string]time.Time, error) {
+// grantExpiring grants leases at a site, each with a key. It returns the keys, each with the
+// earliest time at which it may expire.
+func (s *Stage) grantExpiring(ctx context.Context, site, name string) (map[string]time.Time, error) {
 	keys := map[string]time.Time{}
 	err := s.Client(site, func(cl *clientv3.Client) error {
 		for i := range expiryLeases {
@@ -65,8 +67,8 @@ func (s *Stage) expiring(ctx context.Context, site, name string) (map[string]tim
 	return keys, err
 }
 
-// expire waits until none of the keys is there, as each of the sites says.
-func (s *Stage) expire(ctx context.Context, keys map[string]time.Time, sites ...string) error {
+// waitForExpiry waits until each of the sites has none of the keys.
+func (s *Stage) waitForExpiry(ctx context.Context, keys map[string]time.Time, sites ...string) error {
 	for _, site := range sites {
 		err := s.Client(site, func(cl *clientv3.Client) error {
 			for {
@@ -81,7 +83,7 @@ func (s *Stage) expire(ctx context.Context, keys map[string]time.Time, sites ...
 					for _, kv := range resp.Kvs {
 						there[string(kv.Key)] = true
 					}
-					left, err := early(keys, there, time.Now())
+					left, err := countUnexpired(keys, there, time.Now())
 					if err != nil || left == 0 {
 						return err
 					}
@@ -97,8 +99,9 @@ func (s *Stage) expire(ctx context.Context, keys map[string]time.Time, sites ...
 	return nil
 }
 
-// early is how many of the keys are there, as an answer that came by then shows. One that is gone before its time is an error.
-func early(keys map[string]time.Time, there map[string]bool, by time.Time) (left int, err error) {
+// countUnexpired counts the keys that a response received at time by still shows. A key that is
+// gone before its lease may expire is an error.
+func countUnexpired(keys map[string]time.Time, there map[string]bool, by time.Time) (left int, err error) {
 	for key, until := range keys {
 		if there[key] {
 			left++

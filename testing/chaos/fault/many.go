@@ -14,15 +14,15 @@ import (
 	"twok/testing/lab"
 )
 
-// What many has.
+// The sizes of the fault many.
 const (
 	watchers  = 1000
 	leases    = 10_000
 	watchKeys = 100
 )
 
-// each runs f for 0 to n-1, some at a time, and returns the first error.
-func each(ctx context.Context, n int, f func(context.Context, int) error) error {
+// inParallel runs f for 0 to n-1, some at a time, and returns the first error.
+func inParallel(ctx context.Context, n int, f func(context.Context, int) error) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(64)
 	for i := range n {
@@ -45,13 +45,13 @@ func many(ctx context.Context, s *Stage) error {
 	}
 	wctx, stop := context.WithCancel(ctx)
 	defer stop()
-	w := &seen{newest: make([]int64, watchers), ended: map[string]int{}}
+	w := &watchProgress{newest: make([]int64, watchers), ended: map[string]int{}}
 	for i := range watchers {
 		w.group.Go(func() { w.follow(wctx, i, clients[i%2]) })
 	}
 	s.Note("%d watches", watchers)
 	ids := make([]clientv3.LeaseID, leases)
-	err := each(ctx, leases, func(ctx context.Context, i int) error {
+	err := inParallel(ctx, leases, func(ctx context.Context, i int) error {
 		g, err := clients[i%2].Grant(ctx, 24*3600)
 		if err == nil {
 			ids[i] = g.ID
@@ -64,7 +64,7 @@ func many(ctx context.Context, s *Stage) error {
 	}
 	s.Note("%d leases, each with a key", leases)
 	round := func(ctx context.Context) error {
-		return each(ctx, watchKeys, func(ctx context.Context, i int) error {
+		return inParallel(ctx, watchKeys, func(ctx context.Context, i int) error {
 			return lab.Retry(ctx, "write "+watchKey(i), func(ctx context.Context) error {
 				try, cancel := context.WithTimeout(ctx, 2*time.Second)
 				defer cancel()
@@ -73,8 +73,8 @@ func many(ctx context.Context, s *Stage) error {
 			})
 		})
 	}
-	err = do(ctx, round, func(context.Context) error { return s.Kill(s.Target) }, s.Resumes, round, func(context.Context) error { return s.Up(s.Target) },
-		func(ctx context.Context) error { _, err := s.Whole(ctx); return err }, round)
+	err = do(ctx, round, func(context.Context) error { return s.Kill(s.Target) }, s.WaitForResume, round, func(context.Context) error { return s.Up(s.Target) },
+		func(ctx context.Context) error { _, err := s.WaitForWhole(ctx); return err }, round)
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func many(ctx context.Context, s *Stage) error {
 			}
 		}
 	}
-	if err := each(ctx, leases/2, func(ctx context.Context, i int) error {
+	if err := inParallel(ctx, leases/2, func(ctx context.Context, i int) error {
 		_, err := clients[i%2].Revoke(ctx, ids[i])
 		return err
 	}); err != nil {
@@ -126,8 +126,8 @@ func (s *Stage) siteOf(site string) int { return slices.Index(lab.Sites[:], site
 func watchKey(i int) string { return fmt.Sprintf("/watch/%03d", i) }
 func leaseKey(i int) string { return fmt.Sprintf("/lease/%05d", i) }
 
-// seen is what the watches saw.
-type seen struct {
+// watchProgress is what the watches have received.
+type watchProgress struct {
 	group  sync.WaitGroup
 	events atomic.Int64
 
@@ -137,8 +137,8 @@ type seen struct {
 	ended  map[string]int
 }
 
-// follow goes on where it was when etcd ends the watch, as it does at a member that is a learner for a moment.
-func (w *seen) follow(ctx context.Context, i int, cl *clientv3.Client) {
+// follow resumes a watch when etcd cancels it, as a member does that is briefly a learner.
+func (w *watchProgress) follow(ctx context.Context, i int, cl *clientv3.Client) {
 	for next := int64(1); ctx.Err() == nil; pause(ctx, 50*time.Millisecond) {
 		for resp := range cl.Watch(ctx, watchKey(i/2%watchKeys), clientv3.WithRev(next)) {
 			w.mu.Lock()
@@ -158,7 +158,7 @@ func (w *seen) follow(ctx context.Context, i int, cl *clientv3.Client) {
 }
 
 // complete waits until each watch has seen the last version of its key.
-func (w *seen) complete(ctx context.Context, s *Stage, cl *clientv3.Client) error {
+func (w *watchProgress) complete(ctx context.Context, s *Stage, cl *clientv3.Client) error {
 	all, err := cl.Get(ctx, "/watch/", clientv3.WithPrefix())
 	if err != nil {
 		return err

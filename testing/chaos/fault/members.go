@@ -29,19 +29,19 @@ func members() []Fault {
 		},
 		{
 			Name: "F3", About: "the target is removed by hand, and both sites are lost; alone the target, whose log holds its own removal, says so and nobody writes; with the other one back it stays out until it is added again with etcd's own means",
-			Rows: []string{"F3"}, Roles: both,
+			Rows: []string{"F3"}, Roles: bothRoles,
 			Run: removedByHand,
 		},
 		{
-			Name: "F17", About: "the members are called node1 and node10: each is lost and returns, and the other one keeps its ID", Rows: []string{"F17"}, Claims: 2, Roles: []string{Pair},
+			Name: "F17", About: "the members are called node1 and node10: each is lost and rejoins, and the other one keeps its ID", Rows: []string{"F17"}, Claims: 2, Roles: []string{Pair},
 			Prepare: func(o *cluster.Options) { o.Names = map[string]string{"a": "node1", "b": "node10"} },
 			Run:     similarNames,
 		},
 	}
 }
 
-// removedByHand makes the pair whole again as a person would: the removed member's data are put away, and it is added as a learner,
-// started without an agent, and promoted.
+// removedByHand makes the pair whole again as an operator would: the removed member's data are
+// moved away, and it is added as a learner, started without an agent, and promoted.
 func removedByHand(ctx context.Context, s *Stage) error {
 	before, err := s.Record(ctx)
 	if err != nil {
@@ -85,13 +85,13 @@ func removedByHand(ctx context.Context, s *Stage) error {
 		return err
 	}
 	err = do(ctx, func(context.Context) error { return s.Up(s.Target) },
-		func(ctx context.Context) error { return s.Reason(ctx, s.Target, "own-removal") },
+		func(ctx context.Context) error { return s.WaitForReason(ctx, s.Target, "own-removal") },
 		func(ctx context.Context) error {
-			return s.Silence(ctx, "only the removed member is there", s.Between(3*time.Second, 5*time.Second))
-		}, func(ctx context.Context) error { return s.Reason(ctx, s.Target, "own-removal") },
-		func(context.Context) error { s.Note("%s says own-removal", s.Target); return s.Up(s.Other()) }, s.Resumes,
-		func(ctx context.Context) error { return s.Reason(ctx, s.Target, "removed-by-hand") },
-		func(ctx context.Context) error { return s.Reason(ctx, s.Other(), "alone-unclaimed") })
+			return s.ExpectNoWrites(ctx, "only the removed member is there", s.Between(3*time.Second, 5*time.Second))
+		}, func(ctx context.Context) error { return s.WaitForReason(ctx, s.Target, "own-removal") },
+		func(context.Context) error { s.Note("%s says own-removal", s.Target); return s.Up(s.Other()) }, s.WaitForResume,
+		func(ctx context.Context) error { return s.WaitForReason(ctx, s.Target, "removed-by-hand") },
+		func(ctx context.Context) error { return s.WaitForReason(ctx, s.Other(), "alone-unclaimed") })
 	if err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func removedByHand(ctx context.Context, s *Stage) error {
 	return s.addAgain(ctx)
 }
 
-// addAgain brings the target, which is no member any more, back with nothing and without twok.
+// addAgain adds the removed target again, with an empty data directory and without twok.
 func (s *Stage) addAgain(ctx context.Context) error {
 	s.Note("%s is added again by hand, with nothing", s.Target)
 	x := s.Site(s.Target)
@@ -142,11 +142,11 @@ func (s *Stage) addAgain(ctx context.Context) error {
 		}
 		x.UseMode(mode)
 		x.EtcdFlags()
-		return do(ctx, func(context.Context) error { return s.Up(s.Target) }, s.Resumes)
+		return do(ctx, func(context.Context) error { return s.Up(s.Target) }, s.WaitForResume)
 	})
 }
 
-// similarNames: who is removed and who comes back goes by the member ID.
+// similarNames checks that members are removed and added by ID, and not by name.
 func similarNames(ctx context.Context, s *Stage) error {
 	for _, lost := range lab.Sites {
 		stays := lab.Other(lost)
@@ -159,20 +159,20 @@ func similarNames(ctx context.Context, s *Stage) error {
 		if err != nil {
 			return err
 		}
-		if err := do(ctx, func(context.Context) error { return s.Kill(lost) }, s.Resumes); err != nil {
+		if err := do(ctx, func(context.Context) error { return s.Kill(lost) }, s.WaitForResume); err != nil {
 			return err
 		}
-		if err := s.Survives(ctx, name[stays]); err != nil {
+		if err := s.CheckSurvivor(ctx, name[stays]); err != nil {
 			return err
 		}
-		if err := s.listed(ctx, stays, map[string]uint64{name[stays]: kept.Header.MemberId}); err != nil {
+		if err := s.checkMemberList(ctx, stays, map[string]uint64{name[stays]: kept.Header.MemberId}); err != nil {
 			return err
 		}
 		s.Note("%s is lost, and %s alone has its name and its ID", name[lost], name[stays])
 		if err := s.Up(lost); err != nil {
 			return err
 		}
-		if _, err := s.Whole(ctx); err != nil {
+		if _, err := s.WaitForWhole(ctx); err != nil {
 			return err
 		}
 		now, err := s.Site(lost).Status(ctx)
@@ -180,17 +180,17 @@ func similarNames(ctx context.Context, s *Stage) error {
 			return err
 		}
 		if now.Header.MemberId == was.Header.MemberId {
-			return fmt.Errorf("%s returned under its old ID %x", name[lost], was.Header.MemberId)
+			return fmt.Errorf("%s rejoined under its old ID %x", name[lost], was.Header.MemberId)
 		}
-		if err := s.listed(ctx, stays, map[string]uint64{name[stays]: kept.Header.MemberId, name[lost]: now.Header.MemberId}); err != nil {
+		if err := s.checkMemberList(ctx, stays, map[string]uint64{name[stays]: kept.Header.MemberId, name[lost]: now.Header.MemberId}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// listed is an error if the member list at a site is not this one, IDs by name.
-func (s *Stage) listed(ctx context.Context, site string, want map[string]uint64) error {
+// checkMemberList returns an error unless a site's member list has exactly these IDs by name.
+func (s *Stage) checkMemberList(ctx context.Context, site string, want map[string]uint64) error {
 	return s.Client(site, func(cl *clientv3.Client) error {
 		list, err := cl.MemberList(ctx)
 		if err != nil {
@@ -207,7 +207,8 @@ func (s *Stage) listed(ctx context.Context, site string, want map[string]uint64)
 	})
 }
 
-// learnerInSnapshot waits until the learner is recorded in both members' snapshots: which of them survives is open.
+// learnerInSnapshot waits until the learner is in both members' snapshots, because either may
+// survive.
 func learnerInSnapshot(ctx context.Context, s *Stage) error {
 	var learner uint64
 	s.Note("a learner of somebody else is added")
@@ -242,7 +243,7 @@ func learnerInSnapshot(ctx context.Context, s *Stage) error {
 			return err
 		}
 	}
-	if err := do(ctx, now(s.CutLink), s.Resumes); err != nil {
+	if err := do(ctx, asStep(s.CutLink), s.WaitForResume); err != nil {
 		return err
 	}
 	rec, err := s.Record(ctx)

@@ -17,37 +17,38 @@ import (
 	"twok/testing/lab/cluster"
 )
 
-// What quota fills: the database of both members, with keys that no client has.
+// The fault quota fills the database of both members with keys that the workload does not use.
 const (
 	quotaBytes  = 16 << 20
 	quotaValue  = 200 << 10
 	quotaPrefix = "/fill/"
 )
 
-// quotas are faults of etcd's own limit of its database, and of who else's disk is touched.
+// quotas are the faults about etcd's backend quota, and about which files are synced.
 func quotas() []Fault {
 	return []Fault{{
-		Name: "quota", About: "the database is at its quota and etcd has a NOSPACE alarm when the target is lost: the other one survives, says etcd-alarm, and takes no put; compacted, defragmented and disarmed it writes alone, and the target returns", Rows: []string{"F31"}, Claims: 1, Roles: both, Compacts: true,
+		Name: "quota", About: "the database is at its quota and etcd has a NOSPACE alarm when the target is lost: the other one survives, says etcd-alarm, and takes no put; compacted, defragmented and disarmed it writes alone, and the target rejoins", Rows: []string{"F31"}, Claims: 1, Roles: bothRoles, Compacts: true,
 		Prepare: func(o *cluster.Options) {
 			o.EtcdFlags = append(o.EtcdFlags, "--quota-backend-bytes", fmt.Sprint(quotaBytes))
 		},
 		Run: quota,
 	}, {
-		Name: "F14", About: "which files are synced is taken down from the start on, through a claim and two returns: no whole file system is, and no file of anybody else; what the agents write for a claim and a return is", Rows: []string{"F14"}, Claims: 2, Roles: []string{Pair},
-		Needs:   Needs{Strace: true, Modes: []string{"signal"}}, // where an agent's own syncs are told from etcd's
+		Name: "F14", About: "which files are synced is recorded from the start on, through a claim and two rejoins: no whole file system is, and no file of anybody else; what the agents write for a claim and a rejoin is", Rows: []string{"F14"}, Claims: 2, Roles: []string{Pair},
+		Needs:   Needs{Strace: true, Modes: []string{"signal"}}, // only there can an agent's syncs be distinguished from etcd's
 		Prepare: func(o *cluster.Options) { o.Syncs = true },
 		Run: func(ctx context.Context, s *Stage) error {
-			s.AtEnd(s.ownFiles)
+			s.AtEnd(s.checkSyncs)
 			return do(ctx, func(ctx context.Context) error { return failover(ctx, s) },
-				func(ctx context.Context) error { _, err := s.Whole(ctx); return err },
-				func(context.Context) error { return s.Kill(s.Target) }, s.Resumes, func(context.Context) error { return s.Up(s.Target) })
+				func(ctx context.Context) error { _, err := s.WaitForWhole(ctx); return err },
+				func(context.Context) error { return s.Kill(s.Target) }, s.WaitForResume, func(context.Context) error { return s.Up(s.Target) })
 		},
 	}}
 }
 
-// ownFiles is an error if anything else was synced than the members' own files, or nothing at one of them; or if of what has to outlive
-// a power failure, which nobody can make here, something was not.
-func (s *Stage) ownFiles(context.Context) error {
+// checkSyncs returns an error if anything but the members' own files was synced, if one member
+// synced nothing, or if a file that must survive a power failure was not synced. The harness cannot
+// cause a real power failure.
+func (s *Stage) checkSyncs(context.Context) error {
 	files, err := s.Synced()
 	if err != nil {
 		return err
@@ -60,11 +61,11 @@ func (s *Stage) ownFiles(context.Context) error {
 	if err != nil {
 		return err
 	}
-	return durable(files, claims, back, s.Note)
+	return checkDurable(files, claims, back, s.Note)
 }
 
-// durable judges what strace saw. back are the sites whose WAL was replaced by a copy.
-func durable(files map[cluster.Sync]int, claims []history.Claim, back map[string]bool, note func(string, ...any)) error {
+// checkDurable evaluates what strace saw. back are the sites whose WAL was replaced by a copy.
+func checkDurable(files map[cluster.Sync]int, claims []history.Claim, back map[string]bool, note func(string, ...any)) error {
 	all := map[string]int{}
 	for f, n := range files {
 		all[f.Site] += n
@@ -104,7 +105,7 @@ func quota(ctx context.Context, s *Stage) error {
 		return err
 	}
 	err := lab.Retry(ctx, "the record names the survivor, which leads", func(ctx context.Context) error {
-		if err := s.Survives(ctx, survivor); err != nil {
+		if err := s.CheckSurvivor(ctx, survivor); err != nil {
 			return err
 		}
 		return s.Client(survivor, func(cl *clientv3.Client) error {
@@ -117,11 +118,11 @@ func quota(ctx context.Context, s *Stage) error {
 	if err != nil {
 		return fmt.Errorf("the alarm does not stop a failover: %w", err)
 	}
-	if err := s.Reason(ctx, survivor, "etcd-alarm"); err != nil {
+	if err := s.WaitForReason(ctx, survivor, "etcd-alarm"); err != nil {
 		return err
 	}
-	if err := s.Confirmed(ctx); err != nil {
-		return fmt.Errorf("the alarm keeps the other member from returning: %w", err)
+	if err := s.WaitForConfirmation(ctx); err != nil {
+		return fmt.Errorf("the alarm keeps the other member from rejoining: %w", err)
 	}
 	s.Note("%s survives, and says etcd-alarm", survivor)
 	err = s.Client(survivor, func(cl *clientv3.Client) error {
@@ -137,7 +138,7 @@ func quota(ctx context.Context, s *Stage) error {
 		return err
 	}
 	s.Note("there is space at %s, and no alarm", survivor)
-	if err := s.Resumes(ctx); err != nil {
+	if err := s.WaitForResume(ctx); err != nil {
 		return err
 	}
 	err = lab.Retry(ctx, "the survivor has no other reason than that it is alone", func(ctx context.Context) error {
@@ -153,8 +154,9 @@ func quota(ctx context.Context, s *Stage) error {
 	if err := s.Up(s.Target); err != nil {
 		return err
 	}
-	// Its database is as large as it was, and raises the alarm again with the first put that comes there, until it is defragmented too.
-	return lab.Retry(ctx, "the target returns, and is defragmented", func(ctx context.Context) error {
+	// The target's database is still full, and raises the alarm again at the first put, until it is
+	// defragmented too.
+	return lab.Retry(ctx, "the target rejoins, and is defragmented", func(ctx context.Context) error {
 		if _, err := s.Cluster.Whole(ctx); err == nil {
 			return nil
 		}
@@ -194,7 +196,7 @@ func (s *Stage) fillQuota(ctx context.Context) error {
 	})
 }
 
-// makeSpace is what a person does about the alarm at one member: compact, defragment, disarm.
+// makeSpace does what an operator does about the alarm at one member: compact, defragment, disarm.
 func (s *Stage) makeSpace(ctx context.Context, site string) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()

@@ -17,7 +17,7 @@ import (
 	"twok/testing/lab"
 )
 
-// rows are what went wrong elsewhere (testing/chaos/README.md) and is not among the other faults.
+// rows are the failures from the field (testing/chaos/README.md) that no other fault covers.
 func rows() []Fault {
 	up := func(site func(*Stage) string) func(context.Context, *Stage) error {
 		return func(_ context.Context, s *Stage) error { return s.Up(site(s)) }
@@ -25,7 +25,7 @@ func rows() []Fault {
 	target := func(s *Stage) string { return s.Target }
 	// lost: the target is lost, and the other one survives.
 	lost := func(ctx context.Context, s *Stage) error {
-		return do(ctx, func(context.Context) error { return s.Kill(s.Target) }, s.Resumes)
+		return do(ctx, func(context.Context) error { return s.Kill(s.Target) }, s.WaitForResume)
 	}
 	all := []Fault{
 		{
@@ -40,7 +40,7 @@ func rows() []Fault {
 				if err != nil {
 					return err
 				}
-				if err := s.Running(lab.Sites[:]...); err != nil {
+				if err := s.CheckRunning(lab.Sites[:]...); err != nil {
 					return err
 				}
 				s.Note("SIGTERM to both agents")
@@ -53,7 +53,7 @@ func rows() []Fault {
 				if err := errors.Join(s.Up("a"), s.Up("b")); err != nil {
 					return err
 				}
-				after, err := s.Whole(ctx)
+				after, err := s.WaitForWhole(ctx)
 				if err == nil && s.Options.Mode == "signal" && (after.Generation != before.Generation || after.WholeMembers != before.WholeMembers) {
 					err = fmt.Errorf("generation %d and members %x became %d and %x", before.Generation, before.WholeMembers, after.Generation, after.WholeMembers)
 				}
@@ -61,21 +61,21 @@ func rows() []Fault {
 			},
 		},
 		{
-			Name: "F7", About: "the target's agent dies when its learner is added and it does not know the ID, and again when that leftover is removed", Rows: []string{"F6", "F7"}, Claims: 1, Roles: both,
+			Name: "F7", About: "the target's agent dies when its learner is added and it does not know the ID, and again when that leftover is removed", Rows: []string{"F6", "F7"}, Claims: 1, Roles: bothRoles,
 			Needs: Needs{Failpoints: true},
 			Run: func(ctx context.Context, s *Stage) error {
-				died := func(ctx context.Context) error { return s.dies(ctx, s.Target) }
+				died := func(ctx context.Context) error { return s.waitForAgentExit(ctx, s.Target) }
 				if err := lost(ctx, s); err != nil {
 					return err
 				}
 				s.Site(s.Target).AgentEnv("TWOK_FAILPOINTS=agent/add-learner/after=kill")
 				return do(ctx, func(context.Context) error { return s.Up(s.Target) }, died,
 					func(context.Context) error { return s.Failpoint(s.Target, "agent/remove-learner/after=kill") }, died,
-					func(context.Context) error { return s.Failpoint(s.Target, "") }, s.Resumes)
+					func(context.Context) error { return s.Failpoint(s.Target, "") }, s.WaitForResume)
 			},
 		},
 		{
-			Name: "F8", About: "both agents are killed and started in any order while the target returns", Rows: []string{"F8", "F19"}, Claims: 1, Roles: both,
+			Name: "F8", About: "both agents are killed and started in any order while the target rejoins", Rows: []string{"F8", "F19"}, Claims: 1, Roles: bothRoles,
 			Run: func(ctx context.Context, s *Stage) error {
 				if err := lost(ctx, s); err != nil {
 					return err
@@ -97,14 +97,14 @@ func rows() []Fault {
 						return err
 					}
 				}
-				return s.Resumes(ctx)
+				return s.WaitForResume(ctx)
 			},
 		},
 		{
-			Name: "F9", About: "what the agents remember is deleted, while whole, of the survivor and of the loser", Rows: []string{"F9"}, Claims: 1, Roles: both,
+			Name: "F9", About: "the agents' state files are deleted, while whole, of the survivor and of the loser", Rows: []string{"F9"}, Claims: 1, Roles: bothRoles,
 			Run: func(ctx context.Context, s *Stage) error {
 				forget := func(site string) error {
-					s.Note("the agent of %s forgets", site)
+					s.Note("the state file of %s is deleted", site)
 					s.Site(site).KillAgent()
 					return os.Remove(filepath.Join(s.Site(site).DataDir, agent.MemoryName))
 				}
@@ -113,34 +113,34 @@ func rows() []Fault {
 						return err
 					}
 				}
-				if _, err := s.Whole(ctx); err != nil {
+				if _, err := s.WaitForWhole(ctx); err != nil {
 					return err
 				}
-				return do(ctx, func(ctx context.Context) error { return lost(ctx, s) }, s.Confirmed,
+				return do(ctx, func(ctx context.Context) error { return lost(ctx, s) }, s.WaitForConfirmation,
 					func(context.Context) error {
 						return errors.Join(forget(s.Other()), forget(s.Target), s.Site(s.Other()).StartAgent())
 					},
-					s.Resumes, func(ctx context.Context) error { return s.Survives(ctx, s.Other()) },
+					s.WaitForResume, func(ctx context.Context) error { return s.CheckSurvivor(ctx, s.Other()) },
 					func(ctx context.Context) error { return up(target)(ctx, s) })
 			},
 		},
 		{
-			Name: "F18", About: "the target comes back while the arbiter is not there yet, and waits", Rows: []string{"F18", "F37"}, Claims: 1, Roles: both,
+			Name: "F18", About: "the target comes back while the arbiter is not there yet, and waits", Rows: []string{"F18", "F37"}, Claims: 1, Roles: bothRoles,
 			Run: func(ctx context.Context, s *Stage) error {
-				return do(ctx, func(ctx context.Context) error { return lost(ctx, s) }, s.Confirmed,
+				return do(ctx, func(ctx context.Context) error { return lost(ctx, s) }, s.WaitForConfirmation,
 					func(context.Context) error { return s.CutArbiter(lab.Sites[:]...) }, func(context.Context) error { return s.Up(s.Target) },
 					func(ctx context.Context) error { return s.Wait(ctx, s.Between(2*time.Second, 4*time.Second)) },
-					s.Resumes, now(s.HealAll))
+					s.WaitForResume, asStep(s.HealAll))
 			},
 		},
 		{
-			Name: "F20", About: "the target's WAL is damaged while it is down: its data are set aside, whole, and it returns from an empty log", Rows: []string{"F20", "F23"}, Claims: 1, Roles: both,
+			Name: "F20", About: "the target's WAL is damaged while it is down: its data are set aside, whole, and it rejoins from an empty log", Rows: []string{"F20", "F23"}, Claims: 1, Roles: bothRoles,
 			Run: func(ctx context.Context, s *Stage) error {
 				if err := lost(ctx, s); err != nil {
 					return err
 				}
 				wal := filepath.Join(s.Site(s.Target).DataDir, "member", "wal")
-				before, err := spoil(wal)
+				before, err := corruptWAL(wal)
 				if err != nil {
 					return err
 				}
@@ -162,9 +162,9 @@ func rows() []Fault {
 			},
 		},
 		{
-			Name: "F23", About: "the target's data are wiped while it is down: it returns with nothing, under a new ID", Rows: []string{"F23"}, Claims: 1, Roles: both,
+			Name: "F23", About: "the target's data are wiped while it is down: it rejoins with an empty disk, under a new ID", Rows: []string{"F23"}, Claims: 1, Roles: bothRoles,
 			Run: func(ctx context.Context, s *Stage) error {
-				if err := do(ctx, func(ctx context.Context) error { return lost(ctx, s) }, s.Confirmed); err != nil {
+				if err := do(ctx, func(ctx context.Context) error { return lost(ctx, s) }, s.WaitForConfirmation); err != nil {
 					return err
 				}
 				s.Note("the data of %s are moved away", s.Target)
@@ -176,8 +176,8 @@ func rows() []Fault {
 			},
 		},
 		{
-			Name: "wiped", About: "the target's data are wiped, and it is started again at once: its etcd does not start as the voter that the pair knows, the other one survives, and it returns with nothing", Rows: []string{"F23"}, Claims: 1, Roles: both,
-			Needs: Needs{Modes: []string{"supervise"}}, // with another parent etcd is started before its agent can say anything
+			Name: "wiped", About: "the target's data are wiped, and it is started again at once: its etcd does not start as the voter that the pair knows, the other one survives, and it rejoins with an empty disk", Rows: []string{"F23"}, Claims: 1, Roles: bothRoles,
+			Needs: Needs{Modes: []string{"supervise"}}, // another parent would start etcd before the agent can prevent it
 			Run: func(ctx context.Context, s *Stage) error {
 				was, err := s.Site(s.Target).Status(ctx)
 				if err != nil {
@@ -203,25 +203,25 @@ func rows() []Fault {
 				}
 				started := false
 				err = lab.Retry(ctx, "the other one survives", func(ctx context.Context) error {
-					etcd, _, err := lab.Seen(s.Site(s.Target))
+					etcd, _, err := lab.ProcStates(s.Site(s.Target))
 					if err == nil && etcd != lab.Down {
 						started = true
 						return nil
 					}
-					return errors.Join(err, s.Survives(ctx, s.Other()))
+					return errors.Join(err, s.CheckSurvivor(ctx, s.Other()))
 				})
 				if started {
 					err = fmt.Errorf("an etcd runs at %s, on nothing, and the pair knows it as a voter", s.Target)
 				}
-				return errors.Join(err, s.Resumes(ctx))
+				return errors.Join(err, s.WaitForResume(ctx))
 			},
 		},
 		{
-			Name: "F24", About: "one value in the target's database is another one when it returns by its log: the comparison finds it, it stays a learner and says so until its data are put away", Rows: []string{"F24"}, Claims: 1, Roles: both,
-			Run: otherContent,
+			Name: "F24", About: "one value in the target's database is another one when it rejoins by its log: the comparison finds it, it stays a learner and says so until its data are moved away", Rows: []string{"F24"}, Claims: 1, Roles: bothRoles,
+			Run: alteredValue,
 		},
 		{
-			Name: "F33", About: "somebody adds a third voter: the agents stand back, cut apart nobody writes; removed, all is well", Rows: []string{"F33"}, Roles: []string{Pair},
+			Name: "F33", About: "somebody adds a third voter: the agents do nothing, cut apart nobody writes; removed, all is well", Rows: []string{"F33"}, Roles: []string{Pair},
 			Run: func(ctx context.Context, s *Stage) error {
 				var third uint64
 				s.Note("a third voter is added")
@@ -235,9 +235,9 @@ func rows() []Fault {
 							return err
 						})
 					})
-				}, func(ctx context.Context) error { return s.Writes(ctx, 50) }, now(s.CutLink), func(ctx context.Context) error {
-					return s.Silence(ctx, "cut apart with a third voter", s.Between(2*time.Second, 4*time.Second))
-				}, now(s.HealLink), s.Resumes, func(ctx context.Context) error {
+				}, func(ctx context.Context) error { return s.Writes(ctx, 50) }, asStep(s.CutLink), func(ctx context.Context) error {
+					return s.ExpectNoWrites(ctx, "cut apart with a third voter", s.Between(2*time.Second, 4*time.Second))
+				}, asStep(s.HealLink), s.WaitForResume, func(ctx context.Context) error {
 					s.Note("it is removed")
 					return lab.Retry(ctx, "remove it", func(ctx context.Context) error {
 						return s.Client(s.Leader, func(cl *clientv3.Client) error {
@@ -245,14 +245,15 @@ func rows() []Fault {
 							return err
 						})
 					})
-				}, s.Resumes)
+				}, s.WaitForResume)
 			},
 		},
 	}
 	return append(all, members()...)
 }
 
-// bothClaim cuts the link until both sites have asked for one generation: who is later may see the other one's in the record before.
+// bothClaim cuts the link until both sites have claimed the same generation. One cut may not be
+// enough, because the later agent may see the other's claim in the record first.
 func bothClaim(ctx context.Context, s *Stage) error {
 	const tries = 5
 	for range tries {
@@ -264,14 +265,14 @@ func bothClaim(ctx context.Context, s *Stage) error {
 				return err
 			}
 		}
-		if _, err := s.Whole(ctx); err != nil {
+		if _, err := s.WaitForWhole(ctx); err != nil {
 			return err
 		}
 		if err := s.CutLink(); err != nil {
 			return err
 		}
 		for _, gate := range gates {
-			if err := s.Reached(ctx, gate); err != nil {
+			if err := s.WaitForFailpoint(ctx, gate); err != nil {
 				return err
 			}
 		}
@@ -283,7 +284,7 @@ func bothClaim(ctx context.Context, s *Stage) error {
 		if err := errors.Join(<-errs, <-errs); err != nil {
 			return err
 		}
-		if err := do(ctx, s.Resumes, now(s.HealLink)); err != nil {
+		if err := do(ctx, s.WaitForResume, asStep(s.HealLink)); err != nil {
 			return err
 		}
 		claims, err := s.Claims()
@@ -310,8 +311,9 @@ func contested(claims []history.Claim) bool {
 	return false
 }
 
-// spoil flips a byte in the middle of what the newest segment of a WAL holds, and returns all segments as they are then.
-func spoil(wal string) (map[string][]byte, error) {
+// corruptWAL flips a bit in the middle of the newest segment's data, and returns the contents of
+// all segments after that.
+func corruptWAL(wal string) (map[string][]byte, error) {
 	segs, err := filepath.Glob(filepath.Join(wal, "*.wal"))
 	if err != nil || len(segs) == 0 {
 		return nil, fmt.Errorf("no segment in %s (%v)", wal, err)

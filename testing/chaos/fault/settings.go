@@ -15,20 +15,20 @@ import (
 	"twok/testing/lab/cluster"
 )
 
-// failover is a cut, a survivor, and its end.
+// failover cuts the link, waits until a survivor takes writes, and heals the link.
 func failover(ctx context.Context, s *Stage) error {
-	return do(ctx, now(s.CutLink), s.Resumes, now(s.HealLink))
+	return do(ctx, asStep(s.CutLink), s.WaitForResume, asStep(s.HealLink))
 }
 
 func settings() []Fault {
 	all := []Fault{
 		{
-			Name: "tls", About: "certificates on all ports: a cut, then the loss of the target", Claims: 2, Roles: both,
+			Name: "tls", About: "certificates on all ports: a cut, then the loss of the target", Claims: 2, Roles: bothRoles,
 			Prepare: func(o *cluster.Options) { o.TLS = true },
 			Run: func(ctx context.Context, s *Stage) error {
 				return do(ctx, func(ctx context.Context) error { return failover(ctx, s) },
-					func(ctx context.Context) error { _, err := s.Whole(ctx); return err },
-					func(context.Context) error { return s.Kill(s.Target) }, s.Resumes, func(context.Context) error { return s.Up(s.Target) })
+					func(ctx context.Context) error { _, err := s.WaitForWhole(ctx); return err },
+					func(context.Context) error { return s.Kill(s.Target) }, s.WaitForResume, func(context.Context) error { return s.Up(s.Target) })
 			},
 		},
 		{
@@ -37,12 +37,12 @@ func settings() []Fault {
 			Run:     func(ctx context.Context, s *Stage) error { return failover(ctx, s) },
 		},
 		{
-			Name: "auth-simple", About: "clients log in with a password and get simple tokens, which a member forgets when it restarts: the target is lost and returns, and all clients go on", Rows: []string{"F25"}, Claims: 1, Roles: both,
+			Name: "auth-simple", About: "clients log in with a password and get simple tokens, which a member forgets when it restarts: the target is lost and rejoins, and all clients go on", Rows: []string{"F25"}, Claims: 1, Roles: bothRoles,
 			Prepare: func(o *cluster.Options) { o.TLS, o.Auth, o.Tokens = true, true, "simple" },
 			Run:     func(ctx context.Context, s *Stage) error { return passwords(ctx, s, false) },
 		},
 		{
-			Name: "auth-jwt", About: "clients log in with a password and get JWT tokens: the target is lost and returns, and takes the tokens of before", Rows: []string{"F25"}, Claims: 1, Roles: both,
+			Name: "auth-jwt", About: "clients log in with a password and get JWT tokens: the target is lost and rejoins, and takes the tokens of before", Rows: []string{"F25"}, Claims: 1, Roles: bothRoles,
 			Prepare: func(o *cluster.Options) { o.TLS, o.Auth, o.Tokens = true, true, "jwt" },
 			Run:     func(ctx context.Context, s *Stage) error { return passwords(ctx, s, true) },
 		},
@@ -55,17 +55,17 @@ func settings() []Fault {
 					return err
 				}
 				s.Note("new certificates")
-				err = do(ctx, now(s.Rotate), func(ctx context.Context) error { return s.Writes(ctx, 100) },
+				err = do(ctx, asStep(s.Rotate), func(ctx context.Context) error { return s.Writes(ctx, 100) },
 					func(ctx context.Context) error { return s.Wait(ctx, 2*time.Second) })
 				if err != nil {
 					return err
 				}
 				for _, site := range lab.Sites {
-					if err := s.Serves(ctx, site); err != nil {
+					if err := s.CheckCertificate(ctx, site); err != nil {
 						return fmt.Errorf("the rotation: %w", err)
 					}
 				}
-				after, err := s.Whole(ctx)
+				after, err := s.WaitForWhole(ctx)
 				if err != nil {
 					return err
 				}
@@ -76,15 +76,15 @@ func settings() []Fault {
 			},
 		},
 		{
-			Name: "https-proxy", About: "the agents have HTTPS_PROXY, as for S3, and it leads to no member: the target is lost, and returns", Claims: 1, Roles: both,
+			Name: "https-proxy", About: "the agents have HTTPS_PROXY, as for S3, and it leads to no member: the target is lost, and rejoins", Claims: 1, Roles: bothRoles,
 			Needs:   Needs{Namespaces: true, Arbiters: []string{"serve"}, Modes: []string{"signal"}}, // Go uses no proxy for loopback
 			Prepare: func(o *cluster.Options) { o.AgentEnv = append(o.AgentEnv, "HTTPS_PROXY=http://127.0.0.1:1") },
 			Run: func(ctx context.Context, s *Stage) error {
-				return do(ctx, func(context.Context) error { return s.Kill(s.Target) }, s.Resumes, func(context.Context) error { return s.Up(s.Target) })
+				return do(ctx, func(context.Context) error { return s.Kill(s.Target) }, s.WaitForResume, func(context.Context) error { return s.Up(s.Target) })
 			},
 		},
 		{
-			Name: "local-peer", About: "the agents ask their own etcd's peer port at loopback; the target is lost, and returns at the URL that it advertises", Claims: 1, Roles: both,
+			Name: "local-peer", About: "the agents ask their own etcd's peer port at loopback; the target is lost, and rejoins at the URL that it advertises", Claims: 1, Roles: bothRoles,
 			Needs: Needs{Namespaces: true}, Prepare: func(o *cluster.Options) { o.LocalPeer = true },
 			Run: func(ctx context.Context, s *Stage) error {
 				s.AtEnd(func(ctx context.Context) error {
@@ -101,25 +101,25 @@ func settings() []Fault {
 						return nil
 					})
 				})
-				return do(ctx, func(context.Context) error { return s.Kill(s.Target) }, s.Resumes, func(context.Context) error { return s.Up(s.Target) })
+				return do(ctx, func(context.Context) error { return s.Kill(s.Target) }, s.WaitForResume, func(context.Context) error { return s.Up(s.Target) })
 			},
 		},
 		{
-			Name: "snapshot", About: "the survivor writes so much that the loser returns by a snapshot", Rows: []string{"F24", "F27"}, Claims: 1, Roles: []string{Pair},
+			Name: "snapshot", About: "the survivor writes so much that the loser rejoins by a snapshot", Rows: []string{"F24", "F27"}, Claims: 1, Roles: []string{Pair},
 			Prepare: func(o *cluster.Options) { o.EtcdFlags = append(o.EtcdFlags, "--snapshot-count", "500") },
 			Run:     snapshot,
 		},
 		{
-			Name: "snapshot-often", About: "a snapshot every 50 entries, through two failovers", Claims: 2, Roles: both,
+			Name: "snapshot-often", About: "a snapshot every 50 entries, through two failovers", Claims: 2, Roles: bothRoles,
 			Prepare: func(o *cluster.Options) { o.EtcdFlags = append(o.EtcdFlags, "--snapshot-count", "50") },
 			Run: func(ctx context.Context, s *Stage) error {
 				return do(ctx, func(ctx context.Context) error { return failover(ctx, s) },
-					func(ctx context.Context) error { _, err := s.Whole(ctx); return err },
-					func(context.Context) error { return s.Kill(s.Target) }, s.Resumes, func(context.Context) error { return s.Up(s.Target) })
+					func(ctx context.Context) error { _, err := s.WaitForWhole(ctx); return err },
+					func(context.Context) error { return s.Kill(s.Target) }, s.WaitForResume, func(context.Context) error { return s.Up(s.Target) })
 			},
 		},
 		{
-			Name: "compaction", About: "etcd is compacted and defragmented all the time, by clients and by itself (periodic, 2 s), through a failover and a return", Claims: 2, Roles: both, Compacts: true,
+			Name: "compaction", About: "etcd is compacted and defragmented all the time, by clients and by itself (periodic, 2 s), through a failover and a rejoin", Claims: 2, Roles: bothRoles, Compacts: true,
 			Prepare: func(o *cluster.Options) {
 				o.EtcdFlags = append(o.EtcdFlags, "--auto-compaction-mode", "periodic", "--auto-compaction-retention", "2s")
 			},
@@ -129,9 +129,9 @@ func settings() []Fault {
 				ended := make(chan int, 1)
 				go func() { ended <- s.compactAll(busy) }()
 				err := do(ctx, func(ctx context.Context) error { return s.Wait(ctx, time.Second) }, func(ctx context.Context) error { return failover(ctx, s) },
-					func(ctx context.Context) error { _, err := s.Whole(ctx); return err },
-					func(context.Context) error { return s.Kill(s.Target) }, s.Resumes, func(context.Context) error { return s.Up(s.Target) },
-					func(ctx context.Context) error { _, err := s.Whole(ctx); return err })
+					func(ctx context.Context) error { _, err := s.WaitForWhole(ctx); return err },
+					func(context.Context) error { return s.Kill(s.Target) }, s.WaitForResume, func(context.Context) error { return s.Up(s.Target) },
+					func(ctx context.Context) error { _, err := s.WaitForWhole(ctx); return err })
 				stop()
 				if n := <-ended; err == nil && n < 10 {
 					err = fmt.Errorf("only %d compactions and defragmentations were made: this showed nothing", n)
@@ -157,7 +157,8 @@ func (s *Stage) autoCompacted(ctx context.Context) error {
 	})
 }
 
-// passwords: the target is lost and returns. lasting says whether a token outlives the restart of the member that gave it.
+// passwords loses the target and lets it rejoin. lasting says whether a token outlives the restart
+// of the member that issued it.
 func passwords(ctx context.Context, s *Stage, lasting bool) error {
 	tokens := map[string]string{}
 	for _, site := range lab.Sites {
@@ -166,16 +167,17 @@ func passwords(ctx context.Context, s *Stage, lasting bool) error {
 			return err
 		}
 		for _, at := range lab.Sites { // whoever gave it, both members know it
-			if err := lab.Retry(ctx, "the token is taken", func(ctx context.Context) error { return s.Takes(ctx, at, tokens[site]) }); err != nil {
+			if err := lab.Retry(ctx, "the token is taken", func(ctx context.Context) error { return s.TryToken(ctx, at, tokens[site]) }); err != nil {
 				return err
 			}
 		}
 	}
 	s.Note("without a token both members refuse, with one of either both answer")
-	// etcd writes its database ten times a second: from then on a restart does not make the logins of the log again.
-	err := do(ctx, func(ctx context.Context) error { return s.Wait(ctx, time.Second) }, func(context.Context) error { return s.Kill(s.Target) }, s.Resumes,
+	// etcd commits its database ten times a second. After that, a restart does not replay the logins
+	// from the log.
+	err := do(ctx, func(ctx context.Context) error { return s.Wait(ctx, time.Second) }, func(context.Context) error { return s.Kill(s.Target) }, s.WaitForResume,
 		func(context.Context) error { return s.Up(s.Target) },
-		func(ctx context.Context) error { _, err := s.Whole(ctx); return err })
+		func(ctx context.Context) error { _, err := s.WaitForWhole(ctx); return err })
 	if err != nil {
 		return err
 	}
@@ -184,7 +186,7 @@ func passwords(ctx context.Context, s *Stage, lasting bool) error {
 			return fmt.Errorf("the clients of %s go on: %w", site, err)
 		}
 		for _, at := range lab.Sites { // each etcd was started anew, with its log or for the claim
-			err := s.Takes(ctx, at, tokens[site])
+			err := s.TryToken(ctx, at, tokens[site])
 			if lasting && err != nil || !lasting && !errors.Is(err, rpctypes.ErrInvalidAuthToken) {
 				return fmt.Errorf("a token of %s from before, at %s now: %w", site, at, err)
 			}
@@ -227,7 +229,7 @@ func (s *Stage) compactAll(ctx context.Context) (n int) {
 
 // snapshot writes more than etcd keeps in its log, and says that a snapshot was sent.
 func snapshot(ctx context.Context, s *Stage) error {
-	if err := do(ctx, now(s.CutLink), s.Resumes); err != nil {
+	if err := do(ctx, asStep(s.CutLink), s.WaitForResume); err != nil {
 		return err
 	}
 	rec, err := s.Record(ctx)

@@ -26,14 +26,14 @@ const (
 	Pair     = "pair" // it is aimed at neither, or at both
 )
 
-// Stage is where a script plays.
+// Stage is the environment of a fault's script: the cluster, the history and the target.
 type Stage struct {
 	*cluster.Cluster
 	Rec  *history.Recorder
 	Rand *rand.Rand
 	// Target is the site that the fault is aimed at, Leader the one that leads as it begins.
 	Target, Leader string
-	// Note takes down a moment of the run.
+	// Note adds an entry to the run's timeline.
 	Note func(format string, args ...any)
 
 	atEnd   []func(context.Context) error
@@ -49,14 +49,14 @@ func (s *Stage) Refused(format string, args ...any) {
 	s.Note("refused by its probe: %s", s.refused)
 }
 
-// RefusedAs is what Refused was told, empty if it was not.
+// RefusedAs returns the text given to Refused, or "".
 func (s *Stage) RefusedAs() string { return s.refused }
 
 // AtEnd runs f when the pair is whole again, before anything is checked.
 func (s *Stage) AtEnd(f func(context.Context) error) { s.atEnd = append(s.atEnd, f) }
 
-// Ended runs what AtEnd was given.
-func (s *Stage) Ended(ctx context.Context) error {
+// RunAtEnd runs the functions given to AtEnd.
+func (s *Stage) RunAtEnd(ctx context.Context) error {
 	for _, f := range s.atEnd {
 		if err := f(ctx); err != nil {
 			return err
@@ -92,8 +92,8 @@ func (s *Stage) wrote(site string, since int64) int {
 	return n
 }
 
-// Resumes waits until writes are acknowledged again, and for some more of them.
-func (s *Stage) Resumes(ctx context.Context) error {
+// WaitForResume waits until writes are acknowledged again, and then for some more.
+func (s *Stage) WaitForResume(ctx context.Context) error {
 	if err := s.Writes(ctx, 1); err != nil {
 		return fmt.Errorf("wait for the first write: %w", err)
 	}
@@ -101,20 +101,20 @@ func (s *Stage) Resumes(ctx context.Context) error {
 	return s.Writes(ctx, 80)
 }
 
-// tries is how many writes must have been tried in a silence.
+// tries is how many writes must have been attempted during ExpectNoWrites.
 const tries = 5
 
-// Silence waits for d, for longer than it takes any agent to claim, and until some writes have been tried. One that began in it and was
-// acknowledged is an error: nobody may write.
-func (s *Stage) Silence(ctx context.Context, what string, d time.Duration) error {
-	return s.silence(ctx, what, longer(d, s.ClaimAfter()))
+// ExpectNoWrites waits for d, for longer than any agent needs to claim, and until some writes have
+// been attempted. It is an error if a write that began meanwhile is acknowledged.
+func (s *Stage) ExpectNoWrites(ctx context.Context, what string, d time.Duration) error {
+	return s.expectNoWrites(ctx, what, atLeastClaimTime(d, s.ClaimAfter()))
 }
 
-// longer is d, or what it takes any agent to claim, with something over: claim-after and the former
-// leader's head start.
-func longer(d, claimAfter time.Duration) time.Duration { return max(d, claimAfter*3/2) }
+// atLeastClaimTime returns d, or the time that any agent needs to claim if that is longer:
+// claim-after and the former leader's head start, with a margin.
+func atLeastClaimTime(d, claimAfter time.Duration) time.Duration { return max(d, claimAfter*3/2) }
 
-func (s *Stage) silence(ctx context.Context, what string, d time.Duration) error {
+func (s *Stage) expectNoWrites(ctx context.Context, what string, d time.Duration) error {
 	since := s.Rec.Now()
 	if err := s.Wait(ctx, d); err != nil {
 		return err
@@ -157,8 +157,8 @@ func (s *Stage) Between(from, to time.Duration) time.Duration {
 	return from + time.Duration(s.Rand.Int64N(int64(to-from)))
 }
 
-// Whole waits until the pair is whole.
-func (s *Stage) Whole(ctx context.Context) (arbiter.Record, error) {
+// WaitForWhole waits until the pair is whole.
+func (s *Stage) WaitForWhole(ctx context.Context) (arbiter.Record, error) {
 	rec, err := s.WaitWhole(ctx, nil)
 	if err != nil {
 		return rec, fmt.Errorf("wait until the pair is whole: %w", err)
@@ -167,8 +167,8 @@ func (s *Stage) Whole(ctx context.Context) (arbiter.Record, error) {
 	return rec, nil
 }
 
-// Confirmed waits until the survivor's first confirmation is in the record (P10).
-func (s *Stage) Confirmed(ctx context.Context) error {
+// WaitForConfirmation waits until the survivor's first confirmation is in the record (P10).
+func (s *Stage) WaitForConfirmation(ctx context.Context) error {
 	return lab.Retry(ctx, "wait for the confirmation", func(ctx context.Context) error {
 		rec, err := s.Record(ctx)
 		if err == nil && rec.Confirmed.Index == 0 {
@@ -178,8 +178,8 @@ func (s *Stage) Confirmed(ctx context.Context) error {
 	})
 }
 
-// Survives says whether the record names that site.
-func (s *Stage) Survives(ctx context.Context, site string) error {
+// CheckSurvivor returns an error unless the record names this site as the survivor.
+func (s *Stage) CheckSurvivor(ctx context.Context, site string) error {
 	rec, err := s.Record(ctx)
 	if err == nil && rec.Survivor.Name != site {
 		err = fmt.Errorf("the record names %q", rec.Survivor.Name)
@@ -249,8 +249,8 @@ func (s *Stage) Failpoint(site, spec string) error {
 	return x.StartAgent()
 }
 
-// Reached waits until an agent stands at the failpoint that this gate belongs to.
-func (s *Stage) Reached(ctx context.Context, gate string) error {
+// WaitForFailpoint waits until an agent is paused at the failpoint that belongs to this gate.
+func (s *Stage) WaitForFailpoint(ctx context.Context, gate string) error {
 	return lab.Retry(ctx, "wait for the step", func(context.Context) error {
 		_, err := os.Stat(gate + ".reached")
 		return err

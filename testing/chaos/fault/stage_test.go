@@ -24,7 +24,7 @@ func call(s *Stage, site string) (answered func(history.Outcome)) {
 	}
 }
 
-// Silence is broken by a write that began in it and was acknowledged, and by nothing else.
+// ExpectNoWrites fails for a write that began during it and was acknowledged, and for nothing else.
 func TestSilence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, c := range []struct {
@@ -55,7 +55,7 @@ func TestSilence(t *testing.T) {
 					call(s, "b")(history.Unknown)
 				}
 			}()
-			err := s.silence(t.Context(), c.name, 200*time.Millisecond)
+			err := s.expectNoWrites(t.Context(), c.name, 200*time.Millisecond)
 			<-done
 			if (err != nil) != c.bad {
 				t.Errorf("%s: %v", c.name, err)
@@ -64,20 +64,21 @@ func TestSilence(t *testing.T) {
 	})
 }
 
-// A silence is longer than claim-after and the head start, with etcd's own timing too: else it would show nothing.
-func TestLonger(t *testing.T) {
+// ExpectNoWrites outlasts claim-after and the head start, also with etcd's default timing.
+// Otherwise it would prove nothing.
+func TestAtLeastClaimTime(t *testing.T) {
 	var fast, own cluster.Cluster
 	own.Options.Real = true
-	if d := longer(3*time.Second, fast.ClaimAfter()); d != 3*time.Second {
+	if d := atLeastClaimTime(3*time.Second, fast.ClaimAfter()); d != 3*time.Second {
 		t.Errorf("%s, and claim-after is %s", d, fast.ClaimAfter())
 	}
-	if d := longer(3*time.Second, own.ClaimAfter()); d != 30*time.Second {
+	if d := atLeastClaimTime(3*time.Second, own.ClaimAfter()); d != 30*time.Second {
 		t.Errorf("%s, and claim-after is %s", d, own.ClaimAfter())
 	}
 }
 
 // A key may be missing when its lease may have expired, not before.
-func TestEarly(t *testing.T) {
+func TestCountUnexpired(t *testing.T) {
 	at := time.Now()
 	keys := map[string]time.Time{"a": at, "b": at.Add(time.Second)}
 	for _, c := range []struct {
@@ -92,24 +93,24 @@ func TestEarly(t *testing.T) {
 		{map[string]bool{"a": true}, at, 0, true},
 		{nil, at.Add(time.Second), 0, false},
 	} {
-		if left, err := early(keys, c.there, c.by); (err != nil) != c.bad || !c.bad && left != c.left {
+		if left, err := countUnexpired(keys, c.there, c.by); (err != nil) != c.bad || !c.bad && left != c.left {
 			t.Errorf("%v at %s: %d are left, %v", c.there, c.by.Sub(at), left, err)
 		}
 	}
 }
 
-// In a silence in which nobody tries to write, nothing is silent: it goes on.
+// ExpectNoWrites keeps waiting while nobody attempts a write.
 func TestSilenceOfNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := stage()
 		call(s, "a") // without an answer
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
-		if err := s.silence(ctx, "nobody", time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
+		if err := s.expectNoWrites(ctx, "nobody", time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("nobody tried: %v", err)
 		}
 		result := make(chan error, 1)
-		go func() { result <- s.silence(t.Context(), "late", time.Millisecond) }()
+		go func() { result <- s.expectNoWrites(t.Context(), "late", time.Millisecond) }()
 		time.Sleep(50 * time.Millisecond)
 		for range tries {
 			call(s, "a")(history.Unknown)
@@ -117,7 +118,7 @@ func TestSilenceOfNobody(t *testing.T) {
 		if err := <-result; err != nil {
 			t.Error(err)
 		}
-		go func() { result <- s.silence(t.Context(), "late", time.Millisecond) }()
+		go func() { result <- s.expectNoWrites(t.Context(), "late", time.Millisecond) }()
 		time.Sleep(50 * time.Millisecond)
 		call(s, "a")(history.OK)
 		if err := <-result; err == nil {

@@ -17,7 +17,8 @@ type torn struct {
 	end   int // of the last frame that is whole
 }
 
-// repaired is an error if not all of the segment was copied aside, or, where it was cut, if anything else than the torn write was.
+// repaired returns an error unless the whole segment was copied aside and, if cut is set, exactly
+// the torn write was truncated.
 func (t torn) repaired(cut bool) error {
 	copied, err := os.ReadFile(t.path + ".broken")
 	if err != nil || !bytes.Equal(copied, t.whole) {
@@ -33,7 +34,8 @@ func (t torn) repaired(cut bool) error {
 	return nil
 }
 
-// tear puts the beginning of a frame behind the last one of a WAL, as a write leaves it that was cut short: of its sectors the first is there.
+// tear appends the beginning of a frame to a WAL, like an interrupted write of which only the first
+// sector reached the disk.
 func tear(wal string) (t torn, err error) {
 	segs, err := filepath.Glob(filepath.Join(wal, "*.wal"))
 	if err != nil || len(segs) == 0 {

@@ -43,13 +43,13 @@ type KV struct {
 	Version int64  `json:"n,omitempty"`
 }
 
-// brief is the longest value that is kept as it is.
-const brief = 8 << 10
+// maxValueBytes is the longest value that is stored verbatim.
+const maxValueBytes = 8 << 10
 
 // Value is how a history keeps a value: as it is, or, above 8 kB, by its length and hash. What the workload
 // writes is shorter.
 func Value(b []byte) string {
-	if len(b) <= brief {
+	if len(b) <= maxValueBytes {
 		return string(b)
 	}
 	return fmt.Sprintf("%d bytes, sha256 %x", len(b), sha256.Sum256(b))
@@ -153,13 +153,14 @@ type Member struct {
 	Disk        []Change `json:"disk"`
 	DiskCompact int64    `json:"disk_compact"`
 	DiskLeases  []int64  `json:"disk_leases"` // nil: they were not read
-	// Beside the member's WAL, and beside its directory: names of what returns have replaced, each with the number of WAL segments in it.
+	// Replaced are the WAL and member directories that rejoins have set aside, each with its number of
+	// WAL segments.
 	Replaced map[string]int `json:"replaced"`
 	Touched  []string       `json:"touched,omitempty"` // files in these that were written to afterwards
 }
 
-// Return is a change of a WAL's owner that an agent's trace shows as done.
-type Return struct {
+// Rejoin is a change of a WAL's member ID that an agent's trace shows as done.
+type Rejoin struct {
 	Site  string `json:"site"`
 	ID    uint64 `json:"id"`              // the new one
 	Kept  bool   `json:"kept,omitempty"`  // with its log; else from an empty one
@@ -181,16 +182,16 @@ type Phase struct {
 	Generation uint64 `json:"generation"`
 }
 
-// Reign is a claim, or a run of claims by one survivor, as the record's history has it.
-type Reign struct {
+// Tenure is a claim, or a run of claims by one survivor, as the record's history has it.
+type Tenure struct {
 	First, Last uint64
 	Survivor    uint64
 }
 
 // Record is the arbiter's record at the end.
 type Record struct {
-	Generation uint64  `json:"generation"`
-	Reigns     []Reign `json:"reigns"`
+	Generation uint64   `json:"generation"`
+	Tenures    []Tenure `json:"reigns"`
 }
 
 // Final is what was found at the end.
@@ -200,7 +201,7 @@ type Final struct {
 	Members      []Member `json:"members"`
 	Record       *Record  `json:"record"`
 	Claims       []Claim  `json:"claims"`
-	Returns      []Return `json:"returns"`
+	Rejoins      []Rejoin `json:"returns"`
 	// IDs are the member IDs that each site had, as its agents' traces show.
 	IDs map[string][]uint64 `json:"ids"`
 	// Phases of each site's agent, as its traces show them; for people.
@@ -211,10 +212,10 @@ type Final struct {
 type History struct {
 	Ops     []Op
 	Watches map[string][]Event // by site
-	Final   *Final             // nil: it was not looked at
+	Final   *Final             // nil if it was not collected
 }
 
-// Recorder takes down a history. Several goroutines may use it at a time.
+// Recorder records a history. Several goroutines may use it at a time.
 type Recorder struct {
 	start time.Time
 

@@ -7,7 +7,7 @@ import (
 
 // A value up to 8 kB is kept as it is; a longer one by its length and hash, so that two that differ in one byte differ.
 func TestValue(t *testing.T) {
-	long := strings.Repeat("x", brief)
+	long := strings.Repeat("x", maxValueBytes)
 	if Value([]byte(long)) != long {
 		t.Error("it was not kept")
 	}

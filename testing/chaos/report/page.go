@@ -16,17 +16,17 @@ import (
 
 // The page's measures.
 const (
-	bin     = 100 * time.Millisecond
-	width   = 1100.0 // of the plots
-	left    = 110.0
-	lane    = 24.0
-	plot    = 90.0
-	textRow = 13.0
-	silence = 500 * time.Millisecond // without an acknowledged write, from which it is marked
+	bin       = 100 * time.Millisecond
+	width     = 1100.0 // of the plots
+	left      = 110.0
+	lane      = 24.0
+	plot      = 90.0
+	textRow   = 13.0
+	minOutage = 500 * time.Millisecond // without an acknowledged write, from which it is marked
 )
 
-// ledBy are the colours of the sites in the leader's lane.
-var ledBy = map[string]string{"a": "#2a6f97", "b": "#c77d2b"}
+// leaderColours are the colours of the sites in the leader's lane.
+var leaderColours = map[string]string{"a": "#2a6f97", "b": "#c77d2b"}
 
 // colours of the agents' phases; whatever is not named is on its way from one to another.
 var colours = map[string]string{
@@ -55,11 +55,11 @@ func (r Result) Page(h history.History, phases map[string][]history.Phase, start
 	var lanes bytes.Buffer // above the silences
 	for _, site := range []string{"a", "b"} {
 		y = r.writes(&lanes, h, site, y, end, x, label)
-		y = r.agent(&lanes, stays(phases[site], start, end), site, y, x, label)
+		y = r.agent(&lanes, phaseSpans(phases[site], start, end), site, y, x, label)
 		y = r.etcd(&lanes, site, y, end, x, label)
 	}
-	y = r.leaders(&lanes, func(site string) []stay { return stays(phases[site], start, end) }, y, x, label)
-	for _, s := range silences(h, end) {
+	y = r.leaders(&lanes, func(site string) []phaseSpan { return phaseSpans(phases[site], start, end) }, y, x, label)
+	for _, s := range outages(h, end) {
 		wide := x(s.to) - x(s.from)
 		text := fmt.Sprintf("%.2f s", (s.to - s.from).Seconds())
 		if wide > 200 {
@@ -167,8 +167,8 @@ func (r Result) writes(b *bytes.Buffer, h history.History, site string, y float6
 
 type span struct{ from, to time.Duration }
 
-// silences are the times without an acknowledged write at either site, from the first one on.
-func silences(h history.History, end time.Duration) (out []span) {
+// outages are the periods without an acknowledged write at either site, after the first write.
+func outages(h history.History, end time.Duration) (out []span) {
 	var acked []time.Duration
 	for i := range h.Ops {
 		if o := &h.Ops[i]; o.Outcome == history.OK && len(o.Writes) > 0 {
@@ -181,23 +181,23 @@ func silences(h history.History, end time.Duration) (out []span) {
 		if i+1 < len(acked) {
 			to = acked[i+1]
 		}
-		if to-from >= silence {
+		if to-from >= minOutage {
 			out = append(out, span{from, to})
 		}
 	}
 	return out
 }
 
-// stay is a phase as it is drawn.
-type stay struct {
+// phaseSpan is a phase with the period in which it is drawn.
+type phaseSpan struct {
 	history.Phase
 	span
 }
 
-// stays are the phases of an agent that are in the picture.
-func stays(ph []history.Phase, start time.Time, end time.Duration) (out []stay) {
+// phaseSpans returns those phases of an agent that are in the picture.
+func phaseSpans(ph []history.Phase, start time.Time, end time.Duration) (out []phaseSpan) {
 	for i, p := range ph {
-		s := stay{p, span{max(time.Duration(p.At-start.UnixNano()), 0), end}}
+		s := phaseSpan{p, span{max(time.Duration(p.At-start.UnixNano()), 0), end}}
 		if i+1 < len(ph) {
 			s.to = min(time.Duration(ph[i+1].At-start.UnixNano()), end)
 		}
@@ -208,8 +208,8 @@ func stays(ph []history.Phase, start time.Time, end time.Duration) (out []stay) 
 	return out
 }
 
-// away are the times in which a site's program did not run.
-func (r Result) away(site string, programs ...string) (out []Absence) {
+// absences returns the periods in which one of a site's programs did not run.
+func (r Result) absences(site string, programs ...string) (out []Absence) {
 	for _, a := range r.Absent {
 		if a.Site == site && slices.Contains(programs, a.Program) {
 			out = append(out, a)
@@ -236,9 +236,9 @@ func (s span) without(away []Absence) []span {
 }
 
 // agent draws a site's agent: its phases, and where it did not run.
-func (r Result) agent(b *bytes.Buffer, ph []stay, site string, y float64, x func(time.Duration) float64, label func(float64, string)) float64 {
+func (r Result) agent(b *bytes.Buffer, ph []phaseSpan, site string, y float64, x func(time.Duration) float64, label func(float64, string)) float64 {
 	label(y+15, "agent of "+site)
-	away := r.away(site, Agent)
+	away := r.absences(site, Agent)
 	for _, p := range ph {
 		colour := colours[p.Name]
 		if colour == "" {
@@ -253,7 +253,7 @@ func (r Result) agent(b *bytes.Buffer, ph []stay, site string, y float64, x func
 		}
 	}
 	for _, a := range away {
-		r.gone(b, a, y+2, lane-4, x)
+		r.drawAbsence(b, a, y+2, lane-4, x)
 	}
 	return y + lane
 }
@@ -261,18 +261,18 @@ func (r Result) agent(b *bytes.Buffer, ph []stay, site string, y float64, x func
 // etcd draws whether a site's etcd ran.
 func (r Result) etcd(b *bytes.Buffer, site string, y float64, end time.Duration, x func(time.Duration) float64, label func(float64, string)) float64 {
 	label(y+11, "etcd of "+site)
-	away := r.away(site, Etcd)
+	away := r.absences(site, Etcd)
 	for _, s := range (span{0, end}).without(away) {
 		fmt.Fprintf(b, `<rect x="%.1f" y="%.1f" width="%.1f" height="%.0f" fill="#4d4d4d"><title>etcd runs</title></rect>`+"\n", x(s.from), y+2, x(s.to)-x(s.from), lane/2)
 	}
 	for _, a := range away {
-		r.gone(b, a, y+2, lane/2, x)
+		r.drawAbsence(b, a, y+2, lane/2, x)
 	}
 	return y + lane
 }
 
-// gone draws an empty box with the word.
-func (r Result) gone(b *bytes.Buffer, a Absence, y, height float64, x func(time.Duration) float64) {
+// drawAbsence draws an empty box with the program's state.
+func (r Result) drawAbsence(b *bytes.Buffer, a Absence, y, height float64, x func(time.Duration) float64) {
 	fmt.Fprintf(b, `<rect x="%.1f" y="%.1f" width="%.1f" height="%.0f" fill="#fff" stroke="#999" stroke-dasharray="2 2"><title>%s %s</title></rect>`+"\n",
 		x(a.From), y, max(x(a.To)-x(a.From), 1), height, a.Program, a.State)
 	if x(a.To)-x(a.From) > 45 {
@@ -280,8 +280,9 @@ func (r Result) gone(b *bytes.Buffer, a Absence, y, height float64, x func(time.
 	}
 }
 
-// leaders draws who leads, a above b: two at a time are one agent that does not know it yet, or worse. What does not run leads nobody.
-func (r Result) leaders(b *bytes.Buffer, ph func(site string) []stay, y float64, x func(time.Duration) float64, label func(float64, string)) float64 {
+// leaders draws who leads, a above b. Two leaders at a time mean that one agent is not up to date
+// yet, or a real fault. A site whose etcd or agent does not run is not drawn as leading.
+func (r Result) leaders(b *bytes.Buffer, ph func(site string) []phaseSpan, y float64, x func(time.Duration) float64, label func(float64, string)) float64 {
 	label(y+15, "leader")
 	for i, site := range []string{"a", "b"} {
 		const half = (lane - 4) / 2
@@ -289,9 +290,9 @@ func (r Result) leaders(b *bytes.Buffer, ph func(site string) []stay, y float64,
 			if p.Name != "leading" && p.Name != "alone" {
 				continue
 			}
-			for _, s := range p.without(r.away(site, Etcd, Agent)) {
+			for _, s := range p.without(r.absences(site, Etcd, Agent)) {
 				fmt.Fprintf(b, `<rect x="%.1f" y="%.1f" width="%.1f" height="%.0f" fill="%s"><title>%s: %s, generation %d</title></rect>`+"\n",
-					x(s.from), y+2+half*float64(i), max(x(s.to)-x(s.from), 0.7), half, ledBy[site], site, html.EscapeString(p.Name), p.Generation)
+					x(s.from), y+2+half*float64(i), max(x(s.to)-x(s.from), 0.7), half, leaderColours[site], site, html.EscapeString(p.Name), p.Generation)
 				if x(s.to)-x(s.from) > 20 {
 					fmt.Fprintf(b, `<text x="%.1f" y="%.1f" fill="#fff">%s</text>`+"\n", x(s.from)+3, y+half*float64(i+1), site)
 				}

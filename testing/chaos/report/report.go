@@ -15,7 +15,7 @@ import (
 	"twok/testing/chaos/check"
 )
 
-// Moment is a note of a scenario.
+// Moment is an entry in a scenario's timeline.
 type Moment struct {
 	At   time.Duration `json:"at_ns"` // since its clients started
 	Text string        `json:"text"`
@@ -33,8 +33,8 @@ type Absence struct {
 	Program string        `json:"program"`
 	State   string        `json:"state"`
 	From    time.Duration `json:"from_ns"`
-	To      time.Duration `json:"to_ns"` // the last look, or the first that showed something else
-	Ended   bool          `json:"ended"` // it showed something else
+	To      time.Duration `json:"to_ns"` // the last poll, or the first one that showed another state
+	Ended   bool          `json:"ended"` // a poll showed another state
 }
 
 // Result is what became of one scenario.
@@ -48,11 +48,11 @@ type Result struct {
 	Absent  []Absence     `json:"absent,omitempty"`
 	Claims  int           `json:"claims"` // won, as the traces show
 	Took    time.Duration `json:"took_ns"`
-	// Of Took: until the pair was whole, and from the clients' end to the last check.
-	Started time.Duration `json:"started_ns"`
-	Judged  time.Duration `json:"judged_ns"`
-	Dir     string        `json:"dir,omitempty"` // logs, traces, history
-	Etcd    string        `json:"etcd,omitempty"`
+	// Parts of Took: until the pair was whole, and from the clients' stop to the last check.
+	Started   time.Duration `json:"started_ns"`
+	CheckTime time.Duration `json:"judged_ns"`
+	Dir       string        `json:"dir,omitempty"` // logs, traces, history
+	Etcd      string        `json:"etcd,omitempty"`
 	// Broken is the assumption of docs/design/protocol.md that the fault broke, on purpose, and How in words. Holds: nothing may be
 	// lost even so.
 	Broken string `json:"broken_assumption,omitempty"`
@@ -83,7 +83,8 @@ const (
 // OK says whether it ran, did what it should, and every check was made and found nothing.
 func (r Result) OK() bool { return r.Verdict() == ok }
 
-// Red says whether something is wrong. A broken assumption, where the fault breaks one on purpose and was seen to, is neither that nor OK.
+// Red says whether the scenario failed. An assumption that the fault broke on purpose is neither
+// red nor OK.
 func (r Result) Red() bool { return !r.OK() && !r.Breaks() }
 
 // Breaks says whether it ended as a broken assumption.
@@ -93,8 +94,9 @@ const ok = "ok"
 
 func (r Result) broken() string { return "BROKEN ASSUMPTION (" + r.Broken + ")" }
 
-// Violated says whether a check found what no broken assumption excuses. That is so of a scenario that did not come to its end, too. That
-// the two members of a pair that is whole differ is never excused: they are compared before one becomes a voter (P12).
+// Violated says whether a check found something that no broken assumption excuses, even in a
+// scenario that did not finish. A difference between the members of a whole pair is never excused,
+// because they are compared before one becomes a voter (P12).
 func (r Result) Violated() bool {
 	return r.Ran && r.Check != nil && slices.ContainsFunc(r.Check.Results, func(x check.Result) bool {
 		return x.Verdict == check.Violated && (r.Broken == "" || r.Holds || x.Name == "equal")
@@ -105,7 +107,7 @@ func (r Result) found(v check.Verdict) bool {
 	return r.Check != nil && slices.ContainsFunc(r.Check.Results, func(x check.Result) bool { return x.Verdict == v })
 }
 
-// Verdict is some words.
+// Verdict is the outcome in a few words, as testing/chaos/README.md lists them.
 func (r Result) Verdict() string {
 	switch {
 	case !r.Ran:
@@ -128,7 +130,7 @@ func (r Result) Verdict() string {
 func (r Result) Line() string {
 	s := fmt.Sprintf("%-11s %5.1f s  %s", r.Verdict(), r.Took.Seconds(), r.Name)
 	if r.Check != nil {
-		s += fmt.Sprintf("  %s, %d claims", strings.ReplaceAll(r.Check.String(), string(check.Violated), r.word(check.Violated)), r.Claims)
+		s += fmt.Sprintf("  %s, %d claims", strings.ReplaceAll(r.Check.String(), string(check.Violated), r.verdictText(check.Violated)), r.Claims)
 		for _, site := range []string{"a", "b"} {
 			if x := r.Check.Stale[site]; x.Stale > 0 {
 				s += fmt.Sprintf(", %d of %d serializable reads at %s stale, up to %.1f s", x.Stale, x.Reads, site, x.Oldest.Seconds())
@@ -216,7 +218,8 @@ func (r *Run) Sum() {
 	}
 	for _, n := range r.Planned {
 		c := cell(n)
-		if c.Planned++; !ran[n] {
+		c.Planned++
+		if !ran[n] {
 			c.NotRun++
 			r.NotRun++
 		}
@@ -242,15 +245,19 @@ func (r *Run) Sum() {
 		fault, _, _ := strings.Cut(x.Name, "/")
 		r.ByFault[fault]++
 		if x.Check != nil {
-			r.Ops, r.Acked, r.Unknown = r.Ops+x.Check.Ops, r.Acked+x.Check.Acked, r.Unknown+x.Check.Unknown
+			r.Ops += x.Check.Ops
+			r.Acked += x.Check.Acked
+			r.Unknown += x.Check.Unknown
 			for _, s := range x.Check.Stale {
-				r.Stale.Reads, r.Stale.Stale, r.Stale.Oldest = r.Stale.Reads+s.Reads, r.Stale.Stale+s.Stale, max(r.Stale.Oldest, s.Oldest)
+				r.Stale.Reads += s.Reads
+				r.Stale.Stale += s.Stale
+				r.Stale.Oldest = max(r.Stale.Oldest, s.Oldest)
 			}
 		}
 	}
 }
 
-// OK says whether everything that was planned ran and nothing is red. Nothing planned is not right.
+// OK says whether everything that was planned ran and nothing is red. An empty plan is not OK.
 func (r *Run) OK() bool { return len(r.Planned) > 0 && r.Red == 0 && r.NotRun == 0 }
 
 // Text is the report for people. It ends with the red scenarios, because the end of a long log is
@@ -289,7 +296,7 @@ func (r *Run) Text(w io.Writer) error {
 		if x.Check != nil {
 			for _, c := range x.Check.Results {
 				if c.Verdict != check.OK {
-					fmt.Fprintf(&b, "  %s: %s, %d findings\n", c.Name, x.word(c.Verdict), c.Count)
+					fmt.Fprintf(&b, "  %s: %s, %d findings\n", c.Name, x.verdictText(c.Verdict), c.Count)
 					for _, f := range c.Findings[:min(5, len(c.Findings))] {
 						fmt.Fprintf(&b, "    %s\n", f)
 					}
@@ -314,8 +321,9 @@ func (r *Run) Text(w io.Writer) error {
 	return err
 }
 
-// word is a check's verdict, but where an assumption was broken: what is lost then twok did not promise.
-func (r Result) word(v check.Verdict) string {
+// verdictText returns a check's verdict. A violation under a broken assumption gets other words,
+// because twok promises nothing then.
+func (r Result) verdictText(v check.Verdict) string {
 	if v == check.Violated && r.Broken != "" && !r.Violated() {
 		return "lost with " + r.Broken
 	}

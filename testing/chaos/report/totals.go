@@ -31,8 +31,9 @@ type totals struct {
 	Traces map[TraceVerdict]int `json:"traces"`
 }
 
-// SaveTotals puts a line with the run's totals into a file, which is created if needed, in the place of the run's earlier
-// one: written after each scenario, the totals survive a run that is killed. Runs may share the file. After an error it is as it was.
+// SaveTotals writes the run's totals as one line of a file, which is created if needed, and
+// replaces the run's earlier line. It is called after each scenario, so the totals survive a killed
+// run. Runs may share the file. After an error the file is unchanged.
 func (r *Run) SaveTotals(path string) (err error) {
 	defer func() {
 		if err != nil {

@@ -11,8 +11,8 @@ import (
 	"twok/testing/lab"
 )
 
-// TestBrokenPrograms: the patches with which testing/chaos/README.md shows that the harness bites fit the code as it is, and each has a row
-// there that names a cell in which it is seen.
+// The patches that plant bugs apply to the current code. Each has a row in testing/chaos/README.md
+// that names a cell which detects it.
 func TestBrokenPrograms(t *testing.T) {
 	root, err := lab.Root()
 	if err != nil {
@@ -30,14 +30,14 @@ func TestBrokenPrograms(t *testing.T) {
 	if err != nil || len(patches) == 0 {
 		t.Fatalf("%q, %v", patches, err)
 	}
-	told := map[string]bool{} // by the table: a name in bold has a patch
+	listed := map[string]bool{} // by the table: a name in bold has a patch
 	inBold, inCode := regexp.MustCompile("^\\| \\*\\*`([a-z0-9-]+)`\\*\\*"), regexp.MustCompile("`([^` ]+/[^` ]+)`")
 	for line := range strings.Lines(string(doc)) {
 		name := inBold.FindStringSubmatch(line)
 		if name == nil {
 			continue
 		}
-		told[name[1]] = true
+		listed[name[1]] = true
 		seen := false
 		for _, c := range inCode.FindAllStringSubmatch(line, -1) {
 			seen = seen || cells[c[1]]
@@ -48,10 +48,10 @@ func TestBrokenPrograms(t *testing.T) {
 	}
 	for _, p := range patches {
 		name := strings.TrimSuffix(filepath.Base(p), ".patch")
-		if !told[name] {
+		if !listed[name] {
 			t.Errorf("testing/chaos/README.md has no row on %s", p)
 		}
-		delete(told, name)
+		delete(listed, name)
 		abs, err := filepath.Abs(p)
 		if err != nil {
 			t.Fatal(err)
@@ -62,7 +62,7 @@ func TestBrokenPrograms(t *testing.T) {
 			t.Errorf("%s: %v\n%s", p, err, out)
 		}
 	}
-	for name := range told {
+	for name := range listed {
 		t.Errorf("testing/chaos/README.md has a row on %s, and testdata no patch", name)
 	}
 }

@@ -73,7 +73,7 @@ func Matrix() (all []Cell) {
 	return all
 }
 
-var aRow = regexp.MustCompile(`^F[0-9]+$`)
+var rowPattern = regexp.MustCompile(`^F[0-9]+$`)
 
 // Select is the cells whose name matches. A whole name selects its cell; a row of testing/chaos/README.md ("F32", or as the first
 // part) the cells of each fault that shows it. Like go test's -run, an expression with slashes is matched
@@ -84,7 +84,7 @@ func Select(cells []Cell, expr string) ([]Cell, error) {
 			return []Cell{c}, nil
 		}
 	}
-	if row, rest, _ := strings.Cut(expr, "/"); aRow.MatchString(row) {
+	if row, rest, _ := strings.Cut(expr, "/"); rowPattern.MatchString(row) {
 		cells = slices.DeleteFunc(slices.Clone(cells), func(c Cell) bool {
 			return c.Fault.Name != row && !slices.Contains(c.Fault.Rows, row)
 		})
@@ -112,8 +112,8 @@ func Select(cells []Cell, expr string) ([]Cell, error) {
 	}), nil
 }
 
-// quick are the faults of the default selection. doc.go says what is left out, and why.
-var quick = []string{
+// defaultFaults are the faults of the default selection. doc.go says what is left out, and why.
+var defaultFaults = []string{
 	"cut-both", "cut-one-way", "cut-new", "cut-large", "loss", "flap", "cut-twice", "isolated", "arbiter-gone",
 	"store-kill", "store-failing", "store-slow",
 	"site-loss", "etcd-kill", "etcd-freeze", "site-freeze", "agent-kill", "agent-freeze", "both-down", "both-down-one-back", "both-down-apart", "survivor-loss", "chaos",
@@ -128,7 +128,7 @@ var quick = []string{
 // Default is what make test-safety plays. Roles, versions, arbiters and modes go round. The apiserver is not among
 // the arbiters: it takes too long to start.
 func Default() (cells []Cell) {
-	for i, name := range quick {
+	for i, name := range defaultFaults {
 		all := fault.All()
 		k := slices.IndexFunc(all, func(f fault.Fault) bool { return f.Name == name })
 		if k < 0 {

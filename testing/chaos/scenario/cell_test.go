@@ -104,7 +104,8 @@ func TestGroups(t *testing.T) {
 	for _, run := range []string{"", "TestSafety", "TestSafety/cut-both", "TestSafety/(cut-both|flap)"} {
 		n := 0
 		for _, g := range of(run) {
-			if n += len(g.cells); g.row {
+			n += len(g.cells)
+			if g.row {
 				t.Errorf("-run %q has the row %s", run, g.name)
 			}
 		}
@@ -161,7 +162,8 @@ func TestDefault(t *testing.T) {
 	var lacks, left []string
 	steps, stepsLeft, total := 0, 0, 0
 	for _, f := range fault.All() {
-		if total++; strings.HasPrefix(f.Name, "step-") {
+		total++
+		if strings.HasPrefix(f.Name, "step-") {
 			steps++
 		}
 		for _, r := range f.Rows {

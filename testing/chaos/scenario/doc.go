@@ -1,4 +1,4 @@
-// Package scenario plays faults on real pairs and judges what was seen.
+// Package scenario plays faults on real pairs and checks what was seen.
 //
 // A cell is FAULT/ROLE/VERSION/ARBITER/MODE: a fault of testing/chaos/fault, the role of the site that it is aimed at
 // ("pair": neither or both), etcd's release line, the arbiter, and who runs etcd. Each is played
@@ -12,7 +12,7 @@
 // TestSafety/F32/leader/3.7/serve/signal/both-down. Several rows are (F31|F32); rows and faults are not mixed, by an error.
 // A selection that plays no cell fails.
 //
-// A cell is green if its fault was in force and did what it says, the pair became whole again, every
+// A cell is green if its fault took effect and did what it says, the pair became whole again, every
 // check was made and found nothing, and the agents' traces are accepted (testing/chaos/trace).
 //
 // A cell whose fault breaks an assumption on purpose is neither green nor red if the assumption was seen broken and all

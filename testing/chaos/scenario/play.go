@@ -36,12 +36,12 @@ type Config struct {
 	Links string
 	// Keep keeps the data directories of green scenarios; those of others always stay.
 	Keep bool
-	// Log is told what takes long.
+	// Log receives the progress of slow steps.
 	Log io.Writer
 }
 
-// patience ends what hangs; nothing takes a tenth of it on an idle machine.
-func (c Config) patience() time.Duration {
+// timeout only ends a scenario that hangs. Nothing takes a tenth of it on an idle machine.
+func (c Config) timeout() time.Duration {
 	if c.Real || c.Links != "" {
 		return 15 * time.Minute
 	}
@@ -80,7 +80,7 @@ func Play(ctx context.Context, cell Cell, cfg Config) (r report.Result) {
 		}
 	}
 	if !r.Red() && !cfg.Keep {
-		if err := p.tidy(); err != nil {
+		if err := p.removeData(); err != nil {
 			r.Error = err.Error()
 		}
 	}
@@ -110,11 +110,11 @@ func (p *play) note(format string, args ...any) {
 }
 
 func (p *play) run(ctx context.Context) error {
-	patience := p.cfg.patience()
+	timeout := p.cfg.timeout()
 	if p.cell.Fault.Slow {
-		patience *= 4
+		timeout *= 4
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	begun := time.Now()
 	f := p.cell.Fault
@@ -157,7 +157,7 @@ func (p *play) run(ctx context.Context) error {
 		return err
 	}
 	p.r.Ran = true
-	seen := presence(p.c.Site, p.started)
+	seen := pollProcesses(p.c.Site, p.started)
 	stage := &fault.Stage{Cluster: p.c, Rec: rec, Rand: rand.New(rand.NewPCG(seed, 1)), Note: p.note}
 	played := p.play(ctx, stage)
 	p.r.Refused = stage.RefusedAs()
@@ -166,11 +166,11 @@ func (p *play) run(ctx context.Context) error {
 	p.note("the clients have stopped")
 	p.r.Absent = seen()
 	stopped := time.Now()
-	defer func() { p.r.Judged = time.Since(stopped) }()
+	defer func() { p.r.CheckTime = time.Since(stopped) }()
 	var final *history.Final
 	if played == nil {
 		played = p.load.Drain(ctx)
-		p.load.StopWatches() // an etcd that is asked to end waits for them
+		p.load.StopWatches() // otherwise etcd waits for them when it shuts down
 		var cerr error
 		final, cerr = p.c.Collect(ctx)
 		if cerr != nil {
@@ -183,7 +183,7 @@ func (p *play) run(ctx context.Context) error {
 		}
 		if played == nil {
 			p.r.Trace = p.traced()
-			played = errors.Join(f.Shown(p.r.Claims),
+			played = errors.Join(f.CheckClaims(p.r.Claims),
 				appendsBeginTerms(p.c.Site("a").DataDir), appendsBeginTerms(p.c.Site("b").DataDir))
 		}
 	}
@@ -236,20 +236,21 @@ func (p *play) play(ctx context.Context, s *fault.Stage) (err error) {
 	}
 	p.note("the fault is over")
 	if !p.cell.Fault.Random {
-		if err := s.Idle(); err != nil {
+		if err := s.CheckCutsDropped(); err != nil {
 			return fmt.Errorf("%s: %w", p.cell.Fault.Name, err)
 		}
 	}
-	if _, err := s.Whole(ctx); err != nil {
+	if _, err := s.WaitForWhole(ctx); err != nil {
 		return err
 	}
 	if err := everywhere(); err != nil {
 		return fmt.Errorf("in the whole pair: %w", err)
 	}
-	return s.Ended(ctx)
+	return s.RunAtEnd(ctx)
 }
 
-// broken says how the assumption was broken that the fault breaks. That it was not is an error: the scenario showed nothing.
+// broken records how the fault broke its assumption. It is an error if it did not, because the
+// scenario then proved nothing.
 func (p *play) broken() error {
 	if p.cell.Fault.Breaks == "" {
 		return nil
@@ -313,8 +314,8 @@ func (p *play) close() error {
 	return nil
 }
 
-// tidy removes what is large of a scenario that is green: data directories and stores.
-func (p *play) tidy() error {
+// removeData removes the large files of a green scenario: data directories and stores.
+func (p *play) removeData() error {
 	var errs []error
 	for _, name := range []string{"a/data", "b/data", "a/data.moved-away", "b/data.moved-away", "store", "arbiter"} {
 		errs = append(errs, os.RemoveAll(filepath.Join(p.dir, name)))
@@ -338,11 +339,12 @@ func (o options) save(dir string) error {
 	return os.WriteFile(filepath.Join(dir, optionsFile), data, 0o644)
 }
 
-// Replay makes the checks of a scenario's directory again, and validates its traces again if it came to that. What went wrong while it
-// was played cannot be made again and stays as it was: a scenario that failed is not good because its history is.
+// Replay repeats the checks on a scenario's directory, and validates its traces again if the
+// original run did. Errors of the original run cannot be reproduced, and are kept: a failed
+// scenario does not pass just because its history does.
 func Replay(dir string) (r report.Result, err error) {
 	fail := func(err error) (report.Result, error) { return r, fmt.Errorf("replay %s: %w", dir, err) }
-	was, err := played(dir)
+	was, err := loadResult(dir)
 	if err != nil {
 		return fail(err)
 	}
@@ -379,8 +381,8 @@ func Replay(dir string) (r report.Result, err error) {
 	return fail(fmt.Errorf("there is no fault %q, and its traces cannot be validated", name))
 }
 
-// played is what became of the scenario in a directory.
-func played(dir string) (r report.Result, err error) {
+// loadResult reads the result of the scenario in a directory.
+func loadResult(dir string) (r report.Result, err error) {
 	data, err := os.ReadFile(filepath.Join(dir, resultFile))
 	if err == nil {
 		err = json.Unmarshal(data, &r)

@@ -7,17 +7,18 @@ import (
 	"twok/testing/lab"
 )
 
-// lookEach is how often the sites' processes are looked at, for the page.
-const lookEach = 100 * time.Millisecond
+// pollInterval is how often the sites' processes are polled, for the timeline.
+const pollInterval = 100 * time.Millisecond
 
-// presence looks at the sites' processes until the returned function is called, which says what did not run, and when.
-func presence(site func(string) *lab.Site, start time.Time) (stop func() []report.Absence) {
+// pollProcesses polls the sites' processes until the returned function is called. That function
+// returns which programs did not run, and when.
+func pollProcesses(site func(string) *lab.Site, start time.Time) (stop func() []report.Absence) {
 	over, found := make(chan struct{}), make(chan []report.Absence)
 	go func() {
 		var a absences
-		for tick := time.NewTicker(lookEach); ; {
+		for tick := time.NewTicker(pollInterval); ; {
 			for _, name := range lab.Sites {
-				if etcd, agent, err := lab.Seen(site(name)); err == nil { // not known is not away
+				if etcd, agent, err := lab.ProcStates(site(name)); err == nil { // an unknown state is not an absence
 					now := time.Since(start)
 					a.add(now, name, report.Etcd, etcd)
 					a.add(now, name, report.Agent, agent)
@@ -40,14 +41,15 @@ func presence(site func(string) *lab.Site, start time.Time) (stop func() []repor
 
 type absences []report.Absence
 
-// add is a look at a program: it goes on with an absence, begins one, or ends one.
+// add records one poll of a program: it extends, begins or ends an absence.
 func (a *absences) add(now time.Duration, site, program string, state lab.ProcState) {
 	for i := len(*a) - 1; i >= 0; i-- {
 		if x := &(*a)[i]; x.Site == site && x.Program == program {
 			if x.Ended {
 				break
 			}
-			if x.To = now; x.State == string(state) {
+			x.To = now
+			if x.State == string(state) {
 				return
 			}
 			x.Ended = true

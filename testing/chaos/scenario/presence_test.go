@@ -9,7 +9,7 @@ import (
 	"twok/testing/lab"
 )
 
-// TestAbsences: an absence goes on while the state is the same, ends at the first look that shows another, and is each program's own.
+// TestAbsences: an absence goes on while the state is the same, ends at the first poll that shows another, and is each program's own.
 func TestAbsences(t *testing.T) {
 	var a absences
 	for i, x := range []struct {

@@ -73,7 +73,7 @@ func TestSafety(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if _, err := os.Stat(filepath.Join(filepath.Dir(dir), lab.Kept)); err == nil {
+		if _, err := os.Stat(filepath.Join(filepath.Dir(dir), lab.KeepFile)); err == nil {
 			t.Logf("logs, traces and histories are kept in %s", dir)
 		} else if err := os.RemoveAll(dir); err != nil {
 			t.Error(err)
@@ -98,7 +98,7 @@ func TestSafety(t *testing.T) {
 				t.Log(r.Line())
 				if r.Red() {
 					t.Errorf("%s: %s", r.Verdict(), r.Error)
-					if err := os.WriteFile(filepath.Join(filepath.Dir(dir), lab.Kept), nil, 0o600); err != nil {
+					if err := os.WriteFile(filepath.Join(filepath.Dir(dir), lab.KeepFile), nil, 0o600); err != nil {
 						t.Error(err)
 					}
 				}

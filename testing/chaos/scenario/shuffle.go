@@ -18,7 +18,8 @@ func Shuffle(cells []Cell, rng *rand.Rand) (out []Cell) {
 		rng.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
 		for _, name := range faults {
 			if len(of[name]) > 0 {
-				out, of[name] = append(out, of[name][0]), of[name][1:]
+				out = append(out, of[name][0])
+				of[name] = of[name][1:]
 			}
 		}
 	}

@@ -19,14 +19,16 @@ const (
 	envFailpoints = "TWOK_SAFETY_FAILPOINTS"
 )
 
-// Prepare builds what the cells need and is not there: etcd, stores, and both forms of twok but those
-// that are given. It may need the network, which there is none of in the namespaces, so it comes before them; the programs
-// are handed on in the environment. clean removes what it built for this run; with an error there is nothing to remove.
+// Prepare builds what the cells need: etcd, stores, and those of the two builds of twok that are
+// not given. It may need the network, so it must run before the namespaces are entered. The
+// programs' paths are passed on in the environment. clean removes what was built for this run.
+// After an error there is nothing to remove.
 func Prepare(ctx context.Context, cells []Cell, twok, failpoints string, log io.Writer) (clean func() error, err error) {
 	have := map[string]bool{}
 	once := func(what string, get func() error) {
 		if !have[what] && err == nil {
-			have[what], err = true, get()
+			have[what] = true
+			err = get()
 		}
 	}
 	for _, c := range cells {
@@ -73,7 +75,9 @@ func Prepare(ctx context.Context, cells []Cell, twok, failpoints string, log io.
 
 // programs are what Prepare handed on.
 func programs() (twok, failpoints string, err error) {
-	if twok, failpoints = os.Getenv(envTwok), os.Getenv(envFailpoints); twok == "" || failpoints == "" {
+	twok = os.Getenv(envTwok)
+	failpoints = os.Getenv(envFailpoints)
+	if twok == "" || failpoints == "" {
 		err = errors.New("scenario: Prepare was not called")
 	}
 	return twok, failpoints, err

@@ -18,7 +18,7 @@ type Allowed struct {
 // Assert makes the assertions of the package comment. The error is ErrRefused, with the first line
 // that breaks each of them.
 func Assert(ls []Line, a Allowed) error {
-	errs := []error{claimsDropMark(ls), learnerUntilPromoted(ls), armedMeansIt(ls)}
+	errs := []error{claimsDropMark(ls), learnerUntilPromoted(ls), armedAgentsTakeOver(ls)}
 	if !a.StaleRecord {
 		errs = append(errs, readsAreFresh(ls))
 	}
@@ -36,8 +36,8 @@ func (l *Line) done(k failover.EventKind) bool {
 	return l.In != nil && l.In.Kind == k && l.In.Outcome == failover.Done
 }
 
-// asks returns the action of this kind that the line asks for.
-func (l *Line) asks(k failover.ActionKind) (failover.Action, bool) {
+// action returns the action of this kind that the line asks for.
+func (l *Line) action(k failover.ActionKind) (failover.Action, bool) {
 	for _, a := range l.Out {
 		if a.Kind == k {
 			return a.Action, true
@@ -49,7 +49,7 @@ func (l *Line) asks(k failover.ActionKind) (failover.Action, bool) {
 // claimsDropMark leaves out a claim that is given back (P21). It has no fork, and restores the mark.
 func claimsDropMark(ls []Line) error {
 	for _, l := range ls {
-		a, ok := l.asks(failover.Swap)
+		a, ok := l.action(failover.Swap)
 		if ok && a.Claim && a.Record.Fork.Index != 0 && a.Record.MarkIndex != 0 {
 			return fmt.Errorf("%s: the claim keeps the commit mark %d (P15)", &l, a.Record.MarkIndex)
 		}
@@ -74,10 +74,10 @@ func readsAreFresh(ls []Line) error {
 			}
 			known[r.ID] = max(known[r.ID], r.Generation)
 		}
-		if a, ok := l.asks(failover.Swap); ok {
+		if a, ok := l.action(failover.Swap); ok {
 			swap[l.Site] = a
 		}
-		if _, ok := l.asks(failover.ReadRecord); ok {
+		if _, ok := l.action(failover.ReadRecord); ok {
 			atRead[l.Site] = maps.Clone(known)
 		}
 	}
@@ -98,7 +98,7 @@ func learnerUntilPromoted(ls []Line) error {
 				return fmt.Errorf("%s: %x is a voter, and nobody has asked to promote it (P12)", &l, id)
 			}
 		}
-		if a, ok := l.asks(failover.Promote); ok {
+		if a, ok := l.action(failover.Promote); ok {
 			learners = slices.DeleteFunc(learners, func(id uint64) bool { return id == a.ID })
 		}
 	}
@@ -114,17 +114,18 @@ func comparisonsAreEqual(ls []Line) error {
 	return nil
 }
 
-// armedMeansIt follows each agent from the moment at which its member has a leader.
-func armedMeansIt(ls []Line) error {
-	var stopped [2]bool // since then
+// armedAgentsTakeOver checks that no stop from before the last leader delays a claim, and that an
+// agent leaves a barred or unsupported etcd alone (P22).
+func armedAgentsTakeOver(ls []Line) error {
+	var stopped [2]bool // etcd was stopped since the member last had a leader
 	var seen [2]failover.Obs
 	for _, l := range ls {
 		if l.In != nil && l.In.Kind == failover.Tick {
 			seen[l.Site] = l.In.Obs
 		}
-		_, stop := l.asks(failover.Stop)
-		_, wake := l.asks(failover.Restart)
-		_, add := l.asks(failover.AddLearner)
+		_, stop := l.action(failover.Stop)
+		_, wake := l.action(failover.Restart)
+		_, add := l.action(failover.AddLearner)
 		o := seen[l.Site]
 		switch {
 		case (wake || add) && (o.Unfit != "" || o.Unsupported), wake && o.Etcd != failover.EtcdNoLeader:
@@ -134,7 +135,7 @@ func armedMeansIt(ls []Line) error {
 		case l.Reason == failover.RateLimited.String() && !stopped[l.Site]:
 			return fmt.Errorf("%s: the claim waits because of a stop before the last leader (P22)", &l)
 		}
-		a, swap := l.asks(failover.Swap)
+		a, swap := l.action(failover.Swap)
 		claim := swap && l.To == failover.Claiming.String() && !a.Record.Forced
 		if claim && o.Unsupported {
 			return fmt.Errorf("%s: a claim for an etcd that twok does not support (P22)", &l)

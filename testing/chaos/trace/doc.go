@@ -11,8 +11,8 @@
 //
 //   - A claim carries no commit mark (P15).
 //   - A read of the record shows no older generation than an agent knew when the read began (A1).
-//   - A member that returns is no voter before its agent asks for its promotion (P12).
+//   - A member that rejoins is no voter before its agent asks for its promotion (P12).
 //   - A comparison of the key spaces finds them equal (P12).
 //   - A member that had a leader takes over without waiting out an earlier stop, and one that a
-//     check bars is neither woken nor brought back (P22).
+//     check bars is neither restarted nor added again (P22).
 package trace

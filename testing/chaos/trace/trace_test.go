@@ -37,7 +37,7 @@ func stepped(t *testing.T) []Line {
 		l.Ticks, l.Quiet = e.Ticks, e.Ticks
 		ls, s = append(ls, l), next
 	}
-	if _, ok := ls[1].asks(failover.ReadRecord); !ok {
+	if _, ok := ls[1].action(failover.ReadRecord); !ok {
 		t.Fatalf("the first tick does not ask for the record: %+v", ls[1].Out)
 	}
 	return ls
@@ -102,7 +102,7 @@ const (
 	claims, reads, watches, compares = 1, 5, 7, 8
 )
 
-// claimAndReturn has the lines of a failover that the assertions look at. Site 0 survives.
+// claimAndReturn has the lines of a failover that the assertions check. Site 0 survives.
 func claimAndReturn() []Line {
 	type event = failover.Event
 	type action = failover.Action

@@ -1,6 +1,6 @@
 // Package workload is the clients: some at each site, each asking its own site's member only and
 // connecting from that site's network. Each makes one operation at a time, chosen by a seeded
-// generator, and takes it down in a history. Each site also has a watch of the whole key space.
+// generator, and records it in a history. Each site also has a watch of the whole key space.
 //
 // Keys:
 //

@@ -249,7 +249,7 @@ func (c *client) one(ctx context.Context) error {
 	}
 }
 
-// do makes the call and takes it down. ok fills in what the reply says.
+// do makes the call and records it. ok fills in what the response says.
 func (c *client) do(ctx context.Context, o history.Op, call func(context.Context) (revision int64, ok func(*history.Op), err error)) error {
 	o.Client, o.Site = c.n, c.site
 	id := c.rec.Call(o)
@@ -285,9 +285,10 @@ func (c *client) do(ctx context.Context, o history.Op, call func(context.Context
 	return err
 }
 
-// refused says whether etcd says with this error that it did not propose, or not apply, the request.
-// All others leave that open: "unavailable", even where nobody listens, and "no space", with which etcd answers a write that
-// went over the quota and was applied, too (etcd server, quotaApplierV3).
+// refused says whether this error proves that etcd did not propose or did not apply the request.
+// Other errors leave that open. That includes "unavailable", even if nothing listens, and "no
+// space", which etcd also returns for a write that exceeded the quota and was applied (etcd server,
+// quotaApplierV3).
 func refused(err error) bool {
 	if errors.Is(err, rpctypes.ErrLeaseNotFound) {
 		return true

@@ -128,7 +128,7 @@ func (p *pair) stopDuringRejoin() {
 	p.systemctl(p.a, "start")
 }
 
-// newPath moves the data directory and back. The agent's sandbox has to be told, as the manual says.
+// newPath moves the data directory and back. The agent's sandbox has to be updated, as the manual says.
 func (p *pair) newPath() {
 	for _, move := range [][2]string{{p.a.dataDir, "/srv/moved"}, {"/srv/moved", p.a.dataDir}} {
 		p.systemctl(p.a, "stop")
@@ -275,7 +275,7 @@ func (p *pair) downgradeEtcd() {
 }
 
 // downgradeTwok follows the manual to the last release and back. That release gives etcd the
-// agent's variables, which the check has to find and a new installation has to mend.
+// agent's variables, which the check has to find and a new installation has to fix.
 func (p *pair) downgradeTwok() {
 	m := p.b
 	deb, err := releasedPackage(p.Context())

@@ -26,7 +26,7 @@ func (w *world) dailyCommands() {
 		w.says(m.Machine, fmt.Sprintf("! find %q -user root | grep .", m.dataDir), 0)
 		w.says(m.Machine, "runuser -u nobody -- twok arbiter show", 2, "sudo")
 		if out, _ := m.Try("runuser -u nobody -- twok status"); !strings.Contains(out, "sudo") {
-			w.Errorf("a user who cannot read the settings is not told of sudo:\n%s", out)
+			w.Errorf("a user who cannot read the settings gets no hint about sudo:\n%s", out)
 		}
 	}
 	w.says(w.a.Machine, "twok arbiter init --rebind", 0, "already")
@@ -85,7 +85,7 @@ func (w *world) renewArbiter() {
 	}
 
 	age("cert.pem", *read("cert.pem", "key.pem").Leaf, 10*24*time.Hour)
-	w.a.Run("systemctl restart twok-agent") // or it would look within an hour
+	w.a.Run("systemctl restart twok-agent") // otherwise it would take up to an hour to notice
 	w.statusUntil(w.b, "WARNING at a, arbiter-certificate: the arbiter: 9 days left")
 	w.says(w.a.Machine, "curl -s 127.0.0.1:7380/metrics | grep certificate_expiry", 0, `"the arbiter"`)
 	age("cert.pem", *read("cert.pem", "key.pem").Leaf, -time.Hour)

@@ -83,7 +83,7 @@ func TestNamesOfMetrics(t *testing.T) {
 	}
 	name := regexp.MustCompile(`\btwok_[a-z_]+`)
 	shown := map[string]bool{}
-	look := func(expr string) {
+	checkNames := func(expr string) {
 		for _, n := range name.FindAllString(expr, -1) {
 			for _, suffix := range []string{"_bucket", "_sum", "_count"} {
 				n = strings.TrimSuffix(n, suffix)
@@ -95,7 +95,7 @@ func TestNamesOfMetrics(t *testing.T) {
 		}
 	}
 	for _, q := range queries(t) {
-		look(q)
+		checkNames(q)
 	}
 	for n := range known {
 		if !shown[n] {
@@ -103,7 +103,7 @@ func TestNamesOfMetrics(t *testing.T) {
 		}
 	}
 	for _, r := range alerts(t).Groups[0].Rules {
-		look(r.Expr)
+		checkNames(r.Expr)
 	}
 }
 
@@ -319,9 +319,9 @@ func (p prometheus) until(what string, want ...string) {
 	})
 }
 
-// A real Prometheus watches a real pair through a cut and a return, without its arbiter, and
+// A real Prometheus watches a real pair through a cut and a rejoin, without its arbiter, and
 // without an agent. The alerts for that fire, and no other one does. Every query of the dashboard
-// returns data, and GET /metrics is as Prometheus wants it.
+// rejoins data, and GET /metrics is as Prometheus wants it.
 func TestAlertsAndDashboardOnAPair(t *testing.T) {
 	lab.Long(t)
 	tls, err := lab.NewAuthority("CA").TLS(t.TempDir()) // its certificates end within a day

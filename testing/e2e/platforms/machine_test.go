@@ -28,7 +28,7 @@ import (
 	"twok/testing/lab"
 )
 
-var patience = flag.Duration("patience", lab.Patience, "ends a wait")
+var waitTimeout = flag.Duration("patience", lab.Patience, "ends a wait")
 
 func TestMain(m *testing.M) { os.Exit(lab.RunParallel(m, 4)) }
 
@@ -238,7 +238,7 @@ func (m *machine) has(keys ...string) {
 
 func (m *machine) eventually(what string, f func(context.Context) error) {
 	m.t.Helper()
-	ctx, cancel := context.WithTimeout(m.t.Context(), *patience)
+	ctx, cancel := context.WithTimeout(m.t.Context(), *waitTimeout)
 	defer cancel()
 	m.must(lab.Retry(ctx, what, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)

@@ -22,7 +22,7 @@ var stores = []struct {
 	name  string
 	start func(t *testing.T) opener
 	fault probe.Fault // "" passes
-	class error       // of what is no verdict, with words
+	class error       // of an error that leaves the result open, with words
 	words string
 }{
 	{name: "twok arbiter serve", start: embedded},
@@ -40,9 +40,9 @@ var stores = []struct {
 	}, class: arbiter.ErrMisconfigured, words: "set mimetype.assign and etag.use-*"},
 }
 
-// Each real store gets its verdict (with -short only the first), on a scratch register that does
+// Each real store gets the expected result (with -short only the first), on a scratch key that does
 // not exist yet and on one that does.
-func TestVerdicts(t *testing.T) {
+func TestProbeResults(t *testing.T) {
 	for _, s := range stores {
 		t.Run(s.name, func(t *testing.T) {
 			if s.name != stores[0].name {

@@ -29,7 +29,7 @@ func TestKubeletBehindProxy(t *testing.T) {
 	s, ctx := &Stand{}, t.Context()
 	must := (&pair{TB: t}).must
 	t.Cleanup(func() { must(s.Close()) })
-	must(s.room(ctx, os.Stderr))
+	must(s.prepareDirs(ctx, os.Stderr))
 	must(s.images(ctx, os.Stderr))
 	dir := filepath.Join(s.Dir, "cluster")
 	must(os.Mkdir(dir, 0o755))

@@ -13,14 +13,14 @@ import (
 	"twok/testing/lab"
 )
 
-// asPrinted runs the block of docs/kubernetes.md that has this text: on a node, or for "" beside
+// runManualBlock runs the block of docs/kubernetes.md that has this text: on a node, or for "" beside
 // the API server.
-func (p *pair) asPrinted(site, text string, replace ...string) {
+func (p *pair) runManualBlock(site, text string, replace ...string) {
 	p.Helper()
 	ctx, cancel := context.WithTimeout(p.Context(), 5*time.Minute) // a ConfigMap takes its time
 	defer cancel()
 	replace = append(replace, "/etc/", filepath.Join(p.Dir, site, "etc")+"/")
-	block := strings.NewReplacer(replace...).Replace(lab.Printed(p, "kubernetes.md", text))
+	block := strings.NewReplacer(replace...).Replace(lab.ManualCommands(p, "kubernetes.md", text))
 	cmd := exec.CommandContext(ctx, "bash", "-c", block)
 	var out bytes.Buffer
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), p.Env...), &out, &out
@@ -51,7 +51,7 @@ func (p *pair) removeFromPods(way string) {
 	}
 	p.kubectl("wait", "--for=jsonpath={.status.availableReplicas}=2", "statefulset/etcd", wait)
 	p.pause("twok removed", func() {
-		p.asPrinted("", "kubectl patch statefulset/etcd", replace...)
+		p.runManualBlock("", "kubectl patch statefulset/etcd", replace...)
 		p.kubectl("rollout", "status", "statefulset/etcd", wait)
 		for _, site := range lab.Sites {
 			p.plain(site)
@@ -71,7 +71,7 @@ func (p *pair) setManifest(site string, text []byte) (before []byte) {
 	return before
 }
 
-// removeTooEarly leaves the agents on, and then applies the page's cure.
+// removeTooEarly leaves the agents on, and then applies the page's remedy.
 func (p *pair) removeTooEarly() {
 	p.Helper()
 	plain, err := os.ReadFile(filepath.Join(p.Dir, "a/etc/kubernetes/etcd-without-twok.yaml"))
@@ -98,11 +98,11 @@ func (p *pair) removeTooEarly() {
 func (p *pair) removeFromControlPlane() {
 	p.Helper()
 	for _, site := range lab.Sites {
-		p.asPrinted(site, "echo off")
+		p.runManualBlock(site, "echo off")
 	}
 	for _, site := range lab.Sites {
 		p.pause("twok removed at "+site, func() {
-			p.asPrinted(site, "mv /etc/kubernetes/etcd-without-twok.yaml")
+			p.runManualBlock(site, "mv /etc/kubernetes/etcd-without-twok.yaml")
 			p.plain(site)
 		})
 		p.kubeWorks(site, time.Now())

@@ -59,7 +59,7 @@ func New(ctx context.Context, log io.Writer) (s *Stand, err error) {
 			s, err = nil, errors.Join(fmt.Errorf("start a Kubernetes cluster: %w", err), s.Close())
 		}
 	}()
-	if err := s.room(ctx, log); err != nil {
+	if err := s.prepareDirs(ctx, log); err != nil {
 		return s, err
 	}
 	if err := Tools(ctx, log); err != nil {
@@ -123,8 +123,8 @@ func (s *Stand) Close() error {
 	return errors.Join(errs...)
 }
 
-// room is a directory and cgroups that nobody else uses.
-func (s *Stand) room(ctx context.Context, log io.Writer) error {
+// prepareDirs creates a directory and cgroups that nothing else uses.
+func (s *Stand) prepareDirs(ctx context.Context, log io.Writer) error {
 	if _, err := os.Stat("/sys/fs/cgroup/cpu"); err != nil {
 		return fmt.Errorf("it needs cgroup v1, which systemd.unified_cgroup_hierarchy=0 on the kernel's"+
 			" command line brings: %w", err)
@@ -178,8 +178,8 @@ func (s *Stand) clean() error {
 	return os.RemoveAll(s.Dir)
 }
 
-// Tools sees to it that all programs are there and on PATH. Those that are missing are built or
-// installed, which log tells.
+// Tools makes sure that all programs are on PATH. Missing ones are built or installed, with
+// progress on log.
 func Tools(ctx context.Context, log io.Writer) error {
 	if err := lab.OnPath(ctx, log, "nft", "ip"); err != nil {
 		return err

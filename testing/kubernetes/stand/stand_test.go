@@ -155,7 +155,7 @@ users: [{name: pair, user: {token: %s}}]
 	return nil
 }
 
-// apply applies a user's kustomization of the shipped manifests, and returns what takes it off.
+// apply applies a user's kustomization of the shipped manifests, and returns what removes it.
 func (p *pair) apply(kind, way string) (remove func()) {
 	p.Helper()
 	secret := p.store(kind)
@@ -215,7 +215,7 @@ func (p *pair) pod(site string) string {
 	return name
 }
 
-// explain shows what a person would look at.
+// explain logs what an operator would inspect after a failure.
 func (p *pair) explain() {
 	for _, args := range [][]string{
 		{"get", "pods,pvc,nodes", "-o", "wide"}, {"describe", "pods"},
@@ -386,8 +386,8 @@ func (p *pair) whole(since int64) time.Duration {
 	return time.Duration(p.rec.Now() - since)
 }
 
-// judge ends clients and pair, and makes the harness's checks.
-func (p *pair) judge(end func(context.Context) error) {
+// checkHistory stops the clients and the pair, and runs the harness's checks.
+func (p *pair) checkHistory(end func(context.Context) error) {
 	p.Helper()
 	ctx := lab.Context(p)
 	p.load.Stop()
@@ -395,7 +395,7 @@ func (p *pair) judge(end func(context.Context) error) {
 	p.load.StopWatches()
 	register, err := stores.Open(p.url, nil)
 	p.must(err)
-	look := cluster.Pair{
+	source := cluster.Pair{
 		Record: func(ctx context.Context) (arbiter.Record, error) {
 			data, _, err := register.Read(ctx)
 			if err != nil {
@@ -415,15 +415,15 @@ func (p *pair) judge(end func(context.Context) error) {
 		m := p.members[site]
 		host, err := p.address(ctx, site, m.host)
 		p.must(err)
-		look.Members[i] = cluster.Member{DataDir: m.data, Trace: m.trace, AuditMember: lab.AuditMember{
+		source.Members[i] = cluster.Member{DataDir: m.data, Trace: m.trace, AuditMember: lab.AuditMember{
 			Name: site, TLS: p.tls,
 			ClientURL: p.scheme() + host + ":2379", PeerURL: p.scheme() + host + ":2380",
 		}}
 	}
 	h := p.rec.History()
-	h.Final, err = look.Collect(ctx)
+	h.Final, err = source.Collect(ctx)
 	p.must(err)
-	traces, err := trace.ReadFiles(look.Members[0].Trace, look.Members[1].Trace, "")
+	traces, err := trace.ReadFiles(source.Members[0].Trace, source.Members[1].Trace, "")
 	p.must(err)
 	if err := trace.Replay(traces); err != nil {
 		p.Errorf("the agents' traces: %v", err)
@@ -444,8 +444,8 @@ func (p *pair) scaleDown(ctx context.Context) error {
 	return err
 }
 
-// loss tells what follows a fault: the first write after it, and after the end of the fault the
-// time until both members vote.
+// loss injects a fault. It logs the time until the first write, and the time from the fault's end
+// until both members vote.
 func (p *pair) loss(what string, begin, end func()) {
 	p.Helper()
 	begin()
@@ -474,8 +474,8 @@ func (p *pair) cut() { p.Helper(); p.must(p.Net.Cut(network.Both("a", "b", netwo
 
 func (p *pair) heal() { p.Helper(); p.must(p.Net.Heal("a", "b")) }
 
-// pause tells the longest time without an acknowledged write at any site while f runs, for what is
-// no loss to twok.
+// pause logs the longest time without an acknowledged write at any site while f runs. It is for
+// events that twok does not treat as a loss.
 func (p *pair) pause(what string, f func()) {
 	p.Helper()
 	began := p.rec.Now()
@@ -677,7 +677,7 @@ func TestKubernetesStand(t *testing.T) {
 			p.write()
 			f(p)
 			p.writes(p.rec.Now(), lab.Sites[:]...)
-			p.judge(p.scaleDown)
+			p.checkHistory(p.scaleDown)
 			remove()
 		})
 	}
@@ -710,6 +710,6 @@ func TestKubernetesStand(t *testing.T) {
 		p.removeTooEarly()
 		p.removeFromControlPlane()
 		p.writes(p.rec.Now(), lab.Sites[:]...)
-		p.judge(p.stopControlPlane)
+		p.checkHistory(p.stopControlPlane)
 	})
 }

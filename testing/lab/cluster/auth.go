@@ -19,14 +19,15 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// Whom the workload's clients log in as, with Options.Tokens. The user may read and write every key and nothing else.
+// The account of the workload's clients, with Options.Tokens. It may read and write every key, and
+// do nothing else.
 const (
 	clientUser     = "clients"
 	clientPassword = "only of this pair"
 )
 
-// tokens are etcd's flags for a kind of tokens; JWT's keys are written into dir.
-func tokens(dir, kind string) ([]string, error) {
+// tokenFlags returns etcd's flags for a kind of auth token. It writes the JWT keys into dir.
+func tokenFlags(dir, kind string) ([]string, error) {
 	// A hash of a password takes 60 ms otherwise, at each of two members.
 	cheap := []string{"--bcrypt-cost", "4"}
 	switch kind {
@@ -104,8 +105,8 @@ func (c *Cluster) clientTLS() (*tls.Config, error) {
 	return nobody.Client()
 }
 
-// nobody is a client of a site with the workload's certificate and without a password.
-func (c *Cluster) nobody(site string) (*clientv3.Client, error) {
+// anonymousClient returns a client of a site that has the workload's certificate and no password.
+func (c *Cluster) anonymousClient(site string) (*clientv3.Client, error) {
 	tc, err := c.clientTLS()
 	if err != nil {
 		return nil, err
@@ -114,9 +115,10 @@ func (c *Cluster) nobody(site string) (*clientv3.Client, error) {
 	return clientv3.New(clientv3.Config{Endpoints: []string{c.Site(site).ClientURL}, TLS: tc, Logger: zap.NewNop(), MaxUnaryRetries: 2})
 }
 
-// LogIn is a token from the member of a site. That the same certificate gets in without one is an error.
+// LogIn gets a token from a site's member. It is an error if the same certificate can read without
+// a token.
 func (c *Cluster) LogIn(ctx context.Context, site string) (token string, err error) {
-	cl, err := c.nobody(site)
+	cl, err := c.anonymousClient(site)
 	if err != nil {
 		return "", err
 	}
@@ -131,9 +133,9 @@ func (c *Cluster) LogIn(ctx context.Context, site string) (token string, err err
 	return resp.Token, nil
 }
 
-// Takes asks the member of a site for a linearizable read with this very token.
-func (c *Cluster) Takes(ctx context.Context, site, token string) error {
-	cl, err := c.nobody(site)
+// TryToken makes a linearizable read at a site's member with exactly this token.
+func (c *Cluster) TryToken(ctx context.Context, site, token string) error {
+	cl, err := c.anonymousClient(site)
 	if err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ var Arbiters = []string{"serve", "s3", "etcd", "configmap"}
 // Modes of the agent, with or without etcd as its child.
 var Modes = map[string]lab.Mode{"supervise": lab.Supervise, "signal": lab.External, "bare": lab.Plain}
 
-// ErrNoNamespaces: what was asked for needs namespaces, and this is the proxy's subset.
+// ErrNoNamespaces means that a feature needs network namespaces, but TWOK_HARNESS=proxy is set.
 var ErrNoNamespaces = errors.New("needs network namespaces: run as root without TWOK_HARNESS=proxy")
 
 // Proxy says whether the subset without namespaces was asked for.
@@ -38,7 +38,7 @@ func Proxy() bool { return os.Getenv("TWOK_HARNESS") == "proxy" }
 
 // Options describe a cluster.
 type Options struct {
-	Dir     string // of everything; must exist
+	Dir     string // for all files; must exist
 	Twok    string // the program; needed unless Mode is "bare"
 	Minor   string // etcd's release line, or one of lab.Oldest; empty: the newest
 	Arbiter string // of Arbiters; empty: "serve"
@@ -47,8 +47,8 @@ type Options struct {
 	Members int
 	// Sites are further sites without a member, for clients. A name has at most eight letters.
 	Sites []string
-	// Real is etcd's own timing and the agents' own claim-after. Otherwise both are as fast as the
-	// links allow.
+	// Real selects etcd's default timing and the agents' default claim-after. Otherwise both are as
+	// short as the links allow.
 	Real bool
 	// Links names a profile of network.ProfileNames; empty: that of TWOK_LINKS, or links without delay.
 	Links string
@@ -57,30 +57,33 @@ type Options struct {
 	Keys int
 	// TLS makes etcd's ports ask for certificates. Auth turns authentication on, by their common names.
 	TLS, Auth bool
-	// Tokens makes the workload's clients log in with a user and a password, and a certificate that names nobody: "simple" or "jwt", etcd's kinds of
-	// tokens. It takes Auth. Agents go on with their certificates.
+	// Tokens is etcd's kind of auth token, "simple" or "jwt". If it is set, the workload's clients log
+	// in with a user and a password, and their certificate has no common name. It requires Auth. The
+	// agents still use their certificates.
 	Tokens string
 	V6     bool
 	// EtcdFlags and AgentFlags are added at all sites, AgentEnv to the agents' environment.
 	EtcdFlags, AgentFlags, AgentEnv []string
-	// MinorOf replaces Minor at some site, SiteEtcdFlags are added at some site, as long as nothing else is said there (lab.Site.EtcdFlags).
+	// MinorOf overrides Minor by site. SiteEtcdFlags are added by site, until lab.Site.EtcdFlags
+	// replaces them.
 	MinorOf       map[string]string
 	SiteEtcdFlags map[string][]string
 	// Names are the members' names by site; they are those of the sites otherwise.
 	Names map[string]string
-	// LocalPeer lets the agents ask their etcd's peer port at loopback, where nobody else reaches it; etcd advertises the site's address as ever.
+	// LocalPeer makes each agent poll its etcd's peer port on loopback, where no other site reaches
+	// it. etcd still advertises the site's address.
 	LocalPeer bool
 	// SmallDisk mounts a file system of so many bytes for the data of this site.
 	SmallDisk map[string]int64
-	// Lies: the arbiter is a store that can be made to lie (Liar), whatever Arbiter says.
-	// Lie is the one that it tells from the start.
+	// Lies makes the arbiter a store that can misbehave (Liar), and overrides Arbiter. Lie is its
+	// initial fault.
 	Lies bool
 	Lie  Lie
-	// Syncs takes down which files the agents and the etcds sync (Synced).
+	// Syncs records which files the agents and the etcds sync. See Synced.
 	Syncs bool
-	// Unarmed: Start does not wait until the pair is whole, which it never will be.
+	// Unarmed is for a pair that will not become whole: Start does not wait for that.
 	Unarmed bool
-	// Log is told what takes long: tools that are built.
+	// Log receives the progress of slow steps, such as building tools.
 	Log io.Writer
 }
 
@@ -97,8 +100,8 @@ type Cluster struct {
 	closers []func() error
 	mounts  []string
 
-	authority lab.Certificate // of tls
-	hosts     []string        // the addresses that its certificates are for
+	ca    lab.Certificate // has signed the certificates in tls
+	hosts []string        // the addresses that those certificates are valid for
 }
 
 // New makes networks, stores and directories. Start starts the members.
@@ -128,7 +131,7 @@ func New(ctx context.Context, o Options) (c *Cluster, err error) {
 	}
 	cfg := lab.Config{
 		Dir: o.Dir, Members: o.Members, Mode: mode, Twok: o.Twok, CutArbiter: true, EtcdFlags: o.EtcdFlags, AgentEnv: o.AgentEnv,
-		// One loss follows another here.
+		// Failovers follow each other quickly in these tests.
 		AgentFlags: append([]string{"--hold-down", "0", "--min-run", "3s", "--record-interval", "1s"}, o.AgentFlags...),
 	}
 	if cfg.Etcd, err = lab.Etcd(ctx, o.Minor, o.Log); err != nil {
@@ -168,14 +171,15 @@ func New(ctx context.Context, o Options) (c *Cluster, err error) {
 		return c, fmt.Errorf("more than two sites: %w", ErrNoNamespaces)
 	}
 	if o.TLS {
-		c.authority, c.hosts = lab.NewAuthority("twok test CA"), hosts
+		c.ca = lab.NewAuthority("twok test CA")
+		c.hosts = hosts
 		if err := c.Rotate(); err != nil {
 			return c, err
 		}
 		cfg.TLS = c.tls
 	}
 	if o.Tokens != "" {
-		flags, err := tokens(filepath.Join(o.Dir, "tls"), o.Tokens)
+		flags, err := tokenFlags(filepath.Join(o.Dir, "tls"), o.Tokens)
 		if err != nil {
 			return c, err
 		}
@@ -193,7 +197,7 @@ func New(ctx context.Context, o Options) (c *Cluster, err error) {
 		return c, err
 	}
 	for _, site := range members {
-		flags := append(c.named(site), o.SiteEtcdFlags[site]...)
+		flags := append(c.nameFlags(site), o.SiteEtcdFlags[site]...)
 		if o.LocalPeer {
 			local, err := c.localPeer(site)
 			if err != nil {
@@ -212,7 +216,7 @@ func New(ctx context.Context, o Options) (c *Cluster, err error) {
 	return c, c.restoreDataSet(ctx)
 }
 
-// arbiter starts the store, but for the embedded one, which is lab's.
+// arbiter starts the store, unless it is the embedded arbiter, which package lab starts.
 func (c *Cluster) arbiter(ctx context.Context, cfg *lab.Config) (err error) {
 	dir := filepath.Join(c.Options.Dir, "store")
 	if c.Options.Lies {
@@ -254,8 +258,9 @@ func setenv(env []string) error {
 	return nil
 }
 
-// apiserver leads from its port on each member site's loopback to the arbiter's site, and from there to
-// the apiserver, whose certificate is for loopback alone. Between the sites it is an ordinary connection.
+// apiserver forwards the apiserver's port from each member site's loopback to the arbiter's site,
+// and from there to the apiserver, because its certificate is only valid for loopback. Between the
+// sites this is an ordinary connection.
 func (c *Cluster) apiserver(addr string, members int) error {
 	if c.net == nil {
 		return nil
@@ -292,7 +297,7 @@ func (c *Cluster) apiserver(addr string, members int) error {
 
 func (c *Cluster) mount(site string, size int64) error {
 	if c.net == nil {
-		return fmt.Errorf("a small disk: %w", ErrNoNamespaces) // only there mounts are nobody else's
+		return fmt.Errorf("a small disk: %w", ErrNoNamespaces) // only there are mounts private
 	}
 	dir := c.Site(site).DataDir
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -305,7 +310,7 @@ func (c *Cluster) mount(site string, size int64) error {
 	return nil
 }
 
-// Rotate replaces every certificate but the authority's.
+// Rotate replaces every certificate except the CA's.
 func (c *Cluster) Rotate() (err error) {
 	if c.hosts == nil {
 		return errors.New("the cluster has no certificates")
@@ -314,10 +319,11 @@ func (c *Cluster) Rotate() (err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	c.tls, err = c.authority.TLS(dir, func(x *x509.Certificate) {
-		if lab.ValidAt(c.hosts...)(x); x.Subject.CommonName != "" {
-			// A client whose certificate has addresses must come from one of them, says etcd, and
-			// the harness comes from the router.
+	c.tls, err = c.ca.TLS(dir, func(x *x509.Certificate) {
+		lab.ValidAt(c.hosts...)(x)
+		if x.Subject.CommonName != "" {
+			// etcd requires a client whose certificate has addresses to connect from one of them, but the
+			// harness connects from the router.
 			x.IPAddresses = nil
 		}
 	})

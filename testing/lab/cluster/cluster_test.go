@@ -51,7 +51,7 @@ func TestThreeMembers(t *testing.T) {
 		}
 	}
 
-	// The audit misses a write that is gone, and a member that it was not told of.
+	// The audit misses a write that is gone, and a member that it was not given.
 	w.Stop()
 	client, err := c.ClientAt("a", c.Site("b").ClientURL)
 	c.Must(err)

@@ -23,17 +23,16 @@ import (
 	"twok/testing/lab"
 )
 
-// Pair says where a pair is looked at, whoever runs it.
+// Pair says where to inspect a pair, regardless of who runs it.
 type Pair struct {
 	Members [2]Member // in the order of lab.Sites
 	// Record reads the arbiter's record; nil: there are no agents.
 	Record func(context.Context) (arbiter.Record, error)
-	// End ends agents, so that none acts on what follows, and then the etcds, which write what they
-	// have.
+	// End stops the agents, so that they do not react, and then the etcds, which flush their data.
 	End func() error
 }
 
-// Member is one of them. Its name is the site's.
+// Member is one member of a Pair. It is named after its site.
 type Member struct {
 	lab.AuditMember
 	DataDir, Trace string
@@ -47,7 +46,7 @@ func (m Member) client() (*clientv3.Client, error) {
 	return lab.Dial(m.ClientURL, cfg)
 }
 
-// pair is this one.
+// pair describes this cluster as a Pair.
 func (c *Cluster) pair() Pair {
 	p := Pair{Record: c.Record, End: c.end}
 	if c.Options.Mode == "bare" {
@@ -59,7 +58,7 @@ func (c *Cluster) pair() Pair {
 	return p
 }
 
-// Collect looks at the pair at the end of a run.
+// Collect inspects the pair at the end of a run.
 func (c *Cluster) Collect(ctx context.Context) (*history.Final, error) {
 	if n := len(c.Members()); n != len(lab.Sites) {
 		return nil, fmt.Errorf("collect the history of %d members: only that of a pair is read; use Audit", n)
@@ -67,19 +66,19 @@ func (c *Cluster) Collect(ctx context.Context) (*history.Final, error) {
 	return c.pair().Collect(ctx)
 }
 
-// Collect looks at everything at the end of a run: over the API while both members serve, then, after
-// End, in the databases and the agents' traces. What could not be looked at is
-// an error, and missing in what is returned.
+// Collect inspects the pair at the end of a run: first over the API while both members serve, then,
+// after End, in the databases and the agents' traces. Whatever could not be read is an error, and
+// is missing from the result.
 func (p Pair) Collect(ctx context.Context) (*history.Final, error) {
 	f := &history.Final{}
 	err := p.overAPI(ctx, f)
-	for errors.Is(err, rpctypes.ErrCompacted) && ctx.Err() == nil { // etcd compacts by itself; nobody writes any more, and it has an end
+	for errors.Is(err, rpctypes.ErrCompacted) && ctx.Err() == nil { // auto-compaction came in between; this ends, as nobody writes any more
 		f = &history.Final{}
 		err = p.overAPI(ctx, f)
 	}
 	if err != nil {
 		f.HashRevision = 0 // hashes, compactions and keys are not all there
-		return f, fmt.Errorf("look at the members over the API: %w", err)
+		return f, fmt.Errorf("inspect the members over the API: %w", err)
 	}
 	var errs []error
 	if p.Record != nil {
@@ -90,7 +89,7 @@ func (p Pair) Collect(ctx context.Context) (*history.Final, error) {
 			f.Record = &history.Record{Generation: rec.Generation}
 			for _, h := range rec.History {
 				if h.First != 0 {
-					f.Record.Reigns = append(f.Record.Reigns, history.Reign{First: h.First, Last: h.Last, Survivor: h.Survivor})
+					f.Record.Tenures = append(f.Record.Tenures, history.Tenure{First: h.First, Last: h.Last, Survivor: h.Survivor})
 				}
 			}
 		}
@@ -106,7 +105,7 @@ func (p Pair) Collect(ctx context.Context) (*history.Final, error) {
 			errs = append(errs, fmt.Errorf("read the database of %s: %w", m.Site, err))
 		}
 		if m.Replaced, m.Touched, err = replaced(p.Members[i].DataDir); err != nil {
-			errs = append(errs, fmt.Errorf("look for what %s has replaced: %w", m.Site, err))
+			errs = append(errs, fmt.Errorf("list what %s has replaced: %w", m.Site, err))
 		}
 	}
 	if p.Record != nil {
@@ -117,7 +116,7 @@ func (p Pair) Collect(ctx context.Context) (*history.Final, error) {
 	return f, errors.Join(errs...)
 }
 
-// end ends agents, so that none acts on what follows, and then the etcds, which write what they have.
+// end stops the agents, so that they do not react, and then the etcds, which flush their data.
 func (c *Cluster) end() error {
 	var errs []error
 	for _, name := range lab.Sites {
@@ -149,7 +148,8 @@ func (p Pair) overAPI(ctx context.Context, f *history.Final) error {
 	}
 	for _, name := range lab.Sites {
 		m := history.Member{Site: name, Leases: []int64{}}
-		// Whatever was acknowledged is applied at this member then; leases have no revision to wait for.
+		// After this read the member has applied all that was acknowledged. Leases have no revision that
+		// could be waited for instead.
 		if _, err := clients[name].Get(ctx, "\x00"); err != nil {
 			return fmt.Errorf("linearizable read at %s: %w", name, err)
 		}
@@ -202,7 +202,7 @@ func (p Pair) overAPI(ctx context.Context, f *history.Final) error {
 		if err == nil {
 			err = fmt.Errorf("the members compacted at %d and %d", f.Members[0].Compact, f.Members[1].Compact)
 		}
-		if strings.Contains(err.Error(), "required revision has been compacted") { // the peer port's words
+		if strings.Contains(err.Error(), "required revision has been compacted") { // the peer port only gives a text
 			return fmt.Errorf("%w: %w", err, rpctypes.ErrCompacted)
 		}
 		if err := wait(ctx, err); err != nil {
@@ -220,12 +220,14 @@ func wait(ctx context.Context, why error) error {
 	}
 }
 
-// page is how many keys are read at once: a large database does not fit into one reply.
-const page = 200
+// pageSize is how many keys are read at once, because a large database does not fit into one
+// response.
+const pageSize = 200
 
-// Keys are those with a prefix (empty: all) at a revision; 0: the one of the first reply. newest is of the last reply's header.
+// Keys returns the keys with a prefix (empty: all) at revision at. If at is 0, the revision of the
+// first response is used. newest is the revision in the last response's header.
 func Keys(ctx context.Context, cl *clientv3.Client, prefix string, at int64, opts ...clientv3.OpOption) (all []history.KV, revision, newest int64, err error) {
-	opts = append(opts[:len(opts):len(opts)], clientv3.WithRange(clientv3.GetPrefixRangeEnd(prefix)), clientv3.WithLimit(page))
+	opts = append(opts[:len(opts):len(opts)], clientv3.WithRange(clientv3.GetPrefixRangeEnd(prefix)), clientv3.WithLimit(pageSize))
 	for from := cmp.Or(prefix, "\x00"); ; {
 		resp, err := cl.Get(ctx, from, append(opts[:len(opts):len(opts)], clientv3.WithRev(at))...)
 		if err != nil {
@@ -237,15 +239,16 @@ func Keys(ctx context.Context, cl *clientv3.Client, prefix string, at int64, opt
 		for _, kv := range resp.Kvs {
 			all = append(all, history.KV{Key: string(kv.Key), Value: history.Value(kv.Value), Mod: kv.ModRevision, Create: kv.CreateRevision, Version: kv.Version})
 		}
-		if newest = resp.Header.Revision; !resp.More {
+		newest = resp.Header.Revision
+		if !resp.More {
 			return all, at, newest, nil
 		}
 		from = string(resp.Kvs[len(resp.Kvs)-1].Key) + "\x00"
 	}
 }
 
-// replaced are the logs and member directories that stand beside those in use, and how many segments each has; and what was written to in
-// them since.
+// replaced returns the WAL and member directories that rejoins have set aside, each with its number
+// of segments, and the files in them that were modified afterwards.
 func replaced(dataDir string) (out map[string]int, touched []string, err error) {
 	out = map[string]int{}
 	for _, g := range []struct{ dir, wal string }{{filepath.Join("member", "wal.before-*"), ""}, {"member.set-aside-*", "wal"}} {
@@ -259,7 +262,7 @@ func replaced(dataDir string) (out map[string]int, touched []string, err error) 
 				return nil, nil, err
 			}
 			out[filepath.Base(dir)] = len(segs)
-			more, err := written(dir)
+			more, err := modifiedSinceRename(dir)
 			if err != nil {
 				return nil, nil, err
 			}
@@ -269,8 +272,9 @@ func replaced(dataDir string) (out map[string]int, touched []string, err error) 
 	return out, touched, nil
 }
 
-// written are the files in a directory that were written to after that got its name: by somebody who has them open still.
-func written(dir string) (files []string, err error) {
+// modifiedSinceRename returns the files in dir that were modified after dir was renamed, which
+// means that a process still has them open.
+func modifiedSinceRename(dir string) (files []string, err error) {
 	var st unix.Stat_t
 	if err := unix.Stat(dir, &st); err != nil {
 		return nil, fmt.Errorf("%s: %w", dir, err)
@@ -282,21 +286,21 @@ func written(dir string) (files []string, err error) {
 		}
 		fi, err := d.Info()
 		if err == nil && fi.ModTime().After(named) {
-			files = append(files, fmt.Sprintf("%s, put away at %s, written to at %s", path, named.Format(time.StampMicro), fi.ModTime().Format(time.StampMicro)))
+			files = append(files, fmt.Sprintf("%s, set aside at %s, written to at %s", path, named.Format(time.StampMicro), fi.ModTime().Format(time.StampMicro)))
 		}
 		return err
 	})
 	return files, err
 }
 
-// traces are the claims, the returns and the member IDs that the agents' traces show.
+// traces fills in the claims, the rejoins and the member IDs that the agents' traces show.
 func (p Pair) traces(f *history.Final) error {
 	ls, err := trace.ReadFiles(p.Members[0].Trace, p.Members[1].Trace, "")
 	if err != nil {
 		return fmt.Errorf("read the traces: %w", err)
 	}
 	f.IDs, f.Phases = map[string][]uint64{}, map[string][]history.Phase{}
-	asked := map[string]int{} // the claim that is out, an index of Claims
+	asked := map[string]int{} // by site, the claim in flight, as an index of Claims
 	rewrites := map[string]failover.Action{}
 	for i := range ls {
 		l := &ls[i]
@@ -318,7 +322,7 @@ func (p Pair) traces(f *history.Final) error {
 			delete(asked, site)
 		}
 		if rw, out := rewrites[site]; out && l.Event == failover.Rewritten.String() && l.Outcome == "done" && l.In != nil {
-			f.Returns = append(f.Returns, history.Return{
+			f.Rejoins = append(f.Rejoins, history.Rejoin{
 				Site: site, ID: rw.ID, Kept: rw.Keep && l.In.Why == failover.None, Blank: rw.Why == failover.DiskBlank,
 			})
 		}

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// What returns have replaced is found by its name, with its segments, and so is a file in it that somebody writes.
+// Directories that rejoins have set aside are found by name, with their segments and any file that
+// is still written to.
 func TestReplaced(t *testing.T) {
 	data := t.TempDir()
 	const log, aside = "member/wal.before-1", "member.set-aside-wal-unreadable-1"

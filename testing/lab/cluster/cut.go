@@ -61,7 +61,8 @@ func (c *Cluster) HealAll() error {
 	return nil
 }
 
-// Bytes is what crossed the link of a site so far; without namespaces it is what the other member sent and got.
+// Bytes returns the traffic on a site's link so far. Without namespaces it is the traffic to and
+// from the other member.
 func (c *Cluster) Bytes(site string) (from, to uint64, err error) {
 	if c.net != nil {
 		return c.net.Bytes(site)

@@ -12,10 +12,10 @@ import (
 	"twok/testing/chaos/history"
 )
 
-// readDatabase reads every revision that a member's database holds, the leases (never nil), and the revision that it was
-// compacted at. etcd must not run on it. A key of etcd's bucket "key" is the revision, '_', the place
-// within it, each 8 bytes, and 't' if it is a delete. One
-// of "lease" is its ID, 8 bytes.
+// readDatabase reads a member's database while its etcd is stopped. It returns every revision, the
+// leases (never nil), and the compact revision. A key in etcd's bucket "key" is the main revision
+// (8 bytes), '_', the sub-revision (8 bytes), and 't' for a delete. A key in the bucket "lease" is
+// the lease's ID (8 bytes).
 func readDatabase(path string) (all []history.Change, leases []int64, compact int64, err error) {
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, Timeout: 5 * time.Second})
 	if err != nil {

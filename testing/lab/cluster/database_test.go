@@ -25,7 +25,8 @@ func revision(rev, sub uint64, tombstone bool) []byte {
 	return b
 }
 
-// A database is read as etcd writes it: revisions, places, deletes, the last compaction. What is none is an error.
+// readDatabase understands etcd's format: revisions, sub-revisions, deletes and the last
+// compaction. Anything else is an error.
 func TestReadDatabase(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	write := func(f func(meta, key *bbolt.Bucket) error) {
@@ -96,7 +97,7 @@ func TestReadDatabase(t *testing.T) {
 	}
 }
 
-// Options that cannot be are refused before anything starts.
+// Invalid options are refused before anything starts.
 func TestRefusedOptions(t *testing.T) {
 	t.Setenv("TWOK_HARNESS", "proxy")
 	for _, o := range []Options{
@@ -111,9 +112,9 @@ func TestRefusedOptions(t *testing.T) {
 	}
 }
 
-// Certificates are replaced in place, by the same authority.
+// Certificates are replaced in place, by the same CA.
 func TestRotate(t *testing.T) {
-	c := &Cluster{Options: Options{Dir: t.TempDir()}, authority: lab.NewAuthority("CA"), hosts: []string{"127.0.0.1", "fd77::1"}}
+	c := &Cluster{Options: Options{Dir: t.TempDir()}, ca: lab.NewAuthority("CA"), hosts: []string{"127.0.0.1", "fd77::1"}}
 	if err := c.Rotate(); err != nil {
 		t.Fatal(err)
 	}
@@ -131,7 +132,7 @@ func TestRotate(t *testing.T) {
 		t.Fatal(err)
 	}
 	if read(files.CA) != ca || read(files.Cert) == etcd || read(files.AgentCert) == agent {
-		t.Error("the authority changed, or a leaf did not")
+		t.Error("the CA changed, or a leaf did not")
 	}
 	if _, err := files.Client(); err != nil {
 		t.Error(err)

@@ -19,7 +19,7 @@ func (c *Cluster) restoreDataSet(ctx context.Context) error {
 		return nil
 	}
 	// A key takes 1.5 kB on disk. A member may have its database, one set aside, and a snapshot.
-	if err := Room(o.Dir, int64(o.Keys*1500*3*len(c.Members()))); err != nil {
+	if err := CheckFreeSpace(o.Dir, int64(o.Keys*1500*3*len(c.Members()))); err != nil {
 		return err
 	}
 	etcdutl, err := lab.Etcdutl(ctx, o.Minor, o.Log)

@@ -15,31 +15,32 @@ import (
 	"twok/testing/lab"
 )
 
-// Lie is what a store does wrong.
+// Lie is a fault of the store.
 type Lie string
 
-// The lies. Honest is none.
+// The lies. Honest means that there is none.
 const (
 	Honest Lie = ""
-	// Ignores: conditions, for every register. The probe sees that.
+	// Ignores ignores conditions, for every key. The probe detects that.
 	Ignores Lie = "ignores conditions"
-	// TakesAll: every swap of the pair's own record is taken, whatever it expects. The first claim that comes is held until
-	// another one comes from the same version, so that two are told that they won.
+	// TakesAll accepts every swap of the pair's record, whatever version it expects. It holds the
+	// first claim until another one arrives from the same version, so that both sites win.
 	TakesAll Lie = "takes every swap of the record"
-	// Stale: one site reads the record as it was. Swaps are judged rightly.
+	// Stale serves an old record to one site. Swaps are still checked correctly.
 	Stale Lie = "answers stale reads of the record"
-	// Split: each site has a copy of the record of its own, as in a replicated store whose replication broke. The copy that
-	// was written last stays.
+	// Split keeps a separate copy of the record for each site, like a store whose replication broke.
+	// The copy that was written last remains.
 	Split Lie = "kept a record for each site"
-	// RolledBack: the record is what it once was, version included, as after a backup was restored (Liar.RollBack).
+	// RolledBack resets the record to an earlier value and version, like a restore from a backup. See
+	// Liar.RollBack.
 	RolledBack Lie = "rolled the record back"
 )
 
-// What is no lie, but keeps a site in the dark. None counts in Liar.Lies.
+// Faults that only delay or withhold responses from one site. Liar.Lies does not count them.
 const (
-	// Mute: one site's claim is not taken, its connection ends, and from then on the site gets no answer.
+	// Mute drops one site's claim, closes its connection, and never answers that site again.
 	Mute Lie = "took no claim of one site, and answered it no more"
-	// Silent: one site's first claim is taken, and its connection ends without an answer.
+	// Silent applies one site's first claim, and closes the connection without a response.
 	Silent Lie = "took a claim of one site and did not answer"
 	// Slow: each call of one site takes slowCall.
 	Slow Lie = "answered one site slowly"
@@ -49,32 +50,34 @@ const (
 
 const slowCall = 1400 * time.Millisecond
 
-// holds is how long TakesAll holds a claim at most: less than an agent waits for a swap at a claim-after of LiarClaimAfter.
-const holds = 700 * time.Millisecond
+// claimHoldTimeout is the longest time that TakesAll holds a claim. It is shorter than an agent's
+// timeout for a swap when claim-after is LiarClaimAfter.
+const claimHoldTimeout = 700 * time.Millisecond
 
-// LiarClaimAfter is a claim-after at which both members' claims come within what TakesAll holds one for.
+// LiarClaimAfter is a claim-after with which both members' claims arrive while TakesAll still holds
+// the first one.
 const LiarClaimAfter = 4 * time.Second
 
-// Liar is an HTTP store that keeps its promises until it is told not to. Its registers are in memory.
+// Liar is an in-memory HTTP store that behaves correctly until SetLie is called.
 type Liar struct {
 	pair string // the path of the pair's record
 	site func(remote string) string
 
-	mu     sync.Mutex
-	lie    Lie
-	to     string // of Stale, Mute, Silent, Slow and Lossy: the site
-	gone   bool   // of Mute and Lossy: the site's claim has come
-	reads  int    // of Lossy
-	regs   map[string]entry
-	past   entry            // the record as it was when the lie began
-	copies map[string]entry // of Split, by site
-	tag    int
-	holds  time.Duration // of TakesAll
-	second chan struct{} // of TakesAll: a claim is held; closed when the other site's is there
-	first  string        // the site that made it
-	told   map[Lie]int
-	swaps  int // of the record, asked for
-	denied map[string]int
+	mu          sync.Mutex
+	lie         Lie
+	target      string // the site that Stale, Mute, Silent, Slow and Lossy affect
+	claimSeen   bool   // for Mute and Lossy: the target's claim has arrived
+	reads       int    // for Lossy, which drops every second read
+	values      map[string]entry
+	past        entry            // the record as it was when the lie began
+	copies      map[string]entry // of Split, by site
+	tag         int
+	holdTimeout time.Duration // for TakesAll
+	second      chan struct{} // for TakesAll: non-nil while a claim is held; closed when the other site's arrives
+	first       string        // the site whose claim is held
+	counts      map[Lie]int
+	swaps       int // attempted swaps of the record
+	denied      map[string]int
 }
 
 type entry struct {
@@ -82,7 +85,7 @@ type entry struct {
 	value []byte
 }
 
-// liar starts the store where the arbiter's site is.
+// liar starts the store at the arbiter's site.
 func (c *Cluster) liar(cfg *lab.Config) error {
 	if c.net == nil {
 		return fmt.Errorf("a store that lies to one site: %w", ErrNoNamespaces)
@@ -92,7 +95,7 @@ func (c *Cluster) liar(cfg *lab.Config) error {
 		return fmt.Errorf("listen for the store that lies: %w", err)
 	}
 	c.Liar = &Liar{
-		pair: "/pair", regs: map[string]entry{}, told: map[Lie]int{}, denied: map[string]int{}, holds: holds,
+		pair: "/pair", values: map[string]entry{}, counts: map[Lie]int{}, denied: map[string]int{}, holdTimeout: claimHoldTimeout,
 		site: func(remote string) string {
 			host, _, _ := net.SplitHostPort(remote) // an address of net/http's
 			for _, s := range lab.Sites {
@@ -103,7 +106,7 @@ func (c *Cluster) liar(cfg *lab.Config) error {
 			return ""
 		},
 	}
-	c.Liar.Tell(c.Options.Lie, "")
+	c.Liar.SetLie(c.Options.Lie, "")
 	srv := &http.Server{Handler: c.Liar, ReadHeaderTimeout: 10 * time.Second}
 	go srv.Serve(l) // it ends with Close
 	c.closers = append(c.closers, srv.Close)
@@ -111,39 +114,43 @@ func (c *Cluster) liar(cfg *lab.Config) error {
 	return nil
 }
 
-// Tell lets the store lie from now on. Some lies take the site that it lies to.
-func (l *Liar) Tell(lie Lie, site string) {
+// SetLie sets the store's fault from now on. site is the target of those lies that affect one site.
+func (l *Liar) SetLie(lie Lie, site string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.lie, l.to, l.gone = lie, site, false
-	l.past, l.copies = l.regs[l.pair], map[string]entry{}
+	l.lie = lie
+	l.target = site
+	l.claimSeen = false
+	l.past = l.values[l.pair]
+	l.copies = map[string]entry{}
 }
 
-// RollBack makes the record what it was when Tell was called with RolledBack.
+// RollBack resets the record to its state when SetLie was called with RolledBack.
 func (l *Liar) RollBack() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.lie != RolledBack || l.past.tag == "" || l.past.tag == l.regs[l.pair].tag {
-		return errors.New("roll the record back: nothing was swapped since the store was told to")
+	if l.lie != RolledBack || l.past.tag == "" || l.past.tag == l.values[l.pair].tag {
+		return errors.New("roll the record back: nothing was swapped since SetLie")
 	}
-	l.regs[l.pair] = l.past
-	l.told[RolledBack]++
+	l.values[l.pair] = l.past
+	l.counts[RolledBack]++
 	return nil
 }
 
-// Told is how often the store did what an honest one cannot do.
-func (l *Liar) Told(lie Lie) int {
+// Count returns how often this lie has changed a response.
+func (l *Liar) Count(lie Lie) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.told[lie]
+	return l.counts[lie]
 }
 
-// Lies is how often it lied about the record in any way.
+// Lies returns how often the store has lied about the record in any way, and one of those lies.
 func (l *Liar) Lies() (n int, which Lie) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, k := range []Lie{TakesAll, Split, Stale, RolledBack} {
-		if n += l.told[k]; l.told[k] > 0 {
+		n += l.counts[k]
+		if l.counts[k] > 0 {
 			which = k
 		}
 	}
@@ -171,7 +178,7 @@ func (l *Liar) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		panic(http.ErrAbortHandler) // the client has gone
 	}
 	site := l.site(r.RemoteAddr)
-	switch l.hinders(r, site, body) {
+	switch l.delayOrDrop(r, site, body) {
 	case Slow:
 		time.Sleep(slowCall)
 	case Lossy:
@@ -180,10 +187,10 @@ func (l *Liar) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.lie == Mute && site == l.to && (l.gone || r.Method == http.MethodPut && r.URL.Path == l.pair && claims(l.regs[l.pair].value, body)) {
-		if !l.gone {
-			l.gone = true
-			l.told[Mute]++
+	if l.lie == Mute && site == l.target && (l.claimSeen || r.Method == http.MethodPut && r.URL.Path == l.pair && isClaim(l.values[l.pair].value, body)) {
+		if !l.claimSeen {
+			l.claimSeen = true
+			l.counts[Mute]++
 		}
 		panic(http.ErrAbortHandler)
 	}
@@ -197,34 +204,35 @@ func (l *Liar) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// hinders says whether a call is slow or lost.
-func (l *Liar) hinders(r *http.Request, site string, body []byte) Lie {
+// delayOrDrop returns Slow or Lossy if this call is to be delayed or dropped, and otherwise Honest.
+func (l *Liar) delayOrDrop(r *http.Request, site string, body []byte) Lie {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case site != l.to || r.URL.Path != l.pair:
+	case site != l.target || r.URL.Path != l.pair:
 		return Honest
 	case l.lie == Slow:
 	case l.lie != Lossy:
 		return Honest
 	case r.Method == http.MethodGet:
-		if l.reads++; l.reads%2 == 0 {
+		l.reads++
+		if l.reads%2 == 0 {
 			return Honest
 		}
-	case l.gone || !claims(l.regs[l.pair].value, body):
+	case l.claimSeen || !isClaim(l.values[l.pair].value, body):
 		return Honest
 	default:
-		l.gone = true
+		l.claimSeen = true
 	}
-	l.told[l.lie]++
+	l.counts[l.lie]++
 	return l.lie
 }
 
 func (l *Liar) get(w http.ResponseWriter, path, site string) {
 	e := l.at(path, site)
-	if l.lie == Stale && path == l.pair && site == l.to && e.tag != l.past.tag {
+	if l.lie == Stale && path == l.pair && site == l.target && e.tag != l.past.tag {
 		e = l.past
-		l.told[Stale]++
+		l.counts[Stale]++
 	}
 	if e.tag == "" {
 		w.WriteHeader(http.StatusNotFound)
@@ -235,7 +243,7 @@ func (l *Liar) get(w http.ResponseWriter, path, site string) {
 	w.Write(e.value) // an error is the client's to notice
 }
 
-// at is what a site finds in a register.
+// at returns the value of a key as a site sees it.
 func (l *Liar) at(path, site string) entry {
 	if l.lie == Split && path == l.pair && site != "" {
 		if e, there := l.copies[site]; there {
@@ -243,7 +251,7 @@ func (l *Liar) at(path, site string) entry {
 		}
 		return l.past
 	}
-	return l.regs[path]
+	return l.values[path]
 }
 
 func (l *Liar) put(w http.ResponseWriter, r *http.Request, site string, body []byte) {
@@ -251,7 +259,7 @@ func (l *Liar) put(w http.ResponseWriter, r *http.Request, site string, body []b
 	own := path == l.pair
 	if own {
 		l.swaps++
-		if l.lie == TakesAll && match == l.regs[path].tag && claims(l.regs[path].value, body) {
+		if l.lie == TakesAll && match == l.values[path].tag && isClaim(l.values[path].value, body) {
 			l.hold(site)
 		}
 	}
@@ -260,9 +268,9 @@ func (l *Liar) put(w http.ResponseWriter, r *http.Request, site string, body []b
 	switch {
 	case right:
 	case l.lie == Ignores:
-		l.told[Ignores]++
+		l.counts[Ignores]++
 	case l.lie == TakesAll && own:
-		l.told[TakesAll]++
+		l.counts[TakesAll]++
 	default:
 		if own {
 			l.denied[site]++
@@ -274,20 +282,20 @@ func (l *Liar) put(w http.ResponseWriter, r *http.Request, site string, body []b
 	next := entry{strconv.Quote(strconv.Itoa(l.tag)), body}
 	if l.lie == Split && own && site != "" {
 		if other, there := l.copies[lab.Other(site)]; there && other.tag != e.tag {
-			l.told[Split]++ // the other site's swap of an older version was taken before
+			l.counts[Split]++ // the other site's swap of an older version was taken before
 		}
 		l.copies[site] = next
 	}
-	l.regs[path] = next
-	if l.lie == Silent && own && site == l.to && l.told[Silent] == 0 && claims(e.value, body) {
-		l.told[Silent]++
+	l.values[path] = next
+	if l.lie == Silent && own && site == l.target && l.counts[Silent] == 0 && isClaim(e.value, body) {
+		l.counts[Silent]++
 		panic(http.ErrAbortHandler)
 	}
 	w.Header().Set("ETag", next.tag)
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// hold waits for the other site's claim, if this is the first one. While it does the record does not change.
+// hold makes the first claim wait for the other site's. The record does not change meanwhile.
 func (l *Liar) hold(site string) {
 	if l.second != nil {
 		if l.first != site {
@@ -301,7 +309,7 @@ func (l *Liar) hold(site string) {
 	l.mu.Unlock()
 	select {
 	case <-c:
-	case <-time.After(l.holds):
+	case <-time.After(l.holdTimeout):
 	}
 	l.mu.Lock()
 	if l.second == c {
@@ -309,15 +317,15 @@ func (l *Liar) hold(site string) {
 	}
 }
 
-// claims says whether the swap makes a new generation.
-func claims(old, next []byte) bool {
+// isClaim says whether a swap raises the generation.
+func isClaim(old, next []byte) bool {
 	a, aerr := arbiter.Decode(old)
 	b, berr := arbiter.Decode(next)
 	return aerr == nil && berr == nil && b.Generation > a.Generation
 }
 
-// Reason waits until a site's agent gives this reason.
-func (c *Cluster) Reason(ctx context.Context, site, reason string) error {
+// WaitForReason waits until a site's agent reports this reason.
+func (c *Cluster) WaitForReason(ctx context.Context, site, reason string) error {
 	return lab.Retry(ctx, "wait for what an agent says", func(ctx context.Context) error {
 		h, err := c.Site(site).Health(ctx)
 		if err == nil && h.Reason != reason {

@@ -13,10 +13,11 @@ import (
 	"twok/testing/lab"
 )
 
-// honestLiar is a store that has not lied yet, and a register of the pair's record there. Its site is "a".
+// honestLiar returns a store that has not lied yet, and a client of its keys, which counts as site
+// "a".
 func honestLiar(t *testing.T, lie Lie) (*Liar, func(key string) *httpcas.Register) {
-	l := &Liar{pair: "/pair", regs: map[string]entry{}, told: map[Lie]int{}, denied: map[string]int{}, site: func(string) string { return "a" }}
-	l.Tell(lie, "")
+	l := &Liar{pair: "/pair", values: map[string]entry{}, counts: map[Lie]int{}, denied: map[string]int{}, site: func(string) string { return "a" }}
+	l.SetLie(lie, "")
 	srv := httptest.NewServer(l)
 	t.Cleanup(srv.Close)
 	return l, func(key string) *httpcas.Register {
@@ -28,8 +29,8 @@ func honestLiar(t *testing.T, lie Lie) (*Liar, func(key string) *httpcas.Registe
 	}
 }
 
-// The probe refuses a store that ignores conditions. The one that is to lie later passes it, whatever it is
-// told about the record: else its scenarios would show nothing.
+// The probe refuses a store that ignores conditions. A store that only lies about the record must
+// pass it, or else its scenarios would prove nothing.
 func TestLiarAndProbe(t *testing.T) {
 	lies := []Lie{Honest, Ignores, TakesAll, Split, Stale, RolledBack}
 	if testing.Short() {
@@ -45,7 +46,7 @@ func TestLiarAndProbe(t *testing.T) {
 			if refused := rep.Problem != nil; refused != (lie == Ignores) {
 				t.Errorf("the probe found %+v", rep.Problem)
 			}
-			if n := l.Told(Ignores); (n > 0) != (lie == Ignores) {
+			if n := l.Count(Ignores); (n > 0) != (lie == Ignores) {
 				t.Errorf("%d lies were counted", n)
 			}
 			if n, _ := l.Lies(); n != 0 {
@@ -55,7 +56,7 @@ func TestLiarAndProbe(t *testing.T) {
 	}
 }
 
-// Each lie is told and counted, and no other one.
+// Each lie takes effect and is counted, and no other one is.
 func TestLies(t *testing.T) {
 	ctx := t.Context()
 	rec := func(generation uint64) []byte {
@@ -80,8 +81,8 @@ func TestLies(t *testing.T) {
 	only := func(t *testing.T, l *Liar, lie Lie, want int) {
 		t.Helper()
 		n, which := l.Lies()
-		if n != want || l.Told(lie) != want || want > 0 && which != lie {
-			t.Errorf("%d lies, %d of them %q; want %d", n, l.Told(lie), lie, want)
+		if n != want || l.Count(lie) != want || want > 0 && which != lie {
+			t.Errorf("%d lies, %d of them %q; want %d", n, l.Count(lie), lie, want)
 		}
 	}
 	t.Run("honest", func(t *testing.T) {
@@ -108,9 +109,9 @@ func TestLies(t *testing.T) {
 				return ""
 			}
 		}
-		l.holds = lab.Patience
+		l.holdTimeout = lab.Patience
 		one := set(t, open("/pair"), arbiter.Absent, rec(1))
-		l.Tell(TakesAll, "")
+		l.SetLie(TakesAll, "")
 		sites <- "a"
 		sites <- "b"
 		errs := make(chan error, 2)
@@ -124,12 +125,12 @@ func TestLies(t *testing.T) {
 	})
 	t.Run("a claim alone is no lie", func(t *testing.T) {
 		l, open := honestLiar(t, Honest)
-		l.holds = 100 * time.Millisecond
+		l.holdTimeout = 100 * time.Millisecond
 		one := set(t, open("/pair"), arbiter.Absent, rec(1))
-		l.Tell(TakesAll, "")
+		l.SetLie(TakesAll, "")
 		begun := time.Now()
 		set(t, open("/pair"), one, rec(2))
-		if time.Since(begun) < l.holds {
+		if time.Since(begun) < l.holdTimeout {
 			t.Error("it was not held")
 		}
 		only(t, l, TakesAll, 0)
@@ -139,7 +140,7 @@ func TestLies(t *testing.T) {
 		site := "a"
 		l.site = func(string) string { return site }
 		one := set(t, open("/pair"), arbiter.Absent, rec(1))
-		l.Tell(Split, "")
+		l.SetLie(Split, "")
 		set(t, open("/pair"), one, rec(2))
 		only(t, l, Split, 0)
 		site = "b"
@@ -149,7 +150,7 @@ func TestLies(t *testing.T) {
 	t.Run("stale", func(t *testing.T) {
 		l, open := honestLiar(t, Honest)
 		one := set(t, open("/pair"), arbiter.Absent, rec(1))
-		l.Tell(Stale, "a")
+		l.SetLie(Stale, "a")
 		if _, v, err := open("/pair").Read(ctx); err != nil || v != one {
 			t.Errorf("version %v, %v", v, err)
 		}
@@ -168,7 +169,7 @@ func TestLies(t *testing.T) {
 	t.Run("rolled back", func(t *testing.T) {
 		l, open := honestLiar(t, Honest)
 		one := set(t, open("/pair"), arbiter.Absent, rec(1))
-		l.Tell(RolledBack, "")
+		l.SetLie(RolledBack, "")
 		if err := l.RollBack(); err == nil {
 			t.Error("nothing was there to roll back")
 		}
@@ -183,7 +184,8 @@ func TestLies(t *testing.T) {
 	})
 }
 
-// A claim that has no answer is of unknown outcome: of a mute store it was not taken, of a silent one it was, and the next one is answered.
+// A claim without a response has an unknown outcome. A Mute store has not applied it. A Silent one
+// has, and answers the next one.
 func TestNoAnswer(t *testing.T) {
 	ctx := t.Context()
 	for _, lie := range []Lie{Mute, Silent} {
@@ -203,22 +205,22 @@ func TestNoAnswer(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l.Tell(lie, "a")
+		l.SetLie(lie, "a")
 		if _, _, err := reg.Read(ctx); err != nil {
 			t.Errorf("%s: a read before the claim: %v", lie, err)
 		}
-		if err := reg.CompareAndSwap(ctx, at, rec(2)); arbiter.Class(err) != arbiter.ErrUnknown || l.Told(lie) != 1 {
-			t.Errorf("%s: the claim: %v, told %d times", lie, err, l.Told(lie))
+		if err := reg.CompareAndSwap(ctx, at, rec(2)); arbiter.Class(err) != arbiter.ErrUnknown || l.Count(lie) != 1 {
+			t.Errorf("%s: the claim: %v, counted %d times", lie, err, l.Count(lie))
 		}
 		if _, _, err := reg.Read(ctx); (err != nil) != (lie == Mute) {
 			t.Errorf("%s: a read after it: %v", lie, err)
 		}
-		l.Tell(Honest, "")
+		l.SetLie(Honest, "")
 		after, at, err := reg.Read(ctx)
 		if err != nil || bytes.Equal(before, after) != (lie == Mute) {
 			t.Errorf("%s: afterwards the record is %s (%v)", lie, after, err)
 		}
-		if l.Tell(lie, "b"); reg.CompareAndSwap(ctx, at, rec(3)) != nil {
+		if l.SetLie(lie, "b"); reg.CompareAndSwap(ctx, at, rec(3)) != nil {
 			t.Errorf("%s: the other site's claim has no answer", lie)
 		}
 		if n, _ := l.Lies(); n != 0 {

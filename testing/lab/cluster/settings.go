@@ -37,8 +37,9 @@ func (c *Cluster) RoundTrip(from, to string) time.Duration {
 // distant says whether a round trip is too long for lab.Fast.
 func (c *Cluster) distant() bool { return c.RoundTrip("a", "b") > lab.Fast.Election/5 }
 
-// named are etcd's flags for a member that is not called like its site. Of a flag that is given twice etcd takes the second.
-func (c *Cluster) named(site string) []string {
+// nameFlags returns etcd's flags for a member that is not named after its site. If a flag is given
+// twice, etcd takes the last.
+func (c *Cluster) nameFlags(site string) []string {
 	names := c.Options.Names
 	if len(names) == 0 {
 		return nil

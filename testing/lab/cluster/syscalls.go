@@ -11,11 +11,12 @@ import (
 	"twok/testing/lab"
 )
 
-// syncing are the system calls that Options.Syncs takes down.
-const syncing = "sync,syncfs,fsync,fdatasync"
+// syncCalls are the system calls that Options.Syncs records.
+const syncCalls = "sync,syncfs,fsync,fdatasync"
 
-// straced writes a script that becomes the program under strace, which leaves what it saw in a file of its own for each start. The program
-// keeps its process ID: strace is the grandchild (-D), and follows children.
+// straced writes a script that execs the program under strace, with a separate log for each start.
+// The program keeps its process ID, because strace runs as the grandchild (-D). strace follows
+// children.
 func (c *Cluster) straced(program string) (string, error) {
 	dir, err := filepath.Abs(filepath.Join(c.Options.Dir, "strace"))
 	if err != nil {
@@ -26,11 +27,11 @@ func (c *Cluster) straced(program string) (string, error) {
 	}
 	name := filepath.Base(program)
 	script := filepath.Join(dir, name+".sh")
-	text := fmt.Sprintf("#!/bin/sh\nexec strace -D -f -y -qq --seccomp-bpf -e signal=none -e trace=%s -o '%s/%s.'$$ '%s' \"$@\"\n", syncing, dir, name, program)
+	text := fmt.Sprintf("#!/bin/sh\nexec strace -D -f -y -qq --seccomp-bpf -e signal=none -e trace=%s -o '%s/%s.'$$ '%s' \"$@\"\n", syncCalls, dir, name, program)
 	return script, os.WriteFile(script, []byte(text), 0o755)
 }
 
-// strace makes the agents, and what is no child of theirs, run under strace.
+// strace runs the agents under strace, and also the etcds unless they are the agents' children.
 func (c *Cluster) strace(cfg *lab.Config) (err error) {
 	if cfg.Twok, err = c.straced(cfg.Twok); err != nil || cfg.Mode == lab.Supervise {
 		return err
@@ -43,7 +44,7 @@ var syncCall = regexp.MustCompile(`^\d+ +(sync|syncfs|fsync|fdatasync)\((?:\d+<(
 
 // Sync is a file, or a directory, that was synced.
 type Sync struct {
-	Agent bool // by the agent, or by a child of it; else by an etcd that is none
+	Agent bool // by the agent or its child; otherwise by an etcd that is not supervised
 	Site  string
 	Path  string // below the site's directory
 }
@@ -55,7 +56,7 @@ func (c *Cluster) Synced() (files map[Sync]int, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if dir, err = filepath.EvalSymlinks(dir); err != nil { // as the kernel tells paths
+	if dir, err = filepath.EvalSymlinks(dir); err != nil { // the kernel reports resolved paths
 		return nil, err
 	}
 	logs, err := filepath.Glob(filepath.Join(dir, "strace", "*.[0-9]*"))
@@ -82,7 +83,7 @@ func synced(dir, path string, agent bool, files map[Sync]int) error {
 	for lines.Scan() {
 		call := syncCall.FindStringSubmatch(lines.Text())
 		if call == nil {
-			continue // the end of a call that another thread's interrupted, or of a process
+			continue // the end of a call that another thread interrupted, or a process's exit
 		}
 		if call[1] == "sync" || call[1] == "syncfs" {
 			return fmt.Errorf("%s: a whole file system was synced: %s", path, lines.Text())

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// What strace saw is read as it is: own files are counted by who synced them, of an interrupted call the beginning alone, and a sync of everything, or of somebody
-// else's file, is an error.
+// The sites' own files are counted by who synced them, and an interrupted call counts once. A sync
+// of a whole file system or of an unrelated file is an error.
 func TestSynced(t *testing.T) {
 	c := &Cluster{Options: Options{Dir: t.TempDir(), Twok: "/somewhere/twok"}}
 	dir := filepath.Join(c.Options.Dir, "strace")
@@ -41,7 +41,7 @@ func TestSynced(t *testing.T) {
 func TestTokens(t *testing.T) {
 	a, b := t.TempDir(), t.TempDir()
 	for _, dir := range []string{a, b} {
-		flags, err := tokens(dir, "jwt")
+		flags, err := tokenFlags(dir, "jwt")
 		if err != nil || !strings.Contains(strings.Join(flags, " "), "priv-key="+filepath.Join(dir, "jwt.key")) {
 			t.Errorf("%q, %v", flags, err)
 		}
@@ -61,7 +61,7 @@ func TestTokens(t *testing.T) {
 	if keys[0] == keys[1] {
 		t.Error("two pairs have one key")
 	}
-	if _, err := tokens(a, "other"); err == nil {
+	if _, err := tokenFlags(a, "other"); err == nil {
 		t.Error("a kind that there is not")
 	}
 }

@@ -26,7 +26,8 @@ var (
 // and those that call Start are left out.
 func Main(m *testing.M, prepare ...func(context.Context) error) int {
 	flag.Parse()
-	if errOutside = network.ErrNotAllowed; testing.Short() || Proxy() || os.Geteuid() != 0 {
+	errOutside = network.ErrNotAllowed
+	if testing.Short() || Proxy() || os.Geteuid() != 0 {
 		return m.Run()
 	}
 	outside := network.Outside()
@@ -54,7 +55,8 @@ func enter(outside bool, prepare []func(context.Context) error) (inside bool, st
 			}
 		}
 	}
-	if inside, status, err = network.Enter(); inside {
+	inside, status, err = network.Enter()
+	if inside {
 		// Other tests of the package use loopback, which is down in a new namespace.
 		_, err = network.New(ctx, network.Config{})
 	}

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// countTable counts what the rules let pass; it has a place behind theirs.
+// countTable counts the packets that the rules let pass. Its chain runs after theirs.
 const countTable = "twokcount"
 
 // Count begins to count, at zero, what each site sends to each other one.
@@ -36,8 +36,8 @@ func (n *Network) Count() error {
 
 func counter(from, to int) string { return fmt.Sprintf("from%dto%d", from, to) }
 
-// Crossed is how many bytes the site from has sent to the site to since Count: whole IP packets, those that were
-// dropped not among them. Unlike Bytes it has nothing of what the program itself exchanges with the sites.
+// Crossed returns how many bytes one site has sent to another since Count. It counts whole IP
+// packets, except dropped ones. Unlike Bytes it excludes the program's own traffic with the sites.
 func (n *Network) Crossed(from, to string) (uint64, error) {
 	i, j := slices.Index(n.cfg.Sites, from), slices.Index(n.cfg.Sites, to)
 	if i < 0 || j < 0 || i == j {

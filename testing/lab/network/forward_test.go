@@ -24,10 +24,10 @@ func TestLinksDelayAndLimit(t *testing.T) {
 				from, to string
 				least    time.Duration
 			}{{"a", "b", 20}, {"a", "arbiter", 23}, {"b", "arbiter", 43}} {
-				c, err := dial(t, n, way.from, at[way.to], patience)
+				c, err := dial(t, n, way.from, at[way.to], waitTimeout)
 				must(t, err)
 				began := time.Now()
-				must(t, talk(c, 10, patience))
+				must(t, talk(c, 10, waitTimeout))
 				took := time.Since(began)
 				t.Logf("%s to %s and back: %v", way.from, way.to, took)
 				if took < way.least*time.Millisecond {
@@ -37,7 +37,7 @@ func TestLinksDelayAndLimit(t *testing.T) {
 			}
 
 			must(t, n.Count())
-			c, err := dial(t, n, "a", at["b"], patience)
+			c, err := dial(t, n, "a", at["b"], waitTimeout)
 			must(t, err)
 			defer c.Close()
 			const size = 12_500_000 // a second's worth
@@ -58,7 +58,7 @@ func TestLinksDelayAndLimit(t *testing.T) {
 			}
 
 			must(t, n.Cut(network.Rule{From: "a", To: "b", Kind: network.All}))
-			if talk(c, 10, refusal) == nil {
+			if talk(c, 10, dropTimeout) == nil {
 				t.Error("a cut link carries packets")
 			}
 		})

@@ -58,7 +58,7 @@ func TestKilled(t *testing.T) {
 				if ws := cmd.ProcessState.Sys().(syscall.WaitStatus); err == nil || above < 2 && ws.ExitStatus() != 128+int(syscall.SIGKILL) {
 					t.Errorf("what was started ends with %v, want the status of a kill", err)
 				}
-			case <-time.After(patience):
+			case <-time.After(waitTimeout):
 				t.Fatal("what was started goes on")
 			}
 			lab.Until(t, "the end of the site's process", func() bool { return len(sleeps(t)) == 0 })

@@ -25,7 +25,7 @@ type Config struct {
 	Sites []string
 	// V6 gives the sites IPv6 addresses only.
 	V6 bool
-	// Links are the ways between the sites. Nil: they have no delay, no loss and no limit.
+	// Links describes the links between the sites. Nil means no delay, no loss and no rate limit.
 	Links Profile
 	// BBR makes the sites use that congestion control on such links. The default is cubic, as on most
 	// systems, which slows down with each lost packet.
@@ -42,7 +42,7 @@ type Network struct {
 
 	mu      sync.Mutex
 	rules   []Rule
-	dropped map[Rule]uint64 // packets, by rules of before
+	dropped map[Rule]uint64 // packets that earlier rule sets have dropped
 }
 
 // New makes the sites. The program must be inside (Enter).
@@ -157,7 +157,7 @@ func (n *Network) Host(site string) string {
 	return a.String()
 }
 
-// Place is where a laboratory's processes go.
+// Place describes this network to package lab, which starts processes in it.
 func (n *Network) Place() *lab.Place {
 	p := &lab.Place{Hosts: map[string]string{}, In: n.In}
 	for _, s := range n.cfg.Sites {

@@ -20,7 +20,8 @@ import (
 // helper makes the test binary a program that enters and then sleeps, for TestKilled.
 const helper = "TWOK_NETWORK_TEST_SLEEP"
 
-// wanted says that root's tests are to run, which make test does not need; proxy leaves out what needs namespaces, which are all of them.
+// wanted enables the tests that need root, which make test leaves out. proxy skips those that need
+// namespaces, which is all of them.
 var (
 	proxy  = os.Getenv("TWOK_HARNESS") == "proxy"
 	wanted = os.Getenv("TWOK_SAFETY") != "" && !proxy
@@ -106,7 +107,7 @@ func echo(t *testing.T, n *network.Network, site string) string {
 	return l.Addr().String()
 }
 
-const patience, refusal = lab.Patience, 700 * time.Millisecond
+const waitTimeout, dropTimeout = lab.Patience, 700 * time.Millisecond
 
 func dial(t *testing.T, n *network.Network, from, addr string, d time.Duration) (net.Conn, error) {
 	t.Helper()
@@ -133,7 +134,7 @@ func TestRules(t *testing.T) {
 			at := echo(t, n, "b")
 			open := func() net.Conn {
 				t.Helper()
-				c, err := dial(t, n, "a", at, patience)
+				c, err := dial(t, n, "a", at, waitTimeout)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -156,30 +157,30 @@ func TestRules(t *testing.T) {
 				network.Both("a", "b", network.All), {{From: "a", To: "b", Kind: network.All}}, {{From: "b", To: "a", Kind: network.All}},
 			} {
 				c := open()
-				want("before", talk(c, 10, patience), true)
+				want("before", talk(c, 10, waitTimeout), true)
 				cut(r...)
-				want(fmt.Sprint("through ", r), talk(c, 10, refusal), false)
-				_, err := dial(t, n, "a", at, refusal)
+				want(fmt.Sprint("through ", r), talk(c, 10, dropTimeout), false)
+				_, err := dial(t, n, "a", at, dropTimeout)
 				want(fmt.Sprint("a new one through ", r), err, false)
 				if err := n.Heal("b", "a"); err != nil {
 					t.Fatal(err)
 				}
-				want("healed", talk(open(), 10, patience), true)
+				want("healed", talk(open(), 10, waitTimeout), true)
 			}
 			c := open()
-			want("before", talk(c, 10, patience), true)
+			want("before", talk(c, 10, waitTimeout), true)
 			cut(network.Both("a", "b", network.NewConns)...)
-			want("an old connection", talk(c, 5000, patience), true)
-			_, err := dial(t, n, "a", at, refusal)
+			want("an old connection", talk(c, 5000, waitTimeout), true)
+			_, err := dial(t, n, "a", at, dropTimeout)
 			want("a new connection", err, false)
 			cut(network.Both("a", "b", network.Large)...)
-			want("small packets", talk(c, 100, patience), true)
-			want("large packets", talk(c, 5000, refusal), false)
+			want("small packets", talk(c, 100, waitTimeout), true)
+			want("large packets", talk(c, 5000, dropTimeout), false)
 			cut()
 			cut(network.Both("a", "b", network.Loss)...)
-			want("with loss, TCP gets through", talk(open(), 3000, patience), true)
+			want("with loss, TCP gets through", talk(open(), 3000, waitTimeout), true)
 			cut(network.Both("a", "arbiter", network.All)...)
-			want("another pair of sites", talk(open(), 10, patience), true)
+			want("another pair of sites", talk(open(), 10, waitTimeout), true)
 			if _, to, err := n.Bytes("b"); err != nil || to < 3000 {
 				t.Errorf("%d bytes to b: %v", to, err)
 			}
@@ -225,15 +226,15 @@ func TestCount(t *testing.T) {
 				return nil
 			}
 			const sent = 1 << 20
-			// At most a tenth more for headers, acknowledgements and what TCP sends twice; a busy machine that reads little by little has more of
-			// them, and tries until it once has not.
+			// Headers, acknowledgements and retransmissions add at most a tenth. A busy machine that reads
+			// in small pieces has more of them, so this retries until one attempt is within the bound.
 			var c net.Conn
 			var err error
-			for end := time.Now().Add(patience); time.Now().Before(end); {
+			for end := time.Now().Add(waitTimeout); time.Now().Before(end); {
 				if err := n.Count(); err != nil {
 					t.Fatal(err)
 				}
-				if c, err = dial(t, n, "a", at, patience); err != nil {
+				if c, err = dial(t, n, "a", at, waitTimeout); err != nil {
 					t.Fatal(err)
 				}
 				defer c.Close()
@@ -259,12 +260,12 @@ func TestCount(t *testing.T) {
 				}
 			}
 			check(between("an echo", "a", "arbiter", 0, 0))
-			own, err := net.DialTimeout("tcp", at, patience)
+			own, err := net.DialTimeout("tcp", at, waitTimeout)
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer own.Close()
-			if err := talk(own, 5000, patience); err != nil {
+			if err := talk(own, 5000, waitTimeout); err != nil {
 				t.Fatal(err)
 			}
 			if err := n.Set(network.Both("a", "b", network.All)...); err != nil {
@@ -273,7 +274,7 @@ func TestCount(t *testing.T) {
 			if err := n.Count(); err != nil {
 				t.Fatal(err)
 			}
-			if talk(c, 5000, refusal) == nil {
+			if talk(c, 5000, dropTimeout) == nil {
 				t.Error("a cut link carries")
 			}
 			check(between("what is dropped", "a", "b", 0, 0))
@@ -302,7 +303,7 @@ func TestLoss(t *testing.T) {
 	if _, err := c.Write([]byte{0}); err != nil {
 		t.Fatal(err)
 	}
-	l.SetReadDeadline(time.Now().Add(patience))
+	l.SetReadDeadline(time.Now().Add(waitTimeout))
 	if _, _, err := l.ReadFrom(make([]byte, 10)); err != nil {
 		t.Fatal(err)
 	}
@@ -319,7 +320,7 @@ func TestLoss(t *testing.T) {
 			continue
 		}
 		// The receiver's buffer holds 256: what was not lost is read before there are more.
-		for end := time.Now().Add(patience); got+lost <= i; {
+		for end := time.Now().Add(waitTimeout); got+lost <= i; {
 			l.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
 			if _, _, err := l.ReadFrom(make([]byte, 10)); err == nil {
 				got++

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Link is what the way from one site to another does to each packet. The zero value does nothing.
+// Link is what the path from one site to another does to each packet. The zero value does nothing.
 type Link struct {
 	Delay  time.Duration // one way
 	Jitter time.Duration // each packet is up to so much earlier or later, but none overtakes another

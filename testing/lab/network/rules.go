@@ -71,7 +71,7 @@ func (n *Network) Set(rules ...Rule) error {
 	return n.set(rules)
 }
 
-// set holds n.mu.
+// set replaces the rules. The caller holds n.mu.
 func (n *Network) set(rules []Rule) error {
 	var b strings.Builder
 	// The first line makes the second one possible where there was no table. nft applies a file as a whole.
@@ -98,7 +98,7 @@ func (n *Network) set(rules []Rule) error {
 	}
 	n.rules = slices.Clone(rules)
 	for _, r := range rules {
-		n.dropped[r] += 0 // it was in force
+		n.dropped[r] += 0 // creates the entry, so that a rule without drops is reported
 	}
 	return nil
 }
@@ -118,7 +118,8 @@ func (n *Network) Dropped() (map[Rule]uint64, error) {
 	return all, nil
 }
 
-// count is how many packets the rules of now have dropped, in their order. It holds n.mu.
+// count returns how many packets each current rule has dropped, in their order. The caller holds
+// n.mu.
 func (n *Network) count() ([]uint64, error) {
 	if len(n.rules) == 0 {
 		return nil, nil

@@ -19,34 +19,35 @@ import (
 var ErrNotAllowed = errors.New("namespaces are not allowed here; run as root on a Linux machine (in a container: privileged), " +
 	"or set TWOK_HARNESS=proxy for the subset that needs none")
 
-// stage says how far in this program is: nothing, "init" or "inside".
-const stage = "TWOK_SANDBOX"
+// stageVariable says how far Enter has got: it is unset, "init" or "inside".
+const stageVariable = "TWOK_SANDBOX"
 
-// Outside says whether Enter would run the program again: what needs the machine's own network is done before.
-func Outside() bool { return os.Getenv(stage) == "" && !entered }
+// Outside says whether Enter would re-execute the program. Whatever needs the machine's own network
+// must be done while this is true.
+func Outside() bool { return os.Getenv(stageVariable) == "" && !entered }
 
-// entered: this program came out of Enter inside.
+// entered is set once Enter has returned inside the namespaces.
 var entered bool
 
 // Enter runs the program again, with the same arguments, in namespaces of its own. There it
 // returns inside true, and the program goes on. Outside it returns when that program has
 // ended, with its exit status; the caller exits with it. An error is only returned outside.
 func Enter() (inside bool, status int, err error) {
-	switch os.Getenv(stage) {
+	switch os.Getenv(stageVariable) {
 	case "inside":
 		entered = true
-		return true, 0, os.Unsetenv(stage) // for programs of this kind that it starts
+		return true, 0, os.Unsetenv(stageVariable) // for programs of this kind that it starts
 	case "init":
 		status, err = beInit()
 		return false, status, err
 	}
-	if os.Geteuid() != 0 { // said before tools are unpacked that would be of no use
+	if os.Geteuid() != 0 { // fail before unpacking tools that would be of no use
 		return false, 1, ErrNotAllowed
 	}
 	if err := lab.OnPath(context.Background(), os.Stderr, "ip", "nft", "strace"); err != nil {
 		return false, 1, fmt.Errorf("the harness needs ip, nft and strace: %w; install iproute2, nftables and strace", err)
 	}
-	// The death signal comes when the thread that started the child ends, so it stays.
+	// Pdeathsig fires when the thread that started the child exits, so keep that thread.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	p, err := start("init", &syscall.SysProcAttr{
@@ -69,7 +70,7 @@ func start(next string, attr *syscall.SysProcAttr) (*os.Process, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := os.Setenv(stage, next); err != nil {
+	if err := os.Setenv(stageVariable, next); err != nil {
 		return nil, err
 	}
 	return os.StartProcess(exe, os.Args, &os.ProcAttr{
@@ -97,11 +98,11 @@ func exitStatus(ws syscall.WaitStatus) int {
 	return ws.ExitStatus()
 }
 
-// beInit is PID 1 of the new namespace: it makes /proc fit, starts the program and reaps
-// whatever ends. When it returns, and its process ends, the kernel ends all that is left.
+// beInit is PID 1 of the new namespace: it mounts /proc, starts the program and reaps every process
+// that exits. When it returns and its process exits, the kernel kills all that is left.
 func beInit() (int, error) {
 	if os.Getpid() != 1 {
-		return 1, fmt.Errorf("%s=init is for the harness itself; unset it", stage)
+		return 1, fmt.Errorf("%s=init is for the harness itself; unset it", stageVariable)
 	}
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return 1, fmt.Errorf("make the mounts private: %w: %w", ErrNotAllowed, err)

@@ -9,7 +9,7 @@
 // one that makes such changes durable: writes and copies of all kinds, truncation,
 // allocation, fsync and its kin, rename, link, unlink, mkdir, a change of owner or
 // mode, an open that may create or truncate, a shared writable mapping. With
-// Config.Reads it is also one that looks below the root. A write to the standard
+// Config.Reads it is also one that reads below the root. A write to the standard
 // output is listed too, as a reply: it shows what had been done before the program
 // said so. Linux on amd64 and arm64.
 //

@@ -15,7 +15,7 @@ import (
 const tracedEnv = "SYSTRACE"
 
 // Begin is called by the program, before it touches a file. From then on the kernel stops it at the
-// calls that Run looks for, and at no others: a Go program makes hundreds that have nothing to do with
+// calls that Run traces, and at no others: a Go program makes hundreds that have nothing to do with
 // files. Begin does nothing in a program that is not traced.
 func Begin() error {
 	if os.Getenv(tracedEnv) == "" {

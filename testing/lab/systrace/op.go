@@ -36,18 +36,18 @@ func (o Op) Key() string {
 	return fmt.Sprintf("%s #%d", s, o.Nth)
 }
 
-// Writes tells whether the op puts bytes into a file.
+// Writes says whether the op puts bytes into a file.
 func (o Op) Writes() bool {
 	return strings.Contains(o.Call, "write") || o.Call == "copy_file_range" || o.Call == "sendfile" || o.Call == "splice"
 }
 
-// Syncs tells whether the op makes something durable.
+// Syncs says whether the op makes something durable.
 func (o Op) Syncs() bool { return strings.Contains(o.Call, "sync") }
 
-// Renames tells whether the op is a rename or an exchange.
+// Renames says whether the op is a rename or an exchange.
 func (o Op) Renames() bool { return strings.HasPrefix(o.Call, "rename") }
 
-// Done tells whether the op was made and succeeded.
+// Done says whether the op was made and succeeded.
 func (o Op) Done() bool { return o.End > 0 && o.Err == 0 }
 
 // Action is what a Fault does.

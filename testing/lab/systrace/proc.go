@@ -37,8 +37,8 @@ func position(tid int, fd int32) int64 {
 	return n
 }
 
-// memory reads the program's memory, as far as it can be read.
-func memory(tid int, addr uint64, n int) []byte {
+// readMemory reads the program's readMemory, as far as it can be read.
+func readMemory(tid int, addr uint64, n int) []byte {
 	if n <= 0 {
 		return nil
 	}
@@ -52,12 +52,12 @@ func memory(tid int, addr uint64, n int) []byte {
 	return b[:got]
 }
 
-// text reads a string that ends with a zero, up to the end of its second page.
-func text(tid int, addr uint64) string {
+// readString reads a string that ends with a zero, up to the end of its second page.
+func readString(tid int, addr uint64) string {
 	const page = 4096
-	b := memory(tid, addr, int(page-addr%page))
+	b := readMemory(tid, addr, int(page-addr%page))
 	if bytes.IndexByte(b, 0) < 0 {
-		b = append(b, memory(tid, addr+uint64(len(b)), page)...)
+		b = append(b, readMemory(tid, addr+uint64(len(b)), page)...)
 	}
 	s, _, _ := bytes.Cut(b, []byte{0})
 	return string(s)

@@ -4,7 +4,7 @@ package systrace
 
 import "golang.org/x/sys/unix"
 
-// call tells where in the arguments of a system call its files are. An index is
+// call says where in the arguments of a system call its files are. An index is
 // -1 where there is none.
 type call struct {
 	name   string
@@ -111,15 +111,16 @@ func init() {
 	}
 }
 
-// lookOpen is an open that creates nothing.
-var lookOpen = onPath("open", 0, 1).reads()
+// readOpen is an open that creates nothing.
+var readOpen = onPath("open", 0, 1).reads()
 
 // find returns the call, nil if it is of no interest.
 func find(nr uint64, args [6]uint64, reads bool) *call {
 	c, ok := calls[nr]
 	if ok && c.when != nil && !c.when(args) {
-		if ok = nr == unix.SYS_OPENAT; ok {
-			c = lookOpen
+		ok = nr == unix.SYS_OPENAT
+		if ok {
+			c = readOpen
 		}
 	}
 	if !ok || c.read && !reads {

@@ -35,7 +35,7 @@ type Result struct {
 	Output string // standard output and error
 }
 
-// Killed tells whether the program was ended by SIGKILL.
+// Killed says whether the program was ended by SIGKILL.
 func (r Result) Killed() bool { return r.State.Signaled() && r.State.Signal() == syscall.SIGKILL }
 
 // Run runs the program under f, or undisturbed if f is nil, until it has ended. It
@@ -281,7 +281,7 @@ func (t *tracer) enter(tid int, in callInfo) error {
 		return nil
 	}
 	if c.data >= 0 {
-		op.Data = memory(tid, in.args[c.data], int(min(op.Len, 1<<20)))
+		op.Data = readMemory(tid, in.args[c.data], int(min(op.Len, 1<<20)))
 	}
 	t.count[op.Call+" "+op.Path+">"+op.To]++
 	op.Nth = t.count[op.Call+" "+op.Path+">"+op.To]
@@ -363,7 +363,7 @@ func (t *tracer) rel(path string) string {
 
 // name resolves a path argument.
 func (t *tracer) name(tid int, args [6]uint64, dirfd, path int) string {
-	p := text(tid, args[path])
+	p := readString(tid, args[path])
 	if filepath.IsAbs(p) {
 		return filepath.Clean(p)
 	}

@@ -40,7 +40,7 @@ func start() (status int, err error) {
 	fs.BoolVar(&table, "table", false, "print the tables of all runs and play nothing")
 	fs.BoolVar(&list, "list", false, "list experiments and cases and play nothing")
 	if err := fs.Parse(os.Args[1:]); err != nil {
-		return 2, nil // it was said
+		return 2, nil // the flag set has printed the error
 	}
 	if fs.NArg() > 0 {
 		return 2, fmt.Errorf("%q is no flag", fs.Arg(0))
@@ -59,7 +59,8 @@ func start() (status int, err error) {
 		return 0, tables(es, cfg.Out)
 	}
 	cfg.Cases, cfg.Log = split(cases), os.Stderr
-	if cfg.Versions = split(versions); !subset(cfg.Versions, lab.Minors) {
+	cfg.Versions = split(versions)
+	if !subset(cfg.Versions, lab.Minors) {
 		return 2, fmt.Errorf("--versions %q: choose of %s", versions, strings.Join(lab.Minors, ", "))
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -92,7 +93,8 @@ func start() (status int, err error) {
 
 func split(list string) (out []string) {
 	for s := range strings.SplitSeq(list, ",") {
-		if s = strings.TrimSpace(s); s != "" {
+		s = strings.TrimSpace(s)
+		if s != "" {
 			out = append(out, s)
 		}
 	}

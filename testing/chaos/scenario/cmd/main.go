@@ -79,7 +79,7 @@ func start() (status int, err error) {
 	fs.BoolVar(&f.gate, "gate", false, "play the twenty scenarios that every commit has to pass, with a fixed seed unless --seed is given")
 	fs.StringVar(&f.replay, "replay", "", "make the checks of a scenario's `directory` again and play nothing")
 	if err := fs.Parse(os.Args[1:]); err != nil {
-		return 2, nil // it was said
+		return 2, nil // the flag set has printed the error
 	}
 	if fs.NArg() > 0 {
 		return 2, fmt.Errorf("%q is no flag", fs.Arg(0))
@@ -172,13 +172,15 @@ func play(ctx context.Context, f flags, cells []scenario.Cell) (status int, err 
 	run := &report.Run{Command: os.Args, Flags: f.again(), Select: f.sel, Seed: f.seed, Started: time.Now()}
 	sum := func() error {
 		run.Seconds = time.Since(run.Started).Seconds()
-		if run.Sum(); f.totals == "" {
+		run.Sum()
+		if f.totals == "" {
 			return nil
 		}
 		return run.SaveTotals(f.totals)
 	}
 	if f.soak > 0 {
-		f.rounds, run.Of = 1<<30, len(cells)
+		f.rounds = 1 << 30
+		run.Of = len(cells)
 		cells = scenario.Shuffle(cells, rand.New(rand.NewPCG(f.seed, 0)))
 		fmt.Printf("%d cells in random order for %s, seed %d, in %s\n", len(cells), f.soak, f.seed, dir)
 	} else {
@@ -199,19 +201,21 @@ func play(ctx context.Context, f flags, cells []scenario.Cell) (status int, err 
 			}
 		}
 		for _, c := range cells {
-			if over = ctx.Err() != nil || f.soak > 0 && time.Since(run.Started) > f.soak; over {
+			over = ctx.Err() != nil || f.soak > 0 && time.Since(run.Started) > f.soak
+			if over {
 				break
 			}
 			if f.soak > 0 {
 				run.Planned = append(run.Planned, roundName(c, round))
 			}
 			r := scenario.Play(ctx, c, cfg)
-			if r.Name = roundName(c, round); ctx.Err() != nil && !r.Violated() {
+			r.Name = roundName(c, round)
+			if ctx.Err() != nil && !r.Violated() {
 				break // it was interrupted, and counts as not run
 			}
 			run.Results = append(run.Results, r)
 			fmt.Println(r.Line())
-			// Totals that cannot be kept end it: a soak is for them.
+			// Stop if the totals cannot be saved, because they are the purpose of a soak.
 			if err = sum(); err != nil || f.untilRed && r.Red() {
 				over = true
 				break

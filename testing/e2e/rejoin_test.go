@@ -31,9 +31,9 @@ func (p *pair) bulk(site string, n int64) *lab.Writer {
 	return w
 }
 
-// TestReturnBySnapshot: the survivor is too far ahead for its log to reach the
+// TestRejoinBySnapshot: the survivor is too far ahead for its log to reach the
 // loser, and nobody writes any more when the link is healed.
-func TestReturnBySnapshot(t *testing.T) {
+func TestRejoinBySnapshot(t *testing.T) {
 	long(t)
 	on(t, "3.6", func(t *testing.T, minor string) {
 		p := start(t, minor, func(c *lab.Config) { c.EtcdFlags = []string{"--snapshot-count", "500"} })
@@ -58,15 +58,15 @@ func TestReturnBySnapshot(t *testing.T) {
 
 var ownKey = regexp.MustCompile(`/(lab[0-9]+|bulk)/[0-9]+/[0-9]+`)
 
-// TestReturnWithDivergentTail: the old leader took writes that nobody acknowledged. They are in
-// its log where the survivor's log has others, and it returns with that log.
-func TestReturnWithDivergentTail(t *testing.T) {
+// TestRejoinWithDivergentTail: the old leader took writes that nobody acknowledged. They are in
+// its log where the survivor's log has others, and it rejoins with that log.
+func TestRejoinWithDivergentTail(t *testing.T) {
 	long(t)
 	on(t, "3.7", divergentTail)
 }
 
 func divergentTail(t *testing.T, minor string) {
-	p := start(t, minor, calm) // the old leader takes writes for some seconds before it notices that it is alone
+	p := start(t, minor, slowElections) // the old leader takes writes for some seconds before it notices that it is alone
 	leader := p.LeaderSite()
 	loser, survivor := p.Site(leader), p.Site(lab.Other(leader))
 	loser.KillAgent() // etcd goes on, and cannot claim
@@ -75,7 +75,7 @@ func divergentTail(t *testing.T, minor string) {
 	})
 	p.Must(err)
 	defer bulk.Stop()
-	p.Answered("a write at the leader", bulk.NextAck())
+	p.WaitForAck("a write at the leader", bulk.NextAck())
 	p.CutLink()
 	p.Written("a write by the survivor")
 	bulk.Stop()
@@ -165,9 +165,9 @@ func (s switchable) breakIt() {
 
 func (s switchable) repair() { s.point(s.real) }
 
-// TestReturnOfCrashLoopingLoser: the loser's etcd program fails at each start. Its agent
-// prepares the return all the same, and completes it when etcd runs again.
-func TestReturnOfCrashLoopingLoser(t *testing.T) {
+// TestRejoinOfCrashLoopingLoser: the loser's etcd program fails at each start. Its agent
+// prepares the rejoin all the same, and completes it when etcd runs again.
+func TestRejoinOfCrashLoopingLoser(t *testing.T) {
 	long(t)
 	p := prepare(t, "3.5")
 	sw := map[string]switchable{"a": p.switchable("a", "3.5"), "b": p.switchable("b", "3.5")}
@@ -205,7 +205,7 @@ func TestReturnOfCrashLoopingLoser(t *testing.T) {
 }
 
 // The ways to damage a WAL: a byte of an entry, which breaks its checksum, and a byte
-// that fills up a frame, which etcd does not look at and no rewrite reproduces.
+// that fills up a frame, which etcd does not check and no rewrite reproduces.
 const (
 	inData     = "data"
 	inPadding  = "padding"
@@ -256,10 +256,10 @@ func (p *pair) damage(site, where string) {
 	p.Must(os.WriteFile(name, b, 0o600))
 }
 
-// TestReturnWithDamagedWAL: the loser's log cannot be kept: damaged, so that its etcd dies at each
-// start, or of a form that cannot be copied. It returns from an empty log, its directory is set
+// TestRejoinWithDamagedWAL: the loser's log cannot be kept: damaged, so that its etcd dies at each
+// start, or of a form that cannot be copied. It rejoins from an empty log, its directory is set
 // aside, whole.
-func TestReturnWithDamagedWAL(t *testing.T) {
+func TestRejoinWithDamagedWAL(t *testing.T) {
 	long(t)
 	for _, where := range []string{inData, inPadding, inMetadata} {
 		t.Run(where, func(t *testing.T) {

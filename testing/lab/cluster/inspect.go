@@ -15,9 +15,10 @@ import (
 	"twok/testing/lab/network"
 )
 
-// Idle is an error if a cut was made and stopped nothing: between the same two sites, of the same kind, in either direction. Without
-// namespaces nobody counts, and it is nil.
-func (c *Cluster) Idle() error {
+// CheckCutsDropped returns an error if a cut has dropped no packet. Both directions of one kind
+// between the same two sites count as one cut. Without namespaces there are no counters, and it
+// returns nil.
+func (c *Cluster) CheckCutsDropped() error {
 	if c.net == nil {
 		return nil
 	}
@@ -25,10 +26,10 @@ func (c *Cluster) Idle() error {
 	if err != nil {
 		return err
 	}
-	return idle(dropped)
+	return checkDropped(dropped)
 }
 
-func idle(dropped map[network.Rule]uint64) error {
+func checkDropped(dropped map[network.Rule]uint64) error {
 	sum := map[network.Rule]uint64{}
 	for r, n := range dropped {
 		if r.From > r.To {
@@ -56,12 +57,13 @@ func (c *Cluster) Claims() ([]history.Claim, error) {
 	return f.Claims, err
 }
 
-// Replaced are the sites whose agent put a copy with another owner in the place of the WAL, as the traces show so far.
+// Replaced returns the sites whose agent has replaced the WAL by a copy with a new member ID, as
+// the traces show so far.
 func (c *Cluster) Replaced() (map[string]bool, error) {
 	var f history.Final
 	err := c.pair().traces(&f)
 	sites := map[string]bool{}
-	for _, r := range f.Returns {
+	for _, r := range f.Rejoins {
 		if r.Kept {
 			sites[r.Site] = true
 		}
@@ -76,8 +78,9 @@ func (c *Cluster) Phases() (map[string][]history.Phase, error) {
 	return f.Phases, err
 }
 
-// Serves is an error if a member's client port does not show the certificate that is in its file now.
-func (c *Cluster) Serves(ctx context.Context, site string) error {
+// CheckCertificate returns an error unless a member's client port presents the certificate that is
+// in its file now.
+func (c *Cluster) CheckCertificate(ctx context.Context, site string) error {
 	file, err := os.ReadFile(c.tls.Cert)
 	if err != nil {
 		return err
@@ -93,7 +96,7 @@ func (c *Cluster) Serves(ctx context.Context, site string) error {
 	}
 	conn, err := (&tls.Dialer{Config: cfg}).DialContext(ctx, "tcp", u.Host)
 	if err != nil {
-		return fmt.Errorf("look at the certificate of %s: %w", site, err)
+		return fmt.Errorf("fetch the certificate of %s: %w", site, err)
 	}
 	defer conn.Close()
 	have := conn.(*tls.Conn).ConnectionState().PeerCertificates[0]
@@ -103,8 +106,9 @@ func (c *Cluster) Serves(ctx context.Context, site string) error {
 	return nil
 }
 
-// Running is an error if one of the sites has no etcd, or no agent: what is sent to it then meets nobody.
-func (c *Cluster) Running(sites ...string) error {
+// CheckRunning returns an error if one of the sites has no etcd or no agent, because a signal would
+// then have no effect.
+func (c *Cluster) CheckRunning(sites ...string) error {
 	for _, name := range sites {
 		pid, err := c.Site(name).EtcdPID()
 		if err != nil {

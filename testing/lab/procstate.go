@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// ProcState is what a process looks like from outside.
+// ProcState is the state of a process as /proc shows it.
 type ProcState string
 
 // The states. Frozen is stopped by a signal.
@@ -18,8 +18,9 @@ const (
 	Running ProcState = "running"
 )
 
-// Seen is what runs at the site now. It may be asked for while the site is being changed.
-func Seen(s *Site) (etcd, agent ProcState, err error) {
+// ProcStates returns the states of the site's etcd and agent. It is safe to call while the site is
+// being changed.
+func ProcStates(s *Site) (etcd, agent ProcState, err error) {
 	etcd, agent = Down, Down
 	pids, err := s.Processes().Marked(s.Name)
 	for _, pid := range pids {

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// Printed is the one block of commands in a page of the manual that has this text.
-func Printed(t testing.TB, page, text string) string {
+// ManualCommands returns the one block of commands in a page of the manual that contains text.
+func ManualCommands(t testing.TB, page, text string) string {
 	t.Helper()
 	root, err := Root()
 	if err != nil {

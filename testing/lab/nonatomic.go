@@ -8,27 +8,27 @@ import (
 	"time"
 )
 
-// LooseStore is an HTTP store that answers every request rightly while there is one at a time. As
-// long as it is loose it takes two swaps that come together from the same version, as a server does
-// that checks first and writes later.
+// LooseStore is an HTTP store whose compare-and-swap is not atomic. It answers sequential requests
+// correctly. But until MakeAtomic is called it accepts two concurrent swaps from the same version,
+// like a server that checks first and writes later.
 type LooseStore struct {
-	mu     sync.Mutex
-	tight  bool
-	tag    int
-	values map[string]looseValue
-	alone  map[string]chan struct{} // swaps that wait for a second one, by key
+	mu      sync.Mutex
+	atomic  bool
+	tag     int
+	values  map[string]taggedValue
+	waiting map[string]chan struct{} // swaps that wait for a second one, by key
 }
 
-type looseValue struct {
+type taggedValue struct {
 	tag   string
 	value []byte
 }
 
-// Tighten makes it a good store from now on.
-func (s *LooseStore) Tighten() {
+// MakeAtomic makes the store correct from now on.
+func (s *LooseStore) MakeAtomic() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.tight = true
+	s.atomic = true
 }
 
 // Has says whether there is a value at the path.
@@ -54,41 +54,41 @@ func (s *LooseStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodGet:
 		w.Header().Set("ETag", v.tag)
 		w.Header().Set("Content-Length", strconv.Itoa(len(v.value)))
-		_, _ = w.Write(v.value) // the client's loss
+		_, _ = w.Write(v.value) // a failed write only affects the client
 	case there && r.Header.Get("If-Match") != v.tag, !there && r.Header.Get("If-None-Match") != "*":
 		w.WriteHeader(http.StatusPreconditionFailed)
 	default:
-		if !s.tight {
-			s.together(r.URL.Path)
+		if !s.atomic {
+			s.waitForSecondSwap(r.URL.Path)
 		}
 		if s.values == nil {
-			s.values = map[string]looseValue{}
+			s.values = map[string]taggedValue{}
 		}
 		s.tag++
-		s.values[r.URL.Path] = looseValue{strconv.Quote(strconv.Itoa(s.tag)), b}
+		s.values[r.URL.Path] = taggedValue{strconv.Quote(strconv.Itoa(s.tag)), b}
 		w.WriteHeader(http.StatusNoContent)
 	}
 }
 
-// together holds a swap until a second one has been checked, or for a second if it is the only one.
-func (s *LooseStore) together(path string) {
-	if first := s.alone[path]; first != nil {
+// waitForSecondSwap holds a swap until a second one has passed its check, or for at most a second.
+func (s *LooseStore) waitForSecondSwap(path string) {
+	if first := s.waiting[path]; first != nil {
 		close(first)
-		delete(s.alone, path)
+		delete(s.waiting, path)
 		return
 	}
 	second := make(chan struct{})
-	if s.alone == nil {
-		s.alone = map[string]chan struct{}{}
+	if s.waiting == nil {
+		s.waiting = map[string]chan struct{}{}
 	}
-	s.alone[path] = second
+	s.waiting[path] = second
 	s.mu.Unlock()
 	select {
 	case <-second:
 	case <-time.After(time.Second):
 	}
 	s.mu.Lock()
-	if s.alone[path] == second {
-		delete(s.alone, path)
+	if s.waiting[path] == second {
+		delete(s.waiting, path)
 	}
 }

@@ -23,17 +23,17 @@ const (
 	bigSpace  = 14 << 30 // free for two databases, their logs, one set-aside directory and what a snapshot takes on its way
 )
 
-// second are faults that take long or are seldom met; they are there by selection.
-func second() []Fault {
+// extended are faults that take long or are rare. They only run when selected.
+func extended() []Fault {
 	return []Fault{
 		{
-			Name: "mixed-versions", About: "site b has the minor version below: lost, it cannot return to the newer survivor and says so; upgraded, it returns", Claims: 1, Roles: []string{Pair},
+			Name: "mixed-versions", About: "site b has the minor version below: lost, it cannot rejoin the newer survivor and says so; upgraded, it rejoins", Claims: 1, Roles: []string{Pair},
 			Needs:   Needs{Minors: []string{"3.6", "3.7"}},
 			Prepare: func(o *cluster.Options) { o.MinorOf = map[string]string{"b": below(o.Minor)} },
 			Run:     mixed,
 		},
 		{
-			Name: "many", About: "1,000 watches and 10,000 leases through a failover and a return", Claims: 1, Roles: both,
+			Name: "many", About: "1,000 watches and 10,000 leases through a failover and a rejoin", Claims: 1, Roles: bothRoles,
 			Run: many,
 		},
 		{
@@ -48,7 +48,7 @@ func second() []Fault {
 			Run: walDir,
 		},
 		{
-			Name: "big", About: "a database of 1 GB: the target returns by log, and then with nothing, by a snapshot", Claims: 2, Roles: both, Slow: true,
+			Name: "big", About: "a database of 1 GB: the target rejoins with its log, and then with an empty disk, by a snapshot", Claims: 2, Roles: bothRoles, Slow: true,
 			Prepare: func(o *cluster.Options) {
 				// The log is purged as it grows, as a large database's is.
 				o.EtcdFlags = append(o.EtcdFlags, "--quota-backend-bytes", "8589934592", "--snapshot-count", "200")
@@ -63,7 +63,7 @@ func below(minor string) string { return lab.Minors[max(0, slices.Index(lab.Mino
 // mixed: whichever member led, the newer one survives.
 func mixed(ctx context.Context, s *Stage) error {
 	const newer, older = "a", "b"
-	if err := do(ctx, func(context.Context) error { return s.Kill(older) }, s.Resumes); err != nil {
+	if err := do(ctx, func(context.Context) error { return s.Kill(older) }, s.WaitForResume); err != nil {
 		return err
 	}
 	err := lab.Retry(ctx, "the cluster version rises", func(ctx context.Context) error {
@@ -81,7 +81,7 @@ func mixed(ctx context.Context, s *Stage) error {
 	if err != nil {
 		return err
 	}
-	if err := do(ctx, func(context.Context) error { return s.Up(older) }, func(ctx context.Context) error { return s.Reason(ctx, older, "version-too-old") }); err != nil {
+	if err := do(ctx, func(context.Context) error { return s.Up(older) }, func(ctx context.Context) error { return s.WaitForReason(ctx, older, "version-too-old") }); err != nil {
 		return err
 	}
 	s.Note("%s says version-too-old", older)
@@ -113,11 +113,12 @@ func mixed(ctx context.Context, s *Stage) error {
 	return s.Up(older)
 }
 
-// walDir: named, not armed, and in order once the log is where it belongs.
+// walDir checks that the agents name --wal-dir and stay unarmed, until the WAL is moved into the
+// data directory.
 func walDir(ctx context.Context, s *Stage) error {
 	refused := func(ctx context.Context) error {
 		for _, site := range lab.Sites {
-			if err := s.Reason(ctx, site, "preflight"); err != nil {
+			if err := s.WaitForReason(ctx, site, "preflight"); err != nil {
 				return err
 			}
 			h, err := s.Site(site).Health(ctx)
@@ -134,9 +135,9 @@ func walDir(ctx context.Context, s *Stage) error {
 		return err
 	}
 	s.Note("both say preflight, and name wal-dir")
-	err := do(ctx, func(ctx context.Context) error { return s.Writes(ctx, 50) }, now(s.CutLink), func(ctx context.Context) error {
-		return s.Silence(ctx, "cut apart, with --wal-dir", s.Between(2500*time.Millisecond, 4*time.Second))
-	}, now(s.HealLink), s.Resumes, refused)
+	err := do(ctx, func(ctx context.Context) error { return s.Writes(ctx, 50) }, asStep(s.CutLink), func(ctx context.Context) error {
+		return s.ExpectNoWrites(ctx, "cut apart, with --wal-dir", s.Between(2500*time.Millisecond, 4*time.Second))
+	}, asStep(s.HealLink), s.WaitForResume, refused)
 	if err != nil {
 		return err
 	}
@@ -154,18 +155,18 @@ func walDir(ctx context.Context, s *Stage) error {
 			return err
 		}
 	}
-	if err := s.Resumes(ctx); err != nil {
+	if err := s.WaitForResume(ctx); err != nil {
 		return err
 	}
-	if _, err := s.Whole(ctx); err != nil {
+	if _, err := s.WaitForWhole(ctx); err != nil {
 		return err
 	}
 	return failover(ctx, s)
 }
 
-// big notes how long each return took.
+// big notes how long each rejoin took.
 func big(ctx context.Context, s *Stage) error {
-	if err := cluster.Room(s.Options.Dir, bigSpace); err != nil {
+	if err := cluster.CheckFreeSpace(s.Options.Dir, bigSpace); err != nil {
 		return fmt.Errorf("%w; free some, or give --dir", err)
 	}
 	cl, err := s.Site(s.Leader).Client()
@@ -197,11 +198,11 @@ func big(ctx context.Context, s *Stage) error {
 		return nil
 	})
 	s.Note("1 GB is written")
-	if _, err := s.Whole(ctx); err != nil {
+	if _, err := s.WaitForWhole(ctx); err != nil {
 		return err
 	}
 	back := func(how string, prepare func() error) error {
-		if err := do(ctx, func(context.Context) error { return s.Kill(s.Target) }, s.Resumes, s.Confirmed, now(prepare)); err != nil {
+		if err := do(ctx, func(context.Context) error { return s.Kill(s.Target) }, s.WaitForResume, s.WaitForConfirmation, asStep(prepare)); err != nil {
 			return err
 		}
 		_, before, err := s.Bytes(s.Target)
@@ -212,8 +213,8 @@ func big(ctx context.Context, s *Stage) error {
 		if err := s.Up(s.Target); err != nil {
 			return err
 		}
-		if _, err := s.Whole(ctx); err != nil {
-			return fmt.Errorf("return %s: %w", how, err)
+		if _, err := s.WaitForWhole(ctx); err != nil {
+			return fmt.Errorf("rejoin %s: %w", how, err)
 		}
 		_, after, err := s.Bytes(s.Target)
 		if err != nil {
@@ -223,9 +224,9 @@ func big(ctx context.Context, s *Stage) error {
 		if err != nil {
 			return err
 		}
-		s.Note("returned %s in %.1f s, %d MB to %s, set aside: %d", how, time.Since(begun).Seconds(), (after-before)>>20, s.Target, len(aside))
+		s.Note("rejoined %s in %.1f s, %d MB to %s, set aside: %d", how, time.Since(begun).Seconds(), (after-before)>>20, s.Target, len(aside))
 		if sent := after - before; (sent > bigValues*bigValue) != (how == "with nothing") {
-			return fmt.Errorf("return %s: %d MB were sent", how, sent>>20)
+			return fmt.Errorf("rejoin %s: %d MB were sent", how, sent>>20)
 		}
 		return nil
 	}
