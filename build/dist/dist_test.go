@@ -138,7 +138,7 @@ func TestCompletionInShells(t *testing.T) {
 		`
 	has(t, "bash", sh(t, unpack+`keys 'bash --norc' '. share/bash-completion/completions/twok'`),
 		`"version": "`+release.Version)
-	// A zsh that is unpacked and not installed has to be told where its own parts are.
+	// A zsh that is unpacked and not installed must be configured with the paths of its own parts.
 	has(t, "zsh", sh(t, unpack+`keys 'zsh -f' 'module_path+=($Z/usr/lib/*/zsh/*(N)); zmodload zsh/zle
 		fpath+=($T/share/zsh/site-functions $Z/usr/share/zsh/functions/**/(N)); autoload compinit; compinit -u'`,
 		"Z="+filepath.Join(filepath.Dir(zsh), "root")), `"version": "`+release.Version)

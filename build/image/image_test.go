@@ -260,7 +260,7 @@ func TestContainerfile(t *testing.T) {
 		files []string
 		conf  v1.Config
 	}
-	look := func(file string) (c contents) {
+	inspect := func(file string) (c contents) {
 		one := images(t, file)[runtime.GOARCH]
 		conf, err := one.ConfigFile()
 		if err != nil {
@@ -277,7 +277,7 @@ func TestContainerfile(t *testing.T) {
 		}
 		return c
 	}
-	if a, b := look(own), look(theirs); !reflect.DeepEqual(a, b) {
+	if a, b := inspect(own), inspect(theirs); !reflect.DeepEqual(a, b) {
 		t.Errorf("ours:    %+v\nbuildah: %+v", a, b)
 	}
 }

@@ -20,8 +20,8 @@ import (
 	"golang.org/x/exp/apidiff"
 )
 
-// overtaken are the changes that a later release made. What that release has counts.
-var overtaken = map[string][]string{
+// superseded are the changes that a later release made. That release's API is the one that counts.
+var superseded = map[string][]string{
 	"8405b06": {"twok/arbiter: MaxReason: value changed from 128 to 88"},
 }
 
@@ -102,7 +102,7 @@ func TestGoAPI(t *testing.T) {
 		for _, file := range find(t, dir, "api", "*.txt") {
 			breaking, _ := changes(t, must(os.ReadFile(file))(t), imp)
 			for _, b := range breaking {
-				if !slices.Contains(overtaken[commit], b) {
+				if !slices.Contains(superseded[commit], b) {
 					t.Error(b)
 				}
 			}
@@ -115,7 +115,7 @@ func TestGoAPI(t *testing.T) {
 			t.Error(got)
 		}
 	})
-	t.Run("bites", func(t *testing.T) {
+	t.Run("detects changes", func(t *testing.T) {
 		for declaration, want := range map[string]string{
 			"func Gone()":               "Gone: removed",
 			"func NewID() int":          "NewID: changed",

@@ -38,8 +38,8 @@ type kubeAPI struct {
 
 const slicesPath = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
 
-// stockSlice is what apiservers keep in the Service themselves.
-const stockSlice = `{"metadata":{"name":"kubernetes",
+// defaultSlice is the EndpointSlice that apiservers maintain for the Service themselves.
+const defaultSlice = `{"metadata":{"name":"kubernetes",
 "labels":{"kubernetes.io/service-name":"kubernetes"}},
 "addressType":"IPv4","ports":[{"name":"https","port":6443,"protocol":"TCP"}],
 "endpoints":[{"addresses":["127.0.0.1"],"conditions":{"ready":true}}]}`
@@ -51,7 +51,7 @@ func startKubeAPI(t testing.TB) *kubeAPI {
 	s.StartTLS()
 	t.Cleanup(s.Close)
 	k.url = s.URL
-	k.put(slicesPath, []byte(stockSlice))
+	k.put(slicesPath, []byte(defaultSlice))
 	return k
 }
 
@@ -154,8 +154,8 @@ func (k *kubeAPI) serveStored(w http.ResponseWriter, r *http.Request) {
 	w.Write(object)
 }
 
-// tourEndpoints lets two publishers write every annotation: b is a witness with further zones, and
-// relieves a, whose server fails.
+// tourEndpoints makes two publishers write every annotation: b is a witness with further zones, and
+// adopts the zones of a, whose server fails.
 func tourEndpoints(t *testing.T, twok string, s surface, stored string) {
 	k := startKubeAPI(t)
 	t.Run("publishers", func(t *testing.T) {
@@ -173,7 +173,7 @@ func tourEndpoints(t *testing.T, twok string, s surface, stored string) {
 		s.addJSON(t, "slice", witness)
 		write(t, filepath.Join(stored, "endpoints", "slice.json"), witness)
 	})
-	k.put(slicesPath, []byte(stockSlice))
+	k.put(slicesPath, []byte(defaultSlice))
 	s.addJSON(t, "twok endpoints --remove",
 		printed(t, twok, nil, "endpoints", append(k.flags("a"), "--remove")...))
 }

@@ -160,7 +160,7 @@ func mayBeEmpty(fact string, released, now surface, structs []jsonStruct) bool {
 	})
 }
 
-func TestOutputsBite(t *testing.T) {
+func TestOutputsDetectRemovals(t *testing.T) {
 	released := surface{"metric twok_armed gauge": true}
 	released.addJSON(t, "x", []byte(`{"id":1,"note":"n","keys":[{"key":"k","size":1}]}`))
 	all := []jsonStruct{{"id": false, "note": true, "keys": false}, {"key": false, "size": false}}

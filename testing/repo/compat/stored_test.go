@@ -106,8 +106,8 @@ func TestStoredRecordsAndTokens(t *testing.T) {
 
 var loopback = regexp.MustCompile(`127\.0\.0\.1:\d+`)
 
-// An agent that finds a stored memory and a record that it has never seen writes the file again.
-func TestStoredMemory(t *testing.T) {
+// An agent that finds a stored state file and a record that it has never seen writes the file again.
+func TestStoredStateFile(t *testing.T) {
 	t.Parallel()
 	checkout(t)
 	other := arbiter.Record{ID: arbiter.NewID(), Nonce: arbiter.NewNonce(), ClusterID: 1, Generation: 1}
@@ -122,17 +122,17 @@ func TestStoredMemory(t *testing.T) {
 	}))
 	defer store.Close()
 	eachRelease(t, func(t *testing.T, _, dir string) {
-		for _, file := range find(t, dir, "stored", "*", memoryFile) {
+		for _, file := range find(t, dir, "stored", "*", stateFile) {
 			t.Run(filepath.Base(filepath.Dir(file)), func(t *testing.T) {
 				// The stored ports may be somebody else's by now.
 				stored := loopback.ReplaceAll(must(os.ReadFile(file))(t), []byte(store.Listener.Addr().String()))
 				data, nobody := t.TempDir(), "http://"+lab.FreeAddress(t)
-				write(t, filepath.Join(data, memoryFile), stored)
+				write(t, filepath.Join(data, stateFile), stored)
 				start(t, nil, lab.Twok(t), "agent", "--data-dir", data, "--arbiter", store.URL+"/pair",
 					"--client-url", nobody, "--peer-url", nobody)
 				var again []byte
 				lab.Eventually(t, "the agent notes the record", func(context.Context) (err error) {
-					if again, err = os.ReadFile(filepath.Join(data, memoryFile)); !bytes.Contains(again, []byte(other.ID)) {
+					if again, err = os.ReadFile(filepath.Join(data, stateFile)); !bytes.Contains(again, []byte(other.ID)) {
 						return fmt.Errorf("%v: %s", err, again)
 					}
 					return nil

@@ -91,7 +91,7 @@ func (p *tour) handOver() {
 		p.Fatalf("twok hand-over: %s", out)
 	}
 	p.seen.addJSON(p, "twok hand-over", out)
-	p.look("a")
+	p.inspect("a")
 	p.keep("handed-over", "a")
 }
 

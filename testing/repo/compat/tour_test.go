@@ -22,7 +22,7 @@ import (
 	"twok/testing/lab"
 )
 
-const memoryFile = "twok-memory.json"
+const stateFile = "twok-memory.json"
 
 // tour takes a pair through everything that has an output. It knows the program only from outside,
 // so that it runs with each release and with any layout of the source.
@@ -76,7 +76,7 @@ func startDemo(t *testing.T, twok string, s surface) func() {
 		s.addJSON(t, "twok demo", result.Bytes())
 		for line := range bytes.Lines(events.Bytes()) {
 			if line[0] != '{' {
-				continue // the first release tells how it builds etcd
+				continue // the first release prints how it builds etcd
 			}
 			var e map[string]json.RawMessage
 			check(t, json.Unmarshal(line, &e))
@@ -154,15 +154,15 @@ func (s surface) addRoutes(t testing.TB, command, base string) {
 	}
 }
 
-// look takes in what the agents of these sites, their files and the record show now.
-func (p *tour) look(sites ...string) {
+// inspect adds to the surface what the agents of these sites, their files and the record show now.
+func (p *tour) inspect(sites ...string) {
 	var agents []string
 	for _, name := range sites {
 		base := strings.TrimSuffix(p.Site(name).HealthURL, "/health")
 		agents = append(agents, strings.TrimPrefix(base, "http://"))
 		p.seen.addRoutes(p, "agent", base)
 		dir := p.Site(name).DataDir
-		p.seen.addJSON(p, memoryFile, must(os.ReadFile(filepath.Join(dir, memoryFile)))(p))
+		p.seen.addJSON(p, stateFile, must(os.ReadFile(filepath.Join(dir, stateFile)))(p))
 		for _, file := range must(filepath.Glob(filepath.Join(dir, "twok-postmortem", "*.json")))(p) {
 			p.seen.addJSON(p, "postmortem", must(os.ReadFile(file))(p))
 		}
@@ -173,7 +173,7 @@ func (p *tour) look(sites ...string) {
 		"--timeout", "1s")
 }
 
-// keep stores the record, and the token and the memory of a site.
+// keep stores the record, and the token and the state file of a site.
 func (p *tour) keep(moment, site string) {
 	_, record := request(p, "GET", p.Arbiter, "")
 	var token []byte
@@ -191,7 +191,7 @@ func (p *tour) keep(moment, site string) {
 		p.seen.addJSON(p, "/twok/agent/ID", kv.Value)
 	}
 	for name, data := range map[string][]byte{"record.json": record, "token.json": token,
-		memoryFile: must(os.ReadFile(filepath.Join(p.Site(site).DataDir, memoryFile)))(p)} {
+		stateFile: must(os.ReadFile(filepath.Join(p.Site(site).DataDir, stateFile)))(p)} {
 		write(p, filepath.Join(p.stored, moment, name), data)
 	}
 }
@@ -226,17 +226,17 @@ func (p *tour) atRest() {
 	p.run("arbiter init", "--client-url", p.Site("a").ClientURL)
 	p.run("arbiter probe", "--rounds", "2")
 	p.run("agent", append([]string{"--check"}, p.Site("a").AgentArgs()[2:]...)...)
-	p.look("a", "b")
+	p.inspect("a", "b")
 	p.keep("new", "a")
 }
 
 func (p *tour) failover() {
 	survivor, _ := aloneByCut(p.Pair)
-	p.look(survivor)
+	p.inspect(survivor)
 	p.keep("alone", survivor)
 	p.HealLink()
 	p.WaitForWhole()
-	p.look("a", "b")
+	p.inspect("a", "b")
 	p.keep("returned", survivor)
 }
 
@@ -249,7 +249,7 @@ func (p *tour) maintenance() {
 	p.run("resume")
 	p.WaitForWhole()
 	p.run("drain", "--endpoints", p.Site("a").ClientURL, "b")
-	p.look("a")
+	p.inspect("a")
 	p.keep("drained", "a")
 	p.run("undrain")
 }
@@ -257,7 +257,7 @@ func (p *tour) maintenance() {
 func (p *tour) forced() {
 	survivor, loser := aloneByCut(p.Pair)
 	p.put(survivor, "/shared", "/lost", "/lost")
-	p.look(survivor)
+	p.inspect(survivor)
 	p.Must(p.Site(survivor).Kill())
 	p.run("wal inspect", "--tail", "1000", p.Site(survivor).DataDir)
 	p.run("arbiter claim", "--accept-data-loss", "--yes", "--override-live-survivor", "--member", loser,
@@ -267,7 +267,7 @@ func (p *tour) forced() {
 	p.WaitForWhole()
 	p.run("lost-writes", "--endpoints", p.Site(loser).ClientURL,
 		"--data-dir", find(p, p.Site(survivor).DataDir, "member.set-aside-overridden-*")[0])
-	p.look("a", "b")
+	p.inspect("a", "b")
 	p.keep("forced", loser)
 }
 

@@ -34,7 +34,7 @@ func TestPagesNamedOutsideTheManual(t *testing.T) {
 		}
 	}
 	if n < 20 {
-		t.Errorf("only %d names were looked at", n)
+		t.Errorf("only %d names were checked", n)
 	}
 }
 

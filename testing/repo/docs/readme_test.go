@@ -61,6 +61,6 @@ func TestMakeTargets(t *testing.T) {
 		}
 	}
 	if n < 20 {
-		t.Errorf("only %d targets were looked for", n)
+		t.Errorf("only %d targets were checked", n)
 	}
 }

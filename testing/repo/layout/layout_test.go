@@ -117,7 +117,7 @@ func check(files []file) []string {
 				say(f, "imports %s; a store imports arbiter only", imp)
 			}
 			if f.dir == "testing/lab" && !f.test() && to != "arbiter" {
-				say(f, "imports %s; the tests inside that package could not use the laboratory", imp)
+				say(f, "imports %s; the tests inside that package could not use package lab", imp)
 			}
 		}
 	}
@@ -193,8 +193,8 @@ func TestLayout(t *testing.T) {
 	}
 }
 
-// TestLayoutBites: each rule is broken once.
-func TestLayoutBites(t *testing.T) {
+// Each rule is broken once, and the check detects it.
+func TestLayoutDetectsViolations(t *testing.T) {
 	ok := []file{
 		{dir: "arbiter", name: "doc.go", hasDoc: true},
 		{dir: "internal/pair/agent", name: "doc.go", hasDoc: true, imports: []string{"twok/internal/pair/failover", "go.uber.org/zap"}},

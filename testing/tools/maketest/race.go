@@ -49,7 +49,8 @@ func printRaces(dir string, out io.Writer) error {
 		if err != nil {
 			return err
 		}
-		if n++; n <= 5 { // many agents report the same race
+		n++
+		if n <= 5 { // many agents report the same race
 			fmt.Fprintf(out, "%s:\n%s", f.Name(), text[:min(len(text), 20_000)])
 		}
 	}

@@ -56,7 +56,7 @@ func joining() ([]walsurgery.PlanOption, error) {
 	return opts, nil
 }
 
-// promised tells whether err is a sentinel of walsurgery or an error of the
+// promised says whether err is a sentinel of walsurgery or an error of the
 // operating system.
 func promised(err error) bool {
 	for _, s := range []error{walsurgery.ErrNoWAL, walsurgery.ErrLocked, walsurgery.ErrCorrupt, walsurgery.ErrUnexpectedFormat,
