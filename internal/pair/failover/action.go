@@ -21,18 +21,18 @@ const (
 	Stop
 	// ReadData reads the data under the locks, with the term at Index. Answer: DataRead.
 	ReadData
-	// Append operates: removal of every member in Remove (P8). With ID set the WAL gets that member
+	// Append appends the removal of every member in Remove (P8). With ID set the WAL gets that member
 	// ID first and the append begins with its addition as a voter (P18). Answer: Appended.
 	Append
-	// Undo takes back what Append wrote for the claim Own, which nobody led by: the log ends at
+	// Undo truncates what Append wrote for the claim Own, under which nobody has led: the log ends at
 	// Own.End again (P21). Answer: Undone.
 	Undo
-	// Release gives the locks back and lets etcd start. Answer: Released.
+	// Release releases the locks and lets etcd start. Answer: Released.
 	Release
-	// Restart ends etcd and lets it start again, without locks: the wake. Answer: Restarted.
+	// Restart ends etcd and lets it start again, without taking the locks. Answer: Restarted.
 	Restart
 
-	// LookAtList reads the survivor's list. Answer: Listed.
+	// LookAtList reads the survivor's member list. Answer: Listed.
 	LookAtList
 	// RemoveLearner removes the learner ID from the survivor's list. Answer: MemberChanged.
 	RemoveLearner
@@ -42,27 +42,27 @@ const (
 	// set; else the directory is set aside whole, named after Why, and replaced by an
 	// empty prepared log. Answer: Rewritten.
 	Rewrite
-	// Compare nudges the survivor, waits until the learner has what it had and compares hashes.
-	// Answer: Compared.
+	// Compare writes a key through the survivor, waits until the learner has that revision, and
+	// compares the key spaces. Answer: Compared.
 	Compare
 	// Promote makes the learner ID a voter, at the survivor. Answer: MemberChanged.
 	Promote
 
-	// Sample writes an entry through this member, and takes an applied position behind it, with its
-	// entry's term (P10, P16), and this member's token. Answer: Sampled.
+	// Sample writes an entry through this member. It returns an applied position at or after that
+	// entry, with its term (P10, P16), and this member's token. Answer: Sampled.
 	Sample
 	// WriteToken writes the pair token of Generation for RecordID by P14. Answer: TokenWritten.
 	WriteToken
 	// DiscardOldWALs keeps at most one replaced WAL. Answer: OldWALsDiscarded.
 	DiscardOldWALs
 
-	// TakeLead has the other member hand the leadership to the own one, ID (P19). Answer:
+	// TakeLead transfers leadership from the other member to this one, ID (P19). Answer:
 	// MemberChanged.
 	TakeLead
-	// RemoveVoter removes the voter ID through the own member, which leads (P19). Answer:
+	// RemoveVoter removes the voter ID through the local member, which leads (P19). Answer:
 	// MemberChanged.
 	RemoveVoter
-	// UpdateURLs gives the own member, the voter ID, its present peer URLs in the member list (P28).
+	// UpdateURLs gives the local member, the voter ID, its present peer URLs in the member list (P28).
 	// Answer: MemberChanged.
 	UpdateURLs
 	numActions
@@ -93,7 +93,7 @@ func ActionKinds() []ActionKind {
 	return ks
 }
 
-// onArbiter says which of the two slots an action takes.
+// onArbiter says whether the action takes the arbiter's slot of InFlight, and not the site's.
 func (k ActionKind) onArbiter() bool { return k == ReadRecord || k == Swap }
 
 // Action is one thing to do. Only the fields that its kind names are set.
@@ -208,7 +208,7 @@ type Event struct {
 
 	Stamp    Stamp  // a fresh nonce and the clock
 	RecordID string // a fresh record ID, for Create
-	FreshID  uint64 // a member ID that never was, not zero (P18)
+	FreshID  uint64 // a member ID that was never used, not zero (P18)
 	Random   uint32 // a random number
 }
 

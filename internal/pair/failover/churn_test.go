@@ -8,7 +8,7 @@ import (
 
 // A return that fails for a lasting reason, a full disk say, is tried ever more rarely: each attempt adds and removes a learner at the
 // survivor, whose ID etcd keeps among the removed ones for ever. When there is room the member returns.
-func TestReturnThatFails(t *testing.T) {
+func TestRejoinThatFails(t *testing.T) {
 	s := representative(Lost)
 	adds, rewrites, left, full := 0, 0, uint64(0), true
 	run := func(ticks int) {
@@ -55,7 +55,7 @@ func TestReturnThatFails(t *testing.T) {
 }
 
 // How long a return that failed is not tried again: a quarter of MinRun, doubled each time, MaxRun at most.
-func TestReturnWaits(t *testing.T) {
+func TestRejoinWaits(t *testing.T) {
 	for _, c := range []struct {
 		min, most, want uint32
 		level, next     uint8

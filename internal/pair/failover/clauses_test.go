@@ -168,12 +168,12 @@ func clauses() (cs []clause) {
 	add("preflight: half of the peer's time", Leaderless, func(s *State) { pre(s); s.PeerLost = 4 }, tickOf(none))
 	add("preflight: one tick less of it", Leaderless, func(s *State) { pre(s); s.PeerLost = 3 }, tickOf(none))
 	add("preflight: etcd away", Leaderless, func(s *State) { pre(s); s.NoLeader = 9 }, tickOf(obsOf(EtcdAway)))
-	look := func(s *State) { s.ListAge = 3 }
+	pollDue := func(s *State) { s.ListAge = 3 }
 	peer := edited(none, func(o *Obs) { o.Peer = true })
-	add("look: the peer answers", Leaderless, look, tickOf(peer))
-	add("look: it is silent", Leaderless, look, tickOf(none))
+	add("look: the peer answers", Leaderless, pollDue, tickOf(peer))
+	add("look: it is silent", Leaderless, pollDue, tickOf(none))
 	add("look: a tick less", Leaderless, func(s *State) { s.ListAge = 1 }, tickOf(peer))
-	add("look: etcd away", Leaderless, look, tickOf(obsOf(EtcdAway)))
+	add("look: etcd away", Leaderless, pollDue, tickOf(obsOf(EtcdAway)))
 	tok := func(edit func(t *Token)) Event {
 		return tickOf(edited(none, func(o *Obs) { edit(&o.Token) }))
 	}
@@ -223,6 +223,6 @@ func clauses() (cs []clause) {
 	add("releasing: the data are forgotten", Releasing, func(s *State) { s.Data = baseData() }, Event{Kind: Released, Outcome: Done})
 
 	cs = append(cs, leaderClauses(rec, none, led, follows, lone, mine, theirs)...)
-	cs = append(cs, returnClauses(rec, list, none, mine, theirs)...)
+	cs = append(cs, rejoinClauses(rec, list, none, mine, theirs)...)
 	return append(cs, forceClauses(none, led, lone, list(nil), mine, theirs)...)
 }

@@ -35,16 +35,16 @@ type Data struct {
 	// there is no entry. It may lie before Snap.
 	First uint64
 	// TokenIndex is the index of the entry that wrote Token; zero if it is no longer
-	// in the log or was not looked for.
+	// in the log or was not searched for.
 	TokenIndex      uint64
 	Past            Past // what the log says of applied changes (P5)
-	NoSpace         bool // there is no room on the disk for a claim or a return
+	NoSpace         bool // there is no room on the disk for a claim or a rejoin
 	Corrupt         bool // the database holds another alarm than NOSPACE
-	OwnURLsUnknown  bool // the own peer URLs are not known
+	OwnURLsUnknown  bool // this member's peer URLs are not known
 	VoteMayNotCount bool // the other etcd may not count this member's vote; see votes.go
 }
 
-// reaches says whether the log shows everything that came after the index since.
+// reaches says whether the log still has every entry after the index since.
 func (d Data) reaches(since uint64) bool {
 	return d.Last.Index <= since || (d.First != 0 && d.First <= since+1)
 }
@@ -63,7 +63,7 @@ type Token struct {
 	Members    [2]uint64 // ascending
 	Term       uint64    // the Raft term of the list that it was written under
 	// EntryTerm is the term of the log entry that wrote it, zero when that entry
-	// is no longer in the log or was not looked for. P4 takes it with Data.TokenIndex only.
+	// is no longer in the log or was not searched for. P4 takes it with Data.TokenIndex only.
 	EntryTerm uint64
 }
 
@@ -92,8 +92,8 @@ type Tail struct {
 	Generation uint64 // the highest written
 }
 
-// Change is an applied change that made ID a voter or, with Gone, removed a member that
-// is not known to have been a learner.
+// Change is an applied membership change that made ID a voter. With Gone it removed ID, which is
+// not known to have been a learner.
 type Change struct {
 	Index, Term, ID uint64
 	Gone            bool
@@ -107,7 +107,7 @@ const maxPast = 8
 // leader together with a member that knows nothing of its removal.
 type Past struct {
 	Newest [maxPast]Change // newest first
-	More   uint64          // index of the newest that has no place there
+	More   uint64          // index of the newest change that did not fit into Newest; zero: all fit
 }
 
 // PlacedChange is a change with its place in the log.
@@ -120,17 +120,19 @@ type PlacedChange struct {
 type idState uint8
 
 const (
-	unheard idState = iota
-	learning
-	voting
-	left
+	idUnknown idState = iota
+	idLearner
+	idVoter
+	idRemoved
 )
 
-// foldPast takes the changes of the log up to the applied index, oldest first. One that etcd
-// rejected is in the log too, and changed nothing: an addition's ID is then neither in the applied
-// configuration nor among the removed; a promotion was of no learner (two promotions can be on
-// their way at once), a removal of nobody. One that was rejected and came again under the same ID
-// (see accept) is not told apart: who may have become a voter has.
+// foldPast sums up the membership changes of the log up to the applied index, oldest first.
+//
+// A change that etcd rejected is in the log too, and changed nothing. A rejected addition has an ID
+// that is neither in the applied configuration nor among the removed. A rejected promotion was not
+// of a learner (two promotions can be in flight at once), and a rejected removal was not of a
+// member. An addition that was rejected and came again under the same ID (see accept) cannot be
+// distinguished. So a member that may have become a voter counts as one.
 func foldPast(applied []ConfMember, removed []uint64, changes []PlacedChange) Past {
 	var p Past
 	is := map[uint64]idState{}
@@ -140,17 +142,17 @@ func foldPast(applied []ConfMember, removed []uint64, changes []PlacedChange) Pa
 		was := is[c.ID]
 		switch {
 		case c.Kind == ChangeUnknown:
-			c.ID = 0 // nobody's
+			c.ID = 0 // hadThirdVoter refuses this
 		case !known:
 			continue
-		case c.Kind == ChangeAddLearner && was != voting:
-			is[c.ID] = learning
+		case c.Kind == ChangeAddLearner && was != idVoter:
+			is[c.ID] = idLearner
 			continue
-		case c.Kind == ChangeAdd && was != voting, c.Kind == ChangePromote && was == learning:
-			is[c.ID] = voting
-		case c.Kind == ChangeRemove && was != left:
-			is[c.ID] = left
-			if was == learning {
+		case c.Kind == ChangeAdd && was != idVoter, c.Kind == ChangePromote && was == idLearner:
+			is[c.ID] = idVoter
+		case c.Kind == ChangeRemove && was != idRemoved:
+			is[c.ID] = idRemoved
+			if was == idLearner {
 				continue
 			}
 		default:
@@ -164,7 +166,7 @@ func foldPast(applied []ConfMember, removed []uint64, changes []PlacedChange) Pa
 }
 
 // hadThirdVoter says whether self had more than one other voter beside it at any time after the
-// index since, or the log does not tell. skip picks the removals that do not count. applied are
+// index since, or the log does not show. skip picks the removals that do not count. applied are
 // the voters after all changes. A voter whose addition is not among the changes was there from the
 // start.
 func (p Past) hadThirdVoter(self uint64, applied Voters, since uint64,
@@ -212,7 +214,7 @@ type Voters struct {
 	Learners uint8
 }
 
-// MaxRemove is how many other members one surgery can remove.
+// MaxRemove is how many other members one append can remove.
 const MaxRemove = 8
 
 // Confs sums up every end-of-log configuration: the applied one and each that
@@ -229,9 +231,9 @@ type Confs struct {
 	Learner   bool   // self is a learner in one of them
 	Only      bool   // the last one has no voter but self and members of this site; see foldSite
 
-	// Remove lists every other member of any of them, learners included, zeros at the end: what
-	// surgery removes (P8, F21). Overflow: there are more. The first FormerIDs of them have peer URLs
-	// of this site: they are what this member was called before (P12, P18).
+	// Remove lists the members that the append removes: every other member of any of them, learners
+	// included, with zeros at the end (P8, F21). Overflow says that there are more than fit. The first
+	// FormerIDs of them have peer URLs of this site, so they are former IDs of this member (P12, P18).
 	Remove    [MaxRemove]uint64
 	FormerIDs uint8
 	Overflow  bool
@@ -239,16 +241,16 @@ type Confs struct {
 
 // ConfMember is a member of a configuration.
 type ConfMember struct {
-	ID       uint64
-	Name     string
-	Learner  bool
-	PeerURLs []string
-	maybe    bool // perhaps etcd does not have it; see accept
-	vague    bool // perhaps it has other peer URLs
+	ID            uint64
+	Name          string
+	Learner       bool
+	PeerURLs      []string
+	uncertain     bool // etcd may have rejected its addition; see accept
+	urlsUncertain bool // etcd may have rejected the change to these peer URLs
 }
 
-// at says whether the member has one of these peer URLs.
-func (m *ConfMember) at(urls []string) bool {
+// hasPeerURL says whether the member has one of these peer URLs.
+func (m *ConfMember) hasPeerURL(urls []string) bool {
 	return slices.ContainsFunc(m.PeerURLs, func(u string) bool { return slices.Contains(urls, u) })
 }
 
@@ -274,7 +276,7 @@ type ConfChange struct {
 }
 
 // FoldConfs walks from the applied configuration over the entries that follow,
-// judging each as etcd does when it applies it: one that etcd rejects changes
+// validating each as etcd does when it applies it: one that etcd rejects changes
 // nothing (etcd: server/etcdserver/api/membership, ValidateConfigurationChange). Where
 // that depends on anything outside the data (--max-learners), each answer of Confs is the
 // one on the safe side.
@@ -282,8 +284,8 @@ func FoldConfs(self uint64, applied []ConfMember, removed []uint64, changes []Co
 	return foldSite(self, nil, applied, removed, changes)
 }
 
-// foldSite is FoldConfs with this member's own peer URLs, by which it knows what it was called
-// before: it fills in FormerIDs and Only.
+// foldSite is FoldConfs with this member's peer URLs, by which it recognizes its former IDs. It
+// also fills in FormerIDs and Only.
 func foldSite(self uint64, site []string, applied []ConfMember, removed []uint64,
 	changes []ConfChange) Confs {
 	members := map[uint64]ConfMember{}
@@ -299,7 +301,7 @@ func foldSite(self uint64, site []string, applied []ConfMember, removed []uint64
 	former := map[uint64]bool{}
 	see := func() Voters {
 		for _, m := range members {
-			former[m.ID] = former[m.ID] || (m.ID != self && m.at(site))
+			former[m.ID] = former[m.ID] || (m.ID != self && m.hasPeerURL(site))
 		}
 		return c.add(self, members, others)
 	}
@@ -319,7 +321,7 @@ func foldSite(self uint64, site []string, applied []ConfMember, removed []uint64
 	}
 	c.Only = true
 	for _, m := range members {
-		c.Only = c.Only && (m.ID == self || m.Learner || m.maybe || former[m.ID])
+		c.Only = c.Only && (m.ID == self || m.Learner || m.uncertain || former[m.ID])
 	}
 	var mine, rest []uint64
 	for _, id := range c.Remove {
@@ -336,12 +338,12 @@ func foldSite(self uint64, site []string, applied []ConfMember, removed []uint64
 
 // accept applies ch to members if etcd would or might, and says so. A data directory does not show
 // everything: --max-learners may refuse a second learner. Such a member, and each change that
-// depends on it, is marked as maybe. So members is a superset of etcd's members. An uncertain
+// depends on it, is marked uncertain. So members is a superset of etcd's members. An uncertain
 // member counts as a voter if it can be one. A refused addition can come again under the same ID,
 // which is a hash of the peer URLs and the second (etcd: membership, computeMemberID). gone holds
 // the removed IDs, with true if etcd certainly never accepts the ID again.
 func accept(members map[uint64]ConfMember, gone map[uint64]bool, ch ConfChange) bool {
-	sure, left := gone[ch.ID]
+	sure, wasRemoved := gone[ch.ID]
 	if sure {
 		return false
 	}
@@ -349,12 +351,13 @@ func accept(members map[uint64]ConfMember, gone map[uint64]bool, ch ConfChange) 
 	switch ch.Kind {
 	case ChangeAdd, ChangeAddLearner:
 		learner := ch.Kind == ChangeAddLearner
-		if urlTaken(members, ch) || (ok && !m.maybe) {
+		if urlTaken(members, ch) || (ok && !m.uncertain) {
 			return false
 		}
-		maybe := left || ok || urlMayBeTaken(members, ch.ID) || (learner && hasLearner(members))
+		uncertain := wasRemoved || ok || urlMayBeTaken(members, ch.ID) ||
+			(learner && hasLearner(members))
 		members[ch.ID] = ConfMember{ID: ch.ID, Learner: learner && (m.Learner || !ok),
-			PeerURLs: ch.PeerURLs, maybe: maybe}
+			PeerURLs: ch.PeerURLs, uncertain: uncertain}
 	case ChangePromote:
 		if !m.Learner { // a voter, or nobody
 			return false
@@ -366,12 +369,13 @@ func accept(members map[uint64]ConfMember, gone map[uint64]bool, ch ConfChange) 
 			return false
 		}
 		delete(members, ch.ID)
-		gone[ch.ID] = !m.maybe
+		gone[ch.ID] = !m.uncertain
 	case ChangeUpdate:
 		if !ok || urlTaken(members, ch) {
 			return false
 		}
-		m.PeerURLs, m.vague = ch.PeerURLs, urlMayBeTaken(members, ch.ID)
+		m.PeerURLs = ch.PeerURLs
+		m.urlsUncertain = urlMayBeTaken(members, ch.ID)
 		members[ch.ID] = m
 	}
 	return true
@@ -389,7 +393,7 @@ func hasLearner(members map[uint64]ConfMember) bool {
 // urlMayBeTaken says whether another member than id may have peer URLs that are not known here.
 func urlMayBeTaken(members map[uint64]ConfMember, id uint64) bool {
 	for _, m := range members {
-		if m.ID != id && (m.maybe || m.vague) {
+		if m.ID != id && (m.uncertain || m.urlsUncertain) {
 			return true
 		}
 	}
@@ -399,48 +403,53 @@ func urlMayBeTaken(members map[uint64]ConfMember, id uint64) bool {
 // urlTaken says whether another member certainly has one of the peer URLs of ch.
 func urlTaken(members map[uint64]ConfMember, ch ConfChange) bool {
 	for _, m := range members {
-		if m.ID != ch.ID && !m.maybe && !m.vague && m.at(ch.PeerURLs) {
+		if m.ID != ch.ID && !m.uncertain && !m.urlsUncertain && m.hasPeerURL(ch.PeerURLs) {
 			return true
 		}
 	}
 	return false
 }
 
-// add accounts one configuration.
+// add includes one configuration in the summary, and returns its voters. others collects the other
+// voters of all configurations.
 func (c *Confs) add(self uint64, members map[uint64]ConfMember, others map[uint64]bool) Voters {
 	var v Voters
-	in, n, sure := false, uint8(0), 0
+	selfVotes := false
+	otherVoters := uint8(0)
+	certainVoters := 0
 	for _, id := range slices.Sorted(maps.Keys(members)) {
 		m := members[id]
 		if m.ID != self {
-			c.remove(m.ID)
+			c.addToRemove(m.ID)
 		}
-		c.Learner = c.Learner || (m.ID == self && (m.Learner || m.maybe))
+		c.Learner = c.Learner || (m.ID == self && (m.Learner || m.uncertain))
 		v.add(m.ID, m.Learner)
 		if m.Learner {
 			continue
 		}
-		if !m.maybe {
-			sure++
+		if !m.uncertain {
+			certainVoters++
 		}
 		if m.ID == self {
-			in = !m.maybe
+			selfVotes = !m.uncertain
 			continue
 		}
-		n = countUp(n)
+		otherVoters = countUp(otherVoters)
 		if !others[m.ID] {
 			others[m.ID] = true
 			c.Others = countUp(c.Others)
 			c.Other = m.ID
 		}
 	}
-	c.Self, c.Last = c.Self && in, in
-	c.MaxOthers = max(c.MaxOthers, n)
-	c.AnyAlone = c.AnyAlone || sure < 2
+	c.Self = c.Self && selfVotes
+	c.Last = selfVotes
+	c.MaxOthers = max(c.MaxOthers, otherVoters)
+	c.AnyAlone = c.AnyAlone || certainVoters < 2
 	return v
 }
 
-func (c *Confs) remove(id uint64) {
+// addToRemove adds id to Remove, which stays sorted.
+func (c *Confs) addToRemove(id uint64) {
 	for i, have := range c.Remove {
 		if have == id {
 			return
@@ -454,6 +463,7 @@ func (c *Confs) remove(id uint64) {
 	c.Overflow = true
 }
 
+// countUp adds one, and saturates.
 func countUp(n uint8) uint8 {
 	if n == 255 {
 		return n

@@ -173,7 +173,7 @@ func TestFoldConfsMaxLearners(t *testing.T) {
 	}
 }
 
-// Surgery removes every other member wherever it shows up, in a fixed order, and
+// The append removes every other member wherever it shows up, in a fixed order, and
 // says when it cannot.
 func TestFoldConfsRemoveOrder(t *testing.T) {
 	var ms []ConfMember

@@ -6,35 +6,46 @@
 // There is no clock, no network, no file and no goroutine here; time comes as
 // ticks, randomness and nonces as fields of events. State, Event and Action are
 // comparable values, so that a state can be a map key: the same code runs in the
-// agent, in a simulation and in an exhaustive explorer.
+// agent, in a simulation and in an exhaustive explorer. The caller that observes, feeds the events
+// in and carries the actions out is called the shell. Rules such as P7 are those of
+// docs/design/protocol.md.
+//
+// # Where to read
+//
+// state.go has the State and action.go the actions and events. step.go dispatches each event: a
+// tick to the method step<Phase> of the current phase, and a reply to the method on<Event>. These
+// are in the files step_*.go, by subject. None of them blocks: a method emits an action, and the
+// reply to it continues the work in a later step.
 //
 // # What is decided here
 //
 //   - Eligible: whether a member may claim, from its own data and the record (P4, P5, P6, P11).
 //   - Claim, Confirm, NoteWhole, …: every change of the record (P2, P10, P14, P15, P17).
-//   - Refusals: what forbids each deed, as one table (rules.go).
+//   - Refusals: what forbids each operation, as one table (rules.go).
 //   - KeepLog: whether a loser may keep its log (P13).
-//   - Step: when to look, stop, claim, append, fence, and how to come back (P7, P12, P14, P16).
+//   - Step: when to poll, stop, claim, append, fence, and how to rejoin (P7, P12, P14, P16).
 //
 // # Contract with the shell
 //
 //   - Every Action gets exactly one reply event, of the kind its documentation
 //     names; a deadline that passes is a reply too (outcome Unknown). At most one
-//     arbiter action (ReadRecord, Swap) and one site action (all others) is out at a time.
+//     arbiter action (ReadRecord, Swap) and one site action (all others) is in flight at a time.
 //     A reply that is not expected is ignored.
-//   - Stop is answered after the locks are held (or not); they stay held until Release.
+//   - Stop is answered after the locks are held (or not); they stay held until Release. That
+//     time is the critical section.
 //   - Before a Swap whose Claim field is set the shell stores its Own beside
 //     the data, durably (P16); if that fails the swap is not sent.
 //   - Tick comes at a steady rate; Params count in ticks.
 //
 // # Invariants
 //
-//  1. Append is emitted only directly after this section's own Swap is known to
-//     be applied, on data read in this section (P7).
+//  1. Append is emitted only directly after the Swap of the same critical section is known to
+//     be applied, on data read in that critical section (P7).
 //  2. Swap with Claim set is emitted only while the locks are held, on a record
 //     read after they were taken, and only if Eligible says so; the exceptions are
-//     reasserted (P17), takenBack (P16), TakeOut (P19) and givenBack (P21), which append nothing.
-//  3. Between Stop and Release no other member's call is made, except to return (P12).
+//     reasserted (P17), takenBack (P16), TakeOut (P19) and givenBack (P21), which append
+//     nothing.
+//  3. Between Stop and Release no other member's call is made, except to rejoin (P12).
 //  4. No action that destroys or hides data (Rewrite) is emitted before
 //     the survivor has added the new member ID (P12).
 //  5. Time decides when, never whether (P20): no Reason is granted or lifted by a counter alone,

@@ -2,8 +2,9 @@ package failover
 
 import "twok/arbiter"
 
-// These stand in a history entry that a drain or a hand-over began, where a forced claim has its
-// operator. Every release keeps that text when it rewrites the record, and no rule reads it.
+// These mark a history entry that a drain or a hand-over began. They are in the field By, where a
+// forced claim has its operator. Every release keeps that text when it rewrites the record, and no
+// rule reads it.
 const (
 	byDrain    = "twok drain"
 	byHandOver = "twok hand-over"
@@ -28,7 +29,8 @@ func LastFailover(rec arbiter.Record) (last arbiter.HistoryEntry) {
 // asDrain marks the newest entry of the history as a drain, if the record's claim began that entry.
 func asDrain(rec arbiter.Record) arbiter.Record {
 	if e := &rec.History[rec.HistoryCount()-1]; e.First == rec.Generation {
-		if e.By = byDrain; rec.HandOver {
+		e.By = byDrain
+		if rec.HandOver {
 			e.By = byHandOver
 		}
 	}

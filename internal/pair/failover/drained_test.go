@@ -26,7 +26,7 @@ func TestHoldDownCountsEveryLossAndNoDrain(t *testing.T) {
 	}
 }
 
-// The history tells a drain from a failover, also after the drain has ended. The data of the
+// The history distinguishes a drain from a failover, also after the drain has ended. The data of the
 // drained member are called drained only if they hold nothing that the pair has given up.
 func TestDrainInHistory(t *testing.T) {
 	mine, theirs := baseData(), baseData()

@@ -2,7 +2,7 @@ package failover
 
 import "twok/arbiter"
 
-// Ground says which half of P4 allowed a claim.
+// Ground says which rule allowed a claim.
 type Ground uint8
 
 // The grounds.
@@ -17,8 +17,8 @@ const (
 // next generation (P4, P5, P6; P18). seen is the highest generation ever read here for
 // this record ID (P17). Anything missing or contradictory is a refusal (P11).
 func Eligible(rec arbiter.Record, d Data, seen uint64) (Ground, Reason) {
-	if forced(rec, d) {
-		if r := forceable(rec, d, seen); r != None {
+	if forceApplies(rec, d) {
+		if r := checkForced(rec, d, seen); r != None {
 			return NoGround, r
 		}
 		return ByForce, None
@@ -53,7 +53,8 @@ func Eligible(rec arbiter.Record, d Data, seen uint64) (Ground, Reason) {
 	named := rec.Survivor.ID == d.Member // not zero, as checkData has seen
 	byName := ClaimEnd
 	if named {
-		if byName = nameGround(rec, d); byName == None {
+		byName = nameGround(rec, d)
+		if byName == None {
 			return ByName, None
 		}
 	}
@@ -75,7 +76,7 @@ func checkRecord(rec arbiter.Record, d Data, seen uint64) Reason {
 		return RecordGarbage
 	}
 	view := View{Rec: rec, Obs: Obs{Cluster: d.Cluster}}
-	return facts{View: &view, Memory: &Memory{Seen: seen}}.refuse(ToClaim)
+	return facts{View: &view, Persistent: &Persistent{Seen: seen}}.refusal(ToClaim)
 }
 
 // contradictory says whether the parts of the data contradict each other.
@@ -84,7 +85,7 @@ func contradictory(d Data) bool {
 		d.Applied > d.Last.Index || d.Commit > d.Last.Index || d.Snap > d.Applied || d.Last.Term > d.Term
 }
 
-// checkData is P6: the data are readable, consistent, and not rolled back.
+// checkData checks that the data are readable, consistent, and not rolled back (P6).
 func checkData(rec arbiter.Record, d Data) Reason {
 	switch {
 	case d.Problem != None:
@@ -100,15 +101,15 @@ func checkData(rec arbiter.Record, d Data) Reason {
 	return None
 }
 
-// rolledBack is P10's test: the log ends below the confirmed index, or holds it
-// with another term. A compacted index proves nothing.
+// rolledBack says whether the log ends below the confirmed index, or holds it with another term
+// (P10). A compacted index proves nothing.
 func rolledBack(rec arbiter.Record, d Data) bool {
 	c := rec.Confirmed
 	return d.Last.Index < c.Index || (c.Index != 0 && d.TermAtIndex != 0 && d.TermAtIndex != c.Term)
 }
 
-// tokenOperations is the last sentence of P4: whatever happened to the token's
-// key, in the database and after it, speaks for this record and no later generation.
+// tokenOperations checks that every operation on the token's key, applied or in the log's tail, is
+// a write for this record and no later generation (P4).
 func tokenOperations(rec arbiter.Record, d Data) Reason {
 	t := d.Token
 	switch {
@@ -128,9 +129,11 @@ func tokenOperations(rec arbiter.Record, d Data) Reason {
 	return None
 }
 
-// tokenGround is P4 (a), with P5's condition on who the other voter is.
+// tokenGround checks that the applied token proves these data complete (P4 a), and that the member
+// it names has been the only other voter since (P5).
 func tokenGround(rec arbiter.Record, d Data) Reason {
-	t, skipNone := d.Token, func(Change) bool { return false }
+	t := d.Token
+	skipNone := func(Change) bool { return false }
 	switch {
 	case !t.Present:
 		return TokenMissing
@@ -153,7 +156,8 @@ func tokenGround(rec arbiter.Record, d Data) Reason {
 	return None
 }
 
-// nameGround is P4 (b), after the name itself was found to match.
+// nameGround checks that the member which the record names still has all that it had at its claim
+// (P4 b), and has had no third voter since (P5).
 func nameGround(rec arbiter.Record, d Data) Reason {
 	switch {
 	case rec.Fork.Index == 0: // a forced claim that was not carried out (P18), and is void by now
@@ -181,12 +185,13 @@ func nameGround(rec arbiter.Record, d Data) Reason {
 	return None
 }
 
+// holdsToken says whether the data hold a token of the record's generation, applied or not.
 func holdsToken(rec arbiter.Record, d Data) bool {
 	return (d.Token.Present && d.Token.Generation == rec.Generation) ||
 		(d.Tail.Writes && d.Tail.Generation == rec.Generation)
 }
 
-// KeepLog decides whether a loser may return with its log (P13). None: it may.
+// KeepLog decides whether a loser may rejoin with its log (P13). None: it may.
 // Otherwise the reason why it starts from an empty prepared log.
 func KeepLog(rec arbiter.Record, d Data) Reason {
 	switch {
@@ -212,11 +217,11 @@ func KeepLog(rec arbiter.Record, d Data) Reason {
 	// The history must cover (token, record], and every fork of it lie above what
 	// is committed here.
 	for g := d.Token.Generation + 1; g <= rec.Generation; {
-		h, ok := covering(rec, g)
+		h, ok := historyEntryFor(rec, g)
 		switch {
 		case !ok:
 			return TokenGeneration
-		case h.Forced: // the other history ends nowhere in particular (P18)
+		case h.Forced: // the histories may differ before its fork (P18)
 			return Overridden
 		case d.Committed() >= h.Fork.Index: // at zero too: a fork that is not known
 			return RolledBack
@@ -226,7 +231,8 @@ func KeepLog(rec arbiter.Record, d Data) Reason {
 	return None
 }
 
-func covering(rec arbiter.Record, g uint64) (arbiter.HistoryEntry, bool) {
+// historyEntryFor returns the entry of the record's history that covers the generation g.
+func historyEntryFor(rec arbiter.Record, g uint64) (arbiter.HistoryEntry, bool) {
 	for _, h := range rec.History {
 		if h.First != 0 && h.First <= g && g <= h.Last {
 			return h, true

@@ -160,7 +160,7 @@ func TestEligibleByToken(t *testing.T) {
 		}, 0, OwnRemoval},
 		{"P5 not understood", conf(ConfChange{}), 0, UnknownConfChange},
 		{"F22 rejected by etcd: URL taken", conf(ConfChange{Kind: ChangeAdd, ID: idC, PeerURLs: []string{url(idB)}}), 0, None},
-		{"P5 more members than one surgery removes", func(_ *arbiter.Record, d *Data) {
+		{"P5 more members than one append removes", func(_ *arbiter.Record, d *Data) {
 			ms := pairOf(idA, idB)
 			for i := range uint64(MaxRemove) {
 				ms = append(ms, ConfMember{ID: 100 + i, Learner: true})

@@ -2,9 +2,8 @@ package failover
 
 import "slices"
 
-// This file turns what a place shows into what the rules ask. The agent, the tests' world, the
-// simulation and the explorer all come through here, so that a fact that is derived from others
-// is the same for all of them.
+// This file turns raw observations into the facts that the rules use. The agent, the tests' world,
+// the simulation and the explorer all call it, so that a derived fact is the same for all of them.
 
 // Membership is what one data directory says of the cluster's members.
 type Membership struct {
@@ -36,10 +35,12 @@ func Survey(d Data, m Membership) Data {
 	return d
 }
 
-// Wrote takes in a write of the token's key. Two record IDs speak against each other.
+// Wrote adds a write of the token's key. Writes for two record IDs make the tail Bad.
 func (t *Tail) Wrote(recordID string, generation uint64) {
 	t.Bad = t.Bad || (t.RecordID != "" && t.RecordID != recordID)
-	t.Writes, t.RecordID, t.Generation = true, recordID, max(t.Generation, generation)
+	t.Writes = true
+	t.RecordID = recordID
+	t.Generation = max(t.Generation, generation)
 }
 
 // VotersOf sums up a member list.
@@ -85,16 +86,17 @@ func ListOf(ms []ConfMember, self uint64, site []string, former ...string) List 
 	l := List{OK: true, Voters: VotersOf(ms)}
 	for i := range ms {
 		m := &ms[i]
-		here := m.at(site)
+		here := m.hasPeerURL(site)
 		switch {
-		case m.Learner && !here && m.at(former):
+		case m.Learner && !here && m.hasPeerURL(former):
 			l.Leftover = m.ID
 		case m.ID == self && m.Learner:
 			l.Self = ListedLearner
 		case m.ID == self, self == 0 && !m.Learner && here:
 			l.Self = ListedVoter
 		case m.Learner && here:
-			l.Leftover, l.Unstarted = m.ID, m.Name == ""
+			l.Leftover = m.ID
+			l.Unstarted = m.Name == ""
 		case m.Learner:
 			l.Stranger = m.ID
 		}
@@ -102,40 +104,50 @@ func ListOf(ms []ConfMember, self uint64, site []string, former ...string) List 
 	return l
 }
 
-// Answers takes in what the own etcd says of itself at its client port.
+// Answers stores the status that the local etcd gave at its client port.
 func (o *Obs) Answers(member, cluster, leader uint64) {
 	if o.Member != member {
-		o.Voters, o.TokenRead = Voters{}, false
+		o.Voters = Voters{}
+		o.TokenRead = false
 	}
-	o.Member, o.Cluster, o.Leader = member, cluster, leader
+	o.Member = member
+	o.Cluster = cluster
+	o.Leader = leader
 	o.Etcd = EtcdNoLeader
 	if leader != 0 {
 		o.Etcd = EtcdLed
 	}
 }
 
-// Silent says that the own etcd does not answer at its client port.
+// Silent notes that the local etcd does not answer at its client port, and is in the state e.
 func (o *Obs) Silent(e EtcdState) {
-	o.Etcd, o.Leader, o.Learner, o.Alarm, o.Voters = e, 0, false, false, Voters{}
+	o.Etcd = e
+	o.Leader = 0
+	o.Learner = false
+	o.Alarm = false
+	o.Voters = Voters{}
 }
 
-// Lists takes in the member list that the own member has applied. It returns false if that list
-// lacks the member, as it does until the member has applied its own addition.
+// Lists stores the member list that the local member has applied. It returns false if that
+// list lacks the member, as it does until the member has applied its own addition.
 func (o *Obs) Lists(ms []ConfMember) bool {
-	o.Learner, o.Voters = false, Voters{}
+	o.Learner = false
+	o.Voters = Voters{}
 	i := slices.IndexFunc(ms, func(m ConfMember) bool { return m.ID == o.Member })
 	if i < 0 {
 		return false
 	}
-	o.Learner, o.Voters = ms[i].Learner, VotersOf(ms)
+	o.Learner = ms[i].Learner
+	o.Voters = VotersOf(ms)
 	return true
 }
 
-// Holds takes in the pair token that the own member has applied. Its entry is looked for under
-// the locks only.
+// Holds stores the pair token that the local member has applied. The term of its entry is
+// dropped, because that is read only under the locks.
 func (o *Obs) Holds(t Token) {
 	t.EntryTerm = 0
-	o.TokenRead, o.Token = true, t
+	o.TokenRead = true
+	o.Token = t
 }
 
 // Renamed is what is left of the observation when the WAL has got another member ID.

@@ -6,8 +6,8 @@ type Flapping struct {
 	// Downtime grows by each tick in which nothing can be written, and shrinks by each other tick. So
 	// it grows only while the pair is down for more than half of the time.
 	Downtime uint32
-	Outages  uint8 // that have begun since Downtime was zero
-	Down     bool  // at the last tick
+	Outages  uint8 // how many have begun since Downtime was zero, up to Params.Outages
+	Down     bool  // the last tick was part of an outage, so the next one begins none
 }
 
 // after returns the count after so many ticks with this observation. An agent whose own etcd was
@@ -33,7 +33,7 @@ func (f Flapping) after(o Obs, restarted bool, ticks uint32, p Params) Flapping 
 }
 
 // flaps says whether the outages count together. One or two do not, so that a single short
-// partition, with the election after it, is judged by claim-after alone.
+// partition, with the election after it, is subject to claim-after alone.
 func (s *State) flaps() bool { return s.P.Outages != 0 && s.Outages >= s.P.Outages }
 
 // flappedFor is the time that counts towards claim-after because the other member flaps.

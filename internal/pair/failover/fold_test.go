@@ -168,7 +168,7 @@ func TestFoldsCoverEtcd(t *testing.T) {
 			unlike++
 		}
 	}
-	t.Logf("%d sequences judged exactly, %d more strictly, %d with a third voter of the past", exact, unlike, crowds)
+	t.Logf("%d sequences evaluated exactly, %d more strictly, %d with a third voter of the past", exact, unlike, crowds)
 	if crowds == 0 || unlike == 0 || exact < unlike {
 		t.Error("the sequences do not show what they are there for")
 	}

@@ -8,7 +8,8 @@ import "twok/arbiter"
 // yet. by says who ordered it; over is what is overridden, for people.
 func Force(rec arbiter.Record, me arbiter.Member, by, over string, st Stamp) arbiter.Record {
 	next := claim(Undrain(rec, st), me, rec.Generation+1, over, st)
-	next.ClaimEnd, next.Fork = arbiter.Position{}, arbiter.Position{}
+	next.ClaimEnd = arbiter.Position{}
+	next.Fork = arbiter.Position{}
 	next.Forced = true
 	next = withHistory(rec, next)
 	for i := range next.History {
@@ -19,26 +20,27 @@ func Force(rec arbiter.Record, me arbiter.Member, by, over string, st Stamp) arb
 	return arbiter.Fit(next)
 }
 
-// pending says whether the record holds a forced claim that does not count as
-// carried out: the pair has not been whole since.
-func pending(rec arbiter.Record) bool {
+// forcePending says whether the record holds a forced claim, and the pair has not been whole since.
+func forcePending(rec arbiter.Record) bool {
 	return rec.Forced && rec.WholeGeneration != rec.Generation
 }
 
 // Ordered says whether the record holds a forced claim for this member that nobody has begun to
 // carry out.
 func Ordered(rec arbiter.Record, self uint64) bool {
-	return self != 0 && rec.Survivor.ID == self && pending(rec) && rec.Fork.Index == 0
+	return self != 0 && rec.Survivor.ID == self && forcePending(rec) && rec.Fork.Index == 0
 }
 
-// forced says whether this member is the one that the forced claim of the record names, and its
-// data do not hold that claim's append yet, or hold its entries without their commit: then a
-// removed member's own addition is not in force. (A member that is removed after it led is removed:
-// nobody ordered another claim.) One that confirmed has led by it (P10): if its data lack the
-// append now, they were rolled back, and nobody ordered that. A token of this generation, applied
-// or not, says that the pair was whole under the order: then it is void.
-func forced(rec arbiter.Record, d Data) bool {
-	return d.Member != 0 && rec.Survivor.ID == d.Member && pending(rec) &&
+// forceApplies says whether the record's forced claim names this member, and still needs its
+// append. That is so if the data do not hold the append. It is also so if they hold its entries
+// without their commit, because a removed member's own addition is not in force then.
+//
+// It does not apply to a member that was removed after it led, because nobody ordered another
+// claim. Nor does it apply once the member has confirmed, and so has led by it (P10): if the data
+// lack the append now, they were rolled back, and nobody ordered that. And a token of this
+// generation, applied or not, shows that the pair was whole under the order, which is then void.
+func forceApplies(rec arbiter.Record, d Data) bool {
+	return d.Member != 0 && rec.Survivor.ID == d.Member && forcePending(rec) &&
 		(rec.Fork.Index == 0 || rec.Confirmed.Index == 0 &&
 			(d.Last.Term < rec.Fork.Term || (!d.Confs.Self && d.Committed() < rec.Fork.Index))) &&
 		!holdsToken(rec, d)
@@ -47,9 +49,9 @@ func forced(rec arbiter.Record, d Data) bool {
 // maxForced is the highest generation whose forced term fits into 63 bits.
 const maxForced = 1<<31 - 1
 
-// forceable is what even an operator cannot override (P18): the data have to be readable
-// and this record's, and the member a voter by them, or one that was removed.
-func forceable(rec arbiter.Record, d Data, seen uint64) Reason {
+// checkForced checks what even an operator cannot override (P18). The data must be readable and
+// belong to this record, and must show the member as a voter, or as one that was removed.
+func checkForced(rec arbiter.Record, d Data, seen uint64) Reason {
 	t := d.Token
 	bound := t.Present && !t.Bad
 	switch {
@@ -75,9 +77,9 @@ func forceable(rec arbiter.Record, d Data, seen uint64) Reason {
 		return TokenTail
 	case d.Confs.Unknown:
 		return UnknownConfChange
-	case d.Confs.Overflow || d.renamed() && d.Confs.Remove[MaxRemove-1] != 0:
+	case d.Confs.Overflow || d.needsNewID() && d.Confs.Remove[MaxRemove-1] != 0:
 		return ThirdVoter
-	case d.renamed() && d.OwnURLsUnknown:
+	case d.needsNewID() && d.OwnURLsUnknown:
 		return URLsUnknown
 	case !d.Confs.Last && d.Confs.Only:
 		return DataInsane // the last voter has the peer URL that the new ID needs
@@ -85,19 +87,20 @@ func forceable(rec arbiter.Record, d Data, seen uint64) Reason {
 	return None
 }
 
-// renamed says whether a forced claim gives this member a new ID. It does if the log ends without
-// the member, because etcd takes no removed ID back. It also does if Raft may know the member as a
-// learner only: after the removal of all others nobody would have a vote, and etcd would not start.
-func (d Data) renamed() bool {
+// needsNewID says whether a forced claim gives this member a new ID. It does if the log ends
+// without the member, because etcd never accepts a removed ID again. It also does if Raft may know
+// the member only as a learner: after the removal of all others nobody would have a vote, and etcd
+// would not start.
+func (d Data) needsNewID() bool {
 	return !d.Confs.Last || (d.VoteMayNotCount || d.Confs.Learner) && !d.Confs.Only
 }
 
 // ForcedClaim is the claim by which the named member's agent carries out a forced one. Its term
 // lies above every term that a history of a lower generation can have, so that two of them never
-// share one. fresh is a member ID that never was, for a member that is renamed.
+// share one. fresh is a member ID that was never used, for a member that needs a new one.
 func ForcedClaim(rec arbiter.Record, d Data, fresh uint64, st Stamp) arbiter.Record {
 	me := arbiter.Member{ID: d.Member, Name: d.Name}
-	if d.renamed() {
+	if d.needsNewID() {
 		me.ID = fresh
 	}
 	next := claim(rec, me, rec.Generation+1, rec.Reason, st)
@@ -107,8 +110,8 @@ func ForcedClaim(rec arbiter.Record, d Data, fresh uint64, st Stamp) arbiter.Rec
 	return arbiter.Fit(withHistory(rec, next))
 }
 
-// Surgery is what the member with these data appends for its claim (P8). If the claim gives it a
-// new ID, the old one is removed before the new one is added.
+// Surgery returns the action that appends this claim's entries to the WAL (P8). If the claim
+// gives the member a new ID, the old one is removed before the new one is added.
 func Surgery(d Data, claim arbiter.Record) Action {
 	a := Action{Kind: Append, Term: claim.Fork.Term, Forced: claim.Forced, Remove: d.Confs.Remove,
 		FormerIDs: d.Confs.FormerIDs}

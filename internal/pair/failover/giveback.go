@@ -13,8 +13,8 @@ func (m *machine) giveBack() bool {
 	if s.P.GiveBack == 0 || s.Away < s.P.GiveBack || s.Obs.Runs || s.Obs.Unsupported ||
 		s.PreWait > 0 || s.RecStatus != Readable ||
 		rec.Confirmed.Index != 0 || rec.WholeGeneration != 0 ||
-		rec.Survivor.ID != m.claimer() || s.LastClaim.Mark == 0 || m.refuse(ToClaim) != None ||
-		!m.do(Action{Kind: Stop}) {
+		rec.Survivor.ID != m.claimer() || s.LastClaim.Mark == 0 || m.refusal(ToClaim) != None ||
+		!m.emit(Action{Kind: Stop}) {
 		return false
 	}
 	s.GivingBack = true
@@ -22,19 +22,23 @@ func (m *machine) giveBack() bool {
 	return true
 }
 
-// checkGiveBack decides whether the claim own, which the record shows, may be given back (P21):
-// this member certainly led nobody since. A leader's first entry is of a later term than the
-// append, and everything that a lone member acknowledges is in its log first. The database has to
-// be as it was: the append commits this member's own tail, which the other one may not have. And
-// the token has to be a ground for the next claim, because the record's naming this member no
-// longer is.
+// checkGiveBack decides whether the claim own, which the record shows, may be given back (P21).
+// Three things must hold.
+//
+// This member has certainly not led since. A leader's first entry is of a later term than the
+// append, and everything that a lone member acknowledges is in its log first.
+//
+// The database is unchanged, because the append commits this member's own tail, which the other
+// member may not have.
+//
+// The token allows the next claim, because the record's naming this member no longer will.
 func checkGiveBack(rec arbiter.Record, d Data, own Own) Reason {
 	switch {
 	case d.Problem != None:
 		return d.Problem
 	case contradictory(d):
 		return DataInsane
-	case rec.ID != own.RecordID || rec.WholeGeneration != 0 || !own.made(rec.ClaimNonce),
+	case rec.ID != own.RecordID || rec.WholeGeneration != 0 || !own.hasNonce(rec.ClaimNonce),
 		rec.Survivor.ID != d.Member, own.Mark == 0, rec.Confirmed.Index != 0:
 		return SwapLost
 	case d.Applied != own.Applied, d.Term > own.Fork.Term:
@@ -46,26 +50,26 @@ func checkGiveBack(rec arbiter.Record, d Data, own Own) Reason {
 	return cmp.Or(tokenOperations(next, d), tokenGround(next, d))
 }
 
-// undo takes the append back, and after it the claim: in between the claim has won and nothing is
-// appended, which is how each claim begins (P7).
+// undo has the append truncated, and onUndone then gives the claim back. In between, the claim is
+// in the record and nothing is appended, which is how each claim begins (P7).
 func (m *machine) undo() {
 	s := &m.s
-	why := cmp.Or(m.refuse(ToClaim), s.Obs.Store.Reason(), checkGiveBack(s.Rec, s.Data, s.LastClaim))
+	why := cmp.Or(m.refusal(ToClaim), s.Obs.Store.Reason(), checkGiveBack(s.Rec, s.Data, s.LastClaim))
 	if why != None {
-		m.giveUp(why)
+		m.abortSection(why)
 		return
 	}
-	m.do(Action{Kind: Undo, Own: s.LastClaim})
+	m.emit(Action{Kind: Undo, Own: s.LastClaim})
 	m.enter(Appending)
 }
 
-func (m *machine) undone() {
+func (m *machine) onUndone() {
 	s := &m.s
 	if m.e.Outcome != Done {
-		m.giveUp(AppendFailed)
+		m.abortSection(AppendFailed)
 		return
 	}
 	// If it cannot be sent now, all of this is done again after PreWait.
 	m.swap(ForGiveBack, givenBack(s.Rec, s.LastClaim, s.Data, m.e.Stamp))
-	m.giveUp(EtcdDown)
+	m.abortSection(EtcdDown)
 }

@@ -49,7 +49,7 @@ func TestSlowStart(t *testing.T) {
 
 // A claim is given back only by a member that certainly led nobody since, and only if the token is
 // a ground for another claim afterwards: each condition counts.
-func TestReturnable(t *testing.T) {
+func TestCheckGiveBack(t *testing.T) {
 	pair := [2]uint64{idA, idB}
 	end, fork := arbiter.Position{Index: 20, Term: 5}, arbiter.Position{Index: 21, Term: 6}
 	for _, c := range []struct {

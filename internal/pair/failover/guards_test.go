@@ -43,7 +43,7 @@ func TestRolledBackAlone(t *testing.T) {
 	}
 }
 
-// A pair whose record a copy may have claimed is judged only by an entry that it has committed.
+// A pair whose record a copy may have claimed is evaluated only on an entry that it has committed.
 func TestEntryAgainstACopy(t *testing.T) {
 	claimed := func(s *State) { s.Rec, s.Site = recordOf(idA, "copy"), Sample }
 	s := after(Leading, claimed, Event{Kind: Sampled, Outcome: Failed})

@@ -84,7 +84,7 @@ func TestFoldPastExact(t *testing.T) {
 	}
 }
 
-func TestCrowded(t *testing.T) {
+func TestHadThirdVoter(t *testing.T) {
 	gone := []uint64{idC, 0xd, 0x20}
 	add := func(id uint64) ConfChange { return ConfChange{Kind: ChangeAdd, ID: id} }
 	learner := func(id uint64) ConfChange { return ConfChange{Kind: ChangeAddLearner, ID: id} }

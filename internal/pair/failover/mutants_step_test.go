@@ -52,13 +52,13 @@ func TestRecordMore(t *testing.T) {
 	if why := KeepLog(rec, loser); why != None {
 		t.Errorf("a snapshot of all that is applied: %q", why)
 	}
-	if (Own{}).made("") {
+	if (Own{}).hasNonce("") {
 		t.Error("no claim was made, and yet the one without a nonce")
 	}
 	if Readable.Reason() != None || Unread.Reason() != RecordUnread || RecordStatus(99).Reason() != RecordUnread {
 		t.Error("a record's status and its reason")
 	}
-	begun := State{P: testParams, Memory: Memory{LastClaim: own}, Election: Election{Preflight: notRun},
+	begun := State{P: testParams, Persistent: Persistent{LastClaim: own}, Election: Election{Preflight: notRun},
 		Timers: Timers{LossAge: 200, RecAge: 20, ListAge: 3, NoteAge: 30}}
 	if s := New(testParams, own); s != begun {
 		t.Errorf("a new agent's state: %+v", s)

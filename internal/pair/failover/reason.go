@@ -5,7 +5,7 @@ package failover
 type Reason uint8
 
 // notRun stands in State.Preflight while no preflight has answered. It has the value of
-// RecordUnread, because a preflight without a record has judged nothing and is repeated as well.
+// RecordUnread, because a preflight without a record has checked nothing and is repeated as well.
 const notRun = RecordUnread
 
 // The reasons. Each has a remedy; reasonText is checked to be complete.
@@ -47,7 +47,7 @@ const (
 	DatabaseUnreadable
 	DataInsane   // the parts of the data directory contradict each other
 	RolledBack   // the data end before something that they once held
-	DiskFull     // not enough space to operate
+	DiskFull     // not enough space for an append or a rewrite
 	ClaimEnd     // named by the record, but the log ends before the claim's own log end
 	WholeUnknown // named by the record, but the data lack the token that the whole note promises
 
@@ -60,7 +60,7 @@ const (
 	LockFailed      // etcd could not be stopped, or the locks not be taken
 	AppendFailed    // the append to the WAL failed
 	RewriteFailed   // the WAL could not be rewritten or the directory not be set aside
-	HashDiffers     // the key spaces differ at one revision (F24)
+	HashDiffers     // the key spaces differ at the same revision (F24)
 	StateUnwritable // the claim could not be stored beside the data (P16)
 
 	// The other side and the operator.
@@ -93,7 +93,7 @@ const (
 	EtcdAuth        // etcd's authentication refuses the agent
 	Barred          // one of the agent's checks forbids it to touch etcd (P22)
 	Founded         // etcd founded a new cluster on this site's empty disk (P23)
-	HandedOver      // a member stopped by plan, and returns at its next start (P24)
+	HandedOver      // a member stopped by plan, and rejoins at its next start (P24)
 	StoppedOnLoss   // the loser's etcd is kept stopped, so that its clients leave (P25)
 	FoundedInUse    // a site of the pair has a cluster of its own that is not plainly new (P23)
 	SurvivorError   // the survivor answers, with an error; for people, no rule asks for it

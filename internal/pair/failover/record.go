@@ -70,12 +70,18 @@ func Rebound(rec arbiter.Record, generation uint64, me arbiter.Member, end arbit
 // back.
 func givenBack(rec arbiter.Record, own Own, d Data, st Stamp) arbiter.Record {
 	next := claim(rec, rec.Survivor, rec.Generation+1, "given back: etcd did not start", st)
-	next.ClaimEnd, next.Fork = arbiter.Position{}, arbiter.Position{}
-	next.WholeGeneration, next.WholeAt, next.WholeMembers = d.Token.Generation, st.Now, d.Token.Members
-	next.MarkGeneration, next.MarkIndex = d.Token.Generation, own.Mark
+	next.ClaimEnd = arbiter.Position{}
+	next.Fork = arbiter.Position{}
+	next.WholeGeneration = d.Token.Generation
+	next.WholeAt = st.Now
+	next.WholeMembers = d.Token.Members
+	next.MarkGeneration = d.Token.Generation
+	next.MarkIndex = own.Mark
 	return arbiter.Fit(withHistory(rec, next))
 }
 
+// claim is what all kinds of claim have in common: it names me at this generation, and drops the
+// notes of the generation that ends.
 func claim(rec arbiter.Record, me arbiter.Member, generation uint64, reason string,
 	st Stamp) arbiter.Record {
 	next := stamped(rec, st)
@@ -88,9 +94,13 @@ func claim(rec arbiter.Record, me arbiter.Member, generation uint64, reason stri
 	if !next.Drain { // a claim takes back a drain that nobody had begun
 		next = Undrain(next, st)
 	}
-	next.Confirmed, next.ConfirmedAt = arbiter.Position{}, 0
-	next.MarkGeneration, next.MarkIndex = 0, 0
-	next.WholeGeneration, next.WholeMembers, next.WholeAt = 0, [2]uint64{}, 0
+	next.Confirmed = arbiter.Position{}
+	next.ConfirmedAt = 0
+	next.MarkGeneration = 0
+	next.MarkIndex = 0
+	next.WholeGeneration = 0
+	next.WholeMembers = [2]uint64{}
+	next.WholeAt = 0
 	return next
 }
 
@@ -128,7 +138,8 @@ func withHistory(rec, next arbiter.Record) arbiter.Record {
 // Confirm notes that the survivor leads and has applied this index (P10).
 func Confirm(rec arbiter.Record, applied arbiter.Position, st Stamp) arbiter.Record {
 	next := stamped(rec, st)
-	next.Confirmed, next.ConfirmedAt = applied, st.Now
+	next.Confirmed = applied
+	next.ConfirmedAt = st.Now
 	return next
 }
 
@@ -136,20 +147,25 @@ func Confirm(rec arbiter.Record, applied arbiter.Position, st Stamp) arbiter.Rec
 // the confirmation and sets the commit mark (P14, P10, P15).
 func NoteWhole(rec arbiter.Record, a, b, commit uint64, st Stamp) arbiter.Record {
 	next := Mark(rec, commit, st)
-	next.WholeGeneration, next.WholeAt = rec.Generation, st.Now
+	next.WholeGeneration = rec.Generation
+	next.WholeAt = st.Now
 	next.WholeMembers = [2]uint64{min(a, b), max(a, b)}
-	next.Confirmed, next.ConfirmedAt = arbiter.Position{}, 0
+	next.Confirmed = arbiter.Position{}
+	next.ConfirmedAt = 0
 	return next
 }
 
 // Mark sets the commit mark, downwards too (P15).
 func Mark(rec arbiter.Record, commit uint64, st Stamp) arbiter.Record {
 	next := stamped(rec, st)
-	next.MarkGeneration, next.MarkIndex = rec.Generation, commit
+	next.MarkGeneration = rec.Generation
+	next.MarkIndex = commit
 	return next
 }
 
+// stamped returns rec with the nonce and the time of a new write.
 func stamped(rec arbiter.Record, st Stamp) arbiter.Record {
-	rec.Nonce, rec.WrittenAt = st.Nonce, st.Now
+	rec.Nonce = st.Nonce
+	rec.WrittenAt = st.Now
 	return rec
 }

@@ -107,11 +107,11 @@ func TestReassert(t *testing.T) {
 		o = o.With(arbiter.Record{}, arbiter.Record{ID: "rec", Generation: 4, ClaimNonce: n})
 	}
 	for n, want := range map[string]bool{"": false, "1": false, "2": true, "5": true} {
-		if o.made(n) != want {
+		if o.hasNonce(n) != want {
 			t.Errorf("made(%q) = %v", n, !want)
 		}
 	}
-	if o = o.With(arbiter.Record{}, arbiter.Record{ID: "other", Generation: 1, ClaimNonce: "6"}); o.made("5") || !o.made("6") {
+	if o = o.With(arbiter.Record{}, arbiter.Record{ID: "other", Generation: 1, ClaimNonce: "6"}); o.hasNonce("5") || !o.hasNonce("6") {
 		t.Errorf("attempts at another record count: %+v", o)
 	}
 }

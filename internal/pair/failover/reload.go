@@ -49,9 +49,9 @@ func (s State) Reloaded(r Reload) (State, []Action) {
 	switch {
 	case s.Phase != Fenced || !unwanted:
 	case s.Locked && s.Optional:
-		m.letStart()
+		m.allowStart()
 	case r.NewMode: // it never got the locks, as is so for an agent that observes
-		m.s.Section = Section{}
+		m.s.CriticalSection = CriticalSection{}
 		m.enter(Starting)
 	}
 	return m.s, m.out
@@ -85,7 +85,7 @@ func (s *State) forgetRecord() {
 // forgetAttempts ends the pauses after failed actions. In the mode observe every action fails, and
 // a claim would wait for minutes after the change to enforce.
 func (s *State) forgetAttempts() {
-	s.Stops = Stops{}
+	s.StopLimits = StopLimits{}
 	s.StopWait = 0
 	s.JoinWait = 0
 	s.TokenWait = 0

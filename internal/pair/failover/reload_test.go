@@ -31,10 +31,10 @@ func TestReloadOfAFencedMember(t *testing.T) {
 	stops.StopOnLoss = true
 	serves := testParams
 	serves.StopOnLoss = false
-	onLoss := Section{Locked: true, KeepDown: true, OnLoss: true, Optional: true}
-	couldLead := Section{Locked: true, KeepDown: true, OnLoss: true}
+	onLoss := CriticalSection{Locked: true, KeepDown: true, OnLoss: true, Optional: true}
+	couldLead := CriticalSection{Locked: true, KeepDown: true, OnLoss: true}
 	for name, c := range map[string]struct {
-		section Section
+		section CriticalSection
 		reload  Reload
 		want    string // the next phase, or "pending"
 	}{
@@ -44,9 +44,9 @@ func TestReloadOfAFencedMember(t *testing.T) {
 		"could lead, another arbiter": {couldLead, Reload{Params: stops, NewArbiter: true}, "fenced"},
 		"could lead, on-loss serve":   {couldLead, Reload{Params: serves}, "fenced"},
 		"could lead, another mode":    {couldLead, Reload{Params: stops, NewMode: true}, "pending"},
-		"it has only observed":        {Section{KeepDown: true}, Reload{Params: stops, NewMode: true}, "starting"},
+		"it has only observed":        {CriticalSection{KeepDown: true}, Reload{Params: stops, NewMode: true}, "starting"},
 	} {
-		s := State{P: stops, Phase: Fenced, Section: c.section}
+		s := State{P: stops, Phase: Fenced, CriticalSection: c.section}
 		c.reload.OldTick = 1
 		c.reload.NewTick = 1
 		got := "pending"
@@ -69,16 +69,16 @@ func TestReloadOfAFencedMember(t *testing.T) {
 func TestReloadWaitsForOperations(t *testing.T) {
 	for _, s := range []State{
 		{Phase: Deciding}, {Phase: Joining}, {Phase: Releasing},
-		{Phase: Leading, Out: Out{Arb: Swap}}, {Phase: Fenced, Out: Out{Site: Stop}},
+		{Phase: Leading, InFlight: InFlight{Arb: Swap}}, {Phase: Fenced, InFlight: InFlight{Site: Stop}},
 	} {
 		if s.MayReload(Reload{}) {
-			t.Errorf("a reload in the phase %s, with %v out", s.Phase, s.Out)
+			t.Errorf("a reload in the phase %s, with %v out", s.Phase, s.InFlight)
 		}
 	}
 }
 
 func TestReloadForgetsTheOldArbiter(t *testing.T) {
-	s := State{P: testParams, Phase: Fenced, Section: Section{Locked: true, KeepDown: true}}
+	s := State{P: testParams, Phase: Fenced, CriticalSection: CriticalSection{Locked: true, KeepDown: true}}
 	s.View = View{RecStatus: Readable, RecKnown: true, Rec: arbiter.Record{ID: "old"}, RecVer: arbiter.At("7")}
 	s, _ = s.Reloaded(Reload{Params: testParams, OldTick: 1, NewTick: 1, NewArbiter: true})
 	if s.View != (View{}) {
@@ -90,11 +90,11 @@ func TestReloadForgetsTheOldArbiter(t *testing.T) {
 }
 
 func TestNewModeEndsThePausesAfterFailures(t *testing.T) {
-	s := State{P: testParams, Phase: Leaderless, Stops: Stops{Refused: LockFailed, StopLevel: 4}}
+	s := State{P: testParams, Phase: Leaderless, StopLimits: StopLimits{Refused: LockFailed, StopLevel: 4}}
 	s.StopWait = 500
 	s.NoLeader = 7
 	s, _ = s.Reloaded(Reload{Params: testParams, OldTick: 1, NewTick: 1, NewMode: true})
-	if s.StopWait != 0 || s.Stops != (Stops{}) || s.NoLeader != 7 {
-		t.Errorf("%+v, %+v", s.Stops, s.Timers)
+	if s.StopWait != 0 || s.StopLimits != (StopLimits{}) || s.NoLeader != 7 {
+		t.Errorf("%+v, %+v", s.StopLimits, s.Timers)
 	}
 }

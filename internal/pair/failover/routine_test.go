@@ -46,22 +46,22 @@ func TestOutagesAddUp(t *testing.T) {
 
 // A list that no claim explains counts only while it is seen, and another cluster's never does.
 func TestListWithoutAClaim(t *testing.T) {
-	look := func(s State, e Event) State {
+	listed := func(s State, e Event) State {
 		s.Site = LookAtList
 		e.Kind = Listed
 		s, _ = Step(s, e)
 		s, _ = Step(s, Event{Kind: Tick, Obs: s.Obs})
 		return s
 	}
-	s := look(representative(Leaderless), Event{Outcome: Done, List: joinable()})
+	s := listed(representative(Leaderless), Event{Outcome: Done, List: joinable()})
 	same(t, "while it is seen", s.Why, RemovedByHand)
-	same(t, "afterwards", look(s, Event{Outcome: Failed}).Phase, Leaderless)
+	same(t, "afterwards", listed(s, Event{Outcome: Failed}).Phase, Leaderless)
 
 	foreign := edited(joinable(), func(l *List) { l.Cluster++ })
-	s = look(representative(Leaderless), Event{Outcome: Done, List: foreign})
+	s = listed(representative(Leaderless), Event{Outcome: Done, List: foreign})
 	same(t, "another cluster's", s.Phase, Leaderless)
 
-	s = look(representative(Lost), Event{Outcome: Failed})
+	s = listed(representative(Lost), Event{Outcome: Failed})
 	same(t, "a removal by a claim stays", s.Removed, true)
 }
 
@@ -187,8 +187,8 @@ func TestRestoredPairWritesItsToken(t *testing.T) {
 }
 
 // An etcd that began on an empty disk may know the other member only by an address that it has left.
-func TestNoTokenLooksForTheSurvivor(t *testing.T) {
-	looks := func(rec arbiter.Record, token bool) bool {
+func TestNoTokenPollsForTheSurvivor(t *testing.T) {
+	pollsList := func(rec arbiter.Record, token bool) bool {
 		s := representative(Leaderless)
 		s.Rec, s.ListAge, s.Site, s.TokKnown = rec, s.P.ListEvery, NoAction, false
 		o := obsOf(EtcdNoLeader)
@@ -198,7 +198,7 @@ func TestNoTokenLooksForTheSurvivor(t *testing.T) {
 	}
 	whole := representative(Leaderless).Rec
 	whole.Survivor.ID = idB
-	same(t, "no token", looks(recordOf(idB, "theirs"), false), true)
-	same(t, "a token, so that a claim may need the site's slot", looks(whole, true), false)
-	same(t, "the record names this member", looks(recordOf(idA, "mine"), false), false)
+	same(t, "no token", pollsList(recordOf(idB, "theirs"), false), true)
+	same(t, "a token, so that a claim may need the site's slot", pollsList(whole, true), false)
+	same(t, "the record names this member", pollsList(recordOf(idA, "mine"), false), false)
 }

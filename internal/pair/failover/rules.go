@@ -7,31 +7,32 @@ import (
 	"twok/arbiter"
 )
 
-// Deed is something that a member or its agent does, and may be refused. Deeds form sets.
+// Deed is something that a member or its agent does, and that a rule may refuse.
+// Each is one bit, so a value can be a set of operations.
 type Deed uint16
 
-// The deeds, in the order of the table in docs/design/rules.md.
+// The operations, in the order of the table in docs/design/rules.md.
 const (
 	ToStopForClaim Deed = 1 << iota // etcd is stopped for a claim (P7)
-	ToCarryOut                      // the same for an operator's forced claim (P18)
+	ToRunOrder                      // the same for an operator's forced claim (P18)
 	ToClaim                         // a claim is made (Eligible asks more) or given back (P21)
-	ToBeArmed                       // this member could claim now; ToClaim is asked after it
-	ToGoOnAlone                     // a survivor goes on
-	ToJoin                          // a learner is added at the survivor, the own WAL rewritten (P12)
+	ToBeArmed                       // this member could claim now; ToClaim is asked next
+	ToServeAlone                    // a survivor keeps serving alone
+	ToRejoin                        // a learner is added, and the local WAL rewritten (P12)
 	ToBePromoted                    // that learner is promoted
-	ToWriteToken                    // P14
-	ToWake                          // etcd is restarted, because the peer is back and nobody leads
-	ToStopOnLoss                    // the loser's etcd is stopped, so that its clients leave (P25)
+	ToWriteToken                    // the pair token is written (P14)
+	ToRestart                       // etcd is restarted: the peer is back, and nobody leads
+	ToStopOnLoss                    // the loser's etcd is stopped, so its clients leave (P25)
 )
 
-var deedNames = [...]string{"stop etcd for a claim", "carry out a forced claim", "claim",
-	"be armed", "go on alone", "return", "be promoted", "write the token", "wake etcd",
+var operationNames = [...]string{"stop etcd for a claim", "carry out a forced claim", "claim",
+	"be armed", "serve alone", "rejoin", "be promoted", "write the token", "restart etcd",
 	"stop etcd on loss"}
 
-// String names the deeds of a set.
+// String names the operations of a set.
 func (d Deed) String() string {
 	var names []string
-	for i, name := range deedNames {
+	for i, name := range operationNames {
 		if d&(1<<i) != 0 {
 			names = append(names, name)
 		}
@@ -39,28 +40,28 @@ func (d Deed) String() string {
 	return strings.Join(names, ", ")
 }
 
-// facts are what refusals are judged by: what was seen last, and what is kept beside the data. The
-// timers are not in it, so time cannot decide whether something is allowed (P20).
+// facts are what the refusals are evaluated on: the latest observations, and the state file. The
+// timers are left out, so that time cannot decide whether something is allowed (P20).
 type facts struct {
 	*View
-	*Memory
+	*Persistent
 	Self uint64
 }
 
-// Refusal is one row of the table: while it holds, these deeds are refused, for this reason.
+// Refusal is one row of the table: while its condition holds, it refuses these operations.
 type Refusal struct {
 	Rule  string // of docs/design/protocol.md
 	Why   Reason // RecordUnread stands for whatever the record's status names
 	Deeds Deed
-	When  string // for people
+	When  string // the condition in words, for the manual
 	holds func(facts) bool
 }
 
 // Refusals lists the table.
 func Refusals() []Refusal { return slices.Clone(refusals) }
 
-// refuse returns the reason of the first row that forbids the deed, or None.
-func (c facts) refuse(d Deed) Reason {
+// refusal returns the reason of the first row that forbids the operation, or None.
+func (c facts) refusal(d Deed) Reason {
 	for i := range refusals {
 		if r := &refusals[i]; r.Deeds&d != 0 && r.holds(c) {
 			if r.Why == RecordUnread {
@@ -75,60 +76,60 @@ func (c facts) refuse(d Deed) Reason {
 // Suspended returns the reason of a flag in the record that forbids every claim, or None. Commands
 // ask this, and not the flags, so that the table is the only place that knows what a flag forbids.
 func Suspended(rec arbiter.Record) Reason {
-	return facts{View: &View{Rec: rec}, Memory: &Memory{}}.refuse(ToClaim)
+	return facts{View: &View{Rec: rec}, Persistent: &Persistent{}}.refusal(ToClaim)
 }
 
 // The rows that concern both members come first. What a claim asks of the data is in eligible.go.
 var refusals = []Refusal{
-	{"P22", EtcdAuth, ToStopForClaim | ToBeArmed | ToWake,
+	{"P22", EtcdAuth, ToStopForClaim | ToBeArmed | ToRestart,
 		"etcd's authentication refuses the agent",
 		func(c facts) bool { return c.Obs.Denied }},
-	{"P22", EtcdUnseen, ToStopForClaim | ToBeArmed | ToWake,
+	{"P22", EtcdUnseen, ToStopForClaim | ToBeArmed | ToRestart,
 		"etcd runs, and the agent cannot see whether it has a leader",
 		func(c facts) bool { return c.Obs.Etcd == EtcdBlind }},
 	{"P22", EtcdAlarm, ToStopForClaim | ToBeArmed,
 		"etcd reports an error, or another alarm than NOSPACE",
 		func(c facts) bool { return c.Obs.Corrupt }},
-	{"A0", EtcdUnsafe, ToStopForClaim | ToCarryOut | ToBeArmed,
+	{"A0", EtcdUnsafe, ToStopForClaim | ToRunOrder | ToBeArmed,
 		"etcd runs with a flag that breaks the rules",
 		func(c facts) bool { return c.Obs.Unsafe }},
-	{"A1", StoreNotTried, ToStopForClaim | ToCarryOut | ToBeArmed,
+	{"A1", StoreNotTried, ToStopForClaim | ToRunOrder | ToBeArmed,
 		"the store was not probed yet",
 		func(c facts) bool { return c.Obs.Store == StoreUntested }},
-	{"A1", StoreUntrusted, ToStopForClaim | ToCarryOut | ToBeArmed,
+	{"A1", StoreUntrusted, ToStopForClaim | ToRunOrder | ToBeArmed,
 		"the store failed its probe",
 		func(c facts) bool { return c.Obs.Store == StoreFaulty }},
-	{"P3", RecordMissing, ToStopForClaim | ToCarryOut | ToBeArmed,
+	{"P3", RecordMissing, ToStopForClaim | ToRunOrder | ToBeArmed,
 		"there is neither a record nor a token",
 		func(c facts) bool { return c.RecStatus == Absent && c.TokKnown && !c.Tok.Present }},
-	{"P11", RecordUnread, ToStopForClaim | ToCarryOut | ToBeArmed,
+	{"P11", RecordUnread, ToStopForClaim | ToRunOrder | ToBeArmed,
 		"the last attempt to read the record failed",
 		func(c facts) bool { return c.RecStatus != Readable }},
-	{"P12", RecordUnread, ToJoin,
+	{"P12", RecordUnread, ToRejoin,
 		"the record was never read",
 		func(c facts) bool { return !c.RecKnown }},
-	{"P3", RecordForeign, ToStopForClaim | ToCarryOut | ToClaim | ToBeArmed | ToGoOnAlone | ToJoin,
+	{"P3", RecordForeign, ToStopForClaim | ToRunOrder | ToClaim | ToBeArmed | ToServeAlone | ToRejoin,
 		"the record is another cluster's than the data",
 		func(c facts) bool { return c.foreign() && !c.founded() }},
-	{"P23", FoundedInUse, ToStopForClaim | ToCarryOut | ToClaim | ToBeArmed | ToGoOnAlone | ToJoin,
+	{"P23", FoundedInUse, ToStopForClaim | ToRunOrder | ToClaim | ToBeArmed | ToServeAlone | ToRejoin,
 		"a site of the pair has a cluster of its own that is not plainly new",
 		func(c facts) bool { return c.foundedInUse() }},
-	{"P23", Founded, ToStopForClaim | ToCarryOut | ToClaim | ToBeArmed | ToGoOnAlone,
+	{"P23", Founded, ToStopForClaim | ToRunOrder | ToClaim | ToBeArmed | ToServeAlone,
 		"etcd founded a cluster of its own at a site of the pair",
 		func(c facts) bool { return c.founded() }},
-	{"P12", RecordForeign, ToJoin,
+	{"P12", RecordForeign, ToRejoin,
 		"the record is another cluster's than the survivor",
 		func(c facts) bool { return c.Rec.ClusterID != c.List.Cluster }},
-	{"P3", RecordElsewhere, ToStopForClaim | ToBeArmed | ToGoOnAlone,
+	{"P3", RecordElsewhere, ToStopForClaim | ToBeArmed | ToServeAlone,
 		"the token belongs to another record",
 		func(c facts) bool { return c.hasToken() && c.Tok.RecordID != c.Rec.ID }},
-	{"P17", RecordOld, ToStopForClaim | ToCarryOut | ToClaim | ToBeArmed | ToGoOnAlone | ToJoin,
+	{"P17", RecordOld, ToStopForClaim | ToRunOrder | ToClaim | ToBeArmed | ToServeAlone | ToRejoin,
 		"a higher generation of the record was seen before",
 		func(c facts) bool { return c.Rec.Generation < c.Seen }},
-	{"P19", Paused, ToStopForClaim | ToCarryOut | ToClaim | ToJoin | ToBePromoted | ToWake,
+	{"P19", Paused, ToStopForClaim | ToRunOrder | ToClaim | ToRejoin | ToBePromoted | ToRestart,
 		"the record has the pause flag",
 		func(c facts) bool { return c.Rec.Pause }},
-	{"P19", Drained, ToBeArmed | ToJoin | ToBePromoted | ToWriteToken,
+	{"P19", Drained, ToBeArmed | ToRejoin | ToBePromoted | ToWriteToken,
 		"the record has the drain flag",
 		func(c facts) bool { return c.Rec.Drain }},
 
@@ -160,61 +161,63 @@ var refusals = []Refusal{
 		"the same, and the record names the other member",
 		func(c facts) bool { return c.otherGeneration() && c.Rec.Survivor.ID != c.Self }},
 
-	{"A0", EtcdUnsafe, ToGoOnAlone,
+	{"A0", EtcdUnsafe, ToServeAlone,
 		"the record names nobody, and etcd runs with a flag that made it alone",
 		func(c facts) bool { return c.Obs.Unsafe && c.Rec.Survivor.ID == 0 }},
-	{"P16", AloneUnclaimed, ToGoOnAlone,
+	{"P16", AloneUnclaimed, ToServeAlone,
 		"no claim made this member alone: somebody removed the other one (F33)",
 		facts.unclaimed},
 
-	{"P12", DiskBlank, ToJoin,
+	{"P12", DiskBlank, ToRejoin,
 		"the data directory is empty, the record names nobody, and nobody added this site",
 		func(c facts) bool { return c.Obs.Blank && c.Rec.Survivor.ID == 0 && !c.addedByHand() }},
-	{"P12", RemovedByHand, ToJoin,
+	{"P12", RemovedByHand, ToRejoin,
 		"no claim removed this member: somebody did, and has not added it again (F16)",
 		func(c facts) bool { return c.removedByHand() && !c.addedByHand() }},
-	{"P12", ThirdVoter, ToJoin,
+	{"P12", ThirdVoter, ToRejoin,
 		"the survivor does not lead alone",
 		func(c facts) bool { return c.List.Voters.Count != 1 }},
-	{"P12", NamedOther, ToJoin,
+	{"P12", NamedOther, ToRejoin,
 		"the record does not name who leads, and nobody added this site",
 		func(c facts) bool { return c.List.Voters.IDs[0] != c.Rec.Survivor.ID && !c.addedByHand() }},
-	{"P10", NotConfirmed, ToJoin,
+	{"P10", NotConfirmed, ToRejoin,
 		"the survivor has not confirmed its claim yet",
 		func(c facts) bool { return c.Rec.Confirmed.Index == 0 && !c.addedByHand() }},
-	{"P12", VersionUnknown, ToJoin,
-		"the own etcd's version is not known",
+	{"P12", VersionUnknown, ToRejoin,
+		"the local etcd's version is not known",
 		func(c facts) bool { return c.Obs.Version == 0 }},
-	{"P12", VersionTooOld, ToJoin,
-		"the own etcd is older than the survivor's",
+	{"P12", VersionTooOld, ToRejoin,
+		"the local etcd is older than the survivor's",
 		func(c facts) bool { return c.Obs.Version < c.List.Version }},
-	{"P12", ForeignLearner, ToJoin,
+	{"P12", ForeignLearner, ToRejoin,
 		"another site's learner takes the place",
 		func(c facts) bool { return c.List.Stranger != 0 }},
 
 	// These two leave the token and the notes alone, which the other member needs. Armed asks them.
-	{"P22", Barred, ToStopForClaim | ToCarryOut | ToJoin | ToWake | ToStopOnLoss,
+	{"P22", Barred, ToStopForClaim | ToRunOrder | ToRejoin | ToRestart | ToStopOnLoss,
 		"etcd is of a version that twok does not support",
 		func(c facts) bool { return c.Obs.Unsupported }},
-	{"P22", Barred, ToStopForClaim | ToJoin | ToWake | ToStopOnLoss,
+	{"P22", Barred, ToStopForClaim | ToRejoin | ToRestart | ToStopOnLoss,
 		"another check bars this member",
 		func(c facts) bool { return c.Obs.Unfit != "" }},
 }
 
-// hasToken says whether the own token is known and can be read.
+// hasToken says whether this member's token is known and can be read.
 func (v *View) hasToken() bool { return v.TokKnown && v.Tok.Present && !v.Tok.Bad }
 
-// foreign says whether the own data are known to be of another cluster than the record.
+// foreign says whether this member's data are known to be of another cluster than the record.
 func (v *View) foreign() bool { return v.Obs.Cluster != 0 && v.Rec.ClusterID != v.Obs.Cluster }
 
-// otherGeneration says whether the own token is known to be of another generation than the record.
+// otherGeneration says whether this member's token is known to be of another generation than the
+// record.
 func (c facts) otherGeneration() bool {
 	return c.TokKnown && (c.Tok.Generation < c.Rec.Era() || c.Tok.Generation > c.Rec.Generation)
 }
 
-// unclaimed says whether a lone leader is alone by no claim. Nobody is named; or another one is,
-// but the own data know this very generation, so that nobody claimed since the pair was whole. The
-// other member's log holds its own removal, and it cannot claim.
+// unclaimed says whether a lone leader became alone without a claim. Either the record names
+// nobody. Or it names another member, but this member holds the token of that very generation, so
+// nobody has claimed since the pair was whole. The other member's log then holds its own removal,
+// and it cannot claim.
 func (c facts) unclaimed() bool {
 	return c.Rec.Survivor.ID == 0 ||
 		c.Rec.Survivor.ID != c.Obs.Member && c.hasToken() && c.Tok.Generation == c.Rec.Generation &&

@@ -2,44 +2,44 @@ package failover
 
 import "testing"
 
-// Each trouble of an armed member forbids exactly these deeds for its reason.
-func TestRefusedDeeds(t *testing.T) {
+// Each trouble of an armed member forbids exactly these operations for its reason.
+func TestRefusedOperations(t *testing.T) {
 	const (
-		stop  = ToStopForClaim | ToCarryOut | ToBeArmed
-		trust = stop | ToClaim | ToGoOnAlone | ToJoin // all that rests on the record's content
+		stop  = ToStopForClaim | ToRunOrder | ToBeArmed
+		trust = stop | ToClaim | ToServeAlone | ToRejoin // all that rests on the record's content
 	)
 	for _, c := range []struct {
 		why  Reason
 		want Deed
 		edit func(s *State)
 	}{
-		{EtcdUnsafe, stop | ToGoOnAlone, func(s *State) { s.Obs.Unsafe = true }},
+		{EtcdUnsafe, stop | ToServeAlone, func(s *State) { s.Obs.Unsafe = true }},
 		{StoreNotTried, stop, func(s *State) { s.Obs.Store = StoreUntested }},
 		{StoreUntrusted, stop, func(s *State) { s.Obs.Store = StoreFaulty }},
 		{RecordMissing, stop, func(s *State) { s.RecStatus, s.Tok = Absent, Token{} }},
 		{RecordForbidden, stop, func(s *State) { s.RecStatus = Forbidden }},
-		{RecordGarbage, stop | ToJoin, func(s *State) { s.RecStatus, s.RecKnown = Garbage, false }},
+		{RecordGarbage, stop | ToRejoin, func(s *State) { s.RecStatus, s.RecKnown = Garbage, false }},
 		{RecordForeign, trust, func(s *State) { s.Obs.Cluster++ }},
-		{Founded, stop | ToClaim | ToGoOnAlone, func(s *State) { s.Obs.Founded = true }},
+		{Founded, stop | ToClaim | ToServeAlone, func(s *State) { s.Obs.Founded = true }},
 		{FoundedInUse, trust, func(s *State) { s.Obs.Founded, s.Obs.InUse = true, true }},
 		{RecordOld, trust, func(s *State) { s.Seen++ }},
-		{Paused, ToStopForClaim | ToCarryOut | ToClaim | ToJoin | ToBePromoted | ToWake,
+		{Paused, ToStopForClaim | ToRunOrder | ToClaim | ToRejoin | ToBePromoted | ToRestart,
 			func(s *State) { s.Rec.Pause = true }},
-		{Drained, ToBeArmed | ToJoin | ToBePromoted | ToWriteToken,
+		{Drained, ToBeArmed | ToRejoin | ToBePromoted | ToWriteToken,
 			func(s *State) { s.Rec.Drain = true }},
 	} {
 		m := machine{s: representative(Leading)}
 		m.s.List = joinable()
 		c.edit(&m.s)
 		var got Deed
-		for i := range deedNames {
-			if m.refuse(1<<i) == c.why {
+		for i := range operationNames {
+			if m.refusal(1<<i) == c.why {
 				got |= 1 << i
 			}
 		}
 		same(t, c.why.String(), got, c.want)
 	}
-	same(t, "the names of deeds", (ToStopForClaim | ToJoin).String(), "stop etcd for a claim, return")
+	same(t, "the names of operations", (ToStopForClaim | ToRejoin).String(), "stop etcd for a claim, rejoin")
 	same(t, "rows for the documents", len(Refusals()), len(refusals))
 }
 
@@ -48,5 +48,5 @@ func TestOffline(t *testing.T) {
 	s, first := Offline(testParams, Own{})
 	same(t, "the first action", first.Kind, Stop)
 	s, _ = Step(s, Event{Kind: Stopped, Outcome: Done})
-	same(t, "under the locks", s.Out, Out{Arb: ReadRecord, ReadUnderLocks: true})
+	same(t, "under the locks", s.InFlight, InFlight{Arb: ReadRecord, ReadUnderLocks: true})
 }

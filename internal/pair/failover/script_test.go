@@ -34,7 +34,7 @@ import (
 //	rebind ID                 another record
 //	version S 3.6|3.7, untried S (its etcd's next start is the first one of something new), blind S on|off, snapshot S, restore S, purge S, segments S N, store S trusted|untested|faulty, apply-late, dup S, prefer S, third up|down
 //	unseen S on|off           etcd's client port refuses the agent
-//	supervise S               agent and etcd start anew, and etcd waits for the agent's verdict
+//	supervise S               agent and etcd start anew, and etcd waits for the agent's start check
 //	wipe S [joins]            the disk is replaced; joins: etcd is told to join a cluster that exists
 //	show
 func TestScripts(t *testing.T) {
@@ -232,7 +232,7 @@ func (w *world) command(cmd string, as []string) error {
 		s.blind = arg(1) == "on"
 	case "unseen":
 		s.unseen = arg(1) == "on"
-	case "supervise": // the agent starts, and keeps etcd down until it has judged the data
+	case "supervise": // the agent starts, and keeps etcd down until it has checked the data
 		s.kill()
 		s.etcd.running, s.etcd.leads, s.away, s.waits = false, false, true, true
 		s.up, s.s = true, New(testParams, s.own)

@@ -2,34 +2,63 @@ package failover
 
 import "twok/arbiter"
 
-// Params are the agent's settings, in ticks. Zero HoldFirst means no hold-down.
+// Params are the agent's settings. All durations count ticks.
 type Params struct {
-	ClaimAfter  uint32 // from the last contact with the other member until a claim
-	HeadStart   uint32 // added once or twice, as headStarts says
-	Election    uint32 // one election timeout of etcd
-	WakeAfter   uint32 // peer is back, still no leader: restart etcd (lower member ID)
-	WakeOther   uint32 // the same for the other member, on top of WakeAfter
-	RecordIdle  uint32 // between two reads of the record with a leader in a pair
-	RecordAlone uint32 // the same of a survivor that leads alone; no more than RecordIdle
-	RecordBusy  uint32 // the same otherwise: leaderless, lost, or a pair that is not armed
-	ListEvery   uint32 // between two looks at the survivor's member list
-	ConfirmEach uint32 // between two confirmations or marks (P10, P15)
-	TokenEach   uint32 // the token is written again after so long, at most twice that, if there are
-	TokenFew    uint32 // at least so many new entries (zero: never),
-	TokenSegs   uint32 // or after a sixth of that time with so many new WAL segments (P5, P14)
-	MinRun      uint32 // etcd runs at least this long between two stops (P7)
-	MaxRun      uint32
-	RetryFor    uint32 // a claim repeats unanswered calls to the arbiter for so long; zero: never
-	GiveBack    uint32 // a survivor's etcd may be down so long before it answers (P21); zero: for ever
-	HoldFirst   uint32 // hold-down before promotion, fourth loss within HoldWindow (F35)
-	HoldMax     uint32
-	HoldWindow  uint32
-	Outages     uint8 // from so many outages in a row on, their times add up (P26); zero: never
-	StopOnLoss  bool  // the loser keeps its etcd stopped until it returns (P25)
+	// ClaimAfter is the time from the last contact with the other member until a claim.
+	ClaimAfter uint32
+	// HeadStart is added to ClaimAfter once or twice, so that the two agents do not both stop their
+	// etcd for the same claim. See headStarts.
+	HeadStart uint32
+	// Election is one election timeout of etcd.
+	Election uint32
+	// WakeAfter is how long the other member must answer again, while there is still no leader, before
+	// the member with the lower ID restarts its etcd. The other one waits WakeOther longer. See
+	// restartAfterPartition.
+	WakeAfter uint32
+	WakeOther uint32
+
+	// The intervals at which the record and the survivor's member list are polled.
+	RecordIdle  uint32 // the record, by an armed member of a pair with a leader
+	RecordAlone uint32 // the record, by a survivor that leads alone; at most RecordIdle
+	RecordBusy  uint32 // the record otherwise: leaderless, lost, or in a pair that is not armed
+	ListEvery   uint32 // the member list
+
+	// ConfirmEach is the interval between two confirmations or commit marks (P10, P15).
+	ConfirmEach uint32
+
+	// The token is renewed so that its entry stays in the WAL (P5, P14). That needs at least TokenFew
+	// new entries, and never happens if TokenFew is zero. It then happens after about TokenEach, and
+	// at the latest after twice that; or after a sixth of TokenEach if the WAL has TokenSegs new
+	// segments.
+	TokenEach uint32
+	TokenFew  uint32
+	TokenSegs uint32
+
+	// MinRun and MaxRun bound the back-off after a failed claim: etcd runs for that long before it is
+	// stopped again (P7).
+	MinRun uint32
+	MaxRun uint32
+	// RetryFor is how long a claim repeats calls that the arbiter does not answer. Zero: never.
+	RetryFor uint32
+	// GiveBack is how long a survivor's etcd may fail to start before the claim is given back (P21).
+	// Zero: for ever.
+	GiveBack uint32
+
+	// The hold-down delays the promotion of a member that keeps losing (F35). A loss counts if it
+	// comes within HoldWindow of the last rejoin. The fourth in a row waits HoldFirst, and each
+	// further one twice as long, up to HoldMax. A HoldFirst of zero turns this off.
+	HoldFirst  uint32
+	HoldMax    uint32
+	HoldWindow uint32
+
+	// Outages is the number of outages in a row from which their times add up (P26). Zero: never.
+	Outages uint8
+	// StopOnLoss has the loser keep its etcd stopped until it rejoins (P25).
+	StopOnLoss bool
 }
 
-// Phase is where an agent is. It follows from its own data, the record and what
-// etcd says; nothing but the part called memory below outlives the process.
+// Phase is what an agent is doing. It follows from the member's data, the record and what etcd
+// says, so it need not be stored: only Persistent outlives the process.
 type Phase uint8
 
 // The phases.
@@ -38,13 +67,13 @@ const (
 	Following               // the other member leads
 	Leading                 // this member leads a pair
 	Alone                   // this member leads by itself
-	Leaderless              // no leader: the claim clock runs
+	Leaderless              // no leader: the time until a claim runs
 	Stopping                // for a claim: etcd is being stopped, the locks taken
 	Deciding                // locks held: record, then data are read
-	Claiming                // the swap is out, or its outcome is looked for
+	Claiming                // the swap is in flight, or the record is read for its outcome
 	Appending               // the swap is won, the WAL is being written
 	Rechecking              // the record is read once more
-	Releasing               // the locks are given back, etcd starts
+	Releasing               // the locks are released, etcd starts
 	Fenced                  // locks held, etcd stays down (P10, P16)
 	Lost                    // this member is the loser and waits for the survivor
 	Joining                 // a learner is removed from or added to the survivor's list
@@ -87,11 +116,11 @@ const (
 	EtcdUnknown  EtcdState = iota
 	EtcdAway               // not running, hung, or its peer port is silent
 	EtcdNoLeader           // it says so, or it has not opened its client port for want of a leader
-	EtcdLed
-	EtcdBlind // it runs, and the agent cannot see whether it has a leader (P22)
+	EtcdLed                // it has a leader
+	EtcdBlind              // it runs, and the agent cannot see whether it has a leader (P22)
 )
 
-// Launch is what etcd's service manager does about an etcd that does not run (P27).
+// Launch says whether etcd's service manager may start an etcd that does not run (P27).
 type Launch uint8
 
 // The states of the service manager.
@@ -101,17 +130,17 @@ const (
 	LaunchAnnounced               // etcd is about to start, with flags that are not known yet
 )
 
-// StoreState is what the probe of the arbiter's store said (A1).
+// StoreState is the result of the probe of the store's compare-and-swap (A1).
 type StoreState uint8
 
 // The states of the store.
 const (
-	StoreTrusted  StoreState = iota // nothing speaks against it
-	StoreUntested                   // not tried yet, or it could not be
-	StoreFaulty                     // it does not keep its promise
+	StoreTrusted  StoreState = iota // no fault is known
+	StoreUntested                   // not probed yet, or the probe could not run
+	StoreFaulty                     // it failed the probe
 )
 
-// Reason maps a state to why nobody claims.
+// Reason returns why no member may claim with a store in this state, or None.
 func (s StoreState) Reason() Reason {
 	switch s {
 	case StoreTrusted:
@@ -122,8 +151,8 @@ func (s StoreState) Reason() Reason {
 	return StoreUntrusted
 }
 
-// Obs is what the shell saw since the last tick. Everything in it may be stale:
-// it decides when to look, never whether a rule is met (P20).
+// Obs is the shell's observation of the local etcd and the other member at one tick. Everything in
+// it may be stale. So it decides when a claim is tried, and never whether the data allow it (P20).
 type Obs struct {
 	Etcd    EtcdState
 	Start   uint32 // changes with every start of etcd (P7)
@@ -143,26 +172,26 @@ type Obs struct {
 	Runs         bool   // the local etcd has a process, whether it answers or not
 	Joins        bool   // etcd is told to join a cluster that exists (--initial-cluster-state)
 	Blank        bool   // the data directory holds no WAL, and etcd is kept from starting on it
-	Contact      bool   // the other member answered since the last tick
+	Contact      bool   // the other member has answered since the last tick
 	Peer         bool   // the other member's peer port answers
 	Stalled      bool   // that port is silent, and no linearizable read has succeeded since (P26)
 	Other        uint64 // the other member's ID, as last known
 	OtherVersion uint32 // the version of the other member's etcd, as Version, as last known
 	Unsafe       bool   // etcd runs with a flag that A0 excludes
 	Store        StoreState
-	Alarm        bool   // NOSPACE
+	Alarm        bool   // etcd has the alarm NOSPACE
 	Corrupt      bool   // any other alarm or error, as etcd last reported
 	Denied       bool   // etcd's authentication refused the agent, and has not let it in since
-	Unfit        string // the check that bars this member; empty: none
+	Unfit        string // name of the preflight check that bars this member; empty: none
 	Unsupported  bool   // etcd is of a version whose files twok must not change
 	Unjudged     bool   // a lone member's etcd is kept from starting until the record was read (P16)
 	Founded      bool   // the data never had another member, and hold no token (P23)
 	InUse        bool   // with Founded: that cluster is not plainly new
-	Moved        bool   // the own member list has peer URLs that this member has left (P28)
+	Moved        bool   // the local member list has peer URLs that this member has left (P28)
 	Launch       Launch
 	PeerURL      string // one of this site's peer URLs; empty: not known
 	Untried      bool   // etcd's next start is the first with a new program or new settings
-	Restarted    bool   // somebody wants etcd to run again, if this member has handed over (P24)
+	Restarted    bool   // after a hand-over, somebody has started etcd again (P24)
 	Lag          uint32 // ticks by which a slow arbiter lengthens the head start (P20)
 	Segment      uint64 // number of the newest WAL segment; zero: not known, or the first
 }
@@ -184,7 +213,7 @@ const (
 	Misconfigured
 )
 
-// Reason maps a status to why a claim cannot rest on it.
+// Reason returns why no claim can be made after a read with this outcome, or None.
 func (s RecordStatus) Reason() Reason {
 	switch s {
 	case Readable:
@@ -209,18 +238,25 @@ func (s RecordStatus) Reason() Reason {
 	return RecordUnread
 }
 
-// Own is this member's last claim, stored beside its data before the swap (P16).
+// Own is this member's last claim. The shell stores it in the state file before the swap, so that
+// an agent can distinguish its own claim from one by a copy of its disk, also after a restart
+// (P16).
 type Own struct {
 	RecordID   string
 	Generation uint64
-	Nonces     [4]string        // of the own claims that the record may show, newest first (P1)
-	End, Fork  arbiter.Position // of the newest
-	// Mark is the commit mark of the whole pair that the newest ended, zero if there was none, and
-	// Applied what the database held then (P21).
+	// Nonces are those of this member's latest claims, newest first. There are several, because an
+	// attempt may have failed, and the record then still shows an earlier one (P1).
+	Nonces [4]string
+	// End and Fork are the log end and the fork of the newest claim.
+	End, Fork arbiter.Position
+	// Mark and Applied are what is needed to give the claim back (P21). Mark is the commit mark of the
+	// whole pair that the claim ended, or zero if the pair was not whole. Applied is the database's
+	// applied index at the time of the claim.
 	Mark, Applied uint64
 }
 
-// With is the memory of a new claim after rec, and of the attempts before it at the same record.
+// With returns what to store before claim replaces rec. It keeps the nonces of the earlier attempts
+// at the same record.
 func (o Own) With(rec, claim arbiter.Record) Own {
 	next := Own{RecordID: claim.ID, Generation: claim.Generation, End: claim.ClaimEnd,
 		Fork: claim.Fork}
@@ -234,17 +270,21 @@ func (o Own) With(rec, claim arbiter.Record) Own {
 	next.Nonces[0] = claim.ClaimNonce
 	switch {
 	case claim.WholeGeneration != 0: // an attempt to give rec's claim back, which may fail (P21)
-		if !next.made(rec.ClaimNonce) {
+		if !next.hasNonce(rec.ClaimNonce) {
 			next.Nonces[len(next.Nonces)-1] = rec.ClaimNonce // the next attempt has to know it
 		}
-		next.End, next.Fork, next.Mark, next.Applied = o.End, o.Fork, o.Mark, o.Applied
+		next.End = o.End
+		next.Fork = o.Fork
+		next.Mark = o.Mark
+		next.Applied = o.Applied
 	case rec.WholeGeneration != 0 && !claim.Drain:
 		next.Mark = rec.MarkIndex
 	}
 	return next
 }
 
-func (o Own) made(nonce string) bool {
+// hasNonce says whether this member made the claim with that nonce.
+func (o Own) hasNonce(nonce string) bool {
 	for _, n := range o.Nonces {
 		if n != "" && n == nonce {
 			return true
@@ -253,125 +293,252 @@ func (o Own) made(nonce string) bool {
 	return false
 }
 
-// State is everything that an agent's decisions depend on, in groups. It is comparable, and the key
-// of a map in the explorer.
+// State is everything that an agent's decisions depend on. It must stay comparable, because the
+// explorer uses it as the key of a map. The golden files in testdata print its fields by name.
 type State struct {
 	P     Params
 	Phase Phase
-	Why   Reason // what the phase waits for or what keeps the member from being armed
+	// Why is the reason that the agent reports: what the phase waits for, or what keeps the member
+	// from being armed. Entering a phase resets it. In Following and Leading, None means that the pair
+	// is whole.
+	Why Reason
 
-	Memory
+	Persistent
 	View
-	Out
+	InFlight
 	Timers
 	Election
 	Flapping
-	Stops
-	Section
-	Return
-	Duties
+	StopLimits
+	CriticalSection
+	Rejoin
+	LeaderState
 }
 
-// Memory is what the shell keeps beside the data. Losing it changes no role (F9); it only makes
-// rollbacks of the store and clones visible.
-type Memory struct {
+// Persistent is the part of the state that the shell keeps in the state file. It exists to detect a
+// rolled-back store and a cloned disk. Losing it changes no member's role (F9).
+type Persistent struct {
+	// LastClaim is the claim that this member last tried. It is set when the swap is emitted, so the
+	// record may never have shown it.
 	LastClaim Own
-	Seen      uint64 // the highest generation read for Rec.ID (P17)
+	// Seen is the highest generation that the record with the ID Rec.ID is known to have had. A record
+	// below it was rolled back, and is refused (P17). It never falls, unless the record's ID or the
+	// arbiter changes.
+	Seen uint64
 }
 
-// View is what was seen last, of whatever age: the own etcd, the record, the survivor's list.
+// View is the latest known of the local etcd, the record and the survivor's member list. Any part
+// of it may be stale.
 type View struct {
-	Obs       Obs
-	RecStatus RecordStatus // of the last attempt
-	Rec       arbiter.Record
-	RecVer    arbiter.Version
-	RecKnown  bool // Rec was read at least once
-	List      List
-	Tok       Token // the own applied token, as last known
-	TokKnown  bool
+	// Obs is the observation of the last tick.
+	Obs Obs
+
+	// RecStatus is the outcome of the last attempt to read the record.
+	RecStatus RecordStatus
+	// Rec is the record of the last read that succeeded, and RecVer its version, which is the
+	// condition of the next swap. A failed read changes neither, and nor does this agent's own swap.
+	// RecKnown says whether any read has succeeded; until then both are zero.
+	Rec      arbiter.Record
+	RecVer   arbiter.Version
+	RecKnown bool
+
+	// List is the member list as last read at the other member. It is cleared when a read fails, and
+	// when this member becomes a voter with a leader.
+	List List
+
+	// Tok is the pair token that this member has applied, if TokKnown. It comes from etcd or from the
+	// data under the locks. Unlike Obs.Token it is kept while etcd cannot be asked, which is when a
+	// claim needs it. If the data hold no token, TokKnown is true and Tok.Present false.
+	Tok      Token
+	TokKnown bool
 }
 
-// Out are the operations that are out.
-type Out struct {
-	Arb, Site      ActionKind
-	Purpose        Purpose // what the swap is for
-	ReadForToken   bool    // the read is for a token
-	ReadUnderLocks bool    // the read began after the locks were taken
+// InFlight describes the actions that were emitted and are not answered yet.
+type InFlight struct {
+	// Arb and Site are two slots, one for a call to the arbiter and one for any other action, so that
+	// neither kind has to wait for the other. A free slot holds NoAction. emit fills a slot, and only
+	// the matching reply frees it.
+	Arb, Site ActionKind
+	// Purpose is what the swap in flight is for, because its reply does not say. It is NoPurpose while
+	// there is none.
+	Purpose Purpose
+	// ReadForToken says that the token is to be written when the next read of the record returns. A
+	// token always gets a generation that was just read (P14).
+	ReadForToken bool
+	// ReadUnderLocks says that the latest read of the record began after the locks were taken. An
+	// earlier read may still be in flight at that moment, and a claim must not rest on it (P7). It has
+	// a meaning only in a critical section.
+	ReadUnderLocks bool
 }
 
-// Timers count ticks. They say when to act, and no rule is given them (P20).
+// Timers count ticks. They decide when to act and never whether an action is allowed, so the table
+// of refusals cannot see them (P20). Those that count up stop at the highest value that matters, so
+// that the number of states is finite. A new timer must be added to convertTimers.
 type Timers struct {
-	NoLeader uint32 // etcd was up without a leader
-	PeerLost uint32 // etcd was up, without contact with the peer
-	PeerBack uint32 // the peer has been answering again
-	Away     uint32 // no etcd ran, since one answered
-	Held     uint32 // etcd has been down for the calls of a claim, which RetryFor limits
+	// NoLeader is how long etcd has been up without a leader. It stands still while etcd is down or
+	// cannot be seen, and a leader resets it. With PeerLost it decides when a claim is due.
+	NoLeader uint32
+	// PeerLost is how long etcd has been up since the last contact with the other member. Both agents
+	// lose contact at about the same moment, so claim-after counts from there. While an order waits
+	// for this member, it also counts when etcd is down (P18).
+	PeerLost uint32
+	// PeerBack is how long the other member's peer port has been answering while there is no leader.
+	// If that lasts, etcd's streams are stuck in TCP's back-off, and etcd is restarted.
+	PeerBack uint32
+	// Away is how long no etcd process has run since etcd last answered. At Params.GiveBack a survivor
+	// gives its unconfirmed claim back (P21).
+	Away uint32
+	// Held is how long this critical section has kept etcd down in Deciding and Claiming. It limits
+	// the retries of calls to the arbiter to Params.RetryFor (P7).
+	Held uint32
 
+	// The ages count up from an event, and make periodic work due.
 	RecAge   uint32 // since the last attempt to read the record ended
-	ListAge  uint32 // since the last look at the list
-	NoteAge  uint32 // since the last confirmation or mark
-	TokenAge uint32 // since this agent's member leads, or the token was last asked for
-	LossAge  uint32 // since the last return, saturating at HoldWindow
+	ListAge  uint32 // since the last attempt to read the survivor's member list ended
+	NoteAge  uint32 // since the last confirmation, whole note or commit mark was written
+	TokenAge uint32 // since this member took its role, or last began to write the token
+	LossAge  uint32 // since the last rejoin ended; at HoldWindow earlier losses are forgotten
 
-	PreWait   uint32 // until a failed preflight is tried again
-	StopWait  uint32 // of running etcd, until the next stop (P7)
-	JoinWait  uint32 // until a failed return is tried again
-	HashWait  uint32 // until hashes that differed are compared again
-	Hold      uint32 // of hold-down left (F35)
-	TokenWait uint32 // until a failed token write is tried again
-	SwapWait  uint32 // until a swap that failed (not a claim) is tried again
-	MoveWait  uint32 // until the own peer URLs are updated again (P28)
+	// The back-offs count down. The action that each one names waits until it is zero.
+
+	// PreWait delays the next preflight after one that failed. It also delays the next attempt at an
+	// order or at giving a claim back, because unlike StopWait it counts while etcd is down.
+	PreWait uint32
+	// StopWait delays the next stop for a claim after one that failed. It counts only while etcd is
+	// up, so that etcd really gets that time to find a leader (P7).
+	StopWait uint32
+	// JoinWait delays the next attempt to rejoin after one that failed.
+	JoinWait uint32
+	// HashWait delays the next comparison after the hashes differed, because each comparison hashes
+	// the survivor's database.
+	HashWait uint32
+	// Hold delays the promotion after frequent losses: the hold-down (F35).
+	Hold uint32
+	// TokenWait delays the next token write after one that failed. The steps of a drain and the check
+	// for a copy of a disk, which also go through the local etcd, share it.
+	TokenWait uint32
+	// SwapWait delays the next swap after one that failed other than by a conflict. A claim that an
+	// append follows does not wait for it.
+	SwapWait uint32
+	// MoveWait delays the next update of this member's peer URLs, so that the member list can show the
+	// last one (P28).
+	MoveWait uint32
 }
 
-// Election is what is known of a time without a leader.
+// Election is what the agent remembers during a time without a leader.
 type Election struct {
-	WasLeader bool   // the last leader was this member
-	PeerGone  bool   // the peer was silent since the last leader, or stop for a claim
-	Woken     bool   // etcd was restarted for this return of the peer
-	Preflight Reason // what the last preflight found; notRun: there was none in this time
+	// WasLeader says that the last leader was this member. Its agent then claims first, so that
+	// leadership stays where it was (P20).
+	WasLeader bool
+	// PeerGone says that the other member's peer port has been silent at some time since the last
+	// leader, or since etcd was stopped for a claim. If the port answers now, a partition has healed.
+	// That distinguishes it from an election between members that always reached each other.
+	PeerGone bool
+	// Woken says that etcd was restarted since the other member came back, so that this happens only
+	// once. A leader, a new silence or a failed restart clears it.
+	Woken bool
+	// Preflight is the result of reading the WAL beside the running etcd. etcd is stopped for a claim
+	// only if it is None, so that a damaged WAL costs no stop (P7). It is notRun until a preflight has
+	// answered in this outage.
+	Preflight Reason
 }
 
-// Stops are what the rate limits remember (P7).
-type Stops struct {
-	Refused   Reason // what ended the last section; shown until the next one (P11)
+// StopLimits keep the agent from stopping etcd again and again for a claim that fails (P7).
+type StopLimits struct {
+	// Refused is why the last critical section was aborted. While the next stop has to wait, it is
+	// reported in place of RateLimited, so that the operator sees the cause (P11).
+	Refused Reason
+	// StopLevel is the exponent of the back-off. It grows with failed claims and rejoins up to 16, and
+	// is reset by a claim that succeeds or by a leader.
 	StopLevel uint8
-	StopStart uint32          // Obs.Start at the last stop
-	StopVer   arbiter.Version // of the record at the last stop, or before the last claim
+	// StopStart and StopVer are Obs.Start and the record's version at the last stop. While both are
+	// unchanged, there is no second stop.
+	StopStart uint32
+	// In Claiming, StopVer is the version that the claim's swap was made from. If the record still has
+	// it, the swap was not applied so far.
+	StopVer arbiter.Version
 }
 
-// Section is the time in which the locks are held, or etcd is down for another reason.
-type Section struct {
-	Locked      bool
-	KeepDown    bool   // etcd has to stay down, whatever else fails (P16)
-	KeepDownFor Reason // why, while KeepDown
-	OnLoss      bool   // with KeepDown: only so that clients leave (P25)
-	Optional    bool   // with KeepDown: these data cannot lead, so safety needs no lock (P27)
-	Forced      bool   // the claim under way is a forced one
-	ByOrder     bool   // etcd was stopped for an order, so only a forced claim may follow (P18)
-	Data        Data   // as read in this section
-	GivingBack  bool   // to give the own claim back (P21)
-	Judging     bool   // to judge the data before etcd starts (P16)
-	Retried     bool   // a call of this claim was repeated
-	Retries     uint8  // reads of the record in which a lone member's token was not known yet
-	NewID       uint64 // this member's next ID, as a learner or by a forced claim
+// CriticalSection describes the time in which the agent holds the locks of the data directory, or
+// is about to, so that etcd cannot run.
+type CriticalSection struct {
+	// Locked says that the locks are held: from a Stop that succeeded until a Release that did.
+	Locked bool
+	// KeepDown says that the member is fenced. It outlasts the phase Fenced: if a rejoin or a forced
+	// claim fails, the agent goes back there and does not release the locks (P16).
+	KeepDown bool
+	// KeepDownFor is the reason for KeepDown, kept apart because Why changes with each phase. A fenced
+	// member may rejoin only while it is Overridden.
+	KeepDownFor Reason
+	// OnLoss says that the fence was set after a confirmed loss, so that clients move to the survivor
+	// (P25), or because etcd is stopped or about to start (P27). It has a meaning only with KeepDown.
+	OnLoss bool
+	// Optional says that the fenced data cannot lead alone, so safety does not need the locks. They
+	// are then released when a person stops etcd or the settings change (P27, P29). It has a meaning
+	// only with KeepDown.
+	Optional bool
+	// Forced says that the claim under way carries out an order, so its append must be atomic (P18).
+	Forced bool
+	// ByOrder says that etcd was stopped for an order, without waiting for claim-after. So only a
+	// forced claim may follow, and none if the order turns out to be void (P18).
+	ByOrder bool
+	// Data is the data directory as read under these locks. The claim is decided on it and the append
+	// is computed from it. It is cleared when the locks are released.
+	Data Data
+	// GivingBack says that the locks were taken to give this member's claim back (P21).
+	GivingBack bool
+	// Judging says that the locks were taken to check a lone member's data against the record
+	// before its etcd starts (P16). No claim follows, and a failure lets etcd start.
+	Judging bool
+	// Retried says that this claim has repeated a call to the arbiter. The first retry is always made,
+	// and further ones only on conditions: see retryCall.
+	Retried bool
+	// Retries counts the reads of the record in which a lone member did not know its own token yet. It
+	// is not fenced before tokenWaitReads of them, because the token may show that nobody has claimed.
+	// It has nothing to do with Retried.
+	Retries uint8
+	// NewID is the member ID that the WAL is about to get: that of the learner in a rejoin, or a fresh
+	// one in a forced claim. It is zero otherwise, and after a failure.
+	NewID uint64
 }
 
-// Return is how far a loser is on its way back.
-type Return struct {
-	Removed          bool // a linearizable list at the survivor lacked this member
-	Equal            bool // the hashes were equal, promotion waits for Hold
-	PromotionPending bool // a promotion was asked for, and no list has been read since (F6)
-	Promoted         bool // the survivor lists a voter, where the own etcd may still show a learner
-	HoldLevel        uint8
+// Rejoin is the progress of a loser on its way back into the pair.
+type Rejoin struct {
+	// Removed says that a linearizable member list at the survivor lacked this member. That makes it
+	// the loser even if the record cannot be read (P12). A list that has the member clears it.
+	Removed bool
+	// Equal says that the key spaces were equal, and the promotion only waits for Hold or for a flag
+	// in the record. It saves comparisons during that wait. One more follows when the wait ends.
+	Equal bool
+	// PromotionPending says that a promotion was requested, and no member list was read since. It may
+	// have been applied, so the list is read before anything is repeated (F6).
+	PromotionPending bool
+	// Promoted says that the survivor lists this member as a voter. The local etcd may show a learner
+	// for a while yet, which must not start the catch-up again.
+	Promoted bool
+	// HoldLevel counts the losses in a row that came within HoldWindow of the last rejoin, up to 32.
+	// It sets the length of the hold-down (F35).
+	HoldLevel uint8
 }
 
-// Duties are what a leader's agent remembers of the token and of its notes.
-type Duties struct {
-	TokStale    bool   // write the token again: its term moved (P14), or a third voter came (P5)
-	TokenAt     uint64 // commit index at this agent's last token write; zero: none as this leader
-	TokenSeg    uint64 // the newest WAL segment then
-	SwapWhy     Reason // why the last swap failed: an arbiter that refuses writes would refuse a claim
-	DiscardedAt uint64 // the generation in which old WALs were last discarded
+// LeaderState is what the agent remembers of its periodic work, most of which it does while its
+// member leads: the token, the notes in the record, and the removal of old WALs.
+type LeaderState struct {
+	// TokStale says that the token must be written again although it matches the record, because it
+	// may not allow a claim. Its entry may be of a later term than it names (P14), a third voter was
+	// seen (P5), or both members were restored (P15). Only a token write in the right term clears it.
+	TokStale bool
+	// TokenAt and TokenSeg are the commit index and the newest WAL segment at this agent's last token
+	// write. The growth of the log since then decides when the token is renewed. Both are zero until
+	// the first write in this role.
+	TokenAt  uint64
+	TokenSeg uint64
+	// SwapWhy is why the last swap that was no claim failed, or None after one that succeeded. It is
+	// reported, because an arbiter that refuses these writes would refuse a claim too.
+	SwapWhy Reason
+	// DiscardedAt is the generation in which replaced WALs were last discarded, so that this happens
+	// once in each.
+	DiscardedAt uint64
 }
 
 // Purpose says what a swap is for.
@@ -379,15 +546,15 @@ type Purpose uint8
 
 // The purposes.
 const (
-	NoPurpose Purpose = iota
-	ForCreate
-	ForClaim
-	ForConfirm
-	ForWhole
-	ForMark
-	ForReassert
-	ForFlags
-	ForGiveBack
+	NoPurpose   Purpose = iota
+	ForCreate           // the first record (P3)
+	ForClaim            // a claim under the locks, which an append follows (P7)
+	ForConfirm          // the survivor's confirmation (P10)
+	ForWhole            // the whole note (P14)
+	ForMark             // the commit mark (P15)
+	ForReassert         // a claim without locks or append (P16, P17, P19)
+	ForFlags            // the end of a pause or of a drain (P19, P24)
+	ForGiveBack         // the claim that gives an earlier one back (P21)
 )
 
 // List is a linearizable member list at the other member, through its client port,
@@ -398,9 +565,9 @@ type List struct {
 	Cluster  uint64
 	Version  uint32 // cluster version, major<<16|minor
 	Voters   Voters
-	Self     Listing // of the ID that the own WAL carries
+	Self     Listing // of the ID that the local WAL carries
 	Leftover uint64  // a learner with this site's peer URLs and another ID (F7)
-	Stranger uint64  // a learner of neither
+	Stranger uint64  // any other learner
 
 	Unstarted bool // Leftover has published no name, so no etcd has run under that ID
 }
@@ -408,25 +575,31 @@ type List struct {
 // Listing is what a list says of a member.
 type Listing uint8
 
-// The standings.
+// The values of a Listing.
 const (
 	NotListed Listing = iota
 	ListedLearner
 	ListedVoter
 )
 
-// Offline is the state of a claim by hand, which begins with a stop, and that stop.
+// Offline returns the state and the first action of a claim that an operator makes without a
+// running agent. It begins with the stop.
 func Offline(p Params, mine Own) (State, Action) {
 	p.RetryFor = 0 // there are no ticks
 	s := New(p, mine)
-	s.Phase, s.Site = Stopping, Stop
+	s.Phase = Stopping
+	s.Site = Stop
 	return s, Action{Kind: Stop}
 }
 
 // New is the state of an agent that has just started.
 func New(p Params, mine Own) State {
 	s := State{P: p}
-	s.LastClaim, s.Preflight = mine, notRun
-	s.LossAge, s.RecAge, s.ListAge, s.NoteAge = p.HoldWindow, p.RecordIdle, p.ListEvery, p.ConfirmEach
+	s.LastClaim = mine
+	s.Preflight = notRun
+	s.LossAge = p.HoldWindow
+	s.RecAge = p.RecordIdle
+	s.ListAge = p.ListEvery
+	s.NoteAge = p.ConfirmEach
 	return s
 }

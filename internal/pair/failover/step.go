@@ -16,30 +16,34 @@ func Step(s State, e Event) (State, []Action) {
 		m.tick()
 	case e.Kind == RecordRead && s.Arb == ReadRecord:
 		m.s.Arb = NoAction
-		m.recordRead()
+		m.onRecordRead()
 	case e.Kind == Swapped && s.Arb == Swap:
 		m.s.Arb = NoAction
-		m.swapped()
+		m.onSwapped()
 	case e.Kind != NoEvent && s.Site.Reply() == e.Kind:
 		m.s.Site = NoAction
-		m.siteReply(s.Site)
+		m.onSiteReply(s.Site)
 	}
 	return m.s, m.out
 }
 
-// machines are used again: they are large, and the explorer makes billions of steps.
+// machines are pooled, because they are large and the explorer makes billions of steps.
 var machines = sync.Pool{New: func() any { return new(machine) }}
 
 // machine is one step under way.
 type machine struct {
-	s   State
-	e   Event
-	out []Action
-	led bool // etcd has a leader again, or this agent sees it for the first time
+	s   State    // becomes the next state
+	e   Event    // what the step handles
+	out []Action // emitted so far
+
+	// leaderRegained says that in this step the phase became one with a leader: etcd has one again, or
+	// its role has changed, or this agent sees it for the first time.
+	leaderRegained bool
 }
 
-// do emits an action if its slot is free, and says so.
-func (m *machine) do(a Action) bool {
+// emit emits an action if its slot is free, and says whether it did. Nothing is queued: a caller
+// that finds the slot taken tries again in a later step.
+func (m *machine) emit(a Action) bool {
 	if a.Kind.onArbiter() {
 		if m.s.Arb != NoAction {
 			return false
@@ -55,64 +59,67 @@ func (m *machine) do(a Action) bool {
 	return true
 }
 
-func (m *machine) refuse(d Deed) Reason {
-	return facts{&m.s.View, &m.s.Memory, m.claimer()}.refuse(d)
+// refusal returns why the table of refusals forbids the operation now, or None.
+func (m *machine) refusal(d Deed) Reason {
+	return facts{&m.s.View, &m.s.Persistent, m.claimer()}.refusal(d)
 }
 
 func (m *machine) self() uint64 { return m.s.Obs.Member }
 
-// old says whether the record as read is older than one seen before (P17).
-func (s *State) old() bool { return s.Rec.Generation < s.Seen }
+// recordOld says whether the record as read has a lower generation than one seen before (P17).
+func (s *State) recordOld() bool { return s.Rec.Generation < s.Seen }
 
-// current says whether the last read found the record, and not an older one than before.
-func (s *State) current() bool { return s.RecStatus == Readable && !s.old() }
+// recordCurrent says whether the last read found the record, and it was not rolled back.
+func (s *State) recordCurrent() bool { return s.RecStatus == Readable && !s.recordOld() }
 
-// tick takes in what the shell saw and does what is due.
+// tick takes in the shell's observation, and does what is due in the resulting phase.
 func (m *machine) tick() {
-	m.count()
+	m.advanceTimers()
 	switch m.s.Phase {
 	case Stopping, Deciding, Claiming, Appending, Rechecking, Releasing, Joining, Preparing:
 		// Each of these waits for one reply, which always comes.
 		m.resumeSection()
 		return
 	case Fenced:
-		m.fenced()
+		m.stepFenced()
 		return
 	}
-	if m.blind() {
+	if m.stepBlind() {
 		return
 	}
-	m.classify()
+	m.updatePhase()
 	switch m.s.Phase {
 	case Following:
-		m.following()
+		m.stepFollowing()
 	case Leading:
-		m.leading()
+		m.stepLeading()
 	case Alone:
-		m.alone()
+		m.stepAlone()
 	case Leaderless:
-		m.leaderless()
+		m.stepLeaderless()
 	case Lost:
-		m.lost()
+		m.stepLost()
 	case CatchingUp, Promoting:
-		m.catchingUp()
+		m.stepCatchingUp()
 	}
 	m.updateURLs()
 }
 
-// resumeSection sends the section's read if it is not out: the arbiter slot was taken by an older
-// operation when the locks were granted, or a call has failed and the pause after it is over.
+// resumeSection sends the critical section's read of the record, if that is still to do. Either an
+// older call had the arbiter's slot when the locks were taken, or a call has failed and the pause
+// after it is over.
 func (m *machine) resumeSection() {
 	s := &m.s
 	reads := s.CallsArbiter() || s.Phase == Preparing && s.Locked
 	pauses := s.Retried && s.RecAge < s.P.ListEvery
 	if reads && !pauses && s.Site == NoAction && s.Arb == NoAction {
-		s.ReadUnderLocks = m.do(Action{Kind: ReadRecord})
+		s.ReadUnderLocks = m.emit(Action{Kind: ReadRecord})
 	}
 }
 
-// count moves every counter on. All saturate, so that states stay finite.
-func (m *machine) count() {
+// advanceTimers stores the tick's observation and moves every timer on. All of them saturate, so
+// that the number of states is finite.
+func (m *machine) advanceTimers() {
 	s, o := &m.s, m.e.Obs
 	n := max(m.e.Ticks, 1)
 	up := func(counter, limit uint32) uint32 { return min(counter+min(n, limit), limit) }
@@ -128,14 +135,17 @@ func (m *machine) count() {
 	s.Obs = o
 	switch o.Etcd {
 	case EtcdLed:
-		s.NoLeader, s.Woken, s.PeerGone, s.PeerBack = 0, false, false, 0
+		s.NoLeader = 0
+		s.Woken = false
+		s.PeerGone = false
+		s.PeerBack = 0
 		s.WasLeader = o.Leader == o.Member
 		if !s.flaps() { // a large WAL is not read within one short outage
 			s.Preflight = notRun
 		}
 		s.TokStale = s.TokStale || o.Voters.Count > 2
 	case EtcdNoLeader:
-		s.NoLeader = up(s.NoLeader, p.leaderless()+2*p.HeadStart+o.Lag)
+		s.NoLeader = up(s.NoLeader, p.maxLeaderless()+2*p.HeadStart+o.Lag)
 	case EtcdBlind:
 		if o.Contact {
 			s.NoLeader = 0 // the pair may have a leader
@@ -144,13 +154,13 @@ func (m *machine) count() {
 	switch {
 	case o.Contact:
 		if s.PeerLost >= 5*p.WakeAfter {
-			s.PeerBack = p.WakeAfter // wake etcd at once, because TCP retries rarely after a long silence
+			s.PeerBack = p.WakeAfter // restart etcd at once: TCP's back-off is long by now
 		}
 		s.PeerLost = 0
-	case o.Etcd != EtcdAway || m.ordered(): // an order needs no running etcd (P18)
+	case o.Etcd != EtcdAway || m.hasOrder(): // an order needs no running etcd (P18)
 		s.PeerLost = up(s.PeerLost, p.ClaimAfter+2*p.HeadStart+o.Lag)
 	}
-	if o.Etcd == EtcdLed && !o.Learner { // a learner keeps a dead leader
+	if o.Etcd == EtcdLed && !o.Learner { // a learner keeps naming a dead leader
 		s.PeerLost = min(s.PeerLost, 4*p.Election) // a leader without contact steps down by then
 	}
 	if o.Peer {
@@ -158,11 +168,13 @@ func (m *machine) count() {
 			s.PeerBack = up(s.PeerBack, p.WakeAfter+p.WakeOther)
 		}
 	} else {
-		s.PeerBack, s.Woken = 0, false
+		s.PeerBack = 0
+		s.Woken = false
 		s.PeerGone = o.Etcd != EtcdLed
 	}
 	if o.TokenRead {
-		s.Tok, s.TokKnown = o.Token, true
+		s.Tok = o.Token
+		s.TokKnown = true
 	}
 	switch { // the process of a large database runs for minutes before it answers
 	case o.Etcd != EtcdAway:
@@ -178,18 +190,22 @@ func (m *machine) count() {
 	s.NoteAge = up(s.NoteAge, p.ConfirmEach)
 	s.TokenAge = up(s.TokenAge, 2*p.TokenEach)
 	s.LossAge = up(s.LossAge, p.HoldWindow)
-	s.Hold, s.JoinWait, s.TokenWait = down(s.Hold), down(s.JoinWait), down(s.TokenWait)
-	s.PreWait, s.SwapWait, s.HashWait = down(s.PreWait), down(s.SwapWait), down(s.HashWait)
+	s.Hold = down(s.Hold)
+	s.JoinWait = down(s.JoinWait)
+	s.TokenWait = down(s.TokenWait)
+	s.PreWait = down(s.PreWait)
+	s.SwapWait = down(s.SwapWait)
+	s.HashWait = down(s.HashWait)
 	s.MoveWait = down(s.MoveWait)
 	if o.Etcd == EtcdNoLeader || o.Etcd == EtcdLed {
 		s.StopWait = down(s.StopWait)
 	}
 }
 
-// classify finds the phase from what etcd says and the record.
-func (m *machine) classify() {
+// updatePhase derives the phase from what etcd says and from the record.
+func (m *machine) updatePhase() {
 	s, o := &m.s, m.s.Obs
-	back := s.Phase == CatchingUp || s.Phase == Promoting
+	rejoining := s.Phase == CatchingUp || s.Phase == Promoting
 	next := s.Phase
 	switch {
 	case o.Etcd == EtcdUnknown:
@@ -199,19 +215,19 @@ func (m *machine) classify() {
 	case o.Blank:
 		next = Leaderless
 	case o.Etcd == EtcdLed && o.Learner: // a learner refuses to show its list
-		if !back && !s.Promoted {
+		if !rejoining && !s.Promoted {
 			next = CatchingUp
 		}
 	case o.Etcd == EtcdLed && o.Voters.Count == 0:
-		return // a leader, but the own list is not known yet
+		return // a leader, but the local list is not known yet
 	case o.Etcd == EtcdLed && o.Leader == o.Member && o.Voters.Count == 1:
 		next = Alone
 	case o.Etcd == EtcdLed && o.Leader == o.Member:
 		next = Leading
 	case o.Etcd == EtcdLed:
 		next = Following
-	case back && !m.votesAgain() && !m.ordered():
-	case m.loser():
+	case rejoining && !m.isVoterAgain() && !m.hasOrder(): // a rejoin outlasts a lost leader
+	case m.isLoser():
 		next = Lost
 	default:
 		next = Leaderless
@@ -220,34 +236,45 @@ func (m *machine) classify() {
 		return
 	}
 	if next == Following || next == Leading || next == Alone {
-		s.Removed, s.NewID, s.Equal, s.List = false, 0, false, List{}
+		s.Removed = false
+		s.NewID = 0
+		s.Equal = false
+		s.List = List{}
 		s.Promoted = false
-		s.StopLevel, s.StopWait, s.Refused = 0, 0, None // the next loss is a new one (P7)
-		s.ReadForToken, s.NoteAge, s.Retries = false, s.P.ConfirmEach, 0
-		s.TokenAge, s.TokenAt, s.TokenSeg = 0, 0, 0
-		if back {
-			s.LossAge = 0 // a return ends here
+		// The next outage begins without a back-off (P7).
+		s.StopLevel = 0
+		s.StopWait = 0
+		s.Refused = None
+		// A note is due at once, and the token's renewal counts from here.
+		s.ReadForToken = false
+		s.NoteAge = s.P.ConfirmEach
+		s.Retries = 0
+		s.TokenAge = 0
+		s.TokenAt = 0
+		s.TokenSeg = 0
+		if rejoining {
+			s.LossAge = 0 // a rejoin ends here
 		}
-		m.led = true
+		m.leaderRegained = true
 	}
 	m.enter(next)
 }
 
-// votesAgain says whether the own token is of the record's generation and names this member.
-// Tokens name voters, so the return is over, even if no leader was seen since the promotion.
-func (m *machine) votesAgain() bool {
+// isVoterAgain says whether this member's token is of the record's generation and names it. Tokens
+// name only voters, so the rejoin is over, even if no leader was seen since the promotion.
+func (m *machine) isVoterAgain() bool {
 	t := m.s.Tok
 	return m.s.hasToken() && t.Generation >= m.s.Rec.Generation && t.Other(m.self()) != 0
 }
 
-// enter changes the phase.
+// enter changes the phase and resets Why, so a caller sets Why afterwards.
 func (m *machine) enter(p Phase) {
 	s := &m.s
 	if p == Lost && s.Phase != Lost && s.Phase != Joining && s.Phase != Preparing &&
 		s.Phase != CatchingUp && s.Phase != Promoting {
-		// A loss. Frequent losses delay the promotion (F35). It is no loss if the survivor lists this
-		// member as a voter, and only its own etcd does not say so yet: then its token does not name
-		// it. Nor is a drain a loss.
+		// This is a loss, and frequent losses delay the promotion (F35). Two cases do not count. One is a
+		// drain. The other is a member that was just promoted: the survivor lists it as a voter, and its
+		// own token does not name it yet.
 		switch {
 		case s.List.Self == ListedVoter && s.Tok.Other(m.self()) == 0:
 		case s.LossAge >= s.P.HoldWindow:
@@ -256,17 +283,18 @@ func (m *machine) enter(p Phase) {
 			s.HoldLevel = min(s.HoldLevel+1, 32)
 		}
 	}
-	if p != Claiming { // a claim's count begins with Deciding
+	if p != Claiming { // the retries of one claim span Deciding and Claiming
 		s.Held = 0
 		s.Retried = false
 	}
-	s.Phase, s.Why = p, None
+	s.Phase = p
+	s.Why = None
 }
 
-// loser says whether the record, or the survivor, made this member the loser (P12).
-func (m *machine) loser() bool {
+// isLoser says whether the record or the survivor's member list shows that this member lost (P12).
+func (m *machine) isLoser() bool {
 	s := &m.s
-	if m.ordered() || m.namedByForce() {
+	if m.hasOrder() || m.namedByForce() {
 		return false
 	}
 	if s.Removed {
@@ -277,86 +305,92 @@ func (m *machine) loser() bool {
 		s.TokKnown && s.Tok.Generation < rec.Era()
 }
 
-// poll reads the record when the last attempt is this many ticks ago, or when the shell asks for
-// it.
-func (m *machine) poll(every uint32) {
-	if m.s.RecAge >= every || m.e.ReadNow {
-		m.do(Action{Kind: ReadRecord})
+// pollRecord reads the record if the last attempt is interval ticks ago, or the shell asks for it.
+func (m *machine) pollRecord(interval uint32) {
+	if m.s.RecAge >= interval || m.e.ReadNow {
+		m.emit(Action{Kind: ReadRecord})
 	}
 }
 
-func (m *machine) recordRead() {
+// onRecordRead stores the result of a read, and passes it on to the phase that waits for it.
+func (m *machine) onRecordRead() {
 	s, e := &m.s, m.e
-	s.RecStatus, s.RecAge = e.Status, 0
+	s.RecStatus = e.Status
+	s.RecAge = 0
 	if e.Status == Readable {
 		if e.Record.ID != s.Rec.ID {
 			s.Seen = 0
 		}
 		s.Seen = max(s.Seen, e.Seen, e.Record.Generation)
-		s.Rec, s.RecVer, s.RecKnown = e.Record, e.Version, true
+		s.Rec = e.Record
+		s.RecVer = e.Version
+		s.RecKnown = true
 	}
 	switch s.Phase {
 	case Deciding:
-		m.decideRecord()
+		m.onRecordDeciding()
 	case Claiming:
-		m.resolve()
+		m.resolveClaim()
 	case Rechecking:
-		m.rechecked()
+		m.onRecordRechecking()
 	case Preparing:
-		m.prepareRecord()
+		m.onRecordPreparing()
 	case Fenced:
-		m.fencedRecord()
+		m.onRecordFenced()
 	case Alone:
-		m.aloneRecord()
+		m.onRecordAlone()
 	case Leading:
-		m.leading()
+		m.stepLeading()
 	}
 	if e.PauseOver && !s.Locked {
 		m.swap(ForFlags, Resume(s.Rec, e.Stamp))
 	}
 }
 
-func (m *machine) swapped() {
+// onSwapped handles the reply to a swap. One that was no claim needs no more than a back-off.
+func (m *machine) onSwapped() {
 	s := &m.s
 	purpose := s.Purpose
 	s.Purpose = NoPurpose
 	switch {
 	case purpose == ForClaim:
-		m.claimSwapped()
+		m.onClaimSwapped()
 		return
 	case m.e.Outcome == Done:
 		s.SwapWhy = None
 	case m.e.Outcome != Conflict:
-		s.SwapWait, s.SwapWhy = max(s.P.RecordBusy, 1), m.e.Why
+		s.SwapWait = max(s.P.RecordBusy, 1)
+		s.SwapWhy = m.e.Why
 	}
 	if s.Phase == Deciding || s.Phase == Preparing {
 		m.resumeSection()
 		return
 	}
-	// Whatever became of it, the record is looked at before the next swap (P1): now, or, after a
-	// note that comes again and again, when it is read anyway.
+	// Whatever the outcome, the record is read before the next swap (P1). After a periodic note the
+	// next poll is early enough; otherwise it is read now.
 	if m.e.Outcome == Done && (purpose == ForConfirm || purpose == ForMark || purpose == ForWhole) {
 		s.NoteAge = 0
 		if purpose == ForMark || (purpose == ForConfirm && s.Rec.Confirmed.Index != 0) {
 			return
 		}
 	}
-	m.do(Action{Kind: ReadRecord})
+	m.emit(Action{Kind: ReadRecord})
 }
 
-func (m *machine) siteReply(kind ActionKind) {
+// onSiteReply handles the reply to an action of this kind, which had the site's slot.
+func (m *machine) onSiteReply(kind ActionKind) {
 	s := &m.s
 	switch kind {
 	case Stop:
-		m.stopped()
+		m.onStopped()
 	case ReadData:
-		m.dataRead()
+		m.onDataRead()
 	case Append:
-		m.appended()
+		m.onAppended()
 	case Undo:
-		m.undone()
+		m.onUndone()
 	case Release:
-		m.released()
+		m.onReleased()
 	case Preflight:
 		s.Preflight = m.e.Why
 		if m.e.Outcome != Done && s.Preflight == None {
@@ -365,30 +399,31 @@ func (m *machine) siteReply(kind ActionKind) {
 		s.PreWait = max(s.P.MinRun, 1)
 	case Restart:
 		if m.e.Outcome == Failed {
-			s.Woken, s.PeerBack = false, 0
+			s.Woken = false
+			s.PeerBack = 0
 		}
 	case LookAtList:
-		m.listed()
+		m.onListed()
 	case RemoveLearner, AddLearner, Promote:
-		m.memberChanged(kind)
+		m.onMemberChanged(kind)
 	case Rewrite:
-		m.rewritten()
+		m.onRewritten()
 	case Compare:
-		m.compared()
+		m.onCompared()
 	case Sample:
-		m.sampled()
+		m.onSampled()
 	case TakeLead, RemoveVoter:
-		s.TokenWait = s.P.ListEvery // the next look shows what became of it
+		s.TokenWait = s.P.ListEvery // the next observation shows the outcome
 	case UpdateURLs:
-		s.MoveWait = max(s.P.MinRun/4, 1) // the own member list shows what became of it
+		s.MoveWait = max(s.P.MinRun/4, 1) // the local member list will show the outcome
 	case WriteToken:
-		m.tokenWritten()
+		m.onTokenWritten()
 	case DiscardOldWALs:
 		s.DiscardedAt = s.Rec.Generation // after a failure, the next generation tries again
 	}
 }
 
-// swap emits a swap of the record as last read.
+// swap emits a compare-and-swap from the record as last read to next, and says whether it did.
 func (m *machine) swap(p Purpose, next arbiter.Record) bool {
 	if p != ForClaim && m.s.SwapWait > 0 {
 		return false
@@ -405,7 +440,7 @@ func (m *machine) swap(p Purpose, next arbiter.Record) bool {
 			a.Own.Applied = m.s.Data.Applied
 		}
 	}
-	if !m.do(a) {
+	if !m.emit(a) {
 		return false
 	}
 	if a.Claim {

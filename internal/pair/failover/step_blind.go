@@ -1,9 +1,10 @@
 package failover
 
-// blind is the tick of an agent that cannot see whether its etcd has a leader, and says whether it
-// was one. Such an agent keeps its role, is not armed, and reads the record (P22). It still acts on
-// what others tell it: that its member lost, was overridden, or is named by a person.
-func (m *machine) blind() bool {
+// stepBlind handles the tick if the agent cannot see whether its etcd has a leader, and says
+// whether it did. Such an agent keeps its phase, is not armed, and polls the record (P22). It still
+// acts on what it learns from others: that its member lost, was overridden, or is named by an
+// order.
+func (m *machine) stepBlind() bool {
 	s := &m.s
 	if s.Obs.Etcd != EtcdBlind {
 		return false
@@ -11,15 +12,15 @@ func (m *machine) blind() bool {
 	switch s.Phase {
 	case Starting, Following, Leading, Alone:
 	default:
-		return false // nothing there rests on a leader, and the refusals forbid a claim
+		return false // the other phases need no leader, and the refusals forbid a claim
 	}
 	if s.Phase == Alone && m.fenceIfOverridden() {
 		return true
 	}
-	if m.loser() || m.ordered() {
+	if m.isLoser() || m.hasOrder() {
 		return false
 	}
-	s.Why = m.refuse(ToBeArmed)
-	m.poll(s.P.RecordBusy)
+	s.Why = m.refusal(ToBeArmed)
+	m.pollRecord(s.P.RecordBusy)
 	return true
 }

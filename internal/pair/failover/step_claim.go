@@ -6,27 +6,28 @@ import (
 	"twok/arbiter"
 )
 
-// leaderless waits until a claim is due. Meanwhile it reads the record, the list and the WAL.
-func (m *machine) leaderless() {
+// stepLeaderless waits until a claim is due, and then stops etcd. Meanwhile it polls the record and
+// the other member's list, and runs the preflight.
+func (m *machine) stepLeaderless() {
 	s, o, p := &m.s, m.s.Obs, m.s.P
 	if o.Unjudged {
-		m.beginJudging()
+		m.beginStartCheck()
 		return
 	}
 	if o.Blank {
-		m.poll(p.RecordBusy)
-		m.blank()
+		m.pollRecord(p.RecordBusy)
+		m.stepBlank()
 		return
 	}
-	later := m.headStarts()
-	s.Why = m.claimable()
-	claims := s.Why == None && m.claimIsDue(later) && !m.ordered() && o.Etcd != EtcdAway
-	if !claims {
-		m.poll(p.RecordBusy)
+	headStarts := m.headStarts()
+	s.Why = m.precheckClaim()
+	claimNow := s.Why == None && m.claimIsDue(headStarts) && !m.hasOrder() && o.Etcd != EtcdAway
+	if !claimNow {
+		m.pollRecord(p.RecordBusy)
 	}
 	switch {
-	case m.ordered():
-		if m.carryOut() {
+	case m.hasOrder():
+		if m.runOrder() {
 			return
 		}
 	case o.Etcd == EtcdAway:
@@ -34,37 +35,41 @@ func (m *machine) leaderless() {
 			return
 		}
 		s.Why = EtcdDown
-	case claims:
-		// A call that is still out may mean that the arbiter is lost too. Then a stop gains nothing.
-		if s.Arb == NoAction && m.do(Action{Kind: Stop}) {
-			s.PeerGone = !o.Peer // only a return after the stop cuts the claim short
-			s.StopStart, s.StopVer = o.Start, s.RecVer
+	case claimNow:
+		// A call that is still in flight may mean that the arbiter is unreachable too. Then a stop gains
+		// nothing.
+		if s.Arb == NoAction && m.emit(Action{Kind: Stop}) {
+			s.PeerGone = !o.Peer // the claim is cut short only if the peer comes back after the stop
+			s.StopStart = o.Start
+			s.StopVer = s.RecVer
 			m.enter(Stopping)
 			return
 		}
 		s.Why = NoLeader
 	case s.Why == None:
 		s.Why = NoLeader
-		if later > 0 && s.PeerLost >= p.ClaimAfter {
-			m.poll(1) // the other agent may be claiming just now: then etcd need not be stopped here
+		if headStarts > 0 && s.PeerLost >= p.ClaimAfter {
+			// The other agent may be claiming just now. Then etcd need not be stopped here.
+			m.pollRecord(1)
 		}
 	}
-	if m.wake() {
+	if m.restartAfterPartition() {
 		return
 	}
 	if s.Preflight != None && s.PreWait == 0 {
 		s.Preflight = notRun // what was in the way may be gone
 	}
-	half := 2*max(s.NoLeader, s.PeerLost, s.flappedFor()) >= p.ClaimAfter
-	if s.Preflight == notRun && half && o.Etcd == EtcdNoLeader {
-		m.do(Action{Kind: Preflight})
+	halfway := 2*max(s.NoLeader, s.PeerLost, s.flappedFor()) >= p.ClaimAfter
+	if s.Preflight == notRun && halfway && o.Etcd == EtcdNoLeader {
+		m.emit(Action{Kind: Preflight})
 	}
-	// Whether the other side leads without this member (P12). A crash-looping
-	// member asks as well: its etcd may be down because it was removed. So does one that began on an
-	// empty disk, which may know the survivor only by an address that it has left (P28).
-	began := !s.hasToken() && s.current() && s.Rec.Survivor.ID != 0 && s.Rec.Survivor.ID != m.self()
-	if s.ListAge >= p.ListEvery && (o.Peer || o.Etcd == EtcdAway || began) {
-		m.look()
+	// Find out whether the other member leads without this one (P12). A member whose etcd is down asks
+	// too, because its removal may be why. So does one that began on an empty disk, which may know the
+	// survivor only by a former address (P28).
+	beganEmpty := !s.hasToken() && s.recordCurrent() && s.Rec.Survivor.ID != 0 &&
+		s.Rec.Survivor.ID != m.self()
+	if s.ListAge >= p.ListEvery && (o.Peer || o.Etcd == EtcdAway || beganEmpty) {
+		m.pollList()
 	}
 }
 
@@ -78,19 +83,19 @@ func (m *machine) claimIsDue(headStarts uint32) bool {
 	if headStarts > 0 {
 		wait += s.Obs.Lag
 	}
-	elects := min(p.Election, p.ClaimAfter-min(p.Election, p.ClaimAfter))
-	return s.NoLeader >= max(wait, p.leaderless()+p.HeadStart) ||
-		s.PeerLost >= wait && s.NoLeader >= elects ||
-		s.flappedFor() >= max(wait, p.leaderless())
+	minNoLeader := min(p.Election, p.ClaimAfter-min(p.Election, p.ClaimAfter))
+	return s.NoLeader >= max(wait, p.maxLeaderless()+p.HeadStart) ||
+		s.PeerLost >= wait && s.NoLeader >= minNoLeader ||
+		s.flappedFor() >= max(wait, p.maxLeaderless())
 }
 
-// leaderless is how long a pair whose members reach each other may be without a leader.
-func (p Params) leaderless() uint32 { return max(p.ClaimAfter, 2*p.Election) }
+// maxLeaderless is how long a pair whose members reach each other may be without a leader.
+func (p Params) maxLeaderless() uint32 { return max(p.ClaimAfter, 2*p.Election) }
 
 // headStarts is how many head starts this agent waits before it claims. In a pair of two minor
-// versions of etcd the older one's agent waits for none, because the older etcd cannot return to a
-// newer survivor. Otherwise the former leader's agent waits for none, so that the leader stays
-// where it is. An etcd that nobody has started yet with its new program or settings may not start,
+// versions of etcd the older one's agent waits for none, because the older etcd cannot rejoin a
+// newer survivor. Otherwise the former leader's agent waits for none, so that leadership stays
+// where it is. An etcd that was never started with its new program or settings may fail to start,
 // so its agent lets the other one go first.
 func (m *machine) headStarts() uint32 {
 	o := &m.s.Obs
@@ -105,32 +110,32 @@ func (m *machine) headStarts() uint32 {
 	return 1
 }
 
-// blank handles an empty data directory. Without a record this is a new pair, and etcd may start.
-// With a record etcd must stay down, because it would be a member that the pair knows, without
-// anything that this member once acknowledged. It returns as any loser, once the other member leads
-// alone (P12, P13).
-func (m *machine) blank() {
+// stepBlank handles an empty data directory. Without a record this is a new pair, and etcd may
+// start. With a record etcd must stay down, because it would be a member that the pair knows,
+// without anything that this member once acknowledged. It rejoins like any loser, once the other
+// member leads alone (P12, P13).
+func (m *machine) stepBlank() {
 	s := &m.s
 	s.Why = DiskBlank
 	switch s.RecStatus {
 	case Absent:
-		if m.do(Action{Kind: Release, Empty: true}) {
+		if m.emit(Action{Kind: Release, Empty: true}) {
 			m.enter(Releasing)
 		}
 	case Readable:
 		if s.Obs.Joins && s.ListAge >= s.P.ListEvery {
-			m.look() // somebody may have added a learner for this site
+			m.pollList() // somebody may have added a learner for this site
 		}
 	default:
 		s.Why = s.RecStatus.Reason()
 	}
 }
 
-// claimable is the plausibility check before etcd is stopped for a claim (P7). It
-// grants nothing: Eligible decides, under the locks.
-func (m *machine) claimable() Reason {
+// precheckClaim returns why etcd should not be stopped for a claim now, or None (P7). It grants
+// nothing: Eligible decides, under the locks.
+func (m *machine) precheckClaim() Reason {
 	s, o := &m.s, &m.s.Obs
-	if why := m.refuse(ToStopForClaim); why != None {
+	if why := m.refusal(ToStopForClaim); why != None {
 		return why
 	}
 	switch {
@@ -147,84 +152,88 @@ func (m *machine) claimable() Reason {
 	return None
 }
 
-// wake restarts etcd when the link has healed and TCP's backoff keeps the pair
-// apart. It never touches the claim clock.
-func (m *machine) wake() bool {
+// restartAfterPartition restarts etcd when a partition has healed and TCP's back-off still keeps
+// the members apart, and says whether it did. It does not delay a claim.
+func (m *machine) restartAfterPartition() bool {
 	s, o, p := &m.s, m.s.Obs, m.s.P
 	wait := p.WakeAfter
 	if o.Other < o.Member {
 		wait += p.WakeOther
 	}
-	if m.refuse(ToWake) != None || !s.PeerGone || s.Woken || s.PeerBack < wait ||
+	if m.refusal(ToRestart) != None || !s.PeerGone || s.Woken || s.PeerBack < wait ||
 		o.Etcd != EtcdNoLeader || o.Other == 0 || o.Member == 0 {
 		return false
 	}
-	if !m.do(Action{Kind: Restart}) {
+	if !m.emit(Action{Kind: Restart}) {
 		return false
 	}
 	s.Woken = true
 	return true
 }
 
-// stopped goes on with the claim or the return if the locks were taken.
-func (m *machine) stopped() {
+// onStopped continues the claim or the rejoin, if the locks were taken.
+func (m *machine) onStopped() {
 	s := &m.s
 	s.Locked = m.e.Outcome == Done
 	switch s.Phase {
 	case Stopping:
 		if !s.Locked {
-			s.StopVer = arbiter.Absent // perhaps nothing was stopped: only the time counts
-			m.giveUp(LockFailed)
+			s.StopVer = arbiter.Absent // perhaps nothing was stopped, so only the back-off applies
+			m.abortSection(LockFailed)
 			return
 		}
 		m.enter(Deciding)
-		s.ReadUnderLocks = m.do(Action{Kind: ReadRecord})
+		s.ReadUnderLocks = m.emit(Action{Kind: ReadRecord})
 	case Preparing:
 		if !s.Locked {
-			m.returnFails(LockFailed)
+			m.abortRejoin(LockFailed)
 			return
 		}
-		s.ReadUnderLocks = m.do(Action{Kind: ReadRecord})
+		s.ReadUnderLocks = m.emit(Action{Kind: ReadRecord})
 	case Fenced:
-		// fenced asks again if it was not done.
+		// If the locks were not taken, stepFenced asks again.
 	}
 }
 
-func (m *machine) decideRecord() {
+// onRecordDeciding has the data read, once the record was read under the locks (P7).
+func (m *machine) onRecordDeciding() {
 	s := &m.s
 	switch {
 	case s.Site != NoAction:
 		return // the data are being read already
 	case !s.ReadUnderLocks:
-		s.ReadUnderLocks = m.do(Action{Kind: ReadRecord})
-	case s.RecStatus == Unavailable && m.retry(): // resumeSection reads again
+		s.ReadUnderLocks = m.emit(Action{Kind: ReadRecord})
+	case s.RecStatus == Unavailable && m.retryCall(): // resumeSection reads again
 	case s.RecStatus != Readable:
-		m.giveUp(s.RecStatus.Reason())
+		m.abortSection(s.RecStatus.Reason())
 	default:
-		m.do(Action{Kind: ReadData, Index: s.Rec.Confirmed.Index})
+		m.emit(Action{Kind: ReadData, Index: s.Rec.Confirmed.Index})
 	}
 }
 
-func (m *machine) dataRead() {
+// onDataRead stores the data that were read under the locks, and decides on them.
+func (m *machine) onDataRead() {
 	s, e := &m.s, m.e
 	if e.Outcome == Done {
 		s.Data = e.Data
 		if e.Data.Problem == None {
-			s.Tok, s.TokKnown = e.Data.Token, true
+			s.Tok = e.Data.Token
+			s.TokKnown = true
 		}
 	} else {
 		s.Data = Data{Problem: LockFailed}
 	}
 	switch s.Phase {
 	case Deciding:
-		m.decide()
+		m.decideClaim()
 	case Preparing:
-		m.prepareData()
+		m.rewriteForRejoin()
 	}
 }
 
-// decide claims, or gives up with the reason (P4 to P7).
-func (m *machine) decide() {
+// decideClaim sends the claim if record and data allow it, and aborts otherwise (P4 to P7). A
+// critical section that was entered for another purpose branches off here.
+func (m *machine) decideClaim() {
 	s := &m.s
 	rec := s.Rec
 	if s.GivingBack {
@@ -232,7 +241,7 @@ func (m *machine) decide() {
 		return
 	}
 	if s.Judging {
-		m.judge()
+		m.finishStartCheck()
 		return
 	}
 	if m.forcedUnderNewID(s.Data.Member) {
@@ -243,15 +252,15 @@ func (m *machine) decide() {
 		r = NoLeader // the order is void by now
 	}
 	if r != None {
-		m.giveUp(r)
+		m.abortSection(r)
 		return
 	}
 	if r := s.Obs.Store.Reason(); r != None {
-		m.giveUp(r)
+		m.abortSection(r)
 		return
 	}
 	if s.Data.NoSpace {
-		m.giveUp(DiskFull)
+		m.abortSection(DiskFull)
 		return
 	}
 	why := "no leader"
@@ -259,24 +268,26 @@ func (m *machine) decide() {
 		why = "no leader, the other member is out of reach"
 	}
 	next := Claim(s.Rec, s.Data, why, m.e.Stamp)
-	s.NewID, s.Forced = 0, ground == ByForce
+	s.NewID = 0
+	s.Forced = ground == ByForce
 	if s.Forced {
-		if next = ForcedClaim(s.Rec, s.Data, m.e.FreshID, m.e.Stamp); next.Survivor.ID != s.Data.Member {
+		next = ForcedClaim(s.Rec, s.Data, m.e.FreshID, m.e.Stamp)
+		if next.Survivor.ID != s.Data.Member {
 			s.NewID = next.Survivor.ID
 		}
 	}
 	s.StopVer = s.RecVer
 	if !m.swap(ForClaim, next) {
-		m.giveUp(SwapUnknown)
+		m.abortSection(SwapUnknown)
 		return
 	}
 	m.enter(Claiming)
 }
 
-// retry says whether a call that failed under the locks is made again, and notes that. The next
-// stop would be min-run away. But while etcd is down it cannot notice that the link has healed, so
-// only the first failure is always forgiven (P7).
-func (m *machine) retry() bool {
+// retryCall says whether a call to the arbiter that failed under the locks is repeated, and notes
+// that. A retry is worth it, because the next stop would be min-run away. But while etcd is down it
+// cannot notice that the partition has healed. So only the first retry is unconditional (P7).
+func (m *machine) retryCall() bool {
 	s := &m.s
 	if s.P.RetryFor == 0 || s.Judging || s.Retried && (s.Obs.Peer || s.Held >= s.P.RetryFor) {
 		return false
@@ -285,93 +296,106 @@ func (m *machine) retry() bool {
 	return true
 }
 
-func (m *machine) claimSwapped() {
+// onClaimSwapped handles the reply to a claim's swap. If that leaves the outcome open, the record
+// is read.
+func (m *machine) onClaimSwapped() {
 	if m.s.Phase != Claiming {
 		return
 	}
 	why := cmp.Or(m.e.Why, RecordUnavailable)
 	switch {
 	case m.e.Outcome == Done:
-		m.won()
+		m.startAppend()
 	case m.e.Outcome == Failed && (why != RecordUnavailable || m.s.P.RetryFor == 0):
-		m.giveUp(why)
+		m.abortSection(why)
 	case !m.s.Retried: // else resumeSection reads, after a pause
-		// The own nonce decides, even on a conflict, since something below may have repeated the swap
-		// (P1, F29).
-		m.do(Action{Kind: ReadRecord})
+		// The nonce in the record decides, even after a conflict, because a lower layer may have repeated
+		// the swap (P1, F29).
+		m.emit(Action{Kind: ReadRecord})
 	}
 }
 
-// resolve finds out from the record what became of the claim. If that stays open, etcd runs again
-// and the reading goes on beside it.
-func (m *machine) resolve() {
+// resolveClaim finds out from the record whether the claim was applied. If that stays unknown, etcd
+// runs again, and the polls of the record continue beside it.
+func (m *machine) resolveClaim() {
 	s := &m.s
 	switch {
 	case s.RecStatus != Readable:
-		if !m.retry() {
-			m.giveUp(SwapUnknown)
+		if !m.retryCall() {
+			m.abortSection(SwapUnknown)
 		}
 	case s.Rec.ID == s.LastClaim.RecordID && s.Rec.ClaimNonce == s.LastClaim.Nonces[0]:
-		m.won()
+		m.startAppend()
 	case s.RecVer != s.StopVer:
-		m.giveUp(SwapLost)
-	case m.retry():
+		m.abortSection(SwapLost)
+	case m.retryCall():
 		// The earlier swap may still arrive. Both are from one version and make the same claim, so it
 		// does not matter which of them is applied (P1).
 		m.e.Stamp.Nonce = s.LastClaim.Nonces[0]
 		m.e.FreshID = cmp.Or(s.NewID, m.e.FreshID)
-		m.decide()
+		m.decideClaim()
 	default:
-		m.giveUp(SwapRefused)
+		m.abortSection(SwapRefused)
 	}
 }
 
-// won appends to the WAL. Only a swap that is known to be applied leads here (P7, P8).
-func (m *machine) won() {
+// startAppend has the WAL appended to. It is called only when the claim's swap is known to be
+// applied (P7, P8).
+func (m *machine) startAppend() {
 	s := &m.s
 	claim := arbiter.Record{Forced: s.Forced, Fork: s.LastClaim.Fork}
 	claim.Survivor.ID = cmp.Or(s.NewID, s.Data.Member)
-	if !m.do(Surgery(s.Data, claim)) {
-		m.giveUp(AppendFailed)
+	if !m.emit(Surgery(s.Data, claim)) {
+		m.abortSection(AppendFailed)
 		return
 	}
-	s.Seen = max(s.Seen, s.LastClaim.Generation) // the record has been there (P17)
+	s.Seen = max(s.Seen, s.LastClaim.Generation) // the record has had this generation (P17)
 	m.enter(Appending)
 }
 
-func (m *machine) appended() {
+// onAppended has the record read once more before etcd may start (P7, P16).
+func (m *machine) onAppended() {
 	if m.s.Phase != Appending {
 		return
 	}
 	if m.e.Outcome != Done {
-		m.giveUp(AppendFailed)
+		m.abortSection(AppendFailed)
 		return
 	}
 	if m.s.NewID != 0 {
 		m.s.Data.Member = m.s.NewID // the WAL carries it by now
 	}
 	m.enter(Rechecking)
-	m.do(Action{Kind: ReadRecord})
+	m.emit(Action{Kind: ReadRecord})
 }
 
-// rechecked lets etcd start after the append, unless the record has another claim (P7, P16).
-func (m *machine) rechecked() {
+// onRecordRechecking lets etcd start after the append, unless the record has another claim by now
+// (P7, P16).
+func (m *machine) onRecordRechecking() {
 	s := &m.s
-	if s.current() { // a store rolled back is P17's, which comes before P16
-		if r := m.overridden(); r != None {
+	if s.recordCurrent() { // a rolled-back record fences nobody: P17 comes before P16
+		if r := m.whyOverridden(); r != None {
 			m.enter(Fenced)
 			m.keepDown(r)
 			return
 		}
 	}
-	s.NoLeader, s.PeerLost, s.StopLevel, s.Refused, s.WasLeader = 0, 0, 0, None, false
-	s.Removed, s.KeepDown, s.KeepDownFor, s.ByOrder = false, false, None, false
-	m.do(Action{Kind: Release})
+	s.NoLeader = 0
+	s.PeerLost = 0
+	s.StopLevel = 0
+	s.Refused = None
+	s.WasLeader = false
+	s.Removed = false
+	s.KeepDown = false
+	s.KeepDownFor = None
+	s.ByOrder = false
+	m.emit(Action{Kind: Release})
 	m.enter(Releasing)
 }
 
-// overridden compares the record with the claim kept beside the data (P16).
-func (m *machine) overridden() Reason {
+// whyOverridden returns why the record no longer lets this member lead alone, or None. It names
+// another member, or it has a claim in this member's name that this agent did not make (P16).
+func (m *machine) whyOverridden() Reason {
 	s := &m.s
 	switch {
 	case s.Rec.Survivor.ID != m.claimer():
@@ -379,7 +403,7 @@ func (m *machine) overridden() Reason {
 	case s.Rec.Forced && s.Rec.Fork.Index == 0: // an order has the operator's nonce
 		return None
 	case s.LastClaim.RecordID == s.Rec.ID && s.Rec.Generation >= s.LastClaim.Generation &&
-		!s.LastClaim.made(s.Rec.ClaimNonce):
+		!s.LastClaim.hasNonce(s.Rec.ClaimNonce):
 		return Clone
 	}
 	return None
@@ -393,46 +417,50 @@ func (m *machine) claimer() uint64 {
 	return m.self()
 }
 
-// giveUp ends a section without an append: etcd runs again at once, and is not
-// stopped again for a while (P7).
-func (m *machine) giveUp(why Reason) {
+// abortSection ends a critical section without an append. Unless the member is fenced, etcd runs
+// again at once. The next stop waits for an exponential back-off with jitter (P7).
+func (m *machine) abortSection(why Reason) {
 	s := &m.s
 	if s.Judging {
-		m.letStart() // a record that cannot be read does not keep a true survivor down
+		m.allowStart() // a record that cannot be read does not keep a true survivor down
 		return
 	}
-	wait := s.P.MinRun << s.StopLevel // at most 16
+	wait := s.P.MinRun << s.StopLevel // StopLevel is at most 16
 	if wait == 0 || wait > s.P.MaxRun {
 		wait = s.P.MaxRun
 	}
 	wait += m.e.Random % (s.P.MinRun/2 + 1)
 	s.StopWait = min(wait, s.P.MaxRun)
-	if s.Refused = why; why != SwapRefused { // a store that takes writes again is to be used soon
+	s.Refused = why
+	if why != SwapRefused { // a store that accepts writes again should be used without a long wait
 		s.StopLevel = min(s.StopLevel+1, 16)
 	}
 	s.NewID = 0
-	if s.ByOrder || s.KeepDown || s.GivingBack || m.ordered() {
-		s.PreWait = s.StopWait // it counts while etcd is down, too
+	if s.ByOrder || s.KeepDown || s.GivingBack || m.hasOrder() {
+		s.PreWait = s.StopWait // unlike StopWait, it counts while etcd is down
 	}
-	s.ByOrder, s.GivingBack = false, false
+	s.ByOrder = false
+	s.GivingBack = false
 	if s.KeepDown { // etcd was down before, and stays so (P16)
 		m.enter(Fenced)
 		s.Why = why
 		return
 	}
-	m.do(Action{Kind: Release})
+	m.emit(Action{Kind: Release})
 	m.enter(Releasing)
 	s.Why = why
 }
 
-func (m *machine) released() {
+// onReleased ends the critical section.
+func (m *machine) onReleased() {
 	s := &m.s
 	if m.e.Outcome != Done {
-		// The locks must not stay: ask again.
-		m.do(Action{Kind: Release})
+		// etcd cannot start while the locks are held, so ask again.
+		m.emit(Action{Kind: Release})
 		return
 	}
-	s.Locked, s.Data = false, Data{}
+	s.Locked = false
+	s.Data = Data{}
 	why := s.Why
 	switch s.Phase {
 	case Releasing:
@@ -440,6 +468,6 @@ func (m *machine) released() {
 		m.enter(Leaderless)
 		s.Why = why
 	case Preparing:
-		m.afterPrepare()
+		m.finishPreparing()
 	}
 }

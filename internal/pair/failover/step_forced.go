@@ -1,26 +1,27 @@
 package failover
 
-// ordered says whether an operator's forced claim waits for this member (P18): one that names it,
-// or its own, whose new member ID its data do not carry yet.
-func (m *machine) ordered() bool {
+// hasOrder says whether an order, which is an operator's forced claim, waits for this member (P18).
+// Either the order names it, or this agent has claimed for it under a new member ID that the data
+// do not carry yet.
+func (m *machine) hasOrder() bool {
 	s := &m.s
-	if !s.current() || m.orderSpent() {
+	if !s.recordCurrent() || m.orderVoid() {
 		return false
 	}
 	return Ordered(s.Rec, m.claimer()) || m.forcedUnderNewID(m.claimer())
 }
 
 // namedByForce says whether a forced claim names this member, and the pair was not whole since. A
-// member list of another history says nothing against that.
+// member list of the overridden history does not make such a member the loser.
 func (m *machine) namedByForce() bool {
 	s := &m.s
-	return s.current() && !m.orderSpent() && pending(s.Rec) && s.Rec.Survivor.ID == m.claimer() &&
-		m.claimer() != 0
+	return s.recordCurrent() && !m.orderVoid() && forcePending(s.Rec) &&
+		s.Rec.Survivor.ID == m.claimer() && m.claimer() != 0
 }
 
-// orderSpent says whether the own data hold the token of the record's generation. Then the pair was
-// whole after the order, which counts for nothing any more (forced).
-func (m *machine) orderSpent() bool {
+// orderVoid says whether this member holds the token of the record's generation. Then the pair was
+// whole after the order, which no longer counts. See forceApplies.
+func (m *machine) orderVoid() bool {
 	t := m.s.Tok
 	return m.s.hasToken() && t.RecordID == m.s.Rec.ID && t.Generation >= m.s.Rec.Generation
 }
@@ -29,39 +30,41 @@ func (m *machine) orderSpent() bool {
 // data do not carry yet.
 func (m *machine) forcedUnderNewID(self uint64) bool {
 	s := &m.s
-	return pending(s.Rec) && self != 0 && s.Rec.Survivor.ID != self &&
-		s.LastClaim.RecordID == s.Rec.ID && s.LastClaim.made(s.Rec.ClaimNonce)
+	return forcePending(s.Rec) && self != 0 && s.Rec.Survivor.ID != self &&
+		s.LastClaim.RecordID == s.Rec.ID && s.LastClaim.hasNonce(s.Rec.ClaimNonce)
 }
 
-// unfinished says whether the record's forced claim of this member may have been left without its
-// append: nobody has led by it.
-func (m *machine) unfinished() bool {
+// forcedUnconfirmed says whether a forced claim names this member and is not confirmed, so that its
+// append may be missing.
+func (m *machine) forcedUnconfirmed() bool {
 	return m.namedByForce() && m.s.Rec.Confirmed.Index == 0
 }
 
-// mustRepeatAppend says the same of a claim that this agent made.
+// mustRepeatAppend says whether this agent made such an unconfirmed forced claim.
 func (m *machine) mustRepeatAppend() bool {
-	return m.unfinished() && m.s.LastClaim.made(m.s.Rec.ClaimNonce)
+	return m.forcedUnconfirmed() && m.s.LastClaim.hasNonce(m.s.Rec.ClaimNonce)
 }
 
-// carryOut stops etcd for an operator's forced claim. Nobody leads: there is nothing to wait for,
-// and no matter whether etcd runs. A learner is different: it does not notice that its leader is
-// gone, and a survivor that answers may still acknowledge writes. Tokens name voters only, so a
-// member that its token does not name waits until the other one is silent.
-func (m *machine) carryOut() bool {
+// runOrder stops etcd to carry out an order, and says whether it did. Nobody leads, so there is
+// nothing to wait for, whether or not etcd runs. A learner is different: it does not notice that
+// its leader is gone, and a survivor that answers may still acknowledge writes. Tokens name only
+// voters, so a member that its token does not name waits until the other one is silent.
+func (m *machine) runOrder() bool {
 	s := &m.s
-	switch why := m.refuse(ToCarryOut); {
+	switch why := m.refusal(ToRunOrder); {
 	case why != None:
 		s.Why = why
 	case s.Phase != Alone && s.Tok.Other(m.claimer()) == 0 && s.PeerLost < s.P.ClaimAfter:
 		s.Why = ForcedLearner
 	case s.PreWait > 0:
-		if s.Why = s.Refused; s.Why == None {
+		s.Why = s.Refused
+		if s.Why == None {
 			s.Why = RateLimited
 		}
-	case m.do(Action{Kind: Stop}):
+	case m.emit(Action{Kind: Stop}):
 		s.ByOrder = true
-		s.StopStart, s.StopVer = s.Obs.Start, s.RecVer
+		s.StopStart = s.Obs.Start
+		s.StopVer = s.RecVer
 		m.enter(Stopping)
 		return true
 	}

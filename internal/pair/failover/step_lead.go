@@ -2,14 +2,14 @@ package failover
 
 import "cmp"
 
-// following checks whether this member is armed while the other member leads.
-func (m *machine) following() {
+// stepFollowing checks whether this member is armed while the other member leads.
+func (m *machine) stepFollowing() {
 	s := &m.s
-	if m.stopIfGivenUp() {
+	if m.fenceIfSuperseded() {
 		return
 	}
-	if s.Obs.Voters.Count != 0 { // else the own list was not readable just now
-		s.Why = m.unarmed()
+	if s.Obs.Voters.Count != 0 { // else the local list was not readable just now
+		s.Why = m.whyUnarmed()
 		if m.drain() {
 			return
 		}
@@ -18,80 +18,90 @@ func (m *machine) following() {
 	m.discardOldWALs()
 }
 
-// pollInPair reads the record rarely while this member is armed, and else often.
+// pollInPair polls the record at the long interval while this member is armed, and otherwise at the
+// short one.
 func (m *machine) pollInPair() {
 	s := &m.s
 	switch armed, _ := s.Armed(); {
 	case s.RecStatus == Unread:
-		m.poll(0)
+		m.pollRecord(0)
 	case armed:
-		m.poll(s.P.RecordIdle)
+		m.pollRecord(s.P.RecordIdle)
 	default:
-		m.poll(s.P.RecordBusy)
+		m.pollRecord(s.P.RecordBusy)
 	}
 }
 
-// stopIfGivenUp deals with a pair that the record gives up (P10, P16): it is stopped, unless only a
-// copy of a member's disk claimed. An entry that the pair commits now tells the two apart. A loser
-// takes its former leader for one again for a moment, and could only wait for that entry.
-func (m *machine) stopIfGivenUp() bool {
+// fenceIfSuperseded handles a running pair that a claim has superseded, and says whether this is
+// one (P10, P16). Its member is fenced, unless only a copy of a member's disk claimed. An entry
+// that the pair commits now distinguishes the two cases: see checkDiskCopy. A member that has only
+// just got its leader is fenced at once, because a loser names its former leader again for a
+// moment, and would wait for that entry for ever.
+func (m *machine) fenceIfSuperseded() bool {
 	s := &m.s
-	why, perhaps := m.givenUp()
+	why, maybeCopy := m.superseded()
 	switch {
 	case why == None:
 		return false
-	case !perhaps || m.led:
+	case !maybeCopy || m.leaderRegained:
 		m.fence(why)
 		return true
 	case s.Why != CopyElsewhere:
-		s.Why = m.unarmed()
+		s.Why = m.whyUnarmed()
 	}
-	m.poll(s.P.RecordBusy)
+	m.pollRecord(s.P.RecordBusy)
 	mine := s.Rec.Survivor.ID == m.self() // else the other member takes the record back
 	if s.TokenWait == 0 && (mine || s.Why != CopyElsewhere) {
-		m.do(Action{Kind: Sample})
+		m.emit(Action{Kind: Sample})
 	}
 	return true
 }
 
-// givenUp says whether, and why, the record gives up the pair that this member sees. Somebody went
-// on without it, by a confirmed claim or a person's order, and these data know nothing of that.
-// Either a leader has the very voters of before the claim: IDs never come back, so these logs lack
-// the claim. Then the survivor's disk was rolled back, or replaced where somebody else starts etcd,
-// and it elected the loser or was elected by it; or, perhaps, a copy of its disk claimed. Or it is
-// a pair without the survivor: people added a third member at the overridden side.
-func (m *machine) givenUp() (why Reason, perhapsCopy bool) {
+// superseded returns why the record rules out the pair that this member sees, or None. It does if a
+// member took over, by a confirmed claim or by an order, and these data know nothing of that. There
+// are two cases.
+//
+// The pair has the same voters as before the claim. IDs are never used again, so both logs lack the
+// claim. Then the survivor's disk was rolled back, or was replaced where somebody else starts etcd,
+// and it has formed a pair with the loser. Or a copy of its disk made the claim; maybeCopy says
+// whether that is possible.
+//
+// Or the pair lacks the survivor, because somebody added a third member at the overridden site.
+func (m *machine) superseded() (why Reason, maybeCopy bool) {
 	s, o, rec := &m.s, &m.s.Obs, &m.s.Rec
-	if !s.current() || o.Etcd != EtcdLed || o.Voters.Count != 2 || !o.TokenRead ||
+	if !s.recordCurrent() || o.Etcd != EtcdLed || o.Voters.Count != 2 || !o.TokenRead ||
 		rec.Survivor.ID == 0 {
 		return None, false
 	}
-	t, ids := o.Token, o.Voters.IDs
+	t := o.Token
+	ids := o.Voters.IDs
 	if t.Bad || (t.Present && (t.RecordID != rec.ID || t.Generation >= rec.Generation)) {
 		return None, false
 	}
-	led := rec.Confirmed.Index != 0
-	before := led && t.Present && t.Names(ids[0], ids[1])
-	without := (led || pending(*rec)) && rec.Survivor.ID != ids[0] && rec.Survivor.ID != ids[1]
-	if !before && !without {
+	confirmed := rec.Confirmed.Index != 0
+	sameVoters := confirmed && t.Present && t.Names(ids[0], ids[1])
+	lacksSurvivor := (confirmed || forcePending(*rec)) &&
+		rec.Survivor.ID != ids[0] && rec.Survivor.ID != ids[1]
+	if !sameVoters && !lacksSurvivor {
 		return None, false
 	}
 	why = RolledBack
 	if rec.Survivor.ID != o.Member {
 		why = Overridden
 	}
-	return why, !without && !rec.Forced
+	return why, !lacksSurvivor && !rec.Forced
 }
 
-// judgeCopy judges a claim by an entry that the pair has committed, and that both members hold. One
-// of the claim's last term, behind the end of the claimer's log, was not in that log, and who
-// claims accepts no more entries of that term (P8). So neither member made the claim (P16). The
-// member that the claim names takes the record back; the copy does not know that claim, and stops.
-func (m *machine) judgeCopy() {
+// checkDiskCopy finds out whether a copy of a disk made the record's claim, from an entry that the
+// pair has just committed and so both members hold. Suppose that it has the term of the claim's log
+// end, and a higher index. It was not in the claimer's log, and a claimer accepts no more entries
+// of that term (P8). So neither member made the claim (P16). The member that the claim names then
+// takes the record back. The copy does not know that new claim, and stops.
+func (m *machine) checkDiskCopy() {
 	s, rec, at := &m.s, &m.s.Rec, m.e.Position
-	why, perhaps := m.givenUp()
+	why, maybeCopy := m.superseded()
 	switch {
-	case !perhaps:
+	case !maybeCopy:
 		return
 	case m.e.Outcome != Done:
 	case at.Term != rec.ClaimEnd.Term || at.Index <= rec.ClaimEnd.Index:
@@ -100,7 +110,8 @@ func (m *machine) judgeCopy() {
 	default:
 		s.Why = CopyElsewhere
 		if rec.Survivor.ID == m.self() {
-			m.swap(ForReassert, takenBack(*rec, m.e.Stamp)) // or after the next entry, if a read is out
+			// If a read is in flight, this is tried again after the next entry.
+			m.swap(ForReassert, takenBack(*rec, m.e.Stamp))
 			return
 		}
 	}
@@ -117,32 +128,34 @@ func (s *State) Whole() bool {
 func (s *State) Armed() (bool, Reason) {
 	switch s.Phase {
 	case Following, Leading:
-		why := cmp.Or(s.Why, facts{&s.View, &s.Memory, s.Obs.Member}.refuse(ToStopForClaim))
+		why := cmp.Or(s.Why, facts{&s.View, &s.Persistent, s.Obs.Member}.refusal(ToStopForClaim))
 		return why == None, why
 	}
 	return false, s.Why
 }
 
-// unarmed is why this member of a pair with a leader could not claim.
-func (m *machine) unarmed() Reason {
-	why := cmp.Or(m.refuse(ToBeArmed), m.refuse(ToClaim))    // a pause does not hide a missing token
-	if why == None && m.s.TokStale && m.s.Phase == Leading { // it alone writes again
+// whyUnarmed returns why this member of a pair with a leader could not claim, or None.
+func (m *machine) whyUnarmed() Reason {
+	// ToBeArmed is asked first, so that a pause does not hide a missing token.
+	why := cmp.Or(m.refusal(ToBeArmed), m.refusal(ToClaim))
+	if why == None && m.s.TokStale && m.s.Phase == Leading { // only the leader can renew it
 		return TokenLate
 	}
 	return why
 }
 
-// leading: this member leads a pair. Its agent alone creates the record, writes
-// the token and the notes (P3, P14, P15).
-func (m *machine) leading() {
+// stepLeading does the work of the agent whose member leads a pair. Only that agent creates the
+// record, and writes the token, the whole note and the commit mark (P3, P14, P15). It runs at each
+// tick, and after a read of the record or a token write.
+func (m *machine) stepLeading() {
 	s, o := &m.s, m.s.Obs
 	if o.Etcd != EtcdLed || o.Voters.Count == 0 {
-		return // the own list was not readable just now
+		return // the local list was not readable just now
 	}
-	if m.stopIfGivenUp() {
+	if m.fenceIfSuperseded() {
 		return
 	}
-	s.Why = m.unarmed()
+	s.Why = m.whyUnarmed()
 	if m.drain() {
 		return
 	}
@@ -156,7 +169,7 @@ func (m *machine) leading() {
 	case TokenMissing, TokenBad, TokenPending, TokenMisnamed, TokenLate:
 		m.writeToken()
 	case None, suspended: // when a pause ends, the pair has to be as ready as it was
-		m.notes()
+		m.writeNotes()
 		m.renewToken()
 		m.discardOldWALs()
 	default:
@@ -174,50 +187,56 @@ func (m *machine) noteDue() bool {
 	return m.e.Kind == RecordRead && m.s.NoteAge >= m.s.P.ConfirmEach-m.s.P.ConfirmEach/4
 }
 
-// renewToken writes the token again before its entry sinks out of the log. A claim needs it
-// there: only what comes after it can tell who was a voter since (P5). At rest that goes with a
-// read of the record that is made anyway.
+// renewToken writes the token again before its entry is purged from the WAL. A claim needs the
+// entry, because only the log after it shows who has been a voter since (P5). Where there is time,
+// the renewal waits for the next regular poll of the record.
 func (m *machine) renewToken() {
 	s, p := &m.s, m.s.P
-	more := s.Obs.Commit - min(s.TokenAt, s.Obs.Commit)
-	many := p.TokenSegs > 0 && s.Obs.Segment >= s.TokenSeg+uint64(p.TokenSegs) &&
+	newEntries := s.Obs.Commit - min(s.TokenAt, s.Obs.Commit)
+	urgent := p.TokenSegs > 0 && s.Obs.Segment >= s.TokenSeg+uint64(p.TokenSegs) &&
 		s.TokenAge >= p.TokenEach/6
 	s.ReadForToken = false
 	switch {
-	case p.TokenFew == 0 || more < uint64(p.TokenFew):
-	case !many && s.TokenAge < p.TokenEach-p.TokenEach/4:
+	case p.TokenFew == 0 || newEntries < uint64(p.TokenFew):
+	case !urgent && s.TokenAge < p.TokenEach-p.TokenEach/4:
 	case m.e.Kind == RecordRead:
 		s.ReadForToken = true // this read will do, because the generation does not change
 		m.writeToken()
-	case many || s.TokenAge >= 2*p.TokenEach:
-		m.do(Action{Kind: ReadRecord})
+	case urgent || s.TokenAge >= 2*p.TokenEach:
+		m.emit(Action{Kind: ReadRecord})
 	}
 }
 
-// writeToken asks for the token, always with the generation as just read (P14).
+// writeToken reads the record, and writes the token when it is called again with the result. So the
+// token always has a generation that was just read (P14).
 func (m *machine) writeToken() {
 	s, o := &m.s, m.s.Obs
-	if !o.TokenRead || o.Voters.Learners > 0 || m.refuse(ToWriteToken) != None || s.TokenWait > 0 ||
+	if !o.TokenRead || o.Voters.Learners > 0 || m.refusal(ToWriteToken) != None || s.TokenWait > 0 ||
 		s.Site != NoAction {
 		return
 	}
 	if m.e.Kind == RecordRead && s.ReadForToken {
-		s.ReadForToken, s.TokenAge = false, 0
-		m.do(Action{Kind: WriteToken, Generation: s.Rec.Generation, RecordID: s.Rec.ID})
+		s.ReadForToken = false
+		s.TokenAge = 0
+		m.emit(Action{Kind: WriteToken, Generation: s.Rec.Generation, RecordID: s.Rec.ID})
 		return
 	}
-	if m.do(Action{Kind: ReadRecord}) {
+	if m.emit(Action{Kind: ReadRecord}) {
 		s.ReadForToken = true
 	}
 }
 
-func (m *machine) tokenWritten() {
+// onTokenWritten notes the new token, or a back-off after a failure.
+func (m *machine) onTokenWritten() {
 	s := &m.s
 	switch m.e.Outcome {
 	case Done:
-		s.Tok, s.TokKnown = m.e.Token, true
-		s.TokStale = m.e.Token.EntryTerm != m.e.Token.Term // the term moved: write again (P14)
-		s.Obs.Token, s.TokenAt, s.TokenSeg = m.e.Token, s.Obs.Commit, s.Obs.Segment
+		s.Tok = m.e.Token
+		s.TokKnown = true
+		s.TokStale = m.e.Token.EntryTerm != m.e.Token.Term // the term has changed: write again (P14)
+		s.Obs.Token = m.e.Token
+		s.TokenAt = s.Obs.Commit
+		s.TokenSeg = s.Obs.Segment
 	case Unknown:
 		s.TokStale = true // if it was applied, then perhaps in another term (P14)
 		s.TokenWait = s.P.ListEvery
@@ -225,13 +244,13 @@ func (m *machine) tokenWritten() {
 		s.TokenWait = s.P.ListEvery
 	}
 	if s.Phase == Leading {
-		m.leading()
+		m.stepLeading()
 	}
 }
 
-// notes keeps the record of a whole pair: the whole note once, the commit mark
-// about once a minute (P14, P15).
-func (m *machine) notes() {
+// writeNotes keeps the record of a whole pair up to date. It writes the whole note once, and the
+// commit mark about once a minute (P14, P15).
+func (m *machine) writeNotes() {
 	s, o, rec := &m.s, m.s.Obs, &m.s.Rec
 	if o.Voters.Learners > 0 || o.Commit == 0 || s.Arb != NoAction || s.SwapWait > 0 {
 		return
@@ -247,22 +266,22 @@ func (m *machine) notes() {
 		s.TokStale = s.TokStale || restored
 		m.swap(ForMark, Mark(*rec, o.Commit, m.e.Stamp))
 	case s.NoteAge >= s.P.ConfirmEach:
-		m.do(Action{Kind: ReadRecord})
+		m.emit(Action{Kind: ReadRecord})
 	}
 }
 
-// discardOldWALs lets go of replaced WALs, once the pair is whole.
+// discardOldWALs deletes replaced WALs, once the pair is whole.
 func (m *machine) discardOldWALs() {
 	s := &m.s
 	if s.Why == None && s.DiscardedAt != s.Rec.Generation &&
 		s.Rec.WholeGeneration == s.Rec.Generation {
-		m.do(Action{Kind: DiscardOldWALs})
+		m.emit(Action{Kind: DiscardOldWALs})
 	}
 }
 
-// alone: this member leads by itself. Its agent confirms, and watches for a
-// record that names somebody else.
-func (m *machine) alone() {
+// stepAlone polls the record while this member leads alone. The reply, in onRecordAlone, confirms
+// the claim or fences the member.
+func (m *machine) stepAlone() {
 	s := &m.s
 	if m.fenceIfFounded() || m.fenceIfOverridden() {
 		return
@@ -272,11 +291,11 @@ func (m *machine) alone() {
 	}
 	switch {
 	case s.RecStatus == Unread:
-		m.poll(0)
+		m.pollRecord(0)
 	case s.RecStatus != Readable || s.Rec.Confirmed.Index == 0: // the loser waits for the confirmation
-		m.poll(s.P.RecordBusy)
+		m.pollRecord(s.P.RecordBusy)
 	default:
-		m.poll(s.P.RecordAlone)
+		m.pollRecord(s.P.RecordAlone)
 	}
 	switch {
 	case s.RecStatus != Readable:
@@ -288,13 +307,13 @@ func (m *machine) alone() {
 	}
 }
 
-// fenceIfOverridden fences a member that leads alone although its agent has read that the record
-// names somebody else, before it led: whether the arbiter can be read again does not matter (P16).
-// It makes the same exceptions as aloneRecord.
+// fenceIfOverridden fences a member that leads alone although an earlier read showed that the
+// record names another one, and says whether it did. It does not wait for the arbiter to answer
+// again (P16). It makes the same exceptions as onRecordAlone.
 func (m *machine) fenceIfOverridden() bool {
 	s, o, rec := &m.s, m.s.Obs, &m.s.Rec
 	lone := o.Etcd == EtcdLed && o.Voters.Count == 1 || o.Etcd == EtcdBlind // as it was last seen
-	if !s.current() || !lone || rec.ClusterID != o.Cluster ||
+	if !s.recordCurrent() || !lone || rec.ClusterID != o.Cluster ||
 		rec.Survivor.ID == 0 || rec.Survivor.ID == o.Member || !s.hasToken() ||
 		s.Tok.RecordID != rec.ID || s.Tok.Generation >= rec.Generation {
 		return false
@@ -306,14 +325,15 @@ func (m *machine) fenceIfOverridden() bool {
 // tokenWaitReads is for how many reads of the record a lone member waits for its own token.
 const tokenWaitReads = 3
 
-// aloneRecord judges the record as just read (P10, P16, P17).
-func (m *machine) aloneRecord() {
+// onRecordAlone evaluates the record for a member that leads alone: it reasserts a rolled-back
+// claim, fences an overridden member, or begins a confirmation (P10, P16, P17).
+func (m *machine) onRecordAlone() {
 	s, o, rec := &m.s, m.s.Obs, &m.s.Rec
 	if s.RecStatus != Readable || o.Etcd != EtcdLed || o.Voters.Count != 1 || m.fenceIfFounded() {
 		return
 	}
 	s.Why = s.SwapWhy
-	switch why := m.refuse(ToGoOnAlone); {
+	switch why := m.refusal(ToServeAlone); {
 	case why == RecordOld && s.LastClaim.RecordID == rec.ID && s.LastClaim.Generation >= s.Seen &&
 		s.LastClaim.Fork.Index != 0:
 		// The store was rolled back, and the highest generation was this member's own: say so in
@@ -326,35 +346,37 @@ func (m *machine) aloneRecord() {
 		// The agent has just started. The token may yet show that nobody has claimed.
 		s.Retries++
 		s.Why = NamedOther
-	case m.ordered():
+	case m.hasOrder():
 		// An order is carried out although this member leads, because the other member may have led by
 		// another order in between (P18).
-		m.carryOut()
-	case m.overridden() != None:
-		m.fence(m.overridden())
+		m.runOrder()
+	case m.whyOverridden() != None:
+		m.fence(m.whyOverridden())
 	case (rec.Confirmed.Index == 0 || m.noteDue()) && s.SwapWait == 0:
-		m.do(Action{Kind: Sample})
+		m.emit(Action{Kind: Sample})
 	}
 }
 
-func (m *machine) sampled() {
+// onSampled uses the position of an entry that was just committed. In a pair that is for a drain's
+// claim or the check for a copy of a disk, and alone it is for the confirmation.
+func (m *machine) onSampled() {
 	s := &m.s
 	if s.Phase == Following || s.Phase == Leading {
 		if s.Rec.Leaving != 0 && !s.Rec.Drain {
-			m.takeOut()
+			m.claimForDrain()
 		} else {
-			m.judgeCopy()
+			m.checkDiskCopy()
 		}
 		return
 	}
 	rec := s.Rec
-	if m.e.Outcome != Done || s.Phase != Alone || rec.Survivor.ID != m.self() || s.old() {
+	if m.e.Outcome != Done || s.Phase != Alone || rec.Survivor.ID != m.self() || s.recordOld() {
 		return
 	}
-	if m.ordered() || m.unfinished() && m.e.Position.Term < rec.Fork.Term {
+	if m.hasOrder() || m.forcedUnconfirmed() && m.e.Position.Term < rec.Fork.Term {
 		// An order came meanwhile, or the forced claim has no append and this member still leads in an
 		// old term. In both cases the claim is made again (P18).
-		m.carryOut()
+		m.runOrder()
 		return
 	}
 	if m.rolledBackAlone() {
@@ -370,18 +392,22 @@ func (m *machine) sampled() {
 // whole in this generation, its token (P14). The last two are lacking when the disk is a copy from
 // the time when this member was alone before.
 func (m *machine) rolledBackAlone() bool {
-	rec, at, t := &m.s.Rec, m.e.Position.Index, m.e.Token
+	rec := &m.s.Rec
+	at := m.e.Position.Index
+	t := m.e.Token
 	return at < rec.Confirmed.Index ||
 		rec.MarkGeneration == rec.Generation && at < rec.MarkIndex ||
 		rec.WholeGeneration == rec.Generation && t.Present && !t.Bad && t.RecordID == rec.ID &&
 			t.Generation < rec.Generation
 }
 
+// reassert claims above the highest generation seen, after the store was rolled back (P17).
 func (m *machine) reassert() {
 	s := &m.s
 	me := s.Rec.Survivor
 	if me.ID != m.self() {
-		me.ID, me.Name = m.self(), ""
+		me.ID = m.self()
+		me.Name = ""
 	}
 	m.swap(ForReassert, reasserted(s.Rec, s.LastClaim, s.Seen, me, m.e.Stamp))
 }
@@ -390,66 +416,72 @@ func (m *machine) reassert() {
 func (m *machine) fence(why Reason) {
 	m.enter(Fenced)
 	m.keepDown(why)
-	m.do(Action{Kind: Stop})
+	m.emit(Action{Kind: Stop})
 }
 
+// keepDown marks the member as fenced, with locks that safety needs.
 func (m *machine) keepDown(why Reason) {
-	m.s.Why, m.s.KeepDown, m.s.KeepDownFor, m.s.OnLoss = why, true, why, false
+	m.s.Why = why
+	m.s.KeepDown = true
+	m.s.KeepDownFor = why
+	m.s.OnLoss = false
 	m.s.Optional = false
 }
 
-// fenced: etcd is down and stays down, until this member may return as a loser
-// or the record names it again.
-func (m *machine) fenced() {
+// stepFenced keeps etcd down until this member may rejoin as a loser, or the record names it again.
+func (m *machine) stepFenced() {
 	s := &m.s
-	if m.leaveHalted() {
+	if m.unlockIfHalted() {
 		return
 	}
-	if s.foundedInUse() && s.Locked && s.Site == NoAction { // it grew while it was being stopped
-		m.letStart()
+	if s.foundedInUse() && s.Locked && s.Site == NoAction { // it grew during the stop (P23)
+		m.allowStart()
 		return
 	}
 	if !s.Locked {
-		m.do(Action{Kind: Stop})
+		m.emit(Action{Kind: Stop})
 	}
-	m.poll(s.P.RecordBusy)
-	if (m.ordered() || m.mustRepeatAppend()) && s.Locked && s.Site == NoAction && s.PreWait == 0 &&
-		m.refuse(ToCarryOut) == None {
+	m.pollRecord(s.P.RecordBusy)
+	if (m.hasOrder() || m.mustRepeatAppend()) && s.Locked && s.Site == NoAction && s.PreWait == 0 &&
+		m.refusal(ToRunOrder) == None {
 		// An operator's forced claim names this member after all (P18), or its own one failed.
-		s.ByOrder = m.ordered()
+		s.ByOrder = m.hasOrder()
 		m.enter(Deciding)
-		s.ReadUnderLocks = m.do(Action{Kind: ReadRecord})
+		s.ReadUnderLocks = m.emit(Action{Kind: ReadRecord})
 		return
 	}
 	if s.Locked && s.KeepDownFor == Overridden && s.ListAge >= s.P.ListEvery && s.JoinWait == 0 {
-		m.look()
+		m.pollList()
 	}
 }
 
-func (m *machine) fencedRecord() {
+// onRecordFenced evaluates the record for a fenced member. It may now allow a rejoin, or lift the
+// fence.
+func (m *machine) onRecordFenced() {
 	s := &m.s
 	if s.Obs.Founded && s.RecStatus == Absent && s.Locked && s.Site == NoAction {
-		m.letStart() // a person has ended the old pair's record, and wants the new cluster (P23)
+		m.allowStart() // a person has ended the old pair's record, and wants the new cluster (P23)
 		return
 	}
-	if !s.current() {
+	if !s.recordCurrent() {
 		return
 	}
 	switch {
-	case m.ordered(), m.mustRepeatAppend(): // with the next tick
+	case m.hasOrder(), m.mustRepeatAppend(): // stepFenced does that at the next tick
 	case s.Rec.Survivor.ID != 0 && s.Rec.Survivor.ID != m.claimer():
 		// Also after a clone or a rollback: somebody else leads by now.
 		if s.KeepDownFor != Overridden {
 			s.KeepDownFor = Overridden
-			s.Why = m.waitingFor()
+			s.Why = m.waitingReason()
 		}
 		if s.Why == Drained && s.Rec.Confirmed.Index != 0 {
 			m.endHandOver() // now, because reads may keep the arbiter's slot busy at every other time
 		}
-	case s.KeepDownFor == Overridden && s.Locked && s.Site == NoAction && m.overridden() == None:
+	case s.KeepDownFor == Overridden && s.Locked && s.Site == NoAction && m.whyOverridden() == None:
 		// The record names this member again.
-		s.KeepDown, s.KeepDownFor = false, None
-		m.do(Action{Kind: Release})
+		s.KeepDown = false
+		s.KeepDownFor = None
+		m.emit(Action{Kind: Release})
 		m.enter(Releasing)
 	}
 }

@@ -5,7 +5,7 @@ package failover
 // survivor's voter again.
 func (s *State) claimedAgainst() bool {
 	rec, self := &s.Rec, s.Obs.Member
-	return s.current() && rec.Survivor.ID != 0 && rec.Survivor.ID != self && !s.Obs.Blank &&
+	return s.recordCurrent() && rec.Survivor.ID != 0 && rec.Survivor.ID != self && !s.Obs.Blank &&
 		s.hasToken() && s.Tok.RecordID == rec.ID && s.Tok.Generation < rec.Era() &&
 		s.Tok.Other(self) != 0
 }
@@ -20,7 +20,8 @@ func (m *machine) stopOnLoss() bool {
 	comesBack := s.Rec.HandOver && s.Obs.Restarted // its etcd serves nobody before it has a leader
 	wanted := s.Obs.Launch == LaunchAnnounced || s.Obs.Launch == LaunchHalted && s.mayLeadAlone() ||
 		s.Obs.Launch == LaunchFree && s.P.StopOnLoss && !comesBack
-	if !wanted || !s.claimedAgainst() || s.Rec.Confirmed.Index == 0 || m.refuse(ToStopOnLoss) != None {
+	if !wanted || !s.claimedAgainst() || s.Rec.Confirmed.Index == 0 ||
+		m.refusal(ToStopOnLoss) != None {
 		return false
 	}
 	m.fenceRemoved()
@@ -38,17 +39,18 @@ func (m *machine) fenceRemoved() {
 // mayLeadAlone says whether these data may hold a claim of their own, so that etcd would serve as
 // soon as it runs (P16). They do not if all claims since their token are the present survivor's.
 func (s *State) mayLeadAlone() bool {
-	rec, n := &s.Rec, s.Rec.HistoryCount()
-	theirs := n > 0 && s.hasToken() && s.Tok.RecordID == rec.ID &&
+	rec := &s.Rec
+	n := rec.HistoryCount()
+	allBySurvivor := n > 0 && s.hasToken() && s.Tok.RecordID == rec.ID &&
 		rec.History[n-1].First == s.Tok.Generation+1
-	return !s.Obs.Blank && !theirs
+	return !s.Obs.Blank && !allBySurvivor
 }
 
-// leaveHalted gives up a lock that safety does not need when a person has stopped etcd, and says
-// whether it does. A tool such as etcdutl would wait for that lock for ever (P27).
-func (m *machine) leaveHalted() bool {
+// unlockIfHalted releases locks that safety does not need when a person has stopped etcd, and says
+// whether it did. A tool such as etcdutl would wait for them for ever (P27).
+func (m *machine) unlockIfHalted() bool {
 	s := &m.s
-	if !s.Optional || s.Obs.Launch != LaunchHalted || !m.do(Action{Kind: Release, Halted: true}) {
+	if !s.Optional || s.Obs.Launch != LaunchHalted || !m.emit(Action{Kind: Release, Halted: true}) {
 		return false
 	}
 	s.KeepDown = false
@@ -60,6 +62,6 @@ func (m *machine) leaveHalted() bool {
 // AwaitsLock says whether an announced start of etcd should wait, because this agent is about to
 // take the locks (P27).
 func (s *State) AwaitsLock() bool {
-	allowed := facts{&s.View, &s.Memory, s.Obs.Member}.refuse(ToStopOnLoss) == None
+	allowed := facts{&s.View, &s.Persistent, s.Obs.Member}.refusal(ToStopOnLoss) == None
 	return !s.Locked && (s.Phase == Fenced || s.claimedAgainst() && allowed)
 }

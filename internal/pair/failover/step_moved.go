@@ -7,6 +7,6 @@ func (m *machine) updateURLs() {
 	s := &m.s
 	voter := s.Phase == Alone || s.Whole()
 	if voter && s.Obs.Moved && s.Obs.Etcd == EtcdLed && !s.Obs.Learner && s.MoveWait == 0 {
-		m.do(Action{Kind: UpdateURLs, ID: m.self()})
+		m.emit(Action{Kind: UpdateURLs, ID: m.self()})
 	}
 }

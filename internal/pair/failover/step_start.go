@@ -1,22 +1,23 @@
 package failover
 
-// This file is about a member that is alone by its own data, and so serves as soon as it starts,
-// although the pair has gone on without these data.
+// This file deals with a member that is the only voter by its own data. It serves as soon as it
+// starts, even if the pair has continued without these data.
 
-// beginJudging takes the locks of a lone member whose etcd has not been started yet. The record and
-// the data are then read as for a claim, and judge decides.
-func (m *machine) beginJudging() {
-	if m.do(Action{Kind: Stop}) {
+// beginStartCheck takes the locks of a lone member whose etcd has not been started yet. The record
+// and the data are then read as for a claim, and finishStartCheck decides.
+func (m *machine) beginStartCheck() {
+	if m.emit(Action{Kind: Stop}) {
 		m.s.Judging = true
 		m.enter(Stopping)
 	}
 }
 
-// judge lets etcd start, unless the record shows that it would have to be stopped again (P16).
-func (m *machine) judge() {
-	why := m.outdated()
+// finishStartCheck lets etcd start, unless the record shows that it would have to be stopped again
+// (P16).
+func (m *machine) finishStartCheck() {
+	why := m.whyOutdated()
 	if why == None {
-		m.letStart()
+		m.allowStart()
 		return
 	}
 	m.s.Judging = false
@@ -24,12 +25,12 @@ func (m *machine) judge() {
 	m.keepDown(why)
 }
 
-// outdated says why the data under the locks must not serve, or None. Where that is in doubt etcd
-// starts, and the rules for a running member decide.
-func (m *machine) outdated() Reason {
+// whyOutdated returns why the data under the locks must not serve, or None. Where that is not
+// certain, etcd starts, and the rules for a running member decide.
+func (m *machine) whyOutdated() Reason {
 	s, rec, d := &m.s, m.s.Rec, m.s.Data
 	switch {
-	case !s.current() || d.Problem != None || m.ordered() || m.unfinished():
+	case !s.recordCurrent() || d.Problem != None || m.hasOrder() || m.forcedUnconfirmed():
 		return None
 	case s.foundedInUse():
 		return None
@@ -47,14 +48,16 @@ func (m *machine) outdated() Reason {
 		rec.WholeGeneration == rec.Generation && !holdsToken(rec, d):
 		return RolledBack
 	}
-	return m.overridden()
+	return m.whyOverridden()
 }
 
-// letStart ends a section that was no claim, and so does not count against the next one.
-func (m *machine) letStart() {
+// allowStart ends a critical section that was no claim, and so causes no back-off.
+func (m *machine) allowStart() {
 	s := &m.s
-	s.Judging, s.KeepDown, s.KeepDownFor = false, false, None
-	m.do(Action{Kind: Release})
+	s.Judging = false
+	s.KeepDown = false
+	s.KeepDownFor = None
+	m.emit(Action{Kind: Release})
 	m.enter(Releasing)
 }
 
@@ -64,17 +67,17 @@ func (m *machine) letStart() {
 func (v *View) founded() bool {
 	o, rec := &v.Obs, &v.Rec
 	other := rec.Survivor.ID != 0 && rec.Survivor.ID != o.Member
-	ran := other || rec.WholeGeneration != 0 || rec.Confirmed.Index != 0
-	return o.Founded && ran && (rec.ClusterID == o.Cluster || rec.HasPeer(o.PeerURL))
+	pairRan := other || rec.WholeGeneration != 0 || rec.Confirmed.Index != 0
+	return o.Founded && pairRan && (rec.ClusterID == o.Cluster || rec.HasPeer(o.PeerURL))
 }
 
 // foundedInUse says whether such a cluster may be somebody's real one, whose agent was given an old
-// pair's record. Only a person can tell which of the two is wanted.
+// pair's record. Only a person can decide which of the two is wanted.
 func (v *View) foundedInUse() bool { return v.Obs.InUse && v.founded() }
 
 // fenceIfFounded stops such a cluster if it is plainly new, as whatever it acknowledges is lost.
 func (m *machine) fenceIfFounded() bool {
-	if !m.s.current() || !m.s.founded() || m.s.Obs.InUse {
+	if !m.s.recordCurrent() || !m.s.founded() || m.s.Obs.InUse {
 		return false
 	}
 	m.fence(Founded)

@@ -3,16 +3,18 @@ package failover
 import "fmt"
 
 // UnmarshalText reads what MarshalText writes.
-func (p *Phase) UnmarshalText(b []byte) error { return named(p, phaseNames[:], string(b), "phase") }
+func (p *Phase) UnmarshalText(b []byte) error {
+	return parseName(p, phaseNames[:], string(b), "phase")
+}
 
 // UnmarshalText reads what MarshalText writes.
 func (k *ActionKind) UnmarshalText(b []byte) error {
-	return named(k, actionNames[:], string(b), "action")
+	return parseName(k, actionNames[:], string(b), "action")
 }
 
 // UnmarshalText reads what MarshalText writes.
 func (k *EventKind) UnmarshalText(b []byte) error {
-	return named(k, eventNames[:], string(b), "event")
+	return parseName(k, eventNames[:], string(b), "event")
 }
 
 // UnmarshalText reads what MarshalText writes.
@@ -26,7 +28,7 @@ func (r *Reason) UnmarshalText(b []byte) error {
 	return fmt.Errorf("no reason %q", b)
 }
 
-func named[T ~uint8](v *T, names []string, name, what string) error {
+func parseName[T ~uint8](v *T, names []string, name, what string) error {
 	for i, n := range names {
 		if n == name {
 			*v = T(i)

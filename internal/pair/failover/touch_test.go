@@ -44,7 +44,7 @@ func TestNotArmedIsNotTouched(t *testing.T) {
 }
 
 // A member that a check bars does not return either, because a return rewrites its files.
-func TestBarredDoesNotReturn(t *testing.T) {
+func TestBarredDoesNotRejoin(t *testing.T) {
 	for _, o := range []Obs{{Unfit: "wal-dir"}, {Unsupported: true}} {
 		s := representative(Lost)
 		s.Obs.Unfit, s.Obs.Unsupported, s.Site = o.Unfit, o.Unsupported, LookAtList

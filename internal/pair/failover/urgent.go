@@ -2,7 +2,7 @@ package failover
 
 import "slices"
 
-// This file tells the shell when a call that is out should end before its deadline.
+// The shell asks these methods whether to cancel a call in flight before its deadline.
 
 // CallsArbiter says whether etcd is down for the calls of a claim, which need ticks to be repeated.
 func (s *State) CallsArbiter() bool { return s.Phase == Deciding || s.Phase == Claiming }
@@ -14,9 +14,9 @@ func (s *State) KeepsPairDown() bool {
 	return ordinary && s.CallsArbiter() && s.Obs.Peer && s.PeerGone && 4*s.Held > s.P.RetryFor
 }
 
-// SiteBlocks says whether the site action that is out keeps this tick from beginning something that
-// is more urgent: a claim, or a stop or start of etcd. The shell then ends a call to the other
-// member before its deadline, which changes only when that call is answered (P20).
+// SiteBlocks says whether the site action in flight keeps this tick from beginning something more
+// urgent: a claim, or a stop or start of etcd. The shell then cancels a call to the other member
+// before its deadline, which changes only when that call is answered (P20).
 func (s State) SiteBlocks(tick Event) bool {
 	if s.Site == NoAction {
 		return false

@@ -95,7 +95,7 @@ type site struct {
 	away    bool   // etcd is not started by anything
 	untried uint32 // the start of etcd after which the next one is the first one of something new
 	unseen  bool   // etcd's client port refuses the agent
-	waits   bool   // etcd is kept from starting until its data are judged
+	waits   bool   // etcd is kept from starting until its data are checked
 	blank   bool   // the disk is new, and etcd is kept from starting on it
 
 	restarted bool // after a hand-over

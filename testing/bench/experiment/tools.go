@@ -35,8 +35,8 @@ func (p Program) path() string {
 	return path
 }
 
-// The rule that NoToken lacks. In its place a token of any generation, with any names, is as good as this one: a
-// voter of two may claim.
+// The rule that NoToken lacks. Without it a token of any generation, with any names, lets a
+// voter of two claim.
 const (
 	tokenRule   = "\tcase t.Generation < rec.Era(): // a higher one than the record's was refused before\n\t\treturn TokenGeneration\n\tcase t.Cluster != d.Cluster:\n"
 	noTokenRule = "\tcase true:\n\t\treturn None\n\tcase t.Cluster != d.Cluster:\n"

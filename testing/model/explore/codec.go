@@ -50,15 +50,15 @@ var classes = map[string]class{
 	"arbiter.HistoryEntry.Extra": dead, "arbiter.HistoryEntry.By": dead, "arbiter.HistoryEntry.Name": dead, "arbiter.Version.tag": tagged,
 
 	"failover.Own.RecordID": text, "failover.Own.Generation": gen, "failover.Own.Nonces": nonce, "failover.Own.Mark": index, "failover.Own.Applied": index,
-	"failover.State.P": dead, "failover.Memory.Seen": gen, "failover.Stops.StopStart": start, "failover.Section.NewID": id, "failover.Duties.DiscardedAt": dead, "failover.Duties.TokenAt": dead, "failover.Duties.TokenSeg": dead, "failover.Obs.Segment": dead, "failover.Obs.Unfit": dead, "failover.Obs.Untried": dead,
+	"failover.State.P": dead, "failover.Persistent.Seen": gen, "failover.StopLimits.StopStart": start, "failover.CriticalSection.NewID": id, "failover.LeaderState.DiscardedAt": dead, "failover.LeaderState.TokenAt": dead, "failover.LeaderState.TokenSeg": dead, "failover.Obs.Segment": dead, "failover.Obs.Unfit": dead, "failover.Obs.Untried": dead,
 	"failover.Obs.Lag": dead,
 	// Read in the tick that sets them, or not at all; TestDeadFields checks that.
 	"failover.Obs.Start": dead, "failover.Obs.Leader": dead, "failover.Obs.Other": dead, "failover.Obs.Contact": dead, "failover.Obs.Peer": dead,
 	"failover.Obs.Learner": dead, "failover.Obs.Term": dead,
 	// With Params, a tick makes these what it needs, whatever they were; or they only delay, for no time.
 	"failover.Timers.ListAge": dead, "failover.Timers.NoLeader": dead, "failover.Timers.PeerLost": dead, "failover.Timers.PeerBack": dead,
-	"failover.Timers.PreWait": dead, "failover.Timers.Away": dead, "failover.Stops.StopLevel": dead, "failover.Timers.StopWait": dead, "failover.Stops.Refused": dead, "failover.Election.WasLeader": dead,
-	"failover.Timers.LossAge": dead, "failover.Return.HoldLevel": dead, "failover.Timers.Hold": dead,
+	"failover.Timers.PreWait": dead, "failover.Timers.Away": dead, "failover.StopLimits.StopLevel": dead, "failover.Timers.StopWait": dead, "failover.StopLimits.Refused": dead, "failover.Election.WasLeader": dead,
+	"failover.Timers.LossAge": dead, "failover.Rejoin.HoldLevel": dead, "failover.Timers.Hold": dead,
 	"failover.Timers.HashWait": dead,
 	"failover.Obs.Member":      id, "failover.Obs.Cluster": plain, "failover.Obs.Commit": index,
 	"failover.Token.RecordID": text, "failover.Token.Generation": gen, "failover.Token.Cluster": plain, "failover.Token.Members": ids,

@@ -72,7 +72,8 @@ const tableSuffix = "Table"
 // a function of its own, because only functions are mutated.
 func parse(name string, text []byte) (s *source, err error) {
 	s = &source{name: name, text: text, fset: token.NewFileSet()}
-	if s.ast, err = parser.ParseFile(s.fset, name, text, parser.SkipObjectResolution); err != nil {
+	s.ast, err = parser.ParseFile(s.fset, name, text, parser.SkipObjectResolution)
+	if err != nil {
 		return nil, err
 	}
 	for _, d := range s.ast.Decls {

@@ -127,7 +127,8 @@ func (r *runner) prepare(ctx context.Context, say func(string, ...any)) error {
 		spans := map[string][]span{}
 		for _, f := range r.files {
 			var err error
-			if texts[f.name], spans[f.name], err = f.instrument(r.mutants, r.numbers); err != nil {
+			texts[f.name], spans[f.name], err = f.instrument(r.mutants, r.numbers)
+			if err != nil {
 				return err
 			}
 		}

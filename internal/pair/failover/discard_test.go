@@ -2,9 +2,9 @@ package failover
 
 import "testing"
 
-// What could not be tidied up stays until the next generation. A whole pair is not busy with it at each tick: reading the WAL for it takes
+// An old WAL that could not be discarded stays until the next generation. A whole pair is not busy with it at each tick: reading the WAL for it takes
 // the place of the token's renewal (P5, P14).
-func TestTidyThatFails(t *testing.T) {
+func TestDiscardThatFails(t *testing.T) {
 	s := representative(Following)
 	tick := func(s State) (State, int) {
 		s.Site = NoAction

@@ -1,25 +1,27 @@
 package failover
 
-// lost: the record or the survivor says that this member is out. It waits for a
-// linearizable list at the survivor that lacks it, and for nothing else (P12).
-func (m *machine) lost() {
+// stepLost polls for a member that the record or the survivor shows to be the loser. The rejoin
+// begins when a linearizable member list at the survivor lacks it, and on no other evidence (P12).
+func (m *machine) stepLost() {
 	s := &m.s
 	if m.stopOnLoss() {
 		return
 	}
-	m.poll(s.P.RecordBusy)
+	m.pollRecord(s.P.RecordBusy)
 	if s.Why == None {
 		s.Why = NamedOther
 	}
 	if s.ListAge >= s.P.ListEvery && s.JoinWait == 0 {
-		m.look()
+		m.pollList()
 	}
 }
 
-func (m *machine) look() { m.do(Action{Kind: LookAtList}) }
+// pollList reads the member list at the other member.
+func (m *machine) pollList() { m.emit(Action{Kind: LookAtList}) }
 
-// listed takes in a list read at the other member.
-func (m *machine) listed() {
+// onListed handles a member list that was read at the other member. What it says of this member
+// decides the next step of the rejoin.
+func (m *machine) onListed() {
 	s, l := &m.s, m.e.List
 	s.ListAge = 0
 	if m.e.Outcome != Done || !l.OK {
@@ -32,17 +34,19 @@ func (m *machine) listed() {
 				s.Why = DiskBlank
 			}
 		case Joining:
-			m.enter(m.waiting())
+			m.enter(m.waitingPhase())
 			s.Why = SurvivorSilent
 		case CatchingUp, Promoting:
 			m.enter(CatchingUp)
-			s.Why, s.Equal = SurvivorSilent, false
+			s.Why = SurvivorSilent
+			s.Equal = false
 		case Fenced:
-			m.fencedRecord() // in a partition a look is nearly always out when the record arrives
+			m.onRecordFenced() // in a partition this call nearly always had the slot at the last read
 		}
 		return
 	}
-	s.List, s.PromotionPending = l, false
+	s.List = l
+	s.PromotionPending = false
 	s.Promoted = s.Promoted && l.Self == ListedVoter
 	switch s.Phase {
 	case Leaderless, Lost, Joining, CatchingUp, Promoting, Fenced:
@@ -55,12 +59,13 @@ func (m *machine) listed() {
 		switch s.Phase {
 		case CatchingUp, Promoting:
 			// Promoted. The own list will say so as soon as it is applied here.
-			m.settle()
+			m.finishRejoin()
 		case Joining, Lost:
-			// A voter again, or still: its leader and its token are waited for.
-			m.enter(m.waiting())
-			if s.Why = s.KeepDownFor; s.Why == None || s.OnLoss {
-				s.Why = m.waitingFor()
+			// It is a voter, again or still, and waits for its leader and its token.
+			m.enter(m.waitingPhase())
+			s.Why = s.KeepDownFor
+			if s.Why == None || s.OnLoss {
+				s.Why = m.waitingReason()
 			}
 		}
 	case ListedLearner:
@@ -73,17 +78,18 @@ func (m *machine) listed() {
 		case s.Locked:
 			// The WAL carries the new ID already, whatever the reply to Rewrite said:
 			// these data cannot lead any more.
-			s.KeepDown, s.KeepDownFor = false, None
-			m.do(Action{Kind: Release})
+			s.KeepDown = false
+			s.KeepDownFor = None
+			m.emit(Action{Kind: Release})
 			m.enter(Releasing)
 		case s.KeepDown: // the locks are being taken
 		default:
-			m.enter(CatchingUp) // if it was to be promoted: not yet, compare again
+			m.enter(CatchingUp) // a promotion has not happened, so compare again
 		}
 	case NotListed:
-		if m.ordered() || m.namedByForce() { // a list of the history that was given up
+		if m.hasOrder() || m.namedByForce() { // the list is of the overridden history
 			if s.Phase == Joining {
-				m.enter(m.waiting())
+				m.enter(m.waitingPhase())
 			}
 			return
 		}
@@ -99,7 +105,7 @@ func (m *machine) listed() {
 		} else {
 			s.Removed = true
 		}
-		m.join()
+		m.beginRejoin()
 	}
 }
 
@@ -107,29 +113,32 @@ func (m *machine) listed() {
 // It may be that of a cluster that the other site founded on an empty disk, which can have the
 // pair's cluster ID. A member that was really removed has that in its log, and cannot claim (P12).
 func (m *machine) forgetUnclaimedRemoval() {
-	if (facts{&m.s.View, &m.s.Memory, m.claimer()}).removedByHand() {
+	if (facts{&m.s.View, &m.s.Persistent, m.claimer()}).removedByHand() {
 		m.s.Removed = false
 	}
 }
 
-// settle ends a return: etcd is a voter of a pair with a leader.
-func (m *machine) settle() {
+// finishRejoin ends a rejoin when the survivor lists this member as a voter.
+func (m *machine) finishRejoin() {
 	s := &m.s
-	s.LossAge, s.NewID, s.Equal, s.NoLeader = 0, 0, false, 0
+	s.LossAge = 0
+	s.NewID = 0
+	s.Equal = false
+	s.NoLeader = 0
 	s.Promoted = true
 	m.enter(Leaderless)
 }
 
-// waiting is the phase in which a member waits for the survivor.
-func (m *machine) waiting() Phase {
+// waitingPhase is the phase in which this member waits for the survivor.
+func (m *machine) waitingPhase() Phase {
 	if m.s.KeepDown {
 		return Fenced
 	}
 	return Lost
 }
 
-// waitingFor is what a member says that waits for the survivor that the record names.
-func (m *machine) waitingFor() Reason {
+// waitingReason is what this member reports while it waits for the survivor that the record names.
+func (m *machine) waitingReason() Reason {
 	if m.s.KeepDown && m.s.founded() {
 		return Founded
 	}
@@ -142,32 +151,35 @@ func (m *machine) waitingFor() Reason {
 	return NamedOther
 }
 
-// join adds this site to the survivor's list, if nothing speaks against it (P12, P10).
-func (m *machine) join() {
+// beginRejoin adds this site to the survivor's member list as a learner, unless a rule forbids it
+// (P12, P10). A learner from an earlier attempt is removed first, and one that a person added for
+// this site is adopted.
+func (m *machine) beginRejoin() {
 	s, l := &m.s, &m.s.List
 	if s.Phase == Fenced && (!s.Locked || s.KeepDownFor != Overridden) {
-		s.ListAge = s.P.ListEvery // no return is allowed yet; read the list again as soon as one is
+		s.ListAge = s.P.ListEvery // no rejoin is allowed yet; read the list again as soon as one is
 		return
 	}
 	if s.JoinWait > 0 {
-		m.enter(m.waiting())
-		s.Why = m.waitingFor()
+		m.enter(m.waitingPhase())
+		s.Why = m.waitingReason()
 		return
 	}
 	if s.Phase == Leaderless {
 		m.enter(Lost) // a loss
 	}
-	if why := m.refuse(ToJoin); why != None {
+	if why := m.refusal(ToRejoin); why != None {
 		leftAlone := s.Obs.Launch == LaunchHalted && !s.mayLeadAlone()
 		if why == Drained && !m.endHandOver() && !s.KeepDown && !leftAlone {
 			m.fenceRemoved() // or the removed etcd would crash-loop for days
 		}
-		m.enter(m.waiting())
-		if s.Why = why; why == NamedOther {
-			s.Why = m.waitingFor()
+		m.enter(m.waitingPhase())
+		s.Why = why
+		if why == NamedOther {
+			s.Why = m.waitingReason()
 		}
 		if why == NotConfirmed || why == NamedOther || why == RemovedByHand { // the record may be stale
-			m.do(Action{Kind: ReadRecord})
+			m.emit(Action{Kind: ReadRecord})
 		}
 		return
 	}
@@ -175,88 +187,92 @@ func (m *machine) join() {
 		if !s.KeepDown && s.mayLeadAlone() {
 			m.fenceRemoved()
 		}
-		m.enter(m.waiting())
+		m.enter(m.waitingPhase())
 		s.Why = EtcdDown
 		return
 	}
 	if s.invited() {
-		if m.do(Action{Kind: Stop}) {
-			s.NewID, s.Hold = l.Leftover, 0
+		if m.emit(Action{Kind: Stop}) {
+			s.NewID = l.Leftover
+			s.Hold = 0
 			m.enter(Preparing)
 		}
 		return
 	}
 	if l.Leftover != 0 {
-		if m.do(Action{Kind: RemoveLearner, ID: l.Leftover}) {
+		if m.emit(Action{Kind: RemoveLearner, ID: l.Leftover}) {
 			m.enter(Joining)
 		}
 		return
 	}
-	if m.do(Action{Kind: AddLearner}) {
+	if m.emit(Action{Kind: AddLearner}) {
 		m.enter(Joining)
 	}
 }
 
-// memberChanged: whatever the reply says, the list is looked at before anything
-// is repeated (F6). Only the ID of a learner that was surely added is used.
-func (m *machine) memberChanged(kind ActionKind) {
+// onMemberChanged handles the reply to a membership call at the survivor. Whatever it says, the
+// list is read before anything is repeated (F6). Only the ID of a learner that was certainly added
+// is used.
+func (m *machine) onMemberChanged(kind ActionKind) {
 	s := &m.s
 	if kind == AddLearner && m.e.Outcome == Done && m.e.ID != 0 && s.Phase == Joining {
 		s.NewID = m.e.ID
 		s.Hold = m.holdDown()
 		m.enter(Preparing)
-		m.do(Action{Kind: Stop})
+		m.emit(Action{Kind: Stop})
 		return
 	}
 	if kind != Promote && m.e.Outcome != Done {
 		s.JoinWait = max(s.P.ListEvery, 1) // the list is read at once, the call not repeated at once
-		if m.e.Outcome == Failed {         // it was not made at all: something is missing here
+		if m.e.Outcome == Failed {         // it was never sent: something is missing at this site
 			s.JoinWait = max(s.P.MinRun/4, 1)
 		}
 	}
-	m.look()
+	m.pollList()
 }
 
 // lossesWithoutHold is how many losses within ten minutes do not hold a promotion down.
 const lossesWithoutHold = 3
 
 // holdDown is how long promotion waits: 5 s from the fourth loss on, each within ten minutes of the
-// last return, doubling with each (F35).
+// last rejoin, doubling with each (F35).
 func (m *machine) holdDown() uint32 {
 	s := &m.s
 	if s.HoldLevel < lossesWithoutHold {
 		return 0
 	}
-	hold := uint64(s.P.HoldFirst) << (s.HoldLevel - lossesWithoutHold) // at most 29
+	hold := uint64(s.P.HoldFirst) << (s.HoldLevel - lossesWithoutHold) // by at most 29 bits
 	return uint32(min(hold, uint64(s.P.HoldMax)))
 }
 
-// prepareRecord reads the record again under the locks, for its history (P13).
-func (m *machine) prepareRecord() {
+// onRecordPreparing has the data read, once the record was read under the locks. Its history
+// decides whether the log is kept (P13).
+func (m *machine) onRecordPreparing() {
 	s := &m.s
 	if s.Site != NoAction || !s.Locked {
 		return
 	}
 	if !s.ReadUnderLocks {
-		s.ReadUnderLocks = m.do(Action{Kind: ReadRecord})
+		s.ReadUnderLocks = m.emit(Action{Kind: ReadRecord})
 		return
 	}
-	if why := m.refuse(ToJoin); why != None && s.RecStatus == Readable {
-		m.returnFails(why)
+	if why := m.refusal(ToRejoin); why != None && s.RecStatus == Readable {
+		m.abortRejoin(why)
 		return
 	}
-	m.do(Action{Kind: ReadData, Index: s.Rec.Confirmed.Index})
+	m.emit(Action{Kind: ReadData, Index: s.Rec.Confirmed.Index})
 }
 
-// prepareData decides how this member returns: with its log, or from an empty one (P13).
-func (m *machine) prepareData() {
+// rewriteForRejoin has the WAL rewritten for the new ID. It decides whether this member rejoins
+// with its log, or from an empty one (P13).
+func (m *machine) rewriteForRejoin() {
 	s := &m.s
 	switch {
 	case s.Data.Problem == LockFailed:
-		m.returnFails(LockFailed)
+		m.abortRejoin(LockFailed)
 		return
 	case s.Data.NoSpace:
-		m.returnFails(DiskFull)
+		m.abortRejoin(DiskFull)
 		return
 	}
 	why := KeepLog(s.Rec, s.Data)
@@ -266,16 +282,17 @@ func (m *machine) prepareData() {
 	if why != None && s.founded() {
 		why = Founded
 	}
-	m.do(Action{Kind: Rewrite, ID: s.NewID, Keep: why == None, Why: why, Cluster: s.Rec.ClusterID})
+	m.emit(Action{Kind: Rewrite, ID: s.NewID, Keep: why == None, Why: why, Cluster: s.Rec.ClusterID})
 }
 
-func (m *machine) rewritten() {
+// onRewritten releases the locks once the WAL has the new ID.
+func (m *machine) onRewritten() {
 	s := &m.s
 	if s.Phase != Preparing {
 		return
 	}
 	if m.e.Outcome != Done {
-		m.returnFails(RewriteFailed)
+		m.abortRejoin(RewriteFailed)
 		return
 	}
 	// A log that was kept holds the token that it held, an empty one none: until etcd
@@ -284,20 +301,21 @@ func (m *machine) rewritten() {
 		s.Tok = Token{}
 	}
 	s.TokKnown = true
-	s.KeepDown, s.KeepDownFor = false, None // these data cannot lead any more
-	m.do(Action{Kind: Release})
+	s.KeepDown = false // these data cannot lead any more
+	s.KeepDownFor = None
+	m.emit(Action{Kind: Release})
 }
 
-// returnFails gives the locks back, unless etcd has to stay down; the next look
-// at the list starts over.
-func (m *machine) returnFails(why Reason) {
+// abortRejoin releases the locks, unless etcd has to stay down. The next poll of the member list
+// starts over.
+func (m *machine) abortRejoin(why Reason) {
 	s := &m.s
 	s.NewID = 0
-	// Each attempt costs the survivor two changes of its members and an ID for ever: ever more
-	// rarely, as for claims.
-	s.JoinWait = uint32(min(uint64(s.P.MinRun/4)<<s.StopLevel, uint64(s.P.MaxRun))) // at most 16
+	// Each attempt costs the survivor two membership changes, and uses up an ID for ever. So the
+	// back-off is exponential, as for claims. StopLevel is at most 16.
+	s.JoinWait = uint32(min(uint64(s.P.MinRun/4)<<s.StopLevel, uint64(s.P.MaxRun)))
 	s.StopLevel = min(s.StopLevel+1, 16)
-	if s.Obs.Blank { // etcd must not start on nothing
+	if s.Obs.Blank { // etcd must not start on an empty directory
 		m.enter(Lost)
 		s.Why = why
 		return
@@ -308,11 +326,13 @@ func (m *machine) returnFails(why Reason) {
 		s.Why = why
 		return
 	}
-	m.do(Action{Kind: Release})
+	m.emit(Action{Kind: Release})
 	s.Why = why
 }
 
-func (m *machine) afterPrepare() {
+// finishPreparing continues when the locks of a rejoin are released. NewID is zero if it was
+// aborted.
+func (m *machine) finishPreparing() {
 	s := &m.s
 	if s.NewID == 0 {
 		why := s.Why
@@ -320,53 +340,58 @@ func (m *machine) afterPrepare() {
 		s.Why = why
 		return
 	}
-	// From here on the own WAL carries the new ID; the next tick says so.
-	s.Removed, s.NewID, s.Equal, s.PromotionPending = false, 0, false, false
+	// From here on the local WAL carries the new ID; the next tick says so.
+	s.Removed = false
+	s.NewID = 0
+	s.Equal = false
+	s.PromotionPending = false
 	m.enter(CatchingUp)
 	s.Why = CatchingUpLog
 }
 
-// catchingUp compares, then promotes (P12).
-func (m *machine) catchingUp() {
+// stepCatchingUp compares the learner's key space with the survivor's, and then promotes it (P12).
+func (m *machine) stepCatchingUp() {
 	s := &m.s
-	m.poll(s.P.RecordBusy)
-	wait := m.refuse(ToBePromoted)
+	m.pollRecord(s.P.RecordBusy)
+	wait := m.refusal(ToBePromoted)
 	if wait == None && s.Hold > 0 {
 		wait = HoldDown
 	}
 	switch {
-	case m.ordered() || m.namedByForce():
-		m.carryOut()
+	case m.hasOrder() || m.namedByForce():
+		m.runOrder()
 	case s.Phase == Promoting:
 		m.promote()
 	case s.Equal && wait != None:
 		s.Why = wait
 		if s.ListAge >= s.P.ListEvery {
-			m.look()
+			m.pollList()
 		}
 	case s.PromotionPending:
-		m.look() // a member that was promoted is not compared again (F6)
+		m.pollList() // a member that was promoted is not compared again (F6)
 	case s.HashWait > 0: // each comparison hashes the survivor's database
 	default:
 		s.Equal = false
-		m.do(Action{Kind: Compare, ID: m.self()})
+		m.emit(Action{Kind: Compare, ID: m.self()})
 	}
 }
 
-func (m *machine) compared() {
+// onCompared promotes the learner if the key spaces are equal and nothing delays that.
+func (m *machine) onCompared() {
 	s := &m.s
 	if s.Phase != CatchingUp {
 		return
 	}
-	switch why := m.refuse(ToBePromoted); {
+	switch why := m.refusal(ToBePromoted); {
 	case m.e.Outcome != Done:
 		if s.Why != SurvivorSilent {
 			s.Why = CatchingUpLog
 		}
-		m.look() // the survivor may have removed this learner
+		m.pollList() // the survivor may have removed this learner
 	case !m.e.Equal:
-		s.Why, s.HashWait = HashDiffers, s.P.MinRun/4
-		m.look()
+		s.Why = HashDiffers
+		s.HashWait = s.P.MinRun / 4
+		m.pollList()
 	case s.Hold > 0:
 		s.Equal = true
 		s.Why = HoldDown
@@ -380,7 +405,7 @@ func (m *machine) compared() {
 }
 
 func (m *machine) promote() {
-	if m.do(Action{Kind: Promote, ID: m.self()}) {
+	if m.emit(Action{Kind: Promote, ID: m.self()}) {
 		m.s.PromotionPending = true
 	}
 }

@@ -2,8 +2,8 @@ package failover
 
 import "twok/arbiter"
 
-// returnClauses are those of the way back (P12, P13).
-func returnClauses(rec editRecord, list func(func(l *List)) Event, none Obs, mine, theirs arbiter.Record) (cs []clause) {
+// rejoinClauses are those of the rejoin (P12, P13).
+func rejoinClauses(rec editRecord, list func(func(l *List)) Event, none Obs, mine, theirs arbiter.Record) (cs []clause) {
 	add := func(name string, p Phase, edit func(s *State), e Event) { cs = append(cs, clause{name, p, edit, e}) }
 	voter := list(func(l *List) { l.Self, l.Voters = ListedVoter, Voters{Count: 2, IDs: [2]uint64{idA, idB}} })
 	learner := list(func(l *List) { l.Self = ListedLearner })
