@@ -364,7 +364,7 @@ func encode(w *World) []byte {
 		// Only a reassertion and a claim that is given back read them, and the fork a claim that is
 		// won.
 		none := arbiter.Position{}
-		disk, mind := w.returnable(&s.Own, false), w.returnable(&s.S.LastClaim, s.Out[arb] != nil && s.Out[arb].Claim)
+		disk, mind := w.mayGiveBack(&s.Own, false), w.mayGiveBack(&s.S.LastClaim, s.Out[arb] != nil && s.Out[arb].Claim)
 		if !disk {
 			c.Own.Mark, c.Own.Applied = 0, 0
 		}
@@ -411,9 +411,9 @@ func encode(w *World) []byte {
 	return x.b
 }
 
-// returnable says whether a site's last claim may yet be given back (P21): it is in the record, or
+// mayGiveBack says whether a site's last claim may yet be given back (P21): it is in the record, or
 // may come there. out: its swap is not sent yet.
-func (w *World) returnable(o *failover.Own, out bool) bool {
+func (w *World) mayGiveBack(o *failover.Own, out bool) bool {
 	for _, a := range w.Late {
 		out = out || !w.Stale(a) && slices.Contains(o.Nonces[:], a.Record.ClaimNonce)
 	}

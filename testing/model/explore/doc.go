@@ -21,7 +21,7 @@
 // Not in the model: messages that are delivered out of order or after a later one, learners whose
 // peer URLs are changed, forced claims, what a copy of a data directory does after its claim,
 // rebinding, more than one removal under way. The simulation (testing/model/sim) has the first three; the
-// others are assumptions or operators' deeds.
+// others are assumptions or operators' actions.
 //
 // Real etcd does two more things that the search leaves out. A learner with an empty log may get
 // every entry instead of a snapshot. And a follower may apply a change of members whose commit is
@@ -32,7 +32,7 @@
 //	S1  committed histories are prefixes of one another
 //	S2  a committed entry is never overwritten
 //	S3  no two members can commit at once
-//	S4  who claims, operates or is elected holds everything that was ever committed
+//	S4  who claims, appends or is elected holds everything that was ever committed
 //	S5  an append has its own swap, under the same locks, on the data that it was decided on (P7)
 //	S6  a claim is taken back only if a copy of a disk made it (P16)
 //	C1–C3  contract of the core: one action in a slot; a fenced etcd is not released; a rewrite only to an ID that the survivor added
@@ -55,7 +55,7 @@
 //  1. The canonical form hides nothing: a world rewritten into it after every move
 //     and one that never is behave alike (TestCanonical).
 //  2. Every schedule that is reported has been replayed in a world that was never rewritten.
-//  3. The core has no switches: a rule is off by what the core is told, asks for or gets done (switches.go).
+//  3. The core has no switches: a rule is off by the core's input, asks for or gets done (switches.go).
 //
 // The search has no candidate whose request for the vote is lost after the pre-vote, and no leader
 // that ends after it has sent an entry and before it has saved it. The simulation has both cases.

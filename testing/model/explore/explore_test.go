@@ -46,8 +46,8 @@ func TestExplore(t *testing.T) {
 	}
 }
 
-// Switched-off rules are found again, so the properties bite.
-func TestBites(t *testing.T) {
+// Switched-off rules are found again, so the properties detect faults.
+func TestViolationsAreFound(t *testing.T) {
 	for _, x := range []Switch{P2, P4Gen, P7Order, P8Term, P8Truncate} {
 		t.Run(x.String(), func(t *testing.T) {
 			r, err := Walk{Options: Options{Off: without(x), Workers: 1}, RandSeed: 1, Steps: 400_000}.Run()
@@ -74,7 +74,7 @@ func TestCopies(t *testing.T) {
 				if err != nil || (cut && !w.Apply(Move{Op: Cut})) || !w.Apply(Move{Op: CopyDisk, A: a}) || (cut && !w.Apply(Move{Op: Run, A: a})) {
 					t.Fatalf("%s: no copy of %s (%v)", seed, w.name(int(a)), err)
 				}
-				if end := l.good(w); end != "" {
+				if end := l.runGoodRounds(w); end != "" {
 					t.Errorf("%s, cut %v: after the claim by a copy of %s the pair stays in %s", seed, cut, w.name(int(a)), end)
 				}
 			}
@@ -126,7 +126,7 @@ func TestFencedMemberEndsItsHandOver(t *testing.T) {
 	if err != nil || !w.Apply(Move{Op: Lead, A: 1}) || !w.Apply(Move{Op: CopyDisk}) {
 		t.Fatalf("the schedule is not possible: %v", err)
 	}
-	if end := NewLiveness(0).good(w); end != "" {
+	if end := NewLiveness(0).runGoodRounds(w); end != "" {
 		t.Errorf("the pair stays in %s", end)
 	}
 }

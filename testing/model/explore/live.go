@@ -58,10 +58,10 @@ func byHand(end string) bool {
 
 // Check looks at one state: L1, from everything up, and L2, from one site alone.
 func (l *Liveness) Check(id uint32, w *World) {
-	if end := l.good(w); end != "" {
+	if end := l.runGoodRounds(w); end != "" {
 		l.mu.Lock()
 		l.Stuck[end]++
-		if !named(end) && !(l.ByHand && byHand(end)) {
+		if !needsOperator(end) && !(l.ByHand && byHand(end)) {
 			l.bad(id, "L1", "the pair stays in "+end, w)
 		}
 		l.mu.Unlock()
@@ -84,8 +84,8 @@ func (l *Liveness) bad(id uint32, prop, text string, w *World) {
 	l.Bad = append(l.Bad, Bad{id, prop, text, *w})
 }
 
-// named: one of the two agents says what only a person can do.
-func named(end string) bool {
+// needsOperator says whether one of the two agents reports a reason that only a person can remove.
+func needsOperator(end string) bool {
 	for _, f := range strings.Fields(end) {
 		_, why, _ := strings.Cut(f, "/")
 		for r := range operator {
@@ -97,9 +97,9 @@ func named(end string) bool {
 	return false
 }
 
-// day is one good round: the link, the store and the other side are there. The turns
+// goodRound is one round without faults: the link, the store and the other side are there. The turns
 // vary with n, so that the schedule is not what keeps the pair in a circle.
-func (w *World) day(n int) {
+func (w *World) goodRound(n int) {
 	w.Link, w.Far = true, [2]bool{true, true}
 	for i := range w.Late {
 		if w.Late[i] != nil {
@@ -116,7 +116,7 @@ func (w *World) day(n int) {
 	w.sync()
 	led := false
 	for i := range w.Nodes {
-		led = led || (w.Nodes[i].Leader && w.alive(i) && w.reaches(i))
+		led = led || (w.Nodes[i].Leader && w.alive(i) && w.canCommit(i))
 	}
 	for i := range w.Nodes {
 		if !led {
@@ -144,8 +144,8 @@ type turn struct {
 	n int
 }
 
-// good returns where good days end: "" for whole.
-func (l *Liveness) good(from *World) string {
+// runGoodRounds makes rounds without faults, and returns the state in which they end: "" for whole.
+func (l *Liveness) runGoodRounds(from *World) string {
 	w := *from
 	w.Max = 1 << 20
 	var path []key
@@ -176,7 +176,7 @@ func (l *Liveness) good(from *World) string {
 		}
 		seen[turn{k, n % 4}] = true
 		path = append(path, k)
-		w.day(n)
+		w.goodRound(n)
 	}
 	l.mu.Lock()
 	for _, k := range path {
@@ -219,7 +219,7 @@ func (l *Liveness) single(id uint32, from *World, i int) {
 		w.applyAll(i)
 		w.elect(i, false)
 		w.sync()
-		if w.Nodes[i].Leader && w.reaches(i) {
+		if w.Nodes[i].Leader && w.canCommit(i) {
 			l.mu.Lock()
 			l.Leads++
 			l.mu.Unlock()

@@ -19,7 +19,7 @@ func (w *World) list(i int, l *failover.List) bool {
 // own term, and a quorum answers it.
 func (w *World) linear(i int) bool {
 	n := &w.Nodes[i]
-	return w.reaches(i) && n.Commit > 0 && n.Log[n.Commit-1].Term == n.Term
+	return w.canCommit(i) && n.Commit > 0 && n.Log[n.Commit-1].Term == n.Term
 }
 
 // member is a membership call at the other side's leader. Lose: proposed, applied

@@ -38,7 +38,7 @@ const (
 	Die     // agent A dies and starts
 	Forget  // the same, without its memory
 	Break   // etcd A ends and cannot start
-	Mend    // it can again
+	Repair  // it can again
 	Replace // site A gets an empty disk; the other member has all that was acknowledged, and may claim
 	Due     // agent A's next confirmation, mark or renewal of the token is due
 	Apply1  // the store applies late swap A
@@ -200,7 +200,7 @@ func (x Options) moves() (ms []Move) {
 			if !x.Compaction {
 				continue
 			}
-		case Forget, Break, Mend, Replace, Due, ElectLost:
+		case Forget, Break, Repair, Replace, Due, ElectLost:
 			if !x.Rare {
 				continue
 			}
@@ -324,7 +324,7 @@ func (w *World) apply(m Move, a, b int) bool {
 			w.boot(a)
 		}
 		return true
-	case Mend:
+	case Repair:
 		s := &w.Sites[a]
 		if !s.Broken {
 			return false
@@ -349,7 +349,7 @@ func (w *World) apply(m Move, a, b int) bool {
 		}
 		late := w.Late[a]
 		w.Late[a] = nil
-		if w.put(late) && late.Claim {
+		if w.compareAndSwap(late) && late.Claim {
 			for i := range w.Sites {
 				s := &w.Sites[i]
 				s.Won = s.Won || (s.Locked && s.S.LastClaim.Nonces[0] == late.Record.ClaimNonce)

@@ -28,20 +28,20 @@ func (w *World) operator(m Move, a int) bool {
 			next := failover.TakeOut(w.Rec, arbiter.Member{ID: n.ID}, w.data(a, 0).Last, w.stamp())
 			own := w.Sites[a].S.LastClaim.With(w.Rec, next)
 			w.Sites[a].S.LastClaim, w.Sites[a].Own = own, own
-			w.force(next)
+			w.operatorSwap(next)
 			return true
 		}
 		if w.Rec.WholeGeneration != w.Rec.Generation || w.Rec.Leaving != 0 {
 			return false
 		}
-		w.force(failover.Leave(w.Rec, w.Nodes[1-a].ID, "", w.stamp()))
+		w.operatorSwap(failover.Leave(w.Rec, w.Nodes[1-a].ID, "", w.stamp()))
 		return true
 	case HandOver:
 		r := &w.Rec
 		if w.Ver == 0 || r.Drain || r.Leaving != 0 || r.WholeGeneration != r.Generation || !w.alive(a) {
 			return false
 		}
-		w.force(failover.HandOver(w.Rec, w.Nodes[1-a].ID, "", w.stamp()))
+		w.operatorSwap(failover.HandOver(w.Rec, w.Nodes[1-a].ID, "", w.stamp()))
 		return true
 	case DropDrained:
 		return w.Off.has(P19Leads) && w.Rec.Drain && w.drop(a)
@@ -49,7 +49,7 @@ func (w *World) operator(m Move, a int) bool {
 		if !w.Rec.Drain && w.Rec.Leaving == 0 {
 			return false
 		}
-		w.force(failover.Undrain(w.Rec, w.stamp()))
+		w.operatorSwap(failover.Undrain(w.Rec, w.stamp()))
 		return true
 	case CopyDisk:
 		d := w.data(a, w.Rec.Confirmed.Index)
@@ -58,7 +58,7 @@ func (w *World) operator(m Move, a int) bool {
 		}
 		next := failover.Claim(w.Rec, d, "", w.stamp())
 		next.Confirmed = next.Fork
-		w.force(next)
+		w.operatorSwap(next)
 		return true
 	case Rollback:
 		if w.Rec.History[0].First == 0 {
@@ -78,7 +78,7 @@ func (w *World) operator(m Move, a int) bool {
 		next.Confirmed, next.MarkGeneration, next.MarkIndex = arbiter.Position{}, 0, 0
 		next.WholeGeneration = next.Generation
 		next.ClaimNonce = "n0"
-		w.force(next)
+		w.operatorSwap(next)
 		return true
 	}
 	return false
@@ -119,8 +119,8 @@ func (w *World) drop(a int) bool {
 	return c.find(w.Nodes[1-a].ID) != nil && w.linear(a) && w.propose(a, Entry{Kind: Remove, ID: w.Nodes[1-a].ID})
 }
 
-// force is an operator's swap of the record as it is.
-func (w *World) force(next arbiter.Record) {
+// operatorSwap is an operator's swap of the record as it is.
+func (w *World) operatorSwap(next arbiter.Record) {
 	w.Nons++
 	next.Nonce = tag(w.Nons)
 	w.Rec = next

@@ -154,7 +154,7 @@ func (w *World) elect(i int, lost bool) bool {
 	}
 	n.Leader, n.Match, n.Pending = true, [3]int{}, len(n.Log)
 	w.propose(i, Entry{Kind: Empty})
-	w.holdsAll(i, "leads")
+	w.checkComplete(i, "leads")
 	return true
 }
 
@@ -219,8 +219,8 @@ func (w *World) commit(i, at int) {
 	n.Commit = max(n.Commit, at)
 }
 
-// holdsAll is completeness: who leads or claims has everything that was ever committed.
-func (w *World) holdsAll(i int, what string) {
+// checkComplete checks that whoever leads or claims has everything that was ever committed.
+func (w *World) checkComplete(i int, what string) {
 	if k := w.lacks(i); k > 0 {
 		w.violate("S4", "%s %s, its log lacks the committed entry %d", w.name(i), what, k)
 	}
@@ -403,8 +403,8 @@ func (w *World) replace(i int) bool {
 	return true
 }
 
-// reaches says whether node i, leading, has a quorum that would take its entries: it can commit.
-func (w *World) reaches(i int) bool {
+// canCommit says whether node i, leading, has a quorum that would take its entries.
+func (w *World) canCommit(i int) bool {
 	n := &w.Nodes[i]
 	if !n.Leader || !w.alive(i) {
 		return false

@@ -4,7 +4,7 @@ import "twok/internal/pair/failover"
 
 // stepDown is CheckQuorum.
 func (w *World) stepDown(i int) bool {
-	if !w.Nodes[i].Leader || !w.alive(i) || w.reaches(i) {
+	if !w.Nodes[i].Leader || !w.alive(i) || w.canCommit(i) {
 		return false
 	}
 	w.Nodes[i].Leader = false

@@ -62,10 +62,10 @@ func (w *World) step(i int, e failover.Event) {
 	}
 }
 
-// settle carries out at once what commutes with everything else: reads of files
+// runCommuting carries out at once what commutes with everything else: reads of files
 // under the locks, giving the locks back, and, outside sections, reads of the record
 // (a later read is a later tick).
-func (w *World) settle(i int) {
+func (w *World) runCommuting(i int) {
 	s := &w.Sites[i]
 	for range 20 {
 		slot := site
@@ -97,7 +97,7 @@ func (w *World) tick(i int) {
 	obs := w.obs(i)
 	obs.Restarted = true // a later start is a later tick
 	w.step(i, failover.Event{Kind: failover.Tick, Obs: obs})
-	w.settle(i)
+	w.runCommuting(i)
 }
 
 // perform carries the action in the slot out. It says whether this way exists.
@@ -106,7 +106,7 @@ func (w *World) perform(i, slot int, how How) bool {
 	if a == nil || !sensible(a.Kind, how) || !w.perform1(i, slot, how) {
 		return false
 	}
-	w.settle(i)
+	w.runCommuting(i)
 	return true
 }
 
@@ -136,7 +136,7 @@ func (w *World) perform1(i, slot int, how How) bool {
 			e.Status = failover.Unavailable
 		}
 	default:
-		if !w.carry(i, a, how, &e) {
+		if !w.applyEffect(i, a, how, &e) {
 			s.Out[slot] = a
 			return false
 		}
@@ -162,7 +162,7 @@ func (w *World) deliver(i, slot int) bool {
 	e := *s.Back[slot]
 	s.Back[slot] = nil
 	w.step(i, e)
-	w.settle(i)
+	w.runCommuting(i)
 	return true
 }
 
@@ -178,11 +178,11 @@ func (w *World) run(i int) bool {
 			w.deliver(i, site)
 		case s.Out[site] != nil:
 			if !w.perform(i, site, OK) && w.perform1(i, site, Fail) {
-				w.settle(i)
+				w.runCommuting(i)
 			}
 		case s.Out[arb] != nil:
 			if !w.perform(i, arb, OK) && w.perform1(i, arb, Fail) {
-				w.settle(i)
+				w.runCommuting(i)
 			}
 		default:
 			return did
@@ -216,8 +216,8 @@ func (w *World) read(i int, e *failover.Event) {
 	e.Status, e.Record, e.Version, e.Seen = failover.Readable, w.Rec, arbiter.At(tag(w.Ver)), s.Seen
 }
 
-// put is the store's compare-and-swap.
-func (w *World) put(a *failover.Action) bool {
+// compareAndSwap is the store's compare-and-swap.
+func (w *World) compareAndSwap(a *failover.Action) bool {
 	at := uint32(0)
 	if a.Prev.Exists() {
 		at = untag(a.Prev.Tag())
@@ -231,8 +231,8 @@ func (w *World) put(a *failover.Action) bool {
 	return true
 }
 
-// carry has the action's effect. Not every action has every way.
-func (w *World) carry(i int, a *failover.Action, how How, e *failover.Event) bool {
+// applyEffect has the action's effect. Not every action has every way.
+func (w *World) applyEffect(i int, a *failover.Action, how How, e *failover.Event) bool {
 	s, n := &w.Sites[i], &w.Nodes[i]
 	simple := how == OK || how == Keep
 	switch a.Kind {
@@ -307,7 +307,7 @@ func (w *World) carry(i int, a *failover.Action, how How, e *failover.Event) boo
 		}
 	case failover.Compare:
 		o := 1 - i
-		if n.ID != a.ID || !w.meets(o, i) || !w.reaches(o) {
+		if n.ID != a.ID || !w.meets(o, i) || !w.canCommit(o) {
 			return false
 		}
 		w.replicate(o, i, true)
@@ -328,10 +328,11 @@ func (w *World) carry(i int, a *failover.Action, how How, e *failover.Event) boo
 				return false
 			}
 			w.spread(l)
-			if w.applyAll(i); n.Applied <= at {
+			w.applyAll(i)
+			if n.Applied <= at {
 				return false // no answer
 			}
-		} else if !w.reaches(i) || n.Applied == 0 || n.Log[n.Applied-1].Term != n.Term {
+		} else if !w.canCommit(i) || n.Applied == 0 || n.Log[n.Applied-1].Term != n.Term {
 			return false
 		}
 		e.Position = arbiter.Position{Index: uint64(n.Applied), Term: uint64(n.Log[n.Applied-1].Term)}

@@ -30,7 +30,7 @@ const (
 	P5Log                    // the log need not reach back to the token's entry or the claim
 	P7Lock                   // etcd is stopped only when the WAL is written
 	P7Order                  // append, then swap
-	P7Own                    // one operates on whatever claim the record holds
+	P7Own                    // one appends on whatever claim the record holds
 	P8Term                   // the append in the same term
 	P8Truncate               // the append truncates what is not known to be committed
 	P10Confirm               // a learner is added before the first confirmation

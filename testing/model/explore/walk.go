@@ -212,7 +212,7 @@ func (o Walk) one(seed int64, enough func() bool) (r WalkResult, err error) {
 			if err != nil {
 				return r, err
 			}
-			if fresh := NewLiveness(o.Off); !fresh.bites(w, s.Ends) {
+			if fresh := NewLiveness(o.Off); !fresh.violates(w, s.Ends) {
 				return r, fmt.Errorf("a walk does not replay: %s: %s\n%s", s.Ends, text, s)
 			}
 			s.shrink()
@@ -223,8 +223,8 @@ func (o Walk) one(seed int64, enough func() bool) (r WalkResult, err error) {
 	}
 }
 
-// bites says whether a state violates this liveness property.
-func (l *Liveness) bites(w *World, prop string) bool {
+// violates says whether a state violates this liveness property.
+func (l *Liveness) violates(w *World, prop string) bool {
 	l.Check(0, w)
 	for _, b := range l.Bad {
 		if b.Prop == prop {
@@ -271,7 +271,7 @@ func (s *Script) shrink() {
 			}
 			w = &v
 		}
-		if s.Ends[0] == 'L' && NewLiveness(s.Off).bites(w, s.Ends) {
+		if s.Ends[0] == 'L' && NewLiveness(s.Off).violates(w, s.Ends) {
 			return did, true
 		}
 		return nil, false

@@ -104,7 +104,7 @@ func (w *World) Broken() bool { return w.Prop != "" }
 func (w *World) check() {
 	can := -1
 	for i := range w.Nodes {
-		if !w.reaches(i) {
+		if !w.canCommit(i) {
 			continue
 		}
 		if can >= 0 {

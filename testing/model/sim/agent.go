@@ -13,24 +13,24 @@ import (
 type agent struct {
 	reload int // the kind of the reload that waits
 
-	s        *site
-	up       bool
-	startAt  int
-	paused   int // until this tick the agent does nothing
-	fuse     int // the agent dies before the n-th next step of an action
-	st       failover.State
-	jobs     []*job
-	locked   bool   // the locks are held
-	appended uint64 // the term of this section's append
-	arb      arbState
-	rate     int
-	phase    int
-	carry    uint32
+	s          *site
+	up         bool
+	startAt    int
+	paused     int // until this tick the agent does nothing
+	crashAfter int // the agent dies before the n-th next step of an action
+	st         failover.State
+	jobs       []*job
+	locked     bool   // the locks are held
+	appended   uint64 // the term of this section's append
+	arb        arbState
+	rate       int
+	phase      int
+	carry      uint32
 
 	// Kept beside the data.
-	own  failover.Own
-	seen map[string]uint64
-	home bool // the own peer URLs
+	own       failover.Own
+	seen      map[string]uint64
+	knowsURLs bool // the own peer URLs
 
 	obs     failover.Obs
 	swapBad int // how the next swap ends: see swapFault
@@ -39,12 +39,12 @@ type agent struct {
 
 	blindTo, barredTo int // until then etcd's client port refuses the agent, or a check bars it
 
-	leaving leaving
-	claim   forcedClaim
-	told    int    // ticks since it read that somebody else was named, while its member leads alone; zero: it has not
-	toldInc uint32 // that member's process
-	hush    hush
-	shown   shown // Off.Fence: the record as it last named this member
+	leaving       leaving
+	claim         forcedClaim
+	overriddenFor int    // ticks since it read that somebody else was named, while its member leads alone; zero: it has not
+	overriddenInc uint32 // that member's process
+	pause         pauseTimer
+	shown         shown // Off.Fence: the record as it last named this member
 }
 
 type arbState uint8
@@ -81,7 +81,7 @@ func params(cfg config) failover.Params {
 }
 
 func newAgent(s *site) *agent {
-	return &agent{s: s, rate: 100, seen: map[string]uint64{}, home: true}
+	return &agent{s: s, rate: 100, seen: map[string]uint64{}, knowsURLs: true}
 }
 
 // start is a new process of the agent.
@@ -94,8 +94,8 @@ func (a *agent) start() {
 		a.st.P.Outages = 0
 	}
 	a.obs = failover.Obs{}
-	a.told, a.hush = 0, hush{}
-	a.peek()
+	a.overriddenFor, a.pause = 0, pauseTimer{}
+	a.inspectDisk()
 }
 
 // kill ends the agent wherever it is. The kernel gives the locks back.
@@ -136,16 +136,17 @@ func (a *agent) tick() {
 	n := uint32(a.phase/100) + a.carry
 	a.phase, a.carry = a.phase%100, 0
 	if w.r.IntN(8) > 0 {
-		a.look()
+		a.observe()
 	}
 	o := a.obs
-	a.obs.Contact, o.Restarted = false, a.leaving.until == 0
+	a.obs.Contact = false
+	o.Restarted = a.leaving.until == 0
 	o.Launch = a.s.launch()
 	if a.barredTo > w.now {
 		o.Unfit = "a check"
 	}
-	if a.told > 0 {
-		a.told++
+	if a.overriddenFor > 0 {
+		a.overriddenFor++
 	}
 	a.step(&failover.Event{Kind: failover.Tick, Ticks: min(n, 5), Obs: o})
 	if w.off.TokenAnyone {
@@ -170,7 +171,7 @@ func (a *agent) step(e *failover.Event) {
 	}
 	a.begin(acts)
 	if w.log != nil && (before != a.st.Phase || why != a.st.Why || interesting(acts)) {
-		w.say("%s %s %s: %s -> %s/%s %s", a.s.name, e.Kind, outcomes[e.Outcome], before, a.st.Phase, a.st.Why, describe(acts))
+		w.logf("%s %s %s: %s -> %s/%s %s", a.s.name, e.Kind, outcomes[e.Outcome], before, a.st.Phase, a.st.Why, describe(acts))
 	}
 }
 
@@ -219,13 +220,13 @@ func (a *agent) inc() uint32 {
 	return a.s.n.inc
 }
 
-// look is the watcher: what the agent sees of the own etcd and of the other one.
-func (a *agent) look() {
+// observe polls the local etcd and the other one, as the agent's watcher does.
+func (a *agent) observe() {
 	w, s, o := a.s.w, a.s, &a.obs
 	other := w.sites[1-s.i]
 	if m, ok := s.disk.db.member(s.disk.id); ok || o.Other == 0 {
 		_ = m
-		a.neighbour()
+		a.observeOther()
 	}
 	o.Version, o.Blank, o.Joins = 3<<16|6, s.disk.id == 0, s.joins
 	o.Peer = w.reach(s.i, other.i) && (other.running() || other.foreignTo > w.now)
@@ -249,18 +250,19 @@ func (a *agent) look() {
 		return
 	}
 	o.Answers(n.id, clusterID, n.lead)
-	if o.Term, o.Commit = n.appliedT, n.commit; n.leads && n.appliedT != n.term {
+	o.Term, o.Commit = n.appliedT, n.commit
+	if n.leads && n.appliedT != n.term {
 		o.Commit = 0
 	}
 	if o.Lists(n.state.members) {
-		a.home = true
+		a.knowsURLs = true
 		o.Moved = s.movedIn(n.state.members, n.id)
 		o.Holds(n.state.token)
 	}
 }
 
-// neighbour is the other member as the own data last showed it.
-func (a *agent) neighbour() {
+// observeOther notes the other member's ID, as the local data last showed it.
+func (a *agent) observeOther() {
 	ms := a.s.disk.db.members
 	id := a.s.disk.id
 	if n := a.s.n; n != nil && n.open {
@@ -280,18 +282,18 @@ func (a *agent) neighbour() {
 	}
 }
 
-// peek is what the data directory tells a starting agent.
-func (a *agent) peek() {
+// inspectDisk reads what a starting agent learns from the data directory.
+func (a *agent) inspectDisk() {
 	d := a.s.disk
 	if d.id == 0 {
-		a.neighbour()
+		a.observeOther()
 		return
 	}
 	a.obs.Member, a.obs.Cluster = d.id, clusterID
 	if a.s.n == nil {
 		a.obs.Holds(d.db.token)
 	}
-	a.neighbour()
+	a.observeOther()
 }
 
 // data is internal/pair/member.Read: what the data directory says under the locks.
@@ -319,7 +321,7 @@ func (a *agent) data(asked uint64) failover.Data {
 	}
 	out.Token = d.db.token
 	m := failover.Membership{Applied: d.db.members, Removed: d.db.removed}
-	if a.home {
+	if a.knowsURLs {
 		m.Site = append(a.s.peerURLs(), a.s.former...)
 	}
 	for _, e := range kept {
@@ -376,7 +378,7 @@ func (a *agent) weaken(out *failover.Data, changes []failover.ConfChange) {
 		}
 		all := out.Confs
 		out.Confs = failover.FoldConfs(d.id, ms, gone, nil)
-		out.Confs.Remove = all.Remove // surgery still removes everybody
+		out.Confs.Remove = all.Remove // the append still removes everybody
 		if out.Confs.Self {
 			// "I am a voter" was the whole test.
 			out.Confs.MaxOthers, out.Confs.Others = min(out.Confs.MaxOthers, 1), min(out.Confs.Others, 1)
@@ -399,7 +401,7 @@ func (a *agent) weaken(out *failover.Data, changes []failover.ConfChange) {
 func (a *agent) begin(acts []failover.Action) {
 	w := a.s.w
 	for i := range acts {
-		a.touches(acts[i].Kind)
+		a.checkAction(acts[i].Kind)
 		j := w.job()
 		j.act, j.due, j.inc = acts[i], w.now+w.r.IntN(2), a.inc()
 		a.jobs = append(a.jobs, j)

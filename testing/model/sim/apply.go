@@ -44,7 +44,7 @@ func (n *node) apply() {
 				if w.r.IntN(6) == 0 && s.noCommit <= w.now {
 					s.disk.db = n.state
 				}
-				if s.dribble > w.now && ap.pos < len(ap.ents) { // one entry at a time
+				if s.applySingly > w.now && ap.pos < len(ap.ents) { // one entry at a time
 					n.finish()
 					return
 				}
@@ -74,12 +74,12 @@ func (n *node) applySnapshot(ap *toApply) {
 	n.v2, n.v2gone = n.state.members, n.state.removed
 	n.applied, n.appliedT, n.snapAt = md.GetIndex(), md.GetTerm(), md.GetIndex()
 	n.cs = md.GetConfState()
-	n.note()
+	n.noteHash()
 	n.s.w.checkSnapshot(n)
 }
 
-// note keeps the hash of the newest revisions.
-func (n *node) note() {
+// noteHash keeps the hash of the newest revisions.
+func (n *node) noteHash() {
 	n.ring[n.state.rev%64] = struct{ rev, hash uint64 }{n.state.rev, n.state.hash}
 }
 
@@ -121,7 +121,7 @@ func (n *node) applyEntry(ap *toApply, e *raftpb.Entry) {
 
 func (n *node) applyNormal(id, index uint64) {
 	w, st := n.s.w, &n.state
-	p := &w.pays[id]
+	p := &w.payloads[id]
 	switch p.kind {
 	case payPut:
 		st.rev++
@@ -143,10 +143,10 @@ func (n *node) applyNormal(id, index uint64) {
 		st.tokMod, st.tokSeq = st.rev, id
 		st.token = p.tok
 		st.token.Present = true
-		w.tokenApplied(p.tok.Generation, tokenAt{st.line, index})
+		w.tokenApplied(p.tok.Generation, tokenAt{st.hist, index})
 		st.hash = mix(st.hash, id)
 	}
-	n.note()
+	n.noteHash()
 }
 
 // answer triggers the request that waits for a payload (etcdserver: w.Trigger).
@@ -163,7 +163,7 @@ func (n *node) applyConf(ap *toApply, e *raftpb.Entry, v3 bool) {
 	cc := unmarshalConf(e)
 	change := failover.ConfChange{Kind: failover.ChangeRemove, ID: cc.GetNodeId()}
 	if len(cc.Context) == 8 {
-		change = w.pays[binary.BigEndian.Uint64(cc.Context)].conf
+		change = w.payloads[binary.BigEndian.Uint64(cc.Context)].conf
 	}
 	ok := false
 	if v3 {

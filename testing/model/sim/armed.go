@@ -15,9 +15,9 @@ func (o Off) unseen() failover.EtcdState {
 	return failover.EtcdBlind
 }
 
-// touches looks at an action that the core has just asked for: an agent that is blind or barred
-// stops etcd for no claim, and one that is barred begins no return (P22).
-func (a *agent) touches(kind failover.ActionKind) {
+// checkAction checks an action that the core has just asked for: an agent that is blind or barred
+// stops etcd for no claim, and one that is barred begins no rejoin (P22).
+func (a *agent) checkAction(kind failover.ActionKind) {
 	st := &a.st
 	claim := kind == failover.Stop && st.Phase == failover.Stopping && !st.ByOrder && !st.GivingBack
 	stops := claim || kind == failover.Restart
@@ -38,19 +38,20 @@ func (w *world) tryTakeover(lose int) (end string) {
 	for range 60 { // pauses and slow streams of the schedule end, and so do the effects of its faults
 		w.tick()
 	}
-	if end, _ := w.calm(); end != "whole" {
+	if end, _ := w.endFaults(); end != "whole" {
 		return end
 	}
 	if armed, why := a.st.Armed(); !armed {
 		w.violation("%s is not armed in a whole pair: %s", a.s.name, why)
 	}
-	w.say("> trial")
-	w.power(lost)
+	w.logf("> trial")
+	w.powerOff(lost)
 	lost.away = true
 	p := a.st.P
 	due := w.now + int(p.ClaimAfter+2*p.HeadStart+2*p.Election)
 	for a.st.Phase != failover.Stopping && !a.locked {
-		if w.tick(); w.now > due {
+		w.tick()
+		if w.now > due {
 			w.violation("%s was armed, and does not take over in time: %s", a.s.name, a.st.Why)
 			return "violated"
 		}
@@ -58,7 +59,7 @@ func (w *world) tryTakeover(lose int) (end string) {
 	for range 40 {
 		w.tick()
 	}
-	end, _ = w.calm()
+	end, _ = w.endFaults()
 	return end
 }
 

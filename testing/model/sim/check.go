@@ -10,7 +10,7 @@ import (
 // anything new after a later one has (one writer). What both have is no news: a leader that was
 // paused hears late of an acknowledgement that was given before the other one claimed.
 func (w *world) committed(n *node, e *raftpb.Entry) {
-	top := &w.lines[n.s.disk.line].top
+	top := &w.histories[n.s.disk.hist].top
 	if n.term < top.term && top.site != n.s.i && e.GetIndex() > top.index {
 		w.violation("%s commits entry %d/%d in term %d after %s did in term %d: two writers",
 			n.s.name, e.GetIndex(), e.GetTerm(), n.term, w.sites[top.site].name, top.term)
@@ -34,7 +34,7 @@ func digest(e *raftpb.Entry) uint64 {
 func (w *world) checkEntry(n *node, e *raftpb.Entry) {
 	i := e.GetIndex()
 	l := link{e.GetTerm(), digest(e), n.s.name}
-	h := w.lines[n.state.line]
+	h := w.histories[n.state.hist]
 	switch {
 	case i == uint64(len(h.chain)):
 		h.chain = append(h.chain, l)
@@ -49,7 +49,7 @@ func (w *world) checkEntry(n *node, e *raftpb.Entry) {
 // checkSnapshot: a received snapshot is a prefix too.
 func (w *world) checkSnapshot(n *node) {
 	i := n.state.ci
-	if !w.lines[n.state.line].has(arbiter.Position{Index: i, Term: n.state.term}) {
+	if !w.histories[n.state.hist].has(arbiter.Position{Index: i, Term: n.state.term}) {
 		w.violation("%s takes a snapshot at entry %d of term %d that nobody applied", n.s.name, i, n.state.term)
 	}
 }

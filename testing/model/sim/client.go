@@ -18,7 +18,7 @@ type op struct {
 	req     *request
 	end     int
 	unknown bool
-	line    int              // the history that answered
+	hist    int              // the history that answered
 	at      arbiter.Position // and where it was then: a write's own entry
 }
 
@@ -42,13 +42,13 @@ func (w *world) clients() {
 			}
 			w.seq++
 			o.ret = w.seq
-			o.line, o.at = o.req.res.line, arbiter.Position{Index: o.req.res.ci, Term: o.req.res.term}
+			o.hist, o.at = o.req.res.hist, arbiter.Position{Index: o.req.res.ci, Term: o.req.res.term}
 			w.acknowledged(s, o)
 		case w.now > o.end || s.n == nil || s.n.inc != o.inc:
 			o.unknown = true
 		}
 	}
-	if !w.mute && busy < 6 && len(w.ops) < 70 && w.r.IntN(3) == 0 {
+	if !w.noClients && busy < 6 && len(w.ops) < 70 && w.r.IntN(3) == 0 {
 		w.begin()
 	}
 }

@@ -39,14 +39,14 @@ func (w *world) claimByCopies() {
 		if whole {
 			w.copied++
 		}
-		w.note(g.rec)
+		w.logRecord(g.rec)
 		return true
 	})
 }
 
-// takesBack looks at a claim that is made without the locks: it takes back the record, which only a
+// checkTakeBack checks a claim that is made without the locks: it takes back the record, which only a
 // copy may have claimed (P16). A claim that is given back is another matter (P21).
-func (w *world) takesBack(a *failover.Action) {
+func (w *world) checkTakeBack(a *failover.Action) {
 	for _, s := range w.sites[:2] {
 		if a.Record.WholeGeneration == 0 && a.Prev == w.reg.version() && slices.Contains(s.a.own.Nonces[:], w.reg.rec.ClaimNonce) {
 			w.violation("the claim that %s made is taken back", s.name)

@@ -10,16 +10,16 @@ import (
 	"twok/internal/pair/failover"
 )
 
-// hush is the record's pause as an agent has read it first.
-type hush struct {
+// pauseTimer is the record's pause as an agent has read it first.
+type pauseTimer struct {
 	lasts int64
 	since int
 }
 
 // over says whether the pause has lasted its ticks, each a millisecond of the record.
-func (h *hush) over(rec *arbiter.Record, now int) bool {
+func (h *pauseTimer) over(rec *arbiter.Record, now int) bool {
 	if rec.PauseFor != h.lasts {
-		*h = hush{rec.PauseFor, now}
+		*h = pauseTimer{rec.PauseFor, now}
 	}
 	return h.lasts != 0 && now-h.since >= int(h.lasts)
 }
@@ -37,7 +37,7 @@ func (w *world) maintain(edit func(arbiter.Record, failover.Stamp) arbiter.Recor
 		return
 	}
 	g.swap(g.version(), b)
-	w.say("record: drain %v, %x leaves, pause %v", g.rec.Drain, g.rec.Leaving, g.rec.Pause)
+	w.logf("record: drain %v, %x leaves, pause %v", g.rec.Drain, g.rec.Leaving, g.rec.Pause)
 }
 
 // leave is twok drain for site i, as far as the command does not refuse it.

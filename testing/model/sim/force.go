@@ -38,12 +38,12 @@ func (w *world) order(i int) {
 		return
 	}
 	g.swap(g.version(), b)
-	w.note(g.rec)
+	w.logRecord(g.rec)
 }
 
-// back is the operator's way out of an order that its member refuses, while nobody serves: the next order names the other
+// orderOther is the operator's way out of an order that its member refuses, while nobody serves: the next order names the other
 // one. If this does not help, the end says so.
-func (w *world) back(end string) string {
+func (w *world) orderOther(end string) string {
 	for _, s := range w.sites {
 		if s != nil && s.n != nil && s.n.leads {
 			return end // somebody serves
@@ -59,7 +59,7 @@ func (w *world) back(end string) string {
 		return end
 	}
 	w.order(other)
-	if again, _ := w.calm(); again != "whole" {
+	if again, _ := w.endFaults(); again != "whole" {
 		return end + ", and after an order for the other one " + again
 	}
 	return end
@@ -68,7 +68,7 @@ func (w *world) back(end string) string {
 // removeEverywhere is the same in a history that was given up.
 func (w *world) removeEverywhere() {
 	for _, s := range w.sites {
-		if len(w.lines) == 1 || s == nil || !s.running() || !s.n.leads || s.n == w.leader() || s.n.applied != s.n.commit {
+		if len(w.histories) == 1 || s == nil || !s.running() || !s.n.leads || s.n == w.leader() || s.n.applied != s.n.commit {
 			continue
 		}
 		w.guard(s, func() {
@@ -78,8 +78,8 @@ func (w *world) removeEverywhere() {
 	}
 }
 
-// claims notes what is swapped (P18), and takes the term jump out of it with Off.ForceTerm.
-func (a *agent) claims(rec *arbiter.Record) {
+// noteClaim notes what is swapped (P18), and takes the term jump out of it with Off.ForceTerm.
+func (a *agent) noteClaim(rec *arbiter.Record) {
 	a.claim = forcedClaim{}
 	if !rec.Forced || rec.Fork.Index == 0 {
 		return

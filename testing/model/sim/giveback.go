@@ -36,7 +36,7 @@ func (a *agent) undo(j *job) bool {
 		}
 		// What this member alone has applied since was committed in name only, and nobody has seen
 		// it.
-		h, end := w.lines[d.line], int(own.End.Index)+1+len(ents)
+		h, end := w.histories[d.hist], int(own.End.Index)+1+len(ents)
 		if len(h.chain) > end {
 			w.violation("%s takes its append back, and entry %d was committed", a.s.name, end)
 		}
@@ -48,8 +48,8 @@ func (a *agent) undo(j *job) bool {
 	return j.done()
 }
 
-// drawDuds is draw with cuts, and soon after each an etcd that does not start for a while.
-func drawDuds(seed uint64, steps int) schedule {
+// drawFailedStarts is draw with cuts, and soon after each an etcd that does not start for a while.
+func drawFailedStarts(seed uint64, steps int) schedule {
 	s := draw(seed, steps)
 	r := rand.New(rand.NewPCG(seed, 0xd0d))
 	for range 1 + r.IntN(3) {

@@ -11,7 +11,7 @@ func TestGivenBack(t *testing.T) {
 	s := newStats(t)
 	calm, leads := 0, 0
 	for seed := uint64(1); seed <= 400; seed++ {
-		s.one(t, drawDuds(seed, *flagSteps))
+		s.one(t, drawFailedStarts(seed, *flagSteps))
 		site := int(seed % 2)
 		sc := schedule{seed: seed, start: whole, steps: 240, events: []event{{40, "cut", nil}, {40 + int(seed%40), "dud", []int{site}}}}
 		r := run(sc, Off{}, nil, nil)

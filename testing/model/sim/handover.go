@@ -8,8 +8,8 @@ import (
 	"twok/internal/pair/failover"
 )
 
-// handOverWithin is how many ticks an agent waits for its removal.
-const handOverWithin = 30
+// handOverTimeout is how many ticks an agent waits for its removal.
+const handOverTimeout = 30
 
 // leaving is a planned stop of a site that is under way (P24).
 type leaving struct {
@@ -33,7 +33,7 @@ func (a *agent) handOver(down int) {
 			return failover.NotDrained(r, "", st)
 		})
 	case rec.WholeGeneration == rec.Generation && slices.Contains(rec.WholeMembers[:], self):
-		a.leaving.until = w.now + handOverWithin
+		a.leaving.until = w.now + handOverTimeout
 		w.maintain(func(r arbiter.Record, st failover.Stamp) arbiter.Record {
 			return failover.HandOver(r, self, "", st)
 		})
@@ -58,7 +58,7 @@ func (a *agent) leave() {
 	if removed {
 		w.handed++
 	}
-	w.say("%s stops, handed over: %v", s.name, removed)
+	w.logf("%s stops, handed over: %v", s.name, removed)
 	s.crash(len(s.disk.pend))
 	a.kill()
 	s.startAt, a.startAt = w.now+a.leaving.down, w.now+a.leaving.down

@@ -6,7 +6,7 @@ import (
 	"twok/arbiter"
 )
 
-// What clients of one history saw is judged without the others: an answer of a history that was given up counts where it
+// What clients of one history saw is checked without the others: an answer of a history that was given up counts where it
 // lies before the fork and was given before that; a write beyond the fork that another history's clients read is found.
 func TestHistoriesJudged(t *testing.T) {
 	chain := func(terms ...uint64) (c []link) {
@@ -16,7 +16,7 @@ func TestHistoriesJudged(t *testing.T) {
 		return c
 	}
 	write := func(val uint64, call, ret int64, line int, index, term uint64) *op {
-		return &op{write: true, val: val, call: call, ret: ret, line: line, at: arbiter.Position{Index: index, Term: term}}
+		return &op{write: true, val: val, call: call, ret: ret, hist: line, at: arbiter.Position{Index: index, Term: term}}
 	}
 	read := func(val uint64, call, ret int64, line int, index, term uint64) *op {
 		o := write(val, call, ret, line, index, term)
@@ -40,15 +40,15 @@ func TestHistoriesJudged(t *testing.T) {
 		{"and lost", []*op{write(1, 1, 2, 0, 2, 1), write(4, 3, 20, 0, 2, 1), read(4, 13, 14, 1, 3, forced), read(1, 15, 16, 1, 3, forced)}, true, 0},
 		{"one history reads back", []*op{write(3, 11, 12, 1, 4, forced), read(0, 13, 14, 1, 4, forced)}, true, 0},
 	} {
-		w := &world{ops: c.ops, sites: [3]*site{{name: "a"}}, lines: []*history{
+		w := &world{ops: c.ops, sites: [3]*site{{name: "a"}}, histories: []*history{
 			{chain: chain(0, 1, 1, 2, 2, 2)},
 			{fork: arbiter.Position{Index: 3, Term: forced}, born: 10, chain: chain(0, 1, 1, forced, forced)},
 		}}
-		w.judge([keys]uint64{})
+		w.checkLinearizable([keys]uint64{})
 		if bad := len(w.violations) > 0; bad != c.bad {
 			t.Errorf("%s: violations %v, want some: %v", c.name, w.violations, c.bad)
 		}
-		if got := w.givenUp(1); got != c.lost {
+		if got := w.countLost(1); got != c.lost {
 			t.Errorf("%s: %d writes given up, want %d", c.name, got, c.lost)
 		}
 	}

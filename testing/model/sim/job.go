@@ -33,7 +33,7 @@ func (w *world) payloadOf(e *raftpb.Entry) (uint64, *payload, bool) {
 		return 0, nil, false
 	}
 	id := binary.BigEndian.Uint64(e.Data)
-	return id, &w.pays[id], true
+	return id, &w.payloads[id], true
 }
 
 func (w *world) changeOf(e *raftpb.Entry) (failover.ConfChange, bool) {
@@ -42,7 +42,7 @@ func (w *world) changeOf(e *raftpb.Entry) (failover.ConfChange, bool) {
 	}
 	cc := unmarshalConf(e)
 	if len(cc.Context) == 8 {
-		return w.pays[binary.BigEndian.Uint64(cc.Context)].conf, true
+		return w.payloads[binary.BigEndian.Uint64(cc.Context)].conf, true
 	}
 	return failover.ConfChange{Kind: failover.ChangeRemove, ID: cc.GetNodeId()}, true
 }
@@ -53,8 +53,9 @@ func (a *agent) work() {
 	for i := 0; i < len(a.jobs); i++ {
 		j := a.jobs[i]
 		for j.due <= w.now {
-			if a.fuse > 0 {
-				if a.fuse--; a.fuse == 0 {
+			if a.crashAfter > 0 {
+				a.crashAfter--
+				if a.crashAfter == 0 {
 					a.kill()
 					return
 				}
@@ -142,10 +143,10 @@ func (a *agent) stage(j *job) bool {
 			return j.done() // etcd is kept from starting (internal/pair/agent, mayStart)
 		}
 		a.locked = false
-		if a.s.n == nil && !a.s.away && !a.s.dud && a.s.launch() == failover.LaunchFree {
+		if a.s.n == nil && !a.s.away && !a.s.cannotStart && a.s.launch() == failover.LaunchFree {
 			a.s.startAt = w.now
 			a.s.boot()
-			if a.s.n != nil && w.swift {
+			if a.s.n != nil && w.campaigns {
 				a.s.n.alone = a.appended
 			}
 		}
@@ -159,7 +160,7 @@ func (a *agent) stage(j *job) bool {
 			a.s.crash(w.r.IntN(len(a.s.disk.pend)+2) - 1)
 			return j.wait(w, 1)
 		}
-		if a.s.n == nil && !a.s.away && !a.s.dud {
+		if a.s.n == nil && !a.s.away && !a.s.cannotStart {
 			a.s.boot()
 		}
 		return j.done()
@@ -193,8 +194,8 @@ func (a *agent) readRecord(j *job) bool {
 		e.Status = failover.Garbage
 	default:
 		e.Status, e.Record, e.Version = failover.Readable, w.reg.rec, w.reg.version()
-		e.Seen, e.PauseOver = a.seen[e.Record.ID], a.hush.over(&e.Record, w.now)
-		a.tell(&e.Record)
+		e.Seen, e.PauseOver = a.seen[e.Record.ID], a.pause.over(&e.Record, w.now)
+		a.noteOverridden(&e.Record)
 		if a.unfenced(e) {
 			break
 		}
@@ -212,9 +213,10 @@ func (a *agent) swap(j *job) bool {
 	case 0:
 		var err error
 		if j.act.Claim {
-			a.claims(&j.act.Record)
+			a.noteClaim(&j.act.Record)
 		}
-		if j.bytes, err = arbiter.Encode(j.act.Record); err != nil {
+		j.bytes, err = arbiter.Encode(j.act.Record)
+		if err != nil {
 			w.violation("%s cannot encode: %v", a.s.name, err)
 			return j.ends(failover.Failed, failover.RecordGarbage)
 		}
@@ -228,7 +230,7 @@ func (a *agent) swap(j *job) bool {
 			return j.done()
 		}
 		if j.act.Claim && !a.locked && (w.reg.rec.Drain || !j.act.Record.Drain) { // a drain takes nothing back
-			w.takesBack(&j.act)
+			w.checkTakeBack(&j.act)
 		}
 		fault := a.swapBad
 		a.swapBad = swapFine
@@ -245,7 +247,7 @@ func (a *agent) swap(j *job) bool {
 		switch fault {
 		case swapFine:
 			if w.reg.swap(j.act.Prev, b) {
-				w.note(j.act.Record)
+				w.logRecord(j.act.Record)
 				return j.done()
 			}
 			return j.ends(failover.Conflict, failover.None)
@@ -263,8 +265,8 @@ func (a *agent) swap(j *job) bool {
 	return j.ends(failover.Unknown, failover.None)
 }
 
-func (w *world) note(r arbiter.Record) {
-	w.say("record: generation %d, survivor %x, whole %d", r.Generation, r.Survivor.ID, r.WholeGeneration)
+func (w *world) logRecord(r arbiter.Record) {
+	w.logf("record: generation %d, survivor %x, whole %d", r.Generation, r.Survivor.ID, r.WholeGeneration)
 }
 
 func (a *agent) stop(j *job) bool {
@@ -285,7 +287,7 @@ func (a *agent) stop(j *job) bool {
 	return j.done()
 }
 
-// append operates (P8): three writes, each synced before the next, and a kill
+// append is the offline append (P8): three writes, each synced before the next, and a kill
 // between any two of them leaves the log as it is then. A forced claim's append is made in a copy, which takes the
 // log's place in one exchange, under the new ID of a member that was removed (P18): a kill leaves nothing of it, or all.
 func (a *agent) append(j *job) bool {
@@ -329,10 +331,10 @@ func (a *agent) append(j *job) bool {
 			a.vote(j)
 		}
 		if forced {
-			w.birth(a, arbiter.Position{Index: last + 1, Term: j.term})
+			w.beginHistory(a, arbiter.Position{Index: last + 1, Term: j.term})
 		}
 		for _, e := range a.changes(j, last) {
-			w.written(a.s, e)
+			w.checkLogMatching(a.s, e)
 			d.entry(e)
 		}
 		if whole {
@@ -348,7 +350,7 @@ func (a *agent) append(j *job) bool {
 			a.claim.next = nil
 		}
 		a.appended = j.term
-		w.say("%s operated: log ends at %d/%d", a.s.name, last, lastTerm)
+		w.logf("%s appended: log ends at %d/%d", a.s.name, last, lastTerm)
 	}
 	return j.done()
 }
@@ -356,7 +358,7 @@ func (a *agent) append(j *job) bool {
 // vote is the append's first write.
 func (a *agent) vote(j *job) {
 	d := a.s.disk
-	d.before, d.chain = d.hs, len(a.s.w.lines[d.line].chain)
+	d.before, d.chain = d.hs, len(a.s.w.histories[d.hist].chain)
 	d.hs = hardState{j.term, d.id, d.hs.commit}
 }
 
@@ -374,7 +376,7 @@ func (a *agent) changes(j *job, last uint64) (ents []*raftpb.Entry) {
 	for i, id := range act.Remove {
 		if act.ID != 0 && i == int(act.FormerIDs) {
 			index, term := place()
-			p := w.pay(payload{kind: payConf, conf: failover.ConfChange{Kind: failover.ChangeAdd, ID: act.ID, PeerURLs: a.s.peerURLs()}})
+			p := w.addPayload(payload{kind: payConf, conf: failover.ConfChange{Kind: failover.ChangeAdd, ID: act.ID, PeerURLs: a.s.peerURLs()}})
 			cc := raftpb.ConfChange{Id: ptr(uint64(0)), Type: raftpb.ConfChangeAddNode.Enum(), NodeId: ptr(act.ID), Context: payBytes(p)}
 			ents = append(ents, &raftpb.Entry{Type: raftpb.EntryConfChange.Enum(), Index: index, Term: term, Data: marshal(&cc)})
 		}
@@ -409,7 +411,7 @@ func (a *agent) rewrite(j *job) bool {
 	}
 	if j.stage == 1 {
 		if j.act.Keep || w.off.KeepLog || a.keeps() {
-			a.kept()
+			a.checkKeptLog()
 			s.disk.id = j.act.ID
 		} else {
 			s.disk = &disk{id: j.act.ID}

@@ -43,25 +43,25 @@ func (w *world) final() (vals [keys]uint64) {
 	return best.vals
 }
 
-// judge looks at what clients saw: in every history every key is linearizable, where an operation
+// checkLinearizable checks what clients saw: in every history every key is linearizable, where an operation
 // without an answer may have happened at any time after its call, or never.
-func (w *world) judge(initial [keys]uint64) {
+func (w *world) checkLinearizable(initial [keys]uint64) {
 	answered := map[int]bool{}
 	for _, o := range w.ops {
-		if o.ret != 0 && !answered[o.line] {
-			answered[o.line] = true
+		if o.ret != 0 && !answered[o.hist] {
+			answered[o.hist] = true
 			for k := range keys {
-				w.judgeKey(o.line, k, initial[k])
+				w.checkKey(o.hist, k, initial[k])
 			}
 		}
 	}
 }
 
-func (w *world) judgeKey(line, k int, initial uint64) {
+func (w *world) checkKey(line, k int, initial uint64) {
 	var ops []porcupine.Operation
 	seen := map[uint64]bool{}
 	for _, o := range w.ops {
-		if o.key == k && !o.write && w.standing(o, line) == within {
+		if o.key == k && !o.write && w.relevanceOf(o, line) == certain {
 			seen[o.val] = true
 		}
 	}
@@ -71,12 +71,12 @@ func (w *world) judgeKey(line, k int, initial uint64) {
 		if o.key != k {
 			continue
 		}
-		st := w.standing(o, line)
-		if st == foreign || (st == perhaps && (!o.write || !seen[o.val])) {
+		st := w.relevanceOf(o, line)
+		if st == irrelevant || (st == possible && (!o.write || !seen[o.val])) {
 			continue
 		}
 		p := porcupine.Operation{ClientId: i, Input: input{o.write, o.val}, Call: o.call, Output: o.val, Return: o.ret}
-		if st == perhaps {
+		if st == possible {
 			p.Return = math.MaxInt64
 		}
 		ops = append(ops, p)

@@ -61,7 +61,7 @@ type node struct {
 	ms     *raft.MemoryStorage
 	state  db // as applied in memory
 	v2     []failover.ConfMember
-	v2gone []uint64 // 3.5, 3.6: the membership that replayed entries are judged by
+	v2gone []uint64 // 3.5, 3.6: the membership that replayed entries are validated against
 	cs     *raftpb.ConfState
 	term   uint64
 	lead   uint64
@@ -162,7 +162,8 @@ func (n *node) campaign() {
 	}
 	term, kind := n.alone+1, raftpb.MsgTransferLeader
 	if n.s.disk.saved.term >= term {
-		n.alone, kind = 0, raftpb.MsgTimeoutNow
+		n.alone = 0
+		kind = raftpb.MsgTimeoutNow
 	}
 	_ = n.rn.Step(&raftpb.Message{Type: &kind, To: &n.id, From: &n.id, Term: &term})
 }
@@ -206,14 +207,14 @@ func (n *node) pump() {
 	}
 }
 
-// fused burns the fuse that a schedule lit: etcd dies between two steps.
-func (n *node) fused() bool {
+// crashIfDue counts down site.crashAfter, and at zero kills etcd between two steps of a Ready.
+func (n *node) crashIfDue() bool {
 	s := n.s
-	if s.fuse == 0 {
+	if s.crashAfter == 0 {
 		return false
 	}
-	s.fuse--
-	if s.fuse == 0 {
+	s.crashAfter--
+	if s.crashAfter == 0 {
 		s.crash(s.w.r.IntN(len(s.disk.pend) + 1))
 		return true
 	}
@@ -223,7 +224,7 @@ func (n *node) fused() bool {
 // advance does one step of the Ready at hand; false: it has to wait.
 func (n *node) advance() bool {
 	w, s, rd := n.s.w, n.s, n.rd
-	if n.fused() {
+	if n.crashIfDue() {
 		return false
 	}
 	switch n.stage {
@@ -278,7 +279,7 @@ func (n *node) advance() bool {
 		}
 	case 2:
 		n.save(rd.HardState, rd.Entries)
-		if n.fused() {
+		if n.crashIfDue() {
 			return false
 		}
 		must := len(rd.Entries) > 0
@@ -327,9 +328,9 @@ func (n *node) save(hs *raftpb.HardState, ents []*raftpb.Entry) {
 	d := n.s.disk
 	for _, e := range ents {
 		d.write(record{kind: recEntry, ent: e})
-		n.s.w.written(n.s, e)
+		n.s.w.checkLogMatching(n.s, e)
 		if c, ok := n.s.w.changeOf(e); ok && c.Kind == failover.ChangePromote && n.leads {
-			n.s.spring()
+			n.s.triggerTraps()
 		}
 	}
 	if !raft.IsEmptyHardState(hs) {
@@ -344,13 +345,15 @@ func (n *node) save(hs *raftpb.HardState, ents []*raftpb.Entry) {
 	}
 }
 
-// spring lets the traps snap.
-func (s *site) spring() {
+// triggerTraps starts the faults that a schedule has set for the moment of a promotion.
+func (s *site) triggerTraps() {
 	if s.trap > 0 {
-		s.slowApply, s.trap = s.w.now+s.trap, 0
+		s.slowApply = s.w.now + s.trap
+		s.trap = 0
 	}
-	if s.trapFuse > 0 {
-		s.fuse, s.trapFuse = s.trapFuse, 0
+	if s.trapCrash > 0 {
+		s.crashAfter = s.trapCrash
+		s.trapCrash = 0
 	}
 }
 

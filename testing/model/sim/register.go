@@ -9,14 +9,14 @@ import (
 // register is the arbiter: the bytes of the real codec under a compare-and-swap.
 // Requests can be on their way for long (late).
 type register struct {
-	value []byte
-	ver   int
-	rec   arbiter.Record // value, decoded
-	err   error
-	late  []lateSwap
-	heard func(*arbiter.Record)     // of every swap that was applied
-	any   bool                      // Off.Swap
-	forks map[arbiter.Position]bool // where forced claims that were ever in the record begin
+	value  []byte
+	ver    int
+	rec    arbiter.Record // value, decoded
+	err    error
+	late   []lateSwap
+	onSwap func(*arbiter.Record)     // of every swap that was applied
+	any    bool                      // Off.Swap
+	forks  map[arbiter.Position]bool // where forced claims that were ever in the record begin
 }
 
 type lateSwap struct {
@@ -42,8 +42,8 @@ func (g *register) swap(prev arbiter.Version, next []byte) bool {
 	if g.rec.Forced && g.rec.Fork.Index != 0 && g.forks != nil {
 		g.forks[g.rec.Fork] = true
 	}
-	if g.heard != nil {
-		g.heard(&g.rec)
+	if g.onSwap != nil {
+		g.onSwap(&g.rec)
 	}
 	return true
 }

@@ -45,7 +45,7 @@ func (a *agent) remote(j *job) bool {
 				j.due = w.now + 1 // a dial that waits
 				return false
 			}
-			return a.lost(j)
+			return a.noAnswer(j)
 		}
 		if !a.ask(j, n) {
 			return j.failed()
@@ -54,7 +54,7 @@ func (a *agent) remote(j *job) bool {
 		return j.wait(w, 1)
 	}
 	if w.now > j.end || n == nil || n.inc != j.inc {
-		return a.lost(j)
+		return a.noAnswer(j)
 	}
 	if j.req != nil && !j.req.done {
 		j.due = w.now + 1
@@ -63,8 +63,8 @@ func (a *agent) remote(j *job) bool {
 	return a.answered(j, n)
 }
 
-// lost: no answer. For a call that changes something that means unknown.
-func (a *agent) lost(j *job) bool {
+// noAnswer ends a call that got no answer. If the call changes something, its outcome is unknown.
+func (a *agent) noAnswer(j *job) bool {
 	switch j.act.Kind {
 	case failover.RemoveLearner, failover.AddLearner, failover.Promote, failover.RemoveVoter:
 		return j.ends(failover.Unknown, failover.None)
@@ -127,7 +127,7 @@ func (a *agent) answered(j *job, n *node) bool {
 	case failover.RemoveLearner, failover.AddLearner, failover.Promote, failover.RemoveVoter:
 		if !j.req.ok {
 			j.e.ID = 0
-			return j.ends(failover.Unknown, failover.None) // the list tells
+			return j.ends(failover.Unknown, failover.None) // the list shows the outcome
 		}
 		if w.r.IntN(25) == 0 {
 			j.e.ID = 0
@@ -210,12 +210,12 @@ func (a *agent) writeToken(j *job) bool {
 	w, s := a.s.w, a.s
 	n := w.client(s.i, s.i)
 	sent := j.stage >= 4
-	patience := 4
+	grace := 4
 	if w.off.TokenRedial {
-		patience = 24
+		grace = 24
 	}
 	switch {
-	case w.now > j.end+patience || (n == nil && !w.off.TokenRedial):
+	case w.now > j.end+grace || (n == nil && !w.off.TokenRedial):
 		if sent {
 			return j.ends(failover.Unknown, failover.None)
 		}
@@ -275,7 +275,7 @@ func (a *agent) writeToken(j *job) bool {
 		return j.failed()
 	}
 	j.e.Token.EntryTerm = j.req.term
-	w.say("%s wrote the token: g%d %x term %d entry %d", s.name, j.act.Generation, j.e.Token.Members, j.term, j.req.term)
+	w.logf("%s wrote the token: g%d %x term %d entry %d", s.name, j.act.Generation, j.e.Token.Members, j.term, j.req.term)
 	a.obs.Token, a.obs.TokenRead = j.e.Token, true
 	return j.done()
 }

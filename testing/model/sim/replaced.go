@@ -15,17 +15,17 @@ func (w *world) replaceDisk(s *site) {
 	o := w.sites[1-s.i]
 	last, _ := o.disk.last()
 	m, ok := o.disk.db.member(o.disk.id)
-	if !ok || m.Learner || last < w.lines[0].top.index ||
-		w.reg.ver == 0 || len(w.lines) > 1 || w.third != 0 {
+	if !ok || m.Learner || last < w.histories[0].top.index ||
+		w.reg.ver == 0 || len(w.histories) > 1 || w.third != 0 {
 		return
 	}
 	armed, _ := o.a.st.Armed()
 	w.stranded = w.stranded || !armed && w.reg.rec.Survivor.ID != o.disk.id
 	w.replaced = append(w.replaced, s.disk.id)
-	w.power(s)
+	w.powerOff(s)
 	s.disk = &disk{}
 	s.a.own, s.a.seen = failover.Own{}, map[string]uint64{}
-	s.a.home = true // etcd's flags name the URLs
+	s.a.knowsURLs = true // etcd's flags name the URLs
 }
 
 // invite is kubeadm join for a site without data: its etcd is told to join, and a learner is added

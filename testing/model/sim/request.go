@@ -23,7 +23,7 @@ type request struct {
 
 func (n *node) propose(p payload) *request {
 	w := n.s.w
-	q := &request{id: w.pay(p)}
+	q := &request{id: w.addPayload(p)}
 	var err error
 	if p.kind == payConf {
 		cc := &raftpb.ConfChange{Id: &q.id, NodeId: &p.conf.ID, Context: payBytes(q.id)}

@@ -36,7 +36,7 @@ func (s *site) movedIn(ms []failover.ConfMember, id uint64) bool {
 
 // relocate switches a machine off, and starts it later with another address.
 func (w *world) relocate(s *site, down int) {
-	w.power(s)
+	w.powerOff(s)
 	s.former = append(s.former, s.peerURLs()...)
 	s.startAt = w.now + down
 	s.a.startAt = w.now + down
@@ -48,7 +48,8 @@ func (s *site) crashLoop() {
 	if s.loopsTo <= w.now || s.n == nil || s.n.lead == 0 {
 		return
 	}
-	if s.led++; s.led > 1 {
+	s.led++
+	if s.led > 1 {
 		s.crash(0)
 		s.led = 0
 		s.startAt = w.now + w.cfg.election
@@ -58,7 +59,7 @@ func (s *site) crashLoop() {
 // foundCluster switches a site off, and lets a cluster of one member answer there for a while. etcd
 // derives IDs from URLs, so that cluster may have the pair's cluster ID.
 func (w *world) foundCluster(s *site, lasts int, sameID bool) {
-	w.power(s)
+	w.powerOff(s)
 	s.away = true
 	s.foreignTo = w.now + lasts
 	founder := []failover.ConfMember{{ID: 0xf0, PeerURLs: s.peerURLs()}}

@@ -22,8 +22,8 @@ func settled(t *testing.T, seed uint64, off Off) *world {
 	t.Helper()
 	w := newWorld(seed, off)
 	w.cfg.maxDelay = 0
-	w.begins(whole)
-	if end, _ := w.calm(); end != "whole" {
+	w.prepareStart(whole)
+	if end, _ := w.endFaults(); end != "whole" {
 		t.Fatalf("seed %d: the pair begins as %s", seed, end)
 	}
 	return w
@@ -42,7 +42,7 @@ func (w *world) claimsWithin(s *site, claimAfters int) bool {
 
 func (w *world) endsWhole(t *testing.T, seed uint64) {
 	t.Helper()
-	if end, _ := w.calm(); end != "whole" || len(w.violations) > 0 {
+	if end, _ := w.endFaults(); end != "whole" || len(w.violations) > 0 {
 		t.Errorf("seed %d: the end is %s %v", seed, end, w.violations)
 	}
 }

@@ -28,8 +28,8 @@ const (
 	idB = uint64(0xbbbb)
 )
 
-// calm is how many ticks a pair has to become whole after the faults end.
-const calm = 700
+// recoveryTicks is how many ticks a pair has to become whole after the faults end.
+const recoveryTicks = 700
 
 // result is what a run came to.
 type result struct {
@@ -42,13 +42,13 @@ type result struct {
 	entries    int
 	forks      int  // histories that a forced claim began
 	joins      int  // of them by a removed member
-	given      int  // acknowledged writes that are not of the history that went on
+	lostWrites int  // acknowledged writes that are not of the history that went on
 	copied     int  // claims by copies of a member's disk while the pair was whole
 	undone     int  // appends that were taken back
 	leads      bool // somebody led when the schedule ended
 	drained    int  // drains that were claimed, and taken back
 	handed     int  // hand-overs that ended with the removal
-	resets     int  // returns from an empty log
+	resets     int  // rejoins from an empty log
 }
 
 func newWorld(seed uint64, off Off) *world {
@@ -61,13 +61,13 @@ func newWorld(seed uint64, off Off) *world {
 
 // pairDisks is what etcd leaves after it bootstrapped a pair: two changes, applied.
 func (w *world) pair() {
-	w.lines = []*history{{chain: make([]link, 1)}}
-	w.pays = append(w.pays, payload{kind: payNudge})
+	w.histories = []*history{{chain: make([]link, 1)}}
+	w.payloads = append(w.payloads, payload{kind: payNudge})
 	var ents []*raftpb.Entry
 	var state db
 	for i, id := range []uint64{idA, idB} {
 		c := failover.ConfChange{Kind: failover.ChangeAdd, ID: id, PeerURLs: []string{urls[i]}}
-		p := w.pay(payload{kind: payConf, conf: c})
+		p := w.addPayload(payload{kind: payConf, conf: c})
 		cc := raftpb.ConfChange{Id: ptr(uint64(0)), Type: raftpb.ConfChangeAddNode.Enum(), NodeId: ptr(id), Context: payBytes(p)}
 		ents = append(ents, &raftpb.Entry{Type: raftpb.EntryConfChange.Enum(), Index: ptr(uint64(i + 1)), Term: ptr(uint64(1)), Data: marshal(&cc)})
 		accept(&state.members, &state.removed, c)
@@ -90,9 +90,11 @@ func (w *world) pair() {
 // run carries out a schedule.
 func run(s schedule, off Off, cov *coverage, log func(string, ...any)) result {
 	w := newWorld(s.seed, off)
-	w.mute = false
-	w.begins(s.start)
-	w.cover, w.log, w.reg.any = cov, log, off.Swap
+	w.noClients = false
+	w.prepareStart(s.start)
+	w.cover = cov
+	w.log = log
+	w.reg.any = off.Swap
 	w.ops, w.seq = nil, 1<<20
 	if len(w.violations) > 0 {
 		return result{violations: w.violations, end: "no start"}
@@ -107,7 +109,7 @@ func run(s schedule, off Off, cov *coverage, log func(string, ...any)) result {
 		for next < len(s.events) && s.events[next].at <= w.now-base {
 			e := s.events[next]
 			next++
-			w.say("> %s", e)
+			w.logf("> %s", e)
 			for _, x := range w.sites[:2] {
 				if x.n != nil {
 					w.pump(x)
@@ -122,15 +124,15 @@ func run(s schedule, off Off, cov *coverage, log func(string, ...any)) result {
 	}
 	res := result{end: "violated", leads: w.leader() != nil}
 	if len(w.violations) == 0 {
-		res.end, res.ticks = w.calm()
+		res.end, res.ticks = w.endFaults()
 	}
 	if s.forced() && res.end != "whole" && len(w.violations) == 0 {
-		res.end = w.back(res.end)
+		res.end = w.orderOther(res.end)
 	}
 	if w.trial && res.end == "whole" && len(w.violations) == 0 {
 		res.end = w.tryTakeover(int(s.seed % 2))
 	}
-	w.judge(initial)
+	w.checkLinearizable(initial)
 	res.violations, res.handed, res.resets = w.violations, w.handed, w.resets
 	for _, o := range w.ops {
 		if o.ret != 0 && o.write {
@@ -139,14 +141,19 @@ func run(s schedule, off Off, cov *coverage, log func(string, ...any)) result {
 			res.reads++
 		}
 	}
-	res.generation, res.entries = w.reg.rec.Generation, len(w.lines[0].chain)
-	res.forks, res.joins, res.given, res.copied, res.drained, res.undone = len(w.lines)-1, w.joins, w.given, w.copied, w.drained, w.undone
+	res.generation, res.entries = w.reg.rec.Generation, len(w.histories[0].chain)
+	res.forks = len(w.histories) - 1
+	res.joins = w.joins
+	res.lostWrites = w.lostWrites
+	res.copied = w.copied
+	res.drained = w.drained
+	res.undone = w.undone
 	return res
 }
 
-// calm ends every fault and waits for the pair to become whole.
-func (w *world) calm() (string, int) {
-	w.say("> calm")
+// endFaults ends every fault and waits for the pair to become whole.
+func (w *world) endFaults() (string, int) {
+	w.logf("> calm")
 	w.cut, w.slow = [3][3]bool{}, [3]int{}
 	clear(w.drop)
 	w.cfg.loss, w.cfg.reorder, w.cfg.dup = 0, 0, 0
@@ -154,13 +161,13 @@ func (w *world) calm() (string, int) {
 		if s == nil {
 			continue
 		}
-		s.away, s.dud, s.fuse, s.rate = false, false, 0, 100
+		s.away, s.cannotStart, s.crashAfter, s.rate = false, false, 0, 100
 		s.loopsTo = 0
 		s.foreignTo = 0
-		s.slowApply, s.slowDisk, s.dribble, s.noCommit = 0, 0, 0, 0
+		s.slowApply, s.slowDisk, s.applySingly, s.noCommit = 0, 0, 0, 0
 		if i < 2 {
 			s.a.blindTo, s.a.barredTo = 0, 0
-			s.a.arb, s.a.fuse, s.a.failing, s.a.swapBad, s.a.rate = arbUp, 0, failover.NoAction, swapFine, 100
+			s.a.arb, s.a.crashAfter, s.a.failing, s.a.swapBad, s.a.rate = arbUp, 0, failover.NoAction, swapFine, 100
 		}
 	}
 	from := w.now
@@ -168,9 +175,9 @@ func (w *world) calm() (string, int) {
 	for i := range seen {
 		seen[i] = map[string]int{}
 	}
-	for w.now < from+calm {
+	for w.now < from+recoveryTicks {
 		w.tick()
-		if w.now > from+calm*2/3 {
+		if w.now > from+recoveryTicks*2/3 {
 			for i := range seen {
 				st := &w.sites[i].a.st
 				seen[i][st.Phase.String()+"/"+st.Why.String()]++
@@ -184,7 +191,7 @@ func (w *world) calm() (string, int) {
 			w.removeEverywhere()
 		}
 		if w.whole() {
-			w.given = w.givenUp(w.sites[0].n.state.line)
+			w.lostWrites = w.countLost(w.sites[0].n.state.hist)
 			return "whole", w.now - from
 		}
 	}
@@ -204,15 +211,16 @@ func (w *world) calm() (string, int) {
 	slices.Sort(ends)
 	for _, x := range w.sites[:2] {
 		if (x.n == nil || x.n.lead == 0) && x.behindRemoval() {
-			w.say("%s", w.show())
-			return "etcd-behind-removal", calm
+			w.logf("%s", w.show())
+			return "etcd-behind-removal", recoveryTicks
 		}
 	}
-	w.say("%s", w.show())
-	if w.stranded = w.stranded || slices.Contains(w.replaced, w.reg.rec.Survivor.ID); w.stranded {
-		return "stranded", calm
+	w.logf("%s", w.show())
+	w.stranded = w.stranded || slices.Contains(w.replaced, w.reg.rec.Survivor.ID)
+	if w.stranded {
+		return "stranded", recoveryTicks
 	}
-	return ends[0] + "+" + ends[1], calm
+	return ends[0] + "+" + ends[1], recoveryTicks
 }
 
 // whole: both agents say so, one leads, both have applied the same, and hashes are equal.
@@ -230,7 +238,7 @@ func (w *world) whole() bool {
 	if a.n.state.hash != b.n.state.hash || a.n.state.rev != b.n.state.rev {
 		w.violation("the pair is whole and its key spaces differ")
 	}
-	if a.n.state.line != b.n.state.line {
+	if a.n.state.hist != b.n.state.hist {
 		w.violation("the pair is whole and its members are of two histories")
 	}
 	if a.n.state.voters().Count != 2 {
@@ -242,30 +250,30 @@ func (w *world) whole() bool {
 	return true
 }
 
-// begins brings the world to a start. The way there has no faults; the state is
+// prepareStart brings the world to a start. The way there has no faults; the state is
 // kept and used again.
-func (w *world) begins(st start) {
+func (w *world) prepareStart(st start) {
 	w.pair()
 	if st == fresh {
 		return
 	}
-	key := prefabKey{st, w.cfg.v37, w.r.IntN(2)}
-	p, ok := prefabs[key]
+	key := startKey{st, w.cfg.v37, w.r.IntN(2)}
+	p, ok := startStates[key]
 	if !ok {
 		p = build(key)
-		prefabs[key] = p
+		startStates[key] = p
 	}
-	p.into(w)
+	p.restore(w)
 }
 
-type prefabKey struct {
+type startKey struct {
 	st   start
 	v37  bool
 	side int // the survivor
 }
 
-// prefab is a world at rest: disks, record, memories, and what was committed.
-type prefab struct {
+// startState is a world at rest: disks, record, memories, and what was committed.
+type startState struct {
 	disks [2]disk
 	own   [2]failover.Own
 	seen  [2]map[string]uint64
@@ -278,14 +286,14 @@ type prefab struct {
 	bad   string
 }
 
-var prefabs = map[prefabKey]*prefab{}
+var startStates = map[startKey]*startState{}
 
-func build(k prefabKey) *prefab {
+func build(k startKey) *startState {
 	saved := crand.Reader
 	defer func() { crand.Reader = saved }()
 	w := &world{r: rand.New(rand.NewPCG(uint64(k.st)*4+uint64(k.side), 7)), refused: map[uint64]bool{}, drop: map[raftpb.MessageType]int{}}
 	crand.Reader = raftRandom{rand.New(rand.NewPCG(9, 9))}
-	w.cfg, w.mute = config{v37: k.v37, election: 5, snapCount: 1 << 30, catchUp: 4}, true
+	w.cfg, w.noClients = config{v37: k.v37, election: 5, snapCount: 1 << 30, catchUp: 4}, true
 	w.pair()
 	until := func(f func() bool) bool {
 		for range 600 {
@@ -296,7 +304,7 @@ func build(k prefabKey) *prefab {
 		}
 		return false
 	}
-	p := &prefab{}
+	p := &startState{}
 	surv, lost := w.sites[k.side], w.sites[1-k.side]
 	ok := until(w.whole)
 	if ok && k.st > whole {
@@ -339,7 +347,7 @@ func build(k prefabKey) *prefab {
 		s.crash(0)
 		p.disks[i], p.own[i], p.seen[i] = *s.disk, s.a.own, maps.Clone(s.a.seen)
 	}
-	p.reg, p.pays, p.chain, p.ref, p.nonce, p.incs = w.reg, w.pays, w.lines[0].chain, w.refused, w.nonce, w.incs
+	p.reg, p.pays, p.chain, p.ref, p.nonce, p.incs = w.reg, w.payloads, w.histories[0].chain, w.refused, w.nonce, w.incs
 	p.reg.late = nil
 	return p
 }
@@ -373,7 +381,7 @@ func (w *world) hasPromotion(s *site) bool {
 	return false
 }
 
-func (p *prefab) into(w *world) {
+func (p *startState) restore(w *world) {
 	if p.bad != "" {
 		w.violation("%s", p.bad)
 		return
@@ -388,7 +396,7 @@ func (p *prefab) into(w *world) {
 		s.a.startAt = w.r.IntN(6)
 	}
 	w.reg = p.reg
-	w.pays, w.lines = slices.Clone(p.pays), []*history{{chain: slices.Clone(p.chain)}}
+	w.payloads, w.histories = slices.Clone(p.pays), []*history{{chain: slices.Clone(p.chain)}}
 	w.refused, w.nonce, w.incs = maps.Clone(p.ref), p.nonce, p.incs
 	w.reads = 1 << 32
 }

@@ -72,7 +72,8 @@ func parse(text string) (schedule, error) {
 	}
 	var s schedule
 	var err error
-	if s.seed, err = strconv.ParseUint(f[0], 10, 64); err != nil {
+	s.seed, err = strconv.ParseUint(f[0], 10, 64)
+	if err != nil {
 		return s, err
 	}
 	i := slices.Index(startNames[:], f[1])
@@ -80,7 +81,8 @@ func parse(text string) (schedule, error) {
 		return s, fmt.Errorf("schedule: no start %q", f[1])
 	}
 	s.start = start(i)
-	if s.steps, err = strconv.Atoi(f[2]); err != nil {
+	s.steps, err = strconv.Atoi(f[2])
+	if err != nil {
 		return s, err
 	}
 	for _, t := range f[3:] {
@@ -89,7 +91,8 @@ func parse(text string) (schedule, error) {
 			return s, fmt.Errorf("schedule: event %q", t)
 		}
 		var e event
-		if e.at, err = strconv.Atoi(at); err != nil {
+		e.at, err = strconv.Atoi(at)
+		if err != nil {
 			return s, err
 		}
 		parts := strings.Split(rest, ",")
@@ -154,8 +157,8 @@ func init() {
 				w.setCut(i, a[0], true)
 			}
 		}},
-		"crash":   {1, 5, site, func(w *world, a []int) { w.power(w.sites[a[0]]) }},
-		"off":     {1, 2, site, func(w *world, a []int) { w.power(w.sites[a[0]]); w.sites[a[0]].away = true }},
+		"crash":   {1, 5, site, func(w *world, a []int) { w.powerOff(w.sites[a[0]]) }},
+		"off":     {1, 2, site, func(w *world, a []int) { w.powerOff(w.sites[a[0]]); w.sites[a[0]].away = true }},
 		"on":      {1, 6, site, func(w *world, a []int) { w.sites[a[0]].away = false }},
 		"kill":    {1, 6, site, func(w *world, a []int) { s := w.sites[a[0]]; s.crash(w.r.IntN(len(s.disk.pend) + 1)) }},
 		"term":    {1, 2, site, func(w *world, a []int) { w.sites[a[0]].crash(-1) }},
@@ -169,16 +172,16 @@ func init() {
 		"drop":    {2, 8, func(r *rand.Rand) []int { return []int{r.IntN(len(dropTypes)), 1 + r.IntN(30)} }, func(w *world, a []int) { w.drop[dropTypes[a[0]]] = w.now + a[1] }},
 		"disk":    {2, 4, siteN(20), func(w *world, a []int) { w.sites[a[0]].slowDisk = w.now + a[1] }},
 		"apply":   {2, 6, siteN(20), func(w *world, a []int) { w.sites[a[0]].slowApply = w.now + a[1] }},
-		"dribble": {2, 4, siteN(30), func(w *world, a []int) { w.sites[a[0]].dribble = w.now + a[1] }},
+		"dribble": {2, 4, siteN(30), func(w *world, a []int) { w.sites[a[0]].applySingly = w.now + a[1] }},
 		"batch":   {2, 6, siteN(40), func(w *world, a []int) { w.sites[a[0]].noCommit = w.now + a[1] }},
 		"jump":    {2, 3, siteN(20), func(w *world, a []int) { w.sites[a[0]].jump += a[1]; w.sites[a[0]].a.carry += uint32(a[1]) }},
 		"rate": {3, 3, func(r *rand.Rand) []int { return []int{two(r), 40 + r.IntN(150), 40 + r.IntN(150)} }, func(w *world, a []int) {
 			w.sites[a[0]].rate, w.sites[a[0]].a.rate = a[1], a[2]
 		}},
-		"fuse":      {2, 8, siteN(60), func(w *world, a []int) { w.sites[a[0]].fuse = a[1] }},
-		"afuse":     {2, 10, siteN(40), func(w *world, a []int) { w.sites[a[0]].a.fuse = a[1] }},
+		"fuse":      {2, 8, siteN(60), func(w *world, a []int) { w.sites[a[0]].crashAfter = a[1] }},
+		"afuse":     {2, 10, siteN(40), func(w *world, a []int) { w.sites[a[0]].a.crashAfter = a[1] }},
 		"trap":      {2, 4, siteN(30), func(w *world, a []int) { w.sites[a[0]].trap = a[1] }},
-		"trapfuse":  {2, 3, siteN(40), func(w *world, a []int) { w.sites[a[0]].trapFuse = a[1] }},
+		"trapfuse":  {2, 3, siteN(40), func(w *world, a []int) { w.sites[a[0]].trapCrash = a[1] }},
 		"traptoken": {2, 3, siteN(30), func(w *world, a []int) { w.sites[a[0]].trapToken = a[1] }},
 		"move": {0, 3, none, func(w *world, _ []int) {
 			if n := w.leader(); n != nil && n.state.voters().Count == 2 {
@@ -203,7 +206,7 @@ func init() {
 		"blank":  {1, 0, site, func(w *world, a []int) { w.replaceDisk(w.sites[a[0]]) }}, // drawn by drawReplaced only
 		"update": {0, 0, none, func(w *world, _ []int) { w.updateLearner() }},            // the same
 		"invite": {0, 0, none, func(w *world, _ []int) { w.invite() }},                   // drawn by drawInvited only
-		"swift":  {0, 0, none, func(w *world, _ []int) { w.swift = true }},               // drawn by drawSwift only
+		"swift":  {0, 0, none, func(w *world, _ []int) { w.campaigns = true }},           // drawn by drawSwift only
 		"copy": {2, 0, nil, func(w *world, a []int) { // drawn by drawCopies only
 			w.copies = append(w.copies, diskCopy{w.now + a[1], w.sites[a[0]].a.data(0)})
 		}},
@@ -215,8 +218,8 @@ func init() {
 		"handover": {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].a.handOver(a[1]) }},
 		"onloss":   {0, 0, none, func(w *world, _ []int) { w.stopOnLoss() }},
 		// Drawn by drawDuds only.
-		"dud":   {1, 0, site, func(w *world, a []int) { s := w.sites[a[0]]; s.dud = true; s.crash(-1) }},
-		"undud": {1, 0, site, func(w *world, a []int) { w.sites[a[0]].dud = false }},
+		"dud":   {1, 0, site, func(w *world, a []int) { s := w.sites[a[0]]; s.cannotStart = true; s.crash(-1) }},
+		"undud": {1, 0, site, func(w *world, a []int) { w.sites[a[0]].cannotStart = false }},
 		// Drawn by drawArmed only.
 		"blind":  {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].a.blindTo = w.now + a[1] }},
 		"barred": {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].a.barredTo = w.now + a[1] }},
@@ -234,7 +237,7 @@ func init() {
 		"wipe": {1, 1, site, func(w *world, a []int) { // the agent's memory is lost (F9)
 			g := w.sites[a[0]].a
 			g.kill()
-			g.own, g.seen, g.home = failover.Own{}, map[string]uint64{}, false
+			g.own, g.seen, g.knowsURLs = failover.Own{}, map[string]uint64{}, false
 		}},
 	}
 	for name := range verbs {
@@ -252,8 +255,8 @@ func drawSwift(seed uint64, steps int) schedule {
 	return s
 }
 
-// power takes a machine's power away: every process, and what was not synced.
-func (w *world) power(s *site) {
+// powerOff cuts a machine's power: every process ends, and what was not synced is lost.
+func (w *world) powerOff(s *site) {
 	if s.a != nil && s.a.up {
 		s.a.kill()
 	}
@@ -281,7 +284,8 @@ func drawFocus(seed uint64, steps, kind int) schedule {
 		k := r.IntN(total)
 		for _, n := range verbNames {
 			v := verbs[n]
-			if k -= v.weight; k < 0 {
+			k -= v.weight
+			if k < 0 {
 				s.events = append(s.events, event{at, n, v.draw(r)})
 				break
 			}

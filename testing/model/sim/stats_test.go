@@ -76,7 +76,7 @@ func (s *stats) one(t *testing.T, sc schedule) {
 	s.Reads += r.reads
 	s.Forks += r.forks
 	s.Joins += r.joins
-	s.Given += r.given
+	s.Given += r.lostWrites
 	s.Copied += r.copied
 	s.Drained += r.drained
 	s.Undone += r.undone

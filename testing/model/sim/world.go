@@ -68,34 +68,34 @@ type site struct {
 	disk *disk
 	n    *node
 
-	startAt   int  // the supervisor starts etcd then
-	away      bool // the machine is off
-	dud       bool // its etcd cannot start
-	rate      int  // percent of the world's ticks
-	phase     int
-	jump      int // ticks that the clock is ahead by
-	pausedTo  int
-	slowDisk  int
-	slowApply int
-	dribble   int
-	noCommit  int
-	fuse      int
-	trap      int // a promotion is appended here: the apply lags from then on, for so many ticks
-	trapFuse  int // and: the fuse is lit
-	trapToken int // the agent is about to send its token: etcd is killed, its apply lags from then on
+	startAt     int  // the supervisor starts etcd then
+	away        bool // the machine is off
+	cannotStart bool // its etcd cannot start
+	rate        int  // percent of the world's ticks
+	phase       int  // percent of a tick that the clock has gathered
+	jump        int  // ticks that the clock is ahead by
+	pausedTo    int  // until this tick etcd is frozen
+	slowDisk    int  // until this tick WAL writes are slow
+	slowApply   int  // until this tick etcd applies nothing new
+	applySingly int  // until this tick it applies one entry at a time
+	noCommit    int  // until this tick it commits no batch to the database
+	crashAfter  int  // etcd dies after so many steps of its raft routine; zero: never
+	trap        int  // a promotion is appended here: the apply lags from then on, for so many ticks
+	trapCrash   int  // at a promotion here, crashAfter gets this value
+	trapToken   int  // the agent is about to send its token: etcd is killed, its apply lags from then on
 
 	routine
 
 	a *agent // nil at the third site
 }
 
-type letter struct {
+type envelope struct {
 	from, to int // sites
 	due      int
 	m        *raftpb.Message
 	db       *db
 	inc      uint32 // of the sender
-	line     int    // its history
+	hist     int    // its history
 }
 
 type world struct {
@@ -104,34 +104,34 @@ type world struct {
 	r     *rand.Rand
 	now   int
 	sites [3]*site
-	net   []letter
+	net   []envelope
 	cut   [3][3]bool
 	slow  [3]int // per pair (sum of the sites - 1): the streams are in TCP backoff until then
 	drop  map[raftpb.MessageType]int
 
 	reg register
 
-	pays    []payload
-	refused map[uint64]bool // transactions whose comparison failed
-	reads   uint64
-	incs    uint32
-	nonce   uint64
+	payloads []payload
+	refused  map[uint64]bool // transactions whose comparison failed
+	reads    uint64
+	incs     uint32
+	nonce    uint64
 
-	lines  []*history
-	match  map[arbiter.Position]uint64 // every entry that was ever written to any log; nil: no forced claims
-	tokens map[uint64]tokenAt          // P18: where the first token of a generation was applied
-	joins  int                         // forced appends by a removed member
-	given  int                         // acknowledged writes that are not of the history that goes on
-	ops    []*op
-	seq    int64
-	third  uint64
-	trial  bool // the run ends with the loss of a site (armed.go)
-	swift  bool // survivors campaign at once, as internal/pair/agent makes them
+	histories  []*history
+	match      map[arbiter.Position]uint64 // every entry that was ever written to any log; nil: no forced claims
+	tokens     map[uint64]tokenAt          // P18: where the first token of a generation was applied
+	joins      int                         // forced appends by a removed member
+	lostWrites int                         // acknowledged writes that are not of the history that goes on
+	ops        []*op
+	seq        int64
+	third      uint64
+	trial      bool // the run ends with the loss of a site (armed.go)
+	campaigns  bool // survivors campaign at once, as internal/pair/agent makes them
 
-	replaced []uint64 // members whose disks are gone
-	stranded bool     // one of them went while the other member could not go on alone
-	free     []*job
-	mute     bool // no clients
+	replaced  []uint64 // members whose disks are gone
+	stranded  bool     // one of them went while the other member could not go on alone
+	free      []*job
+	noClients bool // no clients
 
 	copies []diskCopy
 	copied int // claims that copies made while the pair was whole
@@ -141,7 +141,7 @@ type world struct {
 	undrains bool // somebody waits to take a drain back
 	onLoss   bool // the agents have --on-loss stop
 	handed   int  // hand-overs that ended with the removal
-	resets   int  // returns from an empty log
+	resets   int  // rejoins from an empty log
 	undone   int  // appends that were taken back
 	drained  int  // drains that were claimed, and taken back
 
@@ -155,10 +155,10 @@ func (w *world) violation(format string, args ...any) {
 	if len(w.violations) < 4 {
 		w.violations = append(w.violations, v)
 	}
-	w.say("VIOLATION %s", v)
+	w.logf("VIOLATION %s", v)
 }
 
-func (w *world) say(format string, args ...any) {
+func (w *world) logf(format string, args ...any) {
 	if w.log != nil {
 		w.log("%4d "+format, append([]any{w.now}, args...)...)
 	}
@@ -179,9 +179,9 @@ func (w *world) guard(s *site, f func()) {
 	f()
 }
 
-func (w *world) pay(p payload) uint64 {
-	w.pays = append(w.pays, p)
-	return uint64(len(w.pays) - 1)
+func (w *world) addPayload(p payload) uint64 {
+	w.payloads = append(w.payloads, p)
+	return uint64(len(w.payloads) - 1)
 }
 
 // siteOf finds a site by any URL that it ever had, because a member that has moved still opens the
@@ -213,7 +213,7 @@ func (w *world) send(n *node, m *raftpb.Message, state *db) {
 		}
 		return
 	}
-	l := letter{from: from, to: to, due: w.now, m: m, db: state, inc: n.inc, line: n.s.disk.line}
+	l := envelope{from: from, to: to, due: w.now, m: m, db: state, inc: n.inc, hist: n.s.disk.hist}
 	if w.cfg.maxDelay > 0 && w.r.IntN(4) == 0 {
 		l.due += w.r.IntN(w.cfg.maxDelay + 1)
 	}
@@ -257,9 +257,9 @@ func (w *world) pump(s *site) {
 
 // arrive delivers one message; false: it stays, or it went nowhere. The sender of a
 // snapshot always learns how that ended (rafthttp: snapshotSender).
-func (w *world) arrive(l letter) bool {
+func (w *world) arrive(l envelope) bool {
 	before := len(w.net)
-	ok := w.hand(l)
+	ok := w.receive(l)
 	if n := w.sites[l.from].n; l.db != nil && n != nil && n.inc == l.inc && len(w.net) == before {
 		status := raft.SnapshotFailure
 		if ok && w.reach(l.from, l.to) {
@@ -270,7 +270,7 @@ func (w *world) arrive(l letter) bool {
 	return ok
 }
 
-func (w *world) hand(l letter) bool {
+func (w *world) receive(l envelope) bool {
 	s, from := w.sites[l.to], w.sites[l.from]
 	if w.cut[l.from][l.to] {
 		// The connection stalls; what it holds comes later or is lost with it.
@@ -311,8 +311,8 @@ func (w *world) hand(l letter) bool {
 			n.received = n.received[1:]
 		}
 	}
-	if len(w.lines) > 1 {
-		w.sent(from.n, n, m, l.line)
+	if len(w.histories) > 1 {
+		w.sent(from.n, n, m, l.hist)
 	}
 	w.guard(s, func() { _ = n.rn.Step(m) })
 	return true
@@ -369,7 +369,7 @@ func (w *world) supervise(s *site) {
 		return
 	}
 	locked := s.a != nil && s.a.locked
-	if s.n == nil && !s.away && !s.dud && !locked && s.disk.id != 0 && s.startAt <= w.now {
+	if s.n == nil && !s.away && !s.cannotStart && !locked && s.disk.id != 0 && s.startAt <= w.now {
 		s.boot()
 	}
 }

@@ -53,7 +53,8 @@ func main() {
 }
 
 func (c *command) run(out io.Writer) (err error) {
-	if c.o.Off, err = explore.ParseSwitches(c.off); err != nil {
+	c.o.Off, err = explore.ParseSwitches(c.off)
+	if err != nil {
 		return err
 	}
 	if c.seeds != "" {

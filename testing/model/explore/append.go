@@ -13,13 +13,13 @@ func (w *World) swap(i int, a *failover.Action, how How, e *failover.Event) bool
 		s.Own = s.S.LastClaim // the action's Own: it stays the same until the answer
 	}
 	if w.Off.has(P7Order) && a.Claim && s.Locked {
-		w.operate(i, &failover.Action{Remove: s.S.Data.Confs.Remove, Term: s.S.Data.Term + 1}, 2)
+		w.appendOffline(i, &failover.Action{Remove: s.S.Data.Confs.Remove, Term: s.S.Data.Term + 1}, 2)
 	}
 	switch how {
 	case OK, Lose, Keep:
 		drains := a.Record.Drain && !w.Rec.Drain
 		if drains && prevOf(a) == w.Ver {
-			w.holdsAll(i, "claims")
+			w.checkComplete(i, "claims")
 		}
 		for j := range w.Sites { // without the locks it takes back the record
 			if a.Claim && !drains && !s.Locked && a.Record.WholeGeneration == 0 && prevOf(a) == w.Ver && !w.Off.has(A1) && slices.Contains(w.Sites[j].Own.Nonces[:], w.Rec.ClaimNonce) {
@@ -27,11 +27,11 @@ func (w *World) swap(i int, a *failover.Action, how How, e *failover.Event) bool
 			}
 		}
 		e.Outcome = failover.Conflict
-		if w.put(a) {
+		if w.compareAndSwap(a) {
 			e.Outcome = failover.Done
 			s.Won = s.Won || (a.Claim && s.Locked)
 			if a.Claim && s.Locked {
-				w.holdsAll(i, "claims")
+				w.checkComplete(i, "claims")
 			}
 		}
 		if how == Lose {
@@ -49,8 +49,8 @@ func (w *World) swap(i int, a *failover.Action, how How, e *failover.Event) bool
 	return false
 }
 
-// operate is the surgery (P8), as far as stage: 0 the first hard state, 1 the entries, 2 all.
-func (w *World) operate(i int, a *failover.Action, stage int) {
+// appendOffline is the offline append (P8), as far as stage: 0 the first hard state, 1 the entries, 2 all.
+func (w *World) appendOffline(i int, a *failover.Action, stage int) {
 	n := &w.Nodes[i]
 	s := &w.Sites[i]
 	if s.Running {
@@ -83,7 +83,7 @@ func (w *World) operate(i int, a *failover.Action, stage int) {
 		w.UIDs++
 		es[k].UID = w.UIDs
 	}
-	w.holdsAll(i, "operates")
+	w.checkComplete(i, "appends")
 	s.Before = [2]int{n.HS, len(w.Hist)}
 	n.push(es...)
 	if stage == 2 {
@@ -161,15 +161,15 @@ func (w *World) appendEntries(i int, a *failover.Action, how How, e *failover.Ev
 		return how == OK
 	}
 	if !s.Won && !w.Off.any() {
-		w.violate("S5", "%s operates without its own swap under these locks (P7)", w.name(i))
+		w.violate("S5", "%s appends without its own swap under these locks (P7)", w.name(i))
 		return true
 	}
 	if uint64(n.Term)+1 != a.Term && !w.Off.any() {
-		w.violate("S5", "%s operates on data that it did not decide on (P7)", w.name(i))
+		w.violate("S5", "%s appends on data that it did not decide on (P7)", w.name(i))
 		return true
 	}
 	stage := map[How]int{OK: 2, Tear1: 0, Tear2: 1}[how]
-	w.operate(i, a, stage)
+	w.appendOffline(i, a, stage)
 	e.Outcome = failover.Done
 	return true
 }
