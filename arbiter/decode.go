@@ -34,7 +34,8 @@ func Decode(data []byte) (Record, error) {
 			ErrGarbage, len(data), MaxSize)
 	}
 	d, r := &decoder{}, Record{}
-	if d.object("", n, r.fields(), &r.Extra); d.err == nil {
+	d.object("", n, r.fields(), &r.Extra)
+	if d.err == nil {
 		d.err = r.Validate()
 	}
 	if d.err != nil {
@@ -152,7 +153,8 @@ func (d *decoder) value(path string, n node, at any) {
 		}
 		for i, e := range n.items {
 			at := fmt.Sprintf("%s[%d]", path, i)
-			if d.object(at, e, v[i].fields(), &v[i].Extra); v[i] == (HistoryEntry{}) {
+			d.object(at, e, v[i].fields(), &v[i].Extra)
+			if v[i] == (HistoryEntry{}) {
 				d.fail("%s is empty", at)
 			}
 		}

@@ -17,8 +17,8 @@ import (
 var ErrPending = errors.New("the answer will serve a later call")
 
 const (
-	// freshWithin is how long Dial waits for a lookup before it uses the last good addresses.
-	freshWithin = 100 * time.Millisecond
+	// lookupTimeout is how long Dial waits for a lookup before it uses the last good addresses.
+	lookupTimeout = 100 * time.Millisecond
 	// nextAddressAfter is how long an address may be silent before the next one is tried, too.
 	nextAddressAfter = 100 * time.Millisecond
 )
@@ -45,7 +45,7 @@ func Dial(ctx context.Context, address string) (net.Conn, error) {
 	l := n.lookUp()
 	select {
 	case <-l.done:
-	case <-time.After(freshWithin - time.Since(l.began)):
+	case <-time.After(lookupTimeout - time.Since(l.began)):
 	case <-ctx.Done():
 	}
 	return n.connect(ctx, l, port)
@@ -82,7 +82,8 @@ func (n *name) connect(ctx context.Context, l *lookup, port string) (net.Conn, e
 	for ctx.Err() == nil {
 		var silent <-chan time.Time
 		if addr := n.next(tried); addr != "" {
-			tried, silent = append(tried, addr), time.After(nextAddressAfter)
+			tried = append(tried, addr)
+			silent = time.After(nextAddressAfter)
 			go try(addr)
 		} else if len(errs) == len(tried) && answer == nil {
 			break

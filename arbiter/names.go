@@ -19,8 +19,8 @@ const (
 	nextServerAfter = time.Second
 	// maxNameServers is how many the resolver takes from resolv.conf.
 	maxNameServers = 3
-	// lookAheadEach is how often LookAhead asks for a name that has addresses.
-	lookAheadEach = time.Minute
+	// lookAheadInterval is how often LookAhead asks for a name that has addresses.
+	lookAheadInterval = time.Minute
 )
 
 // names holds a *name for each host. It belongs to the process, because the registers of the
@@ -70,7 +70,7 @@ func LookAhead(host string) {
 		return
 	}
 	n.mu.Lock()
-	fresh := len(n.addrs) > 0 && time.Since(n.latest.began) < lookAheadEach
+	fresh := len(n.addrs) > 0 && time.Since(n.latest.began) < lookAheadInterval
 	n.mu.Unlock()
 	if !fresh {
 		n.lookUp()
@@ -90,7 +90,8 @@ func (n *name) lookUp() *lookup {
 		addrs, err := resolve(resolver, n.host)
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		if l.err = err; err == nil {
+		l.err = err
+		if err == nil {
 			n.addrs = addrs
 			for addr := range n.failed {
 				if !slices.Contains(addrs, addr) {

@@ -41,7 +41,8 @@ type Sender struct {
 func (s *Sender) RoundTrip(t *http.Transport, req *http.Request) (*http.Response, error) {
 	notBefore, unsaid := &s.writeAt, defaultPause
 	if req.Method == http.MethodGet {
-		notBefore, unsaid = &s.readAt, 0
+		notBefore = &s.readAt
+		unsaid = 0
 	}
 	s.mu.Lock()
 	pause := time.Until(*notBefore)

@@ -252,10 +252,12 @@ func Fit(r Record) Record {
 		room = MaxSize - notes - len(appendRecord(r))
 	}
 	keep := func(key, text string, limit int) string {
-		if text = fitText(text, limit); text == "" {
+		text = fitText(text, limit)
+		if text == "" {
 			return ""
 		}
-		if room -= len(appendString(nil, text)) + len(key); room < 0 {
+		room -= len(appendString(nil, text)) + len(key)
+		if room < 0 {
 			return ""
 		}
 		return text

@@ -158,7 +158,7 @@ func caseRefused(k *kit) {
 	first, v := k.created(r)
 	faults.Inject(Swap, Refuse, 1)
 	// On a connection that was opened ahead, the outcome could only be unknown.
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
 	k.classed("swap, refused", r.CompareAndSwap(ctx, v, record(2)), arbiter.ErrUnavailable)
 	_, _, err := read(r)
@@ -173,8 +173,8 @@ func (k *kit) ends(what string, call func() error) error {
 	select {
 	case err := <-done:
 		return err
-	case <-time.After(patience):
-		k.failf("%s: no return %v after its deadline", what, patience)
+	case <-time.After(callTimeout):
+		k.failf("%s: no return %v after its deadline", what, callTimeout)
 		return nil
 	}
 }
@@ -193,7 +193,7 @@ func (k *kit) abandoned(faults Faults, op Op, fault Fault, cause error,
 			ctx, cancel = context.WithTimeout(context.Background(), wait)
 		} else {
 			go func() {
-				end := time.Now().Add(patience / 2)
+				end := time.Now().Add(callTimeout / 2)
 				for faults.Requests(op) == before && time.Now().Before(end) {
 					time.Sleep(time.Millisecond)
 				}
@@ -202,7 +202,7 @@ func (k *kit) abandoned(faults Faults, op Op, fault Fault, cause error,
 		}
 		err := k.ends(what, func() error { return call(ctx) })
 		cancel()
-		if faults.Requests(op) == before && cause == context.DeadlineExceeded && wait < patience/4 {
+		if faults.Requests(op) == before && cause == context.DeadlineExceeded && wait < callTimeout/4 {
 			continue // a busy machine: the deadline passed before the request was sent
 		}
 		k.oneRequest(what, faults, op, before)

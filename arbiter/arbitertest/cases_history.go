@@ -100,7 +100,8 @@ func caseHistory(k *kit) {
 					}
 					known, v = 0, now
 					if now.Exists() {
-						if known, err = strconv.Atoi(string(value)); err != nil {
+						known, err = strconv.Atoi(string(value))
+						if err != nil {
 							mu.Lock()
 							bad = fmt.Errorf("read %.60q in place of a number", value)
 							mu.Unlock()
@@ -130,13 +131,14 @@ func caseHistory(k *kit) {
 	k.must(err)
 	end := historyOutput{}
 	if v.Exists() {
-		if end.value, err = strconv.Atoi(string(value)); err != nil {
+		end.value, err = strconv.Atoi(string(value))
+		if err != nil {
 			k.failf("read %.60q in place of a number", value)
 		}
 	}
 	ops = append(ops, porcupine.Operation{ClientId: len(clients), Input: historyInput{}, Output: end,
 		Call: clock.Add(1), Return: clock.Add(1)})
-	if got := porcupine.CheckOperationsTimeout(historyModel, ops, patience); got != porcupine.Ok {
+	if got := porcupine.CheckOperationsTimeout(historyModel, ops, callTimeout); got != porcupine.Ok {
 		k.failf("the history of %d operations by %d clients is not that of one register: %v",
 			len(ops), len(clients), got)
 	}

@@ -173,7 +173,8 @@ func caseTorn(k *kit) {
 	var err error
 	for i := 1; i <= writes && err == nil; i++ {
 		var v arbiter.Version
-		if _, v, err = read(w); err == nil {
+		_, v, err = read(w)
+		if err == nil {
 			err = swap(w, v, fill(i))
 		}
 	}

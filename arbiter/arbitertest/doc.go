@@ -6,7 +6,7 @@
 // the reason and skips the cases that need it; a way that is neither given nor excused fails them.
 //
 // Each case is a function that returns an error, so that the suite itself can be
-// tested: bite_test.go runs it on registers with one fault each.
+// tested: broken_test.go runs it on registers with one fault each.
 //
 // The suite can only disprove. It races because there are stores that answer
 // every sequential request rightly and lose half the writes under concurrency.

@@ -36,7 +36,7 @@ func NewProxy(addr string) (*Proxy, error) {
 	if err != nil {
 		return nil, fmt.Errorf("proxy for %s: %w", addr, err)
 	}
-	dial := func() (net.Conn, error) { return net.DialTimeout("tcp", addr, patience) }
+	dial := func() (net.Conn, error) { return net.DialTimeout("tcp", addr, callTimeout) }
 	return NewProxyOn(l, dial), nil
 }
 

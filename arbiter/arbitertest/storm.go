@@ -10,24 +10,24 @@ import (
 	"twok/arbiter"
 )
 
-// Storm is a log of swaps by which a killed or cut store is judged: the value is
+// Storm is a log of swaps by which a killed or cut store is checked: the value is
 // the list of all names ever appended, one a line.
 type Storm struct {
-	acked map[int]string  // by place in the list
-	doubt map[string]bool // may have been applied
-	round int
+	acked   map[int]string  // by place in the list
+	unknown map[string]bool // may have been applied
+	round   int
 }
 
 // Acked and Doubt count what was acknowledged and what is not known.
 func (s *Storm) Acked() int { return len(s.acked) }
-func (s *Storm) Doubt() int { return len(s.doubt) }
+func (s *Storm) Doubt() int { return len(s.unknown) }
 
 // Run lets each client append names until stop returns true. stop is told how many names were
 // acknowledged in this run, and is never called concurrently.
 func (s *Storm) Run(ctx context.Context, clients []arbiter.Register,
 	stop func(acked int) bool) error {
 	if s.acked == nil {
-		s.acked, s.doubt = map[int]string{}, map[string]bool{}
+		s.acked, s.unknown = map[int]string{}, map[string]bool{}
 	}
 	s.round++
 	before := len(s.acked)
@@ -58,7 +58,7 @@ func (s *Storm) Run(ctx context.Context, clients []arbiter.Register,
 					}
 					s.acked[place] = name
 				case arbiter.ErrUnknown:
-					s.doubt[name] = true
+					s.unknown[name] = true
 				}
 				mu.Unlock()
 			}
@@ -93,7 +93,7 @@ func (s *Storm) Check(value []byte) error {
 		}
 	}
 	for place, name := range names {
-		if s.acked[place] != name && !s.doubt[name] {
+		if s.acked[place] != name && !s.unknown[name] {
 			errs = append(errs, fmt.Errorf("%s is at place %d and was neither acknowledged nor in doubt",
 				name, place))
 		}

@@ -13,7 +13,7 @@ import (
 
 // A right register passes a storm; one that lies about its outcome, and a list
 // that was changed behind its back, do not.
-func TestStormBites(t *testing.T) {
+func TestStormDetectsFaults(t *testing.T) {
 	run := func(swap swapFunc) (s *Storm, m *Memory, err error) {
 		synctest.Test(t, func(t *testing.T) {
 			s, m = &Storm{}, NewMemory()

@@ -169,8 +169,9 @@ func (k *kit) disturbed(f Fixture) (arbiter.Register, Faults) {
 	return r, faults
 }
 
-// patience limits a call whose duration the case does not test. Only a call that hangs reaches it.
-const patience = 3 * time.Minute
+// callTimeout limits a call whose duration the case does not test. Only a call that hangs reaches
+// it.
+const callTimeout = 3 * time.Minute
 
 // callContext lets half of the calls use a connection that was opened ahead, as those of a claim
 // do.
@@ -179,7 +180,7 @@ func callContext() (context.Context, context.CancelFunc) {
 	if rand.N(2) == 0 {
 		ctx = connect.Ahead(ctx)
 	}
-	return context.WithTimeout(ctx, patience)
+	return context.WithTimeout(ctx, callTimeout)
 }
 
 func read(r arbiter.Register) ([]byte, arbiter.Version, error) {

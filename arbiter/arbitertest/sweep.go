@@ -81,7 +81,7 @@ func cutOnce(direct, through arbiter.Register, next []byte) (what string, err er
 	if err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
 	serr := through.CompareAndSwap(ctx, v, next) // on the one connection that is cut
 	time.Sleep(settled / 10)

@@ -22,24 +22,24 @@ const (
 	opTxn
 )
 
-// verdict is what an answer means.
-type verdict struct {
+// result is what an answer means.
+type result struct {
 	class     error
 	remedy    string
 	elsewhere bool // this endpoint cannot serve and did nothing; another endpoint may serve
 }
 
-func forbidden(remedy string) verdict    { return verdict{arbiter.ErrForbidden, remedy, false} }
-func unavailable(remedy string) verdict  { return verdict{arbiter.ErrUnavailable, remedy, false} }
-func tryElsewhere(remedy string) verdict { return verdict{arbiter.ErrUnavailable, remedy, true} }
+func forbidden(remedy string) result    { return result{arbiter.ErrForbidden, remedy, false} }
+func unavailable(remedy string) result  { return result{arbiter.ErrUnavailable, remedy, false} }
+func tryElsewhere(remedy string) result { return result{arbiter.ErrUnavailable, remedy, true} }
 
-func misconfigured(remedy string) verdict {
-	return verdict{arbiter.ErrMisconfigured, remedy, false}
+func misconfigured(remedy string) result {
+	return result{arbiter.ErrMisconfigured, remedy, false}
 }
 
 // refusals are what etcd says of a request that it did not carry out and never
 // will, by the text of the answer.
-var refusals = map[string]verdict{
+var refusals = map[string]result{
 	desc(rpctypes.ErrGRPCPermissionDenied): forbidden("grant the user's role readwrite on exactly " +
 		"this key (etcdctl role grant-permission ROLE readwrite KEY)"),
 	desc(rpctypes.ErrGRPCUserEmpty): forbidden("this etcd wants a user: " +
@@ -76,27 +76,27 @@ func desc(err error) string { return rpctypes.ErrorDesc(err) }
 
 // classify is the table of the package documentation for a request that got an
 // error. sent: its header was given to a connection.
-func classify(o op, sent bool, err error) verdict {
+func classify(o op, sent bool, err error) result {
 	text := desc(err)
 	if v, ok := refusals[text]; ok {
 		return v
 	}
 	switch {
 	case text == errNoSpace.Error() && o == opTxn:
-		return verdict{class: arbiter.ErrUnknown, remedy: freeSpace}
+		return result{class: arbiter.ErrUnknown, remedy: freeSpace}
 	case !sent:
 		return unsent(text)
 	case status.Code(err) == codes.Unimplemented:
 		return misconfigured("the endpoint speaks gRPC and is no etcd")
 	case o == opTxn:
-		return verdict{class: arbiter.ErrUnknown}
+		return result{class: arbiter.ErrUnknown}
 	}
-	return verdict{class: arbiter.ErrUnavailable}
+	return result{class: arbiter.ErrUnavailable}
 }
 
 // unsent classifies why there was no connection that could carry a request. gRPC
 // gives the cause as text only.
-func unsent(text string) verdict {
+func unsent(text string) result {
 	v := unavailable("")
 	has := func(part string) bool { return strings.Contains(text, part) }
 	switch {

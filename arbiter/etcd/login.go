@@ -46,19 +46,19 @@ func (s *session) end() {
 // login returns the token of the last login, and logs in if there is none. The token is "" if no
 // login is needed. No read or swap is sent. A login goes on after ctx has ended, because etcd's
 // check of a password is slow on purpose and may take longer than any one call (R9).
-func (r *Register) login(ctx context.Context, s *session) (string, verdict, error) {
+func (r *Register) login(ctx context.Context, s *session) (string, result, error) {
 	if r.cfg.Login == nil {
-		return "", verdict{}, nil
+		return "", result{}, nil
 	}
 	r.mu.Lock()
 	token := r.token
 	r.mu.Unlock()
 	if token != "" {
-		return token, verdict{}, nil
+		return token, result{}, nil
 	}
 	user, password, err := r.cfg.Login()
 	if err != nil {
-		return "", verdict{class: arbiter.ErrMisconfigured}, err
+		return "", result{class: arbiter.ErrMisconfigured}, err
 	}
 	var got string
 	done := make(chan struct{})
@@ -78,7 +78,7 @@ func (r *Register) login(ctx context.Context, s *session) (string, verdict, erro
 	if err != nil {
 		return "", classify(opRange, false, err), cause(ctx, err)
 	}
-	return got, verdict{}, nil
+	return got, result{}, nil
 }
 
 // authenticate asks for a token and keeps it.

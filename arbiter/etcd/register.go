@@ -171,7 +171,8 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 	var cluster uint64
 	if prev.Exists() { // R2
 		var ok bool
-		if cluster, revision, ok = parseTag(prev.Tag()); !ok {
+		cluster, revision, ok = parseTag(prev.Tag())
+		if !ok {
 			return fail(arbiter.ErrConflict, "version %.80q is not one that this store gave", prev.Tag())
 		}
 		if known := r.known(); known != 0 && known != cluster {

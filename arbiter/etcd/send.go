@@ -38,7 +38,8 @@ func (r *Register) send(ctx context.Context, o op, request kvRequest) error {
 	for i := range n {
 		endpoint := (first + i) % n
 		if err := ctx.Err(); err != nil {
-			class, nowhere = arbiter.ErrUnavailable, append(nowhere, fmt.Errorf("nothing was sent: %w", err))
+			class = arbiter.ErrUnavailable
+			nowhere = append(nowhere, fmt.Errorf("nothing was sent: %w", err))
 			break
 		}
 		v, err := r.sendTo(ctx, r.cfg.Endpoints[endpoint], n-i, o, request)
@@ -99,7 +100,7 @@ func (r *Register) prefer(endpoint int) {
 // sendTo makes the request at one endpoint, over a connection of its own. Connecting and logging in
 // may take 1/shares of the time that is left, so that the other endpoints can still be tried.
 func (r *Register) sendTo(ctx context.Context, endpoint string, shares int, o op,
-	request kvRequest) (verdict, error) {
+	request kvRequest) (result, error) {
 	early, cancel := ctx, context.CancelFunc(func() {})
 	if end, ok := ctx.Deadline(); ok && shares > 1 {
 		early, cancel = context.WithTimeout(ctx, time.Until(end)/time.Duration(shares))
@@ -110,9 +111,10 @@ func (r *Register) sendTo(ctx context.Context, endpoint string, shares int, o op
 		return c, err
 	})
 	if !ok {
-		var v verdict
+		var v result
 		var err error
-		if c, v, err = r.open(early, endpoint); err != nil {
+		c, v, err = r.open(early, endpoint)
+		if err != nil {
 			return v, err
 		}
 	}
@@ -131,9 +133,10 @@ func (r *Register) sendTo(ctx context.Context, endpoint string, shares int, o op
 		err = request(rctx, kv)
 		switch {
 		case err == nil:
-			return verdict{}, nil
+			return result{}, nil
 		case token != "" && outdated(err):
-			if r.forget(token); !again {
+			r.forget(token)
+			if !again {
 				continue
 			}
 		}
@@ -142,7 +145,7 @@ func (r *Register) sendTo(ctx context.Context, endpoint string, shares int, o op
 }
 
 // open connects to one endpoint, and sends no request.
-func (r *Register) open(ctx context.Context, endpoint string) (*session, verdict, error) {
+func (r *Register) open(ctx context.Context, endpoint string) (*session, result, error) {
 	tcp, err := arbiter.Dial(ctx, endpoint)
 	if err != nil {
 		return nil, unsent(err.Error()), fmt.Errorf("no connection: %w", err)
@@ -157,14 +160,15 @@ func (r *Register) open(ctx context.Context, endpoint string) (*session, verdict
 		}
 	}()
 	c := &session{}
-	if c.Client, err = r.client(endpoint, unused, &c.watcher); err != nil {
-		return nil, verdict{class: arbiter.ErrMisconfigured}, err
+	c.Client, err = r.client(endpoint, unused, &c.watcher)
+	if err != nil {
+		return nil, result{class: arbiter.ErrMisconfigured}, err
 	}
 	if !connected(ctx, c.ActiveConnection()) {
 		c.end()
 		return nil, tryElsewhere(""), fmt.Errorf("no connection: %w", ctx.Err())
 	}
-	return c, verdict{}, nil
+	return c, result{}, nil
 }
 
 // client makes a client of one endpoint, which takes its first connection from the channel.

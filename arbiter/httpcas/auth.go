@@ -73,7 +73,8 @@ func (a *Accounts) refresh() {
 		}
 		fi, err := os.Stat(name)
 		if err != nil {
-			a.read, a.err = [3]stamp{}, fmt.Errorf("the accounts: %w", err)
+			a.read = [3]stamp{}
+			a.err = fmt.Errorf("the accounts: %w", err)
 			return
 		}
 		now[i] = stamp{fi.ModTime(), fi.Size()}
@@ -82,7 +83,8 @@ func (a *Accounts) refresh() {
 		return
 	}
 	a.read = now
-	if a.allowed, a.err = readAccounts(a.files); a.err != nil {
+	a.allowed, a.err = readAccounts(a.files)
+	if a.err != nil {
 		a.err = fmt.Errorf("the accounts: %w", a.err)
 	}
 }
@@ -101,7 +103,8 @@ func (a *Accounts) check(r *http.Request, key string) error {
 	var known, nearly, may bool
 	for _, other := range allowed {
 		same := subtle.ConstantTimeCompare(asker.sum[:], other.sum[:]) == 1
-		known, may = known || same, may || same && other.allows(key)
+		known = known || same
+		may = may || same && other.allows(key)
 		nearly = subtle.ConstantTimeCompare(asker.bare[:], other.bare[:]) == 1 || nearly
 	}
 	switch {

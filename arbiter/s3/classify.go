@@ -24,15 +24,15 @@ type outcome struct {
 	err       error  // the SDK's or the transport's
 }
 
-// verdict is what an outcome means. A nil class means applied, or a value.
-type verdict struct {
+// result is what an outcome means. A nil class means applied, or a value.
+type result struct {
 	class  error
 	absent bool
 	remedy string
 }
 
-func misconfigured(remedy string) verdict {
-	return verdict{class: arbiter.ErrMisconfigured, remedy: remedy}
+func misconfigured(remedy string) result {
+	return result{class: arbiter.ErrMisconfigured, remedy: remedy}
 }
 
 const (
@@ -50,7 +50,7 @@ const (
 )
 
 // codes are S3's codes that say more than the HTTP status.
-var codes = map[string]verdict{
+var codes = map[string]result{
 	"AuthorizationHeaderMalformed":       {class: arbiter.ErrMisconfigured, remedy: checkRegion},
 	"IllegalLocationConstraintException": {class: arbiter.ErrMisconfigured, remedy: checkRegion},
 	"PermanentRedirect":                  {class: arbiter.ErrMisconfigured, remedy: checkRegion},
@@ -78,11 +78,11 @@ var codes = map[string]verdict{
 }
 
 // classify is the table of the package documentation.
-func classify(o outcome) verdict {
+func classify(o outcome) result {
 	if o.status == 0 {
 		return transport(o)
 	}
-	inDoubt := verdict{class: arbiter.ErrUnavailable} // a read can simply be repeated
+	inDoubt := result{class: arbiter.ErrUnavailable} // a read can simply be repeated
 	if o.put {
 		inDoubt.class = arbiter.ErrUnknown
 	}
@@ -94,22 +94,22 @@ func classify(o outcome) verdict {
 	}
 	switch o.status {
 	case http.StatusOK:
-		return verdict{}
+		return result{}
 	case http.StatusUnauthorized, http.StatusForbidden:
-		return verdict{class: arbiter.ErrForbidden, remedy: checkRights}
+		return result{class: arbiter.ErrForbidden, remedy: checkRights}
 	case http.StatusNotFound:
 		switch {
 		case o.code != "NoSuchKey":
 			return misconfigured("this is no answer of an S3 store; check the endpoint")
 		case !o.put:
-			return verdict{absent: true}
+			return result{absent: true}
 		case o.ifMatch:
-			return verdict{class: arbiter.ErrConflict}
+			return result{class: arbiter.ErrConflict}
 		}
 		return misconfigured(checkBucket)
 	case http.StatusConflict, http.StatusPreconditionFailed:
 		if o.put {
-			return verdict{class: arbiter.ErrConflict}
+			return result{class: arbiter.ErrConflict}
 		}
 	case http.StatusRequestTimeout:
 		return inDoubt
@@ -118,7 +118,7 @@ func classify(o outcome) verdict {
 			return inDoubt
 		}
 	case http.StatusLocked, http.StatusTooManyRequests:
-		return verdict{class: arbiter.ErrUnavailable, remedy: "the store limits the rate of requests"}
+		return result{class: arbiter.ErrUnavailable, remedy: "the store limits the rate of requests"}
 	case http.StatusNotImplemented, http.StatusHTTPVersionNotSupported:
 		return misconfigured("is this an S3 store?")
 	}
@@ -137,13 +137,13 @@ func classify(o outcome) verdict {
 }
 
 // transport classifies a request without an answer.
-func transport(o outcome) verdict {
+func transport(o outcome) result {
 	var unverified *tls.CertificateVerificationError
 	var unknownCA x509.UnknownAuthorityError
 	var record tls.RecordHeaderError
 	switch {
 	case o.connected && o.put:
-		return verdict{class: arbiter.ErrUnknown}
+		return result{class: arbiter.ErrUnknown}
 	case errors.As(o.err, &unverified), errors.As(o.err, &unknownCA):
 		return misconfigured("check the store's certificate, its dates and names, and AWS_CA_BUNDLE")
 	case errors.As(o.err, &record):
@@ -152,7 +152,7 @@ func transport(o outcome) verdict {
 		return misconfigured("give the AWS chain credentials: AWS_ACCESS_KEY_ID and " +
 			"AWS_SECRET_ACCESS_KEY, AWS_PROFILE, a web identity, or an instance's role")
 	}
-	return verdict{class: arbiter.ErrUnavailable}
+	return result{class: arbiter.ErrUnavailable}
 }
 
 // failedLocally says whether the SDK failed for a reason on this machine before it sent anything. A

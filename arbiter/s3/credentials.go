@@ -22,8 +22,8 @@ const (
 	issuerTimeout = 20 * time.Second
 	// renewLimit ends a renewal, with the SDK's retries.
 	renewLimit = 2 * time.Minute
-	// refusedEach is how often a refusal by the store may cause a renewal.
-	refusedEach = 10 * time.Second
+	// refusalRenewInterval is how often a refusal by the store may cause a renewal.
+	refusalRenewInterval = 10 * time.Second
 )
 
 // loadChain reads the AWS configuration. The services that issue credentials are dialled as the
@@ -49,7 +49,7 @@ type keeper struct {
 	mu        sync.Mutex
 	last      aws.Credentials // the last good ones
 	renewAt   time.Time       // the middle of their life
-	doubted   bool            // the store has refused them
+	rejected  bool            // the store has refused them
 	refusedAt time.Time
 	renewal   *renewal // under way, or nil
 	failure   error    // of the last renewal
@@ -65,9 +65,10 @@ type renewal struct {
 func (k *keeper) Retrieve(ctx context.Context) (aws.Credentials, error) {
 	k.mu.Lock()
 	last := k.last
-	good := last.HasKeys() && !last.Expired() && !k.doubted
+	good := last.HasKeys() && !last.Expired() && !k.rejected
 	if k.renewal == nil && (!good || last.CanExpire && time.Now().After(k.renewAt)) {
-		k.renewal, k.doubted = &renewal{time.Now(), make(chan struct{})}, false
+		k.renewal = &renewal{time.Now(), make(chan struct{})}
+		k.rejected = false
 		go k.renew(k.renewal)
 	}
 	r := k.renewal
@@ -105,8 +106,10 @@ func (k *keeper) renew(r *renewal) {
 	got, err := k.chain.Retrieve(ctx)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.failure = err; err == nil {
-		k.last, k.renewAt = got, time.Now().Add(time.Until(got.Expires)/2)
+	k.failure = err
+	if err == nil {
+		k.last = got
+		k.renewAt = time.Now().Add(time.Until(got.Expires) / 2)
 	}
 	k.renewal = nil
 	close(r.done)
@@ -117,8 +120,9 @@ func (k *keeper) renew(r *renewal) {
 func (k *keeper) refused(err error) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if time.Since(k.refusedAt) > refusedEach {
-		k.doubted, k.refusedAt = true, time.Now()
+	if time.Since(k.refusedAt) > refusalRenewInterval {
+		k.rejected = true
+		k.refusedAt = time.Now()
 	}
 	if k.failure != nil {
 		return fmt.Errorf("%w; the credentials could not be renewed: %v", err, k.failure)

@@ -34,11 +34,12 @@ type form struct {
 	began    time.Time     // of that read
 }
 
-// useProof makes r follow the proof object at key. store tells r's store from others.
+// useProof makes r follow the proof object at key. store identifies r's store.
 func (r *Register) useProof(store, key string) {
 	proof := *r
 	proof.key, proof.shown = key, "s3://"+r.bucket+"/"+key
-	proof.sender, proof.keeper = new(arbiter.Sender), nil // a policy may forbid this key alone
+	proof.sender = new(arbiter.Sender)
+	proof.keeper = nil // a policy may forbid this key alone
 	f, _ := forms.LoadOrStore([2]string{store, proof.shown}, new(form))
 	r.proof, r.form = &proof, f.(*form)
 }
@@ -53,7 +54,8 @@ func (r *Register) learnForm() (done <-chan struct{}, began time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.known && f.reading == nil {
-		f.reading, f.began = make(chan struct{}), time.Now()
+		f.reading = make(chan struct{})
+		f.began = time.Now()
 		go func() {
 			// After an error the form stays unknown, and the next call reads again.
 			_, _ = r.Unquoted(context.Background())
@@ -87,8 +89,8 @@ func (r *Register) ifMatch(ctx context.Context, tag string) string {
 	return tag
 }
 
-// doubtForm follows a conflict: another process may have written the proof meanwhile.
-func (r *Register) doubtForm() {
+// invalidateForm follows a conflict: another process may have written the proof meanwhile.
+func (r *Register) invalidateForm() {
 	if f := r.form; f != nil {
 		f.mu.Lock()
 		defer f.mu.Unlock()

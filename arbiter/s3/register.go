@@ -56,7 +56,7 @@ type Register struct {
 	timeout            time.Duration
 	client             *awss3.Client
 	sender             *arbiter.Sender
-	keeper             *keeper // is told of refusals; may be nil
+	keeper             *keeper // is notified of refusals; may be nil
 
 	proof    *Register // of Config.ProofKey, or nil
 	form     *form     // what proof says, or nil
@@ -99,7 +99,8 @@ func New(cfg Config) (*Register, error) {
 			o.BaseEndpoint = aws.String(cfg.Endpoint)
 		}
 		o.Credentials = r.keeper
-		o.HTTPClient, o.HTTPSignerV4 = newHTTPClient(chain.HTTPClient), signer{}
+		o.HTTPClient = newHTTPClient(chain.HTTPClient)
+		o.HTTPSignerV4 = signer{}
 		o.Retryer, o.RetryMaxAttempts = aws.NopRetryer{}, 0                       // R1
 		o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired // R6
 		o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired // else it logs
@@ -262,12 +263,12 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 }
 
 // refusal describes a request that failed, and notes what the next call has to do differently.
-func (r *Register) refusal(ctx context.Context, c *call, v verdict, err error) error {
+func (r *Register) refusal(ctx context.Context, c *call, v result, err error) error {
 	o := c.outcome(false, false, err)
 	err = describe(ctx, c, v, err)
 	switch {
 	case v.class == arbiter.ErrConflict:
-		r.doubtForm()
+		r.invalidateForm()
 	case v.class == arbiter.ErrForbidden && r.keeper != nil:
 		return r.keeper.refused(err)
 	case o.code == "SlowDown": // AWS's 429 is a 503 without Retry-After
@@ -293,7 +294,7 @@ func trustworthy(c *call) error {
 }
 
 // describe says what happened and what to do, and has the context's end in its chain.
-func describe(ctx context.Context, c *call, v verdict, err error) error {
+func describe(ctx context.Context, c *call, v result, err error) error {
 	o := c.outcome(false, false, err)
 	err = c.cause(err)
 	var text string

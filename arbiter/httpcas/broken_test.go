@@ -127,7 +127,7 @@ func (s *badStore) get(w http.ResponseWriter) {
 
 // Stores that the facts of the field describe are refused by the suite, each by
 // the cases named; a right one of the same make passes.
-func TestSuiteBitesOverHTTP(t *testing.T) {
+func TestSuiteDetectsFaultsOverHTTP(t *testing.T) {
 	lab.Long(t)
 	for _, c := range []struct {
 		fault  string

@@ -396,14 +396,14 @@ func mixedVersions() Fixture {
 // Each broken register is caught by the cases that are there for its fault, and each case catches
 // one. Time is that of the test: what one client does while another one waits does not depend on
 // the machine.
-func TestSuiteBites(t *testing.T) {
+func TestSuiteDetectsFaults(t *testing.T) {
 	found := map[string]int{}
 	for _, b := range brokenRegisters {
 		t.Run(b.name, func(t *testing.T) {
 			for _, name := range Reject(t, b.caught, nil, func(c Case) (err error) {
 				synctest.Test(t, func(*testing.T) {
 					err = c.Run(func() (Fixture, error) { return b.open(), nil })
-					time.Sleep(patience) // for what comes late
+					time.Sleep(callTimeout) // for what comes late
 				})
 				return err
 			}) {
