@@ -1,4 +1,4 @@
-// Package rejoin is the way back of a loser, as far as it touches the world: the
+// Package rejoin carries out the rejoin of a loser, as far as that needs I/O: the
 // calls to the survivor and the change of the local data. What is done when, and
 // whether, is decided by internal/pair/failover; every call here is one of its actions.
 //
@@ -8,7 +8,7 @@
 //   - AddLearner, Remove, Promote: membership calls. They are sent once; what became of
 //     them is found out by List, never assumed (F6).
 //   - Compare: writes a small key through the survivor until the learner has that revision, then
-//     compares the key-space hashes of both at that one revision (P12, F24). The write also cures a
+//     compares the key-space hashes of both at that one revision (P12, F24). The write also frees a
 //     learner that waits for ever after a snapshot (facts.md, "Stall").
 //
 // # Here (under the locks)

@@ -34,8 +34,8 @@ const (
 // member.set-aside-<why>-<time>, whose path is returned.
 //
 // The caller holds the flock of the old member/snap/db. Before it releases the lock, also after an
-// error, it must end every process that has that file open (etcdprocess.Evict), because an etcd that
-// waits for the lock would go on with the old database and the new log.
+// error, it must end every process that has that file open (etcdprocess.Evict), because an etcd
+// that waits for the lock would go on with the old database and the new log.
 //
 // After an error before the exchange the old directory is in place and
 // unchanged; after a kill at any step a second call completes, with whatever ID it
@@ -165,7 +165,8 @@ func SetAsideFor(dataDir, why string) (size int64, err error) {
 		err = errors.Join(err, filepath.WalkDir(name, func(_ string, d fs.DirEntry, err error) error {
 			if err == nil && d.Type().IsRegular() {
 				var fi fs.FileInfo
-				if fi, err = d.Info(); err == nil {
+				fi, err = d.Info()
+				if err == nil {
 					size += fi.Size()
 				}
 			}

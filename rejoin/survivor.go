@@ -92,7 +92,9 @@ func (s *Survivor) List(ctx context.Context, site Site) (List, error) {
 		}
 		members := member.Configuration(etcdapi.Listed(resp.Members))
 		l = failover.ListOf(members, site.ID, site.PeerURLs, site.FormerPeerURLs...)
-		l.Leader, l.Cluster, l.Version = st.Leader, resp.Header.ClusterId, cluster
+		l.Leader = st.Leader
+		l.Cluster = resp.Header.ClusterId
+		l.Version = cluster
 		return nil
 	})
 	if err != nil {
@@ -233,7 +235,8 @@ func (s *Survivor) hashes(ctx context.Context, site Site, cluster uint64,
 		}
 	})
 	defer meanwhile.Stop()
-	if here, err = s.Dialer.HashKV(ctx, site.PeerURL, cluster, revision); err == nil {
+	here, err = s.Dialer.HashKV(ctx, site.PeerURL, cluster, revision)
+	if err == nil {
 		there, err = hashThere()
 	}
 	return here, there, err

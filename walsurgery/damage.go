@@ -54,7 +54,7 @@ func (s *scan) checkBeyond() error {
 // syncOrder finds out from the order of record types whether a sync lay between.
 type syncOrder struct{ entry, stateAfter, snapshot bool }
 
-// next tells whether a record of this type can only have been written after an
+// next says whether a record of this type can only have been written after an
 // earlier one had been synced.
 func (o *syncOrder) next(typ int64) bool {
 	switch {
@@ -88,7 +88,8 @@ func (r *remains) at(off, n int64) []byte {
 	if off < r.off || off+n > r.off+int64(len(r.buf)) {
 		r.off, r.buf = off, slices.Grow(r.buf[:0], readAhead)[:readAhead]
 		got, err := r.seg.f.ReadAt(r.buf, off)
-		if clear(r.buf[got:]); r.err == nil && !errors.Is(err, io.EOF) {
+		clear(r.buf[got:])
+		if r.err == nil && !errors.Is(err, io.EOF) {
 			r.err = err
 		}
 	}
@@ -125,7 +126,7 @@ func (r *remains) crc(crc uint32, data byteRange) uint32 {
 }
 
 // frame decodes what stands at off if it is exactly what etcd's encoder would write; the CRC is not
-// judged.
+// checked.
 func (r *remains) frame(off int64) (looseFrame, bool) {
 	b := r.at(off, frameHeader+maxRecordHead)
 	l := binary.LittleEndian.Uint64(b)
@@ -164,7 +165,8 @@ func dataEnd(seg segment, off int64) (int64, error) {
 			for used >= len(zeros) && bytes.Equal(buf[used-len(zeros):used], zeros[:]) {
 				used -= len(zeros) // preallocated space that somebody has read counts as data
 			}
-			if used = len(bytes.TrimRight(buf[:used], "\x00")); used > 0 {
+			used = len(bytes.TrimRight(buf[:used], "\x00"))
+			if used > 0 {
 				end = pos + int64(used)
 			}
 			pos += int64(n)

@@ -37,7 +37,7 @@
 //     etcd takes a frame longer than its file, or a zero length, for the end of the
 //     log wherever it is in the last segment. Here it is ErrCorrupt when records
 //     follow that can only have been written after a sync (damage.go). Damage with
-//     nothing but one unsynced save behind it cannot be told from a torn write.
+//     nothing but one unsynced save behind it cannot be distinguished from a torn write.
 //  4. Apply appends only. At every instant the log on disk is one that Raft
 //     could have written itself: etcd started on it neither panics nor loses a
 //     committed entry, and a new Open, Plan, Apply completes it (P9). A log on

@@ -140,7 +140,7 @@ func (op operation) faulty(t *testing.T, b *before, fresh func() string, f *syst
 	return "", systrace.Result{}
 }
 
-// afterFailure judges what a failed call led to, and does the operation again if it
+// afterFailure checks what a failed call led to, and does the operation again if it
 // failed.
 func (op operation) afterFailure(t *testing.T, b *before, dir string, o systrace.Op, f systrace.Fault, r systrace.Result) string {
 	t.Helper()

@@ -205,7 +205,7 @@ func (r *frameReader) tornOr(torn bool, format string, args ...any) error {
 	return corrupt("%s", what)
 }
 
-// hasZeroSector tells whether one of the sectors that body, at offset off of its
+// hasZeroSector says whether one of the sectors that body, at offset off of its
 // file, is spread over is all zero.
 func hasZeroSector(body []byte, off int64) bool {
 	for len(body) > 0 {
@@ -240,13 +240,15 @@ func (f *frame) parse(b []byte) error {
 			if n < 0 {
 				return protowire.ParseError(n)
 			}
-			f.typ, p = int64(v), p+n
+			f.typ = int64(v)
+			p += n
 		case num == 2 && wt == protowire.VarintType:
 			v, n := protowire.ConsumeVarint(b[p:])
 			if n < 0 {
 				return protowire.ParseError(n)
 			}
-			f.crc, p = uint32(v), p+n
+			f.crc = uint32(v)
+			p += n
 		case num == 3 && wt == protowire.BytesType:
 			v, n := protowire.ConsumeBytes(b[p:])
 			if n < 0 {

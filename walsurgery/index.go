@@ -67,16 +67,21 @@ func (x *entryIndex) add(e span) {
 			p.count = int(e.index - p.index)
 			i++
 		}
-		x.spans, x.open = x.spans[:i], false
+		x.spans = x.spans[:i]
+		x.open = false
 	}
 	if x.open {
 		p := &x.spans[len(x.spans)-1]
 		if p.term == e.term && p.kind == e.kind && p.seg == e.seg && p.bytes < spanBytes {
-			p.count, p.bytes, p.end, p.after = p.count+1, p.bytes+e.bytes, e.end, e.after
+			p.count++
+			p.bytes += e.bytes
+			p.end = e.end
+			p.after = e.after
 			return
 		}
 	}
-	x.spans, x.open = append(x.spans, e), true
+	x.spans = append(x.spans, e)
+	x.open = true
 }
 
 // dropThrough takes out the entries up to index.
@@ -88,7 +93,9 @@ func (x *entryIndex) dropThrough(index uint64) {
 	x.spans = x.spans[x.find(index+1):]
 	if p := &x.spans[0]; p.index <= index {
 		n := int(index + 1 - p.index)
-		p.index, p.count, p.skip = index+1, p.count-n, p.skip+n
+		p.index = index + 1
+		p.count -= n
+		p.skip += n
 	}
 }
 
@@ -110,7 +117,8 @@ func (r *spanReader) read(p span) ([][]byte, error) {
 	br.Reset(io.NewSectionReader(seg.f, p.off, p.end-p.off))
 	r.frames = frameReader{br: br, name: seg.name, size: p.end, off: p.off, crc: p.before,
 		buf: r.frames.buf}
-	r.data, r.entries = slices.Grow(r.data[:0], p.bytes), r.entries[:0]
+	r.data = slices.Grow(r.data[:0], p.bytes)
+	r.entries = r.entries[:0]
 	f, err := r.frames.next()
 	for ; err == nil; f, err = r.frames.next() {
 		if f.typ == recEntry {

@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 )
 
-// Locked tells whether another process, or another descriptor of this one,
+// Locked says whether another process, or another descriptor of this one,
 // holds etcd's lock on the newest segment, without taking it (F_OFD_GETLK). It
 // is a snapshot of the moment and no substitute for Open's lock.
 //

@@ -106,8 +106,11 @@ func Reopen(lg *zap.Logger, walDir string, seen *Log) (l *Log, err error) {
 	known := seen != nil && seen.dir == walDir && seen.s.resume()
 	if known {
 		s = seen.s
-	} else if s, err = scanDir(walDir); err != nil {
-		return nil, err
+	} else {
+		s, err = scanDir(walDir)
+		if err != nil {
+			return nil, err
+		}
 	}
 	defer func() {
 		if l == nil {

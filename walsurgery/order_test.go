@@ -119,7 +119,7 @@ func (u *unsynced) left(match func(p string) bool) []string {
 	return out
 }
 
-// isLog tells whether etcd or a person will read the file: a preallocated one
+// isLog says whether etcd or a person will read the file: a preallocated one
 // is nobody's.
 func isLog(p string) bool { return !strings.HasSuffix(p, ".tmp") }
 
@@ -163,7 +163,7 @@ func appendOrder(b *before, ops []systrace.Op) error {
 	return fmt.Errorf("%w: success was not reported", errOrder)
 }
 
-// syncedBetween tells whether the file that a wrote to was synced after a, before at.
+// syncedBetween says whether the file that a wrote to was synced after a, before at.
 func syncedBetween(ops []systrace.Op, a systrace.Op, at int) bool {
 	return slices.ContainsFunc(ops, func(o systrace.Op) bool {
 		return o.Syncs() && o.Done() && o.Path == a.Path && o.Begin > a.End && o.End < at
@@ -296,7 +296,7 @@ func createOrder(b *before, ops []systrace.Op) error {
 }
 
 // The order of every operation holds on logs of every version. And the check of
-// it bites: each sync before the reply is needed, and each write of the append.
+// it detects faults: each sync before the reply is needed, and each write of the append.
 func TestOrderOfSyncs(t *testing.T) {
 	for _, version := range lab.Versions() {
 		for _, op := range append(operations(), createOp()) {

@@ -55,7 +55,7 @@ type Plan struct {
 	Fork, End Position
 }
 
-// String tells in one line what would be written.
+// String says in one line what would be written.
 func (p Plan) String() string {
 	what := "one empty entry"
 	if len(p.Remove) > 0 {
@@ -142,7 +142,7 @@ func MinTerm(t uint64) PlanOption {
 
 // Plan computes the append that makes this member the only one (P8): in the term
 // after the hard state's, the removal of each given member, or one empty entry
-// if there is none. It reads and writes nothing. It does not judge whether the
+// if there is none. It reads and writes nothing. It does not decide whether the
 // append is allowed (P4 to P6); it refuses only what would not be a legal log.
 //
 // The term is above the last entry's too: a torn save can leave an entry of a

@@ -57,7 +57,8 @@ func RewriteID(lg *zap.Logger, walDir string, newID uint64) (aside string, err e
 	if newID == 0 {
 		return "", fmt.Errorf("rewrite WAL %s: the new member ID is 0", walDir)
 	}
-	if aside, err = settle(lg, walDir); err != nil {
+	aside, err = settle(lg, walDir)
+	if err != nil {
 		return "", err
 	}
 	old, err := ReadMetadata(walDir)
@@ -106,7 +107,8 @@ func takePlace(walDir, staging string, old uint64,
 	if err := failpoint.Hit(exchanged); err != nil {
 		return "", err
 	}
-	if aside, err = setAside(walDir, staging, strconv.FormatUint(old, 16)); err != nil {
+	aside, err = setAside(walDir, staging, strconv.FormatUint(old, 16))
+	if err != nil {
 		return "", fmt.Errorf("it was rewritten, but the old one could not be renamed: %w", err)
 	}
 	return aside, failpoint.Hit(done)
@@ -169,12 +171,14 @@ func settle(lg *zap.Logger, walDir string) (aside string, err error) {
 		case err != nil && !unreadable:
 			return "", fmt.Errorf("leftover of an earlier rewrite: %w", err)
 		case err == nil && md.MemberID != id:
-			if aside, err = setAside(walDir, dir, strconv.FormatUint(md.MemberID, 16)); err != nil {
+			aside, err = setAside(walDir, dir, strconv.FormatUint(md.MemberID, 16))
+			if err != nil {
 				return "", err
 			}
 			lg.Info("set the replaced WAL aside after an interrupted rewrite", zap.String("dir", aside))
 		case cur.MemberID == id:
-			if aside, err = setAside(walDir, dir, "leftover"); err != nil {
+			aside, err = setAside(walDir, dir, "leftover")
+			if err != nil {
 				return "", err
 			}
 			lg.Warn("set a leftover of an interrupted rewrite aside", zap.String("dir", aside))
@@ -367,7 +371,8 @@ func (c *copier) frame(fr frame, before uint32) ([]byte, error) {
 			return nil, unexpected("metadata are encoded in a way that cannot be reproduced")
 		}
 		m.NodeID = proto.Uint64(c.newID)
-		if data, err = proto.Marshal(&m); err != nil {
+		data, err = proto.Marshal(&m)
+		if err != nil {
 			return nil, err
 		}
 	}

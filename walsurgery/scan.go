@@ -149,7 +149,7 @@ func (s *scan) close() {
 }
 
 // read reads from the present position to the end of the log and checks what
-// can only be judged there.
+// can only be checked there.
 func (s *scan) read() error {
 	for {
 		seg := &s.segs[s.cur]
@@ -183,7 +183,7 @@ func (s *scan) read() error {
 }
 
 // resume reads on in a log that was read before. It returns false if the log must be read from its
-// beginning: it is another log by now, or it can only be judged as a whole (it had no entries, a
+// beginning: it is another log by now, or it can only be checked as a whole (it had no entries, a
 // gap, or entries that a snapshot replaced).
 //
 // Each frame's CRC depends on every byte before it, so the last one that was read stands for all.
@@ -300,7 +300,8 @@ func (s *scan) finish() error {
 		return s.gapEnd > snap.Index+1 || !s.ents.empty() && s.ents.first().Index > snap.Index+1
 	}
 	gap := missing()
-	if s.dropReplaced(); gap || missing() {
+	s.dropReplaced()
+	if gap || missing() {
 		return fmt.Errorf("read WAL %s: %w", s.dir,
 			corrupt("entries after snapshot %s are missing", snap))
 	}
@@ -380,7 +381,7 @@ func (s *scan) dropReplaced() {
 	}
 }
 
-// inconsistent tells why the log after snap cannot be the history that continues
+// inconsistent says why the log after snap cannot be the history that continues
 // it, "" if nothing speaks against it.
 //
 // When a member receives a snapshot raft drops its log, but records stay in the WAL until the next

@@ -191,7 +191,8 @@ func Settle(lg *zap.Logger, walDir string) (aside string, err error) {
 		if md, err := ReadMetadata(dir); err == nil {
 			label = strconv.FormatUint(md.MemberID, 16)
 		}
-		if aside, err = setAside(walDir, dir, label); err != nil {
+		aside, err = setAside(walDir, dir, label)
+		if err != nil {
 			return "", err
 		}
 		lg.Info("set the replaced WAL aside after an interrupted append", zap.String("dir", aside))

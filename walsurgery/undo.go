@@ -19,7 +19,7 @@ var (
 // Undo takes back an append that Apply made in term, behind end (P21). It needs no room on the
 // disk. One truncation gives the log its earlier end and hard state. After a kill before the
 // truncation the log holds a prefix of the append, and Undo completes the work. If the append has
-// no entry nothing is done, because its hard state cannot be told from a vote, which must stay.
+// no entry nothing is done, because its hard state looks like a vote, which must stay.
 //
 // Whoever calls it has the member's locks, and knows that nobody has led since. Anything but
 // removals that Apply wrote is refused, with ErrStalePlan. The Log is good for nothing but Close
