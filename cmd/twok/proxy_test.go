@@ -42,7 +42,7 @@ func TestProxyRefusesAndChecks(t *testing.T) {
 	for _, c := range []struct {
 		args string
 		code int
-		says string
+		want string
 	}{
 		{"", 2, "needs --servers"},
 		{"--servers a:1 --servers=b:1", 2, "--servers is given twice"},
@@ -59,8 +59,8 @@ func TestProxyRefusesAndChecks(t *testing.T) {
 		{"--check --servers " + good + " --cert /no/such.pem", 1, "--cert: stat /no/such.pem"},
 	} {
 		code, stdout, stderr := cliSession(t, append([]string{"proxy"}, strings.Fields(c.args)...)...)
-		if code != c.code || !strings.Contains(stdout+stderr, c.says) {
-			t.Errorf("%s: exit %d, want %d and %q:\n%s%s", c.args, code, c.code, c.says, stdout, stderr)
+		if code != c.code || !strings.Contains(stdout+stderr, c.want) {
+			t.Errorf("%s: exit %d, want %d and %q:\n%s%s", c.args, code, c.code, c.want, stdout, stderr)
 		}
 	}
 }
@@ -89,7 +89,8 @@ func TestProxyRuns(t *testing.T) {
 	// An agent's variable must not reach the proxy.
 	cmd.Env = append(os.Environ(), "TWOK_PROXY_HEALTH_LISTEN="+health, "TWOK_LOG_LEVEL=wrong")
 	var log strings.Builder
-	if cmd.Stderr = &log; cmd.Start() != nil {
+	cmd.Stderr = &log
+	if cmd.Start() != nil {
 		t.Fatal("the program did not start")
 	}
 	get := func(url, want string) (body string) {
@@ -102,7 +103,8 @@ func TestProxyRuns(t *testing.T) {
 			}
 			defer resp.Body.Close()
 			text, err := io.ReadAll(resp.Body)
-			if body = string(text); !strings.Contains(fmt.Sprint(resp.StatusCode, " ", body), want) {
+			body = string(text)
+			if !strings.Contains(fmt.Sprint(resp.StatusCode, " ", body), want) {
 				return fmt.Errorf("%d %s", resp.StatusCode, body)
 			}
 			return err
@@ -156,7 +158,8 @@ func TestProxyRuns(t *testing.T) {
 	b.Close()
 	get(health+"/readyz", "503 no server is known to be ready")
 	get(health+"/livez", "200 ok")
-	if cmd.Process.Signal(syscall.SIGTERM); cmd.Wait() != nil {
+	cmd.Process.Signal(syscall.SIGTERM)
+	if cmd.Wait() != nil {
 		t.Errorf("%v:\n%s", cmd.ProcessState, log.String())
 	}
 }

@@ -15,20 +15,20 @@ import (
 	"time"
 )
 
-// checkStuckAfter is longer than a proxy's time. A check has only one probe, which opens all its
-// connections, and knows nothing of the server's load.
+// checkStuckAfter is longer than the --stuck-after of a running proxy. Check probes each upstream
+// only once: that probe opens all its connections, and knows nothing of the upstream's load.
 const checkStuckAfter = 3 * time.Second
 
 // Report is the result of Check.
 type Report struct {
-	// OK: the files can be read, each given server has a ready address, and discovery works.
+	// OK: the files can be read, each given upstream has a ready address, and discovery works.
 	OK   bool `json:"ok"`
 	Kind Kind `json:"kind"`
-	// Current is the address that clients would go to. It is empty if no server is ready.
-	Current  string         `json:"current"`
-	Servers  []ServerStatus `json:"servers"`
-	Problems []string       `json:"problems"`
-	Warnings []Warning      `json:"warnings"`
+	// Current is the address that clients would go to. It is empty if no upstream is ready.
+	Current  string           `json:"current"`
+	Servers  []UpstreamStatus `json:"servers"`
+	Problems []string         `json:"problems"`
+	Warnings []Warning        `json:"warnings"`
 }
 
 // Show implements daemon.Report.
@@ -67,37 +67,37 @@ func (r Report) Err() error {
 	return errors.New(strings.Join(r.Problems, "; "))
 }
 
-// Check probes each server. It listens nowhere and writes nothing, so it may run beside a proxy
+// Check probes each upstream. It listens nowhere and writes nothing, so it may run beside a proxy
 // with the same settings. listen is that proxy's address. cfg must be valid.
 func Check(ctx context.Context, cfg Config, listen netip.AddrPort) Report {
 	cfg.StuckAfter = max(cfg.StuckAfter, checkStuckAfter)
-	c := checker{cfg: cfg, Report: Report{Kind: cfg.guess(), Problems: []string{}}}
+	c := checker{cfg: cfg, Report: Report{Kind: cfg.assumedKind(), Problems: []string{}}}
 	var err error
-	c.id, err = newCredentials(cfg, func(error) {}).now()
+	c.id, err = newCredentials(cfg, func(error) {}).load()
 	c.problem(err)
 	d := directory{discovery: &source{}}
-	d.retarget(cfg.Servers)
+	d.setSpecs(cfg.Servers)
 	var wg sync.WaitGroup
-	for t, s := range d.sources {
-		wg.Go(func() { s.members, s.err = resolve(ctx, net.DefaultResolver.LookupNetIP, t, listen) })
+	for spec, s := range d.sources {
+		wg.Go(func() { s.upstreams, s.err = resolve(ctx, net.DefaultResolver.LookupNetIP, spec, listen) })
 	}
 	wg.Wait()
 	if cfg.Discover {
-		d.discovery.members, err = loadDiscovered(statePath(cfg.StateDir, listen), listen)
+		d.discovery.upstreams, err = loadDiscovered(statePath(cfg.StateDir, listen), listen)
 		c.problem(err)
 	}
 	c.probeNew(ctx, &d)
 	if i := c.index(c.Current); cfg.Discover && i >= 0 {
-		d.discovery.members, err = discover(ctx, c.members[i], c.id, listen)
+		d.discovery.upstreams, err = discover(ctx, c.upstreams[i], c.id, listen)
 		c.problem(err)
 		c.probeNew(ctx, &d)
 	}
-	for _, t := range cfg.Servers {
-		c.judgeGiven(t, d.sources[t])
+	for _, spec := range cfg.Servers {
+		c.evaluateGiven(spec, d.sources[spec])
 	}
 	c.Warnings = append([]Warning{}, expiryWarnings(c.id, time.Now())...)
-	c.Warnings = append(c.Warnings, serverWarnings(c.Servers)...)
-	if c.Current != "" && c.clusters.mayBeNew(c.servers, d.listed()) {
+	c.Warnings = append(c.Warnings, upstreamWarnings(c.Servers)...)
+	if c.Current != "" && c.clusters.mayBeNew(c.states, d.listed()) {
 		c.Warnings = append(c.Warnings, Warning{OtherCluster, "only a minority answers, " +
 			"and its cluster may be a new one: a proxy that has seen the others may send nobody there"})
 	}
@@ -105,15 +105,15 @@ func Check(ctx context.Context, cfg Config, listen netip.AddrPort) Report {
 	return c.Report
 }
 
-// checker has the same order in members, servers and Report.Servers.
+// checker holds the work of one Check. upstreams, states and Report.Servers have the same order.
 type checker struct {
 	Report
-	cfg      Config
-	id       identity
-	told     bool
-	clusters clusters
-	members  []member
-	servers  []*server
+	cfg          Config
+	id           identity
+	kindDetected bool
+	clusters     clusters
+	upstreams    []upstream
+	states       []*upstreamState
 }
 
 func (c *checker) problem(err error) {
@@ -123,57 +123,60 @@ func (c *checker) problem(err error) {
 }
 
 func (c *checker) index(addr string) int {
-	return slices.IndexFunc(c.members, func(m member) bool { return m.addr == addr })
+	return slices.IndexFunc(c.upstreams, func(u upstream) bool { return u.addr == addr })
 }
 
-func (c *checker) judgeGiven(t Target, s *source) {
-	if len(s.members) == 0 {
-		c.Servers = append(c.Servers, unresolved(t, s.err))
+// evaluateGiven adds a problem unless an entry of --servers has a ready address, and no foreign
+// one.
+func (c *checker) evaluateGiven(spec UpstreamSpec, s *source) {
+	if len(s.upstreams) == 0 {
+		c.Servers = append(c.Servers, unresolved(spec, s.err))
 	}
-	ready, foreign := false, false
-	for _, m := range s.members {
-		st := c.Servers[c.index(m.addr)]
+	ready := false
+	foreign := false
+	for _, u := range s.upstreams {
+		st := c.Servers[c.index(u.addr)]
 		ready = ready || st.Ready
 		foreign = foreign || st.State == Foreign
 	}
 	if foreign {
-		c.problem(fmt.Errorf("the server %s is of another cluster", t))
+		c.problem(fmt.Errorf("the server %s is of another cluster", spec))
 	} else if !ready {
-		c.problem(fmt.Errorf("the server %s is not ready", t))
+		c.problem(fmt.Errorf("the server %s is not ready", spec))
 	}
 }
 
-// probeNew probes the servers that were not probed yet, and brings the report up to date.
+// probeNew probes the upstreams that were not probed yet, and brings the report up to date.
 func (c *checker) probeNew(ctx context.Context, d *directory) {
-	for _, m := range d.members() {
-		if c.index(m.addr) < 0 {
-			c.members = append(c.members, m)
-			c.servers = append(c.servers, &server{addr: m.addr, health: health{cond: Unknown}})
+	for _, u := range d.upstreams() {
+		if c.index(u.addr) < 0 {
+			c.upstreams = append(c.upstreams, u)
+			c.states = append(c.states, &upstreamState{addr: u.addr, health: health{state: Unknown}})
 		}
 	}
-	c.probe(ctx, func(s *server) bool { return s.cond == Unknown })
-	c.clusters.settle(c.servers, d.listed(), true, time.Now())
-	c.probe(ctx, func(s *server) bool { return c.clusters.unconfirmed(s.membership) })
+	c.probe(ctx, func(s *upstreamState) bool { return s.state == Unknown })
+	c.clusters.reselect(c.states, d.listed(), true, time.Now())
+	c.probe(ctx, func(s *upstreamState) bool { return c.clusters.unconfirmed(s.membership) })
 	v := view{name: c.cfg.Name}
 	c.Servers = nil
-	for i, s := range c.servers {
-		v.servers = append(v.servers, c.clusters.apply(*s, false))
-		c.Servers = append(c.Servers, serverStatus(c.members[i], *s, c.clusters.trust))
+	for i, s := range c.states {
+		v.states = append(v.states, c.clusters.effectiveState(*s, false))
+		c.Servers = append(c.Servers, upstreamStatus(c.upstreams[i], *s, c.clusters.activeCluster))
 	}
-	best, _ := v.best(func(s server) bool { return s.cond.usable() })
+	best, _ := v.best(func(s upstreamState) bool { return s.state.usable() })
 	c.Current = best.addr
 }
 
-func (c *checker) probe(ctx context.Context, due func(*server) bool) {
-	seen := make([]sighting, len(c.servers))
+func (c *checker) probe(ctx context.Context, due func(*upstreamState) bool) {
+	results := make([]probeResult, len(c.states))
 	var wg sync.WaitGroup
-	// The probes share what they measure, because each verdict depends on all distances.
+	// The probes share what they measure, because each result depends on all distances.
 	var mu sync.Mutex
-	measured := make([]server, len(c.servers))
-	for i, s := range c.servers {
+	measured := make([]upstreamState, len(c.states))
+	for i, s := range c.states {
 		measured[i] = *s
 	}
-	for i, s := range c.servers {
+	for i, s := range c.states {
 		measure := func(d distance) time.Duration {
 			mu.Lock()
 			defer mu.Unlock()
@@ -183,42 +186,45 @@ func (c *checker) probe(ctx context.Context, due func(*server) bool) {
 			return allowance(measured)
 		}
 		if due(s) {
-			wg.Go(func() { seen[i] = c.verdict(ctx, c.members[i], measure) })
+			wg.Go(func() { results[i] = c.firstResult(ctx, c.upstreams[i], measure) })
 		}
 	}
 	wg.Wait()
-	for i, s := range c.servers {
-		if seen[i].began.IsZero() {
+	for i, s := range c.states {
+		if results[i].began.IsZero() {
 			continue
 		}
-		if !c.told && seen[i].kind != "" {
-			c.told, c.Kind = true, seen[i].kind
+		if !c.kindDetected && results[i].kind != "" {
+			c.kindDetected = true
+			c.Kind = results[i].kind
 		}
-		result := otherKind(seen[i], c.Kind)
-		s.health = observe(health{cond: Unknown}, result, c.Kind, c.cfg.Timing)
+		result := otherKind(results[i], c.Kind)
+		s.health = observe(health{state: Unknown}, result, c.Kind, c.cfg.Timing)
 		c.clusters.observe(s, result)
 	}
 }
 
-// verdict returns the first report of a probe that says something about the server. measure takes
-// the server's distance, and returns the allowance.
-func (c *checker) verdict(ctx context.Context, m member, measure func(distance) time.Duration,
-) (first sighting) {
+// firstResult returns the first result of a probe that gives the upstream a state. measure takes
+// the upstream's distance, and returns the allowance.
+func (c *checker) firstResult(ctx context.Context, u upstream, measure func(distance) time.Duration,
+) (first probeResult) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	p := newProber(m)
+	p := newProber(u)
 	defer p.close()
-	q := question{began: time.Now(), id: c.id, kind: c.Kind, identify: c.cfg.Kind == Auto,
-		floor: c.clusters.revision}
-	first.blind = true
-	p.probe(ctx, q, func(s sighting) {
-		s.allowance = measure(s.distance)
-		if first.blind && observe(health{cond: Unknown}, s, q.kind, c.cfg.Timing).cond != Unknown {
-			first = s
+	req := probeRequest{began: time.Now(), id: c.id, kind: c.Kind, identify: c.cfg.Kind == Auto,
+		minRevision: c.clusters.revision}
+	first.localFailure = true
+	p.probe(ctx, req, func(r probeResult) {
+		r.allowance = measure(r.distance)
+		h := observe(health{state: Unknown}, r, req.kind, c.cfg.Timing)
+		if first.localFailure && h.state != Unknown {
+			first = r
 			cancel()
 		}
-		if s.final {
-			first.kind, first.distance = s.kind, s.distance
+		if r.final {
+			first.kind = r.kind
+			first.distance = r.distance
 		}
 	})
 	return first

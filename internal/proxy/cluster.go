@@ -6,27 +6,27 @@ import (
 	"time"
 )
 
-// A server can be ready and still hold other data than the rest. A member with an empty disk may
+// An upstream can be ready and still hold other data than the rest. A member with an empty disk may
 // found a cluster of its own, and that cluster even has the old ID if the member was the first one.
-// So a server is compared by its cluster's ID and by its revision, which never goes back.
+// So an upstream is compared by its cluster's ID and by its revision, which never goes back.
 
 // restoreAfter is how long the cluster in use is gone before a restored one takes its place. It
 // is also how long a proxy that starts beside a new cluster waits for the real one.
 const restoreAfter = 10 * time.Second
 
-// position is what a ready server has said about its data.
-type position struct {
+// clusterInfo is what a ready upstream has reported about the cluster whose data it serves.
+type clusterInfo struct {
 	// cluster is etcd's cluster ID, or the UID of the Service default/kubernetes. Empty: not known.
 	cluster  string
 	revision int64 // of etcd; zero for an apiserver
-	// floor is the highest revision that the proxy knew when the probe began. The probe includes a
-	// linearizable read, so a server of the same cluster has reached it.
-	floor int64
+	// minRevision is the highest revision that the proxy knew when the probe began. The probe includes
+	// a linearizable read, so an upstream of the same cluster has reached it.
+	minRevision int64
 	// seniority decides between two clusters when the proxy starts. The higher one has more to lose.
 	seniority int64
-	// founded is set if the cluster is in its first term, and has no data from a snapshot.
-	founded bool
-	// restarted is set for the first position on a connection of the probes.
+	// newlyFounded is set if the cluster is in its first term, and has no data from a snapshot.
+	newlyFounded bool
+	// restarted is set for the first reading on a probe connection: the upstream may have restarted.
 	restarted bool
 	// version is the resourceVersion of an apiserver's Service.
 	version int64
@@ -34,109 +34,115 @@ type position struct {
 
 // recreates says whether the Service was deleted and made again in the same cluster. A new cluster
 // makes it within its first few hundred revisions.
-func (p position) recreates(old position) bool {
+func (p clusterInfo) recreates(old clusterInfo) bool {
 	return old.version != 0 && p.version > old.version+1000
 }
 
-// membership is a server's relation to the cluster in use.
+// membership is an upstream's relation to the cluster in use.
 type membership struct {
-	position
-	locatedAt time.Time
-	// foreignSince is when the server was first seen to be of another cluster. Zero: it is not.
+	clusterInfo
+	// clusterReadAt is when clusterInfo was read. It is read again after clusterReadInterval.
+	clusterReadAt time.Time
+	// foreignSince is when the upstream was first seen to be of another cluster. Zero: it is not.
 	foreignSince time.Time
 	// outvoted is set if its cluster was in use until a majority showed another one. It may have the
 	// same ID and the higher revision, as after --force-new-cluster, so only a restart ends that.
-	outvoted  bool
-	unlocated string // why its position cannot be read
+	outvoted     bool
+	clusterError string // why its cluster info cannot be read
 }
 
 func (m membership) foreign() bool { return !m.foreignSince.IsZero() }
 
-// trust is the cluster in use. It is the first one that answers, until review finds a better one.
-type trust struct {
-	position
-	readyAt time.Time // when the last probe began that found one of its servers ready
+// activeCluster is the cluster in use. It is the first one that answers, until findReplacement
+// finds a better one.
+type activeCluster struct {
+	clusterInfo
+	readyAt time.Time // when the last probe began that found one of its upstreams ready
 }
 
-// place takes in the position of a server.
-func (t trust) place(m membership, p position, at time.Time) (trust, membership) {
-	if m.cluster == t.cluster && !m.foreign() && p.recreates(t.position) {
-		t.position = p
+// classify compares an upstream's new cluster info with the active cluster, and returns both
+// updated. The upstream is foreign if it has another cluster ID, is behind, or was outvoted.
+func (c activeCluster) classify(m membership, p clusterInfo, at time.Time,
+) (activeCluster, membership) {
+	if m.cluster == c.cluster && !m.foreign() && p.recreates(c.clusterInfo) {
+		c.clusterInfo = p
 	}
 	if p.cluster != m.cluster || p.revision < m.revision {
 		m.foreignSince = time.Time{}
 	} else if m.foreign() {
-		p.founded = m.founded // restarts raise the term, and do not make a cluster a restored one
+		// Restarts raise the term, and do not make a cluster a restored one.
+		p.newlyFounded = m.newlyFounded
 	}
 	m.outvoted = m.outvoted && m.foreign() && !p.restarted
-	m.position = p
-	m.locatedAt = at
-	m.unlocated = ""
-	// The floor is out of date if another cluster came into use during the probe.
-	behind := p.revision < min(p.floor, t.revision)
-	if t.cluster != "" && (p.cluster != t.cluster || behind || m.outvoted) {
+	m.clusterInfo = p
+	m.clusterReadAt = at
+	m.clusterError = ""
+	// minRevision is out of date if another cluster came into use during the probe.
+	behind := p.revision < min(p.minRevision, c.revision)
+	if c.cluster != "" && (p.cluster != c.cluster || behind || m.outvoted) {
 		if !m.foreign() {
 			m.foreignSince = at
 		}
-		return t, m
+		return c, m
 	}
 	m.foreignSince = time.Time{}
-	if p.revision >= t.revision {
-		t.position = p
+	if p.revision >= c.revision {
+		c.clusterInfo = p
 	}
-	return t, m
+	return c, m
 }
 
-// unconfirmed says whether a server needs a second probe. The first probes run side by side, so a
-// lower revision may be that of an earlier moment, or that of another cluster.
-func (t trust) unconfirmed(m membership) bool {
-	return m.cluster != "" && !m.foreign() && m.floor == 0 && m.revision < t.revision
+// unconfirmed says whether an upstream needs a second probe. The first probes run side by side, so
+// a lower revision may be that of an earlier moment, or that of another cluster.
+func (c activeCluster) unconfirmed(m membership) bool {
+	return m.cluster != "" && !m.foreign() && m.minRevision == 0 && m.revision < c.revision
 }
 
-// review returns a server whose cluster is to be used from now on, if there is one. listed counts
-// the servers in the list, and starting says that no client has got one yet.
-func (t trust) review(servers []server, listed int, starting bool, now time.Time) (server, bool) {
-	count := func(is func(server) bool) (n int) {
-		for _, s := range servers {
-			if s.cond.usable() && !s.retired && is(s) {
+// findReplacement returns an upstream whose cluster is to be used from now on, if there is one.
+// listed counts the upstreams in the list, and starting says that no client has got one yet.
+func (c activeCluster) findReplacement(states []upstreamState, listed int, starting bool,
+	now time.Time) (upstreamState, bool) {
+	count := func(is func(upstreamState) bool) (n int) {
+		for _, s := range states {
+			if s.state.usable() && !s.retired && is(s) {
 				n++
 			}
 		}
 		return n
 	}
-	own := count(func(s server) bool { return !s.foreign() })
-	i := slices.IndexFunc(servers, func(s server) bool {
-		if !s.foreign() || !s.cond.usable() || s.retired {
+	own := count(func(s upstreamState) bool { return !s.foreign() })
+	i := slices.IndexFunc(states, func(s upstreamState) bool {
+		if !s.foreign() || !s.state.usable() || s.retired {
 			return false
 		}
-		theirs := count(func(o server) bool { return o.foreign() && o.cluster == s.cluster })
+		theirs := count(func(o upstreamState) bool { return o.foreign() && o.cluster == s.cluster })
 		// A cluster that has run beside the one in use is no restore of it. An apiserver, which shows no
 		// revision, has the same UID after a restore.
-		restored := s.revision > 0 && !s.founded &&
-			t.readyAt.Before(s.foreignSince) && now.Sub(t.readyAt) >= restoreAfter
+		restored := s.revision > 0 && !s.newlyFounded &&
+			c.readyAt.Before(s.foreignSince) && now.Sub(c.readyAt) >= restoreAfter
 		return theirs > listed/2 || own == 0 && restored ||
-			starting && (theirs > own || theirs == own && s.seniority > t.seniority)
+			starting && (theirs > own || theirs == own && s.seniority > c.seniority)
 	})
 	if i < 0 {
-		return server{}, false
+		return upstreamState{}, false
 	}
-	return servers[i], true
+	return states[i], true
 }
 
 // mayBeNew says whether the cluster in use may have been founded beside the real one: it is in its
-// first term, and no majority of the listed servers has shown it.
-func (t trust) mayBeNew(servers []*server, listed int) bool {
+// first term, and no majority of the listed upstreams has shown it.
+func (c activeCluster) mayBeNew(states []*upstreamState, listed int) bool {
 	own := 0
-	for _, s := range servers {
-		if s.cond.usable() && !s.retired && !s.foreign() {
+	for _, s := range states {
+		if s.state.usable() && !s.retired && !s.foreign() {
 			own++
 		}
 	}
-	return t.founded && own <= listed/2
+	return c.newlyFounded && own <= listed/2
 }
 
-// after returns a server's membership when the cluster of the server chosen has come into use.
-func (m membership) after(chosen membership, now time.Time) membership {
+// afterSwitch returns an upstream's membership once the cluster of chosen has come into use.
+func (m membership) afterSwitch(chosen membership, now time.Time) membership {
 	switch {
 	case m.cluster == "":
 	case m.foreign() && m.cluster == chosen.cluster:
@@ -148,66 +154,68 @@ func (m membership) after(chosen membership, now time.Time) membership {
 	return m
 }
 
-// apply returns a server as the plan has to see it.
-func (t trust) apply(s server, starting bool) server {
+// effectiveState returns an upstream as decide has to see it: Foreign if it is of another cluster,
+// and Unknown at the start until its cluster is confirmed.
+func (c activeCluster) effectiveState(s upstreamState, starting bool) upstreamState {
 	switch {
 	case s.foreign():
-		if s.cond.usable() {
-			s.detail = t.explain(s.position)
+		if s.state.usable() {
+			s.detail = c.explain(s.clusterInfo)
 		}
-		s.cond = Foreign
-	case starting && t.unconfirmed(s.membership):
-		s.cond = Unknown
+		s.state = Foreign
+	case starting && c.unconfirmed(s.membership):
+		s.state = Unknown
 	}
 	return s
 }
 
-func (t trust) explain(p position) string {
-	if p.cluster != t.cluster && p.founded {
+func (c activeCluster) explain(p clusterInfo) string {
+	if p.cluster != c.cluster && p.newlyFounded {
 		return fmt.Sprintf("it is of the cluster %s, which has begun on an empty disk or from a "+
-			"snapshot with hardly a write, and the cluster in use is %s", p.cluster, t.cluster)
+			"snapshot with hardly a write, and the cluster in use is %s", p.cluster, c.cluster)
 	}
-	if p.cluster != t.cluster {
-		return fmt.Sprintf("it is of the cluster %s, and the cluster in use is %s", p.cluster, t.cluster)
+	if p.cluster != c.cluster {
+		return fmt.Sprintf("it is of the cluster %s, and the cluster in use is %s", p.cluster, c.cluster)
 	}
-	if p.revision >= t.revision {
+	if p.revision >= c.revision {
 		return "a majority of the servers has other data under the same cluster ID"
 	}
 	return "its revision is below that of the cluster in use: it has begun anew on an empty disk, " +
 		"or from a backup"
 }
 
-// clusters is trust with the steps that the proxy and Check share.
-type clusters struct{ trust }
+// clusters tracks the active cluster. The proxy and Check share it.
+type clusters struct{ activeCluster }
 
-// observe takes in the last report of a probe.
-func (c *clusters) observe(s *server, seen sighting) {
+// observe takes in the final result of a probe.
+func (c *clusters) observe(s *upstreamState, r probeResult) {
 	switch {
-	case seen.position.cluster != "":
-		c.trust, s.membership = c.place(s.membership, seen.position, seen.at)
-	case seen.unlocated != "" && s.foreign():
-		s.unlocated = seen.unlocated
-	case seen.unlocated != "":
-		s.membership = membership{unlocated: seen.unlocated}
+	case r.clusterInfo.cluster != "":
+		c.activeCluster, s.membership = c.classify(s.membership, r.clusterInfo, r.at)
+	case r.clusterError != "" && s.foreign():
+		s.clusterError = r.clusterError
+	case r.clusterError != "":
+		s.membership = membership{clusterError: r.clusterError}
 	}
-	if seen.result == Ready && !s.foreign() && seen.began.After(c.readyAt) {
-		c.readyAt = seen.began
+	if r.state == Ready && !s.foreign() && r.began.After(c.readyAt) {
+		c.readyAt = r.began
 	}
 }
 
-// settle changes the cluster in use if review says so, and says whether it has.
-func (c *clusters) settle(all []*server, listed int, starting bool, now time.Time) bool {
-	servers := make([]server, len(all))
+// reselect changes the active cluster if findReplacement finds a better one, and says whether it
+// has.
+func (c *clusters) reselect(all []*upstreamState, listed int, starting bool, now time.Time) bool {
+	states := make([]upstreamState, len(all))
 	for i, s := range all {
-		servers[i] = *s
+		states[i] = *s
 	}
-	chosen, ok := c.review(servers, listed, starting, now)
+	chosen, ok := c.findReplacement(states, listed, starting, now)
 	if !ok {
 		return false
 	}
-	c.trust = trust{chosen.position, chosen.good}
+	c.activeCluster = activeCluster{chosen.clusterInfo, chosen.lastOKStart}
 	for _, s := range all {
-		s.membership = s.membership.after(chosen.membership, now)
+		s.membership = s.membership.afterSwitch(chosen.membership, now)
 	}
 	return true
 }

@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// fleet is three listed servers, a to c, with the steps that a proxy takes after each probe.
+// fleet is three listed upstreams, a to c, with the steps that a proxy takes after each probe.
 type fleet struct {
 	clusters
-	servers  []*server
+	states   []*upstreamState
 	now      time.Time
 	starting bool
 }
@@ -17,36 +17,38 @@ type fleet struct {
 func newFleet(n int) *fleet {
 	f := &fleet{now: epoch}
 	for _, addr := range strings.Split("abc", "")[:n] {
-		f.servers = append(f.servers, &server{addr: addr, health: health{cond: Refused}})
+		f.states = append(f.states, &upstreamState{addr: addr, health: health{state: Refused}})
 	}
 	return f
 }
 
-func (f *fleet) settled() { f.settle(f.servers, len(f.servers), f.starting, f.now) }
+func (f *fleet) settled() { f.reselect(f.states, len(f.states), f.starting, f.now) }
 
-// ready is one probe of each of these servers, which finds this position.
-func (f *fleet) ready(names string, p position) {
+// ready is one probe of each of these upstreams, which finds this cluster info.
+func (f *fleet) ready(names string, p clusterInfo) {
 	for _, name := range names {
-		s := f.servers[name-'a']
+		s := f.states[name-'a']
 		f.now = f.now.Add(time.Second)
-		s.cond, s.good = Ready, f.now
-		p.floor, p.seniority = f.revision, p.revision
-		f.observe(s, sighting{began: f.now, at: f.now.Add(ms), result: Ready, position: p})
+		s.state = Ready
+		s.lastOKStart = f.now
+		p.minRevision = f.revision
+		p.seniority = p.revision
+		f.observe(s, probeResult{began: f.now, at: f.now.Add(ms), state: Ready, clusterInfo: p})
 		f.settled()
 	}
 }
 
 func (f *fleet) down(names string, d time.Duration) {
 	for _, name := range names {
-		f.servers[name-'a'].cond = Refused
+		f.states[name-'a'].state = Refused
 	}
 	f.now = f.now.Add(d)
 	f.settled()
 }
 
 func (f *fleet) usable() (names string) {
-	for _, s := range f.servers {
-		if f.apply(*s, f.starting).cond.usable() {
+	for _, s := range f.states {
+		if f.effectiveState(*s, f.starting).state.usable() {
 			names += s.addr
 		}
 	}
@@ -54,26 +56,26 @@ func (f *fleet) usable() (names string) {
 }
 
 func TestWhichClusterIsUsed(t *testing.T) {
-	real := position{cluster: "1", revision: 100, founded: true}
-	founded := position{cluster: "2", revision: 1, founded: true}
-	refounded := position{cluster: "1", revision: 1, founded: true}
-	restored := position{cluster: "2", revision: 90}
+	real := clusterInfo{cluster: "1", revision: 100, newlyFounded: true}
+	newlyFounded := clusterInfo{cluster: "2", revision: 1, newlyFounded: true}
+	refounded := clusterInfo{cluster: "1", revision: 1, newlyFounded: true}
+	restored := clusterInfo{cluster: "2", revision: 90}
 	for _, c := range []struct {
-		name    string
-		servers int
-		events  func(*fleet)
-		want    string
+		name   string
+		states int
+		events func(*fleet)
+		want   string
 	}{
-		{"another ID", 3, func(f *fleet) { f.ready("a", founded) }, "bc"},
+		{"another ID", 3, func(f *fleet) { f.ready("a", newlyFounded) }, "bc"},
 		{"the same ID", 3, func(f *fleet) { f.ready("a", refounded) }, "bc"},
 		{"the others are gone", 3, func(f *fleet) {
 			f.down("bc", time.Hour)
-			f.ready("a", founded)
+			f.ready("a", newlyFounded)
 		}, ""},
 		{"a restart does not make it a restore", 2, func(f *fleet) {
 			f.down("b", time.Hour)
-			f.ready("a", founded)
-			f.ready("a", position{cluster: "2", revision: 5})
+			f.ready("a", newlyFounded)
+			f.ready("a", clusterInfo{cluster: "2", revision: 5})
 		}, ""},
 		{"it joins again", 3, func(f *fleet) {
 			f.ready("a", refounded)
@@ -84,16 +86,16 @@ func TestWhichClusterIsUsed(t *testing.T) {
 			f.ready("a", real)
 		}, "a"},
 		{"a forced claim", 2, func(f *fleet) {
-			f.ready("b", position{cluster: "1", revision: 110})
+			f.ready("b", clusterInfo{cluster: "1", revision: 110})
 			f.down("b", time.Minute)
-			f.ready("a", position{cluster: "1", revision: 101})
+			f.ready("a", clusterInfo{cluster: "1", revision: 101})
 		}, "a"},
 		{"--force-new-cluster beside a majority", 3, func(f *fleet) {
 			for range 2 {
-				f.ready("a", position{cluster: "1", revision: 200})
+				f.ready("a", clusterInfo{cluster: "1", revision: 200})
 				f.ready("bc", real)
 			}
-			f.ready("a", position{cluster: "1", revision: 200})
+			f.ready("a", clusterInfo{cluster: "1", revision: 200})
 		}, "bc"},
 		{"a restore on one member", 3, func(f *fleet) {
 			f.down("abc", time.Minute)
@@ -110,11 +112,12 @@ func TestWhichClusterIsUsed(t *testing.T) {
 		}, ""},
 		{"a majority is built anew", 3, func(f *fleet) { f.ready("ab", refounded) }, "ab"},
 		{"and the last one follows", 3, func(f *fleet) { f.ready("abc", refounded) }, "abc"},
-		{"the only server", 1, func(f *fleet) { f.ready("a", founded) }, "a"},
+		{"the only server", 1, func(f *fleet) { f.ready("a", newlyFounded) }, "a"},
 	} {
-		f := newFleet(c.servers)
-		f.ready("abc"[:c.servers], real)
-		if c.events(f); f.usable() != c.want {
+		f := newFleet(c.states)
+		f.ready("abc"[:c.states], real)
+		c.events(f)
+		if f.usable() != c.want {
 			t.Errorf("%s: clients may go to %q, want %q", c.name, f.usable(), c.want)
 		}
 	}
@@ -123,9 +126,10 @@ func TestWhichClusterIsUsed(t *testing.T) {
 func TestWhichAPIServersAreUsed(t *testing.T) {
 	for version, want := range map[int64]string{230: "", 50_000: "a"} { // an empty etcd; a deleted Service
 		f := newFleet(2)
-		f.ready("ab", position{cluster: "one", version: 200})
+		f.ready("ab", clusterInfo{cluster: "one", version: 200})
 		f.down("b", time.Hour)
-		if f.ready("a", position{cluster: "another", version: version}); f.usable() != want {
+		f.ready("a", clusterInfo{cluster: "another", version: version})
+		if f.usable() != want {
 			t.Errorf("a new Service at version %d: %q", version, f.usable())
 		}
 	}
@@ -136,14 +140,15 @@ func TestStartBesideANewCluster(t *testing.T) {
 	for _, id := range []string{"1", "2"} {
 		f := newFleet(2)
 		f.starting = true
-		founded := position{cluster: id, revision: 1, founded: true}
-		f.ready("a", founded)
-		f.ready("b", position{cluster: "1", revision: 100})
+		newlyFounded := clusterInfo{cluster: id, revision: 1, newlyFounded: true}
+		f.ready("a", newlyFounded)
+		f.ready("b", clusterInfo{cluster: "1", revision: 100})
 		if f.usable() != "b" {
 			t.Errorf("cluster %s, after the first probes: %q", id, f.usable())
 		}
-		f.ready("a", founded)
-		if f.starting = false; f.usable() != "b" {
+		f.ready("a", newlyFounded)
+		f.starting = false
+		if f.usable() != "b" {
 			t.Errorf("cluster %s, afterwards: %q", id, f.usable())
 		}
 	}

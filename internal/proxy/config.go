@@ -6,28 +6,29 @@ import (
 	"time"
 )
 
-// Kind is what the servers are.
+// Kind is what the upstreams are.
 type Kind string
 
 // The kinds.
 const (
-	Auto      Kind = "auto" // ask the servers
+	Auto      Kind = "auto" // ask the upstreams
 	APIServer Kind = "apiserver"
 	Etcd      Kind = "etcd"
 )
 
 // Config holds the settings. Each is a flag of `twok proxy`, and errors name that flag.
 type Config struct {
-	Servers []Target
+	// Servers are the upstreams that were given.
+	Servers []UpstreamSpec
 	// Listen is the address for clients, as ListenAddress reads it.
 	Listen string
 	Kind   Kind
-	// Name spreads the machines over equally near servers. It is usually the host name.
+	// Name spreads the machines over equally near upstreams. It is usually the host name.
 	Name string
 	// Cert, Key and CA are PEM files for the probes. They need not exist yet. Without Key the key
-	// is in Cert. Without CA the probes do not verify the servers.
+	// is in Cert. Without CA the probes do not verify the upstreams.
 	Cert, Key, CA string
-	// ServerName is expected in the servers' certificates, in place of each server's host.
+	// ServerName is expected in the upstreams' certificates, in place of each upstream's host.
 	ServerName string
 	// Discover adds the addresses of the Endpoints object default/kubernetes.
 	Discover bool
@@ -43,11 +44,11 @@ type Config struct {
 
 // Timing is the part of the settings that decisions depend on.
 type Timing struct {
-	// Interval is the time between two probes of a server in use.
+	// Interval is the time between two probes of an upstream in use.
 	Interval time.Duration
-	// StuckAfter is how long /readyz may hang on a server that is otherwise prompt.
+	// StuckAfter is how long /readyz may hang on an upstream that is otherwise prompt.
 	StuckAfter time.Duration
-	// HomeAfter is how long a nearer server is ready before old connections move. Zero is never.
+	// HomeAfter is how long a nearer upstream is ready before old connections move. Zero is never.
 	HomeAfter time.Duration
 }
 
@@ -73,12 +74,12 @@ func (c Config) Validate() error {
 		return fmt.Errorf("--kind is %q: it must be auto, apiserver or etcd", c.Kind)
 	case c.Key != "" && c.Cert == "":
 		return errors.New("--key needs --cert")
-	case c.Discover && c.guess() == Etcd:
+	case c.Discover && c.assumedKind() == Etcd:
 		return errors.New("--discover finds apiservers, and these servers are etcd members")
 	case c.Discover && (c.Cert == "" || c.CA == ""):
 		return errors.New("--discover needs --cert and --ca: a kubelet's files will do")
-	case c.Interval < 2*margin:
-		return fmt.Errorf("--interval is %v: it must be %v or more", c.Interval, 2*margin)
+	case c.Interval < 2*answerMargin:
+		return fmt.Errorf("--interval is %v: it must be %v or more", c.Interval, 2*answerMargin)
 	case c.StuckAfter < 2*suspectAfter || c.StuckAfter >= probeTimeout:
 		return fmt.Errorf("--stuck-after is %v: it must be %v or more, and less than %v",
 			c.StuckAfter, 2*suspectAfter, probeTimeout)
@@ -94,15 +95,15 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// guess is the kind until a server has told it. In doubt it is APIServer, because holding a
-// kubelet does more harm than refusing a client of etcd.
-func (c Config) guess() Kind {
+// assumedKind is the kind until an upstream has reported it. Unless all look like etcd it is
+// APIServer, because holding a kubelet does more harm than refusing a client of etcd.
+func (c Config) assumedKind() Kind {
 	if c.Kind != Auto {
 		return c.Kind
 	}
 	for _, t := range c.Servers {
 		// An apiserver speaks only TLS, and has /readyz on its one port.
-		if t.TLS && t.Port != 2379 && t.Probe == t.Endpoint {
+		if t.TLS && t.Port != 2379 && t.Probe == t.HostPort {
 			return APIServer
 		}
 	}

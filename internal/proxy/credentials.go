@@ -15,46 +15,46 @@ import (
 // start, because a kubelet gets its certificate through this proxy.
 type credentials struct {
 	cert, key, ca, serverName string
-	tell                      func(error)
+	onError                   func(error)
 
 	mu          sync.Mutex
 	pair        *certfile.Pair
 	authorities *certfile.Authorities
-	said        string
+	lastError   string // is reported only once
 }
 
-func newCredentials(cfg Config, tell func(error)) *credentials {
+func newCredentials(cfg Config, onError func(error)) *credentials {
 	return &credentials{
 		cert: cfg.Cert, key: cmp.Or(cfg.Key, cfg.Cert), ca: cfg.CA, serverName: cfg.ServerName,
-		tell: tell,
+		onError: onError,
 	}
 }
 
 // identity is what the files hold at one moment. It compares equal while they do not change.
 type identity struct {
 	cert       *tls.Certificate // nil: none
-	roots      *x509.CertPool   // nil: servers are not verified
-	noRoots    bool             // servers are to be verified, and the file cannot be read
+	roots      *x509.CertPool   // nil: upstreams are not verified
+	noRoots    bool             // upstreams are to be verified, and the file cannot be read
 	serverName string
 }
 
 // errNoAuthority fails a probe, because --ca must not be given up silently.
 var errNoAuthority = errors.New("the file of --ca cannot be read yet")
 
-// now returns what can be read, and an error for the files that never could be.
-func (c *credentials) now() (identity, error) {
+// load returns what can be read now, and an error for the files that never could be.
+func (c *credentials) load() (identity, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var certErr, caErr error
 	if c.cert != "" && c.pair == nil {
-		if pair, err := certfile.NewPair(c.cert, c.key, c.tell); err == nil {
+		if pair, err := certfile.NewPair(c.cert, c.key, c.onError); err == nil {
 			c.pair = pair
 		} else {
 			certErr = fmt.Errorf("--cert: %w", err)
 		}
 	}
 	if c.ca != "" && c.authorities == nil {
-		if a, err := certfile.NewAuthorities(c.ca, c.tell); err == nil {
+		if a, err := certfile.NewAuthorities(c.ca, c.onError); err == nil {
 			c.authorities = a
 		} else {
 			caErr = fmt.Errorf("--ca: %w", err)
@@ -68,9 +68,9 @@ func (c *credentials) now() (identity, error) {
 		id.roots = c.authorities.Pool()
 	}
 	err := errors.Join(certErr, caErr)
-	if err != nil && err.Error() != c.said {
-		c.said = err.Error()
-		c.tell(fmt.Errorf("%w; it is tried again at each probe", err))
+	if err != nil && err.Error() != c.lastError {
+		c.lastError = err.Error()
+		c.onError(fmt.Errorf("%w; it is tried again at each probe", err))
 	}
 	return id, err
 }
@@ -78,7 +78,7 @@ func (c *credentials) now() (identity, error) {
 func (id identity) config(host string) *tls.Config {
 	cfg := &tls.Config{
 		MinVersion: tls.VersionTLS12, ServerName: cmp.Or(id.serverName, host), RootCAs: id.roots,
-		// A probe carries no secret, and each client verifies its server by itself.
+		// A probe carries no secret, and each client verifies its upstream by itself.
 		InsecureSkipVerify: id.roots == nil,
 		NextProtos:         []string{"http/1.1"},
 	}

@@ -60,7 +60,7 @@ func (p *Proxy) Reload(_ context.Context, cfg Config) error {
 	return p.Reconfigure(cfg)
 }
 
-// Ready fails unless new clients go to a server that can serve.
+// Ready fails unless new clients go to an upstream that can serve.
 func (p *Proxy) Ready(context.Context) error {
 	st := p.Status()
 	if st.Ready {

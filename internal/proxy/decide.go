@@ -10,59 +10,65 @@ import (
 )
 
 const (
-	// startWait is how long the first clients wait for servers that are late with their answer.
-	// Between distant sites they wait up to longestStartWait.
-	startWait        = time.Second
-	longestStartWait = 3 * time.Second
-	// margin is how long a better server may be later with its answer than another one.
-	margin = 100 * time.Millisecond
+	// startWait is how long the first clients wait for upstreams that are late with their answer.
+	// Between distant sites they wait up to maxStartWait.
+	startWait    = time.Second
+	maxStartWait = 3 * time.Second
+	// answerMargin is how much later than another upstream a better one may answer, and still win.
+	answerMargin = 100 * time.Millisecond
 	// holdInterval is the time between probes while no etcd member is ready.
 	holdInterval = 100 * time.Millisecond
-	// rarely is how many intervals lie between two probes of a server that is not in use.
-	rarely = 10
-	// settle is how many intervals a server is ready before new clients prefer it to a working
-	// one. An apiserver that has lost its quorum repeats a cached 200 for up to three seconds.
-	settle = 5
-	// startsWithin is how long a member with an empty disk needs to open all its ports.
-	startsWithin = 3 * time.Second
-	// sameSite is the difference between round trips that does not count.
-	sameSite = 2 * time.Millisecond
+	// idleIntervalFactor is how many intervals lie between two probes of an upstream that is not in
+	// use.
+	idleIntervalFactor = 10
+	// settleIntervals is how many intervals an upstream is ready before new clients prefer it to a
+	// working one. An apiserver that has lost its quorum repeats a cached 200 for up to three seconds.
+	settleIntervals = 5
+	// portsOpenWindow is how long a member with an empty disk needs to open all its ports.
+	portsOpenWindow = 3 * time.Second
+	// sameSiteTolerance is the difference between round trips that does not count.
+	sameSiteTolerance = 2 * time.Millisecond
 )
 
-// server is one address, as decide sees it.
-type server struct {
+// upstreamState is all that is known about one upstream. decide works on these.
+type upstreamState struct {
 	addr string
 	health
 	membership
-	conns   int
-	retired bool // no longer listed, and known only until its connections have ended
-	doubted bool // a client's dial has failed since the last probe began
+	conns int // of clients, at the last step
+	// retired is set if the upstream is no longer listed. It is kept until its connections have ended,
+	// so that its clients still leave it when it fails.
+	retired bool
+	// recheck brings the next probe forward, and has it read the cluster info. It is set when a
+	// client's dial has failed or the upstream's cluster is in question, and cleared when a probe
+	// begins.
+	recheck bool
 }
 
-// mayServe says whether nothing is known against a server but that the probes cannot judge it.
-func (s server) mayServe() bool { return s.unjudged && s.cond != Foreign }
+// mayServe says whether nothing is known against an upstream but that its probes are inconclusive.
+func (s upstreamState) mayServe() bool { return s.inconclusive && s.state != Foreign }
 
-// view is all that decide looks at.
+// view is the input of decide.
 type view struct {
 	now, started time.Time
 	kind         Kind
 	name         string
 	Timing
 	current   string // of the last plan
-	servers   []server
+	states    []upstreamState
 	resolving bool // some name has had no answer from DNS yet
 }
 
-// plan is what to do until the next one. Servers are named by address.
+// plan is what to do until the next one. Upstreams are named by address.
 type plan struct {
-	current  string   // the server in use. It stays when it fails and has no successor
-	ready    bool     // current can serve
-	starting bool     // new clients wait for the first probes
-	order    []string // what a new client tries, one after the other
-	close    []string // no connection to these may live
-	home     []string // connections to these are closed one by one, when they are quiet
-	probe    []string // to be probed now
-	wake     time.Time
+	current  string    // the upstream in use. It stays when it fails and has no successor
+	ready    bool      // current can serve
+	starting bool      // new clients wait for the first probes
+	order    []string  // what a new client tries, one after the other
+	close    []string  // no connection to these may live
+	failback []string  // connections to these are closed one by one, when they are quiet
+	probe    []string  // to be probed now
+	wake     time.Time // decide is called again by then
 }
 
 func (p *plan) wakeBy(t time.Time) {
@@ -74,27 +80,28 @@ func (p *plan) wakeBy(t time.Time) {
 // decide is the whole policy.
 func decide(v view) plan {
 	p := plan{current: v.current, wake: v.now.Add(v.Interval)}
-	unknown := func(s server) bool { return s.cond == Unknown }
-	wait := min(max(startWait, allowance(v.servers)), longestStartWait)
+	unknown := func(s upstreamState) bool { return s.state == Unknown }
+	wait := min(max(startWait, allowance(v.states)), maxStartWait)
 	if end := v.started.Add(wait); v.current == "" && v.now.Before(end) &&
-		(v.resolving || slices.ContainsFunc(v.servers, unknown)) {
+		(v.resolving || slices.ContainsFunc(v.states, unknown)) {
 		p.starting = true
 		p.wakeBy(end)
 	} else {
 		cur := v.choose(&p)
-		p.current, p.ready = cur.addr, cur.cond.usable()
+		p.current = cur.addr
+		p.ready = cur.state.usable()
 		p.order = v.order(cur)
-		v.move(&p, cur)
+		v.planConnections(&p, cur)
 	}
-	v.schedule(&p)
+	v.planProbes(&p)
 	return p
 }
 
-// allowance is how long the links alone may delay /readyz. Even a server on this machine has to ask
-// a majority, so the round trip that counts is the one from here to the nearest majority.
-func allowance(servers []server) time.Duration {
+// allowance is how long the links alone may delay /readyz. Even an upstream on this machine has to
+// ask a majority, so the round trip that counts is the one from here to the nearest majority.
+func allowance(states []upstreamState) time.Duration {
 	var rtts []time.Duration
-	for _, s := range servers {
+	for _, s := range states {
 		if s.measured && !s.retired {
 			rtts = append(rtts, s.rtt)
 		}
@@ -106,34 +113,37 @@ func allowance(servers []server) time.Duration {
 	return roundtrip.Allowance(rtts[len(rtts)/2])
 }
 
-// choose returns the server in use, or the zero server if none has been ready yet.
-func (v view) choose(p *plan) server {
-	var cur server
-	if i := slices.IndexFunc(v.servers, func(s server) bool { return s.addr == v.current }); i >= 0 {
-		cur = v.servers[i]
+// choose returns the upstream in use, or the zero value if none has been ready yet.
+func (v view) choose(p *plan) upstreamState {
+	var cur upstreamState
+	i := slices.IndexFunc(v.states, func(s upstreamState) bool { return s.addr == v.current })
+	if i >= 0 {
+		cur = v.states[i]
 	}
-	if cur.cond.usable() {
-		best, ok := v.best(func(s server) bool {
-			settled := s.cond == Ready && s.good.Sub(s.since) >= settle*v.Interval
-			return s.addr == cur.addr || s.cond.usable() && (settled || cur.retired)
+	if cur.state.usable() {
+		best, ok := v.best(func(s upstreamState) bool {
+			settled := s.state == Ready && s.lastOKStart.Sub(s.usableSince) >= settleIntervals*v.Interval
+			return s.addr == cur.addr || s.state.usable() && (settled || cur.retired)
 		})
-		// Nothing presses, so the move waits for the better server's next answer.
-		if ok && best.suspect.IsZero() && v.now.Sub(best.goodAt) < v.Interval {
+		// The current one works, so the switch waits for the better upstream's next answer.
+		if ok && best.suspectSince.IsZero() && v.now.Sub(best.lastOKEnd) < v.Interval {
 			return best
 		}
 		return cur
 	}
-	next, ok := v.best(func(s server) bool { return relieves(s, cur) })
+	next, ok := v.best(func(s upstreamState) bool { return canReplace(s, cur) })
 	if !ok {
 		return cur
 	}
 	var from time.Time
-	if hope, _ := v.best(func(s server) bool { return s.cond.usable() }); hope.addr != next.addr {
-		from = cur.suspect.Add(margin)
+	best, _ := v.best(func(s upstreamState) bool { return s.state.usable() })
+	if best.addr != next.addr {
+		// A better upstream has not answered since the failure, and gets a moment to do so.
+		from = cur.suspectSince.Add(answerMargin)
 	}
-	if cur.cond == Stuck && v.kind == APIServer {
-		// During an election all servers hang, and then all answer at nearly the same time.
-		from = next.goodAt.Add(margin)
+	if cur.state == Stuck && v.kind == APIServer {
+		// During an election all upstreams hang, and then all answer at nearly the same time.
+		from = next.lastOKEnd.Add(answerMargin)
 	}
 	if v.now.Before(from) {
 		p.wakeBy(from)
@@ -142,35 +152,37 @@ func (v view) choose(p *plan) server {
 	return next
 }
 
-// relieves says whether s may take the clients of a server that has failed.
-func relieves(s, failed server) bool {
-	return s.cond.usable() && s.suspect.IsZero() && !s.good.Before(failed.suspect) &&
-		(failed.cond != Overloaded || s.cond == Ready)
+// canReplace says whether s may take the clients of an upstream that has failed.
+func canReplace(s, failed upstreamState) bool {
+	return s.state.usable() && s.suspectSince.IsZero() && !s.lastOKStart.Before(failed.suspectSince) &&
+		(failed.state != Overloaded || s.state == Ready)
 }
 
 // best is the first of rank.
-func (v view) best(fit func(server) bool) (server, bool) {
+func (v view) best(fit func(upstreamState) bool) (upstreamState, bool) {
 	if all := v.rank(fit); len(all) > 0 {
 		return all[0], true
 	}
-	return server{}, false
+	return upstreamState{}, false
 }
 
-// rank sorts the listed servers that fit: the nearest class first, and each class by a rendezvous
+// rank sorts the listed upstreams that fit: the nearest class first, and each class by a rendezvous
 // hash, which spreads the machines evenly without any state.
-func (v view) rank(fit func(server) bool) []server {
-	rest := slices.DeleteFunc(slices.Clone(v.servers), func(s server) bool {
+func (v view) rank(fit func(upstreamState) bool) []upstreamState {
+	rest := slices.DeleteFunc(slices.Clone(v.states), func(s upstreamState) bool {
 		return s.retired || !fit(s)
 	})
-	var all []server
+	var all []upstreamState
 	for len(rest) > 0 {
-		first, most := -1, uint64(0)
+		first := -1
+		most := uint64(0)
 		for i, s := range rest {
-			if slices.ContainsFunc(rest, func(o server) bool { return o.nearer(s.distance) }) {
+			if slices.ContainsFunc(rest, func(o upstreamState) bool { return o.nearer(s.distance) }) {
 				continue
 			}
-			if w := weight(v.name, s.addr); first < 0 || w > most {
-				first, most = i, w
+			if w := rendezvousWeight(v.name, s.addr); first < 0 || w > most {
+				first = i
+				most = w
 			}
 		}
 		all = append(all, rest[first])
@@ -179,13 +191,13 @@ func (v view) rank(fit func(server) bool) []server {
 	return all
 }
 
-func weight(name, addr string) uint64 {
+func rendezvousWeight(name, addr string) uint64 {
 	sum := sha256.Sum256([]byte(name + "\x00" + addr))
 	return binary.BigEndian.Uint64(sum[:])
 }
 
 // nearer says whether d is in a nearer class than o. This machine is a class of its own, so that
-// a control-plane node uses its own server.
+// a control-plane node uses its own upstream.
 func (d distance) nearer(o distance) bool {
 	switch {
 	case !d.measured || !o.measured:
@@ -193,87 +205,90 @@ func (d distance) nearer(o distance) bool {
 	case d.local || o.local:
 		return !o.local
 	}
-	return o.rtt > max(d.rtt+sameSite, 2*d.rtt)
+	return o.rtt > max(d.rtt+sameSiteTolerance, 2*d.rtt)
 }
 
-// order lists what a new client tries.
-func (v view) order(cur server) []string {
+// order lists the upstreams that a new client tries.
+func (v view) order(cur upstreamState) []string {
 	var all []string
-	add := func(conds ...Condition) {
-		for _, s := range v.rank(func(s server) bool { return slices.Contains(conds, s.cond) }) {
+	add := func(wanted ...HealthState) {
+		for _, s := range v.rank(func(s upstreamState) bool { return slices.Contains(wanted, s.state) }) {
 			if !slices.Contains(all, s.addr) {
 				all = append(all, s.addr)
 			}
 		}
 	}
 	if v.kind == Etcd {
-		if cur.cond.usable() || cur.cond == Overloaded {
+		if cur.state.usable() || cur.state == Overloaded {
 			all = append(all, cur.addr)
 			add(Ready, Slow)
-		} else if _, hope := v.best(func(s server) bool { return s.cond.usable() }); !hope {
-			for _, s := range v.rank(server.mayServe) {
+		} else if _, found := v.best(func(s upstreamState) bool { return s.state.usable() }); !found {
+			for _, s := range v.rank(upstreamState.mayServe) {
 				// A member that starts opens its client port before its other ports.
-				if s.cond != Refused || v.now.Sub(s.unjudgedAt) >= startsWithin {
+				if s.state != Refused || v.now.Sub(s.inconclusiveSince) >= portsOpenWindow {
 					all = append(all, s.addr)
 				}
 			}
 		}
 		return all
 	}
-	// Unreachable servers are left out, because a dial to them would keep a kubelet waiting.
-	accepting := []Condition{Overloaded, Stuck, Failing, Denied, Unknown}
-	if cur.cond.usable() || slices.Contains(accepting, cur.cond) {
+	// Unreachable upstreams are left out, because a dial to them would keep a kubelet waiting.
+	accepting := []HealthState{Overloaded, Stuck, Failing, Denied, Unknown}
+	if cur.state.usable() || slices.Contains(accepting, cur.state) {
 		all = append(all, cur.addr)
 	}
 	add(Ready, Slow)
 	add(accepting...)
-	if !cur.cond.usable() {
+	if !cur.state.usable() {
 		add(Ending, Refused, Wrong)
 	}
 	return all
 }
 
-// move decides about established connections.
-func (v view) move(p *plan, cur server) {
-	for _, s := range v.servers {
+// planConnections decides which established connections are closed, and which fail back to a nearer
+// upstream.
+func (v view) planConnections(p *plan, cur upstreamState) {
+	for _, s := range v.states {
 		switch {
-		case s.cond == Unknown || s.draining && s.cond != Foreign:
-		case s.cond.usable():
-			if v.HomeAfter > 0 && s.conns > 0 && s.addr != cur.addr && cur.cond == Ready &&
-				cur.suspect.IsZero() && (s.retired || cur.nearer(s.distance)) &&
-				v.now.Sub(cur.since) >= v.HomeAfter {
-				p.home = append(p.home, s.addr)
+		case s.state == Unknown || s.draining && s.state != Foreign:
+		case s.state.usable():
+			if v.HomeAfter > 0 && s.conns > 0 && s.addr != cur.addr && cur.state == Ready &&
+				cur.suspectSince.IsZero() && (s.retired || cur.nearer(s.distance)) &&
+				v.now.Sub(cur.usableSince) >= v.HomeAfter {
+				p.failback = append(p.failback, s.addr)
 			}
-		case relieves(cur, s), s.cond == Foreign, v.kind == Etcd && s.cond != Overloaded && !s.mayServe():
+		case canReplace(cur, s), s.state == Foreign,
+			v.kind == Etcd && s.state != Overloaded && !s.mayServe():
 			p.close = append(p.close, s.addr)
 		}
 	}
 	p.order = slices.DeleteFunc(p.order, func(a string) bool { return slices.Contains(p.close, a) })
 }
 
-// schedule says which probes are due. An interval counts from the end of the last probe, because
+// planProbes says which probes are due. An interval counts from the end of the last probe, because
 // an apiserver answers from its cache if it is asked again within a second.
-func (v view) schedule(p *plan) {
-	inUse := func(s server) bool { return s.addr == p.current || s.conns > 0 }
-	var alarm time.Time
-	for _, s := range v.servers {
-		if inUse(s) && s.suspect.After(alarm) {
-			alarm = s.suspect
+func (v view) planProbes(p *plan) {
+	inUse := func(s upstreamState) bool { return s.addr == p.current || s.conns > 0 }
+	var lastFailure time.Time
+	for _, s := range v.states {
+		if inUse(s) && s.suspectSince.After(lastFailure) {
+			lastFailure = s.suspectSince
 		}
 	}
-	for _, s := range v.servers {
-		each := rarely * v.Interval
+	for _, s := range v.states {
+		interval := idleIntervalFactor * v.Interval
 		switch {
 		case s.pending:
 			continue
-		case s.asked.IsZero(), s.asked.Before(alarm) && s.suspect.Before(alarm):
-			each = 0
-		case s.doubted, v.kind == Etcd && !p.ready && !s.unjudged && s.cond != Foreign:
-			each = holdInterval
-		case inUse(s), !p.ready, !alarm.IsZero(), s.cond == Unknown:
-			each = v.Interval
+		case s.probeStart.IsZero(),
+			s.probeStart.Before(lastFailure) && s.suspectSince.Before(lastFailure):
+			interval = 0
+		case s.recheck, v.kind == Etcd && !p.ready && !s.inconclusive && s.state != Foreign:
+			interval = holdInterval
+		case inUse(s), !p.ready, !lastFailure.IsZero(), s.state == Unknown:
+			interval = v.Interval
 		}
-		if due := s.ended.Add(each); due.After(v.now) {
+		if due := s.probeEnd.Add(interval); due.After(v.now) {
 			p.wakeBy(due)
 		} else {
 			p.probe = append(p.probe, s.addr)

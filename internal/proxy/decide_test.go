@@ -12,12 +12,12 @@ import (
 // The time of the views below, and that of a failure shortly before.
 const now, failure = time.Hour, time.Hour - 500*ms
 
-// up is a server at a round trip of so many milliseconds. It has always been ready, and has last
+// up is an upstream at a round trip of so many milliseconds. It has always been ready, and has last
 // answered some time ago.
-func up(addr string, rtt int, ago time.Duration, edits ...func(*server)) server {
+func up(addr string, rtt int, ago time.Duration, edits ...func(*upstreamState)) upstreamState {
 	last := at(now - ago)
-	s := server{addr: addr, health: health{
-		cond: Ready, since: epoch, good: last, goodAt: last, asked: last, ended: last,
+	s := upstreamState{addr: addr, health: health{
+		state: Ready, usableSince: epoch, lastOKStart: last, lastOKEnd: last, probeStart: last, probeEnd: last,
 		distance: distance{measured: true, rtt: time.Duration(rtt) * ms},
 	}}
 	for _, edit := range edits {
@@ -28,20 +28,25 @@ func up(addr string, rtt int, ago time.Duration, edits ...func(*server)) server 
 
 const fresh, stale = 200 * ms, 5 * time.Second
 
-func down(cond Condition) func(*server) {
-	return func(s *server) {
-		s.cond, s.suspect, s.draining, s.pending = cond, at(failure), cond == Ending, true
+func down(state HealthState) func(*upstreamState) {
+	return func(s *upstreamState) {
+		s.state = state
+		s.suspectSince = at(failure)
+		s.draining = state == Ending
+		s.pending = true
 	}
 }
 
-func used(s *server)    { s.conns = 1 }
-func retired(s *server) { s.retired = true }
+func used(s *upstreamState)    { s.conns = 1 }
+func retired(s *upstreamState) { s.retired = true }
 
-func readyFor(d time.Duration) func(*server) { return func(s *server) { s.since = at(now - d) } }
+func readyFor(d time.Duration) func(*upstreamState) {
+	return func(s *upstreamState) { s.usableSince = at(now - d) }
+}
 
-func viewOf(kind Kind, current string, servers ...server) view {
+func viewOf(kind Kind, current string, states ...upstreamState) view {
 	return view{now: at(now), started: epoch, kind: kind, name: "node", Timing: Defaults().Timing,
-		current: current, servers: servers}
+		current: current, states: states}
 }
 
 func (p plan) String() string {
@@ -49,7 +54,7 @@ func (p plan) String() string {
 	for _, part := range []struct {
 		name string
 		list []string
-	}{{"order", p.order}, {"close", p.close}, {"home", p.home}, {"probe", p.probe}} {
+	}{{"order", p.order}, {"close", p.close}, {"home", p.failback}, {"probe", p.probe}} {
 		if len(part.list) > 0 {
 			words = append(words, part.name+" "+strings.Join(part.list, ""))
 		}
@@ -58,12 +63,12 @@ func (p plan) String() string {
 }
 
 func TestDecide(t *testing.T) {
-	a := func(cond Condition) server { return up("a", 1, stale, used, down(cond)) }
+	a := func(state HealthState) upstreamState { return up("a", 1, stale, used, down(state)) }
 	b, c := up("b", 10, fresh), up("c", 30, fresh)
-	api := func(current string, s ...server) view { return viewOf(APIServer, current, s...) }
-	etcd := func(current string, s ...server) view { return viewOf(Etcd, current, s...) }
-	homeless := api("a", up("a", 1, fresh), up("b", 10, fresh, used))
-	homeless.HomeAfter = 0
+	api := func(current string, s ...upstreamState) view { return viewOf(APIServer, current, s...) }
+	etcd := func(current string, s ...upstreamState) view { return viewOf(Etcd, current, s...) }
+	noFailback := api("a", up("a", 1, fresh), up("b", 10, fresh, used))
+	noFailback.HomeAfter = 0
 	for _, x := range []struct {
 		name string
 		view view
@@ -71,7 +76,7 @@ func TestDecide(t *testing.T) {
 	}{
 		{"the nearest", api("", c, b, up("a", 1, fresh)), "order abc"},
 		{"this machine is nearer than its neighbour", api("", up("a", 0, fresh),
-			up("b", 1, fresh, func(s *server) { s.local = true })), "order ba"},
+			up("b", 1, fresh, func(s *upstreamState) { s.local = true })), "order ba"},
 		{"only the server in use is probed each second",
 			api("a", up("a", 1, time.Second), up("b", 10, stale), up("c", 30, 10*time.Second)),
 			"order abc, probe ac"},
@@ -88,15 +93,15 @@ func TestDecide(t *testing.T) {
 		{"slow", api("a", a(Slow), b), "order ab"},
 		{"overloaded beside a prompt one", api("a", a(Overloaded), b), "order b, close a"},
 		{"overloaded beside a slow one",
-			api("a", a(Overloaded), up("b", 10, fresh, func(s *server) { s.cond = Slow })), "order ab"},
+			api("a", a(Overloaded), up("b", 10, fresh, func(s *upstreamState) { s.state = Slow })), "order ab"},
 		{"no apiserver is ready", api("a", a(Refused), up("b", 10, stale, down(Unreachable)),
 			up("c", 30, stale, used, down(Denied))), "order ca"},
 		{"no etcd is ready", etcd("a", a(Stuck), up("b", 10, stale, down(Stuck))), "close ab"},
 		{"etcd is not probed quickly while one member serves", etcd("a", a(Stuck), b, up("c", 30, fresh,
-			down(Failing), func(s *server) { s.pending = false })), "order b, close ac"},
+			down(Failing), func(s *upstreamState) { s.pending = false })), "order b, close ac"},
 		{"an old answer of etcd", etcd("a", a(Stuck), up("b", 10, stale)), "close a, probe b"},
 		{"holding", etcd("a", a(Stuck), up("b", 10, 100*ms, down(Refused),
-			func(s *server) { s.pending = false })), "close ab, probe b"},
+			func(s *upstreamState) { s.pending = false })), "close ab, probe b"},
 		{"etcd is overloaded", etcd("a", a(Overloaded), up("b", 10, stale, down(Slow))), "order ab"},
 		{"a cached 200 brings nobody back",
 			api("b", up("a", 1, fresh, readyFor(2*time.Second)), up("b", 10, fresh, used)), "order ba"},
@@ -104,7 +109,7 @@ func TestDecide(t *testing.T) {
 			api("b", up("a", 1, fresh, readyFor(time.Minute)), up("b", 10, fresh, used)), "order ab"},
 		{"but not on an old answer", api("b", up("a", 1, stale), up("b", 10, fresh)), "order ba"},
 		{"home", api("a", up("a", 1, fresh), up("b", 10, fresh, used)), "order ab, home b"},
-		{"home is off", homeless, "order ab"},
+		{"home is off", noFailback, "order ab"},
 		{"a server that is no longer listed",
 			api("a", up("a", 1, fresh, used, retired), b), "order b, home a"},
 	} {
@@ -115,7 +120,7 @@ func TestDecide(t *testing.T) {
 }
 
 func TestFirstClientsWaitForTheFirstProbes(t *testing.T) {
-	v := viewOf(APIServer, "", server{addr: "a", health: health{cond: Unknown}}, up("b", 10, 0))
+	v := viewOf(APIServer, "", upstreamState{addr: "a", health: health{state: Unknown}}, up("b", 10, 0))
 	v.started = v.now.Add(-startWait / 2)
 	if p := decide(v); !p.starting || len(p.order) > 0 || p.wake.After(v.started.Add(startWait)) {
 		t.Errorf("while a has not answered: %+v", p)
@@ -126,22 +131,24 @@ func TestFirstClientsWaitForTheFirstProbes(t *testing.T) {
 	}
 }
 
-// Machines spread evenly over one site, and only those of a lost server move.
+// Machines spread evenly over one site, and only those of a lost upstream move.
 func TestSpread(t *testing.T) {
 	v := viewOf(APIServer, "", up("a", 1, 0), up("b", 2, 0), up("c", 3, 0), up("far", 4, 0))
-	without := viewOf(APIServer, "", v.servers[:2]...)
+	without := viewOf(APIServer, "", v.states[:2]...)
 	count := map[string]int{}
 	for i := range 3000 {
 		v.name = fmt.Sprint("node-", i)
 		without.name = v.name
 		chosen := decide(v).current
-		if count[chosen]++; chosen != "c" && decide(without).current != chosen {
+		count[chosen]++
+		if chosen != "c" && decide(without).current != chosen {
 			t.Fatalf("%s leaves %s when c is lost", v.name, chosen)
 		}
 		if back := v; chosen != "a" {
-			back.servers = slices.Clone(v.servers)
-			back.current, back.servers[0].conns = "a", 1
-			if p := decide(back); len(p.home) > 0 {
+			back.states = slices.Clone(v.states)
+			back.current = "a"
+			back.states[0].conns = 1
+			if p := decide(back); len(p.failback) > 0 {
 				t.Fatalf("%s moves connections within its site: %v", v.name, p)
 			}
 		}
@@ -151,49 +158,51 @@ func TestSpread(t *testing.T) {
 	}
 }
 
-// Random reports go through observe and decide. Each plan keeps the promises of doc.go, and a
-// world in which one server stays well ends with its clients there.
+// Random probe results go through observe and decide. Each plan keeps the promises of doc.go, and a
+// world in which one upstream stays well ends with its clients there.
 func TestRandomHistories(t *testing.T) {
-	results := []Condition{Ready, Ready, Ready, Ready, "", "", Failing, Refused, Ending, Denied, Unreachable}
+	results := []HealthState{Ready, Ready, Ready, Ready, "", "", Failing, Refused, Ending, Denied, Unreachable}
 	switches := 0
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		v := viewOf([]Kind{APIServer, Etcd}[seed%2], "")
 		for i := range 2 + r.IntN(4) {
-			v.servers = append(v.servers, server{addr: fmt.Sprint(i), health: health{cond: Unknown}})
+			v.states = append(v.states, upstreamState{addr: fmt.Sprint(i), health: health{state: Unknown}})
 		}
-		fate, lag := make([]Condition, len(v.servers)), make([]time.Duration, len(v.servers))
+		fate, lag := make([]HealthState, len(v.states)), make([]time.Duration, len(v.states))
 		var p plan
 		const steps, calm = 1500, 1200
 		for step := range steps {
 			v.now = v.now.Add(tick)
-			for i := range v.servers {
-				s := &v.servers[i]
+			for i := range v.states {
+				s := &v.states[i]
 				if step >= calm {
-					fate[i] = map[bool]Condition{true: Ready, false: Failing}[i == 0]
+					fate[i] = map[bool]HealthState{true: Ready, false: Failing}[i == 0]
 				} else if r.IntN(40) == 0 {
-					fate[i], lag[i] = results[r.IntN(len(results))], time.Duration(r.IntN(3)*r.IntN(300))*ms
+					fate[i] = results[r.IntN(len(results))]
+					lag[i] = time.Duration(r.IntN(3)*r.IntN(300)) * ms
 				}
-				if waited := v.now.Sub(s.asked); s.pending && (fate[i] != "" || waited >= suspectAfter) {
-					s.health = observe(s.health, sighting{
-						began: s.asked, at: v.now, waited: waited, result: fate[i], lag: lag[i],
+				if waited := v.now.Sub(s.probeStart); s.pending && (fate[i] != "" || waited >= suspectAfter) {
+					s.health = observe(s.health, probeResult{
+						began: s.probeStart, at: v.now, waited: waited, state: fate[i], lag: lag[i],
 						final: fate[i] != "" || waited >= probeTimeout, alive: lag[i] > 0,
 						distance: distance{measured: true, rtt: time.Duration(i%3*5) * ms},
 					}, v.kind, v.Timing)
 				}
 			}
 			p = decide(v)
-			if err := broken(v, p); err != "" {
+			if err := violation(v, p); err != "" {
 				t.Fatalf("seed %d, step %d: %s\n%+v\n%v", seed, step, err, v, p)
 			}
 			if p.current != v.current {
 				switches++
 			}
 			v.current = p.current
-			for i := range v.servers {
-				s := &v.servers[i]
+			for i := range v.states {
+				s := &v.states[i]
 				if slices.Contains(p.probe, s.addr) {
-					s.pending, s.asked = true, v.now
+					s.pending = true
+					s.probeStart = v.now
 				}
 				if slices.Contains(p.close, s.addr) {
 					s.conns = 0
@@ -202,7 +211,7 @@ func TestRandomHistories(t *testing.T) {
 				}
 			}
 		}
-		elsewhere := slices.ContainsFunc(v.servers[1:], func(s server) bool { return s.conns > 0 })
+		elsewhere := slices.ContainsFunc(v.states[1:], func(s upstreamState) bool { return s.conns > 0 })
 		if p.current != "0" || !p.ready || elsewhere {
 			t.Fatalf("seed %d: the clients are not at the only ready server\n%+v\n%v", seed, v, p)
 		}
@@ -212,33 +221,33 @@ func TestRandomHistories(t *testing.T) {
 	}
 }
 
-// broken names the promise that a plan breaks.
-func broken(v view, p plan) string {
-	of := map[string]server{}
-	for _, s := range v.servers {
+// violation names the invariant that a plan breaks.
+func violation(v view, p plan) string {
+	of := map[string]upstreamState{}
+	for _, s := range v.states {
 		of[s.addr] = s
 	}
 	old, cur := of[v.current], of[p.current]
 	switch {
 	case !p.wake.After(v.now):
 		return "the loop would spin"
-	case p.current != v.current && !cur.cond.usable():
+	case p.current != v.current && !cur.state.usable():
 		return "a switch to a server that is not ready"
-	case p.current != v.current && !old.cond.usable() && cur.good.Before(old.suspect):
+	case p.current != v.current && !old.state.usable() && cur.lastOKStart.Before(old.suspectSince):
 		return "a switch to a server that has not answered since the failure"
 	case v.kind == APIServer && len(p.close) > 0 && !p.ready:
 		return "connections are closed while no apiserver is ready"
 	}
-	for _, s := range v.servers {
+	for _, s := range v.states {
 		closed, tried := slices.Contains(p.close, s.addr), slices.Contains(p.order, s.addr)
 		switch {
-		case closed && (s.cond.usable() || s.draining || tried):
+		case closed && (s.state.usable() || s.draining || tried):
 			return "closed: " + s.addr
-		case tried && v.kind == Etcd && !s.cond.usable() && s.cond != Overloaded:
+		case tried && v.kind == Etcd && !s.state.usable() && s.state != Overloaded:
 			return "clients go to a member without a quorum"
-		case tried && (s.cond == Unreachable || p.ready && s.cond == Ending):
+		case tried && (s.state == Unreachable || p.ready && s.state == Ending):
 			return "tried: " + s.addr
-		case !tried && v.kind == APIServer && !p.ready && !p.starting && s.cond != Unreachable:
+		case !tried && v.kind == APIServer && !p.ready && !p.starting && s.state != Unreachable:
 			return "an apiserver that may accept is not tried"
 		case s.pending && slices.Contains(p.probe, s.addr):
 			return "two probes at once"
@@ -248,13 +257,13 @@ func broken(v view, p plan) string {
 }
 
 func TestStartWaitsLongerForDistantServers(t *testing.T) {
-	unknown := func(s *server) { s.cond = Unknown }
+	unknown := func(s *upstreamState) { s.state = Unknown }
 	v := viewOf(Etcd, "", up("a", 200, 0, unknown), up("b", 200, 0), up("c", 200, 0, unknown))
 	v.started = v.now.Add(-startWait)
 	if p := decide(v); !p.starting {
 		t.Errorf("%s is chosen before the others could answer", p.current)
 	}
-	v.started = v.now.Add(-longestStartWait)
+	v.started = v.now.Add(-maxStartWait)
 	if p := decide(v); p.current != "b" {
 		t.Errorf("%+v", p)
 	}
@@ -262,17 +271,17 @@ func TestStartWaitsLongerForDistantServers(t *testing.T) {
 
 func TestAllowanceFollowsTheNearestMajority(t *testing.T) {
 	for _, c := range []struct {
-		name    string
-		servers []server
-		want    time.Duration
+		name   string
+		states []upstreamState
+		want   time.Duration
 	}{
-		{"none has been reached", []server{{}, {}}, 0},
-		{"a distant witness", []server{up("a", 0, 0), up("b", 1, 0), up("c", 200, 0)}, 24 * ms},
-		{"three cities", []server{up("a", 20, 0), up("b", 0, 0), up("c", 43, 0)}, 480 * ms},
-		{"a distant pair", []server{up("a", 0, 0), up("b", 200, 0)}, 2700 * ms},
-		{"one of three is down", []server{up("a", 0, 0), up("b", 200, 0), {}}, 2700 * ms},
+		{"none has been reached", []upstreamState{{}, {}}, 0},
+		{"a distant witness", []upstreamState{up("a", 0, 0), up("b", 1, 0), up("c", 200, 0)}, 24 * ms},
+		{"three cities", []upstreamState{up("a", 20, 0), up("b", 0, 0), up("c", 43, 0)}, 480 * ms},
+		{"a distant pair", []upstreamState{up("a", 0, 0), up("b", 200, 0)}, 2700 * ms},
+		{"one of three is down", []upstreamState{up("a", 0, 0), up("b", 200, 0), {}}, 2700 * ms},
 	} {
-		if got := allowance(c.servers); got != c.want {
+		if got := allowance(c.states); got != c.want {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
 	}

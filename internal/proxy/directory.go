@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	// refreshEach is the time between two resolutions of a name, and between two discoveries.
-	refreshEach = 30 * time.Second
-	// retryEach replaces it after a failure, because DNS and apiservers are often late at boot.
-	retryEach = 2 * time.Second
-	// soonestRefresh replaces it just after a server has failed.
-	soonestRefresh = 250 * time.Millisecond
-	// soonestDiscovery is longer, because all nodes then ask the apiservers that are left.
-	soonestDiscovery = 10 * time.Second
+	// refreshInterval is the time between two resolutions of a name, and between two discoveries.
+	refreshInterval = 30 * time.Second
+	// retryInterval replaces it after a failure, because DNS and apiservers are often late at boot.
+	retryInterval = 2 * time.Second
+	// minRefreshInterval replaces it just after an upstream has failed.
+	minRefreshInterval = 250 * time.Millisecond
+	// minDiscoveryInterval is longer, because all nodes then ask the apiservers that are left.
+	minDiscoveryInterval = 10 * time.Second
 	// lookupTimeout ends one resolution or discovery.
 	lookupTimeout = 10 * time.Second
 
@@ -29,19 +29,22 @@ const (
 	maxDiscovered  = 32
 )
 
-// member is one address of a target.
-type member struct {
-	target      Target
+// upstream is one address that clients may be sent to. What the probes find out
+// is in its upstreamState, and its upstreamWorker runs them.
+type upstream struct {
+	spec        UpstreamSpec
 	addr, probe string // IP addresses with their ports
 	discovered  bool
-	unlistedAt  int64 // when a discovered server left the Endpoints, in Unix seconds; zero: it has not
+	// unlistedAt is when a discovered upstream left the Endpoints, in Unix seconds. Zero: it has not.
+	unlistedAt int64
 }
 
 // lookup is net.Resolver.LookupNetIP.
 type lookup func(ctx context.Context, network, host string) ([]netip.Addr, error)
 
-// resolve returns the servers behind a target, without the proxy itself.
-func resolve(ctx context.Context, find lookup, t Target, listen netip.AddrPort) ([]member, error) {
+// resolve returns the upstreams of an entry of --servers. It fails if one is the proxy itself.
+func resolve(ctx context.Context, find lookup, spec UpstreamSpec, listen netip.AddrPort,
+) ([]upstream, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	addresses := func(host string) ([]netip.Addr, error) {
@@ -55,37 +58,38 @@ func resolve(ctx context.Context, find lookup, t Target, listen netip.AddrPort) 
 		}
 		return ips, err
 	}
-	ips, err := addresses(t.Host)
+	ips, err := addresses(spec.Host)
 	var probes []netip.Addr
-	if err == nil && t.Probe.Host != t.Host {
-		probes, err = addresses(t.Probe.Host)
+	if err == nil && spec.Probe.Host != spec.Host {
+		probes, err = addresses(spec.Probe.Host)
 	}
 	if err != nil {
 		return nil, err
 	}
-	var all []member
+	var all []upstream
 	for _, ip := range ips {
-		addr := netip.AddrPortFrom(ip.Unmap(), t.Port)
-		probe := netip.AddrPortFrom(ip.Unmap(), t.Probe.Port)
+		addr := netip.AddrPortFrom(ip.Unmap(), spec.Port)
+		probe := netip.AddrPortFrom(ip.Unmap(), spec.Probe.Port)
 		if len(probes) > 0 {
-			probe = netip.AddrPortFrom(probes[0].Unmap(), t.Probe.Port)
+			probe = netip.AddrPortFrom(probes[0].Unmap(), spec.Probe.Port)
 		}
 		if isSelf(addr, listen) || isSelf(probe, listen) {
 			return nil, ErrSelf
 		}
-		all = append(all, member{target: t, addr: addr.String(), probe: probe.String()})
+		all = append(all, upstream{spec: spec, addr: addr.String(), probe: probe.String()})
 	}
 	return all, nil
 }
 
-// discover asks a server for the addresses of all apiservers.
-func discover(ctx context.Context, m member, id identity, listen netip.AddrPort) ([]member, error) {
+// discover asks an upstream for the addresses of all apiservers.
+func discover(ctx context.Context, u upstream, id identity, listen netip.AddrPort,
+) ([]upstream, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	l := link{to: m.target.Endpoint, addr: m.addr}
+	l := probeConn{to: u.spec.HostPort, addr: u.addr}
 	defer l.close()
 	a, err := l.get(ctx, id, endpointsPath, endpointsLimit)
-	var all []member
+	var all []upstream
 	switch {
 	case err != nil:
 	case a.status == http.StatusUnauthorized || a.status == http.StatusForbidden:
@@ -96,12 +100,12 @@ func discover(ctx context.Context, m member, id identity, listen netip.AddrPort)
 		all, err = parseEndpoints(a.body, listen)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the Endpoints default/kubernetes at %s: %w", m.addr, err)
+		return nil, fmt.Errorf("read the Endpoints default/kubernetes at %s: %w", u.addr, err)
 	}
 	return all, nil
 }
 
-func parseEndpoints(body []byte, listen netip.AddrPort) ([]member, error) {
+func parseEndpoints(body []byte, listen netip.AddrPort) ([]upstream, error) {
 	var object struct {
 		Subsets []struct {
 			Addresses []struct{ IP netip.Addr }
@@ -114,7 +118,7 @@ func parseEndpoints(body []byte, listen netip.AddrPort) ([]member, error) {
 	if err := json.Unmarshal(body, &object); err != nil {
 		return nil, err
 	}
-	var all []member
+	var all []upstream
 	for _, subset := range object.Subsets {
 		for _, port := range subset.Ports {
 			for _, a := range subset.Addresses {
@@ -123,7 +127,7 @@ func parseEndpoints(body []byte, listen netip.AddrPort) ([]member, error) {
 					len(all) == maxDiscovered || isSelf(addr, listen) {
 					continue
 				}
-				all = append(all, discoveredMember(addr))
+				all = append(all, discoveredUpstream(addr))
 			}
 		}
 	}
@@ -133,83 +137,88 @@ func parseEndpoints(body []byte, listen netip.AddrPort) ([]member, error) {
 	return all, nil
 }
 
-// source is a target or the discovery: something that yields servers, and is asked again and again.
+// source yields upstreams, and is polled: an entry of --servers, or the discovery.
 type source struct {
-	members []member // of the last success
-	err     error    // of the last attempt
-	tried   bool
-	pending bool
-	ended   time.Time // the last attempt
+	upstreams []upstream // of the last success
+	err       error      // of the last attempt
+	tried     bool       // an attempt has ended; the first clients wait for that
+	pending   bool       // an attempt is under way
+	ended     time.Time  // the last attempt
 }
 
-// due is when a source is asked next. A server that has failed may come back at another address, so
-// the pause is short after a failure, and grows with the time since. It stays short while no server
-// is ready.
-func (s *source) due(each, soonest time.Duration, failed time.Time, ready bool) time.Time {
-	if len(s.members) == 0 || !ready {
-		each = min(each, retryEach)
+// due is when a source is asked next. An upstream that has failed may come back at another address,
+// so the pause is short after a failure, and grows with the time since. It stays short while no
+// upstream is ready.
+func (s *source) due(interval, minInterval time.Duration, failed time.Time, ready bool) time.Time {
+	if len(s.upstreams) == 0 || !ready {
+		interval = min(interval, retryInterval)
 	}
 	if !failed.IsZero() {
-		each = min(each, max(soonest, s.ended.Sub(failed)/8))
+		interval = min(interval, max(minInterval, s.ended.Sub(failed)/8))
 	}
-	return s.ended.Add(each)
+	return s.ended.Add(interval)
 }
 
-// directory knows which addresses are servers.
+// directory knows which addresses are upstreams.
 type directory struct {
-	targets   []Target
-	sources   map[Target]*source
+	specs     []UpstreamSpec
+	sources   map[UpstreamSpec]*source
 	discovery *source
 }
 
-// retarget replaces the given servers. What is known about those that stay is kept.
-func (d *directory) retarget(targets []Target) {
+// setSpecs replaces the entries of --servers. What is known about those that stay is kept.
+func (d *directory) setSpecs(specs []UpstreamSpec) {
 	old := d.sources
-	d.targets, d.sources = targets, map[Target]*source{}
-	for _, t := range targets {
-		if d.sources[t] = old[t]; old[t] == nil {
-			d.sources[t] = &source{}
+	d.specs = specs
+	d.sources = map[UpstreamSpec]*source{}
+	for _, spec := range specs {
+		d.sources[spec] = old[spec]
+		if old[spec] == nil {
+			d.sources[spec] = &source{}
 		}
 	}
 }
 
-// note takes in a result, and says whether its error is news. After an error the last good
+// record takes in a result, and says whether its error is a new one. After an error the last good
 // addresses stay.
-func (s *source) note(members []member, err error, now time.Time) bool {
-	news := err != nil && (s.err == nil || s.err.Error() != err.Error())
-	s.err, s.tried, s.pending, s.ended = err, true, false, now
+func (s *source) record(upstreams []upstream, err error, now time.Time) bool {
+	newError := err != nil && (s.err == nil || s.err.Error() != err.Error())
+	s.err = err
+	s.tried = true
+	s.pending = false
+	s.ended = now
 	if err == nil {
-		s.members = members
+		s.upstreams = upstreams
 	}
-	return news
+	return newError
 }
 
-// members lists each address once. A given server comes before a discovered one.
-func (d *directory) members() []member {
-	var all []member
+// upstreams lists each address once. A given upstream comes before a discovered one.
+func (d *directory) upstreams() []upstream {
+	var all []upstream
 	add := func(s *source) {
-		for _, m := range s.members {
-			if !slices.ContainsFunc(all, func(o member) bool { return o.addr == m.addr }) {
-				all = append(all, m)
+		for _, u := range s.upstreams {
+			if !slices.ContainsFunc(all, func(o upstream) bool { return o.addr == u.addr }) {
+				all = append(all, u)
 			}
 		}
 	}
-	for _, t := range d.targets {
-		add(d.sources[t])
+	for _, spec := range d.specs {
+		add(d.sources[spec])
 	}
 	add(d.discovery)
 	return all
 }
 
-// listed counts the servers that are meant to run. A name without an address counts as one.
+// listed counts the upstreams that are meant to run. A name without an address counts as one.
 func (d *directory) listed() (n int) {
-	for _, m := range d.members() {
-		if m.unlistedAt == 0 {
+	for _, u := range d.upstreams() {
+		if u.unlistedAt == 0 {
 			n++
 		}
 	}
 	for _, s := range d.sources {
-		if len(s.members) == 0 {
+		if len(s.upstreams) == 0 {
 			n++
 		}
 	}
@@ -217,5 +226,5 @@ func (d *directory) listed() (n int) {
 }
 
 func (d *directory) resolving() bool {
-	return slices.ContainsFunc(d.targets, func(t Target) bool { return !d.sources[t].tried })
+	return slices.ContainsFunc(d.specs, func(spec UpstreamSpec) bool { return !d.sources[spec].tried })
 }

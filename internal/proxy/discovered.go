@@ -14,37 +14,39 @@ import (
 	"twok/internal/textfile"
 )
 
-// keepUnlisted is how long a discovered server stays known after it has left the Endpoints. An
-// apiserver leaves them whenever it stops, and may be the only one to come back.
-const keepUnlisted = 7 * 24 * time.Hour
+// unlistedRetention is how long a discovered upstream stays known after it has left the Endpoints.
+// An apiserver leaves them whenever it stops, and may be the only one to come back.
+const unlistedRetention = 7 * 24 * time.Hour
 
-func discoveredMember(addr netip.AddrPort) member {
-	e := Endpoint{addr.Addr().String(), addr.Port(), true}
-	return member{target: Target{e, e}, addr: addr.String(), probe: addr.String(), discovered: true}
+func discoveredUpstream(addr netip.AddrPort) upstream {
+	e := HostPort{addr.Addr().String(), addr.Port(), true}
+	return upstream{
+		spec: UpstreamSpec{e, e}, addr: addr.String(), probe: addr.String(), discovered: true,
+	}
 }
 
-// mergeDiscovered returns the listed servers, and then the known ones that were listed last.
-func mergeDiscovered(known, listed []member, now time.Time) []member {
-	var rest []member
-	for _, m := range known {
-		if m.unlistedAt == 0 {
-			m.unlistedAt = now.Unix()
+// mergeDiscovered returns the listed upstreams, and then the known ones that were listed last.
+func mergeDiscovered(known, listed []upstream, now time.Time) []upstream {
+	var rest []upstream
+	for _, u := range known {
+		if u.unlistedAt == 0 {
+			u.unlistedAt = now.Unix()
 		}
-		stays := now.Sub(time.Unix(m.unlistedAt, 0)) < keepUnlisted
-		if stays && !slices.ContainsFunc(listed, func(l member) bool { return l.addr == m.addr }) {
-			rest = append(rest, m)
+		stays := now.Sub(time.Unix(u.unlistedAt, 0)) < unlistedRetention
+		if stays && !slices.ContainsFunc(listed, func(l upstream) bool { return l.addr == u.addr }) {
+			rest = append(rest, u)
 		}
 	}
 	all := slices.Concat(listed, rest) // known has this order too, so the oldest ones are last
 	return all[:min(len(all), maxDiscovered)]
 }
 
-// stateFile has the discovered servers of one proxy. docs/formats.md describes it.
+// stateFile has the discovered upstreams of one proxy. docs/formats.md describes it.
 type stateFile struct {
-	Servers []storedServer `json:"servers"`
+	Servers []storedUpstream `json:"servers"`
 }
 
-type storedServer struct {
+type storedUpstream struct {
 	Address    netip.AddrPort `json:"address"`
 	UnlistedAt int64          `json:"unlisted_at,omitempty"`
 }
@@ -57,7 +59,7 @@ func statePath(dir string, listen netip.AddrPort) string {
 	return filepath.Join(dir, fmt.Sprintf("discovered-%d.json", listen.Port()))
 }
 
-func loadDiscovered(path string, listen netip.AddrPort) (all []member, err error) {
+func loadDiscovered(path string, listen netip.AddrPort) (all []upstream, err error) {
 	text, err := textfile.Read(path)
 	if errors.Is(err, fs.ErrNotExist) { // also for an empty path
 		return nil, nil
@@ -71,22 +73,22 @@ func loadDiscovered(path string, listen netip.AddrPort) (all []member, err error
 	}
 	for _, s := range file.Servers[:min(len(file.Servers), maxDiscovered)] {
 		if s.Address.IsValid() && !isSelf(s.Address, listen) {
-			m := discoveredMember(s.Address)
-			m.unlistedAt = s.UnlistedAt
-			all = append(all, m)
+			u := discoveredUpstream(s.Address)
+			u.unlistedAt = s.UnlistedAt
+			all = append(all, u)
 		}
 	}
 	return all, nil
 }
 
-// storeDiscovered writes the file unless it has these servers already.
-func storeDiscovered(path string, members []member) error {
+// storeDiscovered writes the file unless it has these upstreams already.
+func storeDiscovered(path string, upstreams []upstream) error {
 	if path == "" {
 		return nil
 	}
 	var file stateFile
-	for _, m := range members {
-		file.Servers = append(file.Servers, storedServer{netip.MustParseAddrPort(m.addr), m.unlistedAt})
+	for _, u := range upstreams {
+		file.Servers = append(file.Servers, storedUpstream{netip.MustParseAddrPort(u.addr), u.unlistedAt})
 	}
 	text, err := json.Marshal(file)
 	if old, _ := textfile.Read(path); err != nil || old == string(text)+"\n" {

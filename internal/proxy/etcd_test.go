@@ -33,12 +33,15 @@ func startTrio(t *testing.T, minor string, files *lab.TLS) *trio {
 	c := &trio{t, lab.NewNodes(t, minor, 3, "--strict-reconfig-check=false")}
 	var initial []lab.Member
 	for i, m := range c.members {
-		if m.TLS = files; files != nil {
+		m.TLS = files
+		if files != nil {
 			m.ClientURL = strings.Replace(m.ClientURL, "http", "https", 1)
 			m.PeerURL = strings.Replace(m.PeerURL, "http", "https", 1)
 		}
 		initial = append(initial, m.Member)
-		if m.Initial, m.Joins = initial, i > 0; m.Joins {
+		m.Initial = initial
+		m.Joins = i > 0
+		if m.Joins {
 			lab.AddMember(t, c.members[0].Client(), m.PeerURL, false)
 		}
 		c.start(i)
@@ -82,13 +85,13 @@ func (c *trio) addr(i int) string {
 // config lists all three, and prefers the first.
 func (c *trio) config() Config {
 	cfg := configOf(c.T, c.members[0].ClientURL+","+c.members[1].ClientURL+","+c.members[2].ClientURL)
-	for weight(cfg.Name, c.addr(0)) < max(weight(cfg.Name, c.addr(1)), weight(cfg.Name, c.addr(2))) {
+	for rendezvousWeight(cfg.Name, c.addr(0)) < max(rendezvousWeight(cfg.Name, c.addr(1)), rendezvousWeight(cfg.Name, c.addr(2))) {
 		cfg.Name += "x"
 	}
 	return cfg
 }
 
-func (s *stand) uses(addr string) {
+func (s *testProxy) uses(addr string) {
 	s.t.Helper()
 	s.until("it uses "+addr, func(st Status) bool { return st.Ready && st.Current == addr })
 }
@@ -128,11 +131,11 @@ func TestMemberThatFoundsAClusterGetsNoClients(t *testing.T) {
 				a.AdvertisedPeerURL, a.PeerURL = a.PeerURL, "http://"+lab.FreeAddress(t)
 				a.Initial = nil
 				c.start(0)
-				for _, p := range []*stand{running, start(t, c.config())} {
+				for _, p := range []*testProxy{running, start(t, c.config())} {
 					p.until("it warns, and uses another member", func(st Status) bool {
 						return st.Ready && strings.Contains(fmt.Sprint(st.Warnings), c.addr(0)+" gets no clients")
 					})
-					if p != running && strings.Contains(p.said(), "to:"+c.addr(0)) {
+					if p != running && strings.Contains(p.logText(), "to:"+c.addr(0)) {
 						t.Error("a proxy that has started beside it has used it")
 					}
 					if order := p.forward.route.Load().order; slices.Contains(order, c.addr(0)) {
@@ -177,7 +180,7 @@ func TestRestoreGetsThrough(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	c.start(0)
-	p.says("another cluster is in use")
+	p.awaitLog("another cluster is in use")
 	c.put("http://" + p.listen.String())
 }
 
@@ -191,16 +194,17 @@ func TestProbesLoseTheirCertificate(t *testing.T) {
 	}
 	c := startTrio(t, "3.7", files)
 	cfg := c.config()
-	cfg.Cert, cfg.CA = filepath.Join(t.TempDir(), "probe.pem"), files.CA
+	cfg.Cert = filepath.Join(t.TempDir(), "probe.pem")
+	cfg.CA = files.CA
 	writeIdentity(t, cfg.Cert, ca.Issue("probe", lab.ValidFor(4*time.Second)))
 	p := start(t, cfg)
-	p.says("the certificate of --cert has expired")
+	p.awaitLog("the certificate of --cert has expired")
 	for i, m := range c.members {
 		m.Kill()
 		c.start(i)
 	}
 	p.until("all members deny the probes", func(st Status) bool {
-		return !slices.ContainsFunc(st.Servers, func(s ServerStatus) bool { return s.State != Denied })
+		return !slices.ContainsFunc(st.Servers, func(s UpstreamStatus) bool { return s.State != Denied })
 	})
 	c.put("https://" + p.listen.String())
 }

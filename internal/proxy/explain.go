@@ -15,7 +15,7 @@ import (
 )
 
 // kindOf reads an answer to /version. An apiserver that denies it still says so in its own words.
-func kindOf(a answer) Kind {
+func kindOf(a response) Kind {
 	var v struct{ EtcdServer, GitVersion, Kind string }
 	switch err := json.Unmarshal(a.body, &v); {
 	case err != nil:
@@ -31,8 +31,8 @@ func kindOf(a answer) Kind {
 // failedCheck matches a line of a failed /readyz, of etcd and of an apiserver alike.
 var failedCheck = regexp.MustCompile(`(?m)^\[-\]([\w./-]{1,80}) failed`)
 
-// explainAnswer reads an answer to /readyz.
-func explainAnswer(a answer, id identity, at Endpoint) (Condition, string) {
+// explainReadyz reads an answer to /readyz.
+func explainReadyz(a response, id identity, at HostPort) (HealthState, string) {
 	status := fmt.Sprintf("/readyz is %d %s", a.status, http.StatusText(a.status))
 	switch {
 	case a.status == http.StatusOK:
@@ -58,7 +58,7 @@ func explainAnswer(a answer, id identity, at Endpoint) (Condition, string) {
 	switch {
 	case len(failed) == 0:
 		return Failing, status
-	case a.whole && slices.Equal(failed, []string{"shutdown"}):
+	case a.complete && slices.Equal(failed, []string{"shutdown"}):
 		return Ending, "it is shutting down"
 	}
 	slices.Sort(failed) // etcd's order is random
@@ -66,7 +66,7 @@ func explainAnswer(a answer, id identity, at Endpoint) (Condition, string) {
 }
 
 // explainError reads the error of a probe.
-func explainError(err error, id identity) (Condition, string) {
+func explainError(err error, id identity) (HealthState, string) {
 	var verify *tls.CertificateVerificationError
 	var op *net.OpError
 	isOp := errors.As(err, &op)
@@ -89,36 +89,37 @@ func explainError(err error, id identity) (Condition, string) {
 	return Failing, fmt.Sprintf("no answer to /readyz: %.200v", err.Error())
 }
 
-// fail notes the error of a request. There is no result if the probe's time has run out.
-func (s *sighting) fail(ctx context.Context, err error, id identity) {
-	s.blind = shortage(err)
-	s.result, s.detail = "", ""
+// fail records the error of a request. The result has no state if the probe's time has run out.
+func (r *probeResult) fail(ctx context.Context, err error, id identity) {
+	r.localFailure = outOfResources(err)
+	r.state = ""
+	r.detail = ""
 	if ctx.Err() == nil {
-		s.result, s.detail = explainError(err, id)
+		r.state, r.detail = explainError(err, id)
 	}
 }
 
-// isAlert says whether the server has ended a TLS connection with an alert.
+// isAlert says whether the upstream has ended a TLS connection with an alert.
 func isAlert(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "remote error"
 }
 
-func otherProtocol(at Endpoint) string {
+func otherProtocol(at HostPort) string {
 	if at.TLS {
 		return "the port speaks plain HTTP, not TLS; write it as http://" + at.String()
 	}
 	return "the port speaks TLS, not plain HTTP; write it as https://" + at.String()
 }
 
-// otherKind makes a server unusable that is not what the others are.
-func otherKind(s sighting, want Kind) sighting {
-	if s.kind != "" && s.kind != want && s.final {
-		s.result = Wrong
-		s.unjudged = false
-		s.position = position{}
-		s.detail = fmt.Sprintf("it is an %s, and another server is an %s; "+
-			"run one proxy for each kind", s.kind, want)
+// otherKind makes an upstream unusable that is not what the others are.
+func otherKind(r probeResult, want Kind) probeResult {
+	if r.kind != "" && r.kind != want && r.final {
+		r.state = Wrong
+		r.inconclusive = false
+		r.clusterInfo = clusterInfo{}
+		r.detail = fmt.Sprintf("it is an %s, and another server is an %s; "+
+			"run one proxy for each kind", r.kind, want)
 	}
-	return s
+	return r
 }

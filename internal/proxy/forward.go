@@ -15,33 +15,33 @@ import (
 const (
 	// dialTimeout allows for one lost SYN, at a round trip of up to half a second.
 	dialTimeout = 1500 * time.Millisecond
-	// redialEach is how often a waiting client tries again if the route stays the same.
-	redialEach = 500 * time.Millisecond
-	// refusalLogEach limits the lines about refused clients, for each reason.
-	refusalLogEach = 10 * time.Second
+	// redialInterval is how often a waiting client tries again if the route stays the same.
+	redialInterval = 500 * time.Millisecond
+	// refusalLogInterval limits the lines about refused clients, for each reason.
+	refusalLogInterval = 10 * time.Second
 )
 
-// refusal is why a client got no server.
+// refusal is why a client got no upstream.
 type refusal string
 
 const (
 	tooMany       refusal = "max-connections"
 	tooManyHeld   refusal = "max-held"
 	noDescriptors refusal = "descriptors"
-	noServer      refusal = "no-server"
+	noUpstream    refusal = "no-server"
 )
 
 var refusals = map[refusal]string{
 	tooMany:       "there are too many connections; raise --max-connections and the open-file limit",
 	tooManyHeld:   "too many clients wait for a ready server; raise --max-held",
 	noDescriptors: "there are no file descriptors left; raise the open-file limit",
-	noServer:      "no server can take it",
+	noUpstream:    "no server can take it",
 }
 
 // route is the forwarder's part of a plan. It is replaced as a whole.
 type route struct {
 	order, close      []string
-	hold              time.Duration // how long a client waits if order has no server for it
+	hold              time.Duration // how long a client waits if order has no upstream for it
 	maxConns, maxHeld int
 	replaced          chan struct{}
 }
@@ -55,8 +55,9 @@ func (r *route) equal(o *route) bool {
 type forwarder struct {
 	log     *zap.Logger
 	metrics *metrics
-	// doubts gets the address of a server whose dial has failed. It may lose some.
-	doubts chan string
+	// dialFailures gets the address of an upstream whose dial has failed, so that it is probed at
+	// once. Sends do not block, so some may be lost.
+	dialFailures chan string
 
 	route         atomic.Pointer[route]
 	clients, held atomic.Int64
@@ -64,14 +65,14 @@ type forwarder struct {
 	wg            sync.WaitGroup
 
 	mu       sync.Mutex
-	sessions map[string]map[*session]struct{} // by the server's address
+	sessions map[string]map[*session]struct{} // by the upstream's address
 	stopped  bool
 	logged   map[refusal]time.Time
 }
 
 func newForwarder(log *zap.Logger, m *metrics, first *route) *forwarder {
 	f := &forwarder{
-		log: log, metrics: m, doubts: make(chan string, 16),
+		log: log, metrics: m, dialFailures: make(chan string, 16),
 		sessions: map[string]map[*session]struct{}{}, logged: map[refusal]time.Time{},
 	}
 	first.replaced = make(chan struct{})
@@ -100,7 +101,7 @@ func (f *forwarder) serve(ctx context.Context, l *net.TCPListener) error {
 			return nil
 		case errors.Is(err, net.ErrClosed):
 			return err
-		case shortage(err) && spare.refuse(l):
+		case outOfResources(err) && spare.refuse(l):
 			f.count(noDescriptors)
 			continue
 		default: // accept also reports network errors of the new connection
@@ -135,7 +136,7 @@ func (f *forwarder) refuse(c *net.TCPConn, why refusal) {
 func (f *forwarder) count(why refusal) {
 	f.metrics.refused.WithLabelValues(string(why)).Inc()
 	f.mu.Lock()
-	due := !f.stopped && time.Since(f.logged[why]) >= refusalLogEach
+	due := !f.stopped && time.Since(f.logged[why]) >= refusalLogInterval
 	if due {
 		f.logged[why] = time.Now()
 	}
@@ -145,10 +146,10 @@ func (f *forwarder) count(why refusal) {
 	}
 }
 
-// connect finds a server for a client and starts the session, or says why not.
+// connect finds an upstream for a client and starts the session, or says why not.
 func (f *forwarder) connect(ctx context.Context, client *net.TCPConn) refusal {
 	if watchPeer(client) != nil {
-		return noServer
+		return noUpstream
 	}
 	var tried []string
 	for began := time.Now(); ctx.Err() == nil; {
@@ -164,36 +165,36 @@ func (f *forwarder) connect(ctx context.Context, client *net.TCPConn) refusal {
 		addr := r.order[i]
 		tried = append(tried, addr)
 		dialing, cancel := context.WithTimeout(ctx, dialTimeout)
-		server, err := dial(dialing, addr)
+		upstream, err := dial(dialing, addr)
 		cancel()
 		switch {
-		case shortage(err):
+		case outOfResources(err):
 			return noDescriptors
 		case err != nil:
 			select {
-			case f.doubts <- addr:
+			case f.dialFailures <- addr:
 			default:
 			}
-		case f.start(&session{client: client, server: server, addr: addr}):
+		case f.start(&session{client: client, upstream: upstream, addr: addr}):
 			return ""
 		default:
-			reset(server)
+			reset(upstream)
 		}
 	}
-	return noServer
+	return noUpstream
 }
 
 // wait holds a client until it is worth another try.
 func (f *forwarder) wait(ctx context.Context, r *route, left time.Duration) refusal {
 	if left <= 0 {
-		return noServer
+		return noUpstream
 	}
 	defer f.held.Add(-1)
 	if f.held.Add(1) > int64(r.maxHeld) {
 		return tooManyHeld
 	}
 	if len(r.order) > 0 {
-		left = min(left, redialEach)
+		left = min(left, redialInterval)
 	}
 	select {
 	case <-r.replaced:
@@ -203,7 +204,7 @@ func (f *forwarder) wait(ctx context.Context, r *route, left time.Duration) refu
 	return ""
 }
 
-// start runs a session, unless its server was given up during the dial.
+// start runs a session, unless its upstream was given up during the dial.
 func (f *forwarder) start(s *session) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -218,8 +219,8 @@ func (f *forwarder) start(s *session) bool {
 	// Both directions get new goroutines, because the stack of this one has grown in the dial.
 	s.running.Store(2)
 	f.wg.Add(2)
-	go f.pump(s, s.server, s.client, f.metrics.toServer)
-	go f.pump(s, s.client, s.server, f.metrics.toClient)
+	go f.pump(s, s.upstream, s.client, f.metrics.toUpstream)
+	go f.pump(s, s.client, s.upstream, f.metrics.toClient)
 	return true
 }
 
@@ -236,13 +237,14 @@ func (f *forwarder) pump(s *session, dst, src *net.TCPConn, count func(int)) {
 func (f *forwarder) forget(s *session) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if delete(f.sessions[s.addr], s); len(f.sessions[s.addr]) == 0 {
+	delete(f.sessions[s.addr], s)
+	if len(f.sessions[s.addr]) == 0 {
 		delete(f.sessions, s.addr)
 	}
 }
 
-// follow takes a new route, and returns how many connections it has closed, by server.
-func (f *forwarder) follow(r *route) map[string]int {
+// setRoute takes a new route, and returns how many connections it has closed, by upstream.
+func (f *forwarder) setRoute(r *route) map[string]int {
 	old := f.route.Load()
 	if old.equal(r) {
 		return nil
@@ -250,18 +252,18 @@ func (f *forwarder) follow(r *route) map[string]int {
 	r.replaced = make(chan struct{})
 	f.mu.Lock()
 	f.route.Store(r)
-	var doomed []*session
+	var toReset []*session
 	closed := map[string]int{}
 	for _, addr := range r.close {
 		for s := range f.sessions[addr] {
-			doomed = append(doomed, s)
+			toReset = append(toReset, s)
 			closed[addr]++
 		}
 		delete(f.sessions, addr)
 	}
 	f.mu.Unlock()
 	close(old.replaced)
-	for _, s := range doomed {
+	for _, s := range toReset {
 		s.reset()
 	}
 	return closed
@@ -273,7 +275,8 @@ func (f *forwarder) closeQuiet(addr string, quiet time.Duration) bool {
 	var some []*session
 	f.mu.Lock()
 	for s := range f.sessions[addr] {
-		if some = append(some, s); len(some) == sample {
+		some = append(some, s)
+		if len(some) == sample {
 			break
 		}
 	}

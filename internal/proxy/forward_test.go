@@ -17,7 +17,7 @@ import (
 	"twok/testing/lab"
 )
 
-func startOne(t *testing.T, raw func(net.Conn), edits ...func(*Config)) (*stand, *fake) {
+func startOne(t *testing.T, raw func(net.Conn), edits ...func(*Config)) (*testProxy, *fake) {
 	t.Helper()
 	f := newFake(t, APIServer, nil)
 	if raw != nil {
@@ -28,7 +28,7 @@ func startOne(t *testing.T, raw func(net.Conn), edits ...func(*Config)) (*stand,
 		edit(&cfg)
 	}
 	p := start(t, cfg)
-	p.sees(f, Ready)
+	p.awaitState(f, Ready)
 	return p, f
 }
 
@@ -48,7 +48,8 @@ func TestBytesPassUntouched(t *testing.T) {
 				rand.Read(sent)
 				wg.Go(func() {
 					c.Write(sent)
-					if c.CloseWrite(); i%3 == 0 {
+					c.CloseWrite()
+					if i%3 == 0 {
 						reset(c.TCPConn)
 					}
 				})
@@ -68,7 +69,8 @@ func TestPipeWithBytesIsNotLentAgain(t *testing.T) {
 	var pool carriers
 	c := pool.get()
 	c.end = 1
-	if pool.put(c); len(pool.idle) > 0 || pool.pipes > 0 {
+	pool.put(c)
+	if len(pool.idle) > 0 || pool.pipes > 0 {
 		t.Error("the next connection would get another one's bytes")
 	}
 }
@@ -110,7 +112,7 @@ func TestMaxConnections(t *testing.T) {
 	p, f := startOne(t, nil, func(c *Config) { c.MaxConnections = 2 })
 	a, b := p.open().reaches(f), p.open().reaches(f)
 	p.open().isClosed()
-	p.says("raise --max-connections")
+	p.awaitLog("raise --max-connections")
 	a.lives()
 	b.Close()
 	p.until("there is room", func(st Status) bool { return st.Connections == 1 })
@@ -121,7 +123,8 @@ func TestBusyConnectionIsNotQuiet(t *testing.T) {
 	t.Parallel()
 	p, f := startOne(t, nil)
 	c := p.open().reaches(f)
-	if c.lives(); p.forward.closeQuiet(f.addr(), lab.Patience) {
+	c.lives()
+	if p.forward.closeQuiet(f.addr(), lab.Patience) {
 		t.Error("a connection was closed right after its last byte")
 	}
 	lab.Until(t, "it is quiet", func() bool { return p.forward.closeQuiet(f.addr(), 100*ms) })
@@ -143,7 +146,8 @@ func TestNothingOutlivesItsConnection(t *testing.T) {
 	f := newFake(t, APIServer, nil)
 	echo := f.raw
 	f.raw = func(c net.Conn) {
-		if echo(c); len(silent) == 0 {
+		echo(c)
+		if len(silent) == 0 {
 			return
 		}
 		<-silent
@@ -157,7 +161,7 @@ func TestNothingOutlivesItsConnection(t *testing.T) {
 	}
 	files0, goroutines0 := descriptors(t), runtime.NumGoroutine()
 	p := start(t, configOf(t, f.URL))
-	f.probedAgain(t, 1)
+	f.awaitProbes(t, 1)
 	files, goroutines := descriptors(t), runtime.NumGoroutine()
 	for i := range 300 {
 		c := p.open()
@@ -171,7 +175,7 @@ func TestNothingOutlivesItsConnection(t *testing.T) {
 	}
 	settles("closed connections leave nothing", files, goroutines)
 
-	// A client ends its stream and is gone later, while its server is silent.
+	// A client ends its stream and is gone later, while its upstream is silent.
 	c := p.open().reaches(f)
 	silent <- nil
 	c.CloseWrite()
@@ -194,7 +198,8 @@ func TestOutOfDescriptors(t *testing.T) {
 	var late [3]int
 	for i := range late {
 		var err error
-		if late[i], err = syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0); err != nil {
+		late[i], err = syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
+		if err != nil {
 			t.Fatal(err)
 		}
 		defer syscall.Close(late[i])
@@ -233,14 +238,14 @@ func TestOutOfDescriptors(t *testing.T) {
 			t.Fatalf("a new client got %v", err)
 		}
 	}
-	p.says("no file descriptors left")
+	p.awaitLog("no file descriptors left")
 	established.lives()
 
-	// A probe that cannot be made says nothing about the server.
+	// A probe that cannot be made says nothing about the upstream.
 	syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Max: old.Max})
-	prober := newProber(member{target: configOf(t, f.URL).Servers[0], probe: f.addr()})
-	prober.probe(t.Context(), question{began: time.Now()}, func(s sighting) {
-		if s.final && !s.blind {
+	prober := newProber(upstream{spec: configOf(t, f.URL).Servers[0], probe: f.addr()})
+	prober.probe(t.Context(), probeRequest{began: time.Now()}, func(s probeResult) {
+		if s.final && !s.localFailure {
 			t.Errorf("a probe without a descriptor: %+v", s)
 		}
 	})

@@ -5,62 +5,67 @@ import (
 	"time"
 )
 
-// Condition is what the probes say about a server.
-type Condition string
+// HealthState is what the health check says about an upstream. doc.go says how to add one.
+type HealthState string
 
-// The conditions. Only Ready and Slow servers are chosen.
+// The states. Only Ready and Slow upstreams are chosen.
 const (
-	Unknown     Condition = "unknown"     // no probe has come to a result yet
-	Ready       Condition = "ready"       // /readyz is 200
-	Slow        Condition = "slow"        // it is late, but so is /livez
-	Overloaded  Condition = "overloaded"  // it was slow, and has had no 200 for too long
-	Stuck       Condition = "stuck"       // /readyz hangs while /livez is prompt: no quorum
-	Unreachable Condition = "unreachable" // its machine acknowledges nothing
-	Refused     Condition = "refused"     // nothing listens on its port
-	Ending      Condition = "ending"      // an apiserver whose only failing check is shutdown
-	Failing     Condition = "failing"     // any other status, or a broken answer
-	Denied      Condition = "denied"      // 401, 403, or a certificate is not accepted
-	Wrong       Condition = "wrong"       // the port has another protocol or another program
-	Foreign     Condition = "foreign"     // it is ready, but has the data of another cluster
+	Unknown     HealthState = "unknown"     // no probe has come to a result yet
+	Ready       HealthState = "ready"       // /readyz is 200
+	Slow        HealthState = "slow"        // it is late, but so is /livez
+	Overloaded  HealthState = "overloaded"  // it was slow, and has had no 200 for too long
+	Stuck       HealthState = "stuck"       // /readyz hangs while /livez is prompt: no quorum
+	Unreachable HealthState = "unreachable" // its machine acknowledges nothing
+	Refused     HealthState = "refused"     // nothing listens on its port
+	Ending      HealthState = "ending"      // an apiserver whose only failing check is shutdown
+	Failing     HealthState = "failing"     // any other status, or a broken answer
+	Denied      HealthState = "denied"      // 401, 403, or a certificate is not accepted
+	Wrong       HealthState = "wrong"       // the port has another protocol or another program
+	Foreign     HealthState = "foreign"     // it is ready, but has the data of another cluster
 )
 
-func (c Condition) usable() bool { return c == Ready || c == Slow }
+// usable says whether an upstream in this state may be chosen for new clients.
+func (s HealthState) usable() bool { return s == Ready || s == Slow }
 
 const (
-	// suspectAfter is how long /readyz hangs before /livez and the other servers are asked.
+	// suspectAfter is how long /readyz hangs before /livez and the other upstreams are asked.
 	// Between distant sites it is the usual delay.
 	suspectAfter = 250 * time.Millisecond
-	// muteAfter is how long a server that was prompt may answer nothing at all.
-	muteAfter = 3 * time.Second
-	// probeTimeout ends a probe. It is also the most patience that a slow server gets.
+	// noAnswerTimeout is how long an upstream that was prompt may answer nothing at all.
+	noAnswerTimeout = 3 * time.Second
+	// probeTimeout ends a probe. It is also the longest time that a slow upstream gets.
 	probeTimeout = 10 * time.Second
 
 	// /readyz may take liveFactor times as long as /livez, and readyFactor times as long as it
-	// took within loadMemory.
-	liveFactor, readyFactor = 10, 4
-	loadMemory              = 15 * time.Second
+	// took within loadWindow.
+	liveFactor  = 10
+	readyFactor = 4
+	loadWindow  = 15 * time.Second
 )
 
 // usualDelay is the part of an allowance that an answer may need without any lost packet.
 func usualDelay(allowance time.Duration) time.Duration { return allowance / 3 }
 
-// sighting is a report of a probe: its result, or how it stands while it hangs.
-type sighting struct {
-	began, at time.Time
+// probeResult is what a probe has found: at its end, or so far while /readyz hangs.
+type probeResult struct {
+	began, at time.Time // of the probe, and of this result
 	final     bool      // the probe has ended
-	blind     bool      // it ended for a reason on this machine, and says nothing
-	result    Condition // empty while there is no answer
-	detail    string
-	kind      Kind // empty until the server has told it
-	unjudged  bool // the result may be a fault of the probe alone
+	// localFailure is set if the probe ended for a reason on this machine. It then says nothing about
+	// the upstream.
+	localFailure bool
+	state        HealthState // empty while there is no response
+	detail       string
+	kind         Kind // empty until the upstream has reported it
+	inconclusive bool // the state may be a fault of the probe alone
 
-	// connects: the probe opens two connections and asks four questions, which takes twice as long.
+	// connects is set if the probe opens two connections and sends four requests, which takes twice as
+	// long.
 	connects bool
 
-	position  position // zero if it was not asked for
-	unlocated string   // why it cannot be read
+	clusterInfo  clusterInfo // zero if it was not read
+	clusterError string      // why it cannot be read
 
-	// waited is the age of the probe, and silent the time since the server's machine last
+	// waited is the age of the probe, and silent the time since the upstream's machine last
 	// acknowledged something. Neither grows while this process gets no processor.
 	waited, silent time.Duration
 	alive          bool          // /livez has answered during this probe
@@ -70,124 +75,145 @@ type sighting struct {
 	distance
 }
 
-// distance is how far away a server is.
+// distance is how far away an upstream is.
 type distance struct {
 	measured bool
 	local    bool // on this machine
 	rtt      time.Duration
 }
 
-// health is what is known about one server.
+// health is what the probes so far say about one upstream.
 type health struct {
-	cond   Condition
+	state  HealthState
 	detail string
-	// draining: the server ends its connections by itself.
+	// draining is set while an apiserver shuts down. It ends its connections by itself, so the proxy
+	// leaves them open.
 	draining bool
-	// unjudged: its clients may be served, because they have other certificates or another port.
-	unjudged   bool
-	unjudgedAt time.Time // since when
+	// inconclusive is set if the probes fail in a way that clients may not, because those have other
+	// certificates or another port. inconclusiveSince is when that began.
+	inconclusive      bool
+	inconclusiveSince time.Time
 	distance
 
-	pending      bool      // a probe is under way
-	asked, ended time.Time // of the last probe
-	// good and goodAt are the beginning and the end of the last probe that got 200.
-	good, goodAt time.Time
-	since        time.Time // when it became usable
-	// suspect is when a probe first hung or failed after the last 200, and trouble is when that
-	// probe began. Both are zero while all is well.
-	suspect, trouble time.Time
+	pending              bool      // a probe is under way, so no other one is started
+	probeStart, probeEnd time.Time // of the last probe
+	// lastOKStart and lastOKEnd are those of the last probe that got 200. Only one that began after a
+	// failure shows that this upstream is not behind the same partition.
+	lastOKStart, lastOKEnd time.Time
+	// usableSince is when it last became usable. Clients return only after it has been so for a while.
+	usableSince time.Time
+	// suspectSince is when a probe first hung or failed after the last 200, and failingSince is when
+	// that probe began. Both are zero while all is well.
+	suspectSince, failingSince time.Time
 
-	// patience is what earlier slow answers have earned, and patienceAt when.
-	patience   time.Duration
-	patienceAt time.Time
+	// loadTimeout is how long /readyz may take, going by the upstream's recent slow responses, so that
+	// load is not taken for a lost quorum. It is dropped loadWindow after loadTimeoutAt, when a
+	// response last justified it.
+	loadTimeout   time.Duration
+	loadTimeoutAt time.Time
 }
 
-// observe returns the health after a report.
-func observe(h health, s sighting, kind Kind, t Timing) health {
-	if s.final {
-		h.pending, h.ended = false, s.at
+// observe returns the health after a probe's result.
+func observe(h health, r probeResult, kind Kind, t Timing) health {
+	if r.final {
+		h.pending = false
+		h.probeEnd = r.at
 	}
-	if s.blind {
+	if r.localFailure {
 		return h
 	}
-	if s.measured {
-		h.distance = s.distance
+	if r.measured {
+		h.distance = r.distance
 	}
-	if s.at.Sub(h.patienceAt) > loadMemory {
-		h.patience = 0
+	if r.at.Sub(h.loadTimeoutAt) > loadWindow {
+		h.loadTimeout = 0
 	}
-	if s.connects {
-		s.allowance *= 2
+	if r.connects {
+		r.allowance *= 2
 	}
-	stuckAfter := max(t.StuckAfter, s.allowance)
-	if s.result == Ready {
-		return h.answered(s, stuckAfter)
+	stuckAfter := max(t.StuckAfter, r.allowance)
+	if r.state == Ready {
+		return h.answered(r, stuckAfter)
 	}
-	if h.suspect.IsZero() {
-		h.suspect, h.trouble = s.at, s.began
+	if h.suspectSince.IsZero() {
+		h.suspectSince = r.at
+		h.failingSince = r.began
 	}
 	// Probes that failed before this one count like time that it has hung.
-	waited := s.began.Sub(h.trouble) + s.waited
-	limit := min(max(stuckAfter, h.patience, liveFactor*s.lag), probeTimeout)
-	cond, detail := s.result, s.detail
+	waited := r.began.Sub(h.failingSince) + r.waited
+	limit := min(max(stuckAfter, h.loadTimeout, liveFactor*r.lag), probeTimeout)
+	state := r.state
+	detail := r.detail
 	switch {
-	case cond == "" && h.lost(s, t):
-		cond = Unreachable
+	case state == "" && h.machineSilent(r, t):
+		state = Unreachable
 		detail = "its machine does not answer: it is down, or the network is partitioned"
-	case cond == "":
-		if cond, detail = h.hanging(s, waited, limit, stuckAfter); cond == "" {
+	case state == "":
+		state, detail = h.hanging(r, waited, limit, stuckAfter)
+		if state == "" {
 			return h
 		}
-	case cond == Failing && h.cond.usable() && limit > stuckAfter && waited < limit:
-		// Under load the server's own check of etcd times out now and then.
-		cond = Slow
+	case state == Failing && h.state.usable() && limit > stuckAfter && waited < limit:
+		// Under load the upstream's own check of etcd times out now and then.
+		state = Slow
 	}
 	// An apiserver without --shutdown-delay-duration closes its port at once, and then finishes
 	// its requests. If it was killed instead, its kernel has closed the connections.
 	h.draining = kind == APIServer &&
-		(cond == Ending || cond == Refused && (h.draining || h.cond.usable()))
-	h.cond, h.detail = cond, detail
-	if !h.unjudged {
-		h.unjudgedAt = s.at
+		(state == Ending || state == Refused && (h.draining || h.state.usable()))
+	h.state = state
+	h.detail = detail
+	if !h.inconclusive {
+		h.inconclusiveSince = r.at
 	}
-	h.unjudged = s.unjudged
+	h.inconclusive = r.inconclusive
 	return h
 }
 
 // answered takes in a 200.
-func (h health) answered(s sighting, stuckAfter time.Duration) health {
-	took := s.at.Sub(s.began)
-	if !h.cond.usable() {
-		h.since = s.at // and the time that it took is the outage, not load
-	} else if earned := max(readyFactor*took, liveFactor*s.lag); earned >= h.patience {
-		h.patience, h.patienceAt = earned, s.at
-	} else if earned > stuckAfter+readyFactor*usualDelay(s.allowance) { // load, and not distance
-		h.patienceAt = s.at
+func (h health) answered(r probeResult, stuckAfter time.Duration) health {
+	took := r.at.Sub(r.began)
+	if !h.state.usable() {
+		h.usableSince = r.at // and the time that it took is the outage, not load
+	} else if needed := max(readyFactor*took, liveFactor*r.lag); needed >= h.loadTimeout {
+		h.loadTimeout = needed
+		h.loadTimeoutAt = r.at
+	} else if needed > stuckAfter+readyFactor*usualDelay(r.allowance) { // load, and not distance
+		h.loadTimeoutAt = r.at
 	}
-	h.cond, h.detail, h.draining = Ready, "", false
-	h.unjudged = false
+	h.state = Ready
+	h.detail = ""
+	h.draining = false
+	h.inconclusive = false
 	if took >= stuckAfter {
-		h.cond, h.detail = Slow, fmt.Sprintf("/readyz took %v", took.Round(time.Millisecond))
+		h.state = Slow
+		h.detail = fmt.Sprintf("/readyz took %v", took.Round(time.Millisecond))
 	}
-	h.good, h.goodAt, h.suspect, h.trouble = s.began, s.at, time.Time{}, time.Time{}
+	h.lastOKStart = r.began
+	h.lastOKEnd = r.at
+	h.suspectSince = time.Time{}
+	h.failingSince = time.Time{}
 	return h
 }
 
-// lost says whether the server's machine has been silent for too long.
-func (h health) lost(s sighting, t Timing) bool { return s.silent >= t.StuckAfter+2*h.rtt }
+// machineSilent says whether the upstream's machine has acknowledged nothing for too long.
+func (h health) machineSilent(r probeResult, t Timing) bool {
+	return r.silent >= t.StuckAfter+2*h.rtt
+}
 
-// hanging judges a probe without an answer. It returns no condition if it is too early to say.
-func (h health) hanging(s sighting, waited, limit, stuckAfter time.Duration) (Condition, string) {
-	mute := !s.alive && s.waited >= max(muteAfter, stuckAfter, h.patience)
+// hanging evaluates a probe without a response. It returns no state if it is too early to say.
+func (h health) hanging(r probeResult, waited, limit, stuckAfter time.Duration,
+) (HealthState, string) {
+	noAnswer := !r.alive && r.waited >= max(noAnswerTimeout, stuckAfter, h.loadTimeout)
 	switch {
-	case s.alive && limit < probeTimeout && waited >= limit && s.waited >= stuckAfter:
+	case r.alive && limit < probeTimeout && waited >= limit && r.waited >= stuckAfter:
 		return Stuck, "/readyz hangs while /livez answers: its etcd has no quorum"
-	case !mute && !s.final && (waited < probeTimeout || !h.cond.usable()):
-		if h.cond.usable() && s.waited >= stuckAfter {
+	case !noAnswer && !r.final && (waited < probeTimeout || !h.state.usable()):
+		if h.state.usable() && r.waited >= stuckAfter {
 			return Slow, "/readyz and /livez are both slow"
 		}
 		return "", ""
-	case h.cond.usable() || h.cond == Overloaded:
+	case h.state.usable() || h.state == Overloaded:
 		return Overloaded, "it accepts connections, and is too slow to answer /readyz"
 	}
 	return Failing, "it accepts connections, and does not answer /readyz"

@@ -10,11 +10,11 @@ import (
 
 // metrics are those of one proxy. docs/clients.md lists them.
 type metrics struct {
-	collectors         []prometheus.Collector // all of the following
-	accepted, switches prometheus.Counter
-	refused, closed    *prometheus.CounterVec
-	probes             prometheus.Histogram
-	toServer, toClient func(bytes int)
+	collectors           []prometheus.Collector // all of the following
+	accepted, switches   prometheus.Counter
+	refused, closed      *prometheus.CounterVec
+	probes               prometheus.Histogram
+	toUpstream, toClient func(bytes int)
 }
 
 func newMetrics() *metrics {
@@ -30,7 +30,7 @@ func newMetrics() *metrics {
 		return func(n int) { c.Add(float64(n)) }
 	}
 	m := &metrics{
-		toServer: count("server"), toClient: count("client"),
+		toUpstream: count("server"), toClient: count("client"),
 		accepted: prometheus.NewCounter(opts("forwarded_total", "clients that got a server")),
 		switches: prometheus.NewCounter(opts("switches_total", "changes of the server in use")),
 		refused:  byReason("refused_total", "clients that got no server"),

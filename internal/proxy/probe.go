@@ -17,24 +17,25 @@ const (
 	liveInterval = 100 * time.Millisecond
 )
 
-// prober probes one server, one probe at a time. While /readyz hangs it asks for /livez on a second
-// connection. That tells a lost quorum from overload, and both from a lost machine.
+// prober probes one upstream, one probe at a time. While /readyz hangs it requests /livez on a
+// second connection. That distinguishes a lost quorum from overload, and both from a lost machine.
 type prober struct {
-	ready, live link
-	kind        Kind // as the server has told it
+	ready, live probeConn
+	kind        Kind // as the upstream has reported it
 
-	reader      reader
-	locator     locator
-	etcd        etcdPort
-	service     link
-	serviceGone bool // the apiserver has shown the Service before
+	objectReader  objectReader
+	clusterReader clusterReader
+	etcd          etcdClient
+	service       probeConn
+	serviceGone   bool // the apiserver had shown the Service, and now answers 404
 }
 
-func newProber(m member) *prober {
-	p := &prober{etcd: etcdPort{to: m.target.Endpoint, addr: m.addr}}
-	p.ready.to, p.ready.addr = m.target.Probe, m.probe
-	p.live.to, p.live.addr = m.target.Probe, m.probe
-	p.service.to, p.service.addr = m.target.Probe, m.probe
+func newProber(u upstream) *prober {
+	p := &prober{etcd: etcdClient{to: u.spec.HostPort, addr: u.addr}}
+	for _, conn := range []*probeConn{&p.ready, &p.live, &p.service} {
+		conn.to = u.spec.Probe
+		conn.addr = u.probe
+	}
 	return p
 }
 
@@ -45,27 +46,28 @@ func (p *prober) close() {
 	p.etcd.close()
 }
 
-// question is what one probe needs to know.
-type question struct {
-	began    time.Time
-	id       identity
-	kind     Kind  // the proxy's, or its guess
-	identify bool  // ask the server what it is
-	locate   bool  // ask the server for its position
-	floor    int64 // see position
+// probeRequest is what one probe needs to know.
+type probeRequest struct {
+	began       time.Time
+	id          identity
+	kind        Kind  // the proxy's, detected or assumed
+	identify    bool  // detect the upstream's kind
+	readCluster bool  // read the upstream's cluster info
+	minRevision int64 // see clusterInfo
 	// allowance is how long the links alone may delay /readyz.
 	allowance time.Duration
 }
 
 // probe reports each tick while /readyz hangs, and once more at its end.
-func (p *prober) probe(parent context.Context, q question, report func(sighting)) {
+func (p *prober) probe(parent context.Context, req probeRequest, report func(probeResult)) {
 	ctx, cancel := context.WithTimeout(parent, probeTimeout)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	rtt, connects := p.ready.rtt, p.ready.conn == nil
-	result := make(chan sighting, 1)
-	wg.Go(func() { result <- p.ask(ctx, q) })
+	rtt := p.ready.rtt
+	connects := p.ready.conn == nil
+	results := make(chan probeResult, 1)
+	wg.Go(func() { results <- p.check(ctx, req) })
 
 	var (
 		live           liveness
@@ -73,26 +75,31 @@ func (p *prober) probe(parent context.Context, q question, report func(sighting)
 		enough         = make(chan struct{})
 		liveEnded      chan struct{}
 	)
-	stamp := func(s sighting) sighting {
-		if s.measured {
-			rtt = s.rtt
+	stamp := func(r probeResult) probeResult {
+		if r.measured {
+			rtt = r.rtt
 		}
-		s.began, s.at, s.waited, s.silent = q.began, time.Now(), waited, silent
-		s.connects = connects
-		s.alive, s.lag, _ = live.state()
-		s.lag = max(0, s.lag-4*rtt) // connect, handshake and request
-		return s
+		r.began = req.began
+		r.at = time.Now()
+		r.waited = waited
+		r.silent = silent
+		r.connects = connects
+		r.alive, r.lag, _ = live.state()
+		r.lag = max(0, r.lag-4*rtt) // connect, handshake and request
+		return r
 	}
 	// A ticker drops the ticks that a starved process misses, so that time is not counted.
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
 	for {
 		select {
-		case s := <-result:
-			s.final, s.blind = true, s.blind || parent.Err() != nil
-			report(stamp(s))
-			if close(enough); liveEnded != nil && s.result == Ready {
-				// Breaking off /livez would cost a busy server a new handshake at each probe.
+		case r := <-results:
+			r.final = true
+			r.localFailure = r.localFailure || parent.Err() != nil
+			report(stamp(r))
+			close(enough)
+			if liveEnded != nil && r.state == Ready {
+				// Breaking off /livez would cost a busy upstream a new handshake at each probe.
 				select {
 				case <-liveEnded:
 				case <-time.After(holdInterval + 4*rtt):
@@ -101,47 +108,49 @@ func (p *prober) probe(parent context.Context, q question, report func(sighting)
 			return
 		case <-ticker.C:
 		}
-		if waited += tick; waited < max(suspectAfter, usualDelay(q.allowance)) {
+		waited += tick
+		if waited < max(suspectAfter, usualDelay(req.allowance)) {
 			continue
 		}
 		if liveEnded == nil {
 			liveEnded = make(chan struct{})
 			wg.Go(func() {
 				defer close(liveEnded)
-				p.askLive(ctx, q, &live, enough)
+				p.pollLivez(ctx, req, &live, enough)
 			})
-		} else if _, _, excused := live.state(); excused || p.live.acknowledged(tick) {
+		} else if _, _, notSilent := live.state(); notSilent || p.live.acknowledged(tick) {
 			silent = 0
 		} else {
 			silent += tick
 		}
-		report(stamp(sighting{distance: p.ready.distanceNow()}))
+		report(stamp(probeResult{distance: p.ready.distanceNow()}))
 	}
 }
 
-// ask returns the result of a probe. It has none if the time ran out.
-func (p *prober) ask(ctx context.Context, q question) (s sighting) {
-	if a, err := p.askReady(ctx, q); err != nil {
-		s.fail(ctx, err, q.id)
+// check sends the requests of a probe. Its result has no state if the time ran out.
+func (p *prober) check(ctx context.Context, req probeRequest) (r probeResult) {
+	if a, err := p.getReadyz(ctx, req); err != nil {
+		r.fail(ctx, err, req.id)
 	} else {
-		s.result, s.detail = explainAnswer(a, q.id, p.ready.to)
+		r.state, r.detail = explainReadyz(a, req.id, p.ready.to)
 	}
-	switch kind := cmp.Or(p.kind, q.kind); {
-	case s.result == Ready && kind == Etcd:
-		p.locate(ctx, q, &s, p.etcd.position)
-	case s.result == Ready:
-		p.readObject(ctx, q, &s)
-	case s.result == Failing && !s.blind && !p.ready.worked && p.speaksOther(ctx, q.id):
-		s.result, s.detail = Wrong, otherProtocol(p.ready.to)
+	switch kind := cmp.Or(p.kind, req.kind); {
+	case r.state == Ready && kind == Etcd:
+		p.readCluster(ctx, req, &r, p.etcd.clusterInfo)
+	case r.state == Ready:
+		p.readObject(ctx, req, &r)
+	case r.state == Failing && !r.localFailure && !p.ready.worked && p.speaksOther(ctx, req.id):
+		r.state = Wrong
+		r.detail = otherProtocol(p.ready.to)
 	}
-	s.unjudged = s.result == Denied || s.result == Wrong ||
-		s.result == Refused && p.acceptsClients(ctx)
-	if s.result == Refused && p.ready.addr != p.etcd.addr {
-		s.detail += " of the probes, " + p.ready.addr
+	r.inconclusive = r.state == Denied || r.state == Wrong ||
+		r.state == Refused && p.acceptsClients(ctx)
+	if r.state == Refused && p.ready.addr != p.etcd.addr {
+		r.detail += " of the probes, " + p.ready.addr
 	}
-	s.kind = p.kind
-	s.distance = p.ready.distance
-	return s
+	r.kind = p.kind
+	r.distance = p.ready.distance
+	return r
 }
 
 // acceptsClients says whether the port of the clients is another one than that of the probes, and
@@ -159,39 +168,39 @@ func (p *prober) acceptsClients(ctx context.Context) bool {
 	return err == nil
 }
 
-// askReady asks for /readyz. On each new connection it asks for the kind too, because another
+// getReadyz requests /readyz. On each new connection it detects the kind too, because another
 // program may have the port by now.
-func (p *prober) askReady(ctx context.Context, q question) (answer, error) {
-	if p.ready.conn == nil || p.ready.id != q.id {
-		if err := p.greet(ctx, q); err != nil {
-			return answer{}, err
+func (p *prober) getReadyz(ctx context.Context, req probeRequest) (response, error) {
+	if p.ready.conn == nil || p.ready.id != req.id {
+		if err := p.beginSession(ctx, req); err != nil {
+			return response{}, err
 		}
 	}
 	path := "/readyz"
-	if p.reader.works {
-		path += "?exclude=etcd&exclude=etcd-readiness" // the read tells that sooner
+	if p.objectReader.works {
+		path += "?exclude=etcd&exclude=etcd-readiness" // the read shows that sooner
 	}
 	opened := p.ready.opened
-	a, err := p.ready.get(ctx, q.id, path, answerLimit)
+	a, err := p.ready.get(ctx, req.id, path, responseLimit)
 	if err == nil && p.ready.opened != opened && a.status == http.StatusOK {
-		err = p.greet(ctx, q)
+		err = p.beginSession(ctx, req)
 	}
 	return a, err
 }
 
-// greet begins anew with a server that may have restarted.
-func (p *prober) greet(ctx context.Context, q question) error {
+// beginSession starts afresh with an upstream that may have restarted, and detects its kind.
+func (p *prober) beginSession(ctx context.Context, req probeRequest) error {
 	p.etcd.close()
-	if !q.identify {
+	if !req.identify {
 		return nil
 	}
-	a, err := p.ready.get(ctx, q.id, "/version", answerLimit)
+	a, err := p.ready.get(ctx, req.id, "/version", responseLimit)
 	if err != nil {
 		return err
 	}
 	p.kind = cmp.Or(kindOf(a), p.kind)
-	if p.kind == Etcd && time.Now().After(p.locator.retryAt) {
-		_ = p.etcd.open(q.id) // ahead of locate, which gets the error again
+	if p.kind == Etcd && time.Now().After(p.clusterReader.retryAt) {
+		_ = p.etcd.open(req.id) // ahead of readCluster, which gets the error again
 	}
 	return nil
 }
@@ -201,24 +210,25 @@ func (p *prober) greet(ctx context.Context, q question) error {
 func (p *prober) speaksOther(ctx context.Context, id identity) bool {
 	ctx, cancel := context.WithTimeout(ctx, max(time.Second, roundtrip.Allowance(p.ready.rtt)))
 	defer cancel()
-	other := link{to: p.ready.to, addr: p.ready.addr}
+	other := probeConn{to: p.ready.to, addr: p.ready.addr}
 	defer other.close()
 	other.to.TLS = !other.to.TLS
-	_, err := other.get(ctx, identity{cert: id.cert}, "/version", answerLimit)
+	_, err := other.get(ctx, identity{cert: id.cert}, "/version", responseLimit)
 	return other.worked || isAlert(err)
 }
 
-// askLive asks for /livez again and again, with growing pauses.
-func (p *prober) askLive(ctx context.Context, q question, l *liveness, enough <-chan struct{}) {
+// pollLivez requests /livez again and again, with growing pauses, until enough is closed.
+func (p *prober) pollLivez(ctx context.Context, req probeRequest, l *liveness,
+	enough <-chan struct{}) {
 	// An apiserver's /livez includes etcd. /livez/ping would do, but RBAC denies it to a kubelet,
 	// whereas everybody may read /livez, and it is exempt from priority and fairness.
 	path := "/livez?exclude=etcd"
-	if q.kind == Etcd {
+	if req.kind == Etcd {
 		path = "/livez"
 	}
 	for pause := liveInterval; ; pause = min(pause*3/2, time.Second) {
 		l.begin()
-		_, err := p.live.get(ctx, q.id, path, answerLimit)
+		_, err := p.live.get(ctx, req.id, path, responseLimit)
 		l.end(err)
 		select {
 		case <-time.After(pause):
@@ -232,32 +242,33 @@ func (p *prober) askLive(ctx context.Context, q question, l *liveness, enough <-
 
 // liveness is how /livez has answered during one probe. Any status is an answer.
 type liveness struct {
-	mu       sync.Mutex
-	asked    time.Time // zero between two requests
-	answered bool
-	slowest  time.Duration
-	excused  bool // the last request was answered, or failed for a reason on this machine
+	mu        sync.Mutex
+	sentAt    time.Time // zero between two requests
+	answered  bool
+	slowest   time.Duration
+	notSilent bool // the last request was answered, or failed for a reason on this machine
 }
 
 func (l *liveness) begin() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.asked = time.Now()
+	l.sentAt = time.Now()
 }
 
 func (l *liveness) end(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.slowest = max(l.slowest, time.Since(l.asked))
-	l.asked, l.answered = time.Time{}, l.answered || err == nil
-	l.excused = err == nil || shortage(err)
+	l.slowest = max(l.slowest, time.Since(l.sentAt))
+	l.sentAt = time.Time{}
+	l.answered = l.answered || err == nil
+	l.notSilent = err == nil || outOfResources(err)
 }
 
-func (l *liveness) state() (answered bool, lag time.Duration, excused bool) {
+func (l *liveness) state() (answered bool, lag time.Duration, notSilent bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.asked.IsZero() {
-		return l.answered, l.slowest, l.excused
+	if l.sentAt.IsZero() {
+		return l.answered, l.slowest, l.notSilent
 	}
-	return l.answered, max(l.slowest, time.Since(l.asked)), false
+	return l.answered, max(l.slowest, time.Since(l.sentAt)), false
 }

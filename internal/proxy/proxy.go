@@ -18,8 +18,8 @@ import (
 const (
 	// reserved descriptors are for pipes, probes, DNS and the health listener.
 	reserved = 2*maxPipes + 64
-	// homeEach is the time between two connections that move to a nearer server.
-	homeEach = 100 * time.Millisecond
+	// failbackInterval is the time between two connections that move to a nearer upstream.
+	failbackInterval = 100 * time.Millisecond
 )
 
 // Proxy forwards the clients of one listener.
@@ -40,27 +40,24 @@ type Proxy struct {
 	wg          sync.WaitGroup
 	cfg         Config
 	credentials *credentials
-	maxConns    int
-	identity    identity // of the last probe
-	told        Kind     // by the first listed server that answered
-	clusters    clusters
-	waits       bool  // no client has got a server, because the cluster that answers may be a new one
-	stateErr    error // of the last access to the state file
-	directory   directory
-	backends    []*backend
-	started     time.Time
-	plan        plan
-	homeSince   time.Time // when plan.home began to name servers
-	homeAt      time.Time // when a quiet connection was last looked for
-}
-
-// backend is a server with its prober.
-type backend struct {
-	server
-	member    member
-	kind      Kind // as the server has told it
-	questions chan func(*prober)
-	abort     context.CancelFunc // ends the probe that is under way
+	maxConns    int      // --max-connections, or what the open-file limit allows
+	identity    identity // of the last probe, for the warning about its expiry
+	// detectedKind is that of the first listed upstream that answered. It is empty until then.
+	detectedKind Kind
+	clusters     clusters
+	// awaitsRealCluster is set after the start while the only cluster that answers may be a newly
+	// founded one. No client gets an upstream meanwhile.
+	awaitsRealCluster bool
+	stateErr          error // of the last access to the state file
+	directory         directory
+	workers           []*upstreamWorker
+	started           time.Time
+	plan              plan
+	// failbackSince is when plan.failback began to name upstreams, or zero. The longer that lasts, the
+	// shorter a pause counts as quiet.
+	failbackSince time.Time
+	// failbackAt is when a quiet connection was last sought. It spaces the closes.
+	failbackAt time.Time
 }
 
 // New prepares a proxy. Run takes over the listener; after an error the caller closes it.
@@ -68,7 +65,7 @@ func New(cfg Config, l *net.TCPListener, log *zap.Logger) (*Proxy, error) {
 	p := &Proxy{
 		log: log, listener: l, listen: l.Addr().(*net.TCPAddr).AddrPort(),
 		changed: make(chan struct{}, 1), events: make(chan func(), 16),
-		lookup: net.DefaultResolver.LookupNetIP, refresh: refreshEach,
+		lookup: net.DefaultResolver.LookupNetIP, refresh: refreshInterval,
 	}
 	if err := p.validate(cfg); err != nil {
 		return nil, err
@@ -81,8 +78,9 @@ func New(cfg Config, l *net.TCPListener, log *zap.Logger) (*Proxy, error) {
 	return p, nil
 }
 
-// Reconfigure replaces the settings of a running proxy. It closes no connection: those to a server
-// that is no longer listed move as they do to a nearer one. After an error the old settings stay.
+// Reconfigure replaces the settings of a running proxy. It closes no connection: those to an
+// upstream that is no longer listed move as they do to a nearer one. After an error the old
+// settings stay.
 func (p *Proxy) Reconfigure(cfg Config) error {
 	if err := p.validate(cfg); err != nil {
 		return err
@@ -123,11 +121,12 @@ func (p *Proxy) configure(cfg Config) {
 		p.stateErr = nil
 		if cfg.Discover {
 			path := statePath(cfg.StateDir, p.listen)
-			p.directory.discovery.members, p.stateErr = loadDiscovered(path, p.listen)
+			p.directory.discovery.upstreams, p.stateErr = loadDiscovered(path, p.listen)
 		}
 	}
-	p.cfg, p.maxConns = cfg, cfg.MaxConnections
-	p.directory.retarget(cfg.Servers)
+	p.cfg = cfg
+	p.maxConns = cfg.MaxConnections
+	p.directory.setSpecs(cfg.Servers)
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {
 		return
@@ -147,8 +146,8 @@ func (p *Proxy) Run(ctx context.Context) error {
 	p.wg.Go(func() { served <- p.forward.serve(ctx, p.listener) })
 	defer func() {
 		cancel()
-		for _, b := range p.backends {
-			close(b.questions)
+		for _, w := range p.workers {
+			close(w.probes)
 		}
 		p.wg.Wait()
 	}()
@@ -164,9 +163,9 @@ func (p *Proxy) Run(ctx context.Context) error {
 			event()
 		case <-p.changed:
 			p.configure(*p.next.Load())
-		case addr := <-p.forward.doubts:
-			if b := p.backend(addr); b != nil {
-				b.doubted = true
+		case addr := <-p.forward.dialFailures:
+			if w := p.worker(addr); w != nil {
+				w.recheck = true
 			}
 		case <-timer.C:
 		}
@@ -185,64 +184,65 @@ func (p *Proxy) send(ctx context.Context, event func()) {
 }
 
 func (p *Proxy) kind() Kind {
-	if p.cfg.Kind == Auto && p.told != "" {
-		return p.told
+	if p.cfg.Kind == Auto && p.detectedKind != "" {
+		return p.detectedKind
 	}
-	return p.cfg.guess()
+	return p.cfg.assumedKind()
 }
 
-// settleKind keeps the kind for as long as a listed server has it, and then takes another one's.
-func (p *Proxy) settleKind() {
+// selectKind keeps the kind for as long as a listed upstream has it, and then takes another one's.
+func (p *Proxy) selectKind() {
 	var first Kind
-	for _, b := range p.backends {
-		if b.retired || b.kind == "" {
+	for _, w := range p.workers {
+		if w.retired || w.kind == "" {
 			continue
 		}
-		if b.kind == p.told {
+		if w.kind == p.detectedKind {
 			return
 		}
-		first = cmp.Or(first, b.kind)
+		first = cmp.Or(first, w.kind)
 	}
-	p.told = first
+	p.detectedKind = first
 }
 
-// settleCluster chooses the cluster in use, and has the servers probed again that may not be of it.
-func (p *Proxy) settleCluster(now time.Time) {
-	all := make([]*server, len(p.backends))
-	for i, b := range p.backends {
-		all[i] = &b.server
+// selectCluster chooses the cluster in use, and has the upstreams probed again that may not be of
+// it.
+func (p *Proxy) selectCluster(now time.Time) {
+	all := make([]*upstreamState, len(p.workers))
+	for i, w := range p.workers {
+		all[i] = &w.upstreamState
 	}
 	before := p.clusters.cluster
 	listed := p.directory.listed()
-	moved := p.clusters.settle(all, listed, p.plan.current == "", now)
-	p.waits = p.plan.current == "" && now.Sub(p.started) < restoreAfter &&
+	moved := p.clusters.reselect(all, listed, p.plan.current == "", now)
+	p.awaitsRealCluster = p.plan.current == "" && now.Sub(p.started) < restoreAfter &&
 		p.clusters.mayBeNew(all, listed)
 	if moved {
 		p.log.Warn("another cluster is in use from now on",
 			zap.String("from", before), zap.String("to", p.clusters.cluster))
 	}
 	for _, s := range all {
-		if moved || s.cond.usable() && !s.pending && p.clusters.unconfirmed(s.membership) {
-			s.doubted = true
+		if moved || s.state.usable() && !s.pending && p.clusters.unconfirmed(s.membership) {
+			s.recheck = true
 		}
 	}
 }
 
-func (p *Proxy) backend(addr string) *backend {
-	for _, b := range p.backends {
-		if b.addr == addr {
-			return b
+func (p *Proxy) worker(addr string) *upstreamWorker {
+	for _, w := range p.workers {
+		if w.addr == addr {
+			return w
 		}
 	}
 	return nil
 }
 
-func (p *Proxy) servers() []server {
-	all := make([]server, len(p.backends))
-	for i, b := range p.backends {
-		all[i] = p.clusters.apply(b.server, p.plan.current == "")
-		if p.waits && all[i].cond.usable() {
-			all[i].cond = Unknown
+func (p *Proxy) states() []upstreamState {
+	all := make([]upstreamState, len(p.workers))
+	for i, w := range p.workers {
+		all[i] = p.clusters.effectiveState(w.upstreamState, p.plan.current == "")
+		if p.awaitsRealCluster && all[i].state.usable() {
+			all[i].state = Unknown
 		}
 	}
 	return all
@@ -251,21 +251,21 @@ func (p *Proxy) servers() []server {
 // step decides, carries the plan out, and returns the time of the next step.
 func (p *Proxy) step(ctx context.Context, now time.Time) time.Time {
 	p.reconcile()
-	p.settleKind()
-	p.settleCluster(now)
+	p.selectKind()
+	p.selectCluster(now)
 	v := view{
 		now: now, started: p.started, kind: p.kind(), name: p.cfg.Name, Timing: p.cfg.Timing,
-		current: p.plan.current, resolving: p.directory.resolving(), servers: p.servers(),
+		current: p.plan.current, resolving: p.directory.resolving(), states: p.states(),
 	}
 	old := p.plan
 	p.plan = decide(v)
-	closed := p.forward.follow(p.route())
-	p.announce(old, closed)
+	closed := p.forward.setRoute(p.route())
+	p.logPlan(old, closed)
 	for _, addr := range p.plan.probe {
-		p.ask(ctx, p.backend(addr), now)
+		p.startProbe(ctx, p.worker(addr), now)
 	}
-	p.lookUp(ctx, now)
-	p.goHome(now)
+	p.startLookups(ctx, now)
+	p.failBack(now)
 	p.publish(now)
 	return p.plan.wake
 }
@@ -278,13 +278,14 @@ func (p *Proxy) route() *route {
 		r.hold = p.cfg.Hold
 	}
 	if p.plan.starting {
-		r.hold, r.maxHeld = max(r.hold, longestStartWait+startWait), p.maxConns
+		r.hold = max(r.hold, maxStartWait+startWait)
+		r.maxHeld = p.maxConns
 	}
 	return r
 }
 
-// announce logs and counts what a plan has changed.
-func (p *Proxy) announce(old plan, closed map[string]int) {
+// logPlan logs and counts what a plan has changed.
+func (p *Proxy) logPlan(old plan, closed map[string]int) {
 	switch now := p.plan; {
 	case now.ready && (now.current != old.current || !old.ready):
 		if old.current != "" && old.current != now.current {
@@ -294,7 +295,7 @@ func (p *Proxy) announce(old plan, closed map[string]int) {
 			zap.String("to", now.current), zap.String("kind", string(p.kind())))
 	case now.ready || now.starting || !old.ready && !old.starting:
 	case p.kind() == Etcd && len(now.order) == 0 &&
-		!slices.ContainsFunc(p.servers(), server.mayServe):
+		!slices.ContainsFunc(p.states(), upstreamState.mayServe):
 		p.log.Warn("no server is known to be ready: new clients wait")
 	default:
 		p.log.Warn("no server is known to be ready: clients go to any that accepts them")
@@ -306,83 +307,90 @@ func (p *Proxy) announce(old plan, closed map[string]int) {
 	}
 }
 
-// ask starts a probe.
-func (p *Proxy) ask(ctx context.Context, b *backend, now time.Time) {
+// startProbe has an upstream's worker run a probe.
+func (p *Proxy) startProbe(ctx context.Context, w *upstreamWorker, now time.Time) {
 	probing, abort := context.WithCancel(ctx)
-	q, creds := question{began: now, kind: p.kind(), identify: p.cfg.Kind == Auto}, p.credentials
-	q.allowance = allowance(p.servers())
-	q.floor = p.clusters.revision
-	q.locate = b.doubted || b.foreign() || now.Sub(b.locatedAt) >= locateInterval
-	b.pending, b.asked, b.doubted, b.abort = true, now, false, abort
-	secure := b.member.target.TLS || b.member.target.Probe.TLS
-	b.questions <- func(prober *prober) {
+	creds := p.credentials
+	req := probeRequest{began: now, kind: p.kind(), identify: p.cfg.Kind == Auto}
+	req.allowance = allowance(p.states())
+	req.minRevision = p.clusters.revision
+	req.readCluster = w.recheck || w.foreign() || now.Sub(w.clusterReadAt) >= clusterReadInterval
+	w.pending = true
+	w.probeStart = now
+	w.recheck = false
+	w.abort = abort
+	secure := w.upstream.spec.TLS || w.upstream.spec.Probe.TLS
+	w.probes <- func(prober *prober) {
 		defer abort()
 		if secure {
-			q.id, _ = creds.now() // it logs its error, and the probe goes with what there is
+			req.id, _ = creds.load() // it logs its error, and the probe goes with what there is
 		}
-		prober.probe(probing, q, func(s sighting) {
+		prober.probe(probing, req, func(r probeResult) {
 			p.send(ctx, func() {
 				if secure {
-					p.identity = q.id
+					p.identity = req.id
 				}
-				p.saw(b, s)
+				p.handleResult(w, r)
 			})
 		})
 	}
 }
 
-// saw takes in the report of a probe.
-func (p *Proxy) saw(b *backend, s sighting) {
-	b.kind = cmp.Or(s.kind, b.kind)
-	if p.cfg.Kind == Auto && !b.retired {
-		p.settleKind()
-		s = otherKind(s, p.told)
+// handleResult takes in the result of a probe, and logs a change of the upstream's state.
+func (p *Proxy) handleResult(w *upstreamWorker, r probeResult) {
+	w.kind = cmp.Or(r.kind, w.kind)
+	if p.cfg.Kind == Auto && !w.retired {
+		p.selectKind()
+		r = otherKind(r, p.detectedKind)
 	}
-	if s.final && !s.blind && !b.retired {
-		was := b.foreign()
-		p.clusters.observe(&b.server, s)
-		for _, o := range p.backends { // the others may have changed too, and then are a majority
-			o.doubted = o.doubted || b.foreign() && !was
+	if r.final && !r.localFailure && !w.retired {
+		was := w.foreign()
+		p.clusters.observe(&w.upstreamState, r)
+		for _, o := range p.workers { // the others may have changed too, and then are a majority
+			o.recheck = o.recheck || w.foreign() && !was
 		}
 	}
-	s.allowance = allowance(p.servers())
-	old := b.health
-	b.health = observe(old, s, p.kind(), p.cfg.Timing)
-	if !s.final && b.cond == Unreachable && b.lost(s, p.cfg.Timing) {
-		b.abort() // TCP's back-off would delay the news that the server is back
+	r.allowance = allowance(p.states())
+	old := w.health
+	w.health = observe(old, r, p.kind(), p.cfg.Timing)
+	if !r.final && w.state == Unreachable && w.machineSilent(r, p.cfg.Timing) {
+		w.abort() // TCP's back-off would delay noticing that the upstream is back
 	}
-	if s.final && !s.blind {
-		p.metrics.probes.Observe(s.at.Sub(s.began).Seconds())
+	if r.final && !r.localFailure {
+		p.metrics.probes.Observe(r.at.Sub(r.began).Seconds())
 	}
-	if b.cond == old.cond && (b.detail == old.detail || b.cond.usable()) {
+	if w.state == old.state && (w.detail == old.detail || w.state.usable()) {
 		return
 	}
-	if b.cond.usable() && b.foreign() {
+	if w.state.usable() && w.foreign() {
 		return // a warning names it
 	}
-	level, message := zap.WarnLevel, "a server is not ready"
-	if b.cond.usable() {
-		if level, message = zap.InfoLevel, "a server is ready"; old.cond.usable() {
+	level := zap.WarnLevel
+	message := "a server is not ready"
+	if w.state.usable() {
+		level = zap.InfoLevel
+		message = "a server is ready"
+		if old.state.usable() {
 			level = zap.DebugLevel
 		}
 	}
-	p.log.Log(level, message, zap.Stringer("server", b.member.target), zap.String("address", b.addr),
-		zap.String("state", string(b.cond)), zap.String("detail", b.detail))
+	p.log.Log(level, message, zap.Stringer("server", w.upstream.spec), zap.String("address", w.addr),
+		zap.String("state", string(w.state)), zap.String("detail", w.detail))
 }
 
-// goHome moves one quiet connection to the nearer server, by closing it.
-func (p *Proxy) goHome(now time.Time) {
-	if len(p.plan.home) == 0 {
-		p.homeSince = time.Time{}
+// failBack moves one quiet connection to the nearer upstream, by closing it.
+func (p *Proxy) failBack(now time.Time) {
+	if len(p.plan.failback) == 0 {
+		p.failbackSince = time.Time{}
 		return
 	}
-	if p.homeSince.IsZero() {
-		p.homeSince = now
+	if p.failbackSince.IsZero() {
+		p.failbackSince = now
 	}
-	if now.Sub(p.homeAt) >= homeEach {
-		p.homeAt = now
-		for _, addr := range p.plan.home {
-			if p.forward.closeQuiet(addr, quietEnough(now.Sub(p.homeSince))) {
+	if now.Sub(p.failbackAt) >= failbackInterval {
+		p.failbackAt = now
+		for _, addr := range p.plan.failback {
+			if p.forward.closeQuiet(addr, quietEnough(now.Sub(p.failbackSince))) {
 				p.metrics.closed.WithLabelValues("home").Inc()
 				p.log.Info("closed a quiet connection, so that its client moves",
 					zap.String("from", addr), zap.String("to", p.plan.current))
@@ -390,7 +398,7 @@ func (p *Proxy) goHome(now time.Time) {
 			}
 		}
 	}
-	p.plan.wakeBy(p.homeAt.Add(homeEach))
+	p.plan.wakeBy(p.failbackAt.Add(failbackInterval))
 }
 
 // quietEnough is the pause that counts as quiet. It shrinks, so that busy clients move too.

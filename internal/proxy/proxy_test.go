@@ -33,7 +33,7 @@ func TestClientsLeaveAServerThatCannotServe(t *testing.T) {
 				first.set("/readyz", fault)
 				c.isClosed()
 				p.open().reaches(second).lives()
-				p.says(name)
+				p.awaitLog(name)
 				if got := p.Status().Kind; got != kind {
 					t.Errorf("the kind is %s", got)
 				}
@@ -51,8 +51,8 @@ func TestSlowServerKeepsItsClients(t *testing.T) {
 			c := p.open().reaches(first)
 			first.set("/livez", takes(400*ms))
 			first.set("/readyz", takes(time.Second))
-			p.sees(first, Slow)
-			first.probedAgain(t, 1)
+			p.awaitState(first, Slow)
+			first.awaitProbes(t, 1)
 			c.lives()
 			p.open().reaches(first)
 		})
@@ -64,11 +64,11 @@ func TestEndingServerClosesItsConnectionsItself(t *testing.T) {
 	p, first, second := startPair(t, APIServer)
 	c := p.open().reaches(first)
 	first.set("/readyz", answers(500, "[+]etcd ok\n[-]shutdown failed: reason withheld"))
-	p.sees(first, Ending)
+	p.awaitState(first, Ending)
 	p.open().reaches(second)
 	first.Close() // a hijacked connection stays
-	p.sees(first, Refused)
-	second.probedAgain(t, 2)
+	p.awaitState(first, Refused)
+	second.awaitProbes(t, 2)
 	c.lives()
 }
 
@@ -78,9 +78,9 @@ func TestNoAPIServerIsReady(t *testing.T) {
 	c := p.open().reaches(first)
 	second.set("/readyz", answers(500, ""))
 	first.set("/readyz", answers(500, ""))
-	p.sees(first, Failing)
-	p.sees(second, Failing)
-	first.probedAgain(t, 2)
+	p.awaitState(first, Failing)
+	p.awaitState(second, Failing)
+	first.awaitProbes(t, 2)
 	c.lives()
 	p.open().reaches(first)
 	first.Close()
@@ -102,7 +102,7 @@ func TestClientsOfEtcdWait(t *testing.T) {
 	held := p.open()
 	p.until("a client is held", func(st Status) bool { return st.Held == 1 })
 	p.open().isClosed()
-	p.says("--max-held")
+	p.awaitLog("--max-held")
 	second.set("/readyz", nil)
 	held.reaches(second).lives()
 }
@@ -114,23 +114,24 @@ func TestHoldEnds(t *testing.T) {
 	cfg := configOf(t, f.URL)
 	cfg.Hold = 300 * ms
 	p := start(t, cfg)
-	p.says("failed checks: non_learner")
+	p.awaitLog("failed checks: non_learner")
 	began := time.Now()
-	if p.open().isClosed(); time.Since(began) < cfg.Hold {
+	p.open().isClosed()
+	if time.Since(began) < cfg.Hold {
 		t.Errorf("the client was held for %v only", time.Since(began))
 	}
 }
 
-// The probes have a port of their own here, so only the dial can find that a server is gone.
+// The probes have a port of their own here, so only the dial can find that an upstream is gone.
 func TestFailedDialGoesOn(t *testing.T) {
 	t.Parallel()
 	a, b, probes := newFake(t, Etcd, nil), newFake(t, Etcd, nil), newFake(t, Etcd, nil)
-	if weight("", a.addr()) < weight("", b.addr()) {
+	if rendezvousWeight("", a.addr()) < rendezvousWeight("", b.addr()) {
 		a, b = b, a
 	}
 	p := start(t, configOf(t, a.URL+"="+probes.URL+","+b.URL+"="+probes.URL))
 	p.until("a is in use", func(st Status) bool { return st.Current == a.addr() })
-	p.sees(b, Ready)
+	p.awaitState(b, Ready)
 	a.Close()
 	p.open().reaches(b).lives()
 	if a.probes.Load()+b.probes.Load() > 0 {
@@ -161,32 +162,32 @@ func TestReconfigureMovesQuietConnections(t *testing.T) {
 func TestNamesAreResolvedAgain(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, APIServer, nil)
-	var answer atomic.Value
-	var asked atomic.Int64
-	answer.Store("")
+	var resolved atomic.Value
+	var lookups atomic.Int64
+	resolved.Store("")
 	p := start(t, configOf(t, strings.Replace(f.URL, "127.0.0.1", "a.test", 1)), func(p *Proxy) {
 		p.refresh = ms
 		p.lookup = func(context.Context, string, string) ([]netip.Addr, error) {
-			asked.Add(1)
-			if ip, err := netip.ParseAddr(answer.Load().(string)); err == nil {
+			lookups.Add(1)
+			if ip, err := netip.ParseAddr(resolved.Load().(string)); err == nil {
 				return []netip.Addr{ip}, nil
 			}
 			return nil, &net.DNSError{Err: "no such host"}
 		}
 	})
-	p.says("the name a.test is not resolved: no such host")
-	answer.Store("127.0.0.1")
-	p.sees(f, Ready)
-	answer.Store("")
-	n := asked.Load()
-	lab.Until(t, "DNS has failed twice", func() bool { return asked.Load() > n+2 })
+	p.awaitLog("the name a.test is not resolved: no such host")
+	resolved.Store("127.0.0.1")
+	p.awaitState(f, Ready)
+	resolved.Store("")
+	n := lookups.Load()
+	lab.Until(t, "DNS has failed twice", func() bool { return lookups.Load() > n+2 })
 	p.open().reaches(f)
 	if st := p.Status(); len(st.Servers) != 1 || p.logs.FilterMessageSnippet("no longer").Len() > 0 {
 		t.Errorf("the last good address was not kept: %+v", st)
 	}
-	answer.Store("::1")
+	resolved.Store("::1")
 	p.until("the new address is known", func(st Status) bool {
-		return slices.ContainsFunc(st.Servers, func(s ServerStatus) bool { return s.Address[0] == '[' })
+		return slices.ContainsFunc(st.Servers, func(s UpstreamStatus) bool { return s.Address[0] == '[' })
 	})
 }
 
@@ -217,9 +218,10 @@ func TestCertificatesAppearLateAndChange(t *testing.T) {
 	}
 	only("first")
 	cfg, dir := configOf(t, f.addr()), t.TempDir()
-	cfg.Cert, cfg.CA = filepath.Join(dir, "kubelet.pem"), filepath.Join(dir, "ca.crt")
+	cfg.Cert = filepath.Join(dir, "kubelet.pem")
+	cfg.CA = filepath.Join(dir, "ca.crt")
 	p := start(t, cfg)
-	p.says("the file of --ca cannot be read yet")
+	p.awaitLog("the file of --ca cannot be read yet")
 	through := &http.Client{Transport: &http.Transport{TLSClientConfig: ca.Client(), DisableKeepAlives: true}}
 	resp, err := through.Get("https://" + p.listen.String() + "/version")
 	if err != nil {
@@ -228,20 +230,20 @@ func TestCertificatesAppearLateAndChange(t *testing.T) {
 	resp.Body.Close()
 
 	writeIdentity(t, cfg.CA, lab.NewAuthority("another CA"))
-	p.says("unknown authority")
+	p.awaitLog("unknown authority")
 	writeIdentity(t, cfg.CA, ca)
-	p.says("401 Unauthorized: the server wants a client certificate")
+	p.awaitLog("401 Unauthorized: the server wants a client certificate")
 	writeIdentity(t, cfg.Cert, ca.Issue("first"))
-	p.sees(f, Ready)
+	p.awaitState(f, Ready)
 	only("second")
-	p.says("401 Unauthorized: the server does not accept")
+	p.awaitLog("401 Unauthorized: the server does not accept")
 	writeIdentity(t, cfg.Cert, ca.Issue("second"))
-	p.sees(f, Ready)
+	p.awaitState(f, Ready)
 	if err := os.WriteFile(cfg.Cert, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	p.says("the last one is used")
-	f.probedAgain(t, 1)
+	p.awaitLog("the last one is used")
+	f.awaitProbes(t, 1)
 	if !p.Status().Ready {
 		t.Error("a broken file has replaced the good certificate")
 	}
@@ -263,28 +265,30 @@ func TestDiscovery(t *testing.T) {
 		}
 	}
 	cfg, dir := configOf(t, given.addr()), t.TempDir()
-	cfg.Discover, cfg.Cert, cfg.CA = true, filepath.Join(dir, "cert"), filepath.Join(dir, "ca")
+	cfg.Discover = true
+	cfg.Cert = filepath.Join(dir, "cert")
+	cfg.CA = filepath.Join(dir, "ca")
 	writeIdentity(t, cfg.Cert, ca.Issue("node"))
 	writeIdentity(t, cfg.CA, ca)
 	given.set(endpointsPath, answers(403, ""))
 	p := start(t, cfg, func(p *Proxy) { p.refresh = ms })
-	p.says("status 403: --cert must name a user who may get it")
+	p.awaitLog("status 403: --cert must name a user who may get it")
 
 	lists(found.addr(), p.listen.String())
-	if !p.sees(found, Ready).Discovered || p.sees(given, Ready).Discovered || len(p.Status().Servers) != 2 {
+	if !p.awaitState(found, Ready).Discovered || p.awaitState(given, Ready).Discovered || len(p.Status().Servers) != 2 {
 		t.Errorf("%+v", p.Status())
 	}
 	if r := Check(t.Context(), cfg, p.listen); !r.OK || len(r.Servers) != 2 {
 		t.Errorf("check: %+v", r)
 	}
 	lists()
-	p.says("it has no address")
+	p.awaitLog("it has no address")
 	given.set("/readyz", answers(500, ""))
 	p.until("the discovered one is in use", func(st Status) bool { return st.Current == found.addr() })
 	given.set("/readyz", nil)
 	lists(given.addr())
 	p.until("the other one is unlisted", func(st Status) bool { return st.Servers[1].Unlisted })
-	p.sees(given, Ready)
+	p.awaitState(given, Ready)
 }
 
 func TestCheckNamesTheCause(t *testing.T) {
@@ -340,11 +344,11 @@ func TestProbesKeepTheirConnection(t *testing.T) {
 		}
 	})
 	p := start(t, configOf(t, f.URL))
-	f.probedAgain(t, 3)
+	f.awaitProbes(t, 3)
 	f.set("/readyz", nil)
 	f.CloseClientConnections()
-	f.probedAgain(t, 2)
-	if strings.Contains(p.said(), "not ready") {
+	f.awaitProbes(t, 2)
+	if strings.Contains(p.logText(), "not ready") {
 		t.Error("a server that closes an idle connection was taken for failed")
 	}
 }

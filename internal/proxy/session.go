@@ -10,13 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lastWords is how long a side that takes no more bytes may take to deliver its own.
-const lastWords = 5 * time.Second
+// drainTimeout is how long a side that takes no more bytes may take to deliver its own.
+const drainTimeout = 5 * time.Second
 
-// session is a client's connection and the one to its server.
+// session is a client's connection and the one to its upstream.
 type session struct {
-	client, server *net.TCPConn
-	addr           string
+	client, upstream *net.TCPConn
+	addr             string
 
 	ended   atomic.Int32 // directions that have no more bytes
 	broken  atomic.Bool  // some bytes could not be delivered
@@ -25,7 +25,7 @@ type session struct {
 
 func (s *session) reset() {
 	reset(s.client)
-	reset(s.server)
+	reset(s.upstream)
 }
 
 func (s *session) close() {
@@ -33,7 +33,8 @@ func (s *session) close() {
 		s.reset()
 		return
 	}
-	_, _ = s.client.Close(), s.server.Close() // the kernel delivers what is unsent
+	_ = s.client.Close() // the kernel delivers what is unsent
+	_ = s.upstream.Close()
 }
 
 // pump copies one direction. Both sockets are closed when both directions have returned.
@@ -49,7 +50,7 @@ func (s *session) pump(dst, src *net.TCPConn, pool *carriers, count func(int)) {
 	case writeErr != nil:
 		// dst may have sent an answer before it closed. The other direction delivers that.
 		s.broken.Store(true)
-		if s.ended.Add(1) == 2 || src.SetWriteDeadline(time.Now().Add(lastWords)) != nil {
+		if s.ended.Add(1) == 2 || src.SetWriteDeadline(time.Now().Add(drainTimeout)) != nil {
 			s.reset()
 		}
 	case readErr != io.EOF:
@@ -77,9 +78,9 @@ func awaitGone(c syscall.RawConn) {
 // quiet is the time since a byte last came from either side.
 func (s *session) quiet() time.Duration {
 	client, errClient := tcpInfo(s.client)
-	server, errServer := tcpInfo(s.server)
-	if errClient != nil || errServer != nil || client.Notsent_bytes+server.Notsent_bytes > 0 {
+	upstream, errServer := tcpInfo(s.upstream)
+	if errClient != nil || errServer != nil || client.Notsent_bytes+upstream.Notsent_bytes > 0 {
 		return 0
 	}
-	return time.Duration(min(client.Last_data_recv, server.Last_data_recv)) * time.Millisecond
+	return time.Duration(min(client.Last_data_recv, upstream.Last_data_recv)) * time.Millisecond
 }

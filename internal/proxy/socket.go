@@ -76,7 +76,8 @@ func distanceOf(c *net.TCPConn) distance {
 	if err != nil {
 		return distance{}
 	}
-	here, there := c.LocalAddr().(*net.TCPAddr).IP, c.RemoteAddr().(*net.TCPAddr).IP
+	here := c.LocalAddr().(*net.TCPAddr).IP
+	there := c.RemoteAddr().(*net.TCPAddr).IP
 	return distance{
 		measured: true, local: there.IsLoopback() || there.Equal(here),
 		rtt: time.Duration(min(info.Min_rtt, info.Rtt)) * time.Microsecond,
@@ -90,8 +91,8 @@ func reset(c *net.TCPConn) {
 	_ = c.Close()
 }
 
-// shortage says whether an error means that this machine lacks descriptors or memory.
-func shortage(err error) bool {
+// outOfResources says whether an error means that this machine lacks descriptors or memory.
+func outOfResources(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) ||
 		errors.Is(err, syscall.ENOBUFS) || errors.Is(err, syscall.ENOMEM)
 }
@@ -108,7 +109,8 @@ func (s *spareDescriptor) take() {
 
 func (s *spareDescriptor) release() {
 	if s.file != nil {
-		_, s.file = s.file.Close(), nil
+		_ = s.file.Close()
+		s.file = nil
 	}
 }
 

@@ -29,17 +29,20 @@ func (c *carrier) fill(fd int) (err error) {
 	} else {
 		n, err = splice(fd, c.w, pipeSize)
 	}
-	c.begin, c.end = 0, max(n, 0)
+	c.begin = 0
+	c.end = max(n, 0)
 	return err
 }
 
 func (c *carrier) drain(fd int) (err error) {
-	for n := 0; c.begin < c.end && (err == nil || err == unix.EINTR); c.begin += max(n, 0) {
+	for c.begin < c.end && (err == nil || err == unix.EINTR) {
+		var n int
 		if c.buffer != nil {
 			n, err = unix.Write(fd, c.buffer[c.begin:c.end])
 		} else {
 			n, err = splice(c.r, fd, c.end-c.begin)
 		}
+		c.begin += max(n, 0)
 	}
 	return err
 }
@@ -106,7 +109,8 @@ func (p *carriers) release() {
 
 func (p *carriers) discard(c carrier) {
 	p.pipes--
-	_, _ = unix.Close(c.r), unix.Close(c.w) // a pipe has nothing to flush
+	_ = unix.Close(c.r) // a pipe has nothing to flush
+	_ = unix.Close(c.w)
 }
 
 // copy moves bytes until one side ends. readErr is io.EOF if src has ended its stream.

@@ -14,21 +14,21 @@ type WarningCode string
 // The codes.
 const (
 	CertificateExpiry WarningCode = "certificate"
-	NoGivenServer     WarningCode = "given-servers"
+	NoGivenUpstream   WarningCode = "given-servers"
 	OtherCluster      WarningCode = "other-cluster"
 	StateNotStored    WarningCode = "state-dir"
 )
 
-var warningCodes = []WarningCode{CertificateExpiry, NoGivenServer, OtherCluster, StateNotStored}
+var warningCodes = []WarningCode{CertificateExpiry, NoGivenUpstream, OtherCluster, StateNotStored}
 
-// Warning is something that may keep clients from a server later.
+// Warning is something that may keep clients from an upstream later.
 type Warning struct {
 	Code   WarningCode `json:"code"`
 	Detail string      `json:"detail"`
 }
 
 // expiryWarnings are about the certificate of the probes. Their connections outlive it, so its end
-// would otherwise show only at the next restart of a server.
+// would otherwise show only at the next restart of an upstream.
 func expiryWarnings(id identity, now time.Time) []Warning {
 	if id.cert == nil || id.cert.Leaf == nil {
 		return nil
@@ -48,9 +48,9 @@ func expiryWarnings(id identity, now time.Time) []Warning {
 		verb, c.NotAfter.UTC().Format(time.RFC3339))}}
 }
 
-// serverWarnings are about the list of servers.
-func serverWarnings(servers []ServerStatus) (all []Warning) {
-	for _, s := range servers {
+// upstreamWarnings are about the list of upstreams.
+func upstreamWarnings(states []UpstreamStatus) (all []Warning) {
+	for _, s := range states {
 		if s.State == Foreign {
 			all = append(all, Warning{OtherCluster, fmt.Sprintf("%s gets no clients: %s; "+
 				"let it join the cluster in use; if it is the right one, list only its cluster in --servers",
@@ -58,20 +58,20 @@ func serverWarnings(servers []ServerStatus) (all []Warning) {
 		}
 	}
 	ready := func(discovered bool) bool {
-		return slices.ContainsFunc(servers, func(s ServerStatus) bool {
+		return slices.ContainsFunc(states, func(s UpstreamStatus) bool {
 			return s.Discovered == discovered && (s.Ready || !discovered && s.State == Unknown)
 		})
 	}
 	if ready(true) && !ready(false) {
-		all = append(all, Warning{NoGivenServer, "only discovered servers are ready: " +
+		all = append(all, Warning{NoGivenUpstream, "only discovered servers are ready: " +
 			"if those of --servers are gone for good, put the present ones there"})
 	}
 	return all
 }
 
 // warnings returns those that apply now, and logs the new ones.
-func (p *Proxy) warnings(servers []ServerStatus, now time.Time) []Warning {
-	all := slices.Concat(expiryWarnings(p.identity, now), serverWarnings(servers))
+func (p *Proxy) warnings(states []UpstreamStatus, now time.Time) []Warning {
+	all := slices.Concat(expiryWarnings(p.identity, now), upstreamWarnings(states))
 	if p.stateErr != nil {
 		all = append(all, Warning{StateNotStored, p.stateErr.Error()})
 	}

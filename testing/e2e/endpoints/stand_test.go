@@ -221,7 +221,7 @@ func (s *stand) startProxy(site string) {
 func (s *stand) home(zone string) {
 	s.t.Helper()
 	there := func(st proxy.Status) bool {
-		return st.Ready && st.Connections > 0 && slices.ContainsFunc(st.Servers, func(x proxy.ServerStatus) bool {
+		return st.Ready && st.Connections > 0 && slices.ContainsFunc(st.Servers, func(x proxy.UpstreamStatus) bool {
 			return x.Address == s.k.Addr(zone) && x.Ready && x.Connections == st.Connections
 		})
 	}

@@ -79,7 +79,7 @@ func (s *sites) startProxy(kind, site string, port int, flags ...string) *behind
 	flags = append(flags, "--name", site)
 	p := behind.StartProxy(s.t, s.Cluster, site, port, flags...)
 	p.Until("all servers are ready", func(st proxy.Status) bool {
-		unready := func(x proxy.ServerStatus) bool { return !x.Ready }
+		unready := func(x proxy.UpstreamStatus) bool { return !x.Ready }
 		return st.Ready && !slices.ContainsFunc(st.Servers, unready)
 	})
 	s.proxies[kind+" at "+site] = p

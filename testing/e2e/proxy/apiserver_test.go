@@ -36,7 +36,7 @@ func TestAPIServers(t *testing.T) {
 	c.Must(os.Symlink(k.Identity("system:node:b", "system:nodes"), late))
 	p.Until("it discovers the others", func(st proxy.Status) bool {
 		return len(st.Servers) == 3 &&
-			!slices.ContainsFunc(st.Servers, func(s proxy.ServerStatus) bool { return !s.Ready })
+			!slices.ContainsFunc(st.Servers, func(s proxy.UpstreamStatus) bool { return !s.Ready })
 	})
 	const closed = `closed_total{reason="unready"}`
 	atHome := func() {

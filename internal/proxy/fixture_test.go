@@ -25,11 +25,11 @@ import (
 	"twok/testing/lab"
 )
 
-// fake is a server whose answers a test sets. The tests with real servers are below testing/.
+// fake is an upstream whose answers a test sets. The tests with real upstreams are below testing/.
 type fake struct {
 	*httptest.Server
 	kind Kind
-	// GET /raw answers with a line that names the server, and then gives raw the connection.
+	// GET /raw answers with a line that names the upstream, and then gives raw the connection.
 	raw    func(net.Conn)
 	probes atomic.Int64
 
@@ -42,7 +42,8 @@ func newFake(t testing.TB, kind Kind, secure *tls.Config) *fake {
 	f.raw = func(c net.Conn) { io.Copy(struct{ io.Writer }{c}, struct{ io.Reader }{c}) }
 	f.Server = httptest.NewUnstartedServer(f)
 	f.Config.ErrorLog = log.New(io.Discard, "", 0)
-	if f.TLS = secure; secure != nil {
+	f.TLS = secure
+	if secure != nil {
 		f.StartTLS()
 	} else {
 		f.Start()
@@ -83,8 +84,8 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// probedAgain waits until the proxy has had n more results.
-func (f *fake) probedAgain(t *testing.T, n int64) {
+// awaitProbes waits until the proxy has had n more results.
+func (f *fake) awaitProbes(t *testing.T, n int64) {
 	t.Helper()
 	n += f.probes.Load() + 1
 	lab.Until(t, "the server is probed again", func() bool { return f.probes.Load() >= n })
@@ -113,27 +114,28 @@ func configOf(t testing.TB, list string) Config {
 	t.Helper()
 	cfg := Defaults()
 	var err error
-	if cfg.Servers, err = ParseTargets(list); err != nil {
+	cfg.Servers, err = ParseUpstreams(list)
+	if err != nil {
 		t.Fatal(err)
 	}
-	cfg.Interval = 2 * margin
+	cfg.Interval = 2 * answerMargin
 	return cfg
 }
 
-// stand is a proxy in a test.
-type stand struct {
+// testProxy is a proxy in a test.
+type testProxy struct {
 	*Proxy
 	t    testing.TB
 	logs *logs.ObservedLogs
 	stop func()
 }
 
-func start(t testing.TB, cfg Config, edits ...func(*Proxy)) *stand {
+func start(t testing.TB, cfg Config, edits ...func(*Proxy)) *testProxy {
 	t.Helper()
 	return startAt(t, netip.MustParseAddrPort("127.0.0.1:0"), cfg, edits...)
 }
 
-func startAt(t testing.TB, listen netip.AddrPort, cfg Config, edits ...func(*Proxy)) *stand {
+func startAt(t testing.TB, listen netip.AddrPort, cfg Config, edits ...func(*Proxy)) *testProxy {
 	t.Helper()
 	l, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(listen))
 	if err != nil {
@@ -150,29 +152,31 @@ func startAt(t testing.TB, listen netip.AddrPort, cfg Config, edits ...func(*Pro
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error)
 	go func() { done <- p.Run(ctx) }()
-	s := &stand{p, t, lines, sync.OnceFunc(func() {
+	s := &testProxy{p, t, lines, sync.OnceFunc(func() {
 		cancel()
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
 	})}
 	t.Cleanup(func() {
-		if s.stop(); t.Failed() {
-			t.Log(s.said())
+		s.stop()
+		if t.Failed() {
+			t.Log(s.logText())
 		}
 	})
 	return s
 }
 
-// startPair starts a proxy before two servers, and returns the one in use first.
-func startPair(t *testing.T, kind Kind, edits ...func(*Config)) (p *stand, first, second *fake) {
+// startPair starts a proxy before two upstreams, and returns the one in use first.
+func startPair(t *testing.T, kind Kind, edits ...func(*Config)) (p *testProxy, first, second *fake) {
 	t.Helper()
-	first, second = newFake(t, kind, nil), newFake(t, kind, nil)
+	first = newFake(t, kind, nil)
+	second = newFake(t, kind, nil)
 	cfg := configOf(t, first.URL+","+second.URL)
 	for _, edit := range edits {
 		edit(&cfg)
 	}
-	if weight(cfg.Name, first.addr()) < weight(cfg.Name, second.addr()) {
+	if rendezvousWeight(cfg.Name, first.addr()) < rendezvousWeight(cfg.Name, second.addr()) {
 		first, second = second, first
 	}
 	p = start(t, cfg)
@@ -180,13 +184,13 @@ func startPair(t *testing.T, kind Kind, edits ...func(*Config)) (p *stand, first
 	return p, first, second
 }
 
-func (s *stand) until(what string, ok func(Status) bool) {
+func (s *testProxy) until(what string, ok func(Status) bool) {
 	s.t.Helper()
 	lab.Until(s.t, what, func() bool { return ok(s.Status()) })
 }
 
-// sees waits until the proxy has a server in a condition.
-func (s *stand) sees(f *fake, want Condition) (found ServerStatus) {
+// awaitState waits until the proxy has an upstream in a state.
+func (s *testProxy) awaitState(f *fake, want HealthState) (found UpstreamStatus) {
 	s.t.Helper()
 	s.until(fmt.Sprint(f.addr(), " is ", want), func(st Status) bool {
 		for _, found = range st.Servers {
@@ -199,7 +203,7 @@ func (s *stand) sees(f *fake, want Condition) (found ServerStatus) {
 	return found
 }
 
-func (s *stand) said() string {
+func (s *testProxy) logText() string {
 	var b strings.Builder
 	for _, line := range s.logs.All() {
 		fmt.Fprintln(&b, line.Time.Format("05.000"), line.Message, line.ContextMap())
@@ -207,9 +211,9 @@ func (s *stand) said() string {
 	return b.String()
 }
 
-func (s *stand) says(text string) {
+func (s *testProxy) awaitLog(text string) {
 	s.t.Helper()
-	lab.Until(s.t, "the log says "+text, func() bool { return strings.Contains(s.said(), text) })
+	lab.Until(s.t, "the log says "+text, func() bool { return strings.Contains(s.logText(), text) })
 }
 
 // client is a connection through the proxy that has asked for /raw.
@@ -220,7 +224,7 @@ type client struct {
 }
 
 // open connects, and leaves errors to the first read.
-func (s *stand) open() *client {
+func (s *testProxy) open() *client {
 	c := &client{t: s.t}
 	conn, err := net.DialTCP("tcp", nil, s.listener.Addr().(*net.TCPAddr))
 	if err != nil {
@@ -228,7 +232,8 @@ func (s *stand) open() *client {
 		return c
 	}
 	s.t.Cleanup(func() { conn.Close() })
-	c.TCPConn, c.r = conn, bufio.NewReader(conn)
+	c.TCPConn = conn
+	c.r = bufio.NewReader(conn)
 	c.SetDeadline(time.Now().Add(lab.Patience))
 	io.WriteString(c, "GET /raw HTTP/1.1\r\nHost: x\r\n\r\n")
 	return c

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestParseTargets(t *testing.T) {
+func TestParseUpstreams(t *testing.T) {
 	for list, want := range map[string]string{
 		"a:6443,B:6443":                          "[https://a:6443 https://b:6443]",
 		"\ufeffa:1\r\n# old:1\r\n b:2 , # c\r\n": "[https://a:1 https://b:2]",
@@ -27,13 +27,14 @@ func TestParseTargets(t *testing.T) {
 		"a:1,http://a:1":                         "listed twice",
 		"https://root:secret@a:1":                "a user or a password",
 	} {
-		targets, err := ParseTargets(list)
-		url := func(e Endpoint) string {
+		specs, err := ParseUpstreams(list)
+		url := func(e HostPort) string {
 			return map[bool]string{true: "https://", false: "http://"}[e.TLS] + e.String()
 		}
 		var all []string
-		for _, t := range targets {
-			if all = append(all, url(t.Endpoint)); t.Probe != t.Endpoint {
+		for _, t := range specs {
+			all = append(all, url(t.HostPort))
+			if t.Probe != t.HostPort {
 				all[len(all)-1] += "=" + url(t.Probe)
 			}
 		}
@@ -60,14 +61,14 @@ func TestListenAddress(t *testing.T) {
 
 func TestIsSelf(t *testing.T) {
 	for _, c := range []struct {
-		server, listen string
-		want           bool
+		addr, listen string
+		want         bool
 	}{
 		{"127.0.0.1:1", "127.0.0.1:1", true}, {"127.0.0.2:1", "[::]:1", true},
 		{"0.0.0.0:1", "127.0.0.1:1", true}, {"127.0.0.1:1", "[::ffff:127.0.0.1]:1", true},
 		{"127.0.0.1:2", "127.0.0.1:1", false}, {"127.0.0.2:1", "127.0.0.1:1", false},
 	} {
-		if isSelf(netip.MustParseAddrPort(c.server), netip.MustParseAddrPort(c.listen)) != c.want {
+		if isSelf(netip.MustParseAddrPort(c.addr), netip.MustParseAddrPort(c.listen)) != c.want {
 			t.Errorf("%+v", c)
 		}
 	}
@@ -78,7 +79,7 @@ func TestKindBeforeAnyAnswer(t *testing.T) {
 		"a:6443": APIServer, "http://a:1": Etcd, "a:2379,b:2379": Etcd, "a:1=http://a:2": Etcd,
 		"a:2379,b:6443": APIServer,
 	} {
-		if got := configOf(t, list).guess(); got != want {
+		if got := configOf(t, list).assumedKind(); got != want {
 			t.Errorf("%s: %s", list, got)
 		}
 	}

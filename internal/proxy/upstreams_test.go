@@ -25,7 +25,7 @@ func TestKindFollowsTheCorrectedList(t *testing.T) {
 	wrong, right := newFake(t, Etcd, nil), newFake(t, APIServer, nil)
 	right.set("/readyz", takes(200*ms))
 	p := start(t, configOf(t, wrong.URL+","+right.URL))
-	p.sees(right, Wrong)
+	p.awaitState(right, Wrong)
 	if err := p.Reconfigure(configOf(t, right.URL)); err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +41,7 @@ func TestMistypedProbePortClosesNoConnection(t *testing.T) {
 	if err := p.Reconfigure(configOf(t, member.URL+"="+mistyped.URL)); err != nil {
 		t.Fatal(err)
 	}
-	p.sees(member, Refused)
+	p.awaitState(member, Refused)
 	p.open().reaches(member)
 	c.lives()
 }
@@ -61,26 +61,26 @@ func TestFailedServerIsResolvedAgain(t *testing.T) {
 	answer.Store("127.0.0.2")
 	f.Close()
 	p.until("the new address is known", func(st Status) bool {
-		return slices.ContainsFunc(st.Servers, func(s ServerStatus) bool {
+		return slices.ContainsFunc(st.Servers, func(s UpstreamStatus) bool {
 			return strings.HasPrefix(s.Address, "127.0.0.2:")
 		})
 	})
 }
 
 func TestRefreshSlowsDownAfterAFailure(t *testing.T) {
-	s := source{members: make([]member, 1), ended: at(time.Hour)}
+	s := source{upstreams: make([]upstream, 1), ended: at(time.Hour)}
 	for _, c := range []struct {
 		failed time.Time
 		ready  bool
 		want   time.Duration
 	}{
-		{time.Time{}, true, refreshEach},
-		{at(time.Hour + time.Second), true, soonestRefresh},
+		{time.Time{}, true, refreshInterval},
+		{at(time.Hour + time.Second), true, minRefreshInterval},
 		{at(time.Hour - 8*time.Second), true, time.Second},
-		{epoch, true, refreshEach},
-		{epoch, false, retryEach},
+		{epoch, true, refreshInterval},
+		{epoch, false, retryInterval},
 	} {
-		if got := s.due(refreshEach, soonestRefresh, c.failed, c.ready).Sub(s.ended); got != c.want {
+		if got := s.due(refreshInterval, minRefreshInterval, c.failed, c.ready).Sub(s.ended); got != c.want {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}
@@ -92,7 +92,8 @@ func kubelet(t *testing.T) (cfg Config, first, second *fake) {
 	first = newFake(t, APIServer, serving(ca, tls.RequireAndVerifyClientCert))
 	second = newFake(t, APIServer, serving(ca, tls.RequireAndVerifyClientCert))
 	cfg, dir := configOf(t, first.addr()), t.TempDir()
-	cfg.Cert, cfg.CA = filepath.Join(dir, "cert"), filepath.Join(dir, "ca")
+	cfg.Cert = filepath.Join(dir, "cert")
+	cfg.CA = filepath.Join(dir, "ca")
 	writeIdentity(t, cfg.Cert, ca.Issue("system:node:n"))
 	writeIdentity(t, cfg.CA, ca)
 	return cfg, first, second
@@ -106,10 +107,11 @@ func listing(f *fake) http.HandlerFunc {
 func TestDiscoveredServersOutlastARestart(t *testing.T) {
 	t.Parallel()
 	cfg, given, found := kubelet(t)
-	cfg.Discover, cfg.StateDir = true, filepath.Join(t.TempDir(), "state")
+	cfg.Discover = true
+	cfg.StateDir = filepath.Join(t.TempDir(), "state")
 	given.set(endpointsPath, listing(found))
 	p := start(t, cfg, func(p *Proxy) { p.refresh = 10 * ms })
-	p.sees(found, Ready)
+	p.awaitState(found, Ready)
 	given.set(endpointsPath, listing(given)) // as while the other one restarts
 	p.until("it is unlisted", func(st Status) bool { return len(st.Servers) == 2 && st.Servers[1].Unlisted })
 	p.stop()
@@ -117,7 +119,7 @@ func TestDiscoveredServersOutlastARestart(t *testing.T) {
 
 	p = startAt(t, p.listen, cfg)
 	p.uses(found.addr())
-	p.says("only discovered servers are ready")
+	p.awaitLog("only discovered servers are ready")
 	if r := Check(t.Context(), cfg, p.listen); r.Current != found.addr() {
 		t.Errorf("check: %+v", r)
 	}
@@ -126,14 +128,15 @@ func TestDiscoveredServersOutlastARestart(t *testing.T) {
 func TestStateFileThatIsNoGood(t *testing.T) {
 	t.Parallel()
 	cfg, given, found := kubelet(t)
-	cfg.Discover, cfg.StateDir = true, filepath.Join(t.TempDir(), "a file")
+	cfg.Discover = true
+	cfg.StateDir = filepath.Join(t.TempDir(), "a file")
 	if err := os.WriteFile(cfg.StateDir, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	given.set(endpointsPath, listing(found))
 	p := start(t, cfg, func(p *Proxy) { p.refresh = 10 * ms })
-	p.says("will not outlast a restart")
-	p.sees(found, Ready)
+	p.awaitLog("will not outlast a restart")
+	p.awaitState(found, Ready)
 	if err := os.Remove(cfg.StateDir); err != nil {
 		t.Fatal(err)
 	}
@@ -141,13 +144,13 @@ func TestStateFileThatIsNoGood(t *testing.T) {
 }
 
 func TestUnlistedServersAreForgotten(t *testing.T) {
-	a := []member{discoveredMember(netip.MustParseAddrPort("10.0.0.1:6443"))}
-	b := []member{discoveredMember(netip.MustParseAddrPort("10.0.0.2:6443"))}
+	a := []upstream{discoveredUpstream(netip.MustParseAddrPort("10.0.0.1:6443"))}
+	b := []upstream{discoveredUpstream(netip.MustParseAddrPort("10.0.0.2:6443"))}
 	known := mergeDiscovered(a, b, epoch)
-	if got := mergeDiscovered(known, b, at(keepUnlisted-time.Second)); len(got) != 2 {
+	if got := mergeDiscovered(known, b, at(unlistedRetention-time.Second)); len(got) != 2 {
 		t.Errorf("before the end: %v", got)
 	}
-	if got := mergeDiscovered(known, b, at(keepUnlisted)); !slices.Equal(got, b) {
+	if got := mergeDiscovered(known, b, at(unlistedRetention)); !slices.Equal(got, b) {
 		t.Errorf("at the end: %v", got)
 	}
 	if got := mergeDiscovered(known, a, at(time.Hour)); got[0] != a[0] {
@@ -162,7 +165,7 @@ func serviceWith(uid string) http.HandlerFunc {
 // /readyz stays 200, as it does for a proxy that is answered from the cache.
 func TestReadShowsWhatReadyzHides(t *testing.T) {
 	t.Parallel()
-	for want, answer := range map[Condition]http.HandlerFunc{
+	for want, answer := range map[HealthState]http.HandlerFunc{
 		Stuck: takes(time.Hour), Failing: answers(500, ""), Foreign: answers(404, ""),
 	} {
 		t.Run(string(want), func(t *testing.T) {
@@ -172,10 +175,10 @@ func TestReadShowsWhatReadyzHides(t *testing.T) {
 			first.set(servicePath, serviceWith("one"))
 			second.set(servicePath, serviceWith("one"))
 			p := start(t, cfg)
-			p.sees(first, Ready)
+			p.awaitState(first, Ready)
 			first.set(servicePath, serviceWith("another"))
 			first.set(leasesPath+"n", answer)
-			p.sees(first, want)
+			p.awaitState(first, want)
 			p.uses(second.addr())
 		})
 	}
@@ -187,14 +190,15 @@ func TestQueueAtTheAPIServerIsNoFailure(t *testing.T) {
 	cfg, f, _ := kubelet(t)
 	f.set(servicePath, serviceWith("one"))
 	p := start(t, cfg)
-	p.sees(f, Ready)
+	p.awaitState(f, Ready)
 	var queued atomic.Int64
 	f.set(servicePath, func(_ http.ResponseWriter, r *http.Request) {
 		queued.Add(1)
 		<-r.Context().Done()
 	})
 	lab.Until(t, "it asks for the Service again", func() bool { return queued.Load() > 0 })
-	if f.probedAgain(t, 2); strings.Contains(p.said(), "not ready") {
+	f.awaitProbes(t, 2)
+	if strings.Contains(p.logText(), "not ready") {
 		t.Error("the queue was taken for a failure")
 	}
 }
@@ -204,12 +208,12 @@ func TestAPIServerOnAnEmptyEtcdFails(t *testing.T) {
 	cfg, f, _ := kubelet(t)
 	f.set(servicePath, serviceWith("one"))
 	p := start(t, cfg)
-	p.sees(f, Ready)
+	p.awaitState(f, Ready)
 	f.set(servicePath, answers(404, ""))
 	f.set(leasesPath+"n", answers(404, ""))
-	p.says("it has lost the Service")
+	p.awaitLog("it has lost the Service")
 	f.set(servicePath, serviceWith("one"))
-	p.sees(f, Ready)
+	p.awaitState(f, Ready)
 }
 
 func TestRefusedReadIsNoFailure(t *testing.T) {
@@ -224,7 +228,8 @@ func TestRefusedReadIsNoFailure(t *testing.T) {
 			}
 		})
 		p := start(t, cfg)
-		if f.probedAgain(t, 2); strings.Contains(p.said(), "not ready") {
+		f.awaitProbes(t, 2)
+		if strings.Contains(p.logText(), "not ready") {
 			t.Errorf("%d was taken for a failure", status)
 		}
 	}

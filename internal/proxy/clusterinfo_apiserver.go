@@ -27,61 +27,62 @@ func readPath(id identity) string {
 	return servicePath
 }
 
-// reader is what a prober knows of its reads at an apiserver.
-type reader struct {
-	works      bool // the last one has reached etcd
-	found      bool // and the object
+// objectReader is what a prober remembers of its reads at an apiserver.
+type objectReader struct {
+	works bool // the last read has reached etcd, so /readyz need not check etcd
+	found bool // the object was there; if it vanishes, etcd may have begun anew
+	// A read that was refused is not repeated with the same identity before retryAt.
 	refusedFor identity
 	retryAt    time.Time
 }
 
 // readObject makes an apiserver read from its etcd. Its /readyz does so at most once a second, and
 // answers from a cache otherwise. So among many proxies, most would see no probe hang.
-func (p *prober) readObject(ctx context.Context, q question, s *sighting) {
-	r := &p.reader
+func (p *prober) readObject(ctx context.Context, req probeRequest, result *probeResult) {
+	r := &p.objectReader
 	r.works = false
-	if q.id.cert == nil {
-		s.unlocated = "the probes have no --cert"
+	if req.id.cert == nil {
+		result.clusterError = "the probes have no --cert"
 		return
 	}
-	if r.refusedFor != q.id || time.Now().After(r.retryAt) {
-		a, err := p.ready.get(ctx, q.id, readPath(q.id), answerLimit)
+	if r.refusedFor != req.id || time.Now().After(r.retryAt) {
+		a, err := p.ready.get(ctx, req.id, readPath(req.id), responseLimit)
 		switch {
 		case err != nil:
-			s.fail(ctx, err, q.id)
+			result.fail(ctx, err, req.id)
 			return
 		case a.status == http.StatusOK || a.status == http.StatusNotFound:
 			if r.found && a.status == http.StatusNotFound {
-				p.locator.askedOn = 0 // its etcd may have begun anew
+				p.clusterReader.connection = 0 // its etcd may have begun anew
 			}
 			r.works = true
 			r.found = a.status == http.StatusOK
 		case a.status >= http.StatusInternalServerError:
-			s.result = Failing
-			s.detail = fmt.Sprintf("a read from its etcd is %d %s", a.status, http.StatusText(a.status))
+			result.state = Failing
+			result.detail = fmt.Sprintf("a read from its etcd is %d %s", a.status, http.StatusText(a.status))
 			return
 		case a.status == http.StatusUnauthorized, a.status == http.StatusForbidden:
-			r.refusedFor = q.id
+			r.refusedFor = req.id
 			r.retryAt = time.Now().Add(refusedInterval)
 		}
 	}
 	if p.serviceGone {
-		p.locator.askedOn = 0
+		p.clusterReader.connection = 0
 	}
-	p.locate(ctx, q, s, p.servicePosition)
-	if p.serviceGone && s.result == Ready {
-		s.result = Failing
-		s.detail = "it has lost the Service default/kubernetes: its etcd may be empty"
+	p.readCluster(ctx, req, result, p.serviceClusterInfo)
+	if p.serviceGone && result.state == Ready {
+		result.state = Failing
+		result.detail = "it has lost the Service default/kubernetes: its etcd may be empty"
 	}
 }
 
-// servicePosition has a connection of its own, which it may break off.
-func (p *prober) servicePosition(ctx context.Context, id identity) (position, error) {
-	a, err := p.service.get(ctx, id, servicePath, answerLimit)
+// serviceClusterInfo has a connection of its own, which it may break off.
+func (p *prober) serviceClusterInfo(ctx context.Context, id identity) (clusterInfo, error) {
+	a, err := p.service.get(ctx, id, servicePath, responseLimit)
 	if err != nil {
-		return position{}, err
+		return clusterInfo{}, err
 	}
-	p.serviceGone = a.status == http.StatusNotFound && (p.locator.worked || p.serviceGone)
+	p.serviceGone = a.status == http.StatusNotFound && (p.clusterReader.worked || p.serviceGone)
 	var service struct {
 		Metadata struct {
 			UID               string
@@ -91,10 +92,10 @@ func (p *prober) servicePosition(ctx context.Context, id identity) (position, er
 	}
 	err = json.Unmarshal(a.body, &service)
 	if a.status != http.StatusOK || err != nil || service.Metadata.UID == "" {
-		return position{}, fmt.Errorf("get the Service default/kubernetes: status %d", a.status)
+		return clusterInfo{}, fmt.Errorf("get the Service default/kubernetes: status %d", a.status)
 	}
 	m := service.Metadata
-	return position{
+	return clusterInfo{
 		cluster: fmt.Sprintf("%.36s", m.UID), version: m.ResourceVersion,
 		seniority: -m.CreationTimestamp.Unix(),
 	}, nil

@@ -12,15 +12,15 @@ import (
 	"time"
 )
 
-// answerLimit is how much of a probe's answer is read, with its header. An apiserver's list of all
-// checks has about 3 KiB.
-const answerLimit = 16 << 10
+// responseLimit is how much of a probe's answer is read, with its header. An apiserver's list of
+// all checks has about 3 KiB.
+const responseLimit = 16 << 10
 
-// link is one kept HTTP/1.1 connection. It is no http.Transport, because a probe has to ask the
-// kernel about its socket. One goroutine uses a link; acknowledged and distanceNow are for
-// others too.
-type link struct {
-	to   Endpoint
+// probeConn is one kept HTTP/1.1 connection. It is no http.Transport, because a probe has to ask
+// the kernel about its socket. One goroutine uses it; acknowledged and distanceNow are for others
+// too.
+type probeConn struct {
+	to   HostPort
 	addr string // the IP address and port of to
 
 	tcp    atomic.Pointer[net.TCPConn]
@@ -31,27 +31,28 @@ type link struct {
 	distance
 }
 
-type answer struct {
-	status int
-	body   []byte
-	whole  bool // body has not been cut at the limit
+type response struct {
+	status   int
+	body     []byte
+	complete bool // body has not been cut at the limit
 }
 
-// get asks for a path. If a kept connection fails it tries a new one, because the server may have
+// get asks for a path. If a kept connection fails it tries a new one, because the upstream may have
 // closed that while it was idle.
-func (l *link) get(ctx context.Context, id identity, path string, limit int64) (answer, error) {
+func (l *probeConn) get(ctx context.Context, id identity, path string, limit int64,
+) (response, error) {
 	if l.conn != nil && l.id == id {
 		if a, err := l.exchange(ctx, path, limit); err == nil || ctx.Err() != nil {
 			return a, err
 		}
 	}
 	if err := l.connect(ctx, id); err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	return l.exchange(ctx, path, limit)
 }
 
-func (l *link) connect(ctx context.Context, id identity) error {
+func (l *probeConn) connect(ctx context.Context, id identity) error {
 	l.close()
 	tcp, err := dialProbe(ctx, l.addr)
 	if err != nil {
@@ -59,22 +60,28 @@ func (l *link) connect(ctx context.Context, id identity) error {
 	}
 	l.opened++
 	l.tcp.Store(tcp)
-	l.conn, l.id, l.distance = tcp, id, distanceOf(tcp)
+	l.conn = tcp
+	l.id = id
+	l.distance = distanceOf(tcp)
 	if !l.to.TLS {
 		return nil
 	}
 	secure := tls.Client(tcp, id.config(l.to.Host))
-	if err = errNoAuthority; !id.noRoots {
+	err = errNoAuthority
+	if !id.noRoots {
 		err = secure.HandshakeContext(ctx)
 	}
-	if l.conn = secure; err != nil {
+	l.conn = secure
+	if err != nil {
 		l.close()
 	}
 	return err
 }
 
-func (l *link) exchange(ctx context.Context, path string, limit int64) (a answer, err error) {
-	tcp, keep := l.tcp.Load(), false
+func (l *probeConn) exchange(ctx context.Context, path string, limit int64,
+) (a response, err error) {
+	tcp := l.tcp.Load()
+	keep := false
 	stop := context.AfterFunc(ctx, func() { reset(tcp) })
 	defer func() {
 		if !stop() || !keep {
@@ -96,8 +103,8 @@ func (l *link) exchange(ctx context.Context, path string, limit int64) (a answer
 	if err != nil && limited.N > 0 {
 		return a, err
 	}
-	a = answer{resp.StatusCode, body, limited.N > 0}
-	keep = a.whole && !resp.Close && r.Buffered() == 0
+	a = response{resp.StatusCode, body, limited.N > 0}
+	keep = a.complete && !resp.Close && r.Buffered() == 0
 	l.worked = l.worked || a.status != http.StatusBadRequest
 	if d := distanceOf(tcp); d.measured {
 		l.distance = d
@@ -106,16 +113,16 @@ func (l *link) exchange(ctx context.Context, path string, limit int64) (a answer
 }
 
 // distanceNow is known as soon as there is a connection, long before the first answer.
-func (l *link) distanceNow() distance {
+func (l *probeConn) distanceNow() distance {
 	if tcp := l.tcp.Load(); tcp != nil {
 		return distanceOf(tcp)
 	}
 	return distance{}
 }
 
-// acknowledged says whether the server's machine has acknowledged all that was sent, or anything
-// within the last d. The kernel of a server does that however busy the server is.
-func (l *link) acknowledged(d time.Duration) bool {
+// acknowledged says whether the upstream's machine has acknowledged all that was sent, or anything
+// within the last d. The kernel of an upstream does that however busy the upstream is.
+func (l *probeConn) acknowledged(d time.Duration) bool {
 	tcp := l.tcp.Load()
 	if tcp == nil {
 		return false
@@ -125,7 +132,7 @@ func (l *link) acknowledged(d time.Duration) bool {
 		int64(info.Last_ack_recv) <= d.Milliseconds())
 }
 
-func (l *link) close() {
+func (l *probeConn) close() {
 	if tcp := l.tcp.Swap(nil); tcp != nil {
 		_ = tcp.Close() // nothing that matters is unsent
 	}

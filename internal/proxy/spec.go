@@ -12,29 +12,29 @@ import (
 	"unicode"
 )
 
-// Endpoint is a port, and whether it speaks TLS.
-type Endpoint struct {
+// HostPort is a host with a port, and whether that speaks TLS.
+type HostPort struct {
 	Host string
 	Port uint16
 	TLS  bool
 }
 
 // String is HOST:PORT.
-func (e Endpoint) String() string { return net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))) }
+func (e HostPort) String() string { return net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))) }
 
-// Target is one entry of the list of servers. Each address of its host is a server.
-type Target struct {
-	Endpoint
-	// Probe is where /readyz is: the same endpoint, unless etcd has --listen-client-http-urls.
-	Probe Endpoint
+// UpstreamSpec is one entry of --servers. Each address of its host is an upstream.
+type UpstreamSpec struct {
+	HostPort
+	// Probe is where /readyz is: the same port, unless etcd has --listen-client-http-urls.
+	Probe HostPort
 }
 
-// FormatTargets returns a list that ParseTargets reads.
-func FormatTargets(targets []Target) string {
+// FormatUpstreams returns a list that ParseUpstreams reads.
+func FormatUpstreams(specs []UpstreamSpec) string {
 	var entries []string
-	for _, t := range targets {
-		entry := t.Endpoint.url()
-		if t.Probe != t.Endpoint {
+	for _, t := range specs {
+		entry := t.HostPort.url()
+		if t.Probe != t.HostPort {
 			entry += "=" + t.Probe.url()
 		}
 		entries = append(entries, entry)
@@ -43,32 +43,32 @@ func FormatTargets(targets []Target) string {
 }
 
 // url has the scheme too.
-func (e Endpoint) url() string {
+func (e HostPort) url() string {
 	if e.TLS {
 		return "https://" + e.String()
 	}
 	return "http://" + e.String()
 }
 
-// ParseTargets reads a list whose entries are separated by commas or white space. An entry is
+// ParseUpstreams reads a list whose entries are separated by commas or white space. An entry is
 // HOST:PORT, which is probed over TLS, or a URL. SERVER=PROBE names another port for the probes.
 // A # begins a comment, because the list may come from a file.
-func ParseTargets(list string) ([]Target, error) {
+func ParseUpstreams(list string) ([]UpstreamSpec, error) {
 	separates := func(r rune) bool {
 		return strings.ContainsRune(",;\"'\ufeff", r) || unicode.IsSpace(r)
 	}
-	var all []Target
+	var all []UpstreamSpec
 	for line := range strings.Lines(strings.ReplaceAll(list, "\r", "\n")) {
 		line, _, _ = strings.Cut(line, "#")
 		if strings.Contains(line, "@") { // not quoted, because it may hold a password
 			return nil, errors.New("a server has a user or a password: probes use --cert instead")
 		}
 		for _, entry := range strings.FieldsFunc(line, separates) {
-			t, err := parseTarget(entry)
+			t, err := parseSpec(entry)
 			if err != nil {
 				return nil, fmt.Errorf("the server %q: %w", entry, err)
 			}
-			i := slices.IndexFunc(all, func(o Target) bool { return o.String() == t.String() })
+			i := slices.IndexFunc(all, func(o UpstreamSpec) bool { return o.String() == t.String() })
 			if i < 0 {
 				all = append(all, t)
 			} else if all[i] != t {
@@ -79,37 +79,39 @@ func ParseTargets(list string) ([]Target, error) {
 	return all, nil
 }
 
-func parseTarget(entry string) (t Target, err error) {
-	server, probe, apart := strings.Cut(entry, "=")
-	if t.Endpoint, err = parseEndpoint(server); err != nil {
+func parseSpec(entry string) (t UpstreamSpec, err error) {
+	clients, probe, apart := strings.Cut(entry, "=")
+	t.HostPort, err = parseHostPort(clients)
+	if err != nil {
 		return t, err
 	}
-	if t.Probe = t.Endpoint; apart {
-		t.Probe, err = parseEndpoint(probe)
+	t.Probe = t.HostPort
+	if apart {
+		t.Probe, err = parseHostPort(probe)
 	}
 	return t, err
 }
 
-func parseEndpoint(text string) (Endpoint, error) {
+func parseHostPort(text string) (HostPort, error) {
 	if !strings.Contains(text, "://") {
 		text = "https://" + text
 	}
 	u, err := url.Parse(text)
 	switch {
 	case err != nil || u.Hostname() == "":
-		return Endpoint{}, errors.New("write HOST:PORT, [IPv6]:PORT or http://HOST:PORT")
+		return HostPort{}, errors.New("write HOST:PORT, [IPv6]:PORT or http://HOST:PORT")
 	case u.Scheme != "http" && u.Scheme != "https":
-		return Endpoint{}, errors.New("a URL begins with http:// or https://")
+		return HostPort{}, errors.New("a URL begins with http:// or https://")
 	case strings.Trim(u.Path, "/") != "" || u.RawQuery != "":
-		return Endpoint{}, errors.New("leave out what follows the port")
+		return HostPort{}, errors.New("leave out what follows the port")
 	case strings.Contains(u.Hostname(), ":") && !strings.HasPrefix(u.Host, "["):
-		return Endpoint{}, errors.New("write an IPv6 address as [ADDRESS]:PORT")
+		return HostPort{}, errors.New("write an IPv6 address as [ADDRESS]:PORT")
 	}
 	port, err := strconv.ParseUint(u.Port(), 10, 16)
 	if err != nil || port == 0 {
-		return Endpoint{}, errors.New("it needs a port from 1 to 65535, such as :6443 or :2379")
+		return HostPort{}, errors.New("it needs a port from 1 to 65535, such as :6443 or :2379")
 	}
-	return Endpoint{strings.ToLower(u.Hostname()), uint16(port), u.Scheme == "https"}, nil
+	return HostPort{strings.ToLower(u.Hostname()), uint16(port), u.Scheme == "https"}, nil
 }
 
 // ListenAddress completes PORT and :PORT with the loopback address.
@@ -130,7 +132,7 @@ func ListenAddress(text string) (*net.TCPAddr, error) {
 	return net.ResolveTCPAddr("tcp", net.JoinHostPort(host, port))
 }
 
-// ErrSelf is wrapped by the error for a server that is the proxy's own listener.
+// ErrSelf is wrapped by the error for an upstream that is the proxy's own listener.
 var ErrSelf = errors.New("it is this proxy itself: list the real servers, " +
 	"or give --listen another port")
 

@@ -14,10 +14,10 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// etcdPort asks a member for its position. That takes gRPC at the client port, because no HTTP
-// route that every member has shows the cluster ID.
-type etcdPort struct {
-	to   Endpoint
+// etcdClient asks a member for its cluster info. That takes gRPC at the client port, because no
+// HTTP route that every member has shows the cluster ID.
+type etcdClient struct {
+	to   HostPort
 	addr string
 
 	conn   *grpc.ClientConn
@@ -26,7 +26,7 @@ type etcdPort struct {
 }
 
 // open begins to connect, and does not wait.
-func (e *etcdPort) open(id identity) (err error) {
+func (e *etcdClient) open(id identity) (err error) {
 	if e.conn != nil && e.id == id {
 		return nil
 	}
@@ -50,7 +50,7 @@ func (e *etcdPort) open(id identity) (err error) {
 	return err
 }
 
-func (e *etcdPort) close() {
+func (e *etcdClient) close() {
 	if e.conn != nil {
 		_ = e.conn.Close() // it fails only if it is closed
 	}
@@ -58,32 +58,32 @@ func (e *etcdPort) close() {
 	e.denied = false
 }
 
-func (e *etcdPort) position(ctx context.Context, id identity) (position, error) {
+func (e *etcdClient) clusterInfo(ctx context.Context, id identity) (clusterInfo, error) {
 	if err := e.open(id); err != nil {
-		return position{}, err
+		return clusterInfo{}, err
 	}
 	if !e.denied {
 		st, err := pb.NewMaintenanceClient(e.conn).Status(ctx, &pb.StatusRequest{})
 		switch status.Code(err) {
 		case codes.OK:
-			p := positionOf(st.GetHeader())
+			p := clusterInfoOf(st.GetHeader())
 			// Each revision takes an entry of the log, unless it came from a snapshot.
-			p.founded = st.RaftTerm <= 2 && uint64(p.revision) <= st.RaftIndex
+			p.newlyFounded = st.RaftTerm <= 2 && uint64(p.revision) <= st.RaftIndex
 			return p, nil
 		case codes.InvalidArgument, codes.FailedPrecondition, codes.PermissionDenied,
 			codes.Unauthenticated:
 			e.denied = true
 		default:
-			return position{}, err
+			return clusterInfo{}, err
 		}
 	}
 	header, err := e.watchHeader(ctx)
-	return positionOf(header), err
+	return clusterInfoOf(header), err
 }
 
 // watchHeader is for a cluster with authentication, for which the probes have no password. etcd
 // refuses their watch too, but that refusal has the header of every response.
-func (e *etcdPort) watchHeader(ctx context.Context) (*pb.ResponseHeader, error) {
+func (e *etcdClient) watchHeader(ctx context.Context) (*pb.ResponseHeader, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := pb.NewWatchClient(e.conn).Watch(ctx)
@@ -101,8 +101,8 @@ func (e *etcdPort) watchHeader(ctx context.Context) (*pb.ResponseHeader, error) 
 	return resp.GetHeader(), nil
 }
 
-func positionOf(h *pb.ResponseHeader) position {
-	return position{
+func clusterInfoOf(h *pb.ResponseHeader) clusterInfo {
+	return clusterInfo{
 		cluster:  strconv.FormatUint(h.GetClusterId(), 16),
 		revision: h.GetRevision(), seniority: h.GetRevision(),
 	}
