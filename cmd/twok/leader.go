@@ -21,7 +21,7 @@ func leaderCommand() *cli.Command {
 			return leader.NewDaemon(ctx, cfg, p.Log)
 		},
 		Tasks: []daemon.Task[leader.Config]{{
-			Name: "check", Usage: "poll once whether this member could take the lead",
+			Name: "check", Usage: "poll once whether this member could become the leader",
 			Run: leader.CheckSettings,
 		}},
 		JSONUsage: "with --check: print one JSON object " +
@@ -39,13 +39,13 @@ Otherwise give them:
    twok leader --client-url http://127.0.0.1:2379 --peer-url http://127.0.0.1:2380
 
 When the link between the leader and one member breaks, etcd leaves that member without a leader.
-A member that still reaches everybody then asks for the lead. It needs no data directory, arbiter
-or privilege: only the client and peer ports of all members.
+A member that still reaches everybody then requests a leadership transfer. It needs no data
+directory, arbiter or privilege: only the client and peer ports of all members.
 
-With --weight the lead moves back to a preferred member, when all have followed for --return-after.
-With --mode observe it only logs what it would do. With --check it polls once, prints whether this
-member could take the lead, and exits. --health-listen answers /livez, /readyz, /health and
-/metrics. docs/leader.md explains each decision.
+With --weight the leadership returns to a preferred member, when all have followed for
+--return-after. With --mode observe it only logs what it would do. With --check it polls once,
+prints whether this member could become the leader, and exits. --health-listen answers /livez,
+/readyz, /health and /metrics. docs/leader.md explains each decision.
 
 Each flag but --check may also come from the environment, as TWOK_ and its name, or from a file in
 --config-dir, which is read again when it changes. So are certificates and the password.
@@ -73,8 +73,8 @@ func leaderSettings(c *leader.Config) setting.Set {
 		setting.Int(&c.Weight, "weight",
 			"`NUMBER` that makes this member the preferred leader if it is the highest"),
 		setting.Duration(&c.ReturnAfter, "return-after",
-			"`TIME` that all voters follow before the lead moves to a higher weight"),
-		setting.Duration(&c.Hold, "hold", "`TIME` that a voter has no leader before the lead moves; "+
+			"`TIME` that all voters follow before a transfer to a higher weight"),
+		setting.Duration(&c.Hold, "hold", "`TIME` that a voter has no leader before a transfer; "+
 			"doubles with each rescue within ten minutes"),
 		setting.Duration(&c.Interval, "interval", "`TIME` between two polls"),
 		setting.Duration(&c.Timeout, "timeout",

@@ -44,8 +44,8 @@ func TestLeaderRefusesBadSettings(t *testing.T) {
 		var out strings.Builder
 		code := run(ctx, append([]string{"twok"}, args...), &out, &out)
 		cancel()
-		if said := out.String(); code != x.code || !strings.Contains(said, x.want) || strings.Contains(said, "hunter2") {
-			t.Errorf("%q: exit code %d: %s", x.args, code, said)
+		if output := out.String(); code != x.code || !strings.Contains(output, x.want) || strings.Contains(output, "hunter2") {
+			t.Errorf("%q: exit code %d: %s", x.args, code, output)
 		}
 	}
 }

@@ -50,7 +50,7 @@ func (r Report) Show(out io.Writer) error {
 func (r Report) Err() error {
 	for _, c := range r.Checks {
 		if c.State == check.Refused {
-			return ui.Hint(fmt.Errorf("this member could not take the lead: %s: %s", c.Name,
+			return ui.Hint(fmt.Errorf("this member could not become the leader: %s: %s", c.Name,
 				ui.Printable(c.Detail)), c.Remedy)
 		}
 	}
@@ -60,14 +60,14 @@ func (r Report) Err() error {
 // CheckSettings completes the settings as a [Daemon] does, and runs Check.
 func CheckSettings(ctx context.Context, given Config, p daemon.Process) (daemon.Report, error) {
 	var etcd etcdsettings.Optional
-	taken, unseen := etcd.Resolve(ctx, given.Given)
+	taken, notFound := etcd.Resolve(ctx, given.Given)
 	cfg, err := given.complete(taken, p.Log)
 	if err != nil {
 		return nil, err
 	}
 	r, err := Check(ctx, cfg)
 	if !r.OK || given.Given.DataDir != "" {
-		r.Checks = append(r.Checks, settingsChecks(taken, unseen)...)
+		r.Checks = append(r.Checks, settingsChecks(taken, notFound)...)
 	}
 	r.Taken = append([]etcdsettings.Setting{}, taken.Taken...)
 	return r, err
@@ -89,26 +89,27 @@ func settingsChecks(taken etcdsettings.Settings, notFound error) (all []check.Re
 	return all
 }
 
-// Check polls once, and says whether the local member could take the lead for every other voter.
-// It changes nothing.
+// Check polls once, and says whether the local member could take the leadership for every other
+// voter. It changes nothing.
 func Check(ctx context.Context, cfg Config) (r Report, err error) {
 	if err := cfg.Validate(); err != nil {
 		return r, err
 	}
 	p := newPoller(&cfg)
 	defer func() { err = errors.Join(err, p.close(), ctx.Err()) }()
-	var l Look
-	for range 2 { // what the second poll asks depends on the answers to the first
-		if l, err = p.poll(ctx, questions{probe: true, metrics: true}, true); err != nil {
+	var obs Observation
+	for range 2 { // what the second poll requests depends on the results of the first
+		obs, err = p.poll(ctx, pollOptions{probe: true, metrics: true}, true)
+		if err != nil {
 			return r, err
 		}
 	}
-	_, d := Step(State{}, l, cfg.Settings)
-	st := p.describe(l, d)
+	_, d := Step(State{}, obs, cfg.DecisionSettings)
+	st := p.describe(obs, d)
 	r = Report{Member: st.Member, Leader: st.Leader, Members: st.Members}
-	r.checkLocal(ctx, p, l, d)
-	if l.Self.ID != 0 {
-		r.checkOthers(p, l, d)
+	r.checkLocal(ctx, p, obs, d)
+	if obs.Self.ID != 0 {
+		r.checkOthers(p, obs, d)
 	}
 	r.OK = len(check.Names(r.Checks, check.Refused)) == 0
 	return r, nil
@@ -119,51 +120,52 @@ func (r *Report) add(name string, state check.State, detail, remedy string) {
 		check.Result{Name: name, State: state, Detail: detail, Remedy: remedy})
 }
 
-func (r *Report) checkLocal(ctx context.Context, p *poller, l Look, d Decision) {
+func (r *Report) checkLocal(ctx context.Context, p *poller, obs Observation, d Decision) {
 	switch err := p.self.last.clientErr; {
 	case err != nil:
 		r.add("client-port", check.Refused, err.Error(), d.Reason.Remedy())
 	default:
-		r.add("client-port", check.OK, p.cfg.ClientURL+" answers as the member "+l.Self.String(), "")
+		r.add("client-port", check.OK, p.cfg.ClientURL+" answers as the member "+obs.Self.String(), "")
 	}
-	listed := slices.ContainsFunc(l.Members, func(m Member) bool { return m.ID == l.Self.ID })
-	voters := fmt.Sprintf("%d of %d members vote", len(d.Standings), len(l.Members))
+	listed := slices.ContainsFunc(obs.Members, func(m Member) bool { return m.ID == obs.Self.ID })
+	voters := fmt.Sprintf("%d of %d members vote", len(d.States), len(obs.Members))
 	switch {
 	case p.listErr != nil:
 		r.add("peer-port", check.Refused, p.listErr.Error(), NoMemberList.Remedy())
-	case l.Self.ID != 0 && !listed:
+	case obs.Self.ID != 0 && !listed:
 		r.add("peer-port", check.Refused, p.cfg.PeerURL+" is of another cluster",
 			NoMemberList.Remedy())
-	case len(d.Standings) < 3:
+	case len(d.States) < 3:
 		r.add("peer-port", check.OK, p.cfg.PeerURL+" answers", "")
 		r.add("voters", check.Refused, voters, TooFewVoters.Remedy())
 	default:
 		r.add("peer-port", check.OK, p.cfg.PeerURL+" answers", "")
 		r.add("voters", check.OK, voters, "")
 	}
-	if l.Self.Leader == 0 || l.Self.Learner {
+	if obs.Self.Leader == 0 || obs.Self.Learner {
 		r.add("permission", check.NotChecked, d.Detail, "check again when it follows as a voter")
 		return
 	}
-	switch err := p.self.mayMove(ctx); {
+	switch err := p.self.mayTransfer(ctx); {
 	case denied(err):
 		r.add("permission", check.Refused, err.Error(), NoAccess.Remedy())
 	case err != nil:
 		r.add("permission", check.NotChecked, err.Error(), "check again")
 	default:
-		r.add("permission", check.OK, "etcd would permit a move", "")
+		r.add("permission", check.OK, "etcd would permit a leadership transfer", "")
 	}
 }
 
 // checkOthers only warns of a member that is down or cut off, because that may pass. A member that
 // works, and has one port closed to this machine, is a mistake in the settings.
-func (r *Report) checkOthers(p *poller, l Look, d Decision) {
-	for _, m := range l.Members {
-		if m.Learner || m.ID == l.Self.ID {
+func (r *Report) checkOthers(p *poller, obs Observation, d Decision) {
+	for _, m := range obs.Members {
+		if m.Learner || m.ID == obs.Self.ID {
 			continue
 		}
-		a, name := p.answerOf(m.ID), "member "+m.String()
-		switch standing := d.Standings[m.ID]; {
+		a := p.resultOf(m.ID)
+		name := "member " + m.String()
+		switch state := d.States[m.ID]; {
 		case m.Denied:
 			r.add(name, check.Refused, a.clientErr.Error(), NoAccess.Remedy())
 		case m.Serves:
@@ -173,11 +175,11 @@ func (r *Report) checkOthers(p *poller, l Look, d Decision) {
 				"give the local member's peer certificate as --peer-cert, and open the peer ports")
 		case a.clientErr != nil:
 			r.add(name, check.Warning, a.clientErr.Error(), MemberUnreached.Remedy())
-		case standing.CutOff():
-			r.add(name, check.Warning, "it"+signWords[standing], "repair its link to the leader")
+		case state.CutOff():
+			r.add(name, check.Warning, "it"+symptomTexts[state], "repair its link to the leader")
 		case a.metricsErr != nil:
 			r.add(name, check.Warning, a.metricsErr.Error(),
-				"give --metrics-port: without /metrics the lead is not moved while a voter is down")
+				"give --metrics-port: without /metrics there is no transfer while a voter is down")
 		default:
 			r.add(name, check.OK, "both ports answer", "")
 		}

@@ -18,10 +18,10 @@ import (
 
 // Config holds the settings of `twok leader`.
 type Config struct {
-	Settings
+	DecisionSettings
 	Mode    daemon.Mode
 	Given   etcdsettings.Access // what is not given here is taken from the local etcd
-	Timeout time.Duration       // of each question to a member, or more between distant sites
+	Timeout time.Duration       // of each request to a member, or more between distant sites
 	// User logs in with the password in PasswordFile. Empty: etcd has no authentication, or goes by
 	// the client certificate.
 	User, PasswordFile string
@@ -63,7 +63,7 @@ func (c Config) complete(taken etcdsettings.Settings, log *zap.Logger) (Config, 
 
 // Defaults has the default of each time, and the mode.
 func Defaults() Config {
-	return Config{Mode: daemon.Enforce, Timeout: time.Second, Settings: Settings{
+	return Config{Mode: daemon.Enforce, Timeout: time.Second, DecisionSettings: DecisionSettings{
 		Hold: 500 * time.Millisecond, Interval: 500 * time.Millisecond, ReturnAfter: 5 * time.Minute,
 	}}
 }
@@ -76,7 +76,7 @@ func (c Config) Validate() error {
 		value, min, max time.Duration
 	}{
 		{"hold", c.Hold, 100 * time.Millisecond, maxHold},
-		{"interval", c.Interval, soon, 10 * time.Second},
+		{"interval", c.Interval, minPollInterval, 10 * time.Second},
 		{"timeout", c.Timeout, 100 * time.Millisecond, 5 * time.Second},
 		{"return-after", c.ReturnAfter, time.Second, 7 * 24 * time.Hour},
 	} {

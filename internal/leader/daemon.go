@@ -15,9 +15,10 @@ import (
 )
 
 // The failpoint between the decision and the call.
-var beforeMove = failpoint.Declare("leader/move")
+var beforeTransfer = failpoint.Declare("leader/move")
 
-// Daemon is `twok leader`: it polls the members, and asks for the leadership when that helps.
+// Daemon is `twok leader`: it polls the members, and requests a leadership transfer when that
+// helps.
 type Daemon struct {
 	log     *zap.Logger
 	began   time.Time
@@ -33,11 +34,12 @@ type Daemon struct {
 	poller *poller
 	state  State // it outlasts a reload, so that no cooldown ends early
 
-	// Permission and weight are tried until they succeed, each listEach.
+	// The permission is checked and the weight is published ahead of any transfer. Both are tried each
+	// listInterval until they succeed.
 	triedAt    time.Time
-	permitted  bool
-	denial     error
-	publishErr error
+	permitted  bool  // etcd has accepted a call that needs the same role as a transfer
+	denial     error // etcd's refusal of that call; it makes the daemon not ready
+	publishErr error // of the last write of the weight
 }
 
 // NewDaemon checks the settings.
@@ -98,122 +100,130 @@ func (s *Daemon) pollUntilReload(ctx context.Context) (err error) {
 	s.log.Info("watching the leader", zap.String("mode", string(s.cfg.Mode)),
 		zap.String("client-url", s.cfg.ClientURL), zap.Int("weight", s.cfg.Weight))
 	for d := (Decision{}); ; {
-		d = s.round(ctx, questions{d.Probe, d.Metrics})
+		d = s.round(ctx, pollOptions{d.Probe, d.Metrics})
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-s.reloaded:
 			return nil
-		case <-time.After(d.Again):
+		case <-time.After(d.NextPoll):
 		}
 	}
 }
 
 // round polls, decides and acts.
-func (s *Daemon) round(ctx context.Context, q questions) (d Decision) {
+func (s *Daemon) round(ctx context.Context, opts pollOptions) (d Decision) {
 	if s.cfg.Mode == daemon.Off {
-		d = Decision{Reason: ModeOff, Detail: "nothing is polled", Again: listEach}
-		s.publish(Look{}, d)
+		d = Decision{Reason: ModeOff, Detail: "nothing is polled", NextPoll: listInterval}
+		s.publish(Observation{}, d)
 		return d
 	}
-	l, err := s.poller.poll(ctx, q, false)
+	obs, err := s.poller.poll(ctx, opts, false)
 	if ctx.Err() != nil {
 		return d
 	} else if err != nil {
 		s.log.Warn("a connection was not closed", zap.Error(err))
 	}
-	l.At = time.Since(s.began)
-	s.state, d = Step(s.state, l, s.cfg.Settings)
-	if d.Move() {
-		s.move(ctx, l, d)
-		d.Again = soon
-	} else if l.Self.Leader != 0 && !l.Self.Learner && d.Reason != Holding {
-		s.prepare(ctx, l)
+	obs.Now = time.Since(s.began)
+	s.state, d = Step(s.state, obs, s.cfg.DecisionSettings)
+	if d.Transfer() {
+		s.transfer(ctx, obs, d)
+		d.NextPoll = minPollInterval
+	} else if obs.Self.Leader != 0 && !obs.Self.Learner && d.Reason != Holding {
+		s.prepare(ctx, obs)
 	}
-	s.publish(l, d)
+	s.publish(obs, d)
 	return d
 }
 
-// move asks for the lead. The time for the call runs from the poll, so a process that was frozen
-// meanwhile does not act on what it saw before.
-func (s *Daemon) move(ctx context.Context, l Look, d Decision) {
+// transfer asks the leader to transfer the leadership to the local member. The deadline runs from
+// the poll, so a process that was frozen meanwhile does not act on an old observation.
+func (s *Daemon) transfer(ctx context.Context, obs Observation, d Decision) {
 	leader := s.poller.others[d.Leader]
-	ctx, cancel := context.WithDeadline(ctx, s.began.Add(l.At+leader.moveTimeout()))
+	ctx, cancel := context.WithDeadline(ctx, s.began.Add(obs.Now+leader.transferTimeout()))
 	defer cancel()
-	err := failpoint.Hit(beforeMove)
-	// A leader that has answered late is being asked again already.
-	if s.poller.collect([]*remote{leader}); err == nil {
-		err = leader.moveLeader(ctx, l.Self.ID)
+	err := failpoint.Hit(beforeTransfer)
+	// A leader that has answered late is being polled again already.
+	s.poller.collect([]*remote{leader})
+	if err == nil {
+		err = leader.moveLeader(ctx, obs.Self.ID)
 	}
 	now := time.Since(s.began)
-	log := s.log.With(zap.Stringer("from", l.member(d.Leader)), zap.Stringer("to", l.Self),
+	log := s.log.With(zap.Stringer("from", obs.member(d.Leader)), zap.Stringer("to", obs.Self),
 		zap.String("reason", string(d.Reason)), zap.String("detail", d.Detail))
 	outcome := Failed
 	switch {
 	case err == nil:
-		outcome = Moved
-		log.Info("took the lead", zap.Duration("took", now-l.At))
+		outcome = Transferred
+		log.Info("the leadership was transferred", zap.Duration("took", now-obs.Now))
 	case errors.Is(err, rpctypes.ErrNotLeader):
 		outcome = Overtaken
-		log.Info("the lead had moved already")
+		log.Info("the leader had changed already")
 	default:
 		s.permitted = false
-		log.Error("the request for the lead has failed", zap.Error(err))
+		log.Error("the leadership transfer has failed", zap.Error(err))
 	}
-	s.state = s.state.Asked(d, outcome, now, s.cfg.Settings)
-	s.metrics.moves.WithLabelValues(string(d.Reason), string(outcome)).Inc()
+	s.state = s.state.AfterTransfer(d, outcome, now, s.cfg.DecisionSettings)
+	s.metrics.transfers.WithLabelValues(string(d.Reason), string(outcome)).Inc()
 }
 
-// prepare finds out before a cut whether a move would be permitted, and publishes the weight.
-func (s *Daemon) prepare(ctx context.Context, l Look) {
+// prepare finds out before a partition whether a transfer would be permitted, and publishes the
+// weight.
+func (s *Daemon) prepare(ctx context.Context, obs Observation) {
 	p := s.poller
-	unpublished := !s.cfg.Observe && p.list != nil && p.weights.of(l.Self.ID) != s.cfg.Weight
+	unpublished := !s.cfg.Observe && p.list != nil && p.weights.of(obs.Self.ID) != s.cfg.Weight
 	if !unpublished {
 		s.publishErr = nil
 	}
-	if s.permitted && !unpublished || time.Since(s.triedAt) < listEach {
+	if s.permitted && !unpublished || time.Since(s.triedAt) < listInterval {
 		return
 	}
 	s.triedAt = time.Now()
 	if !s.permitted {
-		err := p.self.mayMove(ctx)
-		if s.permitted = err == nil; err == nil || denied(err) {
+		err := p.self.mayTransfer(ctx)
+		s.permitted = err == nil
+		if err == nil || denied(err) {
 			s.denial = err
 		}
 	}
 	if unpublished {
 		read := p.weights
-		s.publishErr = p.self.writeWeights(ctx, read.with(l.Self.ID, s.cfg.Weight, p.list))
-		if p.refresh(ctx); p.weights.revision != read.revision {
+		s.publishErr = p.self.writeWeights(ctx, read.with(obs.Self.ID, s.cfg.Weight, p.list))
+		p.refresh(ctx)
+		if p.weights.revision != read.revision {
 			s.triedAt = time.Time{} // another member may have written first
 		}
 	}
 }
 
-// publish shows a decision in /health, and in the log if it is news.
-func (s *Daemon) publish(l Look, d Decision) {
-	st := s.poller.describe(l, d)
+// publish shows a decision in /health, and logs it if it has changed.
+func (s *Daemon) publish(obs Observation, d Decision) {
+	st := s.poller.describe(obs, d)
 	if s.denial != nil {
 		st.Ready = false
-		st.Problems = append(st.Problems, "a move would be refused: "+s.denial.Error()+"; "+
+		st.Problems = append(st.Problems, "a transfer would be refused: "+s.denial.Error()+"; "+
 			NoAccess.Remedy())
 	}
 	if s.publishErr != nil {
 		st.Problems = append(st.Problems, s.publishErr.Error())
 	}
 	last := s.status.Swap(st)
-	if d.Move() || st.Reason == last.Reason && st.Detail == last.Detail && st.Ready == last.Ready &&
-		len(st.Problems) == len(last.Problems) {
+	unchanged := st.Reason == last.Reason && st.Detail == last.Detail && st.Ready == last.Ready &&
+		len(st.Problems) == len(last.Problems)
+	if d.Transfer() || unchanged {
 		return
 	}
-	level, fields := zap.InfoLevel, []zap.Field{
+	level := zap.InfoLevel
+	fields := []zap.Field{
 		zap.String("reason", string(st.Reason)), zap.String("detail", st.Detail),
 	}
 	if st.Remedy != "" {
-		level, fields = zap.WarnLevel, append(fields, zap.String("remedy", st.Remedy))
+		level = zap.WarnLevel
+		fields = append(fields, zap.String("remedy", st.Remedy))
 	}
 	if len(st.Problems) > 0 {
-		level, fields = zap.WarnLevel, append(fields, zap.Strings("problems", st.Problems))
+		level = zap.WarnLevel
+		fields = append(fields, zap.Strings("problems", st.Problems))
 	}
-	s.log.Log(level, "no move", fields...)
+	s.log.Log(level, "no transfer", fields...)
 }

@@ -11,14 +11,14 @@ import (
 
 var histories = flag.Int("histories", 150, "how many random histories TestRandomHistories runs")
 
-// rescueWithin bounds the wait of a voter whom a transfer would help: an election, the snapshot of
+// rescueTimeout bounds the wait of a voter whom a transfer would help: an election, the snapshot of
 // the member that asks, and the wait for a restarted voter. The hold comes on top.
-const rescueWithin = 40 * time.Second
+const rescueTimeout = 40 * time.Second
 
 // Links break and heal, and members crash and fall behind, for ten minutes. A voter whom a transfer
 // would help gets it within a bound, which only earlier transfers may raise.
 func TestRandomHistories(t *testing.T) {
-	moves, snapshots := 0, 0
+	transfers, snapshots := 0, 0
 	for n := range uint64(rounds(*histories)) {
 		seed(t, n)
 		r := rand.New(rand.NewPCG(n, 3))
@@ -34,10 +34,11 @@ func TestRandomHistories(t *testing.T) {
 				t.Fatalf("history %d: %s\n%s\n%s", n, broken, strings.Join(story, "\n"), w)
 			}
 		}
-		moves += len(w.moves)
+		transfers += len(w.transfers)
 		snapshots += w.snapshots
 	}
-	if t.Logf("%d moves, %d snapshots", moves, snapshots); min(moves, snapshots) < rounds(*histories) {
+	t.Logf("%d transfers, %d snapshots", transfers, snapshots)
+	if min(transfers, snapshots) < rounds(*histories) {
 		t.Error("the histories are too quiet")
 	}
 }
@@ -71,24 +72,24 @@ func (w *world) disturb(r *rand.Rand) string {
 
 // watch lets time pass without a new fault, and says which promise is broken.
 func (w *world) watch(d time.Duration) string {
-	since, before := w.now, len(w.moves)
+	since, before := w.now, len(w.transfers)
 	for end := w.now + d; w.now < end; w.run(raftTick) {
 		if !w.helpable() {
 			since = w.now
 		}
 		hold := Defaults().Hold
-		for _, m := range w.moves {
-			if since-m.at < memory {
+		for _, m := range w.transfers {
+			if since-m.at < dampingWindow {
 				hold = min(2*hold, maxHold)
 			}
 		}
-		if w.now-since > rescueWithin+hold {
+		if w.now-since > rescueTimeout+hold {
 			return "a voter waits for a transfer that would help it"
 		}
 	}
-	for _, m := range w.moves[before:] {
+	for _, m := range w.transfers[before:] {
 		if m.cutsOff() {
-			return "a move has cut somebody off"
+			return "a transfer has cut somebody off"
 		}
 	}
 	return ""
@@ -105,10 +106,11 @@ func TestRescueAfterTheLeaderHasCrashed(t *testing.T) {
 		w.crash(c)
 		w.run(3 * time.Second)
 		w.start(c)
-		if w.run(8 * time.Second); w.leader() != c {
+		w.run(8 * time.Second)
+		if w.leader() != c {
 			t.Fatal(w)
 		}
-		rescues += len(w.moves)
+		rescues += len(w.transfers)
 	}
 	if rescues == 0 {
 		t.Error("c has won each election by itself")
@@ -133,37 +135,42 @@ func TestCrashesDoNotRaiseTheHold(t *testing.T) {
 }
 
 // b is so far behind that the rescue begins with a snapshot, during which c loses the leadership.
-func TestRescueWithASnapshotIsNotInVain(t *testing.T) {
+func TestRescueWithASnapshotStartsNoCooldown(t *testing.T) {
 	seed(t, 1)
 	w := newWorld(3, a)
 	w.cut(a, b, allPorts)
 	w.nodes[c].runs = false
 	w.run(2 * time.Minute)
 	w.nodes[c].runs = true
-	if w.run(15 * time.Second); w.leader() != c || len(w.transfers) != 1 {
+	w.run(15 * time.Second)
+	if w.leader() != c || len(w.snapshotsInFlight) != 1 {
 		t.Fatal(w)
 	}
 	w.transferTo(c, a)
-	w.transfers = nil
-	if w.run(6 * time.Second); w.leader() != c {
+	w.snapshotsInFlight = nil
+	w.run(6 * time.Second)
+	if w.leader() != c {
 		t.Error(w)
 	}
 }
 
 // The key of the weights is deleted, and the lighter member writes its weight first.
-func TestDeletedWeightsMoveNothing(t *testing.T) {
+func TestDeletedWeightsCauseNoTransfer(t *testing.T) {
 	seed(t, 1)
 	w := newWorld(3, a)
-	w.nodes[a].set.Weight, w.nodes[c].set.Weight = 10, 5
+	w.nodes[a].settings.Weight = 10
+	w.nodes[c].settings.Weight = 5
 	w.run(10 * time.Minute)
 	w.nodes[a].unpublished = true
-	w.run(2 * listEach) // a reads the key, and may have just tried a write
+	w.run(2 * listInterval) // a reads the key, and may have just tried a write
 	w.nodes[a].unpublished = false
-	if w.run(time.Minute); len(w.moves) > 0 {
+	w.run(time.Minute)
+	if len(w.transfers) > 0 {
 		t.Fatal(w)
 	}
 	w.nodes[a].unpublished = true // for good, as when its process was removed
-	if w.run(time.Minute); w.leader() != c {
+	w.run(time.Minute)
+	if w.leader() != c {
 		t.Error(w)
 	}
 }
@@ -172,15 +179,15 @@ func TestDeletedWeightsMoveNothing(t *testing.T) {
 func TestFollowerThatLagsALittleStillAsks(t *testing.T) {
 	var s State
 	var d Decision
-	for at := soon; !d.Move(); at += soon {
+	for at := minPollInterval; !d.Transfer(); at += minPollInterval {
 		if at > 5*time.Second {
 			t.Fatal(d.Reason, d.Detail)
 		}
 		commit := uint64(1000 + at.Milliseconds())
 		self := Member{ID: 3, Answered: true, Leader: 1, Commit: commit - 300}
-		s, d = Step(s, Look{At: at, Self: self, Members: []Member{
+		s, d = Step(s, Observation{Now: at, Self: self, Members: []Member{
 			{ID: 1, Answered: true, Leader: 1, Commit: commit, Peer: Reached},
 			{ID: 2, Answered: true, Peer: Reached}, self,
-		}}, Defaults().Settings)
+		}}, Defaults().DecisionSettings)
 	}
 }

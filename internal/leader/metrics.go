@@ -8,17 +8,17 @@ import (
 
 // metrics are the counters. docs/leader.md lists them.
 type metrics struct {
-	moves *prometheus.CounterVec
+	transfers *prometheus.CounterVec
 }
 
 func newMetrics() *metrics {
-	m := &metrics{moves: prometheus.NewCounterVec(
-		prometheus.CounterOpts{Name: "twok_leader_moves_total", Help: "requests for the lead"},
+	m := &metrics{transfers: prometheus.NewCounterVec(
+		prometheus.CounterOpts{Name: "twok_leader_moves_total", Help: "requested leadership transfers"},
 		[]string{"reason", "result"})}
 	// A counter that appears with its first event shows no increase.
 	for _, r := range []Reason{Rescue, Preferred} {
-		for _, o := range []Outcome{Moved, Overtaken, Failed} {
-			m.moves.WithLabelValues(string(r), string(o))
+		for _, o := range []Outcome{Transferred, Overtaken, Failed} {
+			m.transfers.WithLabelValues(string(r), string(o))
 		}
 	}
 	return m
@@ -26,7 +26,7 @@ func newMetrics() *metrics {
 
 // Collectors implements daemon.Daemon.
 func (s *Daemon) Collectors() []prometheus.Collector {
-	return []prometheus.Collector{s.metrics.moves}
+	return []prometheus.Collector{s.metrics.transfers}
 }
 
 // Gauges implements daemon.Status.

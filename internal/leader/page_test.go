@@ -51,7 +51,8 @@ func TestPage(t *testing.T) {
 	known := map[string]bool{}
 	for _, f := range families {
 		name := f.GetName()
-		if known[name] = true; strings.HasPrefix(name, "twok_") && !strings.Contains(page, "`"+name+"`") {
+		known[name] = true
+		if strings.HasPrefix(name, "twok_") && !strings.Contains(page, "`"+name+"`") {
 			t.Errorf("the page lacks %s", name)
 		}
 	}

@@ -10,10 +10,10 @@ import (
 	"twok/internal/roundtrip"
 )
 
-// listEach is how often the member list and the weights are read while nothing happens.
-const listEach = 10 * time.Second
+// listInterval is how often the member list and the weights are read while nothing happens.
+const listInterval = 10 * time.Second
 
-// poller makes a Look. Its methods are for one goroutine.
+// poller makes Observations. Its methods are for one goroutine.
 type poller struct {
 	cfg     *Config
 	self    *remote
@@ -30,7 +30,7 @@ type poller struct {
 
 type arrival struct {
 	from *remote
-	answer
+	pollResult
 }
 
 func newPoller(cfg *Config) *poller {
@@ -40,20 +40,20 @@ func newPoller(cfg *Config) *poller {
 	}
 }
 
-// poll asks every voter that is not still being asked. It waits for the local member, and for
-// those that answered the last time, so a member that is down delays one poll only. With all it
-// waits for everybody.
-func (p *poller) poll(ctx context.Context, q questions, all bool) (Look, error) {
+// poll polls every voter whose last poll has ended. It waits for the local member, and for those
+// that answered the last time, so a member that is down delays one poll only. With all it waits for
+// everybody.
+func (p *poller) poll(ctx context.Context, opts pollOptions, all bool) (Observation, error) {
 	p.collect(nil)
 	if p.self.last.ID == 0 { // which of the listed members is the local one?
-		p.self.last = p.self.askClient(ctx)
+		p.self.last = p.self.pollClientPort(ctx)
 	}
-	if q.probe || p.list == nil || time.Since(p.listed) >= listEach {
+	if opts.probe || p.list == nil || time.Since(p.listed) >= listInterval {
 		p.refresh(ctx)
 	}
-	err := p.follow()
+	err := p.syncRemotes()
 	awaited := []*remote{p.self}
-	p.start(ctx, p.self, questions{metrics: q.metrics && p.self.last.Leader == p.self.last.ID})
+	p.start(ctx, p.self, pollOptions{metrics: opts.metrics && p.self.last.Leader == p.self.last.ID})
 	for _, r := range p.others {
 		if r.busy {
 			continue
@@ -61,10 +61,10 @@ func (p *poller) poll(ctx context.Context, q questions, all bool) (Look, error) 
 		if all || r.last.clientErr == nil {
 			awaited = append(awaited, r)
 		}
-		p.start(ctx, r, q)
+		p.start(ctx, r, opts)
 	}
 	p.collect(awaited)
-	return p.look(), err
+	return p.observation(), err
 }
 
 // roundTrip is the longest one to another voter.
@@ -81,14 +81,14 @@ func (p *poller) timeout() time.Duration {
 	return max(p.cfg.Timeout, roundtrip.Allowance(p.roundTrip()))
 }
 
-func (p *poller) start(ctx context.Context, r *remote, q questions) {
+func (p *poller) start(ctx context.Context, r *remote, opts pollOptions) {
 	r.busy = true
 	r.timeout = r.meter.Timeout(p.timeout())
 	last := r.last
-	go func() { p.arrived <- arrival{r, r.ask(ctx, q, last)} }()
+	go func() { p.arrived <- arrival{r, r.poll(ctx, opts, last)} }()
 }
 
-// collect takes the answers that have arrived, and waits for those of awaited.
+// collect takes the results that have arrived, and waits for those of awaited.
 func (p *poller) collect(awaited []*remote) {
 	for {
 		var a arrival
@@ -104,7 +104,8 @@ func (p *poller) collect(awaited []*remote) {
 		if a.ID == 0 {
 			a.ID = a.from.last.ID
 		}
-		a.from.busy, a.from.last = false, a.answer
+		a.from.busy = false
+		a.from.last = a.pollResult
 		if a.Answered {
 			a.from.meter.Add(a.took)
 		} else {
@@ -115,22 +116,25 @@ func (p *poller) collect(awaited []*remote) {
 
 // refresh reads the member list and the weights. Each keeps its last value if it cannot be read.
 func (p *poller) refresh(ctx context.Context) {
-	within, cancel := context.WithTimeout(ctx, p.cfg.Timeout)
+	limited, cancel := context.WithTimeout(ctx, p.cfg.Timeout)
 	defer cancel()
-	list, err := p.cfg.Dialer.PeerMembers(within, p.cfg.PeerURL)
-	if p.listErr, p.listed = err, time.Now(); err == nil {
+	list, err := p.cfg.Dialer.PeerMembers(limited, p.cfg.PeerURL)
+	p.listErr = err
+	p.listed = time.Now()
+	if err == nil {
 		p.list = list
 	}
 	if p.self.last.Leader != 0 {
 		var w weights
-		if w, p.weightsErr = p.self.readWeights(ctx); p.weightsErr == nil {
+		w, p.weightsErr = p.self.readWeights(ctx)
+		if p.weightsErr == nil {
 			p.weights = w
 		}
 	}
 }
 
-// follow keeps one remote for each other voter of the list.
-func (p *poller) follow() (err error) {
+// syncRemotes keeps one remote for each other voter of the list.
+func (p *poller) syncRemotes() (err error) {
 	self := p.self.last.ID
 	for id, r := range p.others {
 		current := slices.ContainsFunc(p.list, func(m etcdapi.Member) bool {
@@ -150,32 +154,34 @@ func (p *poller) follow() (err error) {
 	return err
 }
 
-// answerOf is the last answer of a member.
-func (p *poller) answerOf(id uint64) answer {
+// resultOf is the result of a member's last poll.
+func (p *poller) resultOf(id uint64) pollResult {
 	if r := p.others[id]; r != nil {
 		return r.last
 	}
 	if id == p.self.last.ID {
 		return p.self.last
 	}
-	return answer{}
+	return pollResult{}
 }
 
-func (p *poller) look() Look {
-	l := Look{Self: p.self.last.Member, RoundTrip: p.roundTrip()}
+func (p *poller) observation() Observation {
+	obs := Observation{Self: p.self.last.Member, RoundTrip: p.roundTrip()}
 	for _, listed := range p.list {
-		m := p.answerOf(listed.ID).Member
-		m.ID, m.Name, m.Learner = listed.ID, listed.Name, listed.Learner
+		m := p.resultOf(listed.ID).Member
+		m.ID = listed.ID
+		m.Name = listed.Name
+		m.Learner = listed.Learner
 		m.Weight = p.weights.of(m.ID)
-		if m.ID == l.Self.ID {
-			l.Self.Name = m.Name
+		if m.ID == obs.Self.ID {
+			obs.Self.Name = m.Name
 		}
-		l.Members = append(l.Members, m)
+		obs.Members = append(obs.Members, m)
 	}
-	return l
+	return obs
 }
 
-// close waits for the questions under way, whose context should have ended.
+// close waits for the polls under way, whose context should have ended.
 func (p *poller) close() (err error) {
 	all := []*remote{p.self}
 	for _, r := range p.others {

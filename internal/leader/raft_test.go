@@ -34,8 +34,8 @@ func (d disk) InitialState() (*raftpb.HardState, *raftpb.ConfState, error) {
 	return hard, d.w.confState(), err
 }
 
-// transfer is a snapshot on its way.
-type transfer struct {
+// snapshotInFlight is a snapshot on its way.
+type snapshotInFlight struct {
 	*raftpb.Message
 	arrives time.Duration
 }
@@ -73,13 +73,14 @@ func (w *world) start(i int) {
 		MaxSizePerMsg: 1 << 20, MaxInflightMsgs: 16, CheckQuorum: true, PreVote: true, Logger: silent,
 	})
 	must(err)
-	n.down, n.mute = false, true
+	n.down = false
+	n.mute = true
 }
 
 // crash ends a member's etcd, and not its `twok leader`.
 func (w *world) crash(i int) {
 	w.nodes[i].down = true
-	w.transfers = slices.DeleteFunc(w.transfers, func(t transfer) bool { return t.GetFrom() == uint64(i+1) })
+	w.snapshotsInFlight = slices.DeleteFunc(w.snapshotsInFlight, func(t snapshotInFlight) bool { return t.GetFrom() == uint64(i+1) })
 }
 
 func (w *world) demote(i int) {
@@ -115,7 +116,7 @@ func (w *world) tick() {
 	if i := w.leader(); i >= 0 && w.ticks%2 == 0 {
 		_ = w.nodes[i].raft.Propose([]byte("x")) // it is dropped during a transfer of the leadership
 	}
-	w.transfers = slices.DeleteFunc(w.transfers, func(t transfer) bool {
+	w.snapshotsInFlight = slices.DeleteFunc(w.snapshotsInFlight, func(t snapshotInFlight) bool {
 		result := raft.SnapshotFailure
 		if w.passes(t.Message) {
 			if w.now < t.arrives {
@@ -154,12 +155,15 @@ func (w *world) handle(n *node, rd raft.Ready) {
 	must(n.disk.Append(rd.Entries))
 	n.raft.Advance(rd)
 	st := n.raft.BasicStatus()
-	n.seen.Leader, n.seen.Term, n.seen.Commit = st.Lead, st.GetTerm(), st.GetCommit()
+	n.seen.Leader = st.Lead
+	n.seen.Term = st.GetTerm()
+	n.seen.Commit = st.GetCommit()
 	if i := w.leader(); i >= 0 && st.Lead == uint64(i+1) && st.GetCommit() >= w.nodes[i].seen.Commit {
 		n.mute = false
 	}
 	first, err := n.disk.FirstIndex()
-	if must(err); st.Applied > first+2*keptEntries {
+	must(err)
+	if st.Applied > first+2*keptEntries {
 		_, err := n.disk.CreateSnapshot(st.Applied, w.confState(), nil)
 		must(err)
 		must(n.disk.Compact(st.Applied - keptEntries))
@@ -167,7 +171,7 @@ func (w *world) handle(n *node, rd raft.Ready) {
 	for _, m := range rd.Messages {
 		switch {
 		case m.GetType() == raftpb.MsgSnap:
-			w.transfers = append(w.transfers, transfer{m, w.now + w.snapshotTakes})
+			w.snapshotsInFlight = append(w.snapshotsInFlight, snapshotInFlight{m, w.now + w.snapshotTakes})
 		case w.passes(m):
 			w.receive(m)
 		case !w.open(int(m.GetFrom()-1), int(m.GetTo()-1), peerPort):
@@ -197,8 +201,9 @@ func (w *world) transferTo(from, to int) Outcome {
 		return Failed
 	}
 	w.nodes[from].raft.TransferLeader(uint64(to + 1))
-	if w.exchange(); w.leader() != to {
+	w.exchange()
+	if w.leader() != to {
 		return Failed
 	}
-	return Moved
+	return Transferred
 }

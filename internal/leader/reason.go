@@ -3,7 +3,7 @@ package leader
 // Reason names a decision.
 type Reason string
 
-// The reasons. Only Rescue and Preferred ask for the lead.
+// The reasons. Only Rescue and Preferred request a transfer.
 const (
 	Rescue    Reason = "cut-off"
 	Preferred Reason = "preferred"
@@ -21,8 +21,8 @@ const (
 	NoQuorum          Reason = "no-quorum"
 	Behind            Reason = "behind"
 	CatchingUp        Reason = "catching-up"
-	InVain            Reason = "in-vain"
-	MoveFailed        Reason = "move-failed"
+	Cooldown          Reason = "in-vain"
+	TransferFailed    Reason = "move-failed"
 	WeightUnpublished Reason = "weight-unpublished"
 	TooFewVoters      Reason = "too-few-voters"
 	EtcdUnreached     Reason = "etcd-unreached"
@@ -42,10 +42,10 @@ type Explanation struct {
 // Explanations has every reason. The table in docs/leader.md is made from it.
 func Explanations() []Explanation {
 	return []Explanation{
-		{Rescue, "this member asks for the lead, because a voter is cut off from the leader", ""},
-		{Preferred, "this member asks for the lead, because its weight is higher", ""},
+		{Rescue, "this member requests a transfer, because a voter is cut off from the leader", ""},
+		{Preferred, "this member requests a transfer, because its weight is higher", ""},
 		{AllFollow, "every voter follows the leader", ""},
-		{Leading, "this member leads; only a follower asks for the lead", ""},
+		{Leading, "this member leads; only a follower requests a transfer", ""},
 		{Learner, "this member is a learner, and cannot lead", ""},
 		{Holding, "a voter is cut off, and the hold has not passed yet", ""},
 		{OthersFirst, "a member with a higher weight or a lower ID may ask first", ""},
@@ -54,15 +54,16 @@ func Explanations() []Explanation {
 		{Leaderless, "this member has no leader", "see the reason at the other members"},
 		{LeaderUnreached, "the leader's client port does not answer from here",
 			"open the members' advertised client URLs to each other"},
-		{MemberUnreached, "a voter is not reached from here, so a move might cut it off",
+		{MemberUnreached, "a voter is not reached from here, so a transfer might cut it off",
 			"repair that member or the link to it; run twok leader at every member"},
 		{NoQuorum, "no majority is seen to follow the leader", "repair the members or their links"},
 		{Behind, "this member's log is behind the leader's", "check this member's disk and link"},
 		{CatchingUp, "the leader reaches the member in question, which starts or gets a snapshot",
 			"wait; if it lasts, read that member's log"},
-		{InVain, "the cut-off voter was no better off when this member led, and has not recovered since",
+		{Cooldown,
+			"the cut-off voter was no better off when this member led, and has not recovered since",
 			"check that member's disk, and the MTU of its links"},
-		{MoveFailed, "the last request for the lead has failed, and the next one waits",
+		{TransferFailed, "the last transfer has failed, and the next one waits",
 			"read the error in the log"},
 		{WeightUnpublished, "this member's weight is not in etcd yet",
 			"see the problems in /health; an alarm such as NOSPACE prevents the write"},
@@ -74,7 +75,7 @@ func Explanations() []Explanation {
 			"correct --peer-url and the --peer-* certificates"},
 		{NoAccess, "etcd refuses the credentials",
 			"give --client-cert, or --user and --password-file, of a user with the root role"},
-		{ModeObserve, "this member would ask for the lead", "set --mode enforce"},
+		{ModeObserve, "this member would request a transfer", "set --mode enforce"},
 		{ModeOff, "nothing is polled", "set --mode enforce"},
 		{Starting, "the first poll has not finished yet", ""},
 	}

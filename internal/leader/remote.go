@@ -16,10 +16,10 @@ import (
 	"twok/internal/roundtrip"
 )
 
-// metricsEach spaces the reads of a member's /metrics, which are costly for etcd.
-const metricsEach = 2 * time.Second
+// metricsInterval spaces the reads of a member's /metrics, which are costly for etcd.
+const metricsInterval = 2 * time.Second
 
-// remote asks one member. While busy is set, it belongs to the goroutine that runs ask.
+// remote polls one member. While busy is set, it belongs to the goroutine that runs poll.
 type remote struct {
 	session
 	listed etcdapi.Member // the local member has none
@@ -31,42 +31,46 @@ type remote struct {
 
 	// These are the poller's alone.
 	busy  bool
-	last  answer
+	last  pollResult
 	meter roundtrip.Meter
 }
 
-// answer is what a member has said at one poll, and why it has not said more.
-type answer struct {
+// pollResult is what a member has answered at one poll, and why it has not answered more.
+type pollResult struct {
 	Member
 	clientErr, peerErr, metricsErr error
 	took                           time.Duration // by the client port
 }
 
-// questions are those beside the status.
-type questions struct{ probe, metrics bool }
+// pollOptions say what a poll requests beside the status: a probe of the peer port, and /metrics.
+type pollOptions struct{ probe, metrics bool }
 
-// ask puts all questions at the same time. last is the answer before.
-func (r *remote) ask(ctx context.Context, q questions, last answer) (a answer) {
-	within, cancel := context.WithTimeout(ctx, r.timeout)
+// poll sends all requests at the same time. last is the result of the poll before.
+func (r *remote) poll(ctx context.Context, opts pollOptions, last pollResult) (a pollResult) {
+	limited, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	var wg sync.WaitGroup
-	var peer answer
-	if len(r.listed.PeerURLs) > 0 && (q.probe || last.clientErr != nil) {
-		wg.Go(func() { peer = r.askPeer(within, last.clientErr != nil) })
+	var peer pollResult
+	if len(r.listed.PeerURLs) > 0 && (opts.probe || last.clientErr != nil) {
+		wg.Go(func() { peer = r.pollPeerPort(limited, last.clientErr != nil) })
 	}
-	metrics := q.metrics && last.Answered
-	if url := r.url; metrics && time.Since(r.linksRead) >= metricsEach {
+	metrics := opts.metrics && last.Answered
+	if url := r.url; metrics && time.Since(r.linksRead) >= metricsInterval {
 		wg.Go(func() {
-			r.links, r.linksErr = r.readLinks(within, url)
+			r.links, r.linksErr = r.readLinks(limited, url)
 			r.linksRead = time.Now()
 		})
 	}
-	a = r.askClient(ctx)
+	a = r.pollClientPort(ctx)
 	wg.Wait()
-	a.Peer, a.Serves, a.peerErr = peer.Peer, peer.Serves && !a.Answered, peer.peerErr
+	a.Peer = peer.Peer
+	a.Serves = peer.Serves && !a.Answered
+	a.peerErr = peer.peerErr
 	if metrics {
-		a.Metrics, a.metricsErr = reach(r.linksErr), r.linksErr
-		a.Links, a.Snapshots = r.links.Active, r.links.Snapshots
+		a.Metrics = reach(r.linksErr)
+		a.metricsErr = r.linksErr
+		a.Links = r.links.Active
+		a.Snapshots = r.links.Snapshots
 	}
 	return a
 }
@@ -78,11 +82,13 @@ func (r *remote) readLinks(ctx context.Context, clientURL string) (etcdapi.Links
 	var links etcdapi.Links
 	if u, err := url.Parse(clientURL); err == nil && r.cfg.MetricsPort != 0 {
 		u.Host = net.JoinHostPort(u.Hostname(), strconv.Itoa(r.cfg.MetricsPort))
-		if links, errs[0] = r.cfg.Dialer.Links(ctx, u.String()); errs[0] == nil {
+		links, errs[0] = r.cfg.Dialer.Links(ctx, u.String())
+		if errs[0] == nil {
 			return links, nil
 		}
 	}
-	if links, errs[1] = r.cfg.Dialer.Links(ctx, clientURL); errs[1] == nil {
+	links, errs[1] = r.cfg.Dialer.Links(ctx, clientURL)
+	if errs[1] == nil {
 		return links, nil
 	}
 	return links, errors.Join(errs[:]...)
@@ -95,12 +101,12 @@ func reach(err error) Reach {
 	return Reached
 }
 
-func (r *remote) askClient(ctx context.Context) (a answer) {
+func (r *remote) pollClientPort(ctx context.Context) (a pollResult) {
 	if urls := r.listed.ClientURLs; len(urls) > 0 {
 		r.url = urls[r.tried%len(urls)]
 	}
 	if r.url == "" {
-		return answer{clientErr: errors.New("it has no client URL, because it has never started")}
+		return pollResult{clientErr: errors.New("it has no client URL, because it has never started")}
 	}
 	began := time.Now()
 	st, err := r.status(ctx)
@@ -109,15 +115,21 @@ func (r *remote) askClient(ctx context.Context) (a answer) {
 	case errors.Is(err, rpctypes.ErrNoLeader):
 		a.Answered = true
 	case errors.Is(err, rpctypes.Error(rpctypes.ErrGRPCNotSupportedForLearner)):
-		a.Answered, a.Learner = true, true
+		a.Answered = true
+		a.Learner = true
 	case err != nil:
-		a.Denied, a.clientErr = denied(err), fmt.Errorf("%s: %w", r.url, err)
+		a.Denied = denied(err)
+		a.clientErr = fmt.Errorf("%s: %w", r.url, err)
 	case r.listed.ID != 0 && st.Header.MemberId != r.listed.ID: // it advertises localhost
 		a.clientErr = errors.Join(fmt.Errorf("%s leads to another member from here, %s",
 			r.url, formatID(st.Header.MemberId)), r.close())
 	default:
-		a.ID, a.Answered, a.Learner = st.Header.MemberId, true, st.IsLearner
-		a.Leader, a.Term, a.Commit = st.Leader, st.RaftTerm, st.RaftIndex
+		a.ID = st.Header.MemberId
+		a.Answered = true
+		a.Learner = st.IsLearner
+		a.Leader = st.Leader
+		a.Term = st.RaftTerm
+		a.Commit = st.RaftIndex
 	}
 	if a.clientErr != nil && r.client == nil {
 		r.tried++
@@ -125,21 +137,22 @@ func (r *remote) askClient(ctx context.Context) (a answer) {
 	return a
 }
 
-// askPeer probes all peer URLs at the same time. With read it also asks for a linearizable read,
-// which tells a member that is cut off from one whose client port is closed to this machine.
-func (r *remote) askPeer(ctx context.Context, read bool) (a answer) {
+// pollPeerPort probes all peer URLs at the same time. With read it also requests a linearizable
+// read, which distinguishes a member that is cut off from one whose client port is closed to this
+// machine.
+func (r *remote) pollPeerPort(ctx context.Context, read bool) (a pollResult) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	answers := make(chan answer, len(r.listed.PeerURLs))
+	results := make(chan pollResult, len(r.listed.PeerURLs))
 	for _, url := range r.listed.PeerURLs {
 		go func() {
 			err := r.cfg.Dialer.Probe(ctx, url)
 			serves := err == nil && read && r.cfg.Dialer.HasQuorum(ctx, url)
-			answers <- answer{Member: Member{Peer: reach(err), Serves: serves}, peerErr: err}
+			results <- pollResult{Member: Member{Peer: reach(err), Serves: serves}, peerErr: err}
 		}()
 	}
 	for range r.listed.PeerURLs {
-		if next := <-answers; a.Peer != Reached {
+		if next := <-results; a.Peer != Reached {
 			a = next
 		}
 		if a.Peer == Reached {

@@ -19,12 +19,13 @@ import (
 )
 
 const (
-	// loginAgain spaces logins that fail, because each costs etcd a hash and a line in its log.
-	loginAgain = 10 * time.Second
+	// loginRetryInterval spaces logins that fail, because each costs etcd a hash and a line in its
+	// log.
+	loginRetryInterval = 10 * time.Second
 	// A login may take so many times Config.Timeout: etcd hashes the password, and writes its log.
 	loginTimeouts = 3
-	// The same for a move, which etcd gives up after an election timeout without saying so.
-	moveTimeouts = 3
+	// The same for a transfer, which etcd gives up after an election timeout without saying so.
+	transferTimeouts = 3
 )
 
 var errPassword = errors.New("--password-file")
@@ -36,7 +37,7 @@ var errPassword = errors.New("--password-file")
 type session struct {
 	cfg *Config
 	url string
-	// timeout is that of each question: Config.Timeout, or more between distant sites.
+	// timeout is that of each request: Config.Timeout, or more between distant sites.
 	timeout time.Duration
 	client  *clientv3.Client // nil: not connected
 
@@ -57,7 +58,7 @@ func (s *session) call(ctx context.Context, timeout time.Duration,
 		err = s.try(ctx, timeout, f)
 	}
 	if err != nil && !errors.As(err, new(rpctypes.EtcdError)) && !denied(err) {
-		// After a cut, TCP may wait minutes before it tries the old connection again.
+		// After a partition, TCP may wait minutes before it tries the old connection again.
 		return errors.Join(err, s.close())
 	}
 	return err
@@ -66,7 +67,8 @@ func (s *session) call(ctx context.Context, timeout time.Duration,
 func (s *session) try(ctx context.Context, timeout time.Duration,
 	f func(context.Context, *grpc.ClientConn) error) (err error) {
 	if s.client == nil {
-		if s.client, err = s.cfg.Dialer.Once(s.url); err != nil {
+		s.client, err = s.cfg.Dialer.Once(s.url)
+		if err != nil {
 			return err
 		}
 	}
@@ -85,7 +87,7 @@ func (s *session) try(ctx context.Context, timeout time.Duration,
 }
 
 // login gets a token. A member without a leader answers rpctypes.ErrNoLeader at once, before it
-// looks at the password, so it can be seen to be cut off without any token.
+// checks the password, so it can be seen to be cut off without any token.
 func (s *session) login(ctx context.Context) error {
 	if time.Now().Before(s.retryAt) {
 		return s.refusal
@@ -101,12 +103,14 @@ func (s *session) login(ctx context.Context) error {
 		&pb.AuthenticateRequest{Name: s.cfg.User, Password: password})
 	err = rpctypes.Error(err)
 	if denied(err) {
-		s.refusal, s.retryAt = err, time.Now().Add(loginAgain)
+		s.refusal = err
+		s.retryAt = time.Now().Add(loginRetryInterval)
 	}
 	if err != nil && !errors.Is(err, rpctypes.ErrAuthNotEnabled) {
 		return err
 	}
-	s.loggedIn, s.token = true, resp.GetToken()
+	s.loggedIn = true
+	s.token = resp.GetToken()
 	s.renewAt = renewal(s.token, time.Now())
 	return nil
 }
@@ -134,7 +138,8 @@ func denied(err error) bool {
 
 func (s *session) close() error {
 	client := s.client
-	if s.client = nil; client == nil {
+	s.client = nil
+	if client == nil {
 		return nil
 	}
 	return client.Close()
@@ -148,19 +153,21 @@ func (s *session) status(ctx context.Context) (st *pb.StatusResponse, err error)
 	return st, err
 }
 
-func (s *session) moveTimeout() time.Duration { return max(moveTimeouts*s.cfg.Timeout, s.timeout) }
+func (s *session) transferTimeout() time.Duration {
+	return max(transferTimeouts*s.cfg.Timeout, s.timeout)
+}
 
-// moveLeader asks this member to hand the lead to another one.
+// moveLeader is etcd's MoveLeader: this member transfers the leadership to another one.
 func (s *session) moveLeader(ctx context.Context, to uint64) error {
-	return s.call(ctx, s.moveTimeout(), func(ctx context.Context, c *grpc.ClientConn) error {
+	return s.call(ctx, s.transferTimeout(), func(ctx context.Context, c *grpc.ClientConn) error {
 		_, err := pb.NewMaintenanceClient(c).MoveLeader(ctx, &pb.MoveLeaderRequest{TargetID: to})
 		return err
 	})
 }
 
-// mayMove tries a call that needs the root role, as a move does. A refused move would tell the
-// same, but etcd's usual alerts count it as a failed request.
-func (s *session) mayMove(ctx context.Context) error {
+// mayTransfer tries a call that needs the root role, as a transfer does. A refused transfer would
+// show the same, but etcd's usual alerts count it as a failed request.
+func (s *session) mayTransfer(ctx context.Context) error {
 	return s.call(ctx, s.timeout, func(ctx context.Context, c *grpc.ClientConn) error {
 		ctx = clientv3.WithRequireLeader(ctx)
 		_, err := pb.NewAuthClient(c).RoleList(ctx, &pb.AuthRoleListRequest{})

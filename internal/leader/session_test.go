@@ -40,35 +40,38 @@ func TestTimeoutFollowsTheFarthestVoter(t *testing.T) {
 		p.others[id] = &remote{}
 		p.others[id].meter.Add(rtt)
 	}
-	if add(1, time.Millisecond); p.timeout() != cfg.Timeout {
+	add(1, time.Millisecond)
+	if p.timeout() != cfg.Timeout {
 		t.Errorf("on a LAN: %v", p.timeout())
 	}
-	if add(2, roundtrip.Far); p.timeout() != roundtrip.Allowance(roundtrip.Far) {
+	add(2, roundtrip.Far)
+	if p.timeout() != roundtrip.Allowance(roundtrip.Far) {
 		t.Errorf("with a distant voter: %v", p.timeout())
 	}
 }
 
 // Of five voters, 1 leads and 2 is cut off. 3 may ask first, and 4 is the local member.
 func TestTurnsAreLongerBetweenDistantSites(t *testing.T) {
-	set := Defaults().Settings
+	settings := Defaults().DecisionSettings
 	asksAt := func(rtt time.Duration) time.Duration {
-		l := Look{RoundTrip: rtt}
+		obs := Observation{RoundTrip: rtt}
 		for id := range uint64(5) {
-			l.Members = append(l.Members, Member{ID: id + 1, Answered: true, Leader: 1, Peer: Reached})
+			obs.Members = append(obs.Members, Member{ID: id + 1, Answered: true, Leader: 1, Peer: Reached})
 		}
-		l.Members[1].Leader = 0
-		l.Self = l.Members[3]
+		obs.Members[1].Leader = 0
+		obs.Self = obs.Members[3]
 		var s State
-		for ; l.At < time.Minute; l.At += soon {
+		for ; obs.Now < time.Minute; obs.Now += minPollInterval {
 			var d Decision
-			if s, d = Step(s, l, set); d.Move() {
+			s, d = Step(s, obs, settings)
+			if d.Transfer() {
 				break
 			}
 		}
-		return l.At
+		return obs.Now
 	}
 	lan, far := asksAt(time.Millisecond), asksAt(roundtrip.Far)
-	if lan != set.Hold+set.Interval+2*soon || far != set.Hold+set.Interval+7*roundtrip.Far {
+	if lan != settings.Hold+settings.Interval+2*minPollInterval || far != settings.Hold+settings.Interval+7*roundtrip.Far {
 		t.Errorf("it asks after %v on a LAN, and after %v between distant sites", lan, far)
 	}
 }

@@ -17,7 +17,7 @@ const stuckAfter = 2 * time.Minute
 // Status is the answer of GET /health.
 type Status struct {
 	Mode   string `json:"mode"`
-	Ready  bool   `json:"ready"` // the local member is seen, and a move would be permitted
+	Ready  bool   `json:"ready"` // the local member is seen, and a transfer would be permitted
 	Reason Reason `json:"reason"`
 	Detail string `json:"detail"`
 	Remedy string `json:"remedy"`
@@ -36,13 +36,13 @@ type Status struct {
 
 // MemberStatus is one member as it is seen from here.
 type MemberStatus struct {
-	ID     string   `json:"id"`
-	Name   string   `json:"name"`
-	State  Standing `json:"state"`
-	Weight int      `json:"weight"`
+	ID     string      `json:"id"`
+	Name   string      `json:"name"`
+	State  MemberState `json:"state"`
+	Weight int         `json:"weight"`
 }
 
-// CutOff counts the voters that show a sign of being cut off from the leader.
+// CutOff counts the voters that are cut off from the leader.
 func (st Status) CutOff() (n int) {
 	for _, m := range st.Members {
 		if m.State.CutOff() {
@@ -52,15 +52,15 @@ func (st Status) CutOff() (n int) {
 	return n
 }
 
-func (p *poller) describe(l Look, d Decision) *Status {
-	blind := []Reason{EtcdUnreached, NoMemberList, NoAccess, TooFewVoters}
+func (p *poller) describe(obs Observation, d Decision) *Status {
+	notReady := []Reason{EtcdUnreached, NoMemberList, NoAccess, TooFewVoters}
 	st := &Status{
-		Mode: string(p.cfg.Mode), Ready: !slices.Contains(blind, d.Reason),
+		Mode: string(p.cfg.Mode), Ready: !slices.Contains(notReady, d.Reason),
 		Reason: d.Reason, Detail: d.Detail, Remedy: d.Reason.Remedy(),
 		Weight: p.cfg.Weight, Hold: d.Hold.Seconds(),
 		Members: []MemberStatus{}, Problems: []string{}, at: time.Now(),
 	}
-	if l.member(d.Leader).Serves {
+	if obs.member(d.Leader).Serves {
 		st.Ready = false // the leader works, and no request from here would reach it
 	}
 	problem := func(what string, err error) {
@@ -71,16 +71,16 @@ func (p *poller) describe(l Look, d Decision) *Status {
 	problem("the local etcd", p.self.last.clientErr)
 	problem("the member list", p.listErr)
 	problem("the weights", p.weightsErr)
-	if l.Self.ID != 0 {
-		st.Member = l.Self.String()
+	if obs.Self.ID != 0 {
+		st.Member = obs.Self.String()
 	}
 	if d.Leader != 0 {
-		st.Leader = l.member(d.Leader).String()
+		st.Leader = obs.member(d.Leader).String()
 	}
-	for _, m := range l.Members {
-		state := Learns
+	for _, m := range obs.Members {
+		state := StateLearner
 		if !m.Learner {
-			state = d.Standings[m.ID]
+			state = d.States[m.ID]
 		}
 		st.Members = append(st.Members, MemberStatus{formatID(m.ID), m.String(), state, m.Weight})
 		if r := p.others[m.ID]; r != nil {
@@ -104,7 +104,7 @@ func (s *Daemon) Live() error {
 	return nil
 }
 
-// Ready fails unless the local member is seen, and a move would be permitted.
+// Ready fails unless the local member is seen, and a transfer would be permitted.
 func (s *Daemon) Ready(context.Context) error {
 	st := s.Status()
 	if st.Ready {

@@ -8,69 +8,73 @@ import (
 	"time"
 )
 
-// soon is the shortest time between two polls.
-const soon = 50 * time.Millisecond
+// minPollInterval is the shortest time between two polls.
+const minPollInterval = 50 * time.Millisecond
 
 // Decision is the result of a poll.
 type Decision struct {
 	Reason Reason
 	Detail string // the reason with the members' names
 
-	Leader    uint64              // zero: no member names one
-	Standings map[uint64]Standing // of the voters
-	Hold      time.Duration       // in force now
+	Leader uint64                 // zero: no member names one
+	States map[uint64]MemberState // of the voters
+	Hold   time.Duration          // in force now
 
-	// The next poll is due after Again. It also asks the peer ports if Probe is set, and the
-	// members' metrics if Metrics is set.
-	Again          time.Duration
+	// The next poll is due after NextPoll. It also probes the peer ports if Probe is set, and reads
+	// the members' metrics if Metrics is set.
+	NextPoll       time.Duration
 	Probe, Metrics bool
 }
 
-// Move says that the caller must ask Leader for the lead at once, and then call State.Asked.
-func (d Decision) Move() bool { return d.Reason == Rescue || d.Reason == Preferred }
+// Transfer says that the caller must request a transfer from Leader at once, and then call
+// State.AfterTransfer.
+func (d Decision) Transfer() bool { return d.Reason == Rescue || d.Reason == Preferred }
 
 // Step decides what the local member does after a poll.
-func Step(s State, l Look, set Settings) (State, Decision) {
-	s = s.see(l)
-	j := judge{State: s, look: l, set: set, Decision: Decision{
-		Leader: l.leader(), Hold: s.hold(set), Again: set.Interval,
-		Standings: make(map[uint64]Standing, len(s.voters)),
+func Step(s State, obs Observation, settings DecisionSettings) (State, Decision) {
+	s = s.observe(obs)
+	e := evaluation{State: s, obs: obs, settings: settings, Decision: Decision{
+		Leader: obs.leader(), Hold: s.hold(settings), NextPoll: settings.Interval,
+		States: make(map[uint64]MemberState, len(s.voters)),
 	}}
 	for _, v := range s.voters {
-		j.Standings[v.ID] = v.standing
+		e.States[v.ID] = v.state
 	}
-	cutOff := j.those(func(v voter) bool { return v.standing.CutOff() })
+	cutOff := e.votersWhere(func(v voter) bool { return v.state.CutOff() })
 	switch {
-	case !j.follows():
+	case !e.followsLeader():
 	case len(cutOff) > 0:
-		j.rescue(cutOff)
+		e.rescue(cutOff)
 	default:
-		j.prefer()
+		e.prefer()
 	}
-	if j.Reason == Leading {
-		j.examine(cutOff)
+	if e.Reason == Leading {
+		e.requestEvidence(cutOff)
 	}
-	if j.Move() && set.Observe {
-		j.is(ModeObserve, "would ask for the lead: %s", j.Detail)
+	if e.Transfer() && settings.Observe {
+		e.decide(ModeObserve, "would request a transfer: %s", e.Detail)
 	}
-	return s, j.Decision
+	return s, e.Decision
 }
 
-// judge is one decision under way. Each of its guards returns false when it has set the reason.
-type judge struct {
+// evaluation is one decision under way. Each of its guards returns false when it has set the
+// reason.
+type evaluation struct {
 	State
 	Decision
-	look Look
-	set  Settings
+	obs      Observation
+	settings DecisionSettings
 }
 
-func (j *judge) is(r Reason, format string, args ...any) bool {
-	j.Reason, j.Detail = r, fmt.Sprintf(format, args...)
+// decide sets the reason and the detail. It returns false, for a guard to pass on.
+func (e *evaluation) decide(r Reason, format string, args ...any) bool {
+	e.Reason = r
+	e.Detail = fmt.Sprintf(format, args...)
 	return false
 }
 
-func (j *judge) those(are func(voter) bool) (vs []voter) {
-	for _, v := range j.voters {
+func (e *evaluation) votersWhere(are func(voter) bool) (vs []voter) {
+	for _, v := range e.voters {
 		if are(v) {
 			vs = append(vs, v)
 		}
@@ -78,111 +82,117 @@ func (j *judge) those(are func(voter) bool) (vs []voter) {
 	return vs
 }
 
-// follows says whether the local member is a voter that follows a leader that it can ask.
-func (j *judge) follows() bool {
-	self, leader := j.look.Self, j.look.member(j.Leader)
+// followsLeader says whether the local member is a voter that follows a leader which answers it.
+func (e *evaluation) followsLeader() bool {
+	self := e.obs.Self
+	leader := e.obs.member(e.Leader)
 	switch {
 	case self.Learner:
-		return j.is(Learner, "this member is a learner")
+		return e.decide(Learner, "this member is a learner")
 	case self.Denied:
-		return j.is(NoAccess, "the local etcd refuses the credentials")
+		return e.decide(NoAccess, "the local etcd refuses the credentials")
 	case !self.Answered:
-		return j.is(EtcdUnreached, "the local etcd does not answer")
+		return e.decide(EtcdUnreached, "the local etcd does not answer")
 	case self.ID == 0: // a password gets no token without a leader
-		return j.is(Leaderless, "this member has no leader")
-	case j.Standings[self.ID] == "":
-		j.Probe = true
-		return j.is(NoMemberList, "no member list has %s as a voter", self)
-	case len(j.voters) < 3:
-		return j.is(TooFewVoters, "the voters are %s", names(j.voters))
+		return e.decide(Leaderless, "this member has no leader")
+	case e.States[self.ID] == "":
+		e.Probe = true
+		return e.decide(NoMemberList, "no member list has %s as a voter", self)
+	case len(e.voters) < 3:
+		return e.decide(TooFewVoters, "the voters are %s", names(e.voters))
 	case self.Leader == 0:
-		return j.is(Leaderless, "this member has no leader")
-	case self.Leader != j.Leader, leader.Answered && leader.Leader != leader.ID:
-		return j.is(Election, "the leader is changing")
-	case self.ID == j.Leader:
-		return j.is(Leading, "this member leads")
+		return e.decide(Leaderless, "this member has no leader")
+	case self.Leader != e.Leader, leader.Answered && leader.Leader != leader.ID:
+		return e.decide(Election, "the leader is changing")
+	case self.ID == e.Leader:
+		return e.decide(Leading, "this member leads")
 	case leader.Denied:
-		return j.is(NoAccess, "the leader %s refuses the credentials", leader)
+		return e.decide(NoAccess, "the leader %s refuses the credentials", leader)
 	case !leader.Answered:
-		j.Probe = j.Standings[j.Leader] == "" // the member list is old
-		return j.is(LeaderUnreached, "the leader %s does not answer", leader)
+		e.Probe = e.States[e.Leader] == "" // the member list is old
+		return e.decide(LeaderUnreached, "the leader %s does not answer", leader)
 	}
 	return true
 }
 
-// examine has the next poll find out whether voters are cut off although this leader reaches them.
-// It comes soon, because another member is about to take the leadership.
-func (j *judge) examine(cutOff []voter) {
+// requestEvidence has the next poll find out whether voters are cut off although this leader
+// reaches them. That poll comes at once, because another member is about to take the leadership.
+func (e *evaluation) requestEvidence(cutOff []voter) {
 	for _, v := range cutOff {
-		j.Probe = true
-		j.Metrics = j.Metrics || v.Peer == Reached && v.standing != NoLeader
+		e.Probe = true
+		e.Metrics = e.Metrics || v.Peer == Reached && v.state != StateNoLeader
 		if v.Peer == NotAsked {
-			j.Again = soon
+			e.NextPoll = minPollInterval
 		}
 	}
 }
 
-// rescue decides whether to take the lead for voters that are cut off.
-func (j *judge) rescue(cutOff []voter) {
-	now, leader := j.look.At, j.look.member(j.Leader)
-	if j.Standings[j.look.Self.ID] != Follows {
-		j.is(Behind, "this member gets no new entries from %s", leader)
+// rescue decides whether to request a transfer for voters that are cut off.
+func (e *evaluation) rescue(cutOff []voter) {
+	now := e.obs.Now
+	leader := e.obs.member(e.Leader)
+	if e.States[e.obs.Self.ID] != StateFollower {
+		e.decide(Behind, "this member gets no new entries from %s", leader)
 		return
 	}
-	helped := slices.DeleteFunc(slices.Clone(cutOff), func(v voter) bool {
+	candidates := slices.DeleteFunc(slices.Clone(cutOff), func(v voter) bool {
 		return now < v.cooldownUntil
 	})
-	if len(helped) == 0 {
-		j.is(InVain, "%s, as when this member led", signs(cutOff))
+	if len(candidates) == 0 {
+		e.decide(Cooldown, "%s, as when this member led", symptoms(cutOff))
 		return
 	}
-	j.Probe = true
-	first := slices.MinFunc(helped, func(a, b voter) int { return cmp.Compare(j.due(a), j.due(b)) })
-	if !j.after(j.due(first), Holding, signs(helped)) {
+	e.Probe = true
+	first := slices.MinFunc(candidates, func(a, b voter) int {
+		return cmp.Compare(e.due(a), e.due(b))
+	})
+	if !e.isDue(e.due(first), Holding, symptoms(candidates)) {
 		return
 	}
-	helped = slices.DeleteFunc(helped, func(v voter) bool { return now < j.due(v) })
-	if !j.fit() {
+	candidates = slices.DeleteFunc(candidates, func(v voter) bool { return now < e.due(v) })
+	if !e.canLead() {
 		return
 	}
-	if helped = j.withoutCatchingUp(helped); len(helped) == 0 {
+	candidates = e.withoutCatchingUp(candidates)
+	if len(candidates) == 0 {
 		return
 	}
-	if !slices.ContainsFunc(helped, func(v voter) bool { return v.Peer == Reached }) {
-		j.is(MemberUnreached, "the peer port of %s does not answer", names(helped))
+	if !slices.ContainsFunc(candidates, func(v voter) bool { return v.Peer == Reached }) {
+		e.decide(MemberUnreached, "the peer port of %s does not answer", names(candidates))
 		return
 	}
-	if j.inTurn(j.due(first)) {
-		j.is(Rescue, "%s while %s leads", signs(helped), leader)
+	if e.inTurn(e.due(first)) {
+		e.decide(Rescue, "%s while %s leads", symptoms(candidates), leader)
 	}
 }
 
-// due is when a sign has lasted long enough.
-func (j *judge) due(v voter) time.Duration {
-	switch v.standing {
-	case Mute:
-		return v.since + max(j.Hold, muteFor)
-	case Stalled:
-		return v.since + max(j.Hold, stalledFor-stallGrace)
+// due is when a voter has been cut off for long enough.
+func (e *evaluation) due(v voter) time.Duration {
+	switch v.state {
+	case StateMute:
+		return v.since + max(e.Hold, muteTimeout)
+	case StateStalled:
+		return v.since + max(e.Hold, stallTimeout-stallGrace)
 	}
-	return v.since + j.Hold
+	return v.since + e.Hold
 }
 
-// withoutCatchingUp leaves out the voters that the leader is bringing up to date, because a move
-// would only make their snapshot begin again. Without the leader's metrics the signs decide alone.
-func (j *judge) withoutCatchingUp(cutOff []voter) (rest []voter) {
-	leader := j.look.member(j.Leader)
+// withoutCatchingUp leaves out the voters that the leader is bringing up to date, because a
+// transfer would only make their snapshot begin again. Without the leader's metrics the states
+// decide alone.
+func (e *evaluation) withoutCatchingUp(cutOff []voter) (rest []voter) {
+	leader := e.obs.member(e.Leader)
 	for _, v := range cutOff {
-		j.Metrics = j.Metrics || v.standing != NoLeader
+		e.Metrics = e.Metrics || v.state != StateNoLeader
 		switch {
-		case v.standing == NoLeader:
+		case v.state == StateNoLeader:
 			rest = append(rest, v)
 		case leader.Metrics == NotAsked:
-			j.pending()
+			e.awaitEvidence()
 		case slices.Contains(leader.Snapshots, v.ID):
-			j.is(CatchingUp, "%s is sending a snapshot to %s", leader, v)
+			e.decide(CatchingUp, "%s is sending a snapshot to %s", leader, v)
 		case v.catchesUpWith(leader):
-			j.is(CatchingUp, "%s does not serve yet, but %s has a link to it", v, leader)
+			e.decide(CatchingUp, "%s does not serve yet, but %s has a link to it", v, leader)
 		default:
 			rest = append(rest, v)
 		}
@@ -190,71 +200,75 @@ func (j *judge) withoutCatchingUp(cutOff []voter) (rest []voter) {
 	return rest
 }
 
-// prefer decides whether to take the lead by weight.
-func (j *judge) prefer() {
-	leader, self := j.look.member(j.Leader), j.look.member(j.look.Self.ID)
-	if others := j.those(func(v voter) bool { return !v.standing.served() }); len(others) > 0 {
-		j.is(MemberUnreached, "it cannot be seen whether %s follows %s", names(others), leader)
+// prefer decides whether to request a transfer by weight.
+func (e *evaluation) prefer() {
+	leader := e.obs.member(e.Leader)
+	self := e.obs.member(e.obs.Self.ID)
+	others := e.votersWhere(func(v voter) bool { return !v.state.hasLeader() })
+	if len(others) > 0 {
+		e.decide(MemberUnreached, "it cannot be seen whether %s follows %s", names(others), leader)
 		return
 	}
-	if j.set.Weight <= leader.Weight {
-		j.is(AllFollow, "every voter follows %s", leader)
+	if e.settings.Weight <= leader.Weight {
+		e.decide(AllFollow, "every voter follows %s", leader)
 		return
 	}
 	// Otherwise two members could each believe that they are the heavier one.
-	if self.Weight != j.set.Weight && !j.set.Observe {
-		j.is(WeightUnpublished, "the weight %d is not in %s yet", j.set.Weight, WeightsKey)
+	if self.Weight != e.settings.Weight && !e.settings.Observe {
+		e.decide(WeightUnpublished, "the weight %d is not in %s yet", e.settings.Weight, WeightsKey)
 		return
 	}
 	why := fmt.Sprintf("this member's weight is %d, and that of the leader %s is %d",
-		j.set.Weight, leader, leader.Weight)
-	due := max(j.calmSince+j.set.ReturnAfter<<j.setbacks, j.weightsAt)
-	if !j.after(due, Settling, why) {
+		e.settings.Weight, leader, leader.Weight)
+	due := max(e.stableSince+e.settings.ReturnAfter<<e.setbacks, e.weightsCompleteAt)
+	if !e.isDue(due, Settling, why) {
 		return
 	}
-	if j.Probe = true; j.fit() && j.inTurn(due) {
-		j.is(Preferred, "%s", why)
+	e.Probe = true
+	if e.canLead() && e.inTurn(due) {
+		e.decide(Preferred, "%s", why)
 	}
 }
 
-// fit says whether nobody would be worse off if the local member led.
-func (j *judge) fit() bool {
-	served := j.those(func(v voter) bool { return v.standing.served() })
-	if len(served) <= len(j.voters)/2 {
-		return j.is(NoQuorum, "only %s of %d voters are seen to have the leader", names(served),
-			len(j.voters))
+// canLead says whether nobody would be worse off if the local member led.
+func (e *evaluation) canLead() bool {
+	withLeader := e.votersWhere(func(v voter) bool { return v.state.hasLeader() })
+	if len(withLeader) <= len(e.voters)/2 {
+		return e.decide(NoQuorum, "only %s of %d voters are seen to have the leader", names(withLeader),
+			len(e.voters))
 	}
-	if j.look.Self.Commit < j.current {
-		return j.is(Behind, "this member lacks entries that the leader had committed %v ago", mayLag)
+	if e.obs.Self.Commit < e.expectedCommit {
+		return e.decide(Behind, "this member lacks entries that the leader had committed %v ago",
+			maxCommitLag)
 	}
-	for _, v := range j.voters {
+	for _, v := range e.voters {
 		switch {
-		case v.ID == j.look.Self.ID || v.Peer == Reached:
+		case v.ID == e.obs.Self.ID || v.Peer == Reached:
 		case v.Peer == NotAsked:
-			return j.pending()
-		case v.standing.served():
-			return j.is(MemberUnreached, "the peer port of %s does not answer", v)
-		case !j.lost(v, served):
+			return e.awaitEvidence()
+		case v.state.hasLeader():
+			return e.decide(MemberUnreached, "the peer port of %s does not answer", v)
+		case !e.isDown(v, withLeader):
 			return false
 		}
 	}
 	return true
 }
 
-// lost says whether neither the leader nor any follower has a link to a voter. From here alone, a
-// member that is down looks like one behind a second cut.
-func (j *judge) lost(v voter, served []voter) bool {
-	j.Metrics = true
-	for _, o := range served {
+// isDown says whether neither the leader nor any follower has a link to a voter. From here alone, a
+// member that is down looks like one behind a second partition.
+func (e *evaluation) isDown(v voter, withLeader []voter) bool {
+	e.Metrics = true
+	for _, o := range withLeader {
 		switch {
-		case o.ID == j.look.Self.ID:
+		case o.ID == e.obs.Self.ID:
 		case o.Answered && o.Metrics == NotAsked:
-			return j.pending()
+			return e.awaitEvidence()
 		case o.Metrics != Reached:
-			return j.is(MemberUnreached, "%s is not reached from here, and the metrics of %s, "+
+			return e.decide(MemberUnreached, "%s is not reached from here, and the metrics of %s, "+
 				"which would show whether it is down, cannot be read", v, o)
 		case slices.Contains(o.Links, v.ID):
-			return j.is(MemberUnreached, "%s is not reached from here, but from %s", v, o)
+			return e.decide(MemberUnreached, "%s is not reached from here, but from %s", v, o)
 		}
 	}
 	return true
@@ -262,33 +276,34 @@ func (j *judge) lost(v voter, served []voter) bool {
 
 // inTurn lets the followers ask one after the other, by weight and then by member ID. Two requests
 // at once are safe, but may cost an election.
-func (j *judge) inTurn(due time.Duration) bool {
-	self := j.look.Self.ID
-	ahead := j.those(func(v voter) bool {
-		return v.standing == Follows && v.ID != self &&
-			(v.Weight > j.set.Weight || v.Weight == j.set.Weight && v.ID < self)
+func (e *evaluation) inTurn(due time.Duration) bool {
+	self := e.obs.Self.ID
+	ahead := e.votersWhere(func(v voter) bool {
+		return v.state == StateFollower && v.ID != self &&
+			(v.Weight > e.settings.Weight || v.Weight == e.settings.Weight && v.ID < self)
 	})
-	// Two members may first see a sign one interval and one poll apart. The other member then needs
-	// a poll with new connections to the peer ports, and a transfer. Each takes three round trips.
-	gap := j.set.Interval + max(2*soon, 7*j.look.RoundTrip)
+	// Two members may first observe a voter cut off one interval and one poll apart. The other member
+	// then needs a poll with new connections to the peer ports, and a transfer. Each takes three round
+	// trips.
+	gap := e.settings.Interval + max(2*minPollInterval, 7*e.obs.RoundTrip)
 	turn := due + time.Duration(len(ahead))*gap
-	return j.after(turn, OthersFirst, names(ahead)+" may ask first") &&
-		j.after(j.retryAt, MoveFailed, "the last request for the lead has failed")
+	return e.isDue(turn, OthersFirst, names(ahead)+" may ask first") &&
+		e.isDue(e.retryAt, TransferFailed, "the last transfer has failed")
 }
 
-// after says whether a time has come. If not, the next poll is at that time at the latest.
-func (j *judge) after(at time.Duration, r Reason, detail string) bool {
-	if j.look.At >= at {
+// isDue says whether a time has come. If not, the next poll is at that time at the latest.
+func (e *evaluation) isDue(at time.Duration, r Reason, detail string) bool {
+	if e.obs.Now >= at {
 		return true
 	}
-	j.Again = min(j.Again, max(at-j.look.At, soon))
-	return j.is(r, "%s", detail)
+	e.NextPoll = min(e.NextPoll, max(at-e.obs.Now, minPollInterval))
+	return e.decide(r, "%s", detail)
 }
 
-// pending waits for an answer that the next poll brings.
-func (j *judge) pending() bool {
-	j.Again = min(j.Again, soon)
-	return j.is(Holding, "the links between the members are being checked")
+// awaitEvidence postpones the decision until the next poll, which brings what is missing.
+func (e *evaluation) awaitEvidence() bool {
+	e.NextPoll = min(e.NextPoll, minPollInterval)
+	return e.decide(Holding, "the links between the members are being checked")
 }
 
 func names(vs []voter) string {
@@ -299,14 +314,16 @@ func names(vs []voter) string {
 	return strings.Join(all, ", ")
 }
 
-var signWords = map[Standing]string{
-	NoLeader: " has no leader", Mute: " answers at its peer port only", Stalled: " gets no entries",
+var symptomTexts = map[MemberState]string{
+	StateNoLeader: " has no leader",
+	StateMute:     " answers at its peer port only",
+	StateStalled:  " gets no entries",
 }
 
-func signs(vs []voter) string {
+func symptoms(vs []voter) string {
 	var all []string
 	for _, v := range vs {
-		all = append(all, v.String()+signWords[v.standing])
+		all = append(all, v.String()+symptomTexts[v.state])
 	}
 	return strings.Join(all, ", ")
 }

@@ -46,17 +46,17 @@ func TestEveryCutOfThree(t *testing.T) {
 						w.start(restarted)
 					}
 					w.cutBy(cuts, 4)
-					if broken := w.verdict(25 * time.Second); broken != "" {
+					if broken := w.violation(25 * time.Second); broken != "" {
 						t.Fatalf("%s: %s", broken, w)
 					}
-					moved += len(w.moves)
+					moved += len(w.transfers)
 				}
 			}
 		}
 	}
-	t.Logf("%d moves", moved)
+	t.Logf("%d transfers", moved)
 	if moved == 0 {
-		t.Error("nothing has moved")
+		t.Error("there was no transfer")
 	}
 }
 
@@ -71,15 +71,15 @@ func TestEveryCutOfFive(t *testing.T) {
 			}
 			w := newWorld(5, leader)
 			w.cutBy(cuts, 2)
-			if broken := w.verdict(15 * time.Second); broken != "" {
+			if broken := w.violation(15 * time.Second); broken != "" {
 				t.Fatalf("%s: %s", broken, w)
 			}
-			moved += len(w.moves)
+			moved += len(w.transfers)
 		}
 	}
-	t.Logf("%d moves", moved)
+	t.Logf("%d transfers", moved)
 	if moved == 0 {
-		t.Error("nothing has moved")
+		t.Error("there was no transfer")
 	}
 }
 
@@ -91,8 +91,9 @@ func TestRandomCutsOfFive(t *testing.T) {
 		for leader := range 5 {
 			w := newWorld(5, leader)
 			for i, n := range w.nodes {
-				n.runs, n.next = r.IntN(5) > 0, time.Duration(r.IntN(500))*time.Millisecond
-				n.set.Weight = r.IntN(3)
+				n.runs = r.IntN(5) > 0
+				n.next = time.Duration(r.IntN(500)) * time.Millisecond
+				n.settings.Weight = r.IntN(3)
 				switch fate := r.IntN(16); {
 				case fate < 2:
 					w.start(i)
@@ -107,15 +108,15 @@ func TestRandomCutsOfFive(t *testing.T) {
 					}
 				}
 			}
-			if broken := w.verdict(40 * time.Second); broken != "" {
+			if broken := w.violation(40 * time.Second); broken != "" {
 				t.Fatalf("%s: %s", broken, w)
 			}
-			moved += len(w.moves)
+			moved += len(w.transfers)
 		}
 	}
-	t.Logf("%d moves", moved)
+	t.Logf("%d transfers", moved)
 	if moved < rounds(200)/2 {
-		t.Error("too few cases have a move")
+		t.Error("too few cases have a transfer")
 	}
 }
 
@@ -129,7 +130,7 @@ func TestSituations(t *testing.T) {
 		members int
 		change  func(*world)
 		to      int           // the leader after a minute
-		after   time.Duration // that the move takes, and up to two seconds more
+		after   time.Duration // that the transfer takes, and up to two seconds more
 		reason  Reason        // of c at the end
 	}{
 		{"nothing", 3, func(*world) {}, a, 0, AllFollow},
@@ -152,7 +153,8 @@ func TestSituations(t *testing.T) {
 		{"a slow start", 3, func(w *world) { w.start(b); w.nodes[b].hung = true }, a, 0, CatchingUp},
 		{"a short start without metrics", 3, func(w *world) {
 			w.start(b)
-			w.nodes[b].hung, w.nodes[a].noMetrics = true, true
+			w.nodes[b].hung = true
+			w.nodes[a].noMetrics = true
 			w.run(10 * s)
 			w.nodes[b].hung = false
 		}, a, 0, AllFollow},
@@ -161,13 +163,13 @@ func TestSituations(t *testing.T) {
 			w.run(8 * s)
 			w.nodes[b].hung = false
 		}, a, 0, AllFollow},
-		{"observe", 3, func(w *world) { ab(w); w.nodes[c].set.Observe = true }, a, 0, ModeObserve},
+		{"observe", 3, func(w *world) { ab(w); w.nodes[c].settings.Observe = true }, a, 0, ModeObserve},
 		{"two voters", 3, func(w *world) { w.demote(b) }, a, 0, TooFewVoters},
 		{"a learner", 4, func(w *world) { ab(w); w.demote(c) }, d, 3 * s / 2, Learner},
 		{"a cut-off learner", 4, func(w *world) { ab(w); w.demote(b) }, a, 0, AllFollow},
 		{"five, a-b", 5, ab, c, 3 * s / 2, Leading},
 		{"five, a-b and c-d", 5, func(w *world) { ab(w); w.cut(c, d, allPorts) }, e, 5 * s / 2, MemberUnreached},
-		{"five, a heavier one", 5, func(w *world) { ab(w); w.nodes[e].set.Weight = 1 }, e, 3 * s / 2, AllFollow},
+		{"five, a heavier one", 5, func(w *world) { ab(w); w.nodes[e].settings.Weight = 1 }, e, 3 * s / 2, AllFollow},
 		{"five, one down", 5, func(w *world) { ab(w); w.crash(d) }, c, 3 * s / 2, Leading},
 		{"five, one down, no metrics", 5,
 			func(w *world) { ab(w); w.crash(d); w.nodes[a].noMetrics = true }, a, 0, MemberUnreached},
@@ -178,47 +180,51 @@ func TestSituations(t *testing.T) {
 			w.run(5 * s)
 			x.change(w)
 			w.run(time.Minute)
-			if w.leader() != x.to || len(w.moves) != min(max(x.to, 0), 1) || w.nodes[c].last.Reason != x.reason {
+			if w.leader() != x.to || len(w.transfers) != min(max(x.to, 0), 1) || w.nodes[c].last.Reason != x.reason {
 				t.Fatal(w)
 			}
-			for _, m := range w.moves {
+			for _, m := range w.transfers {
 				if took := m.at - 5*s; took < x.after || took > x.after+2*s {
-					t.Errorf("the move came after %v, want %v", took, x.after)
+					t.Errorf("the transfer came after %v, want %v", took, x.after)
 				}
 			}
 		})
 	}
 }
 
-// A member whose disk hangs looks like one that loses large packets, but only until the first move.
-func TestHungMemberCostsOneMove(t *testing.T) {
+// A member whose disk hangs looks like one that loses large packets, but only until the first transfer.
+func TestHungMemberCostsOneTransfer(t *testing.T) {
 	seed(t, 1)
 	for _, n := range []int{3, 5} {
 		w := newWorld(n, a)
 		w.run(time.Second)
 		w.nodes[b].hung = true
-		if w.run(time.Hour); len(w.moves) != 1 {
+		w.run(time.Hour)
+		if len(w.transfers) != 1 {
 			t.Error(w)
 		}
 	}
 }
 
 // b loses large packets on both of its links, so no leader helps it.
-func TestMoveInVain(t *testing.T) {
+func TestTransferThatDoesNotHelp(t *testing.T) {
 	seed(t, 1)
 	w := newWorld(3, a)
 	w.cut(a, b, largePackets)
 	w.cut(c, b, largePackets)
-	if w.run(7 * time.Minute); len(w.moves) != 1 || w.nodes[a].last.Reason != InVain {
+	w.run(7 * time.Minute)
+	if len(w.transfers) != 1 || w.nodes[a].last.Reason != Cooldown {
 		t.Fatal(w)
 	}
-	if w.run(time.Hour); len(w.moves) < 2 || len(w.moves) > 8 {
+	w.run(time.Hour)
+	if len(w.transfers) < 2 || len(w.transfers) > 8 {
 		t.Error(w)
 	}
 	// One link is repaired, which only a transfer can find out.
 	other := a + c - w.leader()
 	w.cut(other, b, whole)
-	if w.run(memory + time.Minute); w.leader() != other {
+	w.run(dampingWindow + time.Minute)
+	if w.leader() != other {
 		t.Error(w)
 	}
 }
@@ -228,7 +234,7 @@ func TestFlapping(t *testing.T) {
 	for _, seconds := range []time.Duration{1, 3, 10, 60} {
 		period := seconds * time.Second
 		w := newWorld(3, a)
-		w.nodes[a].set.Weight = 1
+		w.nodes[a].settings.Weight = 1
 		for w.now < time.Hour {
 			w.cut(a, b, allPorts)
 			w.run(period)
@@ -236,25 +242,25 @@ func TestFlapping(t *testing.T) {
 			w.run(period)
 		}
 		// A cut that is shorter than the election timeout may pass unnoticed.
-		if len(w.moves) > 1 || len(w.moves) == 0 && period > 2*time.Second {
+		if len(w.transfers) > 1 || len(w.transfers) == 0 && period > 2*time.Second {
 			t.Errorf("one link, %v: %s", period, w)
 		}
 
-		// The worst case: whoever leads loses b. Moves end when the hold is longer than a cut.
+		// The worst case: whoever leads loses b. Transfers end when the hold is longer than a cut.
 		w = newWorld(3, a)
 		allowed := 0
 		for hold := Defaults().Hold; hold < period; hold *= 2 {
 			allowed++
 		}
-		for w.now < memory-period {
+		for w.now < dampingWindow-period {
 			leader := w.leader()
 			w.cut(leader, b, allPorts)
 			w.run(period)
 			w.cut(leader, b, whole)
 			w.run(time.Second)
 		}
-		if len(w.moves) > allowed || len(w.moves) == 0 && period > 2*time.Second {
-			t.Errorf("the leader's link, %v: want at most %d moves: %s", period, allowed, w)
+		if len(w.transfers) > allowed || len(w.transfers) == 0 && period > 2*time.Second {
+			t.Errorf("the leader's link, %v: want at most %d transfers: %s", period, allowed, w)
 		}
 	}
 }
@@ -270,7 +276,8 @@ func TestHoldDoublesAndIsForgotten(t *testing.T) {
 		}
 		w.transferTo(w.leader(), a+c-w.leader())
 	}
-	if w.run(memory + time.Second); w.nodes[c].last.Hold != 500*time.Millisecond {
+	w.run(dampingWindow + time.Second)
+	if w.nodes[c].last.Hold != 500*time.Millisecond {
 		t.Error(w.nodes[c].last.Hold)
 	}
 }
@@ -280,14 +287,17 @@ func TestFailedRequestsAreSpaced(t *testing.T) {
 	w := newWorld(3, a)
 	w.refuse = true
 	w.cut(a, b, allPorts)
-	if w.run(20 * time.Second); w.nodes[c].last.Reason != MoveFailed {
+	w.run(20 * time.Second)
+	if w.nodes[c].last.Reason != TransferFailed {
 		t.Error(w)
 	}
-	if w.run(9 * time.Minute); len(w.moves) < 5 || len(w.moves) > 11 {
+	w.run(9 * time.Minute)
+	if len(w.transfers) < 5 || len(w.transfers) > 11 {
 		t.Error(w)
 	}
 	w.refuse = false
-	if w.run(maxHold + 5*time.Second); w.leader() != c {
+	w.run(maxHold + 5*time.Second)
+	if w.leader() != c {
 		t.Error(w)
 	}
 }
@@ -295,91 +305,98 @@ func TestFailedRequestsAreSpaced(t *testing.T) {
 func TestWeights(t *testing.T) {
 	seed(t, 1)
 	w := newWorld(5, c)
-	w.nodes[b].set.Weight, w.nodes[d].set.Weight, w.nodes[c].set.Weight = 5, 10, -1
-	if w.run(5*time.Minute - time.Second); len(w.moves) > 0 || w.nodes[d].last.Reason != Settling {
+	w.nodes[b].settings.Weight = 5
+	w.nodes[d].settings.Weight = 10
+	w.nodes[c].settings.Weight = -1
+	w.run(5*time.Minute - time.Second)
+	if len(w.transfers) > 0 || w.nodes[d].last.Reason != Settling {
 		t.Fatal(w)
 	}
-	if w.run(time.Hour); len(w.moves) != 1 || w.leader() != d {
+	w.run(time.Hour)
+	if len(w.transfers) != 1 || w.leader() != d {
 		t.Fatal(w)
 	}
-	// The lead stays away while the cut lasts, even if only the peer port is cut.
+	// The leadership stays away while the cut lasts, even if only the peer port is cut.
 	for _, kind := range []cut{allPorts, peerPort} {
-		w.moves = nil
+		w.transfers = nil
 		w.cut(d, a, kind)
-		if w.run(time.Hour); len(w.moves) != 1 || w.leader() != b {
+		w.run(time.Hour)
+		if len(w.transfers) != 1 || w.leader() != b {
 			t.Fatal(w)
 		}
 		w.cut(d, a, whole)
-		if w.run(time.Hour); len(w.moves) != 2 || w.leader() != d {
+		w.run(time.Hour)
+		if len(w.transfers) != 2 || w.leader() != d {
 			t.Fatal(w)
 		}
 	}
 }
 
 // The preferred member cannot see that its link loses large packets until it leads.
-func TestWayBackSlowsDown(t *testing.T) {
+func TestReturnByWeightSlowsDown(t *testing.T) {
 	seed(t, 1)
 	w := newWorld(3, c)
-	w.nodes[a].set.Weight = 1
+	w.nodes[a].settings.Weight = 1
 	w.cut(a, b, largePackets)
-	// It tries after 5, 10, 20, 40 and 80 minutes, and each time c takes the lead back.
-	if w.run(3 * time.Hour); len(w.moves) != 10 || w.leader() != c {
+	// It tries after 5, 10, 20, 40 and 80 minutes, and each time c takes the leadership back.
+	w.run(3 * time.Hour)
+	if len(w.transfers) != 10 || w.leader() != c {
 		t.Error(w)
 	}
 }
 
-// Each case changes the poll at which c would ask for the lead.
+// Each case changes the poll at which c would request a transfer.
 func TestGuards(t *testing.T) {
 	seed(t, 1)
 	w := newWorld(5, a)
 	w.run(5 * time.Second)
 	w.cut(a, b, allPorts)
 	for w.nodes[c].last.Reason != Holding {
-		w.run(soon)
+		w.run(minPollInterval)
 	}
 	for _, n := range w.nodes {
 		n.runs = false
 	}
 	w.run(w.nodes[c].next - w.now)
 	before := w.nodes[c].state
-	decide := func(change func(*Look, *Settings)) Decision {
-		l, set := w.look(c), Defaults().Settings
-		change(&l, &set)
-		l.Self = l.Members[min(c, len(l.Members)-1)]
-		l.Self.ID = c + 1
-		_, decision := Step(before, l, set)
+	decide := func(change func(*Observation, *DecisionSettings)) Decision {
+		obs, settings := w.observation(c), Defaults().DecisionSettings
+		change(&obs, &settings)
+		obs.Self = obs.Members[min(c, len(obs.Members)-1)]
+		obs.Self.ID = c + 1
+		_, decision := Step(before, obs, settings)
 		return decision
 	}
-	first := decide(func(*Look, *Settings) {})
-	if !first.Move() || first.Leader != a+1 {
+	first := decide(func(*Observation, *DecisionSettings) {})
+	if !first.Transfer() || first.Leader != a+1 {
 		t.Fatalf("%+v", first)
 	}
-	follow := func(l *Look) { l.Members[b].Leader, l.Members[b].Commit = a+1, l.Members[a].Commit }
+	follow := func(obs *Observation) { obs.Members[b].Leader, obs.Members[b].Commit = a+1, obs.Members[a].Commit }
 	for name, x := range map[string]struct {
 		want   Reason
-		change func(*Look, *Settings)
+		change func(*Observation, *DecisionSettings)
 	}{
-		"the hold":         {Holding, func(l *Look, _ *Settings) { l.At -= time.Millisecond }},
-		"a frozen process": {Holding, func(l *Look, _ *Settings) { l.At += time.Minute }},
-		"no probe":         {Holding, func(l *Look, _ *Settings) { l.Members[d].Peer = NotAsked }},
-		"own log":          {Behind, func(l *Look, _ *Settings) { l.Members[c].Commit = 1 }},
-		"a heavier one":    {OthersFirst, func(l *Look, _ *Settings) { l.Members[e].Weight = 1 }},
-		"own login":        {NoAccess, func(l *Look, _ *Settings) { l.Members[c] = Member{Denied: true} }},
-		"the leader's":     {NoAccess, func(l *Look, _ *Settings) { l.Members[a] = Member{ID: a + 1, Denied: true} }},
-		"not listed":       {NoMemberList, func(l *Look, _ *Settings) { l.Members = l.Members[:2] }},
-		"a newer leader":   {Election, func(l *Look, _ *Settings) { l.Members[e].Leader, l.Members[e].Term = e+1, 9 }},
-		"stepped down":     {Election, func(l *Look, _ *Settings) { l.Members[a].Leader = 0 }},
-		"a follower's peer port": {MemberUnreached, func(l *Look, _ *Settings) {
-			l.Members[d].Peer = NotReached
+		"the hold":         {Holding, func(obs *Observation, _ *DecisionSettings) { obs.Now -= time.Millisecond }},
+		"a frozen process": {Holding, func(obs *Observation, _ *DecisionSettings) { obs.Now += time.Minute }},
+		"no probe":         {Holding, func(obs *Observation, _ *DecisionSettings) { obs.Members[d].Peer = NotAsked }},
+		"own log":          {Behind, func(obs *Observation, _ *DecisionSettings) { obs.Members[c].Commit = 1 }},
+		"a heavier one":    {OthersFirst, func(obs *Observation, _ *DecisionSettings) { obs.Members[e].Weight = 1 }},
+		"own login":        {NoAccess, func(obs *Observation, _ *DecisionSettings) { obs.Members[c] = Member{Denied: true} }},
+		"the leader's":     {NoAccess, func(obs *Observation, _ *DecisionSettings) { obs.Members[a] = Member{ID: a + 1, Denied: true} }},
+		"not listed":       {NoMemberList, func(obs *Observation, _ *DecisionSettings) { obs.Members = obs.Members[:2] }},
+		"a newer leader":   {Election, func(obs *Observation, _ *DecisionSettings) { obs.Members[e].Leader, obs.Members[e].Term = e+1, 9 }},
+		"stepped down":     {Election, func(obs *Observation, _ *DecisionSettings) { obs.Members[a].Leader = 0 }},
+		"a follower's peer port": {MemberUnreached, func(obs *Observation, _ *DecisionSettings) {
+			obs.Members[d].Peer = NotReached
 		}},
-		"no quorum": {NoQuorum, func(l *Look, _ *Settings) { l.Members[d].Leader, l.Members[e].Leader = 0, 0 }},
-		"weight":    {WeightUnpublished, func(l *Look, s *Settings) { follow(l); s.Weight = 1 }},
+		"no quorum": {NoQuorum, func(obs *Observation, _ *DecisionSettings) { obs.Members[d].Leader, obs.Members[e].Leader = 0, 0 }},
+		"weight":    {WeightUnpublished, func(obs *Observation, s *DecisionSettings) { follow(obs); s.Weight = 1 }},
 	} {
 		if got := decide(x.change); got.Reason != x.want || got.Detail == "" {
 			t.Errorf("%s: %s (%s), want %s", name, got.Reason, got.Detail, x.want)
 		}
 	}
-	if again := decide(func(*Look, *Settings) {}); !reflect.DeepEqual(first, again) {
+	if again := decide(func(*Observation, *DecisionSettings) {}); !reflect.DeepEqual(first, again) {
 		t.Errorf("Step has changed its input: %+v", again)
 	}
 }

@@ -24,16 +24,16 @@ const (
 
 // world is a cluster, with `twok leader` beside its members. Member i has the ID i+1.
 type world struct {
-	now   time.Duration
-	ticks int
-	nodes []*node
-	cuts  [5][5]cut
-	moves []move
+	now       time.Duration
+	ticks     int
+	nodes     []*node
+	cuts      [5][5]cut
+	transfers []transfer
 
-	refuse        bool // the leader fails every request
-	snapshotTakes time.Duration
-	transfers     []transfer
-	snapshots     int // that have arrived
+	refuse            bool // the leader fails every request
+	snapshotTakes     time.Duration
+	snapshotsInFlight []snapshotInFlight
+	snapshots         int // that have arrived
 }
 
 type node struct {
@@ -46,14 +46,14 @@ type node struct {
 	seen          Member
 
 	runs        bool // twok leader does
-	set         Settings
+	settings    DecisionSettings
 	unpublished bool // its weight is not in etcd
 	state       State
 	last        Decision
 	next        time.Duration
 }
 
-type move struct {
+type transfer struct {
 	at            time.Duration
 	to            int
 	before, after []int // the voters without a working leader
@@ -71,7 +71,7 @@ func seed(t *testing.T, n uint64) {
 func newWorld(n, leader int) *world {
 	w := &world{snapshotTakes: 20 * time.Second}
 	for range n {
-		w.nodes = append(w.nodes, &node{runs: true, set: Defaults().Settings})
+		w.nodes = append(w.nodes, &node{runs: true, settings: Defaults().DecisionSettings})
 	}
 	for i := range n {
 		w.start(i)
@@ -84,10 +84,10 @@ func newWorld(n, leader int) *world {
 func (w *world) cut(a, b int, c cut) { w.cuts[a][b], w.cuts[b][a] = c, c }
 
 func (w *world) String() string {
-	s := fmt.Sprintf("at %v: leader %d, cuts %v, moves %+v", w.now, w.leader(), w.cuts, w.moves)
+	s := fmt.Sprintf("at %v: leader %d, cuts %v, transfers %+v", w.now, w.leader(), w.cuts, w.transfers)
 	for i, n := range w.nodes {
 		s += fmt.Sprintf("\n%d: down %t mute %t runs %t weight %d hold %v: %s: %s",
-			i, n.down, n.mute, n.runs, n.set.Weight, n.last.Hold, n.last.Reason, n.last.Detail)
+			i, n.down, n.mute, n.runs, n.settings.Weight, n.last.Hold, n.last.Reason, n.last.Detail)
 	}
 	return s
 }
@@ -118,18 +118,22 @@ func (w *world) without(leader int) (ids []int) {
 	return ids
 }
 
-func (w *world) look(from int) Look {
-	l, asked, leader := Look{At: w.now}, w.nodes[from].last, w.leader()
+func (w *world) observation(from int) Observation {
+	obs, asked, leader := Observation{Now: w.now}, w.nodes[from].last, w.leader()
 	for i, n := range w.nodes {
 		m := Member{ID: uint64(i + 1), Name: string(rune('a' + i)), Learner: n.learner}
 		if !n.unpublished {
-			m.Weight = n.set.Weight
+			m.Weight = n.settings.Weight
 		}
-		if m.Answered = w.open(from, i, clientPort) && !n.mute; m.Answered {
-			m.Leader, m.Term, m.Commit = n.seen.Leader, n.seen.Term, n.seen.Commit
+		m.Answered = w.open(from, i, clientPort) && !n.mute
+		if m.Answered {
+			m.Leader = n.seen.Leader
+			m.Term = n.seen.Term
+			m.Commit = n.seen.Commit
 		}
 		if i != from && (asked.Probe || !m.Answered) {
-			if m.Peer = NotReached; w.open(from, i, peerPort) {
+			m.Peer = NotReached
+			if w.open(from, i, peerPort) {
 				m.Peer = Reached
 				m.Serves = !m.Answered && !slices.Contains(w.without(leader), i) &&
 					n.seen.Commit == w.nodes[leader].seen.Commit
@@ -138,14 +142,15 @@ func (w *world) look(from int) Look {
 		if asked.Metrics && m.Answered && (i != from || m.Leader == m.ID) {
 			w.readMetrics(i, &m)
 		}
-		l.Members = append(l.Members, m)
+		obs.Members = append(obs.Members, m)
 	}
-	l.Self = l.Members[from]
-	return l
+	obs.Self = obs.Members[from]
+	return obs
 }
 
 func (w *world) readMetrics(i int, m *Member) {
-	if m.Metrics = NotReached; w.nodes[i].noMetrics {
+	m.Metrics = NotReached
+	if w.nodes[i].noMetrics {
 		return
 	}
 	m.Metrics = Reached
@@ -154,7 +159,7 @@ func (w *world) readMetrics(i int, m *Member) {
 			m.Links = append(m.Links, uint64(j+1))
 		}
 	}
-	for _, t := range w.transfers {
+	for _, t := range w.snapshotsInFlight {
 		if t.GetFrom() == m.ID && w.passes(t.Message) {
 			m.Snapshots = append(m.Snapshots, t.GetTo())
 		}
@@ -167,10 +172,12 @@ func (w *world) run(d time.Duration) {
 		from, next := -1, time.Duration(w.ticks+1)*raftTick
 		for i, n := range w.nodes {
 			if n.runs && n.next < next {
-				from, next = i, n.next
+				from = i
+				next = n.next
 			}
 		}
-		if w.now = max(w.now, min(next, end)); next > end {
+		w.now = max(w.now, min(next, end))
+		if next > end {
 			return
 		}
 		if from < 0 {
@@ -183,12 +190,13 @@ func (w *world) run(d time.Duration) {
 
 func (w *world) poll(from int) {
 	n := w.nodes[from]
-	n.state, n.last = Step(n.state, w.look(from), n.set)
-	if n.next = w.now + n.last.Again; !n.last.Move() {
+	n.state, n.last = Step(n.state, w.observation(from), n.settings)
+	n.next = w.now + n.last.NextPoll
+	if !n.last.Transfer() {
 		return
 	}
-	w.moves = append(w.moves, move{w.now, from, w.without(w.leader()), w.without(from)})
-	n.state = n.state.Asked(n.last, w.transferTo(int(n.last.Leader-1), from), w.now, n.set)
+	w.transfers = append(w.transfers, transfer{w.now, from, w.without(w.leader()), w.without(from)})
+	n.state = n.state.AfterTransfer(n.last, w.transferTo(int(n.last.Leader-1), from), w.now, n.settings)
 }
 
 // helpable says whether the cluster commits without a living voter, and a running follower reaches
@@ -210,22 +218,22 @@ func (w *world) helpable() bool {
 	return false
 }
 
-func (m move) cutsOff() bool {
+func (m transfer) cutsOff() bool {
 	return slices.ContainsFunc(m.after, func(i int) bool { return !slices.Contains(m.before, i) })
 }
 
-// verdict runs a cut that stays, and says which promise is broken.
-func (w *world) verdict(d time.Duration) string {
+// violation runs a cut that stays, and says which promise is broken.
+func (w *world) violation(d time.Duration) string {
 	switch w.run(d); {
-	case len(w.moves) > 1:
-		return "more than one move"
+	case len(w.transfers) > 1:
+		return "more than one transfer"
 	case w.helpable():
 		return "a member reaches everybody, and somebody is still cut off"
-	case len(w.moves) == 0:
-	case w.moves[0].cutsOff():
-		return "the move has cut somebody off"
-	case len(w.moves[0].after) >= len(w.moves[0].before):
-		return "the move has helped nobody"
+	case len(w.transfers) == 0:
+	case w.transfers[0].cutsOff():
+		return "the transfer has cut somebody off"
+	case len(w.transfers[0].after) >= len(w.transfers[0].before):
+		return "the transfer has helped nobody"
 	}
 	return ""
 }

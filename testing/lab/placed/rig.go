@@ -79,7 +79,7 @@ func (r *Rig) Calm() {
 	for _, site := range r.Members() {
 		r.Until(site, "all follow", func(st leader.Status) bool {
 			return st.Ready && !slices.ContainsFunc(st.Members, func(m leader.MemberStatus) bool {
-				return m.State.CutOff() || m.State == leader.Unreached || m.State == leader.Unclear
+				return m.State.CutOff() || m.State == leader.StateUnreached || m.State == leader.StateUnclear
 			})
 		})
 	}
@@ -149,7 +149,7 @@ func (r *Rig) Said(text string) (n int) {
 }
 
 // Moves counts all moves so far.
-func (r *Rig) Moves() int { return r.Said(`"took the lead"`) }
+func (r *Rig) Moves() int { return r.Said(`"the leadership was transferred"`) }
 
 // EtcdLogs is what all members have logged so far, by site.
 func (r *Rig) EtcdLogs() map[string]string {
