@@ -26,7 +26,7 @@ clusters: [{name: x, cluster: {server: "`+api.URL+`", insecure-skip-tls-verify: 
 	for _, c := range []struct {
 		args string
 		code int
-		says string
+		want string
 	}{
 		{"--node a/b", 2, `--node is "a/b"`},
 		{"--address 10.0.0.1:6443", 2, "without a port"},
@@ -48,8 +48,8 @@ clusters: [{name: x, cluster: {server: "`+api.URL+`", insecure-skip-tls-verify: 
 		{"--remove", 1, "list the EndpointSlices at " + api.URL},
 	} {
 		code, stdout, stderr := cliSession(t, append([]string{"endpoints"}, strings.Fields(c.args)...)...)
-		if said := stdout + stderr; code != c.code || !strings.Contains(said, c.says) || strings.Contains(said, "secret") {
-			t.Errorf("%s: exit %d: %s, want %d and %q", c.args, code, said, c.code, c.says)
+		if output := stdout + stderr; code != c.code || !strings.Contains(output, c.want) || strings.Contains(output, "secret") {
+			t.Errorf("%s: exit %d: %s, want %d and %q", c.args, code, output, c.code, c.want)
 		}
 	}
 }

@@ -66,7 +66,8 @@ func (c *client) open() error {
 		return err
 	}
 	if c.server != "" {
-		if access.Base, err = url.Parse(c.server); err != nil {
+		access.Base, err = url.Parse(c.server)
+		if err != nil {
 			return err
 		}
 		if access.TLS != nil {
@@ -77,10 +78,12 @@ func (c *client) open() error {
 	if ip := net.ParseIP(access.Base.Hostname()); c.direct || ip.IsLoopback() {
 		t.Proxy = nil
 	}
-	if c.rt, err = access.RoundTripper(t); err != nil {
+	c.rt, err = access.RoundTripper(t)
+	if err != nil {
 		return err
 	}
-	c.base, c.transport = access.Server(), t
+	c.base = access.Server()
+	c.transport = t
 	return nil
 }
 
@@ -165,8 +168,8 @@ func explain(answer []byte) string {
 	return fmt.Sprintf("%.300s", text)
 }
 
-// ask sends a request and decodes the answer. what begins the error.
-func ask[T any](ctx context.Context, c *client, what, method, path string, in []byte) (*T, error) {
+// send sends a request and decodes the answer. what begins the error.
+func send[T any](ctx context.Context, c *client, what, method, path string, in []byte) (*T, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	out := new(T)
@@ -182,7 +185,7 @@ func ask[T any](ctx context.Context, c *client, what, method, path string, in []
 
 // get returns nil if there is no such object.
 func get[T any](ctx context.Context, c *client, kind, path, name string) (*T, error) {
-	object, err := ask[T](ctx, c, "read the "+kind+" "+name, http.MethodGet, path+"/"+name, nil)
+	object, err := send[T](ctx, c, "read the "+kind+" "+name, http.MethodGet, path+"/"+name, nil)
 	if statusOf(err) == http.StatusNotFound {
 		return nil, nil
 	}
@@ -191,7 +194,7 @@ func get[T any](ctx context.Context, c *client, kind, path, name string) (*T, er
 
 func list[T any](ctx context.Context, c *client, kind, path, selector string) ([]T, error) {
 	path += "?labelSelector=" + url.QueryEscape(selector)
-	l, err := ask[struct{ Items []T }](ctx, c, "list the "+kind, http.MethodGet, path, nil)
+	l, err := send[struct{ Items []T }](ctx, c, "list the "+kind, http.MethodGet, path, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -218,12 +221,15 @@ func (c *client) write(ctx context.Context, w write) error {
 	if err != nil {
 		return err
 	}
-	verb, method := "create", http.MethodPost
+	verb := "create"
+	method := http.MethodPost
 	if m.ResourceVersion != "" {
-		verb, method, path = "update", http.MethodPut, path+"/"+m.Name
+		verb = "update"
+		method = http.MethodPut
+		path = path + "/" + m.Name
 	}
 	what := verb + " the " + kind + " " + m.Name
-	_, err = ask[struct{}](ctx, c, what, method, path+"?fieldManager="+manager, body)
+	_, err = send[struct{}](ctx, c, what, method, path+"?fieldManager="+manager, body)
 	return err
 }
 
@@ -265,7 +271,7 @@ func (c *client) denied(ctx context.Context) (missing []permission, err error) {
 		body := fmt.Appendf(nil, `{"apiVersion":"authorization.k8s.io/v1",`+
 			`"kind":"SelfSubjectAccessReview","spec":{"resourceAttributes":%s}}`, attributes)
 		type review struct{ Status struct{ Allowed bool } }
-		r, err := ask[review](ctx, c, "ask for the permissions", http.MethodPost, reviewsPath, body)
+		r, err := send[review](ctx, c, "ask for the permissions", http.MethodPost, reviewsPath, body)
 		if err != nil {
 			return nil, err
 		}

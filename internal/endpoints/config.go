@@ -25,7 +25,7 @@ type Config struct {
 	// Address and Port are what pods connect to. Without Address it is the node's InternalIP.
 	Address netip.Addr
 	Port    int
-	// APIServerPort is the port in the stock objects. Zero keeps the one that they have.
+	// APIServerPort is the port in the default objects. Zero keeps the one that they have.
 	APIServerPort int
 	// Fallback marks a witness. It adopts zones first, and leaves its own zone to other servers.
 	Fallback bool
@@ -80,8 +80,8 @@ func (c Config) Validate() error {
 		return fmt.Errorf("--apiserver-port is %d: it must be 1 to 65535", c.APIServerPort)
 	case c.Mode != daemon.Observe && c.Mode != daemon.Enforce:
 		return fmt.Errorf("--mode is %q: it must be observe or enforce", c.Mode)
-	case c.ProbeTimeout < 2*margin || c.ProbeTimeout > 10*time.Second:
-		return fmt.Errorf("--probe-timeout is %v: it must be %v to 10s", c.ProbeTimeout, 2*margin)
+	case c.ProbeTimeout < 2*recoveryMargin || c.ProbeTimeout > 10*time.Second:
+		return fmt.Errorf("--probe-timeout is %v: it must be %v to 10s", c.ProbeTimeout, 2*recoveryMargin)
 	}
 	for _, z := range c.Zones {
 		if !zonePattern.MatchString(z) || z == noZone {

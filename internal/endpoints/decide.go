@@ -14,24 +14,25 @@ import (
 	"twok/internal/daemon"
 )
 
-// view is all that decide looks at.
+// view is what one round has read. It is the input of decide.
 type view struct {
-	at     time.Time // when the slices were read
-	slices []slice   // those in the Service
-	own    verdict
-	local  []netip.Addr             // this machine's addresses
-	reach  map[netip.AddrPort]reach // of the other nodes
-	dryRun bool                     // nothing is written, so no other node would confirm a port
+	at     time.Time    // when the slices were read
+	slices []slice      // those in the Service
+	own    health       // of the server at this node's published address
+	local  []netip.Addr // this machine's addresses
+	// reachability is that of the other nodes' addresses.
+	reachability map[netip.AddrPort]reachability
+	dryRun       bool // nothing is written, so no other node would confirm a port
 
-	leases     []lease
+	leases     []lease // the apiservers' identity leases
 	leasesRead bool
 
-	// These three are read rarely, and before the slices. Nil means that there is no such object.
-	// The last two may be written only in a round that has read them.
-	node                  *node
-	stock                 *slice
-	legacy                *legacy
-	stockRead, legacyRead bool
+	// These three are read only in a full read, and before the slices. Nil means that there is no such
+	// object. The last two may be written only in a round that has read them.
+	node                         *node
+	defaultSlice                 *slice
+	legacy                       *legacy
+	defaultSliceRead, legacyRead bool
 }
 
 // write creates an object, or replaces the version that it names. One of the two objects is set.
@@ -56,63 +57,64 @@ type plan struct {
 type round struct {
 	cfg Config
 	view
-	memory
+	history
 	plan
-	mine    *slice  // nil until it is created
-	servers []slice // the publishers' slices that kube-proxy uses, the own one too
+	ownSlice *slice  // nil until it is created
+	servers  []slice // the publishers' slices that kube-proxy uses, the own one too
 }
 
-func (r *round) say(code Code, remedy, format string, args ...any) {
+func (r *round) addProblem(code Code, remedy, format string, args ...any) {
 	r.problems = append(r.problems, problem(code, remedy, format, args...))
 }
 
-func (r *round) put(s slice, format string, args ...any) {
+func (r *round) addWrite(s slice, format string, args ...any) {
 	r.writes = append(r.writes, write{why: fmt.Sprintf(format, args...), slice: &s})
 }
 
 // decide is the whole policy. A plan makes one change, and the next round sees its effect.
-func decide(cfg Config, m memory, v view) (plan, memory) {
-	r := &round{cfg: cfg, view: v, mine: find(v.slices, sliceName(cfg.Node))}
+func decide(cfg Config, h history, v view) (plan, history) {
+	r := &round{cfg: cfg, view: v, ownSlice: find(v.slices, sliceName(cfg.Node))}
 	r.pause = interval
 	leaseName := r.ownLease()
-	r.memory = m.seeVerdict(v).seeStock(v).seeSuspicions(v).seeLeases(v, leaseName)
+	r.history = h.observeHealth(v).observeDefaultSlice(v).
+		observeSuspicions(v).observeLeases(v, leaseName)
 	for _, s := range v.slices {
 		if !s.ours() && s.Meta.Name != serviceName {
-			r.say(ForeignSlice, "stop the program that writes it, and delete it",
+			r.addProblem(ForeignSlice, "stop the program that writes it, and delete it",
 				"the slice %s is in the Service and is not twok's", s.Meta.Name)
 		}
 	}
-	if r.mine == nil || r.mine.ours() {
+	if r.ownSlice == nil || r.ownSlice.ours() {
 		r.work(leaseName)
 	}
 	r.reportEmpty()
-	return r.plan, r.memory
+	return r.plan, r.history
 }
 
 // work takes the most urgent step that has something to write.
 func (r *round) work(leaseName string) {
-	address, ok := r.locate()
+	address, ok := r.chooseAddress()
 	if !ok {
 		return
 	}
 	r.servers = where(r.slices, func(s slice) bool {
-		return s.ours() && s.sound() && s.AddressType == familyOf(address)
+		return s.ours() && s.wellFormed() && s.AddressType == familyOf(address)
 	})
 	r.target = netip.AddrPortFrom(address, uint16(r.choosePort(address)))
 	if r.own.target != r.target {
-		r.own = verdict{state: Unknown}
+		r.own = health{state: Unknown}
 	}
 	for _, s := range r.others() {
 		r.peers = append(r.peers, s.target(), s.announced())
 	}
 	r.peers = slices.DeleteFunc(r.peers, func(a netip.AddrPort) bool { return !a.IsValid() })
-	r.publish(r.describe(address, leaseName))
+	r.publish(r.desiredSlice(address, leaseName))
 	if len(r.writes) == 0 {
-		r.noteStock(r.stockVersion())
+		r.annotateDefaultVersion(r.defaultSliceVersion())
 	}
-	r.buryDead()
+	r.expireDead()
 	r.announce()
-	r.keepStock()
+	r.keepDefaultObjects()
 }
 
 // others are the slices of the other nodes.
@@ -120,17 +122,17 @@ func (r *round) others() []slice {
 	return where(r.servers, func(s slice) bool { return s.Meta.Name != sliceName(r.cfg.Node) })
 }
 
-// announce writes what this publisher has to tell the others.
+// announce writes the annotations by which this publisher informs the others.
 func (r *round) announce() {
-	if len(r.writes) > 0 || r.mine == nil || !r.mine.sound() || r.dryRun {
+	if len(r.writes) > 0 || r.ownSlice == nil || !r.ownSlice.wellFormed() || r.dryRun {
 		return
 	}
-	want := r.mine.copy()
-	want.Meta.note(unreachedNote, strings.Join(r.unreached(), ","))
-	want.Meta.note(nextPortNote, r.nextPort())
-	want.Meta.note(reachedNote, strings.Join(r.confirmed(), ","))
-	if !maps.Equal(want.Meta.Annotations, r.mine.Meta.Annotations) {
-		r.put(want, "it tells the others which addresses it reaches, or which port it wants")
+	want := r.ownSlice.copy()
+	want.Meta.annotate(unreachedAnnotation, strings.Join(r.unreached(), ","))
+	want.Meta.annotate(nextPortAnnotation, r.nextPort())
+	want.Meta.annotate(reachedAnnotation, strings.Join(r.confirmed(), ","))
+	if !maps.Equal(want.Meta.Annotations, r.ownSlice.Meta.Annotations) {
+		r.addWrite(want, "it announces which addresses it reaches, or which port it wants")
 	}
 }
 
@@ -140,75 +142,81 @@ func (r *round) reportEmpty() {
 		return w.slice != nil && w.slice.inService() && w.slice.ready()
 	})
 	if !fills && !slices.ContainsFunc(r.slices, slice.ready) {
-		r.say(ServiceEmpty, "set the mode enforce, or restart an apiserver without "+
+		r.addProblem(ServiceEmpty, "set the mode enforce, or restart an apiserver without "+
 			"--endpoint-reconciler-type=none",
 			"the Service has no ready endpoint, so no pod reaches the API")
 	}
 }
 
-// publish brings the own slice in line with the verdict. want is that slice if the server is ready.
+// publish brings the own slice in line with the server's health. want is that slice if the server
+// is ready.
 func (r *round) publish(want slice) {
 	const hint = "a proxy that is published must listen on this address, not only on loopback"
 	switch {
 	case r.own.state == Unready:
-		r.say(ServerDown, "see the logs of this node's apiserver and etcd; "+hint,
+		r.addProblem(ServerDown, "see the logs of this node's apiserver and etcd; "+hint,
 			"%v is not ready: %s", r.target, cmp.Or(r.own.detail, "it has only begun to answer"))
 	case r.own.state == Unknown && r.own.detail != "" && !r.own.failing():
-		r.say(NoVerdict, "check --port, --server-name and the credentials",
+		r.addProblem(ProbeInconclusive, "check --port, --server-name and the credentials",
 			"%v cannot be evaluated, so the slice stays as it is: %s", r.target, r.own.detail)
 	}
-	listed := r.mine != nil && r.mine.ready()
+	listed := r.ownSlice != nil && r.ownSlice.ready()
 	switch {
 	case r.own.state == Ready && (listed || !r.own.failing()):
-		r.offer(want, listed)
+		r.publishReady(want, listed)
 	case !r.failsAlone(r.own):
-	case r.mine == nil: // the others learn of the zone, and adopt it
-		r.put(want.withHints([]string{cmp.Or(want.zone(), noZone)}).withReady(false),
+	case r.ownSlice == nil: // the others learn of the zone, and adopt it
+		r.addWrite(want.withHints([]string{cmp.Or(want.zone(), noZone)}).withReady(false),
 			"the server is not ready")
-	case listed && r.mine.sound():
-		r.withdraw(*r.mine, "the server is not ready")
+	case listed && r.ownSlice.wellFormed():
+		r.withdraw(*r.ownSlice, "the server is not ready")
 	}
 }
 
-// offer writes the own slice as ready, with its share of the zones.
-func (r *round) offer(want slice, listed bool) {
+// publishReady writes the own slice as ready, with the zones that are assigned to it. listed says
+// that it is ready already.
+func (r *round) publishReady(want slice, listed bool) {
 	all := append(where(r.servers, func(s slice) bool { return s.Meta.Name != want.Meta.Name }), want)
-	sh := share(zonesOf(all), where(all, slice.ready))
-	if len(sh.nobody) > 0 {
-		r.say(TooManyZones, "name fewer --zones, or add a server",
+	assignment := assignZones(zonesOf(all), where(all, slice.ready))
+	if len(assignment.unassigned) > 0 {
+		r.addProblem(TooManyZones, "name fewer --zones, or add a server",
 			"an endpoint has room for %d zones, so pods in %s use all ready servers",
-			maxHints, strings.Join(sh.nobody, ", "))
+			maxHints, strings.Join(assignment.unassigned, ", "))
 	}
-	want = want.withHints(sh.hintsOf(want))
-	why, beat := "the server is ready", true
+	want = want.withHints(assignment.hintsOf(want))
+	why := "the server is ready"
+	heartbeat := true
 	switch {
 	case !listed:
-	case !reflect.DeepEqual(want, r.mine.copy()):
-		why, beat = "its zones, its settings or the slice kubernetes have changed", false
-	case r.answers():
+	case !reflect.DeepEqual(want, r.ownSlice.copy()):
+		why = "its zones, its settings or the slice kubernetes have changed"
+		heartbeat = false
+	case r.mustAnswer():
 		why = "the server is ready although another node does not reach it"
-	case r.mustBeat(want, r.at):
+	case r.needsHeartbeat(want, r.at):
 		why = "the server is ready although the apiserver's lease is not renewed"
 	default:
 		return
 	}
-	if beat {
-		n, _ := strconv.ParseUint(want.Meta.Annotations[beatNote], 10, 64) // nonsense counts as 0
-		want.Meta.note(beatNote, strconv.FormatUint(n+1, 10))
+	if heartbeat {
+		// A counter that is no number counts as 0.
+		n, _ := strconv.ParseUint(want.Meta.Annotations[heartbeatAnnotation], 10, 64)
+		want.Meta.annotate(heartbeatAnnotation, strconv.FormatUint(n+1, 10))
 	}
-	r.put(want, "%s", why)
+	r.addWrite(want, "%s", why)
 }
 
-// buryDead withdraws the slice of a node that cannot do so itself.
-func (r *round) buryDead() {
-	for _, s := range inOrder(r.servers) {
-		if len(r.writes) == 0 && s.ready() && r.gone(s) {
-			r.withdraw(s, "its node shows no sign of life")
+// expireDead withdraws the slice of a dead node, which cannot do so itself.
+func (r *round) expireDead() {
+	for _, s := range adoptionOrder(r.servers) {
+		if len(r.writes) == 0 && s.ready() && r.expired(s) {
+			r.withdraw(s, "its node has no heartbeat, or does not answer")
 		}
 	}
 }
 
-func (r *round) gone(s slice) bool {
+// expired says whether a slice is of another node that has no heartbeat, or does not answer.
+func (r *round) expired(s slice) bool {
 	return s.Meta.Name != sliceName(r.cfg.Node) && (r.dead(s, r.at) || r.unanswered(s))
 }
 
@@ -216,23 +224,25 @@ func (r *round) gone(s slice) bool {
 func (r *round) withdraw(old slice, why string) {
 	name := old.Meta.Name
 	rest := where(r.servers, func(s slice) bool {
-		return s.ready() && s.Meta.Name != name && !r.gone(s)
+		return s.ready() && s.Meta.Name != name && !r.expired(s)
 	})
 	if len(rest) == 0 {
-		r.say(LastReady, "repair an apiserver, or start the publisher beside one that works",
+		r.addProblem(LastReady, "repair an apiserver, or start the publisher beside one that works",
 			"the slice %s stays ready because no other one is, although %s", name, why)
 		return
 	}
-	sh := share(zonesOf(r.servers), rest)
-	heirs := where(sh.ready, func(s slice) bool { return !slices.Equal(s.hints(), sh.hintsOf(s)) })
-	if len(heirs) == 0 {
-		heirs = sh.ready[:1]
+	assignment := assignZones(zonesOf(r.servers), rest)
+	adopters := where(assignment.ready, func(s slice) bool {
+		return !slices.Equal(s.hints(), assignment.hintsOf(s))
+	})
+	if len(adopters) == 0 {
+		adopters = assignment.ready[:1]
 	}
-	for _, s := range heirs {
-		s = s.withHints(sh.hintsOf(s))
+	for _, s := range adopters {
+		s = s.withHints(assignment.hintsOf(s))
 		// The version makes the text new. A write that changes nothing would not count.
-		s.Meta.note(relievedNote, name+" at version "+s.Meta.ResourceVersion)
-		r.put(s, "it relieves %s", name)
+		s.Meta.annotate(adoptionAnnotation, name+" at version "+s.Meta.ResourceVersion)
+		r.addWrite(s, "it takes over from %s", name)
 	}
-	r.put(old.withReady(false), "%s", why)
+	r.addWrite(old.withReady(false), "%s", why)
 }

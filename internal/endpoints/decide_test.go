@@ -13,7 +13,7 @@ import (
 
 const second = time.Second
 
-// settled is a world whose publishers have taken over and have seen their leases move.
+// settled is a world whose publishers have taken over and have seen their leases renewed.
 func settled(t *testing.T, machines ...string) *world {
 	w := newWorld(t, "IPv4", machines...)
 	w.run(40 * second)
@@ -92,8 +92,9 @@ func TestScenarios(t *testing.T) {
 		{"a node keeps its port, and loses the API", "a b c*", func(w *world) {
 			w.at("b").cfg.Port = 7445
 			w.run(10 * second)
-			w.at("b").stopped, w.at("b").serverDown = true, true
-			w.rests(14 * second)
+			w.at("b").stopped = true
+			w.at("b").serverDown = true
+			w.writesNothingFor(14 * second)
 		}, "a=a !b=b c=c,b", ""},
 		{"two nodes die", "a b c*", func(w *world) { w.at("b").down, w.at("c").down = true, true },
 			"a=a,b,c !b=b !c=c", ""},
@@ -107,10 +108,11 @@ func TestScenarios(t *testing.T) {
 			}
 		}, "a=a b=b c=c", ""},
 		{"a reader that was cut off starts counting again", "a b", func(w *world) {
-			w.at("a").blind, w.at("b").down = true, true
+			w.at("a").noAPI = true
+			w.at("b").down = true
 			w.run(60 * second)
-			w.at("a").blind = false
-			for range answerWithin/tick - 1 {
+			w.at("a").noAPI = false
+			for range baseAnswerTimeout/tick - 1 {
 				w.run(tick)
 				w.shows("a=a b=b")
 			}
@@ -141,7 +143,7 @@ func TestScenarios(t *testing.T) {
 			if got := codesOf(w.machines[0].last.problems); got != c.says {
 				t.Errorf("it says %v, want %q", w.machines[0].last.problems, c.says)
 			}
-			w.rests(30 * second)
+			w.writesNothingFor(30 * second)
 			for _, m := range w.machines {
 				w.route(m.zone)
 			}
@@ -177,13 +179,13 @@ func TestHintsSatisfyCilium(t *testing.T) {
 	}
 }
 
-// unready makes a machine's verdict one that leads to a withdrawal, and returns its writes.
+// unready makes a machine's health one that leads to a withdrawal, and returns its writes.
 func (w *world) unready(name string) []write {
 	m := w.at(name)
 	for range 3 {
 		w.now = w.now.Add(second)
-		m.verdict = m.verdict.after(sample{target: m.last.target, at: w.now, state: Unready})
-		m.last, m.memory = decide(m.cfg, m.memory, w.view(m))
+		m.health = m.health.after(probeResult{target: m.last.target, at: w.now, state: Unready})
+		m.last, m.history = decide(m.cfg, m.history, w.view(m))
 	}
 	return m.last.writes
 }
@@ -217,18 +219,18 @@ func TestTwoWithdrawAtOnce(t *testing.T) {
 	}
 }
 
-// The first read after an election finds a verdict that is as old as the election.
+// The first read after an election finds a health that is as old as the election.
 func TestElectionWithdrawsNobody(t *testing.T) {
 	w := settled(t, "a", "b")
 	m := w.at("b")
 	probe := func(after time.Duration) []write {
 		w.now = w.now.Add(after)
-		m.verdict = m.verdict.after(sample{target: m.last.target, at: w.now, state: Unready})
-		m.last, m.memory = decide(m.cfg, m.memory, w.view(m))
+		m.health = m.health.after(probeResult{target: m.last.target, at: w.now, state: Unready})
+		m.last, m.history = decide(m.cfg, m.history, w.view(m))
 		return m.last.writes
 	}
-	m.verdict = m.verdict.after(sample{target: m.last.target, at: w.now, state: Unready})
-	if len(probe(second)) > 0 || len(probe(margin/2)) > 0 {
+	m.health = m.health.after(probeResult{target: m.last.target, at: w.now, state: Unready})
+	if len(probe(second)) > 0 || len(probe(recoveryMargin/2)) > 0 {
 		t.Error("it withdraws before it has failed alone")
 	}
 	if len(probe(second)) == 0 {
@@ -236,7 +238,7 @@ func TestElectionWithdrawsNobody(t *testing.T) {
 	}
 }
 
-// The lease stands still and the published proxy works. Without the beat the others would withdraw
+// The lease stands still and the published proxy works. Without the heartbeat the others would withdraw
 // the slice each 25 s.
 func TestProxyOutlivesItsAPIServer(t *testing.T) {
 	w := newWorld(t, "IPv4", "a", "b", "c*")
@@ -253,37 +255,37 @@ func TestProxyOutlivesItsAPIServer(t *testing.T) {
 	if n := w.writes - before; n > 10 {
 		t.Errorf("%d writes in 100 s", n)
 	}
-	if own, stock := w.slices["kubernetes-b"], w.slices[serviceName]; own.Ports[0].Port != 7443 ||
-		stock.Ports[0].Port != 6443 || w.legacy.Subsets[0].Ports[0].Port != 6443 {
-		t.Errorf("the ports are %v, %v and %v", own.Ports, stock.Ports, w.legacy.Subsets)
+	if own, defaultSlice := w.slices["kubernetes-b"], w.slices[serviceName]; own.Ports[0].Port != 7443 ||
+		defaultSlice.Ports[0].Port != 6443 || w.legacy.Subsets[0].Ports[0].Port != 6443 {
+		t.Errorf("the ports are %v, %v and %v", own.Ports, defaultSlice.Ports, w.legacy.Subsets)
 	}
 	w.at("b").down = true
 	w.run(26 * second)
 	w.shows("a=a !b=b c=c,b")
 }
 
-func (w *world) stockNames(machines ...string) {
+func (w *world) defaultObjectsName(machines ...string) {
 	w.Helper()
 	want := w.addresses(func(m *machine) bool { return slices.Contains(machines, m.cfg.Node) })
-	stock := w.slices[serviceName]
-	if _, headless := stock.Meta.Labels[headlessLabel]; !headless || stock.inService() ||
-		stock.AddressType != w.family || !slices.Equal(stock.readyAddresses(), want) {
-		w.Errorf("the stock slice is %+v, want %v", stock, want)
+	defaultSlice := w.slices[serviceName]
+	if _, headless := defaultSlice.Meta.Labels[headlessLabel]; !headless || defaultSlice.inService() ||
+		defaultSlice.AddressType != w.family || !slices.Equal(defaultSlice.readyAddresses(), want) {
+		w.Errorf("the default slice is %+v, want %v", defaultSlice, want)
 	}
 	if l := w.legacy; l == nil || l.Meta.Labels[skipMirrorLabel] != "true" || !slices.Equal(l.Subsets[0].ips(), want) {
 		w.Errorf("the Endpoints are %+v, want %v", l, want)
 	}
 }
 
-func TestStockObjects(t *testing.T) {
+func TestDefaultObjects(t *testing.T) {
 	for _, family := range []string{"IPv4", "IPv6"} {
 		w := newWorld(t, family, "a", "b", "c*")
 		w.remove(serviceName) // the apiservers have had the flag from the start
 		w.starved = nil
 		w.run(5 * second)
-		w.stockNames("a", "b", "c")
+		w.defaultObjectsName("a", "b", "c")
 		serverFails("b")(w)
-		w.stockNames("a", "c")
+		w.defaultObjectsName("a", "c")
 	}
 }
 
@@ -300,33 +302,34 @@ func TestThereAndBack(t *testing.T) {
 	}
 	w.at("c").stopped = true
 	w.run(5 * second)
-	w.rests(60 * second)
+	w.writesNothingFor(60 * second)
 	says("unpublished")
 	w.at("c").stopped = false
 	w.run(20 * second)
 	for _, m := range w.machines {
-		w.shows("stock a=a b=b c=c")
+		w.shows("default a=a b=b c=c")
 		says("reconciler")
-		w.rests(4 * time.Minute)
+		w.writesNothingFor(4 * time.Minute)
 		w.restart(m, false)
 		w.run(20 * second)
 	}
 	w.shows("a=a b=b c=c")
-	w.stockNames("a", "b", "c")
+	w.defaultObjectsName("a", "b", "c")
 	says("")
 	for _, m := range w.machines {
 		w.restart(m, true)
 		w.run(20 * second)
-		w.shows("stock a=a b=b c=c")
+		w.shows("default a=a b=b c=c")
 		says("reconciler")
 	}
 	before := w.writes
-	if w.run(16 * time.Minute); w.writes == before || w.writes-before > 4*21 {
+	w.run(16 * time.Minute)
+	if w.writes == before || w.writes-before > 4*21 {
 		t.Errorf("%d writes in 16 minutes, want a try each five minutes", w.writes-before)
 	}
 }
 
-func TestInDoubtNothingIsWritten(t *testing.T) {
+func TestWithoutEvidenceNothingIsWritten(t *testing.T) {
 	other := netip.MustParseAddr("fd00::9")
 	for _, c := range []struct {
 		name   string
@@ -342,17 +345,17 @@ func TestInDoubtNothingIsWritten(t *testing.T) {
 		{"the Node cannot be read", func(_ *Config, v *view) { v.node = nil }, ""},
 		{"the leases cannot be read", func(_ *Config, v *view) { v.leases, v.leasesRead = nil, false }, ""},
 		{"the Endpoints cannot be read", func(_ *Config, v *view) { v.legacy, v.legacyRead = nil, false }, ""},
-		{"the stock slice was not read", func(_ *Config, v *view) { v.stock, v.stockRead = nil, false }, ""},
+		{"the default slice was not read", func(_ *Config, v *view) { v.defaultSlice, v.defaultSliceRead = nil, false }, ""},
 		{"a new port is not probed yet", func(c *Config, v *view) { c.Port, v.dryRun = 7443, true }, ""},
 		{"the probe is refused", func(_ *Config, v *view) {
-			v.own = v.own.after(sample{target: v.own.target, state: Unknown, detail: "401"})
+			v.own = v.own.after(probeResult{target: v.own.target, state: Unknown, detail: "401"})
 		}, "probe"},
 	} {
 		w := settled(t, "a", "b")
 		m := w.at("a")
 		v := w.view(m)
 		c.change(&m.cfg, &v)
-		if p, _ := decide(m.cfg, m.memory, v); len(p.writes) > 0 || codesOf(p.problems) != c.says {
+		if p, _ := decide(m.cfg, m.history, v); len(p.writes) > 0 || codesOf(p.problems) != c.says {
 			t.Errorf("%s: %+v, want no write and %q", c.name, p, c.says)
 		}
 	}
@@ -366,19 +369,19 @@ func TestNodeWithoutLeaseStaysWhileItAnswers(t *testing.T) {
 		t.Errorf("b says %q", got)
 	}
 	w.at("b").stopped = true
-	w.rests(5 * time.Minute)
+	w.writesNothingFor(5 * time.Minute)
 }
 
-func TestVerdict(t *testing.T) {
+func TestHealth(t *testing.T) {
 	target := netip.MustParseAddrPort("10.0.0.1:6443")
 	states := map[rune]State{'+': Ready, '-': Unready, '?': Unknown}
 	for probes, want := range map[string]State{
 		"+": Ready, "-": Unknown, "--": Unready, "-+": Ready, "+-": Ready, "+-+-": Ready, "+--": Unready,
 		"--+": Unready, "--+-+": Unready, "--++": Ready, "+?": Unknown, "+-?-": Unknown,
 	} {
-		var v verdict
+		var v health
 		for _, p := range probes {
-			v = v.after(sample{target: target, at: time.Unix(1, 0), state: states[p]})
+			v = v.after(probeResult{target: target, at: time.Unix(1, 0), state: states[p]})
 		}
 		if v.state != want {
 			t.Errorf("%s: %s, want %s", probes, v.state, want)
@@ -388,23 +391,24 @@ func TestVerdict(t *testing.T) {
 
 // After an election a read that began in it may end two reads later than the API's first answer.
 func TestDistantServerHasLongerAfterAnElection(t *testing.T) {
-	answered := time.Unix(100, 0)
-	m := memory{answered: answered}
-	v := verdict{state: Unready, failingSince: answered.Add(-second), failedAt: answered.Add(2 * margin)}
+	apiAnsweredAt := time.Unix(100, 0)
+	m := history{apiAnsweredAt: apiAnsweredAt}
+	v := health{state: Unready, failingSince: apiAnsweredAt.Add(-second), failedAt: apiAnsweredAt.Add(2 * recoveryMargin)}
 	if !m.failsAlone(v) {
 		t.Error("on a LAN it has not failed alone")
 	}
-	if v.roundTrip = roundtrip.Far; m.failsAlone(v) {
+	v.roundTrip = roundtrip.Far
+	if m.failsAlone(v) {
 		t.Error("between distant sites it has failed alone")
 	}
 }
 
 func TestSlowRoundBetweenDistantSitesCountsAsWatched(t *testing.T) {
 	last := time.Unix(100, 0)
-	for rtt, watched := range map[time.Duration]bool{time.Millisecond: false, roundtrip.Far: true} {
-		m := memory{watched: last, trusted: last, ownLease: sign{"renewed", last}}
-		v := view{at: last.Add(7 * second), leasesRead: true, own: verdict{roundTrip: rtt}}
-		if got := !m.seeLeases(v, "own").trusted.IsZero(); got != watched {
+	for rtt, leasesReadAt := range map[time.Duration]bool{time.Millisecond: false, roundtrip.Far: true} {
+		m := history{leasesReadAt: last, ownLeaseLiveSince: last, ownLease: trackedValue{"renewed", last}}
+		v := view{at: last.Add(7 * second), leasesRead: true, own: health{roundTrip: rtt}}
+		if got := !m.observeLeases(v, "own").ownLeaseLiveSince.IsZero(); got != leasesReadAt {
 			t.Errorf("at a round trip of %v: watched is %t", rtt, got)
 		}
 	}

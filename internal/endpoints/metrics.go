@@ -34,7 +34,9 @@ func (s Status) Gauges(report daemon.Gauge) {
 	if !s.Read {
 		return
 	}
-	own, all, adopted := s.Own(), 0, 0
+	own := s.Own()
+	all := 0
+	adopted := 0
 	for _, slice := range s.Slices {
 		all += len(slice.Ready)
 	}

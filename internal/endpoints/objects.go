@@ -8,7 +8,7 @@ import (
 
 // Kubernetes' own names.
 const (
-	serviceName = "kubernetes" // also that of the stock slice and of the Endpoints object
+	serviceName = "kubernetes" // also that of the default slice and of the Endpoints object
 	namespace   = "default"
 
 	serviceLabel    = "kubernetes.io/service-name"
@@ -22,22 +22,34 @@ const (
 	maxHints = 8 // of one endpoint
 )
 
-// What publishers tell each other through their slices.
+// The annotations by which publishers inform each other.
 const (
 	manager = "twok"
 
-	leaseNote    = "twok/lease"          // the identity lease of the node's apiserver
-	beatNote     = "twok/beat"           // a counter: the sign of life while that lease stands still
-	fallbackNote = "twok/fallback"       // "true" at a witness
-	zonesNote    = "twok/zones"          // zones without a server, with commas between them
-	portNote     = "twok/apiserver-port" // for the stock objects, which never name a proxy
-	relievedNote = "twok/relieved"       // the slice that last went unready and relied on this one
+	// leaseAnnotation names the identity lease of the node's apiserver.
+	leaseAnnotation = "twok/lease"
+	// heartbeatAnnotation is a counter. It grows while that lease is not renewed, and to answer a
+	// suspicion.
+	heartbeatAnnotation = "twok/beat"
+	// fallbackAnnotation is "true" at a witness.
+	fallbackAnnotation = "twok/fallback"
+	// zonesAnnotation lists the zones without a server, with commas between them.
+	zonesAnnotation = "twok/zones"
+	// portAnnotation is the port for the default objects, which never name a proxy.
+	portAnnotation = "twok/apiserver-port"
+	// adoptionAnnotation names the slice that was last withdrawn in reliance on this one.
+	adoptionAnnotation = "twok/relieved"
 
-	unreachedNote = "twok/unreached"     // SLICE=BEAT of each node that is not reached from here
-	nextPortNote  = "twok/next-port"     // a port that waits for another node's confirmation
-	reachedNote   = "twok/reached"       // IP:PORT of each such port that answers from here
-	stockNote     = "twok/stock-version" // of the stock slice, while that is in the Service
-	removingNote  = "twok/removing"      // at the stock slice, while `twok endpoints --remove` runs
+	// unreachedAnnotation has SLICE=HEARTBEAT of each node that is not reached from here.
+	unreachedAnnotation = "twok/unreached"
+	// nextPortAnnotation is a port that waits for another node's confirmation.
+	nextPortAnnotation = "twok/next-port"
+	// reachedAnnotation has IP:PORT of each such port that answers from here.
+	reachedAnnotation = "twok/reached"
+	// defaultVersionAnnotation is the version of the default slice, while that is in the Service.
+	defaultVersionAnnotation = "twok/stock-version"
+	// removingAnnotation is at the default slice while `twok endpoints --remove` runs.
+	removingAnnotation = "twok/removing"
 
 	// noZone is the hint of an endpoint that serves no zone, and the zone of one that is in none. An
 	// endpoint without a hint would switch zones off for the whole Service, and with Cilium so would
@@ -151,24 +163,30 @@ func https(number int) []port { return []port{{"https", number, "TCP"}} }
 
 // copy returns metadata whose labels and annotations may be changed.
 func (m meta) copy() meta {
-	labels, notes := map[string]string{}, map[string]string{}
+	labels := map[string]string{}
+	annotations := map[string]string{}
 	maps.Copy(labels, m.Labels)
-	maps.Copy(notes, m.Annotations)
-	m.Labels, m.Annotations, m.Namespace = labels, notes, namespace
+	maps.Copy(annotations, m.Annotations)
+	m.Labels = labels
+	m.Annotations = annotations
+	m.Namespace = namespace
 	return m
 }
 
-// note sets an annotation, or removes it if the value is empty.
-func (m meta) note(key, value string) {
-	if m.Annotations[key] = value; value == "" {
+// annotate sets an annotation, or removes it if the value is empty.
+func (m meta) annotate(key, value string) {
+	m.Annotations[key] = value
+	if value == "" {
 		delete(m.Annotations, key)
 	}
 }
 
 // copy returns a slice that may be changed and written. Items of a list come without a kind.
 func (s slice) copy() slice {
-	s.APIVersion, s.Kind = "discovery.k8s.io/v1", "EndpointSlice"
-	s.Meta, s.Endpoints = s.Meta.copy(), slices.Clone(s.Endpoints)
+	s.APIVersion = "discovery.k8s.io/v1"
+	s.Kind = "EndpointSlice"
+	s.Meta = s.Meta.copy()
+	s.Endpoints = slices.Clone(s.Endpoints)
 	return s
 }
 
@@ -179,8 +197,10 @@ func (s slice) ours() bool {
 
 func (s slice) inService() bool { return s.Meta.Labels[serviceLabel] == serviceName }
 
-// sound says whether the slice has the shape that a publisher writes. The next five need that.
-func (s slice) sound() bool { return len(s.Endpoints) == 1 && len(s.Endpoints[0].Addresses) == 1 }
+// wellFormed says whether the slice has the shape that a publisher writes. The next five need that.
+func (s slice) wellFormed() bool {
+	return len(s.Endpoints) == 1 && len(s.Endpoints[0].Addresses) == 1
+}
 
 func (s slice) address() string { return s.Endpoints[0].Addresses[0] }
 
@@ -213,7 +233,7 @@ func (s slice) withReady(ready bool) slice {
 	return s
 }
 
-func (s slice) fallback() bool { return s.Meta.Annotations[fallbackNote] == "true" }
+func (s slice) fallback() bool { return s.Meta.Annotations[fallbackAnnotation] == "true" }
 
 func (s slice) ready() bool { return len(s.readyAddresses()) > 0 }
 

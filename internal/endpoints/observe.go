@@ -9,11 +9,12 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// foresee returns the writes of the next rounds, if each succeeds and nothing else changes.
-func foresee(cfg Config, m memory, v view) (all []write) {
-	for range 3 * burst {
+// simulate returns the writes of the next rounds, if each succeeds and nothing else changes.
+func simulate(cfg Config, h history, v view) (all []write) {
+	for range 3 * maxBurst {
 		var p plan
-		if p, m = decide(cfg, m, v); len(p.writes) == 0 {
+		p, h = decide(cfg, h, v)
+		if len(p.writes) == 0 {
 			break
 		}
 		for _, w := range p.writes {
@@ -37,18 +38,18 @@ func (v view) after(w write) view {
 		v.slices = slices.Concat(v.slices, []slice{*w.slice})
 	}
 	if name == serviceName {
-		v.stock = w.slice
+		v.defaultSlice = w.slice
 	}
 	return v
 }
 
-// print writes the foreseen objects as YAML, each time that they differ from the last ones.
+// print writes the simulated objects as YAML, each time that they differ from the last ones.
 func (p *Publisher) print(v view) error {
-	if !v.stockRead {
-		return nil // such a round leaves the stock objects out
+	if !v.defaultSliceRead {
+		return nil // such a round leaves the default objects out
 	}
 	var text strings.Builder
-	for _, w := range foresee(p.cfg, p.memory, v) {
+	for _, w := range simulate(p.cfg, p.history, v) {
 		_, _, _, body, err := w.encode()
 		if err == nil {
 			body, err = yaml.JSONToYAML(body)

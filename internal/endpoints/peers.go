@@ -19,22 +19,24 @@ const peerInterval = interval / 2
 
 // peers probes the addresses of the other nodes. That never makes a slice ready.
 type peers struct {
-	cfg  Config
-	news func() // an address has missed a probe, is lost, or answers again
-	wg   sync.WaitGroup
+	cfg      Config
+	onChange func() // an address has missed a probe, is lost, or answers again
+	wg       sync.WaitGroup
 
-	mu    sync.Mutex
-	stops map[netip.AddrPort]context.CancelFunc
-	reach map[netip.AddrPort]reach
+	mu           sync.Mutex
+	stops        map[netip.AddrPort]context.CancelFunc
+	reachability map[netip.AddrPort]reachability
 }
 
-func newPeers(cfg Config, news func()) *peers {
-	return &peers{cfg: cfg, news: news,
-		stops: map[netip.AddrPort]context.CancelFunc{}, reach: map[netip.AddrPort]reach{}}
+func newPeers(cfg Config, onChange func()) *peers {
+	return &peers{cfg: cfg, onChange: onChange,
+		stops:        map[netip.AddrPort]context.CancelFunc{},
+		reachability: map[netip.AddrPort]reachability{},
+	}
 }
 
-// follow probes these addresses from now on, until ctx ends.
-func (p *peers) follow(ctx context.Context, targets []netip.AddrPort) {
+// setTargets probes these addresses from now on, until ctx ends.
+func (p *peers) setTargets(ctx context.Context, targets []netip.AddrPort) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for target, stop := range p.stops {
@@ -43,7 +45,7 @@ func (p *peers) follow(ctx context.Context, targets []netip.AddrPort) {
 			delete(p.stops, target)
 		}
 	}
-	maps.DeleteFunc(p.reach, func(target netip.AddrPort, _ reach) bool {
+	maps.DeleteFunc(p.reachability, func(target netip.AddrPort, _ reachability) bool {
 		return !slices.Contains(targets, target)
 	})
 	for _, target := range targets {
@@ -55,16 +57,16 @@ func (p *peers) follow(ctx context.Context, targets []netip.AddrPort) {
 	}
 }
 
-// stop waits for the probes, whose ctx has ended. Their results stay for the next call of follow.
+// stop waits for the probes, whose ctx has ended. Their results stay for the next setTargets.
 func (p *peers) stop() {
 	p.wg.Wait()
 	clear(p.stops)
 }
 
-func (p *peers) results() map[netip.AddrPort]reach {
+func (p *peers) results() map[netip.AddrPort]reachability {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return maps.Clone(p.reach)
+	return maps.Clone(p.reachability)
 }
 
 func (p *peers) keepProbing(ctx context.Context, target netip.AddrPort) {
@@ -73,13 +75,14 @@ func (p *peers) keepProbing(ctx context.Context, target netip.AddrPort) {
 	var meter roundtrip.Meter
 	for was := p.results()[target]; ctx.Err() == nil; {
 		began := time.Now()
-		within, cancel := context.WithTimeout(ctx, meter.Timeout(p.cfg.ProbeTimeout))
-		_, err := c.call(within, http.MethodGet, "/livez?exclude=etcd", nil)
+		limited, cancel := context.WithTimeout(ctx, meter.Timeout(p.cfg.ProbeTimeout))
+		_, err := c.call(limited, http.MethodGet, "/livez?exclude=etcd", nil)
 		cancel()
-		now := reach{reached: was.reached}
+		now := reachability{reached: was.reached}
 		switch {
 		case err == nil || statusOf(err) != 0:
-			now.answered, now.reached = true, true
+			now.answered = true
+			now.reached = true
 			meter.Add(time.Since(began))
 		case stateOf(err) == Unready:
 			now.misses = was.misses + 1
@@ -89,11 +92,11 @@ func (p *peers) keepProbing(ctx context.Context, target netip.AddrPort) {
 		}
 		p.mu.Lock()
 		if ctx.Err() == nil {
-			p.reach[target] = now
+			p.reachability[target] = now
 		}
 		p.mu.Unlock()
-		if now.doubted() != was.doubted() || now.lost() != was.lost() {
-			p.news()
+		if now.suspect() != was.suspect() || now.lost() != was.lost() {
+			p.onChange()
 		}
 		was = now
 		daemon.Sleep(ctx, peerInterval-time.Since(began))

@@ -14,19 +14,21 @@ func (r *round) choosePort(address netip.Addr) int {
 	wanted := netip.AddrPortFrom(address, uint16(r.cfg.Port))
 	apiserver, err := strconv.Atoi(r.apiserverPort())
 	current := apiserver
-	if r.mine != nil && len(r.mine.Ports) > 0 {
-		current = r.mine.Ports[0].Port
+	if r.ownSlice != nil && len(r.ownSlice.Ports) > 0 {
+		current = r.ownSlice.Ports[0].Port
 	}
-	confirms := func(s slice) bool { return slices.Contains(s.list(reachedNote), wanted.String()) }
+	confirms := func(s slice) bool {
+		return slices.Contains(s.list(reachedAnnotation), wanted.String())
+	}
 	fails := int(r.own.target.Port()) == current && r.failsAlone(r.own)
 	if fails && !slices.ContainsFunc(r.others(), slice.ready) {
-		r.lastResort = r.cfg.Port // the Service has nothing to lose
+		r.lastResortPort = r.cfg.Port // the Service has nothing to lose
 	}
-	known := err != nil || slices.Contains([]int{current, apiserver, r.lastResort}, r.cfg.Port)
+	known := err != nil || slices.Contains([]int{current, apiserver, r.lastResortPort}, r.cfg.Port)
 	if known || r.dryRun || r.alone(address) || slices.ContainsFunc(r.others(), confirms) {
 		return r.cfg.Port
 	}
-	r.say(PortUnconfirmed, "let that port listen on this address, and open it in the firewall",
+	r.addProblem(PortUnconfirmed, "let that port listen on this address, and open it in the firewall",
 		"no other publisher has reached %v, so the port %d stays published", wanted, current)
 	return current
 }
@@ -34,14 +36,14 @@ func (r *round) choosePort(address netip.Addr) int {
 // alone says whether the cluster has no other control-plane node that could confirm a port.
 func (r *round) alone(address netip.Addr) bool {
 	another := func(a string) bool { return a != address.String() }
-	stock := r.stockSlice()
+	defaultSlice := r.newestDefaultSlice()
 	return len(r.others()) == 0 &&
-		(stock == nil || !slices.ContainsFunc(stock.readyAddresses(), another))
+		(defaultSlice == nil || !slices.ContainsFunc(defaultSlice.readyAddresses(), another))
 }
 
 // nextPort is the own slice's announcement.
 func (r *round) nextPort() string {
-	if len(r.mine.Ports) > 0 && r.mine.Ports[0].Port == r.cfg.Port {
+	if len(r.ownSlice.Ports) > 0 && r.ownSlice.Ports[0].Port == r.cfg.Port {
 		return ""
 	}
 	return strconv.Itoa(r.cfg.Port)
@@ -49,7 +51,7 @@ func (r *round) nextPort() string {
 
 // announced is the address that a slice's publisher wants confirmed. It is not valid without one.
 func (s slice) announced() netip.AddrPort {
-	port, err := strconv.ParseUint(s.Meta.Annotations[nextPortNote], 10, 16)
+	port, err := strconv.ParseUint(s.Meta.Annotations[nextPortAnnotation], 10, 16)
 	if err != nil || !s.target().IsValid() {
 		return netip.AddrPort{}
 	}
@@ -59,7 +61,7 @@ func (s slice) announced() netip.AddrPort {
 // confirmed returns the announced addresses that answer from here.
 func (r *round) confirmed() (entries []string) {
 	for _, s := range r.others() {
-		if r.reach[s.announced()].answered {
+		if r.reachability[s.announced()].answered {
 			entries = append(entries, s.announced().String())
 		}
 	}

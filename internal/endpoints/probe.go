@@ -31,7 +31,7 @@ func (p *prober) close() {
 // probe asks for /readyz without its checks of etcd, and reads an object in their place. Those
 // checks are cached, so they go on saying yes for seconds after the quorum is lost, and no for a
 // second after an election.
-func (p *prober) probe(ctx context.Context, target netip.AddrPort) sample {
+func (p *prober) probe(ctx context.Context, target netip.AddrPort) probeResult {
 	if server := "https://" + target.String(); p.client == nil || p.client.server != server {
 		p.close()
 		p.client = &client{cfg: p.cfg, server: server, direct: true}
@@ -45,7 +45,9 @@ func (p *prober) probe(ctx context.Context, target netip.AddrPort) sample {
 		what = "a read from its etcd"
 		err = p.read(ctx)
 	}
-	s := sample{target: target, at: time.Now(), state: stateOf(err), roundTrip: p.meter.RoundTrip()}
+	s := probeResult{
+		target: target, at: time.Now(), state: stateOf(err), roundTrip: p.meter.RoundTrip(),
+	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		p.meter.Miss()
 		s.detail = fmt.Sprintf("%s: no answer within %v", what, timeout.Round(time.Millisecond))
@@ -67,7 +69,7 @@ func (p *prober) read(ctx context.Context) error {
 	return nil
 }
 
-// stateOf tells a failure of the server from one of the publisher's own.
+// stateOf distinguishes a failure of the server from one of the publisher's own.
 func stateOf(err error) State {
 	switch {
 	case err == nil:

@@ -7,19 +7,19 @@ type Code string
 
 // The codes.
 const (
-	NoAPI        Code = "api"
-	NoPermission Code = "permission"
-	NoNode       Code = "node"
-	WrongAddress Code = "address"
-	NoZoneLabel  Code = "zone-label"
-	NoLease      Code = "lease"
-	ServerDown   Code = "server-unready"
-	NoVerdict    Code = "probe"
-	LastReady    Code = "last-ready"
-	Reconciler   Code = "reconciler"
-	Unpublished  Code = "unpublished"
-	ForeignSlice Code = "foreign-slice"
-	TooManyZones Code = "too-many-zones"
+	NoAPI             Code = "api"
+	NoPermission      Code = "permission"
+	NoNode            Code = "node"
+	WrongAddress      Code = "address"
+	NoZoneLabel       Code = "zone-label"
+	NoLease           Code = "lease"
+	ServerDown        Code = "server-unready"
+	ProbeInconclusive Code = "probe"
+	LastReady         Code = "last-ready"
+	Reconciler        Code = "reconciler"
+	Unpublished       Code = "unpublished"
+	ForeignSlice      Code = "foreign-slice"
+	TooManyZones      Code = "too-many-zones"
 
 	ServiceEmpty    Code = "service-empty"
 	PortUnconfirmed Code = "port-unconfirmed"
@@ -27,7 +27,7 @@ const (
 
 // Codes are all of them.
 var Codes = []Code{NoAPI, NoPermission, NoNode, WrongAddress, NoZoneLabel, NoLease, ServerDown,
-	NoVerdict, LastReady, Reconciler, Unpublished, ForeignSlice, TooManyZones, ServiceEmpty,
+	ProbeInconclusive, LastReady, Reconciler, Unpublished, ForeignSlice, TooManyZones, ServiceEmpty,
 	PortUnconfirmed}
 
 // Problem is something that is not as it should be, with what to do about it.

@@ -20,12 +20,12 @@ import (
 const (
 	// interval is the time between two probes, and between two rounds.
 	interval = time.Second
-	// The next round comes at once after a write, and soon after an error, but only burst times in
-	// a row.
-	soon  = 100 * time.Millisecond
-	burst = 5
-	// longestWait limits what Retry-After can ask for.
-	longestWait = 10 * time.Second
+	// The next round comes at once after a write, and retryInterval after an error, but only maxBurst
+	// times in a row.
+	retryInterval = 100 * time.Millisecond
+	maxBurst      = 5
+	// maxRetryAfter limits what Retry-After can ask for.
+	maxRetryAfter = 10 * time.Second
 )
 
 // Publisher keeps one node's slice. It is a [daemon.Daemon].
@@ -36,21 +36,22 @@ type Publisher struct {
 	peers   *peers
 	reloads chan connected // of size one: for the loop to take before its next round
 	urgent  chan struct{}  // the loop waits for a probe
-	probed  chan struct{}  // a probe has news for the loop
+	probed  chan struct{}  // a probe has found a change, so the loop is not to pause
 
 	// Only the loop uses these.
 	cfg       Config // the probes read it too, and do not run while it changes
 	reader    reader
-	memory    memory
+	history   history
 	busy      int    // rounds in a row with a write or an error
 	conflicts int    // rounds in a row that lost a race
 	printed   string // in the mode Observe
 
-	mu      sync.Mutex
-	target  netip.AddrPort
-	verdict verdict
-	status  Status
-	turned  time.Time // when the last round ended
+	// The loop shares these with the probes and the health listener.
+	mu           sync.Mutex
+	target       netip.AddrPort // the published address, which the loop chooses
+	health       health         // of target
+	status       Status
+	roundEndedAt time.Time // for Live
 }
 
 // connected is a configuration with its client for the API.
@@ -62,7 +63,7 @@ type connected struct {
 // New checks the settings and loads the credentials. In the mode observe the objects go to out.
 func New(cfg Config, log *zap.Logger, out io.Writer) (*Publisher, error) {
 	p := &Publisher{
-		log: log, out: out, writes: newWriteCounter(), turned: time.Now(),
+		log: log, out: out, writes: newWriteCounter(), roundEndedAt: time.Now(),
 		reloads: make(chan connected, 1),
 		urgent:  make(chan struct{}, 1),
 		probed:  make(chan struct{}, 1),
@@ -131,7 +132,7 @@ func (p *Publisher) publishUntilReload(ctx context.Context) (*connected, error) 
 	defer p.reader.api.close()
 	wg.Go(func() { p.keepProbing(ctx) })
 	for {
-		pause, forced, err := p.turn(ctx)
+		pause, forced, err := p.runRound(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -164,7 +165,7 @@ func signal(c chan struct{}) {
 func (p *Publisher) keepProbing(ctx context.Context) {
 	pr := prober{cfg: p.cfg}
 	defer pr.close()
-	for pause := soon; ; {
+	for pause := retryInterval; ; {
 		awaited := false
 		select {
 		case <-ctx.Done():
@@ -174,10 +175,11 @@ func (p *Publisher) keepProbing(ctx context.Context) {
 		case <-time.After(pause):
 		}
 		p.mu.Lock()
-		target, was := p.target, p.verdict
+		target := p.target
+		was := p.health
 		p.mu.Unlock()
 		if !target.IsValid() {
-			pause = soon
+			pause = retryInterval
 			continue
 		}
 		began := time.Now()
@@ -186,7 +188,7 @@ func (p *Publisher) keepProbing(ctx context.Context) {
 			return
 		}
 		p.mu.Lock()
-		p.verdict = now
+		p.health = now
 		p.mu.Unlock()
 		if awaited || now.failing() || now.state != was.state {
 			p.wake()
@@ -195,9 +197,9 @@ func (p *Publisher) keepProbing(ctx context.Context) {
 	}
 }
 
-// turn reads, decides and writes. It returns the pause before the next round, and whether the API
-// has asked for that pause.
-func (p *Publisher) turn(ctx context.Context) (pause time.Duration, forced bool, _ error) {
+// runRound reads, decides and writes. It returns the pause before the next round, and whether the
+// API has asked for that pause.
+func (p *Publisher) runRound(ctx context.Context) (pause time.Duration, forced bool, _ error) {
 	var (
 		seen *view
 		pl   plan
@@ -205,26 +207,28 @@ func (p *Publisher) turn(ctx context.Context) (pause time.Duration, forced bool,
 	v, problems, err := p.reader.read(ctx)
 	denied, mayWrite := p.reader.permissions()
 	if err == nil {
-		v.reach = p.peers.results()
+		v.reachability = p.peers.results()
 		v.dryRun = p.cfg.Mode == daemon.Observe
 		p.mu.Lock()
-		v.own = p.verdict
-		pl, p.memory = decide(p.cfg, p.memory, v)
-		p.target, seen = pl.target, &v
+		v.own = p.health
+		pl, p.history = decide(p.cfg, p.history, v)
+		p.target = pl.target
+		seen = &v
 		p.mu.Unlock()
 	}
 	wrote := false
 	if err == nil && p.cfg.Mode == daemon.Observe {
-		p.peers.follow(ctx, nil)
+		p.peers.setTargets(ctx, nil)
 		if err := p.print(v); err != nil {
 			return 0, false, err
 		}
 	} else if err == nil && mayWrite {
-		p.peers.follow(ctx, pl.peers)
+		p.peers.setTargets(ctx, pl.peers)
 		if pl.probeNow {
 			signal(p.urgent)
 		}
-		wrote, err = len(pl.writes) > 0, p.apply(ctx, pl.writes)
+		wrote = len(pl.writes) > 0
+		err = p.apply(ctx, pl.writes)
 	}
 	if ctx.Err() != nil {
 		return 0, false, nil
@@ -235,7 +239,7 @@ func (p *Publisher) turn(ctx context.Context) (pause time.Duration, forced bool,
 		p.conflicts++
 	}
 	// Publishers race for the same writes, so only a series of conflicts is a problem.
-	if err != nil && (p.conflicts == 0 || p.conflicts >= burst) {
+	if err != nil && (p.conflicts == 0 || p.conflicts >= maxBurst) {
 		problems = append(problems, apiProblem(err))
 	}
 	pl.problems = slices.Concat(denied, problems, pl.problems)
@@ -245,19 +249,21 @@ func (p *Publisher) turn(ctx context.Context) (pause time.Duration, forced bool,
 		p.busy = 0
 		return pl.pause, false, nil
 	}
-	if p.busy++; wrote {
-		p.reader.again()
+	p.busy++
+	if wrote {
+		p.reader.forceFullRead()
 	}
 	if r, ok := errors.AsType[*refusal](err); ok && r.code == http.StatusTooManyRequests {
-		return min(max(r.wait, interval), longestWait), true, nil
+		return min(max(r.wait, interval), maxRetryAfter), true, nil
 	}
-	if p.busy > burst {
+	if p.busy > maxBurst {
 		return interval, false, nil
 	}
 	if err == nil {
 		return 0, false, nil
 	}
-	return soon + rand.N(soon), false, nil // two that keep spoiling each other's write drift apart
+	// The jitter separates two publishers that keep spoiling each other's write.
+	return retryInterval + rand.N(retryInterval), false, nil
 }
 
 // apply makes the writes in their order, and ends at the first one that fails.
@@ -294,10 +300,11 @@ func (w write) name() string {
 func (p *Publisher) report(now Status) {
 	p.mu.Lock()
 	was := p.status
-	p.status, p.turned = now, time.Now()
+	p.status = now
+	p.roundEndedAt = time.Now()
 	p.mu.Unlock()
 	for _, x := range now.Problems {
-		// The remedy tells causes apart. A detail may hold a port number that changes each time.
+		// The remedy distinguishes the causes. A detail may hold a port number that changes each time.
 		same := func(o Problem) bool { return o.Code == x.Code && o.Remedy == x.Remedy }
 		if !slices.ContainsFunc(was.Problems, same) {
 			p.log.Warn(x.Detail, zap.String("problem", string(x.Code)), zap.String("remedy", x.Remedy))

@@ -44,10 +44,13 @@ func newFakeAPI(t *testing.T) *fakeAPI {
 	t.Cleanup(s.Close)
 	addr := netip.MustParseAddrPort(s.Listener.Addr().String())
 	f.at("a").address, f.cfg = addr.Addr(), f.at("a").cfg
-	f.cfg.Port, f.cfg.Server, f.cfg.ProbeTimeout = int(addr.Port()), s.URL, 10*second
+	f.cfg.Port = int(addr.Port())
+	f.cfg.Server = s.URL
+	f.cfg.ProbeTimeout = 10 * second
 	f.cfg.APIServerPort = f.cfg.Port
 	f.edit("kubernetes-b", func(s *slice) { // the publisher probes it
-		s.Endpoints[0].Addresses, s.Ports = []string{addr.Addr().String()}, https(f.cfg.Port)
+		s.Endpoints[0].Addresses = []string{addr.Addr().String()}
+		s.Ports = https(f.cfg.Port)
 	})
 	f.cfg.Kubeconfig = filepath.Join(t.TempDir(), "config")
 	err := os.WriteFile(f.cfg.Kubeconfig, []byte(`{current-context: x, contexts: [{name: x, context: {cluster: x}}],
@@ -103,7 +106,7 @@ func (f *fakeAPI) answer(method, at string, body []byte) (int, any) {
 	}
 	answer, ok := map[string]any{
 		"/readyz": "ok", "/api/v1/nodes/a": v.node, legacyPath + "/kubernetes": v.legacy,
-		slicesPath + "/kubernetes": v.stock,
+		slicesPath + "/kubernetes": v.defaultSlice,
 		slicesPath:                 map[string]any{"items": v.slices},
 		leasesPath:                 map[string]any{"items": v.leases},
 	}[at]
@@ -235,7 +238,7 @@ func TestObserve(t *testing.T) {
 	}
 	t.Cleanup(func() { out.Close() })
 	f.start(t, out)
-	lab.Until(t, "it prints its slice and the stock objects", func() bool {
+	lab.Until(t, "it prints its slice and the default objects", func() bool {
 		text, err := os.ReadFile(out.Name())
 		all := regexp.MustCompile(`(?s)name: kubernetes-a\n.*headless.*kind: Endpoints\n`)
 		return err == nil && all.Match(text)
@@ -289,15 +292,15 @@ func TestRemoveWaitsForTheAPIServers(t *testing.T) {
 			t.Errorf("%v, %v, want %v", deleted, err, want)
 		}
 	}
-	f.until("stock")
+	f.until("default")
 }
 
 func TestReadThatAlwaysOutlastsTheTimeoutIsWaitedFor(t *testing.T) {
 	f := newFakeAPI(t)
-	f.cfg.ProbeTimeout = 2 * margin
+	f.cfg.ProbeTimeout = 2 * recoveryMargin
 	f.refuse = func(r *http.Request) int {
 		if r.URL.Path == slicesPath+"/"+serviceName {
-			time.Sleep(3 * margin)
+			time.Sleep(3 * recoveryMargin)
 		}
 		return 0
 	}

@@ -24,7 +24,8 @@ func TestRandomSchedules(t *testing.T) {
 			w.racing = true
 			port := []int{6443, 6443, 7443}[rnd.IntN(3)]
 			for _, m := range w.machines {
-				m.cfg.Port, m.reconciles = port, true
+				m.cfg.Port = port
+				m.reconciles = true
 			}
 			w.machines[0].cfg.Zones = manyZones([]int{0, 1, 9}[rnd.IntN(3)])
 			w.run(3 * second)
@@ -36,19 +37,21 @@ func TestRandomSchedules(t *testing.T) {
 			}
 			w.frozen = false
 			for _, m := range w.machines {
-				m.stopped, m.blind = false, false
+				m.stopped = false
+				m.noAPI = false
 				w.restart(m, false)
 			}
 			survivor := w.machines[rnd.IntN(len(w.machines))]
-			survivor.down, survivor.serverDown = false, false
-			w.note("no more faults")
+			survivor.down = false
+			survivor.serverDown = false
+			w.logf("no more faults")
 			for range 400 {
 				w.shuffle(rnd)
 			}
 			w.isRight()
-			// Only a proxy whose apiserver is down has to beat.
+			// Only a proxy whose apiserver is down needs a heartbeat.
 			if !slices.ContainsFunc(w.machines, func(m *machine) bool { return w.serves(m) && !m.up() }) {
-				w.rests(40 * second)
+				w.writesNothingFor(40 * second)
 			}
 		})
 	}
@@ -59,7 +62,8 @@ func (w *world) shuffle(rnd *rand.Rand) {
 	w.pass()
 	for range rnd.IntN(3 * len(w.machines)) {
 		m := w.machines[rnd.IntN(len(w.machines))]
-		if w.step(m); rnd.IntN(20) == 0 {
+		w.step(m)
+		if rnd.IntN(20) == 0 {
 			m.pending = nil
 		}
 	}
@@ -79,16 +83,19 @@ func (w *world) disturb(rnd *rand.Rand) {
 	case 4:
 		m.stopped = !m.stopped
 	case 5:
-		m.blind = !m.blind
+		m.noAPI = !m.noAPI
 	case 6:
 		w.restart(m, rnd.IntN(3) == 0)
 	case 7:
 		w.frozen = rnd.IntN(4) == 0
 	case 8:
-		m.down, m.serverDown, m.stopped, m.blind = false, false, false, false
+		m.down = false
+		m.serverDown = false
+		m.stopped = false
+		m.noAPI = false
 	}
-	w.note("%s: down %v, server down %v, stopped %v, blind %v; frozen %v",
-		m.cfg.Node, m.down, m.serverDown, m.stopped, m.blind, w.frozen)
+	w.logf("%s: down %v, server down %v, stopped %v, blind %v; frozen %v",
+		m.cfg.Node, m.down, m.serverDown, m.stopped, m.noAPI, w.frozen)
 }
 
 // isRight compares where pods are sent with which servers work.
@@ -103,7 +110,7 @@ func (w *world) isRight() {
 			w.Fatalf("%s: the slice of %s is ready: %v", w.picture(), m.cfg.Node, got)
 		}
 	}
-	w.stockNames(working...)
+	w.defaultObjectsName(working...)
 	roomy := len(w.machines[0].cfg.Zones)+len(w.machines) <= maxHints
 	for _, m := range w.machines {
 		got := w.route(m.zone)

@@ -12,10 +12,11 @@ import (
 )
 
 const (
-	// rarely is the time between two reads of the Node and the stock objects while nothing changes.
-	rarely = 5 * time.Second
-	// reviewEach is the time between two checks of the permissions while all are there.
-	reviewEach = 5 * time.Minute
+	// fullReadInterval is the time between two full reads while nothing changes. A full read includes
+	// the Node and the default objects.
+	fullReadInterval = 5 * time.Second
+	// reviewInterval is the time between two checks of the permissions while all are there.
+	reviewInterval = 5 * time.Minute
 )
 
 // reader makes views.
@@ -23,32 +24,34 @@ type reader struct {
 	api   *client
 	local func() ([]netip.Addr, error)
 
-	last     view
-	versions string // of the slices in last
-	rareDue  time.Time
-	rare     []Problem
+	last             view   // supplies what only a full read gets
+	versions         string // of the slices in last; a change calls for a full read
+	fullReadDue      time.Time
+	fullReadProblems []Problem // are reported until the next full read
 
-	reviewDue time.Time
+	reviewDue time.Time // of the next check of the permissions
 	denied    []permission
 }
 
-// read returns a view without a verdict. If the API refuses what a publisher can do without, that
-// is a problem and no error.
+// read returns a view without the results of the probes. If the API refuses what a publisher can do
+// without, that is a problem and no error.
 func (r *reader) read(ctx context.Context) (v view, problems []Problem, err error) {
-	v = view{node: r.last.node, stock: r.last.stock, local: r.last.local}
-	if !time.Now().Before(r.rareDue) {
-		if err := r.readRare(ctx, &v); err != nil {
+	v = view{node: r.last.node, defaultSlice: r.last.defaultSlice, local: r.last.local}
+	if !time.Now().Before(r.fullReadDue) {
+		if err := r.readFull(ctx, &v); err != nil {
 			return v, nil, err
 		}
 	}
-	problems = slices.Clone(r.rare)
+	problems = slices.Clone(r.fullReadProblems)
 	v.leases, err = list[lease](ctx, r.api, "Leases", leasesPath, identityLabel+"=kube-apiserver")
-	if v.leasesRead = err == nil; dispensable(err) {
+	v.leasesRead = err == nil
+	if isForbidden(err) {
 		problems = append(problems, apiProblem(err))
 	} else if err != nil {
 		return v, nil, err
 	}
-	if v.slices, err = r.api.slicesInService(ctx); err != nil {
+	v.slices, err = r.api.slicesInService(ctx)
+	if err != nil {
 		return v, nil, err
 	}
 	v.at = time.Now()
@@ -57,29 +60,33 @@ func (r *reader) read(ctx context.Context) (v view, problems []Problem, err erro
 		fmt.Fprintln(&versions, s.Meta.Name, s.Meta.ResourceVersion)
 	}
 	if versions.String() != r.versions {
-		r.again()
+		r.forceFullRead()
 	}
-	r.last, r.versions = v, versions.String()
+	r.last = v
+	r.versions = versions.String()
 	return v, problems, nil
 }
 
-// again makes the next read a complete one.
-func (r *reader) again() { r.rareDue = time.Time{} }
+// forceFullRead makes the next read a full one.
+func (r *reader) forceFullRead() { r.fullReadDue = time.Time{} }
 
-// dispensable says whether a round goes on after this error. It ends if the API is overloaded.
-func dispensable(err error) bool { return statusOf(err) == 403 }
+// isForbidden says whether RBAC has refused a request. A round goes on after that, whereas it ends
+// if the API is overloaded.
+func isForbidden(err error) bool { return statusOf(err) == 403 }
 
-func (r *reader) readRare(ctx context.Context, v *view) (err error) {
+func (r *reader) readFull(ctx context.Context, v *view) (err error) {
 	var problems []Problem
-	if v.local, err = r.local(); err != nil {
+	v.local, err = r.local()
+	if err != nil {
 		return fmt.Errorf("list this machine's addresses: %w", err)
 	}
 	if err := r.review(ctx); err != nil {
 		return err
 	}
 	name := r.api.cfg.Node
-	switch v.node, err = get[node](ctx, r.api, "Node", "/api/v1/nodes", name); {
-	case dispensable(err):
+	v.node, err = get[node](ctx, r.api, "Node", "/api/v1/nodes", name)
+	switch {
+	case isForbidden(err):
 		problems = append(problems, apiProblem(err))
 	case err != nil:
 		return err
@@ -88,17 +95,22 @@ func (r *reader) readRare(ctx context.Context, v *view) (err error) {
 			"there is no node %s", name))
 	}
 	v.legacy, err = get[legacy](ctx, r.api, "Endpoints", legacyPath, serviceName)
-	if v.legacyRead = err == nil; dispensable(err) {
+	v.legacyRead = err == nil
+	if isForbidden(err) {
 		problems = append(problems, apiProblem(err))
 	} else if err != nil {
 		return err
 	}
-	if v.stock, err = get[slice](ctx, r.api, "EndpointSlice", slicesPath, serviceName); err != nil {
+	v.defaultSlice, err = get[slice](ctx, r.api, "EndpointSlice", slicesPath, serviceName)
+	if err != nil {
 		return err
 	}
-	v.stockRead = true
-	r.last.node, r.last.stock, r.last.local = v.node, v.stock, v.local
-	r.rare, r.rareDue = problems, time.Now().Add(rarely)
+	v.defaultSliceRead = true
+	r.last.node = v.node
+	r.last.defaultSlice = v.defaultSlice
+	r.last.local = v.local
+	r.fullReadProblems = problems
+	r.fullReadDue = time.Now().Add(fullReadInterval)
 	return nil
 }
 
@@ -107,11 +119,13 @@ func (r *reader) review(ctx context.Context) error {
 		return nil
 	}
 	denied, err := r.api.denied(ctx)
-	if err != nil && !dispensable(err) { // if asking is forbidden, the requests themselves tell
+	if err != nil && !isForbidden(err) { // if the review is forbidden, the requests will show it
 		return err
 	}
-	if r.denied, r.reviewDue = denied, time.Now().Add(reviewEach); len(denied) > 0 {
-		r.reviewDue = time.Now().Add(rarely)
+	r.denied = denied
+	r.reviewDue = time.Now().Add(reviewInterval)
+	if len(denied) > 0 {
+		r.reviewDue = time.Now().Add(fullReadInterval)
 	}
 	return nil
 }
@@ -124,7 +138,8 @@ func (r *reader) permissions() (problems []Problem, mayWrite bool) {
 	var names []string
 	mayWrite = true
 	for _, p := range r.denied {
-		names, mayWrite = append(names, p.String()), mayWrite && p.Resource != "endpointslices"
+		names = append(names, p.String())
+		mayWrite = mayWrite && p.Resource != "endpointslices"
 	}
 	return []Problem{
 		problem(NoPermission, applyRBAC, "the publisher may not %s", strings.Join(names, ", ")),
@@ -135,7 +150,8 @@ func localAddresses() (all []netip.Addr, err error) {
 	addrs, err := net.InterfaceAddrs()
 	for _, a := range addrs {
 		prefix, perr := netip.ParsePrefix(a.String())
-		all, err = append(all, prefix.Addr().Unmap()), errors.Join(err, perr)
+		all = append(all, prefix.Addr().Unmap())
+		err = errors.Join(err, perr)
 	}
 	return all, err
 }

@@ -18,7 +18,7 @@ type Status struct {
 	Mode daemon.Mode `json:"mode"`
 	// Read says whether the last round could read the API. Otherwise only Problems is set below.
 	Read bool `json:"read"`
-	// Address is what this node publishes, and Server the verdict on it.
+	// Address is what this node publishes, and Server the health on it.
 	Address string `json:"address,omitempty"`
 	Server  State  `json:"server"`
 	// Slices are all those in the Service.
@@ -46,14 +46,16 @@ func statusAfter(cfg Config, v *view, p plan) Status {
 		return st
 	}
 	if p.target.IsValid() {
-		if st.Address = p.target.String(); v.own.target == p.target {
+		st.Address = p.target.String()
+		if v.own.target == p.target {
 			st.Server = v.own.state
 		}
 	}
 	for _, s := range v.slices {
 		x := SliceStatus{Name: s.Meta.Name, Ready: append([]string{}, s.readyAddresses()...)}
-		if s.sound() {
-			x.Zone, x.Hints = s.zone(), s.hints()
+		if s.wellFormed() {
+			x.Zone = s.zone()
+			x.Hints = s.hints()
 		}
 		st.Slices = append(st.Slices, x)
 	}
@@ -87,7 +89,7 @@ func (p *Publisher) Live() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// This is more than all requests of a round can take together.
-	if d := time.Since(p.turned); d > 2*time.Minute {
+	if d := time.Since(p.roundEndedAt); d > 2*time.Minute {
 		return fmt.Errorf("no round has finished for %v", d.Round(time.Second))
 	}
 	return nil

@@ -8,16 +8,16 @@ import (
 )
 
 // A dead node cannot withdraw its slice. So each publisher probes the other nodes, and lists in its
-// own slice those that it does not reach, each with that node's beat. A node that lives answers by
-// raising its beat. The list stays as it is for as long as the node is not reached, so a partial
-// partition costs two writes, however long it lasts.
+// own slice those that it does not reach, each with that node's heartbeat counter. Such an entry is
+// a suspicion. A node that lives answers it by raising its counter. The list stays as it is for as
+// long as the node is not reached, so a partial partition costs two writes, however long it lasts.
 
-// answerWithin is how long a node has for its answer, beside the time of the links: one round that
-// has just begun, and the next one.
-const answerWithin = 2 * interval
+// baseAnswerTimeout is how long a node has for its answer, beside the time of the links: one round
+// that has just begun, and the next one.
+const baseAnswerTimeout = 2 * interval
 
-// reach is what the probes of another node's address say.
-type reach struct {
+// reachability is what the probes of another node's address say.
+type reachability struct {
 	answered bool // the last one was
 	misses   int  // in a row
 	// reached is set once a probe was answered. An address that never was may be behind a firewall
@@ -25,11 +25,11 @@ type reach struct {
 	reached bool
 }
 
-// doubted is enough to ask the node for an answer, which costs it one write. So the time for that
+// suspect is enough to ask the node for an answer, which costs it one write. So the time for that
 // answer runs while the next probe does.
-func (r reach) doubted() bool { return r.reached && r.misses > 0 }
+func (r reachability) suspect() bool { return r.reached && r.misses > 0 }
 
-func (r reach) lost() bool { return r.reached && r.misses >= inARow }
+func (r reachability) lost() bool { return r.reached && r.misses >= probeThreshold }
 
 // target is what pods connect to. It is not valid for a slice that somebody has spoiled.
 func (s slice) target() netip.AddrPort {
@@ -40,16 +40,18 @@ func (s slice) target() netip.AddrPort {
 	return netip.AddrPortFrom(address, uint16(s.Ports[0].Port))
 }
 
-func (s slice) list(note string) []string {
-	return strings.FieldsFunc(s.Meta.Annotations[note], func(r rune) bool { return r == ',' })
+func (s slice) list(key string) []string {
+	return strings.FieldsFunc(s.Meta.Annotations[key], func(r rune) bool { return r == ',' })
 }
 
 // suspicion is the entry that asks a slice's publisher for an answer.
-func (s slice) suspicion() string { return s.Meta.Name + "=" + s.Meta.Annotations[beatNote] }
+func (s slice) suspicion() string {
+	return s.Meta.Name + "=" + s.Meta.Annotations[heartbeatAnnotation]
+}
 
 // entryFor returns the slice's entry about another one, answered or not, or "".
 func (s slice) entryFor(other slice) string {
-	for _, entry := range s.list(unreachedNote) {
+	for _, entry := range s.list(unreachedAnnotation) {
 		if strings.HasPrefix(entry, other.Meta.Name+"=") {
 			return entry
 		}
@@ -64,29 +66,29 @@ func suspected(s slice, all []slice) bool {
 	})
 }
 
-func answerTimeout(v view) time.Duration { return answerWithin + 10*v.own.roundTrip }
+func answerTimeout(v view) time.Duration { return baseAnswerTimeout + 10*v.own.roundTrip }
 
-// seeSuspicions notes since when each one is open. The time begins anew after the API or the own
-// server has failed, because then nobody may have been able to answer.
-func (m memory) seeSuspicions(v view) memory {
-	before := m.suspicions
-	if v.own.failing() || v.at.Sub(m.readAt) > answerTimeout(v) {
+// observeSuspicions records since when each one is open. The time begins anew after the API or the
+// own server has failed, because then nobody may have been able to answer.
+func (h history) observeSuspicions(v view) history {
+	before := h.suspicions
+	if v.own.failing() || v.at.Sub(h.slicesReadAt) > answerTimeout(v) {
 		before = nil
 	}
-	m.suspicions = map[string]sign{}
+	h.suspicions = map[string]trackedValue{}
 	for _, s := range v.slices {
 		if s.ours() && s.ready() && suspected(s, v.slices) {
-			m.suspicions[s.Meta.Name] = before[s.Meta.Name].see(s.suspicion(), v.at)
+			h.suspicions[s.Meta.Name] = before[s.Meta.Name].observe(s.suspicion(), v.at)
 		}
 	}
-	m.readAt = v.at
-	return m
+	h.slicesReadAt = v.at
+	return h
 }
 
-// answers says whether the own slice is suspected, and the server has passed a probe since. An
+// mustAnswer says whether the own slice is suspected, and the server has passed a probe since. An
 // older probe may be from before a shutdown, and the answer would keep a dead node published.
-func (r *round) answers() bool {
-	open, ok := r.suspicions[r.mine.Meta.Name]
+func (r *round) mustAnswer() bool {
+	open, ok := r.suspicions[r.ownSlice.Meta.Name]
 	if ok && r.own.passedAt.Before(open.since) {
 		r.probeNow = !r.own.failing()
 		return false
@@ -97,8 +99,9 @@ func (r *round) answers() bool {
 // unreached returns the entries that the own slice should have.
 func (r *round) unreached() (entries []string) {
 	for _, s := range r.others() {
-		probes, entry := r.reach[s.target()], r.mine.entryFor(s)
-		if entry == "" && probes.doubted() && s.ready() {
+		probes := r.reachability[s.target()]
+		entry := r.ownSlice.entryFor(s)
+		if entry == "" && probes.suspect() && s.ready() {
 			entry = s.suspicion()
 		}
 		if entry != "" && !probes.answered {
@@ -113,7 +116,7 @@ func (r *round) unreached() (entries []string) {
 // own publisher may need some seconds to find another apiserver.
 func (r *round) unanswered(s slice) bool {
 	open, ok := r.suspicions[s.Meta.Name]
-	if !ok || !r.reach[s.target()].lost() {
+	if !ok || !r.reachability[s.target()].lost() {
 		return false
 	}
 	if left := answerTimeout(r.view) - r.at.Sub(open.since); left > 0 {
@@ -121,6 +124,6 @@ func (r *round) unanswered(s slice) bool {
 		return false
 	}
 	return !slices.ContainsFunc(r.others(), func(o slice) bool {
-		return o.ready() && r.reach[o.target()].misses < inARow && o.entryFor(s) == ""
+		return o.ready() && r.reachability[o.target()].misses < probeThreshold && o.entryFor(s) == ""
 	})
 }

@@ -16,14 +16,15 @@ func TestDeadNodeIsWithdrawnSoon(t *testing.T) {
 		w.at("b").down = true
 		w.run(5 * second)
 		w.shows(want)
-		w.rests(time.Minute)
+		w.writesNothingFor(time.Minute)
 	}
 }
 
 // Nobody reaches the API until the takeover, however long that takes.
 func TestDeadNodeOfAPair(t *testing.T) {
 	w := settled(t, "a", "b")
-	w.at("b").down, w.at("a").serverDown = true, true
+	w.at("b").down = true
+	w.at("a").serverDown = true
 	w.run(20 * second)
 	w.at("a").serverDown = false
 	w.run(5 * second)
@@ -49,7 +50,7 @@ func TestLivingNodeIsNotWithdrawn(t *testing.T) {
 				w.run(tick)
 				w.shows("a=a b=b c=c")
 			}
-			w.rests(5 * time.Minute)
+			w.writesNothingFor(5 * time.Minute)
 		})
 	}
 }
@@ -78,20 +79,22 @@ func TestNewPortIsConfirmedFirst(t *testing.T) {
 		m.cfg.Port = 7445
 	}
 	w.run(10 * second)
-	w.rests(time.Minute)
-	if ports(6443); codesOf(w.at("a").last.problems) != "port-unconfirmed" {
+	w.writesNothingFor(time.Minute)
+	ports(6443)
+	if codesOf(w.at("a").last.problems) != "port-unconfirmed" {
 		t.Errorf("a says %v", w.at("a").last.problems)
 	}
 	w.firewall = false
 	w.run(10 * second)
 	ports(7445)
-	w.rests(time.Minute)
+	w.writesNothingFor(time.Minute)
 }
 
 func TestOnlyNodeNeedsNoConfirmation(t *testing.T) {
 	w := newWorld(t, "IPv4", "a")
 	w.at("a").cfg.Port = 7445
-	if w.run(10 * second); w.slices["kubernetes-a"].Ports[0].Port != 7445 {
+	w.run(10 * second)
+	if w.slices["kubernetes-a"].Ports[0].Port != 7445 {
 		t.Error(w.slices)
 	}
 }
@@ -101,10 +104,10 @@ func TestEmptyServiceIsAProblem(t *testing.T) {
 	w.remove(serviceName)
 	w.starved = nil
 	m := w.at("a")
-	m.verdict = m.verdict.after(sample{target: target(m, 6443), state: Ready})
+	m.health = m.health.after(probeResult{target: target(m, 6443), state: Ready})
 	for mode, want := range map[daemon.Mode]string{daemon.Observe: "service-empty", daemon.Enforce: ""} {
 		m.cfg.Mode = mode
-		if p, _ := decide(m.cfg, memory{}, w.view(m)); codesOf(p.problems) != want {
+		if p, _ := decide(m.cfg, history{}, w.view(m)); codesOf(p.problems) != want {
 			t.Errorf("%s: %v", mode, p.problems)
 		}
 	}
@@ -129,8 +132,10 @@ func TestLastReadySliceLeavesADeadPort(t *testing.T) {
 	w.run(10 * second)
 	w.at("b").down = true
 	w.run(10 * second)
-	w.closedPort, w.at("a").cfg.Port = 7445, 7446
-	if w.run(10 * second); w.slices["kubernetes-a"].Ports[0].Port != 7446 {
+	w.closedPort = 7445
+	w.at("a").cfg.Port = 7446
+	w.run(10 * second)
+	if w.slices["kubernetes-a"].Ports[0].Port != 7446 {
 		t.Error(w.slices)
 	}
 }
@@ -140,12 +145,12 @@ func TestOneMissedProbeWithdrawsNothing(t *testing.T) {
 	w := settled(t, "a", "b")
 	a, b := w.at("a"), w.at("b")
 	b.stopped = true
-	a.reach[target(b, 6443)] = reach{reached: true, misses: 1}
+	a.reachability[target(b, 6443)] = reachability{reached: true, misses: 1}
 	asked := false
 	for range 40 {
 		w.now = w.now.Add(tick)
 		var p plan
-		p, a.memory = decide(a.cfg, a.memory, w.view(a))
+		p, a.history = decide(a.cfg, a.history, w.view(a))
 		for _, x := range p.writes {
 			asked = w.write(x)
 		}

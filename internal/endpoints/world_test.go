@@ -33,7 +33,8 @@ func (s *store) notify(name string) {
 	}
 	for who, c := range s.consumers {
 		had := len(c.Route("")) > 0
-		if c.Apply(name, event); had && len(c.Route("")) == 0 {
+		c.Apply(name, event)
+		if had && len(c.Route("")) == 0 {
 			s.starved = append(s.starved, who)
 		}
 	}
@@ -73,7 +74,8 @@ func (s *store) write(w write) bool {
 		return true
 	}
 	next := viaJSON(*w.slice)
-	next.APIVersion, next.Kind = "", ""
+	next.APIVersion = ""
+	next.Kind = ""
 	old := s.slices[next.Meta.Name]
 	if next.Meta.ResourceVersion != old.Meta.ResourceVersion {
 		return false
@@ -104,10 +106,14 @@ func (s *store) inService() (all []slice) {
 // reconcile is what an apiserver without the flag does.
 func (s *store) reconcile(family string, addresses ...string) {
 	s.edit(serviceName, func(x *slice) {
-		x.Meta.Labels, x.Meta.Annotations = map[string]string{serviceLabel: serviceName}, nil
-		x.AddressType, x.Ports, x.Endpoints = family, nil, nil
+		x.Meta.Labels = map[string]string{serviceLabel: serviceName}
+		x.Meta.Annotations = nil
+		x.AddressType = family
+		x.Ports = nil
+		x.Endpoints = nil
 		for _, a := range addresses {
-			x.Ports, x.Endpoints = https(6443), append(x.Endpoints, endpoint{Addresses: []string{a}})
+			x.Ports = https(6443)
+			x.Endpoints = append(x.Endpoints, endpoint{Addresses: []string{a}})
 		}
 	})
 }
@@ -122,16 +128,16 @@ type machine struct {
 	serverDown bool // the apiserver
 	reconciles bool
 	stopped    bool // the publisher
-	blind      bool // the publisher does not reach the API
+	noAPI      bool // the publisher does not reach the API
 	lease      lease
 
-	memory  memory
-	verdict verdict
-	reach   map[netip.AddrPort]reach
-	cutFrom []*machine
-	early   view // what a round reads before the slices
-	pending []write
-	last    plan
+	history      history
+	health       health
+	reachability map[netip.AddrPort]reachability
+	cutFrom      []*machine
+	early        view // what a round reads before the slices
+	pending      []write
+	last         plan
 }
 
 // world runs publishers on a store in steps of time.
@@ -163,7 +169,8 @@ func newWorld(t testing.TB, family string, machines ...string) *world {
 		}
 		text, m.cfg.Fallback = strings.CutSuffix(text, "*")
 		var given bool
-		if m.cfg.Node, m.zone, given = strings.Cut(text, ":"); !given {
+		m.cfg.Node, m.zone, given = strings.Cut(text, ":")
+		if !given {
 			m.zone = m.cfg.Node
 		}
 		m.lease.Meta = meta{Name: "apiserver-" + m.cfg.Node, Labels: map[string]string{hostnameLabel: m.cfg.Node}}
@@ -215,47 +222,55 @@ func (w *world) cut(a, b string) {
 
 // probePeers is one probe of each address that a publisher follows.
 func (w *world) probePeers(m *machine) {
-	results := map[netip.AddrPort]reach{}
+	results := map[netip.AddrPort]reachability{}
 	for _, peer := range m.last.peers {
-		results[peer] = reach{misses: m.reach[peer].misses + 1, reached: m.reach[peer].reached}
+		results[peer] = reachability{misses: m.reachability[peer].misses + 1, reached: m.reachability[peer].reached}
 		for _, o := range w.machines {
 			open := !slices.Contains(m.cutFrom, o) && (!w.firewall || peer.Port() == 6443)
 			if o.address == peer.Addr() && open && w.servesAt(o, peer.Port()) {
-				results[peer] = reach{answered: true, reached: true}
+				results[peer] = reachability{answered: true, reached: true}
 			}
 		}
 	}
-	m.reach = results
+	m.reachability = results
 }
 
-func (w *world) note(format string, args ...any) {
+func (w *world) logf(format string, args ...any) {
 	w.log = append(w.log, fmt.Sprintf("%7.2fs ", float64(w.ticks)*tick.Seconds())+fmt.Sprintf(format, args...))
 }
 
 // restart restarts an apiserver. One that reconciles takes its address out when it ends.
 func (w *world) restart(m *machine, reconciles bool) {
 	was := m.reconciles
-	if m.reconciles = false; was {
+	m.reconciles = false
+	if was {
 		w.reconcile(w.family, w.addresses(func(o *machine) bool { return o.reconciles && o.up() })...)
 	}
-	m.reconciles, m.lease.Spec.Holder = reconciles, strconv.Itoa(w.ticks)
+	m.reconciles = reconciles
+	m.lease.Spec.Holder = strconv.Itoa(w.ticks)
 }
 
 // pass lets one tick pass for apiservers and probes.
 func (w *world) pass() {
-	w.now, w.ticks = w.now.Add(tick), w.ticks+1
+	w.now = w.now.Add(tick)
+	w.ticks++
 	for i, m := range w.machines {
 		if (w.ticks+7*i)%40 == 0 && m.up() && !w.frozen {
-			if m.lease.Spec.Renewed = w.now.String(); m.reconciles {
+			m.lease.Spec.Renewed = w.now.String()
+			if m.reconciles {
 				w.reconcile(w.family, w.addresses(func(o *machine) bool { return o.reconciles && o.up() })...)
 			}
 		}
 		if m.down || m.stopped {
-			m.memory, m.verdict, m.early, m.pending, m.last = memory{}, verdict{}, view{}, nil, plan{}
-			m.reach = nil
+			m.history = history{}
+			m.health = health{}
+			m.early = view{}
+			m.pending = nil
+			m.last = plan{}
+			m.reachability = nil
 		} else if ((w.ticks+i)%4 == 0 || m.last.probeNow) && m.last.target.IsValid() {
 			state := map[bool]State{true: Ready, false: Unready}[w.servesAt(m, m.last.target.Port())]
-			m.verdict = m.verdict.after(sample{target: m.last.target, at: w.now, state: state})
+			m.health = m.health.after(probeResult{target: m.last.target, at: w.now, state: state})
 		}
 		if (w.ticks+i)%2 == 0 {
 			w.probePeers(m)
@@ -273,10 +288,10 @@ func (w *world) nodeOf(m *machine) *node {
 func (w *world) readEarly(m *machine) view {
 	v := view{
 		node: w.nodeOf(m), local: []netip.Addr{m.address}, legacy: w.legacy,
-		leasesRead: true, stockRead: true, legacyRead: true,
+		leasesRead: true, defaultSliceRead: true, legacyRead: true,
 	}
-	if stock, ok := w.slices[serviceName]; ok {
-		v.stock = &stock
+	if defaultSlice, ok := w.slices[serviceName]; ok {
+		v.defaultSlice = &defaultSlice
 	}
 	for _, o := range w.machines {
 		v.leases = append(v.leases, o.lease)
@@ -287,27 +302,36 @@ func (w *world) readEarly(m *machine) view {
 // view is what a machine would read now.
 func (w *world) view(m *machine) view {
 	v := w.readEarly(m)
-	v.at, v.slices, v.own, v.reach = w.now, w.inService(), m.verdict, m.reach
+	v.at = w.now
+	v.slices = w.inService()
+	v.own = m.health
+	v.reachability = m.reachability
 	return v
 }
 
 // step lets a publisher make one request.
 func (w *world) step(m *machine) {
 	switch {
-	case m.down || m.stopped || m.blind || !slices.ContainsFunc(w.machines, (*machine).up):
-		m.early, m.pending = view{}, nil
+	case m.down || m.stopped || m.noAPI || !slices.ContainsFunc(w.machines, (*machine).up):
+		m.early = view{}
+		m.pending = nil
 	case len(m.pending) > 0:
 		next := m.pending[0]
-		if m.pending = m.pending[1:]; w.frozen || !w.checkedWrite(m, next) {
+		m.pending = m.pending[1:]
+		if w.frozen || !w.checkedWrite(m, next) {
 			m.pending = nil
 		}
 	case !m.early.leasesRead:
 		m.early = w.readEarly(m)
 	default:
 		v := m.early
-		v.at, v.slices, v.own, v.reach = w.now, w.inService(), m.verdict, m.reach
-		m.last, m.memory = decide(m.cfg, m.memory, v)
-		m.early, m.pending = view{}, m.last.writes
+		v.at = w.now
+		v.slices = w.inService()
+		v.own = m.health
+		v.reachability = m.reachability
+		m.last, m.history = decide(m.cfg, m.history, v)
+		m.early = view{}
+		m.pending = m.last.writes
 	}
 }
 
@@ -324,7 +348,7 @@ func (w *world) checkedWrite(m *machine, x write) bool {
 	}
 	ok := w.write(x)
 	w.writes++
-	w.note("%s writes %s (%s): %v: %s", m.cfg.Node, x.name(), x.why, ok, w.picture())
+	w.logf("%s writes %s (%s): %v: %s", m.cfg.Node, x.name(), x.why, ok, w.picture())
 	if hadOurs && !ready(slice.ours) || hadAny && !ready(all) {
 		w.Fatal("the last ready endpoint is gone")
 	}
@@ -351,12 +375,12 @@ func (w *world) run(d time.Duration) {
 	}
 }
 
-// picture shows the Service, such as "stock a=a !b=b c=c,b". An unready slice has a "!".
+// picture shows the Service, such as "default a=a !b=b c=c,b". An unready slice has a "!".
 func (w *world) picture() string {
 	var parts []string
 	for _, s := range w.inService() {
-		if name := strings.TrimPrefix(s.Meta.Name, serviceName+"-"); !s.ours() || !s.sound() {
-			parts = append(parts, strings.Replace(name, serviceName, "stock", 1))
+		if name := strings.TrimPrefix(s.Meta.Name, serviceName+"-"); !s.ours() || !s.wellFormed() {
+			parts = append(parts, strings.Replace(name, serviceName, "default", 1))
 		} else {
 			parts = append(parts, map[bool]string{false: "!"}[s.ready()]+name+"="+strings.Join(s.hints(), ","))
 		}
@@ -386,11 +410,12 @@ func (w *world) route(zone string) (addresses []string) {
 	return addresses
 }
 
-// rests checks that nothing is written for a while.
-func (w *world) rests(d time.Duration) {
+// writesNothingFor checks that nothing is written for a while.
+func (w *world) writesNothingFor(d time.Duration) {
 	w.Helper()
 	before := w.writes
-	if w.run(d); w.writes != before {
+	w.run(d)
+	if w.writes != before {
 		w.Fatalf("%d writes at rest", w.writes-before)
 	}
 }

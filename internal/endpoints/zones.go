@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// inOrder sorts servers into the order in which they adopt zones: witnesses first, then by name.
-func inOrder(servers []slice) []slice {
+// adoptionOrder sorts servers into the order in which they adopt zones: witnesses first, then by
+// name.
+func adoptionOrder(servers []slice) []slice {
 	return slices.SortedFunc(slices.Values(servers), func(a, b slice) int {
 		switch {
 		case a.fallback() == b.fallback():
@@ -22,7 +23,8 @@ func inOrder(servers []slice) []slice {
 func zonesOf(servers []slice) []string {
 	var all []string
 	for _, s := range servers {
-		all = append(append(all, s.zone()), strings.Split(s.Meta.Annotations[zonesNote], ",")...)
+		all = append(all, s.zone())
+		all = append(all, strings.Split(s.Meta.Annotations[zonesAnnotation], ",")...)
 	}
 	slices.Sort(all)
 	// An annotation that somebody has spoiled must not make the API refuse each write.
@@ -31,46 +33,52 @@ func zonesOf(servers []slice) []string {
 	})
 }
 
-// shares says who serves which zone. It depends on the slices alone, so all publishers agree.
-type shares struct {
-	ready  []slice
-	zones  map[string][]string // by slice
-	nobody []string            // zones for which no ready server has room
+// zoneAssignment says who serves which zone. It depends on the slices alone, so all publishers
+// agree.
+type zoneAssignment struct {
+	ready      []slice
+	zones      map[string][]string // by slice
+	unassigned []string            // zones for which no ready server has room
 }
 
-// share gives each zone to its own ready servers, else to a witness in it, else to the first ready
-// server that has room.
-func share(zones []string, ready []slice) shares {
-	sh := shares{ready: inOrder(ready), zones: map[string][]string{}}
+// assignZones gives each zone to its own ready servers, else to a witness in it, else to the first
+// ready server that has room.
+func assignZones(zones []string, ready []slice) zoneAssignment {
+	assignment := zoneAssignment{ready: adoptionOrder(ready), zones: map[string][]string{}}
 	var orphans []string
 	for _, z := range zones {
-		own := where(sh.ready, func(s slice) bool { return s.zone() == z && !s.fallback() })
+		own := where(assignment.ready, func(s slice) bool { return s.zone() == z && !s.fallback() })
 		if len(own) == 0 {
-			own = where(sh.ready, func(s slice) bool { return s.zone() == z })
+			own = where(assignment.ready, func(s slice) bool { return s.zone() == z })
 		}
 		if len(own) == 0 {
 			orphans = append(orphans, z)
 		}
 		for _, s := range own {
-			sh.zones[s.Meta.Name] = []string{z}
+			assignment.zones[s.Meta.Name] = []string{z}
 		}
 	}
-	for _, s := range sh.ready {
-		n := min(len(orphans), maxHints-len(sh.zones[s.Meta.Name]))
-		sh.zones[s.Meta.Name], orphans = append(sh.zones[s.Meta.Name], orphans[:n]...), orphans[n:]
+	for _, s := range assignment.ready {
+		n := min(len(orphans), maxHints-len(assignment.zones[s.Meta.Name]))
+		assignment.zones[s.Meta.Name] = append(assignment.zones[s.Meta.Name], orphans[:n]...)
+		orphans = orphans[n:]
 	}
-	sh.nobody = orphans
-	return sh
+	assignment.unassigned = orphans
+	return assignment
 }
 
-// hintsOf returns the hints that a ready server should have: its share, and those of its present
-// zones that their new server does not name yet.
-func (sh shares) hintsOf(s slice) []string {
-	all := slices.Clone(sh.zones[s.Meta.Name])
+// hintsOf returns the hints that a ready server should have: its assigned zones, and those of its
+// present zones that their new server does not name yet.
+func (assignment zoneAssignment) hintsOf(s slice) []string {
+	all := slices.Clone(assignment.zones[s.Meta.Name])
 	for _, z := range s.hints() {
-		heirs := where(sh.ready, func(o slice) bool { return slices.Contains(sh.zones[o.Meta.Name], z) })
-		taken := slices.ContainsFunc(heirs, func(o slice) bool { return slices.Contains(o.hints(), z) })
-		if len(heirs) > 0 && !taken && len(all) < maxHints {
+		adopters := where(assignment.ready, func(o slice) bool {
+			return slices.Contains(assignment.zones[o.Meta.Name], z)
+		})
+		taken := slices.ContainsFunc(adopters, func(o slice) bool {
+			return slices.Contains(o.hints(), z)
+		})
+		if len(adopters) > 0 && !taken && len(all) < maxHints {
 			all = append(all, z)
 		}
 	}

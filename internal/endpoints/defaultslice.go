@@ -7,86 +7,92 @@ import (
 	"strings"
 )
 
-// The stock objects are the EndpointSlice and the Endpoints that apiservers write. Both are named
+// The default objects are the EndpointSlice and the Endpoints that apiservers write. Both are named
 // kubernetes. Talos and older programs read them, so they go on naming the ready apiservers. But
-// the slice has no hints, so it is parked: it loses the label that makes it part of the Service.
+// the slice has no hints, so it is detached: it loses the label that makes it part of the Service.
 
-// keepStock parks the stock slice when that is safe, and keeps both objects current afterwards.
-func (r *round) keepStock() {
-	may := len(r.writes) == 0 && r.own.state == Ready && r.mine != nil && r.mine.ready()
-	if stock := find(r.slices, serviceName); stock != nil {
+// keepDefaultObjects detaches the default slice when that is safe, and keeps both objects current
+// afterwards.
+func (r *round) keepDefaultObjects() {
+	mayWrite := len(r.writes) == 0 && r.own.state == Ready && r.ownSlice != nil && r.ownSlice.ready()
+	if defaultSlice := find(r.slices, serviceName); defaultSlice != nil {
 		switch {
-		case !r.mayPark(*stock) || !may:
-		case stock.ready():
-			r.empty(*stock)
+		case !r.mayDetach(*defaultSlice) || !mayWrite:
+		case defaultSlice.ready():
+			r.drainDefaultSlice(*defaultSlice)
 		default:
-			r.park(*stock, "the publishers' slices have replaced it in the Service")
+			r.detach(*defaultSlice, "the publishers' slices have replaced it in the Service")
 		}
 		return
 	}
 	switch {
-	case !may || !r.stockRead:
-	case r.stock == nil:
-		r.park(slice{Meta: meta{Name: serviceName}, AddressType: r.mine.AddressType}, "it is missing")
+	case !mayWrite || !r.defaultSliceRead:
+	case r.defaultSlice == nil:
+		missing := slice{Meta: meta{Name: serviceName}, AddressType: r.ownSlice.AddressType}
+		r.detach(missing, "it is missing")
 		r.keepLegacy()
-	case !r.stock.inService(): // else it was parked between the two reads
-		r.park(*r.stock, "the ready apiservers have changed")
+	case !r.defaultSlice.inService(): // else it was detached between the two reads
+		r.detach(*r.defaultSlice, "the ready apiservers have changed")
 		r.keepLegacy()
 	}
 }
 
-// mayPark judges a stock slice that is in the Service, and says why it is.
-func (r *round) mayPark(stock slice) bool {
-	missing := slices.DeleteFunc(stock.readyAddresses(), func(address string) bool {
+// mayDetach evaluates a default slice that is in the Service, and adds a problem that says why it
+// is still there.
+func (r *round) mayDetach(defaultSlice slice) bool {
+	missing := slices.DeleteFunc(defaultSlice.readyAddresses(), func(address string) bool {
 		return slices.ContainsFunc(r.servers, func(s slice) bool { return s.address() == address })
 	})
 	const flag = "give each apiserver --endpoint-reconciler-type=none, as docs/endpoints.md describes"
 	switch {
 	case len(missing) > 0:
-		r.say(Unpublished, "start a publisher there, with that --address; if the server is gone for "+
-			"good, take it out with `kubectl edit -n default endpointslice kubernetes`",
+		r.addProblem(Unpublished, "start a publisher there, with that --address; if the server is "+
+			"gone for good, take it out with `kubectl edit -n default endpointslice kubernetes`",
 			"zones are off, because no publisher has a slice for the apiserver at %s",
 			strings.Join(missing, ", "))
 		return false
-	case !stock.ready():
+	case !defaultSlice.ready():
 		return true // it was emptied, or the last apiserver that reconciled has ended
-	case r.at.Before(r.nextTry):
-		r.say(Reconciler, flag, "zones are off, because an apiserver still reconciles: "+
+	case r.at.Before(r.nextDetachAt):
+		r.addProblem(Reconciler, flag, "zones are off, because an apiserver still reconciles: "+
 			"it has put the slice kubernetes back into the Service")
 		return false
 	}
-	r.say(Reconciler, flag, "zones are off while the slice kubernetes is in the Service")
+	r.addProblem(Reconciler, flag, "zones are off while the slice kubernetes is in the Service")
 	return true
 }
 
 // apiservers returns the addresses of the ready servers, and their port. An object has room for
 // only one port, so a server with another port than the first one's is left out.
 func (r *round) apiservers() (addresses []string, ports []port) {
-	for _, s := range inOrder(where(r.servers, slice.ready)) {
-		n, err := strconv.Atoi(s.Meta.Annotations[portNote])
+	for _, s := range adoptionOrder(where(r.servers, slice.ready)) {
+		n, err := strconv.Atoi(s.Meta.Annotations[portAnnotation])
 		if err == nil && (ports == nil || ports[0].Port == n) {
-			addresses, ports = append(addresses, s.address()), https(n)
+			addresses = append(addresses, s.address())
+			ports = https(n)
 		}
 	}
 	slices.Sort(addresses)
 	return slices.Compact(addresses), ports
 }
 
-// park writes the stock slice if it is not parked or not current.
-func (r *round) park(stock slice, why string) {
+// detach writes the default slice if it is not detached or not current.
+func (r *round) detach(defaultSlice slice, why string) {
 	addresses, ports := r.apiservers()
-	want, ready := stock.copy(), true
+	want := defaultSlice.copy()
+	ready := true
 	// kube-proxy keeps the old addresses if only the first label goes. The second one takes the
 	// slice out of what it watches, which it treats as a deletion.
 	delete(want.Meta.Labels, serviceLabel)
 	want.Meta.Labels[headlessLabel] = ""
-	want.Ports, want.Endpoints = ports, nil
+	want.Ports = ports
+	want.Endpoints = nil
 	for _, a := range addresses {
 		want.Endpoints = append(want.Endpoints,
 			endpoint{Addresses: []string{a}, Conditions: conditions{Ready: &ready}})
 	}
-	if len(addresses) > 0 && !reflect.DeepEqual(want, stock.copy()) {
-		r.put(want, "%s", why)
+	if len(addresses) > 0 && !reflect.DeepEqual(want, defaultSlice.copy()) {
+		r.addWrite(want, "%s", why)
 	}
 }
 

@@ -29,14 +29,14 @@ func Check(ctx context.Context, cfg Config) (Status, error) {
 		return statusAfter(cfg, nil, plan{problems: append(denied, apiProblem(err))}), ctx.Err()
 	}
 	v.dryRun = true
-	p, _ := decide(cfg, memory{}, v)
+	p, _ := decide(cfg, history{}, v)
 	if p.target.IsValid() {
 		pr := prober{cfg: cfg}
 		defer pr.close()
-		for range inARow {
+		for range probeThreshold {
 			v.own = v.own.after(pr.probe(ctx, p.target))
 		}
-		p, _ = decide(cfg, memory{}, v)
+		p, _ = decide(cfg, history{}, v)
 	}
 	p.problems = slices.Concat(denied, problems, p.problems)
 	return statusAfter(cfg, &v, p), ctx.Err()
@@ -51,12 +51,12 @@ var (
 	ErrStillPublished = errors.New("a publisher still runs")
 )
 
-// reconcileWithin is more than the 10 s in which an apiserver puts the stock slice back.
-const reconcileWithin = 15 * time.Second
+// reconcileTimeout is more than the 10 s in which an apiserver puts the default slice back.
+const reconcileTimeout = 15 * time.Second
 
 // Remove deletes the slices of all publishers, and returns their names. It first waits until the
-// apiservers have their own slice in the Service again. tell is told when it has to wait.
-func Remove(ctx context.Context, cfg Config, tell func(string)) (deleted []string, err error) {
+// apiservers have their own slice in the Service again. It calls notify when it has to wait.
+func Remove(ctx context.Context, cfg Config, notify func(string)) (deleted []string, err error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
@@ -66,31 +66,31 @@ func Remove(ctx context.Context, cfg Config, tell func(string)) (deleted []strin
 		return nil, err
 	}
 	defer api.close()
-	ours, stock, err := awaitStock(ctx, api, tell)
+	ours, defaultSlice, err := awaitDefaultSlice(ctx, api, notify)
 	if err != nil {
 		return nil, err
 	}
 	if len(ours) == 0 {
-		return nil, touchStock(ctx, api, "") // an earlier run may have been interrupted
+		return nil, touchDefaultSlice(ctx, api, "") // an earlier run may have been interrupted
 	}
-	// Cilium drops an address with each slice, and takes it back when the stock slice changes. The
+	// Cilium drops an address with each slice, and takes it back when the default slice changes. The
 	// slices with addresses of their own go last, because they carry the pods until then.
 	ours = slices.Concat(
-		where(ours, func(s slice) bool { return s.sound() && stock.has(s) }),
-		where(ours, func(s slice) bool { return !s.sound() || !stock.has(s) }))
+		where(ours, func(s slice) bool { return s.wellFormed() && defaultSlice.has(s) }),
+		where(ours, func(s slice) bool { return !s.wellFormed() || !defaultSlice.has(s) }))
 	for _, s := range ours {
 		name := s.Meta.Name
-		if err := touchStock(ctx, api, name); err != nil {
+		if err := touchDefaultSlice(ctx, api, name); err != nil {
 			return deleted, err
 		}
-		_, err := ask[struct{}](ctx, api, "delete the EndpointSlice "+name,
+		_, err := send[struct{}](ctx, api, "delete the EndpointSlice "+name,
 			http.MethodDelete, slicesPath+"/"+name, nil)
 		if err != nil && statusOf(err) != http.StatusNotFound {
 			return deleted, err
 		}
 		deleted = append(deleted, name)
 	}
-	if err := touchStock(ctx, api, ""); err != nil {
+	if err := touchDefaultSlice(ctx, api, ""); err != nil {
 		return deleted, err
 	}
 	if !daemon.Sleep(ctx, 2*interval) {
@@ -103,16 +103,18 @@ func Remove(ctx context.Context, cfg Config, tell func(string)) (deleted []strin
 	return deleted, err
 }
 
-// touchStock changes the stock slice, by a note that names the slice which is deleted next.
-func touchStock(ctx context.Context, api *client, next string) (err error) {
-	for range burst {
-		var stock *slice
-		stock, err = get[slice](ctx, api, "EndpointSlice", slicesPath, serviceName)
-		if err != nil || stock == nil || stock.Meta.Annotations[removingNote] == next {
+// touchDefaultSlice changes the default slice, by an annotation that names the slice which is
+// deleted next.
+func touchDefaultSlice(ctx context.Context, api *client, next string) (err error) {
+	for range maxBurst {
+		var defaultSlice *slice
+		defaultSlice, err = get[slice](ctx, api, "EndpointSlice", slicesPath, serviceName)
+		if err != nil || defaultSlice == nil ||
+			defaultSlice.Meta.Annotations[removingAnnotation] == next {
 			return err
 		}
-		touched := stock.copy()
-		touched.Meta.note(removingNote, next)
+		touched := defaultSlice.copy()
+		touched.Meta.annotate(removingAnnotation, next)
 		if err = api.write(ctx, write{slice: &touched}); statusOf(err) != http.StatusConflict {
 			break
 		}
@@ -120,22 +122,24 @@ func touchStock(ctx context.Context, api *client, next string) (err error) {
 	return err
 }
 
-// awaitStock returns the publishers' slices as soon as the Service can do without them, and the
-// stock slice.
-func awaitStock(ctx context.Context, api *client, tell func(string)) ([]slice, *slice, error) {
-	for end, first := time.Now().Add(reconcileWithin), true; ; first = false {
+// awaitDefaultSlice returns the publishers' slices as soon as the Service can do without them, and
+// the default slice.
+func awaitDefaultSlice(ctx context.Context, api *client, notify func(string),
+) ([]slice, *slice, error) {
+	for end, first := time.Now().Add(reconcileTimeout), true; ; first = false {
 		all, err := api.slicesInService(ctx)
 		if err != nil {
 			return nil, nil, err
 		}
-		ours, stock := where(all, slice.ours), find(all, serviceName)
+		ours := where(all, slice.ours)
+		defaultSlice := find(all, serviceName)
 		switch {
-		case len(ours) == 0, stock != nil && stock.ready():
-			return ours, stock, nil
+		case len(ours) == 0, defaultSlice != nil && defaultSlice.ready():
+			return ours, defaultSlice, nil
 		case time.Now().After(end):
 			return nil, nil, ErrWouldBeEmpty
 		case first:
-			tell(fmt.Sprintf("waiting up to %v for an apiserver to fill the Service", reconcileWithin))
+			notify(fmt.Sprintf("waiting up to %v for an apiserver to fill the Service", reconcileTimeout))
 		}
 		if !daemon.Sleep(ctx, interval) {
 			return nil, nil, ctx.Err()

@@ -1,0 +1,158 @@
+package endpoints
+
+import (
+	"time"
+
+	"twok/internal/roundtrip"
+)
+
+const (
+	// recoveryMargin is how much later than the API the own server may answer again after an outage.
+	// Between distant sites it is the time of two linearizable reads.
+	recoveryMargin = 250 * time.Millisecond
+
+	// A node's heartbeat is the renewal of its apiserver's identity lease, each 10 s. After
+	// leaseStaleAfter without one, its publisher raises a counter each heartbeatInterval instead.
+	// After deadAfter without either, the node is taken for dead.
+	leaseStaleAfter   = 15 * time.Second
+	deadAfter         = 25 * time.Second
+	heartbeatInterval = 10 * time.Second
+	// maxReadGap is the longest gap between two reads of the leases that counts as unbroken
+	// observation. Between distant sites it is longer, because a round has five reads.
+	maxReadGap = 6 * time.Second
+
+	// detachRetryInterval is the pause after an apiserver has put the default slice back.
+	detachRetryInterval = 5 * time.Minute
+)
+
+// history is what decide carries from one round to the next. All times are by the own clock. The
+// zero value is a publisher that has just started, and it is the most careful one.
+type history struct {
+	// apiAnsweredAt is when the API first answered while the own server was failing. Only a failure
+	// well after that shows that the server fails alone.
+	apiAnsweredAt time.Time
+
+	// leasesReadAt is when the leases were last read. After a gap the next three fields begin anew,
+	// because heartbeats may have been missed.
+	leasesReadAt time.Time
+	heartbeats   map[string]trackedValue // by slice
+	ownLease     trackedValue            // its renewTime
+	// ownLeaseLiveSince is since when the own lease is being renewed, and zero while it is not.
+	// Without that, another node's silence may mean that nobody can write.
+	ownLeaseLiveSince time.Time
+
+	// slicesReadAt is when the slices were last read. After a gap the suspicions begin anew.
+	slicesReadAt time.Time
+	// suspicions are those that are not answered, by the suspected slice. See suspicion.go.
+	suspicions map[string]trackedValue
+
+	// lastResortPort needs no confirmation by another node, because the last ready slice has failed.
+	lastResortPort int
+
+	// holders are those of the leases. A new holder is a restarted apiserver, which may have stopped
+	// reconciling, so it clears nextDetachAt.
+	holders map[string]string
+	// An apiserver that reconciles puts the default slice back into the Service. That shows when the
+	// slice is there although it was detached in the last round, or has another version than
+	// drainedVersion, the one that was to be emptied. The next try then waits until nextDetachAt.
+	detached       bool
+	drainedVersion string
+	nextDetachAt   time.Time
+}
+
+// trackedValue is a text, and since when it has not changed.
+type trackedValue struct {
+	text  string
+	since time.Time
+}
+
+func (s trackedValue) observe(text string, now time.Time) trackedValue {
+	if s.text != text || s.since.IsZero() {
+		return trackedValue{text, now}
+	}
+	return s
+}
+
+// observeHealth records when the API worked although the own server did not.
+func (h history) observeHealth(v view) history {
+	if h.apiAnsweredAt.Before(v.own.failingSince) && !v.at.Before(v.own.failingSince) {
+		h.apiAnsweredAt = v.at
+	}
+	return h
+}
+
+// failsAlone says whether the own server has failed after the API had answered. In an election all
+// servers fail, and the first write that succeeds afterwards must not take a good server out.
+func (h history) failsAlone(own health) bool {
+	return own.state == Unready && own.failing() && !h.apiAnsweredAt.Before(own.failingSince) &&
+		own.failedAt.Sub(h.apiAnsweredAt) >= max(recoveryMargin, 4*own.roundTrip)
+}
+
+// observeLeases records the heartbeats. own is the name of the own lease.
+func (h history) observeLeases(v view, own string) history {
+	longestGap := max(maxReadGap, 3*roundtrip.Allowance(v.own.roundTrip))
+	if !v.leasesRead || v.at.Sub(h.leasesReadAt) > longestGap {
+		h.heartbeats = nil
+		h.ownLease = trackedValue{}
+		h.ownLeaseLiveSince = time.Time{}
+	}
+	if !v.leasesRead {
+		return h
+	}
+	renewed := map[string]string{}
+	holders := map[string]string{}
+	for _, l := range v.leases {
+		renewed[l.Meta.Name] = l.Spec.Renewed
+		holders[l.Meta.Name] = l.Spec.Holder
+		if was, known := h.holders[l.Meta.Name]; known && was != l.Spec.Holder {
+			h.nextDetachAt = time.Time{} // an apiserver has restarted, perhaps with the flag
+		}
+	}
+	heartbeats := map[string]trackedValue{}
+	for _, s := range v.slices {
+		annotations := s.Meta.Annotations
+		text := renewed[annotations[leaseAnnotation]] + " " + annotations[heartbeatAnnotation]
+		heartbeats[s.Meta.Name] = h.heartbeats[s.Meta.Name].observe(text, v.at)
+	}
+	ownRenewed := h.ownLease.text != "" && renewed[own] != "" && renewed[own] != h.ownLease.text
+	h.ownLease = h.ownLease.observe(renewed[own], v.at)
+	if ownRenewed && h.ownLeaseLiveSince.IsZero() {
+		h.ownLeaseLiveSince = v.at
+	} else if v.at.Sub(h.ownLease.since) > leaseStaleAfter {
+		h.ownLeaseLiveSince = time.Time{} // perhaps nobody can write
+	}
+	h.leasesReadAt = v.at
+	h.heartbeats = heartbeats
+	h.holders = holders
+	return h
+}
+
+// dead says whether a slice's node has had no heartbeat while this node has.
+func (h history) dead(s slice, now time.Time) bool {
+	last, known := h.heartbeats[s.Meta.Name]
+	return known && s.Meta.Annotations[leaseAnnotation] != "" && !h.ownLeaseLiveSince.IsZero() &&
+		now.Sub(h.ownLeaseLiveSince) >= deadAfter && now.Sub(last.since) >= deadAfter
+}
+
+// needsHeartbeat says whether the others would soon take the own slice for dead. That happens when
+// a proxy is published and the apiserver beside it is down.
+func (h history) needsHeartbeat(own slice, now time.Time) bool {
+	last, known := h.heartbeats[own.Meta.Name]
+	return known && own.Meta.Annotations[leaseAnnotation] != "" &&
+		now.Sub(h.ownLease.since) >= leaseStaleAfter && now.Sub(last.since) >= heartbeatInterval
+}
+
+// observeDefaultSlice records whether an apiserver has put the default slice back into the Service.
+func (h history) observeDefaultSlice(v view) history {
+	defaultSlice := find(v.slices, serviceName)
+	switch {
+	case defaultSlice == nil:
+		h.detached = true
+		h.drainedVersion = ""
+	case h.detached, h.drainedVersion != "" && h.drainedVersion != defaultSlice.Meta.ResourceVersion:
+		h.detached = false
+		h.drainedVersion = ""
+		h.nextDetachAt = v.at.Add(detachRetryInterval)
+	}
+	return h
+}
