@@ -161,7 +161,7 @@ func TestCredentialPlugin(t *testing.T) {
 	hangs := plugin("while [ ! -e " + gate + " ]; do sleep 0.05; done\n" +
 		`echo '{"apiVersion":"client.authentication.k8s.io/v1","kind":"ExecCredential","status":{"token":"late"}}'`)
 	hangs.timeout = time.Second
-	errs := make(chan error, waiting+2)
+	errs := make(chan error, maxPluginWaiters+2)
 	for range cap(errs) {
 		go func() { errs <- hangs.CompareAndSwap(context.Background(), arbiter.At("1@u"), []byte("x")) }()
 	}

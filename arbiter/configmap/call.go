@@ -58,7 +58,8 @@ func newGate(s *arbiter.Sender, t *http.Transport) *gate {
 
 func (g *gate) RoundTrip(req *http.Request) (*http.Response, error) {
 	g.mu.Lock()
-	entered, closed := g.entered, g.closed
+	entered := g.entered
+	closed := g.closed
 	g.entered = true
 	g.mu.Unlock()
 	switch {
@@ -87,7 +88,7 @@ func (g *gate) close() bool {
 }
 
 // send makes one request and classifies what came of it.
-func (r *Register) send(ctx context.Context, method string, body []byte) (answer, verdict) {
+func (r *Register) send(ctx context.Context, method string, body []byte) (answer, classification) {
 	a := answer{outcome: outcome{method: method, name: r.name}}
 	r.exchange(ctx, &a, body)
 	if a.code != 0 {
@@ -145,7 +146,9 @@ func (r *Register) exchange(ctx context.Context, a *answer, body []byte) {
 		}
 	}
 	<-g.done // the transport obeys the context
-	a.entered, a.connected, a.err = true, g.connected.Load(), g.err
+	a.entered = true
+	a.connected = g.connected.Load()
+	a.err = g.err
 	if g.err != nil {
 		if ctx.Err() != nil && !errors.Is(g.err, ctx.Err()) {
 			a.err = fmt.Errorf("%w: %w", ctx.Err(), g.err)
@@ -153,7 +156,9 @@ func (r *Register) exchange(ctx context.Context, a *answer, body []byte) {
 		return
 	}
 	defer g.resp.Body.Close()
-	a.code, a.header, a.cached = g.resp.StatusCode, g.resp.Header, g.resp.Header.Get("Age")
+	a.code = g.resp.StatusCode
+	a.header = g.resp.Header
+	a.cached = g.resp.Header.Get("Age")
 	a.body, a.bodyErr = io.ReadAll(io.LimitReader(g.resp.Body, maxBody))
 }
 
@@ -190,7 +195,8 @@ func (r *Register) request(ctx context.Context, base *url.URL, method string,
 	req.Header.Set("Accept", "application/json")
 	switch method {
 	case get:
-		req.Body, req.ContentLength = nil, 0
+		req.Body = nil
+		req.ContentLength = 0
 	case patch:
 		req.Header.Set("Content-Type", "application/merge-patch+json")
 	case post:
@@ -200,7 +206,7 @@ func (r *Register) request(ctx context.Context, base *url.URL, method string,
 }
 
 // describe says what happened and what to do.
-func (a answer) describe(v verdict) error {
+func (a answer) describe(c classification) error {
 	var text string
 	switch {
 	case a.code != 0:
@@ -216,8 +222,8 @@ func (a answer) describe(v verdict) error {
 	default:
 		text = a.method + ": nothing was sent"
 	}
-	if v.remedy != "" {
-		text += "; " + v.remedy
+	if c.remedy != "" {
+		text += "; " + c.remedy
 	}
 	if a.err != nil {
 		return fmt.Errorf("%s: %w", text, a.err)
@@ -236,7 +242,8 @@ func (a answer) refuseCached() error {
 // request again (R1).
 func oneRequest(a kube.Access) *http.Transport {
 	t := a.Transport()
-	t.DisableKeepAlives, t.Protocols = true, new(http.Protocols)
+	t.DisableKeepAlives = true
+	t.Protocols = new(http.Protocols)
 	t.Protocols.SetHTTP1(true)
 	return t
 }

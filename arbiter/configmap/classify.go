@@ -64,15 +64,15 @@ type outcome struct {
 	err       error
 }
 
-// verdict is what an outcome means. A nil class means applied, or a value.
-type verdict struct {
+// classification is what an outcome means. A nil class means applied, or a value.
+type classification struct {
 	class  error
 	absent bool
 	remedy string
 }
 
-func misconfigured(remedy string) verdict {
-	return verdict{class: arbiter.ErrMisconfigured, remedy: remedy}
+func misconfigured(remedy string) classification {
+	return classification{class: arbiter.ErrMisconfigured, remedy: remedy}
 }
 
 const (
@@ -86,38 +86,38 @@ const (
 )
 
 // classify is the table of the package documentation.
-func classify(o outcome) verdict {
+func classify(o outcome) classification {
 	if o.code == 0 {
-		return transportVerdict(o)
+		return classifyTransportError(o)
 	}
 	write := o.method != get
-	inDoubt := verdict{class: arbiter.ErrUnavailable} // a read can simply be repeated
+	indeterminate := classification{class: arbiter.ErrUnavailable} // a read can simply be repeated
 	if write {
-		inDoubt.class = arbiter.ErrUnknown
+		indeterminate.class = arbiter.ErrUnknown
 	}
 	ours := o.status.Details.Kind == "configmaps" && o.status.Details.Name == o.name
 	switch o.code {
 	case http.StatusOK:
 		if o.method != post {
-			return verdict{}
+			return classification{}
 		}
 	case http.StatusCreated:
 		if o.method == post {
-			return verdict{}
+			return classification{}
 		}
 	case http.StatusUnauthorized:
-		return verdict{class: arbiter.ErrForbidden, remedy: checkLogin}
+		return classification{class: arbiter.ErrForbidden, remedy: checkLogin}
 	case http.StatusForbidden:
 		if o.status.cause(func(reason, _, _ string) bool { return reason == "NamespaceTerminating" }) {
 			return misconfigured("the namespace is being deleted; use another")
 		}
-		return verdict{class: arbiter.ErrForbidden, remedy: checkRole}
+		return classification{class: arbiter.ErrForbidden, remedy: checkRole}
 	case http.StatusNotFound:
 		switch {
 		case o.status.Reason == "NotFound" && ours && o.method == get:
-			return verdict{absent: true}
+			return classification{absent: true}
 		case o.status.Reason == "NotFound" && ours && o.method == patch:
-			return verdict{class: arbiter.ErrConflict}
+			return classification{class: arbiter.ErrConflict}
 		case o.status.Details.Kind == "namespaces":
 			return misconfigured(checkNamespace)
 		}
@@ -125,9 +125,10 @@ func classify(o outcome) verdict {
 	case http.StatusConflict:
 		switch {
 		case write && ours && (o.status.Reason == "Conflict" || o.status.Reason == "AlreadyExists"):
-			return verdict{class: arbiter.ErrConflict}
+			return classification{class: arbiter.ErrConflict}
 		case write && o.status.Reason == "Conflict":
-			return verdict{class: arbiter.ErrUnavailable, remedy: "another object was changed meanwhile"}
+			return classification{class: arbiter.ErrUnavailable,
+				remedy: "another object was changed meanwhile"}
 		}
 		return misconfigured(checkServer)
 	case http.StatusUnprocessableEntity:
@@ -135,7 +136,7 @@ func classify(o outcome) verdict {
 		about := o.status.Details.Kind == "ConfigMap" && o.status.Details.Name == o.name
 		otherUID := func(_, field, _ string) bool { return field == "metadata.uid" }
 		if o.method == patch && about && o.status.cause(otherUID) {
-			return verdict{class: arbiter.ErrConflict,
+			return classification{class: arbiter.ErrConflict,
 				remedy: "another ConfigMap of this name took its place"}
 		}
 		if o.status.cause(func(_, _, text string) bool { return strings.Contains(text, "immutable") }) {
@@ -143,9 +144,9 @@ func classify(o outcome) verdict {
 		}
 		return misconfigured("")
 	case http.StatusRequestTimeout:
-		return inDoubt
+		return indeterminate
 	case http.StatusTooManyRequests:
-		return verdict{class: arbiter.ErrUnavailable,
+		return classification{class: arbiter.ErrUnavailable,
 			remedy: "the apiserver limits the rate of requests; see its priority and fairness"}
 	case http.StatusNotImplemented, http.StatusHTTPVersionNotSupported:
 		return misconfigured(checkServer)
@@ -153,7 +154,7 @@ func classify(o outcome) verdict {
 	switch o.code / 100 {
 	case 2:
 		if write {
-			return inDoubt
+			return indeterminate
 		}
 		return misconfigured(checkServer)
 	case 3:
@@ -161,20 +162,20 @@ func classify(o outcome) verdict {
 	case 4:
 		return misconfigured(checkServer)
 	}
-	return inDoubt
+	return indeterminate
 }
 
-// transportVerdict classifies a request without an answer.
-func transportVerdict(o outcome) verdict {
+// classifyTransportError classifies a request without an answer.
+func classifyTransportError(o outcome) classification {
 	var unverified *tls.CertificateVerificationError
 	var unknownCA x509.UnknownAuthorityError
 	var record tls.RecordHeaderError
 	var cfg *kube.ConfigError
 	switch {
 	case errors.As(o.err, &cfg):
-		return verdict{class: arbiter.ErrMisconfigured}
+		return classification{class: arbiter.ErrMisconfigured}
 	case o.connected && o.method != get:
-		return verdict{class: arbiter.ErrUnknown}
+		return classification{class: arbiter.ErrUnknown}
 	case errors.As(o.err, &unverified), errors.As(o.err, &unknownCA):
 		return misconfigured("check the apiserver's certificate, its dates and names, " +
 			"and certificate-authority in the kubeconfig")
@@ -182,8 +183,8 @@ func transportVerdict(o outcome) verdict {
 		return misconfigured("the server speaks no TLS; use http:// in the kubeconfig if that is right")
 	case !o.entered && o.err != nil && strings.Contains(o.err.Error(), "getting credentials"):
 		// The plugin's error is text only: a program that is missing looks like one that failed.
-		return verdict{class: arbiter.ErrUnavailable,
+		return classification{class: arbiter.ErrUnavailable,
 			remedy: "the credential plugin of the kubeconfig failed; run it by hand"}
 	}
-	return verdict{class: arbiter.ErrUnavailable}
+	return classification{class: arbiter.ErrUnavailable}
 }

@@ -52,7 +52,8 @@ func answering(t *testing.T, answers map[string]string, codes map[string]int, he
 
 func statusBody(reason, kind, name string, cause ...string) string {
 	s := status{Kind: "Status", Reason: reason, Message: "said " + reason}
-	s.Details.Kind, s.Details.Name = kind, name
+	s.Details.Kind = kind
+	s.Details.Name = name
 	if len(cause) == 3 {
 		s.Details.Causes = append(s.Details.Causes, struct {
 			Reason  string `json:"reason"`
@@ -173,8 +174,8 @@ func TestClassify(t *testing.T) {
 	}
 }
 
-// Without a look at what there is, a create writes nothing.
-func TestCreateLooksFirst(t *testing.T) {
+// A create that cannot read what is there writes nothing.
+func TestCreateReadsFirst(t *testing.T) {
 	for _, c := range []struct {
 		code       int
 		body, want string
@@ -243,7 +244,8 @@ func TestWhatIsSent(t *testing.T) {
 	var body string
 	hs := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		b, _ := io.ReadAll(r.Body)
-		got, body = r.Clone(context.Background()), string(b)
+		got = r.Clone(context.Background())
+		body = string(b)
 		if r.Method == get {
 			w.WriteHeader(404)
 			io.WriteString(w, statusBody("NotFound", "configmaps", "pair"))
@@ -286,7 +288,7 @@ func TestWhatIsSent(t *testing.T) {
 }
 
 // No request leaves where there is no connection; and a call without an answer is
-// in doubt only if its write had a connection.
+// unknown only if its write had a connection.
 func TestTransport(t *testing.T) {
 	both := func(what string, r *Register, class string, words string) {
 		t.Helper()

@@ -46,7 +46,7 @@
 //	no connection                            unavailable     unavailable     unavailable
 //	connection, no whole answer              unknown         unknown         unavailable
 //
-// 429 comes from the queues before the request is looked at. It has arbiter.Throttled in its
+// 429 comes from the queues before the request is processed. It has arbiter.Throttled in its
 // chain, and arbiter.Sender keeps the pause that Retry-After names. A ConfigMap that is being
 // deleted, one of another name, a resourceVersion that is no positive number and a value above
 // MaxValue are misconfigured.

@@ -85,10 +85,12 @@ func validUID(uid string) bool {
 
 // content is the key's part of a ConfigMap (R8). A null removes it from the other map.
 func content(key string, value []byte, patch bool) map[string]any {
-	here, there := "data", "binaryData"
+	here := "data"
+	there := "binaryData"
 	var v any = string(value)
 	if !utf8.Valid(value) {
-		here, there, v = there, here, value // a []byte is base64 in JSON
+		here, there = there, here
+		v = value // a []byte is base64 in JSON
 	}
 	m := map[string]any{here: map[string]any{key: v}}
 	if patch {
@@ -107,7 +109,8 @@ func mergePatch(key, resourceVersion, uid string, value []byte) ([]byte, error) 
 // createBody encodes a whole ConfigMap, for a POST.
 func (r *Register) createBody(value []byte) ([]byte, error) {
 	m := content(r.key, value, false)
-	m["apiVersion"], m["kind"] = "v1", "ConfigMap"
+	m["apiVersion"] = "v1"
+	m["kind"] = "ConfigMap"
 	m["metadata"] = map[string]string{"namespace": r.namespace, "name": r.name}
 	return json.Marshal(m)
 }

@@ -42,7 +42,7 @@ func TestPlace(t *testing.T) {
 	}
 }
 
-// The key that Mark tells is in the apiserver's etcd, at that revision, under the
+// The key that Mark returns is in the apiserver's etcd, at that revision, under the
 // usual prefix and under another.
 func TestPlaceOnRealEtcd(t *testing.T) {
 	c := sharedCluster(t)
@@ -51,7 +51,7 @@ func TestPlaceOnRealEtcd(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	// found are the places in the whole etcd, as an agent that knows no prefix looks.
+	// found are the places in the whole etcd, as an agent that knows no prefix searches for them.
 	found := func(p Place) (keys []string) {
 		resp, err := cl.Get(t.Context(), "\x00", clientv3.WithFromKey(), clientv3.WithKeysOnly())
 		if err != nil {

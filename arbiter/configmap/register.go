@@ -21,8 +21,8 @@ const (
 	// MaxValue is the largest value in bytes.
 	MaxValue = 64 << 10
 
-	// waiting is how many calls may wait for a credential plugin at a time.
-	waiting = 8
+	// maxPluginWaiters is how many calls may wait for a credential plugin at a time.
+	maxPluginWaiters = 8
 )
 
 // Config of a Register. The cluster and the credentials are not in it: they come
@@ -57,7 +57,7 @@ func New(cfg Config) (*Register, error) {
 		namespace: cfg.Namespace, name: cfg.Name, key: cmp.Or(cfg.Key, DefaultKey),
 		shown:   "configmap://" + cfg.Namespace + "/" + cfg.Name,
 		timeout: cmp.Or(cfg.Timeout, DefaultTimeout), kubeconfig: cfg.kubeconfig,
-		slots: make(chan struct{}, waiting),
+		slots: make(chan struct{}, maxPluginWaiters),
 	}
 	fail := func(err error) (*Register, error) {
 		return nil, fmt.Errorf("the arbiter %s: %w: %w", r.shown, arbiter.ErrMisconfigured, err)
@@ -126,14 +126,14 @@ func (r *Register) Read(ctx context.Context) ([]byte, arbiter.Version, error) {
 
 // get is the ConfigMap as it is now. Its error begins with the class.
 func (r *Register) get(ctx context.Context) (o object, exists bool, err error) {
-	a, v := r.send(ctx, get, nil)
-	if v.class != nil {
-		return o, false, fmt.Errorf("%w: %w", v.class, a.describe(v))
+	a, c := r.send(ctx, get, nil)
+	if c.class != nil {
+		return o, false, fmt.Errorf("%w: %w", c.class, a.describe(c))
 	}
 	if err := a.refuseCached(); err != nil {
 		return o, false, fmt.Errorf("%w: %w", arbiter.ErrMisconfigured, err)
 	}
-	if v.absent {
+	if c.absent {
 		return o, false, nil
 	}
 	if a.bodyErr != nil {
@@ -201,9 +201,9 @@ func (r *Register) write(ctx context.Context, method, resourceVersion, uid strin
 	if err != nil {
 		return fmt.Errorf("%w: encode: %w", arbiter.ErrMisconfigured, err)
 	}
-	a, v := r.send(ctx, method, body)
-	if v.class != nil {
-		return fmt.Errorf("%w: %w", v.class, a.describe(v))
+	a, c := r.send(ctx, method, body)
+	if c.class != nil {
+		return fmt.Errorf("%w: %w", c.class, a.describe(c))
 	}
 	if err := r.checkStored(a, next); err != nil {
 		return fmt.Errorf("%w: %s answered %d: %w", arbiter.ErrUnknown, method, a.code, err)

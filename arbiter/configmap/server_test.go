@@ -57,7 +57,8 @@ func sharedCluster(t *testing.T) cluster {
 	t.Helper()
 	lab.WantKubernetes(t)
 	if shared.dir == "" {
-		if shared.dir, shared.err = os.MkdirTemp("", "twok-configmap-"); shared.err == nil {
+		shared.dir, shared.err = os.MkdirTemp("", "twok-configmap-")
+		if shared.err == nil {
 			shared.Kubernetes, shared.err = lab.StartKubernetes(context.Background(), shared.dir, "", os.Stderr)
 		}
 	}
@@ -119,7 +120,9 @@ func (c cluster) expired(t *testing.T, token string) string {
 	if err := dec.Decode(&claims); err != nil {
 		t.Fatal(err)
 	}
-	claims["exp"], claims["nbf"], claims["iat"] = time.Now().Add(-time.Minute).Unix(), time.Now().Add(-time.Hour).Unix(), time.Now().Add(-time.Hour).Unix()
+	claims["exp"] = time.Now().Add(-time.Minute).Unix()
+	claims["nbf"] = time.Now().Add(-time.Hour).Unix()
+	claims["iat"] = time.Now().Add(-time.Hour).Unix()
 	raw, err = json.Marshal(claims)
 	if err != nil {
 		t.Fatal(err)

@@ -124,7 +124,8 @@ func TestKillUnderStorm(t *testing.T) {
 		var value []byte
 		lab.Until(t, "the store answers again", func() bool {
 			var err error
-			if value, _, err = check.Read(t.Context()); err != nil && arbiter.Class(err) != arbiter.ErrUnavailable {
+			value, _, err = check.Read(t.Context())
+			if err != nil && arbiter.Class(err) != arbiter.ErrUnavailable {
 				t.Fatal(err)
 			}
 			return err == nil

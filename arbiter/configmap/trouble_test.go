@@ -274,7 +274,7 @@ func TestTerminatingNamespace(t *testing.T) {
 	})
 }
 
-// Priority and fairness refuse a request before anybody looks at it; nothing is
+// Priority and fairness refuse a request before it is processed; nothing is
 // made again.
 func TestFlowControl(t *testing.T) {
 	c := sharedCluster(t)
@@ -387,7 +387,8 @@ func TestFrozen(t *testing.T) {
 				return err
 			}
 			t.Logf("part %d: %v; found %q", i, serr, value)
-			want, v = mine, holds(t, r, mine)
+			want = mine
+			v = holds(t, r, mine)
 			return nil
 		})
 	}

@@ -72,7 +72,8 @@ func anyExists(files []string) bool {
 }
 
 func accessFrom(cfg *rest.Config) (Access, error) {
-	cfg.UserAgent, cfg.DisableCompression = "twok", true
+	cfg.UserAgent = "twok"
+	cfg.DisableCompression = true
 	if cfg.ExecProvider != nil {
 		cfg.ExecProvider.StdinUnavailable = true
 		cfg.ExecProvider.StdinUnavailableMessage = "an agent has no terminal"
