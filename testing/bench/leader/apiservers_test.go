@@ -20,11 +20,11 @@ func BenchmarkApiservers(b *testing.B) {
 	k := behind.NewControlPlane(b, r.Cluster)
 	k.Start("a", "b", "c")
 	gaps := map[string][]float64{}
-	cut := func(name string, moves bool) {
-		r.Linked()
+	cut := func(name string, transfers bool) {
+		r.AwaitLinks()
 		r.Lead("a")
 		k.WaitReady("b")
-		if moves {
+		if transfers {
 			r.LaunchAll()
 		}
 		p := behind.StartProxy(b, r.Cluster, "b", 7445, "--servers", k.Servers())
@@ -32,14 +32,14 @@ func BenchmarkApiservers(b *testing.B) {
 		p.Uses(k.Addr("b"))
 		time.Sleep(rand.N(time.Second)) // so that probes, renewals and the cut are not in step
 		leases := map[string]*behind.Lease{name: k.Renew("b", p.Addr)}
-		if moves {
+		if transfers {
 			leases["leader-alone"] = k.Renew("b", k.Addr("b"))
 		}
 		time.Sleep(rand.N(time.Second))
 		r.Must(r.Partition("a", "b"))
 		at := time.Now()
-		if moves { // the move may interrupt a client that has left b already
-			r.Says("c", leader.Leading)
+		if transfers { // the transfer may interrupt a client that has left b already
+			r.AwaitReason("c", leader.Leading)
 			time.Sleep(1500 * time.Millisecond)
 		}
 		for name, l := range leases {
@@ -48,7 +48,7 @@ func BenchmarkApiservers(b *testing.B) {
 			gaps[name] = append(gaps[name], renewal.Seconds())
 			l.Stop()
 		}
-		if moves {
+		if transfers {
 			for _, site := range r.Members() {
 				k.WaitReady(site)
 			}

@@ -133,7 +133,8 @@ func rate(b *testing.B, addr string, connections int, step func(net.Conn, []byte
 		wg.Go(func() {
 			for buffer := make([]byte, 1<<20); time.Since(began) < time.Second; {
 				n, err := step(c, buffer)
-				if sum.Add(int64(n)); err != nil {
+				sum.Add(int64(n))
+				if err != nil {
 					b.Error(err)
 					return
 				}

@@ -24,7 +24,7 @@ var stock = flag.Bool("stock", false, "first measure the faults on stock Kuberne
 
 const (
 	whole    = "a=a b=b c=c"
-	atHome   = "a>a b>b c>c"
+	ownZones = "a>a b>b c>c"
 	adopted  = "a>a b>c c>c"
 	anywhere = "a>a a>b a>c b>a b>b b>c c>a c>b c>c"
 )
@@ -34,30 +34,30 @@ func nothing() {}
 const none = "--endpoint-reconciler-type=none"
 
 func TestThereAndBack(t *testing.T) {
-	s := newStand(t, cluster.Options{Members: 3, Real: true}, "10.0.0.1")
-	s.neverEmpty("the way there", s.wayThere)
+	s := newTestCluster(t, cluster.Options{Members: 3, Real: true}, "10.0.0.1")
+	s.neverEmpty("turning it on", s.turnOn)
 	s.settle()
 	s.mistakes()
-	s.neverEmpty("the way back", s.wayBack)
+	s.neverEmpty("turning it off", s.turnOff)
 }
 
 // fromStart starts the publishers beside apiservers that have never reconciled.
-func (s *stand) fromStart() {
-	s.shell(s.printed("mkdir") + "sed -i s/observe/enforce/ my-endpoints/*; kubectl apply -k my-endpoints")
+func (s *testCluster) fromStart() {
+	s.shell(s.docCommands("mkdir") + "sed -i s/observe/enforce/ my-endpoints/*; kubectl apply -k my-endpoints")
 	s.mountSettings()
 	for _, z := range s.zones {
 		s.startPublisher(z)
 	}
-	s.stockNames(s.zones...)
+	s.awaitDefaultObjects(s.zones...)
 }
 
 // afterStock measures the faults on stock Kubernetes, and then turns the publishers on.
-func afterStock(t *testing.T) *stand {
-	s := newStand(t, cluster.Options{Members: 3, Real: true}, "10.0.0.1")
+func afterStock(t *testing.T) *testCluster {
+	s := newTestCluster(t, cluster.Options{Members: 3, Real: true}, "10.0.0.1")
 	s.settle()
-	s.note("stock, whole: %v", s.follow(nothing))
+	s.logf("stock, whole: %v", s.measure(nothing))
 	for _, f := range s.faults() {
-		s.note("stock, %s: %v", f.name, s.suffer(f, nothing))
+		s.logf("stock, %s: %v", f.name, s.runFault(f, nothing))
 		s.until("the apiservers are back", func(context.Context) error {
 			if l := s.service(); l.ready() != 3 {
 				return fmt.Errorf("%d are", l.ready())
@@ -65,63 +65,65 @@ func afterStock(t *testing.T) *stand {
 			return nil
 		})
 	}
-	s.wayThere()
+	s.turnOn()
 	return s
 }
 
 func TestFaults(t *testing.T) {
-	var s *stand
+	var s *testCluster
 	if *stock {
 		s = afterStock(t)
 	} else {
-		s = newStand(t, cluster.Options{Members: 3, Real: true}, "10.0.0.1", none)
+		s = newTestCluster(t, cluster.Options{Members: 3, Real: true}, "10.0.0.1", none)
 		s.fromStart()
 	}
 	s.settle()
 	before := fmt.Sprint(s.service().Items)
-	s.works("twok, whole", atHome, nothing)
+	s.works("twok, whole", ownZones, nothing)
 	if after := fmt.Sprint(s.service().Items); after != before {
 		t.Errorf("at rest the slices have changed from %s to %s", before, after)
 	}
 	for _, f := range s.faults() {
-		o := s.suffer(f, func() { s.shows("a=a !b=b c=c,b"); s.stockNames("a", "c") })
-		s.note("twok, %s: %v", f.name, o)
-		if s.goes(f.name, o.after, adopted); !o.over || o.failed == 0 || o.sent["b>a"]+o.sent["a>b"] > 0 {
+		o := s.runFault(f, func() { s.awaitService("a=a !b=b c=c,b"); s.awaitDefaultObjects("a", "c") })
+		s.logf("twok, %s: %v", f.name, o)
+		s.checkRoutes(f.name, o.after, adopted)
+		if !o.over || o.failed == 0 || o.sent["b>a"]+o.sent["a>b"] > 0 {
 			t.Errorf("%s: %v: %v", f.name, o, o.err)
 		}
-		s.shows(whole)
+		s.awaitService(whole)
 	}
 	s.settle()
-	s.works("twok, a publisher is killed", atHome, func() { s.publishers["b"].End(syscall.SIGKILL, lab.Patience) })
+	s.works("twok, a publisher is killed", ownZones, func() { s.publishers["b"].End(syscall.SIGKILL, lab.Patience) })
 	s.startPublisher("b")
 	s.publishProxy()
 }
 
 func TestIPv6(t *testing.T) {
-	s := newStand(t, cluster.Options{Members: 2, Real: true, V6: true}, "fd00:10::1",
+	s := newTestCluster(t, cluster.Options{Members: 2, Real: true, V6: true}, "fd00:10::1",
 		"--service-cluster-ip-range=fd00:10::/112", "--bind-address=::", none)
 	s.fromStart()
 	s.settle()
 	s.works("whole", "a>a b>b", nothing)
-	o := s.follow(func() { s.k.Running["b"].End(syscall.SIGKILL, lab.Patience) })
-	s.note("an apiserver is killed: %v", o)
-	s.goes("an apiserver is killed", o.after, "a>a b>a")
+	o := s.measure(func() { s.k.Running["b"].End(syscall.SIGKILL, lab.Patience) })
+	s.logf("an apiserver is killed: %v", o)
+	s.checkRoutes("an apiserver is killed", o.after, "a>a b>a")
 }
 
 // On a pair with agents, the node dies whose etcd leads.
 func TestDeadNodeOfAPair(t *testing.T) {
 	o := cluster.Options{Real: true, Mode: "supervise", AgentFlags: []string{"--claim-after", "5s"}}
 	o.Members = 2
-	s := newStand(t, o, "10.0.0.1", none)
+	s := newTestCluster(t, o, "10.0.0.1", none)
 	s.fromStart()
 	s.k.Lead("b")
 	s.settle()
 	_, err := s.WaitWhole(lab.Context(t), nil)
 	s.Must(err)
-	met := s.follow(s.faults()[2].begin)
-	s.note("twok, a node of a pair dies: %v", met)
-	if s.goes("a node dies", met.after, "a>a b>a"); !met.over {
-		t.Errorf("%v: %v", met, met.err)
+	seen := s.measure(s.faults()[2].begin)
+	s.logf("twok, a node of a pair dies: %v", seen)
+	s.checkRoutes("a node dies", seen.after, "a>a b>a")
+	if !seen.over {
+		t.Errorf("%v: %v", seen, seen.err)
 	}
 }
 
@@ -131,12 +133,12 @@ type fault struct {
 	begin, end func()
 }
 
-func (s *stand) nft(site, script string) {
+func (s *testCluster) nft(site, script string) {
 	_, err := s.Output(lab.Context(s.t), site, "nft", "-f", s.write("rules.nft", script))
 	s.Must(err)
 }
 
-func (s *stand) faults() []fault {
+func (s *testCluster) faults() []fault {
 	nft := func(script string) func() {
 		return func() { s.nft("b", script) }
 	}
@@ -166,20 +168,21 @@ func (s *stand) faults() []fault {
 			s.Must(s.HealAll())
 			s.Must(s.Site("b").Start())
 			s.k.Start("b")
-			if s.startProxy("b"); s.publishers["b"] != nil {
+			s.startProxy("b")
+			if s.publishers["b"] != nil {
 				s.startPublisher("b")
 			}
 		}},
 	}
 }
 
-// suffer follows a fault, calls during, and repairs the fault.
-func (s *stand) suffer(f fault, during func()) outcome {
+// runFault measures a fault, calls during, and repairs the fault.
+func (s *testCluster) runFault(f fault, during func()) outcome {
 	s.t.Helper()
 	s.k.Lead("a")
-	s.home("b")
+	s.useLocalAPIServer("b")
 	s.settle()
-	o := s.follow(f.begin)
+	o := s.measure(f.begin)
 	during()
 	f.end()
 	s.k.WaitReady("b")
@@ -187,7 +190,7 @@ func (s *stand) suffer(f fault, during func()) outcome {
 }
 
 // neverEmpty reads the Service as it was at each revision of etcd during a change.
-func (s *stand) neverEmpty(what string, change func()) {
+func (s *testCluster) neverEmpty(what string, change func()) {
 	s.t.Helper()
 	revision := func() int {
 		n, err := strconv.Atoi(s.service().Metadata.ResourceVersion)
@@ -197,14 +200,15 @@ func (s *stand) neverEmpty(what string, change func()) {
 	first := revision()
 	change()
 	last, least := revision(), s.service().ready()
-	var story []string
+	var history []string
 	for r := first; r <= last; r++ {
 		l, err := get[sliceList](lab.Context(s.t), s,
 			fmt.Sprintf("%s&resourceVersionMatch=Exact&resourceVersion=%d", inService, r))
 		s.Must(err)
-		least, story = min(least, l.ready()), append(story, l.String())
+		least = min(least, l.ready())
+		history = append(history, l.String())
 	}
-	s.note("%s: at least %d ready endpoints in %d revisions: %q", what, least, len(story), slices.Compact(story))
+	s.logf("%s: at least %d ready endpoints in %d revisions: %q", what, least, len(history), slices.Compact(history))
 	if least == 0 {
 		s.t.Errorf("%s: the Service was empty", what)
 	}
@@ -212,7 +216,7 @@ func (s *stand) neverEmpty(what string, change func()) {
 
 // editManifest runs the page's command on a static pod's manifest, and restarts the apiserver with
 // the flags that it has afterwards.
-func (s *stand) editManifest(site, command string) {
+func (s *testCluster) editManifest(site, command string) {
 	s.t.Helper()
 	text := "spec:\n  containers:\n  - command:\n    - kube-apiserver\n" // kubeadm's layout
 	for _, f := range s.k.Flags[site] {
@@ -229,17 +233,17 @@ func (s *stand) editManifest(site, command string) {
 	s.k.Flags[site] = manifest.Spec.Containers[0].Command[1:]
 	s.k.Running[site].End(syscall.SIGTERM, lab.Patience)
 	s.k.Start(site)
-	s.note("the apiserver of %s has restarted with %q", site, s.k.Flags[site])
+	s.logf("the apiserver of %s has restarted with %q", site, s.k.Flags[site])
 }
 
-func (s *stand) wayThere() {
-	s.shell(s.printed("mkdir"))
+func (s *testCluster) turnOn() {
+	s.shell(s.docCommands("mkdir"))
 	s.mountSettings()
 	for _, z := range s.zones {
 		s.startPublisher(z)
 	}
 	for _, z := range s.zones {
-		s.says(z, "no publisher has a slice for the apiserver")
+		s.awaitProblem(z, "no publisher has a slice for the apiserver")
 		s.until("it prints its slice", func(context.Context) error {
 			text, err := os.ReadFile(s.publishers[z].Log)
 			if err == nil && !strings.Contains(string(text), "name: kubernetes-"+z+"\n") {
@@ -248,73 +252,74 @@ func (s *stand) wayThere() {
 			return err
 		})
 	}
-	s.shows("stock")
+	s.awaitService("default")
 	s.inPod("b", true, s.k.Addr("b")+" is ready", "--check")
 	s.inPod("b", false, "is not on this machine", "--check", "--node", "a")
 	s.inPod("b", false, "connection refused", "--check", "--port", "6444")
 	s.inPod("b", false, "through the Service", "--check", "--server=")
 
 	// The commands wait for the publishers, and those wait for the kubelet.
-	before, after, _ := strings.Cut(s.printed("mode: enforce"), "for node")
+	before, after, _ := strings.Cut(s.docCommands("mode: enforce"), "for node")
 	s.shell(before)
 	s.mountSettings()
 	s.shell("for node" + after)
 	for _, z := range s.zones {
-		s.says(z, "an apiserver still reconciles")
+		s.awaitProblem(z, "an apiserver still reconciles")
 	}
-	s.shows("stock " + whole)
+	s.awaitService("default " + whole)
 	s.settle()
 	versions := fmt.Sprint(s.service().Items)
-	// Of two endpoints with one address kube-proxy takes either, so the ways are left open.
+	// Of two endpoints with one address kube-proxy takes either, so the routes are left open.
 	s.works("an apiserver still reconciles", "", nothing)
 	if now := fmt.Sprint(s.service().Items); now != versions {
 		s.t.Errorf("somebody fights: %s, then %s", versions, now)
 	}
 	for _, z := range s.zones {
-		s.editManifest(z, s.printed(`a\    - --endpoint`))
+		s.editManifest(z, s.docCommands(`a\    - --endpoint`))
 	}
-	s.shows(whole)
-	s.stockNames(s.zones...)
-	if out := s.shell(s.printed("custom-columns")); strings.Count(out, "true") != 3 {
+	s.awaitService(whole)
+	s.awaitDefaultObjects(s.zones...)
+	if out := s.shell(s.docCommands("custom-columns")); strings.Count(out, "true") != 3 {
 		s.t.Errorf("the result is\n%s", out)
 	}
 }
 
-func (s *stand) wayBack() {
-	refused := func(says string) {
+func (s *testCluster) turnOff() {
+	refused := func(want string) {
 		s.t.Helper()
-		if out, err := s.try("twok endpoints --remove"); err == nil || !strings.Contains(out, says) {
-			s.t.Errorf("--remove: %s%v, want %q", out, err, says)
+		if out, err := s.try("twok endpoints --remove"); err == nil || !strings.Contains(out, want) {
+			s.t.Errorf("--remove: %s%v, want %q", out, err, want)
 		}
 	}
 	refused("the Service would be empty")
-	s.shows(whole)
+	s.awaitService(whole)
 	for _, z := range s.zones {
-		s.editManifest(z, s.printed("=none/d"))
+		s.editManifest(z, s.docCommands("=none/d"))
 	}
-	s.note("the apiservers reconcile again: %v", s.follow(nothing))
+	s.logf("the apiservers reconcile again: %v", s.measure(nothing))
 	refused("a publisher still runs")
-	if out := s.shell(s.printed("--remove")); strings.Count(out, "deleted endpointslice") != 3 {
+	if out := s.shell(s.docCommands("--remove")); strings.Count(out, "deleted endpointslice") != 3 {
 		s.t.Errorf("it printed\n%s", out)
 	}
 	for _, p := range s.publishers {
-		if p.End(syscall.SIGTERM, lab.Patience); !p.Succeeded() {
+		p.End(syscall.SIGTERM, lab.Patience)
+		if !p.Succeeded() {
 			s.t.Errorf("the publisher of %s did not end cleanly", p.Log)
 		}
 	}
-	s.shows("stock")
+	s.awaitService("default")
 	s.settle()
 	s.works("stock again", anywhere, nothing)
 }
 
-// stockNames waits until the two objects named kubernetes name these apiservers.
-func (s *stand) stockNames(sites ...string) {
+// awaitDefaultObjects waits until the two objects named kubernetes name these apiservers.
+func (s *testCluster) awaitDefaultObjects(sites ...string) {
 	s.t.Helper()
 	want := ""
 	for _, site := range sites {
 		want += s.Host(site) + " "
 	}
-	s.until("the stock objects name "+want, func(ctx context.Context) error {
+	s.until("the default objects name "+want, func(ctx context.Context) error {
 		l, err := get[struct {
 			Subsets []struct {
 				Addresses []struct{ IP string }
@@ -340,32 +345,33 @@ func (s *stand) stockNames(sites ...string) {
 
 // publishProxy changes the port to the proxies'. The proxy hides the faults of its own
 // apiserver, so no slice changes.
-func (s *stand) publishProxy() {
+func (s *testCluster) publishProxy() {
 	const proxies = "a:7445=a b:7445=b c:7445=c"
 	s.nft("b", fmt.Sprintf("table inet wall {\nchain in {\ntype filter hook input priority 0;\n"+
 		"iifname != lo tcp dport %d drop\n}\n}\n", proxyPort))
-	s.works("a firewall closes the proxy's port at b", atHome, func() {
+	s.works("a firewall closes the proxy's port at b", ownZones, func() {
 		s.mountSettings("port", strconv.Itoa(proxyPort))
-		s.shows("a:7445=a b=b c:7445=c")
-		s.says("b", "no other publisher has reached")
+		s.awaitService("a:7445=a b=b c:7445=c")
+		s.awaitProblem("b", "no other publisher has reached")
 	})
-	s.works("the proxies are published", atHome, func() {
+	s.works("the proxies are published", ownZones, func() {
 		s.nft("b", "delete table inet wall\n")
-		s.shows(proxies)
+		s.awaitService(proxies)
 	})
-	s.stockNames(s.zones...)
+	s.awaitDefaultObjects(s.zones...)
 	cut := s.faults()[1]
-	o := s.suffer(cut, func() {
+	o := s.runFault(cut, func() {
 		// Then the lease of b has stood still for longer than that of a dead node may.
-		for end := time.Now().Add(22 * time.Second); time.Now().Before(end); time.Sleep(podEach) {
+		for end := time.Now().Add(22 * time.Second); time.Now().Before(end); time.Sleep(podInterval) {
 			if got := s.service().String(); got != proxies {
 				s.t.Errorf("the Service is %s", got)
 				break
 			}
 		}
 	})
-	s.note("twok with the proxy's port, %s: %v", cut.name, o)
-	if s.goes(cut.name, o.sent, atHome); !o.over {
+	s.logf("twok with the proxy's port, %s: %v", cut.name, o)
+	s.checkRoutes(cut.name, o.sent, ownZones)
+	if !o.over {
 		s.t.Errorf("%v: %v", o, o.err)
 	}
 }

@@ -17,58 +17,58 @@ import (
 )
 
 // mistakes must each give a message with the cause, and cost no connection.
-func (s *stand) mistakes() {
-	status := s.meddle("b")
-	s.works("409 and 429", atHome, func() {
+func (s *testCluster) mistakes() {
+	status := s.intercept("b")
+	s.works("409 and 429", ownZones, func() {
 		s.publishers["b"].End(syscall.SIGTERM, lab.Patience)
 		status.Store(http.StatusConflict)
 		s.startPublisher("b", "--server", "https://127.0.0.1:7500", "--zones", "d")
-		s.says("b", "409 Conflict: Operation cannot be fulfilled")
+		s.awaitProblem("b", "409 Conflict: Operation cannot be fulfilled")
 		status.Store(http.StatusTooManyRequests)
-		s.says("b", "429 Too Many Requests")
-		s.shows(whole)
+		s.awaitProblem("b", "429 Too Many Requests")
+		s.awaitService(whole)
 		status.Store(0)
-		s.shows("a=a b=b c=c,d")
+		s.awaitService("a=a b=b c=c,d")
 		s.publishers["b"].End(syscall.SIGTERM, lab.Patience)
 		s.startPublisher("b")
-		s.shows(whole)
+		s.awaitService(whole)
 	})
 
-	s.works("missing RBAC", atHome, func() {
+	s.works("missing RBAC", ownZones, func() {
 		s.shell("kubectl delete -n default rolebinding twok-endpoints")
 		for _, z := range s.zones {
-			s.says(z, `resource "endpointslices"`)
+			s.awaitProblem(z, `resource "endpointslices"`)
 		}
 		s.inPod("b", false, "update endpointslices in default", "--check")
-		s.shows(whole)
+		s.awaitService(whole)
 	})
 	s.shell("kubectl apply -k my-endpoints")
 	for _, z := range s.zones {
-		s.says(z, "")
+		s.awaitProblem(z, "")
 	}
 
 	s.works("a node without a zone label", "a>a b>a b>b b>c c>c", func() {
 		s.shell("kubectl label node b topology.kubernetes.io/zone-")
-		s.says("b", "has lost its zone label")
-		s.shows(whole)
+		s.awaitProblem("b", "has lost its zone label")
+		s.awaitService(whole)
 		s.shell("kubectl delete -n default endpointslice kubernetes-b")
-		s.says("b", "has no zone label")
-		s.shows("a=a b=twok-no-zone c=c")
+		s.awaitProblem("b", "has no zone label")
+		s.awaitService("a=a b=twok-no-zone c=c")
 	})
 	s.shell("kubectl label node b topology.kubernetes.io/zone=b")
 
-	s.works("more zones than hints", atHome, func() {
+	s.works("more zones than hints", ownZones, func() {
 		s.mountSettings("zones", strings.Join(strings.Split("efghijklmnopqrstuvwxyz", ""), ","))
-		s.says("a", "pods in z use all ready servers")
-		s.shows("a=a,l,m,n,o,p,q,r b=b,s,t,u,v,w,x,y c=c,e,f,g,h,i,j,k")
+		s.awaitProblem("a", "pods in z use all ready servers")
+		s.awaitService("a=a,l,m,n,o,p,q,r b=b,s,t,u,v,w,x,y c=c,e,f,g,h,i,j,k")
 	})
 	s.mountSettings("zones", "")
-	s.shows(whole)
+	s.awaitService(whole)
 }
 
-// meddle listens between a site's publisher and its apiserver. With 429 in the result it refuses
+// intercept listens between a site's publisher and its apiserver. With 429 in the result it refuses
 // each request. With 409 it changes each slice just before the publisher does.
-func (s *stand) meddle(site string) *atomic.Int64 {
+func (s *testCluster) intercept(site string) *atomic.Int64 {
 	var status atomic.Int64
 	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "https", Host: s.k.Addr(site)})
 	forward.Transport = s.k.Client("").Transport
@@ -96,8 +96,9 @@ func (s *stand) meddle(site string) *atomic.Int64 {
 	pki, done := filepath.Dir(s.k.CA), make(chan error)
 	go func() { done <- server.ServeTLS(l, filepath.Join(pki, "server.crt"), filepath.Join(pki, "server.key")) }()
 	s.t.Cleanup(func() {
-		if s.Must(server.Close()); <-done != http.ErrServerClosed {
-			s.t.Error("the meddler has failed")
+		s.Must(server.Close())
+		if <-done != http.ErrServerClosed {
+			s.t.Error("the interceptor has failed")
 		}
 	})
 	return &status

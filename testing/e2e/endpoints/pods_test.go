@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	podEach    = 100 * time.Millisecond
-	podTimeout = time.Second
-	// calm is how long a zone has no failure before it counts as working.
-	calm = 3 * time.Second
+	podInterval = 100 * time.Millisecond
+	podTimeout  = time.Second
+	// quietPeriod is how long a zone has no failure before it counts as working.
+	quietPeriod = 3 * time.Second
 )
 
 // pod is a client at a worker. It opens a new connection to the Service ten times a second, and reads
@@ -33,7 +33,7 @@ type pod struct {
 	finished time.Time // the latest beginning of those that have ended
 }
 
-func (s *stand) startPod(zone string) *pod {
+func (s *testCluster) startPod(zone string) *pod {
 	family, counters, rules := map[bool]string{false: "ip", true: "ip6"}[s.Options.V6], "", ""
 	// A connection from before kube-proxy's first rules leaves a conntrack entry without DNAT. For
 	// two minutes, each connection that gets the same source port would be refused.
@@ -80,7 +80,7 @@ type filter hook postrouting priority 200;
 	var wg sync.WaitGroup
 	s.t.Cleanup(wg.Wait)
 	wg.Go(func() {
-		for tick := time.Tick(podEach); s.t.Context().Err() == nil; <-tick {
+		for tick := time.Tick(podInterval); s.t.Context().Err() == nil; <-tick {
 			wg.Go(func() { p.connect(client, net.JoinHostPort(s.clusterIP, "443")) })
 		}
 	})
@@ -93,7 +93,8 @@ func (p *pod) connect(client *http.Client, service string) {
 	resp, err := client.Get(url)
 	if err == nil {
 		_, err = io.Copy(io.Discard, resp.Body)
-		if resp.Body.Close(); resp.StatusCode != http.StatusOK {
+		resp.Body.Close()
+		if resp.StatusCode != http.StatusOK {
 			err = fmt.Errorf("status %d", resp.StatusCode)
 		}
 	}
@@ -103,7 +104,8 @@ func (p *pod) connect(client *http.Client, service string) {
 		p.finished = began
 	}
 	if err != nil {
-		p.failed, p.lastErr = append(p.failed, began), err
+		p.failed = append(p.failed, began)
+		p.lastErr = err
 	}
 }
 
@@ -113,16 +115,18 @@ func (p *pod) since(t time.Time) (failed int, until time.Duration, over bool, la
 	defer p.mu.Unlock()
 	for _, began := range p.failed {
 		if began.After(t) {
-			failed, until, last = failed+1, max(until, began.Sub(t)+podEach), p.lastErr
+			failed++
+			until = max(until, began.Sub(t)+podInterval)
+			last = p.lastErr
 		}
 	}
-	return failed, until, p.finished.Sub(t) > until+calm+podTimeout, last
+	return failed, until, p.finished.Sub(t) > until+quietPeriod+podTimeout, last
 }
 
 // sent counts connections by "FROM>TO", which are zones. TO is "none" if no rule has matched.
 type sent map[string]int
 
-func (s *stand) sent() sent {
+func (s *testCluster) sent() sent {
 	s.t.Helper()
 	all := sent{}
 	for _, from := range s.zones {
@@ -138,9 +142,9 @@ func (s *stand) sent() sent {
 
 func (now sent) since(before sent) sent {
 	diff := sent{}
-	for way, n := range now {
-		if n > before[way] {
-			diff[way] = n - before[way]
+	for route, n := range now {
+		if n > before[route] {
+			diff[route] = n - before[route]
 		}
 	}
 	return diff
@@ -164,59 +168,62 @@ func (o outcome) String() string {
 	return fmt.Sprintf("%d failed, %s; sent %v, then %v", o.failed, until, map[string]int(o.sent), map[string]int(o.after))
 }
 
-// follow makes an event happen, and waits until no connection fails any more, or for 35 s.
-func (s *stand) follow(event func()) (o outcome) {
+// measure makes an event happen, and waits until no connection fails any more, or for 35 s.
+func (s *testCluster) measure(event func()) (o outcome) {
 	s.t.Helper()
 	before := s.sent()
 	event()
-	for began := time.Now(); !o.over && time.Since(began) < 35*time.Second; time.Sleep(podEach) {
+	for began := time.Now(); !o.over && time.Since(began) < 35*time.Second; time.Sleep(podInterval) {
 		o = outcome{over: true}
 		for _, p := range s.pods {
 			failed, until, over, err := p.since(began)
-			o.failed, o.until, o.over = o.failed+failed, max(o.until, until), o.over && over
+			o.failed += failed
+			o.until = max(o.until, until)
+			o.over = o.over && over
 			if err != nil {
 				o.err = err
 			}
 		}
 	}
 	then := s.sent()
-	time.Sleep(calm)
-	o.sent, o.after = then.since(before), s.sent().since(then)
+	time.Sleep(quietPeriod)
+	o.sent = then.since(before)
+	o.after = s.sent().since(then)
 	return o
 }
 
-// goes checks that connections took exactly these ways, such as "a>a b>c".
-func (s *stand) goes(what string, got sent, ways string) {
+// checkRoutes checks that connections took exactly these routes, such as "a>a b>c".
+func (s *testCluster) checkRoutes(what string, got sent, routes string) {
 	s.t.Helper()
 	got = maps.Clone(got)
-	maps.DeleteFunc(got, func(way string, _ int) bool { return strings.HasSuffix(way, ">none") })
-	ok := len(got) == len(strings.Fields(ways))
-	for _, way := range strings.Fields(ways) {
-		ok = ok && got[way] > 0
+	maps.DeleteFunc(got, func(route string, _ int) bool { return strings.HasSuffix(route, ">none") })
+	ok := len(got) == len(strings.Fields(routes))
+	for _, route := range strings.Fields(routes) {
+		ok = ok && got[route] > 0
 	}
 	if !ok {
-		s.t.Errorf("%s: connections went %v, want %s", what, got, ways)
+		s.t.Errorf("%s: connections went %v, want %s", what, got, routes)
 	}
 }
 
-// works checks that no connection fails after an event, and which ways they take in the end.
-func (s *stand) works(what, ways string, event func()) {
+// works checks that no connection fails after an event, and which routes they take in the end.
+func (s *testCluster) works(what, routes string, event func()) {
 	s.t.Helper()
 	began := time.Now()
-	o := s.follow(event)
-	s.note("%s: %v", what, o)
+	o := s.measure(event)
+	s.logf("%s: %v", what, o)
 	for zone, p := range s.pods {
 		if failed, _, _, err := p.since(began); failed > 0 {
 			s.t.Errorf("%s: %d connections of zone %s have failed: %v", what, failed, zone, err)
 		}
 	}
-	if ways != "" {
-		s.goes(what, o.after, ways)
+	if routes != "" {
+		s.checkRoutes(what, o.after, routes)
 	}
 }
 
 // settle waits until no connection has failed for some seconds.
-func (s *stand) settle() {
+func (s *testCluster) settle() {
 	s.t.Helper()
 	s.until("the pods work", func(context.Context) error {
 		for zone, p := range s.pods {

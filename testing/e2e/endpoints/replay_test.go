@@ -17,7 +17,7 @@ import (
 // replay gives each change of a slice to the model of each consumer, for as long as the test runs. Once
 // a consumer has a backend, it must have one after every event. The watch is etcd's own, because an
 // apiserver's would lose events while the tests restart it.
-func (s *stand) replay() {
+func (s *testCluster) replay() {
 	etcd, err := s.Site("a").Client()
 	s.Must(err)
 	ctx, done := s.t.Context(), make(chan struct{})
@@ -35,7 +35,8 @@ func (s *stand) replay() {
 				events++
 				for who, c := range consumers {
 					had := c.Route("")
-					if c.Apply(name, slice); len(had) > 0 && len(c.Route("")) == 0 {
+					c.Apply(name, slice)
+					if len(had) > 0 && len(c.Route("")) == 0 {
 						s.t.Errorf("%s has no backend after revision %d of %s", who, e.Kv.ModRevision, name)
 					}
 				}
@@ -61,15 +62,15 @@ func (s *stand) replay() {
 }
 
 // sliceAt returns a slice as it was at a revision, or nil. It fails only when ctx ends.
-func (s *stand) sliceAt(ctx context.Context, name string, revision int64) (*consumer.Slice, error) {
+func (s *testCluster) sliceAt(ctx context.Context, name string, revision int64) (*consumer.Slice, error) {
 	url := fmt.Sprintf("%s?resourceVersionMatch=Exact&resourceVersion=%d", slicesPath, revision)
 	for try := 0; ctx.Err() == nil; try++ {
-		within, cancel := context.WithTimeout(ctx, time.Second)
-		text, err := s.k.Request(within, s.zones[try%len(s.zones)], http.MethodGet, url, "")
+		limited, cancel := context.WithTimeout(ctx, time.Second)
+		text, err := s.k.Request(limited, s.zones[try%len(s.zones)], http.MethodGet, url, "")
 		cancel()
 		var list struct{ Items []consumer.Slice }
 		if err != nil || json.Unmarshal([]byte(text), &list) != nil {
-			time.Sleep(podEach)
+			time.Sleep(podInterval)
 			continue
 		}
 		for _, x := range list.Items {

@@ -29,7 +29,7 @@ func TestRows(t *testing.T) {
 	})
 }
 
-// The preferred leader's link flaps. The lead leaves it once, and stays away.
+// The preferred leader's link flaps. The leadership leaves it once, and stays away.
 func TestFlapping(t *testing.T) {
 	for _, seconds := range []time.Duration{1, 3, 10, 60} {
 		period := seconds * time.Second
@@ -38,7 +38,7 @@ func TestFlapping(t *testing.T) {
 			r.Launch("a", "--weight", "1")
 			r.Launch("b")
 			r.Launch("c")
-			r.Calm()
+			r.AwaitAllFollow()
 			w, cuts := r.Load(), 0
 			for end := time.Now().Add(max(50*time.Second, 9*period/4)); time.Now().Before(end); cuts++ {
 				r.Must(r.Partition("a", "b"))
@@ -48,7 +48,8 @@ func TestFlapping(t *testing.T) {
 			}
 			w.Stop()
 			r.Audit(w)
-			if t.Logf("%d cuts, %d moves", cuts, r.Moves()); r.Moves() > 1 || seconds >= 10 && r.Moves() == 0 {
+			t.Logf("%d cuts, %d transfers", cuts, r.Transfers())
+			if r.Transfers() > 1 || seconds >= 10 && r.Transfers() == 0 {
 				t.Fail()
 			}
 		})
@@ -61,7 +62,7 @@ func TestCutFollowsTheLeader(t *testing.T) {
 	r.LaunchAll()
 	w := r.Load()
 	for range 8 {
-		r.Linked()
+		r.AwaitLinks()
 		r.Must(r.Partition(r.LeaderSite(), "b"))
 		time.Sleep(3 * time.Second)
 		r.Must(r.HealAll())
@@ -70,7 +71,8 @@ func TestCutFollowsTheLeader(t *testing.T) {
 	w.Stop()
 	r.Audit(w)
 	// b may stay without a leader for some seconds after a heal, so a hold of 4 s can still pass.
-	if t.Logf("8 cuts, %d moves", r.Moves()); r.Moves() > 4 {
+	t.Logf("8 cuts, %d transfers", r.Transfers())
+	if r.Transfers() > 4 {
 		t.Fail()
 	}
 }
@@ -85,10 +87,10 @@ func TestRestartsAndSlowDisk(t *testing.T) {
 			time.Sleep(time.Second)
 			r.Must(r.Site(site).StartEtcd())
 			r.Must(r.WaitServing(lab.Context(t)))
-			r.Calm()
+			r.AwaitAllFollow()
 		}
 	}
-	wantMoves(t, r, 0)
+	wantTransfers(t, r, 0)
 
 	r.Lead("a")
 	disk := func(delay, lasts time.Duration) {
@@ -100,15 +102,16 @@ func TestRestartsAndSlowDisk(t *testing.T) {
 		time.Sleep(lasts)
 		tracer.End(syscall.SIGKILL, lab.Patience)
 		r.Must(r.WaitServing(lab.Context(t)))
-		r.Calm()
+		r.AwaitAllFollow()
 	}
 	disk(1500*time.Millisecond, 20*time.Second)
 	if log := r.EtcdLogs()["b"]; !strings.Contains(log, "slow fdatasync") {
 		t.Error("the disk was not slow")
 	}
-	wantMoves(t, r, 0)
+	wantTransfers(t, r, 0)
 	disk(time.Minute, 30*time.Second)
-	if t.Logf("a disk that hangs: %d moves", r.Moves()); r.Moves() > 1 {
+	t.Logf("a disk that hangs: %d transfers", r.Transfers())
+	if r.Transfers() > 1 {
 		t.Fail()
 	}
 	w.Stop()
@@ -131,10 +134,10 @@ func TestBusyMachine(t *testing.T) {
 		r.Must(r.Site(site).SignalEtcd(syscall.SIGCONT))
 	}
 	r.Must(r.Processes().Kill("arbiter"))
-	r.Calm()
+	r.AwaitAllFollow()
 	w.Stop()
 	r.Audit(w)
-	wantMoves(t, r, 0)
+	wantTransfers(t, r, 0)
 }
 
 // Things happen between the decision and the call.
@@ -144,11 +147,11 @@ func TestInterruptedMove(t *testing.T) {
 	cut := func(action string, flags ...string) {
 		r.StopAll()
 		r.Must(r.HealAll())
-		r.Linked()
+		r.AwaitLinks()
 		r.Lead("a")
 		r.Env = []string{"TWOK_FAILPOINTS=leader/move=" + action}
 		r.Launch("c", flags...)
-		r.Says("c", leader.AllFollow)
+		r.AwaitReason("c", leader.AllFollow)
 		r.Must(r.Partition("a", "b"))
 	}
 	paused := func(flags ...string) (resume func()) {
@@ -158,11 +161,11 @@ func TestInterruptedMove(t *testing.T) {
 		return func() { r.Must(os.WriteFile(file, nil, 0o600)) }
 	}
 
-	// The link heals. The move is needless by then, and harmless.
+	// The link heals. The transfer is needless by then, and harmless.
 	resume := paused("--timeout", "5s")
 	r.Must(r.HealAll())
 	resume()
-	wantMoves(t, r, 1)
+	wantTransfers(t, r, 1)
 	r.Written(atB)
 
 	// The process is frozen until long after the heal, and does not act on what it saw.
@@ -171,9 +174,10 @@ func TestInterruptedMove(t *testing.T) {
 	time.Sleep(3 * time.Second)
 	r.Written(atB)
 	resume()
-	r.Says("c", leader.AllFollow)
-	if wantMoves(t, r, 1); r.LeaderSite() != "a" {
-		t.Error("the lead has moved")
+	r.AwaitReason("c", leader.AllFollow)
+	wantTransfers(t, r, 1)
+	if r.LeaderSite() != "a" {
+		t.Error("the leadership was transferred")
 	}
 
 	// It is killed. The next one begins anew.
@@ -182,7 +186,7 @@ func TestInterruptedMove(t *testing.T) {
 	r.Written(w)
 	r.Env = nil
 	r.Launch("c")
-	wantMoves(t, r, 2)
+	wantTransfers(t, r, 2)
 	r.Written(atB)
 	r.Must(r.HealAll())
 	w.Stop()

@@ -25,56 +25,57 @@ func slow(t *testing.T, o cluster.Options) *placed.Rig {
 		t.Skip("make test-leader-full runs this")
 	}
 	r := placed.Start(t, o)
-	r.Linked()
+	r.AwaitLinks()
 	r.Lead("a")
 	return r
 }
 
-func wantMoves(t *testing.T, r *placed.Rig, n int) {
+func wantTransfers(t *testing.T, r *placed.Rig, n int) {
 	t.Helper()
-	lab.Until(t, "the lead moves", func() bool { return r.Moves() >= n })
-	if got := r.Moves(); got != n {
-		t.Errorf("%d moves, want %d", got, n)
+	lab.Until(t, "the leadership is transferred", func() bool { return r.Transfers() >= n })
+	if got := r.Transfers(); got != n {
+		t.Errorf("%d transfers, want %d", got, n)
 	}
 }
 
 // With mutual TLS and authentication by certificate: a partition is observed and shown, the mode is
-// changed in a file, the lead moves, and it returns to the preferred member after the heal.
+// changed in a file, the leadership is transferred, and it returns to the preferred member after the heal.
 func TestPartition(t *testing.T) {
 	r := placed.Start(t, cluster.Options{Members: 3, TLS: true, Auth: true})
-	r.Linked()
+	r.AwaitLinks()
 	r.Lead("a")
 	settings := t.TempDir()
 	r.Must(lab.Replace(filepath.Join(settings, "mode"), []byte("observe\n")))
 	r.Launch("a", "--weight", "10", "--return-after", "2s")
 	r.Launch("b")
 	r.Launch("c", "--weight", "-1", "--config-dir", settings)
-	r.Calm()
+	r.AwaitAllFollow()
 	w, atB := r.Load(), r.Write("b", r.Site("b").ClientURL)
 	r.Must(r.Partition("a", "b"))
-	r.Says("c", leader.ModeObserve)
-	r.Says("b", leader.Leaderless)
+	r.AwaitReason("c", leader.ModeObserve)
+	r.AwaitReason("b", leader.Leaderless)
 	tls := r.TLS()
 	out, err := r.Output(t.Context(), "c", r.Program, "status", "--endpoints", r.Site("c").ClientURL,
 		"--client-cert", tls.AgentCert, "--client-key", tls.AgentKey, "--client-ca", tls.CA)
-	if t.Log(out); err == nil || !strings.HasPrefix(out, "a leads. No leader at b,") {
+	t.Log(out)
+	if err == nil || !strings.HasPrefix(out, "a leads. No leader at b,") {
 		t.Errorf("twok status: %v", err)
 	}
-	wantMoves(t, r, 0)
+	wantTransfers(t, r, 0)
 
 	r.Must(lab.Replace(filepath.Join(settings, "mode"), []byte("enforce\n")))
-	r.Says("c", leader.Leading)
+	r.AwaitReason("c", leader.Leading)
 	r.Written(atB)
-	r.Says("a", leader.MemberUnreached)
-	wantMoves(t, r, 1)
+	r.AwaitReason("a", leader.MemberUnreached)
+	wantTransfers(t, r, 1)
 	const series = `twok_leader_moves_total{reason="cut-off",result="moved"} 1`
 	if metrics, err := r.Get(t.Context(), "c", "/metrics"); err != nil || !strings.Contains(metrics, series) {
 		t.Errorf("%v: %s", err, metrics)
 	}
 
 	r.Must(r.HealAll())
-	r.Says("a", leader.Leading)
-	wantMoves(t, r, 2)
+	r.AwaitReason("a", leader.Leading)
+	wantTransfers(t, r, 2)
 	for _, w := range []*lab.Writer{w, atB} {
 		w.Stop()
 	}
@@ -114,13 +115,13 @@ func TestPassword(t *testing.T) {
 			w := r.Write("b", r.Site("b").ClientURL)
 			r.Must(r.Partition("a", "b"))
 			r.Launch("b", login...)
-			r.Says("b", leader.Leaderless)
+			r.AwaitReason("b", leader.Leaderless)
 			r.Launch("c", login...)
-			r.Says("c", leader.Leading)
+			r.AwaitReason("c", leader.Leading)
 			r.Written(w)
-			r.Says("b", leader.MemberUnreached)
-			wantMoves(t, r, 1)
-			if r.Said("a password") > 0 {
+			r.AwaitReason("b", leader.MemberUnreached)
+			wantTransfers(t, r, 1)
+			if r.CountInLog("a password") > 0 {
 				t.Error("the log has the password")
 			}
 		})
@@ -146,22 +147,22 @@ func TestMembershipChanges(t *testing.T) {
 	r.Must(err)
 	defer func() { r.Must(r.Processes().Kill("d")) }()
 	r.Launch("d", "--client-url", d.ClientURL, "--peer-url", d.PeerURL)
-	r.Says("d", leader.Learner)
+	r.AwaitReason("d", leader.Learner)
 	w := r.Write("b", r.Site("b").ClientURL)
 	r.Must(r.Partition("a", "b"))
-	r.Says("c", leader.Leading)
+	r.AwaitReason("c", leader.Leading)
 	r.Written(w)
 
 	r.Must(r.HealAll())
-	r.Calm()
+	r.AwaitAllFollow()
 	r.Lead("a")
 	lab.PromoteMember(t, atA, id)
 	lab.RemoveMember(t, atA, r.ID("c"))
-	r.Says("d", leader.AllFollow)
+	r.AwaitReason("d", leader.AllFollow)
 	r.Must(r.Partition("a", "b"))
-	r.Says("d", leader.Leading)
+	r.AwaitReason("d", leader.Leading)
 	r.Written(w)
-	wantMoves(t, r, 2)
+	wantTransfers(t, r, 2)
 }
 
 // The key is written once for each weight, and again after damage. At rest etcd logs nothing.
@@ -193,8 +194,9 @@ func TestAtRest(t *testing.T) {
 				t.Errorf("%s has logged %s", site, news)
 			}
 		}
-		if lab.Eventually(t, "read the key", read); key.Kvs[0].Version != 3 || r.Moves() > 0 {
-			t.Errorf("%v, %d moves", key.Kvs[0], r.Moves())
+		lab.Eventually(t, "read the key", read)
+		if key.Kvs[0].Version != 3 || r.Transfers() > 0 {
+			t.Errorf("%v, %d transfers", key.Kvs[0], r.Transfers())
 		}
 	})
 }

@@ -24,14 +24,14 @@ import (
 const worker = "w"
 
 // Three members with TLS and etcd's own timing have `twok leader`, `twok proxy` and `twok endpoints`
-// at each site. Nothing reacts to the links alone, and each command still cures a partial partition.
+// at each site. Nothing reacts to the links alone, and each command still recovers from a partial partition.
 func TestCommands(t *testing.T) {
 	onEachProfile(t, func(t *testing.T, profile string, watch time.Duration) {
 		s := startSites(t, profile)
 		s.checksPass()
-		s.staysCalm(watch)
-		s.leaderCures()
-		s.proxyCures()
+		s.nothingReacts(watch)
+		s.leaderRecovers()
+		s.proxyRecovers()
 	})
 }
 
@@ -55,7 +55,7 @@ func startSites(t *testing.T, profile string) *sites {
 		writers: map[string]*lab.Writer{},
 		checks:  map[string][][]string{},
 	}
-	s.Linked()
+	s.AwaitLinks()
 	s.Lead("a")
 	if withKubernetes() {
 		s.startKubernetes()
@@ -192,7 +192,7 @@ func (s *sites) checksPass() {
 
 // reactions counts all that the commands have done so far, by a description.
 func (s *sites) reactions() map[string]int {
-	counts := map[string]int{"moves of the leader": s.Moves()}
+	counts := map[string]int{"leadership transfers": s.Transfers()}
 	for name, p := range s.proxies {
 		counts["switches of the proxy for "+name] = int(p.Metric("switches_total"))
 		counts["connections closed by the proxy for "+name] =
@@ -206,12 +206,12 @@ func (s *sites) reactions() map[string]int {
 	return counts
 }
 
-// doubts counts how often a server was taken for failed, with or without a reaction.
-func (s *sites) doubts() (n int) {
+// failedProbes counts how often a server was taken for failed, with or without a reaction.
+func (s *sites) failedProbes() (n int) {
 	for _, p := range s.proxies {
-		n += p.Said("a server is not ready")
+		n += p.CountInLog("a server is not ready")
 	}
-	return n + s.Said(`-unreached"`)
+	return n + s.CountInLog(`-unreached"`)
 }
 
 func (s *sites) logged(file, text string) int {
@@ -226,8 +226,8 @@ func (s *sites) term() uint64 {
 	return st.RaftTerm
 }
 
-func (s *sites) staysCalm(watch time.Duration) {
-	before, doubts, term := s.reactions(), s.doubts(), s.term()
+func (s *sites) nothingReacts(watch time.Duration) {
+	before, failedProbes, term := s.reactions(), s.failedProbes(), s.term()
 	time.Sleep(watch)
 	for what, n := range s.reactions() {
 		if n != before[what] {
@@ -239,36 +239,36 @@ func (s *sites) staysCalm(watch time.Duration) {
 		acked += w.Acked()
 		failed += w.Unknown()
 	}
-	s.t.Logf("in %v: %d elections, %d doubts; so far %d writes, and %d that failed",
-		watch, s.term()-term, s.doubts()-doubts, acked, failed)
+	s.t.Logf("in %v: %d elections, %d failed probes; so far %d writes, and %d that failed",
+		watch, s.term()-term, s.failedProbes()-failedProbes, acked, failed)
 }
 
-// leaderCures breaks the link between the leader a and b.
-func (s *sites) leaderCures() {
+// leaderRecovers breaks the link between the leader a and b.
+func (s *sites) leaderRecovers() {
 	s.Lead("a")
-	s.Calm()
+	s.AwaitAllFollow()
 	direct, err := s.Site("b").Client()
 	s.Must(err)
 	defer direct.Close()
-	moves := s.Moves()
+	transfers := s.Transfers()
 	after := s.partition("a", "b")
-	lab.Until(s.t, "the lead moves", func() bool { return s.Moves() > moves })
-	after("the lead has moved")
+	lab.Until(s.t, "the leadership is transferred", func() bool { return s.Transfers() > transfers })
+	after("the leadership was transferred")
 	lab.Eventually(s.t, "b takes writes", func(ctx context.Context) error {
 		_, err := direct.Put(ctx, "/direct", "")
 		return err
 	})
 	after("b takes writes")
-	s.Says("c", leader.Leading)
+	s.AwaitReason("c", leader.Leading)
 	s.Must(s.HealAll())
 	s.Audit(s.writers["b"])
 }
 
-// proxyCures breaks the link between the leader c and b. `twok leader` is stopped, because it would
-// leave the other commands nothing to cure.
-func (s *sites) proxyCures() {
+// proxyRecovers breaks the link between the leader c and b. `twok leader` is stopped, because it would
+// leave the other commands nothing to do.
+func (s *sites) proxyRecovers() {
 	s.StopAll()
-	s.Linked()
+	s.AwaitLinks()
 	time.Sleep(20 * time.Second) // until the proxies have forgotten the last partition's slow answers
 	uses := func(member string) {
 		s.proxies["etcd at b"].Uses(strings.TrimPrefix(s.Site(member).ClientURL, "https://"))

@@ -39,25 +39,27 @@ func TestAPIServers(t *testing.T) {
 			!slices.ContainsFunc(st.Servers, func(s proxy.UpstreamStatus) bool { return !s.Ready })
 	})
 	const closed = `closed_total{reason="unready"}`
-	atHome := func() {
+	awaitFailback := func() {
 		t.Helper()
 		p.Until("all connections are at b", func(st proxy.Status) bool {
 			return st.Current == k.Addr("b") && st.Connections > 0 && st.Servers[0].Connections == st.Connections
 		})
 		lease.Gaps(time.Now())
 	}
-	atHome()
+	awaitFailback()
 
 	// b loses its quorum. a is ready too, but behind the partition.
 	k.Lead("a")
 	c.Must(c.Partition("a", "b"))
 	renewal, watch := lease.Gaps(time.Now())
 	t.Logf("partition: no renewal for %v, no event for %v", renewal, watch)
-	if p.Uses(k.Addr("c")); p.Metric(closed) == 0 || p.Metric("switches_total") != 1 {
+	p.Uses(k.Addr("c"))
+	if p.Metric(closed) == 0 || p.Metric("switches_total") != 1 {
 		t.Errorf("%v connections were closed in %v switches", p.Metric(closed), p.Metric("switches_total"))
 	}
 	c.Must(c.HealAll())
-	if atHome(); p.Metric(`closed_total{reason="home"}`) == 0 {
+	awaitFailback()
+	if p.Metric(`closed_total{reason="home"}`) == 0 {
 		t.Error("the proxy has moved no connection home")
 	}
 
@@ -78,8 +80,9 @@ func TestAPIServers(t *testing.T) {
 		t.Errorf("clients have left a server that was only busy, or it has answered nothing")
 	}
 
-	atHome()
-	before, began = p.Metric(closed), time.Now()
+	awaitFailback()
+	before = p.Metric(closed)
+	began = time.Now()
 	k.Running["b"].Signal(syscall.SIGTERM)
 	p.Until("b is ending, and keeps its connections", func(st proxy.Status) bool {
 		return st.Servers[0].State == proxy.Ending && st.Servers[0].Connections > 0 &&

@@ -27,7 +27,8 @@ const claimAfter = 6 * time.Second
 func TestPairLinkCut(t *testing.T) {
 	p := behind.StartPair(t, "", claimAfter)
 	o := p.Play(behind.Cuts[0])
-	if t.Logf("%+v", o); o.StaleDirect <= o.Stale {
+	t.Logf("%+v", o)
+	if o.StaleDirect <= o.Stale {
 		t.Error("the loser has answered a client without a proxy no longer than the others")
 	}
 	p.Audit()

@@ -183,7 +183,7 @@ func (k *ControlPlane) Overload(site string) (stop func() int64) {
 		must(k.t, write(lab.Context(k.t), k.admin, i, 0))
 	}
 	g := newGroup(k.t)
-	var answered moments
+	var answered timestamps
 	for i := range 64 {
 		client := k.Client(site)
 		g.repeat(0, func(ctx context.Context) {

@@ -17,7 +17,7 @@ import (
 type Lease struct {
 	t             testing.TB
 	group         *group
-	renewed, seen moments
+	renewed, seen timestamps
 }
 
 // Renew starts such a client at a site, and waits until it works. addr is its only address.
@@ -54,7 +54,8 @@ func (k *ControlPlane) Renew(site, addr string) *Lease {
 				if err := events.Decode(&e); err != nil {
 					return err
 				}
-				if version = e.Object.Metadata.ResourceVersion; version == "" {
+				version = e.Object.Metadata.ResourceVersion
+				if version == "" {
 					return io.EOF // an error event: begin anew
 				}
 			}

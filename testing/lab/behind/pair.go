@@ -35,7 +35,7 @@ type etcdClient struct {
 	*clientv3.Client
 	proxy          *Proxy
 	writer         *lab.Writer
-	written, event moments // of acknowledgements and of watch events
+	written, event timestamps // of acknowledgements and of watch events
 	reads          reads
 
 	mu      sync.Mutex
@@ -46,9 +46,9 @@ type etcdClient struct {
 // reads are the beginnings of serializable reads, by the member that answered.
 type reads struct{ by sync.Map }
 
-func (r *reads) of(member uint64) *moments {
-	m, _ := r.by.LoadOrStore(member, &moments{})
-	return m.(*moments)
+func (r *reads) of(member uint64) *timestamps {
+	m, _ := r.by.LoadOrStore(member, &timestamps{})
+	return m.(*timestamps)
 }
 
 func (r *reads) start(g *group, cl *clientv3.Client) {
@@ -187,7 +187,7 @@ func (p *Pair) Play(cut Cut) (o Outcome) {
 	g := newGroup(t)
 	defer g.stop()
 	var direct reads
-	var written moments
+	var written timestamps
 	ids := map[string]uint64{}
 	for _, site := range lab.Sites {
 		cl, err := p.Site(site).Client()
@@ -229,9 +229,12 @@ func (p *Pair) Play(cut Cut) (o Outcome) {
 		if w.Before(first) {
 			first = w
 		}
-		write, event = later(write, w), later(event, e)
+		write = later(write, w)
+		event = later(event, e)
 	}
-	o.Takeover, o.Write, o.Watch = first.Sub(began), write.Sub(first), event.Sub(first)
+	o.Takeover = first.Sub(began)
+	o.Write = write.Sub(first)
+	o.Watch = event.Sub(first)
 	last := func(r *reads) (d time.Duration) {
 		for _, at := range r.of(ids[loser]).after(began) {
 			d = at.Sub(began)

@@ -83,7 +83,8 @@ func (p *Proxy) Until(what string, ok func(proxy.Status) bool) (st proxy.Status)
 	p.t.Helper()
 	lab.Eventually(p.t, "the proxy: "+what, func(ctx context.Context) error {
 		text, err := p.get(ctx, "/health")
-		if st = (proxy.Status{}); err == nil {
+		st = (proxy.Status{})
+		if err == nil {
 			err = json.Unmarshal(text, &st)
 		}
 		if err == nil && !ok(st) {
@@ -114,8 +115,8 @@ func (p *Proxy) Metric(series string) float64 {
 	return value
 }
 
-// Said counts a text in the log, which proxies of one site and port share.
-func (p *Proxy) Said(text string) int {
+// CountInLog counts a text in the log, which proxies of one site and port share.
+func (p *Proxy) CountInLog(text string) int {
 	p.t.Helper()
 	log, err := os.ReadFile(p.Log)
 	must(p.t, err)

@@ -129,7 +129,8 @@ type cilium struct {
 
 func (c *cilium) Apply(name string, s *Slice) {
 	if c.current == nil {
-		c.last, c.current = map[string]backends{}, backends{}
+		c.last = map[string]backends{}
+		c.current = backends{}
 	}
 	seen := s.watched() || s != nil && c.watchesHeadless
 	if !seen || s.inService() { // otherwise the event is filed under another Service

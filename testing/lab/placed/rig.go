@@ -70,11 +70,11 @@ func (r *Rig) LaunchAll(flags ...string) {
 	for _, site := range r.Members() {
 		r.Launch(site, flags...)
 	}
-	r.Calm()
+	r.AwaitAllFollow()
 }
 
-// Calm waits until the process of each member sees that all follow.
-func (r *Rig) Calm() {
+// AwaitAllFollow waits until the process of each member sees that all follow.
+func (r *Rig) AwaitAllFollow() {
 	r.t.Helper()
 	for _, site := range r.Members() {
 		r.Until(site, "all follow", func(st leader.Status) bool {
@@ -90,7 +90,8 @@ func (r *Rig) StopAll() {
 	r.t.Helper()
 	for site, p := range r.Running {
 		if p.Alive() {
-			if p.End(syscall.SIGTERM, lab.Patience); !p.Succeeded() {
+			p.End(syscall.SIGTERM, lab.Patience)
+			if !p.Succeeded() {
 				r.t.Errorf("twok leader at %s has failed at SIGTERM", site)
 			}
 		}
@@ -129,14 +130,14 @@ func (r *Rig) Until(site, what string, ok func(leader.Status) bool) {
 	})
 }
 
-// Says waits for a reason at a site.
-func (r *Rig) Says(site string, reason leader.Reason) {
+// AwaitReason waits for a reason at a site.
+func (r *Rig) AwaitReason(site string, reason leader.Reason) {
 	r.t.Helper()
 	r.Until(site, string(reason), func(st leader.Status) bool { return st.Reason == reason })
 }
 
-// Said counts a text in the logs of all processes that have run.
-func (r *Rig) Said(text string) (n int) {
+// CountInLog counts a text in the logs of all processes that have run.
+func (r *Rig) CountInLog(text string) (n int) {
 	r.t.Helper()
 	logs, err := filepath.Glob(filepath.Join(r.Options.Dir, "*-leader.log"))
 	r.Must(err)
@@ -148,8 +149,8 @@ func (r *Rig) Said(text string) (n int) {
 	return n
 }
 
-// Moves counts all moves so far.
-func (r *Rig) Moves() int { return r.Said(`"the leadership was transferred"`) }
+// Transfers counts all leadership transfers so far.
+func (r *Rig) Transfers() int { return r.CountInLog(`"the leadership was transferred"`) }
 
 // EtcdLogs is what all members have logged so far, by site.
 func (r *Rig) EtcdLogs() map[string]string {
@@ -196,9 +197,9 @@ func (r *Rig) Lead(site string) {
 	r.Must(r.WaitServing(lab.Context(r.t)))
 }
 
-// Linked waits until each member has a Raft connection to each other one. After a heal, TCP's
+// AwaitLinks waits until each member has a Raft connection to each other one. After a heal, TCP's
 // back-off leaves some cut for a while.
-func (r *Rig) Linked() {
+func (r *Rig) AwaitLinks() {
 	r.t.Helper()
 	for _, site := range r.Members() {
 		lab.Eventually(r.t, "the links of "+site, func(ctx context.Context) error {

@@ -21,7 +21,7 @@ import (
 // Row is a fault while a leads. The member that it may cut off is b.
 type Row struct {
 	Name    string
-	Leaders string        // the sites of which one has to take the lead; empty: nobody may
+	Leaders string        // the sites of which one has to take the leadership; empty: nobody may
 	Watch   time.Duration // for which b is seen to stay cut off under plain etcd; zero: 6 s
 	cut     func(*Rig) error
 }
@@ -77,7 +77,7 @@ type Outcome struct {
 	Serves bool
 	// Failed writes of forty a second at the other members.
 	Failed, Acked int64
-	Moves         int
+	Transfers     int
 }
 
 // Load starts about forty writes a second of 2 kB, at all members but b.
@@ -121,10 +121,12 @@ func (a *acks) outcome(cut time.Time) (o Outcome) {
 	last := cut
 	for _, at := range a.times {
 		if at.After(cut) {
-			o.Gap, last = max(o.Gap, at.Sub(last)), at
+			o.Gap = max(o.Gap, at.Sub(last))
+			last = at
 		}
 	}
-	o.Gap, o.Serves = max(o.Gap, time.Since(last)), time.Since(last) < 2*time.Second
+	o.Gap = max(o.Gap, time.Since(last))
+	o.Serves = time.Since(last) < 2*time.Second
 	return o
 }
 
@@ -133,7 +135,7 @@ func (a *acks) outcome(cut time.Time) (o Outcome) {
 func (r *Rig) Play(row Row, twok bool) Outcome {
 	t := r.t
 	t.Helper()
-	r.Linked()
+	r.AwaitLinks()
 	if row.Name == "after-election" {
 		r.Lead("b")
 	} else {
@@ -156,13 +158,13 @@ func (r *Rig) Play(row Row, twok bool) Outcome {
 	if row.Name == "after-election" {
 		r.Lead("a")
 	}
-	moves, failed := r.Moves(), load.Unknown()
+	transfers, failed := r.Transfers(), load.Unknown()
 	cut := time.Now()
 	r.Must(row.cut(r))
 	if twok && row.Leaders != "" {
-		lab.Until(t, row.Name+": the lead moves", func() bool { return r.Moves() > moves })
+		lab.Until(t, row.Name+": the leadership is transferred", func() bool { return r.Transfers() > transfers })
 		r.Written(writer)
-		time.Sleep(2500 * time.Millisecond) // for a second move, and for writes that hang
+		time.Sleep(2500 * time.Millisecond) // for a second transfer, and for writes that hang
 		r.Until(row.Leaders[:1], "one of "+row.Leaders+" leads", func(st leader.Status) bool {
 			return st.Leader != "" && strings.Contains(row.Leaders, st.Leader)
 		})
@@ -170,10 +172,11 @@ func (r *Rig) Play(row Row, twok bool) Outcome {
 		time.Sleep(max(row.Watch, 6*time.Second))
 	}
 	o := atB.outcome(cut)
-	o.Moves, o.Failed = r.Moves()-moves, load.Unknown()-failed
+	o.Transfers = r.Transfers() - transfers
+	o.Failed = load.Unknown() - failed
 	helped := twok && row.Leaders != ""
 	serves := helped || slices.Contains([]string{"new-connections", "b-c"}, row.Name)
-	if o.Serves != serves || helped && o.Moves != 1 || !helped && o.Moves != 0 {
+	if o.Serves != serves || helped && o.Transfers != 1 || !helped && o.Transfers != 0 {
 		t.Errorf("%s, twok %t: %+v", row.Name, twok, o)
 	}
 	load.Stop()

@@ -10,37 +10,37 @@ import (
 	"twok/testing/lab"
 )
 
-// moments are the times at which something has succeeded.
-type moments struct {
+// timestamps are the times at which something has succeeded.
+type timestamps struct {
 	mu  sync.Mutex
 	all []time.Time
 }
 
-func (m *moments) add() { m.addAt(time.Now()) }
+func (m *timestamps) add() { m.addAt(time.Now()) }
 
-func (m *moments) addAt(t time.Time) {
+func (m *timestamps) addAt(t time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.all = append(m.all, t)
 }
 
-func (m *moments) count() int { return len(m.after(time.Time{})) }
+func (m *timestamps) count() int { return len(m.after(time.Time{})) }
 
-func (m *moments) after(t time.Time) []time.Time {
+func (m *timestamps) after(t time.Time) []time.Time {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(m.all), func(x time.Time) bool { return !x.After(t) })
 }
 
-// await waits for the first moment after a time.
-func (m *moments) await(t testing.TB, what string, since time.Time) time.Time {
+// await waits for the first timestamp after a time.
+func (m *timestamps) await(t testing.TB, what string, since time.Time) time.Time {
 	t.Helper()
 	lab.Until(t, what, func() bool { return len(m.after(since)) > 0 })
 	return m.after(since)[0]
 }
 
-// longestGap is the longest time between two moments, of those gaps that end after a time.
-func (m *moments) longestGap(since time.Time) (gap time.Duration) {
+// longestGap is the longest time between two timestamps, of those gaps that end after a time.
+func (m *timestamps) longestGap(since time.Time) (gap time.Duration) {
 	all := m.after(time.Time{})
 	for i := 1; i < len(all); i++ {
 		if all[i].After(since) {

@@ -38,8 +38,8 @@ const (
 	inService  = slicesPath + "?labelSelector=kubernetes.io/service-name=kubernetes"
 )
 
-// stand is a cluster with a control-plane node and a worker in each zone.
-type stand struct {
+// testCluster is a cluster with a control-plane node and a worker in each zone.
+type testCluster struct {
 	*cluster.Test
 	t     *testing.T
 	k     *behind.ControlPlane
@@ -57,10 +57,10 @@ type stand struct {
 
 func worker(zone string) string { return "w" + zone }
 
-// newStand starts all but the publishers. flags are for each apiserver.
-func newStand(t *testing.T, o cluster.Options, clusterIP string, flags ...string) *stand {
+// newTestCluster starts all but the publishers. flags are for each apiserver.
+func newTestCluster(t *testing.T, o cluster.Options, clusterIP string, flags ...string) *testCluster {
 	lab.WantKubernetes(t)
-	s := &stand{
+	s := &testCluster{
 		t: t, began: time.Now(), clusterIP: clusterIP, proxies: map[string]*behind.Proxy{},
 		publishers: map[string]*lab.Process{}, pods: map[string]*pod{},
 		zones: []string{"a", "b", "c"}[:o.Members],
@@ -76,7 +76,8 @@ func newStand(t *testing.T, o cluster.Options, clusterIP string, flags ...string
 	s.Must(os.CopyFS(filepath.Join(s.dir, "deploy"), os.DirFS(filepath.Join(root, "deploy"))))
 	kubectl, err := lab.Kubectl(t.Context(), os.Stderr)
 	s.Must(err)
-	s.bin, s.k = filepath.Dir(kubectl), behind.NewControlPlane(t, s.Cluster)
+	s.bin = filepath.Dir(kubectl)
+	s.k = behind.NewControlPlane(t, s.Cluster)
 	s.admin = s.k.Identity("admin", "system:masters")
 	s.kubeconfig("admin", s.k.Addr("a"), s.admin)
 	for _, z := range s.zones {
@@ -92,18 +93,18 @@ func newStand(t *testing.T, o cluster.Options, clusterIP string, flags ...string
 		s.startKubeProxy(worker(z))
 		s.pods[z] = s.startPod(z)
 	}
-	s.note("the cluster runs")
+	s.logf("the cluster runs")
 	return s
 }
 
-func (s *stand) note(format string, args ...any) {
+func (s *testCluster) logf(format string, args ...any) {
 	s.t.Helper()
 	s.t.Logf("%s (%3.0f s) %s", time.Now().UTC().Format("15:04:05.0"), time.Since(s.began).Seconds(),
 		fmt.Sprintf(format, args...))
 }
 
 // showLogs prints the ends of the publishers' and kube-proxies' logs after a failure.
-func (s *stand) showLogs() {
+func (s *testCluster) showLogs() {
 	for _, z := range s.zones {
 		for _, name := range []string{z + "-endpoints.log", worker(z) + "-kube-proxy.log"} {
 			if text, err := os.ReadFile(filepath.Join(s.Options.Dir, name)); s.t.Failed() {
@@ -114,7 +115,7 @@ func (s *stand) showLogs() {
 }
 
 // until waits for a minute, which is twice the longest thing that is waited for.
-func (s *stand) until(what string, f func(context.Context) error) {
+func (s *testCluster) until(what string, f func(context.Context) error) {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
 	defer cancel()
@@ -122,14 +123,15 @@ func (s *stand) until(what string, f func(context.Context) error) {
 	for ; ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
 		try, cancel := context.WithTimeout(s.t.Context(), 3*time.Second)
 		last = f(try)
-		if cancel(); last == nil {
+		cancel()
+		if last == nil {
 			return
 		}
 	}
 	s.t.Fatalf("%s: %v", what, last)
 }
 
-func (s *stand) write(name, text string) (path string) {
+func (s *testCluster) write(name, text string) (path string) {
 	s.t.Helper()
 	path = filepath.Join(s.dir, name)
 	s.Must(os.MkdirAll(filepath.Dir(path), 0o700))
@@ -140,7 +142,7 @@ func (s *stand) write(name, text string) (path string) {
 	return path
 }
 
-func (s *stand) kubeconfig(name, server, identity string) (path string) {
+func (s *testCluster) kubeconfig(name, server, identity string) (path string) {
 	return s.write(name+".conf", fmt.Sprintf(`apiVersion: v1
 kind: Config
 current-context: x
@@ -151,7 +153,7 @@ users: [{name: x, user: {client-certificate: %[3]q, client-key: %[3]q}}]
 }
 
 // try runs an administrator's commands.
-func (s *stand) try(commands string) (string, error) {
+func (s *testCluster) try(commands string) (string, error) {
 	cmd := exec.CommandContext(lab.Context(s.t), "bash", "-euo", "pipefail", "-c",
 		fmt.Sprintf("twok() { %q \"$@\"; }\n%s", lab.Twok(s.t), commands))
 	cmd.Dir = s.dir
@@ -161,7 +163,7 @@ func (s *stand) try(commands string) (string, error) {
 	return string(out), err
 }
 
-func (s *stand) shell(commands string) string {
+func (s *testCluster) shell(commands string) string {
 	s.t.Helper()
 	out, err := s.try(commands)
 	if err != nil {
@@ -170,8 +172,8 @@ func (s *stand) shell(commands string) string {
 	return out
 }
 
-// printed is the one block of commands on the page that has this text.
-func (s *stand) printed(text string) string {
+// docCommands is the one block of commands on the page that has this text.
+func (s *testCluster) docCommands(text string) string {
 	s.t.Helper()
 	page, err := os.ReadFile("../../../docs/endpoints.md")
 	s.Must(err)
@@ -188,7 +190,7 @@ func (s *stand) printed(text string) string {
 }
 
 // get reads from the apiserver of a, which no fault hits.
-func get[T any](ctx context.Context, s *stand, path string) (out T, err error) {
+func get[T any](ctx context.Context, s *testCluster, path string) (out T, err error) {
 	text, err := s.k.Request(ctx, "a", http.MethodGet, path, "")
 	if err == nil {
 		err = json.Unmarshal([]byte(text), &out)
@@ -196,13 +198,13 @@ func get[T any](ctx context.Context, s *stand, path string) (out T, err error) {
 	return out, err
 }
 
-func (s *stand) apply(path, body string) {
+func (s *testCluster) apply(path, body string) {
 	s.t.Helper()
 	_, err := s.k.Request(lab.Context(s.t), "a", http.MethodPatch, path, body)
 	s.Must(err)
 }
 
-func (s *stand) addNode(site, zone, labels string) {
+func (s *testCluster) addNode(site, zone, labels string) {
 	head := `{"apiVersion": "v1", "kind": "Node", "metadata": {"name": "` + site + `"`
 	s.apply("/api/v1/nodes/"+site,
 		head+`, "labels": {`+labels+` "topology.kubernetes.io/zone": "`+zone+`"}}}`)
@@ -210,15 +212,15 @@ func (s *stand) addNode(site, zone, labels string) {
 		head+`}, "status": {"addresses": [{"type": "InternalIP", "address": "`+s.Host(site)+`"}]}}`)
 }
 
-func (s *stand) startProxy(site string) {
+func (s *testCluster) startProxy(site string) {
 	servers := s.write("proxy-"+site+"/servers", s.k.Servers())
 	s.proxies[site] = behind.StartProxy(s.t, s.Cluster, site, proxyPort, "--name", site, "--home-after", "1s",
 		"--listen", fmt.Sprint("0.0.0.0:", proxyPort), "--config-dir", filepath.Dir(servers))
 }
 
-// home connects a zone's kube-proxy and publisher to the zone's own apiserver, so that a fault hits
+// useLocalAPIServer connects a zone's kube-proxy and publisher to the zone's own apiserver, so that a fault hits
 // them too. In a real cluster that server is the nearest one, but here all are equally near.
-func (s *stand) home(zone string) {
+func (s *testCluster) useLocalAPIServer(zone string) {
 	s.t.Helper()
 	there := func(st proxy.Status) bool {
 		return st.Ready && st.Connections > 0 && slices.ContainsFunc(st.Servers, func(x proxy.UpstreamStatus) bool {
@@ -235,7 +237,7 @@ func (s *stand) home(zone string) {
 	}
 }
 
-func (s *stand) startKubeProxy(site string) {
+func (s *testCluster) startKubeProxy(site string) {
 	config := s.kubeconfig("kube-proxy", s.proxies[site].Addr, s.k.Identity("system:kube-proxy", "none"))
 	// The zeros keep it from changing what is not part of its network namespace.
 	_, err := s.Run(site, "kube-proxy", nil, filepath.Join(s.bin, "kube-proxy"), "--kubeconfig", config,
@@ -245,7 +247,7 @@ func (s *stand) startKubeProxy(site string) {
 }
 
 // mountSettings does for the ConfigMap what a kubelet does. changes are pairs of key and value.
-func (s *stand) mountSettings(changes ...string) {
+func (s *testCluster) mountSettings(changes ...string) {
 	s.t.Helper()
 	m, err := get[struct{ Data map[string]string }](lab.Context(s.t), s,
 		"/api/v1/namespaces/kube-system/configmaps/twok-endpoints")
@@ -259,7 +261,7 @@ func (s *stand) mountSettings(changes ...string) {
 }
 
 // podCommand is the DaemonSet's container on a node, with its service account.
-func (s *stand) podCommand(site string, args ...string) []string {
+func (s *testCluster) podCommand(site string, args ...string) []string {
 	s.t.Helper()
 	type container struct {
 		Args []string
@@ -292,7 +294,7 @@ shift; exec "$@"`, site, filepath.Join(s.dir, "account"),
 	return slices.Concat(argv, []string{lab.Twok(s.t)}, spec.Containers[0].Args, args)
 }
 
-func (s *stand) startPublisher(site string, args ...string) {
+func (s *testCluster) startPublisher(site string, args ...string) {
 	s.t.Helper()
 	var err error
 	s.publishers[site], err = s.Run(site, "endpoints", nil, s.podCommand(site, args...)...)
@@ -300,15 +302,15 @@ func (s *stand) startPublisher(site string, args ...string) {
 }
 
 // inPod runs the command once in a publisher's place, and checks its result and its words.
-func (s *stand) inPod(site string, succeeds bool, says string, args ...string) {
+func (s *testCluster) inPod(site string, succeeds bool, want string, args ...string) {
 	s.t.Helper()
 	out, err := s.Output(lab.Context(s.t), site, s.podCommand(site, args...)...)
-	if (err == nil) != succeeds || !strings.Contains(fmt.Sprint(out, err), says) {
-		s.t.Errorf("%v at %s: %s%v, want %q", args, site, out, err, says)
+	if (err == nil) != succeeds || !strings.Contains(fmt.Sprint(out, err), want) {
+		s.t.Errorf("%v at %s: %s%v, want %q", args, site, out, err, want)
 	}
 }
 
-func (s *stand) status(ctx context.Context, site string) (st endpoints.Status, err error) {
+func (s *testCluster) status(ctx context.Context, site string) (st endpoints.Status, err error) {
 	url := "http://" + net.JoinHostPort(s.Host(site), "7382") + "/health"
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
@@ -326,8 +328,8 @@ func (s *stand) status(ctx context.Context, site string) (st endpoints.Status, e
 	return st, err
 }
 
-// says waits until a publisher's problems have this text. An empty text stands for no problem.
-func (s *stand) says(site, text string) {
+// awaitProblem waits until a publisher's problems have this text. An empty text stands for no problem.
+func (s *testCluster) awaitProblem(site, text string) {
 	s.t.Helper()
 	s.until(fmt.Sprintf("%s says %q", site, text), func(ctx context.Context) error {
 		st, err := s.status(ctx, site)
@@ -353,13 +355,13 @@ type sliceList struct {
 	}
 }
 
-// String shows the Service, such as "stock a=a !b=b c=c,b". An unready slice has a "!".
+// String shows the Service, such as "default a=a !b=b c=c,b". An unready slice has a "!".
 func (l sliceList) String() string {
 	var parts []string
 	for _, x := range l.Items {
 		name, ours := strings.CutPrefix(x.Metadata.Name, "kubernetes-")
 		if !ours {
-			parts = append(parts, "stock")
+			parts = append(parts, "default")
 			continue
 		}
 		var zones []string
@@ -388,15 +390,15 @@ func (l sliceList) ready() (n int) {
 	return n
 }
 
-func (s *stand) service() sliceList {
+func (s *testCluster) service() sliceList {
 	s.t.Helper()
 	l, err := get[sliceList](lab.Context(s.t), s, inService)
 	s.Must(err)
 	return l
 }
 
-// shows waits for a picture of the Service.
-func (s *stand) shows(want string) {
+// awaitService waits for a picture of the Service.
+func (s *testCluster) awaitService(want string) {
 	s.t.Helper()
 	s.until("the Service is "+want, func(ctx context.Context) error {
 		l, err := get[sliceList](ctx, s, inService)
