@@ -1,19 +1,14 @@
 package endpoints
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
 	"net/netip"
 	"net/url"
 	"os"
-	"strconv"
 	"strings"
 	"time"
 
@@ -27,71 +22,26 @@ const (
 	reviewsPath = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
 
 	requestTimeout = 5 * time.Second
-	answerLimit    = 4 << 20
 )
 
-// client talks to one apiserver. One goroutine uses it.
+// client reads and writes the objects that a publisher needs. One goroutine uses it.
 type client struct {
-	cfg    Config
-	server string // in place of the kubeconfig's; empty: that one
-	direct bool   // never through an HTTP proxy
-
-	base      string
-	transport *http.Transport // nil: the credentials are loaded before the next request
-	rt        http.RoundTripper
+	kube.Client
+	node string // the name of this machine's Node
 }
 
-// refusal is an answer other than 2xx.
-type refusal struct {
-	code    int
-	message string
-	wait    time.Duration // Retry-After
+// newClient returns a client for the API. It has not loaded the credentials yet.
+func newClient(cfg Config) *client {
+	return &client{node: cfg.Node, Client: kube.Client{
+		Kubeconfig: cfg.Kubeconfig, Server: cfg.Server, ServerName: cfg.ServerName,
+	}}
 }
 
-func (e *refusal) Error() string {
-	return fmt.Sprintf("%d %s: %s", e.code, http.StatusText(e.code), e.message)
-}
-
-// statusOf returns the HTTP status in an error, or 0.
-func statusOf(err error) int {
-	if r, ok := errors.AsType[*refusal](err); ok {
-		return r.code
-	}
-	return 0
-}
-
-func (c *client) open() error {
-	access, err := kube.Load(c.cfg.Kubeconfig)
-	if err != nil {
-		return err
-	}
-	if c.server != "" {
-		access.Base, err = url.Parse(c.server)
-		if err != nil {
-			return err
-		}
-		if access.TLS != nil {
-			access.TLS.ServerName = c.cfg.ServerName
-		}
-	}
-	t := access.Transport()
-	if ip := net.ParseIP(access.Base.Hostname()); c.direct || ip.IsLoopback() {
-		t.Proxy = nil
-	}
-	c.rt, err = access.RoundTripper(t)
-	if err != nil {
-		return err
-	}
-	c.base = access.Server()
-	c.transport = t
-	return nil
-}
-
-// close ends the connections. The next request reads the credentials again.
-func (c *client) close() {
-	if c.transport != nil {
-		c.transport.CloseIdleConnections()
-		c.transport = nil
+// probeClient returns a client for the server at a published address.
+func probeClient(cfg Config, target netip.AddrPort) *kube.Client {
+	return &kube.Client{
+		Kubeconfig: cfg.Kubeconfig, Server: "https://" + target.String(), ServerName: cfg.ServerName,
+		Direct: true,
 	}
 }
 
@@ -101,11 +51,11 @@ var ErrThroughService = errors.New("the API would be reached through the Service
 
 // connect returns a client for the API. It sends nothing yet.
 func connect(cfg Config) (*client, error) {
-	c := &client{cfg: cfg, server: cfg.Server}
-	if err := c.open(); err != nil {
+	c := newClient(cfg)
+	if err := c.Open(); err != nil {
 		return nil, err
 	}
-	u, err := url.Parse(c.base)
+	u, err := url.Parse(c.URL())
 	if err != nil {
 		return nil, err
 	}
@@ -118,67 +68,17 @@ func connect(cfg Config) (*client, error) {
 	return c, nil
 }
 
-// call sends a request and returns the answer. An answer other than 2xx is a *refusal.
-func (c *client) call(ctx context.Context, method, path string, body []byte) ([]byte, error) {
-	if c.transport == nil {
-		if err := c.open(); err != nil {
-			return nil, err
-		}
-	}
-	req, err := http.NewRequestWithContext(ctx, method, c.base+path, bytes.NewReader(body))
-	if err != nil {
-		return nil, err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	resp, err := c.rt.RoundTrip(req)
-	var answer []byte
-	if err == nil {
-		answer, err = io.ReadAll(io.LimitReader(resp.Body, answerLimit))
-		resp.Body.Close()
-	}
-	if err != nil {
-		c.close()
-		return nil, err
-	}
-	if resp.StatusCode/100 == 2 {
-		return answer, nil
-	}
-	// Credentials may have been renewed, and a proxy may know a better server by now.
-	if resp.StatusCode == http.StatusUnauthorized || resp.StatusCode >= 500 {
-		c.close()
-	}
-	seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After")) // without it there is no wait
-	return nil, &refusal{resp.StatusCode, explain(answer), time.Duration(seconds) * time.Second}
-}
-
-// explain returns the cause in an answer: the message of a Status, or the failed checks of /readyz.
-func explain(answer []byte) string {
-	var status struct{ Message string }
-	if json.Unmarshal(answer, &status) == nil && status.Message != "" {
-		return status.Message
-	}
-	var failed []string
-	for line := range strings.Lines(string(answer)) {
-		if check, ok := strings.CutPrefix(line, "[-]"); ok {
-			name, _, _ := strings.Cut(check, ":")
-			failed = append(failed, strings.TrimSpace(name))
-		}
-	}
-	text := cmp.Or(strings.Join(failed, ", "), strings.Join(strings.Fields(string(answer)), " "))
-	return fmt.Sprintf("%.300s", text)
-}
-
 // send sends a request and decodes the answer. what begins the error.
 func send[T any](ctx context.Context, c *client, what, method, path string, in []byte) (*T, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	out := new(T)
-	answer, err := c.call(ctx, method, path, in)
+	answer, err := c.Do(ctx, method, path, in)
 	if err == nil {
 		err = json.Unmarshal(answer, out)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s at %s: %w", what, c.base, err)
+		return nil, fmt.Errorf("%s at %s: %w", what, c.URL(), err)
 	}
 	return out, nil
 }
@@ -186,7 +86,7 @@ func send[T any](ctx context.Context, c *client, what, method, path string, in [
 // get returns nil if there is no such object.
 func get[T any](ctx context.Context, c *client, kind, path, name string) (*T, error) {
 	object, err := send[T](ctx, c, "read the "+kind+" "+name, http.MethodGet, path+"/"+name, nil)
-	if statusOf(err) == http.StatusNotFound {
+	if kube.StatusCode(err) == http.StatusNotFound {
 		return nil, nil
 	}
 	return object, err
@@ -262,7 +162,7 @@ func (c *client) denied(ctx context.Context) (missing []permission, err error) {
 		{"create", "", "endpoints", namespace, ""},
 		{"update", "", "endpoints", namespace, serviceName},
 		{"list", "coordination.k8s.io", "leases", "kube-system", ""},
-		{"get", "", "nodes", "", c.cfg.Node},
+		{"get", "", "nodes", "", c.node},
 	} {
 		attributes, err := json.Marshal(p)
 		if err != nil {
@@ -284,7 +184,7 @@ func (c *client) denied(ctx context.Context) (missing []permission, err error) {
 
 // apiProblem describes a request that has failed.
 func apiProblem(err error) Problem {
-	switch statusOf(err) {
+	switch kube.StatusCode(err) {
 	case http.StatusForbidden:
 		return problem(NoPermission, applyRBAC, "%v", err)
 	case http.StatusUnauthorized:

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"twok/internal/daemon"
+	"twok/internal/kube"
 	"twok/internal/roundtrip"
 )
 
@@ -70,17 +71,17 @@ func (p *peers) results() map[netip.AddrPort]reachability {
 }
 
 func (p *peers) keepProbing(ctx context.Context, target netip.AddrPort) {
-	c := &client{cfg: p.cfg, server: "https://" + target.String(), direct: true}
-	defer c.close()
+	c := probeClient(p.cfg, target)
+	defer c.Close()
 	var meter roundtrip.Meter
 	for was := p.results()[target]; ctx.Err() == nil; {
 		began := time.Now()
 		limited, cancel := context.WithTimeout(ctx, meter.Timeout(p.cfg.ProbeTimeout))
-		_, err := c.call(limited, http.MethodGet, "/livez?exclude=etcd", nil)
+		_, err := c.Do(limited, http.MethodGet, "/livez?exclude=etcd", nil)
 		cancel()
 		now := reachability{reached: was.reached}
 		switch {
-		case err == nil || statusOf(err) != 0:
+		case err == nil || kube.StatusCode(err) != 0:
 			now.answered = true
 			now.reached = true
 			meter.Add(time.Since(began))

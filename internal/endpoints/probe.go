@@ -18,13 +18,14 @@ import (
 // would also pass a proxy that pods cannot reach.
 type prober struct {
 	cfg    Config
-	client *client
+	target netip.AddrPort // of client
+	client *kube.Client
 	meter  roundtrip.Meter // of the server's etcd to its quorum
 }
 
 func (p *prober) close() {
 	if p.client != nil {
-		p.client.close()
+		p.client.Close()
 	}
 }
 
@@ -32,15 +33,16 @@ func (p *prober) close() {
 // checks are cached, so they go on saying yes for seconds after the quorum is lost, and no for a
 // second after an election.
 func (p *prober) probe(ctx context.Context, target netip.AddrPort) probeResult {
-	if server := "https://" + target.String(); p.client == nil || p.client.server != server {
+	if p.client == nil || p.target != target {
 		p.close()
-		p.client = &client{cfg: p.cfg, server: server, direct: true}
+		p.target = target
+		p.client = probeClient(p.cfg, target)
 	}
 	timeout := p.meter.Timeout(p.cfg.ProbeTimeout)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	what := "/readyz"
-	_, err := p.client.call(ctx, http.MethodGet, "/readyz?exclude=etcd&exclude=etcd-readiness", nil)
+	_, err := p.client.Do(ctx, http.MethodGet, "/readyz?exclude=etcd&exclude=etcd-readiness", nil)
 	if err == nil {
 		what = "a read from its etcd"
 		err = p.read(ctx)
@@ -61,8 +63,8 @@ func (p *prober) probe(ctx context.Context, target netip.AddrPort) probeResult {
 // one from there to a majority.
 func (p *prober) read(ctx context.Context) error {
 	began := time.Now()
-	_, err := p.client.call(ctx, http.MethodGet, slicesPath+"/"+serviceName, nil)
-	if err != nil && statusOf(err) != http.StatusNotFound {
+	_, err := p.client.Do(ctx, http.MethodGet, slicesPath+"/"+serviceName, nil)
+	if err != nil && kube.StatusCode(err) != http.StatusNotFound {
 		return err
 	}
 	p.meter.Add(time.Since(began) / 2)
@@ -74,8 +76,9 @@ func stateOf(err error) State {
 	switch {
 	case err == nil:
 		return Ready
-	case statusOf(err) != 0 && statusOf(err) < 500,
-		errors.As(err, new(*kube.ConfigError)), errors.As(err, new(*tls.CertificateVerificationError)),
+	case kube.StatusCode(err) != 0 && kube.StatusCode(err) < 500,
+		errors.As(err, new(*kube.ConfigError)),
+		errors.As(err, new(*tls.CertificateVerificationError)),
 		errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
 		return Unknown
 	}

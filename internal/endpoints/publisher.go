@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"twok/internal/daemon"
+	"twok/internal/kube"
 )
 
 const (
@@ -111,7 +112,7 @@ func (p *Publisher) configure(c connected) {
 // Run publishes until ctx ends. It leaves the slice as it is, so that a restart moves no pod. It
 // fails only if it cannot print in the mode observe.
 func (p *Publisher) Run(ctx context.Context) error {
-	p.log.Info("started", zap.String("node", p.cfg.Node), zap.String("api", p.reader.api.base),
+	p.log.Info("started", zap.String("node", p.cfg.Node), zap.String("api", p.reader.api.URL()),
 		zap.String("mode", string(p.cfg.Mode)))
 	for {
 		next, err := p.publishUntilReload(ctx)
@@ -129,7 +130,7 @@ func (p *Publisher) publishUntilReload(ctx context.Context) (*connected, error) 
 	defer wg.Wait()
 	defer p.peers.stop()
 	defer cancel()
-	defer p.reader.api.close()
+	defer p.reader.api.Close()
 	wg.Go(func() { p.keepProbing(ctx) })
 	for {
 		pause, forced, err := p.runRound(ctx)
@@ -233,7 +234,7 @@ func (p *Publisher) runRound(ctx context.Context) (pause time.Duration, forced b
 	if ctx.Err() != nil {
 		return 0, false, nil
 	}
-	if statusOf(err) != http.StatusConflict {
+	if kube.StatusCode(err) != http.StatusConflict {
 		p.conflicts = 0
 	} else {
 		p.conflicts++
@@ -253,8 +254,8 @@ func (p *Publisher) runRound(ctx context.Context) (pause time.Duration, forced b
 	if wrote {
 		p.reader.forceFullRead()
 	}
-	if r, ok := errors.AsType[*refusal](err); ok && r.code == http.StatusTooManyRequests {
-		return min(max(r.wait, interval), maxRetryAfter), true, nil
+	if e, ok := errors.AsType[*kube.StatusError](err); ok && e.Code == http.StatusTooManyRequests {
+		return min(max(e.RetryAfter, interval), maxRetryAfter), true, nil
 	}
 	if p.busy > maxBurst {
 		return interval, false, nil
@@ -277,7 +278,7 @@ func (p *Publisher) apply(ctx context.Context, writes []write) error {
 		case err == nil:
 			p.writes.WithLabelValues("ok").Inc()
 			p.log.Info("written", fields...)
-		case statusOf(err) == http.StatusConflict:
+		case kube.StatusCode(err) == http.StatusConflict:
 			p.writes.WithLabelValues("conflict").Inc()
 			p.log.Info("not written, because another writer was first", fields...)
 			return err

@@ -5,10 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
 	"time"
+
+	"twok/internal/kube"
 )
 
 const (
@@ -72,7 +75,7 @@ func (r *reader) forceFullRead() { r.fullReadDue = time.Time{} }
 
 // isForbidden says whether RBAC has refused a request. A round goes on after that, whereas it ends
 // if the API is overloaded.
-func isForbidden(err error) bool { return statusOf(err) == 403 }
+func isForbidden(err error) bool { return kube.StatusCode(err) == http.StatusForbidden }
 
 func (r *reader) readFull(ctx context.Context, v *view) (err error) {
 	var problems []Problem
@@ -83,7 +86,7 @@ func (r *reader) readFull(ctx context.Context, v *view) (err error) {
 	if err := r.review(ctx); err != nil {
 		return err
 	}
-	name := r.api.cfg.Node
+	name := r.api.node
 	v.node, err = get[node](ctx, r.api, "Node", "/api/v1/nodes", name)
 	switch {
 	case isForbidden(err):

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"twok/internal/daemon"
+	"twok/internal/kube"
 )
 
 // Check reads and probes as a publisher does, and writes nothing. Its error is about the settings
@@ -21,7 +22,7 @@ func Check(ctx context.Context, cfg Config) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
-	defer api.close()
+	defer api.Close()
 	r := reader{api: api, local: localAddresses}
 	v, problems, err := r.read(ctx)
 	denied, _ := r.permissions()
@@ -61,11 +62,11 @@ func Remove(ctx context.Context, cfg Config, notify func(string)) (deleted []str
 		return nil, err
 	}
 	// Unlike a publisher, this may go through the Service.
-	api := &client{cfg: cfg, server: cfg.Server}
-	if err := api.open(); err != nil {
+	api := newClient(cfg)
+	if err := api.Open(); err != nil {
 		return nil, err
 	}
-	defer api.close()
+	defer api.Close()
 	ours, defaultSlice, err := awaitDefaultSlice(ctx, api, notify)
 	if err != nil {
 		return nil, err
@@ -85,7 +86,7 @@ func Remove(ctx context.Context, cfg Config, notify func(string)) (deleted []str
 		}
 		_, err := send[struct{}](ctx, api, "delete the EndpointSlice "+name,
 			http.MethodDelete, slicesPath+"/"+name, nil)
-		if err != nil && statusOf(err) != http.StatusNotFound {
+		if err != nil && kube.StatusCode(err) != http.StatusNotFound {
 			return deleted, err
 		}
 		deleted = append(deleted, name)
@@ -115,7 +116,7 @@ func touchDefaultSlice(ctx context.Context, api *client, next string) (err error
 		}
 		touched := defaultSlice.copy()
 		touched.Meta.annotate(removingAnnotation, next)
-		if err = api.write(ctx, write{slice: &touched}); statusOf(err) != http.StatusConflict {
+		if err = api.write(ctx, write{slice: &touched}); kube.StatusCode(err) != http.StatusConflict {
 			break
 		}
 	}

@@ -1,10 +1,19 @@
-// Package kube finds a Kubernetes apiserver and the credentials for it, as kubectl does: in a
-// kubeconfig, or else in the pod's service account.
+// Package kube is a small client for a Kubernetes apiserver. It finds the server and the
+// credentials as kubectl does: in a kubeconfig, or else in the pod's service account.
 //
-//	access, err := kube.Load("") // or the path of a kubeconfig
-//	rt, err := access.RoundTripper(access.Transport())
-//	resp, err := (&http.Client{Transport: rt}).Get(access.Server() + "/version")
+//	c := &kube.Client{} // or with the path of a kubeconfig
+//	defer c.Close()
+//	body, err := c.Do(ctx, http.MethodGet, "/version", nil)
+//	forbidden := kube.StatusCode(err) == http.StatusForbidden
 //
-// Load reads the files each time, so a caller that loads again sees a rotated credential. Callers
+// [Load] reads the files each time, so a caller that loads again sees a rotated credential. Callers
 // speak plain JSON, because the generated API types would make the program much larger.
+//
+// Two callers send their requests themselves, and use only parts of this package:
+//
+//   - arbiter/configmap must never send a write twice, and must know whether a failed one had a
+//     connection. A [Client] keeps its connection, on which net/http may repeat a request. The
+//     store uses [Load], [ReadBody] and [ParseStatus].
+//   - The proxy has no kubeconfig, and asks the kernel about the socket of each probe. Its
+//     discovery uses the same kind of connection. The proxy uses [FailedChecks].
 package kube
