@@ -8,10 +8,11 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
+
+	"twok/internal/kube"
 )
 
 // kindOf reads an answer to /version. An apiserver that denies it still says so in its own words.
@@ -28,8 +29,8 @@ func kindOf(a response) Kind {
 	return ""
 }
 
-// failedCheck matches a line of a failed /readyz, of etcd and of an apiserver alike.
-var failedCheck = regexp.MustCompile(`(?m)^\[-\]([\w./-]{1,80}) failed`)
+// maxFailedChecks is how many failed checks of /readyz a detail names.
+const maxFailedChecks = 5
 
 // explainReadyz reads an answer to /readyz.
 func explainReadyz(a response, id identity, at HostPort) (HealthState, string) {
@@ -51,10 +52,8 @@ func explainReadyz(a response, id identity, at HostPort) (HealthState, string) {
 	case a.status == http.StatusBadRequest && !at.TLS && strings.Contains(string(a.body), "HTTPS"):
 		return Wrong, otherProtocol(at)
 	}
-	var failed []string
-	for _, m := range failedCheck.FindAllSubmatch(a.body, 5) {
-		failed = append(failed, string(m[1]))
-	}
+	failed := kube.FailedChecks(a.body)
+	failed = failed[:min(len(failed), maxFailedChecks)]
 	switch {
 	case len(failed) == 0:
 		return Failing, status
