@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"net/http"
 	"net/http/httptrace"
@@ -92,7 +91,7 @@ func (r *Register) send(ctx context.Context, method string, body []byte) (answer
 	a := answer{outcome: outcome{method: method, name: r.name}}
 	r.exchange(ctx, &a, body)
 	if a.code != 0 {
-		a.status = parseStatus(a.body)
+		a.status = kube.ParseStatus(a.body)
 	}
 	return a, classify(a.outcome)
 }
@@ -155,11 +154,10 @@ func (r *Register) exchange(ctx context.Context, a *answer, body []byte) {
 		}
 		return
 	}
-	defer g.resp.Body.Close()
 	a.code = g.resp.StatusCode
 	a.header = g.resp.Header
 	a.cached = g.resp.Header.Get("Age")
-	a.body, a.bodyErr = io.ReadAll(io.LimitReader(g.resp.Body, maxBody))
+	a.body, a.bodyErr = kube.ReadBody(g.resp, maxBody)
 }
 
 // access loads the kubeconfig again, and fails if it names another server than at first.

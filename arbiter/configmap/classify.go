@@ -3,7 +3,6 @@ package configmap
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/json"
 	"errors"
 	"net/http"
 	"strings"
@@ -19,46 +18,12 @@ const (
 	post  = http.MethodPost
 )
 
-// status is what the apiserver says in a refusal.
-type status struct {
-	Kind    string `json:"kind"`
-	Reason  string `json:"reason"`
-	Message string `json:"message"`
-	Details struct {
-		Name   string `json:"name"`
-		Kind   string `json:"kind"`
-		Causes []struct {
-			Reason  string `json:"reason"`
-			Field   string `json:"field"`
-			Message string `json:"message"`
-		} `json:"causes"`
-	} `json:"details"`
-}
-
-// parseStatus returns the zero value if body is not a Status object.
-func parseStatus(body []byte) status {
-	var s status
-	if json.Unmarshal(body, &s) != nil || s.Kind != "Status" {
-		return status{}
-	}
-	return s
-}
-
-func (s status) cause(is func(reason, field, message string) bool) bool {
-	for _, c := range s.Details.Causes {
-		if is(c.Reason, c.Field, c.Message) {
-			return true
-		}
-	}
-	return false
-}
-
 // outcome is what came of one request, as far as it is known.
 type outcome struct {
 	method    string
 	name      string // the ConfigMap
 	code      int    // 0: no answer
-	status    status
+	status    kube.Status
 	entered   bool // the credentials were there, the transport was asked
 	connected bool // a connection was handed to the request
 	err       error
@@ -108,7 +73,7 @@ func classify(o outcome) classification {
 	case http.StatusUnauthorized:
 		return classification{class: arbiter.ErrForbidden, remedy: checkLogin}
 	case http.StatusForbidden:
-		if o.status.cause(func(reason, _, _ string) bool { return reason == "NamespaceTerminating" }) {
+		if o.status.HasCause(func(reason, _, _ string) bool { return reason == "NamespaceTerminating" }) {
 			return misconfigured("the namespace is being deleted; use another")
 		}
 		return classification{class: arbiter.ErrForbidden, remedy: checkRole}
@@ -135,11 +100,12 @@ func classify(o outcome) classification {
 		// In this answer Details.Kind is the kind; in the others it is the resource.
 		about := o.status.Details.Kind == "ConfigMap" && o.status.Details.Name == o.name
 		otherUID := func(_, field, _ string) bool { return field == "metadata.uid" }
-		if o.method == patch && about && o.status.cause(otherUID) {
+		if o.method == patch && about && o.status.HasCause(otherUID) {
 			return classification{class: arbiter.ErrConflict,
 				remedy: "another ConfigMap of this name took its place"}
 		}
-		if o.status.cause(func(_, _, text string) bool { return strings.Contains(text, "immutable") }) {
+		immutable := func(_, _, text string) bool { return strings.Contains(text, "immutable") }
+		if o.status.HasCause(immutable) {
 			return misconfigured(checkImmutable)
 		}
 		return misconfigured("")

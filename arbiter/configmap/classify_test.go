@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"twok/arbiter"
+	"twok/internal/kube"
 	"twok/testing/lab"
 )
 
@@ -51,7 +52,7 @@ func answering(t *testing.T, answers map[string]string, codes map[string]int, he
 }
 
 func statusBody(reason, kind, name string, cause ...string) string {
-	s := status{Kind: "Status", Reason: reason, Message: "said " + reason}
+	s := kube.Status{Kind: "Status", Reason: reason, Message: "said " + reason}
 	s.Details.Kind = kind
 	s.Details.Name = name
 	if len(cause) == 3 {
