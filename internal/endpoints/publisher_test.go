@@ -325,3 +325,45 @@ func TestRemoveLeavesEachConsumerABackend(t *testing.T) {
 		})
 	}
 }
+
+// An apiserver has put the default slice back, so the next try is five minutes away. A reload must
+// neither bring that try forward nor reset the counter.
+func TestReloadKeepsCounterAndTimers(t *testing.T) {
+	f := newFakeAPI(t)
+	p := f.start(t, nil)
+	written := func() (n int) {
+		_, metrics := request(p, "/metrics")
+		_, value, _ := strings.Cut(metrics, metricPrefix+`writes_total{result="ok"}`)
+		if _, err := fmt.Sscan(value, &n); err != nil {
+			t.Fatal(err)
+		}
+		return n
+	}
+	waitsWithHints := func(hints ...string) {
+		t.Helper()
+		lab.Until(t, fmt.Sprint("it waits for the next try, and serves ", hints), func() bool {
+			st := p.Status()
+			return slices.Equal(st.Own().Hints, hints) &&
+				strings.Contains(fmt.Sprint(st.Problems), "an apiserver still reconciles")
+		})
+	}
+	answers(t, p, "/readyz", 200, "ok")
+	f.with(func() { f.reconcile("IPv4", f.at("a").address.String()) })
+	waitsWithHints("a")
+	before := written()
+
+	cfg := f.cfg
+	cfg.Zones = []string{"d"}
+	if err := p.Reload(t.Context(), cfg); err != nil {
+		t.Fatal(err)
+	}
+	waitsWithHints("a", "d")
+	f.with(func() {
+		if s := f.slices[serviceName]; !s.inService() || !s.ready() {
+			t.Errorf("the default slice was changed before the next try was due: %+v", s)
+		}
+	})
+	if after := written(); before == 0 || after <= before {
+		t.Errorf("%d writes are counted before the reload, and %d after it", before, after)
+	}
+}
