@@ -18,34 +18,38 @@ import (
 // would also pass a proxy that pods cannot reach.
 type prober struct {
 	cfg    Config
-	client *client
+	target netip.AddrPort // of client
+	client *kube.Client
 	meter  roundtrip.Meter // of the server's etcd to its quorum
 }
 
 func (p *prober) close() {
 	if p.client != nil {
-		p.client.close()
+		p.client.Close()
 	}
 }
 
 // probe asks for /readyz without its checks of etcd, and reads an object in their place. Those
 // checks are cached, so they go on saying yes for seconds after the quorum is lost, and no for a
 // second after an election.
-func (p *prober) probe(ctx context.Context, target netip.AddrPort) sample {
-	if server := "https://" + target.String(); p.client == nil || p.client.server != server {
+func (p *prober) probe(ctx context.Context, target netip.AddrPort) probeResult {
+	if p.client == nil || p.target != target {
 		p.close()
-		p.client = &client{cfg: p.cfg, server: server, direct: true}
+		p.target = target
+		p.client = probeClient(p.cfg, target)
 	}
 	timeout := p.meter.Timeout(p.cfg.ProbeTimeout)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	what := "/readyz"
-	_, err := p.client.call(ctx, http.MethodGet, "/readyz?exclude=etcd&exclude=etcd-readiness", nil)
+	_, err := p.client.Do(ctx, http.MethodGet, "/readyz?exclude=etcd&exclude=etcd-readiness", nil)
 	if err == nil {
 		what = "a read from its etcd"
 		err = p.read(ctx)
 	}
-	s := sample{target: target, at: time.Now(), state: stateOf(err), roundTrip: p.meter.RoundTrip()}
+	s := probeResult{
+		target: target, at: time.Now(), state: stateOf(err), roundTrip: p.meter.RoundTrip(),
+	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		p.meter.Miss()
 		s.detail = fmt.Sprintf("%s: no answer within %v", what, timeout.Round(time.Millisecond))
@@ -59,21 +63,22 @@ func (p *prober) probe(ctx context.Context, target netip.AddrPort) sample {
 // one from there to a majority.
 func (p *prober) read(ctx context.Context) error {
 	began := time.Now()
-	_, err := p.client.call(ctx, http.MethodGet, slicesPath+"/"+serviceName, nil)
-	if err != nil && statusOf(err) != http.StatusNotFound {
+	_, err := p.client.Do(ctx, http.MethodGet, slicesPath+"/"+serviceName, nil)
+	if err != nil && kube.StatusCode(err) != http.StatusNotFound {
 		return err
 	}
 	p.meter.Add(time.Since(began) / 2)
 	return nil
 }
 
-// stateOf tells a failure of the server from one of the publisher's own.
+// stateOf distinguishes a failure of the server from one of the publisher's own.
 func stateOf(err error) State {
 	switch {
 	case err == nil:
 		return Ready
-	case statusOf(err) != 0 && statusOf(err) < 500,
-		errors.As(err, new(*kube.ConfigError)), errors.As(err, new(*tls.CertificateVerificationError)),
+	case kube.StatusCode(err) != 0 && kube.StatusCode(err) < 500,
+		errors.As(err, new(*kube.ConfigError)),
+		errors.As(err, new(*tls.CertificateVerificationError)),
 		errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
 		return Unknown
 	}
