@@ -10,8 +10,8 @@ import (
 const (
 	// spareCount is how many calls a claim makes: read, compare-and-swap, read.
 	spareCount = 3
-	// spareLife is below the time for which servers wait for a first request, 10 s at the least.
-	spareLife = 5 * time.Second
+	// spareLifetime is below the time for which servers wait for a first request, 10 s at the least.
+	spareLifetime = 5 * time.Second
 )
 
 type aheadKey struct{}
@@ -84,7 +84,7 @@ func (s *Spares[C]) add(address string, open func(context.Context) (C, error)) {
 		return
 	}
 	added := &spare[C]{conn: conn, address: address}
-	added.expiry = time.AfterFunc(spareLife, func() {
+	added.expiry = time.AfterFunc(spareLifetime, func() {
 		s.drop(func(x *spare[C]) bool { return x == added })
 	})
 	s.ready.PushBack(added)

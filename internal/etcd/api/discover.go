@@ -44,13 +44,13 @@ func SurveyWithin(ctx context.Context, d *Dialer, urls []string, timeout time.Du
 	answers := make([]Answer, len(urls))
 	var g sync.WaitGroup
 	for i, url := range urls {
-		g.Go(func() { answers[i] = ask(ctx, d, url, timeout) })
+		g.Go(func() { answers[i] = queryMember(ctx, d, url, timeout) })
 	}
 	g.Wait()
 	return answers
 }
 
-func ask(ctx context.Context, d *Dialer, url string, timeout time.Duration) (s Answer) {
+func queryMember(ctx context.Context, d *Dialer, url string, timeout time.Duration) (s Answer) {
 	s.URL = url
 	c, err := d.Client(url)
 	if err != nil {

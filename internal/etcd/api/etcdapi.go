@@ -49,8 +49,8 @@ type Dialer struct {
 	peers atomic.Pointer[http.Client]
 }
 
-// fast reconnects soon: a member that comes back is noticed within a tick or two.
-var fast = grpc.WithConnectParams(grpc.ConnectParams{
+// fastReconnect reconnects soon: a member that comes back is noticed within a tick or two.
+var fastReconnect = grpc.WithConnectParams(grpc.ConnectParams{
 	Backoff: backoff.Config{
 		BaseDelay: 50 * time.Millisecond, Multiplier: 1.2, MaxDelay: 200 * time.Millisecond,
 	},
@@ -60,7 +60,7 @@ var fast = grpc.WithConnectParams(grpc.ConnectParams{
 // Client is a client of the members at these client URLs. It does not connect
 // before its first call. The caller closes it.
 func (d *Dialer) Client(urls ...string) (*clientv3.Client, error) {
-	return d.client(urls, fast, grpc.WithContextDialer(dial))
+	return d.client(urls, fastReconnect, grpc.WithContextDialer(dial))
 }
 
 // Once is a client whose single connection is dialled now or never: after its
@@ -91,7 +91,7 @@ func (d *Dialer) client(urls []string, opts ...grpc.DialOption) (*clientv3.Clien
 	opts = append(opts, grpc.WithNoProxy()) // HTTPS_PROXY is meant for the arbiter's store
 	// etcd's client goes by the scheme of the first URL. A member may have plain ports too.
 	if d.ClientTLS != nil && d.ClientRoots != nil && !strings.HasPrefix(urls[0], "http://") {
-		creds := handshakes{d.ClientTLS, d.ClientRoots, credentials.NewTLS(d.ClientTLS)}
+		creds := reloadingCredentials{d.ClientTLS, d.ClientRoots, credentials.NewTLS(d.ClientTLS)}
 		opts = append(opts, grpc.WithTransportCredentials(creds))
 	}
 	c, err := clientv3.New(clientv3.Config{
@@ -128,7 +128,7 @@ func (d *Dialer) http() *http.Client {
 	return d.peers.Load()
 }
 
-func (d *Dialer) ask(ctx context.Context, method, url, path string, body []byte,
+func (d *Dialer) peerRequest(ctx context.Context, method, url, path string, body []byte,
 	header http.Header) ([]byte, int, error) {
 	target := strings.TrimSuffix(url, "/") + path
 	req, err := http.NewRequestWithContext(ctx, method, target, bytes.NewReader(body))
@@ -149,7 +149,7 @@ func (d *Dialer) ask(ctx context.Context, method, url, path string, body []byte,
 }
 
 func (d *Dialer) getOK(ctx context.Context, url, path string, into any) error {
-	b, code, err := d.ask(ctx, http.MethodGet, url, path, nil, nil)
+	b, code, err := d.peerRequest(ctx, http.MethodGet, url, path, nil, nil)
 	if err != nil {
 		return err
 	}
@@ -234,7 +234,7 @@ func (d *Dialer) HashKV(ctx context.Context, peerURL string, cluster uint64,
 	id := strconv.FormatUint(cluster, 16)
 	h := http.Header{"Content-Type": {"application/json"}, "X-Etcd-Cluster-Id": {id}}
 	body := fmt.Appendf(nil, `{"revision":%d}`, revision)
-	b, code, err := d.ask(ctx, http.MethodGet, peerURL, "/members/hashkv", body, h)
+	b, code, err := d.peerRequest(ctx, http.MethodGet, peerURL, "/members/hashkv", body, h)
 	if err != nil {
 		return Hash{}, err
 	}

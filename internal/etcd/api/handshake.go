@@ -19,16 +19,16 @@ func WithRoots(cfg *tls.Config, roots func() *x509.CertPool) *tls.Config {
 	return c
 }
 
-// handshakes are the credentials of a long-lived client. Each handshake asks for the authorities.
-type handshakes struct {
+// reloadingCredentials are the credentials of a long-lived client. Each handshake asks for the authorities.
+type reloadingCredentials struct {
 	cfg   *tls.Config
 	roots func() *x509.CertPool
 	credentials.TransportCredentials
 }
 
-func (h handshakes) ClientHandshake(ctx context.Context, authority string,
+func (h reloadingCredentials) ClientHandshake(ctx context.Context, authority string,
 	raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	return credentials.NewTLS(WithRoots(h.cfg, h.roots)).ClientHandshake(ctx, authority, raw)
 }
 
-func (h handshakes) Clone() credentials.TransportCredentials { return h }
+func (h reloadingCredentials) Clone() credentials.TransportCredentials { return h }

@@ -23,17 +23,17 @@ const (
 	TimeoutNow RaftMessage = 14
 )
 
-// TellRaft gives a member's Raft a message as if the member had sent it to itself, through its peer
+// SendRaft gives a member's Raft a message as if the member had sent it to itself, through its peer
 // port. It says only whether the member took it. The term must be exact: Raft ignores an earlier
 // one.
-func (d *Dialer) TellRaft(ctx context.Context, peerURL string, cluster, member, term uint64,
+func (d *Dialer) SendRaft(ctx context.Context, peerURL string, cluster, member, term uint64,
 	m RaftMessage) error {
 	var body []byte
 	for i, v := range []uint64{uint64(m), member, member, term} { // type, to, from, term
 		body = protowire.AppendTag(body, protowire.Number(i+1), protowire.VarintType)
 		body = protowire.AppendVarint(body, v)
 	}
-	b, code, err := d.ask(ctx, http.MethodPost, peerURL, "/raft", body, raftHeader(cluster))
+	b, code, err := d.peerRequest(ctx, http.MethodPost, peerURL, "/raft", body, raftHeader(cluster))
 	if err == nil && code != http.StatusNoContent {
 		err = fmt.Errorf("peer port %s/raft: HTTP status %d: %s", peerURL, code, bytes.TrimSpace(b))
 	}
@@ -46,7 +46,7 @@ func (d *Dialer) TellRaft(ctx context.Context, peerURL string, cluster, member, 
 func (d *Dialer) HasRemoved(ctx context.Context, peerURL string,
 	cluster, member uint64) (bool, error) {
 	path := "/raft/stream/message/" + strconv.FormatUint(member, 16)
-	_, code, err := d.ask(ctx, http.MethodGet, peerURL, path, nil, raftHeader(cluster))
+	_, code, err := d.peerRequest(ctx, http.MethodGet, peerURL, path, nil, raftHeader(cluster))
 	return code == http.StatusGone, err
 }
 

@@ -143,7 +143,7 @@ func TestHandleIsOneStart(t *testing.T) {
 	if _, err := openHandle(wrong); !errors.Is(err, os.ErrProcessDone) {
 		t.Fatalf("another start with our number: %v, want os.ErrProcessDone", err)
 	}
-	if err := endAll(context.Background(), []StartID{wrong}, 0, testLog(t)); err != nil {
+	if err := terminateAll(context.Background(), []StartID{wrong}, 0, testLog(t)); err != nil {
 		t.Fatal(err)
 	}
 	h, err := openHandle(self)

@@ -24,7 +24,7 @@ func BenchmarkProcess(b *testing.B) {
 	})
 	b.Run("search", func(b *testing.B) {
 		for b.Loop() {
-			if ps, err := e.(*signalled).find.scan(); err != nil || len(ps) != 1 {
+			if ps, err := e.(*external).finder.scan(); err != nil || len(ps) != 1 {
 				b.Fatal(ps, err)
 			}
 		}

@@ -143,10 +143,10 @@ type Config struct {
 	// The wait before a restart: BackoffMin (100 ms), doubled by each end to BackoffMax
 	// (10 s), BackoffMin again after BackoffReset (30 s) of running.
 	BackoffMin, BackoffMax, BackoffReset time.Duration
-	// ScanEvery limits how often Process searches all processes while none is known: 250 ms.
-	ScanEvery time.Duration
-	// WatchEvery is how often Run looks at a process that is not its child: 500 ms.
-	WatchEvery time.Duration
+	// ScanInterval limits how often Process searches all processes while none is known: 250 ms.
+	ScanInterval time.Duration
+	// PollInterval is how often Run looks at a process that is not its child: 500 ms.
+	PollInterval time.Duration
 	// Forward are the agent's signals that Run passes on to etcd in supervise mode, SIGHUP
 	// and SIGUSR1 say. SIGTERM and SIGINT are the caller's, by ctx.
 	Forward []os.Signal
@@ -172,8 +172,8 @@ func (c Config) withDefaults() (Config, error) {
 		def(&c.BackoffMin, 100*time.Millisecond),
 		def(&c.BackoffMax, 10*time.Second),
 		def(&c.BackoffReset, 30*time.Second),
-		def(&c.ScanEvery, 250*time.Millisecond),
-		def(&c.WatchEvery, 500*time.Millisecond),
+		def(&c.ScanInterval, 250*time.Millisecond),
+		def(&c.PollInterval, 500*time.Millisecond),
 	)
 	if c.BackoffMax < c.BackoffMin {
 		c.BackoffMax = c.BackoffMin
@@ -196,11 +196,11 @@ func NewSignal(cfg Config) (Etcd, error) {
 	if err != nil {
 		return nil, err
 	}
-	w, err := newWatcher(cfg, ModeSignal)
+	w, err := newTracker(cfg, ModeSignal)
 	if err != nil {
 		return nil, err
 	}
-	return &signalled{watcher: w}, nil
+	return &external{tracker: w}, nil
 }
 
 // NewSupervisor is the etcd that this agent runs, once Run is called.
@@ -212,9 +212,9 @@ func NewSupervisor(cfg Config) (Etcd, error) {
 	if len(cfg.Argv) == 0 || cfg.Argv[0] == "" {
 		return nil, errors.New("etcdproc: no command of etcd to supervise (put it after --)")
 	}
-	w, err := newWatcher(cfg, ModeSupervise)
+	w, err := newTracker(cfg, ModeSupervise)
 	if err != nil {
 		return nil, err
 	}
-	return &supervisor{watcher: w, wake: make(chan struct{}, 1)}, nil
+	return &supervisor{tracker: w, wake: make(chan struct{}, 1)}, nil
 }

@@ -113,7 +113,7 @@ func (f *finder) scanFor(files map[inode]bool) ([]found, error) {
 		if err != nil || pid == f.pid {
 			continue
 		}
-		p, ok, err := f.look(pid, files)
+		p, ok, err := f.inspect(pid, files)
 		switch {
 		case errors.Is(err, os.ErrPermission):
 			denied++
@@ -130,7 +130,7 @@ func (f *finder) scanFor(files map[inode]bool) ([]found, error) {
 		}
 		if pid != 0 {
 			// It may have opened the database after we looked.
-			p, ok, err := f.look(pid, files)
+			p, ok, err := f.inspect(pid, files)
 			switch {
 			case errors.Is(err, os.ErrPermission):
 				return nil, fmt.Errorf("find etcd: process %d has the lock of %s: %w: %w",
@@ -145,8 +145,8 @@ func (f *finder) scanFor(files map[inode]bool) ([]found, error) {
 	return all, nil
 }
 
-// look looks into one process. Errors: fs.ErrPermission, or what should not happen.
-func (f *finder) look(pid int, files map[inode]bool) (found, bool, error) {
+// inspect looks into one process. Errors: fs.ErrPermission, or what should not happen.
+func (f *finder) inspect(pid int, files map[inode]bool) (found, bool, error) {
 	state, id, err := stat(pid)
 	if err != nil {
 		return found{}, false, unlessGone(err)
@@ -167,7 +167,7 @@ func (f *finder) look(pid int, files map[inode]bool) (found, bool, error) {
 	var best found
 	ok := false
 	for _, fd := range fds {
-		p, hit, err := f.lookAt(id, fd, files)
+		p, hit, err := f.inspectFD(id, fd, files)
 		if err != nil {
 			return found{}, false, err
 		}
@@ -191,8 +191,8 @@ func (f *finder) look(pid int, files map[inode]bool) (found, bool, error) {
 	return best, true, nil
 }
 
-// lookAt looks at one descriptor of a process: open for writing on one of files?
-func (f *finder) lookAt(id StartID, fd string, files map[inode]bool) (found, bool, error) {
+// inspectFD looks at one descriptor of a process: open for writing on one of files?
+func (f *finder) inspectFD(id StartID, fd string, files map[inode]bool) (found, bool, error) {
 	link := fmt.Sprintf("/proc/%d/fd/%s", id.PID, fd)
 	// Checking the name first saves most of the work. Only the base name is compared, because the
 	// directory differs between mount namespaces.
@@ -251,7 +251,7 @@ func (f *finder) verify(p found) (found, bool) {
 	if err != nil {
 		return found{}, false
 	}
-	now, ok, err := f.look(id.PID, files)
+	now, ok, err := f.inspect(id.PID, files)
 	return now, ok && err == nil
 }
 
@@ -312,7 +312,7 @@ func Evict(ctx context.Context, dev, ino uint64) error {
 	if err != nil {
 		return fmt.Errorf("evict: %w", err)
 	}
-	return endAll(ctx, ids(ps), 0, zap.NewNop())
+	return terminateAll(ctx, ids(ps), 0, zap.NewNop())
 }
 
 func ids(ps []found) []StartID {

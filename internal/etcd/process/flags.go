@@ -72,14 +72,14 @@ var boolFlags = map[string]bool{
 	"client-cert-auth": true, "peer-client-cert-auth": true, "auto-tls": true, "peer-auto-tls": true,
 }
 
-// settings are the raw values by flag name.
-type settings map[string]string
+// rawFlags are the raw values by flag name.
+type rawFlags map[string]string
 
-// argSettings reads a command line as Go's flag package does: -f, --f, =value or the
+// flagsFromArgs reads a command line as Go's flag package does: -f, --f, =value or the
 // next word, the last one wins. It does not know all of etcd's flags: a value that
 // follows an unknown flag is skipped unless it looks like a flag.
-func argSettings(argv []string) settings {
-	s := settings{}
+func flagsFromArgs(argv []string) rawFlags {
+	s := rawFlags{}
 	for i := 1; i < len(argv); i++ {
 		a := argv[i]
 		if len(a) < 2 || a[0] != '-' {
@@ -93,7 +93,7 @@ func argSettings(argv []string) settings {
 			switch {
 			case boolFlags[name]:
 				value = "true"
-			case i+1 < len(argv) && (wanted(name) || !strings.HasPrefix(argv[i+1], "-")):
+			case i+1 < len(argv) && (isKnownFlag(name) || !strings.HasPrefix(argv[i+1], "-")):
 				i++
 				value = argv[i]
 			}
@@ -103,7 +103,7 @@ func argSettings(argv []string) settings {
 	return s
 }
 
-func wanted(name string) bool {
+func isKnownFlag(name string) bool {
 	switch name {
 	case "name", "data-dir", "wal-dir", "initial-advertise-peer-urls", "initial-cluster",
 		"listen-client-urls", "listen-peer-urls", "heartbeat-interval", "election-timeout", "config-file",
@@ -111,14 +111,14 @@ func wanted(name string) bool {
 		"advertise-client-urls", "listen-client-http-urls":
 		return true
 	}
-	return boolFlags[name] || ofTLS(name)
+	return boolFlags[name] || isTLSFlag(name)
 }
 
-func ofTLS(name string) bool { return slices.Contains(tlsFlags, strings.TrimPrefix(name, "peer-")) }
+func isTLSFlag(name string) bool { return slices.Contains(tlsFlags, strings.TrimPrefix(name, "peer-")) }
 
-// envSettings reads ETCD_… variables (etcd pkg/flags, FlagToEnv). Empty means not set, as in etcd.
-func envSettings(env []string) settings {
-	s := settings{}
+// flagsFromEnv reads ETCD_… variables (etcd pkg/flags, FlagToEnv). Empty means not set, as in etcd.
+func flagsFromEnv(env []string) rawFlags {
+	s := rawFlags{}
 	for _, e := range env {
 		k, v, _ := strings.Cut(e, "=")
 		if k, ok := strings.CutPrefix(k, "ETCD_"); ok && v != "" {
@@ -128,17 +128,17 @@ func envSettings(env []string) settings {
 	return s
 }
 
-// fileSettings reads a --config-file (YAML or JSON; etcd matches keys without case).
-func fileSettings(b []byte) (settings, error) {
+// flagsFromFile reads a --config-file (YAML or JSON; etcd matches keys without case).
+func flagsFromFile(b []byte) (rawFlags, error) {
 	m := map[string]any{}
 	if err := yaml.Unmarshal(b, &m); err != nil {
 		return nil, err
 	}
-	s := settings{}
+	s := rawFlags{}
 	sections := map[string]string{"client-transport-security": "", "peer-transport-security": "peer-"}
 	for k, v := range m {
 		k = strings.ToLower(k)
-		if v != nil && wanted(k) && !ofTLS(k) {
+		if v != nil && isKnownFlag(k) && !isTLSFlag(k) {
 			s[k] = fmt.Sprint(v)
 		}
 		section, _ := v.(map[any]any)
@@ -155,8 +155,8 @@ func fileSettings(b []byte) (settings, error) {
 // parseFlags puts the sources together as etcd does (etcdmain/config.go, parse): with a
 // configuration file nothing else counts, else a flag wins over its variable.
 func parseFlags(argv, env []string, open func(path string) ([]byte, error)) (Flags, error) {
-	s := envSettings(env)
-	args := argSettings(argv)
+	s := flagsFromEnv(env)
+	args := flagsFromArgs(argv)
 	maps.Copy(s, args)
 	file := s["config-file"]
 	if file != "" {
@@ -164,7 +164,7 @@ func parseFlags(argv, env []string, open func(path string) ([]byte, error)) (Fla
 		if err != nil {
 			return Flags{}, fmt.Errorf("flags of etcd: read its --config-file %s: %w", file, err)
 		}
-		if s, err = fileSettings(b); err != nil {
+		if s, err = flagsFromFile(b); err != nil {
 			return Flags{}, fmt.Errorf("flags of etcd: --config-file %s: %w", file, err)
 		}
 	}
@@ -175,7 +175,7 @@ func parseFlags(argv, env []string, open func(path string) ([]byte, error)) (Fla
 	f.ConfigFile, f.Sources = file, map[string]string{}
 	for name, value := range s {
 		switch _, typed := args[name]; {
-		case !wanted(name) || value == "":
+		case !isKnownFlag(name) || value == "":
 		case file != "":
 			f.Sources[name] = name + " in " + file
 		case typed:
@@ -187,7 +187,7 @@ func parseFlags(argv, env []string, open func(path string) ([]byte, error)) (Fla
 	return f, nil
 }
 
-func (s settings) flags() (Flags, error) {
+func (s rawFlags) flags() (Flags, error) {
 	var errs []error
 	boolean := func(name string, def bool) bool {
 		v, ok := s[name]
@@ -264,8 +264,8 @@ func (s settings) flags() (Flags, error) {
 // process is stuck in the kernel or its configuration file is a pipe. Later callers wait for the
 // same read, so that only one goroutine is left behind.
 type flagReads struct {
-	mu  sync.Mutex
-	out map[StartID]*flagRead
+	mu       sync.Mutex
+	inFlight map[StartID]*flagRead
 }
 
 type flagRead struct {
@@ -274,20 +274,20 @@ type flagRead struct {
 	err  error
 }
 
-// within is flagsOf with a deadline.
-func (r *flagReads) within(ctx context.Context, id StartID) (Flags, error) {
+// read is flagsOf with a deadline.
+func (r *flagReads) read(ctx context.Context, id StartID) (Flags, error) {
 	r.mu.Lock()
-	x := r.out[id]
+	x := r.inFlight[id]
 	if x == nil {
 		x = &flagRead{done: make(chan struct{})}
-		if r.out == nil {
-			r.out = map[StartID]*flagRead{}
+		if r.inFlight == nil {
+			r.inFlight = map[StartID]*flagRead{}
 		}
-		r.out[id] = x
+		r.inFlight[id] = x
 		go func() {
 			x.f, x.err = flagsOf(id)
 			r.mu.Lock()
-			delete(r.out, id)
+			delete(r.inFlight, id)
 			r.mu.Unlock()
 			close(x.done)
 		}()
@@ -301,9 +301,9 @@ func (r *flagReads) within(ctx context.Context, id StartID) (Flags, error) {
 	}
 }
 
-// words reads a file of /proc/PID whose words end in a zero byte. ErrNotRunning: the process has
+// readProcStrings reads a file of /proc/PID whose strings end in a zero byte. ErrNotRunning: the process has
 // ended.
-func words(pid int, name string) ([]string, error) {
+func readProcStrings(pid int, name string) ([]string, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, name))
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, unix.ESRCH) {
 		return nil, fmt.Errorf("flags of etcd: process %d has exited: %w", pid, ErrNotRunning)
@@ -322,11 +322,11 @@ func flagsOf(id StartID) (Flags, error) {
 	// Read the environment first. An ending process shows an empty environment and command line, which
 	// would look like etcd's defaults. Every etcd has a command line, so finding one afterwards proves
 	// that the environment was real.
-	env, err := words(id.PID, "environ")
+	env, err := readProcStrings(id.PID, "environ")
 	if err != nil {
 		return Flags{}, err
 	}
-	argv, err := words(id.PID, "cmdline")
+	argv, err := readProcStrings(id.PID, "cmdline")
 	if err != nil {
 		return Flags{}, err
 	}

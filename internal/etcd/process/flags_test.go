@@ -261,7 +261,7 @@ func TestHungFlagsAreReadOnce(t *testing.T) {
 	var r flagReads
 	for range 20 {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Millisecond)
-		if f, err := r.within(ctx, id); !errors.Is(err, context.DeadlineExceeded) {
+		if f, err := r.read(ctx, id); !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatalf("%+v, %v", f, err)
 		}
 		cancel()
@@ -280,7 +280,7 @@ func TestHungFlagsAreReadOnce(t *testing.T) {
 		fmt.Fprintln(w, "name: piped")
 		w.Close()
 	}}
-	if f, err := r.within(answer, id); err != nil || f.Name != "piped" {
+	if f, err := r.read(answer, id); err != nil || f.Name != "piped" {
 		t.Errorf("%+v, %v", f, err)
 	}
 }

@@ -107,8 +107,8 @@ func (h *handle) wait(ctx context.Context) error {
 	}
 }
 
-// end is SIGTERM, and SIGKILL after grace. Without grace it is SIGKILL at once.
-func (h *handle) end(ctx context.Context, grace time.Duration, log *zap.Logger) error {
+// terminate is SIGTERM, and SIGKILL after grace. Without grace it is SIGKILL at once.
+func (h *handle) terminate(ctx context.Context, grace time.Duration, log *zap.Logger) error {
 	err := ctx.Err()
 	if grace > 0 {
 		if err := h.signal(unix.SIGTERM); err != nil {
@@ -136,8 +136,8 @@ func (h *handle) end(ctx context.Context, grace time.Duration, log *zap.Logger) 
 	return fmt.Errorf("stop etcd, process %d (state %s): %w: %w", h.id.PID, state, errStuck, err)
 }
 
-// endAll ends several at once; those that are gone count as ended.
-func endAll(ctx context.Context, ids []StartID, grace time.Duration, log *zap.Logger) error {
+// terminateAll ends several at once; those that are gone count as ended.
+func terminateAll(ctx context.Context, ids []StartID, grace time.Duration, log *zap.Logger) error {
 	errs := make([]error, len(ids))
 	var wg sync.WaitGroup
 	for i, id := range ids {
@@ -150,7 +150,7 @@ func endAll(ctx context.Context, ids []StartID, grace time.Duration, log *zap.Lo
 		}
 		wg.Go(func() {
 			defer h.close()
-			errs[i] = h.end(ctx, grace, log)
+			errs[i] = h.terminate(ctx, grace, log)
 		})
 	}
 	wg.Wait()

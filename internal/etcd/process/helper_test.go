@@ -43,18 +43,18 @@ func config(t *testing.T, s *lab.Node, extra ...string) Config {
 	return Config{
 		DataDir: s.DataDir, Argv: s.Command(extra...), Stdout: f, Stderr: f,
 		BackoffMin: 5 * time.Millisecond, BackoffMax: 20 * time.Millisecond,
-		ScanEvery: time.Millisecond, WatchEvery: 20 * time.Millisecond,
+		ScanInterval: time.Millisecond, PollInterval: 20 * time.Millisecond,
 		Logger: testLog(t),
 	}
 }
 
-func newSignalled(t *testing.T, s *lab.Node) *signalled {
+func newSignalled(t *testing.T, s *lab.Node) *external {
 	t.Helper()
 	e, err := NewSignal(config(t, s))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return e.(*signalled)
+	return e.(*external)
 }
 
 // supervised is a running supervisor; end ends its context and returns what Run said.

@@ -34,7 +34,7 @@ const configCopy = "twok-etcd-config.yaml"
 // withoutInitialCheckInFile gives the command a copy of its --config-file with the check turned
 // off, because etcd ignores flags and variables beside such a file. The user's file stays as it is.
 func (s *supervisor) withoutInitialCheckInFile(cmd *exec.Cmd) error {
-	told, err := s.told()
+	told, err := s.commandFlags()
 	if err != nil || told.ConfigFile == "" {
 		return err
 	}

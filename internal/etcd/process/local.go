@@ -61,10 +61,10 @@ type Describer interface {
 	Describe(ctx context.Context) (Local, error)
 }
 
-func (s *signalled) Describe(ctx context.Context) (Local, error) {
+func (s *external) Describe(ctx context.Context) (Local, error) {
 	s.mu.Lock()
 	s.observe(true)
-	p := s.p
+	p := s.process
 	s.mu.Unlock()
 	switch {
 	case p.Err != nil:
@@ -86,11 +86,11 @@ func (s *supervisor) Describe(ctx context.Context) (Local, error) {
 
 // Commanded describes the etcd that a command would start. env nil: this process's environment.
 func Commanded(argv, env []string) (Local, error) {
-	s := &supervisor{watcher: &watcher{cfg: Config{Argv: argv, Env: env}}}
+	s := &supervisor{tracker: &tracker{cfg: Config{Argv: argv, Env: env}}}
 	if isK3s(argv[0]) {
 		return Local{}, ErrK3s
 	}
-	f, err := s.told()
+	f, err := s.commandFlags()
 	if err != nil {
 		return Local{}, err
 	}
@@ -112,7 +112,7 @@ func (l Local) Path(path string) string {
 	return filepath.Join(l.WorkDir, path)
 }
 
-func (w *watcher) describe(ctx context.Context, id StartID) (Local, error) {
+func (w *tracker) describe(ctx context.Context, id StartID) (Local, error) {
 	if IsK3s(id.PID) {
 		return Local{}, fmt.Errorf("process %d: %w", id.PID, ErrK3s)
 	}
@@ -129,7 +129,7 @@ func (w *watcher) describe(ctx context.Context, id StartID) (Local, error) {
 	ours, _ := os.Readlink("/proc/self/ns/net") // a kernel without namespaces has neither
 	l.OtherNetwork = err == nil && theirs != ours
 	// The flags come last, because their reader notices that the process has ended meanwhile.
-	if l.Flags, errs[4] = w.reads.within(ctx, id); errs[4] != nil {
+	if l.Flags, errs[4] = w.reads.read(ctx, id); errs[4] != nil {
 		return Local{}, errs[4]
 	}
 	if err := errors.Join(errs[:]...); err != nil {
@@ -140,7 +140,7 @@ func (w *watcher) describe(ctx context.Context, id StartID) (Local, error) {
 
 // IsK3s says whether a process is k3s. Anybody may read a command line.
 func IsK3s(pid int) bool {
-	argv, err := words(pid, "cmdline")
+	argv, err := readProcStrings(pid, "cmdline")
 	return err == nil && len(argv) > 0 && isK3s(argv[0])
 }
 
@@ -238,7 +238,7 @@ func (f *finder) holder(pid int) (holder, bool, error) {
 		if err != nil {
 			return holder{}, false, err
 		}
-		if _, writes, err := f.look(pid, map[inode]bool{db: true}); writes || err != nil {
+		if _, writes, err := f.inspect(pid, map[inode]bool{db: true}); writes || err != nil {
 			return holder{pid, dir, db}, writes, err
 		}
 	}
@@ -247,7 +247,7 @@ func (f *finder) holder(pid int) (holder, bool, error) {
 
 // calledEtcd says whether a command line is that of an etcd server, and not of its proxies.
 func calledEtcd(pid int) bool {
-	argv, err := words(pid, "cmdline")
+	argv, err := readProcStrings(pid, "cmdline")
 	return err == nil && len(argv) > 0 && filepath.Base(argv[0]) == "etcd" &&
 		(len(argv) == 1 || strings.HasPrefix(argv[1], "-"))
 }

@@ -38,7 +38,7 @@ func (s *supervisor) Next(ctx context.Context, _ Service) Next {
 	if err == nil {
 		program, err = filepath.Abs(program) // try looks for it below the root of etcd's process
 	}
-	told, terr := s.told()
+	told, terr := s.commandFlags()
 	if err != nil || terr != nil {
 		return Next{} // Command reports the error
 	}
@@ -50,10 +50,10 @@ func (s *supervisor) Next(ctx context.Context, _ Service) Next {
 	return s.try(ctx, id, command{program, s.cfg.Argv[1:]}, []string{file})
 }
 
-func (s *signalled) Next(ctx context.Context, unit Service) Next {
+func (s *external) Next(ctx context.Context, unit Service) Next {
 	p := s.Process()
 	program, err := os.Readlink(exeOf(p.PID))
-	argv, aerr := words(p.PID, "cmdline")
+	argv, aerr := readProcStrings(p.PID, "cmdline")
 	if !p.Running || err != nil || aerr != nil || len(argv) == 0 {
 		return Next{} // other checks report this
 	}
@@ -66,15 +66,15 @@ func (s *signalled) Next(ctx context.Context, unit Service) Next {
 	w := strings.Fields(unit.Command)
 	if len(w) > 0 && unit.Command != strings.Join(argv, " ") && !strings.Contains(unit.Command, "$") {
 		// A wrapper has another command than the etcd that it started.
-		if _, err := s.vers.of(ctx, fmt.Sprintf("/proc/%d/root%s", p.PID, unit.Program)); err == nil {
+		if _, err := s.versions.of(ctx, fmt.Sprintf("/proc/%d/root%s", p.PID, unit.Program)); err == nil {
 			c = command{unit.Program, w[1:]}
 			changed = append(changed, "the command of "+unit.Name)
 		}
 	}
 	// The check etcd-environment reports a unit that reads the agent's settings.
 	files := slices.DeleteFunc(slices.Clone(unit.Files),
-		func(file string) bool { return file == AgentSettings })
-	if f, err := s.reads.within(ctx, p.StartID); err == nil {
+		func(file string) bool { return file == AgentEnvFile })
+	if f, err := s.reads.read(ctx, p.StartID); err == nil {
 		cwd, _ := os.Readlink(fmt.Sprintf("/proc/%d/cwd", p.PID)) // without it try skips a relative path
 		files = append(files, Local{WorkDir: cwd}.Path(f.ConfigFile))
 	}
@@ -84,7 +84,7 @@ func (s *signalled) Next(ctx context.Context, unit Service) Next {
 }
 
 // try looks at a command without starting it, beside the etcd that runs.
-func (w *watcher) try(ctx context.Context, id StartID, c command, files []string) Next {
+func (w *tracker) try(ctx context.Context, id StartID, c command, files []string) Next {
 	root := ""
 	if id.PID != 0 {
 		root = fmt.Sprintf("/proc/%d/root", id.PID)
@@ -98,14 +98,14 @@ func (w *watcher) try(ctx context.Context, id StartID, c command, files []string
 		n.Err = fmt.Errorf("the program that is started next: %w", err)
 		return n
 	}
-	v, err := w.vers.of(ctx, path)
+	v, err := w.versions.of(ctx, path)
 	if err != nil {
 		if errors.Is(err, ErrUntried) {
 			n.Err = err
 		}
 		return n // else a wrapper
 	}
-	if n.Err = w.vers.takes(ctx, path, c.args); n.Err != nil {
+	if n.Err = w.versions.acceptsArgs(ctx, path, c.args); n.Err != nil {
 		return n
 	}
 	n.Version = v
@@ -128,9 +128,9 @@ func (w *watcher) try(ctx context.Context, id StartID, c command, files []string
 	return n
 }
 
-// takes says whether an etcd takes a command line. It reads all of its flags before it prints its
+// acceptsArgs says whether an etcd accepts a command line. It reads all of its flags before it prints its
 // version, and starts nothing then.
-func (v *versions) takes(ctx context.Context, exe string, args []string) error {
+func (v *versions) acceptsArgs(ctx context.Context, exe string, args []string) error {
 	isVersion := func(a string) bool { return strings.HasPrefix(strings.TrimLeft(a, "-"), "version") }
 	if slices.ContainsFunc(args, isVersion) {
 		return nil // --version=false would start it
@@ -139,10 +139,10 @@ func (v *versions) takes(ctx context.Context, exe string, args []string) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUntried, err)
 	}
-	key := taken{file, strings.Join(args, "\x00")}
+	key := acceptedCommand{file, strings.Join(args, "\x00")}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.taken == key {
+	if v.accepted == key {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
@@ -152,7 +152,7 @@ func (v *versions) takes(ctx context.Context, exe string, args []string) error {
 	cmd.WaitDelay = time.Second
 	out, err := cmd.Output()
 	if err == nil {
-		v.taken = key
+		v.accepted = key
 		return nil
 	}
 	if err := untried(ctx, err); err != nil {

@@ -10,49 +10,49 @@ import (
 	"go.uber.org/zap"
 )
 
-// watcher knows the etcd of a data directory by looking, whoever started it.
-type watcher struct {
-	cfg   Config
-	log   *zap.Logger
-	find  *finder
-	vers  versions
-	reads flagReads
+// tracker knows the etcd of a data directory by looking, whoever started it.
+type tracker struct {
+	cfg      Config
+	log      *zap.Logger
+	finder   *finder
+	versions versions
+	reads    flagReads
 
 	mu      sync.Mutex
-	p       Process
+	process Process
 	known   found     // valid while p.Running
 	scanned time.Time // the last full search
 }
 
-func newWatcher(cfg Config, mode Mode) (*watcher, error) {
+func newTracker(cfg Config, mode Mode) (*tracker, error) {
 	f, err := newFinder(cfg.DataDir)
 	if err != nil {
 		return nil, err
 	}
-	return &watcher{cfg: cfg, log: cfg.Logger, find: f, p: Process{Mode: mode}}, nil
+	return &tracker{cfg: cfg, log: cfg.Logger, finder: f, process: Process{Mode: mode}}, nil
 }
 
 // observe brings w.p up to date; w.mu is held. With fresh it searches in any case
 // when no process is known.
-func (w *watcher) observe(fresh bool) {
-	if w.p.Running {
-		if now, ok := w.find.verify(w.known); ok {
-			w.see(now)
+func (w *tracker) observe(fresh bool) {
+	if w.process.Running {
+		if now, ok := w.finder.verify(w.known); ok {
+			w.setRunning(now)
 			return
 		}
-		w.lost()
-	} else if !fresh && time.Since(w.scanned) < w.cfg.ScanEvery {
+		w.setExited()
+	} else if !fresh && time.Since(w.scanned) < w.cfg.ScanInterval {
 		return
 	}
-	ps, err := w.find.scan()
+	ps, err := w.finder.scan()
 	w.scanned = time.Now()
-	w.p.Err = err
-	w.p.Others = 0
+	w.process.Err = err
+	w.process.Others = 0
 	if len(ps) == 0 {
 		return
 	}
-	w.p.Others = len(ps) - 1
-	w.see(primary(ps))
+	w.process.Others = len(ps) - 1
+	w.setRunning(primary(ps))
 }
 
 // primary is the process that has the lock, else the one that started first.
@@ -66,37 +66,37 @@ func primary(ps []found) found {
 	return best
 }
 
-func (w *watcher) see(p found) {
-	if !w.p.Running && w.p.StartID != p.id {
-		w.p.Starts++
+func (w *tracker) setRunning(p found) {
+	if !w.process.Running && w.process.StartID != p.id {
+		w.process.Starts++
 		w.log.Info("found etcd", zap.Int("pid", p.id.PID), zap.Bool("waits_for_lock", p.waiting))
 	}
 	w.known = p
-	w.p.Running, w.p.StartID, w.p.Waiting, w.p.Paused, w.p.Err = true, p.id, p.waiting, p.paused, nil
-	w.p.Ended, w.p.Stopped, w.p.NotStarted = time.Time{}, false, nil
+	w.process.Running, w.process.StartID, w.process.Waiting, w.process.Paused, w.process.Err = true, p.id, p.waiting, p.paused, nil
+	w.process.Ended, w.process.Stopped, w.process.NotStarted = time.Time{}, false, nil
 }
 
-func (w *watcher) lost() {
-	w.p.Running, w.p.Waiting, w.p.Paused = false, false, false
-	w.p.LastExit = fmt.Sprintf("process %d exited (not a child: how is not known)", w.p.PID)
-	w.p.Ended = time.Now()
-	w.log.Info("etcd exited", zap.Int("pid", w.p.PID))
+func (w *tracker) setExited() {
+	w.process.Running, w.process.Waiting, w.process.Paused = false, false, false
+	w.process.LastExit = fmt.Sprintf("process %d exited (not a child: how is not known)", w.process.PID)
+	w.process.Ended = time.Now()
+	w.log.Info("etcd exited", zap.Int("pid", w.process.PID))
 }
 
-// signalled is signal mode.
-type signalled struct {
-	*watcher
+// external is signal mode.
+type external struct {
+	*tracker
 	unit string // the systemd unit of the etcd that Stop ended, until Start; under watcher.mu
 }
 
-func (s *signalled) Run(ctx context.Context) error {
+func (s *external) Run(ctx context.Context) error {
 	var last StartID
 	for {
-		wait := s.cfg.WatchEvery
+		wait := s.cfg.PollInterval
 		if p := s.Process(); p.Running {
 			if p.StartID != last {
 				// A crash-looping etcd may be gone when somebody asks for its version.
-				_, _ = s.vers.of(ctx, exeOf(p.PID)) // fills the cache; Version reports errors
+				_, _ = s.versions.of(ctx, exeOf(p.PID)) // fills the cache; Version reports errors
 				last = p.StartID
 			}
 			wait *= 10 // the running etcd's version is known, so there is no hurry
@@ -109,15 +109,15 @@ func (s *signalled) Run(ctx context.Context) error {
 	}
 }
 
-func (s *signalled) Process() Process {
+func (s *external) Process() Process {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.observe(false)
-	return s.p
+	return s.process
 }
 
-func (s *signalled) Stop(ctx context.Context) error {
-	ps, err := s.find.scan()
+func (s *external) Stop(ctx context.Context) error {
+	ps, err := s.finder.scan()
 	if err != nil {
 		return fmt.Errorf("stop etcd: %w", err)
 	}
@@ -126,17 +126,17 @@ func (s *signalled) Stop(ctx context.Context) error {
 	}
 	by, err := ManagerOf(primary(ps).id.PID)
 	s.log.Info("stopping etcd", zap.Any("pids", pids(ps)), zap.String("unit", by.Unit), zap.Error(err))
-	err = endAll(ctx, ids(ps), 0, s.log)
+	err = terminateAll(ctx, ids(ps), 0, s.log)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.unit = by.Unit
-	if s.observe(false); !s.p.Running {
-		s.p.Ended, s.p.Stopped = time.Now(), true
+	if s.observe(false); !s.process.Running {
+		s.process.Ended, s.process.Stopped = time.Now(), true
 	}
 	return err
 }
 
-func (s *signalled) Start(ctx context.Context) error {
+func (s *external) Start(ctx context.Context) error {
 	s.mu.Lock()
 	unit := s.unit
 	s.unit = ""
@@ -148,23 +148,23 @@ func (s *signalled) Start(ctx context.Context) error {
 	s.log.Info("asked systemd to start etcd again", zap.String("unit", unit), zap.Error(err))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.p.Running {
-		s.p.NotStarted = err
+	if !s.process.Running {
+		s.process.NotStarted = err
 	}
 	return nil
 }
 
-func (s *signalled) Restart(ctx context.Context) error {
+func (s *external) Restart(ctx context.Context) error {
 	return errors.Join(s.Stop(ctx), s.Start(ctx))
 }
 
-func (s *signalled) Version(ctx context.Context) (string, error) {
+func (s *external) Version(ctx context.Context) (string, error) {
 	s.mu.Lock()
 	s.observe(true)
-	p := s.p
+	p := s.process
 	s.mu.Unlock()
 	if !p.Running {
-		if v := s.vers.last(); v != "" {
+		if v := s.versions.last(); v != "" {
 			return v, nil
 		}
 		if p.Err != nil {
@@ -172,13 +172,13 @@ func (s *signalled) Version(ctx context.Context) (string, error) {
 		}
 		return "", fmt.Errorf("version of etcd: %w", ErrNotRunning)
 	}
-	return s.vers.of(ctx, exeOf(p.PID))
+	return s.versions.of(ctx, exeOf(p.PID))
 }
 
-func (s *signalled) Flags(ctx context.Context) (Flags, error) {
+func (s *external) Flags(ctx context.Context) (Flags, error) {
 	s.mu.Lock()
 	s.observe(true)
-	p := s.p
+	p := s.process
 	s.mu.Unlock()
 	if p.Err != nil {
 		return Flags{}, fmt.Errorf("flags of etcd: %w", p.Err)
@@ -186,7 +186,7 @@ func (s *signalled) Flags(ctx context.Context) (Flags, error) {
 	if !p.Running {
 		return Flags{}, fmt.Errorf("flags of etcd: %w", ErrNotRunning)
 	}
-	return s.reads.within(ctx, p.StartID)
+	return s.reads.read(ctx, p.StartID)
 }
 
 func pids(ps []found) []int {

@@ -75,7 +75,7 @@ func TestSignalFinds(t *testing.T) {
 		// Neither a reader of the files nor a process of our own executable is etcd.
 		reader := holdOpen(t, s, os.O_RDONLY, "sleep", "60")
 		writer := holdOpen(t, s, os.O_RDWR, os.Args[0])
-		if ps, err := fresh.find.scan(); err != nil || len(ps) != 1 {
+		if ps, err := fresh.finder.scan(); err != nil || len(ps) != 1 {
 			t.Fatalf("found %+v, %v, want etcd alone", ps, err)
 		}
 

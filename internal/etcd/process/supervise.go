@@ -17,28 +17,28 @@ import (
 
 // supervisor is supervise mode. watcher.mu guards everything below.
 type supervisor struct {
-	*watcher
+	*tracker
 	started atomic.Bool
 	wake    chan struct{} // Run looks again
 
-	held      bool
-	stopped   bool // the next start is the first one after Stop
-	gated     bool // held because mayStart said no; it is asked again
-	over      bool // Run's ctx has ended: nothing is started any more
-	cur       *child
-	backoff   time.Duration
-	notBefore time.Time
-	mayStart  func() bool // nil: always
-	flags     *Flags      // of the last etcd that was seen to have the data open
+	held         bool
+	stopped      bool // the next start is the first one after Stop
+	gated        bool // held because mayStart said no; it is asked again
+	shuttingDown bool // Run's ctx has ended: nothing is started any more
+	current      *child
+	backoff      time.Duration
+	notBefore    time.Time
+	mayStart     func() bool // nil: always
+	flags        *Flags      // of the last etcd that was seen to have the data open
 }
 
 // child is the process that Run attends to.
 type child struct {
-	h      *handle
-	cmd    *exec.Cmd     // nil: adopted
-	since  time.Time     // monotonic
-	wanted bool          // its end was asked for; under watcher.mu
-	gone   chan struct{} // closed when it is reaped (adopted: gone) and cur is nil
+	h             *handle
+	cmd           *exec.Cmd     // nil: adopted
+	since         time.Time     // monotonic
+	exitRequested bool          // its end was asked for; under watcher.mu
+	gone          chan struct{} // closed when it is reaped (adopted: gone) and cur is nil
 }
 
 func (s *supervisor) MayStart(f func() bool) {
@@ -62,7 +62,7 @@ func (s *supervisor) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		c, wait := s.next()
 		if c != nil {
-			s.attend(ctx, c)
+			s.monitor(ctx, c)
 			continue
 		}
 		t := time.NewTimer(wait)
@@ -80,8 +80,8 @@ func (s *supervisor) Run(ctx context.Context) error {
 func (s *supervisor) next() (*child, time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.cur != nil {
-		return s.cur, 0
+	if s.current != nil {
+		return s.current, 0
 	}
 	if s.held && !s.gated {
 		return nil, time.Hour // Start wakes
@@ -97,13 +97,13 @@ func (s *supervisor) next() (*child, time.Duration) {
 	if s.mayStart != nil {
 		if s.gated = !s.mayStart(); s.gated {
 			s.held = true
-			return nil, s.cfg.WatchEvery
+			return nil, s.cfg.PollInterval
 		}
 		s.held = false
 	}
 	c, err := s.start()
 	if err != nil {
-		s.p.LastExit = err.Error()
+		s.process.LastExit = err.Error()
 		d := s.backOff(0)
 		s.log.Error("etcd could not be started", zap.Error(err), zap.Duration("retry_in", d))
 		return nil, d
@@ -115,10 +115,10 @@ func (s *supervisor) next() (*child, time.Duration) {
 // process, so the start after Stop relies on a recent search that left no etcd. If one runs after
 // all, the new one waits for its lock and yields.
 func (s *supervisor) running() []found {
-	if s.stopped && !s.p.Running && time.Since(s.scanned) < s.cfg.ScanEvery {
+	if s.stopped && !s.process.Running && time.Since(s.scanned) < s.cfg.ScanInterval {
 		return nil
 	}
-	ps, err := s.find.scan()
+	ps, err := s.finder.scan()
 	if err != nil {
 		s.log.Warn("cannot look for a running etcd before starting one", zap.Error(err))
 	}
@@ -155,7 +155,7 @@ func (s *supervisor) start() (*child, error) {
 	c := &child{h: h, cmd: cmd, since: time.Now(), gone: make(chan struct{})}
 	s.begin(c, found{id: id})
 	s.stopped = false
-	s.log.Info("started etcd", zap.Int("pid", id.PID), zap.Uint64("starts", s.p.Starts))
+	s.log.Info("started etcd", zap.Int("pid", id.PID), zap.Uint64("starts", s.process.Starts))
 	go func() {
 		err := cmd.Wait()
 		exit := cmd.ProcessState.String()
@@ -175,7 +175,7 @@ func (s *supervisor) adopt(p found) (*child, bool) {
 	c := &child{h: h, since: time.Now(), gone: make(chan struct{})}
 	s.begin(c, p)
 	s.log.Info("adopted the etcd that runs on this data directory",
-		zap.Int("pid", p.id.PID), zap.Uint64("starts", s.p.Starts))
+		zap.Int("pid", p.id.PID), zap.Uint64("starts", s.process.Starts))
 	go func() {
 		h.wait(context.Background())
 		s.ended(c, fmt.Sprintf("process %d exited (adopted: how is not known)", p.id.PID))
@@ -185,31 +185,31 @@ func (s *supervisor) adopt(p found) (*child, bool) {
 
 // begin makes c the current process; s.mu is held.
 func (s *supervisor) begin(c *child, p found) {
-	s.cur = c
+	s.current = c
 	s.known = p
-	if s.p.StartID != p.id {
-		s.p.Starts++
+	if s.process.StartID != p.id {
+		s.process.Starts++
 	}
-	s.p.Running, s.p.StartID, s.p.Adopted = true, p.id, c.cmd == nil
-	s.p.Waiting, s.p.Paused, s.p.Err = p.waiting, p.paused, nil
+	s.process.Running, s.process.StartID, s.process.Adopted = true, p.id, c.cmd == nil
+	s.process.Waiting, s.process.Paused, s.process.Err = p.waiting, p.paused, nil
 }
 
 // ended is called once for each child, when it is reaped.
 func (s *supervisor) ended(c *child, exit string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.cur = nil
-	s.p.Running, s.p.Waiting, s.p.Paused, s.p.Adopted = false, false, false, false
-	s.p.LastExit = exit
+	s.current = nil
+	s.process.Running, s.process.Waiting, s.process.Paused, s.process.Adopted = false, false, false, false
+	s.process.LastExit = exit
 	ran := time.Since(c.since)
 	var d time.Duration
-	if c.wanted {
+	if c.exitRequested {
 		s.notBefore = time.Time{}
 	} else {
 		d = s.backOff(ran)
 	}
 	s.log.Info("etcd exited", zap.Int("pid", c.h.id.PID), zap.String("exit", exit),
-		zap.Duration("ran", ran), zap.Bool("asked_for", c.wanted), zap.Duration("restart_in", d))
+		zap.Duration("ran", ran), zap.Bool("asked_for", c.exitRequested), zap.Duration("restart_in", d))
 	c.h.close()
 	close(c.gone)
 }
@@ -226,9 +226,9 @@ func (s *supervisor) backOff(ran time.Duration) time.Duration {
 	return s.backoff
 }
 
-// attend returns when c is gone or ctx ended.
-func (s *supervisor) attend(ctx context.Context, c *child) {
-	t := time.NewTicker(s.cfg.WatchEvery)
+// monitor returns when c is gone or ctx ended.
+func (s *supervisor) monitor(ctx context.Context, c *child) {
+	t := time.NewTicker(s.cfg.PollInterval)
 	defer t.Stop()
 	for {
 		select {
@@ -252,7 +252,7 @@ func (s *supervisor) yield(ctx context.Context, c *child) {
 	if p := s.Process(); !p.Running || !p.Waiting || p.StartID != c.h.id {
 		return
 	}
-	ps, err := s.find.scan()
+	ps, err := s.finder.scan()
 	if err != nil {
 		return
 	}
@@ -261,9 +261,9 @@ func (s *supervisor) yield(ctx context.Context, c *child) {
 			s.log.Info("another etcd has the database, stopping ours which waits for it",
 				zap.Int("other_pid", p.id.PID), zap.Int("pid", c.h.id.PID))
 			s.mu.Lock()
-			c.wanted = true
+			c.exitRequested = true
 			s.mu.Unlock()
-			if err := s.finish(ctx, c, 0); err != nil {
+			if err := s.stopChild(ctx, c, 0); err != nil {
 				s.log.Warn("stopping our etcd", zap.Error(err))
 			}
 			return
@@ -271,12 +271,12 @@ func (s *supervisor) yield(ctx context.Context, c *child) {
 	}
 }
 
-// finish ends c as handle.end does, and waits until c is reaped.
-func (s *supervisor) finish(ctx context.Context, c *child, grace time.Duration) error {
+// stopChild ends c as handle.end does, and waits until c is reaped.
+func (s *supervisor) stopChild(ctx context.Context, c *child, grace time.Duration) error {
 	h, err := openHandle(c.h.id) // c.h is closed by ended
 	if err == nil {
 		defer h.close()
-		if err := h.end(ctx, grace, s.log); err != nil {
+		if err := h.terminate(ctx, grace, s.log); err != nil {
 			return err
 		}
 	} else if !errors.Is(err, os.ErrProcessDone) {
@@ -293,12 +293,12 @@ func (s *supervisor) finish(ctx context.Context, c *child, grace time.Duration) 
 
 func (s *supervisor) shutdown() error {
 	s.mu.Lock()
-	s.over = true
+	s.shuttingDown = true
 	s.mu.Unlock()
 	// After SIGKILL only a disk can delay it.
 	ctx, cancel := context.WithTimeout(context.Background(), s.cfg.ShutdownGrace+10*time.Second)
 	defer cancel()
-	return s.endNow(ctx, s.cfg.ShutdownGrace)
+	return s.stopAll(ctx, s.cfg.ShutdownGrace)
 }
 
 func (s *supervisor) forward(sigs <-chan os.Signal, done <-chan struct{}) {
@@ -309,7 +309,7 @@ func (s *supervisor) forward(sigs <-chan os.Signal, done <-chan struct{}) {
 		case sig := <-sigs:
 			n, ok := sig.(syscall.Signal)
 			s.mu.Lock()
-			c := s.cur
+			c := s.current
 			var err error
 			if ok && c != nil {
 				err = c.h.signal(unix.Signal(n))
@@ -324,25 +324,25 @@ func (s *supervisor) forward(sigs <-chan os.Signal, done <-chan struct{}) {
 func (s *supervisor) Process() Process {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.look(false)
-	return s.p
+	s.refresh(false)
+	return s.process
 }
 
-// look brings s.p up to date; s.mu is held.
-func (s *supervisor) look(fresh bool) {
-	s.p.Held = s.held
-	if s.cur == nil {
+// refresh brings s.p up to date; s.mu is held.
+func (s *supervisor) refresh(fresh bool) {
+	s.process.Held = s.held
+	if s.current == nil {
 		s.observe(fresh)
 		return
 	}
 	p := s.known
-	p.id = s.cur.h.id
-	if now, ok := s.find.verify(p); ok {
+	p.id = s.current.h.id
+	if now, ok := s.finder.verify(p); ok {
 		s.known = now
-		s.p.Waiting, s.p.Paused = now.waiting, now.paused
+		s.process.Waiting, s.process.Paused = now.waiting, now.paused
 	} else if state, id, err := stat(p.id.PID); err == nil && id == p.id {
 		// It has not opened the database yet.
-		s.p.Waiting, s.p.Paused = false, state == 'T' || state == 't'
+		s.process.Waiting, s.process.Paused = false, state == 'T' || state == 't'
 	}
 }
 
@@ -350,19 +350,19 @@ func (s *supervisor) Stop(ctx context.Context) error {
 	s.mu.Lock()
 	s.held, s.gated, s.stopped = true, false, true
 	s.mu.Unlock()
-	return s.endNow(ctx, 0)
+	return s.stopAll(ctx, 0)
 }
 
-// endNow ends the current process and every other etcd of the data directory: the command
+// stopAll ends the current process and every other etcd of the data directory: the command
 // may be a wrapper that does not pass SIGTERM on.
-func (s *supervisor) endNow(ctx context.Context, grace time.Duration) error {
+func (s *supervisor) stopAll(ctx context.Context, grace time.Duration) error {
 	s.mu.Lock()
-	c := s.cur
+	c := s.current
 	if c != nil {
-		c.wanted = true
+		c.exitRequested = true
 	}
 	s.mu.Unlock()
-	ps, err := s.find.scan()
+	ps, err := s.finder.scan()
 	if err != nil {
 		err = fmt.Errorf("stop etcd: %w", err)
 	} else {
@@ -380,9 +380,9 @@ func (s *supervisor) endNow(ctx context.Context, grace time.Duration) error {
 		s.log.Info("stopping etcd", zap.Bool("child", c != nil), zap.Ints("others", pids(others)))
 	}
 	ended := make(chan error, 1)
-	go func() { ended <- endAll(ctx, ids(others), grace, s.log) }()
+	go func() { ended <- terminateAll(ctx, ids(others), grace, s.log) }()
 	if c != nil {
-		err = errors.Join(err, s.finish(ctx, c, grace))
+		err = errors.Join(err, s.stopChild(ctx, c, grace))
 	}
 	return errors.Join(err, <-ended)
 }
@@ -391,7 +391,7 @@ func (s *supervisor) Start(context.Context) error {
 	s.mu.Lock()
 	s.held, s.gated = false, false
 	s.notBefore = time.Time{}
-	over := s.over
+	over := s.shuttingDown
 	s.mu.Unlock()
 	if over {
 		return errors.New("start etcd: the supervisor has ended")
@@ -404,5 +404,5 @@ func (s *supervisor) Start(context.Context) error {
 }
 
 func (s *supervisor) Restart(ctx context.Context) error {
-	return errors.Join(s.endNow(ctx, 0), s.Start(ctx))
+	return errors.Join(s.stopAll(ctx, 0), s.Start(ctx))
 }

@@ -15,16 +15,16 @@ func (s *supervisor) Version(ctx context.Context) (string, error) {
 	path, err := exec.LookPath(s.cfg.Argv[0])
 	var v string
 	if err == nil {
-		if v, err = s.vers.of(ctx, path); err == nil {
+		if v, err = s.versions.of(ctx, path); err == nil {
 			return v, nil
 		}
 	}
 	if id, _, ok := s.etcd(); ok {
-		if v, err2 := s.vers.of(ctx, exeOf(id.PID)); err2 == nil {
+		if v, err2 := s.versions.of(ctx, exeOf(id.PID)); err2 == nil {
 			return v, nil
 		}
 	}
-	if v := s.vers.last(); v != "" && s.wrapped() {
+	if v := s.versions.last(); v != "" && s.wrapped() {
 		return v, nil
 	}
 	return "", fmt.Errorf("version of etcd: %w", err)
@@ -32,7 +32,7 @@ func (s *supervisor) Version(ctx context.Context) (string, error) {
 
 func (s *supervisor) Flags(ctx context.Context) (Flags, error) {
 	if id, has, ok := s.etcd(); ok && (has || !s.wrapped()) {
-		f, err := s.reads.within(ctx, id)
+		f, err := s.reads.read(ctx, id)
 		if err == nil && has {
 			s.mu.Lock()
 			s.flags = &f
@@ -48,7 +48,7 @@ func (s *supervisor) Flags(ctx context.Context) (Flags, error) {
 	if last != nil && s.wrapped() {
 		return *last, nil
 	}
-	return s.told()
+	return s.commandFlags()
 }
 
 // etcd returns the process to ask for version and flags. That is the process that has the data open
@@ -56,16 +56,16 @@ func (s *supervisor) Flags(ctx context.Context) (Flags, error) {
 func (s *supervisor) etcd() (id StartID, has, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.look(true)
-	if s.cur != nil {
-		if _, ok := s.find.verify(s.known); ok {
+	s.refresh(true)
+	if s.current != nil {
+		if _, ok := s.finder.verify(s.known); ok {
 			return s.known.id, true, true
 		}
 	}
-	if ps, err := s.find.scan(); err == nil && len(ps) > 0 {
+	if ps, err := s.finder.scan(); err == nil && len(ps) > 0 {
 		return primary(ps).id, true, true
 	}
-	return s.p.StartID, false, s.p.Running
+	return s.process.StartID, false, s.process.Running
 }
 
 // wrapped says whether the command is a wrapper, whose flags may differ from those that etcd gets.
@@ -75,8 +75,8 @@ func (s *supervisor) wrapped() bool {
 		(err == nil && errors.Is(checkBinary(path), errScript))
 }
 
-// told is what the command line, the environment and the configuration file say.
-func (s *supervisor) told() (Flags, error) {
+// commandFlags is what the command line, the environment and the configuration file say.
+func (s *supervisor) commandFlags() (Flags, error) {
 	env := s.cfg.Env
 	if env == nil {
 		env = os.Environ()
@@ -88,7 +88,7 @@ func (s *supervisor) Command() (Flags, error) {
 	if _, err := exec.LookPath(s.cfg.Argv[0]); err != nil {
 		return Flags{}, fmt.Errorf("etcd's command: %w", err)
 	}
-	f, err := s.told()
+	f, err := s.commandFlags()
 	if err == nil && f.DataDir == f.Name+".etcd" && filepath.Base(s.cfg.Argv[0]) != "etcd" {
 		f.DataDir = "" // this is etcd's default, and a wrapper may set another directory
 	}

@@ -118,7 +118,7 @@ func TestStopLadder(t *testing.T) {
 	// Nobody waits for ever: who is stuck is named.
 	short, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 	defer cancel()
-	err := endAll(short, []StartID{p.StartID}, time.Hour, cfg.Logger)
+	err := terminateAll(short, []StartID{p.StartID}, time.Hour, cfg.Logger)
 	if !errors.Is(err, errStuck) || !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), fmt.Sprintf("process %d (state T)", p.PID)) {
 		t.Fatalf("stop: %v, want ErrStuck that names the process", err)
 	}
@@ -216,7 +216,7 @@ func TestYieldToEarlierEtcd(t *testing.T) {
 	s := lab.NewNode(t, "3.7")
 	other := lab.NewNode(t, "3.7").At(s.DataDir) // with other ports: both can live
 	cfg := config(t, s)
-	cfg.WatchEvery = time.Hour // no giving way yet
+	cfg.PollInterval = time.Hour // no giving way yet
 	first := supervise(t, cfg)
 	s.Serving()
 	if err := first.Stop(lab.Context(t)); err != nil {
@@ -252,7 +252,7 @@ func TestYieldToEarlierEtcd(t *testing.T) {
 func TestStartAfterStopMeetsAnotherEtcd(t *testing.T) {
 	s := lab.NewNode(t, "3.7")
 	cfg := config(t, s)
-	cfg.ScanEvery = time.Hour // the search of Stop stays recent
+	cfg.ScanInterval = time.Hour // the search of Stop stays recent
 	e := supervise(t, cfg)
 	s.Serving()
 	if err := e.Stop(lab.Context(t)); err != nil {
@@ -307,7 +307,7 @@ func TestBackoff(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &supervisor{watcher: &watcher{cfg: cfg}}
+	s := &supervisor{tracker: &tracker{cfg: cfg}}
 	var got []time.Duration
 	for range 9 {
 		got = append(got, s.backOff(cfg.BackoffReset-1))

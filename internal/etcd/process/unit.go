@@ -142,12 +142,12 @@ func withServices(services []string, units string) []string {
 	return slices.Compact(services)
 }
 
-// AgentSettings is the file of variables that the shipped units give to the agent.
-const AgentSettings = "/etc/twok/agent.env"
+// AgentEnvFile is the file of variables that the shipped units give to the agent.
+const AgentEnvFile = "/etc/twok/agent.env"
 
 // HasVariable says whether a process was started with a variable.
 func HasVariable(pid int, name string) (bool, error) {
-	environ, err := words(pid, "environ")
+	environ, err := readProcStrings(pid, "environ")
 	has := func(variable string) bool { return strings.HasPrefix(variable, name+"=") }
 	return slices.ContainsFunc(environ, has), err
 }

@@ -22,10 +22,10 @@ func exeOf(pid int) string { return fmt.Sprintf("/proc/%d/exe", pid) }
 
 // versions knows the version of each executable that was asked for.
 type versions struct {
-	mu     sync.Mutex
-	known  map[exeKey]string
-	latest string // the last answer
-	taken  taken  // the last command line that an etcd accepted
+	mu       sync.Mutex
+	known    map[exeKey]string
+	latest   string          // the last answer
+	accepted acceptedCommand // the last command line that an etcd accepted
 }
 
 type exeKey struct {
@@ -34,8 +34,8 @@ type exeKey struct {
 	size  int64
 }
 
-// taken is a command line with the executable that accepted it.
-type taken struct {
+// acceptedCommand is a command line with the executable that accepted it.
+type acceptedCommand struct {
 	exeKey
 	args string
 }

@@ -124,7 +124,7 @@ func TestMayStart(t *testing.T) {
 	}
 	may.Store(true)
 	last := asked.Load()
-	time.Sleep(10 * e.(*supervisor).cfg.WatchEvery)
+	time.Sleep(10 * e.(*supervisor).cfg.PollInterval)
 	if p := e.Process(); !p.Held || p.Running || asked.Load() != last {
 		t.Fatalf("stopped, and asked %d times more: %+v", asked.Load()-last, p)
 	}
@@ -165,7 +165,7 @@ func TestWithoutInitialCheck(t *testing.T) {
 	told := func(want string) {
 		t.Helper()
 		s.Serving()
-		argv, err := words(e.Process().PID, "cmdline")
+		argv, err := readProcStrings(e.Process().PID, "cmdline")
 		if err != nil || argv[len(argv)-1] != "--feature-gates=InitialCorruptCheck="+want {
 			t.Errorf("%q, %v, want %s", argv, err, want)
 		}

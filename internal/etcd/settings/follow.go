@@ -15,11 +15,11 @@ import (
 // ErrWrapped says that the command is a wrapper, and does not name etcd's data directory.
 var ErrWrapped = errors.New("the command after -- is a wrapper that names no data directory")
 
-// A Follower looks for an etcd that it has never seen every soon, because an etcd whose member was
-// removed runs only for a tenth of a second at a time. Otherwise it looks every rarely.
+// A Follower looks for an etcd that it has never seen every fastPollInterval, because an etcd whose member was
+// removed runs only for a tenth of a second at a time. Otherwise it looks every pollInterval.
 const (
-	soon   = 100 * time.Millisecond
-	rarely = 2 * time.Second
+	fastPollInterval = 100 * time.Millisecond
+	pollInterval     = 2 * time.Second
 )
 
 // Follower finds an agent's etcd and keeps track of its settings. Safe for concurrent use.
@@ -43,7 +43,7 @@ type Follower struct {
 type Found struct {
 	Etcd etcdprocess.Etcd
 	Settings
-	Remember *Etcd // for a later start; nil: nothing
+	ToSave *Etcd // for a later start; nil: nothing
 }
 
 // Resolve returns the etcd, which is the same at each call, and what to take from it. It fails only
@@ -55,14 +55,14 @@ func (f *Follower) Resolve(ctx context.Context, given Access) (Found, error) {
 	if err := f.open(ctx); err != nil {
 		return Found{}, err
 	}
-	f.look(ctx)
+	f.refresh(ctx)
 	f.last = f.take()
 	found := Found{Etcd: f.etcd, Settings: f.last}
 	found.Values.DataDir = f.Config.DataDir
 	found.Taken = slices.Concat(f.dir, f.last.Taken)
 	reaches := func(s Setting) bool { return s.Name != "election-timeout" }
 	if f.seen && slices.ContainsFunc(f.last.Taken, reaches) {
-		found.Remember = f.known
+		found.ToSave = f.known
 	}
 	return found, nil
 }
@@ -101,8 +101,8 @@ func (f *Follower) open(ctx context.Context) (err error) {
 	return err
 }
 
-// look reads etcd's settings, and says whether it could. The agent's checks report why not.
-func (f *Follower) look(ctx context.Context) bool {
+// refresh reads etcd's settings, and says whether it could. The agent's checks report why not.
+func (f *Follower) refresh(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	l, err := f.etcd.(etcdprocess.Describer).Describe(ctx)
@@ -159,17 +159,17 @@ func (f *Follower) changed(ctx context.Context, read *etcdprocess.StartID) (bool
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.etcd == nil {
-		return !errors.Is(f.open(ctx), etcdprocess.ErrNotRunning), soon
+		return !errors.Is(f.open(ctx), etcdprocess.ErrNotRunning), fastPollInterval
 	}
 	needed := f.given.Client.URL == "" || f.given.Peer.URL == "" ||
 		secure(f.given.Peer.URL) && f.given.Peer.CA == ""
 	hurry := !f.seen && !f.stale && needed
-	if p := f.etcd.Process(); (hurry || p.Running && p.StartID != *read) && f.look(ctx) {
+	if p := f.etcd.Process(); (hurry || p.Running && p.StartID != *read) && f.refresh(ctx) {
 		*read = p.StartID
 	} else if hurry {
-		return false, soon
+		return false, fastPollInterval
 	} else if len(f.last.Problems) == 0 { // otherwise a file may have been put right
-		return false, rarely
+		return false, pollInterval
 	}
-	return !f.take().Same(f.last), rarely
+	return !f.take().Same(f.last), pollInterval
 }

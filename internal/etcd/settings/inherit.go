@@ -95,7 +95,7 @@ const defaultElection = time.Second
 // Take returns the URLs, the certificates and the election timeout that were not given and that
 // differ from the agent's defaults.
 func Take(e Etcd, given Access) (s Settings) {
-	for _, k := range []kind{
+	for _, k := range []portKind{
 		{e, e.Client, given.Client, &s.Values.Client,
 			"client", "", DefaultClientURL, "advertise-client-urls"},
 		{e, e.Peer, given.Peer, &s.Values.Peer,
@@ -114,14 +114,14 @@ func Take(e Etcd, given Access) (s Settings) {
 
 func secure(url string) bool { return strings.HasPrefix(url, "https://") }
 
-// kind is the client or the peer port, with the names that its settings have.
-type kind struct {
+// portKind is the client or the peer port, with the names that its settings have.
+type portKind struct {
 	etcd Etcd
 	Port
-	given      Endpoint
-	taken      *Endpoint // in Settings.Values
-	name       string    // the agent's flags begin with it
-	prefix     string    // of etcd's flags for TLS
-	standard   string    // the agent's default URL
-	advertises string    // etcd's flag
+	given         Endpoint
+	taken         *Endpoint // in Settings.Values
+	name          string    // the agent's flags begin with it
+	prefix        string    // of etcd's flags for TLS
+	defaultURL    string    // the agent's default URL
+	advertiseFlag string    // etcd's flag
 }

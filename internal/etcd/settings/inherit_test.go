@@ -144,7 +144,7 @@ func TestFollower(t *testing.T) {
 	}}
 	ctx := lab.Context(t)
 	found, err := f.Resolve(ctx, givenBy(""))
-	if err != nil || found.Values.Client.URL != "http://127.0.0.1:1" || found.Remember != nil ||
+	if err != nil || found.Values.Client.URL != "http://127.0.0.1:1" || found.ToSave != nil ||
 		!strings.Contains(found.Taken[0].From, "last seen") {
 		t.Fatalf("%+v, %v", found, err)
 	}
@@ -152,7 +152,7 @@ func TestFollower(t *testing.T) {
 	f.Await(ctx)
 	found, err = f.Resolve(ctx, givenBy(""))
 	if err != nil || found.Values.Client.URL != n.ClientURL ||
-		found.Values.Peer.URL != n.PeerURL || found.Remember == nil {
+		found.Values.Peer.URL != n.PeerURL || found.ToSave == nil {
 		t.Fatalf("%+v, %v", found, err)
 	}
 	if changed, _ := f.changed(ctx, new(etcdprocess.StartID)); changed {

@@ -39,7 +39,7 @@ func (o *Optional) Resolve(ctx context.Context, given Access) (s Settings, unsee
 
 // Await returns when Resolve would give another result than at its last call, or when ctx ends.
 func (o *Optional) Await(ctx context.Context) {
-	for changed, wait := false, rarely; !changed; changed, wait = o.changed(ctx) {
+	for changed, wait := false, pollInterval; !changed; changed, wait = o.changed(ctx) {
 		select {
 		case <-ctx.Done():
 			return
@@ -54,13 +54,13 @@ func (o *Optional) changed(ctx context.Context) (bool, time.Duration) {
 	defer o.mu.Unlock()
 	runs := o.pid != 0 && !errors.Is(syscall.Kill(o.pid, 0), syscall.ESRCH)
 	if runs && len(o.last.Problems) == 0 { // otherwise a file may have been put right
-		return false, rarely
+		return false, pollInterval
 	}
 	changed := !o.find(ctx).Same(o.last)
 	if runs || o.err != nil && !errors.Is(o.err, etcdprocess.ErrNotRunning) {
 		return changed, hiddenInterval
 	}
-	return changed, rarely
+	return changed, pollInterval
 }
 
 func (o *Optional) find(ctx context.Context) Settings {

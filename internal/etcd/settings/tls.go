@@ -10,7 +10,7 @@ import (
 )
 
 // takeTLS takes the authorities, and a certificate if etcd asks for one.
-func (k kind) takeTLS(s *Settings) {
+func (k portKind) takeTLS(s *Settings) {
 	ca := k.name + "-ca"
 	if k.TLS.Auto && k.TLS.Cert == "" { // etcd then ignores its other settings for TLS
 		if k.given.CA == "" {
@@ -30,7 +30,7 @@ func (k kind) takeTLS(s *Settings) {
 // takeCA takes the file that vouches for the certificates of the members. etcd verifies its peers
 // by --peer-trusted-ca-file. But --trusted-ca-file is for its clients' certificates, and another
 // authority may have signed the server's.
-func (k kind) takeCA(s *Settings) {
+func (k portKind) takeCA(s *Settings) {
 	flag, theirs := k.name+"-ca", k.prefix+"trusted-ca-file"
 	own, _ := certfile.Certificates(k.TLS.Cert) // if it is unreadable, etcd's CA is the best guess
 	roots, err := certfile.Certificates(k.TLS.CA)
@@ -53,7 +53,7 @@ func (k kind) takeCA(s *Settings) {
 }
 
 // takePair takes the certificate that etcd itself shows when it is a client.
-func (k kind) takePair(s *Settings) {
+func (k portKind) takePair(s *Settings) {
 	cert, key, theirs := k.TLS.Cert, k.TLS.Key, k.prefix
 	if k.TLS.ClientCert != "" {
 		cert, key, theirs = k.TLS.ClientCert, k.TLS.ClientKey, k.prefix+"client-"
@@ -88,7 +88,7 @@ func forClients(u x509.ExtKeyUsage) bool {
 	return u == x509.ExtKeyUsageClientAuth || u == x509.ExtKeyUsageAny
 }
 
-func (k kind) unreadable(theirs string, err error, flags string) Problem {
+func (k portKind) unreadable(theirs string, err error, flags string) Problem {
 	return Problem{fmt.Sprintf("%s cannot be read here: %v", k.etcd.source(theirs), err),
 		"let the agent read etcd's files at the same paths, or give " + flags}
 }

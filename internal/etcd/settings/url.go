@@ -10,7 +10,7 @@ import (
 )
 
 // takeURL chooses the URL at which the agent asks its own etcd, and returns the one in effect.
-func (k kind) takeURL(s *Settings) string {
+func (k portKind) takeURL(s *Settings) string {
 	flag, listens := k.name+"-url", "listen-"+k.name+"-urls"
 	all := k.candidates()
 	if own := k.given.URL; own != "" {
@@ -34,21 +34,21 @@ func (k kind) takeURL(s *Settings) string {
 			s.Problems = append(s.Problems, Problem{k.etcd.source(listens) + " has no http or https URL",
 				"let etcd listen on a TCP port, too"})
 		}
-		return k.standard
+		return k.defaultURL
 	}
 	// With etcd's authentication on, only a certificate says who the agent is.
 	wantsTLS := k.given.Cert != ""
 	rank := func(c candidate) int {
 		return slices.Index([]bool{
-			c.named && wantsTLS && c.url.Scheme == "https",
-			c.url.String() == k.standard,
-			c.named && loopback(c.url.Hostname()),
-			c.named,
+			c.verifiable && wantsTLS && c.url.Scheme == "https",
+			c.url.String() == k.defaultURL,
+			c.verifiable && loopback(c.url.Hostname()),
+			c.verifiable,
 			true,
 		}, true)
 	}
 	best := slices.MinFunc(all, func(a, b candidate) int { return cmp.Compare(rank(a), rank(b)) })
-	if best.url.String() != k.standard {
+	if best.url.String() != k.defaultURL {
 		s.take(&k.taken.URL, flag, best.url.String(), k.etcd.source(best.flag))
 	}
 	return best.url.String()
@@ -56,14 +56,14 @@ func (k kind) takeURL(s *Settings) string {
 
 // candidate is a URL that leads to the local etcd.
 type candidate struct {
-	url   *url.URL
-	flag  string // of etcd
-	named bool   // it is plain text, or etcd's certificate is valid for its host
+	url        *url.URL
+	flag       string // of etcd
+	verifiable bool   // it is plain text, or etcd's certificate is valid for its host
 }
 
 // candidates are the addresses where etcd listens, and then the names that it advertises for those
 // ports. A certificate is often valid for one of them alone.
-func (k kind) candidates() (all []candidate) {
+func (k portKind) candidates() (all []candidate) {
 	certs, _ := certfile.Certificates(k.TLS.Cert) // without it every host is as good as another
 	add := func(scheme, host, port, flag string) {
 		named := scheme == "http" || len(certs) == 0 || certs[0].VerifyHostname(host) == nil
@@ -73,11 +73,11 @@ func (k kind) candidates() (all []candidate) {
 	listen := parse(k.Listen)
 	for _, l := range listen {
 		hosts := []string{l.Hostname()}
-		if hosts[0] == "localhost" || hosts[0] == "127.0.0.1" || anywhere(hosts[0]) {
+		if hosts[0] == "localhost" || hosts[0] == "127.0.0.1" || isWildcard(hosts[0]) {
 			hosts = []string{"127.0.0.1", "localhost"}
 		}
-		if anywhere(l.Hostname()) && len(certs) > 0 {
-			hosts = append(hosts, ownAmong(certs[0].IPAddresses)...)
+		if isWildcard(l.Hostname()) && len(certs) > 0 {
+			hosts = append(hosts, localAddresses(certs[0].IPAddresses)...)
 		}
 		for _, host := range hosts {
 			add(l.Scheme, host, l.Port(), "listen-"+k.name+"-urls")
@@ -85,16 +85,16 @@ func (k kind) candidates() (all []candidate) {
 	}
 	for _, a := range parse(k.Advertise) {
 		served := func(l *url.URL) bool { return l.Scheme == a.Scheme && l.Port() == a.Port() }
-		if !anywhere(a.Hostname()) && slices.ContainsFunc(listen, served) {
-			add(a.Scheme, a.Hostname(), a.Port(), k.advertises)
+		if !isWildcard(a.Hostname()) && slices.ContainsFunc(listen, served) {
+			add(a.Scheme, a.Hostname(), a.Port(), k.advertiseFlag)
 		}
 	}
 	return all
 }
 
-// ownAmong returns those addresses that this machine has. Talos names its peer address to etcd at
+// localAddresses returns those addresses that this machine has. Talos names its peer address to etcd at
 // the first start only, so later the certificate alone has it.
-func ownAmong(ips []net.IP) (hosts []string) {
+func localAddresses(ips []net.IP) (hosts []string) {
 	own, _ := net.InterfaceAddrs() // without them the other candidates remain
 	for _, ip := range ips {
 		if slices.ContainsFunc(own, func(a net.Addr) bool {
@@ -117,5 +117,5 @@ func parse(urls []string) (parsed []*url.URL) {
 	return parsed
 }
 
-func anywhere(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
-func loopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
+func isWildcard(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
+func loopback(host string) bool   { return host == "localhost" || net.ParseIP(host).IsLoopback() }

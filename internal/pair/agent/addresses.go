@@ -14,7 +14,7 @@ import (
 
 // learnAddresses takes addresses from a list. A list without another member leaves the known
 // addresses alone, because a survivor has to notice when the other member is back. w.mu is held.
-func (w *watcher) learnAddresses(ms []etcdapi.Member) {
+func (w *poller) learnAddresses(ms []etcdapi.Member) {
 	self := w.obs.Member
 	var other []etcdapi.Member
 	var me *etcdapi.Member
@@ -27,12 +27,12 @@ func (w *watcher) learnAddresses(ms []etcdapi.Member) {
 			other = append(other, m)
 		}
 	}
-	err := w.mem.setSite(func(s *siteInfo) bool {
+	err := w.stateFile.updateSite(func(s *siteInfo) bool {
 		changed := false
 		if me != nil && s.MemberID != self {
 			s.MemberID, changed = self, true
 		}
-		if me != nil && s.listed(*me) {
+		if me != nil && s.applyListed(*me) {
 			changed = true
 		}
 		if me != nil && me.Name != "" && me.Name != s.Name {
@@ -40,7 +40,7 @@ func (w *watcher) learnAddresses(ms []etcdapi.Member) {
 		}
 		// After a return under a new ID the old one may still stand in the own list.
 		isSelf := func(m etcdapi.Member) bool {
-			return slices.Equal(m.PeerURLs, s.PeerURLs) || s.hasLeft(m.PeerURLs)
+			return slices.Equal(m.PeerURLs, s.PeerURLs) || s.isFormer(m.PeerURLs)
 		}
 		other = slices.DeleteFunc(other, isSelf)
 		for i := range other {
@@ -69,9 +69,9 @@ func sameMember(a, b etcdapi.Member) bool {
 }
 
 // setOtherID sets the other member's ID. Among several it prefers a voter. w.mu is held.
-func (w *watcher) setOtherID() {
+func (w *poller) setOtherID() {
 	w.obs.Other = 0
-	for _, m := range w.mem.site().Other {
+	for _, m := range w.stateFile.site().Other {
 		if w.obs.Other == 0 || !m.Learner {
 			w.obs.Other = m.ID
 		}
@@ -81,17 +81,17 @@ func (w *watcher) setOtherID() {
 // errNoClientURL: of the other member only the peer URLs are known, from etcd's flags.
 var errNoClientURL = errors.New("the other member's client URLs are not known yet")
 
-// fromFlags learns from etcd's flags that this member has moved, and what a lost data directory
+// learnFromFlags learns from etcd's flags that this member has moved, and what a lost data directory
 // cannot tell any more: who this member and the other one are. w.mu is held.
-func (w *watcher) fromFlags(f etcdprocess.Flags) {
+func (w *poller) learnFromFlags(f etcdprocess.Flags) {
 	if len(f.Cluster) == 0 && !f.Advertises {
 		return // a wrapper's flags are etcd's defaults
 	}
 	others := maps.Clone(f.Cluster)
 	delete(others, f.Name) // the list may spell the own URLs differently
-	w.flagged = slices.Concat(slices.Collect(maps.Values(others))...)
-	before := w.mem.site().PeerURLs
-	err := w.mem.setSite(func(s *siteInfo) bool {
+	w.initialClusterURLs = slices.Concat(slices.Collect(maps.Values(others))...)
+	before := w.stateFile.site().PeerURLs
+	err := w.stateFile.updateSite(func(s *siteInfo) bool {
 		changed := len(s.PeerURLs) == 0
 		if changed {
 			s.Name, s.PeerURLs = f.Name, f.PeerURLs
@@ -101,12 +101,12 @@ func (w *watcher) fromFlags(f etcdprocess.Flags) {
 				}
 			}
 		}
-		return f.Advertises && s.advertise(f.PeerURLs) || changed
+		return f.Advertises && s.applyAdvertised(f.PeerURLs) || changed
 	})
 	if err != nil {
 		w.log.Warn("addresses could not be stored", zap.Error(err))
 	}
-	if now := w.mem.site().PeerURLs; len(before) > 0 && !slices.Equal(before, now) {
+	if now := w.stateFile.site().PeerURLs; len(before) > 0 && !slices.Equal(before, now) {
 		w.log.Warn("etcd's flags have new peer URLs, which replace those in the member list",
 			zap.String("from", publicURLs(before)), zap.String("to", publicURLs(now)))
 	}
@@ -115,7 +115,7 @@ func (w *watcher) fromFlags(f etcdprocess.Flags) {
 // learnClientURLs asks the other member's peer ports for its client URLs.
 func (a *Agent) learnClientURLs(ctx context.Context) {
 	var urls []string
-	for _, m := range a.mem.site().Other {
+	for _, m := range a.stateFile.site().Other {
 		urls = append(urls, m.PeerURLs...)
 	}
 	ms, _, err := etcdapi.First(ctx, urls, a.cfg().Dialer.PeerMembers)
@@ -123,7 +123,7 @@ func (a *Agent) learnClientURLs(ctx context.Context) {
 		a.log.Debug("the other member's peer port", zap.Error(err))
 		return
 	}
-	a.watch.mu.Lock()
-	defer a.watch.mu.Unlock()
-	a.watch.learnAddresses(ms)
+	a.poller.mu.Lock()
+	defer a.poller.mu.Unlock()
+	a.poller.learnAddresses(ms)
 }

@@ -9,8 +9,8 @@ import (
 // A member's peer URLs stand in etcd's flags and in the member list. etcd ignores the flag once it
 // has data, so either can be outdated. The one that was changed last counts (P28).
 
-// advertise takes in etcd's --initial-advertise-peer-urls, and says whether anything changed.
-func (s *siteInfo) advertise(urls []string) bool {
+// applyAdvertised takes in etcd's --initial-advertise-peer-urls, and says whether anything changed.
+func (s *siteInfo) applyAdvertised(urls []string) bool {
 	if etcdapi.SameURLs(urls, s.Advertised) {
 		return false
 	}
@@ -24,9 +24,9 @@ func (s *siteInfo) advertise(urls []string) bool {
 	return true
 }
 
-// listed takes in this member's entry in a member list, and says whether anything changed.
-func (s *siteInfo) listed(me etcdapi.Member) bool {
-	if len(me.PeerURLs) == 0 || s.hasLeft(me.PeerURLs) {
+// applyListed takes in this member's entry in a member list, and says whether anything changed.
+func (s *siteInfo) applyListed(me etcdapi.Member) bool {
+	if len(me.PeerURLs) == 0 || s.isFormer(me.PeerURLs) {
 		return false
 	}
 	changed := !slices.Equal(me.PeerURLs, s.PeerURLs)
@@ -38,20 +38,20 @@ func (s *siteInfo) listed(me etcdapi.Member) bool {
 	return changed
 }
 
-// hasLeft says whether these are peer URLs that this member had before its flags were changed.
-func (s siteInfo) hasLeft(urls []string) bool {
+// isFormer says whether these are peer URLs that this member had before its flags were changed.
+func (s siteInfo) isFormer(urls []string) bool {
 	return slices.ContainsFunc(s.Former, func(f []string) bool { return etcdapi.SameURLs(f, urls) })
 }
 
-// everyURL lists the present and the former peer URLs, by which this site's member IDs are known.
-func (s siteInfo) everyURL() []string {
+// allPeerURLs lists the present and the former peer URLs, by which this site's member IDs are known.
+func (s siteInfo) allPeerURLs() []string {
 	return slices.Concat(s.PeerURLs, slices.Concat(s.Former...))
 }
 
-// elsewhere returns those of the peer URLs that are not this site's.
-func (s siteInfo) elsewhere(urls []string) []string {
+// withoutOwn returns those of the peer URLs that are not this site's.
+func (s siteInfo) withoutOwn(urls []string) []string {
 	return slices.DeleteFunc(slices.Clone(urls), func(u string) bool {
 		same := func(own string) bool { return publicURL(own) == publicURL(u) }
-		return slices.ContainsFunc(s.everyURL(), same)
+		return slices.ContainsFunc(s.allPeerURLs(), same)
 	})
 }

@@ -24,9 +24,9 @@ func TestOwnPeerURLs(t *testing.T) {
 		for _, step := range strings.Fields(steps) {
 			source, urls, _ := strings.Cut(step, ":")
 			if source == "flag" {
-				s.advertise(strings.Split(urls, ","))
+				s.applyAdvertised(strings.Split(urls, ","))
 			} else {
-				s.listed(etcdapi.Member{PeerURLs: strings.Split(urls, ","), Learner: source == "learner"})
+				s.applyListed(etcdapi.Member{PeerURLs: strings.Split(urls, ","), Learner: source == "learner"})
 			}
 		}
 		if got := strings.Join(s.PeerURLs, ","); got != want {

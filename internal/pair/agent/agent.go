@@ -21,33 +21,33 @@ import (
 type Agent struct {
 	executor
 
-	watch  *watcher
+	poller *poller
 	trace  *tracer
-	checks checks
+	checks checkState
 	dir    fs.FileInfo // the data directory that is locked
 
 	reloads chan *reloadRequest // to the loop
 
 	statusChanged chan struct{} // of size one; see reportSoon
 
-	status   atomic.Pointer[Status]
-	alive    atomic.Pointer[time.Time] // the loop's last turn; nil: the loop does not run
-	restored atomic.Bool               // see detectRestore
+	status        atomic.Pointer[Status]
+	lastIteration atomic.Pointer[time.Time] // the loop's last turn; nil: the loop does not run
+	restored      atomic.Bool               // see detectRestore
 
-	since        time.Time       // when the core entered its phase
-	certificates map[string]bool // those with an expiry metric; only runChecks uses this
+	phaseSince        time.Time       // when the core entered its phase
+	certificateLabels map[string]bool // those with an expiry metric; only runChecks uses this
 
 	// These belong to the site action that runs; there is one at a time.
-	campaigns func() // ends the last release's campaign; nil: there was none
-	differs   uint64 // the member ID under which etcd's own hashes have differed
-	pace      pace   // of the writes to etcd
+	stopCampaign   func()           // ends the last release's campaign; nil: there was none
+	hashMismatchID uint64           // the member ID under which etcd's own hashes have differed
+	writeTimeouts  adaptiveTimeouts // of the writes to etcd
 
 	stopWorkers func() // ends what startWorkers has started, and waits for it
 
-	signs    survivorSigns
-	handOver handOver
-	search   search
-	launch   launch
+	liveness survivorLiveness
+	handOver handOverState
+	search   survivorSearch
+	starts   announcedStarts
 }
 
 // New checks the configuration and prepares an agent; Run runs it.
@@ -58,8 +58,8 @@ func New(cfg Config) (*Agent, error) {
 	}
 	a := &Agent{
 		trace:         &tracer{w: cfg.Trace},
-		checks:        checks{phase: make(chan struct{}, 1)},
-		search:        search{wanted: make(chan error, 1)},
+		checks:        checkState{phaseChanged: make(chan struct{}, 1)},
+		search:        survivorSearch{requests: make(chan error, 1)},
 		reloads:       make(chan *reloadRequest),
 		statusChanged: make(chan struct{}, 1),
 	}
@@ -79,7 +79,7 @@ func startingStatus(mode daemon.Mode) Status {
 // Run runs the agent. It returns when ctx ends, after an open section and, in supervise mode, etcd
 // have ended. It fails earlier if another agent has the data directory or the memory is unreadable.
 func (a *Agent) Run(ctx context.Context) (err error) {
-	defer func() { err = errors.Join(err, a.cfg().served.Close()) }()
+	defer func() { err = errors.Join(err, a.cfg().client.Close()) }()
 	if err := a.ensureDataDir(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
@@ -92,19 +92,19 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	if err := evictStrays(ctx, a.cfg().DataDir); err != nil {
 		a.log.Warn("an etcd on replaced data", zap.Error(err))
 	}
-	mem, warn, err := loadMemory(a.cfg().DataDir)
+	mem, warn, err := loadStateFile(a.cfg().DataDir)
 	if err != nil {
 		return err
 	}
 	if warn != nil {
 		a.log.Warn("state file set aside", zap.Error(warn))
 	}
-	a.mem, mem.spareEmpty = mem, true
-	a.rememberEtcd()
-	if a.watch, err = newWatcher(*a.cfg(), mem); err != nil {
+	a.stateFile, mem.skipIfEmpty = mem, true
+	a.saveEtcdSettings()
+	if a.poller, err = newPoller(*a.cfg(), mem); err != nil {
 		return err
 	}
-	a.holdBlank()
+	a.gateStart()
 
 	// etcd and the watcher outlive ctx until the loop has ended.
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
@@ -116,7 +116,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	var dirErr error
 	g.Go(func() {
 		defer stop()
-		dirErr = a.keepDataDir(life, dir)
+		dirErr = a.followDataDir(life, dir)
 	})
 	g.Go(func() {
 		defer stop()
@@ -125,7 +125,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	a.startWorkers(running, life)
 	a.runLoop(running, life)
 	a.endCampaign()
-	a.post.Close()
+	a.postmortem.Close()
 	end()
 	a.stopWorkers()
 	g.Wait()
@@ -144,7 +144,7 @@ func (a *Agent) startWorkers(running, life context.Context) {
 		g.Wait()
 	}
 	cfg := a.cfg()
-	g.Go(func() { a.watch.run(ctx) })
+	g.Go(func() { a.poller.run(ctx) })
 	g.Go(func() { a.runSearch(ctx) })
 	g.Go(func() { a.runReport(reporting) })
 	g.Go(func() { a.detectRestore(ctx) })
@@ -155,7 +155,7 @@ func (a *Agent) startWorkers(running, life context.Context) {
 		g.Go(func() { a.serveDigests(ctx) })
 	}
 	if cfg.Scratch != nil && cfg.Mode != daemon.Off {
-		a.watch.trust(a.storeAtStart())
+		a.poller.setStoreState(a.storeAtStart())
 		g.Go(func() { a.probeStore(ctx) })
 	}
 }

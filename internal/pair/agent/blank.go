@@ -12,11 +12,11 @@ import (
 	"twok/walsurgery"
 )
 
-// holdBlank keeps a supervised etcd from starting on a data directory without a WAL until the core
+// gateStart keeps a supervised etcd from starting on a data directory without a WAL until the core
 // knows that there is no record (a new pair). On a replaced disk etcd would start as a known voter
 // that has lost all it once acknowledged. It returns as a learner instead (P12, P13). In signal
 // mode somebody else has started etcd already.
-func (a *Agent) holdBlank() {
+func (a *Agent) gateStart() {
 	g, ok := a.cfg().Etcd.(etcdprocess.Gated)
 	if !ok {
 		return
@@ -27,13 +27,13 @@ func (a *Agent) holdBlank() {
 	}
 	g.MayStart(a.mayStart)
 	// A member that is alone by its data would serve at once, whatever has become of the pair (P16).
-	a.watch.unjudged.Store(a.cfg().Mode == daemon.Enforce && a.watch.lone && !a.cfg().Etcd.Process().Running)
+	a.poller.awaitsRecord.Store(a.cfg().Mode == daemon.Enforce && a.poller.onlyVoter && !a.cfg().Etcd.Process().Running)
 	if _, err := walsurgery.ReadMetadata(a.cfg().walDir()); !errors.Is(err, walsurgery.ErrNoWAL) {
 		return // there is a WAL, readable or not
 	}
 	a.log.Info("the data directory holds no data: etcd starts when it is known "+
 		"whether this pair has a record", zap.String("data-dir", a.cfg().DataDir))
-	a.watch.dirEmpty.Store(true)
+	a.poller.dirEmpty.Store(true)
 }
 
 // hasSeparateWALDir says whether etcd keeps its WAL elsewhere (--wal-dir). The data directory then
@@ -51,12 +51,12 @@ func (a *Agent) hasSeparateWALDir() bool {
 // The WAL can vanish while the agent runs, deleted by a person or lost with its volume. Such a
 // directory is treated like one that is blank when the agent starts (see holdBlank).
 func (a *Agent) mayStart() bool {
-	if a.watch.unjudged.Load() {
+	if a.poller.awaitsRecord.Load() {
 		return false
 	}
 	if _, err := walsurgery.ReadMetadata(a.cfg().walDir()); !errors.Is(err, walsurgery.ErrNoWAL) {
-		a.watch.mayStartEmpty.Store(false)
-		if !a.watch.dirEmpty.Load() {
+		a.poller.mayStartEmpty.Store(false)
+		if !a.poller.dirEmpty.Load() {
 			return true
 		}
 		// The WAL was mounted late, or put back. If the data directory is not the one that the agent
@@ -69,13 +69,13 @@ func (a *Agent) mayStart() bool {
 			}
 			return false
 		}
-		a.watch.dirEmpty.Store(false)
+		a.poller.dirEmpty.Store(false)
 		return true
 	}
-	if a.watch.mayStartEmpty.Load() {
+	if a.poller.mayStartEmpty.Load() {
 		return true
 	}
-	if !a.watch.dirEmpty.Swap(true) {
+	if !a.poller.dirEmpty.Swap(true) {
 		a.log.Warn("the data directory holds no data any more: etcd stays down, "+
 			"and rejoins as a new member once the other one leads alone",
 			zap.String("data-dir", a.cfg().DataDir))
@@ -83,10 +83,10 @@ func (a *Agent) mayStart() bool {
 	return false
 }
 
-// unblank ends the agent's holds before etcd is let go. That on a blank directory ends if there is
+// allowStart ends the agent's holds before etcd is let go. That on a blank directory ends if there is
 // a WAL by now, or if the core allows an empty start, because there is no record.
-func (a *Agent) unblank(empty bool) {
-	if a.watch.unjudged.Store(false); !a.watch.dirEmpty.Load() {
+func (a *Agent) allowStart(empty bool) {
+	if a.poller.awaitsRecord.Store(false); !a.poller.dirEmpty.Load() {
 		return
 	}
 	_, err := walsurgery.ReadMetadata(a.cfg().walDir())
@@ -94,6 +94,6 @@ func (a *Agent) unblank(empty bool) {
 	if none && !empty {
 		return
 	}
-	a.watch.mayStartEmpty.Store(none)
-	a.watch.dirEmpty.Store(false)
+	a.poller.mayStartEmpty.Store(none)
+	a.poller.dirEmpty.Store(false)
 }

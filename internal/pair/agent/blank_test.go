@@ -38,12 +38,12 @@ func TestIDWithoutMembers(t *testing.T) { learnsFromFlags(t, 7) }
 
 func learnsFromFlags(t *testing.T, id uint64) {
 	dir := t.TempDir()
-	mem, _, err := loadMemory(dir)
+	mem, _, err := loadStateFile(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	cfg := Config{DataDir: dir, ClientURL: "http://127.0.0.1:1", PeerURL: "http://127.0.0.1:1", Etcd: briefEtcd{began: time.Now()}}.Default()
-	w, err := newWatcher(cfg.Default(), mem)
+	w, err := newPoller(cfg.Default(), mem)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,15 +64,15 @@ func learnsFromFlags(t *testing.T, id uint64) {
 // directory's. The agent's own, put back, is.
 func TestDataMountedOver(t *testing.T) {
 	data := t.TempDir()
-	a := &Agent{executor: executor{config: inForce(Config{DataDir: data, Logger: zap.NewNop()}), log: zap.NewNop(), beside: unwatched{}}, watch: &watcher{}}
+	a := &Agent{executor: executor{config: inForce(Config{DataDir: data, Logger: zap.NewNop()}), log: zap.NewNop(), hooks: noHooks{}}, poller: &poller{}}
 	var err error
 	if a.dir, err = os.Stat(data); err != nil {
 		t.Fatal(err)
 	}
 	may := func(when string, want bool) {
 		t.Helper()
-		if got := a.mayStart(); got != want || a.watch.dirEmpty.Load() == want {
-			t.Errorf("%s: may start %t, blank %t; want %t", when, got, a.watch.dirEmpty.Load(), want)
+		if got := a.mayStart(); got != want || a.poller.dirEmpty.Load() == want {
+			t.Errorf("%s: may start %t, blank %t; want %t", when, got, a.poller.dirEmpty.Load(), want)
 		}
 	}
 	wal := os.DirFS(filepath.Join("..", "..", "..", "walsurgery", "testdata", "wal-3.6"))
@@ -96,10 +96,10 @@ func TestDataMountedOver(t *testing.T) {
 		t.Fatal(err)
 	}
 	may("emptied again", false)
-	a.unblank(false)
+	a.allowStart(false)
 	may("let go by a section", false)
-	a.unblank(true)
-	if a.watch.dirEmpty.Load() || !a.mayStart() {
+	a.allowStart(true)
+	if a.poller.dirEmpty.Load() || !a.mayStart() {
 		t.Error("the core knows that there is no record: it may begin")
 	}
 }

@@ -66,7 +66,7 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 		return res, err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	mem, warn, err := loadMemory(cfg.DataDir)
+	mem, warn, err := loadStateFile(cfg.DataDir)
 	if err != nil {
 		return res, err
 	}
@@ -81,13 +81,13 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 	if err != nil {
 		return res, err
 	}
-	cfg.Etcd = &handsOff{Etcd: etcd}
-	x, trace := newExecutor(cfg, unwatched{}), &tracer{w: cfg.Trace}
-	x.mem = mem
-	defer func() { err = errors.Join(err, x.unlock()); x.post.Close() }()
+	cfg.Etcd = &readOnlyEtcd{Etcd: etcd}
+	x, trace := newExecutor(cfg, noHooks{}), &tracer{w: cfg.Trace}
+	x.stateFile = mem
+	defer func() { err = errors.Join(err, x.unlock()); x.postmortem.Close() }()
 
-	s, stop := failover.Offline(cfg.Params(), mem.own())
-	trace.step(startLine(s, x.mem.seen(), true))
+	s, stop := failover.Offline(cfg.Params(), mem.ownClaim())
+	trace.step(startLine(s, x.stateFile.generationsSeen(), true))
 	defer trace.flush()
 	todo := []failover.Action{stop}
 	var cause error
@@ -129,10 +129,10 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 	return res, nil
 }
 
-// handsOff is an etcd that is looked at but never stopped or started.
-type handsOff struct{ etcdprocess.Etcd }
+// readOnlyEtcd is an etcd that is looked at but never stopped or started.
+type readOnlyEtcd struct{ etcdprocess.Etcd }
 
-func (h *handsOff) Stop(context.Context) error {
+func (h *readOnlyEtcd) Stop(context.Context) error {
 	if p := h.Process(); p.Running {
 		return fmt.Errorf("%w (process %d)", ErrEtcdRuns, p.PID)
 	} else if p.Err != nil {
@@ -141,12 +141,12 @@ func (h *handsOff) Stop(context.Context) error {
 	return nil
 }
 
-func (h *handsOff) Start(context.Context) error { return nil }
+func (h *readOnlyEtcd) Start(context.Context) error { return nil }
 
-// unwatched is the companion of a claim by hand, where no agent runs.
-type unwatched struct{}
+// noHooks is the companion of a claim by hand, where no agent runs.
+type noHooks struct{}
 
-func (unwatched) dataIsBlank() bool        { return false }
-func (unwatched) sawRecord(arbiter.Record) {}
-func (unwatched) idChanged()               {}
-func (unwatched) beginCampaign(campaign)   {}
+func (noHooks) dataIsBlank() bool           { return false }
+func (noHooks) onRecordRead(arbiter.Record) {}
+func (noHooks) onMemberIDChanged()          {}
+func (noHooks) beginCampaign(campaign)      {}

@@ -19,8 +19,8 @@ var (
 	stepReady = failpoint.Declare("agent/campaign/ready") // its Raft knows what is applied
 )
 
-// campaignWithin bounds the wait for an etcd that reads much data before it serves.
-const campaignWithin = 5 * time.Minute
+// campaignTimeout bounds the wait for an etcd that reads much data before it serves.
+const campaignTimeout = 5 * time.Minute
 
 // campaign is what the survivor's etcd needs to lead at once after the append (P8), without
 // waiting for its election timeout.
@@ -39,9 +39,9 @@ func campaignAfter(p walsurgery.Plan, l *walsurgery.Log) *campaign {
 // beginCampaign runs the campaign in the background, for an etcd that was just released. If the
 // campaign fails, etcd's own timeout calls the election.
 func (a *Agent) beginCampaign(c campaign) {
-	ctx, cancel := context.WithTimeout(context.Background(), campaignWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), campaignTimeout)
 	done := make(chan struct{})
-	a.campaigns = func() { cancel(); <-done }
+	a.stopCampaign = func() { cancel(); <-done }
 	go func() {
 		defer close(done)
 		if err := a.campaign(ctx, c); err != nil {
@@ -53,8 +53,8 @@ func (a *Agent) beginCampaign(c campaign) {
 
 // endCampaign stops the campaign and waits for it, so that no message reaches the next etcd.
 func (a *Agent) endCampaign() {
-	if a.campaigns != nil {
-		a.campaigns()
+	if a.stopCampaign != nil {
+		a.stopCampaign()
 	}
 }
 
@@ -98,7 +98,7 @@ func (a *Agent) campaign(ctx context.Context, c campaign) error {
 		err = failpoint.Hit(stepAlone)
 	}
 	if err == nil {
-		err = a.cfg().Dialer.TellRaft(ctx, a.cfg().PeerURL, cluster, self, c.term+1, etcdapi.TransferLeader)
+		err = a.cfg().Dialer.SendRaft(ctx, a.cfg().PeerURL, cluster, self, c.term+1, etcdapi.TransferLeader)
 	}
 	if err == nil {
 		err = until(func() (bool, error) { return c.tail.Reached(c.term + 1) })
@@ -107,7 +107,7 @@ func (a *Agent) campaign(ctx context.Context, c campaign) error {
 		err = failpoint.Hit(stepReady)
 	}
 	if err == nil {
-		err = a.cfg().Dialer.TellRaft(ctx, a.cfg().PeerURL, cluster, self, c.term+1, etcdapi.TimeoutNow)
+		err = a.cfg().Dialer.SendRaft(ctx, a.cfg().PeerURL, cluster, self, c.term+1, etcdapi.TimeoutNow)
 	}
 	return err
 }

@@ -26,13 +26,13 @@ const slow = "--election-timeout=50000"
 // seenEtcd knows whether somebody was told of a running process.
 type seenEtcd struct {
 	etcdprocess.Etcd
-	told atomic.Bool
+	seen atomic.Bool
 }
 
 func (e *seenEtcd) Process() etcdprocess.Process {
 	p := e.Etcd.Process()
 	if p.Running {
-		e.told.Store(true)
+		e.seen.Store(true)
 	}
 	return p
 }
@@ -44,7 +44,7 @@ func campaigner(t *testing.T, n *lab.Node) *Agent {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &Agent{executor: executor{config: inForce(Config{PeerURL: n.PeerURL, Etcd: &seenEtcd{Etcd: etcd}}), log: zap.NewNop(), beside: unwatched{}}}
+	return &Agent{executor: executor{config: inForce(Config{PeerURL: n.PeerURL, Etcd: &seenEtcd{Etcd: etcd}}), log: zap.NewNop(), hooks: noHooks{}}}
 }
 
 // survivor makes a pair, writes to it, and appends the removal of the second member to the log of the first.
@@ -117,7 +117,7 @@ func TestNoCampaign(t *testing.T) {
 	n.Start(slow)
 	ended := make(chan error, 1)
 	go func() { ended <- a.campaign(lab.Context(t), crowded) }()
-	lab.Until(t, "the agent has seen the process", a.cfg().Etcd.(*seenEtcd).told.Load)
+	lab.Until(t, "the agent has seen the process", a.cfg().Etcd.(*seenEtcd).seen.Load)
 	lab.Until(t, "etcd lists itself alone", func() bool {
 		ms, err := a.cfg().Dialer.PeerMembers(t.Context(), n.PeerURL)
 		return err == nil && len(ms) == 1

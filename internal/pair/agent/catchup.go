@@ -14,9 +14,9 @@ import (
 	"twok/rejoin"
 )
 
-// catchUpWaits are how long the learner may take for each write. One that is far behind needs its
+// catchUpTimeouts are how long the learner may take for each write. One that is far behind needs its
 // time, so it gets fewer and fewer writes.
-var catchUpWaits = []time.Duration{200 * time.Millisecond, 400 * time.Millisecond, time.Second}
+var catchUpTimeouts = []time.Duration{200 * time.Millisecond, 400 * time.Millisecond, time.Second}
 
 // catchUp writes through the survivor until the learner applies such a write soon enough. It
 // returns the size of the learner's database.
@@ -27,12 +27,12 @@ func (a *Agent) catchUp(ctx context.Context, survivor *clientv3.Client, peerURLs
 		if err != nil {
 			return 0, err
 		}
-		if n == len(catchUpWaits) {
+		if n == len(catchUpTimeouts) {
 			if err := a.dropQueuedAppends(ctx, survivor, peerURLs, learner); err != nil {
 				a.log.Debug("the survivor keeps the appends that it has queued", zap.Error(err))
 			}
 		}
-		wait := catchUpWaits[min(n, len(catchUpWaits)-1)]
+		wait := catchUpTimeouts[min(n, len(catchUpTimeouts)-1)]
 		if st := a.awaitRevision(ctx, wait, learner, written.Revision); st != nil {
 			return st.DbSize, nil
 		}
@@ -48,7 +48,7 @@ func (a *Agent) awaitRevision(ctx context.Context, wait time.Duration, id uint64
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	for {
-		st, err := etcdapi.Status(ctx, a.watch.local)
+		st, err := etcdapi.Status(ctx, a.poller.local)
 		if err == nil && st.Header.MemberId == id && st.Header.Revision >= revision {
 			return st
 		}

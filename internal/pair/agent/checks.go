@@ -19,88 +19,88 @@ import (
 	"twok/internal/pair/stores"
 )
 
-// Cheap checks run every checkEach. While a check refuses, the wait starts at checkSoon and
-// doubles. Checks that write or dial (trials, certificates) run every checkDeep, when the agent's
+// Cheap checks run every checkInterval. While a check refuses, the wait starts at checkRetryInterval and
+// doubles. Checks that write or dial (trials, certificates) run every deepCheckInterval, when the agent's
 // own certificates have changed, and while a check bars the member.
 const (
-	checkEach = time.Minute
-	checkSoon = 2 * time.Second
-	checkDeep = time.Hour
-	checkCert = 5 * time.Second // between two looks at the agent's own certificates
-	checkMin  = time.Second     // between two looks, whatever happens
+	checkInterval           = time.Minute
+	checkRetryInterval      = 2 * time.Second
+	deepCheckInterval       = time.Hour
+	certificatePollInterval = 5 * time.Second // between two looks at the agent's own certificates
+	minCheckInterval        = time.Second     // between two looks, whatever happens
 
 	// The first look waits this long for etcd to have a leader, because it would see little before.
-	checkFirst = 5 * time.Second
+	firstCheckTimeout = 5 * time.Second
 )
 
 // notCheckedYet stands for the check that bars, until the checks have run once.
 const notCheckedYet = "not checked yet"
 
-// checks is what an agent knows of its own fitness (internal/pair/preflight).
-type checks struct {
-	mu       sync.Mutex
-	probed   bool
-	probeErr error
-	report   probe.Report
-	asked    bool
-	circular error
+// checkState is what an agent knows of its own fitness (internal/pair/preflight).
+type checkState struct {
+	mu              sync.Mutex
+	probed          bool
+	probeErr        error
+	report          probe.Report
+	circularChecked bool
+	circular        error
 
-	shown atomic.Pointer[shown]
-	phase chan struct{} // of size one: the core's phase has changed
+	snapshot     atomic.Pointer[checkSnapshot]
+	phaseChanged chan struct{} // of size one: the core's phase has changed
 
-	sections atomic.Uint64 // grows while the agent works on etcd or its files
+	criticalSections atomic.Uint64 // grows while the agent works on etcd or its files
 }
 
 // wake makes a running agent look again soon: what was refused a moment ago may be right now.
-func (c *checks) wake() {
+func (c *checkState) wake() {
 	select {
-	case c.phase <- struct{}{}:
+	case c.phaseChanged <- struct{}{}:
 	default:
 	}
 }
 
-// shown is what the status shows of the checks. It is never changed once it is stored.
-type shown struct {
+// checkSnapshot is what the status shows of the checks. It is never changed once it is stored.
+type checkSnapshot struct {
 	results  []check.Result
 	barring  []check.Result
 	warnings []string
 }
 
-func (c *checks) setProbe(rep probe.Report, err error) {
+func (c *checkState) setProbe(rep probe.Report, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.probed, c.report, c.probeErr = true, rep, err
 }
 
 // forgetArbiter drops what is known of a store that is not used any more.
-func (c *checks) forgetArbiter() {
+func (c *checkState) forgetArbiter() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.probed = false
 	c.report = probe.Report{}
 	c.probeErr = nil
-	c.asked = false
+	c.circularChecked = false
 	c.circular = nil
 }
 
 // setCircular stores the answer to whether the store depends on the pair.
-func (c *checks) setCircular(err error) {
+func (c *checkState) setCircular(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.asked, c.circular = true, err
+	c.circularChecked, c.circular = true, err
 }
 
-func (c *checks) arbiter(a *preflight.Arbiter) {
+func (c *checkState) fillArbiterFacts(a *preflight.Arbiter) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	a.Probed, a.Report, a.ProbeErr = c.probed, c.report, c.probeErr
-	a.Asked, a.Circular, a.IsCircular = c.asked, c.circular, errors.Is(c.circular, stores.ErrCircular)
+	a.CircularChecked, a.Circular, a.IsCircular = c.circularChecked, c.circular, errors.Is(c.circular, stores.ErrCircular)
 }
 
-// onto adds the checks to a status. The core knows only that a check bars the member, so the check
+// applyTo adds the checks to a status. The core knows only that a check bars the member, so the check
 // supplies the remedy, and the reason too where the core gives none.
-func (c *checks) onto(st *Status) {
-	s := c.shown.Load()
+func (c *checkState) applyTo(st *Status) {
+	s := c.snapshot.Load()
 	if s == nil {
 		st.Checks, st.Warnings = []check.Result{}, []string{}
 		return
@@ -127,49 +127,49 @@ func (a *Agent) runChecks(ctx context.Context) {
 	var f preflight.Facts
 	var deep time.Time
 	var own [2][]byte
-	wait := checkSoon
+	wait := checkRetryInterval
 	before := map[string]check.State{} // of the last pass
 	told := map[string]check.State{}
 	a.checkFiles(ctx)
-	for end := time.Now().Add(checkFirst); time.Now().Before(end) && !a.watch.led(); {
+	for end := time.Now().Add(firstCheckTimeout); time.Now().Before(end) && !a.poller.hasLeader(); {
 		if !daemon.Sleep(ctx, 50*time.Millisecond) {
 			return
 		}
 	}
 	for {
-		if sections := a.checks.sections.Load(); a.steady() || a.fencedAndBarred() {
-			fresh := [2][]byte{leaf(a.cfg().Dialer.ClientTLS), leaf(a.cfg().Dialer.PeerTLS)}
+		if sections := a.checks.criticalSections.Load(); a.outsideCriticalSection() || a.fencedAndBarred() {
+			fresh := [2][]byte{presentedCertificate(a.cfg().Dialer.ClientTLS), presentedCertificate(a.cfg().Dialer.PeerTLS)}
 			rotated := !bytes.Equal(own[0], fresh[0]) || !bytes.Equal(own[1], fresh[1])
-			again := rotated || time.Since(deep) >= checkDeep || a.checks.bars()
+			again := rotated || time.Since(deep) >= deepCheckInterval || a.checks.bars()
 			own = fresh
 			if again {
 				deep = time.Now()
 			}
-			a.gather(ctx, &f, again)
+			a.refreshFacts(ctx, &f, again)
 			if ctx.Err() != nil {
 				return
 			}
-			if a.checks.sections.Load() != sections {
+			if a.checks.criticalSections.Load() != sections {
 				deep = time.Time{} // the agent's own locks and stops are among these facts
 				continue
 			}
-			a.measureFacts(&f)
+			a.updateFactMetrics(&f)
 			rs := preflight.Run(&f)
-			a.checks.show(rs, a.returning())
+			a.checks.setResults(rs, a.awaitsRejoin())
 			changed := a.logChanges(rs, before, told)
 			switch {
-			case changed, a.checks.bars() && !a.watch.led(): // a claim or a return may be waiting
-				wait = checkSoon
+			case changed, a.checks.bars() && !a.poller.hasLeader(): // a claim or a return may be waiting
+				wait = checkRetryInterval
 			case len(check.Names(rs, check.Refused)) > 0:
-				wait = min(2*wait, checkEach)
+				wait = min(2*wait, checkInterval)
 			default:
-				wait = checkEach
+				wait = checkInterval
 			}
 		}
 		rest := func() bool {
-			return bytes.Equal(own[0], leaf(a.cfg().Dialer.ClientTLS)) && bytes.Equal(own[1], leaf(a.cfg().Dialer.PeerTLS))
+			return bytes.Equal(own[0], presentedCertificate(a.cfg().Dialer.ClientTLS)) && bytes.Equal(own[1], presentedCertificate(a.cfg().Dialer.PeerTLS))
 		}
-		if !daemon.Sleep(ctx, checkMin) || !a.checks.pause(ctx, wait-checkMin, rest) {
+		if !daemon.Sleep(ctx, minCheckInterval) || !a.checks.sleep(ctx, wait-minCheckInterval, rest) {
 			return
 		}
 	}
@@ -179,35 +179,35 @@ func (a *Agent) runChecks(ctx context.Context) {
 // claim is made before it, and it shows only what bars.
 func (a *Agent) checkFiles(ctx context.Context) {
 	f := preflight.Facts{Running: true, Etcd: preflight.Etcd{Err: errNotAsked}}
-	a.lookLocal(ctx, &f, true)
-	f.Client.Own = preflight.LookOwn(a.cfg().Dialer.ClientTLS, "--client-cert")
-	f.Peer.Own = preflight.LookOwn(a.cfg().Dialer.PeerTLS, "--peer-cert")
-	a.checks.show(preflight.Barring(preflight.Run(&f), nil, false), false)
+	a.inspectLocal(ctx, &f, true)
+	f.Client.Own = preflight.InspectOwnCertificate(a.cfg().Dialer.ClientTLS, "--client-cert")
+	f.Peer.Own = preflight.InspectOwnCertificate(a.cfg().Dialer.PeerTLS, "--peer-cert")
+	a.checks.setResults(preflight.Barring(preflight.Run(&f), nil, false), false)
 }
 
-// pause waits at most d, until the phase changes or rest says false. It returns false if ctx ended.
-func (c *checks) pause(ctx context.Context, d time.Duration, rest func() bool) bool {
+// sleep waits at most d, until the phase changes or rest says false. It returns false if ctx ended.
+func (c *checkState) sleep(ctx context.Context, d time.Duration, rest func() bool) bool {
 	for end := time.Now().Add(d); time.Now().Before(end) && rest(); {
 		select {
 		case <-ctx.Done():
 			return false
-		case <-c.phase:
+		case <-c.phaseChanged:
 			return true
-		case <-time.After(min(checkCert, time.Until(end))):
+		case <-time.After(min(certificatePollInterval, time.Until(end))):
 		}
 	}
 	return ctx.Err() == nil
 }
 
-// led says whether the local etcd was seen with a leader.
-func (w *watcher) led() bool {
+// hasLeader says whether the local etcd was seen with a leader.
+func (w *poller) hasLeader() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.obs.Etcd == failover.EtcdLed
 }
 
-// steady: nothing is being done to etcd or its files.
-func (a *Agent) steady() bool {
+// outsideCriticalSection: nothing is being done to etcd or its files.
+func (a *Agent) outsideCriticalSection() bool {
 	switch a.status.Load().Role {
 	case failover.Stopping.String(), failover.Deciding.String(), failover.Claiming.String(),
 		failover.Appending.String(), failover.Rechecking.String(), failover.Releasing.String(),
@@ -222,21 +222,21 @@ func (a *Agent) fencedAndBarred() bool {
 	return a.status.Load().Role == failover.Fenced.String() && a.checks.bars()
 }
 
-// returning says whether this member waits to return to the survivor.
-func (a *Agent) returning() bool {
+// awaitsRejoin says whether this member waits to return to the survivor.
+func (a *Agent) awaitsRejoin() bool {
 	role := a.status.Load().Role
 	return role == failover.Lost.String() || role == failover.Fenced.String()
 }
 
-func (c *checks) bars() bool {
-	s := c.shown.Load()
+func (c *checkState) bars() bool {
+	s := c.snapshot.Load()
 	return s != nil && len(s.barring) > 0
 }
 
-// unfit is the first check that forbids the core to touch etcd. Without a leader the core looks at
+// barringCheck is the first check that forbids the core to touch etcd. Without a leader the core looks at
 // the free space itself, right before it needs it, and says disk-full.
-func (c *checks) unfit(etcd failover.EtcdState) string {
-	s, led := c.shown.Load(), etcd == failover.EtcdLed
+func (c *checkState) barringCheck(etcd failover.EtcdState) string {
+	s, led := c.snapshot.Load(), etcd == failover.EtcdLed
 	if s == nil {
 		if led {
 			return ""
@@ -251,23 +251,23 @@ func (c *checks) unfit(etcd failover.EtcdState) string {
 	return ""
 }
 
-// untried says whether etcd's next start would run a program or settings that have not run yet.
-func (c *checks) untried() bool {
-	s := c.shown.Load()
+// nextStartUntried says whether etcd's next start would run a program or settings that have not run yet.
+func (c *checkState) nextStartUntried() bool {
+	s := c.snapshot.Load()
 	return s != nil && slices.Contains(check.Names(s.results, check.Warning), "next-start")
 }
 
-func (c *checks) show(rs []check.Result, returning bool) {
+func (c *checkState) setResults(rs []check.Result, returning bool) {
 	var before []check.Result
-	if s := c.shown.Load(); s != nil {
+	if s := c.snapshot.Load(); s != nil {
 		before = s.barring
 	}
-	s := &shown{results: append([]check.Result{}, rs...), warnings: []string{},
+	s := &checkSnapshot{results: append([]check.Result{}, rs...), warnings: []string{},
 		barring: preflight.Barring(rs, before, returning)}
 	for _, r := range s.barring {
 		s.warnings = append(s.warnings, r.Name+": "+r.Detail)
 	}
-	c.shown.Store(s)
+	c.snapshot.Store(s)
 }
 
 // logChanges logs the results that changed, and says whether any differs from the last pass. A
@@ -304,12 +304,12 @@ func (a *Agent) logChanges(rs []check.Result, before, told map[string]check.Stat
 	return changed
 }
 
-// gather collects the facts of a running agent. Without deep it reuses the expensive ones.
-func (a *Agent) gather(ctx context.Context, f *preflight.Facts, deep bool) {
+// refreshFacts collects the facts of a running agent. Without deep it reuses the expensive ones.
+func (a *Agent) refreshFacts(ctx context.Context, f *preflight.Facts, deep bool) {
 	f.Running = true
-	a.look(ctx, f, deep)
+	a.inspect(ctx, f, deep)
 	arb := &f.Arbiter
-	a.checks.arbiter(arb)
+	a.checks.fillArbiterFacts(arb)
 	st := a.status.Load()
 	f.Now = time.Now() // the record may have been written during the look
 	if st.Role == failover.Fenced.String() {
@@ -317,12 +317,12 @@ func (a *Agent) gather(ctx context.Context, f *preflight.Facts, deep bool) {
 	}
 	rec := st.record
 	arb.SharedHost = a.sharedHost()
-	arb.Status, arb.Record, arb.Cluster, arb.Gen = rec.status, rec.id, rec.cluster, st.Generation
+	arb.Status, arb.Record, arb.Cluster, arb.Generation = rec.status, rec.id, rec.cluster, st.Generation
 	arb.Written = time.Time{}
 	if rec.written != 0 {
 		arb.Written = time.UnixMilli(rec.written)
 	}
-	arb.Armed, arb.Reason, arb.Assessed = rec.armed, rec.why, st.Role != failover.Starting.String()
+	arb.Armed, arb.Reason, arb.Evaluated = rec.armed, rec.why, st.Role != failover.Starting.String()
 	arb.Alone = st.Role == failover.Alone.String()
 	f.Health = preflight.Health{Own: true}
 }

@@ -7,13 +7,13 @@ import (
 	"twok/internal/pair/stores"
 )
 
-// lookArbiterCertificate connects to the arbiter with the costly checks. While there is something
+// inspectArbiterCertificate connects to the arbiter with the costly checks. While there is something
 // to warn of it does so at each pass, so that the warning ends soon after a renewal.
-func (a *Agent) lookArbiterCertificate(ctx context.Context, f *preflight.Facts, deep bool) {
-	if !deep && f.Arbiter.Certificates.Lasting(f.Now) {
+func (a *Agent) inspectArbiterCertificate(ctx context.Context, f *preflight.Facts, deep bool) {
+	if !deep && f.Arbiter.Certificates.FarFromExpiry(f.Now) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, checkDeadline)
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	f.Arbiter.Certificates = preflight.ArbiterChain(stores.Certificates(ctx, a.cfg().ArbiterName))
 }

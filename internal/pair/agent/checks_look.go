@@ -28,33 +28,33 @@ import (
 // errNotAsked stands for etcd's answers in a pass of the checks that asks for none.
 var errNotAsked = errors.New("etcd was not asked yet")
 
-// lookLocal collects the facts about the data directory and etcd's process.
-func (a *Agent) lookLocal(ctx context.Context, f *preflight.Facts, deep bool) {
+// inspectLocal collects the facts about the data directory and etcd's process.
+func (a *Agent) inspectLocal(ctx context.Context, f *preflight.Facts, deep bool) {
 	cfg := a.cfg()
 	f.Now = time.Now()
-	f.Settings = preflight.Settings{DataDir: cfg.DataDir, HealthListen: cfg.HealthListen,
+	f.Settings = preflight.AgentSettings{DataDir: cfg.DataDir, HealthListen: cfg.HealthListen,
 		ClientURL: cfg.ClientURL, PeerURL: cfg.PeerURL,
 		ClaimAfter: cfg.ClaimAfter, Election: cfg.Election,
-		Inherited: cfg.Inherited, Doubts: cfg.Doubts, SharedVariables: cfg.SharedVariables}
+		Inherited: cfg.Inherited, Warnings: cfg.Doubts, SharedVariables: cfg.SharedVariables}
 	if deep {
-		f.Dir = preflight.LookDir(cfg.DataDir, MemoryName)
-		f.Trial = preflight.LookTrial(cfg.DataDir)
-		f.Locks = preflight.LookLocks(cfg.DataDir)
+		f.Dir = preflight.InspectDir(cfg.DataDir, MemoryName)
+		f.Trial = preflight.TryExchange(cfg.DataDir)
+		f.Locks = preflight.InspectLocks(cfg.DataDir)
 	}
-	f.Space = preflight.LookSpace(cfg.DataDir)
-	a.lookProcess(ctx, f)
+	f.Space = preflight.InspectSpace(cfg.DataDir)
+	a.inspectProcess(ctx, f)
 	f.Client.TLS = strings.HasPrefix(cfg.ClientURL, "https:")
 	f.Peer.TLS = strings.HasPrefix(cfg.PeerURL, "https:")
 	f.Client.Unverified = cfg.Dialer.ClientTLS != nil && cfg.Dialer.ClientTLS.InsecureSkipVerify
 	f.Peer.Unverified = cfg.Dialer.PeerTLS != nil && cfg.Dialer.PeerTLS.InsecureSkipVerify
 }
 
-// look collects the facts that a running agent and Check have in common.
-func (a *Agent) look(ctx context.Context, f *preflight.Facts, deep bool) {
+// inspect collects the facts that a running agent and Check have in common.
+func (a *Agent) inspect(ctx context.Context, f *preflight.Facts, deep bool) {
 	a.cfg().Progress("the data directory and etcd's process")
-	a.lookLocal(ctx, f, deep)
+	a.inspectLocal(ctx, f, deep)
 	a.cfg().Progress("etcd at " + publicURL(a.cfg().ClientURL))
-	ms := a.lookMembers(ctx, &f.Etcd)
+	ms := a.inspectMembers(ctx, &f.Etcd)
 	for range 5 {
 		// A return changes the ID in the log first and etcd's ID later, so the two can differ briefly. A
 		// changed member list also reaches the database a moment late.
@@ -62,27 +62,27 @@ func (a *Agent) look(ctx context.Context, f *preflight.Facts, deep bool) {
 		if settled := !idsDiffer && f.Etcd.Stored == nil; settled || !daemon.Sleep(ctx, 300*time.Millisecond) {
 			break
 		}
-		ms = a.lookMembers(ctx, &f.Etcd)
+		ms = a.inspectMembers(ctx, &f.Etcd)
 	}
 	seen := f.Process.Running && f.Locks.WALHeld && f.Locks.DB == nil && f.Trial.FileSystem != ""
 	if f.Etcd.Err == nil && !seen {
-		a.lookLocal(ctx, f, true) // etcd may have started while it was asked
+		a.inspectLocal(ctx, f, true) // etcd may have started while it was asked
 	}
 	a.cfg().Progress("the other member")
-	a.lookOthers(ctx, f, ms)
+	a.inspectOthers(ctx, f, ms)
 	if deep {
-		a.lookCertificates(ctx, f, ms)
+		a.inspectCertificates(ctx, f, ms)
 	}
-	a.lookArbiterCertificate(ctx, f, deep)
+	a.inspectArbiterCertificate(ctx, f, deep)
 }
 
-// lookProcess looks at etcd's process and at the WAL's lock until they agree. They disagree for a
+// inspectProcess looks at etcd's process and at the WAL's lock until they agree. They disagree for a
 // moment while etcd starts or ends.
-func (a *Agent) lookProcess(ctx context.Context, f *preflight.Facts) {
+func (a *Agent) inspectProcess(ctx context.Context, f *preflight.Facts) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	for range 15 {
-		f.Process = preflight.LookProcess(ctx, a.cfg().Etcd)
+		f.Process = preflight.InspectProcess(ctx, a.cfg().Etcd)
 		f.Locks.WALHeld, f.Locks.WAL = walsurgery.Locked(a.cfg().walDir())
 		if f.Locks.WAL != nil || f.Etcd.Err == errNotAsked || f.Process.Err != nil || f.Process.Waiting ||
 			f.Process.Running == f.Locks.WALHeld || !daemon.Sleep(ctx, 200*time.Millisecond) {
@@ -91,16 +91,16 @@ func (a *Agent) lookProcess(ctx context.Context, f *preflight.Facts) {
 	}
 }
 
-// checkDeadline is what one call of a check may take. It is above the allowance for a distant site.
-const checkDeadline = 3 * time.Second
+// checkTimeout is what one call of a check may take. It is above the allowance for a distant site.
+const checkTimeout = 3 * time.Second
 
-// lookMembers reads the member list (linearizably) and the token's key at the local client port.
-func (a *Agent) lookMembers(ctx context.Context, e *preflight.Etcd) []etcdapi.Member {
+// inspectMembers reads the member list (linearizably) and the token's key at the local client port.
+func (a *Agent) inspectMembers(ctx context.Context, e *preflight.Etcd) []etcdapi.Member {
 	*e = preflight.Etcd{}
 	if md, err := walsurgery.ReadMetadata(a.cfg().walDir()); err == nil { // the WAL's check reports err
 		e.Data = md.MemberID
 	}
-	pctx, cancel := context.WithTimeout(ctx, checkDeadline)
+	pctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	if _, _, e.Peer = a.cfg().Dialer.PeerVersion(pctx, a.cfg().PeerURL); e.Peer == nil {
 		if err := a.cfg().Dialer.Probe(pctx, a.cfg().PeerURL); err != nil { // a client port has a version too
 			e.Peer = fmt.Errorf("%s is no peer port of etcd, perhaps its client port: %w",
@@ -110,21 +110,21 @@ func (a *Agent) lookMembers(ctx context.Context, e *preflight.Etcd) []etcdapi.Me
 		e.Peer = cause
 	}
 	cancel()
-	ctx, cancel = context.WithTimeout(ctx, checkDeadline)
+	ctx, cancel = context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	resp, err := a.watch.local.MemberList(ctx)
+	resp, err := a.poller.local.MemberList(ctx)
 	if err != nil {
 		e.Err = a.withCause(a.cfg().ClientURL, err)
 		return nil
 	}
-	st, err := etcdapi.Status(ctx, a.watch.local)
+	st, err := etcdapi.Status(ctx, a.poller.local)
 	if err != nil {
 		e.Err = err
 		return nil
 	}
 	e.Member, e.Cluster, e.Leader = st.Header.MemberId, st.Header.ClusterId, st.Leader
 	if e.Data != e.Member {
-		e.Dir = preflight.LookDirOf(e.Member, a.cfg().DataDir)
+		e.Dir = preflight.FindDataDir(e.Member, a.cfg().DataDir)
 	}
 	e.Alarm, e.Errors = etcdapi.Alarms(st)
 	ms := etcdapi.Listed(resp.Members)
@@ -141,7 +141,7 @@ func (a *Agent) lookMembers(ctx context.Context, e *preflight.Etcd) []etcdapi.Me
 		e.Listed = e.Listed || m.ID == e.Member
 	}
 	e.Stored = compareStored(a.cfg().DataDir, ms)
-	get, err := a.watch.local.Get(ctx, pairtoken.Key,
+	get, err := a.poller.local.Get(ctx, pairtoken.Key,
 		clientv3.WithSerializable(), clientv3.WithKeysOnly())
 	e.Token, e.HasToken = err, err == nil && len(get.Kvs) > 0
 	return ms
@@ -176,10 +176,10 @@ func compareStored(dataDir string, shown []etcdapi.Member) error {
 // withCause adds to an error of a client port what a plain connection to that port shows, because
 // gRPC mostly says only "deadline exceeded".
 func (a *Agent) withCause(clientURL string, err error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), checkDeadline)
+	ctx, cancel := context.WithTimeout(context.Background(), checkTimeout)
 	defer cancel()
 	cfg := etcdapi.WithRoots(a.cfg().Dialer.ClientTLS, a.cfg().Dialer.ClientRoots)
-	cause := preflight.LookPort(ctx, cfg, clientURL)
+	cause := preflight.ProbePort(ctx, cfg, clientURL)
 	if cause = cmp.Or(wrongScheme(ctx, clientURL), cause); cause != nil {
 		return fmt.Errorf("%w: %w", err, cause)
 	}
@@ -201,11 +201,11 @@ func nameOrID(name string, id uint64) string {
 	return name
 }
 
-// lookOthers asks the other voters at the URLs that they advertise. Where one of several URLs has
+// inspectOthers asks the other voters at the URLs that they advertise. Where one of several URLs has
 // answered, it leaves only that one in ms, because the agent uses no other.
-func (a *Agent) lookOthers(ctx context.Context, f *preflight.Facts, ms []etcdapi.Member) {
+func (a *Agent) inspectOthers(ctx context.Context, f *preflight.Facts, ms []etcdapi.Member) {
 	f.Other = nil
-	ctx, cancel := context.WithTimeout(ctx, checkDeadline)
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	for i := range ms {
 		m := &ms[i]
@@ -215,14 +215,14 @@ func (a *Agent) lookOthers(ctx context.Context, f *preflight.Facts, ms []etcdapi
 		o := preflight.Other{Name: nameOrID(m.Name, m.ID)}
 		// Each port needs a new connection, and a distant member leaves no time for one after the other.
 		var g sync.WaitGroup
-		g.Go(func() { a.lookPeerPort(ctx, m, &o) })
-		a.lookClientPort(ctx, m, &o, f.Etcd.Member)
+		g.Go(func() { a.inspectPeerPort(ctx, m, &o) })
+		a.inspectClientPort(ctx, m, &o, f.Etcd.Member)
 		g.Wait()
 		f.Other = append(f.Other, o)
 	}
 }
 
-func (a *Agent) lookPeerPort(ctx context.Context, m *etcdapi.Member, o *preflight.Other) {
+func (a *Agent) inspectPeerPort(ctx context.Context, m *etcdapi.Member, o *preflight.Other) {
 	var at string
 	if o.Version, at, o.Peer = etcdapi.First(ctx, m.PeerURLs, a.cfg().Dialer.ServerVersion); at != "" {
 		m.PeerURLs = []string{at}
@@ -244,11 +244,11 @@ func (a *Agent) roundTrip(ctx context.Context, peerURL string) time.Duration {
 	return slices.Min(took[:])
 }
 
-func (a *Agent) lookClientPort(ctx context.Context, m *etcdapi.Member, o *preflight.Other,
+func (a *Agent) inspectClientPort(ctx context.Context, m *etcdapi.Member, o *preflight.Other,
 	own uint64) {
 	var self atomic.Int32
 	who := func(ctx context.Context, url string) (uint64, error) {
-		id, err := a.whoAnswers(ctx, url)
+		id, err := a.memberIDAt(ctx, url)
 		if id == own {
 			self.Add(1)
 			err = fmt.Errorf("%s leads to this member", url)
@@ -267,8 +267,8 @@ func (a *Agent) lookClientPort(ctx context.Context, m *etcdapi.Member, o *prefli
 	}
 }
 
-// whoAnswers returns the ID of the member at a client URL.
-func (a *Agent) whoAnswers(ctx context.Context, url string) (uint64, error) {
+// memberIDAt returns the ID of the member at a client URL.
+func (a *Agent) memberIDAt(ctx context.Context, url string) (uint64, error) {
 	c, err := a.cfg().Dialer.Client(url)
 	if err != nil {
 		return 0, err
@@ -284,9 +284,9 @@ func (a *Agent) whoAnswers(ctx context.Context, url string) (uint64, error) {
 	return 0, a.withCause(url, err)
 }
 
-// lookCertificates looks at the agent's own certificates, and dials both ports of every member.
-func (a *Agent) lookCertificates(ctx context.Context, f *preflight.Facts, ms []etcdapi.Member) {
-	ctx, cancel := context.WithTimeout(ctx, checkDeadline)
+// inspectCertificates looks at the agent's own certificates, and dials both ports of every member.
+func (a *Agent) inspectCertificates(ctx context.Context, f *preflight.Facts, ms []etcdapi.Member) {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	client, peer := []string{a.cfg().ClientURL}, []string{a.cfg().PeerURL}
 	for _, m := range ms {
@@ -304,14 +304,14 @@ func (a *Agent) lookCertificates(ctx context.Context, f *preflight.Facts, ms []e
 		{&f.Client, a.cfg().Dialer.ClientTLS, a.cfg().Dialer.ClientRoots, "--client-cert", client},
 		{&f.Peer, a.cfg().Dialer.PeerTLS, a.cfg().Dialer.PeerRoots, "--peer-cert", peer},
 	} {
-		k.to.Own, k.to.Served = preflight.LookOwn(k.cfg, k.what), nil
+		k.to.Own, k.to.Served = preflight.InspectOwnCertificate(k.cfg, k.what), nil
 		k.cfg = etcdapi.WithRoots(k.cfg, k.roots)
 		served := make([]*preflight.Certificate, len(k.urls))
 		var g sync.WaitGroup
 		for i, u := range k.urls {
 			if strings.HasPrefix(u, "https:") {
 				g.Go(func() {
-					c := preflight.LookServed(ctx, k.cfg, u, f.Now)
+					c := preflight.InspectServedCertificate(ctx, k.cfg, u, f.Now)
 					c.Local = i == 0
 					served[i] = &c
 				})
@@ -326,8 +326,8 @@ func (a *Agent) lookCertificates(ctx context.Context, f *preflight.Facts, ms []e
 	}
 }
 
-// leaf is the certificate that cfg presents now, as bytes to compare.
-func leaf(cfg *tls.Config) []byte {
+// presentedCertificate is the certificate that cfg presents now, as bytes to compare.
+func presentedCertificate(cfg *tls.Config) []byte {
 	if cfg == nil || cfg.GetClientCertificate == nil {
 		return nil
 	}

@@ -40,7 +40,7 @@ func (r Report) Err() error {
 		return nil
 	}
 	consequence := "this member cannot be armed"
-	if !preflight.Unarms(r.Checks) {
+	if !preflight.PreventsArming(r.Checks) {
 		consequence = "this member can take over, but these have to be put right"
 	}
 	return ui.Hint(fmt.Errorf("%s: %s", consequence, strings.Join(refused, ", ")),
@@ -74,40 +74,40 @@ func Check(ctx context.Context, cfg Config) (rs []check.Result, err error) {
 	}
 	// Work on a copy of the memory that is never written back, because the directory's agent may be
 	// running. If the file cannot be read, a check reports that.
-	d, _ := readMemory(a.cfg().DataDir)
-	a.mem = &memory{d: d}
+	d, _ := readStateFile(a.cfg().DataDir)
+	a.stateFile = &stateFile{data: d}
 	local, err := a.cfg().Dialer.Client(a.cfg().ClientURL)
 	if err != nil {
 		return nil, err
 	}
-	a.watch = &watcher{cfg: *a.cfg(), mem: a.mem, log: a.log, local: local}
-	defer func() { err = errors.Join(err, local.Close(), a.cfg().served.Close()) }()
+	a.poller = &poller{cfg: *a.cfg(), stateFile: a.stateFile, log: a.log, local: local}
+	defer func() { err = errors.Join(err, local.Close(), a.cfg().client.Close()) }()
 
 	var f preflight.Facts
-	a.look(ctx, &f, true)
+	a.inspect(ctx, &f, true)
 	a.cfg().Progress("the arbiter, by a probe of its store, which takes as long as sixty calls")
-	a.askArbiter(ctx, &f)
+	a.inspectArbiter(ctx, &f)
 	f.Now = time.Now() // the probe of a distant store is long, and the record may be written meanwhile
 	id := f.Etcd.Member
 	if id == 0 { // after a double failure etcd is silent, but this member's agent has the health port
 		id = f.Etcd.Data
 	}
-	f.Health = preflight.LookHealth(ctx, a.cfg().HealthListen, arbiter.KnownID(id))
+	f.Health = preflight.InspectHealth(ctx, a.cfg().HealthListen, arbiter.KnownID(id))
 	return preflight.Run(&f), ctx.Err()
 }
 
-// askArbiter probes the store, reads the record, and asks the core whether it would arm the member.
-func (a *Agent) askArbiter(ctx context.Context, f *preflight.Facts) {
+// inspectArbiter probes the store, reads the record, and asks the core whether it would arm the member.
+func (a *Agent) inspectArbiter(ctx context.Context, f *preflight.Facts) {
 	id, cluster := f.Etcd.Member, f.Etcd.Cluster
 	if id == 0 {
 		if md, err := walsurgery.ReadMetadata(a.cfg().walDir()); err == nil {
 			id, cluster = md.MemberID, md.ClusterID
 		}
 	}
-	as := a.mem.probeAs(id)
+	as := a.stateFile.scratchID(id)
 	arb := &f.Arbiter
 	if f.Etcd.Err == nil || a.cfg().Circular == nil {
-		a.checks.setCircular(a.circular(ctx, as, cluster))
+		a.checks.setCircular(a.checkCircular(ctx, as, cluster))
 	}
 	if a.cfg().Scratch == nil {
 		a.checks.setProbe(probe.Report{}, errors.New("no way to a scratch key"))
@@ -118,45 +118,45 @@ func (a *Agent) askArbiter(ctx context.Context, f *preflight.Facts) {
 			suffix = ScratchSuffix(as)
 			rep, err = a.probe(ctx, suffix)
 		}
-		for try := 0; errors.Is(err, probe.ErrBusy) && try < 5 && daemon.Sleep(ctx, probeAgain); try++ {
+		for try := 0; errors.Is(err, probe.ErrBusy) && try < 5 && daemon.Sleep(ctx, probeRetryInterval); try++ {
 			rep, err = a.probe(ctx, suffix)
 		}
 		a.checks.setProbe(rep, err)
 	}
-	a.checks.arbiter(arb)
-	if !arb.Asked {
+	a.checks.fillArbiterFacts(arb)
+	if !arb.CircularChecked {
 		arb.Circular = errors.New(
 			"etcd does not answer, so its store cannot be compared with the arbiter's")
 	}
 	arb.SharedHost = a.sharedHost()
 
-	a.watch.pollOwnEtcd(ctx, 0)
-	a.watch.probeOther(ctx, 0)
-	a.watch.readProcess(ctx, 0)
+	a.poller.pollLocal(ctx, 0)
+	a.poller.probeOther(ctx, 0)
+	a.poller.readProcess(ctx, 0)
 	switch {
 	case arb.IsCircular || arb.Report.Problem != nil:
-		a.watch.trust(failover.StoreFaulty)
+		a.poller.setStoreState(failover.StoreFaulty)
 	case arb.ProbeErr != nil || arb.Circular != nil:
-		a.watch.trust(failover.StoreUntested)
+		a.poller.setStoreState(failover.StoreUntested)
 	}
-	obs, _ := a.watch.take()
+	obs, _ := a.poller.takeObservation()
 	tick := failover.Event{Kind: failover.Tick, Ticks: 1, Obs: obs}
 	read := failover.Event{Kind: failover.RecordRead}
-	rctx, cancel := context.WithTimeout(ctx, arbiterDeadline)
+	rctx, cancel := context.WithTimeout(ctx, arbiterTimeout)
 	arb.ReadErr = a.readRecord(rctx, &read)
 	cancel()
 	arb.Status = read.Status
-	s, _ := failover.Step(failover.New(a.cfg().Params(), a.mem.own()), tick)
+	s, _ := failover.Step(failover.New(a.cfg().Params(), a.stateFile.ownClaim()), tick)
 	asks := s.Arb == failover.ReadRecord
 	for _, e := range []failover.Event{read, tick} {
 		s, _ = failover.Step(s, e) // the actions are not carried out
 	}
 	arb.Armed, arb.Reason = s.Armed()
-	arb.Assessed = asks && obs.Etcd == failover.EtcdLed && obs.Voters.Count > 0
+	arb.Evaluated = asks && obs.Etcd == failover.EtcdLed && obs.Voters.Count > 0
 	arb.Alone = s.Phase == failover.Alone
 	if read.Status == failover.Readable {
 		r := read.Record
-		arb.Record, arb.Cluster, arb.Gen = r.ID, r.ClusterID, r.Generation
+		arb.Record, arb.Cluster, arb.Generation = r.ID, r.ClusterID, r.Generation
 		arb.Written = time.UnixMilli(r.WrittenAt)
 	}
 }

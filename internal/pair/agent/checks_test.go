@@ -73,9 +73,9 @@ func TestStatusWithChecks(t *testing.T) {
 	} {
 		a := &Agent{}
 		rs := results(t, c.other)
-		a.checks.show(rs, false)
+		a.checks.setResults(rs, false)
 		got := c.core
-		a.checks.onto(&got)
+		a.checks.applyTo(&got)
 		a.status.Store(&got)
 		if got.Armed != c.want.Armed || got.Unprotected != c.want.Unprotected || got.Reason != c.want.Reason || got.Remedy != c.want.Remedy || got.Role != c.want.Role || got.Whole != c.want.Whole {
 			t.Errorf("%s: %+v", c.name, got)
@@ -96,9 +96,9 @@ func TestStatusWithChecks(t *testing.T) {
 			t.Errorf("%s: HTTP %d, %+v", c.name, w.Code, body)
 		}
 	}
-	var none checks
+	var none checkState
 	st := armed
-	if none.onto(&st); !st.Armed || st.Checks == nil || st.Warnings == nil {
+	if none.applyTo(&st); !st.Armed || st.Checks == nil || st.Warnings == nil {
 		t.Errorf("before the first look: %+v", st)
 	}
 }
@@ -239,19 +239,19 @@ func TestCheckBesideAProbe(t *testing.T) {
 
 // What a running agent's probe and its question about circles found is what its checks judge.
 func TestChecksTakeInTheProbe(t *testing.T) {
-	var c checks
+	var c checkState
 	var a preflight.Arbiter
-	if c.arbiter(&a); a.Probed || a.Asked || a.IsCircular {
+	if c.fillArbiterFacts(&a); a.Probed || a.CircularChecked || a.IsCircular {
 		t.Errorf("%+v", a)
 	}
 	c.setCircular(nil)
 	c.setProbe(probe.Report{Rounds: 3}, nil)
-	if c.arbiter(&a); !a.Probed || !a.Asked || a.Report.Rounds != 3 || a.IsCircular || a.Circular != nil {
+	if c.fillArbiterFacts(&a); !a.Probed || !a.CircularChecked || a.Report.Rounds != 3 || a.IsCircular || a.Circular != nil {
 		t.Errorf("%+v", a)
 	}
 	c.setCircular(errors.Join(errors.New("x"), stores.ErrCircular))
 	c.setProbe(probe.Report{}, probe.ErrBusy)
-	if c.arbiter(&a); !a.IsCircular || !errors.Is(a.ProbeErr, probe.ErrBusy) {
+	if c.fillArbiterFacts(&a); !a.IsCircular || !errors.Is(a.ProbeErr, probe.ErrBusy) {
 		t.Errorf("%+v", a)
 	}
 }
@@ -262,46 +262,46 @@ func TestChecksWaitForSections(t *testing.T) {
 	for _, p := range failover.Phases() {
 		a.status.Store(&Status{Role: p.String()})
 		s := failover.State{Phase: p}
-		if a.steady() == (inSection(s) || p == failover.Fenced) {
-			t.Errorf("%s: steady %t", p, a.steady())
+		if a.outsideCriticalSection() == (inCriticalSection(s) || p == failover.Fenced) {
+			t.Errorf("%s: steady %t", p, a.outsideCriticalSection())
 		}
 	}
 }
 
 // A running agent looks again when its phase changes, when it does not rest, and at the latest after the wait.
-func TestChecksPause(t *testing.T) {
+func TestChecksSleep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := checks{phase: make(chan struct{}, 1)}
+		c := checkState{phaseChanged: make(chan struct{}, 1)}
 		rests := func() bool { return true }
 		took := func(f func()) time.Duration {
 			began := time.Now()
 			f()
 			return time.Since(began)
 		}
-		if d := took(func() { c.pause(t.Context(), time.Minute, rests) }); d != time.Minute {
+		if d := took(func() { c.sleep(t.Context(), time.Minute, rests) }); d != time.Minute {
 			t.Errorf("undisturbed: %v", d)
 		}
 		c.wake()
 		c.wake()
-		if d := took(func() { c.pause(t.Context(), time.Minute, rests) }); d != 0 {
+		if d := took(func() { c.sleep(t.Context(), time.Minute, rests) }); d != 0 {
 			t.Errorf("after a change: %v", d)
 		}
 		go func() {
 			time.Sleep(7 * time.Second)
 			c.wake()
 		}()
-		if d := took(func() { c.pause(t.Context(), time.Minute, rests) }); d != 7*time.Second {
+		if d := took(func() { c.sleep(t.Context(), time.Minute, rests) }); d != 7*time.Second {
 			t.Errorf("a change meanwhile: %v", d)
 		}
 		n := 0
-		if d := took(func() { c.pause(t.Context(), time.Minute, func() bool { n++; return n < 4 }) }); d != 3*checkCert {
+		if d := took(func() { c.sleep(t.Context(), time.Minute, func() bool { n++; return n < 4 }) }); d != 3*certificatePollInterval {
 			t.Errorf("a new certificate: %v", d)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if c.pause(ctx, time.Minute, rests) {
+		if c.sleep(ctx, time.Minute, rests) {
 			t.Error("it goes on although the agent ends")
 		}
-		(&checks{}).wake() // of an agent that makes no checks
+		(&checkState{}).wake() // of an agent that makes no checks
 	})
 }

@@ -14,8 +14,8 @@ import (
 	"twok/internal/roundtrip"
 )
 
-// wrote is Guarded.Wrote. It watches from the revision on, because a range would read all keys.
-func wrote(ctx context.Context, c *clientv3.Client, revision int64,
+// wroteAtRevision is Guarded.Wrote. It watches from the revision on, because a range would read all keys.
+func wroteAtRevision(ctx context.Context, c *clientv3.Client, revision int64,
 	match func(key []byte) bool) (bool, error) {
 	const all = "\x00"
 	get, err := c.Get(ctx, all) // linearizable, and of a key that nobody has
@@ -43,12 +43,12 @@ func wrote(ctx context.Context, c *clientv3.Client, revision int64,
 	return false, fmt.Errorf("the local etcd's revision %d: %w", revision, context.Cause(ctx))
 }
 
-// circular asks Config.Circular about the store. "as" is the ID in the scratch register's name.
-func (a *Agent) circular(ctx context.Context, as, cluster uint64) error {
+// checkCircular asks Config.Circular about the store. "as" is the ID in the scratch register's name.
+func (a *Agent) checkCircular(ctx context.Context, as, cluster uint64) error {
 	if a.cfg().Circular == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*arbiterDeadline)
+	ctx, cancel := context.WithTimeout(ctx, 2*arbiterTimeout)
 	defer cancel()
 	r, err := a.cfg().Scratch(ScratchSuffix(as))
 	if err != nil {
@@ -59,7 +59,7 @@ func (a *Agent) circular(ctx context.Context, as, cluster uint64) error {
 		if err != nil {
 			return false, err
 		}
-		found, err := wrote(ctx, c, revision, match)
+		found, err := wroteAtRevision(ctx, c, revision, match)
 		return found, errors.Join(err, c.Close())
 	}
 	err = a.cfg().Circular(ctx, r, stores.Guarded{Cluster: cluster, Wrote: wroteHere})
@@ -75,11 +75,11 @@ func (a *Agent) sharedHost() string {
 	if a.cfg().ArbiterHost == "" {
 		return ""
 	}
-	s := a.mem.site()
-	ctx, cancel := context.WithTimeout(context.Background(), lookupDeadline)
+	s := a.stateFile.site()
+	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 	defer cancel()
 	own := append([]string{a.cfg().ClientURL, a.cfg().PeerURL}, s.PeerURLs...)
-	return sharedHost(a.cfg().ArbiterHost, own, others(s), func(host string) []string {
+	return sharedHost(a.cfg().ArbiterHost, own, otherMemberURLs(s), func(host string) []string {
 		addrs, err := net.DefaultResolver.LookupHost(ctx, host)
 		if err != nil {
 			return nil // comparing the names is enough for a warning
@@ -88,9 +88,9 @@ func (a *Agent) sharedHost() string {
 	})
 }
 
-// lookupDeadline is for all names together: those of both members and of the store, at a distant
+// lookupTimeout is for all names together: those of both members and of the store, at a distant
 // name server.
-const lookupDeadline = 5 * roundtrip.Far
+const lookupTimeout = 5 * roundtrip.Far
 
 func sharedHost(store string, own, other []string, lookup func(host string) []string) string {
 	known := map[string][]string{}
@@ -131,7 +131,7 @@ func sharedHost(store string, own, other []string, lookup func(host string) []st
 	return ""
 }
 
-func others(s siteInfo) (urls []string) {
+func otherMemberURLs(s siteInfo) (urls []string) {
 	for _, m := range s.Other {
 		urls = append(append(urls, m.PeerURLs...), m.ClientURLs...)
 	}

@@ -11,8 +11,8 @@ import (
 	"twok/internal/connect"
 )
 
-// direct uses no proxy of the environment, because that is set for the store.
-var direct = &http.Client{Transport: &http.Transport{
+// directClient uses no proxy of the environment, because that is set for the store.
+var directClient = &http.Client{Transport: &http.Transport{
 	DisableKeepAlives: true,
 	// net/http goes on dialling after a request has ended.
 	DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
@@ -28,7 +28,7 @@ func FetchStatus(ctx context.Context, at string) (st Status, err error) {
 	if err != nil {
 		return st, err
 	}
-	resp, err := direct.Do(req)
+	resp, err := directClient.Do(req)
 	if err != nil {
 		return st, errors.Unwrap(err) // without the URL, which is said already
 	}

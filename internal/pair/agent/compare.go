@@ -19,11 +19,11 @@ import (
 )
 
 const (
-	// compareDeadline is long, because etcd goes on with a hash that was cut off, and the next
+	// compareTimeout is long, because etcd goes on with a hash that was cut off, and the next
 	// comparison would hold the survivor's writes up once more.
-	compareDeadline = 5 * time.Minute
-	// catchUpDeadline ends the wait for the learner, so that the core reads the member list again.
-	catchUpDeadline = memberDeadline
+	compareTimeout = 5 * time.Minute
+	// catchUpTimeout ends the wait for the learner, so that the core reads the member list again.
+	catchUpTimeout = memberTimeout
 	// smallDatabase is one that etcd hashes so quickly that no writer notices.
 	smallDatabase = 16 << 20
 )
@@ -34,25 +34,25 @@ const (
 func (a *Agent) compare(ctx context.Context, act failover.Action, e *failover.Event) error {
 	s, site, err := a.survivor()
 	if err != nil {
-		return done(e, err)
+		return setOutcome(e, err)
 	}
 	if site.ID != act.ID {
-		return done(e, fmt.Errorf("the WAL carries the ID %s, not %s",
+		return setOutcome(e, fmt.Errorf("the WAL carries the ID %s, not %s",
 			arbiter.KnownID(site.ID), arbiter.KnownID(act.ID)))
 	}
-	site.Client = a.watch.local
-	ctx, stop := a.whileBothAnswer(ctx, s.PeerURLs)
+	site.Client = a.poller.local
+	ctx, stop := a.whileBothReachable(ctx, s.PeerURLs)
 	defer stop()
 	e.Equal, err = a.compareWith(ctx, s, site)
 	if cause := context.Cause(ctx); err != nil && cause != nil {
 		err = cause
 	}
-	return done(e, err)
+	return setOutcome(e, err)
 }
 
 func (a *Agent) compareWith(ctx context.Context, s *rejoin.Survivor,
 	site rejoin.Site) (equal bool, err error) {
-	soon, cancel := context.WithTimeout(ctx, catchUpDeadline)
+	soon, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	c, err := s.Client(soon)
 	if err != nil {
@@ -67,7 +67,7 @@ func (a *Agent) compareWith(ctx context.Context, s *rejoin.Survivor,
 		switch equal, err := a.compareDigests(ctx, c); {
 		case equal:
 			return true, nil
-		case err == nil && a.differs == site.ID:
+		case err == nil && a.hashMismatchID == site.ID:
 			return false, nil // no need to stop the survivor's writes again
 		case errors.Is(err, digest.ErrUnanswered), errors.Is(err, digest.ErrUnreadable), err == nil:
 			a.log.Warn("comparing by etcd's own hash, which holds up the survivor's writes",
@@ -77,7 +77,7 @@ func (a *Agent) compareWith(ctx context.Context, s *rejoin.Survivor,
 		}
 	}
 	if equal, err = s.Compare(ctx, site); err == nil && !equal {
-		a.differs = site.ID
+		a.hashMismatchID = site.ID
 	}
 	return equal, err
 }
@@ -101,13 +101,13 @@ func (a *Agent) digestOwn(ctx context.Context, revision int64) (member.Digest, e
 
 // serveDigests answers the learner's agent while this member leads alone.
 func (a *Agent) serveDigests(ctx context.Context) {
-	a.watch.every(ctx, 100*time.Millisecond, func(ctx context.Context, _ int) {
-		if !a.watch.leadsLearner() {
+	a.poller.every(ctx, 100*time.Millisecond, func(ctx context.Context, _ int) {
+		if !a.poller.leadsLearner() {
 			return
 		}
-		ctx, cancel := context.WithTimeout(ctx, compareDeadline)
+		ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 		defer cancel()
-		err := digest.Answer(ctx, a.watch.local, a.digestOwn)
+		err := digest.Answer(ctx, a.poller.local, a.digestOwn)
 		if err == nil || ctx.Err() != nil {
 			return
 		}
@@ -117,26 +117,26 @@ func (a *Agent) serveDigests(ctx context.Context) {
 	})
 }
 
-func (w *watcher) leadsLearner() bool {
+func (w *poller) leadsLearner() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	o := &w.obs
 	return o.Etcd == failover.EtcdLed && o.Leader == o.Member && o.Voters.Learners > 0
 }
 
-// whileBothAnswer returns a context that ends when the peer port of the own etcd or of the survivor
+// whileBothReachable returns a context that ends when the peer port of the own etcd or of the survivor
 // has been silent for memberDeadline. An etcd answers there even while it hashes.
-func (a *Agent) whileBothAnswer(ctx context.Context, survivor []string) (context.Context, func()) {
+func (a *Agent) whileBothReachable(ctx context.Context, survivor []string) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	for _, urls := range [][]string{{a.cfg().PeerURL}, survivor} {
 		go func() {
-			for heard := time.Now(); daemon.Sleep(ctx, memberDeadline/4); {
-				ask, end := context.WithTimeout(ctx, memberDeadline/2)
+			for heard := time.Now(); daemon.Sleep(ctx, memberTimeout/4); {
+				ask, end := context.WithTimeout(ctx, memberTimeout/2)
 				_, _, err := etcdapi.First(ask, urls, a.cfg().Dialer.ServerVersion)
 				end()
 				if err == nil {
 					heard = time.Now()
-				} else if time.Since(heard) > memberDeadline {
+				} else if time.Since(heard) > memberTimeout {
 					cancel(fmt.Errorf("comparing the key spaces: %w", err))
 				}
 			}

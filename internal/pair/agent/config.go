@@ -73,14 +73,14 @@ type Config struct {
 	// they may be meant for the arbiter. It is for the checks.
 	SharedVariables []string
 
-	Inherited etcdsettings.Settings  // what was taken from etcd, for the checks
-	Remember  *etcdsettings.Etcd     // etcd's settings, for the state file; nil: none
-	Doubts    []etcdsettings.Problem // about the settings that were given, for the checks
+	Inherited  etcdsettings.Settings  // what was taken from etcd, for the checks
+	EtcdToSave *etcdsettings.Etcd     // etcd's settings, for the state file; nil: none
+	Doubts     []etcdsettings.Problem // about the settings that were given, for the checks
 
 	HealthListen string // where the health endpoint listens, for the checks; empty: none
 
-	// OnRest is called when the agent begins to rest beside a whole pair, and when the rest ends.
-	OnRest func(resting bool)
+	// OnIdle is called when the agent begins to rest beside a whole pair, and when the rest ends.
+	OnIdle func(resting bool)
 
 	// Progress is told what the checks look at next.
 	Progress func(what string)
@@ -88,7 +88,7 @@ type Config struct {
 	Trace  io.Writer // one JSON line a decision; nil: none
 	Logger *zap.Logger
 
-	served *clientv3.Client // asks whether this member serves clients; see connect
+	client *clientv3.Client // asks whether this member serves clients; see connect
 }
 
 // Defaults has the default of each setting that does not depend on another one.
@@ -106,14 +106,14 @@ func (c Config) connect() (*Config, error) {
 		return nil, ui.WithCode(err, ui.ExitUsage)
 	}
 	served, err := c.Dialer.Client(c.ClientURL)
-	c.served = served
+	c.client = served
 	return &c, err
 }
 
 // Default returns c with everything set that has a default.
 func (c Config) Default() Config {
-	if c.OnRest == nil {
-		c.OnRest = func(bool) {}
+	if c.OnIdle == nil {
+		c.OnIdle = func(bool) {}
 	}
 	if c.Progress == nil {
 		c.Progress = func(string) {}
@@ -185,15 +185,15 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// kubeletWaits is how long a kubelet waits at most before it starts a container again.
-const kubeletWaits = 5 * time.Minute
+// kubeletMaxBackoff is how long a kubelet waits at most before it starts a container again.
+const kubeletMaxBackoff = 5 * time.Minute
 
 // Params turns durations into the core's ticks.
 func (c Config) Params() failover.Params {
 	t := func(d time.Duration) uint32 { return uint32(max(1, (d+c.Tick-1)/c.Tick)) }
 	giveBack := max(3*c.ClaimAfter, 10*time.Second)
 	if c.Etcd != nil && c.Etcd.Process().Mode == etcdprocess.ModeSignal {
-		giveBack += kubeletWaits
+		giveBack += kubeletMaxBackoff
 	}
 	p := failover.Params{
 		ClaimAfter: t(c.ClaimAfter), HeadStart: uint32((c.HeadStart + c.Tick - 1) / c.Tick),
@@ -203,7 +203,7 @@ func (c Config) Params() failover.Params {
 		ConfirmEach: t(time.Minute), TokenEach: t(c.TokenEach), TokenFew: 16, TokenSegs: 2,
 		GiveBack: t(giveBack), MinRun: t(c.MinRun), MaxRun: t(10 * time.Minute),
 		HoldMax: t(5 * time.Minute), HoldWindow: t(10 * time.Minute), StopOnLoss: c.StopOnLoss,
-		Outages: 3, RetryFor: t(arbiterDeadline),
+		Outages: 3, RetryFor: t(arbiterTimeout),
 	}
 	if c.HoldDown > 0 {
 		p.HoldFirst = t(c.HoldDown)
@@ -217,19 +217,19 @@ func (c Config) walDir() string { return filepath.Join(c.DataDir, "member", "wal
 // round trips of 200 ms, and lost packets. A claim does not wait for them: see readHedged and
 // hurry.
 const (
-	arbiterDeadline = 5 * time.Second
-	memberDeadline  = 4 * time.Second
+	arbiterTimeout = 5 * time.Second
+	memberTimeout  = 4 * time.Second
 )
 
 // The deadlines of the watcher. They scale with ClaimAfter, so that a silent member never costs
 // more than a part of it.
-func (c Config) callDeadline() time.Duration {
+func (c Config) callTimeout() time.Duration {
 	return min(max(c.ClaimAfter/4, 250*time.Millisecond), 2*time.Second)
 }
-func (c Config) probeDeadline() time.Duration {
+func (c Config) probeTimeout() time.Duration {
 	return min(max(c.ClaimAfter/8, 100*time.Millisecond), time.Second)
 }
 
-// stopDeadline bounds stopping etcd and taking the locks; after SIGKILL only a
+// stopTimeout bounds stopping etcd and taking the locks; after SIGKILL only a
 // disk that hangs takes longer.
-const stopDeadline = 15 * time.Second
+const stopTimeout = 15 * time.Second

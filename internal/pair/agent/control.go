@@ -33,7 +33,7 @@ func (a *Agent) serveControl(ctx context.Context, dir fs.FileInfo) {
 		var out maintain.Outcome
 		err := a.mayHandOver(r.Context())
 		if err == nil && !q.OnlyAsk {
-			out, err = a.leave(r.Context(), q.Wait, q.Timeout)
+			out, err = a.runHandOver(r.Context(), q.Wait, q.Timeout)
 		}
 		_ = json.NewEncoder(w).Encode(control.AnswerOf(out, err)) // it fails if the command has gone
 	})

@@ -119,7 +119,7 @@ func (d *Daemon) Reload(ctx context.Context, given Config) error {
 	if err := sameDirectory(cfg); err != nil {
 		return err
 	}
-	cfg.OnRest = daemon.TuneRuntime
+	cfg.OnIdle = daemon.TuneRuntime
 	if d.trace != nil {
 		cfg.Trace = d.trace
 	}
@@ -170,7 +170,7 @@ func (d *Daemon) complete(ctx context.Context, cfg Config) (Config, error) {
 	cfg.Election = access.Election
 	cfg.Etcd = found.Etcd
 	cfg.Inherited = found.Settings
-	cfg.Remember = found.Remember
+	cfg.EtcdToSave = found.ToSave
 	cfg.AnnouncedStarts = cfg.AnnouncedStarts && found.Etcd.Process().Mode == etcdprocess.ModeSignal
 	if cfg.PrivateVariables == nil {
 		cfg.SharedVariables = etcdsettings.Harmful(os.Environ())
@@ -199,7 +199,7 @@ func waitingStatus(cfg Config) *Status {
 		WaitingFor: "an etcd to start on this machine", Mode: string(cfg.Mode),
 		Arbiter: failover.RecordUnread.String(), ArbiterName: cfg.ArbiterName,
 		Etcd:     EtcdStatus{State: etcdStates[failover.EtcdAway], Mode: "signal"},
-		Checks:   []check.Result{preflight.OfSettings(preflight.Settings{Doubts: cfg.Doubts})},
+		Checks:   []check.Result{preflight.SettingsResult(preflight.AgentSettings{Warnings: cfg.Doubts})},
 		Warnings: []string{}, Others: []Other{}}
 }
 
@@ -217,7 +217,7 @@ func (d *Daemon) Live() error {
 	if a == nil {
 		return nil
 	}
-	if at := a.alive.Load(); at != nil && time.Since(*at) > stuckAfter {
+	if at := a.lastIteration.Load(); at != nil && time.Since(*at) > stuckAfter {
 		return fmt.Errorf("the agent has waited %v for the data directory or for its log's reader",
 			time.Since(*at).Round(time.Second))
 	}
@@ -231,11 +231,11 @@ func (d *Daemon) Ready(ctx context.Context) error {
 	if a == nil {
 		return errors.New("no etcd runs on this machine")
 	}
-	if _, err := a.cfg().served.Get(ctx, pairtoken.Key, clientv3.WithCountOnly()); err != nil {
+	if _, err := a.cfg().client.Get(ctx, pairtoken.Key, clientv3.WithCountOnly()); err != nil {
 		return fmt.Errorf("etcd serves no linearizable request: %w", err)
 	}
 	return nil
 }
 
 // Collectors implements daemon.Daemon.
-func (*Daemon) Collectors() []prometheus.Collector { return events }
+func (*Daemon) Collectors() []prometheus.Collector { return eventMetrics }

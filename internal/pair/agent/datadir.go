@@ -22,9 +22,9 @@ const dataDirInterval = 500 * time.Millisecond
 
 // lockedDir is a data directory with the agent's lock.
 type lockedDir struct {
-	lock   *member.DirectoryLock
-	info   fs.FileInfo
-	signed bool // the lock's file is written
+	lock        *member.DirectoryLock
+	info        fs.FileInfo
+	hasLockFile bool // the lock's file is written
 }
 
 // lockDataDir takes the agent's lock. An empty directory stays empty (member.Empty).
@@ -33,9 +33,9 @@ func (a *Agent) lockDataDir() (*lockedDir, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &lockedDir{lock: lock, signed: !member.Empty(a.cfg().DataDir)}
-	if d.info, err = os.Stat(a.cfg().DataDir); err == nil && d.signed {
-		err = lock.Sign()
+	d := &lockedDir{lock: lock, hasLockFile: !member.Empty(a.cfg().DataDir)}
+	if d.info, err = os.Stat(a.cfg().DataDir); err == nil && d.hasLockFile {
+		err = lock.WriteLockFile()
 	}
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())
@@ -43,14 +43,14 @@ func (a *Agent) lockDataDir() (*lockedDir, error) {
 	return d, nil
 }
 
-// keepDataDir serves the directory's control socket until ctx ends. If a person puts another
+// followDataDir serves the directory's control socket until ctx ends. If a person puts another
 // directory in its place, the agent moves there, and d is changed.
-func (a *Agent) keepDataDir(ctx context.Context, d *lockedDir) error {
+func (a *Agent) followDataDir(ctx context.Context, d *lockedDir) error {
 	for {
 		same, end := context.WithCancel(ctx)
 		var g sync.WaitGroup
 		g.Go(func() { a.serveControl(same, d.info) })
-		g.Go(func() { a.signLater(same, d) })
+		g.Go(func() { a.writeFilesLater(same, d) })
 		for daemon.Sleep(ctx, dataDirInterval) && !a.replaced(d) {
 		}
 		end()
@@ -78,9 +78,9 @@ func (a *Agent) replaced(d *lockedDir) bool {
 	return err == nil && !os.SameFile(now, d.info) && a.cfg().Etcd.Process().Mode == etcdprocess.ModeSignal
 }
 
-// signLater waits for etcd's files in a directory that was empty, and adds the agent's own.
-func (a *Agent) signLater(ctx context.Context, d *lockedDir) {
-	if d.signed {
+// writeFilesLater waits for etcd's files in a directory that was empty, and adds the agent's own.
+func (a *Agent) writeFilesLater(ctx context.Context, d *lockedDir) {
+	if d.hasLockFile {
 		return
 	}
 	for member.Empty(a.cfg().DataDir) {
@@ -91,8 +91,8 @@ func (a *Agent) signLater(ctx context.Context, d *lockedDir) {
 	if a.replaced(d) {
 		return
 	}
-	always := func(*memoryFile) bool { return true }
-	if err := errors.Join(d.lock.Sign(), a.mem.change(always)); err != nil {
+	always := func(*savedState) bool { return true }
+	if err := errors.Join(d.lock.WriteLockFile(), a.stateFile.update(always)); err != nil {
 		a.log.Warn("the agent's files in the data directory", zap.Error(err))
 	}
 }

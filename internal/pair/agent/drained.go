@@ -7,20 +7,20 @@ import (
 	"twok/internal/pair/failover"
 )
 
-// confirmsWithin is how long a living survivor needs at most for its next confirmation (P10).
-const confirmsWithin = 90 * time.Second
+// confirmationTimeout is how long a living survivor needs at most for its next confirmation (P10).
+const confirmationTimeout = 90 * time.Second
 
-// survivorSigns is what a drained member's agent has last seen of the member that stays. It changes
+// survivorLiveness is what a drained member's agent has last seen of the member that stays. It changes
 // only what the status says. Only the loop uses it.
-type survivorSigns struct {
+type survivorLiveness struct {
 	listed    time.Time // it answered; or this member was not drained
 	confirmed time.Time // it confirmed in the record, although it did not answer
 	index     uint64    // of its last confirmation
 }
 
-// onto replaces the reason of an etcd that is stopped on purpose if the survivor may be lost,
+// applyTo replaces the reason of an etcd that is stopped on purpose if the survivor may be lost,
 // because then nothing can write. A link that is down is no loss while the survivor confirms.
-func (v *survivorSigns) onto(st *Status, s *failover.State, now time.Time, patience time.Duration) {
+func (v *survivorLiveness) applyTo(st *Status, s *failover.State, now time.Time, patience time.Duration) {
 	out := s.Phase == failover.Fenced && (s.Why == failover.Drained || s.Why == failover.StoppedOnLoss)
 	if s.Phase == failover.Lost && s.Rec.Drain && s.Why == failover.SurvivorSilent { // etcd is halted
 		out = true
@@ -39,8 +39,8 @@ func (v *survivorSigns) onto(st *Status, s *failover.State, now time.Time, patie
 		v.confirmed = now
 	}
 	v.index = s.Rec.Confirmed.Index
-	if now.Sub(v.listed) > patience && now.Sub(v.confirmed) > confirmsWithin {
+	if now.Sub(v.listed) > patience && now.Sub(v.confirmed) > confirmationTimeout {
 		why := failover.SurvivorSilent
-		st.Unprotected, st.Reason, st.Remedy, st.WaitingFor = true, why.String(), why.Remedy(), waits[why]
+		st.Unprotected, st.Reason, st.Remedy, st.WaitingFor = true, why.String(), why.Remedy(), waitingForByReason[why]
 	}
 }

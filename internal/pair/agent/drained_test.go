@@ -12,7 +12,7 @@ import (
 func TestDrainedWithoutSurvivor(t *testing.T) {
 	var s failover.State
 	s.Phase, s.Why, s.Rec.Drain = failover.Fenced, failover.Drained, true
-	var signs survivorSigns
+	var signs survivorLiveness
 	for _, c := range []struct {
 		what      string
 		second    int64
@@ -31,7 +31,7 @@ func TestDrainedWithoutSurvivor(t *testing.T) {
 	} {
 		s.List.OK, s.Rec.Confirmed.Index = c.answers, c.confirmed
 		st := statusOf(s, "", etcdprocess.Process{})
-		signs.onto(&st, &s, time.Unix(c.second, 0), 20*time.Second)
+		signs.applyTo(&st, &s, time.Unix(c.second, 0), 20*time.Second)
 		if st.Reason != c.want || st.Unprotected != (c.want != "drained") {
 			t.Errorf("%s: %s, unprotected %t; want %s", c.what, st.Reason, st.Unprotected, c.want)
 		}

@@ -8,10 +8,10 @@ import (
 )
 
 // Looks are numbered one by one, however long each takes: some are made at every tenth number only.
-func TestLooksAreNumbered(t *testing.T) {
+func TestPollsAreNumbered(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	want := 0
-	new(watcher).every(ctx, time.Millisecond, func(_ context.Context, n int) {
+	new(poller).every(ctx, time.Millisecond, func(_ context.Context, n int) {
 		if n != want {
 			t.Errorf("look %d has the number %d", want, n)
 		}
@@ -24,19 +24,19 @@ func TestLooksAreNumbered(t *testing.T) {
 
 // While the agent rests, each look at the other member brings a tick, with an answer or without.
 // The end of the rest brings the next look at once, however long it was to wait.
-func TestRest(t *testing.T) {
-	w := &watcher{cfg: Config{Tick: time.Hour}, mem: &memory{}, idle: idle{looked: make(chan struct{}, 1)}}
-	if w.probeOther(t.Context(), 0); len(w.idle.looked) != 0 {
+func TestIdle(t *testing.T) {
+	w := &poller{cfg: Config{Tick: time.Hour}, stateFile: &stateFile{}, idle: idleState{tick: make(chan struct{}, 1)}}
+	if w.probeOther(t.Context(), 0); len(w.idle.tick) != 0 {
 		t.Error("a tick beside those of the loop")
 	}
 	if !w.idle.set(true) || w.idle.set(true) {
 		t.Error("the rest begins once")
 	}
-	if w.probeOther(t.Context(), 0); len(w.idle.looked) != 1 {
+	if w.probeOther(t.Context(), 0); len(w.idle.tick) != 1 {
 		t.Error("a look without an answer brought no tick")
 	}
 	synctest.Test(t, func(t *testing.T) {
-		w := &watcher{cfg: Config{Tick: time.Second}}
+		w := &poller{cfg: Config{Tick: time.Second}}
 		w.idle.set(true)
 		begun, looks := time.Now(), 0
 		go w.every(t.Context(), time.Second, func(context.Context, int) { looks++ })

@@ -13,7 +13,7 @@ import (
 
 // Every action has a failpoint before it is carried out and one after, named
 // agent/<action>/before and agent/<action>/after.
-var steps = func() map[failover.ActionKind][2]string {
+var actionFailpoints = func() map[failover.ActionKind][2]string {
 	m := map[failover.ActionKind][2]string{}
 	for _, k := range failover.ActionKinds() {
 		m[k] = [2]string{
@@ -27,12 +27,12 @@ var steps = func() map[failover.ActionKind][2]string {
 // execute carries out one action and answers it.
 func (a *Agent) execute(ctx context.Context, act failover.Action) failover.Event {
 	e := failover.Event{Kind: act.Kind.Reply()}
-	err := failpoint.Hit(steps[act.Kind][0])
+	err := failpoint.Hit(actionFailpoints[act.Kind][0])
 	if err == nil {
 		err = a.perform(ctx, act, &e)
 	}
 	if err == nil {
-		err = failpoint.Hit(steps[act.Kind][1])
+		err = failpoint.Hit(actionFailpoints[act.Kind][1])
 	}
 	if err != nil {
 		if e.Outcome == failover.Done {
@@ -54,32 +54,32 @@ func (a *Agent) execute(ctx context.Context, act failover.Action) failover.Event
 
 // perform carries out the actions that talk to etcd, and hands the others to the executor.
 func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Event) error {
-	limit := memberDeadline
+	limit := memberTimeout
 	switch act.Kind {
 	case failover.Stop:
 		a.endCampaign()
 		return a.executor.perform(ctx, act, e)
 	case failover.Release:
-		a.unblank(act.Empty)
+		a.allowStart(act.Empty)
 		return a.executor.perform(ctx, act, e)
 	case failover.Compare:
-		limit = compareDeadline
+		limit = compareTimeout
 	case failover.WriteToken, failover.AddLearner, failover.RemoveLearner, failover.Promote:
-		limit = a.pace.deadline(act.Kind, limit)
-		defer a.pace.ended(act.Kind, time.Now())
+		limit = a.writeTimeouts.timeout(act.Kind, limit)
+		defer a.writeTimeouts.observe(act.Kind, time.Now())
 	}
 	call, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	switch act.Kind {
 	case failover.LookAtList:
-		return a.lookAtList(call, e)
+		return a.readSurvivorList(call, e)
 	case failover.RemoveLearner, failover.AddLearner, failover.Promote:
 		return a.changeMember(call, act, e)
 	case failover.TakeLead, failover.RemoveVoter:
-		return done(e, a.drain(call, act))
+		return setOutcome(e, a.drain(call, act))
 	case failover.UpdateURLs:
-		_, err := a.watch.local.MemberUpdate(call, act.ID, a.mem.site().PeerURLs)
-		return done(e, err)
+		_, err := a.poller.local.MemberUpdate(call, act.ID, a.stateFile.site().PeerURLs)
+		return setOutcome(e, err)
 	case failover.Compare:
 		return a.compare(call, act, e)
 	case failover.Sample:
@@ -92,11 +92,11 @@ func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Ev
 
 // An agent is its executor's companion. beginCampaign is in campaign.go.
 
-func (a *Agent) dataIsBlank() bool { return a.watch.dirEmpty.Load() }
-func (a *Agent) idChanged()        { a.watch.reread() }
+func (a *Agent) dataIsBlank() bool  { return a.poller.dirEmpty.Load() }
+func (a *Agent) onMemberIDChanged() { a.poller.reloadMemberID() }
 
-func (a *Agent) sawRecord(rec arbiter.Record) {
-	a.watch.mayStartEmpty.Store(false)
-	a.watch.fromRecord(rec)
+func (a *Agent) onRecordRead(rec arbiter.Record) {
+	a.poller.mayStartEmpty.Store(false)
+	a.poller.learnFromRecord(rec)
 	a.search.record.Store(&rec)
 }

@@ -18,55 +18,55 @@ import (
 // running etcd, so it serves an agent and a claim by hand alike.
 type executor struct {
 	// config is replaced as a whole by a reload, while no action is out. See cfg.
-	config   *atomic.Pointer[Config]
-	log      *zap.Logger
-	mem      *memory
-	post     postmortem.Recorder
-	logLimit logLimiter
-	beside   companion
+	config     *atomic.Pointer[Config]
+	log        *zap.Logger
+	stateFile  *stateFile
+	postmortem postmortem.Recorder
+	logLimit   logLimiter
+	hooks      executorHooks
 
 	// The section belongs to the site action that runs; there is one at a time.
-	sec  section
-	seen *walsurgery.Log // read before a stop, for the section; nil: not read
+	section      criticalSection
+	preflightLog *walsurgery.Log // read before a stop, for the section; nil: not read
 
-	pause    pause        // belongs to the arbiter action that runs
-	readTook atomic.Int64 // the last read of the record that was answered, in nanoseconds
+	pause       pauseTimer   // belongs to the arbiter action that runs
+	readLatency atomic.Int64 // the last read of the record that was answered, in nanoseconds
 }
 
-// companion watches the member while an executor changes it.
-type companion interface {
+// executorHooks watches the member while an executor changes it.
+type executorHooks interface {
 	// dataIsBlank says whether etcd is kept from starting on an empty data directory.
 	dataIsBlank() bool
-	// sawRecord is called after each read of a valid record.
-	sawRecord(arbiter.Record)
-	// idChanged is called after the WAL got another member ID.
-	idChanged()
+	// onRecordRead is called after each read of a valid record.
+	onRecordRead(arbiter.Record)
+	// onMemberIDChanged is called after the WAL got another member ID.
+	onMemberIDChanged()
 	// beginCampaign is called after etcd was released to go on alone.
 	beginCampaign(campaign)
 }
 
 // newExecutor returns an executor whose memory the caller still has to load.
-func newExecutor(cfg Config, beside companion) executor {
+func newExecutor(cfg Config, beside executorHooks) executor {
 	config := new(atomic.Pointer[Config])
 	config.Store(&cfg)
-	return executor{config: config, log: cfg.Logger, beside: beside,
-		post: postmortem.Recorder{DataDir: cfg.DataDir, Logger: cfg.Logger}}
+	return executor{config: config, log: cfg.Logger, hooks: beside,
+		postmortem: postmortem.Recorder{DataDir: cfg.DataDir, Logger: cfg.Logger}}
 }
 
 // cfg returns the configuration that is in force.
 func (x *executor) cfg() *Config { return x.config.Load() }
 
-// fileDeadline is for local work on files, which ends when the disk lets it.
-const fileDeadline = 5 * time.Minute
+// fileTimeout is for local work on files, which ends when the disk lets it.
+const fileTimeout = 5 * time.Minute
 
 // perform carries out one action within its deadline, and puts the outcome into e.
 func (x *executor) perform(ctx context.Context, act failover.Action, e *failover.Event) error {
-	limit := fileDeadline
+	limit := fileTimeout
 	switch act.Kind {
 	case failover.ReadRecord, failover.Swap:
-		limit = arbiterDeadline
+		limit = arbiterTimeout
 	case failover.Stop, failover.Restart:
-		limit = stopDeadline
+		limit = stopTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -78,30 +78,30 @@ func (x *executor) perform(ctx context.Context, act failover.Action, e *failover
 	case failover.Preflight:
 		return x.preflight(e)
 	case failover.Stop:
-		return done(e, x.stop(ctx))
+		return setOutcome(e, x.stop(ctx))
 	case failover.ReadData:
 		return x.readData(act, e)
 	case failover.Append:
-		return done(e, x.append(act))
+		return setOutcome(e, x.append(act))
 	case failover.Undo:
-		return done(e, x.undo(act))
+		return setOutcome(e, x.undo(act))
 	case failover.Release:
 		if act.Halted {
-			return done(e, x.unlock())
+			return setOutcome(e, x.unlock())
 		}
-		return done(e, x.release(ctx))
+		return setOutcome(e, x.release(ctx))
 	case failover.Restart:
-		return done(e, x.cfg().Etcd.Restart(ctx))
+		return setOutcome(e, x.cfg().Etcd.Restart(ctx))
 	case failover.Rewrite:
-		return done(e, x.rewrite(ctx, act, e))
+		return setOutcome(e, x.rewrite(ctx, act, e))
 	case failover.DiscardOldWALs:
-		return done(e, x.discardOldWALs())
+		return setOutcome(e, x.discardOldWALs())
 	}
 	return fmt.Errorf("unknown action %v", act.Kind)
 }
 
-// done sets the outcome of an action for which an error certainly means "not done".
-func done(e *failover.Event, err error) error {
+// setOutcome sets the outcome of an action for which an error certainly means "not done".
+func setOutcome(e *failover.Event, err error) error {
 	if err == nil {
 		e.Outcome = failover.Done
 	} else {

@@ -20,22 +20,22 @@ import (
 	"twok/internal/pair/preflight"
 )
 
-// handOver is what an agent knows about its member's planned stop (P24).
-type handOver struct {
-	stopping atomic.Bool // the agent was asked to stop
-	voter    uint32      // the last etcd process that voted, as Obs.Start; only the loop uses it
+// handOverState is what an agent knows about its member's planned stop (P24).
+type handOverState struct {
+	stopping       atomic.Bool // the agent was asked to stop
+	lastVoterStart uint32      // the last etcd process that voted, as Obs.Start; only the loop uses it
 }
 
 // restarted says whether somebody wants etcd to run again after a hand-over. A supervising agent
 // wants that unless it is stopping. Otherwise a new etcd process shows it.
-func (h *handOver) restarted(o failover.Obs, etcd etcdprocess.Process) bool {
+func (h *handOverState) restarted(o failover.Obs, etcd etcdprocess.Process) bool {
 	if o.Etcd == failover.EtcdLed && !o.Learner {
-		h.voter = o.Start
+		h.lastVoterStart = o.Start
 	}
 	if etcd.Mode == etcdprocess.ModeSupervise {
 		return !h.stopping.Load()
 	}
-	return etcd.Running && ProcessID(etcd) != h.voter
+	return etcd.Running && ProcessID(etcd) != h.lastVoterStart
 }
 
 // awaitStop returns when the loop is to stop: after ctx has ended and, if it is to, the member has
@@ -59,7 +59,7 @@ func (a *Agent) awaitStop(ctx, life context.Context) {
 	var out maintain.Outcome
 	err := a.mayHandOver(life)
 	if err == nil {
-		out, err = a.leave(life, maintain.HandOverWithin, maintain.HandOverCall)
+		out, err = a.runHandOver(life, maintain.HandOverWithin, maintain.HandOverCall)
 	}
 	switch {
 	case err != nil:
@@ -85,12 +85,12 @@ func (a *Agent) mayHandOver(ctx context.Context) error {
 	st := a.Status()
 	m := maintain.Leaver{Armed: st.Armed, Reason: st.Reason}
 	if st.Armed {
-		p := preflight.LookProcess(ctx, a.cfg().Etcd)
+		p := preflight.InspectProcess(ctx, a.cfg().Etcd)
 		m.NextEtcd = etcdapi.Minor(cmp.Or(p.Next.Version, p.Version))
 		m.NextAgent = nextAgentError(ctx)
-		a.watch.mu.Lock()
-		m.OtherEtcd = a.watch.obs.OtherVersion
-		a.watch.mu.Unlock()
+		a.poller.mu.Lock()
+		m.OtherEtcd = a.poller.obs.OtherVersion
+		a.poller.mu.Unlock()
 	}
 	return m.CouldRejoin()
 }
@@ -110,8 +110,8 @@ func nextAgentError(ctx context.Context) error {
 	return err
 }
 
-// leave has the other member remove this one, and then stops etcd so that its clients move.
-func (a *Agent) leave(ctx context.Context, wait, timeout time.Duration) (maintain.Outcome, error) {
+// runHandOver has the other member remove this one, and then stops etcd so that its clients move.
+func (a *Agent) runHandOver(ctx context.Context, wait, timeout time.Duration) (maintain.Outcome, error) {
 	order := maintain.Drain{Register: a.cfg().Arbiter, Dialer: a.cfg().Dialer,
 		Endpoints: []string{a.cfg().ClientURL}, Timeout: timeout, Wait: wait,
 		Say: func(step string) { a.log.Info(step) }}
@@ -119,8 +119,8 @@ func (a *Agent) leave(ctx context.Context, wait, timeout time.Duration) (maintai
 	if err != nil || out.End != maintain.Done {
 		return out, err
 	}
-	a.watch.readSoon() // the next start must find that the agent knows of the removal
-	ctx, cancel := context.WithTimeout(ctx, stopDeadline)
+	a.poller.requestRecordRead() // the next start must find that the agent knows of the removal
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	if err := a.cfg().Etcd.Stop(ctx); err != nil {
 		a.log.Warn("the removed etcd did not stop", zap.Error(err))

@@ -7,41 +7,41 @@ import (
 	"twok/internal/pair/failover"
 )
 
-// hurry keeps the deadlines that a distant site needs from delaying a failover. It changes only
+// callCanceler keeps the deadlines that a distant site needs from delaying a failover. It changes only
 // when something happens (P20). Only the loop uses it.
-type hurry struct {
-	endCall    context.CancelFunc // of the last site action that may wait for the other member
-	endArbiter context.CancelFunc // of the last call to the arbiter
+type callCanceler struct {
+	cancelMemberCall  context.CancelFunc // of the last site action that may wait for the other member
+	cancelArbiterCall context.CancelFunc // of the last call to the arbiter
 }
 
-// recheckDeadline is for the read after the append. etcd starts whether that is answered or not.
-const recheckDeadline = arbiterDeadline / 3
+// recheckTimeout is for the read after the append. etcd starts whether that is answered or not.
+const recheckTimeout = arbiterTimeout / 3
 
-// within returns the context for an action that begins in a phase.
-func (h *hurry) within(ctx context.Context, act failover.Action, p failover.Phase) context.Context {
+// contextFor returns the context for an action that begins in a phase.
+func (h *callCanceler) contextFor(ctx context.Context, act failover.Action, p failover.Phase) context.Context {
 	switch {
 	case waitsForOther(act.Kind):
-		endIfBegun(h.endCall) // the last call is answered; this frees its context
-		ctx, h.endCall = context.WithCancel(ctx)
+		cancelIfSet(h.cancelMemberCall) // the last call is answered; this frees its context
+		ctx, h.cancelMemberCall = context.WithCancel(ctx)
 	case act.Kind == failover.ReadRecord, act.Kind == failover.Swap:
-		endIfBegun(h.endArbiter)
-		deadline := arbiterDeadline
+		cancelIfSet(h.cancelArbiterCall)
+		deadline := arbiterTimeout
 		switch p {
 		case failover.Rechecking:
-			deadline = recheckDeadline
+			deadline = recheckTimeout
 			fallthrough
 		case failover.Leaderless, failover.Deciding, failover.Claiming:
 			ctx = connect.Ahead(ctx) // the connections of a claim are opened while claim-after runs
 		}
-		ctx, h.endArbiter = context.WithTimeout(ctx, deadline)
+		ctx, h.cancelArbiterCall = context.WithTimeout(ctx, deadline)
 	}
 	return ctx
 }
 
-// endCalls cancels the calls to the other member and to the arbiter.
-func (h *hurry) endCalls() {
-	endIfBegun(h.endCall)
-	endIfBegun(h.endArbiter)
+// cancelAll cancels the calls to the other member and to the arbiter.
+func (h *callCanceler) cancelAll() {
+	cancelIfSet(h.cancelMemberCall)
+	cancelIfSet(h.cancelArbiterCall)
 }
 
 func waitsForOther(k failover.ActionKind) bool {
@@ -53,24 +53,24 @@ func waitsForOther(k failover.ActionKind) bool {
 	return false
 }
 
-func endIfBegun(cancel context.CancelFunc) {
+func cancelIfSet(cancel context.CancelFunc) {
 	if cancel != nil {
 		cancel()
 	}
 }
 
-// stepped is called after each step. It ends a call that is in the way of a claim, and one of a
+// afterStep is called after each step. It ends a call that is in the way of a claim, and one of a
 // rejoin once this member is a voter with a leader. It says whether to read the record at the next
 // tick: a survivor confirms its claim (P10) after a read, and the other member waits for that.
-func (h *hurry) stepped(before, after *failover.State, e failover.Event) (read bool) {
+func (h *callCanceler) afterStep(before, after *failover.State, e failover.Event) (read bool) {
 	alone := after.Phase == failover.Alone
 	led := alone || after.Phase == failover.Leading || after.Phase == failover.Following
 	if led && (after.Site == failover.LookAtList || after.Site == failover.Compare) ||
 		e.Kind == failover.Tick && waitsForOther(before.Site) && before.SiteBlocks(e) {
-		endIfBegun(h.endCall)
+		cancelIfSet(h.cancelMemberCall)
 	}
 	if after.KeepsPairDown() {
-		endIfBegun(h.endArbiter)
+		cancelIfSet(h.cancelArbiterCall)
 	}
 	waited := before.Phase != failover.Alone || before.Site == failover.LookAtList
 	return alone && waited && after.Site == failover.NoAction

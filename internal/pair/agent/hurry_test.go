@@ -7,13 +7,13 @@ import (
 	"twok/internal/pair/failover"
 )
 
-// TestHurry: when a member begins to lead alone, its look at the other member's list ends, and the
+// TestCallCanceler: when a member begins to lead alone, its look at the other member's list ends, and the
 // record is read once, as soon as the confirmation could follow. Other members keep their look.
-func TestHurry(t *testing.T) {
+func TestCallCanceler(t *testing.T) {
 	const look, none = failover.LookAtList, failover.NoAction
-	var h hurry
-	ctx := h.within(t.Context(), failover.Action{Kind: look}, failover.Lost)
-	swap := h.within(t.Context(), failover.Action{Kind: failover.Swap}, failover.Lost)
+	var h callCanceler
+	ctx := h.contextFor(t.Context(), failover.Action{Kind: look}, failover.Lost)
+	swap := h.contextFor(t.Context(), failover.Action{Kind: failover.Swap}, failover.Lost)
 	before := failover.State{}
 	for i, step := range []struct {
 		phase       failover.Phase
@@ -32,7 +32,7 @@ func TestHurry(t *testing.T) {
 	} {
 		var after failover.State
 		after.Phase, after.Site = step.phase, step.site
-		read := h.stepped(&before, &after, failover.Event{})
+		read := h.afterStep(&before, &after, failover.Event{})
 		if ended := ctx.Err() != nil; ended != step.ended || read != step.read {
 			t.Errorf("step %d, %+v: the look ended: %t, the record is read: %t", i, step, ended, read)
 		}

@@ -11,16 +11,16 @@ import (
 // Remembered returns the settings that the etcd of a data directory had when its agent last took
 // any, or nil. The check data-dir reports a state file that cannot be read.
 func Remembered(dataDir string) *etcdsettings.Etcd {
-	d, _ := readMemory(dataDir)
+	d, _ := readStateFile(dataDir)
 	return d.Etcd
 }
 
-// rememberEtcd keeps etcd's settings for a start of the agent while etcd is down.
-func (a *Agent) rememberEtcd() {
-	err := a.mem.change(func(d *memoryFile) bool {
-		changed := a.cfg().Remember != nil && !reflect.DeepEqual(d.Etcd, a.cfg().Remember)
+// saveEtcdSettings keeps etcd's settings for a start of the agent while etcd is down.
+func (a *Agent) saveEtcdSettings() {
+	err := a.stateFile.update(func(d *savedState) bool {
+		changed := a.cfg().EtcdToSave != nil && !reflect.DeepEqual(d.Etcd, a.cfg().EtcdToSave)
 		if changed {
-			d.Etcd = a.cfg().Remember
+			d.Etcd = a.cfg().EtcdToSave
 		}
 		return changed
 	})

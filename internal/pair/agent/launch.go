@@ -20,25 +20,25 @@ const (
 	HookTimeout = 10 * time.Second
 )
 
-// launch follows the announcements of etcd's service manager (P27).
-type launch struct {
+// announcedStarts follows the announcements of etcd's service manager (P27).
+type announcedStarts struct {
 	mu       sync.Mutex
 	waiting  []*announcement
 	answered time.Time // the last announcement was answered
 	locked   bool      // under the agent's locks, and the etcd that will wait for them is not seen yet
 
-	settled atomic.Bool // the member is known not to be on its way back
+	rejoinDone atomic.Bool // the member is known not to be on its way back
 }
 
 // announcement is a start of etcd that waits for the agent.
 type announcement struct {
-	read   bool // the record was read since it came
-	ticked bool // the core has been told of it
-	answer chan struct{}
+	recordRead bool // the record was read since it came
+	seenByCore bool // the core has been told of it
+	done       chan struct{}
 }
 
 // state is what the core is told. read says that the flags of the running etcd are known.
-func (l *launch) state(p etcdprocess.Process, read bool, now time.Time) failover.Launch {
+func (l *announcedStarts) state(p etcdprocess.Process, read bool, now time.Time) failover.Launch {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	recent := now.Sub(l.answered) < startGrace
@@ -54,9 +54,9 @@ func (l *launch) state(p etcdprocess.Process, read bool, now time.Time) failover
 	return failover.LaunchHalted
 }
 
-// stepped lets the waiting starts go on, unless the core is about to take the locks or may be.
-func (l *launch) stepped(e failover.Event, s *failover.State, now time.Time) {
-	l.settled.Store(!rejoining(s))
+// afterStep lets the waiting starts go on, unless the core is about to take the locks or may be.
+func (l *announcedStarts) afterStep(e failover.Event, s *failover.State, now time.Time) {
+	l.rejoinDone.Store(!rejoining(s))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	// A claimer's etcd must start at once, and an arbiter that is away must not delay a restart.
@@ -64,16 +64,16 @@ func (l *launch) stepped(e failover.Event, s *failover.State, now time.Time) {
 	away := s.RecStatus != failover.Readable && s.RecStatus != failover.Unread
 	var still []*announcement
 	for _, w := range l.waiting {
-		w.read = w.read || w.ticked && e.Kind == failover.RecordRead
-		w.ticked = w.ticked || e.Kind == failover.Tick && e.Obs.Launch == failover.LaunchAnnounced
-		informed := w.read || claimed || away || s.Locked || s.Obs.Blank || s.Obs.Runs
+		w.recordRead = w.recordRead || w.seenByCore && e.Kind == failover.RecordRead
+		w.seenByCore = w.seenByCore || e.Kind == failover.Tick && e.Obs.Launch == failover.LaunchAnnounced
+		informed := w.recordRead || claimed || away || s.Locked || s.Obs.Blank || s.Obs.Runs
 		if !informed || s.AwaitsLock() {
 			still = append(still, w)
 			continue
 		}
 		l.answered = now
 		l.locked = s.Locked
-		close(w.answer)
+		close(w.done)
 	}
 	l.waiting = still
 }
@@ -85,22 +85,22 @@ func (a *Agent) holdStart(ctx context.Context) {
 	if !a.cfg().AnnouncedStarts || a.cfg().Mode != daemon.Enforce {
 		return
 	}
-	l, w := &a.launch, &announcement{answer: make(chan struct{})}
+	l, w := &a.starts, &announcement{done: make(chan struct{})}
 	l.mu.Lock()
 	l.waiting = append(l.waiting, w)
 	l.mu.Unlock()
-	a.watch.readSoon()
-	a.watch.idle.lookEnded()
+	a.poller.requestRecordRead()
+	a.poller.idle.requestTick()
 	ctx, cancel := context.WithTimeout(ctx, HookTimeout)
 	defer cancel()
 	select {
-	case <-w.answer:
+	case <-w.done:
 	case <-ctx.Done():
-		l.giveUp(w, time.Now())
+		l.abandon(w, time.Now())
 	}
 }
 
-func (l *launch) giveUp(w *announcement, now time.Time) {
+func (l *announcedStarts) abandon(w *announcement, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.waiting = slices.DeleteFunc(l.waiting, func(o *announcement) bool { return o == w })
@@ -125,6 +125,6 @@ func rejoining(s *failover.State) bool {
 func (a *Agent) awaitRejoin(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, HookTimeout)
 	defer cancel()
-	for a.cfg().Mode == daemon.Enforce && !a.launch.settled.Load() && daemon.Sleep(ctx, 20*time.Millisecond) {
+	for a.cfg().Mode == daemon.Enforce && !a.starts.rejoinDone.Load() && daemon.Sleep(ctx, 20*time.Millisecond) {
 	}
 }

@@ -11,7 +11,7 @@ const (
 	logWaitFirst   = time.Second
 	logWaitMax     = 5 * time.Minute
 	logForgetAfter = 10 * time.Minute
-	logTexts       = 64
+	maxLogTexts    = 64
 )
 
 // logLimiter keeps what is said again and again from filling the log. Safe for concurrent use.
@@ -23,7 +23,7 @@ type logLimiter struct {
 type repeatedText struct {
 	last, next time.Time
 	wait       time.Duration
-	held       int // since the last line
+	suppressed int // since the last line
 }
 
 // allow says whether text is due for the log, and how often it came since the last line.
@@ -32,7 +32,7 @@ func (e *logLimiter) allow(text string, now time.Time) (repeated int, ok bool) {
 	defer e.mu.Unlock()
 	x := e.texts[text]
 	if x == nil || now.Sub(x.last) > logForgetAfter {
-		if e.texts == nil || len(e.texts) >= logTexts {
+		if e.texts == nil || len(e.texts) >= maxLogTexts {
 			e.texts = map[string]*repeatedText{}
 		}
 		e.texts[text] = &repeatedText{last: now, next: now.Add(logWaitFirst), wait: logWaitFirst}
@@ -40,11 +40,11 @@ func (e *logLimiter) allow(text string, now time.Time) (repeated int, ok bool) {
 	}
 	x.last = now
 	if now.Before(x.next) {
-		x.held++
+		x.suppressed++
 		return 0, false
 	}
-	repeated = x.held
+	repeated = x.suppressed
 	x.wait = min(2*x.wait, logWaitMax)
-	x.held, x.next = 0, now.Add(x.wait)
+	x.suppressed, x.next = 0, now.Add(x.wait)
 	return repeated, true
 }

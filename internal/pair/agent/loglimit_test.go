@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TestEcho: a repeated text is told at growing intervals, another one at once.
-func TestEcho(t *testing.T) {
+// TestLogLimiter: a repeated text is told at growing intervals, another one at once.
+func TestLogLimiter(t *testing.T) {
 	var e logLimiter
 	now := time.Unix(0, 0)
 	told, counted := 0, 0
@@ -30,12 +30,12 @@ func TestEcho(t *testing.T) {
 	if n, ok := e.allow("x", now); !ok || n != 0 {
 		t.Errorf("after a long silence: %d, %t", n, ok)
 	}
-	for i := range 10 * logTexts {
+	for i := range 10 * maxLogTexts {
 		if _, ok := e.allow(time.Duration(i).String(), now); !ok {
 			t.Fatalf("text %d was held back", i)
 		}
 	}
-	if len(e.texts) > logTexts {
+	if len(e.texts) > maxLogTexts {
 		t.Errorf("%d texts are kept", len(e.texts))
 	}
 }

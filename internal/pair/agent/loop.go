@@ -19,7 +19,7 @@ const shutdownGrace = 20 * time.Second
 // maxTicks is how many ticks one tick event may stand for. A busy machine delivers
 // ticks late; a machine that was suspended has not watched etcd in the meantime, so that
 // time does not count.
-const maxTicks = 2 * restTicks
+const maxTicks = 2 * idleTicks
 
 // stuckAfter is how long a turn of the loop may take before the status reports it. The loop waits
 // only for the files of the data directory and for the reader of the log.
@@ -28,36 +28,36 @@ var stuckAfter = 10 * time.Second
 // loop owns the core's state. Each turn takes the next event, steps the core, and dispatches the
 // actions that the core asks for.
 type loop struct {
-	a     *Agent
+	agent *Agent
 	state failover.State
-	hurry hurry
+	calls callCanceler
 
 	timer    *time.Timer // of the next tick; stopped while the agent is idle
 	lastTick time.Time
 
-	work    context.Context // of the actions
-	answers chan failover.Event
-	out     int // actions that are not answered yet
+	work     context.Context // of the actions
+	replies  chan failover.Event
+	inFlight int // actions that are not answered yet
 
-	frozen bool             // the mode is off, so the core gets no ticks
-	reload *reloadRequest   // waits for a moment in which no action is out; nil: none
-	grace  <-chan time.Time // ends the wait for an open section; nil: the agent is not stopping
+	modeOff bool             // the mode is off, so the core gets no ticks
+	reload  *reloadRequest   // waits for a moment in which no action is out; nil: none
+	grace   <-chan time.Time // ends the wait for an open section; nil: the agent is not stopping
 }
 
 // runLoop runs the core until ctx has ended and no section is open. The actions end with life.
 func (a *Agent) runLoop(ctx, life context.Context) {
 	work, giveUp := context.WithCancel(life)
 	defer giveUp()
-	l := &loop{a: a, state: failover.New(a.cfg().Params(), a.mem.own()), work: work,
-		frozen:  a.cfg().Mode == daemon.Off,
-		answers: make(chan failover.Event, 8), lastTick: time.Now(),
+	l := &loop{agent: a, state: failover.New(a.cfg().Params(), a.stateFile.ownClaim()), work: work,
+		modeOff: a.cfg().Mode == daemon.Off,
+		replies: make(chan failover.Event, 8), lastTick: time.Now(),
 		timer: time.NewTimer(untilTick(time.Now(), a.cfg().Tick))}
-	a.trace.step(startLine(l.state, a.mem.seen(), false))
+	a.trace.step(startLine(l.state, a.stateFile.generationsSeen(), false))
 	defer a.trace.flush()
 	defer l.timer.Stop()
-	defer a.cfg().OnRest(false)
-	defer a.alive.Store(nil)
-	for !l.stopping() || l.out > 0 && inSection(l.state) || l.state.CallsArbiter() {
+	defer a.cfg().OnIdle(false)
+	defer a.lastIteration.Store(nil)
+	for !l.stopping() || l.inFlight > 0 && inCriticalSection(l.state) || l.state.CallsArbiter() {
 		e, inTime := l.next(ctx)
 		if !inTime {
 			a.log.Error("an operation did not finish in time; stopping all the same",
@@ -78,9 +78,9 @@ func (a *Agent) runLoop(ctx, life context.Context) {
 func (l *loop) stopping() bool { return l.grace != nil }
 
 func (l *loop) beginStop() {
-	l.a.alive.Store(nil) // no ticks any more
+	l.agent.lastIteration.Store(nil) // no ticks any more
 	l.grace = time.After(shutdownGrace)
-	l.a.log.Info("stopping", zap.Stringer("phase", l.state.Phase))
+	l.agent.log.Info("stopping", zap.Stringer("phase", l.state.Phase))
 }
 
 // next waits for a tick, an answer, or the order to stop or reload. An order is no event. An agent
@@ -96,35 +96,35 @@ func (l *loop) next(ctx context.Context) (e failover.Event, inTime bool) {
 		case <-ticks:
 			l.setTimer()
 			return l.tick(), true
-		case e = <-l.answers:
-			l.out--
+		case e = <-l.replies:
+			l.inFlight--
 			return e, true
 		case <-l.grace:
 			return e, false
 		}
 	}
 	turn := time.Now()
-	l.a.alive.Store(&turn)
+	l.agent.lastIteration.Store(&turn)
 	select {
 	case <-ctx.Done():
 		l.beginStop()
-	case l.reload = <-l.a.reloads:
+	case l.reload = <-l.agent.reloads:
 	case <-l.timer.C:
 		l.setTimer()
 		e = l.tick()
-	case <-l.a.watch.idle.looked:
+	case <-l.agent.poller.idle.tick:
 		e = l.tick()
-	case e = <-l.answers:
-		l.out--
+	case e = <-l.replies:
+		l.inFlight--
 	}
 	return e, true
 }
 
-func (l *loop) setTimer() { l.timer.Reset(untilTick(time.Now(), l.a.cfg().Tick)) }
+func (l *loop) setTimer() { l.timer.Reset(untilTick(time.Now(), l.agent.cfg().Tick)) }
 
 // tick makes the event for the time since the last tick. In the mode Off there is none.
 func (l *loop) tick() (e failover.Event) {
-	a, now, tick := l.a, time.Now(), l.a.cfg().Tick
+	a, now, tick := l.agent, time.Now(), l.agent.cfg().Tick
 	if a.cfg().Mode == daemon.Off {
 		return e
 	}
@@ -134,36 +134,36 @@ func (l *loop) tick() (e failover.Event) {
 	if now.Sub(l.lastTick) > tick {
 		l.lastTick = now
 	}
-	e.Obs, e.ReadNow = a.watch.take()
-	e.Obs.Unfit, e.Obs.Untried = a.checks.unfit(e.Obs.Etcd), a.checks.untried()
+	e.Obs, e.ReadNow = a.poller.takeObservation()
+	e.Obs.Unfit, e.Obs.Untried = a.checks.barringCheck(e.Obs.Etcd), a.checks.nextStartUntried()
 	return e
 }
 
 // step gives the core an event, publishes the decision, and returns the actions to carry out.
 func (l *loop) step(e failover.Event) []failover.Action {
-	a, etcd := l.a, l.a.cfg().Etcd.Process()
+	a, etcd := l.agent, l.agent.cfg().Etcd.Process()
 	if e.Kind == failover.Tick {
 		e.Obs.Runs, e.Obs.Restarted = etcd.Running, a.handOver.restarted(e.Obs, etcd)
 		e.Obs.Lag = a.lag()
 		if a.cfg().AnnouncedStarts && a.cfg().Mode == daemon.Enforce {
-			e.Obs.Launch = a.launch.state(etcd, a.watch.hasRead(etcd), time.Now())
+			e.Obs.Launch = a.starts.state(etcd, a.poller.hasRead(etcd), time.Now())
 		}
 	}
 	e.Stamp = failover.Stamp{Nonce: arbiter.NewNonce(), Now: time.Now().UnixMilli()}
 	e.RecordID, e.Random, e.FreshID = arbiter.NewID(), rand.Uint32(), rand.Uint64()|1
 	next, actions := failover.Step(l.state, e)
 	line := lineOf(l.state, e, next, actions)
-	if l.stopping() && !inSection(next) { // a section is completed, but nothing new is begun
+	if l.stopping() && !inCriticalSection(next) { // a section is completed, but nothing new is begun
 		actions, line.Actions, line.Dropped = nil, []string{}, true
 	}
-	a.note(l.state, e, next, line, etcd)
-	if l.hurry.stepped(&l.state, &next, e) {
-		a.watch.readSoon()
+	a.publishStep(l.state, e, next, line, etcd)
+	if l.calls.afterStep(&l.state, &next, e) {
+		a.poller.requestRecordRead()
 	}
 	l.state = next
-	a.launch.stepped(e, &l.state, time.Now())
+	a.starts.afterStep(e, &l.state, time.Now())
 	if noStopFollows(&l.state) {
-		a.forget() // open files keep the space of segments that etcd removes
+		a.closePreflightLog() // open files keep the space of segments that etcd removes
 	}
 	if e.Kind == failover.Tick {
 		sameEtcd := etcd.Running && ProcessID(etcd) == next.Obs.Start
@@ -174,10 +174,10 @@ func (l *loop) step(e failover.Event) []failover.Action {
 
 // setIdle hands the ticks to the watcher's looks at the other member, or takes them back.
 func (l *loop) setIdle(idle bool) {
-	if changed := l.a.watch.idle.set(idle); !changed {
+	if changed := l.agent.poller.idle.set(idle); !changed {
 		return
 	}
-	if l.a.cfg().OnRest(idle); idle {
+	if l.agent.cfg().OnIdle(idle); idle {
 		l.timer.Stop()
 	} else {
 		l.setTimer()
@@ -188,9 +188,9 @@ func (l *loop) setIdle(idle bool) {
 func (l *loop) dispatch(actions []failover.Action) {
 	state := l.state
 	for _, act := range actions {
-		l.out++
-		ctx := l.hurry.within(l.work, act, state.Phase)
-		go func() { l.answers <- l.a.answer(ctx, act, state) }()
+		l.inFlight++
+		ctx := l.calls.contextFor(l.work, act, state.Phase)
+		go func() { l.replies <- l.agent.executeInMode(ctx, act, state) }()
 	}
 }
 
@@ -198,16 +198,16 @@ func (l *loop) dispatch(actions []failover.Action) {
 // too, because ending the agent is the operator's decision.
 func (l *loop) abandon() {
 	end := time.After(shutdownGrace)
-	for ; l.out > 0; l.out-- {
+	for ; l.inFlight > 0; l.inFlight-- {
 		select {
-		case <-l.answers:
+		case <-l.replies:
 		case <-end:
-			l.a.log.Warn("operations are still out", zap.Int("count", l.out))
+			l.agent.log.Warn("operations are still out", zap.Int("count", l.inFlight))
 			return
 		}
 	}
-	if err := l.a.unlock(); err != nil {
-		l.a.log.Warn("the locks", zap.Error(err))
+	if err := l.agent.unlock(); err != nil {
+		l.agent.log.Warn("the locks", zap.Error(err))
 	}
 }
 
@@ -221,8 +221,8 @@ func untilTick(now time.Time, tick time.Duration) time.Duration {
 	return wait
 }
 
-// inSection says whether etcd is, or is about to be, stopped by this agent.
-func inSection(s failover.State) bool {
+// inCriticalSection says whether etcd is, or is about to be, stopped by this agent.
+func inCriticalSection(s failover.State) bool {
 	switch s.Phase {
 	case failover.Stopping, failover.Deciding, failover.Claiming, failover.Appending,
 		failover.Rechecking, failover.Releasing, failover.Preparing:

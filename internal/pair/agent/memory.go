@@ -21,20 +21,20 @@ import (
 // remembers. Losing it changes no role (F9).
 const MemoryName = "twok-memory.json"
 
-// memory is what outlives the agent's process: its own last claim (P16), the
+// stateFile is what outlives the agent's process: its own last claim (P16), the
 // highest generation read of each record (P17), and addresses, which a crash-looping
 // etcd cannot be asked for.
-type memory struct {
-	mu   sync.Mutex
-	path string
-	d    memoryFile
-	due  bool // the file is behind d: its last write failed, or was put off
+type stateFile struct {
+	mu    sync.Mutex
+	path  string
+	data  savedState
+	dirty bool // the file is behind d: its last write failed, or was put off
 
-	spareEmpty bool // no file is made in an empty data directory, from which no claim is made either
+	skipIfEmpty bool // no file is made in an empty data directory, from which no claim is made either
 }
 
-type memoryFile struct {
-	Own  ownFile           `json:"own_claim"`
+type savedState struct {
+	Own  savedClaim        `json:"own_claim"`
 	Seen map[string]uint64 `json:"generations_seen"`
 	Site siteInfo          `json:"site"`
 
@@ -44,7 +44,7 @@ type memoryFile struct {
 	Etcd *etcdsettings.Etcd `json:"etcd_settings,omitempty"` // see Remembered
 }
 
-type ownFile struct {
+type savedClaim struct {
 	RecordID   string           `json:"record_id,omitempty"`
 	Generation uint64           `json:"generation,omitempty"`
 	Nonces     []string         `json:"claim_nonces,omitempty"`
@@ -71,8 +71,8 @@ type siteInfo struct {
 	FencedAsNew bool `json:"fenced_as_new,omitempty"`
 }
 
-// readMemory reads the file. The memory is empty if there is no file, and after an error.
-func readMemory(dataDir string) (d memoryFile, err error) {
+// readStateFile reads the file. The memory is empty if there is no file, and after an error.
+func readStateFile(dataDir string) (d savedState, err error) {
 	path := filepath.Join(dataDir, MemoryName)
 	b, err := os.ReadFile(path)
 	switch {
@@ -82,7 +82,7 @@ func readMemory(dataDir string) (d memoryFile, err error) {
 		err = nil
 	}
 	if err != nil {
-		d, err = memoryFile{}, fmt.Errorf("the agent's state file %s: %w", path, err)
+		d, err = savedState{}, fmt.Errorf("the agent's state file %s: %w", path, err)
 	}
 	if d.Seen == nil {
 		d.Seen = map[string]uint64{}
@@ -90,11 +90,11 @@ func readMemory(dataDir string) (d memoryFile, err error) {
 	return d, err
 }
 
-// loadMemory reads the memory for the agent that owns it. A file that cannot be understood is set
+// loadStateFile reads the memory for the agent that owns it. A file that cannot be understood is set
 // aside and the agent runs without it, because no role depends on the file.
-func loadMemory(dataDir string) (m *memory, warn error, err error) {
-	m = &memory{path: filepath.Join(dataDir, MemoryName)}
-	m.d, err = readMemory(dataDir)
+func loadStateFile(dataDir string) (m *stateFile, warn error, err error) {
+	m = &stateFile{path: filepath.Join(dataDir, MemoryName)}
+	m.data, err = readStateFile(dataDir)
 	if file := new(fs.PathError); err == nil || errors.As(err, &file) {
 		return m, nil, err
 	}
@@ -105,20 +105,20 @@ func loadMemory(dataDir string) (m *memory, warn error, err error) {
 	return m, fmt.Errorf("%w; it is kept as %s", err, aside), nil
 }
 
-// own is the stored claim, as the core knows it.
-func (m *memory) own() failover.Own {
+// ownClaim is the stored claim, as the core knows it.
+func (m *stateFile) ownClaim() failover.Own {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	o := failover.Own{RecordID: m.d.Own.RecordID, Generation: m.d.Own.Generation, End: m.d.Own.End,
-		Fork: m.d.Own.Fork, Mark: m.d.Own.Mark, Applied: m.d.Own.Applied}
-	copy(o.Nonces[:], m.d.Own.Nonces)
+	o := failover.Own{RecordID: m.data.Own.RecordID, Generation: m.data.Own.Generation, End: m.data.Own.End,
+		Fork: m.data.Own.Fork, Mark: m.data.Own.Mark, Applied: m.data.Own.Applied}
+	copy(o.Nonces[:], m.data.Own.Nonces)
 	return o
 }
 
-// setOwn stores a claim, durably, before its swap is sent (P16).
-func (m *memory) setOwn(o failover.Own) error {
-	return m.change(func(d *memoryFile) bool {
-		d.Own = ownFile{RecordID: o.RecordID, Generation: o.Generation, End: o.End,
+// setOwnClaim stores a claim, durably, before its swap is sent (P16).
+func (m *stateFile) setOwnClaim(o failover.Own) error {
+	return m.update(func(d *savedState) bool {
+		d.Own = savedClaim{RecordID: o.RecordID, Generation: o.Generation, End: o.End,
 			Fork: o.Fork, Mark: o.Mark, Applied: o.Applied}
 		for _, n := range o.Nonces {
 			if n != "" {
@@ -129,20 +129,20 @@ func (m *memory) setOwn(o failover.Own) error {
 	})
 }
 
-// seen returns the generations that see has noted. The returned map is never changed.
-func (m *memory) seen() map[string]uint64 {
+// generationsSeen returns the generations that see has noted. The returned map is never changed.
+func (m *stateFile) generationsSeen() map[string]uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.d.Seen
+	return m.data.Seen
 }
 
-// see notes a generation of a record and returns the highest one read before (P17). If the file
+// recordGeneration notes a generation of a record and returns the highest one read before (P17). If the file
 // cannot be written, the next call tries again.
-func (m *memory) see(recordID string, generation uint64) (before uint64, err error) {
-	err = m.change(func(d *memoryFile) bool {
+func (m *stateFile) recordGeneration(recordID string, generation uint64) (before uint64, err error) {
+	err = m.update(func(d *savedState) bool {
 		before = d.Seen[recordID]
 		if generation <= before {
-			return m.due
+			return m.dirty
 		}
 		seen := make(map[string]uint64, len(d.Seen)+1)
 		maps.Copy(seen, d.Seen)
@@ -153,27 +153,27 @@ func (m *memory) see(recordID string, generation uint64) (before uint64, err err
 	return before, err
 }
 
-func (m *memory) site() siteInfo {
+func (m *stateFile) site() siteInfo {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.d.Site
+	return m.data.Site
 }
 
-func (m *memory) setSite(f func(*siteInfo) bool) error {
-	return m.change(func(d *memoryFile) bool { return f(&d.Site) })
+func (m *stateFile) updateSite(f func(*siteInfo) bool) error {
+	return m.update(func(d *savedState) bool { return f(&d.Site) })
 }
 
-// probed is the arbiter whose store last passed.
-func (m *memory) probed() string {
+// probedArbiter is the arbiter whose store last passed.
+func (m *stateFile) probedArbiter() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.d.Probed
+	return m.data.Probed
 }
 
 // setProbed notes that the arbiter's store passed its probe, with a scratch register named after
 // the member ID "as". An empty arbiter means that the store failed.
-func (m *memory) setProbed(arbiter string, as uint64) error {
-	return m.change(func(d *memoryFile) bool {
+func (m *stateFile) setProbed(arbiter string, as uint64) error {
+	return m.update(func(d *savedState) bool {
 		changed := d.Probed != arbiter || as != 0 && d.ProbedAs != as
 		d.Probed = arbiter
 		if as != 0 {
@@ -183,42 +183,42 @@ func (m *memory) setProbed(arbiter string, as uint64) error {
 	})
 }
 
-// probeAs is the member ID that names the scratch register. The ID of the last passed probe is kept
+// scratchID is the member ID that names the scratch register. The ID of the last passed probe is kept
 // after a return, because a store that permits names one by one does not know the new ID.
-func (m *memory) probeAs(member uint64) uint64 {
+func (m *stateFile) scratchID(member uint64) uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.d.ProbedAs != 0 {
-		return m.d.ProbedAs
+	if m.data.ProbedAs != 0 {
+		return m.data.ProbedAs
 	}
 	return member
 }
 
-// change writes the file if f says that something changed. After an error the
+// update writes the file if f says that something changed. After an error the
 // value in memory is the new one all the same; only its durability is not given.
-func (m *memory) change(f func(*memoryFile) bool) error {
+func (m *stateFile) update(f func(*savedState) bool) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !f(&m.d) || m.path == "" { // no path: Check's copy, which is never written
+	if !f(&m.data) || m.path == "" { // no path: Check's copy, which is never written
 		return nil
 	}
-	b, err := json.MarshalIndent(m.d, "", "  ")
+	b, err := json.MarshalIndent(m.data, "", "  ")
 	if err != nil {
 		return fmt.Errorf("the agent's state file: %w", err)
 	}
-	if m.due = true; m.spareEmpty && member.Empty(filepath.Dir(m.path)) {
+	if m.dirty = true; m.skipIfEmpty && member.Empty(filepath.Dir(m.path)) {
 		return nil
 	}
 	if err := member.WriteDurably(m.path, append(b, '\n')); err != nil {
 		return fmt.Errorf("the agent's state file: %w", err)
 	}
-	m.due = false
+	m.dirty = false
 	return nil
 }
 
 // Identity is what the agent of this data directory last knew of its own member: its name and ID,
 // empty and zero if it never ran. It changes nothing.
 func Identity(dataDir string) (name string, id uint64, err error) {
-	d, err := readMemory(dataDir)
+	d, err := readStateFile(dataDir)
 	return d.Site.Name, d.Site.MemberID, err
 }

@@ -13,7 +13,7 @@ import (
 
 // What an agent leaves in a data directory belongs to the directory's owner, also when it ran as root: the
 // next one may run as etcd's user.
-func TestMemoryBelongsToOwner(t *testing.T) {
+func TestStateFileBelongsToOwner(t *testing.T) {
 	dir, uid := t.TempDir(), os.Geteuid()
 	if uid == 0 {
 		uid = 12345
@@ -25,11 +25,11 @@ func TestMemoryBelongsToOwner(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, _, err := loadMemory(dir)
+	m, _, err := loadStateFile(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := m.setOwn(failover.Own{RecordID: "r", Generation: 2}); err != nil {
+	if err := m.setOwnClaim(failover.Own{RecordID: "r", Generation: 2}); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{MemoryName, member.AgentLockName} {
@@ -45,7 +45,7 @@ func TestMemoryBelongsToOwner(t *testing.T) {
 
 // The name under which a store passed is kept when the member has another ID, and when the store fails; a store that
 // passes under the new one replaces it.
-func TestProbeAs(t *testing.T) {
+func TestScratchID(t *testing.T) {
 	dir := t.TempDir()
 	for _, c := range []struct {
 		arbiter      string
@@ -59,18 +59,18 @@ func TestProbeAs(t *testing.T) {
 		{"two", 8, 8, 8},
 		{"two", 8, 9, 8},
 	} {
-		m, _, err := loadMemory(dir)
+		m, _, err := loadStateFile(dir)
 		if err == nil {
 			err = m.setProbed(c.arbiter, c.as)
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		if m, _, err = loadMemory(dir); err != nil {
+		if m, _, err = loadStateFile(dir); err != nil {
 			t.Fatal(err)
 		}
-		if got := m.probeAs(c.member); got != c.want || m.probed() != c.arbiter {
-			t.Errorf("%+v: as %d, passed %q", c, got, m.probed())
+		if got := m.scratchID(c.member); got != c.want || m.probedArbiter() != c.arbiter {
+			t.Errorf("%+v: as %d, passed %q", c, got, m.probedArbiter())
 		}
 	}
 }
@@ -79,7 +79,7 @@ func TestProbeAs(t *testing.T) {
 // core, and the next agent, must not take a lower one (P17).
 func TestGenerationIsWrittenLater(t *testing.T) {
 	dir := t.TempDir()
-	m, _, err := loadMemory(dir)
+	m, _, err := loadStateFile(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,30 +88,30 @@ func TestGenerationIsWrittenLater(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 { // each attempt says so
-		if _, err := m.see("r", 7); err == nil {
+		if _, err := m.recordGeneration("r", 7); err == nil {
 			t.Fatal("a write to a directory")
 		}
 	}
 	if err := os.Remove(blocked); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.see("r", 7); err != nil {
+	if _, err := m.recordGeneration("r", 7); err != nil {
 		t.Fatal(err)
 	}
 	written, err := os.Stat(m.path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.see("r", 7); err != nil {
+	if _, err := m.recordGeneration("r", 7); err != nil {
 		t.Fatal(err)
 	}
 	if again, err := os.Stat(m.path); err != nil || !os.SameFile(written, again) {
 		t.Errorf("written again, although nothing was due; %v", err)
 	}
-	if m, _, err = loadMemory(dir); err != nil {
+	if m, _, err = loadStateFile(dir); err != nil {
 		t.Fatal(err)
 	}
-	if before, err := m.see("r", 6); err != nil || before != 7 {
+	if before, err := m.recordGeneration("r", 6); err != nil || before != 7 {
 		t.Errorf("the next agent remembers generation %d, %v, want 7", before, err)
 	}
 }

@@ -21,40 +21,40 @@ var Metrics []Metric
 
 // What the status says, whenever somebody asks.
 var (
-	_ = state("twok_role", "role", "1 for the role that the agent has, 0 for each other one",
-		func(st *Status, tell tell) {
+	_ = statusGauge("twok_role", "role", "1 for the role that the agent has, 0 for each other one",
+		func(st *Status, tell emitFunc) {
 			for _, p := range failover.Phases() {
 				tell(daemon.Truth(p.String() == st.Role), p.String())
 			}
 		})
-	_ = state("twok_armed", "", "1 while this member could take over if its leader went away",
-		func(st *Status, tell tell) { tell(daemon.Truth(st.Armed)) })
-	_ = state("twok_unprotected", "reason", "1 while it could not, with the reason; else 0",
-		func(st *Status, tell tell) { tell(daemon.Truth(st.Unprotected), st.Reason) })
-	_ = state("twok_has_leader", "", "1 while the local etcd names a leader",
-		func(st *Status, tell tell) { tell(daemon.Truth(st.Leader != "")) })
-	_ = state("twok_generation", "", "the record's generation, which grows by one with each claim",
-		func(st *Status, tell tell) {
+	_ = statusGauge("twok_armed", "", "1 while this member could take over if its leader went away",
+		func(st *Status, tell emitFunc) { tell(daemon.Truth(st.Armed)) })
+	_ = statusGauge("twok_unprotected", "reason", "1 while it could not, with the reason; else 0",
+		func(st *Status, tell emitFunc) { tell(daemon.Truth(st.Unprotected), st.Reason) })
+	_ = statusGauge("twok_has_leader", "", "1 while the local etcd names a leader",
+		func(st *Status, tell emitFunc) { tell(daemon.Truth(st.Leader != "")) })
+	_ = statusGauge("twok_generation", "", "the record's generation, which grows by one with each claim",
+		func(st *Status, tell emitFunc) {
 			if st.Generation != 0 {
 				tell(float64(st.Generation))
 			}
 		})
-	_ = state("twok_failover_generation", "",
+	_ = statusGauge("twok_failover_generation", "",
 		"the generation of the last claim that was no drain; 0 if the record knows of none",
-		func(st *Status, tell tell) {
+		func(st *Status, tell emitFunc) {
 			if st.Generation != 0 {
-				tell(float64(st.failover))
+				tell(float64(st.lastFailover))
 			}
 		})
-	_ = state("twok_record_written_timestamp_seconds", "",
+	_ = statusGauge("twok_record_written_timestamp_seconds", "",
 		"when the record was last written, by the writer's clock",
-		func(st *Status, tell tell) {
+		func(st *Status, tell emitFunc) {
 			if st.record.written != 0 {
 				tell(float64(st.record.written) / 1000)
 			}
 		})
-	_ = state("twok_arbiter_up", "", "1 if the arbiter answered when the record was last read",
-		func(st *Status, tell tell) {
+	_ = statusGauge("twok_arbiter_up", "", "1 if the arbiter answered when the record was last read",
+		func(st *Status, tell emitFunc) {
 			switch st.record.status {
 			case failover.Unread:
 			case failover.Unavailable, failover.Forbidden, failover.Misconfigured:
@@ -76,7 +76,7 @@ var (
 		"how often this member began to be unprotected for this reason")
 	claims = counter("twok_claims_total", "result",
 		"claims of this member that ended: `won`, or the reason why it gave up")
-	returns = counter("twok_returns_total", "",
+	rejoins = counter("twok_returns_total", "",
 		"how often this member became a voter again after it had lost")
 	stepTime = histogram("twok_step_duration_seconds", "step",
 		"how long each step of a claim or of a rejoin took; the steps are roles",
@@ -91,34 +91,34 @@ var (
 		"when a certificate expires: the agent's own, a member's, or the arbiter's and its CA's")
 )
 
-type tell func(value float64, label ...string)
+type emitFunc func(value float64, label ...string)
 
-// states are read from the status, events count by themselves.
+// statusMetrics are read from the status, eventMetrics count by themselves.
 var (
-	states []stateMetric
-	events []prometheus.Collector
+	statusMetrics []statusMetric
+	eventMetrics  []prometheus.Collector
 )
 
-type stateMetric struct {
+type statusMetric struct {
 	Metric
-	read func(*Status, tell)
+	read func(*Status, emitFunc)
 }
 
-func state(name, label, help string, read func(*Status, tell)) struct{} {
+func statusGauge(name, label, help string, read func(*Status, emitFunc)) struct{} {
 	m := Metric{name, label, "gauge", help}
 	Metrics = append(Metrics, m)
-	states = append(states, stateMetric{m, read})
+	statusMetrics = append(statusMetrics, statusMetric{m, read})
 	return struct{}{}
 }
 
 func gauge(name, label, help string) *prometheus.GaugeVec {
 	o := prometheus.GaugeOpts{Name: name, Help: help}
-	return event(Metric{name, label, "gauge", help}, prometheus.NewGaugeVec(o, labels(label)))
+	return register(Metric{name, label, "gauge", help}, prometheus.NewGaugeVec(o, labels(label)))
 }
 
 func counter(name, label, help string) *prometheus.CounterVec {
 	o := prometheus.CounterOpts{Name: name, Help: help}
-	c := event(Metric{name, label, "counter", help}, prometheus.NewCounterVec(o, labels(label)))
+	c := register(Metric{name, label, "counter", help}, prometheus.NewCounterVec(o, labels(label)))
 	if label == "" {
 		c.WithLabelValues() // begins at 0
 	}
@@ -127,11 +127,11 @@ func counter(name, label, help string) *prometheus.CounterVec {
 
 func histogram(name, label, help string, buckets ...float64) *prometheus.HistogramVec {
 	o := prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets}
-	return event(Metric{name, label, "histogram", help}, prometheus.NewHistogramVec(o, labels(label)))
+	return register(Metric{name, label, "histogram", help}, prometheus.NewHistogramVec(o, labels(label)))
 }
 
-func event[C prometheus.Collector](m Metric, c C) C {
-	Metrics, events = append(Metrics, m), append(events, c)
+func register[C prometheus.Collector](m Metric, c C) C {
+	Metrics, eventMetrics = append(Metrics, m), append(eventMetrics, c)
 	return c
 }
 
@@ -144,7 +144,7 @@ func labels(label string) []string {
 
 // Gauges implements daemon.Status.
 func (st Status) Gauges(gauge daemon.Gauge) {
-	for _, s := range states {
+	for _, s := range statusMetrics {
 		s.read(&st, func(value float64, label ...string) {
 			labels := prometheus.Labels{}
 			if s.Label != "" {
@@ -155,8 +155,8 @@ func (st Status) Gauges(gauge daemon.Gauge) {
 	}
 }
 
-// measure updates the metrics from one step of the core and from the change of the status.
-func (a *Agent) measure(s failover.State, e failover.Event, next failover.State, old, now *Status) {
+// updateMetrics updates the metrics from one step of the core and from the change of the status.
+func (a *Agent) updateMetrics(s failover.State, e failover.Event, next failover.State, old, now *Status) {
 	if now.Reason != old.Reason && now.Unprotected {
 		refusals.WithLabelValues(now.Reason).Inc()
 	}
@@ -177,9 +177,9 @@ func (a *Agent) measure(s failover.State, e failover.Event, next failover.State,
 	case failover.Starting, failover.Following, failover.Leading, failover.Alone, failover.Lost,
 		failover.Fenced: // no steps
 	default:
-		stepTime.WithLabelValues(s.Phase.String()).Observe(time.Since(a.since).Seconds())
+		stepTime.WithLabelValues(s.Phase.String()).Observe(time.Since(a.phaseSince).Seconds())
 	}
-	a.since = time.Now()
+	a.phaseSince = time.Now()
 	switch {
 	case s.Judging: // no claim
 	case claiming(s.Phase) && !claiming(next.Phase) && next.Why == failover.None:
@@ -188,7 +188,7 @@ func (a *Agent) measure(s failover.State, e failover.Event, next failover.State,
 		claims.WithLabelValues(reasonIn(a.cfg().Mode, &next)).Inc()
 	case s.Phase == failover.CatchingUp || s.Phase == failover.Promoting:
 		if next.LossAge == 0 && next.Phase != failover.CatchingUp && next.Phase != failover.Promoting {
-			returns.WithLabelValues().Inc() // the core counts from here to the next loss
+			rejoins.WithLabelValues().Inc() // the core counts from here to the next loss
 		}
 	}
 }
@@ -203,8 +203,8 @@ func claiming(p failover.Phase) bool {
 	return false
 }
 
-// measureFacts takes in what the agent's checks saw.
-func (a *Agent) measureFacts(f *preflight.Facts) {
+// updateFactMetrics takes in what the agent's checks saw.
+func (a *Agent) updateFactMetrics(f *preflight.Facts) {
 	seen := map[string]bool{}
 	for _, cs := range []preflight.Certificates{f.Client, f.Peer, f.Arbiter.Certificates} {
 		all := cs.Served
@@ -218,12 +218,12 @@ func (a *Agent) measureFacts(f *preflight.Facts) {
 			}
 		}
 	}
-	for what := range a.certificates {
+	for what := range a.certificateLabels {
 		if !seen[what] {
 			certificate.DeleteLabelValues(what)
 		}
 	}
-	a.certificates = seen
+	a.certificateLabels = seen
 	size, err := rejoin.SetAside(a.cfg().DataDir)
 	drained, derr := rejoin.SetAsideFor(a.cfg().DataDir, failover.Drained.String())
 	if err = errors.Join(err, derr); err != nil {

@@ -41,7 +41,7 @@ func TestMetrics(t *testing.T) {
 		return failover.State{Phase: p, Why: why}
 	}
 	st := Status{Unprotected: true, Reason: "swap-lost"}
-	a.measure(state(failover.Claiming, failover.None), failover.Event{Kind: failover.RecordRead},
+	a.updateMetrics(state(failover.Claiming, failover.None), failover.Event{Kind: failover.RecordRead},
 		state(failover.Releasing, failover.SwapLost), &Status{Reason: "no-leader"}, &st)
 	says(true, `twok_claims_total\{result="swap-lost"\} [1-9].*`)
 	says(true, `twok_refusals_total\{reason="swap-lost"\} [1-9].*`)
@@ -49,7 +49,7 @@ func TestMetrics(t *testing.T) {
 
 	catching := state(failover.CatchingUp, failover.CatchingUpLog)
 	unequal := failover.Event{Kind: failover.Compared, Outcome: failover.Done}
-	a.measure(catching, unequal, catching, &st, &st)
+	a.updateMetrics(catching, unequal, catching, &st, &st)
 	says(true, `twok_hash_comparisons_total\{result="different"\} [1-9].*`)
 
 	st.record.status = failover.Unavailable
@@ -60,11 +60,11 @@ func TestMetrics(t *testing.T) {
 	var f preflight.Facts
 	f.Client.Own = &preflight.Certificate{What: "own", NotAfter: time.Unix(1000, 0)}
 	f.Client.Served = []preflight.Certificate{{What: "port", NotAfter: time.Unix(2000, 0)}}
-	a.measureFacts(&f)
+	a.updateFactMetrics(&f)
 	says(true, `twok_certificate_expiry_timestamp_seconds\{certificate="own"\} 1000`)
 	says(true, `twok_certificate_expiry_timestamp_seconds\{certificate="port"\} 2000`)
 	f.Client.Served = nil
-	a.measureFacts(&f)
+	a.updateFactMetrics(&f)
 	says(true, `twok_certificate_expiry_timestamp_seconds\{certificate="own"\} 1000`)
 	says(false, `twok_certificate_expiry_timestamp_seconds\{certificate="port"\} .*`)
 }

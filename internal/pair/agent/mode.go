@@ -15,9 +15,9 @@ import (
 // Only a survivor goes on confirming the claim that it made before (P10). In the mode off the agent
 // does not ask the arbiter. It still runs a supervised etcd.
 
-// withheldFor is how long Observe delays the answer to an action that it withholds, because the
+// withheldDelay is how long Observe delays the answer to an action that it withholds, because the
 // core asks for most of them again at once and reads the record each time.
-const withheldFor = time.Second
+const withheldDelay = time.Second
 
 // withheld are the actions that Observe does not carry out, in words. The others read only; Release
 // gives locks back that were never taken, and lets etcd start where no pair exists yet.
@@ -39,8 +39,8 @@ var withheld = map[failover.ActionKind]string{
 	failover.UpdateURLs:     "put this member's new peer URLs into the member list",
 }
 
-// answer carries out one action, or says what it would be. The core takes Failed for "not done".
-func (a *Agent) answer(ctx context.Context, act failover.Action, s failover.State) failover.Event {
+// executeInMode carries out one action, or says what it would be. The core takes Failed for "not done".
+func (a *Agent) executeInMode(ctx context.Context, act failover.Action, s failover.State) failover.Event {
 	would, effect := withheld[act.Kind]
 	// Without a confirmation the other member cannot return, and a forced claim finds no sign of life.
 	confirms := act.Kind == failover.Swap && s.Purpose == failover.ForConfirm
@@ -56,7 +56,7 @@ func (a *Agent) answer(ctx context.Context, act failover.Action, s failover.Stat
 		a.log.Warn("observing: not done",
 			zap.String("would", would), zap.Stringer("phase", s.Phase), zap.Int("repeated", repeated))
 	}
-	daemon.Sleep(ctx, withheldFor)
+	daemon.Sleep(ctx, withheldDelay)
 	return failover.Event{Kind: act.Kind.Reply(), Outcome: failover.Failed}
 }
 

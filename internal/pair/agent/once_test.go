@@ -43,7 +43,7 @@ func TestOneAgentRuns(t *testing.T) {
 	defer cancel()
 	first, run := agent(), make(chan error, 1)
 	go func() { run <- first.Run(ctx) }()
-	lab.Until(t, "the first agent runs", func() bool { return first.alive.Load() != nil })
+	lab.Until(t, "the first agent runs", func() bool { return first.lastIteration.Load() != nil })
 	if err := agent().Run(lab.Context(t)); !errors.Is(err, member.ErrHeld) {
 		t.Errorf("a second agent: %v, want %q", err, member.ErrHeld)
 	}
@@ -60,19 +60,19 @@ func TestOneAgentRuns(t *testing.T) {
 	}
 }
 
-// peeking is a register that looks, at each swap, at what is in the memory file by then.
-type peeking struct {
+// stateFileSpy is a register that looks, at each swap, at what is in the memory file by then.
+type stateFileSpy struct {
 	path string
-	own  ownFile
+	own  savedClaim
 	err  error
 }
 
-func (n *peeking) Read(context.Context) ([]byte, arbiter.Version, error) {
+func (n *stateFileSpy) Read(context.Context) ([]byte, arbiter.Version, error) {
 	return nil, arbiter.Absent, nil
 }
 
-func (n *peeking) CompareAndSwap(context.Context, arbiter.Version, []byte) error {
-	var d memoryFile
+func (n *stateFileSpy) CompareAndSwap(context.Context, arbiter.Version, []byte) error {
+	var d savedState
 	b, err := os.ReadFile(n.path)
 	if err == nil {
 		err = json.Unmarshal(b, &d)
@@ -84,12 +84,12 @@ func (n *peeking) CompareAndSwap(context.Context, arbiter.Version, []byte) error
 // A claim is in the memory file before its swap is sent: who is killed in between knows its nonce. If it cannot be written nothing is sent.
 func TestClaimIsNotedBeforeItsSwap(t *testing.T) {
 	data := t.TempDir()
-	mem, _, err := loadMemory(data)
+	mem, _, err := loadStateFile(data)
 	if err != nil {
 		t.Fatal(err)
 	}
-	reg := &peeking{path: mem.path}
-	a := &Agent{executor: executor{config: inForce(Config{DataDir: data, Arbiter: reg, Logger: zap.NewNop()}), log: zap.NewNop(), mem: mem, beside: unwatched{}}}
+	reg := &stateFileSpy{path: mem.path}
+	a := &Agent{executor: executor{config: inForce(Config{DataDir: data, Arbiter: reg, Logger: zap.NewNop()}), log: zap.NewNop(), stateFile: mem, hooks: noHooks{}}}
 	rec := failover.Claim(failover.Create("record", 7, failover.Stamp{Nonce: "n0", Now: 1}),
 		failover.Data{Member: 9, Name: "a", Cluster: 7, Term: 2, Last: arbiter.Position{Index: 5, Term: 2}}, "a test", failover.Stamp{Nonce: "n1", Now: 2})
 	own := failover.Own{RecordID: "record", Generation: 2, Nonces: [4]string{"n1"}}
@@ -132,7 +132,7 @@ func TestTokenIsDialledOnce(t *testing.T) {
 			time.AfterFunc(2*time.Second, cancel) // clients dial again after a second
 		}
 	}()
-	a := &Agent{executor: executor{config: inForce(Config{ClientURL: "http://" + l.Addr().String()}), log: zap.NewNop(), beside: unwatched{}}}
+	a := &Agent{executor: executor{config: inForce(Config{ClientURL: "http://" + l.Addr().String()}), log: zap.NewNop(), hooks: noHooks{}}}
 	e := failover.Event{}
 	if err := a.writeToken(ctx, failover.Action{Kind: failover.WriteToken, RecordID: "record", Generation: 1}, &e); err == nil || e.Outcome != failover.Failed {
 		t.Errorf("%v, %v", e.Outcome, err)

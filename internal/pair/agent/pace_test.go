@@ -20,20 +20,20 @@ func TestSlowWriteGetsLonger(t *testing.T) {
 	}
 	defer silent.Close()
 	cfg := Config{ClientURL: "http://" + silent.Addr().String()}
-	a := &Agent{executor: executor{config: inForce(cfg), log: zap.NewNop(), beside: unwatched{}}}
-	act, call := failover.Action{Kind: failover.WriteToken}, memberDeadline
+	a := &Agent{executor: executor{config: inForce(cfg), log: zap.NewNop(), hooks: noHooks{}}}
+	act, call := failover.Action{Kind: failover.WriteToken}, memberTimeout
 	if err := a.perform(lab.Context(t), act, &failover.Event{}); err == nil {
 		t.Error("a silent etcd has taken the token")
 	}
-	if got := a.pace.deadline(act.Kind, call); got < 2*call {
+	if got := a.writeTimeouts.timeout(act.Kind, call); got < 2*call {
 		t.Errorf("after a write that ran out of time the deadline is %s", got)
 	}
-	a.pace.ended(act.Kind, time.Now().Add(-time.Hour))
-	if got := a.pace.deadline(act.Kind, call); got != 4*call {
+	a.writeTimeouts.observe(act.Kind, time.Now().Add(-time.Hour))
+	if got := a.writeTimeouts.timeout(act.Kind, call); got != 4*call {
 		t.Errorf("the deadline has grown to %s", got)
 	}
-	a.pace.ended(act.Kind, time.Now())
-	if got := a.pace.deadline(act.Kind, time.Minute); got != time.Minute {
+	a.writeTimeouts.observe(act.Kind, time.Now())
+	if got := a.writeTimeouts.timeout(act.Kind, time.Minute); got != time.Minute {
 		t.Errorf("after a quick write the deadline is %s", got)
 	}
 }

@@ -42,12 +42,12 @@ func withPeers(rec arbiter.Record, s siteInfo) arbiter.Record {
 	return rec
 }
 
-// fromRecord learns where the other site is, if neither the data nor etcd's flags have told. The
+// learnFromRecord learns where the other site is, if neither the data nor etcd's flags have told. The
 // record has to list this site too, so that a machine with a wrong arbiter URL joins nobody.
-func (w *watcher) fromRecord(rec arbiter.Record) {
-	err := w.mem.setSite(func(s *siteInfo) bool {
+func (w *poller) learnFromRecord(rec arbiter.Record) {
+	err := w.stateFile.updateSite(func(s *siteInfo) bool {
 		all := strings.Fields(rec.Peers)
-		other := s.elsewhere(all)
+		other := s.withoutOwn(all)
 		if len(s.Other) > 0 || len(other) == 0 || len(other) == len(all) {
 			return false
 		}

@@ -16,8 +16,8 @@ import (
 
 // Pauses between two probes that did not pass.
 const (
-	probeAgain    = 2 * time.Second
-	probeAgainMax = time.Minute
+	probeRetryInterval    = 2 * time.Second
+	maxProbeRetryInterval = time.Minute
 )
 
 // ScratchSuffix is appended to the record's name to name the probe's register. Each member has its
@@ -28,7 +28,7 @@ func ScratchSuffix(member uint64) string { return ".probe." + arbiter.KnownID(me
 // storeAtStart: a store that passed before, under the same name, is trusted until it fails. An
 // agent that is restarted while its pair has no leader must not wait for a probe.
 func (a *Agent) storeAtStart() failover.StoreState {
-	if a.mem.probed() == a.cfg().ArbiterName {
+	if a.stateFile.probedArbiter() == a.cfg().ArbiterName {
 		return failover.StoreTrusted
 	}
 	return failover.StoreUntested
@@ -36,10 +36,10 @@ func (a *Agent) storeAtStart() failover.StoreState {
 
 // probeStore probes the arbiter's store until it passes (A1). The core does not arm before that.
 func (a *Agent) probeStore(ctx context.Context) {
-	wait, warned := probeAgain, false
+	wait, warned := probeRetryInterval, false
 	var refused uint64 // the earlier ID whose name the store has just forbidden
 	for {
-		member, cluster := a.watch.identity()
+		member, cluster := a.poller.identity()
 		if member == 0 || cluster == 0 { // a new member: it gets its ID when etcd starts
 			if !daemon.Sleep(ctx, a.cfg().Tick) {
 				return
@@ -51,16 +51,16 @@ func (a *Agent) probeStore(ctx context.Context) {
 			a.log.Warn("the arbiter's store is on the host of "+who+": if that host is "+
 				"lost, no member can take over", zap.String("host", a.cfg().ArbiterHost))
 		}
-		as := a.mem.probeAs(member)
+		as := a.stateFile.scratchID(member)
 		if as == refused {
 			as = member
 		}
-		err := a.circular(ctx, as, cluster)
+		err := a.checkCircular(ctx, as, cluster)
 		a.checks.setCircular(err)
 		if errors.Is(err, stores.ErrCircular) {
-			a.distrust("circular", err.Error(),
+			a.distrustStore("circular", err.Error(),
 				"put the record into a store at a third place that does not need this pair")
-			if !daemon.Sleep(ctx, probeAgainMax) {
+			if !daemon.Sleep(ctx, maxProbeRetryInterval) {
 				return
 			}
 			continue
@@ -79,8 +79,8 @@ func (a *Agent) probeStore(ctx context.Context) {
 		case ctx.Err() != nil:
 			return
 		case err == nil && rep.Problem == nil:
-			a.watch.trust(failover.StoreTrusted)
-			if err := a.mem.setProbed(a.cfg().ArbiterName, as); err != nil {
+			a.poller.setStoreState(failover.StoreTrusted)
+			if err := a.stateFile.setProbed(a.cfg().ArbiterName, as); err != nil {
 				a.log.Warn("the probe's outcome could not be stored", zap.Error(err))
 			}
 			a.log.Info("the arbiter's store passed its probe", zap.Int("rounds", rep.Rounds),
@@ -93,8 +93,8 @@ func (a *Agent) probeStore(ctx context.Context) {
 			}
 			return
 		case err == nil:
-			a.distrust(string(rep.Problem.Fault), rep.Problem.What, rep.Problem.Remedy)
-			wait = probeAgainMax
+			a.distrustStore(string(rep.Problem.Fault), rep.Problem.What, rep.Problem.Remedy)
+			wait = maxProbeRetryInterval
 		default:
 			lvl := a.log.Warn
 			if errors.Is(err, probe.ErrBusy) {
@@ -107,36 +107,36 @@ func (a *Agent) probeStore(ctx context.Context) {
 		if !daemon.Sleep(ctx, wait) {
 			return
 		}
-		wait = min(2*wait, probeAgainMax)
+		wait = min(2*wait, maxProbeRetryInterval)
 	}
 }
 
 func (a *Agent) probe(ctx context.Context, suffix string) (probe.Report, error) {
 	return probe.Run(ctx, probe.Config{
 		Open:    func() (arbiter.Register, error) { return a.cfg().Scratch(suffix) },
-		Timeout: arbiterDeadline, RunID: arbiter.NewNonce(),
+		Timeout: arbiterTimeout, RunID: arbiter.NewNonce(),
 	})
 }
 
-// distrust keeps this member from claiming.
-func (a *Agent) distrust(fault, what, remedy string) {
-	a.watch.trust(failover.StoreFaulty)
-	if err := a.mem.setProbed("", 0); err != nil {
+// distrustStore keeps this member from claiming.
+func (a *Agent) distrustStore(fault, what, remedy string) {
+	a.poller.setStoreState(failover.StoreFaulty)
+	if err := a.stateFile.setProbed("", 0); err != nil {
 		a.log.Warn("the probe's outcome could not be stored", zap.Error(err))
 	}
 	a.log.Error("the arbiter's store failed its probe: this member does not claim",
 		zap.String("fault", fault), zap.String("what", what), zap.String("remedy", remedy))
 }
 
-// trust sets what the next observation says of the store.
-func (w *watcher) trust(s failover.StoreState) {
+// setStoreState sets what the next observation says of the store.
+func (w *poller) setStoreState(s failover.StoreState) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.store = s
 }
 
 // identity is this member's ID and its cluster's, zero while they are not known.
-func (w *watcher) identity() (member, cluster uint64) {
+func (w *poller) identity() (member, cluster uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.obs.Member, w.obs.Cluster

@@ -10,8 +10,8 @@ import (
 	"twok/internal/pair/failover"
 )
 
-// note logs, traces and publishes a step.
-func (a *Agent) note(s failover.State, e failover.Event, next failover.State, line Line,
+// publishStep logs, traces and publishes a step.
+func (a *Agent) publishStep(s failover.State, e failover.Event, next failover.State, line Line,
 	p etcdprocess.Process) {
 	a.trace.step(line)
 	if s.Phase != next.Phase ||
@@ -20,27 +20,27 @@ func (a *Agent) note(s failover.State, e failover.Event, next failover.State, li
 			zap.Stringer("to", next.Phase), zap.String("reason", reasonIn(a.cfg().Mode, &next)),
 			zap.Strings("actions", line.Actions), zap.Uint64("generation", line.Generation))
 	}
-	a.noteFounded(&next)
+	a.saveFencedAsNew(&next)
 	st := statusOf(next, a.cfg().ArbiterName, p)
-	st.Name, st.Etcd.Error = a.mem.site().Name, a.watch.troubles()
-	st.Others = othersOf(a.mem.site())
-	a.signs.onto(&st, &next, time.Now(), a.cfg().ClaimAfter)
-	a.search.onto(&st, &next)
-	a.checks.onto(&st)
+	st.Name, st.Etcd.Error = a.stateFile.site().Name, a.poller.etcdError()
+	st.Others = othersOf(a.stateFile.site())
+	a.liveness.applyTo(&st, &next, time.Now(), a.cfg().ClaimAfter)
+	a.search.applyTo(&st, &next)
+	a.checks.applyTo(&st)
 	st.addMode(a.cfg().Mode)
 	if a.cfg().Mode == daemon.Off { // what the core knows gets stale from now on
 		st = startingStatus(daemon.Off)
 	}
 	old := a.status.Swap(&st)
-	a.measure(s, e, next, old, &st)
+	a.updateMetrics(s, e, next, old, &st)
 	if s.Phase != next.Phase {
-		if inSection(next) {
-			a.checks.sections.Add(1)
+		if inCriticalSection(next) {
+			a.checks.criticalSections.Add(1)
 		}
 		a.checks.wake()
 	}
 	if old.differs(st) {
-		a.reportSoon()
+		a.requestReport()
 		f := a.log.Info
 		if st.Unprotected && !old.Unprotected && s.Phase != failover.Starting {
 			f = a.log.Warn
@@ -52,13 +52,13 @@ func (a *Agent) note(s failover.State, e failover.Event, next failover.State, li
 	}
 }
 
-// noteFounded keeps siteInfo.FencedAsNew, until the member has rejoined or the record has ended.
-func (a *Agent) noteFounded(s *failover.State) {
+// saveFencedAsNew keeps siteInfo.FencedAsNew, until the member has rejoined or the record has ended.
+func (a *Agent) saveFencedAsNew(s *failover.State) {
 	fenced := s.KeepDown && s.KeepDownFor == failover.Founded
 	if !fenced && !s.Whole() && s.RecStatus != failover.Absent {
 		return
 	}
-	err := a.mem.setSite(func(site *siteInfo) bool {
+	err := a.stateFile.updateSite(func(site *siteInfo) bool {
 		changed := site.FencedAsNew != fenced
 		site.FencedAsNew = fenced
 		return changed

@@ -13,7 +13,7 @@ import (
 
 func (x *executor) readRecord(ctx context.Context, e *failover.Event) error {
 	begin := time.Now()
-	got := readHedged(ctx, x.cfg().Arbiter, x.readOverdue())
+	got := readHedged(ctx, x.cfg().Arbiter, x.hedgeDelay())
 	b, v, err := got.value, got.version, got.err
 	arbiterTime.WithLabelValues("read").Observe(time.Since(begin).Seconds())
 	if err != nil {
@@ -27,7 +27,7 @@ func (x *executor) readRecord(ctx context.Context, e *failover.Event) error {
 		}
 		return err
 	}
-	x.readTook.Store(int64(got.took))
+	x.readLatency.Store(int64(got.took))
 	e.Outcome = failover.Done
 	if !v.Exists() {
 		e.Status = failover.Absent
@@ -49,10 +49,10 @@ func (x *executor) readRecord(ctx context.Context, e *failover.Event) error {
 		return err
 	}
 	e.Status, e.Record, e.Version = failover.Readable, rec, v
-	e.PauseOver = x.pause.over(rec, time.Now())
-	x.beside.sawRecord(rec)
-	x.post.NoteRecord(rec)
-	if e.Seen, err = x.mem.see(rec.ID, rec.Generation); err != nil {
+	e.PauseOver = x.pause.expired(rec, time.Now())
+	x.hooks.onRecordRead(rec)
+	x.postmortem.OnRecordRead(rec)
+	if e.Seen, err = x.stateFile.recordGeneration(rec.ID, rec.Generation); err != nil {
 		if repeated, ok := x.logLimit.allow("see "+err.Error(), time.Now()); ok {
 			x.log.Warn("the generation could not be stored", zap.Error(err), zap.Int("repeated", repeated))
 		}
@@ -63,21 +63,21 @@ func (x *executor) readRecord(ctx context.Context, e *failover.Event) error {
 func (x *executor) swap(ctx context.Context, act failover.Action, e *failover.Event) error {
 	if act.Claim {
 		if act.Record.Survivor.Name == "" {
-			act.Record.Survivor.Name = x.mem.site().Name // for people; the record may have lost it (P17)
+			act.Record.Survivor.Name = x.stateFile.site().Name // for people; the record may have lost it (P17)
 		}
 		act.Record = act.Record.Named()
 	}
-	b, err := arbiter.Encode(withPeers(act.Record, x.mem.site()))
+	b, err := arbiter.Encode(withPeers(act.Record, x.stateFile.site()))
 	if err != nil {
 		e.Outcome, e.Why = failover.Failed, failover.RecordGarbage
 		return err
 	}
 	if act.Claim {
-		if err := x.mem.setOwn(act.Own); err != nil {
+		if err := x.stateFile.setOwnClaim(act.Own); err != nil {
 			e.Outcome, e.Why = failover.Failed, failover.StateUnwritable
 			return err
 		}
-		x.post.NoteClaim(act.Record)
+		x.postmortem.OnClaim(act.Record)
 	}
 	begin := time.Now()
 	err = x.cfg().Arbiter.CompareAndSwap(ctx, act.Prev, b)
@@ -103,5 +103,5 @@ func (x *executor) swap(ctx context.Context, act failover.Action, e *failover.Ev
 // swaps the record, and this agent needs one more read to see that. If it stopped its etcd before,
 // its clients would lose their connections for nothing.
 func (x *executor) lag() uint32 {
-	return uint32(min(3*time.Duration(x.readTook.Load()), x.cfg().ClaimAfter/4) / x.cfg().Tick)
+	return uint32(min(3*time.Duration(x.readLatency.Load()), x.cfg().ClaimAfter/4) / x.cfg().Tick)
 }

@@ -12,16 +12,16 @@ import (
 // readAttempts is how many requests one read of the record may make.
 const readAttempts = 3
 
-// reading is what one request for the record brought.
-type reading struct {
+// readResult is what one request for the record brought.
+type readResult struct {
 	value   []byte
 	version arbiter.Version
 	err     error
 	took    time.Duration
 }
 
-// passes says whether the next request may well succeed.
-func (r reading) passes() bool {
+// transient says whether the next request may well succeed.
+func (r readResult) transient() bool {
 	_, throttled := errors.AsType[*arbiter.Throttled](r.err)
 	return arbiter.Class(r.err) == arbiter.ErrUnavailable && !throttled
 }
@@ -29,9 +29,9 @@ func (r reading) passes() bool {
 // readHedged reads the register, and asks again when a request fails or is overdue. The earlier
 // requests go on, and the first answer counts. So a slow or a lost call costs little more than an
 // ordinary one. Each request lies within the call, which therefore stays linearizable (A1).
-func readHedged(ctx context.Context, r arbiter.Register, overdue time.Duration) reading {
+func readHedged(ctx context.Context, r arbiter.Register, overdue time.Duration) readResult {
 	ctx, cancel := context.WithCancel(ctx)
-	answers := make(chan reading)
+	answers := make(chan readResult)
 	begun, out := 0, 0
 	defer func() {
 		for cancel(); out > 0; out-- {
@@ -44,17 +44,17 @@ func readHedged(ctx context.Context, r arbiter.Register, overdue time.Duration) 
 		go func() {
 			at := time.Now()
 			value, version, err := r.Read(ctx)
-			answers <- reading{value, version, err, time.Since(at)}
+			answers <- readResult{value, version, err, time.Since(at)}
 		}()
 	}
 	ask(ctx)
-	var failed *reading // the first failure, because the others may only have met the deadline
+	var failed *readResult // the first failure, because the others may only have met the deadline
 	for out > 0 {
 		select {
 		case <-time.After(overdue):
 		case got := <-answers:
 			out--
-			if !got.passes() {
+			if !got.transient() {
 				return got
 			}
 			if failed == nil {
@@ -68,9 +68,9 @@ func readHedged(ctx context.Context, r arbiter.Register, overdue time.Duration) 
 	return *failed
 }
 
-// readOverdue follows from the last read that was answered. A new connection takes three times as
+// hedgeDelay follows from the last read that was answered. A new connection takes three times as
 // long as one that was opened ahead.
-func (x *executor) readOverdue() time.Duration {
-	last := time.Duration(x.readTook.Load())
-	return min(max(4*last, 500*time.Millisecond), arbiterDeadline/readAttempts)
+func (x *executor) hedgeDelay() time.Duration {
+	last := time.Duration(x.readLatency.Load())
+	return min(max(4*last, 500*time.Millisecond), arbiterTimeout/readAttempts)
 }

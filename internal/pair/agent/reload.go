@@ -40,7 +40,7 @@ func (a *Agent) Reload(ctx context.Context, cfg Config) error {
 	}
 	local, err := next.Dialer.Client(next.ClientURL)
 	if err != nil {
-		return errors.Join(err, next.served.Close())
+		return errors.Join(err, next.client.Close())
 	}
 	q := &reloadRequest{cfg: next, local: local, began: time.Now(), done: make(chan error, 1)}
 	select {
@@ -56,14 +56,14 @@ func (a *Agent) Reload(ctx context.Context, cfg Config) error {
 		err = ctx.Err()
 	}
 	if err != nil {
-		return errors.Join(err, next.served.Close(), local.Close())
+		return errors.Join(err, next.client.Close(), local.Close())
 	}
 	return nil
 }
 
 // tryReload applies the waiting configuration, gives it back, or lets it wait for the next turn.
 func (l *loop) tryReload(running, life context.Context) {
-	q, old := l.reload, l.a.cfg()
+	q, old := l.reload, l.agent.cfg()
 	change := failover.Reload{
 		Params: q.cfg.Params(), OldTick: uint64(old.Tick), NewTick: uint64(q.cfg.Tick),
 		NewArbiter: q.cfg.ArbiterName != old.ArbiterName, NewMode: q.cfg.Mode != old.Mode,
@@ -75,14 +75,14 @@ func (l *loop) tryReload(running, life context.Context) {
 		err = busy("this member's etcd could lead alone, so the agent keeps it stopped " +
 			"until it has rejoined")
 	case l.state.MayReload(change):
-		l.a.reconfigure(running, life, q, change)
+		l.agent.reconfigure(running, life, q, change)
 		l.reloadCore(change)
 	case waited > reloadTimeout:
 		err = busy("a claim or a rejoin is under way")
 	default:
 		cancellable := l.state.Site == failover.NoAction || waitsForOther(l.state.Site)
 		if waited > reloadGap && l.state.Settled() && cancellable {
-			l.hurry.endCalls()
+			l.calls.cancelAll()
 		}
 		return
 	}
@@ -95,37 +95,37 @@ func (a *Agent) reconfigure(running, life context.Context, q *reloadRequest, c f
 	a.stopWorkers()
 	old := a.config.Swap(q.cfg)
 	time.AfterFunc(time.Second, func() { // a request to /readyz may still use it
-		if err := old.served.Close(); err != nil {
+		if err := old.client.Close(); err != nil {
 			a.log.Debug("closing the former client", zap.Error(err))
 		}
 	})
-	a.watch.cfg = *q.cfg
-	a.watch.local = q.local
+	a.poller.cfg = *q.cfg
+	a.poller.local = q.local
 	if c.NewArbiter {
 		a.checks.forgetArbiter()
 	}
 	if c.NewMode {
-		a.watch.peek()
-		a.holdBlank()
+		a.poller.readDataDir()
+		a.gateStart()
 	}
-	a.rememberEtcd()
+	a.saveEtcdSettings()
 	a.startWorkers(running, life)
 }
 
 // reloadCore gives the core its new settings.
 func (l *loop) reloadCore(change failover.Reload) {
-	a := l.a
-	if change.NewMode && l.frozen {
+	a := l.agent
+	if change.NewMode && l.modeOff {
 		// There were no ticks in the mode off, so what the core knows may be of any age.
-		l.state = failover.New(l.state.P, a.mem.own())
-		a.trace.step(startLine(l.state, a.mem.seen(), false))
+		l.state = failover.New(l.state.P, a.stateFile.ownClaim())
+		a.trace.step(startLine(l.state, a.stateFile.generationsSeen(), false))
 	}
-	l.frozen = a.cfg().Mode == daemon.Off
+	l.modeOff = a.cfg().Mode == daemon.Off
 	next, actions := l.state.Reloaded(change)
 	line := lineOf(l.state, failover.Event{}, next, actions)
 	line.Event = reloadEvent
 	line.Reload = &change
-	a.note(l.state, failover.Event{}, next, line, a.cfg().Etcd.Process())
+	a.publishStep(l.state, failover.Event{}, next, line, a.cfg().Etcd.Process())
 	l.state = next
 	l.setIdle(false)
 	l.dispatch(actions)

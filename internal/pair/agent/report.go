@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// reportPause is the least time between two writes of the report, if the status flaps.
-	reportPause = 250 * time.Millisecond
+	// minReportInterval is the least time between two writes of the report, if the status flaps.
+	minReportInterval = 250 * time.Millisecond
 	// withdrawTimeout is all that the report may add to the agent's stop. etcd completes a
 	// revocation that it has received, also when the agent no longer waits for the answer.
 	withdrawTimeout = 200 * time.Millisecond
@@ -66,8 +66,8 @@ func (s Status) Report() agentreport.Report {
 	return r
 }
 
-// reportSoon has the report brought up to date now. It never blocks.
-func (a *Agent) reportSoon() {
+// requestReport has the report brought up to date now. It never blocks.
+func (a *Agent) requestReport() {
 	select {
 	case a.statusChanged <- struct{}{}:
 	default:
@@ -77,7 +77,7 @@ func (a *Agent) reportSoon() {
 // runReport keeps the agent's report in etcd until ctx ends. The loop never waits for it. It reads
 // the status as /health does, so a loop that hangs is reported as not armed.
 func (a *Agent) runReport(ctx context.Context) {
-	p := agentreport.Publisher{Client: a.cfg().served}
+	p := agentreport.Publisher{Client: a.cfg().client}
 	for failures := 0; ctx.Err() == nil; {
 		err := a.updateReport(ctx, &p)
 		if failures++; err == nil {
@@ -88,11 +88,11 @@ func (a *Agent) runReport(ctx context.Context) {
 			a.log.Warn("twok status cannot see this agent from the other member, "+
 				"because its report cannot be kept in etcd", zap.Error(err))
 		}
-		daemon.Sleep(ctx, reportPause)
+		daemon.Sleep(ctx, minReportInterval)
 		select {
 		case <-ctx.Done():
 		case <-a.statusChanged:
-		case <-time.After(agentreport.RenewInterval - reportPause):
+		case <-time.After(agentreport.RenewInterval - minReportInterval):
 		}
 	}
 	if reportActionFor(a.Status()) == reportExpires {

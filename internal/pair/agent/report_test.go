@@ -36,7 +36,7 @@ func TestStuckAgentReportsNotArmed(t *testing.T) {
 	var a Agent
 	a.status.Store(&Status{Armed: true, Role: "leading"})
 	lastTurn := time.Now().Add(-time.Hour)
-	a.alive.Store(&lastTurn)
+	a.lastIteration.Store(&lastTurn)
 	if r := a.Status().Report(); r.Armed || r.Reason != reasonStuck {
 		t.Errorf("%+v", r)
 	}

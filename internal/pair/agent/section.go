@@ -13,26 +13,26 @@ import (
 	"twok/walsurgery"
 )
 
-// section is what is held between Stop and Release.
-type section struct {
-	lock   *member.Lock
-	log    *walsurgery.Log
-	walErr error     // why log is nil although the locks are held
-	space  error     // not enough room to operate
-	alone  *campaign // after an append that removed the others
+// criticalSection is what is held between Stop and Release.
+type criticalSection struct {
+	lock     *member.Lock
+	log      *walsurgery.Log
+	walErr   error     // why log is nil although the locks are held
+	spaceErr error     // not enough room to operate
+	campaign *campaign // after an append that removed the others
 }
 
 // stop ends etcd and takes the locks. Held locks are verified instead.
 func (x *executor) stop(ctx context.Context) error {
-	if x.sec.lock != nil {
-		if err := x.sec.lock.Verify(); err == nil {
+	if x.section.lock != nil {
+		if err := x.section.lock.Verify(); err == nil {
 			return nil
 		}
 		if err := x.unlock(); err != nil {
 			x.log.Warn("stale locks", zap.Error(err))
 		}
 	}
-	if x.beside.dataIsBlank() {
+	if x.hooks.dataIsBlank() {
 		if err := member.Touch(x.cfg().DataDir); err != nil {
 			return err
 		}
@@ -42,7 +42,7 @@ func (x *executor) stop(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		x.sec = section{lock: lock}
+		x.section = criticalSection{lock: lock}
 		locked, err := x.openLog()
 		if err != nil {
 			return errors.Join(err, x.unlock())
@@ -61,29 +61,29 @@ func (x *executor) stop(ctx context.Context) error {
 }
 
 func (x *executor) unlock() error {
-	x.forget()
+	x.closePreflightLog()
 	var errs []error
-	if x.sec.log != nil {
-		errs = append(errs, x.sec.log.Close())
+	if x.section.log != nil {
+		errs = append(errs, x.section.log.Close())
 	}
-	if x.sec.lock != nil {
-		errs = append(errs, x.sec.lock.Release())
+	if x.section.lock != nil {
+		errs = append(errs, x.section.lock.Release())
 	}
-	x.sec = section{}
+	x.section = criticalSection{}
 	return errors.Join(errs...)
 }
 
 // release gives the locks back and lets etcd run. The locks are gone in any case.
 func (x *executor) release(ctx context.Context) error {
-	alone := x.sec.alone
+	alone := x.section.campaign
 	if err := x.unlock(); err != nil {
 		x.log.Warn("releasing the locks", zap.Error(err))
 	}
 	err := x.cfg().Etcd.Start(ctx)
 	if alone != nil {
-		x.beside.beginCampaign(*alone)
+		x.hooks.beginCampaign(*alone)
 	}
-	x.post.Flush()
+	x.postmortem.Flush()
 	if err != nil {
 		// The core asks again at once, so this limits the rate.
 		time.Sleep(200 * time.Millisecond)

@@ -16,19 +16,19 @@ import (
 func (x *executor) plan(act failover.Action) (walsurgery.Plan, error) {
 	opts := []walsurgery.PlanOption{walsurgery.MinTerm(act.Term)}
 	if act.ID != 0 {
-		urls := x.mem.site().PeerURLs
+		urls := x.stateFile.site().PeerURLs
 		opts = append(opts, walsurgery.As(act.ID), walsurgery.Join(urls, int(act.FormerIDs)))
 	}
 	remove := slices.DeleteFunc(act.Remove[:], func(id uint64) bool { return id == 0 })
-	return x.sec.log.Plan(remove, opts...)
+	return x.section.log.Plan(remove, opts...)
 }
 
 // append writes the entries of a claim to the WAL (P8, P18).
 func (x *executor) append(act failover.Action) error {
-	if x.sec.lock == nil || x.sec.log == nil {
+	if x.section.lock == nil || x.section.log == nil {
 		return errors.New("the locks are not held")
 	}
-	if err := x.sec.lock.Verify(); err != nil {
+	if err := x.section.lock.Verify(); err != nil {
 		return err
 	}
 	plan, err := x.plan(act)
@@ -40,38 +40,38 @@ func (x *executor) append(act failover.Action) error {
 			plan.Term-1, act.Term-1)
 	}
 	x.log.Info("operating", zap.Stringer("plan", plan))
-	before := x.sec.log.Summary()
+	before := x.section.log.Summary()
 	aside := ""
 	if act.Forced {
 		aside, err = x.appendStaged(plan, act)
 	} else {
-		err = x.sec.log.Apply(plan)
+		err = x.section.log.Apply(plan)
 		if err == nil && len(plan.Remove) > 0 {
-			x.sec.alone = campaignAfter(plan, x.sec.log)
+			x.section.campaign = campaignAfter(plan, x.section.log)
 		}
 	}
 	var after walsurgery.Summary
-	if x.sec.log != nil {
-		after = x.sec.log.Summary()
+	if x.section.log != nil {
+		after = x.section.log.Summary()
 	}
-	x.post.NoteAppend(before, plan, after, aside, err)
-	if err != nil && x.sec.log != nil { // the log cannot be used after an error
-		err = errors.Join(err, x.sec.log.Close())
-		x.sec.log = nil
+	x.postmortem.OnAppend(before, plan, after, aside, err)
+	if err != nil && x.section.log != nil { // the log cannot be used after an error
+		err = errors.Join(err, x.section.log.Close())
+		x.section.log = nil
 	}
 	return err
 }
 
 // undo takes back the append of a claim under which etcd never led (P21).
 func (x *executor) undo(act failover.Action) error {
-	if x.sec.lock == nil || x.sec.log == nil {
+	if x.section.lock == nil || x.section.log == nil {
 		return errors.New("the locks are not held")
 	}
-	if err := x.sec.lock.Verify(); err != nil {
+	if err := x.section.lock.Verify(); err != nil {
 		return err
 	}
 	end := walsurgery.Position(act.Own.End)
-	if err := x.sec.log.Undo(end, act.Own.Fork.Term); err != nil {
+	if err := x.section.log.Undo(end, act.Own.Fork.Term); err != nil {
 		return err
 	}
 	x.log.Warn("etcd did not start: the append is taken back, and the other member may claim",
@@ -86,20 +86,20 @@ func (x *executor) undo(act failover.Action) error {
 // place like any other. A kill in the middle then leaves half of it until the claim is repeated.
 func (x *executor) appendStaged(plan walsurgery.Plan, act failover.Action,
 ) (aside string, err error) {
-	aside, err = x.sec.log.ApplyStaged(plan)
+	aside, err = x.section.log.ApplyStaged(plan)
 	inPlace := errors.Is(err, walsurgery.ErrCannotExchange) && act.ID == 0
 	if err != nil && !inPlace {
 		return aside, err
 	}
-	if err := x.sec.log.Close(); err != nil {
+	if err := x.section.log.Close(); err != nil {
 		return aside, err
 	}
-	x.sec.log = nil
+	x.section.log = nil
 	l, oerr := walsurgery.Open(x.log, x.cfg().walDir())
 	if oerr != nil {
 		return aside, errors.Join(err, oerr)
 	}
-	x.sec.log = l
+	x.section.log = l
 	if inPlace {
 		x.log.Warn("a copy of the WAL cannot take its place, so the append is made in the WAL itself: "+
 			"if this is interrupted the claim must be repeated before the other member is started",
@@ -109,7 +109,7 @@ func (x *executor) appendStaged(plan walsurgery.Plan, act failover.Action,
 	x.log.Info("the append is in force in one step",
 		zap.String("id", arbiter.KnownID(plan.Owner.MemberID)), zap.String("replaced", aside))
 	if act.ID != 0 {
-		x.beside.idChanged()
+		x.hooks.onMemberIDChanged()
 	}
 	return aside, nil
 }

@@ -14,7 +14,7 @@ import (
 
 // preflight reads the WAL beside the running etcd, before it is stopped for it (P7).
 func (x *executor) preflight(e *failover.Event) error {
-	x.forget()
+	x.closePreflightLog()
 	l, err := walsurgery.Inspect(x.log, x.cfg().walDir())
 	if err != nil {
 		e.Outcome, e.Why = failover.Failed, walReason(err)
@@ -24,17 +24,17 @@ func (x *executor) preflight(e *failover.Event) error {
 		e.Outcome, e.Why = failover.Failed, failover.DiskFull
 		return errors.Join(err, l.Close())
 	}
-	x.seen = l // so that only newer entries have to be read while etcd is stopped
+	x.preflightLog = l // so that only newer entries have to be read while etcd is stopped
 	e.Outcome = failover.Done
 	return nil
 }
 
-// forget closes what preflight has read.
-func (x *executor) forget() {
-	if x.seen != nil {
-		_ = x.seen.Close() // read only
+// closePreflightLog closes what preflight has read.
+func (x *executor) closePreflightLog() {
+	if x.preflightLog != nil {
+		_ = x.preflightLog.Close() // read only
 	}
-	x.seen = nil
+	x.preflightLog = nil
 }
 
 func walReason(err error) failover.Reason {
@@ -54,28 +54,28 @@ func walReason(err error) failover.Reason {
 // openLog checks the free space and opens the WAL, or notes in the section why it cannot. locked
 // says that an etcd holds the WAL.
 func (x *executor) openLog() (locked bool, err error) {
-	if x.sec.log != nil {
-		if err := x.sec.log.Close(); err != nil {
+	if x.section.log != nil {
+		if err := x.section.log.Close(); err != nil {
 			x.log.Warn("closing the log", zap.Error(err))
 		}
-		x.sec.log = nil
+		x.section.log = nil
 	}
 	// A forced claim that was killed leaves a copy of the WAL behind, which takes space.
 	_, serr := walsurgery.Settle(x.log, x.cfg().walDir())
 	if serr != nil && !errors.Is(serr, fs.ErrNotExist) {
 		x.log.Warn("what an interrupted append left beside the WAL stays there", zap.Error(serr))
 	}
-	if x.sec.space = walsurgery.CheckSpace(x.cfg().walDir()); errors.Is(x.sec.space, fs.ErrNotExist) {
-		x.sec.space = nil // there is no WAL to copy, and making a new WAL has its own space check
+	if x.section.spaceErr = walsurgery.CheckSpace(x.cfg().walDir()); errors.Is(x.section.spaceErr, fs.ErrNotExist) {
+		x.section.spaceErr = nil // there is no WAL to copy, and making a new WAL has its own space check
 	}
-	if x.sec.space == nil {
-		x.sec.log, x.sec.walErr = walsurgery.Reopen(x.log, x.cfg().walDir(), x.seen)
-		x.seen = nil
+	if x.section.spaceErr == nil {
+		x.section.log, x.section.walErr = walsurgery.Reopen(x.log, x.cfg().walDir(), x.preflightLog)
+		x.preflightLog = nil
 	} else {
-		x.sec.log, x.sec.walErr = walsurgery.Inspect(x.log, x.cfg().walDir())
+		x.section.log, x.section.walErr = walsurgery.Inspect(x.log, x.cfg().walDir())
 	}
-	locked = errors.Is(x.sec.walErr, walsurgery.ErrLocked)
-	if !locked && (x.sec.walErr != nil || x.sec.space != nil) {
+	locked = errors.Is(x.section.walErr, walsurgery.ErrLocked)
+	if !locked && (x.section.walErr != nil || x.section.spaceErr != nil) {
 		// Nothing of ours holds the WAL: prove at least that nobody else does.
 		if locked, err = walsurgery.Locked(x.cfg().walDir()); errors.Is(err, walsurgery.ErrNoWAL) {
 			err = nil
@@ -85,14 +85,14 @@ func (x *executor) openLog() (locked bool, err error) {
 }
 
 func (x *executor) readData(act failover.Action, e *failover.Event) error {
-	if x.sec.lock == nil {
+	if x.section.lock == nil {
 		e.Outcome = failover.Failed
 		return errors.New("the locks are not held")
 	}
-	if x.sec.log == nil || x.sec.space != nil {
+	if x.section.log == nil || x.section.spaceErr != nil {
 		// A member that is kept down stays in its section (P16). Open the log again, because the obstacle
 		// may be gone by now, or an earlier action has closed the log.
-		err := x.sec.lock.Verify()
+		err := x.section.lock.Verify()
 		locked := false
 		if err == nil {
 			locked, err = x.openLog()
@@ -105,20 +105,20 @@ func (x *executor) readData(act failover.Action, e *failover.Event) error {
 			return fmt.Errorf("open the log again: %w", err)
 		}
 	}
-	d, err := failover.Data{Problem: walReason(x.sec.walErr)}, error(nil)
-	if x.sec.log != nil {
-		d, err = member.Read(x.sec.lock, x.sec.log, act.Index, x.mem.site().everyURL()...)
+	d, err := failover.Data{Problem: walReason(x.section.walErr)}, error(nil)
+	if x.section.log != nil {
+		d, err = member.Read(x.section.lock, x.section.log, act.Index, x.stateFile.site().allPeerURLs()...)
 	}
 	if errors.Is(err, member.ErrLockLost) {
 		e.Outcome = failover.Failed
 		return err
 	}
 	if d.Name == "" {
-		d.Name = x.mem.site().Name
+		d.Name = x.stateFile.site().Name
 	}
-	d.NoSpace = x.sec.space != nil
+	d.NoSpace = x.section.spaceErr != nil
 	e.Outcome, e.Data = failover.Done, d
-	x.post.NoteData(d)
+	x.postmortem.OnDataRead(d)
 	if err != nil {
 		x.log.Warn("the data", zap.Error(err))
 	}

@@ -19,20 +19,20 @@ import (
 
 // rewrite gives the local WAL its new member ID (P13). If the log is not kept, e.Why says why.
 func (x *executor) rewrite(ctx context.Context, act failover.Action, e *failover.Event) error {
-	if x.sec.lock == nil {
+	if x.section.lock == nil {
 		return errors.New("the locks are not held")
 	}
-	if err := x.sec.lock.Verify(); err != nil {
+	if err := x.section.lock.Verify(); err != nil {
 		return err
 	}
 	var before *walsurgery.Summary
-	if x.sec.log != nil {
-		s := x.sec.log.Summary()
+	if x.section.log != nil {
+		s := x.section.log.Summary()
 		before = &s
-		if err := x.sec.log.Close(); err != nil {
+		if err := x.section.log.Close(); err != nil {
 			return err
 		}
-		x.sec.log = nil
+		x.section.log = nil
 	}
 	keep, why, kept := act.Keep, act.Why, ""
 	if keep {
@@ -53,9 +53,9 @@ func (x *executor) rewrite(ctx context.Context, act failover.Action, e *failover
 	if !keep {
 		e.Why = why
 		md := walsurgery.Metadata{MemberID: act.ID, ClusterID: act.Cluster}
-		aside, err := rejoin.Reset(x.log, x.cfg().DataDir, md, why.String()+x.post.GenerationSuffix())
+		aside, err := rejoin.Reset(x.log, x.cfg().DataDir, md, why.String()+x.postmortem.GenerationSuffix())
 		if err != nil {
-			if errors.Is(x.sec.lock.Verify(), member.ErrReplaced) { // after the exchange
+			if errors.Is(x.section.lock.Verify(), member.ErrReplaced) { // after the exchange
 				err = errors.Join(err, evictStrays(ctx, x.cfg().DataDir))
 			}
 			return err
@@ -64,13 +64,13 @@ func (x *executor) rewrite(ctx context.Context, act failover.Action, e *failover
 			zap.String("reason", why.String()), zap.String("kept", aside),
 			zap.String("id", arbiter.KnownID(act.ID)))
 		kept = aside
-		dev, ino := x.sec.lock.Inode()
+		dev, ino := x.section.lock.Inode()
 		if err := etcdprocess.Evict(ctx, dev, ino); err != nil {
 			return err
 		}
 	}
-	x.post.NoteReturn(before, act, keep, why, kept)
-	x.beside.idChanged()
+	x.postmortem.OnRejoin(before, act, keep, why, kept)
+	x.hooks.onMemberIDChanged()
 	return nil
 }
 

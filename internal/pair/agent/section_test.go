@@ -31,13 +31,13 @@ func sectionAgent(t *testing.T) *Agent {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg.Etcd = &handsOff{Etcd: etcd}
-	mem, _, err := loadMemory(data)
+	cfg.Etcd = &readOnlyEtcd{Etcd: etcd}
+	mem, _, err := loadStateFile(data)
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := &Agent{executor: executor{config: inForce(cfg), log: cfg.Logger, mem: mem, beside: unwatched{}}}
-	a.post.DataDir, a.post.Logger = cfg.DataDir, cfg.Logger
+	a := &Agent{executor: executor{config: inForce(cfg), log: cfg.Logger, stateFile: mem, hooks: noHooks{}}}
+	a.postmortem.DataDir, a.postmortem.Logger = cfg.DataDir, cfg.Logger
 	if err := a.stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -65,12 +65,12 @@ func reads(t *testing.T, a *Agent) failover.Data {
 // A fenced member keeps its locks for as long as it takes. Room that was made meanwhile counts when it is to claim, or to return.
 func TestHeldSectionSeesRoom(t *testing.T) {
 	a := sectionAgent(t)
-	if err := a.sec.log.Close(); err != nil {
+	if err := a.section.log.Close(); err != nil {
 		t.Fatal(err)
 	}
-	a.sec.space = walsurgery.ErrNoSpace // as stop leaves it on a full disk
-	if a.sec.log, a.sec.walErr = walsurgery.Inspect(a.log, a.cfg().walDir()); a.sec.walErr != nil {
-		t.Fatal(a.sec.walErr)
+	a.section.spaceErr = walsurgery.ErrNoSpace // as stop leaves it on a full disk
+	if a.section.log, a.section.walErr = walsurgery.Inspect(a.log, a.cfg().walDir()); a.section.walErr != nil {
+		t.Fatal(a.section.walErr)
 	}
 	if err := a.stop(t.Context()); err != nil {
 		t.Fatal(err)
@@ -109,11 +109,11 @@ func TestAppendAgainInHeldSection(t *testing.T) {
 
 // Of what stands beside the WAL only the logs that this program set aside are let go of, all but the newest, and none with
 // anything in it that etcd does not put into a log.
-func TestTidyKeepsWhatIsNotOurs(t *testing.T) {
+func TestDiscardKeepsWhatIsNotOurs(t *testing.T) {
 	a := sectionAgent(t)
 	wal := a.cfg().walDir()
-	id := strconv.FormatUint(a.sec.log.Summary().MemberID, 16)
-	if err := a.sec.log.Close(); err != nil {
+	id := strconv.FormatUint(a.section.log.Summary().MemberID, 16)
+	if err := a.section.log.Close(); err != nil {
 		t.Fatal(err)
 	}
 	segment := ""
@@ -162,9 +162,9 @@ func TestTidyKeepsWhatIsNotOurs(t *testing.T) {
 
 // A log that was replaced when the agent was killed gets its name when the pair is whole, as if nothing had happened: what is beside the
 // WAL does not stay under a name that nobody looks at.
-func TestTidyNamesReplacedLog(t *testing.T) {
+func TestDiscardNamesReplacedLog(t *testing.T) {
 	a := sectionAgent(t)
-	if err := a.sec.log.Close(); err != nil {
+	if err := a.section.log.Close(); err != nil {
 		t.Fatal(err)
 	}
 	aside, err := walsurgery.RewriteID(a.log, a.cfg().walDir(), 0x77)

@@ -43,13 +43,13 @@ type Status struct {
 	// Restored: this member was restored from a snapshot, and the token was not written since.
 	Restored bool `json:"restored"`
 
-	record   recordSeen
-	heldBack bool   // see heldBack
-	failover uint64 // the generation of the last claim that was no drain
+	record       recordSummary
+	heldBack     bool   // see heldBack
+	lastFailover uint64 // the generation of the last claim that was no drain
 }
 
-// recordSeen is what the core says, for the checks.
-type recordSeen struct {
+// recordSummary is what the core says, for the checks.
+type recordSummary struct {
 	status  failover.RecordStatus
 	id      string
 	cluster uint64
@@ -99,11 +99,11 @@ func statusOf(s failover.State, name string, p etcdprocess.Process) Status {
 		MemberID: arbiter.KnownID(s.Obs.Member), Leader: arbiter.KnownID(s.Obs.Leader),
 		Survivor: arbiter.KnownID(s.Rec.Survivor.ID),
 		Arbiter:  "ok", ArbiterName: name, WaitingFor: waitingFor(s),
-		record: recordSeen{s.RecStatus, s.Rec.ID, s.Rec.ClusterID, s.Rec.WrittenAt, armed, why},
+		record: recordSummary{s.RecStatus, s.Rec.ID, s.Rec.ClusterID, s.Rec.WrittenAt, armed, why},
 		Etcd: EtcdStatus{State: etcdStates[s.Obs.Etcd], PID: p.PID,
 			Mode: string(p.Mode), Starts: p.Starts},
 	}
-	st.heldBack, st.failover = heldBack(&s), failover.LastFailover(s.Rec).Last
+	st.heldBack, st.lastFailover = heldBack(&s), failover.LastFailover(s.Rec).Last
 	if s.Obs.Version != 0 {
 		st.Etcd.Version = fmt.Sprintf("%d.%d", s.Obs.Version>>16, s.Obs.Version&0xffff)
 	}
@@ -167,13 +167,13 @@ func waitingFor(s failover.State) string {
 	if s.Rec.HandOver && s.Why == failover.Drained {
 		return "the member that handed over to be started"
 	}
-	if w, ok := waits[s.Why]; ok {
+	if w, ok := waitingForByReason[s.Why]; ok {
 		return w
 	}
 	return s.Why.String()
 }
 
-var waits = map[failover.Reason]string{
+var waitingForByReason = map[failover.Reason]string{
 	failover.NoLeader:       "a leader, or claim-after",
 	failover.NamedOther:     "the survivor",
 	failover.SurvivorSilent: "the survivor to answer",
@@ -218,7 +218,7 @@ func (a *Agent) Status() Status {
 	if st.Restored = a.restored.Load(); st.Restored && !st.Armed {
 		st.Unprotected = true // also if the record says that a member is away by plan
 	}
-	if at := a.alive.Load(); at != nil && time.Since(*at) > stuckAfter {
+	if at := a.lastIteration.Load(); at != nil && time.Since(*at) > stuckAfter {
 		st.Armed, st.Whole, st.Unprotected = false, false, true
 		st.Reason = reasonStuck
 		st.Remedy = "the agent waits for the data directory's file system " +

@@ -13,7 +13,7 @@ import (
 
 // survivor returns the other member as it was last known, and this site as that member lists it.
 func (a *Agent) survivor() (*rejoin.Survivor, rejoin.Site, error) {
-	info := a.mem.site()
+	info := a.stateFile.site()
 	site := rejoin.Site{PeerURLs: info.PeerURLs, PeerURL: a.cfg().PeerURL,
 		FormerPeerURLs: slices.Concat(info.Former...)}
 	if found := a.search.found.Load(); found != nil {
@@ -46,7 +46,7 @@ func (a *Agent) survivor() (*rejoin.Survivor, rejoin.Site, error) {
 	return s, site, nil
 }
 
-func (a *Agent) lookAtList(ctx context.Context, e *failover.Event) error {
+func (a *Agent) readSurvivorList(ctx context.Context, e *failover.Event) error {
 	s, site, err := a.survivor()
 	if errors.Is(err, errNoClientURL) {
 		a.learnClientURLs(ctx)
@@ -55,8 +55,8 @@ func (a *Agent) lookAtList(ctx context.Context, e *failover.Event) error {
 	if err == nil {
 		e.List, err = s.List(ctx, site)
 	}
-	a.searchSurvivor(e.List, err)
-	return done(e, err)
+	a.requestSearch(e.List, err)
+	return setOutcome(e, err)
 }
 
 func (a *Agent) changeMember(ctx context.Context, act failover.Action, e *failover.Event) error {
@@ -86,7 +86,7 @@ func (a *Agent) changeMember(ctx context.Context, act failover.Action, e *failov
 // drain has the other member hand over the leadership, or removes it through the local etcd (P19).
 func (a *Agent) drain(ctx context.Context, act failover.Action) error {
 	if act.Kind == failover.RemoveVoter {
-		_, err := a.watch.local.MemberRemove(ctx, act.ID)
+		_, err := a.poller.local.MemberRemove(ctx, act.ID)
 		return err
 	}
 	s, _, err := a.survivor()

@@ -24,14 +24,14 @@ import (
 // searchInterval is the least time between two searches for the survivor.
 const searchInterval = time.Second
 
-// search finds a survivor that does not answer where this member last knew it, or else the cause.
+// survivorSearch finds a survivor that does not answer where this member last knew it, or else the cause.
 // It runs beside the core's actions, because each dead address takes a deadline.
-type search struct {
+type survivorSearch struct {
 	record  atomic.Pointer[arbiter.Record] // as last read
 	found   atomic.Pointer[etcdapi.Member] // the survivor, with the peer URL at which it answered
 	failure atomic.Pointer[survivorFailure]
 
-	wanted chan error // of size one: the error of the last read of the survivor's member list
+	requests chan error // of size one: the error of the last read of the survivor's member list
 }
 
 // survivorFailure is why the survivor's member list cannot be read.
@@ -40,8 +40,8 @@ type survivorFailure struct {
 	alive bool // an etcd has answered there, if only in the TLS handshake
 }
 
-// searchSurvivor asks for a search unless the member list of the record's cluster was read.
-func (a *Agent) searchSurvivor(l failover.List, err error) {
+// requestSearch asks for a search unless the member list of the record's cluster was read.
+func (a *Agent) requestSearch(l failover.List, err error) {
 	rec := a.search.record.Load()
 	if err == nil && rec != nil && l.Cluster != rec.ClusterID {
 		err = etcdapi.ErrOtherCluster
@@ -51,7 +51,7 @@ func (a *Agent) searchSurvivor(l failover.List, err error) {
 		return
 	}
 	select {
-	case a.search.wanted <- err:
+	case a.search.requests <- err:
 	default:
 	}
 }
@@ -61,7 +61,7 @@ func (a *Agent) runSearch(ctx context.Context) {
 	for daemon.Sleep(ctx, searchInterval) {
 		select {
 		case <-ctx.Done():
-		case err := <-a.search.wanted:
+		case err := <-a.search.requests:
 			if rec := a.search.record.Load(); rec != nil && rec.Survivor.ID != 0 {
 				a.findSurvivor(ctx, *rec)
 			}
@@ -73,19 +73,19 @@ func (a *Agent) runSearch(ctx context.Context) {
 // findSurvivor asks at every peer URL that the member list, the record or etcd's flags name (P28).
 // The survivor is known by its member ID, because an old address may be another cluster's by now.
 func (a *Agent) findSurvivor(ctx context.Context, rec arbiter.Record) {
-	site := a.mem.site()
+	site := a.stateFile.site()
 	var listed []string
 	for _, m := range site.Other {
 		listed = append(listed, m.PeerURLs...)
 	}
-	a.watch.mu.Lock()
-	urls := slices.Concat(listed, strings.Fields(rec.Peers), a.watch.flagged)
-	a.watch.mu.Unlock()
+	a.poller.mu.Lock()
+	urls := slices.Concat(listed, strings.Fields(rec.Peers), a.poller.initialClusterURLs)
+	a.poller.mu.Unlock()
 	if site.MemberID == rec.Survivor.ID || len(listed) == 0 {
 		return // a site that knows no other member may have the wrong record: see fromRecord
 	}
 	slices.Sort(urls)
-	ctx, cancel := context.WithTimeout(ctx, checkDeadline)
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	ask := func(ctx context.Context, url string) (etcdapi.Member, error) {
 		ms, err := a.cfg().Dialer.PeerMembers(ctx, url)
@@ -97,7 +97,7 @@ func (a *Agent) findSurvivor(ctx context.Context, rec arbiter.Record) {
 		}
 		return ms[i], nil
 	}
-	m, at, err := etcdapi.First(ctx, site.elsewhere(slices.Compact(urls)), ask)
+	m, at, err := etcdapi.First(ctx, site.withoutOwn(slices.Compact(urls)), ask)
 	if err != nil {
 		return // diagnose says why
 	}
@@ -117,14 +117,14 @@ func (a *Agent) diagnose(ctx context.Context, err error) *survivorFailure {
 	if err != nil {
 		return f
 	}
-	ctx, cancel := context.WithTimeout(ctx, checkDeadline)
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var causes []string
 	note := func(url string, err error, alive bool) {
 		mu.Lock()
 		defer mu.Unlock()
-		f.alive = f.alive || alive || preflight.OfCertificates(err)
+		f.alive = f.alive || alive || preflight.IsCertificateError(err)
 		if err != nil {
 			causes = append(causes, redact.URLs(fmt.Sprintf("%s: %v", url, err)))
 		}
@@ -137,7 +137,7 @@ func (a *Agent) diagnose(ctx context.Context, err error) *survivorFailure {
 				return
 			}
 			tls := etcdapi.WithRoots(a.cfg().Dialer.ClientTLS, a.cfg().Dialer.ClientRoots)
-			note(url, preflight.LookPort(ctx, tls, url), false)
+			note(url, preflight.ProbePort(ctx, tls, url), false)
 		})
 	}
 	for _, url := range s.PeerURLs {
@@ -156,9 +156,9 @@ func (a *Agent) diagnose(ctx context.Context, err error) *survivorFailure {
 	return f
 }
 
-// onto gives a status that calls the survivor silent the real error. Beside a survivor that lives
+// applyTo gives a status that calls the survivor silent the real error. Beside a survivor that lives
 // it must not suggest a forced claim.
-func (s *search) onto(st *Status, core *failover.State) {
+func (s *survivorSearch) applyTo(st *Status, core *failover.State) {
 	if core.Phase == failover.Following || core.Phase == failover.Leading {
 		s.found.Store(nil) // the own member list is current again
 		s.failure.Store(nil)

@@ -21,7 +21,7 @@ import (
 func (a *Agent) writeToken(ctx context.Context, act failover.Action, e *failover.Event) error {
 	c, err := a.cfg().Dialer.Once(a.cfg().ClientURL)
 	if err != nil {
-		return done(e, err)
+		return setOutcome(e, err)
 	}
 	mayReplace := func(old failover.Token) error {
 		if old.Present && !old.Bad && (old.RecordID != act.RecordID || old.Generation > act.Generation) {
@@ -34,7 +34,7 @@ func (a *Agent) writeToken(ctx context.Context, act failover.Action, e *failover
 	switch {
 	case t.Present:
 		e.Outcome, e.Token = failover.Done, t
-		a.watch.wrote(t)
+		a.poller.setToken(t)
 		a.log.Info("the pair token is written", zap.Uint64("generation", t.Generation),
 			zap.Uint64("term", t.Term), zap.Uint64("entry-term", t.EntryTerm))
 		err = nil
@@ -48,10 +48,10 @@ func (a *Agent) writeToken(ctx context.Context, act failover.Action, e *failover
 // token that it has applied by then. The write in between makes sure that the index was applied
 // after the term was, and that a pair has committed an entry now.
 func (a *Agent) sample(ctx context.Context, e *failover.Event) error {
-	c := a.watch.local
+	c := a.poller.local
 	// The first error ends the sample. Put and Get would wait until the deadline for an etcd that
 	// has ended, and a claim or a return would wait for them.
-	fail := func(err error) error { return done(e, fmt.Errorf("confirmation: %w", err)) }
+	fail := func(err error) error { return setOutcome(e, fmt.Errorf("confirmation: %w", err)) }
 	st1, err := etcdapi.Status(ctx, c)
 	if err != nil {
 		return fail(err)
@@ -72,15 +72,15 @@ func (a *Agent) sample(ctx context.Context, e *failover.Event) error {
 	switch {
 	case st1.Leader == 0 || st2.Leader != st1.Leader ||
 		by != self || get.Header.MemberId != self:
-		return done(e, errors.New("confirmation: the leader is changing"))
+		return setOutcome(e, errors.New("confirmation: the leader is changing"))
 	case st1.RaftTerm != st2.RaftTerm || st2.RaftAppliedIndex <= st1.RaftAppliedIndex:
 		// Terms never fall: equal at both ends means equal in between, and the index
 		// of the second status was applied after the first, so in this term.
-		return done(e, errors.New("confirmation: the term is changing"))
+		return setOutcome(e, errors.New("confirmation: the term is changing"))
 	}
 	e.Position = arbiter.Position{Index: st2.RaftAppliedIndex, Term: st2.RaftTerm}
 	e.Token = pairtoken.OfThisCluster(get)
-	return done(e, nil)
+	return setOutcome(e, nil)
 }
 
 // writeEntry has an entry committed, and returns the member that answered. An etcd with a NOSPACE

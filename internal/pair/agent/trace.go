@@ -20,21 +20,21 @@ import (
 // failover.Step gives them again; testing/chaos/trace does that. Ticks that changed nothing are
 // counted, not written.
 type Line struct {
-	T          int64    `json:"t"`  // Unix milliseconds
-	At         int64    `json:"at"` // Unix nanoseconds, by which traces of one machine are merged
-	From       string   `json:"from"`
-	Event      string   `json:"event"` // of failover.EventKind, or "start"
-	Outcome    string   `json:"outcome,omitempty"`
-	To         string   `json:"to"`
-	Actions    []string `json:"actions"`
-	Reason     string   `json:"reason"`
-	Generation uint64   `json:"generation"`
-	Index      uint64   `json:"index"`
-	Term       uint64   `json:"term"`
-	Member     string   `json:"member"`
-	Leader     string   `json:"leader,omitempty"`
-	Fork       *forkOf  `json:"fork,omitempty"`
-	Keep       *bool    `json:"keep_log,omitempty"`
+	T          int64       `json:"t"`  // Unix milliseconds
+	At         int64       `json:"at"` // Unix nanoseconds, by which traces of one machine are merged
+	From       string      `json:"from"`
+	Event      string      `json:"event"` // of failover.EventKind, or "start"
+	Outcome    string      `json:"outcome,omitempty"`
+	To         string      `json:"to"`
+	Actions    []string    `json:"actions"`
+	Reason     string      `json:"reason"`
+	Generation uint64      `json:"generation"`
+	Index      uint64      `json:"index"`
+	Term       uint64      `json:"term"`
+	Member     string      `json:"member"`
+	Leader     string      `json:"leader,omitempty"`
+	Fork       *tracedFork `json:"fork,omitempty"`
+	Keep       *bool       `json:"keep_log,omitempty"`
 
 	Start  *Start           `json:"start,omitempty"`
 	Reload *failover.Reload `json:"reload,omitempty"` // with the event "reload"
@@ -71,25 +71,25 @@ type TracedAction struct {
 }
 
 func (g TracedEvent) MarshalJSON() ([]byte, error) {
-	return marshalShort(g.Event, g.Version)
+	return marshalCompact(g.Event, g.Version)
 }
 
 func (g *TracedEvent) UnmarshalJSON(b []byte) (err error) {
-	g.Version, err = unmarshalShort(b, &g.Event)
+	g.Version, err = unmarshalCompact(b, &g.Event)
 	return err
 }
 
 func (a TracedAction) MarshalJSON() ([]byte, error) {
-	return marshalShort(a.Action, a.Prev)
+	return marshalCompact(a.Action, a.Prev)
 }
 
 func (a *TracedAction) UnmarshalJSON(b []byte) (err error) {
-	a.Prev, err = unmarshalShort(b, &a.Action)
+	a.Prev, err = unmarshalCompact(b, &a.Action)
 	return err
 }
 
-func marshalShort(v any, version arbiter.Version) ([]byte, error) {
-	m, _ := short(reflect.ValueOf(v)).(map[string]any)
+func marshalCompact(v any, version arbiter.Version) ([]byte, error) {
+	m, _ := withoutZeros(reflect.ValueOf(v)).(map[string]any)
 	if m == nil {
 		m = map[string]any{}
 	}
@@ -99,7 +99,7 @@ func marshalShort(v any, version arbiter.Version) ([]byte, error) {
 	return json.Marshal(m)
 }
 
-func unmarshalShort(b []byte, to any) (v arbiter.Version, err error) {
+func unmarshalCompact(b []byte, to any) (v arbiter.Version, err error) {
 	var x struct{ VersionTag *string }
 	if err := json.Unmarshal(b, &x); err != nil {
 		return v, err
@@ -110,8 +110,8 @@ func unmarshalShort(b []byte, to any) (v arbiter.Version, err error) {
 	return v, json.Unmarshal(b, to)
 }
 
-// short prepares v for JSON without its zero fields. It returns nil if all of v is zero.
-func short(v reflect.Value) any {
+// withoutZeros prepares v for JSON without its zero fields. It returns nil if all of v is zero.
+func withoutZeros(v reflect.Value) any {
 	if v.IsZero() {
 		return nil
 	}
@@ -122,7 +122,7 @@ func short(v reflect.Value) any {
 	case reflect.Struct:
 		m := map[string]any{}
 		for i := range v.NumField() {
-			if x := short(v.Field(i)); x != nil {
+			if x := withoutZeros(v.Field(i)); x != nil {
 				m[v.Type().Field(i).Name] = x
 			}
 		}
@@ -134,7 +134,7 @@ func short(v reflect.Value) any {
 		}
 		l := make([]any, n)
 		for i := range n {
-			if l[i] = short(v.Index(i)); l[i] == nil {
+			if l[i] = withoutZeros(v.Index(i)); l[i] == nil {
 				l[i] = v.Index(i).Interface()
 			}
 		}
@@ -143,7 +143,7 @@ func short(v reflect.Value) any {
 	return v.Interface()
 }
 
-type forkOf struct {
+type tracedFork struct {
 	Index uint64 `json:"index"`
 	Term  uint64 `json:"term"`
 }
@@ -189,7 +189,7 @@ func lineOf(s failover.State, e failover.Event, next failover.State,
 		l.Out = append(l.Out, TracedAction{act})
 		switch act.Kind {
 		case failover.Append:
-			l.Fork = &forkOf{next.Data.Last.Index + 1, act.Term}
+			l.Fork = &tracedFork{next.Data.Last.Index + 1, act.Term}
 		case failover.Rewrite:
 			l.Keep = &act.Keep
 		}
@@ -205,10 +205,10 @@ func OpenTrace(path string) (*os.File, error) {
 
 // tracer writes lines; its first error is kept and ends the tracing.
 type tracer struct {
-	mu     sync.Mutex
-	w      io.Writer
-	quiet  *Line // ticks that changed nothing
-	failed error
+	mu      sync.Mutex
+	w       io.Writer
+	pending *Line // ticks that changed nothing
+	failed  error
 }
 
 // step writes a step, or counts it.
@@ -220,28 +220,28 @@ func (t *tracer) step(l Line) {
 	}
 	quiet := l.Event == failover.Tick.String() && l.From == l.To && len(l.Out) == 0 && !l.Dropped &&
 		!l.In.ReadNow
-	if p := t.quiet; p != nil {
-		if quiet && p.Reason == l.Reason && sameLook(p.In.Obs, l.In.Obs) {
+	if p := t.pending; p != nil {
+		if quiet && p.Reason == l.Reason && sameObservation(p.In.Obs, l.In.Obs) {
 			l.Ticks += p.Ticks
 			if l.In.Obs.Contact { // the line says it with Quiet
 				l.Quiet = 0
 			} else {
 				l.Quiet += p.Quiet
 			}
-			t.quiet = &l
+			t.pending = &l
 			return
 		}
-		t.put(*p)
-		t.quiet = nil
+		t.write(*p)
+		t.pending = nil
 	}
 	if quiet {
-		t.quiet = &l
+		t.pending = &l
 		return
 	}
-	t.put(l)
+	t.write(l)
 }
 
-func sameLook(a, b failover.Obs) bool {
+func sameObservation(a, b failover.Obs) bool {
 	a.Contact, b.Contact, a.Commit, b.Commit = false, false, 0, 0
 	return a == b
 }
@@ -250,14 +250,14 @@ func sameLook(a, b failover.Obs) bool {
 func (t *tracer) flush() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.quiet != nil {
-		t.put(*t.quiet)
-		t.quiet = nil
+	if t.pending != nil {
+		t.write(*t.pending)
+		t.pending = nil
 	}
 }
 
-// put writes a line in a single write, so that a kill leaves no half line. t.mu is held.
-func (t *tracer) put(l Line) {
+// write writes a line in a single write, so that a kill leaves no half line. t.mu is held.
+func (t *tracer) write(l Line) {
 	if t.w == nil || t.failed != nil {
 		return
 	}

@@ -20,39 +20,39 @@ import (
 	pairtoken "twok/internal/pair/token"
 )
 
-// sight is what earlier looks at the local etcd tell about the next one.
-type sight struct {
+// localHistory is what earlier looks at the local etcd tell about the next one.
+type localHistory struct {
 	served bool   // the process start has answered at its client port
 	start  uint32 // as Obs.Start
 	term   uint64 // in which this member leads and has committed an entry; zero: not known
 
-	next   time.Time    // for the next question to a silent port; zero: the port is not silent
-	open   *atomic.Bool // the last answer: the port is in use, or etcd has a leader
-	asking sync.WaitGroup
+	nextProbe time.Time    // for the next question to a silent port; zero: the port is not silent
+	open      *atomic.Bool // the last answer: the port is in use, or etcd has a leader
+	probes    sync.WaitGroup
 }
 
-// pollOwnEtcd looks at the local etcd: its client port, and where that does not
+// pollLocal looks at the local etcd: its client port, and where that does not
 // answer, its peer port, which answers without a leader too.
-func (w *watcher) pollOwnEtcd(ctx context.Context, n int) {
-	if w.idle.is() && n%restTicks != 0 {
+func (w *poller) pollLocal(ctx context.Context, n int) {
+	if w.idle.active() && n%idleTicks != 0 {
 		return
 	}
 	w.mu.Lock()
 	o, epoch := w.obs, w.epoch
 	w.mu.Unlock()
-	if o.Start = ProcessID(w.cfg.Etcd.Process()); o.Start != w.sight.start {
-		w.sight.start, w.sight.served, w.sight.next, w.sight.term = o.Start, false, time.Time{}, 0
+	if o.Start = ProcessID(w.cfg.Etcd.Process()); o.Start != w.history.start {
+		w.history.start, w.history.served, w.history.nextProbe, w.history.term = o.Start, false, time.Time{}, 0
 	}
 
-	cctx, cancel := context.WithTimeout(ctx, w.cfg.callDeadline())
+	cctx, cancel := context.WithTimeout(ctx, w.cfg.callTimeout())
 	st, err := etcdapi.Status(cctx, w.local)
 	cancel()
 	trouble := ""
 	if err == nil {
-		trouble, err = w.answered(ctx, &o, st)
+		trouble, err = w.applyStatus(ctx, &o, st)
 	}
 	if err != nil {
-		if w.unanswered(ctx, &o, n, err); o.Etcd == failover.EtcdBlind {
+		if w.applyFailure(ctx, &o, n, err); o.Etcd == failover.EtcdBlind {
 			trouble = err.Error()
 		}
 	}
@@ -70,24 +70,24 @@ func (w *watcher) pollOwnEtcd(ctx context.Context, n int) {
 	}
 	o.Other, o.OtherVersion, o.Peer = w.obs.Other, w.obs.OtherVersion, w.obs.Peer
 	o.Unsafe, o.Segment = w.obs.Unsafe, w.obs.Segment
-	if w.binary != 0 {
-		o.Version = w.binary
+	if w.binaryVersion != 0 {
+		o.Version = w.binaryVersion
 	}
-	w.obs, w.trouble = o, trouble
+	w.obs, w.etcdErr = o, trouble
 }
 
-// troubles is what the local etcd reports, or why it cannot be seen; empty: nothing.
-func (w *watcher) troubles() string {
+// etcdError is what the local etcd reports, or why it cannot be seen; empty: nothing.
+func (w *poller) etcdError() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.trouble
+	return w.etcdErr
 }
 
-// answered takes in etcd's status, and returns its alarms. The error is a refusal by etcd's
+// applyStatus takes in etcd's status, and returns its alarms. The error is a refusal by etcd's
 // authentication, which may show the status and nothing else.
-func (w *watcher) answered(ctx context.Context, o *failover.Obs,
+func (w *poller) applyStatus(ctx context.Context, o *failover.Obs,
 	st *pb.StatusResponse) (alarms string, err error) {
-	w.sight.served, w.sight.next = true, time.Time{}
+	w.history.served, w.history.nextProbe = true, time.Time{}
 	o.Answers(st.Header.MemberId, st.Header.ClusterId, st.Leader)
 	o.Term, o.Commit, o.Learner = st.RaftTerm, st.RaftIndex, st.IsLearner
 	o.Version = etcdapi.Minor(st.Version)
@@ -95,24 +95,24 @@ func (w *watcher) answered(ctx context.Context, o *failover.Obs,
 	if o.Alarm, o.Corrupt = noSpace, len(others) > 0; noSpace {
 		others = append(others, "alarm:NOSPACE")
 	}
-	ctx, cancel := context.WithTimeout(ctx, w.quorumDeadline())
+	ctx, cancel := context.WithTimeout(ctx, w.quorumTimeout())
 	defer cancel()
 	if err := w.readMembers(ctx, o); etcdapi.Denied(err) {
 		return "", err
 	}
-	w.settleCommit(ctx, o)
+	w.hideCommitOfNewLeader(ctx, o)
 	return strings.Join(others, "; "), nil
 }
 
-// settleCommit hides the commit index of a pair's new leader until it has committed an entry of its
+// hideCommitOfNewLeader hides the commit index of a pair's new leader until it has committed an entry of its
 // own term, which a linearizable read waits for. A commit mark from before that would not tell the
 // members from a copy of a disk that was taken before the election (P15).
-func (w *watcher) settleCommit(ctx context.Context, o *failover.Obs) {
+func (w *poller) hideCommitOfNewLeader(ctx context.Context, o *failover.Obs) {
 	if o.Leader != o.Member || o.Voters.Count != 2 {
-		w.sight.term = 0
+		w.history.term = 0
 		return
 	}
-	if w.sight.term == o.Term {
+	if w.history.term == o.Term {
 		return
 	}
 	o.Commit = 0
@@ -120,25 +120,25 @@ func (w *watcher) settleCommit(ctx context.Context, o *failover.Obs) {
 		return // the next look tries again
 	}
 	if st, err := etcdapi.Status(ctx, w.local); err == nil && st.Leader == o.Member {
-		o.Term, o.Commit, w.sight.term = st.RaftTerm, st.RaftIndex, st.RaftTerm
+		o.Term, o.Commit, w.history.term = st.RaftTerm, st.RaftIndex, st.RaftTerm
 	}
 }
 
-// unanswered says what an etcd is whose client port gave an error. Only an etcd that has not opened
+// applyFailure says what an etcd is whose client port gave an error. Only an etcd that has not opened
 // that port yet is known to have no leader. Every other error hides whether it has one (P22).
-func (w *watcher) unanswered(ctx context.Context, o *failover.Obs, n int, cause error) {
+func (w *poller) applyFailure(ctx context.Context, o *failover.Obs, n int, cause error) {
 	if etcdapi.Denied(cause) {
 		o.Silent(failover.EtcdBlind)
 		o.Denied = true
 		return
 	}
-	cctx, cancel := context.WithTimeout(ctx, w.cfg.probeDeadline())
+	cctx, cancel := context.WithTimeout(ctx, w.cfg.probeTimeout())
 	defer cancel()
 	v, _, err := w.cfg.Dialer.PeerVersion(cctx, w.cfg.PeerURL)
 	if err != nil {
 		o.Silent(failover.EtcdAway)
 		if !errors.Is(err, context.DeadlineExceeded) { // a wrapper may be starting another etcd
-			w.sight.served, w.sight.next = false, time.Time{}
+			w.history.served, w.history.nextProbe = false, time.Time{}
 		}
 		return
 	}
@@ -152,7 +152,7 @@ func (w *watcher) unanswered(ctx context.Context, o *failover.Obs, n int, cause 
 			w.mu.Unlock()
 		}
 	}
-	if o.Silent(failover.EtcdNoLeader); w.sight.served || w.portIsOpen(ctx) {
+	if o.Silent(failover.EtcdNoLeader); w.history.served || w.portIsOpen(ctx) {
 		o.Etcd = failover.EtcdBlind
 	}
 }
@@ -161,19 +161,19 @@ func (w *watcher) unanswered(ctx context.Context, o *failover.Obs, n int, cause 
 // silence has another cause than that etcd waits for its first leader: the port answers or refuses
 // a connection, or the peer port shows a quorum. Those questions wait for their deadline, so they
 // run beside the looks. The first answer is there after half of claim-after at most.
-func (w *watcher) portIsOpen(ctx context.Context) bool {
-	s, now, wait := &w.sight, time.Now(), w.quorumDeadline()
-	if s.next.IsZero() { // an ordinary start is over before the first question
-		s.next, s.open = now.Add(wait/2), new(atomic.Bool)
+func (w *poller) portIsOpen(ctx context.Context) bool {
+	s, now, wait := &w.history, time.Now(), w.quorumTimeout()
+	if s.nextProbe.IsZero() { // an ordinary start is over before the first question
+		s.nextProbe, s.open = now.Add(wait/2), new(atomic.Bool)
 	}
-	if open := s.open; now.After(s.next) {
-		s.next = now.Add(wait)
-		s.asking.Go(func() {
+	if open := s.open; now.After(s.nextProbe) {
+		s.nextProbe = now.Add(wait)
+		s.probes.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, wait)
 			defer cancel()
 			quorum := make(chan bool, 1)
 			go func() { quorum <- w.cfg.Dialer.HasQuorum(ctx, w.cfg.PeerURL) }()
-			open.Store(!w.cfg.Dialer.Mute(ctx, w.cfg.ClientURL) || <-quorum)
+			open.Store(!w.cfg.Dialer.Unresponsive(ctx, w.cfg.ClientURL) || <-quorum)
 		})
 	}
 	return s.open.Load()
@@ -181,7 +181,7 @@ func (w *watcher) portIsOpen(ctx context.Context) bool {
 
 // readMembers reads the member's own list and its own token, serializably: what
 // this member has applied, however old.
-func (w *watcher) readMembers(ctx context.Context, o *failover.Obs) error {
+func (w *poller) readMembers(ctx context.Context, o *failover.Obs) error {
 	resp, err := w.local.MemberList(ctx, clientv3.WithSerializable())
 	if err != nil || resp.Header.MemberId != o.Member {
 		o.Voters = failover.Voters{}
@@ -195,7 +195,7 @@ func (w *watcher) readMembers(ctx context.Context, o *failover.Obs) error {
 	w.learnAddresses(ms)
 	w.mu.Unlock()
 	o.Moved = slices.ContainsFunc(ms, func(m etcdapi.Member) bool {
-		return m.ID == o.Member && w.mem.site().hasLeft(m.PeerURLs)
+		return m.ID == o.Member && w.stateFile.site().isFormer(m.PeerURLs)
 	})
 	get, err := w.local.Get(ctx, pairtoken.Key, clientv3.WithSerializable())
 	if err != nil || get.Header.MemberId != o.Member {
@@ -225,9 +225,9 @@ func wrapKey(err error) error {
 
 // onlyEver says whether the database is known never to have had another member than this one,
 // and whether that cluster is in use.
-func (w *watcher) onlyEver(id uint64) (only, inUse bool) {
+func (w *poller) onlyEver(id uint64) (only, inUse bool) {
 	servedUntil := time.Now()
-	if w.mem.site().FencedAsNew {
+	if w.stateFile.site().FencedAsNew {
 		servedUntil = time.Time{}
 	}
 	only, inUse, err := member.OnlyEver(w.cfg.DataDir, id, servedUntil)

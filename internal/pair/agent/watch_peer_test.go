@@ -20,9 +20,9 @@ func TestLateAnswerOfTheOtherMemberCounts(t *testing.T) {
 		fmt.Fprint(w, `{"etcdserver":"3.6.0"}`)
 	}))
 	defer peer.Close()
-	mem, _, err := loadMemory(t.TempDir())
+	mem, _, err := loadStateFile(t.TempDir())
 	if err == nil {
-		err = mem.setSite(func(s *siteInfo) bool {
+		err = mem.updateSite(func(s *siteInfo) bool {
 			s.Other = []etcdapi.Member{{ID: 2, PeerURLs: []string{peer.URL}}}
 			return true
 		})
@@ -30,22 +30,22 @@ func TestLateAnswerOfTheOtherMemberCounts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &watcher{cfg: Config{ClaimAfter: time.Second}.Default(), mem: mem}
-	defer w.other.asking.Wait()
+	w := &poller{cfg: Config{ClaimAfter: time.Second}.Default(), stateFile: mem}
+	defer w.other.probes.Wait()
 	w.probeOther(t.Context(), 0)
-	if o, _ := w.take(); o.Peer || o.Contact {
+	if o, _ := w.takeObservation(); o.Peer || o.Contact {
 		t.Error("a member that has not answered is there")
 	}
 	close(answer)
 	lab.Eventually(t, "the late answer", func(context.Context) error {
-		if o, _ := w.take(); !o.Peer || !o.Contact {
+		if o, _ := w.takeObservation(); !o.Peer || !o.Contact {
 			return errors.New("it does not count")
 		}
 		return nil
 	})
 }
 
-func TestSilenceIsJudgedByTheDistance(t *testing.T) {
+func TestSilenceIsWeighedByTheRoundTrip(t *testing.T) {
 	const deadline = 250 * time.Millisecond
 	for _, c := range []struct {
 		roundTrip, silence time.Duration
@@ -57,9 +57,9 @@ func TestSilenceIsJudgedByTheDistance(t *testing.T) {
 	} {
 		var o otherMember
 		now := time.Now()
-		o.answered(now.Add(-c.roundTrip), now)
-		o.answered(now.Add(-3*time.Second), now) // a lost packet is no distance
-		if got := o.stillThere(now.Add(c.silence), deadline); got != c.there {
+		o.observe(now.Add(-c.roundTrip), now)
+		o.observe(now.Add(-3*time.Second), now) // a lost packet is no distance
+		if got := o.mayBeDelayed(now.Add(c.silence), deadline); got != c.there {
 			t.Errorf("%+v: %t", c, got)
 		}
 	}

@@ -10,31 +10,31 @@ import (
 	etcdapi "twok/internal/etcd/api"
 )
 
-// readSoon has the record read at the next tick.
-func (w *watcher) readSoon() {
+// requestRecordRead has the record read at the next tick.
+func (w *poller) requestRecordRead() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.readNow = true
 }
 
-// reachEach is how often the agent connects to the arbiter's store between two reads of the record.
-const reachEach = 3 * time.Second
+// reachInterval is how often the agent connects to the arbiter's store between two reads of the record.
+const reachInterval = 3 * time.Second
 
-// reach connects to the arbiter's store. When that fails for the first time, or works again, the
+// probeArbiter connects to the arbiter's store. When that fails for the first time, or works again, the
 // record is read at once, and the read says what is the case.
-func (w *watcher) reach(ctx context.Context, dial func(context.Context) error, before error) error {
-	one, cancel := context.WithTimeout(ctx, reachEach)
+func (w *poller) probeArbiter(ctx context.Context, dial func(context.Context) error, before error) error {
+	one, cancel := context.WithTimeout(ctx, reachInterval)
 	defer cancel()
 	now := dial(one)
 	if (now == nil) != (before == nil) && ctx.Err() == nil {
-		w.readSoon()
+		w.requestRecordRead()
 	}
 	return now
 }
 
 // readNudge has the record read soon if a command says in etcd that it changed the record.
-func (w *watcher) readNudge(ctx context.Context, _ int) {
-	ctx, cancel := context.WithTimeout(ctx, w.cfg.callDeadline())
+func (w *poller) readNudge(ctx context.Context, _ int) {
+	ctx, cancel := context.WithTimeout(ctx, w.cfg.callTimeout())
 	defer cancel()
 	get, err := w.local.Get(ctx, etcdapi.NudgeKey, clientv3.WithSerializable())
 	if err != nil || len(get.Kvs) == 0 {
@@ -42,6 +42,6 @@ func (w *watcher) readNudge(ctx context.Context, _ int) {
 	}
 	if v := string(get.Kvs[0].Value); v != w.lastNudge && strings.HasPrefix(v, etcdapi.RecordChanged) {
 		w.lastNudge = v
-		w.readSoon()
+		w.requestRecordRead()
 	}
 }

@@ -17,13 +17,13 @@ func (installedEtcd) Version(context.Context) (string, error) { return "3.6.16",
 // again can then return while its etcd is still loading.
 func TestVersionWithoutACall(t *testing.T) {
 	cfg := Config{DataDir: t.TempDir(), Etcd: installedEtcd{}}.Default()
-	mem, _, err := loadMemory(cfg.DataDir)
+	mem, _, err := loadStateFile(cfg.DataDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &watcher{cfg: cfg, log: cfg.Logger, mem: mem}
+	w := &poller{cfg: cfg, log: cfg.Logger, stateFile: mem}
 	w.readProcess(t.Context(), 0)
-	if o, _ := w.take(); o.Version != etcdapi.Minor("3.6.16") {
+	if o, _ := w.takeObservation(); o.Version != etcdapi.Minor("3.6.16") {
 		t.Errorf("version %d", o.Version)
 	}
 }

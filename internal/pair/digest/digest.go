@@ -44,11 +44,11 @@ var (
 )
 
 const (
-	// acceptWithin is how long a request waits for the survivor's agent to take it up.
-	acceptWithin = 3 * time.Second
-	// finishWithin is how long that agent may then take. It may have to wait for a compaction.
-	finishWithin = 2 * time.Minute
-	pollEach     = 100 * time.Millisecond
+	// acceptTimeout is how long a request waits for the survivor's agent to take it up.
+	acceptTimeout = 3 * time.Second
+	// finishTimeout is how long that agent may then take. It may have to wait for a compaction.
+	finishTimeout = 2 * time.Minute
+	pollInterval  = 100 * time.Millisecond
 )
 
 // Reader digests the local database at a revision.
@@ -66,7 +66,7 @@ func Compare(ctx context.Context, survivor clientv3.KV, own Reader) (equal bool,
 	}
 	revision := put.Header.Revision
 
-	reading, cancel := context.WithTimeout(ctx, finishWithin)
+	reading, cancel := context.WithTimeout(ctx, finishTimeout)
 	defer cancel()
 	var here member.Digest
 	read := make(chan error, 1)
@@ -104,7 +104,7 @@ func await(ctx context.Context, survivor clientv3.KV, revision int64) (member.Di
 		m, _ := decode(get)
 		switch {
 		case m.Revision != revision, m.State == wanted:
-			if waited > acceptWithin {
+			if waited > acceptTimeout {
 				return member.Digest{}, ErrUnanswered
 			}
 		case m.State == done:
@@ -113,12 +113,12 @@ func await(ctx context.Context, survivor clientv3.KV, revision int64) (member.Di
 			return member.Digest{}, member.ErrCompacted
 		case m.State == failed:
 			return member.Digest{}, fmt.Errorf("%w: at the survivor: %s", ErrUnreadable, m.Error)
-		case waited > finishWithin:
+		case waited > finishTimeout:
 			return member.Digest{}, ErrUnanswered
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(pollEach):
+		case <-time.After(pollInterval):
 		}
 	}
 }
@@ -141,7 +141,7 @@ func Answer(ctx context.Context, local clientv3.KV, own Reader) error {
 	if m.State != running {
 		return nil
 	}
-	reading, cancel := context.WithTimeout(ctx, finishWithin)
+	reading, cancel := context.WithTimeout(ctx, finishTimeout)
 	defer cancel()
 	go cancelWhenReplaced(reading, cancel, local, at)
 	var unread error
@@ -166,7 +166,7 @@ func Answer(ctx context.Context, local clientv3.KV, own Reader) error {
 // cancelWhenReplaced ends the work for a request when there is a newer one, which will not wait.
 func cancelWhenReplaced(ctx context.Context, cancel func(), local clientv3.KV, revision int64) {
 	for ctx.Err() == nil {
-		time.Sleep(pollEach)
+		time.Sleep(pollInterval)
 		if get, err := local.Get(ctx, Key, clientv3.WithSerializable()); err == nil {
 			if _, at := decode(get); at != revision {
 				cancel()

@@ -28,13 +28,13 @@ func AgentLock(dataDir string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := l.Sign(); err != nil {
+	if err := l.WriteLockFile(); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
 	return l, nil
 }
 
-// LockDirectory is AgentLock without the file, which Sign adds.
+// LockDirectory is AgentLock without the file, which WriteLockFile adds.
 func LockDirectory(dataDir string) (*DirectoryLock, error) {
 	dir, err := os.Open(dataDir)
 	if err != nil {
@@ -63,9 +63,9 @@ func (l *DirectoryLock) take(f *os.File) error {
 		"stop it first", l.path, ErrHeld, holder)
 }
 
-// Sign locks the file AgentLockName too, and writes the process ID into it. Call it at most once,
+// WriteLockFile locks the file AgentLockName too, and writes the process ID into it. Call it at most once,
 // and not while Close runs.
-func (l *DirectoryLock) Sign() error {
+func (l *DirectoryLock) WriteLockFile() error {
 	f, err := os.OpenFile(l.path, os.O_RDWR|os.O_CREATE|unix.O_NOFOLLOW, 0o600)
 	if err != nil {
 		return fmt.Errorf("agent lock %s: %w", l.path, err)
@@ -118,7 +118,7 @@ func GiveToOwner(f *os.File) error {
 type DirectoryLock struct {
 	once   sync.Once
 	path   string
-	f, dir *os.File // f is nil before Sign
+	f, dir *os.File // f is nil before WriteLockFile
 	err    error
 }
 

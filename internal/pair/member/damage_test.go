@@ -333,7 +333,7 @@ func TestSane(t *testing.T) {
 	sum := walsurgery.Summary{HasConfState: true, Entries: 10, First: walsurgery.Position{Index: 1, Term: 1},
 		Last: walsurgery.Position{Index: 10, Term: 2}, HardState: walsurgery.HardState{Term: 2, Commit: 9}}
 	db := database{applied: 8, members: []etcdapi.Member{{ID: 1}}}
-	if r, err := sane(sum, db); r != failover.None || err != nil {
+	if r, err := checkConsistency(sum, db); r != failover.None || err != nil {
 		t.Fatal(r, err)
 	}
 	for _, c := range []struct {
@@ -353,7 +353,7 @@ func TestSane(t *testing.T) {
 	} {
 		s, d := sum, db
 		c.edit(&s, &d)
-		if r, err := sane(s, d); r != c.want || !errors.Is(err, c.target) {
+		if r, err := checkConsistency(s, d); r != c.want || !errors.Is(err, c.target) {
 			t.Errorf("%s: %s, %v", c.name, r, err)
 		}
 	}

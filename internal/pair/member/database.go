@@ -153,10 +153,10 @@ func (db *database) readMembers(t *tree) error {
 	}
 	return t.each(bucketKey, true, func(e Element) (bool, error) {
 		db.revisions++
-		if len(e.Key) >= 8 && binary.BigEndian.Uint64(e.Key) > newRevisions { // others were compacted
-			db.revisions = newRevisions + 1
+		if len(e.Key) >= 8 && binary.BigEndian.Uint64(e.Key) > newClusterRevisions { // others were compacted
+			db.revisions = newClusterRevisions + 1
 		}
-		return db.revisions > newRevisions, nil
+		return db.revisions > newClusterRevisions, nil
 	})
 }
 

@@ -118,7 +118,7 @@ func (d *DBFile) Close() error { return d.f.Close() }
 // Each visits the elements of a bucket in the order of their keys until visit says stop. A bucket
 // that does not exist has none. The error is visit's, or ErrDatabase.
 func (d *DBFile) Each(bucket string, visit func(Element) (stop bool, err error)) error {
-	d.t.left = 8 * d.t.pages
+	d.t.visitsLeft = 8 * d.t.pages
 	found := false
 	root, err := d.t.page(d.t.root)
 	if err == nil {

@@ -24,8 +24,8 @@ var ErrCompacted = errors.New("the database was compacted meanwhile")
 const (
 	// chunkBytes take well below a millisecond to read, so few chunks meet one of etcd's commits.
 	chunkBytes = 256 << 10
-	// chunkTries bounds how often one chunk is read.
-	chunkTries = 1000
+	// chunkAttempts bounds how often one chunk is read.
+	chunkAttempts = 1000
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -48,7 +48,7 @@ func DigestAt(ctx context.Context, dataDir string, revision int64) (Digest, erro
 		}
 		var next digester
 		var now progress
-		err := d.atOneMoment(func() (err error) {
+		err := d.readConsistently(func() (err error) {
 			next = sum
 			if now, err = readProgress(d.t); err != nil {
 				return err
@@ -74,7 +74,7 @@ func openAt(ctx context.Context, path string,
 			return nil, 0, err
 		}
 		var p progress
-		err = d.atOneMoment(func() (err error) {
+		err = d.readConsistently(func() (err error) {
 			p, err = readProgress(d.t)
 			return err
 		})
@@ -96,14 +96,14 @@ func openAt(ctx context.Context, path string,
 	}
 }
 
-// atOneMoment repeats read until no transaction was committed while it ran.
-func (d *DBFile) atOneMoment(read func() error) error {
-	for range chunkTries {
+// readConsistently repeats read until no transaction was committed while it ran.
+func (d *DBFile) readConsistently(read func() error) error {
+	for range chunkAttempts {
 		if err := d.open(); err != nil {
 			return d.damaged(err)
 		}
 		tx := d.tx
-		d.t.left = 8 * d.t.pages
+		d.t.visitsLeft = 8 * d.t.pages
 		err := read()
 		if d.open() != nil || d.tx != tx {
 			continue

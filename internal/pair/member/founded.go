@@ -11,23 +11,23 @@ import (
 // A cluster is plainly new if it has no key, or if it is within both of these limits (P23). A
 // kube-apiserver writes some hundred objects into an empty etcd in its first seconds.
 const (
-	newRevisions = 1000
-	newFor       = 10 * time.Minute
+	newClusterRevisions = 1000
+	newClusterAge       = 10 * time.Minute
 )
 
 // inUse says whether a cluster of one member, which served until then, is not plainly new. After an
 // error it counts as in use.
 func (db *database) inUse(dataDir string, until time.Time) (bool, error) {
-	if db.revisions == 0 || db.revisions > newRevisions {
+	if db.revisions == 0 || db.revisions > newClusterRevisions {
 		return db.revisions > 0, nil
 	}
-	born, err := birth(filepath.Join(dataDir, "member", "snap"))
-	return err != nil || until.Sub(born) > newFor, err
+	born, err := creationTime(filepath.Join(dataDir, "member", "snap"))
+	return err != nil || until.Sub(born) > newClusterAge, err
 }
 
-// birth is when a directory was made, or last changed if that is earlier, as after a copy, or if
-// the file system keeps no time of birth.
-func birth(dir string) (time.Time, error) {
+// creationTime is when a directory was made, or last changed if that is earlier, as after a copy, or if
+// the file system keeps no creation time.
+func creationTime(dir string) (time.Time, error) {
 	var st unix.Statx_t
 	if err := unix.Statx(unix.AT_FDCWD, dir, 0, unix.STATX_BTIME|unix.STATX_MTIME, &st); err != nil {
 		return time.Time{}, fmt.Errorf("the age of %s: %w", dir, err)

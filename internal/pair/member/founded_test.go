@@ -20,7 +20,7 @@ func TestInUse(t *testing.T) {
 		{0, time.Hour, false},
 		{300, time.Minute, false},
 		{10, time.Hour, true},
-		{newRevisions + 1, time.Second, true},
+		{newClusterRevisions + 1, time.Second, true},
 	} {
 		db := database{revisions: c.revisions}
 		if got, err := db.inUse(dir, time.Now().Add(c.age)); got != c.want || err != nil {

@@ -243,8 +243,8 @@ func Acquire(ctx context.Context, dataDir string, stop func(context.Context) err
 	}
 }
 
-// acquireRound is how long one queued request waits before etcd is stopped again.
-const acquireRound = 500 * time.Millisecond
+// acquireRoundTimeout is how long one queued request waits before etcd is stopped again.
+const acquireRoundTimeout = 500 * time.Millisecond
 
 var errAgain = errors.New("another process got the lock first")
 
@@ -258,7 +258,7 @@ func acquireOnce(ctx context.Context, dataDir string,
 	if err := stop(ctx); err != nil {
 		return nil, fmt.Errorf("lock %s: stop etcd: %w", DBPath(dataDir), err)
 	}
-	round, cancel := context.WithTimeout(ctx, acquireRound)
+	round, cancel := context.WithTimeout(ctx, acquireRoundTimeout)
 	defer cancel()
 	l, err := q.Wait(round)
 	if err != nil && ctx.Err() == nil && round.Err() != nil {

@@ -34,7 +34,7 @@ func openFiles(t *testing.T, pid int) []string {
 
 func newSignal(t *testing.T, s *lab.Node) etcdprocess.Etcd {
 	t.Helper()
-	e, err := etcdprocess.NewSignal(etcdprocess.Config{DataDir: s.DataDir, ScanEvery: time.Millisecond})
+	e, err := etcdprocess.NewSignal(etcdprocess.Config{DataDir: s.DataDir, ScanInterval: time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,11 +23,11 @@ import (
 //
 // (bbolt internal/common/page.go, bucket.go; the same from 1.3 to 1.5; native byte order.)
 type tree struct {
-	r        io.ReaderAt
-	pageSize int64
-	pages    uint64 // high water mark: pages from here on are not in use
-	root     uint64
-	left     uint64 // visits of pages that are still allowed
+	r          io.ReaderAt
+	pageSize   int64
+	pages      uint64 // high water mark: pages from here on are not in use
+	root       uint64
+	visitsLeft uint64 // visits of pages that are still allowed
 }
 
 const (
@@ -48,7 +48,7 @@ func newTree(tx *bbolt.Tx, r io.ReaderAt, size int64) (*tree, error) {
 			size, tx.Size())
 	}
 	t.pages = uint64(tx.Size() / t.pageSize)
-	t.left = 8 * t.pages // each bucket is found by a walk of its own
+	t.visitsLeft = 8 * t.pages // each bucket is found by a walk of its own
 	return t, nil
 }
 
@@ -81,10 +81,10 @@ func (t *tree) page(id uint64) (*region, error) {
 	if id < 2 || id >= t.pages {
 		return nil, fmt.Errorf("page %d of %d", id, t.pages)
 	}
-	if t.left == 0 {
+	if t.visitsLeft == 0 {
 		return nil, errors.New("more pages than there are: they point in circles")
 	}
-	t.left--
+	t.visitsLeft--
 	g := &region{r: t.r, off: int64(id) * t.pageSize, len: t.pageSize}
 	first, err := g.at(0, t.pageSize)
 	if err != nil {

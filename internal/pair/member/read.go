@@ -55,7 +55,7 @@ func Read(lock *Lock, log *walsurgery.Log, ask uint64, site ...string) (failover
 		return d, err
 	}
 	d.Applied, d.Name, d.Corrupt = db.applied, db.name(d.Member), db.corrupt
-	if d.Problem, err = sane(sum, db); err != nil {
+	if d.Problem, err = checkConsistency(sum, db); err != nil {
 		return d, err
 	}
 
@@ -84,7 +84,7 @@ func Read(lock *Lock, log *walsurgery.Log, ask uint64, site ...string) (failover
 		Site: site, Applied: Configuration(db.members), Removed: db.removed,
 		Changes: append(changes, t.changes...),
 	})
-	return d, errors.Join(why, t.why, t.unknown)
+	return d, errors.Join(why, t.badErr, t.unknownErr)
 }
 
 // appliedChanges collects the applied membership changes that are still in the log (P5). A change
@@ -105,8 +105,8 @@ func appliedChanges(log *walsurgery.Log, db database) (changes []failover.Placed
 	return changes, nil
 }
 
-// sane is P6, as far as it needs no record.
-func sane(sum walsurgery.Summary, db database) (failover.Reason, error) {
+// checkConsistency is P6, as far as it needs no record.
+func checkConsistency(sum walsurgery.Summary, db database) (failover.Reason, error) {
 	insane := func(format string, args ...any) (failover.Reason, error) {
 		return failover.DataInsane, fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), ErrInsane)
 	}

@@ -11,9 +11,9 @@ import (
 // ErrBusy means that the database of a running etcd could not be read just now.
 var ErrBusy = errors.New("it changed during each attempt")
 
-// storedTries bounds how often StoredMembers begins anew. etcd commits ten times a second while it
+// storedAttempts bounds how often StoredMembers begins anew. etcd commits ten times a second while it
 // is written to, and one reading takes less than a millisecond.
-const storedTries = 20
+const storedAttempts = 20
 
 // StoredMembers reads the member list that a claim would find in the database (P5), beside a
 // running etcd: without a lock, and without a change. An etcd that was just told of a change writes
@@ -40,7 +40,7 @@ func OnlyEver(dataDir string, id uint64, now time.Time) (only, inUse bool, err e
 }
 
 func stored(dataDir string) (db database, err error) {
-	for range storedTries {
+	for range storedAttempts {
 		var again bool
 		if db, again, err = storedMembers(DBPath(dataDir)); !again {
 			break
@@ -55,7 +55,7 @@ func storedMembers(path string) (db database, again bool, err error) {
 		return db, false, err
 	}
 	defer d.Close()
-	d.t.left = 8 * d.t.pages
+	d.t.visitsLeft = 8 * d.t.pages
 	err = db.readMembers(d.t)
 	now := DBFile{path: path, f: d.f}
 	if nerr := now.open(); nerr != nil || now.tx != d.tx {

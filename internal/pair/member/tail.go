@@ -20,11 +20,11 @@ import (
 // configuration (P4, P5). What etcd would do with them when it applies them is assumed
 // in the way that denies: every branch of a transaction runs, no permission is lacking.
 type tail struct {
-	cluster uint64
-	ops     failover.Tail
-	why     error // why ops.Bad
-	changes []failover.PlacedChange
-	unknown error // why a change is unknown
+	cluster    uint64
+	ops        failover.Tail
+	badErr     error // why ops.Bad
+	changes    []failover.PlacedChange
+	unknownErr error // why a change is unknown
 }
 
 // entry takes the next entry. The error is that of an entry that could not be read.
@@ -35,16 +35,16 @@ func (t *tail) entry(e walsurgery.Entry) error {
 		t.request(e)
 	case walsurgery.KindConfChange:
 		var err error
-		if p.ConfChange, err = confChange(e.Change); err != nil && t.unknown == nil {
-			t.unknown = fmt.Errorf("entry %d: %w", e.Index, err)
+		if p.ConfChange, err = confChange(e.Change); err != nil && t.unknownErr == nil {
+			t.unknownErr = fmt.Errorf("entry %d: %w", e.Index, err)
 		}
 		t.changes = append(t.changes, p)
 	default:
 		if e.Err != nil && !errors.Is(e.Err, walsurgery.ErrUnexpectedFormat) {
 			return e.Err
 		}
-		if t.unknown == nil {
-			t.unknown = fmt.Errorf("entry %d: %w", e.Index, e.Err)
+		if t.unknownErr == nil {
+			t.unknownErr = fmt.Errorf("entry %d: %w", e.Index, e.Err)
 		}
 		t.changes = append(t.changes, p) // of an unknown kind
 	}
@@ -68,8 +68,8 @@ func (t *tail) request(e walsurgery.Entry) {
 
 func (t *tail) bad(index uint64, err error) {
 	t.ops.Bad = true
-	if t.why == nil {
-		t.why = fmt.Errorf("entry %d: %w", index, err)
+	if t.badErr == nil {
+		t.badErr = fmt.Errorf("entry %d: %w", index, err)
 	}
 }
 

@@ -107,8 +107,8 @@ func TestTailOperations(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if tl.ops != c.want || len(tl.changes) != 0 || (tl.why != nil) != tl.ops.Bad {
-			t.Errorf("%s: %+v (%v), want %+v", c.name, tl.ops, tl.why, c.want)
+		if tl.ops != c.want || len(tl.changes) != 0 || (tl.badErr != nil) != tl.ops.Bad {
+			t.Errorf("%s: %+v (%v), want %+v", c.name, tl.ops, tl.badErr, c.want)
 		}
 	}
 }
@@ -151,7 +151,7 @@ func TestTailNotUnderstood(t *testing.T) {
 			t.Fatal(err)
 		}
 		if tl.ops != (failover.Tail{Bad: c.bad}) {
-			t.Errorf("%s: %+v (%v), want bad %t", c.name, tl.ops, tl.why, c.bad)
+			t.Errorf("%s: %+v (%v), want bad %t", c.name, tl.ops, tl.badErr, c.bad)
 		}
 	}
 }
@@ -194,8 +194,8 @@ func TestConfChanges(t *testing.T) {
 		if len(tl.changes) != 1 || got.Kind != c.want.Kind || got.ID != c.want.ID || got.Learner != c.want.Learner || len(got.PeerURLs) != len(c.want.PeerURLs) {
 			t.Errorf("%s: %+v, want %+v", c.name, tl.changes, c.want)
 		}
-		if (tl.unknown != nil) != (got.Kind == failover.ChangeUnknown) {
-			t.Errorf("%s: kind %d with error %v", c.name, got.Kind, tl.unknown)
+		if (tl.unknownErr != nil) != (got.Kind == failover.ChangeUnknown) {
+			t.Errorf("%s: kind %d with error %v", c.name, got.Kind, tl.unknownErr)
 		}
 	}
 
@@ -203,8 +203,8 @@ func TestConfChanges(t *testing.T) {
 	if err := tl.entry(walsurgery.Entry{Index: 9, Kind: walsurgery.KindOther, Err: walsurgery.ErrUnexpectedFormat}); err != nil {
 		t.Fatal(err)
 	}
-	if len(tl.changes) != 1 || tl.changes[0].Kind != failover.ChangeUnknown || tl.unknown == nil {
-		t.Errorf("an entry of another type: %+v, %v", tl.changes, tl.unknown)
+	if len(tl.changes) != 1 || tl.changes[0].Kind != failover.ChangeUnknown || tl.unknownErr == nil {
+		t.Errorf("an entry of another type: %+v, %v", tl.changes, tl.unknownErr)
 	}
 	if err := tl.entry(walsurgery.Entry{Index: 9, Kind: walsurgery.KindOther, Err: walsurgery.ErrCorrupt}); !errors.Is(err, walsurgery.ErrCorrupt) {
 		t.Errorf("an entry that cannot be read: %v", err)

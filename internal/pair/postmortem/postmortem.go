@@ -32,10 +32,10 @@ const (
 )
 
 const (
-	// writeAfter is the longest delay of a file, because etcd may stay down after the append (P16).
-	writeAfter = 10 * time.Second
-	// closeWait bounds how long Close waits for the files.
-	closeWait = 3 * time.Second
+	// maxWriteDelay is the longest delay of a file, because etcd may stay down after the append (P16).
+	maxWriteDelay = 10 * time.Second
+	// closeTimeout bounds how long Close waits for the files.
+	closeTimeout = 3 * time.Second
 )
 
 // Recorder collects what a section does and writes it once etcd may run again. Nothing waits for a
@@ -50,8 +50,8 @@ type Recorder struct {
 	claimed *arbiter.Record
 	data    failover.Data
 	pending []report
-	out     sync.WaitGroup
-	writing sync.Mutex
+	writers sync.WaitGroup
+	writeMu sync.Mutex
 }
 
 // report is the content of a file. Its fields are documented and must stay as they are.
@@ -113,13 +113,13 @@ type token struct {
 	Index      uint64   `json:"index,omitempty"`
 }
 
-type returnPlan struct {
+type rejoinPlan struct {
 	MemberID string `json:"member_id"`
 	KeepLog  bool   `json:"keep_log"`
 }
 
-// NoteRecord: the record was read.
-func (p *Recorder) NoteRecord(r arbiter.Record) {
+// OnRecordRead: the record was read.
+func (p *Recorder) OnRecordRead(r arbiter.Record) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.last = &r
@@ -136,22 +136,22 @@ func (p *Recorder) GenerationSuffix() string {
 	return fmt.Sprintf("-g%d", p.last.Generation)
 }
 
-// NoteClaim: this swap is about to be sent.
-func (p *Recorder) NoteClaim(r arbiter.Record) {
+// OnClaim: this swap is about to be sent.
+func (p *Recorder) OnClaim(r arbiter.Record) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.before, p.claimed = p.last, &r
 }
 
-// NoteData: these are the data under the locks.
-func (p *Recorder) NoteData(d failover.Data) {
+// OnDataRead: these are the data under the locks.
+func (p *Recorder) OnDataRead(d failover.Data) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.data = d
 }
 
-// NoteAppend: the plan was carried out, or failed half-way. kept is the replaced log, if any.
-func (p *Recorder) NoteAppend(before walsurgery.Summary, plan walsurgery.Plan,
+// OnAppend: the plan was carried out, or failed half-way. kept is the replaced log, if any.
+func (p *Recorder) OnAppend(before walsurgery.Summary, plan walsurgery.Plan,
 	after walsurgery.Summary, kept string, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -169,16 +169,16 @@ func (p *Recorder) NoteAppend(before walsurgery.Summary, plan walsurgery.Plan,
 		}
 	}
 	m.OldRecord, m.Record = m.encode(p.before), m.encode(p.claimed)
-	p.keep(m)
+	p.enqueue(m)
 }
 
-// NoteReturn: the WAL has its new ID. before is nil if the old log could not be read.
-func (p *Recorder) NoteReturn(before *walsurgery.Summary, act failover.Action, keep bool,
+// OnRejoin: the WAL has its new ID. before is nil if the old log could not be read.
+func (p *Recorder) OnRejoin(before *walsurgery.Summary, act failover.Action, keep bool,
 	why failover.Reason, kept string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := report{Kind: KindReturnLog, ClusterID: arbiter.KnownID(act.Cluster), Reason: why.String(),
-		Plan:   returnPlan{MemberID: arbiter.KnownID(act.ID), KeepLog: keep},
+		Plan:   rejoinPlan{MemberID: arbiter.KnownID(act.ID), KeepLog: keep},
 		Before: state{Data: dataOf(p.data)}, After: state{MemberID: arbiter.KnownID(act.ID), Kept: kept}}
 	if before != nil {
 		m.MemberID, m.Before.Log = arbiter.KnownID(before.MemberID), logOf(*before)
@@ -189,15 +189,15 @@ func (p *Recorder) NoteReturn(before *walsurgery.Summary, act failover.Action, k
 	if p.last != nil {
 		m.Generation, m.Record = p.last.Generation, m.encode(p.last)
 	}
-	p.keep(m)
+	p.enqueue(m)
 }
 
-// keep holds m until etcd is let go, or for writeAfter. p.mu is held.
-func (p *Recorder) keep(m report) {
+// enqueue holds m until etcd is let go, or for writeAfter. p.mu is held.
+func (p *Recorder) enqueue(m report) {
 	m.at = time.Now().UTC()
 	m.Format, m.Time, m.Twok, m.DataDir = 1, m.at.Format(timeFormat), buildVersion(), p.DataDir
 	p.pending = append(p.pending, m)
-	time.AfterFunc(writeAfter, func() { p.Flush() })
+	time.AfterFunc(maxWriteDelay, func() { p.Flush() })
 }
 
 // Flush begins to write what is pending and returns at once.
@@ -205,9 +205,9 @@ func (p *Recorder) Flush() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, m := range p.pending {
-		p.out.Go(func() {
-			p.writing.Lock() // names are chosen one after the other
-			defer p.writing.Unlock()
+		p.writers.Go(func() {
+			p.writeMu.Lock() // names are chosen one after the other
+			defer p.writeMu.Unlock()
 			if path, err := m.write(p.DataDir); err != nil {
 				p.Logger.Warn("the post-mortem of what was just done could not be written; "+
 					"the agent continues", zap.Error(err))
@@ -223,10 +223,10 @@ func (p *Recorder) Flush() {
 func (p *Recorder) Close() {
 	p.Flush()
 	done := make(chan struct{})
-	go func() { p.out.Wait(); close(done) }()
+	go func() { p.writers.Wait(); close(done) }()
 	select {
 	case <-done:
-	case <-time.After(closeWait):
+	case <-time.After(closeTimeout):
 		p.Logger.Warn("a post-mortem is not written yet; it is given up",
 			zap.String("directory", filepath.Join(p.DataDir, Dir)))
 	}

@@ -24,20 +24,20 @@ import (
 // noted is a claim and a return with every field set.
 func noted(p *Recorder) {
 	rec := arbiter.Record{ID: "5f0cafe", ClusterID: 7, Generation: 4, Nonce: "n", CreatedAt: 1, WrittenAt: 1}
-	p.NoteRecord(rec)
+	p.OnRecordRead(rec)
 	rec.Generation, rec.Reason, rec.Survivor = 5, "no leader", arbiter.Member{ID: 0xa, Name: "a"}
 	rec.ClaimNonce, rec.ClaimedAt, rec.ClaimEnd, rec.Fork = "n", 2, arbiter.Position{Index: 9, Term: 2}, arbiter.Position{Index: 10, Term: 3}
 	rec.History[0] = arbiter.HistoryEntry{First: 5, Last: 5, Survivor: 0xa, Fork: rec.Fork, At: 2}
-	p.NoteClaim(rec)
+	p.OnClaim(rec)
 	d := failover.Data{Member: 0xa, Name: "a", Applied: 8, TokenIndex: 3, Token: failover.Token{Present: true, RecordID: "5f0cafe", Generation: 4, Members: [2]uint64{0xa, 0xb}, Term: 2}}
 	d.Confs.Applied = failover.Voters{Count: 2, IDs: [2]uint64{0xa, 0xb}}
-	p.NoteData(d)
+	p.OnDataRead(d)
 	log := walsurgery.Summary{Metadata: walsurgery.Metadata{MemberID: 0xa, ClusterID: 7}, HardState: walsurgery.HardState{Term: 2, Vote: 0xa, Commit: 8},
 		Last: walsurgery.Position{Index: 9, Term: 2}, TornAt: "somewhere"}
-	p.NoteAppend(log, walsurgery.Plan{Owner: log.Metadata, Term: 3, Remove: []uint64{0xb}, Join: []string{"http://a:2380"}, JoinAfter: 1}, log, "/data/member/wal.before-a", nil)
-	p.NoteAppend(log, walsurgery.Plan{Owner: log.Metadata, Term: 3}, log, "", errors.New("the disk"))
-	p.NoteData(failover.Data{Problem: failover.WALUnreadable})
-	p.NoteReturn(nil, failover.Action{ID: 0xc, Cluster: 7}, false, failover.WALUnreadable, "kept")
+	p.OnAppend(log, walsurgery.Plan{Owner: log.Metadata, Term: 3, Remove: []uint64{0xb}, Join: []string{"http://a:2380"}, JoinAfter: 1}, log, "/data/member/wal.before-a", nil)
+	p.OnAppend(log, walsurgery.Plan{Owner: log.Metadata, Term: 3}, log, "", errors.New("the disk"))
+	p.OnDataRead(failover.Data{Problem: failover.WALUnreadable})
+	p.OnRejoin(nil, failover.Action{ID: 0xc, Cluster: 7}, false, failover.WALUnreadable, "kept")
 }
 
 // Every field that a post-mortem has is in docs/formats.md, and the other way round.
@@ -123,10 +123,10 @@ func TestPostMortemTimes(t *testing.T) {
 		if n := count(); n != 0 {
 			t.Errorf("%d files before etcd was let go", n)
 		}
-		time.Sleep(writeAfter + time.Millisecond)
-		p.out.Wait()
+		time.Sleep(maxWriteDelay + time.Millisecond)
+		p.writers.Wait()
 		if n := count(); n != 3 {
-			t.Errorf("%d files after %s", n, writeAfter)
+			t.Errorf("%d files after %s", n, maxWriteDelay)
 		}
 		noted(p)
 		noted(p) // at the same moment
@@ -135,17 +135,17 @@ func TestPostMortemTimes(t *testing.T) {
 			t.Errorf("%d files at the end", n)
 		}
 		hang := make(chan struct{})
-		p.out.Go(func() { <-hang })
+		p.writers.Go(func() { <-hang })
 		began := time.Now()
 		p.Close()
-		if d := time.Since(began); d != closeWait {
+		if d := time.Since(began); d != closeTimeout {
 			t.Errorf("the end waited %s for a write that hangs", d)
 		}
 		if logs.FilterMessageSnippet("given up").Len() != 1 {
 			t.Errorf("the log: %v", logs.All())
 		}
 		close(hang)
-		time.Sleep(writeAfter + time.Millisecond) // the timers
+		time.Sleep(maxWriteDelay + time.Millisecond) // the timers
 	})
 }
 
@@ -160,8 +160,8 @@ func TestPostMortemBelongsToOwner(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	p.NoteClaim(arbiter.Record{Generation: 6, Forced: true})
-	p.NoteAppend(walsurgery.Summary{}, walsurgery.Plan{}, walsurgery.Summary{}, "", nil)
+	p.OnClaim(arbiter.Record{Generation: 6, Forced: true})
+	p.OnAppend(walsurgery.Summary{}, walsurgery.Plan{}, walsurgery.Summary{}, "", nil)
 	p.Close()
 	dir := filepath.Join(p.DataDir, Dir)
 	names, err := filepath.Glob(filepath.Join(dir, "00000006-forced-claim-*.json"))

@@ -29,9 +29,9 @@ func blockedBy(f *Facts, name string, refused func(name string) bool) string {
 		"etcd-environment", "dependents":
 		unseen = noEtcd
 	case "etcd-version":
-		unseen = noEtcd && f.Process.VersionErr != nil && f.Process.Told == nil
+		unseen = noEtcd && f.Process.VersionErr != nil && f.Process.Command == nil
 	case "etcd-flags":
-		unseen = noEtcd && f.Process.FlagsErr != nil && f.Process.Told == nil
+		unseen = noEtcd && f.Process.FlagsErr != nil && f.Process.Command == nil
 	case "etcd-answers", "voters", "addresses":
 		unseen = f.Etcd.Err != nil
 	case "stored-members":
@@ -55,7 +55,7 @@ func blockedBy(f *Facts, name string, refused func(name string) bool) string {
 		case failover.None:
 			unseen = !f.Arbiter.Alone
 		default:
-			unseen = !f.Arbiter.Assessed || f.Etcd.Dir != ""
+			unseen = !f.Arbiter.Evaluated || f.Etcd.Dir != ""
 		}
 	}
 	if !unseen && !(f.Process.K3s && (name == "etcd-version" || name == "etcd-flags")) {

@@ -26,10 +26,10 @@ func ArbiterChain(chain []*x509.Certificate, err error) Certificates {
 	return c
 }
 
-// Lasting says whether each served certificate was seen, and is too far from its end for a warning.
-func (c Certificates) Lasting(now time.Time) bool {
+// FarFromExpiry says whether each served certificate was seen, and is too far from its end for a warning.
+func (c Certificates) FarFromExpiry(now time.Time) bool {
 	return !slices.ContainsFunc(c.Served, func(x Certificate) bool {
-		return x.Err != nil || x.NotAfter.Sub(now) < shortTime
+		return x.Err != nil || x.NotAfter.Sub(now) < expiryWarning
 	})
 }
 
@@ -39,8 +39,8 @@ const (
 		"copy the new CA to TWOK_ARBITER_CA_FILE at both members"
 )
 
-// arbiterCertificate never bars, because the core sees for itself when the record cannot be read.
-func arbiterCertificate(f *Facts) check.Result {
+// checkArbiterCertificate never bars, because the core sees for itself when the record cannot be read.
+func checkArbiterCertificate(f *Facts) check.Result {
 	chain := f.Arbiter.Certificates.Served
 	switch {
 	case len(chain) == 0:
@@ -57,8 +57,8 @@ func arbiterCertificate(f *Facts) check.Result {
 	until := first.NotAfter.UTC().Format(time.RFC3339)
 	switch left := first.NotAfter.Sub(f.Now); {
 	case left <= 0:
-		return advise(remedy, "%s: expired on %s", first.What, until)
-	case left < shortTime:
+		return refuseWithoutBarring(remedy, "%s: expired on %s", first.What, until)
+	case left < expiryWarning:
 		return warn(remedy, "%s: %s left, until %s", first.What, days(left), until)
 	default:
 		return ok("valid for %s, until %s (%s)", days(left), until, first.What)

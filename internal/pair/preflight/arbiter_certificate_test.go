@@ -42,9 +42,9 @@ func TestArbiterCertificate(t *testing.T) {
 			defer s.Close()
 			f := &Facts{Arbiter: arbiterAt(t, s.URL)}
 			f.Now = time.Now()
-			r := arbiterCertificate(f)
+			r := checkArbiterCertificate(f)
 			if r.State != c.state || r.Bars || !strings.Contains(r.Detail+r.Remedy, c.says) ||
-				f.Arbiter.Certificates.Lasting(f.Now) != (c.state == check.OK) {
+				f.Arbiter.Certificates.FarFromExpiry(f.Now) != (c.state == check.OK) {
 				t.Errorf("%+v", r)
 			}
 		})
@@ -52,7 +52,7 @@ func TestArbiterCertificate(t *testing.T) {
 	nobody := lab.FreeAddress(t)
 	for url, want := range map[string]check.State{"http://" + nobody: check.OK, "https://" + nobody: check.NotChecked} {
 		f := &Facts{Arbiter: arbiterAt(t, url)}
-		if r := arbiterCertificate(f); r.State != want {
+		if r := checkArbiterCertificate(f); r.State != want {
 			t.Errorf("%s: %+v", url, r)
 		}
 	}

@@ -42,8 +42,8 @@ func TestWhatBars(t *testing.T) {
 		if got := barringNames(f, nil, false); !slices.Equal(got, c.bars) {
 			t.Errorf("%s: %q bar, want %q", c.name, got, c.bars)
 		}
-		if f.Etcd.Err == nil && Unarms(Run(f)) != (c.bars != nil) {
-			t.Errorf("%s: Unarms is %t", c.name, Unarms(Run(f)))
+		if f.Etcd.Err == nil && PreventsArming(Run(f)) != (c.bars != nil) {
+			t.Errorf("%s: Unarms is %t", c.name, PreventsArming(Run(f)))
 		}
 	}
 }

@@ -15,11 +15,11 @@ import (
 	"twok/internal/redact"
 )
 
-// shortTime is how long before its expiry a certificate causes a warning.
-const shortTime = 30 * 24 * time.Hour
+// expiryWarning is how long before its expiry a certificate causes a warning.
+const expiryWarning = 30 * 24 * time.Hour
 
-// certificates judges the certificates of one kind of port. The worst finding decides.
-func certificates(f *Facts, c Certificates, kind string) check.Result {
+// checkCertificates judges the certificates of one kind of port. The worst finding decides.
+func checkCertificates(f *Facts, c Certificates, kind string) check.Result {
 	if !c.TLS {
 		return ok("no TLS on the %s port", kind)
 	}
@@ -56,7 +56,7 @@ func certificates(f *Facts, c Certificates, kind string) check.Result {
 		case x.Invalid != nil:
 			say(&refused, fmt.Sprintf("check --%s-ca and the names in the certificate", kind),
 				"%s: %v", x.What, x.Invalid)
-		case left < shortTime:
+		case left < expiryWarning:
 			say(&warned, "", "%s: %s left, until %s",
 				x.What, days(left), x.NotAfter.UTC().Format(time.RFC3339))
 		}
@@ -74,7 +74,7 @@ func certificates(f *Facts, c Certificates, kind string) check.Result {
 	case bars:
 		return refuse(remedy, "%s", strings.Join(append(refused, warned...), "; "))
 	case len(refused) > 0:
-		return advise(remedy, "%s", strings.Join(append(refused, warned...), "; "))
+		return refuseWithoutBarring(remedy, "%s", strings.Join(append(refused, warned...), "; "))
 	case len(warned) > 0:
 		return warn(remedy, "%s", strings.Join(warned, "; "))
 	case end.IsZero():
@@ -91,8 +91,8 @@ func days(d time.Duration) string {
 	return fmt.Sprintf("%d days", d/(24*time.Hour))
 }
 
-// LookOwn is the certificate that cfg presents to servers now; nil: none.
-func LookOwn(cfg *tls.Config, what string) *Certificate {
+// InspectOwnCertificate is the certificate that cfg presents to servers now; nil: none.
+func InspectOwnCertificate(cfg *tls.Config, what string) *Certificate {
 	if cfg == nil {
 		return nil
 	}
@@ -123,9 +123,9 @@ func LookOwn(cfg *tls.Config, what string) *Certificate {
 	return c
 }
 
-// LookPort says why a port, http://HOST:PORT or https://HOST:PORT, cannot be used: the port does
+// ProbePort says why a port, http://HOST:PORT or https://HOST:PORT, cannot be used: the port does
 // not answer, its certificate is wrong, or it rejects the client's. Otherwise it returns nil.
-func LookPort(ctx context.Context, cfg *tls.Config, rawURL string) error {
+func ProbePort(ctx context.Context, cfg *tls.Config, rawURL string) error {
 	u, err := url.Parse(rawURL)
 	if err != nil {
 		return err
@@ -162,17 +162,17 @@ func LookPort(ctx context.Context, cfg *tls.Config, rawURL string) error {
 	return err
 }
 
-// OfCertificates says whether an error of LookPort is about the port's or the client's certificate.
-func OfCertificates(err error) bool {
+// IsCertificateError says whether an error of LookPort is about the port's or the client's certificate.
+func IsCertificateError(err error) bool {
 	var verify *tls.CertificateVerificationError
 	var op *net.OpError // an alert of the other side
 	return errors.As(err, &verify) || (errors.As(err, &op) && op.Op == "remote error")
 }
 
-// LookServed dials https://HOST:PORT and reports when the port's certificate is valid. If the
-// certificate is valid now, it also reports whether cfg would accept it. LookServed does not tell
+// InspectServedCertificate dials https://HOST:PORT and reports when the port's certificate is valid. If the
+// certificate is valid now, it also reports whether cfg would accept it. InspectServedCertificate does not tell
 // whether the port accepts cfg's own certificate.
-func LookServed(ctx context.Context, cfg *tls.Config, rawURL string, now time.Time) Certificate {
+func InspectServedCertificate(ctx context.Context, cfg *tls.Config, rawURL string, now time.Time) Certificate {
 	c := Certificate{What: redact.URLs(rawURL)}
 	u, err := url.Parse(rawURL)
 	if err != nil {

@@ -122,13 +122,13 @@ func TestLookServed(t *testing.T) {
 				pool = ca.pool
 			}
 			url := serve(t, c.serves, pool, v)
-			got := LookServed(t.Context(), c.cfg, url, now)
+			got := InspectServedCertificate(t.Context(), c.cfg, url, now)
 			if got.Err != nil || (got.Invalid != nil) != c.invalid || !got.NotAfter.Equal(c.serves.Leaf.NotAfter) || !got.NotBefore.Equal(c.serves.Leaf.NotBefore) {
 				t.Errorf("%s, TLS %x: %+v", c.what, v, got)
 			}
 			f := fit()
 			f.Now, f.Client = now, Certificates{TLS: true, Served: []Certificate{got}}
-			if r := certificates(f, f.Client, "client"); r.State != c.state || !strings.Contains(r.Detail, c.says) {
+			if r := checkCertificates(f, f.Client, "client"); r.State != c.state || !strings.Contains(r.Detail, c.says) {
 				t.Errorf("%s, TLS %x: %+v", c.what, v, r)
 			}
 		}
@@ -138,7 +138,7 @@ func TestLookServed(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.Close()
-	if got := LookServed(t.Context(), client, "https://"+l.Addr().String(), now); got.Err == nil {
+	if got := InspectServedCertificate(t.Context(), client, "https://"+l.Addr().String(), now); got.Err == nil {
 		t.Errorf("nobody listens: %+v", got)
 	}
 }
@@ -167,14 +167,14 @@ func TestLookPort(t *testing.T) {
 			var err error
 			// A server that takes long to refuse is taken for one that does not.
 			lab.Until(t, c.what+" is told", func() bool {
-				err = LookPort(t.Context(), c.cfg, url)
+				err = ProbePort(t.Context(), c.cfg, url)
 				return err != nil || c.says == ""
 			})
-			if (err == nil) != (c.says == "") || (err != nil && !strings.Contains(err.Error(), c.says)) || OfCertificates(err) != (err != nil) {
+			if (err == nil) != (c.says == "") || (err != nil && !strings.Contains(err.Error(), c.says)) || IsCertificateError(err) != (err != nil) {
 				t.Errorf("%s, TLS %x: %v", c.what, v, err)
 			}
 		}
-		if err := LookPort(t.Context(), nil, strings.Replace(url, "https:", "http:", 1)); err != nil {
+		if err := ProbePort(t.Context(), nil, strings.Replace(url, "https:", "http:", 1)); err != nil {
 			t.Errorf("plain text: %v", err)
 		}
 	}
@@ -183,7 +183,7 @@ func TestLookPort(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.Close()
-	if err := LookPort(t.Context(), nil, "https://"+l.Addr().String()); err == nil || OfCertificates(err) {
+	if err := ProbePort(t.Context(), nil, "https://"+l.Addr().String()); err == nil || IsCertificateError(err) {
 		t.Errorf("nobody listens: %v", err)
 	}
 	mute, err := net.Listen("tcp", "127.0.0.1:0") // as an etcd that waits for a leader
@@ -193,12 +193,12 @@ func TestLookPort(t *testing.T) {
 	defer mute.Close()
 	short, stop := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer stop()
-	if err := LookPort(short, nil, "https://"+mute.Addr().String()); err == nil || OfCertificates(err) {
+	if err := ProbePort(short, nil, "https://"+mute.Addr().String()); err == nil || IsCertificateError(err) {
 		t.Errorf("silent: %v", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := LookPort(ctx, nil, "http://"+l.Addr().String()); err == nil {
+	if err := ProbePort(ctx, nil, "http://"+l.Addr().String()); err == nil {
 		t.Error("the context has ended, and that is right")
 	}
 }
@@ -211,20 +211,20 @@ func TestLookOwn(t *testing.T) {
 		return &tls.Config{GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return c, err }}
 	}
 	for what, cfg := range map[string]*tls.Config{"no TLS": nil, "none": {}} {
-		if own := LookOwn(cfg, "f"); own != nil {
+		if own := InspectOwnCertificate(cfg, "f"); own != nil {
 			t.Errorf("%s: %+v", what, own)
 		}
 	}
 	for what, cfg := range map[string]*tls.Config{"asked": ask(c, nil), "fixed": {Certificates: []tls.Certificate{*c}}} {
-		if own := LookOwn(cfg, "f"); own == nil || own.Err != nil || own.What != "f" || !own.NotAfter.Equal(c.Leaf.NotAfter) {
+		if own := InspectOwnCertificate(cfg, "f"); own == nil || own.Err != nil || own.What != "f" || !own.NotAfter.Equal(c.Leaf.NotAfter) {
 			t.Errorf("%s: %+v", what, own)
 		}
 	}
-	if own := LookOwn(ask(nil, boom), "f"); own == nil || !errors.Is(own.Err, boom) {
+	if own := InspectOwnCertificate(ask(nil, boom), "f"); own == nil || !errors.Is(own.Err, boom) {
 		t.Errorf("%+v", own)
 	}
 	for what, cfg := range map[string]*tls.Config{"empty": ask(&tls.Certificate{}, nil), "garbage": ask(&tls.Certificate{Certificate: [][]byte{{1}}}, nil)} {
-		if own := LookOwn(cfg, "f"); own == nil || own.Err == nil {
+		if own := InspectOwnCertificate(cfg, "f"); own == nil || own.Err == nil {
 			t.Errorf("%s: %+v", what, own)
 		}
 	}

@@ -14,7 +14,7 @@ type Facts struct {
 	Now     time.Time
 	Running bool // a running agent checks itself; false: a single check, which needs no agent
 
-	Settings Settings
+	Settings AgentSettings
 	Dir      Dir
 	Locks    Locks
 	Trial    Trial
@@ -28,8 +28,8 @@ type Facts struct {
 	Health   Health
 }
 
-// Settings are the agent's, after its defaults.
-type Settings struct {
+// AgentSettings are the agent's, after its defaults.
+type AgentSettings struct {
 	DataDir, ClientURL, PeerURL string
 	ClaimAfter                  time.Duration
 	Election                    time.Duration // the timeout that the agent assumes
@@ -39,17 +39,17 @@ type Settings struct {
 	SharedVariables []string
 
 	Inherited etcdsettings.Settings  // what was taken from etcd, and what could not be
-	Doubts    []etcdsettings.Problem // about what was given
+	Warnings  []etcdsettings.Problem // about what was given
 }
 
 // Dir is the data directory.
 type Dir struct {
-	Err    error // of stat; fs.ErrNotExist: it is not there
-	IsDir  bool
-	Owner  int // user ID
-	User   int // this process's
-	Write  error
-	Memory error // the agent's memory beside the data is there and cannot be read
+	Err       error // of stat; fs.ErrNotExist: it is not there
+	IsDir     bool
+	Owner     int // user ID
+	User      int // this process's
+	Write     error
+	StateFile error // the agent's memory beside the data is there and cannot be read
 }
 
 // Locks are the files that etcd locks, looked at and not locked.
@@ -92,10 +92,10 @@ type Process struct {
 	// HasSettings says that an etcd of a unit was started with the agent's settings.
 	HasSettings bool
 
-	// Told are the flags of the command that the agent would start; nil in signal mode. ToldErr says
+	// Command are the flags of the command that the agent would start; nil in signal mode. ToldErr says
 	// why that command cannot be read or started.
-	Told    *etcdprocess.Flags
-	ToldErr error
+	Command    *etcdprocess.Flags
+	CommandErr error
 }
 
 // Etcd is the local etcd as it answers.
@@ -149,26 +149,26 @@ type Certificate struct {
 
 // Arbiter is the store and the record.
 type Arbiter struct {
-	Probed     bool // the probe came to an end
-	ProbeErr   error
-	Report     probe.Report
-	Circular   error // from asking whether the store depends on the pair; nil: it does not
-	IsCircular bool
-	Asked      bool   // the question was asked
-	SharedHost string // whose host the store is on; empty: nobody's
+	Probed          bool // the probe came to an end
+	ProbeErr        error
+	Report          probe.Report
+	Circular        error // from asking whether the store depends on the pair; nil: it does not
+	IsCircular      bool
+	CircularChecked bool   // the question was asked
+	SharedHost      string // whose host the store is on; empty: nobody's
 
 	Certificates Certificates // of an https arbiter: its own, and then those of its CAs
 
-	Status   failover.RecordStatus
-	ReadErr  error
-	Record   string // its ID
-	Cluster  uint64 // as the record says
-	Gen      uint64
-	Written  time.Time
-	Reason   failover.Reason // why not armed
-	Armed    bool
-	Alone    bool // leads alone as the survivor
-	Assessed bool // Reason and Armed are known
+	Status     failover.RecordStatus
+	ReadErr    error
+	Record     string // its ID
+	Cluster    uint64 // as the record says
+	Generation uint64
+	Written    time.Time
+	Reason     failover.Reason // why not armed
+	Armed      bool
+	Alone      bool // leads alone as the survivor
+	Evaluated  bool // Reason and Armed are known
 }
 
 // Health is the health endpoint's address.

@@ -17,7 +17,7 @@ import (
 	"twok/walsurgery"
 )
 
-func dataDir(f *Facts) check.Result {
+func checkDataDir(f *Facts) check.Result {
 	d := f.Dir
 	switch {
 	case f.Etcd.Dir != "":
@@ -44,14 +44,14 @@ func dataDir(f *Facts) check.Result {
 		return refuse("give --client-url and --peer-url of the etcd that runs on this --data-dir",
 			"the data are of member %s, and %s is member %s",
 			arbiter.FormatID(f.Etcd.Data), f.Settings.ClientURL, arbiter.FormatID(f.Etcd.Member))
-	case d.Memory != nil:
-		return advise("check the file's owner; without it rollbacks of the store "+
-			"and clones of the disk are not noticed", "the agent's state file: %v", d.Memory)
+	case d.StateFile != nil:
+		return refuseWithoutBarring("check the file's owner; without it rollbacks of the store "+
+			"and clones of the disk are not noticed", "the agent's state file: %v", d.StateFile)
 	}
 	return ok("%s, of user %d, writable", f.Settings.DataDir, d.Owner)
 }
 
-func walDir(f *Facts) check.Result {
+func checkWALDir(f *Facts) check.Result {
 	t, p := f.Trial, f.Process
 	inside := filepath.Join("member", "wal")
 	switch {
@@ -66,7 +66,7 @@ func walDir(f *Facts) check.Result {
 		!etcdprocess.SamePath(p.Flags.WALDir, filepath.Join(f.Settings.DataDir, inside)):
 		return refuse("", "etcd was told --wal-dir %s", p.Flags.WALDir)
 	case errors.Is(f.Locks.DB, fs.ErrNotExist) && f.Locks.WAL != nil:
-		return advise("start etcd once", "etcd has never run here: no database and no WAL")
+		return refuseWithoutBarring("start etcd once", "etcd has never run here: no database and no WAL")
 	case f.Locks.WAL != nil && p.FlagsErr != nil:
 		return unchecked("",
 			"what etcd was told is not known, and there is no WAL in the data directory: %v", f.Locks.WAL)
@@ -74,17 +74,17 @@ func walDir(f *Facts) check.Result {
 	return ok("the WAL is %s", filepath.Join(f.Settings.DataDir, inside))
 }
 
-func locks(f *Facts) check.Result {
+func checkLocks(f *Facts) check.Result {
 	l, p := f.Locks, f.Process
 	switch {
 	case !l.Seen:
 		return unchecked("", "not checked")
 	case errors.Is(l.DB, fs.ErrNotExist):
-		return advise("start etcd once", "etcd has never run here: %v", l.DB)
+		return refuseWithoutBarring("start etcd once", "etcd has never run here: %v", l.DB)
 	case l.DB != nil:
 		return refuse("run the agent as etcd's user or as root", "%v", l.DB)
 	case errors.Is(l.WAL, walsurgery.ErrNoWAL): // a return makes one
-		return advise("", "%v", l.WAL)
+		return refuseWithoutBarring("", "%v", l.WAL)
 	case l.WAL != nil:
 		return refuse("", "%v", l.WAL)
 	case l.Trial != nil:
@@ -95,7 +95,7 @@ func locks(f *Facts) check.Result {
 		return refuse("", "etcd (process %d) runs, but its lock on the WAL of this "+
 			"directory is not seen: is another directory mounted there for etcd?", p.PID)
 	case p.Running && p.Waiting:
-		return advise("see who has the lock: /proc/locks",
+		return refuseWithoutBarring("see who has the lock: /proc/locks",
 			"etcd (process %d) waits for the lock of its database", p.PID)
 	case p.Running:
 		return ok("held by etcd")
@@ -106,7 +106,7 @@ func locks(f *Facts) check.Result {
 	return ok("free")
 }
 
-func exchange(f *Facts) check.Result {
+func checkExchange(f *Facts) check.Result {
 	t := f.Trial
 	switch {
 	case t.Mount != "" && filepath.Base(t.Mount) != "wal":
@@ -123,7 +123,7 @@ func exchange(f *Facts) check.Result {
 	return ok("RENAME_EXCHANGE works (%s)", t.FileSystem)
 }
 
-func space(f *Facts) check.Result {
+func checkFreeSpace(f *Facts) check.Result {
 	s := f.Space
 	switch {
 	case errors.Is(s.Err, walsurgery.ErrNoSpace):
@@ -140,8 +140,8 @@ func space(f *Facts) check.Result {
 	return ok("%d MB free, %d MB needed", s.Free>>20, s.Need>>20)
 }
 
-// process bars a member whose etcd answers and cannot be found, because it could not be stopped.
-func process(f *Facts) check.Result {
+// checkProcess bars a member whose etcd answers and cannot be found, because it could not be stopped.
+func checkProcess(f *Facts) check.Result {
 	r := oneProcess(f)
 	r.Bars = r.Bars && (f.Process.K3s || !f.Process.Running && f.Etcd.Err == nil)
 	return r
@@ -169,7 +169,7 @@ func oneProcess(f *Facts) check.Result {
 	return ok("process %d, %s mode", p.PID, p.Mode)
 }
 
-func signalled(f *Facts) check.Result {
+func checkSignal(f *Facts) check.Result {
 	p := f.Process
 	switch {
 	case !p.Running && p.Mode == etcdprocess.ModeSupervise:
@@ -182,14 +182,14 @@ func signalled(f *Facts) check.Result {
 	return ok("process %d takes signals from here", p.PID)
 }
 
-func version(f *Facts) check.Result {
+func checkVersion(f *Facts) check.Result {
 	p := f.Process
 	switch {
 	case p.VersionErr != nil && !p.Running && p.Mode == etcdprocess.ModeSignal,
 		errors.Is(p.VersionErr, etcdprocess.ErrUntried), errors.Is(p.VersionErr, etcdprocess.ErrNotRunning):
 		return unchecked("", "version-unknown: %v", p.VersionErr)
 	case p.VersionErr != nil && !p.Running: // a wrapper tells nothing before it has started etcd
-		return advise("", "version-unknown: %v", p.VersionErr)
+		return refuseWithoutBarring("", "version-unknown: %v", p.VersionErr)
 	case p.VersionErr != nil:
 		return refuse("", "version-unknown: %v", p.VersionErr)
 	case !SupportedLine(etcdapi.Minor(p.Version)):
@@ -205,35 +205,35 @@ func version(f *Facts) check.Result {
 	return ok("etcd %s", p.Version)
 }
 
-func flags(f *Facts) check.Result {
+func checkFlags(f *Facts) check.Result {
 	p := f.Process
 	if p.FlagsErr != nil {
 		return refuse("start etcd; run the agent as etcd's user or with CAP_SYS_PTRACE", "%v", p.FlagsErr)
 	}
-	bad, where := dangerous(p.Flags)
+	bad, where := unsafeFlags(p.Flags)
 	switch {
 	case bad != "":
 		return refuse("", "%s: etcd was told %s%s", failover.EtcdUnsafe, bad, where)
 	case p.Mode == etcdprocess.ModeSupervise && !etcdprocess.SamePath(p.Flags.DataDir, f.Settings.DataDir):
 		return refuse("give both the same --data-dir", "etcd was told --data-dir %s, the agent %s",
 			p.Flags.DataDir, f.Settings.DataDir)
-	case p.ToldErr != nil:
-		return refuse("give etcd's own command after --", "%v", p.ToldErr)
+	case p.CommandErr != nil:
+		return refuse("give etcd's own command after --", "%v", p.CommandErr)
 	}
-	if p.Told != nil {
-		switch next, file := dangerous(*p.Told); {
+	if p.Command != nil {
+		switch next, file := unsafeFlags(*p.Command); {
 		case next != "":
 			return refuse("", "%s: the command after -- has %s%s", failover.EtcdUnsafe, next, file)
-		case p.Told.DataDir != "" && !etcdprocess.SamePath(p.Told.DataDir, f.Settings.DataDir):
+		case p.Command.DataDir != "" && !etcdprocess.SamePath(p.Command.DataDir, f.Settings.DataDir):
 			return refuse("give both the same --data-dir",
-				"the command after -- has --data-dir %s, the agent %s", p.Told.DataDir, f.Settings.DataDir)
+				"the command after -- has --data-dir %s, the agent %s", p.Command.DataDir, f.Settings.DataDir)
 		}
 	}
 	return ok("none that twok refuses%s", where)
 }
 
-// dangerous lists the flags under which the rules do not hold, and their config file, if any.
-func dangerous(e etcdprocess.Flags) (names, where string) {
+// unsafeFlags lists the flags under which the rules do not hold, and their config file, if any.
+func unsafeFlags(e etcdprocess.Flags) (names, where string) {
 	var bad []string
 	for _, x := range []struct {
 		is   bool
@@ -253,7 +253,7 @@ func dangerous(e etcdprocess.Flags) (names, where string) {
 	return strings.Join(bad, ", "), where
 }
 
-func answers(f *Facts) check.Result {
+func checkEtcdAnswers(f *Facts) check.Result {
 	e := f.Etcd
 	switch {
 	case e.Err != nil:
@@ -276,7 +276,7 @@ func answers(f *Facts) check.Result {
 		arbiter.FormatID(e.Member), arbiter.FormatID(e.Cluster), arbiter.FormatID(e.Leader))
 }
 
-func voters(f *Facts) check.Result {
+func checkVoters(f *Facts) check.Result {
 	e := f.Etcd
 	names := strings.Join(e.Voters, ", ")
 	switch {
@@ -299,7 +299,7 @@ func voters(f *Facts) check.Result {
 	return ok("%s", names)
 }
 
-func storedMembers(f *Facts) check.Result {
+func checkStoredMembers(f *Facts) check.Result {
 	switch {
 	case f.Etcd.Err != nil || f.Etcd.Member == 0:
 		return unchecked("let etcd answer first", "not checked: etcd gives no linearizable member list")
@@ -311,7 +311,7 @@ func storedMembers(f *Facts) check.Result {
 	return ok("the database has the same members")
 }
 
-func otherMember(f *Facts) check.Result {
+func checkOtherMember(f *Facts) check.Result {
 	if len(f.Other) == 0 {
 		return unchecked("", "not checked: no other voter is known")
 	}
@@ -337,7 +337,7 @@ func minor(v string) string {
 	return w[0] + "." + w[1]
 }
 
-func mixed(f *Facts) check.Result {
+func checkMixedVersions(f *Facts) check.Result {
 	for _, o := range f.Other {
 		switch {
 		case f.Process.VersionErr != nil || o.Version == "":
@@ -352,7 +352,7 @@ func mixed(f *Facts) check.Result {
 	return ok("etcd %s at both", minor(f.Process.Version))
 }
 
-func probed(f *Facts) check.Result {
+func checkArbiterProbe(f *Facts) check.Result {
 	a := f.Arbiter
 	switch {
 	case !a.Probed:
@@ -366,24 +366,24 @@ func probed(f *Facts) check.Result {
 	}
 	read, swap := a.Report.Read, a.Report.Swap
 	return ok("%d races, each with one winner; read p50 %v, p99 %v; swap p50 %v, p99 %v",
-		a.Report.Rounds, brief(read.P50), brief(read.P99), brief(swap.P50), brief(swap.P99))
+		a.Report.Rounds, rounded(read.P50), rounded(read.P99), rounded(swap.P50), rounded(swap.P99))
 }
 
-func brief(d time.Duration) time.Duration {
+func rounded(d time.Duration) time.Duration {
 	if d < 10*time.Millisecond {
 		return d.Round(10 * time.Microsecond)
 	}
 	return d.Round(time.Millisecond)
 }
 
-func circular(f *Facts) check.Result {
+func checkArbiterCircular(f *Facts) check.Result {
 	a := f.Arbiter
 	switch {
 	case a.IsCircular:
 		return refuse("", "store-untrusted: %v", a.Circular)
 	case a.Circular != nil:
 		return refuse("let the store and etcd answer", "not checked: %v", a.Circular)
-	case !a.Asked:
+	case !a.CircularChecked:
 		return refuse("let etcd answer", "not checked yet")
 	case a.SharedHost != "":
 		return warn("", "the store is on the host of %s: "+
@@ -392,7 +392,7 @@ func circular(f *Facts) check.Result {
 	return ok("the store does not depend on the pair")
 }
 
-func record(f *Facts) check.Result {
+func checkRecord(f *Facts) check.Result {
 	a := f.Arbiter
 	why := a.Status.Reason()
 	switch {
@@ -407,11 +407,11 @@ func record(f *Facts) check.Result {
 		return refuse(failover.RecordForeign.Remedy(), "%s: it is of cluster %s, this is %s",
 			failover.RecordForeign, arbiter.FormatID(a.Cluster), arbiter.FormatID(f.Etcd.Cluster))
 	}
-	return ok("%s, generation %d", a.Record, a.Gen)
+	return ok("%s, generation %d", a.Record, a.Generation)
 }
 
-// agentsCure says whether a reason goes away by itself once the agents run.
-func agentsCure(r failover.Reason) bool {
+// clearedByAgents says whether a reason goes away by itself once the agents run.
+func clearedByAgents(r failover.Reason) bool {
 	switch r {
 	case failover.RecordMissing, failover.TokenMissing, failover.TokenBad,
 		failover.TokenMisnamed, failover.TokenLate, failover.TokenPending:
@@ -420,10 +420,10 @@ func agentsCure(r failover.Reason) bool {
 	return false
 }
 
-func token(f *Facts) check.Result {
+func checkToken(f *Facts) check.Result {
 	a := f.Arbiter
 	switch {
-	case !a.Assessed:
+	case !a.Evaluated:
 		return refuse("let etcd and the arbiter answer", "not armed: not known yet")
 	case a.Armed:
 		return ok("armed")
@@ -435,7 +435,7 @@ func token(f *Facts) check.Result {
 		return refuse("wait", "not armed: etcd has no leader, or its member list is not known yet")
 	case !f.Running && a.Reason == failover.RecordMissing:
 		return ok("not armed yet: %s: the agents create record and token", a.Reason)
-	case !f.Running && agentsCure(a.Reason):
+	case !f.Running && clearedByAgents(a.Reason):
 		return warn(a.Reason.Remedy(), "not armed: %s", a.Reason)
 	}
 	return refuse(a.Reason.Remedy(), "not armed: %s", a.Reason)
@@ -444,7 +444,7 @@ func token(f *Facts) check.Result {
 // clockSlack is how much the clocks of two machines may differ without a warning.
 const clockSlack = 5 * time.Second
 
-func clock(f *Facts) check.Result {
+func checkClock(f *Facts) check.Result {
 	ahead := f.Arbiter.Written.Sub(f.Now)
 	switch {
 	case f.Arbiter.Written.IsZero():
@@ -456,7 +456,7 @@ func clock(f *Facts) check.Result {
 	return ok("%s, not before the record was written", f.Now.UTC().Format(time.RFC3339))
 }
 
-func health(f *Facts) check.Result {
+func checkHealthListen(f *Facts) check.Result {
 	h := f.Health
 	switch {
 	case f.Settings.HealthListen == "":

@@ -39,7 +39,7 @@ func fit() *Facts {
 	peer := cert("--peer-cert", true)
 	return &Facts{
 		Now: now,
-		Settings: Settings{DataDir: "/data", ClientURL: "https://10.0.0.1:2379", PeerURL: "https://10.0.0.1:2380",
+		Settings: AgentSettings{DataDir: "/data", ClientURL: "https://10.0.0.1:2379", PeerURL: "https://10.0.0.1:2380",
 			ClaimAfter: 20 * time.Second, Election: time.Second, HealthListen: "127.0.0.1:7380"},
 		Dir:   Dir{IsDir: true, Owner: 123, User: 123},
 		Locks: Locks{Seen: true, WALHeld: true},
@@ -57,10 +57,10 @@ func fit() *Facts {
 		Client: Certificates{TLS: true, Own: &own, Served: []Certificate{cert("https://10.0.0.1:2379", true), cert("https://10.0.0.2:2379", false)}},
 		Peer:   Certificates{TLS: true, Own: &peer, Served: []Certificate{cert("https://10.0.0.1:2380", true), cert("https://10.0.0.2:2380", false)}},
 		Arbiter: Arbiter{
-			Probed: true, Asked: true, Status: failover.Readable, Record: "5c1f", Cluster: 0xc, Gen: 7,
+			Probed: true, CircularChecked: true, Status: failover.Readable, Record: "5c1f", Cluster: 0xc, Generation: 7,
 			Report: probe.Report{Rounds: 10, Read: probe.Latency{P50: 2345 * time.Microsecond, P99: 9 * time.Millisecond},
 				Swap: probe.Latency{P50: 5 * time.Millisecond, P99: 31456 * time.Microsecond}},
-			Written: now.Add(-time.Minute), Armed: true, Assessed: true,
+			Written: now.Add(-time.Minute), Armed: true, Evaluated: true,
 		},
 	}
 }
@@ -106,10 +106,10 @@ var wrong = []struct {
 		f.Settings.Inherited.Problems = []etcdsettings.Problem{{What: "no clientAuth", Remedy: "give --client-cert"}}
 	}, "settings", check.Refused, "no clientAuth", "--client-cert", ""},
 	{"an unknown variable", func(f *Facts) {
-		f.Settings.Doubts = []etcdsettings.Problem{{What: "TWOK_MOD", Remedy: "TWOK_MODE"}}
+		f.Settings.Warnings = []etcdsettings.Problem{{What: "TWOK_MOD", Remedy: "TWOK_MODE"}}
 	}, "settings", check.Warning, "TWOK_MOD", "TWOK_MODE", ""},
 	{"a unit that loads the agent's settings", func(f *Facts) {
-		f.Process.Restarter.Service.Files = []string{etcdprocess.AgentSettings}
+		f.Process.Restarter.Service.Files = []string{etcdprocess.AgentEnvFile}
 	}, "etcd-environment", check.Refused, "loads /etc/twok/agent.env", "service install agent again", ""},
 	{"an etcd that was started with them", func(f *Facts) { f.Process.HasSettings = true },
 		"etcd-environment", check.Warning, "was started with", "restart etcd", ""},
@@ -133,7 +133,7 @@ var wrong = []struct {
 	{"another user's", func(f *Facts) { f.Dir.User = 9 }, "data-dir", check.Refused, "user 123, this is user 9", "", ""},
 	{"another member's URLs", func(f *Facts) { f.Etcd.Data = 0xb }, "data-dir", check.Refused, "the data are of member 000000000000000b, and https://10.0.0.1:2379 is member 000000000000000a", "--client-url and --peer-url", ""},
 	{"another directory's URLs", func(f *Facts) { f.Etcd.Dir = "/var/lib/etcd" }, "data-dir", check.Refused, "the etcd at https://10.0.0.1:2379 uses /var/lib/etcd, not /data", "--data-dir /var/lib/etcd", ""},
-	{"memory unreadable", func(f *Facts) { f.Dir.Memory = errBoom }, "data-dir", check.Refused, "state file: boom", "owner", ""},
+	{"memory unreadable", func(f *Facts) { f.Dir.StateFile = errBoom }, "data-dir", check.Refused, "state file: boom", "owner", ""},
 	{"--wal-dir", func(f *Facts) { f.Process.Flags.WALDir = "/fast/wal" }, "wal-dir", check.Refused, "--wal-dir /fast/wal", "without --wal-dir", ""},
 	{"own mount", func(f *Facts) { f.Trial.Mount = "/data/member/wal" }, "wal-dir", check.Refused, "mount of its own", "", ""},
 	{"symlink", func(f *Facts) { f.Trial.Link = "/data/member/wal" }, "wal-dir", check.Refused, "symbolic link", "", ""},
@@ -189,16 +189,16 @@ var wrong = []struct {
 	{"unsafe flag in a file", func(f *Facts) { f.Process.Flags.PreVote, f.Process.Flags.ConfigFile = false, "/etc/etcd.yml" }, "etcd-flags", check.Refused, "--pre-vote=false in /etc/etcd.yml", "", ""},
 	{"another directory", func(f *Facts) { f.Process.Mode, f.Process.Flags.DataDir = etcdprocess.ModeSupervise, "/other" }, "etcd-flags", check.Refused, "/other", "same --data-dir", ""},
 	{"the next command's directory", func(f *Facts) {
-		f.Process.Mode, f.Process.Told = etcdprocess.ModeSupervise, &etcdprocess.Flags{PreVote: true, DataDir: "/other"}
+		f.Process.Mode, f.Process.Command = etcdprocess.ModeSupervise, &etcdprocess.Flags{PreVote: true, DataDir: "/other"}
 	}, "etcd-flags", check.Refused, "after -- has --data-dir /other, the agent /data", "same --data-dir", ""},
 	{"the next command is unsafe", func(f *Facts) {
-		f.Process.Mode, f.Process.Told = etcdprocess.ModeSupervise, &etcdprocess.Flags{DataDir: "/data", ConfigFile: "/etc/etcd.yml"}
+		f.Process.Mode, f.Process.Command = etcdprocess.ModeSupervise, &etcdprocess.Flags{DataDir: "/data", ConfigFile: "/etc/etcd.yml"}
 	}, "etcd-flags", check.Refused, "etcd-unsafe: the command after -- has --pre-vote=false in /etc/etcd.yml", "", ""},
 	{"no such command", func(f *Facts) {
-		f.Process.Mode, f.Process.Told, f.Process.ToldErr = etcdprocess.ModeSupervise, &etcdprocess.Flags{}, errBoom
+		f.Process.Mode, f.Process.Command, f.Process.CommandErr = etcdprocess.ModeSupervise, &etcdprocess.Flags{}, errBoom
 	}, "etcd-flags", check.Refused, "boom", "own command", ""},
 	{"a wrapper", func(f *Facts) {
-		f.Process.Mode, f.Process.Told = etcdprocess.ModeSupervise, &etcdprocess.Flags{PreVote: true}
+		f.Process.Mode, f.Process.Command = etcdprocess.ModeSupervise, &etcdprocess.Flags{PreVote: true}
 	}, "etcd-flags", check.OK, "none that twok refuses", "", ""},
 	{"flags unknown", func(f *Facts) { f.Process.FlagsErr = errBoom }, "etcd-flags", check.Refused, "boom", "CAP_SYS_PTRACE", "initial-cluster addresses"},
 	{"etcd silent", func(f *Facts) { f.Etcd = Etcd{Err: errBoom} }, "etcd-answers", check.Refused, "boom", "--client-url", "voters stored-members addresses"},
@@ -225,13 +225,13 @@ var wrong = []struct {
 	{"version not known", func(f *Facts) { f.Other[0].Version = "" }, "mixed-versions", check.NotChecked, "not compared", "", ""},
 	{"client certificate expired", func(f *Facts) { f.Client.Own.NotAfter = now }, "client-certificate", check.Refused, "--client-cert: expired on 2026-03-04", "renew", ""},
 	{"client certificate of tomorrow", func(f *Facts) { f.Client.Own.NotBefore = now.Add(time.Second) }, "client-certificate", check.Refused, "not valid before 2026-03-04T05:06:08Z", "clock", ""},
-	{"client certificate short", func(f *Facts) { f.Client.Own.NotAfter = now.Add(shortTime - time.Second) }, "client-certificate", check.Warning, "29 days left", "renew", ""},
+	{"client certificate short", func(f *Facts) { f.Client.Own.NotAfter = now.Add(expiryWarning - time.Second) }, "client-certificate", check.Warning, "29 days left", "renew", ""},
 	{"client certificate very short", func(f *Facts) { f.Client.Own.NotAfter = now.Add(30 * time.Hour) }, "client-certificate", check.Warning, "30h0m0s left", "renew", ""},
 	{"arbiter's certificate expired", func(f *Facts) {
 		f.Arbiter.Certificates.Served = []Certificate{{NotAfter: now}}
 	}, "arbiter-certificate", check.Refused, "expired on", "service install arbiter", ""},
 	{"no TLS", func(f *Facts) { f.Client = Certificates{} }, "client-certificate", check.OK, "no TLS on the client port", "", ""},
-	{"client certificate enough", func(f *Facts) { f.Client.Own.NotAfter = now.Add(shortTime) }, "client-certificate", check.OK, "30 days", "", ""},
+	{"client certificate enough", func(f *Facts) { f.Client.Own.NotAfter = now.Add(expiryWarning) }, "client-certificate", check.OK, "30 days", "", ""},
 	{"client certificate unreadable", func(f *Facts) { f.Client.Own = &Certificate{What: "--client-cert", Err: errBoom} }, "client-certificate", check.Refused, "boom", "PEM", ""},
 	{"served certificate expired", func(f *Facts) { f.Client.Served[1].NotAfter = now.Add(-time.Hour) }, "client-certificate", check.Refused, "https://10.0.0.2:2379: expired", "renew", ""},
 	{"served by a stranger", func(f *Facts) { f.Client.Served[0].Invalid = errBoom }, "client-certificate", check.Refused, "https://10.0.0.1:2379: boom", "--client-ca", ""},
@@ -246,7 +246,7 @@ var wrong = []struct {
 	}, "arbiter-probe", check.Refused, "store-untrusted: two won (two-winners)", "use another one", ""},
 	{"circular", func(f *Facts) { f.Arbiter.IsCircular, f.Arbiter.Circular = true, errBoom }, "arbiter-circular", check.Refused, "boom", "third place", ""},
 	{"circularity unknown", func(f *Facts) { f.Arbiter.Circular = errBoom }, "arbiter-circular", check.Refused, "not checked: boom", "", ""},
-	{"circularity not asked", func(f *Facts) { f.Arbiter.Asked = false }, "arbiter-circular", check.Refused, "not checked", "", ""},
+	{"circularity not asked", func(f *Facts) { f.Arbiter.CircularChecked = false }, "arbiter-circular", check.Refused, "not checked", "", ""},
 	{"store beside a member", func(f *Facts) { f.Arbiter.SharedHost = "the other member" }, "arbiter-circular", check.Warning, "host of the other member", "third place", ""},
 	{"no record yet", func(f *Facts) {
 		f.Arbiter.Status, f.Arbiter.Armed, f.Arbiter.Reason, f.Etcd.HasToken = failover.Absent, false, failover.RecordMissing, false
@@ -265,7 +265,7 @@ var wrong = []struct {
 		f.Running, f.Arbiter.Status, f.Arbiter.Armed, f.Arbiter.Reason, f.Etcd.HasToken = true, failover.Absent, false, failover.RecordMissing, false
 	}, "token", check.Refused, "record-missing", "", ""},
 	{"alone, the token", func(f *Facts) { f.Etcd.Voters, f.Arbiter.Alone, f.Arbiter.Armed = []string{"a"}, true, false }, "token", check.Warning, "leads alone", "other member", "voters"},
-	{"not known", func(f *Facts) { f.Arbiter.Assessed = false }, "token", check.Refused, "not known yet", "", ""},
+	{"not known", func(f *Facts) { f.Arbiter.Evaluated = false }, "token", check.Refused, "not known yet", "", ""},
 	{"elsewhere", func(f *Facts) { f.Arbiter.Armed, f.Arbiter.Reason = false, failover.RecordElsewhere }, "token", check.Refused, "not armed: record-elsewhere", "same arbiter URL", ""},
 	{"no token yet", func(f *Facts) { f.Arbiter.Armed, f.Arbiter.Reason = false, failover.TokenMissing }, "token", check.Warning, "token-missing", "leader's agent", ""},
 	{"no token, agents run", func(f *Facts) { f.Running, f.Arbiter.Armed, f.Arbiter.Reason = true, false, failover.TokenMissing }, "token", check.Refused, "token-missing", "", ""},
@@ -350,7 +350,7 @@ func noEtcdYet(f *Facts) {
 	f.Space = Space{Err: walsurgery.ErrNoWAL}
 	f.Process = Process{Process: etcdprocess.Process{Mode: etcdprocess.ModeSignal}, VersionErr: errBoom, FlagsErr: errBoom}
 	f.Etcd, f.Other = Etcd{Err: errBoom}, nil
-	f.Arbiter.Circular, f.Arbiter.Asked, f.Arbiter.Status, f.Arbiter.Assessed = errBoom, false, failover.Absent, false
+	f.Arbiter.Circular, f.Arbiter.CircularChecked, f.Arbiter.Status, f.Arbiter.Evaluated = errBoom, false, failover.Absent, false
 }
 
 // One cause is one refusal: without etcd there is nothing that the other checks could look at.
@@ -475,7 +475,7 @@ func TestShippedClaimAfterFitsDistantSites(t *testing.T) {
 	far(f)
 	f.Settings.ClaimAfter = 5 * time.Second
 	const want = "round trip to the other member 200ms, call to the arbiter 800ms"
-	if r := timing(f); r.State != check.OK || !strings.HasSuffix(r.Detail, want) {
+	if r := checkTiming(f); r.State != check.OK || !strings.HasSuffix(r.Detail, want) {
 		t.Errorf("%+v", r)
 	}
 }

@@ -27,12 +27,12 @@ import (
 // scratchPrefix begins the names of the scratch directories.
 const scratchPrefix = "twok-check-"
 
-// scratchOld is the age at which a scratch directory counts as left by a killed process.
-const scratchOld = time.Minute
+// scratchMaxAge is the age at which a scratch directory counts as left by a killed process.
+const scratchMaxAge = time.Minute
 
-// LookDir looks at a data directory and at a file of the agent in it, which need not be there. It
+// InspectDir looks at a data directory and at a file of the agent in it, which need not be there. It
 // writes a scratch directory and removes it, unless the data directory is empty.
-func LookDir(dataDir, memory string) Dir {
+func InspectDir(dataDir, memory string) Dir {
 	d := Dir{User: os.Geteuid()}
 	st, err := os.Stat(dataDir)
 	if err != nil {
@@ -53,10 +53,10 @@ func LookDir(dataDir, memory string) Dir {
 	}
 	if b, err := os.ReadFile(filepath.Join(dataDir, memory)); err == nil {
 		if !json.Valid(b) {
-			d.Memory = fmt.Errorf("%s is not JSON", filepath.Join(dataDir, memory))
+			d.StateFile = fmt.Errorf("%s is not JSON", filepath.Join(dataDir, memory))
 		}
 	} else if !errors.Is(err, fs.ErrNotExist) {
-		d.Memory = err
+		d.StateFile = err
 	}
 	return d
 }
@@ -65,7 +65,7 @@ func LookDir(dataDir, memory string) Dir {
 func scratch(parent string, f func(dir string) error) (err error) {
 	if old, err := filepath.Glob(filepath.Join(parent, scratchPrefix+"*")); err == nil {
 		for _, o := range old {
-			if st, err := os.Lstat(o); err == nil && st.IsDir() && time.Since(st.ModTime()) > scratchOld {
+			if st, err := os.Lstat(o); err == nil && st.IsDir() && time.Since(st.ModTime()) > scratchMaxAge {
 				_ = removeScratch(o) // if this fails, the next call tries again
 			}
 		}
@@ -87,8 +87,8 @@ func removeScratch(dir string) error {
 	return nil
 }
 
-// LookTrial tries RENAME_EXCHANGE beside member and beside member/wal, on directories of its own.
-func LookTrial(dataDir string) Trial {
+// TryExchange tries RENAME_EXCHANGE beside member and beside member/wal, on directories of its own.
+func TryExchange(dataDir string) Trial {
 	var t Trial
 	if member.Empty(dataDir) {
 		return t
@@ -115,12 +115,12 @@ func LookTrial(dataDir string) Trial {
 		if _, err := os.Stat(parent); parent == memberDir && errors.Is(err, fs.ErrNotExist) {
 			continue // etcd makes it, where the data directory is
 		}
-		t.Exchange = errors.Join(t.Exchange, scratch(parent, tryExchange))
+		t.Exchange = errors.Join(t.Exchange, scratch(parent, exchangeIn))
 	}
 	return t
 }
 
-func tryExchange(dir string) error {
+func exchangeIn(dir string) error {
 	a, b := filepath.Join(dir, "a"), filepath.Join(dir, "b")
 	err := errors.Join(os.Mkdir(a, 0o700), os.Mkdir(b, 0o700),
 		os.WriteFile(filepath.Join(a, "first"), nil, 0o600),
@@ -168,8 +168,8 @@ func fileSystem(magic int64) string {
 	return fmt.Sprintf("file system %#x", magic)
 }
 
-// LookLocks looks at the files that etcd locks. It locks a scratch file only.
-func LookLocks(dataDir string) Locks {
+// InspectLocks looks at the files that etcd locks. It locks a scratch file only.
+func InspectLocks(dataDir string) Locks {
 	l := Locks{Seen: true}
 	f, err := os.Open(member.DBPath(dataDir))
 	if err == nil {
@@ -224,8 +224,8 @@ func tryLocks(dir string) (err error) {
 	return nil
 }
 
-// LookSpace compares the free space with what the agent needs before it changes the WAL.
-func LookSpace(dataDir string) Space {
+// InspectSpace compares the free space with what the agent needs before it changes the WAL.
+func InspectSpace(dataDir string) Space {
 	var s Space
 	dir := filepath.Join(dataDir, "member", "wal")
 	s.Free, s.Need, s.Err = walsurgery.FreeSpace(dir)
@@ -235,8 +235,8 @@ func LookSpace(dataDir string) Space {
 	return s
 }
 
-// LookProcess looks at etcd's process.
-func LookProcess(ctx context.Context, e etcdprocess.Etcd) Process {
+// InspectProcess looks at etcd's process.
+func InspectProcess(ctx context.Context, e etcdprocess.Etcd) Process {
 	p := Process{Process: e.Process()}
 	if p.Running {
 		if err := unix.Kill(p.PID, 0); err != nil && !errors.Is(err, unix.ESRCH) {
@@ -245,13 +245,13 @@ func LookProcess(ctx context.Context, e etcdprocess.Etcd) Process {
 	}
 	p.K3s = p.Running && etcdprocess.IsK3s(p.PID)
 	if p.Running && p.Mode == etcdprocess.ModeSignal {
-		p.Restarter = lookRestarter(ctx, p.PID)
+		p.Restarter = inspectRestarter(ctx, p.PID)
 	}
 	if p.Restarter.Unit != "" {
 		p.HasSettings, _ = etcdprocess.HasVariable(p.PID, "TWOK_ARBITER") // etcd-flags reports the error
 	}
 	if p.Mode == etcdprocess.ModeSupervise {
-		p.OwnUnit = lookOwnUnit(ctx)
+		p.OwnUnit = inspectOwnUnit(ctx)
 	}
 	if p.Running || p.Mode == etcdprocess.ModeSupervise {
 		p.Next = e.Next(ctx, p.Restarter.Service)
@@ -260,16 +260,16 @@ func LookProcess(ctx context.Context, e etcdprocess.Etcd) Process {
 	p.Flags, p.FlagsErr = e.Flags(ctx)
 	if c, ok := e.(etcdprocess.Commander); ok {
 		told, err := c.Command()
-		p.Told, p.ToldErr = &told, err
+		p.Command, p.CommandErr = &told, err
 	}
 	return p
 }
 
-// healthDeadline limits the wait for an agent, because another program's port may never answer.
-const healthDeadline = 2 * time.Second
+// healthTimeout limits the wait for an agent, because another program's port may never answer.
+const healthTimeout = 2 * time.Second
 
-// LookHealth checks whether an address is free, or whether this member's agent answers there.
-func LookHealth(ctx context.Context, addr, memberID string) Health {
+// InspectHealth checks whether an address is free, or whether this member's agent answers there.
+func InspectHealth(ctx context.Context, addr, memberID string) Health {
 	if addr == "" {
 		return Health{}
 	}
@@ -288,7 +288,7 @@ func LookHealth(ctx context.Context, addr, memberID string) Health {
 	if ip := net.ParseIP(host); host == "" || (ip != nil && ip.IsUnspecified()) {
 		host = "localhost"
 	}
-	ctx, cancel := context.WithTimeout(ctx, healthDeadline)
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 	url := "http://" + net.JoinHostPort(host, port) + "/health"
 	req, rerr := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)

@@ -72,23 +72,23 @@ func TestLookAtOrdinaryDirectory(t *testing.T) {
 	full := filepath.Join(dir, "member", scratchPrefix+"full")
 	err := errors.Join(os.MkdirAll(filepath.Join(old, "a"), 0o700), os.WriteFile(filepath.Join(old, "a", "first"), nil, 0o600),
 		os.Mkdir(young, 0o700), os.MkdirAll(filepath.Join(full, "precious"), 0o700))
-	past := time.Now().Add(-2 * scratchOld)
+	past := time.Now().Add(-2 * scratchMaxAge)
 	for _, d := range []string{old, full} {
 		err = errors.Join(err, os.Chtimes(d, past, past))
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	if d := LookDir(dir, "memory.json"); d.Err != nil || !d.IsDir || d.Owner != os.Getuid() || d.User != os.Geteuid() || d.Write != nil || d.Memory != nil {
+	if d := InspectDir(dir, "memory.json"); d.Err != nil || !d.IsDir || d.Owner != os.Getuid() || d.User != os.Geteuid() || d.Write != nil || d.StateFile != nil {
 		t.Errorf("%+v", d)
 	}
-	if l := LookLocks(dir); !l.Seen || l.DB != nil || l.Trial != nil || l.WAL != nil || l.WALHeld {
+	if l := InspectLocks(dir); !l.Seen || l.DB != nil || l.Trial != nil || l.WAL != nil || l.WALHeld {
 		t.Errorf("%+v", l)
 	}
-	if tr := LookTrial(dir); tr.Exchange != nil || tr.Mount != "" || tr.Link != "" || tr.FileSystem == "" {
+	if tr := TryExchange(dir); tr.Exchange != nil || tr.Mount != "" || tr.Link != "" || tr.FileSystem == "" {
 		t.Errorf("%+v", tr)
 	}
-	if s := LookSpace(dir); s.Need < 128<<20 || s.Free == 0 || (s.Err != nil) != (s.Free < s.Need) {
+	if s := InspectSpace(dir); s.Need < 128<<20 || s.Free == 0 || (s.Err != nil) != (s.Free < s.Need) {
 		t.Errorf("%+v", s)
 	}
 	after := slices.DeleteFunc(files(t, dir), func(p string) bool { return strings.HasPrefix(p, full) || p == young })
@@ -105,26 +105,26 @@ func TestLookAtOrdinaryDirectory(t *testing.T) {
 // What is not there is said.
 func TestLookAtNothing(t *testing.T) {
 	none := filepath.Join(t.TempDir(), "none")
-	if d := LookDir(none, "m"); !errors.Is(d.Err, fs.ErrNotExist) {
+	if d := InspectDir(none, "m"); !errors.Is(d.Err, fs.ErrNotExist) {
 		t.Errorf("%+v", d)
 	}
-	if l := LookLocks(none); !errors.Is(l.DB, fs.ErrNotExist) || !errors.Is(l.WAL, walsurgery.ErrNoWAL) {
+	if l := InspectLocks(none); !errors.Is(l.DB, fs.ErrNotExist) || !errors.Is(l.WAL, walsurgery.ErrNoWAL) {
 		t.Errorf("%+v", l)
 	}
-	if tr := LookTrial(none); tr.Exchange == nil {
+	if tr := TryExchange(none); tr.Exchange == nil {
 		t.Errorf("%+v", tr)
 	}
 	fresh := t.TempDir()
-	if tr := LookTrial(fresh); tr != (Trial{}) {
+	if tr := TryExchange(fresh); tr != (Trial{}) {
 		t.Errorf("an empty directory was tried: %+v", tr)
 	}
 	if err := os.WriteFile(filepath.Join(fresh, "name"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if tr := LookTrial(fresh); tr.Exchange != nil || tr.FileSystem == "" {
+	if tr := TryExchange(fresh); tr.Exchange != nil || tr.FileSystem == "" {
 		t.Errorf("a new member: %+v", tr)
 	}
-	if s := LookSpace(none); s.Err == nil {
+	if s := InspectSpace(none); s.Err == nil {
 		t.Errorf("%+v", s)
 	}
 	file := filepath.Join(t.TempDir(), "file")
@@ -133,10 +133,10 @@ func TestLookAtNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if d := LookDir(file, "m"); d.Err != nil || d.IsDir {
+	if d := InspectDir(file, "m"); d.Err != nil || d.IsDir {
 		t.Errorf("%+v", d)
 	}
-	if d := LookDir(dir, "m"); d.Memory == nil {
+	if d := InspectDir(dir, "m"); d.StateFile == nil {
 		t.Errorf("%+v", d)
 	}
 }
@@ -148,7 +148,7 @@ func TestLookAtLink(t *testing.T) {
 	if err := errors.Join(os.Rename(wal, dir+"-wal"), os.Symlink(dir+"-wal", wal)); err != nil {
 		t.Fatal(err)
 	}
-	if tr := LookTrial(dir); tr.Link != wal || tr.Mount != "" {
+	if tr := TryExchange(dir); tr.Link != wal || tr.Mount != "" {
 		t.Errorf("%+v", tr)
 	}
 }
@@ -159,16 +159,16 @@ var inside = map[string]func(dir string) (any, error){
 	"wal-mount": func(dir string) (any, error) {
 		wal := filepath.Join(dir, "member", "wal")
 		err := unix.Mount(wal, wal, "", unix.MS_BIND, "")
-		return LookTrial(dir), err
+		return TryExchange(dir), err
 	},
 	"wal-tmpfs": func(dir string) (any, error) {
 		err := unix.Mount("tmpfs", filepath.Join(dir, "member", "wal"), "tmpfs", 0, "")
-		return LookTrial(dir), err
+		return TryExchange(dir), err
 	},
 	"member-mount": func(dir string) (any, error) {
 		m := filepath.Join(dir, "member")
 		err := unix.Mount(m, m, "", unix.MS_BIND, "")
-		return LookTrial(dir), err
+		return TryExchange(dir), err
 	},
 	"tiny": func(dir string) (any, error) {
 		wal := filepath.Join(dir, "member", "wal")
@@ -176,26 +176,26 @@ var inside = map[string]func(dir string) (any, error){
 			unix.Mount("tmpfs", filepath.Join(dir, "member"), "tmpfs", 0, "size=180m"),
 			walsurgery.CreateEmpty(zap.NewNop(), wal, walsurgery.Metadata{MemberID: 1, ClusterID: 2}),
 		)
-		s := LookSpace(dir)
+		s := InspectSpace(dir)
 		return map[string]any{"NoSpace": errors.Is(s.Err, walsurgery.ErrNoSpace), "Free": s.Free, "Need": s.Need}, err
 	},
 	"read-only": func(dir string) (any, error) {
 		err := errors.Join(unix.Mount(dir, dir, "", unix.MS_BIND, ""), unix.Mount("", dir, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY, ""))
-		d := LookDir(dir, "m")
-		tr := LookTrial(dir)
+		d := InspectDir(dir, "m")
+		tr := TryExchange(dir)
 		return map[string]any{"Write": errors.Is(d.Write, unix.EROFS), "Exchange": errors.Is(tr.Exchange, unix.EROFS)}, err
 	},
 	// The kernel's answer on a file system without the call.
 	"no-exchange": func(dir string) (any, error) {
 		runtime.LockOSThread()
 		err := withoutRename()
-		tr := LookTrial(dir)
+		tr := TryExchange(dir)
 		return map[string]any{"Cannot": errors.Is(tr.Exchange, walsurgery.ErrCannotExchange)}, err
 	},
 	"no-flock": func(dir string) (any, error) {
 		runtime.LockOSThread()
 		err := without(unix.SYS_FLOCK, unix.ENOLCK)
-		l := LookLocks(dir)
+		l := InspectLocks(dir)
 		return map[string]any{"Refused": errors.Is(l.Trial, unix.ENOLCK), "DB": l.DB == nil}, err
 	},
 }
@@ -301,8 +301,8 @@ func TestLookAtRunningEtcd(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l := LookLocks(s.DataDir)
-		p := LookProcess(lab.Context(t), e)
+		l := InspectLocks(s.DataDir)
+		p := InspectProcess(lab.Context(t), e)
 		if l.DB != nil || l.WAL != nil || l.Trial != nil || !l.WALHeld {
 			t.Errorf("%+v", l)
 		}
@@ -340,7 +340,7 @@ func TestLookSignal(t *testing.T) {
 	}
 	defer cmd.Wait()
 	defer cmd.Process.Kill()
-	if p := LookProcess(t.Context(), other{pid: cmd.Process.Pid}); p.Signal != nil {
+	if p := InspectProcess(t.Context(), other{pid: cmd.Process.Pid}); p.Signal != nil {
 		t.Errorf("own process: %v", p.Signal)
 	}
 	done := make(chan error)
@@ -356,7 +356,7 @@ func TestLookSignal(t *testing.T) {
 		if os.Getuid() != 0 {
 			pid = 1
 		}
-		done <- LookProcess(context.Background(), other{pid: pid}).Signal
+		done <- InspectProcess(context.Background(), other{pid: pid}).Signal
 	}()
 	if err := <-done; !errors.Is(err, unix.EPERM) {
 		t.Errorf("another user's process: %v, want EPERM", err)
@@ -384,25 +384,25 @@ func TestLookHealth(t *testing.T) {
 		{`{"role":"leading","member_id":"0a"}`, "0a", true}, {`{"role":"leading","member_id":""}`, "", false}, {`{"member_id":"0a"}`, "0a", false},
 	} {
 		body = c.body
-		if h := LookHealth(t.Context(), addr, c.member); !errors.Is(h.Err, unix.EADDRINUSE) || h.Own != c.own {
+		if h := InspectHealth(t.Context(), addr, c.member); !errors.Is(h.Err, unix.EADDRINUSE) || h.Own != c.own {
 			t.Errorf("%q: %+v", c.body, h)
 		}
 	}
 	srv.Close()
-	if h := LookHealth(t.Context(), addr, "0a"); h.Err != nil || h.Own {
+	if h := InspectHealth(t.Context(), addr, "0a"); h.Err != nil || h.Own {
 		t.Errorf("a free port: %+v", h)
 	}
 	if l, err = net.Listen("tcp", addr); err != nil { // it accepts and never answers
 		t.Fatal(err)
 	}
 	defer l.Close()
-	if h := LookHealth(t.Context(), addr, "0a"); h.Err == nil || h.Own {
+	if h := InspectHealth(t.Context(), addr, "0a"); h.Err == nil || h.Own {
 		t.Errorf("a silent port: %+v", h)
 	}
-	if h := LookHealth(t.Context(), "", "0a"); h.Err != nil {
+	if h := InspectHealth(t.Context(), "", "0a"); h.Err != nil {
 		t.Errorf("none: %+v", h)
 	}
-	if h := LookHealth(t.Context(), "192.0.2.1:1", "0a"); h.Err == nil || h.Own {
+	if h := InspectHealth(t.Context(), "192.0.2.1:1", "0a"); h.Err == nil || h.Own {
 		t.Errorf("not of this machine: %+v", h)
 	}
 }

@@ -17,7 +17,7 @@ type Check struct {
 	// Bars says that a refusal can bar the member, for a cause that the core does not see.
 	Bars bool
 
-	judge func(*Facts) check.Result
+	evaluate func(*Facts) check.Result
 }
 
 // Checks are all checks, in the order of results.
@@ -27,7 +27,7 @@ func Checks() []Check { return slices.Clone(checks) }
 func Run(f *Facts) []check.Result {
 	rs := make([]check.Result, len(checks))
 	for i, c := range checks {
-		r := c.judge(f)
+		r := c.evaluate(f)
 		r.Name, r.Bars = c.Name, r.Bars && c.Bars
 		r.Detail, r.Remedy = oneLine(r.Detail), oneLine(r.Remedy)
 		if r.State != check.OK && r.Remedy == "" {
@@ -66,8 +66,8 @@ func Barring(rs, before []check.Result, returning bool) []check.Result {
 	return out
 }
 
-// Unarms says whether a check bars the member, or the core would not arm it.
-func Unarms(rs []check.Result) bool {
+// PreventsArming says whether a check bars the member, or the core would not arm it.
+func PreventsArming(rs []check.Result) bool {
 	return slices.ContainsFunc(rs, func(r check.Result) bool {
 		return r.Bars || r.Name == "token" && r.State != check.OK ||
 			r.Name == "voters" && r.State == check.Refused
@@ -83,8 +83,8 @@ func refuse(remedy, format string, args ...any) check.Result {
 	return check.Result{State: check.Refused, Detail: fmt.Sprintf(format, args...), Remedy: remedy, Bars: true}
 }
 
-// advise is a refusal that does not bar, because a takeover would work all the same.
-func advise(remedy, format string, args ...any) check.Result {
+// refuseWithoutBarring is a refusal that does not bar, because a takeover would work all the same.
+func refuseWithoutBarring(remedy, format string, args ...any) check.Result {
 	return check.Result{State: check.Refused, Detail: fmt.Sprintf(format, args...), Remedy: remedy}
 }
 

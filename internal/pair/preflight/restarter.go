@@ -19,8 +19,8 @@ type Restarter struct {
 	Err     error               // why manager or service are not known
 }
 
-// lookRestarter looks who manages a process, and asks systemd for its unit.
-func lookRestarter(ctx context.Context, pid int) Restarter {
+// inspectRestarter looks who manages a process, and asks systemd for its unit.
+func inspectRestarter(ctx context.Context, pid int) Restarter {
 	by, err := etcdprocess.ManagerOf(pid)
 	r := Restarter{Manager: by, Err: err}
 	if r.Unit != "" {
@@ -29,7 +29,7 @@ func lookRestarter(ctx context.Context, pid int) Restarter {
 	return r
 }
 
-func restarted(f *Facts) check.Result {
+func checkRestart(f *Facts) check.Result {
 	p, r := f.Process, f.Process.Restarter
 	switch {
 	case p.Mode == etcdprocess.ModeSupervise:
@@ -41,27 +41,27 @@ func restarted(f *Facts) check.Result {
 	case r.Unit != "" && r.Service.Restart == "always":
 		return ok("%s with Restart=always", r.Unit)
 	case r.Unit != "" && r.Service.Restart != "":
-		return notAlways(r, f.Dir.User == 0)
+		return checkRestartPolicy(r, f.Dir.User == 0)
 	case r.Err != nil:
 		return warn("", "not known: %v", r.Err)
 	}
 	return warn("", "not known: process %d is of no pod and no systemd unit", p.PID)
 }
 
-// notAlways judges a unit with another Restart= than always. The agent stops etcd by SIGKILL, after
+// checkRestartPolicy judges a unit with another Restart= than always. The agent stops etcd by SIGKILL, after
 // which some of those settings start it again, and an agent of root asks systemd for the start.
-func notAlways(r Restarter, root bool) check.Result {
+func checkRestartPolicy(r Restarter, root bool) check.Result {
 	remedy := fmt.Sprintf("set Restart=always for %s (systemctl edit %s)", r.Unit, r.Unit)
 	restart := r.Service.Restart
 	if root || slices.Contains([]string{"on-failure", "on-abnormal", "on-abort"}, restart) {
-		return advise(remedy, "%s has Restart=%s: this member can take over, but after it has lost, "+
+		return refuseWithoutBarring(remedy, "%s has Restart=%s: this member can take over, but after it has lost, "+
 			"its etcd exits by itself and may stay down", r.Unit, restart)
 	}
 	return refuse(remedy, "%s has Restart=%s: systemd would not start etcd again "+
 		"after the agent stopped it to take over, and nobody could write", r.Unit, restart)
 }
 
-func startLimit(f *Facts) check.Result {
+func checkStartLimit(f *Facts) check.Result {
 	p, r := f.Process, f.Process.Restarter
 	switch {
 	case p.Mode == etcdprocess.ModeSupervise:
@@ -78,7 +78,7 @@ func startLimit(f *Facts) check.Result {
 	return ok("no unit limits the time that etcd takes to start")
 }
 
-func bootstrap(f *Facts) check.Result {
+func checkInitialCluster(f *Facts) check.Result {
 	p := f.Process
 	switch {
 	case p.Mode == etcdprocess.ModeSupervise:
@@ -92,7 +92,7 @@ func bootstrap(f *Facts) check.Result {
 	return ok("on an empty disk etcd founds no cluster of its own")
 }
 
-func nextStart(f *Facts) check.Result {
+func checkNextStart(f *Facts) check.Result {
 	n := f.Process.Next
 	switch {
 	case !f.Process.Running && f.Process.Mode != etcdprocess.ModeSupervise:

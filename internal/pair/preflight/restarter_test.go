@@ -4,7 +4,7 @@ import "testing"
 
 // A process of no unit and no pod, like this test, is one that nobody can tell of.
 func TestLookRestarter(t *testing.T) {
-	if r := lookRestarter(t.Context(), 1<<30); r.Err == nil || r.Unit != "" || r.Pod {
+	if r := inspectRestarter(t.Context(), 1<<30); r.Err == nil || r.Unit != "" || r.Pod {
 		t.Errorf("a process that does not exist: %+v", r)
 	}
 }

@@ -7,17 +7,17 @@ import (
 	"twok/internal/daemon/check"
 )
 
-// settings bars nobody, because the checks of etcd's ports show what a missing setting prevents.
-func settings(f *Facts) check.Result {
+// checkSettings bars nobody, because the checks of etcd's ports show what a missing setting prevents.
+func checkSettings(f *Facts) check.Result {
 	s := f.Settings
 	var seen, remedies []string
-	for _, p := range slices.Concat(s.Inherited.Problems, s.Doubts) {
+	for _, p := range slices.Concat(s.Inherited.Problems, s.Warnings) {
 		seen, remedies = append(seen, p.What), append(remedies, p.Remedy)
 	}
 	switch {
 	case len(s.Inherited.Problems) > 0:
-		return advise(strings.Join(remedies, "; "), "%s", strings.Join(seen, "; "))
-	case len(s.Doubts) > 0:
+		return refuseWithoutBarring(strings.Join(remedies, "; "), "%s", strings.Join(seen, "; "))
+	case len(s.Warnings) > 0:
 		return warn(strings.Join(remedies, "; "), "%s", strings.Join(seen, "; "))
 	case len(s.Inherited.Taken) == 0:
 		return ok("nothing had to be taken from etcd")
@@ -28,9 +28,9 @@ func settings(f *Facts) check.Result {
 	return ok("taken from etcd: %s", strings.Join(seen, "; "))
 }
 
-// OfSettings is the result of the check "settings" alone, which needs no etcd.
-func OfSettings(s Settings) check.Result {
-	r := settings(&Facts{Settings: s})
+// SettingsResult is the result of the check "settings" alone, which needs no etcd.
+func SettingsResult(s AgentSettings) check.Result {
+	r := checkSettings(&Facts{Settings: s})
 	r.Name = "settings"
 	return r
 }

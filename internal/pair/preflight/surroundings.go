@@ -13,9 +13,9 @@ import (
 
 // These checks find where twok has changed what surrounds etcd.
 
-// lookOwnUnit asks systemd for the unit that twok service install gives to a supervising agent. It
+// inspectOwnUnit asks systemd for the unit that twok service install gives to a supervising agent. It
 // returns nothing for any other unit, and if systemd does not say.
-func lookOwnUnit(ctx context.Context) etcdprocess.Service {
+func inspectOwnUnit(ctx context.Context) etcdprocess.Service {
 	by, err := etcdprocess.ManagerOf(os.Getpid())
 	if err != nil || by.Unit != "twok-etcd.service" {
 		return etcdprocess.Service{}
@@ -24,7 +24,7 @@ func lookOwnUnit(ctx context.Context) etcdprocess.Service {
 	return s
 }
 
-func environment(f *Facts) check.Result {
+func checkEnvironment(f *Facts) check.Result {
 	p, r := f.Process, f.Process.Restarter
 	switch {
 	case p.Mode == etcdprocess.ModeSupervise && len(f.Settings.SharedVariables) > 0:
@@ -35,9 +35,9 @@ func environment(f *Facts) check.Result {
 		return ok("etcd gets none of the agent's own variables")
 	case !p.Running:
 		return unchecked("start etcd", "not checked: no etcd was found")
-	case slices.Contains(r.Service.Files, etcdprocess.AgentSettings):
-		return advise("", "%s loads %s, so etcd gets the arbiter's proxy and secrets",
-			r.Unit, etcdprocess.AgentSettings)
+	case slices.Contains(r.Service.Files, etcdprocess.AgentEnvFile):
+		return refuseWithoutBarring("", "%s loads %s, so etcd gets the arbiter's proxy and secrets",
+			r.Unit, etcdprocess.AgentEnvFile)
 	case p.HasSettings:
 		return warn("restart etcd once, while both members are armed",
 			"etcd was started with the agent's settings in its environment")
@@ -45,7 +45,7 @@ func environment(f *Facts) check.Result {
 	return ok("etcd gets none of the agent's settings")
 }
 
-func dependents(f *Facts) check.Result {
+func checkDependents(f *Facts) check.Result {
 	p, r := f.Process, f.Process.Restarter
 	switch {
 	case len(p.OwnUnit.Conflicts) > 0:
@@ -67,7 +67,7 @@ func dependents(f *Facts) check.Result {
 	return ok("no unit is stopped together with etcd")
 }
 
-func addresses(f *Facts) check.Result {
+func checkAddresses(f *Facts) check.Result {
 	p, listed := f.Process, f.Etcd.PeerURLs
 	switch {
 	case p.FlagsErr != nil || len(listed) == 0:

@@ -9,7 +9,7 @@ import (
 	"twok/internal/roundtrip"
 )
 
-func timing(f *Facts) check.Result {
+func checkTiming(f *Facts) check.Result {
 	s, p := f.Settings, f.Process
 	trips := roundTripsOf(f)
 	switch {
@@ -68,10 +68,10 @@ func (r roundTrips) remedy() string {
 // String continues a list.
 func (r roundTrips) String() (text string) {
 	if r.member > 0 {
-		text += fmt.Sprintf(", round trip to the other member %v", brief(r.member))
+		text += fmt.Sprintf(", round trip to the other member %v", rounded(r.member))
 	}
 	if r.arbiter > 0 {
-		text += fmt.Sprintf(", call to the arbiter %v", brief(r.arbiter))
+		text += fmt.Sprintf(", call to the arbiter %v", rounded(r.arbiter))
 	}
 	return text
 }

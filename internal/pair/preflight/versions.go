@@ -17,9 +17,9 @@ func Supported(version string) bool {
 	return SupportedLine(etcdapi.Minor(version)) && !losesPromotions(version)
 }
 
-// before says whether an etcd version ("3.5.19") is of this release line and older than the patch
+// olderPatch says whether an etcd version ("3.5.19") is of this release line and older than the patch
 // release. It is false for a version that cannot be parsed.
-func before(version, line string, patch int) bool {
+func olderPatch(version, line string, patch int) bool {
 	rest, ok := strings.CutPrefix(version, line+".")
 	if !ok {
 		return false
@@ -32,10 +32,10 @@ func before(version, line string, patch int) bool {
 // StaleReads says whether this etcd can serve a stale read as a leader that was paused and woke up
 // (F26, etcd issue 20418).
 func StaleReads(version string) bool {
-	return before(version, "3.5", 28) || before(version, "3.6", 9)
+	return olderPatch(version, "3.5", 28) || olderPatch(version, "3.6", 9)
 }
 
 // losesPromotions says whether this etcd does not write the promotion of a learner into its
 // database. Its Raft starts from another file, so it works by itself; but a claim is judged by the
 // database (P5), in which the member is a learner for ever.
-func losesPromotions(version string) bool { return before(version, "3.5", 20) }
+func losesPromotions(version string) bool { return olderPatch(version, "3.5", 20) }

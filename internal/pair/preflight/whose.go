@@ -10,10 +10,10 @@ import (
 	"twok/walsurgery"
 )
 
-// LookDirOf finds the data directory of a member whose etcd runs on this machine, by the database
+// FindDataDir finds the data directory of a member whose etcd runs on this machine, by the database
 // that the process has open. Empty: no such process can be seen from here, or the directory is this
 // one.
-func LookDirOf(memberID uint64, this string) string {
+func FindDataDir(memberID uint64, this string) string {
 	const db = "/member/snap/db"
 	files, err := filepath.Glob("/proc/[0-9]*/fd/*")
 	if err != nil || memberID == 0 {

@@ -10,33 +10,33 @@ import (
 )
 
 const (
-	// firstPause is the first pause where the store names none. It doubles up to longPause.
-	firstPause, longPause = time.Second, 8 * time.Second
-	// maxPause is the longest pause that a store may ask for. A longer one ends the probe.
-	maxPause = time.Minute
-	// maxPauses is how many pauses in a row, with nothing gained, end the probe.
-	maxPauses = 6
+	// firstBackoff is the first pause where the store names none. It doubles up to maxBackoff.
+	firstBackoff, maxBackoff = time.Second, 8 * time.Second
+	// maxRetryAfter is the longest pause that a store may ask for. A longer one ends the probe.
+	maxRetryAfter = time.Minute
+	// maxBackoffs is how many pauses in a row, with nothing gained, end the probe.
+	maxBackoffs = 6
 )
 
-// pause says how long to wait after err, when n pauses in a row have gone before. It returns false
+// backoffFor says how long to wait after err, when n pauses in a row have gone before. It returns false
 // if waiting does not cure err, or has gone on for too long. Waiting cures a store that limits the
 // rate of requests, and a client that has no addresses or credentials yet.
-func pause(err error, n int) (time.Duration, bool) {
+func backoffFor(err error, n int) (time.Duration, bool) {
 	t, throttled := errors.AsType[*arbiter.Throttled](err)
-	if n >= maxPauses || !throttled && !errors.Is(err, arbiter.ErrPending) {
+	if n >= maxBackoffs || !throttled && !errors.Is(err, arbiter.ErrPending) {
 		return 0, false
 	}
 	if throttled && t.After > 0 {
-		return t.After, t.After <= maxPause
+		return t.After, t.After <= maxRetryAfter
 	}
-	return min(firstPause<<n, longPause), true
+	return min(firstBackoff<<n, maxBackoff), true
 }
 
 // slowest returns the error that asks for the longest pause, or nil if waiting cures none.
 func slowest(errs []error) (worst error) {
 	var longest time.Duration
 	for _, err := range errs {
-		if d, _ := pause(err, 0); d > longest {
+		if d, _ := backoffFor(err, 0); d > longest {
 			worst, longest = err, d
 		}
 	}
@@ -45,7 +45,7 @@ func slowest(errs []error) (worst error) {
 
 // backOff makes the pause after err, and says whether to try again.
 func backOff(ctx context.Context, err error, n int) bool {
-	d, ok := pause(err, n)
+	d, ok := backoffFor(err, n)
 	return ok && daemon.Sleep(ctx, d)
 }
 
@@ -59,8 +59,8 @@ func unanswered(err error, n int) bool {
 	return n < maxUnanswered && !throttled && arbiter.Class(err) == arbiter.ErrUnavailable
 }
 
-// patiently makes a call, which must be safe to repeat, again after a pause or a lost answer.
-func patiently(ctx context.Context, call func() error) error {
+// withRetries makes a call, which must be safe to repeat, again after a pause or a lost answer.
+func withRetries(ctx context.Context, call func() error) error {
 	for n := 0; ; n++ {
 		if err := call(); !backOff(ctx, err, n) && !unanswered(err, n) {
 			return err
@@ -68,8 +68,8 @@ func patiently(ctx context.Context, call func() error) error {
 	}
 }
 
-// count notes a call that the store has throttled.
-func (p *prober) count(err error) {
+// countThrottled notes a call that the store has throttled.
+func (p *prober) countThrottled(err error) {
 	if _, ok := errors.AsType[*arbiter.Throttled](err); ok {
 		p.throttled.Add(1)
 	}

@@ -45,8 +45,8 @@ func (p *prober) replace(ctx context.Context, from arbiter.Version) (*Problem, e
 	return falseConflict(from), nil
 }
 
-// twoForms is a register that can send its If-Match with or without quotes, as s3.Register can.
-type twoForms interface {
+// ifMatchForms is a register that can send its If-Match with or without quotes, as s3.Register can.
+type ifMatchForms interface {
 	Unquoted(context.Context) (bool, error)
 	WithUnquoted(bool) arbiter.Register
 	KeepUnquoted(context.Context, bool) error
@@ -55,13 +55,13 @@ type twoForms interface {
 // runForms probes with the form of If-Match that is in use. If the store does not understand that
 // form, the whole probe is made with the other one. Only a form that has passed is kept.
 func (p *prober) runForms(ctx context.Context) (*Problem, error) {
-	store, ok := p.opened[0].(twoForms)
+	store, ok := p.opened[0].(ifMatchForms)
 	if !ok {
 		p.clients = p.opened
 		return p.run(ctx)
 	}
 	var inUse bool
-	if err := patiently(ctx, func() (err error) {
+	if err := withRetries(ctx, func() (err error) {
 		ctx, cancel := context.WithTimeout(ctx, p.cfg.Timeout)
 		defer cancel()
 		inUse, err = store.Unquoted(ctx)
@@ -74,7 +74,7 @@ func (p *prober) runForms(ctx context.Context) (*Problem, error) {
 	case err != nil, bad == nil && !inUse:
 		return nil, err
 	case bad == nil:
-		return nil, p.keep(ctx, store) // the proof may have been removed
+		return nil, p.saveForm(ctx, store) // the proof may have been removed
 	case bad.Fault != FalseConflict && (bad.Fault != IgnoresVersion || !inUse):
 		return bad, nil
 	}
@@ -85,7 +85,7 @@ func (p *prober) runForms(ctx context.Context) (*Problem, error) {
 	worse, err := p.runWith(ctx, !inUse)
 	passed := worse == nil && err == nil
 	if passed {
-		if err = p.keep(ctx, store); err == nil {
+		if err = p.saveForm(ctx, store); err == nil {
 			return nil, nil
 		}
 	}
@@ -107,15 +107,15 @@ func (p *prober) runWith(ctx context.Context, unquoted bool) (*Problem, error) {
 	p.progress = progress{unquoted: unquoted}
 	p.clients = slices.Clone(p.opened)
 	for i, c := range p.opened {
-		if c, ok := c.(twoForms); ok {
+		if c, ok := c.(ifMatchForms); ok {
 			p.clients[i] = c.WithUnquoted(unquoted)
 		}
 	}
 	return p.run(ctx)
 }
 
-func (p *prober) keep(ctx context.Context, store twoForms) error {
-	return patiently(ctx, func() error {
+func (p *prober) saveForm(ctx context.Context, store ifMatchForms) error {
+	return withRetries(ctx, func() error {
 		ctx, cancel := context.WithTimeout(ctx, 3*p.cfg.Timeout) // a read, a swap and a read
 		defer cancel()
 		return store.KeepUnquoted(ctx, p.unquoted)

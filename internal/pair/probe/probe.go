@@ -84,7 +84,7 @@ type prober struct {
 // progress is how far the probe has come with one form of If-Match.
 type progress struct {
 	unquoted bool
-	now      []byte   // what the register must hold
+	expected []byte   // what the register must hold
 	older    int      // turns up to this number are older than the value in now
 	late     [][]byte // of races without a winner: swaps from this version that may still be applied
 	won      int
@@ -92,7 +92,7 @@ type progress struct {
 	stormed  int  // swaps applied in the storm
 	storming bool // the storm is on, so latencies are not sampled
 	refusals int  // races in a row in which all were told "changed", and nothing had
-	pauses   int  // after races in a row without a winner
+	backoffs int  // after races in a row without a winner
 }
 
 func (p *prober) close() error {
@@ -136,7 +136,7 @@ func (p *prober) next(writer int) []byte {
 // read reads. It makes the pauses that the store asks for, and asks again if there is no answer.
 func (p *prober) read(ctx context.Context, r arbiter.Register) (b []byte, v arbiter.Version,
 	err error) {
-	err = patiently(ctx, func() error {
+	err = withRetries(ctx, func() error {
 		b, v, err = p.readOnce(ctx, r)
 		return err
 	})
@@ -149,7 +149,7 @@ func (p *prober) readOnce(ctx context.Context, r arbiter.Register) ([]byte, arbi
 	defer cancel()
 	at := time.Now()
 	b, v, err := r.Read(ctx)
-	p.count(err)
+	p.countThrottled(err)
 	if err == nil && !p.storming {
 		p.reads.add(time.Since(at))
 	}
@@ -162,7 +162,7 @@ func (p *prober) swap(ctx context.Context, r arbiter.Register, prev arbiter.Vers
 	defer cancel()
 	at := time.Now()
 	err := r.CompareAndSwap(ctx, prev, next)
-	p.count(err)
+	p.countThrottled(err)
 	if c := arbiter.Class(err); !p.storming && (c == nil || c == arbiter.ErrConflict) {
 		p.swaps.add(time.Since(at))
 	}
@@ -183,11 +183,11 @@ func (p *prober) run(ctx context.Context) (*Problem, error) {
 		if err != nil {
 			return nil, err
 		}
-		if p.now != nil {
+		if p.expected != nil {
 			break
 		}
 	}
-	if bad, err := p.conditions(ctx); bad != nil || err != nil {
+	if bad, err := p.checkConditions(ctx); bad != nil || err != nil {
 		return bad, err
 	}
 	for p.won < p.cfg.Rounds {
@@ -196,9 +196,9 @@ func (p *prober) run(ctx context.Context) (*Problem, error) {
 			return nil, err
 		}
 		if indexOf(p.late, b) >= 0 {
-			p.now, p.late = b, nil
+			p.expected, p.late = b, nil
 		}
-		if bad, err := p.judgeRead(b, v); bad != nil || err != nil {
+		if bad, err := p.evaluateRead(b, v); bad != nil || err != nil {
 			return bad, err
 		}
 		if bad, err := p.race(ctx, v); bad != nil || err != nil {
@@ -211,20 +211,20 @@ func (p *prober) run(ctx context.Context) (*Problem, error) {
 // rootCause looks for the cause of a problem in the first race. A store that ignores conditions
 // lets all clients win, too; the sequential checks recognise such a store.
 func (p *prober) rootCause(ctx context.Context, bad *Problem) *Problem {
-	p.now = nil
-	again, err := p.conditions(ctx)
+	p.expected = nil
+	again, err := p.checkConditions(ctx)
 	if err == nil && again != nil && (again.Fault == IgnoresVersion || again.Fault == IgnoresAbsence) {
 		return again
 	}
 	return bad
 }
 
-// judgeRead judges what a read showed against what the register must hold.
-func (p *prober) judgeRead(b []byte, v arbiter.Version) (*Problem, error) {
-	if bytes.Equal(b, p.now) && v.Exists() {
+// evaluateRead judges what a read showed against what the register must hold.
+func (p *prober) evaluateRead(b []byte, v arbiter.Version) (*Problem, error) {
+	if bytes.Equal(b, p.expected) && v.Exists() {
 		return nil, nil
 	}
-	want, _ := decode(p.now)
+	want, _ := decode(p.expected)
 	got, whole := decode(b)
 	switch {
 	case !v.Exists():
@@ -234,7 +234,7 @@ func (p *prober) judgeRead(b []byte, v arbiter.Version) (*Problem, error) {
 		return nil, ErrBusy
 	case !whole:
 		return problem(OtherBytes, "%d bytes were written and acknowledged, a read gave %d others",
-			len(p.now), len(b)), nil
+			len(p.expected), len(b)), nil
 	case got.Turn <= p.older:
 		return problem(StaleRead, "a client read value %d "+
 			"after another one had been told that value %d is written", got.Turn, want.Turn), nil
@@ -257,7 +257,7 @@ func (p *prober) write(ctx context.Context, k int, v arbiter.Version) (applied b
 		tried = append(tried, next)
 		switch arbiter.Class(err) {
 		case nil:
-			p.now, p.older = next, older
+			p.expected, p.older = next, older
 			return true, nil
 		case arbiter.ErrConflict, arbiter.ErrUnknown:
 			// An earlier attempt may have been applied late.
@@ -269,7 +269,7 @@ func (p *prober) write(ctx context.Context, k int, v arbiter.Version) (applied b
 				return false, rerr
 			}
 			if i := indexOf(tried, b); i >= 0 {
-				p.now, p.older = tried[i], older
+				p.expected, p.older = tried[i], older
 				return true, nil
 			}
 			if arbiter.Class(err) == arbiter.ErrConflict {
@@ -286,14 +286,14 @@ func (p *prober) write(ctx context.Context, k int, v arbiter.Version) (applied b
 		errInconclusive, maxRepeats)
 }
 
-// conditions are the sequential checks, by clients that take turns.
-func (p *prober) conditions(ctx context.Context) (*Problem, error) {
+// checkConditions are the sequential checks, by clients that take turns.
+func (p *prober) checkConditions(ctx context.Context) (*Problem, error) {
 	b, old, err := p.read(ctx, p.clients[0])
 	if err != nil {
 		return nil, err
 	}
-	if p.now != nil { // created by this probe
-		if bad, err := p.judgeRead(b, old); bad != nil || err != nil {
+	if p.expected != nil { // created by this probe
+		if bad, err := p.evaluateRead(b, old); bad != nil || err != nil {
 			return bad, err
 		}
 	}
@@ -304,7 +304,7 @@ func (p *prober) conditions(ctx context.Context) (*Problem, error) {
 		return bad, err
 	}
 	// From a version that is gone, and from none: both must be refused.
-	keep := p.now
+	keep := p.expected
 	for _, c := range []struct {
 		from  arbiter.Version
 		fault Fault
@@ -318,7 +318,7 @@ func (p *prober) conditions(ctx context.Context) (*Problem, error) {
 		} else if ok {
 			return problem(c.fault, "%s", c.what), nil
 		}
-		p.now = keep
+		p.expected = keep
 		if bad, err := p.readByAll(ctx); bad != nil || err != nil {
 			return bad, err
 		}
@@ -334,7 +334,7 @@ func (p *prober) readByAll(ctx context.Context) (*Problem, error) {
 		g.Go(func() {
 			b, v, err := p.read(ctx, c)
 			if err == nil {
-				bad[i], err = p.judgeRead(b, v)
+				bad[i], err = p.evaluateRead(b, v)
 			}
 			errs[i] = err
 		})

@@ -19,7 +19,7 @@ func (p *prober) race(ctx context.Context, from arbiter.Version) (*Problem, erro
 	for i := range n {
 		values[i] = p.next(i)
 	}
-	before := p.now
+	before := p.expected
 	// A swap of an earlier race from this version may be applied now.
 	values = append(values, p.late...)
 	for range p.late {
@@ -35,7 +35,7 @@ func (p *prober) race(ctx context.Context, from arbiter.Version) (*Problem, erro
 	}
 	stop := make(chan struct{})
 	seen := make(chan *Problem, 1)
-	go func() { seen <- p.watch(ctx, before, values, stop) }()
+	go func() { seen <- p.readDuringRace(ctx, before, values, stop) }()
 	start.Done()
 	done.Wait()
 	close(stop)
@@ -43,23 +43,23 @@ func (p *prober) race(ctx context.Context, from arbiter.Version) (*Problem, erro
 		return bad, nil
 	}
 	won := p.won
-	if bad, err := p.settle(ctx, from, before, older, values, errs); bad != nil || err != nil {
+	if bad, err := p.evaluateRace(ctx, from, before, older, values, errs); bad != nil || err != nil {
 		return bad, err
 	}
 	if p.won > won {
-		p.refusals, p.pauses = 0, 0
+		p.refusals, p.backoffs = 0, 0
 	}
 	if err := slowest(errs); err != nil {
-		if !backOff(ctx, err, p.pauses) {
+		if !backOff(ctx, err, p.backoffs) {
 			return nil, err
 		}
-		p.pauses++
+		p.backoffs++
 	}
 	return nil, nil
 }
 
-// watch reads during a race. Each read must give the earlier value or a whole value of the race.
-func (p *prober) watch(ctx context.Context, before []byte, values [][]byte,
+// readDuringRace reads during a race. Each read must give the earlier value or a whole value of the race.
+func (p *prober) readDuringRace(ctx context.Context, before []byte, values [][]byte,
 	stop <-chan struct{}) *Problem {
 	for {
 		select {
@@ -84,8 +84,8 @@ func (p *prober) watch(ctx context.Context, before []byte, values [][]byte,
 	}
 }
 
-// settle finds out who won a race, and whether the register's value agrees with the answers.
-func (p *prober) settle(ctx context.Context, from arbiter.Version, before []byte, older int,
+// evaluateRace finds out who won a race, and whether the register's value agrees with the answers.
+func (p *prober) evaluateRace(ctx context.Context, from arbiter.Version, before []byte, older int,
 	values [][]byte, errs []error) (*Problem, error) {
 	var winners, unknown []int
 	for i, err := range errs {
@@ -114,8 +114,8 @@ func (p *prober) settle(ctx context.Context, from arbiter.Version, before []byte
 		return problem(TwoWinners, "one of %d conditional writes from one version was told that it won, "+
 			"another one was applied after it", p.cfg.Clients), nil
 	case len(winners) == 1:
-		p.now, p.older, p.late = values[winners[0]], older, nil
-		if bad, err := p.judgeRead(b, v); bad != nil || err != nil {
+		p.expected, p.older, p.late = values[winners[0]], older, nil
+		if bad, err := p.evaluateRead(b, v); bad != nil || err != nil {
 			return bad, err
 		}
 		p.won++
@@ -124,10 +124,10 @@ func (p *prober) settle(ctx context.Context, from arbiter.Version, before []byte
 		return problem(DeniesWin,
 			"a compare-and-swap was answered with \"changed\", and is what the key holds"), nil
 	case at >= 0:
-		p.now, p.older, unknown = values[at], older, nil
+		p.expected, p.older, unknown = values[at], older, nil
 	case before != nil:
-		p.now = before
-		if bad, err := p.judgeRead(b, v); bad != nil || err != nil {
+		p.expected = before
+		if bad, err := p.evaluateRead(b, v); bad != nil || err != nil {
 			return bad, err
 		}
 	case v.Exists(): // created by somebody else meanwhile

@@ -84,7 +84,7 @@ func (s *storm) once(ctx context.Context, i int) time.Duration {
 		s.failures = 0
 		s.refused[string(next)] = true
 	default:
-		if d, ok := pause(err, 0); ok {
+		if d, ok := backoffFor(err, 0); ok {
 			return d
 		}
 		s.endLocked(nil, err)

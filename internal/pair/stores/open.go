@@ -150,7 +150,7 @@ func openS3(raw string, env secrets) (arbiter.Register, error) {
 	if err != nil {
 		return nil, parseError(err)
 	}
-	if names := env.namesSet(); len(names) > 0 {
+	if names := env.variablesSet(); len(names) > 0 {
 		return nil, fmt.Errorf("s3://%s: %s is set, "+
 			"and s3 takes its credentials from the AWS chain alone; unset it", u.Host, names[0])
 	}
@@ -182,7 +182,7 @@ func proofKey(key string) string {
 }
 
 func openConfigMap(rest string, env secrets) (arbiter.Register, error) {
-	if names := env.namesSet(); len(names) > 0 {
+	if names := env.variablesSet(); len(names) > 0 {
 		return nil, fmt.Errorf("configmap://%s: %s is set, and a ConfigMap's credentials come "+
 			"from the kubeconfig or the pod's service account alone; unset it", rest, names[0])
 	}
@@ -290,8 +290,8 @@ func (s secrets) anySet(names ...string) bool {
 	return slices.ContainsFunc(names, func(n string) bool { return s.getenv(n) != "" })
 }
 
-// namesSet returns the names of the credential variables that are set.
-func (s secrets) namesSet() (names []string) {
+// variablesSet returns the names of the credential variables that are set.
+func (s secrets) variablesSet() (names []string) {
 	for _, n := range Variables() {
 		if s.anySet(n) {
 			names = append(names, n)
