@@ -60,7 +60,8 @@ func (s *Spares[C]) Take(ctx context.Context, address string,
 	for s.ready.Len() > 0 && !ok {
 		next := s.ready.Remove(s.ready.Front()).(*spare[C])
 		next.expiry.Stop()
-		if ok = next.address == address && next.conn.Err() == nil; ok {
+		ok = next.address == address && next.conn.Err() == nil
+		if ok {
 			conn = next.conn
 		} else {
 			next.conn.Close() // nothing was sent here
@@ -97,7 +98,8 @@ func (s *Spares[C]) drop(which func(*spare[C]) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for e := s.ready.Front(); e != nil; {
-		x, next := e.Value.(*spare[C]), e.Next()
+		x := e.Value.(*spare[C])
+		next := e.Next()
 		if which(x) {
 			s.ready.Remove(e)
 			x.expiry.Stop()

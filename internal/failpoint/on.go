@@ -64,7 +64,9 @@ func Set(spec string) error {
 	if err != nil {
 		return err
 	}
-	actions, loaded, hits = a, true, map[string]int{}
+	actions = a
+	loaded = true
+	hits = map[string]int{}
 	return nil
 }
 
@@ -104,7 +106,8 @@ func take(name string) (action, bool) {
 		if err != nil {
 			panic(err.Error())
 		}
-		actions, loaded = a, true
+		actions = a
+		loaded = true
 	}
 	hits[name]++
 	a, ok := actions[name]
@@ -154,7 +157,8 @@ func parse(spec string) (map[string]action, error) {
 			if err != nil || n < 1 {
 				return nil, fmt.Errorf("failpoint: %s: bad count in %q", Env, part)
 			}
-			a.nth, rest = n, rest[:i]
+			a.nth = n
+			rest = rest[:i]
 		}
 		a.verb, a.arg, _ = strings.Cut(rest, ":")
 		switch {

@@ -157,8 +157,10 @@ func (k *Link) serve() {
 func (k *Link) handle(client *net.TCPConn) {
 	defer k.n.wg.Done()
 	defer client.Close()
-	there, back := k.n.direction(k.From, k.To), k.n.direction(k.To, k.From)
-	ctx, limit := k.n.ctx, k.limit.Load()
+	there := k.n.direction(k.From, k.To)
+	back := k.n.direction(k.To, k.From)
+	ctx := k.n.ctx
+	limit := k.limit.Load()
 	if there.wait(ctx) != nil { // the SYN
 		return
 	}

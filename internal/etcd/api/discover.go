@@ -63,9 +63,14 @@ func queryMember(ctx context.Context, d *Dialer, url string, timeout time.Durati
 		s.Err = err
 		return s
 	}
-	s.Member, s.Cluster = st.Header.MemberId, st.Header.ClusterId
-	s.Leader, s.Learner = st.Leader, st.IsLearner
-	s.Term, s.Commit, s.Applied, s.Version = st.RaftTerm, st.RaftIndex, st.RaftAppliedIndex, st.Version
+	s.Member = st.Header.MemberId
+	s.Cluster = st.Header.ClusterId
+	s.Leader = st.Leader
+	s.Learner = st.IsLearner
+	s.Term = st.RaftTerm
+	s.Commit = st.RaftIndex
+	s.Applied = st.RaftAppliedIndex
+	s.Version = st.Version
 	s.Errors = slices.DeleteFunc(st.Errors, func(e string) bool {
 		return e == rpctypes.ErrNoLeader.Error()
 	})

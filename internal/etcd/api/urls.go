@@ -44,7 +44,8 @@ func First[T any](ctx context.Context, urls []string,
 		if a := <-answers; a.err != nil {
 			errs = append(errs, a.err)
 		} else if at == "" {
-			first, at = a.value, a.url
+			first = a.value
+			at = a.url
 			cancel()
 		}
 	}
@@ -140,11 +141,13 @@ func (m Member) FoundAt(peerURL string) Member {
 		if err != nil || !slices.ContainsFunc(m.PeerURLs, sameHost) {
 			continue
 		}
-		if u.Host = net.JoinHostPort(host(peerURL), u.Port()); !slices.Contains(urls, u.String()) {
+		u.Host = net.JoinHostPort(host(peerURL), u.Port())
+		if !slices.Contains(urls, u.String()) {
 			urls = append(urls, u.String())
 		}
 	}
-	m.ClientURLs, m.PeerURLs = urls, []string{peerURL}
+	m.ClientURLs = urls
+	m.PeerURLs = []string{peerURL}
 	return m
 }
 

@@ -172,7 +172,8 @@ func (f *finder) inspect(pid int, files map[inode]bool) (found, bool, error) {
 			return found{}, false, err
 		}
 		if hit && (!ok || p.isDB) {
-			best, ok = p, true
+			best = p
+			ok = true
 		}
 		if ok && best.isDB {
 			break
@@ -240,7 +241,8 @@ func (f *finder) verify(p found) (found, bool) {
 	if err != nil || id != p.id || state == 'Z' || state == 'X' {
 		return found{}, false
 	}
-	if p.paused = state == 'T' || state == 't'; p.isDB && !p.waiting { // it keeps the lock
+	p.paused = state == 'T' || state == 't'
+	if p.isDB && !p.waiting { // it keeps the lock
 		db, err := inodeAt(f.db)
 		now, err2 := inodeAt(fmt.Sprintf("/proc/%d/fd/%s", id.PID, p.fd))
 		if err == nil && err2 == nil && now == db {

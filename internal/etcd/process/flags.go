@@ -164,7 +164,8 @@ func parseFlags(argv, env []string, open func(path string) ([]byte, error)) (Fla
 		if err != nil {
 			return Flags{}, fmt.Errorf("flags of etcd: read its --config-file %s: %w", file, err)
 		}
-		if s, err = flagsFromFile(b); err != nil {
+		s, err = flagsFromFile(b)
+		if err != nil {
 			return Flags{}, fmt.Errorf("flags of etcd: --config-file %s: %w", file, err)
 		}
 	}
@@ -172,7 +173,8 @@ func parseFlags(argv, env []string, open func(path string) ([]byte, error)) (Fla
 	if err != nil {
 		return Flags{}, fmt.Errorf("flags of etcd: %w", err)
 	}
-	f.ConfigFile, f.Sources = file, map[string]string{}
+	f.ConfigFile = file
+	f.Sources = map[string]string{}
 	for name, value := range s {
 		switch _, typed := args[name]; {
 		case !isKnownFlag(name) || value == "":
@@ -219,7 +221,8 @@ func (s rawFlags) flags() (Flags, error) {
 	}
 	urls := func(name, def string) (list []string) {
 		for u := range strings.SplitSeq(str(name, def), ",") {
-			if u = strings.TrimSpace(u); u != "" {
+			u = strings.TrimSpace(u)
+			if u != "" {
 				list = append(list, u)
 			}
 		}
@@ -242,7 +245,9 @@ func (s rawFlags) flags() (Flags, error) {
 		Heartbeat:        millis("heartbeat-interval", 100*time.Millisecond),
 		Election:         millis("election-timeout", time.Second),
 	}
-	f.ClientURLs, f.ClientTLS, f.PeerTLS = urls("advertise-client-urls", ""), tls(""), tls("peer-")
+	f.ClientURLs = urls("advertise-client-urls", "")
+	f.ClientTLS = tls("")
+	f.PeerTLS = tls("peer-")
 	f.DataDir = str("data-dir", f.Name+".etcd")
 	f.PeerURLs = urls("initial-advertise-peer-urls", "http://localhost:2380")
 	for _, m := range strings.Split(str("initial-cluster", ""), ",") {

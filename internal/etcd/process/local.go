@@ -43,7 +43,8 @@ type Local struct {
 func FindLocal(ctx context.Context, dataDir string) (Local, error) {
 	if dataDir == "" {
 		var err error
-		if dataDir, err = onlyDataDir(); err != nil {
+		dataDir, err = onlyDataDir()
+		if err != nil {
 			return Local{}, err
 		}
 	}
@@ -95,7 +96,8 @@ func Commanded(argv, env []string) (Local, error) {
 		return Local{}, err
 	}
 	l := Local{UID: os.Geteuid(), GID: os.Getegid(), Flags: f, Wrapped: s.wrapped()}
-	if l.WorkDir, err = os.Getwd(); err != nil {
+	l.WorkDir, err = os.Getwd()
+	if err != nil {
 		return Local{}, fmt.Errorf("etcd's working directory: %w", err)
 	}
 	if !l.Wrapped || f.Sources["data-dir"] != "" {
@@ -124,12 +126,14 @@ func (w *tracker) describe(ctx context.Context, id StartID) (Local, error) {
 	l.Manager, errs[2] = ManagerOf(id.PID)
 	var st unix.Stat_t
 	errs[3] = unix.Stat(proc, &st)
-	l.UID, l.GID = int(st.Uid), int(st.Gid)
+	l.UID = int(st.Uid)
+	l.GID = int(st.Gid)
 	theirs, err := os.Readlink(proc + "/ns/net")
 	ours, _ := os.Readlink("/proc/self/ns/net") // a kernel without namespaces has neither
 	l.OtherNetwork = err == nil && theirs != ours
 	// The flags come last, because their reader notices that the process has ended meanwhile.
-	if l.Flags, errs[4] = w.reads.read(ctx, id); errs[4] != nil {
+	l.Flags, errs[4] = w.reads.read(ctx, id)
+	if errs[4] != nil {
 		return Local{}, errs[4]
 	}
 	if err := errors.Join(errs[:]...); err != nil {

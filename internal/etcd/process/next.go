@@ -105,7 +105,8 @@ func (w *tracker) try(ctx context.Context, id StartID, c command, files []string
 		}
 		return n // else a wrapper
 	}
-	if n.Err = w.versions.acceptsArgs(ctx, path, c.args); n.Err != nil {
+	n.Err = w.versions.acceptsArgs(ctx, path, c.args)
+	if n.Err != nil {
 		return n
 	}
 	n.Version = v

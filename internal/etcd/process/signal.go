@@ -72,12 +72,20 @@ func (w *tracker) setRunning(p found) {
 		w.log.Info("found etcd", zap.Int("pid", p.id.PID), zap.Bool("waits_for_lock", p.waiting))
 	}
 	w.known = p
-	w.process.Running, w.process.StartID, w.process.Waiting, w.process.Paused, w.process.Err = true, p.id, p.waiting, p.paused, nil
-	w.process.Ended, w.process.Stopped, w.process.NotStarted = time.Time{}, false, nil
+	w.process.Running = true
+	w.process.StartID = p.id
+	w.process.Waiting = p.waiting
+	w.process.Paused = p.paused
+	w.process.Err = nil
+	w.process.Ended = time.Time{}
+	w.process.Stopped = false
+	w.process.NotStarted = nil
 }
 
 func (w *tracker) setExited() {
-	w.process.Running, w.process.Waiting, w.process.Paused = false, false, false
+	w.process.Running = false
+	w.process.Waiting = false
+	w.process.Paused = false
 	w.process.LastExit = fmt.Sprintf("process %d exited (not a child: how is not known)", w.process.PID)
 	w.process.Ended = time.Now()
 	w.log.Info("etcd exited", zap.Int("pid", w.process.PID))
@@ -130,8 +138,10 @@ func (s *external) Stop(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.unit = by.Unit
-	if s.observe(false); !s.process.Running {
-		s.process.Ended, s.process.Stopped = time.Now(), true
+	s.observe(false)
+	if !s.process.Running {
+		s.process.Ended = time.Now()
+		s.process.Stopped = true
 	}
 	return err
 }

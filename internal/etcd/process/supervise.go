@@ -95,7 +95,8 @@ func (s *supervisor) next() (*child, time.Duration) {
 		}
 	}
 	if s.mayStart != nil {
-		if s.gated = !s.mayStart(); s.gated {
+		s.gated = !s.mayStart()
+		if s.gated {
 			s.held = true
 			return nil, s.cfg.PollInterval
 		}
@@ -129,12 +130,14 @@ func (s *supervisor) start() (*child, error) {
 	cmd := exec.Command(s.cfg.Argv[0], s.cfg.Argv[1:]...)
 	cmd.Env = s.cfg.Env
 	if s.stopped {
-		cmd.Args, cmd.Env = withoutInitialCheck(cmd.Args), withoutInitialCheck(cmd.Environ())
+		cmd.Args = withoutInitialCheck(cmd.Args)
+		cmd.Env = withoutInitialCheck(cmd.Environ())
 		if err := s.withoutInitialCheckInFile(cmd); err != nil {
 			s.log.Warn("etcd starts with its initial corruption check", zap.Error(err))
 		}
 	}
-	cmd.Stdout, cmd.Stderr = s.cfg.Stdout, s.cfg.Stderr
+	cmd.Stdout = s.cfg.Stdout
+	cmd.Stderr = s.cfg.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	// Only for writers that are no files: a grandchild may keep the pipe open.
 	cmd.WaitDelay = time.Second
@@ -190,8 +193,12 @@ func (s *supervisor) begin(c *child, p found) {
 	if s.process.StartID != p.id {
 		s.process.Starts++
 	}
-	s.process.Running, s.process.StartID, s.process.Adopted = true, p.id, c.cmd == nil
-	s.process.Waiting, s.process.Paused, s.process.Err = p.waiting, p.paused, nil
+	s.process.Running = true
+	s.process.StartID = p.id
+	s.process.Adopted = c.cmd == nil
+	s.process.Waiting = p.waiting
+	s.process.Paused = p.paused
+	s.process.Err = nil
 }
 
 // ended is called once for each child, when it is reaped.
@@ -199,7 +206,10 @@ func (s *supervisor) ended(c *child, exit string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.current = nil
-	s.process.Running, s.process.Waiting, s.process.Paused, s.process.Adopted = false, false, false, false
+	s.process.Running = false
+	s.process.Waiting = false
+	s.process.Paused = false
+	s.process.Adopted = false
 	s.process.LastExit = exit
 	ran := time.Since(c.since)
 	var d time.Duration
@@ -339,16 +349,20 @@ func (s *supervisor) refresh(fresh bool) {
 	p.id = s.current.h.id
 	if now, ok := s.finder.verify(p); ok {
 		s.known = now
-		s.process.Waiting, s.process.Paused = now.waiting, now.paused
+		s.process.Waiting = now.waiting
+		s.process.Paused = now.paused
 	} else if state, id, err := stat(p.id.PID); err == nil && id == p.id {
 		// It has not opened the database yet.
-		s.process.Waiting, s.process.Paused = false, state == 'T' || state == 't'
+		s.process.Waiting = false
+		s.process.Paused = state == 'T' || state == 't'
 	}
 }
 
 func (s *supervisor) Stop(ctx context.Context) error {
 	s.mu.Lock()
-	s.held, s.gated, s.stopped = true, false, true
+	s.held = true
+	s.gated = false
+	s.stopped = true
 	s.mu.Unlock()
 	return s.stopAll(ctx, 0)
 }
@@ -389,7 +403,8 @@ func (s *supervisor) stopAll(ctx context.Context, grace time.Duration) error {
 
 func (s *supervisor) Start(context.Context) error {
 	s.mu.Lock()
-	s.held, s.gated = false, false
+	s.held = false
+	s.gated = false
 	s.notBefore = time.Time{}
 	over := s.shuttingDown
 	s.mu.Unlock()

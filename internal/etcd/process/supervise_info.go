@@ -15,7 +15,8 @@ func (s *supervisor) Version(ctx context.Context) (string, error) {
 	path, err := exec.LookPath(s.cfg.Argv[0])
 	var v string
 	if err == nil {
-		if v, err = s.versions.of(ctx, path); err == nil {
+		v, err = s.versions.of(ctx, path)
+		if err == nil {
 			return v, nil
 		}
 	}

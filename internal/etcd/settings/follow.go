@@ -91,7 +91,8 @@ func (f *Follower) open(ctx context.Context) (err error) {
 		if !supervise {
 			from += fmt.Sprintf(", process %d", l.PID)
 		}
-		f.Config.DataDir, f.dir = l.DataDir, []Setting{{"data-dir", l.DataDir, from}}
+		f.Config.DataDir = l.DataDir
+		f.dir = []Setting{{"data-dir", l.DataDir, from}}
 	}
 	if supervise {
 		f.etcd, err = etcdprocess.NewSupervisor(f.Config)
@@ -111,7 +112,8 @@ func (f *Follower) refresh(ctx context.Context) bool {
 	}
 	if !f.seen && !f.stale {
 		old := f.Remembered(f.Config.DataDir)
-		f.known, f.stale = cmp.Or(old, f.known), old != nil
+		f.known = cmp.Or(old, f.known)
+		f.stale = old != nil
 	}
 	return err == nil && !l.Wrapped
 }
@@ -119,7 +121,9 @@ func (f *Follower) refresh(ctx context.Context) bool {
 // learn takes in a description. A wrapper's counts only while there is no better one.
 func (f *Follower) learn(l etcdprocess.Local) {
 	if e := Of(l); !l.Wrapped {
-		f.known, f.seen, f.stale = &e, true, false
+		f.known = &e
+		f.seen = true
+		f.stale = false
 	} else if f.known == nil {
 		f.known = &e
 	}

@@ -74,10 +74,12 @@ func (o *Optional) find(ctx context.Context) Settings {
 		return Settings{}
 	}
 	var l etcdprocess.Local
-	if l, o.err = etcdprocess.FindLocal(ctx, dir); o.err == nil {
+	l, o.err = etcdprocess.FindLocal(ctx, dir)
+	if o.err == nil {
 		o.etcd = &l
 	}
-	if o.pid = l.PID; o.etcd == nil {
+	o.pid = l.PID
+	if o.etcd == nil {
 		return Settings{}
 	}
 	return ForLeader(*o.etcd, o.given)

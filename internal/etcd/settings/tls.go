@@ -54,9 +54,13 @@ func (k portKind) takeCA(s *Settings) {
 
 // takePair takes the certificate that etcd itself shows when it is a client.
 func (k portKind) takePair(s *Settings) {
-	cert, key, theirs := k.TLS.Cert, k.TLS.Key, k.prefix
+	cert := k.TLS.Cert
+	key := k.TLS.Key
+	theirs := k.prefix
 	if k.TLS.ClientCert != "" {
-		cert, key, theirs = k.TLS.ClientCert, k.TLS.ClientKey, k.prefix+"client-"
+		cert = k.TLS.ClientCert
+		key = k.TLS.ClientKey
+		theirs = k.prefix + "client-"
 	}
 	flags := fmt.Sprintf("--%s-cert and --%[1]s-key", k.name)
 	if _, err := certfile.KeyPair(cert, key); err != nil {

@@ -11,7 +11,8 @@ import (
 
 // takeURL chooses the URL at which the agent asks its own etcd, and returns the one in effect.
 func (k portKind) takeURL(s *Settings) string {
-	flag, listens := k.name+"-url", "listen-"+k.name+"-urls"
+	flag := k.name + "-url"
+	listens := "listen-" + k.name + "-urls"
 	all := k.candidates()
 	if own := k.given.URL; own != "" {
 		// With a CA the agent has always spoken TLS to the client port, whatever the scheme said.

@@ -30,13 +30,15 @@ func (w *poller) learnAddresses(ms []etcdapi.Member) {
 	err := w.stateFile.updateSite(func(s *siteInfo) bool {
 		changed := false
 		if me != nil && s.MemberID != self {
-			s.MemberID, changed = self, true
+			s.MemberID = self
+			changed = true
 		}
 		if me != nil && s.applyListed(*me) {
 			changed = true
 		}
 		if me != nil && me.Name != "" && me.Name != s.Name {
-			s.Name, changed = me.Name, true
+			s.Name = me.Name
+			changed = true
 		}
 		// After a return under a new ID the old one may still stand in the own list.
 		isSelf := func(m etcdapi.Member) bool {
@@ -53,7 +55,8 @@ func (w *poller) learnAddresses(ms []etcdapi.Member) {
 			}
 		}
 		if len(other) > 0 && !slices.EqualFunc(other, s.Other, sameMember) {
-			s.Other, changed = other, true
+			s.Other = other
+			changed = true
 		}
 		return changed
 	})
@@ -94,7 +97,8 @@ func (w *poller) learnFromFlags(f etcdprocess.Flags) {
 	err := w.stateFile.updateSite(func(s *siteInfo) bool {
 		changed := len(s.PeerURLs) == 0
 		if changed {
-			s.Name, s.PeerURLs = f.Name, f.PeerURLs
+			s.Name = f.Name
+			s.PeerURLs = f.PeerURLs
 			for _, name := range slices.Sorted(maps.Keys(f.Cluster)) {
 				if name != f.Name && len(s.Other) < 8 {
 					s.Other = append(s.Other, etcdapi.Member{Name: name, PeerURLs: f.Cluster[name]})

@@ -99,9 +99,11 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	if warn != nil {
 		a.log.Warn("state file set aside", zap.Error(warn))
 	}
-	a.stateFile, mem.skipIfEmpty = mem, true
+	a.stateFile = mem
+	mem.skipIfEmpty = true
 	a.saveEtcdSettings()
-	if a.poller, err = newPoller(*a.cfg(), mem); err != nil {
+	a.poller, err = newPoller(*a.cfg(), mem)
+	if err != nil {
 		return err
 	}
 	a.gateStart()

@@ -86,7 +86,8 @@ func (a *Agent) mayStart() bool {
 // allowStart ends the agent's holds before etcd is let go. That on a blank directory ends if there is
 // a WAL by now, or if the core allows an empty start, because there is no record.
 func (a *Agent) allowStart(empty bool) {
-	if a.poller.awaitsRecord.Store(false); !a.poller.dirEmpty.Load() {
+	a.poller.awaitsRecord.Store(false)
+	if !a.poller.dirEmpty.Load() {
 		return
 	}
 	_, err := walsurgery.ReadMetadata(a.cfg().walDir())

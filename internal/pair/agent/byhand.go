@@ -82,7 +82,8 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 		return res, err
 	}
 	cfg.Etcd = &readOnlyEtcd{Etcd: etcd}
-	x, trace := newExecutor(cfg, noHooks{}), &tracer{w: cfg.Trace}
+	x := newExecutor(cfg, noHooks{})
+	trace := &tracer{w: cfg.Trace}
 	x.stateFile = mem
 	defer func() { err = errors.Join(err, x.unlock()); x.postmortem.Close() }()
 
@@ -94,8 +95,11 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 	for len(todo) > 0 {
 		act := todo[0]
 		if act.Kind == failover.Swap {
-			res.Before, res.Record, res.Data = s.Rec, act.Record, s.Data
-			if res.Plan, err = x.plan(failover.Surgery(s.Data, act.Record)); err != nil || dryRun {
+			res.Before = s.Rec
+			res.Record = act.Record
+			res.Data = s.Data
+			res.Plan, err = x.plan(failover.Surgery(s.Data, act.Record))
+			if err != nil || dryRun {
 				return res, err
 			}
 		}
@@ -110,10 +114,12 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 			cfg.Logger.Warn("action", zap.Stringer("action", act.Kind), zap.Error(perr))
 		}
 		e.Stamp = failover.Stamp{Nonce: arbiter.NewNonce(), Now: time.Now().UnixMilli()}
-		e.Random, e.FreshID = rand.Uint32(), rand.Uint64()|1
+		e.Random = rand.Uint32()
+		e.FreshID = rand.Uint64() | 1
 		next, actions := failover.Step(s, e)
 		trace.step(lineOf(s, e, next, actions))
-		s, todo = next, append(todo[1:], actions...)
+		s = next
+		todo = append(todo[1:], actions...)
 		switch {
 		case s.Phase == failover.Fenced:
 			return res, ErrAnotherSurvivor

@@ -86,7 +86,8 @@ func (a *Agent) campaign(ctx context.Context, c campaign) error {
 			}
 		}
 	}
-	cluster, self := c.owner.ClusterID, c.owner.MemberID
+	cluster := c.owner.ClusterID
+	self := c.owner.MemberID
 	err := until(func() (bool, error) {
 		ms, err := a.cfg().Dialer.PeerMembers(ctx, a.cfg().PeerURL)
 		if err != nil || len(ms) != 1 || ms[0].ID != self {

@@ -72,7 +72,8 @@ func (a *Agent) dropQueuedAppends(ctx context.Context, survivor *clientv3.Client
 	if !slices.ContainsFunc(list.Members, isLearner) {
 		return nil
 	}
-	cluster, leader := list.Header.ClusterId, list.Header.MemberId
+	cluster := list.Header.ClusterId
+	leader := list.Header.MemberId
 	_, _, err = etcdapi.First(ctx, peerURLs, func(ctx context.Context, url string) (bool, error) {
 		return true, a.cfg().Dialer.ResetAppendStream(ctx, url, cluster, leader, learner)
 	})

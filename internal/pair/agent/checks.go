@@ -69,7 +69,9 @@ type checkSnapshot struct {
 func (c *checkState) setProbe(rep probe.Report, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.probed, c.report, c.probeErr = true, rep, err
+	c.probed = true
+	c.report = rep
+	c.probeErr = err
 }
 
 // forgetArbiter drops what is known of a store that is not used any more.
@@ -87,14 +89,19 @@ func (c *checkState) forgetArbiter() {
 func (c *checkState) setCircular(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.circularChecked, c.circular = true, err
+	c.circularChecked = true
+	c.circular = err
 }
 
 func (c *checkState) fillArbiterFacts(a *preflight.Arbiter) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	a.Probed, a.Report, a.ProbeErr = c.probed, c.report, c.probeErr
-	a.CircularChecked, a.Circular, a.IsCircular = c.circularChecked, c.circular, errors.Is(c.circular, stores.ErrCircular)
+	a.Probed = c.probed
+	a.Report = c.report
+	a.ProbeErr = c.probeErr
+	a.CircularChecked = c.circularChecked
+	a.Circular = c.circular
+	a.IsCircular = errors.Is(c.circular, stores.ErrCircular)
 }
 
 // applyTo adds the checks to a status. The core knows only that a check bars the member, so the check
@@ -102,14 +109,18 @@ func (c *checkState) fillArbiterFacts(a *preflight.Arbiter) {
 func (c *checkState) applyTo(st *Status) {
 	s := c.snapshot.Load()
 	if s == nil {
-		st.Checks, st.Warnings = []check.Result{}, []string{}
+		st.Checks = []check.Result{}
+		st.Warnings = []string{}
 		return
 	}
-	st.Checks, st.Warnings = s.results, s.warnings
+	st.Checks = s.results
+	st.Warnings = s.warnings
 	noReason := st.Reason == failover.None.String() && st.Role != failover.Alone.String()
 	if len(s.barring) > 0 && (st.Armed || noReason || st.Reason == failover.Barred.String()) {
-		st.Armed, st.Unprotected = false, true
-		st.Reason, st.Remedy = failover.Barred.String(), s.barring[0].Name+": "+s.barring[0].Remedy
+		st.Armed = false
+		st.Unprotected = true
+		st.Reason = failover.Barred.String()
+		st.Remedy = s.barring[0].Name + ": " + s.barring[0].Remedy
 	}
 	// The core sees only that it waits. A check may know that waiting will not help.
 	cause := map[string]string{failover.TokenMissing.String(): "other-member",
@@ -236,7 +247,8 @@ func (c *checkState) bars() bool {
 // barringCheck is the first check that forbids the core to touch etcd. Without a leader the core looks at
 // the free space itself, right before it needs it, and says disk-full.
 func (c *checkState) barringCheck(etcd failover.EtcdState) string {
-	s, led := c.snapshot.Load(), etcd == failover.EtcdLed
+	s := c.snapshot.Load()
+	led := etcd == failover.EtcdLed
 	if s == nil {
 		if led {
 			return ""
@@ -317,12 +329,17 @@ func (a *Agent) refreshFacts(ctx context.Context, f *preflight.Facts, deep bool)
 	}
 	rec := st.record
 	arb.SharedHost = a.sharedHost()
-	arb.Status, arb.Record, arb.Cluster, arb.Generation = rec.status, rec.id, rec.cluster, st.Generation
+	arb.Status = rec.status
+	arb.Record = rec.id
+	arb.Cluster = rec.cluster
+	arb.Generation = st.Generation
 	arb.Written = time.Time{}
 	if rec.written != 0 {
 		arb.Written = time.UnixMilli(rec.written)
 	}
-	arb.Armed, arb.Reason, arb.Evaluated = rec.armed, rec.why, st.Role != failover.Starting.String()
+	arb.Armed = rec.armed
+	arb.Reason = rec.why
+	arb.Evaluated = st.Role != failover.Starting.String()
 	arb.Alone = st.Role == failover.Alone.String()
 	f.Health = preflight.Health{Own: true}
 }

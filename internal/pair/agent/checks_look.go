@@ -101,7 +101,8 @@ func (a *Agent) inspectMembers(ctx context.Context, e *preflight.Etcd) []etcdapi
 		e.Data = md.MemberID
 	}
 	pctx, cancel := context.WithTimeout(ctx, checkTimeout)
-	if _, _, e.Peer = a.cfg().Dialer.PeerVersion(pctx, a.cfg().PeerURL); e.Peer == nil {
+	_, _, e.Peer = a.cfg().Dialer.PeerVersion(pctx, a.cfg().PeerURL)
+	if e.Peer == nil {
 		if err := a.cfg().Dialer.Probe(pctx, a.cfg().PeerURL); err != nil { // a client port has a version too
 			e.Peer = fmt.Errorf("%s is no peer port of etcd, perhaps its client port: %w",
 				a.cfg().PeerURL, err)
@@ -122,7 +123,9 @@ func (a *Agent) inspectMembers(ctx context.Context, e *preflight.Etcd) []etcdapi
 		e.Err = err
 		return nil
 	}
-	e.Member, e.Cluster, e.Leader = st.Header.MemberId, st.Header.ClusterId, st.Leader
+	e.Member = st.Header.MemberId
+	e.Cluster = st.Header.ClusterId
+	e.Leader = st.Leader
 	if e.Data != e.Member {
 		e.Dir = preflight.FindDataDir(e.Member, a.cfg().DataDir)
 	}
@@ -143,7 +146,8 @@ func (a *Agent) inspectMembers(ctx context.Context, e *preflight.Etcd) []etcdapi
 	e.Stored = compareStored(a.cfg().DataDir, ms)
 	get, err := a.poller.local.Get(ctx, pairtoken.Key,
 		clientv3.WithSerializable(), clientv3.WithKeysOnly())
-	e.Token, e.HasToken = err, err == nil && len(get.Kvs) > 0
+	e.Token = err
+	e.HasToken = err == nil && len(get.Kvs) > 0
 	return ms
 }
 
@@ -180,7 +184,8 @@ func (a *Agent) withCause(clientURL string, err error) error {
 	defer cancel()
 	cfg := etcdapi.WithRoots(a.cfg().Dialer.ClientTLS, a.cfg().Dialer.ClientRoots)
 	cause := preflight.ProbePort(ctx, cfg, clientURL)
-	if cause = cmp.Or(wrongScheme(ctx, clientURL), cause); cause != nil {
+	cause = cmp.Or(wrongScheme(ctx, clientURL), cause)
+	if cause != nil {
 		return fmt.Errorf("%w: %w", err, cause)
 	}
 	return err
@@ -224,7 +229,8 @@ func (a *Agent) inspectOthers(ctx context.Context, f *preflight.Facts, ms []etcd
 
 func (a *Agent) inspectPeerPort(ctx context.Context, m *etcdapi.Member, o *preflight.Other) {
 	var at string
-	if o.Version, at, o.Peer = etcdapi.First(ctx, m.PeerURLs, a.cfg().Dialer.ServerVersion); at != "" {
+	o.Version, at, o.Peer = etcdapi.First(ctx, m.PeerURLs, a.cfg().Dialer.ServerVersion)
+	if at != "" {
 		m.PeerURLs = []string{at}
 		o.RoundTrip = a.roundTrip(ctx, at)
 	}
@@ -288,10 +294,12 @@ func (a *Agent) memberIDAt(ctx context.Context, url string) (uint64, error) {
 func (a *Agent) inspectCertificates(ctx context.Context, f *preflight.Facts, ms []etcdapi.Member) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	client, peer := []string{a.cfg().ClientURL}, []string{a.cfg().PeerURL}
+	client := []string{a.cfg().ClientURL}
+	peer := []string{a.cfg().PeerURL}
 	for _, m := range ms {
 		if m.ID != f.Etcd.Member {
-			client, peer = append(client, m.ClientURLs...), append(peer, m.PeerURLs...)
+			client = append(client, m.ClientURLs...)
+			peer = append(peer, m.PeerURLs...)
 		}
 	}
 	for _, k := range []struct {
@@ -304,7 +312,8 @@ func (a *Agent) inspectCertificates(ctx context.Context, f *preflight.Facts, ms 
 		{&f.Client, a.cfg().Dialer.ClientTLS, a.cfg().Dialer.ClientRoots, "--client-cert", client},
 		{&f.Peer, a.cfg().Dialer.PeerTLS, a.cfg().Dialer.PeerRoots, "--peer-cert", peer},
 	} {
-		k.to.Own, k.to.Served = preflight.InspectOwnCertificate(k.cfg, k.what), nil
+		k.to.Own = preflight.InspectOwnCertificate(k.cfg, k.what)
+		k.to.Served = nil
 		k.cfg = etcdapi.WithRoots(k.cfg, k.roots)
 		served := make([]*preflight.Certificate, len(k.urls))
 		var g sync.WaitGroup

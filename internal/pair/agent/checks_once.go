@@ -98,10 +98,12 @@ func Check(ctx context.Context, cfg Config) (rs []check.Result, err error) {
 
 // inspectArbiter probes the store, reads the record, and asks the core whether it would arm the member.
 func (a *Agent) inspectArbiter(ctx context.Context, f *preflight.Facts) {
-	id, cluster := f.Etcd.Member, f.Etcd.Cluster
+	id := f.Etcd.Member
+	cluster := f.Etcd.Cluster
 	if id == 0 {
 		if md, err := walsurgery.ReadMetadata(a.cfg().walDir()); err == nil {
-			id, cluster = md.MemberID, md.ClusterID
+			id = md.MemberID
+			cluster = md.ClusterID
 		}
 	}
 	as := a.stateFile.scratchID(id)
@@ -156,7 +158,9 @@ func (a *Agent) inspectArbiter(ctx context.Context, f *preflight.Facts) {
 	arb.Alone = s.Phase == failover.Alone
 	if read.Status == failover.Readable {
 		r := read.Record
-		arb.Record, arb.Cluster, arb.Generation = r.ID, r.ClusterID, r.Generation
+		arb.Record = r.ID
+		arb.Cluster = r.ClusterID
+		arb.Generation = r.Generation
 		arb.Written = time.UnixMilli(r.WrittenAt)
 	}
 }

@@ -76,7 +76,8 @@ func (a *Agent) compareWith(ctx context.Context, s *rejoin.Survivor,
 			return false, err
 		}
 	}
-	if equal, err = s.Compare(ctx, site); err == nil && !equal {
+	equal, err = s.Compare(ctx, site)
+	if err == nil && !equal {
 		a.hashMismatchID = site.ID
 	}
 	return equal, err
@@ -88,7 +89,8 @@ const digestAttempts = 3
 func (a *Agent) compareDigests(ctx context.Context,
 	survivor *clientv3.Client) (equal bool, err error) {
 	for range digestAttempts {
-		if equal, err = digest.Compare(ctx, survivor, a.digestOwn); !errors.Is(err, member.ErrCompacted) {
+		equal, err = digest.Compare(ctx, survivor, a.digestOwn)
+		if !errors.Is(err, member.ErrCompacted) {
 			return equal, err
 		}
 	}

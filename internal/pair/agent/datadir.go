@@ -34,7 +34,8 @@ func (a *Agent) lockDataDir() (*lockedDir, error) {
 		return nil, err
 	}
 	d := &lockedDir{lock: lock, hasLockFile: !member.Empty(a.cfg().DataDir)}
-	if d.info, err = os.Stat(a.cfg().DataDir); err == nil && d.hasLockFile {
+	d.info, err = os.Stat(a.cfg().DataDir)
+	if err == nil && d.hasLockFile {
 		err = lock.WriteLockFile()
 	}
 	if err != nil {

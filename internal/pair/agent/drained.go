@@ -27,7 +27,10 @@ func (v *survivorLiveness) applyTo(st *Status, s *failover.State, now time.Time,
 		planned := *s
 		planned.Why = failover.Drained
 		p := statusOf(planned, "", etcdprocess.Process{})
-		st.Unprotected, st.Reason, st.Remedy, st.WaitingFor = false, p.Reason, p.Remedy, p.WaitingFor
+		st.Unprotected = false
+		st.Reason = p.Reason
+		st.Remedy = p.Remedy
+		st.WaitingFor = p.WaitingFor
 	}
 	if !out || s.List.OK {
 		v.listed = now
@@ -41,6 +44,9 @@ func (v *survivorLiveness) applyTo(st *Status, s *failover.State, now time.Time,
 	v.index = s.Rec.Confirmed.Index
 	if now.Sub(v.listed) > patience && now.Sub(v.confirmed) > confirmationTimeout {
 		why := failover.SurvivorSilent
-		st.Unprotected, st.Reason, st.Remedy, st.WaitingFor = true, why.String(), why.Remedy(), waitingForByReason[why]
+		st.Unprotected = true
+		st.Reason = why.String()
+		st.Remedy = why.Remedy()
+		st.WaitingFor = waitingForByReason[why]
 	}
 }

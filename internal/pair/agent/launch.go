@@ -85,7 +85,8 @@ func (a *Agent) holdStart(ctx context.Context) {
 	if !a.cfg().AnnouncedStarts || a.cfg().Mode != daemon.Enforce {
 		return
 	}
-	l, w := &a.starts, &announcement{done: make(chan struct{})}
+	l := &a.starts
+	w := &announcement{done: make(chan struct{})}
 	l.mu.Lock()
 	l.waiting = append(l.waiting, w)
 	l.mu.Unlock()

@@ -45,6 +45,7 @@ func (e *logLimiter) allow(text string, now time.Time) (repeated int, ok bool) {
 	}
 	repeated = x.suppressed
 	x.wait = min(2*x.wait, logWaitMax)
-	x.suppressed, x.next = 0, now.Add(x.wait)
+	x.suppressed = 0
+	x.next = now.Add(x.wait)
 	return repeated, true
 }

@@ -124,7 +124,9 @@ func (l *loop) setTimer() { l.timer.Reset(untilTick(time.Now(), l.agent.cfg().Ti
 
 // tick makes the event for the time since the last tick. In the mode Off there is none.
 func (l *loop) tick() (e failover.Event) {
-	a, now, tick := l.agent, time.Now(), l.agent.cfg().Tick
+	a := l.agent
+	now := time.Now()
+	tick := l.agent.cfg().Tick
 	if a.cfg().Mode == daemon.Off {
 		return e
 	}
@@ -135,26 +137,33 @@ func (l *loop) tick() (e failover.Event) {
 		l.lastTick = now
 	}
 	e.Obs, e.ReadNow = a.poller.takeObservation()
-	e.Obs.Unfit, e.Obs.Untried = a.checks.barringCheck(e.Obs.Etcd), a.checks.nextStartUntried()
+	e.Obs.Unfit = a.checks.barringCheck(e.Obs.Etcd)
+	e.Obs.Untried = a.checks.nextStartUntried()
 	return e
 }
 
 // step gives the core an event, publishes the decision, and returns the actions to carry out.
 func (l *loop) step(e failover.Event) []failover.Action {
-	a, etcd := l.agent, l.agent.cfg().Etcd.Process()
+	a := l.agent
+	etcd := l.agent.cfg().Etcd.Process()
 	if e.Kind == failover.Tick {
-		e.Obs.Runs, e.Obs.Restarted = etcd.Running, a.handOver.restarted(e.Obs, etcd)
+		e.Obs.Runs = etcd.Running
+		e.Obs.Restarted = a.handOver.restarted(e.Obs, etcd)
 		e.Obs.Lag = a.lag()
 		if a.cfg().AnnouncedStarts && a.cfg().Mode == daemon.Enforce {
 			e.Obs.Launch = a.starts.state(etcd, a.poller.hasRead(etcd), time.Now())
 		}
 	}
 	e.Stamp = failover.Stamp{Nonce: arbiter.NewNonce(), Now: time.Now().UnixMilli()}
-	e.RecordID, e.Random, e.FreshID = arbiter.NewID(), rand.Uint32(), rand.Uint64()|1
+	e.RecordID = arbiter.NewID()
+	e.Random = rand.Uint32()
+	e.FreshID = rand.Uint64() | 1
 	next, actions := failover.Step(l.state, e)
 	line := lineOf(l.state, e, next, actions)
 	if l.stopping() && !inCriticalSection(next) { // a section is completed, but nothing new is begun
-		actions, line.Actions, line.Dropped = nil, []string{}, true
+		actions = nil
+		line.Actions = []string{}
+		line.Dropped = true
 	}
 	a.publishStep(l.state, e, next, line, etcd)
 	if l.calls.afterStep(&l.state, &next, e) {
@@ -177,7 +186,8 @@ func (l *loop) setIdle(idle bool) {
 	if changed := l.agent.poller.idle.set(idle); !changed {
 		return
 	}
-	if l.agent.cfg().OnIdle(idle); idle {
+	l.agent.cfg().OnIdle(idle)
+	if idle {
 		l.timer.Stop()
 	} else {
 		l.setTimer()

@@ -82,7 +82,8 @@ func readStateFile(dataDir string) (d savedState, err error) {
 		err = nil
 	}
 	if err != nil {
-		d, err = savedState{}, fmt.Errorf("the agent's state file %s: %w", path, err)
+		d = savedState{}
+		err = fmt.Errorf("the agent's state file %s: %w", path, err)
 	}
 	if d.Seen == nil {
 		d.Seen = map[string]uint64{}
@@ -206,7 +207,8 @@ func (m *stateFile) update(f func(*savedState) bool) error {
 	if err != nil {
 		return fmt.Errorf("the agent's state file: %w", err)
 	}
-	if m.dirty = true; m.skipIfEmpty && member.Empty(filepath.Dir(m.path)) {
+	m.dirty = true
+	if m.skipIfEmpty && member.Empty(filepath.Dir(m.path)) {
 		return nil
 	}
 	if err := member.WriteDurably(m.path, append(b, '\n')); err != nil {

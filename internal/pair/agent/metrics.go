@@ -131,7 +131,8 @@ func histogram(name, label, help string, buckets ...float64) *prometheus.Histogr
 }
 
 func register[C prometheus.Collector](m Metric, c C) C {
-	Metrics, eventMetrics = append(Metrics, m), append(eventMetrics, c)
+	Metrics = append(Metrics, m)
+	eventMetrics = append(eventMetrics, c)
 	return c
 }
 

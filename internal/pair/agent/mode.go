@@ -48,7 +48,8 @@ func (a *Agent) executeInMode(ctx context.Context, act failover.Action, s failov
 		return a.execute(ctx, act)
 	}
 	if act.Kind == failover.Stop {
-		if would += ", to take over"; s.Phase == failover.Fenced {
+		would += ", to take over"
+		if s.Phase == failover.Fenced {
 			would = "stop etcd and keep it down: " + s.Why.String()
 		}
 	}
@@ -87,7 +88,8 @@ func (st *Status) addMode(m daemon.Mode) {
 	if m == daemon.Enforce || (m == daemon.Observe && !fine) {
 		return // the core's own reason comes first
 	}
-	st.Armed, st.Unprotected = false, true
+	st.Armed = false
+	st.Unprotected = true
 	st.Reason = "mode-" + string(m)
 	st.Remedy = "set --mode enforce, or the file mode in --config-dir, at both members"
 }

@@ -36,7 +36,8 @@ func (a *Agent) storeAtStart() failover.StoreState {
 
 // probeStore probes the arbiter's store until it passes (A1). The core does not arm before that.
 func (a *Agent) probeStore(ctx context.Context) {
-	wait, warned := probeRetryInterval, false
+	wait := probeRetryInterval
+	warned := false
 	var refused uint64 // the earlier ID whose name the store has just forbidden
 	for {
 		member, cluster := a.poller.identity()

@@ -22,7 +22,8 @@ func (a *Agent) publishStep(s failover.State, e failover.Event, next failover.St
 	}
 	a.saveFencedAsNew(&next)
 	st := statusOf(next, a.cfg().ArbiterName, p)
-	st.Name, st.Etcd.Error = a.stateFile.site().Name, a.poller.etcdError()
+	st.Name = a.stateFile.site().Name
+	st.Etcd.Error = a.poller.etcdError()
 	st.Others = othersOf(a.stateFile.site())
 	a.liveness.applyTo(&st, &next, time.Now(), a.cfg().ClaimAfter)
 	a.search.applyTo(&st, &next)

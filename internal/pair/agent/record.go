@@ -14,7 +14,9 @@ import (
 func (x *executor) readRecord(ctx context.Context, e *failover.Event) error {
 	begin := time.Now()
 	got := readHedged(ctx, x.cfg().Arbiter, x.hedgeDelay())
-	b, v, err := got.value, got.version, got.err
+	b := got.value
+	v := got.version
+	err := got.err
 	arbiterTime.WithLabelValues("read").Observe(time.Since(begin).Seconds())
 	if err != nil {
 		switch arbiter.Class(err) {
@@ -48,11 +50,14 @@ func (x *executor) readRecord(ctx context.Context, e *failover.Event) error {
 	if err != nil {
 		return err
 	}
-	e.Status, e.Record, e.Version = failover.Readable, rec, v
+	e.Status = failover.Readable
+	e.Record = rec
+	e.Version = v
 	e.PauseOver = x.pause.expired(rec, time.Now())
 	x.hooks.onRecordRead(rec)
 	x.postmortem.OnRecordRead(rec)
-	if e.Seen, err = x.stateFile.recordGeneration(rec.ID, rec.Generation); err != nil {
+	e.Seen, err = x.stateFile.recordGeneration(rec.ID, rec.Generation)
+	if err != nil {
 		if repeated, ok := x.logLimit.allow("see "+err.Error(), time.Now()); ok {
 			x.log.Warn("the generation could not be stored", zap.Error(err), zap.Int("repeated", repeated))
 		}
@@ -69,12 +74,14 @@ func (x *executor) swap(ctx context.Context, act failover.Action, e *failover.Ev
 	}
 	b, err := arbiter.Encode(withPeers(act.Record, x.stateFile.site()))
 	if err != nil {
-		e.Outcome, e.Why = failover.Failed, failover.RecordGarbage
+		e.Outcome = failover.Failed
+		e.Why = failover.RecordGarbage
 		return err
 	}
 	if act.Claim {
 		if err := x.stateFile.setOwnClaim(act.Own); err != nil {
-			e.Outcome, e.Why = failover.Failed, failover.StateUnwritable
+			e.Outcome = failover.Failed
+			e.Why = failover.StateUnwritable
 			return err
 		}
 		x.postmortem.OnClaim(act.Record)
@@ -88,11 +95,14 @@ func (x *executor) swap(ctx context.Context, act failover.Action, e *failover.Ev
 	case arbiter.ErrConflict:
 		e.Outcome = failover.Conflict
 	case arbiter.ErrUnavailable:
-		e.Outcome, e.Why = failover.Failed, failover.RecordUnavailable
+		e.Outcome = failover.Failed
+		e.Why = failover.RecordUnavailable
 	case arbiter.ErrForbidden:
-		e.Outcome, e.Why = failover.Failed, failover.RecordForbidden
+		e.Outcome = failover.Failed
+		e.Why = failover.RecordForbidden
 	case arbiter.ErrMisconfigured:
-		e.Outcome, e.Why = failover.Failed, failover.RecordMisconfigured
+		e.Outcome = failover.Failed
+		e.Why = failover.RecordMisconfigured
 	default:
 		e.Outcome = failover.Unknown
 	}

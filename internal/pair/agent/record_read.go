@@ -32,7 +32,8 @@ func (r readResult) transient() bool {
 func readHedged(ctx context.Context, r arbiter.Register, overdue time.Duration) readResult {
 	ctx, cancel := context.WithCancel(ctx)
 	answers := make(chan readResult)
-	begun, out := 0, 0
+	begun := 0
+	out := 0
 	defer func() {
 		for cancel(); out > 0; out-- {
 			<-answers

@@ -63,7 +63,8 @@ func (a *Agent) Reload(ctx context.Context, cfg Config) error {
 
 // tryReload applies the waiting configuration, gives it back, or lets it wait for the next turn.
 func (l *loop) tryReload(running, life context.Context) {
-	q, old := l.reload, l.agent.cfg()
+	q := l.reload
+	old := l.agent.cfg()
 	change := failover.Reload{
 		Params: q.cfg.Params(), OldTick: uint64(old.Tick), NewTick: uint64(q.cfg.Tick),
 		NewArbiter: q.cfg.ArbiterName != old.ArbiterName, NewMode: q.cfg.Mode != old.Mode,

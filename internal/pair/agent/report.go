@@ -80,7 +80,8 @@ func (a *Agent) runReport(ctx context.Context) {
 	p := agentreport.Publisher{Client: a.cfg().client}
 	for failures := 0; ctx.Err() == nil; {
 		err := a.updateReport(ctx, &p)
-		if failures++; err == nil {
+		failures++
+		if err == nil {
 			failures = 0
 		}
 		// Each election and each failover makes a call or two fail.

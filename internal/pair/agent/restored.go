@@ -30,7 +30,8 @@ func (a *Agent) detectRestore(ctx context.Context) {
 		if st.Role != role { // a WAL takes too long to read it at each poll
 			role = st.Role
 			var err error
-			if cluster, err = restoredCluster(a.cfg().DataDir); err != nil {
+			cluster, err = restoredCluster(a.cfg().DataDir)
+			if err != nil {
 				a.log.Debug("whether the data were restored is not known", zap.Error(err))
 			}
 		}

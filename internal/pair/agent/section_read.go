@@ -17,11 +17,13 @@ func (x *executor) preflight(e *failover.Event) error {
 	x.closePreflightLog()
 	l, err := walsurgery.Inspect(x.log, x.cfg().walDir())
 	if err != nil {
-		e.Outcome, e.Why = failover.Failed, walReason(err)
+		e.Outcome = failover.Failed
+		e.Why = walReason(err)
 		return err
 	}
 	if err := walsurgery.CheckSpace(x.cfg().walDir()); err != nil {
-		e.Outcome, e.Why = failover.Failed, failover.DiskFull
+		e.Outcome = failover.Failed
+		e.Why = failover.DiskFull
 		return errors.Join(err, l.Close())
 	}
 	x.preflightLog = l // so that only newer entries have to be read while etcd is stopped
@@ -65,7 +67,8 @@ func (x *executor) openLog() (locked bool, err error) {
 	if serr != nil && !errors.Is(serr, fs.ErrNotExist) {
 		x.log.Warn("what an interrupted append left beside the WAL stays there", zap.Error(serr))
 	}
-	if x.section.spaceErr = walsurgery.CheckSpace(x.cfg().walDir()); errors.Is(x.section.spaceErr, fs.ErrNotExist) {
+	x.section.spaceErr = walsurgery.CheckSpace(x.cfg().walDir())
+	if errors.Is(x.section.spaceErr, fs.ErrNotExist) {
 		x.section.spaceErr = nil // there is no WAL to copy, and making a new WAL has its own space check
 	}
 	if x.section.spaceErr == nil {
@@ -77,7 +80,8 @@ func (x *executor) openLog() (locked bool, err error) {
 	locked = errors.Is(x.section.walErr, walsurgery.ErrLocked)
 	if !locked && (x.section.walErr != nil || x.section.spaceErr != nil) {
 		// Nothing of ours holds the WAL: prove at least that nobody else does.
-		if locked, err = walsurgery.Locked(x.cfg().walDir()); errors.Is(err, walsurgery.ErrNoWAL) {
+		locked, err = walsurgery.Locked(x.cfg().walDir())
+		if errors.Is(err, walsurgery.ErrNoWAL) {
 			err = nil
 		}
 	}
@@ -105,7 +109,8 @@ func (x *executor) readData(act failover.Action, e *failover.Event) error {
 			return fmt.Errorf("open the log again: %w", err)
 		}
 	}
-	d, err := failover.Data{Problem: walReason(x.section.walErr)}, error(nil)
+	d := failover.Data{Problem: walReason(x.section.walErr)}
+	var err error
 	if x.section.log != nil {
 		d, err = member.Read(x.section.lock, x.section.log, act.Index, x.stateFile.site().allPeerURLs()...)
 	}
@@ -117,7 +122,8 @@ func (x *executor) readData(act failover.Action, e *failover.Event) error {
 		d.Name = x.stateFile.site().Name
 	}
 	d.NoSpace = x.section.spaceErr != nil
-	e.Outcome, e.Data = failover.Done, d
+	e.Outcome = failover.Done
+	e.Data = d
 	x.postmortem.OnDataRead(d)
 	if err != nil {
 		x.log.Warn("the data", zap.Error(err))

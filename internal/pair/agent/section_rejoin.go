@@ -34,7 +34,9 @@ func (x *executor) rewrite(ctx context.Context, act failover.Action, e *failover
 		}
 		x.section.log = nil
 	}
-	keep, why, kept := act.Keep, act.Why, ""
+	keep := act.Keep
+	why := act.Why
+	kept := ""
 	if keep {
 		aside, err := walsurgery.RewriteID(x.log, x.cfg().walDir(), act.ID)
 		switch {
@@ -45,7 +47,8 @@ func (x *executor) rewrite(ctx context.Context, act failover.Action, e *failover
 		case x.unrewritable(err, act.ID):
 			// The log can be read, but no copy of it can be verified, so it counts as unreadable (P13).
 			x.log.Warn("the log cannot be kept", zap.Error(err))
-			keep, why = false, failover.WALUnreadable
+			keep = false
+			why = failover.WALUnreadable
 		default:
 			return err
 		}

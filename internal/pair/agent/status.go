@@ -81,7 +81,8 @@ var etcdStates = map[failover.EtcdState]string{
 func statusOf(s failover.State, name string, p etcdprocess.Process) Status {
 	armed, why := s.Armed()
 	if s.Phase == failover.Alone && why == failover.None {
-		if why = failover.OnlyCopy; s.Rec.Drain {
+		why = failover.OnlyCopy
+		if s.Rec.Drain {
 			why = failover.Drained
 		}
 	}
@@ -103,7 +104,8 @@ func statusOf(s failover.State, name string, p etcdprocess.Process) Status {
 		Etcd: EtcdStatus{State: etcdStates[s.Obs.Etcd], PID: p.PID,
 			Mode: string(p.Mode), Starts: p.Starts},
 	}
-	st.heldBack, st.lastFailover = heldBack(&s), failover.LastFailover(s.Rec).Last
+	st.heldBack = heldBack(&s)
+	st.lastFailover = failover.LastFailover(s.Rec).Last
 	if s.Obs.Version != 0 {
 		st.Etcd.Version = fmt.Sprintf("%d.%d", s.Obs.Version>>16, s.Obs.Version&0xffff)
 	}
@@ -215,11 +217,14 @@ const reasonStuck = "agent-stuck"
 // Status is the agent's latest status. While the agent itself hangs, the member is unprotected.
 func (a *Agent) Status() Status {
 	st := *a.status.Load()
-	if st.Restored = a.restored.Load(); st.Restored && !st.Armed {
+	st.Restored = a.restored.Load()
+	if st.Restored && !st.Armed {
 		st.Unprotected = true // also if the record says that a member is away by plan
 	}
 	if at := a.lastIteration.Load(); at != nil && time.Since(*at) > stuckAfter {
-		st.Armed, st.Whole, st.Unprotected = false, false, true
+		st.Armed = false
+		st.Whole = false
+		st.Unprotected = true
 		st.Reason = reasonStuck
 		st.Remedy = "the agent waits for the data directory's file system " +
 			"or for whoever reads its log: look at these, then restart it"

@@ -150,7 +150,8 @@ func (a *Agent) diagnose(ctx context.Context, err error) *survivorFailure {
 		})
 	}
 	g.Wait()
-	if slices.Sort(causes); len(causes) > 0 {
+	slices.Sort(causes)
+	if len(causes) > 0 {
 		f.text = strings.Join(causes, "; ")
 	}
 	return f

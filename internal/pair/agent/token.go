@@ -33,7 +33,8 @@ func (a *Agent) writeToken(ctx context.Context, act failover.Action, e *failover
 	err = errors.Join(err, c.Close())
 	switch {
 	case t.Present:
-		e.Outcome, e.Token = failover.Done, t
+		e.Outcome = failover.Done
+		e.Token = t
 		a.poller.setToken(t)
 		a.log.Info("the pair token is written", zap.Uint64("generation", t.Generation),
 			zap.Uint64("term", t.Term), zap.Uint64("entry-term", t.EntryTerm))

@@ -134,7 +134,8 @@ func withoutZeros(v reflect.Value) any {
 		}
 		l := make([]any, n)
 		for i := range n {
-			if l[i] = withoutZeros(v.Index(i)); l[i] == nil {
+			l[i] = withoutZeros(v.Index(i))
+			if l[i] == nil {
 				l[i] = v.Index(i).Interface()
 			}
 		}
@@ -182,7 +183,8 @@ func lineOf(s failover.State, e failover.Event, next failover.State,
 		l.Outcome = outcomes[e.Outcome]
 	}
 	if next.Locked && next.Data.Last.Index != 0 {
-		l.Index, l.Term = next.Data.Last.Index, next.Data.Term
+		l.Index = next.Data.Last.Index
+		l.Term = next.Data.Term
 	}
 	for _, act := range actions {
 		l.Actions = append(l.Actions, act.Kind.String())
@@ -242,7 +244,10 @@ func (t *tracer) step(l Line) {
 }
 
 func sameObservation(a, b failover.Obs) bool {
-	a.Contact, b.Contact, a.Commit, b.Commit = false, false, 0, 0
+	a.Contact = false
+	b.Contact = false
+	a.Commit = 0
+	b.Commit = 0
 	return a == b
 }
 
@@ -262,7 +267,8 @@ func (t *tracer) write(l Line) {
 		return
 	}
 	if l.In != nil && l.Event == failover.Tick.String() {
-		l.In.Ticks, l.In.Obs.Contact = 0, false // in Ticks and Quiet
+		l.In.Ticks = 0
+		l.In.Obs.Contact = false // in Ticks and Quiet
 	}
 	var b bytes.Buffer
 	err := json.NewEncoder(&b).Encode(l)

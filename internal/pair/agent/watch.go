@@ -76,11 +76,13 @@ func (w *poller) readDataDir() {
 	defer w.mu.Unlock()
 	w.obs.Member = w.stateFile.site().MemberID
 	if p.Member != 0 {
-		w.obs.Member, w.obs.Cluster = p.Member, p.Cluster
+		w.obs.Member = p.Member
+		w.obs.Cluster = p.Cluster
 	}
 	if p.TokenRead {
 		w.obs.Holds(p.Token)
-		w.obs.Corrupt, w.obs.Founded = p.Corrupt, p.Founded
+		w.obs.Corrupt = p.Corrupt
+		w.obs.Founded = p.Founded
 		if p.InUse && w.stateFile.site().FencedAsNew {
 			_, p.InUse = w.onlyEver(p.Member)
 		}
@@ -129,15 +131,19 @@ func (w *poller) setToken(t failover.Token) {
 func (w *poller) takeObservation() (o failover.Obs, fresh bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	o, fresh = w.obs, w.readNow
-	o.Contact, o.Store, o.Unjudged = w.contact, w.store, w.awaitsRecord.Load()
+	o = w.obs
+	fresh = w.readNow
+	o.Contact = w.contact
+	o.Store = w.store
+	o.Unjudged = w.awaitsRecord.Load()
 	o.Joins = w.joins
 	o.Stalled = !o.Peer && !w.quorum.confirmed.Load()
 	o.Unsupported = w.unsupported || o.Version != 0 && !preflight.SupportedLine(o.Version)
 	if urls := w.stateFile.site().PeerURLs; len(urls) > 0 {
 		o.PeerURL = publicURL(urls[0])
 	}
-	w.contact, w.readNow = false, false
+	w.contact = false
+	w.readNow = false
 	return o, fresh
 }
 
@@ -173,7 +179,8 @@ func (w *poller) run(ctx context.Context) {
 func (w *poller) every(ctx context.Context, d time.Duration, f func(context.Context, int)) {
 	for n := 0; ; n++ {
 		f(ctx, n)
-		pause, over := d, w.idle.done()
+		pause := d
+		over := w.idle.done()
 		if over != nil {
 			pause = max(d, idleTicks*w.cfg.Tick)
 		}

@@ -38,10 +38,15 @@ func (w *poller) pollLocal(ctx context.Context, n int) {
 		return
 	}
 	w.mu.Lock()
-	o, epoch := w.obs, w.epoch
+	o := w.obs
+	epoch := w.epoch
 	w.mu.Unlock()
-	if o.Start = ProcessID(w.cfg.Etcd.Process()); o.Start != w.history.start {
-		w.history.start, w.history.served, w.history.nextProbe, w.history.term = o.Start, false, time.Time{}, 0
+	o.Start = ProcessID(w.cfg.Etcd.Process())
+	if o.Start != w.history.start {
+		w.history.start = o.Start
+		w.history.served = false
+		w.history.nextProbe = time.Time{}
+		w.history.term = 0
 	}
 
 	cctx, cancel := context.WithTimeout(ctx, w.cfg.callTimeout())
@@ -52,7 +57,8 @@ func (w *poller) pollLocal(ctx context.Context, n int) {
 		trouble, err = w.applyStatus(ctx, &o, st)
 	}
 	if err != nil {
-		if w.applyFailure(ctx, &o, n, err); o.Etcd == failover.EtcdBlind {
+		w.applyFailure(ctx, &o, n, err)
+		if o.Etcd == failover.EtcdBlind {
 			trouble = err.Error()
 		}
 	}
@@ -66,14 +72,19 @@ func (w *poller) pollLocal(ctx context.Context, n int) {
 		return // this look is stale
 	}
 	if w.obs.Member != 0 && st == nil {
-		o.Member, o.Cluster = w.obs.Member, w.obs.Cluster
+		o.Member = w.obs.Member
+		o.Cluster = w.obs.Cluster
 	}
-	o.Other, o.OtherVersion, o.Peer = w.obs.Other, w.obs.OtherVersion, w.obs.Peer
-	o.Unsafe, o.Segment = w.obs.Unsafe, w.obs.Segment
+	o.Other = w.obs.Other
+	o.OtherVersion = w.obs.OtherVersion
+	o.Peer = w.obs.Peer
+	o.Unsafe = w.obs.Unsafe
+	o.Segment = w.obs.Segment
 	if w.binaryVersion != 0 {
 		o.Version = w.binaryVersion
 	}
-	w.obs, w.etcdErr = o, trouble
+	w.obs = o
+	w.etcdErr = trouble
 }
 
 // etcdError is what the local etcd reports, or why it cannot be seen; empty: nothing.
@@ -87,12 +98,17 @@ func (w *poller) etcdError() string {
 // authentication, which may show the status and nothing else.
 func (w *poller) applyStatus(ctx context.Context, o *failover.Obs,
 	st *pb.StatusResponse) (alarms string, err error) {
-	w.history.served, w.history.nextProbe = true, time.Time{}
+	w.history.served = true
+	w.history.nextProbe = time.Time{}
 	o.Answers(st.Header.MemberId, st.Header.ClusterId, st.Leader)
-	o.Term, o.Commit, o.Learner = st.RaftTerm, st.RaftIndex, st.IsLearner
+	o.Term = st.RaftTerm
+	o.Commit = st.RaftIndex
+	o.Learner = st.IsLearner
 	o.Version = etcdapi.Minor(st.Version)
 	noSpace, others := etcdapi.Alarms(st)
-	if o.Alarm, o.Corrupt = noSpace, len(others) > 0; noSpace {
+	o.Alarm = noSpace
+	o.Corrupt = len(others) > 0
+	if noSpace {
 		others = append(others, "alarm:NOSPACE")
 	}
 	ctx, cancel := context.WithTimeout(ctx, w.quorumTimeout())
@@ -120,7 +136,9 @@ func (w *poller) hideCommitOfNewLeader(ctx context.Context, o *failover.Obs) {
 		return // the next look tries again
 	}
 	if st, err := etcdapi.Status(ctx, w.local); err == nil && st.Leader == o.Member {
-		o.Term, o.Commit, w.history.term = st.RaftTerm, st.RaftIndex, st.RaftTerm
+		o.Term = st.RaftTerm
+		o.Commit = st.RaftIndex
+		w.history.term = st.RaftTerm
 	}
 }
 
@@ -138,7 +156,8 @@ func (w *poller) applyFailure(ctx context.Context, o *failover.Obs, n int, cause
 	if err != nil {
 		o.Silent(failover.EtcdAway)
 		if !errors.Is(err, context.DeadlineExceeded) { // a wrapper may be starting another etcd
-			w.history.served, w.history.nextProbe = false, time.Time{}
+			w.history.served = false
+			w.history.nextProbe = time.Time{}
 		}
 		return
 	}
@@ -152,7 +171,8 @@ func (w *poller) applyFailure(ctx context.Context, o *failover.Obs, n int, cause
 			w.mu.Unlock()
 		}
 	}
-	if o.Silent(failover.EtcdNoLeader); w.history.served || w.portIsOpen(ctx) {
+	o.Silent(failover.EtcdNoLeader)
+	if w.history.served || w.portIsOpen(ctx) {
 		o.Etcd = failover.EtcdBlind
 	}
 }
@@ -162,9 +182,12 @@ func (w *poller) applyFailure(ctx context.Context, o *failover.Obs, n int, cause
 // a connection, or the peer port shows a quorum. Those questions wait for their deadline, so they
 // run beside the looks. The first answer is there after half of claim-after at most.
 func (w *poller) portIsOpen(ctx context.Context) bool {
-	s, now, wait := &w.history, time.Now(), w.quorumTimeout()
+	s := &w.history
+	now := time.Now()
+	wait := w.quorumTimeout()
 	if s.nextProbe.IsZero() { // an ordinary start is over before the first question
-		s.nextProbe, s.open = now.Add(wait/2), new(atomic.Bool)
+		s.nextProbe = now.Add(wait / 2)
+		s.open = new(atomic.Bool)
 	}
 	if open := s.open; now.After(s.nextProbe) {
 		s.nextProbe = now.Add(wait)
@@ -202,13 +225,15 @@ func (w *poller) readMembers(ctx context.Context, o *failover.Obs) error {
 		return wrapKey(err)
 	}
 	t := pairtoken.Stored(get)
-	o.Denied, o.Founded = false, false
+	o.Denied = false
+	o.Founded = false
 	if len(ms) == 1 && !t.Present {
 		o.Founded, o.InUse = w.onlyEver(o.Member)
 	}
 	// The two differ if the data were restored, or if etcd has not read all of its log yet.
 	if o.Leader == o.Member && pairtoken.OfThisCluster(get) != t {
-		if get, err = w.local.Get(ctx, pairtoken.Key); err == nil {
+		get, err = w.local.Get(ctx, pairtoken.Key)
+		if err == nil {
 			t = pairtoken.OfThisCluster(get)
 		}
 	}

@@ -25,7 +25,8 @@ func (w *poller) probeOther(ctx context.Context, _ int) {
 	}
 	answered := make(chan bool, 1)
 	w.other.probes.Go(func() { answered <- w.requestOtherVersion(ctx, urls) })
-	late, peer := false, false
+	late := false
+	peer := false
 	select {
 	case peer = <-answered:
 	case <-time.After(deadline):

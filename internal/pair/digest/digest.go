@@ -134,7 +134,8 @@ func Answer(ctx context.Context, local clientv3.KV, own Reader) error {
 	m, at := decode(get)
 	if m.State == wanted {
 		m.State = running
-		if at, err = replace(ctx, local, at, m); err != nil || at == 0 {
+		at, err = replace(ctx, local, at, m)
+		if err != nil || at == 0 {
 			return err
 		}
 	}
@@ -145,7 +146,8 @@ func Answer(ctx context.Context, local clientv3.KV, own Reader) error {
 	defer cancel()
 	go cancelWhenReplaced(reading, cancel, local, at)
 	var unread error
-	switch m.Digest, unread = own(reading, m.Revision); {
+	m.Digest, unread = own(reading, m.Revision)
+	switch {
 	case unread == nil:
 		m.State = done
 	case errors.Is(unread, context.Canceled):

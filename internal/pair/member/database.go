@@ -232,7 +232,8 @@ func (db *database) findToken(t *tree) error {
 		}
 		switch {
 		case none:
-			none, db.newest = false, int64(binary.BigEndian.Uint64(k))
+			none = false
+			db.newest = int64(binary.BigEndian.Uint64(k))
 		case bytes.Compare(k[:revisionLen], above[:revisionLen]) >= 0:
 			return false, fmt.Errorf("revision %x follows %x", above, k)
 		}
@@ -245,7 +246,8 @@ func (db *database) findToken(t *tree) error {
 		if keyFirst && !bytes.Equal(v, keyPrefix) {
 			return false, nil
 		}
-		if v, err = e.Value(); err != nil {
+		v, err = e.Value()
+		if err != nil {
 			return false, err
 		}
 		switch {

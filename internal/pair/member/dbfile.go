@@ -63,7 +63,8 @@ func parseMeta(b []byte) (meta, bool) {
 		return meta{}, false
 	}
 	b = b[headerLen : headerLen+metaLen]
-	u, w := binary.NativeEndian.Uint32, binary.NativeEndian.Uint64
+	u := binary.NativeEndian.Uint32
+	w := binary.NativeEndian.Uint64
 	sum := fnv.New64a()
 	sum.Write(b[:metaLen-8])
 	m := meta{pageSize: uint64(u(b[8:])), root: w(b[16:]), pages: w(b[40:]), tx: w(b[48:])}
@@ -98,7 +99,8 @@ func (d *DBFile) open() error {
 	}
 	for _, s := range sizes {
 		if m, good := at(int64(s)); good && m.pageSize == s && (!ok || m.tx > best.tx) {
-			best, ok = m, true
+			best = m
+			ok = true
 		}
 	}
 	if !ok {

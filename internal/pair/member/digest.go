@@ -50,7 +50,8 @@ func DigestAt(ctx context.Context, dataDir string, revision int64) (Digest, erro
 		var now progress
 		err := d.readConsistently(func() (err error) {
 			next = sum
-			if now, err = readProgress(d.t); err != nil {
+			now, err = readProgress(d.t)
+			if err != nil {
 				return err
 			}
 			return next.addChunk(d.t)
@@ -70,7 +71,8 @@ func DigestAt(ctx context.Context, dataDir string, revision int64) (Digest, erro
 func openAt(ctx context.Context, path string,
 	revision int64) (d *DBFile, compacted int64, err error) {
 	for {
-		if d, err = OpenDB(path); err != nil {
+		d, err = OpenDB(path)
+		if err != nil {
 			return nil, 0, err
 		}
 		var p progress
@@ -168,7 +170,8 @@ func (s *digester) addChunk(t *tree) error {
 	size := 0
 	stopped, err := t.walkAfter(root, s.last, 1, func(e Element) (bool, error) {
 		main, err := mainRevision(e.Key)
-		if s.complete = main > s.upTo; err != nil || s.complete {
+		s.complete = main > s.upTo
+		if err != nil || s.complete {
 			return true, err
 		}
 		value, err := e.Value()
@@ -180,7 +183,8 @@ func (s *digester) addChunk(t *tree) error {
 			s.CRC = crc32.Update(crc32.Update(s.CRC, castagnoli, e.Key), castagnoli, value)
 			s.Rows++
 		}
-		if size += len(e.Key) + len(value); size < chunkBytes {
+		size += len(e.Key) + len(value)
+		if size < chunkBytes {
 			return false, nil
 		}
 		s.last = bytes.Clone(e.Key)

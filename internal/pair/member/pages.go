@@ -112,7 +112,8 @@ func (g *region) head() error {
 		return err
 	}
 	flags := binary.NativeEndian.Uint16(b[8:])
-	g.leaf, g.count = flags == flagLeaf, int64(binary.NativeEndian.Uint16(b[10:]))
+	g.leaf = flags == flagLeaf
+	g.count = int64(binary.NativeEndian.Uint16(b[10:]))
 	switch {
 	case flags != flagLeaf && flags != flagBranch:
 		return fmt.Errorf("flags %x", flags)
@@ -147,7 +148,9 @@ func (g *region) leafElement(i int64) (Element, error) {
 		return Element{}, err
 	}
 	u := binary.NativeEndian.Uint32
-	key, keyLen, valueLen := off+int64(u(b[4:])), int64(u(b[8:])), int64(u(b[12:]))
+	key := off + int64(u(b[4:]))
+	keyLen := int64(u(b[8:]))
+	valueLen := int64(u(b[12:]))
 	e := Element{bucket: u(b)&bucketFlag != 0, g: g, valueOff: key + keyLen, valueSize: valueLen}
 	if e.valueOff+valueLen > g.len {
 		return e, fmt.Errorf("element %d ends at %d of %d", i, e.valueOff+valueLen, g.len)
@@ -169,13 +172,15 @@ func (t *tree) walk(g *region, back bool, depth int,
 		}
 		if g.leaf {
 			var e Element
-			if e, err = g.leafElement(i); err == nil {
+			e, err = g.leafElement(i)
+			if err == nil {
 				stop, err = visit(e)
 			}
 		} else {
 			var b []byte
 			var child *region
-			if b, err = g.at(headerLen+i*elementLen+8, 8); err == nil {
+			b, err = g.at(headerLen+i*elementLen+8, 8)
+			if err == nil {
 				child, err = t.page(binary.NativeEndian.Uint64(b))
 			}
 			if err == nil {
@@ -218,7 +223,8 @@ func (t *tree) walkAfter(g *region, after []byte, depth int,
 		if err != nil {
 			return false, err
 		}
-		if stop, err = t.walkAfter(child, after, depth+1, visit); stop || err != nil {
+		stop, err = t.walkAfter(child, after, depth+1, visit)
+		if stop || err != nil {
 			return stop, err
 		}
 	}
@@ -256,7 +262,8 @@ func (t *tree) bucket(name string) (*region, error) {
 			found, err = t.page(id)
 			return true, err
 		}
-		if b, err = e.Value(); err != nil {
+		b, err = e.Value()
+		if err != nil {
 			return false, err
 		}
 		found = &region{first: b[headerLen:], len: int64(len(b)) - headerLen}

@@ -45,7 +45,8 @@ func PeekDir(dataDir, walDir string) (Peek, error) {
 	if err != nil {
 		return p, fmt.Errorf("peek into %s: %w", dataDir, err)
 	}
-	p.Member, p.Cluster = md.MemberID, md.ClusterID
+	p.Member = md.MemberID
+	p.Cluster = md.ClusterID
 	lock, err := tryLock(dataDir)
 	if err != nil {
 		return p, fmt.Errorf("peek into %s: %w", dataDir, err)
@@ -54,10 +55,14 @@ func PeekDir(dataDir, walDir string) (Peek, error) {
 	if err = errors.Join(err, lock.Release()); err != nil {
 		return p, fmt.Errorf("peek into %s: %w", dataDir, err)
 	}
-	p.TokenRead, p.Applied, p.Name = true, db.applied, db.name(p.Member)
-	p.Members, p.Removed = db.members, db.removed
+	p.TokenRead = true
+	p.Applied = db.applied
+	p.Name = db.name(p.Member)
+	p.Members = db.members
+	p.Removed = db.removed
 	p.Token, _ = db.token.decoded() // an error shows as Token.Bad
-	p.Corrupt, p.Founded = db.corrupt, db.onlyEver(p.Member) && !p.Token.Present
+	p.Corrupt = db.corrupt
+	p.Founded = db.onlyEver(p.Member) && !p.Token.Present
 	if !p.Founded {
 		return p, nil
 	}

@@ -54,15 +54,19 @@ func Read(lock *Lock, log *walsurgery.Log, ask uint64, site ...string) (failover
 		d.Problem = failover.DatabaseUnreadable
 		return d, err
 	}
-	d.Applied, d.Name, d.Corrupt = db.applied, db.name(d.Member), db.corrupt
-	if d.Problem, err = checkConsistency(sum, db); err != nil {
+	d.Applied = db.applied
+	d.Name = db.name(d.Member)
+	d.Corrupt = db.corrupt
+	d.Problem, err = checkConsistency(sum, db)
+	if err != nil {
 		return d, err
 	}
 
 	var why error
 	d.Token, why = db.token.decoded()
 	if d.Token.Present && !d.Token.Bad {
-		if d.Token.EntryTerm, d.TokenIndex, err = tokenEntry(log, db, d.Token.Term); err != nil {
+		d.Token.EntryTerm, d.TokenIndex, err = tokenEntry(log, db, d.Token.Term)
+		if err != nil {
 			d.Problem = failover.WALUnreadable
 			return d, err
 		}
@@ -145,7 +149,8 @@ func checkConsistency(sum walsurgery.Summary, db database) (failover.Reason, err
 // The search goes back from there; usually it ends soon.
 func tokenEntry(log *walsurgery.Log, db database,
 	term uint64) (foundTerm, foundIndex uint64, err error) {
-	since, first := uint64(db.newest-db.token.main), log.Summary().First.Index
+	since := uint64(db.newest - db.token.main)
+	first := log.Summary().First.Index
 	if first == 0 || since >= db.applied {
 		return 0, 0, nil
 	}

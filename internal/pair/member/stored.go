@@ -42,7 +42,8 @@ func OnlyEver(dataDir string, id uint64, now time.Time) (only, inUse bool, err e
 func stored(dataDir string) (db database, err error) {
 	for range storedAttempts {
 		var again bool
-		if db, again, err = storedMembers(DBPath(dataDir)); !again {
+		db, again, err = storedMembers(DBPath(dataDir))
+		if !again {
 			break
 		}
 	}

@@ -35,7 +35,8 @@ func (t *tail) entry(e walsurgery.Entry) error {
 		t.request(e)
 	case walsurgery.KindConfChange:
 		var err error
-		if p.ConfChange, err = confChange(e.Change); err != nil && t.unknownErr == nil {
+		p.ConfChange, err = confChange(e.Change)
+		if err != nil && t.unknownErr == nil {
 			t.unknownErr = fmt.Errorf("entry %d: %w", e.Index, err)
 		}
 		t.changes = append(t.changes, p)
@@ -259,7 +260,9 @@ func confChange(c walsurgery.Change) (failover.ConfChange, error) {
 	case c.Type == walsurgery.UpdateNode:
 		out.Kind = failover.ChangeUpdate
 	case c.Type == walsurgery.AddNode && m.IsPromote:
-		out.Kind, out.Learner, out.PeerURLs = failover.ChangePromote, false, nil
+		out.Kind = failover.ChangePromote
+		out.Learner = false
+		out.PeerURLs = nil
 	case c.Type == walsurgery.AddNode && !m.Learner:
 		out.Kind = failover.ChangeAdd
 	case c.Type == walsurgery.AddLearner && m.Learner && !m.IsPromote:

@@ -140,7 +140,8 @@ func (p *Recorder) GenerationSuffix() string {
 func (p *Recorder) OnClaim(r arbiter.Record) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.before, p.claimed = p.last, &r
+	p.before = p.last
+	p.claimed = &r
 }
 
 // OnDataRead: these are the data under the locks.
@@ -160,15 +161,18 @@ func (p *Recorder) OnAppend(before walsurgery.Summary, plan walsurgery.Plan,
 		Before: state{Log: logOf(before), Data: dataOf(p.data)},
 		After:  state{Log: logOf(after), Kept: kept}}
 	if err != nil {
-		m.Error, m.After.Log = err.Error(), nil
+		m.Error = err.Error()
+		m.After.Log = nil
 	}
 	if p.claimed != nil {
-		m.Generation, m.Reason = p.claimed.Generation, p.claimed.Reason
+		m.Generation = p.claimed.Generation
+		m.Reason = p.claimed.Reason
 		if p.claimed.Forced {
 			m.Kind = KindForcedClaim
 		}
 	}
-	m.OldRecord, m.Record = m.encode(p.before), m.encode(p.claimed)
+	m.OldRecord = m.encode(p.before)
+	m.Record = m.encode(p.claimed)
 	p.enqueue(m)
 }
 
@@ -181,13 +185,15 @@ func (p *Recorder) OnRejoin(before *walsurgery.Summary, act failover.Action, kee
 		Plan:   rejoinPlan{MemberID: arbiter.KnownID(act.ID), KeepLog: keep},
 		Before: state{Data: dataOf(p.data)}, After: state{MemberID: arbiter.KnownID(act.ID), Kept: kept}}
 	if before != nil {
-		m.MemberID, m.Before.Log = arbiter.KnownID(before.MemberID), logOf(*before)
+		m.MemberID = arbiter.KnownID(before.MemberID)
+		m.Before.Log = logOf(*before)
 	}
 	if !keep {
 		m.Kind = KindReturnEmpty
 	}
 	if p.last != nil {
-		m.Generation, m.Record = p.last.Generation, m.encode(p.last)
+		m.Generation = p.last.Generation
+		m.Record = m.encode(p.last)
 	}
 	p.enqueue(m)
 }
@@ -195,7 +201,10 @@ func (p *Recorder) OnRejoin(before *walsurgery.Summary, act failover.Action, kee
 // enqueue holds m until etcd is let go, or for writeAfter. p.mu is held.
 func (p *Recorder) enqueue(m report) {
 	m.at = time.Now().UTC()
-	m.Format, m.Time, m.Twok, m.DataDir = 1, m.at.Format(timeFormat), buildVersion(), p.DataDir
+	m.Format = 1
+	m.Time = m.at.Format(timeFormat)
+	m.Twok = buildVersion()
+	m.DataDir = p.DataDir
 	p.pending = append(p.pending, m)
 	time.AfterFunc(maxWriteDelay, func() { p.Flush() })
 }

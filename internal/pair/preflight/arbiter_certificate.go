@@ -48,10 +48,12 @@ func checkArbiterCertificate(f *Facts) check.Result {
 	case chain[0].Err != nil:
 		return unchecked("let the arbiter answer", "%v", chain[0].Err)
 	}
-	first, remedy := chain[0], renewArbiter
+	first := chain[0]
+	remedy := renewArbiter
 	for _, ca := range chain[1:] {
 		if !ca.NotAfter.After(first.NotAfter) {
-			first, remedy = ca, renewCA
+			first = ca
+			remedy = renewCA
 		}
 	}
 	until := first.NotAfter.UTC().Format(time.RFC3339)

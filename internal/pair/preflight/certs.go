@@ -61,7 +61,8 @@ func checkCertificates(f *Facts, c Certificates, kind string) check.Result {
 				x.What, days(left), x.NotAfter.UTC().Format(time.RFC3339))
 		}
 		if x.Err == nil && (end.IsZero() || x.NotAfter.Before(end)) {
-			end, first = x.NotAfter, x.What
+			end = x.NotAfter
+			first = x.What
 		}
 	}
 	if c.Own != nil {
@@ -119,7 +120,8 @@ func InspectOwnCertificate(cfg *tls.Config, what string) *Certificate {
 		c.Err = err
 		return c
 	}
-	c.NotBefore, c.NotAfter = leaf.NotBefore, leaf.NotAfter
+	c.NotBefore = leaf.NotBefore
+	c.NotAfter = leaf.NotAfter
 	return c
 }
 
@@ -142,7 +144,8 @@ func ProbePort(ctx context.Context, cfg *tls.Config, rawURL string) error {
 	if cfg != nil {
 		look = cfg.Clone()
 	}
-	look.ServerName, look.NextProtos = u.Hostname(), []string{"h2", "http/1.1"}
+	look.ServerName = u.Hostname()
+	look.NextProtos = []string{"h2", "http/1.1"}
 	secure := tls.Client(conn, look)
 	began := time.Now()
 	if err := secure.HandshakeContext(ctx); err != nil {
@@ -206,7 +209,8 @@ func InspectServedCertificate(ctx context.Context, cfg *tls.Config, rawURL strin
 		return c
 	}
 	leaf := seen[0]
-	c.NotBefore, c.NotAfter = leaf.NotBefore, leaf.NotAfter
+	c.NotBefore = leaf.NotBefore
+	c.NotAfter = leaf.NotAfter
 	between := x509.NewCertPool()
 	for _, s := range seen[1:] {
 		between.AddCert(s)

@@ -52,7 +52,8 @@ func checkDataDir(f *Facts) check.Result {
 }
 
 func checkWALDir(f *Facts) check.Result {
-	t, p := f.Trial, f.Process
+	t := f.Trial
+	p := f.Process
 	inside := filepath.Join("member", "wal")
 	switch {
 	case t.FileSystem == "" && f.Dir.Err == nil:
@@ -75,7 +76,8 @@ func checkWALDir(f *Facts) check.Result {
 }
 
 func checkLocks(f *Facts) check.Result {
-	l, p := f.Locks, f.Process
+	l := f.Locks
+	p := f.Process
 	switch {
 	case !l.Seen:
 		return unchecked("", "not checked")
@@ -364,7 +366,8 @@ func checkArbiterProbe(f *Facts) check.Result {
 	case a.Report.Problem != nil:
 		return refuse(a.Report.Problem.Remedy, "store-untrusted: %s", a.Report.Problem)
 	}
-	read, swap := a.Report.Read, a.Report.Swap
+	read := a.Report.Read
+	swap := a.Report.Swap
 	return ok("%d races, each with one winner; read p50 %v, p99 %v; swap p50 %v, p99 %v",
 		a.Report.Rounds, rounded(read.P50), rounded(read.P99), rounded(swap.P50), rounded(swap.P99))
 }

@@ -121,7 +121,8 @@ func TryExchange(dataDir string) Trial {
 }
 
 func exchangeIn(dir string) error {
-	a, b := filepath.Join(dir, "a"), filepath.Join(dir, "b")
+	a := filepath.Join(dir, "a")
+	b := filepath.Join(dir, "b")
 	err := errors.Join(os.Mkdir(a, 0o700), os.Mkdir(b, 0o700),
 		os.WriteFile(filepath.Join(a, "first"), nil, 0o600),
 		os.WriteFile(filepath.Join(b, "second"), nil, 0o600))
@@ -174,7 +175,8 @@ func InspectLocks(dataDir string) Locks {
 	f, err := os.Open(member.DBPath(dataDir))
 	if err == nil {
 		var st fs.FileInfo
-		if st, err = f.Stat(); err == nil && !st.Mode().IsRegular() {
+		st, err = f.Stat()
+		if err == nil && !st.Mode().IsRegular() {
 			err = fmt.Errorf("%s is no regular file", f.Name())
 		}
 		err = errors.Join(err, f.Close())
@@ -260,7 +262,8 @@ func InspectProcess(ctx context.Context, e etcdprocess.Etcd) Process {
 	p.Flags, p.FlagsErr = e.Flags(ctx)
 	if c, ok := e.(etcdprocess.Commander); ok {
 		told, err := c.Command()
-		p.Command, p.CommandErr = &told, err
+		p.Command = &told
+		p.CommandErr = err
 	}
 	return p
 }

@@ -28,8 +28,10 @@ func Run(f *Facts) []check.Result {
 	rs := make([]check.Result, len(checks))
 	for i, c := range checks {
 		r := c.evaluate(f)
-		r.Name, r.Bars = c.Name, r.Bars && c.Bars
-		r.Detail, r.Remedy = oneLine(r.Detail), oneLine(r.Remedy)
+		r.Name = c.Name
+		r.Bars = r.Bars && c.Bars
+		r.Detail = oneLine(r.Detail)
+		r.Remedy = oneLine(r.Remedy)
 		if r.State != check.OK && r.Remedy == "" {
 			r.Remedy = c.Remedy
 		}
@@ -41,7 +43,9 @@ func Run(f *Facts) []check.Result {
 			continue
 		}
 		if first := blockedBy(f, r.Name, refused); first != "" {
-			rs[i].State, rs[i].After, rs[i].Bars = check.NotChecked, first, false
+			rs[i].State = check.NotChecked
+			rs[i].After = first
+			rs[i].Bars = false
 		}
 	}
 	return rs

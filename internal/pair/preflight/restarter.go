@@ -30,7 +30,8 @@ func inspectRestarter(ctx context.Context, pid int) Restarter {
 }
 
 func checkRestart(f *Facts) check.Result {
-	p, r := f.Process, f.Process.Restarter
+	p := f.Process
+	r := f.Process.Restarter
 	switch {
 	case p.Mode == etcdprocess.ModeSupervise:
 		return ok("the agent starts etcd itself")
@@ -62,7 +63,8 @@ func checkRestartPolicy(r Restarter, root bool) check.Result {
 }
 
 func checkStartLimit(f *Facts) check.Result {
-	p, r := f.Process, f.Process.Restarter
+	p := f.Process
+	r := f.Process.Restarter
 	switch {
 	case p.Mode == etcdprocess.ModeSupervise:
 		return ok("the agent waits for etcd as long as it takes")

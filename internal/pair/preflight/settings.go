@@ -12,7 +12,8 @@ func checkSettings(f *Facts) check.Result {
 	s := f.Settings
 	var seen, remedies []string
 	for _, p := range slices.Concat(s.Inherited.Problems, s.Warnings) {
-		seen, remedies = append(seen, p.What), append(remedies, p.Remedy)
+		seen = append(seen, p.What)
+		remedies = append(remedies, p.Remedy)
 	}
 	switch {
 	case len(s.Inherited.Problems) > 0:

@@ -25,7 +25,8 @@ func inspectOwnUnit(ctx context.Context) etcdprocess.Service {
 }
 
 func checkEnvironment(f *Facts) check.Result {
-	p, r := f.Process, f.Process.Restarter
+	p := f.Process
+	r := f.Process.Restarter
 	switch {
 	case p.Mode == etcdprocess.ModeSupervise && len(f.Settings.SharedVariables) > 0:
 		return warn("run twok service install agent again, with etcd's command; without that unit, "+
@@ -46,7 +47,8 @@ func checkEnvironment(f *Facts) check.Result {
 }
 
 func checkDependents(f *Facts) check.Result {
-	p, r := f.Process, f.Process.Restarter
+	p := f.Process
+	r := f.Process.Restarter
 	switch {
 	case len(p.OwnUnit.Conflicts) > 0:
 		return warn("run twok service install agent again, with etcd's command",
@@ -68,7 +70,8 @@ func checkDependents(f *Facts) check.Result {
 }
 
 func checkAddresses(f *Facts) check.Result {
-	p, listed := f.Process, f.Etcd.PeerURLs
+	p := f.Process
+	listed := f.Etcd.PeerURLs
 	switch {
 	case p.FlagsErr != nil || len(listed) == 0:
 		return unchecked("let etcd answer first", "not checked: flags or member list are not known")

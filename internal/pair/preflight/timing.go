@@ -10,7 +10,8 @@ import (
 )
 
 func checkTiming(f *Facts) check.Result {
-	s, p := f.Settings, f.Process
+	s := f.Settings
+	p := f.Process
 	trips := roundTripsOf(f)
 	switch {
 	case s.ClaimAfter <= 0:

@@ -37,7 +37,8 @@ func slowest(errs []error) (worst error) {
 	var longest time.Duration
 	for _, err := range errs {
 		if d, _ := backoffFor(err, 0); d > longest {
-			worst, longest = err, d
+			worst = err
+			longest = d
 		}
 	}
 	return worst

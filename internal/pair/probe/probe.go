@@ -50,9 +50,15 @@ func Run(ctx context.Context, cfg Config) (rep Report, err error) {
 	p := &prober{cfg: cfg}
 	begin := time.Now()
 	defer func() {
-		rep.Clients, rep.Rounds, rep.Repeated, rep.Storm = cfg.Clients, p.won, p.repeated, p.stormed
-		rep.Read, rep.Swap, rep.Took = p.reads.latency(), p.swaps.latency(), time.Since(begin)
-		rep.Throttled, rep.Unquoted = int(p.throttled.Load()), p.unquoted
+		rep.Clients = cfg.Clients
+		rep.Rounds = p.won
+		rep.Repeated = p.repeated
+		rep.Storm = p.stormed
+		rep.Read = p.reads.latency()
+		rep.Swap = p.swaps.latency()
+		rep.Took = time.Since(begin)
+		rep.Throttled = int(p.throttled.Load())
+		rep.Unquoted = p.unquoted
 		rep.Warnings = p.warnings(rep)
 		err = errors.Join(err, p.close())
 	}()
@@ -196,7 +202,8 @@ func (p *prober) run(ctx context.Context) (*Problem, error) {
 			return nil, err
 		}
 		if indexOf(p.late, b) >= 0 {
-			p.expected, p.late = b, nil
+			p.expected = b
+			p.late = nil
 		}
 		if bad, err := p.evaluateRead(b, v); bad != nil || err != nil {
 			return bad, err
@@ -257,7 +264,8 @@ func (p *prober) write(ctx context.Context, k int, v arbiter.Version) (applied b
 		tried = append(tried, next)
 		switch arbiter.Class(err) {
 		case nil:
-			p.expected, p.older = next, older
+			p.expected = next
+			p.older = older
 			return true, nil
 		case arbiter.ErrConflict, arbiter.ErrUnknown:
 			// An earlier attempt may have been applied late.
@@ -269,7 +277,8 @@ func (p *prober) write(ctx context.Context, k int, v arbiter.Version) (applied b
 				return false, rerr
 			}
 			if i := indexOf(tried, b); i >= 0 {
-				p.expected, p.older = tried[i], older
+				p.expected = tried[i]
+				p.older = older
 				return true, nil
 			}
 			if arbiter.Class(err) == arbiter.ErrConflict {
@@ -328,7 +337,8 @@ func (p *prober) checkConditions(ctx context.Context) (*Problem, error) {
 
 // readByAll lets all clients read at the same time, and judges what each of them sees.
 func (p *prober) readByAll(ctx context.Context) (*Problem, error) {
-	bad, errs := make([]*Problem, len(p.clients)), make([]error, len(p.clients))
+	bad := make([]*Problem, len(p.clients))
+	errs := make([]error, len(p.clients))
 	var g sync.WaitGroup
 	for i, c := range p.clients {
 		g.Go(func() {

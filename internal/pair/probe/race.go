@@ -14,7 +14,8 @@ import (
 // race lets all clients swap from one version at once, while the last one reads.
 func (p *prober) race(ctx context.Context, from arbiter.Version) (*Problem, error) {
 	n := p.cfg.Clients
-	values, errs := make([][]byte, n), make([]error, n)
+	values := make([][]byte, n)
+	errs := make([]error, n)
 	older := p.turn
 	for i := range n {
 		values[i] = p.next(i)
@@ -47,7 +48,8 @@ func (p *prober) race(ctx context.Context, from arbiter.Version) (*Problem, erro
 		return bad, err
 	}
 	if p.won > won {
-		p.refusals, p.backoffs = 0, 0
+		p.refusals = 0
+		p.backoffs = 0
 	}
 	if err := slowest(errs); err != nil {
 		if !backOff(ctx, err, p.backoffs) {
@@ -58,7 +60,8 @@ func (p *prober) race(ctx context.Context, from arbiter.Version) (*Problem, erro
 	return nil, nil
 }
 
-// readDuringRace reads during a race. Each read must give the earlier value or a whole value of the race.
+// readDuringRace reads during a race. Each read must give the earlier value or a whole value of the
+// race.
 func (p *prober) readDuringRace(ctx context.Context, before []byte, values [][]byte,
 	stop <-chan struct{}) *Problem {
 	for {
@@ -114,7 +117,9 @@ func (p *prober) evaluateRace(ctx context.Context, from arbiter.Version, before 
 		return problem(TwoWinners, "one of %d conditional writes from one version was told that it won, "+
 			"another one was applied after it", p.cfg.Clients), nil
 	case len(winners) == 1:
-		p.expected, p.older, p.late = values[winners[0]], older, nil
+		p.expected = values[winners[0]]
+		p.older = older
+		p.late = nil
 		if bad, err := p.evaluateRead(b, v); bad != nil || err != nil {
 			return bad, err
 		}
@@ -124,7 +129,9 @@ func (p *prober) evaluateRace(ctx context.Context, from arbiter.Version, before 
 		return problem(DeniesWin,
 			"a compare-and-swap was answered with \"changed\", and is what the key holds"), nil
 	case at >= 0:
-		p.expected, p.older, unknown = values[at], older, nil
+		p.expected = values[at]
+		p.older = older
+		unknown = nil
 	case before != nil:
 		p.expected = before
 		if bad, err := p.evaluateRead(b, v); bad != nil || err != nil {
@@ -135,8 +142,11 @@ func (p *prober) evaluateRace(ctx context.Context, from arbiter.Version, before 
 	}
 	if v != from || len(unknown) > 0 {
 		p.refusals = 0
-	} else if p.refusals++; p.refusals == falseConflicts {
-		return falseConflict(from), nil
+	} else {
+		p.refusals++
+		if p.refusals == falseConflicts {
+			return falseConflict(from), nil
+		}
 	}
 	p.late = nil
 	for _, i := range unknown {

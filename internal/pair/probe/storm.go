@@ -130,11 +130,13 @@ func (s *storm) end(bad *Problem, err error) {
 func (s *storm) endLocked(bad *Problem, err error) {
 	c := arbiter.Class(err)
 	if bad == nil && err != ErrBusy && (c == arbiter.ErrUnknown || c == arbiter.ErrUnavailable) {
-		if s.failures++; s.failures <= maxRepeats {
+		s.failures++
+		if s.failures <= maxRepeats {
 			return
 		}
 		err = fmt.Errorf("%w: %d calls in a row had no answer: %w", errInconclusive, s.failures, err)
 	}
-	s.bad, s.err = cmp.Or(s.bad, bad), cmp.Or(s.err, err)
+	s.bad = cmp.Or(s.bad, bad)
+	s.err = cmp.Or(s.err, err)
 	s.stop()
 }

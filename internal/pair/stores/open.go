@@ -66,7 +66,8 @@ func Tidy(raw string) string {
 	if !ok {
 		return raw
 	}
-	if scheme = strings.ToLower(scheme); scheme != "s3" && scheme != "etcd" {
+	scheme = strings.ToLower(scheme)
+	if scheme != "s3" && scheme != "etcd" {
 		path, _, _ := strings.Cut(rest, "?")
 		rest = strings.TrimRight(path, "/") + rest[len(path):]
 	}
@@ -116,7 +117,8 @@ func open(raw string, env secrets) (arbiter.Register, error) {
 func openHTTP(raw, scheme string, env secrets) (arbiter.Register, error) {
 	cfg := httpcas.Config{URL: raw}
 	var err error
-	if cfg.TLS, cfg.Roots, err = env.tls(scheme == "https"); err != nil {
+	cfg.TLS, cfg.Roots, err = env.tls(scheme == "https")
+	if err != nil {
 		return nil, err
 	}
 	user := env.anySet(envUser, envPassword, envPasswordFile)
@@ -221,7 +223,8 @@ func openEtcd(raw, rest string, env secrets) (arbiter.Register, error) {
 		return fail(err)
 	}
 	cfg := etcd.Config{Endpoints: strings.Split(authority, ","), Key: key}
-	if cfg.TLS, cfg.Roots, err = env.tls(secure); err != nil {
+	cfg.TLS, cfg.Roots, err = env.tls(secure)
+	if err != nil {
 		return fail(err)
 	}
 	if secure && cfg.TLS == nil {
@@ -320,7 +323,8 @@ func (s secrets) secret(value, file string) (string, error) {
 }
 
 func (s secrets) login() (user, password string, err error) {
-	if user = s.getenv(envUser); user == "" {
+	user = s.getenv(envUser)
+	if user == "" {
 		return "", "", fmt.Errorf("a password without a user; set %s", envUser)
 	}
 	if strings.Contains(user, ":") {
@@ -332,7 +336,9 @@ func (s secrets) login() (user, password string, err error) {
 
 // tls is certfile.Client with the files that are named, nil if there are none.
 func (s secrets) tls(secure bool) (cfg *tls.Config, roots func() *x509.CertPool, err error) {
-	ca, cert, key := s.getenv(envCA), s.getenv(envCert), s.getenv(envKey)
+	ca := s.getenv(envCA)
+	cert := s.getenv(envCert)
+	key := s.getenv(envKey)
 	switch {
 	case ca == "" && cert == "" && key == "":
 		return nil, nil, nil

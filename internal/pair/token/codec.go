@@ -85,11 +85,13 @@ func Decode(value []byte) (failover.Token, string, error) {
 	}
 	t := failover.Token{Present: true, RecordID: j.Record, Generation: j.Generation, Term: j.Term}
 	var err error
-	if t.Cluster, err = arbiter.ParseID(j.Cluster); err != nil {
+	t.Cluster, err = arbiter.ParseID(j.Cluster)
+	if err != nil {
 		return bad(err)
 	}
 	for i := range t.Members {
-		if t.Members[i], err = arbiter.ParseID(j.Members[i]); err != nil {
+		t.Members[i], err = arbiter.ParseID(j.Members[i])
+		if err != nil {
 			return bad(err)
 		}
 	}

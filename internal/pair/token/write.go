@@ -109,7 +109,8 @@ func Put(ctx context.Context, c *clientv3.Client, t failover.Token,
 	if !resp.Succeeded {
 		return t, false, errors.New("token: the key changed meanwhile")
 	}
-	t.Present, t.EntryTerm = true, resp.Header.RaftTerm
+	t.Present = true
+	t.EntryTerm = resp.Header.RaftTerm
 	return t, true, nil
 }
 
@@ -117,13 +118,15 @@ func Put(ctx context.Context, c *clientv3.Client, t failover.Token,
 // has applied. A list of the peer port would not do (A0, P14).
 func showsPair(ctx context.Context, d *etcdapi.Dialer, own *clientv3.Client, id, self uint64,
 	urls []string, cluster uint64, pair [2]uint64) error {
-	c, who := own, arbiter.FormatID(id)
+	c := own
+	who := arbiter.FormatID(id)
 	if id != self {
 		if len(urls) == 0 {
 			return fmt.Errorf("token: the member %s has not published its client URLs yet", who)
 		}
 		var err error
-		if c, err = d.Reach(ctx, urls, etcdapi.Is(id)); err != nil {
+		c, err = d.Reach(ctx, urls, etcdapi.Is(id))
+		if err != nil {
 			return fmt.Errorf("token: local list of %s: %w", who, err)
 		}
 		defer c.Close()
