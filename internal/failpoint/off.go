@@ -4,7 +4,7 @@ package failpoint
 
 import "fmt"
 
-// Enabled tells whether this program was built with the tag "failpoints".
+// Enabled says whether this program was built with the tag "failpoints".
 const Enabled = false
 
 // Declare registers name and returns it. Without the build tag it does nothing.

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// Enabled tells whether this program was built with the tag "failpoints".
+// Enabled says whether this program was built with the tag "failpoints".
 const Enabled = true
 
 type action struct {

@@ -99,15 +99,15 @@ func status(ctx context.Context, c *clientv3.Client, url string, timeout time.Du
 	defer cancel()
 	end, _ := ctx.Deadline()
 	cause := make(chan error, 1)
-	look := func() { cause <- WrongScheme(ctx, url) }
-	slow := time.AfterFunc(time.Until(end)/2, look)
+	checkScheme := func() { cause <- WrongScheme(ctx, url) }
+	slow := time.AfterFunc(time.Until(end)/2, checkScheme)
 	st, err := Status(ctx, c)
-	unasked := slow.Stop()
+	notStarted := slow.Stop()
 	if err == nil {
 		return st, nil
 	}
-	if unasked {
-		look()
+	if notStarted {
+		checkScheme()
 	}
 	return nil, cmp.Or(<-cause, err)
 }

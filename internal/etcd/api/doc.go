@@ -5,7 +5,7 @@
 //  1. Every call ends with its context.
 //  2. Once dials exactly once, so its requests never reach an etcd that was started later (P14).
 //  3. PeerMembers is never proof of a configuration: a member list from the peer port
-//     can be ahead of its member's Raft (A0). It tells addresses, nothing more.
+//     can be ahead of its member's Raft (A0). It gives addresses, nothing more.
 //  4. The URLs of one member are not one address: see [First] and [Dialer.Pick].
 //
 // [Cluster] finds the members of a cluster of any size, and asks each for its state. It needs no

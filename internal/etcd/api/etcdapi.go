@@ -42,8 +42,8 @@ var (
 type Dialer struct {
 	ClientTLS *tls.Config // for client ports
 	PeerTLS   *tls.Config // for peer ports, with the peer certificate
-	// ClientRoots and PeerRoots return the authorities for each connection, so that a changed file is
-	// noticed. They are not called for plain text. Nil: the authorities of ClientTLS and PeerTLS.
+	// ClientRoots and PeerRoots return the CAs for each connection, so that a changed file is
+	// noticed. They are not called for plain text. Nil: the CAs of ClientTLS and PeerTLS.
 	ClientRoots, PeerRoots func() *x509.CertPool
 
 	peers atomic.Pointer[http.Client]
@@ -96,7 +96,7 @@ func (d *Dialer) client(urls []string, opts ...grpc.DialOption) (*clientv3.Clien
 	}
 	c, err := clientv3.New(clientv3.Config{
 		Endpoints: urls, TLS: d.ClientTLS, Logger: zap.NewNop(), DialOptions: opts,
-		// A retry would hide an outcome; the callers look again instead (F6).
+		// A retry would hide an outcome; the callers read the state again instead (F6).
 		MaxUnaryRetries: 1,
 	})
 	if err != nil {

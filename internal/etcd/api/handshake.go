@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-// WithRoots is cfg with the authorities as they are now; cfg itself if it is nil, or roots is.
+// WithRoots is cfg with the CAs as they are now; cfg itself if it is nil, or roots is.
 func WithRoots(cfg *tls.Config, roots func() *x509.CertPool) *tls.Config {
 	if cfg == nil || roots == nil {
 		return cfg
@@ -19,7 +19,7 @@ func WithRoots(cfg *tls.Config, roots func() *x509.CertPool) *tls.Config {
 	return c
 }
 
-// reloadingCredentials are the credentials of a long-lived client. Each handshake asks for the authorities.
+// reloadingCredentials are the credentials of a long-lived client. Each handshake asks for the CAs.
 type reloadingCredentials struct {
 	cfg   *tls.Config
 	roots func() *x509.CertPool

@@ -38,8 +38,8 @@ func Alarms(st *pb.StatusResponse) (noSpace bool, others []string) {
 	return noSpace, others
 }
 
-// Unresponsive says whether a client port neither answers nor refuses until ctx ends. That is how etcd's
-// port looks from its start until it has had a leader: it is bound, and nobody accepts.
+// Unresponsive says whether a client port neither answers nor refuses until ctx ends. That is how
+// etcd's port behaves from its start until it has had a leader: it is bound, and nobody accepts.
 func (d *Dialer) Unresponsive(ctx context.Context, clientURL string) bool {
 	u, err := url.Parse(clientURL)
 	if err != nil {

@@ -158,16 +158,16 @@ func WrongScheme(ctx context.Context, rawURL string) error {
 	if err != nil {
 		return nil
 	}
-	speaks := false
-	look := &tls.Config{InsecureSkipVerify: true, // nothing is sent after the handshake
-		VerifyConnection: func(tls.ConnectionState) error { speaks = true; return nil }}
-	conn, err := (&tls.Dialer{Config: look}).DialContext(ctx, "tcp", u.Host)
+	speaksTLS := false
+	cfg := &tls.Config{InsecureSkipVerify: true, // nothing is sent after the handshake
+		VerifyConnection: func(tls.ConnectionState) error { speaksTLS = true; return nil }}
+	conn, err := (&tls.Dialer{Config: cfg}).DialContext(ctx, "tcp", u.Host)
 	if err == nil {
 		conn.Close()
 	}
 	_, plain := errors.AsType[tls.RecordHeaderError](err)
 	switch {
-	case speaks && u.Scheme == "http":
+	case speaksTLS && u.Scheme == "http":
 		return fmt.Errorf("%s speaks TLS: write https://%[1]s", u.Host)
 	case (plain || errors.Is(err, io.EOF)) && u.Scheme == "https": // etcd closes the connection
 		return fmt.Errorf("%s does not answer in TLS: if it has none, write http://%[1]s", u.Host)

@@ -12,16 +12,16 @@ func OtherDirectory(etcd Etcd, dataDir string) (string, error) {
 	if !ok {
 		return "", nil
 	}
-	told, err := command.Command()
-	if err != nil || told.DataDir == "" {
+	flags, err := command.Command()
+	if err != nil || flags.DataDir == "" {
 		// The program may be installed later, and a wrapper may set the directory itself. The running
 		// etcd is checked as well.
 		return "", nil
 	}
-	if SamePath(told.DataDir, dataDir) {
+	if SamePath(flags.DataDir, dataDir) {
 		return "", nil
 	}
-	return told.DataDir, nil
+	return flags.DataDir, nil
 }
 
 // SamePath says whether two paths lead to one file, or will when that file is made.

@@ -2,7 +2,7 @@
 //
 // Two modes behind one interface, [Etcd]:
 //
-//   - signal (the mode of record): etcd is somebody else's process (kubelet, systemd, Talos). It is
+//   - signal (recommended): etcd is somebody else's process (kubelet, systemd, Talos). It is
 //     found, signalled and watched, never started. Whoever runs it restarts it. Needs a shared or
 //     the host's PID namespace, and etcd's user or CAP_SYS_PTRACE.
 //   - supervise: etcd is a child of the agent (`twok agent … -- etcd …flags…`).
@@ -22,7 +22,7 @@
 //	held      Stop was called, or MayStart said no. Nothing runs or starts. Start, Restart → due.
 //	due       Something is to be started when the backoff is over. An etcd that already runs on the
 //	          data directory (an orphan of a killed agent) is adopted instead. The first start
-//	          after Stop relies on a search of the last ScanEvery, if there was one.
+//	          after Stop relies on a search of the last ScanInterval, if there was one.
 //	running   A child or an adopted process. Its end → due, with backoff unless it was asked for.
 //
 // Invariants:

@@ -59,7 +59,7 @@ type Etcd interface {
 	Restart(ctx context.Context) error
 
 	// Process says what is known now. It is cheap enough to be called a few times a second: a known
-	// process is verified, a search of all processes happens at most every ScanEvery.
+	// process is verified, a search of all processes happens at most every ScanInterval.
 	Process() Process
 
 	// Version is the version of the etcd binary, such as "3.6.16". Supervise: of argv[0], which the
@@ -88,12 +88,12 @@ type Commander interface {
 // Gated is an Etcd that starts etcd itself: supervise mode.
 type Gated interface {
 	// MayStart sets f, which is asked right before each start, but not before an adoption. While f
-	// says false, etcd is held, and f is asked again every WatchEvery and at Start. After Stop it is
+	// says false, etcd is held, and f is asked again every PollInterval and at Start. After Stop it is
 	// not asked. f must not call the Etcd.
 	MayStart(f func() bool)
 }
 
-// StartID tells two starts of etcd apart, also across restarts of the agent (until
+// StartID distinguishes two starts of etcd, also across restarts of the agent (until
 // the machine boots). The zero value names no start.
 type StartID struct {
 	PID   int
@@ -145,7 +145,7 @@ type Config struct {
 	BackoffMin, BackoffMax, BackoffReset time.Duration
 	// ScanInterval limits how often Process searches all processes while none is known: 250 ms.
 	ScanInterval time.Duration
-	// PollInterval is how often Run looks at a process that is not its child: 500 ms.
+	// PollInterval is how often Run polls a process that is not its child: 500 ms.
 	PollInterval time.Duration
 	// Forward are the agent's signals that Run passes on to etcd in supervise mode, SIGHUP
 	// and SIGUSR1 say. SIGTERM and SIGINT are the caller's, by ctx.
@@ -156,11 +156,11 @@ type Config struct {
 
 func (c Config) withDefaults() (Config, error) {
 	if c.DataDir == "" {
-		return c, errors.New("etcdproc: no data directory given")
+		return c, errors.New("etcd's process: no data directory given")
 	}
 	def := func(d *time.Duration, v time.Duration) error {
 		if *d < 0 {
-			return fmt.Errorf("etcdproc: negative duration %v", *d)
+			return fmt.Errorf("etcd's process: negative duration %v", *d)
 		}
 		if *d == 0 {
 			*d = v
@@ -210,7 +210,7 @@ func NewSupervisor(cfg Config) (Etcd, error) {
 		return nil, err
 	}
 	if len(cfg.Argv) == 0 || cfg.Argv[0] == "" {
-		return nil, errors.New("etcdproc: no command of etcd to supervise (put it after --)")
+		return nil, errors.New("etcd's process: no command of etcd to supervise (put it after --)")
 	}
 	w, err := newTracker(cfg, ModeSupervise)
 	if err != nil {

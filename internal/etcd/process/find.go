@@ -46,7 +46,7 @@ type finder struct {
 func newFinder(dataDir string) (*finder, error) {
 	exe, err := inodeAt("/proc/self/exe")
 	if err != nil {
-		return nil, fmt.Errorf("etcdproc: %w (is /proc mounted?)", err)
+		return nil, fmt.Errorf("etcd's process: %w (is /proc mounted?)", err)
 	}
 	return &finder{
 		db:  filepath.Join(dataDir, "member", "snap", "db"),
@@ -129,7 +129,7 @@ func (f *finder) scanFor(files map[inode]bool) ([]found, error) {
 			return nil, err
 		}
 		if pid != 0 {
-			// It may have opened the database after we looked.
+			// It may have opened the database since the search.
 			p, ok, err := f.inspect(pid, files)
 			switch {
 			case errors.Is(err, os.ErrPermission):
@@ -145,7 +145,7 @@ func (f *finder) scanFor(files map[inode]bool) ([]found, error) {
 	return all, nil
 }
 
-// inspect looks into one process. Errors: fs.ErrPermission, or what should not happen.
+// inspect inspects one process. Errors: fs.ErrPermission, or what should not happen.
 func (f *finder) inspect(pid int, files map[inode]bool) (found, bool, error) {
 	state, id, err := stat(pid)
 	if err != nil {
@@ -192,7 +192,7 @@ func (f *finder) inspect(pid int, files map[inode]bool) (found, bool, error) {
 	return best, true, nil
 }
 
-// inspectFD looks at one descriptor of a process: open for writing on one of files?
+// inspectFD says whether one descriptor of a process is open for writing on one of files.
 func (f *finder) inspectFD(id StartID, fd string, files map[inode]bool) (found, bool, error) {
 	link := fmt.Sprintf("/proc/%d/fd/%s", id.PID, fd)
 	// Checking the name first saves most of the work. Only the base name is compared, because the
@@ -235,7 +235,7 @@ func (f *finder) inspectFD(id StartID, fd string, files map[inode]bool) (found, 
 	return p, writes, nil
 }
 
-// verify looks at a known process again, cheaply: mostly it still has the same database open.
+// verify inspects a known process again, cheaply: mostly it still has the same database open.
 func (f *finder) verify(p found) (found, bool) {
 	state, id, err := stat(p.id.PID)
 	if err != nil || id != p.id || state == 'Z' || state == 'X' {

@@ -25,7 +25,7 @@ type Flags struct {
 	PreVote         bool // false is refused: A0
 
 	Name            string
-	DataDir, WALDir string // as etcd was told: its own mount namespace and working directory
+	DataDir, WALDir string // as etcd was given them: in its own mount namespace and working directory
 	// PeerURLs is --initial-advertise-peer-urls. Cluster is --initial-cluster: peer URLs by name.
 	PeerURLs         []string
 	Cluster          map[string][]string
@@ -114,7 +114,9 @@ func isKnownFlag(name string) bool {
 	return boolFlags[name] || isTLSFlag(name)
 }
 
-func isTLSFlag(name string) bool { return slices.Contains(tlsFlags, strings.TrimPrefix(name, "peer-")) }
+func isTLSFlag(name string) bool {
+	return slices.Contains(tlsFlags, strings.TrimPrefix(name, "peer-"))
+}
 
 // flagsFromEnv reads ETCD_… variables (etcd pkg/flags, FlagToEnv). Empty means not set, as in etcd.
 func flagsFromEnv(env []string) rawFlags {
@@ -306,8 +308,8 @@ func (r *flagReads) read(ctx context.Context, id StartID) (Flags, error) {
 	}
 }
 
-// readProcStrings reads a file of /proc/PID whose strings end in a zero byte. ErrNotRunning: the process has
-// ended.
+// readProcStrings reads a file of /proc/PID whose strings end in a zero byte. ErrNotRunning: the
+// process has ended.
 func readProcStrings(pid int, name string) ([]string, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, name))
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, unix.ESRCH) {

@@ -107,7 +107,7 @@ func (h *handle) wait(ctx context.Context) error {
 	}
 }
 
-// terminate is SIGTERM, and SIGKILL after grace. Without grace it is SIGKILL at once.
+// terminate sends SIGTERM, and SIGKILL after grace. Without grace it is SIGKILL at once.
 func (h *handle) terminate(ctx context.Context, grace time.Duration, log *zap.Logger) error {
 	err := ctx.Err()
 	if grace > 0 {

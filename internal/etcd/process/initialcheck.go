@@ -9,19 +9,20 @@ import (
 	"strings"
 )
 
-// initialCheck is how etcd is told to compare its data with the other members' before it serves: a
-// feature gate or, up to 3.6, an experimental flag, on the command line or in the environment.
+// initialCheck is the setting by which etcd compares its data with the other members' before it
+// serves: a feature gate or, up to 3.6, an experimental flag, on the command line or in the
+// environment.
 var initialCheck = regexp.MustCompile(`(?i)(initial[-_]?corrupt[-_]?check)(=true|=1|$)`)
 
 // withoutInitialCheck turns that check off in arguments or an environment. An etcd that the agent
 // stopped goes on without the other member, and would wait seven seconds for its answer. An etcd
-// that returns would ask itself, by its former ID. twok compares the data before the promotion.
-func withoutInitialCheck(told []string) []string {
-	told = slices.Clone(told)
-	for i := range told {
-		told[i] = initialCheck.ReplaceAllString(told[i], "$1=false")
+// that rejoins would ask itself, by its former ID. twok compares the data before the promotion.
+func withoutInitialCheck(list []string) []string {
+	list = slices.Clone(list)
+	for i := range list {
+		list[i] = initialCheck.ReplaceAllString(list[i], "$1=false")
 	}
-	return told
+	return list
 }
 
 // initialCheckInFile is the same setting in a --config-file, which is YAML or JSON.

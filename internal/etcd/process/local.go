@@ -114,14 +114,14 @@ func (l Local) Path(path string) string {
 	return filepath.Join(l.WorkDir, path)
 }
 
-func (w *tracker) describe(ctx context.Context, id StartID) (Local, error) {
+func (t *tracker) describe(ctx context.Context, id StartID) (Local, error) {
 	if IsK3s(id.PID) {
 		return Local{}, fmt.Errorf("process %d: %w", id.PID, ErrK3s)
 	}
 	proc := fmt.Sprintf("/proc/%d", id.PID)
 	l := Local{PID: id.PID}
 	var errs [5]error
-	l.DataDir, errs[0] = filepath.Abs(w.cfg.DataDir)
+	l.DataDir, errs[0] = filepath.Abs(t.cfg.DataDir)
 	l.WorkDir, errs[1] = os.Readlink(proc + "/cwd")
 	l.Manager, errs[2] = ManagerOf(id.PID)
 	var st unix.Stat_t
@@ -132,7 +132,7 @@ func (w *tracker) describe(ctx context.Context, id StartID) (Local, error) {
 	ours, _ := os.Readlink("/proc/self/ns/net") // a kernel without namespaces has neither
 	l.OtherNetwork = err == nil && theirs != ours
 	// The flags come last, because their reader notices that the process has ended meanwhile.
-	l.Flags, errs[4] = w.reads.read(ctx, id)
+	l.Flags, errs[4] = t.reads.read(ctx, id)
 	if errs[4] != nil {
 		return Local{}, errs[4]
 	}

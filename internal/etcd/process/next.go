@@ -38,15 +38,15 @@ func (s *supervisor) Next(ctx context.Context, _ Service) Next {
 	if err == nil {
 		program, err = filepath.Abs(program) // try looks for it below the root of etcd's process
 	}
-	told, terr := s.commandFlags()
-	if err != nil || terr != nil {
+	flags, flagsErr := s.commandFlags()
+	if err != nil || flagsErr != nil {
 		return Next{} // Command reports the error
 	}
 	id, _, ok := s.etcd()
 	if !ok {
 		id = StartID{}
 	}
-	file := Local{WorkDir: resolved(".")}.Path(told.ConfigFile)
+	file := Local{WorkDir: resolved(".")}.Path(flags.ConfigFile)
 	return s.try(ctx, id, command{program, s.cfg.Argv[1:]}, []string{file})
 }
 
@@ -83,8 +83,8 @@ func (s *external) Next(ctx context.Context, unit Service) Next {
 	return n
 }
 
-// try looks at a command without starting it, beside the etcd that runs.
-func (w *tracker) try(ctx context.Context, id StartID, c command, files []string) Next {
+// try tests a command without starting etcd, beside the etcd that runs.
+func (t *tracker) try(ctx context.Context, id StartID, c command, files []string) Next {
 	root := ""
 	if id.PID != 0 {
 		root = fmt.Sprintf("/proc/%d/root", id.PID)
@@ -98,14 +98,14 @@ func (w *tracker) try(ctx context.Context, id StartID, c command, files []string
 		n.Err = fmt.Errorf("the program that is started next: %w", err)
 		return n
 	}
-	v, err := w.versions.of(ctx, path)
+	v, err := t.versions.of(ctx, path)
 	if err != nil {
 		if errors.Is(err, ErrUntried) {
 			n.Err = err
 		}
 		return n // else a wrapper
 	}
-	n.Err = w.versions.acceptsArgs(ctx, path, c.args)
+	n.Err = t.versions.acceptsArgs(ctx, path, c.args)
 	if n.Err != nil {
 		return n
 	}
@@ -129,8 +129,8 @@ func (w *tracker) try(ctx context.Context, id StartID, c command, files []string
 	return n
 }
 
-// acceptsArgs says whether an etcd accepts a command line. It reads all of its flags before it prints its
-// version, and starts nothing then.
+// acceptsArgs says whether an etcd accepts a command line. It reads all of its flags before it
+// prints its version, and starts nothing then.
 func (v *versions) acceptsArgs(ctx context.Context, exe string, args []string) error {
 	isVersion := func(a string) bool { return strings.HasPrefix(strings.TrimLeft(a, "-"), "version") }
 	if slices.ContainsFunc(args, isVersion) {

@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// tracker knows the etcd of a data directory by looking, whoever started it.
+// tracker follows the etcd of a data directory through /proc, whoever started it.
 type tracker struct {
 	cfg      Config
 	log      *zap.Logger
@@ -20,8 +20,8 @@ type tracker struct {
 
 	mu      sync.Mutex
 	process Process
-	known   found     // valid while p.Running
-	scanned time.Time // the last full search
+	known   found     // valid while process.Running; it makes the next poll cheap
+	scanned time.Time // the last full search, which limits the rate of searches
 }
 
 func newTracker(cfg Config, mode Mode) (*tracker, error) {
@@ -32,27 +32,27 @@ func newTracker(cfg Config, mode Mode) (*tracker, error) {
 	return &tracker{cfg: cfg, log: cfg.Logger, finder: f, process: Process{Mode: mode}}, nil
 }
 
-// observe brings w.p up to date; w.mu is held. With fresh it searches in any case
+// observe brings t.process up to date; t.mu is held. With fresh it searches in any case
 // when no process is known.
-func (w *tracker) observe(fresh bool) {
-	if w.process.Running {
-		if now, ok := w.finder.verify(w.known); ok {
-			w.setRunning(now)
+func (t *tracker) observe(fresh bool) {
+	if t.process.Running {
+		if now, ok := t.finder.verify(t.known); ok {
+			t.setRunning(now)
 			return
 		}
-		w.setExited()
-	} else if !fresh && time.Since(w.scanned) < w.cfg.ScanInterval {
+		t.setExited()
+	} else if !fresh && time.Since(t.scanned) < t.cfg.ScanInterval {
 		return
 	}
-	ps, err := w.finder.scan()
-	w.scanned = time.Now()
-	w.process.Err = err
-	w.process.Others = 0
+	ps, err := t.finder.scan()
+	t.scanned = time.Now()
+	t.process.Err = err
+	t.process.Others = 0
 	if len(ps) == 0 {
 		return
 	}
-	w.process.Others = len(ps) - 1
-	w.setRunning(primary(ps))
+	t.process.Others = len(ps) - 1
+	t.setRunning(primary(ps))
 }
 
 // primary is the process that has the lock, else the one that started first.
@@ -66,35 +66,36 @@ func primary(ps []found) found {
 	return best
 }
 
-func (w *tracker) setRunning(p found) {
-	if !w.process.Running && w.process.StartID != p.id {
-		w.process.Starts++
-		w.log.Info("found etcd", zap.Int("pid", p.id.PID), zap.Bool("waits_for_lock", p.waiting))
+func (t *tracker) setRunning(p found) {
+	if !t.process.Running && t.process.StartID != p.id {
+		t.process.Starts++
+		t.log.Info("found etcd", zap.Int("pid", p.id.PID), zap.Bool("waits_for_lock", p.waiting))
 	}
-	w.known = p
-	w.process.Running = true
-	w.process.StartID = p.id
-	w.process.Waiting = p.waiting
-	w.process.Paused = p.paused
-	w.process.Err = nil
-	w.process.Ended = time.Time{}
-	w.process.Stopped = false
-	w.process.NotStarted = nil
+	t.known = p
+	t.process.Running = true
+	t.process.StartID = p.id
+	t.process.Waiting = p.waiting
+	t.process.Paused = p.paused
+	t.process.Err = nil
+	t.process.Ended = time.Time{}
+	t.process.Stopped = false
+	t.process.NotStarted = nil
 }
 
-func (w *tracker) setExited() {
-	w.process.Running = false
-	w.process.Waiting = false
-	w.process.Paused = false
-	w.process.LastExit = fmt.Sprintf("process %d exited (not a child: how is not known)", w.process.PID)
-	w.process.Ended = time.Now()
-	w.log.Info("etcd exited", zap.Int("pid", w.process.PID))
+func (t *tracker) setExited() {
+	t.process.Running = false
+	t.process.Waiting = false
+	t.process.Paused = false
+	t.process.LastExit = fmt.Sprintf("process %d exited (not a child: how is not known)",
+		t.process.PID)
+	t.process.Ended = time.Now()
+	t.log.Info("etcd exited", zap.Int("pid", t.process.PID))
 }
 
 // external is signal mode.
 type external struct {
 	*tracker
-	unit string // the systemd unit of the etcd that Stop ended, until Start; under watcher.mu
+	unit string // the systemd unit of the etcd that Stop ended, until Start; under tracker.mu
 }
 
 func (s *external) Run(ctx context.Context) error {
@@ -107,7 +108,7 @@ func (s *external) Run(ctx context.Context) error {
 				_, _ = s.versions.of(ctx, exeOf(p.PID)) // fills the cache; Version reports errors
 				last = p.StartID
 			}
-			wait *= 10 // the running etcd's version is known, so there is no hurry
+			wait *= 10 // the running etcd's version is known, so it can wait
 		}
 		select {
 		case <-ctx.Done():

@@ -15,30 +15,38 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// supervisor is supervise mode. watcher.mu guards everything below.
+// supervisor is supervise mode. tracker.mu guards everything below wake.
 type supervisor struct {
 	*tracker
-	started atomic.Bool
-	wake    chan struct{} // Run looks again
+	started atomic.Bool   // Run was called
+	wake    chan struct{} // of size one; makes Run decide again
 
-	held         bool
-	stopped      bool // the next start is the first one after Stop
-	gated        bool // held because mayStart said no; it is asked again
-	shuttingDown bool // Run's ctx has ended: nothing is started any more
-	current      *child
-	backoff      time.Duration
-	notBefore    time.Time
-	mayStart     func() bool // nil: always
-	flags        *Flags      // of the last etcd that was seen to have the data open
+	// held says that nothing may be started, after Stop or because mayStart said no.
+	held bool
+	// gated says that only mayStart holds etcd, so that it is asked again.
+	gated bool
+	// stopped says that the next start is the first one after Stop. It skips etcd's initial corruption
+	// check, and relies on Stop's search.
+	stopped bool
+	// shuttingDown says that Run's ctx has ended: nothing is started any more.
+	shuttingDown bool
+	current      *child // nil: no process is monitored
+	// backoff is the last wait after an exit that was not asked for, and notBefore is its end.
+	backoff   time.Duration
+	notBefore time.Time
+	mayStart  func() bool // nil: always
+	// flags are those of the last etcd that was seen to have the data open. They are the only ones
+	// known of a wrapper's etcd while it is down.
+	flags *Flags
 }
 
-// child is the process that Run attends to.
+// child is the process that Run monitors.
 type child struct {
 	h             *handle
 	cmd           *exec.Cmd     // nil: adopted
 	since         time.Time     // monotonic
-	exitRequested bool          // its end was asked for; under watcher.mu
-	gone          chan struct{} // closed when it is reaped (adopted: gone) and cur is nil
+	exitRequested bool          // its end was asked for; under tracker.mu
+	gone          chan struct{} // closed when it is reaped (adopted: gone) and current is nil
 }
 
 func (s *supervisor) MayStart(f func() bool) {
@@ -49,7 +57,7 @@ func (s *supervisor) MayStart(f func() bool) {
 
 func (s *supervisor) Run(ctx context.Context) error {
 	if !s.started.CompareAndSwap(false, true) {
-		return errors.New("etcdproc: Run was called before")
+		return errors.New("etcd's process: Run was called before")
 	}
 	if len(s.cfg.Forward) > 0 {
 		sigs := make(chan os.Signal, 8)
@@ -254,7 +262,7 @@ func (s *supervisor) monitor(ctx context.Context, c *child) {
 }
 
 // yield ends our own etcd when it waits for one that somebody else started (an orphan that had not
-// opened the database yet when we looked): that one is adopted then.
+// opened the database yet at the search): that one is adopted then.
 func (s *supervisor) yield(ctx context.Context, c *child) {
 	if c.cmd == nil {
 		return
@@ -281,7 +289,7 @@ func (s *supervisor) yield(ctx context.Context, c *child) {
 	}
 }
 
-// stopChild ends c as handle.end does, and waits until c is reaped.
+// stopChild ends c as handle.terminate does, and waits until c is reaped.
 func (s *supervisor) stopChild(ctx context.Context, c *child, grace time.Duration) error {
 	h, err := openHandle(c.h.id) // c.h is closed by ended
 	if err == nil {
@@ -338,7 +346,7 @@ func (s *supervisor) Process() Process {
 	return s.process
 }
 
-// refresh brings s.p up to date; s.mu is held.
+// refresh brings s.process up to date; s.mu is held.
 func (s *supervisor) refresh(fresh bool) {
 	s.process.Held = s.held
 	if s.current == nil {

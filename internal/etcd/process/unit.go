@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// Manager is who starts the etcd of a process, as far as its control group tells. The zero value:
-// nobody can tell.
+// Manager is who starts the etcd of a process, as far as its control group shows. The zero value
+// means unknown.
 type Manager struct {
 	Pod  bool   // a kubelet
 	Unit string // a unit of the system's systemd

@@ -15,8 +15,9 @@ import (
 // ErrWrapped says that the command is a wrapper, and does not name etcd's data directory.
 var ErrWrapped = errors.New("the command after -- is a wrapper that names no data directory")
 
-// A Follower looks for an etcd that it has never seen every fastPollInterval, because an etcd whose member was
-// removed runs only for a tenth of a second at a time. Otherwise it looks every pollInterval.
+// A Follower searches for an etcd that it has never seen at fastPollInterval, because an etcd whose
+// member was removed runs only for a tenth of a second at a time. Otherwise it polls at
+// pollInterval.
 const (
 	fastPollInterval = 100 * time.Millisecond
 	pollInterval     = 2 * time.Second
@@ -33,7 +34,7 @@ type Follower struct {
 	etcd  etcdprocess.Etcd
 	dir   []Setting // the data directory, if it was taken
 	known *Etcd     // nil: etcd's settings are not known
-	seen  bool      // known is what etcd itself was told
+	seen  bool      // known is from etcd itself, and not from a wrapper
 	stale bool      // known is from the agent's state file
 	given Access    // of the last Resolve
 	last  Settings  // of the last Resolve, but for dir
@@ -118,7 +119,7 @@ func (f *Follower) refresh(ctx context.Context) bool {
 	return err == nil && !l.Wrapped
 }
 
-// learn takes in a description. A wrapper's counts only while there is no better one.
+// learn saves a description of etcd. A wrapper's counts only while there is no better one.
 func (f *Follower) learn(l etcdprocess.Local) {
 	if e := Of(l); !l.Wrapped {
 		f.known = &e
@@ -167,10 +168,10 @@ func (f *Follower) changed(ctx context.Context, read *etcdprocess.StartID) (bool
 	}
 	needed := f.given.Client.URL == "" || f.given.Peer.URL == "" ||
 		secure(f.given.Peer.URL) && f.given.Peer.CA == ""
-	hurry := !f.seen && !f.stale && needed
-	if p := f.etcd.Process(); (hurry || p.Running && p.StartID != *read) && f.refresh(ctx) {
+	urgent := !f.seen && !f.stale && needed
+	if p := f.etcd.Process(); (urgent || p.Running && p.StartID != *read) && f.refresh(ctx) {
 		*read = p.StartID
-	} else if hurry {
+	} else if urgent {
 		return false, fastPollInterval
 	} else if len(f.last.Problems) == 0 { // otherwise a file may have been put right
 		return false, pollInterval

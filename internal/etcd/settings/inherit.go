@@ -60,7 +60,7 @@ type Setting struct {
 func (s Setting) String() string { return fmt.Sprintf("--%s %s (%s)", s.Name, s.Value, s.From) }
 
 // Unverified is the value of client-ca or peer-ca where etcd makes its own certificates, which no
-// authority has signed.
+// CA has signed.
 const Unverified = "(none)"
 
 // Problem is something wrong with the settings, and what to do about it.

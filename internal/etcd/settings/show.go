@@ -49,9 +49,11 @@ func Explain(err error) error {
 	case errors.Is(err, etcdprocess.ErrElsewhere):
 		return ui.Hint(ui.WithCode(err, ui.ExitUsage), flag+"the path that etcd's directory has here")
 	case errors.Is(err, ErrWrapped):
-		return ui.Hint(ui.WithCode(err, ui.ExitUsage), flag+"the directory that the wrapper gives to etcd")
+		return ui.Hint(ui.WithCode(err, ui.ExitUsage),
+			flag+"the directory that the wrapper gives to etcd")
 	case errors.Is(err, etcdprocess.ErrK3s):
-		return ui.Hint(err, "run etcd apart from k3s, as its external datastore: docs/limits.md#platforms")
+		return ui.Hint(err,
+			"run etcd apart from k3s, as its external datastore: docs/limits.md#platforms")
 	}
 	return err
 }

@@ -9,7 +9,7 @@ import (
 	"twok/internal/certfile"
 )
 
-// takeTLS takes the authorities, and a certificate if etcd asks for one.
+// takeTLS takes the CAs, and a certificate if etcd asks for one.
 func (k portKind) takeTLS(s *Settings) {
 	ca := k.name + "-ca"
 	if k.TLS.Auto && k.TLS.Cert == "" { // etcd then ignores its other settings for TLS
@@ -28,8 +28,8 @@ func (k portKind) takeTLS(s *Settings) {
 }
 
 // takeCA takes the file that vouches for the certificates of the members. etcd verifies its peers
-// by --peer-trusted-ca-file. But --trusted-ca-file is for its clients' certificates, and another
-// authority may have signed the server's.
+// by --peer-trusted-ca-file. But --trusted-ca-file is for its clients' certificates, and another CA
+// may have signed the server's.
 func (k portKind) takeCA(s *Settings) {
 	flag, theirs := k.name+"-ca", k.prefix+"trusted-ca-file"
 	own, _ := certfile.Certificates(k.TLS.Cert) // if it is unreadable, etcd's CA is the best guess
@@ -39,7 +39,7 @@ func (k portKind) takeCA(s *Settings) {
 	case len(roots) > 0 && (k.name == "peer" || len(own) == 0 || signed(certfile.Pool(roots))):
 		s.take(&k.taken.CA, flag, k.TLS.CA, k.etcd.source(theirs))
 	case len(own) > 0 && signed(nil), k.TLS.CA == "" && (k.name == "peer" || len(own) == 0):
-		// The authorities of the system are used.
+		// The CAs of the system are used.
 	case k.TLS.CA != "" && len(roots) == 0:
 		s.Problems = append(s.Problems, k.unreadable(theirs, err, "--"+flag))
 	case selfSigned(own[len(own)-1]):

@@ -93,8 +93,8 @@ func (k portKind) candidates() (all []candidate) {
 	return all
 }
 
-// localAddresses returns those addresses that this machine has. Talos names its peer address to etcd at
-// the first start only, so later the certificate alone has it.
+// localAddresses returns those addresses that this machine has. Talos names its peer address to
+// etcd at the first start only, so later the certificate alone has it.
 func localAddresses(ips []net.IP) (hosts []string) {
 	own, _ := net.InterfaceAddrs() // without them the other candidates remain
 	for _, ip := range ips {

@@ -12,10 +12,11 @@ import (
 	etcdprocess "twok/internal/etcd/process"
 )
 
-// learnAddresses takes addresses from a list. A list without another member leaves the known
-// addresses alone, because a survivor has to notice when the other member is back. w.mu is held.
-func (w *poller) learnAddresses(ms []etcdapi.Member) {
-	self := w.obs.Member
+// learnAddresses saves the addresses in a member list. A list without another member leaves the
+// known addresses alone, because a survivor has to notice when the other member is back. p.mu is
+// held.
+func (p *poller) learnAddresses(ms []etcdapi.Member) {
+	self := p.obs.Member
 	var other []etcdapi.Member
 	var me *etcdapi.Member
 	for i := range ms {
@@ -27,7 +28,7 @@ func (w *poller) learnAddresses(ms []etcdapi.Member) {
 			other = append(other, m)
 		}
 	}
-	err := w.stateFile.updateSite(func(s *siteInfo) bool {
+	err := p.stateFile.updateSite(func(s *siteInfo) bool {
 		changed := false
 		if me != nil && s.MemberID != self {
 			s.MemberID = self
@@ -40,7 +41,7 @@ func (w *poller) learnAddresses(ms []etcdapi.Member) {
 			s.Name = me.Name
 			changed = true
 		}
-		// After a return under a new ID the old one may still stand in the own list.
+		// After a rejoin under a new ID, this member's own list may still have the old one.
 		isSelf := func(m etcdapi.Member) bool {
 			return slices.Equal(m.PeerURLs, s.PeerURLs) || s.isFormer(m.PeerURLs)
 		}
@@ -61,9 +62,9 @@ func (w *poller) learnAddresses(ms []etcdapi.Member) {
 		return changed
 	})
 	if err != nil {
-		w.log.Warn("addresses could not be stored", zap.Error(err))
+		p.log.Warn("addresses could not be stored", zap.Error(err))
 	}
-	w.setOtherID()
+	p.setOtherID()
 }
 
 func sameMember(a, b etcdapi.Member) bool {
@@ -71,30 +72,30 @@ func sameMember(a, b etcdapi.Member) bool {
 		slices.Equal(a.PeerURLs, b.PeerURLs) && slices.Equal(a.ClientURLs, b.ClientURLs)
 }
 
-// setOtherID sets the other member's ID. Among several it prefers a voter. w.mu is held.
-func (w *poller) setOtherID() {
-	w.obs.Other = 0
-	for _, m := range w.stateFile.site().Other {
-		if w.obs.Other == 0 || !m.Learner {
-			w.obs.Other = m.ID
+// setOtherID sets the other member's ID. Among several it prefers a voter. p.mu is held.
+func (p *poller) setOtherID() {
+	p.obs.Other = 0
+	for _, m := range p.stateFile.site().Other {
+		if p.obs.Other == 0 || !m.Learner {
+			p.obs.Other = m.ID
 		}
 	}
 }
 
-// errNoClientURL: of the other member only the peer URLs are known, from etcd's flags.
+// errNoClientURL means that only the other member's peer URLs are known, from etcd's flags.
 var errNoClientURL = errors.New("the other member's client URLs are not known yet")
 
-// learnFromFlags learns from etcd's flags that this member has moved, and what a lost data directory
-// cannot tell any more: who this member and the other one are. w.mu is held.
-func (w *poller) learnFromFlags(f etcdprocess.Flags) {
+// learnFromFlags learns from etcd's flags that this member has moved, and what is lost with a data
+// directory: who this member and the other one are. p.mu is held.
+func (p *poller) learnFromFlags(f etcdprocess.Flags) {
 	if len(f.Cluster) == 0 && !f.Advertises {
 		return // a wrapper's flags are etcd's defaults
 	}
 	others := maps.Clone(f.Cluster)
 	delete(others, f.Name) // the list may spell the own URLs differently
-	w.initialClusterURLs = slices.Concat(slices.Collect(maps.Values(others))...)
-	before := w.stateFile.site().PeerURLs
-	err := w.stateFile.updateSite(func(s *siteInfo) bool {
+	p.initialClusterURLs = slices.Concat(slices.Collect(maps.Values(others))...)
+	before := p.stateFile.site().PeerURLs
+	err := p.stateFile.updateSite(func(s *siteInfo) bool {
 		changed := len(s.PeerURLs) == 0
 		if changed {
 			s.Name = f.Name
@@ -108,10 +109,10 @@ func (w *poller) learnFromFlags(f etcdprocess.Flags) {
 		return f.Advertises && s.applyAdvertised(f.PeerURLs) || changed
 	})
 	if err != nil {
-		w.log.Warn("addresses could not be stored", zap.Error(err))
+		p.log.Warn("addresses could not be stored", zap.Error(err))
 	}
-	if now := w.stateFile.site().PeerURLs; len(before) > 0 && !slices.Equal(before, now) {
-		w.log.Warn("etcd's flags have new peer URLs, which replace those in the member list",
+	if now := p.stateFile.site().PeerURLs; len(before) > 0 && !slices.Equal(before, now) {
+		p.log.Warn("etcd's flags have new peer URLs, which replace those in the member list",
 			zap.String("from", publicURLs(before)), zap.String("to", publicURLs(now)))
 	}
 }

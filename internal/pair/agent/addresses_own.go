@@ -6,15 +6,15 @@ import (
 	etcdapi "twok/internal/etcd/api"
 )
 
-// A member's peer URLs stand in etcd's flags and in the member list. etcd ignores the flag once it
+// A member's peer URLs are in etcd's flags and in the member list. etcd ignores the flag once it
 // has data, so either can be outdated. The one that was changed last counts (P28).
 
-// applyAdvertised takes in etcd's --initial-advertise-peer-urls, and says whether anything changed.
+// applyAdvertised applies etcd's --initial-advertise-peer-urls, and reports whether s changed.
 func (s *siteInfo) applyAdvertised(urls []string) bool {
 	if etcdapi.SameURLs(urls, s.Advertised) {
 		return false
 	}
-	edited := len(s.Advertised) > 0 // at first sight nobody knows which of the two is newer
+	edited := len(s.Advertised) > 0 // the first time, it is not known which of the two is newer
 	s.Advertised = urls
 	if edited && !etcdapi.SameURLs(urls, s.PeerURLs) {
 		former := append(slices.Clone(s.Former), s.PeerURLs)
@@ -24,7 +24,7 @@ func (s *siteInfo) applyAdvertised(urls []string) bool {
 	return true
 }
 
-// applyListed takes in this member's entry in a member list, and says whether anything changed.
+// applyListed applies this member's entry in a member list, and reports whether s changed.
 func (s *siteInfo) applyListed(me etcdapi.Member) bool {
 	if len(me.PeerURLs) == 0 || s.isFormer(me.PeerURLs) {
 		return false
@@ -43,7 +43,8 @@ func (s siteInfo) isFormer(urls []string) bool {
 	return slices.ContainsFunc(s.Former, func(f []string) bool { return etcdapi.SameURLs(f, urls) })
 }
 
-// allPeerURLs lists the present and the former peer URLs, by which this site's member IDs are known.
+// allPeerURLs lists the present and the former peer URLs, by which this site's member IDs are
+// known.
 func (s siteInfo) allPeerURLs() []string {
 	return slices.Concat(s.PeerURLs, slices.Concat(s.Former...))
 }

@@ -17,30 +17,41 @@ import (
 	"twok/internal/pair/failover"
 )
 
-// Agent is one member's agent.
+// Agent guards one member of a pair. It lives as long as the process: a reload replaces its Config
+// and restarts its workers, and everything else here stays.
 type Agent struct {
 	executor
-
 	poller *poller
 	trace  *tracer
 	checks checkState
-	dir    fs.FileInfo // the data directory that is locked
+	// dir is the data directory that Run has locked, so that another one at its path is noticed.
+	dir fs.FileInfo
 
-	reloads chan *reloadRequest // to the loop
+	reloads       chan *reloadRequest // from Reload to the loop
+	statusChanged chan struct{}       // of size one; see requestReport
 
-	statusChanged chan struct{} // of size one; see reportSoon
+	// status is what the loop has published last. It is never nil, and a stored value never changes.
+	status atomic.Pointer[Status]
+	// lastIteration is when the loop last began to wait for an event, so that a loop that hangs can be
+	// reported. It is nil while the loop does not run, or is stopping.
+	lastIteration atomic.Pointer[time.Time]
+	restored      atomic.Bool // see detectRestore
 
-	status        atomic.Pointer[Status]
-	lastIteration atomic.Pointer[time.Time] // the loop's last turn; nil: the loop does not run
-	restored      atomic.Bool               // see detectRestore
+	// phaseSince is when the core entered its phase, for the metric of each step's duration.
+	phaseSince time.Time
+	// certificateLabels are the certificates with an expiry metric, so that the metric of one that is
+	// gone can be deleted. Only runChecks uses it.
+	certificateLabels map[string]bool
 
-	phaseSince        time.Time       // when the core entered its phase
-	certificateLabels map[string]bool // those with an expiry metric; only runChecks uses this
+	// The next three belong to the site action that runs. There is one at a time, so they need no
+	// lock.
 
-	// These belong to the site action that runs; there is one at a time.
-	stopCampaign   func()           // ends the last release's campaign; nil: there was none
-	hashMismatchID uint64           // the member ID under which etcd's own hashes have differed
-	writeTimeouts  adaptiveTimeouts // of the writes to etcd
+	// stopCampaign ends the campaign of the last release, and waits for it. Nil: there was none.
+	stopCampaign func()
+	// hashMismatchID is the member ID under which etcd's own hashes have differed, so that the
+	// survivor's writes are not blocked by a second hash with the same result.
+	hashMismatchID uint64
+	writeTimeouts  adaptiveTimeouts
 
 	stopWorkers func() // ends what startWorkers has started, and waits for it
 
@@ -76,8 +87,9 @@ func startingStatus(mode daemon.Mode) Status {
 	return st
 }
 
-// Run runs the agent. It returns when ctx ends, after an open section and, in supervise mode, etcd
-// have ended. It fails earlier if another agent has the data directory or the memory is unreadable.
+// Run runs the agent. It returns when ctx has ended, after an open critical section is complete and
+// a supervised etcd has exited. It fails earlier if another agent has the data directory, or if the
+// state file cannot be read.
 func (a *Agent) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, a.cfg().client.Close()) }()
 	if err := a.ensureDataDir(ctx); err != nil || ctx.Err() != nil {
@@ -92,52 +104,54 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	if err := evictStrays(ctx, a.cfg().DataDir); err != nil {
 		a.log.Warn("an etcd on replaced data", zap.Error(err))
 	}
-	mem, warn, err := loadStateFile(a.cfg().DataDir)
+	state, warning, err := loadStateFile(a.cfg().DataDir)
 	if err != nil {
 		return err
 	}
-	if warn != nil {
-		a.log.Warn("state file set aside", zap.Error(warn))
+	if warning != nil {
+		a.log.Warn("state file set aside", zap.Error(warning))
 	}
-	a.stateFile = mem
-	mem.skipIfEmpty = true
+	a.stateFile = state
+	state.skipIfEmpty = true
 	a.saveEtcdSettings()
-	a.poller, err = newPoller(*a.cfg(), mem)
+	a.poller, err = newPoller(*a.cfg(), state)
 	if err != nil {
 		return err
 	}
 	a.gateStart()
 
-	// etcd and the watcher outlive ctx until the loop has ended.
-	life, end := context.WithCancel(context.WithoutCancel(ctx))
-	defer end()
+	// etcd and the poller outlive ctx until the loop has ended.
+	lifetime, endLifetime := context.WithCancel(context.WithoutCancel(ctx))
+	defer endLifetime()
 	var g sync.WaitGroup
-	etcdEnd := make(chan error, 1)
-	g.Go(func() { etcdEnd <- a.cfg().Etcd.Run(life) })
-	running, stop := context.WithCancel(life)
+	etcdDone := make(chan error, 1)
+	g.Go(func() { etcdDone <- a.cfg().Etcd.Run(lifetime) })
+	running, stop := context.WithCancel(lifetime)
 	var dirErr error
 	g.Go(func() {
 		defer stop()
-		dirErr = a.followDataDir(life, dir)
+		dirErr = a.followDataDir(lifetime, dir)
 	})
 	g.Go(func() {
 		defer stop()
-		a.awaitStop(ctx, life)
+		a.awaitStop(ctx, lifetime)
 	})
-	a.startWorkers(running, life)
-	a.runLoop(running, life)
+	a.startWorkers(running, lifetime)
+	a.runLoop(running, lifetime)
 	a.endCampaign()
 	a.postmortem.Close()
-	end()
+	endLifetime()
 	a.stopWorkers()
 	g.Wait()
-	return errors.Join(dirErr, <-etcdEnd, a.trace.err())
+	return errors.Join(dirErr, <-etcdDone, a.trace.err())
 }
 
-// startWorkers starts what runs beside the loop and depends on the settings. A reload starts them
-// anew. What they have found out is kept in the agent, and so stays.
-func (a *Agent) startWorkers(running, life context.Context) {
-	ctx, cancel := context.WithCancel(life)
+// startWorkers starts the goroutines that run beside the loop and depend on the settings. A reload
+// restarts them. Their results are kept in the Agent, and so outlast that.
+//
+// running ends when the loop is to stop, and lifetime after it has stopped.
+func (a *Agent) startWorkers(running, lifetime context.Context) {
+	ctx, cancel := context.WithCancel(lifetime)
 	reporting, endReports := context.WithCancel(running)
 	var g sync.WaitGroup
 	a.stopWorkers = func() {
@@ -168,7 +182,7 @@ func (a *Agent) ensureDataDir(ctx context.Context) error {
 	if a.cfg().Etcd.Process().Mode == etcdprocess.ModeSupervise {
 		return os.MkdirAll(a.cfg().DataDir, 0o700)
 	}
-	for told := false; ; told = true {
+	for logged := false; ; logged = true {
 		st, err := os.Stat(a.cfg().DataDir)
 		switch {
 		case err == nil && !st.IsDir():
@@ -178,7 +192,7 @@ func (a *Agent) ensureDataDir(ctx context.Context) error {
 			return nil
 		case !errors.Is(err, fs.ErrNotExist):
 			return fmt.Errorf("the data directory: %w", err)
-		case !told:
+		case !logged:
 			a.log.Warn("waiting for etcd's data directory", zap.String("data-dir", a.cfg().DataDir))
 		}
 		if !daemon.Sleep(ctx, a.cfg().Tick) {

@@ -14,7 +14,7 @@ import (
 
 // gateStart keeps a supervised etcd from starting on a data directory without a WAL until the core
 // knows that there is no record (a new pair). On a replaced disk etcd would start as a known voter
-// that has lost all it once acknowledged. It returns as a learner instead (P12, P13). In signal
+// that has lost all it once acknowledged. It rejoins as a learner instead (P12, P13). In signal
 // mode somebody else has started etcd already.
 func (a *Agent) gateStart() {
 	g, ok := a.cfg().Etcd.(etcdprocess.Gated)
@@ -27,7 +27,8 @@ func (a *Agent) gateStart() {
 	}
 	g.MayStart(a.mayStart)
 	// A member that is alone by its data would serve at once, whatever has become of the pair (P16).
-	a.poller.awaitsRecord.Store(a.cfg().Mode == daemon.Enforce && a.poller.onlyVoter && !a.cfg().Etcd.Process().Running)
+	a.poller.awaitsRecord.Store(
+		a.cfg().Mode == daemon.Enforce && a.poller.onlyVoter && !a.cfg().Etcd.Process().Running)
 	if _, err := walsurgery.ReadMetadata(a.cfg().walDir()); !errors.Is(err, walsurgery.ErrNoWAL) {
 		return // there is a WAL, readable or not
 	}
@@ -49,7 +50,7 @@ func (a *Agent) hasSeparateWALDir() bool {
 
 // mayStart is asked before each start of a supervised etcd, and again for as long as it says no.
 // The WAL can vanish while the agent runs, deleted by a person or lost with its volume. Such a
-// directory is treated like one that is blank when the agent starts (see holdBlank).
+// directory is treated like one that is blank when the agent starts (see gateStart).
 func (a *Agent) mayStart() bool {
 	if a.poller.awaitsRecord.Load() {
 		return false
@@ -60,7 +61,7 @@ func (a *Agent) mayStart() bool {
 			return true
 		}
 		// The WAL was mounted late, or put back. If the data directory is not the one that the agent
-		// started with, it has another lock and another memory file (P16, P20).
+		// started with, it has another lock and another state file (P16, P20).
 		if now, err := os.Stat(a.cfg().DataDir); err != nil || !os.SameFile(a.dir, now) {
 			if repeated, ok := a.logLimit.allow("another data directory", time.Now()); ok {
 				a.log.Error("another data directory was mounted since the agent's start: "+
@@ -83,18 +84,19 @@ func (a *Agent) mayStart() bool {
 	return false
 }
 
-// allowStart ends the agent's holds before etcd is let go. That on a blank directory ends if there is
-// a WAL by now, or if the core allows an empty start, because there is no record.
-func (a *Agent) allowStart(empty bool) {
+// allowStart lifts the agent's holds, before etcd is started. The hold on a blank directory is
+// lifted only if there is a WAL by now, or if the core allows an empty start because there is no
+// record.
+func (a *Agent) allowStart(emptyAllowed bool) {
 	a.poller.awaitsRecord.Store(false)
 	if !a.poller.dirEmpty.Load() {
 		return
 	}
 	_, err := walsurgery.ReadMetadata(a.cfg().walDir())
-	none := errors.Is(err, walsurgery.ErrNoWAL)
-	if none && !empty {
+	noWAL := errors.Is(err, walsurgery.ErrNoWAL)
+	if noWAL && !emptyAllowed {
 		return
 	}
-	a.poller.mayStartEmpty.Store(none)
+	a.poller.mayStartEmpty.Store(noWAL)
 	a.poller.dirEmpty.Store(false)
 }

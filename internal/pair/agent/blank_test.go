@@ -29,7 +29,7 @@ func (e briefEtcd) Flags(context.Context) (etcdprocess.Flags, error) {
 		Cluster: map[string][]string{"a": {"http://a:2380"}, "b": {"http://b:2380"}}}, nil
 }
 
-// On a replaced disk in signal mode an etcd that lives for a moment only, again and again, still tells who this member and
+// On a replaced disk in signal mode an etcd that lives for a moment only, again and again, still shows who this member and
 // the other one are.
 func TestFlagsOfABriefEtcd(t *testing.T) { learnsFromFlags(t, 0) }
 
@@ -60,7 +60,7 @@ func learnsFromFlags(t *testing.T, id uint64) {
 	}
 }
 
-// What lies on a directory that was mounted over the agent's since its start is not started: the agent's lock and memory are another
+// What lies on a directory that was mounted over the agent's since its start is not started: the agent's lock and state file are another
 // directory's. The agent's own, put back, is.
 func TestDataMountedOver(t *testing.T) {
 	data := t.TempDir()
@@ -97,7 +97,7 @@ func TestDataMountedOver(t *testing.T) {
 	}
 	may("emptied again", false)
 	a.allowStart(false)
-	may("let go by a section", false)
+	may("released by a critical section", false)
 	a.allowStart(true)
 	if a.poller.dirEmpty.Load() || !a.mayStart() {
 		t.Error("the core knows that there is no record: it may begin")

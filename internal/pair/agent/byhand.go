@@ -51,9 +51,9 @@ type Survival struct {
 	Applied bool            // false for a dry run
 }
 
-// Survive is the agent's claim by hand: the same section, decided by the same core, with the same
-// refusals (P4 to P8). It needs DataDir and Arbiter of cfg, refuses while etcd or an agent runs
-// (ErrEtcdRuns, member.ErrHeld), and starts nothing. A dry run swaps and appends nothing.
+// Survive is the agent's claim by hand: the same critical section, decided by the same core, with
+// the same refusals (P4 to P8). It needs DataDir and Arbiter of cfg, refuses while etcd or an agent
+// runs (ErrEtcdRuns, member.ErrHeld), and starts nothing. A dry run swaps and appends nothing.
 //
 // Errors: *RefusedError with the rule's reason; ErrAnotherSurvivor.
 func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err error) {
@@ -66,14 +66,14 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 		return res, err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	mem, warn, err := loadStateFile(cfg.DataDir)
+	state, warning, err := loadStateFile(cfg.DataDir)
 	if err != nil {
 		return res, err
 	}
-	if warn != nil {
-		cfg.Logger.Warn("state file set aside", zap.Error(warn))
+	if warning != nil {
+		cfg.Logger.Warn("state file set aside", zap.Error(warning))
 	}
-	if v := mem.site().Version; v != 0 && !preflight.SupportedLine(v) {
+	if v := state.site().Version; v != 0 && !preflight.SupportedLine(v) {
 		return res, &RefusedError{failover.Barred,
 			fmt.Errorf("these are the files of etcd %d.%d, which twok does not know", v>>16, v&0xffff)}
 	}
@@ -84,10 +84,10 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 	cfg.Etcd = &readOnlyEtcd{Etcd: etcd}
 	x := newExecutor(cfg, noHooks{})
 	trace := &tracer{w: cfg.Trace}
-	x.stateFile = mem
+	x.stateFile = state
 	defer func() { err = errors.Join(err, x.unlock()); x.postmortem.Close() }()
 
-	s, stop := failover.Offline(cfg.Params(), mem.ownClaim())
+	s, stop := failover.Offline(cfg.Params(), state.ownClaim())
 	trace.step(startLine(s, x.stateFile.generationsSeen(), true))
 	defer trace.flush()
 	todo := []failover.Action{stop}
@@ -104,14 +104,14 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 			}
 		}
 		e := failover.Event{Kind: act.Kind.Reply()}
-		perr := x.perform(ctx, act, &e)
+		actErr := x.perform(ctx, act, &e)
 		unread := act.Kind == failover.ReadData && e.Outcome != failover.Done
-		if perr != nil && (act.Kind == failover.Stop || unread) {
-			return res, perr
+		if actErr != nil && (act.Kind == failover.Stop || unread) {
+			return res, actErr
 		}
-		if perr != nil {
-			cause = perr
-			cfg.Logger.Warn("action", zap.Stringer("action", act.Kind), zap.Error(perr))
+		if actErr != nil {
+			cause = actErr
+			cfg.Logger.Warn("action", zap.Stringer("action", act.Kind), zap.Error(actErr))
 		}
 		e.Stamp = failover.Stamp{Nonce: arbiter.NewNonce(), Now: time.Now().UnixMilli()}
 		e.Random = rand.Uint32()
@@ -135,7 +135,7 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 	return res, nil
 }
 
-// readOnlyEtcd is an etcd that is looked at but never stopped or started.
+// readOnlyEtcd is an etcd that is inspected, but never stopped or started.
 type readOnlyEtcd struct{ etcdprocess.Etcd }
 
 func (h *readOnlyEtcd) Stop(context.Context) error {
@@ -149,7 +149,7 @@ func (h *readOnlyEtcd) Stop(context.Context) error {
 
 func (h *readOnlyEtcd) Start(context.Context) error { return nil }
 
-// noHooks is the companion of a claim by hand, where no agent runs.
+// noHooks are the hooks of a claim by hand, where no agent runs.
 type noHooks struct{}
 
 func (noHooks) dataIsBlank() bool           { return false }

@@ -58,12 +58,12 @@ func (a *Agent) endCampaign() {
 	}
 }
 
-// campaign makes a member that goes on alone the leader. Raft panics if it is asked before it knows
+// campaign makes the survivor's etcd the leader. Raft panics if it is asked before it knows
 // which entries are applied, so there are two steps before that:
 //
 //  1. etcd lists this member alone and has applied this removal, the last committed entry. The list
 //     does not prove that: etcd 3.5 shows the lists of earlier failovers while it replays its log.
-//  2. Raft saves a new term that it was told of after that. Raft hands out a new state only when it
+//  2. Raft saves a new term that it was sent after that. Raft hands out a new state only when it
 //     has taken note of everything that was applied before.
 //
 // Nothing is sent to an etcd that is not alone. Nothing is sent to a second process either, because
@@ -99,7 +99,8 @@ func (a *Agent) campaign(ctx context.Context, c campaign) error {
 		err = failpoint.Hit(stepAlone)
 	}
 	if err == nil {
-		err = a.cfg().Dialer.SendRaft(ctx, a.cfg().PeerURL, cluster, self, c.term+1, etcdapi.TransferLeader)
+		err = a.cfg().Dialer.SendRaft(ctx, a.cfg().PeerURL, cluster, self, c.term+1,
+			etcdapi.TransferLeader)
 	}
 	if err == nil {
 		err = until(func() (bool, error) { return c.tail.Reached(c.term + 1) })

@@ -23,7 +23,7 @@ import (
 // slow is an election timeout that no test waits for.
 const slow = "--election-timeout=50000"
 
-// seenEtcd knows whether somebody was told of a running process.
+// seenEtcd knows whether somebody has seen a running process.
 type seenEtcd struct {
 	etcdprocess.Etcd
 	seen atomic.Bool
@@ -128,7 +128,7 @@ func TestNoCampaign(t *testing.T) {
 		t.Errorf("after another start of etcd: %v", err)
 	}
 	if ok, err := alone.tail.Reached(alone.term + 1); ok || err != nil {
-		t.Errorf("etcd was told of a new term: %t, %v", ok, err)
+		t.Errorf("etcd was sent a new term: %t, %v", ok, err)
 	}
 }
 
@@ -150,7 +150,7 @@ func TestCampaignWaitsForItsRemoval(t *testing.T) {
 			t.Errorf("the campaign did not wait: %v", err)
 		}
 		if ok, err := later.tail.Reached(later.term + 1); ok || err != nil {
-			t.Errorf("etcd was told of a new term: %t, %v", ok, err)
+			t.Errorf("etcd was sent a new term: %t, %v", ok, err)
 		}
 	})
 }

@@ -14,8 +14,8 @@ import (
 	"twok/rejoin"
 )
 
-// catchUpTimeouts are how long the learner may take for each write. One that is far behind needs its
-// time, so it gets fewer and fewer writes.
+// catchUpTimeouts are how long the learner may take for each write. One that is far behind needs
+// its time, so it gets fewer and fewer writes.
 var catchUpTimeouts = []time.Duration{200 * time.Millisecond, 400 * time.Millisecond, time.Second}
 
 // catchUp writes through the survivor until the learner applies such a write soon enough. It
@@ -42,7 +42,7 @@ func (a *Agent) catchUp(ctx context.Context, survivor *clientv3.Client, peerURLs
 	}
 }
 
-// awaitRevision returns the own member's status once it has the revision, or nil after the wait.
+// awaitRevision returns the local member's status once it has the revision, or nil after the wait.
 func (a *Agent) awaitRevision(ctx context.Context, wait time.Duration, id uint64,
 	revision int64) *pb.StatusResponse {
 	ctx, cancel := context.WithTimeout(ctx, wait)

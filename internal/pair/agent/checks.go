@@ -19,39 +19,48 @@ import (
 	"twok/internal/pair/stores"
 )
 
-// Cheap checks run every checkInterval. While a check refuses, the wait starts at checkRetryInterval and
-// doubles. Checks that write or dial (trials, certificates) run every deepCheckInterval, when the agent's
-// own certificates have changed, and while a check bars the member.
+// Cheap checks run every checkInterval. While a check refuses, the wait starts at
+// checkRetryInterval and doubles. Checks that write or dial (trials, certificates) run every
+// deepCheckInterval, when the agent's own certificates have changed, and while a check bars the
+// member.
 const (
 	checkInterval           = time.Minute
 	checkRetryInterval      = 2 * time.Second
 	deepCheckInterval       = time.Hour
-	certificatePollInterval = 5 * time.Second // between two looks at the agent's own certificates
-	minCheckInterval        = time.Second     // between two looks, whatever happens
+	certificatePollInterval = 5 * time.Second // for a rotation of the agent's own certificates
+	minCheckInterval        = time.Second     // between two passes, whatever happens
 
-	// The first look waits this long for etcd to have a leader, because it would see little before.
+	// The first pass waits this long for etcd to have a leader, because it would see little before.
 	firstCheckTimeout = 5 * time.Second
 )
 
 // notCheckedYet stands for the check that bars, until the checks have run once.
 const notCheckedYet = "not checked yet"
 
-// checkState is what an agent knows of its own fitness (internal/pair/preflight).
+// checkState holds the results of the preflight checks, and those of their inputs that the probe of
+// the store supplies from its own goroutine.
 type checkState struct {
-	mu              sync.Mutex
-	probed          bool
-	probeErr        error
-	report          probe.Report
+	mu sync.Mutex // guards the next five
+	// probed says that a probe of the store has ended, with report and probeErr.
+	probed   bool
+	probeErr error
+	report   probe.Report
+	// circularChecked says that checkCircular has run, with the result circular.
 	circularChecked bool
 	circular        error
 
-	snapshot     atomic.Pointer[checkSnapshot]
-	phaseChanged chan struct{} // of size one: the core's phase has changed
+	// snapshot has the results of the last pass, which the loop reads at each step. It is nil before
+	// the first pass.
+	snapshot atomic.Pointer[checkSnapshot]
 
-	criticalSections atomic.Uint64 // grows while the agent works on etcd or its files
+	phaseChanged chan struct{} // of size one; see wake
+
+	// criticalSections grows at each phase of a critical section. A pass during which it has grown is
+	// discarded, because it may have seen the agent's own locks and its stop of etcd.
+	criticalSections atomic.Uint64
 }
 
-// wake makes a running agent look again soon: what was refused a moment ago may be right now.
+// wake asks for another pass soon, because what was refused a moment ago may be right now.
 func (c *checkState) wake() {
 	select {
 	case c.phaseChanged <- struct{}{}:
@@ -59,7 +68,7 @@ func (c *checkState) wake() {
 	}
 }
 
-// checkSnapshot is what the status shows of the checks. It is never changed once it is stored.
+// checkSnapshot is the result of one pass of the checks. It is never changed once it is stored.
 type checkSnapshot struct {
 	results  []check.Result
 	barring  []check.Result
@@ -93,6 +102,7 @@ func (c *checkState) setCircular(err error) {
 	c.circular = err
 }
 
+// fillArbiterFacts copies the results of the probe and of checkCircular into the facts.
 func (c *checkState) fillArbiterFacts(a *preflight.Arbiter) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -104,8 +114,8 @@ func (c *checkState) fillArbiterFacts(a *preflight.Arbiter) {
 	a.IsCircular = errors.Is(c.circular, stores.ErrCircular)
 }
 
-// applyTo adds the checks to a status. The core knows only that a check bars the member, so the check
-// supplies the remedy, and the reason too where the core gives none.
+// applyTo adds the checks to a status. The core knows only that a check bars the member, so the
+// check supplies the remedy, and the reason too where the core gives none.
 func (c *checkState) applyTo(st *Status) {
 	s := c.snapshot.Load()
 	if s == nil {
@@ -136,11 +146,11 @@ func (c *checkState) applyTo(st *Status) {
 // runChecks repeats the checks until ctx ends.
 func (a *Agent) runChecks(ctx context.Context) {
 	var f preflight.Facts
-	var deep time.Time
-	var own [2][]byte
+	var lastDeep time.Time
+	var ownCerts [2][]byte
 	wait := checkRetryInterval
 	before := map[string]check.State{} // of the last pass
-	told := map[string]check.State{}
+	logged := map[string]check.State{}
 	a.checkFiles(ctx)
 	for end := time.Now().Add(firstCheckTimeout); time.Now().Before(end) && !a.poller.hasLeader(); {
 		if !daemon.Sleep(ctx, 50*time.Millisecond) {
@@ -148,28 +158,32 @@ func (a *Agent) runChecks(ctx context.Context) {
 		}
 	}
 	for {
-		if sections := a.checks.criticalSections.Load(); a.outsideCriticalSection() || a.fencedAndBarred() {
-			fresh := [2][]byte{presentedCertificate(a.cfg().Dialer.ClientTLS), presentedCertificate(a.cfg().Dialer.PeerTLS)}
-			rotated := !bytes.Equal(own[0], fresh[0]) || !bytes.Equal(own[1], fresh[1])
-			again := rotated || time.Since(deep) >= deepCheckInterval || a.checks.bars()
-			own = fresh
-			if again {
-				deep = time.Now()
+		sections := a.checks.criticalSections.Load()
+		if a.outsideCriticalSection() || a.fencedAndBarred() {
+			certs := [2][]byte{
+				presentedCertificate(a.cfg().Dialer.ClientTLS),
+				presentedCertificate(a.cfg().Dialer.PeerTLS),
 			}
-			a.refreshFacts(ctx, &f, again)
+			rotated := !bytes.Equal(ownCerts[0], certs[0]) || !bytes.Equal(ownCerts[1], certs[1])
+			deep := rotated || time.Since(lastDeep) >= deepCheckInterval || a.checks.bars()
+			ownCerts = certs
+			if deep {
+				lastDeep = time.Now()
+			}
+			a.refreshFacts(ctx, &f, deep)
 			if ctx.Err() != nil {
 				return
 			}
 			if a.checks.criticalSections.Load() != sections {
-				deep = time.Time{} // the agent's own locks and stops are among these facts
+				lastDeep = time.Time{} // the agent's own locks and stops are among these facts
 				continue
 			}
 			a.updateFactMetrics(&f)
 			rs := preflight.Run(&f)
 			a.checks.setResults(rs, a.awaitsRejoin())
-			changed := a.logChanges(rs, before, told)
+			changed := a.logChanges(rs, before, logged)
 			switch {
-			case changed, a.checks.bars() && !a.poller.hasLeader(): // a claim or a return may be waiting
+			case changed, a.checks.bars() && !a.poller.hasLeader(): // a claim or a rejoin may be waiting
 				wait = checkRetryInterval
 			case len(check.Names(rs, check.Refused)) > 0:
 				wait = min(2*wait, checkInterval)
@@ -177,10 +191,12 @@ func (a *Agent) runChecks(ctx context.Context) {
 				wait = checkInterval
 			}
 		}
-		rest := func() bool {
-			return bytes.Equal(own[0], presentedCertificate(a.cfg().Dialer.ClientTLS)) && bytes.Equal(own[1], presentedCertificate(a.cfg().Dialer.PeerTLS))
+		sameCerts := func() bool {
+			return bytes.Equal(ownCerts[0], presentedCertificate(a.cfg().Dialer.ClientTLS)) &&
+				bytes.Equal(ownCerts[1], presentedCertificate(a.cfg().Dialer.PeerTLS))
 		}
-		if !daemon.Sleep(ctx, minCheckInterval) || !a.checks.sleep(ctx, wait-minCheckInterval, rest) {
+		if !daemon.Sleep(ctx, minCheckInterval) ||
+			!a.checks.sleep(ctx, wait-minCheckInterval, sameCerts) {
 			return
 		}
 	}
@@ -196,9 +212,10 @@ func (a *Agent) checkFiles(ctx context.Context) {
 	a.checks.setResults(preflight.Barring(preflight.Run(&f), nil, false), false)
 }
 
-// sleep waits at most d, until the phase changes or rest says false. It returns false if ctx ended.
-func (c *checkState) sleep(ctx context.Context, d time.Duration, rest func() bool) bool {
-	for end := time.Now().Add(d); time.Now().Before(end) && rest(); {
+// sleep waits for d, or until the phase changes or keepWaiting returns false. It returns false if
+// ctx has ended.
+func (c *checkState) sleep(ctx context.Context, d time.Duration, keepWaiting func() bool) bool {
+	for end := time.Now().Add(d); time.Now().Before(end) && keepWaiting(); {
 		select {
 		case <-ctx.Done():
 			return false
@@ -211,13 +228,14 @@ func (c *checkState) sleep(ctx context.Context, d time.Duration, rest func() boo
 }
 
 // hasLeader says whether the local etcd was seen with a leader.
-func (w *poller) hasLeader() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.obs.Etcd == failover.EtcdLed
+func (p *poller) hasLeader() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.obs.Etcd == failover.EtcdLed
 }
 
-// outsideCriticalSection: nothing is being done to etcd or its files.
+// outsideCriticalSection says whether the agent neither works on etcd or its files, nor keeps etcd
+// down.
 func (a *Agent) outsideCriticalSection() bool {
 	switch a.status.Load().Role {
 	case failover.Stopping.String(), failover.Deciding.String(), failover.Claiming.String(),
@@ -228,12 +246,12 @@ func (a *Agent) outsideCriticalSection() bool {
 	return true
 }
 
-// fencedAndBarred says whether the agent keeps etcd down, and a check keeps it from returning.
+// fencedAndBarred says whether the agent keeps etcd down, and a check keeps it from rejoining.
 func (a *Agent) fencedAndBarred() bool {
 	return a.status.Load().Role == failover.Fenced.String() && a.checks.bars()
 }
 
-// awaitsRejoin says whether this member waits to return to the survivor.
+// awaitsRejoin says whether this member waits to rejoin the survivor.
 func (a *Agent) awaitsRejoin() bool {
 	role := a.status.Load().Role
 	return role == failover.Lost.String() || role == failover.Fenced.String()
@@ -244,8 +262,9 @@ func (c *checkState) bars() bool {
 	return s != nil && len(s.barring) > 0
 }
 
-// barringCheck is the first check that forbids the core to touch etcd. Without a leader the core looks at
-// the free space itself, right before it needs it, and says disk-full.
+// barringCheck names the first check that forbids the core to touch etcd, or is empty. Without a
+// leader free-space is left out, because the core measures the space itself, right before it needs
+// it, and then gives the reason disk-full.
 func (c *checkState) barringCheck(etcd failover.EtcdState) string {
 	s := c.snapshot.Load()
 	led := etcd == failover.EtcdLed
@@ -263,19 +282,21 @@ func (c *checkState) barringCheck(etcd failover.EtcdState) string {
 	return ""
 }
 
-// nextStartUntried says whether etcd's next start would run a program or settings that have not run yet.
+// nextStartUntried says whether etcd's next start would run a program or settings that have not run
+// yet.
 func (c *checkState) nextStartUntried() bool {
 	s := c.snapshot.Load()
 	return s != nil && slices.Contains(check.Names(s.results, check.Warning), "next-start")
 }
 
-func (c *checkState) setResults(rs []check.Result, returning bool) {
+// setResults publishes the results of a pass. rejoining is as in preflight.Barring.
+func (c *checkState) setResults(rs []check.Result, rejoining bool) {
 	var before []check.Result
 	if s := c.snapshot.Load(); s != nil {
 		before = s.barring
 	}
 	s := &checkSnapshot{results: append([]check.Result{}, rs...), warnings: []string{},
-		barring: preflight.Barring(rs, before, returning)}
+		barring: preflight.Barring(rs, before, rejoining)}
 	for _, r := range s.barring {
 		s.warnings = append(s.warnings, r.Name+": "+r.Detail)
 	}
@@ -285,7 +306,7 @@ func (c *checkState) setResults(rs []check.Result, returning bool) {
 // logChanges logs the results that changed, and says whether any differs from the last pass. A
 // refusal that bars a member with a leader is logged at once. Anything else is logged only when
 // seen twice, because a starting etcd and every failover cause short-lived results.
-func (a *Agent) logChanges(rs []check.Result, before, told map[string]check.State) bool {
+func (a *Agent) logChanges(rs []check.Result, before, logged map[string]check.State) bool {
 	changed := false
 	bars := map[string]bool{}
 	switch a.status.Load().Role {
@@ -298,19 +319,19 @@ func (a *Agent) logChanges(rs []check.Result, before, told map[string]check.Stat
 		last, known := before[r.Name]
 		before[r.Name] = r.State
 		changed = changed || !known || last != r.State
-		was, any := told[r.Name]
-		if !any {
+		was, everLogged := logged[r.Name]
+		if !everLogged {
 			was = check.OK
 		}
 		if was == r.State || !(bars[r.Name] || (known && last == r.State)) {
 			continue
 		}
-		told[r.Name] = r.State
-		say := a.log.Info
+		logged[r.Name] = r.State
+		log := a.log.Info
 		if bars[r.Name] || r.State == check.Warning {
-			say = a.log.Warn
+			log = a.log.Warn
 		}
-		say("check", zap.String("action", r.Name), zap.Stringer("state", r.State),
+		log("check", zap.String("action", r.Name), zap.Stringer("state", r.State),
 			zap.String("detail", r.Detail), zap.String("remedy", r.Remedy))
 	}
 	return changed
@@ -323,7 +344,7 @@ func (a *Agent) refreshFacts(ctx context.Context, f *preflight.Facts, deep bool)
 	arb := &f.Arbiter
 	a.checks.fillArbiterFacts(arb)
 	st := a.status.Load()
-	f.Now = time.Now() // the record may have been written during the look
+	f.Now = time.Now() // the record may have been written during the inspection
 	if st.Role == failover.Fenced.String() {
 		f.Locks.WALHeld = false // by this agent
 	}

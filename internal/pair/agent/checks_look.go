@@ -56,10 +56,11 @@ func (a *Agent) inspect(ctx context.Context, f *preflight.Facts, deep bool) {
 	a.cfg().Progress("etcd at " + publicURL(a.cfg().ClientURL))
 	ms := a.inspectMembers(ctx, &f.Etcd)
 	for range 5 {
-		// A return changes the ID in the log first and etcd's ID later, so the two can differ briefly. A
+		// A rejoin changes the ID in the log first and etcd's ID later, so the two can differ briefly. A
 		// changed member list also reaches the database a moment late.
 		idsDiffer := f.Etcd.Member != 0 && f.Etcd.Data != 0 && f.Etcd.Member != f.Etcd.Data
-		if settled := !idsDiffer && f.Etcd.Stored == nil; settled || !daemon.Sleep(ctx, 300*time.Millisecond) {
+		settled := !idsDiffer && f.Etcd.Stored == nil
+		if settled || !daemon.Sleep(ctx, 300*time.Millisecond) {
 			break
 		}
 		ms = a.inspectMembers(ctx, &f.Etcd)
@@ -76,8 +77,8 @@ func (a *Agent) inspect(ctx context.Context, f *preflight.Facts, deep bool) {
 	a.inspectArbiterCertificate(ctx, f, deep)
 }
 
-// inspectProcess looks at etcd's process and at the WAL's lock until they agree. They disagree for a
-// moment while etcd starts or ends.
+// inspectProcess reads etcd's process and the WAL's lock until they agree. They disagree for a
+// moment while etcd starts or exits.
 func (a *Agent) inspectProcess(ctx context.Context, f *preflight.Facts) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -97,13 +98,15 @@ const checkTimeout = 3 * time.Second
 // inspectMembers reads the member list (linearizably) and the token's key at the local client port.
 func (a *Agent) inspectMembers(ctx context.Context, e *preflight.Etcd) []etcdapi.Member {
 	*e = preflight.Etcd{}
-	if md, err := walsurgery.ReadMetadata(a.cfg().walDir()); err == nil { // the WAL's check reports err
+	// The WAL's check reports an error here.
+	if md, err := walsurgery.ReadMetadata(a.cfg().walDir()); err == nil {
 		e.Data = md.MemberID
 	}
 	pctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	_, _, e.Peer = a.cfg().Dialer.PeerVersion(pctx, a.cfg().PeerURL)
 	if e.Peer == nil {
-		if err := a.cfg().Dialer.Probe(pctx, a.cfg().PeerURL); err != nil { // a client port has a version too
+		// A client port has a version too.
+		if err := a.cfg().Dialer.Probe(pctx, a.cfg().PeerURL); err != nil {
 			e.Peer = fmt.Errorf("%s is no peer port of etcd, perhaps its client port: %w",
 				a.cfg().PeerURL, err)
 		}
@@ -206,8 +209,8 @@ func nameOrID(name string, id uint64) string {
 	return name
 }
 
-// inspectOthers asks the other voters at the URLs that they advertise. Where one of several URLs has
-// answered, it leaves only that one in ms, because the agent uses no other.
+// inspectOthers asks the other voters at the URLs that they advertise. Where one of several URLs
+// has answered, it leaves only that one in ms, because the agent uses no other.
 func (a *Agent) inspectOthers(ctx context.Context, f *preflight.Facts, ms []etcdapi.Member) {
 	f.Other = nil
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
@@ -290,7 +293,7 @@ func (a *Agent) memberIDAt(ctx context.Context, url string) (uint64, error) {
 	return 0, a.withCause(url, err)
 }
 
-// inspectCertificates looks at the agent's own certificates, and dials both ports of every member.
+// inspectCertificates reads the agent's own certificates, and dials both ports of every member.
 func (a *Agent) inspectCertificates(ctx context.Context, f *preflight.Facts, ms []etcdapi.Member) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()

@@ -72,8 +72,8 @@ func Check(ctx context.Context, cfg Config) (rs []check.Result, err error) {
 	if err != nil {
 		return nil, err
 	}
-	// Work on a copy of the memory that is never written back, because the directory's agent may be
-	// running. If the file cannot be read, a check reports that.
+	// Work on a copy of the state file that is never written back, because the directory's agent may
+	// be running. If the file cannot be read, a check reports that.
 	d, _ := readStateFile(a.cfg().DataDir)
 	a.stateFile = &stateFile{data: d}
 	local, err := a.cfg().Dialer.Client(a.cfg().ClientURL)
@@ -96,7 +96,8 @@ func Check(ctx context.Context, cfg Config) (rs []check.Result, err error) {
 	return preflight.Run(&f), ctx.Err()
 }
 
-// inspectArbiter probes the store, reads the record, and asks the core whether it would arm the member.
+// inspectArbiter probes the store, reads the record, and asks the core whether it would arm the
+// member.
 func (a *Agent) inspectArbiter(ctx context.Context, f *preflight.Facts) {
 	id := f.Etcd.Member
 	cluster := f.Etcd.Cluster
@@ -106,21 +107,25 @@ func (a *Agent) inspectArbiter(ctx context.Context, f *preflight.Facts) {
 			cluster = md.ClusterID
 		}
 	}
-	as := a.stateFile.scratchID(id)
+	scratchID := a.stateFile.scratchID(id)
 	arb := &f.Arbiter
 	if f.Etcd.Err == nil || a.cfg().Circular == nil {
-		a.checks.setCircular(a.checkCircular(ctx, as, cluster))
+		a.checks.setCircular(a.checkCircular(ctx, scratchID, cluster))
 	}
 	if a.cfg().Scratch == nil {
 		a.checks.setProbe(probe.Report{}, errors.New("no way to a scratch key"))
 	} else {
-		suffix := ScratchSuffix(as) + "-check" // this member's agent may be probing under its own name
+		// This member's agent may be probing under its own name.
+		suffix := ScratchSuffix(scratchID) + "-check"
 		rep, err := a.probe(ctx, suffix)
 		if arbiter.Class(err) == arbiter.ErrForbidden { // the store may allow exact names only
-			suffix = ScratchSuffix(as)
+			suffix = ScratchSuffix(scratchID)
 			rep, err = a.probe(ctx, suffix)
 		}
-		for try := 0; errors.Is(err, probe.ErrBusy) && try < 5 && daemon.Sleep(ctx, probeRetryInterval); try++ {
+		for try := 0; errors.Is(err, probe.ErrBusy) && try < 5; try++ {
+			if !daemon.Sleep(ctx, probeRetryInterval) {
+				break
+			}
 			rep, err = a.probe(ctx, suffix)
 		}
 		a.checks.setProbe(rep, err)

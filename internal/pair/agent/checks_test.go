@@ -90,7 +90,7 @@ func TestStatusWithChecks(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i := range rs {
-			rs[i].Bars = false // the warnings tell that
+			rs[i].Bars = false // the warnings show that
 		}
 		if w.Code != c.code || !slices.Equal(body.Checks, rs) || !slices.Equal(body.Warnings, c.warns) || body.Warnings == nil {
 			t.Errorf("%s: HTTP %d, %+v", c.name, w.Code, body)
@@ -99,7 +99,7 @@ func TestStatusWithChecks(t *testing.T) {
 	var none checkState
 	st := armed
 	if none.applyTo(&st); !st.Armed || st.Checks == nil || st.Warnings == nil {
-		t.Errorf("before the first look: %+v", st)
+		t.Errorf("before the first pass: %+v", st)
 	}
 }
 
@@ -108,10 +108,10 @@ func TestChecksInTheLog(t *testing.T) {
 	core, logs := observer.New(zapcore.DebugLevel)
 	a := &Agent{executor: executor{log: zap.New(core)}}
 	a.status.Store(&Status{Role: "leading"})
-	before, told := map[string]check.State{}, map[string]check.State{}
-	look := func(other map[string]check.State) {
+	before, logged := map[string]check.State{}, map[string]check.State{}
+	pass := func(other map[string]check.State) {
 		rs := results(t, other)
-		a.logChanges(rs, before, told)
+		a.logChanges(rs, before, logged)
 	}
 	expect := func(what string, want ...string) {
 		t.Helper()
@@ -124,23 +124,23 @@ func TestChecksInTheLog(t *testing.T) {
 			t.Errorf("%s: %q, want %q", what, got, want)
 		}
 	}
-	look(map[string]check.State{"voters": check.Refused, "exchange": check.Refused, "mixed-versions": check.Warning})
+	pass(map[string]check.State{"voters": check.Refused, "exchange": check.Refused, "mixed-versions": check.Warning})
 	expect("first", "warn exchange refused")
-	look(map[string]check.State{"voters": check.Refused, "exchange": check.Refused, "mixed-versions": check.Warning})
+	pass(map[string]check.State{"voters": check.Refused, "exchange": check.Refused, "mixed-versions": check.Warning})
 	expect("again", "info voters refused", "warn mixed-versions warning")
-	look(map[string]check.State{"voters": check.Refused, "exchange": check.Refused, "mixed-versions": check.Warning})
+	pass(map[string]check.State{"voters": check.Refused, "exchange": check.Refused, "mixed-versions": check.Warning})
 	expect("and again")
-	look(nil)
+	pass(nil)
 	expect("well")
-	look(map[string]check.State{"voters": check.Refused}) // a failover passes by
+	pass(map[string]check.State{"voters": check.Refused}) // a failover passes by
 	expect("a flap", "info exchange ok", "info mixed-versions ok")
-	look(nil)
-	look(nil)
+	pass(nil)
+	pass(nil)
 	expect("well again", "info voters ok")
 	a.status.Store(&Status{Role: "starting"}) // a new member: nothing is there yet
-	look(map[string]check.State{"locks": check.Refused})
+	pass(map[string]check.State{"locks": check.Refused})
 	expect("a new member")
-	look(map[string]check.State{"locks": check.Refused})
+	pass(map[string]check.State{"locks": check.Refused})
 	expect("still new", "info locks refused")
 }
 
@@ -157,16 +157,16 @@ func (silentEtcd) Flags(context.Context) (etcdprocess.Flags, error) {
 	return etcdprocess.Flags{}, etcdprocess.ErrNotRunning
 }
 
-// A check without an agent changes nothing of an agent's: not its memory, readable or not, and not the record. It
+// A check without an agent changes nothing of an agent's: not its state file, readable or not, and not the record. It
 // takes no agent's lock.
 func TestCheckChangesNothing(t *testing.T) {
 	record := arbitertest.NewMemory()
-	each := func(t *testing.T, memory string) {
+	each := func(t *testing.T, content string) {
 		t.Parallel()
 		scratch := arbitertest.NewMemory()
 		dir := t.TempDir()
 		path := filepath.Join(dir, MemoryName)
-		if err := os.WriteFile(path, []byte(memory), 0o600); err != nil {
+		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		rs, err := Check(t.Context(), Config{
@@ -180,20 +180,20 @@ func TestCheckChangesNothing(t *testing.T) {
 		for _, r := range rs {
 			state[r.Name] = r
 		}
-		if want := map[bool]check.State{true: check.Refused, false: check.OK}[memory == "garbage"]; state["data-dir"].State != want {
-			t.Errorf("%q: %+v", memory, state["data-dir"])
+		if want := map[bool]check.State{true: check.Refused, false: check.OK}[content == "garbage"]; state["data-dir"].State != want {
+			t.Errorf("%q: %+v", content, state["data-dir"])
 		}
 		if state["arbiter-probe"].State != check.OK || state["record"].State != check.NotChecked || state["etcd-process"].State != check.Refused {
 			t.Errorf("%+v", rs)
 		}
-		if b, err := os.ReadFile(path); err != nil || string(b) != memory {
-			t.Errorf("the memory is %q now, %v", b, err)
+		if b, err := os.ReadFile(path); err != nil || string(b) != content {
+			t.Errorf("the state file is %q now, %v", b, err)
 		}
 		if names, err := filepath.Glob(filepath.Join(dir, "*")); err != nil || len(names) != 1 {
 			t.Errorf("%q, %v", names, err)
 		}
 	}
-	t.Run("memory", func(t *testing.T) { // each waits for an etcd that does not answer
+	t.Run("state file", func(t *testing.T) { // each waits for an etcd that does not answer
 		t.Run("right", func(t *testing.T) { each(t, `{"generations_seen":{"x":7},"site":{}}`) })
 		t.Run("garbage", func(t *testing.T) { each(t, "garbage") })
 	})
@@ -237,7 +237,7 @@ func TestCheckBesideAProbe(t *testing.T) {
 	}
 }
 
-// What a running agent's probe and its question about circles found is what its checks judge.
+// What a running agent's probe and its question about circles found is what its checks evaluate.
 func TestChecksTakeInTheProbe(t *testing.T) {
 	var c checkState
 	var a preflight.Arbiter
@@ -256,7 +256,7 @@ func TestChecksTakeInTheProbe(t *testing.T) {
 	}
 }
 
-// While etcd's files are operated on nothing is tried beside them.
+// In a critical section nothing is tried beside etcd's files.
 func TestChecksWaitForSections(t *testing.T) {
 	a := &Agent{}
 	for _, p := range failover.Phases() {
@@ -268,29 +268,29 @@ func TestChecksWaitForSections(t *testing.T) {
 	}
 }
 
-// A running agent looks again when its phase changes, when it does not rest, and at the latest after the wait.
+// A running agent checks again when its phase changes, when its certificates have changed, and at the latest after the wait.
 func TestChecksSleep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := checkState{phaseChanged: make(chan struct{}, 1)}
-		rests := func() bool { return true }
+		unchanged := func() bool { return true }
 		took := func(f func()) time.Duration {
 			began := time.Now()
 			f()
 			return time.Since(began)
 		}
-		if d := took(func() { c.sleep(t.Context(), time.Minute, rests) }); d != time.Minute {
+		if d := took(func() { c.sleep(t.Context(), time.Minute, unchanged) }); d != time.Minute {
 			t.Errorf("undisturbed: %v", d)
 		}
 		c.wake()
 		c.wake()
-		if d := took(func() { c.sleep(t.Context(), time.Minute, rests) }); d != 0 {
+		if d := took(func() { c.sleep(t.Context(), time.Minute, unchanged) }); d != 0 {
 			t.Errorf("after a change: %v", d)
 		}
 		go func() {
 			time.Sleep(7 * time.Second)
 			c.wake()
 		}()
-		if d := took(func() { c.sleep(t.Context(), time.Minute, rests) }); d != 7*time.Second {
+		if d := took(func() { c.sleep(t.Context(), time.Minute, unchanged) }); d != 7*time.Second {
 			t.Errorf("a change meanwhile: %v", d)
 		}
 		n := 0
@@ -299,7 +299,7 @@ func TestChecksSleep(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if c.sleep(ctx, time.Minute, rests) {
+		if c.sleep(ctx, time.Minute, unchanged) {
 			t.Error("it goes on although the agent ends")
 		}
 		(&checkState{}).wake() // of an agent that makes no checks

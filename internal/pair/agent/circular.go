@@ -14,7 +14,8 @@ import (
 	"twok/internal/roundtrip"
 )
 
-// wroteAtRevision is Guarded.Wrote. It watches from the revision on, because a range would read all keys.
+// wroteAtRevision is Guarded.Wrote. It watches from the revision on, because a range would read all
+// keys.
 func wroteAtRevision(ctx context.Context, c *clientv3.Client, revision int64,
 	match func(key []byte) bool) (bool, error) {
 	const all = "\x00"
@@ -43,14 +44,15 @@ func wroteAtRevision(ctx context.Context, c *clientv3.Client, revision int64,
 	return false, fmt.Errorf("the local etcd's revision %d: %w", revision, context.Cause(ctx))
 }
 
-// checkCircular asks Config.Circular about the store. "as" is the ID in the scratch register's name.
-func (a *Agent) checkCircular(ctx context.Context, as, cluster uint64) error {
+// checkCircular asks Config.Circular about the store. scratchID is the member ID in the scratch
+// register's name.
+func (a *Agent) checkCircular(ctx context.Context, scratchID, cluster uint64) error {
 	if a.cfg().Circular == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*arbiterTimeout)
 	defer cancel()
-	r, err := a.cfg().Scratch(ScratchSuffix(as))
+	r, err := a.cfg().Scratch(ScratchSuffix(scratchID))
 	if err != nil {
 		return err
 	}
@@ -104,7 +106,7 @@ func sharedHost(store string, own, other []string, lookup func(host string) []st
 		return known[host]
 	}
 	loopback := func(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
-	far := false // a member has an address that is not loopback
+	remote := false // a member has an address that is not loopback
 	for _, m := range []struct {
 		name string
 		urls []string
@@ -114,7 +116,7 @@ func sharedHost(store string, own, other []string, lookup func(host string) []st
 			if err != nil || loopback(u.Hostname()) || u.Hostname() == "" {
 				continue
 			}
-			far = true
+			remote = true
 			if loopback(store) {
 				continue
 			}
@@ -125,7 +127,7 @@ func sharedHost(store string, own, other []string, lookup func(host string) []st
 			}
 		}
 	}
-	if far && loopback(store) {
+	if remote && loopback(store) {
 		return "this member"
 	}
 	return ""

@@ -52,14 +52,14 @@ func (a *Agent) compare(ctx context.Context, act failover.Action, e *failover.Ev
 
 func (a *Agent) compareWith(ctx context.Context, s *rejoin.Survivor,
 	site rejoin.Site) (equal bool, err error) {
-	soon, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	catchUpCtx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	c, err := s.Client(soon)
+	c, err := s.Client(catchUpCtx)
 	if err != nil {
 		return false, err
 	}
 	defer func() { err = errors.Join(err, c.Close()) }()
-	size, err := a.catchUp(soon, c, s.PeerURLs, site.ID)
+	size, err := a.catchUp(catchUpCtx, c, s.PeerURLs, site.ID)
 	if err != nil {
 		return false, err
 	}
@@ -119,26 +119,27 @@ func (a *Agent) serveDigests(ctx context.Context) {
 	})
 }
 
-func (w *poller) leadsLearner() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	o := &w.obs
+func (p *poller) leadsLearner() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	o := &p.obs
 	return o.Etcd == failover.EtcdLed && o.Leader == o.Member && o.Voters.Learners > 0
 }
 
-// whileBothReachable returns a context that ends when the peer port of the own etcd or of the survivor
-// has been silent for memberDeadline. An etcd answers there even while it hashes.
-func (a *Agent) whileBothReachable(ctx context.Context, survivor []string) (context.Context, func()) {
+// whileBothReachable returns a context that ends when the peer port of the local etcd or of the
+// survivor has been silent for memberDeadline. An etcd answers there even while it hashes.
+func (a *Agent) whileBothReachable(ctx context.Context,
+	survivor []string) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	for _, urls := range [][]string{{a.cfg().PeerURL}, survivor} {
 		go func() {
-			for heard := time.Now(); daemon.Sleep(ctx, memberTimeout/4); {
-				ask, end := context.WithTimeout(ctx, memberTimeout/2)
-				_, _, err := etcdapi.First(ask, urls, a.cfg().Dialer.ServerVersion)
-				end()
+			for lastContact := time.Now(); daemon.Sleep(ctx, memberTimeout/4); {
+				callCtx, cancelCall := context.WithTimeout(ctx, memberTimeout/2)
+				_, _, err := etcdapi.First(callCtx, urls, a.cfg().Dialer.ServerVersion)
+				cancelCall()
 				if err == nil {
-					heard = time.Now()
-				} else if time.Since(heard) > memberTimeout {
+					lastContact = time.Now()
+				} else if time.Since(lastContact) > memberTimeout {
 					cancel(fmt.Errorf("comparing the key spaces: %w", err))
 				}
 			}

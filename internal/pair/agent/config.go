@@ -24,8 +24,8 @@ import (
 
 // Config is an agent's configuration. Default fills what is zero, Validate says what is wrong.
 //
-// The settings of `twok agent` are bound to Given, ArbiterName, Mode and the fields from HandOver to
-// HoldDown. [Daemon] works out the others from those, and from etcd's settings.
+// The settings of `twok agent` are bound to Given, ArbiterName, Mode and the fields from HandOver
+// to HoldDown. [Daemon] works out the others from those, and from etcd's settings.
 type Config struct {
 	Given etcdsettings.Access // what is not given here is taken from etcd
 
@@ -48,7 +48,7 @@ type Config struct {
 	Mode        daemon.Mode     // enforce
 
 	HandOver   bool // a supervised member hands over before it stops (P24)
-	StopOnLoss bool // the loser keeps its etcd stopped until it returns (P25)
+	StopOnLoss bool // the loser keeps its etcd stopped until it rejoins (P25)
 	// AnnouncedStarts says that etcd's unit runs twok announce-start before each start (P27).
 	AnnouncedStarts bool
 	// PrivateVariables names the variables that a supervised etcd does not get; nil: not given.
@@ -60,7 +60,7 @@ type Config struct {
 	// less with a short ClaimAfter.
 	HeadStart  time.Duration
 	Election   time.Duration // etcd's election timeout; 1 s
-	Tick       time.Duration // between two looks; ClaimAfter/100 within 10 and 100 ms
+	Tick       time.Duration // between two polls; ClaimAfter/100 within 10 and 100 ms
 	RecordIdle time.Duration // between two reads of the record in a whole pair; 1 min
 	// RecordAlone is the same of a survivor that leads alone; 5 s, or RecordIdle if that is less.
 	RecordAlone time.Duration
@@ -79,16 +79,16 @@ type Config struct {
 
 	HealthListen string // where the health endpoint listens, for the checks; empty: none
 
-	// OnIdle is called when the agent begins to rest beside a whole pair, and when the rest ends.
-	OnIdle func(resting bool)
+	// OnIdle is called when the agent becomes idle beside a whole pair, and when that ends.
+	OnIdle func(idle bool)
 
-	// Progress is told what the checks look at next.
+	// Progress is called with what the checks inspect next.
 	Progress func(what string)
 
 	Trace  io.Writer // one JSON line a decision; nil: none
 	Logger *zap.Logger
 
-	client *clientv3.Client // asks whether this member serves clients; see connect
+	client *clientv3.Client // of the local etcd, for /readyz and the report; see connect
 }
 
 // Defaults has the default of each setting that does not depend on another one.
@@ -105,8 +105,8 @@ func (c Config) connect() (*Config, error) {
 	if err := c.Validate(); err != nil {
 		return nil, ui.WithCode(err, ui.ExitUsage)
 	}
-	served, err := c.Dialer.Client(c.ClientURL)
-	c.client = served
+	client, err := c.Dialer.Client(c.ClientURL)
+	c.client = client
 	return &c, err
 }
 
@@ -190,38 +190,40 @@ const kubeletMaxBackoff = 5 * time.Minute
 
 // Params turns durations into the core's ticks.
 func (c Config) Params() failover.Params {
-	t := func(d time.Duration) uint32 { return uint32(max(1, (d+c.Tick-1)/c.Tick)) }
+	ticks := func(d time.Duration) uint32 { return uint32(max(1, (d+c.Tick-1)/c.Tick)) }
 	giveBack := max(3*c.ClaimAfter, 10*time.Second)
 	if c.Etcd != nil && c.Etcd.Process().Mode == etcdprocess.ModeSignal {
 		giveBack += kubeletMaxBackoff
 	}
 	p := failover.Params{
-		ClaimAfter: t(c.ClaimAfter), HeadStart: uint32((c.HeadStart + c.Tick - 1) / c.Tick),
-		Election: t(c.Election), WakeAfter: t(2 * time.Second), WakeOther: t(15 * time.Second),
-		RecordIdle: t(c.RecordIdle), RecordAlone: t(c.RecordAlone), RecordBusy: t(c.RecordBusy),
-		ListEvery:   t(min(max(c.ClaimAfter/20, 50*time.Millisecond), 250*time.Millisecond)),
-		ConfirmEach: t(time.Minute), TokenEach: t(c.TokenEach), TokenFew: 16, TokenSegs: 2,
-		GiveBack: t(giveBack), MinRun: t(c.MinRun), MaxRun: t(10 * time.Minute),
-		HoldMax: t(5 * time.Minute), HoldWindow: t(10 * time.Minute), StopOnLoss: c.StopOnLoss,
-		Outages: 3, RetryFor: t(arbiterTimeout),
+		ClaimAfter: ticks(c.ClaimAfter), HeadStart: uint32((c.HeadStart + c.Tick - 1) / c.Tick),
+		Election: ticks(c.Election), WakeAfter: ticks(2 * time.Second),
+		WakeOther:  ticks(15 * time.Second),
+		RecordIdle: ticks(c.RecordIdle), RecordAlone: ticks(c.RecordAlone),
+		RecordBusy:  ticks(c.RecordBusy),
+		ListEvery:   ticks(min(max(c.ClaimAfter/20, 50*time.Millisecond), 250*time.Millisecond)),
+		ConfirmEach: ticks(time.Minute), TokenEach: ticks(c.TokenEach), TokenFew: 16, TokenSegs: 2,
+		GiveBack: ticks(giveBack), MinRun: ticks(c.MinRun), MaxRun: ticks(10 * time.Minute),
+		HoldMax: ticks(5 * time.Minute), HoldWindow: ticks(10 * time.Minute), StopOnLoss: c.StopOnLoss,
+		Outages: 3, RetryFor: ticks(arbiterTimeout),
 	}
 	if c.HoldDown > 0 {
-		p.HoldFirst = t(c.HoldDown)
+		p.HoldFirst = ticks(c.HoldDown)
 	}
 	return p
 }
 
 func (c Config) walDir() string { return filepath.Join(c.DataDir, "member", "wal") }
 
-// The deadlines of calls to another site. They leave room for a new connection with TLS, several
+// The timeouts of calls to another site. They leave room for a new connection with TLS, several
 // round trips of 200 ms, and lost packets. A claim does not wait for them: see readHedged and
-// hurry.
+// callCanceler.
 const (
 	arbiterTimeout = 5 * time.Second
 	memberTimeout  = 4 * time.Second
 )
 
-// The deadlines of the watcher. They scale with ClaimAfter, so that a silent member never costs
+// The timeouts of the poller. They scale with ClaimAfter, so that a silent member never costs
 // more than a part of it.
 func (c Config) callTimeout() time.Duration {
 	return min(max(c.ClaimAfter/4, 250*time.Millisecond), 2*time.Second)

@@ -34,7 +34,8 @@ type Daemon struct {
 	trace   *os.File // nil without --trace
 
 	// agent is nil while no etcd has run on this machine and no data directory was given, because an
-	// agent needs that directory. found is closed when it is set, and waiting is the status until then.
+	// agent needs that directory. found is closed when it is set, and waiting is the status until
+	// then.
 	agent   atomic.Pointer[Agent]
 	found   chan struct{}
 	waiting atomic.Pointer[Status]
@@ -65,8 +66,8 @@ func NewDaemon(ctx context.Context, cfg Config, p daemon.Process) (*Daemon, erro
 		}
 		d.trace = trace
 	}
-	for _, doubt := range cfg.Doubts {
-		p.Log.Warn(doubt.What, zap.String("remedy", doubt.Remedy))
+	for _, warning := range cfg.Doubts {
+		p.Log.Warn(warning.What, zap.String("remedy", warning.Remedy))
 	}
 	if err := d.Reload(ctx, cfg); err != nil {
 		return nil, errors.Join(permissionHint(err), d.closeTrace())
@@ -211,7 +212,7 @@ func (d *Daemon) Status() Status {
 	return *d.waiting.Load()
 }
 
-// Live says whether the loop still turns. Like Ready, it says nothing about protection.
+// Live says whether the loop still runs. Like Ready, it says nothing about protection.
 func (d *Daemon) Live() error {
 	a := d.agent.Load()
 	if a == nil {

@@ -24,7 +24,7 @@ const dataDirInterval = 500 * time.Millisecond
 type lockedDir struct {
 	lock        *member.DirectoryLock
 	info        fs.FileInfo
-	hasLockFile bool // the lock's file is written
+	hasLockFile bool // false in a directory that was empty; see writeFilesLater
 }
 
 // lockDataDir takes the agent's lock. An empty directory stays empty (member.Empty).
@@ -76,7 +76,8 @@ func (a *Agent) followDataDir(ctx context.Context, d *lockedDir) error {
 // etcd is kept from starting on that: see mayStart.
 func (a *Agent) replaced(d *lockedDir) bool {
 	now, err := os.Stat(a.cfg().DataDir)
-	return err == nil && !os.SameFile(now, d.info) && a.cfg().Etcd.Process().Mode == etcdprocess.ModeSignal
+	return err == nil && !os.SameFile(now, d.info) &&
+		a.cfg().Etcd.Process().Mode == etcdprocess.ModeSignal
 }
 
 // writeFilesLater waits for etcd's files in a directory that was empty, and adds the agent's own.

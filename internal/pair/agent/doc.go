@@ -1,24 +1,41 @@
-// Package agent is the loop around the pure core: it watches one member's etcd,
-// feeds internal/pair/failover with what it sees, and carries out what that decides.
+// Package agent is `twok agent`, the loop around the pure core. It polls one member's etcd, feeds
+// internal/pair/failover with what it observes, and carries out what that decides.
 //
 // # Structure
 //
-// One goroutine (loop.go) owns the core's state. The watcher (watch*.go) keeps looking at etcd and
-// at the other member and hands over its latest observation at each tick. Each action runs in a
-// goroutine of its own, with a deadline, and answers with exactly one event. The executor carries
-// out those on the record (record.go) and on the files (section*.go), for an agent and for a claim
-// by hand. At most one arbiter action and one site action run at a time; the section (the locks and
-// the open WAL) belongs to whichever site action runs.
+// One [Daemon] (daemon.go) and one [Agent] (agent.go) live as long as the process. The Daemon finds
+// the local etcd and completes the settings from it. It makes the Agent as soon as the data
+// directory is known.
+//
+// One goroutine (loop.go) owns the core's state. The poller (poll*.go) polls etcd and probes the
+// other member, and each tick takes its latest observation. Each action runs in a goroutine of its
+// own, with a timeout, and replies with exactly one event (execute.go). At most one arbiter action
+// and one site action, which is any other, run at a time.
+//
+// The executor carries out the actions on the record (record.go) and on the files (wal.go), for an
+// agent and for a claim by hand (byhand.go). It changes the files only in a critical section
+// (critical_section.go), in which etcd is stopped and the agent has its locks and the open WAL.
+// The critical section belongs to whichever site action runs.
+//
+// Workers run beside the loop: the poller, the preflight checks (checks.go, inspect.go), the probe
+// of the store (probe.go), the search for the survivor (survivor.go) and the report (report.go).
+//
+// # Reloads
+//
+// A reload (reload.go) hands a new [Config] to the loop. The loop applies it between two
+// operations, when no action is in flight, and restarts the workers. Every timer keeps its time,
+// and a fenced member keeps its locks (P29). If no such moment comes within three seconds, or the
+// mode must not change yet, Reload returns daemon.ErrBusy, and the settings are offered again.
 //
 // # Invariants
 //
-//  1. Every action is answered, whatever happens, within its deadline and a bit.
-//  2. A claim is stored beside the data before its swap is sent (P16). When that
-//     fails, no swap is sent.
-//  3. The agent's end changes no membership (F4). A section that is open when the
-//     agent is told to stop is completed first, as far as its deadline allows.
-//  4. The memory file may be lost: no role depends on it (F9).
+//  1. Every action gets a reply, whatever happens, within its timeout and a bit.
+//  2. A claim is saved in the state file before its compare-and-swap is sent (P16). When that
+//     fails, nothing is sent.
+//  3. The agent's exit changes no membership (F4). A critical section that is open when the agent
+//     is asked to stop is completed first, as far as its timeout allows.
+//  4. The state file (statefile.go) may be lost: no role depends on it (F9).
 //
-// After each surgery and each return, internal/pair/postmortem writes a file for people. That file
-// decides nothing and delays nothing. Nor does the report that report.go keeps in etcd.
+// After each claim and each rejoin, internal/pair/postmortem writes a file for people. That file
+// decides nothing and delays nothing. Nor does the report in etcd.
 package agent

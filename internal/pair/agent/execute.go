@@ -38,15 +38,15 @@ func (a *Agent) execute(ctx context.Context, act failover.Action) failover.Event
 		if e.Outcome == failover.Done {
 			e.Outcome = failover.Unknown
 		}
-		lvl := a.log.Warn
+		log := a.log.Warn
 		switch act.Kind {
 		case failover.LookAtList, failover.Compare: // expected while the other side is away
-			lvl = a.log.Debug
+			log = a.log.Debug
 		case failover.ReadRecord:
-			lvl = a.log.Info
+			log = a.log.Info
 		}
 		if repeated, ok := a.logLimit.allow(act.Kind.String()+" "+err.Error(), time.Now()); ok {
-			lvl("action", zap.Stringer("action", act.Kind), zap.Error(err), zap.Int("repeated", repeated))
+			log("action", zap.Stringer("action", act.Kind), zap.Error(err), zap.Int("repeated", repeated))
 		}
 	}
 	return e
@@ -54,7 +54,7 @@ func (a *Agent) execute(ctx context.Context, act failover.Action) failover.Event
 
 // perform carries out the actions that talk to etcd, and hands the others to the executor.
 func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Event) error {
-	limit := memberTimeout
+	timeout := memberTimeout
 	switch act.Kind {
 	case failover.Stop:
 		a.endCampaign()
@@ -63,12 +63,12 @@ func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Ev
 		a.allowStart(act.Empty)
 		return a.executor.perform(ctx, act, e)
 	case failover.Compare:
-		limit = compareTimeout
+		timeout = compareTimeout
 	case failover.WriteToken, failover.AddLearner, failover.RemoveLearner, failover.Promote:
-		limit = a.writeTimeouts.timeout(act.Kind, limit)
+		timeout = a.writeTimeouts.timeout(act.Kind, timeout)
 		defer a.writeTimeouts.observe(act.Kind, time.Now())
 	}
-	call, cancel := context.WithTimeout(ctx, limit)
+	call, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	switch act.Kind {
 	case failover.LookAtList:
@@ -90,7 +90,7 @@ func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Ev
 	return a.executor.perform(ctx, act, e)
 }
 
-// An agent is its executor's companion. beginCampaign is in campaign.go.
+// An Agent supplies its executor's hooks. beginCampaign is in campaign.go.
 
 func (a *Agent) dataIsBlank() bool  { return a.poller.dirEmpty.Load() }
 func (a *Agent) onMemberIDChanged() { a.poller.reloadMemberID() }

@@ -17,7 +17,7 @@ import (
 // executor carries out the actions on the record, on etcd's process and on its files. It needs no
 // running etcd, so it serves an agent and a claim by hand alike.
 type executor struct {
-	// config is replaced as a whole by a reload, while no action is out. See cfg.
+	// config is replaced as a whole by a reload, while no action is in flight. See cfg.
 	config     *atomic.Pointer[Config]
 	log        *zap.Logger
 	stateFile  *stateFile
@@ -25,15 +25,20 @@ type executor struct {
 	logLimit   logLimiter
 	hooks      executorHooks
 
-	// The section belongs to the site action that runs; there is one at a time.
-	section      criticalSection
-	preflightLog *walsurgery.Log // read before a stop, for the section; nil: not read
+	// section belongs to the site action that runs. There is one at a time, so it needs no lock. It is
+	// zero outside a critical section.
+	section criticalSection
+	// preflightLog is the WAL as it was read before etcd's stop, so that only newer entries have to be
+	// read while etcd is down. Nil: it was not read. It belongs to the site action too.
+	preflightLog *walsurgery.Log
 
-	pause       pauseTimer   // belongs to the arbiter action that runs
-	readLatency atomic.Int64 // the last read of the record that was answered, in nanoseconds
+	pause pauseTimer // belongs to the arbiter action that runs
+	// readLatency is how long the last answered read of the record took, in nanoseconds. hedgeDelay
+	// and lag follow from it.
+	readLatency atomic.Int64
 }
 
-// executorHooks watches the member while an executor changes it.
+// executorHooks connect an executor to whoever polls the member while the executor changes it.
 type executorHooks interface {
 	// dataIsBlank says whether etcd is kept from starting on an empty data directory.
 	dataIsBlank() bool
@@ -41,15 +46,15 @@ type executorHooks interface {
 	onRecordRead(arbiter.Record)
 	// onMemberIDChanged is called after the WAL got another member ID.
 	onMemberIDChanged()
-	// beginCampaign is called after etcd was released to go on alone.
+	// beginCampaign is called after etcd was released to take over.
 	beginCampaign(campaign)
 }
 
-// newExecutor returns an executor whose memory the caller still has to load.
-func newExecutor(cfg Config, beside executorHooks) executor {
+// newExecutor returns an executor whose state file the caller still has to load.
+func newExecutor(cfg Config, hooks executorHooks) executor {
 	config := new(atomic.Pointer[Config])
 	config.Store(&cfg)
-	return executor{config: config, log: cfg.Logger, hooks: beside,
+	return executor{config: config, log: cfg.Logger, hooks: hooks,
 		postmortem: postmortem.Recorder{DataDir: cfg.DataDir, Logger: cfg.Logger}}
 }
 
@@ -61,14 +66,14 @@ const fileTimeout = 5 * time.Minute
 
 // perform carries out one action within its deadline, and puts the outcome into e.
 func (x *executor) perform(ctx context.Context, act failover.Action, e *failover.Event) error {
-	limit := fileTimeout
+	timeout := fileTimeout
 	switch act.Kind {
 	case failover.ReadRecord, failover.Swap:
-		limit = arbiterTimeout
+		timeout = arbiterTimeout
 	case failover.Stop, failover.Restart:
-		limit = stopTimeout
+		timeout = stopTimeout
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	switch act.Kind {
 	case failover.ReadRecord:

@@ -22,8 +22,11 @@ import (
 
 // handOverState is what an agent knows about its member's planned stop (P24).
 type handOverState struct {
-	stopping       atomic.Bool // the agent was asked to stop
-	lastVoterStart uint32      // the last etcd process that voted, as Obs.Start; only the loop uses it
+	// stopping says that the agent was asked to stop, so a supervised etcd is not wanted again.
+	stopping atomic.Bool
+	// lastVoterStart is the last etcd process that voted, as Obs.Start. Any other process is a restart
+	// after the hand-over. Only the loop uses it.
+	lastVoterStart uint32
 }
 
 // restarted says whether somebody wants etcd to run again after a hand-over. A supervising agent
@@ -40,14 +43,14 @@ func (h *handOverState) restarted(o failover.Obs, etcd etcdprocess.Process) bool
 
 // awaitStop returns when the loop is to stop: after ctx has ended and, if it is to, the member has
 // handed over. The loop goes on meanwhile, so a site that is lost just now is still survived.
-func (a *Agent) awaitStop(ctx, life context.Context) {
+func (a *Agent) awaitStop(ctx, lifetime context.Context) {
 	supervises := a.cfg().Etcd.Process().Mode == etcdprocess.ModeSupervise
 	if a.cfg().HandOver && !supervises {
 		a.log.Info("in signal mode the stop of the agent hands nothing over: " +
 			"twok hand-over does, when etcd's unit or pod stops")
 	}
 	select {
-	case <-life.Done():
+	case <-lifetime.Done():
 		return
 	case <-ctx.Done():
 	}
@@ -56,23 +59,23 @@ func (a *Agent) awaitStop(ctx, life context.Context) {
 		return
 	}
 	began := time.Now()
-	var out maintain.Outcome
-	err := a.mayHandOver(life)
+	var outcome maintain.Outcome
+	err := a.mayHandOver(lifetime)
 	if err == nil {
-		out, err = a.runHandOver(life, maintain.HandOverWithin, maintain.HandOverCall)
+		outcome, err = a.runHandOver(lifetime, maintain.HandOverWithin, maintain.HandOverCall)
 	}
 	switch {
 	case err != nil:
 		a.log.Warn("stopping without a hand-over", zap.String("error", maintain.Why(err)))
-	case out.End != maintain.Done:
-		a.log.Warn("stopping without a hand-over", zap.Stringer("error", out))
+	case outcome.End != maintain.Done:
+		a.log.Warn("stopping without a hand-over", zap.Stringer("error", outcome))
 	default:
 		a.log.Info("handed over: the other member leads alone", zap.Duration("took", time.Since(began)))
 	}
 }
 
-// mayHandOver collects what maintain.CouldRejoin judges. It looks at the programs now, because an
-// upgrade replaces them just before the restart.
+// mayHandOver collects what maintain.CouldRejoin evaluates. It inspects the programs now, because
+// an upgrade replaces them just before the restart.
 func (a *Agent) mayHandOver(ctx context.Context) error {
 	if !a.cfg().Etcd.Process().Running {
 		return maintain.ErrNoProcess
@@ -111,7 +114,8 @@ func nextAgentError(ctx context.Context) error {
 }
 
 // runHandOver has the other member remove this one, and then stops etcd so that its clients move.
-func (a *Agent) runHandOver(ctx context.Context, wait, timeout time.Duration) (maintain.Outcome, error) {
+func (a *Agent) runHandOver(ctx context.Context,
+	wait, timeout time.Duration) (maintain.Outcome, error) {
 	order := maintain.Drain{Register: a.cfg().Arbiter, Dialer: a.cfg().Dialer,
 		Endpoints: []string{a.cfg().ClientURL}, Timeout: timeout, Wait: wait,
 		Say: func(step string) { a.log.Info(step) }}

@@ -7,8 +7,9 @@ import (
 	"twok/internal/pair/failover"
 )
 
-// callCanceler keeps the deadlines that a distant site needs from delaying a failover. It changes only
-// when something happens (P20). Only the loop uses it.
+// callCanceler cancels calls that are in the way, so that the long timeouts which a distant site
+// needs do not delay a failover. It affects only the timing, and no decision (P20). Only the loop
+// uses it.
 type callCanceler struct {
 	cancelMemberCall  context.CancelFunc // of the last site action that may wait for the other member
 	cancelArbiterCall context.CancelFunc // of the last call to the arbiter
@@ -18,30 +19,31 @@ type callCanceler struct {
 const recheckTimeout = arbiterTimeout / 3
 
 // contextFor returns the context for an action that begins in a phase.
-func (h *callCanceler) contextFor(ctx context.Context, act failover.Action, p failover.Phase) context.Context {
+func (c *callCanceler) contextFor(ctx context.Context, act failover.Action,
+	p failover.Phase) context.Context {
 	switch {
 	case waitsForOther(act.Kind):
-		cancelIfSet(h.cancelMemberCall) // the last call is answered; this frees its context
-		ctx, h.cancelMemberCall = context.WithCancel(ctx)
+		cancelIfSet(c.cancelMemberCall) // the last call is answered; this frees its context
+		ctx, c.cancelMemberCall = context.WithCancel(ctx)
 	case act.Kind == failover.ReadRecord, act.Kind == failover.Swap:
-		cancelIfSet(h.cancelArbiterCall)
-		deadline := arbiterTimeout
+		cancelIfSet(c.cancelArbiterCall)
+		timeout := arbiterTimeout
 		switch p {
 		case failover.Rechecking:
-			deadline = recheckTimeout
+			timeout = recheckTimeout
 			fallthrough
 		case failover.Leaderless, failover.Deciding, failover.Claiming:
 			ctx = connect.Ahead(ctx) // the connections of a claim are opened while claim-after runs
 		}
-		ctx, h.cancelArbiterCall = context.WithTimeout(ctx, deadline)
+		ctx, c.cancelArbiterCall = context.WithTimeout(ctx, timeout)
 	}
 	return ctx
 }
 
 // cancelAll cancels the calls to the other member and to the arbiter.
-func (h *callCanceler) cancelAll() {
-	cancelIfSet(h.cancelMemberCall)
-	cancelIfSet(h.cancelArbiterCall)
+func (c *callCanceler) cancelAll() {
+	cancelIfSet(c.cancelMemberCall)
+	cancelIfSet(c.cancelArbiterCall)
 }
 
 func waitsForOther(k failover.ActionKind) bool {
@@ -62,15 +64,15 @@ func cancelIfSet(cancel context.CancelFunc) {
 // afterStep is called after each step. It ends a call that is in the way of a claim, and one of a
 // rejoin once this member is a voter with a leader. It says whether to read the record at the next
 // tick: a survivor confirms its claim (P10) after a read, and the other member waits for that.
-func (h *callCanceler) afterStep(before, after *failover.State, e failover.Event) (read bool) {
+func (c *callCanceler) afterStep(before, after *failover.State, e failover.Event) (read bool) {
 	alone := after.Phase == failover.Alone
 	led := alone || after.Phase == failover.Leading || after.Phase == failover.Following
 	if led && (after.Site == failover.LookAtList || after.Site == failover.Compare) ||
 		e.Kind == failover.Tick && waitsForOther(before.Site) && before.SiteBlocks(e) {
-		cancelIfSet(h.cancelMemberCall)
+		cancelIfSet(c.cancelMemberCall)
 	}
 	if after.KeepsPairDown() {
-		cancelIfSet(h.cancelArbiterCall)
+		cancelIfSet(c.cancelArbiterCall)
 	}
 	waited := before.Phase != failover.Alone || before.Site == failover.LookAtList
 	return alone && waited && after.Site == failover.NoAction

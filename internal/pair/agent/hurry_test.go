@@ -7,12 +7,12 @@ import (
 	"twok/internal/pair/failover"
 )
 
-// TestCallCanceler: when a member begins to lead alone, its look at the other member's list ends, and the
-// record is read once, as soon as the confirmation could follow. Other members keep their look.
+// TestCallCanceler: when a member begins to lead alone, its read of the other member's list is cancelled, and the
+// record is read once, as soon as the confirmation could follow. Other members keep their call.
 func TestCallCanceler(t *testing.T) {
-	const look, none = failover.LookAtList, failover.NoAction
+	const list, none = failover.LookAtList, failover.NoAction
 	var h callCanceler
-	ctx := h.contextFor(t.Context(), failover.Action{Kind: look}, failover.Lost)
+	ctx := h.contextFor(t.Context(), failover.Action{Kind: list}, failover.Lost)
 	swap := h.contextFor(t.Context(), failover.Action{Kind: failover.Swap}, failover.Lost)
 	before := failover.State{}
 	for i, step := range []struct {
@@ -20,31 +20,31 @@ func TestCallCanceler(t *testing.T) {
 		site        failover.ActionKind
 		ended, read bool
 	}{
-		{failover.Lost, look, false, false},
-		{failover.Leaderless, look, false, false},
-		{failover.Alone, look, true, false},
+		{failover.Lost, list, false, false},
+		{failover.Leaderless, list, false, false},
+		{failover.Alone, list, true, false},
 		{failover.Alone, none, true, true},
 		{failover.Alone, none, true, false},
 		{failover.Alone, failover.Sample, true, false},
 		{failover.Alone, none, true, false},
 		{failover.Leaderless, none, true, false},
-		{failover.Alone, none, true, true}, // without a look
+		{failover.Alone, none, true, true}, // without a read of the list
 	} {
 		var after failover.State
 		after.Phase, after.Site = step.phase, step.site
 		read := h.afterStep(&before, &after, failover.Event{})
 		if ended := ctx.Err() != nil; ended != step.ended || read != step.read {
-			t.Errorf("step %d, %+v: the look ended: %t, the record is read: %t", i, step, ended, read)
+			t.Errorf("step %d, %+v: the call ended: %t, the record is read: %t", i, step, ended, read)
 		}
 		before = after
 	}
 	if swap.Err() != nil {
-		t.Error("another action was ended with the look")
+		t.Error("another action was cancelled with that call")
 	}
 }
 
 // TestReadNowIsTraced: a tick that asks for the record keeps its own line, also when it changes
-// nothing because a read is out.
+// nothing because a read is in flight.
 func TestReadNowIsTraced(t *testing.T) {
 	var b strings.Builder
 	tr := &tracer{w: &b}

@@ -20,33 +20,39 @@ const (
 	HookTimeout = 10 * time.Second
 )
 
-// announcedStarts follows the announcements of etcd's service manager (P27).
+// announcedStarts follows the starts that etcd's service manager announces (P27).
 type announcedStarts struct {
-	mu       sync.Mutex
-	waiting  []*announcement
-	answered time.Time // the last announcement was answered
-	locked   bool      // under the agent's locks, and the etcd that will wait for them is not seen yet
+	mu sync.Mutex
+	// waiting are the starts that the agent still holds back.
+	waiting []*announcement
+	// answered is when the last start was let go. etcd counts as wanted for startGrace from then.
+	answered time.Time
+	// locked says that this was under the agent's locks, and that the etcd which will wait for them
+	// has not been seen yet.
+	locked bool
 
-	rejoinDone atomic.Bool // the member is known not to be on its way back
+	// rejoinDone says that the member is known not to be rejoining, which awaitRejoin waits for.
+	rejoinDone atomic.Bool
 }
 
 // announcement is a start of etcd that waits for the agent.
 type announcement struct {
 	recordRead bool // the record was read since it came
-	seenByCore bool // the core has been told of it
+	seenByCore bool // a tick has shown it to the core
 	done       chan struct{}
 }
 
-// state is what the core is told. read says that the flags of the running etcd are known.
-func (l *announcedStarts) state(p etcdprocess.Process, read bool, now time.Time) failover.Launch {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	recent := now.Sub(l.answered) < startGrace
+// state is the value of Obs.Launch. flagsRead says that the flags of the running etcd are known.
+func (a *announcedStarts) state(p etcdprocess.Process, flagsRead bool,
+	now time.Time) failover.Launch {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	recent := now.Sub(a.answered) < startGrace
 	switch {
-	case p.Running && read:
-		l.locked = false
+	case p.Running && flagsRead:
+		a.locked = false
 		return failover.LaunchFree
-	case p.Running, len(l.waiting) > 0, recent && l.locked:
+	case p.Running, len(a.waiting) > 0, recent && a.locked:
 		return failover.LaunchAnnounced
 	case recent, now.Sub(p.Ended) < startGrace: // an etcd that exits at once may never be seen
 		return failover.LaunchFree
@@ -55,27 +61,27 @@ func (l *announcedStarts) state(p etcdprocess.Process, read bool, now time.Time)
 }
 
 // afterStep lets the waiting starts go on, unless the core is about to take the locks or may be.
-func (l *announcedStarts) afterStep(e failover.Event, s *failover.State, now time.Time) {
-	l.rejoinDone.Store(!rejoining(s))
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (a *announcedStarts) afterStep(e failover.Event, s *failover.State, now time.Time) {
+	a.rejoinDone.Store(!rejoining(s))
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	// A claimer's etcd must start at once, and an arbiter that is away must not delay a restart.
 	claimed := s.LastClaim.RecordID == s.Rec.ID && s.LastClaim.Generation > s.Tok.Generation
-	away := s.RecStatus != failover.Readable && s.RecStatus != failover.Unread
+	arbiterDown := s.RecStatus != failover.Readable && s.RecStatus != failover.Unread
 	var still []*announcement
-	for _, w := range l.waiting {
+	for _, w := range a.waiting {
 		w.recordRead = w.recordRead || w.seenByCore && e.Kind == failover.RecordRead
 		w.seenByCore = w.seenByCore || e.Kind == failover.Tick && e.Obs.Launch == failover.LaunchAnnounced
-		informed := w.recordRead || claimed || away || s.Locked || s.Obs.Blank || s.Obs.Runs
+		informed := w.recordRead || claimed || arbiterDown || s.Locked || s.Obs.Blank || s.Obs.Runs
 		if !informed || s.AwaitsLock() {
 			still = append(still, w)
 			continue
 		}
-		l.answered = now
-		l.locked = s.Locked
+		a.answered = now
+		a.locked = s.Locked
 		close(w.done)
 	}
-	l.waiting = still
+	a.waiting = still
 }
 
 // holdStart returns when etcd may be started. If this member was removed, the agent then has the
@@ -85,28 +91,28 @@ func (a *Agent) holdStart(ctx context.Context) {
 	if !a.cfg().AnnouncedStarts || a.cfg().Mode != daemon.Enforce {
 		return
 	}
-	l := &a.starts
-	w := &announcement{done: make(chan struct{})}
-	l.mu.Lock()
-	l.waiting = append(l.waiting, w)
-	l.mu.Unlock()
+	starts := &a.starts
+	start := &announcement{done: make(chan struct{})}
+	starts.mu.Lock()
+	starts.waiting = append(starts.waiting, start)
+	starts.mu.Unlock()
 	a.poller.requestRecordRead()
 	a.poller.idle.requestTick()
 	ctx, cancel := context.WithTimeout(ctx, HookTimeout)
 	defer cancel()
 	select {
-	case <-w.done:
+	case <-start.done:
 	case <-ctx.Done():
-		l.abandon(w, time.Now())
+		starts.abandon(start, time.Now())
 	}
 }
 
-func (l *announcedStarts) abandon(w *announcement, now time.Time) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.waiting = slices.DeleteFunc(l.waiting, func(o *announcement) bool { return o == w })
-	l.answered = now
-	l.locked = false
+func (a *announcedStarts) abandon(w *announcement, now time.Time) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.waiting = slices.DeleteFunc(a.waiting, func(o *announcement) bool { return o == w })
+	a.answered = now
+	a.locked = false
 }
 
 // rejoining says whether the member may be out and on its way back. That ends with the new token.
@@ -126,6 +132,9 @@ func rejoining(s *failover.State) bool {
 func (a *Agent) awaitRejoin(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, HookTimeout)
 	defer cancel()
-	for a.cfg().Mode == daemon.Enforce && !a.starts.rejoinDone.Load() && daemon.Sleep(ctx, 20*time.Millisecond) {
+	for a.cfg().Mode == daemon.Enforce && !a.starts.rejoinDone.Load() {
+		if !daemon.Sleep(ctx, 20*time.Millisecond) {
+			return
+		}
 	}
 }

@@ -14,7 +14,7 @@ const (
 	maxLogTexts    = 64
 )
 
-// logLimiter keeps what is said again and again from filling the log. Safe for concurrent use.
+// logLimiter keeps a repeated message from filling the log. Safe for concurrent use.
 type logLimiter struct {
 	mu    sync.Mutex
 	texts map[string]*repeatedText
@@ -27,25 +27,25 @@ type repeatedText struct {
 }
 
 // allow says whether text is due for the log, and how often it came since the last line.
-func (e *logLimiter) allow(text string, now time.Time) (repeated int, ok bool) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	x := e.texts[text]
-	if x == nil || now.Sub(x.last) > logForgetAfter {
-		if e.texts == nil || len(e.texts) >= maxLogTexts {
-			e.texts = map[string]*repeatedText{}
+func (l *logLimiter) allow(text string, now time.Time) (repeated int, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	entry := l.texts[text]
+	if entry == nil || now.Sub(entry.last) > logForgetAfter {
+		if l.texts == nil || len(l.texts) >= maxLogTexts {
+			l.texts = map[string]*repeatedText{}
 		}
-		e.texts[text] = &repeatedText{last: now, next: now.Add(logWaitFirst), wait: logWaitFirst}
+		l.texts[text] = &repeatedText{last: now, next: now.Add(logWaitFirst), wait: logWaitFirst}
 		return 0, true
 	}
-	x.last = now
-	if now.Before(x.next) {
-		x.suppressed++
+	entry.last = now
+	if now.Before(entry.next) {
+		entry.suppressed++
 		return 0, false
 	}
-	repeated = x.suppressed
-	x.wait = min(2*x.wait, logWaitMax)
-	x.suppressed = 0
-	x.next = now.Add(x.wait)
+	repeated = entry.suppressed
+	entry.wait = min(2*entry.wait, logWaitMax)
+	entry.suppressed = 0
+	entry.next = now.Add(entry.wait)
 	return repeated, true
 }

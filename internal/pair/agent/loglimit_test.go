@@ -5,20 +5,20 @@ import (
 	"time"
 )
 
-// TestLogLimiter: a repeated text is told at growing intervals, another one at once.
+// TestLogLimiter: a repeated text is logged at growing intervals, another one at once.
 func TestLogLimiter(t *testing.T) {
 	var e logLimiter
 	now := time.Unix(0, 0)
-	told, counted := 0, 0
+	logged, counted := 0, 0
 	for range 36_000 { // an hour, ten times a second
 		if n, ok := e.allow("x", now); ok {
-			told++
+			logged++
 			counted += n
 		}
 		now = now.Add(100 * time.Millisecond)
 	}
-	if told < 10 || told > 25 {
-		t.Errorf("told %d times in an hour", told)
+	if logged < 10 || logged > 25 {
+		t.Errorf("logged %d times in an hour", logged)
 	}
 	if counted < 30_000 {
 		t.Errorf("only %d repetitions were counted", counted)

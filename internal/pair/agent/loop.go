@@ -12,42 +12,50 @@ import (
 	"twok/internal/pair/failover"
 )
 
-// shutdownGrace is how long an open section may take to end when the agent is
-// told to stop.
+// shutdownGrace is how long an open critical section may take to end when the agent is asked to
+// stop.
 const shutdownGrace = 20 * time.Second
 
 // maxTicks is how many ticks one tick event may stand for. A busy machine delivers
-// ticks late; a machine that was suspended has not watched etcd in the meantime, so that
+// ticks late; a machine that was suspended has not polled etcd in the meantime, so that
 // time does not count.
 const maxTicks = 2 * idleTicks
 
-// stuckAfter is how long a turn of the loop may take before the status reports it. The loop waits
-// only for the files of the data directory and for the reader of the log.
+// stuckAfter is how long an iteration of the loop may take before the status reports it. The loop
+// waits only for the files of the data directory and for the reader of the log.
 var stuckAfter = 10 * time.Second
 
-// loop owns the core's state. Each turn takes the next event, steps the core, and dispatches the
-// actions that the core asks for.
+// loop owns the core's state. Each iteration takes the next event, steps the core, and dispatches
+// the actions that the core asks for.
 type loop struct {
 	agent *Agent
 	state failover.State
 	calls callCanceler
 
-	timer    *time.Timer // of the next tick; stopped while the agent is idle
+	timer *time.Timer // of the next tick; stopped while the agent is idle
+	// lastTick is the time up to which the core has been given ticks, so that a late tick can stand
+	// for several.
 	lastTick time.Time
 
-	work     context.Context // of the actions
-	replies  chan failover.Event
-	inFlight int // actions that are not answered yet
+	work    context.Context // of the actions
+	replies chan failover.Event
+	// inFlight counts the actions without a reply yet, which a stop has to wait for.
+	inFlight int
 
-	modeOff bool             // the mode is off, so the core gets no ticks
-	reload  *reloadRequest   // waits for a moment in which no action is out; nil: none
-	grace   <-chan time.Time // ends the wait for an open section; nil: the agent is not stopping
+	// modeOff says that the mode was off at the last reload, or at the start. The core gets no ticks
+	// then, so its state has to be dropped when that mode ends.
+	modeOff bool
+	// reload waits for a moment in which no action is in flight (P29). Nil: there is none.
+	reload *reloadRequest
+	// grace ends the wait for an open critical section. It is nil unless the agent is stopping.
+	grace <-chan time.Time
 }
 
-// runLoop runs the core until ctx has ended and no section is open. The actions end with life.
-func (a *Agent) runLoop(ctx, life context.Context) {
-	work, giveUp := context.WithCancel(life)
-	defer giveUp()
+// runLoop runs the core until ctx has ended and no critical section is open. The actions end with
+// lifetime.
+func (a *Agent) runLoop(ctx, lifetime context.Context) {
+	work, cancelActions := context.WithCancel(lifetime)
+	defer cancelActions()
 	l := &loop{agent: a, state: failover.New(a.cfg().Params(), a.stateFile.ownClaim()), work: work,
 		modeOff: a.cfg().Mode == daemon.Off,
 		replies: make(chan failover.Event, 8), lastTick: time.Now(),
@@ -68,10 +76,10 @@ func (a *Agent) runLoop(ctx, life context.Context) {
 			l.dispatch(l.step(e))
 		}
 		if l.reload != nil && !l.stopping() {
-			l.tryReload(ctx, life)
+			l.tryReload(ctx, lifetime)
 		}
 	}
-	giveUp() // a comparison, say, may take minutes
+	cancelActions() // a comparison, say, may take minutes
 	l.abandon()
 }
 
@@ -83,9 +91,9 @@ func (l *loop) beginStop() {
 	l.agent.log.Info("stopping", zap.Stringer("phase", l.state.Phase))
 }
 
-// next waits for a tick, an answer, or the order to stop or reload. An order is no event. An agent
-// that is stopping takes only answers, and the ticks by which a claim repeats a call. inTime is
-// false when it has waited too long.
+// next waits for a tick, a reply, or a request to stop or reload. A request gives no event. An
+// agent that is stopping takes only replies, and the ticks by which a claim repeats a call. inTime
+// is false when it has waited too long.
 func (l *loop) next(ctx context.Context) (e failover.Event, inTime bool) {
 	if l.stopping() {
 		var ticks <-chan time.Time
@@ -103,8 +111,8 @@ func (l *loop) next(ctx context.Context) (e failover.Event, inTime bool) {
 			return e, false
 		}
 	}
-	turn := time.Now()
-	l.agent.lastIteration.Store(&turn)
+	now := time.Now()
+	l.agent.lastIteration.Store(&now)
 	select {
 	case <-ctx.Done():
 		l.beginStop()
@@ -160,7 +168,7 @@ func (l *loop) step(e failover.Event) []failover.Action {
 	e.FreshID = rand.Uint64() | 1
 	next, actions := failover.Step(l.state, e)
 	line := lineOf(l.state, e, next, actions)
-	if l.stopping() && !inCriticalSection(next) { // a section is completed, but nothing new is begun
+	if l.stopping() && !inCriticalSection(next) { // nothing new is begun
 		actions = nil
 		line.Actions = []string{}
 		line.Dropped = true
@@ -181,7 +189,7 @@ func (l *loop) step(e failover.Event) []failover.Action {
 	return actions
 }
 
-// setIdle hands the ticks to the watcher's looks at the other member, or takes them back.
+// setIdle hands the ticks to the poller's probes of the other member, or takes them back.
 func (l *loop) setIdle(idle bool) {
 	if changed := l.agent.poller.idle.set(idle); !changed {
 		return
@@ -194,7 +202,7 @@ func (l *loop) setIdle(idle bool) {
 	}
 }
 
-// dispatch runs each action in a goroutine of its own, which answers with one event.
+// dispatch runs each action in a goroutine of its own, which replies with one event.
 func (l *loop) dispatch(actions []failover.Action) {
 	state := l.state
 	for _, act := range actions {
@@ -204,7 +212,7 @@ func (l *loop) dispatch(actions []failover.Action) {
 	}
 }
 
-// abandon waits for the unanswered actions and releases the locks. It does so for a fenced member
+// abandon waits for the actions in flight and releases the locks. It does so for a fenced member
 // too, because ending the agent is the operator's decision.
 func (l *loop) abandon() {
 	end := time.After(shutdownGrace)
@@ -212,7 +220,7 @@ func (l *loop) abandon() {
 		select {
 		case <-l.replies:
 		case <-end:
-			l.agent.log.Warn("operations are still out", zap.Int("count", l.inFlight))
+			l.agent.log.Warn("operations are still in flight", zap.Int("count", l.inFlight))
 			return
 		}
 	}
@@ -221,8 +229,8 @@ func (l *loop) abandon() {
 	}
 }
 
-// untilTick is the time to the next tick, at least half a tick. The watcher looks at each multiple
-// of a tick by the wall clock. The tick comes a quarter later, so that it has that look's answer.
+// untilTick is the time to the next tick, at least half a tick. The poller polls at each multiple
+// of a tick by the wall clock. The tick comes a quarter later, so that it has that poll's result.
 func untilTick(now time.Time, tick time.Duration) time.Duration {
 	wait := tick + tick/4 - time.Duration(now.UnixNano()%int64(tick))
 	if wait < tick/2 {

@@ -17,22 +17,25 @@ import (
 	"twok/internal/pair/member"
 )
 
-// MemoryName is the file beside the member directory that keeps what an agent
-// remembers. Losing it changes no role (F9).
+// MemoryName is the name of the state file, beside the member directory. Losing it changes no role
+// (F9).
 const MemoryName = "twok-memory.json"
 
-// stateFile is what outlives the agent's process: its own last claim (P16), the
-// highest generation read of each record (P17), and addresses, which a crash-looping
-// etcd cannot be asked for.
+// stateFile holds what outlives the agent's process: its own last claim (P16), the highest
+// generation read of each record (P17), and addresses, which a crash-looping etcd cannot be asked
+// for.
 type stateFile struct {
-	mu    sync.Mutex
-	path  string
-	data  savedState
-	dirty bool // the file is behind d: its last write failed, or was put off
+	mu   sync.Mutex
+	path string
+	data savedState
+	// dirty says that the file is behind data, because its last write failed or was put off.
+	dirty bool
 
-	skipIfEmpty bool // no file is made in an empty data directory, from which no claim is made either
+	// skipIfEmpty keeps an empty data directory empty (member.Empty). No claim is made from one.
+	skipIfEmpty bool
 }
 
+// savedState is the content of the state file. Its JSON is a released format.
 type savedState struct {
 	Own  savedClaim        `json:"own_claim"`
 	Seen map[string]uint64 `json:"generations_seen"`
@@ -44,6 +47,7 @@ type savedState struct {
 	Etcd *etcdsettings.Etcd `json:"etcd_settings,omitempty"` // see Remembered
 }
 
+// savedClaim is a failover.Own in the state file.
 type savedClaim struct {
 	RecordID   string           `json:"record_id,omitempty"`
 	Generation uint64           `json:"generation,omitempty"`
@@ -56,7 +60,7 @@ type savedClaim struct {
 
 // siteInfo is how this member and its neighbour are reached.
 type siteInfo struct {
-	MemberID uint64           `json:"member_id,omitempty"` // for when the WAL cannot say it any more
+	MemberID uint64           `json:"member_id,omitempty"` // for when the WAL is lost or damaged
 	Name     string           `json:"name,omitempty"`
 	PeerURLs []string         `json:"peer_urls,omitempty"`
 	Other    []etcdapi.Member `json:"other,omitempty"`
@@ -71,7 +75,7 @@ type siteInfo struct {
 	FencedAsNew bool `json:"fenced_as_new,omitempty"`
 }
 
-// readStateFile reads the file. The memory is empty if there is no file, and after an error.
+// readStateFile reads the file. The state is empty if there is no file, and after an error.
 func readStateFile(dataDir string) (d savedState, err error) {
 	path := filepath.Join(dataDir, MemoryName)
 	b, err := os.ReadFile(path)
@@ -91,8 +95,8 @@ func readStateFile(dataDir string) (d savedState, err error) {
 	return d, err
 }
 
-// loadStateFile reads the memory for the agent that owns it. A file that cannot be understood is set
-// aside and the agent runs without it, because no role depends on the file.
+// loadStateFile reads the state file for the agent that owns it. A file that cannot be understood
+// is set aside and the agent runs without it, because no role depends on the file.
 func loadStateFile(dataDir string) (m *stateFile, warn error, err error) {
 	m = &stateFile{path: filepath.Join(dataDir, MemoryName)}
 	m.data, err = readStateFile(dataDir)
@@ -110,8 +114,8 @@ func loadStateFile(dataDir string) (m *stateFile, warn error, err error) {
 func (m *stateFile) ownClaim() failover.Own {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	o := failover.Own{RecordID: m.data.Own.RecordID, Generation: m.data.Own.Generation, End: m.data.Own.End,
-		Fork: m.data.Own.Fork, Mark: m.data.Own.Mark, Applied: m.data.Own.Applied}
+	o := failover.Own{RecordID: m.data.Own.RecordID, Generation: m.data.Own.Generation,
+		End: m.data.Own.End, Fork: m.data.Own.Fork, Mark: m.data.Own.Mark, Applied: m.data.Own.Applied}
 	copy(o.Nonces[:], m.data.Own.Nonces)
 	return o
 }
@@ -130,24 +134,25 @@ func (m *stateFile) setOwnClaim(o failover.Own) error {
 	})
 }
 
-// generationsSeen returns the generations that see has noted. The returned map is never changed.
+// generationsSeen returns the generations that recordGeneration has saved. The returned map is
+// never changed.
 func (m *stateFile) generationsSeen() map[string]uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.data.Seen
 }
 
-// recordGeneration notes a generation of a record and returns the highest one read before (P17). If the file
-// cannot be written, the next call tries again.
-func (m *stateFile) recordGeneration(recordID string, generation uint64) (before uint64, err error) {
+// recordGeneration saves a generation of a record and returns the highest one read before (P17). If
+// the file cannot be written, the next call tries again.
+func (m *stateFile) recordGeneration(id string, generation uint64) (before uint64, err error) {
 	err = m.update(func(d *savedState) bool {
-		before = d.Seen[recordID]
+		before = d.Seen[id]
 		if generation <= before {
 			return m.dirty
 		}
 		seen := make(map[string]uint64, len(d.Seen)+1)
 		maps.Copy(seen, d.Seen)
-		seen[recordID] = generation
+		seen[id] = generation
 		d.Seen = seen
 		return true
 	})
@@ -172,20 +177,20 @@ func (m *stateFile) probedArbiter() string {
 }
 
 // setProbed notes that the arbiter's store passed its probe, with a scratch register named after
-// the member ID "as". An empty arbiter means that the store failed.
-func (m *stateFile) setProbed(arbiter string, as uint64) error {
+// the member ID scratchID. An empty arbiter means that the store failed.
+func (m *stateFile) setProbed(arbiter string, scratchID uint64) error {
 	return m.update(func(d *savedState) bool {
-		changed := d.Probed != arbiter || as != 0 && d.ProbedAs != as
+		changed := d.Probed != arbiter || scratchID != 0 && d.ProbedAs != scratchID
 		d.Probed = arbiter
-		if as != 0 {
-			d.ProbedAs = as
+		if scratchID != 0 {
+			d.ProbedAs = scratchID
 		}
 		return changed
 	})
 }
 
-// scratchID is the member ID that names the scratch register. The ID of the last passed probe is kept
-// after a return, because a store that permits names one by one does not know the new ID.
+// scratchID is the member ID that names the scratch register. The ID of the last passed probe is
+// kept after a rejoin, because a store that permits names one by one does not know the new ID.
 func (m *stateFile) scratchID(member uint64) uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -195,8 +200,8 @@ func (m *stateFile) scratchID(member uint64) uint64 {
 	return member
 }
 
-// update writes the file if f says that something changed. After an error the
-// value in memory is the new one all the same; only its durability is not given.
+// update writes the file if f says that something changed. After an error the value in memory is
+// the new one all the same, but it is not durable.
 func (m *stateFile) update(f func(*savedState) bool) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -13,59 +13,60 @@ import (
 	"twok/rejoin"
 )
 
-// Metric is what GET /metrics tells under one name. docs/metrics.md lists them all.
+// Metric describes one metric of GET /metrics. docs/metrics.md lists them all.
 type Metric struct{ Name, Label, Type, Help string }
 
 // Metrics are all that are declared here, in this order.
 var Metrics []Metric
 
-// What the status says, whenever somebody asks.
+// These are read from the status at each scrape.
 var (
 	_ = statusGauge("twok_role", "role", "1 for the role that the agent has, 0 for each other one",
-		func(st *Status, tell emitFunc) {
+		func(st *Status, emit emitFunc) {
 			for _, p := range failover.Phases() {
-				tell(daemon.Truth(p.String() == st.Role), p.String())
+				emit(daemon.Truth(p.String() == st.Role), p.String())
 			}
 		})
 	_ = statusGauge("twok_armed", "", "1 while this member could take over if its leader went away",
-		func(st *Status, tell emitFunc) { tell(daemon.Truth(st.Armed)) })
+		func(st *Status, emit emitFunc) { emit(daemon.Truth(st.Armed)) })
 	_ = statusGauge("twok_unprotected", "reason", "1 while it could not, with the reason; else 0",
-		func(st *Status, tell emitFunc) { tell(daemon.Truth(st.Unprotected), st.Reason) })
+		func(st *Status, emit emitFunc) { emit(daemon.Truth(st.Unprotected), st.Reason) })
 	_ = statusGauge("twok_has_leader", "", "1 while the local etcd names a leader",
-		func(st *Status, tell emitFunc) { tell(daemon.Truth(st.Leader != "")) })
-	_ = statusGauge("twok_generation", "", "the record's generation, which grows by one with each claim",
-		func(st *Status, tell emitFunc) {
+		func(st *Status, emit emitFunc) { emit(daemon.Truth(st.Leader != "")) })
+	_ = statusGauge("twok_generation", "",
+		"the record's generation, which grows by one with each claim",
+		func(st *Status, emit emitFunc) {
 			if st.Generation != 0 {
-				tell(float64(st.Generation))
+				emit(float64(st.Generation))
 			}
 		})
 	_ = statusGauge("twok_failover_generation", "",
 		"the generation of the last claim that was no drain; 0 if the record knows of none",
-		func(st *Status, tell emitFunc) {
+		func(st *Status, emit emitFunc) {
 			if st.Generation != 0 {
-				tell(float64(st.lastFailover))
+				emit(float64(st.lastFailover))
 			}
 		})
 	_ = statusGauge("twok_record_written_timestamp_seconds", "",
 		"when the record was last written, by the writer's clock",
-		func(st *Status, tell emitFunc) {
+		func(st *Status, emit emitFunc) {
 			if st.record.written != 0 {
-				tell(float64(st.record.written) / 1000)
+				emit(float64(st.record.written) / 1000)
 			}
 		})
 	_ = statusGauge("twok_arbiter_up", "", "1 if the arbiter answered when the record was last read",
-		func(st *Status, tell emitFunc) {
+		func(st *Status, emit emitFunc) {
 			switch st.record.status {
 			case failover.Unread:
 			case failover.Unavailable, failover.Forbidden, failover.Misconfigured:
-				tell(0)
+				emit(0)
 			default:
-				tell(1)
+				emit(1)
 			}
 		})
 )
 
-// What happens.
+// These are updated when something happens.
 var (
 	arbiterTime = histogram("twok_arbiter_request_duration_seconds", "operation",
 		"how long the arbiter took to `read` or to `swap` the record",
@@ -93,7 +94,7 @@ var (
 
 type emitFunc func(value float64, label ...string)
 
-// statusMetrics are read from the status, eventMetrics count by themselves.
+// statusMetrics are read from the status. eventMetrics keep their own values.
 var (
 	statusMetrics []statusMetric
 	eventMetrics  []prometheus.Collector
@@ -127,7 +128,8 @@ func counter(name, label, help string) *prometheus.CounterVec {
 
 func histogram(name, label, help string, buckets ...float64) *prometheus.HistogramVec {
 	o := prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets}
-	return register(Metric{name, label, "histogram", help}, prometheus.NewHistogramVec(o, labels(label)))
+	m := Metric{name, label, "histogram", help}
+	return register(m, prometheus.NewHistogramVec(o, labels(label)))
 }
 
 func register[C prometheus.Collector](m Metric, c C) C {
@@ -157,7 +159,8 @@ func (st Status) Gauges(gauge daemon.Gauge) {
 }
 
 // updateMetrics updates the metrics from one step of the core and from the change of the status.
-func (a *Agent) updateMetrics(s failover.State, e failover.Event, next failover.State, old, now *Status) {
+func (a *Agent) updateMetrics(s failover.State, e failover.Event, next failover.State,
+	old, now *Status) {
 	if now.Reason != old.Reason && now.Unprotected {
 		refusals.WithLabelValues(now.Reason).Inc()
 	}
@@ -204,7 +207,7 @@ func claiming(p failover.Phase) bool {
 	return false
 }
 
-// updateFactMetrics takes in what the agent's checks saw.
+// updateFactMetrics updates the metrics from the facts of the checks.
 func (a *Agent) updateFactMetrics(f *preflight.Facts) {
 	seen := map[string]bool{}
 	for _, cs := range []preflight.Certificates{f.Client, f.Peer, f.Arbiter.Certificates} {

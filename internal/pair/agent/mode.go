@@ -10,17 +10,18 @@ import (
 	"twok/internal/pair/failover"
 )
 
-// In the mode observe the agent polls, reads the record, and logs what it would do. It stops no etcd
-// and writes neither record nor token nor members, so for the pair it is as if no agent ran here.
-// Only a survivor goes on confirming the claim that it made before (P10). In the mode off the agent
-// does not ask the arbiter. It still runs a supervised etcd.
+// In the mode observe the agent polls, reads the record, and logs what it would do. It stops no
+// etcd and writes neither record nor token nor members, so for the pair it is as if no agent ran
+// here. Only a survivor goes on confirming the claim that it made before (P10). In the mode off the
+// agent does not ask the arbiter. It still runs a supervised etcd.
 
 // withheldDelay is how long Observe delays the answer to an action that it withholds, because the
 // core asks for most of them again at once and reads the record each time.
 const withheldDelay = time.Second
 
-// withheld are the actions that Observe does not carry out, in words. The others read only; Release
-// gives locks back that were never taken, and lets etcd start where no pair exists yet.
+// withheld are the actions that the mode observe does not carry out, in words. The others read
+// only; Release gives locks back that were never taken, and lets etcd start where no pair exists
+// yet.
 var withheld = map[failover.ActionKind]string{
 	failover.Swap:           "write the record",
 	failover.Stop:           "stop etcd",
@@ -39,10 +40,12 @@ var withheld = map[failover.ActionKind]string{
 	failover.UpdateURLs:     "put this member's new peer URLs into the member list",
 }
 
-// executeInMode carries out one action, or says what it would be. The core takes Failed for "not done".
-func (a *Agent) executeInMode(ctx context.Context, act failover.Action, s failover.State) failover.Event {
+// executeInMode carries out one action, or says what it would be. The core takes Failed for "not
+// done".
+func (a *Agent) executeInMode(ctx context.Context, act failover.Action,
+	s failover.State) failover.Event {
 	would, effect := withheld[act.Kind]
-	// Without a confirmation the other member cannot return, and a forced claim finds no sign of life.
+	// Without a confirmation the other member cannot rejoin, and a forced claim finds no sign of life.
 	confirms := act.Kind == failover.Swap && s.Purpose == failover.ForConfirm
 	if a.cfg().Mode != daemon.Observe || !effect || confirms {
 		return a.execute(ctx, act)
@@ -61,7 +64,7 @@ func (a *Agent) executeInMode(ctx context.Context, act failover.Action, s failov
 	return failover.Event{Kind: act.Kind.Reply(), Outcome: failover.Failed}
 }
 
-// heldBack says whether, in Observe, the core's reason only tells of an action that was withheld.
+// heldBack says whether, in Observe, the core's reason is only due to an action that was withheld.
 func heldBack(s *failover.State) bool {
 	switch s.Why {
 	case failover.LockFailed, failover.CatchingUpLog: // no lock is taken, and nothing is compared
@@ -83,9 +86,9 @@ func reasonIn(m daemon.Mode, s *failover.State) string {
 // addMode adds the mode. A member that the core would arm is protected only in the mode enforce.
 func (st *Status) addMode(m daemon.Mode) {
 	st.Mode = string(m)
-	fine := st.Armed || st.Reason == failover.None.String() || st.Role == failover.Alone.String() ||
+	noFault := st.Armed || st.Reason == failover.None.String() || st.Role == failover.Alone.String() ||
 		st.heldBack
-	if m == daemon.Enforce || (m == daemon.Observe && !fine) {
+	if m == daemon.Enforce || (m == daemon.Observe && !noFault) {
 		return // the core's own reason comes first
 	}
 	st.Armed = false

@@ -60,7 +60,7 @@ func TestOneAgentRuns(t *testing.T) {
 	}
 }
 
-// stateFileSpy is a register that looks, at each swap, at what is in the memory file by then.
+// stateFileSpy is a register that reads, at each swap, what is in the state file by then.
 type stateFileSpy struct {
 	path string
 	own  savedClaim
@@ -81,7 +81,7 @@ func (n *stateFileSpy) CompareAndSwap(context.Context, arbiter.Version, []byte) 
 	return nil
 }
 
-// A claim is in the memory file before its swap is sent: who is killed in between knows its nonce. If it cannot be written nothing is sent.
+// A claim is in the state file before its swap is sent: who is killed in between knows its nonce. If it cannot be written nothing is sent.
 func TestClaimIsNotedBeforeItsSwap(t *testing.T) {
 	data := t.TempDir()
 	mem, _, err := loadStateFile(data)

@@ -6,12 +6,12 @@ import (
 	"twok/arbiter"
 )
 
-// pauseTimer is the record's pause as this agent has seen it. Its time runs by the own clock from the
-// first read, since no rule compares clocks of two machines (P19, P20).
+// pauseTimer times the record's pause. It counts by this machine's clock from the first read,
+// because no rule compares the clocks of two machines (P19, P20).
 type pauseTimer struct {
-	millis int64
-	note   string // has the time that the command named, so it tells two pauses apart
-	since  time.Time
+	millis int64     // the record's PauseFor
+	note   string    // has the time that the command named, so two equally long pauses differ in it
+	since  time.Time // when this pause was first read
 }
 
 // expired says whether the pause of the record, as just read, has lasted its time.

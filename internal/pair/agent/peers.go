@@ -42,10 +42,11 @@ func withPeers(rec arbiter.Record, s siteInfo) arbiter.Record {
 	return rec
 }
 
-// learnFromRecord learns where the other site is, if neither the data nor etcd's flags have told. The
-// record has to list this site too, so that a machine with a wrong arbiter URL joins nobody.
-func (w *poller) learnFromRecord(rec arbiter.Record) {
-	err := w.stateFile.updateSite(func(s *siteInfo) bool {
+// learnFromRecord takes the other site's peer URLs from the record, if neither the data nor etcd's
+// flags have them. The record has to list this site too, so that a machine with a wrong arbiter URL
+// joins nobody.
+func (p *poller) learnFromRecord(rec arbiter.Record) {
+	err := p.stateFile.updateSite(func(s *siteInfo) bool {
 		all := strings.Fields(rec.Peers)
 		other := s.withoutOwn(all)
 		if len(s.Other) > 0 || len(other) == 0 || len(other) == len(all) {
@@ -55,6 +56,6 @@ func (w *poller) learnFromRecord(rec arbiter.Record) {
 		return true
 	})
 	if err != nil {
-		w.log.Warn("addresses could not be stored", zap.Error(err))
+		p.log.Warn("addresses could not be stored", zap.Error(err))
 	}
 }

@@ -25,8 +25,8 @@ const (
 // the name under which it passed before, unless the store forbids that name.
 func ScratchSuffix(member uint64) string { return ".probe." + arbiter.KnownID(member) }
 
-// storeAtStart: a store that passed before, under the same name, is trusted until it fails. An
-// agent that is restarted while its pair has no leader must not wait for a probe.
+// storeAtStart trusts a store that passed before, under the same name, until it fails. An agent
+// that is restarted while its pair has no leader must not wait for a probe.
 func (a *Agent) storeAtStart() failover.StoreState {
 	if a.stateFile.probedArbiter() == a.cfg().ArbiterName {
 		return failover.StoreTrusted
@@ -38,7 +38,7 @@ func (a *Agent) storeAtStart() failover.StoreState {
 func (a *Agent) probeStore(ctx context.Context) {
 	wait := probeRetryInterval
 	warned := false
-	var refused uint64 // the earlier ID whose name the store has just forbidden
+	var forbiddenID uint64 // the earlier ID whose name the store has just forbidden
 	for {
 		member, cluster := a.poller.identity()
 		if member == 0 || cluster == 0 { // a new member: it gets its ID when etcd starts
@@ -47,16 +47,16 @@ func (a *Agent) probeStore(ctx context.Context) {
 			}
 			continue
 		}
-		if who := a.sharedHost(); who != "" && !warned {
+		if host := a.sharedHost(); host != "" && !warned {
 			warned = true
-			a.log.Warn("the arbiter's store is on the host of "+who+": if that host is "+
+			a.log.Warn("the arbiter's store is on the host of "+host+": if that host is "+
 				"lost, no member can take over", zap.String("host", a.cfg().ArbiterHost))
 		}
-		as := a.stateFile.scratchID(member)
-		if as == refused {
-			as = member
+		scratchID := a.stateFile.scratchID(member)
+		if scratchID == forbiddenID {
+			scratchID = member
 		}
-		err := a.checkCircular(ctx, as, cluster)
+		err := a.checkCircular(ctx, scratchID, cluster)
 		a.checks.setCircular(err)
 		if errors.Is(err, stores.ErrCircular) {
 			a.distrustStore("circular", err.Error(),
@@ -68,24 +68,24 @@ func (a *Agent) probeStore(ctx context.Context) {
 		}
 		var rep probe.Report
 		if err == nil {
-			rep, err = a.probe(ctx, ScratchSuffix(as))
+			rep, err = a.probe(ctx, ScratchSuffix(scratchID))
 			a.checks.setProbe(rep, err)
 		}
-		if as != member && arbiter.Class(err) == arbiter.ErrForbidden {
-			refused = as
+		if scratchID != member && arbiter.Class(err) == arbiter.ErrForbidden {
+			forbiddenID = scratchID
 			continue
 		}
-		refused = 0
+		forbiddenID = 0
 		switch {
 		case ctx.Err() != nil:
 			return
 		case err == nil && rep.Problem == nil:
 			a.poller.setStoreState(failover.StoreTrusted)
-			if err := a.stateFile.setProbed(a.cfg().ArbiterName, as); err != nil {
+			if err := a.stateFile.setProbed(a.cfg().ArbiterName, scratchID); err != nil {
 				a.log.Warn("the probe's outcome could not be stored", zap.Error(err))
 			}
 			a.log.Info("the arbiter's store passed its probe", zap.Int("rounds", rep.Rounds),
-				zap.Duration("took", rep.Took), zap.String("as", arbiter.KnownID(as)),
+				zap.Duration("took", rep.Took), zap.String("as", arbiter.KnownID(scratchID)),
 				zap.Bool("unquoted_if_match", rep.Unquoted),
 				zap.Duration("read_p50", rep.Read.P50), zap.Duration("read_p99", rep.Read.P99),
 				zap.Duration("swap_p50", rep.Swap.P50), zap.Duration("swap_p99", rep.Swap.P99))
@@ -97,12 +97,12 @@ func (a *Agent) probeStore(ctx context.Context) {
 			a.distrustStore(string(rep.Problem.Fault), rep.Problem.What, rep.Problem.Remedy)
 			wait = maxProbeRetryInterval
 		default:
-			lvl := a.log.Warn
+			log := a.log.Warn
 			if errors.Is(err, probe.ErrBusy) {
-				lvl = a.log.Info
+				log = a.log.Info
 			}
 			if repeated, ok := a.logLimit.allow("probe "+err.Error(), time.Now()); ok {
-				lvl("the arbiter's store could not be probed", zap.Error(err), zap.Int("repeated", repeated))
+				log("the arbiter's store could not be probed", zap.Error(err), zap.Int("repeated", repeated))
 			}
 		}
 		if !daemon.Sleep(ctx, wait) {
@@ -130,15 +130,15 @@ func (a *Agent) distrustStore(fault, what, remedy string) {
 }
 
 // setStoreState sets what the next observation says of the store.
-func (w *poller) setStoreState(s failover.StoreState) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.store = s
+func (p *poller) setStoreState(s failover.StoreState) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.store = s
 }
 
 // identity is this member's ID and its cluster's, zero while they are not known.
-func (w *poller) identity() (member, cluster uint64) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.obs.Member, w.obs.Cluster
+func (p *poller) identity() (member, cluster uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.obs.Member, p.obs.Cluster
 }

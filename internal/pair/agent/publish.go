@@ -42,18 +42,19 @@ func (a *Agent) publishStep(s failover.State, e failover.Event, next failover.St
 	}
 	if old.differs(st) {
 		a.requestReport()
-		f := a.log.Info
+		log := a.log.Info
 		if st.Unprotected && !old.Unprotected && s.Phase != failover.Starting {
-			f = a.log.Warn
+			log = a.log.Warn
 		}
-		f("status", zap.String("role", st.Role), zap.Bool("armed", st.Armed),
+		log("status", zap.String("role", st.Role), zap.Bool("armed", st.Armed),
 			zap.Bool("unprotected", st.Unprotected), zap.String("reason", st.Reason),
 			zap.String("remedy", st.Remedy), zap.Uint64("generation", st.Generation),
 			zap.String("etcd_error", st.Etcd.Error))
 	}
 }
 
-// saveFencedAsNew keeps siteInfo.FencedAsNew, until the member has rejoined or the record has ended.
+// saveFencedAsNew keeps siteInfo.FencedAsNew, until the member has rejoined or the record has
+// ended.
 func (a *Agent) saveFencedAsNew(s *failover.State) {
 	fenced := s.KeepDown && s.KeepDownFor == failover.Founded
 	if !fenced && !s.Whole() && s.RecStatus != failover.Absent {

@@ -11,6 +11,7 @@ import (
 	"twok/internal/pair/failover"
 )
 
+// readRecord reads and decodes the record, and puts it or the kind of failure into e.
 func (x *executor) readRecord(ctx context.Context, e *failover.Event) error {
 	begin := time.Now()
 	got := readHedged(ctx, x.cfg().Arbiter, x.hedgeDelay())
@@ -65,10 +66,13 @@ func (x *executor) readRecord(ctx context.Context, e *failover.Event) error {
 	return nil
 }
 
+// swap writes the record by compare-and-swap. A claim is saved in the state file first, and is not
+// sent if that fails (P16).
 func (x *executor) swap(ctx context.Context, act failover.Action, e *failover.Event) error {
 	if act.Claim {
 		if act.Record.Survivor.Name == "" {
-			act.Record.Survivor.Name = x.stateFile.site().Name // for people; the record may have lost it (P17)
+			// The name is for people. The record may have lost it (P17).
+			act.Record.Survivor.Name = x.stateFile.site().Name
 		}
 		act.Record = act.Record.Named()
 	}

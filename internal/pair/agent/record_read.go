@@ -12,7 +12,7 @@ import (
 // readAttempts is how many requests one read of the record may make.
 const readAttempts = 3
 
-// readResult is what one request for the record brought.
+// readResult is the result of one request for the record.
 type readResult struct {
 	value   []byte
 	version arbiter.Version
@@ -20,41 +20,42 @@ type readResult struct {
 	took    time.Duration
 }
 
-// transient says whether the next request may well succeed.
+// transient says whether this is a failure that the next request may well not have.
 func (r readResult) transient() bool {
 	_, throttled := errors.AsType[*arbiter.Throttled](r.err)
 	return arbiter.Class(r.err) == arbiter.ErrUnavailable && !throttled
 }
 
-// readHedged reads the register, and asks again when a request fails or is overdue. The earlier
-// requests go on, and the first answer counts. So a slow or a lost call costs little more than an
-// ordinary one. Each request lies within the call, which therefore stays linearizable (A1).
-func readHedged(ctx context.Context, r arbiter.Register, overdue time.Duration) readResult {
+// readHedged reads the register, and asks again when a request fails or takes longer than delay.
+// The earlier requests go on, and the first answer counts. So a slow or a lost call costs little
+// more than an ordinary one. Each request lies within the call, which therefore stays linearizable
+// (A1).
+func readHedged(ctx context.Context, r arbiter.Register, delay time.Duration) readResult {
 	ctx, cancel := context.WithCancel(ctx)
 	answers := make(chan readResult)
 	begun := 0
-	out := 0
+	inFlight := 0
 	defer func() {
-		for cancel(); out > 0; out-- {
+		for cancel(); inFlight > 0; inFlight-- {
 			<-answers
 		}
 	}()
-	ask := func(ctx context.Context) {
+	send := func(ctx context.Context) {
 		begun++
-		out++
+		inFlight++
 		go func() {
 			at := time.Now()
 			value, version, err := r.Read(ctx)
 			answers <- readResult{value, version, err, time.Since(at)}
 		}()
 	}
-	ask(ctx)
+	send(ctx)
 	var failed *readResult // the first failure, because the others may only have met the deadline
-	for out > 0 {
+	for inFlight > 0 {
 		select {
-		case <-time.After(overdue):
+		case <-time.After(delay):
 		case got := <-answers:
-			out--
+			inFlight--
 			if !got.transient() {
 				return got
 			}
@@ -63,7 +64,7 @@ func readHedged(ctx context.Context, r arbiter.Register, overdue time.Duration) 
 			}
 		}
 		if begun < readAttempts && ctx.Err() == nil {
-			ask(connect.Fresh(ctx))
+			send(connect.Fresh(ctx))
 		}
 	}
 	return *failed

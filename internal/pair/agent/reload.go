@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// reloadGap is how long a reload waits for a moment in which no call is out, before it cancels
-	// the calls. In a partition one is nearly always out.
+	// reloadGap is how long a reload waits for a moment in which no call is in flight, before it
+	// cancels the calls. In a partition there nearly always is one.
 	reloadGap = time.Second
 	// reloadTimeout is how long a reload waits in all before it counts as pending.
 	reloadTimeout = 3 * time.Second
@@ -24,7 +24,7 @@ const (
 // reloadRequest is a configuration on its way to the loop.
 type reloadRequest struct {
 	cfg   *Config
-	local *clientv3.Client // for the watcher
+	local *clientv3.Client // for the poller
 	began time.Time
 	done  chan error // of size one; the loop answers once, unless the agent is stopping
 }
@@ -42,11 +42,11 @@ func (a *Agent) Reload(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return errors.Join(err, next.client.Close())
 	}
-	q := &reloadRequest{cfg: next, local: local, began: time.Now(), done: make(chan error, 1)}
+	req := &reloadRequest{cfg: next, local: local, began: time.Now(), done: make(chan error, 1)}
 	select {
-	case a.reloads <- q:
+	case a.reloads <- req:
 		select {
-		case err = <-q.done:
+		case err = <-req.done:
 		case <-ctx.Done():
 			return ctx.Err() // the loop may still take the clients, and the process is ending
 		}
@@ -61,22 +61,23 @@ func (a *Agent) Reload(ctx context.Context, cfg Config) error {
 	return nil
 }
 
-// tryReload applies the waiting configuration, gives it back, or lets it wait for the next turn.
-func (l *loop) tryReload(running, life context.Context) {
-	q := l.reload
+// tryReload applies the waiting configuration, gives it back, or lets it wait for the next
+// iteration.
+func (l *loop) tryReload(running, lifetime context.Context) {
+	req := l.reload
 	old := l.agent.cfg()
 	change := failover.Reload{
-		Params: q.cfg.Params(), OldTick: uint64(old.Tick), NewTick: uint64(q.cfg.Tick),
-		NewArbiter: q.cfg.ArbiterName != old.ArbiterName, NewMode: q.cfg.Mode != old.Mode,
+		Params: req.cfg.Params(), OldTick: uint64(old.Tick), NewTick: uint64(req.cfg.Tick),
+		NewArbiter: req.cfg.ArbiterName != old.ArbiterName, NewMode: req.cfg.Mode != old.Mode,
 	}
-	waited := time.Since(q.began)
+	waited := time.Since(req.began)
 	var err error
 	switch {
 	case change.NewMode && l.state.MustEnforce():
 		err = busy("this member's etcd could lead alone, so the agent keeps it stopped " +
 			"until it has rejoined")
 	case l.state.MayReload(change):
-		l.agent.reconfigure(running, life, q, change)
+		l.agent.reconfigure(running, lifetime, req, change)
 		l.reloadCore(change)
 	case waited > reloadTimeout:
 		err = busy("a claim or a rejoin is under way")
@@ -87,21 +88,22 @@ func (l *loop) tryReload(running, life context.Context) {
 		}
 		return
 	}
-	q.done <- err
+	req.done <- err
 	l.reload = nil
 }
 
-// reconfigure gives the new configuration to everything but the core. No action is out.
-func (a *Agent) reconfigure(running, life context.Context, q *reloadRequest, c failover.Reload) {
+// reconfigure gives the new configuration to everything but the core. No action is in flight.
+func (a *Agent) reconfigure(running, lifetime context.Context, req *reloadRequest,
+	c failover.Reload) {
 	a.stopWorkers()
-	old := a.config.Swap(q.cfg)
+	old := a.config.Swap(req.cfg)
 	time.AfterFunc(time.Second, func() { // a request to /readyz may still use it
 		if err := old.client.Close(); err != nil {
 			a.log.Debug("closing the former client", zap.Error(err))
 		}
 	})
-	a.poller.cfg = *q.cfg
-	a.poller.local = q.local
+	a.poller.cfg = *req.cfg
+	a.poller.local = req.local
 	if c.NewArbiter {
 		a.checks.forgetArbiter()
 	}
@@ -110,7 +112,7 @@ func (a *Agent) reconfigure(running, life context.Context, q *reloadRequest, c f
 		a.gateStart()
 	}
 	a.saveEtcdSettings()
-	a.startWorkers(running, life)
+	a.startWorkers(running, lifetime)
 }
 
 // reloadCore gives the core its new settings.

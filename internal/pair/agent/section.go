@@ -13,13 +13,19 @@ import (
 	"twok/walsurgery"
 )
 
-// criticalSection is what is held between Stop and Release.
+// criticalSection is what the agent holds between the actions Stop and Release, while etcd is kept
+// out of the data directory.
 type criticalSection struct {
-	lock     *member.Lock
-	log      *walsurgery.Log
-	walErr   error     // why log is nil although the locks are held
-	spaceErr error     // not enough room to operate
-	campaign *campaign // after an append that removed the others
+	// lock is the flock of the database, which a restarted etcd waits for.
+	lock *member.Lock
+	// log is the open WAL. It is nil if it could not be opened, and after an action has closed it.
+	log *walsurgery.Log
+	// walErr is why openLog could not open the WAL, although the locks are held.
+	walErr error
+	// spaceErr says that there is too little space to change the WAL. log is then read-only.
+	spaceErr error
+	// campaign is set by an append that removed the other members, and begun by the release.
+	campaign *campaign
 }
 
 // stop ends etcd and takes the locks. Held locks are verified instead.
@@ -75,13 +81,13 @@ func (x *executor) unlock() error {
 
 // release gives the locks back and lets etcd run. The locks are gone in any case.
 func (x *executor) release(ctx context.Context) error {
-	alone := x.section.campaign
+	pending := x.section.campaign
 	if err := x.unlock(); err != nil {
 		x.log.Warn("releasing the locks", zap.Error(err))
 	}
 	err := x.cfg().Etcd.Start(ctx)
-	if alone != nil {
-		x.hooks.beginCampaign(*alone)
+	if pending != nil {
+		x.hooks.beginCampaign(*pending)
 	}
 	x.postmortem.Flush()
 	if err != nil {

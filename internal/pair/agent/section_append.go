@@ -12,7 +12,7 @@ import (
 	"twok/walsurgery"
 )
 
-// plan is what an Append does to the section's log.
+// plan is what an Append would do to the WAL of the critical section.
 func (x *executor) plan(act failover.Action) (walsurgery.Plan, error) {
 	opts := []walsurgery.PlanOption{walsurgery.MinTerm(act.Term)}
 	if act.ID != 0 {
@@ -39,7 +39,7 @@ func (x *executor) append(act failover.Action) error {
 		return fmt.Errorf("the log is at term %d, not where it was decided on (%d)",
 			plan.Term-1, act.Term-1)
 	}
-	x.log.Info("operating", zap.Stringer("plan", plan))
+	x.log.Info("appending to the WAL", zap.Stringer("plan", plan))
 	before := x.section.log.Summary()
 	aside := ""
 	if act.Forced {

@@ -53,8 +53,8 @@ func walReason(err error) failover.Reason {
 	return failover.WALUnreadable
 }
 
-// openLog checks the free space and opens the WAL, or notes in the section why it cannot. locked
-// says that an etcd holds the WAL.
+// openLog checks the free space and opens the WAL, or notes in the critical section why it cannot.
+// locked says that an etcd holds the WAL.
 func (x *executor) openLog() (locked bool, err error) {
 	if x.section.log != nil {
 		if err := x.section.log.Close(); err != nil {
@@ -88,14 +88,15 @@ func (x *executor) openLog() (locked bool, err error) {
 	return locked, err
 }
 
+// readData reads what the locked data directory says, and puts it into e.
 func (x *executor) readData(act failover.Action, e *failover.Event) error {
 	if x.section.lock == nil {
 		e.Outcome = failover.Failed
 		return errors.New("the locks are not held")
 	}
 	if x.section.log == nil || x.section.spaceErr != nil {
-		// A member that is kept down stays in its section (P16). Open the log again, because the obstacle
-		// may be gone by now, or an earlier action has closed the log.
+		// A member that is kept down stays in its critical section (P16). Open the log again, because the
+		// obstacle may be gone by now, or an earlier action has closed the log.
 		err := x.section.lock.Verify()
 		locked := false
 		if err == nil {
@@ -112,7 +113,8 @@ func (x *executor) readData(act failover.Action, e *failover.Event) error {
 	d := failover.Data{Problem: walReason(x.section.walErr)}
 	var err error
 	if x.section.log != nil {
-		d, err = member.Read(x.section.lock, x.section.log, act.Index, x.stateFile.site().allPeerURLs()...)
+		ownURLs := x.stateFile.site().allPeerURLs()
+		d, err = member.Read(x.section.lock, x.section.log, act.Index, ownURLs...)
 	}
 	if errors.Is(err, member.ErrLockLost) {
 		e.Outcome = failover.Failed

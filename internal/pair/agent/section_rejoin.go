@@ -56,7 +56,8 @@ func (x *executor) rewrite(ctx context.Context, act failover.Action, e *failover
 	if !keep {
 		e.Why = why
 		md := walsurgery.Metadata{MemberID: act.ID, ClusterID: act.Cluster}
-		aside, err := rejoin.Reset(x.log, x.cfg().DataDir, md, why.String()+x.postmortem.GenerationSuffix())
+		label := why.String() + x.postmortem.GenerationSuffix()
+		aside, err := rejoin.Reset(x.log, x.cfg().DataDir, md, label)
 		if err != nil {
 			if errors.Is(x.section.lock.Verify(), member.ErrReplaced) { // after the exchange
 				err = errors.Join(err, evictStrays(ctx, x.cfg().DataDir))

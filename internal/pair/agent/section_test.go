@@ -16,7 +16,7 @@ import (
 	"twok/walsurgery"
 )
 
-// sectionAgent is an agent in a section on a copy of a stored WAL, beside an empty database; nothing runs there.
+// sectionAgent is an agent in a critical section on a copy of a stored WAL, beside an empty database; nothing runs there.
 func sectionAgent(t *testing.T) *Agent {
 	t.Helper()
 	data := t.TempDir()
@@ -62,7 +62,7 @@ func reads(t *testing.T, a *Agent) failover.Data {
 	return e.Data
 }
 
-// A fenced member keeps its locks for as long as it takes. Room that was made meanwhile counts when it is to claim, or to return.
+// A fenced member keeps its locks for as long as it takes. Room that was made meanwhile counts when it is to claim, or to rejoin.
 func TestHeldSectionSeesRoom(t *testing.T) {
 	a := sectionAgent(t)
 	if err := a.section.log.Close(); err != nil {
@@ -78,7 +78,7 @@ func TestHeldSectionSeesRoom(t *testing.T) {
 	reads(t, a)
 }
 
-// An append that failed uses up the log. The next one, in the same section, is made when its cause is gone.
+// An append that failed uses up the log. The next one, in the same critical section, is made when its cause is gone.
 func TestAppendAgainInHeldSection(t *testing.T) {
 	a := sectionAgent(t)
 	d := reads(t, a)
@@ -107,7 +107,7 @@ func TestAppendAgainInHeldSection(t *testing.T) {
 	}
 }
 
-// Of what stands beside the WAL only the logs that this program set aside are let go of, all but the newest, and none with
+// Of what is beside the WAL only the logs that this program set aside are removed, all but the newest, and none with
 // anything in it that etcd does not put into a log.
 func TestDiscardKeepsWhatIsNotOurs(t *testing.T) {
 	a := sectionAgent(t)

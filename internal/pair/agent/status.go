@@ -38,7 +38,7 @@ type Status struct {
 
 	SurvivorError string `json:"survivor_error,omitempty"` // why its member list cannot be read
 
-	Others []Other `json:"others"` // as last listed; known also while the own etcd is down
+	Others []Other `json:"others"` // as last listed; known also while the local etcd is down
 
 	// Restored: this member was restored from a snapshot, and the token was not written since.
 	Restored bool `json:"restored"`
@@ -48,7 +48,7 @@ type Status struct {
 	lastFailover uint64 // the generation of the last claim that was no drain
 }
 
-// recordSummary is what the core says, for the checks.
+// recordSummary is what the checks and the metrics need of the core's view of the record.
 type recordSummary struct {
 	status  failover.RecordStatus
 	id      string
@@ -211,7 +211,7 @@ func (st Status) WithReload(r daemon.Reload) Status {
 	return st
 }
 
-// reasonStuck is the reason of a member whose agent has not looked at anything for a while (F13).
+// reasonStuck is the reason of a member whose agent has not polled anything for a while (F13).
 const reasonStuck = "agent-stuck"
 
 // Status is the agent's latest status. While the agent itself hangs, the member is unprotected.

@@ -27,7 +27,7 @@ func (a *Agent) survivor() (*rejoin.Survivor, rejoin.Site, error) {
 		// The disk was replaced, or emptied.
 	case info.MemberID != 0:
 		// The WAL is damaged in its first record: the survivor is asked all the same
-		// whether this member is out, and then it returns from an empty log.
+		// whether this member is out, and then it rejoins from an empty log.
 		site.ID = info.MemberID
 	default:
 		return nil, site, err
@@ -46,6 +46,7 @@ func (a *Agent) survivor() (*rejoin.Survivor, rejoin.Site, error) {
 	return s, site, nil
 }
 
+// readSurvivorList reads the survivor's member list into e.
 func (a *Agent) readSurvivorList(ctx context.Context, e *failover.Event) error {
 	s, site, err := a.survivor()
 	if errors.Is(err, errNoClientURL) {
@@ -59,6 +60,7 @@ func (a *Agent) readSurvivorList(ctx context.Context, e *failover.Event) error {
 	return setOutcome(e, err)
 }
 
+// changeMember adds, removes or promotes this site's learner at the survivor.
 func (a *Agent) changeMember(ctx context.Context, act failover.Action, e *failover.Event) error {
 	s, site, err := a.survivor()
 	if err != nil {
@@ -83,7 +85,7 @@ func (a *Agent) changeMember(ctx context.Context, act failover.Action, e *failov
 	return err // after an error the outcome is Unknown, and the next member list shows it
 }
 
-// drain has the other member hand over the leadership, or removes it through the local etcd (P19).
+// drain has the other member transfer the leadership, or removes it through the local etcd (P19).
 func (a *Agent) drain(ctx context.Context, act failover.Action) error {
 	if act.Kind == failover.RemoveVoter {
 		_, err := a.poller.local.MemberRemove(ctx, act.ID)

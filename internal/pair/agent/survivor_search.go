@@ -24,8 +24,8 @@ import (
 // searchInterval is the least time between two searches for the survivor.
 const searchInterval = time.Second
 
-// survivorSearch finds a survivor that does not answer where this member last knew it, or else the cause.
-// It runs beside the core's actions, because each dead address takes a deadline.
+// survivorSearch finds a survivor that does not answer where this member last knew it, or else the
+// cause. It runs beside the core's actions, because each dead address takes a whole timeout.
 type survivorSearch struct {
 	record  atomic.Pointer[arbiter.Record] // as last read
 	found   atomic.Pointer[etcdapi.Member] // the survivor, with the peer URL at which it answered
@@ -82,7 +82,7 @@ func (a *Agent) findSurvivor(ctx context.Context, rec arbiter.Record) {
 	urls := slices.Concat(listed, strings.Fields(rec.Peers), a.poller.initialClusterURLs)
 	a.poller.mu.Unlock()
 	if site.MemberID == rec.Survivor.ID || len(listed) == 0 {
-		return // a site that knows no other member may have the wrong record: see fromRecord
+		return // a site that knows no other member may have the wrong record: see learnFromRecord
 	}
 	slices.Sort(urls)
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
@@ -157,11 +157,11 @@ func (a *Agent) diagnose(ctx context.Context, err error) *survivorFailure {
 	return f
 }
 
-// applyTo gives a status that calls the survivor silent the real error. Beside a survivor that lives
-// it must not suggest a forced claim.
+// applyTo gives a status that calls the survivor silent the real error. Beside a survivor that
+// lives it must not suggest a forced claim.
 func (s *survivorSearch) applyTo(st *Status, core *failover.State) {
 	if core.Phase == failover.Following || core.Phase == failover.Leading {
-		s.found.Store(nil) // the own member list is current again
+		s.found.Store(nil) // this member's own list is current again
 		s.failure.Store(nil)
 	}
 	f := s.failure.Load()

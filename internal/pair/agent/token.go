@@ -15,7 +15,7 @@ import (
 	pairtoken "twok/internal/pair/token"
 )
 
-// writeToken writes the pair token by P14. Everything that needs the own member
+// writeToken writes the pair token by P14. Everything that needs the local member
 // goes over one connection that is dialled once: should etcd be restarted in
 // between, the transaction cannot reach the new process.
 func (a *Agent) writeToken(ctx context.Context, act failover.Action, e *failover.Event) error {
@@ -51,7 +51,7 @@ func (a *Agent) writeToken(ctx context.Context, act failover.Action, e *failover
 func (a *Agent) sample(ctx context.Context, e *failover.Event) error {
 	c := a.poller.local
 	// The first error ends the sample. Put and Get would wait until the deadline for an etcd that
-	// has ended, and a claim or a return would wait for them.
+	// has ended, and a claim or a rejoin would wait for them.
 	fail := func(err error) error { return setOutcome(e, fmt.Errorf("confirmation: %w", err)) }
 	st1, err := etcdapi.Status(ctx, c)
 	if err != nil {
@@ -85,7 +85,7 @@ func (a *Agent) sample(ctx context.Context, e *failover.Event) error {
 }
 
 // writeEntry has an entry committed, and returns the member that answered. An etcd with a NOSPACE
-// alarm still takes a delete, so its survivor can confirm, and the other member can return.
+// alarm still takes a delete, so its survivor can confirm, and the other member can rejoin.
 func writeEntry(ctx context.Context, c *clientv3.Client) (member uint64, err error) {
 	put, err := c.Put(ctx, etcdapi.NudgeKey, arbiter.NewNonce())
 	if err == nil {

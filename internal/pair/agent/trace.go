@@ -209,7 +209,7 @@ func OpenTrace(path string) (*os.File, error) {
 type tracer struct {
 	mu      sync.Mutex
 	w       io.Writer
-	pending *Line // ticks that changed nothing
+	pending *Line // ticks that changed nothing, and are not written yet
 	failed  error
 }
 

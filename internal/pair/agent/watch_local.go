@@ -20,86 +20,94 @@ import (
 	pairtoken "twok/internal/pair/token"
 )
 
-// localHistory is what earlier looks at the local etcd tell about the next one.
+// localHistory is what earlier polls of the local etcd mean for the next one. pollLocal resets it
+// for each new process.
 type localHistory struct {
-	served bool   // the process start has answered at its client port
-	start  uint32 // as Obs.Start
-	term   uint64 // in which this member leads and has committed an entry; zero: not known
+	start uint32 // the process that this is about, as Obs.Start
+	// served says that this process has answered at its client port. If that port falls silent, etcd
+	// is then not one that waits for its first leader.
+	served bool
+	// term is the one in which this member leads and has committed an entry. Zero: not known. See
+	// hideCommitOfNewLeader.
+	term uint64
 
-	nextProbe time.Time    // for the next question to a silent port; zero: the port is not silent
-	open      *atomic.Bool // the last answer: the port is in use, or etcd has a leader
-	probes    sync.WaitGroup
+	// nextProbe is when portIsOpen probes a silent client port again. Zero: the port is not silent.
+	nextProbe time.Time
+	// open is the last result of that probe: the port is in use, or etcd has a leader. Each silence
+	// gets a new one, so that a late probe of an earlier silence does not count.
+	open   *atomic.Bool
+	probes sync.WaitGroup
 }
 
-// pollLocal looks at the local etcd: its client port, and where that does not
+// pollLocal polls the local etcd: its client port, and where that does not
 // answer, its peer port, which answers without a leader too.
-func (w *poller) pollLocal(ctx context.Context, n int) {
-	if w.idle.active() && n%idleTicks != 0 {
+func (p *poller) pollLocal(ctx context.Context, n int) {
+	if p.idle.active() && n%idleTicks != 0 {
 		return
 	}
-	w.mu.Lock()
-	o := w.obs
-	epoch := w.epoch
-	w.mu.Unlock()
-	o.Start = ProcessID(w.cfg.Etcd.Process())
-	if o.Start != w.history.start {
-		w.history.start = o.Start
-		w.history.served = false
-		w.history.nextProbe = time.Time{}
-		w.history.term = 0
+	p.mu.Lock()
+	o := p.obs
+	epoch := p.epoch
+	p.mu.Unlock()
+	o.Start = ProcessID(p.cfg.Etcd.Process())
+	if o.Start != p.history.start {
+		p.history.start = o.Start
+		p.history.served = false
+		p.history.nextProbe = time.Time{}
+		p.history.term = 0
 	}
 
-	cctx, cancel := context.WithTimeout(ctx, w.cfg.callTimeout())
-	st, err := etcdapi.Status(cctx, w.local)
+	cctx, cancel := context.WithTimeout(ctx, p.cfg.callTimeout())
+	st, err := etcdapi.Status(cctx, p.local)
 	cancel()
-	trouble := ""
+	etcdErr := ""
 	if err == nil {
-		trouble, err = w.applyStatus(ctx, &o, st)
+		etcdErr, err = p.applyStatus(ctx, &o, st)
 	}
 	if err != nil {
-		w.applyFailure(ctx, &o, n, err)
+		p.applyFailure(ctx, &o, n, err)
 		if o.Etcd == failover.EtcdBlind {
-			trouble = err.Error()
+			etcdErr = err.Error()
 		}
 	}
 	if ctx.Err() != nil {
 		return
 	}
-	o.Blank = w.dirEmpty.Load()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.epoch != epoch {
-		return // this look is stale
+	o.Blank = p.dirEmpty.Load()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.epoch != epoch {
+		return // this poll is stale
 	}
-	if w.obs.Member != 0 && st == nil {
-		o.Member = w.obs.Member
-		o.Cluster = w.obs.Cluster
+	if p.obs.Member != 0 && st == nil {
+		o.Member = p.obs.Member
+		o.Cluster = p.obs.Cluster
 	}
-	o.Other = w.obs.Other
-	o.OtherVersion = w.obs.OtherVersion
-	o.Peer = w.obs.Peer
-	o.Unsafe = w.obs.Unsafe
-	o.Segment = w.obs.Segment
-	if w.binaryVersion != 0 {
-		o.Version = w.binaryVersion
+	o.Other = p.obs.Other
+	o.OtherVersion = p.obs.OtherVersion
+	o.Peer = p.obs.Peer
+	o.Unsafe = p.obs.Unsafe
+	o.Segment = p.obs.Segment
+	if p.binaryVersion != 0 {
+		o.Version = p.binaryVersion
 	}
-	w.obs = o
-	w.etcdErr = trouble
+	p.obs = o
+	p.etcdErr = etcdErr
 }
 
 // etcdError is what the local etcd reports, or why it cannot be seen; empty: nothing.
-func (w *poller) etcdError() string {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.etcdErr
+func (p *poller) etcdError() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.etcdErr
 }
 
-// applyStatus takes in etcd's status, and returns its alarms. The error is a refusal by etcd's
+// applyStatus puts etcd's status into o, and returns its alarms. The error is a refusal by etcd's
 // authentication, which may show the status and nothing else.
-func (w *poller) applyStatus(ctx context.Context, o *failover.Obs,
+func (p *poller) applyStatus(ctx context.Context, o *failover.Obs,
 	st *pb.StatusResponse) (alarms string, err error) {
-	w.history.served = true
-	w.history.nextProbe = time.Time{}
+	p.history.served = true
+	p.history.nextProbe = time.Time{}
 	o.Answers(st.Header.MemberId, st.Header.ClusterId, st.Leader)
 	o.Term = st.RaftTerm
 	o.Commit = st.RaftIndex
@@ -111,53 +119,54 @@ func (w *poller) applyStatus(ctx context.Context, o *failover.Obs,
 	if noSpace {
 		others = append(others, "alarm:NOSPACE")
 	}
-	ctx, cancel := context.WithTimeout(ctx, w.quorumTimeout())
+	ctx, cancel := context.WithTimeout(ctx, p.quorumTimeout())
 	defer cancel()
-	if err := w.readMembers(ctx, o); etcdapi.Denied(err) {
+	if err := p.readMembers(ctx, o); etcdapi.Denied(err) {
 		return "", err
 	}
-	w.hideCommitOfNewLeader(ctx, o)
+	p.hideCommitOfNewLeader(ctx, o)
 	return strings.Join(others, "; "), nil
 }
 
-// hideCommitOfNewLeader hides the commit index of a pair's new leader until it has committed an entry of its
-// own term, which a linearizable read waits for. A commit mark from before that would not tell the
-// members from a copy of a disk that was taken before the election (P15).
-func (w *poller) hideCommitOfNewLeader(ctx context.Context, o *failover.Obs) {
+// hideCommitOfNewLeader hides the commit index of a pair's new leader until it has committed an
+// entry of its own term, which a linearizable read waits for. A commit mark from before that would
+// not distinguish the members from a copy of a disk that was taken before the election (P15).
+func (p *poller) hideCommitOfNewLeader(ctx context.Context, o *failover.Obs) {
 	if o.Leader != o.Member || o.Voters.Count != 2 {
-		w.history.term = 0
+		p.history.term = 0
 		return
 	}
-	if w.history.term == o.Term {
+	if p.history.term == o.Term {
 		return
 	}
 	o.Commit = 0
-	if _, err := w.local.MemberList(ctx); err != nil {
-		return // the next look tries again
+	if _, err := p.local.MemberList(ctx); err != nil {
+		return // the next poll tries again
 	}
-	if st, err := etcdapi.Status(ctx, w.local); err == nil && st.Leader == o.Member {
+	if st, err := etcdapi.Status(ctx, p.local); err == nil && st.Leader == o.Member {
 		o.Term = st.RaftTerm
 		o.Commit = st.RaftIndex
-		w.history.term = st.RaftTerm
+		p.history.term = st.RaftTerm
 	}
 }
 
-// applyFailure says what an etcd is whose client port gave an error. Only an etcd that has not opened
-// that port yet is known to have no leader. Every other error hides whether it has one (P22).
-func (w *poller) applyFailure(ctx context.Context, o *failover.Obs, n int, cause error) {
+// applyFailure puts into o the state of an etcd whose client port gave an error. Only an etcd that
+// has not opened that port yet is known to have no leader. Every other error hides whether it has
+// one (P22).
+func (p *poller) applyFailure(ctx context.Context, o *failover.Obs, n int, cause error) {
 	if etcdapi.Denied(cause) {
 		o.Silent(failover.EtcdBlind)
 		o.Denied = true
 		return
 	}
-	cctx, cancel := context.WithTimeout(ctx, w.cfg.probeTimeout())
+	cctx, cancel := context.WithTimeout(ctx, p.cfg.probeTimeout())
 	defer cancel()
-	v, _, err := w.cfg.Dialer.PeerVersion(cctx, w.cfg.PeerURL)
+	v, _, err := p.cfg.Dialer.PeerVersion(cctx, p.cfg.PeerURL)
 	if err != nil {
 		o.Silent(failover.EtcdAway)
 		if !errors.Is(err, context.DeadlineExceeded) { // a wrapper may be starting another etcd
-			w.history.served = false
-			w.history.nextProbe = time.Time{}
+			p.history.served = false
+			p.history.nextProbe = time.Time{}
 		}
 		return
 	}
@@ -165,27 +174,27 @@ func (w *poller) applyFailure(ctx context.Context, o *failover.Obs, n int, cause
 		o.Version = m
 	}
 	if n%10 == 0 {
-		if ms, err := w.cfg.Dialer.PeerMembers(cctx, w.cfg.PeerURL); err == nil {
-			w.mu.Lock()
-			w.learnAddresses(ms)
-			w.mu.Unlock()
+		if ms, err := p.cfg.Dialer.PeerMembers(cctx, p.cfg.PeerURL); err == nil {
+			p.mu.Lock()
+			p.learnAddresses(ms)
+			p.mu.Unlock()
 		}
 	}
 	o.Silent(failover.EtcdNoLeader)
-	if w.history.served || w.portIsOpen(ctx) {
+	if p.history.served || p.portIsOpen(ctx) {
 		o.Etcd = failover.EtcdBlind
 	}
 }
 
 // portIsOpen is for an etcd that this agent has never heard at its client port. It says whether the
 // silence has another cause than that etcd waits for its first leader: the port answers or refuses
-// a connection, or the peer port shows a quorum. Those questions wait for their deadline, so they
-// run beside the looks. The first answer is there after half of claim-after at most.
-func (w *poller) portIsOpen(ctx context.Context) bool {
-	s := &w.history
+// a connection, or the peer port shows a quorum. Those probes wait for their timeout, so they run
+// beside the polls. The first result is there after half of claim-after at most.
+func (p *poller) portIsOpen(ctx context.Context) bool {
+	s := &p.history
 	now := time.Now()
-	wait := w.quorumTimeout()
-	if s.nextProbe.IsZero() { // an ordinary start is over before the first question
+	wait := p.quorumTimeout()
+	if s.nextProbe.IsZero() { // an ordinary start is over before the first probe
 		s.nextProbe = now.Add(wait / 2)
 		s.open = new(atomic.Bool)
 	}
@@ -195,8 +204,8 @@ func (w *poller) portIsOpen(ctx context.Context) bool {
 			ctx, cancel := context.WithTimeout(ctx, wait)
 			defer cancel()
 			quorum := make(chan bool, 1)
-			go func() { quorum <- w.cfg.Dialer.HasQuorum(ctx, w.cfg.PeerURL) }()
-			open.Store(!w.cfg.Dialer.Unresponsive(ctx, w.cfg.ClientURL) || <-quorum)
+			go func() { quorum <- p.cfg.Dialer.HasQuorum(ctx, p.cfg.PeerURL) }()
+			open.Store(!p.cfg.Dialer.Unresponsive(ctx, p.cfg.ClientURL) || <-quorum)
 		})
 	}
 	return s.open.Load()
@@ -204,8 +213,8 @@ func (w *poller) portIsOpen(ctx context.Context) bool {
 
 // readMembers reads the member's own list and its own token, serializably: what
 // this member has applied, however old.
-func (w *poller) readMembers(ctx context.Context, o *failover.Obs) error {
-	resp, err := w.local.MemberList(ctx, clientv3.WithSerializable())
+func (p *poller) readMembers(ctx context.Context, o *failover.Obs) error {
+	resp, err := p.local.MemberList(ctx, clientv3.WithSerializable())
 	if err != nil || resp.Header.MemberId != o.Member {
 		o.Voters = failover.Voters{}
 		return err
@@ -214,13 +223,13 @@ func (w *poller) readMembers(ctx context.Context, o *failover.Obs) error {
 	if !o.Lists(member.Configuration(ms)) {
 		return nil
 	}
-	w.mu.Lock()
-	w.learnAddresses(ms)
-	w.mu.Unlock()
+	p.mu.Lock()
+	p.learnAddresses(ms)
+	p.mu.Unlock()
 	o.Moved = slices.ContainsFunc(ms, func(m etcdapi.Member) bool {
-		return m.ID == o.Member && w.stateFile.site().isFormer(m.PeerURLs)
+		return m.ID == o.Member && p.stateFile.site().isFormer(m.PeerURLs)
 	})
-	get, err := w.local.Get(ctx, pairtoken.Key, clientv3.WithSerializable())
+	get, err := p.local.Get(ctx, pairtoken.Key, clientv3.WithSerializable())
 	if err != nil || get.Header.MemberId != o.Member {
 		return wrapKey(err)
 	}
@@ -228,11 +237,11 @@ func (w *poller) readMembers(ctx context.Context, o *failover.Obs) error {
 	o.Denied = false
 	o.Founded = false
 	if len(ms) == 1 && !t.Present {
-		o.Founded, o.InUse = w.onlyEver(o.Member)
+		o.Founded, o.InUse = p.onlyEver(o.Member)
 	}
 	// The two differ if the data were restored, or if etcd has not read all of its log yet.
 	if o.Leader == o.Member && pairtoken.OfThisCluster(get) != t {
-		get, err = w.local.Get(ctx, pairtoken.Key)
+		get, err = p.local.Get(ctx, pairtoken.Key)
 		if err == nil {
 			t = pairtoken.OfThisCluster(get)
 		}
@@ -250,14 +259,14 @@ func wrapKey(err error) error {
 
 // onlyEver says whether the database is known never to have had another member than this one,
 // and whether that cluster is in use.
-func (w *poller) onlyEver(id uint64) (only, inUse bool) {
+func (p *poller) onlyEver(id uint64) (only, inUse bool) {
 	servedUntil := time.Now()
-	if w.stateFile.site().FencedAsNew {
+	if p.stateFile.site().FencedAsNew {
 		servedUntil = time.Time{}
 	}
-	only, inUse, err := member.OnlyEver(w.cfg.DataDir, id, servedUntil)
+	only, inUse, err := member.OnlyEver(p.cfg.DataDir, id, servedUntil)
 	if err != nil {
-		w.log.Debug("the members in the database", zap.Error(err)) // the check stored-members tells
+		p.log.Debug("the members in the database", zap.Error(err)) // stored-members reports it
 	}
 	return only, inUse
 }

@@ -12,61 +12,62 @@ import (
 )
 
 // probeOther asks the other members' peer ports, and learns the version of the etcd there. While no
-// port answers, the last known version counts. The look ends at its deadline, but the questions go
+// port answers, the last known version counts. The probe ends at its timeout, but its requests go
 // on, because on a distant or lossy link an answer may be late.
-func (w *poller) probeOther(ctx context.Context, _ int) {
-	deadline := w.cfg.probeTimeout()
-	if w.idle.active() {
-		deadline = min(deadline, idleTicks*w.cfg.Tick) // then the next look is due
+func (p *poller) probeOther(ctx context.Context, _ int) {
+	timeout := p.cfg.probeTimeout()
+	if p.idle.active() {
+		timeout = min(timeout, idleTicks*p.cfg.Tick) // then the next probe is due
 	}
 	var urls []string
-	for _, m := range w.stateFile.site().Other {
+	for _, m := range p.stateFile.site().Other {
 		urls = append(urls, m.PeerURLs...)
 	}
 	answered := make(chan bool, 1)
-	w.other.probes.Go(func() { answered <- w.requestOtherVersion(ctx, urls) })
+	p.other.probes.Go(func() { answered <- p.requestOtherVersion(ctx, urls) })
 	late := false
 	peer := false
 	select {
 	case peer = <-answered:
-	case <-time.After(deadline):
+	case <-time.After(timeout):
 		late = true
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.obs.Peer = peer || late && w.other.mayBeDelayed(time.Now(), deadline)
-	if !w.obs.Peer && w.obs.Etcd == failover.EtcdLed && w.obs.Voters.Count > 1 {
-		w.readQuorum(ctx)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.obs.Peer = peer || late && p.other.mayBeDelayed(time.Now(), timeout)
+	if !p.obs.Peer && p.obs.Etcd == failover.EtcdLed && p.obs.Voters.Count > 1 {
+		p.readQuorum(ctx)
 	}
-	w.idle.requestTick()
+	p.idle.requestTick()
 }
 
-// requestOtherVersion takes in the first answer of these peer ports, whenever it comes.
-func (w *poller) requestOtherVersion(ctx context.Context, urls []string) (answered bool) {
+// requestOtherVersion asks these peer ports, and records the first answer, however late it comes.
+func (p *poller) requestOtherVersion(ctx context.Context, urls []string) (answered bool) {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
 	asked := time.Now()
-	version, _, err := etcdapi.First(ctx, urls, w.cfg.Dialer.ServerVersion)
+	version, _, err := etcdapi.First(ctx, urls, p.cfg.Dialer.ServerVersion)
 	if err != nil {
 		return false
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.other.observe(asked, time.Now())
-	w.obs.Peer = true
-	w.contact = true
-	w.quorum.reset()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.other.observe(asked, time.Now())
+	p.obs.Peer = true
+	p.contact = true
+	p.quorum.reset()
 	if v := etcdapi.Minor(version); v != 0 {
-		w.obs.OtherVersion = v
+		p.obs.OtherVersion = v
 	}
 	return true
 }
 
-// otherMember is how the other member's peer port has answered. watcher.mu guards it.
+// otherMember is how the other member's peer port has answered, so that a late answer on a distant
+// link is not taken for a loss. poller.mu guards it.
 type otherMember struct {
 	lastContact time.Time
 	roundTrips  roundtrip.Meter
-	probes      sync.WaitGroup
+	probes      sync.WaitGroup // the requests in flight
 }
 
 func (o *otherMember) observe(asked, now time.Time) {
@@ -76,19 +77,19 @@ func (o *otherMember) observe(asked, now time.Time) {
 
 // mayBeDelayed says whether a silence is one that the distance explains. A lost packet is repeated
 // after two or three round trips.
-func (o *otherMember) mayBeDelayed(now time.Time, deadline time.Duration) bool {
-	return now.Sub(o.lastContact) < deadline+4*o.roundTrips.RoundTrip()
+func (o *otherMember) mayBeDelayed(now time.Time, timeout time.Duration) bool {
+	return now.Sub(o.lastContact) < timeout+4*o.roundTrips.RoundTrip()
 }
 
-// quorumTimeout is for a call to the own etcd that needs the other member's answer.
-func (w *poller) quorumTimeout() time.Duration {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.cfg.callTimeout() + 3*w.other.roundTrips.RoundTrip()
+// quorumTimeout is for a call to the local etcd that needs the other member's answer.
+func (p *poller) quorumTimeout() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.cfg.callTimeout() + 3*p.other.roundTrips.RoundTrip()
 }
 
-// quorumRead tells a member that is down from one whose peer port only this agent does not reach.
-// etcd names a leader for an election timeout or two in both cases (P26).
+// quorumRead distinguishes a member that is down from one whose peer port only this agent does not
+// reach. etcd names a leader for an election timeout or two in both cases (P26).
 type quorumRead struct {
 	confirmed atomic.Bool // the last read since that port fell silent has succeeded
 	busy      atomic.Bool
@@ -102,17 +103,17 @@ func (q *quorumRead) reset() {
 }
 
 // readQuorum begins a linearizable read, at most once in each election timeout.
-func (w *poller) readQuorum(ctx context.Context) {
-	q := &w.quorum
+func (p *poller) readQuorum(ctx context.Context) {
+	q := &p.quorum
 	if time.Now().Before(q.next) || q.busy.Swap(true) {
 		return
 	}
-	q.next = time.Now().Add(w.cfg.Election)
+	q.next = time.Now().Add(p.cfg.Election)
 	q.reads.Go(func() {
 		defer q.busy.Store(false)
-		ctx, cancel := context.WithTimeout(ctx, w.cfg.Election)
+		ctx, cancel := context.WithTimeout(ctx, p.cfg.Election)
 		defer cancel()
-		_, err := w.local.MemberList(ctx)
+		_, err := p.local.MemberList(ctx)
 		q.confirmed.Store(err == nil)
 	})
 }

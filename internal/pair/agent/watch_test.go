@@ -13,8 +13,8 @@ type installedEtcd struct{ silentEtcd }
 
 func (installedEtcd) Version(context.Context) (string, error) { return "3.6.16", nil }
 
-// The version is learned without a call to etcd: this watcher has no client. A site that starts
-// again can then return while its etcd is still loading.
+// The version is learned without a call to etcd: this poller has no client. A site that starts
+// again can then rejoin while its etcd is still loading.
 func TestVersionWithoutACall(t *testing.T) {
 	cfg := Config{DataDir: t.TempDir(), Etcd: installedEtcd{}}.Default()
 	mem, _, err := loadStateFile(cfg.DataDir)

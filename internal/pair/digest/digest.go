@@ -54,7 +54,7 @@ const (
 // Reader digests the local database at a revision.
 type Reader func(ctx context.Context, revision int64) (member.Digest, error)
 
-// Compare asks the survivor's agent for a digest, and compares it with the own one. The error is
+// Compare asks the survivor's agent for a digest, and compares it with this member's. The error is
 // ErrUnanswered, ErrUnreadable, member.ErrCompacted if a compaction came in between, or etcd's.
 func Compare(ctx context.Context, survivor clientv3.KV, own Reader) (equal bool, err error) {
 	put, err := survivor.Put(ctx, Key, encode(message{State: wanted}))
@@ -145,24 +145,24 @@ func Answer(ctx context.Context, local clientv3.KV, own Reader) error {
 	reading, cancel := context.WithTimeout(ctx, finishTimeout)
 	defer cancel()
 	go cancelWhenReplaced(reading, cancel, local, at)
-	var unread error
-	m.Digest, unread = own(reading, m.Revision)
+	var readErr error
+	m.Digest, readErr = own(reading, m.Revision)
 	switch {
-	case unread == nil:
+	case readErr == nil:
 		m.State = done
-	case errors.Is(unread, context.Canceled):
+	case errors.Is(readErr, context.Canceled):
 		return nil
-	case errors.Is(unread, member.ErrCompacted):
+	case errors.Is(readErr, member.ErrCompacted):
 		m.State = compacted
-		unread = nil
+		readErr = nil
 	default:
 		m.State = failed
-		m.Error = unread.Error()
+		m.Error = readErr.Error()
 	}
 	if _, err = replace(ctx, local, at, m); errors.Is(err, rpctypes.ErrNoSpace) {
 		_, err = local.Delete(ctx, Key) // a full database still takes that, and both agents give up
 	}
-	return errors.Join(unread, err)
+	return errors.Join(readErr, err)
 }
 
 // cancelWhenReplaced ends the work for a request when there is a newer one, which will not wait.

@@ -63,8 +63,8 @@ func (l *DirectoryLock) take(f *os.File) error {
 		"stop it first", l.path, ErrHeld, holder)
 }
 
-// WriteLockFile locks the file AgentLockName too, and writes the process ID into it. Call it at most once,
-// and not while Close runs.
+// WriteLockFile locks the file AgentLockName too, and writes the process ID into it. Call it at
+// most once, and not while Close runs.
 func (l *DirectoryLock) WriteLockFile() error {
 	f, err := os.OpenFile(l.path, os.O_RDWR|os.O_CREATE|unix.O_NOFOLLOW, 0o600)
 	if err != nil {
@@ -122,7 +122,7 @@ type DirectoryLock struct {
 	err    error
 }
 
-// Close gives the lock up.
+// Close releases the lock.
 func (l *DirectoryLock) Close() error {
 	l.once.Do(func() {
 		if l.f != nil {

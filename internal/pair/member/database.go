@@ -153,7 +153,8 @@ func (db *database) readMembers(t *tree) error {
 	}
 	return t.each(bucketKey, true, func(e Element) (bool, error) {
 		db.revisions++
-		if len(e.Key) >= 8 && binary.BigEndian.Uint64(e.Key) > newClusterRevisions { // others were compacted
+		// A higher revision shows that others were compacted.
+		if len(e.Key) >= 8 && binary.BigEndian.Uint64(e.Key) > newClusterRevisions {
 			db.revisions = newClusterRevisions + 1
 		}
 		return db.revisions > newClusterRevisions, nil

@@ -135,13 +135,13 @@ func (d *DBFile) Each(bucket string, visit func(Element) (stop bool, err error))
 	if !found {
 		return nil
 	}
-	var own error
+	var visitErr error
 	err = d.t.each(bucket, false, func(e Element) (stop bool, _ error) {
-		stop, own = visit(e)
-		return stop || own != nil, nil
+		stop, visitErr = visit(e)
+		return stop || visitErr != nil, nil
 	})
-	if own != nil {
-		return own
+	if visitErr != nil {
+		return visitErr
 	}
 	if err != nil {
 		return d.damaged(err)

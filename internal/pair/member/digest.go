@@ -67,7 +67,7 @@ func DigestAt(ctx context.Context, dataDir string, revision int64) (Digest, erro
 	return sum.Digest, nil
 }
 
-// openAt opens the file anew for each look, because a snapshot or a defragmentation replaces it.
+// openAt opens the file anew for each attempt, because a snapshot or a defragmentation replaces it.
 func openAt(ctx context.Context, path string,
 	revision int64) (d *DBFile, compacted int64, err error) {
 	for {

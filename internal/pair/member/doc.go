@@ -46,7 +46,8 @@
 //
 // # What the data say
 //
-// [Read] fills failover.Data under both locks; [PeekDir] tells a starting agent who it is. Sources:
+// [Read] fills failover.Data under both locks; [PeekDir] gives a starting agent its identity.
+// Sources:
 //
 //   - WAL (walsurgery): member and cluster ID, hard state, end of the log, snapshot record.
 //   - bbolt `meta`: consistent_index, the applied index. Never meta.confState: it is

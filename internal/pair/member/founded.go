@@ -21,12 +21,12 @@ func (db *database) inUse(dataDir string, until time.Time) (bool, error) {
 	if db.revisions == 0 || db.revisions > newClusterRevisions {
 		return db.revisions > 0, nil
 	}
-	born, err := creationTime(filepath.Join(dataDir, "member", "snap"))
-	return err != nil || until.Sub(born) > newClusterAge, err
+	created, err := creationTime(filepath.Join(dataDir, "member", "snap"))
+	return err != nil || until.Sub(created) > newClusterAge, err
 }
 
-// creationTime is when a directory was made, or last changed if that is earlier, as after a copy, or if
-// the file system keeps no creation time.
+// creationTime is when a directory was made, or last changed if that is earlier, as after a copy,
+// or if the file system keeps no creation time.
 func creationTime(dir string) (time.Time, error) {
 	var st unix.Statx_t
 	if err := unix.Statx(unix.AT_FDCWD, dir, 0, unix.STATX_BTIME|unix.STATX_MTIME, &st); err != nil {

@@ -128,7 +128,7 @@ func (l *Lock) relock() error {
 	return nil
 }
 
-// Release gives the lock up; a waiting etcd goes on within 50 ms. An open
+// Release releases the lock; a waiting etcd goes on within 50 ms. An open
 // Backend is closed first. A second call does nothing.
 func (l *Lock) Release() error {
 	l.mu.Lock()

@@ -15,8 +15,8 @@ import (
 )
 
 // Read is what one data directory says (P4, P5, P6). The caller holds both locks:
-// lock, and the WAL's by having log from walsurgery.Open on the same directory. ask is an
-// index whose term is wanted (Data.TermAtIndex). Nothing is changed.
+// lock, and the WAL's by having log from walsurgery.Open on the same directory. termAt is an index
+// whose term is wanted (Data.TermAtIndex). Nothing is changed.
 //
 // Data.Problem is set whenever something could not be read or the parts contradict
 // each other, and the error then says what, for the log:
@@ -32,13 +32,13 @@ import (
 // is for the log too, and the core decides by the data alone.
 //
 // site are this member's own peer URLs, as far as they are known (failover.Survey).
-func Read(lock *Lock, log *walsurgery.Log, ask uint64, site ...string) (failover.Data, error) {
+func Read(lock *Lock, log *walsurgery.Log, termAt uint64, site ...string) (failover.Data, error) {
 	sum := log.Summary()
 	d := failover.Data{
 		Member: sum.MemberID, Cluster: sum.ClusterID, Term: sum.Term, Commit: sum.Commit,
 		Snap: sum.Snapshot.Index, First: sum.First.Index, Last: arbiter.Position(sum.Last),
 	}
-	if term, ok := log.Term(ask); ok {
+	if term, ok := log.Term(termAt); ok {
 		d.TermAtIndex = term
 	}
 	db, err := readDatabase(lock)
@@ -62,8 +62,8 @@ func Read(lock *Lock, log *walsurgery.Log, ask uint64, site ...string) (failover
 		return d, err
 	}
 
-	var why error
-	d.Token, why = db.token.decoded()
+	var tokenErr error
+	d.Token, tokenErr = db.token.decoded()
 	if d.Token.Present && !d.Token.Bad {
 		d.Token.EntryTerm, d.TokenIndex, err = tokenEntry(log, db, d.Token.Term)
 		if err != nil {
@@ -88,7 +88,7 @@ func Read(lock *Lock, log *walsurgery.Log, ask uint64, site ...string) (failover
 		Site: site, Applied: Configuration(db.members), Removed: db.removed,
 		Changes: append(changes, t.changes...),
 	})
-	return d, errors.Join(why, t.badErr, t.unknownErr)
+	return d, errors.Join(tokenErr, t.badErr, t.unknownErr)
 }
 
 // appliedChanges collects the applied membership changes that are still in the log (P5). A change
@@ -111,7 +111,7 @@ func appliedChanges(log *walsurgery.Log, db database) (changes []failover.Placed
 
 // checkConsistency is P6, as far as it needs no record.
 func checkConsistency(sum walsurgery.Summary, db database) (failover.Reason, error) {
-	insane := func(format string, args ...any) (failover.Reason, error) {
+	inconsistent := func(format string, args ...any) (failover.Reason, error) {
 		return failover.DataInsane, fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), ErrInsane)
 	}
 	switch {
@@ -120,19 +120,20 @@ func checkConsistency(sum walsurgery.Summary, db database) (failover.Reason, err
 	case sum.Inconsistent != "":
 		return failover.WALUnreadable, fmt.Errorf("%s: %w", sum.Inconsistent, walsurgery.ErrCorrupt)
 	case db.applied > sum.Last.Index:
-		return insane("the database has applied index %d, the log ends at %d", db.applied, sum.Last.Index)
+		return inconsistent("the database has applied index %d, the log ends at %d",
+			db.applied, sum.Last.Index)
 	case sum.Snapshot.Index > db.applied:
-		return insane("the WAL has a snapshot at index %d, the database has applied %d",
+		return inconsistent("the WAL has a snapshot at index %d, the database has applied %d",
 			sum.Snapshot.Index, db.applied)
 	case sum.Commit > sum.Last.Index:
-		return insane("commit index %d, the log ends at %d", sum.Commit, sum.Last.Index)
+		return inconsistent("commit index %d, the log ends at %d", sum.Commit, sum.Last.Index)
 	case sum.Entries > 0 && sum.First.Index > db.applied+1:
-		return insane("the log begins at index %d, the database has applied %d",
+		return inconsistent("the log begins at index %d, the database has applied %d",
 			sum.First.Index, db.applied)
 	case db.applied == 0 && (len(db.members) > 0 || db.newest > 0):
-		return insane("the database has members or keys but no consistent_index")
+		return inconsistent("the database has members or keys but no consistent_index")
 	case db.applied > 0 && len(db.members) == 0:
-		return insane("the database has applied index %d and no member", db.applied)
+		return inconsistent("the database has applied index %d and no member", db.applied)
 	}
 	return failover.None, nil
 }
@@ -140,8 +141,8 @@ func checkConsistency(sum walsurgery.Summary, db database) (failover.Reason, err
 // tokenEntry is the place of the entry that wrote the applied token, or zeros if that entry is no
 // longer in the log. The nonce makes the value unique. If a repeated write put it into several
 // entries, the newest counts. An older entry has no higher term. Nor has it a lower term than the
-// token names, because the writer had seen that term committed. In doubt a term other than the
-// named one is returned, so that P4 denies.
+// token names, because the writer had seen that term committed. If it is uncertain, a term other
+// than the named one is returned, so that P4 denies.
 //
 // Where it can be: each entry adds at most one to the main revision (etcd server/storage/mvcc,
 // storeTxnWrite.End), and the newest revision in the database is no higher than the applied one. So
@@ -166,7 +167,7 @@ func tokenEntry(log *walsurgery.Log, db database,
 	return 0, 0, nil
 }
 
-// tokenEntryIn looks at the entries begin to end-1. The index is that of the first one found.
+// tokenEntryIn searches the entries begin to end-1. The index is that of the first one found.
 func tokenEntryIn(log *walsurgery.Log, begin, end uint64, value []byte,
 	term uint64) (found, index uint64, err error) {
 	carries := false

@@ -11,12 +11,12 @@ import (
 // ErrBusy means that the database of a running etcd could not be read just now.
 var ErrBusy = errors.New("it changed during each attempt")
 
-// storedAttempts bounds how often StoredMembers begins anew. etcd commits ten times a second while it
-// is written to, and one reading takes less than a millisecond.
+// storedAttempts bounds how often StoredMembers begins anew. etcd commits ten times a second while
+// it is written to, and one reading takes less than a millisecond.
 const storedAttempts = 20
 
 // StoredMembers reads the member list that a claim would find in the database (P5), beside a
-// running etcd: without a lock, and without a change. An etcd that was just told of a change writes
+// running etcd: without a lock, and without a change. An etcd that has just applied a change writes
 // it within a tenth of a second.
 //
 // bbolt never writes to a page that its newest transaction uses, nor to one that the transaction

@@ -1,4 +1,4 @@
-// Package postmortem writes one JSON file beside the data after each claim and each return. The
+// Package postmortem writes one JSON file beside the data after each claim and each rejoin. The
 // files are for people; docs/formats.md has their fields.
 //
 // # Invariants

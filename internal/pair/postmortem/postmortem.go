@@ -19,8 +19,8 @@ import (
 	"twok/walsurgery"
 )
 
-// Dir is the directory in the data directory that gets one small JSON file for each surgery and
-// each return: docs/formats.md. twok reads none of them and deletes none of them.
+// Dir is the directory in the data directory that gets one small JSON file for each claim and each
+// rejoin: docs/formats.md. twok reads none of them and deletes none of them.
 const Dir = "twok-postmortem"
 
 // The kinds of a post-mortem.
@@ -38,8 +38,8 @@ const (
 	closeTimeout = 3 * time.Second
 )
 
-// Recorder collects what a section does and writes it once etcd may run again. Nothing waits for a
-// write, and a failed write stops nothing. Safe for concurrent use.
+// Recorder collects what a critical section does and writes it once etcd may run again. Nothing
+// waits for a write, and a failed write stops nothing. Safe for concurrent use.
 type Recorder struct {
 	DataDir string
 	Logger  *zap.Logger
@@ -118,7 +118,7 @@ type rejoinPlan struct {
 	KeepLog  bool   `json:"keep_log"`
 }
 
-// OnRecordRead: the record was read.
+// OnRecordRead is called after each read of the record.
 func (p *Recorder) OnRecordRead(r arbiter.Record) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -136,7 +136,7 @@ func (p *Recorder) GenerationSuffix() string {
 	return fmt.Sprintf("-g%d", p.last.Generation)
 }
 
-// OnClaim: this swap is about to be sent.
+// OnClaim is called before the compare-and-swap of a claim is sent.
 func (p *Recorder) OnClaim(r arbiter.Record) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -144,14 +144,15 @@ func (p *Recorder) OnClaim(r arbiter.Record) {
 	p.claimed = &r
 }
 
-// OnDataRead: these are the data under the locks.
+// OnDataRead is called with the data that were read under the locks.
 func (p *Recorder) OnDataRead(d failover.Data) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.data = d
 }
 
-// OnAppend: the plan was carried out, or failed half-way. kept is the replaced log, if any.
+// OnAppend is called after the plan was carried out, or has failed half-way. kept is the replaced
+// log, if any.
 func (p *Recorder) OnAppend(before walsurgery.Summary, plan walsurgery.Plan,
 	after walsurgery.Summary, kept string, err error) {
 	p.mu.Lock()
@@ -176,7 +177,7 @@ func (p *Recorder) OnAppend(before walsurgery.Summary, plan walsurgery.Plan,
 	p.enqueue(m)
 }
 
-// OnRejoin: the WAL has its new ID. before is nil if the old log could not be read.
+// OnRejoin is called when the WAL has its new ID. before is nil if the old log could not be read.
 func (p *Recorder) OnRejoin(before *walsurgery.Summary, act failover.Action, keep bool,
 	why failover.Reason, kept string) {
 	p.mu.Lock()
@@ -198,7 +199,7 @@ func (p *Recorder) OnRejoin(before *walsurgery.Summary, act failover.Action, kee
 	p.enqueue(m)
 }
 
-// enqueue holds m until etcd is let go, or for writeAfter. p.mu is held.
+// enqueue holds m until etcd may run again, or for writeAfter. p.mu is held.
 func (p *Recorder) enqueue(m report) {
 	m.at = time.Now().UTC()
 	m.Format = 1
@@ -324,7 +325,7 @@ func dataOf(d failover.Data) *dataState {
 	return out
 }
 
-// encode is the record as it stands in the store.
+// encode is the record as it is in the store.
 func (m *report) encode(r *arbiter.Record) json.RawMessage {
 	if r == nil {
 		return nil

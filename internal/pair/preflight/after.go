@@ -15,50 +15,50 @@ func blockedBy(f *Facts, name string, refused func(name string) bool) string {
 	noDir := errors.Is(f.Dir.Err, fs.ErrNotExist) || f.Etcd.Dir != ""
 	noEtcd := !f.Process.Running && f.Process.Err == nil
 	neverRan := errors.Is(f.Locks.DB, fs.ErrNotExist)
-	var unseen bool // what the check looks at is not there
+	var missing bool // what the check evaluates is not there
 	switch name {
 	case "exchange":
-		unseen = noDir || neverRan && f.Trial == Trial{}
+		missing = noDir || neverRan && f.Trial == Trial{}
 	case "wal-dir", "locks":
-		unseen = neverRan && f.Trial.Link == "" && f.Trial.Mount == ""
+		missing = neverRan && f.Trial.Link == "" && f.Trial.Mount == ""
 	case "free-space":
-		unseen = neverRan && !errors.Is(f.Space.Err, walsurgery.ErrNoSpace)
+		missing = neverRan && !errors.Is(f.Space.Err, walsurgery.ErrNoSpace)
 	case "etcd-process":
-		unseen = noDir
+		missing = noDir
 	case "etcd-signal", "etcd-restart", "start-limit", "initial-cluster", "next-start",
 		"etcd-environment", "dependents":
-		unseen = noEtcd
+		missing = noEtcd
 	case "etcd-version":
-		unseen = noEtcd && f.Process.VersionErr != nil && f.Process.Command == nil
+		missing = noEtcd && f.Process.VersionErr != nil && f.Process.Command == nil
 	case "etcd-flags":
-		unseen = noEtcd && f.Process.FlagsErr != nil && f.Process.Command == nil
+		missing = noEtcd && f.Process.FlagsErr != nil && f.Process.Command == nil
 	case "etcd-answers", "voters", "addresses":
-		unseen = f.Etcd.Err != nil
+		missing = f.Etcd.Err != nil
 	case "stored-members":
-		unseen = f.Etcd.Err != nil || noDir
+		missing = f.Etcd.Err != nil || noDir
 	case "other-member":
-		unseen = len(f.Other) == 0
+		missing = len(f.Other) == 0
 	case "mixed-versions":
-		unseen = len(f.Other) == 0 || noDir
+		missing = len(f.Other) == 0 || noDir
 	case "arbiter-circular":
-		unseen = f.Etcd.Err != nil && !f.Arbiter.IsCircular
+		missing = f.Etcd.Err != nil && !f.Arbiter.IsCircular
 	case "arbiter-certificate":
-		unseen = slices.ContainsFunc(f.Arbiter.Certificates.Served,
+		missing = slices.ContainsFunc(f.Arbiter.Certificates.Served,
 			func(c Certificate) bool { return c.Err != nil })
 	case "record":
-		unseen = f.Etcd.Err != nil && f.Arbiter.Status == failover.Absent ||
+		missing = f.Etcd.Err != nil && f.Arbiter.Status == failover.Absent ||
 			f.Arbiter.ProbeErr != nil && f.Arbiter.ReadErr != nil
 	case "token":
 		switch f.Arbiter.Reason {
 		case failover.StoreNotTried, failover.StoreUntrusted, failover.EtcdUnsafe, failover.EtcdAlarm:
-			unseen = true
+			missing = true
 		case failover.None:
-			unseen = !f.Arbiter.Alone
+			missing = !f.Arbiter.Alone
 		default:
-			unseen = !f.Arbiter.Evaluated || f.Etcd.Dir != ""
+			missing = !f.Arbiter.Evaluated || f.Etcd.Dir != ""
 		}
 	}
-	if !unseen && !(f.Process.K3s && (name == "etcd-version" || name == "etcd-flags")) {
+	if !missing && !(f.Process.K3s && (name == "etcd-version" || name == "etcd-flags")) {
 		return ""
 	}
 	for _, first := range []string{"data-dir", "etcd-process", "settings", "etcd-answers",

@@ -26,7 +26,8 @@ func ArbiterChain(chain []*x509.Certificate, err error) Certificates {
 	return c
 }
 
-// FarFromExpiry says whether each served certificate was seen, and is too far from its end for a warning.
+// FarFromExpiry says whether each served certificate was seen, and is too far from its expiry for a
+// warning.
 func (c Certificates) FarFromExpiry(now time.Time) bool {
 	return !slices.ContainsFunc(c.Served, func(x Certificate) bool {
 		return x.Err != nil || x.NotAfter.Sub(now) < expiryWarning
@@ -39,7 +40,8 @@ const (
 		"copy the new CA to TWOK_ARBITER_CA_FILE at both members"
 )
 
-// checkArbiterCertificate never bars, because the core sees for itself when the record cannot be read.
+// checkArbiterCertificate never bars, because the core sees for itself when the record cannot be
+// read.
 func checkArbiterCertificate(f *Facts) check.Result {
 	chain := f.Arbiter.Certificates.Served
 	switch {

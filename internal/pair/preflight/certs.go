@@ -18,7 +18,7 @@ import (
 // expiryWarning is how long before its expiry a certificate causes a warning.
 const expiryWarning = 30 * 24 * time.Hour
 
-// checkCertificates judges the certificates of one kind of port. The worst finding decides.
+// checkCertificates evaluates the certificates of one kind of port. The worst finding decides.
 func checkCertificates(f *Facts, c Certificates, kind string) check.Result {
 	if !c.TLS {
 		return ok("no TLS on the %s port", kind)
@@ -30,46 +30,46 @@ func checkCertificates(f *Facts, c Certificates, kind string) check.Result {
 	}
 	var refused, warned []string
 	remedy := ""
-	say := func(list *[]string, how, format string, args ...any) {
+	add := func(list *[]string, fix, format string, args ...any) {
 		*list = append(*list, fmt.Sprintf(format, args...))
 		if remedy == "" {
-			remedy = how
+			remedy = fix
 		}
 	}
-	var end time.Time
+	var expiry time.Time
 	var first string
 	bars := false // by the other member's certificate only that member is lost
-	look := func(x Certificate, own bool) {
+	evaluate := func(x Certificate, own bool) {
 		defer func(n int) { bars = bars || len(refused) > n && (own || x.Local) }(len(refused))
 		left := x.NotAfter.Sub(f.Now)
 		switch {
 		case x.Err != nil && own:
-			say(&refused, "give a PEM certificate and its key", "%s: %v", x.What, x.Err)
+			add(&refused, "give a PEM certificate and its key", "%s: %v", x.What, x.Err)
 		case x.Err != nil:
-			say(&warned, "let the port answer", "%s: not checked: %v", x.What, x.Err)
+			add(&warned, "let the port answer", "%s: not checked: %v", x.What, x.Err)
 		case f.Now.Before(x.NotBefore):
-			say(&refused, "check this machine's clock, then the certificate",
+			add(&refused, "check this machine's clock, then the certificate",
 				"%s: not valid before %s, this clock says %s", x.What,
 				x.NotBefore.UTC().Format(time.RFC3339), f.Now.UTC().Format(time.RFC3339))
 		case left <= 0:
-			say(&refused, "", "%s: expired on %s", x.What, x.NotAfter.UTC().Format(time.RFC3339))
+			add(&refused, "", "%s: expired on %s", x.What, x.NotAfter.UTC().Format(time.RFC3339))
 		case x.Invalid != nil:
-			say(&refused, fmt.Sprintf("check --%s-ca and the names in the certificate", kind),
+			add(&refused, fmt.Sprintf("check --%s-ca and the names in the certificate", kind),
 				"%s: %v", x.What, x.Invalid)
 		case left < expiryWarning:
-			say(&warned, "", "%s: %s left, until %s",
+			add(&warned, "", "%s: %s left, until %s",
 				x.What, days(left), x.NotAfter.UTC().Format(time.RFC3339))
 		}
-		if x.Err == nil && (end.IsZero() || x.NotAfter.Before(end)) {
-			end = x.NotAfter
+		if x.Err == nil && (expiry.IsZero() || x.NotAfter.Before(expiry)) {
+			expiry = x.NotAfter
 			first = x.What
 		}
 	}
 	if c.Own != nil {
-		look(*c.Own, true)
+		evaluate(*c.Own, true)
 	}
 	for _, s := range c.Served {
-		look(s, false)
+		evaluate(s, false)
 	}
 	switch {
 	case bars:
@@ -78,11 +78,11 @@ func checkCertificates(f *Facts, c Certificates, kind string) check.Result {
 		return refuseWithoutBarring(remedy, "%s", strings.Join(append(refused, warned...), "; "))
 	case len(warned) > 0:
 		return warn(remedy, "%s", strings.Join(warned, "; "))
-	case end.IsZero():
+	case expiry.IsZero():
 		return unchecked("let etcd answer", "no certificate was seen")
 	}
 	return ok("valid for %s or more, until %s (%s)",
-		days(end.Sub(f.Now)), end.UTC().Format(time.DateOnly), first)
+		days(expiry.Sub(f.Now)), expiry.UTC().Format(time.DateOnly), first)
 }
 
 func days(d time.Duration) string {
@@ -140,13 +140,13 @@ func ProbePort(ctx context.Context, cfg *tls.Config, rawURL string) error {
 	if u.Scheme != "https" {
 		return nil
 	}
-	look := &tls.Config{MinVersion: tls.VersionTLS12}
+	clientCfg := &tls.Config{MinVersion: tls.VersionTLS12}
 	if cfg != nil {
-		look = cfg.Clone()
+		clientCfg = cfg.Clone()
 	}
-	look.ServerName = u.Hostname()
-	look.NextProtos = []string{"h2", "http/1.1"}
-	secure := tls.Client(conn, look)
+	clientCfg.ServerName = u.Hostname()
+	clientCfg.NextProtos = []string{"h2", "http/1.1"}
+	secure := tls.Client(conn, clientCfg)
 	began := time.Now()
 	if err := secure.HandshakeContext(ctx); err != nil {
 		return err
@@ -165,17 +165,19 @@ func ProbePort(ctx context.Context, cfg *tls.Config, rawURL string) error {
 	return err
 }
 
-// IsCertificateError says whether an error of LookPort is about the port's or the client's certificate.
+// IsCertificateError says whether an error of LookPort is about the port's or the client's
+// certificate.
 func IsCertificateError(err error) bool {
 	var verify *tls.CertificateVerificationError
 	var op *net.OpError // an alert of the other side
 	return errors.As(err, &verify) || (errors.As(err, &op) && op.Op == "remote error")
 }
 
-// InspectServedCertificate dials https://HOST:PORT and reports when the port's certificate is valid. If the
-// certificate is valid now, it also reports whether cfg would accept it. InspectServedCertificate does not tell
-// whether the port accepts cfg's own certificate.
-func InspectServedCertificate(ctx context.Context, cfg *tls.Config, rawURL string, now time.Time) Certificate {
+// InspectServedCertificate dials https://HOST:PORT and reports when the port's certificate is
+// valid. If the certificate is valid now, it also reports whether cfg would accept it. It does not
+// report whether the port accepts cfg's own certificate.
+func InspectServedCertificate(ctx context.Context, cfg *tls.Config, rawURL string,
+	now time.Time) Certificate {
 	c := Certificate{What: redact.URLs(rawURL)}
 	u, err := url.Parse(rawURL)
 	if err != nil {
@@ -190,14 +192,14 @@ func InspectServedCertificate(ctx context.Context, cfg *tls.Config, rawURL strin
 		cfg = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
 	var seen []*x509.Certificate
-	look := cfg.Clone()
-	look.ServerName = u.Hostname()
-	look.InsecureSkipVerify = true // verified below; no data are sent to this port
-	look.VerifyConnection = func(s tls.ConnectionState) error {
+	dialCfg := cfg.Clone()
+	dialCfg.ServerName = u.Hostname()
+	dialCfg.InsecureSkipVerify = true // verified below; no data are sent to this port
+	dialCfg.VerifyConnection = func(s tls.ConnectionState) error {
 		seen = s.PeerCertificates
 		return nil
 	}
-	conn, err := (&tls.Dialer{Config: look}).DialContext(ctx, "tcp", host)
+	conn, err := (&tls.Dialer{Config: dialCfg}).DialContext(ctx, "tcp", host)
 	if err == nil {
 		err = conn.Close()
 	}
@@ -211,13 +213,13 @@ func InspectServedCertificate(ctx context.Context, cfg *tls.Config, rawURL strin
 	leaf := seen[0]
 	c.NotBefore = leaf.NotBefore
 	c.NotAfter = leaf.NotAfter
-	between := x509.NewCertPool()
+	intermediates := x509.NewCertPool()
 	for _, s := range seen[1:] {
-		between.AddCert(s)
+		intermediates.AddCert(s)
 	}
 	if !now.Before(leaf.NotBefore) && !now.After(leaf.NotAfter) {
 		_, c.Invalid = leaf.Verify(x509.VerifyOptions{Roots: cfg.RootCAs,
-			Intermediates: between, DNSName: u.Hostname(), CurrentTime: now})
+			Intermediates: intermediates, DNSName: u.Hostname(), CurrentTime: now})
 	}
 	return c
 }

@@ -4,7 +4,8 @@ import (
 	"twok/internal/daemon/check"
 )
 
-// checks, in the order in which a person would look.
+// checks are in the order in which a person would troubleshoot. The package comment says how to add
+// one.
 var checks = []Check{
 	{Name: "settings", evaluate: checkSettings,
 		Meaning: "what was not given could be taken from etcd, " +

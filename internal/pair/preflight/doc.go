@@ -1,25 +1,34 @@
-// Package preflight judges whether a member can be armed: everything that a claim, or the return
-// after one, will need, looked at while nothing is wrong yet.
+// Package preflight checks whether a member can be armed. It tests everything that a claim, or the
+// rejoin after one, will need, while nothing is wrong yet.
 //
 // # Structure
 //
-// [Facts] are observations: plain values and errors. [Run] judges them by a fixed list of checks
-// and gives one [Result] for each, in the list's order. A check depends only on the facts. The
-// functions named Look… collect the facts that need no agent: directories, locks, certificates, a
-// port. internal/pair/agent adds what it sees of etcd and of the arbiter, once for `twok agent --check`
-// and repeatedly while an agent runs.
+// [Facts] are observations: plain values and errors. [Run] evaluates a fixed list of checks on them
+// and gives one result for each, in the list's order. A check depends only on the facts. The
+// functions in inspect*.go collect the facts that need no agent: directories, locks, certificates,
+// a port. internal/pair/agent adds what it sees of etcd and of the arbiter, once for
+// `twok agent --check` and repeatedly while an agent runs.
+//
+// # Adding a check
+//
+//  1. Add its row to the list in checks.go: name, meaning, remedy, and whether it bars.
+//  2. Write its function, checkSomething, in the check_*.go file of its subject.
+//  3. If it needs a new fact, add a field to [Facts] in facts.go. Fill it in inspect*.go, or in the
+//     agent's inspect.go if that takes a call to etcd or to the arbiter.
+//  4. If it sees nothing while an earlier check refuses, add it to blockedBy in blocked.go.
+//  5. Add its cases to checks_test.go, and run `make docs`.
 //
 // # Invariants
 //
-//  1. A check whose fact could not be seen is [NotChecked]: neither a pass nor a refusal.
-//  2. Nothing here allows a claim. The core (internal/pair/failover) judges what it knows, and its
-//     reasons are shown unchanged. A check with [Check.Bars] covers what the core does not look at,
-//     and while it bars ([Barring]) the core stops etcd for no claim and no return (P22).
-//  3. Looking disturbs no etcd. No lock is taken on a file that etcd locks, and `wal` and `member`
-//     are not touched. Trials run in a scratch directory beside them, which is removed afterwards.
-//     If a killed process left a scratch directory, the next trial there removes it once it is a
-//     minute old. Only names that this package creates are removed. An empty data directory
-//     gets no trial, and stays empty.
+//  1. A check whose fact could not be seen is check.NotChecked: neither a pass nor a refusal.
+//  2. Nothing here allows a claim. The core (internal/pair/failover) evaluates what it knows, and
+//     its reasons are shown unchanged. A check with [Check.Bars] covers what the core does not see,
+//     and while it bars ([Barring]) the core stops etcd for no claim and no rejoin (P22).
+//  3. An inspection disturbs no etcd. No lock is taken on a file that etcd locks, and `wal` and
+//     `member` are not touched. Trials run in a scratch directory beside them, which is removed
+//     afterwards. If a killed process left a scratch directory, the next trial there removes it
+//     once it is a minute old. Only names that this package creates are removed. An empty data
+//     directory gets no trial, and stays empty.
 //  4. Every refusal and warning has a remedy, and every check an anchor in docs/operations.md
 //     (testing/repo/docs).
 package preflight

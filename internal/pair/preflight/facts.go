@@ -9,7 +9,7 @@ import (
 	"twok/internal/pair/probe"
 )
 
-// Facts are what the checks judge. An error says that the fact beside it could not be seen.
+// Facts are what the checks evaluate. An error says that the fact beside it could not be seen.
 type Facts struct {
 	Now     time.Time
 	Running bool // a running agent checks itself; false: a single check, which needs no agent
@@ -49,15 +49,15 @@ type Dir struct {
 	Owner     int // user ID
 	User      int // this process's
 	Write     error
-	StateFile error // the agent's memory beside the data is there and cannot be read
+	StateFile error // the agent's state file is there and cannot be read
 }
 
-// Locks are the files that etcd locks, looked at and not locked.
+// Locks describes the files that etcd locks. They are inspected, and not locked.
 type Locks struct {
 	Seen    bool
 	DB      error // member/snap/db is unreadable or no regular file; fs.ErrNotExist: etcd never ran
 	Trial   error // flock and the locks of the WAL, tried on a scratch file beside them
-	WAL     error // of the look at the WAL's lock
+	WAL     error // of the test of the WAL's lock
 	WALHeld bool  // somebody has the WAL's lock
 }
 
@@ -76,7 +76,7 @@ type Space struct {
 	Err        error // walsurgery.CheckSpace's own: it refuses
 }
 
-// Process is etcd's process, what it was told and its program.
+// Process is etcd's process, its flags and its program.
 type Process struct {
 	etcdprocess.Process
 	Signal     error // of signal 0 to a running one
@@ -92,15 +92,15 @@ type Process struct {
 	// HasSettings says that an etcd of a unit was started with the agent's settings.
 	HasSettings bool
 
-	// Command are the flags of the command that the agent would start; nil in signal mode. ToldErr says
-	// why that command cannot be read or started.
+	// Command are the flags of the command that the agent would start; nil in signal mode. ToldErr
+	// says why that command cannot be read or started.
 	Command    *etcdprocess.Flags
 	CommandErr error
 }
 
 // Etcd is the local etcd as it answers.
 type Etcd struct {
-	Err      error // of the linearizable member list through the own client port
+	Err      error // of the linearizable member list through the local client port
 	Cluster  uint64
 	Member   uint64
 	Data     uint64 // the member whose WAL the data directory holds; 0: not known
@@ -121,7 +121,7 @@ type Etcd struct {
 // Other is another voter.
 type Other struct {
 	Name         string
-	Peer, Client error  // of a look at its peer port and its client port
+	Peer, Client error  // of the probes of its peer port and its client port
 	Version      string // empty: not known
 	Self         bool   // its client URL leads to this member
 
@@ -140,7 +140,7 @@ type Certificates struct {
 // Certificate describes a certificate, or says why it was not seen.
 type Certificate struct {
 	What      string // a file, or the URL of a port
-	Local     bool   // the own member's
+	Local     bool   // this member's
 	Err       error  // it could not be seen
 	Invalid   error  // it was seen, and the agent would refuse it for other reasons than its time
 	NotBefore time.Time
@@ -154,7 +154,7 @@ type Arbiter struct {
 	Report          probe.Report
 	Circular        error // from asking whether the store depends on the pair; nil: it does not
 	IsCircular      bool
-	CircularChecked bool   // the question was asked
+	CircularChecked bool   // Circular and IsCircular are known
 	SharedHost      string // whose host the store is on; empty: nobody's
 
 	Certificates Certificates // of an https arbiter: its own, and then those of its CAs

@@ -85,7 +85,7 @@ func checkLocks(f *Facts) check.Result {
 		return refuseWithoutBarring("start etcd once", "etcd has never run here: %v", l.DB)
 	case l.DB != nil:
 		return refuse("run the agent as etcd's user or as root", "%v", l.DB)
-	case errors.Is(l.WAL, walsurgery.ErrNoWAL): // a return makes one
+	case errors.Is(l.WAL, walsurgery.ErrNoWAL): // a rejoin makes one
 		return refuseWithoutBarring("", "%v", l.WAL)
 	case l.WAL != nil:
 		return refuse("", "%v", l.WAL)
@@ -142,7 +142,8 @@ func checkFreeSpace(f *Facts) check.Result {
 	return ok("%d MB free, %d MB needed", s.Free>>20, s.Need>>20)
 }
 
-// checkProcess bars a member whose etcd answers and cannot be found, because it could not be stopped.
+// checkProcess bars a member whose etcd answers and cannot be found, because it could not be
+// stopped.
 func checkProcess(f *Facts) check.Result {
 	r := oneProcess(f)
 	r.Bars = r.Bars && (f.Process.K3s || !f.Process.Running && f.Etcd.Err == nil)
@@ -188,9 +189,10 @@ func checkVersion(f *Facts) check.Result {
 	p := f.Process
 	switch {
 	case p.VersionErr != nil && !p.Running && p.Mode == etcdprocess.ModeSignal,
-		errors.Is(p.VersionErr, etcdprocess.ErrUntried), errors.Is(p.VersionErr, etcdprocess.ErrNotRunning):
+		errors.Is(p.VersionErr, etcdprocess.ErrUntried),
+		errors.Is(p.VersionErr, etcdprocess.ErrNotRunning):
 		return unchecked("", "version-unknown: %v", p.VersionErr)
-	case p.VersionErr != nil && !p.Running: // a wrapper tells nothing before it has started etcd
+	case p.VersionErr != nil && !p.Running: // a wrapper has no version before it has started etcd
 		return refuseWithoutBarring("", "version-unknown: %v", p.VersionErr)
 	case p.VersionErr != nil:
 		return refuse("", "version-unknown: %v", p.VersionErr)
@@ -216,7 +218,8 @@ func checkFlags(f *Facts) check.Result {
 	switch {
 	case bad != "":
 		return refuse("", "%s: etcd was told %s%s", failover.EtcdUnsafe, bad, where)
-	case p.Mode == etcdprocess.ModeSupervise && !etcdprocess.SamePath(p.Flags.DataDir, f.Settings.DataDir):
+	case p.Mode == etcdprocess.ModeSupervise &&
+		!etcdprocess.SamePath(p.Flags.DataDir, f.Settings.DataDir):
 		return refuse("give both the same --data-dir", "etcd was told --data-dir %s, the agent %s",
 			p.Flags.DataDir, f.Settings.DataDir)
 	case p.CommandErr != nil:

@@ -30,7 +30,7 @@ const scratchPrefix = "twok-check-"
 // scratchMaxAge is the age at which a scratch directory counts as left by a killed process.
 const scratchMaxAge = time.Minute
 
-// InspectDir looks at a data directory and at a file of the agent in it, which need not be there. It
+// InspectDir inspects a data directory and a file of the agent in it, which need not be there. It
 // writes a scratch directory and removes it, unless the data directory is empty.
 func InspectDir(dataDir, memory string) Dir {
 	d := Dir{User: os.Geteuid()}
@@ -169,7 +169,7 @@ func fileSystem(magic int64) string {
 	return fmt.Sprintf("file system %#x", magic)
 }
 
-// InspectLocks looks at the files that etcd locks. It locks a scratch file only.
+// InspectLocks inspects the files that etcd locks. It locks a scratch file only.
 func InspectLocks(dataDir string) Locks {
 	l := Locks{Seen: true}
 	f, err := os.Open(member.DBPath(dataDir))
@@ -237,7 +237,8 @@ func InspectSpace(dataDir string) Space {
 	return s
 }
 
-// InspectProcess looks at etcd's process.
+// InspectProcess collects the facts about etcd's process: its flags, its version, and who restarts
+// it.
 func InspectProcess(ctx context.Context, e etcdprocess.Etcd) Process {
 	p := Process{Process: e.Process()}
 	if p.Running {
@@ -261,8 +262,8 @@ func InspectProcess(ctx context.Context, e etcdprocess.Etcd) Process {
 	p.Version, p.VersionErr = e.Version(ctx)
 	p.Flags, p.FlagsErr = e.Flags(ctx)
 	if c, ok := e.(etcdprocess.Commander); ok {
-		told, err := c.Command()
-		p.Command = &told
+		command, err := c.Command()
+		p.Command = &command
 		p.CommandErr = err
 	}
 	return p

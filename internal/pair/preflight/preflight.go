@@ -11,19 +11,21 @@ import (
 
 // Check is one condition that a member must meet before it is armed.
 type Check struct {
-	Name    string
-	Meaning string // what it looks at, for the documents
+	Name    string // released: it is in the JSON, and an anchor in docs/operations.md
+	Meaning string // what it checks, for the manual
 	Remedy  string // what to do in general; a result's own is about what was seen
 	// Bars says that a refusal can bar the member, for a cause that the core does not see.
 	Bars bool
 
+	// evaluate is a pure function. It makes its result with ok, warn, refuse, refuseWithoutBarring or
+	// unchecked.
 	evaluate func(*Facts) check.Result
 }
 
 // Checks are all checks, in the order of results.
 func Checks() []Check { return slices.Clone(checks) }
 
-// Run judges facts by every check.
+// Run evaluates every check on the facts.
 func Run(f *Facts) []check.Result {
 	rs := make([]check.Result, len(checks))
 	for i, c := range checks {
@@ -51,19 +53,19 @@ func Run(f *Facts) []check.Result {
 	return rs
 }
 
-// Barring returns the results that bar the member. A check that could not run keeps its verdict of
-// before, because many see nothing once the leader is lost, which is when their verdict counts.
+// Barring returns the results that bar the member. A check that could not run keeps its result of
+// before, because many see nothing once the leader is lost, which is when their result counts.
 //
-// A member that is returning has no running etcd, so these checks could never pass again. Only a
-// WAL elsewhere keeps barring it, because a return would not replace that WAL.
-func Barring(rs, before []check.Result, returning bool) []check.Result {
+// A member that is rejoining has no running etcd, so these checks could never pass again. Only a
+// WAL elsewhere keeps barring it, because a rejoin would not replace that WAL.
+func Barring(rs, before []check.Result, rejoining bool) []check.Result {
 	var out []check.Result
 	for _, r := range rs {
 		last := slices.IndexFunc(before, func(b check.Result) bool { return b.Name == r.Name })
 		switch {
 		case r.Bars:
 			out = append(out, r)
-		case r.State == check.NotChecked && last >= 0 && (!returning || r.Name == "wal-dir"):
+		case r.State == check.NotChecked && last >= 0 && (!rejoining || r.Name == "wal-dir"):
 			out = append(out, before[last])
 		}
 	}
@@ -84,7 +86,8 @@ func ok(format string, args ...any) check.Result {
 
 // refuse and warn make a result. Run replaces an empty remedy by the check's general remedy.
 func refuse(remedy, format string, args ...any) check.Result {
-	return check.Result{State: check.Refused, Detail: fmt.Sprintf(format, args...), Remedy: remedy, Bars: true}
+	return check.Result{State: check.Refused, Detail: fmt.Sprintf(format, args...), Remedy: remedy,
+		Bars: true}
 }
 
 // refuseWithoutBarring is a refusal that does not bar, because a takeover would work all the same.

@@ -19,7 +19,7 @@ type Restarter struct {
 	Err     error               // why manager or service are not known
 }
 
-// inspectRestarter looks who manages a process, and asks systemd for its unit.
+// inspectRestarter finds out who manages a process, and asks systemd for its unit.
 func inspectRestarter(ctx context.Context, pid int) Restarter {
 	by, err := etcdprocess.ManagerOf(pid)
 	r := Restarter{Manager: by, Err: err}
@@ -49,14 +49,16 @@ func checkRestart(f *Facts) check.Result {
 	return warn("", "not known: process %d is of no pod and no systemd unit", p.PID)
 }
 
-// checkRestartPolicy judges a unit with another Restart= than always. The agent stops etcd by SIGKILL, after
-// which some of those settings start it again, and an agent of root asks systemd for the start.
+// checkRestartPolicy evaluates a unit with another Restart= than always. The agent stops etcd by
+// SIGKILL, after which some of those settings start it again, and an agent of root asks systemd for
+// the start.
 func checkRestartPolicy(r Restarter, root bool) check.Result {
 	remedy := fmt.Sprintf("set Restart=always for %s (systemctl edit %s)", r.Unit, r.Unit)
 	restart := r.Service.Restart
 	if root || slices.Contains([]string{"on-failure", "on-abnormal", "on-abort"}, restart) {
-		return refuseWithoutBarring(remedy, "%s has Restart=%s: this member can take over, but after it has lost, "+
-			"its etcd exits by itself and may stay down", r.Unit, restart)
+		return refuseWithoutBarring(remedy,
+			"%s has Restart=%s: this member can take over, but after it has lost, "+
+				"its etcd exits by itself and may stay down", r.Unit, restart)
 	}
 	return refuse(remedy, "%s has Restart=%s: systemd would not start etcd again "+
 		"after the agent stopped it to take over, and nobody could write", r.Unit, restart)

@@ -7,7 +7,8 @@ import (
 	"twok/internal/daemon/check"
 )
 
-// checkSettings bars nobody, because the checks of etcd's ports show what a missing setting prevents.
+// checkSettings bars nobody, because the checks of etcd's ports show what a missing setting
+// prevents.
 func checkSettings(f *Facts) check.Result {
 	s := f.Settings
 	var seen, remedies []string

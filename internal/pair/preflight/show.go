@@ -66,17 +66,17 @@ func Show(w io.Writer, rs []check.Result) error {
 	return err
 }
 
-// wrap writes text in lines of at most width columns; the first begins with lead, the others below
-// its end.
-func wrap(b *strings.Builder, lead, text string) {
-	line := lead
+// wrap writes text in lines of at most width columns; the first begins with prefix, the others
+// below its end.
+func wrap(b *strings.Builder, prefix, text string) {
+	line := prefix
 	for i, word := range strings.Fields(text) {
 		switch {
 		case i == 0:
 			line += word
 		case len([]rune(line))+1+len([]rune(word)) > width:
 			b.WriteString(line + "\n")
-			line = strings.Repeat(" ", len(lead)) + word
+			line = strings.Repeat(" ", len(prefix)) + word
 		default:
 			line += " " + word
 		}

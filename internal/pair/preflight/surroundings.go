@@ -11,10 +11,8 @@ import (
 	etcdprocess "twok/internal/etcd/process"
 )
 
-// These checks find where twok has changed what surrounds etcd.
-
-// inspectOwnUnit asks systemd for the unit that twok service install gives to a supervising agent. It
-// returns nothing for any other unit, and if systemd does not say.
+// inspectOwnUnit asks systemd for the unit that twok service install gives to a supervising agent.
+// It returns nothing for any other unit, and if systemd does not say.
 func inspectOwnUnit(ctx context.Context) etcdprocess.Service {
 	by, err := etcdprocess.ManagerOf(os.Getpid())
 	if err != nil || by.Unit != "twok-etcd.service" {

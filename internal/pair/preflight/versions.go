@@ -17,8 +17,8 @@ func Supported(version string) bool {
 	return SupportedLine(etcdapi.Minor(version)) && !losesPromotions(version)
 }
 
-// olderPatch says whether an etcd version ("3.5.19") is of this release line and older than the patch
-// release. It is false for a version that cannot be parsed.
+// olderPatch says whether an etcd version ("3.5.19") is of this release line and older than the
+// patch release. It is false for a version that cannot be parsed.
 func olderPatch(version, line string, patch int) bool {
 	rest, ok := strings.CutPrefix(version, line+".")
 	if !ok {
@@ -36,6 +36,6 @@ func StaleReads(version string) bool {
 }
 
 // losesPromotions says whether this etcd does not write the promotion of a learner into its
-// database. Its Raft starts from another file, so it works by itself; but a claim is judged by the
+// database. Its Raft starts from another file, so it works by itself; but a claim is decided by the
 // database (P5), in which the member is a learner for ever.
 func losesPromotions(version string) bool { return olderPatch(version, "3.5", 20) }

@@ -18,9 +18,9 @@ const (
 	maxBackoffs = 6
 )
 
-// backoffFor says how long to wait after err, when n pauses in a row have gone before. It returns false
-// if waiting does not cure err, or has gone on for too long. Waiting cures a store that limits the
-// rate of requests, and a client that has no addresses or credentials yet.
+// backoffFor says how long to wait after err, when n pauses in a row have gone before. It returns
+// false if waiting does not help with err, or has gone on for too long. Waiting helps with a store
+// that limits the rate of requests, and with a client that has no addresses or credentials yet.
 func backoffFor(err error, n int) (time.Duration, bool) {
 	t, throttled := errors.AsType[*arbiter.Throttled](err)
 	if n >= maxBackoffs || !throttled && !errors.Is(err, arbiter.ErrPending) {
@@ -32,7 +32,7 @@ func backoffFor(err error, n int) (time.Duration, bool) {
 	return min(firstBackoff<<n, maxBackoff), true
 }
 
-// slowest returns the error that asks for the longest pause, or nil if waiting cures none.
+// slowest returns the error that asks for the longest pause, or nil if waiting helps with none.
 func slowest(errs []error) (worst error) {
 	var longest time.Duration
 	for _, err := range errs {

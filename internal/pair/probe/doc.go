@@ -1,4 +1,4 @@
-// Package probe tries whether a store keeps the promise that a pair rests on: an atomic
+// Package probe tests whether a store keeps the promise that a pair rests on: an atomic
 // compare-and-swap (A1, P1). It works on a scratch register of its own, never on the record.
 //
 // A probe can only disprove. It looks for what real stores were seen to do: ignore the conditions;

@@ -26,7 +26,7 @@ type Config struct {
 	Timeout time.Duration // of a call; default 10 s
 	// ClaimAfter is the agents' setting. A store too slow for it is a warning. Zero: none.
 	ClaimAfter time.Duration
-	// RunID tells this probe's values from another one's: a fresh nonce.
+	// RunID distinguishes this probe's values from another one's: a fresh nonce.
 	RunID string
 }
 
@@ -79,7 +79,7 @@ func Run(ctx context.Context, cfg Config) (rep Report, err error) {
 type prober struct {
 	cfg     Config
 	opened  []arbiter.Register
-	clients []arbiter.Register // opened, with one form of If-Match; the last one watches
+	clients []arbiter.Register // opened, with one form of If-Match; the last one only reads
 	turn    int
 	progress
 
@@ -91,7 +91,7 @@ type prober struct {
 type progress struct {
 	unquoted bool
 	expected []byte   // what the register must hold
-	older    int      // turns up to this number are older than the value in now
+	older    int      // turns up to this number are older than the expected value
 	late     [][]byte // of races without a winner: swaps from this version that may still be applied
 	won      int
 	repeated int
@@ -226,7 +226,7 @@ func (p *prober) rootCause(ctx context.Context, bad *Problem) *Problem {
 	return bad
 }
 
-// evaluateRead judges what a read showed against what the register must hold.
+// evaluateRead compares what a read showed with what the register must hold.
 func (p *prober) evaluateRead(b []byte, v arbiter.Version) (*Problem, error) {
 	if bytes.Equal(b, p.expected) && v.Exists() {
 		return nil, nil
@@ -335,7 +335,7 @@ func (p *prober) checkConditions(ctx context.Context) (*Problem, error) {
 	return nil, nil
 }
 
-// readByAll lets all clients read at the same time, and judges what each of them sees.
+// readByAll lets all clients read at the same time, and evaluates what each of them sees.
 func (p *prober) readByAll(ctx context.Context) (*Problem, error) {
 	bad := make([]*Problem, len(p.clients))
 	errs := make([]error, len(p.clients))

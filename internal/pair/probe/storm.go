@@ -92,7 +92,7 @@ func (s *storm) once(ctx context.Context, i int) time.Duration {
 	return 0
 }
 
-// read reads by client i and judges what it shows.
+// read reads by client i and evaluates what it shows.
 func (s *storm) read(ctx context.Context, i int) (arbiter.Version, *Problem, error) {
 	at := time.Now()
 	b, v, err := s.prober.read(ctx, s.clients[i])

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// value is what a probe writes: text of a record's size that tells who wrote it, and whether it is
+// value is what a probe writes: text of a record's size that shows who wrote it, and whether it is
 // whole.
 type value struct {
 	Format string `json:"format"`

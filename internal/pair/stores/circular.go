@@ -16,7 +16,7 @@ import (
 // record would be out of reach as soon as the pair lost its quorum.
 var ErrCircular = errors.New("the arbiter depends on the pair itself")
 
-// Guarded is what Circular may know of the pair, to tell whether a store depends on it.
+// Guarded is what Circular may know of the pair, to find out whether a store depends on it.
 type Guarded struct {
 	Cluster uint64
 	// Wrote calls match with each key that the guarded etcd wrote at this revision, until it says

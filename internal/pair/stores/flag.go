@@ -9,8 +9,8 @@ import (
 )
 
 // OpenFlag is Open for the value of --arbiter. Its error has a remedy and an exit code.
-func OpenFlag(raw string, tell func(error)) (arbiter.Register, error) {
-	r, err := Open(raw, tell)
+func OpenFlag(raw string, onError func(error)) (arbiter.Register, error) {
+	r, err := Open(raw, onError)
 	if err != nil {
 		what := "supported are " + URLs
 		if strings.Contains(err.Error(), "TWOK_ARBITER_") { // the URL is right

@@ -28,7 +28,7 @@ const URLs = `http[s]://HOST[:PORT]/NAME ` +
 	`s3://BUCKET/KEY[?region=…&endpoint=…&path-style=true], ` +
 	`etcd://HOST:PORT[,HOST:PORT…]/KEY[?tls=true], configmap://NAMESPACE/NAME`
 
-// The environment that holds what must not stand in a URL or a command line.
+// The environment that holds what must not be in a URL or a command line.
 const (
 	envUser         = "TWOK_ARBITER_USER"
 	envPassword     = "TWOK_ARBITER_PASSWORD" // refused: secrets come from files
@@ -48,9 +48,10 @@ AWS chain (AWS_ACCESS_KEY_ID, AWS_PROFILE, web identity, instance role, AWS_CA_B
 for configmap KUBECONFIG, ~/.kube/config or the pod's service account.`
 
 // Open opens the register that a URL names, with the credentials that the environment names.
-// Nothing is sent. tell, which may be nil, is told of certificates that cannot be read again later.
-func Open(raw string, tell func(error)) (arbiter.Register, error) {
-	return open(Tidy(raw), secrets{os.Getenv, tell})
+// Nothing is sent. onError, which may be nil, gets the errors of certificates that cannot be read
+// again later.
+func Open(raw string, onError func(error)) (arbiter.Register, error) {
+	return open(Tidy(raw), secrets{os.Getenv, onError})
 }
 
 // OpenWith is Open with vars in place of the environment's Variables. The libraries for s3 and

@@ -24,7 +24,7 @@ var (
 
 const (
 	tokenVersion = 1
-	maxToken     = 1024 // bytes of a value that is looked at
+	maxToken     = 1024 // bytes of a value that is decoded
 )
 
 // tokenJSON is the value of Key. IDs are 16 hex digits, as etcdctl prints them.

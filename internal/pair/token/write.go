@@ -18,13 +18,14 @@ import (
 var ErrNotAPair = errors.New("this is not a pair of two voters")
 
 // Write writes the pair token by P14. c is a connection to the leader that is dialled once
-// (etcdapi.Dialer.Once), so that the transaction cannot reach a restarted etcd. may judges the
-// stored token, which is absent before the first write. An error from may ends the call.
+// (etcdapi.Dialer.Once), so that the transaction cannot reach a restarted etcd. mayReplace checks
+// the stored token, which is absent before the first write. An error from it ends the call.
 //
 // t is the token with the EntryTerm of the reply. If that differs from Term, the token has to be
 // written again. sent says that a transaction may have been applied, whatever the error.
 func Write(ctx context.Context, d *etcdapi.Dialer, c *clientv3.Client, recordID string,
-	generation uint64, may func(failover.Token) error) (t failover.Token, sent bool, err error) {
+	generation uint64, mayReplace func(failover.Token) error,
+) (t failover.Token, sent bool, err error) {
 	list, err := c.MemberList(ctx) // linearizable
 	if err != nil {
 		return t, false, fmt.Errorf("token: member list: %w", err)
@@ -40,8 +41,8 @@ func Write(ctx context.Context, d *etcdapi.Dialer, c *clientv3.Client, recordID 
 	if err := BothShowPair(ctx, d, c, list, self, pair); err != nil {
 		return t, false, err
 	}
-	// A transaction that fails with NOSPACE may have been applied, so it would put the stored token
-	// in doubt for as long as the alarm lasts.
+	// A transaction that fails with NOSPACE may have been applied, so the stored token would be
+	// uncertain for as long as the alarm lasts.
 	st, err := etcdapi.Status(ctx, c)
 	if err != nil {
 		return t, false, fmt.Errorf("token: status: %w", err)
@@ -51,7 +52,7 @@ func Write(ctx context.Context, d *etcdapi.Dialer, c *clientv3.Client, recordID 
 	}
 	t = failover.Token{RecordID: recordID, Generation: generation, Cluster: list.Header.ClusterId,
 		Members: pair, Term: list.Header.RaftTerm}
-	return Put(ctx, c, t, may)
+	return Put(ctx, c, t, mayReplace)
 }
 
 // Leader returns the member that c reaches if it leads.
@@ -81,9 +82,10 @@ func BothShowPair(ctx context.Context, d *etcdapi.Dialer, c *clientv3.Client,
 	return nil
 }
 
-// Put writes t if may accepts the stored token and the key's mod revision has not changed since.
+// Put writes t if mayReplace accepts the stored token and the key's mod revision has not changed
+// since.
 func Put(ctx context.Context, c *clientv3.Client, t failover.Token,
-	may func(failover.Token) error) (failover.Token, bool, error) {
+	mayReplace func(failover.Token) error) (failover.Token, bool, error) {
 	get, err := c.Get(ctx, Key)
 	if err != nil {
 		return t, false, fmt.Errorf("token: %w", err)
@@ -92,7 +94,7 @@ func Put(ctx context.Context, c *clientv3.Client, t failover.Token,
 	if len(get.Kvs) > 0 {
 		mod = get.Kvs[0].ModRevision
 	}
-	if err := may(OfThisCluster(get)); err != nil {
+	if err := mayReplace(OfThisCluster(get)); err != nil {
 		return t, false, fmt.Errorf("token: %w", err)
 	}
 	value, err := Encode(t, arbiter.NewNonce())
@@ -173,7 +175,7 @@ func OfThisCluster(get *clientv3.GetResponse) failover.Token {
 	return t
 }
 
-// Applied judges a value of the token's key as P4 does.
+// Applied evaluates a value of the token's key as P4 does.
 func Applied(value []byte, lease int64) failover.Token {
 	t, _, err := Decode(value)
 	if err != nil || lease != 0 {
