@@ -1,10 +1,16 @@
 package agent
 
 import (
+	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"net"
+	"net/http"
 	"time"
 
 	"twok/arbiter"
+	"twok/internal/connect"
 	"twok/internal/daemon"
 	"twok/internal/daemon/check"
 	etcdprocess "twok/internal/etcd/process"
@@ -231,4 +237,47 @@ func (a *Agent) Status() Status {
 		st.WaitingFor = fmt.Sprintf("the agent itself, for %v", time.Since(*at).Round(time.Second))
 	}
 	return st
+}
+
+// Other is another member, as the status names it, so that twok status can ask that member.
+type Other struct {
+	ID         string   `json:"id"`
+	Name       string   `json:"name"`
+	ClientURLs []string `json:"client_urls"`
+}
+
+func othersOf(site siteInfo) []Other {
+	all := make([]Other, 0, len(site.Other))
+	for _, m := range site.Other {
+		all = append(all, Other{arbiter.FormatID(m.ID), m.Name, m.ClientURLs})
+	}
+	return all
+}
+
+// directClient uses no proxy of the environment, because that is set for the store.
+var directClient = &http.Client{Transport: &http.Transport{
+	DisableKeepAlives: true,
+	// net/http goes on dialling after a request has ended.
+	DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, connect.Timeout)
+		defer cancel()
+		return connect.Dial(ctx, address)
+	},
+}}
+
+// FetchStatus is what the agent with this health endpoint (HOST:PORT) says of itself.
+func FetchStatus(ctx context.Context, at string) (st Status, err error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+at+"/health", nil)
+	if err != nil {
+		return st, err
+	}
+	resp, err := directClient.Do(req)
+	if err != nil {
+		return st, errors.Unwrap(err) // without the URL, which is said already
+	}
+	defer resp.Body.Close()
+	if err := json.NewDecoder(resp.Body).Decode(&st); err != nil || st.Role == "" {
+		return st, fmt.Errorf("http://%s/health is no agent's: %s", at, resp.Status)
+	}
+	return st, nil
 }

@@ -1,0 +1,124 @@
+package preflight
+
+import (
+	"errors"
+	"strings"
+
+	"twok/arbiter"
+	"twok/internal/daemon/check"
+	etcdapi "twok/internal/etcd/api"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/member"
+)
+
+func checkEtcdAnswers(f *Facts) check.Result {
+	e := f.Etcd
+	switch {
+	case e.Err != nil:
+		if etcdapi.Denied(e.Err) {
+			return refuse(failover.EtcdAuth.Remedy(), "%s: %v", failover.EtcdAuth, e.Err)
+		}
+		return refuse("", "%s: a linearizable member list: %v", f.Settings.ClientURL, e.Err)
+	case e.Leader == 0:
+		return refuse("", "no-leader: %s has none", arbiter.FormatID(e.Member))
+	case e.Peer != nil:
+		return refuse("", "etcd-down: %v", e.Peer)
+	case len(e.Errors) > 0:
+		return refuse(failover.EtcdAlarm.Remedy(), "etcd-alarm: %s", strings.Join(e.Errors, "; "))
+	case e.Alarm:
+		return refuse(failover.EtcdAlarm.Remedy(), "etcd-alarm: NOSPACE")
+	case e.Token != nil:
+		return refuse(failover.EtcdAuth.Remedy(), "the key of the pair token: %v", e.Token)
+	}
+	return ok("member %s of cluster %s, leader %s",
+		arbiter.FormatID(e.Member), arbiter.FormatID(e.Cluster), arbiter.FormatID(e.Leader))
+}
+
+func checkVoters(f *Facts) check.Result {
+	e := f.Etcd
+	names := strings.Join(e.Voters, ", ")
+	switch {
+	case e.Err != nil:
+		return unchecked("let etcd answer first", "not checked: etcd gives no linearizable member list")
+	case !e.Listed:
+		return refuse("wait until this member was promoted, or add it", "%s is none of the voters (%s)",
+			arbiter.FormatID(e.Member), names)
+	case len(e.Voters) > 2:
+		return refuse("", "third-voter: %s", names)
+	case len(e.Voters) < 2 && f.Arbiter.Alone:
+		return refuse("bring the other member back: it rejoins by itself when it answers",
+			"this member is alone: it has the only copy of the newest writes")
+	case len(e.Voters) < 2:
+		return refuse("", "only %s", names)
+	case len(e.Learners) > 0:
+		return warn("promote it or remove it", "%s, and a learner: %s",
+			names, strings.Join(e.Learners, ", "))
+	}
+	return ok("%s", names)
+}
+
+func checkStoredMembers(f *Facts) check.Result {
+	switch {
+	case f.Etcd.Err != nil || f.Etcd.Member == 0:
+		return unchecked("let etcd answer first", "not checked: etcd gives no linearizable member list")
+	case errors.Is(f.Etcd.Stored, member.ErrBusy):
+		return unchecked("check again", "not checked: %v", f.Etcd.Stored)
+	case f.Etcd.Stored != nil:
+		return refuse("", "%v", f.Etcd.Stored)
+	}
+	return ok("the database has the same members")
+}
+
+func checkAddresses(f *Facts) check.Result {
+	p := f.Process
+	listed := f.Etcd.PeerURLs
+	switch {
+	case p.FlagsErr != nil || len(listed) == 0:
+		return unchecked("let etcd answer first", "not checked: flags or member list are not known")
+	case p.Flags.Advertises && !etcdapi.SameURLs(p.Flags.PeerURLs, listed):
+		return warn("", "the member list has %s, and etcd's --initial-advertise-peer-urls %s",
+			strings.Join(listed, ","), strings.Join(p.Flags.PeerURLs, ","))
+	}
+	return ok("%s", strings.Join(listed, ","))
+}
+
+func checkOtherMember(f *Facts) check.Result {
+	if len(f.Other) == 0 {
+		return unchecked("", "not checked: no other voter is known")
+	}
+	for _, o := range f.Other {
+		switch {
+		case o.Self:
+			return refuse("let each member advertise its own address (--advertise-client-urls)",
+				"the client URL of %s leads to this member", o.Name)
+		case o.Peer != nil:
+			return refuse("", "%s: %v", o.Name, o.Peer)
+		case o.Client != nil:
+			return refuse("", "%s: client port: %v", o.Name, o.Client)
+		}
+	}
+	return ok("%s answers on peer and client port", f.Other[0].Name)
+}
+
+func minor(v string) string {
+	w := strings.SplitN(v, ".", 3)
+	if len(w) < 2 {
+		return v
+	}
+	return w[0] + "." + w[1]
+}
+
+func checkMixedVersions(f *Facts) check.Result {
+	for _, o := range f.Other {
+		switch {
+		case f.Process.VersionErr != nil || o.Version == "":
+			return unchecked("let both members answer", "not compared: not both versions are known")
+		case minor(o.Version) != minor(f.Process.Version):
+			return warn("", "etcd %s here, %s at %s", f.Process.Version, o.Version, o.Name)
+		}
+	}
+	if len(f.Other) == 0 {
+		return unchecked("let both members answer", "not compared: no other voter is known")
+	}
+	return ok("etcd %s at both", minor(f.Process.Version))
+}

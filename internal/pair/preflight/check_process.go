@@ -1,0 +1,128 @@
+package preflight
+
+import (
+	"errors"
+	"path/filepath"
+	"strings"
+
+	"twok/internal/daemon/check"
+	etcdapi "twok/internal/etcd/api"
+	etcdprocess "twok/internal/etcd/process"
+	"twok/internal/pair/failover"
+)
+
+// checkProcess bars a member whose etcd answers and cannot be found, because it could not be
+// stopped.
+func checkProcess(f *Facts) check.Result {
+	r := oneProcess(f)
+	r.Bars = r.Bars && (f.Process.K3s || !f.Process.Running && f.Etcd.Err == nil)
+	return r
+}
+
+func oneProcess(f *Facts) check.Result {
+	p := f.Process
+	switch {
+	case p.Err != nil:
+		return refuse("", "%v", p.Err)
+	case !p.Running && p.Mode == etcdprocess.ModeSupervise:
+		return refuse("the agent starts it: run the agent; to move a running member under it, "+
+			"check while etcd still runs", "etcd-down: no etcd runs on this data directory")
+	case !p.Running:
+		return refuse("", "etcd-down: no process has %s open",
+			filepath.Join(f.Settings.DataDir, "member", "snap", "db"))
+	case p.K3s:
+		return refuse("run etcd apart from k3s, as its external datastore",
+			"process %d: %v", p.PID, etcdprocess.ErrK3s)
+	case p.Others > 0:
+		return refuse("stop all but one", "%d processes have the database open", p.Others+1)
+	case p.Paused:
+		return refuse("resume it (SIGCONT)", "process %d is paused", p.PID)
+	}
+	return ok("process %d, %s mode", p.PID, p.Mode)
+}
+
+func checkSignal(f *Facts) check.Result {
+	p := f.Process
+	switch {
+	case !p.Running && p.Mode == etcdprocess.ModeSupervise:
+		return ok("etcd will be a child of the agent")
+	case !p.Running:
+		return unchecked("start etcd", "not tried: no etcd was found")
+	case p.Signal != nil:
+		return refuse("", "process %d: %v", p.PID, p.Signal)
+	}
+	return ok("process %d takes signals from here", p.PID)
+}
+
+func checkVersion(f *Facts) check.Result {
+	p := f.Process
+	switch {
+	case p.VersionErr != nil && !p.Running && p.Mode == etcdprocess.ModeSignal,
+		errors.Is(p.VersionErr, etcdprocess.ErrUntried),
+		errors.Is(p.VersionErr, etcdprocess.ErrNotRunning):
+		return unchecked("", "version-unknown: %v", p.VersionErr)
+	case p.VersionErr != nil && !p.Running: // a wrapper has no version before it has started etcd
+		return refuseWithoutBarring("", "version-unknown: %v", p.VersionErr)
+	case p.VersionErr != nil:
+		return refuse("", "version-unknown: %v", p.VersionErr)
+	case !SupportedLine(etcdapi.Minor(p.Version)):
+		return refuse("", "etcd %s", p.Version)
+	case losesPromotions(p.Version):
+		return refuse("upgrade etcd to 3.5.20 or later, one member after the other",
+			"etcd %s does not write into its database that a learner was promoted: "+
+				"after a rejoin, or if a member joined as a learner, no member could take over", p.Version)
+	case StaleReads(p.Version):
+		return warn("upgrade to 3.5.28, 3.6.9 or later", "etcd %s can serve stale reads "+
+			"as a leader that was paused and woke up (etcd issue 20418)", p.Version)
+	}
+	return ok("etcd %s", p.Version)
+}
+
+func checkFlags(f *Facts) check.Result {
+	p := f.Process
+	if p.FlagsErr != nil {
+		return refuse("start etcd; run the agent as etcd's user or with CAP_SYS_PTRACE", "%v", p.FlagsErr)
+	}
+	bad, where := unsafeFlags(p.Flags)
+	switch {
+	case bad != "":
+		return refuse("", "%s: etcd was told %s%s", failover.EtcdUnsafe, bad, where)
+	case p.Mode == etcdprocess.ModeSupervise &&
+		!etcdprocess.SamePath(p.Flags.DataDir, f.Settings.DataDir):
+		return refuse("give both the same --data-dir", "etcd was told --data-dir %s, the agent %s",
+			p.Flags.DataDir, f.Settings.DataDir)
+	case p.CommandErr != nil:
+		return refuse("give etcd's own command after --", "%v", p.CommandErr)
+	}
+	if p.Command != nil {
+		switch next, file := unsafeFlags(*p.Command); {
+		case next != "":
+			return refuse("", "%s: the command after -- has %s%s", failover.EtcdUnsafe, next, file)
+		case p.Command.DataDir != "" && !etcdprocess.SamePath(p.Command.DataDir, f.Settings.DataDir):
+			return refuse("give both the same --data-dir",
+				"the command after -- has --data-dir %s, the agent %s", p.Command.DataDir, f.Settings.DataDir)
+		}
+	}
+	return ok("none that twok refuses%s", where)
+}
+
+// unsafeFlags lists the flags under which the rules do not hold, and their config file, if any.
+func unsafeFlags(e etcdprocess.Flags) (names, where string) {
+	var bad []string
+	for _, x := range []struct {
+		is   bool
+		name string
+	}{
+		{e.ForceNewCluster, "--force-new-cluster"},
+		{e.UnsafeNoFsync, "--unsafe-no-fsync"},
+		{!e.PreVote, "--pre-vote=false"},
+	} {
+		if x.is {
+			bad = append(bad, x.name)
+		}
+	}
+	if e.ConfigFile != "" {
+		where = " in " + e.ConfigFile
+	}
+	return strings.Join(bad, ", "), where
+}

@@ -1,0 +1,150 @@
+package preflight
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"twok/internal/daemon/check"
+	etcdprocess "twok/internal/etcd/process"
+)
+
+// Restarter says who starts etcd again after the agent stopped it for a claim, as far as etcd's
+// process shows that. The zero value means unknown.
+type Restarter struct {
+	etcdprocess.Manager
+	Service etcdprocess.Service // of the unit; Restart is empty if systemd did not say
+	Err     error               // why manager or service are not known
+}
+
+func checkRestart(f *Facts) check.Result {
+	p := f.Process
+	r := f.Process.Restarter
+	switch {
+	case p.Mode == etcdprocess.ModeSupervise:
+		return ok("the agent starts etcd itself")
+	case !p.Running:
+		return unchecked("start etcd", "not checked: no etcd was found")
+	case r.Pod:
+		return ok("a kubelet")
+	case r.Unit != "" && r.Service.Restart == "always":
+		return ok("%s with Restart=always", r.Unit)
+	case r.Unit != "" && r.Service.Restart != "":
+		return checkRestartPolicy(r, f.Dir.User == 0)
+	case r.Err != nil:
+		return warn("", "not known: %v", r.Err)
+	}
+	return warn("", "not known: process %d is of no pod and no systemd unit", p.PID)
+}
+
+// checkRestartPolicy evaluates a unit with another Restart= than always. The agent stops etcd by
+// SIGKILL, after which some of those settings start it again, and an agent of root asks systemd for
+// the start.
+func checkRestartPolicy(r Restarter, root bool) check.Result {
+	remedy := fmt.Sprintf("set Restart=always for %s (systemctl edit %s)", r.Unit, r.Unit)
+	restart := r.Service.Restart
+	if root || slices.Contains([]string{"on-failure", "on-abnormal", "on-abort"}, restart) {
+		return refuseWithoutBarring(remedy,
+			"%s has Restart=%s: this member can take over, but after it has lost, "+
+				"its etcd exits by itself and may stay down", r.Unit, restart)
+	}
+	return refuse(remedy, "%s has Restart=%s: systemd would not start etcd again "+
+		"after the agent stopped it to take over, and nobody could write", r.Unit, restart)
+}
+
+func checkStartLimit(f *Facts) check.Result {
+	p := f.Process
+	r := f.Process.Restarter
+	switch {
+	case p.Mode == etcdprocess.ModeSupervise:
+		return ok("the agent waits for etcd as long as it takes")
+	case !p.Running:
+		return unchecked("start etcd", "not checked: no etcd was found")
+	case r.Unit != "" && r.Err != nil:
+		return unchecked("", "not known: %v", r.Err)
+	case r.Service.StartLimit != "":
+		return warn(fmt.Sprintf("set TimeoutStartSec=infinity for %s (systemctl edit %[1]s)", r.Unit),
+			"%s has Type=notify and TimeoutStartSec=%s: systemd would abort every rejoin "+
+				"that needs longer to copy the database", r.Unit, r.Service.StartLimit)
+	}
+	return ok("no unit limits the time that etcd takes to start")
+}
+
+func checkInitialCluster(f *Facts) check.Result {
+	p := f.Process
+	switch {
+	case p.Mode == etcdprocess.ModeSupervise:
+		return ok("the agent keeps etcd from starting on an empty disk")
+	case p.FlagsErr != nil || !p.Running:
+		return unchecked("start etcd", "not checked: the flags of a running etcd are not known")
+	case p.Flags.Founds:
+		return warn("", "--initial-cluster names no other member: on an empty disk etcd would found "+
+			"a cluster of its own, and what it acknowledges until the agent has stopped it is lost")
+	}
+	return ok("on an empty disk etcd founds no cluster of its own")
+}
+
+func checkNextStart(f *Facts) check.Result {
+	n := f.Process.Next
+	switch {
+	case !f.Process.Running && f.Process.Mode != etcdprocess.ModeSupervise:
+		return unchecked("start etcd", "not tried: no etcd was found")
+	case errors.Is(n.Err, etcdprocess.ErrUntried):
+		return unchecked("check again when the machine is less busy", "not tried: %v", n.Err)
+	case n.Err != nil:
+		return refuse("", "%v", n.Err)
+	case len(n.Changed) > 0:
+		return warn("restart etcd now, while both members are there: "+
+			"a failover would be the first time that this is started",
+			"newer than the etcd that runs: %s", strings.Join(n.Changed, "; "))
+	case n.Version == "":
+		return ok("a wrapper, which is not tried")
+	}
+	return ok("etcd %s takes its flags", n.Version)
+}
+
+func checkEnvironment(f *Facts) check.Result {
+	p := f.Process
+	r := f.Process.Restarter
+	switch {
+	case p.Mode == etcdprocess.ModeSupervise && len(f.Settings.SharedVariables) > 0:
+		return warn("run twok service install agent again, with etcd's command; without that unit, "+
+			"name the agent's own variables in --private-variables, or TWOK_* if all are meant for etcd",
+			"etcd gets %s from the agent's environment", strings.Join(f.Settings.SharedVariables, ", "))
+	case p.Mode == etcdprocess.ModeSupervise:
+		return ok("etcd gets none of the agent's own variables")
+	case !p.Running:
+		return unchecked("start etcd", "not checked: no etcd was found")
+	case slices.Contains(r.Service.Files, etcdprocess.AgentEnvFile):
+		return refuseWithoutBarring("", "%s loads %s, so etcd gets the arbiter's proxy and secrets",
+			r.Unit, etcdprocess.AgentEnvFile)
+	case p.HasSettings:
+		return warn("restart etcd once, while both members are armed",
+			"etcd was started with the agent's settings in its environment")
+	}
+	return ok("etcd gets none of the agent's settings")
+}
+
+func checkDependents(f *Facts) check.Result {
+	p := f.Process
+	r := f.Process.Restarter
+	switch {
+	case len(p.OwnUnit.Conflicts) > 0:
+		return warn("run twok service install agent again, with etcd's command",
+			"a start of %s, by a script or by a client's unit that wants it, stops this agent",
+			strings.Join(p.OwnUnit.Conflicts, ", "))
+	case p.Mode == etcdprocess.ModeSupervise:
+		return ok("a takeover restarts no unit")
+	case !p.Running:
+		return unchecked("start etcd", "not checked: no etcd was found")
+	case r.Unit != "" && r.Err != nil:
+		return unchecked("", "not known: %v", r.Err)
+	case len(r.Service.Dependents) > 0:
+		return warn("in each of them, write Wants="+r.Unit+" in place of Requires=, Requisite=, "+
+			"BindsTo= or PartOf= (systemctl edit --full "+r.Service.Dependents[0]+")",
+			"%s: systemd stops these with %s at each takeover, and starts etcd only after that",
+			strings.Join(r.Service.Dependents, ", "), r.Unit)
+	}
+	return ok("no unit is stopped together with etcd")
+}

@@ -1,0 +1,138 @@
+package preflight
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"twok/internal/daemon/check"
+	"twok/internal/pair/probe"
+	"twok/internal/roundtrip"
+)
+
+// checkSettings bars nobody, because the checks of etcd's ports show what a missing setting
+// prevents.
+func checkSettings(f *Facts) check.Result {
+	s := f.Settings
+	var seen, remedies []string
+	for _, p := range slices.Concat(s.Inherited.Problems, s.Warnings) {
+		seen = append(seen, p.What)
+		remedies = append(remedies, p.Remedy)
+	}
+	switch {
+	case len(s.Inherited.Problems) > 0:
+		return refuseWithoutBarring(strings.Join(remedies, "; "), "%s", strings.Join(seen, "; "))
+	case len(s.Warnings) > 0:
+		return warn(strings.Join(remedies, "; "), "%s", strings.Join(seen, "; "))
+	case len(s.Inherited.Taken) == 0:
+		return ok("nothing had to be taken from etcd")
+	}
+	for _, t := range s.Inherited.Taken {
+		seen = append(seen, t.String())
+	}
+	return ok("taken from etcd: %s", strings.Join(seen, "; "))
+}
+
+// SettingsResult is the result of the check "settings" alone, which needs no etcd.
+func SettingsResult(s AgentSettings) check.Result {
+	r := checkSettings(&Facts{Settings: s})
+	r.Name = "settings"
+	return r
+}
+
+func checkTiming(f *Facts) check.Result {
+	s := f.Settings
+	p := f.Process
+	trips := roundTripsOf(f)
+	switch {
+	case s.ClaimAfter <= 0:
+		return unchecked("", "not checked: claim-after is not known")
+	case p.FlagsErr == nil && s.ClaimAfter < p.Flags.Election:
+		return refuse("", "claim-after is %v, etcd's election timeout %v: "+
+			"etcd needs that long to notice a lost site", s.ClaimAfter, p.Flags.Election)
+	case p.FlagsErr == nil && s.Election < p.Flags.Election:
+		return warn("give --election-timeout, or none in supervise mode",
+			"the agent assumes an election timeout of %v, etcd has %v", s.Election, p.Flags.Election)
+	case s.ClaimAfter < trips.forMember():
+		return warn(trips.remedy(), "claim-after %v%s: a few lost packets could cause a failover",
+			s.ClaimAfter, trips)
+	case s.ClaimAfter < trips.forArbiter():
+		return warn(trips.remedy()+", or use a nearer store",
+			"claim-after %v%s: a short partition would stop etcd for longer than it lasts",
+			s.ClaimAfter, trips)
+	case f.Arbiter.Report.Throttled > 0:
+		return warn("use a store with a higher limit", "the store limits the rate of requests, "+
+			"and put off %d calls of the probe: a failover may wait for it", f.Arbiter.Report.Throttled)
+	}
+	text := fmt.Sprintf("claim-after %v", s.ClaimAfter)
+	if p.FlagsErr == nil {
+		text += fmt.Sprintf(", election timeout %v", p.Flags.Election)
+	}
+	return ok("%s%s", text, trips)
+}
+
+// roundTrips are a minimum and a median, so that a lost packet changes neither. Zero is not known.
+type roundTrips struct {
+	member  time.Duration
+	arbiter time.Duration // of a whole call, with its connection
+}
+
+func roundTripsOf(f *Facts) (r roundTrips) {
+	for _, o := range f.Other {
+		r.member = max(r.member, o.RoundTrip)
+	}
+	if a := f.Arbiter; a.Probed && a.ProbeErr == nil {
+		r.arbiter = a.Report.Call()
+	}
+	return r
+}
+
+func (r roundTrips) forMember() time.Duration  { return roundtrip.Allowance(r.member) }
+func (r roundTrips) forArbiter() time.Duration { return probe.LeastClaimAfter(r.arbiter) }
+
+// remedy adds a tenth, so that the next measurement does not ask for more again.
+func (r roundTrips) remedy() string {
+	least := max(r.forMember(), r.forArbiter()) * 11 / 10
+	return fmt.Sprintf("raise --claim-after to %v at both members",
+		least.Truncate(time.Second)+time.Second)
+}
+
+// String continues a list.
+func (r roundTrips) String() (text string) {
+	if r.member > 0 {
+		text += fmt.Sprintf(", round trip to the other member %v", rounded(r.member))
+	}
+	if r.arbiter > 0 {
+		text += fmt.Sprintf(", call to the arbiter %v", rounded(r.arbiter))
+	}
+	return text
+}
+
+// clockSlack is how much the clocks of two machines may differ without a warning.
+const clockSlack = 5 * time.Second
+
+func checkClock(f *Facts) check.Result {
+	ahead := f.Arbiter.Written.Sub(f.Now)
+	switch {
+	case f.Arbiter.Written.IsZero():
+		return ok("%s; nothing to compare with", f.Now.UTC().Format(time.RFC3339))
+	case ahead > clockSlack:
+		return warn("", "this clock says %s, the record was written at %s by its writer's",
+			f.Now.UTC().Format(time.RFC3339), f.Arbiter.Written.UTC().Format(time.RFC3339))
+	}
+	return ok("%s, not before the record was written", f.Now.UTC().Format(time.RFC3339))
+}
+
+func checkHealthListen(f *Facts) check.Result {
+	h := f.Health
+	switch {
+	case f.Settings.HealthListen == "":
+		return warn("", "none is given, so only the log says whether this member is armed")
+	case h.Own:
+		return ok("%s, where this member's agent answers", f.Settings.HealthListen)
+	case h.Err != nil:
+		return refuse("", "%v", h.Err)
+	}
+	return ok("%s is free", f.Settings.HealthListen)
+}
