@@ -99,7 +99,7 @@ func TestParseFlags(t *testing.T) {
 	}
 }
 
-// What the next start will be told, whatever runs; without a data directory where only a wrapper knows it.
+// What the next start will be given, whatever runs; without a data directory where only a wrapper knows it.
 func TestCommand(t *testing.T) {
 	etcd := filepath.Join(t.TempDir(), "etcd")
 	if err := os.WriteFile(etcd, []byte("#!/bin/sh\n"), 0o700); err != nil {

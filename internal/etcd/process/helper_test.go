@@ -32,7 +32,7 @@ func testLog(t *testing.T) *zap.Logger {
 	return zaptest.NewLogger(t, zaptest.Level(zap.InfoLevel))
 }
 
-// config has timings for tests: a quick backoff, a search at every look.
+// config has timings for tests: a quick backoff, a search at every poll.
 func config(t *testing.T, s *lab.Node, extra ...string) Config {
 	t.Helper()
 	f, err := os.OpenFile(s.Log, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Why systemd cannot be asked is told as systemctl tells it: often there is no bus for this user.
+// Why systemd cannot be asked is reported in systemctl's words: often there is no bus for this user.
 func TestSystemdCannotBeAsked(t *testing.T) {
 	dir := t.TempDir()
 	const script = "#!/bin/sh\necho 'Failed to connect to bus: No such file or directory' >&2\nexit 1\n"

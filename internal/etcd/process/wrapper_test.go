@@ -65,7 +65,7 @@ func TestWrapperIsNotAskedForItsVersion(t *testing.T) {
 	}
 }
 
-// A wrapper that stays etcd's parent, and whose command line says nothing that can be read: what counts is what etcd itself was told,
+// A wrapper that stays etcd's parent, and whose command line says nothing that can be read: what counts is what etcd itself was given,
 // also while it is stopped.
 func TestFlagsBehindAWrapper(t *testing.T) {
 	s := lab.NewNode(t, "3.7")
@@ -77,7 +77,7 @@ func TestFlagsBehindAWrapper(t *testing.T) {
 	for _, when := range []string{"running", "stopped"} {
 		f, err := e.Flags(ctx)
 		if err != nil || f.PreVote || f.DataDir != s.DataDir || f.Name != s.Name {
-			t.Errorf("%s: %+v, %v: etcd was told --pre-vote=false", when, f, err)
+			t.Errorf("%s: %+v, %v: etcd was given --pre-vote=false", when, f, err)
 		}
 		v, err := e.Version(ctx)
 		if err != nil || !strings.HasPrefix(v, "3.7.") {
@@ -162,7 +162,7 @@ func TestWithoutInitialCheck(t *testing.T) {
 	ctx, cancel := context.WithCancel(lab.Context(t))
 	done := make(chan error, 1)
 	go func() { done <- e.Run(ctx) }()
-	told := func(want string) {
+	expectPreVote := func(want string) {
 		t.Helper()
 		s.Serving()
 		argv, err := readProcStrings(e.Process().PID, "cmdline")
@@ -170,15 +170,15 @@ func TestWithoutInitialCheck(t *testing.T) {
 			t.Errorf("%q, %v, want %s", argv, err, want)
 		}
 	}
-	told("true")
+	expectPreVote("true")
 	if err := errors.Join(e.Stop(ctx), e.Start(ctx)); err != nil {
 		t.Fatal(err)
 	}
-	told("false")
+	expectPreVote("false")
 	if err := e.Restart(ctx); err != nil {
 		t.Fatal(err)
 	}
-	told("true")
+	expectPreVote("true")
 	cancel()
 	if err := <-done; err != nil {
 		t.Error(err)

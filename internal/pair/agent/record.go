@@ -16,8 +16,6 @@ import (
 func (x *executor) readRecord(ctx context.Context, e *failover.Event) error {
 	begin := time.Now()
 	got := readHedged(ctx, x.cfg().Arbiter, x.hedgeDelay())
-	b := got.value
-	v := got.version
 	err := got.err
 	arbiterTime.WithLabelValues("read").Observe(time.Since(begin).Seconds())
 	if err != nil {
@@ -33,11 +31,11 @@ func (x *executor) readRecord(ctx context.Context, e *failover.Event) error {
 	}
 	x.readLatency.Store(int64(got.took))
 	e.Outcome = failover.Done
-	if !v.Exists() {
+	if !got.version.Exists() {
 		e.Status = failover.Absent
 		return nil
 	}
-	rec, err := arbiter.Decode(b)
+	rec, err := arbiter.Decode(got.value)
 	switch {
 	case err == nil:
 	case errors.Is(err, arbiter.ErrEmpty), errors.Is(err, arbiter.ErrWhitespace):
@@ -54,7 +52,7 @@ func (x *executor) readRecord(ctx context.Context, e *failover.Event) error {
 	}
 	e.Status = failover.Readable
 	e.Record = rec
-	e.Version = v
+	e.Version = got.version
 	e.PauseOver = x.pause.expired(rec, time.Now())
 	x.hooks.onRecordRead(rec)
 	x.postmortem.OnRecordRead(rec)

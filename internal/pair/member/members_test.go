@@ -87,7 +87,7 @@ func (l *list) apply(t testing.TB, c walsurgery.Change) (ok bool) {
 
 // SIGKILL around membership changes: the database's members are exactly those at its
 // consistent_index, neither before nor after it; both are written in one transaction of
-// bbolt. And FoldConfs, from the beginning of the log, judges each change as etcd did.
+// bbolt. And FoldConfs, from the beginning of the log, evaluates each change as etcd did.
 func TestMembersMatchAppliedIndex(t *testing.T) {
 	eachPair(t, func(t *testing.T, p *pair) {
 		lagged, refused, after, adjacent := 0, 0, 0, 0

@@ -70,7 +70,7 @@ func startPair(t *testing.T, minor string, flags ...string) *pair {
 
 // start starts both etcds. p.leader gets the longest election timeout that etcd allows: a leader
 // steps down only after that time, and heeds no other candidate before. The other member keeps its
-// short timeout. It wins the first election, so that nobody waits, and hands over the lead. To win
+// short timeout. It wins the first election, so that nobody waits, and transfers leadership. To win
 // it needs a log that is as long as p.leader's.
 func (p *pair) start() {
 	p.Helper()
@@ -81,7 +81,7 @@ func (p *pair) start() {
 	p.Site(p.leader).EtcdFlags("--election-timeout", "50000")
 	p.Site(lab.Other(p.leader)).EtcdFlags()
 	p.Must(p.Start(p.Within()))
-	lab.Eventually(p, "hand over the lead", func(ctx context.Context) error {
+	lab.Eventually(p, "transfer leadership", func(ctx context.Context) error {
 		first, err := p.Leader(ctx)
 		if err != nil || first == p.leader {
 			return err

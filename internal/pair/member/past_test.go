@@ -22,7 +22,7 @@ func TestThirdVoterThatCameAndWent(t *testing.T) {
 		p.Must(err)
 		_, err = p.membership().MemberRemove(p.Within(), learner.Member.ID)
 		p.Must(err)
-		judge := func(when string, want failover.Reason) {
+		expect := func(when string, want failover.Reason) {
 			p.stop()
 			for _, site := range []string{"a", "b"} {
 				d, err := p.read(site, 0)
@@ -37,16 +37,16 @@ func TestThirdVoterThatCameAndWent(t *testing.T) {
 			}
 			p.start()
 		}
-		judge("a learner", failover.None)
+		expect("a learner", failover.None)
 
 		third, err := p.membership().MemberAdd(p.Within(), []string{"http://127.0.0.1:1"})
 		p.Must(err)
 		_, err = p.membership().MemberRemove(p.Within(), third.Member.ID)
 		p.Must(err)
-		judge("a voter", failover.ThirdVoterSince)
+		expect("a voter", failover.ThirdVoterSince)
 
 		p.put(p.encode(p.token(1)))
-		judge("a voter before the token", failover.None)
+		expect("a voter before the token", failover.None)
 	})
 }
 
@@ -66,7 +66,7 @@ func TestTokenLeavesTheLog(t *testing.T) {
 			_, err := cl.Put(p.Within(), "big", value[i/70*(len(value)-1):])
 			p.Must(err)
 		}
-		judge := func(when string, want failover.Reason) {
+		expect := func(when string, want failover.Reason) {
 			t.Helper()
 			for _, site := range lab.Sites {
 				d, err := p.read(site, 0)
@@ -81,7 +81,7 @@ func TestTokenLeavesTheLog(t *testing.T) {
 			}
 		}
 		p.stop()
-		judge("before", failover.None)
+		expect("before", failover.None)
 		for _, site := range lab.Sites {
 			segs, err := filepath.Glob(filepath.Join(p.Site(site).DataDir, "member", "wal", "*.wal"))
 			p.Must(err)
@@ -90,10 +90,10 @@ func TestTokenLeavesTheLog(t *testing.T) {
 			}
 			p.Must(os.Remove(segs[0]))
 		}
-		judge("the first segment is gone", failover.LogCompacted)
+		expect("the first segment is gone", failover.LogCompacted)
 		p.start()
 		p.put(p.encode(p.token(1)))
 		p.stop()
-		judge("the token written anew", failover.None)
+		expect("the token written anew", failover.None)
 	})
 }

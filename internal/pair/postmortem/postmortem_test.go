@@ -21,7 +21,7 @@ import (
 	"twok/walsurgery"
 )
 
-// noted is a claim and a return with every field set.
+// noted is a claim and a rejoin with every field set.
 func noted(p *Recorder) {
 	rec := arbiter.Record{ID: "5f0cafe", ClusterID: 7, Generation: 4, Nonce: "n", CreatedAt: 1, WrittenAt: 1}
 	p.OnRecordRead(rec)

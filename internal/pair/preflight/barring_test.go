@@ -8,8 +8,8 @@ import (
 	etcdprocess "twok/internal/etcd/process"
 )
 
-func barringNames(f *Facts, before []check.Result, returning bool) []string {
-	return check.Names(Barring(Run(f), before, returning), check.Refused)
+func barringNames(f *Facts, before []check.Result, rejoining bool) []string {
+	return check.Names(Barring(Run(f), before, rejoining), check.Refused)
 }
 
 // A refusal bars only if a takeover would fail, or would do harm.

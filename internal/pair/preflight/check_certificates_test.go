@@ -91,8 +91,8 @@ func serve(t *testing.T, c *tls.Certificate, clients *x509.CertPool, version uin
 	return "https://" + l.Addr().String()
 }
 
-// What a port serves is seen though it would be refused, and judged: its time, whose it is, for what name.
-func TestLookServed(t *testing.T) {
+// What a port serves is seen though it would be refused, and evaluated: its time, whose it is, for what name.
+func TestInspectServedCertificate(t *testing.T) {
 	ca, stranger := newAuthority(t), newAuthority(t)
 	now := time.Now()
 	day := 24 * time.Hour
@@ -144,7 +144,7 @@ func TestLookServed(t *testing.T) {
 }
 
 // A port that does not take the client's certificate says so, with TLS 1.3 too, where the handshake is over by then.
-func TestLookPort(t *testing.T) {
+func TestProbePort(t *testing.T) {
 	ca, stranger := newAuthority(t), newAuthority(t)
 	now := time.Now()
 	good := ca.make(t, "127.0.0.1", now.Add(-time.Minute), now.Add(time.Hour))
@@ -166,7 +166,7 @@ func TestLookPort(t *testing.T) {
 		} {
 			var err error
 			// A server that takes long to refuse is taken for one that does not.
-			lab.Until(t, c.what+" is told", func() bool {
+			lab.Until(t, c.what+" is reported", func() bool {
 				err = ProbePort(t.Context(), c.cfg, url)
 				return err != nil || c.says == ""
 			})
@@ -204,7 +204,7 @@ func TestLookPort(t *testing.T) {
 }
 
 // The agent's own certificate, as it presents it.
-func TestLookOwn(t *testing.T) {
+func TestInspectOwnCertificate(t *testing.T) {
 	c := newAuthority(t).make(t, "127.0.0.1", time.Now().Add(-time.Hour), time.Now().Add(time.Hour))
 	boom := errors.New("boom")
 	ask := func(c *tls.Certificate, err error) *tls.Config {

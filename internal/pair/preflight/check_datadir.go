@@ -61,12 +61,12 @@ func checkWALDir(f *Facts) check.Result {
 	case p.FlagsErr == nil && p.Flags.WALDir != "" &&
 		!etcdprocess.SamePath(p.Flags.WALDir, filepath.Join(p.Flags.DataDir, inside)) &&
 		!etcdprocess.SamePath(p.Flags.WALDir, filepath.Join(f.Settings.DataDir, inside)):
-		return refuse("", "etcd was told --wal-dir %s", p.Flags.WALDir)
+		return refuse("", "etcd was given --wal-dir %s", p.Flags.WALDir)
 	case errors.Is(f.Locks.DB, fs.ErrNotExist) && f.Locks.WAL != nil:
 		return refuseWithoutBarring("start etcd once", "etcd has never run here: no database and no WAL")
 	case f.Locks.WAL != nil && p.FlagsErr != nil:
 		return unchecked("",
-			"what etcd was told is not known, and there is no WAL in the data directory: %v", f.Locks.WAL)
+			"etcd's flags are not known, and there is no WAL in the data directory: %v", f.Locks.WAL)
 	}
 	return ok("the WAL is %s", filepath.Join(f.Settings.DataDir, inside))
 }

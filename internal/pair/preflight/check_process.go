@@ -86,10 +86,10 @@ func checkFlags(f *Facts) check.Result {
 	bad, where := unsafeFlags(p.Flags)
 	switch {
 	case bad != "":
-		return refuse("", "%s: etcd was told %s%s", failover.EtcdUnsafe, bad, where)
+		return refuse("", "%s: etcd was given %s%s", failover.EtcdUnsafe, bad, where)
 	case p.Mode == etcdprocess.ModeSupervise &&
 		!etcdprocess.SamePath(p.Flags.DataDir, f.Settings.DataDir):
-		return refuse("give both the same --data-dir", "etcd was told --data-dir %s, the agent %s",
+		return refuse("give both the same --data-dir", "etcd was given --data-dir %s, the agent %s",
 			p.Flags.DataDir, f.Settings.DataDir)
 	case p.CommandErr != nil:
 		return refuse("give etcd's own command after --", "%v", p.CommandErr)

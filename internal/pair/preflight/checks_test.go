@@ -133,7 +133,7 @@ var wrong = []struct {
 	{"another user's", func(f *Facts) { f.Dir.User = 9 }, "data-dir", check.Refused, "user 123, this is user 9", "", ""},
 	{"another member's URLs", func(f *Facts) { f.Etcd.Data = 0xb }, "data-dir", check.Refused, "the data are of member 000000000000000b, and https://10.0.0.1:2379 is member 000000000000000a", "--client-url and --peer-url", ""},
 	{"another directory's URLs", func(f *Facts) { f.Etcd.Dir = "/var/lib/etcd" }, "data-dir", check.Refused, "the etcd at https://10.0.0.1:2379 uses /var/lib/etcd, not /data", "--data-dir /var/lib/etcd", ""},
-	{"memory unreadable", func(f *Facts) { f.Dir.StateFile = errBoom }, "data-dir", check.Refused, "state file: boom", "owner", ""},
+	{"state file unreadable", func(f *Facts) { f.Dir.StateFile = errBoom }, "data-dir", check.Refused, "state file: boom", "owner", ""},
 	{"--wal-dir", func(f *Facts) { f.Process.Flags.WALDir = "/fast/wal" }, "wal-dir", check.Refused, "--wal-dir /fast/wal", "without --wal-dir", ""},
 	{"own mount", func(f *Facts) { f.Trial.Mount = "/data/member/wal" }, "wal-dir", check.Refused, "mount of its own", "", ""},
 	{"symlink", func(f *Facts) { f.Trial.Link = "/data/member/wal" }, "wal-dir", check.Refused, "symbolic link", "", ""},
@@ -185,7 +185,7 @@ var wrong = []struct {
 	{"lost promotions", func(f *Facts) { f.Process.Version = "3.5.19" }, "etcd-version", check.Refused, "promoted", "3.5.20", "mixed-versions"},
 	{"unsafe flags", func(f *Facts) {
 		f.Process.Flags.PreVote, f.Process.Flags.UnsafeNoFsync, f.Process.Flags.ForceNewCluster = false, true, true
-	}, "etcd-flags", check.Refused, "etcd-unsafe: etcd was told --force-new-cluster, --unsafe-no-fsync, --pre-vote=false", "", ""},
+	}, "etcd-flags", check.Refused, "etcd-unsafe: etcd was given --force-new-cluster, --unsafe-no-fsync, --pre-vote=false", "", ""},
 	{"unsafe flag in a file", func(f *Facts) { f.Process.Flags.PreVote, f.Process.Flags.ConfigFile = false, "/etc/etcd.yml" }, "etcd-flags", check.Refused, "--pre-vote=false in /etc/etcd.yml", "", ""},
 	{"another directory", func(f *Facts) { f.Process.Mode, f.Process.Flags.DataDir = etcdprocess.ModeSupervise, "/other" }, "etcd-flags", check.Refused, "/other", "same --data-dir", ""},
 	{"the next command's directory", func(f *Facts) {

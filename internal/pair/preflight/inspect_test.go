@@ -63,9 +63,9 @@ func files(t *testing.T, dir string) []string {
 	return names
 }
 
-// On an ordinary directory every look is content, and leaves nothing behind. What an earlier look
+// On an ordinary directory every inspection passes, and leaves nothing behind. What an earlier one
 // left behind a minute ago is removed, other people's directories are not.
-func TestLookAtOrdinaryDirectory(t *testing.T) {
+func TestInspectOrdinaryDirectory(t *testing.T) {
 	dir := dataOf(t)
 	before := files(t, dir)
 	old, young := filepath.Join(dir, scratchPrefix+"old"), filepath.Join(dir, scratchPrefix+"young")
@@ -103,7 +103,7 @@ func TestLookAtOrdinaryDirectory(t *testing.T) {
 }
 
 // What is not there is said.
-func TestLookAtNothing(t *testing.T) {
+func TestInspectNothing(t *testing.T) {
 	none := filepath.Join(t.TempDir(), "none")
 	if d := InspectDir(none, "m"); !errors.Is(d.Err, fs.ErrNotExist) {
 		t.Errorf("%+v", d)
@@ -142,7 +142,7 @@ func TestLookAtNothing(t *testing.T) {
 }
 
 // A symbolic link in the place of the WAL is seen.
-func TestLookAtLink(t *testing.T) {
+func TestInspectLink(t *testing.T) {
 	dir := dataOf(t)
 	wal := filepath.Join(dir, "member", "wal")
 	if err := errors.Join(os.Rename(wal, dir+"-wal"), os.Symlink(dir+"-wal", wal)); err != nil {
@@ -263,7 +263,7 @@ func runInside(t *testing.T, what, dir string, v any) {
 }
 
 // Real mounts, a real full volume, a read-only one, and calls that the kernel refuses.
-func TestLookAtTrouble(t *testing.T) {
+func TestInspectTrouble(t *testing.T) {
 	for what, mount := range map[string]string{"wal-mount": "member/wal", "wal-tmpfs": "member/wal", "member-mount": "member"} {
 		var tr struct{ Mount, Link string }
 		dir := dataOf(t)
@@ -292,7 +292,7 @@ func TestLookAtTrouble(t *testing.T) {
 }
 
 // A real etcd: its locks are seen, not taken; its own restart waits for nothing.
-func TestLookAtRunningEtcd(t *testing.T) {
+func TestInspectRunningEtcd(t *testing.T) {
 	lab.EachVersion(t, func(t *testing.T, v string) {
 		s := lab.NewNode(t, v)
 		s.Start()
@@ -333,7 +333,7 @@ func (o other) Flags(context.Context) (etcdprocess.Flags, error)           { ret
 func (o other) Next(context.Context, etcdprocess.Service) etcdprocess.Next { return etcdprocess.Next{} }
 
 // A process that may not be signalled is noticed.
-func TestLookSignal(t *testing.T) {
+func TestInspectSignal(t *testing.T) {
 	cmd := exec.Command("sleep", "60") // of this user, which may be root
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -364,7 +364,7 @@ func TestLookSignal(t *testing.T) {
 }
 
 // The port of the health endpoint: free, somebody's, another member's agent's, this one's.
-func TestLookHealth(t *testing.T) {
+func TestInspectHealth(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

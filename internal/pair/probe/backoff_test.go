@@ -58,7 +58,7 @@ func (l *limit) probe(t *testing.T, ignoresVersion bool) (Report, error) {
 	}))
 }
 
-// A store that limits its writes gets its pauses, and then its verdict.
+// A store that limits its writes gets its pauses, and then its result.
 func TestThrottledWrites(t *testing.T) {
 	for name, l := range map[string]*limit{
 		"one a second":       {each: time.Second, class: arbiter.ErrUnavailable},

@@ -58,7 +58,7 @@ func TestWriteToken(t *testing.T) {
 	}
 	untouched("although the caller refuses", sent, err, failover.Token{})
 
-	_, sent, err = write(leader, func(failover.Token) error { // between the look and the transaction
+	_, sent, err = write(leader, func(failover.Token) error { // between the read and the transaction
 		_, err := b.Client(other).Put(b.Within(), pairtoken.Key, "somebody's")
 		b.Must(err)
 		return nil
