@@ -162,7 +162,7 @@ func TestWithoutInitialCheck(t *testing.T) {
 	ctx, cancel := context.WithCancel(lab.Context(t))
 	done := make(chan error, 1)
 	go func() { done <- e.Run(ctx) }()
-	expectPreVote := func(want string) {
+	expectInitialCheck := func(want string) {
 		t.Helper()
 		s.Serving()
 		argv, err := readProcStrings(e.Process().PID, "cmdline")
@@ -170,15 +170,15 @@ func TestWithoutInitialCheck(t *testing.T) {
 			t.Errorf("%q, %v, want %s", argv, err, want)
 		}
 	}
-	expectPreVote("true")
+	expectInitialCheck("true")
 	if err := errors.Join(e.Stop(ctx), e.Start(ctx)); err != nil {
 		t.Fatal(err)
 	}
-	expectPreVote("false")
+	expectInitialCheck("false")
 	if err := e.Restart(ctx); err != nil {
 		t.Fatal(err)
 	}
-	expectPreVote("true")
+	expectInitialCheck("true")
 	cancel()
 	if err := <-done; err != nil {
 		t.Error(err)
