@@ -1,6 +1,7 @@
 package stores
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
@@ -13,7 +14,7 @@ func OpenFlag(raw string, onError func(error)) (arbiter.Register, error) {
 	r, err := Open(raw, onError)
 	if err != nil {
 		what := "supported are " + URLs
-		if strings.Contains(err.Error(), "TWOK_ARBITER_") { // the URL is right
+		if _, ok := errors.AsType[credentialError](err); ok {
 			what = "how an arbiter's credentials are given: see `twok arbiter --help`"
 		}
 		return nil, ui.Hint(ui.WithCode(fmt.Errorf("--arbiter: %w", err), ui.ExitUsage), what)

@@ -47,6 +47,15 @@ for http also ` + envTokenFile + `; certificates from
 AWS chain (AWS_ACCESS_KEY_ID, AWS_PROFILE, web identity, instance role, AWS_CA_BUNDLE);
 for configmap KUBECONFIG, ~/.kube/config or the pod's service account.`
 
+// credentialError is an error in how the credentials are given, and not in the URL's form.
+type credentialError struct{ error }
+
+func (e credentialError) Unwrap() error { return e.error }
+
+func credentialErrorf(format string, args ...any) error {
+	return credentialError{fmt.Errorf(format, args...)}
+}
+
 // Open opens the register that a URL names, with the credentials that the environment names.
 // Nothing is sent. onError, which may be nil, gets the errors of certificates that cannot be read
 // again later.
@@ -99,7 +108,7 @@ func open(raw string, env secrets) (arbiter.Register, error) {
 		if scheme == "s3" {
 			what = "the AWS chain has them: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
 		}
-		return nil, fmt.Errorf("%s://…@%s: credentials do not belong into a URL, "+
+		return nil, credentialErrorf("%s://…@%s: credentials do not belong into a URL, "+
 			"which logs and ps show; %s", scheme, authority[i+1:], what)
 	}
 	switch scheme {
@@ -120,17 +129,17 @@ func openHTTP(raw, scheme string, env secrets) (arbiter.Register, error) {
 	var err error
 	cfg.TLS, cfg.Roots, err = env.tls(scheme == "https")
 	if err != nil {
-		return nil, err
+		return nil, credentialError{err}
 	}
 	user := env.anySet(envUser, envPassword, envPasswordFile)
 	token := env.anySet(envToken, envTokenFile)
 	switch {
 	case user && token:
-		return nil, fmt.Errorf("both a user (%s) and a token (%s) are set; unset one",
+		return nil, credentialErrorf("both a user (%s) and a token (%s) are set; unset one",
 			envUser, envTokenFile)
 	case user:
 		if _, _, err := env.login(); err != nil {
-			return nil, err
+			return nil, credentialError{err}
 		}
 		cfg.Authorization = func() (string, error) {
 			user, password, err := env.login()
@@ -138,7 +147,7 @@ func openHTTP(raw, scheme string, env secrets) (arbiter.Register, error) {
 		}
 	case token:
 		if _, err := env.secret(envToken, envTokenFile); err != nil {
-			return nil, err
+			return nil, credentialError{err}
 		}
 		cfg.Authorization = func() (string, error) {
 			token, err := env.secret(envToken, envTokenFile)
@@ -154,7 +163,7 @@ func openS3(raw string, env secrets) (arbiter.Register, error) {
 		return nil, parseError(err)
 	}
 	if names := env.variablesSet(); len(names) > 0 {
-		return nil, fmt.Errorf("s3://%s: %s is set, "+
+		return nil, credentialErrorf("s3://%s: %s is set, "+
 			"and s3 takes its credentials from the AWS chain alone; unset it", u.Host, names[0])
 	}
 	q, err := parameters(u.RawQuery, "region", "endpoint", "path-style")
@@ -186,7 +195,7 @@ func proofKey(key string) string {
 
 func openConfigMap(rest string, env secrets) (arbiter.Register, error) {
 	if names := env.variablesSet(); len(names) > 0 {
-		return nil, fmt.Errorf("configmap://%s: %s is set, and a ConfigMap's credentials come "+
+		return nil, credentialErrorf("configmap://%s: %s is set, and a ConfigMap's credentials come "+
 			"from the kubeconfig or the pod's service account alone; unset it", rest, names[0])
 	}
 	namespace, name, ok := strings.Cut(rest, "/")
@@ -216,7 +225,8 @@ func openEtcd(raw, rest string, env secrets) (arbiter.Register, error) {
 		return fail(err)
 	}
 	if env.anySet(envToken, envTokenFile) {
-		return fail(fmt.Errorf("%s or %s is for http; etcd takes %s and %s, or a client certificate",
+		return fail(credentialErrorf("%s or %s is for http; etcd takes %s and %s, "+
+			"or a client certificate",
 			envToken, envTokenFile, envUser, envPasswordFile))
 	}
 	secure, err := boolean(q, "tls", env.anySet(envCA, envCert))
@@ -226,14 +236,14 @@ func openEtcd(raw, rest string, env secrets) (arbiter.Register, error) {
 	cfg := etcd.Config{Endpoints: strings.Split(authority, ","), Key: key}
 	cfg.TLS, cfg.Roots, err = env.tls(secure)
 	if err != nil {
-		return fail(err)
+		return fail(credentialError{err})
 	}
 	if secure && cfg.TLS == nil {
 		cfg.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
 	if env.anySet(envUser, envPassword, envPasswordFile) {
 		if _, _, err := env.login(); err != nil {
-			return fail(err)
+			return fail(credentialError{err})
 		}
 		cfg.Login = env.login
 	}
