@@ -51,14 +51,26 @@ type HandOverAnswer struct {
 	ID        uint64
 	Name, Why string
 	Error     string
-	Is        []string // the texts of those sentinels that the error wraps
+	Is        []string // the codes of those sentinels that the error wraps
 }
 
-// sentinels are the errors by which twok hand-over chooses its exit code.
-var sentinels = []error{maintain.ErrNoProcess, maintain.ErrNotRunning, maintain.ErrRefused,
-	arbiter.ErrEmpty, arbiter.ErrWhitespace, arbiter.ErrGarbage, arbiter.ErrForeign, arbiter.ErrFuture,
-	arbiter.ErrForbidden, arbiter.ErrUnavailable, arbiter.ErrMisconfigured, arbiter.ErrConflict,
-	arbiter.ErrUnknown}
+// sentinels are the errors by which twok hand-over chooses its exit code. Each crosses the socket
+// as its code. The codes must stay, because after an upgrade the command is newer than its agent.
+var sentinels = map[string]error{
+	"no-process":    maintain.ErrNoProcess,
+	"not-running":   maintain.ErrNotRunning,
+	"refused":       maintain.ErrRefused,
+	"empty":         arbiter.ErrEmpty,
+	"whitespace":    arbiter.ErrWhitespace,
+	"garbage":       arbiter.ErrGarbage,
+	"foreign":       arbiter.ErrForeign,
+	"future":        arbiter.ErrFuture,
+	"forbidden":     arbiter.ErrForbidden,
+	"unavailable":   arbiter.ErrUnavailable,
+	"misconfigured": arbiter.ErrMisconfigured,
+	"conflict":      arbiter.ErrConflict,
+	"unknown":       arbiter.ErrUnknown,
+}
 
 // AnswerOf prepares the result of a hand-over for the socket.
 func AnswerOf(out maintain.Outcome, err error) HandOverAnswer {
@@ -66,9 +78,9 @@ func AnswerOf(out maintain.Outcome, err error) HandOverAnswer {
 	if err != nil {
 		a.Error = err.Error()
 	}
-	for _, s := range sentinels {
-		if errors.Is(err, s) {
-			a.Is = append(a.Is, s.Error())
+	for code, sentinel := range sentinels {
+		if errors.Is(err, sentinel) {
+			a.Is = append(a.Is, code)
 		}
 	}
 	return a
@@ -77,12 +89,14 @@ func AnswerOf(out maintain.Outcome, err error) HandOverAnswer {
 // agentError is the agent's error in the command's process.
 type agentError struct {
 	text  string
-	wraps []string
+	codes []string // of sentinels
 }
 
 func (e agentError) Error() string { return e.text }
 
-func (e agentError) Is(target error) bool { return slices.Contains(e.wraps, target.Error()) }
+func (e agentError) Is(target error) bool {
+	return slices.ContainsFunc(e.codes, func(code string) bool { return sentinels[code] == target })
+}
 
 // HandOver has the agent hand over.
 //

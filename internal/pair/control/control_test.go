@@ -49,3 +49,11 @@ func TestTrusted(t *testing.T) {
 		}
 	}
 }
+
+// An agent of another release may word its errors differently, and may know further codes.
+func TestErrorClassIsNoText(t *testing.T) {
+	err := agentError{"in other words", []string{"refused", "of-a-later-release"}}
+	if !errors.Is(err, maintain.ErrRefused) || errors.Is(err, errors.New("refused")) {
+		t.Errorf("%+v is not a refusal alone", err)
+	}
+}
