@@ -268,7 +268,7 @@ func TestHungFlagsAreReadOnce(t *testing.T) {
 	}
 	stacks := make([]byte, 1<<20)
 	stacks = stacks[:runtime.Stack(stacks, true)]
-	if n := bytes.Count(stacks, []byte("etcdproc.flagsOf(")); n != 1 {
+	if n := bytes.Count(stacks, []byte("process.flagsOf(")); n != 1 {
 		t.Errorf("%d goroutines read the flags", n)
 	}
 	w, err := os.OpenFile(fifo, os.O_WRONLY, 0)

@@ -175,7 +175,7 @@ func (x *executor) cfg() *Config { return x.config.Load() }
 // fileTimeout is for local work on files, which ends when the disk lets it.
 const fileTimeout = 5 * time.Minute
 
-// perform carries out one action within its deadline, and puts the outcome into e.
+// perform carries out one action within its timeout, and puts the outcome into e.
 func (x *executor) perform(ctx context.Context, act failover.Action, e *failover.Event) error {
 	timeout := fileTimeout
 	switch act.Kind {

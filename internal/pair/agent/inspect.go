@@ -195,7 +195,7 @@ func (a *Agent) withCause(clientURL string, err error) error {
 	return err
 }
 
-// wrongScheme is etcdapi.WrongScheme with a short deadline, because an etcd that waits for its
+// wrongScheme is etcdapi.WrongScheme with a short timeout, because an etcd that waits for its
 // first leader accepts no connection. It covers the two round trips to a distant port.
 func wrongScheme(ctx context.Context, url string) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*roundtrip.Far)

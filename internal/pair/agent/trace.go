@@ -267,8 +267,9 @@ func (t *tracer) write(l Line) {
 		return
 	}
 	if l.In != nil && l.Event == failover.Tick.String() {
+		// The line has these two in Ticks and Quiet.
 		l.In.Ticks = 0
-		l.In.Obs.Contact = false // in Ticks and Quiet
+		l.In.Obs.Contact = false
 	}
 	var b bytes.Buffer
 	err := json.NewEncoder(&b).Encode(l)
