@@ -10,8 +10,8 @@ import (
 const (
 	// spareCount is how many calls a claim makes: read, compare-and-swap, read.
 	spareCount = 3
-	// spareLife is below the time for which servers wait for a first request, 10 s at the least.
-	spareLife = 5 * time.Second
+	// spareLifetime is below the time for which servers wait for a first request, 10 s at the least.
+	spareLifetime = 5 * time.Second
 )
 
 type aheadKey struct{}
@@ -60,7 +60,8 @@ func (s *Spares[C]) Take(ctx context.Context, address string,
 	for s.ready.Len() > 0 && !ok {
 		next := s.ready.Remove(s.ready.Front()).(*spare[C])
 		next.expiry.Stop()
-		if ok = next.address == address && next.conn.Err() == nil; ok {
+		ok = next.address == address && next.conn.Err() == nil
+		if ok {
 			conn = next.conn
 		} else {
 			next.conn.Close() // nothing was sent here
@@ -84,7 +85,7 @@ func (s *Spares[C]) add(address string, open func(context.Context) (C, error)) {
 		return
 	}
 	added := &spare[C]{conn: conn, address: address}
-	added.expiry = time.AfterFunc(spareLife, func() {
+	added.expiry = time.AfterFunc(spareLifetime, func() {
 		s.drop(func(x *spare[C]) bool { return x == added })
 	})
 	s.ready.PushBack(added)
@@ -97,7 +98,8 @@ func (s *Spares[C]) drop(which func(*spare[C]) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for e := s.ready.Front(); e != nil; {
-		x, next := e.Value.(*spare[C]), e.Next()
+		x := e.Value.(*spare[C])
+		next := e.Next()
 		if which(x) {
 			s.ready.Remove(e)
 			x.expiry.Stop()

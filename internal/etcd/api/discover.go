@@ -44,13 +44,13 @@ func SurveyWithin(ctx context.Context, d *Dialer, urls []string, timeout time.Du
 	answers := make([]Answer, len(urls))
 	var g sync.WaitGroup
 	for i, url := range urls {
-		g.Go(func() { answers[i] = ask(ctx, d, url, timeout) })
+		g.Go(func() { answers[i] = queryMember(ctx, d, url, timeout) })
 	}
 	g.Wait()
 	return answers
 }
 
-func ask(ctx context.Context, d *Dialer, url string, timeout time.Duration) (s Answer) {
+func queryMember(ctx context.Context, d *Dialer, url string, timeout time.Duration) (s Answer) {
 	s.URL = url
 	c, err := d.Client(url)
 	if err != nil {
@@ -63,9 +63,14 @@ func ask(ctx context.Context, d *Dialer, url string, timeout time.Duration) (s A
 		s.Err = err
 		return s
 	}
-	s.Member, s.Cluster = st.Header.MemberId, st.Header.ClusterId
-	s.Leader, s.Learner = st.Leader, st.IsLearner
-	s.Term, s.Commit, s.Applied, s.Version = st.RaftTerm, st.RaftIndex, st.RaftAppliedIndex, st.Version
+	s.Member = st.Header.MemberId
+	s.Cluster = st.Header.ClusterId
+	s.Leader = st.Leader
+	s.Learner = st.IsLearner
+	s.Term = st.RaftTerm
+	s.Commit = st.RaftIndex
+	s.Applied = st.RaftAppliedIndex
+	s.Version = st.Version
 	s.Errors = slices.DeleteFunc(st.Errors, func(e string) bool {
 		return e == rpctypes.ErrNoLeader.Error()
 	})
@@ -94,15 +99,15 @@ func status(ctx context.Context, c *clientv3.Client, url string, timeout time.Du
 	defer cancel()
 	end, _ := ctx.Deadline()
 	cause := make(chan error, 1)
-	look := func() { cause <- WrongScheme(ctx, url) }
-	slow := time.AfterFunc(time.Until(end)/2, look)
+	checkScheme := func() { cause <- WrongScheme(ctx, url) }
+	slow := time.AfterFunc(time.Until(end)/2, checkScheme)
 	st, err := Status(ctx, c)
-	unasked := slow.Stop()
+	notStarted := slow.Stop()
 	if err == nil {
 		return st, nil
 	}
-	if unasked {
-		look()
+	if notStarted {
+		checkScheme()
 	}
 	return nil, cmp.Or(<-cause, err)
 }

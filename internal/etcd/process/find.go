@@ -46,7 +46,7 @@ type finder struct {
 func newFinder(dataDir string) (*finder, error) {
 	exe, err := inodeAt("/proc/self/exe")
 	if err != nil {
-		return nil, fmt.Errorf("etcdproc: %w (is /proc mounted?)", err)
+		return nil, fmt.Errorf("etcd's process: %w (is /proc mounted?)", err)
 	}
 	return &finder{
 		db:  filepath.Join(dataDir, "member", "snap", "db"),
@@ -113,7 +113,7 @@ func (f *finder) scanFor(files map[inode]bool) ([]found, error) {
 		if err != nil || pid == f.pid {
 			continue
 		}
-		p, ok, err := f.look(pid, files)
+		p, ok, err := f.inspect(pid, files)
 		switch {
 		case errors.Is(err, os.ErrPermission):
 			denied++
@@ -129,8 +129,8 @@ func (f *finder) scanFor(files map[inode]bool) ([]found, error) {
 			return nil, err
 		}
 		if pid != 0 {
-			// It may have opened the database after we looked.
-			p, ok, err := f.look(pid, files)
+			// It may have opened the database since the search.
+			p, ok, err := f.inspect(pid, files)
 			switch {
 			case errors.Is(err, os.ErrPermission):
 				return nil, fmt.Errorf("find etcd: process %d has the lock of %s: %w: %w",
@@ -145,8 +145,8 @@ func (f *finder) scanFor(files map[inode]bool) ([]found, error) {
 	return all, nil
 }
 
-// look looks into one process. Errors: fs.ErrPermission, or what should not happen.
-func (f *finder) look(pid int, files map[inode]bool) (found, bool, error) {
+// inspect inspects one process. Errors: fs.ErrPermission, or what should not happen.
+func (f *finder) inspect(pid int, files map[inode]bool) (found, bool, error) {
 	state, id, err := stat(pid)
 	if err != nil {
 		return found{}, false, unlessGone(err)
@@ -167,12 +167,13 @@ func (f *finder) look(pid int, files map[inode]bool) (found, bool, error) {
 	var best found
 	ok := false
 	for _, fd := range fds {
-		p, hit, err := f.lookAt(id, fd, files)
+		p, hit, err := f.inspectFD(id, fd, files)
 		if err != nil {
 			return found{}, false, err
 		}
 		if hit && (!ok || p.isDB) {
-			best, ok = p, true
+			best = p
+			ok = true
 		}
 		if ok && best.isDB {
 			break
@@ -191,8 +192,8 @@ func (f *finder) look(pid int, files map[inode]bool) (found, bool, error) {
 	return best, true, nil
 }
 
-// lookAt looks at one descriptor of a process: open for writing on one of files?
-func (f *finder) lookAt(id StartID, fd string, files map[inode]bool) (found, bool, error) {
+// inspectFD says whether one descriptor of a process is open for writing on one of files.
+func (f *finder) inspectFD(id StartID, fd string, files map[inode]bool) (found, bool, error) {
 	link := fmt.Sprintf("/proc/%d/fd/%s", id.PID, fd)
 	// Checking the name first saves most of the work. Only the base name is compared, because the
 	// directory differs between mount namespaces.
@@ -234,13 +235,14 @@ func (f *finder) lookAt(id StartID, fd string, files map[inode]bool) (found, boo
 	return p, writes, nil
 }
 
-// verify looks at a known process again, cheaply: mostly it still has the same database open.
+// verify inspects a known process again, cheaply: mostly it still has the same database open.
 func (f *finder) verify(p found) (found, bool) {
 	state, id, err := stat(p.id.PID)
 	if err != nil || id != p.id || state == 'Z' || state == 'X' {
 		return found{}, false
 	}
-	if p.paused = state == 'T' || state == 't'; p.isDB && !p.waiting { // it keeps the lock
+	p.paused = state == 'T' || state == 't'
+	if p.isDB && !p.waiting { // it keeps the lock
 		db, err := inodeAt(f.db)
 		now, err2 := inodeAt(fmt.Sprintf("/proc/%d/fd/%s", id.PID, p.fd))
 		if err == nil && err2 == nil && now == db {
@@ -251,7 +253,7 @@ func (f *finder) verify(p found) (found, bool) {
 	if err != nil {
 		return found{}, false
 	}
-	now, ok, err := f.look(id.PID, files)
+	now, ok, err := f.inspect(id.PID, files)
 	return now, ok && err == nil
 }
 
@@ -312,7 +314,7 @@ func Evict(ctx context.Context, dev, ino uint64) error {
 	if err != nil {
 		return fmt.Errorf("evict: %w", err)
 	}
-	return endAll(ctx, ids(ps), 0, zap.NewNop())
+	return terminateAll(ctx, ids(ps), 0, zap.NewNop())
 }
 
 func ids(ps []found) []StartID {

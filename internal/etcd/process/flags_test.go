@@ -99,7 +99,7 @@ func TestParseFlags(t *testing.T) {
 	}
 }
 
-// What the next start will be told, whatever runs; without a data directory where only a wrapper knows it.
+// What the next start will be given, whatever runs; without a data directory where only a wrapper knows it.
 func TestCommand(t *testing.T) {
 	etcd := filepath.Join(t.TempDir(), "etcd")
 	if err := os.WriteFile(etcd, []byte("#!/bin/sh\n"), 0o700); err != nil {
@@ -261,14 +261,14 @@ func TestHungFlagsAreReadOnce(t *testing.T) {
 	var r flagReads
 	for range 20 {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Millisecond)
-		if f, err := r.within(ctx, id); !errors.Is(err, context.DeadlineExceeded) {
+		if f, err := r.read(ctx, id); !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatalf("%+v, %v", f, err)
 		}
 		cancel()
 	}
 	stacks := make([]byte, 1<<20)
 	stacks = stacks[:runtime.Stack(stacks, true)]
-	if n := bytes.Count(stacks, []byte("etcdproc.flagsOf(")); n != 1 {
+	if n := bytes.Count(stacks, []byte("process.flagsOf(")); n != 1 {
 		t.Errorf("%d goroutines read the flags", n)
 	}
 	w, err := os.OpenFile(fifo, os.O_WRONLY, 0)
@@ -280,7 +280,7 @@ func TestHungFlagsAreReadOnce(t *testing.T) {
 		fmt.Fprintln(w, "name: piped")
 		w.Close()
 	}}
-	if f, err := r.within(answer, id); err != nil || f.Name != "piped" {
+	if f, err := r.read(answer, id); err != nil || f.Name != "piped" {
 		t.Errorf("%+v, %v", f, err)
 	}
 }

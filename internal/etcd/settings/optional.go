@@ -39,7 +39,7 @@ func (o *Optional) Resolve(ctx context.Context, given Access) (s Settings, unsee
 
 // Await returns when Resolve would give another result than at its last call, or when ctx ends.
 func (o *Optional) Await(ctx context.Context) {
-	for changed, wait := false, rarely; !changed; changed, wait = o.changed(ctx) {
+	for changed, wait := false, pollInterval; !changed; changed, wait = o.changed(ctx) {
 		select {
 		case <-ctx.Done():
 			return
@@ -54,13 +54,13 @@ func (o *Optional) changed(ctx context.Context) (bool, time.Duration) {
 	defer o.mu.Unlock()
 	runs := o.pid != 0 && !errors.Is(syscall.Kill(o.pid, 0), syscall.ESRCH)
 	if runs && len(o.last.Problems) == 0 { // otherwise a file may have been put right
-		return false, rarely
+		return false, pollInterval
 	}
 	changed := !o.find(ctx).Same(o.last)
 	if runs || o.err != nil && !errors.Is(o.err, etcdprocess.ErrNotRunning) {
 		return changed, hiddenInterval
 	}
-	return changed, rarely
+	return changed, pollInterval
 }
 
 func (o *Optional) find(ctx context.Context) Settings {
@@ -74,10 +74,12 @@ func (o *Optional) find(ctx context.Context) Settings {
 		return Settings{}
 	}
 	var l etcdprocess.Local
-	if l, o.err = etcdprocess.FindLocal(ctx, dir); o.err == nil {
+	l, o.err = etcdprocess.FindLocal(ctx, dir)
+	if o.err == nil {
 		o.etcd = &l
 	}
-	if o.pid = l.PID; o.etcd == nil {
+	o.pid = l.PID
+	if o.etcd == nil {
 		return Settings{}
 	}
 	return ForLeader(*o.etcd, o.given)

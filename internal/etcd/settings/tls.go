@@ -9,8 +9,8 @@ import (
 	"twok/internal/certfile"
 )
 
-// takeTLS takes the authorities, and a certificate if etcd asks for one.
-func (k kind) takeTLS(s *Settings) {
+// takeTLS takes the CAs, and a certificate if etcd asks for one.
+func (k portKind) takeTLS(s *Settings) {
 	ca := k.name + "-ca"
 	if k.TLS.Auto && k.TLS.Cert == "" { // etcd then ignores its other settings for TLS
 		if k.given.CA == "" {
@@ -28,9 +28,9 @@ func (k kind) takeTLS(s *Settings) {
 }
 
 // takeCA takes the file that vouches for the certificates of the members. etcd verifies its peers
-// by --peer-trusted-ca-file. But --trusted-ca-file is for its clients' certificates, and another
-// authority may have signed the server's.
-func (k kind) takeCA(s *Settings) {
+// by --peer-trusted-ca-file. But --trusted-ca-file is for its clients' certificates, and another CA
+// may have signed the server's.
+func (k portKind) takeCA(s *Settings) {
 	flag, theirs := k.name+"-ca", k.prefix+"trusted-ca-file"
 	own, _ := certfile.Certificates(k.TLS.Cert) // if it is unreadable, etcd's CA is the best guess
 	roots, err := certfile.Certificates(k.TLS.CA)
@@ -39,7 +39,7 @@ func (k kind) takeCA(s *Settings) {
 	case len(roots) > 0 && (k.name == "peer" || len(own) == 0 || signed(certfile.Pool(roots))):
 		s.take(&k.taken.CA, flag, k.TLS.CA, k.etcd.source(theirs))
 	case len(own) > 0 && signed(nil), k.TLS.CA == "" && (k.name == "peer" || len(own) == 0):
-		// The authorities of the system are used.
+		// The CAs of the system are used.
 	case k.TLS.CA != "" && len(roots) == 0:
 		s.Problems = append(s.Problems, k.unreadable(theirs, err, "--"+flag))
 	case selfSigned(own[len(own)-1]):
@@ -53,10 +53,14 @@ func (k kind) takeCA(s *Settings) {
 }
 
 // takePair takes the certificate that etcd itself shows when it is a client.
-func (k kind) takePair(s *Settings) {
-	cert, key, theirs := k.TLS.Cert, k.TLS.Key, k.prefix
+func (k portKind) takePair(s *Settings) {
+	cert := k.TLS.Cert
+	key := k.TLS.Key
+	theirs := k.prefix
 	if k.TLS.ClientCert != "" {
-		cert, key, theirs = k.TLS.ClientCert, k.TLS.ClientKey, k.prefix+"client-"
+		cert = k.TLS.ClientCert
+		key = k.TLS.ClientKey
+		theirs = k.prefix + "client-"
 	}
 	flags := fmt.Sprintf("--%s-cert and --%[1]s-key", k.name)
 	if _, err := certfile.KeyPair(cert, key); err != nil {
@@ -88,7 +92,7 @@ func forClients(u x509.ExtKeyUsage) bool {
 	return u == x509.ExtKeyUsageClientAuth || u == x509.ExtKeyUsageAny
 }
 
-func (k kind) unreadable(theirs string, err error, flags string) Problem {
+func (k portKind) unreadable(theirs string, err error, flags string) Problem {
 	return Problem{fmt.Sprintf("%s cannot be read here: %v", k.etcd.source(theirs), err),
 		"let the agent read etcd's files at the same paths, or give " + flags}
 }

@@ -51,9 +51,9 @@ type Survival struct {
 	Applied bool            // false for a dry run
 }
 
-// Survive is the agent's claim by hand: the same section, decided by the same core, with the same
-// refusals (P4 to P8). It needs DataDir and Arbiter of cfg, refuses while etcd or an agent runs
-// (ErrEtcdRuns, member.ErrHeld), and starts nothing. A dry run swaps and appends nothing.
+// Survive is the agent's claim by hand: the same critical section, decided by the same core, with
+// the same refusals (P4 to P8). It needs DataDir and Arbiter of cfg, refuses while etcd or an agent
+// runs (ErrEtcdRuns, member.ErrHeld), and starts nothing. A dry run swaps and appends nothing.
 //
 // Errors: *RefusedError with the rule's reason; ErrAnotherSurvivor.
 func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err error) {
@@ -66,14 +66,14 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 		return res, err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	mem, warn, err := loadMemory(cfg.DataDir)
+	state, warning, err := loadStateFile(cfg.DataDir)
 	if err != nil {
 		return res, err
 	}
-	if warn != nil {
-		cfg.Logger.Warn("state file set aside", zap.Error(warn))
+	if warning != nil {
+		cfg.Logger.Warn("state file set aside", zap.Error(warning))
 	}
-	if v := mem.site().Version; v != 0 && !preflight.SupportedLine(v) {
+	if v := state.site().Version; v != 0 && !preflight.SupportedLine(v) {
 		return res, &RefusedError{failover.Barred,
 			fmt.Errorf("these are the files of etcd %d.%d, which twok does not know", v>>16, v&0xffff)}
 	}
@@ -81,39 +81,45 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 	if err != nil {
 		return res, err
 	}
-	cfg.Etcd = &handsOff{Etcd: etcd}
-	x, trace := newExecutor(cfg, unwatched{}), &tracer{w: cfg.Trace}
-	x.mem = mem
-	defer func() { err = errors.Join(err, x.unlock()); x.post.Close() }()
+	cfg.Etcd = &readOnlyEtcd{Etcd: etcd}
+	x := newExecutor(cfg, noHooks{})
+	trace := &tracer{w: cfg.Trace}
+	x.stateFile = state
+	defer func() { err = errors.Join(err, x.unlock()); x.postmortem.Close() }()
 
-	s, stop := failover.Offline(cfg.Params(), mem.own())
-	trace.step(startLine(s, x.mem.seen(), true))
+	s, stop := failover.Offline(cfg.Params(), state.ownClaim())
+	trace.step(startLine(s, x.stateFile.generationsSeen(), true))
 	defer trace.flush()
 	todo := []failover.Action{stop}
 	var cause error
 	for len(todo) > 0 {
 		act := todo[0]
 		if act.Kind == failover.Swap {
-			res.Before, res.Record, res.Data = s.Rec, act.Record, s.Data
-			if res.Plan, err = x.plan(failover.Surgery(s.Data, act.Record)); err != nil || dryRun {
+			res.Before = s.Rec
+			res.Record = act.Record
+			res.Data = s.Data
+			res.Plan, err = x.plan(failover.Surgery(s.Data, act.Record))
+			if err != nil || dryRun {
 				return res, err
 			}
 		}
 		e := failover.Event{Kind: act.Kind.Reply()}
-		perr := x.perform(ctx, act, &e)
+		actErr := x.perform(ctx, act, &e)
 		unread := act.Kind == failover.ReadData && e.Outcome != failover.Done
-		if perr != nil && (act.Kind == failover.Stop || unread) {
-			return res, perr
+		if actErr != nil && (act.Kind == failover.Stop || unread) {
+			return res, actErr
 		}
-		if perr != nil {
-			cause = perr
-			cfg.Logger.Warn("action", zap.Stringer("action", act.Kind), zap.Error(perr))
+		if actErr != nil {
+			cause = actErr
+			cfg.Logger.Warn("action", zap.Stringer("action", act.Kind), zap.Error(actErr))
 		}
 		e.Stamp = failover.Stamp{Nonce: arbiter.NewNonce(), Now: time.Now().UnixMilli()}
-		e.Random, e.FreshID = rand.Uint32(), rand.Uint64()|1
+		e.Random = rand.Uint32()
+		e.FreshID = rand.Uint64() | 1
 		next, actions := failover.Step(s, e)
 		trace.step(lineOf(s, e, next, actions))
-		s, todo = next, append(todo[1:], actions...)
+		s = next
+		todo = append(todo[1:], actions...)
 		switch {
 		case s.Phase == failover.Fenced:
 			return res, ErrAnotherSurvivor
@@ -129,10 +135,10 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 	return res, nil
 }
 
-// handsOff is an etcd that is looked at but never stopped or started.
-type handsOff struct{ etcdprocess.Etcd }
+// readOnlyEtcd is an etcd that is inspected, but never stopped or started.
+type readOnlyEtcd struct{ etcdprocess.Etcd }
 
-func (h *handsOff) Stop(context.Context) error {
+func (h *readOnlyEtcd) Stop(context.Context) error {
 	if p := h.Process(); p.Running {
 		return fmt.Errorf("%w (process %d)", ErrEtcdRuns, p.PID)
 	} else if p.Err != nil {
@@ -141,12 +147,12 @@ func (h *handsOff) Stop(context.Context) error {
 	return nil
 }
 
-func (h *handsOff) Start(context.Context) error { return nil }
+func (h *readOnlyEtcd) Start(context.Context) error { return nil }
 
-// unwatched is the companion of a claim by hand, where no agent runs.
-type unwatched struct{}
+// noHooks are the hooks of a claim by hand, where no agent runs.
+type noHooks struct{}
 
-func (unwatched) dataIsBlank() bool        { return false }
-func (unwatched) sawRecord(arbiter.Record) {}
-func (unwatched) idChanged()               {}
-func (unwatched) beginCampaign(campaign)   {}
+func (noHooks) dataIsBlank() bool           { return false }
+func (noHooks) onRecordRead(arbiter.Record) {}
+func (noHooks) onMemberIDChanged()          {}
+func (noHooks) beginCampaign(campaign)      {}

@@ -23,16 +23,16 @@ import (
 // slow is an election timeout that no test waits for.
 const slow = "--election-timeout=50000"
 
-// seenEtcd knows whether somebody was told of a running process.
+// seenEtcd knows whether somebody has seen a running process.
 type seenEtcd struct {
 	etcdprocess.Etcd
-	told atomic.Bool
+	seen atomic.Bool
 }
 
 func (e *seenEtcd) Process() etcdprocess.Process {
 	p := e.Etcd.Process()
 	if p.Running {
-		e.told.Store(true)
+		e.seen.Store(true)
 	}
 	return p
 }
@@ -44,7 +44,7 @@ func campaigner(t *testing.T, n *lab.Node) *Agent {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &Agent{executor: executor{config: inForce(Config{PeerURL: n.PeerURL, Etcd: &seenEtcd{Etcd: etcd}}), log: zap.NewNop(), beside: unwatched{}}}
+	return &Agent{executor: executor{config: inForce(Config{PeerURL: n.PeerURL, Etcd: &seenEtcd{Etcd: etcd}}), log: zap.NewNop(), hooks: noHooks{}}}
 }
 
 // survivor makes a pair, writes to it, and appends the removal of the second member to the log of the first.
@@ -117,7 +117,7 @@ func TestNoCampaign(t *testing.T) {
 	n.Start(slow)
 	ended := make(chan error, 1)
 	go func() { ended <- a.campaign(lab.Context(t), crowded) }()
-	lab.Until(t, "the agent has seen the process", a.cfg().Etcd.(*seenEtcd).told.Load)
+	lab.Until(t, "the agent has seen the process", a.cfg().Etcd.(*seenEtcd).seen.Load)
 	lab.Until(t, "etcd lists itself alone", func() bool {
 		ms, err := a.cfg().Dialer.PeerMembers(t.Context(), n.PeerURL)
 		return err == nil && len(ms) == 1
@@ -128,7 +128,7 @@ func TestNoCampaign(t *testing.T) {
 		t.Errorf("after another start of etcd: %v", err)
 	}
 	if ok, err := alone.tail.Reached(alone.term + 1); ok || err != nil {
-		t.Errorf("etcd was told of a new term: %t, %v", ok, err)
+		t.Errorf("etcd was sent a new term: %t, %v", ok, err)
 	}
 }
 
@@ -150,7 +150,7 @@ func TestCampaignWaitsForItsRemoval(t *testing.T) {
 			t.Errorf("the campaign did not wait: %v", err)
 		}
 		if ok, err := later.tail.Reached(later.term + 1); ok || err != nil {
-			t.Errorf("etcd was told of a new term: %t, %v", ok, err)
+			t.Errorf("etcd was sent a new term: %t, %v", ok, err)
 		}
 	})
 }

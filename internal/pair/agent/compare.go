@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
@@ -19,11 +21,11 @@ import (
 )
 
 const (
-	// compareDeadline is long, because etcd goes on with a hash that was cut off, and the next
+	// compareTimeout is long, because etcd goes on with a hash that was cut off, and the next
 	// comparison would hold the survivor's writes up once more.
-	compareDeadline = 5 * time.Minute
-	// catchUpDeadline ends the wait for the learner, so that the core reads the member list again.
-	catchUpDeadline = memberDeadline
+	compareTimeout = 5 * time.Minute
+	// catchUpTimeout ends the wait for the learner, so that the core reads the member list again.
+	catchUpTimeout = memberTimeout
 	// smallDatabase is one that etcd hashes so quickly that no writer notices.
 	smallDatabase = 16 << 20
 )
@@ -34,32 +36,32 @@ const (
 func (a *Agent) compare(ctx context.Context, act failover.Action, e *failover.Event) error {
 	s, site, err := a.survivor()
 	if err != nil {
-		return done(e, err)
+		return setOutcome(e, err)
 	}
 	if site.ID != act.ID {
-		return done(e, fmt.Errorf("the WAL carries the ID %s, not %s",
+		return setOutcome(e, fmt.Errorf("the WAL carries the ID %s, not %s",
 			arbiter.KnownID(site.ID), arbiter.KnownID(act.ID)))
 	}
-	site.Client = a.watch.local
-	ctx, stop := a.whileBothAnswer(ctx, s.PeerURLs)
+	site.Client = a.poller.local
+	ctx, stop := a.whileBothReachable(ctx, s.PeerURLs)
 	defer stop()
 	e.Equal, err = a.compareWith(ctx, s, site)
 	if cause := context.Cause(ctx); err != nil && cause != nil {
 		err = cause
 	}
-	return done(e, err)
+	return setOutcome(e, err)
 }
 
 func (a *Agent) compareWith(ctx context.Context, s *rejoin.Survivor,
 	site rejoin.Site) (equal bool, err error) {
-	soon, cancel := context.WithTimeout(ctx, catchUpDeadline)
+	catchUpCtx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	c, err := s.Client(soon)
+	c, err := s.Client(catchUpCtx)
 	if err != nil {
 		return false, err
 	}
 	defer func() { err = errors.Join(err, c.Close()) }()
-	size, err := a.catchUp(soon, c, s.PeerURLs, site.ID)
+	size, err := a.catchUp(catchUpCtx, c, s.PeerURLs, site.ID)
 	if err != nil {
 		return false, err
 	}
@@ -67,7 +69,7 @@ func (a *Agent) compareWith(ctx context.Context, s *rejoin.Survivor,
 		switch equal, err := a.compareDigests(ctx, c); {
 		case equal:
 			return true, nil
-		case err == nil && a.differs == site.ID:
+		case err == nil && a.hashMismatchID == site.ID:
 			return false, nil // no need to stop the survivor's writes again
 		case errors.Is(err, digest.ErrUnanswered), errors.Is(err, digest.ErrUnreadable), err == nil:
 			a.log.Warn("comparing by etcd's own hash, which holds up the survivor's writes",
@@ -76,8 +78,9 @@ func (a *Agent) compareWith(ctx context.Context, s *rejoin.Survivor,
 			return false, err
 		}
 	}
-	if equal, err = s.Compare(ctx, site); err == nil && !equal {
-		a.differs = site.ID
+	equal, err = s.Compare(ctx, site)
+	if err == nil && !equal {
+		a.hashMismatchID = site.ID
 	}
 	return equal, err
 }
@@ -88,7 +91,8 @@ const digestAttempts = 3
 func (a *Agent) compareDigests(ctx context.Context,
 	survivor *clientv3.Client) (equal bool, err error) {
 	for range digestAttempts {
-		if equal, err = digest.Compare(ctx, survivor, a.digestOwn); !errors.Is(err, member.ErrCompacted) {
+		equal, err = digest.Compare(ctx, survivor, a.digestOwn)
+		if !errors.Is(err, member.ErrCompacted) {
 			return equal, err
 		}
 	}
@@ -101,13 +105,13 @@ func (a *Agent) digestOwn(ctx context.Context, revision int64) (member.Digest, e
 
 // serveDigests answers the learner's agent while this member leads alone.
 func (a *Agent) serveDigests(ctx context.Context) {
-	a.watch.every(ctx, 100*time.Millisecond, func(ctx context.Context, _ int) {
-		if !a.watch.leadsLearner() {
+	a.poller.every(ctx, 100*time.Millisecond, func(ctx context.Context, _ int) {
+		if !a.poller.leadsLearner() {
 			return
 		}
-		ctx, cancel := context.WithTimeout(ctx, compareDeadline)
+		ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 		defer cancel()
-		err := digest.Answer(ctx, a.watch.local, a.digestOwn)
+		err := digest.Answer(ctx, a.poller.local, a.digestOwn)
 		if err == nil || ctx.Err() != nil {
 			return
 		}
@@ -117,30 +121,97 @@ func (a *Agent) serveDigests(ctx context.Context) {
 	})
 }
 
-func (w *watcher) leadsLearner() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	o := &w.obs
+func (p *poller) leadsLearner() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	o := &p.obs
 	return o.Etcd == failover.EtcdLed && o.Leader == o.Member && o.Voters.Learners > 0
 }
 
-// whileBothAnswer returns a context that ends when the peer port of the own etcd or of the survivor
-// has been silent for memberDeadline. An etcd answers there even while it hashes.
-func (a *Agent) whileBothAnswer(ctx context.Context, survivor []string) (context.Context, func()) {
+// whileBothReachable returns a context that ends when the peer port of the local etcd or of the
+// survivor has been silent for memberDeadline. An etcd answers there even while it hashes.
+func (a *Agent) whileBothReachable(ctx context.Context,
+	survivor []string) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	for _, urls := range [][]string{{a.cfg().PeerURL}, survivor} {
 		go func() {
-			for heard := time.Now(); daemon.Sleep(ctx, memberDeadline/4); {
-				ask, end := context.WithTimeout(ctx, memberDeadline/2)
-				_, _, err := etcdapi.First(ask, urls, a.cfg().Dialer.ServerVersion)
-				end()
+			for lastContact := time.Now(); daemon.Sleep(ctx, memberTimeout/4); {
+				callCtx, cancelCall := context.WithTimeout(ctx, memberTimeout/2)
+				_, _, err := etcdapi.First(callCtx, urls, a.cfg().Dialer.ServerVersion)
+				cancelCall()
 				if err == nil {
-					heard = time.Now()
-				} else if time.Since(heard) > memberDeadline {
+					lastContact = time.Now()
+				} else if time.Since(lastContact) > memberTimeout {
 					cancel(fmt.Errorf("comparing the key spaces: %w", err))
 				}
 			}
 		}()
 	}
 	return ctx, func() { cancel(nil) }
+}
+
+// catchUpTimeouts are how long the learner may take for each write. One that is far behind needs
+// its time, so it gets fewer and fewer writes.
+var catchUpTimeouts = []time.Duration{200 * time.Millisecond, 400 * time.Millisecond, time.Second}
+
+// catchUp writes through the survivor until the learner applies such a write soon enough. It
+// returns the size of the learner's database.
+func (a *Agent) catchUp(ctx context.Context, survivor *clientv3.Client, peerURLs []string,
+	learner uint64) (size int64, err error) {
+	for n := 0; ; n++ {
+		written, err := etcdapi.Nudge(ctx, survivor)
+		if err != nil {
+			return 0, err
+		}
+		if n == len(catchUpTimeouts) {
+			if err := a.dropQueuedAppends(ctx, survivor, peerURLs, learner); err != nil {
+				a.log.Debug("the survivor keeps the appends that it has queued", zap.Error(err))
+			}
+		}
+		wait := catchUpTimeouts[min(n, len(catchUpTimeouts)-1)]
+		if st := a.awaitRevision(ctx, wait, learner, written.Revision); st != nil {
+			return st.DbSize, nil
+		}
+		if ctx.Err() != nil {
+			return 0, rejoin.ErrNotCaughtUp
+		}
+	}
+}
+
+// awaitRevision returns the local member's status once it has the revision, or nil after the wait.
+func (a *Agent) awaitRevision(ctx context.Context, wait time.Duration, id uint64,
+	revision int64) *pb.StatusResponse {
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	for {
+		st, err := etcdapi.Status(ctx, a.poller.local)
+		if err == nil && st.Header.MemberId == id && st.Header.Revision >= revision {
+			return st
+		}
+		if !daemon.Sleep(ctx, 10*time.Millisecond) {
+			return nil
+		}
+	}
+}
+
+// dropQueuedAppends helps a learner on a slow link (P12). Until the learner has acknowledged a
+// first append, the leader sends it again at each heartbeat, up to 1 MB each time. So while one
+// copy takes four seconds, forty more queue up, and all newer entries wait behind them.
+func (a *Agent) dropQueuedAppends(ctx context.Context, survivor *clientv3.Client,
+	peerURLs []string, learner uint64) error {
+	list, err := survivor.MemberList(ctx)
+	if err != nil {
+		return err
+	}
+	// Somebody else may have promoted it, and the survivor's writes depend on a voter's stream.
+	isLearner := func(m *pb.Member) bool { return m.ID == learner && m.IsLearner }
+	if !slices.ContainsFunc(list.Members, isLearner) {
+		return nil
+	}
+	cluster := list.Header.ClusterId
+	leader := list.Header.MemberId
+	_, _, err = etcdapi.First(ctx, peerURLs, func(ctx context.Context, url string) (bool, error) {
+		return true, a.cfg().Dialer.ResetAppendStream(ctx, url, cluster, leader, learner)
+	})
+	return err
 }

@@ -34,7 +34,8 @@ type Daemon struct {
 	trace   *os.File // nil without --trace
 
 	// agent is nil while no etcd has run on this machine and no data directory was given, because an
-	// agent needs that directory. found is closed when it is set, and waiting is the status until then.
+	// agent needs that directory. found is closed when it is set, and waiting is the status until
+	// then.
 	agent   atomic.Pointer[Agent]
 	found   chan struct{}
 	waiting atomic.Pointer[Status]
@@ -65,8 +66,8 @@ func NewDaemon(ctx context.Context, cfg Config, p daemon.Process) (*Daemon, erro
 		}
 		d.trace = trace
 	}
-	for _, doubt := range cfg.Doubts {
-		p.Log.Warn(doubt.What, zap.String("remedy", doubt.Remedy))
+	for _, warning := range cfg.Doubts {
+		p.Log.Warn(warning.What, zap.String("remedy", warning.Remedy))
 	}
 	if err := d.Reload(ctx, cfg); err != nil {
 		return nil, errors.Join(permissionHint(err), d.closeTrace())
@@ -119,7 +120,7 @@ func (d *Daemon) Reload(ctx context.Context, given Config) error {
 	if err := sameDirectory(cfg); err != nil {
 		return err
 	}
-	cfg.OnRest = daemon.TuneRuntime
+	cfg.OnIdle = daemon.TuneRuntime
 	if d.trace != nil {
 		cfg.Trace = d.trace
 	}
@@ -170,7 +171,7 @@ func (d *Daemon) complete(ctx context.Context, cfg Config) (Config, error) {
 	cfg.Election = access.Election
 	cfg.Etcd = found.Etcd
 	cfg.Inherited = found.Settings
-	cfg.Remember = found.Remember
+	cfg.EtcdToSave = found.ToSave
 	cfg.AnnouncedStarts = cfg.AnnouncedStarts && found.Etcd.Process().Mode == etcdprocess.ModeSignal
 	if cfg.PrivateVariables == nil {
 		cfg.SharedVariables = etcdsettings.Harmful(os.Environ())
@@ -199,7 +200,7 @@ func waitingStatus(cfg Config) *Status {
 		WaitingFor: "an etcd to start on this machine", Mode: string(cfg.Mode),
 		Arbiter: failover.RecordUnread.String(), ArbiterName: cfg.ArbiterName,
 		Etcd:     EtcdStatus{State: etcdStates[failover.EtcdAway], Mode: "signal"},
-		Checks:   []check.Result{preflight.OfSettings(preflight.Settings{Doubts: cfg.Doubts})},
+		Checks:   []check.Result{preflight.SettingsResult(preflight.AgentSettings{Warnings: cfg.Doubts})},
 		Warnings: []string{}, Others: []Other{}}
 }
 
@@ -211,13 +212,13 @@ func (d *Daemon) Status() Status {
 	return *d.waiting.Load()
 }
 
-// Live says whether the loop still turns. Like Ready, it says nothing about protection.
+// Live says whether the loop still runs. Like Ready, it says nothing about protection.
 func (d *Daemon) Live() error {
 	a := d.agent.Load()
 	if a == nil {
 		return nil
 	}
-	if at := a.alive.Load(); at != nil && time.Since(*at) > stuckAfter {
+	if at := a.lastIteration.Load(); at != nil && time.Since(*at) > stuckAfter {
 		return fmt.Errorf("the agent has waited %v for the data directory or for its log's reader",
 			time.Since(*at).Round(time.Second))
 	}
@@ -231,11 +232,11 @@ func (d *Daemon) Ready(ctx context.Context) error {
 	if a == nil {
 		return errors.New("no etcd runs on this machine")
 	}
-	if _, err := a.cfg().served.Get(ctx, pairtoken.Key, clientv3.WithCountOnly()); err != nil {
+	if _, err := a.cfg().client.Get(ctx, pairtoken.Key, clientv3.WithCountOnly()); err != nil {
 		return fmt.Errorf("etcd serves no linearizable request: %w", err)
 	}
 	return nil
 }
 
 // Collectors implements daemon.Daemon.
-func (*Daemon) Collectors() []prometheus.Collector { return events }
+func (*Daemon) Collectors() []prometheus.Collector { return eventMetrics }

@@ -2,6 +2,8 @@ package agent
 
 import (
 	"context"
+	"fmt"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -9,11 +11,13 @@ import (
 	"twok/arbiter"
 	"twok/internal/failpoint"
 	"twok/internal/pair/failover"
+	"twok/internal/pair/postmortem"
+	"twok/walsurgery"
 )
 
 // Every action has a failpoint before it is carried out and one after, named
 // agent/<action>/before and agent/<action>/after.
-var steps = func() map[failover.ActionKind][2]string {
+var actionFailpoints = func() map[failover.ActionKind][2]string {
 	m := map[failover.ActionKind][2]string{}
 	for _, k := range failover.ActionKinds() {
 		m[k] = [2]string{
@@ -27,26 +31,26 @@ var steps = func() map[failover.ActionKind][2]string {
 // execute carries out one action and answers it.
 func (a *Agent) execute(ctx context.Context, act failover.Action) failover.Event {
 	e := failover.Event{Kind: act.Kind.Reply()}
-	err := failpoint.Hit(steps[act.Kind][0])
+	err := failpoint.Hit(actionFailpoints[act.Kind][0])
 	if err == nil {
 		err = a.perform(ctx, act, &e)
 	}
 	if err == nil {
-		err = failpoint.Hit(steps[act.Kind][1])
+		err = failpoint.Hit(actionFailpoints[act.Kind][1])
 	}
 	if err != nil {
 		if e.Outcome == failover.Done {
 			e.Outcome = failover.Unknown
 		}
-		lvl := a.log.Warn
+		log := a.log.Warn
 		switch act.Kind {
 		case failover.LookAtList, failover.Compare: // expected while the other side is away
-			lvl = a.log.Debug
+			log = a.log.Debug
 		case failover.ReadRecord:
-			lvl = a.log.Info
+			log = a.log.Info
 		}
 		if repeated, ok := a.logLimit.allow(act.Kind.String()+" "+err.Error(), time.Now()); ok {
-			lvl("action", zap.Stringer("action", act.Kind), zap.Error(err), zap.Int("repeated", repeated))
+			log("action", zap.Stringer("action", act.Kind), zap.Error(err), zap.Int("repeated", repeated))
 		}
 	}
 	return e
@@ -54,32 +58,32 @@ func (a *Agent) execute(ctx context.Context, act failover.Action) failover.Event
 
 // perform carries out the actions that talk to etcd, and hands the others to the executor.
 func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Event) error {
-	limit := memberDeadline
+	timeout := memberTimeout
 	switch act.Kind {
 	case failover.Stop:
 		a.endCampaign()
 		return a.executor.perform(ctx, act, e)
 	case failover.Release:
-		a.unblank(act.Empty)
+		a.allowStart(act.Empty)
 		return a.executor.perform(ctx, act, e)
 	case failover.Compare:
-		limit = compareDeadline
+		timeout = compareTimeout
 	case failover.WriteToken, failover.AddLearner, failover.RemoveLearner, failover.Promote:
-		limit = a.pace.deadline(act.Kind, limit)
-		defer a.pace.ended(act.Kind, time.Now())
+		timeout = a.writeTimeouts.timeout(act.Kind, timeout)
+		defer a.writeTimeouts.observe(act.Kind, time.Now())
 	}
-	call, cancel := context.WithTimeout(ctx, limit)
+	call, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	switch act.Kind {
 	case failover.LookAtList:
-		return a.lookAtList(call, e)
+		return a.readSurvivorList(call, e)
 	case failover.RemoveLearner, failover.AddLearner, failover.Promote:
 		return a.changeMember(call, act, e)
 	case failover.TakeLead, failover.RemoveVoter:
-		return done(e, a.drain(call, act))
+		return setOutcome(e, a.drain(call, act))
 	case failover.UpdateURLs:
-		_, err := a.watch.local.MemberUpdate(call, act.ID, a.mem.site().PeerURLs)
-		return done(e, err)
+		_, err := a.poller.local.MemberUpdate(call, act.ID, a.stateFile.site().PeerURLs)
+		return setOutcome(e, err)
 	case failover.Compare:
 		return a.compare(call, act, e)
 	case failover.Sample:
@@ -90,13 +94,134 @@ func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Ev
 	return a.executor.perform(ctx, act, e)
 }
 
-// An agent is its executor's companion. beginCampaign is in campaign.go.
+// An Agent supplies its executor's hooks. beginCampaign is in campaign.go.
 
-func (a *Agent) dataIsBlank() bool { return a.watch.dirEmpty.Load() }
-func (a *Agent) idChanged()        { a.watch.reread() }
+func (a *Agent) dataIsBlank() bool  { return a.poller.dirEmpty.Load() }
+func (a *Agent) onMemberIDChanged() { a.poller.reloadMemberID() }
 
-func (a *Agent) sawRecord(rec arbiter.Record) {
-	a.watch.mayStartEmpty.Store(false)
-	a.watch.fromRecord(rec)
+func (a *Agent) onRecordRead(rec arbiter.Record) {
+	a.poller.mayStartEmpty.Store(false)
+	a.poller.learnFromRecord(rec)
 	a.search.record.Store(&rec)
+}
+
+// adaptiveTimeouts holds how long each action that writes to etcd took the last time. Such an
+// action waits for several syncs. On a slow disk a fixed timeout would end every attempt, and the
+// pair would never be whole. These actions share a slot of the core, so only one of them runs at a
+// time.
+type adaptiveTimeouts map[failover.ActionKind]time.Duration
+
+// timeout is twice what the action took the last time, and between one and four times call, the
+// timeout of an ordinary call.
+func (t *adaptiveTimeouts) timeout(kind failover.ActionKind, call time.Duration) time.Duration {
+	return min(max(2*(*t)[kind], call), 4*call)
+}
+
+// observe notes how long an action has taken that ends now.
+func (t *adaptiveTimeouts) observe(kind failover.ActionKind, begun time.Time) {
+	if *t == nil {
+		*t = adaptiveTimeouts{}
+	}
+	(*t)[kind] = time.Since(begun)
+}
+
+// executor carries out the actions on the record, on etcd's process and on its files. It needs no
+// running etcd, so it serves an agent and a claim by hand alike.
+type executor struct {
+	// config is replaced as a whole by a reload, while no action is in flight. See cfg.
+	config     *atomic.Pointer[Config]
+	log        *zap.Logger
+	stateFile  *stateFile
+	postmortem postmortem.Recorder
+	logLimit   logLimiter
+	hooks      executorHooks
+
+	// section belongs to the site action that runs. There is one at a time, so it needs no lock. It is
+	// zero outside a critical section.
+	section criticalSection
+	// preflightLog is the WAL as it was read before etcd's stop, so that only newer entries have to be
+	// read while etcd is down. Nil: it was not read. It belongs to the site action too.
+	preflightLog *walsurgery.Log
+
+	pause pauseTimer // belongs to the arbiter action that runs
+	// readLatency is how long the last answered read of the record took, in nanoseconds. hedgeDelay
+	// and lag follow from it.
+	readLatency atomic.Int64
+}
+
+// executorHooks connect an executor to whoever polls the member while the executor changes it.
+type executorHooks interface {
+	// dataIsBlank says whether etcd is kept from starting on an empty data directory.
+	dataIsBlank() bool
+	// onRecordRead is called after each read of a valid record.
+	onRecordRead(arbiter.Record)
+	// onMemberIDChanged is called after the WAL got another member ID.
+	onMemberIDChanged()
+	// beginCampaign is called after etcd was released to take over.
+	beginCampaign(campaign)
+}
+
+// newExecutor returns an executor whose state file the caller still has to load.
+func newExecutor(cfg Config, hooks executorHooks) executor {
+	config := new(atomic.Pointer[Config])
+	config.Store(&cfg)
+	return executor{config: config, log: cfg.Logger, hooks: hooks,
+		postmortem: postmortem.Recorder{DataDir: cfg.DataDir, Logger: cfg.Logger}}
+}
+
+// cfg returns the configuration that is in force.
+func (x *executor) cfg() *Config { return x.config.Load() }
+
+// fileTimeout is for local work on files, which ends when the disk lets it.
+const fileTimeout = 5 * time.Minute
+
+// perform carries out one action within its timeout, and puts the outcome into e.
+func (x *executor) perform(ctx context.Context, act failover.Action, e *failover.Event) error {
+	timeout := fileTimeout
+	switch act.Kind {
+	case failover.ReadRecord, failover.Swap:
+		timeout = arbiterTimeout
+	case failover.Stop, failover.Restart:
+		timeout = stopTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	switch act.Kind {
+	case failover.ReadRecord:
+		return x.readRecord(ctx, e)
+	case failover.Swap:
+		return x.swap(ctx, act, e)
+	case failover.Preflight:
+		return x.preflight(e)
+	case failover.Stop:
+		return setOutcome(e, x.stop(ctx))
+	case failover.ReadData:
+		return x.readData(act, e)
+	case failover.Append:
+		return setOutcome(e, x.append(act))
+	case failover.Undo:
+		return setOutcome(e, x.undo(act))
+	case failover.Release:
+		if act.Halted {
+			return setOutcome(e, x.unlock())
+		}
+		return setOutcome(e, x.release(ctx))
+	case failover.Restart:
+		return setOutcome(e, x.cfg().Etcd.Restart(ctx))
+	case failover.Rewrite:
+		return setOutcome(e, x.rewrite(ctx, act, e))
+	case failover.DiscardOldWALs:
+		return setOutcome(e, x.discardOldWALs())
+	}
+	return fmt.Errorf("unknown action %v", act.Kind)
+}
+
+// setOutcome sets the outcome of an action for which an error certainly means "not done".
+func setOutcome(e *failover.Event, err error) error {
+	if err == nil {
+		e.Outcome = failover.Done
+	} else {
+		e.Outcome = failover.Failed
+	}
+	return err
 }

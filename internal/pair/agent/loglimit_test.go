@@ -5,20 +5,20 @@ import (
 	"time"
 )
 
-// TestEcho: a repeated text is told at growing intervals, another one at once.
-func TestEcho(t *testing.T) {
+// TestLogLimiter: a repeated text is logged at growing intervals, another one at once.
+func TestLogLimiter(t *testing.T) {
 	var e logLimiter
 	now := time.Unix(0, 0)
-	told, counted := 0, 0
+	logged, counted := 0, 0
 	for range 36_000 { // an hour, ten times a second
 		if n, ok := e.allow("x", now); ok {
-			told++
+			logged++
 			counted += n
 		}
 		now = now.Add(100 * time.Millisecond)
 	}
-	if told < 10 || told > 25 {
-		t.Errorf("told %d times in an hour", told)
+	if logged < 10 || logged > 25 {
+		t.Errorf("logged %d times in an hour", logged)
 	}
 	if counted < 30_000 {
 		t.Errorf("only %d repetitions were counted", counted)
@@ -30,12 +30,12 @@ func TestEcho(t *testing.T) {
 	if n, ok := e.allow("x", now); !ok || n != 0 {
 		t.Errorf("after a long silence: %d, %t", n, ok)
 	}
-	for i := range 10 * logTexts {
+	for i := range 10 * maxLogTexts {
 		if _, ok := e.allow(time.Duration(i).String(), now); !ok {
 			t.Fatalf("text %d was held back", i)
 		}
 	}
-	if len(e.texts) > logTexts {
+	if len(e.texts) > maxLogTexts {
 		t.Errorf("%d texts are kept", len(e.texts))
 	}
 }

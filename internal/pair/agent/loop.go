@@ -8,56 +8,65 @@ import (
 	"go.uber.org/zap"
 
 	"twok/arbiter"
+	"twok/internal/connect"
 	"twok/internal/daemon"
 	"twok/internal/pair/failover"
 )
 
-// shutdownGrace is how long an open section may take to end when the agent is
-// told to stop.
+// shutdownGrace is how long an open critical section may take to end when the agent is asked to
+// stop.
 const shutdownGrace = 20 * time.Second
 
 // maxTicks is how many ticks one tick event may stand for. A busy machine delivers
-// ticks late; a machine that was suspended has not watched etcd in the meantime, so that
+// ticks late; a machine that was suspended has not polled etcd in the meantime, so that
 // time does not count.
-const maxTicks = 2 * restTicks
+const maxTicks = 2 * idleTicks
 
-// stuckAfter is how long a turn of the loop may take before the status reports it. The loop waits
-// only for the files of the data directory and for the reader of the log.
+// stuckAfter is how long an iteration of the loop may take before the status reports it. The loop
+// waits only for the files of the data directory and for the reader of the log.
 var stuckAfter = 10 * time.Second
 
-// loop owns the core's state. Each turn takes the next event, steps the core, and dispatches the
-// actions that the core asks for.
+// loop owns the core's state. Each iteration takes the next event, steps the core, and dispatches
+// the actions that the core asks for.
 type loop struct {
-	a     *Agent
+	agent *Agent
 	state failover.State
-	hurry hurry
+	calls callCanceler
 
-	timer    *time.Timer // of the next tick; stopped while the agent is idle
+	timer *time.Timer // of the next tick; stopped while the agent is idle
+	// lastTick is the time up to which the core has been given ticks, so that a late tick can stand
+	// for several.
 	lastTick time.Time
 
 	work    context.Context // of the actions
-	answers chan failover.Event
-	out     int // actions that are not answered yet
+	replies chan failover.Event
+	// inFlight counts the actions without a reply yet, which a stop has to wait for.
+	inFlight int
 
-	frozen bool             // the mode is off, so the core gets no ticks
-	reload *reloadRequest   // waits for a moment in which no action is out; nil: none
-	grace  <-chan time.Time // ends the wait for an open section; nil: the agent is not stopping
+	// modeOff says that the mode was off at the last reload, or at the start. The core gets no ticks
+	// then, so its state has to be dropped when that mode ends.
+	modeOff bool
+	// reload waits for a moment in which no action is in flight (P29). Nil: there is none.
+	reload *reloadRequest
+	// grace ends the wait for an open critical section. It is nil unless the agent is stopping.
+	grace <-chan time.Time
 }
 
-// runLoop runs the core until ctx has ended and no section is open. The actions end with life.
-func (a *Agent) runLoop(ctx, life context.Context) {
-	work, giveUp := context.WithCancel(life)
-	defer giveUp()
-	l := &loop{a: a, state: failover.New(a.cfg().Params(), a.mem.own()), work: work,
-		frozen:  a.cfg().Mode == daemon.Off,
-		answers: make(chan failover.Event, 8), lastTick: time.Now(),
+// runLoop runs the core until ctx has ended and no critical section is open. The actions end with
+// lifetime.
+func (a *Agent) runLoop(ctx, lifetime context.Context) {
+	work, cancelActions := context.WithCancel(lifetime)
+	defer cancelActions()
+	l := &loop{agent: a, state: failover.New(a.cfg().Params(), a.stateFile.ownClaim()), work: work,
+		modeOff: a.cfg().Mode == daemon.Off,
+		replies: make(chan failover.Event, 8), lastTick: time.Now(),
 		timer: time.NewTimer(untilTick(time.Now(), a.cfg().Tick))}
-	a.trace.step(startLine(l.state, a.mem.seen(), false))
+	a.trace.step(startLine(l.state, a.stateFile.generationsSeen(), false))
 	defer a.trace.flush()
 	defer l.timer.Stop()
-	defer a.cfg().OnRest(false)
-	defer a.alive.Store(nil)
-	for !l.stopping() || l.out > 0 && inSection(l.state) || l.state.CallsArbiter() {
+	defer a.cfg().OnIdle(false)
+	defer a.lastIteration.Store(nil)
+	for !l.stopping() || l.inFlight > 0 && inCriticalSection(l.state) || l.state.CallsArbiter() {
 		e, inTime := l.next(ctx)
 		if !inTime {
 			a.log.Error("an operation did not finish in time; stopping all the same",
@@ -68,24 +77,24 @@ func (a *Agent) runLoop(ctx, life context.Context) {
 			l.dispatch(l.step(e))
 		}
 		if l.reload != nil && !l.stopping() {
-			l.tryReload(ctx, life)
+			l.tryReload(ctx, lifetime)
 		}
 	}
-	giveUp() // a comparison, say, may take minutes
+	cancelActions() // a comparison, say, may take minutes
 	l.abandon()
 }
 
 func (l *loop) stopping() bool { return l.grace != nil }
 
 func (l *loop) beginStop() {
-	l.a.alive.Store(nil) // no ticks any more
+	l.agent.lastIteration.Store(nil) // no ticks any more
 	l.grace = time.After(shutdownGrace)
-	l.a.log.Info("stopping", zap.Stringer("phase", l.state.Phase))
+	l.agent.log.Info("stopping", zap.Stringer("phase", l.state.Phase))
 }
 
-// next waits for a tick, an answer, or the order to stop or reload. An order is no event. An agent
-// that is stopping takes only answers, and the ticks by which a claim repeats a call. inTime is
-// false when it has waited too long.
+// next waits for a tick, a reply, or a request to stop or reload. A request gives no event. An
+// agent that is stopping takes only replies, and the ticks by which a claim repeats a call. inTime
+// is false when it has waited too long.
 func (l *loop) next(ctx context.Context) (e failover.Event, inTime bool) {
 	if l.stopping() {
 		var ticks <-chan time.Time
@@ -96,35 +105,37 @@ func (l *loop) next(ctx context.Context) (e failover.Event, inTime bool) {
 		case <-ticks:
 			l.setTimer()
 			return l.tick(), true
-		case e = <-l.answers:
-			l.out--
+		case e = <-l.replies:
+			l.inFlight--
 			return e, true
 		case <-l.grace:
 			return e, false
 		}
 	}
-	turn := time.Now()
-	l.a.alive.Store(&turn)
+	now := time.Now()
+	l.agent.lastIteration.Store(&now)
 	select {
 	case <-ctx.Done():
 		l.beginStop()
-	case l.reload = <-l.a.reloads:
+	case l.reload = <-l.agent.reloads:
 	case <-l.timer.C:
 		l.setTimer()
 		e = l.tick()
-	case <-l.a.watch.idle.looked:
+	case <-l.agent.poller.idle.tick:
 		e = l.tick()
-	case e = <-l.answers:
-		l.out--
+	case e = <-l.replies:
+		l.inFlight--
 	}
 	return e, true
 }
 
-func (l *loop) setTimer() { l.timer.Reset(untilTick(time.Now(), l.a.cfg().Tick)) }
+func (l *loop) setTimer() { l.timer.Reset(untilTick(time.Now(), l.agent.cfg().Tick)) }
 
 // tick makes the event for the time since the last tick. In the mode Off there is none.
 func (l *loop) tick() (e failover.Event) {
-	a, now, tick := l.a, time.Now(), l.a.cfg().Tick
+	a := l.agent
+	now := time.Now()
+	tick := l.agent.cfg().Tick
 	if a.cfg().Mode == daemon.Off {
 		return e
 	}
@@ -134,36 +145,43 @@ func (l *loop) tick() (e failover.Event) {
 	if now.Sub(l.lastTick) > tick {
 		l.lastTick = now
 	}
-	e.Obs, e.ReadNow = a.watch.take()
-	e.Obs.Unfit, e.Obs.Untried = a.checks.unfit(e.Obs.Etcd), a.checks.untried()
+	e.Obs, e.ReadNow = a.poller.takeObservation()
+	e.Obs.Unfit = a.checks.barringCheck(e.Obs.Etcd)
+	e.Obs.Untried = a.checks.nextStartUntried()
 	return e
 }
 
 // step gives the core an event, publishes the decision, and returns the actions to carry out.
 func (l *loop) step(e failover.Event) []failover.Action {
-	a, etcd := l.a, l.a.cfg().Etcd.Process()
+	a := l.agent
+	etcd := l.agent.cfg().Etcd.Process()
 	if e.Kind == failover.Tick {
-		e.Obs.Runs, e.Obs.Restarted = etcd.Running, a.handOver.restarted(e.Obs, etcd)
+		e.Obs.Runs = etcd.Running
+		e.Obs.Restarted = a.handOver.restarted(e.Obs, etcd)
 		e.Obs.Lag = a.lag()
 		if a.cfg().AnnouncedStarts && a.cfg().Mode == daemon.Enforce {
-			e.Obs.Launch = a.launch.state(etcd, a.watch.hasRead(etcd), time.Now())
+			e.Obs.Launch = a.starts.state(etcd, a.poller.hasRead(etcd), time.Now())
 		}
 	}
 	e.Stamp = failover.Stamp{Nonce: arbiter.NewNonce(), Now: time.Now().UnixMilli()}
-	e.RecordID, e.Random, e.FreshID = arbiter.NewID(), rand.Uint32(), rand.Uint64()|1
+	e.RecordID = arbiter.NewID()
+	e.Random = rand.Uint32()
+	e.FreshID = rand.Uint64() | 1
 	next, actions := failover.Step(l.state, e)
 	line := lineOf(l.state, e, next, actions)
-	if l.stopping() && !inSection(next) { // a section is completed, but nothing new is begun
-		actions, line.Actions, line.Dropped = nil, []string{}, true
+	if l.stopping() && !inCriticalSection(next) { // nothing new is begun
+		actions = nil
+		line.Actions = []string{}
+		line.Dropped = true
 	}
-	a.note(l.state, e, next, line, etcd)
-	if l.hurry.stepped(&l.state, &next, e) {
-		a.watch.readSoon()
+	a.publishStep(l.state, e, next, line, etcd)
+	if l.calls.afterStep(&l.state, &next, e) {
+		a.poller.requestRecordRead()
 	}
 	l.state = next
-	a.launch.stepped(e, &l.state, time.Now())
+	a.starts.afterStep(e, &l.state, time.Now())
 	if noStopFollows(&l.state) {
-		a.forget() // open files keep the space of segments that etcd removes
+		a.closePreflightLog() // open files keep the space of segments that etcd removes
 	}
 	if e.Kind == failover.Tick {
 		sameEtcd := etcd.Running && ProcessID(etcd) == next.Obs.Start
@@ -172,47 +190,48 @@ func (l *loop) step(e failover.Event) []failover.Action {
 	return actions
 }
 
-// setIdle hands the ticks to the watcher's looks at the other member, or takes them back.
+// setIdle hands the ticks to the poller's probes of the other member, or takes them back.
 func (l *loop) setIdle(idle bool) {
-	if changed := l.a.watch.idle.set(idle); !changed {
+	if changed := l.agent.poller.idle.set(idle); !changed {
 		return
 	}
-	if l.a.cfg().OnRest(idle); idle {
+	l.agent.cfg().OnIdle(idle)
+	if idle {
 		l.timer.Stop()
 	} else {
 		l.setTimer()
 	}
 }
 
-// dispatch runs each action in a goroutine of its own, which answers with one event.
+// dispatch runs each action in a goroutine of its own, which replies with one event.
 func (l *loop) dispatch(actions []failover.Action) {
 	state := l.state
 	for _, act := range actions {
-		l.out++
-		ctx := l.hurry.within(l.work, act, state.Phase)
-		go func() { l.answers <- l.a.answer(ctx, act, state) }()
+		l.inFlight++
+		ctx := l.calls.contextFor(l.work, act, state.Phase)
+		go func() { l.replies <- l.agent.executeInMode(ctx, act, state) }()
 	}
 }
 
-// abandon waits for the unanswered actions and releases the locks. It does so for a fenced member
+// abandon waits for the actions in flight and releases the locks. It does so for a fenced member
 // too, because ending the agent is the operator's decision.
 func (l *loop) abandon() {
 	end := time.After(shutdownGrace)
-	for ; l.out > 0; l.out-- {
+	for ; l.inFlight > 0; l.inFlight-- {
 		select {
-		case <-l.answers:
+		case <-l.replies:
 		case <-end:
-			l.a.log.Warn("operations are still out", zap.Int("count", l.out))
+			l.agent.log.Warn("operations are still in flight", zap.Int("count", l.inFlight))
 			return
 		}
 	}
-	if err := l.a.unlock(); err != nil {
-		l.a.log.Warn("the locks", zap.Error(err))
+	if err := l.agent.unlock(); err != nil {
+		l.agent.log.Warn("the locks", zap.Error(err))
 	}
 }
 
-// untilTick is the time to the next tick, at least half a tick. The watcher looks at each multiple
-// of a tick by the wall clock. The tick comes a quarter later, so that it has that look's answer.
+// untilTick is the time to the next tick, at least half a tick. The poller polls at each multiple
+// of a tick by the wall clock. The tick comes a quarter later, so that it has that poll's result.
 func untilTick(now time.Time, tick time.Duration) time.Duration {
 	wait := tick + tick/4 - time.Duration(now.UnixNano()%int64(tick))
 	if wait < tick/2 {
@@ -221,8 +240,8 @@ func untilTick(now time.Time, tick time.Duration) time.Duration {
 	return wait
 }
 
-// inSection says whether etcd is, or is about to be, stopped by this agent.
-func inSection(s failover.State) bool {
+// inCriticalSection says whether etcd is, or is about to be, stopped by this agent.
+func inCriticalSection(s failover.State) bool {
 	switch s.Phase {
 	case failover.Stopping, failover.Deciding, failover.Claiming, failover.Appending,
 		failover.Rechecking, failover.Releasing, failover.Preparing:
@@ -235,4 +254,75 @@ func inSection(s failover.State) bool {
 // closed. A loser that sees its former leader after a heal is fenced, and that stop needs the log.
 func noStopFollows(s *failover.State) bool {
 	return s.Obs.Etcd == failover.EtcdLed && s.Site == failover.NoAction && s.Phase != failover.Fenced
+}
+
+// callCanceler cancels calls that are in the way, so that the long timeouts which a distant site
+// needs do not delay a failover. It affects only the timing, and no decision (P20). Only the loop
+// uses it.
+type callCanceler struct {
+	cancelMemberCall  context.CancelFunc // of the last site action that may wait for the other member
+	cancelArbiterCall context.CancelFunc // of the last call to the arbiter
+}
+
+// recheckTimeout is for the read after the append. etcd starts whether that is answered or not.
+const recheckTimeout = arbiterTimeout / 3
+
+// contextFor returns the context for an action that begins in a phase.
+func (c *callCanceler) contextFor(ctx context.Context, act failover.Action,
+	p failover.Phase) context.Context {
+	switch {
+	case waitsForOther(act.Kind):
+		cancelIfSet(c.cancelMemberCall) // the last call is answered; this frees its context
+		ctx, c.cancelMemberCall = context.WithCancel(ctx)
+	case act.Kind == failover.ReadRecord, act.Kind == failover.Swap:
+		cancelIfSet(c.cancelArbiterCall)
+		timeout := arbiterTimeout
+		switch p {
+		case failover.Rechecking:
+			timeout = recheckTimeout
+			fallthrough
+		case failover.Leaderless, failover.Deciding, failover.Claiming:
+			ctx = connect.Ahead(ctx) // the connections of a claim are opened while claim-after runs
+		}
+		ctx, c.cancelArbiterCall = context.WithTimeout(ctx, timeout)
+	}
+	return ctx
+}
+
+// cancelAll cancels the calls to the other member and to the arbiter.
+func (c *callCanceler) cancelAll() {
+	cancelIfSet(c.cancelMemberCall)
+	cancelIfSet(c.cancelArbiterCall)
+}
+
+func waitsForOther(k failover.ActionKind) bool {
+	switch k {
+	case failover.LookAtList, failover.Compare, failover.WriteToken, failover.Sample,
+		failover.TakeLead, failover.RemoveVoter, failover.UpdateURLs:
+		return true
+	}
+	return false
+}
+
+func cancelIfSet(cancel context.CancelFunc) {
+	if cancel != nil {
+		cancel()
+	}
+}
+
+// afterStep is called after each step. It ends a call that is in the way of a claim, and one of a
+// rejoin once this member is a voter with a leader. It says whether to read the record at the next
+// tick: a survivor confirms its claim (P10) after a read, and the other member waits for that.
+func (c *callCanceler) afterStep(before, after *failover.State, e failover.Event) (read bool) {
+	alone := after.Phase == failover.Alone
+	led := alone || after.Phase == failover.Leading || after.Phase == failover.Following
+	if led && (after.Site == failover.LookAtList || after.Site == failover.Compare) ||
+		e.Kind == failover.Tick && waitsForOther(before.Site) && before.SiteBlocks(e) {
+		cancelIfSet(c.cancelMemberCall)
+	}
+	if after.KeepsPairDown() {
+		cancelIfSet(c.cancelArbiterCall)
+	}
+	waited := before.Phase != failover.Alone || before.Site == failover.LookAtList
+	return alone && waited && after.Site == failover.NoAction
 }

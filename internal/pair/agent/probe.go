@@ -3,8 +3,13 @@ package agent
 import (
 	"context"
 	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"slices"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
 	"twok/arbiter"
@@ -12,12 +17,13 @@ import (
 	"twok/internal/pair/failover"
 	"twok/internal/pair/probe"
 	"twok/internal/pair/stores"
+	"twok/internal/roundtrip"
 )
 
 // Pauses between two probes that did not pass.
 const (
-	probeAgain    = 2 * time.Second
-	probeAgainMax = time.Minute
+	probeRetryInterval    = 2 * time.Second
+	maxProbeRetryInterval = time.Minute
 )
 
 // ScratchSuffix is appended to the record's name to name the probe's register. Each member has its
@@ -25,10 +31,10 @@ const (
 // the name under which it passed before, unless the store forbids that name.
 func ScratchSuffix(member uint64) string { return ".probe." + arbiter.KnownID(member) }
 
-// storeAtStart: a store that passed before, under the same name, is trusted until it fails. An
-// agent that is restarted while its pair has no leader must not wait for a probe.
+// storeAtStart trusts a store that passed before, under the same name, until it fails. An agent
+// that is restarted while its pair has no leader must not wait for a probe.
 func (a *Agent) storeAtStart() failover.StoreState {
-	if a.mem.probed() == a.cfg().ArbiterName {
+	if a.stateFile.probedArbiter() == a.cfg().ArbiterName {
 		return failover.StoreTrusted
 	}
 	return failover.StoreUntested
@@ -36,55 +42,56 @@ func (a *Agent) storeAtStart() failover.StoreState {
 
 // probeStore probes the arbiter's store until it passes (A1). The core does not arm before that.
 func (a *Agent) probeStore(ctx context.Context) {
-	wait, warned := probeAgain, false
-	var refused uint64 // the earlier ID whose name the store has just forbidden
+	wait := probeRetryInterval
+	warned := false
+	var forbiddenID uint64 // the earlier ID whose name the store has just forbidden
 	for {
-		member, cluster := a.watch.identity()
+		member, cluster := a.poller.identity()
 		if member == 0 || cluster == 0 { // a new member: it gets its ID when etcd starts
 			if !daemon.Sleep(ctx, a.cfg().Tick) {
 				return
 			}
 			continue
 		}
-		if who := a.sharedHost(); who != "" && !warned {
+		if host := a.sharedHost(); host != "" && !warned {
 			warned = true
-			a.log.Warn("the arbiter's store is on the host of "+who+": if that host is "+
+			a.log.Warn("the arbiter's store is on the host of "+host+": if that host is "+
 				"lost, no member can take over", zap.String("host", a.cfg().ArbiterHost))
 		}
-		as := a.mem.probeAs(member)
-		if as == refused {
-			as = member
+		scratchID := a.stateFile.scratchID(member)
+		if scratchID == forbiddenID {
+			scratchID = member
 		}
-		err := a.circular(ctx, as, cluster)
+		err := a.checkCircular(ctx, scratchID, cluster)
 		a.checks.setCircular(err)
 		if errors.Is(err, stores.ErrCircular) {
-			a.distrust("circular", err.Error(),
+			a.distrustStore("circular", err.Error(),
 				"put the record into a store at a third place that does not need this pair")
-			if !daemon.Sleep(ctx, probeAgainMax) {
+			if !daemon.Sleep(ctx, maxProbeRetryInterval) {
 				return
 			}
 			continue
 		}
 		var rep probe.Report
 		if err == nil {
-			rep, err = a.probe(ctx, ScratchSuffix(as))
+			rep, err = a.probe(ctx, ScratchSuffix(scratchID))
 			a.checks.setProbe(rep, err)
 		}
-		if as != member && arbiter.Class(err) == arbiter.ErrForbidden {
-			refused = as
+		if scratchID != member && arbiter.Class(err) == arbiter.ErrForbidden {
+			forbiddenID = scratchID
 			continue
 		}
-		refused = 0
+		forbiddenID = 0
 		switch {
 		case ctx.Err() != nil:
 			return
 		case err == nil && rep.Problem == nil:
-			a.watch.trust(failover.StoreTrusted)
-			if err := a.mem.setProbed(a.cfg().ArbiterName, as); err != nil {
+			a.poller.setStoreState(failover.StoreTrusted)
+			if err := a.stateFile.setProbed(a.cfg().ArbiterName, scratchID); err != nil {
 				a.log.Warn("the probe's outcome could not be stored", zap.Error(err))
 			}
 			a.log.Info("the arbiter's store passed its probe", zap.Int("rounds", rep.Rounds),
-				zap.Duration("took", rep.Took), zap.String("as", arbiter.KnownID(as)),
+				zap.Duration("took", rep.Took), zap.String("as", arbiter.KnownID(scratchID)),
 				zap.Bool("unquoted_if_match", rep.Unquoted),
 				zap.Duration("read_p50", rep.Read.P50), zap.Duration("read_p99", rep.Read.P99),
 				zap.Duration("swap_p50", rep.Swap.P50), zap.Duration("swap_p99", rep.Swap.P99))
@@ -93,51 +100,177 @@ func (a *Agent) probeStore(ctx context.Context) {
 			}
 			return
 		case err == nil:
-			a.distrust(string(rep.Problem.Fault), rep.Problem.What, rep.Problem.Remedy)
-			wait = probeAgainMax
+			a.distrustStore(string(rep.Problem.Fault), rep.Problem.What, rep.Problem.Remedy)
+			wait = maxProbeRetryInterval
 		default:
-			lvl := a.log.Warn
+			log := a.log.Warn
 			if errors.Is(err, probe.ErrBusy) {
-				lvl = a.log.Info
+				log = a.log.Info
 			}
 			if repeated, ok := a.logLimit.allow("probe "+err.Error(), time.Now()); ok {
-				lvl("the arbiter's store could not be probed", zap.Error(err), zap.Int("repeated", repeated))
+				log("the arbiter's store could not be probed", zap.Error(err), zap.Int("repeated", repeated))
 			}
 		}
 		if !daemon.Sleep(ctx, wait) {
 			return
 		}
-		wait = min(2*wait, probeAgainMax)
+		wait = min(2*wait, maxProbeRetryInterval)
 	}
 }
 
 func (a *Agent) probe(ctx context.Context, suffix string) (probe.Report, error) {
 	return probe.Run(ctx, probe.Config{
 		Open:    func() (arbiter.Register, error) { return a.cfg().Scratch(suffix) },
-		Timeout: arbiterDeadline, RunID: arbiter.NewNonce(),
+		Timeout: arbiterTimeout, RunID: arbiter.NewNonce(),
 	})
 }
 
-// distrust keeps this member from claiming.
-func (a *Agent) distrust(fault, what, remedy string) {
-	a.watch.trust(failover.StoreFaulty)
-	if err := a.mem.setProbed("", 0); err != nil {
+// distrustStore keeps this member from claiming.
+func (a *Agent) distrustStore(fault, what, remedy string) {
+	a.poller.setStoreState(failover.StoreFaulty)
+	if err := a.stateFile.setProbed("", 0); err != nil {
 		a.log.Warn("the probe's outcome could not be stored", zap.Error(err))
 	}
 	a.log.Error("the arbiter's store failed its probe: this member does not claim",
 		zap.String("fault", fault), zap.String("what", what), zap.String("remedy", remedy))
 }
 
-// trust sets what the next observation says of the store.
-func (w *watcher) trust(s failover.StoreState) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.store = s
+// setStoreState sets what the next observation says of the store.
+func (p *poller) setStoreState(s failover.StoreState) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.store = s
 }
 
 // identity is this member's ID and its cluster's, zero while they are not known.
-func (w *watcher) identity() (member, cluster uint64) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.obs.Member, w.obs.Cluster
+func (p *poller) identity() (member, cluster uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.obs.Member, p.obs.Cluster
+}
+
+// wroteAtRevision is Guarded.Wrote. It watches from the revision on, because a range would read all
+// keys.
+func wroteAtRevision(ctx context.Context, c *clientv3.Client, revision int64,
+	match func(key []byte) bool) (bool, error) {
+	const all = "\x00"
+	get, err := c.Get(ctx, all) // linearizable, and of a key that nobody has
+	if err != nil {
+		return false, fmt.Errorf("the local etcd's revision: %w", err)
+	}
+	if get.Header.Revision < revision || revision <= 0 {
+		return false, nil
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for resp := range c.Watch(ctx, all, clientv3.WithFromKey(), clientv3.WithRev(revision)) {
+		if err := resp.Err(); err != nil {
+			return false, fmt.Errorf("the local etcd's revision %d: %w", revision, err)
+		}
+		for _, e := range resp.Events {
+			if e.Kv.ModRevision != revision {
+				return false, nil
+			}
+			if match(e.Kv.Key) {
+				return true, nil
+			}
+		}
+	}
+	return false, fmt.Errorf("the local etcd's revision %d: %w", revision, context.Cause(ctx))
+}
+
+// checkCircular asks Config.Circular about the store. scratchID is the member ID in the scratch
+// register's name.
+func (a *Agent) checkCircular(ctx context.Context, scratchID, cluster uint64) error {
+	if a.cfg().Circular == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*arbiterTimeout)
+	defer cancel()
+	r, err := a.cfg().Scratch(ScratchSuffix(scratchID))
+	if err != nil {
+		return err
+	}
+	wroteHere := func(ctx context.Context, revision int64, match func(key []byte) bool) (bool, error) {
+		c, err := a.cfg().Dialer.Client(a.cfg().ClientURL)
+		if err != nil {
+			return false, err
+		}
+		found, err := wroteAtRevision(ctx, c, revision, match)
+		return found, errors.Join(err, c.Close())
+	}
+	err = a.cfg().Circular(ctx, r, stores.Guarded{Cluster: cluster, Wrote: wroteHere})
+	if c, ok := r.(interface{ Close() error }); ok {
+		err = errors.Join(err, c.Close())
+	}
+	return err
+}
+
+// sharedHost names the member on whose host the arbiter's store runs. It is empty if the host names
+// show no such member, or if everything runs on one machine, as in a test.
+func (a *Agent) sharedHost() string {
+	if a.cfg().ArbiterHost == "" {
+		return ""
+	}
+	s := a.stateFile.site()
+	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
+	defer cancel()
+	own := append([]string{a.cfg().ClientURL, a.cfg().PeerURL}, s.PeerURLs...)
+	return sharedHost(a.cfg().ArbiterHost, own, otherMemberURLs(s), func(host string) []string {
+		addrs, err := net.DefaultResolver.LookupHost(ctx, host)
+		if err != nil {
+			return nil // comparing the names is enough for a warning
+		}
+		return addrs
+	})
+}
+
+// lookupTimeout is for all names together: those of both members and of the store, at a distant
+// name server.
+const lookupTimeout = 5 * roundtrip.Far
+
+func sharedHost(store string, own, other []string, lookup func(host string) []string) string {
+	known := map[string][]string{}
+	addrs := func(host string) []string {
+		if net.ParseIP(host) != nil {
+			return []string{host}
+		}
+		if _, ok := known[host]; !ok {
+			known[host] = append(lookup(host), host)
+		}
+		return known[host]
+	}
+	loopback := func(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
+	remote := false // a member has an address that is not loopback
+	for _, m := range []struct {
+		name string
+		urls []string
+	}{{"this member", own}, {"the other member", other}} {
+		for _, raw := range m.urls {
+			u, err := url.Parse(raw)
+			if err != nil || loopback(u.Hostname()) || u.Hostname() == "" {
+				continue
+			}
+			remote = true
+			if loopback(store) {
+				continue
+			}
+			for _, x := range addrs(u.Hostname()) {
+				if slices.Contains(addrs(store), x) && !loopback(x) {
+					return m.name
+				}
+			}
+		}
+	}
+	if remote && loopback(store) {
+		return "this member"
+	}
+	return ""
+}
+
+func otherMemberURLs(s siteInfo) (urls []string) {
+	for _, m := range s.Other {
+		urls = append(append(urls, m.PeerURLs...), m.ClientURLs...)
+	}
+	return urls
 }

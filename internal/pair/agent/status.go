@@ -1,10 +1,16 @@
 package agent
 
 import (
+	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"net"
+	"net/http"
 	"time"
 
 	"twok/arbiter"
+	"twok/internal/connect"
 	"twok/internal/daemon"
 	"twok/internal/daemon/check"
 	etcdprocess "twok/internal/etcd/process"
@@ -38,18 +44,18 @@ type Status struct {
 
 	SurvivorError string `json:"survivor_error,omitempty"` // why its member list cannot be read
 
-	Others []Other `json:"others"` // as last listed; known also while the own etcd is down
+	Others []Other `json:"others"` // as last listed; known also while the local etcd is down
 
 	// Restored: this member was restored from a snapshot, and the token was not written since.
 	Restored bool `json:"restored"`
 
-	record   recordSeen
-	heldBack bool   // see heldBack
-	failover uint64 // the generation of the last claim that was no drain
+	record       recordSummary
+	heldBack     bool   // see heldBack
+	lastFailover uint64 // the generation of the last claim that was no drain
 }
 
-// recordSeen is what the core says, for the checks.
-type recordSeen struct {
+// recordSummary is what the checks and the metrics need of the core's view of the record.
+type recordSummary struct {
 	status  failover.RecordStatus
 	id      string
 	cluster uint64
@@ -81,7 +87,8 @@ var etcdStates = map[failover.EtcdState]string{
 func statusOf(s failover.State, name string, p etcdprocess.Process) Status {
 	armed, why := s.Armed()
 	if s.Phase == failover.Alone && why == failover.None {
-		if why = failover.OnlyCopy; s.Rec.Drain {
+		why = failover.OnlyCopy
+		if s.Rec.Drain {
 			why = failover.Drained
 		}
 	}
@@ -99,11 +106,12 @@ func statusOf(s failover.State, name string, p etcdprocess.Process) Status {
 		MemberID: arbiter.KnownID(s.Obs.Member), Leader: arbiter.KnownID(s.Obs.Leader),
 		Survivor: arbiter.KnownID(s.Rec.Survivor.ID),
 		Arbiter:  "ok", ArbiterName: name, WaitingFor: waitingFor(s),
-		record: recordSeen{s.RecStatus, s.Rec.ID, s.Rec.ClusterID, s.Rec.WrittenAt, armed, why},
+		record: recordSummary{s.RecStatus, s.Rec.ID, s.Rec.ClusterID, s.Rec.WrittenAt, armed, why},
 		Etcd: EtcdStatus{State: etcdStates[s.Obs.Etcd], PID: p.PID,
 			Mode: string(p.Mode), Starts: p.Starts},
 	}
-	st.heldBack, st.failover = heldBack(&s), failover.LastFailover(s.Rec).Last
+	st.heldBack = heldBack(&s)
+	st.lastFailover = failover.LastFailover(s.Rec).Last
 	if s.Obs.Version != 0 {
 		st.Etcd.Version = fmt.Sprintf("%d.%d", s.Obs.Version>>16, s.Obs.Version&0xffff)
 	}
@@ -167,13 +175,13 @@ func waitingFor(s failover.State) string {
 	if s.Rec.HandOver && s.Why == failover.Drained {
 		return "the member that handed over to be started"
 	}
-	if w, ok := waits[s.Why]; ok {
+	if w, ok := waitingForByReason[s.Why]; ok {
 		return w
 	}
 	return s.Why.String()
 }
 
-var waits = map[failover.Reason]string{
+var waitingForByReason = map[failover.Reason]string{
 	failover.NoLeader:       "a leader, or claim-after",
 	failover.NamedOther:     "the survivor",
 	failover.SurvivorSilent: "the survivor to answer",
@@ -209,21 +217,67 @@ func (st Status) WithReload(r daemon.Reload) Status {
 	return st
 }
 
-// reasonStuck is the reason of a member whose agent has not looked at anything for a while (F13).
+// reasonStuck is the reason of a member whose agent has not polled anything for a while (F13).
 const reasonStuck = "agent-stuck"
 
 // Status is the agent's latest status. While the agent itself hangs, the member is unprotected.
 func (a *Agent) Status() Status {
 	st := *a.status.Load()
-	if st.Restored = a.restored.Load(); st.Restored && !st.Armed {
+	st.Restored = a.restored.Load()
+	if st.Restored && !st.Armed {
 		st.Unprotected = true // also if the record says that a member is away by plan
 	}
-	if at := a.alive.Load(); at != nil && time.Since(*at) > stuckAfter {
-		st.Armed, st.Whole, st.Unprotected = false, false, true
+	if at := a.lastIteration.Load(); at != nil && time.Since(*at) > stuckAfter {
+		st.Armed = false
+		st.Whole = false
+		st.Unprotected = true
 		st.Reason = reasonStuck
 		st.Remedy = "the agent waits for the data directory's file system " +
 			"or for whoever reads its log: look at these, then restart it"
 		st.WaitingFor = fmt.Sprintf("the agent itself, for %v", time.Since(*at).Round(time.Second))
 	}
 	return st
+}
+
+// Other is another member, as the status names it, so that twok status can ask that member.
+type Other struct {
+	ID         string   `json:"id"`
+	Name       string   `json:"name"`
+	ClientURLs []string `json:"client_urls"`
+}
+
+func othersOf(site siteInfo) []Other {
+	all := make([]Other, 0, len(site.Other))
+	for _, m := range site.Other {
+		all = append(all, Other{arbiter.FormatID(m.ID), m.Name, m.ClientURLs})
+	}
+	return all
+}
+
+// directClient uses no proxy of the environment, because that is set for the store.
+var directClient = &http.Client{Transport: &http.Transport{
+	DisableKeepAlives: true,
+	// net/http goes on dialling after a request has ended.
+	DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, connect.Timeout)
+		defer cancel()
+		return connect.Dial(ctx, address)
+	},
+}}
+
+// FetchStatus is what the agent with this health endpoint (HOST:PORT) says of itself.
+func FetchStatus(ctx context.Context, at string) (st Status, err error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+at+"/health", nil)
+	if err != nil {
+		return st, err
+	}
+	resp, err := directClient.Do(req)
+	if err != nil {
+		return st, errors.Unwrap(err) // without the URL, which is said already
+	}
+	defer resp.Body.Close()
+	if err := json.NewDecoder(resp.Body).Decode(&st); err != nil || st.Role == "" {
+		return st, fmt.Errorf("http://%s/health is no agent's: %s", at, resp.Status)
+	}
+	return st, nil
 }

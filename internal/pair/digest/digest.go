@@ -44,17 +44,17 @@ var (
 )
 
 const (
-	// acceptWithin is how long a request waits for the survivor's agent to take it up.
-	acceptWithin = 3 * time.Second
-	// finishWithin is how long that agent may then take. It may have to wait for a compaction.
-	finishWithin = 2 * time.Minute
-	pollEach     = 100 * time.Millisecond
+	// acceptTimeout is how long a request waits for the survivor's agent to take it up.
+	acceptTimeout = 3 * time.Second
+	// finishTimeout is how long that agent may then take. It may have to wait for a compaction.
+	finishTimeout = 2 * time.Minute
+	pollInterval  = 100 * time.Millisecond
 )
 
 // Reader digests the local database at a revision.
 type Reader func(ctx context.Context, revision int64) (member.Digest, error)
 
-// Compare asks the survivor's agent for a digest, and compares it with the own one. The error is
+// Compare asks the survivor's agent for a digest, and compares it with this member's. The error is
 // ErrUnanswered, ErrUnreadable, member.ErrCompacted if a compaction came in between, or etcd's.
 func Compare(ctx context.Context, survivor clientv3.KV, own Reader) (equal bool, err error) {
 	put, err := survivor.Put(ctx, Key, encode(message{State: wanted}))
@@ -66,7 +66,7 @@ func Compare(ctx context.Context, survivor clientv3.KV, own Reader) (equal bool,
 	}
 	revision := put.Header.Revision
 
-	reading, cancel := context.WithTimeout(ctx, finishWithin)
+	reading, cancel := context.WithTimeout(ctx, finishTimeout)
 	defer cancel()
 	var here member.Digest
 	read := make(chan error, 1)
@@ -104,7 +104,7 @@ func await(ctx context.Context, survivor clientv3.KV, revision int64) (member.Di
 		m, _ := decode(get)
 		switch {
 		case m.Revision != revision, m.State == wanted:
-			if waited > acceptWithin {
+			if waited > acceptTimeout {
 				return member.Digest{}, ErrUnanswered
 			}
 		case m.State == done:
@@ -113,12 +113,12 @@ func await(ctx context.Context, survivor clientv3.KV, revision int64) (member.Di
 			return member.Digest{}, member.ErrCompacted
 		case m.State == failed:
 			return member.Digest{}, fmt.Errorf("%w: at the survivor: %s", ErrUnreadable, m.Error)
-		case waited > finishWithin:
+		case waited > finishTimeout:
 			return member.Digest{}, ErrUnanswered
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(pollEach):
+		case <-time.After(pollInterval):
 		}
 	}
 }
@@ -134,39 +134,41 @@ func Answer(ctx context.Context, local clientv3.KV, own Reader) error {
 	m, at := decode(get)
 	if m.State == wanted {
 		m.State = running
-		if at, err = replace(ctx, local, at, m); err != nil || at == 0 {
+		at, err = replace(ctx, local, at, m)
+		if err != nil || at == 0 {
 			return err
 		}
 	}
 	if m.State != running {
 		return nil
 	}
-	reading, cancel := context.WithTimeout(ctx, finishWithin)
+	reading, cancel := context.WithTimeout(ctx, finishTimeout)
 	defer cancel()
 	go cancelWhenReplaced(reading, cancel, local, at)
-	var unread error
-	switch m.Digest, unread = own(reading, m.Revision); {
-	case unread == nil:
+	var readErr error
+	m.Digest, readErr = own(reading, m.Revision)
+	switch {
+	case readErr == nil:
 		m.State = done
-	case errors.Is(unread, context.Canceled):
+	case errors.Is(readErr, context.Canceled):
 		return nil
-	case errors.Is(unread, member.ErrCompacted):
+	case errors.Is(readErr, member.ErrCompacted):
 		m.State = compacted
-		unread = nil
+		readErr = nil
 	default:
 		m.State = failed
-		m.Error = unread.Error()
+		m.Error = readErr.Error()
 	}
 	if _, err = replace(ctx, local, at, m); errors.Is(err, rpctypes.ErrNoSpace) {
 		_, err = local.Delete(ctx, Key) // a full database still takes that, and both agents give up
 	}
-	return errors.Join(unread, err)
+	return errors.Join(readErr, err)
 }
 
 // cancelWhenReplaced ends the work for a request when there is a newer one, which will not wait.
 func cancelWhenReplaced(ctx context.Context, cancel func(), local clientv3.KV, revision int64) {
 	for ctx.Err() == nil {
-		time.Sleep(pollEach)
+		time.Sleep(pollInterval)
 		if get, err := local.Get(ctx, Key, clientv3.WithSerializable()); err == nil {
 			if _, at := decode(get); at != revision {
 				cancel()

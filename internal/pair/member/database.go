@@ -153,10 +153,11 @@ func (db *database) readMembers(t *tree) error {
 	}
 	return t.each(bucketKey, true, func(e Element) (bool, error) {
 		db.revisions++
-		if len(e.Key) >= 8 && binary.BigEndian.Uint64(e.Key) > newRevisions { // others were compacted
-			db.revisions = newRevisions + 1
+		// A higher revision shows that others were compacted.
+		if len(e.Key) >= 8 && binary.BigEndian.Uint64(e.Key) > newClusterRevisions {
+			db.revisions = newClusterRevisions + 1
 		}
-		return db.revisions > newRevisions, nil
+		return db.revisions > newClusterRevisions, nil
 	})
 }
 
@@ -232,7 +233,8 @@ func (db *database) findToken(t *tree) error {
 		}
 		switch {
 		case none:
-			none, db.newest = false, int64(binary.BigEndian.Uint64(k))
+			none = false
+			db.newest = int64(binary.BigEndian.Uint64(k))
 		case bytes.Compare(k[:revisionLen], above[:revisionLen]) >= 0:
 			return false, fmt.Errorf("revision %x follows %x", above, k)
 		}
@@ -245,7 +247,8 @@ func (db *database) findToken(t *tree) error {
 		if keyFirst && !bytes.Equal(v, keyPrefix) {
 			return false, nil
 		}
-		if v, err = e.Value(); err != nil {
+		v, err = e.Value()
+		if err != nil {
 			return false, err
 		}
 		switch {

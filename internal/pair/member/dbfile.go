@@ -63,7 +63,8 @@ func parseMeta(b []byte) (meta, bool) {
 		return meta{}, false
 	}
 	b = b[headerLen : headerLen+metaLen]
-	u, w := binary.NativeEndian.Uint32, binary.NativeEndian.Uint64
+	u := binary.NativeEndian.Uint32
+	w := binary.NativeEndian.Uint64
 	sum := fnv.New64a()
 	sum.Write(b[:metaLen-8])
 	m := meta{pageSize: uint64(u(b[8:])), root: w(b[16:]), pages: w(b[40:]), tx: w(b[48:])}
@@ -98,7 +99,8 @@ func (d *DBFile) open() error {
 	}
 	for _, s := range sizes {
 		if m, good := at(int64(s)); good && m.pageSize == s && (!ok || m.tx > best.tx) {
-			best, ok = m, true
+			best = m
+			ok = true
 		}
 	}
 	if !ok {
@@ -118,7 +120,7 @@ func (d *DBFile) Close() error { return d.f.Close() }
 // Each visits the elements of a bucket in the order of their keys until visit says stop. A bucket
 // that does not exist has none. The error is visit's, or ErrDatabase.
 func (d *DBFile) Each(bucket string, visit func(Element) (stop bool, err error)) error {
-	d.t.left = 8 * d.t.pages
+	d.t.visitsLeft = 8 * d.t.pages
 	found := false
 	root, err := d.t.page(d.t.root)
 	if err == nil {
@@ -133,13 +135,13 @@ func (d *DBFile) Each(bucket string, visit func(Element) (stop bool, err error))
 	if !found {
 		return nil
 	}
-	var own error
+	var visitErr error
 	err = d.t.each(bucket, false, func(e Element) (stop bool, _ error) {
-		stop, own = visit(e)
-		return stop || own != nil, nil
+		stop, visitErr = visit(e)
+		return stop || visitErr != nil, nil
 	})
-	if own != nil {
-		return own
+	if visitErr != nil {
+		return visitErr
 	}
 	if err != nil {
 		return d.damaged(err)

@@ -24,8 +24,8 @@ var ErrCompacted = errors.New("the database was compacted meanwhile")
 const (
 	// chunkBytes take well below a millisecond to read, so few chunks meet one of etcd's commits.
 	chunkBytes = 256 << 10
-	// chunkTries bounds how often one chunk is read.
-	chunkTries = 1000
+	// chunkAttempts bounds how often one chunk is read.
+	chunkAttempts = 1000
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -48,9 +48,10 @@ func DigestAt(ctx context.Context, dataDir string, revision int64) (Digest, erro
 		}
 		var next digester
 		var now progress
-		err := d.atOneMoment(func() (err error) {
+		err := d.readConsistently(func() (err error) {
 			next = sum
-			if now, err = readProgress(d.t); err != nil {
+			now, err = readProgress(d.t)
+			if err != nil {
 				return err
 			}
 			return next.addChunk(d.t)
@@ -66,15 +67,16 @@ func DigestAt(ctx context.Context, dataDir string, revision int64) (Digest, erro
 	return sum.Digest, nil
 }
 
-// openAt opens the file anew for each look, because a snapshot or a defragmentation replaces it.
+// openAt opens the file anew for each attempt, because a snapshot or a defragmentation replaces it.
 func openAt(ctx context.Context, path string,
 	revision int64) (d *DBFile, compacted int64, err error) {
 	for {
-		if d, err = OpenDB(path); err != nil {
+		d, err = OpenDB(path)
+		if err != nil {
 			return nil, 0, err
 		}
 		var p progress
-		err = d.atOneMoment(func() (err error) {
+		err = d.readConsistently(func() (err error) {
 			p, err = readProgress(d.t)
 			return err
 		})
@@ -96,14 +98,14 @@ func openAt(ctx context.Context, path string,
 	}
 }
 
-// atOneMoment repeats read until no transaction was committed while it ran.
-func (d *DBFile) atOneMoment(read func() error) error {
-	for range chunkTries {
+// readConsistently repeats read until no transaction was committed while it ran.
+func (d *DBFile) readConsistently(read func() error) error {
+	for range chunkAttempts {
 		if err := d.open(); err != nil {
 			return d.damaged(err)
 		}
 		tx := d.tx
-		d.t.left = 8 * d.t.pages
+		d.t.visitsLeft = 8 * d.t.pages
 		err := read()
 		if d.open() != nil || d.tx != tx {
 			continue
@@ -168,7 +170,8 @@ func (s *digester) addChunk(t *tree) error {
 	size := 0
 	stopped, err := t.walkAfter(root, s.last, 1, func(e Element) (bool, error) {
 		main, err := mainRevision(e.Key)
-		if s.complete = main > s.upTo; err != nil || s.complete {
+		s.complete = main > s.upTo
+		if err != nil || s.complete {
 			return true, err
 		}
 		value, err := e.Value()
@@ -180,7 +183,8 @@ func (s *digester) addChunk(t *tree) error {
 			s.CRC = crc32.Update(crc32.Update(s.CRC, castagnoli, e.Key), castagnoli, value)
 			s.Rows++
 		}
-		if size += len(e.Key) + len(value); size < chunkBytes {
+		size += len(e.Key) + len(value)
+		if size < chunkBytes {
 			return false, nil
 		}
 		s.last = bytes.Clone(e.Key)

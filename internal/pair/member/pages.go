@@ -23,11 +23,11 @@ import (
 //
 // (bbolt internal/common/page.go, bucket.go; the same from 1.3 to 1.5; native byte order.)
 type tree struct {
-	r        io.ReaderAt
-	pageSize int64
-	pages    uint64 // high water mark: pages from here on are not in use
-	root     uint64
-	left     uint64 // visits of pages that are still allowed
+	r          io.ReaderAt
+	pageSize   int64
+	pages      uint64 // high water mark: pages from here on are not in use
+	root       uint64
+	visitsLeft uint64 // visits of pages that are still allowed
 }
 
 const (
@@ -48,7 +48,7 @@ func newTree(tx *bbolt.Tx, r io.ReaderAt, size int64) (*tree, error) {
 			size, tx.Size())
 	}
 	t.pages = uint64(tx.Size() / t.pageSize)
-	t.left = 8 * t.pages // each bucket is found by a walk of its own
+	t.visitsLeft = 8 * t.pages // each bucket is found by a walk of its own
 	return t, nil
 }
 
@@ -81,10 +81,10 @@ func (t *tree) page(id uint64) (*region, error) {
 	if id < 2 || id >= t.pages {
 		return nil, fmt.Errorf("page %d of %d", id, t.pages)
 	}
-	if t.left == 0 {
+	if t.visitsLeft == 0 {
 		return nil, errors.New("more pages than there are: they point in circles")
 	}
-	t.left--
+	t.visitsLeft--
 	g := &region{r: t.r, off: int64(id) * t.pageSize, len: t.pageSize}
 	first, err := g.at(0, t.pageSize)
 	if err != nil {
@@ -112,7 +112,8 @@ func (g *region) head() error {
 		return err
 	}
 	flags := binary.NativeEndian.Uint16(b[8:])
-	g.leaf, g.count = flags == flagLeaf, int64(binary.NativeEndian.Uint16(b[10:]))
+	g.leaf = flags == flagLeaf
+	g.count = int64(binary.NativeEndian.Uint16(b[10:]))
 	switch {
 	case flags != flagLeaf && flags != flagBranch:
 		return fmt.Errorf("flags %x", flags)
@@ -147,7 +148,9 @@ func (g *region) leafElement(i int64) (Element, error) {
 		return Element{}, err
 	}
 	u := binary.NativeEndian.Uint32
-	key, keyLen, valueLen := off+int64(u(b[4:])), int64(u(b[8:])), int64(u(b[12:]))
+	key := off + int64(u(b[4:]))
+	keyLen := int64(u(b[8:]))
+	valueLen := int64(u(b[12:]))
 	e := Element{bucket: u(b)&bucketFlag != 0, g: g, valueOff: key + keyLen, valueSize: valueLen}
 	if e.valueOff+valueLen > g.len {
 		return e, fmt.Errorf("element %d ends at %d of %d", i, e.valueOff+valueLen, g.len)
@@ -169,13 +172,15 @@ func (t *tree) walk(g *region, back bool, depth int,
 		}
 		if g.leaf {
 			var e Element
-			if e, err = g.leafElement(i); err == nil {
+			e, err = g.leafElement(i)
+			if err == nil {
 				stop, err = visit(e)
 			}
 		} else {
 			var b []byte
 			var child *region
-			if b, err = g.at(headerLen+i*elementLen+8, 8); err == nil {
+			b, err = g.at(headerLen+i*elementLen+8, 8)
+			if err == nil {
 				child, err = t.page(binary.NativeEndian.Uint64(b))
 			}
 			if err == nil {
@@ -218,7 +223,8 @@ func (t *tree) walkAfter(g *region, after []byte, depth int,
 		if err != nil {
 			return false, err
 		}
-		if stop, err = t.walkAfter(child, after, depth+1, visit); stop || err != nil {
+		stop, err = t.walkAfter(child, after, depth+1, visit)
+		if stop || err != nil {
 			return stop, err
 		}
 	}
@@ -256,7 +262,8 @@ func (t *tree) bucket(name string) (*region, error) {
 			found, err = t.page(id)
 			return true, err
 		}
-		if b, err = e.Value(); err != nil {
+		b, err = e.Value()
+		if err != nil {
 			return false, err
 		}
 		found = &region{first: b[headerLen:], len: int64(len(b)) - headerLen}

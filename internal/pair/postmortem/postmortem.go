@@ -19,8 +19,8 @@ import (
 	"twok/walsurgery"
 )
 
-// Dir is the directory in the data directory that gets one small JSON file for each surgery and
-// each return: docs/formats.md. twok reads none of them and deletes none of them.
+// Dir is the directory in the data directory that gets one small JSON file for each claim and each
+// rejoin: docs/formats.md. twok reads none of them and deletes none of them.
 const Dir = "twok-postmortem"
 
 // The kinds of a post-mortem.
@@ -32,14 +32,14 @@ const (
 )
 
 const (
-	// writeAfter is the longest delay of a file, because etcd may stay down after the append (P16).
-	writeAfter = 10 * time.Second
-	// closeWait bounds how long Close waits for the files.
-	closeWait = 3 * time.Second
+	// maxWriteDelay is the longest delay of a file, because etcd may stay down after the append (P16).
+	maxWriteDelay = 10 * time.Second
+	// closeTimeout bounds how long Close waits for the files.
+	closeTimeout = 3 * time.Second
 )
 
-// Recorder collects what a section does and writes it once etcd may run again. Nothing waits for a
-// write, and a failed write stops nothing. Safe for concurrent use.
+// Recorder collects what a critical section does and writes it once etcd may run again. Nothing
+// waits for a write, and a failed write stops nothing. Safe for concurrent use.
 type Recorder struct {
 	DataDir string
 	Logger  *zap.Logger
@@ -50,8 +50,8 @@ type Recorder struct {
 	claimed *arbiter.Record
 	data    failover.Data
 	pending []report
-	out     sync.WaitGroup
-	writing sync.Mutex
+	writers sync.WaitGroup
+	writeMu sync.Mutex
 }
 
 // report is the content of a file. Its fields are documented and must stay as they are.
@@ -113,13 +113,13 @@ type token struct {
 	Index      uint64   `json:"index,omitempty"`
 }
 
-type returnPlan struct {
+type rejoinPlan struct {
 	MemberID string `json:"member_id"`
 	KeepLog  bool   `json:"keep_log"`
 }
 
-// NoteRecord: the record was read.
-func (p *Recorder) NoteRecord(r arbiter.Record) {
+// OnRecordRead is called after each read of the record.
+func (p *Recorder) OnRecordRead(r arbiter.Record) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.last = &r
@@ -136,22 +136,24 @@ func (p *Recorder) GenerationSuffix() string {
 	return fmt.Sprintf("-g%d", p.last.Generation)
 }
 
-// NoteClaim: this swap is about to be sent.
-func (p *Recorder) NoteClaim(r arbiter.Record) {
+// OnClaim is called before the compare-and-swap of a claim is sent.
+func (p *Recorder) OnClaim(r arbiter.Record) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.before, p.claimed = p.last, &r
+	p.before = p.last
+	p.claimed = &r
 }
 
-// NoteData: these are the data under the locks.
-func (p *Recorder) NoteData(d failover.Data) {
+// OnDataRead is called with the data that were read under the locks.
+func (p *Recorder) OnDataRead(d failover.Data) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.data = d
 }
 
-// NoteAppend: the plan was carried out, or failed half-way. kept is the replaced log, if any.
-func (p *Recorder) NoteAppend(before walsurgery.Summary, plan walsurgery.Plan,
+// OnAppend is called after the plan was carried out, or has failed half-way. kept is the replaced
+// log, if any.
+func (p *Recorder) OnAppend(before walsurgery.Summary, plan walsurgery.Plan,
 	after walsurgery.Summary, kept string, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -160,44 +162,52 @@ func (p *Recorder) NoteAppend(before walsurgery.Summary, plan walsurgery.Plan,
 		Before: state{Log: logOf(before), Data: dataOf(p.data)},
 		After:  state{Log: logOf(after), Kept: kept}}
 	if err != nil {
-		m.Error, m.After.Log = err.Error(), nil
+		m.Error = err.Error()
+		m.After.Log = nil
 	}
 	if p.claimed != nil {
-		m.Generation, m.Reason = p.claimed.Generation, p.claimed.Reason
+		m.Generation = p.claimed.Generation
+		m.Reason = p.claimed.Reason
 		if p.claimed.Forced {
 			m.Kind = KindForcedClaim
 		}
 	}
-	m.OldRecord, m.Record = m.encode(p.before), m.encode(p.claimed)
-	p.keep(m)
+	m.OldRecord = m.encode(p.before)
+	m.Record = m.encode(p.claimed)
+	p.enqueue(m)
 }
 
-// NoteReturn: the WAL has its new ID. before is nil if the old log could not be read.
-func (p *Recorder) NoteReturn(before *walsurgery.Summary, act failover.Action, keep bool,
+// OnRejoin is called when the WAL has its new ID. before is nil if the old log could not be read.
+func (p *Recorder) OnRejoin(before *walsurgery.Summary, act failover.Action, keep bool,
 	why failover.Reason, kept string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := report{Kind: KindReturnLog, ClusterID: arbiter.KnownID(act.Cluster), Reason: why.String(),
-		Plan:   returnPlan{MemberID: arbiter.KnownID(act.ID), KeepLog: keep},
+		Plan:   rejoinPlan{MemberID: arbiter.KnownID(act.ID), KeepLog: keep},
 		Before: state{Data: dataOf(p.data)}, After: state{MemberID: arbiter.KnownID(act.ID), Kept: kept}}
 	if before != nil {
-		m.MemberID, m.Before.Log = arbiter.KnownID(before.MemberID), logOf(*before)
+		m.MemberID = arbiter.KnownID(before.MemberID)
+		m.Before.Log = logOf(*before)
 	}
 	if !keep {
 		m.Kind = KindReturnEmpty
 	}
 	if p.last != nil {
-		m.Generation, m.Record = p.last.Generation, m.encode(p.last)
+		m.Generation = p.last.Generation
+		m.Record = m.encode(p.last)
 	}
-	p.keep(m)
+	p.enqueue(m)
 }
 
-// keep holds m until etcd is let go, or for writeAfter. p.mu is held.
-func (p *Recorder) keep(m report) {
+// enqueue holds m until etcd may run again, or for writeAfter. p.mu is held.
+func (p *Recorder) enqueue(m report) {
 	m.at = time.Now().UTC()
-	m.Format, m.Time, m.Twok, m.DataDir = 1, m.at.Format(timeFormat), buildVersion(), p.DataDir
+	m.Format = 1
+	m.Time = m.at.Format(timeFormat)
+	m.Twok = buildVersion()
+	m.DataDir = p.DataDir
 	p.pending = append(p.pending, m)
-	time.AfterFunc(writeAfter, func() { p.Flush() })
+	time.AfterFunc(maxWriteDelay, func() { p.Flush() })
 }
 
 // Flush begins to write what is pending and returns at once.
@@ -205,9 +215,9 @@ func (p *Recorder) Flush() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, m := range p.pending {
-		p.out.Go(func() {
-			p.writing.Lock() // names are chosen one after the other
-			defer p.writing.Unlock()
+		p.writers.Go(func() {
+			p.writeMu.Lock() // names are chosen one after the other
+			defer p.writeMu.Unlock()
 			if path, err := m.write(p.DataDir); err != nil {
 				p.Logger.Warn("the post-mortem of what was just done could not be written; "+
 					"the agent continues", zap.Error(err))
@@ -223,10 +233,10 @@ func (p *Recorder) Flush() {
 func (p *Recorder) Close() {
 	p.Flush()
 	done := make(chan struct{})
-	go func() { p.out.Wait(); close(done) }()
+	go func() { p.writers.Wait(); close(done) }()
 	select {
 	case <-done:
-	case <-time.After(closeWait):
+	case <-time.After(closeTimeout):
 		p.Logger.Warn("a post-mortem is not written yet; it is given up",
 			zap.String("directory", filepath.Join(p.DataDir, Dir)))
 	}
@@ -315,7 +325,7 @@ func dataOf(d failover.Data) *dataState {
 	return out
 }
 
-// encode is the record as it stands in the store.
+// encode is the record as it is in the store.
 func (m *report) encode(r *arbiter.Record) json.RawMessage {
 	if r == nil {
 		return nil

@@ -8,8 +8,8 @@ import (
 	etcdprocess "twok/internal/etcd/process"
 )
 
-func barringNames(f *Facts, before []check.Result, returning bool) []string {
-	return check.Names(Barring(Run(f), before, returning), check.Refused)
+func barringNames(f *Facts, before []check.Result, rejoining bool) []string {
+	return check.Names(Barring(Run(f), before, rejoining), check.Refused)
 }
 
 // A refusal bars only if a takeover would fail, or would do harm.
@@ -42,8 +42,8 @@ func TestWhatBars(t *testing.T) {
 		if got := barringNames(f, nil, false); !slices.Equal(got, c.bars) {
 			t.Errorf("%s: %q bar, want %q", c.name, got, c.bars)
 		}
-		if f.Etcd.Err == nil && Unarms(Run(f)) != (c.bars != nil) {
-			t.Errorf("%s: Unarms is %t", c.name, Unarms(Run(f)))
+		if f.Etcd.Err == nil && PreventsArming(Run(f)) != (c.bars != nil) {
+			t.Errorf("%s: Unarms is %t", c.name, PreventsArming(Run(f)))
 		}
 	}
 }

@@ -26,7 +26,7 @@ type Config struct {
 	Timeout time.Duration // of a call; default 10 s
 	// ClaimAfter is the agents' setting. A store too slow for it is a warning. Zero: none.
 	ClaimAfter time.Duration
-	// RunID tells this probe's values from another one's: a fresh nonce.
+	// RunID distinguishes this probe's values from another one's: a fresh nonce.
 	RunID string
 }
 
@@ -50,9 +50,15 @@ func Run(ctx context.Context, cfg Config) (rep Report, err error) {
 	p := &prober{cfg: cfg}
 	begin := time.Now()
 	defer func() {
-		rep.Clients, rep.Rounds, rep.Repeated, rep.Storm = cfg.Clients, p.won, p.repeated, p.stormed
-		rep.Read, rep.Swap, rep.Took = p.reads.latency(), p.swaps.latency(), time.Since(begin)
-		rep.Throttled, rep.Unquoted = int(p.throttled.Load()), p.unquoted
+		rep.Clients = cfg.Clients
+		rep.Rounds = p.won
+		rep.Repeated = p.repeated
+		rep.Storm = p.stormed
+		rep.Read = p.reads.latency()
+		rep.Swap = p.swaps.latency()
+		rep.Took = time.Since(begin)
+		rep.Throttled = int(p.throttled.Load())
+		rep.Unquoted = p.unquoted
 		rep.Warnings = p.warnings(rep)
 		err = errors.Join(err, p.close())
 	}()
@@ -73,7 +79,7 @@ func Run(ctx context.Context, cfg Config) (rep Report, err error) {
 type prober struct {
 	cfg     Config
 	opened  []arbiter.Register
-	clients []arbiter.Register // opened, with one form of If-Match; the last one watches
+	clients []arbiter.Register // opened, with one form of If-Match; the last one only reads
 	turn    int
 	progress
 
@@ -84,15 +90,15 @@ type prober struct {
 // progress is how far the probe has come with one form of If-Match.
 type progress struct {
 	unquoted bool
-	now      []byte   // what the register must hold
-	older    int      // turns up to this number are older than the value in now
+	expected []byte   // what the register must hold
+	older    int      // turns up to this number are older than the expected value
 	late     [][]byte // of races without a winner: swaps from this version that may still be applied
 	won      int
 	repeated int
 	stormed  int  // swaps applied in the storm
 	storming bool // the storm is on, so latencies are not sampled
 	refusals int  // races in a row in which all were told "changed", and nothing had
-	pauses   int  // after races in a row without a winner
+	backoffs int  // after races in a row without a winner
 }
 
 func (p *prober) close() error {
@@ -136,7 +142,7 @@ func (p *prober) next(writer int) []byte {
 // read reads. It makes the pauses that the store asks for, and asks again if there is no answer.
 func (p *prober) read(ctx context.Context, r arbiter.Register) (b []byte, v arbiter.Version,
 	err error) {
-	err = patiently(ctx, func() error {
+	err = withRetries(ctx, func() error {
 		b, v, err = p.readOnce(ctx, r)
 		return err
 	})
@@ -149,7 +155,7 @@ func (p *prober) readOnce(ctx context.Context, r arbiter.Register) ([]byte, arbi
 	defer cancel()
 	at := time.Now()
 	b, v, err := r.Read(ctx)
-	p.count(err)
+	p.countThrottled(err)
 	if err == nil && !p.storming {
 		p.reads.add(time.Since(at))
 	}
@@ -162,7 +168,7 @@ func (p *prober) swap(ctx context.Context, r arbiter.Register, prev arbiter.Vers
 	defer cancel()
 	at := time.Now()
 	err := r.CompareAndSwap(ctx, prev, next)
-	p.count(err)
+	p.countThrottled(err)
 	if c := arbiter.Class(err); !p.storming && (c == nil || c == arbiter.ErrConflict) {
 		p.swaps.add(time.Since(at))
 	}
@@ -183,11 +189,11 @@ func (p *prober) run(ctx context.Context) (*Problem, error) {
 		if err != nil {
 			return nil, err
 		}
-		if p.now != nil {
+		if p.expected != nil {
 			break
 		}
 	}
-	if bad, err := p.conditions(ctx); bad != nil || err != nil {
+	if bad, err := p.checkConditions(ctx); bad != nil || err != nil {
 		return bad, err
 	}
 	for p.won < p.cfg.Rounds {
@@ -196,9 +202,10 @@ func (p *prober) run(ctx context.Context) (*Problem, error) {
 			return nil, err
 		}
 		if indexOf(p.late, b) >= 0 {
-			p.now, p.late = b, nil
+			p.expected = b
+			p.late = nil
 		}
-		if bad, err := p.judgeRead(b, v); bad != nil || err != nil {
+		if bad, err := p.evaluateRead(b, v); bad != nil || err != nil {
 			return bad, err
 		}
 		if bad, err := p.race(ctx, v); bad != nil || err != nil {
@@ -211,20 +218,20 @@ func (p *prober) run(ctx context.Context) (*Problem, error) {
 // rootCause looks for the cause of a problem in the first race. A store that ignores conditions
 // lets all clients win, too; the sequential checks recognise such a store.
 func (p *prober) rootCause(ctx context.Context, bad *Problem) *Problem {
-	p.now = nil
-	again, err := p.conditions(ctx)
+	p.expected = nil
+	again, err := p.checkConditions(ctx)
 	if err == nil && again != nil && (again.Fault == IgnoresVersion || again.Fault == IgnoresAbsence) {
 		return again
 	}
 	return bad
 }
 
-// judgeRead judges what a read showed against what the register must hold.
-func (p *prober) judgeRead(b []byte, v arbiter.Version) (*Problem, error) {
-	if bytes.Equal(b, p.now) && v.Exists() {
+// evaluateRead compares what a read showed with what the register must hold.
+func (p *prober) evaluateRead(b []byte, v arbiter.Version) (*Problem, error) {
+	if bytes.Equal(b, p.expected) && v.Exists() {
 		return nil, nil
 	}
-	want, _ := decode(p.now)
+	want, _ := decode(p.expected)
 	got, whole := decode(b)
 	switch {
 	case !v.Exists():
@@ -234,7 +241,7 @@ func (p *prober) judgeRead(b []byte, v arbiter.Version) (*Problem, error) {
 		return nil, ErrBusy
 	case !whole:
 		return problem(OtherBytes, "%d bytes were written and acknowledged, a read gave %d others",
-			len(p.now), len(b)), nil
+			len(p.expected), len(b)), nil
 	case got.Turn <= p.older:
 		return problem(StaleRead, "a client read value %d "+
 			"after another one had been told that value %d is written", got.Turn, want.Turn), nil
@@ -257,7 +264,8 @@ func (p *prober) write(ctx context.Context, k int, v arbiter.Version) (applied b
 		tried = append(tried, next)
 		switch arbiter.Class(err) {
 		case nil:
-			p.now, p.older = next, older
+			p.expected = next
+			p.older = older
 			return true, nil
 		case arbiter.ErrConflict, arbiter.ErrUnknown:
 			// An earlier attempt may have been applied late.
@@ -269,7 +277,8 @@ func (p *prober) write(ctx context.Context, k int, v arbiter.Version) (applied b
 				return false, rerr
 			}
 			if i := indexOf(tried, b); i >= 0 {
-				p.now, p.older = tried[i], older
+				p.expected = tried[i]
+				p.older = older
 				return true, nil
 			}
 			if arbiter.Class(err) == arbiter.ErrConflict {
@@ -286,14 +295,14 @@ func (p *prober) write(ctx context.Context, k int, v arbiter.Version) (applied b
 		errInconclusive, maxRepeats)
 }
 
-// conditions are the sequential checks, by clients that take turns.
-func (p *prober) conditions(ctx context.Context) (*Problem, error) {
+// checkConditions are the sequential checks, by clients that take turns.
+func (p *prober) checkConditions(ctx context.Context) (*Problem, error) {
 	b, old, err := p.read(ctx, p.clients[0])
 	if err != nil {
 		return nil, err
 	}
-	if p.now != nil { // created by this probe
-		if bad, err := p.judgeRead(b, old); bad != nil || err != nil {
+	if p.expected != nil { // created by this probe
+		if bad, err := p.evaluateRead(b, old); bad != nil || err != nil {
 			return bad, err
 		}
 	}
@@ -304,7 +313,7 @@ func (p *prober) conditions(ctx context.Context) (*Problem, error) {
 		return bad, err
 	}
 	// From a version that is gone, and from none: both must be refused.
-	keep := p.now
+	keep := p.expected
 	for _, c := range []struct {
 		from  arbiter.Version
 		fault Fault
@@ -318,7 +327,7 @@ func (p *prober) conditions(ctx context.Context) (*Problem, error) {
 		} else if ok {
 			return problem(c.fault, "%s", c.what), nil
 		}
-		p.now = keep
+		p.expected = keep
 		if bad, err := p.readByAll(ctx); bad != nil || err != nil {
 			return bad, err
 		}
@@ -326,15 +335,16 @@ func (p *prober) conditions(ctx context.Context) (*Problem, error) {
 	return nil, nil
 }
 
-// readByAll lets all clients read at the same time, and judges what each of them sees.
+// readByAll lets all clients read at the same time, and evaluates what each of them sees.
 func (p *prober) readByAll(ctx context.Context) (*Problem, error) {
-	bad, errs := make([]*Problem, len(p.clients)), make([]error, len(p.clients))
+	bad := make([]*Problem, len(p.clients))
+	errs := make([]error, len(p.clients))
 	var g sync.WaitGroup
 	for i, c := range p.clients {
 		g.Go(func() {
 			b, v, err := p.read(ctx, c)
 			if err == nil {
-				bad[i], err = p.judgeRead(b, v)
+				bad[i], err = p.evaluateRead(b, v)
 			}
 			errs[i] = err
 		})

@@ -84,7 +84,7 @@ func (s *storm) once(ctx context.Context, i int) time.Duration {
 		s.failures = 0
 		s.refused[string(next)] = true
 	default:
-		if d, ok := pause(err, 0); ok {
+		if d, ok := backoffFor(err, 0); ok {
 			return d
 		}
 		s.endLocked(nil, err)
@@ -92,7 +92,7 @@ func (s *storm) once(ctx context.Context, i int) time.Duration {
 	return 0
 }
 
-// read reads by client i and judges what it shows.
+// read reads by client i and evaluates what it shows.
 func (s *storm) read(ctx context.Context, i int) (arbiter.Version, *Problem, error) {
 	at := time.Now()
 	b, v, err := s.prober.read(ctx, s.clients[i])
@@ -130,11 +130,13 @@ func (s *storm) end(bad *Problem, err error) {
 func (s *storm) endLocked(bad *Problem, err error) {
 	c := arbiter.Class(err)
 	if bad == nil && err != ErrBusy && (c == arbiter.ErrUnknown || c == arbiter.ErrUnavailable) {
-		if s.failures++; s.failures <= maxRepeats {
+		s.failures++
+		if s.failures <= maxRepeats {
 			return
 		}
 		err = fmt.Errorf("%w: %d calls in a row had no answer: %w", errInconclusive, s.failures, err)
 	}
-	s.bad, s.err = cmp.Or(s.bad, bad), cmp.Or(s.err, err)
+	s.bad = cmp.Or(s.bad, bad)
+	s.err = cmp.Or(s.err, err)
 	s.stop()
 }

@@ -28,7 +28,7 @@ const URLs = `http[s]://HOST[:PORT]/NAME ` +
 	`s3://BUCKET/KEY[?region=…&endpoint=…&path-style=true], ` +
 	`etcd://HOST:PORT[,HOST:PORT…]/KEY[?tls=true], configmap://NAMESPACE/NAME`
 
-// The environment that holds what must not stand in a URL or a command line.
+// The environment that holds what must not be in a URL or a command line.
 const (
 	envUser         = "TWOK_ARBITER_USER"
 	envPassword     = "TWOK_ARBITER_PASSWORD" // refused: secrets come from files
@@ -47,10 +47,20 @@ for http also ` + envTokenFile + `; certificates from
 AWS chain (AWS_ACCESS_KEY_ID, AWS_PROFILE, web identity, instance role, AWS_CA_BUNDLE);
 for configmap KUBECONFIG, ~/.kube/config or the pod's service account.`
 
+// credentialError is an error in how the credentials are given, and not in the URL's form.
+type credentialError struct{ error }
+
+func (e credentialError) Unwrap() error { return e.error }
+
+func credentialErrorf(format string, args ...any) error {
+	return credentialError{fmt.Errorf(format, args...)}
+}
+
 // Open opens the register that a URL names, with the credentials that the environment names.
-// Nothing is sent. tell, which may be nil, is told of certificates that cannot be read again later.
-func Open(raw string, tell func(error)) (arbiter.Register, error) {
-	return open(Tidy(raw), secrets{os.Getenv, tell})
+// Nothing is sent. onError, which may be nil, gets the errors of certificates that cannot be read
+// again later.
+func Open(raw string, onError func(error)) (arbiter.Register, error) {
+	return open(Tidy(raw), secrets{os.Getenv, onError})
 }
 
 // OpenWith is Open with vars in place of the environment's Variables. The libraries for s3 and
@@ -66,7 +76,8 @@ func Tidy(raw string) string {
 	if !ok {
 		return raw
 	}
-	if scheme = strings.ToLower(scheme); scheme != "s3" && scheme != "etcd" {
+	scheme = strings.ToLower(scheme)
+	if scheme != "s3" && scheme != "etcd" {
 		path, _, _ := strings.Cut(rest, "?")
 		rest = strings.TrimRight(path, "/") + rest[len(path):]
 	}
@@ -97,7 +108,7 @@ func open(raw string, env secrets) (arbiter.Register, error) {
 		if scheme == "s3" {
 			what = "the AWS chain has them: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
 		}
-		return nil, fmt.Errorf("%s://…@%s: credentials do not belong into a URL, "+
+		return nil, credentialErrorf("%s://…@%s: credentials do not belong into a URL, "+
 			"which logs and ps show; %s", scheme, authority[i+1:], what)
 	}
 	switch scheme {
@@ -116,18 +127,19 @@ func open(raw string, env secrets) (arbiter.Register, error) {
 func openHTTP(raw, scheme string, env secrets) (arbiter.Register, error) {
 	cfg := httpcas.Config{URL: raw}
 	var err error
-	if cfg.TLS, cfg.Roots, err = env.tls(scheme == "https"); err != nil {
-		return nil, err
+	cfg.TLS, cfg.Roots, err = env.tls(scheme == "https")
+	if err != nil {
+		return nil, credentialError{err}
 	}
 	user := env.anySet(envUser, envPassword, envPasswordFile)
 	token := env.anySet(envToken, envTokenFile)
 	switch {
 	case user && token:
-		return nil, fmt.Errorf("both a user (%s) and a token (%s) are set; unset one",
+		return nil, credentialErrorf("both a user (%s) and a token (%s) are set; unset one",
 			envUser, envTokenFile)
 	case user:
 		if _, _, err := env.login(); err != nil {
-			return nil, err
+			return nil, credentialError{err}
 		}
 		cfg.Authorization = func() (string, error) {
 			user, password, err := env.login()
@@ -135,7 +147,7 @@ func openHTTP(raw, scheme string, env secrets) (arbiter.Register, error) {
 		}
 	case token:
 		if _, err := env.secret(envToken, envTokenFile); err != nil {
-			return nil, err
+			return nil, credentialError{err}
 		}
 		cfg.Authorization = func() (string, error) {
 			token, err := env.secret(envToken, envTokenFile)
@@ -150,8 +162,8 @@ func openS3(raw string, env secrets) (arbiter.Register, error) {
 	if err != nil {
 		return nil, parseError(err)
 	}
-	if names := env.namesSet(); len(names) > 0 {
-		return nil, fmt.Errorf("s3://%s: %s is set, "+
+	if names := env.variablesSet(); len(names) > 0 {
+		return nil, credentialErrorf("s3://%s: %s is set, "+
 			"and s3 takes its credentials from the AWS chain alone; unset it", u.Host, names[0])
 	}
 	q, err := parameters(u.RawQuery, "region", "endpoint", "path-style")
@@ -182,8 +194,8 @@ func proofKey(key string) string {
 }
 
 func openConfigMap(rest string, env secrets) (arbiter.Register, error) {
-	if names := env.namesSet(); len(names) > 0 {
-		return nil, fmt.Errorf("configmap://%s: %s is set, and a ConfigMap's credentials come "+
+	if names := env.variablesSet(); len(names) > 0 {
+		return nil, credentialErrorf("configmap://%s: %s is set, and a ConfigMap's credentials come "+
 			"from the kubeconfig or the pod's service account alone; unset it", rest, names[0])
 	}
 	namespace, name, ok := strings.Cut(rest, "/")
@@ -213,7 +225,8 @@ func openEtcd(raw, rest string, env secrets) (arbiter.Register, error) {
 		return fail(err)
 	}
 	if env.anySet(envToken, envTokenFile) {
-		return fail(fmt.Errorf("%s or %s is for http; etcd takes %s and %s, or a client certificate",
+		return fail(credentialErrorf("%s or %s is for http; etcd takes %s and %s, "+
+			"or a client certificate",
 			envToken, envTokenFile, envUser, envPasswordFile))
 	}
 	secure, err := boolean(q, "tls", env.anySet(envCA, envCert))
@@ -221,15 +234,16 @@ func openEtcd(raw, rest string, env secrets) (arbiter.Register, error) {
 		return fail(err)
 	}
 	cfg := etcd.Config{Endpoints: strings.Split(authority, ","), Key: key}
-	if cfg.TLS, cfg.Roots, err = env.tls(secure); err != nil {
-		return fail(err)
+	cfg.TLS, cfg.Roots, err = env.tls(secure)
+	if err != nil {
+		return fail(credentialError{err})
 	}
 	if secure && cfg.TLS == nil {
 		cfg.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
 	if env.anySet(envUser, envPassword, envPasswordFile) {
 		if _, _, err := env.login(); err != nil {
-			return fail(err)
+			return fail(credentialError{err})
 		}
 		cfg.Login = env.login
 	}
@@ -290,8 +304,8 @@ func (s secrets) anySet(names ...string) bool {
 	return slices.ContainsFunc(names, func(n string) bool { return s.getenv(n) != "" })
 }
 
-// namesSet returns the names of the credential variables that are set.
-func (s secrets) namesSet() (names []string) {
+// variablesSet returns the names of the credential variables that are set.
+func (s secrets) variablesSet() (names []string) {
 	for _, n := range Variables() {
 		if s.anySet(n) {
 			names = append(names, n)
@@ -320,7 +334,8 @@ func (s secrets) secret(value, file string) (string, error) {
 }
 
 func (s secrets) login() (user, password string, err error) {
-	if user = s.getenv(envUser); user == "" {
+	user = s.getenv(envUser)
+	if user == "" {
 		return "", "", fmt.Errorf("a password without a user; set %s", envUser)
 	}
 	if strings.Contains(user, ":") {
@@ -332,7 +347,9 @@ func (s secrets) login() (user, password string, err error) {
 
 // tls is certfile.Client with the files that are named, nil if there are none.
 func (s secrets) tls(secure bool) (cfg *tls.Config, roots func() *x509.CertPool, err error) {
-	ca, cert, key := s.getenv(envCA), s.getenv(envCert), s.getenv(envKey)
+	ca := s.getenv(envCA)
+	cert := s.getenv(envCert)
+	key := s.getenv(envKey)
 	switch {
 	case ca == "" && cert == "" && key == "":
 		return nil, nil, nil

@@ -24,7 +24,7 @@ var (
 
 const (
 	tokenVersion = 1
-	maxToken     = 1024 // bytes of a value that is looked at
+	maxToken     = 1024 // bytes of a value that is decoded
 )
 
 // tokenJSON is the value of Key. IDs are 16 hex digits, as etcdctl prints them.
@@ -85,11 +85,13 @@ func Decode(value []byte) (failover.Token, string, error) {
 	}
 	t := failover.Token{Present: true, RecordID: j.Record, Generation: j.Generation, Term: j.Term}
 	var err error
-	if t.Cluster, err = arbiter.ParseID(j.Cluster); err != nil {
+	t.Cluster, err = arbiter.ParseID(j.Cluster)
+	if err != nil {
 		return bad(err)
 	}
 	for i := range t.Members {
-		if t.Members[i], err = arbiter.ParseID(j.Members[i]); err != nil {
+		t.Members[i], err = arbiter.ParseID(j.Members[i])
+		if err != nil {
 			return bad(err)
 		}
 	}
