@@ -110,6 +110,20 @@ func List(p *[]string, name, usage string) *Setting {
 	return s
 }
 
+// StrictList is List, but keeps empty items. So an empty text, as from a script's unset variable,
+// is not taken for a flag that was left out.
+func StrictList(p *[]string, name, usage string) *Setting {
+	s := List(p, name, usage)
+	s.field.parse = func(text string) error {
+		*p = strings.Split(text, ",")
+		for i, item := range *p {
+			(*p)[i] = strings.TrimSpace(item)
+		}
+		return nil
+	}
+	return s
+}
+
 // Bool binds a flag without a value. A variable or a file may also say yes, no, on or off.
 func Bool(p *bool, name, usage string) *Setting {
 	s := Parsed(p, name, usage, parseBool, strconv.FormatBool)

@@ -14,14 +14,14 @@ type Setting struct {
 	DefaultText string   // what the help gives as the default; empty: nothing
 	Variables   []string // the first one that is set counts
 
-	aliases  []string
-	required bool
-	atStart  bool
-	typed    bool
-	once     bool
-	positive func() error
-	clean    func(string) string
-	field    field
+	aliases   []string
+	required  bool
+	atStart   bool
+	typed     bool
+	once      bool
+	positive  func() error
+	normalize func(string) string
+	field     field
 
 	// given holds the text that the field was set from. A reload begins with new settings and a new
 	// configuration, and needs the texts of the flags and variables again.
@@ -79,8 +79,8 @@ func (s *Setting) Once() *Setting {
 }
 
 // Normalize has each text put into its usual form before it is parsed.
-func (s *Setting) Normalize(clean func(string) string) *Setting {
-	s.clean = clean
+func (s *Setting) Normalize(normalize func(string) string) *Setting {
+	s.normalize = normalize
 	return s
 }
 
@@ -115,6 +115,11 @@ func (s *Setting) Offer(origin, text string) error {
 	if s.IsSet() {
 		return nil
 	}
+	return s.Override(origin, text)
+}
+
+// Override sets the field from a text, even if the setting was given already.
+func (s *Setting) Override(origin, text string) error {
 	s.given = given{text: Unquote(text), origin: origin}
 	return s.parse()
 }
@@ -122,8 +127,8 @@ func (s *Setting) Offer(origin, text string) error {
 // normalized is the given text as it is parsed. Only a plain text keeps its blanks and quotes.
 func (s *Setting) normalized() string {
 	switch {
-	case s.clean != nil:
-		return s.clean(Unquote(s.given.text))
+	case s.normalize != nil:
+		return s.normalize(Unquote(s.given.text))
 	case s.field.isText:
 		return s.given.text
 	}
@@ -148,11 +153,11 @@ func (s *Setting) parse() error {
 
 // Abbreviate returns as much of a value as a message should repeat.
 func Abbreviate(text string) string {
-	const most = 100
-	if len(text) <= most {
+	const maxBytes = 100
+	if len(text) <= maxBytes {
 		return text
 	}
-	return strings.ToValidUTF8(text[:most], "") + "…"
+	return strings.ToValidUTF8(text[:maxBytes], "") + "…"
 }
 
 // Unquote removes blanks, and the quotes that `docker --env-file` and files of settings keep.
@@ -162,6 +167,11 @@ func Unquote(text string) string {
 		return text[1 : n-1]
 	}
 	return text
+}
+
+// Variable is the environment variable for a name: TWOK_DATA_DIR for data-dir.
+func Variable(name string) string {
+	return "TWOK_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
 }
 
 // Set holds the settings of one command.
