@@ -14,8 +14,10 @@ import (
 	"twok/internal/daemon"
 	"twok/internal/daemon/setting"
 	etcdsettings "twok/internal/etcd/settings"
+	"twok/internal/install"
 	"twok/internal/pair/agent"
 	"twok/internal/pair/stores"
+	"twok/internal/ui"
 )
 
 const agentName = "agent"
@@ -145,4 +147,26 @@ func agentCheck(ctx context.Context, cfg agent.Config, p daemon.Process) (daemon
 func unknownAgentVariables() []etcdsettings.Problem {
 	a := app()
 	return unknownVariables(a, a.Command(agentName), os.Environ())
+}
+
+// addInstalledCheck lets `twok agent --check` without an arbiter check the installed agent.
+func addInstalledCheck(cmd *cli.Command) {
+	action := cmd.Action
+	checkFlag := setting.Of(cmd).Named("check") // its field is the frame's
+	cmd.Action = func(c *cli.Context) error {
+		missing := action(c)
+		if !errors.As(missing, new(ui.MissingFlag)) || checkFlag.Text() != "true" {
+			return missing
+		}
+		err := interruptible(checkInstalledAgent)(c)
+		if errors.Is(err, install.ErrNoAgent) {
+			return missing
+		}
+		return err
+	}
+}
+
+func checkInstalledAgent(c *cli.Context) error {
+	return install.CheckAgent(c.Context, install.CheckOptions{Args: os.Args[1:],
+		HasEtcdCommand: c.Args().Present(), Stdout: c.App.Writer, Stderr: c.App.ErrWriter})
 }

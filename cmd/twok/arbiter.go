@@ -1,21 +1,13 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"maps"
-	"slices"
-	"strings"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"twok/arbiter"
-	"twok/arbiter/httpcas"
 	"twok/internal/pair/stores"
 	"twok/internal/ui"
 )
@@ -48,21 +40,13 @@ func arbiterCommand() *cli.Command {
 			"configmap://NAMESPACE/NAME\n\n" + stores.Environment,
 		Subcommands: []*cli.Command{
 			arbiterServeCommand(),
-			operatesPair(arbiterInitCommand()),
-			operatesPair(arbiterClaimCommand()),
-			operatesPair(arbiterForgetCommand()),
-			operatesPair(arbiterShowCommand()),
-			operatesPair(arbiterHistoryCommand()),
-			operatesPair(arbiterProbeCommand()),
+			arbiterInitCommand(),
+			arbiterClaimCommand(),
+			arbiterForgetCommand(),
+			arbiterShowCommand(),
+			arbiterHistoryCommand(),
+			arbiterProbeCommand(),
 		},
-	}
-}
-
-// arbiterFlag is --arbiter, the same in every command.
-func arbiterFlag() cli.Flag {
-	return &cli.StringFlag{
-		Name: "arbiter", Required: true, EnvVars: []string{"TWOK_ARBITER"},
-		Usage: "`URL` of the pair's record: " + stores.URLs,
 	}
 }
 
@@ -75,75 +59,11 @@ func arbiterRegister(raw string) (arbiter.Register, error) {
 	return arbiter.Current(r), nil
 }
 
-func arbiterShowCommand() *cli.Command {
-	return &cli.Command{
-		Name:  "show",
-		Usage: "read the record once, say what it means, and print it",
-		Description: `Exit codes:
-0   a record was read
-2   wrong usage
-10  absent: the key holds no value
-11  empty: a value without bytes, or white space only
-12  garbage: not a record, truncated or contradictory
-13  foreign: JSON that is not a twok record
-14  future: a record of a newer format; upgrade twok
-20  forbidden: the store refused these credentials
-21  unavailable: the store was not reached or is not serving
-22  misconfigured: this URL does not lead to a usable store
-23  unknown: any other error of the store`,
-		Flags: recordFlags("print one JSON object {arbiter, version, words, record}"),
-		Action: withRecord(func(c *cli.Context, r arbiter.Register, rec storedRecord) error {
-			if c.Bool("json") {
-				return ui.PrintJSON(c.App.Writer, struct {
-					Arbiter string          `json:"arbiter"`
-					Version string          `json:"version"`
-					Words   []string        `json:"words"`
-					Record  json.RawMessage `json:"record"` // as it is stored
-				}{fmt.Sprint(r), rec.version.Tag(), words(rec.Record, time.Now()), rec.data})
-			}
-			return showTable(c.App.Writer, rec.Record, time.Now())
-		}),
-	}
-}
-
-// recordFlags are those of a command that reads the record once.
-func recordFlags(json string) []cli.Flag {
-	return []cli.Flag{
-		arbiterFlag(),
-		configDirFlag(),
-		&cli.BoolFlag{Name: "json", Usage: json},
-		&cli.DurationFlag{Name: "timeout", Value: httpcas.DefaultTimeout,
-			Usage: "give up after this `TIME`"},
-	}
-}
-
 // storedRecord is a record with the bytes and the version that the store returned.
 type storedRecord struct {
 	arbiter.Record
 	data    []byte
 	version arbiter.Version
-}
-
-// withRecord reads the record and hands it to f.
-func withRecord(f func(*cli.Context, arbiter.Register, storedRecord) error) cli.ActionFunc {
-	return func(c *cli.Context) error {
-		r, err := arbiterRegister(c.String("arbiter"))
-		if err != nil {
-			return err
-		}
-		rec, err := readWithin(c.Context, c, r)
-		if err != nil {
-			return err
-		}
-		return f(c, r, rec)
-	}
-}
-
-// readWithin is readRecord within --timeout.
-func readWithin(ctx context.Context, c *cli.Context, r arbiter.Register) (storedRecord, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.Duration("timeout"))
-	defer cancel()
-	return readRecord(ctx, r)
 }
 
 // readRecord reads and decodes the record. Its error has a hint and an exit code. If the value
@@ -167,16 +87,16 @@ func readRecord(ctx context.Context, r arbiter.Register) (storedRecord, error) {
 
 // arbiterError gives an error of a register or of Decode its exit code and hint.
 func arbiterError(err error) error {
-	const look = "nothing overwrites it; find out who wrote it, and check the URL"
+	const findWriter = "nothing overwrites it; find out who wrote it, and check the URL"
 	for _, c := range []struct {
 		is   error
 		code int
 		hint string
 	}{
-		{arbiter.ErrEmpty, exitEmpty, look},
-		{arbiter.ErrWhitespace, exitEmpty, look},
-		{arbiter.ErrGarbage, exitGarbage, look},
-		{arbiter.ErrForeign, exitForeign, look},
+		{arbiter.ErrEmpty, exitEmpty, findWriter},
+		{arbiter.ErrWhitespace, exitEmpty, findWriter},
+		{arbiter.ErrGarbage, exitGarbage, findWriter},
+		{arbiter.ErrForeign, exitForeign, findWriter},
 		{arbiter.ErrFuture, exitFuture, "upgrade this twok to the version that wrote the record"},
 	} {
 		if errors.Is(err, c.is) {
@@ -201,78 +121,4 @@ func arbiterError(err error) error {
 	}
 	return ui.Hint(ui.WithCode(err, exitUnknown),
 		"read the record with `twok arbiter show` to see what happened")
-}
-
-// showTable prints the record for people. now is only for "… ago".
-func showTable(out io.Writer, r arbiter.Record, now time.Time) error {
-	for _, s := range words(r, now) {
-		fmt.Fprintln(out, s)
-	}
-	fmt.Fprintln(out)
-	w, row := ui.NewTable(out)
-	row("record", "%s", r.ID)
-	row("cluster", "%s", arbiter.FormatID(r.ClusterID))
-	row("generation", "%d", r.Generation)
-	if r.Survivor.ID == 0 {
-		row("survivor", "nobody yet")
-	} else {
-		row("survivor", "%s %s", arbiter.FormatID(r.Survivor.ID), ui.Printable(r.Survivor.Name))
-		row("claimed", "%s, %s", showTime(r.ClaimedAt, now), ui.Printable(r.Reason))
-		row("claim end", "%s", showPosition(r.ClaimEnd))
-		row("fork", "%s", showPosition(r.Fork))
-		if r.Confirmed == (arbiter.Position{}) {
-			row("confirmed", "not yet, or whole again")
-		} else {
-			row("confirmed", "%s, %s", showPosition(r.Confirmed), showTime(r.ConfirmedAt, now))
-		}
-	}
-	if r.WholeGeneration == 0 {
-		row("whole", "no note")
-	} else {
-		row("whole", "at generation %d, %s and %s, %s", r.WholeGeneration,
-			arbiter.FormatID(r.WholeMembers[0]),
-			arbiter.FormatID(r.WholeMembers[1]), showTime(r.WholeAt, now))
-	}
-	if r.MarkGeneration != 0 {
-		row("commit mark", "index %d at generation %d", r.MarkIndex, r.MarkGeneration)
-	}
-	flags := r.Flags()
-	maps.DeleteFunc(flags, func(_ string, set *bool) bool { return !*set })
-	row("flags", "%s", cmp.Or(strings.Join(slices.Sorted(maps.Keys(flags)), " "), "none"))
-	row("created", "%s", showTime(r.CreatedAt, now))
-	row("written", "%s", showTime(r.WrittenAt, now))
-	row("nonce", "%s", r.Nonce)
-	if r.Extra != "" {
-		row("unknown fields", "%s", ui.Printable(r.Extra))
-	}
-	if err := w.Flush(); err != nil {
-		return err
-	}
-	if r.HistoryCount() == 0 {
-		return nil
-	}
-	fmt.Fprintln(out)
-	return historyTable(out, r, now)
-}
-
-func showPosition(p arbiter.Position) string {
-	if p == (arbiter.Position{}) {
-		return "none"
-	}
-	return fmt.Sprintf("index %d, term %d", p.Index, p.Term)
-}
-
-func showTime(ms int64, now time.Time) string {
-	if ms == 0 {
-		return "no time"
-	}
-	t := time.UnixMilli(ms).UTC()
-	s := t.Format("2006-01-02 15:04:05.000Z")
-	switch age := now.Sub(t).Round(time.Second); {
-	case age >= 48*time.Hour:
-		return fmt.Sprintf("%s (%d days ago)", s, age/(24*time.Hour))
-	case age >= 0:
-		return fmt.Sprintf("%s (%v ago)", s, age)
-	}
-	return s + " (by a clock ahead of this one)"
 }

@@ -404,7 +404,7 @@ func TestClaimShows(t *testing.T) {
 			t.Fatalf("%s: %v", name, err)
 		}
 		out.WriteString("# " + name + "\n")
-		if err := showClaim(&out, cs, claimTime); err != nil {
+		if err := cs.Show(&out, claimTime); err != nil {
 			t.Fatal(err)
 		}
 		out.WriteString("\n")

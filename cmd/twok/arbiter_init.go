@@ -1,18 +1,19 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"twok/arbiter"
+	"twok/internal/daemon/setting"
+	"twok/internal/install"
 	"twok/internal/pair/bind"
+	"twok/internal/pair/stores"
 	pairtoken "twok/internal/pair/token"
 	"twok/internal/ui"
 )
@@ -26,7 +27,9 @@ const (
 )
 
 func arbiterInitCommand() *cli.Command {
-	return &cli.Command{
+	o := &initOptions{memberOptions: localMember()}
+	o.timeout = time.Minute
+	return newCommand(o, &cli.Command{
 		Name:  "init",
 		Usage: "bind a running pair to a record, or move it to another one",
 		Description: `The agents of a new pair create its record by themselves; init does the same by
@@ -50,46 +53,75 @@ Exit codes:
 31     no member leads, or it cannot be reached
 32     the pair is bound to another record, or its record cannot be used any more: give --rebind
 33     the key holds another record`,
-		Flags: append(endpointFlags(ownEndpoint),
-			arbiterFlag(),
-			configDirFlag(),
-			&cli.BoolFlag{Name: "rebind",
-				Usage: "replace the binding to another record, or a record that cannot be used any more"},
-			&cli.BoolFlag{Name: "yes",
-				Usage: "with --rebind: replace garbage although nothing shows that it was this pair's record"},
-			&cli.StringFlag{Name: "old-arbiter",
-				Usage: "`URL` of the record that the pair is bound to, if it can still be read"},
-			&cli.DurationFlag{Name: "timeout", Value: time.Minute, Usage: "give up after this `TIME`"},
-			&cli.BoolFlag{Name: "json", Usage: "print one JSON object"}),
-		Action: arbiterInit,
-	}
+	})
 }
 
-func arbiterInit(c *cli.Context) error {
-	if c.String("old-arbiter") != "" && !c.Bool("rebind") {
+type initOptions struct {
+	memberOptions
+	rebind     bool
+	yes        bool
+	oldArbiter string
+}
+
+func (o *initOptions) settings() setting.Set {
+	return slices.Concat(memberSettings(&o.members), o.recordSettings(), setting.Set{
+		setting.Bool(&o.rebind, "rebind",
+			"replace the binding to another record, or a record that cannot be used any more").Typed(),
+		setting.Bool(&o.yes, "yes",
+			"with --rebind: replace garbage although nothing shows that it was this pair's record").Typed(),
+		setting.Text(&o.oldArbiter, "old-arbiter",
+			"`URL` of the record that the pair is bound to, if it can still be read").Normalize(stores.Tidy),
+		timeoutSetting(&o.timeout, "give up after this `TIME`"),
+		setting.Bool(&o.json, "json", "print one JSON object"),
+		o.settingsFileSetting(),
+	})
+}
+
+func (o *initOptions) complete(c *cli.Context, settings setting.Set) error {
+	err := o.completeWith(c, settings, o.target)
+	if errors.Is(err, install.ErrEtcdDown) {
+		return ui.Hint(ui.WithCode(err, exitNoLeader),
+			"start that etcd, or give --endpoints and --arbiter")
+	}
+	return err
+}
+
+func (o *initOptions) target() install.Target {
+	t := o.memberOptions.target()
+	t.OldArbiter = o.oldArbiter
+	t.Binds = true
+	t.Rebind = o.rebind
+	return t
+}
+
+func (o *initOptions) run(c *cli.Context) error {
+	if o.oldArbiter != "" && !o.rebind {
 		return ui.UsageError("--old-arbiter goes with --rebind")
 	}
-	o := bind.Options{Rebind: c.Bool("rebind"), AnyGarbage: c.Bool("yes")}
-	o.Keep = func(value []byte) error { return keepRecord(c, value) }
+	config := bind.Options{Rebind: o.rebind, AnyGarbage: o.yes}
+	config.Keep = func(value []byte) error { return backUpRecord(c, value) }
 	var err error
-	if o.Dialer, o.ClientURLs, err = endpoints(c); err != nil {
+	config.Dialer, config.ClientURLs, err = o.members.Resolve(c.Context)
+	if err != nil {
 		return err
 	}
-	if o.Register, err = arbiterRegister(c.String("arbiter")); err != nil {
+	config.Register, err = arbiterRegister(o.arbiter)
+	if err != nil {
 		return err
 	}
-	if c.String("old-arbiter") != "" {
-		if o.Old, err = oldRegister(c); err != nil {
+	if o.oldArbiter != "" {
+		config.Old, err = o.target().OpenOldArbiter()
+		if err != nil {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
+	ctx, cancel := context.WithTimeout(c.Context, o.timeout)
 	defer cancel()
-	res, err := bind.Init(ctx, o)
+	res, err := bind.Init(ctx, config)
 	if err != nil {
 		return initError(err)
 	}
-	if c.Bool("json") {
+	if o.json {
 		return ui.PrintJSON(c.App.Writer, res)
 	}
 	what := "the pair"
@@ -107,27 +139,19 @@ func arbiterInit(c *cli.Context) error {
 	case err != nil:
 	case res.Repaired:
 		_, err = fmt.Fprintf(c.App.Writer, "agents that run with --arbiter %s take it by themselves\n",
-			c.String("arbiter"))
+			o.arbiter)
 	case res.Before != "":
 		_, err = fmt.Fprintf(c.App.Writer, "it was bound to %s: start both agents with --arbiter %s\n",
-			res.Before, c.String("arbiter"))
+			res.Before, o.arbiter)
 	}
 	return err
 }
 
-// keepRecord saves a record's value in a file of the current directory, before it is replaced.
-func keepRecord(c *cli.Context, value []byte) error {
-	if len(bytes.TrimSpace(value)) == 0 {
-		return nil
-	}
-	now := time.Now().UTC().Format("20060102-150405")
-	f, err := os.CreateTemp(".", "twok-record-replaced-"+now+"-")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(value)
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
-		fmt.Fprintf(c.App.ErrWriter, "what the record held is kept in %s\n", f.Name())
+// backUpRecord saves a record's value before it is replaced, and says where.
+func backUpRecord(c *cli.Context, value []byte) error {
+	file, err := bind.BackUp(value)
+	if file != "" {
+		fmt.Fprintf(c.App.ErrWriter, "what the record held is kept in %s\n", file)
 	}
 	return err
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -12,13 +11,17 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"twok/arbiter"
+	"twok/internal/daemon/setting"
+	"twok/internal/install"
 	"twok/internal/pair/probe"
 	"twok/internal/pair/stores"
 	"twok/internal/ui"
 )
 
 func arbiterProbeCommand() *cli.Command {
-	return &cli.Command{
+	o := &probeOptions{scratchName: "cli", clients: 8, rounds: 10, claimAfter: 20 * time.Second}
+	o.timeout = 10 * time.Second
+	return newCommand(o, &cli.Command{
 		Name:      "probe",
 		ArgsUsage: "[URL]",
 		Usage:     "test whether a store's compare-and-swap is atomic",
@@ -40,28 +43,46 @@ Exit codes:
 22  misconfigured: this URL does not lead to a usable store
 23  unknown: the store could not be tried
 25  untrusted: its compare-and-swap is not atomic; the output says what it did`,
-		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "arbiter", EnvVars: []string{"TWOK_ARBITER"},
-				Usage: "`URL` of the pair's record, if it is not the argument"},
-			&cli.StringFlag{Name: "as", Value: "cli", Usage: "`NAME` of the scratch key"},
-			&cli.IntFlag{Name: "clients", Value: 8, Usage: "how many clients race"},
-			&cli.IntFlag{Name: "rounds", Value: 10, Usage: "how many races"},
-			&cli.DurationFlag{Name: "claim-after", Value: 20 * time.Second,
-				Usage: "the agents' setting: a quarter of it is what a call may take"},
-			&cli.DurationFlag{Name: "timeout", Value: 10 * time.Second,
-				Usage: "give up a call after this `TIME`"},
-			&cli.BoolFlag{Name: "json", Usage: "print one JSON object"},
-		},
-		Action: arbiterProbe,
+	})
+}
+
+type probeOptions struct {
+	pairOptions
+	arbiterAsFlag   bool // the command line has --arbiter, which rules an argument out
+	scratchName     string
+	clients, rounds int
+	claimAfter      time.Duration
+}
+
+func (o *probeOptions) settings() setting.Set {
+	return setting.Set{
+		arbiterSetting(&o.arbiter, "`URL` of the pair's record, if it is not the argument"),
+		setting.Text(&o.scratchName, "as", "`NAME` of the scratch key"),
+		setting.Int(&o.clients, "clients", "how many clients race"),
+		setting.Int(&o.rounds, "rounds", "how many races"),
+		setting.Duration(&o.claimAfter, "claim-after",
+			"the agents' setting: a quarter of it is what a call may take"),
+		timeoutSetting(&o.timeout, "give up a call after this `TIME`"),
+		setting.Bool(&o.json, "json", "print one JSON object"),
+		o.settingsFileSetting(),
 	}
 }
 
-func arbiterProbe(c *cli.Context) error {
-	raw := c.String("arbiter")
-	// An argument wins over the environment.
-	onLine := c.IsSet("arbiter") && raw != os.Getenv(envName("arbiter"))
+func (o *probeOptions) complete(c *cli.Context, settings setting.Set) error {
+	o.arbiterAsFlag = settings.Named("arbiter").Origin() == "--arbiter"
+	return o.completeWith(c, settings, func() install.Target {
+		t := o.target()
+		if c.Args().Present() {
+			t.Arbiter = stores.Tidy(c.Args().First())
+		}
+		return t
+	})
+}
+
+func (o *probeOptions) run(c *cli.Context) error {
+	raw := o.arbiter
 	switch {
-	case c.NArg() == 1 && !onLine:
+	case c.NArg() == 1 && !o.arbiterAsFlag: // an argument wins over the environment
 		raw = stores.Tidy(c.Args().First())
 	case c.NArg() > 0:
 		got := strings.Join(c.Args().Slice(), " ")
@@ -69,10 +90,10 @@ func arbiterProbe(c *cli.Context) error {
 	case raw == "":
 		return ui.UsageError("twok arbiter probe needs the URL of a record")
 	}
-	if c.Int("clients") < 2 || c.Int("rounds") < 1 || c.Int("clients") > 64 {
+	if o.clients < 2 || o.rounds < 1 || o.clients > 64 {
 		return ui.UsageError("--clients is 2 to 64, --rounds at least 1")
 	}
-	name := c.String("as")
+	name := o.scratchName
 	if name == "" || strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789-") != "" {
 		return ui.UsageError("--as %q: small letters, digits and hyphens", name)
 	}
@@ -82,8 +103,8 @@ func arbiterProbe(c *cli.Context) error {
 	}
 	rep, err := probe.Run(c.Context, probe.Config{
 		Open:    func() (arbiter.Register, error) { return stores.OpenFlag(url, nil) },
-		Clients: c.Int("clients"), Rounds: c.Int("rounds"), Timeout: c.Duration("timeout"),
-		ClaimAfter: c.Duration("claim-after"), RunID: arbiter.NewNonce(),
+		Clients: o.clients, Rounds: o.rounds, Timeout: o.timeout,
+		ClaimAfter: o.claimAfter, RunID: arbiter.NewNonce(),
 	})
 	if err != nil {
 		if errors.Is(err, probe.ErrBusy) {
@@ -92,24 +113,25 @@ func arbiterProbe(c *cli.Context) error {
 		}
 		return arbiterError(err)
 	}
-	if c.Bool("json") {
+	if o.json {
 		err = ui.PrintJSON(c.App.Writer, rep)
 	} else {
 		err = showProbe(c.App.Writer, url, rep)
 	}
 	if err == nil && rep.Problem != nil {
-		err = ui.Hint(ui.WithCode(fmt.Errorf("%s: %s", url, rep.Problem), exitUntrusted), rep.Problem.Remedy)
+		err = fmt.Errorf("%s: %s", url, rep.Problem)
+		return ui.Hint(ui.WithCode(err, exitUntrusted), rep.Problem.Remedy)
 	}
 	return err
 }
 
 func showProbe(out io.Writer, url string, rep probe.Report) error {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
-	verdict := "nothing speaks against this store"
+	result := "nothing speaks against this store"
 	if rep.Problem != nil {
-		verdict = "do not use this store: " + rep.Problem.String()
+		result = "do not use this store: " + rep.Problem.String()
 	}
-	fmt.Fprintf(w, "verdict\t%s\n", verdict)
+	fmt.Fprintf(w, "verdict\t%s\n", result)
 	fmt.Fprintf(w, "scratch\t%s\n", url)
 	fmt.Fprintf(w, "races\t%d with one winner of %d, %d repeated\n",
 		rep.Rounds, rep.Clients, rep.Repeated)
@@ -123,7 +145,7 @@ func showProbe(out io.Writer, url string, rep probe.Report) error {
 		probe.Latency
 	}{{"read", rep.Read}, {"swap", rep.Swap}} {
 		fmt.Fprintf(w, "%s\t%d calls, p50 %v, p99 %v, max %v\n",
-			l.name, l.Calls, brief(l.P50), brief(l.P99), brief(l.Max))
+			l.name, l.Calls, roundLatency(l.P50), roundLatency(l.P99), roundLatency(l.Max))
 	}
 	for _, s := range rep.Warnings {
 		fmt.Fprintf(w, "warning\t%s\n", s)
@@ -131,7 +153,7 @@ func showProbe(out io.Writer, url string, rep probe.Report) error {
 	return w.Flush()
 }
 
-func brief(d time.Duration) time.Duration {
+func roundLatency(d time.Duration) time.Duration {
 	if d < 10*time.Millisecond {
 		return d.Round(10 * time.Microsecond)
 	}

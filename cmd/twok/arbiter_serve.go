@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log"
 	"net"
 	"os"
@@ -17,13 +18,19 @@ import (
 
 	"twok/arbiter/httpcas"
 	"twok/internal/certfile"
+	"twok/internal/daemon/setting"
 	"twok/internal/ui"
 )
 
 const exitInUse = 3 // of serve: directory or address taken
 
 func arbiterServeCommand() *cli.Command {
-	return &cli.Command{
+	return newServeCommand(&serveOptions{listen: "127.0.0.1:7379"})
+}
+
+// newServeCommand takes the defaults as an argument, because the service has other ones.
+func newServeCommand(o *serveOptions) *cli.Command {
+	return newCommand(o, &cli.Command{
 		Name:  "serve",
 		Usage: "run twok's own arbiter on a third machine",
 		Description: `Keeps the records of any number of pairs as files in DIR. It belongs on a machine
@@ -42,46 +49,53 @@ Exit codes:
 1   any other error
 2   wrong usage
 3   another process uses the directory or the address`,
-		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "listen", Value: "127.0.0.1:7379",
-				Usage: "`ADDRESS` to listen on; port 0 chooses one"},
-			&cli.StringFlag{Name: "dir", Required: true, Usage: "`DIR` for the values, created if needed"},
-			&cli.StringFlag{Name: "cert", Usage: "serve TLS with this certificate `FILE`"},
-			&cli.StringFlag{Name: "key", Usage: "its key `FILE`"},
-			&cli.StringFlag{Name: "client-ca",
-				Usage: "serve only clients with a certificate from these CAs (`FILE`)"},
-			&cli.StringFlag{Name: "users-file",
-				Usage: "serve only the clients in this `FILE` with one USER:PASSWORD a line"},
-			&cli.StringFlag{Name: "tokens-file",
-				Usage: "serve only the clients in this `FILE` with one bearer token a line"},
-			&cli.StringFlag{Name: "access-file", Usage: "serve these for some records only: " +
-				"a `FILE` with lines 'NAME,… token TOKEN' and 'NAME,… user USER:PASSWORD'"},
-			&cli.BoolFlag{Name: "json",
-				Usage: "print one JSON object {url, listen, dir, pid, leftovers, damaged} when ready"},
-		},
-		Before: formerServeVariables,
-		Action: arbiterServe,
+	})
+}
+
+type serveOptions struct {
+	listen, dir                       string
+	cert, key, clientCA               string
+	usersFile, tokensFile, accessFile string
+	json                              bool
+}
+
+func (o *serveOptions) settings() setting.Set {
+	return setting.Set{
+		setting.Text(&o.listen, "listen", "`ADDRESS` to listen on; port 0 chooses one"),
+		setting.Text(&o.dir, "dir", "`DIR` for the values, created if needed").Required(),
+		setting.Text(&o.cert, "cert", "serve TLS with this certificate `FILE`"),
+		setting.Text(&o.key, "key", "its key `FILE`"),
+		setting.Text(&o.clientCA, "client-ca",
+			"serve only clients with a certificate from these CAs (`FILE`)"),
+		setting.Text(&o.usersFile, "users-file",
+			"serve only the clients in this `FILE` with one USER:PASSWORD a line"),
+		setting.Text(&o.tokensFile, "tokens-file",
+			"serve only the clients in this `FILE` with one bearer token a line"),
+		setting.Text(&o.accessFile, "access-file", "serve these for some records only: "+
+			"a `FILE` with lines 'NAME,… token TOKEN' and 'NAME,… user USER:PASSWORD'"),
+		setting.Bool(&o.json, "json",
+			"print one JSON object {url, listen, dir, pid, leftovers, damaged} when ready"),
 	}
 }
 
-func arbiterServe(c *cli.Context) error {
+func (o *serveOptions) run(c *cli.Context) error {
 	ctx := c.Context
-	secure, err := serveTLS(c)
+	tlsConfig, err := o.tlsConfig(c.App.ErrWriter)
 	if err != nil {
 		return ui.WithCode(err, ui.ExitUsage)
 	}
 	var accounts *httpcas.Accounts
-	users, tokens, access := c.String("users-file"), c.String("tokens-file"), c.String("access-file")
-	if users+tokens+access != "" {
-		if accounts, err = httpcas.NewLimitedAccounts(users, tokens, access); err != nil {
+	if o.usersFile+o.tokensFile+o.accessFile != "" {
+		accounts, err = httpcas.NewLimitedAccounts(o.usersFile, o.tokensFile, o.accessFile)
+		if err != nil {
 			return ui.Hint(ui.WithCode(err, ui.ExitUsage),
 				"--users-file has one USER:PASSWORD a line, --tokens-file one token a line, "+
 					"--access-file lines such as: my-pair token TOKEN")
 		}
 	}
-	dir, err := filepath.Abs(c.String("dir"))
+	dir, err := filepath.Abs(o.dir)
 	if err != nil {
-		return fmt.Errorf("--dir %s: %w", c.String("dir"), err)
+		return fmt.Errorf("--dir %s: %w", o.dir, err)
 	}
 	s, err := httpcas.NewServer(dir)
 	if errors.Is(err, httpcas.ErrLocked) {
@@ -91,25 +105,27 @@ func arbiterServe(c *cli.Context) error {
 	if err != nil {
 		return ui.Hint(err, "check --dir: it must be a directory that this user can write")
 	}
-	l, err := net.Listen("tcp", c.String("listen"))
+	l, err := net.Listen("tcp", o.listen)
 	if err != nil {
-		err = errors.Join(fmt.Errorf("listen on %s: %w", c.String("listen"), err), s.Close())
+		err = errors.Join(fmt.Errorf("listen on %s: %w", o.listen, err), s.Close())
 		if errors.Is(err, syscall.EADDRINUSE) {
-			return ui.Hint(ui.WithCode(err, exitInUse), "choose another --listen address; port 0 takes a free one")
+			return ui.Hint(ui.WithCode(err, exitInUse),
+				"choose another --listen address; port 0 takes a free one")
 		}
 		return ui.Hint(err, "--listen is HOST:PORT with an address of this machine")
 	}
 	s.Require(accounts)
 	scheme := "http"
-	if secure != nil {
-		scheme, l = "https", tls.NewListener(l, secure)
+	if tlsConfig != nil {
+		scheme = "https"
+		l = tls.NewListener(l, tlsConfig)
 	}
-	anonymous := accounts == nil && c.String("client-ca") == ""
+	anonymous := accounts == nil && o.clientCA == ""
 	if t, ok := l.Addr().(*net.TCPAddr); ok && !t.IP.IsLoopback() && anonymous {
 		fmt.Fprintln(c.App.ErrWriter, "twok: warning: whoever reaches this address "+
 			"can write every record: see --client-ca, --users-file and --tokens-file")
 	}
-	if err := announce(c, dir, scheme, l.Addr(), s); err != nil {
+	if err := o.announce(c, dir, scheme, l.Addr(), s); err != nil {
 		return errors.Join(err, l.Close(), s.Close())
 	}
 	err = s.Serve(ctx, l, 10*time.Second, log.New(c.App.ErrWriter, "twok: ", 0))
@@ -120,40 +136,9 @@ func arbiterServe(c *cli.Context) error {
 	return err
 }
 
-// serveTLS is the configuration of --cert, --key and --client-ca; nil without them.
-func serveTLS(c *cli.Context) (*tls.Config, error) {
-	cert, key, ca := c.String("cert"), c.String("key"), c.String("client-ca")
-	switch {
-	case cert == "" && key == "" && ca == "":
-		return nil, nil
-	case cert == "" || key == "":
-		return nil, errors.New("TLS needs --cert and --key")
-	}
-	tell := func(err error) { fmt.Fprintf(c.App.ErrWriter, "twok: warning: %v\n", err) }
-	pair, err := certfile.NewPair(cert, key, tell)
-	if err != nil {
-		return nil, fmt.Errorf("--cert, --key: %w", err)
-	}
-	cfg := &tls.Config{MinVersion: tls.VersionTLS12,
-		NextProtos: []string{"http/1.1"}, GetCertificate: pair.ForServer}
-	if ca != "" {
-		a, err := certfile.NewAuthorities(ca, tell)
-		if err != nil {
-			return nil, fmt.Errorf("--client-ca: %w", err)
-		}
-		cfg.ClientCAs, cfg.ClientAuth = a.Pool(), tls.RequireAndVerifyClientCert
-		base := cfg.Clone()
-		cfg.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
-			now := base.Clone()
-			now.ClientCAs = a.Pool()
-			return now, nil
-		}
-	}
-	return cfg, nil
-}
-
-// announce tells the URL to use, once the listener accepts.
-func announce(c *cli.Context, dir, scheme string, addr net.Addr, s *httpcas.Server) error {
+// announce prints the URL to use, once the listener accepts.
+func (o *serveOptions) announce(c *cli.Context, dir, scheme string,
+	addr net.Addr, s *httpcas.Server) error {
 	url := fmt.Sprintf("%s://%s/", scheme, reachable(addr))
 	for _, name := range s.Leftovers() {
 		fmt.Fprintf(c.App.ErrWriter, "twok: %s is not a value (left by an interrupted write, "+
@@ -162,8 +147,8 @@ func announce(c *cli.Context, dir, scheme string, addr net.Addr, s *httpcas.Serv
 	for _, what := range s.Damaged() {
 		fmt.Fprintf(c.App.ErrWriter, "twok: warning: %s\n", what)
 	}
-	if c.Bool("json") {
-		some := func(list []string) []string { return append([]string{}, list...) } // [] instead of null
+	if o.json {
+		orEmpty := func(list []string) []string { return append([]string{}, list...) } // not null
 		return json.NewEncoder(c.App.Writer).Encode(struct {
 			URL       string   `json:"url"`
 			Listen    string   `json:"listen"`
@@ -171,14 +156,14 @@ func announce(c *cli.Context, dir, scheme string, addr net.Addr, s *httpcas.Serv
 			PID       int      `json:"pid"`
 			Leftovers []string `json:"leftovers"`
 			Damaged   []string `json:"damaged"`
-		}{url, addr.String(), dir, os.Getpid(), some(s.Leftovers()), some(s.Damaged())})
+		}{url, addr.String(), dir, os.Getpid(), orEmpty(s.Leftovers()), orEmpty(s.Damaged())})
 	}
-	_, err := fmt.Fprintf(c.App.Writer, "serving %s\n%s\n", dir, usage(url, addr))
+	_, err := fmt.Fprintf(c.App.Writer, "serving %s\n%s\n", dir, agentAdvice(url, addr))
 	return err
 }
 
-// usage says which --arbiter to give to the agents, which run on other machines.
-func usage(url string, addr net.Addr) string {
+// agentAdvice says which --arbiter to give to the agents, which run on other machines.
+func agentAdvice(url string, addr net.Addr) string {
 	host := ""
 	if t, ok := addr.(*net.TCPAddr); ok && t.IP.IsUnspecified() {
 		host = "an address of this machine that both sites reach in place of 127.0.0.1, and "
@@ -193,4 +178,36 @@ func reachable(addr net.Addr) string {
 		return addr.String()
 	}
 	return fmt.Sprintf("127.0.0.1:%d", t.Port)
+}
+
+// tlsConfig is the configuration of --cert, --key and --client-ca; nil without them.
+func (o *serveOptions) tlsConfig(stderr io.Writer) (*tls.Config, error) {
+	switch {
+	case o.cert == "" && o.key == "" && o.clientCA == "":
+		return nil, nil
+	case o.cert == "" || o.key == "":
+		return nil, errors.New("TLS needs --cert and --key")
+	}
+	onError := func(err error) { fmt.Fprintf(stderr, "twok: warning: %v\n", err) }
+	pair, err := certfile.NewPair(o.cert, o.key, onError)
+	if err != nil {
+		return nil, fmt.Errorf("--cert, --key: %w", err)
+	}
+	cfg := &tls.Config{MinVersion: tls.VersionTLS12,
+		NextProtos: []string{"http/1.1"}, GetCertificate: pair.ForServer}
+	if o.clientCA != "" {
+		a, err := certfile.NewAuthorities(o.clientCA, onError)
+		if err != nil {
+			return nil, fmt.Errorf("--client-ca: %w", err)
+		}
+		cfg.ClientCAs = a.Pool()
+		cfg.ClientAuth = tls.RequireAndVerifyClientCert
+		base := cfg.Clone()
+		cfg.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
+			current := base.Clone()
+			current.ClientCAs = a.Pool()
+			return current, nil
+		}
+	}
+	return cfg, nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"twok/internal/daemon/setting"
 	"twok/internal/ui"
 )
 
@@ -16,42 +17,45 @@ var formerServeFlags = []string{
 	"listen", "dir", "cert", "key", "users-file", "tokens-file", "json", "client-ca",
 }
 
-// formerServeVariables gives the server's flags the values of their former variables. A server that
-// ignored them would let in everybody whom it refused before an upgrade. For the same reason an
-// empty flag or new variable does not hide a former one.
-func formerServeVariables(c *cli.Context) error {
+// complete gives the server's settings the values of their former variables. A server that ignored
+// them would let in everybody whom it refused before an upgrade. For the same reason an empty flag
+// or new variable does not hide a former one.
+func (o *serveOptions) complete(c *cli.Context, settings setting.Set) error {
 	for _, flag := range formerServeFlags {
-		former, now := envName(flag), variable(c.Command, flag)
+		s := settings.Named(flag)
+		former := envName(flag)
+		current := variable(c.Command, flag)
 		value := os.Getenv(former)
 		if value == "" {
 			continue
 		}
-		if given := fmt.Sprint(c.Value(flag)); c.IsSet(flag) && given != "" {
+		if given := s.Text(); s.IsSet() && given != "" {
 			if given != value && flag != "client-ca" && flag != "json" { // those have other readers
 				fmt.Fprintf(c.App.ErrWriter, "twok: warning: %s is not used, because --%s or %s is set\n",
-					former, flag, now)
+					former, flag, current)
 			}
 			continue
 		}
 		if flag == "client-ca" {
-			if doubt := agentsCA(c); doubt != "" {
-				return ui.Hint(ui.UsageError("%s may be meant for this server or for an agent: %s", former, doubt),
-					"set "+now+" to the CA of this server's clients; if they have no certificates, "+
+			if reason := o.whyAgentsCA(); reason != "" {
+				err := ui.UsageError("%s may be meant for this server or for an agent: %s", former, reason)
+				return ui.Hint(err,
+					"set "+current+" to the CA of this server's clients; if they have no certificates, "+
 						"take "+former+" out of the server's environment")
 			}
 		}
-		if err := c.Set(flag, value); err != nil {
-			return ui.Hint(ui.UsageError("%s is %q: %w", former, value, err), "see `twok arbiter serve --help`")
+		if err := s.Override(former, value); err != nil {
+			return ui.Hint(ui.WithCode(err, ui.ExitUsage), "see `twok arbiter serve --help`")
 		}
 		fmt.Fprintf(c.App.ErrWriter, "twok: warning: %s is used for --%s; rename it to %s\n",
-			former, flag, now)
+			former, flag, current)
 	}
 	return nil
 }
 
-// agentsCA says why TWOK_CLIENT_CA may be the CA of etcd's client ports. It is empty if the
+// whyAgentsCA says why TWOK_CLIENT_CA may be the CA of etcd's client ports. It is empty if the
 // environment can only be that of a server with the former names.
-func agentsCA(c *cli.Context) string {
+func (o *serveOptions) whyAgentsCA() string {
 	for _, f := range agentCommand().Flags {
 		name := f.Names()[0]
 		if name != "client-ca" && name != "json" && os.Getenv(envName(name)) != "" {
@@ -63,7 +67,7 @@ func agentsCA(c *cli.Context) string {
 			return "the server has " + name + ", but no TWOK_SERVE_CLIENT_CA"
 		}
 	}
-	if c.String("cert") == "" {
+	if o.cert == "" {
 		return "the server has no certificate of its own"
 	}
 	return ""

@@ -61,13 +61,12 @@ func completionCommand() *cli.Command {
    twok completion fish | source`,
 	}
 	for _, shell := range []string{"bash", "zsh", "fish"} {
-		c.Subcommands = append(c.Subcommands, &cli.Command{
-			Name: shell, Usage: "the script for " + shell,
-			Action: func(c *cli.Context) error {
-				_, err := io.WriteString(c.App.Writer, completionScripts[shell])
-				return err
-			},
-		})
+		printScript := func(c *cli.Context) error {
+			_, err := io.WriteString(c.App.Writer, completionScripts[shell])
+			return err
+		}
+		c.Subcommands = append(c.Subcommands,
+			newCommand(noOptions(printScript), &cli.Command{Name: shell, Usage: "the script for " + shell}))
 	}
 	c.Subcommands = append(c.Subcommands, &cli.Command{
 		Name: "words", ArgsUsage: "WORDS...", Hidden: true, SkipFlagParsing: true, HideHelp: true,
@@ -85,20 +84,20 @@ func completions(words []string) string {
 	if len(words) == 0 {
 		return ""
 	}
-	before, begun := words[:len(words)-1], words[len(words)-1]
+	before, prefix := words[:len(words)-1], words[len(words)-1]
 	if len(before) > 0 && before[0] == "help" {
 		before = before[1:]
 	}
 	c, n := descend(app(), before)
 	var b strings.Builder
 	offer := func(word, usage string) {
-		if strings.HasPrefix(word, begun) {
+		if strings.HasPrefix(word, prefix) {
 			fmt.Fprintf(&b, "%s\t%s\n", word, strings.ReplaceAll(usage, "`", ""))
 		}
 	}
 	switch {
 	case slices.Contains(before, "--"), n < len(before) && wantsValue(c, before[len(before)-1]):
-	case strings.HasPrefix(begun, "-"):
+	case strings.HasPrefix(prefix, "-"):
 		for _, f := range c.Flags {
 			offer("--"+f.Names()[0], f.(cli.DocGenerationFlag).GetUsage())
 		}

@@ -8,11 +8,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
+	"twok/internal/daemon/setting"
 	"twok/internal/pair/demo"
 	"twok/internal/ui"
 )
@@ -26,7 +28,8 @@ const (
 )
 
 func demoCommand() *cli.Command {
-	return &cli.Command{
+	o := &demoOptions{etcdRun: "supervise", cut: demo.Cuts[0], rounds: 1, claimAfter: 3 * time.Second}
+	return newCommand(o, &cli.Command{
 		Name:  demoName,
 		Usage: "show a failover and the rejoin on a real etcd pair on loopback",
 		Description: `It starts two etcds, their agents and a store, and clients that write all the time.
@@ -55,45 +58,67 @@ Exit codes:
 3    nobody took over in time, or the pair did not become whole again
 4    the audit found lost or altered keys, unequal hashes or a wrong membership
 130  interrupted`,
-		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "etcd", Value: "etcd", Usage: "the `PROGRAM`"},
-			&cli.StringFlag{Name: "etcd-version", Value: "3.6",
-				Usage: "etcd's release `LINE`: 3.5, 3.6 or 3.7; if given, --etcd must be of it"},
-			&cli.StringFlag{Name: "etcd-run", Value: "supervise",
-				Usage: "`WHO` runs etcd: supervise (its agent) or external (a loop, as a kubelet would)"},
-			&cli.BoolFlag{Name: "fast",
-				Usage: "etcd with a heartbeat of 20 ms and an election timeout of 200 ms"},
-			&cli.StringFlag{Name: "cut", Value: demo.Cuts[0], Usage: "`KIND` of fault, see above"},
-			&cli.IntFlag{Name: "rounds", Value: 1,
-				Usage: "fail and heal the same pair `N` times; with more than one there is no hold-down"},
-			&cli.DurationFlag{Name: "claim-after", Value: 3 * time.Second,
-				Usage: "`TIME` that a member waits before it takes over (outside the demo: 20s)"},
-			&cli.DurationFlag{Name: "head-start", DefaultText: "500ms, or less with a short claim-after",
-				Usage: "extra `TIME` that the follower waits"},
-			&cli.StringFlag{Name: "arbiter", DefaultText: "a store of the demo's own",
-				Usage: "`URL` of a record that does not exist yet, in a store of yours"},
-			&cli.StringFlag{Name: "dir", DefaultText: "a temporary one, kept after a failure",
-				Usage: "empty `DIR` for data, logs and traces, which is kept"},
-			&cli.BoolFlag{Name: "json",
-				Usage: "print one JSON object at the end; the timeline goes to stderr"},
-			&cli.BoolFlag{Name: "json-events", Usage: "print the timeline as JSON lines to stderr"},
-		},
-		Action: showDemo,
+	})
+}
+
+// The defaults of --etcd and --etcd-version.
+const (
+	demoProgram = "etcd"
+	demoLine    = "3.6"
+)
+
+type demoOptions struct {
+	etcd, etcdVersion     *string // nil: not given, which lets the demo search further
+	etcdRun               string
+	fast                  bool
+	cut                   string
+	rounds                int
+	claimAfter, headStart time.Duration
+	arbiter               string
+	dir                   string
+	json, jsonEvents      bool
+}
+
+func (o *demoOptions) settings() setting.Set {
+	return setting.Set{
+		setting.OptionalText(&o.etcd, "etcd", "the `PROGRAM`").Default(strconv.Quote(demoProgram)),
+		setting.OptionalText(&o.etcdVersion, "etcd-version",
+			"etcd's release `LINE`: 3.5, 3.6 or 3.7; if given, --etcd must be of it").
+			Default(strconv.Quote(demoLine)),
+		setting.Text(&o.etcdRun, "etcd-run",
+			"`WHO` runs etcd: supervise (its agent) or external (a loop, as a kubelet would)"),
+		setting.Bool(&o.fast, "fast", "etcd with a heartbeat of 20 ms and an election timeout of 200 ms"),
+		setting.Text(&o.cut, "cut", "`KIND` of fault, see above"),
+		setting.Int(&o.rounds, "rounds",
+			"fail and heal the same pair `N` times; with more than one there is no hold-down"),
+		setting.Duration(&o.claimAfter, "claim-after",
+			"`TIME` that a member waits before it takes over (outside the demo: 20s)"),
+		setting.Duration(&o.headStart, "head-start", "extra `TIME` that the follower waits").
+			Default("500ms, or less with a short claim-after"),
+		arbiterSetting(&o.arbiter, "`URL` of a record that does not exist yet, in a store of yours").
+			Default("a store of the demo's own"),
+		setting.Text(&o.dir, "dir", "empty `DIR` for data, logs and traces, which is kept").
+			Default("a temporary one, kept after a failure"),
+		setting.Bool(&o.json, "json", "print one JSON object at the end; the timeline goes to stderr"),
+		setting.Bool(&o.jsonEvents, "json-events", "print the timeline as JSON lines to stderr"),
 	}
 }
 
-func showDemo(c *cli.Context) error {
-	cfg, err := demoConfig(c)
+func (o *demoOptions) run(c *cli.Context) error {
+	cfg, err := o.config(c)
 	if err != nil {
 		return err
 	}
-	if cfg.Etcd, err = demoEtcd(c); errors.Is(err, demo.ErrNoEtcd) {
-		return ui.Hint(ui.WithCode(err, ui.ExitUsage), "install etcd 3.5.20 or later and name it with --etcd, "+
-			"or run `make demo ETCD=LINE` in a checkout of twok")
+	cfg.Etcd, err = o.findEtcd(c)
+	if errors.Is(err, demo.ErrNoEtcd) {
+		return ui.Hint(ui.WithCode(err, ui.ExitUsage),
+			"install etcd 3.5.20 or later and name it with --etcd, "+
+				"or run `make demo ETCD=LINE` in a checkout of twok")
 	} else if err != nil {
 		return err
 	}
-	if cfg.Twok, err = os.Executable(); err != nil {
+	cfg.Twok, err = os.Executable()
+	if err != nil {
 		return err
 	}
 	temporary := cfg.Dir == ""
@@ -108,10 +133,13 @@ func showDemo(c *cli.Context) error {
 	result, err := demo.Run(c.Context, cfg)
 	if err != nil && c.Context.Err() == nil {
 		err = fmt.Errorf("%w (data, logs and traces are in %s)", err, cfg.Dir)
-	} else if err = context.Cause(c.Context); temporary {
-		err = errors.Join(err, os.RemoveAll(cfg.Dir))
+	} else {
+		err = context.Cause(c.Context)
+		if temporary {
+			err = errors.Join(err, os.RemoveAll(cfg.Dir))
+		}
 	}
-	if c.Bool("json") {
+	if o.json {
 		err = errors.Join(err, ui.PrintJSON(c.App.Writer, result))
 	}
 	switch {
@@ -123,32 +151,33 @@ func showDemo(c *cli.Context) error {
 	return err
 }
 
-// demoConfig checks the flags. It changes nothing.
-func demoConfig(c *cli.Context) (cfg demo.Config, err error) {
-	cfg = demo.Config{Cut: c.String("cut"), Rounds: c.Int("rounds"), Arbiter: c.String("arbiter"),
-		ClaimAfter: c.Duration("claim-after"), HeadStart: c.Duration("head-start"),
-		Election: time.Second, External: c.String("etcd-run") == "external",
+// config checks the flags. It changes nothing.
+func (o *demoOptions) config(c *cli.Context) (cfg demo.Config, err error) {
+	cfg = demo.Config{Cut: o.cut, Rounds: o.rounds, Arbiter: o.arbiter,
+		ClaimAfter: o.claimAfter, HeadStart: o.headStart,
+		Election: time.Second, External: o.etcdRun == "external",
 		Out: c.App.Writer, Events: io.Discard}
-	if c.Bool("fast") {
+	if o.fast {
 		cfg.Election = 200 * time.Millisecond
 	}
 	if cfg.HeadStart == 0 { // as an agent chooses it
 		cfg.HeadStart = min(200*time.Millisecond+cfg.ClaimAfter*3/100, 500*time.Millisecond,
 			cfg.ClaimAfter/4)
 	}
-	if c.Bool("json") {
+	if o.json {
 		cfg.Out = c.App.ErrWriter
 	}
-	if c.Bool("json-events") {
-		if cfg.Events = c.App.ErrWriter; c.Bool("json") {
+	if o.jsonEvents {
+		cfg.Events = c.App.ErrWriter
+		if o.json {
 			cfg.Out = io.Discard
 		}
 	}
-	switch line := c.String("etcd-version"); {
+	switch line := o.releaseLine(); {
 	case !slices.Contains(demo.Cuts, cfg.Cut):
 		return cfg, ui.UsageError("--cut %q: choose one of %s", cfg.Cut, strings.Join(demo.Cuts, ", "))
-	case !cfg.External && c.String("etcd-run") != "supervise":
-		return cfg, ui.UsageError("--etcd-run %q: choose supervise or external", c.String("etcd-run"))
+	case !cfg.External && o.etcdRun != "supervise":
+		return cfg, ui.UsageError("--etcd-run %q: choose supervise or external", o.etcdRun)
 	case !slices.Contains([]string{"3.5", "3.6", "3.7"}, line):
 		return cfg, ui.UsageError("--etcd-version %q: choose one of 3.5, 3.6, 3.7", line)
 	case cfg.Rounds < 1:
@@ -164,30 +193,39 @@ func demoConfig(c *cli.Context) (cfg demo.Config, err error) {
 			return cfg, err
 		}
 	}
-	if dir := c.String("dir"); dir != "" {
-		entries, err := os.ReadDir(dir)
+	if o.dir != "" {
+		entries, err := os.ReadDir(o.dir)
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return cfg, fmt.Errorf("--dir: %w", err)
 		}
 		if len(entries) > 0 {
-			return cfg, ui.Hint(ui.UsageError("--dir %s is not empty", dir),
+			return cfg, ui.Hint(ui.UsageError("--dir %s is not empty", o.dir),
 				"choose a new directory: the demo starts with empty members and deletes nothing of yours")
 		}
-		cfg.Dir, err = filepath.Abs(dir)
+		cfg.Dir, err = filepath.Abs(o.dir)
 		return cfg, err
 	}
 	return cfg, nil
 }
 
-// demoEtcd is the etcd that --etcd and --etcd-version ask for.
-func demoEtcd(c *cli.Context) (demo.Etcd, error) {
-	line := ""
-	if c.IsSet("etcd-version") {
-		line = c.String("etcd-version")
+func (o *demoOptions) releaseLine() string {
+	if o.etcdVersion == nil {
+		return demoLine
 	}
-	etcd, err := demo.EtcdAt(c.Context, c.String("etcd"), line)
-	if err == nil || c.IsSet("etcd") {
-		return etcd, err
+	return *o.etcdVersion
+}
+
+// findEtcd returns the etcd that --etcd and --etcd-version ask for.
+func (o *demoOptions) findEtcd(c *cli.Context) (demo.Etcd, error) {
+	requiredLine := ""
+	if o.etcdVersion != nil {
+		requiredLine = *o.etcdVersion
 	}
-	return demo.FindEtcd(c.Context, c.String("etcd-version"), c.App.ErrWriter)
+	if o.etcd != nil {
+		return demo.EtcdAt(c.Context, *o.etcd, requiredLine)
+	}
+	if etcd, err := demo.EtcdAt(c.Context, demoProgram, requiredLine); err == nil {
+		return etcd, nil
+	}
+	return demo.FindEtcd(c.Context, o.releaseLine(), c.App.ErrWriter)
 }

@@ -4,11 +4,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"twok/arbiter"
+	"twok/internal/daemon/setting"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/force"
 	"twok/internal/pair/maintain"
@@ -19,7 +21,7 @@ import (
 const exitUndrained = 44
 
 func drainCommand() *cli.Command {
-	return &cli.Command{
+	return newCommand(&drainOptions{memberOptions: localMember(), wait: time.Minute}, &cli.Command{
 		Name:      "drain",
 		Usage:     "take a member out of service, while the other one continues without downtime",
 		ArgsUsage: "MEMBER",
@@ -43,94 +45,49 @@ Exit codes:
 41     MEMBER is not known
 43     it is not finished
 44     refused: the other member could not take over`,
-		Flags: append(append(recordFlags("print one JSON object {member, name, generation, seconds}"),
-			endpointFlags(ownEndpoint)...),
-			&cli.DurationFlag{Name: "wait", Value: time.Minute, Usage: "how long to wait for the agents"}),
-		Action: drain,
-	}
+	})
 }
 
-func undrainCommand() *cli.Command {
-	return &cli.Command{
-		Name:  "undrain",
-		Usage: "let a drained member rejoin",
-		Description: `The member rejoins as after any failover, as soon as it runs and reaches the other
-one.
-
-Example:
-twok undrain
-
-Exit codes:
-0      no member is drained
-2      wrong usage
-10-24  an error of the arbiter, as for twok arbiter show
-43     the member is still being removed: nothing was changed`,
-		Flags:  recordFlags("print one JSON object {was_drained, generation}"),
-		Action: undrain,
-	}
+type drainOptions struct {
+	memberOptions
+	wait time.Duration
 }
 
-func undrain(c *cli.Context) error {
-	reg, err := arbiterRegister(c.String("arbiter"))
-	if err != nil {
-		return err
-	}
-	if _, err := readWithin(c.Context, c, reg); err != nil { // its errors have hints
-		return err
-	}
-	rec, was, err := maintain.Undrain(c.Context, reg, c.Duration("timeout"))
-	switch {
-	case errors.Is(err, maintain.ErrRemoving):
-		return ui.Hint(ui.WithCode(err, exitPending), "run this again when that is done: "+
-			"the other member's agent does it as soon as it runs and its member leads")
-	case err != nil:
-		return arbiterError(err)
-	case c.Bool("json"):
-		err = json.NewEncoder(c.App.Writer).Encode(struct {
-			Was        bool   `json:"was_drained"`
-			Generation uint64 `json:"generation"`
-		}{was, rec.Generation})
-	case was:
-		_, err = fmt.Fprintln(c.App.Writer,
-			"the drain is taken back: "+
-				"a member that was out rejoins as soon as it runs and reaches the other one")
-	default:
-		_, err = fmt.Fprintln(c.App.Writer, "no member was drained")
-	}
-	return err
+func (o *drainOptions) settings() setting.Set {
+	return slices.Concat(o.readSettings("print one JSON object {member, name, generation, seconds}"),
+		memberSettings(&o.members), setting.Set{
+			setting.Duration(&o.wait, "wait", "how long to wait for the agents"),
+			o.settingsFileSetting(),
+		})
 }
 
-func drain(c *cli.Context) error {
+func (o *drainOptions) run(c *cli.Context) error {
 	if c.NArg() != 1 {
 		return ui.UsageError("%s needs one member, by name or ID, got %q",
 			c.Command.HelpName, c.Args().Slice())
 	}
-	reg, err := arbiterRegister(c.String("arbiter"))
-	if err != nil {
-		return err
-	}
 	ctx := c.Context
-	rec, err := readWithin(ctx, c, reg)
+	reg, rec, err := o.openRecord(ctx)
 	if err != nil {
 		return err
 	}
-	d, urls, err := endpoints(c)
+	dialer, urls, err := o.members.Resolve(ctx)
 	if err != nil {
 		return err
 	}
 	began := time.Now()
-	say := func(text string) {
+	logStep := func(text string) {
 		fmt.Fprintf(c.App.ErrWriter, "%6.1f s  %s\n",
 			time.Since(began).Seconds(), ui.Printable(ui.OneLine(text)))
 	}
-	order := maintain.Drain{Register: reg, Dialer: d, Endpoints: urls, By: operator(),
-		Timeout: c.Duration("timeout"), Wait: c.Duration("wait"), Say: say}
+	order := maintain.Drain{Register: reg, Dialer: dialer, Endpoints: urls, By: operator(),
+		Timeout: o.timeout, Wait: o.wait, Say: logStep}
 	out, err := order.Run(ctx, rec.Record, c.Args().First())
 	if err := drainError(out, err); err != nil {
 		return err
 	}
-	say(fmt.Sprintf("%s is out of service; %s leads alone", out.Name, out.Record.Survivor.Name))
-	if !c.Bool("json") {
+	logStep(fmt.Sprintf("%s is out of service; %s leads alone", out.Name, out.Record.Survivor.Name))
+	if !o.json {
 		_, err = fmt.Fprintf(c.App.Writer,
 			"%s is drained: its machine may be switched off; twok undrain lets it rejoin\n",
 			ui.Printable(out.Name))
@@ -146,8 +103,8 @@ func drain(c *cli.Context) error {
 
 // drainError puts a drain that is not done into words.
 func drainError(out maintain.Outcome, err error) error {
-	pending := func(format, what string) error {
-		return ui.Hint(ui.WithCode(fmt.Errorf(format, out.Name), exitPending), what)
+	pending := func(format, remedy string) error {
+		return ui.Hint(ui.WithCode(fmt.Errorf(format, out.Name), exitPending), remedy)
 	}
 	switch {
 	case errors.Is(err, force.ErrMember):
@@ -170,13 +127,65 @@ func drainError(out maintain.Outcome, err error) error {
 		return pending("%s is not drained: no agent began, and this was taken back",
 			"does the other member's agent run, and reach the arbiter? Its /health says what it waits for")
 	case out.End == maintain.AgentRefuses:
-		what := "`twok agent --check` on the other member's machine says more"
+		remedy := "`twok agent --check` on the other member's machine says more"
 		if r := failover.None; r.UnmarshalText([]byte(out.Why)) == nil {
-			what = r.Remedy()
+			remedy = r.Remedy()
 		}
 		err := fmt.Errorf("%w: the other member's agent refuses: %s",
 			maintain.ErrRefused, ui.Printable(out.Why))
-		return ui.Hint(ui.WithCode(err, exitUndrained), what)
+		return ui.Hint(ui.WithCode(err, exitUndrained), remedy)
 	}
 	return nil
+}
+
+func undrainCommand() *cli.Command {
+	return newCommand(&undrainOptions{}, &cli.Command{
+		Name:  "undrain",
+		Usage: "let a drained member rejoin",
+		Description: `The member rejoins as after any failover, as soon as it runs and reaches the other
+one.
+
+Example:
+twok undrain
+
+Exit codes:
+0      no member is drained
+2      wrong usage
+10-24  an error of the arbiter, as for twok arbiter show
+43     the member is still being removed: nothing was changed`,
+	})
+}
+
+type undrainOptions struct{ pairOptions }
+
+func (o *undrainOptions) settings() setting.Set {
+	return append(o.readSettings("print one JSON object {was_drained, generation}"),
+		o.settingsFileSetting())
+}
+
+func (o *undrainOptions) run(c *cli.Context) error {
+	reg, _, err := o.openRecord(c.Context) // the errors of this read have hints
+	if err != nil {
+		return err
+	}
+	rec, was, err := maintain.Undrain(c.Context, reg, o.timeout)
+	switch {
+	case errors.Is(err, maintain.ErrRemoving):
+		return ui.Hint(ui.WithCode(err, exitPending), "run this again when that is done: "+
+			"the other member's agent does it as soon as it runs and its member leads")
+	case err != nil:
+		return arbiterError(err)
+	case o.json:
+		err = json.NewEncoder(c.App.Writer).Encode(struct {
+			Was        bool   `json:"was_drained"`
+			Generation uint64 `json:"generation"`
+		}{was, rec.Generation})
+	case was:
+		_, err = fmt.Fprintln(c.App.Writer,
+			"the drain is taken back: "+
+				"a member that was out rejoins as soon as it runs and reaches the other one")
+	default:
+		_, err = fmt.Fprintln(c.App.Writer, "no member was drained")
+	}
+	return err
 }

@@ -1,40 +1,30 @@
 package main
 
 import (
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"twok/internal/daemon/setting"
+	etcdsettings "twok/internal/etcd/settings"
+	"twok/internal/pair/stores"
 )
 
-// typed are the flags that a person has to type, because they override a refusal, answer a
-// question, or change what the command does. A variable that was set long ago must not do that.
-var typed = map[string]bool{
-	"check": true, "yes": true, "accept-data-loss": true, "override-live-survivor": true,
-	"rebind": true, "dry-run": true, "for": true, "reason": true, "help": true, "man": true,
-	"print": true, "skip-check": true, "purge": true, "remove": true,
-}
-
-// environment lets each flag of a command be given as TWOK_ and its name. `twok arbiter serve` uses
-// TWOK_SERVE_, because a server's --client-ca is not an agent's, and `twok proxy` uses TWOK_PROXY_.
-// The flags in typed have no variable. Nor have the demo's flags, because its pair is independent
-// of this machine's agents. A flag on the command line wins. No flag holds a secret; secrets come
-// from files.
-func environment(c *cli.Command) {
-	if c.Name == demoName {
-		return
-	}
-	for _, f := range c.Flags {
-		name := f.Names()[0]
-		if typed[name] {
+// assignVariables lets each flag of a command be given as TWOK_ and its name. `twok arbiter serve`
+// uses TWOK_SERVE_, because a server's --client-ca is not an agent's, and `twok proxy` uses
+// TWOK_PROXY_. A typed setting has no variable. Nor have the demo's, because its pair is
+// independent of this machine's agents. No flag holds a secret; secrets come from files.
+func assignVariables(c *cli.Command) {
+	for _, s := range setting.Of(c) {
+		if s.IsTyped() || c.Name == demoName {
 			continue
 		}
-		vars := envVars(f)
-		if vars != nil && len(*vars) == 0 {
-			for _, name := range f.Names() {
-				*vars = append(*vars, variable(c, name))
-			}
+		for _, name := range s.Names() {
+			s.Variables = append(s.Variables, variable(c, name))
 		}
 	}
 }
@@ -50,25 +40,59 @@ func variable(c *cli.Command, flag string) string {
 	return envName(flag)
 }
 
-func envName(flag string) string {
-	return "TWOK_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
-}
+func envName(flag string) string { return setting.Variable(flag) }
 
-// envVars points to a flag's list of variables. It is nil for a type of flag that no command has.
-func envVars(f cli.Flag) *[]string {
-	switch f := f.(type) {
-	case *setting.Setting:
-		return &f.Variables
-	case *cli.StringFlag:
-		return &f.EnvVars
-	case *cli.StringSliceFlag:
-		return &f.EnvVars
-	case *cli.BoolFlag:
-		return &f.EnvVars
-	case *cli.IntFlag:
-		return &f.EnvVars
-	case *cli.DurationFlag:
-		return &f.EnvVars
+// unquoteVariables removes blanks and quotes from the TWOK_ variables in the environment, for those
+// that are no setting: the stores read theirs directly.
+func unquoteVariables() error {
+	for _, v := range os.Environ() {
+		name, raw, _ := strings.Cut(v, "=")
+		value := setting.Unquote(raw) // also the CR of a file from Windows that a shell has read
+		if !strings.HasPrefix(name, envName("")) || value == raw {
+			continue
+		}
+		if err := os.Setenv(name, value); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
 	}
 	return nil
+}
+
+// notOurs matches the variables that Kubernetes sets for a Service whose name begins with twok, and
+// those of twok's own build and tests.
+var notOurs = regexp.MustCompile(`_SERVICE_(HOST|PORT)|_PORT(_\d+_[A-Z_]+)?$|^TWOK_(CACHE|ROOT|` +
+	`LAB|GATE|E2E|TEST|FAILPOINTS|HARNESS|KUBERNETES|COREDNS|OLDEST|SAFETY|UPGRADE|MUTANT|` +
+	`EXPERIMENT)(_|$)`)
+
+// unknownVariables names the TWOK_ variables that no command reads, with the nearest one that this
+// command reads. A mistyped TWOK_MODE would otherwise let an agent enforce without a warning.
+func unknownVariables(a *cli.App, c *cli.Command, environ []string,
+) (problems []etcdsettings.Problem) {
+	variables := func(c *cli.Command) (names []string) {
+		for _, s := range setting.Of(c) {
+			names = append(names, s.Variables...)
+		}
+		return names
+	}
+	known := stores.Variables()
+	for _, flag := range formerServeFlags {
+		known = append(known, envName(flag))
+	}
+	eachCommand(a.Commands, nil, func(_ []string, c *cli.Command) {
+		known = append(known, variables(c)...)
+	})
+	candidates := append(variables(c), stores.Variables()...)
+	for _, v := range slices.Sorted(slices.Values(environ)) {
+		name, _, _ := strings.Cut(v, "=")
+		if !strings.HasPrefix(strings.ToUpper(name), envName("")) || slices.Contains(known, name) ||
+			notOurs.MatchString(name) {
+			continue
+		}
+		nearest := slices.MinFunc(candidates, func(x, y string) int {
+			return editDistance(strings.ToUpper(name), x) - editDistance(strings.ToUpper(name), y)
+		})
+		problems = append(problems, etcdsettings.Problem{What: name + " is no setting, and is ignored",
+			Remedy: fmt.Sprintf("remove %s, or correct it: the nearest setting is %s", name, nearest)})
+	}
+	return problems
 }

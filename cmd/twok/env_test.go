@@ -12,6 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"twok/internal/daemon/setting"
 	"twok/internal/release"
 	"twok/internal/ui"
 )
@@ -26,26 +27,28 @@ func commands(cs []*cli.Command, f func(c *cli.Command)) {
 	}
 }
 
-// Each flag of each command is also TWOK_ and its name, but for those that a person has to type and the demo's. Every kind of flag is known.
+// Each flag of each command is also TWOK_ and its name, but for those that a person has to type and the demo's.
 func TestEveryFlagHasItsVariable(t *testing.T) {
+	typed := strings.Fields("check yes accept-data-loss override-live-survivor rebind dry-run " +
+		"for reason man print skip-check purge remove")
 	n := 0
 	commands(app().Commands, func(c *cli.Command) {
 		for _, f := range c.Flags {
-			name := f.Names()[0]
-			vars := envVars(f)
-			if vars == nil {
-				t.Errorf("%s --%s is of a kind that environment does not know", c.Name, name)
+			s, ok := f.(*setting.Setting)
+			if !ok {
+				t.Errorf("%s --%s is no setting", c.Name, f.Names()[0])
 				continue
 			}
+			name := s.Name
 			var want []string
 			for _, name := range f.Names() {
 				want = append(want, variable(c, name))
 			}
-			if typed[name] || c.Name == demoName {
+			if slices.Contains(typed, name) || c.Name == demoName {
 				want = nil
 			}
-			if !slices.Equal(*vars, want) {
-				t.Errorf("%s --%s: %q, want %q", c.Name, name, *vars, want)
+			if !slices.Equal(s.Variables, want) {
+				t.Errorf("%s --%s: %q, want %q", c.Name, name, s.Variables, want)
 			}
 			n++
 			// A secret has no flag, so it has no variable of that kind: only files hold it.

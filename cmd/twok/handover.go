@@ -4,25 +4,25 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
-	"syscall"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"twok/arbiter"
 	"twok/internal/daemon"
-	etcdprocess "twok/internal/etcd/process"
-	etcdsettings "twok/internal/etcd/settings"
-	"twok/internal/pair/control"
+	"twok/internal/daemon/setting"
+	"twok/internal/install"
+	"twok/internal/pair/agent"
+	"twok/internal/pair/clientport"
+	"twok/internal/pair/handover"
 	"twok/internal/pair/maintain"
-	"twok/internal/pair/stores"
 	"twok/internal/ui"
-	"twok/walsurgery"
 )
 
 func handOverCommand() *cli.Command {
-	return &cli.Command{
+	o := &handOverOptions{Options: handover.Options{Members: clientport.Config{DefaultToLocal: true},
+		Mode: daemon.Enforce, Wait: maintain.HandOverWithin, Timeout: maintain.HandOverCall}}
+	return newCommand(o, &cli.Command{
 		Name:  "hand-over",
 		Usage: "before this member's etcd is stopped: let the other member take over, without downtime",
 		Description: `For the ExecStop of etcd's unit or the preStop hook of its pod, beside an agent in
@@ -44,32 +44,51 @@ Exit codes:
 10-24  an error of the arbiter, as for twok arbiter show
 43     it was not finished in time
 44     refused: this member could not rejoin, or the other one could not take over`,
-		Flags: append(endpointFlags(ownEndpoint),
-			&cli.StringFlag{Name: "arbiter", DefaultText: "the agent's",
-				Usage: "`URL` of the pair's record: " + stores.URLs},
-			&cli.StringFlag{Name: "health-listen", DefaultText: "none",
-				Usage: "the agent's own setting: an agent that has no local socket is asked there"},
-			configDirFlag(),
-			&cli.StringFlag{Name: "data-dir", DefaultText: "that of the one etcd that runs here",
-				Usage: "etcd's data directory: that etcd is stopped once it is removed, so its clients move"},
-			&cli.StringFlag{Name: "mode", Value: string(daemon.Enforce),
-				Usage: "the agent's own setting: nothing is handed over unless it is enforce"},
-			&cli.DurationFlag{Name: "wait", Value: maintain.HandOverWithin,
-				Usage: "how long to wait for the other member's agent"},
-			&cli.DurationFlag{Name: "timeout", Value: maintain.HandOverCall,
-				Usage: "for each call to the arbiter"},
-			&cli.BoolFlag{Name: "json", Usage: "print one JSON object {handed_over, member, seconds}"}),
-		Action: handOver,
-	}
+	})
 }
 
-func handOver(c *cli.Context) error {
+type handOverOptions struct {
+	handover.Options
+	healthListen string
+	configDir    string
+	json         bool
+}
+
+func (o *handOverOptions) settings() setting.Set {
+	mode := daemon.ModeSetting(&o.Mode)
+	mode.Usage = "the agent's own setting: nothing is handed over unless it is enforce"
+	return append(memberSettings(&o.Members),
+		arbiterSetting(&o.Arbiter, recordUsage).Default("the agent's"),
+		setting.Text(&o.healthListen, "health-listen",
+			"the agent's own setting: an agent that has no local socket is asked there").
+			Default("none").Normalize(setting.HealthAddresses),
+		configDirSetting(&o.configDir),
+		setting.Text(&o.DataDir, "data-dir",
+			"etcd's data directory: that etcd is stopped once it is removed, so its clients move").
+			Default("that of the one etcd that runs here"),
+		mode,
+		setting.Duration(&o.Wait, "wait", "how long to wait for the other member's agent"),
+		timeoutSetting(&o.Timeout, "for each call to the arbiter"),
+		setting.Bool(&o.json, "json", "print one JSON object {handed_over, member, seconds}"))
+}
+
+func (o *handOverOptions) complete(_ *cli.Context, settings setting.Set) error {
+	return offerConfigDir(settings, o.configDir)
+}
+
+func (o *handOverOptions) run(c *cli.Context) error {
 	began := time.Now()
-	out, err := orderHandOver(c)
+	o.OnStep = func(step string) { fmt.Fprintln(c.App.ErrWriter, ui.Printable(ui.OneLine(step))) }
+	if o.healthListen != "" {
+		o.AgentHealth = func(ctx context.Context) (agent.Status, error) {
+			st, _, err := install.AgentHealth(ctx, o.healthListen)
+			return st, err
+		}
+	}
+	out, err := o.Options.Run(c.Context)
 	text := "handed over: the other member leads alone, and this one rejoins at its next start"
 	switch {
-	case errors.Is(err, maintain.ErrNoProcess), errors.Is(err, syscall.ECONNREFUSED) &&
-		errors.Is(err, maintain.ErrNotRunning) && !etcdRuns(c):
+	case errors.Is(err, maintain.ErrNoProcess):
 		text = "etcd does not run here: there is nothing to hand over"
 	case errors.Is(err, maintain.ErrNotRunning):
 		return ui.Hint(ui.WithCode(err, exitUndrained), "check --client-url and the certificates")
@@ -84,12 +103,12 @@ func handOver(c *cli.Context) error {
 	case out.End != maintain.Done:
 		return ui.Hint(ui.WithCode(errors.New(out.String()), exitPending),
 			"the /health of the other member's agent says what it waits for")
-	case c.String("arbiter") != "": // otherwise the agent has done this
-		if err := endRemoved(c, out.ID); err != nil {
+	default:
+		if err := o.StopRemoved(c.Context, out.ID); err != nil {
 			fmt.Fprintln(c.App.ErrWriter, "etcd exits by itself in a moment:", ui.OneLine(err.Error()))
 		}
 	}
-	if c.Bool("json") {
+	if o.json {
 		return ui.PrintJSON(c.App.Writer, struct {
 			HandedOver bool    `json:"handed_over"`
 			Member     string  `json:"member"`
@@ -98,126 +117,4 @@ func handOver(c *cli.Context) error {
 	}
 	_, err = fmt.Fprintln(c.App.Writer, text)
 	return err
-}
-
-func orderHandOver(c *cli.Context) (out maintain.Outcome, err error) {
-	var mode daemon.Mode
-	if err := daemon.ModeSetting(&mode).Offer("--mode", c.String("mode")); err != nil {
-		return out, ui.WithCode(err, ui.ExitUsage)
-	}
-	if mode != daemon.Enforce {
-		return out, fmt.Errorf("%w: the agent's mode is %s", maintain.ErrRefused, mode)
-	}
-	if c.String("arbiter") == "" {
-		out, err = askAgent(c, control.HandOverRequest{
-			Wait: c.Duration("wait"), Timeout: c.Duration("timeout")})
-		return out, withoutAgent(c, err)
-	}
-	order := maintain.Drain{Timeout: c.Duration("timeout"), Wait: c.Duration("wait"),
-		Say: func(step string) { fmt.Fprintln(c.App.ErrWriter, ui.Printable(ui.OneLine(step))) }}
-	if err := takeClientPort(c); err != nil {
-		return out, err
-	}
-	if order.Dialer, order.Endpoints, err = endpoints(c); err != nil {
-		return out, err
-	}
-	if len(order.Endpoints) != 1 {
-		return out, ui.UsageError("--client-url has %d URLs: give that of the local member alone",
-			len(order.Endpoints))
-	}
-	if order.Register, err = arbiterRegister(c.String("arbiter")); err != nil {
-		return out, err
-	}
-	order.Guard = func() error { return couldRejoin(c) }
-	return order.HandOver(c.Context)
-}
-
-// askAgent sends a request to the agent of --data-dir, or of the one etcd that runs here.
-func askAgent(c *cli.Context, q control.HandOverRequest) (maintain.Outcome, error) {
-	dir := c.String("data-dir")
-	if dir == "" {
-		local, err := etcdprocess.FindLocal(c.Context, "")
-		if err != nil {
-			return maintain.Outcome{}, fmt.Errorf("%w: %w", control.ErrNoAgent, err)
-		}
-		dir = local.DataDir
-	}
-	// The agent needs Wait and four Timeouts at most, unless it hangs.
-	ctx, cancel := context.WithTimeout(c.Context, q.Wait+4*c.Duration("timeout"))
-	defer cancel()
-	return control.HandOver(ctx, dir, q)
-}
-
-// withoutAgent refuses if there is no agent, because nobody would bring the member back.
-func withoutAgent(c *cli.Context, err error) error {
-	if !errors.Is(err, control.ErrNoAgent) {
-		return err
-	}
-	_, found := etcdprocess.FindLocal(c.Context, c.String("data-dir"))
-	if c.String("arbiter") == "" && errors.Is(found, etcdprocess.ErrNotRunning) {
-		return maintain.ErrNoProcess
-	}
-	return fmt.Errorf("%w: this member could not rejoin: %w", maintain.ErrRefused, err)
-}
-
-// couldRejoin asks the agent. One of an earlier release, or in another network namespace, can only
-// say whether it is armed.
-func couldRejoin(c *cli.Context) error {
-	_, err := askAgent(c, control.HandOverRequest{OnlyAsk: true})
-	if listen := c.String("health-listen"); errors.Is(err, control.ErrNoAgent) && listen != "" {
-		if st, _, herr := agentStatus(c.Context, listen); herr == nil {
-			return maintain.Leaver{Armed: st.Armed, Reason: st.Reason}.CouldRejoin()
-		}
-	}
-	return withoutAgent(c, err)
-}
-
-// takeClientPort takes the URL and the certificates that were not given from etcd, as the agent
-// does. If that etcd is not found, the flags and their defaults count.
-func takeClientPort(c *cli.Context) error {
-	local, err := etcdprocess.FindLocal(c.Context, c.String("data-dir"))
-	if err != nil {
-		return nil
-	}
-	taken := etcdsettings.Take(etcdsettings.Of(local), givenAccess(c)).Values.Client
-	for name, value := range map[string]string{
-		"client-url": taken.URL, "client-cert": taken.Cert, "client-key": taken.Key, "client-ca": taken.CA,
-	} {
-		if value != "" && !c.IsSet(name) {
-			err = errors.Join(err, c.Set(name, value))
-		}
-	}
-	return err
-}
-
-// etcdRuns says whether there is an etcd here, so that a closed port is the wrong port.
-func etcdRuns(c *cli.Context) bool {
-	_, err := etcdprocess.FindLocal(c.Context, c.String("data-dir"))
-	return err == nil
-}
-
-// endRemoved ends the local etcd, if it is the member that was removed.
-func endRemoved(c *cli.Context, id uint64) error {
-	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
-	defer cancel()
-	dir := c.String("data-dir")
-	if dir == "" {
-		local, err := etcdprocess.FindLocal(ctx, "")
-		if err != nil {
-			return err
-		}
-		dir = local.DataDir
-	}
-	owner, err := walsurgery.ReadMetadata(filepath.Join(dir, "member", "wal"))
-	if err != nil {
-		return err
-	}
-	if owner.MemberID != id {
-		return fmt.Errorf("%s belongs to another member", dir)
-	}
-	etcd, err := etcdprocess.NewSignal(etcdprocess.Config{DataDir: dir})
-	if err != nil {
-		return err
-	}
-	return etcd.Stop(ctx)
 }

@@ -9,27 +9,34 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"twok/internal/daemon/setting"
 	"twok/internal/ui"
 )
 
 func helpCommand() *cli.Command {
-	return &cli.Command{
+	return newCommand(&helpOptions{}, &cli.Command{
 		Name:      "help",
 		Usage:     "explain a command",
 		ArgsUsage: "[COMMAND...]",
 		Description: `The same as --help after the command:
 
    twok help arbiter serve`,
-		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "man", Usage: "print the help of all commands as a man page"},
-		},
-		Action: func(c *cli.Context) error {
-			if c.Bool("man") {
-				return writeManPage(c.App.Writer)
-			}
-			return writeHelp(c.Context, c.App.Writer, c.Args().Slice())
-		},
+	})
+}
+
+type helpOptions struct{ man bool }
+
+func (o *helpOptions) settings() setting.Set {
+	return setting.Set{
+		setting.Bool(&o.man, "man", "print the help of all commands as a man page").Typed(),
 	}
+}
+
+func (o *helpOptions) run(c *cli.Context) error {
+	if o.man {
+		return writeManPage(c.App.Writer)
+	}
+	return writeHelp(c.Context, c.App.Writer, c.Args().Slice())
 }
 
 // writeHelp writes the help of the command that words name.
@@ -75,28 +82,28 @@ func commandName(words []string) string {
 // noCommand is the error for a word that names none of a group's commands. It suggests a similar
 // command of that group, or one of the same name elsewhere.
 func noCommand(a *cli.App, group string, commands []*cli.Command, word string) error {
-	var names, meant []string
+	var names, suggestions []string
 	for _, c := range commands {
 		names = append(names, c.Name)
 	}
 	eachCommand(a.Commands, nil, func(words []string, c *cli.Command) {
 		if c.Name == word {
-			meant = append(meant, commandName(words))
+			suggestions = append(suggestions, commandName(words))
 		}
 	})
-	if len(meant) == 0 {
+	if len(suggestions) == 0 {
 		for _, name := range similar(word, names) {
-			meant = append(meant, group+" "+name)
+			suggestions = append(suggestions, group+" "+name)
 		}
 	}
-	return ui.Hint(ui.UsageError("%s has no command %q", group, word), suggestion(meant, group))
+	return ui.Hint(ui.UsageError("%s has no command %q", group, word), suggestion(suggestions, group))
 }
 
 func onUsageError(c *cli.Context, err error, _ bool) error {
-	var meant []string
+	var suggestions []string
 	if name, ok := strings.CutPrefix(err.Error(), "flag provided but not defined: -"); ok {
 		if c.Command.Command(name) != nil {
-			meant = append(meant, c.Command.HelpName+" "+name)
+			suggestions = append(suggestions, c.Command.HelpName+" "+name)
 		} else if len(c.Command.Subcommands) > 0 && flagBelow(c.Command, name) {
 			return ui.Hint(ui.WithCode(err, ui.ExitUsage),
 				fmt.Sprintf("flags follow their command: %s COMMAND --%s", c.Command.HelpName, name))
@@ -106,10 +113,10 @@ func onUsageError(c *cli.Context, err error, _ bool) error {
 			names = append(names, f.Names()[0])
 		}
 		for _, name := range similar(name, names) {
-			meant = append(meant, "--"+name)
+			suggestions = append(suggestions, "--"+name)
 		}
 	}
-	return ui.Hint(ui.WithCode(err, ui.ExitUsage), suggestion(meant, c.Command.HelpName))
+	return ui.Hint(ui.WithCode(err, ui.ExitUsage), suggestion(suggestions, c.Command.HelpName))
 }
 
 // flagBelow says whether a command below a group has this flag.
@@ -120,11 +127,11 @@ func flagBelow(group *cli.Command, name string) (found bool) {
 	return found
 }
 
-func suggestion(meant []string, command string) string {
-	if len(meant) == 0 {
+func suggestion(suggestions []string, command string) string {
+	if len(suggestions) == 0 {
 		return fmt.Sprintf("see `%s --help`", command)
 	}
-	return fmt.Sprintf("did you mean `%s`?", strings.Join(meant, "` or `"))
+	return fmt.Sprintf("did you mean `%s`?", strings.Join(suggestions, "` or `"))
 }
 
 // similar returns the names that are the fewest typing mistakes away from word, if those are few.
@@ -133,12 +140,13 @@ func similar(word string, names []string) (best []string) {
 	word = strings.ToLower(word)
 	limit := min(2, len(word)/3)
 	for _, name := range names {
-		d := mistakes(word, name)
+		d := editDistance(word, name)
 		if strings.HasPrefix(name, word) {
 			d = min(d, 1)
 		}
 		if d < limit {
-			best, limit = nil, d
+			best = nil
+			limit = d
 		}
 		if d == limit {
 			best = append(best, name)
@@ -147,8 +155,8 @@ func similar(word string, names []string) (best []string) {
 	return best
 }
 
-// mistakes counts the letters that are missing, added, wrong, or swapped with their neighbour.
-func mistakes(a, b string) int {
+// editDistance counts the letters that are missing, added, wrong, or swapped with their neighbour.
+func editDistance(a, b string) int {
 	d := make([][]int, len(a)+1)
 	for i := range d {
 		d[i] = make([]int, len(b)+1)

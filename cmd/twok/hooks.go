@@ -4,12 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
-	"twok/internal/install/systemd"
+	"twok/internal/daemon/setting"
+	"twok/internal/install"
 	"twok/internal/pair/agent"
 	"twok/internal/pair/control"
 )
@@ -37,7 +36,7 @@ ExecStartPost=-/usr/bin/twok await-rejoin --data-dir /var/lib/etcd`)
 // hookCommand is a command that etcd's unit runs, and that waits for the agent's answer.
 func hookCommand(name string, call func(ctx context.Context, dataDir string) error,
 	usage, description string) *cli.Command {
-	return &cli.Command{
+	return newCommand(&hookOptions{call: call}, &cli.Command{
 		Name: name, Usage: usage,
 		Description: description + fmt.Sprintf(`
 
@@ -47,39 +46,22 @@ Exit codes:
 0  the agent has answered, or none runs
 1  the agent could not be asked
 2  wrong usage`, agent.HookTimeout),
-		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "data-dir", Required: true, Usage: "etcd's data directory"},
-		},
-		Action: func(c *cli.Context) error {
-			ctx, cancel := context.WithTimeout(c.Context, agent.HookTimeout+time.Second)
-			defer cancel()
-			dir := c.String("data-dir")
-			err := call(ctx, dir)
-			for errors.Is(err, control.ErrNoAgent) && agentIsStarting(ctx, dir) {
-				time.Sleep(50 * time.Millisecond)
-				err = call(ctx, dir)
-			}
-			if errors.Is(err, control.ErrNoAgent) {
-				_, err = fmt.Fprintln(c.App.Writer, err)
-			}
-			return err
-		},
-	}
+	})
 }
 
-// agentStartTime is more than an agent needs to open its socket.
-const agentStartTime = 5 * time.Second
+type hookOptions struct {
+	call    func(ctx context.Context, dataDir string) error
+	dataDir string
+}
 
-// agentIsStarting says whether systemd has just started an agent, as at boot.
-func agentIsStarting(ctx context.Context, dataDir string) bool {
-	if _, err := os.Stat(dataDir); err != nil || !systemd.Booted() {
-		return false
+func (o *hookOptions) settings() setting.Set {
+	return setting.Set{setting.Text(&o.dataDir, "data-dir", "etcd's data directory").Required()}
+}
+
+func (o *hookOptions) run(c *cli.Context) error {
+	err := install.CallAgent(c.Context, o.dataDir, o.call)
+	if errors.Is(err, control.ErrNoAgent) {
+		_, err = fmt.Fprintln(c.App.Writer, err)
 	}
-	for _, unit := range []string{agentUnit, superviseUnit} {
-		s, err := systemd.Show(ctx, unit)
-		if err == nil && s.PID != 0 && time.Since(s.Started) < agentStartTime {
-			return true
-		}
-	}
-	return false
+	return err
 }

@@ -5,17 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
-	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
-	"google.golang.org/grpc"
 
+	"twok/internal/daemon/setting"
 	etcdapi "twok/internal/etcd/api"
 	etcdsettings "twok/internal/etcd/settings"
+	"twok/internal/install"
 	"twok/internal/pair/lostwrites"
 	"twok/internal/pair/member"
 	"twok/internal/textfile"
@@ -32,7 +32,9 @@ const (
 )
 
 func lostWritesCommand() *cli.Command {
-	return &cli.Command{
+	o := &lostWritesOptions{}
+	o.timeout = 5 * time.Minute
+	return newCommand(o, &cli.Command{
 		Name: "lost-writes",
 		Usage: "list the writes that a forced claim gave up, from the directory " +
 			"that was set aside",
@@ -56,87 +58,103 @@ Exit codes: 0 listed, also when nothing is lost; 2 wrong usage; 10-24 an error o
 for twok arbiter show; 30 no member directory or WAL there; 31 damaged; 32 the fork cannot be
 told, or the directory was not overridden; 33 etcd runs on it; 34 the endpoints could not be read;
 1 anything else.`,
-		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "data-dir", Usage: "the `DIR` that was set aside, or a " +
-				"data directory", Required: true},
-			&cli.StringFlag{Name: "arbiter", Usage: "the arbiter's `URL`",
-				EnvVars: []string{"TWOK_ARBITER"}},
-			&cli.StringFlag{Name: "fork", Usage: "`INDEX/TERM` of the other history's first own " +
-				"entry"},
-			&cli.StringFlag{Name: "against", Usage: "the other member's data `DIR`"},
-			&cli.StringSliceFlag{Name: "endpoints", Usage: "client `URL`s of the survivor; may be " +
-				"given several times"},
-			&cli.StringFlag{Name: "client-cert", Usage: "certificate for etcd's client ports"},
-			&cli.StringFlag{Name: "client-key", Usage: "its key"},
-			&cli.StringFlag{Name: "client-ca", Usage: "the CA of etcd's client ports"},
-			&cli.StringFlag{Name: "user", Usage: "etcd user `NAME`, if users are enabled and the " +
-				"certificate names none"},
-			&cli.StringFlag{Name: "password-file", Usage: "`FILE` with the user's password"},
-			&cli.DurationFlag{Name: "timeout", Value: 5 * time.Minute,
-				Usage: "give up after this `TIME`"},
-			&cli.BoolFlag{Name: "json", Usage: "print one JSON object"},
-			&cli.BoolFlag{Name: "script", Usage: "print a script of etcdctl transactions that " +
-				"brings the keys back, to review and run"},
-			&cli.BoolFlag{Name: "overwrite-conflicts", Usage: "let the script overwrite superseded " +
-				"keys too"},
-		},
-		Action: lostWrites,
-	}
+	})
 }
 
-func lostWrites(c *cli.Context) error {
-	if c.Bool("json") && c.Bool("script") {
+type lostWritesOptions struct {
+	memberOptions
+	dataDir            string
+	fork, against      string
+	user, passwordFile string
+	script             bool
+	overwriteConflicts bool
+}
+
+func (o *lostWritesOptions) settings() setting.Set {
+	return slices.Concat(setting.Set{
+		setting.Text(&o.dataDir, "data-dir", "the `DIR` that was set aside, or a data directory").
+			Required(),
+		arbiterSetting(&o.arbiter, "the arbiter's `URL`"),
+		setting.Text(&o.fork, "fork", "`INDEX/TERM` of the other history's first own entry"),
+		setting.Text(&o.against, "against", "the other member's data `DIR`"),
+		endpointsSetting(&o.members, "client `URL`s of the survivor; may be given several times"),
+	}, clientTLSSettings(&o.members), setting.Set{
+		setting.Text(&o.user, "user",
+			"etcd user `NAME`, if users are enabled and the certificate names none"),
+		setting.Text(&o.passwordFile, "password-file", "`FILE` with the user's password"),
+		timeoutSetting(&o.timeout, "give up after this `TIME`"),
+		setting.Bool(&o.json, "json", "print one JSON object"),
+		setting.Bool(&o.script, "script",
+			"print a script of etcdctl transactions that brings the keys back, to review and run"),
+		setting.Bool(&o.overwriteConflicts, "overwrite-conflicts",
+			"let the script overwrite superseded keys too"),
+		o.settingsFileSetting(),
+	})
+}
+
+func (o *lostWritesOptions) complete(c *cli.Context, settings setting.Set) error {
+	if o.fork+o.against != "" {
+		return nil // no arbiter is asked then, and the directory may be of any pair
+	}
+	return o.completeWith(c, settings, func() install.Target {
+		t := o.target()
+		t.AnyMembers = true
+		return t
+	})
+}
+
+func (o *lostWritesOptions) run(c *cli.Context) error {
+	if o.json && o.script {
 		return ui.UsageError("--json and --script exclude each other")
 	}
-	if c.Bool("overwrite-conflicts") && !c.Bool("script") {
+	if o.overwriteConflicts && !o.script {
 		return ui.UsageError("--overwrite-conflicts goes with --script")
 	}
-	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
+	ctx, cancel := context.WithTimeout(c.Context, o.timeout)
 	defer cancel()
-	sources, err := forkSources(ctx, c)
+	sources, err := o.forkSources(ctx)
 	if err != nil {
 		return err
 	}
-	l, err := lostwrites.Open(c.String("data-dir"), os.TempDir(), sources)
+	l, err := lostwrites.Open(o.dataDir, os.TempDir(), sources)
 	if err != nil {
 		return lostWritesError(err)
 	}
 	defer l.Close()
-	if urls := c.StringSlice("endpoints"); len(urls) > 0 {
-		if err := compareWith(ctx, c, l, urls); err != nil {
+	if len(o.members.URLs) > 0 {
+		if err := o.compare(ctx, c, l); err != nil {
 			return err
 		}
 	}
 	switch {
-	case c.Bool("json"):
-		return lostJSON(c.App.Writer, l)
-	case c.Bool("script"):
-		return l.Script(c.App.Writer, c.Bool("overwrite-conflicts"))
+	case o.json:
+		return l.WriteJSON(c.App.Writer)
+	case o.script:
+		return l.Script(c.App.Writer, o.overwriteConflicts)
 	}
-	return lostTable(c.App.Writer, l)
+	return l.WriteTable(c.App.Writer)
 }
 
 // forkSources returns the source of the fork that the command line names. TWOK_ARBITER is used only
 // if the command line names none.
-func forkSources(ctx context.Context, c *cli.Context) (lostwrites.Sources, error) {
+func (o *lostWritesOptions) forkSources(ctx context.Context) (lostwrites.Sources, error) {
 	var s lostwrites.Sources
-	fork, against := c.String("fork"), c.String("against")
 	switch {
-	case fork != "" && against != "":
+	case o.fork != "" && o.against != "":
 		return s, ui.UsageError("--fork and --against exclude each other")
-	case fork != "":
-		p, err := parsePosition(fork)
+	case o.fork != "":
+		p, err := parsePosition(o.fork)
 		s.At = &p
 		return s, err
-	case against != "":
-		s.Against = against
+	case o.against != "":
+		s.Against = o.against
 		return s, nil
-	case c.String("arbiter") == "":
+	case o.arbiter == "":
 		return s, ui.Hint(ui.UsageError("twok lost-writes needs --arbiter, --fork or --against"),
 			"where the two histories part must come from one of them; see `twok lost-writes "+
 				"--help`")
 	}
-	reg, err := arbiterRegister(c.String("arbiter"))
+	reg, err := arbiterRegister(o.arbiter)
 	if err != nil {
 		return s, err
 	}
@@ -159,36 +177,33 @@ func parsePosition(text string) (walsurgery.Position, error) {
 	return walsurgery.Position{Index: i, Term: t}, nil
 }
 
-func compareWith(ctx context.Context, c *cli.Context, l *lostwrites.Listing, urls []string) error {
-	port := etcdsettings.Endpoint{
-		Cert: c.String("client-cert"), Key: c.String("client-key"), CA: c.String("client-ca"),
+// compare reads each key's present value from the survivor. ctx has the deadline of --timeout.
+func (o *lostWritesOptions) compare(ctx context.Context, c *cli.Context,
+	l *lostwrites.Listing) error {
+	port := etcdsettings.Endpoint{Cert: o.members.Cert, Key: o.members.Key, CA: o.members.CA}
+	var survivor lostwrites.Survivor
+	for _, url := range o.members.URLs {
+		survivor.URLs = append(survivor.URLs, port.WithScheme(url))
 	}
-	for i := range urls {
-		urls[i] = port.WithScheme(urls[i])
-	}
-	cfg := clientv3.Config{Endpoints: urls, Logger: zap.NewNop(), DialTimeout: 10 * time.Second,
-		Context: ctx, DialOptions: []grpc.DialOption{grpc.WithNoProxy()}} // a proxy is for the arbiter
 	var err error
-	if cfg.TLS, _, err = port.TLS("client", nil); err != nil {
-		return err
-	}
-	cfg.Username, cfg.Password, err = login(c.String("user"), c.String("password-file"))
+	survivor.TLS, _, err = port.TLS("client", nil)
 	if err != nil {
 		return err
 	}
-	client, err := clientv3.New(cfg)
-	if err == nil {
-		err = l.Compare(ctx, client)
-		client.Close()
+	survivor.User, survivor.Password, err = login(o.user, o.passwordFile)
+	if err != nil {
+		return err
 	}
+	err = l.CompareWith(ctx, survivor)
 	switch {
 	case errors.Is(err, lostwrites.ErrOtherCluster):
-		return ui.Hint(ui.WithCode(err, exitNotCompared), "give the --endpoints of the pair that this "+
-			"directory belonged to")
+		return ui.Hint(ui.WithCode(err, exitNotCompared),
+			"give the --endpoints of the pair that this "+
+				"directory belonged to")
 	case err != nil:
-		look, cancel := context.WithTimeout(c.Context, time.Second)
+		probeCtx, cancel := context.WithTimeout(c.Context, time.Second)
 		defer cancel()
-		err = errors.Join(err, etcdapi.WrongScheme(look, urls[0]))
+		err = errors.Join(err, etcdapi.WrongScheme(probeCtx, survivor.URLs[0]))
 		return ui.Hint(ui.WithCode(err, exitNotCompared),
 			"check --endpoints, certificates and user; without --endpoints the list is made all "+
 				"the same")
@@ -216,24 +231,30 @@ func lostWritesError(err error) error {
 	case errors.Is(err, walsurgery.ErrNoSpace):
 		return ui.Hint(err, "set TMPDIR to a directory with more room")
 	case errors.Is(err, lostwrites.ErrNoMember), errors.Is(err, walsurgery.ErrNoWAL):
-		return ui.Hint(ui.WithCode(err, exitNoWAL), "give the member.set-aside-… directory beside etcd's "+
-			"member directory")
+		return ui.Hint(ui.WithCode(err, exitNoWAL),
+			"give the member.set-aside-… directory beside etcd's "+
+				"member directory")
 	case errors.Is(err, lostwrites.ErrNoDatabase), errors.Is(err, member.ErrDatabase),
 		errors.Is(err, member.ErrInsane):
-		return ui.Hint(ui.WithCode(err, exitDamaged), "keep the directory as it is; `twok wal inspect` "+
-			"shows what its WAL holds")
+		return ui.Hint(ui.WithCode(err, exitDamaged),
+			"keep the directory as it is; `twok wal inspect` "+
+				"shows what its WAL holds")
 	case errors.Is(err, walsurgery.ErrCorrupt), errors.Is(err, walsurgery.ErrUnexpectedFormat):
-		return ui.Hint(ui.WithCode(err, exitDamaged), "keep the directory as it is; its database may be "+
-			"whole: `etcdutl snapshot restore --skip-hash-check` on a copy of snap/db shows the "+
-			"keys")
+		return ui.Hint(ui.WithCode(err, exitDamaged),
+			"keep the directory as it is; its database may be "+
+				"whole: `etcdutl snapshot restore --skip-hash-check` on a copy of snap/db shows the "+
+				"keys")
 	case errors.Is(err, lostwrites.ErrSameHistory):
-		return ui.Hint(ui.WithCode(err, exitForkUnknown), "compare with `twok arbiter history`: is this "+
-			"the directory of the overridden member?")
+		return ui.Hint(ui.WithCode(err, exitForkUnknown),
+			"compare with `twok arbiter history`: is this "+
+				"the directory of the overridden member?")
 	case errors.Is(err, lostwrites.ErrForkUnknown), errors.Is(err, lostwrites.ErrOtherCluster):
-		return ui.Hint(ui.WithCode(err, exitForkUnknown), "give another source: --arbiter, --fork from "+
-			"`twok arbiter history`, or --against the other side's directory")
+		return ui.Hint(ui.WithCode(err, exitForkUnknown),
+			"give another source: --arbiter, --fork from "+
+				"`twok arbiter history`, or --against the other side's directory")
 	case errors.Is(err, lostwrites.ErrInUse):
-		return ui.Hint(ui.WithCode(err, exitDirInUse), "give the directory that was set aside")
+		return ui.Hint(ui.WithCode(err, exitDirInUse),
+			"give the directory that was set aside")
 	}
 	return err
 }

@@ -15,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"twok/arbiter"
+	"twok/internal/pair/lostwrites"
 	"twok/internal/ui"
 	"twok/testing/lab"
 	"twok/walsurgery"
@@ -72,7 +73,7 @@ func TestLostWrites(t *testing.T) {
 	}
 
 	out, errs, code = twok(t, "lost-writes", "--data-dir", aside, "--fork", at, "--endpoints", endpoint, "--json")
-	var r lostReport
+	var r lostwrites.Report
 	dec := json.NewDecoder(strings.NewReader(out))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(&r); err != nil || dec.More() || code != 0 || errs != "" {

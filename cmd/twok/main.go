@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/signal"
 	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/urfave/cli/v2"
@@ -27,15 +26,17 @@ func main() {
 // an error instead of exiting; the error is printed here and nowhere else.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	a := app()
-	a.Writer, a.ErrWriter = stdout, stderr
+	a.Writer = stdout
+	a.ErrWriter = stderr
+	report := ui.Reporter()
 	args, err := flagsFirst(a, args)
 	if err == nil {
-		args, err = tidyInput(a, args)
+		err = unquoteVariables()
 	}
 	if err == nil {
 		err = a.RunContext(ctx, args)
 	}
-	return ui.Report(stderr, err)
+	return report(stderr, err)
 }
 
 // app is the whole command line. To add a command, add it to the list.
@@ -52,20 +53,20 @@ Most flags have a variable, which the help shows: --data-dir is TWOK_DATA_DIR.`,
 			agentCommand(),
 			arbiterCommand(),
 			demoCommand(),
-			operatesPair(drainCommand()),
-			operatesPair(undrainCommand()),
+			drainCommand(),
+			undrainCommand(),
 			handOverCommand(),
 			announceStartCommand(),
 			awaitRejoinCommand(),
 			endpointsCommand(),
 			installCommand(),
 			leaderCommand(),
-			operatesPair(lostWritesCommand()),
+			lostWritesCommand(),
 			proxyCommand(),
 			serviceCommand(),
-			operatesPair(statusCommand()),
-			operatesPair(pauseCommand()),
-			operatesPair(resumeCommand()),
+			statusCommand(),
+			pauseCommand(),
+			resumeCommand(),
 			walCommand(),
 			versionCommand(),
 			completionCommand(),
@@ -81,13 +82,13 @@ Most flags have a variable, which the help shows: --data-dir is TWOK_DATA_DIR.`,
 		HideHelpCommand: true,
 	}
 	prepare(a.Commands)
-	checksInstalled(a.Command("agent"))
+	addInstalledCheck(a.Command("agent"))
 	return a
 }
 
-// prepare gives every command the house rules: usage errors are errors like
-// all others, a group called without a known command says so, and a missing
-// flag prints no help on stdout, where a program may expect JSON.
+// prepare gives every command what all have in common: its variables, its
+// reaction to signals, and usage errors that are errors like all others and
+// print no help on stdout, where a program may expect JSON.
 func prepare(commands []*cli.Command) {
 	for _, c := range commands {
 		c.HideHelpCommand = true
@@ -98,8 +99,7 @@ func prepare(commands []*cli.Command) {
 		if len(c.Subcommands) > 0 && c.Action == nil {
 			c.Action = groupAction
 		}
-		environment(c)
-		checkUsage(c)
+		assignVariables(c)
 		cancelOnSignal(c)
 		prepare(c.Subcommands)
 	}
@@ -107,10 +107,8 @@ func prepare(commands []*cli.Command) {
 
 // loadSettings makes a command parse its flags and variables before anything else.
 func loadSettings(c *cli.Command) {
-	settings, before := setting.Of(c), c.Before
-	if before == nil && len(settings) == 0 {
-		before = readConfigDir
-	}
+	settings := setting.Of(c)
+	before := c.Before
 	c.Before = func(ctx *cli.Context) error {
 		if err := settings.Load(os.LookupEnv); err != nil {
 			return ui.WithCode(err, ui.ExitUsage)
@@ -123,45 +121,6 @@ func loadSettings(c *cli.Command) {
 			return nil
 		}
 		return before(ctx)
-	}
-}
-
-// checkUsage makes a command refuse three mistakes: a missing required flag, for which cli would
-// print the whole help; an argument where none is taken; and a --timeout that is not positive,
-// which would look like a store that does not answer.
-func checkUsage(c *cli.Command) {
-	action := c.Action
-	if action == nil || len(c.Subcommands) > 0 {
-		return
-	}
-	var required []string
-	timeout := false
-	for _, f := range c.Flags {
-		_, isDuration := f.(*cli.DurationFlag)
-		timeout = timeout || isDuration && f.Names()[0] == "timeout"
-		if s, ok := f.(*cli.StringFlag); ok && s.Required {
-			s.Required = false
-			s.Usage += " (required)"
-			required = append(required, s.Name)
-		}
-	}
-	c.Action = func(ctx *cli.Context) error {
-		for _, name := range required {
-			if ctx.String(name) == "" {
-				what := fmt.Sprintf("see `%s --help`", c.HelpName)
-				if ctx.NArg() == 1 && strings.Contains(ctx.Args().First(), "://") {
-					what = fmt.Sprintf("a URL goes after its flag: --%s %s", name, ctx.Args().First())
-				}
-				return ui.Hint(ui.UsageError("%s needs --%s", c.HelpName, name), what)
-			}
-		}
-		if ctx.NArg() > 0 && c.ArgsUsage == "" {
-			return ui.UsageError("%s takes no argument, got %q", c.HelpName, ctx.Args().First())
-		}
-		if d := ctx.Duration("timeout"); timeout && d <= 0 {
-			return ui.UsageError("--timeout is %v: it must be positive", d)
-		}
-		return action(ctx)
 	}
 }
 

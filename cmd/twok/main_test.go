@@ -7,12 +7,13 @@ import (
 	"os/exec"
 	"testing"
 
+	"twok/internal/install"
 	"twok/internal/ui"
 	"twok/testing/lab"
 )
 
 func TestMain(m *testing.M) {
-	installedFile = os.DevNull // this machine may have a real pair
+	install.DefaultSettingsFile = os.DevNull // this machine may have a real pair
 	os.Exit(lab.RunParallel(m, 4))
 }
 

@@ -55,7 +55,7 @@ func TestInstalledDefaultsInHelp(t *testing.T) {
 		t.Fatal(err)
 	}
 	seen := 0
-	for _, f := range agentService().settingFlags() {
+	for _, f := range agentService().installOptions().Settings {
 		value := shipped.Get(envName(f.Names()[0]))
 		if value == "" || strings.Contains(value, "/") { // an example of a file or a URL
 			continue

@@ -9,13 +9,14 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"twok/arbiter"
+	"twok/internal/daemon/setting"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/maintain"
 	"twok/internal/ui"
 )
 
 func pauseCommand() *cli.Command {
-	return &cli.Command{
+	return newCommand(&pauseOptions{duration: 2 * time.Hour}, &cli.Command{
 		Name:  "pause",
 		Usage: "forbid failovers and rejoins for a while, for work on the link or the machines",
 		Description: `While the pair is paused no member takes over and none rejoins. The pair itself
@@ -32,32 +33,44 @@ Exit codes:
 0      the pair is paused
 2      wrong usage
 10-24  an error of the arbiter, as for twok arbiter show`,
-		Flags: append(recordFlags("print one JSON object {paused, note}"),
-			&cli.DurationFlag{Name: "for", Value: 2 * time.Hour,
-				Usage: "`TIME` after which the pause expires; 0: it stays until twok resume"},
-			&cli.StringFlag{Name: "reason", Usage: "`TEXT` that status shows"}),
-		Action: func(c *cli.Context) error {
-			lasts := c.Duration("for")
-			if lasts < 0 || lasts > 0 && lasts < time.Second {
-				return ui.UsageError("--for is %v: give at least 1s, or 0", lasts)
-			}
-			until := ""
-			if lasts > 0 {
-				until = " until about " + time.Now().Add(lasts).UTC().Format("2006-01-02 15:04:05Z")
-			}
-			note := "paused by " + operator() + until
-			if why := c.String("reason"); why != "" {
-				note += ": " + why
-			}
-			return changePause(c, func(r arbiter.Record, st failover.Stamp) (arbiter.Record, error) {
-				return failover.Pause(r, lasts, note, st), nil
-			})
-		},
+	})
+}
+
+// pauseJSONUsage is the help of --json, for pause and resume.
+const pauseJSONUsage = "print one JSON object {paused, note}"
+
+type pauseOptions struct {
+	pairOptions
+	duration time.Duration
+	reason   string
+}
+
+func (o *pauseOptions) settings() setting.Set {
+	return append(o.readSettings(pauseJSONUsage),
+		setting.Duration(&o.duration, "for",
+			"`TIME` after which the pause expires; 0: it stays until twok resume").Typed(),
+		setting.Text(&o.reason, "reason", "`TEXT` that status shows").Typed(),
+		o.settingsFileSetting())
+}
+
+func (o *pauseOptions) run(c *cli.Context) error {
+	if o.duration < 0 || o.duration > 0 && o.duration < time.Second {
+		return ui.UsageError("--for is %v: give at least 1s, or 0", o.duration)
 	}
+	note := "paused by " + operator()
+	if o.duration > 0 {
+		note += " until about " + time.Now().Add(o.duration).UTC().Format("2006-01-02 15:04:05Z")
+	}
+	if o.reason != "" {
+		note += ": " + o.reason
+	}
+	return o.changePause(c, func(r arbiter.Record, st failover.Stamp) (arbiter.Record, error) {
+		return failover.Pause(r, o.duration, note, st), nil
+	})
 }
 
 func resumeCommand() *cli.Command {
-	return &cli.Command{
+	return newCommand(&resumeOptions{}, &cli.Command{
 		Name:  "resume",
 		Usage: "end a pause",
 		Description: `Example:
@@ -67,48 +80,55 @@ Exit codes:
 0      the pair is not paused
 2      wrong usage
 10-24  an error of the arbiter, as for twok arbiter show`,
-		Flags: recordFlags("print one JSON object {paused, note}"),
-		Action: func(c *cli.Context) error {
-			return changePause(c, func(r arbiter.Record, st failover.Stamp) (arbiter.Record, error) {
-				if !r.Pause {
-					return r, nil
-				}
-				return failover.Resume(r, st), nil
-			})
-		},
-	}
+	})
+}
+
+type resumeOptions struct{ pairOptions }
+
+func (o *resumeOptions) settings() setting.Set {
+	return append(o.readSettings(pauseJSONUsage), o.settingsFileSetting())
+}
+
+func (o *resumeOptions) run(c *cli.Context) error {
+	return o.changePause(c, func(r arbiter.Record, st failover.Stamp) (arbiter.Record, error) {
+		if !r.Pause {
+			return r, nil
+		}
+		return failover.Resume(r, st), nil
+	})
 }
 
 // changePause changes the record and prints whether the pair is paused afterwards.
-func changePause(c *cli.Context, edit maintain.Edit) error {
-	rec, err := changeRecord(c, edit)
+func (o *pairOptions) changePause(c *cli.Context, edit maintain.Edit) error {
+	rec, err := o.changeRecord(c.Context, edit)
 	if err != nil {
 		return err
 	}
-	if c.Bool("json") {
+	if o.json {
 		return json.NewEncoder(c.App.Writer).Encode(struct {
 			Paused bool   `json:"paused"`
 			Note   string `json:"note"`
 		}{rec.Pause, rec.Note})
 	}
-	say := "not paused: the agents protect the pair again within some seconds"
+	text := "not paused: the agents protect the pair again within some seconds"
 	if rec.Pause {
-		say = ui.Printable(rec.Note) +
+		text = ui.Printable(rec.Note) +
 			"\nno member takes over, rejoins or is promoted; twok resume ends this"
 	} else if why := failover.Suspended(rec); why != failover.None {
-		say = "not paused, but " + why.Remedy()
+		text = "not paused, but " + why.Remedy()
 	}
-	_, err = fmt.Fprintln(c.App.Writer, say)
+	_, err = fmt.Fprintln(c.App.Writer, text)
 	return err
 }
 
 // changeRecord changes the record that --arbiter names.
-func changeRecord(c *cli.Context, edit maintain.Edit) (rec arbiter.Record, err error) {
-	reg, err := arbiterRegister(c.String("arbiter"))
+func (o *pairOptions) changeRecord(ctx context.Context, edit maintain.Edit,
+) (rec arbiter.Record, err error) {
+	reg, err := arbiterRegister(o.arbiter)
 	if err != nil {
 		return rec, err
 	}
-	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
+	ctx, cancel := context.WithTimeout(ctx, o.timeout)
 	defer cancel()
 	if _, err := readRecord(ctx, reg); err != nil { // its errors have hints
 		return rec, err

@@ -1,74 +1,44 @@
 package main
 
 import (
-	"cmp"
-	"context"
-	"errors"
-	"fmt"
-	"io"
-	"net"
-	"net/http"
-	"os"
-	"path"
-	"slices"
-	"strings"
-	"time"
-
 	"github.com/urfave/cli/v2"
 
 	"twok/internal/daemon/setting"
-	etcdprocess "twok/internal/etcd/process"
-	"twok/internal/install/systemd"
-	"twok/internal/ui"
+	"twok/internal/install"
 )
 
-// serviceKind is a command that can run as a systemd service. A command with --check and
-// --health-listen needs only the fields up to health.
+// serviceKind is a service with the flags and the words of its installation.
 type serviceKind struct {
-	name     string
-	command  func() *cli.Command
-	unit     string // below deploy
-	settings string // the unit's EnvironmentFile
-	example  string // flags, for the help
-	health   string // the default of --health-listen
-
-	about string            // more help
-	flags func() []cli.Flag // beside those of the command
+	install.Service
+	command func() *cli.Command
+	example string // flags, for the help
+	about   string // more help
 	// defaults are, by flag, what the help shows in place of the command's own default.
 	defaults map[string]string
-	// plan completes the plan, after the given settings were put into it.
-	plan func(*installation) error
-	// check runs the command's own check. Nil: the command with --check.
-	check func(*installation, *systemd.Trial) error
-	// ready asks the service whether it works. Nil: /readyz.
-	ready func(*installation, context.Context) (text string, ok bool)
-	// removal completes what is removed, or refuses.
-	removal func(*cli.Context, *systemd.Settings, *systemd.Removal) error
+	// declare adds what the installation takes beside the command's own settings. It may be nil.
+	declare func(*installOptions)
 }
 
-// serviceKinds are the services. To add one, add it to the list.
+// serviceKinds are the services. To add one, add it to package install and to this list.
 func serviceKinds() []serviceKind {
 	return []serviceKind{
 		agentService(),
-		{name: proxyName, command: proxyCommand, unit: "systemd/twok-proxy.service",
-			settings: "/etc/twok/proxy.env", health: "127.0.0.1:7446",
-			example: "--servers a:6443,b:6443,c:6443"},
-		{name: endpointsName, command: endpointsCommand, unit: "systemd/twok-endpoints.service",
-			settings: "/etc/twok/endpoints.env", health: "127.0.0.1:7382",
+		{Service: install.Proxy(), command: proxyCommand, example: "--servers a:6443,b:6443,c:6443"},
+		{Service: install.Endpoints(), command: endpointsCommand,
 			example: "--server https://127.0.0.1:7445 --kubeconfig FILE"},
-		{name: "leader", command: leaderCommand, unit: "systemd/twok-leader.service",
-			settings: "/etc/twok/leader.env", health: "127.0.0.1:7381",
-			example: "--weight 10", plan: planLeader},
+		{Service: install.Leader(), command: leaderCommand, example: "--weight 10"},
 		arbiterService(),
 	}
 }
 
 func serviceCommand() *cli.Command {
-	install := &cli.Command{Name: "install", Usage: "check a command, and let systemd run it"}
-	remove := &cli.Command{Name: "remove", Usage: "stop a service and remove its unit; data stay"}
+	installGroup := &cli.Command{Name: "install",
+		Usage: "check a command, and let systemd run it"}
+	removeGroup := &cli.Command{Name: "remove",
+		Usage: "stop a service and remove its unit; data stay"}
 	for _, k := range serviceKinds() {
-		install.Subcommands = append(install.Subcommands, k.installCommand())
-		remove.Subcommands = append(remove.Subcommands, k.removeCommand())
+		installGroup.Subcommands = append(installGroup.Subcommands, k.installCommand())
+		removeGroup.Subcommands = append(removeGroup.Subcommands, k.removeCommand())
 	}
 	return &cli.Command{
 		Name: "service", Usage: "install and remove twok's systemd services",
@@ -76,206 +46,59 @@ func serviceCommand() *cli.Command {
 
    twok service install arbiter --host arbiter.example
    twok service install agent --arbiter https://arbiter.example:7379/my-pair`,
-		Subcommands: []*cli.Command{install, remove},
+		Subcommands: []*cli.Command{installGroup, removeGroup},
 	}
 }
 
-func (k serviceKind) unitName() string { return path.Base(k.unit) }
+func agentService() serviceKind {
+	return serviceKind{
+		Service: install.Agent(), command: agentCommand,
+		example: "--arbiter https://arbiter.example:7379/my-pair",
+		about: `
+The unit is made for the user and the data directory of the etcd that runs here. etcd's own unit
+gets a drop-in that starts etcd again after every exit. etcd is not restarted.
 
-// settingFlags are the flags that become settings of the service. None is required, because an
-// earlier installation may have set it.
-func (k serviceKind) settingFlags() []cli.Flag {
-	flags := slices.DeleteFunc(k.command().Flags, func(f cli.Flag) bool {
-		return typed[f.Names()[0]] || f.Names()[0] == "json"
-	})
-	for _, f := range flags {
-		switch f := f.(type) {
-		case *setting.Setting:
-			f.Optional().Default(cmp.Or(k.defaults[f.Name], f.DefaultText))
-			if f.Name == "health-listen" {
-				f.DefaultText = k.health
-			}
-		case *cli.StringFlag:
-			f.Required, f.DefaultText = false, cmp.Or(k.defaults[f.Name], f.DefaultText)
-			if f.Name == "health-listen" {
-				f.DefaultText = k.health
-			}
-		case *cli.DurationFlag:
-			f.DefaultText = cmp.Or(k.defaults[f.Name], f.DefaultText)
-		}
-	}
-	if k.flags != nil {
-		flags = append(flags, k.flags()...)
-	}
-	return flags
-}
+With "-- etcd FLAGS..." the unit is twok-etcd.service, and runs etcd with the variables of etcd's
+own unit, which becomes a second name for it. That restarts etcd, and so does every later change.
 
-func (k serviceKind) installCommand() *cli.Command {
-	own := k.command()
-	return &cli.Command{
-		Name: k.name, Usage: own.Usage, ArgsUsage: own.ArgsUsage,
-		Description: fmt.Sprintf(`   twok service install %s %s
-
-Runs the command's check, writes the settings to %s, starts the unit
-%s, and waits until it works. Nothing is installed if the check refuses.
-
-It can be repeated. Settings that are not given again stay, and an empty text removes one. The
-service is restarted only if its settings, its unit or the program have changed. Tokens, passwords
-and files from a home or temporary directory are copied to %s, secrets with mode 0600.
-%s
-Exit codes:
-0   the service works
-1   the check refused, the service does not work yet, or any other error
-2   wrong usage`, k.name, k.example, k.settings, k.unitName(), path.Dir(k.settings), k.about),
-		Flags: append(k.settingFlags(),
-			&cli.BoolFlag{Name: "print", Usage: "show what would be written and run, and change nothing"},
-			&cli.BoolFlag{Name: "skip-check", Usage: "install without the check"},
-			&cli.StringFlag{Name: "run-as", Usage: "the service's `USER`",
-				DefaultText: "etcd's for the agent and the leader; else as before, or as --print shows"},
-			&cli.DurationFlag{Name: "wait", Value: 2 * time.Minute,
-				Usage: "`TIME` to wait until the service works; 0: do not wait"},
-			&cli.BoolFlag{Name: "json", Usage: "print one JSON object {unit, changed, state, next}"}),
-		// The files of --config-dir stay files, and do not become settings.
-		Before: func(*cli.Context) error { return nil },
-		Action: interruptible(k.install),
-	}
-}
-
-func (k serviceKind) removeCommand() *cli.Command {
-	return &cli.Command{
-		Name: k.name, Usage: "stop " + k.unitName() + " and remove it",
-		Description: fmt.Sprintf(`   twok service remove %s
-
-It can be repeated. No data are deleted. The settings and secrets in %s stay
-unless --purge is given, so "twok service install %[1]s" needs no flags the next time.
-
-Exit codes:
-0   the service is not installed any more
-1   refused, or any other error
-2   wrong usage`, k.name, path.Dir(k.settings)),
-		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "print", Usage: "show what would be run, and change nothing"},
-			&cli.BoolFlag{Name: "purge", Usage: "also delete the settings, and the secrets that twok wrote"},
-			&cli.BoolFlag{Name: "yes", Usage: "remove it even if etcd needs it now"},
+The defaults of --claim-after, --on-stop and --on-loss apply to the first installation only.
+An https arbiter gets /etc/twok/arbiter-ca.crt and /etc/twok/arbiter-token, if they exist. AWS_*,
+KUBECONFIG and the variables for a proxy are taken from this command's environment. etcd does not
+get them.
+`,
+		defaults: map[string]string{"on-stop": "hand-over", "on-loss": "stop",
+			"claim-after": "5s; more if etcd's election timeout is above 1s"},
+		declare: func(o *installOptions) {
+			// The agent has no such flags. The installer stores their texts as the stores' variables.
+			o.Settings = append(o.Settings,
+				setting.Text(new(string), "arbiter-ca-file", "`FILE` with the arbiter's CA"),
+				setting.Text(new(string), "arbiter-token-file", "`FILE` with the arbiter's token"),
+				setting.Text(new(string), "arbiter-user", "`NAME` of a user of the arbiter"),
+				setting.Text(new(string), "arbiter-password-file", "`FILE` with that user's password"),
+				setting.Text(new(string), "arbiter-cert-file", "`FILE` with a certificate for the arbiter"),
+				setting.Text(new(string), "arbiter-key-file", "`FILE` with its key"))
 		},
-		Action: interruptible(k.remove),
 	}
 }
 
-// mayManage refuses unless this is root on a machine that systemd runs.
-func mayManage(c *cli.Context) error {
-	switch {
-	case c.Bool("print"):
-		return nil
-	case os.Geteuid() != 0:
-		return ui.Hint(fmt.Errorf("%s needs root", c.Command.HelpName),
-			"run it with sudo; --print shows what it would do")
-	case !systemd.Booted():
-		return ui.Hint(errors.New("systemd does not run this machine"),
-			"--print shows the settings for another service manager; for pods see docs/kubernetes.md")
+func arbiterService() serviceKind {
+	return serviceKind{
+		Service: install.Arbiter(),
+		command: func() *cli.Command {
+			c := newServeCommand(&serveOptions{listen: install.ArbiterListen, dir: install.ArbiterDataDir})
+			setting.Of(c).Named("listen").Usage = "`ADDRESS` to listen on" // a service's port is fixed
+			return c
+		},
+		example: "--host arbiter.example",
+		about: `
+Unless others are given, it makes a CA, a certificate and a token, and prints what to run at the
+two members. A new --host gets a new certificate from the same CA, so the members need no change.
+Run it again to renew that certificate, and the CA, in their last 90 days or after they expired.
+`,
+		declare: func(o *installOptions) {
+			o.notStored = append(o.notStored, setting.StrictList(&o.Hosts, "host",
+				"`NAME` or IP address by which the members reach this machine; may be repeated").
+				Default("this machine's name"))
+		},
 	}
-	return nil
-}
-
-func (k serviceKind) remove(c *cli.Context) error {
-	if err := mayManage(c); err != nil {
-		return err
-	}
-	settings, err := systemd.ReadSettings(k.settings)
-	if err != nil {
-		return settingsError(err)
-	}
-	r := systemd.Removal{Units: []string{k.unitName()}}
-	if k.removal != nil {
-		if err := k.removal(c, settings, &r); err != nil {
-			return err
-		}
-	}
-	if c.Bool("purge") {
-		r.Files = append(r.Files, k.copies(settings)...)
-		r.Files = append(r.Files, k.settings)
-	}
-	if c.Bool("print") {
-		return r.Print(c.App.Writer)
-	}
-	if err := r.Apply(c.Context, c.App.ErrWriter); err != nil {
-		return err
-	}
-	if r.Restore != "" {
-		ctx, cancel := context.WithTimeout(c.Context, 2*time.Minute)
-		defer cancel()
-		_, err := systemd.Wait(ctx, r.Restore, c.App.ErrWriter,
-			func(context.Context) (string, bool) { return "", true })
-		if err != nil {
-			return ui.Hint(err, "see `journalctl -u "+r.Restore+"`; if the other member has taken over "+
-				"meanwhile, this one rejoins only with an agent: `twok service install agent`")
-		}
-	}
-	_, err = fmt.Fprintf(c.App.Writer, "The %s's service is removed. No data were deleted.\n", k.name)
-	return err
-}
-
-func settingsError(err error) error {
-	if errors.Is(err, os.ErrPermission) {
-		return ui.Hint(err, "only root can read the settings: run it with sudo")
-	}
-	return ui.Hint(err, "correct that file, or remove it")
-}
-
-// getLocal asks a service of this machine at the address where it listens.
-func getLocal(ctx context.Context, listen, route string) (status int, body []byte, err error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	url := "http://" + dialable(listen) + route
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return 0, nil, err
-	}
-	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req) // through no proxy
-	if err != nil {
-		return 0, nil, err
-	}
-	defer resp.Body.Close()
-	body, err = io.ReadAll(io.LimitReader(resp.Body, 1<<20))
-	return resp.StatusCode, body, err
-}
-
-// dialable replaces "every address" by loopback.
-func dialable(listen string) string {
-	host, port, err := net.SplitHostPort(listen)
-	if err == nil && (host == "" || net.ParseIP(host).IsUnspecified()) {
-		return "127.0.0.1:" + port
-	}
-	return listen
-}
-
-// readyz is the state of a service that has the routes of package daemon.
-func readyz(in *installation, ctx context.Context) (string, bool) {
-	listen := in.get("health-listen")
-	status, body, err := getLocal(ctx, listen, "/readyz")
-	switch {
-	case err != nil:
-		return "an answer at " + listen, false
-	case status != http.StatusOK:
-		return "/readyz, which says: " + ui.Printable(strings.TrimSpace(string(body))), false
-	}
-	return "ready", true
-}
-
-// planLeader runs the service as etcd's user, who can read etcd's process and certificates.
-func planLeader(in *installation) error {
-	etcd, err := etcdprocess.FindLocal(in.Context.Context, in.get("data-dir"))
-	if err != nil {
-		return nil // the check says so if the given settings are not enough
-	}
-	in.byDefault("data-dir", etcd.DataDir) // another etcd may come to this machine
-	in.fitTo(etcd)
-	in.Unit.Reveal(etcd.DataDir)
-	if installed, err := installedUnit(in.Name); installed != nil || err != nil {
-		return err // it keeps its user
-	}
-	if in.User, err = systemd.AccountOf(etcd.PID); err != nil {
-		return fmt.Errorf("etcd's user: %w", err)
-	}
-	return nil
 }

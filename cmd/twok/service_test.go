@@ -1,69 +1,35 @@
 package main
 
 import (
-	"strings"
 	"testing"
 
-	"twok/internal/install/systemd"
-	"twok/internal/pair/agent"
+	"twok/internal/daemon/setting"
+	"twok/internal/ui"
 )
 
-// The commands themselves run under a real systemd in testing/e2e/install.
-
-// Each service has a shipped unit that runs its command and reads no other settings than its own.
+// The installer stores each setting under the variable that the service's command reads, and a
+// service with a health port has the --check that the installer runs.
 func TestServiceKinds(t *testing.T) {
 	for _, k := range serviceKinds() {
-		u, err := systemd.Shipped(k.unit, "/opt/twok")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if !strings.HasPrefix(u.Get("ExecStart"), "/opt/twok "+k.name) {
-			t.Errorf("%s: ExecStart=%s", k.unit, u.Get("ExecStart"))
-		}
-		if file := strings.TrimPrefix(u.Get("EnvironmentFile"), "-"); file != "" && file != k.settings {
-			t.Errorf("%s reads %s, and the settings go to %s", k.unit, file, k.settings)
-		}
 		own := k.command()
-		if k.check == nil && flagNamed(own, "check") == nil || k.ready == nil && k.health == "" {
-			t.Errorf("%s can be neither checked nor waited for", k.name)
+		if k.HealthListen != "" && flagNamed(own, "check") == nil {
+			t.Errorf("%s cannot be checked", k.Name)
 		}
-		for _, f := range own.Flags {
-			if name := f.Names()[0]; k.variable(name) != variable(own, name) {
-				t.Errorf("%s --%s is written as %s, and read as %s", k.name, name, k.variable(name), variable(own, name))
+		for _, s := range setting.Of(own) {
+			if k.Variable(s.Name) != variable(own, s.Name) {
+				t.Errorf("%s --%s is written as %s, and read as %s", k.Name, s.Name, k.Variable(s.Name), variable(own, s.Name))
 			}
 		}
 	}
 }
 
-func TestWhichSettingsAreFiles(t *testing.T) {
-	const none = systemd.Secrecy(-1)
-	for name, want := range map[string]systemd.Secrecy{
-		"TWOK_ARBITER_TOKEN_FILE": systemd.Secret, "TWOK_ARBITER_PASSWORD_FILE": systemd.Secret,
-		"TWOK_SERVE_USERS_FILE": systemd.Secret, "AWS_SHARED_CREDENTIALS_FILE": systemd.Secret,
-		"TWOK_PEER_KEY": systemd.Key, "TWOK_ARBITER_KEY_FILE": systemd.Key, "KUBECONFIG": systemd.Key,
-		"TWOK_CLIENT_CA": systemd.Public, "AWS_CA_BUNDLE": systemd.Public,
-		"AWS_SECRET_ACCESS_KEY": none, "TWOK_TOKEN_INTERVAL": none, "TWOK_DATA_DIR": none,
-	} {
-		if got, isFile := secrecy(name); isFile != (want != none) || isFile && got != want {
-			t.Errorf("%s: %v, %v, want %v", name, got, isFile, want)
-		}
-	}
-}
-
-func TestJudgeAgent(t *testing.T) {
-	for _, c := range []struct {
-		st            agent.Status
-		healthy, done bool
-		text          string
-	}{
-		{agent.Status{Armed: true}, true, true, "armed."},
-		{agent.Status{Armed: true, Warnings: []string{"locks"}}, false, false, "locks"},
-		{agent.Status{Reason: "record-missing", Role: "following"}, false, true, "the other member"},
-		{agent.Status{Reason: "record-missing", Role: "leading", WaitingFor: "the record"}, false, false, "the record"},
-		{agent.Status{Reason: "mode-observe", Mode: "observe"}, false, true, "mode is observe"},
-	} {
-		if text, done := judgeAgent(c.st, c.healthy); done != c.done || !strings.Contains(text, c.text) {
-			t.Errorf("%+v: %q, %v", c, text, done)
-		}
+// A child reports its error to the installer as data, with no text for people beside it.
+func TestErrorForParent(t *testing.T) {
+	t.Parallel()
+	out, code := program(t, nil, []string{ui.ChildVariable}, "proxy", "--check")
+	rest, got := ui.CutFailure(out)
+	want := ui.Failure{Message: "twok proxy needs --servers", Hint: "see `twok proxy --help`", Code: ui.ExitUsage}
+	if got == nil || *got != want || rest != "" || code != ui.ExitUsage {
+		t.Errorf("exit %d: %q", code, out)
 	}
 }

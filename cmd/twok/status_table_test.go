@@ -14,6 +14,7 @@ import (
 	"twok/internal/daemon"
 	f "twok/internal/pair/failover"
 	"twok/internal/status"
+	"twok/internal/ui"
 )
 
 // statusPlaces are the places from which twok status is asked; see shownPair.serve.
@@ -262,5 +263,31 @@ func TestStatusOfAgentWithoutReport(t *testing.T) {
 		if !strings.Contains(out, want) || strings.Contains(out, "--health-listen") != pair.cut {
 			t.Errorf("want %q:\n%s", want, out)
 		}
+	}
+}
+
+// Agents read the record once a minute, so they may say "armed" although the arbiter refuses.
+func TestStatusPromisesNothingWithoutArbiter(t *testing.T) {
+	store := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusServiceUnavailable)
+	}))
+	defer store.Close()
+	whole, _, _, _ := shownRecords(0)
+	waits := shownSite{etcd: "no-leader", role: f.Leaderless, why: "no-leader"}
+	for name, p := range map[string]shownPair{
+		"whole": {a: shownSite{etcd: "leads", role: f.Leading},
+			b: shownSite{etcd: "follows", role: f.Following}, rec: whole},
+		"one is armed": {a: shownSite{etcd: "leads", role: f.Leading},
+			b: shownSite{etcd: "follows", role: f.Following, why: "disk-full"}, rec: whole},
+		"no leader": {a: waits, b: waits, rec: whole},
+	} {
+		t.Run(name, func(t *testing.T) {
+			out, _, code := twok(t, append(p.serve(t, "outside"), "--arbiter", store.URL+"/pair")...)
+			outlook := strings.Split(out, "\n")[1]
+			if code != ui.ExitError || !strings.HasSuffix(outlook, "is not known: that needs the arbiter, "+
+				"which cannot be read from here.") {
+				t.Errorf("exit code %d:\n%s", code, out)
+			}
+		})
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"twok/internal/daemon/setting"
 	"twok/internal/release"
 	"twok/internal/ui"
 )
@@ -43,22 +44,26 @@ func thisBuild() build {
 }
 
 func versionCommand() *cli.Command {
-	return &cli.Command{
+	return newCommand(&versionOptions{}, &cli.Command{
 		Name:  "version",
 		Usage: "print the version",
-		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "json",
-				Usage: "print one JSON object {version, commit, time, modified, go, os, arch, etcd}"},
-		},
-		Action: func(c *cli.Context) error {
-			b := thisBuild()
-			if c.Bool("json") {
-				return ui.PrintJSON(c.App.Writer, b)
-			}
-			_, err := fmt.Fprintln(c.App.Writer, b)
-			return err
-		},
+	})
+}
+
+type versionOptions struct{ json bool }
+
+func (o *versionOptions) settings() setting.Set {
+	return setting.Set{setting.Bool(&o.json, "json",
+		"print one JSON object {version, commit, time, modified, go, os, arch, etcd}")}
+}
+
+func (o *versionOptions) run(c *cli.Context) error {
+	b := thisBuild()
+	if o.json {
+		return ui.PrintJSON(c.App.Writer, b)
 	}
+	_, err := fmt.Fprintln(c.App.Writer, b)
+	return err
 }
 
 // String is one line for people.

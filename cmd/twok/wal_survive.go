@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"twok/arbiter"
+	"twok/internal/daemon/setting"
 	"twok/internal/pair/agent"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/member"
@@ -25,7 +26,7 @@ const (
 )
 
 func walSurviveCommand() *cli.Command {
-	return &cli.Command{
+	return newCommand(&surviveOptions{timeout: time.Minute}, &cli.Command{
 		Name:      "survive",
 		Usage:     "claim by hand: make this member the survivor, if its data allow it",
 		ArgsUsage: "DIR",
@@ -41,44 +42,53 @@ Exit codes: 0 done (or, with --dry-run, allowed), 2 wrong usage, 30 no WAL there
 won: nothing was appended, 33 etcd or an agent runs on DIR, 34 the record names another
 survivor by now: do not start etcd here, 1 anything else, also a claim whose append failed or whose
 outcome at the arbiter is not known: run it again.`,
-		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "arbiter",
-				Usage: "the arbiter's `URL`", EnvVars: []string{"TWOK_ARBITER"}, Required: true},
-			&cli.BoolFlag{Name: "dry-run", Usage: "show what would be written, and write nothing"},
-			&cli.BoolFlag{Name: "json", Usage: "print one JSON object"},
-			&cli.DurationFlag{Name: "timeout", Usage: "for the whole operation", Value: time.Minute},
-			&cli.StringFlag{Name: "trace", Usage: "append each decision to `FILE`, a JSON object a line"},
-		},
-		Action: walSurvive,
+	})
+}
+
+type surviveOptions struct {
+	arbiter string
+	dryRun  bool
+	json    bool
+	timeout time.Duration
+	trace   string
+}
+
+func (o *surviveOptions) settings() setting.Set {
+	return setting.Set{
+		arbiterSetting(&o.arbiter, "the arbiter's `URL`").Required(),
+		setting.Bool(&o.dryRun, "dry-run", "show what would be written, and write nothing").Typed(),
+		setting.Bool(&o.json, "json", "print one JSON object"),
+		timeoutSetting(&o.timeout, "for the whole operation"),
+		setting.Text(&o.trace, "trace", "append each decision to `FILE`, a JSON object a line"),
 	}
 }
 
-func walSurvive(c *cli.Context) (err error) {
+func (o *surviveOptions) run(c *cli.Context) (err error) {
 	if c.NArg() != 1 {
-		return ui.Hint(ui.UsageError("twok wal survive takes one data directory, not %d arguments", c.NArg()),
-			"give etcd's --data-dir")
+		err := ui.UsageError("twok wal survive takes one data directory, not %d arguments", c.NArg())
+		return ui.Hint(err, "give etcd's --data-dir")
 	}
-	reg, err := arbiterRegister(c.String("arbiter"))
+	reg, err := arbiterRegister(o.arbiter)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
+	ctx, cancel := context.WithTimeout(c.Context, o.timeout)
 	defer cancel()
 	dir := c.Args().First()
 	cfg := agent.Config{DataDir: dir, Arbiter: reg, Logger: zap.NewNop()}
-	if f := c.String("trace"); f != "" {
-		w, oerr := agent.OpenTrace(f)
+	if o.trace != "" {
+		w, oerr := agent.OpenTrace(o.trace)
 		if oerr != nil {
 			return oerr
 		}
 		defer func() { err = errors.Join(err, w.Close()) }()
 		cfg.Trace = w
 	}
-	res, err := agent.Survive(ctx, cfg, c.Bool("dry-run"))
+	res, err := agent.Survive(ctx, cfg, o.dryRun)
 	if err != nil {
 		return surviveError(dir, err)
 	}
-	if c.Bool("json") {
+	if o.json {
 		return ui.PrintJSON(c.App.Writer, surviveJSON(res))
 	}
 	w := c.App.Writer
@@ -99,6 +109,7 @@ func walSurvive(c *cli.Context) (err error) {
 	return nil
 }
 
+// survival is what --json prints.
 type survival struct {
 	Applied    bool             `json:"applied"`
 	Member     string           `json:"member_id"`
@@ -134,7 +145,8 @@ func surviveError(dir string, err error) error {
 		}
 		return ui.WithCode(ui.Hint(err, refused.Reason.Remedy()), exitRefused)
 	case errors.Is(err, agent.ErrEtcdRuns), errors.Is(err, member.ErrHeld):
-		return ui.WithCode(ui.Hint(err, "stop etcd and the agent of this data directory first"), exitRunning)
+		return ui.Hint(ui.WithCode(err, exitRunning),
+			"stop etcd and the agent of this data directory first")
 	case errors.Is(err, agent.ErrAnotherSurvivor):
 		return ui.Hint(ui.WithCode(err, exitMustStay),
 			"see `twok arbiter show`; this member rejoins when the survivor leads and its agent runs")

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"twok/internal/pair/walreport"
 	"twok/internal/ui"
 	"twok/walsurgery"
 )
@@ -36,7 +37,7 @@ func TestWALInspect(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var r walReport
+		var r walreport.Report
 		for _, d := range []string{dir, filepath.Dir(segment)} {
 			out, errs, code := twok(t, "wal", "inspect", "--json", "--tail", "3", d)
 			if code != 0 || errs != "" {
@@ -44,7 +45,7 @@ func TestWALInspect(t *testing.T) {
 			}
 			dec := json.NewDecoder(strings.NewReader(out))
 			dec.DisallowUnknownFields()
-			r = walReport{}
+			r = walreport.Report{}
 			if err := dec.Decode(&r); err != nil || dec.More() {
 				t.Fatalf("not one object: %v\n%s", err, out)
 			}
@@ -63,7 +64,7 @@ func TestWALInspect(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, want := range []string{hexID(md.MemberID).String(), hexID(md.ClusterID).String(), "add-learner", "remove-node", "torn tail   no", "locked      no"} {
+		for _, want := range []string{ui.HexID(md.MemberID).String(), ui.HexID(md.ClusterID).String(), "add-learner", "remove-node", "torn tail   no", "locked      no"} {
 			if code != 0 || !strings.Contains(out, want) {
 				t.Fatalf("exit %d, %q is missing:\n%s", code, want, out)
 			}

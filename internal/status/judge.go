@@ -9,6 +9,7 @@ import (
 
 	"twok/arbiter"
 	"twok/internal/pair/failover"
+	"twok/internal/pair/recordtext"
 )
 
 // State is Pair.Now in one word, for scripts.
@@ -58,7 +59,11 @@ type judge struct {
 // compared with the times in the record, which are by their writers' clocks.
 func (p *Pair) Judge(now time.Time) {
 	j := &judge{Pair: p, now: now}
-	p.Cures, p.Protection = []string{}, No
+	p.Cures = []string{}
+	p.Protection = No
+	if p.Arbiter.Record != nil {
+		p.Arbiter.Words = recordtext.Explain(*p.Arbiter.Record, now)
+	}
 	if voters := p.voters(); voters != nil {
 		j.judgeVoters(voters)
 		return

@@ -1,6 +1,7 @@
-package main
+package install
 
 import (
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -9,9 +10,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/urfave/cli/v2"
-
 	"twok/arbiter"
+	"twok/internal/pair/clientport"
+	"twok/internal/pair/stores"
 )
 
 // In a move each store is sent its own credentials, and never the other's.
@@ -58,20 +59,15 @@ func TestMoveKeepsCredentialsApart(t *testing.T) {
 					t.Errorf("the store of %s is sent %q: %v", want, got, err)
 				}
 			}
-			command := operatesPair(arbiterInitCommand())
-			command.Action = func(c *cli.Context) error {
-				r, err := oldRegister(c)
-				check("OLDIDENTITY", r, err)
-				r, err = arbiterRegister(next)
-				check("NEWIDENTITY", r, err)
-				return nil
-			}
-			app := &cli.App{Commands: []*cli.Command{command}}
-			err := app.RunContext(t.Context(), []string{"twok", "init", "--rebind",
-				"--arbiter", next, "--old-arbiter", old, "--endpoints", server()})
-			if err != nil {
+			target := Target{Arbiter: next, OldArbiter: old, Binds: true, Rebind: true,
+				Members: &clientport.Config{URLs: []string{server()}}}
+			if err := target.Complete(t.Context(), nil, io.Discard); err != nil {
 				t.Fatal(err)
 			}
+			r, err := target.OpenOldArbiter()
+			check("OLDIDENTITY", r, err)
+			r, err = stores.OpenFlag(next, nil)
+			check("NEWIDENTITY", r, err)
 		})
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package install
 
 import (
 	"errors"
@@ -6,22 +6,25 @@ import (
 	"os"
 	"strings"
 
-	"github.com/urfave/cli/v2"
-
 	"twok/arbiter"
+	"twok/internal/daemon/setting"
 	"twok/internal/pair/stores"
 	"twok/internal/ui"
 )
 
-// oldRegister opens --old-arbiter. In a move away from the installed store the environment has the
-// new store's credentials, so the old one gets the installed credentials and no others.
-func oldRegister(c *cli.Context) (arbiter.Register, error) {
-	old, next := c.String("old-arbiter"), c.String("arbiter")
-	installed, err := readInstalled(c.String(settingsFileFlag))
-	// takeInstalled has decided that the command may run without settings that it cannot read.
+// OpenOldArbiter opens t.OldArbiter. In a move away from the installed store the environment has
+// the new store's credentials, so the old one gets the installed credentials and no others.
+func (t Target) OpenOldArbiter() (arbiter.Register, error) {
+	old, next := t.OldArbiter, t.Arbiter
+	installed, err := readInstalled(t.SettingsFile)
+	// Complete has decided that the command may run without settings that it cannot read.
 	if err != nil || sameStore(old, next) ||
-		!sameStore(old, stores.Tidy(installed[envName("arbiter")])) {
-		return arbiterRegister(old)
+		!sameStore(old, stores.Tidy(installed[setting.Variable("arbiter")])) {
+		r, err := stores.OpenFlag(old, nil)
+		if err != nil {
+			return nil, err
+		}
+		return arbiter.Current(r), nil
 	}
 	// A ConfigMap's register reads KUBECONFIG at each call, so that variable has to stay.
 	inKubernetes := func(url string) bool { return strings.HasPrefix(url, "configmap:") }

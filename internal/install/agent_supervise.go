@@ -1,7 +1,8 @@
-package main
+package install
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"twok/internal/daemon/setting"
 	etcdprocess "twok/internal/etcd/process"
 	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/install/systemd"
@@ -20,25 +22,29 @@ const superviseUnit = "twok-etcd.service"
 
 // planSupervise plans the agent as etcd's parent, in place of etcd's own unit. It returns etcd's
 // data directory.
-func planSupervise(in *installation) (dataDir string, err error) {
-	in.Name, in.command = superviseUnit, slices.Clone(in.Args().Slice())
-	if in.command[0], err = exec.LookPath(in.command[0]); err == nil {
+func planSupervise(ctx context.Context, in *installation) (dataDir string, err error) {
+	in.Name = superviseUnit
+	in.command = slices.Clone(in.options.EtcdCommand)
+	in.command[0], err = exec.LookPath(in.command[0])
+	if err == nil {
 		in.command[0], err = filepath.Abs(in.command[0])
 	}
 	if err != nil {
 		return "", ui.Hint(ui.WithCode(err, ui.ExitUsage), "etcd's program is the first word after --")
 	}
-	if in.Unit, err = systemd.Shipped("systemd/"+superviseUnit, in.Program); err != nil {
+	in.Unit, err = systemd.Shipped("systemd/"+superviseUnit, in.Program)
+	if err != nil {
 		return "", err
 	}
-	running, err := in.findEtcd()
+	running, err := in.findEtcd(ctx)
 	if err != nil && !errors.Is(err, etcdprocess.ErrNotRunning) {
 		return "", etcdsettings.Explain(err)
 	}
-	if err := in.replaceUnit(running); err != nil {
+	if err := in.replaceUnit(ctx, running); err != nil {
 		return "", err
 	}
-	if dataDir, err = in.commandedDirectory(); err != nil {
+	dataDir, err = in.commandDataDir()
+	if err != nil {
 		return "", err
 	}
 	if running.PID != 0 && !sameFile(dataDir, running.DataDir) {
@@ -46,7 +52,8 @@ func planSupervise(in *installation) (dataDir string, err error) {
 			running.DataDir, dataDir),
 			"give etcd's own command, which `systemctl cat "+running.Unit+"` shows")
 	}
-	if in.User, err = etcdAccount(running, dataDir); err != nil {
+	in.User, err = etcdAccount(running, dataDir)
+	if err != nil {
 		return "", err
 	}
 	in.Dirs = append(in.Dirs, dataDir)
@@ -85,19 +92,19 @@ func (in *installation) addStandIn(dataDir string) error {
 
 // separateVariables keeps what the settings have for the arbiter away from etcd. A variable that
 // etcd's own unit sets keeps that value, for both processes.
-func (in *installation) separateVariables(etcds systemd.State) {
+func (in *installation) separateVariables(etcdUnit systemd.State) {
 	shared := etcdsettings.ForArbiter(in.checkEnv)
-	for _, name := range etcdsettings.ForArbiter(etcds.Environment) {
+	for _, name := range etcdsettings.ForArbiter(etcdUnit.Environment) {
 		in.Settings.Set(name, "") // a file of variables would win over Environment=
 	}
 	private := etcdsettings.Private(shared, in.Settings.Environ())
-	variable := envName("private-variables") + "=" + strings.Join(private, ",")
+	variable := setting.Variable("private-variables") + "=" + strings.Join(private, ",")
 	in.checkEnv = append(in.checkEnv, variable)
-	in.Unit.Set("Environment", systemd.Words(append(etcds.Environment, variable)...))
+	in.Unit.Set("Environment", systemd.Words(append(etcdUnit.Environment, variable)...))
 }
 
 // replaceUnit finds etcd's own unit, and takes over its variables and its working directory.
-func (in *installation) replaceUnit(running etcdprocess.Local) error {
+func (in *installation) replaceUnit(ctx context.Context, running etcdprocess.Local) error {
 	installed, err := installedUnit(superviseUnit)
 	former := running.Unit
 	switch {
@@ -105,47 +112,49 @@ func (in *installation) replaceUnit(running etcdprocess.Local) error {
 	case installed != nil && (former == superviseUnit || running.PID == 0):
 		former = installed.Get("Conflicts")
 	case running.PID == 0 || former == superviseUnit:
-		former, err = etcdUnitAtRest(in.Context.Context)
+		former, err = stoppedEtcdUnit(ctx)
 	case former == "":
 		err = ui.Hint(fmt.Errorf("etcd is process %d, which no systemd unit runs", running.PID),
 			"stop that etcd and whatever restarts it; or leave out --, and the agent runs beside it")
 	}
 	in.Replaces = []string{agentUnit}
-	in.Unit.Set("EnvironmentFile", in.kind.settings)
+	in.Unit.Set("EnvironmentFile", in.service.SettingsFile)
 	if err != nil || former == "" {
 		in.separateVariables(systemd.State{})
 		return err
 	}
-	s, err := systemd.Show(in.Context.Context, former)
+	s, err := systemd.Show(ctx, former)
 	if err != nil {
 		return err
 	}
 	s.EnvironmentFiles = slices.DeleteFunc(s.EnvironmentFiles, // an earlier release has added it
-		func(file string) bool { return strings.TrimPrefix(file, "-") == in.kind.settings })
-	if in.checkEnv, err = s.Environ(); err != nil {
+		func(file string) bool { return strings.TrimPrefix(file, "-") == in.service.SettingsFile })
+	in.checkEnv, err = s.Environ()
+	if err != nil {
 		return fmt.Errorf("the variables of %s: %w", former, err)
 	}
 	in.Replaces = append(in.Replaces, former)
 	in.Unit.Rename("etcd.service", former)
-	in.Unit.Set("EnvironmentFile", append([]string{in.kind.settings}, s.EnvironmentFiles...)...)
+	in.Unit.Set("EnvironmentFile", append([]string{in.service.SettingsFile}, s.EnvironmentFiles...)...)
 	in.separateVariables(s)
 	if s.Loaded {
 		in.StandIn = former
 	}
-	if in.checkDir = s.Directory; s.Directory != "" {
+	in.checkDir = s.Directory
+	if s.Directory != "" {
 		in.Unit.Set("WorkingDirectory", s.Directory)
 	}
 	return nil
 }
 
-// commandedDirectory is the data directory that etcd's command has in the unit.
-func (in *installation) commandedDirectory() (string, error) {
+// commandDataDir is the data directory that etcd's command has in the unit.
+func (in *installation) commandDataDir() (string, error) {
 	etcd, err := etcdprocess.Commanded(in.command, append([]string{}, in.checkEnv...))
 	if err != nil {
 		return "", etcdsettings.Explain(err)
 	}
 	etcd.WorkDir = in.checkDir
-	in.fitTo(etcd)
+	in.adaptTo(etcd)
 	dataDir := in.get("data-dir")
 	if etcd.DataDir != "" {
 		dataDir = etcd.Path(etcd.Flags.DataDir)

@@ -1,58 +1,90 @@
-package main
+package install
 
 import (
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"slices"
 	"strings"
 
-	"github.com/urfave/cli/v2"
-
+	"twok/internal/daemon/setting"
 	"twok/internal/install/systemd"
 	"twok/internal/ui"
 )
 
-// checksInstalled lets `twok agent --check` without an arbiter check the installed agent.
-func checksInstalled(agent *cli.Command) {
-	action := agent.Action
-	agent.Action = func(c *cli.Context) error {
-		missing := action(c)
-		if !errors.As(missing, new(ui.MissingFlag)) || !c.Bool("check") {
-			return missing
-		}
-		path := cmp.Or(os.Getenv(envName(settingsFileFlag)), installedFile)
-		settings, err := systemd.ReadSettings(path)
-		if err != nil {
-			return ui.WithCode(settingsError(err), ui.ExitUsage)
-		}
-		if agentService().value(settings, "arbiter") == "" {
-			return missing
-		}
-		return interruptible(func(c *cli.Context) error { return checkAsService(c, settings) })(c)
+// settingsFileVariable is the variable of --settings-file.
+const settingsFileVariable = "TWOK_SETTINGS_FILE"
+
+// ErrNoAgent says that no agent with an arbiter is installed.
+var ErrNoAgent = errors.New("no agent is installed")
+
+// CheckOptions say how the installed agent is checked.
+type CheckOptions struct {
+	Args           []string // the command line of `twok agent --check`, without the program
+	HasEtcdCommand bool     // Args end with etcd's command
+	Stdout, Stderr io.Writer
+}
+
+// CheckAgent runs `twok agent --check` as the installed service would, and returns its error with
+// its hint and exit code.
+//
+// Errors: also ErrNoAgent.
+func CheckAgent(ctx context.Context, o CheckOptions) error {
+	settings, err := systemd.ReadSettings(cmp.Or(os.Getenv(settingsFileVariable), DefaultSettingsFile))
+	if err != nil {
+		return ui.WithCode(settingsError(err), ui.ExitUsage)
 	}
+	if Agent().value(settings, "arbiter") == "" {
+		return ErrNoAgent
+	}
+	cmd, err := checkCommand(ctx, settings, o.Args)
+	if err != nil {
+		return err
+	}
+	if !o.HasEtcdCommand {
+		command, err := supervisedCommand(ctx, settings)
+		if err != nil {
+			return err
+		}
+		cmd.Args = append(cmd.Args, command...)
+	}
+	var stderr strings.Builder
+	cmd.Stdout = o.Stdout
+	cmd.Stderr = &stderr
+	err = cmd.Run()
+	progress, failure := ui.CutFailure(stderr.String())
+	fmt.Fprint(o.Stderr, progress)
+	if failure != nil {
+		return failure.Err()
+	}
+	if err != nil {
+		return fmt.Errorf("run the check as the agent's user: %w", cmp.Or(ctx.Err(), err))
+	}
+	return nil
 }
 
 // checkCommand repeats the command line with the service's settings, and as the service's user.
 // The check tries etcd's program and writes into etcd's directory, which root must not do for
 // another user. It would also pass where only root has access.
-func checkCommand(ctx context.Context, settings *systemd.Settings) (*exec.Cmd, error) {
+func checkCommand(ctx context.Context, settings *systemd.Settings, args []string,
+) (*exec.Cmd, error) {
 	program, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
-	cmd := exec.CommandContext(ctx, program, os.Args[1:]...)
+	cmd := exec.CommandContext(ctx, program, args...)
 	if os.Geteuid() == 0 {
 		user, err := serviceUser(settings)
 		if err != nil {
 			return nil, ui.Hint(err, "run `twok service install agent`, which checks too")
 		}
-		cmd = user.Command(ctx, program, os.Args[1:]...)
+		cmd = user.Command(ctx, program, args...)
 	}
-	ofUnit, dir, err := supervisedEnvironment(ctx, settings)
+	unitEnv, dir, err := supervisedEnvironment(ctx, settings)
 	if err != nil {
 		return nil, fmt.Errorf("the variables of %s: %w", superviseUnit, err)
 	}
@@ -60,11 +92,11 @@ func checkCommand(ctx context.Context, settings *systemd.Settings) (*exec.Cmd, e
 	// Of the caller's environment only twok's own variables count, as the service has no others.
 	given := slices.DeleteFunc(os.Environ(), func(v string) bool {
 		name, value, _ := strings.Cut(v, "=")
-		return !strings.HasPrefix(name, envName("")) || value == "" || name == envName(settingsFileFlag)
+		return !strings.HasPrefix(name, setting.Variable("")) || value == "" || name == settingsFileVariable
 	})
 	// The last variable keeps the child from starting another one, whatever its flags say.
-	cmd.Env = slices.Concat([]string{systemd.SystemPath}, settings.Environ(), ofUnit, given,
-		[]string{envName(settingsFileFlag) + "=" + os.DevNull})
+	cmd.Env = slices.Concat([]string{systemd.SystemPath}, settings.Environ(), unitEnv, given,
+		[]string{ui.ChildVariable, settingsFileVariable + "=" + os.DevNull})
 	return cmd, nil
 }
 
@@ -101,34 +133,6 @@ func supervisedCommand(ctx context.Context, settings *systemd.Settings) ([]strin
 		"add -- and the command, which `systemctl cat "+superviseUnit+"` shows")
 }
 
-// checkAsService runs checkCommand, and returns its error with its hint and exit code.
-func checkAsService(c *cli.Context, settings *systemd.Settings) error {
-	cmd, err := checkCommand(c.Context, settings)
-	if err != nil {
-		return err
-	}
-	if c.Args().Len() == 0 {
-		command, err := supervisedCommand(c.Context, settings)
-		if err != nil {
-			return err
-		}
-		cmd.Args = append(cmd.Args, command...)
-	}
-	var said strings.Builder
-	cmd.Stdout, cmd.Stderr = c.App.Writer, &said
-	err = cmd.Run()
-	progress, verdict, failed := strings.Cut(said.String(), "twok: error: ")
-	fmt.Fprint(c.App.ErrWriter, progress)
-	if failed {
-		text, remedy, _ := strings.Cut(strings.TrimSpace(verdict), "\nhint: ")
-		return ui.Hint(ui.WithCode(errors.New(text), cmd.ProcessState.ExitCode()), remedy)
-	}
-	if err != nil {
-		return fmt.Errorf("run the check as the agent's user: %w", cmp.Or(c.Err(), err))
-	}
-	return nil
-}
-
 // serviceUser is the user of the installed unit, or without one the owner of the data directory.
 func serviceUser(settings *systemd.Settings) (systemd.Account, error) {
 	for _, name := range []string{superviseUnit, agentUnit} {
@@ -140,7 +144,7 @@ func serviceUser(settings *systemd.Settings) (systemd.Account, error) {
 			return unit.Account()
 		}
 	}
-	user, err := systemd.OwnerOf(agentService().value(settings, "data-dir"))
+	user, err := systemd.OwnerOf(Agent().value(settings, "data-dir"))
 	if err != nil {
 		return user, fmt.Errorf("the owner of the data directory in %s: %w", settings.Path, err)
 	}

@@ -1,4 +1,4 @@
-package main
+package status
 
 import (
 	"fmt"
@@ -10,7 +10,7 @@ import (
 	"twok/arbiter"
 	"twok/internal/daemon/check"
 	"twok/internal/pair/agentreport"
-	"twok/internal/status"
+	"twok/internal/pair/recordtext"
 	"twok/internal/ui"
 )
 
@@ -19,7 +19,7 @@ import (
 const (
 	screenRows    = 23
 	screenColumns = 80
-	// claimsShown is how many entries of the history are shown if there is room.
+	// claimsShown is how many entries of the history are shown if they fit.
 	claimsShown = 3
 )
 
@@ -40,9 +40,9 @@ type finding struct {
 
 // findings lists refusals before warnings. While a member is out, the checks that refuse only
 // repeat that, so they are left out.
-func findings(p status.Pair) (all []finding) {
+func findings(p Pair) (all []finding) {
 	states := []check.State{check.Refused, check.Warning}
-	if p.State != status.Together {
+	if p.State != Together {
 		states = states[1:]
 	}
 	for _, state := range states {
@@ -63,8 +63,8 @@ func findings(p status.Pair) (all []finding) {
 	return all
 }
 
-// findingsText has as many findings in full as fit into room rows, and the names of the others.
-func findingsText(all []finding, room int) (text string) {
+// findingsText has as many findings in full as fit into maxRows, and the names of the others.
+func findingsText(all []finding, maxRows int) (text string) {
 	for shown := len(all); shown >= 0; shown-- {
 		text = ""
 		for _, f := range all[:shown] {
@@ -79,16 +79,16 @@ func findingsText(all []finding, room int) (text string) {
 		if len(names) > 0 {
 			text += "More warnings, see --json: " + ui.Printable(strings.Join(names, ", ")) + ".\n"
 		}
-		if rows(text) <= room {
+		if rows(text) <= maxRows {
 			break
 		}
 	}
 	return text
 }
 
-// claimsText has the newest entries of the history, as far as they fit into room rows.
-func claimsText(r *arbiter.Record, now time.Time, room int) string {
-	entries := historyOf(r)
+// claimsText has the newest entries of the history, as far as they fit into maxRows.
+func claimsText(r *arbiter.Record, now time.Time, maxRows int) string {
+	entries := recordtext.History(r)
 	for shown := min(len(entries), claimsShown); shown > 0; shown-- {
 		text := "\n"
 		for _, e := range slices.Backward(entries[len(entries)-shown:]) {
@@ -97,13 +97,13 @@ func claimsText(r *arbiter.Record, now time.Time, room int) string {
 				kind = "forced claim"
 			}
 			text += fmt.Sprintf("Generation %d: %s to %s, %s.\n", e.Last, kind,
-				ui.Printable(status.Member{ID: e.Survivor, Name: e.Name}.String()),
-				since(e.At.UnixMilli(), now))
+				ui.Printable(Member{ID: e.Survivor, Name: e.Name}.String()),
+				recordtext.Age(e.At.UnixMilli(), now))
 		}
 		if shown < len(entries) {
 			text += fmt.Sprintf("twok arbiter history shows %d more.\n", len(entries)-shown)
 		}
-		if rows(text) <= room {
+		if rows(text) <= maxRows {
 			return text
 		}
 	}
@@ -111,7 +111,7 @@ func claimsText(r *arbiter.Record, now time.Time, room int) string {
 }
 
 // fillScreen adds the checks' findings and the history to what twok status always prints.
-func fillScreen(text string, p status.Pair, now time.Time, room int) string {
-	text += findingsText(findings(p), room-rows(text))
-	return text + claimsText(p.Arbiter.Record, now, room-rows(text))
+func fillScreen(text string, p Pair, now time.Time, maxRows int) string {
+	text += findingsText(findings(p), maxRows-rows(text))
+	return text + claimsText(p.Arbiter.Record, now, maxRows-rows(text))
 }

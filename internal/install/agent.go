@@ -1,0 +1,152 @@
+package install
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"twok/internal/daemon/setting"
+	etcdprocess "twok/internal/etcd/process"
+	etcdsettings "twok/internal/etcd/settings"
+	"twok/internal/install/systemd"
+	"twok/internal/pair/agent"
+	"twok/internal/pair/failover"
+	"twok/internal/ui"
+)
+
+// AgentSettingsFile holds the variables of the agent's service.
+const AgentSettingsFile = "/etc/twok/agent.env"
+
+const (
+	agentUnit  = "twok-agent.service"
+	etcdDropIn = "twok.conf"
+)
+
+// Agent is the service of twok agent.
+func Agent() Service {
+	return Service{Name: "agent", unit: "systemd/" + agentUnit,
+		SettingsFile: AgentSettingsFile, HealthListen: "127.0.0.1:7380",
+		plan: planAgent, check: checkAgent, ready: agentReady, planRemoval: planAgentRemoval}
+}
+
+// planAgent plans the agent in signal mode, or in supervise mode if etcd's command was given.
+func planAgent(ctx context.Context, in *installation) (err error) {
+	if in.get("arbiter") == "" {
+		return nil // the caller names the missing flag, before anybody looks for etcd
+	}
+	if err := in.addArbiterAccess(); err != nil {
+		return err
+	}
+	var dataDir string
+	if len(in.options.EtcdCommand) > 0 {
+		dataDir, err = planSupervise(ctx, in)
+	} else {
+		dataDir, err = planSignal(ctx, in)
+	}
+	if err != nil {
+		return err
+	}
+	writes := []string{dataDir}
+	if trace := in.get("trace"); trace != "" {
+		writes = append(writes, filepath.Dir(trace))
+		in.Dirs = append(in.Dirs, filepath.Dir(trace))
+	}
+	in.Unit.Set("ReadWritePaths", systemd.Words(writes...))
+	in.Unit.Reveal(writes...)
+	return in.setShippedDefaults()
+}
+
+// setShippedDefaults gives a first installation the settings of the shipped agent.env, but for its
+// examples of addresses and files.
+func (in *installation) setShippedDefaults() error {
+	if _, err := os.Stat(in.service.SettingsFile); err == nil {
+		return nil
+	}
+	shipped, err := systemd.ShippedSettings("systemd/agent.env")
+	if err != nil {
+		return err
+	}
+	for _, s := range in.options.Settings {
+		name := s.Name
+		value := shipped.Get(setting.Variable(name))
+		if value == "" || strings.Contains(value, "/") || s.IsSet() {
+			continue
+		}
+		// The shipped claim-after is meant for etcd's default election timeout of a second.
+		if d, err := time.ParseDuration(value); err == nil && name == "claim-after" {
+			scaled := time.Duration(max(1, in.election.Seconds()) * float64(d))
+			value = min(scaled, agent.Defaults().ClaimAfter).String()
+		}
+		in.setDefault(name, value)
+	}
+	return nil
+}
+
+// addArbiterAccess adds what the arbiter's store needs beside the flags.
+func (in *installation) addArbiterAccess() (err error) {
+	scheme, _, _ := strings.Cut(strings.ToLower(in.get("arbiter")), "://")
+	for _, v := range slices.Sorted(slices.Values(os.Environ())) {
+		name, value, _ := strings.Cut(v, "=")
+		if etcdsettings.IsProxy(name) || scheme == "s3" && strings.HasPrefix(name, "AWS_") ||
+			scheme == "configmap" && name == "KUBECONFIG" {
+			err = errors.Join(err, in.setVariable(name, value))
+		}
+	}
+	for _, flag := range []string{"arbiter-ca-file", "arbiter-token-file"} {
+		path := in.service.copyPath(setting.Variable(flag))
+		_, statErr := os.Stat(path)
+		login := flag == "arbiter-token-file" && in.get("arbiter-user") != ""
+		if scheme == "https" && statErr == nil && !in.isGiven(flag) && !login {
+			in.setDefault(flag, path)
+		}
+	}
+	return err
+}
+
+// adaptTo lets the unit see etcd's files, and notes etcd's timing.
+func (in *installation) adaptTo(etcd etcdprocess.Local) {
+	e := etcdsettings.Of(etcd)
+	in.election = e.Election
+	for _, t := range []etcdprocess.TLS{e.Client.TLS, e.Peer.TLS} {
+		in.Unit.Reveal(t.Cert, t.Key, t.ClientCert, t.ClientKey, t.CA)
+	}
+	in.Unit.Reveal(etcd.Path(etcd.Flags.ConfigFile))
+}
+
+// planAgentRemoval refuses while this member needs its agent, and gives a supervised etcd back to
+// its own unit.
+func planAgentRemoval(ctx context.Context, o RemoveOptions,
+	settings *systemd.Settings, r *systemd.Removal) error {
+	r.DropIns = dropIns()
+	// An agent that does not answer holds nothing back.
+	st, _, err := AgentHealth(ctx, Agent().value(settings, "health-listen"))
+	idle := []string{failover.Following.String(), failover.Leading.String(),
+		failover.Starting.String()}
+	if err == nil && !slices.Contains(idle, st.Role) && !o.Force {
+		return ui.Hint(fmt.Errorf("the pair needs this agent now: its role is %s", st.Role),
+			"wait until `twok status` shows both members; or give --yes, "+
+				"and if the role is fenced stop etcd's unit first")
+	}
+	supervising, err := installedUnit(superviseUnit)
+	if err != nil || supervising == nil {
+		return err
+	}
+	r.Units = append(r.Units, superviseUnit)
+	former, err := systemd.Show(ctx, cmp.Or(supervising.Get("Conflicts"), "etcd.service"))
+	switch {
+	case err != nil:
+		return err
+	case former.Loaded:
+		r.Restore = cmp.Or(supervising.Get("Conflicts"), "etcd.service")
+	case !o.Force:
+		return ui.Hint(fmt.Errorf("%s runs etcd, and there is no other unit to run it", superviseUnit),
+			"give --yes to stop etcd too")
+	}
+	return nil
+}

@@ -1,0 +1,92 @@
+package install
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"twok/internal/daemon/check"
+	etcdsettings "twok/internal/etcd/settings"
+	"twok/internal/install/systemd"
+	"twok/internal/pair/agent"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/preflight"
+	"twok/internal/ui"
+)
+
+// checkAgent runs twok agent --check, and ignores what the drop-in is about to fix.
+func checkAgent(ctx context.Context, in *installation, trial *systemd.Trial) error {
+	args := append([]string{"agent", "--check", "--json", "--"}, in.command...)
+	out, err := in.runCheck(ctx, trial, args...)
+	var report struct {
+		Taken  []etcdsettings.Setting `json:"taken"`
+		Checks []check.Result         `json:"checks"`
+	}
+	if jerr := json.Unmarshal([]byte(out), &report); jerr != nil {
+		return cmp.Or(err, fmt.Errorf("the result of the check: %w", jerr))
+	}
+	for i, r := range report.Checks {
+		fixedByDropIn := r.Name == "etcd-restart" || r.Name == "start-limit" ||
+			r.Name == "etcd-environment" && r.State == check.Refused
+		if len(in.DropIns) > 0 && fixedByDropIn {
+			report.Checks[i].State = check.OK
+		}
+	}
+	w := in.options.Log
+	err = errors.Join(etcdsettings.Show(w, report.Taken), preflight.Show(w, report.Checks))
+	if err != nil {
+		return err
+	}
+	if refused := check.Names(report.Checks, check.Refused); len(refused) > 0 {
+		err := fmt.Errorf("nothing was installed: the check refuses: %s", strings.Join(refused, ", "))
+		return ui.Hint(err,
+			"docs/operations.md#check-"+refused[0]+" explains the first one; --skip-check installs anyway")
+	}
+	return nil
+}
+
+// AgentHealth asks the agent of this machine for its /health, at the address where it listens.
+func AgentHealth(ctx context.Context, listen string) (st agent.Status, healthy bool, err error) {
+	code, body, err := getLocal(ctx, listen, "/health")
+	if err == nil {
+		err = json.Unmarshal(body, &st)
+	}
+	return st, code == http.StatusOK, err
+}
+
+func agentReady(ctx context.Context, in *installation) (string, bool) {
+	listen := in.get("health-listen")
+	st, healthy, err := AgentHealth(ctx, listen)
+	if err != nil {
+		return "an answer at " + listen, false
+	}
+	return evaluateAgent(st, healthy)
+}
+
+// evaluateAgent says whether an agent has come as far as it can by itself.
+func evaluateAgent(st agent.Status, healthy bool) (string, bool) {
+	unpaired := st.Reason == failover.RecordMissing.String() ||
+		st.Reason == failover.TokenMissing.String()
+	switch {
+	case healthy && st.Armed:
+		return "armed. The pair is protected when the agents of both members are armed.", true
+	case healthy:
+		return "this member leads alone (" + st.Reason + ")", true
+	case st.Reason == "mode-observe" || st.Reason == "mode-off":
+		return "not armed, because its mode is " + st.Mode, true
+	case unpaired && st.Role == failover.Following.String():
+		return "not armed yet. Install the agent at the other member, which leads, " +
+			"and both are armed.", true
+	case len(st.Warnings) > 0:
+		return "these checks to pass: " + strings.Join(st.Warnings, ", "), false
+	case st.Reason == failover.StoreNotTried.String():
+		return "the probe of the arbiter's store", false
+	case st.WaitingFor == st.Reason:
+		return fmt.Sprintf("the end of %s: %s", st.Reason, st.Remedy), false
+	}
+	return st.WaitingFor, false
+}

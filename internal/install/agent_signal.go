@@ -1,0 +1,133 @@
+package install
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	etcdprocess "twok/internal/etcd/process"
+	etcdsettings "twok/internal/etcd/settings"
+	"twok/internal/install/systemd"
+	"twok/internal/ui"
+)
+
+// planSignal plans the agent beside an etcd that runs, and returns etcd's data directory.
+func planSignal(ctx context.Context, in *installation) (string, error) {
+	supervising, err := installedUnit(superviseUnit)
+	if err != nil {
+		return "", err
+	}
+	etcd, err := in.findEtcd(ctx)
+	if supervising != nil || etcd.Unit == superviseUnit {
+		return "", ui.Hint(ui.UsageError("the agent supervises etcd here, in %s", superviseUnit),
+			"give etcd's command after -- again, or run `twok service remove agent` first")
+	}
+	if errors.Is(err, etcdprocess.ErrNotRunning) {
+		return planWithoutEtcd(ctx, in)
+	}
+	if err != nil {
+		return "", etcdsettings.Explain(err)
+	}
+	in.User, err = systemd.AccountOf(etcd.PID)
+	if err != nil {
+		return "", fmt.Errorf("etcd's user: %w", err)
+	}
+	// The unit lets the agent write this directory alone. With its name the agent also finds its
+	// state file while etcd is down.
+	in.setDefault("data-dir", etcd.DataDir)
+	in.adaptTo(etcd)
+	return etcd.DataDir, in.addDropIn(ctx, etcd.Unit, etcd.DataDir)
+}
+
+// findEtcd finds the etcd that runs here. Its Unit is empty unless that unit has started it.
+func (in *installation) findEtcd(ctx context.Context) (etcdprocess.Local, error) {
+	etcd, err := etcdprocess.FindLocal(ctx, in.get("data-dir"))
+	if err != nil || etcd.Unit == "" || etcd.Unit == superviseUnit {
+		return etcd, err
+	}
+	s, err := systemd.Show(ctx, etcd.Unit)
+	if err != nil {
+		return etcd, err
+	}
+	runs, err := s.Runs(etcd.PID)
+	if !runs {
+		etcd.Unit = ""
+	}
+	return etcd, err
+}
+
+// planWithoutEtcd plans for a member whose etcd is down, as is one that has to rejoin.
+func planWithoutEtcd(ctx context.Context, in *installation) (dataDir string, err error) {
+	dataDir = in.get("data-dir")
+	if dataDir == "" || !in.options.SkipCheck && !in.dryRun {
+		return "", ui.Hint(errors.New("no etcd runs on this machine, or none on that data directory"),
+			"start etcd; if its member has to rejoin first, give --data-dir and --skip-check")
+	}
+	in.User, err = systemd.OwnerOf(dataDir)
+	if err != nil {
+		return "", ui.Hint(err, "--data-dir is etcd's data directory")
+	}
+	unit, err := stoppedEtcdUnit(ctx)
+	if err != nil {
+		return "", err
+	}
+	return dataDir, in.addDropIn(ctx, unit, dataDir)
+}
+
+// stoppedEtcdUnit is the unit that has the drop-in, or else etcd.service if that exists.
+func stoppedEtcdUnit(ctx context.Context) (string, error) {
+	if found := dropIns(); len(found) > 0 {
+		return strings.TrimSuffix(filepath.Base(filepath.Dir(found[0])), ".d"), nil
+	}
+	if !systemd.Booted() {
+		return "", nil
+	}
+	if s, err := systemd.Show(ctx, "etcd.service"); err != nil || !s.Loaded {
+		return "", err
+	}
+	return "etcd.service", nil
+}
+
+// dropIns are the drop-ins that twok has given to units of etcd.
+func dropIns() []string {
+	found, _ := filepath.Glob(systemd.UnitDir + "/*.service.d/" + etcdDropIn) // the pattern is valid
+	return found
+}
+
+// addDropIn gives etcd's unit its hooks. An etcd without a unit, such as one in a pod, has none.
+func (in *installation) addDropIn(ctx context.Context, etcdUnit, dataDir string) error {
+	if etcdUnit == "" {
+		in.Unit.Set("Environment")
+		return nil
+	}
+	text, err := in.shippedDropIn("etcd.service.d/"+etcdDropIn, dataDir)
+	if err != nil {
+		return err
+	}
+	if in.get("on-stop") == "stop" {
+		text.Set("ExecStop")
+	}
+	// Without Type=notify the start of the unit promises nothing, and must not wait.
+	if s, err := systemd.Show(ctx, etcdUnit); err != nil || !s.Notifies {
+		text.Set("ExecStartPost")
+	}
+	in.Unit.Rename("etcd.service", etcdUnit)
+	in.putDropIn(etcdUnit, text)
+	return nil
+}
+
+// shippedDropIn is a file of deploy/systemd, for this data directory.
+func (in *installation) shippedDropIn(name, dataDir string) (*systemd.Unit, error) {
+	text, err := systemd.Shipped("systemd/"+name, in.Program)
+	if err == nil {
+		text.Replace("--data-dir /var/lib/etcd", systemd.Command("--data-dir", dataDir))
+	}
+	return text, err
+}
+
+func (in *installation) putDropIn(etcdUnit string, text *systemd.Unit) {
+	path := filepath.Join(systemd.UnitDir, etcdUnit+".d", etcdDropIn)
+	in.DropIns = append(in.DropIns, systemd.File{Path: path, Data: []byte(text.String())})
+}

@@ -1,0 +1,161 @@
+package install
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"twok/internal/install/systemd"
+	"twok/internal/ui"
+)
+
+// The defaults of the arbiter's service, which differ from those of its command.
+const (
+	ArbiterListen  = "0.0.0.0:7379"
+	ArbiterDataDir = "/var/lib/twok-arbiter"
+)
+
+const (
+	arbiterDir   = "/etc/twok-arbiter"
+	arbiterCA    = arbiterDir + "/ca.pem"
+	arbiterCAKey = arbiterDir + "/ca-key.pem"
+	arbiterCert  = arbiterDir + "/cert.pem"
+	arbiterKey   = arbiterDir + "/key.pem"
+	arbiterToken = arbiterDir + "/token"
+	// arbiterClients is what the shipped unit admits clients by.
+	arbiterClients = arbiterDir + "/client-ca.pem"
+)
+
+// Arbiter is the service of twok arbiter serve.
+func Arbiter() Service {
+	return Service{Name: "arbiter", unit: "arbiters/twok-arbiter.service", prefix: "serve-",
+		SettingsFile: arbiterDir + "/arbiter.env",
+		plan:         planArbiter, check: checkArbiter, ready: arbiterReady, planRemoval: planArbiterRemoval}
+}
+
+func planArbiterRemoval(_ context.Context, o RemoveOptions,
+	_ *systemd.Settings, r *systemd.Removal) error {
+	if o.Purge {
+		r.Files = []string{arbiterToken, arbiterKey, arbiterCert, arbiterCAKey, arbiterCA}
+	}
+	return nil
+}
+
+func planArbiter(_ context.Context, in *installation) error {
+	in.setDefault("listen", ArbiterListen)
+	in.setDefault("dir", ArbiterDataDir)
+	_, port, err := net.SplitHostPort(in.get("listen"))
+	if n, perr := net.LookupPort("tcp", port); err != nil || perr != nil || n == 0 {
+		return ui.UsageError("--listen is %q: it must be HOST:PORT, with a fixed port", in.get("listen"))
+	} else if n < 1024 {
+		in.Unit.Set("CapabilityBoundingSet", "CAP_NET_BIND_SERVICE")
+		in.Unit.Set("AmbientCapabilities", "CAP_NET_BIND_SERVICE")
+	}
+	in.Dirs = append(in.Dirs, in.get("dir"))
+	in.Unit.Set("ExecStart", systemd.Command(in.Program, "arbiter", "serve"))
+	in.Unit.Set("ReadWritePaths", systemd.Words(in.get("dir")))
+	in.Unit.Reveal(in.get("dir"))
+	if err := in.admitMembers(); err != nil {
+		return err
+	}
+	hosts, ca, err := in.serverCertificate()
+	if err != nil {
+		return err
+	}
+	in.next = append(in.next,
+		memberSteps(hosts[0], port, ca, in.get("tokens-file") == arbiterToken)...)
+	return nil
+}
+
+// admitMembers makes a token, unless the server has another way to know its clients.
+func (in *installation) admitMembers() error {
+	if in.get("tokens-file")+in.get("users-file")+in.get("access-file")+in.get("client-ca") == "" {
+		if _, err := os.Stat(arbiterClients); err == nil {
+			in.setDefault("client-ca", arbiterClients)
+		} else {
+			in.setDefault("tokens-file", arbiterToken)
+		}
+	}
+	if _, err := os.Stat(arbiterToken); in.get("tokens-file") != arbiterToken || err == nil {
+		return nil
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return settingsError(err)
+	}
+	in.Files = append(in.Files,
+		systemd.File{Path: arbiterToken, Data: []byte(rand.Text() + "\n"), Secrecy: systemd.Secret})
+	return nil
+}
+
+// memberSteps are the commands for the two members. They copy the token, so that it is not printed.
+func memberSteps(host, port, ca string, token bool) []string {
+	agent := Agent()
+	from := strings.TrimSuffix(net.JoinHostPort(host, "0"), "0") // IPv6 in brackets, as scp wants it
+	steps := []string{"", "Run this as root at both members, which must reach port " + port + " here:",
+		"", "  mkdir -p " + filepath.Dir(agent.SettingsFile)}
+	if ca != "" {
+		steps = append(steps, "  scp "+from+ca+" "+agent.copyPath("TWOK_ARBITER_CA_FILE"))
+	}
+	if token {
+		steps = append(steps, "  scp "+from+arbiterToken+" "+agent.copyPath("TWOK_ARBITER_TOKEN_FILE"))
+	}
+	steps = append(steps, "  twok service install agent --arbiter https://"+from+port+"/my-pair",
+		"", "Give each pair a name of its own in place of my-pair.")
+	if ca == "" || !token {
+		steps = append(steps, "Add the flags for your own CA and credentials: "+
+			"see `twok help service install agent`.")
+	}
+	return steps
+}
+
+// checkArbiter starts a server with these certificates and accounts on a port and a directory of
+// its own, and tries whether the real address is free.
+func checkArbiter(ctx context.Context, in *installation, trial *systemd.Trial) error {
+	serverCtx, stop := context.WithCancel(ctx)
+	defer stop()
+	var stderr strings.Builder
+	cmd := trial.Command(serverCtx, "arbiter", "serve", "--json",
+		"--listen", "127.0.0.1:0", "--dir", trial.Scratch)
+	cmd.Env = append(cmd.Env, ui.ChildVariable)
+	cmd.Stderr = &stderr
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	if err := cmd.Start(); err != nil {
+		return in.checkError(ctx, trial, err, "")
+	}
+	serves := bufio.NewScanner(out).Scan()
+	if serves {
+		stop()
+	}
+	if err := cmd.Wait(); !serves {
+		err = cmp.Or(err, errors.New("the server exited at once"))
+		return in.checkError(ctx, trial, err, stderr.String())
+	}
+	if s, err := systemd.Show(ctx, in.Name); err != nil || s.PID != 0 {
+		return err // the address may be its own
+	}
+	l, err := net.Listen("tcp", in.get("listen"))
+	if err != nil {
+		return ui.Hint(fmt.Errorf("nothing was installed: %w", err),
+			"stop what listens there, or give another --listen")
+	}
+	return l.Close()
+}
+
+// arbiterReady asks in plain text, which a server with TLS answers with 400, whatever it wants of
+// its clients.
+func arbiterReady(ctx context.Context, in *installation) (string, bool) {
+	if _, _, err := getLocal(ctx, in.get("listen"), "/"); err != nil {
+		return "an answer at " + in.get("listen"), false
+	}
+	return "it serves at " + in.get("listen"), true
+}

@@ -1,0 +1,69 @@
+package install
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"twok/internal/install/systemd"
+	"twok/internal/ui"
+)
+
+// check runs the command's own check as the service's user.
+func (in *installation) check(ctx context.Context) (err error) {
+	fmt.Fprintf(in.options.Log, "checking the %s's settings as the user %s\n",
+		in.service.Name, in.User.Name)
+	trial, err := in.Try()
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, trial.Close()) }()
+	if in.service.check != nil {
+		return in.service.check(ctx, in, trial)
+	}
+	out, err := in.runCheck(ctx, trial, in.service.Name, "--check")
+	fmt.Fprint(in.options.Log, out)
+	return err
+}
+
+// runCheck returns what the program prints on stdout, and its error with its hint and exit code.
+func (in *installation) runCheck(ctx context.Context, trial *systemd.Trial, args ...string,
+) (string, error) {
+	var stderr strings.Builder
+	cmd := trial.Command(ctx, args...)
+	cmd.Env = slices.Concat(cmd.Env, in.checkEnv, []string{ui.ChildVariable})
+	cmd.Dir = cmp.Or(in.checkDir, "/")
+	cmd.Stderr = &stderr
+	out, err := trial.Output(cmd)
+	return trial.Original(string(out)), in.checkError(ctx, trial, err, stderr.String())
+}
+
+// checkError explains how the process of a check ended. err is that of package exec.
+func (in *installation) checkError(ctx context.Context, trial *systemd.Trial,
+	err error, stderr string) error {
+	_, failure := ui.CutFailure(stderr)
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case err == nil:
+		return nil
+	case errors.Is(err, fs.ErrPermission):
+		return ui.Hint(fmt.Errorf("the user %s cannot run %s: %w", in.User.Name, in.Program, err),
+			"install the package, or run `make install`, and use that twok")
+	case failure == nil:
+		return fmt.Errorf("the check failed: %w: %s", err, trial.Original(stderr))
+	}
+	failure.Message = "nothing was installed: " + trial.Original(failure.Message)
+	failure.Hint = trial.Original(failure.Hint)
+	if failure.Permission {
+		failure.Hint = "let the user " + in.User.Name + " read it, or give --run-as"
+	}
+	if failure.Code != ui.ExitUsage { // the installer has no other exit codes
+		failure.Code = ui.ExitError
+	}
+	return failure.Err()
+}

@@ -1,0 +1,171 @@
+package install
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"twok/internal/daemon/setting"
+	"twok/internal/install/systemd"
+	"twok/internal/ui"
+)
+
+// Options say how a service is installed.
+type Options struct {
+	// Settings are those of the service's command. The ones that were given are stored.
+	Settings setting.Set
+	// Required names the settings that must be given now, or be stored already.
+	Required []string
+	// EtcdCommand is what an agent is to supervise. Empty: it runs in signal mode.
+	EtcdCommand []string
+	// Hosts are the names and addresses by which the members reach an arbiter.
+	Hosts []string
+
+	RunAs     string        // the service's user; empty: as the service chooses
+	SkipCheck bool          // install without the command's own check
+	Wait      time.Duration // until the service works; 0: do not wait
+	Log       io.Writer     // gets each step
+}
+
+// MissingSetting is the error for one of Options.Required that has no value.
+type MissingSetting struct{ Name string }
+
+func (e MissingSetting) Error() string { return "the service needs --" + e.Name }
+
+// Result is what an installation did, and what --json prints.
+type Result struct {
+	Unit    string   `json:"unit"`
+	Changed bool     `json:"changed"`
+	State   string   `json:"state"` // of the running service, for people
+	Next    []string `json:"next"`  // lines that say what to do next
+}
+
+// installation is one run of twok service install.
+type installation struct {
+	systemd.Plan
+	service Service
+	options Options
+	dryRun  bool     // the plan is only printed
+	given   []string // the variables that this run has set; only their files may be copied
+	next    []string // as Result.Next
+
+	checkEnv []string      // what the unit adds to the settings, which the check needs too
+	checkDir string        // the unit's working directory, likewise
+	command  []string      // what the agent supervises, with the program's absolute path
+	election time.Duration // etcd's election timeout, which scales the default of claim-after
+}
+
+// PrintInstall shows what Install would write and run, and changes nothing.
+func (svc Service) PrintInstall(ctx context.Context, o Options, out io.Writer) error {
+	in := &installation{service: svc, options: o, dryRun: true}
+	if err := in.prepare(ctx); err != nil {
+		return err
+	}
+	return in.Print(out)
+}
+
+// Install checks the command, writes its files, starts its unit, and waits until it works. The
+// caller asks [MayManage] first.
+func (svc Service) Install(ctx context.Context, o Options) (Result, error) {
+	in := &installation{service: svc, options: o}
+	if err := in.prepare(ctx); err != nil {
+		return Result{}, err
+	}
+	if in.User.Missing {
+		fmt.Fprintln(o.Log, "creating the user", in.User.Name)
+		created, err := systemd.Create(ctx, in.User.Name)
+		if err != nil {
+			return Result{}, ui.Hint(err, "create that user, or give --run-as")
+		}
+		in.User = created
+	}
+	if !o.SkipCheck {
+		if err := in.check(ctx); err != nil {
+			return Result{}, err
+		}
+	}
+	changed, err := in.Apply(ctx, o.Log)
+	if err != nil {
+		return Result{}, ui.Hint(err, "correct the cause, and run the same command again")
+	}
+	state, err := in.wait(ctx)
+	if err != nil {
+		return Result{}, err
+	}
+	next := append([]string{}, in.next...) // [] in JSON, and not null
+	return Result{Unit: in.Name, Changed: changed, State: state, Next: next}, nil
+}
+
+// prepare makes the plan, and changes nothing.
+func (in *installation) prepare(ctx context.Context) (err error) {
+	svc := in.service
+	in.Name = svc.UnitName()
+	in.Program, err = os.Executable()
+	if err != nil {
+		return err
+	}
+	in.Unit, err = systemd.Shipped(svc.unit, in.Program)
+	if err != nil {
+		return err
+	}
+	in.Settings, err = systemd.ReadSettings(svc.SettingsFile)
+	if err != nil {
+		return settingsError(err)
+	}
+	if err := in.storeGiven(); err != nil {
+		return err
+	}
+	if svc.plan != nil {
+		if err := svc.plan(ctx, in); err != nil {
+			return err
+		}
+	}
+	for _, name := range in.options.Required {
+		if in.get(name) == "" {
+			return MissingSetting{name}
+		}
+	}
+	if svc.HealthListen != "" {
+		in.setDefault("health-listen", svc.HealthListen)
+	}
+	if err := in.chooseUser(); err != nil {
+		return err
+	}
+	in.Unit.RunAs(in.User)
+	in.Unit.Reveal(in.Program, in.get("config-dir"))
+	if !strings.Contains(in.Unit.String(), "EnvironmentFile="+svc.SettingsFile+"\n") {
+		in.Unit.Set("EnvironmentFile", svc.SettingsFile)
+	}
+	return in.provideFiles()
+}
+
+// chooseUser takes --run-as, or the user whom the plan has chosen, or that of the installed unit,
+// or that of the shipped one. Only the service's own user, such as twok-arbiter, is ever created.
+func (in *installation) chooseUser() (err error) {
+	name := in.options.RunAs
+	own := "twok-" + in.service.Name
+	if name == "" && in.User.Name != "" {
+		return nil
+	}
+	if name == "" {
+		installed, err := installedUnit(in.Name)
+		if err != nil {
+			return err
+		}
+		u := cmp.Or(installed, in.Unit)
+		name = cmp.Or(u.Get("User"), "root")
+		// A dynamic user could not own the files of the secrets.
+		if u.Get("DynamicUser") != "" {
+			name = own
+		}
+	}
+	in.User, err = systemd.Lookup(name)
+	if err == nil && in.User.Missing && name != own {
+		err = ui.Hint(ui.UsageError("this machine has no user %q", name), "create it, or give --run-as")
+	}
+	return err
+}

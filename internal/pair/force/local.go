@@ -1,0 +1,39 @@
+package force
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"go.uber.org/zap"
+
+	"twok/arbiter"
+	"twok/walsurgery"
+)
+
+// ReadLocal reads where the log in a data directory ends. etcd may be running on it. identity
+// returns the member that the agent's state file names, because the log does not have the name.
+func ReadLocal(dir string, identity func(dir string) (name string, id uint64, err error),
+) (Local, error) {
+	l, err := walsurgery.Inspect(zap.NewNop(), filepath.Join(dir, "member", "wal"))
+	if err != nil {
+		return Local{}, err
+	}
+	s := l.Summary()
+	local := Local{Dir: dir, Member: s.MemberID, Cluster: s.ClusterID,
+		Last: arbiter.Position{Index: s.Last.Index, Term: s.Last.Term}}
+	segments, statErr := filepath.Glob(filepath.Join(dir, "member", "wal", "*.wal"))
+	if len(segments) > 0 {
+		var newest os.FileInfo
+		newest, statErr = os.Stat(slices.Max(segments))
+		if statErr == nil {
+			local.Written = newest.ModTime()
+		}
+	}
+	name, id, err := identity(dir)
+	if id == s.MemberID {
+		local.Name = name
+	}
+	return local, errors.Join(err, statErr, l.Close())
+}

@@ -1,0 +1,79 @@
+package force
+
+import (
+	"io"
+	"strings"
+	"time"
+
+	"twok/arbiter"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/recordtext"
+	"twok/internal/ui"
+)
+
+// Show prints what would be overridden.
+func (c Case) Show(out io.Writer, now time.Time) error {
+	r := c.Record
+	w, row := ui.NewTable(out)
+	who := func(m arbiter.Member) string {
+		return strings.TrimSpace(ui.Printable(m.Name) + " " + arbiter.FormatID(m.ID))
+	}
+	row("record", "%s, generation %d, written %s",
+		r.ID, r.Generation, recordtext.Time(r.WrittenAt, now))
+	switch {
+	case r.WholeGeneration == r.Generation:
+		row("overridden", "a pair that was whole, as noted %s: %s and %s",
+			recordtext.Time(r.WholeAt, now),
+			arbiter.FormatID(r.WholeMembers[0]), arbiter.FormatID(r.WholeMembers[1]))
+	case r.Survivor.ID == 0:
+		row("overridden", "nobody: no member ever claimed")
+	case failover.Ordered(r, r.Survivor.ID):
+		row("overridden", "%s, which was ordered to take over %s and has not: %s",
+			who(r.Survivor), recordtext.Time(r.ClaimedAt, now), ui.Printable(r.Reason))
+	case r.Survivor.ID == c.Member.ID:
+		row("overridden", "what this member itself had: it claimed %s: %s",
+			recordtext.Time(r.ClaimedAt, now), ui.Printable(r.Reason))
+	default:
+		row("overridden", "%s, which claimed %s: %s",
+			who(r.Survivor), recordtext.Time(r.ClaimedAt, now), ui.Printable(r.Reason))
+	}
+	ref, at, what := c.Reference()
+	if ref == 0 {
+		row("its log", "not known: it never confirmed how far it came")
+	} else {
+		row("its log", "at least to index %d, %s %s", ref, what, recordtext.Time(at, now))
+	}
+	row("to take over", "%s", who(c.Member))
+	if c.Unseen {
+		row("", "no member that answers knows this ID: is it the one in this member's own log?")
+	}
+	if c.End.Index == 0 {
+		row("its log", "cannot be seen from here: give --endpoints or, on its machine, --data-dir")
+	} else {
+		written := ""
+		if !c.EndAt.IsZero() {
+			written = ", with nothing newer than " + recordtext.Time(c.EndAt.UnixMilli(), now)
+		}
+		row("its log", "to index %d, %s%s", c.End.Index, c.EndIs, written)
+	}
+	switch n, known := c.GivenUp(); {
+	case !known:
+		row("given up", "not known: whatever the other member acknowledged beyond this one's data")
+	case n == 0:
+		row("given up", "nothing that the record knows of; "+
+			"what came after index %d, %s, is not known to it", ref, recordtext.Age(at, now))
+	default:
+		row("given up", "at least %d entries up to index %d, as of %s, and whatever came after",
+			n, ref, recordtext.Age(at, now))
+	}
+	for _, s := range c.Sights {
+		if s.Err != nil && s.Member == 0 {
+			row("no answer", "%s: %s", s.URL, ui.OneLine(s.Err.Error()))
+		}
+	}
+	if c.Ordered {
+		row("state", "this was ordered %s, and is not carried out yet",
+			recordtext.Age(r.ClaimedAt, now))
+	}
+	return w.Flush()
+}

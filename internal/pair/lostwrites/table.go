@@ -1,0 +1,107 @@
+package lostwrites
+
+import (
+	"fmt"
+	"io"
+
+	"twok/internal/ui"
+)
+
+// WriteTable prints the listing for people.
+func (l *Listing) WriteTable(out io.Writer) error {
+	w, row := ui.NewTable(out)
+	row("directory", "%s", l.Dir)
+	row("member", "%s of cluster %s%s", ui.HexID(l.Member), ui.HexID(l.Cluster),
+		map[bool]string{true: ", alone at the end of its log"}[l.Alone])
+	row("fork", "entry %d, from %s%s", l.Fork.Index, l.Fork.Source, map[bool]string{true: "",
+		false: " (perhaps a little earlier)"}[l.Fork.Exact])
+	if l.LowRevision == l.HighRevision {
+		row("", "revision %d", l.LowRevision)
+	} else {
+		row("", "revision between %d and %d", l.LowRevision, l.HighRevision)
+	}
+	row("log", "%s to %s, committed to %d, in the database to %d", l.First, l.Last, l.Committed,
+		l.Applied)
+	for _, n := range l.Notes {
+		row("note", "%s", n)
+	}
+	if len(l.Changes) == 0 && len(l.Events) == 0 {
+		row("lost", "nothing: the directory's history has no write beyond the fork")
+		return w.Flush()
+	}
+	keys := map[string]Key{}
+	count := map[Status]int{}
+	for _, k := range l.Keys {
+		keys[string(k.Key)] = k
+		count[k.Status]++
+	}
+	row("lost", "%d changes of %d keys", len(l.Changes), len(l.Keys))
+	compared := len(l.Keys) > count[NotCompared]
+	if compared {
+		row("now", "%d lost, %d the same, %d superseded", count[Lost],
+			count[Same], count[Superseded])
+	}
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	if len(l.Changes) > 0 {
+		fmt.Fprintf(w, "\nREVISION\tENTRY\tKEY\tOLD\tNEW\tLEASE\tCOMMITTED\tNOW\n")
+	}
+	committed := map[Certainty]string{
+		Committed: "yes", Possibly: "possibly",
+	}
+	for _, c := range l.Changes {
+		old, err := cell(c.Old)
+		if err != nil {
+			return err
+		}
+		now := ""
+		lease := "-"
+		entry := "-"
+		value := "(deleted)"
+		if !c.Delete {
+			value, err = cell(State{Known: true, Exists: true, Value: c.Value})
+			if err != nil {
+				return err
+			}
+			if c.Lease != 0 {
+				lease = ui.HexID(c.Lease).String()
+			}
+		}
+		if c.Index > 0 {
+			entry = fmt.Sprint(c.Index)
+		}
+		certainty := committed[c.Certainty]
+		if c.Perhaps {
+			certainty += ", perhaps before the fork"
+		}
+		if k := keys[string(c.Key)]; k.Revision != c.Revision {
+			now = "(written again)"
+		} else if k.Internal {
+			now = "(twok's own)"
+		} else if compared {
+			now = k.Status.String()
+		}
+		fmt.Fprintf(w, "%d.%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", c.Revision, c.Sub, entry,
+			Show(c.Key, 60), old, value, lease, certainty, now)
+	}
+	if len(l.Events) > 0 {
+		fmt.Fprintf(w, "\nBESIDE KEYS\nENTRY\tWHAT\t\tCOMMITTED\n")
+	}
+	for _, e := range l.Events {
+		fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", e.Index, e.Kind, e.Detail, committed[e.Certainty])
+	}
+	return w.Flush()
+}
+
+// cell is a state in few words.
+func cell(s State) (string, error) {
+	switch {
+	case !s.Known:
+		return "(not known)", nil
+	case !s.Exists:
+		return "(none)", nil
+	}
+	v, err := s.Value.Bytes()
+	return Show(v, 40), err
+}
