@@ -58,7 +58,7 @@ func planAgent(ctx context.Context, in *installation) (err error) {
 		in.Dirs = append(in.Dirs, filepath.Dir(trace))
 	}
 	in.Unit.Set("ReadWritePaths", systemd.Words(writes...))
-	in.Unit.Reveal(writes...)
+	in.Unit.AllowPaths(writes...)
 	return in.setShippedDefaults()
 }
 
@@ -114,9 +114,9 @@ func (in *installation) adaptTo(etcd etcdprocess.Local) {
 	e := etcdsettings.Of(etcd)
 	in.election = e.Election
 	for _, t := range []etcdprocess.TLS{e.Client.TLS, e.Peer.TLS} {
-		in.Unit.Reveal(t.Cert, t.Key, t.ClientCert, t.ClientKey, t.CA)
+		in.Unit.AllowPaths(t.Cert, t.Key, t.ClientCert, t.ClientKey, t.CA)
 	}
-	in.Unit.Reveal(etcd.Path(etcd.Flags.ConfigFile))
+	in.Unit.AllowPaths(etcd.Path(etcd.Flags.ConfigFile))
 }
 
 // planAgentRemoval refuses while this member needs its agent, and gives a supervised etcd back to

@@ -59,7 +59,7 @@ func planSupervise(ctx context.Context, in *installation) (dataDir string, err e
 	in.Dirs = append(in.Dirs, dataDir)
 	in.Unit.Set("ExecStart",
 		systemd.Command(append([]string{in.Program, "agent", "--"}, in.command...)...))
-	in.Unit.Reveal(in.command[0], in.checkDir)
+	in.Unit.AllowPaths(in.command[0], in.checkDir)
 	// systemd would give /var/lib/etcd to the user, whichever directory etcd has.
 	in.Unit.Set("StateDirectory")
 	in.Unit.Set("StateDirectoryMode")

@@ -38,7 +38,8 @@ const (
 func Arbiter() Service {
 	return Service{Name: "arbiter", unit: "arbiters/twok-arbiter.service", prefix: "serve-",
 		SettingsFile: arbiterDir + "/arbiter.env",
-		plan:         planArbiter, check: checkArbiter, ready: arbiterReady, planRemoval: planArbiterRemoval}
+		plan:         planArbiter, check: checkArbiter, ready: arbiterReady,
+		planRemoval: planArbiterRemoval}
 }
 
 func planArbiterRemoval(_ context.Context, o RemoveOptions,
@@ -62,7 +63,7 @@ func planArbiter(_ context.Context, in *installation) error {
 	in.Dirs = append(in.Dirs, in.get("dir"))
 	in.Unit.Set("ExecStart", systemd.Command(in.Program, "arbiter", "serve"))
 	in.Unit.Set("ReadWritePaths", systemd.Words(in.get("dir")))
-	in.Unit.Reveal(in.get("dir"))
+	in.Unit.AllowPaths(in.get("dir"))
 	if err := in.admitMembers(); err != nil {
 		return err
 	}

@@ -80,7 +80,7 @@ func (in *installation) serverCertificate() (hosts []string, ca string, err erro
 // issue adds a new certificate to the plan, and a CA if there is none or it is near its expiry.
 func (in *installation) issue(issuer systemd.KeyPair, hosts []string) (err error) {
 	if issuer.Key == nil {
-		issuer, err = systemd.NewAuthority(time.Now())
+		issuer, err = systemd.NewCA(time.Now())
 		if err != nil {
 			return err
 		}

@@ -39,7 +39,7 @@ func (in *installation) runCheck(ctx context.Context, trial *systemd.Trial, args
 	cmd.Dir = cmp.Or(in.checkDir, "/")
 	cmd.Stderr = &stderr
 	out, err := trial.Output(cmd)
-	return trial.Original(string(out)), in.checkError(ctx, trial, err, stderr.String())
+	return trial.OriginalPaths(string(out)), in.checkError(ctx, trial, err, stderr.String())
 }
 
 // checkError explains how the process of a check ended. err is that of package exec.
@@ -55,10 +55,10 @@ func (in *installation) checkError(ctx context.Context, trial *systemd.Trial,
 		return ui.Hint(fmt.Errorf("the user %s cannot run %s: %w", in.User.Name, in.Program, err),
 			"install the package, or run `make install`, and use that twok")
 	case failure == nil:
-		return fmt.Errorf("the check failed: %w: %s", err, trial.Original(stderr))
+		return fmt.Errorf("the check failed: %w: %s", err, trial.OriginalPaths(stderr))
 	}
-	failure.Message = "nothing was installed: " + trial.Original(failure.Message)
-	failure.Hint = trial.Original(failure.Hint)
+	failure.Message = "nothing was installed: " + trial.OriginalPaths(failure.Message)
+	failure.Hint = trial.OriginalPaths(failure.Hint)
 	if failure.Permission {
 		failure.Hint = "let the user " + in.User.Name + " read it, or give --run-as"
 	}

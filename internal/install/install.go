@@ -136,7 +136,7 @@ func (in *installation) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	in.Unit.RunAs(in.User)
-	in.Unit.Reveal(in.Program, in.get("config-dir"))
+	in.Unit.AllowPaths(in.Program, in.get("config-dir"))
 	if !strings.Contains(in.Unit.String(), "EnvironmentFile="+svc.SettingsFile+"\n") {
 		in.Unit.Set("EnvironmentFile", svc.SettingsFile)
 	}

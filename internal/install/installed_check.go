@@ -92,7 +92,8 @@ func checkCommand(ctx context.Context, settings *systemd.Settings, args []string
 	// Of the caller's environment only twok's own variables count, as the service has no others.
 	given := slices.DeleteFunc(os.Environ(), func(v string) bool {
 		name, value, _ := strings.Cut(v, "=")
-		return !strings.HasPrefix(name, setting.Variable("")) || value == "" || name == settingsFileVariable
+		return !strings.HasPrefix(name, setting.Variable("")) || value == "" ||
+			name == settingsFileVariable
 	})
 	// The last variable keeps the child from starting another one, whatever its flags say.
 	cmd.Env = slices.Concat([]string{systemd.SystemPath}, settings.Environ(), unitEnv, given,
@@ -129,7 +130,8 @@ func supervisedCommand(ctx context.Context, settings *systemd.Settings) ([]strin
 	if i := slices.Index(argv, "--"); err == nil && i >= 0 {
 		return argv[i:], nil
 	}
-	return nil, ui.Hint(ui.UsageError("%s does not run, so etcd's command is not known", superviseUnit),
+	err = ui.UsageError("%s does not run, so etcd's command is not known", superviseUnit)
+	return nil, ui.Hint(err,
 		"add -- and the command, which `systemctl cat "+superviseUnit+"` shows")
 }
 

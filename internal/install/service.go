@@ -60,7 +60,7 @@ func planLeader(ctx context.Context, in *installation) error {
 	}
 	in.setDefault("data-dir", etcd.DataDir) // another etcd may come to this machine
 	in.adaptTo(etcd)
-	in.Unit.Reveal(etcd.DataDir)
+	in.Unit.AllowPaths(etcd.DataDir)
 	if installed, err := installedUnit(in.Name); installed != nil || err != nil {
 		return err // it keeps its user
 	}

@@ -108,7 +108,7 @@ func (in *installation) provideFiles() error {
 		if !slices.Contains(in.given, name) && path != to {
 			to = ""
 		}
-		if err := in.Keep(name, s, to); err != nil {
+		if err := in.ProvideFile(name, s, to); err != nil {
 			return ui.UsageError("%s: %w", name, err)
 		}
 	}

@@ -20,7 +20,7 @@ import (
 	"twok/internal/ui"
 )
 
-// Target is what a command was told of the pair that it operates. It decides how much the command
+// Target is what the user has said of the pair that it operates. It decides how much the command
 // gets of the settings of the agent that is installed on this machine. A command that is aimed at
 // another pair gets nothing of this one.
 type Target struct {

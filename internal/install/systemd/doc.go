@@ -1,11 +1,11 @@
 // Package systemd installs a command of twok as a systemd service, and removes it again.
 //
-//	unit, err := service.Shipped("systemd/twok-agent.service", program)
-//	settings, err := service.ReadSettings("/etc/twok/agent.env")
-//	plan := &service.Plan{Name: "twok-agent.service", Unit: unit, Settings: settings, ...}
+//	unit, err := systemd.Shipped("systemd/twok-agent.service", program)
+//	settings, err := systemd.ReadSettings("/etc/twok/agent.env")
+//	plan := &systemd.Plan{Name: "twok-agent.service", Unit: unit, Settings: settings, ...}
 //	trial, err := plan.Try()          // runs the command's own check as the service's user
 //	changed, err := plan.Apply(ctx, os.Stderr)
-//	state, err := service.Wait(ctx, plan.Name, os.Stderr, ready)
+//	state, err := systemd.Wait(ctx, plan.Name, os.Stderr, ready)
 //
 // What a command needs is for its caller to say. This package knows files, users and systemd.
 //

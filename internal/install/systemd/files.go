@@ -39,13 +39,13 @@ func (f File) access(user Account) (fs.FileMode, Account) {
 	return 0o600, user
 }
 
-// Keep sees to it that the service can read the file that a variable names:
+// ProvideFile sees to it that the service can read the file that a variable names:
 //
 //   - A file beside the settings gets the right owner and mode.
 //   - A token or password, and a file in a home or temporary directory, is copied to copyTo. So is
 //     a key beside the settings that belongs to another service. An empty copyTo forbids a copy.
 //   - Any other file stays as it is, because something may renew it there.
-func (p *Plan) Keep(variable string, secrecy Secrecy, copyTo string) error {
+func (p *Plan) ProvideFile(variable string, secrecy Secrecy, copyTo string) error {
 	path := p.Settings.Get(variable)
 	if path == "" || p.has(path) {
 		return nil
@@ -64,12 +64,14 @@ func (p *Plan) Keep(variable string, secrecy Secrecy, copyTo string) error {
 	switch {
 	case beside && (secrecy == Public || owner == 0 || owner == p.User.UID || path == copyTo):
 	case mustCopy, beside && copyTo != "":
-		f.Path, f.From = copyTo, path
+		f.Path = copyTo
+		f.From = path
 	default:
-		p.Unit.Reveal(path)
+		p.Unit.AllowPaths(path)
 		return nil
 	}
-	if f.Data, err = os.ReadFile(path); err != nil {
+	f.Data, err = os.ReadFile(path)
+	if err != nil {
 		return err
 	}
 	p.Settings.Set(variable, f.Path)
@@ -127,8 +129,8 @@ func MakeDir(dir string, mode fs.FileMode, owner Account) error {
 	return errors.Join(os.Chmod(dir, mode), os.Chown(dir, int(owner.UID), int(owner.GID)))
 }
 
-// letIn lets every user reach the files of a directory by their names.
-func letIn(dir string) error {
+// allowTraversal lets every user reach the files of a directory by their names.
+func allowTraversal(dir string) error {
 	info, err := os.Stat(dir)
 	if err != nil {
 		return err

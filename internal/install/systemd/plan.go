@@ -78,7 +78,8 @@ func (p *Plan) Print(w io.Writer) error {
 // Apply writes the files and starts the service, and logs each step. It says whether it changed a
 // file or started anything. The user must exist.
 func (p *Plan) Apply(ctx context.Context, log io.Writer) (changed bool, err error) {
-	if changed, err = p.writeFiles(log); err != nil {
+	changed, err = p.writeFiles(log)
+	if err != nil {
 		return changed, err
 	}
 	if err := removeFiles(log, p.Obsolete); err != nil {
@@ -98,8 +99,9 @@ func (p *Plan) Apply(ctx context.Context, log io.Writer) (changed bool, err erro
 		}
 	}
 	s, err := Show(ctx, p.Name)
-	if err == nil && !p.current(s) {
-		changed, err = true, systemctl(ctx, log, "restart", p.Name)
+	if err == nil && !p.isUpToDate(s) {
+		changed = true
+		err = systemctl(ctx, log, "restart", p.Name)
 	}
 	if retired := p.retired(); err == nil && len(retired) > 0 {
 		err = errors.Join(removeFiles(log, retired), systemctl(ctx, log, "daemon-reload"))
@@ -119,7 +121,7 @@ func (p *Plan) replace(ctx context.Context, log io.Writer, unit string) error {
 	if err := systemctl(ctx, log, "disable", unit); err != nil {
 		return err
 	}
-	return stopAlone(ctx, log, unit)
+	return stopWithoutDependents(ctx, log, unit)
 }
 
 // retired are the files of twok's own units among those that are replaced.
@@ -150,13 +152,14 @@ func (p *Plan) writeFiles(log io.Writer) (changed bool, err error) {
 		if err != nil {
 			return changed, err
 		}
-		if changed = changed || wrote; wrote && f.From != "" {
+		changed = changed || wrote
+		if wrote && f.From != "" {
 			fmt.Fprintf(log, "wrote %s, a copy of %s\n", f.Path, f.From)
 		} else if wrote {
 			fmt.Fprintln(log, "wrote", f.Path)
 		}
 	}
-	return changed, letIn(filepath.Dir(p.Settings.Path))
+	return changed, allowTraversal(filepath.Dir(p.Settings.Path))
 }
 
 // backUp keeps a unit or drop-in that a person wrote. systemd ignores the copy.
@@ -173,8 +176,8 @@ func backUp(log io.Writer, f File) error {
 	return err
 }
 
-// current says whether the unit's process was started with today's program, unit and settings.
-func (p *Plan) current(s State) bool {
+// isUpToDate says whether the unit's process was started with today's program, unit and settings.
+func (p *Plan) isUpToDate(s State) bool {
 	running, err := os.Stat(fmt.Sprintf("/proc/%d/exe", s.PID))
 	program, perr := os.Stat(p.Program)
 	if s.Active != "active" || err != nil || perr != nil || !os.SameFile(running, program) {

@@ -89,7 +89,7 @@ func (r Removal) Apply(ctx context.Context, log io.Writer) error {
 func (r Removal) restore(ctx context.Context, log io.Writer) error {
 	s, err := Show(ctx, r.Restore)
 	if err == nil && s.PID == 0 {
-		err = stopAlone(ctx, log, r.Restore)
+		err = stopWithoutDependents(ctx, log, r.Restore)
 	}
 	if err == nil {
 		err = removeFiles(log, r.DropIns)
@@ -103,9 +103,9 @@ func (r Removal) restore(ctx context.Context, log io.Writer) error {
 	return systemctl(ctx, log, "start", "--no-block", r.Restore)
 }
 
-// stopAlone stops etcd's unit, and not the clients that require it. They would stay stopped, and
-// while systemd waits for them the other member would take over.
-func stopAlone(ctx context.Context, log io.Writer, unit string) error {
+// stopWithoutDependents stops etcd's unit, and not the clients that require it. They would stay
+// stopped, and while systemd waits for them the other member would take over.
+func stopWithoutDependents(ctx context.Context, log io.Writer, unit string) error {
 	return systemctl(ctx, log, "stop", "--job-mode=ignore-dependencies", unit)
 }
 

@@ -89,7 +89,7 @@ func TestPrintShowsNoSecret(t *testing.T) {
 		"HTTPS_PROXY=me:hunter2@proxy:1\nTWOK_CLIENT_URL=http://me:hun/ter2@a:2379\nTWOK_TOKEN_INTERVAL=5s\n", true))(t)
 	p.Settings.Set("TWOK_ARBITER_TOKEN_FILE", put(t, filepath.Join(t.TempDir(), "token"), "hunter2"))
 	var out strings.Builder
-	if err := p.Keep("TWOK_ARBITER_TOKEN_FILE", Secret, "/etc/twok/arbiter-token"); err != nil {
+	if err := p.ProvideFile("TWOK_ARBITER_TOKEN_FILE", Secret, "/etc/twok/arbiter-token"); err != nil {
 		t.Fatal(err)
 	}
 	if err := p.Print(&out); err != nil || strings.Contains(out.String(), "hun") {
@@ -119,7 +119,7 @@ func TestKeep(t *testing.T) {
 	} {
 		p.Files = nil
 		p.Settings.Set("V", c.path)
-		err := p.Keep("V", c.secrecy, c.copyTo)
+		err := p.ProvideFile("V", c.secrecy, c.copyTo)
 		if err != nil || p.Settings.Get("V") != c.want || p.has(c.want) != c.written {
 			t.Errorf("%+v: %v: %s, %d files", c, err, p.Settings.Get("V"), len(p.Files))
 		}
@@ -130,7 +130,7 @@ func TestUnitEdits(t *testing.T) {
 	u := must(Shipped("systemd/twok-etcd.service", "/usr/bin/twok"))(t)
 	u.Rename("etcd.service", "store.service")
 	u.RunAs(Root)
-	u.Reveal("/home/kv/data", "/tmpfiles")
+	u.AllowPaths("/home/kv/data", "/tmpfiles")
 	u.Set("ExecStart", Command("/usr/bin/twok", "100%", "$HOME", "a b", "", ";"))
 	for key, want := range map[string]string{
 		"Conflicts": "store.service", "User": "", "ProtectHome": "read-only", "PrivateTmp": "yes",
@@ -166,7 +166,7 @@ func TestParseState(t *testing.T) {
 }
 
 func TestIssue(t *testing.T) {
-	ca := must(NewAuthority(time.Now()))(t)
+	ca := must(NewCA(time.Now()))(t)
 	pair := must(ca.Issue([]string{"arbiter.example", "2001:db8::1"}))(t)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(ca.Cert)

@@ -55,13 +55,15 @@ func ShippedSettings(name string) (*Settings, error) {
 // refuses a line that systemd would ignore, and gives a comment behind a value a line of its own.
 func parseSettings(path, text string, ours bool) (*Settings, error) {
 	s := &Settings{Path: path}
-	n, statement := 0, ""
+	n := 0
+	statement := ""
 	for line := range strings.Lines(text) {
 		n++
 		statement += line
 		line = strings.TrimSpace(statement)
 		if line == "" || line[0] == '#' || line[0] == ';' || !ours && !assignment.MatchString(line) {
-			s.lines, statement = append(s.lines, setting{value: line}), ""
+			s.lines = append(s.lines, setting{value: line})
+			statement = ""
 			continue
 		}
 		m := assignment.FindStringSubmatch(line)
@@ -69,10 +71,12 @@ func parseSettings(path, text string, ours bool) (*Settings, error) {
 			return nil, fmt.Errorf("%s: line %d is not NAME=VALUE", path, n)
 		}
 		if c := commented.FindStringSubmatch(m[2]); c != nil && ours {
-			s.lines, m[2] = append(s.lines, setting{value: c[2]}), c[1]
+			s.lines = append(s.lines, setting{value: c[2]})
+			m[2] = c[1]
 		}
 		if value, complete := unquote(m[2]); complete {
-			s.lines, statement = append(s.lines, setting{m[1], value}), ""
+			s.lines = append(s.lines, setting{m[1], value})
+			statement = ""
 		}
 	}
 	if statement != "" {

@@ -78,7 +78,8 @@ func parseState(show string, boot time.Time) (s State, err error) {
 			}
 		case "EnvironmentFiles":
 			file, optional := strings.CutSuffix(value, " (ignore_errors=yes)")
-			if file = strings.TrimSuffix(file, " (ignore_errors=no)"); optional {
+			file = strings.TrimSuffix(file, " (ignore_errors=no)")
+			if optional {
 				file = "-" + file
 			}
 			if file != "" {
@@ -142,7 +143,8 @@ type Ready func(context.Context) (text string, ok bool)
 // Wait returns the state of a unit once it works, and logs each new thing that it waits for. It
 // fails if the unit's process ends, or at ctx's deadline.
 func Wait(ctx context.Context, unit string, log io.Writer, ready Ready) (string, error) {
-	last, pid := "systemd", 0
+	last := "systemd"
+	pid := 0
 	for {
 		text, ok := ready(ctx)
 		s, err := Show(ctx, unit)
@@ -161,7 +163,8 @@ func Wait(ctx context.Context, unit string, log io.Writer, ready Ready) (string,
 		if text != last {
 			fmt.Fprintln(log, "waiting for", text)
 		}
-		last, pid = text, s.PID
+		last = text
+		pid = s.PID
 		select {
 		case <-ctx.Done():
 		case <-time.After(250 * time.Millisecond):
@@ -174,7 +177,7 @@ func journal(ctx context.Context, unit string) string {
 	out, err := output(ctx, "journalctl", "--quiet", "--output=cat", "--lines=3",
 		"_SYSTEMD_UNIT="+unit)
 	if err != nil || out == "" {
-		return "its journal has no last words"
+		return "its journal has no output"
 	}
 	return strings.TrimSpace(out)
 }

@@ -31,11 +31,12 @@ type Trial struct {
 // Try puts the plan's certificates and secrets into a directory of their own. Close removes it.
 func (p *Plan) Try() (_ *Trial, err error) {
 	t := &Trial{plan: p, env: p.Settings.Environ()}
-	if t.dir, err = os.MkdirTemp("/run", "twok-check-"); err != nil {
+	t.dir, err = os.MkdirTemp("/run", "twok-check-")
+	if err != nil {
 		return nil, err
 	}
 	t.Scratch = filepath.Join(t.dir, "scratch")
-	err = errors.Join(letIn(t.dir), MakeDir(t.Scratch, 0o700, p.User))
+	err = errors.Join(allowTraversal(t.dir), MakeDir(t.Scratch, 0o700, p.User))
 	for _, f := range p.Files {
 		mode, owner := f.access(p.User)
 		staged := filepath.Join(t.dir, filepath.Base(f.Path))
@@ -95,8 +96,8 @@ func (t *Trial) Output(cmd *exec.Cmd) (out []byte, err error) {
 	return out, err
 }
 
-// Original replaces the trial's paths in what a command printed by those that a person knows.
-func (t *Trial) Original(text string) string {
+// OriginalPaths replaces the trial's paths in what a command printed by those that a person knows.
+func (t *Trial) OriginalPaths(text string) string {
 	for _, f := range t.plan.Files {
 		path := f.Path
 		if f.From != "" {

@@ -17,7 +17,8 @@ import (
 const header = "# Written by `twok service install`, which replaces it. " +
 	"Put changes into `systemctl edit`.\n"
 
-// Unit is the text of a unit or a drop-in, with each assignment on one line.
+// Unit is the text of a unit or a drop-in, with each assignment on one line. It is kept as lines,
+// because go-systemd's package unit drops comments, and those of the shipped units are installed.
 type Unit struct{ lines []string }
 
 // Shipped returns a file of deploy, with program in place of /usr/local/bin/twok, and without the
@@ -74,7 +75,8 @@ func (u *Unit) Set(key string, values ...string) {
 	at := slices.IndexFunc(u.lines, assigns)
 	u.lines = slices.DeleteFunc(u.lines, assigns)
 	for len(values) == 0 && at > 0 && strings.HasPrefix(u.lines[at-1], "#") {
-		u.lines, at = slices.Delete(u.lines, at-1, at), at-1
+		u.lines = slices.Delete(u.lines, at-1, at)
+		at = at - 1
 	}
 	if at < 0 {
 		at = slices.Index(u.lines, "[Service]") + 1
@@ -134,8 +136,8 @@ func (u *Unit) RunAs(a Account) {
 	}
 }
 
-// Reveal lifts as much of the unit's sandbox as would hide these paths.
-func (u *Unit) Reveal(paths ...string) {
+// AllowPaths lifts as much of the unit's sandbox as would hide these paths.
+func (u *Unit) AllowPaths(paths ...string) {
 	for _, path := range paths {
 		if inHome(path) && u.Get("ProtectHome") != "" {
 			u.Set("ProtectHome", "read-only")
@@ -186,7 +188,8 @@ func (u *Unit) Account() (Account, error) {
 		return Account{}, fmt.Errorf("the unit's user %s does not exist", name)
 	}
 	if group := u.Get("Group"); group != "" {
-		if a.GID, err = groupID(group); err != nil {
+		a.GID, err = groupID(group)
+		if err != nil {
 			return Account{}, err
 		}
 	}

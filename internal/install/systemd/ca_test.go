@@ -18,7 +18,7 @@ func TestRenewedAuthority(t *testing.T) {
 		return p
 	}
 	now := time.Now()
-	old := must(NewAuthority(now.AddDate(-20, 0, 10)))
+	old := must(NewCA(now.AddDate(-20, 0, 10)))
 	renewed := must(old.Renew(now))
 	server := must(renewed.Issue([]string{"arbiter.example"}))
 	for name, c := range map[string]struct {
@@ -51,8 +51,8 @@ func TestAuthorityReplacesOnlyItsOwn(t *testing.T) {
 		}
 		return p
 	}
-	ours := must(NewAuthority(time.Now().AddDate(-21, 0, 0)))
-	other := must(NewAuthority(time.Now())) // of the same name, so only the signature differs
+	ours := must(NewCA(time.Now().AddDate(-21, 0, 0)))
+	other := must(NewCA(time.Now())) // of the same name, so only the signature differs
 	own := must(ours.Issue([]string{"arbiter.example"}))
 	foreign := must(other.Issue([]string{"arbiter.example"}))
 	for name, c := range map[string]struct {

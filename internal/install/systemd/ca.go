@@ -17,9 +17,9 @@ import (
 // KeyPair is a certificate and its key, in PEM.
 type KeyPair struct{ Cert, Key []byte }
 
-// NewAuthority makes a CA. It is valid for twenty years, because only a person renews it, and a
+// NewCA makes a CA. It is valid for twenty years, because only a person renews it, and a
 // pair cannot fail over once it has expired.
-func NewAuthority(now time.Time) (KeyPair, error) {
+func NewCA(now time.Time) (KeyPair, error) {
 	return sign(&x509.Certificate{
 		Subject: pkix.Name{CommonName: "twok arbiter CA"},
 		// A member's clock may be behind.
@@ -28,18 +28,18 @@ func NewAuthority(now time.Time) (KeyPair, error) {
 	}, nil)
 }
 
-// renewWithin is how long before its end a certificate is renewed. It is longer than the 30 days
+// renewalWindow is how long before its end a certificate is renewed. It is longer than the 30 days
 // for which the agents warn, so that a renewal always ends the warning.
-const renewWithin = 90 * 24 * time.Hour
+const renewalWindow = 90 * 24 * time.Hour
 
 // Expiring returns when the certificate expires, and whether that is past or near. It is false for
 // what is no certificate with its key.
-func (p KeyPair) Expiring(now time.Time) (end time.Time, soon bool) {
+func (p KeyPair) Expiring(now time.Time) (end time.Time, near bool) {
 	pair, err := tls.X509KeyPair(p.Cert, p.Key)
 	if err != nil {
 		return time.Time{}, false // Hosts and Issue say what is wrong with it
 	}
-	return pair.Leaf.NotAfter, pair.Leaf.NotAfter.Sub(now) < renewWithin
+	return pair.Leaf.NotAfter, pair.Leaf.NotAfter.Sub(now) < renewalWindow
 }
 
 // Renew gives a CA another twenty years. It keeps the CA's name and key, so what it issues is also
