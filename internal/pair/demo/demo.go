@@ -21,7 +21,7 @@ import (
 
 const restartBoth = "restart-both" // the one cut after which nobody has to claim
 
-// Cuts are the ways to take the sites apart: traffic between them stalls, or they are killed.
+// Cuts are the faults that separate the sites: traffic between them stalls, or they are killed.
 var Cuts = []string{
 	"link", "kill-leader", "kill-follower", "one-way-to-leader", "one-way-to-follower", restartBoth,
 }
@@ -63,15 +63,15 @@ type demo struct {
 	killed, stalled []*site         // by the cut; what is sent to a stalled site waits
 	began           time.Time       // of the run
 	cut, heal       time.Time       // zero: not yet in this round
-	told            map[string]bool // each site's kinds of step since the cut
+	logged          map[string]bool // by site and kind: the steps since the cut, each printed once
 
-	t           float64 // of the last event
-	eventsErr   error
-	statusAt    time.Time
-	statusAcked int
+	lastEventTime float64 // keeps the times of the events from going backwards
+	eventsErr     error
+	statusAt      time.Time
+	statusAcked   int
 }
 
-// Run takes a pair apart and joins it again, and looks for every write. The result is as far as it
+// Run injects a fault into a pair, heals it, and checks every write. The result is as far as it
 // got. When it returns, nothing of it runs any more.
 func Run(ctx context.Context, cfg Config) (r Result, err error) {
 	ctx, end := context.WithCancel(ctx)
@@ -82,29 +82,34 @@ func Run(ctx context.Context, cfg Config) (r Result, err error) {
 	r = Result{EtcdVersion: d.Etcd.Version, Cut: d.Cut, Rounds: []Round{},
 		ClaimAfter: d.ClaimAfter.Seconds(), HeadStart: d.HeadStart.Seconds()}
 	defer func() {
-		if r.Arbiter = d.Arbiter; err != nil {
-			d.tell(step{at: time.Now(), kind: "failed", text: err.Error(), detail: true})
+		r.Arbiter = d.Arbiter
+		if err != nil {
+			d.logStep(step{at: time.Now(), kind: "failed", text: err.Error(), detail: true})
 		}
 		end()
 		err = errors.Join(err, d.programs.Wait(), d.eventsErr)
 	}()
-	if err := each(ctx, d.startPair, d.untilWhole); err != nil {
+	if err := runStages(ctx, d.startPair, d.untilWhole); err != nil {
 		return r, err
 	}
 	for n := 1; n <= d.Rounds; n++ {
-		d.round, d.cut, d.heal, d.told = Round{Round: n}, time.Time{}, time.Time{}, map[string]bool{}
-		all := []stage{d.startWrites, d.takeApart, d.untilWritten, d.join, d.untilWhole, d.audit}
+		d.round = Round{Round: n}
+		d.cut = time.Time{}
+		d.heal = time.Time{}
+		d.logged = map[string]bool{}
+		all := []stage{d.startWrites, d.injectFault, d.untilWritten, d.healFault, d.untilWhole, d.audit}
 		if d.Cut == restartBoth {
-			all[2], all[3] = d.join, d.untilWritten
+			all[2], all[3] = d.healFault, d.untilWritten
 		}
-		if err = each(ctx, all...); err != nil {
+		if err = runStages(ctx, all...); err != nil {
 			d.round.Error = err.Error()
 		}
-		if r.add(d.round); err != nil {
+		r.add(d.round)
+		if err != nil {
 			return r, err
 		}
 	}
-	d.tell(step{at: time.Now(), kind: "done", generation: r.Generation, detail: d.Rounds == 1,
+	d.logStep(step{at: time.Now(), kind: "done", generation: r.Generation, detail: d.Rounds == 1,
 		text: fmt.Sprintf("nothing was lost; at most %.2f s from the fault to the first write, and "+
 			"%.2f s from a heal to whole", *r.FirstWrite, *r.WholeAfterHeal)})
 	// This is faster than to end ctx, because a stopping etcd first looks for a successor.
@@ -113,7 +118,7 @@ func Run(ctx context.Context, cfg Config) (r Result, err error) {
 
 type stage func(context.Context) error
 
-func each(ctx context.Context, stages ...stage) error {
+func runStages(ctx context.Context, stages ...stage) error {
 	for _, do := range stages {
 		if err := do(ctx); err != nil {
 			return err
@@ -122,12 +127,12 @@ func each(ctx context.Context, stages ...stage) error {
 	return nil
 }
 
-// patience limits each wait of the demo.
-func (d *demo) patience() time.Duration { return 5*time.Minute + 3*d.ClaimAfter }
+// waitTimeout limits each wait of the demo.
+func (d *demo) waitTimeout() time.Duration { return 5*time.Minute + 3*d.ClaimAfter }
 
 // startPair starts the store, the link and both sites.
 func (d *demo) startPair(ctx context.Context) error {
-	d.say("start", "two etcds %s and their agents, claim-after %s", d.Etcd.Version, d.ClaimAfter)
+	d.logAction("start", "two etcds %s and their agents, claim-after %s", d.Etcd.Version, d.ClaimAfter)
 	if d.Arbiter == "" {
 		store, err := httpcas.NewServer(filepath.Join(d.Dir, "store"))
 		if err != nil {
@@ -141,7 +146,7 @@ func (d *demo) startPair(ctx context.Context) error {
 		d.Arbiter = "http://" + l.Addr().String() + "/pair"
 	}
 	for i, name := range []string{"a", "b"} {
-		d.sites[i] = &site{name: name, here: address(1 + i), there: address(3 + i),
+		d.sites[i] = &site{name: name, localHost: address(1 + i), linkHost: address(3 + i),
 			ended: make(chan error, 1)}
 	}
 	for _, s := range d.sites {
@@ -151,7 +156,8 @@ func (d *demo) startPair(ctx context.Context) error {
 			}
 		}
 		var err error
-		if s.client, err = new(etcdapi.Dialer).Client(s.url(clientPort)); err != nil {
+		s.client, err = new(etcdapi.Dialer).Client(s.url(clientPort))
+		if err != nil {
 			return err
 		}
 		context.AfterFunc(ctx, func() { s.client.Close() })
@@ -161,11 +167,11 @@ func (d *demo) startPair(ctx context.Context) error {
 
 // link leads the other site to one port of s.
 func (d *demo) link(s *site, port string) error {
-	l, err := net.Listen("tcp", s.there+":"+port)
+	l, err := net.Listen("tcp", s.linkHost+":"+port)
 	if err != nil {
 		return err
 	}
-	_, err = d.network.LinkOn(d.other(s).name, s.name, l, linkproxy.To(s.here+":"+port))
+	_, err = d.network.LinkOn(d.other(s).name, s.name, l, linkproxy.To(s.localHost+":"+port))
 	return err
 }
 
@@ -185,9 +191,10 @@ func (d *demo) untilWhole(ctx context.Context) error {
 		return err
 	}
 	if !d.heal.IsZero() {
-		d.round.WholeAfterHeal, d.round.Generation = new(time.Since(d.heal).Seconds()), a.Generation
+		d.round.WholeAfterHeal = new(time.Since(d.heal).Seconds())
+		d.round.Generation = a.Generation
 	}
-	d.tell(step{at: time.Now(), kind: "whole", generation: a.Generation,
+	d.logStep(step{at: time.Now(), kind: "whole", generation: a.Generation,
 		text: fmt.Sprintf("both members could take over, generation %d", a.Generation)})
 	return nil
 }
@@ -197,7 +204,7 @@ func (d *demo) startWrites(ctx context.Context) error {
 	return d.pause(ctx, time.Second)
 }
 
-func (d *demo) takeApart(ctx context.Context) (err error) {
+func (d *demo) injectFault(ctx context.Context) (err error) {
 	leader, follower := d.sites[0], d.sites[1]
 	err = d.until(ctx, "one member leads the other one", func() bool {
 		if follower.is(failover.Leading) {
@@ -208,23 +215,27 @@ func (d *demo) takeApart(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	hit := map[string][]*site{
+	affected := map[string][]*site{
 		"link": d.sites[:], "one-way-to-leader": {leader}, "one-way-to-follower": {follower},
 		restartBoth: d.sites[:], "kill-leader": {leader}, "kill-follower": {follower},
 	}[d.Cut]
 	what := ""
 	switch d.Cut {
 	case "link":
-		d.stalled, what = hit, "nothing passes between a and b any more"
+		d.stalled = affected
+		what = "nothing passes between a and b any more"
 	case "one-way-to-leader", "one-way-to-follower":
-		d.stalled, what = hit, "what is sent to "+hit[0].name+" stalls"
+		d.stalled = affected
+		what = "what is sent to " + affected[0].name + " stalls"
 	case restartBoth:
-		d.killed, what = hit, "etcd and agent of both sites are killed"
+		d.killed = affected
+		what = "etcd and agent of both sites are killed"
 	default:
-		d.killed, what = hit, "etcd and agent of "+hit[0].name+" are killed"
+		d.killed = affected
+		what = "etcd and agent of " + affected[0].name + " are killed"
 	}
 	d.round.Leader = leader.name
-	d.say("cut", "%s; %s leads", what, leader.name)
+	d.logAction("cut", "%s; %s leads", what, leader.name)
 	for _, s := range d.stalled {
 		d.network.Cut(d.other(s).name, s.name)
 	}
@@ -245,12 +256,12 @@ func (d *demo) untilWritten(ctx context.Context) error {
 	return d.pause(ctx, 2*time.Second)
 }
 
-// join undoes the cut.
-func (d *demo) join(ctx context.Context) (err error) {
+// healFault undoes the cut.
+func (d *demo) healFault(ctx context.Context) (err error) {
 	if d.killed == nil {
-		d.say("heal", "what was stalled flows again")
+		d.logAction("heal", "what was stalled flows again")
 	} else {
-		d.say("heal", "what was killed is started")
+		d.logAction("heal", "what was killed is started")
 	}
 	d.heal = time.Now()
 	d.network.HealAll()
@@ -261,7 +272,7 @@ func (d *demo) join(ctx context.Context) (err error) {
 }
 
 func (d *demo) audit(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, d.patience())
+	ctx, cancel := context.WithTimeout(ctx, d.waitTimeout())
 	defer cancel()
 	f, err := d.writes.audit(ctx, d.sites)
 	r := &d.round
@@ -269,9 +280,13 @@ func (d *demo) audit(ctx context.Context) error {
 		r.Audit = "not checked: " + err.Error()
 		return fmt.Errorf("%w: %w", ErrAudit, err)
 	}
-	r.Acked, r.Unknown = f.acked-d.audited.acked, f.unknown-d.audited.unknown
-	r.Lost, r.HashesEqual, r.Audit, d.audited = f.lost, f.equal, f.String(), f
-	d.say("audit", "%s", f)
+	r.Acked = f.acked - d.audited.acked
+	r.Unknown = f.unknown - d.audited.unknown
+	r.Lost = f.lost
+	r.HashesEqual = f.equal
+	r.Audit = f.String()
+	d.audited = f
+	d.logAction("audit", "%s", f)
 	if f.lost > 0 || !f.equal {
 		return fmt.Errorf("%w: %s", ErrAudit, f)
 	}
@@ -285,8 +300,8 @@ func (d *demo) pause(ctx context.Context, t time.Duration) error {
 
 // until polls the agents and prints their steps until done is true. what names that condition.
 func (d *demo) until(ctx context.Context, what string, done func() bool) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, d.patience(),
-		fmt.Errorf("%w: within %s it did not happen that %s", ErrNotWhole, d.patience(), what))
+	ctx, cancel := context.WithTimeoutCause(ctx, d.waitTimeout(),
+		fmt.Errorf("%w: within %s it did not happen that %s", ErrNotWhole, d.waitTimeout(), what))
 	defer cancel()
 	for {
 		for _, s := range d.sites {
@@ -296,15 +311,15 @@ func (d *demo) until(ctx context.Context, what string, done func() bool) error {
 					fmt.Errorf("%w: the agent of %s exited: %v", ErrNotWhole, s.name, err))
 			default:
 			}
-			s.status, s.silent = agent.FetchStatus(ctx, s.here+":"+healthPort)
+			s.status, s.statusErr = agent.FetchStatus(ctx, s.localHost+":"+healthPort)
 		}
-		if err := d.narrate(); err != nil {
+		if err := d.logNewSteps(); err != nil {
 			return err
 		}
 		if done() {
 			return nil
 		}
-		d.status(what)
+		d.emitStatus(what)
 		select {
 		case <-ctx.Done():
 			a, b := d.sites[0].status, d.sites[1].status

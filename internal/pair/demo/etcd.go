@@ -68,7 +68,9 @@ func FindEtcd(ctx context.Context, line string, log io.Writer) (Etcd, error) {
 		}
 	}
 	cmd := exec.CommandContext(ctx, "go", "run", "./testing/tools/build", "etcd", line)
-	if cmd.Dir, cmd.Stderr = checkout(), log; cmd.Dir == "" {
+	cmd.Dir = checkout()
+	cmd.Stderr = log
+	if cmd.Dir == "" {
 		return Etcd{}, fmt.Errorf("%w: PATH has no etcd %s, and this is no checkout", ErrNoEtcd, line)
 	}
 	path, err := cmd.Output()

@@ -35,7 +35,8 @@ type Round struct {
 
 // add takes a round into the totals.
 func (r *Result) add(x Round) {
-	if r.Rounds = append(r.Rounds, x); len(r.Rounds) == 1 {
+	r.Rounds = append(r.Rounds, x)
+	if len(r.Rounds) == 1 {
 		r.Outcome = x.Outcome
 		return
 	}

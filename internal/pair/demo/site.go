@@ -35,36 +35,36 @@ func address(host int) string {
 
 // site is one member with its agent.
 type site struct {
-	name   string
-	here   string // the address of its programs
-	there  string // the address that the other site knows: it leads through the link
-	client *clientv3.Client
-	status agent.Status // as last seen; empty while the agent does not answer
-	silent error        // why it does not
+	name      string
+	localHost string // the address of its programs
+	linkHost  string // the address that the other site knows: it leads through the link
+	client    *clientv3.Client
+	status    agent.Status // as last seen; empty while the agent does not answer
+	statusErr error        // why it does not
 
 	killEtcd func() // nil if the agent runs etcd
 
-	agent *exec.Cmd
-	ended chan error // gets the agent's end
-	trace string     // the file of its decisions
-	read  int        // so many bytes of it were read
+	agent       *exec.Cmd
+	ended       chan error // gets the agent's end
+	trace       string     // the file of its decisions
+	traceOffset int        // so many bytes of it were read
 }
 
 func (s *site) is(p failover.Phase) bool { return s.status.Role == p.String() }
 
-func (s *site) url(port string) string { return "http://" + s.here + ":" + port }
+func (s *site) url(port string) string { return "http://" + s.localHost + ":" + port }
 
 // start starts a site's agent and etcd. Both end with ctx, or with this program.
 func (d *demo) start(ctx context.Context, s *site) (err error) {
 	var members []string
 	for _, x := range d.sites {
-		members = append(members, x.name+"=http://"+x.there+":"+peerPort)
+		members = append(members, x.name+"=http://"+x.linkHost+":"+peerPort)
 	}
 	dir := filepath.Join(d.Dir, s.name)
 	s.trace = dir + ".trace"
 	agent := []string{d.Twok, "agent", "--data-dir", dir,
 		"--client-url", s.url(clientPort), "--peer-url", s.url(peerPort),
-		"--health-listen", s.here + ":" + healthPort, "--trace", s.trace, "--arbiter", d.Arbiter,
+		"--health-listen", s.localHost + ":" + healthPort, "--trace", s.trace, "--arbiter", d.Arbiter,
 		"--claim-after", d.ClaimAfter.String(), "--head-start", d.HeadStart.String(),
 		"--election-timeout", d.Election.String()}
 	if d.Rounds > 1 { // losses every few seconds would hold each promotion down for longer
@@ -72,13 +72,13 @@ func (d *demo) start(ctx context.Context, s *site) (err error) {
 	}
 	etcd := []string{d.Etcd.Path, "--name", s.name, "--data-dir", dir,
 		"--listen-client-urls", s.url(clientPort), "--listen-peer-urls", s.url(peerPort),
-		"--advertise-client-urls", "http://" + s.there + ":" + clientPort,
-		"--initial-advertise-peer-urls", "http://" + s.there + ":" + peerPort,
+		"--advertise-client-urls", "http://" + s.linkHost + ":" + clientPort,
+		"--initial-advertise-peer-urls", "http://" + s.linkHost + ":" + peerPort,
 		"--initial-cluster", strings.Join(members, ","),
 		"--election-timeout", fmt.Sprint(d.Election.Milliseconds()),
 		"--heartbeat-interval", fmt.Sprint(d.Election.Milliseconds() / 10)}
 	if d.External {
-		d.restart(ctx, s, dir+".etcd.log", etcd)
+		d.keepRunning(ctx, s, dir+".etcd.log", etcd)
 	} else {
 		agent = slices.Concat(agent, []string{"--"}, etcd)
 	}
@@ -86,8 +86,8 @@ func (d *demo) start(ctx context.Context, s *site) (err error) {
 	return err
 }
 
-// restart starts etcd whenever it has ended, as a kubelet would, until the site is killed.
-func (d *demo) restart(ctx context.Context, s *site, log string, etcd []string) {
+// keepRunning starts etcd whenever it has ended, as a kubelet would, until the site is killed.
+func (d *demo) keepRunning(ctx context.Context, s *site, log string, etcd []string) {
 	ctx, stop := context.WithCancel(ctx)
 	stopped := make(chan struct{})
 	s.killEtcd = func() { stop(); <-stopped }
@@ -112,7 +112,9 @@ func (d *demo) launch(ctx context.Context, logFile string, argv []string, signal
 		return nil, err
 	}
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
-	cmd.Stdout, cmd.Stderr, cmd.Env = log, log, d.env
+	cmd.Stdout = log
+	cmd.Stderr = log
+	cmd.Env = d.env
 	cmd.Cancel = func() error { return cmd.Process.Signal(signal) }
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: signal}
 	started := make(chan error)

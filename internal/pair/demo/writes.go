@@ -60,7 +60,8 @@ func (w *writes) run(ctx context.Context, sites [2]*site, client int) {
 			w.unknown++
 			at = 1 - at
 		} else {
-			x.revision, x.ended = resp.Header.Revision, time.Now()
+			x.revision = resp.Header.Revision
+			x.ended = time.Now()
 			w.acked = append(w.acked, x)
 		}
 		w.mu.Unlock()
@@ -91,7 +92,7 @@ func (f findings) String() string {
 		f.acked, f.unknown, f.lost, f.equal)
 }
 
-// audit stops the clients, looks for each acknowledged write at both members, and compares hashes.
+// audit stops the clients, checks each acknowledged write at both members, and compares hashes.
 // It is an error if that cannot be done, or if the members are not two voters.
 func (w *writes) audit(ctx context.Context, sites [2]*site) (findings, error) {
 	w.stop()

@@ -24,9 +24,9 @@ type step struct {
 }
 
 var (
-	lead     = step{kind: "lead", text: "leads alone"}
-	learner  = step{kind: "learner", text: "comes back as a learner and catches up"}
-	promoted = step{kind: "promoted", text: "is a voter again", detail: true}
+	leadsAlone = step{kind: "lead", text: "leads alone"}
+	learner    = step{kind: "learner", text: "comes back as a learner and catches up"}
+	promoted   = step{kind: "promoted", text: "is a voter again", detail: true}
 )
 
 // steps are those of an agent, by the phase that begins.
@@ -39,7 +39,7 @@ var steps = map[string][]step{
 	failover.Appending.String(): {{kind: "named", text: "the store names it as the survivor"}},
 	failover.Rechecking.String(): {
 		{kind: "append", text: "the WAL has the other member's removal", detail: true}},
-	failover.Alone.String():  {lead},
+	failover.Alone.String():  {leadsAlone},
 	failover.Fenced.String(): {{kind: "fenced", text: "etcd stays down"}},
 	failover.Lost.String(): {
 		{kind: "lost", text: "sees that the other one continued without it"}},
@@ -84,8 +84,8 @@ func (x decision) steps() (all []step) {
 	return append(all, steps[x.To]...)
 }
 
-// news are the steps that the agent's trace has got since the last call.
-func (s *site) news() (news []step, err error) {
+// newSteps are the steps that the agent's trace has got since the last call.
+func (s *site) newSteps() (added []step, err error) {
 	trace, err := os.ReadFile(s.trace)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil // the agent has just been started
@@ -94,76 +94,81 @@ func (s *site) news() (news []step, err error) {
 		return nil, err
 	}
 	whole := bytes.LastIndexByte(trace, '\n') + 1
-	for line := range bytes.Lines(trace[s.read:whole]) {
+	for line := range bytes.Lines(trace[s.traceOffset:whole]) {
 		var x decision
 		if err := json.Unmarshal(line, &x); err != nil {
 			return nil, fmt.Errorf("%s: %w", s.trace, err)
 		}
 		for _, next := range x.steps() {
-			if next.at, next.site = time.Unix(0, x.At), s.name; next.kind != "named" {
+			next.at = time.Unix(0, x.At)
+			next.site = s.name
+			if next.kind != "named" {
 				next.generation = x.Generation // of a swap, the line has the one before
 			}
-			news = append(news, next)
+			added = append(added, next)
 		}
 	}
-	s.read = whole
-	return news, nil
+	s.traceOffset = whole
+	return added, nil
 }
 
-// narrate tells what happened at the sites since the last call; each kind of step once in a round.
-func (d *demo) narrate() error {
-	// The write is looked at first, so that the traces have everything that led to it.
+// logNewSteps prints what happened at the sites since the last call; each kind of step once in a
+// round.
+func (d *demo) logNewSteps() error {
+	// The write is read first, so that the traces have everything that led to it.
 	w, written := d.writes.firstSince(d.cut)
-	var news []step
+	var added []step
 	for _, s := range d.sites {
-		n, err := s.news()
+		n, err := s.newSteps()
 		if err != nil {
 			return err
 		}
-		news = append(news, n...)
+		added = append(added, n...)
 	}
 	if written && !d.cut.IsZero() {
 		if d.Cut != restartBoth {
 			// A member that acknowledges a write leads, even if its agent has not noticed yet.
-			news = append(news, lead.of(w.site, w.ended))
+			added = append(added, leadsAlone.of(w.site, w.ended))
 		}
-		news = append(news, step{at: w.ended, kind: "first-write", text: "a write is acknowledged again"})
+		added = append(added,
+			step{at: w.ended, kind: "first-write", text: "a write is acknowledged again"})
 		d.round.FirstWrite = new(w.ended.Sub(d.cut).Seconds())
 	}
-	slices.SortStableFunc(news, func(x, y step) int { return x.at.Compare(y.at) })
-	for _, n := range news {
+	slices.SortStableFunc(added, func(x, y step) int { return x.at.Compare(y.at) })
+	for _, n := range added {
 		if n.kind != "token" {
-			d.tellOnce(n)
+			d.logOnce(n)
 			continue
 		}
 		for _, s := range d.sites {
-			if d.told[s.name+"hash"] { // the token proves the promotion, noticed or not
-				d.tellOnce(promoted.of(s, n.at))
+			if d.logged[s.name+"hash"] { // the token proves the promotion, noticed or not
+				d.logOnce(promoted.of(s, n.at))
 			}
 		}
-		d.tell(n)
+		d.logStep(n)
 	}
 	return nil
 }
 
 func (s step) of(site *site, at time.Time) step {
-	s.site, s.at = site.name, at
+	s.site = site.name
+	s.at = at
 	return s
 }
 
-func (d *demo) tellOnce(s step) {
-	if id := s.site + s.kind; !d.cut.IsZero() && s.at.After(d.cut) && !d.told[id] {
-		d.told[id] = true
-		d.tell(s)
+func (d *demo) logOnce(s step) {
+	if id := s.site + s.kind; !d.cut.IsZero() && s.at.After(d.cut) && !d.logged[id] {
+		d.logged[id] = true
+		d.logStep(s)
 		if s.kind == "named" {
 			d.round.Survivor = &s.site
 		}
 	}
 }
 
-// say tells what the demo itself does now.
-func (d *demo) say(kind, format string, args ...any) {
-	d.tell(step{at: time.Now(), kind: kind, text: fmt.Sprintf(format, args...)})
+// logAction prints what the demo itself does now.
+func (d *demo) logAction(kind, format string, args ...any) {
+	d.logStep(step{at: time.Now(), kind: kind, text: fmt.Sprintf(format, args...)})
 }
 
 // event is a line of Config.Events. Times are in seconds.
@@ -190,8 +195,8 @@ type agentView struct {
 
 func seconds(d time.Duration) *float64 { return new(d.Round(time.Millisecond).Seconds()) }
 
-// tell prints a step with the time since the start, and since the cut or the heal.
-func (d *demo) tell(s step) {
+// logStep prints a step with the time since the start, and since the cut or the heal.
+func (d *demo) logStep(s step) {
 	e := event{Event: s.kind, Text: s.text, Site: s.site, Generation: s.generation}
 	since := ""
 	switch {
@@ -212,26 +217,30 @@ func (d *demo) tell(s step) {
 	d.emit(s.at, e)
 }
 
-// status tells programs once a second what the agents say, and what the demo waits for.
-func (d *demo) status(lacks string) {
-	now, acked := time.Now(), d.writes.count()
+// emitStatus reports to programs once a second what the agents say, and what the demo waits for.
+func (d *demo) emitStatus(waitingFor string) {
+	now := time.Now()
+	acked := d.writes.count()
 	if now.Sub(d.statusAt) < time.Second {
 		return
 	}
-	e := event{Event: "status", Lacks: lacks, Agents: map[string]agentView{},
+	e := event{Event: "status", Lacks: waitingFor, Agents: map[string]agentView{},
 		Rate: new(float64(acked-d.statusAcked) / now.Sub(d.statusAt).Seconds())}
 	for _, s := range d.sites {
-		if e.Agents[s.name] = (agentView{Status: &s.status}); s.silent != nil {
-			e.Agents[s.name] = agentView{Error: s.silent.Error()}
+		e.Agents[s.name] = (agentView{Status: &s.status})
+		if s.statusErr != nil {
+			e.Agents[s.name] = agentView{Error: s.statusErr.Error()}
 		}
 	}
-	d.statusAt, d.statusAcked = now, acked
+	d.statusAt = now
+	d.statusAcked = acked
 	d.emit(now, e)
 }
 
 // emit writes an event. Its time is never before that of the last one.
 func (d *demo) emit(at time.Time, e event) {
-	d.t = max(d.t, *seconds(at.Sub(d.began)))
-	e.T, e.Round = d.t, d.round.Round
+	d.lastEventTime = max(d.lastEventTime, *seconds(at.Sub(d.began)))
+	e.T = d.lastEventTime
+	e.Round = d.round.Round
 	d.eventsErr = cmp.Or(d.eventsErr, json.NewEncoder(d.Events).Encode(e))
 }
