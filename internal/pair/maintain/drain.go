@@ -13,7 +13,7 @@ import (
 	"twok/internal/pair/failover"
 )
 
-// ErrRefused: the other member could not go on alone. Nothing was changed.
+// ErrRefused: the other member could not take over. Nothing was changed.
 var ErrRefused = errors.New("not drained")
 
 // maxLag is how many entries the member that stays may have to apply yet.
@@ -22,7 +22,7 @@ const maxLag = 1000
 // Judge says why a member cannot be drained now. The other member's agent checks this and more.
 //
 // Errors: ErrRefused.
-func Judge(rec arbiter.Record, sights []etcdapi.Answer, leaving uint64) error {
+func Judge(rec arbiter.Record, answers []etcdapi.Answer, leaving uint64) error {
 	refuse := func(format string, args ...any) error {
 		return fmt.Errorf("%w: %s", ErrRefused, fmt.Sprintf(format, args...))
 	}
@@ -38,7 +38,7 @@ func Judge(rec arbiter.Record, sights []etcdapi.Answer, leaving uint64) error {
 	case leaving != rec.WholeMembers[0] && leaving != rec.WholeMembers[1]:
 		return refuse("%s is no member of the pair that the record knows", arbiter.FormatID(leaving))
 	}
-	for _, s := range sights {
+	for _, s := range answers {
 		switch {
 		case len(s.Members) > 2:
 			return refuse("the cluster has %d members, not two", len(s.Members))
@@ -51,9 +51,9 @@ func Judge(rec arbiter.Record, sights []etcdapi.Answer, leaving uint64) error {
 	return nil
 }
 
-// Tell makes the agents read the record now, by writing etcdapi.NudgeKey. Otherwise they read the
+// Notify makes the agents read the record now, by writing etcdapi.NudgeKey. Otherwise they read the
 // record within a minute.
-func Tell(ctx context.Context, d *etcdapi.Dialer, urls []string) error {
+func Notify(ctx context.Context, d *etcdapi.Dialer, urls []string) error {
 	c, err := d.Reach(ctx, urls, func(st *pb.StatusResponse) bool { return st.Leader != 0 })
 	if err != nil {
 		return err
@@ -68,7 +68,7 @@ type Step uint8
 // The steps. A drain can stay at any of them for a while, if an agent or a site fails.
 const (
 	Idle    Step = iota // this member is not to be drained
-	Asked               // the agent of the member that stays has not begun, or takes the lead
+	Asked               // the agent of the member that stays has not begun, or transfers leadership
 	Claimed             // it claimed; the drained member may still be a voter
 	Drained             // it leads alone
 )

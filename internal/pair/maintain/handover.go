@@ -26,12 +26,12 @@ const HandOverWithin = 12 * time.Second
 // HandOverCall bounds each call to the arbiter in a hand-over.
 const HandOverCall = 3 * time.Second
 
-// surveyWithin bounds each answer of a member, because a stop must not wait for a lost site. It
+// surveyTimeout bounds each answer of a member, because a stop must not wait for a lost site. It
 // covers a new connection with TLS to a distant one.
-const surveyWithin = 2 * time.Second
+const surveyTimeout = 2 * time.Second
 
-// handsOver stands in the record's note, behind the member's name.
-const handsOver = " stopped and handed over"
+// handOverNote stands in the record's note, behind the member's name.
+const handOverNote = " stopped and handed over"
 
 // ErrNotRunning says that there is no local etcd that could hand over.
 var ErrNotRunning = errors.New("etcd does not answer here")
@@ -39,16 +39,16 @@ var ErrNotRunning = errors.New("etcd does not answer here")
 // ErrNoProcess is ErrNotRunning, said by an agent that finds no process of its etcd.
 var ErrNoProcess = fmt.Errorf("%w: it has no process", ErrNotRunning)
 
-// HandOver drains the member at Endpoints, which is about to stop, so that the other member goes on
-// alone without a restart (P24). It returns as soon as the other member has removed this one. The
+// HandOver drains the member at Endpoints, which is about to stop, so that the other member takes
+// over without a restart (P24). It returns as soon as the other member has removed this one. The
 // caller then stops etcd at once, because a removed etcd lets its clients wait.
 //
 // It takes at most Wait and two Timeouts.
 //
 // Errors: ErrNotRunning, ErrRefused, or of the arbiter's and the codec's classes.
 func (d Drain) HandOver(ctx context.Context) (Outcome, error) {
-	end := time.Now().Add(d.Wait)
-	self, other, err := d.pair(ctx)
+	deadline := time.Now().Add(d.Wait)
+	self, other, err := d.surveyPair(ctx)
 	if err == nil && d.Guard != nil {
 		err = d.Guard()
 	}
@@ -65,16 +65,16 @@ func (d Drain) HandOver(ctx context.Context) (Outcome, error) {
 		return out, err
 	case rec.Leaving != out.ID:
 		if rec.Drain { // this member's agent has claimed, and is done in a moment
-			_, err = d.await(ctx, Outcome{ID: rec.Leaving, Name: other.Name}, end)
+			_, err = d.await(ctx, Outcome{ID: rec.Leaving, Name: other.Name}, deadline)
 		}
 		return out, errors.Join(fmt.Errorf("%w: the other member is stopping too", ErrRefused), err)
 	}
-	d.tell(ctx, answers)
-	return d.awaitRemoval(ctx, out, other.URL, end)
+	d.notifyAgents(ctx, answers)
+	return d.awaitRemoval(ctx, out, other.URL, deadline)
 }
 
 // orderOrDecline is the record of a member that wants to stop. If the other member has asked first,
-// neither can go on alone. Its order is then declined, so that it need not wait, and both stay
+// neither can take over. Its order is then declined, so that it need not wait, and both stay
 // able to take over later.
 func orderOrDecline(r arbiter.Record, answers []etcdapi.Answer, self Outcome, st failover.Stamp,
 ) (arbiter.Record, error) {
@@ -86,16 +86,16 @@ func orderOrDecline(r arbiter.Record, answers []etcdapi.Answer, self Outcome, st
 	case r.HandOver && r.Leaving != 0:
 		return failover.NotDrained(r, "both members were stopped at the same time", st), nil
 	}
-	return failover.HandOver(r, self.ID, self.Name+handsOver, st), Judge(r, answers, self.ID)
+	return failover.HandOver(r, self.ID, self.Name+handOverNote, st), Judge(r, answers, self.ID)
 }
 
-// pair asks the local member and the other one. Both have to be voters with a leader.
-func (d Drain) pair(ctx context.Context) (self, other etcdapi.Answer, err error) {
+// surveyPair asks the local member and the other one. Both have to be voters with a leader.
+func (d Drain) surveyPair(ctx context.Context) (self, other etcdapi.Answer, err error) {
 	refuse := func(why string) error { return fmt.Errorf("%w: %s", ErrRefused, why) }
 	if err := listens(ctx, d.Endpoints[0]); err != nil {
 		return self, other, fmt.Errorf("%w: %w", ErrNotRunning, err)
 	}
-	self = etcdapi.SurveyWithin(ctx, d.Dialer, d.Endpoints[:1], surveyWithin)[0]
+	self = etcdapi.SurveyWithin(ctx, d.Dialer, d.Endpoints[:1], surveyTimeout)[0]
 	switch {
 	case etcdapi.Denied(self.Err):
 		return self, other, refuse(failover.EtcdAuth.String() + ": " + failover.EtcdAuth.Remedy())
@@ -109,7 +109,7 @@ func (d Drain) pair(ctx context.Context) (self, other etcdapi.Answer, err error)
 	others := slices.DeleteFunc(slices.Clone(self.Members), func(m etcdapi.Member) bool {
 		return m.ID == self.Member
 	})
-	for _, other = range etcdapi.SurveyWithin(ctx, d.Dialer, others[0].ClientURLs, surveyWithin) {
+	for _, other = range etcdapi.SurveyWithin(ctx, d.Dialer, others[0].ClientURLs, surveyTimeout) {
 		if other.Member == others[0].ID {
 			return self, other, nil
 		}
@@ -125,7 +125,7 @@ func listens(ctx context.Context, clientURL string) error {
 	if err != nil {
 		return err
 	}
-	conn, err := (&net.Dialer{Timeout: surveyWithin}).DialContext(ctx, "tcp", u.Host)
+	conn, err := (&net.Dialer{Timeout: surveyTimeout}).DialContext(ctx, "tcp", u.Host)
 	if err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func isLearner(m etcdapi.Member) bool { return m.Learner }
 
 // awaitRemoval follows the record as a drain does, and ends early when the other member no longer
 // lists this one.
-func (d Drain) awaitRemoval(ctx context.Context, out Outcome, otherURL string, end time.Time,
+func (d Drain) awaitRemoval(ctx context.Context, out Outcome, otherURL string, deadline time.Time,
 ) (Outcome, error) {
 	other, err := d.Dialer.Client(otherURL)
 	if err != nil {
@@ -152,7 +152,7 @@ func (d Drain) awaitRemoval(ctx context.Context, out Outcome, otherURL string, e
 			}
 		}
 	})
-	out, err = d.await(watch, out, end)
+	out, err = d.await(watch, out, deadline)
 	stop(nil)
 	g.Wait()
 	return out, errors.Join(err, other.Close())

@@ -33,7 +33,8 @@ func Change(ctx context.Context, r arbiter.Register, edit Edit) (arbiter.Record,
 		if err != nil || next == rec {
 			return rec, err
 		}
-		if b, err = arbiter.Encode(next); err != nil {
+		b, err = arbiter.Encode(next)
+		if err != nil {
 			return rec, err
 		}
 		err = r.CompareAndSwap(ctx, v, b)

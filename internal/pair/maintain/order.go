@@ -14,11 +14,11 @@ import (
 	"twok/internal/pair/force"
 )
 
-// pollEach is the time between two reads of the record while the agents work.
-const pollEach = 200 * time.Millisecond
+// pollInterval is the time between two reads of the record while the agents work.
+const pollInterval = 200 * time.Millisecond
 
-// drainedBy stands in the record's note, between the member's name and who gave the order.
-const drainedBy = " was drained by "
+// drainNote stands in the record's note, between the member's name and who gave the order.
+const drainNote = " was drained by "
 
 // Drain orders a drain in the record, and waits while the agents carry it out.
 type Drain struct {
@@ -28,7 +28,7 @@ type Drain struct {
 	By        string        // who gives the order
 	Timeout   time.Duration // of each call to the arbiter
 	Wait      time.Duration // for the agents
-	Say       func(string)  // is told each step
+	Say       func(string)  // is called with a sentence about each step
 	// Guard is asked before a hand-over is ordered, and its error ends that. It may be nil.
 	Guard func() error
 }
@@ -62,7 +62,7 @@ type Outcome struct {
 func (d Drain) Run(ctx context.Context, rec arbiter.Record, want string) (Outcome, error) {
 	answers := etcdapi.Cluster(ctx, d.Dialer, d.Endpoints)
 	named := want
-	if rec.Drain && (strings.HasPrefix(rec.Note, want+drainedBy) || rec.Note == want+handsOver) {
+	if rec.Drain && (strings.HasPrefix(rec.Note, want+drainNote) || rec.Note == want+handOverNote) {
 		// No member list has the name now.
 		named = arbiter.FormatID(rec.Leaving)
 	}
@@ -71,7 +71,7 @@ func (d Drain) Run(ctx context.Context, rec arbiter.Record, want string) (Outcom
 		return Outcome{}, err
 	}
 	out := Outcome{ID: found.Member.ID, Name: cmp.Or(found.Member.Name, want)}
-	end := time.Now().Add(d.Wait)
+	deadline := time.Now().Add(d.Wait)
 	switch {
 	case rec.Leaving != out.ID:
 		err = d.order(ctx, rec, answers, out)
@@ -80,13 +80,13 @@ func (d Drain) Run(ctx context.Context, rec arbiter.Record, want string) (Outcom
 			if r.Leaving != out.ID {
 				return r, nil
 			}
-			return failover.Leave(r, out.ID, out.Name+drainedBy+d.By, st), nil
+			return failover.Leave(r, out.ID, out.Name+drainNote+d.By, st), nil
 		})
 	}
 	if err != nil {
 		return out, err
 	}
-	return d.await(ctx, out, end)
+	return d.await(ctx, out, deadline)
 }
 
 func (d Drain) order(ctx context.Context, rec arbiter.Record, answers []etcdapi.Answer,
@@ -95,13 +95,13 @@ func (d Drain) order(ctx context.Context, rec arbiter.Record, answers []etcdapi.
 		return err
 	}
 	leave := func(r arbiter.Record, st failover.Stamp) (arbiter.Record, error) {
-		return failover.Leave(r, out.ID, out.Name+drainedBy+d.By, st), Judge(r, nil, out.ID)
+		return failover.Leave(r, out.ID, out.Name+drainNote+d.By, st), Judge(r, nil, out.ID)
 	}
 	if _, err := d.change(ctx, leave); err != nil {
 		return err
 	}
 	d.Say(out.Name + " is to leave; the other member's agent takes over")
-	d.tell(ctx, answers)
+	d.notifyAgents(ctx, answers)
 	return nil
 }
 
@@ -111,26 +111,27 @@ func (d Drain) change(ctx context.Context, edit Edit) (arbiter.Record, error) {
 	return Change(ctx, d.Register, edit)
 }
 
-func (d Drain) tell(ctx context.Context, answers []etcdapi.Answer) {
+func (d Drain) notifyAgents(ctx context.Context, answers []etcdapi.Answer) {
 	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
 	defer cancel()
 	var urls []string
 	for _, a := range answers {
 		urls = append(urls, a.URL)
 	}
-	if err := Tell(ctx, d.Dialer, urls); err != nil {
+	if err := Notify(ctx, d.Dialer, urls); err != nil {
 		d.Say("this may take a minute, since etcd did not take a word for the agents: " + err.Error())
 	}
 }
 
 // await reads the record until the drain is done or taken back, or the time is over.
-func (d Drain) await(ctx context.Context, out Outcome, end time.Time) (Outcome, error) {
+func (d Drain) await(ctx context.Context, out Outcome, deadline time.Time) (Outcome, error) {
 	for step := Asked; ; {
 		rec, err := d.read(ctx) // an arbiter that is away is asked again until the end
 		if next := StepOf(rec, out.ID); err == nil && next != step {
-			switch step = next; step {
+			step = next
+			switch step {
 			case Idle, Drained:
-				return out.at(rec), nil
+				return out.fromRecord(rec), nil
 			case Claimed:
 				d.Say(fmt.Sprintf("%s takes over, as generation %d, and removes %s",
 					rec.Survivor.Name, rec.Generation, out.Name))
@@ -140,16 +141,16 @@ func (d Drain) await(ctx context.Context, out Outcome, end time.Time) (Outcome, 
 			out.End = Done
 			return out, nil
 		}
-		if time.Now().After(end) || ctx.Err() != nil {
+		if time.Now().After(deadline) || ctx.Err() != nil {
 			if step == Claimed {
 				out.End = NotRemoved
 				return out, nil
 			}
-			return d.takeBack(context.WithoutCancel(ctx), out)
+			return d.cancelOrder(context.WithoutCancel(ctx), out)
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(pollEach):
+		case <-time.After(pollInterval):
 		}
 	}
 }
@@ -164,24 +165,26 @@ func (d Drain) read(ctx context.Context) (arbiter.Record, error) {
 	return arbiter.Decode(data)
 }
 
-// at completes the outcome from a record in which this drain no longer waits for an agent.
-func (o Outcome) at(rec arbiter.Record) Outcome {
+// fromRecord completes the outcome from a record in which this drain no longer waits for an agent.
+func (o Outcome) fromRecord(rec arbiter.Record) Outcome {
 	why, refused := strings.CutPrefix(rec.Note, failover.RefusedDrain)
 	switch step := StepOf(rec, o.ID); {
 	case step == Drained:
-		o.End, o.Record = Done, rec
+		o.End = Done
+		o.Record = rec
 	case step == Claimed:
 		o.End = NotRemoved
 	case refused:
-		o.End, o.Why = AgentRefuses, why
+		o.End = AgentRefuses
+		o.Why = why
 	default:
 		o.End = Undone
 	}
 	return o
 }
 
-// takeBack ends a drain that no agent has begun, so that it cannot begin when nobody expects it.
-func (d Drain) takeBack(ctx context.Context, out Outcome) (Outcome, error) {
+// cancelOrder ends a drain that no agent has begun, so that it cannot begin when nobody expects it.
+func (d Drain) cancelOrder(ctx context.Context, out Outcome) (Outcome, error) {
 	d.Say("no agent has begun to drain " + out.Name +
 		"; the order is being taken back (twok undrain does the same)")
 	undo := func(r arbiter.Record, st failover.Stamp) (arbiter.Record, error) {
@@ -197,7 +200,7 @@ func (d Drain) takeBack(ctx context.Context, out Outcome) (Outcome, error) {
 	case rec.Leaving == 0:
 		out.End = NotBegun
 	default: // an agent was faster, or the other member is to leave by now
-		out = out.at(rec)
+		out = out.fromRecord(rec)
 	}
 	return out, err
 }
@@ -205,7 +208,7 @@ func (d Drain) takeBack(ctx context.Context, out Outcome) (Outcome, error) {
 // ErrRemoving says that a drain cannot be taken back yet.
 var ErrRemoving = errors.New("the member is being removed")
 
-// Undrain lets a drained member return, and says whether one was drained. It waits for a removal
+// Undrain lets a drained member rejoin, and says whether one was drained. It waits for a removal
 // that has begun, because after the undrain that removal would count as done by hand. timeout
 // bounds this wait, and each change of the record.
 //
@@ -222,11 +225,11 @@ func Undrain(ctx context.Context, reg arbiter.Register, timeout time.Duration,
 		was = true
 		return failover.Undrain(r, st), nil
 	}
-	for end := time.Now().Add(timeout); ; time.Sleep(pollEach) {
-		one, cancel := context.WithTimeout(ctx, timeout)
-		rec, err = Change(one, reg, edit)
+	for deadline := time.Now().Add(timeout); ; time.Sleep(pollInterval) {
+		callCtx, cancel := context.WithTimeout(ctx, timeout)
+		rec, err = Change(callCtx, reg, edit)
 		cancel()
-		if !errors.Is(err, ErrRemoving) || time.Now().After(end) {
+		if !errors.Is(err, ErrRemoving) || time.Now().After(deadline) {
 			return rec, was, err
 		}
 	}

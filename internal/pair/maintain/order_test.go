@@ -43,7 +43,7 @@ func TestGivingUpLeavesOtherDrainsAlone(t *testing.T) {
 			}
 			d := Drain{Register: reg, Timeout: time.Minute, Say: func(string) {}}
 			waited, werr := d.await(t.Context(), Outcome{ID: b}, time.Now())
-			undone, uerr := d.takeBack(t.Context(), Outcome{ID: b})
+			undone, uerr := d.cancelOrder(t.Context(), Outcome{ID: b})
 			if werr != nil || uerr != nil || waited.End != c.want || undone.End != c.want {
 				t.Errorf("waiting ends in %d (%v), taking back in %d (%v); want %d",
 					waited.End, werr, undone.End, uerr, c.want)
