@@ -26,12 +26,13 @@ type boundary struct {
 // floor is a revision that is surely older than the fork, for a log that begins behind it.
 func (d *dir) align(fork uint64, floor int64) (boundary, error) {
 	b := boundary{lo: floor, hi: d.newest, madeBy: map[int64]uint64{}}
-	first := d.sum.First.Index
+	first := d.summary.First.Index
 	if first == 0 || first > d.applied {
 		return b, nil // the log has nothing of what was applied
 	}
 	latest := map[int64]uint64{}
-	base, at := d.newest, d.applied // base will be the revision before the log's first entry
+	base := d.newest // base will be the revision before the log's first entry
+	at := d.applied
 	for ; base > 1; base-- {
 		for at >= first {
 			ok, err := d.canHaveMade(at, base)
@@ -149,9 +150,9 @@ func (w *writes) add(ops []*pb.RequestOp) {
 
 // include says whether one of the writes can have made a change.
 func (w *writes) include(r revision) (bool, error) {
-	if r.tomb {
+	if r.tombstone {
 		return w.revoke || slices.ContainsFunc(w.deletes,
-			func(q *pb.DeleteRangeRequest) bool { return within(r.key, q.Key, q.RangeEnd) }), nil
+			func(q *pb.DeleteRangeRequest) bool { return inRange(r.key, q.Key, q.RangeEnd) }), nil
 	}
 	for _, p := range w.puts {
 		switch {
@@ -169,8 +170,8 @@ func (w *writes) include(r revision) (bool, error) {
 	return false, nil
 }
 
-// within says whether a key is in the range of a request.
-func within(key string, from, end []byte) bool {
+// inRange says whether a key is in the range of a request.
+func inRange(key string, from, end []byte) bool {
 	switch {
 	case len(end) == 0:
 		return key == string(from)

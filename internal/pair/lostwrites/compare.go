@@ -30,8 +30,8 @@ func (s Status) String() string {
 	return [...]string{"not-compared", "lost", "same", "superseded"}[s]
 }
 
-// shown is how much of a present value is kept.
-const shown = 1024
+// maxValueBytes is how much of a present value is kept.
+const maxValueBytes = 1024
 
 // Current is a key at the endpoints.
 type Current struct {
@@ -43,24 +43,25 @@ type Current struct {
 }
 
 // Compare reads the present value of each key from the survivor, linearizably and one by one, and
-// judges it. Where the log does not tell the revision at the fork, its history is asked first
-// (HighRevision, Perhaps). Where the database was compacted beyond the fork, the survivor's keys
-// tell which were deleted; they are added to Changes and Keys. Nothing is written. Errors:
+// sets its Status. Where the log does not show the revision at the fork, its history is asked first
+// (HighRevision, MayPredateFork). Where the database was compacted beyond the fork, the survivor's
+// keys show which were deleted; they are added to Changes and Keys. Nothing is written. Errors:
 // ErrOtherCluster; of the client, and then nothing counts as compared.
 func (l *Listing) Compare(ctx context.Context, c clientv3.KV) (err error) {
 	defer func() {
 		if err != nil {
 			for i := range l.Keys {
-				l.Keys[i].Now, l.Keys[i].Status = nil, NotCompared
+				l.Keys[i].Now = nil
+				l.Keys[i].Status = NotCompared
 			}
 			err = fmt.Errorf("compare with the endpoints: %w", err)
 		}
 	}()
 	c = ofCluster{c, l.Cluster}
-	if err := l.narrow(ctx, c); err != nil {
+	if err := l.narrowFork(ctx, c); err != nil {
 		return err
 	}
-	if err := l.deleted(ctx, c); err != nil {
+	if err := l.findDeleted(ctx, c); err != nil {
 		return err
 	}
 	for i := range l.Keys {
@@ -74,12 +75,16 @@ func (l *Listing) Compare(ctx context.Context, c clientv3.KV) (err error) {
 		if len(resp.Kvs) == 1 {
 			kv := resp.Kvs[0]
 			value = kv.Value
-			now.Exists, now.Mod, now.Create, now.Lease, now.Len = true, kv.ModRevision,
-				kv.CreateRevision, kv.Lease, len(value)
-			now.Value = bytes.Clone(value[:min(len(value), shown)])
+			now.Exists = true
+			now.Mod = kv.ModRevision
+			now.Create = kv.CreateRevision
+			now.Lease = kv.Lease
+			now.Len = len(value)
+			now.Value = bytes.Clone(value[:min(len(value), maxValueBytes)])
 		}
 		k.Now = now
-		if k.Status, err = l.judge(*k, value); err != nil {
+		k.Status, err = l.statusOf(*k, value)
+		if err != nil {
 			return err
 		}
 	}
@@ -102,7 +107,7 @@ func (c ofCluster) Get(ctx context.Context, key string,
 	return resp, err
 }
 
-func (l *Listing) judge(k Key, value []byte) (Status, error) {
+func (l *Listing) statusOf(k Key, value []byte) (Status, error) {
 	if k.Lost.Exists == k.Now.Exists {
 		if !k.Now.Exists {
 			return Same, nil
@@ -117,14 +122,15 @@ func (l *Listing) judge(k Key, value []byte) (Status, error) {
 			}
 		}
 	}
-	if l.written(k) {
+	if l.writtenSinceFork(k) {
 		return Superseded, nil
 	}
 	return Lost, nil
 }
 
-// written says whether the other history has written a key since the fork. In doubt it says yes.
-func (l *Listing) written(k Key) bool {
+// writtenSinceFork says whether the other history has written a key since the fork. If that is
+// uncertain, it says yes.
+func (l *Listing) writtenSinceFork(k Key) bool {
 	switch {
 	case k.First > l.HighRevision && k.AtFork.Known:
 		return k.Now.Mod != k.AtFork.Mod // 0: no such key
@@ -138,13 +144,13 @@ func (l *Listing) written(k Key) bool {
 	// A revision that both histories have, with this key, is from before the fork.
 	return !slices.ContainsFunc(l.d.byKey[string(k.Key)], func(i int32) bool {
 		r := l.d.revs[i]
-		return r.main == k.Now.Mod && !r.tomb && r.create == k.Now.Create
+		return r.main == k.Now.Mod && !r.tombstone && r.create == k.Now.Create
 	})
 }
 
-// deleted finds the keys that this history deleted before it was compacted: the survivor has them,
-// unchanged since the fork, and the database has nothing of them.
-func (l *Listing) deleted(ctx context.Context, c clientv3.KV) error {
+// findDeleted finds the keys that this history deleted before it was compacted: the survivor has
+// them, unchanged since the fork, and the database has nothing of them.
+func (l *Listing) findDeleted(ctx context.Context, c clientv3.KV) error {
 	if l.Compacted <= l.LowRevision {
 		return nil
 	}
@@ -165,10 +171,10 @@ func (l *Listing) deleted(ctx context.Context, c clientv3.KV) error {
 				len(l.d.byKey[string(kv.Key)]) > 0 {
 				continue
 			}
-			ch := Change{Key: kv.Key, Delete: true, Perhaps: kv.ModRevision > l.LowRevision}
+			ch := Change{Key: kv.Key, Delete: true, MayPredateFork: kv.ModRevision > l.LowRevision}
 			found = append(found, ch)
 			l.Keys = append(l.Keys, Key{Key: ch.Key, Changes: 1, Lost: State{Known: true},
-				Perhaps: ch.Perhaps, Presumed: true, Internal: internal(ch.Key)})
+				MayPredateFork: ch.MayPredateFork, Presumed: true, Internal: internal(ch.Key)})
 		}
 		if !resp.More {
 			break
@@ -178,16 +184,16 @@ func (l *Listing) deleted(ctx context.Context, c clientv3.KV) error {
 	return nil
 }
 
-// narrow asks the survivor's history, as far as it is not compacted, for the revisions that may
+// narrowFork asks the survivor's history, as far as it is not compacted, for the revisions that may
 // predate the fork. A revision that the survivor lacks is beyond the fork, and so are all later
 // ones. A revision that it has proves less, because both sides may have written the same.
-func (l *Listing) narrow(ctx context.Context, c clientv3.KV) error {
+func (l *Listing) narrowFork(ctx context.Context, c clientv3.KV) error {
 	if l.LowRevision == l.HighRevision {
 		return nil
 	}
 	var puts []Change
 	for _, ch := range l.Changes {
-		if ch.Perhaps && !ch.Delete {
+		if ch.MayPredateFork && !ch.Delete {
 			puts = append(puts, ch)
 		}
 	}
@@ -211,11 +217,11 @@ func (l *Listing) narrow(ctx context.Context, c clientv3.KV) error {
 	all := map[string]bool{} // keys with a change that is surely beyond the fork
 	for i := range l.Changes {
 		ch := &l.Changes[i]
-		ch.Perhaps = ch.Revision <= l.HighRevision && (ch.Revision > 0 || ch.Perhaps)
-		all[string(ch.Key)] = all[string(ch.Key)] || !ch.Perhaps
+		ch.MayPredateFork = ch.Revision <= l.HighRevision && (ch.Revision > 0 || ch.MayPredateFork)
+		all[string(ch.Key)] = all[string(ch.Key)] || !ch.MayPredateFork
 	}
 	for i := range l.Keys {
-		l.Keys[i].Perhaps = !all[string(l.Keys[i].Key)]
+		l.Keys[i].MayPredateFork = !all[string(l.Keys[i].Key)]
 	}
 	return nil
 }

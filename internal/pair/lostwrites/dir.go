@@ -24,17 +24,17 @@ import (
 
 // dir is a member directory, open for reading, with what its database says.
 type dir struct {
-	path string // holds wal and snap
-	log  *walsurgery.Log
-	sum  walsurgery.Summary
+	path    string // holds wal and snap
+	log     *walsurgery.Log
+	summary walsurgery.Summary
 
-	applied    uint64 // consistent_index
-	newest     int64  // the revision that was current then
-	voters     map[uint64]bool
-	token      failover.Token
-	tokenFound int64            // revision of the token, 0: there is none
-	later      map[int64]uint64 // the entry behind applied that made a revision (see replay)
-	strange    uint64           // the first entry that replay did not understand, 0: none
+	applied        uint64 // consistent_index
+	newest         int64  // the revision that was current then
+	voters         map[uint64]bool
+	token          failover.Token
+	tokenRevision  int64            // revision of the token, 0: there is none
+	replayedBy     map[int64]uint64 // the entry behind applied that made a revision (see replay)
+	firstUndecoded uint64           // the first entry that replay did not understand, 0: none
 
 	// The rest is as of the end of the log.
 	db        *member.DBFile
@@ -47,7 +47,7 @@ type dir struct {
 // revision is one element of etcd's key bucket.
 type revision struct {
 	main, sub              int64
-	tomb                   bool
+	tombstone              bool
 	key                    string
 	create, version, lease int64
 	value                  Value
@@ -72,7 +72,8 @@ func memberDir(path string) (string, error) {
 // copyDir.
 func openDir(path, copyDir string) (d *dir, err error) {
 	d = &dir{}
-	if d.path, err = memberDir(path); err != nil {
+	d.path, err = memberDir(path)
+	if err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -85,10 +86,11 @@ func openDir(path, copyDir string) (d *dir, err error) {
 	if locked, err := walsurgery.Locked(wal); err == nil && locked {
 		return d, ErrInUse
 	}
-	if d.log, err = walsurgery.Inspect(nil, wal); err != nil {
+	d.log, err = walsurgery.Inspect(nil, wal)
+	if err != nil {
 		return d, err
 	}
-	d.sum = d.log.Summary()
+	d.summary = d.log.Summary()
 	d.db, err = member.OpenDB(filepath.Join(d.path, "snap", "db"))
 	if errors.Is(err, fs.ErrNotExist) {
 		return d, fmt.Errorf("%w: %w", ErrNoDatabase, err)
@@ -99,9 +101,9 @@ func openDir(path, copyDir string) (d *dir, err error) {
 	if err := d.readDatabase(); err != nil {
 		return d, err
 	}
-	if d.applied > d.sum.Last.Index {
+	if d.applied > d.summary.Last.Index {
 		return d, fmt.Errorf("consistent_index %d is beyond the end of the log, %s: %w", d.applied,
-			d.sum.Last, member.ErrInsane)
+			d.summary.Last, member.ErrInsane)
 	}
 	if bytes := d.unapplied(); bytes > 0 {
 		if err := d.replay(copyDir, bytes); err != nil {
@@ -125,14 +127,14 @@ func (d *dir) close() error {
 }
 
 // committed is up to where the member itself knew its log to be committed.
-func (d *dir) committed() uint64 { return max(d.applied, d.sum.HardState.Commit) }
+func (d *dir) committed() uint64 { return max(d.applied, d.summary.HardState.Commit) }
 
 func (d *dir) readDatabase() error {
 	if err := d.readKeys(); err != nil {
 		return err
 	}
 	for _, r := range d.revs {
-		if r.key != pairtoken.Key || r.tomb {
+		if r.key != pairtoken.Key || r.tombstone {
 			continue
 		}
 		v, err := r.value.Bytes()
@@ -140,7 +142,8 @@ func (d *dir) readDatabase() error {
 			return err
 		}
 		if tok, _, err := pairtoken.Decode(v); err == nil {
-			d.token, d.tokenFound = tok, r.main
+			d.token = tok
+			d.tokenRevision = r.main
 		}
 	}
 	d.newest = max(1, d.compacted)
@@ -193,7 +196,10 @@ func number(e member.Element, n int) (uint64, error) {
 // readKeys reads all revisions and leases. The keys of the key bucket are main, '_', sub and, for a
 // tombstone, 't' (etcd storage/mvcc/revision.go).
 func (d *dir) readKeys() error {
-	d.compacted, d.revs, d.byKey, d.leases = 0, nil, map[string][]int32{}, map[int64]int64{}
+	d.compacted = 0
+	d.revs = nil
+	d.byKey = map[string][]int32{}
+	d.leases = map[int64]int64{}
 	err := d.db.Each("meta", func(e member.Element) (bool, error) {
 		if k := string(e.Key); k != "scheduledCompactRev" && k != "finishedCompactRev" {
 			return false, nil
@@ -240,8 +246,8 @@ func (d *dir) readKeys() error {
 			names[key] = key
 		}
 		r := revision{main: int64(binary.BigEndian.Uint64(e.Key)),
-			sub:  int64(binary.BigEndian.Uint64(e.Key[9:])),
-			tomb: tomb, key: key, create: kv.CreateRevision, version: kv.Version, lease: kv.Lease,
+			sub:       int64(binary.BigEndian.Uint64(e.Key[9:])),
+			tombstone: tomb, key: key, create: kv.CreateRevision, version: kv.Version, lease: kv.Lease,
 			value: Value{n: len(kv.Value), d: d}}
 		if ref, ok := e.Ref(); ok {
 			r.value.db = ref
@@ -265,7 +271,7 @@ func (d *dir) from(main int64) int {
 }
 
 // alone says whether the member is the only voter at the end of its log, where whatever it synced
-// counts as committed. An added voter counts even if etcd would reject it, so in doubt it says no.
+// counts as committed. An added voter counts even if etcd would reject it, so if unsure it says no.
 func (d *dir) alone() bool {
 	voters := maps.Clone(d.voters)
 	for e := range d.log.From(d.applied + 1) {
@@ -282,5 +288,5 @@ func (d *dir) alone() bool {
 			voters[e.Change.NodeID] = true
 		}
 	}
-	return len(voters) == 1 && voters[d.sum.MemberID]
+	return len(voters) == 1 && voters[d.summary.MemberID]
 }

@@ -1,7 +1,7 @@
 // Package lostwrites lists what a member directory's own history had committed beyond the point at
 // which another history overrode it. After a forced claim (P18) the directory of the overridden
 // survivor is set aside whole, and an operator wants to know what is in it and nowhere else. `twok
-// lost-writes` is its command.
+// lost-writes` is its command. A [Listing] prints itself as a table, as JSON or as a script.
 //
 // # What is lost
 //
@@ -29,10 +29,10 @@
 //     too. The tests compare with what clients of each release saw.
 //   - All changes are then read from that copy: exact values, leases, tombstones.
 //   - The revision at the fork is known if the fork lies behind consistent_index. Otherwise it is
-//     found by laying the log beside the revisions (align.go). Where identical writes leave a
-//     doubt, the older revision counts, and the changes between are marked Perhaps.
+//     found by laying the log beside the revisions (align.go). Where identical writes make that
+//     ambiguous, the older revision counts, and the changes between are marked MayPredateFork.
 //   - Where the WAL no longer reaches back to the fork, everything since the pair token, which is
-//     older than the fork, is listed, and what may predate the fork is marked Perhaps.
+//     older than the fork, is listed, and what may predate the fork is marked MayPredateFork.
 //   - A compacted database has only the last value of each key, and no deleted key. That is enough
 //     to bring keys back. Compare finds the deleted ones: the survivor still has them.
 //     The entries that may have made the changes that are gone are listed as Unknown.
@@ -44,10 +44,10 @@
 //     walsurgery.Inspect reads the WAL.
 //  2. The last write of each key beyond the fork is listed, whether it was acknowledged or not. So
 //     are the writes before it, unless they were compacted. A write from before the fork is listed
-//     only as Perhaps.
+//     only as MayPredateFork.
 //  3. A damaged directory is an error: of walsurgery for the WAL, member.ErrDatabase for the
 //     database. Damage that leaves well-formed pages cannot be noticed.
-//  4. The script never overwrites what the cluster wrote since it was looked at, because each
+//  4. The script never overwrites what the cluster wrote since it was compared, because each
 //     transaction is guarded by the key's revision. twok's own keys are never replayed.
 //
 // Memory: some 200 bytes for each revision in the database, and the keys. Values stay on disk.

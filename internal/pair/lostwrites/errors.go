@@ -18,7 +18,7 @@ var (
 	// its own.
 	ErrSameHistory = errors.New("the directory's own history holds the fork's entry: nothing was " +
 		"overridden there")
-	// ErrForkUnknown: where the histories part cannot be told from what was given. Remedy: give
+	// ErrForkUnknown: what was given does not show where the histories part. Remedy: give
 	// another source.
 	ErrForkUnknown = errors.New("where the two histories part cannot be told")
 	// ErrOtherCluster: the record, or the other directory, is of another cluster or another pair.

@@ -217,10 +217,10 @@ func TestExactly(t *testing.T) {
 					for _, c := range l.Changes {
 						// Two entries revoke the same lease: the log does not tell which one
 						// deleted the keys.
-						if c.Perhaps || c.Index == 0 && !strings.HasPrefix(string(c.Key),
+						if c.MayPredateFork || c.Index == 0 && !strings.HasPrefix(string(c.Key),
 							"leased/") {
 							t.Fatalf("%s: revision %d: perhaps %t, entry %d", name, c.Revision,
-								c.Perhaps, c.Index)
+								c.MayPredateFork, c.Index)
 						}
 					}
 					checkEvents(t, l, "lease-grant", 2, "lease-revoke", 2, "membership", 1)

@@ -11,10 +11,10 @@ import (
 	"twok/walsurgery"
 )
 
-// events lists the entries beyond the fork that change no key by themselves, from the WAL.
-func (l *Listing) events() error {
+// listEvents lists the entries beyond the fork that change no key by themselves, from the WAL.
+func (l *Listing) listEvents() error {
 	d := l.d
-	if first := d.sum.First.Index; first > l.Fork.Index {
+	if first := d.summary.First.Index; first > l.Fork.Index {
 		l.note("the WAL no longer has the entries %d to %d: leases, users, alarms and members that "+
 			"changed there are not listed", l.Fork.Index, first-1)
 	}
@@ -25,13 +25,14 @@ func (l *Listing) events() error {
 		}
 		switch e.Kind {
 		case walsurgery.KindConfChange:
-			ev.Kind, ev.Detail = "membership", fmt.Sprintf("%s of member %x", e.Change.Type,
-				e.Change.NodeID)
+			ev.Kind = "membership"
+			ev.Detail = fmt.Sprintf("%s of member %x", e.Change.Type, e.Change.NodeID)
 		case walsurgery.KindNormal:
 			r, err := member.DecodeRequest(e.Data)
 			switch {
 			case err != nil:
-				ev.Kind, ev.Detail = "unknown", err.Error()
+				ev.Kind = "unknown"
+				ev.Detail = err.Error()
 			case r != nil:
 				ev.Kind, ev.Detail = event(r)
 			}
@@ -39,7 +40,8 @@ func (l *Listing) events() error {
 			if e.Data == nil && e.Err != nil {
 				return e.Err
 			}
-			ev.Kind, ev.Detail = "unknown", fmt.Sprint(e.Err)
+			ev.Kind = "unknown"
+			ev.Detail = fmt.Sprint(e.Err)
 		}
 		if ev.Kind != "" {
 			l.Events = append(l.Events, ev)

@@ -28,7 +28,7 @@ type Fork struct {
 	Exact bool
 }
 
-// Sources tell where the fork lies. Exactly one of Record, At and Against is set.
+// Sources say where the fork lies. Exactly one of Record, At and Against is set.
 type Sources struct {
 	// Record is the arbiter's.
 	Record *arbiter.Record
@@ -63,9 +63,9 @@ func (d *dir) forkAt(p walsurgery.Position, source string) (Fork, error) {
 }
 
 // firstOwnAppend is the first entry of this member's own appends (P8) since the pair was last
-// whole, as the token says, or MaxUint64. The other side lacks that entry unless it was on its way
-// back, because otherwise the pair would have been whole again. An append begins its term with a
-// change of the members; an elected leader begins its term with an empty entry.
+// whole, as the token says, or MaxUint64. The other side lacks that entry unless it was
+// rejoining, because otherwise the pair would have been whole again. An append begins its term with
+// a change of the members; an elected leader begins its term with an empty entry.
 func (d *dir) firstOwnAppend() uint64 {
 	since := uint64(0)
 	if d.token.Present {
@@ -111,9 +111,9 @@ func writesToken(data []byte, tok failover.Token) bool {
 // with entries that never were committed. So the own claims since the pair was last whole count
 // too, unless the end of the other log, as the record has it, shows that this one holds it.
 func (d *dir) forkOfRecord(rec arbiter.Record) (Fork, error) {
-	if rec.ClusterID != d.sum.ClusterID {
+	if rec.ClusterID != d.summary.ClusterID {
 		return Fork{}, fmt.Errorf("the record is of cluster %016x, the directory of %016x: %w",
-			rec.ClusterID, d.sum.ClusterID, ErrOtherCluster)
+			rec.ClusterID, d.summary.ClusterID, ErrOtherCluster)
 	}
 	if d.token.Present && d.token.RecordID != rec.ID {
 		return Fork{}, fmt.Errorf("the record is %s, the directory is bound to %s: %w", rec.ID,
@@ -156,7 +156,8 @@ func (d *dir) forkOfRecord(rec arbiter.Record) (Fork, error) {
 		end.Index+1 == first.Fork.Index {
 		switch term, ok := d.log.Term(end.Index); {
 		case ok && term == end.Term:
-			f.Index, f.Exact = first.Fork.Index, true
+			f.Index = first.Fork.Index
+			f.Exact = true
 		case ok:
 			f.Index = d.firstDifferent(end)
 			before, ok := d.log.Term(f.Index - 1)
@@ -170,10 +171,10 @@ func (d *dir) owns(h arbiter.HistoryEntry) bool {
 	if t, ok := d.log.Term(h.Fork.Index); ok {
 		return t == h.Fork.Term
 	}
-	if h.Fork.Index > d.sum.Last.Index {
+	if h.Fork.Index > d.summary.Last.Index {
 		return false
 	}
-	return d.token.Present && h.Last <= d.token.Generation || h.Survivor == d.sum.MemberID
+	return d.token.Present && h.Last <= d.token.Generation || h.Survivor == d.summary.MemberID
 }
 
 // firstDifferent finds the first entry that the other log surely lacks. The other log ends at end,
@@ -181,7 +182,7 @@ func (d *dir) owns(h arbiter.HistoryEntry) bool {
 // this log's term is the lower one, the entry at end itself.
 func (d *dir) firstDifferent(end walsurgery.Position) uint64 {
 	at := end.Index
-	for at > d.sum.First.Index {
+	for at > d.summary.First.Index {
 		t, ok := d.log.Term(at - 1)
 		if !ok || t <= end.Term {
 			break
@@ -203,17 +204,17 @@ func (d *dir) forkAgainst(path string) (Fork, error) {
 	}
 	defer log.Close()
 	sum := log.Summary()
-	if sum.ClusterID != d.sum.ClusterID {
+	if sum.ClusterID != d.summary.ClusterID {
 		return Fork{}, fmt.Errorf("%s is of cluster %x, the directory of %x: %w", path,
-			sum.ClusterID, d.sum.ClusterID, ErrOtherCluster)
+			sum.ClusterID, d.summary.ClusterID, ErrOtherCluster)
 	}
-	last := min(sum.Last.Index, d.sum.Last.Index)
+	last := min(sum.Last.Index, d.summary.Last.Index)
 	for i := last; i > 0; i-- {
 		mine, ok1 := d.log.Term(i)
 		theirs, ok2 := log.Term(i)
 		if !ok1 || !ok2 {
 			return Fork{}, fmt.Errorf("the logs have no entry in common: this one begins at %s, "+
-				"the other at %s: %w", d.sum.First, sum.First, ErrForkUnknown)
+				"the other at %s: %w", d.summary.First, sum.First, ErrForkUnknown)
 		}
 		if mine != theirs {
 			continue

@@ -213,8 +213,8 @@ func TestPurged(t *testing.T) {
 			if ch.Revision > fork {
 				n++
 			}
-			if ch.Perhaps != (ch.Revision <= l.HighRevision) || ch.Revision <= tokenRevision {
-				t.Errorf("revision %d: perhaps %t, token at %d, high %d", ch.Revision, ch.Perhaps,
+			if ch.MayPredateFork != (ch.Revision <= l.HighRevision) || ch.Revision <= tokenRevision {
+				t.Errorf("revision %d: perhaps %t, token at %d, high %d", ch.Revision, ch.MayPredateFork,
 					tokenRevision, l.HighRevision)
 			}
 		}

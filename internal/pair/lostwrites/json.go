@@ -48,16 +48,16 @@ type (
 		HighRevision int64 `json:"high_revision"`
 	}
 	changeJSON struct {
-		Revision  int64      `json:"revision"`
-		Sub       int64      `json:"sub"`
-		Index     uint64     `json:"index,omitempty"`
-		Op        string     `json:"op"` // put or delete
-		Key       []byte     `json:"key"`
-		KeyText   *string    `json:"key_text,omitempty"`
-		New       *valueJSON `json:"new,omitempty"`
-		Old       stateJSON  `json:"old"`
-		Certainty string     `json:"certainty"`
-		Perhaps   bool       `json:"may_predate_fork"`
+		Revision       int64      `json:"revision"`
+		Sub            int64      `json:"sub"`
+		Index          uint64     `json:"index,omitempty"`
+		Op             string     `json:"op"` // put or delete
+		Key            []byte     `json:"key"`
+		KeyText        *string    `json:"key_text,omitempty"`
+		New            *valueJSON `json:"new,omitempty"`
+		Old            stateJSON  `json:"old"`
+		Certainty      string     `json:"certainty"`
+		MayPredateFork bool       `json:"may_predate_fork"`
 		// FromLog would mark a compacted change that was rebuilt from the WAL. Every change is read
 		// from the database, and such entries are in Unknown.
 		FromLog bool `json:"from_log"`
@@ -80,18 +80,18 @@ type (
 		Is    *valueJSON `json:"is,omitempty"`
 	}
 	keyJSON struct {
-		Key       []byte     `json:"key"`
-		KeyText   *string    `json:"key_text,omitempty"`
-		Changes   int        `json:"changes"`
-		Revision  int64      `json:"revision"`
-		AtFork    stateJSON  `json:"at_fork"`
-		Lost      stateJSON  `json:"lost"`
-		Now       *stateJSON `json:"now,omitempty"`
-		Status    string     `json:"status"` // not-compared, lost, same, superseded
-		Certainty string     `json:"certainty"`
-		Perhaps   bool       `json:"may_predate_fork"`
-		Presumed  bool       `json:"deleted_by_what_is_unknown"`
-		Internal  bool       `json:"internal"`
+		Key            []byte     `json:"key"`
+		KeyText        *string    `json:"key_text,omitempty"`
+		Changes        int        `json:"changes"`
+		Revision       int64      `json:"revision"`
+		AtFork         stateJSON  `json:"at_fork"`
+		Lost           stateJSON  `json:"lost"`
+		Now            *stateJSON `json:"now,omitempty"`
+		Status         string     `json:"status"` // not-compared, lost, same, superseded
+		Certainty      string     `json:"certainty"`
+		MayPredateFork bool       `json:"may_predate_fork"`
+		Presumed       bool       `json:"deleted_by_what_is_unknown"`
+		Internal       bool       `json:"internal"`
 	}
 	unknownJSON struct {
 		Revision int64  `json:"revision,omitempty"`
@@ -182,7 +182,8 @@ func (l *Listing) WriteJSON(out io.Writer) error {
 }
 
 // writeList writes an array as one more field of an open JSON object.
-func writeList[T, J any](w *bufio.Writer, name string, items []T, convert func(T) (J, error)) error {
+func writeList[T, J any](w *bufio.Writer, name string, items []T,
+	convert func(T) (J, error)) error {
 	fmt.Fprintf(w, ",\n  %q: [", name)
 	separator := "\n    "
 	end := "]"
@@ -209,7 +210,7 @@ func writeList[T, J any](w *bufio.Writer, name string, items []T, convert func(T
 func changeToJSON(c Change) (changeJSON, error) {
 	out := changeJSON{Revision: c.Revision, Sub: c.Sub, Index: c.Index, Op: "delete", Key: c.Key,
 		KeyText:   printableText(c.Key),
-		Certainty: c.Certainty.String(), Perhaps: c.Perhaps}
+		Certainty: c.Certainty.String(), MayPredateFork: c.MayPredateFork}
 	var err error
 	out.Old, err = stateToJSON(c.Old)
 	if err != nil || c.Delete {
@@ -225,7 +226,8 @@ func changeToJSON(c Change) (changeJSON, error) {
 func keyToJSON(k Key) (keyJSON, error) {
 	out := keyJSON{Key: k.Key, KeyText: printableText(k.Key), Changes: k.Changes,
 		Revision: k.Revision, Status: k.Status.String(),
-		Certainty: k.Certainty.String(), Perhaps: k.Perhaps, Presumed: k.Presumed, Internal: k.Internal}
+		Certainty: k.Certainty.String(), MayPredateFork: k.MayPredateFork,
+		Presumed: k.Presumed, Internal: k.Internal}
 	var err error
 	out.AtFork, err = stateToJSON(k.AtFork)
 	if err != nil {

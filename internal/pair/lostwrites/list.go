@@ -22,7 +22,7 @@ type Listing struct {
 	Fork            Fork
 	// LowRevision and HighRevision bound the revision at the fork: what has a revision up to the
 	// low one predates it, what has one above the high one is beyond it. They are equal where the
-	// log tells.
+	// log shows it.
 	LowRevision, HighRevision int64
 	// Applied is consistent_index, Committed up to where the member itself knew its log to be
 	// committed, Last its end.
@@ -35,12 +35,12 @@ type Listing struct {
 	Compacted int64
 
 	Changes []Change // in the order of their revisions
-	Keys    []Key    // what they come to, in the order of the newest change
+	Keys    []Key    // their net effect, in the order of the newest change
 	Leases  []Lease  // those of Keys that existed at the end, by ID
 	Events  []Event  // everything else in the log beyond the fork
 	// Unknown are the entries whose changes may be missing above, because they were compacted.
 	Unknown []Unknown
-	// Notes say what could not be told, and why.
+	// Notes say what could not be determined, and why.
 	Notes []string
 
 	d *dir
@@ -53,7 +53,7 @@ func (l *Listing) Close() error { return l.d.close() }
 type Certainty int
 
 const (
-	// Committed in the member's own history, beyond doubt.
+	// Committed in the member's own history, for certain.
 	Committed Certainty = iota
 	// Possibly committed: in the log, behind the commit index that reached the disk. A member that
 	// is alone commits whatever it has synced, so it may have acknowledged it.
@@ -70,7 +70,7 @@ func (c Certainty) String() string {
 // Change is one change of one key.
 type Change struct {
 	Revision, Sub int64  // 0: a delete that was compacted, and that Compare found
-	Index         uint64 // of the entry that made it, 0 where that cannot be told
+	Index         uint64 // of the entry that made it, 0 where that is not known
 	Key           []byte
 	Delete        bool
 	Value         Value // of a put
@@ -79,8 +79,8 @@ type Change struct {
 	Lease         int64
 	Old           State // before
 	Certainty     Certainty
-	// Perhaps: it may predate the fork.
-	Perhaps bool
+	// MayPredateFork: it may predate the fork.
+	MayPredateFork bool
 }
 
 // State is a key at some moment. Unless Known nothing else is set.
@@ -91,16 +91,16 @@ type State struct {
 	Create, Version int64
 }
 
-// Key is what the changes of one key come to.
+// Key is the net effect of the changes of one key.
 type Key struct {
-	Key       []byte
-	Changes   int
-	AtFork    State // before the first of them
-	Lost      State // after the last of them
-	First     int64 // revision of the first of them
-	Revision  int64 // of the last of them
-	Certainty Certainty
-	Perhaps   bool // all of them may predate the fork
+	Key            []byte
+	Changes        int
+	AtFork         State // before the first of them
+	Lost           State // after the last of them
+	First          int64 // revision of the first of them
+	Revision       int64 // of the last of them
+	Certainty      Certainty
+	MayPredateFork bool // all of them may predate the fork
 	// Presumed: no known change deleted it, but the database has nothing of it any more.
 	Presumed bool
 	// Internal: twok's own bookkeeping, which belongs to one history and is never replayed.
@@ -132,10 +132,11 @@ func Open(path, copyDir string, s Sources) (*Listing, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list lost writes: %w", err)
 	}
-	l := &Listing{Dir: d.path, Member: d.sum.MemberID, Cluster: d.sum.ClusterID, Applied: d.applied,
-		Committed: d.committed(),
-		First:     d.sum.First, Last: d.sum.Last, Alone: d.alone(), Compacted: d.compacted, d: d}
-	if l.Fork, err = d.fork(s); err == nil {
+	l := &Listing{Dir: d.path, Member: d.summary.MemberID, Cluster: d.summary.ClusterID,
+		Applied: d.applied, Committed: d.committed(),
+		First: d.summary.First, Last: d.summary.Last, Alone: d.alone(), Compacted: d.compacted, d: d}
+	l.Fork, err = d.fork(s)
+	if err == nil {
 		err = l.list()
 	}
 	if err != nil {
@@ -151,24 +152,24 @@ func (l *Listing) note(format string, args ...any) {
 
 func (l *Listing) list() error {
 	d := l.d
-	if d.sum.Torn {
+	if d.summary.Torn {
 		l.note("the WAL ends in an incomplete write, which etcd would truncate too: %s",
-			d.sum.TornAt)
+			d.summary.TornAt)
 	}
-	if d.sum.Inconsistent != "" {
+	if d.summary.Inconsistent != "" {
 		l.note("the WAL is not one history: %s; what follows its snapshot is doubtful",
-			d.sum.Inconsistent)
+			d.summary.Inconsistent)
 	}
-	if d.strange > 0 {
+	if d.firstUndecoded > 0 {
 		l.note("entry %d is not understood: what it and the entries after it did to keys is doubtful",
-			d.strange)
+			d.firstUndecoded)
 	}
 	if !l.Fork.Exact {
 		l.note("entries below %d may differ from the other history too, if they were in the log "+
 			"but not yet committed when the histories parted; --against tells", l.Fork.Index)
 	}
-	b := boundary{lo: d.newest, madeBy: d.later}
-	for rev, index := range d.later {
+	b := boundary{lo: d.newest, madeBy: d.replayedBy}
+	for rev, index := range d.replayedBy {
 		if index < l.Fork.Index {
 			b.lo = max(b.lo, rev)
 		}
@@ -179,20 +180,22 @@ func (l *Listing) list() error {
 		if d.token.Present {
 			// Tokens are written by a whole pair (P14), so its revision is older than any claim
 			// behind it.
-			floor = d.tokenFound
+			floor = d.tokenRevision
 		}
 		var err error
-		if b, err = d.align(l.Fork.Index, floor); err != nil {
+		b, err = d.align(l.Fork.Index, floor)
+		if err != nil {
 			return err
 		}
-		maps.Copy(b.madeBy, d.later)
+		maps.Copy(b.madeBy, d.replayedBy)
 	}
-	l.LowRevision, l.HighRevision = b.lo, b.hi
+	l.LowRevision = b.lo
+	l.HighRevision = b.hi
 	switch {
 	case b.lo == b.hi:
-	case d.sum.First.Index > l.Fork.Index || d.sum.First.Index == 0:
+	case d.summary.First.Index > l.Fork.Index || d.summary.First.Index == 0:
 		l.note("the WAL begins at entry %d, the fork is at %d: the entries between are gone; "+
-			"revisions %d to %d may predate the fork", d.sum.First.Index, l.Fork.Index, b.lo+1,
+			"revisions %d to %d may predate the fork", d.summary.First.Index, l.Fork.Index, b.lo+1,
 			b.hi)
 	default:
 		l.note("the log does not tell which revision the fork is at: revisions %d to %d may "+
@@ -205,8 +208,8 @@ func (l *Listing) list() error {
 	}
 	for _, r := range d.revs[d.from(b.lo+1):] {
 		c := Change{Revision: r.main, Sub: r.sub, Index: b.madeBy[r.main], Key: []byte(r.key),
-			Delete: r.tomb, Value: r.value, Create: r.create, Version: r.version, Lease: r.lease,
-			Perhaps: r.main <= b.hi}
+			Delete: r.tombstone, Value: r.value, Create: r.create, Version: r.version, Lease: r.lease,
+			MayPredateFork: r.main <= b.hi}
 		if r.main > d.newest && c.Index > l.Committed {
 			c.Certainty = Possibly
 		}
@@ -218,11 +221,11 @@ func (l *Listing) list() error {
 		l.Changes = append(l.Changes, c)
 	}
 	l.summarize()
-	l.unknown(b.madeBy)
-	return l.events()
+	l.listUnknown(b.madeBy)
+	return l.listEvents()
 }
 
-// summarize tells what the changes come to.
+// summarize works out Keys and Leases from the changes.
 func (l *Listing) summarize() {
 	at := map[string]int{} // in l.Keys
 	leases := map[int64]bool{}
@@ -231,14 +234,14 @@ func (l *Listing) summarize() {
 		if !seen {
 			i = len(l.Keys)
 			at[string(c.Key)] = i
-			l.Keys = append(l.Keys, Key{Key: c.Key, First: c.Revision, AtFork: c.Old, Perhaps: true,
+			l.Keys = append(l.Keys, Key{Key: c.Key, First: c.Revision, AtFork: c.Old, MayPredateFork: true,
 				Internal: internal(c.Key)})
 		}
 		k := &l.Keys[i]
 		k.Changes++
 		k.Revision = c.Revision
 		k.Certainty = max(k.Certainty, c.Certainty)
-		k.Perhaps = k.Perhaps && c.Perhaps
+		k.MayPredateFork = k.MayPredateFork && c.MayPredateFork
 		k.Lost = State{Known: true}
 		if !c.Delete {
 			k.Lost = State{Known: true, Exists: true, Mod: c.Revision, Lease: c.Lease,
@@ -266,7 +269,7 @@ func (d *dir) before(key string, main int64) State {
 	at := d.byKey[key]
 	i, _ := slices.BinarySearchFunc(at, main,
 		func(i int32, m int64) int { return cmp.Compare(d.revs[i].main, m) })
-	if i == 0 || d.revs[at[i-1]].tomb {
+	if i == 0 || d.revs[at[i-1]].tombstone {
 		return State{Known: true}
 	}
 	r := d.revs[at[i-1]]

@@ -204,7 +204,7 @@ func TestRandomHistories(t *testing.T) {
 					t.Fatalf("round %d, %s: the fork is at revisions %d to %d, really %d", round,
 						what, l.LowRevision, l.HighRevision, fork)
 				}
-				for len(l.Changes) > 0 && l.Changes[0].Perhaps && l.Changes[0].Revision <= fork {
+				for len(l.Changes) > 0 && l.Changes[0].MayPredateFork && l.Changes[0].Revision <= fork {
 					l.Changes = l.Changes[1:]
 				}
 				if compacted {

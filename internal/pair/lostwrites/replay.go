@@ -79,20 +79,21 @@ func (d *dir) replay(copyDir string, length int64) error {
 // applyTo fills the empty file at path with the database as it is after the whole log, and notes in
 // d.later which entry made which revision.
 func (d *dir) applyTo(path string) (err error) {
-	// Where etcd's code cannot go on it ends the process or panics. Here that is an error. Its
+	// Where etcd's code cannot continue it ends the process or panics. Here that is an error. Its
 	// files stay open then, because it may hold their locks.
-	var said bytes.Buffer
+	var etcdLog bytes.Buffer
 	lines := zapcore.NewConsoleEncoder(zapcore.EncoderConfig{MessageKey: "m"})
-	lg := zap.New(zapcore.NewCore(lines, zapcore.AddSync(&said), zap.DPanicLevel),
+	lg := zap.New(zapcore.NewCore(lines, zapcore.AddSync(&etcdLog), zap.DPanicLevel),
 		zap.WithFatalHook(zapcore.WriteThenPanic))
 	defer func() {
 		if r := recover(); r != nil {
-			err = fmt.Errorf("etcd's code gave up: %v %s: %w", r, bytes.TrimSpace(said.Bytes()),
+			err = fmt.Errorf("etcd's code gave up: %v %s: %w", r, bytes.TrimSpace(etcdLog.Bytes()),
 				member.ErrDatabase)
 		}
 	}()
 	cfg := backend.DefaultBackendConfig(lg)
-	cfg.Path, cfg.UnsafeNoFsync = path, true
+	cfg.Path = path
+	cfg.UnsafeNoFsync = true
 	// Only this goroutine commits: a panic in one of etcd's own would end the process.
 	cfg.BatchInterval = 1 << 62
 	be := backend.New(cfg)
@@ -114,12 +115,12 @@ func (d *dir) applyTo(path string) (err error) {
 	applier := apply.NewUberApplier(apply.ApplierOptions{
 		Logger: lg, Backend: be, KV: kv, Lessor: lessor, Cluster: cluster, AlarmStore: alarms,
 		AuthStore:  auth.NewAuthStore(lg, schema.NewAuthBackend(lg, be), tokens, 0),
-		RaftStatus: nobody{}, ConsistentIndex: cindex.NewConsistentIndex(be),
+		RaftStatus: noRaft{}, ConsistentIndex: cindex.NewConsistentIndex(be),
 		// etcd applies a write that exceeds its quota. It refuses writes once the alarm is in the
 		// log.
 		QuotaBackendBytesCfg: -1,
 	})
-	d.later = map[int64]uint64{}
+	d.replayedBy = map[int64]uint64{}
 	for e := range d.log.From(d.applied + 1) {
 		if e.Data == nil && e.Err != nil {
 			return e.Err
@@ -129,13 +130,13 @@ func (d *dir) applyTo(path string) (err error) {
 		case e.Kind == walsurgery.KindConfChange:
 			continue
 		case e.Kind != walsurgery.KindNormal || err != nil:
-			d.strange = cmp.Or(d.strange, e.Index)
+			d.firstUndecoded = cmp.Or(d.firstUndecoded, e.Index)
 			continue
 		case !changesData(r):
 			continue
 		}
 		before := kv.Rev()
-		// An error is what the client was told. Such a request changed nothing.
+		// An error is what the client got. Such a request changed nothing.
 		res := applier.Apply(&apply.InternalRaftRequestWrapper{
 			InternalRaftRequest: r, SkipRangeExecution: true,
 		}, membership.ApplyBoth)
@@ -143,7 +144,7 @@ func (d *dir) applyTo(path string) (err error) {
 			<-res.Physc // a compaction goes on in the background
 		}
 		if kv.Rev() > before {
-			d.later[kv.Rev()] = e.Index
+			d.replayedBy[kv.Rev()] = e.Index
 		}
 	}
 	be.ForceCommit()
@@ -166,7 +167,8 @@ func (d *dir) copyTo(be backend.Backend) error {
 				return false, err
 			}
 			tx.UnsafeSeqPut(b, bytes.Clone(e.Key), v)
-			if pending += len(v); pending > 64<<20 {
+			pending += len(v)
+			if pending > 64<<20 {
 				tx.Unlock()
 				tx.Commit()
 				tx.LockOutsideApply()
@@ -181,11 +183,11 @@ func (d *dir) copyTo(be backend.Backend) error {
 	return nil
 }
 
-// nobody stands for the Raft of a member that does not run. etcd puts its answers into replies.
-type nobody struct{}
+// noRaft stands for the Raft of a member that does not run. etcd puts its answers into replies.
+type noRaft struct{}
 
-func (nobody) MemberID() types.ID     { return 0 }
-func (nobody) Leader() types.ID       { return 0 }
-func (nobody) CommittedIndex() uint64 { return 0 }
-func (nobody) AppliedIndex() uint64   { return 0 }
-func (nobody) Term() uint64           { return 0 }
+func (noRaft) MemberID() types.ID     { return 0 }
+func (noRaft) Leader() types.ID       { return 0 }
+func (noRaft) CommittedIndex() uint64 { return 0 }
+func (noRaft) AppliedIndex() uint64   { return 0 }
+func (noRaft) Term() uint64           { return 0 }

@@ -62,7 +62,7 @@ func (l *Listing) Script(w io.Writer, overwrite bool) error {
 		p("")
 	}
 	for i := range l.Keys {
-		if err := l.line(b, &l.Keys[i], leases, overwrite); err != nil {
+		if err := l.writeKey(b, &l.Keys[i], leases, overwrite); err != nil {
 			return err
 		}
 	}
@@ -117,10 +117,10 @@ func (k *Key) replayed(overwrite bool) bool {
 	return !k.Internal && k.Status != Same && (k.Status != Superseded || overwrite)
 }
 
-func (l *Listing) line(b *bufio.Writer, k *Key, leases map[int64]string, overwrite bool) error {
+func (l *Listing) writeKey(b *bufio.Writer, k *Key, leases map[int64]string, overwrite bool) error {
 	p := func(format string, args ...any) { fmt.Fprintf(b, format+"\n", args...) }
 	p("# %s, revision %d, %s%s", Show(k.Key, 100), k.Revision, k.Certainty,
-		map[bool]string{true: ", may predate the fork"}[k.Perhaps])
+		map[bool]string{true: ", may predate the fork"}[k.MayPredateFork])
 	was := "at the fork: not known (compacted)"
 	if k.AtFork.Known {
 		s, err := l.describeState(k.AtFork)

@@ -72,7 +72,7 @@ func (l *Listing) WriteTable(out io.Writer) error {
 			entry = fmt.Sprint(c.Index)
 		}
 		certainty := committed[c.Certainty]
-		if c.Perhaps {
+		if c.MayPredateFork {
 			certainty += ", perhaps before the fork"
 		}
 		if k := keys[string(c.Key)]; k.Revision != c.Revision {

@@ -16,9 +16,9 @@ type Unknown struct {
 	What     string // it would write; no values
 }
 
-// unknown lists the entries whose changes may be missing from Changes. madeBy is the entry that
+// listUnknown lists the entries whose changes may be missing from Changes. madeBy is the entry that
 // made a revision, where that is known.
-func (l *Listing) unknown(madeBy map[int64]uint64) {
+func (l *Listing) listUnknown(madeBy map[int64]uint64) {
 	if l.Compacted <= l.LowRevision {
 		return
 	}
@@ -31,7 +31,8 @@ func (l *Listing) unknown(madeBy map[int64]uint64) {
 		if e.Kind != walsurgery.KindNormal || err != nil {
 			continue // what is not understood is an event
 		}
-		rev, w := made[e.Index], writesOf(r)
+		rev := made[e.Index]
+		w := writesOf(r)
 		if rev > l.Compacted {
 			return
 		}
