@@ -52,9 +52,9 @@ func (o *forceOptions) refuseIfAlive(ctx context.Context, reg arbiter.Register,
 		return "", err
 	}
 	fmt.Fprintf(progress, "watching the record for %v: "+
-		"a survivor that lives writes it about once a minute\n", force.QuietFor)
-	lastShown := force.QuietFor
-	return "", cs.Watch(ctx, reg, force.QuietFor, func(left time.Duration) {
+		"a survivor that lives writes it about once a minute\n", force.WatchWindow)
+	lastShown := force.WatchWindow
+	return "", cs.Watch(ctx, reg, force.WatchWindow, func(left time.Duration) {
 		if left <= lastShown-30*time.Second || left == 0 {
 			lastShown = left
 			fmt.Fprintf(progress, "nobody wrote it; %v left\n", left.Round(time.Second))
@@ -90,9 +90,10 @@ func operator() string {
 func claimError(err error) error {
 	switch {
 	case errors.Is(err, force.ErrAlive):
-		return ui.Hint(ui.WithCode(err, exitAlive), "wait: if a survivor lives, the other member rejoins "+
-			"by itself; to give it up, stop its etcd and its agent and run this again, "+
-			"or give --override-live-survivor")
+		return ui.Hint(ui.WithCode(err, exitAlive),
+			"wait: if a survivor lives, the other member rejoins "+
+				"by itself; to give it up, stop its etcd and its agent and run this again, "+
+				"or give --override-live-survivor")
 	case errors.Is(err, force.ErrMember):
 		return ui.Hint(ui.WithCode(err, exitMember), "give the member's name or ID: "+
 			"its agent's /health shows member_id; --endpoints with its client URL lets its name be found, "+

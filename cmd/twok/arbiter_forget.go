@@ -72,7 +72,7 @@ func (o *forgetOptions) run(c *cli.Context) error {
 		return err
 	}
 	cs := force.Case{Record: rec.Record, Version: rec.version}
-	cs.Sights, err = o.members.Survey(ctx)
+	cs.Answers, err = o.members.Survey(ctx)
 	if err != nil {
 		return err
 	}

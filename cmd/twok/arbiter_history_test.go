@@ -72,7 +72,7 @@ func TestEachFlagIsShown(t *testing.T) {
 			continue
 		}
 		pair := status.Pair{Arbiter: status.Arbiter{Record: &r}}
-		pair.Judge(time.Now())
+		pair.Evaluate(time.Now())
 		for _, said := range []string{out, pair.Outlook, maintain.Judge(r, nil, 1).Error()} {
 			if !strings.Contains(said, "pair is "+why.String()) {
 				t.Errorf("%s: %s", name, said)

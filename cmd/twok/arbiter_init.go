@@ -99,7 +99,7 @@ func (o *initOptions) run(c *cli.Context) error {
 		return ui.UsageError("--old-arbiter goes with --rebind")
 	}
 	config := bind.Options{Rebind: o.rebind, AnyGarbage: o.yes}
-	config.Keep = func(value []byte) error { return backUpRecord(c, value) }
+	config.BackUp = func(value []byte) error { return backUpRecord(c, value) }
 	var err error
 	config.Dialer, config.ClientURLs, err = o.members.Resolve(c.Context)
 	if err != nil {
@@ -166,8 +166,9 @@ func initError(err error) error {
 			"pair to another record, give --rebind, and --old-arbiter URL if the old record can be read"},
 		{bind.ErrUnusable, exitBound,
 			"give --rebind to make a new record in its place; what it held is kept in a file"},
-		{bind.ErrStrange, exitTaken, "check the arbiter URL; if it is the one that the agents use, " +
-			"give --rebind --yes: what the key holds is kept in a file"},
+		{bind.ErrUnrecognized, exitTaken,
+			"check the arbiter URL; if it is the one that the agents use, " +
+				"give --rebind --yes: what the key holds is kept in a file"},
 		{bind.ErrTaken, exitTaken,
 			"give each pair a key of its own; look at what is there with `twok arbiter show`"},
 		{pairtoken.ErrNotAPair, exitNotAPair, "let the pair become whole first, and both members " +

@@ -37,7 +37,8 @@ func flagsFirst(a *cli.App, args []string) ([]string, error) {
 		case len(rest) == 1: // cli names the flag that lacks its value
 			return slices.Concat(head, flags, rest), nil
 		default:
-			flags, rest = append(flags, rest[:2]...), rest[1:]
+			flags = append(flags, rest[:2]...)
+			rest = rest[1:]
 		}
 	}
 	if len(rest) > 0 {

@@ -13,7 +13,7 @@ import (
 	"twok/internal/ui"
 )
 
-// options hold what a command that runs once was told. The long-running commands have a
+// options hold the settings of a command that runs once. The long-running commands have a
 // daemon.Command instead.
 type options interface {
 	// settings declares each setting, bound to a field. The field's value is its default.

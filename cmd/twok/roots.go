@@ -8,7 +8,7 @@ import (
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
-// The program brings the authorities of public servers, for a machine that has none, such as a
+// The program brings the CAs of public servers, for a machine that has none, such as a
 // container image without files. Go uses them only where the system has no certificates of its own.
 // They take 0.5 MB of memory, so they are not loaded where the system's usual file is readable.
 func init() {

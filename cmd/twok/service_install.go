@@ -32,7 +32,8 @@ and files from a home or temporary directory are copied to %s, secrets with mode
 Exit codes:
 0   the service works
 1   the check refused, the service does not work yet, or any other error
-2   wrong usage`, k.Name, k.example, k.SettingsFile, k.UnitName(), path.Dir(k.SettingsFile), k.about),
+2   wrong usage`, k.Name, k.example, k.SettingsFile, k.UnitName(),
+			path.Dir(k.SettingsFile), k.about),
 	})
 	cmd.Action = interruptible(cmd.Action) // cancelOnSignal leaves out any command named agent
 	return cmd

@@ -90,9 +90,9 @@ func (o *statusOptions) run(c *cli.Context) error {
 	if o.watch {
 		return status.Watch(c.Context, cfg, c.App.Writer)
 	}
-	p := status.Look(c.Context, cfg)
+	p := status.Poll(c.Context, cfg)
 	now := time.Now()
-	p.Judge(now)
+	p.Evaluate(now)
 	if o.json {
 		err = p.WriteJSON(c.App.Writer)
 	} else {

@@ -209,7 +209,7 @@ func TestStatusOutlook(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got.Outlook != c.outlook || got.Protection != c.protection ||
-			(len(got.Cures) > 0) != (c.protection == status.Unknown || got.Members[0].Armed == nil &&
+			(len(got.Remedies) > 0) != (c.protection == status.Unknown || got.Members[0].Armed == nil &&
 				got.State == status.Together) {
 			t.Errorf("at %s, want %s, %q:\n%s", c.place, c.protection, c.outlook, out)
 		}

@@ -1,7 +1,9 @@
-// Package status looks at a pair from outside, from any machine: at its members, at their agents
-// and at the record, as far as each of them answers. Look asks, and Pair.Judge says what it means.
+// Package status is `twok status`. It polls a pair from outside, from any machine: its members,
+// their agents and the record, as far as each of them answers. [Poll] asks, [Pair.Evaluate] says
+// what the answers mean, and [Pair.WriteTable] or [Pair.WriteJSON] prints that.
 //
-// Three or more voters without agents are judged as a [Cluster]: who leads, and who has no leader.
+// Three or more voters without agents are evaluated as a [Cluster]: who leads, and who has no
+// leader.
 //
 // Invariants, of a pair:
 //
@@ -11,7 +13,7 @@
 //     both agents say so themselves; or if one member is seen to lead alone because somebody
 //     drained the other one.
 //  3. Silence proves nothing. "Nothing takes writes" needs an answer of a member that every write
-//     needs. What cannot be seen is said to be so, with the cure.
+//     needs. What cannot be seen is said to be so, with the remedy.
 //  4. A forced claim is mentioned only if the survivor shows no sign of life.
 //  5. No takeover is promised while the arbiter was asked and could not be read.
 //  6. An agent's report in etcd counts only in place of its health port, and only if it was read

@@ -14,11 +14,11 @@ import (
 	"twok/internal/pair/failover"
 )
 
-// roster are the members that anybody has named.
-type roster []Member
+// memberList holds the members that anybody has named.
+type memberList []Member
 
-// at is the member with this ID, which is added if it is new.
-func (r *roster) at(id, name string, urls ...string) *Member {
+// findOrAdd returns the member with this ID, which is added if it is new.
+func (r *memberList) findOrAdd(id, name string, urls ...string) *Member {
 	i := slices.IndexFunc(*r, func(m Member) bool { return m.ID == id })
 	if i < 0 {
 		i = len(*r)
@@ -26,12 +26,13 @@ func (r *roster) at(id, name string, urls ...string) *Member {
 			Checks: []agentreport.Check{}})
 	}
 	m := &(*r)[i]
-	m.Name, m.urls = cmp.Or(m.Name, name), append(m.urls, urls...)
+	m.Name = cmp.Or(m.Name, name)
+	m.urls = append(m.urls, urls...)
 	return m
 }
 
-// beside are the members at the host of a health endpoint.
-func (r roster) beside(endpoint string) (ms []*Member) {
+// atHostOf returns the members at the host of a health endpoint.
+func (r memberList) atHostOf(endpoint string) (ms []*Member) {
 	host, _, err := net.SplitHostPort(endpoint)
 	here := func(url string) bool { return err == nil && hostOf(url) == host }
 	for i, m := range r {
@@ -43,13 +44,13 @@ func (r roster) beside(endpoint string) (ms []*Member) {
 }
 
 // collect gives each answer to its member.
-func collect(nodes []etcdapi.Answer, agents []health) (r roster) {
-	for _, n := range nodes {
+func collect(etcds []etcdapi.Answer, agents []agentAnswer) (r memberList) {
+	for _, n := range etcds {
 		if n.Err == nil {
-			r.at(arbiter.FormatID(n.Member), n.Name).etcd = &n
+			r.findOrAdd(arbiter.FormatID(n.Member), n.Name).etcd = &n
 		}
 		for _, l := range n.Members {
-			r.at(arbiter.FormatID(l.ID), l.Name, l.ClientURLs...)
+			r.findOrAdd(arbiter.FormatID(l.ID), l.Name, l.ClientURLs...)
 		}
 	}
 	for _, h := range agents {
@@ -57,54 +58,55 @@ func collect(nodes []etcdapi.Answer, agents []health) (r roster) {
 			continue
 		}
 		id := h.st.MemberID // an agent that is off, or has not seen its etcd yet, does not know it
-		if ms := r.beside(h.at); id == "" && len(ms) == 1 {
+		if ms := r.atHostOf(h.at); id == "" && len(ms) == 1 {
 			id = ms[0].ID
 		}
-		r.at(id, h.st.Name).agent = &h.st
+		r.findOrAdd(id, h.st.Name).agent = &h.st
 		for _, o := range h.st.Others {
-			r.at(o.ID, o.Name, o.ClientURLs...)
+			r.findOrAdd(o.ID, o.Name, o.ClientURLs...)
 		}
 	}
 	return r
 }
 
 // members puts together what etcd, the agents and the record say of each site.
-func members(r roster, nodes []etcdapi.Answer, agents []health, rec *arbiter.Record,
-) ([]Member, []string) {
-	if rec != nil && lone(rec) && len(r) > 0 {
-		r.at(arbiter.FormatID(rec.Survivor.ID), rec.Survivor.Name)
+func members(r memberList, etcds []etcdapi.Answer, agents []agentAnswer, rec *arbiter.Record,
+) (_ []Member, silentEtcds, silentAgents []string) {
+	if rec != nil && namesLoneSurvivor(rec) && len(r) > 0 {
+		r.findOrAdd(arbiter.FormatID(rec.Survivor.ID), rec.Survivor.Name)
 	}
-	// An old list has a member under the ID that it had before its return.
-	seen := slices.DeleteFunc(slices.Clone(r), func(m Member) bool { return !m.seen() })
+	// An old list has a member under the ID that it had before it rejoined.
+	seen := slices.DeleteFunc(slices.Clone(r), func(m Member) bool { return !m.answered() })
 	r = slices.DeleteFunc(r, func(m Member) bool {
 		same := func(o Member) bool { return o.Name == m.Name }
-		return !m.seen() && m.Name != "" && slices.ContainsFunc(seen, same)
+		return !m.answered() && m.Name != "" && slices.ContainsFunc(seen, same)
 	})
-	var ahead uint64
-	for _, n := range nodes {
-		ahead = max(ahead, n.Applied)
+	var maxApplied uint64
+	for _, n := range etcds {
+		maxApplied = max(maxApplied, n.Applied)
 	}
 	for i := range r {
-		r[i].describe(ahead)
+		r[i].describe(maxApplied)
 	}
-	unseen := r.unanswered(nodes, agents)
+	silentEtcds, silentAgents = r.unanswered(etcds, agents)
 	slices.SortFunc(r, func(a, b Member) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 	})
-	return r, unseen
+	return r, silentEtcds, silentAgents
 }
 
 // unanswered lists the questions that got no answer, and notes them at their members. It leaves out
 // an address that was only tried for an agent that has answered at another one.
-func (r roster) unanswered(nodes []etcdapi.Answer, agents []health) (unseen []string) {
-	for _, n := range nodes {
+func (r memberList) unanswered(etcds []etcdapi.Answer, agents []agentAnswer,
+) (silentEtcds, silentAgents []string) {
+	for _, n := range etcds {
 		if n.Err == nil {
 			continue
 		}
-		unseen = append(unseen, fmt.Sprintf("etcd at %s: %v", n.URL, cause(n.Err)))
+		silentEtcds = append(silentEtcds, fmt.Sprintf("etcd at %s: %v", n.URL, unwrapGRPC(n.Err)))
 		for i, m := range r {
 			if m.etcd == nil && slices.Contains(m.urls, n.URL) {
-				r[i].Etcd = cause(n.Err)
+				r[i].Etcd = unwrapGRPC(n.Err)
 			}
 		}
 	}
@@ -112,22 +114,23 @@ func (r roster) unanswered(nodes []etcdapi.Answer, agents []health) (unseen []st
 		if h.err == nil {
 			continue
 		}
-		ms := r.beside(h.at)
+		ms := r.atHostOf(h.at)
 		missed := h.named || len(ms) == 0
 		for _, m := range ms {
-			if m.said() == nil {
-				m.Agent, missed = h.err.Error(), true
+			if m.agentReport() == nil {
+				m.Agent = h.err.Error()
+				missed = true
 			}
 		}
 		if missed {
-			unseen = append(unseen, fmt.Sprintf("agent at %s: %v", h.at, h.err))
+			silentAgents = append(silentAgents, fmt.Sprintf("agent at %s: %v", h.at, h.err))
 		}
 	}
-	return unseen
+	return silentEtcds, silentAgents
 }
 
-// cause is an error of etcd's client without gRPC's wrapping.
-func cause(err error) string {
+// unwrapGRPC returns the text of an error of etcd's client without gRPC's wrapping.
+func unwrapGRPC(err error) string {
 	text := err.Error()
 	if _, quoted, ok := strings.Cut(text, "connection error: desc = "); ok {
 		if inner, err := strconv.Unquote(quoted); err == nil {
@@ -140,23 +143,30 @@ func cause(err error) string {
 	return text
 }
 
-// describe fills in the exported fields. ahead is the highest index that any member has applied.
-func (m *Member) describe(ahead uint64) {
+// describe fills in the exported fields. maxApplied is the highest index that any member has
+// applied.
+func (m *Member) describe(maxApplied uint64) {
 	if n := m.etcd; n != nil {
-		behind := ahead - n.Applied
-		m.Etcd, m.Version, m.Behind, m.Role = "ok", n.Version, &behind, "no leader"
+		behind := maxApplied - n.Applied
+		m.Etcd = "ok"
+		m.Version = n.Version
+		m.Behind = &behind
+		m.Role = "no leader"
 		m.Errors = append(m.Errors, n.Errors...)
 		switch {
 		case n.Learner:
 			m.Role = "learner"
 		case n.Leader == n.Member: // a leader only seems behind, because it was asked a moment earlier
-			m.Role, behind = "leader", 0
+			m.Role = "leader"
+			behind = 0
 		case n.Leader != 0:
 			m.Role = "follower"
 		}
 	}
-	if st := m.said(); st != nil {
-		m.Agent, m.Armed, m.Role = "ok", &st.Armed, st.Role
+	if st := m.agentReport(); st != nil {
+		m.Agent = "ok"
+		m.Armed = &st.Armed
+		m.Role = st.Role
 		m.Checks = append(m.Checks, st.Checks...)
 		m.AgentSource = viaReport
 		if m.agent != nil {
@@ -164,7 +174,8 @@ func (m *Member) describe(ahead uint64) {
 			m.Version = cmp.Or(m.Version, m.agent.Etcd.Version)
 		}
 		if !st.Armed {
-			m.Reason, m.Remedy = st.Reason, st.Remedy
+			m.Reason = st.Reason
+			m.Remedy = st.Remedy
 			if m.Reason == failover.None.String() { // nothing is wrong; it may be joining, for example
 				m.Reason = m.Role
 			}
@@ -175,9 +186,9 @@ func (m *Member) describe(ahead uint64) {
 // String is how a sentence names a member.
 func (m Member) String() string { return cmp.Or(m.Name, m.ID, "a member without a name") }
 
-func (m Member) seen() bool { return m.etcd != nil || m.said() != nil }
+func (m Member) answered() bool { return m.etcd != nil || m.agentReport() != nil }
 
-func (m Member) in(roles ...failover.Phase) bool {
+func (m Member) hasRole(roles ...failover.Phase) bool {
 	return m.agent != nil &&
 		slices.ContainsFunc(roles, func(p failover.Phase) bool { return p.String() == m.agent.Role })
 }
@@ -186,7 +197,7 @@ func (m Member) learner() bool {
 	if m.etcd != nil {
 		return m.etcd.Learner
 	}
-	return m.in(failover.CatchingUp, failover.Promoting)
+	return m.hasRole(failover.CatchingUp, failover.Promoting)
 }
 
 // leader is the ID of the leader that this member has, or empty. It is not known if the member
@@ -222,8 +233,11 @@ func (m Member) alone() bool {
 		other := func(l etcdapi.Member) bool { return !l.Learner && l.ID != m.etcd.Member }
 		return m.leads() && !slices.ContainsFunc(m.etcd.Members, other)
 	}
-	return m.leads() && m.in(failover.Alone)
+	return m.leads() && m.hasRole(failover.Alone)
 }
 
-// lone says whether the record names a survivor with which the pair has not been whole since.
-func lone(rec *arbiter.Record) bool { return rec.Survivor.ID != 0 && rec.WholeGeneration == 0 }
+// namesLoneSurvivor says whether the record names a survivor with which the pair has not been whole
+// since.
+func namesLoneSurvivor(rec *arbiter.Record) bool {
+	return rec.Survivor.ID != 0 && rec.WholeGeneration == 0
+}

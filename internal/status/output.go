@@ -30,14 +30,14 @@ func (p Pair) Err() error {
 	switch {
 	case !p.Reached():
 		return ui.Hint(ui.WithCode(errors.New("nothing of the pair was reached"), ExitUnreached),
-			"check --endpoints, --agents and --arbiter: "+strings.Join(p.Unseen, "; "))
+			"check --endpoints, --agents and --arbiter: "+strings.Join(p.Unanswered, "; "))
 	case p.Cluster != nil && p.Protected:
 		return nil
 	case p.Cluster != nil:
 		return errors.New("not every voter is seen to take writes")
 	case p.Protection == Unknown:
 		return ui.Hint(errors.New("whether the pair is protected cannot be seen from here"),
-			cmp.Or(strings.Join(p.Cures, "; "), "look again"))
+			cmp.Or(strings.Join(p.Remedies, "; "), "look again"))
 	case p.State == Restored:
 		return ui.Hint(errors.New("the pair does not fit its record after a restore"),
 			"the steps are in "+RestoreSteps)
@@ -71,9 +71,9 @@ func (p Pair) WriteJSON(out io.Writer) error {
 func Watch(ctx context.Context, cfg Config, out io.Writer) error {
 	lastSeen := map[string]time.Time{}
 	for {
-		p := Look(ctx, cfg)
+		p := Poll(ctx, cfg)
 		now := time.Now()
-		p.Judge(now)
+		p.Evaluate(now)
 		var screen bytes.Buffer
 		if f, ok := out.(*os.File); ok && isTerminal(f) {
 			screen.WriteString(clearScreen)

@@ -21,23 +21,24 @@ const (
 
 // addReports describes the members whose health port did not answer by their agents' reports in
 // etcd. It asks only an etcd that has a leader, because the read needs a quorum.
-func (r roster) addReports(ctx context.Context, cfg Config) error {
+func (r memberList) addReports(ctx context.Context, cfg Config) error {
 	lacks := func(m Member) bool { return m.agent == nil }
-	led := slices.IndexFunc(r, func(m Member) bool {
+	withLeader := slices.IndexFunc(r, func(m Member) bool {
 		return m.etcd != nil && m.etcd.Leader != 0 && len(m.etcd.Members) > 0
 	})
-	if led < 0 || !slices.ContainsFunc(r, lacks) || (&Pair{Members: r}).voters() != nil {
+	if withLeader < 0 || !slices.ContainsFunc(r, lacks) || (&Pair{Members: r}).voters() != nil {
 		return nil
 	}
 	cfg.Timeout = max(cfg.Timeout, roundtrip.Allowance(r.roundTrip()))
-	reports, err := readReports(ctx, cfg, r[led].etcd)
+	reports, err := readReports(ctx, cfg, r[withLeader].etcd)
 	if err != nil {
-		return fmt.Errorf("etcd at %s, for the agents' reports: %s", r[led].etcd.URL, cause(err))
+		return fmt.Errorf("etcd at %s, for the agents' reports: %s",
+			r[withLeader].etcd.URL, unwrapGRPC(err))
 	}
 	for i, m := range r {
 		// The report of a member that was removed stays until its lease expires.
 		report, ok := reports[m.ID]
-		if ok && lacks(m) && lists(r[led].etcd, m.ID) {
+		if ok && lacks(m) && lists(r[withLeader].etcd, m.ID) {
 			r[i].report = &report
 		}
 		r[i].keepsNoReport = !ok
@@ -46,7 +47,7 @@ func (r roster) addReports(ctx context.Context, cfg Config) error {
 }
 
 // roundTrip is the longest one to a member. A read at any member may have to go that way.
-func (r roster) roundTrip() (longest time.Duration) {
+func (r memberList) roundTrip() (longest time.Duration) {
 	for _, m := range r {
 		if m.etcd != nil {
 			longest = max(longest, m.etcd.RoundTrip)
@@ -74,8 +75,9 @@ func lists(n *etcdapi.Answer, id string) bool {
 	})
 }
 
-// said is what the member's agent says, at its health port or else in its report; nil: nothing.
-func (m Member) said() *agentreport.Report {
+// agentReport is what the member's agent says, at its health port or else in its report; nil:
+// nothing.
+func (m Member) agentReport() *agentreport.Report {
 	if m.agent == nil {
 		return m.report
 	}

@@ -92,10 +92,10 @@ func writeFacts(out io.Writer, p Pair, lastSeen map[string]time.Time, now time.T
 			fmt.Fprintf(out, "%s (%s): %s\n", ui.Printable(m.String()), m.Reason, ui.Printable(m.Remedy))
 		}
 	}
-	for _, s := range p.Unseen {
+	for _, s := range p.Unanswered {
 		fmt.Fprintf(out, "No answer from %s\n", ui.Printable(s))
 	}
-	for _, s := range p.Cures {
+	for _, s := range p.Remedies {
 		fmt.Fprintf(out, "To see more, %s.\n", ui.Printable(s))
 	}
 	return nil
@@ -120,7 +120,7 @@ func writeVotersTable(out io.Writer, p Pair) error {
 			fmt.Fprintf(w, "The etcd of %s reports: %s\n", ui.Printable(m.String()), ui.Printable(e))
 		}
 	}
-	for _, s := range p.Unseen {
+	for _, s := range p.Unanswered {
 		fmt.Fprintf(w, "No answer from %s\n", ui.Printable(s))
 	}
 	return w.Flush()

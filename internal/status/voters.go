@@ -21,7 +21,7 @@ type Cluster struct {
 }
 
 // voters returns them if these are three or more without any sign of a pair. A pair that has got a
-// third voter by mistake is still judged as a pair.
+// third voter by mistake is still evaluated as a pair.
 func (p *Pair) voters() (voters []Member) {
 	var newest *etcdapi.Answer
 	for _, m := range p.Members {
@@ -48,13 +48,14 @@ func (p *Pair) voters() (voters []Member) {
 	return voters
 }
 
-// judgeVoters calls a cluster protected if every voter follows one leader.
-func (j *judge) judgeVoters(voters []Member) {
+// evaluateVoters calls a cluster protected if every voter follows one leader.
+func (ev *evaluation) evaluateVoters(voters []Member) {
 	var leader string
 	var term uint64
 	for _, m := range voters {
 		if n := m.etcd; n != nil && n.Leader != 0 && n.Term >= term {
-			leader, term = arbiter.FormatID(n.Leader), n.Term
+			leader = arbiter.FormatID(n.Leader)
+			term = n.Term
 		}
 	}
 	c := &Cluster{Voters: len(voters), WithoutLeader: []string{}, Silent: []string{}}
@@ -65,43 +66,45 @@ func (j *judge) judgeVoters(voters []Member) {
 			c.WithoutLeader = append(c.WithoutLeader, m.String())
 		}
 	}
-	j.Cluster = c
-	j.Unseen = slices.DeleteFunc(j.Unseen, func(s string) bool {
-		return strings.HasPrefix(s, "agent at ") // none is expected
+	ev.Cluster = c
+	ev.Unanswered = slices.DeleteFunc(ev.Unanswered, func(s string) bool {
+		return slices.Contains(ev.silentAgents, s) // no agent is expected
 	})
-	without, silent := strings.Join(c.WithoutLeader, ", "), strings.Join(c.Silent, ", ")
+	without := strings.Join(c.WithoutLeader, ", ")
+	silent := strings.Join(c.Silent, ", ")
 	if leader != "" {
-		c.Leader = j.member(leader).String()
+		c.Leader = ev.member(leader).String()
 	}
 	switch quorum := len(voters)/2 + 1; {
 	case leader == "" && len(c.Silent) >= quorum:
-		j.is(Unclear, "No leader at %s, and no answer from %s.", without, silent)
-		j.next("The silent voters are a majority and may have a leader: ask at one of them.")
-		j.Protection = Unknown
+		ev.setState(Unclear, "No leader at %s, and no answer from %s.", without, silent)
+		ev.setOutlook("The silent voters are a majority and may have a leader: ask at one of them.")
+		ev.Protection = Unknown
 	case leader == "":
-		j.is(NoLeader, "Nothing takes writes: no leader at %s.", without)
-		j.next("A leader needs %d of the %d voters to reach each other.", quorum, len(voters))
+		ev.setState(NoLeader, "Nothing takes writes: no leader at %s.", without)
+		ev.setOutlook("A leader needs %d of the %d voters to reach each other.", quorum, len(voters))
 	case without != "":
-		j.is(Partitioned, "%s leads. No leader at %s, where no writes are taken.", c.Leader, without)
-		j.next("`twok leader` moves the lead to a member that reaches everybody, if there is one.")
+		ev.setState(Partitioned, "%s leads. No leader at %s, where no writes are taken.",
+			c.Leader, without)
+		ev.setOutlook("`twok leader` moves the lead to a member that reaches everybody, if there is one.")
 	case silent != "":
-		j.is(Unclear, "%s leads. No answer from %s.", c.Leader, silent)
-		j.next("A silent voter is down, or cut off from here: ask at another member.")
-		j.Protection = Unknown
+		ev.setState(Unclear, "%s leads. No answer from %s.", c.Leader, silent)
+		ev.setOutlook("A silent voter is down, or cut off from here: ask at another member.")
+		ev.Protection = Unknown
 	default:
-		j.is(Together, "%s leads, and all %d voters take writes.", c.Leader, len(voters))
-		j.Protection = Yes
+		ev.setState(Together, "%s leads, and all %d voters take writes.", c.Leader, len(voters))
+		ev.Protection = Yes
 	}
 	if leader != "" {
-		j.alarms()
+		ev.evaluateAlarms()
 	}
-	if j.State == Together {
-		j.next("Writes continue with %d of them down, if the rest reach each other. "+
+	if ev.State == Together {
+		ev.setOutlook("Writes continue with %d of them down, if the rest reach each other. "+
 			"A partition between two followers shows only at those two.", (len(voters)-1)/2)
-	} else if j.State == Alarm {
-		j.next("See etcdctl alarm list and etcd's log.")
+	} else if ev.State == Alarm {
+		ev.setOutlook("See etcdctl alarm list and etcd's log.")
 	}
-	j.Protected = j.Protection == Yes
+	ev.Protected = ev.Protection == Yes
 }
 
 // LeaderOf names the leader that a member has: "none", or empty if that is not known.
@@ -112,6 +115,6 @@ func (p *Pair) LeaderOf(m Member) string {
 	case id == "":
 		return "none"
 	default:
-		return fmt.Sprint((&judge{Pair: p}).member(id))
+		return fmt.Sprint((&evaluation{Pair: p}).member(id))
 	}
 }

@@ -97,7 +97,8 @@ func Switch(p *bool, name, usage, off, on string) *Setting {
 func List(p *[]string, name, usage string) *Setting {
 	parse := func(text string) (list []string, _ error) {
 		for _, item := range strings.Split(strings.ReplaceAll(text, "\n", ","), ",") {
-			if item = strings.TrimSpace(item); item != "" {
+			item = strings.TrimSpace(item)
+			if item != "" {
 				list = append(list, item)
 			}
 		}

@@ -203,7 +203,8 @@ func (set Set) Load(lookup func(string) (string, bool)) error {
 	return set.parse()
 }
 
-// Repeat gives new settings what flags and variables have given to earlier ones of the same command.
+// Repeat gives new settings what flags and variables have given to earlier ones of the same
+// command.
 func (set Set) Repeat(earlier Set) error {
 	for i, s := range set {
 		s.given = earlier[i].given

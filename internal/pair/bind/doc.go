@@ -12,7 +12,7 @@
 //	a token, a survivor alone  two above them; names the survivor  one below the record's
 //
 // The new token of a lone survivor names the members of the old token and allows no claim. It only
-// tells the survivor's agent which record is its own. The loser returns from an empty log, because
+// tells the survivor's agent which record is its own. The loser rejoins with an empty log, because
 // its token is of another record (P13).
 //
 // # Invariants

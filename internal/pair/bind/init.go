@@ -25,9 +25,9 @@ var (
 	// ErrTaken: the register holds a record that is not this cluster's, or that a pair used. Nothing
 	// was changed.
 	ErrTaken = errors.New("the key holds another record")
-	// ErrStrange: the register holds garbage, and nothing in it shows that it was this pair's record.
-	// It is an ErrTaken, too. Nothing was changed.
-	ErrStrange = errors.New("nothing shows that this was the pair's record")
+	// ErrUnrecognized: the register holds garbage, and nothing in it shows that it was this pair's
+	// record. It is an ErrTaken, too. Nothing was changed.
+	ErrUnrecognized = errors.New("nothing shows that this was the pair's record")
 	// ErrUnusable: the record cannot be read as one, or is older than the pair's token, and
 	// Options.Rebind is not set. Nothing was changed.
 	ErrUnusable = errors.New("the record cannot be used any more")
@@ -43,9 +43,9 @@ type Options struct {
 	Old        arbiter.Register // the record that the data are bound to; nil: not readable any more
 	Rebind     bool             // replace a binding to another record, or an unusable record
 	AnyGarbage bool             // garbage is an unusable record even without the pair's record ID
-	// Keep, if not nil, is given the value of an unusable record before that record is replaced. An
-	// error from Keep ends Init.
-	Keep func(value []byte) error
+	// BackUp, if not nil, is given the value of an unusable record before that record is replaced. An
+	// error from BackUp ends Init.
+	BackUp func(value []byte) error
 }
 
 // Result is what Init did.
@@ -68,94 +68,101 @@ const attempts = 5
 // (P3). After an error that is none of the package's, a record may have been created and the token
 // not: call it again.
 func Init(ctx context.Context, o Options) (res Result, err error) {
-	in := &initer{Options: o}
-	if err := in.find(ctx); err != nil {
+	b := &binder{Options: o}
+	if err := b.connect(ctx); err != nil {
 		return res, err
 	}
-	defer func() { err = errors.Join(err, in.c.Close()) }()
-	res = Result{Cluster: arbiter.FormatID(in.list.Header.ClusterId),
-		Member: arbiter.FormatID(in.self), Alone: in.alone}
-	if in.tok, err = in.token(ctx); err != nil {
-		return res, err
-	}
-	if in.tok.Present && !in.tok.Bad {
-		res.Before = in.tok.RecordID
-	}
-	rec, v, err := in.record(ctx)
+	defer func() { err = errors.Join(err, b.client.Close()) }()
+	res = Result{Cluster: arbiter.FormatID(b.list.Header.ClusterId),
+		Member: arbiter.FormatID(b.leaderID), Alone: b.alone}
+	b.token, err = b.readToken(ctx)
 	if err != nil {
 		return res, err
 	}
-	if v.Exists() && !in.unusable && res.Before == rec.ID {
-		res.RecordID, res.Generation = rec.ID, rec.Generation
+	if b.token.Present && !b.token.Bad {
+		res.Before = b.token.RecordID
+	}
+	rec, v, err := b.readRecord(ctx)
+	if err != nil {
+		return res, err
+	}
+	if v.Exists() && !b.unusable && res.Before == rec.ID {
+		res.RecordID = rec.ID
+		res.Generation = rec.Generation
 		return res, nil // done already
 	}
 	if res.Before != "" && !o.Rebind {
 		return res, fmt.Errorf("%w: %s", ErrBound, res.Before)
 	}
-	next, err := in.next(ctx, rec, v)
+	next, err := b.nextRecord(ctx, rec, v)
 	if err != nil {
 		return res, err
 	}
 	if next != rec {
-		if in.unusable && o.Keep != nil {
-			if err := o.Keep(in.held); err != nil {
+		if b.unusable && o.BackUp != nil {
+			if err := o.BackUp(b.stored); err != nil {
 				return res, fmt.Errorf("keep what the record held: %w", err)
 			}
 		}
-		if err := in.swap(ctx, v, next); err != nil {
+		if err := b.swap(ctx, v, next); err != nil {
 			return res, err
 		}
-		res.Created, res.Repaired = true, in.unusable
+		res.Created = true
+		res.Repaired = b.unusable
 	}
-	res.RecordID, res.Generation = next.ID, next.Generation
-	if err := in.write(ctx, next); err != nil {
+	res.RecordID = next.ID
+	res.Generation = next.Generation
+	if err := b.writeToken(ctx, next); err != nil {
 		return res, err
 	}
 	res.Token = true
 	return res, nil
 }
 
-type initer struct {
+type binder struct {
 	Options
-	c     *clientv3.Client // to the member that leads, dialled once
-	list  *clientv3.MemberListResponse
-	self  uint64
-	alone bool
-	tok   failover.Token
+	client   *clientv3.Client // to the member that leads, dialled once
+	list     *clientv3.MemberListResponse
+	leaderID uint64
+	alone    bool
+	token    failover.Token
 
-	held     []byte // what the register holds
+	stored   []byte // what the register holds
 	unusable bool   // no agent can use that value, so it may be replaced
 }
 
-// find connects to the member that leads, and judges its linearizable list.
-func (in *initer) find(ctx context.Context) error {
-	url, err := in.leader(ctx)
+// connect connects to the member that leads, and checks its linearizable list.
+func (b *binder) connect(ctx context.Context) error {
+	url, err := b.leaderURL(ctx)
 	if err != nil {
 		return err
 	}
-	if in.c, err = in.Dialer.Once(url); err != nil {
+	b.client, err = b.Dialer.Once(url)
+	if err != nil {
 		return err
 	}
-	fail := func(err error) error { return errors.Join(err, in.c.Close()) }
-	if in.list, err = in.c.MemberList(ctx); err != nil {
+	fail := func(err error) error { return errors.Join(err, b.client.Close()) }
+	b.list, err = b.client.MemberList(ctx)
+	if err != nil {
 		return fail(fmt.Errorf("member list of %s: %w: %w", url, ErrNoLeader, err))
 	}
-	if in.self, err = pairtoken.Leader(ctx, in.c, in.list); err != nil {
+	b.leaderID, err = pairtoken.Leader(ctx, b.client, b.list)
+	if err != nil {
 		return fail(fmt.Errorf("%s: %w: %w", url, ErrNoLeader, err))
 	}
-	pair, ok := pairtoken.PairOf(in.list.Members)
+	pair, ok := pairtoken.PairOf(b.list.Members)
 	switch {
 	case ok:
-		if err := pairtoken.BothShowPair(ctx, in.Dialer, in.c, in.list, in.self, pair); err != nil {
+		if err := pairtoken.BothShowPair(ctx, b.Dialer, b.client, b.list, b.leaderID, pair); err != nil {
 			return fail(fmt.Errorf("%w that both answer: %w", pairtoken.ErrNotAPair, err))
 		}
 		return nil
-	case len(in.list.Members) == 1 && !in.list.Members[0].IsLearner:
-		in.alone = true
+	case len(b.list.Members) == 1 && !b.list.Members[0].IsLearner:
+		b.alone = true
 		return nil
 	}
 	return fail(fmt.Errorf("%w: %d members, %d of them learners",
-		pairtoken.ErrNotAPair, len(in.list.Members), learners(in.list.Members)))
+		pairtoken.ErrNotAPair, len(b.list.Members), learners(b.list.Members)))
 }
 
 func learners(ms []*pb.Member) (n int) {
@@ -167,16 +174,16 @@ func learners(ms []*pb.Member) (n int) {
 	return n
 }
 
-// leader is the client URL of the member that leads: one of the given, or one that it published.
-func (in *initer) leader(ctx context.Context) (string, error) {
+// leaderURL is the client URL of the member that leads: one of the given, or one that it published.
+func (b *binder) leaderURL(ctx context.Context) (string, error) {
 	var errs []error
-	for _, s := range etcdapi.Survey(ctx, in.Dialer, in.ClientURLs) {
+	for _, s := range etcdapi.Survey(ctx, b.Dialer, b.ClientURLs) {
 		if s.Err == nil && s.Leader == s.Member {
 			return s.URL, nil
 		}
 		for _, m := range s.Members {
 			if m.ID == s.Leader && len(m.ClientURLs) > 0 {
-				url, err := in.Dialer.Pick(ctx, m.ClientURLs, etcdapi.Is(m.ID))
+				url, err := b.Dialer.Pick(ctx, m.ClientURLs, etcdapi.Is(m.ID))
 				if err != nil {
 					err = fmt.Errorf("%w: %w", ErrNoLeader, err)
 				}
@@ -193,143 +200,144 @@ func (in *initer) leader(ctx context.Context) (string, error) {
 	return "", fmt.Errorf("%w: %w", ErrNoLeader, errors.Join(errs...))
 }
 
-// token reads the token, linearizably.
-func (in *initer) token(ctx context.Context) (failover.Token, error) {
-	get, err := in.c.Get(ctx, pairtoken.Key)
+// readToken reads the token, linearizably.
+func (b *binder) readToken(ctx context.Context) (failover.Token, error) {
+	get, err := b.client.Get(ctx, pairtoken.Key)
 	if err != nil {
 		return failover.Token{}, fmt.Errorf("the pair token: %w", err)
 	}
 	return pairtoken.OfThisCluster(get), nil
 }
 
-// record reads the new register, which may hold only a record of this cluster. The pair's own
+// readRecord reads the new register, which may hold only a record of this cluster. The pair's own
 // record is unusable if it was emptied or damaged, or if the store was rolled back (P11, P17). The
 // caller may ask to replace such a record. That is safe because nobody can claim by it, and because
 // the swap expects exactly the version that was read.
-func (in *initer) record(ctx context.Context) (arbiter.Record, arbiter.Version, error) {
-	b, v, err := in.Register.Read(ctx)
+func (b *binder) readRecord(ctx context.Context) (arbiter.Record, arbiter.Version, error) {
+	data, v, err := b.Register.Read(ctx)
 	if err != nil || !v.Exists() {
 		return arbiter.Record{}, v, err
 	}
-	in.held = b
-	bound := in.tok.Present && !in.tok.Bad
-	rec, err := arbiter.Decode(b)
+	b.stored = data
+	bound := b.token.Present && !b.token.Bad
+	rec, err := arbiter.Decode(data)
 	switch {
 	case errors.Is(err, arbiter.ErrEmpty), errors.Is(err, arbiter.ErrWhitespace),
 		// A damaged value with this pair's record ID in it is not another pair's.
-		bound && errors.Is(err, arbiter.ErrGarbage) && bytes.Contains(b, []byte(in.tok.RecordID)):
-		in.unusable = true
-	case errors.Is(err, arbiter.ErrGarbage) && in.AnyGarbage:
-		in.unusable = true
+		bound && errors.Is(err, arbiter.ErrGarbage) && bytes.Contains(data, []byte(b.token.RecordID)):
+		b.unusable = true
+	case errors.Is(err, arbiter.ErrGarbage) && b.AnyGarbage:
+		b.unusable = true
 	case errors.Is(err, arbiter.ErrGarbage):
-		return rec, v, fmt.Errorf("%w: %w: %w", ErrTaken, ErrStrange, err)
+		return rec, v, fmt.Errorf("%w: %w: %w", ErrTaken, ErrUnrecognized, err)
 	case err != nil:
 		return rec, v, fmt.Errorf("%w: %w", ErrTaken, err)
-	case bound && rec.ID == in.tok.RecordID && rec.Generation < in.tok.Generation:
-		in.unusable = true
+	case bound && rec.ID == b.token.RecordID && rec.Generation < b.token.Generation:
+		b.unusable = true
 		err = fmt.Errorf("it is at generation %d, the pair at %d: the store was rolled back",
-			rec.Generation, in.tok.Generation)
+			rec.Generation, b.token.Generation)
 	}
-	if in.unusable {
-		if !in.Rebind {
+	if b.unusable {
+		if !b.Rebind {
 			return rec, v, fmt.Errorf("%w: %w", ErrUnusable, err)
 		}
 		return rec, v, nil
 	}
-	if rec.ClusterID != in.list.Header.ClusterId {
+	if rec.ClusterID != b.list.Header.ClusterId {
 		return rec, v, fmt.Errorf("%w: it is of the cluster %s",
 			ErrTaken, arbiter.FormatID(rec.ClusterID))
 	}
 	return rec, v, nil
 }
 
-// next is the record as it must be before the token is written; rec itself if it is that already.
-func (in *initer) next(ctx context.Context, rec arbiter.Record, v arbiter.Version,
+// nextRecord is the record as it must be before the token is written; rec itself if it is that
+// already.
+func (b *binder) nextRecord(ctx context.Context, rec arbiter.Record, v arbiter.Version,
 ) (arbiter.Record, error) {
-	above := uint64(0)
-	if in.tok.Present && !in.tok.Bad {
-		above = in.tok.Generation
+	minGeneration := uint64(0)
+	if b.token.Present && !b.token.Bad {
+		minGeneration = b.token.Generation
 	}
-	if in.Old != nil {
-		b, ov, err := in.Old.Read(ctx)
+	if b.Old != nil {
+		data, ov, err := b.Old.Read(ctx)
 		if err != nil {
 			return rec, fmt.Errorf("the old record: %w", err)
 		}
 		if ov.Exists() {
-			old, err := arbiter.Decode(b)
+			old, err := arbiter.Decode(data)
 			if err != nil {
 				return rec, fmt.Errorf("the old record: %w", err)
 			}
-			if old.ClusterID != in.list.Header.ClusterId {
+			if old.ClusterID != b.list.Header.ClusterId {
 				return rec, fmt.Errorf("the old record: %w: it is of the cluster %s",
 					ErrTaken, arbiter.FormatID(old.ClusterID))
 			}
-			above = max(above, old.Generation)
-			if in.alone && old.Survivor.ID != in.self {
+			minGeneration = max(minGeneration, old.Generation)
+			if b.alone && old.Survivor.ID != b.leaderID {
 				return rec, fmt.Errorf("the old record: %w: it does not name the member that leads alone, %s",
-					ErrTaken, arbiter.FormatID(in.self))
+					ErrTaken, arbiter.FormatID(b.leaderID))
 			}
 		}
 	}
-	if in.alone && (!in.tok.Present || in.tok.Bad || in.tok.Other(in.self) == 0) {
+	if b.alone && (!b.token.Present || b.token.Bad || b.token.Other(b.leaderID) == 0) {
 		return rec, fmt.Errorf("%w: the member that leads alone has no token that names it: "+
 			"let the other member rejoin first", pairtoken.ErrNotAPair)
 	}
-	if v.Exists() && !in.unusable {
+	if v.Exists() && !b.unusable {
 		// Accept only an unused record, as an interrupted Init leaves it. Any other belongs to a pair.
-		if rec.WholeGeneration != 0 || (rec.Survivor.ID != 0) != in.alone ||
-			(in.alone && rec.Survivor.ID != in.self) || rec.Confirmed.Index != 0 {
+		if rec.WholeGeneration != 0 || (rec.Survivor.ID != 0) != b.alone ||
+			(b.alone && rec.Survivor.ID != b.leaderID) || rec.Confirmed.Index != 0 {
 			return rec, fmt.Errorf("%w: %s, at generation %d, which a pair has used",
 				ErrTaken, rec.ID, rec.Generation)
 		}
-		if rec.Generation > above {
+		if rec.Generation > minGeneration {
 			return rec, nil
 		}
 		return rec, fmt.Errorf("%w: %s, at generation %d, not above the data's %d: use another key",
-			ErrTaken, rec.ID, rec.Generation, above)
+			ErrTaken, rec.ID, rec.Generation, minGeneration)
 	}
 	stamp := failover.Stamp{Nonce: arbiter.NewNonce(), Now: time.Now().UnixMilli()}
-	next := failover.Create(arbiter.NewID(), in.list.Header.ClusterId, stamp)
-	next.Generation = above + 1
-	if in.alone {
-		end, err := in.end(ctx)
+	next := failover.Create(arbiter.NewID(), b.list.Header.ClusterId, stamp)
+	next.Generation = minGeneration + 1
+	if b.alone {
+		end, err := b.appliedPosition(ctx)
 		if err != nil {
 			return rec, err
 		}
-		return failover.Rebound(next, above+2, in.me(), end, stamp).Named(), nil
+		return failover.Rebound(next, minGeneration+2, b.leaderMember(), end, stamp).Named(), nil
 	}
 	return next, nil
 }
 
-func (in *initer) me() arbiter.Member {
-	i := slices.IndexFunc(in.list.Members, func(m *pb.Member) bool { return m.ID == in.self })
-	return arbiter.Member{ID: in.self, Name: in.list.Members[i].Name}
+func (b *binder) leaderMember() arbiter.Member {
+	i := slices.IndexFunc(b.list.Members, func(m *pb.Member) bool { return m.ID == b.leaderID })
+	return arbiter.Member{ID: b.leaderID, Name: b.list.Members[i].Name}
 }
 
-// end is an index that the lone leader has applied, with its term.
-func (in *initer) end(ctx context.Context) (arbiter.Position, error) {
-	st, err := etcdapi.Status(ctx, in.c)
+// appliedPosition is an index that the lone leader has applied, with its term.
+func (b *binder) appliedPosition(ctx context.Context) (arbiter.Position, error) {
+	st, err := etcdapi.Status(ctx, b.client)
 	if err != nil {
 		return arbiter.Position{}, fmt.Errorf("status: %w", err)
 	}
-	if st.Leader != in.self {
+	if st.Leader != b.leaderID {
 		return arbiter.Position{}, fmt.Errorf("%w: %s does not lead any more",
-			ErrNoLeader, arbiter.FormatID(in.self))
+			ErrNoLeader, arbiter.FormatID(b.leaderID))
 	}
 	return arbiter.Position{Index: st.RaftAppliedIndex, Term: st.RaftTerm}, nil
 }
 
 // swap writes the record, and settles an unknown outcome by reading (P1).
-func (in *initer) swap(ctx context.Context, prev arbiter.Version, next arbiter.Record) error {
-	b, err := arbiter.Encode(next)
+func (b *binder) swap(ctx context.Context, prev arbiter.Version, next arbiter.Record) error {
+	data, err := arbiter.Encode(next)
 	if err != nil {
 		return err
 	}
-	err = in.Register.CompareAndSwap(ctx, prev, b)
+	err = b.Register.CompareAndSwap(ctx, prev, data)
 	if c := arbiter.Class(err); c != arbiter.ErrUnknown && c != arbiter.ErrConflict {
 		return err
 	}
-	now, v, rerr := in.Register.Read(ctx)
+	now, v, rerr := b.Register.Read(ctx)
 	if rerr != nil {
 		return errors.Join(err, rerr)
 	}
@@ -341,24 +349,24 @@ func (in *initer) swap(ctx context.Context, prev arbiter.Version, next arbiter.R
 	return err
 }
 
-// write writes the token until its entry has the term that it names.
-func (in *initer) write(ctx context.Context, rec arbiter.Record) (err error) {
-	before := in.tok
-	may := func(old failover.Token) error {
+// writeToken writes the token until its entry has the term that it names.
+func (b *binder) writeToken(ctx context.Context, rec arbiter.Record) (err error) {
+	before := b.token
+	mayReplace := func(old failover.Token) error {
 		if old.Present && !old.Bad && old.RecordID != rec.ID &&
-			(old.RecordID != before.RecordID || !in.Rebind) {
+			(old.RecordID != before.RecordID || !b.Rebind) {
 			return fmt.Errorf("%w: %s", ErrBound, old.RecordID)
 		}
 		return nil
 	}
 	for range attempts {
 		var t failover.Token
-		if in.alone {
+		if b.alone {
 			t = failover.Token{RecordID: rec.ID, Generation: rec.Generation - 1,
-				Cluster: in.list.Header.ClusterId, Members: before.Members, Term: in.list.Header.RaftTerm}
-			t, _, err = pairtoken.Put(ctx, in.c, t, may)
+				Cluster: b.list.Header.ClusterId, Members: before.Members, Term: b.list.Header.RaftTerm}
+			t, _, err = pairtoken.Put(ctx, b.client, t, mayReplace)
 		} else {
-			t, _, err = pairtoken.Write(ctx, in.Dialer, in.c, rec.ID, rec.Generation, may)
+			t, _, err = pairtoken.Write(ctx, b.Dialer, b.client, rec.ID, rec.Generation, mayReplace)
 		}
 		if err == nil && t.EntryTerm == t.Term {
 			return nil
@@ -367,11 +375,12 @@ func (in *initer) write(ctx context.Context, rec arbiter.Record) (err error) {
 			break
 		}
 		if err == nil {
-			list, lerr := in.c.MemberList(ctx)
+			list, lerr := b.client.MemberList(ctx)
 			if lerr != nil {
 				return fmt.Errorf("the pair token: %w", lerr)
 			}
-			in.list, err = list, errors.New("the pair token: the term changed while it was written")
+			b.list = list
+			err = errors.New("the pair token: the term changed while it was written")
 		}
 	}
 	return err

@@ -234,7 +234,7 @@ func TestInitRepairs(t *testing.T) {
 			t.Errorf("%s, not asked for: %v", c.name, err)
 		}
 		var kept []byte
-		o.Rebind, o.Keep = true, func(v []byte) error { kept = v; return nil }
+		o.Rebind, o.BackUp = true, func(v []byte) error { kept = v; return nil }
 		res, err := Init(b.Within(), o)
 		if err != nil || !res.Repaired || !res.Token || string(kept) != string(held) {
 			t.Fatalf("%s: %+v %v, kept %q", c.name, res, err, kept)

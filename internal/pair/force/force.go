@@ -14,19 +14,19 @@ import (
 	"twok/internal/pair/failover"
 )
 
-// QuietFor is how long a record has to stay as it is, by the observer's own clock, before the
+// WatchWindow is how long a record has to stay as it is, by the observer's own clock, before the
 // survivor that it names counts as dead: a survivor confirms about once a minute (P10, P18, P20).
-const QuietFor = 3 * time.Minute
+const WatchWindow = 3 * time.Minute
 
-// readLimit is the timeout of one read of the register.
-const readLimit = 10 * time.Second
+// readTimeout is the timeout of one read of the register.
+const readTimeout = 10 * time.Second
 
 var (
 	// ErrMember: the member is not known, ambiguous, or of another cluster. Nothing overrides this.
 	ErrMember = errors.New("this member cannot be named")
 	// ErrAlive: the other side answers, or its agent wrote the record a short while ago.
 	ErrAlive = errors.New("the other side may be alive")
-	// ErrChanged: the record changed since it was looked at. Nothing was written.
+	// ErrChanged: the record changed since it was read. Nothing was written.
 	ErrChanged = errors.New("the record changed meanwhile")
 	// ErrUnknown: whether the record was written is not known; it may yet be.
 	ErrUnknown = errors.New("the outcome is not known")
@@ -44,24 +44,24 @@ type Local struct {
 
 // Case is a forced claim that is being considered.
 type Case struct {
-	Record  arbiter.Record
-	Version arbiter.Version
-	Member  arbiter.Member
-	End     arbiter.Position // how far the named member's log surely goes; zero: not known
-	EndIs   string           // what End is
-	EndAt   time.Time        // nothing up to End is newer; zero: not known
-	Ordered bool             // the record holds this very order already
-	Sights  []etcdapi.Answer
-	Unseen  bool // nobody who answered knows the member: only its ID was given
+	Record    arbiter.Record
+	Version   arbiter.Version
+	Member    arbiter.Member
+	End       arbiter.Position // how far the named member's log surely goes; zero: not known
+	EndSource string           // what End is
+	EndAt     time.Time        // nothing up to End is newer; zero: not known
+	Ordered   bool             // the record holds this very order already
+	Answers   []etcdapi.Answer
+	Unlisted  bool // nobody who answered knows the member: only its ID was given
 }
 
-// Plan finds the member that want names, by name or by ID in hexadecimal, and judges it.
+// Plan finds the member that want names, by name or by ID in hexadecimal, and how far its log goes.
 //
 // Errors: ErrMember.
-func Plan(rec arbiter.Record, v arbiter.Version, sights []etcdapi.Answer, local Local, want string,
+func Plan(rec arbiter.Record, v arbiter.Version, answers []etcdapi.Answer, local Local, want string,
 ) (Case, error) {
-	c := Case{Record: rec, Version: v, Sights: sights}
-	for _, s := range sights {
+	c := Case{Record: rec, Version: v, Answers: answers}
+	for _, s := range answers {
 		if s.Member != 0 && s.Cluster != rec.ClusterID {
 			return c, fmt.Errorf("%s is of cluster %s, the record of %s: %w",
 				s.URL, arbiter.FormatID(s.Cluster), arbiter.FormatID(rec.ClusterID), ErrMember)
@@ -72,23 +72,26 @@ func Plan(rec arbiter.Record, v arbiter.Version, sights []etcdapi.Answer, local 
 			local.Dir, arbiter.FormatID(local.Cluster), arbiter.FormatID(rec.ClusterID), ErrMember)
 	}
 	var err error
-	if c.Member, c.Unseen, err = find(rec, sights, local, want); err != nil {
+	c.Member, c.Unlisted, err = find(rec, answers, local, want)
+	if err != nil {
 		return c, err
 	}
-	for _, s := range sights {
+	for _, s := range answers {
 		if s.Member == c.Member.ID && s.Commit > c.End.Index {
 			c.End = arbiter.Position{Index: s.Commit, Term: s.Term}
-			c.EndIs = "the commit index that " + s.URL + " knows"
+			c.EndSource = "the commit index that " + s.URL + " knows"
 		}
 	}
 	if local.Member == c.Member.ID && local.Last.Index >= c.End.Index {
-		c.End, c.EndIs, c.EndAt = local.Last, "the end of the log in "+local.Dir, local.Written
+		c.End = local.Last
+		c.EndSource = "the end of the log in " + local.Dir
+		c.EndAt = local.Written
 	}
 	c.Ordered = failover.Ordered(rec, c.Member.ID)
 	return c, nil
 }
 
-func printName(m arbiter.Member) string {
+func formatMember(m arbiter.Member) string {
 	if m.Name == "" {
 		return arbiter.FormatID(m.ID)
 	}
@@ -96,32 +99,33 @@ func printName(m arbiter.Member) string {
 }
 
 // find resolves a name or an ID. What a member says of itself wins over what others say of it,
-// because a member has a new ID after a return, and an old list may not have that ID.
-func find(rec arbiter.Record, sights []etcdapi.Answer, local Local, want string,
-) (m arbiter.Member, unseen bool, err error) {
-	own, told := map[uint64]string{}, map[uint64]string{}
+// because a member has a new ID after a rejoin, and an old list may not have that ID.
+func find(rec arbiter.Record, answers []etcdapi.Answer, local Local, want string,
+) (m arbiter.Member, unlisted bool, err error) {
+	ownNames := map[uint64]string{}
+	listedNames := map[uint64]string{}
 	if local.Member != 0 {
-		own[local.Member] = local.Name
+		ownNames[local.Member] = local.Name
 	}
-	for _, s := range sights {
+	for _, s := range answers {
 		if s.Member != 0 {
-			own[s.Member] = s.Name
+			ownNames[s.Member] = s.Name
 		}
 		for _, x := range s.Members {
-			if told[x.ID] == "" {
-				told[x.ID] = x.Name
+			if listedNames[x.ID] == "" {
+				listedNames[x.ID] = x.Name
 			}
 		}
 	}
 	for _, id := range []uint64{rec.WholeMembers[0], rec.WholeMembers[1], rec.Survivor.ID} {
-		if id != 0 && told[id] == "" {
-			told[id] = ""
+		if id != 0 && listedNames[id] == "" {
+			listedNames[id] = ""
 		}
 	}
-	if told[rec.Survivor.ID] == "" && rec.Survivor.ID != 0 {
-		told[rec.Survivor.ID] = rec.Survivor.Name
+	if listedNames[rec.Survivor.ID] == "" && rec.Survivor.ID != 0 {
+		listedNames[rec.Survivor.ID] = rec.Survivor.Name
 	}
-	for _, known := range []map[uint64]string{own, told} {
+	for _, known := range []map[uint64]string{ownNames, listedNames} {
 		var ids []uint64
 		for id, name := range known {
 			if name == want && name != "" {
@@ -142,21 +146,23 @@ func find(rec arbiter.Record, sights []etcdapi.Answer, local Local, want string,
 	// unless only the decimal number is a known member.
 	if decimal, err := strconv.ParseUint(want, 10, 64); err == nil {
 		known := func(id uint64) bool {
-			_, itself := own[id]
-			_, listed := told[id]
+			_, itself := ownNames[id]
+			_, listed := listedNames[id]
 			return itself || listed
 		}
 		if perr != nil || known(decimal) && !known(id) {
-			id, perr, digits = decimal, nil, arbiter.FormatID(decimal)
+			id = decimal
+			perr = nil
+			digits = arbiter.FormatID(decimal)
 		}
 	}
 	if perr != nil || id == 0 {
 		return m, false, fmt.Errorf("no member that can be seen is called %q: %w", want, ErrMember)
 	}
-	for _, known := range []map[uint64]string{own, told} {
+	for _, known := range []map[uint64]string{ownNames, listedNames} {
 		if name, ok := known[id]; ok {
 			if name == "" {
-				name = told[id]
+				name = listedNames[id]
 			}
 			return arbiter.Member{ID: id, Name: name}, false, nil
 		}
@@ -201,8 +207,8 @@ func (c Case) GivenUp() (entries uint64, known bool) {
 }
 
 // Answering returns the signs of life that no waiting takes away, or nil if there are none: another
-// member answers, or the named member has a leader. Watch judges the record.
-func (c Case) Answering() error { return alive(c.answers()) }
+// member answers, or the named member has a leader. Watch checks the record.
+func (c Case) Answering() error { return alive(c.signsOfLife()) }
 
 func alive(signs []error) error {
 	if len(signs) == 0 {
@@ -211,17 +217,17 @@ func alive(signs []error) error {
 	return fmt.Errorf("%w: %w", ErrAlive, errors.Join(signs...))
 }
 
-func (c Case) answers() (errs []error) {
-	for _, s := range c.Sights {
+func (c Case) signsOfLife() (errs []error) {
+	for _, s := range c.Answers {
 		switch {
 		case s.Member == 0:
 		case c.Record.ClusterID != 0 && s.Cluster != c.Record.ClusterID: // the pair that comes after
 		case s.Member != c.Member.ID:
 			other := arbiter.Member{ID: s.Member, Name: s.Name}
-			errs = append(errs, fmt.Errorf("%s answers at %s", printName(other), s.URL))
+			errs = append(errs, fmt.Errorf("%s answers at %s", formatMember(other), s.URL))
 		case s.Leader != 0 && !s.Learner: // a learner does not notice that its leader is gone
 			errs = append(errs, fmt.Errorf("%s has a leader, %s",
-				printName(c.Member), arbiter.FormatID(s.Leader)))
+				formatMember(c.Member), arbiter.FormatID(s.Leader)))
 		}
 	}
 	return errs
@@ -230,8 +236,8 @@ func (c Case) answers() (errs []error) {
 // Alive returns all signs that the other side may be alive, for a caller that does not watch: those
 // of Answering, and that the record's time is recent or in the future.
 func (c Case) Alive(now time.Time) error {
-	errs := c.answers()
-	if w := time.UnixMilli(c.Record.WrittenAt); c.Record.WrittenAt != 0 && now.Sub(w) < QuietFor {
+	errs := c.signsOfLife()
+	if w := time.UnixMilli(c.Record.WrittenAt); c.Record.WrittenAt != 0 && now.Sub(w) < WatchWindow {
 		age := fmt.Sprintf("%v ago", now.Sub(w).Round(time.Second))
 		if now.Before(w) {
 			age = "at " + w.UTC().Format("2006-01-02 15:04:05Z") + ", by a clock ahead of this one"
@@ -241,20 +247,21 @@ func (c Case) Alive(now time.Time) error {
 	return alive(errs)
 }
 
-// Watch reads the record until it has not changed for the time quiet, by the local clock (P20).
-// tell is called after each read with the time that is left. Time during which the arbiter does not
-// answer is not counted.
+// Watch reads the record until it has not changed for the time window, by the local clock (P20).
+// onRead is called after each read with the time that is left. Time during which the arbiter does
+// not answer is not counted.
 //
 // Errors: ErrAlive (it was written), ctx's.
 func (c Case) Watch(ctx context.Context, r arbiter.Register,
-	quiet time.Duration, tell func(left time.Duration)) error {
-	const every = time.Second
-	left, last := quiet, time.Now()
-	t := time.NewTicker(every)
+	window time.Duration, onRead func(left time.Duration)) error {
+	const pollInterval = time.Second
+	left := window
+	last := time.Now()
+	t := time.NewTicker(pollInterval)
 	defer t.Stop()
 	for {
-		one, cancel := context.WithTimeout(ctx, readLimit)
-		_, v, err := r.Read(one)
+		readCtx, cancel := context.WithTimeout(ctx, readTimeout)
+		_, v, err := r.Read(readCtx)
 		cancel()
 		now := time.Now()
 		if err == nil {
@@ -264,7 +271,7 @@ func (c Case) Watch(ctx context.Context, r arbiter.Register,
 			left -= now.Sub(last)
 		}
 		last = now
-		tell(max(left, 0))
+		onRead(max(left, 0))
 		if left <= 0 {
 			return nil
 		}
@@ -282,16 +289,16 @@ func (c Case) Watch(ctx context.Context, r arbiter.Register,
 // Errors: ErrChanged, ErrUnknown, or of the arbiter's classes.
 func (c Case) Order(ctx context.Context, r arbiter.Register, by string) (arbiter.Record, error) {
 	ref, _, _ := c.Reference()
-	over := fmt.Sprintf("forced by %s", by)
+	reason := fmt.Sprintf("forced by %s", by)
 	if c.Record.Survivor.ID != 0 {
-		over += fmt.Sprintf(" over %s of generation %d",
-			printName(c.Record.Survivor), c.Record.Generation)
+		reason += fmt.Sprintf(" over %s of generation %d",
+			formatMember(c.Record.Survivor), c.Record.Generation)
 	}
 	if ref != 0 {
-		over += fmt.Sprintf(", index %d", ref)
+		reason += fmt.Sprintf(", index %d", ref)
 	}
 	stamp := failover.Stamp{Nonce: arbiter.NewNonce(), Now: time.Now().UnixMilli()}
-	next := failover.Force(c.Record, c.Member, by, over, stamp)
+	next := failover.Force(c.Record, c.Member, by, reason, stamp)
 	b, err := arbiter.Encode(next)
 	if err != nil {
 		return next, err
@@ -315,7 +322,7 @@ func (c Case) Order(ctx context.Context, r arbiter.Register, by string) (arbiter
 				return next, nil
 			case got.Generation > c.Record.Generation:
 				return next, fmt.Errorf("%w: it names %s by now, %s",
-					ErrChanged, printName(got.Survivor), got.Reason)
+					ErrChanged, formatMember(got.Survivor), got.Reason)
 			case arbiter.Class(err) == arbiter.ErrConflict:
 				return next, ErrChanged
 			}

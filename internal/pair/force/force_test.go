@@ -42,15 +42,15 @@ func TestConsiderFinds(t *testing.T) {
 	whole.WholeGeneration, whole.WholeMembers = 4, [2]uint64{idA, idB}
 	hexName := etcdapi.Member{ID: 0xc, Name: "a"} // "a" is A's ID in hexadecimal too
 	for _, c := range []struct {
-		name   string
-		rec    arbiter.Record
-		sights []etcdapi.Answer
-		local  Local
-		want   string
-		id     uint64
-		called string
-		unseen bool
-		says   string // of ErrMember
+		name    string
+		rec     arbiter.Record
+		answers []etcdapi.Answer
+		local   Local
+		want    string
+		id      uint64
+		called  string
+		unseen  bool
+		says    string // of ErrMember
 	}{
 		{"itself, by name", lone(), []etcdapi.Answer{sight(idB, "b", a, b)}, Local{}, "b", idB, "b", false, ""},
 		{"itself, by ID", lone(), []etcdapi.Answer{sight(idB, "b", a, b)}, Local{}, "b0b0b0b0b0b0b0b0", idB, "b", false, ""},
@@ -74,15 +74,15 @@ func TestConsiderFinds(t *testing.T) {
 		{"a member of another cluster", lone(), []etcdapi.Answer{{URL: "http://b", Member: idB, Name: "b", Cluster: 8}}, Local{}, "b", 0, "", false, "http://b is of cluster 0000000000000008"},
 		{"a directory of another cluster", lone(), nil, Local{Dir: "d", Member: idB, Cluster: 8, Name: "b"}, "b", 0, "", false, "d is of cluster 0000000000000008"},
 	} {
-		got, err := Plan(c.rec, arbiter.At("v"), c.sights, c.local, c.want)
+		got, err := Plan(c.rec, arbiter.At("v"), c.answers, c.local, c.want)
 		if c.says != "" {
 			if !errors.Is(err, ErrMember) || !strings.Contains(err.Error(), c.says) {
 				t.Errorf("%s: %v", c.name, err)
 			}
 			continue
 		}
-		if err != nil || got.Member.ID != c.id || got.Member.Name != c.called || got.Unseen != c.unseen || got.Version != arbiter.At("v") {
-			t.Errorf("%s: %+v, unseen %t, %v", c.name, got.Member, got.Unseen, err)
+		if err != nil || got.Member.ID != c.id || got.Member.Name != c.called || got.Unlisted != c.unseen || got.Version != arbiter.At("v") {
+			t.Errorf("%s: %+v, unseen %t, %v", c.name, got.Member, got.Unlisted, err)
 		}
 	}
 }
@@ -104,7 +104,7 @@ func TestConsiderEnds(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		rec     arbiter.Record
-		sights  []etcdapi.Answer
+		answers []etcdapi.Answer
 		local   Local
 		end     uint64
 		endIs   string
@@ -121,15 +121,15 @@ func TestConsiderEnds(t *testing.T) {
 		{"beside the mark", marked, nil, local(60), 60, "the end of the log in d", 70, 10, true},
 		{"nothing was confirmed", none, nil, local(60), 60, "the end of the log in d", 0, 0, false},
 	} {
-		got, err := Plan(c.rec, arbiter.At("v"), c.sights, c.local, name)
+		got, err := Plan(c.rec, arbiter.At("v"), c.answers, c.local, name)
 		if err != nil {
 			t.Errorf("%s: %v", c.name, err)
 			continue
 		}
 		ref, at, what := got.Reference()
 		n, known := got.GivenUp()
-		if got.End.Index != c.end || got.EndIs != c.endIs || ref != c.ref || n != c.givenUp || known != c.known {
-			t.Errorf("%s: end %d, %q; reference %d; given up %d %t", c.name, got.End.Index, got.EndIs, ref, n, known)
+		if got.End.Index != c.end || got.EndSource != c.endIs || ref != c.ref || n != c.givenUp || known != c.known {
+			t.Errorf("%s: end %d, %q; reference %d; given up %d %t", c.name, got.End.Index, got.EndSource, ref, n, known)
 		}
 		if ref != 0 && (at == 0 || what == "") || ref == 0 && (at != 0 || what != "") {
 			t.Errorf("%s: reference %d at %d, %q", c.name, ref, at, what)
@@ -146,22 +146,22 @@ func TestAlive(t *testing.T) {
 	away := etcdapi.Answer{URL: "http://a", Err: errors.New("refused")}
 	for _, c := range []struct {
 		name    string
-		sights  []etcdapi.Answer
+		answers []etcdapi.Answer
 		written time.Duration // ago
 		says    []string
 	}{
 		{"nothing", []etcdapi.Answer{sight(idB, "b"), away}, 5 * time.Minute, nil},
 		{"a learner keeps a dead leader", []etcdapi.Answer{learner, away}, 5 * time.Minute, nil},
-		{"exactly three minutes", nil, QuietFor, nil},
+		{"exactly three minutes", nil, WatchWindow, nil},
 		{"the other one answers", []etcdapi.Answer{sight(idA, "a")}, 5 * time.Minute, []string{"a (000000000000000a) answers at http://a"}},
 		{"it has a leader", []etcdapi.Answer{led}, 5 * time.Minute, []string{"b (b0b0b0b0b0b0b0b0) has a leader, 000000000000000a"}},
-		{"written just now", nil, QuietFor - time.Second, []string{"the record was written 2m59s ago"}},
+		{"written just now", nil, WatchWindow - time.Second, []string{"the record was written 2m59s ago"}},
 		{"written by a clock ahead", nil, -time.Hour, []string{"by a clock ahead of this one"}},
 		{"all at once", []etcdapi.Answer{sight(idA, "a"), led}, time.Second, []string{"answers at", "has a leader", "1s ago"}},
 	} {
 		r := lone()
 		r.WrittenAt = theTime.Add(-c.written).UnixMilli()
-		cs, err := Plan(r, arbiter.At("v"), c.sights, Local{}, arbiter.FormatID(idB))
+		cs, err := Plan(r, arbiter.At("v"), c.answers, Local{}, arbiter.FormatID(idB))
 		if err != nil {
 			t.Errorf("%s: %v", c.name, err)
 			continue

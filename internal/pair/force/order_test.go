@@ -57,24 +57,24 @@ func TestWatch(t *testing.T) {
 		calls := 0
 		tell := func(left time.Duration) { last = left; calls++ }
 		began := time.Now()
-		if err := cs.Watch(t.Context(), c, QuietFor, tell); err != nil || time.Since(began) != QuietFor || last != 0 || calls != 181 {
+		if err := cs.Watch(t.Context(), c, WatchWindow, tell); err != nil || time.Since(began) != WatchWindow || last != 0 || calls != 181 {
 			t.Errorf("quiet: %v after %v, %v left, %d calls", err, time.Since(began), last, calls)
 		}
 		// Refused for a minute: what is not seen does not count.
 		began = time.Now()
 		c.Inject(arbitertest.Read, arbitertest.Fail, 60)
-		if err := cs.Watch(t.Context(), c, QuietFor, tell); err != nil || time.Since(began) < QuietFor+55*time.Second {
+		if err := cs.Watch(t.Context(), c, WatchWindow, tell); err != nil || time.Since(began) < WatchWindow+55*time.Second {
 			t.Errorf("an arbiter that fails: %v after %v", err, time.Since(began))
 		}
 		// Silent: each read ends by itself.
 		began = time.Now()
 		c.Inject(arbitertest.Read, arbitertest.Stall, 3)
-		if err := cs.Watch(t.Context(), c, QuietFor, tell); err != nil || time.Since(began) < QuietFor+3*readLimit-3*time.Second {
+		if err := cs.Watch(t.Context(), c, WatchWindow, tell); err != nil || time.Since(began) < WatchWindow+3*readTimeout-3*time.Second {
 			t.Errorf("an arbiter that is silent: %v after %v", err, time.Since(began))
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if err := cs.Watch(ctx, c, QuietFor, tell); !errors.Is(err, context.DeadlineExceeded) {
+		if err := cs.Watch(ctx, c, WatchWindow, tell); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("interrupted: %v", err)
 		}
 	})
@@ -82,12 +82,12 @@ func TestWatch(t *testing.T) {
 		m, c, cs := stored(t, lone())
 		began := time.Now()
 		go func() {
-			time.Sleep(QuietFor - time.Second/2)
+			time.Sleep(WatchWindow - time.Second/2)
 			r := lone()
 			r.Nonce = "confirmed"
 			m.Put(encoded(t, r))
 		}()
-		if err := cs.Watch(t.Context(), c, QuietFor, func(time.Duration) {}); !errors.Is(err, ErrAlive) || time.Since(began) > QuietFor {
+		if err := cs.Watch(t.Context(), c, WatchWindow, func(time.Duration) {}); !errors.Is(err, ErrAlive) || time.Since(began) > WatchWindow {
 			t.Errorf("written at the very end: %v after %v", err, time.Since(began))
 		}
 		synctest.Wait()
@@ -109,7 +109,7 @@ func TestOrder(t *testing.T) {
 	if h := r.History[1]; h.First != 5 || h.Last != 5 || h.Survivor != idB || !h.Forced || h.By != "eve@host" {
 		t.Errorf("%+v", h)
 	}
-	if p, err := Look(t.Context(), c, got); err != nil || p.Taken || p.Leads || p.Another || p.Void {
+	if p, err := ReadProgress(t.Context(), c, got); err != nil || p.Taken || p.Leads || p.Another || p.Void {
 		t.Errorf("%+v %v", p, err)
 	}
 	if again, err := Plan(r, cs.Version, nil, Local{}, arbiter.FormatID(idB)); err != nil || !again.Ordered {
@@ -237,18 +237,18 @@ func TestLook(t *testing.T) {
 	} {
 		m := arbitertest.NewMemory()
 		m.Put(encoded(t, c.rec))
-		got, err := Look(t.Context(), m.Client(), order)
+		got, err := ReadProgress(t.Context(), m.Client(), order)
 		c.want.Record = c.rec
 		if err != nil || got != c.want {
 			t.Errorf("%s: taken %t, leads %t, another %t, void %t, %v", c.name, got.Taken, got.Leads, got.Another, got.Void, err)
 		}
 	}
 	m := arbitertest.NewMemory()
-	if _, err := Look(t.Context(), m.Client(), order); err == nil {
+	if _, err := ReadProgress(t.Context(), m.Client(), order); err == nil {
 		t.Error("a record that is gone is no progress")
 	}
 	m.Put([]byte("{"))
-	if _, err := Look(t.Context(), m.Client(), order); err == nil {
+	if _, err := ReadProgress(t.Context(), m.Client(), order); err == nil {
 		t.Error("garbage is no progress")
 	}
 }

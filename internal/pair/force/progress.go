@@ -18,8 +18,8 @@ type Progress struct {
 	Void    bool // nobody carried it out, and the pair became whole under it: nothing was given up
 }
 
-// Look reads how far an order of this generation has come.
-func Look(ctx context.Context, r arbiter.Register, order arbiter.Record) (Progress, error) {
+// ReadProgress reads how far an order of this generation has come.
+func ReadProgress(ctx context.Context, r arbiter.Register, order arbiter.Record) (Progress, error) {
 	b, _, err := r.Read(ctx)
 	if err != nil {
 		return Progress{}, err
@@ -56,7 +56,7 @@ func Await(ctx context.Context, r arbiter.Register, order arbiter.Record,
 	taken := false
 	for {
 		callCtx, cancel := context.WithTimeout(ctx, timeout)
-		p, err := Look(callCtx, r, order)
+		p, err := ReadProgress(callCtx, r, order)
 		cancel()
 		switch {
 		case err != nil:

@@ -44,7 +44,7 @@ func (c Case) Show(out io.Writer, now time.Time) error {
 		row("its log", "at least to index %d, %s %s", ref, what, recordtext.Time(at, now))
 	}
 	row("to take over", "%s", who(c.Member))
-	if c.Unseen {
+	if c.Unlisted {
 		row("", "no member that answers knows this ID: is it the one in this member's own log?")
 	}
 	if c.End.Index == 0 {
@@ -54,7 +54,7 @@ func (c Case) Show(out io.Writer, now time.Time) error {
 		if !c.EndAt.IsZero() {
 			written = ", with nothing newer than " + recordtext.Time(c.EndAt.UnixMilli(), now)
 		}
-		row("its log", "to index %d, %s%s", c.End.Index, c.EndIs, written)
+		row("its log", "to index %d, %s%s", c.End.Index, c.EndSource, written)
 	}
 	switch n, known := c.GivenUp(); {
 	case !known:
@@ -66,7 +66,7 @@ func (c Case) Show(out io.Writer, now time.Time) error {
 		row("given up", "at least %d entries up to index %d, as of %s, and whatever came after",
 			n, ref, recordtext.Age(at, now))
 	}
-	for _, s := range c.Sights {
+	for _, s := range c.Answers {
 		if s.Err != nil && s.Member == 0 {
 			row("no answer", "%s: %s", s.URL, ui.OneLine(s.Err.Error()))
 		}

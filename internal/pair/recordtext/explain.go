@@ -17,7 +17,9 @@ const maxWriteInterval = 3 * time.Minute
 // Explain says what a record means, for people: who survives, since when, whether the pair is
 // whole, and what would happen if the network partitioned now. Ages are by the writers' clocks.
 func Explain(r arbiter.Record, now time.Time) (sentences []string) {
-	add := func(format string, args ...any) { sentences = append(sentences, fmt.Sprintf(format, args...)) }
+	add := func(format string, args ...any) {
+		sentences = append(sentences, fmt.Sprintf(format, args...))
+	}
 	name := fmt.Sprintf("the member %s", arbiter.FormatID(r.Survivor.ID))
 	if r.Survivor.Name != "" {
 		name = fmt.Sprintf("%s (%s)", ui.Printable(r.Survivor.Name), arbiter.FormatID(r.Survivor.ID))
@@ -96,7 +98,8 @@ func Explain(r arbiter.Record, now time.Time) (sentences []string) {
 	}
 	if stale && !whole {
 		add("Nothing was written to the record for %s: "+
-			"does the agent of the member that leads run, and reach the arbiter?", unwritten.Round(time.Second))
+			"does the agent of the member that leads run, and reach the arbiter?",
+			unwritten.Round(time.Second))
 		if alone {
 			add("If that member is gone for good, " +
 				"twok arbiter claim lets the other one take over, with what it has.")

@@ -46,7 +46,8 @@ func Kind(e arbiter.HistoryEntry) string {
 	return "failover"
 }
 
-// Entry is an entry of the history for scripts. IDs are text, because JSON numbers would lose digits.
+// Entry is an entry of the history for scripts. IDs are text, because JSON numbers would lose
+// digits.
 type Entry struct {
 	First    uint64           `json:"first"`
 	Last     uint64           `json:"last"`

@@ -17,7 +17,7 @@ import (
 	"twok/internal/pair/agentreport"
 )
 
-// Config says where to look. An empty field is found from the answers, or that part is not asked.
+// Config says what to poll. An empty field is found from the answers, or that part is not asked.
 type Config struct {
 	Endpoints  []string // client URLs of one member or of both
 	Agents     []string // HOST:PORT of the agents' health endpoints
@@ -34,16 +34,20 @@ type Pair struct {
 	Now        string     `json:"now"` // who takes writes now, in one sentence
 	Protected  bool       `json:"protected"`
 	Protection Protection `json:"protection"`
-	Outlook    string     `json:"outlook"` // what happens next, or if the link is cut now
+	Outlook    string     `json:"outlook"` // what happens next, or if the network partitions now
 	Members    []Member   `json:"members"`
 	Arbiter    Arbiter    `json:"arbiter"`
-	Unseen     []string   `json:"unseen"` // endpoints that did not answer, with the reason
-	Cures      []string   `json:"cures"`  // how to see what matters and could not be seen
+	Unanswered []string   `json:"unseen"` // endpoints that did not answer, with the reason
+	Remedies   []string   `json:"cures"`  // how to see what matters and could not be seen
 
 	Cluster *Cluster `json:"cluster,omitempty"` // only of three or more voters
+
+	// silentAgents are the entries of Unanswered that are about agents. Three or more voters are
+	// not expected to have any agent, so these entries are dropped then.
+	silentAgents []string
 }
 
-// Member is one site of the pair. Facts that nobody told are null.
+// Member is one site of the pair. Facts that nobody reported are null.
 type Member struct {
 	ID      string   `json:"id"`
 	Name    string   `json:"name"`
@@ -73,7 +77,7 @@ type Arbiter struct {
 	URL     string          `json:"url"`
 	State   string          `json:"state"` // "ok", "not asked", or why it was not read
 	Latency time.Duration   `json:"latency_ns"`
-	Words   []string        `json:"words"`  // what the record means
+	Meaning []string        `json:"words"`  // what the record means
 	Stored  json.RawMessage `json:"record"` // as it is stored; null if it was not read
 	Record  *arbiter.Record `json:"-"`
 
@@ -83,39 +87,45 @@ type Arbiter struct {
 // failed says whether the store was asked, and gave an error or no answer.
 func (a Arbiter) failed() bool { return a.URL != "" && !a.answered }
 
-// health is the answer of one agent.
-type health struct {
+// agentAnswer is the answer of one agent.
+type agentAnswer struct {
 	at    string
 	named bool // in Config.Agents
 	st    agent.Status
 	err   error
 }
 
-// rounds is enough for an agent that names the other member, whose list names a third.
-const rounds = 3
+// pollRounds is enough for an agent that names the other member, whose list names a third.
+const pollRounds = 3
 
-// Look asks everything that it can find, in rounds: first what the configuration names, all at the
+// Poll asks everything that it can find, in rounds: first what the configuration names, all at the
 // same time, and then what the answers name.
-func Look(ctx context.Context, cfg Config) Pair {
+func Poll(ctx context.Context, cfg Config) Pair {
 	read := make(chan Arbiter, 1)
 	go func() { read <- readRecord(ctx, cfg) }()
-	var nodes []etcdapi.Answer
-	var agents []health
+	var etcds []etcdapi.Answer
+	var agents []agentAnswer
 	asked := map[string]bool{}
-	fresh := func(all []string) (news []string) {
+	notYetAsked := func(all []string) (unasked []string) {
 		for _, s := range all {
 			if !asked[s] {
-				asked[s], news = true, append(news, s)
+				asked[s] = true
+				unasked = append(unasked, s)
 			}
 		}
-		return news
+		return unasked
 	}
-	urls, silent := cfg.Endpoints, []string(nil)
-	for range rounds {
-		ns, hs := ask(ctx, cfg, fresh(urls), fresh(agentsAt(cfg, slices.Concat(urls, silent))))
-		nodes, agents = append(nodes, ns...), append(agents, hs...)
-		urls, silent = nil, nil
-		for _, m := range collect(nodes, agents) {
+	urls := cfg.Endpoints
+	silent := []string(nil)
+	for range pollRounds {
+		newURLs := notYetAsked(urls)
+		newAgents := notYetAsked(agentsAt(cfg, slices.Concat(urls, silent)))
+		ns, hs := pollRound(ctx, cfg, newURLs, newAgents)
+		etcds = append(etcds, ns...)
+		agents = append(agents, hs...)
+		urls = nil
+		silent = nil
+		for _, m := range collect(etcds, agents) {
 			if m.etcd == nil {
 				urls = append(urls, m.urls...)
 			} else if m.agent == nil {
@@ -123,31 +133,34 @@ func Look(ctx context.Context, cfg Config) Pair {
 			}
 		}
 	}
-	r := collect(nodes, agents)
+	r := collect(etcds, agents)
 	err := r.addReports(ctx, cfg)
 	p := Pair{Arbiter: <-read}
-	p.Members, p.Unseen = members(r, nodes, agents, p.Arbiter.Record)
+	var silentEtcds []string
+	p.Members, silentEtcds, p.silentAgents = members(r, etcds, agents, p.Arbiter.Record)
+	p.Unanswered = slices.Concat(silentEtcds, p.silentAgents)
 	if err != nil {
-		p.Unseen = append(p.Unseen, err.Error())
+		p.Unanswered = append(p.Unanswered, err.Error())
 	}
 	return p
 }
 
-// ask is one round.
-func ask(ctx context.Context, cfg Config, urls, agents []string) ([]etcdapi.Answer, []health) {
-	hs := make([]health, len(agents))
+// pollRound asks these members and agents, all at the same time.
+func pollRound(ctx context.Context, cfg Config, urls, agents []string,
+) ([]etcdapi.Answer, []agentAnswer) {
+	hs := make([]agentAnswer, len(agents))
 	var wg sync.WaitGroup
 	for i, at := range agents {
 		wg.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, cfg.Timeout)
 			defer cancel()
 			st, err := agent.FetchStatus(ctx, at)
-			hs[i] = health{at, len(cfg.Agents) > 0, st, err}
+			hs[i] = agentAnswer{at, len(cfg.Agents) > 0, st, err}
 		})
 	}
-	nodes := etcdapi.SurveyWithin(ctx, cfg.Dialer, urls, cfg.Timeout)
+	etcds := etcdapi.SurveyWithin(ctx, cfg.Dialer, urls, cfg.Timeout)
 	wg.Wait()
-	return nodes, hs
+	return etcds, hs
 }
 
 func readRecord(ctx context.Context, cfg Config) Arbiter {
@@ -166,8 +179,10 @@ func readRecord(ctx context.Context, cfg Config) Arbiter {
 	}
 	if err == nil {
 		var rec arbiter.Record
-		if rec, err = arbiter.Decode(data); err == nil {
-			a.Record, a.Stored = &rec, data
+		rec, err = arbiter.Decode(data)
+		if err == nil {
+			a.Record = &rec
+			a.Stored = data
 		}
 	}
 	if err != nil {

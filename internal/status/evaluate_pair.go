@@ -1,0 +1,148 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"twok/internal/daemon/check"
+	etcdapi "twok/internal/etcd/api"
+	"twok/internal/pair/agentreport"
+	"twok/internal/pair/failover"
+)
+
+// arbiterNeeded is said in place of a promise that a member takes over.
+const arbiterNeeded = "that needs the arbiter, which cannot be read from here."
+
+// evaluateTogether is for a pair that has a leader. Only its agent knows whether a member is armed.
+func (ev *evaluation) evaluateTogether(leader string) {
+	pair := ev.claimOrder(leader)
+	ev.setState(Together, "The pair takes writes, and %s leads.", ev.member(leader))
+	var armed, unarmed, unseen []Member
+	for _, m := range pair {
+		switch {
+		case m.Armed == nil:
+			unseen = append(unseen, m)
+		case *m.Armed:
+			armed = append(armed, m)
+		default:
+			unarmed = append(unarmed, m)
+		}
+	}
+	suspended := failover.None
+	if ev.rec != nil {
+		suspended = failover.Suspended(*ev.rec)
+	}
+	incomplete := len(armed)+len(unarmed) < 2
+	switch {
+	case suspended != failover.None: // the agents may not know it yet
+		ev.setOutlook("The pair is %s. Until that ends, nothing can write if the link or a site is lost.",
+			suspended)
+		return
+	case (len(unarmed) == 0 || len(armed) > 0) && ev.recordProblem != "":
+		// The agents may not have read that record yet.
+		ev.setOutlook("What a network partition would do is not known: %s.", ev.recordProblem)
+		if len(unarmed) == 0 {
+			ev.Protection = Unknown
+		}
+		ev.addRecordRemedy()
+	case len(armed) > 0 && ev.Arbiter.failed(): // the agents read the record only once a minute
+		ev.setOutlook("Whether a member could take over is not known: " + arbiterNeeded)
+		if len(unarmed) == 0 {
+			ev.Protection = Unknown
+		}
+		ev.addRecordRemedy()
+	case len(armed) == 2:
+		ev.setOutlook("If the network partitions now, %s takes over. If its site is lost, %s does.",
+			armed[0], armed[1])
+		ev.Protection = Yes
+	case len(armed) == 1 && !incomplete:
+		ev.setOutlook("If the network partitions now, %s takes over. "+
+			"If its site is lost, nothing can write: %s.", armed[0], reasons(unarmed))
+	case !incomplete:
+		ev.setOutlook("If the network partitions now, nothing can write: %s.", reasons(unarmed))
+	case len(armed) == 1:
+		ev.setOutlook("%s could take over. Whether %s could cannot be seen, "+
+			"because its agent does not answer.", armed[0], names(unseen))
+	case len(unarmed) == 1:
+		ev.setOutlook("%s. Whether %s is armed cannot be seen, because its agent does not answer.",
+			reasons(unarmed), names(unseen))
+	default:
+		ev.explainFromRecord()
+	}
+	if incomplete {
+		ev.addAgentsRemedy(unseen)
+		if len(unarmed) == 0 {
+			ev.Protection = Unknown
+		}
+	}
+}
+
+// claimOrder returns the members of this leader's cluster, in the order in which their agents claim
+// (P20). An agent that answers for another cluster is not among them.
+func (ev *evaluation) claimOrder(leader string) []Member {
+	pair := ev.filter(func(m Member) bool {
+		id, _ := m.leader()
+		return m.ID != "" && (id == "" || id == leader)
+	})
+	older := func(m Member) bool {
+		minor := etcdapi.Minor(m.Version)
+		newer := func(o Member) bool { return minor != 0 && minor < etcdapi.Minor(o.Version) }
+		return len(ev.filter(newer)) > 0
+	}
+	untried := func(c agentreport.Check) bool {
+		return c.Name == "next-start" && c.State == check.Warning.String()
+	}
+	rank := func(m Member) int {
+		switch {
+		case older(m):
+			return 0
+		case slices.ContainsFunc(m.Checks, untried):
+			return 3
+		case m.ID == leader:
+			return 1
+		}
+		return 2
+	}
+	slices.SortStableFunc(pair, func(a, b Member) int { return cmp.Compare(rank(a), rank(b)) })
+	return pair
+}
+
+// explainFromRecord repeats what the record means.
+func (ev *evaluation) explainFromRecord() {
+	if ev.rec != nil && len(ev.Arbiter.Meaning) > 0 {
+		ev.setOutlook("No agent answers. The record says: %s", strings.Join(ev.Arbiter.Meaning, " "))
+		return
+	}
+	ev.setOutlook("No agent answers, and no record was read: " +
+		"nobody can say what a network partition would do.")
+}
+
+// addAgentsRemedy says how to see the agents of these members.
+func (ev *evaluation) addAgentsRemedy(unseen []Member) {
+	alarm := slices.ContainsFunc(ev.Members, func(m Member) bool {
+		return strings.Contains(strings.Join(m.Errors, " "), "alarm:")
+	})
+	mayReport := func(m Member) bool { return !m.keepsNoReport }
+	if len(unseen) > 0 && !slices.ContainsFunc(unseen, mayReport) {
+		why := "it is stopped, not in mode enforce, or of an earlier release"
+		if alarm {
+			why = "etcd has an alarm"
+		}
+		ev.addRemedy("run twok status on the machine of %s: "+
+			"its agent keeps no report in etcd, because %s", names(unseen), why)
+		return
+	}
+	ev.addRemedy("run twok status on the machine of %s; to see both members from one place, "+
+		"give each agent a --health-listen that is not on loopback (such as :7380), or give --agents",
+		names(unseen))
+}
+
+func reasons(ms []Member) string {
+	var all []string
+	for _, m := range ms {
+		all = append(all, fmt.Sprintf("%s is not armed (%s)", m, m.Reason))
+	}
+	return strings.Join(all, "; ")
+}
