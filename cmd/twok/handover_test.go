@@ -5,18 +5,20 @@ import (
 	"testing"
 
 	f "twok/internal/pair/failover"
+	"twok/testing/lab/stubpair"
 )
 
 // Only a member that could rejoin hands over (P24). Here its agent is barred, or does not run.
 func TestHandOverAsksTheAgent(t *testing.T) {
-	whole, _, _, _ := shownRecords(0)
-	for says, a := range map[string]shownSite{
-		"not armed: preflight": {etcd: "leads", role: f.Leading, why: f.Barred.String()},
-		"no agent runs":        {etcd: "leads"},
+	whole, _, _, _ := stubpair.Records(0)
+	for says, a := range map[string]stubpair.Site{
+		"not armed: preflight": {Etcd: "leads", Role: f.Leading, Why: f.Barred.String()},
+		"no agent runs":        {Etcd: "leads"},
 	} {
-		status := shownPair{a, shownSite{etcd: "follows", role: f.Following}, false, whole}.serve(t, "a")
-		t.Setenv("TWOK_HEALTH_LISTEN", status[4])
-		args := append([]string{"hand-over", "--wait", "300ms", "--data-dir", t.TempDir()}, status[5:]...)
+		at := stubpair.Pair{A: a, B: stubpair.Site{Etcd: "follows", Role: f.Following}, Rec: whole}.Serve(t, "a")
+		t.Setenv("TWOK_HEALTH_LISTEN", at.HealthListen)
+		args := []string{"hand-over", "--wait", "300ms", "--data-dir", t.TempDir(),
+			"--endpoints", at.Endpoints[0], "--arbiter", at.Arbiter}
 		if _, errs, code := twok(t, args...); code != exitUndrained || !strings.Contains(errs, says) {
 			t.Errorf("exit %d, want a refusal with %q: %s", code, says, errs)
 		}

@@ -1,0 +1,45 @@
+package lostwrites
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"strings"
+	"testing"
+)
+
+// The table and the JSON say the same of a listing, also of bytes that are not text.
+func TestOutput(t *testing.T) {
+	value := func(text string) Value { return Value{n: len(text), mem: []byte(text)} }
+	shared := State{Known: true, Exists: true, Mod: 2, Value: value("shared")}
+	l := &Listing{Dir: "/aside", Member: 0xa, Cluster: 0xc, LowRevision: 2, HighRevision: 2,
+		Fork: Fork{Index: 9, Source: "--fork"},
+		Changes: []Change{
+			{Revision: 3, Index: 10, Key: []byte("k"), Value: value("\xff"), Lease: 0xee, Old: shared},
+			{Revision: 4, Index: 11, Key: []byte("\x00gone"), Delete: true, Certainty: Possibly},
+		},
+		Keys: []Key{
+			{Key: []byte("k"), Changes: 1, Revision: 3, AtFork: shared, Status: Lost,
+				Lost: State{Known: true, Exists: true, Mod: 3, Value: value("\xff")}},
+			{Key: []byte("\x00gone"), Changes: 1, Revision: 4, Status: Same, Lost: State{Known: true}},
+		}}
+	var table, text bytes.Buffer
+	if err := errors.Join(l.WriteTable(&table), l.WriteJSON(&text)); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"a of cluster c", "2 changes of 2 keys", "1 lost, 1 the same, 0 superseded",
+		`3.0 10 "k" "shared" "\xff" ee yes lost`, `4.0 11 "\x00gone" (not known) (deleted) - possibly same`} {
+		if !strings.Contains(strings.Join(strings.Fields(table.String()), " "), want) {
+			t.Errorf("%q is missing:\n%s", want, &table)
+		}
+	}
+	var r Report
+	if err := json.Unmarshal(text.Bytes(), &r); err != nil || !r.Compared || len(r.Changes) != 2 || len(r.Keys) != 2 {
+		t.Fatalf("%v:\n%s", err, &text)
+	}
+	put, del := r.Changes[0], r.Changes[1]
+	if string(put.New.Value) != "\xff" || put.New.Text != nil || *put.Old.Is.Text != "shared" ||
+		del.Op != "delete" || del.KeyText != nil || del.Old.Known {
+		t.Errorf("%s", &text)
+	}
+}
