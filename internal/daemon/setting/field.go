@@ -97,7 +97,8 @@ func Switch(p *bool, name, usage, off, on string) *Setting {
 func List(p *[]string, name, usage string) *Setting {
 	parse := func(text string) (list []string, _ error) {
 		for _, item := range strings.Split(strings.ReplaceAll(text, "\n", ","), ",") {
-			if item = strings.TrimSpace(item); item != "" {
+			item = strings.TrimSpace(item)
+			if item != "" {
 				list = append(list, item)
 			}
 		}
@@ -107,6 +108,20 @@ func List(p *[]string, name, usage string) *Setting {
 		return strings.Join(list, ",")
 	})
 	s.field.isList = true
+	return s
+}
+
+// StrictList is List, but keeps empty items. So an empty text, as from a script's unset variable,
+// is not taken for a flag that was left out.
+func StrictList(p *[]string, name, usage string) *Setting {
+	s := List(p, name, usage)
+	s.field.parse = func(text string) error {
+		*p = strings.Split(text, ",")
+		for i, item := range *p {
+			(*p)[i] = strings.TrimSpace(item)
+		}
+		return nil
+	}
 	return s
 }
 

@@ -1,0 +1,117 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"twok/arbiter"
+	"twok/internal/daemon/check"
+	"twok/internal/pair/agentreport"
+	"twok/internal/pair/recordtext"
+	"twok/internal/ui"
+)
+
+// The screen that twok status fills at most, if only warnings and history would make it longer. Of
+// a terminal's 24 rows, one is left for the prompt.
+const (
+	screenRows    = 23
+	screenColumns = 80
+	// claimsShown is how many entries of the history are shown if they fit.
+	claimsShown = 3
+)
+
+// rows is the height of a text on a terminal, which wraps long lines.
+func rows(text string) (n int) {
+	for line := range strings.Lines(text) {
+		width := utf8.RuneCountInString(strings.TrimSuffix(line, "\n"))
+		n += max(1, (width+screenColumns-1)/screenColumns)
+	}
+	return n
+}
+
+// finding is a check that warns or refuses, with the members whose agents say the same.
+type finding struct {
+	agentreport.Check
+	members []string
+}
+
+// findings lists refusals before warnings. While a member is out, the checks that refuse only
+// repeat that, so they are left out.
+func findings(p Pair) (all []finding) {
+	states := []check.State{check.Refused, check.Warning}
+	if p.State != Together {
+		states = states[1:]
+	}
+	for _, state := range states {
+		for _, m := range p.Members {
+			for _, c := range m.Checks {
+				if c.State != state.String() {
+					continue
+				}
+				i := slices.IndexFunc(all, func(f finding) bool { return f.Check == c })
+				if i < 0 {
+					i = len(all)
+					all = append(all, finding{Check: c})
+				}
+				all[i].members = append(all[i].members, m.String())
+			}
+		}
+	}
+	return all
+}
+
+// findingsText has as many findings in full as fit into maxRows, and the names of the others.
+func findingsText(all []finding, maxRows int) (text string) {
+	for shown := len(all); shown >= 0; shown-- {
+		text = ""
+		for _, f := range all[:shown] {
+			text += ui.Printable(fmt.Sprintf("%s at %s, %s: %s.", strings.ToUpper(f.State),
+				strings.Join(f.members, " and "), f.Name, f.Detail)) + "\n"
+			text += "  To do: " + ui.Printable(f.Remedy) + ".\n"
+		}
+		var names []string
+		for _, f := range all[shown:] {
+			names = append(names, fmt.Sprintf("%s (%s)", f.Name, strings.Join(f.members, ", ")))
+		}
+		if len(names) > 0 {
+			text += "More warnings, see --json: " + ui.Printable(strings.Join(names, ", ")) + ".\n"
+		}
+		if rows(text) <= maxRows {
+			break
+		}
+	}
+	return text
+}
+
+// claimsText has the newest entries of the history, as far as they fit into maxRows.
+func claimsText(r *arbiter.Record, now time.Time, maxRows int) string {
+	entries := recordtext.History(r)
+	for shown := min(len(entries), claimsShown); shown > 0; shown-- {
+		text := "\n"
+		for _, e := range slices.Backward(entries[len(entries)-shown:]) {
+			kind := e.Kind
+			if e.Forced {
+				kind = "forced claim"
+			}
+			text += fmt.Sprintf("Generation %d: %s to %s, %s.\n", e.Last, kind,
+				ui.Printable(Member{ID: e.Survivor, Name: e.Name}.String()),
+				recordtext.Age(e.At.UnixMilli(), now))
+		}
+		if shown < len(entries) {
+			text += fmt.Sprintf("twok arbiter history shows %d more.\n", len(entries)-shown)
+		}
+		if rows(text) <= maxRows {
+			return text
+		}
+	}
+	return ""
+}
+
+// fillScreen adds the checks' findings and the history to what twok status always prints.
+func fillScreen(text string, p Pair, now time.Time, maxRows int) string {
+	text += findingsText(findings(p), maxRows-rows(text))
+	return text + claimsText(p.Arbiter.Record, now, maxRows-rows(text))
+}
