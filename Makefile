@@ -45,7 +45,7 @@ VERSIONED := ./walsurgery ./internal/pair/member ./testing/e2e/assumptions
 # or they are further failovers: TestCuts/link stays. `make test` runs them all.
 RACE_SKIP := EveryCall|AtEachStep|TracedCalls|TestReadData|TestUndo|TestDamaged|TreeReadsAsBolt|PagesInCircles
 RACE_SKIP := $(RACE_SKIP)|EveryCutOf|RandomCutsOf|RandomHistories|RandomSchedules|TestScenarios|ThereAndBack
-RACE_SKIP := $(RACE_SKIP)|TestFlapping|MoveInVain|HungMember|WayBackSlows
+RACE_SKIP := $(RACE_SKIP)|TestFlapping|TransferThatDoesNotHelp|HungMember|ReturnByWeightSlows
 RACE_SKIP := $(RACE_SKIP)|TestExternal|TestLogApart|TestObserveBesideEnforce|TestCuts/(one-way|kill|restart)
 
 .PHONY: build help image tools etcd demo demo-s3 demo-etcd demo-configmap gate check-all test \

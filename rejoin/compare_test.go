@@ -165,7 +165,7 @@ func TestDarkPeerURL(t *testing.T) {
 			if err == nil && ok {
 				return
 			}
-			if err == nil || limit > lab.Patience {
+			if err == nil || limit > lab.WaitTimeout {
 				t.Errorf("%s: %t, %v", what, ok, err)
 				return
 			}

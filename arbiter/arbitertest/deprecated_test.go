@@ -22,7 +22,7 @@ func TestDeprecatedSetReachable(t *testing.T) {
 }
 
 func TestDeprecatedWebServer(t *testing.T) {
-	ca, dir := lab.NewAuthority("test"), t.TempDir()
+	ca, dir := lab.NewCA("test"), t.TempDir()
 	cert, key := ca.PEM()
 	for name, data := range map[string][]byte{"cert.pem": cert, "key.pem": key} {
 		if err := os.WriteFile(filepath.Join(dir, name), data, 0o600); err != nil {

@@ -179,7 +179,7 @@ func TestCredentialPlugin(t *testing.T) {
 		t.Errorf("%d of %d calls were told that earlier ones wait", behind, cap(errs))
 	}
 	write(t, gate, "")
-	hangs.timeout = lab.Patience
+	hangs.timeout = lab.WaitTimeout
 	if _, _, err := hangs.Read(t.Context()); err != nil {
 		t.Error(err)
 	}

@@ -83,7 +83,7 @@ func write(t *testing.T, path, text string) {
 // admin is a request of the administrator that must succeed.
 func (c cluster) admin(t *testing.T, method, path, body string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), lab.Patience) // also when the test has ended
+	ctx, cancel := context.WithTimeout(context.Background(), lab.WaitTimeout) // also when the test has ended
 	defer cancel()
 	answer, err := c.Request(ctx, method, path, body)
 	if err != nil {
@@ -207,7 +207,7 @@ users:
 func open(t *testing.T, cfg Config) *Register {
 	t.Helper()
 	if cfg.Timeout == 0 {
-		cfg.Timeout = lab.Patience
+		cfg.Timeout = lab.WaitTimeout
 	}
 	r, err := New(cfg)
 	if err != nil {

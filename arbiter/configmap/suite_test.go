@@ -29,7 +29,7 @@ func (c cluster) fixture(t *testing.T, tokenFile string, made bool) arbitertest.
 		c.admin(t, "POST", configMapPath(""), empty)
 	}
 	user := "tokenFile: " + tokenFile
-	cfg := Config{Namespace: namespace, Name: "pair", Timeout: lab.Patience}
+	cfg := Config{Namespace: namespace, Name: "pair", Timeout: lab.WaitTimeout}
 	via := func(addr, user string) (arbiter.Register, error) {
 		cfg := cfg
 		cfg.kubeconfig = c.kubeconfig(t, addr, user)

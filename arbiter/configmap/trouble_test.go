@@ -197,7 +197,7 @@ func TestConfiguredWrong(t *testing.T) {
 	all("no credentials", via("{}"), arbiter.ErrForbidden, "system:anonymous")
 	all("a token that nobody gave", via("token: nobody"), arbiter.ErrForbidden, "401", "renew")
 	other := filepath.Join(t.TempDir(), "kubeconfig")
-	write(t, other, kubeconfig("https://"+c.Addr(), "certificate-authority-data: "+authority(lab.NewAuthority("another")), "token: "+c.Token))
+	write(t, other, kubeconfig("https://"+c.Addr(), "certificate-authority-data: "+authority(lab.NewCA("another")), "token: "+c.Token))
 	all("another authority", open(t, Config{Namespace: namespace, Name: "pair", kubeconfig: other}), arbiter.ErrMisconfigured, "certificate-authority")
 	write(t, other, kubeconfig("http://"+c.Addr(), "", "token: "+c.Token))
 	_, _, err := open(t, Config{Namespace: namespace, Name: "pair", kubeconfig: other}).Read(t.Context())
@@ -323,7 +323,7 @@ spec:
 			}
 		})
 	}
-	end := time.Now().Add(lab.Patience)
+	end := time.Now().Add(lab.WaitTimeout)
 	for i := 0; ; i++ {
 		before, next := faults.Requests(arbitertest.Swap), fmt.Sprint("swap ", i)
 		err := r.CompareAndSwap(t.Context(), v, []byte(next))
@@ -345,7 +345,7 @@ spec:
 	select {
 	case err := <-refused:
 		fails(t, "read", err, arbiter.ErrUnavailable, "429", "fairness")
-	case <-time.After(lab.Patience):
+	case <-time.After(lab.WaitTimeout):
 		t.Error("no read was refused")
 	}
 }

@@ -174,7 +174,7 @@ func (p *proxy) serve(_ any, stream grpc.ServerStream) error {
 			delete(md, k)
 		}
 	}
-	ctx, cancel := context.WithTimeout(metadata.NewOutgoingContext(context.Background(), md), lab.Patience)
+	ctx, cancel := context.WithTimeout(metadata.NewOutgoingContext(context.Background(), md), lab.WaitTimeout)
 	defer cancel()
 	var reply []byte
 	err := p.store.Invoke(ctx, method, &request, &reply)

@@ -81,7 +81,7 @@ func loginAs(user, password string) func() (string, string, error) {
 func open(t *testing.T, cfg Config) *Register {
 	t.Helper()
 	if cfg.Timeout == 0 {
-		cfg.Timeout = lab.Patience
+		cfg.Timeout = lab.WaitTimeout
 	}
 	r, err := New(cfg)
 	if err != nil {

@@ -22,7 +22,7 @@ func TestConformance(t *testing.T) {
 			n++
 			key := fmt.Sprintf("pair/%d", n)
 			via := func(addr, user string) (arbiter.Register, error) {
-				return New(Config{Endpoints: []string{addr}, Key: key, Login: loginAs(user, user), Timeout: lab.Patience})
+				return New(Config{Endpoints: []string{addr}, Key: key, Login: loginAs(user, user), Timeout: lab.WaitTimeout})
 			}
 			addr := endpoints(node)[0]
 			return arbitertest.Fixture{
@@ -51,7 +51,7 @@ func TestCutAtEveryByte(t *testing.T) {
 	lab.Long(t)
 	addr := endpoints(start(t, "3.7", 1)...)[0]
 	via := func(addr string) (arbiter.Register, error) {
-		return New(Config{Endpoints: []string{addr}, Key: "k", Timeout: lab.Patience})
+		return New(Config{Endpoints: []string{addr}, Key: "k", Timeout: lab.WaitTimeout})
 	}
 	seen, err := arbitertest.Sweep(arbitertest.Fixture{
 		Addr: addr, OpenVia: via, Open: func() (arbiter.Register, error) { return via(addr) },

@@ -24,7 +24,7 @@ import (
 // which it goes wrong, with words that say what to do.
 func TestTLS(t *testing.T) {
 	lab.Long(t)
-	good, stranger := lab.NewAuthority("good"), lab.NewAuthority("stranger")
+	good, stranger := lab.NewCA("good"), lab.NewCA("stranger")
 	files, err := good.TLS(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -58,7 +58,7 @@ func TestTLS(t *testing.T) {
 	// connection may be found broken before the alert is read.
 	alert := func(what string, r *Register) {
 		t.Helper()
-		for end := time.Now().Add(lab.Patience); ; {
+		for end := time.Now().Add(lab.WaitTimeout); ; {
 			_, _, err := r.Read(t.Context())
 			err2 := r.CompareAndSwap(t.Context(), v, []byte("y"))
 			if arbiter.Class(err) == arbiter.ErrForbidden && arbiter.Class(err2) == arbiter.ErrForbidden {

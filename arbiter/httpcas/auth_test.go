@@ -59,7 +59,7 @@ func asking(ca lab.Certificate) *tls.Config {
 // contract, and so does one with tokens; the proxy in between speaks TLS too.
 func TestSecuredConformance(t *testing.T) {
 	lab.Long(t)
-	ca := lab.NewAuthority("CA")
+	ca := lab.NewCA("CA")
 	server, client := asking(ca), ca.Client(ca.Issue("client"))
 	accounts, err := NewAccounts(file(t, "# who\n\ntwok:right:with a colon\nother:x\n"), file(t, "a-token\n"))
 	if err != nil {
@@ -81,7 +81,7 @@ func TestSecuredConformance(t *testing.T) {
 				key := fmt.Sprintf("suite/%d", n)
 				addr := hs.Listener.Addr().String()
 				via := func(addr, header string) (arbiter.Register, error) {
-					cfg := Config{URL: scheme + "://" + addr + "/" + key, TLS: client, Timeout: lab.Patience, Authorization: func() (string, error) { return header, nil }}
+					cfg := Config{URL: scheme + "://" + addr + "/" + key, TLS: client, Timeout: lab.WaitTimeout, Authorization: func() (string, error) { return header, nil }}
 					if client != nil { // as a command with a file of authorities does
 						cfg.TLS = client.Clone()
 						cfg.TLS.RootCAs, cfg.Roots = nil, func() *x509.CertPool { return ca.Pool() }
@@ -117,19 +117,19 @@ func TestSecuredConformance(t *testing.T) {
 
 // What is wrong with certificates is told from an arbiter that is away.
 func TestCertificatesClassed(t *testing.T) {
-	ca, stranger := lab.NewAuthority("CA"), lab.NewAuthority("stranger")
+	ca, stranger := lab.NewCA("CA"), lab.NewCA("stranger")
 	_, hs := secured(t, asking(ca), nil)
 	_, expired := secured(t, &tls.Config{Certificates: []tls.Certificate{ca.Issue("server", lab.ValidFor(-time.Hour)).Certificate}}, nil)
 	_, plain := secured(t, nil, nil)
 	try := func(what, addr string, cfg *tls.Config, class error, words string) {
 		t.Helper()
-		r, err := New(Config{URL: "https://" + addr + "/pair", TLS: cfg, Timeout: lab.Patience})
+		r, err := New(Config{URL: "https://" + addr + "/pair", TLS: cfg, Timeout: lab.WaitTimeout})
 		if err != nil {
 			t.Fatal(err)
 		}
 		// TLS 1.3 tells a client of its certificate's end after the handshake: the
 		// connection may be found broken before the alert is read.
-		for end := time.Now().Add(lab.Patience); ; {
+		for end := time.Now().Add(lab.WaitTimeout); ; {
 			_, _, err := r.Read(t.Context())
 			err2 := r.CompareAndSwap(t.Context(), arbiter.Absent, []byte("x"))
 			ok := true
@@ -250,7 +250,7 @@ func TestAccounts(t *testing.T) {
 // certificate goes from the old one to the new one. A certificate for another address is refused
 // whoever signed it.
 func TestRootsForEachConnection(t *testing.T) {
-	old, next := lab.NewAuthority("old"), lab.NewAuthority("next")
+	old, next := lab.NewCA("old"), lab.NewCA("next")
 	both := old.Pool()
 	both.AddCert(next.Leaf)
 	var server atomic.Pointer[tls.Certificate]
@@ -258,7 +258,7 @@ func TestRootsForEachConnection(t *testing.T) {
 		return &tls.Config{Certificates: []tls.Certificate{*server.Load()}}, nil
 	}}, nil)
 	var roots atomic.Pointer[x509.CertPool]
-	r, err := New(Config{URL: hs.URL + "/pair", Roots: roots.Load, Timeout: lab.Patience})
+	r, err := New(Config{URL: hs.URL + "/pair", Roots: roots.Load, Timeout: lab.WaitTimeout})
 	if err != nil {
 		t.Fatal(err)
 	}

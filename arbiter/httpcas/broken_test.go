@@ -162,7 +162,7 @@ func badFixture(fault string) arbitertest.Fixture {
 	s := &badStore{fault: fault}
 	hs := httptest.NewServer(s)
 	via := func(addr string) (arbiter.Register, error) {
-		return New(Config{URL: "http://" + addr + "/pair", Timeout: lab.Patience})
+		return New(Config{URL: "http://" + addr + "/pair", Timeout: lab.WaitTimeout})
 	}
 	addr := hs.Listener.Addr().String()
 	return arbitertest.Fixture{

@@ -42,7 +42,7 @@ func child(dir string) int {
 		var l net.Listener
 		if l, err = net.Listen("tcp", "127.0.0.1:0"); err == nil {
 			fmt.Println(l.Addr())
-			err = s.Serve(ctx, l, lab.Patience, log.New(os.Stderr, "", 0))
+			err = s.Serve(ctx, l, lab.WaitTimeout, log.New(os.Stderr, "", 0))
 		}
 	}
 	if err != nil {

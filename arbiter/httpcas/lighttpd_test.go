@@ -18,7 +18,7 @@ import (
 // webFixture is a key of its own on a web server.
 func webFixture(s *lab.WebServer, key string) arbitertest.Fixture {
 	via := func(addr, password string) (arbiter.Register, error) {
-		return New(Config{URL: "http://" + addr + "/" + key, Timeout: lab.Patience, Authorization: func() (string, error) { return Basic(lab.WebUser, password), nil }})
+		return New(Config{URL: "http://" + addr + "/" + key, Timeout: lab.WaitTimeout, Authorization: func() (string, error) { return Basic(lab.WebUser, password), nil }})
 	}
 	return arbitertest.Fixture{
 		Addr:      s.Addr,
@@ -85,7 +85,7 @@ func TestLighttpdKilledUnderStorm(t *testing.T) {
 // What the shipped configuration adds to a store: TLS, an account, nothing is deleted
 // and nothing is written without a condition.
 func TestLighttpdAsShipped(t *testing.T) {
-	cert := lab.NewAuthority("lighttpd")
+	cert := lab.NewCA("lighttpd")
 	s := lab.StartLighttpd(t, &cert, nil)
 	url := "https://" + s.Addr + "/pair"
 	secure := cert.Client()

@@ -37,7 +37,7 @@ func serve(t *testing.T, dir string, wrap func(http.Handler) http.Handler) (*Ser
 
 func open(t *testing.T, url string) *Register {
 	t.Helper()
-	r, err := New(Config{URL: url, Timeout: lab.Patience})
+	r, err := New(Config{URL: url, Timeout: lab.WaitTimeout})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func fixtureOf(t *testing.T, s *Server, hs *httptest.Server, key string) arbiter
 	addr := hs.Listener.Addr().String()
 	via := func(addr, password string) (arbiter.Register, error) {
 		u := url.URL{Scheme: "http", Host: addr, Path: "/" + key}
-		return New(Config{URL: u.String(), Timeout: lab.Patience, Authorization: func() (string, error) { return Basic("twok", password), nil }})
+		return New(Config{URL: u.String(), Timeout: lab.WaitTimeout, Authorization: func() (string, error) { return Basic("twok", password), nil }})
 	}
 	return arbitertest.Fixture{
 		Addr:      addr,

@@ -1,12 +1,12 @@
 package s3
 
 import (
-	"os"
 	"cmp"
 	"context"
 	"fmt"
 	"net"
 	"net/http"
+	"os"
 	"sync"
 	"time"
 

@@ -55,7 +55,7 @@ func (g gateway) admin() *awss3.Client {
 // config is the object with this key through addr.
 func (g gateway) config(addr, key string) Config {
 	return Config{
-		Bucket: g.Bucket, Key: key, Endpoint: "http://" + addr, PathStyle: true, Timeout: lab.Patience, credentials: keys(g.Key, g.Secret),
+		Bucket: g.Bucket, Key: key, Endpoint: "http://" + addr, PathStyle: true, Timeout: lab.WaitTimeout, credentials: keys(g.Key, g.Secret),
 	}
 }
 
@@ -80,7 +80,7 @@ func (g gateway) fixture(key string) arbitertest.Fixture {
 func open(t *testing.T, cfg Config) *Register {
 	t.Helper()
 	if cfg.Timeout == 0 {
-		cfg.Timeout = lab.Patience
+		cfg.Timeout = lab.WaitTimeout
 	}
 	r, err := New(cfg)
 	if err != nil {

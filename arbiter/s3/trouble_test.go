@@ -146,7 +146,7 @@ func (l late) SignHTTP(ctx context.Context, c aws.Credentials, r *http.Request, 
 // Over TLS the SDK would frame the body and append a checksum; the stored bytes
 // are the record's. The authority comes from AWS_CA_BUNDLE.
 func TestTLS(t *testing.T) {
-	cert, key := lab.NewAuthority("store").Files(t)
+	cert, key := lab.NewCA("store").Files(t)
 	t.Setenv("AWS_CA_BUNDLE", cert)
 	g := startGateway(t, "--cert", cert, "--key", key)
 	secure := func(g gateway) *Register {
@@ -170,12 +170,12 @@ func TestTLS(t *testing.T) {
 		t.Errorf("create over a value: %v", err)
 	}
 	// Another authority; and an expired certificate.
-	other, _ := lab.NewAuthority("another").Files(t)
+	other, _ := lab.NewCA("another").Files(t)
 	t.Setenv("AWS_CA_BUNDLE", other)
 	if _, _, err := secure(g).Read(t.Context()); arbiter.Class(err) != arbiter.ErrMisconfigured || !strings.Contains(err.Error(), "AWS_CA_BUNDLE") {
 		t.Errorf("another authority: %v", err)
 	}
-	old, oldKey := lab.NewAuthority("store", lab.ValidFor(-time.Hour)).Files(t)
+	old, oldKey := lab.NewCA("store", lab.ValidFor(-time.Hour)).Files(t)
 	t.Setenv("AWS_CA_BUNDLE", old)
 	if _, _, err := secure(startGateway(t, "--cert", old, "--key", oldKey)).Read(t.Context()); arbiter.Class(err) != arbiter.ErrMisconfigured || !strings.Contains(err.Error(), "expired") {
 		t.Errorf("an expired certificate: %v", err)

@@ -28,7 +28,7 @@ func agentCommand() *cli.Command {
 		Settings: agentSettings,
 		New: func(ctx context.Context, cfg agent.Config, p daemon.Process,
 		) (daemon.Daemon[agent.Config, agent.Status], error) {
-			cfg.Doubts = unknownAgentVariables()
+			cfg.Warnings = unknownAgentVariables()
 			return agent.NewDaemon(ctx, cfg, p)
 		},
 		Tasks: []daemon.Task[agent.Config]{
@@ -81,7 +81,8 @@ func agentSettings(c *agent.Config) setting.Set {
 	return slices.Concat(setting.Set{
 		setting.Text(&c.Given.DataDir, "data-dir", "etcd's data directory").
 			Default("etcd's own").AtStart(),
-		setting.Text(&c.ArbiterName, "arbiter", "the arbiter's `URL`").Normalize(stores.Tidy).Required(),
+		setting.Text(&c.ArbiterName, "arbiter", "the arbiter's `URL`").
+			Normalize(stores.Normalize).Required(),
 	}, c.Given.Settings(
 		"the local etcd's client port; by default, where etcd listens",
 		"the local etcd's peer port, likewise",
@@ -97,7 +98,7 @@ func agentSettings(c *agent.Config) setting.Set {
 			Default("claim-after/100, 10ms to 100ms").Positive(),
 		setting.Duration(&c.RecordIdle, "record-interval",
 			"time between two reads of the record while the pair is whole").Positive(),
-		setting.Duration(&c.TokenEach, "token-interval",
+		setting.Duration(&c.TokenInterval, "token-interval",
 			"time between two writes of the pair token while clients "+
 				"write; a sixth of it if the WAL got two new segments").Positive(),
 		setting.Duration(&c.MinRun, "min-run",
@@ -140,7 +141,7 @@ func holdDownSetting(p *time.Duration) *setting.Setting {
 func agentCheck(ctx context.Context, cfg agent.Config, p daemon.Process) (daemon.Report, error) {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
-	cfg.Doubts = unknownAgentVariables()
+	cfg.Warnings = unknownAgentVariables()
 	return agent.CheckSettings(ctx, cfg, p)
 }
 

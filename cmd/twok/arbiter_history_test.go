@@ -73,7 +73,7 @@ func TestEachFlagIsShown(t *testing.T) {
 		}
 		pair := status.Pair{Arbiter: status.Arbiter{Record: &r}}
 		pair.Evaluate(time.Now())
-		for _, said := range []string{out, pair.Outlook, maintain.Judge(r, nil, 1).Error()} {
+		for _, said := range []string{out, pair.Outlook, maintain.CheckDrain(r, nil, 1).Error()} {
 			if !strings.Contains(said, "pair is "+why.String()) {
 				t.Errorf("%s: %s", name, said)
 			}

@@ -70,7 +70,8 @@ func (o *initOptions) settings() setting.Set {
 		setting.Bool(&o.yes, "yes",
 			"with --rebind: replace garbage although nothing shows that it was this pair's record").Typed(),
 		setting.Text(&o.oldArbiter, "old-arbiter",
-			"`URL` of the record that the pair is bound to, if it can still be read").Normalize(stores.Tidy),
+			"`URL` of the record that the pair is bound to, if it can still be read").
+			Normalize(stores.Normalize),
 		timeoutSetting(&o.timeout, "give up after this `TIME`"),
 		setting.Bool(&o.json, "json", "print one JSON object"),
 		o.settingsFileSetting(),

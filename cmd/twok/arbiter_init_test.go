@@ -47,7 +47,7 @@ func (b *initBench) read(key string) (string, arbiter.Record) {
 	b.Helper()
 	r, err := httpcas.New(httpcas.Config{URL: b.store + key})
 	b.Must(err)
-	value, v, err := r.Read(b.Within())
+	value, v, err := r.Read(b.WaitContext())
 	b.Must(err)
 	if !v.Exists() {
 		return "absent", arbiter.Record{}
@@ -63,9 +63,9 @@ func (b *initBench) write(key, value string) {
 	b.Helper()
 	r, err := httpcas.New(httpcas.Config{URL: b.store + key})
 	b.Must(err)
-	_, v, err := r.Read(b.Within())
+	_, v, err := r.Read(b.WaitContext())
 	b.Must(err)
-	b.Must(r.CompareAndSwap(b.Within(), v, []byte(value)))
+	b.Must(r.CompareAndSwap(b.WaitContext(), v, []byte(value)))
 }
 
 // token is the pair token at that member; empty: none. Init writes it through the leader, so a
@@ -76,7 +76,7 @@ func (b *initBench) token(site string) string {
 	if b.Status(site).Leader == 0 {
 		opts = append(opts, clientv3.WithSerializable())
 	}
-	get, err := b.Client(site).Get(b.Within(), pairtoken.Key, opts...)
+	get, err := b.Client(site).Get(b.WaitContext(), pairtoken.Key, opts...)
 	b.Must(err)
 	if len(get.Kvs) == 0 {
 		return ""
@@ -102,7 +102,7 @@ func (b *initBench) refuses(what string, code int, words, key, site string, more
 	token := b.token(site)
 	var out, errs string
 	got := -1
-	for patience := 5 * time.Second; got != code && got != 0 && patience < lab.Patience; patience *= 2 {
+	for patience := 5 * time.Second; got != code && got != 0 && patience < lab.WaitTimeout; patience *= 2 {
 		out, errs, got = twok(b, append([]string{"arbiter", "init", "--timeout", patience.String(), "--arbiter", b.store + key, "--client-url", b.Site(site).ClientURL}, more...)...)
 	}
 	if got != code || out != "" || !strings.Contains(errs, words) || !strings.Contains(errs, "\nhint: ") {
@@ -134,22 +134,22 @@ func TestInitNeedsAPair(t *testing.T) {
 	}
 	leader := b.LeaderSite()
 	c := b.Client(leader)
-	learner, err := c.MemberAddAsLearner(b.Within(), []string{nobody})
+	learner, err := c.MemberAddAsLearner(b.WaitContext(), []string{nobody})
 	b.Must(err)
 	b.refuses("a learner", exitNotAPair, "3 members, 1 of them learners", "pair", "a")
-	_, err = c.MemberRemove(b.Within(), learner.Member.ID)
+	_, err = c.MemberRemove(b.WaitContext(), learner.Member.ID)
 	b.Must(err)
-	third, err := c.MemberAdd(b.Within(), []string{"http://127.0.0.1:2"}) // within the same second the same URL gives the removed ID
+	third, err := c.MemberAdd(b.WaitContext(), []string{"http://127.0.0.1:2"}) // within the same second the same URL gives the removed ID
 	b.Must(err)
 	b.refuses("a third voter", exitNotAPair, "3 members, 0 of them learners", "pair", "a")
-	_, err = c.MemberRemove(b.Within(), third.Member.ID)
+	_, err = c.MemberRemove(b.WaitContext(), third.Member.ID)
 	b.Must(err)
 
 	b.CutLink()
 	b.leaderless(leader)
 	b.refuses("no quorum", exitNoLeader, "it knows of no leader", "pair", leader)
 	b.HealLink()
-	b.Must(b.WaitServing(b.Within()))
+	b.Must(b.WaitServing(b.WaitContext()))
 
 	b.Must(b.Site("b").Kill())
 	b.leaderless("a")
@@ -157,23 +157,23 @@ func TestInitNeedsAPair(t *testing.T) {
 	// It is back, but does not answer where its client port is said to be.
 	b.Site("b").EtcdFlags("--advertise-client-urls", nobody)
 	b.Must(b.Site("b").Start())
-	b.Must(b.WaitServing(b.Within()))
+	b.Must(b.WaitServing(b.WaitContext()))
 	a := b.Client("a")
 	lab.Until(b, "the URL is published", func() bool {
-		list, err := a.MemberList(b.Within())
+		list, err := a.MemberList(b.WaitContext())
 		b.Must(err)
 		return slices.ContainsFunc(list.Members, func(m *pb.Member) bool { return slices.Equal(m.ClientURLs, []string{nobody}) })
 	})
 	if b.LeaderSite() == "b" { // the leader itself must be reached at its URL
 		b.refuses("the leader does not answer at its client URL", exitNoLeader, "no leader that can be reached", "pair", "a")
-		_, err := b.Client("b").MoveLeader(b.Within(), b.ID("a"))
+		_, err := b.Client("b").MoveLeader(b.WaitContext(), b.ID("a"))
 		b.Must(err)
 	}
 	b.refuses("the follower does not answer at its client URL", exitNotAPair, "local list", "pair", "a")
 	b.Must(b.Site("b").Kill())
 	b.Site("b").EtcdFlags()
 	b.Must(b.Site("b").Start())
-	b.Must(b.WaitServing(b.Within()))
+	b.Must(b.WaitServing(b.WaitContext()))
 	lab.Until(b, "the pair is bound", func() bool { // its URL is published anew
 		_, errs, code := twok(t, "arbiter", "init", "--arbiter", b.store+"pair", "--client-url", b.Site("a").ClientURL)
 		if code != 0 && code != exitNotAPair && code != exitNoLeader {
@@ -259,26 +259,26 @@ func TestInitOfALoneMember(t *testing.T) {
 	lone := b.LeaderSite()
 	b.bind("pair", lone)
 	c := b.Client(lone)
-	_, err := c.MemberRemove(b.Within(), b.ID(lab.Other(lone)))
+	_, err := c.MemberRemove(b.WaitContext(), b.ID(lab.Other(lone)))
 	b.Must(err)
 	b.Must(b.Site(lab.Other(lone)).Stop())
 	old := []string{"--rebind", "--old-arbiter", b.store + "pair"}
 	b.refuses("one that the old record does not name", exitTaken, "it does not name the member that leads alone", "alone", lone, old...)
-	learner, err := c.MemberAddAsLearner(b.Within(), []string{"http://127.0.0.1:1"})
+	learner, err := c.MemberAddAsLearner(b.WaitContext(), []string{"http://127.0.0.1:1"})
 	b.Must(err)
 	b.refuses("one with a learner", exitNotAPair, "2 members, 1 of them learners", "alone", lone, old...)
-	_, err = c.MemberRemove(b.Within(), learner.Member.ID)
+	_, err = c.MemberRemove(b.WaitContext(), learner.Member.ID)
 	b.Must(err)
-	get, err := c.Get(b.Within(), pairtoken.Key)
+	get, err := c.Get(b.WaitContext(), pairtoken.Key)
 	b.Must(err)
 	tok := pairtoken.Applied(get.Kvs[0].Value, 0)
 	tok.Members = [2]uint64{1, 2}
 	value, err := pairtoken.Encode(tok, arbiter.NewNonce())
 	b.Must(err)
-	_, err = c.Put(b.Within(), pairtoken.Key, string(value))
+	_, err = c.Put(b.WaitContext(), pairtoken.Key, string(value))
 	b.Must(err)
 	b.refuses("one that the token does not name", exitNotAPair, "no token that names it", "alone", lone, "--rebind")
-	_, err = c.Delete(b.Within(), pairtoken.Key)
+	_, err = c.Delete(b.WaitContext(), pairtoken.Key)
 	b.Must(err)
 	b.refuses("one without a token", exitNotAPair, "no token that names it", "alone", lone, "--rebind")
 }

@@ -73,7 +73,7 @@ func (o *probeOptions) complete(c *cli.Context, settings setting.Set) error {
 	return o.completeWith(c, settings, func() install.Target {
 		t := o.target()
 		if c.Args().Present() {
-			t.Arbiter = stores.Tidy(c.Args().First())
+			t.Arbiter = stores.Normalize(c.Args().First())
 		}
 		return t
 	})
@@ -83,7 +83,7 @@ func (o *probeOptions) run(c *cli.Context) error {
 	raw := o.arbiter
 	switch {
 	case c.NArg() == 1 && !o.arbiterAsFlag: // an argument wins over the environment
-		raw = stores.Tidy(c.Args().First())
+		raw = stores.Normalize(c.Args().First())
 	case c.NArg() > 0:
 		got := strings.Join(c.Args().Slice(), " ")
 		return ui.UsageError("twok arbiter probe takes one URL, got %q", got)

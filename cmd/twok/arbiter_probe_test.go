@@ -20,7 +20,7 @@ func TestProbe(t *testing.T) {
 		t.Fatal(err)
 	}
 	good := httptest.NewServer(srv)
-	bad := httptest.NewServer(&lab.LooseStore{})
+	bad := httptest.NewServer(&lab.NonAtomicStore{})
 	t.Cleanup(func() {
 		good.Close()
 		bad.Close()

@@ -25,9 +25,9 @@ func TestRemediesOfTheRecordWork(t *testing.T) {
 		"hello": failover.RecordGarbage, `{"format":"twok-record"`: failover.RecordGarbage,
 		" ": failover.RecordEmpty,
 	} {
-		_, v, err := reg.Read(b.Within())
+		_, v, err := reg.Read(b.WaitContext())
 		b.Must(err)
-		b.Must(reg.CompareAndSwap(b.Within(), v, []byte(value)))
+		b.Must(reg.CompareAndSwap(b.WaitContext(), v, []byte(value)))
 		if why == failover.RecordGarbage { // it may be somebody else's file
 			b.refuses(value, exitTaken, "give --rebind --yes", "pair", "a", "--rebind")
 		}
@@ -58,7 +58,7 @@ func TestRemediesOfTheRecordWork(t *testing.T) {
 func TestHistoryNamesDrains(t *testing.T) {
 	st := failover.Stamp{Nonce: "n", Now: time.Now().UnixMilli()}
 	r := failover.NoteWhole(failover.Create("r", 7, st), 0xa, 0xb, 5, st)
-	r = failover.TakeOut(failover.Leave(r, 0xb, "", st), arbiter.Member{ID: 0xa, Name: "a"},
+	r = failover.DrainClaim(failover.Leave(r, 0xb, "", st), arbiter.Member{ID: 0xa, Name: "a"},
 		arbiter.Position{Index: 6, Term: 2}, st)
 	st.Now += 1000
 	url, _ := claimStore(t, failover.NoteWhole(failover.Undrain(r, st), 0xa, 0xc, 9, st))

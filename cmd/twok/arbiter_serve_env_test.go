@@ -100,9 +100,9 @@ func TestServeFormerAccounts(t *testing.T) {
 
 // TWOK_CLIENT_CA is the server's, or the server does not start. It is never just ignored.
 func TestServeFormerClientCA(t *testing.T) {
-	ca := lab.NewAuthority("test")
+	ca := lab.NewCA("test")
 	cert, key := ca.Files(t)
-	etcds, _ := lab.NewAuthority("etcd").Files(t)
+	etcds, _ := lab.NewCA("etcd").Files(t)
 	for name, c := range map[string]struct {
 		env     map[string]string
 		refusal string

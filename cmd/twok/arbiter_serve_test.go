@@ -48,7 +48,7 @@ func TestServeSecured(t *testing.T) {
 			t.Errorf("%s: %s", listen, got)
 		}
 	}
-	cert, key := lab.NewAuthority("test").Files(t)
+	cert, key := lab.NewCA("test").Files(t)
 	first, err := os.ReadFile(cert)
 	if err != nil {
 		t.Fatal(err)
@@ -70,13 +70,13 @@ func TestServeSecured(t *testing.T) {
 		}
 	case code := <-done:
 		t.Fatalf("exit %d: %s", code, errs.String())
-	case <-time.After(lab.Patience):
+	case <-time.After(lab.WaitTimeout):
 		t.Fatal("the arbiter does not start")
 	}
 	show := func(want int) {
 		t.Helper()
 		var stderr string
-		for end := time.Now().Add(lab.Patience); time.Now().Before(end); {
+		for end := time.Now().Add(lab.WaitTimeout); time.Now().Before(end); {
 			var code int
 			_, stderr, code = twok(t, "arbiter", "show", "--arbiter", ready.URL+"pair")
 			if code == want {
@@ -119,8 +119,8 @@ func TestServeSecured(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	newCert, newKey := lab.NewAuthority("test").Files(t)
-	clientCert, clientKey := lab.NewAuthority("test").Files(t)
+	newCert, newKey := lab.NewCA("test").Files(t)
+	clientCert, clientKey := lab.NewCA("test").Files(t)
 	t.Setenv("TWOK_ARBITER_CERT_FILE", clientCert)
 	t.Setenv("TWOK_ARBITER_KEY_FILE", clientKey)
 	show(exitForbidden) // signed by nobody whom the arbiter knows

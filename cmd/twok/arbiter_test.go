@@ -216,7 +216,7 @@ func TestServeAndShow(t *testing.T) {
 		}
 	case code := <-done:
 		t.Fatalf("exit %d: %s", code, errs.String())
-	case <-time.After(lab.Patience):
+	case <-time.After(lab.WaitTimeout):
 		t.Fatal("the arbiter does not start")
 	}
 	url := ready.URL + "pair"

@@ -81,7 +81,7 @@ func (o *drainOptions) run(c *cli.Context) error {
 			time.Since(began).Seconds(), ui.Printable(ui.OneLine(text)))
 	}
 	order := maintain.Drain{Register: reg, Dialer: dialer, Endpoints: urls, By: operator(),
-		Timeout: o.timeout, Wait: o.wait, Say: logStep}
+		Timeout: o.timeout, Wait: o.wait, OnStep: logStep}
 	out, err := order.Run(ctx, rec.Record, c.Args().First())
 	if err := drainError(out, err); err != nil {
 		return err

@@ -21,7 +21,7 @@ import (
 
 func handOverCommand() *cli.Command {
 	o := &handOverOptions{Options: handover.Options{Members: clientport.Config{DefaultToLocal: true},
-		Mode: daemon.Enforce, Wait: maintain.HandOverWithin, Timeout: maintain.HandOverCall}}
+		Mode: daemon.Enforce, Wait: maintain.HandOverTimeout, Timeout: maintain.HandOverCallTimeout}}
 	return newCommand(o, &cli.Command{
 		Name:  "hand-over",
 		Usage: "before this member's etcd is stopped: let the other member take over, without downtime",

@@ -135,9 +135,9 @@ func TestAccountsLimitedToNames(t *testing.T) {
 
 func TestCertificatesAsSaved(t *testing.T) {
 	t.Parallel()
-	ca := lab.NewAuthority("CA")
+	ca := lab.NewCA("CA")
 	own, _ := ca.PEM()
-	other, _ := lab.NewAuthority("another").PEM()
+	other, _ := lab.NewCA("another").PEM()
 	cert, key := ca.Issue("arbiter").PEM()
 	url := servingFrom(t, map[string]string{"cert": "\ufeff" + string(cert), "key": utf16LE(string(key))},
 		"--cert", "cert", "--key", "key")
@@ -161,7 +161,7 @@ func TestCertificatesAsSaved(t *testing.T) {
 func TestValuesAsTyped(t *testing.T) {
 	t.Parallel()
 	url := servingFrom(t, nil) + "pair"
-	cert, key := lab.NewAuthority("CA").Files(t)
+	cert, key := lab.NewCA("CA").Files(t)
 	n := lab.NewNode(t, lab.Versions()[0])
 	n.ClientURL = strings.Replace(n.ClientURL, "http", "https", 1)
 	n.Start("--cert-file", cert, "--key-file", key)
@@ -213,7 +213,7 @@ func TestValuesAsTyped(t *testing.T) {
 // An agent names a mistyped variable in its log, at /health and in its check, and a password nowhere.
 func TestAgentNamesTyposAndNoPassword(t *testing.T) {
 	t.Parallel()
-	cert, key := lab.NewAuthority("CA").Files(t)
+	cert, key := lab.NewCA("CA").Files(t)
 	n := lab.NewNode(t, lab.Versions()[0])
 	n.ClientURL = strings.Replace(n.ClientURL, "http", "https", 1)
 	n.Start("--cert-file", cert, "--key-file", key)

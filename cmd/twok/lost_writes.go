@@ -235,7 +235,7 @@ func lostWritesError(err error) error {
 			"give the member.set-aside-… directory beside etcd's "+
 				"member directory")
 	case errors.Is(err, lostwrites.ErrNoDatabase), errors.Is(err, member.ErrDatabase),
-		errors.Is(err, member.ErrInsane):
+		errors.Is(err, member.ErrInconsistent):
 		return ui.Hint(ui.WithCode(err, exitDamaged),
 			"keep the directory as it is; `twok wal inspect` "+
 				"shows what its WAL holds")

@@ -25,7 +25,7 @@ import (
 func lostPair(t *testing.T) (aside string, fork walsurgery.Position, p *lab.Pair) {
 	t.Helper()
 	p = lab.StartPair(t, "3.7", lab.WithoutAgents)
-	_, err := p.Client("a").Put(p.Within(), "k", "shared")
+	_, err := p.Client("a").Put(p.WaitContext(), "k", "shared")
 	p.Must(err)
 	ids := map[string]uint64{"a": p.ID("a"), "b": p.ID("b")}
 	for _, site := range lab.Sites {
@@ -42,18 +42,18 @@ func lostPair(t *testing.T) (aside string, fork walsurgery.Position, p *lab.Pair
 	operate("a", 0)
 	fork = operate("b", 2<<32)
 	p.Must(p.Site("a").Start())
-	p.Must(p.Site("a").WaitServing(p.Within()))
+	p.Must(p.Site("a").WaitServing(p.WaitContext()))
 	a := p.Client("a")
 	for _, op := range []clientv3.Op{clientv3.OpPut("k", "lost"), clientv3.OpPut("\x00bin\n", "\xff"), clientv3.OpPut("gone", "x"), clientv3.OpDelete("gone"), clientv3.OpPut("conflict", "a")} {
-		_, err := a.Do(p.Within(), op)
+		_, err := a.Do(p.WaitContext(), op)
 		p.Must(err)
 	}
 	p.Must(p.Site("a").Kill())
 	aside = filepath.Join(p.Site("a").DataDir, "member.set-aside-overridden-20260101T000000Z")
 	p.Must(os.Rename(filepath.Join(p.Site("a").DataDir, "member"), aside))
 	p.Must(p.Site("b").Start())
-	p.Must(p.Site("b").WaitServing(p.Within()))
-	_, err = p.Client("b").Put(p.Within(), "conflict", "b")
+	p.Must(p.Site("b").WaitServing(p.WaitContext()))
+	_, err = p.Client("b").Put(p.WaitContext(), "conflict", "b")
 	p.Must(err)
 	return aside, fork, p
 }

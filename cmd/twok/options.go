@@ -57,7 +57,7 @@ func timeoutSetting(p *time.Duration, usage string) *setting.Setting {
 
 // arbiterSetting declares --arbiter.
 func arbiterSetting(p *string, usage string) *setting.Setting {
-	return setting.Text(p, "arbiter", usage).Normalize(stores.Tidy)
+	return setting.Text(p, "arbiter", usage).Normalize(stores.Normalize)
 }
 
 // recordUsage is the usual help of --arbiter.

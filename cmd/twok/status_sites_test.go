@@ -46,11 +46,11 @@ func TestStatusFromBothSites(t *testing.T) {
 	alarms := pb.NewMaintenanceClient(p.Client("a").ActiveConnection())
 	for _, kind := range []pb.AlarmType{pb.AlarmType_CORRUPT, pb.AlarmType_NOSPACE} {
 		alarm := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: p.ID("b"), Alarm: kind}
-		_, err := alarms.Alarm(p.Within(), alarm)
+		_, err := alarms.Alarm(p.WaitContext(), alarm)
 		p.Must(err)
 		says("a", ui.ExitError, "etcd refuses writes, because it has a "+kind.String(), "is not protected")
 		alarm.Action = pb.AlarmRequest_DEACTIVATE
-		_, err = alarms.Alarm(p.Within(), alarm)
+		_, err = alarms.Alarm(p.WaitContext(), alarm)
 		p.Must(err)
 	}
 	p.WaitForWhole()
@@ -58,7 +58,7 @@ func TestStatusFromBothSites(t *testing.T) {
 	p.CutLink()
 	var survivor string
 	lab.Until(t, "a claim", func() bool {
-		rec, err := p.Record(p.Within())
+		rec, err := p.Record(p.WaitContext())
 		survivor = rec.Survivor.Name
 		return err == nil && survivor != ""
 	})

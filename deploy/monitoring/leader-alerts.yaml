@@ -22,7 +22,7 @@ groups:
         expr: sum without (reason, result) (increase(twok_leader_moves_total[1h])) > 3
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has asked for the lead more than three times within an hour"
+          summary: "{{ $labels.instance }} has requested more than three leadership transfers within an hour"
           runbook: docs/leader.md#twokleaderflapping
 
       - alert: TwokLeaderNotReady
@@ -30,5 +30,5 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} could not take the lead"
+          summary: "{{ $labels.instance }} could not become the leader"
           runbook: docs/leader.md#twokleadernotready

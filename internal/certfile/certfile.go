@@ -15,8 +15,8 @@ import (
 // Pair is a certificate and its key. Safe for concurrent use.
 type Pair struct{ f files[*tls.Certificate] }
 
-// NewPair reads both files. tell, if not nil, gets the errors of later reads; it must not block.
-func NewPair(cert, key string, tell func(error)) (*Pair, error) {
+// NewPair reads both files. onError, if not nil, gets the errors of later reads; it must not block.
+func NewPair(cert, key string, onError func(error)) (*Pair, error) {
 	load := func() (*tls.Certificate, error) {
 		c, err := KeyPair(cert, key)
 		if err != nil {
@@ -24,7 +24,7 @@ func NewPair(cert, key string, tell func(error)) (*Pair, error) {
 		}
 		return &c, nil
 	}
-	p := &Pair{files[*tls.Certificate]{names: []string{cert, key}, tell: tell, load: load}}
+	p := &Pair{files[*tls.Certificate]{names: []string{cert, key}, onError: onError, load: load}}
 	return p, p.f.first()
 }
 
@@ -39,19 +39,19 @@ func (p *Pair) ForServer(*tls.ClientHelloInfo) (*tls.Certificate, error) { retur
 // Authorities are the certificates in one file: one authority, or old and new during a rotation.
 type Authorities struct{ f files[*x509.CertPool] }
 
-// NewAuthorities reads the file, which must hold a certificate. For tell see NewPair.
-func NewAuthorities(file string, tell func(error)) (*Authorities, error) {
+// NewAuthorities reads the file, which must hold a certificate. For onError see NewPair.
+func NewAuthorities(file string, onError func(error)) (*Authorities, error) {
 	load := func() (*x509.CertPool, error) {
 		certs, err := Certificates(file)
 		if err != nil && !errors.Is(err, ErrDamaged) {
 			return nil, fmt.Errorf("CA file: %w", err)
 		}
-		if err != nil && tell != nil {
-			tell(err)
+		if err != nil && onError != nil {
+			onError(err)
 		}
 		return Pool(certs), nil
 	}
-	a := &Authorities{files[*x509.CertPool]{names: []string{file}, tell: tell, load: load}}
+	a := &Authorities{files[*x509.CertPool]{names: []string{file}, onError: onError, load: load}}
 	return a, a.f.first()
 }
 
@@ -60,37 +60,38 @@ func (a *Authorities) Pool() *x509.CertPool { return a.f.now() }
 
 // Client is the configuration of a client with these files, any of which may be left out. Changed
 // files are read again: the key pair at each handshake, the authorities at each call of roots.
-// roots is nil without ca. For tell see NewPair.
+// roots is nil without ca. For onError see NewPair.
 func Client(cert, key, ca string,
-	tell func(error)) (cfg *tls.Config, roots func() *x509.CertPool, err error) {
+	onError func(error)) (cfg *tls.Config, roots func() *x509.CertPool, err error) {
 	cfg = &tls.Config{MinVersion: tls.VersionTLS12}
 	if cert != "" {
-		pair, err := NewPair(cert, key, tell)
+		pair, err := NewPair(cert, key, onError)
 		if err != nil {
 			return nil, nil, err
 		}
 		cfg.GetClientCertificate = pair.ForClient
 	}
 	if ca != "" {
-		a, err := NewAuthorities(ca, tell)
+		a, err := NewAuthorities(ca, onError)
 		if err != nil {
 			return nil, nil, err
 		}
-		roots, cfg.RootCAs = a.Pool, a.Pool()
+		roots = a.Pool
+		cfg.RootCAs = a.Pool()
 	}
 	return cfg, roots, nil
 }
 
 // files are read again when one of them changed.
 type files[T any] struct {
-	names []string
-	load  func() (T, error)
-	tell  func(error)
+	names   []string
+	load    func() (T, error)
+	onError func(error)
 
-	mu   sync.Mutex
-	seen []stamp
-	last T
-	said string // the error that was told last
+	mu       sync.Mutex
+	seen     []stamp
+	last     T
+	reported string // the error that was reported last, so that it is not repeated
 }
 
 type stamp struct {
@@ -110,11 +111,11 @@ func (f *files[T]) now() T {
 	defer f.mu.Unlock()
 	switch err := f.read(); {
 	case err == nil:
-		f.said = ""
-	case err.Error() != f.said:
-		f.said = err.Error()
-		if f.tell != nil {
-			f.tell(fmt.Errorf("%w; the last one is used until this is right", err))
+		f.reported = ""
+	case err.Error() != f.reported:
+		f.reported = err.Error()
+		if f.onError != nil {
+			f.onError(fmt.Errorf("%w; the last one is used until this is right", err))
 		}
 	}
 	return f.last
@@ -137,6 +138,7 @@ func (f *files[T]) read() error {
 	if err != nil {
 		return err
 	}
-	f.seen, f.last = seen, v
+	f.seen = seen
+	f.last = v
 	return nil
 }

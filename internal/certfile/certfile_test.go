@@ -56,34 +56,34 @@ func serial(t *testing.T, p *Pair) int64 {
 }
 
 // A rotated pair is used from the next handshake on, in whichever way the files are replaced; a half-rotated
-// one, and one that is away, leaves the last one in use and is told once.
+// one, and one that is away, leaves the last one in use and is reported once.
 func TestPairFollowsItsFiles(t *testing.T) {
 	dir := t.TempDir()
 	certFile, keyFile := filepath.Join(dir, "tls.crt"), filepath.Join(dir, "tls.key")
 	cert, key := pair(t, 1)
 	put(t, certFile, cert)
 	put(t, keyFile, key)
-	var told []error
-	p, err := NewPair(certFile, keyFile, func(err error) { told = append(told, err) })
+	var reported []error
+	p, err := NewPair(certFile, keyFile, func(err error) { reported = append(reported, err) })
 	if err != nil || serial(t, p) != 1 {
 		t.Fatal(err)
 	}
 	cert, key = pair(t, 2)
 	put(t, certFile, cert) // in place, half
 	for range 2 {
-		if got := serial(t, p); got != 1 || len(told) != 1 {
-			t.Errorf("half rotated: %d, told %v", got, told)
+		if got := serial(t, p); got != 1 || len(reported) != 1 {
+			t.Errorf("half rotated: %d, reported %v", got, reported)
 		}
 	}
 	put(t, keyFile, key)
-	if serial(t, p) != 2 || len(told) != 1 {
-		t.Errorf("rotated in place: %d, told %v", serial(t, p), told)
+	if serial(t, p) != 2 || len(reported) != 1 {
+		t.Errorf("rotated in place: %d, reported %v", serial(t, p), reported)
 	}
 	if err := os.Remove(keyFile); err != nil {
 		t.Fatal(err)
 	}
-	if serial(t, p) != 2 || len(told) != 2 || !errors.Is(told[1], os.ErrNotExist) {
-		t.Errorf("without the key: %d, told %v", serial(t, p), told)
+	if serial(t, p) != 2 || len(reported) != 2 || !errors.Is(reported[1], os.ErrNotExist) {
+		t.Errorf("without the key: %d, reported %v", serial(t, p), reported)
 	}
 
 	// As a kubelet does it: names that lead through one symlink, which is renamed over.
@@ -136,8 +136,8 @@ func TestAuthoritiesFollowTheirFile(t *testing.T) {
 	one, _ := pair(t, 1)
 	two, _ := pair(t, 2)
 	put(t, file, one)
-	var told []error
-	a, err := NewAuthorities(file, func(err error) { told = append(told, err) })
+	var reported []error
+	a, err := NewAuthorities(file, func(err error) { reported = append(reported, err) })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -185,8 +185,8 @@ func TestAuthoritiesFollowTheirFile(t *testing.T) {
 	if !trusts(one) || trusts(two) {
 		t.Error("a change with the old size and mtime was not noticed")
 	}
-	if len(told) != 1 || !errors.Is(told[0], errNoCertificate) {
-		t.Errorf("told %v", told)
+	if len(reported) != 1 || !errors.Is(reported[0], errNoCertificate) {
+		t.Errorf("reported %v", reported)
 	}
 	put(t, file, []byte("x"))
 	if _, err := NewAuthorities(file, nil); !errors.Is(err, errNoCertificate) {

@@ -5,7 +5,7 @@
 //     them changed: another inode, size, mtime or ctime (a rename, a symlink that leads elsewhere,
 //     a write in place).
 //  2. While they cannot be read, or a certificate and its key do not belong together (in the middle
-//     of a rotation), the last good ones are used, and tell is given the error, once for each
+//     of a rotation), the last good ones are used, and onError is given the error, once for each
 //     wording. They are tried again at each question.
 //  3. The first reading has to succeed.
 //  4. An expired certificate is used as it is: the other side decides.

@@ -151,7 +151,7 @@ func (r *reloader[C, S]) publish(ctx context.Context, err error) {
 	r.last.Store(&now)
 	switch now.State {
 	case Refused:
-		r.log.Error("the new settings are not used", zap.Error(err))
+		r.log.Error("the new settings are not used", zap.String("error", now.Cause))
 	case Pending:
 		r.log.Warn("the new settings are pending", zap.String("cause", now.Cause))
 	case InForce:

@@ -19,7 +19,7 @@ func (t Target) OpenOldArbiter() (arbiter.Register, error) {
 	installed, err := readInstalled(t.SettingsFile)
 	// Complete has decided that the command may run without settings that it cannot read.
 	if err != nil || sameStore(old, next) ||
-		!sameStore(old, stores.Tidy(installed[setting.Variable("arbiter")])) {
+		!sameStore(old, stores.Normalize(installed[setting.Variable("arbiter")])) {
 		r, err := stores.OpenFlag(old, nil)
 		if err != nil {
 			return nil, err

@@ -89,7 +89,7 @@ func (t Target) Complete(ctx context.Context, settings setting.Set, stderr io.Wr
 		return t.unreadableSettings(err, stderr)
 	}
 	clientURL := setting.EtcdURLs(installed[setting.Variable("client-url")])
-	s := shareOf(t, stores.Tidy(installed[setting.Variable("arbiter")]), clientURL)
+	s := shareOf(t, stores.Normalize(installed[setting.Variable("arbiter")]), clientURL)
 	if s.credentials {
 		// The stores, and the libraries below them, read their credentials from the environment.
 		for name, value := range credentialsFrom(installed, os.Environ()) {
@@ -174,7 +174,7 @@ func (t Target) completeFromEtcd(ctx context.Context, settings setting.Set,
 	if dataDir == "" || t.Members == nil {
 		return nil
 	}
-	etcd := etcdsettings.Follower{Remembered: agent.Remembered,
+	etcd := etcdsettings.Follower{LoadSaved: agent.SavedEtcdSettings,
 		Config: etcdprocess.Config{DataDir: dataDir}}
 	found, err := etcd.Resolve(ctx, t.Members.Access())
 	if err != nil {

@@ -74,7 +74,7 @@ func CheckSettings(ctx context.Context, given Config, p daemon.Process) (daemon.
 }
 
 // settingsChecks say what could not be taken from etcd, which may be the cause of a refusal.
-func settingsChecks(taken etcdsettings.Settings, notFound error) (all []check.Result) {
+func settingsChecks(taken etcdsettings.Inherited, notFound error) (all []check.Result) {
 	problems := taken.Problems
 	if notFound != nil {
 		problems = append(problems, etcdsettings.Problem{

@@ -34,7 +34,7 @@ type Config struct {
 }
 
 // complete adds what was taken from etcd, checks the settings, and loads the credentials.
-func (c Config) complete(taken etcdsettings.Settings, log *zap.Logger) (Config, error) {
+func (c Config) complete(taken etcdsettings.Inherited, log *zap.Logger) (Config, error) {
 	access := taken.Complete(c.Given)
 	c.ClientURL = access.Client.URL
 	c.PeerURL = access.Peer.URL

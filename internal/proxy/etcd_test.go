@@ -187,7 +187,7 @@ func TestRestoreGetsThrough(t *testing.T) {
 // The certificate of the probes expires, and then the members restart one by one.
 func TestProbesLoseTheirCertificate(t *testing.T) {
 	t.Parallel()
-	ca := lab.NewAuthority("CA")
+	ca := lab.NewCA("CA")
 	files, err := ca.TLS(t.TempDir())
 	if err != nil {
 		t.Fatal(err)

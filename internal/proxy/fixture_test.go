@@ -234,7 +234,7 @@ func (s *testProxy) open() *client {
 	s.t.Cleanup(func() { conn.Close() })
 	c.TCPConn = conn
 	c.r = bufio.NewReader(conn)
-	c.SetDeadline(time.Now().Add(lab.Patience))
+	c.SetDeadline(time.Now().Add(lab.WaitTimeout))
 	io.WriteString(c, "GET /raw HTTP/1.1\r\nHost: x\r\n\r\n")
 	return c
 }

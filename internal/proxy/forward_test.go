@@ -124,7 +124,7 @@ func TestBusyConnectionIsNotQuiet(t *testing.T) {
 	p, f := startOne(t, nil)
 	c := p.open().reaches(f)
 	c.lives()
-	if p.forward.closeQuiet(f.addr(), lab.Patience) {
+	if p.forward.closeQuiet(f.addr(), lab.WaitTimeout) {
 		t.Error("a connection was closed right after its last byte")
 	}
 	lab.Until(t, "it is quiet", func() bool { return p.forward.closeQuiet(f.addr(), 100*ms) })
@@ -203,7 +203,7 @@ func TestOutOfDescriptors(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer syscall.Close(late[i])
-		limit := syscall.NsecToTimeval(int64(lab.Patience))
+		limit := syscall.NsecToTimeval(int64(lab.WaitTimeout))
 		syscall.SetsockoptTimeval(late[i], syscall.SOL_SOCKET, syscall.SO_RCVTIMEO, &limit)
 	}
 	var old syscall.Rlimit

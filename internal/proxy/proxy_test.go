@@ -207,7 +207,7 @@ func serving(ca lab.Certificate, auth tls.ClientAuthType) *tls.Config {
 
 func TestCertificatesAppearLateAndChange(t *testing.T) {
 	t.Parallel()
-	ca := lab.NewAuthority("CA")
+	ca := lab.NewCA("CA")
 	f := newFake(t, APIServer, serving(ca, tls.VerifyClientCertIfGiven))
 	only := func(name string) {
 		f.set("/readyz", func(w http.ResponseWriter, r *http.Request) {
@@ -229,7 +229,7 @@ func TestCertificatesAppearLateAndChange(t *testing.T) {
 	}
 	resp.Body.Close()
 
-	writeIdentity(t, cfg.CA, lab.NewAuthority("another CA"))
+	writeIdentity(t, cfg.CA, lab.NewCA("another CA"))
 	p.awaitLog("unknown authority")
 	writeIdentity(t, cfg.CA, ca)
 	p.awaitLog("401 Unauthorized: the server wants a client certificate")
@@ -251,7 +251,7 @@ func TestCertificatesAppearLateAndChange(t *testing.T) {
 
 func TestDiscovery(t *testing.T) {
 	t.Parallel()
-	ca := lab.NewAuthority("CA")
+	ca := lab.NewCA("CA")
 	given := newFake(t, APIServer, serving(ca, tls.RequireAndVerifyClientCert))
 	found := newFake(t, APIServer, serving(ca, tls.RequireAndVerifyClientCert))
 	lists := func(addrs ...string) {
@@ -293,7 +293,7 @@ func TestDiscovery(t *testing.T) {
 
 func TestCheckNamesTheCause(t *testing.T) {
 	t.Parallel()
-	ca := lab.NewAuthority("CA")
+	ca := lab.NewCA("CA")
 	plain, secure := newFake(t, Etcd, nil), newFake(t, APIServer, serving(ca, tls.NoClientCert))
 	with := func(h http.HandlerFunc) string {
 		f := newFake(t, Etcd, nil)

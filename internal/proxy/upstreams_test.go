@@ -88,7 +88,7 @@ func TestRefreshSlowsDownAfterAFailure(t *testing.T) {
 
 // kubelet returns two apiservers, and the settings of a proxy that lists the first one.
 func kubelet(t *testing.T) (cfg Config, first, second *fake) {
-	ca := lab.NewAuthority("CA")
+	ca := lab.NewCA("CA")
 	first = newFake(t, APIServer, serving(ca, tls.RequireAndVerifyClientCert))
 	second = newFake(t, APIServer, serving(ca, tls.RequireAndVerifyClientCert))
 	cfg, dir := configOf(t, first.addr()), t.TempDir()

@@ -24,7 +24,7 @@ import (
 // show polls a pair, and returns what twok status prints and its exit code.
 func show(t *testing.T, at stubpair.Addresses, asJSON bool) (stdout, stderr string, code int) {
 	t.Helper()
-	cfg := Config{Endpoints: at.Endpoints, Dialer: &etcdapi.Dialer{}, Timeout: lab.Patience}
+	cfg := Config{Endpoints: at.Endpoints, Dialer: &etcdapi.Dialer{}, Timeout: lab.WaitTimeout}
 	var err error
 	cfg.HealthHost, cfg.HealthPort, err = net.SplitHostPort(at.HealthListen)
 	if err == nil && at.Arbiter != "" {

@@ -158,7 +158,7 @@ func pollRound(ctx context.Context, cfg Config, urls, agents []string,
 			hs[i] = agentAnswer{at, len(cfg.Agents) > 0, st, err}
 		})
 	}
-	etcds := etcdapi.SurveyWithin(ctx, cfg.Dialer, urls, cfg.Timeout)
+	etcds := etcdapi.SurveyWithTimeout(ctx, cfg.Dialer, urls, cfg.Timeout)
 	wg.Wait()
 	return etcds, hs
 }

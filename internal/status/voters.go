@@ -86,7 +86,8 @@ func (ev *evaluation) evaluateVoters(voters []Member) {
 	case without != "":
 		ev.setState(Partitioned, "%s leads. No leader at %s, where no writes are taken.",
 			c.Leader, without)
-		ev.setOutlook("`twok leader` moves the lead to a member that reaches everybody, if there is one.")
+		ev.setOutlook("`twok leader` transfers the leadership to a member that reaches everybody, " +
+			"if there is one.")
 	case silent != "":
 		ev.setState(Unclear, "%s leads. No answer from %s.", c.Leader, silent)
 		ev.setOutlook("A silent voter is down, or cut off from here: ask at another member.")

@@ -96,8 +96,15 @@ func Report(stderr io.Writer, err error) int {
 	return CodeOf(err)
 }
 
-// OneLine keeps an error on its line, so that a log or a script can read it.
+// OneLine keeps an error on its line, so that a log or a script can read it. Of a very long
+// error, which repeats some large input, it keeps the object at its start and the cause at its end.
 func OneLine(s string) string {
+	const kept = 1000
+	if len(s) > 3*kept {
+		s = redact.URLs(s) // a URL that is cut in two would not be recognized
+		head, tail := s[:min(kept, len(s)/2)], s[max(len(s)-kept, len(s)/2):]
+		s = strings.ToValidUTF8(head+" … "+tail, "")
+	}
 	lineEnd := func(r rune) bool { return r == '\n' || r == '\r' }
 	return strings.Join(strings.FieldsFunc(s, lineEnd), "; ")
 }

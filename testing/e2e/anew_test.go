@@ -40,7 +40,7 @@ func TestRestoredPair(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			p := prepare(t, "3.7", func(c *lab.Config) { c.AgentFlags = append(c.AgentFlags, "--token-interval", "1s") })
-			p.Must(p.Start(p.Within()))
+			p.Must(p.Start(p.WaitContext()))
 			p.WaitForWhole()
 			for range c.elections {
 				p.MoveLeader(lab.Other(p.LeaderSite()))
@@ -57,7 +57,7 @@ func TestRestoredPair(t *testing.T) {
 				return err
 			})
 			snapshot := filepath.Join(t.TempDir(), "snapshot.db")
-			r, err := p.Client("a").Snapshot(p.Within())
+			r, err := p.Client("a").Snapshot(p.WaitContext())
 			p.Must(err)
 			f, err := os.Create(snapshot)
 			p.Must(err)
@@ -75,7 +75,7 @@ func TestRestoredPair(t *testing.T) {
 						args = append(args, a, s.EtcdArgs()[i+1])
 					}
 				}
-				if out, err := exec.CommandContext(p.Within(), etcdutl, args...).CombinedOutput(); err != nil {
+				if out, err := exec.CommandContext(p.WaitContext(), etcdutl, args...).CombinedOutput(); err != nil {
 					t.Fatalf("%v: %v\n%s", args, err, out)
 				}
 				s.AgentFlags("--arbiter", strings.TrimSuffix(p.Arbiter, "/pair")+"/restored")
@@ -84,7 +84,7 @@ func TestRestoredPair(t *testing.T) {
 			for _, site := range lab.Sites {
 				p.health(site, "armed", func(h lab.Health) bool { return h.Armed && h.Whole })
 			}
-			got, err := p.Client("a").Get(p.Within(), "kept")
+			got, err := p.Client("a").Get(p.WaitContext(), "kept")
 			if err != nil || len(got.Kvs) != 1 {
 				t.Errorf("%+v %v", got, err)
 			}
@@ -100,7 +100,7 @@ func TestWipedBench(t *testing.T) {
 	p := start(t, "3.7")
 	survivor := p.LeaderSite()
 	p.Must(p.Site(lab.Other(survivor)).Kill())
-	p.Written("the survivor leads alone")
+	p.WaitForWrite("the survivor leads alone")
 	p.role(survivor, "alone")
 	p.confirmed()
 	old := p.record()
@@ -122,5 +122,5 @@ func TestWipedBench(t *testing.T) {
 		t.Errorf("%+v", rec)
 	}
 	p.Write()
-	p.Written("a write in the new pair")
+	p.WaitForWrite("a write in the new pair")
 }

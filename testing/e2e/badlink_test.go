@@ -124,12 +124,12 @@ func TestBadLinkToTheArbiter(t *testing.T) {
 func onBadLink(t *testing.T, b *backing, minor string) {
 	t.Helper()
 	p := b.newPair(t, minor)
-	p.Must(p.Start(p.Within()))
+	p.Must(p.Start(p.WaitContext()))
 	before := p.WaitForWhole().Generation
 	p.Write()
 	b.link.set(0, true)
 	p.CutLink()
-	p.Written("a write by the survivor")
+	p.WaitForWrite("a write by the survivor")
 	p.HealLink()
 	if rec := p.wholeAndAudited(); rec.Generation <= before {
 		t.Errorf("generation %d, it was %d", rec.Generation, before)
@@ -144,7 +144,7 @@ func TestAgentStopsDuringAClaim(t *testing.T) {
 	long(t)
 	b := startBacking(t, "http")
 	p := b.newPair(t, "3.7", external)
-	p.Must(p.Start(p.Within()))
+	p.Must(p.Start(p.WaitContext()))
 	p.WaitForWhole()
 	survivor := p.LeaderSite()
 	p.Write(survivor)
@@ -156,7 +156,7 @@ func TestAgentStopsDuringAClaim(t *testing.T) {
 	stop.Go(p.Site(survivor).StopAgent)
 	lab.Until(t, "the agent begins to stop", func() bool { return p.logContains(survivor, `"msg":"stopping","phase"`) })
 	b.link.dropsWrites.Store(false)
-	p.Written("a write by the survivor")
+	p.WaitForWrite("a write by the survivor")
 }
 
 // At the product's own timing: an arbiter that takes 2 s for each call, within a call's deadline of
@@ -174,7 +174,7 @@ func TestSlowArbiter(t *testing.T) {
 func onSlowLink(t *testing.T, b *backing) {
 	t.Helper()
 	p := b.newPair(t, "3.7", func(c *lab.Config) { c.ClaimAfter, c.Timing, c.AgentFlags = 0, lab.Default, nil })
-	p.Must(p.Start(p.Within()))
+	p.Must(p.Start(p.WaitContext()))
 	before := p.WaitForWhole().Generation
 	p.Write()
 	lap := func(what string, begin time.Time) {
@@ -184,7 +184,7 @@ func onSlowLink(t *testing.T, b *backing) {
 		b.link.set(delay, false)
 		begin := time.Now()
 		p.CutLink()
-		p.Written("a write by the survivor")
+		p.WaitForWrite("a write by the survivor")
 		lap("an arbiter of "+delay.String()+", from the cut to the first write", begin)
 		begin = time.Now()
 		p.HealLink()
@@ -209,7 +209,7 @@ func onSlowLink(t *testing.T, b *backing) {
 	far()
 	begin := time.Now()
 	p.HealLink()
-	p.Written("a write after the link came back, the arbiter far away")
+	p.WaitForWrite("a write after the link came back, the arbiter far away")
 	lap("an arbiter of 10s, from the heal to the first write, without a claim", begin)
 	if rec := p.record(); rec.Generation != before {
 		t.Errorf("generation %d, it was %d", rec.Generation, before)
@@ -217,7 +217,7 @@ func onSlowLink(t *testing.T, b *backing) {
 	far()
 	begin = time.Now()
 	b.link.set(0, false)
-	p.Written("a write after the arbiter came near")
+	p.WaitForWrite("a write after the arbiter came near")
 	lap("an arbiter of 10s, from when it is near to the first write", begin)
 	p.HealLink()
 	if rec := p.wholeAndAudited(); rec.Generation <= before {

@@ -30,7 +30,7 @@ func TestUnknownVersion(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := prepare(t, "", func(c *lab.Config) { c.Etcd = other })
-	p.Must(p.Start(p.Within()))
+	p.Must(p.Start(p.WaitContext()))
 	barred := func(what string, ok func(lab.Health) bool) {
 		t.Helper()
 		for _, site := range lab.Sites {
@@ -45,7 +45,7 @@ func TestUnknownVersion(t *testing.T) {
 	barred("barred, without one", func(h lab.Health) bool { return h.Role == "leaderless" })
 	p.untouched("cut apart")
 	p.HealLink()
-	p.Written("the pair goes on")
+	p.WaitForWrite("the pair goes on")
 }
 
 // etcd's own unit waits 90 s for etcd to be ready. The check sees that, and the shipped drop-in
@@ -54,7 +54,7 @@ func TestUnitWithStartLimit(t *testing.T) {
 	long(t)
 	systemd := lab.StartSystemd(t)
 	p := prepare(t, "3.7", external)
-	p.Must(p.StartArbiter(p.Within()))
+	p.Must(p.StartArbiter(p.WaitContext()))
 	dropIn, err := os.ReadFile("../../deploy/systemd/etcd.service.d/twok.conf")
 	p.Must(err)
 	systemd.Service("etcd-a", p.Site("a").EtcdLog, p.Site("a").EtcdArgs(), "Restart=always")

@@ -35,12 +35,12 @@ func TestBlankDisk(t *testing.T) {
 			old := p.walID(loser)
 			p.Must(p.Site(loser).Kill())
 			if c.claimed {
-				p.Written("the survivor leads alone")
+				p.WaitForWrite("the survivor leads alone")
 				p.role(survivor, "alone")
 			}
 			p.Must(os.RemoveAll(p.Site(loser).DataDir))
 			p.Must(p.Site(loser).Start())
-			p.Written("the survivor leads")
+			p.WaitForWrite("the survivor leads")
 			rec := p.wholeAndAudited()
 			if id := p.walID(loser); id == old {
 				t.Errorf("the member came back as %x, which it was", id)
@@ -50,7 +50,7 @@ func TestBlankDisk(t *testing.T) {
 			}
 			// It is a full member: the next failover is its own.
 			p.Must(p.Site(survivor).Kill())
-			p.Written("the rejoined member leads alone")
+			p.WaitForWrite("the rejoined member leads alone")
 			p.Must(p.Site(survivor).Start())
 			p.wholeAndAudited()
 		})
@@ -72,7 +72,7 @@ func TestBlankDiskWithoutArbiter(t *testing.T) {
 			t.Errorf("etcd of %s runs as %d", name, pid)
 		}
 	}
-	p.Must(p.StartArbiter(p.Within()))
+	p.Must(p.StartArbiter(p.WaitContext()))
 	p.WaitForWhole()
 	p.Write()
 	p.Audit()
@@ -92,13 +92,13 @@ func TestBlankDiskInSignalMode(t *testing.T) {
 			survivor := p.LeaderSite()
 			loser := lab.Other(survivor)
 			p.Must(p.Site(loser).Kill())
-			p.Written("the survivor leads alone")
+			p.WaitForWrite("the survivor leads alone")
 			p.role(survivor, "alone")
 			p.Must(os.RemoveAll(p.Site(loser).DataDir))
 			p.Must(p.Site(loser).Start())
 			p.wholeAndAudited()
 			p.Must(p.Site(survivor).Kill())
-			p.Written("the rejoined member leads alone")
+			p.WaitForWrite("the rejoined member leads alone")
 			p.Must(p.Site(survivor).Start())
 			p.wholeAndAudited()
 		})
@@ -115,7 +115,7 @@ func TestSurvivorsDiskReplaced(t *testing.T) {
 	survivor := p.LeaderSite()
 	loser := lab.Other(survivor)
 	p.CutLink()
-	p.Written("the survivor leads alone")
+	p.WaitForWrite("the survivor leads alone")
 	p.role(loser, "lost")
 	lab.Eventually(p, "the survivor confirms", func(ctx context.Context) error {
 		rec, err := p.Record(ctx)
@@ -173,7 +173,7 @@ func TestRestoredFromWhenItWasAlone(t *testing.T) {
 		survivor := p.LeaderSite()
 		other := lab.Other(survivor)
 		p.Must(p.Site(other).Kill())
-		p.Written("the survivor leads alone")
+		p.WaitForWrite("the survivor leads alone")
 		p.confirmed()
 		p.Must(p.Site(survivor).Kill())
 		restore := p.saved(survivor)
@@ -211,7 +211,7 @@ func (p *pair) wrote(what string) (ok bool) {
 // though its data directory has no log.
 func TestLogApart(t *testing.T) {
 	p := prepare(t, "3.7")
-	p.Must(p.StartArbiter(p.Within()))
+	p.Must(p.StartArbiter(p.WaitContext()))
 	for _, name := range lab.Sites {
 		p.Site(name).EtcdFlags("--wal-dir", p.Site(name).DataDir+".log")
 		p.Must(p.Site(name).Start())
@@ -224,5 +224,5 @@ func TestLogApart(t *testing.T) {
 		return err
 	})
 	p.Must(p.Site("a").KillEtcd())
-	p.Must(p.Site("a").WaitServing(p.Within()))
+	p.Must(p.Site("a").WaitServing(p.WaitContext()))
 }

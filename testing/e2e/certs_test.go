@@ -97,7 +97,7 @@ func TestCertificatesRotated(t *testing.T) {
 }
 
 func rotated(t *testing.T, minor string) {
-	old, next, dir := lab.NewAuthority("old CA"), lab.NewAuthority("new CA"), t.TempDir()
+	old, next, dir := lab.NewCA("old CA"), lab.NewCA("new CA"), t.TempDir()
 	files := issue(t, old, dir)
 	server := serveTLS(t, files)
 	reg, err := httpcas.New(httpcas.Config{URL: server.url, TLS: &tls.Config{GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
@@ -118,7 +118,7 @@ func rotated(t *testing.T, minor string) {
 		c.TLS, c.Arbiter, c.Register, c.CutArbiter = files, server.url, reg, false
 		c.AgentEnv = []string{"TWOK_ARBITER_CA_FILE=" + files.CA, "TWOK_ARBITER_CERT_FILE=" + files.AgentCert, "TWOK_ARBITER_KEY_FILE=" + files.AgentKey}
 	})
-	p.Must(p.Start(p.Within()))
+	p.Must(p.Start(p.WaitContext()))
 	first := p.WaitForWhole()
 	p.load()
 	agents := [2]int{p.Site("a").AgentPID(), p.Site("b").AgentPID()}
@@ -159,7 +159,7 @@ func rotated(t *testing.T, minor string) {
 			pid := p.etcdPID(name)
 			p.Must(p.Site(name).StopEtcd())
 			lab.Until(p, what+": etcd runs again", func() bool { now := p.etcdPID(name); return now != 0 && now != pid })
-			p.Must(p.Site(name).WaitServing(p.Within()))
+			p.Must(p.Site(name).WaitServing(p.WaitContext()))
 			p.WaitForWhole()
 		}
 		p.load() // the test's own clients read no file again
@@ -171,9 +171,9 @@ func rotated(t *testing.T, minor string) {
 	unchanged("both CAs")
 
 	// The last old leaves end when nobody has them any more: the next step ends within
-	// lab.Patience, or the test does.
-	issue(t, old, dir, lab.ValidFor(lab.Patience))
-	expire := time.Now().Add(lab.Patience)
+	// lab.WaitTimeout, or the test does.
+	issue(t, old, dir, lab.ValidFor(lab.WaitTimeout))
+	expire := time.Now().Add(lab.WaitTimeout)
 	asked("the last old leaves", "old CA")
 	was := p.etcdStates()
 	issue(t, next, dir)

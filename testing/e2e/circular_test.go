@@ -18,14 +18,14 @@ func TestArbiterIsThePair(t *testing.T) {
 	for _, s := range lab.Sites {
 		p.Site(s).AgentFlags("--arbiter", url)
 	}
-	p.Must(p.Start(p.Within()))
+	p.Must(p.Start(p.WaitContext()))
 	for _, s := range lab.Sites {
 		p.reason(s, "store-untrusted")
 		lab.Until(p, s+" says why", func() bool { return p.logContains(s, "the arbiter depends on the pair itself") })
 	}
 	a, b := p.pids()
 	p.Write()
-	p.Written("a write in the pair")
+	p.WaitForWrite("a write in the pair")
 	time.Sleep(2 * time.Second)
 	if x, y := p.pids(); x != a || y != b {
 		t.Error("an etcd was stopped")

@@ -68,7 +68,7 @@ func TestWhatClientsSee(t *testing.T) {
 	on(t, "3.6", func(t *testing.T, minor string) {
 		const gap, lockTTL, shortTTL = 6 * time.Second, 10, 2
 		p := start(t, minor, func(c *lab.Config) { c.ClaimAfter, c.HeadStart = gap, gap })
-		ctx, stays := p.Within(), p.LeaderSite()
+		ctx, stays := p.WaitContext(), p.LeaderSite()
 		loses := lab.Other(stays)
 		winner, loser := p.defaultClient(stays), p.defaultClient(loses)
 		briefly := func(call func(context.Context) error) error {
@@ -97,7 +97,7 @@ func TestWhatClientsSee(t *testing.T) {
 				t.Errorf("a watch with WithRequireLeader ends with %v", r.Err())
 			}
 		}
-		p.Written("a write by the survivor")
+		p.WaitForWrite("a write by the survivor")
 		if got := p.record().Survivor.Name; got != stays {
 			t.Fatalf("%s took over", got)
 		}

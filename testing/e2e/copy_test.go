@@ -22,10 +22,10 @@ func TestCopyElsewhere(t *testing.T) {
 		for _, whose := range []string{"leader", "follower"} {
 			t.Run(whose, func(t *testing.T) {
 				t.Parallel()
-				files := issue(t, lab.NewAuthority("CA"), t.TempDir())
+				files := issue(t, lab.NewCA("CA"), t.TempDir())
 				// An election after the copy would leave the pair without its proof.
 				p := prepare(t, minor, slowElections, func(c *lab.Config) { c.TLS = files })
-				p.Must(p.Start(p.Within()))
+				p.Must(p.Start(p.WaitContext()))
 				before := p.WaitForWhole()
 				site := p.LeaderSite()
 				if whose == "follower" {
@@ -77,7 +77,7 @@ func (p *pair) startCopy(site string) (log string) {
 	p.Must(err)
 	ports, err := lab.Ports(3)
 	p.Must(err)
-	foreign := issue(t, lab.NewAuthority("another CA"), t.TempDir())
+	foreign := issue(t, lab.NewCA("another CA"), t.TempDir())
 	was := p.Config.TLS
 	url := func(port int) string { return fmt.Sprintf("https://127.0.0.1:%d", port) }
 	args := slices.Clone(s.AgentArgs())

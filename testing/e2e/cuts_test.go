@@ -20,7 +20,7 @@ func (p *pair) failover(cut lab.CutKind) {
 	p.Must(p.Cut(cut, leader))
 	claimed := before
 	if cut.Claims() {
-		p.Written("a write by the survivor")
+		p.WaitForWrite("a write by the survivor")
 		claimed = p.record()
 	}
 	p.Must(p.Heal())

@@ -24,7 +24,7 @@ func TestLongDefragmentation(t *testing.T) {
 	site := lab.Other(p.LeaderSite())
 	etcd := p.etcdPID(site)
 	// The rename of the new database is held up, as a slow disk holds up its copy.
-	slow := exec.CommandContext(p.Within(), strace, "-f", "-o", os.DevNull, "-p", fmt.Sprint(etcd),
+	slow := exec.CommandContext(p.WaitContext(), strace, "-f", "-o", os.DevNull, "-p", fmt.Sprint(etcd),
 		"-e", "trace=/^rename", "-e", fmt.Sprintf("inject=/^rename:delay_enter=%d:when=1", 2*claimTime.Microseconds()))
 	attached, err := slow.StderrPipe()
 	p.Must(err)
@@ -35,7 +35,7 @@ func TestLongDefragmentation(t *testing.T) {
 
 	done, began := make(chan error, 1), time.Now()
 	go func() {
-		_, err := p.Client(site).Defragment(p.Within(), p.Site(site).ClientURL)
+		_, err := p.Client(site).Defragment(p.WaitContext(), p.Site(site).ClientURL)
 		done <- err
 	}()
 	p.reason(site, "etcd-unseen")

@@ -20,16 +20,16 @@ func TestLargeDatabaseIsComparedByDigests(t *testing.T) {
 		loser := p.Site(lab.Other(survivor))
 		cl := p.Client(survivor)
 		for i := range 20 {
-			_, err := cl.Put(p.Within(), fmt.Sprint("/large/", i), strings.Repeat("v", 1<<20))
+			_, err := cl.Put(p.WaitContext(), fmt.Sprint("/large/", i), strings.Repeat("v", 1<<20))
 			p.Must(err)
 		}
-		_, err := cl.Put(p.Within(), "/history", "right")
+		_, err := cl.Put(p.WaitContext(), "/history", "right")
 		p.Must(err)
-		_, err = cl.Delete(p.Within(), "/history")
+		_, err = cl.Delete(p.WaitContext(), "/history")
 		p.Must(err)
 		rejoin := func(what string, wantHashes float64, meanwhile, until func()) {
 			p.Must(loser.Kill())
-			p.Written("a write by the survivor")
+			p.WaitForWrite("a write by the survivor")
 			p.confirmed()
 			meanwhile()
 			p.Must(loser.Start())

@@ -47,7 +47,7 @@ func TestDrain(t *testing.T) {
 		}
 		p.health(leader, "stays down", func(h lab.Health) bool { return h.Role == "fenced" && h.Reason == "drained" && !h.Unprotected })
 		p.Must(p.Site(leader).Kill())
-		p.Written("a write while the site is off")
+		p.WaitForWrite("a write while the site is off")
 		p.Must(p.Site(leader).Start())
 		p.health(leader, "stays down", func(h lab.Health) bool { return h.Role == "fenced" && h.Reason == "drained" })
 		p.staysAlone(other)
@@ -84,7 +84,7 @@ func TestDrainInterrupted(t *testing.T) {
 				p.restart(stays, failpoints)
 				p.WaitForWhole()
 			}
-			cmd = exec.CommandContext(p.Within(), lab.Twok(p), "drain", "--arbiter", p.Arbiter, "--endpoints", p.Site(stays).ClientURL, leaves)
+			cmd = exec.CommandContext(p.WaitContext(), lab.Twok(p), "drain", "--arbiter", p.Arbiter, "--endpoints", p.Site(stays).ClientURL, leaves)
 			out, err := cmd.StderrPipe()
 			p.Must(err)
 			p.Must(cmd.Start())
@@ -93,7 +93,7 @@ func TestDrainInterrupted(t *testing.T) {
 		finished := func(stays, leaves string) {
 			p.maintain(0, "drain", "--endpoints", p.Site(stays).ClientURL, leaves)
 			p.health(leaves, "drained", func(h lab.Health) bool { return h.Role == "fenced" && h.Reason == "drained" })
-			p.Written("a write by the member that stays")
+			p.WaitForWrite("a write by the member that stays")
 			p.maintain(0, "undrain")
 			p.wholeAndAudited()
 		}
@@ -123,11 +123,11 @@ func TestDrainInterrupted(t *testing.T) {
 			gate := filepath.Join(p.Config.Dir, "gate")
 			stays, leaves, cmd, _ := begin("agent/remove-voter/before=pause:" + gate)
 			lab.Until(p, "the removal begins", func() bool { _, err := os.Stat(gate + ".reached"); return err == nil })
-			p.Written("a write of the pair after the claim")
-			p.Written("one more, so that both know the first to be committed")
+			p.WaitForWrite("a write of the pair after the claim")
+			p.WaitForWrite("one more, so that both know the first to be committed")
 			p.CutLink()
 			p.Must(os.WriteFile(gate, nil, 0o600))
-			p.Written("a write by the member that stays")
+			p.WaitForWrite("a write by the member that stays")
 			p.Must(cmd.Wait())
 			if rec := p.record(); rec.Survivor.Name != stays || !rec.Drain {
 				p.Errorf("%s survives, drain %t", rec.Survivor.Name, rec.Drain)
@@ -157,19 +157,19 @@ func TestPowerLostInDrain(t *testing.T) {
 		stays, leaves := "a", "b"
 		p.restart(stays, kill("agent/remove-voter/after"))
 		p.WaitForWhole()
-		cmd := exec.CommandContext(p.Within(), lab.Twok(p), "drain", "--arbiter", p.Arbiter,
+		cmd := exec.CommandContext(p.WaitContext(), lab.Twok(p), "drain", "--arbiter", p.Arbiter,
 			"--endpoints", p.Site(stays).ClientURL, leaves)
 		p.Must(cmd.Start())
 		p.died(stays)
 		// This writes the database out, and adds no entry to the log.
-		_, err := p.Client(stays).Defragment(p.Within(), p.Site(stays).ClientURL)
+		_, err := p.Client(stays).Defragment(p.WaitContext(), p.Site(stays).ClientURL)
 		p.Must(err)
 		p.Must(errors.Join(p.Site(stays).Kill(), p.Site(leaves).Kill()))
 		before := p.record()
 
 		p.failpoints(stays, "")
 		p.Must(p.Site(stays).Start())
-		p.Must(p.Site(stays).WaitServing(p.Within()))
+		p.Must(p.Site(stays).WaitServing(p.WaitContext()))
 		p.Must(cmd.Wait())
 		if rec := p.record(); minor != "3.7" && rec.Generation == before.Generation {
 			t.Errorf("etcd led again without a claim, so this showed nothing")

@@ -25,7 +25,7 @@ func forcing(t *testing.T, minor string, opts ...func(*lab.Config)) *pair {
 	// What nobody waits for any more may still be on its way: it is in both logs before these are
 	// answered.
 	for _, site := range lab.Sites {
-		_, err := p.Client(site).Put(p.Within(), "/forcing", site)
+		_, err := p.Client(site).Put(p.WaitContext(), "/forcing", site)
 		p.Must(err)
 	}
 	return p
@@ -155,8 +155,8 @@ func (l *ledger) held() map[string]int64 {
 	l.Helper()
 	var both []map[string]int64
 	for _, site := range lab.Sites {
-		l.Must(l.Site(site).WaitServing(l.Within()))
-		get, err := l.Client(site).Get(l.Within(), l.prefix, clientv3.WithPrefix())
+		l.Must(l.Site(site).WaitServing(l.WaitContext()))
+		get, err := l.Client(site).Get(l.WaitContext(), l.prefix, clientv3.WithPrefix())
 		l.Must(err)
 		m := map[string]int64{}
 		for _, kv := range get.Kvs {
@@ -173,7 +173,7 @@ func (l *ledger) held() map[string]int64 {
 // complete: every write that was acknowledged is there.
 func (l *ledger) complete() {
 	l.Helper()
-	if r, err := lab.Audit(l.Within(), l.w, l.AuditMembers()); err != nil || !r.OK() || r.Acked == 0 {
+	if r, err := lab.Audit(l.WaitContext(), l.w, l.AuditMembers()); err != nil || !r.OK() || r.Acked == 0 {
 		l.Errorf("the writes below %s: %s, %v", l.prefix, r, err)
 	}
 }

@@ -157,7 +157,7 @@ func TestForcedWeeksLater(t *testing.T) {
 		p.HealLink()
 		p.Network.Heal(survivor, lab.ArbiterSite)
 		p.Network.Heal(lab.ArbiterSite, survivor)
-		p.Must(p.Start(p.Within()))
+		p.Must(p.Start(p.WaitContext()))
 		rec := p.WaitForWhole()
 		here.more(20)
 		here.end()

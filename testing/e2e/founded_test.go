@@ -15,11 +15,11 @@ import (
 // both then name only the member itself, as they do after an upgrade by kubeadm.
 func grown(t *testing.T, minor string, mode lab.Mode) *pair {
 	p := prepare(t, minor, func(c *lab.Config) { c.Mode = mode })
-	p.Must(p.StartArbiter(p.Within()))
+	p.Must(p.StartArbiter(p.WaitContext()))
 	a, b := p.Site("a"), p.Site("b")
 	a.EtcdFlags("--initial-cluster", "a="+a.AdvertisedPeerURL)
 	p.Must(a.Start())
-	p.Must(a.WaitServing(p.Within()))
+	p.Must(a.WaitServing(p.WaitContext()))
 	lab.Eventually(p, "add b", func(ctx context.Context) error {
 		_, err := p.Client("a").MemberAdd(ctx, []string{b.AdvertisedPeerURL})
 		return err
@@ -49,7 +49,7 @@ func TestFlagsNameOneMember(t *testing.T) {
 				t.Errorf("while the pair is whole the check says %+v", r.get("initial-cluster"))
 			}
 			p.Must(lost.Kill())
-			p.Written("the survivor leads alone")
+			p.WaitForWrite("the survivor leads alone")
 			p.confirmed()
 			p.Writer.Stop()
 			p.Must(os.RemoveAll(lost.DataDir))
@@ -81,15 +81,15 @@ func TestDataCheckedBeforeEtcdStarts(t *testing.T) {
 	survivor := p.LeaderSite()
 	s, other := p.Site(survivor), p.Site(lab.Other(survivor))
 	p.Must(other.Kill())
-	p.Written("the survivor leads alone")
+	p.WaitForWrite("the survivor leads alone")
 	p.confirmed()
 	p.Must(s.Kill())
 	restore := p.saved(survivor)
 
 	p.Must(p.KillArbiter())
 	p.Must(s.Start())
-	p.Written("the survivor starts without the arbiter")
-	p.Must(p.StartArbiter(p.Within()))
+	p.WaitForWrite("the survivor starts without the arbiter")
+	p.Must(p.StartArbiter(p.WaitContext()))
 	p.Must(other.Start())
 	p.wholeAndAudited()
 

@@ -27,7 +27,7 @@ func TestGivenBack(t *testing.T) {
 		})
 		t.Cleanup(func() { taken.Close() })
 		p.role(other, "alone")
-		p.Written("a write by the other member")
+		p.WaitForWrite("a write by the other member")
 		p.Must(taken.Close())
 		p.HealLink()
 		if rec := p.wholeAndAudited(); rec.Survivor.Name != other || rec.Generation != 4 {

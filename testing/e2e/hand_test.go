@@ -31,7 +31,7 @@ func TestSurviveByHand(t *testing.T) {
 		return stdout, stderr
 	}
 	record := func() []byte {
-		b, _, err := p.reg.Read(p.Within())
+		b, _, err := p.reg.Read(p.WaitContext())
 		p.Must(err)
 		return b
 	}
@@ -83,8 +83,8 @@ func TestSurviveByHand(t *testing.T) {
 	survive(0, p.Arbiter, self.DataDir)
 
 	p.Must(self.StartEtcd())
-	p.Must(self.WaitServing(p.Within()))
-	list, err := p.Client(self.Name).MemberList(p.Within())
+	p.Must(self.WaitServing(p.WaitContext()))
+	list, err := p.Client(self.Name).MemberList(p.WaitContext())
 	p.Must(err)
 	if len(list.Members) != 1 {
 		t.Errorf("%d members", len(list.Members))

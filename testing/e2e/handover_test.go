@@ -29,7 +29,7 @@ func (p *pair) keptLog(site string) {
 // handedOver checks the pair while one member is away by plan.
 func (p *pair) handedOver(stays string, etcdBefore int) {
 	p.Helper()
-	p.Written("a write by the member that stays")
+	p.WaitForWrite("a write by the member that stays")
 	h := p.health(stays, "handed-over", func(h lab.Health) bool { return h.Reason == "handed-over" })
 	if now := p.etcdPID(stays); h.Unprotected || now != etcdBefore {
 		p.Errorf("%s: etcd was process %d and is %d; %s", stays, etcdBefore, now, h)
@@ -110,7 +110,7 @@ func TestHandOverRefused(t *testing.T) {
 		p.maintain(0, "pause")
 		stopAndStart("paused", func() { p.maintain(0, "resume") })
 		p.Must(p.KillArbiter())
-		stopAndStart("unavailable", func() { p.Must(p.StartArbiter(p.Within())) })
+		stopAndStart("unavailable", func() { p.Must(p.StartArbiter(p.WaitContext())) })
 		p.Site("b").KillAgent()
 		stopAndStart("did not begin", func() { p.Must(p.Site("b").StartAgent()) })
 		p.wholeAndAudited()
@@ -138,7 +138,7 @@ func TestBothSitesShutDown(t *testing.T) {
 				}
 				p.Must(p.Site(lab.Other(first)).Start())
 				p.WaitForWhole()
-				p.Written("a write after the start")
+				p.WaitForWrite("a write after the start")
 			}
 		}
 		p.wholeAndAudited()
@@ -151,7 +151,7 @@ func TestHandOverUnderSystemd(t *testing.T) {
 	long(t)
 	systemd := lab.StartSystemd(t)
 	p := prepare(t, "3.6", external)
-	p.Must(p.StartArbiter(p.Within()))
+	p.Must(p.StartArbiter(p.WaitContext()))
 	shipped, err := os.ReadFile("../../deploy/systemd/etcd.service.d/twok.conf")
 	p.Must(err)
 	// At a boot the drop-in waits for an agent that is starting, which it knows by the unit's name.
@@ -168,7 +168,7 @@ func TestHandOverUnderSystemd(t *testing.T) {
 	p.Write()
 	for _, units := range [][]string{{"etcd-a"}, {"etcd-a", agents["a"]}} { // the second is a reboot
 		systemd.Ctl(append([]string{"stop"}, units...)...)
-		p.Written("a write by the member that stays")
+		p.WaitForWrite("a write by the member that stays")
 		p.health("b", "handed-over", func(h lab.Health) bool { return h.Reason == "handed-over" })
 		p.staysAlone("b")
 		// A removed etcd may exit with an error before it is ended, so the unit may count as failed.
@@ -180,7 +180,7 @@ func TestHandOverUnderSystemd(t *testing.T) {
 	}
 	p.keptLog("a")
 	p.CutLink()
-	p.Written("a write by the survivor")
+	p.WaitForWrite("a write by the survivor")
 	p.HealLink()
 	p.wholeAndAudited()
 }

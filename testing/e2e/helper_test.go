@@ -59,7 +59,7 @@ type pair struct {
 func start(t *testing.T, minor string, opts ...func(*lab.Config)) *pair {
 	t.Helper()
 	p := prepare(t, minor, opts...)
-	p.Must(p.Start(p.Within()))
+	p.Must(p.Start(p.WaitContext()))
 	p.WaitForWhole()
 	p.Write()
 	return p
@@ -135,7 +135,7 @@ func (p *pair) expectNoWrites(what string, d time.Duration) {
 func (p *pair) wholeAndAudited() arbiter.Record {
 	p.Helper()
 	rec := p.WaitForWhole()
-	p.Written("a write in the whole pair")
+	p.WaitForWrite("a write in the whole pair")
 	p.Log(p.Audit())
 	return rec
 }
@@ -219,7 +219,7 @@ func (p *pair) did(site, action string) int {
 // record reads the record as it is.
 func (p *pair) record() arbiter.Record {
 	p.Helper()
-	rec, err := p.Record(p.Within())
+	rec, err := p.Record(p.WaitContext())
 	p.Must(err)
 	return rec
 }
@@ -227,7 +227,7 @@ func (p *pair) record() arbiter.Record {
 // swap changes the record behind the agents' backs.
 func (p *pair) swap(f func(*arbiter.Record)) {
 	p.Helper()
-	ctx := p.Within() // a swap without an answer must not be repeated
+	ctx := p.WaitContext() // a swap without an answer must not be repeated
 	lab.Eventually(p, "change the record", func(context.Context) error {
 		b, v, err := p.reg.Read(ctx)
 		if err != nil {
@@ -249,7 +249,7 @@ func (p *pair) swap(f func(*arbiter.Record)) {
 // raw replaces the record's bytes and returns the old ones.
 func (p *pair) raw(next []byte) (old []byte) {
 	p.Helper()
-	ctx := p.Within()
+	ctx := p.WaitContext()
 	lab.Eventually(p, "replace the record", func(context.Context) error {
 		b, v, err := p.reg.Read(ctx)
 		if err != nil {
@@ -288,7 +288,7 @@ func (p *pair) died(site string) {
 func (p *pair) run(args ...string) (code int, stdout, stderr string) {
 	p.Helper()
 	var out, errs bytes.Buffer
-	cmd := exec.CommandContext(p.Within(), lab.Twok(p), args...)
+	cmd := exec.CommandContext(p.WaitContext(), lab.Twok(p), args...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = p.Config.Dir, &out, &errs
 	err := cmd.Run()
 	var exit *exec.ExitError

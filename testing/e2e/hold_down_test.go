@@ -22,7 +22,7 @@ func TestHoldDownDoubles(t *testing.T) {
 		p.CutLink()
 		var loser string
 		lab.Until(t, "a survivor confirms", func() bool {
-			rec, err := p.Record(p.Within())
+			rec, err := p.Record(p.WaitContext())
 			if err != nil || rec.Generation == before || rec.Confirmed.Index == 0 {
 				return false
 			}

@@ -48,7 +48,7 @@ func kill(point string) string {
 // done again.
 func (p *pair) wholeWith(site, point string) {
 	p.Helper()
-	for within := p.Within(); ; {
+	for within := p.WaitContext(); ; {
 		p.restart(site, kill(point))
 		_, err := p.WaitWhole(within, nil)
 		if !errors.Is(err, lab.ErrAgentEnded) {
@@ -71,7 +71,7 @@ func (p *pair) killClaimer(point string) {
 	p.Must(other.Kill())
 	p.died(claimer)
 	p.restart(claimer, "")
-	p.Written("a write by the survivor after its agent came back")
+	p.WaitForWrite("a write by the survivor after its agent came back")
 	if rec := p.record(); rec.Survivor.Name != claimer || rec.Generation <= before {
 		p.Errorf("%s survives at generation %d after %d", rec.Survivor.Name, rec.Generation, before)
 	}
@@ -99,7 +99,7 @@ func (p *pair) loserDown() (survivor string) {
 	p.WaitForWhole()
 	survivor = p.LeaderSite()
 	p.Must(p.Site(lab.Other(survivor)).Kill())
-	p.Written("a write by the survivor")
+	p.WaitForWrite("a write by the survivor")
 	return survivor
 }
 
@@ -129,7 +129,7 @@ func TestClaimerKilledOtherClaims(t *testing.T) {
 			p.CutLink()
 			p.died(claimer)
 			p.Must(p.Site(other).StartAgent())
-			p.Written("a write by the other site")
+			p.WaitForWrite("a write by the other site")
 			if rec := p.record(); rec.Survivor.Name != other {
 				p.Errorf("%s survives", rec.Survivor.Name)
 			}
@@ -232,7 +232,7 @@ func TestKilledAtBirth(t *testing.T) {
 			for _, name := range lab.Sites {
 				p.failpoints(name, kill(point))
 			}
-			p.Must(p.Start(p.Within()))
+			p.Must(p.Start(p.WaitContext()))
 			dead := ""
 			lab.Until(p, "an agent dies at its failpoint", func() bool {
 				for _, name := range lab.Sites {

@@ -140,7 +140,7 @@ func TestKubernetesRoleByExactNames(t *testing.T) {
 func TestKubernetesOnThePair(t *testing.T) {
 	wanted(t)
 	p := prepare(t, "3.7")
-	p.Must(p.Start(p.Within()))
+	p.Must(p.Start(p.WaitContext()))
 	p.WaitForWhole()
 	k := kubernetes(t, p.Site("a").ClientURL)
 	for _, s := range lab.Sites {
@@ -158,5 +158,5 @@ func TestKubernetesOnThePair(t *testing.T) {
 		t.Errorf("a record was written: %v, %v", v, err)
 	}
 	p.Write()
-	p.Written("a write in the pair")
+	p.WaitForWrite("a write in the pair")
 }

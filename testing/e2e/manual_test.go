@@ -63,7 +63,7 @@ func (r *reader) at(site, commands string, more ...string) string {
 	commands = strings.NewReplacer(append(more, "/var/lib/etcd", s.DataDir,
 		"https://a:2379", s.ClientURL, "https://arbiter.example:7379/my-pair", r.Arbiter)...).Replace(commands)
 	// A forced claim watches the record for three minutes.
-	ctx, cancel := context.WithTimeout(r.Context(), 3*time.Minute+lab.Patience)
+	ctx, cancel := context.WithTimeout(r.Context(), 3*time.Minute+lab.WaitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c",
 		fmt.Sprintf("twok() { %q \"$@\"; }\n%s", lab.Twok(r), commands))
@@ -79,7 +79,7 @@ func (r *reader) at(site, commands string, more ...string) string {
 
 func (r *reader) put(site, key string) (revision int64) {
 	r.Helper()
-	resp, err := r.Client(site).Put(r.Within(), key, "yes")
+	resp, err := r.Client(site).Put(r.WaitContext(), key, "yes")
 	r.Must(err)
 	return resp.Header.Revision
 }
@@ -111,7 +111,7 @@ func TestOperationsAsPrinted(t *testing.T) {
 	long(t)
 	p := prepare(t, "3.7", external, func(c *lab.Config) { c.AgentFlags = append(c.AgentFlags, "--record-interval", "1s") })
 	r := newReader(p, "operations.md", "backup.md")
-	p.Must(p.Start(p.Within()))
+	p.Must(p.Start(p.WaitContext()))
 	r.armed()
 	r.maintenance()
 	r.put("a", "saved")
@@ -196,7 +196,7 @@ func (r *reader) restore() {
 	r.armed()
 	r.has("saved", true)
 	r.has("not saved", false)
-	resp, open := <-r.Client("a").Watch(r.Within(), "saved", clientv3.WithRev(newest))
+	resp, open := <-r.Client("a").Watch(r.WaitContext(), "saved", clientv3.WithRev(newest))
 	if !open || !errors.Is(resp.Err(), rpctypes.ErrCompacted) {
 		r.Errorf("a watch from before the restore gets %+v, and is not told to drop its cache", resp)
 	}

@@ -61,7 +61,7 @@ func TestObserveBesideEnforce(t *testing.T) {
 		dir := t.TempDir()
 		p.set(dir, "mode", "enforce")
 		p.Site("a").AgentFlags("--config-dir", dir)
-		p.Must(p.Start(p.Within()))
+		p.Must(p.Start(p.WaitContext()))
 		p.WaitForWhole()
 		p.MoveLeader("a") // first, because etcd drops writes while the leader changes
 		p.Write()
@@ -75,7 +75,7 @@ func TestObserveBesideEnforce(t *testing.T) {
 		record := p.record()
 
 		p.CutLink()
-		p.Written("by the site that enforces, without its leader")
+		p.WaitForWrite("by the site that enforces, without its leader")
 		p.ready("a", false)
 		p.ready("b", true)
 		if code := p.get("a", "/livez"); code != http.StatusOK {

@@ -19,9 +19,9 @@ func TestMoveUnderSupervise(t *testing.T) {
 	long(t)
 	on(t, "", func(t *testing.T, minor string) {
 		p := prepare(t, minor, external, slowElections, neverClaims)
-		p.Must(p.StartArbiter(p.Within()))
+		p.Must(p.StartArbiter(p.WaitContext()))
 		parents := p.parents()
-		p.Must(p.WaitServing(p.Within()))
+		p.Must(p.WaitServing(p.WaitContext()))
 		p.on()
 		first := p.WaitForWhole()
 		for i := range lab.Sites {
@@ -32,7 +32,7 @@ func TestMoveUnderSupervise(t *testing.T) {
 				moved = p.Site(leader)
 				to := p.etcdState(lab.Other(leader)).id
 				cl := p.Client(leader)
-				_, err := cl.MoveLeader(p.Within(), to)
+				_, err := cl.MoveLeader(p.WaitContext(), to)
 				p.Must(err)
 				p.WaitForWhole()
 				leader = p.LeaderSite()
@@ -48,7 +48,7 @@ func TestMoveUnderSupervise(t *testing.T) {
 			}
 			moved.UseMode(lab.Supervise)
 			p.Must(moved.StartAgent())
-			p.Written("a write after the restart")
+			p.WaitForWrite("a write after the restart")
 			if rec := p.WaitForWhole(); rec.Generation != first.Generation || rec.Survivor != first.Survivor || rec.WholeMembers != first.WholeMembers {
 				t.Errorf("%s moved: the record was %+v, is %+v", moved.Name, first, rec)
 			}
@@ -103,13 +103,13 @@ func TestParentRestarts(t *testing.T) {
 		t.Skip("with TWOK_E2E=full")
 	}
 	p := prepare(t, "3.6", external)
-	p.Must(p.StartArbiter(p.Within()))
+	p.Must(p.StartArbiter(p.WaitContext()))
 	parents := p.parents()
 	p.on()
 	p.WaitForWhole()
 	p.Write()
 	p.CutLink()
-	p.Written("a write by the survivor")
+	p.WaitForWrite("a write by the survivor")
 	p.HealLink()
 	p.wholeAndAudited()
 	for name, parent := range parents {

@@ -20,7 +20,7 @@ func TestObserveNamesItself(t *testing.T) {
 		p.set(dir, "mode", "enforce")
 		p.Site(site).AgentFlags("--config-dir", dir)
 	}
-	p.Must(p.Start(p.Within()))
+	p.Must(p.Start(p.WaitContext()))
 	p.WaitForWhole()
 	for site, dir := range dirs {
 		p.set(dir, "mode", "observe")

@@ -47,11 +47,11 @@ func TestPromotionThatIsNotStored(t *testing.T) {
 	t.Parallel()
 	p := prepare(t, lab.Oldest[0], external)
 	bins := []switchable{p.switchable("a", lab.Oldest[0]), p.switchable("b", lab.Oldest[0])}
-	p.Must(p.StartArbiter(p.Within()))
+	p.Must(p.StartArbiter(p.WaitContext()))
 	a, b := p.Site("a"), p.Site("b")
 	p.Must(a.StartEtcd())
 	p.Must(b.StartEtcd())
-	p.Must(p.WaitServing(p.Within()))
+	p.Must(p.WaitServing(p.WaitContext()))
 	lab.RemoveMember(p, p.Client("a"), p.ID("b"))
 	p.Must(b.Kill())
 	p.Must(os.RemoveAll(b.DataDir))
@@ -59,7 +59,7 @@ func TestPromotionThatIsNotStored(t *testing.T) {
 	b.EtcdFlags("--initial-cluster-state", "existing")
 	p.Must(b.StartEtcd())
 	lab.PromoteMember(p, p.Client("a"), id)
-	p.Must(p.WaitServing(p.Within()))
+	p.Must(p.WaitServing(p.WaitContext()))
 	for _, site := range lab.Sites {
 		p.Must(p.Site(site).StartAgent())
 		p.shows(site, http.StatusServiceUnavailable, func(st checkStatus) bool {
@@ -69,7 +69,7 @@ func TestPromotionThatIsNotStored(t *testing.T) {
 	for i, site := range lab.Sites {
 		bins[i].point(lab.Binary(p, lab.Oldest[1]))
 		p.Must(p.Site(site).StopEtcd())
-		p.Must(p.WaitServing(p.Within()))
+		p.Must(p.WaitServing(p.WaitContext()))
 	}
 	p.WaitForWhole()
 	p.Write()

@@ -24,24 +24,24 @@ func TestStopOnLoss(t *testing.T) {
 			var clients []*clientv3.Client
 			for range 6 { // each client picks a member for its watch
 				c := p.defaultClient("a", "b")
-				clients, watches = append(clients, c), append(watches, p.watch(p.Within(), c, "/after"))
+				clients, watches = append(clients, c), append(watches, p.watch(p.WaitContext(), c, "/after"))
 			}
 			p.CutLink()
-			p.Written("a write by the survivor")
+			p.WaitForWrite("a write by the survivor")
 			first, survivor := time.Now(), p.record().Survivor.Name
 			loser := lab.Other(survivor)
-			_, err := p.Client(survivor).Put(p.Within(), "/after", "the cut")
+			_, err := p.Client(survivor).Put(p.WaitContext(), "/after", "the cut")
 			p.Must(err)
 			for _, w := range watches {
 				p.event(w, "the cut")
 			}
 			for _, c := range append(clients, clients...) {
-				_, err := c.Put(p.Within(), "/write", "x")
+				_, err := c.Put(p.WaitContext(), "/write", "x")
 				p.Must(err)
 			}
 			t.Logf("all watches and writes went on %v after the first write", time.Since(first))
 			p.reason(loser, "stopped-on-loss")
-			ctx, cancel := context.WithTimeout(p.Within(), time.Second)
+			ctx, cancel := context.WithTimeout(p.WaitContext(), time.Second)
 			defer cancel()
 			if _, err := p.Client(loser).Get(ctx, "/after", clientv3.WithSerializable()); err == nil {
 				t.Error("the loser answers a read")

@@ -52,7 +52,7 @@ func (p *pair) metric(url, name string) float64 {
 	p.Helper()
 	tls, err := p.Config.TLS.Client()
 	p.Must(err)
-	req, err := http.NewRequestWithContext(p.Within(), http.MethodGet, url+"/metrics", nil)
+	req, err := http.NewRequestWithContext(p.WaitContext(), http.MethodGet, url+"/metrics", nil)
 	p.Must(err)
 	resp, err := (&http.Client{Transport: &http.Transport{TLSClientConfig: tls, DisableKeepAlives: true}}).Do(req)
 	p.Must(err)
@@ -74,7 +74,7 @@ func (p *pair) etcdStates() [2]etcdState { return [2]etcdState{p.etcdState("a"),
 // write was answered.
 func (p *pair) undisturbed(what string, before [2]etcdState) {
 	p.Helper()
-	p.Written(what + ": a write")
+	p.WaitForWrite(what + ": a write")
 	if now := p.etcdStates(); now != before {
 		p.Errorf("%s: the etcds were %+v, are %+v", what, before, now)
 	}
@@ -106,11 +106,11 @@ func (p *pair) claimAfter(d time.Duration) {
 func bare(t *testing.T, minor string, opts ...func(*lab.Config)) *pair {
 	t.Helper()
 	p := prepare(t, minor, append([]func(*lab.Config){external, slowElections}, opts...)...)
-	p.Must(p.StartArbiter(p.Within()))
+	p.Must(p.StartArbiter(p.WaitContext()))
 	for _, name := range lab.Sites {
 		p.Must(p.Site(name).StartEtcd())
 	}
-	p.Must(p.WaitServing(p.Within()))
+	p.Must(p.WaitServing(p.WaitContext()))
 	p.LeaderSite()
 	p.load()
 	return p
@@ -136,7 +136,7 @@ func (p *pair) off() {
 // twokKeys are the keys that twok has in the pair.
 func (p *pair) twokKeys() (keys []string) {
 	p.Helper()
-	get, err := p.Client(p.LeaderSite()).Get(p.Within(), "/twok/", clientv3.WithPrefix(), clientv3.WithKeysOnly())
+	get, err := p.Client(p.LeaderSite()).Get(p.WaitContext(), "/twok/", clientv3.WithPrefix(), clientv3.WithKeysOnly())
 	p.Must(err)
 	for _, kv := range get.Kvs {
 		keys = append(keys, string(kv.Key))
@@ -177,10 +177,10 @@ func TestOnAndOff(t *testing.T) {
 			t.Errorf("off: the keys %q", keys)
 		}
 		for _, name := range lab.Sites {
-			if names := p.extraFiles(name); !slices.Equal(names, []string{member.AgentLockName, agent.MemoryName}) {
+			if names := p.extraFiles(name); !slices.Equal(names, []string{member.AgentLockName, agent.StateFileName}) {
 				t.Errorf("off: beside the data of %s: %q", name, names)
 			}
-			if _, err := p.Site(name).Health(p.Within()); err == nil {
+			if _, err := p.Site(name).Health(p.WaitContext()); err == nil {
 				t.Errorf("off: the health endpoint of %s answers", name)
 			}
 		}
@@ -215,7 +215,7 @@ func TestOffWhileAlone(t *testing.T) {
 		p.WaitForWhole()
 		p.Write()
 		p.CutLink()
-		p.Written("a write by the survivor")
+		p.WaitForWrite("a write by the survivor")
 		p.confirmed()
 		alone := p.record()
 		survivor := p.Site(alone.Survivor.Name)
@@ -224,7 +224,7 @@ func TestOffWhileAlone(t *testing.T) {
 		was := p.etcdState(survivor.Name)
 		same := func(what string) {
 			t.Helper()
-			p.Written(what + ": a write")
+			p.WaitForWrite(what + ": a write")
 			if now := p.etcdState(survivor.Name); now != was {
 				t.Errorf("%s: the survivor's etcd was %+v, is %+v", what, was, now)
 			}
@@ -282,7 +282,7 @@ func TestOneAgentOff(t *testing.T) {
 			}
 		}
 		p.Must(gone.Kill())
-		p.Written("the member with an agent leads alone")
+		p.WaitForWrite("the member with an agent leads alone")
 		p.Must(gone.Start())
 		p.wholeAndAudited()
 	})

@@ -36,7 +36,7 @@ func TestPause(t *testing.T) {
 			}
 			return err
 		})
-		p.Written("a write by the survivor")
+		p.WaitForWrite("a write by the survivor")
 		p.HealLink()
 		p.wholeAndAudited()
 	})

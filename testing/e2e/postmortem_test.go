@@ -114,7 +114,7 @@ func TestPostMortems(t *testing.T) {
 		leader := p.LeaderSite()
 		loser := lab.Other(leader)
 		p.Must(p.Site(loser).Kill())
-		p.Written("a write by the survivor")
+		p.WaitForWrite("a write by the survivor")
 		p.Must(p.Site(loser).Start())
 		rec := p.wholeAndAudited()
 
@@ -148,7 +148,7 @@ func TestPostMortems(t *testing.T) {
 		if err := json.Unmarshal(m.Plan, &ret); err != nil {
 			t.Fatal(err)
 		}
-		if m.Kind != postmortem.KindReturnLog || !ret.KeepLog || ret.MemberID != m.After.MemberID || ret.MemberID == m.MemberID ||
+		if m.Kind != postmortem.KindRejoinLog || !ret.KeepLog || ret.MemberID != m.After.MemberID || ret.MemberID == m.MemberID ||
 			m.Before.Log == nil || m.Before.Log.MemberID != m.MemberID || m.record(t, m.Record).Generation != rec.Generation {
 			t.Errorf("%s: %+v, plan %+v", m.path, m, ret)
 		}
@@ -158,14 +158,14 @@ func TestPostMortems(t *testing.T) {
 
 		p.Must(p.Site(loser).Kill())
 		p.damage(loser, inData)
-		p.Written("a write by the survivor")
+		p.WaitForWrite("a write by the survivor")
 		p.Must(p.Site(loser).Start())
 		rec = p.wholeAndAudited()
 		m = p.postMortems(loser, 2)[1]
 		if err := json.Unmarshal(m.Plan, &ret); err != nil {
 			t.Fatal(err)
 		}
-		if m.Kind != postmortem.KindReturnEmpty || ret.KeepLog || m.Reason != "wal-unreadable" || m.Generation != rec.Generation ||
+		if m.Kind != postmortem.KindRejoinEmpty || ret.KeepLog || m.Reason != "wal-unreadable" || m.Generation != rec.Generation ||
 			!strings.Contains(m.After.Kept, "member.set-aside-") || m.Before.Log != nil || m.Before.Data.Problem != "wal-unreadable" {
 			t.Errorf("%s: %+v, plan %+v", m.path, m, ret)
 		}
@@ -214,7 +214,7 @@ func TestPostMortemByHand(t *testing.T) {
 		t.Errorf("%s: %+v", m.path, m)
 	}
 	p.Must(self.Start())
-	p.Must(self.WaitServing(p.Within()))
+	p.Must(self.WaitServing(p.WaitContext()))
 	p.Must(other.Start())
 	p.WaitForWhole()
 	p.Log(p.Audit())
@@ -261,7 +261,7 @@ func unwritable(t *testing.T, says string, spoil func(dir string) error) {
 		p.Must(spoil(dir))
 		t.Cleanup(func() { _ = syscall.Unmount(dir, 0) }) // where it was mounted
 	}
-	p.Must(p.Start(p.Within()))
+	p.Must(p.Start(p.WaitContext()))
 	p.WaitForWhole()
 	p.Write()
 	p.failover(lab.CutLink)

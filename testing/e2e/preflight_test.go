@@ -165,11 +165,11 @@ func TestCheckBeforeAgents(t *testing.T) {
 		c.Timing, c.ClaimAfter = lab.Timing{Heartbeat: 200 * time.Millisecond, Election: 2 * time.Second}, 5*time.Second
 	})
 	p.noAgents = true
-	p.Must(p.StartArbiter(p.Within()))
+	p.Must(p.StartArbiter(p.WaitContext()))
 	for _, s := range lab.Sites {
 		p.Must(p.Site(s).StartEtcd())
 	}
-	p.Must(p.WaitServing(p.Within()))
+	p.Must(p.WaitServing(p.WaitContext()))
 	passes := func(site string) checkReport {
 		t.Helper()
 		var r checkReport
@@ -190,10 +190,10 @@ func TestCheckBeforeAgents(t *testing.T) {
 			}
 		}
 	}
-	if b, v, err := p.reg.Read(p.Within()); err != nil || v.Exists() {
+	if b, v, err := p.reg.Read(p.WaitContext()); err != nil || v.Exists() {
 		t.Errorf("the check made a record: %q, %v", b, err)
 	}
-	if get, err := p.Client("a").Get(p.Within(), "/twok", clientv3.WithPrefix()); err != nil || len(get.Kvs) != 0 {
+	if get, err := p.Client("a").Get(p.WaitContext(), "/twok", clientv3.WithPrefix()); err != nil || len(get.Kvs) != 0 {
 		t.Errorf("the check wrote keys: %v, %v", get, err)
 	}
 
@@ -298,7 +298,7 @@ func withFlags(args, more []string) []string {
 // notice. Renewed files arm the pair again, by themselves.
 func TestCertificateExpires(t *testing.T) {
 	long(t)
-	ca, dir := lab.NewAuthority("CA"), t.TempDir()
+	ca, dir := lab.NewCA("CA"), t.TempDir()
 	files := issue(t, ca, dir)
 	p := start(t, "3.6", external, neverClaims, func(c *lab.Config) { c.TLS = files })
 	before := p.record()
@@ -336,7 +336,7 @@ func TestCertificateExpires(t *testing.T) {
 		}
 		return nil
 	})
-	p.Written("a write while the agents see nothing")
+	p.WaitForWrite("a write while the agents see nothing")
 	issue(t, ca, dir)
 	p.wholeAndAudited()
 	for _, s := range lab.Sites {

@@ -34,13 +34,13 @@ func TestRealStores(t *testing.T) {
 func onStore(t *testing.T, b *backing, minor string) {
 	t.Helper()
 	p := b.newPair(t, minor)
-	p.Must(p.Start(p.Within()))
+	p.Must(p.Start(p.WaitContext()))
 	generation := p.WaitForWhole().Generation
 	p.Write()
 	agents := [2]int{p.Site("a").AgentPID(), p.Site("b").AgentPID()}
 	claimed := func(what string) arbiter.Record {
 		t.Helper()
-		p.Written("a write by the survivor: " + what)
+		p.WaitForWrite("a write by the survivor: " + what)
 		p.Network.HealAll()
 		rec := p.wholeAndAudited()
 		if rec.Generation <= generation {
@@ -54,7 +54,7 @@ func onStore(t *testing.T, b *backing, minor string) {
 		for _, name := range lab.Sites {
 			p.reason(name, reason)
 		}
-		p.Written("a write in the pair: " + reason)
+		p.WaitForWrite("a write in the pair: " + reason)
 		p.CutLink()
 		for _, name := range lab.Sites {
 			p.role(name, "leaderless")
@@ -67,12 +67,12 @@ func onStore(t *testing.T, b *backing, minor string) {
 	p.Must(b.kill())
 	nobody("arbiter-unavailable")
 	p.HealLink()
-	p.Written("a write after the link came back, without the store")
+	p.WaitForWrite("a write after the link came back, without the store")
 	nobody("arbiter-unavailable")
 	if n := p.did("a", "append") + p.did("b", "append"); n != int(generation)-1 {
 		t.Errorf("%d appends at generation %d", n, generation)
 	}
-	p.Must(b.start(p.Within()))
+	p.Must(b.start(p.WaitContext()))
 	claimed("the store came back")
 
 	leader := p.LeaderSite()
@@ -117,14 +117,14 @@ func namedOneByOne(t *testing.T, b *backing, permit func(names ...string) error)
 	t.Helper()
 	p := b.newPair(t, "3.7")
 	p.Must(permit("pair")) // etcd starts on an empty disk when it is known that there is no record
-	p.Must(p.Start(p.Within()))
+	p.Must(p.Start(p.WaitContext()))
 	scratch := func(id uint64) string { return "pair" + agent.ScratchSuffix(id) }
 	first := map[string]uint64{"a": p.ID("a"), "b": p.ID("b")}
 	p.Must(permit("pair", scratch(first["a"]), scratch(first["b"])))
 	p.WaitForWhole()
 	p.Write()
 	p.CutLink()
-	p.Written("a write by the survivor")
+	p.WaitForWrite("a write by the survivor")
 	p.HealLink()
 	loser := p.Site(lab.Other(p.wholeAndAudited().Survivor.Name))
 	now := p.ID(loser.Name)
@@ -155,7 +155,7 @@ func namedOneByOne(t *testing.T, b *backing, permit func(names ...string) error)
 	p.wholeAndAudited()
 
 	loser.KillAgent()
-	p.Must(os.Remove(filepath.Join(loser.DataDir, agent.MemoryName)))
+	p.Must(os.Remove(filepath.Join(loser.DataDir, agent.StateFileName)))
 	from = len(p.agentLines(loser.Name))
 	p.Must(loser.StartAgent())
 	p.reason(loser.Name, "store-not-tried")

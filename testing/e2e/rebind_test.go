@@ -60,7 +60,7 @@ func TestRebind(t *testing.T) {
 	}
 	record := func() arbiter.Record { // the record that the agents use by now
 		t.Helper()
-		b, _, err := p.reg.Read(p.Within())
+		b, _, err := p.reg.Read(p.WaitContext())
 		p.Must(err)
 		rec, err := arbiter.Decode(b)
 		p.Must(err)
@@ -85,14 +85,14 @@ func TestRebind(t *testing.T) {
 	for _, s := range lab.Sites {
 		p.reason(s, "record-elsewhere")
 	}
-	p.Written("a write while the agents poll the old record")
+	p.WaitForWrite("a write while the agents poll the old record")
 	if a, b := p.pids(); a != x || b != y {
 		t.Error("an etcd was stopped for it")
 	}
 	point("second", lab.Sites[:]...)
 	armed()
 	p.CutLink()
-	p.Written("a write by the survivor")
+	p.WaitForWrite("a write by the survivor")
 	rec := record()
 	if rec.ID != second.Record || rec.Generation != second.Generation+1 || rec.Survivor.ID == 0 {
 		t.Fatalf("%+v", rec)
@@ -106,7 +106,7 @@ func TestRebind(t *testing.T) {
 	}
 	point("third", survivor, lab.Other(survivor))
 	lab.Eventually(p, "the confirmation", confirmed)
-	p.Written("a write by the survivor that was moved")
+	p.WaitForWrite("a write by the survivor that was moved")
 	p.HealLink()
 	armed()
 	t.Log(p.Audit())
@@ -127,7 +127,7 @@ func TestRebind(t *testing.T) {
 	for key, want := range map[string]string{"pair": first.ID, "second": second.Record} {
 		r, err := httpcas.New(httpcas.Config{URL: url(key)})
 		p.Must(err)
-		b, _, err := r.Read(p.Within())
+		b, _, err := r.Read(p.WaitContext())
 		p.Must(err)
 		old, err := arbiter.Decode(b)
 		if err != nil || old.ID != want {

@@ -61,7 +61,7 @@ func TestBadRecordWhileWhole(t *testing.T) {
 			for _, name := range lab.Sites {
 				p.reason(name, c.reason)
 			}
-			p.Written("a write beside a bad record")
+			p.WaitForWrite("a write beside a bad record")
 			if c.value == nil {
 				p.Must(os.Rename(aside, p.recordFile()))
 			} else {
@@ -156,12 +156,12 @@ func TestRecordRolledBackWhileAlone(t *testing.T) {
 		}
 		return nil
 	})
-	b, _, err := p.reg.Read(p.Within())
+	b, _, err := p.reg.Read(p.WaitContext())
 	p.Must(err)
 	survivor := p.LeaderSite()
 	other := p.Site(lab.Other(survivor))
 	p.Must(other.Kill())
-	p.Written("a write by the survivor")
+	p.WaitForWrite("a write by the survivor")
 	p.confirmed()
 	claimed := p.record()
 	pid := p.etcdPID(survivor)
@@ -173,7 +173,7 @@ func TestRecordRolledBackWhileAlone(t *testing.T) {
 		}
 		return err
 	})
-	p.Written("a write after the rollback")
+	p.WaitForWrite("a write after the rollback")
 	p.confirmed()
 	if now := p.etcdPID(survivor); now != pid {
 		t.Errorf("the survivor's etcd was %d, is %d", pid, now)
@@ -196,8 +196,8 @@ func TestArbiterDies(t *testing.T) {
 	for _, site := range lab.Sites {
 		p.reason(site, "arbiter-unavailable")
 	}
-	p.Written("a write without the arbiter")
-	p.Must(p.StartArbiter(p.Within()))
+	p.WaitForWrite("a write without the arbiter")
+	p.Must(p.StartArbiter(p.WaitContext()))
 	for _, site := range lab.Sites {
 		p.health(site, "armed", func(h lab.Health) bool { return h.Armed })
 	}

@@ -38,14 +38,14 @@ func TestRejoinBySnapshot(t *testing.T) {
 	on(t, "3.6", func(t *testing.T, minor string) {
 		p := start(t, minor, func(c *lab.Config) { c.EtcdFlags = []string{"--snapshot-count", "500"} })
 		p.CutLink()
-		p.Written("a write by the survivor")
+		p.WaitForWrite("a write by the survivor")
 		survivor := p.record().Survivor.Name
 		bulk := p.bulk(survivor, 7000)
 		p.Writer.Stop()
 		p.HealLink()
 		rec := p.WaitForWhole()
 		p.Log(p.Audit())
-		r, err := lab.Audit(p.Within(), bulk, p.AuditMembers())
+		r, err := lab.Audit(p.WaitContext(), bulk, p.AuditMembers())
 		if err != nil || !r.OK() || r.Acked < 7000 {
 			t.Fatalf("the many writes: %v, %v", r, err)
 		}
@@ -77,7 +77,7 @@ func divergentTail(t *testing.T, minor string) {
 	defer bulk.Stop()
 	p.WaitForAck("a write at the leader", bulk.NextAck())
 	p.CutLink()
-	p.Written("a write by the survivor")
+	p.WaitForWrite("a write by the survivor")
 	bulk.Stop()
 	p.Writer.Stop() // the loser's tail may well be the longer one
 	p.HealLink()
@@ -87,7 +87,7 @@ func divergentTail(t *testing.T, minor string) {
 		t.Fatalf("the record names %q, not %q, which alone had an agent", rec.Survivor.Name, survivor.Name)
 	}
 	p.Log(p.Audit())
-	r, err := lab.Audit(p.Within(), bulk, p.AuditMembers())
+	r, err := lab.Audit(p.WaitContext(), bulk, p.AuditMembers())
 	if err != nil || !r.OK() {
 		t.Fatalf("the writes at the old leader: %v, %v", r, err)
 	}
@@ -121,7 +121,7 @@ func divergentTail(t *testing.T, minor string) {
 		cl := p.Client(name)
 		for _, k := range keys {
 			// Overwritten by the survivor's history: nowhere.
-			get, err := cl.Get(p.Within(), k, clientv3.WithSerializable())
+			get, err := cl.Get(p.WaitContext(), k, clientv3.WithSerializable())
 			p.Must(err)
 			if get.Count != 0 {
 				t.Errorf("%s has %s, which was never committed", name, k)
@@ -171,7 +171,7 @@ func TestRejoinOfCrashLoopingLoser(t *testing.T) {
 	long(t)
 	p := prepare(t, "3.5")
 	sw := map[string]switchable{"a": p.switchable("a", "3.5"), "b": p.switchable("b", "3.5")}
-	p.Must(p.Start(p.Within()))
+	p.Must(p.Start(p.WaitContext()))
 	p.WaitForWhole()
 	p.Write()
 	for _, cut := range []lab.CutKind{lab.CutKillLeader, lab.CutLink} {
@@ -188,7 +188,7 @@ func TestRejoinOfCrashLoopingLoser(t *testing.T) {
 			p.Must(p.Site(loser).StartAgent())
 			p.Must(p.Site(loser).KillEtcd())
 		}
-		p.Written("a write by the survivor")
+		p.WaitForWrite("a write by the survivor")
 		p.Must(p.Heal())
 		lab.Eventually(p, "the loser crash-loops as a prepared learner", func(ctx context.Context) error {
 			h, err := p.Site(loser).Health(ctx)
@@ -270,7 +270,7 @@ func TestRejoinWithDamagedWAL(t *testing.T) {
 			p.Must(loser.Kill())
 			p.damage(loser.Name, where)
 			before := digest(t, filepath.Join(loser.DataDir, "member", "wal"))
-			p.Written("a write by the survivor")
+			p.WaitForWrite("a write by the survivor")
 			p.Must(p.Heal())
 			p.wholeAndAudited()
 			aside, err := filepath.Glob(filepath.Join(loser.DataDir, "member.set-aside-*"))

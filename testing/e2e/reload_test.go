@@ -20,11 +20,11 @@ func fencedPair(t *testing.T) (p *pair, dirs map[string]string, loser string) {
 		p.Site(site).AgentFlags("--config-dir", dirs[site])
 		p.Site(site).WithoutArbiterFlag()
 	}
-	p.Must(p.Start(p.Within()))
+	p.Must(p.Start(p.WaitContext()))
 	p.WaitForWhole()
 	p.Write()
 	p.CutLink()
-	p.Written("a write by the survivor")
+	p.WaitForWrite("a write by the survivor")
 	loser = lab.Other(p.record().Survivor.Name)
 	p.reason(loser, "stopped-on-loss")
 	return p, dirs, loser

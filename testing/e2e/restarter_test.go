@@ -22,7 +22,7 @@ func TestNobodyStartsEtcdAgain(t *testing.T) {
 		t.Errorf("%+v", h)
 	}
 	p.Must(p.Site("a").StartEtcd())
-	p.Written("a write by the survivor")
+	p.WaitForWrite("a write by the survivor")
 	p.reason("a", "alone")
 	p.Must(p.Site("b").Start())
 	p.wholeAndAudited()
@@ -35,7 +35,7 @@ func TestUnitWithoutRestart(t *testing.T) {
 	long(t)
 	systemd := lab.StartSystemd(t)
 	p := prepare(t, "3.7", external)
-	p.Must(p.StartArbiter(p.Within()))
+	p.Must(p.StartArbiter(p.WaitContext()))
 	for name, restart := range map[string]string{"a": "Restart=no", "b": "Restart=always"} {
 		s := p.Site(name)
 		systemd.Service("etcd-"+name, s.EtcdLog, s.EtcdArgs(), restart)
@@ -53,7 +53,7 @@ func TestUnitWithoutRestart(t *testing.T) {
 	whole()
 	p.Write()
 	systemd.Ctl("stop", "agent-b", "etcd-b")
-	p.Written("a write by the survivor")
+	p.WaitForWrite("a write by the survivor")
 	systemd.Ctl("start", "etcd-b", "agent-b")
 	whole()
 	p.Log(p.Audit())

@@ -27,7 +27,7 @@ func TestFoundedBeforeTheClaim(t *testing.T) {
 	p.Must(a.Kill())
 	p.Must(os.RemoveAll(a.DataDir))
 	p.Must(a.StartEtcd())
-	p.Must(a.WaitServing(p.Within()))
+	p.Must(a.WaitServing(p.WaitContext()))
 	p.Must(b.StartAgent())
 	p.reason("b", "removed-by-hand")
 	p.Must(a.StartAgent())
@@ -44,12 +44,12 @@ func TestOwnClusterIsKept(t *testing.T) {
 	p := grown(t, "3.7", lab.External)
 	a := p.Site("a")
 	p.Must(a.Kill())
-	p.Written("the survivor leads alone")
+	p.WaitForWrite("the survivor leads alone")
 	p.confirmed()
 	p.Writer.Stop()
 	p.Must(os.RemoveAll(a.DataDir))
 	p.Must(a.StartEtcd())
-	p.Must(a.WaitServing(p.Within()))
+	p.Must(a.WaitServing(p.WaitContext()))
 	for batch := range 50 {
 		var puts []clientv3.Op
 		for i := range 100 {
@@ -64,7 +64,7 @@ func TestOwnClusterIsKept(t *testing.T) {
 	p.Must(a.StartAgent())
 	p.reason("a", "own-cluster")
 	p.staysAlone("b")
-	got, err := p.Client("a").Get(p.Within(), "own/", clientv3.WithPrefix(), clientv3.WithCountOnly())
+	got, err := p.Client("a").Get(p.WaitContext(), "own/", clientv3.WithPrefix(), clientv3.WithCountOnly())
 	p.Must(err)
 	if now := p.etcdPID("a"); got.Count != 5000 || now != etcd {
 		t.Errorf("%d keys are left; etcd was process %d and is %d", got.Count, etcd, now)
@@ -82,10 +82,10 @@ func TestOwnClusterIsKept(t *testing.T) {
 // suggests no forced claim.
 func TestSurvivorWithExpiredCertificate(t *testing.T) {
 	long(t)
-	ca, dir := lab.NewAuthority("CA"), t.TempDir()
+	ca, dir := lab.NewCA("CA"), t.TempDir()
 	p := start(t, "3.7", func(c *lab.Config) { c.TLS = issue(t, ca, dir) })
 	p.Must(p.Site("b").Kill())
-	p.Written("the survivor leads alone")
+	p.WaitForWrite("the survivor leads alone")
 	p.confirmed()
 	expired := ca.Issue("", lab.ValidFor(-time.Minute))
 	p.Must(expired.Write(filepath.Join(dir, "etcd")))
@@ -107,7 +107,7 @@ func TestRestoreUnderWholeRecord(t *testing.T) {
 			t.Parallel()
 			p := prepare(t, "3.7", external)
 			r := newReader(p, "backup.md")
-			p.Must(p.Start(p.Within()))
+			p.Must(p.Start(p.WaitContext()))
 			p.WaitForWhole()
 			if failover {
 				p.Must(p.Site("b").Kill())

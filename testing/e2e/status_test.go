@@ -86,7 +86,7 @@ func (p *pair) logStopsGrowing(sites ...string) {
 func withTLS(t *testing.T) func(*lab.Config) {
 	return func(c *lab.Config) {
 		var err error
-		if c.TLS, err = lab.NewAuthority("pair").TLS(t.TempDir()); err != nil {
+		if c.TLS, err = lab.NewCA("pair").TLS(t.TempDir()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -100,7 +100,7 @@ func TestStatusAtEitherMember(t *testing.T) {
 		p := prepare(t, minor, external, withTLS(t), func(c *lab.Config) {
 			c.AgentFlags = append(c.AgentFlags, "--token-interval", "2s")
 		})
-		p.Must(p.Start(p.Within()))
+		p.Must(p.Start(p.WaitContext()))
 		p.WaitForWhole()
 		const unseen = "Whether b could cannot be seen, because its agent does not answer"
 		p.step("both are seen", func() {
@@ -110,13 +110,13 @@ func TestStatusAtEitherMember(t *testing.T) {
 		})
 		p.step("at rest", func() { p.logStopsGrowing("a", "b") })
 		p.step("a deleted report", func() {
-			_, err := p.Client("a").Delete(p.Within(), agentreport.Prefix+arbiter.FormatID(p.ID("b")))
+			_, err := p.Client("a").Delete(p.WaitContext(), agentreport.Prefix+arbiter.FormatID(p.ID("b")))
 			p.Must(err)
 			p.reported("a", "b")
 		})
 		p.step("a stopped agent", func() {
 			p.Site("b").StopAgent()
-			ctx, cancel := context.WithTimeout(p.Within(), agentreport.TTL/2)
+			ctx, cancel := context.WithTimeout(p.WaitContext(), agentreport.TTL/2)
 			defer cancel()
 			for p.hasReports(ctx, "a") != nil {
 				p.Must(ctx.Err()) // it was left to expire
@@ -143,11 +143,11 @@ func TestStatusAtEitherMember(t *testing.T) {
 			alarms := pb.NewMaintenanceClient(p.Client("a").ActiveConnection())
 			alarm := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: p.ID("b"),
 				Alarm: pb.AlarmType_NOSPACE}
-			_, err := alarms.Alarm(p.Within(), alarm)
+			_, err := alarms.Alarm(p.WaitContext(), alarm)
 			p.Must(err)
 			p.reported()
 			for range 20 { // so many entries make the token due
-				_, err = p.Client("a").Delete(p.Within(), "nothing")
+				_, err = p.Client("a").Delete(p.WaitContext(), "nothing")
 				p.Must(err)
 			}
 			p.logStopsGrowing()
@@ -155,7 +155,7 @@ func TestStatusAtEitherMember(t *testing.T) {
 				p.health(site, "it stays armed", func(h lab.Health) bool { return h.Armed })
 			}
 			alarm.Action = pb.AlarmRequest_DEACTIVATE
-			_, err = alarms.Alarm(p.Within(), alarm)
+			_, err = alarms.Alarm(p.WaitContext(), alarm)
 			p.Must(err)
 			p.statusSays("a", 0)
 		})
@@ -221,7 +221,7 @@ func TestStatusAfterRestoreWithOldToken(t *testing.T) {
 					p.Must(p.Site(site).Start())
 				}
 			}
-			p.Must(p.Start(p.Within()))
+			p.Must(p.Start(p.WaitContext()))
 			p.WaitForWhole()
 			if c.failover {
 				p.Must(p.Site("b").Kill())
@@ -315,7 +315,7 @@ func TestReportOfAFormerIDIsWithdrawn(t *testing.T) {
 			return err
 		})
 		id := arbiter.FormatID(p.ID(site))
-		p.Must(publisher.Publish(p.Within(), id, agentreport.Report{Role: "following"}))
-		p.Must(p.hasReports(p.Within(), site))
+		p.Must(publisher.Publish(p.WaitContext(), id, agentreport.Report{Role: "following"}))
+		p.Must(p.hasReports(p.WaitContext(), site))
 	}
 }

@@ -15,14 +15,14 @@ import (
 // while the store is away trusts what passed before.
 func TestStoreFailsItsProbe(t *testing.T) {
 	long(t)
-	store := &lab.LooseStore{}
+	store := &lab.NonAtomicStore{}
 	srv := httptest.NewServer(store)
 	t.Cleanup(srv.Close)
 	p := prepare(t, "3.6", func(c *lab.Config) {
 		c.Arbiter = srv.URL + "/pair"
 		c.CutArbiter = false
 	})
-	p.Must(p.Start(p.Within()))
+	p.Must(p.Start(p.WaitContext()))
 	for _, s := range lab.Sites {
 		p.reason(s, "store-untrusted")
 	}
@@ -44,9 +44,9 @@ func TestStoreFailsItsProbe(t *testing.T) {
 	}
 	p.WaitForWhole()
 	p.Write()
-	p.Written("a write in the pair")
+	p.WaitForWrite("a write in the pair")
 	p.CutLink()
-	p.Written("a write by the survivor")
+	p.WaitForWrite("a write by the survivor")
 	p.HealLink()
 	p.wholeAndAudited()
 	for _, s := range lab.Sites {

@@ -30,14 +30,14 @@ func issue(t *testing.T, ca lab.Certificate, dir string, edit ...func(*x509.Cert
 func TestTLSAndAuth(t *testing.T) {
 	long(t)
 	on(t, "3.6", func(t *testing.T, minor string) {
-		ca, dir := lab.NewAuthority("CA"), t.TempDir()
+		ca, dir := lab.NewCA("CA"), t.TempDir()
 		files := issue(t, ca, dir)
 		p := start(t, minor, neverClaims, func(c *lab.Config) { c.TLS = files })
 		enableAuth(p, ca.Issue("nobody"))
 		before := p.WaitForWhole()
 		a, b := p.pids()
 		issue(t, ca, dir)
-		p.Written("a write after the rotation")
+		p.WaitForWrite("a write after the rotation")
 		p.consistently("the rotation changes nothing", 2*time.Second, func(context.Context) error {
 			if a2, b2 := p.pids(); a2 != a || b2 != b {
 				return fmt.Errorf("the etcds were %d and %d, are %d and %d", a, b, a2, b2)
@@ -60,7 +60,7 @@ func TestTLSAndAuth(t *testing.T) {
 func enableAuth(p *pair, other lab.Certificate) {
 	p.Helper()
 	cl := p.Client("a")
-	ctx := p.Within()
+	ctx := p.WaitContext()
 	_, err := cl.UserAddWithOptions(ctx, "root", "", &clientv3.UserAddOptions{NoPassword: true})
 	p.Must(err)
 	_, err = cl.UserGrantRole(ctx, "root", "root")

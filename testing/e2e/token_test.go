@@ -20,7 +20,7 @@ func TestCutBeforeToken(t *testing.T) {
 	survivor := p.LeaderSite()
 	back := p.Site(lab.Other(survivor))
 	p.Must(back.Kill())
-	p.Written("a write by the survivor")
+	p.WaitForWrite("a write by the survivor")
 	p.confirmed()
 	claimed := p.record().Generation
 	gate := filepath.Join(p.Config.Dir, "token")
@@ -31,7 +31,7 @@ func TestCutBeforeToken(t *testing.T) {
 		return err
 	})
 	p.reason(back.Name, "token-pending")
-	p.Written("a write in a pair without its token")
+	p.WaitForWrite("a write in a pair without its token")
 	p.CutLink()
 	// The survivor's agent is held. The other one could claim now, if it might.
 	p.expectNoWrites("a cut before the token", claimTime)
@@ -39,7 +39,7 @@ func TestCutBeforeToken(t *testing.T) {
 		t.Fatalf("generation %d, survivor %q", rec.Generation, rec.Survivor.Name)
 	}
 	p.Must(os.WriteFile(gate, nil, 0o600))
-	p.Written("a write by the survivor")
+	p.WaitForWrite("a write by the survivor")
 	p.HealLink()
 	if rec := p.wholeAndAudited(); rec.Survivor.Name != survivor {
 		t.Errorf("%s survives", rec.Survivor.Name)
@@ -55,7 +55,7 @@ func TestTokenIsRenewed(t *testing.T) {
 		c.AgentFlags = append(c.AgentFlags, "--token-interval", "1s")
 	})
 	revision := func() int64 {
-		get, err := p.Client(p.LeaderSite()).Get(p.Within(), pairtoken.Key)
+		get, err := p.Client(p.LeaderSite()).Get(p.WaitContext(), pairtoken.Key)
 		p.Must(err)
 		if len(get.Kvs) != 1 {
 			t.Fatalf("%d values of the token's key", len(get.Kvs))
@@ -67,12 +67,12 @@ func TestTokenIsRenewed(t *testing.T) {
 		lab.Until(p, "the token is written again", func() bool { return revision() != before })
 	}
 	for _, s := range lab.Sites {
-		if st, err := p.Site(s).Health(p.Within()); err != nil || !st.Armed {
+		if st, err := p.Site(s).Health(p.WaitContext()); err != nil || !st.Armed {
 			t.Errorf("%s is not armed: %+v %v", s, st, err)
 		}
 	}
 	p.CutLink()
-	p.Written("a write by the survivor")
+	p.WaitForWrite("a write by the survivor")
 	p.HealLink()
 	p.wholeAndAudited()
 	p.Writer.Stop()

@@ -27,7 +27,7 @@ func TestOneAgent(t *testing.T) {
 		without := p.Site(lab.Other(with))
 		without.KillAgent()
 		p.CutLink()
-		p.Written("a write by the site with an agent")
+		p.WaitForWrite("a write by the site with an agent")
 		p.HealLink()
 		p.ended(without.Name) // it was removed
 		p.Must(without.StartAgent())
@@ -46,7 +46,7 @@ func (p *pair) addNobody(site string, add func(*clientv3.Client, context.Context
 	p.Helper()
 	cl := p.Client(site)
 	lab.Eventually(p, "a user adds a member", func(ctx context.Context) error {
-		if _, err := add(cl, p.Within(), []string{nobody}); err != nil && !errors.Is(err, rpctypes.ErrPeerURLExist) {
+		if _, err := add(cl, p.WaitContext(), []string{nobody}); err != nil && !errors.Is(err, rpctypes.ErrPeerURLExist) {
 			return err
 		}
 		list, err := cl.MemberList(ctx)
@@ -68,7 +68,7 @@ func (p *pair) removeMember(site string, id uint64) {
 	p.Helper()
 	cl := p.Client(site)
 	lab.Eventually(p, "a user removes a member", func(context.Context) error {
-		_, err := cl.MemberRemove(p.Within(), id)
+		_, err := cl.MemberRemove(p.WaitContext(), id)
 		if errors.Is(err, rpctypes.ErrMemberNotFound) {
 			return nil // the answer was lost
 		}
@@ -100,7 +100,7 @@ func TestThirdVoter(t *testing.T) {
 	})
 	p.expectNoWrites("a cut pair with a third voter", time.Second)
 	p.HealLink()
-	p.Written("a write after the heal")
+	p.WaitForWrite("a write after the heal")
 	p.removeMember(leader, third)
 	p.wholeAndAudited()
 }
@@ -113,7 +113,7 @@ func TestForeignLearner(t *testing.T) {
 	survivor := p.LeaderSite()
 	loser := p.Site(lab.Other(survivor))
 	p.Must(loser.Kill())
-	p.Written("a write by the survivor")
+	p.WaitForWrite("a write by the survivor")
 	learner := p.addNobody(survivor, (*clientv3.Client).MemberAddAsLearner)
 	p.Must(loser.Start())
 	p.reason(loser.Name, "foreign-learner")
@@ -139,7 +139,7 @@ func TestAgentEnds(t *testing.T) {
 				if a2 != a || b2 != b {
 					t.Errorf("the etcds were %d and %d, are %d and %d", a, b, a2, b2)
 				}
-				p.Written("a write without agents")
+				p.WaitForWrite("a write without agents")
 				if r := p.Audit(); r.Membership != "" {
 					t.Error(r.Membership)
 				}
@@ -175,7 +175,7 @@ func TestArbiterDown(t *testing.T) {
 		p.reason(name, "arbiter-unavailable")
 	}
 	p.consistently("no etcd is touched in a whole pair", 2*time.Second, same)
-	p.Written("a write without the arbiter")
+	p.WaitForWrite("a write without the arbiter")
 
 	p.CutLink()
 	for _, name := range lab.Sites {
@@ -185,7 +185,7 @@ func TestArbiterDown(t *testing.T) {
 	p.Must(same(p.Context()))
 
 	p.HealLink()
-	p.Written("a write after the heal, without any claim")
+	p.WaitForWrite("a write after the heal, without any claim")
 	for _, name := range lab.Sites {
 		lab.Until(t, name+"'s agent lets go of the log that it has read for a claim", func() bool { return !p.readsLog(name) })
 		if n := p.did(name, "append"); n != 0 {
@@ -195,8 +195,8 @@ func TestArbiterDown(t *testing.T) {
 
 	p.CutLink()
 	p.expectNoWrites("a cut pair without an arbiter", claimTime)
-	p.Must(p.StartArbiter(p.Within()))
-	p.Written("a write after the arbiter came back")
+	p.Must(p.StartArbiter(p.WaitContext()))
+	p.WaitForWrite("a write after the arbiter came back")
 	p.HealLink()
 	if rec := p.wholeAndAudited(); rec.Generation <= before {
 		t.Errorf("generation %d, it was %d", rec.Generation, before)
@@ -213,7 +213,7 @@ func TestLeaderSiteIsolated(t *testing.T) {
 	p.Network.Cut(isolated, lab.ArbiterSite)
 	p.Network.Cut(lab.ArbiterSite, isolated)
 	p.CutLink()
-	p.Written("a write at the site that has the arbiter")
+	p.WaitForWrite("a write at the site that has the arbiter")
 	p.reason(isolated, "arbiter-unavailable")
 	if now := p.etcdPID(isolated); now != pid {
 		t.Errorf("the isolated etcd was %d, is %d", pid, now)
@@ -232,7 +232,7 @@ func TestSurvivorWithoutArbiter(t *testing.T) {
 	survivor := p.LeaderSite()
 	loser := p.Site(lab.Other(survivor))
 	p.Must(loser.Kill())
-	p.Written("a write by the survivor")
+	p.WaitForWrite("a write by the survivor")
 	p.confirmed()
 	p.Must(p.KillArbiter())
 	p.reason(survivor, "arbiter-unavailable")
@@ -242,12 +242,12 @@ func TestSurvivorWithoutArbiter(t *testing.T) {
 	if now := p.etcdPID(survivor); now != pid {
 		t.Errorf("the survivor's etcd was %d, is %d", pid, now)
 	}
-	p.Written("a write by the survivor, without the arbiter")
+	p.WaitForWrite("a write by the survivor, without the arbiter")
 	p.Site(survivor).KillAgent()
 	p.Must(p.Site(survivor).KillEtcd()) // and started again it leads again, without anybody's leave
 	p.Must(p.Site(survivor).StartAgent())
-	p.Written("a write by the survivor that was restarted")
-	p.Must(p.StartArbiter(p.Within()))
+	p.WaitForWrite("a write by the survivor that was restarted")
+	p.Must(p.StartArbiter(p.WaitContext()))
 	if rec := p.wholeAndAudited(); rec.Survivor.Name != survivor || rec.Generation < 2 {
 		t.Errorf("survivor %s, generation %d", rec.Survivor.Name, rec.Generation)
 	}

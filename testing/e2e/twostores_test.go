@@ -33,12 +33,12 @@ func TestTwoStores(t *testing.T) {
 		t.Fatalf("no bucket in %s", b.url)
 	}
 	p.Site("b").AgentFlags("--arbiter", typo)
-	p.Must(p.Start(p.Within()))
+	p.Must(p.Start(p.WaitContext()))
 	right, wrong := "", "" // whose store holds the record, and the other
-	deadline := time.Now().Add(lab.Patience)
+	deadline := time.Now().Add(lab.WaitTimeout)
 	for right == "" {
 		for _, name := range lab.Sites {
-			if h, err := p.Site(name).Health(p.Within()); err == nil && h.Armed {
+			if h, err := p.Site(name).Health(p.WaitContext()); err == nil && h.Armed {
 				right, wrong = name, lab.Other(name)
 			}
 		}
@@ -62,7 +62,7 @@ func TestTwoStores(t *testing.T) {
 	p.expectNoWrites("the site with the record is dead", claimTime)
 	never("the other site died")
 	p.Must(p.Site(right).Start())
-	p.Written("a write in the pair")
+	p.WaitForWrite("a write in the pair")
 	p.health(right, "armed", func(h lab.Health) bool { return h.Armed })
 	lab.Eventually(p, wrong+" leads", func(ctx context.Context) error {
 		leader, err := p.Leader(ctx)
@@ -84,7 +84,7 @@ func TestTwoStores(t *testing.T) {
 	never("it leads")
 
 	p.CutLink()
-	p.Written("a write by the survivor")
+	p.WaitForWrite("a write by the survivor")
 	p.role(right, "alone")
 	never("the link was cut")
 	p.HealLink()
@@ -97,7 +97,7 @@ func TestTwoStores(t *testing.T) {
 	p.Must(p.Site(wrong).StartAgent())
 	p.health(wrong, "armed", func(h lab.Health) bool { return h.Armed && h.Whole })
 	p.health(right, "armed", func(h lab.Health) bool { return h.Armed && h.Whole })
-	p.Written("a write in the whole pair")
+	p.WaitForWrite("a write in the whole pair")
 	p.Log(p.Audit())
 }
 
@@ -146,7 +146,7 @@ func TestCosts(t *testing.T) {
 	p := prepare(t, "3.7", func(c *lab.Config) {
 		c.Arbiter, c.CutArbiter, c.ClaimAfter, c.Timing, c.AgentFlags = hs.URL+"/pair", false, 0, lab.Default, nil
 	})
-	p.Must(p.Start(p.Within()))
+	p.Must(p.Start(p.WaitContext()))
 	p.WaitForWhole()
 	p.Write()
 	measure := func(what string, minutes, maxReads, maxWrites int) {
@@ -172,7 +172,7 @@ func TestCosts(t *testing.T) {
 	p.Must(p.Site(lab.Other(survivor)).Start())
 	p.wholeAndAudited()
 	p.CutLink()
-	p.Written("a write by the survivor")
+	p.WaitForWrite("a write by the survivor")
 	p.confirmed()
 	measure("a survivor, and a loser without a leader", 2, 2*(12+60)+2, 2+1)
 	p.HealLink()

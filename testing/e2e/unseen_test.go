@@ -61,7 +61,7 @@ func TestAuthTurnedOn(t *testing.T) {
 	on(t, "3.7", func(t *testing.T, minor string) {
 		p := start(t, minor)
 		p.Writer.Stop()
-		c, ctx := p.Client("a"), p.Within()
+		c, ctx := p.Client("a"), p.WaitContext()
 		_, err := c.UserAdd(ctx, "root", "secret")
 		p.Must(err)
 		_, err = c.UserGrantRole(ctx, "root", "root")

@@ -33,12 +33,12 @@ func mixedVersions(t *testing.T, newer, older string) {
 	p := prepare(t, newer)
 	old := p.switchable("b", older)
 	p.panicsOK = true // etcd's answer to a newer cluster version
-	p.Must(p.Start(p.Within()))
+	p.Must(p.Start(p.WaitContext()))
 	p.WaitForWhole()
 	p.Write()
 	loser := p.Site("b")
 	p.Must(loser.Kill())
-	p.Written("a write by the survivor")
+	p.WaitForWrite("a write by the survivor")
 	lab.Eventually(p, "the cluster version of the survivor alone", func(ctx context.Context) error {
 		st, err := p.Client("a").Status(ctx, p.Site("a").ClientURL)
 		if err == nil && st.StorageVersion != newer+".0" {
@@ -79,12 +79,12 @@ func TestOlderGoesFirst(t *testing.T) {
 					c.ClaimAfter, c.HeadStart = 5*time.Second, 5*time.Second // a busy machine stops etcd slowly
 				})
 				p.switchable("b", older)
-				p.Must(p.Start(p.Within()))
+				p.Must(p.Start(p.WaitContext()))
 				p.WaitForWhole()
 				p.Write()
 				p.MoveLeader("a")
 				p.CutLink()
-				p.Written("the survivor leads alone")
+				p.WaitForWrite("the survivor leads alone")
 				p.confirmed()
 				p.HealLink()
 				if rec := p.wholeAndAudited(); rec.Survivor.Name != "b" {
@@ -103,7 +103,7 @@ func TestUntriedGoesSecond(t *testing.T) {
 		c.ClaimAfter, c.HeadStart = 5*time.Second, 5*time.Second // a busy machine stops etcd slowly
 	})
 	etcd := p.switchable("a", "3.7")
-	p.Must(p.Start(p.Within()))
+	p.Must(p.Start(p.WaitContext()))
 	p.WaitForWhole()
 	p.Write()
 	p.MoveLeader("a")
@@ -117,7 +117,7 @@ func TestUntriedGoesSecond(t *testing.T) {
 		return st.Armed && slices.Contains(check.Names(st.Checks, check.Warning), "next-start")
 	})
 	p.CutLink()
-	p.Written("the survivor leads alone")
+	p.WaitForWrite("the survivor leads alone")
 	p.confirmed()
 	p.HealLink()
 	if rec := p.wholeAndAudited(); rec.Survivor.Name != "b" {
@@ -143,7 +143,7 @@ func TestUnsafeFlags(t *testing.T) {
 	for _, name := range lab.Sites {
 		p.reason(name, "etcd-unsafe")
 	}
-	p.Written("a write with unsafe flags")
+	p.WaitForWrite("a write with unsafe flags")
 	p.CutLink()
 	p.expectNoWrites("a cut pair with unsafe flags", claimTime)
 	for _, name := range lab.Sites {

@@ -25,7 +25,7 @@ func TestWipedWhileRunning(t *testing.T) {
 			p.Must(p.Site(wiped).Stop())
 			p.Must(p.Site(wiped).Start())
 			p.WaitForWhole()
-			p.Written("a write before")
+			p.WaitForWrite("a write before")
 			old := p.walID(wiped)
 			if lost {
 				p.Must(p.Site(other).Kill())
@@ -37,7 +37,7 @@ func TestWipedWhileRunning(t *testing.T) {
 				p.expectNoWrites("without the other one", claimTime)
 				p.Must(p.Site(other).Start())
 			}
-			p.Written("the other one leads")
+			p.WaitForWrite("the other one leads")
 			rec := p.wholeAndAudited()
 			if id := p.walID(wiped); id == old {
 				t.Errorf("the member came back as %x, which it was", id)

@@ -30,7 +30,7 @@ func reached(t *testing.T, overlay string, secret map[string]string, here ...str
 // TestShippedEtcdArbiter: the overlay for another etcd has what a user with a password needs.
 func TestShippedEtcdArbiter(t *testing.T) {
 	lab.WantKubernetes(t)
-	ca := lab.NewAuthority("CA")
+	ca := lab.NewCA("CA")
 	cert, key := ca.Files(t)
 	n := lab.NewNode(t, "3.7", "--bcrypt-cost=4", "--cert-file="+cert, "--key-file="+key)
 	n.ClientURL = strings.Replace(n.ClientURL, "http:", "https:", 1)

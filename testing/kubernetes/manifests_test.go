@@ -61,7 +61,7 @@ func newPair(t *testing.T, tls *lab.TLS, names ...string) *pair {
 		}
 		p.sites[i] = s
 	}
-	cert, key := lab.NewAuthority("arbiter").PEM()
+	cert, key := lab.NewCA("arbiter").PEM()
 	p.files = map[string]map[string]string{
 		"Secret/twok-arbiter": {
 			"cert.pem": string(cert), "key.pem": string(key), "token": "a token of thirty-two characters",
@@ -118,7 +118,7 @@ func (p *pair) failover(during func()) {
 		p.Helper()
 		select {
 		case <-p.writer.NextAck():
-		case <-time.After(lab.Patience):
+		case <-time.After(lab.WaitTimeout):
 			p.Fatalf("no write was acknowledged %s", when)
 		}
 	}
@@ -156,7 +156,7 @@ func TestShippedPair(t *testing.T) {
 		components []string
 	}{{"with TLS", []string{"tls"}}, {"as it is", nil}, {"as a sidecar", []string{"tls", "sidecar"}}} {
 		t.Run(c.name, func(t *testing.T) {
-			issuer := lab.NewAuthority("CA")
+			issuer := lab.NewCA("CA")
 			var tls *lab.TLS
 			if c.components != nil {
 				var err error

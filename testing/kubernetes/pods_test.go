@@ -205,7 +205,7 @@ func (p *pod) start() {
 // remove ends the pod as its deletion does.
 func (p *pod) remove() {
 	for _, x := range slices.Backward(p.runs) {
-		x.End(syscall.SIGTERM, lab.Patience)
+		x.End(syscall.SIGTERM, lab.WaitTimeout)
 	}
 	p.runs = nil
 }

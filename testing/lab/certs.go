@@ -27,8 +27,8 @@ import (
 // Unless an edit changes that, it is valid for a day, for servers and clients, at 127.0.0.1.
 type Certificate struct{ tls.Certificate }
 
-// NewAuthority returns a self-signed CA certificate. A server or a client can also use it directly.
-func NewAuthority(name string, edit ...func(*x509.Certificate)) Certificate {
+// NewCA returns a self-signed CA certificate. A server or a client can also use it directly.
+func NewCA(name string, edit ...func(*x509.Certificate)) Certificate {
 	return Certificate{}.Issue(name, append(edit, func(c *x509.Certificate) {
 		c.IsCA, c.KeyUsage = true, c.KeyUsage|x509.KeyUsageCertSign
 	})...)

@@ -7,7 +7,7 @@
 //		p := lab.StartPair(t, "3.7")      // whole: both agents are armed
 //		p.Write()                         // eight clients write from now on
 //		p.CutLink()
-//		p.Written("by the survivor")      // waits for a write that began after the cut
+//		p.WaitForWrite("by the survivor")      // waits for a write that began after the cut
 //		p.HealLink()
 //		p.WaitForWhole()
 //		p.Audit()                         // no acknowledged write is missing, at either member
@@ -20,7 +20,7 @@
 // [NewNode] is a member that the test starts and ends itself. [StartStore] is an arbiter store,
 // [StartKubernetes] an API server, [StartLighttpd] a web server. [Twok] is the program itself.
 //
-// No result depends on timing: [Patience] only ends a test that hangs. A test that needs something
+// No result depends on timing: [WaitTimeout] only ends a test that hangs. A test that needs something
 // to have happened waits for it with [Until] or [Eventually], and never sleeps instead.
 //
 // Invariants:

@@ -65,7 +65,7 @@ func StartKubernetes(ctx context.Context, dir, etcd string, log io.Writer, flags
 	// The router of testing/lab/network has the other two addresses.
 	k = &Kubernetes{
 		URL: "configmap://twok/pair", Env: []string{"KUBECONFIG=" + in("kubeconfig")}, TokenFile: in("token"), Token: "admin-of-the-lab",
-		Cert: NewAuthority("twok lab", ValidFor(365*24*time.Hour), ValidAt("127.0.0.1", "10.77.1.1", "10.77.2.1")), base: fmt.Sprintf("https://127.0.0.1:%d", ports[0]),
+		Cert: NewCA("twok lab", ValidFor(365*24*time.Hour), ValidAt("127.0.0.1", "10.77.1.1", "10.77.2.1")), base: fmt.Sprintf("https://127.0.0.1:%d", ports[0]),
 	}
 	if err := k.Cert.Write(in("server")); err != nil {
 		return fail(err)

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Blocked counts the callers that are blocked waiting for the flock of a file.
-func Blocked(t testing.TB, path string) int {
+// FlockWaiters counts the callers that are blocked waiting for the flock of a file.
+func FlockWaiters(t testing.TB, path string) int {
 	t.Helper()
 	var st unix.Stat_t
 	if err := unix.Stat(path, &st); err != nil {

@@ -81,7 +81,7 @@ func StartMachine(t testing.TB, place *Place, site string) *Machine {
 
 func (m *Machine) shell(commands string) *exec.Cmd {
 	cmd := exec.Command("nsenter", "-t", strconv.Itoa(m.pid), "-p", "-m", "-C", "-n", "-u", "-i",
-		"timeout", fmt.Sprint(Patience.Seconds()), "bash", "-euc", "cd; "+commands)
+		"timeout", fmt.Sprint(WaitTimeout.Seconds()), "bash", "-euc", "cd; "+commands)
 	cmd.Env = []string{"HOME=/root", "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin"}
 	return cmd
 }

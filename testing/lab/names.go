@@ -53,14 +53,14 @@ func NewName(t testing.TB, addrs ...string) *Name {
 // AddName is NewName for a test that has a resolv.conf of its own and calls ServeNames itself.
 func AddName(t testing.TB, addrs ...string) *Name {
 	n := &Name{Host: fmt.Sprintf("store-%d.twok.test", nameCount.Add(1))}
-	n.Point(addrs...)
+	n.SetAddresses(addrs...)
 	knownNames.Store(n.Host, n)
 	t.Cleanup(n.Release)
 	return n
 }
 
-// Point replaces the addresses.
-func (n *Name) Point(addrs ...string) {
+// SetAddresses replaces the addresses.
+func (n *Name) SetAddresses(addrs ...string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.addrs = nil

@@ -223,8 +223,8 @@ func (n *Node) Serving() *clientv3.Client {
 	return c
 }
 
-// Silent says that nobody listens on the client port.
-func (n *Node) Silent() bool {
+// ClientPortClosed says that nobody listens on the client port.
+func (n *Node) ClientPortClosed() bool {
 	c, err := net.Dial("tcp", strings.TrimPrefix(n.ClientURL, "http://"))
 	if err == nil {
 		c.Close()

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// LooseStore is an HTTP store whose compare-and-swap is not atomic. It answers sequential requests
+// NonAtomicStore is an HTTP store whose compare-and-swap is not atomic. It answers sequential requests
 // correctly. But until MakeAtomic is called it accepts two concurrent swaps from the same version,
 // like a server that checks first and writes later.
-type LooseStore struct {
+type NonAtomicStore struct {
 	mu      sync.Mutex
 	atomic  bool
 	tag     int
@@ -25,14 +25,14 @@ type taggedValue struct {
 }
 
 // MakeAtomic makes the store correct from now on.
-func (s *LooseStore) MakeAtomic() {
+func (s *NonAtomicStore) MakeAtomic() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.atomic = true
 }
 
 // Has says whether there is a value at the path.
-func (s *LooseStore) Has(path string) bool {
+func (s *NonAtomicStore) Has(path string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_, there := s.values[path]
@@ -40,7 +40,7 @@ func (s *LooseStore) Has(path string) bool {
 }
 
 // ServeHTTP implements http.Handler.
-func (s *LooseStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (s *NonAtomicStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	b, err := io.ReadAll(r.Body)
 	if err != nil {
 		panic(http.ErrAbortHandler)
@@ -71,7 +71,7 @@ func (s *LooseStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // waitForSecondSwap holds a swap until a second one has passed its check, or for at most a second.
-func (s *LooseStore) waitForSecondSwap(path string) {
+func (s *NonAtomicStore) waitForSecondSwap(path string) {
 	if first := s.waiting[path]; first != nil {
 		close(first)
 		delete(s.waiting, path)

@@ -82,7 +82,7 @@ func buildProgram(ctx context.Context, dir, path string, flags ...string) error 
 	return nil
 }
 
-// Pair is a pair in a test. Its methods fail the test on an error, or if a wait exceeds Patience.
+// Pair is a pair in a test. Its methods fail the test on an error, or if a wait exceeds WaitTimeout.
 type Pair struct {
 	testing.TB
 	*Cluster
@@ -160,8 +160,8 @@ func NewPair(t testing.TB, minor string, options ...func(*Config)) *Pair {
 func StartPair(t testing.TB, minor string, options ...func(*Config)) *Pair {
 	t.Helper()
 	p := NewPair(t, minor, options...)
-	p.Must(p.Start(p.Within()))
-	p.Must(p.WaitServing(p.Within()))
+	p.Must(p.Start(p.WaitContext()))
+	p.Must(p.WaitServing(p.WaitContext()))
 	if p.Config.Mode != Plain {
 		p.WaitForWhole()
 	}
@@ -184,8 +184,8 @@ func (p *Pair) Check(err error) {
 	}
 }
 
-// Within returns a context that expires after Patience.
-func (p *Pair) Within() context.Context { return Context(p.TB) }
+// WaitContext returns a context that expires after WaitTimeout.
+func (p *Pair) WaitContext() context.Context { return Context(p.TB) }
 
 // Client returns the test's client of one member alone, which is closed when the test ends.
 func (p *Pair) Client(site string) *clientv3.Client {
@@ -218,7 +218,7 @@ func (p *Pair) ID(site string) uint64 {
 // LeaderSite is the site whose member leads.
 func (p *Pair) LeaderSite() string {
 	p.Helper()
-	l, err := p.Leader(p.Within())
+	l, err := p.Leader(p.WaitContext())
 	p.Must(err)
 	return l
 }
@@ -227,7 +227,7 @@ func (p *Pair) LeaderSite() string {
 func (p *Pair) MoveLeader(site string) {
 	p.Helper()
 	for p.LeaderSite() != site {
-		if _, err := p.Client(Other(site)).MoveLeader(p.Within(), p.ID(site)); err != nil {
+		if _, err := p.Client(Other(site)).MoveLeader(p.WaitContext(), p.ID(site)); err != nil {
 			p.Logf("make %s the leader: %v", site, err)
 		}
 	}
@@ -236,7 +236,7 @@ func (p *Pair) MoveLeader(site string) {
 // WaitForWhole waits until the pair is whole and returns its record.
 func (p *Pair) WaitForWhole() arbiter.Record {
 	p.Helper()
-	rec, err := p.WaitWhole(p.Within(), nil)
+	rec, err := p.WaitWhole(p.WaitContext(), nil)
 	p.Must(err)
 	return rec
 }
@@ -268,11 +268,11 @@ func (p *Pair) WriteWithTimeout(deadline time.Duration, sites ...string) {
 		Endpoints: urls, Clients: 8, Deadline: deadline, Pause: 10 * time.Millisecond, TLS: tls, Prefix: fmt.Sprintf("/lab%d/", p.writers),
 	})
 	p.Must(err)
-	p.Written("the first write")
+	p.WaitForWrite("the first write")
 }
 
-// Written waits until a write is acknowledged that began after the call.
-func (p *Pair) Written(what string) {
+// WaitForWrite waits until a write is acknowledged that began after the call.
+func (p *Pair) WaitForWrite(what string) {
 	p.Helper()
 	p.WaitForAck(what, p.Writer.NextAck())
 }
@@ -282,18 +282,18 @@ func (p *Pair) WaitForAck(what string, ack <-chan time.Time) {
 	p.Helper()
 	select {
 	case <-ack:
-	case <-time.After(Patience):
-		p.Fatalf("%s: no write was acknowledged within %s", what, Patience)
+	case <-time.After(WaitTimeout):
+		p.Fatalf("%s: no write was acknowledged within %s", what, WaitTimeout)
 	}
 }
 
 // Audit checks every write so far: each acknowledged one is at both members, which are equal.
 func (p *Pair) Audit() AuditReport {
 	p.Helper()
-	r, err := Audit(p.Within(), p.Writer, p.AuditMembers())
+	r, err := Audit(p.WaitContext(), p.Writer, p.AuditMembers())
 	if err == nil && r.Findings == 0 && r.Membership != "" && p.Config.Mode != Plain {
 		p.WaitForWhole() // on a stalled machine an agent may have just claimed
-		r, err = Audit(p.Within(), p.Writer, p.AuditMembers())
+		r, err = Audit(p.WaitContext(), p.Writer, p.AuditMembers())
 	}
 	if err != nil {
 		p.Fatalf("the audit was not done: %v", err)

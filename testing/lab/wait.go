@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// Patience is the timeout of every wait. It only ends a test that hangs: nothing takes a tenth of
+// WaitTimeout is the timeout of every wait. It only ends a test that hangs: nothing takes a tenth of
 // it, even on a busy machine.
-const Patience = 3 * time.Minute
+const WaitTimeout = 3 * time.Minute
 
-// Context returns a context that expires after Patience.
+// Context returns a context that expires after WaitTimeout.
 func Context(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), WaitTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -21,9 +21,9 @@ func Context(t testing.TB) context.Context {
 // Until waits until ok. what completes the sentence "it did not happen that …".
 func Until(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(Patience); !ok(); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(WaitTimeout); !ok(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("within %s it did not happen that %s", Patience, what)
+			t.Fatalf("within %s it did not happen that %s", WaitTimeout, what)
 		}
 	}
 }

@@ -135,9 +135,15 @@ func (s *Setting) normalized() string {
 	return Unquote(s.given.text)
 }
 
+// maxValue leaves room for a list of a thousand servers.
+const maxValue = 64 << 10
+
 func (s *Setting) parse() error {
 	if s.once && s.given.count > 1 {
 		return fmt.Errorf("%s is given twice: give one list, with commas", s.given.origin)
+	}
+	if len(s.given.text) > maxValue {
+		return fmt.Errorf("%s is longer than %d KiB, the limit for a value", s.given.origin, maxValue>>10)
 	}
 	err := s.field.parse(s.normalized())
 	switch {

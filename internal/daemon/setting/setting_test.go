@@ -73,7 +73,9 @@ func TestSources(t *testing.T) {
 		{name: "the error names the file", files: map[string]string{"wait": "5"},
 			want: `the setting wait is "5": it needs a unit, such as 20s`},
 		{name: "zero", args: []string{"--wait", "0s"}, want: "--wait is 0s: it must be positive"},
-		{name: "a long value", variables: []string{"ON=" + strings.Repeat("x", 1<<20)},
+		{name: "too long a value", files: map[string]string{"name": strings.Repeat("x", 1<<20)},
+			want: "the setting name is longer than 64 KiB, the limit for a value"},
+		{name: "a long value", variables: []string{"ON=" + strings.Repeat("x", 1<<10)},
 			want: `ON is "` + strings.Repeat("x", 100) + `…": give true or false`},
 	} {
 		cfg, err := load(c.args, c.variables, c.files)

@@ -34,12 +34,12 @@ type Answer struct {
 
 // Survey asks each URL, all at the same time.
 func Survey(ctx context.Context, d *Dialer, urls []string) []Answer {
-	return SurveyWithin(ctx, d, urls, 5*time.Second)
+	return SurveyWithTimeout(ctx, d, urls, 5*time.Second)
 }
 
-// SurveyWithin is Survey with a timeout for each answer. A member gives two, and the first includes
-// the connection.
-func SurveyWithin(ctx context.Context, d *Dialer, urls []string, timeout time.Duration,
+// SurveyWithTimeout is Survey with a timeout for each answer. A member gives two, and the first
+// includes the connection.
+func SurveyWithTimeout(ctx context.Context, d *Dialer, urls []string, timeout time.Duration,
 ) []Answer {
 	answers := make([]Answer, len(urls))
 	var g sync.WaitGroup

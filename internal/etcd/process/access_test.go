@@ -30,7 +30,7 @@ func TestNoAccess(t *testing.T) {
 	}
 	x := s.Start()
 	// The laboratory finds its processes by their environment, which nobody but root can read here.
-	t.Cleanup(func() { x.End(syscall.SIGKILL, lab.Patience) })
+	t.Cleanup(func() { x.End(syscall.SIGKILL, lab.WaitTimeout) })
 	s.Serving()
 	dirs := []string{s.DataDir + "/member", s.DataDir + "/member/snap", s.DataDir + "/member/wal"}
 	for d := s.DataDir; strings.HasPrefix(d, os.TempDir()+"/"); d = filepath.Dir(d) {

@@ -116,7 +116,7 @@ func mustBeGone(t *testing.T, s *lab.Node, id StartID, reaped bool) {
 	case reaped || state != 'Z':
 		t.Fatalf("process %d is still there, state %c", id.PID, state)
 	}
-	if !s.Silent() {
+	if !s.ClientPortClosed() {
 		t.Fatal("the client port is still open")
 	}
 	fd, err := unix.Open(s.DataDir+"/member/snap/db", unix.O_RDONLY|unix.O_CLOEXEC, 0)

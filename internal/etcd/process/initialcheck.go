@@ -37,11 +37,11 @@ const configCopy = "twok-etcd-config.yaml"
 // withoutInitialCheckInFile gives the command a copy of its --config-file with the check turned
 // off, because etcd ignores flags and variables beside such a file. The user's file stays as it is.
 func (s *supervisor) withoutInitialCheckInFile(cmd *exec.Cmd) error {
-	told, err := s.commandFlags()
-	if err != nil || told.ConfigFile == "" {
+	flags, err := s.commandFlags()
+	if err != nil || flags.ConfigFile == "" {
 		return err
 	}
-	text, err := textfile.ReadBytes(told.ConfigFile)
+	text, err := textfile.ReadBytes(flags.ConfigFile)
 	if err != nil || !initialCheckInFile.Match(text) {
 		return err
 	}
@@ -55,7 +55,7 @@ func (s *supervisor) withoutInitialCheckInFile(cmd *exec.Cmd) error {
 	}
 	for _, list := range [][]string{cmd.Args, cmd.Env} {
 		for i, arg := range list {
-			if name, ok := strings.CutSuffix(arg, told.ConfigFile); ok && namesConfigFile(list, i, name) {
+			if name, ok := strings.CutSuffix(arg, flags.ConfigFile); ok && namesConfigFile(list, i, name) {
 				list[i] = name + path
 			}
 		}

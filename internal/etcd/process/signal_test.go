@@ -231,7 +231,7 @@ func TestSignalWithRestarter(t *testing.T) {
 	locked := make(chan error, 1)
 	go func() { locked <- unix.Flock(fd, unix.LOCK_EX) }()
 	lab.Until(t, "the request for the lock sleeps in the kernel", func() bool {
-		return lab.Blocked(t, s.DataDir+"/member/snap/db") == 1
+		return lab.FlockWaiters(t, s.DataDir+"/member/snap/db") == 1
 	})
 	if err := e.Stop(ctx); err != nil {
 		t.Fatal(err)
@@ -299,7 +299,7 @@ func TestEvict(t *testing.T) {
 	s := lab.NewNode(t, "3.7")
 	cmd := s.Start()
 	s.Serving()
-	cmd.End(syscall.SIGKILL, lab.Patience)
+	cmd.End(syscall.SIGKILL, lab.WaitTimeout)
 	db := s.DataDir + "/member/snap/db"
 	f, err := os.Open(db)
 	if err != nil {

@@ -201,7 +201,7 @@ func TestAdoptOrphan(t *testing.T) {
 	if err := e.Stop(ctx); err != nil {
 		t.Fatal(err)
 	}
-	lab.Until(t, "the foreign one is gone", s.Silent)
+	lab.Until(t, "the foreign one is gone", s.ClientPortClosed)
 }
 
 func mustNotRun(t *testing.T, id StartID) {

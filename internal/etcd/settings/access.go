@@ -52,7 +52,7 @@ func (a *Access) Settings(clientUsage, peerUsage string) setting.Set {
 
 // Complete returns the given settings with those that were taken from etcd, and with the default
 // URLs.
-func (s Settings) Complete(given Access) Access {
+func (s Inherited) Complete(given Access) Access {
 	taken := s.Values
 	return Access{
 		DataDir:     cmp.Or(taken.DataDir, given.DataDir),

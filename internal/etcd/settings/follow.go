@@ -27,8 +27,8 @@ const (
 type Follower struct {
 	// Config is that of etcd, with an empty DataDir if none was given. With Argv etcd is supervised.
 	Config etcdprocess.Config
-	// Remembered returns the settings that etcd had when an agent last saw it, or nil.
-	Remembered func(dataDir string) *Etcd
+	// LoadSaved returns the settings that etcd had when an agent last saw it, or nil.
+	LoadSaved func(dataDir string) *Etcd
 
 	mu    sync.Mutex
 	etcd  etcdprocess.Etcd
@@ -37,13 +37,13 @@ type Follower struct {
 	seen  bool      // known is from etcd itself, and not from a wrapper
 	stale bool      // known is from the agent's state file
 	given Access    // of the last Resolve
-	last  Settings  // of the last Resolve, but for dir
+	last  Inherited // of the last Resolve, but for dir
 }
 
 // Found is an agent's etcd.
 type Found struct {
 	Etcd etcdprocess.Etcd
-	Settings
+	Inherited
 	ToSave *Etcd // for a later start; nil: nothing
 }
 
@@ -58,7 +58,7 @@ func (f *Follower) Resolve(ctx context.Context, given Access) (Found, error) {
 	}
 	f.refresh(ctx)
 	f.last = f.take()
-	found := Found{Etcd: f.etcd, Settings: f.last}
+	found := Found{Etcd: f.etcd, Inherited: f.last}
 	found.Values.DataDir = f.Config.DataDir
 	found.Taken = slices.Concat(f.dir, f.last.Taken)
 	reaches := func(s Setting) bool { return s.Name != "election-timeout" }
@@ -112,7 +112,7 @@ func (f *Follower) refresh(ctx context.Context) bool {
 		f.learn(l)
 	}
 	if !f.seen && !f.stale {
-		old := f.Remembered(f.Config.DataDir)
+		old := f.LoadSaved(f.Config.DataDir)
 		f.known = cmp.Or(old, f.known)
 		f.stale = old != nil
 	}
@@ -130,9 +130,9 @@ func (f *Follower) learn(l etcdprocess.Local) {
 	}
 }
 
-func (f *Follower) take() Settings {
+func (f *Follower) take() Inherited {
 	if f.known == nil {
-		return Settings{}
+		return Inherited{}
 	}
 	s := Take(*f.known, f.given)
 	for i := range s.Taken {

@@ -25,11 +25,11 @@ type Optional struct {
 	given Access
 	pid   int
 	etcd  *etcdprocess.Local
-	last  Settings
+	last  Inherited
 }
 
 // Resolve returns what to take from etcd, which may be nothing, and why no etcd is seen now.
-func (o *Optional) Resolve(ctx context.Context, given Access) (s Settings, unseen error) {
+func (o *Optional) Resolve(ctx context.Context, given Access) (s Inherited, unseen error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.given = given
@@ -63,7 +63,7 @@ func (o *Optional) changed(ctx context.Context) (bool, time.Duration) {
 	return changed, pollInterval
 }
 
-func (o *Optional) find(ctx context.Context) Settings {
+func (o *Optional) find(ctx context.Context) Inherited {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	dir := o.given.DataDir
@@ -71,7 +71,7 @@ func (o *Optional) find(ctx context.Context) Settings {
 		dir = o.etcd.DataDir // while it restarts, another etcd of this machine may be the only one
 	}
 	if dir == "" && errors.Is(o.err, etcdprocess.ErrSeveral) {
-		return Settings{}
+		return Inherited{}
 	}
 	var l etcdprocess.Local
 	l, o.err = etcdprocess.FindLocal(ctx, dir)
@@ -80,14 +80,14 @@ func (o *Optional) find(ctx context.Context) Settings {
 	}
 	o.pid = l.PID
 	if o.etcd == nil {
-		return Settings{}
+		return Inherited{}
 	}
 	return ForLeader(*o.etcd, o.given)
 }
 
 // ForLeader is Take for `twok leader`. It takes nothing from an etcd that has none of its ports at
 // the given client URL, because that URL leads to another one.
-func ForLeader(l etcdprocess.Local, given Access) (s Settings) {
+func ForLeader(l etcdprocess.Local, given Access) (s Inherited) {
 	e := Of(l)
 	own := strings.TrimSuffix(given.Client.URL, "/")
 	atPort := func(u *url.URL) bool { return strings.HasSuffix(own, ":"+u.Port()) }

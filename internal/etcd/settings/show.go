@@ -26,7 +26,7 @@ func Show(out io.Writer, taken []Setting) error {
 }
 
 // Log logs the settings that were taken from etcd.
-func (s Settings) Log(log *zap.Logger) {
+func (s Inherited) Log(log *zap.Logger) {
 	for _, t := range s.Taken {
 		log.Info("taken from etcd", zap.String("setting", t.Name), zap.String("value", t.Value),
 			zap.String("from", t.From))

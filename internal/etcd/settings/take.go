@@ -66,26 +66,26 @@ const Unverified = "(none)"
 // Problem is something wrong with the settings, and what to do about it.
 type Problem struct{ What, Remedy string }
 
-// Settings are what was taken from etcd, and what could not be.
-type Settings struct {
+// Inherited is what was taken from etcd, and what could not be.
+type Inherited struct {
 	Values   Access    // those that were taken
 	Taken    []Setting // the same, for people
 	Problems []Problem
 }
 
 // Same says whether an agent would do the same with both.
-func (s Settings) Same(o Settings) bool {
+func (s Inherited) Same(o Inherited) bool {
 	return slices.Equal(s.Problems, o.Problems) && slices.EqualFunc(s.Taken, o.Taken,
 		func(a, b Setting) bool { return a.Name == b.Name && a.Value == b.Value })
 }
 
 // take sets a field of Values, and lists it.
-func (s *Settings) take(field *string, name, value, from string) {
+func (s *Inherited) take(field *string, name, value, from string) {
 	*field = value
 	s.list(name, value, from)
 }
 
-func (s *Settings) list(name, value, from string) {
+func (s *Inherited) list(name, value, from string) {
 	s.Taken = append(s.Taken, Setting{name, value, from})
 }
 
@@ -94,7 +94,7 @@ const defaultElection = time.Second
 
 // Take returns the URLs, the certificates and the election timeout that were not given and that
 // differ from the agent's defaults.
-func Take(e Etcd, given Access) (s Settings) {
+func Take(e Etcd, given Access) (s Inherited) {
 	for _, k := range []portKind{
 		{e, e.Client, given.Client, &s.Values.Client,
 			"client", "", DefaultClientURL, "advertise-client-urls"},

@@ -16,7 +16,7 @@ import (
 func certificates(t *testing.T) string {
 	dir := t.TempDir()
 	t.Chdir(dir)
-	ca, other := lab.NewAuthority("CA"), lab.NewAuthority("other CA")
+	ca, other := lab.NewCA("CA"), lab.NewCA("other CA")
 	for name, c := range map[string]lab.Certificate{
 		"ca": ca, "other": other, "both": ca.Issue("both"), "foreign": other.Issue("foreign"),
 		"own-ip": ca.Issue("own-ip", lab.ValidAt("10.0.0.1")),
@@ -139,7 +139,7 @@ func TestSources(t *testing.T) {
 // The agent starts while etcd is down, and etcd comes with other settings than it had.
 func TestFollower(t *testing.T) {
 	n := lab.NewNode(t, lab.Versions()[0])
-	f := &Follower{Config: etcdprocess.Config{DataDir: n.DataDir}, Remembered: func(string) *Etcd {
+	f := &Follower{Config: etcdprocess.Config{DataDir: n.DataDir}, LoadSaved: func(string) *Etcd {
 		return &Etcd{Client: Port{Listen: []string{"http://127.0.0.1:1"}}}
 	}}
 	ctx := lab.Context(t)

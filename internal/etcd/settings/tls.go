@@ -10,7 +10,7 @@ import (
 )
 
 // takeTLS takes the CAs, and a certificate if etcd asks for one.
-func (k portKind) takeTLS(s *Settings) {
+func (k portKind) takeTLS(s *Inherited) {
 	ca := k.name + "-ca"
 	if k.TLS.Auto && k.TLS.Cert == "" { // etcd then ignores its other settings for TLS
 		if k.given.CA == "" {
@@ -30,7 +30,7 @@ func (k portKind) takeTLS(s *Settings) {
 // takeCA takes the file that vouches for the certificates of the members. etcd verifies its peers
 // by --peer-trusted-ca-file. But --trusted-ca-file is for its clients' certificates, and another CA
 // may have signed the server's.
-func (k portKind) takeCA(s *Settings) {
+func (k portKind) takeCA(s *Inherited) {
 	flag, theirs := k.name+"-ca", k.prefix+"trusted-ca-file"
 	own, _ := certfile.Certificates(k.TLS.Cert) // if it is unreadable, etcd's CA is the best guess
 	roots, err := certfile.Certificates(k.TLS.CA)
@@ -53,7 +53,7 @@ func (k portKind) takeCA(s *Settings) {
 }
 
 // takePair takes the certificate that etcd itself shows when it is a client.
-func (k portKind) takePair(s *Settings) {
+func (k portKind) takePair(s *Inherited) {
 	cert := k.TLS.Cert
 	key := k.TLS.Key
 	theirs := k.prefix

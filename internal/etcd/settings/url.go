@@ -10,7 +10,7 @@ import (
 )
 
 // takeURL chooses the URL at which the agent asks its own etcd, and returns the one in effect.
-func (k portKind) takeURL(s *Settings) string {
+func (k portKind) takeURL(s *Inherited) string {
 	flag := k.name + "-url"
 	listens := "listen-" + k.name + "-urls"
 	all := k.candidates()

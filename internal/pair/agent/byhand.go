@@ -98,7 +98,7 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 			res.Before = s.Rec
 			res.Record = act.Record
 			res.Data = s.Data
-			res.Plan, err = x.plan(failover.Surgery(s.Data, act.Record))
+			res.Plan, err = x.plan(failover.AppendFor(s.Data, act.Record))
 			if err != nil || dryRun {
 				return res, err
 			}

@@ -165,7 +165,7 @@ func TestCheckChangesNothing(t *testing.T) {
 		t.Parallel()
 		scratch := arbitertest.NewMemory()
 		dir := t.TempDir()
-		path := filepath.Join(dir, MemoryName)
+		path := filepath.Join(dir, StateFileName)
 		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}

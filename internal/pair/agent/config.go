@@ -63,19 +63,19 @@ type Config struct {
 	Tick       time.Duration // between two polls; ClaimAfter/100 within 10 and 100 ms
 	RecordIdle time.Duration // between two reads of the record in a whole pair; 1 min
 	// RecordAlone is the same of a survivor that leads alone; 5 s, or RecordIdle if that is less.
-	RecordAlone time.Duration
-	RecordBusy  time.Duration // the same otherwise; 1 s, less with a short ClaimAfter
-	TokenEach   time.Duration // between the leader's token renewals, if etcd was written (P5); 1 min
-	MinRun      time.Duration // etcd runs at least this long between two stops; 30 s
-	HoldDown    time.Duration // before promotion, at the 4th loss in 10 min; 5 s, negative: none
+	RecordAlone   time.Duration
+	RecordBusy    time.Duration // the same otherwise; 1 s, less with a short ClaimAfter
+	TokenInterval time.Duration // between the leader's token renewals, if etcd was written (P5); 1 min
+	MinRun        time.Duration // etcd runs at least this long between two stops; 30 s
+	HoldDown      time.Duration // before promotion, at the 4th loss in 10 min; 5 s, negative: none
 
 	// SharedVariables are those of the agent's environment that a supervised etcd gets too, although
 	// they may be meant for the arbiter. It is for the checks.
 	SharedVariables []string
 
-	Inherited  etcdsettings.Settings  // what was taken from etcd, for the checks
+	Inherited  etcdsettings.Inherited // what was taken from etcd, for the checks
 	EtcdToSave *etcdsettings.Etcd     // etcd's settings, for the state file; nil: none
-	Doubts     []etcdsettings.Problem // about the settings that were given, for the checks
+	Warnings   []etcdsettings.Problem // about the settings that were given, for the checks
 
 	HealthListen string // where the health endpoint listens, for the checks; empty: none
 
@@ -95,7 +95,7 @@ type Config struct {
 func Defaults() Config {
 	return Config{
 		Mode: daemon.Enforce, ClaimAfter: 20 * time.Second, RecordIdle: time.Minute,
-		TokenEach: time.Minute, MinRun: 30 * time.Second, HoldDown: 5 * time.Second,
+		TokenInterval: time.Minute, MinRun: 30 * time.Second, HoldDown: 5 * time.Second,
 	}
 }
 
@@ -130,7 +130,7 @@ func (c Config) Default() Config {
 	def(&c.RecordIdle, Defaults().RecordIdle)
 	def(&c.RecordAlone, min(5*time.Second, c.RecordIdle))
 	def(&c.RecordBusy, min(max(c.ClaimAfter/4, 100*time.Millisecond), time.Second))
-	def(&c.TokenEach, Defaults().TokenEach)
+	def(&c.TokenInterval, Defaults().TokenInterval)
 	def(&c.MinRun, Defaults().MinRun)
 	def(&c.HoldDown, Defaults().HoldDown)
 	if c.Mode == "" {
@@ -175,7 +175,7 @@ func (c Config) Validate() error {
 		bad("tick is %v: it must be between 1ms and a quarter of claim-after", c.Tick)
 	}
 	positive := map[string]time.Duration{
-		"record interval": c.RecordIdle, "token interval": c.TokenEach, "min-run": c.MinRun,
+		"record interval": c.RecordIdle, "token interval": c.TokenInterval, "min-run": c.MinRun,
 	}
 	for name, d := range positive {
 		if d <= 0 {
@@ -202,7 +202,7 @@ func (c Config) Params() failover.Params {
 		RecordIdle: ticks(c.RecordIdle), RecordAlone: ticks(c.RecordAlone),
 		RecordBusy:  ticks(c.RecordBusy),
 		ListEvery:   ticks(min(max(c.ClaimAfter/20, 50*time.Millisecond), 250*time.Millisecond)),
-		ConfirmEach: ticks(time.Minute), TokenEach: ticks(c.TokenEach), TokenFew: 16, TokenSegs: 2,
+		ConfirmEach: ticks(time.Minute), TokenEach: ticks(c.TokenInterval), TokenFew: 16, TokenSegs: 2,
 		GiveBack: ticks(giveBack), MinRun: ticks(c.MinRun), MaxRun: ticks(10 * time.Minute),
 		HoldMax: ticks(5 * time.Minute), HoldWindow: ticks(10 * time.Minute), StopOnLoss: c.StopOnLoss,
 		Outages: 3, RetryFor: ticks(arbiterTimeout),

@@ -47,7 +47,7 @@ func newDaemon(cfg Config, p daemon.Process) *Daemon {
 		private = *cfg.PrivateVariables
 	}
 	// With arguments the agent supervises etcd. Otherwise somebody else runs it.
-	etcd := &etcdsettings.Follower{Remembered: Remembered, Config: etcdprocess.Config{
+	etcd := &etcdsettings.Follower{LoadSaved: SavedEtcdSettings, Config: etcdprocess.Config{
 		DataDir: cfg.Given.DataDir, Argv: p.Args, Logger: p.Log,
 		Env: etcdsettings.Without(os.Environ(), private),
 		// Not SIGHUP: it would end etcd, as a hang-up ends the agent.
@@ -66,7 +66,7 @@ func NewDaemon(ctx context.Context, cfg Config, p daemon.Process) (*Daemon, erro
 		}
 		d.trace = trace
 	}
-	for _, warning := range cfg.Doubts {
+	for _, warning := range cfg.Warnings {
 		p.Log.Warn(warning.What, zap.String("remedy", warning.Remedy))
 	}
 	if err := d.Reload(ctx, cfg); err != nil {
@@ -170,7 +170,7 @@ func (d *Daemon) complete(ctx context.Context, cfg Config) (Config, error) {
 	cfg.PeerURL = access.Peer.URL
 	cfg.Election = access.Election
 	cfg.Etcd = found.Etcd
-	cfg.Inherited = found.Settings
+	cfg.Inherited = found.Inherited
 	cfg.EtcdToSave = found.ToSave
 	cfg.AnnouncedStarts = cfg.AnnouncedStarts && found.Etcd.Process().Mode == etcdprocess.ModeSignal
 	if cfg.PrivateVariables == nil {
@@ -195,12 +195,13 @@ func sameDirectory(cfg Config) error {
 }
 
 func waitingStatus(cfg Config) *Status {
+	settings := preflight.AgentSettings{Warnings: cfg.Warnings}
 	return &Status{Role: failover.Starting.String(), Unprotected: true,
 		Reason: failover.EtcdDown.String(), Remedy: "start etcd, or give its --data-dir",
 		WaitingFor: "an etcd to start on this machine", Mode: string(cfg.Mode),
 		Arbiter: failover.RecordUnread.String(), ArbiterName: cfg.ArbiterName,
 		Etcd:     EtcdStatus{State: etcdStates[failover.EtcdAway], Mode: "signal"},
-		Checks:   []check.Result{preflight.SettingsResult(preflight.AgentSettings{Warnings: cfg.Doubts})},
+		Checks:   []check.Result{preflight.SettingsResult(settings)},
 		Warnings: []string{}, Others: []Other{}}
 }
 

@@ -62,7 +62,7 @@ func (a *Agent) awaitStop(ctx, lifetime context.Context) {
 	var outcome maintain.Outcome
 	err := a.mayHandOver(lifetime)
 	if err == nil {
-		outcome, err = a.runHandOver(lifetime, maintain.HandOverWithin, maintain.HandOverCall)
+		outcome, err = a.runHandOver(lifetime, maintain.HandOverTimeout, maintain.HandOverCallTimeout)
 	}
 	switch {
 	case err != nil:
@@ -104,7 +104,7 @@ func nextAgentError(ctx context.Context) error {
 	if err != nil || etcdprocess.SamePath(path, "/proc/self/exe") {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, maintain.HandOverCall)
+	ctx, cancel := context.WithTimeout(ctx, maintain.HandOverCallTimeout)
 	defer cancel()
 	help, err := exec.CommandContext(ctx, path, "--help").Output()
 	if err == nil && !bytes.Contains(help, []byte("hand-over")) {
@@ -118,7 +118,7 @@ func (a *Agent) runHandOver(ctx context.Context,
 	wait, timeout time.Duration) (maintain.Outcome, error) {
 	order := maintain.Drain{Register: a.cfg().Arbiter, Dialer: a.cfg().Dialer,
 		Endpoints: []string{a.cfg().ClientURL}, Timeout: timeout, Wait: wait,
-		Say: func(step string) { a.log.Info(step) }}
+		OnStep: func(step string) { a.log.Info(step) }}
 	out, err := order.HandOver(ctx)
 	if err != nil || out.End != maintain.Done {
 		return out, err

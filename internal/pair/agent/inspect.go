@@ -36,9 +36,9 @@ func (a *Agent) inspectLocal(ctx context.Context, f *preflight.Facts, deep bool)
 	f.Settings = preflight.AgentSettings{DataDir: cfg.DataDir, HealthListen: cfg.HealthListen,
 		ClientURL: cfg.ClientURL, PeerURL: cfg.PeerURL,
 		ClaimAfter: cfg.ClaimAfter, Election: cfg.Election,
-		Inherited: cfg.Inherited, Warnings: cfg.Doubts, SharedVariables: cfg.SharedVariables}
+		Inherited: cfg.Inherited, Warnings: cfg.Warnings, SharedVariables: cfg.SharedVariables}
 	if deep {
-		f.Dir = preflight.InspectDir(cfg.DataDir, MemoryName)
+		f.Dir = preflight.InspectDir(cfg.DataDir, StateFileName)
 		f.Trial = preflight.TryExchange(cfg.DataDir)
 		f.Locks = preflight.InspectLocks(cfg.DataDir)
 	}

@@ -185,7 +185,7 @@ func (a *Agent) updateMetrics(s failover.State, e failover.Event, next failover.
 	}
 	a.phaseSince = time.Now()
 	switch {
-	case s.Judging: // no claim
+	case s.StartCheck: // no claim
 	case claiming(s.Phase) && !claiming(next.Phase) && next.Why == failover.None:
 		claims.WithLabelValues("won").Inc()
 	case claiming(s.Phase) && !claiming(next.Phase):

@@ -97,7 +97,7 @@ func (p *poller) readDataDir() {
 		p.obs.Cluster = peek.Cluster
 	}
 	if peek.TokenRead {
-		p.obs.Holds(peek.Token)
+		p.obs.SetToken(peek.Token)
 		p.obs.Corrupt = peek.Corrupt
 		p.obs.Founded = peek.Founded
 		if peek.InUse && p.stateFile.site().FencedAsNew {
@@ -131,7 +131,7 @@ func (p *poller) reloadMemberID() {
 		p.log.Warn("the new member ID could not be stored", zap.Error(err))
 	}
 	p.epoch++
-	p.obs = p.obs.Renamed(md.MemberID, md.ClusterID)
+	p.obs = p.obs.WithNewID(md.MemberID, md.ClusterID)
 }
 
 // setToken notes a token that the agent has just written. A poll that began earlier is dropped,
@@ -140,7 +140,7 @@ func (p *poller) setToken(t failover.Token) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.epoch++
-	p.obs.Holds(t)
+	p.obs.SetToken(t)
 }
 
 // takeObservation returns the latest observation, and whether the record is to be read now. That

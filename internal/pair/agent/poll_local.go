@@ -112,7 +112,7 @@ func (p *poller) applyStatus(ctx context.Context, o *failover.Obs,
 	st *pb.StatusResponse) (alarms string, err error) {
 	p.history.served = true
 	p.history.nextProbe = time.Time{}
-	o.Answers(st.Header.MemberId, st.Header.ClusterId, st.Leader)
+	o.SetStatus(st.Header.MemberId, st.Header.ClusterId, st.Leader)
 	o.Term = st.RaftTerm
 	o.Commit = st.RaftIndex
 	o.Learner = st.IsLearner
@@ -159,7 +159,7 @@ func (p *poller) hideCommitOfNewLeader(ctx context.Context, o *failover.Obs) {
 // one (P22).
 func (p *poller) applyFailure(ctx context.Context, o *failover.Obs, n int, cause error) {
 	if etcdapi.Denied(cause) {
-		o.Silent(failover.EtcdBlind)
+		o.SetSilent(failover.EtcdBlind)
 		o.Denied = true
 		return
 	}
@@ -167,7 +167,7 @@ func (p *poller) applyFailure(ctx context.Context, o *failover.Obs, n int, cause
 	defer cancel()
 	v, _, err := p.cfg.Dialer.PeerVersion(cctx, p.cfg.PeerURL)
 	if err != nil {
-		o.Silent(failover.EtcdAway)
+		o.SetSilent(failover.EtcdAway)
 		if !errors.Is(err, context.DeadlineExceeded) { // a wrapper may be starting another etcd
 			p.history.served = false
 			p.history.nextProbe = time.Time{}
@@ -184,7 +184,7 @@ func (p *poller) applyFailure(ctx context.Context, o *failover.Obs, n int, cause
 			p.mu.Unlock()
 		}
 	}
-	o.Silent(failover.EtcdNoLeader)
+	o.SetSilent(failover.EtcdNoLeader)
 	if p.history.served || p.portIsOpen(ctx) {
 		o.Etcd = failover.EtcdBlind
 	}
@@ -224,7 +224,7 @@ func (p *poller) readMembers(ctx context.Context, o *failover.Obs) error {
 		return err
 	}
 	ms := etcdapi.Listed(resp.Members)
-	if !o.Lists(member.Configuration(ms)) {
+	if !o.SetMembers(member.Configuration(ms)) {
 		return nil
 	}
 	p.mu.Lock()
@@ -250,7 +250,7 @@ func (p *poller) readMembers(ctx context.Context, o *failover.Obs) error {
 			t = pairtoken.OfThisCluster(get)
 		}
 	}
-	o.Holds(t)
+	o.SetToken(t)
 	return nil
 }
 

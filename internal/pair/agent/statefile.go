@@ -21,9 +21,9 @@ import (
 	"twok/internal/textfile"
 )
 
-// MemoryName is the name of the state file, beside the member directory. Losing it changes no role
-// (F9).
-const MemoryName = "twok-memory.json"
+// StateFileName is the name of the state file, beside the member directory. Losing it changes no
+// role (F9).
+const StateFileName = "twok-memory.json"
 
 // stateFile holds what outlives the agent's process: its own last claim (P16), the highest
 // generation read of each record (P17), and addresses, which a crash-looping etcd cannot be asked
@@ -48,7 +48,7 @@ type savedState struct {
 	Probed   string `json:"arbiter_probed,omitempty"` // the arbiter whose store last passed its probe
 	ProbedAs uint64 `json:"probed_as,omitempty"`      // the member ID in that scratch register's name
 
-	Etcd *etcdsettings.Etcd `json:"etcd_settings,omitempty"` // see Remembered
+	Etcd *etcdsettings.Etcd `json:"etcd_settings,omitempty"` // see SavedEtcdSettings
 }
 
 // savedClaim is a failover.Own in the state file.
@@ -81,7 +81,7 @@ type siteInfo struct {
 
 // readStateFile reads the file. The state is empty if there is no file, and after an error.
 func readStateFile(dataDir string) (d savedState, err error) {
-	path := filepath.Join(dataDir, MemoryName)
+	path := filepath.Join(dataDir, StateFileName)
 	b, err := textfile.ReadBytes(path)
 	switch {
 	case err == nil:
@@ -102,7 +102,7 @@ func readStateFile(dataDir string) (d savedState, err error) {
 // loadStateFile reads the state file for the agent that owns it. A file that cannot be understood
 // is set aside and the agent runs without it, because no role depends on the file.
 func loadStateFile(dataDir string) (m *stateFile, warn error, err error) {
-	m = &stateFile{path: filepath.Join(dataDir, MemoryName)}
+	m = &stateFile{path: filepath.Join(dataDir, StateFileName)}
 	m.data, err = readStateFile(dataDir)
 	if file := new(fs.PathError); err == nil || errors.As(err, &file) {
 		return m, nil, err
@@ -234,9 +234,9 @@ func Identity(dataDir string) (name string, id uint64, err error) {
 	return d.Site.Name, d.Site.MemberID, err
 }
 
-// Remembered returns the settings that the etcd of a data directory had when its agent last took
-// any, or nil. The check data-dir reports a state file that cannot be read.
-func Remembered(dataDir string) *etcdsettings.Etcd {
+// SavedEtcdSettings returns the settings that the etcd of a data directory had when its agent last
+// took any, or nil. The check data-dir reports a state file that cannot be read.
+func SavedEtcdSettings(dataDir string) *etcdsettings.Etcd {
 	d, _ := readStateFile(dataDir)
 	return d.Etcd
 }

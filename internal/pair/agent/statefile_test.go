@@ -32,7 +32,7 @@ func TestStateFileBelongsToOwner(t *testing.T) {
 	if err := m.setOwnClaim(failover.Own{RecordID: "r", Generation: 2}); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{MemoryName, member.AgentLockName} {
+	for _, name := range []string{StateFileName, member.AgentLockName} {
 		var st unix.Stat_t
 		if err := unix.Stat(filepath.Join(dir, name), &st); err != nil || int(st.Uid) != uid {
 			t.Errorf("%s: owner %d, want %d; %v", name, st.Uid, uid, err)
@@ -83,7 +83,7 @@ func TestGenerationIsWrittenLater(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	blocked := filepath.Join(dir, MemoryName+".tmp")
+	blocked := filepath.Join(dir, StateFileName+".tmp")
 	if err := os.Mkdir(blocked, 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -136,7 +136,7 @@ func TestStrayEtcdIsEvicted(t *testing.T) {
 	go func() { run <- a.Run(ctx) }()
 	select {
 	case <-ended:
-	case <-time.After(lab.Patience):
+	case <-time.After(lab.WaitTimeout):
 		t.Error("the stray process goes on")
 	}
 	cancel()

@@ -48,7 +48,7 @@ func (b *bench) register(key string) *httpcas.Register {
 
 func (b *bench) record(key string) arbiter.Record {
 	b.Helper()
-	v, _, err := b.register(key).Read(b.Within())
+	v, _, err := b.register(key).Read(b.WaitContext())
 	b.Must(err)
 	rec, err := arbiter.Decode(v)
 	b.Must(err)
@@ -59,16 +59,16 @@ func (b *bench) store(key string, rec arbiter.Record) {
 	b.Helper()
 	v, err := arbiter.Encode(rec)
 	b.Must(err)
-	_, at, err := b.register(key).Read(b.Within())
+	_, at, err := b.register(key).Read(b.WaitContext())
 	b.Must(err)
-	b.Must(b.register(key).CompareAndSwap(b.Within(), at, v))
+	b.Must(b.register(key).CompareAndSwap(b.WaitContext(), at, v))
 }
 
 func (b *bench) token() failover.Token { return b.tokenAt("a") }
 
 func (b *bench) tokenAt(site string) failover.Token {
 	b.Helper()
-	get, err := b.Client(site).Get(b.Within(), pairtoken.Key)
+	get, err := b.Client(site).Get(b.WaitContext(), pairtoken.Key)
 	b.Must(err)
 	if len(get.Kvs) == 0 {
 		return failover.Token{}
@@ -83,7 +83,7 @@ func (b *bench) options(key string) Options {
 // A new pair, again, elsewhere without being asked to, elsewhere.
 func TestInitPair(t *testing.T) {
 	b := start(t)
-	res, err := Init(b.Within(), b.options("one"))
+	res, err := Init(b.WaitContext(), b.options("one"))
 	b.Must(err)
 	rec, tok := b.record("one"), b.token()
 	if !res.Created || !res.Token || res.Before != "" || res.Alone || res.Generation != 1 || rec.ID != res.RecordID || rec.Generation != 1 || rec.Survivor.ID != 0 {
@@ -92,14 +92,14 @@ func TestInitPair(t *testing.T) {
 	if !tok.Present || tok.RecordID != rec.ID || tok.Generation != 1 || tok.Cluster != rec.ClusterID {
 		t.Fatalf("%+v", tok)
 	}
-	again, err := Init(b.Within(), b.options("one"))
+	again, err := Init(b.WaitContext(), b.options("one"))
 	if err != nil || again.Created || again.Token || again.RecordID != rec.ID || b.token() != tok || b.record("one") != rec {
 		t.Fatalf("again: %+v %v", again, err)
 	}
-	if _, err := Init(b.Within(), b.options("two")); !errors.Is(err, ErrBound) {
+	if _, err := Init(b.WaitContext(), b.options("two")); !errors.Is(err, ErrBound) {
 		t.Fatalf("elsewhere: %v", err)
 	}
-	if _, v, err := b.register("two").Read(b.Within()); err != nil || v.Exists() {
+	if _, v, err := b.register("two").Read(b.WaitContext()); err != nil || v.Exists() {
 		t.Fatalf("a refusal left a record: %v %v", v, err)
 	}
 	// The old record has moved on: the new generation lies above both.
@@ -109,7 +109,7 @@ func TestInitPair(t *testing.T) {
 	b.store("one", rec)
 	o := b.options("two")
 	o.Rebind, o.Old = true, b.register("one")
-	res, err = Init(b.Within(), o)
+	res, err = Init(b.WaitContext(), o)
 	b.Must(err)
 	if got := b.record("two"); !res.Created || res.Before != rec.ID || res.Generation != 8 || got.Generation != 8 || got.ID == rec.ID || got.Survivor.ID != 0 {
 		t.Fatalf("%+v %+v", res, got)
@@ -123,7 +123,7 @@ func TestInitPair(t *testing.T) {
 	b.store("three", left)
 	o = b.options("three")
 	o.Rebind = true
-	res, err = Init(b.Within(), o)
+	res, err = Init(b.WaitContext(), o)
 	if err != nil || res.Created || !res.Token || res.RecordID != left.ID || b.token().Generation != 12 {
 		t.Fatalf("%+v %v", res, err)
 	}
@@ -132,7 +132,7 @@ func TestInitPair(t *testing.T) {
 // What Init refuses, and leaves as it is.
 func TestInitRefuses(t *testing.T) {
 	b := start(t)
-	res, err := Init(b.Within(), b.options("bound"))
+	res, err := Init(b.WaitContext(), b.options("bound"))
 	b.Must(err)
 	rec := b.record("bound")
 	foreign := rec
@@ -144,22 +144,22 @@ func TestInitRefuses(t *testing.T) {
 	b.store("foreign", foreign)
 	b.store("used", used)
 	b.store("low", low)
-	b.Must(b.register("garbage").CompareAndSwap(b.Within(), arbiter.Absent, []byte("{")))
+	b.Must(b.register("garbage").CompareAndSwap(b.WaitContext(), arbiter.Absent, []byte("{")))
 	for _, key := range []string{"foreign", "used", "low", "garbage"} {
-		before, _, err := b.register(key).Read(b.Within())
+		before, _, err := b.register(key).Read(b.WaitContext())
 		b.Must(err)
 		o := b.options(key)
 		o.Rebind = true
-		if _, err := Init(b.Within(), o); !errors.Is(err, ErrTaken) {
+		if _, err := Init(b.WaitContext(), o); !errors.Is(err, ErrTaken) {
 			t.Errorf("%s: %v", key, err)
 		}
-		if after, _, err := b.register(key).Read(b.Within()); err != nil || string(after) != string(before) {
+		if after, _, err := b.register(key).Read(b.WaitContext()); err != nil || string(after) != string(before) {
 			t.Errorf("%s was changed: %v", key, err)
 		}
 	}
 	o := b.options("new")
 	o.Rebind, o.Old = true, b.register("garbage")
-	if _, err := Init(b.Within(), o); err == nil {
+	if _, err := Init(b.WaitContext(), o); err == nil {
 		t.Error("an old record that cannot be read is passed over")
 	}
 	if got := b.token(); got.RecordID != res.RecordID {
@@ -167,24 +167,24 @@ func TestInitRefuses(t *testing.T) {
 	}
 
 	c := b.Client("a")
-	third, err := c.MemberAddAsLearner(b.Within(), []string{"http://127.0.0.1:1"})
+	third, err := c.MemberAddAsLearner(b.WaitContext(), []string{"http://127.0.0.1:1"})
 	b.Must(err)
-	if _, err := Init(b.Within(), b.options("bound")); !errors.Is(err, pairtoken.ErrNotAPair) {
+	if _, err := Init(b.WaitContext(), b.options("bound")); !errors.Is(err, pairtoken.ErrNotAPair) {
 		t.Errorf("with a learner: %v", err)
 	}
-	_, err = c.MemberRemove(b.Within(), third.Member.ID)
+	_, err = c.MemberRemove(b.WaitContext(), third.Member.ID)
 	b.Must(err)
 
 	b.Must(b.Site("b").Stop())
 	lab.Until(b, "a knows that it has no leader", func() bool {
-		st, err := b.Site("a").Status(b.Within())
+		st, err := b.Site("a").Status(b.WaitContext())
 		return err == nil && st.Leader == 0
 	})
 	o = b.options("bound")
 	if testing.Short() {
 		o.ClientURLs = o.ClientURLs[1:] // the member that is down is asked for five seconds
 	}
-	if _, err := Init(b.Within(), o); !errors.Is(err, ErrNoLeader) {
+	if _, err := Init(b.WaitContext(), o); !errors.Is(err, ErrNoLeader) {
 		t.Errorf("one member is down: %v", err)
 	}
 }
@@ -195,15 +195,15 @@ func TestInitRefuses(t *testing.T) {
 func TestInitRepairs(t *testing.T) {
 	b := start(t)
 	o := b.options("pair")
-	_, err := Init(b.Within(), o)
+	_, err := Init(b.WaitContext(), o)
 	b.Must(err)
-	older, _, err := b.register("pair").Read(b.Within())
+	older, _, err := b.register("pair").Read(b.WaitContext())
 	b.Must(err)
 	put := func(value []byte) {
 		t.Helper()
-		_, at, err := b.register("pair").Read(b.Within())
+		_, at, err := b.register("pair").Read(b.WaitContext())
 		b.Must(err)
-		b.Must(b.register("pair").CompareAndSwap(b.Within(), at, value))
+		b.Must(b.register("pair").CompareAndSwap(b.WaitContext(), at, value))
 	}
 	for _, c := range []struct {
 		name string
@@ -212,7 +212,7 @@ func TestInitRepairs(t *testing.T) {
 		{"emptied", func() []byte { return nil }},
 		{"white space", func() []byte { return []byte("\n") }},
 		{"cut short", func() []byte {
-			now, _, err := b.register("pair").Read(b.Within())
+			now, _, err := b.register("pair").Read(b.WaitContext())
 			b.Must(err)
 			return now[:len(now)/2]
 		}},
@@ -230,12 +230,12 @@ func TestInitRepairs(t *testing.T) {
 		held, before := c.held(), b.token()
 		put(held)
 		o.Rebind = false
-		if _, err := Init(b.Within(), o); !errors.Is(err, ErrUnusable) || b.token() != before {
+		if _, err := Init(b.WaitContext(), o); !errors.Is(err, ErrUnusable) || b.token() != before {
 			t.Errorf("%s, not asked for: %v", c.name, err)
 		}
 		var kept []byte
 		o.Rebind, o.BackUp = true, func(v []byte) error { kept = v; return nil }
-		res, err := Init(b.Within(), o)
+		res, err := Init(b.WaitContext(), o)
 		if err != nil || !res.Repaired || !res.Token || string(kept) != string(held) {
 			t.Fatalf("%s: %+v %v, kept %q", c.name, res, err, kept)
 		}
@@ -245,7 +245,7 @@ func TestInitRepairs(t *testing.T) {
 		}
 	}
 	put([]byte("{"))
-	if _, err := Init(b.Within(), o); !errors.Is(err, ErrTaken) {
+	if _, err := Init(b.WaitContext(), o); !errors.Is(err, ErrTaken) {
 		t.Errorf("perhaps another pair's: %v", err)
 	}
 }
@@ -256,14 +256,14 @@ func TestInitAlone(t *testing.T) {
 	// The leader removes the other one: a leader that removes itself leaves nobody who knows that it is done.
 	lone := b.LeaderSite()
 	c := b.Client(lone)
-	list, err := c.MemberList(b.Within())
+	list, err := c.MemberList(b.WaitContext())
 	b.Must(err)
-	res, err := Init(b.Within(), b.options("pair"))
+	res, err := Init(b.WaitContext(), b.options("pair"))
 	b.Must(err)
 	old := b.tokenAt(lone)
 	for _, m := range list.Members {
 		if m.Name != lone {
-			_, err = c.MemberRemove(b.Within(), m.ID)
+			_, err = c.MemberRemove(b.WaitContext(), m.ID)
 			b.Must(err)
 		}
 	}
@@ -272,11 +272,11 @@ func TestInitAlone(t *testing.T) {
 	o.ClientURLs = []string{b.Site(lone).ClientURL}
 	o.Old = b.register("pair")
 	o.Rebind = true
-	if _, err := Init(b.Within(), o); !errors.Is(err, ErrTaken) {
+	if _, err := Init(b.WaitContext(), o); !errors.Is(err, ErrTaken) {
 		t.Errorf("the old record names nobody: %v", err)
 	}
 	o.Old = nil
-	res2, err := Init(b.Within(), o)
+	res2, err := Init(b.WaitContext(), o)
 	b.Must(err)
 	rec, tok := b.record("alone"), b.tokenAt(lone)
 	if !res2.Alone || res2.Generation != 3 || rec.Survivor.ID != tok.Members[0]+tok.Members[1]-tok.Other(rec.Survivor.ID) || rec.Survivor.Name != lone || rec.ClaimEnd.Index == 0 {
@@ -285,13 +285,13 @@ func TestInitAlone(t *testing.T) {
 	if tok.Generation != 2 || tok.RecordID != rec.ID || tok.RecordID == res.RecordID || tok.Members != old.Members {
 		t.Errorf("%+v", tok)
 	}
-	if again, err := Init(b.Within(), o); err != nil || again.Created || again.Token {
+	if again, err := Init(b.WaitContext(), o); err != nil || again.Created || again.Token {
 		t.Errorf("again: %+v %v", again, err)
 	}
-	_, err = c.Delete(b.Within(), pairtoken.Key)
+	_, err = c.Delete(b.WaitContext(), pairtoken.Key)
 	b.Must(err)
 	o.Register = b.register("untold")
-	if _, err := Init(b.Within(), o); !errors.Is(err, pairtoken.ErrNotAPair) {
+	if _, err := Init(b.WaitContext(), o); !errors.Is(err, pairtoken.ErrNotAPair) {
 		t.Errorf("without a token: %v", err)
 	}
 }

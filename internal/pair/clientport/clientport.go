@@ -37,7 +37,7 @@ func (c Config) Access() etcdsettings.Access {
 
 // Resolve returns the URLs to ask, each with its scheme, and a dialer with the certificates.
 func (c Config) Resolve(ctx context.Context) (*etcdapi.Dialer, []string, error) {
-	var taken etcdsettings.Settings
+	var taken etcdsettings.Inherited
 	urls := slices.Clone(c.URLs)
 	if c.AsksLocal() {
 		taken = c.fromLocalEtcd(ctx)
@@ -65,17 +65,17 @@ func (c Config) Survey(ctx context.Context) ([]etcdapi.Answer, error) {
 
 // fromLocalEtcd returns how the etcd of this machine is reached. That is the etcd of TWOK_DATA_DIR,
 // or the only one if it has the default port.
-func (c Config) fromLocalEtcd(ctx context.Context) etcdsettings.Settings {
+func (c Config) fromLocalEtcd(ctx context.Context) etcdsettings.Inherited {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	dir := os.Getenv(setting.Variable("data-dir"))
 	local, err := etcdprocess.FindLocal(ctx, dir)
 	if err != nil {
-		return etcdsettings.Settings{} // the default is tried, and its error is reported
+		return etcdsettings.Inherited{} // the default is tried, and its error is reported
 	}
 	taken := etcdsettings.Take(etcdsettings.Of(local), c.Access())
 	if dir == "" && !HasDefaultPort(taken.Values.Client.URL) {
-		return etcdsettings.Settings{}
+		return etcdsettings.Inherited{}
 	}
 	return taken
 }

@@ -12,8 +12,8 @@ import (
 
 func TestCompare(t *testing.T) {
 	p := lab.NewPair(t, lab.Minors[len(lab.Minors)-1], lab.WithoutAgents)
-	p.Must(p.Start(p.Within()))
-	p.Must(p.WaitServing(p.Within()))
+	p.Must(p.Start(p.WaitContext()))
+	p.Must(p.WaitServing(p.WaitContext()))
 	cl := p.Client("a")
 	gives := func(d member.Digest, err error) Reader {
 		return func(context.Context, int64) (member.Digest, error) { return d, err }
@@ -31,7 +31,7 @@ func TestCompare(t *testing.T) {
 		return func() { cancel(); <-ended }
 	}
 
-	if _, err := Compare(p.Within(), cl, own); !errors.Is(err, ErrUnanswered) {
+	if _, err := Compare(p.WaitContext(), cl, own); !errors.Is(err, ErrUnanswered) {
 		t.Errorf("without an agent: %v", err)
 	}
 	for name, c := range map[string]struct {
@@ -46,14 +46,14 @@ func TestCompare(t *testing.T) {
 		"damaged":            {gives(member.Digest{}, member.ErrDatabase), false, ErrUnreadable},
 	} {
 		stop := answerWith(c.survivor)
-		if equal, err := Compare(p.Within(), cl, own); equal != c.equal || !errors.Is(err, c.err) {
+		if equal, err := Compare(p.WaitContext(), cl, own); equal != c.equal || !errors.Is(err, c.err) {
 			t.Errorf("%s: %t, %v", name, equal, err)
 		}
 		stop()
 	}
 
 	// The learner's agent gives a request up, and asks again while the survivor's still reads.
-	first, giveUp := context.WithCancel(p.Within())
+	first, giveUp := context.WithCancel(p.WaitContext())
 	var begun atomic.Bool
 	defer answerWith(func(ctx context.Context, revision int64) (member.Digest, error) {
 		if begun.Swap(true) {
@@ -66,7 +66,7 @@ func TestCompare(t *testing.T) {
 	if _, err := Compare(first, cl, own); err == nil {
 		t.Error("a request that was given up has an answer")
 	}
-	if equal, err := Compare(p.Within(), cl, own); !equal {
+	if equal, err := Compare(p.WaitContext(), cl, own); !equal {
 		t.Errorf("the second request: %v", err)
 	}
 }

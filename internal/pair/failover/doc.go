@@ -43,7 +43,7 @@
 //     be applied, on data read in that critical section (P7).
 //  2. Swap with Claim set is emitted only while the locks are held, on a record
 //     read after they were taken, and only if Eligible says so; the exceptions are
-//     reasserted (P17), takenBack (P16), TakeOut (P19) and givenBack (P21), which append
+//     reasserted (P17), takenBack (P16), DrainClaim (P19) and givenBack (P21), which append
 //     nothing.
 //  3. Between Stop and Release no other member's call is made, except to rejoin (P12).
 //  4. No action that destroys or hides data (Rewrite) is emitted before

@@ -32,7 +32,7 @@ func TestDrainInHistory(t *testing.T) {
 	mine, theirs := baseData(), baseData()
 	theirs.Member = idB
 	whole := NoteWhole(baseRecord(), idA, idB, 90, Stamp{})
-	out := TakeOut(Leave(whole, idA, "", Stamp{}), arbiter.Member{ID: idB}, mine.Last, Stamp{})
+	out := DrainClaim(Leave(whole, idA, "", Stamp{}), arbiter.Member{ID: idB}, mine.Last, Stamp{})
 	back := Undrain(out, Stamp{})
 	for _, c := range []struct {
 		name           string

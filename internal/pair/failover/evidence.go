@@ -35,8 +35,8 @@ func Survey(d Data, m Membership) Data {
 	return d
 }
 
-// Wrote adds a write of the token's key. Writes for two record IDs make the tail Bad.
-func (t *Tail) Wrote(recordID string, generation uint64) {
+// AddWrite adds a write of the token's key. Writes for two record IDs make the tail Bad.
+func (t *Tail) AddWrite(recordID string, generation uint64) {
 	t.Bad = t.Bad || (t.RecordID != "" && t.RecordID != recordID)
 	t.Writes = true
 	t.RecordID = recordID
@@ -104,8 +104,8 @@ func ListOf(ms []ConfMember, self uint64, site []string, former ...string) List 
 	return l
 }
 
-// Answers stores the status that the local etcd gave at its client port.
-func (o *Obs) Answers(member, cluster, leader uint64) {
+// SetStatus stores the status that the local etcd gave at its client port.
+func (o *Obs) SetStatus(member, cluster, leader uint64) {
 	if o.Member != member {
 		o.Voters = Voters{}
 		o.TokenRead = false
@@ -119,8 +119,8 @@ func (o *Obs) Answers(member, cluster, leader uint64) {
 	}
 }
 
-// Silent notes that the local etcd does not answer at its client port, and is in the state e.
-func (o *Obs) Silent(e EtcdState) {
+// SetSilent notes that the local etcd does not answer at its client port, and is in the state e.
+func (o *Obs) SetSilent(e EtcdState) {
 	o.Etcd = e
 	o.Leader = 0
 	o.Learner = false
@@ -128,9 +128,9 @@ func (o *Obs) Silent(e EtcdState) {
 	o.Voters = Voters{}
 }
 
-// Lists stores the member list that the local member has applied. It returns false if that
+// SetMembers stores the member list that the local member has applied. It returns false if that
 // list lacks the member, as it does until the member has applied its own addition.
-func (o *Obs) Lists(ms []ConfMember) bool {
+func (o *Obs) SetMembers(ms []ConfMember) bool {
 	o.Learner = false
 	o.Voters = Voters{}
 	i := slices.IndexFunc(ms, func(m ConfMember) bool { return m.ID == o.Member })
@@ -142,16 +142,16 @@ func (o *Obs) Lists(ms []ConfMember) bool {
 	return true
 }
 
-// Holds stores the pair token that the local member has applied. The term of its entry is
+// SetToken stores the pair token that the local member has applied. The term of its entry is
 // dropped, because that is read only under the locks.
-func (o *Obs) Holds(t Token) {
+func (o *Obs) SetToken(t Token) {
 	t.EntryTerm = 0
 	o.TokenRead = true
 	o.Token = t
 }
 
-// Renamed is what is left of the observation when the WAL has got another member ID.
-func (o Obs) Renamed(member, cluster uint64) Obs {
+// WithNewID is what is left of the observation when the WAL has got another member ID.
+func (o Obs) WithNewID(member, cluster uint64) Obs {
 	return Obs{Etcd: EtcdAway, Member: member, Cluster: cluster,
 		Version: o.Version, Other: o.Other, OtherVersion: o.OtherVersion, Peer: o.Peer, Unsafe: o.Unsafe,
 		Unsupported: o.Unsupported}

@@ -34,11 +34,11 @@ func TestSurvey(t *testing.T) {
 
 func TestTailWrote(t *testing.T) {
 	var tail Tail
-	tail.Wrote("rec", 3)
-	tail.Wrote("rec", 2)
+	tail.AddWrite("rec", 3)
+	tail.AddWrite("rec", 2)
 	same(t, "one record", tail, Tail{Writes: true, RecordID: "rec", Generation: 3})
-	tail.Wrote("other", 1)
-	tail.Wrote("other", 4)
+	tail.AddWrite("other", 1)
+	tail.AddWrite("other", 4)
 	same(t, "two records", tail, Tail{Writes: true, Bad: true, RecordID: "other", Generation: 4})
 }
 
@@ -86,20 +86,20 @@ func TestObservation(t *testing.T) {
 		t.Helper()
 		same(t, name, edited(before, do), edited(before, want))
 	}
-	step("no leader", func(o *Obs) { o.Answers(idA, clusterID, 0) },
+	step("no leader", func(o *Obs) { o.SetStatus(idA, clusterID, 0) },
 		func(o *Obs) { o.Etcd, o.Leader = EtcdNoLeader, 0 })
-	step("another member answers", func(o *Obs) { o.Answers(idC, 99, idA) },
+	step("another member answers", func(o *Obs) { o.SetStatus(idC, 99, idA) },
 		func(o *Obs) { o.Member, o.Cluster, o.Voters, o.TokenRead = idC, 99, Voters{}, false })
-	step("silent", func(o *Obs) { o.Silent(EtcdAway) }, func(o *Obs) {
+	step("silent", func(o *Obs) { o.SetSilent(EtcdAway) }, func(o *Obs) {
 		o.Etcd, o.Leader, o.Learner, o.Alarm, o.Voters = EtcdAway, 0, false, false, Voters{}
 	})
-	step("not in its own list", func(o *Obs) { same(t, "listed", o.Lists(pairOf(idB)), false) },
+	step("not in its own list", func(o *Obs) { same(t, "listed", o.SetMembers(pairOf(idB)), false) },
 		func(o *Obs) { o.Learner, o.Voters = false, Voters{} })
 	learner := []ConfMember{{ID: idB}, {ID: idA, Learner: true}}
-	step("a learner", func(o *Obs) { same(t, "listed", o.Lists(learner), true) },
+	step("a learner", func(o *Obs) { same(t, "listed", o.SetMembers(learner), true) },
 		func(o *Obs) { o.Voters = VotersOf(learner) })
-	step("a token", func(o *Obs) { o.Holds(Token{Present: true, EntryTerm: 5}) },
+	step("a token", func(o *Obs) { o.SetToken(Token{Present: true, EntryTerm: 5}) },
 		func(o *Obs) { o.Token = Token{Present: true} })
-	same(t, "a new ID", before.Renamed(idC, 99), Obs{Etcd: EtcdAway, Member: idC, Cluster: 99,
+	same(t, "a new ID", before.WithNewID(idC, 99), Obs{Etcd: EtcdAway, Member: idC, Cluster: 99,
 		Version: v36, Other: idB, OtherVersion: v37, Peer: true, Unsafe: true})
 }

@@ -70,7 +70,7 @@ func TestCheckGiveBack(t *testing.T) {
 		{"applied", OnlyCopy, func(_ *arbiter.Record, d *Data, _ *Own) { d.Applied++ }},
 		{"led", OnlyCopy, func(_ *arbiter.Record, d *Data, _ *Own) { d.Last.Term, d.Term = 7, 7 }},
 		{"voted", OnlyCopy, func(_ *arbiter.Record, d *Data, _ *Own) { d.Term = 7 }},
-		{"a newer token", TokenTail, func(_ *arbiter.Record, d *Data, _ *Own) { d.Tail.Wrote("rec", 2) }},
+		{"a newer token", TokenTail, func(_ *arbiter.Record, d *Data, _ *Own) { d.Tail.AddWrite("rec", 2) }},
 		{"a broken token", TokenTail, func(_ *arbiter.Record, d *Data, _ *Own) { d.Tail.Bad = true }},
 		{"no token", TokenMissing, func(_ *arbiter.Record, d *Data, _ *Own) { d.Token.Present = false }},
 		{"a bad token", TokenBad, func(_ *arbiter.Record, d *Data, _ *Own) { d.Token.Bad = true }},

@@ -35,7 +35,7 @@ func TestKeepLogAfterDrain(t *testing.T) {
 	} {
 		rec := Create("rec", 7, Stamp{})
 		rec.Generation = 3
-		rec = TakeOut(rec, arbiter.Member{ID: survivor}, arbiter.Position{Index: 10, Term: 2}, Stamp{})
+		rec = DrainClaim(rec, arbiter.Member{ID: survivor}, arbiter.Position{Index: 10, Term: 2}, Stamp{})
 		rec = Confirm(rec, arbiter.Position{Index: 21, Term: 2}, Stamp{})
 		d := Data{Member: self, Commit: 20, Applied: 20, Last: arbiter.Position{Index: 20, Term: 2},
 			Token: Token{Present: true, RecordID: "rec", Generation: 3},

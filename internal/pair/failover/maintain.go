@@ -58,10 +58,10 @@ func NotDrained(rec arbiter.Record, why string, st Stamp) arbiter.Record {
 	return arbiter.Fit(next)
 }
 
-// TakeOut is the claim of a drain: me continues without the other member while the pair is whole
+// DrainClaim is the claim of a drain: me continues without the other member while the pair is whole
 // (P19). at is a position that both have committed. Nothing is appended: the history forks at the
 // removal that follows, and every entry up to there is in both logs (P13).
-func TakeOut(rec arbiter.Record, me arbiter.Member, at arbiter.Position,
+func DrainClaim(rec arbiter.Record, me arbiter.Member, at arbiter.Position,
 	st Stamp) arbiter.Record {
 	next := claim(rec, me, rec.Generation+1, "the other member is taken out of service", st)
 	next.Drain = true

@@ -12,7 +12,7 @@ func TestNoteOfADrain(t *testing.T) {
 	st := Stamp{Nonce: "n", Now: 1}
 	me := arbiter.Member{ID: idA, Name: "a"}
 	asked := Leave(baseRecord(), idB, note, st)
-	drained := TakeOut(asked, me, arbiter.Position{Index: 9, Term: 2}, st)
+	drained := DrainClaim(asked, me, arbiter.Position{Index: 9, Term: 2}, st)
 	paused := Pause(asked, 0, "paused by somebody", st)
 	for _, c := range []struct {
 		name string

@@ -7,22 +7,22 @@ import (
 	"twok/arbiter"
 )
 
-// Deed is something that a member or its agent does, and that a rule may refuse.
+// Operation is something that a member or its agent does, and that a rule may refuse.
 // Each is one bit, so a value can be a set of operations.
-type Deed uint16
+type Operation uint16
 
 // The operations, in the order of the table in docs/design/rules.md.
 const (
-	ToStopForClaim Deed = 1 << iota // etcd is stopped for a claim (P7)
-	ToRunOrder                      // the same for an operator's forced claim (P18)
-	ToClaim                         // a claim is made (Eligible asks more) or given back (P21)
-	ToBeArmed                       // this member could claim now; ToClaim is asked next
-	ToServeAlone                    // a survivor keeps serving alone
-	ToRejoin                        // a learner is added, and the local WAL rewritten (P12)
-	ToBePromoted                    // that learner is promoted
-	ToWriteToken                    // the pair token is written (P14)
-	ToRestart                       // etcd is restarted: the peer is back, and nobody leads
-	ToStopOnLoss                    // the loser's etcd is stopped, so its clients leave (P25)
+	ToStopForClaim Operation = 1 << iota // etcd is stopped for a claim (P7)
+	ToRunOrder                           // the same for an operator's forced claim (P18)
+	ToClaim                              // a claim is made (Eligible asks more) or given back (P21)
+	ToBeArmed                            // this member could claim now; ToClaim is asked next
+	ToServeAlone                         // a survivor keeps serving alone
+	ToRejoin                             // a learner is added, and the local WAL rewritten (P12)
+	ToBePromoted                         // that learner is promoted
+	ToWriteToken                         // the pair token is written (P14)
+	ToRestart                            // etcd is restarted: the peer is back, and nobody leads
+	ToStopOnLoss                         // the loser's etcd is stopped, so its clients leave (P25)
 )
 
 var operationNames = [...]string{"stop etcd for a claim", "carry out a forced claim", "claim",
@@ -30,7 +30,7 @@ var operationNames = [...]string{"stop etcd for a claim", "carry out a forced cl
 	"stop etcd on loss"}
 
 // String names the operations of a set.
-func (d Deed) String() string {
+func (d Operation) String() string {
 	var names []string
 	for i, name := range operationNames {
 		if d&(1<<i) != 0 {
@@ -50,20 +50,20 @@ type facts struct {
 
 // Refusal is one row of the table: while its condition holds, it refuses these operations.
 type Refusal struct {
-	Rule  string // of docs/design/protocol.md
-	Why   Reason // RecordUnread stands for whatever the record's status names
-	Deeds Deed
-	When  string // the condition in words, for the manual
-	holds func(facts) bool
+	Rule       string // of docs/design/protocol.md
+	Why        Reason // RecordUnread stands for whatever the record's status names
+	Operations Operation
+	When       string // the condition in words, for the manual
+	holds      func(facts) bool
 }
 
 // Refusals lists the table.
 func Refusals() []Refusal { return slices.Clone(refusals) }
 
 // refusal returns the reason of the first row that forbids the operation, or None.
-func (c facts) refusal(d Deed) Reason {
+func (c facts) refusal(d Operation) Reason {
 	for i := range refusals {
-		if r := &refusals[i]; r.Deeds&d != 0 && r.holds(c) {
+		if r := &refusals[i]; r.Operations&d != 0 && r.holds(c) {
 			if r.Why == RecordUnread {
 				return c.RecStatus.Reason()
 			}

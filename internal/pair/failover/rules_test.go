@@ -10,7 +10,7 @@ func TestRefusedOperations(t *testing.T) {
 	)
 	for _, c := range []struct {
 		why  Reason
-		want Deed
+		want Operation
 		edit func(s *State)
 	}{
 		{EtcdUnsafe, stop | ToServeAlone, func(s *State) { s.Obs.Unsafe = true }},
@@ -31,7 +31,7 @@ func TestRefusedOperations(t *testing.T) {
 		m := machine{s: representative(Leading)}
 		m.s.List = joinable()
 		c.edit(&m.s)
-		var got Deed
+		var got Operation
 		for i := range operationNames {
 			if m.refusal(1<<i) == c.why {
 				got |= 1 << i

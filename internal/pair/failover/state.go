@@ -487,9 +487,9 @@ type CriticalSection struct {
 	Data Data
 	// GivingBack says that the locks were taken to give this member's claim back (P21).
 	GivingBack bool
-	// Judging says that the locks were taken to check a lone member's data against the record
+	// StartCheck says that the locks were taken to check a lone member's data against the record
 	// before its etcd starts (P16). No claim follows, and a failure lets etcd start.
-	Judging bool
+	StartCheck bool
 	// Retried says that this claim has repeated a call to the arbiter. The first retry is always made,
 	// and further ones only on conditions: see retryCall.
 	Retried bool

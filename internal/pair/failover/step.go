@@ -60,7 +60,7 @@ func (m *machine) emit(a Action) bool {
 }
 
 // refusal returns why the table of refusals forbids the operation now, or None.
-func (m *machine) refusal(d Deed) Reason {
+func (m *machine) refusal(d Operation) Reason {
 	return facts{&m.s.View, &m.s.Persistent, m.claimer()}.refusal(d)
 }
 
@@ -130,7 +130,7 @@ func (m *machine) advanceTimers() {
 	}
 	s.Flapping = s.Flapping.after(o, o.Start != s.Obs.Start, n, p)
 	if s.flaps() && o.Etcd == EtcdLed && o.Stalled {
-		o.Silent(EtcdNoLeader) // etcd notices that only after an election timeout or two (P26)
+		o.SetSilent(EtcdNoLeader) // etcd notices that only after an election timeout or two (P26)
 	}
 	s.Obs = o
 	switch o.Etcd {

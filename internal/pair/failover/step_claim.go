@@ -240,7 +240,7 @@ func (m *machine) decideClaim() {
 		m.undo()
 		return
 	}
-	if s.Judging {
+	if s.StartCheck {
 		m.finishStartCheck()
 		return
 	}
@@ -289,7 +289,7 @@ func (m *machine) decideClaim() {
 // cannot notice that the partition has healed. So only the first retry is unconditional (P7).
 func (m *machine) retryCall() bool {
 	s := &m.s
-	if s.P.RetryFor == 0 || s.Judging || s.Retried && (s.Obs.Peer || s.Held >= s.P.RetryFor) {
+	if s.P.RetryFor == 0 || s.StartCheck || s.Retried && (s.Obs.Peer || s.Held >= s.P.RetryFor) {
 		return false
 	}
 	s.Retried = true
@@ -345,7 +345,7 @@ func (m *machine) startAppend() {
 	s := &m.s
 	claim := arbiter.Record{Forced: s.Forced, Fork: s.LastClaim.Fork}
 	claim.Survivor.ID = cmp.Or(s.NewID, s.Data.Member)
-	if !m.emit(Surgery(s.Data, claim)) {
+	if !m.emit(AppendFor(s.Data, claim)) {
 		m.abortSection(AppendFailed)
 		return
 	}
@@ -421,7 +421,7 @@ func (m *machine) claimer() uint64 {
 // again at once. The next stop waits for an exponential back-off with jitter (P7).
 func (m *machine) abortSection(why Reason) {
 	s := &m.s
-	if s.Judging {
+	if s.StartCheck {
 		m.allowStart() // a record that cannot be read does not keep a true survivor down
 		return
 	}

@@ -66,7 +66,7 @@ func (m *machine) drainRequested() bool {
 func (m *machine) claimForDrain() {
 	s := &m.s
 	if m.e.Outcome == Done && s.Phase == Leading && s.Why == None && m.drainRequested() &&
-		m.swap(ForReassert, TakeOut(s.Rec, arbiter.Member{ID: m.self()}, m.e.Position, m.e.Stamp)) {
+		m.swap(ForReassert, DrainClaim(s.Rec, arbiter.Member{ID: m.self()}, m.e.Position, m.e.Stamp)) {
 		return
 	}
 	s.TokenWait = s.P.ListEvery

@@ -7,7 +7,7 @@ package failover
 // and the data are then read as for a claim, and finishStartCheck decides.
 func (m *machine) beginStartCheck() {
 	if m.emit(Action{Kind: Stop}) {
-		m.s.Judging = true
+		m.s.StartCheck = true
 		m.enter(Stopping)
 	}
 }
@@ -20,7 +20,7 @@ func (m *machine) finishStartCheck() {
 		m.allowStart()
 		return
 	}
-	m.s.Judging = false
+	m.s.StartCheck = false
 	m.enter(Fenced)
 	m.keepDown(why)
 }
@@ -54,7 +54,7 @@ func (m *machine) whyOutdated() Reason {
 // allowStart ends a critical section that was no claim, and so causes no back-off.
 func (m *machine) allowStart() {
 	s := &m.s
-	s.Judging = false
+	s.StartCheck = false
 	s.KeepDown = false
 	s.KeepDownFor = None
 	m.emit(Action{Kind: Release})

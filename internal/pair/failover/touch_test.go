@@ -19,7 +19,7 @@ func TestNotArmedIsNotTouched(t *testing.T) {
 	}{
 		{"nothing", func(*Obs) {}, None},
 		{"NOSPACE", func(o *Obs) { o.Alarm = true }, None},
-		{"blind", func(o *Obs) { o.Silent(EtcdBlind) }, EtcdUnseen},
+		{"blind", func(o *Obs) { o.SetSilent(EtcdBlind) }, EtcdUnseen},
 		{"denied", func(o *Obs) { o.Denied = true }, EtcdAuth},
 		{"CORRUPT", func(o *Obs) { o.Corrupt = true }, EtcdAlarm},
 		{"a check", func(o *Obs) { o.Unfit = "exchange" }, Barred},

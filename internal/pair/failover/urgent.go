@@ -10,7 +10,7 @@ func (s *State) CallsArbiter() bool { return s.Phase == Deciding || s.Phase == C
 // KeepsPairDown says whether the other member is back while a slow arbiter keeps etcd stopped.
 // Without the claim the pair would write again.
 func (s *State) KeepsPairDown() bool {
-	ordinary := !s.ByOrder && !s.KeepDown && !s.GivingBack && !s.Judging
+	ordinary := !s.ByOrder && !s.KeepDown && !s.GivingBack && !s.StartCheck
 	return ordinary && s.CallsArbiter() && s.Obs.Peer && s.PeerGone && 4*s.Held > s.P.RetryFor
 }
 

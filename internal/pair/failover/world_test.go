@@ -396,8 +396,8 @@ func (w *world) write(n int) string {
 func (s *site) obs() Obs {
 	w, e := s.w, &s.etcd
 	o := Obs{Start: e.start, Version: e.version, Member: e.id, Cluster: clusterID, Other: s.other().etcd.id, OtherVersion: s.other().etcd.version, Store: s.trust, Blank: s.blank, Joins: s.joins, Untried: s.untried == e.start, Unjudged: s.waits, Restarted: s.restarted}
-	o.Silent(EtcdAway)
-	o.Holds(e.token(e.commit))
+	o.SetSilent(EtcdAway)
+	o.SetToken(e.token(e.commit))
 	o.Peer = w.link && s.other().alive()
 	o.Contact = o.Peer
 	if s.blind || s.blank {
@@ -407,7 +407,7 @@ func (s *site) obs() Obs {
 		return o
 	}
 	if s.unseen {
-		o.Silent(EtcdBlind)
+		o.SetSilent(EtcdBlind)
 		return o
 	}
 	o.Etcd = EtcdNoLeader
@@ -419,13 +419,13 @@ func (s *site) obs() Obs {
 		ms, _ := l.etcd.conf(l.etcd.commit)
 		for _, m := range ms {
 			if m.ID == e.id {
-				o.Answers(e.id, clusterID, l.etcd.id)
+				o.SetStatus(e.id, clusterID, l.etcd.id)
 				o.Learner = m.Learner
 			}
 		}
 	}
 	if ms, _ := e.conf(e.commit); o.Etcd == EtcdLed && !o.Learner { // a learner refuses to show its list
-		o.Lists(ms)
+		o.SetMembers(ms)
 	}
 	return o
 }
@@ -456,7 +456,7 @@ func (s *site) data(asked uint64) Data {
 		case x.del:
 			d.TokenIndex = 0
 		case x.token.Present && tail:
-			d.Tail.Wrote(x.token.RecordID, x.token.Generation)
+			d.Tail.AddWrite(x.token.RecordID, x.token.Generation)
 		case x.token.Present:
 			d.TokenIndex = uint64(i + 1)
 		}

@@ -58,7 +58,7 @@ func (o Options) order(ctx context.Context) (out maintain.Outcome, err error) {
 		out, err = o.askAgent(ctx, control.HandOverRequest{Wait: o.Wait, Timeout: o.Timeout})
 		return out, o.refuseWithoutAgent(ctx, err)
 	}
-	drain := maintain.Drain{Timeout: o.Timeout, Wait: o.Wait, Say: o.OnStep}
+	drain := maintain.Drain{Timeout: o.Timeout, Wait: o.Wait, OnStep: o.OnStep}
 	drain.Dialer, drain.Endpoints, err = o.localClientPort(ctx).Resolve(ctx)
 	if err != nil {
 		return out, err

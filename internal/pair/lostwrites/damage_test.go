@@ -108,7 +108,7 @@ func TestDamaged(t *testing.T) {
 			p.Must(os.WriteFile(db(d),
 				make([]byte, 1<<16), 0o600))
 		}},
-		"a WAL from before the database": {member.ErrInsane, func(d string) {
+		"a WAL from before the database": {member.ErrInconsistent, func(d string) {
 			p.Must(os.RemoveAll(filepath.Join(d, "wal")))
 			p.Must(os.CopyFS(filepath.Join(d, "wal"), os.DirFS(filepath.Join(old, "wal"))))
 		}},
@@ -157,7 +157,7 @@ func TestDamaged(t *testing.T) {
 		}
 		if err != nil {
 			failed++
-			if !errors.Is(err, member.ErrDatabase) && !errors.Is(err, member.ErrInsane) &&
+			if !errors.Is(err, member.ErrDatabase) && !errors.Is(err, member.ErrInconsistent) &&
 				!errors.Is(err, fs.ErrNotExist) {
 				t.Fatalf("an error of no class: %v", err)
 			}

@@ -103,7 +103,7 @@ func openDir(path, copyDir string) (d *dir, err error) {
 	}
 	if d.applied > d.summary.Last.Index {
 		return d, fmt.Errorf("consistent_index %d is beyond the end of the log, %s: %w", d.applied,
-			d.summary.Last, member.ErrInsane)
+			d.summary.Last, member.ErrInconsistent)
 	}
 	if bytes := d.unapplied(); bytes > 0 {
 		if err := d.replay(copyDir, bytes); err != nil {

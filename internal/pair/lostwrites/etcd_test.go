@@ -35,7 +35,7 @@ func init() {
 // before writes what both histories share.
 func before(p *pair, c *clientv3.Client) {
 	p.Helper()
-	ctx := p.Within()
+	ctx := p.WaitContext()
 	for i := range 30 {
 		_, err := c.Put(ctx, fmt.Sprintf("shared/%02d", i), fmt.Sprint("old", i))
 		p.Must(err)
@@ -49,7 +49,7 @@ func before(p *pair, c *clientv3.Client) {
 // workload makes every kind of change and returns the highest revision that was acknowledged.
 func workload(p *pair, c *clientv3.Client) int64 {
 	p.Helper()
-	ctx := p.Within()
+	ctx := p.WaitContext()
 	last := int64(0)
 	do := func(op clientv3.Op) clientv3.OpResponse {
 		p.Helper()
@@ -130,7 +130,7 @@ func workload(p *pair, c *clientv3.Client) int64 {
 // keysOf is the whole key space, values included.
 func keysOf(p *pair, c *clientv3.Client) map[string]string {
 	p.Helper()
-	r, err := c.Get(p.Within(), "\x00", clientv3.WithFromKey())
+	r, err := c.Get(p.WaitContext(), "\x00", clientv3.WithFromKey())
 	p.Must(err)
 	out := map[string]string{}
 	for _, kv := range r.Kvs {
@@ -146,7 +146,7 @@ func replay(p *pair, l *Listing, overwrite bool) (string, error) {
 	p.Must(l.Script(&script, overwrite))
 	name := filepath.Join(p.TempDir(), "replay.sh")
 	p.Must(os.WriteFile(name, script.Bytes(), 0o700))
-	etcdctl, err := lab.Etcdctl(p.Within(), "3.7", os.Stderr)
+	etcdctl, err := lab.Etcdctl(p.WaitContext(), "3.7", os.Stderr)
 	p.Must(err)
 	cmd := exec.CommandContext(p.Context(), "/bin/sh", name)
 	cmd.Dir = filepath.Dir(name)
@@ -183,7 +183,7 @@ func TestExactly(t *testing.T) {
 				p.Must(err)
 				p.lead("a")
 				c := p.Client("a")
-				start, err := c.Get(p.Within(), "x")
+				start, err := c.Get(p.WaitContext(), "x")
 				p.Must(err)
 				fork := start.Header.Revision
 				acked := workload(p, c)
@@ -254,7 +254,7 @@ func survivor(p *pair, wanted map[string]string) {
 	t.Helper()
 	p.lead("b")
 	cb := p.Client("b")
-	ctx := p.Within()
+	ctx := p.WaitContext()
 	for k, v := range map[string]string{"shared/00": "survivor's", "shared/01": "survivor's",
 		"txn/a": "2", "later": "x"} {
 		_, err := cb.Put(ctx, k, v)
@@ -304,7 +304,7 @@ func survivor(p *pair, wanted map[string]string) {
 	}
 	keep := map[string]string{"shared/00": mine["shared/00"], "shared/01": mine["shared/01"]}
 	// Somebody writes between the look and the replay.
-	_, err = cb.Put(p.Within(), oddKeys[3], "meanwhile")
+	_, err = cb.Put(p.WaitContext(), oddKeys[3], "meanwhile")
 	p.Must(err)
 	out, err := replay(p, l, false)
 	if code := exitCode(err); code != 3 || strings.Count(out, "left as it is") != 1 {
@@ -320,9 +320,9 @@ func survivor(p *pair, wanted map[string]string) {
 	expect("after the replay", skipped)
 
 	// The keys are bound to a lease of the same TTL again.
-	kv, err := cb.Get(p.Within(), "leased")
+	kv, err := cb.Get(p.WaitContext(), "leased")
 	p.Must(err)
-	ttl, err := cb.TimeToLive(p.Within(), clientv3.LeaseID(kv.Kvs[0].Lease))
+	ttl, err := cb.TimeToLive(p.WaitContext(), clientv3.LeaseID(kv.Kvs[0].Lease))
 	if err != nil || ttl.GrantedTTL != 3600 {
 		t.Errorf("lease of the key: %+v, %v", ttl, err)
 	}
@@ -335,12 +335,12 @@ func survivor(p *pair, wanted map[string]string) {
 	}
 	expect("after the guarded replay", skipped)
 	wanted["shared/02"] = ""
-	p.Must(l.Compare(p.Within(), cb))
+	p.Must(l.Compare(p.WaitContext(), cb))
 	if out, err := replay(p, l, true); err != nil {
 		t.Fatalf("replay with conflicts: %v, %s", err, out)
 	}
 	expect("after the overwrite", nil)
-	p.Must(l.Compare(p.Within(), cb))
+	p.Must(l.Compare(p.WaitContext(), cb))
 	for _, k := range l.Keys {
 		if k.Status != Same {
 			t.Errorf("%q is %s after the replay", k.Key, k.Status)
@@ -394,7 +394,7 @@ func TestStorm(t *testing.T) {
 		before(p, p.Client("a"))
 		p.split()
 		p.lead("a")
-		ctx, stop := context.WithCancel(p.Within())
+		ctx, stop := context.WithCancel(p.WaitContext())
 		defer stop()
 		const writers = 16
 		acked, tried := make([]map[string]bool, writers), make([]map[string]bool, writers)

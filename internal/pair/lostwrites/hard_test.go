@@ -25,7 +25,7 @@ import (
 // token writes a pair token as P14 would, and returns its revision.
 func (p *pair) token(generation uint64) int64 {
 	p.Helper()
-	st, err := p.Site("a").Status(p.Within())
+	st, err := p.Site("a").Status(p.WaitContext())
 	p.Must(err)
 	a, b := p.ids["a"], p.ids["b"]
 	tok := failover.Token{Present: true, RecordID: recordID, Generation: generation,
@@ -33,7 +33,7 @@ func (p *pair) token(generation uint64) int64 {
 		Members: [2]uint64{min(a, b), max(a, b)}, Term: st.RaftTerm}
 	v, err := pairtoken.Encode(tok, arbiter.NewNonce())
 	p.Must(err)
-	r, err := p.Client("a").Put(p.Within(), pairtoken.Key, string(v))
+	r, err := p.Client("a").Put(p.WaitContext(), pairtoken.Key, string(v))
 	p.Must(err)
 	return r.Header.Revision
 }
@@ -51,15 +51,15 @@ func TestCarriedOutLater(t *testing.T) {
 		p.split()
 		p.lead("a")
 		c := p.Client("a")
-		start, err := c.Put(p.Within(), "x", "")
+		start, err := c.Put(p.WaitContext(), "x", "")
 		p.Must(err)
-		_, err = c.Txn(p.Within()).Then(clientv3.OpPut("refused", ""),
+		_, err = c.Txn(p.WaitContext()).Then(clientv3.OpPut("refused", ""),
 			clientv3.OpGet("x", clientv3.WithRev(1<<40))).Commit()
 		if !errors.Is(err, rpctypes.ErrFutureRev) {
 			t.Fatal(err)
 		}
 		for _, when := range []string{"refused", "after a start"} {
-			_, err := c.Put(p.Within(), "x", when)
+			_, err := c.Put(p.WaitContext(), "x", when)
 			p.Must(err)
 			want, _ := p.watch(c, start.Header.Revision)
 			p.kill("a")
@@ -82,7 +82,7 @@ func TestCompacted(t *testing.T) {
 		p.split()
 		p.lead("a")
 		c := p.Client("a")
-		ctx := p.Within()
+		ctx := p.WaitContext()
 		start, err := c.Get(ctx, "x")
 		p.Must(err)
 		fork := start.Header.Revision
@@ -185,19 +185,19 @@ func TestPurged(t *testing.T) {
 		shared := map[string]bool{}
 		for i := range 5 {
 			k := fmt.Sprintf("since/%d", i)
-			_, err := p.Client("a").Put(p.Within(), k, "shared")
+			_, err := p.Client("a").Put(p.WaitContext(), k, "shared")
 			p.Must(err)
 			shared[k] = true
 		}
 		p.split()
 		p.lead("a")
 		c := p.Client("a")
-		start, err := c.Get(p.Within(), "x")
+		start, err := c.Get(p.WaitContext(), "x")
 		p.Must(err)
 		fork := start.Header.Revision
 		big := strings.Repeat("\x00v", 600_000)
 		for i := range 150 {
-			_, err := c.Put(p.Within(), fmt.Sprintf("big/%d", i%10), fmt.Sprint(i, big))
+			_, err := c.Put(p.WaitContext(), fmt.Sprintf("big/%d", i%10), fmt.Sprint(i, big))
 			p.Must(err)
 		}
 		p.kill("a")
@@ -226,7 +226,7 @@ func TestPurged(t *testing.T) {
 			t.Errorf("notes: %s", notes)
 		}
 		p.lead("b")
-		p.Must(l.Compare(p.Within(), p.Client("b")))
+		p.Must(l.Compare(p.WaitContext(), p.Client("b")))
 		for _, k := range l.Keys {
 			want := Lost
 			if shared[string(k.Key)] {
@@ -283,7 +283,7 @@ func TestUsers(t *testing.T) {
 		t.Parallel()
 		p := startPair(t, minor)
 		c := p.Client("a")
-		ctx := p.Within()
+		ctx := p.WaitContext()
 		ok := func(_ any, err error) {
 			t.Helper()
 			p.Must(err)
@@ -423,10 +423,10 @@ func TestForkBelowTheOthersEnd(t *testing.T) {
 		}
 		p.lead("a")
 		c := p.Client("a")
-		start, err := c.Get(p.Within(), "x")
+		start, err := c.Get(p.WaitContext(), "x")
 		p.Must(err)
 		for i := range 40 {
-			_, err := c.Put(p.Within(), fmt.Sprint("acknowledged/", i), "a")
+			_, err := c.Put(p.WaitContext(), fmt.Sprint("acknowledged/", i), "a")
 			p.Must(err)
 		}
 		want, _ := p.watch(c, start.Header.Revision+1)
@@ -497,7 +497,7 @@ func TestForkBelowTheOthersEnd(t *testing.T) {
 		elsewhere := startPair(t, minor)
 		l := p.open(Sources{Record: &rec})
 		l.Keys, l.Compacted = nil, l.LowRevision+1 // only deleted keys are looked for
-		if err := l.Compare(p.Within(), elsewhere.Client("a")); !errors.Is(err, ErrOtherCluster) {
+		if err := l.Compare(p.WaitContext(), elsewhere.Client("a")); !errors.Is(err, ErrOtherCluster) {
 			t.Errorf("another pair's endpoints: %v", err)
 		}
 		elsewhere.kill("a")

@@ -60,7 +60,7 @@ func (p *pair) as(user, password string) *clientv3.Client {
 // before it sends a snapshot.
 func (p *pair) flush(c *clientv3.Client) {
 	p.Helper()
-	r, err := c.Snapshot(p.Within())
+	r, err := c.Snapshot(p.WaitContext())
 	p.Must(err)
 	_, err = io.Copy(io.Discard, r)
 	p.Must(errors.Join(err, r.Close()))
@@ -102,7 +102,7 @@ func (p *pair) lead(site string) {
 	p.Helper()
 	p.Site(site).EtcdFlags("--heartbeat-interval=20", "--election-timeout=200")
 	p.Must(p.Site(site).StartEtcd())
-	p.Must(p.Site(site).WaitServing(p.Within()))
+	p.Must(p.Site(site).WaitServing(p.WaitContext()))
 }
 
 // files is every file below a directory, with its contents' hash, mode, size and modification time.
@@ -187,7 +187,7 @@ func oldText(mod int64, value []byte, lease int64) string {
 // watch reads all changes from a revision on, up to the present one, which it returns too.
 func (p *pair) watch(c *clientv3.Client, from int64) (changes []made, last int64) {
 	p.Helper()
-	ctx := p.Within()
+	ctx := p.WaitContext()
 	resp, err := c.Get(ctx, "\x00")
 	p.Must(err)
 	last = resp.Header.Revision

@@ -120,7 +120,7 @@ func (h *history) txn(depth int) clientv3.Op {
 // run makes n requests. What etcd refuses is part of the history.
 func (h *history) run(c *clientv3.Client, n int) {
 	h.p.Helper()
-	ctx := h.p.Within()
+	ctx := h.p.WaitContext()
 	for range n {
 		k := h.key()
 		if r, err := c.Get(ctx, k); err == nil && len(r.Kvs) == 1 {
@@ -172,7 +172,7 @@ func TestRandomHistories(t *testing.T) {
 			p.lead("a")
 			c := p.Client("a")
 			if next == 0 {
-				r, err := c.Get(p.Within(), "x")
+				r, err := c.Get(p.WaitContext(), "x")
 				p.Must(err)
 				fork, next = r.Header.Revision, r.Header.Revision+1
 			}
@@ -183,10 +183,10 @@ func TestRandomHistories(t *testing.T) {
 			h.run(c, 120)
 			note()
 			if round >= 2 {
-				_, err := c.Compact(p.Within(), next-1-int64(h.rnd.IntN(int(min(40, next-2)))),
+				_, err := c.Compact(p.WaitContext(), next-1-int64(h.rnd.IntN(int(min(40, next-2)))),
 					clientv3.WithCompactPhysical())
 				compacted = compacted || err == nil
-				_, err = c.Defragment(p.Within(), p.Site("a").ClientURL)
+				_, err = c.Defragment(p.WaitContext(), p.Site("a").ClientURL)
 				p.Must(err)
 				h.run(c, 60)
 				note()

@@ -19,10 +19,11 @@ var ErrRefused = errors.New("not drained")
 // maxLag is how many entries the member that stays may have to apply yet.
 const maxLag = 1000
 
-// Judge says why a member cannot be drained now. The other member's agent checks this and more.
+// CheckDrain says why a member cannot be drained now. The other member's agent checks this,
+// and more.
 //
 // Errors: ErrRefused.
-func Judge(rec arbiter.Record, answers []etcdapi.Answer, leaving uint64) error {
+func CheckDrain(rec arbiter.Record, answers []etcdapi.Answer, leaving uint64) error {
 	refuse := func(format string, args ...any) error {
 		return fmt.Errorf("%w: %s", ErrRefused, fmt.Sprintf(format, args...))
 	}

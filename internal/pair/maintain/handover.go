@@ -19,12 +19,12 @@ import (
 	"twok/internal/pair/failover"
 )
 
-// HandOverWithin is how long a member waits for the other one's agent. It covers that agent's next
+// HandOverTimeout is how long a member waits for the other one's agent. It covers that agent's next
 // poll, and the five seconds after a rejoin in which etcd refuses to remove a member.
-const HandOverWithin = 12 * time.Second
+const HandOverTimeout = 12 * time.Second
 
-// HandOverCall bounds each call to the arbiter in a hand-over.
-const HandOverCall = 3 * time.Second
+// HandOverCallTimeout bounds each call to the arbiter in a hand-over.
+const HandOverCallTimeout = 3 * time.Second
 
 // surveyTimeout bounds each answer of a member, because a stop must not wait for a lost site. It
 // covers a new connection with TLS to a distant one.
@@ -86,7 +86,7 @@ func orderOrDecline(r arbiter.Record, answers []etcdapi.Answer, self Outcome, st
 	case r.HandOver && r.Leaving != 0:
 		return failover.NotDrained(r, "both members were stopped at the same time", st), nil
 	}
-	return failover.HandOver(r, self.ID, self.Name+handOverNote, st), Judge(r, answers, self.ID)
+	return failover.HandOver(r, self.ID, self.Name+handOverNote, st), CheckDrain(r, answers, self.ID)
 }
 
 // surveyPair asks the local member and the other one. Both have to be voters with a leader.
@@ -95,7 +95,7 @@ func (d Drain) surveyPair(ctx context.Context) (self, other etcdapi.Answer, err 
 	if err := listens(ctx, d.Endpoints[0]); err != nil {
 		return self, other, fmt.Errorf("%w: %w", ErrNotRunning, err)
 	}
-	self = etcdapi.SurveyWithin(ctx, d.Dialer, d.Endpoints[:1], surveyTimeout)[0]
+	self = etcdapi.SurveyWithTimeout(ctx, d.Dialer, d.Endpoints[:1], surveyTimeout)[0]
 	switch {
 	case etcdapi.Denied(self.Err):
 		return self, other, refuse(failover.EtcdAuth.String() + ": " + failover.EtcdAuth.Remedy())
@@ -109,7 +109,8 @@ func (d Drain) surveyPair(ctx context.Context) (self, other etcdapi.Answer, err 
 	others := slices.DeleteFunc(slices.Clone(self.Members), func(m etcdapi.Member) bool {
 		return m.ID == self.Member
 	})
-	for _, other = range etcdapi.SurveyWithin(ctx, d.Dialer, others[0].ClientURLs, surveyTimeout) {
+	answers := etcdapi.SurveyWithTimeout(ctx, d.Dialer, others[0].ClientURLs, surveyTimeout)
+	for _, other = range answers {
 		if other.Member == others[0].ID {
 			return self, other, nil
 		}

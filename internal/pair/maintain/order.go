@@ -28,7 +28,7 @@ type Drain struct {
 	By        string        // who gives the order
 	Timeout   time.Duration // of each call to the arbiter
 	Wait      time.Duration // for the agents
-	Say       func(string)  // is called with a sentence about each step
+	OnStep    func(string)  // is called with a sentence about each step
 	// Guard is asked before a hand-over is ordered, and its error ends that. It may be nil.
 	Guard func() error
 }
@@ -91,16 +91,16 @@ func (d Drain) Run(ctx context.Context, rec arbiter.Record, want string) (Outcom
 
 func (d Drain) order(ctx context.Context, rec arbiter.Record, answers []etcdapi.Answer,
 	out Outcome) error {
-	if err := Judge(rec, answers, out.ID); err != nil {
+	if err := CheckDrain(rec, answers, out.ID); err != nil {
 		return err
 	}
 	leave := func(r arbiter.Record, st failover.Stamp) (arbiter.Record, error) {
-		return failover.Leave(r, out.ID, out.Name+drainNote+d.By, st), Judge(r, nil, out.ID)
+		return failover.Leave(r, out.ID, out.Name+drainNote+d.By, st), CheckDrain(r, nil, out.ID)
 	}
 	if _, err := d.change(ctx, leave); err != nil {
 		return err
 	}
-	d.Say(out.Name + " is to leave; the other member's agent takes over")
+	d.OnStep(out.Name + " is to leave; the other member's agent takes over")
 	d.notifyAgents(ctx, answers)
 	return nil
 }
@@ -119,7 +119,7 @@ func (d Drain) notifyAgents(ctx context.Context, answers []etcdapi.Answer) {
 		urls = append(urls, a.URL)
 	}
 	if err := Notify(ctx, d.Dialer, urls); err != nil {
-		d.Say("this may take a minute, since etcd did not take a word for the agents: " + err.Error())
+		d.OnStep("this may take a minute, since etcd did not take a word for the agents: " + err.Error())
 	}
 }
 
@@ -133,7 +133,7 @@ func (d Drain) await(ctx context.Context, out Outcome, deadline time.Time) (Outc
 			case Idle, Drained:
 				return out.fromRecord(rec), nil
 			case Claimed:
-				d.Say(fmt.Sprintf("%s takes over, as generation %d, and removes %s",
+				d.OnStep(fmt.Sprintf("%s takes over, as generation %d, and removes %s",
 					rec.Survivor.Name, rec.Generation, out.Name))
 			}
 		}
@@ -185,7 +185,7 @@ func (o Outcome) fromRecord(rec arbiter.Record) Outcome {
 
 // cancelOrder ends a drain that no agent has begun, so that it cannot begin when nobody expects it.
 func (d Drain) cancelOrder(ctx context.Context, out Outcome) (Outcome, error) {
-	d.Say("no agent has begun to drain " + out.Name +
+	d.OnStep("no agent has begun to drain " + out.Name +
 		"; the order is being taken back (twok undrain does the same)")
 	undo := func(r arbiter.Record, st failover.Stamp) (arbiter.Record, error) {
 		if StepOf(r, out.ID) != Asked {

@@ -41,7 +41,7 @@ func TestGivingUpLeavesOtherDrainsAlone(t *testing.T) {
 			if err = errors.Join(err, reg.CompareAndSwap(t.Context(), arbiter.Absent, data)); err != nil {
 				t.Fatal(err)
 			}
-			d := Drain{Register: reg, Timeout: time.Minute, Say: func(string) {}}
+			d := Drain{Register: reg, Timeout: time.Minute, OnStep: func(string) {}}
 			waited, werr := d.await(t.Context(), Outcome{ID: b}, time.Now())
 			undone, uerr := d.cancelOrder(t.Context(), Outcome{ID: b})
 			if werr != nil || uerr != nil || waited.End != c.want || undone.End != c.want {

@@ -27,8 +27,8 @@ var (
 	// ErrDatabase: the database is damaged, or not one of etcd 3.5 to 3.7.
 	ErrDatabase = errors.New("the database is damaged: " +
 		"let this member rejoin with a fresh copy of the data")
-	// ErrInsane: the parts of the data directory contradict each other (P6).
-	ErrInsane = errors.New("the WAL and the database are inconsistent")
+	// ErrInconsistent: the parts of the data directory contradict each other (P6).
+	ErrInconsistent = errors.New("the WAL and the database are inconsistent")
 )
 
 // errNoBucket: the database has no bucket of that name.

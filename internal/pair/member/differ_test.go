@@ -173,7 +173,7 @@ func (p alone) oneByOne(tok failover.Token) {
 // as is a client of a at which a user has logged in.
 func (p alone) as(user string) *clientv3.Client {
 	p.t.Helper()
-	c, err := clientv3.New(clientv3.Config{Endpoints: []string{p.ClientURL}, Username: user, Password: "pw", DialTimeout: lab.Patience, Logger: zap.NewNop()})
+	c, err := clientv3.New(clientv3.Config{Endpoints: []string{p.ClientURL}, Username: user, Password: "pw", DialTimeout: lab.WaitTimeout, Logger: zap.NewNop()})
 	p.must(err)
 	p.t.Cleanup(func() { c.Close() })
 	return c

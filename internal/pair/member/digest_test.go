@@ -16,19 +16,19 @@ func TestDigest(t *testing.T) {
 	eachPair(t, func(t *testing.T, p *pair) {
 		cl, other := p.Client(p.leader), p.Site(lab.Other(p.leader))
 		put := func(key, value string) int64 {
-			resp, err := cl.Put(p.Within(), key, value)
+			resp, err := cl.Put(p.WaitContext(), key, value)
 			p.Must(err)
 			return resp.Header.Revision
 		}
 		remove := func(key string) int64 {
-			resp, err := cl.Delete(p.Within(), key)
+			resp, err := cl.Delete(p.WaitContext(), key)
 			p.Must(err)
 			return resp.Header.Revision
 		}
 		equalAt := func(revision int64) Digest {
-			here, err := DigestAt(p.Within(), p.Site(p.leader).DataDir, revision)
+			here, err := DigestAt(p.WaitContext(), p.Site(p.leader).DataDir, revision)
 			p.Must(err)
-			there, err := DigestAt(p.Within(), other.DataDir, revision)
+			there, err := DigestAt(p.WaitContext(), other.DataDir, revision)
 			p.Must(err)
 			if here != there {
 				t.Fatalf("at %d the digests are %+v and %+v", revision, here, there)
@@ -55,7 +55,7 @@ func TestDigest(t *testing.T) {
 		}
 
 		compacted := remove("first")
-		_, err := cl.Compact(p.Within(), compacted)
+		_, err := cl.Compact(p.WaitContext(), compacted)
 		p.Must(err)
 		put("history", "right")
 		last := remove("history")
@@ -63,13 +63,13 @@ func TestDigest(t *testing.T) {
 		if before.CompactRevision != compacted {
 			t.Errorf("%+v, and the compaction was at %d", before, compacted)
 		}
-		if _, err := DigestAt(p.Within(), other.DataDir, first); !errors.Is(err, ErrCompacted) {
+		if _, err := DigestAt(p.WaitContext(), other.DataDir, first); !errors.Is(err, ErrCompacted) {
 			t.Errorf("at a compacted revision: %v", err)
 		}
 
 		p.Must(other.Kill())
 		p.Must(lab.AlterValue(DBPath(other.DataDir), "history"))
-		after, err := DigestAt(p.Within(), other.DataDir, last)
+		after, err := DigestAt(p.WaitContext(), other.DataDir, last)
 		if p.Must(err); after.CRC == before.CRC {
 			t.Error("another value in the history has the same digest")
 		}

@@ -56,7 +56,7 @@ func TestEtcdWaits(t *testing.T) {
 			t.Fatalf("beside a running etcd: %v, want ErrHeld", err)
 		}
 		// Not SIGKILL: the first batch with the members may not be in the database yet.
-		first.End(unix.SIGTERM, lab.Patience)
+		first.End(unix.SIGTERM, lab.WaitTimeout)
 		l := mustTry(t, s.DataDir)
 		s.Start()
 		e := newSignal(t, s)
@@ -143,7 +143,7 @@ func TestDefragReplaces(t *testing.T) {
 		if err := l.Verify(); err != nil {
 			t.Fatal(err)
 		}
-		lab.Until(t, "etcd is gone", s.Silent)
+		lab.Until(t, "etcd is gone", s.ClientPortClosed)
 	})
 }
 
@@ -220,7 +220,7 @@ func TestAcquireEnds(t *testing.T) {
 	if _, err := Acquire(lab.Context(t), dir, func(context.Context) error { return broken }); !errors.Is(err, broken) {
 		t.Fatalf("%v, want the error of stop", err)
 	}
-	if n := lab.Blocked(t, DBPath(dir)); n != 0 {
+	if n := lab.FlockWaiters(t, DBPath(dir)); n != 0 {
 		t.Fatalf("%d requests left in the kernel", n)
 	}
 	held.Release()

@@ -29,8 +29,8 @@ func TestMain(m *testing.M) {
 			os.Exit(1)
 		}
 		os.Stdout.WriteString("locked\n")
-		time.Sleep(lab.Patience) // it is killed before; select{} would end it at once, as a deadlock
-		runtime.KeepAlive(lock)  // its file would be closed once nothing refers to it
+		time.Sleep(lab.WaitTimeout) // it is killed before; select{} would end it at once, as a deadlock
+		runtime.KeepAlive(lock)     // its file would be closed once nothing refers to it
 		os.Exit(1)
 	}
 	os.Exit(m.Run())
@@ -175,7 +175,7 @@ func TestAbandon(t *testing.T) {
 		}
 		// After 20 ms queue waits no longer for a thread that gets no processor.
 		if quick := time.Since(began) < 20*time.Millisecond; i == 0 && quick {
-			if n := lab.Blocked(t, DBPath(dir)); n != 1 {
+			if n := lab.FlockWaiters(t, DBPath(dir)); n != 1 {
 				t.Fatalf("%d requests sleep in the kernel after Queue, want 1", n)
 			}
 		}
@@ -187,7 +187,7 @@ func TestAbandon(t *testing.T) {
 		if _, err := q.Wait(lab.Context(t)); !errors.Is(err, errReleased) {
 			t.Fatalf("second wait: %v, want ErrReleased", err)
 		}
-		if n := lab.Blocked(t, DBPath(dir)); n != 0 {
+		if n := lab.FlockWaiters(t, DBPath(dir)); n != 0 {
 			t.Fatalf("round %d: %d requests sleep in the kernel after Wait gave up", i, n)
 		}
 	}

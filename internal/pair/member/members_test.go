@@ -257,23 +257,23 @@ func checkFold(t *testing.T, self uint64, db database, all, changes []failover.C
 func TestRefusedLearnerIsTheNextVoter(t *testing.T) {
 	eachPair(t, func(t *testing.T, p *pair) {
 		const url = "http://127.0.0.1:9"
-		_, err := p.membership().MemberAddAsLearner(p.Within(), []string{"http://127.0.0.1:1"})
+		_, err := p.membership().MemberAddAsLearner(p.WaitContext(), []string{"http://127.0.0.1:1"})
 		p.Must(err)
 		var r *clientv3.MemberAddResponse
 		slow := map[uint64]bool{}
 		lab.Until(t, "both requests are made in one second", func() bool {
 			time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
 			began := time.Now().Unix()
-			if _, err := p.membership().MemberAddAsLearner(p.Within(), []string{url}); !errors.Is(err, rpctypes.ErrTooManyLearners) {
+			if _, err := p.membership().MemberAddAsLearner(p.WaitContext(), []string{url}); !errors.Is(err, rpctypes.ErrTooManyLearners) {
 				t.Fatalf("a second learner: %v", err)
 			}
-			r, err = p.membership().MemberAdd(p.Within(), []string{url})
+			r, err = p.membership().MemberAdd(p.WaitContext(), []string{url})
 			p.Must(err)
 			if time.Now().Unix() == began {
 				return true
 			}
 			slow[r.Member.ID] = true
-			_, err := p.membership().MemberRemove(p.Within(), r.Member.ID)
+			_, err := p.membership().MemberRemove(p.WaitContext(), r.Member.ID)
 			p.Must(err)
 			return false
 		})

@@ -80,7 +80,7 @@ func (p *pair) start() {
 	}
 	p.Site(p.leader).EtcdFlags("--election-timeout", "50000")
 	p.Site(lab.Other(p.leader)).EtcdFlags()
-	p.Must(p.Start(p.Within()))
+	p.Must(p.Start(p.WaitContext()))
 	lab.Eventually(p, "transfer leadership", func(ctx context.Context) error {
 		first, err := p.Leader(ctx)
 		if err != nil || first == p.leader {
@@ -92,7 +92,7 @@ func (p *pair) start() {
 		}
 		return errors.Join(fmt.Errorf("%s leads", first), err)
 	})
-	p.Must(p.WaitServing(p.Within()))
+	p.Must(p.WaitServing(p.WaitContext()))
 }
 
 // end is the last entry of a site's log, whether etcd runs or not.
@@ -120,8 +120,8 @@ func (p *pair) flush() {
 	p.Helper()
 	for _, site := range lab.Sites {
 		// A linearizable read waits until it is applied. A snapshot commits the database first.
-		p.Must(p.Site(site).WaitServing(p.Within()))
-		r, err := p.Client(site).SnapshotWithVersion(p.Within())
+		p.Must(p.Site(site).WaitServing(p.WaitContext()))
+		r, err := p.Client(site).SnapshotWithVersion(p.WaitContext())
 		p.Must(err)
 		_, err = r.Snapshot.Read(make([]byte, 1))
 		p.Must(errors.Join(err, r.Snapshot.Close()))
@@ -151,7 +151,7 @@ func (p *pair) stop() {
 // token is one of this pair with the term that its leader has now.
 func (p *pair) token(generation uint64) failover.Token {
 	p.Helper()
-	st, err := p.Site(p.leader).Status(p.Within())
+	st, err := p.Site(p.leader).Status(p.WaitContext())
 	p.Must(err)
 	a, b := p.ids["a"], p.ids["b"]
 	return failover.Token{Present: true, RecordID: "record-1", Generation: generation, Cluster: st.Header.ClusterId,
@@ -166,7 +166,7 @@ func (p *pair) encode(tok failover.Token) string {
 
 func (p *pair) put(value string) {
 	p.Helper()
-	_, err := p.Client(p.leader).Put(p.Within(), pairtoken.Key, value)
+	_, err := p.Client(p.leader).Put(p.WaitContext(), pairtoken.Key, value)
 	p.Must(err)
 }
 
@@ -176,7 +176,7 @@ func (p *pair) put(value string) {
 func (p *pair) membership() clientv3.Cluster {
 	p.Helper()
 	c := p.Client(p.leader)
-	_, err := c.Delete(p.Within(), "no such key")
+	_, err := c.Delete(p.WaitContext(), "no such key")
 	p.Must(err)
 	return c
 }
@@ -286,16 +286,16 @@ func TestTailOfRealPair(t *testing.T) {
 		// It may be committed when both run again, or not. Then: two rejected changes, one
 		// of them applied, and a delete of everything.
 		p.start()
-		list, err := p.Client(p.leader).MemberList(p.Within())
+		list, err := p.Client(p.leader).MemberList(p.WaitContext())
 		p.Must(err)
 		for _, m := range list.Members {
 			if m.ID != p.ids["a"] && m.ID != p.ids["b"] {
-				_, err := p.membership().MemberRemove(p.Within(), m.ID)
+				_, err := p.membership().MemberRemove(p.WaitContext(), m.ID)
 				p.Must(err)
 			}
 		}
 		taken := p.Site("b").AdvertisedPeerURL
-		if _, err := p.membership().MemberAdd(p.Within(), []string{taken}); err == nil {
+		if _, err := p.membership().MemberAdd(p.WaitContext(), []string{taken}); err == nil {
 			t.Fatal("a peer URL that is taken was accepted")
 		}
 		p.put(p.encode(p.token(3)))
@@ -321,7 +321,7 @@ func TestTailOfRealPair(t *testing.T) {
 
 		// A learner, applied, and the leader's own removal in its tail.
 		p.start()
-		learner, err := p.membership().MemberAddAsLearner(p.Within(), []string{"http://127.0.0.1:2"})
+		learner, err := p.membership().MemberAddAsLearner(p.WaitContext(), []string{"http://127.0.0.1:2"})
 		p.Must(err)
 		p.put(p.encode(p.token(4)))
 		p.stop()

@@ -29,7 +29,7 @@ func TestTokenOfRealPair(t *testing.T) {
 		var ctx context.Context
 		step := func(name string, do func(c *clientv3.Client) error, check func(failover.Data) bool) {
 			t.Helper()
-			ctx = p.Within()
+			ctx = p.WaitContext()
 			p.Must(do(p.Client(p.leader)))
 			p.stop()
 			for _, site := range lab.Sites {

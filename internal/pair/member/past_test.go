@@ -18,9 +18,9 @@ func TestThirdVoterThatCameAndWent(t *testing.T) {
 	eachPair(t, func(t *testing.T, p *pair) {
 		tok := p.token(1)
 		p.put(p.encode(tok))
-		learner, err := p.membership().MemberAddAsLearner(p.Within(), []string{"http://127.0.0.1:2"})
+		learner, err := p.membership().MemberAddAsLearner(p.WaitContext(), []string{"http://127.0.0.1:2"})
 		p.Must(err)
-		_, err = p.membership().MemberRemove(p.Within(), learner.Member.ID)
+		_, err = p.membership().MemberRemove(p.WaitContext(), learner.Member.ID)
 		p.Must(err)
 		expect := func(when string, want failover.Reason) {
 			p.stop()
@@ -39,9 +39,9 @@ func TestThirdVoterThatCameAndWent(t *testing.T) {
 		}
 		expect("a learner", failover.None)
 
-		third, err := p.membership().MemberAdd(p.Within(), []string{"http://127.0.0.1:1"})
+		third, err := p.membership().MemberAdd(p.WaitContext(), []string{"http://127.0.0.1:1"})
 		p.Must(err)
-		_, err = p.membership().MemberRemove(p.Within(), third.Member.ID)
+		_, err = p.membership().MemberRemove(p.WaitContext(), third.Member.ID)
 		p.Must(err)
 		expect("a voter", failover.ThirdVoterSince)
 
@@ -63,7 +63,7 @@ func TestTokenLeavesTheLog(t *testing.T) {
 		cl := p.Client(p.leader)
 		value := strings.Repeat("x", 1<<20)
 		for i := range 90 { // a segment has 64 MB; the next one gets a snapshot record, so that etcd reads from there
-			_, err := cl.Put(p.Within(), "big", value[i/70*(len(value)-1):])
+			_, err := cl.Put(p.WaitContext(), "big", value[i/70*(len(value)-1):])
 			p.Must(err)
 		}
 		expect := func(when string, want failover.Reason) {

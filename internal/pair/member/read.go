@@ -112,7 +112,7 @@ func appliedChanges(log *walsurgery.Log, db database) (changes []failover.Placed
 // checkConsistency is P6, as far as it needs no record.
 func checkConsistency(sum walsurgery.Summary, db database) (failover.Reason, error) {
 	inconsistent := func(format string, args ...any) (failover.Reason, error) {
-		return failover.DataInsane, fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), ErrInsane)
+		return failover.DataInsane, fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), ErrInconsistent)
 	}
 	switch {
 	case !sum.HasConfState:

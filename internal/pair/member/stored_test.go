@@ -40,7 +40,7 @@ func TestStoredMembers(t *testing.T) {
 			return text(ids)
 		}
 		shown := func() string {
-			list, err := p.Client(p.leader).MemberList(p.Within())
+			list, err := p.Client(p.leader).MemberList(p.WaitContext())
 			p.Must(err)
 			var ids []string
 			for _, m := range list.Members {

@@ -88,7 +88,7 @@ func (t *tail) put(p *etcdserverpb.PutRequest) error {
 	case t.ops.RecordID != "" && t.ops.RecordID != tok.RecordID:
 		return fmt.Errorf("tokens of two records, %s and %s", t.ops.RecordID, tok.RecordID)
 	}
-	t.ops.Wrote(tok.RecordID, tok.Generation)
+	t.ops.AddWrite(tok.RecordID, tok.Generation)
 	return nil
 }
 

@@ -21,21 +21,21 @@ import (
 func TestVoteThatARestartForgets(t *testing.T) {
 	eachPair(t, func(t *testing.T, p *pair) {
 		a, b := p.Site("a"), p.Site("b") // a leads
-		_, err := p.membership().MemberRemove(p.Within(), p.ids["b"])
+		_, err := p.membership().MemberRemove(p.WaitContext(), p.ids["b"])
 		p.Must(err)
 		p.Must(b.Kill())
 		p.Must(os.RemoveAll(b.DataDir))
-		learner, err := p.membership().MemberAddAsLearner(p.Within(), []string{b.AdvertisedPeerURL})
+		learner, err := p.membership().MemberAddAsLearner(p.WaitContext(), []string{b.AdvertisedPeerURL})
 		p.Must(err)
 		id := learner.Member.ID
 		b.EtcdFlags("--initial-cluster-state", "existing")
 		p.Must(b.StartEtcd())
 		// As some scripts do at each start of a member.
-		_, err = p.membership().MemberUpdate(p.Within(), id, []string{b.AdvertisedPeerURL})
+		_, err = p.membership().MemberUpdate(p.WaitContext(), id, []string{b.AdvertisedPeerURL})
 		p.Must(err)
-		lab.Until(t, "the learner can be promoted", func() bool { _, err := p.membership().MemberPromote(p.Within(), id); return err == nil })
+		lab.Until(t, "the learner can be promoted", func() bool { _, err := p.membership().MemberPromote(p.WaitContext(), id); return err == nil })
 		p.ids["b"] = id
-		p.Must(p.WaitServing(p.Within()))
+		p.Must(p.WaitServing(p.WaitContext()))
 		tok := p.token(1)
 		p.put(p.encode(tok))
 		p.stop()
@@ -74,7 +74,7 @@ func TestVoteThatARestartForgets(t *testing.T) {
 			t.Fatalf("the forced claim is refused: %v", why)
 		}
 		claim := failover.ForcedClaim(order, d, 0x5eed, failover.Stamp{Nonce: "claim"})
-		act := failover.Surgery(d, claim)
+		act := failover.AppendFor(d, claim)
 		plan, err := log.Plan(slices.DeleteFunc(act.Remove[:], func(id uint64) bool { return id == 0 }),
 			walsurgery.MinTerm(act.Term), walsurgery.As(act.ID), walsurgery.Join([]string{b.AdvertisedPeerURL}, int(act.FormerIDs)))
 		p.Must(err)

@@ -27,8 +27,8 @@ const Dir = "twok-postmortem"
 const (
 	KindClaim       = "claim"        // an append (P8)
 	KindForcedClaim = "forced-claim" // an append that a person asked for (P18)
-	KindReturnLog   = "return-log"   // the WAL under a new member ID
-	KindReturnEmpty = "return-empty" // an empty WAL under a new member ID, the old directory set aside
+	KindRejoinLog   = "return-log"   // the WAL under a new member ID
+	KindRejoinEmpty = "return-empty" // an empty WAL under a new member ID, the old directory set aside
 )
 
 const (
@@ -182,7 +182,7 @@ func (p *Recorder) OnRejoin(before *walsurgery.Summary, act failover.Action, kee
 	why failover.Reason, kept string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := report{Kind: KindReturnLog, ClusterID: arbiter.KnownID(act.Cluster), Reason: why.String(),
+	m := report{Kind: KindRejoinLog, ClusterID: arbiter.KnownID(act.Cluster), Reason: why.String(),
 		Plan:   rejoinPlan{MemberID: arbiter.KnownID(act.ID), KeepLog: keep},
 		Before: state{Data: dataOf(p.data)}, After: state{MemberID: arbiter.KnownID(act.ID), Kept: kept}}
 	if before != nil {
@@ -190,7 +190,7 @@ func (p *Recorder) OnRejoin(before *walsurgery.Summary, act failover.Action, kee
 		m.Before.Log = logOf(*before)
 	}
 	if !keep {
-		m.Kind = KindReturnEmpty
+		m.Kind = KindRejoinEmpty
 	}
 	if p.last != nil {
 		m.Generation = p.last.Generation

@@ -99,7 +99,7 @@ func TestPostMortemIsDocumented(t *testing.T) {
 			}
 		}
 	}
-	for _, kind := range []string{KindClaim, KindForcedClaim, KindReturnLog, KindReturnEmpty} {
+	for _, kind := range []string{KindClaim, KindForcedClaim, KindRejoinLog, KindRejoinEmpty} {
 		if !strings.Contains(string(doc), "`"+kind+"`") {
 			t.Errorf("docs/formats.md lacks the kind %s", kind)
 		}

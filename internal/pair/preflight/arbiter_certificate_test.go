@@ -31,7 +31,7 @@ func TestArbiterCertificate(t *testing.T) {
 		"expired":     {year, -time.Hour, check.Refused, "the arbiter: expired on"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			ca := lab.NewAuthority("CA", lab.ValidFor(c.ca))
+			ca := lab.NewCA("CA", lab.ValidFor(c.ca))
 			file, _ := ca.Files(t)
 			t.Setenv("TWOK_ARBITER_CA_FILE", file)
 			s := httptest.NewUnstartedServer(nil)

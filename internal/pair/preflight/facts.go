@@ -38,7 +38,7 @@ type AgentSettings struct {
 	// SharedVariables may be meant for the arbiter, and a supervised etcd gets them.
 	SharedVariables []string
 
-	Inherited etcdsettings.Settings  // what was taken from etcd, and what could not be
+	Inherited etcdsettings.Inherited // what was taken from etcd, and what could not be
 	Warnings  []etcdsettings.Problem // about what was given
 }
 

@@ -33,7 +33,7 @@ const scratchMaxAge = time.Minute
 
 // InspectDir inspects a data directory and a file of the agent in it, which need not be there. It
 // writes a scratch directory and removes it, unless the data directory is empty.
-func InspectDir(dataDir, memory string) Dir {
+func InspectDir(dataDir, stateFile string) Dir {
 	d := Dir{User: os.Geteuid()}
 	st, err := os.Stat(dataDir)
 	if err != nil {
@@ -52,9 +52,9 @@ func InspectDir(dataDir, memory string) Dir {
 	} else if err := unix.Access(dataDir, unix.W_OK); err != nil {
 		d.Write = &os.PathError{Op: "access", Path: dataDir, Err: err}
 	}
-	if b, err := textfile.ReadBytes(filepath.Join(dataDir, memory)); err == nil {
+	if b, err := textfile.ReadBytes(filepath.Join(dataDir, stateFile)); err == nil {
 		if !json.Valid(b) {
-			d.StateFile = fmt.Errorf("%s is not JSON", filepath.Join(dataDir, memory))
+			d.StateFile = fmt.Errorf("%s is not JSON", filepath.Join(dataDir, stateFile))
 		}
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		d.StateFile = err

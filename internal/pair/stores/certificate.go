@@ -21,7 +21,7 @@ import (
 // the store's certificate, followed by the CAs that this machine trusts it by. A certificate that
 // has expired is returned alone. Any other store has none.
 func Certificates(ctx context.Context, raw string) ([]*x509.Certificate, error) {
-	if !strings.HasPrefix(Tidy(raw), "https://") {
+	if !strings.HasPrefix(Normalize(raw), "https://") {
 		return nil, nil
 	}
 	u, err := url.Parse(raw)

@@ -60,18 +60,18 @@ func credentialErrorf(format string, args ...any) error {
 // Nothing is sent. onError, which may be nil, gets the errors of certificates that cannot be read
 // again later.
 func Open(raw string, onError func(error)) (arbiter.Register, error) {
-	return open(Tidy(raw), secrets{os.Getenv, onError})
+	return open(Normalize(raw), secrets{os.Getenv, onError})
 }
 
 // OpenWith is Open with vars in place of the environment's Variables. The libraries for s3 and
 // configmap read the process's environment all the same.
 func OpenWith(raw string, vars map[string]string) (arbiter.Register, error) {
-	return open(Tidy(raw), secrets{getenv: func(name string) string { return vars[name] }})
+	return open(Normalize(raw), secrets{getenv: func(name string) string { return vars[name] }})
 }
 
-// Tidy writes a URL's scheme in small letters, and drops a slash at the end of an http or configmap
-// URL. In S3 and etcd that slash is a part of the key.
-func Tidy(raw string) string {
+// Normalize writes a URL's scheme in small letters, and drops a slash at the end of an http or
+// configmap URL. In S3 and etcd that slash is a part of the key.
+func Normalize(raw string) string {
 	scheme, rest, ok := strings.Cut(raw, "://")
 	if !ok {
 		return raw
@@ -295,8 +295,8 @@ func boolean(q map[string]string, name string, otherwise bool) (bool, error) {
 
 // secrets are what the environment says, and the files that it names.
 type secrets struct {
-	getenv func(string) string
-	tell   func(error) // certfile's; may be nil
+	getenv  func(string) string
+	onError func(error) // certfile's; may be nil
 }
 
 // anySet says whether any of these variables is set.
@@ -359,7 +359,8 @@ func (s secrets) tls(secure bool) (cfg *tls.Config, roots func() *x509.CertPool,
 	case (cert == "") != (key == ""):
 		return nil, nil, fmt.Errorf("%s and %s belong together", envCert, envKey)
 	}
-	if cfg, roots, err = certfile.Client(cert, key, ca, s.tell); err != nil {
+	cfg, roots, err = certfile.Client(cert, key, ca, s.onError)
+	if err != nil {
 		err = fmt.Errorf("%s, %s, %s: %w", envCA, envCert, envKey, err)
 	}
 	return cfg, roots, err

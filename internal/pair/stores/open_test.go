@@ -31,7 +31,7 @@ func TestOpen(t *testing.T) {
 	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", os.DevNull)
 	t.Setenv("AWS_REGION", "")
 	t.Setenv("AWS_PROFILE", "")
-	cert, key := lab.NewAuthority("test").Files(t)
+	cert, key := lab.NewCA("test").Files(t)
 	password := write(t, "p\n")
 	tls := map[string]string{envCA: cert, envCert: cert, envKey: key, envUser: "u", envPasswordFile: password}
 	for url, c := range map[string]struct {
@@ -62,7 +62,7 @@ func TestOpenRefuses(t *testing.T) {
 	t.Setenv("AWS_CONFIG_FILE", os.DevNull)
 	t.Setenv("AWS_REGION", "")
 	t.Setenv("AWS_PROFILE", "")
-	cert, key := lab.NewAuthority("test").Files(t)
+	cert, key := lab.NewCA("test").Files(t)
 	for _, c := range []struct {
 		url  string
 		env  map[string]string

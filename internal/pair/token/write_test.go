@@ -24,13 +24,13 @@ func TestWriteToken(t *testing.T) {
 	})
 	var d etcdapi.Dialer
 	token := func() failover.Token {
-		get, err := b.Client("a").Get(b.Within(), pairtoken.Key)
+		get, err := b.Client("a").Get(b.WaitContext(), pairtoken.Key)
 		b.Must(err)
 		return pairtoken.Stored(get)
 	}
 	leader := b.LeaderSite()
 	other := lab.Other(leader)
-	ctx := b.Within()
+	ctx := b.WaitContext()
 	write := func(site string, may func(failover.Token) error) (failover.Token, bool, error) {
 		c, err := d.Once(b.Site(site).ClientURL)
 		b.Must(err)
@@ -59,7 +59,7 @@ func TestWriteToken(t *testing.T) {
 	untouched("although the caller refuses", sent, err, failover.Token{})
 
 	_, sent, err = write(leader, func(failover.Token) error { // between the read and the transaction
-		_, err := b.Client(other).Put(b.Within(), pairtoken.Key, "somebody's")
+		_, err := b.Client(other).Put(b.WaitContext(), pairtoken.Key, "somebody's")
 		b.Must(err)
 		return nil
 	})
@@ -82,10 +82,10 @@ func TestWriteToken(t *testing.T) {
 	b.Site(other).EtcdFlags("--advertise-client-urls", "http://"+silent.Addr().String())
 	b.Must(b.Site(other).StopEtcd())
 	b.Must(b.Site(other).StartEtcd())
-	b.Must(b.WaitServing(b.Within()))
+	b.Must(b.WaitServing(b.WaitContext()))
 	c := b.Client(leader)
 	lab.Until(t, "the leader knows the other member's new client URL", func() bool {
-		list, err := c.MemberList(b.Within(), clientv3.WithSerializable())
+		list, err := c.MemberList(b.WaitContext(), clientv3.WithSerializable())
 		b.Must(err)
 		return slices.ContainsFunc(list.Members, func(m *pb.Member) bool {
 			return slices.Equal(m.ClientURLs, []string{"http://" + silent.Addr().String()})

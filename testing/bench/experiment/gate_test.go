@@ -43,7 +43,7 @@ func TestGate(t *testing.T) {
 		}
 		read := func(from net.Conn, n int) {
 			b := make([]byte, n)
-			if err := from.SetReadDeadline(time.Now().Add(lab.Patience)); err != nil {
+			if err := from.SetReadDeadline(time.Now().Add(lab.WaitTimeout)); err != nil {
 				t.Fatal(err)
 			}
 			defer from.SetReadDeadline(time.Time{})
@@ -63,7 +63,7 @@ func TestGate(t *testing.T) {
 		}
 		select {
 		case <-g.fired:
-		case <-time.After(lab.Patience):
+		case <-time.After(lab.WaitTimeout):
 			t.Fatal("the gate did not close")
 		}
 		write(s, "a late answer")

@@ -165,7 +165,7 @@ func BenchmarkMemory(b *testing.B) {
 				f.add(fmt.Sprintf("%s-%d-MB", p.name, len(open)), float64(u.RSS)/1e6)
 				f.add(fmt.Sprintf("%s-%d-anon-MB", p.name, len(open)), float64(u.RSSAnon)/1e6)
 			}
-			p.End(syscall.SIGTERM, lab.Patience)
+			p.End(syscall.SIGTERM, lab.WaitTimeout)
 			for _, c := range open {
 				c.(*net.TCPConn).SetLinger(0) // so that its port is free at once
 				c.Close()

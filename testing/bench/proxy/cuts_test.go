@@ -108,7 +108,7 @@ func partition(b *testing.B, c *cluster.Test, k *behind.ControlPlane, kubelet st
  server c %s backup
  server a %s backup`, addrs[name], timing, k.Addr("b"), k.Addr("c"), k.Addr("a")))...)
 		must(b, err)
-		defer x.End(syscall.SIGTERM, lab.Patience)
+		defer x.End(syscall.SIGTERM, lab.WaitTimeout)
 	}
 	p.Uses(k.Addr("b"))
 	leases := map[string]*behind.Lease{}

@@ -59,7 +59,7 @@ func (s *Stage) requestDrain(ctx context.Context) error {
 	s.Note("%s is to leave", s.Target)
 	id := st.Header.MemberId
 	return s.change(ctx, func(r arbiter.Record, stamp core.Stamp) (arbiter.Record, error) {
-		return core.Leave(r, id, "drained", stamp), maintain.Judge(r, nil, id)
+		return core.Leave(r, id, "drained", stamp), maintain.CheckDrain(r, nil, id)
 	})
 }
 

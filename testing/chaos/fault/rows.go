@@ -106,7 +106,7 @@ func rows() []Fault {
 				forget := func(site string) error {
 					s.Note("the state file of %s is deleted", site)
 					s.Site(site).KillAgent()
-					return os.Remove(filepath.Join(s.Site(site).DataDir, agent.MemoryName))
+					return os.Remove(filepath.Join(s.Site(site).DataDir, agent.StateFileName))
 				}
 				for _, site := range lab.Sites {
 					if err := errors.Join(forget(site), s.Site(site).StartAgent()); err != nil {

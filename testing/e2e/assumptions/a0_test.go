@@ -57,7 +57,7 @@ func TestPromotionIsDurableBeforeWhatNeedsIt(t *testing.T) {
 func promoteAndKill(p *lab.Pair, round int) int {
 	p.Helper()
 	a, b := p.Site("a"), p.Site("b")
-	p.Must(p.WaitServing(p.Within()))
+	p.Must(p.WaitServing(p.WaitContext()))
 	p.MoveLeader("a") // a leader that is removed leaves nobody who knows that it is done
 	ca := p.Client("a")
 	// b leaves and comes back as an empty learner.

@@ -93,7 +93,7 @@ func TestFaults(t *testing.T) {
 		s.awaitService(whole)
 	}
 	s.settle()
-	s.works("twok, a publisher is killed", ownZones, func() { s.publishers["b"].End(syscall.SIGKILL, lab.Patience) })
+	s.works("twok, a publisher is killed", ownZones, func() { s.publishers["b"].End(syscall.SIGKILL, lab.WaitTimeout) })
 	s.startPublisher("b")
 	s.publishProxy()
 }
@@ -104,7 +104,7 @@ func TestIPv6(t *testing.T) {
 	s.fromStart()
 	s.settle()
 	s.works("whole", "a>a b>b", nothing)
-	o := s.measure(func() { s.k.Running["b"].End(syscall.SIGKILL, lab.Patience) })
+	o := s.measure(func() { s.k.Running["b"].End(syscall.SIGKILL, lab.WaitTimeout) })
 	s.logf("an apiserver is killed: %v", o)
 	s.checkRoutes("an apiserver is killed", o.after, "a>a b>a")
 }
@@ -231,7 +231,7 @@ func (s *testCluster) editManifest(site, command string) {
 	}
 	s.Must(yaml.Unmarshal(edited, &manifest))
 	s.k.Flags[site] = manifest.Spec.Containers[0].Command[1:]
-	s.k.Running[site].End(syscall.SIGTERM, lab.Patience)
+	s.k.Running[site].End(syscall.SIGTERM, lab.WaitTimeout)
 	s.k.Start(site)
 	s.logf("the apiserver of %s has restarted with %q", site, s.k.Flags[site])
 }
@@ -302,7 +302,7 @@ func (s *testCluster) turnOff() {
 		s.t.Errorf("it printed\n%s", out)
 	}
 	for _, p := range s.publishers {
-		p.End(syscall.SIGTERM, lab.Patience)
+		p.End(syscall.SIGTERM, lab.WaitTimeout)
 		if !p.Succeeded() {
 			s.t.Errorf("the publisher of %s did not end cleanly", p.Log)
 		}

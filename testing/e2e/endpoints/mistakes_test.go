@@ -20,7 +20,7 @@ import (
 func (s *testCluster) mistakes() {
 	status := s.intercept("b")
 	s.works("409 and 429", ownZones, func() {
-		s.publishers["b"].End(syscall.SIGTERM, lab.Patience)
+		s.publishers["b"].End(syscall.SIGTERM, lab.WaitTimeout)
 		status.Store(http.StatusConflict)
 		s.startPublisher("b", "--server", "https://127.0.0.1:7500", "--zones", "d")
 		s.awaitProblem("b", "409 Conflict: Operation cannot be fulfilled")
@@ -29,7 +29,7 @@ func (s *testCluster) mistakes() {
 		s.awaitService(whole)
 		status.Store(0)
 		s.awaitService("a=a b=b c=c,d")
-		s.publishers["b"].End(syscall.SIGTERM, lab.Patience)
+		s.publishers["b"].End(syscall.SIGTERM, lab.WaitTimeout)
 		s.startPublisher("b")
 		s.awaitService(whole)
 	})

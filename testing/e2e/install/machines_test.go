@@ -108,7 +108,7 @@ func newWorld(t *testing.T, etcd string) *world {
 		hosts = append(hosts, address.(*net.IPNet).IP.String())
 	}
 	year := lab.ValidFor(365 * 24 * time.Hour)
-	w.tls, err = lab.NewAuthority("CA", year).TLS(t.TempDir(), year, lab.ValidAt(hosts...))
+	w.tls, err = lab.NewCA("CA", year).TLS(t.TempDir(), year, lab.ValidAt(hosts...))
 	w.must(err)
 
 	variables := ""
@@ -179,7 +179,7 @@ func (w *world) written() {
 	w.Helper()
 	select {
 	case <-w.writer.NextAck():
-	case <-time.After(lab.Patience):
+	case <-time.After(lab.WaitTimeout):
 		w.Fatal("no write is acknowledged")
 	}
 }

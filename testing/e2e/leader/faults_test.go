@@ -100,7 +100,7 @@ func TestRestartsAndSlowDisk(t *testing.T) {
 			"-e", "trace=fdatasync", "-e", fmt.Sprint("inject=fdatasync:delay_enter=", delay.Microseconds()))
 		r.Must(err)
 		time.Sleep(lasts)
-		tracer.End(syscall.SIGKILL, lab.Patience)
+		tracer.End(syscall.SIGKILL, lab.WaitTimeout)
 		r.Must(r.WaitServing(lab.Context(t)))
 		r.AwaitAllFollow()
 	}
@@ -166,13 +166,13 @@ func TestInterruptedMove(t *testing.T) {
 	r.Must(r.HealAll())
 	resume()
 	wantTransfers(t, r, 1)
-	r.Written(atB)
+	r.WaitForWrite(atB)
 
 	// The process is frozen until long after the heal, and does not act on what it saw.
 	resume = paused()
 	r.Must(r.HealAll())
 	time.Sleep(3 * time.Second)
-	r.Written(atB)
+	r.WaitForWrite(atB)
 	resume()
 	r.AwaitReason("c", leader.AllFollow)
 	wantTransfers(t, r, 1)
@@ -183,11 +183,11 @@ func TestInterruptedMove(t *testing.T) {
 	// It is killed. The next one begins anew.
 	cut("kill")
 	r.Running["c"].Wait()
-	r.Written(w)
+	r.WaitForWrite(w)
 	r.Env = nil
 	r.Launch("c")
 	wantTransfers(t, r, 2)
-	r.Written(atB)
+	r.WaitForWrite(atB)
 	r.Must(r.HealAll())
 	w.Stop()
 	atB.Stop()

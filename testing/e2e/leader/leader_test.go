@@ -65,7 +65,7 @@ func TestPartition(t *testing.T) {
 
 	r.Must(lab.Replace(filepath.Join(settings, "mode"), []byte("enforce\n")))
 	r.AwaitReason("c", leader.Leading)
-	r.Written(atB)
+	r.WaitForWrite(atB)
 	r.AwaitReason("a", leader.MemberUnreached)
 	wantTransfers(t, r, 1)
 	const series = `twok_leader_moves_total{reason="cut-off",result="moved"} 1`
@@ -118,7 +118,7 @@ func TestPassword(t *testing.T) {
 			r.AwaitReason("b", leader.Leaderless)
 			r.Launch("c", login...)
 			r.AwaitReason("c", leader.Leading)
-			r.Written(w)
+			r.WaitForWrite(w)
 			r.AwaitReason("b", leader.MemberUnreached)
 			wantTransfers(t, r, 1)
 			if r.CountInLog("a password") > 0 {
@@ -151,7 +151,7 @@ func TestMembershipChanges(t *testing.T) {
 	w := r.Write("b", r.Site("b").ClientURL)
 	r.Must(r.Partition("a", "b"))
 	r.AwaitReason("c", leader.Leading)
-	r.Written(w)
+	r.WaitForWrite(w)
 
 	r.Must(r.HealAll())
 	r.AwaitAllFollow()
@@ -161,7 +161,7 @@ func TestMembershipChanges(t *testing.T) {
 	r.AwaitReason("d", leader.AllFollow)
 	r.Must(r.Partition("a", "b"))
 	r.AwaitReason("d", leader.Leading)
-	r.Written(w)
+	r.WaitForWrite(w)
 	wantTransfers(t, r, 2)
 }
 

@@ -97,7 +97,7 @@ func (s *sites) write(site, endpoint string) *lab.Writer {
 	})
 	s.Must(err)
 	s.t.Cleanup(w.Stop)
-	s.Written(w)
+	s.WaitForWrite(w)
 	return w
 }
 
@@ -287,7 +287,7 @@ func (s *sites) proxyRecovers() {
 		s.awaitEndpoints("a", "c")
 		after("the endpoint of b is withdrawn")
 	}
-	s.Written(s.writers["b"])
+	s.WaitForWrite(s.writers["b"])
 }
 
 // partition returns a function that logs an event with the time since the partition.

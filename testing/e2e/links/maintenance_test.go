@@ -40,7 +40,7 @@ func TestMaintenance(t *testing.T) {
 		p.awaitWhole()
 
 		p.run("drain", append(p.endpointFlags(), p.LeaderSite())...)
-		p.Written(w)
+		p.WaitForWrite(w)
 		p.run("undrain")
 		p.awaitWhole()
 

@@ -324,7 +324,7 @@ func (p prometheus) until(what string, want ...string) {
 // rejoins data, and GET /metrics is as Prometheus wants it.
 func TestAlertsAndDashboardOnAPair(t *testing.T) {
 	lab.Long(t)
-	tls, err := lab.NewAuthority("CA").TLS(t.TempDir()) // its certificates end within a day
+	tls, err := lab.NewCA("CA").TLS(t.TempDir()) // its certificates end within a day
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -372,8 +372,8 @@ func TestAlertsAndDashboardOnAPair(t *testing.T) {
 	pair.Write()
 	done.now("link cut")
 	pair.CutLink()
-	pair.Written("by the survivor")
-	record, err := pair.Record(pair.Within())
+	pair.WaitForWrite("by the survivor")
+	record, err := pair.Record(pair.WaitContext())
 	pair.Must(err)
 	survivor, other := at[record.Survivor.Name], at[lab.Other(record.Survivor.Name)]
 	fires("one is alone and one unprotected", "TwokAlone "+survivor, "TwokUnprotected "+other)
@@ -390,7 +390,7 @@ func TestAlertsAndDashboardOnAPair(t *testing.T) {
 	const arbiter = "TwokArbiterUnreachable "
 	fires("the arbiter is missed", arbiter+at["a"], arbiter+at["b"])
 	done.now("arbiter back")
-	pair.Must(pair.StartArbiter(pair.Within()))
+	pair.Must(pair.StartArbiter(pair.WaitContext()))
 	pair.WaitForWhole()
 	fires("the arbiter is back")
 	pair.Audit()
@@ -408,7 +408,7 @@ func TestAlertsAndDashboardOnAPair(t *testing.T) {
 		text, err := io.ReadAll(resp.Body)
 		resp.Body.Close()
 		pair.Must(err)
-		cmd := exec.CommandContext(pair.Within(), tool, "check", "metrics")
+		cmd := exec.CommandContext(pair.WaitContext(), tool, "check", "metrics")
 		cmd.Stdin = bytes.NewReader(text)
 		if out, err := cmd.CombinedOutput(); err != nil || len(out) > 0 {
 			t.Errorf("promtool check metrics: %v\n%s", err, out)

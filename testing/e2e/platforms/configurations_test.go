@@ -126,7 +126,7 @@ peer-transport-security:
 // install writes the configuration's files on both machines.
 func (c configuration) install(a *machine) {
 	cas := map[string]lab.Certificate{
-		"ca": lab.NewAuthority("etcd", yearLong), "peer-ca": lab.NewAuthority("peers", yearLong)}
+		"ca": lab.NewCA("etcd", yearLong), "peer-ca": lab.NewCA("peers", yearLong)}
 	for _, m := range []*machine{a, a.other} {
 		m.write("config", c.file)
 		m.sh("mkdir -m 700 data pki; ln -s data link; ln -s " + lab.Binary(m.t, c.minor) + " etcd; " +
@@ -265,7 +265,7 @@ func TestNamesTheSetting(t *testing.T) {
 	}
 	says(1, "no etcd runs", "--data-dir")
 
-	ca := lab.NewAuthority("CA")
+	ca := lab.NewCA("CA")
 	a.must(ca.Write(a.root + "/ca"))
 	a.must(ca.Issue("server", func(c *x509.Certificate) {
 		c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}

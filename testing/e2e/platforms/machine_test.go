@@ -28,7 +28,7 @@ import (
 	"twok/testing/lab"
 )
 
-var waitTimeout = flag.Duration("patience", lab.Patience, "ends a wait")
+var waitTimeout = flag.Duration("patience", lab.WaitTimeout, "ends a wait")
 
 func TestMain(m *testing.M) { os.Exit(lab.RunParallel(m, 4)) }
 

@@ -68,7 +68,7 @@ func TestEmptyDirectoryStaysEmpty(t *testing.T) {
 	c.run(b)
 	whole(a, 1)
 	a.eventually("the agent has its files", func(context.Context) error {
-		if _, err := os.Stat(a.data + "/" + agent.MemoryName); err != nil {
+		if _, err := os.Stat(a.data + "/" + agent.StateFileName); err != nil {
 			return err
 		}
 		_, err := os.Stat(a.data + "/twok-agent.lock")

@@ -21,7 +21,7 @@ func TestAPIServers(t *testing.T) {
 	k := behind.NewControlPlane(t, c.Cluster)
 	k.Start("a", "b", "c")
 
-	cert, key := lab.NewAuthority("another CA").Files(t)
+	cert, key := lab.NewCA("another CA").Files(t)
 	check(t, c, true, "go to the apiserver at "+k.Addr("a"), "--servers", k.Servers())
 	check(t, c, false, "401 Unauthorized", "--servers", k.Servers(), "--cert", cert, "--key", key)
 	check(t, c, false, "speaks TLS", "--servers", "http://"+k.Addr("b"))

@@ -170,7 +170,7 @@ func failsOver(p *lab.Pair, meanwhile func()) {
 	p.Write()
 	p.CutLink()
 	meanwhile()
-	p.Written("by the survivor")
+	p.WaitForWrite("by the survivor")
 	p.HealLink()
 	p.WaitForWhole()
 	p.Audit()

@@ -160,7 +160,7 @@ func TestNames(t *testing.T) {
 			name := lab.NewName(t, "127.0.0.1")
 			r := p.open(t, name.Host)
 			claim(t, "before", r)
-			name.Point()
+			name.SetAddresses()
 			claim(t, "the name server that is left does not know the name", r)
 			name.Hold()
 			claim(t, "no name server answers", r)
@@ -202,7 +202,7 @@ func TestNames(t *testing.T) {
 			name := lab.NewName(t, "127.0.0.1")
 			r := p.open(t, name.Host)
 			claim(t, "before", r)
-			name.Point("127.0.0.7")
+			name.SetAddresses("127.0.0.7")
 			lab.Until(t, "the old address is not used any more", func() bool {
 				_, _, err := r.Read(t.Context())
 				return arbiter.Class(err) == arbiter.ErrUnavailable && strings.Contains(err.Error(), "127.0.0.7")
@@ -224,7 +224,7 @@ func TestNameOfASpareEndpoint(t *testing.T) {
 	claim(t, "at the first endpoint", r)
 	lab.Until(t, "the spare endpoint is looked up", func() bool { return spare.Answered() >= 2 })
 	spare.Hold()
-	first.Point("127.0.0.7")
+	first.SetAddresses("127.0.0.7")
 	claim(t, "at the spare endpoint", r)
 }
 

@@ -83,7 +83,7 @@ func TestProbeResults(t *testing.T) {
 
 // try probes; again and again if what is looked for shows only by chance.
 func try(t *testing.T, open opener, key string, chance bool) (rep probe.Report, err error) {
-	for end := time.Now().Add(lab.Patience); time.Now().Before(end); {
+	for end := time.Now().Add(lab.WaitTimeout); time.Now().Before(end); {
 		rep, err = probe.Run(t.Context(), probe.Config{Open: func() (arbiter.Register, error) { return open(key) }, RunID: arbiter.NewNonce()})
 		if !chance || err != nil || rep.Problem != nil {
 			break
@@ -112,7 +112,7 @@ func edit(t *testing.T, old, now string) func(string) string {
 
 func web(s *lab.WebServer) opener {
 	return func(key string) (arbiter.Register, error) {
-		return httpcas.New(httpcas.Config{URL: "http://" + s.Addr + "/" + key, Timeout: lab.Patience, Authorization: func() (string, error) {
+		return httpcas.New(httpcas.Config{URL: "http://" + s.Addr + "/" + key, Timeout: lab.WaitTimeout, Authorization: func() (string, error) {
 			return httpcas.Basic(lab.WebUser, lab.WebPassword), nil
 		}})
 	}
@@ -121,14 +121,14 @@ func web(s *lab.WebServer) opener {
 func embedded(t *testing.T) opener {
 	s := lab.RunStore(t, "http")
 	return func(key string) (arbiter.Register, error) {
-		return httpcas.New(httpcas.Config{URL: "http://" + s.Addr + "/" + key, Timeout: lab.Patience})
+		return httpcas.New(httpcas.Config{URL: "http://" + s.Addr + "/" + key, Timeout: lab.WaitTimeout})
 	}
 }
 
 func etcdStore(t *testing.T) opener {
 	s := lab.RunStore(t, "etcd")
 	return func(key string) (arbiter.Register, error) {
-		return etcd.New(etcd.Config{Endpoints: []string{s.Addr}, Key: key, Timeout: lab.Patience})
+		return etcd.New(etcd.Config{Endpoints: []string{s.Addr}, Key: key, Timeout: lab.WaitTimeout})
 	}
 }
 
@@ -142,6 +142,6 @@ func bucket(t *testing.T, kind string) opener {
 		t.Setenv(name, value)
 	}
 	return func(key string) (arbiter.Register, error) {
-		return s3.New(s3.Config{Bucket: s.Bucket, Key: key, Endpoint: "http://" + s.Addr, PathStyle: true, Region: "us-east-1", Timeout: lab.Patience})
+		return s3.New(s3.Config{Bucket: s.Bucket, Key: key, Endpoint: "http://" + s.Addr, PathStyle: true, Region: "us-east-1", Timeout: lab.WaitTimeout})
 	}
 }

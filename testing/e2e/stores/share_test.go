@@ -94,7 +94,7 @@ func parse(key string, b []byte) (c content, ok bool) {
 // swapOwn makes a number of swaps of a key, as one of its two members, and returns how
 // many conflicts it had.
 func swapOwn(ctx context.Context, open opener, key string, member, swaps int) (conflicts int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, lab.Patience)
+	ctx, cancel := context.WithTimeout(ctx, lab.WaitTimeout)
 	defer cancel()
 	r, err := open(key)
 	if err != nil {

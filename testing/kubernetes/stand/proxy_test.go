@@ -143,5 +143,5 @@ func TestKubeletBehindProxy(t *testing.T) {
 	// The controller does notice a kubelet that reaches nobody.
 	must(c.Isolate("b"))
 	lab.Until(t, "the Node is lost", func() bool { return strings.HasPrefix(ready(), "Unknown") })
-	controller.End(syscall.SIGTERM, lab.Patience)
+	controller.End(syscall.SIGTERM, lab.WaitTimeout)
 }

@@ -101,7 +101,7 @@ func New(ctx context.Context, log io.Writer) (s *Stand, err error) {
 			return s, err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, lab.Patience)
+	ctx, cancel := context.WithTimeout(ctx, lab.WaitTimeout)
 	defer cancel()
 	ready := []string{"wait", "--for=condition=Ready", "--timeout=1s", "node/a", "node/b"}
 	return s, lab.Retry(ctx, "wait until the nodes are ready", func(ctx context.Context) error {
@@ -164,7 +164,7 @@ func (s *Stand) clean() error {
 			return err
 		}
 		for _, dir := range slices.Backward(dirs) {
-			for end := time.Now().Add(lab.Patience); ; time.Sleep(10 * time.Millisecond) {
+			for end := time.Now().Add(lab.WaitTimeout); ; time.Sleep(10 * time.Millisecond) {
 				err := syscall.Rmdir(dir)
 				if err == nil {
 					break

@@ -102,7 +102,7 @@ func (p *pair) store(kind string) (secret []string) {
 	host := p.Gateway(lab.Sites[0])
 	switch kind {
 	case "http":
-		p.must(lab.NewAuthority("arbiter", lab.ValidAt(host)).Write(in("arbiter")))
+		p.must(lab.NewCA("arbiter", lab.ValidAt(host)).Write(in("arbiter")))
 		p.url, p.cert, p.token = "https://"+host+":7379/pair", in("arbiter.crt"), in("token")
 		p.must(os.WriteFile(p.token, []byte("the token of the arbiter of this pair"), 0o600))
 		p.Setenv("TWOK_ARBITER_TOKEN_FILE", p.token)

@@ -40,7 +40,7 @@ func NewControlPlane(t testing.TB, c *cluster.Cluster) *ControlPlane {
 	dir := filepath.Join(c.Options.Dir, "pki")
 	must(t, os.MkdirAll(dir, 0o700))
 	k := &ControlPlane{
-		t: t, c: c, dir: dir, authority: lab.NewAuthority("kubernetes"),
+		t: t, c: c, dir: dir, authority: lab.NewCA("kubernetes"),
 		CA: filepath.Join(dir, "ca.crt"), Key: filepath.Join(dir, "ca.key"),
 		Running: map[string]*lab.Process{}, Flags: map[string][]string{},
 	}

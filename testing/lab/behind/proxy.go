@@ -63,7 +63,7 @@ func StartProxy(t testing.TB, c *cluster.Cluster, site string, port int, flags .
 }
 
 // Stop ends the proxy.
-func (p *Proxy) Stop() { p.End(syscall.SIGTERM, lab.Patience) }
+func (p *Proxy) Stop() { p.End(syscall.SIGTERM, lab.WaitTimeout) }
 
 func (p *Proxy) get(ctx context.Context, path string) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.health+path, nil)

@@ -171,7 +171,7 @@ func New(ctx context.Context, o Options) (c *Cluster, err error) {
 		return c, fmt.Errorf("more than two sites: %w", ErrNoNamespaces)
 	}
 	if o.TLS {
-		c.ca = lab.NewAuthority("twok test CA")
+		c.ca = lab.NewCA("twok test CA")
 		c.hosts = hosts
 		if err := c.Rotate(); err != nil {
 			return c, err

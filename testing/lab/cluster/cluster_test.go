@@ -33,14 +33,14 @@ func TestThreeMembers(t *testing.T) {
 	if reaches(c, "a", "b") || reaches(c, "b", "a") || !reaches(c, "a", "c") || !reaches(c, "c", "b") {
 		t.Error("the partition is not between a and b alone")
 	}
-	c.Written(w)
+	c.WaitForWrite(w)
 	c.Must(c.HealAll())
 
 	leader := c.LeaderSite()
 	others := slices.DeleteFunc(c.Members(), func(site string) bool { return site == leader })
 	majority := c.Write(others[0])
 	c.Must(c.Isolate(leader))
-	c.Written(majority)
+	c.WaitForWrite(majority)
 	if reaches(c, others[1], leader) {
 		t.Errorf("%s is not cut off", leader)
 	}
@@ -83,7 +83,7 @@ func TestFiveMembers(t *testing.T) {
 		c.Must(c.Site(site).Kill())
 	}
 	lab.Until(t, "the program ends with its site", func() bool { return !sleeper.Alive() })
-	c.Written(w)
+	c.WaitForWrite(w)
 	for _, site := range []string{"d", "e"} {
 		c.Must(c.Site(site).Start())
 	}
@@ -98,7 +98,7 @@ func TestPairWithAgents(t *testing.T) {
 	c := Start(t, Options{Mode: "supervise", Sites: []string{"office"}})
 	w := c.Write("office")
 	c.Must(c.CutLink())
-	c.Written(w)
+	c.WaitForWrite(w)
 	c.Must(c.HealLink())
 	rec, err := c.WaitWhole(lab.Context(t), nil)
 	if err != nil || rec.Generation == 0 {

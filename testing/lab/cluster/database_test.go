@@ -114,7 +114,7 @@ func TestRefusedOptions(t *testing.T) {
 
 // Certificates are replaced in place, by the same CA.
 func TestRotate(t *testing.T) {
-	c := &Cluster{Options: Options{Dir: t.TempDir()}, ca: lab.NewAuthority("CA"), hosts: []string{"127.0.0.1", "fd77::1"}}
+	c := &Cluster{Options: Options{Dir: t.TempDir()}, ca: lab.NewCA("CA"), hosts: []string{"127.0.0.1", "fd77::1"}}
 	if err := c.Rotate(); err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,7 @@
 //		c := cluster.Start(t, cluster.Options{Members: 3}) // sites a, b and c; all serve
 //		w := c.Write("c")            // clients at site c write to all members
 //		c.Must(c.Partition("a", "b"))
-//		c.Written(w)                 // waits for a write that began after the cut
+//		c.WaitForWrite(w)                 // waits for a write that began after the cut
 //		c.Must(c.HealAll())
 //		c.Audit(w)                   // every member has every acknowledged write
 //	}

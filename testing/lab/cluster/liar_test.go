@@ -109,7 +109,7 @@ func TestLies(t *testing.T) {
 				return ""
 			}
 		}
-		l.holdTimeout = lab.Patience
+		l.holdTimeout = lab.WaitTimeout
 		one := set(t, open("/pair"), arbiter.Absent, rec(1))
 		l.SetLie(TakesAll, "")
 		sites <- "a"

@@ -153,17 +153,17 @@ func (c *Test) Write(site string, endpoints ...string) *lab.Writer {
 	})
 	c.Must(err)
 	c.t.Cleanup(w.Stop)
-	c.Written(w)
+	c.WaitForWrite(w)
 	return w
 }
 
-// Written waits until a write is acknowledged that began after the call.
-func (c *Test) Written(w *lab.Writer) {
+// WaitForWrite waits until a write is acknowledged that began after the call.
+func (c *Test) WaitForWrite(w *lab.Writer) {
 	c.t.Helper()
 	select {
 	case <-w.NextAck():
-	case <-time.After(lab.Patience):
-		c.t.Fatalf("no write was acknowledged within %s", lab.Patience)
+	case <-time.After(lab.WaitTimeout):
+		c.t.Fatalf("no write was acknowledged within %s", lab.WaitTimeout)
 	}
 }
 

@@ -107,7 +107,7 @@ func echo(t *testing.T, n *network.Network, site string) string {
 	return l.Addr().String()
 }
 
-const waitTimeout, dropTimeout = lab.Patience, 700 * time.Millisecond
+const waitTimeout, dropTimeout = lab.WaitTimeout, 700 * time.Millisecond
 
 func dial(t *testing.T, n *network.Network, from, addr string, d time.Duration) (net.Conn, error) {
 	t.Helper()

@@ -90,7 +90,7 @@ func (r *Rig) StopAll() {
 	r.t.Helper()
 	for site, p := range r.Running {
 		if p.Alive() {
-			p.End(syscall.SIGTERM, lab.Patience)
+			p.End(syscall.SIGTERM, lab.WaitTimeout)
 			if !p.Succeeded() {
 				r.t.Errorf("twok leader at %s has failed at SIGTERM", site)
 			}

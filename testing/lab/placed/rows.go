@@ -99,7 +99,7 @@ func (r *Rig) write(cfg lab.WriterConfig) *lab.Writer {
 	w, err := lab.StartWriter(cfg)
 	r.Must(err)
 	r.t.Cleanup(w.Stop)
-	r.Written(w)
+	r.WaitForWrite(w)
 	return w
 }
 
@@ -163,7 +163,7 @@ func (r *Rig) Play(row Row, twok bool) Outcome {
 	r.Must(row.cut(r))
 	if twok && row.Leaders != "" {
 		lab.Until(t, row.Name+": the leadership is transferred", func() bool { return r.Transfers() > transfers })
-		r.Written(writer)
+		r.WaitForWrite(writer)
 		time.Sleep(2500 * time.Millisecond) // for a second transfer, and for writes that hang
 		r.Until(row.Leaders[:1], "one of "+row.Leaders+" leads", func(st leader.Status) bool {
 			return st.Leader != "" && strings.Contains(row.Leaders, st.Leader)

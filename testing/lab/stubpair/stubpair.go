@@ -196,7 +196,7 @@ func Records(age time.Duration) (whole, claimed, confirmed, drained arbiter.Reco
 	end := arbiter.Position{Index: 9, Term: 2}
 	whole = failover.NoteWhole(failover.Create("r", 7, st), 0xa, 0xb, 5, st)
 	claimed = failover.Claim(whole, failover.Data{Member: 0xa, Name: "a", Last: end, Term: 2}, "", st)
-	out := failover.TakeOut(failover.Leave(whole, 0xb, "", st), claimed.Survivor, end, st)
+	out := failover.DrainClaim(failover.Leave(whole, 0xb, "", st), claimed.Survivor, end, st)
 	return whole, claimed, failover.Confirm(claimed, claimed.Fork, st),
 		failover.Confirm(out, out.Fork, st)
 }

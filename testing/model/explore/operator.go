@@ -25,7 +25,7 @@ func (w *World) operator(m Move, a int) bool {
 			return false
 		}
 		if w.Off.has(P19Whole) { // the claim at once, whatever the pair is like
-			next := failover.TakeOut(w.Rec, arbiter.Member{ID: n.ID}, w.data(a, 0).Last, w.stamp())
+			next := failover.DrainClaim(w.Rec, arbiter.Member{ID: n.ID}, w.data(a, 0).Last, w.stamp())
 			own := w.Sites[a].S.LastClaim.With(w.Rec, next)
 			w.Sites[a].S.LastClaim, w.Sites[a].Own = own, own
 			w.operatorSwap(next)

@@ -150,7 +150,7 @@ func (w *World) obs(i int) failover.Obs {
 	}
 	at := max(n.Applied, min(n.DB, len(n.Log)))
 	ob := failover.Obs{Etcd: failover.EtcdAway, Start: n.Start, Version: version, Member: n.ID, Cluster: cluster, Other: o.ID}
-	ob.Holds(coreToken(w.token(n, at)))
+	ob.SetToken(coreToken(w.token(n, at)))
 	ob.Peer = w.Link && w.alive(1-i)
 	ob.Contact = ob.Peer
 	if !w.alive(i) {
@@ -159,9 +159,9 @@ func (w *World) obs(i int) failover.Obs {
 	ob.Etcd = failover.EtcdNoLeader
 	ob.Commit = uint64(n.Commit)
 	if l, ok := w.leaderOf(i); ok {
-		ob.Answers(n.ID, cluster, w.Nodes[l].ID)
+		ob.SetStatus(n.ID, cluster, w.Nodes[l].ID)
 		c := w.conf(n, n.Applied)
-		ob.Lists(c.members(&peers{}))
+		ob.SetMembers(c.members(&peers{}))
 	}
 	return ob
 }
@@ -211,7 +211,7 @@ func (w *World) data(i int, asked uint64) failover.Data {
 			m.Changes = append(m.Changes, failover.PlacedChange{Index: uint64(k + 1), Term: uint64(e.Term),
 				ConfChange: failover.ConfChange{Kind: changeKinds[e.Kind], ID: e.ID, PeerURLs: urls[e.Site]}})
 		case tail && e.Kind == TokenWrite:
-			d.Tail.Wrote(recordID, e.Tok.Gen)
+			d.Tail.AddWrite(recordID, e.Tok.Gen)
 		case !tail && tok.Present && e.UID == tok.UID:
 			d.TokenIndex = uint64(k + 1)
 		}

@@ -234,7 +234,7 @@ func (a *agent) observe() {
 	o.Contact = o.Contact || o.Peer
 	n := s.n
 	if n == nil || s.pausedTo > w.now {
-		o.Silent(failover.EtcdAway)
+		o.SetSilent(failover.EtcdAway)
 		if n == nil {
 			o.Start = 0
 		}
@@ -242,22 +242,22 @@ func (a *agent) observe() {
 	}
 	o.Start = n.inc
 	if !n.open {
-		o.Silent(failover.EtcdNoLeader)
+		o.SetSilent(failover.EtcdNoLeader)
 		return
 	}
 	if a.blindTo > w.now {
-		o.Silent(w.off.unseen())
+		o.SetSilent(w.off.unseen())
 		return
 	}
-	o.Answers(n.id, clusterID, n.lead)
+	o.SetStatus(n.id, clusterID, n.lead)
 	o.Term, o.Commit = n.appliedT, n.commit
 	if n.leads && n.appliedT != n.term {
 		o.Commit = 0
 	}
-	if o.Lists(n.state.members) {
+	if o.SetMembers(n.state.members) {
 		a.knowsURLs = true
 		o.Moved = s.movedIn(n.state.members, n.id)
-		o.Holds(n.state.token)
+		o.SetToken(n.state.token)
 	}
 }
 
@@ -291,7 +291,7 @@ func (a *agent) inspectDisk() {
 	}
 	a.obs.Member, a.obs.Cluster = d.id, clusterID
 	if a.s.n == nil {
-		a.obs.Holds(d.db.token)
+		a.obs.SetToken(d.db.token)
 	}
 	a.observeOther()
 }
@@ -356,7 +356,7 @@ func (a *agent) data(asked uint64) failover.Data {
 			tail = append(tail, c)
 			m.Changes = append(m.Changes, failover.PlacedChange{ConfChange: c, Index: e.GetIndex(), Term: e.GetTerm()})
 		} else if _, p, ok := w.payloadOf(e); ok && p.kind == payToken {
-			out.Tail.Wrote(p.tok.RecordID, p.tok.Generation)
+			out.Tail.AddWrite(p.tok.RecordID, p.tok.Generation)
 		}
 	}
 	out = failover.Survey(out, m)

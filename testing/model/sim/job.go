@@ -427,5 +427,5 @@ func (a *agent) rewrite(j *job) bool {
 }
 
 func (a *agent) reread() {
-	a.obs = a.obs.Renamed(a.s.disk.id, clusterID)
+	a.obs = a.obs.WithNewID(a.s.disk.id, clusterID)
 }

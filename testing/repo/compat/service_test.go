@@ -59,7 +59,7 @@ func recordSettings(t *testing.T, twok string, s surface, stored string) {
 	data, ca, token, config := in("etcd data"), in("ca.crt"), in("token"), in("kubeconfig")
 	check(t, os.Mkdir(data, 0o700))
 	for _, file := range []string{ca, token, config} {
-		fillFile(t, file, lab.NewAuthority("CA"))
+		fillFile(t, file, lab.NewCA("CA"))
 	}
 	etcd := []string{"--client-url", "http://127.0.0.1:2379", "--peer-url", "http://127.0.0.1:2380"}
 	for name, flags := range map[string][]string{
@@ -108,7 +108,7 @@ func TestStoredSettings(t *testing.T) {
 			name := strings.TrimSuffix(filepath.Base(file), ".env")
 			t.Run(name, func(t *testing.T) {
 				command := strings.Replace(name, "arbiter", "arbiter serve", 1)
-				root, certificate := t.TempDir(), lab.NewAuthority("CA")
+				root, certificate := t.TempDir(), lab.NewCA("CA")
 				var env []string
 				var listen string
 				for _, v := range must(systemd.ReadSettings(file))(t).Environ() {

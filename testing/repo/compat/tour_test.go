@@ -51,7 +51,7 @@ func takeTour(t *testing.T, twok string, s surface, stored string) {
 
 // newTour starts a pair with TLS.
 func newTour(t *testing.T, twok string, s surface, stored string, mode lab.Mode) *tour {
-	certificates := must(lab.NewAuthority("pair").TLS(t.TempDir()))(t)
+	certificates := must(lab.NewCA("pair").TLS(t.TempDir()))(t)
 	p := &tour{twok: twok, seen: s, stored: stored, Pair: lab.StartPair(t, "3.7", func(c *lab.Config) {
 		c.Twok, c.TLS, c.Dir, c.Mode = twok, certificates, t.TempDir(), mode
 	})}
@@ -186,7 +186,7 @@ func (p *tour) keep(moment, site string) {
 	})
 	p.seen.addJSON(p, "record", record)
 	p.seen.addJSON(p, "token", token)
-	reports := must(p.Client(site).Get(p.Within(), "/twok/agent/", clientv3.WithPrefix()))(p)
+	reports := must(p.Client(site).Get(p.WaitContext(), "/twok/agent/", clientv3.WithPrefix()))(p)
 	for _, kv := range reports.Kvs {
 		p.seen.addJSON(p, "/twok/agent/ID", kv.Value)
 	}

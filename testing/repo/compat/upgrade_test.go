@@ -40,20 +40,20 @@ func TestUpgrade(t *testing.T) {
 			runs(site, program)
 		}
 		for i := range 20 { // so large that a new agent asks the other one for a digest
-			must(p.Client("a").Put(p.Within(), fmt.Sprint("/large/", i), strings.Repeat("v", 1<<20)))(t)
+			must(p.Client("a").Put(p.WaitContext(), fmt.Sprint("/large/", i), strings.Repeat("v", 1<<20)))(t)
 		}
 		p.Write()
 		first, second := aloneByCut(p)
-		p.Written("by the old survivor")
-		alone := must(p.Record(p.Within()))(t)
+		p.WaitForWrite("by the old survivor")
+		alone := must(p.Record(p.WaitContext()))(t)
 
 		install(now)
 		p.Must(p.KillArbiter())
-		p.Must(p.StartArbiter(p.Within()))
+		p.Must(p.StartArbiter(p.WaitContext()))
 		p.Must(p.Site(first).Stop())
 		start(first, now)
-		p.Written("by the upgraded survivor")
-		if r := must(p.Record(p.Within()))(t); r.ID != alone.ID || r.Generation != alone.Generation ||
+		p.WaitForWrite("by the upgraded survivor")
+		if r := must(p.Record(p.WaitContext()))(t); r.ID != alone.ID || r.Generation != alone.Generation ||
 			r.Survivor != alone.Survivor || r.Fork != alone.Fork {
 			t.Fatalf("the upgrade changed the claim from %+v to %+v", alone, r)
 		}
@@ -66,8 +66,8 @@ func TestUpgrade(t *testing.T) {
 		for _, lost := range []string{first, second} {
 			before := p.WaitForWhole()
 			p.Must(p.Site(lost).Kill())
-			p.Written("without " + lost)
-			r := must(p.Record(p.Within()))(t)
+			p.WaitForWrite("without " + lost)
+			r := must(p.Record(p.WaitContext()))(t)
 			if r.Generation <= before.Generation || r.Survivor.Name != lab.Other(lost) {
 				t.Fatalf("without %s, the record names %q in generation %d", lost, r.Survivor.Name, r.Generation)
 			}
@@ -80,7 +80,7 @@ func TestUpgrade(t *testing.T) {
 			p.Site(first).AgentFlags("--on-stop", "hand-over")
 			for range 2 { // the first stop is of the agent without that flag
 				p.Must(p.Site(first).Stop())
-				alone = must(p.Record(p.Within()))(t)
+				alone = must(p.Record(p.WaitContext()))(t)
 				start(first, now)
 				p.WaitForWhole()
 			}
@@ -92,7 +92,7 @@ func TestUpgrade(t *testing.T) {
 		p.Must(p.Site(second).Stop())
 		start(second, now)
 		p.WaitForWhole()
-		p.Written("by the upgraded pair")
+		p.WaitForWrite("by the upgraded pair")
 		t.Log(p.Audit())
 	})
 }

@@ -236,14 +236,14 @@ func TestRulesTable(t *testing.T) {
 func TestRefusalsTable(t *testing.T) {
 	var table strings.Builder
 	table.WriteString("\n| Rule | While | a member may not | Reason |\n|---|---|---|---|\n")
-	var all failover.Deed
+	var all failover.Operation
 	for _, r := range failover.Refusals() {
-		all |= r.Deeds
+		all |= r.Operations
 		why := fmt.Sprintf("[`%s`](../operations.md#%s)", r.Why, r.Why)
 		if r.Why == failover.RecordUnread {
 			why += ", or what else is wrong with it"
 		}
-		fmt.Fprintf(&table, "| %s | %s | %s | %s |\n", r.Rule, r.When, r.Deeds, why)
+		fmt.Fprintf(&table, "| %s | %s | %s | %s |\n", r.Rule, r.When, r.Operations, why)
 	}
 	table.WriteString("\n")
 	if all != failover.ToStopOnLoss<<1-1 {
