@@ -6,6 +6,8 @@ import (
 	"os"
 
 	"golang.org/x/crypto/x509roots/fallback/bundle"
+
+	"twok/internal/textfile"
 )
 
 // The program brings the CAs of public servers, for a machine that has none, such as a
@@ -28,6 +30,9 @@ func init() {
 
 // hasContent says whether the first byte of a file can be read.
 func hasContent(name string) bool {
+	if textfile.CheckLimit(name) != nil { // a pipe would block every command
+		return false
+	}
 	f, err := os.Open(name)
 	if err != nil {
 		return false

@@ -59,7 +59,7 @@ func (k serviceKind) installOptions() *installOptions {
 		if s.IsMissing() {
 			o.Required = append(o.Required, s.Name)
 		}
-		s.Optional().Default(cmp.Or(k.defaults[s.Name], s.DefaultText))
+		s.Optional().Removable().Default(cmp.Or(k.defaults[s.Name], s.DefaultText))
 		if s.Name == "health-listen" {
 			s.Default(k.HealthListen)
 		}

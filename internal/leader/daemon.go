@@ -91,6 +91,8 @@ func (s *Daemon) pollUntilReload(ctx context.Context) (err error) {
 	s.cfg = s.next.Load()
 	s.poller = newPoller(s.cfg)
 	s.permitted = false // the credentials may be others
+	s.denial = nil
+	s.publishErr = nil
 	s.triedAt = time.Time{}
 	ctx, cancel := context.WithCancel(ctx)
 	defer func() {

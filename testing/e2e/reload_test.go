@@ -1,10 +1,13 @@
 package e2e
 
 import (
+	"context"
+	"fmt"
 	"strings"
 	"testing"
 
 	"twok/arbiter/httpcas"
+	"twok/internal/pair/agent"
 	"twok/testing/lab"
 )
 
@@ -70,4 +73,27 @@ func TestFencedAgentLetsEtcdGoOnRequest(t *testing.T) {
 	p.set(dirs[loser], "mode", "enforce")
 	p.HealLink()
 	p.wholeAndAudited()
+}
+
+// A reload must not drop the warning about a mistyped variable.
+func TestReloadKeepsTheWarnings(t *testing.T) {
+	long(t)
+	p := prepare(t, "3.7")
+	dir := t.TempDir()
+	p.Site("a").AgentFlags("--config-dir", dir)
+	p.Site("a").AgentEnv("TWOK_MOD=observe")
+	p.Must(p.Start(p.WaitContext()))
+	p.WaitForWhole()
+	for _, mode := range []string{"off", "observe"} { // the checks begin anew after off
+		p.set(dir, "mode", mode)
+		p.reason("a", "mode-"+mode)
+	}
+	address := strings.TrimSuffix(strings.TrimPrefix(p.Site("a").HealthURL, "http://"), "/health")
+	lab.Eventually(p, "the check names the variable", func(ctx context.Context) error {
+		st, err := agent.FetchStatus(ctx, address)
+		if err == nil && !strings.Contains(fmt.Sprint(st.Checks), "TWOK_MOD ") {
+			err = fmt.Errorf("the checks: %v", st.Checks)
+		}
+		return err
+	})
 }

@@ -16,6 +16,7 @@ type field struct {
 	isPositive func() bool // only a duration has it
 
 	isText bool // blanks, quotes and emptiness mean something
+	isWord bool // an empty variable is a mistake: TWOK_MODE=$UNSET must not mean enforce
 	isBool bool // the flag takes no value
 	isList bool // the values of a repeated flag add up
 }
@@ -78,7 +79,9 @@ func Choice[T ~string](p *T, name, usage string, choices ...T) *Setting {
 		last := len(words) - 1
 		return "", fmt.Errorf("give %s or %s", strings.Join(words[:last], ", "), words[last])
 	}
-	return Parsed(p, name, usage, parse, func(word T) string { return string(word) })
+	s := Parsed(p, name, usage, parse, func(word T) string { return string(word) })
+	s.field.isWord = true
+	return s
 }
 
 // Switch binds a choice of two words to a bool, which is true for the second one.
@@ -90,7 +93,9 @@ func Switch(p *bool, name, usage, off, on string) *Setting {
 		return strings.EqualFold(text, on), nil
 	}
 	words := map[bool]string{false: off, true: on}
-	return Parsed(p, name, usage, parse, func(is bool) string { return words[is] })
+	s := Parsed(p, name, usage, parse, func(is bool) string { return words[is] })
+	s.field.isWord = true
+	return s
 }
 
 // List binds texts with commas or line ends between them. The flag may be repeated.

@@ -15,6 +15,7 @@ type Setting struct {
 	Variables   []string // the first one that is set counts
 
 	aliases   []string
+	removable bool
 	required  bool
 	atStart   bool
 	typed     bool
@@ -108,7 +109,20 @@ func (s *Setting) IsSet() bool { return s.given.origin != "" }
 func (s *Setting) Origin() string { return s.given.origin }
 
 // Text is the field's value, in a form that the setting would take.
-func (s *Setting) Text() string { return s.field.format() }
+func (s *Setting) Text() string {
+	if s.isRemoved() {
+		return ""
+	}
+	return s.field.format()
+}
+
+// Removable lets an empty text stand for no value at all, for a command that stores settings.
+func (s *Setting) Removable() *Setting {
+	s.removable = true
+	return s
+}
+
+func (s *Setting) isRemoved() bool { return s.removable && s.IsSet() && s.given.text == "" }
 
 // Offer sets the field from a text, unless the setting was given already.
 func (s *Setting) Offer(origin, text string) error {
@@ -141,6 +155,9 @@ const maxValue = 64 << 10
 func (s *Setting) parse() error {
 	if s.once && s.given.count > 1 {
 		return fmt.Errorf("%s is given twice: give one list, with commas", s.given.origin)
+	}
+	if s.isRemoved() {
+		return nil
 	}
 	if len(s.given.text) > maxValue {
 		return fmt.Errorf("%s is longer than %d KiB, the limit for a value", s.given.origin, maxValue>>10)
@@ -201,7 +218,7 @@ func (set Set) Load(lookup func(string) (string, bool)) error {
 			text, found := lookup(name)
 			text = Unquote(text) // also the CR of a file from Windows that a shell has read
 			// An empty variable removes the default of a text. It means nothing for a number.
-			if found && !s.IsSet() && (text != "" || s.field.isText) {
+			if found && !s.IsSet() && (text != "" || s.field.isText || s.field.isWord) {
 				s.given = given{text: text, origin: name}
 			}
 		}

@@ -88,3 +88,16 @@ func TestSources(t *testing.T) {
 		}
 	}
 }
+
+func TestEmptyWord(t *testing.T) {
+	empty := func(string) (string, bool) { return "", true }
+	mode := "enforce"
+	s := Choice(&mode, "mode", "", "observe", "enforce")
+	s.Variables = []string{"MODE"}
+	if err := (Set{s}).Load(empty); err == nil {
+		t.Error("an empty variable means the default")
+	}
+	if err := (Set{s.Removable()}).Load(empty); err != nil || !s.IsSet() || s.Text() != "" {
+		t.Errorf("to be removed: %q, %v", s.Text(), err)
+	}
+}

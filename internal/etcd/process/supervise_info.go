@@ -7,6 +7,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+
+	"twok/internal/textfile"
 )
 
 // What a supervisor answers of its etcd: version and flags.
@@ -82,7 +84,7 @@ func (s *supervisor) commandFlags() (Flags, error) {
 	if env == nil {
 		env = os.Environ()
 	}
-	return parseFlags(s.cfg.Argv, env, os.ReadFile)
+	return parseFlags(s.cfg.Argv, env, textfile.ReadBytes)
 }
 
 func (s *supervisor) Command() (Flags, error) {

@@ -151,7 +151,9 @@ func (a *Agent) runChecks(ctx context.Context) {
 	wait := checkRetryInterval
 	before := map[string]check.State{} // of the last pass
 	logged := map[string]check.State{}
-	a.checkFiles(ctx)
+	if a.checks.snapshot.Load() == nil { // after a reload, what needs a leader must go on barring
+		a.checkFiles(ctx)
+	}
 	for end := time.Now().Add(firstCheckTimeout); time.Now().Before(end) && !a.poller.hasLeader(); {
 		if !daemon.Sleep(ctx, 50*time.Millisecond) {
 			return
@@ -349,7 +351,7 @@ func (a *Agent) refreshFacts(ctx context.Context, f *preflight.Facts, deep bool)
 		f.Locks.WALHeld = false // by this agent
 	}
 	rec := st.record
-	arb.SharedHost = a.sharedHost()
+	arb.SharedHost = a.sharedHost(ctx)
 	arb.Status = rec.status
 	arb.Record = rec.id
 	arb.Cluster = rec.cluster

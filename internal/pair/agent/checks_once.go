@@ -135,7 +135,7 @@ func (a *Agent) inspectArbiter(ctx context.Context, f *preflight.Facts) {
 		arb.Circular = errors.New(
 			"etcd does not answer, so its store cannot be compared with the arbiter's")
 	}
-	arb.SharedHost = a.sharedHost()
+	arb.SharedHost = a.sharedHost(ctx)
 
 	a.poller.pollLocal(ctx, 0)
 	a.poller.probeOther(ctx, 0)

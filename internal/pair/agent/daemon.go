@@ -29,9 +29,10 @@ import (
 // Daemon is `twok agent`. It finds the local etcd, completes the settings from those of that etcd,
 // and runs one [Agent].
 type Daemon struct {
-	process daemon.Process
-	etcd    *etcdsettings.Follower
-	trace   *os.File // nil without --trace
+	process  daemon.Process
+	etcd     *etcdsettings.Follower
+	warnings []etcdsettings.Problem // about the environment, which no reload changes
+	trace    *os.File               // nil without --trace
 
 	// agent is nil while no etcd has run on this machine and no data directory was given, because an
 	// agent needs that directory. found is closed when it is set, and waiting is the status until
@@ -53,7 +54,7 @@ func newDaemon(cfg Config, p daemon.Process) *Daemon {
 		// Not SIGHUP: it would end etcd, as a hang-up ends the agent.
 		Forward: []os.Signal{syscall.SIGUSR1, syscall.SIGUSR2},
 	}}
-	return &Daemon{process: p, etcd: etcd, found: make(chan struct{})}
+	return &Daemon{process: p, warnings: cfg.Warnings, etcd: etcd, found: make(chan struct{})}
 }
 
 // NewDaemon checks the settings. Run closes the trace.
@@ -109,6 +110,7 @@ func (d *Daemon) AwaitChange(ctx context.Context) { d.etcd.Await(ctx) }
 
 // Reload completes the settings and gives them to the agent, which it makes if there is none yet.
 func (d *Daemon) Reload(ctx context.Context, given Config) error {
+	given.Warnings = d.warnings
 	cfg, err := d.complete(ctx, given)
 	if errors.Is(err, etcdsettings.ErrNoEtcd) {
 		d.waiting.Store(waitingStatus(given))

@@ -111,6 +111,9 @@ func (a *Agent) gateStart() {
 	}
 	if a.cfg().Mode == daemon.Off || a.hasSeparateWALDir() {
 		g.MayStart(func() bool { return true }) // as without an agent
+		// etcd starts without the agent's consent now, so a hold of an earlier mode would never end.
+		a.poller.awaitsRecord.Store(false)
+		a.poller.dirEmpty.Store(false)
 		return
 	}
 	g.MayStart(a.mayStart)

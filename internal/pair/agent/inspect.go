@@ -115,11 +115,12 @@ func (a *Agent) inspectMembers(ctx context.Context, e *preflight.Etcd) []etcdapi
 		e.Peer = cause
 	}
 	cancel()
-	ctx, cancel = context.WithTimeout(ctx, checkTimeout)
+	pass := ctx
+	ctx, cancel = context.WithTimeout(pass, checkTimeout)
 	defer cancel()
 	resp, err := a.poller.local.MemberList(ctx)
 	if err != nil {
-		e.Err = a.withCause(a.cfg().ClientURL, err)
+		e.Err = a.withCause(pass, a.cfg().ClientURL, err)
 		return nil
 	}
 	st, err := etcdapi.Status(ctx, a.poller.local)
@@ -183,8 +184,8 @@ func compareStored(dataDir string, shown []etcdapi.Member) error {
 
 // withCause adds to an error of a client port what a plain connection to that port shows, because
 // gRPC mostly says only "deadline exceeded".
-func (a *Agent) withCause(clientURL string, err error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), checkTimeout)
+func (a *Agent) withCause(ctx context.Context, clientURL string, err error) error {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	cfg := etcdapi.WithRoots(a.cfg().Dialer.ClientTLS, a.cfg().Dialer.ClientRoots)
 	cause := preflight.ProbePort(ctx, cfg, clientURL)
@@ -212,9 +213,9 @@ func nameOrID(name string, id uint64) string {
 
 // inspectOthers asks the other voters at the URLs that they advertise. Where one of several URLs
 // has answered, it leaves only that one in ms, because the agent uses no other.
-func (a *Agent) inspectOthers(ctx context.Context, f *preflight.Facts, ms []etcdapi.Member) {
+func (a *Agent) inspectOthers(pass context.Context, f *preflight.Facts, ms []etcdapi.Member) {
 	f.Other = nil
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	ctx, cancel := context.WithTimeout(pass, checkTimeout)
 	defer cancel()
 	for i := range ms {
 		m := &ms[i]
@@ -225,7 +226,7 @@ func (a *Agent) inspectOthers(ctx context.Context, f *preflight.Facts, ms []etcd
 		// Each port needs a new connection, and a distant member leaves no time for one after the other.
 		var g sync.WaitGroup
 		g.Go(func() { a.inspectPeerPort(ctx, m, &o) })
-		a.inspectClientPort(ctx, m, &o, f.Etcd.Member)
+		a.inspectClientPort(ctx, pass, m, &o, f.Etcd.Member)
 		g.Wait()
 		f.Other = append(f.Other, o)
 	}
@@ -254,11 +255,11 @@ func (a *Agent) roundTrip(ctx context.Context, peerURL string) time.Duration {
 	return slices.Min(took[:])
 }
 
-func (a *Agent) inspectClientPort(ctx context.Context, m *etcdapi.Member, o *preflight.Other,
-	own uint64) {
+func (a *Agent) inspectClientPort(ctx, pass context.Context, m *etcdapi.Member,
+	o *preflight.Other, own uint64) {
 	var self atomic.Int32
 	who := func(ctx context.Context, url string) (uint64, error) {
-		id, err := a.memberIDAt(ctx, url)
+		id, err := a.memberIDAt(ctx, pass, url)
 		if id == own {
 			self.Add(1)
 			err = fmt.Errorf("%s leads to this member", url)
@@ -277,8 +278,9 @@ func (a *Agent) inspectClientPort(ctx context.Context, m *etcdapi.Member, o *pre
 	}
 }
 
-// memberIDAt returns the ID of the member at a client URL.
-func (a *Agent) memberIDAt(ctx context.Context, url string) (uint64, error) {
+// memberIDAt returns the ID of the member at a client URL. pass has no deadline, so that the cause
+// of a failure can still be found when that of ctx is over.
+func (a *Agent) memberIDAt(ctx, pass context.Context, url string) (uint64, error) {
 	c, err := a.cfg().Dialer.Client(url)
 	if err != nil {
 		return 0, err
@@ -291,7 +293,7 @@ func (a *Agent) memberIDAt(ctx context.Context, url string) (uint64, error) {
 	case errors.Is(ctx.Err(), context.Canceled): // another URL has answered
 		return 0, err
 	}
-	return 0, a.withCause(url, err)
+	return 0, a.withCause(pass, url, err)
 }
 
 // inspectCertificates reads the agent's own certificates, and dials both ports of every member.

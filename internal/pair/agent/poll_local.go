@@ -208,7 +208,7 @@ func (p *poller) portIsOpen(ctx context.Context) bool {
 			ctx, cancel := context.WithTimeout(ctx, wait)
 			defer cancel()
 			quorum := make(chan bool, 1)
-			go func() { quorum <- p.cfg.Dialer.HasQuorum(ctx, p.cfg.PeerURL) }()
+			s.probes.Go(func() { quorum <- p.cfg.Dialer.HasQuorum(ctx, p.cfg.PeerURL) })
 			open.Store(!p.cfg.Dialer.Unresponsive(ctx, p.cfg.ClientURL) || <-quorum)
 		})
 	}

@@ -53,7 +53,7 @@ func (a *Agent) probeStore(ctx context.Context) {
 			}
 			continue
 		}
-		if host := a.sharedHost(); host != "" && !warned {
+		if host := a.sharedHost(ctx); host != "" && !warned {
 			warned = true
 			a.log.Warn("the arbiter's store is on the host of "+host+": if that host is "+
 				"lost, no member can take over", zap.String("host", a.cfg().ArbiterHost))
@@ -208,12 +208,12 @@ func (a *Agent) checkCircular(ctx context.Context, scratchID, cluster uint64) er
 
 // sharedHost names the member on whose host the arbiter's store runs. It is empty if the host names
 // show no such member, or if everything runs on one machine, as in a test.
-func (a *Agent) sharedHost() string {
+func (a *Agent) sharedHost(ctx context.Context) string {
 	if a.cfg().ArbiterHost == "" {
 		return ""
 	}
 	s := a.stateFile.site()
-	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	own := append([]string{a.cfg().ClientURL, a.cfg().PeerURL}, s.PeerURLs...)
 	return sharedHost(a.cfg().ArbiterHost, own, otherMemberURLs(s), func(host string) []string {

@@ -69,16 +69,20 @@ func (l *loop) tryReload(running, lifetime context.Context) {
 	change := failover.Reload{
 		Params: req.cfg.Params(), OldTick: uint64(old.Tick), NewTick: uint64(req.cfg.Tick),
 		NewArbiter: req.cfg.ArbiterName != old.ArbiterName, NewMode: req.cfg.Mode != old.Mode,
+		Enforced: old.Mode == daemon.Enforce,
 	}
 	waited := time.Since(req.began)
 	var err error
 	switch {
-	case change.NewMode && l.state.MustEnforce():
+	case l.state.MustEnforce(change):
 		err = busy("this member's etcd could lead alone, so the agent keeps it stopped " +
 			"until it has rejoined")
 	case l.state.MayReload(change):
-		l.agent.reconfigure(running, lifetime, req, change)
-		l.reloadCore(change)
+		l.agent.stopWorkers()
+		l.agent.reconfigure(req, change)
+		actions := l.reloadCore(change)
+		l.agent.startWorkers(running, lifetime) // only now, because they publish the status
+		l.dispatch(actions)
 	case waited > reloadTimeout:
 		err = busy("a claim or a rejoin is under way")
 	default:
@@ -92,10 +96,9 @@ func (l *loop) tryReload(running, lifetime context.Context) {
 	l.reload = nil
 }
 
-// reconfigure gives the new configuration to everything but the core. No action is in flight.
-func (a *Agent) reconfigure(running, lifetime context.Context, req *reloadRequest,
-	c failover.Reload) {
-	a.stopWorkers()
+// reconfigure gives the new configuration to everything but the core. No worker runs, and no
+// action is in flight.
+func (a *Agent) reconfigure(req *reloadRequest, c failover.Reload) {
 	old := a.config.Swap(req.cfg)
 	time.AfterFunc(time.Second, func() { // a request to /readyz may still use it
 		if err := old.client.Close(); err != nil {
@@ -111,12 +114,14 @@ func (a *Agent) reconfigure(running, lifetime context.Context, req *reloadReques
 		a.poller.readDataDir()
 		a.gateStart()
 	}
+	if old.Mode == daemon.Off {
+		a.checks.snapshot.Store(nil) // no check has run since then
+	}
 	a.saveEtcdSettings()
-	a.startWorkers(running, lifetime)
 }
 
-// reloadCore gives the core its new settings.
-func (l *loop) reloadCore(change failover.Reload) {
+// reloadCore gives the core its new settings, and returns what it asks for.
+func (l *loop) reloadCore(change failover.Reload) []failover.Action {
 	a := l.agent
 	if change.NewMode && l.modeOff {
 		// There were no ticks in the mode off, so what the core knows may be of any age.
@@ -131,5 +136,5 @@ func (l *loop) reloadCore(change failover.Reload) {
 	a.publishStep(l.state, failover.Event{}, next, line, a.cfg().Etcd.Process())
 	l.state = next
 	l.setIdle(false)
-	l.dispatch(actions)
+	return actions
 }

@@ -10,6 +10,7 @@ type Reload struct {
 	OldTick, NewTick uint64
 	NewArbiter       bool // the record is in another place now
 	NewMode          bool // the agent begins or ceases to carry out what the core decides
+	Enforced         bool // it has carried that out so far, so a fence without locks is one that has failed
 }
 
 // Settled says whether the agent is between two operations: it neither stops etcd nor changes the
@@ -24,13 +25,15 @@ func (s *State) Settled() bool {
 	return !s.Locked && s.Site != Restart
 }
 
-// MustEnforce says whether the agent keeps down an etcd that could lead alone. In another mode it
-// would have to let that etcd start (P16).
-func (s *State) MustEnforce() bool { return s.Phase == Fenced && s.Locked && !s.Optional }
+// MustEnforce says whether a change of the mode has to wait, because the agent keeps down an etcd
+// that could lead alone. In another mode it would have to let that etcd run (P16).
+func (s *State) MustEnforce(r Reload) bool {
+	return r.NewMode && r.Enforced && s.Phase == Fenced && !s.Optional
+}
 
 // MayReload says whether Reloaded may be called now.
 func (s *State) MayReload(r Reload) bool {
-	return s.Settled() && s.Site == NoAction && s.Arb == NoAction && !(r.NewMode && s.MustEnforce())
+	return s.Settled() && s.Site == NoAction && s.Arb == NoAction && !s.MustEnforce(r)
 }
 
 // Reloaded returns the state with the new settings, and what to do. Every timer keeps its time, and
@@ -87,6 +90,7 @@ func (s *State) forgetRecord() {
 func (s *State) forgetAttempts() {
 	s.StopLimits = StopLimits{}
 	s.StopWait = 0
+	s.PreWait = 0
 	s.JoinWait = 0
 	s.TokenWait = 0
 	s.MoveWait = 0

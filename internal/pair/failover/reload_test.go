@@ -40,10 +40,11 @@ func TestReloadOfAFencedMember(t *testing.T) {
 	}{
 		"another arbiter":             {onLoss, Reload{Params: stops, NewArbiter: true}, "fenced"},
 		"on-loss serve":               {onLoss, Reload{Params: serves}, "releasing"},
-		"another mode":                {onLoss, Reload{Params: stops, NewMode: true}, "releasing"},
+		"another mode":                {onLoss, Reload{Params: stops, NewMode: true, Enforced: true}, "releasing"},
 		"could lead, another arbiter": {couldLead, Reload{Params: stops, NewArbiter: true}, "fenced"},
 		"could lead, on-loss serve":   {couldLead, Reload{Params: serves}, "fenced"},
-		"could lead, another mode":    {couldLead, Reload{Params: stops, NewMode: true}, "pending"},
+		"could lead, another mode":    {couldLead, Reload{Params: stops, NewMode: true, Enforced: true}, "pending"},
+		"its stop has failed":         {CriticalSection{KeepDown: true}, Reload{Params: stops, NewMode: true, Enforced: true}, "pending"},
 		"it has only observed":        {CriticalSection{KeepDown: true}, Reload{Params: stops, NewMode: true}, "starting"},
 	} {
 		s := State{P: stops, Phase: Fenced, CriticalSection: c.section}
@@ -92,9 +93,25 @@ func TestReloadForgetsTheOldArbiter(t *testing.T) {
 func TestNewModeEndsThePausesAfterFailures(t *testing.T) {
 	s := State{P: testParams, Phase: Leaderless, StopLimits: StopLimits{Refused: LockFailed, StopLevel: 4}}
 	s.StopWait = 500
+	s.PreWait = 500
 	s.NoLeader = 7
 	s, _ = s.Reloaded(Reload{Params: testParams, OldTick: 1, NewTick: 1, NewMode: true})
-	if s.StopWait != 0 || s.StopLimits != (StopLimits{}) || s.NoLeader != 7 {
+	if s.StopWait+s.PreWait != 0 || s.StopLimits != (StopLimits{}) || s.NoLeader != 7 {
 		t.Errorf("%+v, %+v", s.StopLimits, s.Timers)
+	}
+}
+
+func TestMistypedArbiterDoesNotReleaseANewCluster(t *testing.T) {
+	s := State{P: testParams, Phase: Fenced}
+	s.CriticalSection = CriticalSection{Locked: true, KeepDown: true, KeepDownFor: Founded}
+	s.Obs.Founded = true
+	s.RecKnown = true
+	for newArbiter, want := range map[bool]Phase{false: Releasing, true: Fenced} {
+		next, _ := s.Reloaded(Reload{Params: testParams, OldTick: 1, NewTick: 1, NewArbiter: newArbiter})
+		next.Arb = ReadRecord
+		next, _ = Step(next, Event{Kind: RecordRead, Outcome: Done, Status: Absent})
+		if next.Phase != want {
+			t.Errorf("no record, and the arbiter is new: %t: %s, want %s", newArbiter, next.Phase, want)
+		}
 	}
 }

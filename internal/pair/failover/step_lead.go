@@ -459,7 +459,9 @@ func (m *machine) stepFenced() {
 // fence.
 func (m *machine) onRecordFenced() {
 	s := &m.s
-	if s.Obs.Founded && s.RecStatus == Absent && s.Locked && s.Site == NoAction {
+	// A record that was never read in this store has not ended: its URL may be mistyped (P29).
+	ended := s.Obs.Founded && s.RecKnown && s.RecStatus == Absent
+	if ended && s.Locked && s.Site == NoAction {
 		m.allowStart() // a person has ended the old pair's record, and wants the new cluster (P23)
 		return
 	}

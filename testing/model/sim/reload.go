@@ -19,7 +19,7 @@ const (
 
 // reloadIfDue applies the reload that waits, if the core allows it now.
 func (a *agent) reloadIfDue() {
-	r := failover.Reload{Params: a.st.P, OldTick: 1, NewTick: 1,
+	r := failover.Reload{Params: a.st.P, OldTick: 1, NewTick: 1, Enforced: true,
 		NewArbiter: a.reload == reloadArbiter, NewMode: a.reload == reloadMode}
 	if a.reload == reloadOnLoss {
 		r.Params.StopOnLoss = !r.Params.StopOnLoss
