@@ -156,8 +156,8 @@ func (c *checker) probeNew(ctx context.Context, d *directory) {
 	}
 	c.probe(ctx, func(s *upstreamState) bool { return s.state == Unknown })
 	c.clusters.reselect(c.states, d.listed(), true, time.Now())
-	c.probe(ctx, func(s *upstreamState) bool { return c.clusters.unconfirmed(s.membership) })
-	v := view{name: c.cfg.Name}
+	c.probe(ctx, func(s *upstreamState) bool { return c.clusters.unconfirmed(s.clusterRelation) })
+	v := view{nodeName: c.cfg.Name}
 	c.Servers = nil
 	for i, s := range c.states {
 		v.states = append(v.states, c.clusters.effectiveState(*s, false))
@@ -198,7 +198,7 @@ func (c *checker) probe(ctx context.Context, due func(*upstreamState) bool) {
 			c.kindDetected = true
 			c.Kind = results[i].kind
 		}
-		result := otherKind(results[i], c.Kind)
+		result := rejectOtherKind(results[i], c.Kind)
 		s.health = observe(health{state: Unknown}, result, c.Kind, c.cfg.Timing)
 		c.clusters.observe(s, result)
 	}

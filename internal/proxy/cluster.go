@@ -38,8 +38,8 @@ func (p clusterInfo) recreates(old clusterInfo) bool {
 	return old.version != 0 && p.version > old.version+1000
 }
 
-// membership is an upstream's relation to the cluster in use.
-type membership struct {
+// clusterRelation is an upstream's relation to the cluster in use.
+type clusterRelation struct {
 	clusterInfo
 	// clusterReadAt is when clusterInfo was read. It is read again after clusterReadInterval.
 	clusterReadAt time.Time
@@ -51,7 +51,7 @@ type membership struct {
 	clusterError string // why its cluster info cannot be read
 }
 
-func (m membership) foreign() bool { return !m.foreignSince.IsZero() }
+func (m clusterRelation) foreign() bool { return !m.foreignSince.IsZero() }
 
 // activeCluster is the cluster in use. It is the first one that answers, until findReplacement
 // finds a better one.
@@ -62,8 +62,8 @@ type activeCluster struct {
 
 // classify compares an upstream's new cluster info with the active cluster, and returns both
 // updated. The upstream is foreign if it has another cluster ID, is behind, or was outvoted.
-func (c activeCluster) classify(m membership, p clusterInfo, at time.Time,
-) (activeCluster, membership) {
+func (c activeCluster) classify(m clusterRelation, p clusterInfo, at time.Time,
+) (activeCluster, clusterRelation) {
 	if m.cluster == c.cluster && !m.foreign() && p.recreates(c.clusterInfo) {
 		c.clusterInfo = p
 	}
@@ -94,7 +94,7 @@ func (c activeCluster) classify(m membership, p clusterInfo, at time.Time,
 
 // unconfirmed says whether an upstream needs a second probe. The first probes run side by side, so
 // a lower revision may be that of an earlier moment, or that of another cluster.
-func (c activeCluster) unconfirmed(m membership) bool {
+func (c activeCluster) unconfirmed(m clusterRelation) bool {
 	return m.cluster != "" && !m.foreign() && m.minRevision == 0 && m.revision < c.revision
 }
 
@@ -104,7 +104,7 @@ func (c activeCluster) findReplacement(states []upstreamState, listed int, start
 	now time.Time) (upstreamState, bool) {
 	count := func(is func(upstreamState) bool) (n int) {
 		for _, s := range states {
-			if s.state.usable() && !s.retired && is(s) {
+			if s.state.usable() && !s.removed && is(s) {
 				n++
 			}
 		}
@@ -112,7 +112,7 @@ func (c activeCluster) findReplacement(states []upstreamState, listed int, start
 	}
 	own := count(func(s upstreamState) bool { return !s.foreign() })
 	i := slices.IndexFunc(states, func(s upstreamState) bool {
-		if !s.foreign() || !s.state.usable() || s.retired {
+		if !s.foreign() || !s.state.usable() || s.removed {
 			return false
 		}
 		theirs := count(func(o upstreamState) bool { return o.foreign() && o.cluster == s.cluster })
@@ -134,15 +134,15 @@ func (c activeCluster) findReplacement(states []upstreamState, listed int, start
 func (c activeCluster) mayBeNew(states []*upstreamState, listed int) bool {
 	own := 0
 	for _, s := range states {
-		if s.state.usable() && !s.retired && !s.foreign() {
+		if s.state.usable() && !s.removed && !s.foreign() {
 			own++
 		}
 	}
 	return c.newlyFounded && own <= listed/2
 }
 
-// afterSwitch returns an upstream's membership once the cluster of chosen has come into use.
-func (m membership) afterSwitch(chosen membership, now time.Time) membership {
+// afterSwitch returns an upstream's relation once the cluster of chosen has come into use.
+func (m clusterRelation) afterSwitch(chosen clusterRelation, now time.Time) clusterRelation {
 	switch {
 	case m.cluster == "":
 	case m.foreign() && m.cluster == chosen.cluster:
@@ -163,7 +163,7 @@ func (c activeCluster) effectiveState(s upstreamState, starting bool) upstreamSt
 			s.detail = c.explain(s.clusterInfo)
 		}
 		s.state = Foreign
-	case starting && c.unconfirmed(s.membership):
+	case starting && c.unconfirmed(s.clusterRelation):
 		s.state = Unknown
 	}
 	return s
@@ -191,11 +191,11 @@ type clusters struct{ activeCluster }
 func (c *clusters) observe(s *upstreamState, r probeResult) {
 	switch {
 	case r.clusterInfo.cluster != "":
-		c.activeCluster, s.membership = c.classify(s.membership, r.clusterInfo, r.at)
+		c.activeCluster, s.clusterRelation = c.classify(s.clusterRelation, r.clusterInfo, r.at)
 	case r.clusterError != "" && s.foreign():
 		s.clusterError = r.clusterError
 	case r.clusterError != "":
-		s.membership = membership{clusterError: r.clusterError}
+		s.clusterRelation = clusterRelation{clusterError: r.clusterError}
 	}
 	if r.state == Ready && !s.foreign() && r.began.After(c.readyAt) {
 		c.readyAt = r.began
@@ -215,7 +215,7 @@ func (c *clusters) reselect(all []*upstreamState, listed int, starting bool, now
 	}
 	c.activeCluster = activeCluster{chosen.clusterInfo, chosen.lastOKStart}
 	for _, s := range all {
-		s.membership = s.membership.afterSwitch(chosen.membership, now)
+		s.clusterRelation = s.clusterRelation.afterSwitch(chosen.clusterRelation, now)
 	}
 	return true
 }

@@ -48,7 +48,8 @@ type Timing struct {
 	Interval time.Duration
 	// StuckAfter is how long /readyz may hang on an upstream that is otherwise prompt.
 	StuckAfter time.Duration
-	// HomeAfter is how long a nearer upstream is ready before old connections move. Zero is never.
+	// HomeAfter is how long a nearer upstream is ready before old connections fail back to it. Zero
+	// is never.
 	HomeAfter time.Duration
 }
 

@@ -16,8 +16,9 @@ const (
 	maxStartWait = 3 * time.Second
 	// answerMargin is how much later than another upstream a better one may answer, and still win.
 	answerMargin = 100 * time.Millisecond
-	// holdInterval is the time between probes while no etcd member is ready.
-	holdInterval = 100 * time.Millisecond
+	// fastProbeInterval is the time between probes while no etcd member is ready, and before a
+	// recheck.
+	fastProbeInterval = 100 * time.Millisecond
 	// idleIntervalFactor is how many intervals lie between two probes of an upstream that is not in
 	// use.
 	idleIntervalFactor = 10
@@ -30,29 +31,31 @@ const (
 	sameSiteTolerance = 2 * time.Millisecond
 )
 
-// upstreamState is all that is known about one upstream. decide works on these.
+// upstreamState is all that is known about one upstream, of which its HealthState is one field.
+// decide works on these.
 type upstreamState struct {
 	addr string
 	health
-	membership
+	clusterRelation
 	conns int // of clients, at the last step
-	// retired is set if the upstream is no longer listed. It is kept until its connections have ended,
-	// so that its clients still leave it when it fails.
-	retired bool
+	// removed is set if the settings, DNS and discovery no longer list the upstream. It is kept until
+	// its connections have ended, so that its clients still leave it when it fails.
+	removed bool
 	// recheck brings the next probe forward, and has it read the cluster info. It is set when a
 	// client's dial has failed or the upstream's cluster is in question, and cleared when a probe
 	// begins.
 	recheck bool
 }
 
-// mayServe says whether nothing is known against an upstream but that its probes are inconclusive.
-func (s upstreamState) mayServe() bool { return s.inconclusive && s.state != Foreign }
+// onlyInconclusive says whether nothing is known against an upstream but that its probes are
+// inconclusive.
+func (s upstreamState) onlyInconclusive() bool { return s.inconclusive && s.state != Foreign }
 
 // view is the input of decide.
 type view struct {
 	now, started time.Time
 	kind         Kind
-	name         string
+	nodeName     string // seeds the rendezvous hash
 	Timing
 	current   string // of the last plan
 	states    []upstreamState
@@ -87,7 +90,10 @@ func decide(v view) plan {
 		p.starting = true
 		p.wakeBy(end)
 	} else {
-		cur := v.choose(&p)
+		cur, retryAt := v.choose()
+		if !retryAt.IsZero() {
+			p.wakeBy(retryAt)
+		}
 		p.current = cur.addr
 		p.ready = cur.state.usable()
 		p.order = v.order(cur)
@@ -102,7 +108,7 @@ func decide(v view) plan {
 func allowance(states []upstreamState) time.Duration {
 	var rtts []time.Duration
 	for _, s := range states {
-		if s.measured && !s.retired {
+		if s.measured && !s.removed {
 			rtts = append(rtts, s.rtt)
 		}
 	}
@@ -113,8 +119,9 @@ func allowance(states []upstreamState) time.Duration {
 	return roundtrip.Allowance(rtts[len(rtts)/2])
 }
 
-// choose returns the upstream in use, or the zero value if none has been ready yet.
-func (v view) choose(p *plan) upstreamState {
+// choose returns the upstream in use, or the zero value if none has been ready yet. If it puts a
+// switch off, retryAt is when to choose again. Otherwise that is zero.
+func (v view) choose() (_ upstreamState, retryAt time.Time) {
 	var cur upstreamState
 	i := slices.IndexFunc(v.states, func(s upstreamState) bool { return s.addr == v.current })
 	if i >= 0 {
@@ -123,33 +130,32 @@ func (v view) choose(p *plan) upstreamState {
 	if cur.state.usable() {
 		best, ok := v.best(func(s upstreamState) bool {
 			settled := s.state == Ready && s.lastOKStart.Sub(s.usableSince) >= settleIntervals*v.Interval
-			return s.addr == cur.addr || s.state.usable() && (settled || cur.retired)
+			return s.addr == cur.addr || s.state.usable() && (settled || cur.removed)
 		})
 		// The current one works, so the switch waits for the better upstream's next answer.
 		if ok && best.suspectSince.IsZero() && v.now.Sub(best.lastOKEnd) < v.Interval {
-			return best
+			return best, time.Time{}
 		}
-		return cur
+		return cur, time.Time{}
 	}
 	next, ok := v.best(func(s upstreamState) bool { return canReplace(s, cur) })
 	if !ok {
-		return cur
+		return cur, time.Time{}
 	}
-	var from time.Time
+	var notBefore time.Time
 	best, _ := v.best(func(s upstreamState) bool { return s.state.usable() })
 	if best.addr != next.addr {
 		// A better upstream has not answered since the failure, and gets a moment to do so.
-		from = cur.suspectSince.Add(answerMargin)
+		notBefore = cur.suspectSince.Add(answerMargin)
 	}
 	if cur.state == Stuck && v.kind == APIServer {
 		// During an election all upstreams hang, and then all answer at nearly the same time.
-		from = next.lastOKEnd.Add(answerMargin)
+		notBefore = next.lastOKEnd.Add(answerMargin)
 	}
-	if v.now.Before(from) {
-		p.wakeBy(from)
-		return cur
+	if v.now.Before(notBefore) {
+		return cur, notBefore
 	}
-	return next
+	return next, time.Time{}
 }
 
 // canReplace says whether s may take the clients of an upstream that has failed.
@@ -166,23 +172,23 @@ func (v view) best(fit func(upstreamState) bool) (upstreamState, bool) {
 	return upstreamState{}, false
 }
 
-// rank sorts the listed upstreams that fit: the nearest class first, and each class by a rendezvous
-// hash, which spreads the machines evenly without any state.
+// rank sorts the listed upstreams that fit: the nearest distance tier first (see nearer), and each
+// tier by a rendezvous hash, which spreads the machines evenly without any state.
 func (v view) rank(fit func(upstreamState) bool) []upstreamState {
 	rest := slices.DeleteFunc(slices.Clone(v.states), func(s upstreamState) bool {
-		return s.retired || !fit(s)
+		return s.removed || !fit(s)
 	})
 	var all []upstreamState
 	for len(rest) > 0 {
 		first := -1
-		most := uint64(0)
+		maxWeight := uint64(0)
 		for i, s := range rest {
 			if slices.ContainsFunc(rest, func(o upstreamState) bool { return o.nearer(s.distance) }) {
 				continue
 			}
-			if w := rendezvousWeight(v.name, s.addr); first < 0 || w > most {
+			if w := rendezvousWeight(v.nodeName, s.addr); first < 0 || w > maxWeight {
 				first = i
-				most = w
+				maxWeight = w
 			}
 		}
 		all = append(all, rest[first])
@@ -196,8 +202,8 @@ func rendezvousWeight(name, addr string) uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// nearer says whether d is in a nearer class than o. This machine is a class of its own, so that
-// a control-plane node uses its own upstream.
+// nearer says whether d is in a nearer distance tier than o. This machine is a tier of its own, so
+// that a control-plane node uses its own upstream.
 func (d distance) nearer(o distance) bool {
 	switch {
 	case !d.measured || !o.measured:
@@ -223,7 +229,7 @@ func (v view) order(cur upstreamState) []string {
 			all = append(all, cur.addr)
 			add(Ready, Slow)
 		} else if _, found := v.best(func(s upstreamState) bool { return s.state.usable() }); !found {
-			for _, s := range v.rank(upstreamState.mayServe) {
+			for _, s := range v.rank(upstreamState.onlyInconclusive) {
 				// A member that starts opens its client port before its other ports.
 				if s.state != Refused || v.now.Sub(s.inconclusiveSince) >= portsOpenWindow {
 					all = append(all, s.addr)
@@ -250,15 +256,15 @@ func (v view) order(cur upstreamState) []string {
 func (v view) planConnections(p *plan, cur upstreamState) {
 	for _, s := range v.states {
 		switch {
-		case s.state == Unknown || s.draining && s.state != Foreign:
+		case s.state == Unknown || s.shuttingDown && s.state != Foreign:
 		case s.state.usable():
 			if v.HomeAfter > 0 && s.conns > 0 && s.addr != cur.addr && cur.state == Ready &&
-				cur.suspectSince.IsZero() && (s.retired || cur.nearer(s.distance)) &&
+				cur.suspectSince.IsZero() && (s.removed || cur.nearer(s.distance)) &&
 				v.now.Sub(cur.usableSince) >= v.HomeAfter {
 				p.failback = append(p.failback, s.addr)
 			}
 		case canReplace(cur, s), s.state == Foreign,
-			v.kind == Etcd && s.state != Overloaded && !s.mayServe():
+			v.kind == Etcd && s.state != Overloaded && !s.onlyInconclusive():
 			p.close = append(p.close, s.addr)
 		}
 	}
@@ -284,7 +290,7 @@ func (v view) planProbes(p *plan) {
 			s.probeStart.Before(lastFailure) && s.suspectSince.Before(lastFailure):
 			interval = 0
 		case s.recheck, v.kind == Etcd && !p.ready && !s.inconclusive && s.state != Foreign:
-			interval = holdInterval
+			interval = fastProbeInterval
 		case inUse(s), !p.ready, !lastFailure.IsZero(), s.state == Unknown:
 			interval = v.Interval
 		}

@@ -32,20 +32,20 @@ func down(state HealthState) func(*upstreamState) {
 	return func(s *upstreamState) {
 		s.state = state
 		s.suspectSince = at(failure)
-		s.draining = state == Ending
+		s.shuttingDown = state == Ending
 		s.pending = true
 	}
 }
 
 func used(s *upstreamState)    { s.conns = 1 }
-func retired(s *upstreamState) { s.retired = true }
+func removed(s *upstreamState) { s.removed = true }
 
 func readyFor(d time.Duration) func(*upstreamState) {
 	return func(s *upstreamState) { s.usableSince = at(now - d) }
 }
 
 func viewOf(kind Kind, current string, states ...upstreamState) view {
-	return view{now: at(now), started: epoch, kind: kind, name: "node", Timing: Defaults().Timing,
+	return view{now: at(now), started: epoch, kind: kind, nodeName: "node", Timing: Defaults().Timing,
 		current: current, states: states}
 }
 
@@ -111,7 +111,7 @@ func TestDecide(t *testing.T) {
 		{"home", api("a", up("a", 1, fresh), up("b", 10, fresh, used)), "order ab, home b"},
 		{"home is off", noFailback, "order ab"},
 		{"a server that is no longer listed",
-			api("a", up("a", 1, fresh, used, retired), b), "order b, home a"},
+			api("a", up("a", 1, fresh, used, removed), b), "order b, home a"},
 	} {
 		if got := decide(x.view).String(); got != x.want {
 			t.Errorf("%s: %q, want %q", x.name, got, x.want)
@@ -137,19 +137,19 @@ func TestSpread(t *testing.T) {
 	without := viewOf(APIServer, "", v.states[:2]...)
 	count := map[string]int{}
 	for i := range 3000 {
-		v.name = fmt.Sprint("node-", i)
-		without.name = v.name
+		v.nodeName = fmt.Sprint("node-", i)
+		without.nodeName = v.nodeName
 		chosen := decide(v).current
 		count[chosen]++
 		if chosen != "c" && decide(without).current != chosen {
-			t.Fatalf("%s leaves %s when c is lost", v.name, chosen)
+			t.Fatalf("%s leaves %s when c is lost", v.nodeName, chosen)
 		}
 		if back := v; chosen != "a" {
 			back.states = slices.Clone(v.states)
 			back.current = "a"
 			back.states[0].conns = 1
 			if p := decide(back); len(p.failback) > 0 {
-				t.Fatalf("%s moves connections within its site: %v", v.name, p)
+				t.Fatalf("%s moves connections within its site: %v", v.nodeName, p)
 			}
 		}
 	}
@@ -184,8 +184,8 @@ func TestRandomHistories(t *testing.T) {
 				}
 				if waited := v.now.Sub(s.probeStart); s.pending && (fate[i] != "" || waited >= suspectAfter) {
 					s.health = observe(s.health, probeResult{
-						began: s.probeStart, at: v.now, waited: waited, state: fate[i], lag: lag[i],
-						final: fate[i] != "" || waited >= probeTimeout, alive: lag[i] > 0,
+						began: s.probeStart, at: v.now, waited: waited, state: fate[i], livezLatency: lag[i],
+						final: fate[i] != "" || waited >= probeTimeout, livezAnswered: lag[i] > 0,
 						distance: distance{measured: true, rtt: time.Duration(i%3*5) * ms},
 					}, v.kind, v.Timing)
 				}
@@ -241,7 +241,7 @@ func violation(v view, p plan) string {
 	for _, s := range v.states {
 		closed, tried := slices.Contains(p.close, s.addr), slices.Contains(p.order, s.addr)
 		switch {
-		case closed && (s.state.usable() || s.draining || tried):
+		case closed && (s.state.usable() || s.shuttingDown || tried):
 			return "closed: " + s.addr
 		case tried && v.kind == Etcd && !s.state.usable() && s.state != Overloaded:
 			return "clients go to a member without a quorum"

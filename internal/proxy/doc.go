@@ -25,12 +25,16 @@
 //
 //  1. Add a [HealthState] in health.go, and to its method usable if clients may be sent there.
 //  2. Return it from explainReadyz or explainError (explain.go) if one response or error shows it,
-//     or from observe if it depends on time or on earlier probes.
-//  3. In decide.go, order says whether new clients try such an upstream, and planConnections
+//     or from observe if it depends on time or on earlier probes. prober.check (probe.go) and
+//     rejectOtherKind (explain.go) replace a probe's state, and effectiveState (cluster.go) sets
+//     the states that depend on the cluster in use.
+//  3. Decide in prober.check whether it is inconclusive: a failure that clients may not share,
+//     because they have other certificates or another port. See invariant 10.
+//  4. In decide.go, order says whether new clients try such an upstream, and planConnections
 //     whether its connections are closed. By default a state that is not usable gets no new
 //     clients, and loses its connections: an apiserver's once another one can take them, etcd's
-//     at once.
-//  4. Add rows to TestObserve, TestDecide and the table of states in docs/clients.md. /health,
+//     at once, unless the state is inconclusive.
+//  5. Add rows to TestObserve, TestDecide and the table of states in docs/clients.md. /health,
 //     --check and the log show the state without a change.
 //
 // # Invariants

@@ -111,8 +111,8 @@ func otherProtocol(at HostPort) string {
 	return "the port speaks TLS, not plain HTTP; write it as https://" + at.String()
 }
 
-// otherKind makes an upstream unusable that is not what the others are.
-func otherKind(r probeResult, want Kind) probeResult {
+// rejectOtherKind makes an upstream unusable that is not what the others are.
+func rejectOtherKind(r probeResult, want Kind) probeResult {
 	if r.kind != "" && r.kind != want && r.final {
 		r.state = Wrong
 		r.inconclusive = false

@@ -8,7 +8,8 @@ import (
 // HealthState is what the health check says about an upstream. doc.go says how to add one.
 type HealthState string
 
-// The states. Only Ready and Slow upstreams are chosen.
+// The states. Only a Ready or Slow upstream becomes the current one. New clients may still try
+// upstreams in other states: see order in decide.go.
 const (
 	Unknown     HealthState = "unknown"     // no probe has come to a result yet
 	Ready       HealthState = "ready"       // /readyz is 200
@@ -20,7 +21,7 @@ const (
 	Ending      HealthState = "ending"      // an apiserver whose only failing check is shutdown
 	Failing     HealthState = "failing"     // any other status, or a broken answer
 	Denied      HealthState = "denied"      // 401, 403, or a certificate is not accepted
-	Wrong       HealthState = "wrong"       // the port has another protocol or another program
+	Wrong       HealthState = "wrong"       // another protocol, program or kind, or an unusable name
 	Foreign     HealthState = "foreign"     // it is ready, but has the data of another cluster
 )
 
@@ -48,8 +49,9 @@ func usualDelay(allowance time.Duration) time.Duration { return allowance / 3 }
 
 // probeResult is what a probe has found: at its end, or so far while /readyz hangs.
 type probeResult struct {
-	began, at time.Time // of the probe, and of this result
-	final     bool      // the probe has ended
+	began time.Time // when the probe began
+	at    time.Time // when this result was taken
+	final bool      // the probe has ended
 	// localFailure is set if the probe ended for a reason on this machine. It then says nothing about
 	// the upstream.
 	localFailure bool
@@ -58,9 +60,9 @@ type probeResult struct {
 	kind         Kind // empty until the upstream has reported it
 	inconclusive bool // the state may be a fault of the probe alone
 
-	// connects is set if the probe opens two connections and sends four requests, which takes twice as
-	// long.
-	connects bool
+	// newConnection is set if the probe opens two connections and sends four requests, which takes
+	// twice as long.
+	newConnection bool
 
 	clusterInfo  clusterInfo // zero if it was not read
 	clusterError string      // why it cannot be read
@@ -68,8 +70,8 @@ type probeResult struct {
 	// waited is the age of the probe, and silent the time since the upstream's machine last
 	// acknowledged something. Neither grows while this process gets no processor.
 	waited, silent time.Duration
-	alive          bool          // /livez has answered during this probe
-	lag            time.Duration // of the slowest /livez, answered or not, without the round trips
+	livezAnswered  bool          // /livez has answered during this probe
+	livezLatency   time.Duration // of the slowest /livez, answered or not, without the round trips
 	allowance      time.Duration // how long the links alone may delay /readyz
 
 	distance
@@ -86,9 +88,9 @@ type distance struct {
 type health struct {
 	state  HealthState
 	detail string
-	// draining is set while an apiserver shuts down. It ends its connections by itself, so the proxy
-	// leaves them open.
-	draining bool
+	// shuttingDown is set while an apiserver shuts down. It ends its connections by itself, so the
+	// proxy leaves them open.
+	shuttingDown bool
 	// inconclusive is set if the probes fail in a way that clients may not, because those have other
 	// certificates or another port. inconclusiveSince is when that began.
 	inconclusive      bool
@@ -128,12 +130,12 @@ func observe(h health, r probeResult, kind Kind, t Timing) health {
 	if r.at.Sub(h.loadTimeoutAt) > loadWindow {
 		h.loadTimeout = 0
 	}
-	if r.connects {
+	if r.newConnection {
 		r.allowance *= 2
 	}
 	stuckAfter := max(t.StuckAfter, r.allowance)
 	if r.state == Ready {
-		return h.answered(r, stuckAfter)
+		return h.afterOK(r, stuckAfter)
 	}
 	if h.suspectSince.IsZero() {
 		h.suspectSince = r.at
@@ -141,7 +143,7 @@ func observe(h health, r probeResult, kind Kind, t Timing) health {
 	}
 	// Probes that failed before this one count like time that it has hung.
 	waited := r.began.Sub(h.failingSince) + r.waited
-	limit := min(max(stuckAfter, h.loadTimeout, liveFactor*r.lag), probeTimeout)
+	limit := min(max(stuckAfter, h.loadTimeout, liveFactor*r.livezLatency), probeTimeout)
 	state := r.state
 	detail := r.detail
 	switch {
@@ -149,7 +151,7 @@ func observe(h health, r probeResult, kind Kind, t Timing) health {
 		state = Unreachable
 		detail = "its machine does not answer: it is down, or the network is partitioned"
 	case state == "":
-		state, detail = h.hanging(r, waited, limit, stuckAfter)
+		state, detail = h.stateWhileHanging(r, waited, limit, stuckAfter)
 		if state == "" {
 			return h
 		}
@@ -159,8 +161,8 @@ func observe(h health, r probeResult, kind Kind, t Timing) health {
 	}
 	// An apiserver without --shutdown-delay-duration closes its port at once, and then finishes
 	// its requests. If it was killed instead, its kernel has closed the connections.
-	h.draining = kind == APIServer &&
-		(state == Ending || state == Refused && (h.draining || h.state.usable()))
+	h.shuttingDown = kind == APIServer &&
+		(state == Ending || state == Refused && (h.shuttingDown || h.state.usable()))
 	h.state = state
 	h.detail = detail
 	if !h.inconclusive {
@@ -170,12 +172,13 @@ func observe(h health, r probeResult, kind Kind, t Timing) health {
 	return h
 }
 
-// answered takes in a 200.
-func (h health) answered(r probeResult, stuckAfter time.Duration) health {
+// afterOK returns the health after a 200.
+func (h health) afterOK(r probeResult, stuckAfter time.Duration) health {
 	took := r.at.Sub(r.began)
 	if !h.state.usable() {
-		h.usableSince = r.at // and the time that it took is the outage, not load
-	} else if needed := max(readyFactor*took, liveFactor*r.lag); needed >= h.loadTimeout {
+		// This probe's duration was the outage and not load, so it does not raise loadTimeout.
+		h.usableSince = r.at
+	} else if needed := max(readyFactor*took, liveFactor*r.livezLatency); needed >= h.loadTimeout {
 		h.loadTimeout = needed
 		h.loadTimeoutAt = r.at
 	} else if needed > stuckAfter+readyFactor*usualDelay(r.allowance) { // load, and not distance
@@ -183,7 +186,7 @@ func (h health) answered(r probeResult, stuckAfter time.Duration) health {
 	}
 	h.state = Ready
 	h.detail = ""
-	h.draining = false
+	h.shuttingDown = false
 	h.inconclusive = false
 	if took >= stuckAfter {
 		h.state = Slow
@@ -201,12 +204,13 @@ func (h health) machineSilent(r probeResult, t Timing) bool {
 	return r.silent >= t.StuckAfter+2*h.rtt
 }
 
-// hanging evaluates a probe without a response. It returns no state if it is too early to say.
-func (h health) hanging(r probeResult, waited, limit, stuckAfter time.Duration,
+// stateWhileHanging evaluates a probe without a response. It returns no state if it is too early
+// to say.
+func (h health) stateWhileHanging(r probeResult, waited, limit, stuckAfter time.Duration,
 ) (HealthState, string) {
-	noAnswer := !r.alive && r.waited >= max(noAnswerTimeout, stuckAfter, h.loadTimeout)
+	noAnswer := !r.livezAnswered && r.waited >= max(noAnswerTimeout, stuckAfter, h.loadTimeout)
 	switch {
-	case r.alive && limit < probeTimeout && waited >= limit && r.waited >= stuckAfter:
+	case r.livezAnswered && limit < probeTimeout && waited >= limit && r.waited >= stuckAfter:
 		return Stuck, "/readyz hangs while /livez answers: its etcd has no quorum"
 	case !noAnswer && !r.final && (waited < probeTimeout || !h.state.usable()):
 		if h.state.usable() && r.waited >= stuckAfter {

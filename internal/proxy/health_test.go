@@ -18,9 +18,9 @@ func ended(began, took time.Duration, state HealthState) probeResult {
 
 // hangs is a probe that has no answer yet, while /livez takes lag. Zero is no answer.
 func hangs(began, waited, lag time.Duration) probeResult {
-	s := probeResult{began: at(began), at: at(began + waited), waited: waited, alive: lag > 0, lag: lag}
+	s := probeResult{began: at(began), at: at(began + waited), waited: waited, livezAnswered: lag > 0, livezLatency: lag}
 	if lag == 0 {
-		s.lag = waited - suspectAfter
+		s.livezLatency = waited - suspectAfter
 	}
 	return s
 }
@@ -42,15 +42,15 @@ func TestObserve(t *testing.T) {
 		return x
 	}
 	first := func(x probeResult) probeResult {
-		x.connects = true
+		x.newConnection = true
 		return x
 	}
 	for _, c := range []struct {
-		name     string
-		kind     Kind
-		seen     []probeResult // after one prompt 200
-		want     HealthState
-		draining bool
+		name         string
+		kind         Kind
+		seen         []probeResult // after one prompt 200
+		want         HealthState
+		shuttingDown bool
 	}{
 		{"a short hang is nothing", APIServer, []probeResult{hangs(s, 700*ms, 2*ms)}, Ready, false},
 		{"a hang beside a prompt livez", APIServer, []probeResult{hangs(s, 750*ms, 2*ms)}, Stuck, false},
@@ -95,8 +95,8 @@ func TestObserve(t *testing.T) {
 		for _, s := range append([]probeResult{ended(0, 2*ms, Ready)}, c.seen...) {
 			h = observe(h, s, c.kind, Defaults().Timing)
 		}
-		if h.state != c.want || h.draining != c.draining {
-			t.Errorf("%s: %s, draining %v; want %s, %v", c.name, h.state, h.draining, c.want, c.draining)
+		if h.state != c.want || h.shuttingDown != c.shuttingDown {
+			t.Errorf("%s: %s, shutting down %v; want %s, %v", c.name, h.state, h.shuttingDown, c.want, c.shuttingDown)
 		}
 	}
 }

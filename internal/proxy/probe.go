@@ -65,7 +65,7 @@ func (p *prober) probe(parent context.Context, req probeRequest, report func(pro
 	defer wg.Wait()
 	defer cancel()
 	rtt := p.ready.rtt
-	connects := p.ready.conn == nil
+	newConnection := p.ready.conn == nil
 	results := make(chan probeResult, 1)
 	wg.Go(func() { results <- p.check(ctx, req) })
 
@@ -83,9 +83,9 @@ func (p *prober) probe(parent context.Context, req probeRequest, report func(pro
 		r.at = time.Now()
 		r.waited = waited
 		r.silent = silent
-		r.connects = connects
-		r.alive, r.lag, _ = live.state()
-		r.lag = max(0, r.lag-4*rtt) // connect, handshake and request
+		r.newConnection = newConnection
+		r.livezAnswered, r.livezLatency, _ = live.state()
+		r.livezLatency = max(0, r.livezLatency-4*rtt) // connect, handshake and request
 		return r
 	}
 	// A ticker drops the ticks that a starved process misses, so that time is not counted.
@@ -102,7 +102,7 @@ func (p *prober) probe(parent context.Context, req probeRequest, report func(pro
 				// Breaking off /livez would cost a busy upstream a new handshake at each probe.
 				select {
 				case <-liveEnded:
-				case <-time.After(holdInterval + 4*rtt):
+				case <-time.After(fastProbeInterval + 4*rtt):
 				}
 			}
 			return

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// reserved descriptors are for pipes, probes, DNS and the health listener.
-	reserved = 2*maxPipes + 64
+	// reservedDescriptors are for pipes, probes, DNS and the health listener.
+	reservedDescriptors = 2*maxPipes + 64
 	// failbackInterval is the time between two connections that move to a nearer upstream.
 	failbackInterval = 100 * time.Millisecond
 )
@@ -40,19 +40,20 @@ type Proxy struct {
 	wg          sync.WaitGroup
 	cfg         Config
 	credentials *credentials
-	maxConns    int      // --max-connections, or what the open-file limit allows
-	identity    identity // of the last probe, for the warning about its expiry
+	maxConns    int // --max-connections, or what the open-file limit allows
+	// identity has the client certificate of the last probe, for the warning about its expiry.
+	identity identity
 	// detectedKind is that of the first listed upstream that answered. It is empty until then.
 	detectedKind Kind
 	clusters     clusters
-	// awaitsRealCluster is set after the start while the only cluster that answers may be a newly
-	// founded one. No client gets an upstream meanwhile.
-	awaitsRealCluster bool
-	stateErr          error // of the last access to the state file
-	directory         directory
-	workers           []*upstreamWorker
-	started           time.Time
-	plan              plan
+	// awaitsExistingCluster is set after the start while the only cluster that answers may be a
+	// newly bootstrapped one. No client gets an upstream meanwhile.
+	awaitsExistingCluster bool
+	stateErr              error     // of the last access to the state file
+	directory             directory // resolves the entries of --servers, and discovery, to upstreams
+	workers               []*upstreamWorker
+	started               time.Time
+	plan                  plan
 	// failbackSince is when plan.failback began to name upstreams, or zero. The longer that lasts, the
 	// shorter a pause counts as quiet.
 	failbackSince time.Time
@@ -101,9 +102,9 @@ func (p *Proxy) validate(cfg Config) error {
 		}
 		return nil, nil
 	}
-	for _, t := range cfg.Servers {
-		if _, err := resolve(context.Background(), known, t, p.listen); err != nil {
-			return fmt.Errorf("the server %s: %w", t, err)
+	for _, spec := range cfg.Servers {
+		if _, err := resolve(context.Background(), known, spec, p.listen); err != nil {
+			return fmt.Errorf("the server %s: %w", spec, err)
 		}
 	}
 	return cfg.Validate()
@@ -128,11 +129,12 @@ func (p *Proxy) configure(cfg Config) {
 	p.maxConns = cfg.MaxConnections
 	p.directory.setSpecs(cfg.Servers)
 	var limit syscall.Rlimit
-	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {
+	err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit)
+	if err != nil {
 		return
 	}
 	files := int(min(limit.Cur, 1<<30))
-	if fit := max((files-reserved)/2, files/4); fit < p.maxConns {
+	if fit := max((files-reservedDescriptors)/2, files/4); fit < p.maxConns {
 		p.maxConns = fit
 		p.log.Warn("the open-file limit allows fewer connections than --max-connections",
 			zap.Int("open_files", files), zap.Int("connections", fit))
@@ -170,7 +172,8 @@ func (p *Proxy) Run(ctx context.Context) error {
 		case <-timer.C:
 		}
 		if ctx.Err() == nil {
-			timer.Reset(min(time.Until(p.step(ctx, time.Now())), time.Second))
+			wake := p.step(ctx, time.Now())
+			timer.Reset(min(time.Until(wake), time.Second))
 		}
 	}
 }
@@ -194,7 +197,7 @@ func (p *Proxy) kind() Kind {
 func (p *Proxy) selectKind() {
 	var first Kind
 	for _, w := range p.workers {
-		if w.retired || w.kind == "" {
+		if w.removed || w.kind == "" {
 			continue
 		}
 		if w.kind == p.detectedKind {
@@ -214,15 +217,16 @@ func (p *Proxy) selectCluster(now time.Time) {
 	}
 	before := p.clusters.cluster
 	listed := p.directory.listed()
-	moved := p.clusters.reselect(all, listed, p.plan.current == "", now)
-	p.awaitsRealCluster = p.plan.current == "" && now.Sub(p.started) < restoreAfter &&
+	clusterChanged := p.clusters.reselect(all, listed, p.plan.current == "", now)
+	p.awaitsExistingCluster = p.plan.current == "" && now.Sub(p.started) < restoreAfter &&
 		p.clusters.mayBeNew(all, listed)
-	if moved {
+	if clusterChanged {
 		p.log.Warn("another cluster is in use from now on",
 			zap.String("from", before), zap.String("to", p.clusters.cluster))
 	}
 	for _, s := range all {
-		if moved || s.state.usable() && !s.pending && p.clusters.unconfirmed(s.membership) {
+		if clusterChanged || s.state.usable() && !s.pending &&
+			p.clusters.unconfirmed(s.clusterRelation) {
 			s.recheck = true
 		}
 	}
@@ -241,7 +245,7 @@ func (p *Proxy) states() []upstreamState {
 	all := make([]upstreamState, len(p.workers))
 	for i, w := range p.workers {
 		all[i] = p.clusters.effectiveState(w.upstreamState, p.plan.current == "")
-		if p.awaitsRealCluster && all[i].state.usable() {
+		if p.awaitsExistingCluster && all[i].state.usable() {
 			all[i].state = Unknown
 		}
 	}
@@ -254,7 +258,7 @@ func (p *Proxy) step(ctx context.Context, now time.Time) time.Time {
 	p.selectKind()
 	p.selectCluster(now)
 	v := view{
-		now: now, started: p.started, kind: p.kind(), name: p.cfg.Name, Timing: p.cfg.Timing,
+		now: now, started: p.started, kind: p.kind(), nodeName: p.cfg.Name, Timing: p.cfg.Timing,
 		current: p.plan.current, resolving: p.directory.resolving(), states: p.states(),
 	}
 	old := p.plan
@@ -286,16 +290,17 @@ func (p *Proxy) route() *route {
 
 // logPlan logs and counts what a plan has changed.
 func (p *Proxy) logPlan(old plan, closed map[string]int) {
-	switch now := p.plan; {
-	case now.ready && (now.current != old.current || !old.ready):
-		if old.current != "" && old.current != now.current {
+	next := p.plan
+	switch {
+	case next.ready && (next.current != old.current || !old.ready):
+		if old.current != "" && old.current != next.current {
 			p.metrics.switches.Inc()
 		}
 		p.log.Info("new clients go to a ready server", zap.String("from", old.current),
-			zap.String("to", now.current), zap.String("kind", string(p.kind())))
-	case now.ready || now.starting || !old.ready && !old.starting:
-	case p.kind() == Etcd && len(now.order) == 0 &&
-		!slices.ContainsFunc(p.states(), upstreamState.mayServe):
+			zap.String("to", next.current), zap.String("kind", string(p.kind())))
+	case next.ready || next.starting || !old.ready && !old.starting:
+	case p.kind() == Etcd && len(next.order) == 0 &&
+		!slices.ContainsFunc(p.states(), upstreamState.onlyInconclusive):
 		p.log.Warn("no server is known to be ready: new clients wait")
 	default:
 		p.log.Warn("no server is known to be ready: clients go to any that accepts them")
@@ -339,11 +344,11 @@ func (p *Proxy) startProbe(ctx context.Context, w *upstreamWorker, now time.Time
 // handleResult takes in the result of a probe, and logs a change of the upstream's state.
 func (p *Proxy) handleResult(w *upstreamWorker, r probeResult) {
 	w.kind = cmp.Or(r.kind, w.kind)
-	if p.cfg.Kind == Auto && !w.retired {
+	if p.cfg.Kind == Auto && !w.removed {
 		p.selectKind()
-		r = otherKind(r, p.detectedKind)
+		r = rejectOtherKind(r, p.detectedKind)
 	}
-	if r.final && !r.localFailure && !w.retired {
+	if r.final && !r.localFailure && !w.removed {
 		was := w.foreign()
 		p.clusters.observe(&w.upstreamState, r)
 		for _, o := range p.workers { // the others may have changed too, and then are a majority
@@ -390,7 +395,8 @@ func (p *Proxy) failBack(now time.Time) {
 	if now.Sub(p.failbackAt) >= failbackInterval {
 		p.failbackAt = now
 		for _, addr := range p.plan.failback {
-			if p.forward.closeQuiet(addr, quietEnough(now.Sub(p.failbackSince))) {
+			closed := p.forward.closeQuiet(addr, quietEnough(now.Sub(p.failbackSince)))
+			if closed {
 				p.metrics.closed.WithLabelValues("home").Inc()
 				p.log.Info("closed a quiet connection, so that its client moves",
 					zap.String("from", addr), zap.String("to", p.plan.current))

@@ -63,11 +63,11 @@ func upstreamStatus(u upstream, s upstreamState, active activeCluster) UpstreamS
 	}
 }
 
-func unresolved(t UpstreamSpec, err error) UpstreamStatus {
+func unresolved(spec UpstreamSpec, err error) UpstreamStatus {
 	if err == nil {
-		return UpstreamStatus{Server: t.String(), State: Unknown}
+		return UpstreamStatus{Server: spec.String(), State: Unknown}
 	}
-	return UpstreamStatus{Server: t.String(), State: Wrong, Detail: err.Error()}
+	return UpstreamStatus{Server: spec.String(), State: Wrong, Detail: err.Error()}
 }
 
 // Status may be called at any time.
@@ -102,9 +102,9 @@ func (p *Proxy) publish(now time.Time) {
 		st.Servers = append(st.Servers,
 			upstreamStatus(w.upstream, w.upstreamState, p.clusters.activeCluster))
 	}
-	for _, t := range p.directory.specs {
-		if s := p.directory.sources[t]; len(s.upstreams) == 0 {
-			st.Servers = append(st.Servers, unresolved(t, s.err))
+	for _, spec := range p.directory.specs {
+		if s := p.directory.sources[spec]; len(s.upstreams) == 0 {
+			st.Servers = append(st.Servers, unresolved(spec, s.err))
 		}
 	}
 	if err := p.directory.discovery.err; err != nil {

@@ -88,8 +88,8 @@ func (p *Proxy) reconcile() {
 	p.workers = slices.DeleteFunc(p.workers, func(w *upstreamWorker) bool {
 		w.conns = p.forward.connections(w.addr)
 		i := slices.IndexFunc(upstreams, func(u upstream) bool { return u.addr == w.addr })
-		w.retired = i < 0
-		if !w.retired && upstreams[i] != w.upstream {
+		w.removed = i < 0
+		if !w.removed && upstreams[i] != w.upstream {
 			u := upstreams[i]
 			if u.probe != w.upstream.probe || u.spec.Probe != w.upstream.spec.Probe {
 				w.stop()
@@ -97,7 +97,7 @@ func (p *Proxy) reconcile() {
 			}
 			w.upstream = u
 		}
-		if w.retired && w.conns == 0 && w.addr != p.plan.current {
+		if w.removed && w.conns == 0 && w.addr != p.plan.current {
 			p.log.Info("a server is no longer listed", zap.String("address", w.addr))
 			w.stop()
 			return true
