@@ -26,7 +26,8 @@ type Config struct {
 	// the client certificate.
 	User, PasswordFile string
 
-	// The fields below follow from those above; see complete.
+	// complete derives the fields below, and DecisionSettings.Observe, so bind no flag to them. The
+	// flags for the URLs and the metrics port are bound to Given.
 	ClientURL, PeerURL string // of the local member
 	MetricsPort        int    // of every member, if /metrics is not at the client port
 	Dialer             *etcdapi.Dialer
@@ -34,8 +35,8 @@ type Config struct {
 }
 
 // complete adds what was taken from etcd, checks the settings, and loads the credentials.
-func (c Config) complete(taken etcdsettings.Inherited, log *zap.Logger) (Config, error) {
-	access := taken.Complete(c.Given)
+func (c Config) complete(inherited etcdsettings.Inherited, log *zap.Logger) (Config, error) {
+	access := inherited.Complete(c.Given)
 	c.ClientURL = access.Client.URL
 	c.PeerURL = access.Peer.URL
 	c.MetricsPort = access.MetricsPort

@@ -14,7 +14,7 @@ import (
 	"twok/internal/failpoint"
 )
 
-// The failpoint between the decision and the call.
+// beforeTransfer is the failpoint between the decision and the call.
 var beforeTransfer = failpoint.Declare("leader/move")
 
 // Daemon is `twok leader`: it polls the members, and requests a leadership transfer when that
@@ -36,46 +36,46 @@ type Daemon struct {
 
 	// The permission is checked and the weight is published ahead of any transfer. Both are tried each
 	// listInterval until they succeed.
-	triedAt    time.Time
-	permitted  bool  // etcd has accepted a call that needs the same role as a transfer
-	denial     error // etcd's refusal of that call; it makes the daemon not ready
-	publishErr error // of the last write of the weight
+	triedAt   time.Time
+	permitted bool  // etcd has accepted a call that needs the same role as a transfer
+	denial    error // etcd's refusal of that call; it makes the daemon not ready
+	weightErr error // of the last write of the weight
 }
 
 // NewDaemon checks the settings.
 func NewDaemon(ctx context.Context, cfg Config, log *zap.Logger) (*Daemon, error) {
-	s := &Daemon{log: log, began: time.Now(), metrics: newMetrics(), reloaded: make(chan struct{}, 1)}
-	s.status.Store(&Status{Reason: Starting, Detail: "the first poll has not finished yet",
-		Members: []MemberStatus{}, Problems: []string{}, at: s.began})
-	return s, s.Reload(ctx, cfg)
+	d := &Daemon{log: log, began: time.Now(), metrics: newMetrics(), reloaded: make(chan struct{}, 1)}
+	d.status.Store(&Status{Reason: Starting, Detail: "the first poll has not finished yet",
+		Members: []MemberStatus{}, Problems: []string{}, at: d.began})
+	return d, d.Reload(ctx, cfg)
 }
 
 // AwaitChange returns when the local etcd has appeared, or has started with other settings.
-func (s *Daemon) AwaitChange(ctx context.Context) { s.etcd.Await(ctx) }
+func (d *Daemon) AwaitChange(ctx context.Context) { d.etcd.Await(ctx) }
 
 // Reload completes the settings from those of the local etcd. They count from the next poll on.
-func (s *Daemon) Reload(ctx context.Context, given Config) error {
-	taken, _ := s.etcd.Resolve(ctx, given.Given) // the given settings may be enough
-	cfg, err := given.complete(taken, s.log)
+func (d *Daemon) Reload(ctx context.Context, cfg Config) error {
+	inherited, _ := d.etcd.Resolve(ctx, cfg.Given) // the given settings may be enough
+	cfg, err := cfg.complete(inherited, d.log)
 	if err != nil {
 		return err
 	}
-	taken.Log(s.log)
-	for _, p := range taken.Problems {
-		s.log.Warn(p.What, zap.String("remedy", p.Remedy))
+	inherited.Log(d.log)
+	for _, p := range inherited.Problems {
+		d.log.Warn(p.What, zap.String("remedy", p.Remedy))
 	}
-	s.next.Store(&cfg)
+	d.next.Store(&cfg)
 	select {
-	case s.reloaded <- struct{}{}:
+	case d.reloaded <- struct{}{}:
 	default:
 	}
 	return nil
 }
 
 // Run polls until ctx ends.
-func (s *Daemon) Run(ctx context.Context) error {
+func (d *Daemon) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
-		if err := s.pollUntilReload(ctx); err != nil {
+		if err := d.pollUntilReload(ctx); err != nil {
 			return err
 		}
 	}
@@ -83,76 +83,78 @@ func (s *Daemon) Run(ctx context.Context) error {
 }
 
 // pollUntilReload has its own connections, because a reload may change how they are made.
-func (s *Daemon) pollUntilReload(ctx context.Context) (err error) {
+func (d *Daemon) pollUntilReload(ctx context.Context) (err error) {
 	select {
-	case <-s.reloaded: // what it announces is taken now
+	case <-d.reloaded: // what it announces is taken now
 	default:
 	}
-	s.cfg = s.next.Load()
-	s.poller = newPoller(s.cfg)
-	s.permitted = false // the credentials may be others
-	s.denial = nil
-	s.publishErr = nil
-	s.triedAt = time.Time{}
+	d.cfg = d.next.Load()
+	d.poller = newPoller(d.cfg)
+	d.permitted = false // the credentials may be others
+	d.denial = nil
+	d.weightErr = nil
+	d.triedAt = time.Time{}
 	ctx, cancel := context.WithCancel(ctx)
 	defer func() {
 		cancel()
-		err = errors.Join(err, s.poller.close())
+		err = errors.Join(err, d.poller.close())
 	}()
-	s.log.Info("watching the leader", zap.String("mode", string(s.cfg.Mode)),
-		zap.String("client-url", s.cfg.ClientURL), zap.Int("weight", s.cfg.Weight))
-	for d := (Decision{}); ; {
-		d = s.round(ctx, pollOptions{d.Probe, d.Metrics})
+	d.log.Info("watching the leader", zap.String("mode", string(d.cfg.Mode)),
+		zap.String("client-url", d.cfg.ClientURL), zap.Int("weight", d.cfg.Weight))
+	var last Decision // it says when the next poll is due, and what that has to find out
+	for {
+		last = d.round(ctx, pollOptions{probe: last.Probe, metrics: last.Metrics})
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-s.reloaded:
+		case <-d.reloaded:
 			return nil
-		case <-time.After(d.NextPoll):
+		case <-time.After(last.NextPoll):
 		}
 	}
 }
 
 // round polls, decides and acts.
-func (s *Daemon) round(ctx context.Context, opts pollOptions) (d Decision) {
-	if s.cfg.Mode == daemon.Off {
-		d = Decision{Reason: ModeOff, Detail: "nothing is polled", NextPoll: listInterval}
-		s.publish(Observation{}, d)
-		return d
+func (d *Daemon) round(ctx context.Context, opts pollOptions) (decision Decision) {
+	if d.cfg.Mode == daemon.Off {
+		decision = Decision{Reason: ModeOff, Detail: "nothing is polled", NextPoll: listInterval}
+		d.updateStatus(Observation{}, decision)
+		return decision
 	}
-	obs, err := s.poller.poll(ctx, opts, false)
+	const awaitAll = false // a member that is down must not delay every poll
+	obs, err := d.poller.poll(ctx, opts, awaitAll)
 	if ctx.Err() != nil {
-		return d
+		return decision
 	} else if err != nil {
-		s.log.Warn("a connection was not closed", zap.Error(err))
+		d.log.Warn("a connection was not closed", zap.Error(err))
 	}
-	obs.Now = time.Since(s.began)
-	s.state, d = Step(s.state, obs, s.cfg.DecisionSettings)
-	if d.Transfer() {
-		s.transfer(ctx, obs, d)
-		d.NextPoll = minPollInterval
-	} else if obs.Self.Leader != 0 && !obs.Self.Learner && d.Reason != Holding {
-		s.prepare(ctx, obs)
+	obs.Now = time.Since(d.began)
+	d.state, decision = Step(d.state, obs, d.cfg.DecisionSettings)
+	if decision.Transfer() {
+		d.transfer(ctx, obs, decision)
+		decision.NextPoll = minPollInterval
+	} else if obs.Self.Leader != 0 && !obs.Self.Learner && decision.Reason != Holding {
+		d.prepareForTransfer(ctx, obs)
 	}
-	s.publish(obs, d)
-	return d
+	d.updateStatus(obs, decision)
+	return decision
 }
 
 // transfer asks the leader to transfer the leadership to the local member. The deadline runs from
 // the poll, so a process that was frozen meanwhile does not act on an old observation.
-func (s *Daemon) transfer(ctx context.Context, obs Observation, d Decision) {
-	leader := s.poller.others[d.Leader]
-	ctx, cancel := context.WithDeadline(ctx, s.began.Add(obs.Now+leader.transferTimeout()))
+func (d *Daemon) transfer(ctx context.Context, obs Observation, decision Decision) {
+	leader := d.poller.others[decision.Leader]
+	ctx, cancel := context.WithDeadline(ctx, d.began.Add(obs.Now+leader.transferTimeout()))
 	defer cancel()
 	err := failpoint.Hit(beforeTransfer)
 	// A leader that has answered late is being polled again already.
-	s.poller.collect([]*remote{leader})
+	d.poller.collectPolls([]*remote{leader})
 	if err == nil {
 		err = leader.moveLeader(ctx, obs.Self.ID)
 	}
-	now := time.Since(s.began)
-	log := s.log.With(zap.Stringer("from", obs.member(d.Leader)), zap.Stringer("to", obs.Self),
-		zap.String("reason", string(d.Reason)), zap.String("detail", d.Detail))
+	now := time.Since(d.began)
+	log := d.log.With(zap.Stringer("from", obs.member(decision.Leader)), zap.Stringer("to", obs.Self),
+		zap.String("reason", string(decision.Reason)), zap.String("detail", decision.Detail))
 	outcome := Failed
 	switch {
 	case err == nil:
@@ -162,57 +164,68 @@ func (s *Daemon) transfer(ctx context.Context, obs Observation, d Decision) {
 		outcome = Overtaken
 		log.Info("the leader had changed already")
 	default:
-		s.permitted = false
+		d.permitted = false
 		log.Error("the leadership transfer has failed", zap.Error(err))
 	}
-	s.state = s.state.AfterTransfer(d, outcome, now, s.cfg.DecisionSettings)
-	s.metrics.transfers.WithLabelValues(string(d.Reason), string(outcome)).Inc()
+	d.state = d.state.AfterTransfer(decision, outcome, now, d.cfg.DecisionSettings)
+	d.metrics.transfers.WithLabelValues(string(decision.Reason), string(outcome)).Inc()
 }
 
-// prepare finds out before a partition whether a transfer would be permitted, and publishes the
-// weight.
-func (s *Daemon) prepare(ctx context.Context, obs Observation) {
-	p := s.poller
-	unpublished := !s.cfg.Observe && p.list != nil && p.weights.of(obs.Self.ID) != s.cfg.Weight
+// prepareForTransfer checks the permission and publishes the weight, while there is no partition.
+// It tries each listInterval until both have succeeded.
+func (d *Daemon) prepareForTransfer(ctx context.Context, obs Observation) {
+	p := d.poller
+	unpublished := !d.cfg.Observe && p.list != nil && p.weights.of(obs.Self.ID) != d.cfg.Weight
 	if !unpublished {
-		s.publishErr = nil
+		d.weightErr = nil
 	}
-	if s.permitted && !unpublished || time.Since(s.triedAt) < listInterval {
+	if d.permitted && !unpublished || time.Since(d.triedAt) < listInterval {
 		return
 	}
-	s.triedAt = time.Now()
-	if !s.permitted {
-		err := p.self.mayTransfer(ctx)
-		s.permitted = err == nil
-		if err == nil || denied(err) {
-			s.denial = err
-		}
+	d.triedAt = time.Now()
+	if !d.permitted {
+		d.checkPermission(ctx)
 	}
 	if unpublished {
-		read := p.weights
-		s.publishErr = p.self.writeWeights(ctx, read.with(obs.Self.ID, s.cfg.Weight, p.list))
-		p.refresh(ctx)
-		if p.weights.revision != read.revision {
-			s.triedAt = time.Time{} // another member may have written first
-		}
+		d.publishWeight(ctx, obs.Self.ID)
 	}
 }
 
-// publish shows a decision in /health, and logs it if it has changed.
-func (s *Daemon) publish(obs Observation, d Decision) {
-	st := s.poller.describe(obs, d)
-	if s.denial != nil {
+// checkPermission finds out whether etcd would permit a transfer.
+func (d *Daemon) checkPermission(ctx context.Context) {
+	err := d.poller.self.mayTransfer(ctx)
+	d.permitted = err == nil
+	if err == nil || denied(err) {
+		d.denial = err
+	}
+}
+
+// publishWeight writes the weight of the local member, whose ID is self, into WeightsKey.
+func (d *Daemon) publishWeight(ctx context.Context, self uint64) {
+	p := d.poller
+	read := p.weights
+	d.weightErr = p.self.writeWeights(ctx, read.with(self, d.cfg.Weight, p.list))
+	p.refresh(ctx)
+	if p.weights.revision != read.revision {
+		d.triedAt = time.Time{} // another member may have written first
+	}
+}
+
+// updateStatus shows a decision in /health, and logs it if it has changed.
+func (d *Daemon) updateStatus(obs Observation, decision Decision) {
+	st := d.poller.describe(obs, decision)
+	if d.denial != nil {
 		st.Ready = false
-		st.Problems = append(st.Problems, "a transfer would be refused: "+s.denial.Error()+"; "+
+		st.Problems = append(st.Problems, "a transfer would be refused: "+d.denial.Error()+"; "+
 			NoAccess.Remedy())
 	}
-	if s.publishErr != nil {
-		st.Problems = append(st.Problems, s.publishErr.Error())
+	if d.weightErr != nil {
+		st.Problems = append(st.Problems, d.weightErr.Error())
 	}
-	last := s.status.Swap(st)
+	last := d.status.Swap(st)
 	unchanged := st.Reason == last.Reason && st.Detail == last.Detail && st.Ready == last.Ready &&
 		len(st.Problems) == len(last.Problems)
-	if d.Transfer() || unchanged {
+	if decision.Transfer() || unchanged {
 		return
 	}
 	level := zap.InfoLevel
@@ -227,5 +240,5 @@ func (s *Daemon) publish(obs Observation, d Decision) {
 		level = zap.WarnLevel
 		fields = append(fields, zap.Strings("problems", st.Problems))
 	}
-	s.log.Log(level, "no transfer", fields...)
+	d.log.Log(level, "no transfer", fields...)
 }

@@ -9,8 +9,14 @@
 // transfer to itself. That is a rescue. The hold is how long a voter has to be cut off first. A
 // transfer may also return the leadership to the member with the highest weight.
 //
-// [Step] decides, and is a pure function of a [State] and an [Observation]. The [Daemon] polls the
-// members, calls Step, and makes the transfer that Step may ask for. Nothing is kept on disk.
+// Three back-offs keep the leadership from flapping. The hold grows with recent transfers. A
+// cooldown keeps this member from rescuing a voter that was cut off while this member led. And the
+// wait before a transfer by weight grows with each setback, which is the loss of a leadership that
+// this member had got by weight, before the end of its probation.
+//
+// [Step] decides, and is a pure function of a [State], an [Observation] and the [DecisionSettings].
+// The [Daemon] polls the members, calls Step, and makes the transfer that Step may ask for. Nothing
+// is kept on disk.
 //
 // Invariants:
 //
@@ -23,5 +29,5 @@
 //  5. The hold doubles with each rescue, and each failed transfer, within ten minutes.
 //  6. Learners neither cause a transfer nor prevent one.
 //  7. The only key that is written is [WeightsKey], and only when a weight changes.
-//  8. A voter whom a transfer would help gets it within a bound that only transfers raise.
+//  8. A rescue is never starved: its delay is bounded, and only earlier transfers lengthen it.
 package leader

@@ -25,8 +25,8 @@ func newMetrics() *metrics {
 }
 
 // Collectors implements daemon.Daemon.
-func (s *Daemon) Collectors() []prometheus.Collector {
-	return []prometheus.Collector{s.metrics.transfers}
+func (d *Daemon) Collectors() []prometheus.Collector {
+	return []prometheus.Collector{d.metrics.transfers}
 }
 
 // Gauges implements daemon.Status.

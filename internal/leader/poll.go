@@ -41,10 +41,10 @@ func newPoller(cfg *Config) *poller {
 }
 
 // poll polls every voter whose last poll has ended. It waits for the local member, and for those
-// that answered the last time, so a member that is down delays one poll only. With all it waits for
-// everybody.
-func (p *poller) poll(ctx context.Context, opts pollOptions, all bool) (Observation, error) {
-	p.collect(nil)
+// that answered the last time, so a member that is down delays one poll only. With awaitAll it
+// waits for everybody.
+func (p *poller) poll(ctx context.Context, opts pollOptions, awaitAll bool) (Observation, error) {
+	p.collectPolls(nil)
 	if p.self.last.ID == 0 { // which of the listed members is the local one?
 		p.self.last = p.self.pollClientPort(ctx)
 	}
@@ -58,12 +58,12 @@ func (p *poller) poll(ctx context.Context, opts pollOptions, all bool) (Observat
 		if r.busy {
 			continue
 		}
-		if all || r.last.clientErr == nil {
+		if awaitAll || r.last.clientErr == nil {
 			awaited = append(awaited, r)
 		}
 		p.start(ctx, r, opts)
 	}
-	p.collect(awaited)
+	p.collectPolls(awaited)
 	return p.observation(), err
 }
 
@@ -88,8 +88,8 @@ func (p *poller) start(ctx context.Context, r *remote, opts pollOptions) {
 	go func() { p.arrived <- arrival{r, r.poll(ctx, opts, last)} }()
 }
 
-// collect takes the results that have arrived, and waits for those of awaited.
-func (p *poller) collect(awaited []*remote) {
+// collectPolls takes the results that have arrived, and waits for those of awaited.
+func (p *poller) collectPolls(awaited []*remote) {
 	for {
 		var a arrival
 		if slices.ContainsFunc(awaited, func(r *remote) bool { return r.busy }) {
@@ -187,7 +187,7 @@ func (p *poller) close() (err error) {
 	for _, r := range p.others {
 		all = append(all, r)
 	}
-	p.collect(all)
+	p.collectPolls(all)
 	for _, r := range all {
 		err = errors.Join(err, r.close())
 	}

@@ -7,15 +7,18 @@ import (
 )
 
 const (
-	// dampingWindow is how long a transfer raises the hold. It is also the longest cooldown, and the
-	// probation after a transfer by weight.
+	// dampingWindow is how long a transfer raises the hold.
 	dampingWindow = 10 * time.Minute
+	// maxCooldown is the longest time for which this member attempts no rescue of a voter.
+	maxCooldown = 10 * time.Minute
+	// probation is how long this member must keep a leadership that it has got by weight.
+	probation = 10 * time.Minute
 	// maxHold ends the doubling of the hold.
 	maxHold = 5 * time.Minute
 	// maxSetbacks ends the doubling of DecisionSettings.ReturnAfter.
 	maxSetbacks = 4
-	// muteTimeout is how long a voter is mute before a rescue. It is longer than a start of etcd from
-	// a snapshot.
+	// muteTimeout is how long a voter answers at its peer port only (StateMute) before a rescue. It is
+	// longer than a start of etcd from a snapshot.
 	muteTimeout = 15 * time.Second
 	// A voter whose commit index stands still is stalled after stallGrace, and is rescued after
 	// stallTimeout.
@@ -34,7 +37,7 @@ const (
 
 // DecisionSettings are the settings that Step depends on.
 type DecisionSettings struct {
-	Observe     bool          // never request a transfer
+	Observe     bool          // never request a transfer; derived from Config.Mode
 	Weight      int           // of the local member
 	Hold        time.Duration // that a voter has no leader before a transfer
 	Interval    time.Duration // between two polls
@@ -44,8 +47,8 @@ type DecisionSettings struct {
 // State is what is remembered between polls. Its zero value is the state at the start. All times
 // are on the clock of Observation.Now.
 type State struct {
-	at     time.Duration // of the last poll; after a gap the voters' states begin anew
-	leader uint64        // the last one that was observed; it stays during an election
+	lastPollAt time.Duration // after a gap of maxGap the voters' states begin anew
+	leader     uint64        // the last one that was observed; it stays during an election
 	// recentTransfers are the times, within dampingWindow, of transfers that may have been rescues,
 	// and of failed requests. Each doubles the hold.
 	recentTransfers []time.Duration
@@ -104,7 +107,7 @@ func (s State) hold(settings DecisionSettings) time.Duration {
 func (s State) observe(obs Observation) State {
 	old := func(at time.Duration) bool { return obs.Now-at >= dampingWindow }
 	s.recentTransfers = slices.DeleteFunc(slices.Clone(s.recentTransfers), old)
-	reset := len(s.voters) == 0 || obs.Now-s.at > maxGap
+	reset := len(s.voters) == 0 || obs.Now-s.lastPollAt > maxGap
 	leader := obs.leader()
 	if leader != 0 && leader != s.leader {
 		s = s.withLeader(obs, leader)
@@ -120,7 +123,7 @@ func (s State) observe(obs Observation) State {
 	}
 	before := s.voters
 	s.degraded = false
-	s.at = obs.Now
+	s.lastPollAt = obs.Now
 	s.voters = make([]voter, 0, len(obs.Members))
 	for _, m := range obs.Members {
 		if m.Learner {
@@ -180,9 +183,9 @@ func (v voter) observe(m Member, obs Observation, leader, expectedCommit uint64)
 		return v
 	}
 	v.cutOffFromSelfSince = cmp.Or(v.cutOffFromSelfSince, obs.Now)
-	// Each new leader finds a voter cut off for a moment, so a short spell must not block the next
+	// Each new leader finds a voter cut off for a moment, so a short period must not block the next
 	// rescue for long.
-	cooldown := min(cooldownFactor*(obs.Now-v.cutOffFromSelfSince+minPollInterval), dampingWindow)
+	cooldown := min(cooldownFactor*(obs.Now-v.cutOffFromSelfSince+minPollInterval), maxCooldown)
 	v.cooldownUntil = max(v.cooldownUntil, obs.Now+cooldown)
 	return v
 }
@@ -243,7 +246,7 @@ func (s State) AfterTransfer(d Decision, o Outcome, at time.Duration,
 		s.retryAt = at + s.hold(settings)
 	case Transferred:
 		if d.Reason == Preferred {
-			s.probationUntil = at + dampingWindow
+			s.probationUntil = at + probation
 		}
 	}
 	return s

@@ -94,19 +94,19 @@ func (p *poller) describe(obs Observation, d Decision) *Status {
 }
 
 // Status is the result of the last poll.
-func (s *Daemon) Status() Status { return *s.status.Load() }
+func (d *Daemon) Status() Status { return *d.status.Load() }
 
 // Live fails if no poll ends.
-func (s *Daemon) Live() error {
-	if age := time.Since(s.Status().at); age > stuckAfter {
+func (d *Daemon) Live() error {
+	if age := time.Since(d.Status().at); age > stuckAfter {
 		return fmt.Errorf("the last poll ended %v ago", age.Round(time.Second))
 	}
 	return nil
 }
 
 // Ready fails unless the local member is seen, and a transfer would be permitted.
-func (s *Daemon) Ready(context.Context) error {
-	st := s.Status()
+func (d *Daemon) Ready(context.Context) error {
+	st := d.Status()
 	if st.Ready {
 		return nil
 	}

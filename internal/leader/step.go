@@ -41,24 +41,25 @@ func Step(s State, obs Observation, settings DecisionSettings) (State, Decision)
 		e.States[v.ID] = v.state
 	}
 	cutOff := e.votersWhere(func(v voter) bool { return v.state.CutOff() })
-	switch {
-	case !e.followsLeader():
-	case len(cutOff) > 0:
-		e.rescue(cutOff)
-	default:
-		e.prefer()
+	if e.requireFollower() {
+		if len(cutOff) > 0 {
+			e.rescue(cutOff)
+		} else {
+			e.transferByWeight()
+		}
 	}
 	if e.Reason == Leading {
 		e.requestEvidence(cutOff)
 	}
 	if e.Transfer() && settings.Observe {
-		e.decide(ModeObserve, "would request a transfer: %s", e.Detail)
+		e.setReason(ModeObserve, "would request a transfer: %s", e.Detail)
 	}
 	return s, e.Decision
 }
 
-// evaluation is one decision under way. Each of its guards returns false when it has set the
-// reason.
+// evaluation is one decision under way. Its guards are the methods named require…. A guard that
+// fails sets the reason and returns false. A guard may also bring the next poll forward, or ask it
+// for more evidence.
 type evaluation struct {
 	State
 	Decision
@@ -66,51 +67,51 @@ type evaluation struct {
 	settings DecisionSettings
 }
 
-// decide sets the reason and the detail. It returns false, for a guard to pass on.
-func (e *evaluation) decide(r Reason, format string, args ...any) bool {
+// setReason sets the reason and the detail. It returns false, for a guard to pass on.
+func (e *evaluation) setReason(r Reason, format string, args ...any) bool {
 	e.Reason = r
 	e.Detail = fmt.Sprintf(format, args...)
 	return false
 }
 
-func (e *evaluation) votersWhere(are func(voter) bool) (vs []voter) {
+func (e *evaluation) votersWhere(match func(voter) bool) (vs []voter) {
 	for _, v := range e.voters {
-		if are(v) {
+		if match(v) {
 			vs = append(vs, v)
 		}
 	}
 	return vs
 }
 
-// followsLeader says whether the local member is a voter that follows a leader which answers it.
-func (e *evaluation) followsLeader() bool {
+// requireFollower passes if the local member is a voter that follows a leader which answers it.
+func (e *evaluation) requireFollower() bool {
 	self := e.obs.Self
 	leader := e.obs.member(e.Leader)
 	switch {
 	case self.Learner:
-		return e.decide(Learner, "this member is a learner")
+		return e.setReason(Learner, "this member is a learner")
 	case self.Denied:
-		return e.decide(NoAccess, "the local etcd refuses the credentials")
+		return e.setReason(NoAccess, "the local etcd refuses the credentials")
 	case !self.Answered:
-		return e.decide(EtcdUnreached, "the local etcd does not answer")
+		return e.setReason(EtcdUnreached, "the local etcd does not answer")
 	case self.ID == 0: // a password gets no token without a leader
-		return e.decide(Leaderless, "this member has no leader")
+		return e.setReason(Leaderless, "this member has no leader")
 	case e.States[self.ID] == "":
 		e.Probe = true
-		return e.decide(NoMemberList, "no member list has %s as a voter", self)
+		return e.setReason(NoMemberList, "no member list has %s as a voter", self)
 	case len(e.voters) < 3:
-		return e.decide(TooFewVoters, "the voters are %s", names(e.voters))
+		return e.setReason(TooFewVoters, "the voters are %s", names(e.voters))
 	case self.Leader == 0:
-		return e.decide(Leaderless, "this member has no leader")
+		return e.setReason(Leaderless, "this member has no leader")
 	case self.Leader != e.Leader, leader.Answered && leader.Leader != leader.ID:
-		return e.decide(Election, "the leader is changing")
+		return e.setReason(Election, "the leader is changing")
 	case self.ID == e.Leader:
-		return e.decide(Leading, "this member leads")
+		return e.setReason(Leading, "this member leads")
 	case leader.Denied:
-		return e.decide(NoAccess, "the leader %s refuses the credentials", leader)
+		return e.setReason(NoAccess, "the leader %s refuses the credentials", leader)
 	case !leader.Answered:
 		e.Probe = e.States[e.Leader] == "" // the member list is old
-		return e.decide(LeaderUnreached, "the leader %s does not answer", leader)
+		return e.setReason(LeaderUnreached, "the leader %s does not answer", leader)
 	}
 	return true
 }
@@ -132,37 +133,38 @@ func (e *evaluation) rescue(cutOff []voter) {
 	now := e.obs.Now
 	leader := e.obs.member(e.Leader)
 	if e.States[e.obs.Self.ID] != StateFollower {
-		e.decide(Behind, "this member gets no new entries from %s", leader)
+		e.setReason(Behind, "this member gets no new entries from %s", leader)
 		return
 	}
 	candidates := slices.DeleteFunc(slices.Clone(cutOff), func(v voter) bool {
 		return now < v.cooldownUntil
 	})
 	if len(candidates) == 0 {
-		e.decide(Cooldown, "%s, as when this member led", symptoms(cutOff))
+		e.setReason(Cooldown, "%s, which was also so while this member was the leader",
+			symptoms(cutOff))
 		return
 	}
 	e.Probe = true
 	first := slices.MinFunc(candidates, func(a, b voter) int {
 		return cmp.Compare(e.due(a), e.due(b))
 	})
-	if !e.isDue(e.due(first), Holding, symptoms(candidates)) {
+	if !e.requireDue(e.due(first), Holding, symptoms(candidates)) {
 		return
 	}
 	candidates = slices.DeleteFunc(candidates, func(v voter) bool { return now < e.due(v) })
-	if !e.canLead() {
+	if !e.requireSafeToLead() {
 		return
 	}
-	candidates = e.withoutCatchingUp(candidates)
+	candidates = e.skipCatchingUp(candidates)
 	if len(candidates) == 0 {
 		return
 	}
 	if !slices.ContainsFunc(candidates, func(v voter) bool { return v.Peer == Reached }) {
-		e.decide(MemberUnreached, "the peer port of %s does not answer", names(candidates))
+		e.setReason(MemberUnreached, "the peer port of %s does not answer", names(candidates))
 		return
 	}
-	if e.inTurn(e.due(first)) {
-		e.decide(Rescue, "%s while %s leads", symptoms(candidates), leader)
+	if e.requireTurn(e.due(first)) {
+		e.setReason(Rescue, "%s while %s leads", symptoms(candidates), leader)
 	}
 }
 
@@ -177,10 +179,11 @@ func (e *evaluation) due(v voter) time.Duration {
 	return v.since + e.Hold
 }
 
-// withoutCatchingUp leaves out the voters that the leader is bringing up to date, because a
+// skipCatchingUp leaves out the voters that the leader is bringing up to date, because a
 // transfer would only make their snapshot begin again. Without the leader's metrics the states
-// decide alone.
-func (e *evaluation) withoutCatchingUp(cutOff []voter) (rest []voter) {
+// decide alone. It asks the next poll for those metrics, and sets the reason for each voter that it
+// leaves out.
+func (e *evaluation) skipCatchingUp(cutOff []voter) (rest []voter) {
 	leader := e.obs.member(e.Leader)
 	for _, v := range cutOff {
 		e.Metrics = e.Metrics || v.state != StateNoLeader
@@ -190,9 +193,9 @@ func (e *evaluation) withoutCatchingUp(cutOff []voter) (rest []voter) {
 		case leader.Metrics == NotAsked:
 			e.awaitEvidence()
 		case slices.Contains(leader.Snapshots, v.ID):
-			e.decide(CatchingUp, "%s is sending a snapshot to %s", leader, v)
+			e.setReason(CatchingUp, "%s is sending a snapshot to %s", leader, v)
 		case v.catchesUpWith(leader):
-			e.decide(CatchingUp, "%s does not serve yet, but %s has a link to it", v, leader)
+			e.setReason(CatchingUp, "%s does not serve yet, but %s has a link to it", v, leader)
 		default:
 			rest = append(rest, v)
 		}
@@ -200,45 +203,45 @@ func (e *evaluation) withoutCatchingUp(cutOff []voter) (rest []voter) {
 	return rest
 }
 
-// prefer decides whether to request a transfer by weight.
-func (e *evaluation) prefer() {
+// transferByWeight decides whether to request a transfer by weight.
+func (e *evaluation) transferByWeight() {
 	leader := e.obs.member(e.Leader)
 	self := e.obs.member(e.obs.Self.ID)
 	others := e.votersWhere(func(v voter) bool { return !v.state.hasLeader() })
 	if len(others) > 0 {
-		e.decide(MemberUnreached, "it cannot be seen whether %s follows %s", names(others), leader)
+		e.setReason(MemberUnreached, "it cannot be seen whether %s follows %s", names(others), leader)
 		return
 	}
 	if e.settings.Weight <= leader.Weight {
-		e.decide(AllFollow, "every voter follows %s", leader)
+		e.setReason(AllFollow, "every voter follows %s", leader)
 		return
 	}
-	// Otherwise two members could each believe that they are the heavier one.
+	// Otherwise two members could each believe that they have the higher weight.
 	if self.Weight != e.settings.Weight && !e.settings.Observe {
-		e.decide(WeightUnpublished, "the weight %d is not in %s yet", e.settings.Weight, WeightsKey)
+		e.setReason(WeightUnpublished, "the weight %d is not in %s yet", e.settings.Weight, WeightsKey)
 		return
 	}
 	why := fmt.Sprintf("this member's weight is %d, and that of the leader %s is %d",
 		e.settings.Weight, leader, leader.Weight)
 	due := max(e.stableSince+e.settings.ReturnAfter<<e.setbacks, e.weightsCompleteAt)
-	if !e.isDue(due, Settling, why) {
+	if !e.requireDue(due, Settling, why) {
 		return
 	}
 	e.Probe = true
-	if e.canLead() && e.inTurn(due) {
-		e.decide(Preferred, "%s", why)
+	if e.requireSafeToLead() && e.requireTurn(due) {
+		e.setReason(Preferred, "%s", why)
 	}
 }
 
-// canLead says whether nobody would be worse off if the local member led.
-func (e *evaluation) canLead() bool {
+// requireSafeToLead passes if nobody would be worse off if the local member led.
+func (e *evaluation) requireSafeToLead() bool {
 	withLeader := e.votersWhere(func(v voter) bool { return v.state.hasLeader() })
 	if len(withLeader) <= len(e.voters)/2 {
-		return e.decide(NoQuorum, "only %s of %d voters are seen to have the leader", names(withLeader),
-			len(e.voters))
+		return e.setReason(NoQuorum, "only %s of %d voters are seen to have the leader",
+			names(withLeader), len(e.voters))
 	}
 	if e.obs.Self.Commit < e.expectedCommit {
-		return e.decide(Behind, "this member lacks entries that the leader had committed %v ago",
+		return e.setReason(Behind, "this member lacks entries that the leader had committed %v ago",
 			maxCommitLag)
 	}
 	for _, v := range e.voters {
@@ -247,17 +250,17 @@ func (e *evaluation) canLead() bool {
 		case v.Peer == NotAsked:
 			return e.awaitEvidence()
 		case v.state.hasLeader():
-			return e.decide(MemberUnreached, "the peer port of %s does not answer", v)
-		case !e.isDown(v, withLeader):
+			return e.setReason(MemberUnreached, "the peer port of %s does not answer", v)
+		case !e.requireDown(v, withLeader):
 			return false
 		}
 	}
 	return true
 }
 
-// isDown says whether neither the leader nor any follower has a link to a voter. From here alone, a
-// member that is down looks like one behind a second partition.
-func (e *evaluation) isDown(v voter, withLeader []voter) bool {
+// requireDown passes if neither the leader nor any follower has a link to a voter. From here alone,
+// a member that is down looks like one behind a second partition, so it asks for their metrics.
+func (e *evaluation) requireDown(v voter, withLeader []voter) bool {
 	e.Metrics = true
 	for _, o := range withLeader {
 		switch {
@@ -265,18 +268,18 @@ func (e *evaluation) isDown(v voter, withLeader []voter) bool {
 		case o.Answered && o.Metrics == NotAsked:
 			return e.awaitEvidence()
 		case o.Metrics != Reached:
-			return e.decide(MemberUnreached, "%s is not reached from here, and the metrics of %s, "+
+			return e.setReason(MemberUnreached, "%s is not reached from here, and the metrics of %s, "+
 				"which would show whether it is down, cannot be read", v, o)
 		case slices.Contains(o.Links, v.ID):
-			return e.decide(MemberUnreached, "%s is not reached from here, but from %s", v, o)
+			return e.setReason(MemberUnreached, "%s is not reached from here, but from %s", v, o)
 		}
 	}
 	return true
 }
 
-// inTurn lets the followers ask one after the other, by weight and then by member ID. Two requests
-// at once are safe, but may cost an election.
-func (e *evaluation) inTurn(due time.Duration) bool {
+// requireTurn lets the followers ask one after the other, by weight and then by member ID. Two
+// requests at once are safe, but may cost an election.
+func (e *evaluation) requireTurn(due time.Duration) bool {
 	self := e.obs.Self.ID
 	ahead := e.votersWhere(func(v voter) bool {
 		return v.state == StateFollower && v.ID != self &&
@@ -287,23 +290,23 @@ func (e *evaluation) inTurn(due time.Duration) bool {
 	// trips.
 	gap := e.settings.Interval + max(2*minPollInterval, 7*e.obs.RoundTrip)
 	turn := due + time.Duration(len(ahead))*gap
-	return e.isDue(turn, OthersFirst, names(ahead)+" may ask first") &&
-		e.isDue(e.retryAt, TransferFailed, "the last transfer has failed")
+	return e.requireDue(turn, OthersFirst, names(ahead)+" may ask first") &&
+		e.requireDue(e.retryAt, TransferFailed, "the last transfer has failed")
 }
 
-// isDue says whether a time has come. If not, the next poll is at that time at the latest.
-func (e *evaluation) isDue(at time.Duration, r Reason, detail string) bool {
+// requireDue passes if a time has come. If not, the next poll is at that time at the latest.
+func (e *evaluation) requireDue(at time.Duration, r Reason, detail string) bool {
 	if e.obs.Now >= at {
 		return true
 	}
 	e.NextPoll = min(e.NextPoll, max(at-e.obs.Now, minPollInterval))
-	return e.decide(r, "%s", detail)
+	return e.setReason(r, "%s", detail)
 }
 
 // awaitEvidence postpones the decision until the next poll, which brings what is missing.
 func (e *evaluation) awaitEvidence() bool {
 	e.NextPoll = min(e.NextPoll, minPollInterval)
-	return e.decide(Holding, "the links between the members are being checked")
+	return e.setReason(Holding, "the links between the members are being checked")
 }
 
 func names(vs []voter) string {
