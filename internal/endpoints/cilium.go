@@ -24,7 +24,7 @@ func (r *round) defaultSliceVersion() string {
 // annotateDefaultVersion writes the ready slices that are annotated with another version. Any
 // publisher does so, because the slice's own one may be stopped.
 func (r *round) annotateDefaultVersion(version string) {
-	for _, s := range where(r.servers, slice.ready) {
+	for _, s := range where(r.published, slice.ready) {
 		if s.Meta.Annotations[defaultVersionAnnotation] != version {
 			s = s.copy()
 			s.Meta.annotate(defaultVersionAnnotation, version)
@@ -33,10 +33,10 @@ func (r *round) annotateDefaultVersion(version string) {
 	}
 }
 
-// drainDefaultSlice takes addresses out of the default slice. If all ready ones are in it, the own
-// one goes first, so that Cilium has a backend at each step.
+// drainDefaultSlice takes addresses out of the default slice. If all ready ones are in it, this
+// node's one goes first, so that Cilium has a backend at each step.
 func (r *round) drainDefaultSlice(defaultSlice slice) {
-	ready := where(r.servers, slice.ready)
+	ready := where(r.published, slice.ready)
 	next := defaultSlice.copy()
 	if len(ready) > 1 && len(where(ready, defaultSlice.has)) == len(ready) {
 		next.Endpoints = slices.DeleteFunc(next.Endpoints, func(e endpoint) bool {
@@ -44,7 +44,7 @@ func (r *round) drainDefaultSlice(defaultSlice slice) {
 		})
 	} else {
 		next.Endpoints = nil
-		r.drainedVersion = defaultSlice.Meta.ResourceVersion
+		r.emptiedVersion = defaultSlice.Meta.ResourceVersion
 	}
 	r.addWrite(next, "the publishers' slices replace it in the Service")
 	r.annotateDefaultVersion("after " + defaultSlice.Meta.ResourceVersion)

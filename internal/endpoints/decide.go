@@ -16,19 +16,20 @@ import (
 
 // view is what one round has read. It is the input of decide.
 type view struct {
-	at     time.Time    // when the slices were read
-	slices []slice      // those in the Service
-	own    health       // of the server at this node's published address
-	local  []netip.Addr // this machine's addresses
+	at          time.Time    // when the slices were read
+	slices      []slice      // those in the Service
+	localHealth health       // of the server at this node's published address
+	local       []netip.Addr // this machine's addresses
 	// reachability is that of the other nodes' addresses.
 	reachability map[netip.AddrPort]reachability
-	dryRun       bool // nothing is written, so no other node would confirm a port
+	dryRun       bool // in observe mode and in Check: no other node would confirm a port
 
 	leases     []lease // the apiservers' identity leases
 	leasesRead bool
 
 	// These three are read only in a full read, and before the slices. Nil means that there is no such
 	// object. The last two may be written only in a round that has read them.
+	// legacy is the v1 Endpoints object, which is older than EndpointSlices.
 	node                         *node
 	defaultSlice                 *slice
 	legacy                       *legacy
@@ -48,7 +49,7 @@ type plan struct {
 	writes   []write
 	target   netip.AddrPort   // to be probed; zero if there is nothing to publish
 	peers    []netip.AddrPort // of the other nodes, to be probed
-	probeNow bool             // the own server, ahead of its interval
+	probeNow bool             // the local server, ahead of its interval
 	pause    time.Duration    // the longest time until the next round
 	problems []Problem
 }
@@ -59,8 +60,8 @@ type round struct {
 	view
 	history
 	plan
-	ownSlice *slice  // nil until it is created
-	servers  []slice // the publishers' slices that kube-proxy uses, the own one too
+	ownSlice  *slice  // nil until it is created
+	published []slice // the publishers' slices that kube-proxy uses, this node's too
 }
 
 func (r *round) addProblem(code Code, remedy, format string, args ...any) {
@@ -79,33 +80,34 @@ func decide(cfg Config, h history, v view) (plan, history) {
 	r.history = h.observeHealth(v).observeDefaultSlice(v).
 		observeSuspicions(v).observeLeases(v, leaseName)
 	for _, s := range v.slices {
-		if !s.ours() && s.Meta.Name != serviceName {
+		if !s.managedByTwok() && s.Meta.Name != serviceName {
 			r.addProblem(ForeignSlice, "stop the program that writes it, and delete it",
 				"the slice %s is in the Service and is not twok's", s.Meta.Name)
 		}
 	}
-	if r.ownSlice == nil || r.ownSlice.ours() {
-		r.work(leaseName)
+	if r.ownSlice == nil || r.ownSlice.managedByTwok() {
+		r.planWrites(leaseName)
 	}
 	r.reportEmpty()
 	return r.plan, r.history
 }
 
-// work takes the most urgent step that has something to write.
-func (r *round) work(leaseName string) {
+// planWrites runs the steps, the most urgent one first. The first that has a write wins: each later
+// one adds none if the plan has one.
+func (r *round) planWrites(leaseName string) {
 	address, ok := r.chooseAddress()
 	if !ok {
 		return
 	}
-	r.servers = where(r.slices, func(s slice) bool {
-		return s.ours() && s.wellFormed() && s.AddressType == familyOf(address)
+	r.published = where(r.slices, func(s slice) bool {
+		return s.managedByTwok() && s.wellFormed() && s.AddressType == familyOf(address)
 	})
 	r.target = netip.AddrPortFrom(address, uint16(r.choosePort(address)))
-	if r.own.target != r.target {
-		r.own = health{state: Unknown}
+	if r.localHealth.target != r.target {
+		r.localHealth = health{state: Unknown}
 	}
 	for _, s := range r.others() {
-		r.peers = append(r.peers, s.target(), s.announced())
+		r.peers = append(r.peers, s.target(), s.pendingTarget())
 	}
 	r.peers = slices.DeleteFunc(r.peers, func(a netip.AddrPort) bool { return !a.IsValid() })
 	r.publish(r.desiredSlice(address, leaseName))
@@ -119,7 +121,7 @@ func (r *round) work(leaseName string) {
 
 // others are the slices of the other nodes.
 func (r *round) others() []slice {
-	return where(r.servers, func(s slice) bool { return s.Meta.Name != sliceName(r.cfg.Node) })
+	return where(r.published, func(s slice) bool { return s.Meta.Name != sliceName(r.cfg.Node) })
 }
 
 // announce writes the annotations by which this publisher informs the others.
@@ -128,9 +130,9 @@ func (r *round) announce() {
 		return
 	}
 	want := r.ownSlice.copy()
-	want.Meta.annotate(unreachedAnnotation, strings.Join(r.unreached(), ","))
+	want.Meta.annotate(suspicionsAnnotation, strings.Join(r.unreached(), ","))
 	want.Meta.annotate(nextPortAnnotation, r.nextPort())
-	want.Meta.annotate(reachedAnnotation, strings.Join(r.confirmed(), ","))
+	want.Meta.annotate(confirmedPortsAnnotation, strings.Join(r.confirmed(), ","))
 	if !maps.Equal(want.Meta.Annotations, r.ownSlice.Meta.Annotations) {
 		r.addWrite(want, "it announces which addresses it reaches, or which port it wants")
 	}
@@ -148,35 +150,35 @@ func (r *round) reportEmpty() {
 	}
 }
 
-// publish brings the own slice in line with the server's health. want is that slice if the server
-// is ready.
+// publish brings this node's slice in line with the server's health. want is that slice if the
+// server is ready.
 func (r *round) publish(want slice) {
-	const hint = "a proxy that is published must listen on this address, not only on loopback"
+	const listenRemedy = "a proxy that is published must listen on this address, not only on loopback"
 	switch {
-	case r.own.state == Unready:
-		r.addProblem(ServerDown, "see the logs of this node's apiserver and etcd; "+hint,
-			"%v is not ready: %s", r.target, cmp.Or(r.own.detail, "it has only begun to answer"))
-	case r.own.state == Unknown && r.own.detail != "" && !r.own.failing():
+	case r.localHealth.state == Unready:
+		r.addProblem(ServerDown, "see the logs of this node's apiserver and etcd; "+listenRemedy,
+			"%v is not ready: %s", r.target, cmp.Or(r.localHealth.detail, "it has only begun to answer"))
+	case r.localHealth.state == Unknown && r.localHealth.detail != "" && !r.localHealth.failing():
 		r.addProblem(ProbeInconclusive, "check --port, --server-name and the credentials",
-			"%v cannot be evaluated, so the slice stays as it is: %s", r.target, r.own.detail)
+			"%v cannot be evaluated, so the slice stays as it is: %s", r.target, r.localHealth.detail)
 	}
-	listed := r.ownSlice != nil && r.ownSlice.ready()
+	alreadyReady := r.ownSlice != nil && r.ownSlice.ready()
 	switch {
-	case r.own.state == Ready && (listed || !r.own.failing()):
-		r.publishReady(want, listed)
-	case !r.failsAlone(r.own):
+	case r.localHealth.state == Ready && (alreadyReady || !r.localHealth.failing()):
+		r.publishReady(want, alreadyReady)
+	case !r.failsWhileAPIWorks(r.localHealth):
 	case r.ownSlice == nil: // the others learn of the zone, and adopt it
 		r.addWrite(want.withHints([]string{cmp.Or(want.zone(), noZone)}).withReady(false),
 			"the server is not ready")
-	case listed && r.ownSlice.wellFormed():
+	case alreadyReady && r.ownSlice.wellFormed():
 		r.withdraw(*r.ownSlice, "the server is not ready")
 	}
 }
 
-// publishReady writes the own slice as ready, with the zones that are assigned to it. listed says
-// that it is ready already.
-func (r *round) publishReady(want slice, listed bool) {
-	all := append(where(r.servers, func(s slice) bool { return s.Meta.Name != want.Meta.Name }), want)
+// publishReady writes this node's slice as ready, with the zones that are assigned to it.
+func (r *round) publishReady(want slice, alreadyReady bool) {
+	all := where(r.published, func(s slice) bool { return s.Meta.Name != want.Meta.Name })
+	all = append(all, want)
 	assignment := assignZones(zonesOf(all), where(all, slice.ready))
 	if len(assignment.unassigned) > 0 {
 		r.addProblem(TooManyZones, "name fewer --zones, or add a server",
@@ -186,9 +188,13 @@ func (r *round) publishReady(want slice, listed bool) {
 	want = want.withHints(assignment.hintsOf(want))
 	why := "the server is ready"
 	heartbeat := true
+	upToDate := alreadyReady && reflect.DeepEqual(want, r.ownSlice.copy())
+	if upToDate && r.answerNeedsProbe() {
+		r.probeNow = !r.localHealth.failing()
+	}
 	switch {
-	case !listed:
-	case !reflect.DeepEqual(want, r.ownSlice.copy()):
+	case !alreadyReady:
+	case !upToDate:
 		why = "its zones, its settings or the slice kubernetes have changed"
 		heartbeat = false
 	case r.mustAnswer():
@@ -208,30 +214,41 @@ func (r *round) publishReady(want slice, listed bool) {
 
 // expireDead withdraws the slice of a dead node, which cannot do so itself.
 func (r *round) expireDead() {
-	for _, s := range adoptionOrder(r.servers) {
-		if len(r.writes) == 0 && s.ready() && r.expired(s) {
+	for _, s := range adoptionOrder(r.published) {
+		if len(r.writes) == 0 && s.ready() && r.expiredOrScheduleRecheck(s) {
 			r.withdraw(s, "its node has no heartbeat, or does not answer")
 		}
 	}
 }
 
-// expired says whether a slice is of another node that has no heartbeat, or does not answer.
-func (r *round) expired(s slice) bool {
-	return s.Meta.Name != sliceName(r.cfg.Node) && (r.dead(s, r.at) || r.unanswered(s))
+// expiredOrScheduleRecheck says whether a slice is of another node that has no heartbeat, or does
+// not answer. If that node still has time to answer, the next round is due when the time is over.
+func (r *round) expiredOrScheduleRecheck(s slice) bool {
+	if s.Meta.Name == sliceName(r.cfg.Node) {
+		return false
+	}
+	if r.dead(s, r.at) {
+		return true
+	}
+	overdue, left := r.unanswered(s)
+	if left > 0 {
+		r.pause = min(r.pause, left)
+	}
+	return overdue
 }
 
 // withdraw hands a slice's zones to other ready slices, and then sets it to unready.
 func (r *round) withdraw(old slice, why string) {
 	name := old.Meta.Name
-	rest := where(r.servers, func(s slice) bool {
-		return s.ready() && s.Meta.Name != name && !r.expired(s)
+	rest := where(r.published, func(s slice) bool {
+		return s.ready() && s.Meta.Name != name && !r.expiredOrScheduleRecheck(s)
 	})
 	if len(rest) == 0 {
 		r.addProblem(LastReady, "repair an apiserver, or start the publisher beside one that works",
 			"the slice %s stays ready because no other one is, although %s", name, why)
 		return
 	}
-	assignment := assignZones(zonesOf(r.servers), rest)
+	assignment := assignZones(zonesOf(r.published), rest)
 	adopters := where(assignment.ready, func(s slice) bool {
 		return !slices.Equal(s.hints(), assignment.hintsOf(s))
 	})
@@ -242,7 +259,7 @@ func (r *round) withdraw(old slice, why string) {
 		s = s.withHints(assignment.hintsOf(s))
 		// The version makes the text new. A write that changes nothing would not count.
 		s.Meta.annotate(adoptionAnnotation, name+" at version "+s.Meta.ResourceVersion)
-		r.addWrite(s, "it takes over from %s", name)
+		r.addWrite(s, "it adopts the zones of %s", name)
 	}
 	r.addWrite(old.withReady(false), "%s", why)
 }

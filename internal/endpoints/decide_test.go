@@ -348,7 +348,7 @@ func TestWithoutEvidenceNothingIsWritten(t *testing.T) {
 		{"the default slice was not read", func(_ *Config, v *view) { v.defaultSlice, v.defaultSliceRead = nil, false }, ""},
 		{"a new port is not probed yet", func(c *Config, v *view) { c.Port, v.dryRun = 7443, true }, ""},
 		{"the probe is refused", func(_ *Config, v *view) {
-			v.own = v.own.after(probeResult{target: v.own.target, state: Unknown, detail: "401"})
+			v.localHealth = v.localHealth.after(probeResult{target: v.localHealth.target, state: Unknown, detail: "401"})
 		}, "probe"},
 	} {
 		w := settled(t, "a", "b")
@@ -394,11 +394,11 @@ func TestDistantServerHasLongerAfterAnElection(t *testing.T) {
 	apiAnsweredAt := time.Unix(100, 0)
 	m := history{apiAnsweredAt: apiAnsweredAt}
 	v := health{state: Unready, failingSince: apiAnsweredAt.Add(-second), failedAt: apiAnsweredAt.Add(2 * recoveryMargin)}
-	if !m.failsAlone(v) {
+	if !m.failsWhileAPIWorks(v) {
 		t.Error("on a LAN it has not failed alone")
 	}
 	v.roundTrip = roundtrip.Far
-	if m.failsAlone(v) {
+	if m.failsWhileAPIWorks(v) {
 		t.Error("between distant sites it has failed alone")
 	}
 }
@@ -407,7 +407,7 @@ func TestSlowRoundBetweenDistantSitesCountsAsWatched(t *testing.T) {
 	last := time.Unix(100, 0)
 	for rtt, leasesReadAt := range map[time.Duration]bool{time.Millisecond: false, roundtrip.Far: true} {
 		m := history{leasesReadAt: last, ownLeaseLiveSince: last, ownLease: trackedValue{"renewed", last}}
-		v := view{at: last.Add(7 * second), leasesRead: true, own: health{roundTrip: rtt}}
+		v := view{at: last.Add(7 * second), leasesRead: true, localHealth: health{roundTrip: rtt}}
 		if got := !m.observeLeases(v, "own").ownLeaseLiveSince.IsZero(); got != leasesReadAt {
 			t.Errorf("at a round trip of %v: watched is %t", rtt, got)
 		}

@@ -14,10 +14,11 @@ import (
 // keepDefaultObjects detaches the default slice when that is safe, and keeps both objects current
 // afterwards.
 func (r *round) keepDefaultObjects() {
-	mayWrite := len(r.writes) == 0 && r.own.state == Ready && r.ownSlice != nil && r.ownSlice.ready()
+	mayWrite := len(r.writes) == 0 && r.localHealth.state == Ready &&
+		r.ownSlice != nil && r.ownSlice.ready()
 	if defaultSlice := find(r.slices, serviceName); defaultSlice != nil {
 		switch {
-		case !r.mayDetach(*defaultSlice) || !mayWrite:
+		case !r.mayDetachAndReport(*defaultSlice) || !mayWrite:
 		case defaultSlice.ready():
 			r.drainDefaultSlice(*defaultSlice)
 		default:
@@ -37,11 +38,11 @@ func (r *round) keepDefaultObjects() {
 	}
 }
 
-// mayDetach evaluates a default slice that is in the Service, and adds a problem that says why it
-// is still there.
-func (r *round) mayDetach(defaultSlice slice) bool {
+// mayDetachAndReport evaluates a default slice that is in the Service, and adds a problem that says
+// why it is still there.
+func (r *round) mayDetachAndReport(defaultSlice slice) bool {
 	missing := slices.DeleteFunc(defaultSlice.readyAddresses(), func(address string) bool {
-		return slices.ContainsFunc(r.servers, func(s slice) bool { return s.address() == address })
+		return slices.ContainsFunc(r.published, func(s slice) bool { return s.address() == address })
 	})
 	const flag = "give each apiserver --endpoint-reconciler-type=none, as docs/endpoints.md describes"
 	switch {
@@ -65,7 +66,7 @@ func (r *round) mayDetach(defaultSlice slice) bool {
 // apiservers returns the addresses of the ready servers, and their port. An object has room for
 // only one port, so a server with another port than the first one's is left out.
 func (r *round) apiservers() (addresses []string, ports []port) {
-	for _, s := range adoptionOrder(where(r.servers, slice.ready)) {
+	for _, s := range adoptionOrder(where(r.published, slice.ready)) {
 		n, err := strconv.Atoi(s.Meta.Annotations[portAnnotation])
 		if err == nil && (ports == nil || ports[0].Port == n) {
 			addresses = append(addresses, s.address())

@@ -13,7 +13,7 @@
 // is to set it to unready, after other slices, its adopters, have taken its zones. The slice of a
 // dead node expires: another publisher withdraws it.
 //
-// Two pure functions decide. health.after (health.go) folds the probes of the own server into its
+// Two pure functions decide. health.after (health.go) folds the probes of the local server into its
 // health. decide (decide.go) turns that health, the slices, the apiservers' identity leases and the
 // history of earlier rounds (history.go) into writes. publisher.go reads, decides and writes in a
 // loop. Nothing is kept on disk.

@@ -28,7 +28,7 @@ type probeResult struct {
 	roundTrip time.Duration // between etcd's members, as the probes so far show it
 }
 
-// health is what the probes so far say about the own server.
+// health is what the probes so far say about the local server.
 type health struct {
 	target netip.AddrPort // a probe of another one begins anew
 	state  State

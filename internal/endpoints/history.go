@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// recoveryMargin is how much later than the API the own server may answer again after an outage.
+	// recoveryMargin is how much later than the API the local server may answer again after an outage.
 	// Between distant sites it is the time of two linearizable reads.
 	recoveryMargin = 250 * time.Millisecond
 
@@ -25,19 +25,19 @@ const (
 	detachRetryInterval = 5 * time.Minute
 )
 
-// history is what decide carries from one round to the next. All times are by the own clock. The
+// history is what decide carries from one round to the next. All times are by the local clock. The
 // zero value is a publisher that has just started, and it is the most careful one.
 type history struct {
-	// apiAnsweredAt is when the API first answered while the own server was failing. Only a failure
-	// well after that shows that the server fails alone.
+	// apiAnsweredAt is when the API first answered while the local server was failing. Only a failure
+	// well after that shows that the server fails while the API works.
 	apiAnsweredAt time.Time
 
-	// leasesReadAt is when the leases were last read. After a gap the next three fields begin anew,
-	// because heartbeats may have been missed.
+	// leasesReadAt is when the leases were last read. After a gap heartbeats, ownLease and
+	// ownLeaseLiveSince begin anew, because heartbeats may have been missed.
 	leasesReadAt time.Time
 	heartbeats   map[string]trackedValue // by slice
 	ownLease     trackedValue            // its renewTime
-	// ownLeaseLiveSince is since when the own lease is being renewed, and zero while it is not.
+	// ownLeaseLiveSince is since when this node's lease is being renewed, and zero while it is not.
 	// Without that, another node's silence may mean that nobody can write.
 	ownLeaseLiveSince time.Time
 
@@ -54,9 +54,9 @@ type history struct {
 	holders map[string]string
 	// An apiserver that reconciles puts the default slice back into the Service. That shows when the
 	// slice is there although it was detached in the last round, or has another version than
-	// drainedVersion, the one that was to be emptied. The next try then waits until nextDetachAt.
+	// emptiedVersion, the one that was to be emptied. The next try then waits until nextDetachAt.
 	detached       bool
-	drainedVersion string
+	emptiedVersion string
 	nextDetachAt   time.Time
 }
 
@@ -66,31 +66,32 @@ type trackedValue struct {
 	since time.Time
 }
 
-func (s trackedValue) observe(text string, now time.Time) trackedValue {
-	if s.text != text || s.since.IsZero() {
+func (t trackedValue) observe(text string, now time.Time) trackedValue {
+	if t.text != text || t.since.IsZero() {
 		return trackedValue{text, now}
 	}
-	return s
+	return t
 }
 
-// observeHealth records when the API worked although the own server did not.
+// observeHealth records when the API worked although the local server did not.
 func (h history) observeHealth(v view) history {
-	if h.apiAnsweredAt.Before(v.own.failingSince) && !v.at.Before(v.own.failingSince) {
+	if h.apiAnsweredAt.Before(v.localHealth.failingSince) && !v.at.Before(v.localHealth.failingSince) {
 		h.apiAnsweredAt = v.at
 	}
 	return h
 }
 
-// failsAlone says whether the own server has failed after the API had answered. In an election all
-// servers fail, and the first write that succeeds afterwards must not take a good server out.
-func (h history) failsAlone(own health) bool {
+// failsWhileAPIWorks says whether the local server has failed after the API had answered. In an
+// election all servers fail, and the first write that succeeds afterwards must not take a good
+// server out.
+func (h history) failsWhileAPIWorks(own health) bool {
 	return own.state == Unready && own.failing() && !h.apiAnsweredAt.Before(own.failingSince) &&
 		own.failedAt.Sub(h.apiAnsweredAt) >= max(recoveryMargin, 4*own.roundTrip)
 }
 
-// observeLeases records the heartbeats. own is the name of the own lease.
-func (h history) observeLeases(v view, own string) history {
-	longestGap := max(maxReadGap, 3*roundtrip.Allowance(v.own.roundTrip))
+// observeLeases records the heartbeats.
+func (h history) observeLeases(v view, ownLeaseName string) history {
+	longestGap := max(maxReadGap, 3*roundtrip.Allowance(v.localHealth.roundTrip))
 	if !v.leasesRead || v.at.Sub(h.leasesReadAt) > longestGap {
 		h.heartbeats = nil
 		h.ownLease = trackedValue{}
@@ -105,7 +106,8 @@ func (h history) observeLeases(v view, own string) history {
 		renewed[l.Meta.Name] = l.Spec.Renewed
 		holders[l.Meta.Name] = l.Spec.Holder
 		if was, known := h.holders[l.Meta.Name]; known && was != l.Spec.Holder {
-			h.nextDetachAt = time.Time{} // an apiserver has restarted, perhaps with the flag
+			// An apiserver has restarted, perhaps with --endpoint-reconciler-type=none.
+			h.nextDetachAt = time.Time{}
 		}
 	}
 	heartbeats := map[string]trackedValue{}
@@ -114,8 +116,9 @@ func (h history) observeLeases(v view, own string) history {
 		text := renewed[annotations[leaseAnnotation]] + " " + annotations[heartbeatAnnotation]
 		heartbeats[s.Meta.Name] = h.heartbeats[s.Meta.Name].observe(text, v.at)
 	}
-	ownRenewed := h.ownLease.text != "" && renewed[own] != "" && renewed[own] != h.ownLease.text
-	h.ownLease = h.ownLease.observe(renewed[own], v.at)
+	ownRenewed := h.ownLease.text != "" && renewed[ownLeaseName] != "" &&
+		renewed[ownLeaseName] != h.ownLease.text
+	h.ownLease = h.ownLease.observe(renewed[ownLeaseName], v.at)
 	if ownRenewed && h.ownLeaseLiveSince.IsZero() {
 		h.ownLeaseLiveSince = v.at
 	} else if v.at.Sub(h.ownLease.since) > leaseStaleAfter {
@@ -134,8 +137,8 @@ func (h history) dead(s slice, now time.Time) bool {
 		now.Sub(h.ownLeaseLiveSince) >= deadAfter && now.Sub(last.since) >= deadAfter
 }
 
-// needsHeartbeat says whether the others would soon take the own slice for dead. That happens when
-// a proxy is published and the apiserver beside it is down.
+// needsHeartbeat says whether the others would soon take this node's slice for dead. That happens
+// when a proxy is published and the apiserver beside it is down.
 func (h history) needsHeartbeat(own slice, now time.Time) bool {
 	last, known := h.heartbeats[own.Meta.Name]
 	return known && own.Meta.Annotations[leaseAnnotation] != "" &&
@@ -148,10 +151,10 @@ func (h history) observeDefaultSlice(v view) history {
 	switch {
 	case defaultSlice == nil:
 		h.detached = true
-		h.drainedVersion = ""
-	case h.detached, h.drainedVersion != "" && h.drainedVersion != defaultSlice.Meta.ResourceVersion:
+		h.emptiedVersion = ""
+	case h.detached, h.emptiedVersion != "" && h.emptiedVersion != defaultSlice.Meta.ResourceVersion:
 		h.detached = false
-		h.drainedVersion = ""
+		h.emptiedVersion = ""
 		h.nextDetachAt = v.at.Add(detachRetryInterval)
 	}
 	return h

@@ -6,7 +6,7 @@ import (
 	"twok/internal/daemon"
 )
 
-// docs/endpoints.md lists the metrics.
+// metricPrefix begins the name of each metric. docs/endpoints.md lists them.
 const metricPrefix = "twok_endpoints_"
 
 func newWriteCounter() *prometheus.CounterVec {

@@ -37,16 +37,18 @@ const (
 	zonesAnnotation = "twok/zones"
 	// portAnnotation is the port for the default objects, which never name a proxy.
 	portAnnotation = "twok/apiserver-port"
-	// adoptionAnnotation names the slice that was last withdrawn in reliance on this one.
+	// adoptionAnnotation names the slice that was last withdrawn in reliance on this one, which has
+	// adopted its zones.
 	adoptionAnnotation = "twok/relieved"
 
-	// unreachedAnnotation has SLICE=HEARTBEAT of each node that is not reached from here.
-	unreachedAnnotation = "twok/unreached"
+	// suspicionsAnnotation has SLICE=HEARTBEAT of each node that is not reached from here.
+	suspicionsAnnotation = "twok/unreached"
 	// nextPortAnnotation is a port that waits for another node's confirmation.
 	nextPortAnnotation = "twok/next-port"
-	// reachedAnnotation has IP:PORT of each such port that answers from here.
-	reachedAnnotation = "twok/reached"
+	// confirmedPortsAnnotation has IP:PORT of each such port that answers from here.
+	confirmedPortsAnnotation = "twok/reached"
 	// defaultVersionAnnotation is the version of the default slice, while that is in the Service.
+	// Its released text calls that slice the stock one.
 	defaultVersionAnnotation = "twok/stock-version"
 	// removingAnnotation is at the default slice while `twok endpoints --remove` runs.
 	removingAnnotation = "twok/removing"
@@ -190,8 +192,8 @@ func (s slice) copy() slice {
 	return s
 }
 
-// ours says whether a publisher keeps the slice for its node.
-func (s slice) ours() bool {
+// managedByTwok says whether a publisher keeps the slice for its node.
+func (s slice) managedByTwok() bool {
 	return s.Meta.Labels[managerLabel] == manager && s.Meta.Name != serviceName
 }
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// The functions here find out what the own slice says about this node. What cannot be read at the
-// moment is taken from the slice as it is.
+// The functions here find out what this node's slice says about the node. What cannot be read at
+// the moment is taken from the slice as it is.
 
 // chooseAddress returns the address to publish. It adds a problem if there is none.
 func (r *round) chooseAddress() (netip.Addr, bool) {
@@ -59,7 +59,7 @@ func (r *round) serviceFamily() string {
 	if defaultSlice := r.newestDefaultSlice(); defaultSlice != nil {
 		return defaultSlice.AddressType
 	}
-	if all := adoptionOrder(where(r.slices, slice.ours)); len(all) > 0 {
+	if all := adoptionOrder(where(r.slices, slice.managedByTwok)); len(all) > 0 {
 		return all[0].AddressType
 	}
 	return ""
@@ -70,7 +70,7 @@ func (r *round) newestDefaultSlice() *slice {
 	return cmp.Or(find(r.slices, serviceName), r.defaultSlice)
 }
 
-// ownAnnotation returns an annotation of the own slice.
+// ownAnnotation returns an annotation of this node's slice.
 func (r *round) ownAnnotation(key string) string {
 	if r.ownSlice == nil {
 		return ""
@@ -130,7 +130,7 @@ func (r *round) apiserverPort() string {
 	return cmp.Or(r.ownAnnotation(portAnnotation), strconv.Itoa(r.cfg.Port))
 }
 
-// desiredSlice returns the own slice as the settings and the Node say. It is ready, and has the
+// desiredSlice returns this node's slice as the settings and the Node say. It is ready, and has the
 // hints that it had.
 func (r *round) desiredSlice(address netip.Addr, leaseName string) slice {
 	s := slice{Meta: meta{Name: sliceName(r.cfg.Node)}}.copy()

@@ -79,11 +79,11 @@ func (p *peers) keepProbing(ctx context.Context, target netip.AddrPort) {
 		limited, cancel := context.WithTimeout(ctx, meter.Timeout(p.cfg.ProbeTimeout))
 		_, err := c.Do(limited, http.MethodGet, "/livez?exclude=etcd", nil)
 		cancel()
-		now := reachability{reached: was.reached}
+		now := reachability{everReached: was.everReached}
 		switch {
 		case err == nil || kube.StatusCode(err) != 0:
-			now.answered = true
-			now.reached = true
+			now.lastProbeOK = true
+			now.everReached = true
 			meter.Add(time.Since(began))
 		case stateOf(err) == Unready:
 			now.misses = was.misses + 1

@@ -18,9 +18,9 @@ func (r *round) choosePort(address netip.Addr) int {
 		current = r.ownSlice.Ports[0].Port
 	}
 	confirms := func(s slice) bool {
-		return slices.Contains(s.list(reachedAnnotation), wanted.String())
+		return slices.Contains(s.list(confirmedPortsAnnotation), wanted.String())
 	}
-	fails := int(r.own.target.Port()) == current && r.failsAlone(r.own)
+	fails := int(r.localHealth.target.Port()) == current && r.failsWhileAPIWorks(r.localHealth)
 	if fails && !slices.ContainsFunc(r.others(), slice.ready) {
 		r.lastResortPort = r.cfg.Port // the Service has nothing to lose
 	}
@@ -41,7 +41,7 @@ func (r *round) alone(address netip.Addr) bool {
 		(defaultSlice == nil || !slices.ContainsFunc(defaultSlice.readyAddresses(), another))
 }
 
-// nextPort is the own slice's announcement.
+// nextPort is what this node's slice announces.
 func (r *round) nextPort() string {
 	if len(r.ownSlice.Ports) > 0 && r.ownSlice.Ports[0].Port == r.cfg.Port {
 		return ""
@@ -49,8 +49,9 @@ func (r *round) nextPort() string {
 	return strconv.Itoa(r.cfg.Port)
 }
 
-// announced is the address that a slice's publisher wants confirmed. It is not valid without one.
-func (s slice) announced() netip.AddrPort {
+// pendingTarget is the address that a slice's publisher wants confirmed. It is not valid without
+// one.
+func (s slice) pendingTarget() netip.AddrPort {
 	port, err := strconv.ParseUint(s.Meta.Annotations[nextPortAnnotation], 10, 16)
 	if err != nil || !s.target().IsValid() {
 		return netip.AddrPort{}
@@ -61,8 +62,8 @@ func (s slice) announced() netip.AddrPort {
 // confirmed returns the announced addresses that answer from here.
 func (r *round) confirmed() (entries []string) {
 	for _, s := range r.others() {
-		if r.reachability[s.announced()].answered {
-			entries = append(entries, s.announced().String())
+		if r.reachability[s.pendingTarget()].lastProbeOK {
+			entries = append(entries, s.pendingTarget().String())
 		}
 	}
 	return entries

@@ -31,21 +31,21 @@ const (
 
 // Publisher keeps one node's slice. It is a [daemon.Daemon].
 type Publisher struct {
-	log     *zap.Logger
-	out     io.Writer
-	writes  *prometheus.CounterVec
-	peers   *peers
-	reloads chan connected // of size one: for the loop to take before its next round
-	urgent  chan struct{}  // the loop waits for a probe
-	probed  chan struct{}  // a probe has found a change, so the loop is not to pause
+	log      *zap.Logger
+	out      io.Writer
+	writes   *prometheus.CounterVec
+	peers    *peers
+	reloads  chan configWithClient // of size one: for the loop to take before its next round
+	probeNow chan struct{}         // the loop asks for a probe ahead of its interval
+	wakeLoop chan struct{}         // a probe has found a change, so the loop is not to pause
 
 	// Only the loop uses these.
-	cfg       Config // the probes read it too, and do not run while it changes
-	reader    reader
-	history   history
-	busy      int    // rounds in a row with a write or an error
-	conflicts int    // rounds in a row that lost a race
-	printed   string // in the mode Observe
+	cfg         Config // the probes read it too, and do not run while it changes
+	reader      reader
+	history     history
+	burstRounds int    // rounds in a row with a write or an error
+	conflicts   int    // rounds in a row that lost a race
+	printed     string // the last output in observe mode, so that it is not repeated
 
 	// The loop shares these with the probes and the health listener.
 	mu           sync.Mutex
@@ -55,8 +55,8 @@ type Publisher struct {
 	roundEndedAt time.Time // for Live
 }
 
-// connected is a configuration with its client for the API.
-type connected struct {
+// configWithClient is a configuration with its client for the API.
+type configWithClient struct {
 	cfg Config
 	api *client
 }
@@ -65,9 +65,9 @@ type connected struct {
 func New(cfg Config, log *zap.Logger, out io.Writer) (*Publisher, error) {
 	p := &Publisher{
 		log: log, out: out, writes: newWriteCounter(), roundEndedAt: time.Now(),
-		reloads: make(chan connected, 1),
-		urgent:  make(chan struct{}, 1),
-		probed:  make(chan struct{}, 1),
+		reloads:  make(chan configWithClient, 1),
+		probeNow: make(chan struct{}, 1),
+		wakeLoop: make(chan struct{}, 1),
 	}
 	first, err := prepare(cfg)
 	if err != nil {
@@ -79,12 +79,12 @@ func New(cfg Config, log *zap.Logger, out io.Writer) (*Publisher, error) {
 	return p, nil
 }
 
-func prepare(cfg Config) (connected, error) {
+func prepare(cfg Config) (configWithClient, error) {
 	if err := cfg.Complete(); err != nil {
-		return connected{}, err
+		return configWithClient{}, err
 	}
 	api, err := connect(cfg)
-	return connected{cfg, api}, err
+	return configWithClient{cfg, api}, err
 }
 
 // Reload checks the settings, which count from the next round on. What the publisher has observed
@@ -102,7 +102,7 @@ func (p *Publisher) Reload(_ context.Context, cfg Config) error {
 	return nil
 }
 
-func (p *Publisher) configure(c connected) {
+func (p *Publisher) configure(c configWithClient) {
 	p.cfg = c.cfg
 	p.peers.cfg = c.cfg
 	p.reader = reader{api: c.api, local: localAddresses}
@@ -124,7 +124,7 @@ func (p *Publisher) Run(ctx context.Context) error {
 }
 
 // publishUntilReload returns the next configuration, or nil if Run is to end.
-func (p *Publisher) publishUntilReload(ctx context.Context) (*connected, error) {
+func (p *Publisher) publishUntilReload(ctx context.Context) (*configWithClient, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -133,27 +133,27 @@ func (p *Publisher) publishUntilReload(ctx context.Context) (*connected, error) 
 	defer p.reader.api.Close()
 	wg.Go(func() { p.keepProbing(ctx) })
 	for {
-		pause, forced, err := p.runRound(ctx)
+		pause, throttled, err := p.runRound(ctx)
 		if err != nil {
 			return nil, err
 		}
-		probed := p.probed
-		if forced {
-			probed = nil
+		wakeLoop := p.wakeLoop
+		if throttled {
+			wakeLoop = nil
 		}
 		select {
 		case <-ctx.Done():
 			return nil, nil
 		case next := <-p.reloads:
 			return &next, nil
-		case <-probed:
+		case <-wakeLoop:
 		case <-time.After(pause):
 		}
 	}
 }
 
 // wake ends the pause before the next round.
-func (p *Publisher) wake() { signal(p.probed) }
+func (p *Publisher) wake() { signal(p.wakeLoop) }
 
 func signal(c chan struct{}) {
 	select {
@@ -171,27 +171,27 @@ func (p *Publisher) keepProbing(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-p.urgent:
+		case <-p.probeNow:
 			awaited = true
 		case <-time.After(pause):
 		}
 		p.mu.Lock()
 		target := p.target
-		was := p.health
+		prev := p.health
 		p.mu.Unlock()
 		if !target.IsValid() {
 			pause = retryInterval
 			continue
 		}
 		began := time.Now()
-		now := was.after(pr.probe(ctx, target))
+		next := prev.after(pr.probe(ctx, target))
 		if ctx.Err() != nil {
 			return
 		}
 		p.mu.Lock()
-		p.health = now
+		p.health = next
 		p.mu.Unlock()
-		if awaited || now.failing() || now.state != was.state {
+		if awaited || next.failing() || next.state != prev.state {
 			p.wake()
 		}
 		pause = interval - time.Since(began)
@@ -200,7 +200,7 @@ func (p *Publisher) keepProbing(ctx context.Context) {
 
 // runRound reads, decides and writes. It returns the pause before the next round, and whether the
 // API has asked for that pause.
-func (p *Publisher) runRound(ctx context.Context) (pause time.Duration, forced bool, _ error) {
+func (p *Publisher) runRound(ctx context.Context) (pause time.Duration, throttled bool, _ error) {
 	var (
 		seen *view
 		pl   plan
@@ -211,7 +211,7 @@ func (p *Publisher) runRound(ctx context.Context) (pause time.Duration, forced b
 		v.reachability = p.peers.results()
 		v.dryRun = p.cfg.Mode == daemon.Observe
 		p.mu.Lock()
-		v.own = p.health
+		v.localHealth = p.health
 		pl, p.history = decide(p.cfg, p.history, v)
 		p.target = pl.target
 		seen = &v
@@ -226,7 +226,7 @@ func (p *Publisher) runRound(ctx context.Context) (pause time.Duration, forced b
 	} else if err == nil && mayWrite {
 		p.peers.setTargets(ctx, pl.peers)
 		if pl.probeNow {
-			signal(p.urgent)
+			signal(p.probeNow)
 		}
 		wrote = len(pl.writes) > 0
 		err = p.apply(ctx, pl.writes)
@@ -247,17 +247,17 @@ func (p *Publisher) runRound(ctx context.Context) (pause time.Duration, forced b
 	p.report(statusAfter(p.cfg, seen, pl))
 
 	if !wrote && err == nil {
-		p.busy = 0
+		p.burstRounds = 0
 		return pl.pause, false, nil
 	}
-	p.busy++
+	p.burstRounds++
 	if wrote {
 		p.reader.forceFullRead()
 	}
 	if e, ok := errors.AsType[*kube.StatusError](err); ok && e.Code == http.StatusTooManyRequests {
 		return min(max(e.RetryAfter, interval), maxRetryAfter), true, nil
 	}
-	if p.busy > maxBurst {
+	if p.burstRounds > maxBurst {
 		return interval, false, nil
 	}
 	if err == nil {
@@ -271,10 +271,11 @@ func (p *Publisher) runRound(ctx context.Context) (pause time.Duration, forced b
 func (p *Publisher) apply(ctx context.Context, writes []write) error {
 	for _, w := range writes {
 		fields := []zap.Field{zap.String("object", w.name()), zap.String("reason", w.why)}
-		if s := w.slice; s != nil && s.ours() {
+		if s := w.slice; s != nil && s.managedByTwok() {
 			fields = append(fields, zap.Bool("ready", s.ready()), zap.Strings("zones", s.hints()))
 		}
-		switch err := p.reader.api.write(ctx, w); {
+		err := p.reader.api.write(ctx, w)
+		switch {
 		case err == nil:
 			p.writes.WithLabelValues("ok").Inc()
 			p.log.Info("written", fields...)
@@ -298,21 +299,21 @@ func (w write) name() string {
 }
 
 // report keeps the status, and logs each kind of problem when it comes and when it goes.
-func (p *Publisher) report(now Status) {
+func (p *Publisher) report(next Status) {
 	p.mu.Lock()
-	was := p.status
-	p.status = now
+	prev := p.status
+	p.status = next
 	p.roundEndedAt = time.Now()
 	p.mu.Unlock()
-	for _, x := range now.Problems {
+	for _, x := range next.Problems {
 		// The remedy distinguishes the causes. A detail may hold a port number that changes each time.
 		same := func(o Problem) bool { return o.Code == x.Code && o.Remedy == x.Remedy }
-		if !slices.ContainsFunc(was.Problems, same) {
+		if !slices.ContainsFunc(prev.Problems, same) {
 			p.log.Warn(x.Detail, zap.String("problem", string(x.Code)), zap.String("remedy", x.Remedy))
 		}
 	}
 	for _, code := range Codes {
-		if was.Has(code) && !now.Has(code) && now.Read {
+		if prev.Has(code) && !next.Has(code) && next.Read {
 			p.log.Info("a problem is over", zap.String("problem", string(code)))
 		}
 	}

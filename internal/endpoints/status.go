@@ -47,8 +47,8 @@ func statusAfter(cfg Config, v *view, p plan) Status {
 	}
 	if p.target.IsValid() {
 		st.Address = p.target.String()
-		if v.own.target == p.target {
-			st.Server = v.own.state
+		if v.localHealth.target == p.target {
+			st.Server = v.localHealth.state
 		}
 	}
 	for _, s := range v.slices {

@@ -18,20 +18,20 @@ const baseAnswerTimeout = 2 * interval
 
 // reachability is what the probes of another node's address say.
 type reachability struct {
-	answered bool // the last one was
-	misses   int  // in a row
-	// reached is set once a probe was answered. An address that never was may be behind a firewall
+	lastProbeOK bool
+	misses      int // in a row
+	// everReached is set once a probe was answered. An address that never was may be behind a firewall
 	// that lets pods through.
-	reached bool
+	everReached bool
 }
 
 // suspect is enough to ask the node for an answer, which costs it one write. So the time for that
 // answer runs while the next probe does.
-func (r reachability) suspect() bool { return r.reached && r.misses > 0 }
+func (r reachability) suspect() bool { return r.everReached && r.misses > 0 }
 
-func (r reachability) lost() bool { return r.reached && r.misses >= probeThreshold }
+func (r reachability) lost() bool { return r.everReached && r.misses >= probeThreshold }
 
-// target is what pods connect to. It is not valid for a slice that somebody has spoiled.
+// target is what pods connect to. It is not valid for a slice that is malformed.
 func (s slice) target() netip.AddrPort {
 	address, err := netip.ParseAddr(s.address())
 	if err != nil || len(s.Ports) == 0 {
@@ -51,7 +51,7 @@ func (s slice) suspicion() string {
 
 // entryFor returns the slice's entry about another one, answered or not, or "".
 func (s slice) entryFor(other slice) string {
-	for _, entry := range s.list(unreachedAnnotation) {
+	for _, entry := range s.list(suspicionsAnnotation) {
 		if strings.HasPrefix(entry, other.Meta.Name+"=") {
 			return entry
 		}
@@ -62,22 +62,22 @@ func (s slice) entryFor(other slice) string {
 // suspected says whether a ready slice has an entry about s that is not answered.
 func suspected(s slice, all []slice) bool {
 	return slices.ContainsFunc(all, func(o slice) bool {
-		return o.ours() && o.ready() && o.entryFor(s) == s.suspicion()
+		return o.managedByTwok() && o.ready() && o.entryFor(s) == s.suspicion()
 	})
 }
 
-func answerTimeout(v view) time.Duration { return baseAnswerTimeout + 10*v.own.roundTrip }
+func answerTimeout(v view) time.Duration { return baseAnswerTimeout + 10*v.localHealth.roundTrip }
 
 // observeSuspicions records since when each one is open. The time begins anew after the API or the
-// own server has failed, because then nobody may have been able to answer.
+// local server has failed, because then nobody may have been able to answer.
 func (h history) observeSuspicions(v view) history {
 	before := h.suspicions
-	if v.own.failing() || v.at.Sub(h.slicesReadAt) > answerTimeout(v) {
+	if v.localHealth.failing() || v.at.Sub(h.slicesReadAt) > answerTimeout(v) {
 		before = nil
 	}
 	h.suspicions = map[string]trackedValue{}
 	for _, s := range v.slices {
-		if s.ours() && s.ready() && suspected(s, v.slices) {
+		if s.managedByTwok() && s.ready() && suspected(s, v.slices) {
 			h.suspicions[s.Meta.Name] = before[s.Meta.Name].observe(s.suspicion(), v.at)
 		}
 	}
@@ -85,18 +85,20 @@ func (h history) observeSuspicions(v view) history {
 	return h
 }
 
-// mustAnswer says whether the own slice is suspected, and the server has passed a probe since. An
-// older probe may be from before a shutdown, and the answer would keep a dead node published.
+// mustAnswer says whether this node's slice is suspected, and the server has passed a probe since.
+// An older probe may be from before a shutdown, and the answer would keep a dead node published.
 func (r *round) mustAnswer() bool {
 	open, ok := r.suspicions[r.ownSlice.Meta.Name]
-	if ok && r.own.passedAt.Before(open.since) {
-		r.probeNow = !r.own.failing()
-		return false
-	}
-	return ok
+	return ok && !r.localHealth.passedAt.Before(open.since)
 }
 
-// unreached returns the entries that the own slice should have.
+// answerNeedsProbe says whether this node's slice is suspected, and no probe has passed since.
+func (r *round) answerNeedsProbe() bool {
+	open, ok := r.suspicions[r.ownSlice.Meta.Name]
+	return ok && r.localHealth.passedAt.Before(open.since)
+}
+
+// unreached returns the entries that this node's slice should have.
 func (r *round) unreached() (entries []string) {
 	for _, s := range r.others() {
 		probes := r.reachability[s.target()]
@@ -104,7 +106,7 @@ func (r *round) unreached() (entries []string) {
 		if entry == "" && probes.suspect() && s.ready() {
 			entry = s.suspicion()
 		}
-		if entry != "" && !probes.answered {
+		if entry != "" && !probes.lastProbeOK {
 			entries = append(entries, entry)
 		}
 	}
@@ -112,18 +114,20 @@ func (r *round) unreached() (entries []string) {
 }
 
 // unanswered says whether nobody reaches a node, and it has not answered in time. A node that is
-// reached from here and does not list it speaks for it, because in a partial partition the node's
-// own publisher may need some seconds to find another apiserver.
-func (r *round) unanswered(s slice) bool {
+// reached from here and does not list it vouches for it, because in a partial partition the node's
+// own publisher may need some seconds to find another apiserver. left is the time that the
+// node still has for its answer, or zero.
+func (r *round) unanswered(s slice) (overdue bool, left time.Duration) {
 	open, ok := r.suspicions[s.Meta.Name]
 	if !ok || !r.reachability[s.target()].lost() {
-		return false
+		return false, 0
 	}
-	if left := answerTimeout(r.view) - r.at.Sub(open.since); left > 0 {
-		r.pause = min(r.pause, left)
-		return false
+	left = answerTimeout(r.view) - r.at.Sub(open.since)
+	if left > 0 {
+		return false, left
 	}
-	return !slices.ContainsFunc(r.others(), func(o slice) bool {
+	vouchedFor := slices.ContainsFunc(r.others(), func(o slice) bool {
 		return o.ready() && r.reachability[o.target()].misses < probeThreshold && o.entryFor(s) == ""
 	})
+	return !vouchedFor, 0
 }

@@ -145,7 +145,7 @@ func TestOneMissedProbeWithdrawsNothing(t *testing.T) {
 	w := settled(t, "a", "b")
 	a, b := w.at("a"), w.at("b")
 	b.stopped = true
-	a.reachability[target(b, 6443)] = reachability{reached: true, misses: 1}
+	a.reachability[target(b, 6443)] = reachability{everReached: true, misses: 1}
 	asked := false
 	for range 40 {
 		w.now = w.now.Add(tick)

@@ -35,7 +35,7 @@ func Check(ctx context.Context, cfg Config) (Status, error) {
 		pr := prober{cfg: cfg}
 		defer pr.close()
 		for range probeThreshold {
-			v.own = v.own.after(pr.probe(ctx, p.target))
+			v.localHealth = v.localHealth.after(pr.probe(ctx, p.target))
 		}
 		p, _ = decide(cfg, history{}, v)
 	}
@@ -98,7 +98,7 @@ func Remove(ctx context.Context, cfg Config, notify func(string)) (deleted []str
 		return deleted, ctx.Err()
 	}
 	all, err := api.slicesInService(ctx)
-	if back := where(all, slice.ours); len(back) > 0 {
+	if back := where(all, slice.managedByTwok); len(back) > 0 {
 		err = fmt.Errorf("%w: the slice %s is back", ErrStillPublished, back[0].Meta.Name)
 	}
 	return deleted, err
@@ -132,7 +132,7 @@ func awaitDefaultSlice(ctx context.Context, api *client, notify func(string),
 		if err != nil {
 			return nil, nil, err
 		}
-		ours := where(all, slice.ours)
+		ours := where(all, slice.managedByTwok)
 		defaultSlice := find(all, serviceName)
 		switch {
 		case len(ours) == 0, defaultSlice != nil && defaultSlice.ready():

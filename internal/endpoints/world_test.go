@@ -224,11 +224,11 @@ func (w *world) cut(a, b string) {
 func (w *world) probePeers(m *machine) {
 	results := map[netip.AddrPort]reachability{}
 	for _, peer := range m.last.peers {
-		results[peer] = reachability{misses: m.reachability[peer].misses + 1, reached: m.reachability[peer].reached}
+		results[peer] = reachability{misses: m.reachability[peer].misses + 1, everReached: m.reachability[peer].everReached}
 		for _, o := range w.machines {
 			open := !slices.Contains(m.cutFrom, o) && (!w.firewall || peer.Port() == 6443)
 			if o.address == peer.Addr() && open && w.servesAt(o, peer.Port()) {
-				results[peer] = reachability{answered: true, reached: true}
+				results[peer] = reachability{lastProbeOK: true, everReached: true}
 			}
 		}
 	}
@@ -304,7 +304,7 @@ func (w *world) view(m *machine) view {
 	v := w.readEarly(m)
 	v.at = w.now
 	v.slices = w.inService()
-	v.own = m.health
+	v.localHealth = m.health
 	v.reachability = m.reachability
 	return v
 }
@@ -327,7 +327,7 @@ func (w *world) step(m *machine) {
 		v := m.early
 		v.at = w.now
 		v.slices = w.inService()
-		v.own = m.health
+		v.localHealth = m.health
 		v.reachability = m.reachability
 		m.last, m.history = decide(m.cfg, m.history, v)
 		m.early = view{}
@@ -341,7 +341,7 @@ func (w *world) checkedWrite(m *machine, x write) bool {
 		return slices.ContainsFunc(where(w.inService(), of), slice.ready)
 	}
 	all := func(slice) bool { return true }
-	hadOurs, hadAny := ready(slice.ours), ready(all)
+	hadOurs, hadAny := ready(slice.managedByTwok), ready(all)
 	var old slice
 	if x.slice != nil {
 		old = w.slices[x.slice.Meta.Name]
@@ -349,10 +349,10 @@ func (w *world) checkedWrite(m *machine, x write) bool {
 	ok := w.write(x)
 	w.writes++
 	w.logf("%s writes %s (%s): %v: %s", m.cfg.Node, x.name(), x.why, ok, w.picture())
-	if hadOurs && !ready(slice.ours) || hadAny && !ready(all) {
+	if hadOurs && !ready(slice.managedByTwok) || hadAny && !ready(all) {
 		w.Fatal("the last ready endpoint is gone")
 	}
-	if s := x.slice; ok && s != nil && s.ours() {
+	if s := x.slice; ok && s != nil && s.managedByTwok() {
 		if n := len(s.hints()); n < 1 || n > maxHints {
 			w.Fatalf("%s has %d hints", s.Meta.Name, n)
 		}
@@ -379,7 +379,7 @@ func (w *world) run(d time.Duration) {
 func (w *world) picture() string {
 	var parts []string
 	for _, s := range w.inService() {
-		if name := strings.TrimPrefix(s.Meta.Name, serviceName+"-"); !s.ours() || !s.wellFormed() {
+		if name := strings.TrimPrefix(s.Meta.Name, serviceName+"-"); !s.managedByTwok() || !s.wellFormed() {
 			parts = append(parts, strings.Replace(name, serviceName, "default", 1))
 		} else {
 			parts = append(parts, map[bool]string{false: "!"}[s.ready()]+name+"="+strings.Join(s.hints(), ","))
