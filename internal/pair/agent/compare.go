@@ -129,7 +129,7 @@ func (p *poller) leadsLearner() bool {
 }
 
 // whileBothReachable returns a context that ends when the peer port of the local etcd or of the
-// survivor has been silent for memberDeadline. An etcd answers there even while it hashes.
+// survivor has been silent for memberTimeout. An etcd answers there even while it hashes.
 func (a *Agent) whileBothReachable(ctx context.Context,
 	survivor []string) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)

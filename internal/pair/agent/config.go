@@ -223,8 +223,8 @@ const (
 	memberTimeout  = 4 * time.Second
 )
 
-// The timeouts of the poller. They scale with ClaimAfter, so that a silent member never costs
-// more than a part of it.
+// callTimeout and probeTimeout are the timeouts of the poller. They scale with ClaimAfter, so that
+// a silent member never costs more than a part of it.
 func (c Config) callTimeout() time.Duration {
 	return min(max(c.ClaimAfter/4, 250*time.Millisecond), 2*time.Second)
 }

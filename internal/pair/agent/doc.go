@@ -29,7 +29,8 @@
 //
 // # Invariants
 //
-//  1. Every action gets a reply, whatever happens, within its timeout and a bit.
+//  1. Every action gets a reply, whatever happens. A call that outlasts its timeout is canceled,
+//     and that is a reply too.
 //  2. A claim is saved in the state file before its compare-and-swap is sent (P16). When that
 //     fails, nothing is sent.
 //  3. The agent's exit changes no membership (F4). A critical section that is open when the agent

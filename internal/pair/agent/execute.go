@@ -15,7 +15,7 @@ import (
 	"twok/walsurgery"
 )
 
-// Every action has a failpoint before it is carried out and one after, named
+// actionFailpoints has, for each action, a failpoint before it is carried out and one after, named
 // agent/<action>/before and agent/<action>/after.
 var actionFailpoints = func() map[failover.ActionKind][2]string {
 	m := map[failover.ActionKind][2]string{}

@@ -38,8 +38,8 @@ type loop struct {
 	// for several.
 	lastTick time.Time
 
-	work    context.Context // of the actions
-	replies chan failover.Event
+	actionCtx context.Context
+	replies   chan failover.Event
 	// inFlight counts the actions without a reply yet, which a stop has to wait for.
 	inFlight int
 
@@ -55,10 +55,10 @@ type loop struct {
 // runLoop runs the core until ctx has ended and no critical section is open. The actions end with
 // lifetime.
 func (a *Agent) runLoop(ctx, lifetime context.Context) {
-	work, cancelActions := context.WithCancel(lifetime)
+	actionCtx, cancelActions := context.WithCancel(lifetime)
 	defer cancelActions()
-	l := &loop{agent: a, state: failover.New(a.cfg().Params(), a.stateFile.ownClaim()), work: work,
-		modeOff: a.cfg().Mode == daemon.Off,
+	l := &loop{agent: a, state: failover.New(a.cfg().Params(), a.stateFile.ownClaim()),
+		actionCtx: actionCtx, modeOff: a.cfg().Mode == daemon.Off,
 		replies: make(chan failover.Event, 8), lastTick: time.Now(),
 		timer: time.NewTimer(untilTick(time.Now(), a.cfg().Tick))}
 	a.trace.step(startLine(l.state, a.stateFile.generationsSeen(), false))
@@ -81,7 +81,7 @@ func (a *Agent) runLoop(ctx, lifetime context.Context) {
 		}
 	}
 	cancelActions() // a comparison, say, may take minutes
-	l.abandon()
+	l.awaitActionsAndUnlock()
 }
 
 func (l *loop) stopping() bool { return l.grace != nil }
@@ -117,7 +117,8 @@ func (l *loop) next(ctx context.Context) (e failover.Event, inTime bool) {
 	select {
 	case <-ctx.Done():
 		l.beginStop()
-	case l.reload = <-l.agent.reloads:
+	case req := <-l.agent.reloads:
+		l.reload = req
 	case <-l.timer.C:
 		l.setTimer()
 		e = l.tick()
@@ -145,7 +146,9 @@ func (l *loop) tick() (e failover.Event) {
 	if now.Sub(l.lastTick) > tick {
 		l.lastTick = now
 	}
-	e.Obs, e.ReadNow = a.poller.takeObservation()
+	obs, readNow := a.poller.takeObservation()
+	e.Obs = obs
+	e.ReadNow = readNow
 	e.Obs.Unfit = a.checks.barringCheck(e.Obs.Etcd)
 	e.Obs.Untried = a.checks.nextStartUntried()
 	return e
@@ -175,12 +178,13 @@ func (l *loop) step(e failover.Event) []failover.Action {
 		line.Dropped = true
 	}
 	a.publishStep(l.state, e, next, line, etcd)
-	if l.calls.afterStep(&l.state, &next, e) {
+	l.calls.cancelObsolete(&l.state, &next, e)
+	if needsRecordRead(&l.state, &next) {
 		a.poller.requestRecordRead()
 	}
 	l.state = next
 	a.starts.afterStep(e, &l.state, time.Now())
-	if noStopFollows(&l.state) {
+	if canClosePreflightLog(&l.state) {
 		a.closePreflightLog() // open files keep the space of segments that etcd removes
 	}
 	if e.Kind == failover.Tick {
@@ -192,7 +196,8 @@ func (l *loop) step(e failover.Event) []failover.Action {
 
 // setIdle hands the ticks to the poller's probes of the other member, or takes them back.
 func (l *loop) setIdle(idle bool) {
-	if changed := l.agent.poller.idle.set(idle); !changed {
+	changed := l.agent.poller.idle.set(idle)
+	if !changed {
 		return
 	}
 	l.agent.cfg().OnIdle(idle)
@@ -208,14 +213,14 @@ func (l *loop) dispatch(actions []failover.Action) {
 	state := l.state
 	for _, act := range actions {
 		l.inFlight++
-		ctx := l.calls.contextFor(l.work, act, state.Phase)
+		ctx := l.calls.contextFor(l.actionCtx, act, state.Phase)
 		go func() { l.replies <- l.agent.executeInMode(ctx, act, state) }()
 	}
 }
 
-// abandon waits for the actions in flight and releases the locks. It does so for a fenced member
-// too, because ending the agent is the operator's decision.
-func (l *loop) abandon() {
+// awaitActionsAndUnlock waits for the actions in flight and releases the locks. It does so for a
+// fenced member too, because ending the agent is the operator's decision.
+func (l *loop) awaitActionsAndUnlock() {
 	end := time.After(shutdownGrace)
 	for ; l.inFlight > 0; l.inFlight-- {
 		select {
@@ -226,7 +231,7 @@ func (l *loop) abandon() {
 		}
 	}
 	if err := l.agent.unlock(); err != nil {
-		l.agent.log.Warn("the locks", zap.Error(err))
+		l.agent.log.Warn("the locks could not be released", zap.Error(err))
 	}
 }
 
@@ -240,7 +245,8 @@ func untilTick(now time.Time, tick time.Duration) time.Duration {
 	return wait
 }
 
-// inCriticalSection says whether etcd is, or is about to be, stopped by this agent.
+// inCriticalSection says whether etcd is, or is about to be, stopped by this agent: from the Stop
+// until its Release is answered.
 func inCriticalSection(s failover.State) bool {
 	switch s.Phase {
 	case failover.Stopping, failover.Deciding, failover.Claiming, failover.Appending,
@@ -250,9 +256,10 @@ func inCriticalSection(s failover.State) bool {
 	return s.Locked
 }
 
-// noStopFollows says whether etcd has a leader again, so that the log that preflight read can be
-// closed. A loser that sees its former leader after a heal is fenced, and that stop needs the log.
-func noStopFollows(s *failover.State) bool {
+// canClosePreflightLog says whether etcd has a leader again, so that no stop follows, and the WAL
+// that the action Preflight has read can be closed. A loser that sees its former leader after a
+// heal is fenced, and that stop needs the WAL.
+func canClosePreflightLog(s *failover.State) bool {
 	return s.Obs.Etcd == failover.EtcdLed && s.Site == failover.NoAction && s.Phase != failover.Fenced
 }
 
@@ -310,10 +317,9 @@ func cancelIfSet(cancel context.CancelFunc) {
 	}
 }
 
-// afterStep is called after each step. It ends a call that is in the way of a claim, and one of a
-// rejoin once this member is a voter with a leader. It says whether to read the record at the next
-// tick: a survivor confirms its claim (P10) after a read, and the other member waits for that.
-func (c *callCanceler) afterStep(before, after *failover.State, e failover.Event) (read bool) {
+// cancelObsolete is called after each step. It ends a call that is in the way of a claim, and one
+// of a rejoin once this member is a voter with a leader.
+func (c *callCanceler) cancelObsolete(before, after *failover.State, e failover.Event) {
 	alone := after.Phase == failover.Alone
 	led := alone || after.Phase == failover.Leading || after.Phase == failover.Following
 	if led && (after.Site == failover.LookAtList || after.Site == failover.Compare) ||
@@ -323,6 +329,12 @@ func (c *callCanceler) afterStep(before, after *failover.State, e failover.Event
 	if after.KeepsPairDown() {
 		cancelIfSet(c.cancelArbiterCall)
 	}
+}
+
+// needsRecordRead says whether to read the record at the tick after a step. A survivor confirms its
+// claim (P10) after a read, and the other member waits for that.
+func needsRecordRead(before, after *failover.State) bool {
+	alone := after.Phase == failover.Alone
 	waited := before.Phase != failover.Alone || before.Site == failover.LookAtList
 	return alone && waited && after.Site == failover.NoAction
 }

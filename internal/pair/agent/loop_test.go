@@ -33,7 +33,7 @@ func TestNoStopFollows(t *testing.T) {
 	} {
 		var s failover.State
 		s.Phase, s.Obs.Etcd, s.Site = c.phase, c.etcd, c.site
-		if noStopFollows(&s) != c.want {
+		if canClosePreflightLog(&s) != c.want {
 			t.Errorf("%+v", c)
 		}
 	}
@@ -64,7 +64,8 @@ func TestCallCanceler(t *testing.T) {
 	} {
 		var after failover.State
 		after.Phase, after.Site = step.phase, step.site
-		read := h.afterStep(&before, &after, failover.Event{})
+		h.cancelObsolete(&before, &after, failover.Event{})
+		read := needsRecordRead(&before, &after)
 		if ended := ctx.Err() != nil; ended != step.ended || read != step.read {
 			t.Errorf("step %d, %+v: the call ended: %t, the record is read: %t", i, step, ended, read)
 		}

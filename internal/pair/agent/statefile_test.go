@@ -50,7 +50,7 @@ func TestScratchID(t *testing.T) {
 	for _, c := range []struct {
 		arbiter      string
 		as           uint64 // of setProbed
-		member, want uint64 // of probeAs, after a restart
+		member, want uint64 // of scratchID, after a restart
 	}{
 		{"", 0, 7, 7}, // failed, and never passed
 		{"one", 7, 7, 7},

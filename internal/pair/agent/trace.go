@@ -116,7 +116,7 @@ func withoutZeros(v reflect.Value) any {
 		return nil
 	}
 	if v.Type() == reflect.TypeFor[arbiter.Version]() {
-		return nil // see marshalShort
+		return nil // see marshalCompact
 	}
 	switch v.Kind() {
 	case reflect.Struct:
