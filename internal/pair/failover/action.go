@@ -2,7 +2,7 @@ package failover
 
 import "twok/arbiter"
 
-// ActionKind is what the shell is asked to do.
+// ActionKind is what the agent is asked to do.
 type ActionKind uint8
 
 // The actions, with the event that answers each.
@@ -15,7 +15,8 @@ const (
 	// beside the data first. Answer: Swapped.
 	Swap
 
-	// Preflight reads the WAL beside the running etcd (P7). Answer: Preflighted.
+	// Preflight reads the WAL beside the running etcd (P7). It is unrelated to the checks of package
+	// preflight. Answer: Preflighted.
 	Preflight
 	// Stop ends etcd and takes the locks; nothing to do if they are held. Answer: Stopped.
 	Stop
@@ -169,7 +170,7 @@ func EventKinds() []EventKind {
 	return ks
 }
 
-// Outcome is how an action ended, as far as the shell knows.
+// Outcome is how an action ended, as far as the agent knows.
 type Outcome uint8
 
 // The outcomes. The zero value is the one that promises nothing.

@@ -187,7 +187,7 @@ func clauses() (cs []clause) {
 	add("claimable: newer token, another named", Leaderless, func(s *State) { due(s); s.Rec = theirs; s.Seen = 4 }, tok(func(t *Token) { t.Generation = 5 }))
 	add("claimable: newer token, nobody named", Leaderless, due, tok(func(t *Token) { t.Generation = 5 }))
 
-	// The wake (F37).
+	// The restart after a partition (F37).
 	back := func(s *State) { s.PeerGone, s.PeerBack, s.Preflight, s.PreWait = true, 14, DiskFull, 0 }
 	add("wake: the other member's turn", Leaderless, back, tickOf(edited(peer, func(o *Obs) { o.Other = 9 })))
 	add("wake: a tick less", Leaderless, func(s *State) { back(s); s.PeerBack = 13 }, tickOf(edited(peer, func(o *Obs) { o.Other = 9 })))

@@ -6,9 +6,12 @@
 // There is no clock, no network, no file and no goroutine here; time comes as
 // ticks, randomness and nonces as fields of events. State, Event and Action are
 // comparable values, so that a state can be a map key: the same code runs in the
-// agent, in a simulation and in an exhaustive explorer. The caller that observes, feeds the events
-// in and carries the actions out is called the shell. Rules such as P7 are those of
-// docs/design/protocol.md.
+// agent, in a simulation and in an exhaustive explorer. Here "the agent" is whichever of these
+// observes, feeds the events in and carries the actions out.
+//
+// Rules such as P7 and assumptions such as A1 are those of docs/design/protocol.md. Numbers such as
+// F35 are the rows of "Failures from the field" in testing/chaos/README.md. Terms such as order,
+// fenced and commit mark are in the glossary of docs/concepts.md.
 //
 // # Where to read
 //
@@ -25,15 +28,15 @@
 //   - KeepLog: whether a loser may keep its log (P13).
 //   - Step: when to poll, stop, claim, append, fence, and how to rejoin (P7, P12, P14, P16).
 //
-// # Contract with the shell
+// # Contract with the agent
 //
 //   - Every Action gets exactly one reply event, of the kind its documentation
 //     names; a deadline that passes is a reply too (outcome Unknown). At most one
-//     arbiter action (ReadRecord, Swap) and one site action (all others) is in flight at a time.
-//     A reply that is not expected is ignored.
+//     arbiter action (ReadRecord, Swap) and one site action (all others, also the calls to the
+//     other member) is in flight at a time. A reply that is not expected is ignored.
 //   - Stop is answered after the locks are held (or not); they stay held until Release. That
 //     time is the critical section.
-//   - Before a Swap whose Claim field is set the shell stores its Own beside
+//   - Before a Swap whose Claim field is set the agent stores its Own beside
 //     the data, durably (P16); if that fails the swap is not sent.
 //   - Tick comes at a steady rate; Params count in ticks.
 //

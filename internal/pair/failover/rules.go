@@ -79,7 +79,8 @@ func Suspended(rec arbiter.Record) Reason {
 	return facts{View: &View{Rec: rec}, Persistent: &Persistent{}}.refusal(ToClaim)
 }
 
-// The rows that concern both members come first. What a claim asks of the data is in eligible.go.
+// refusals is the table of what forbids each operation. The rows that concern both members come
+// first. What a claim asks of the data is in eligible.go.
 var refusals = []Refusal{
 	{"P22", EtcdAuth, ToStopForClaim | ToBeArmed | ToRestart,
 		"etcd's authentication refuses the agent",

@@ -6,8 +6,8 @@ import "twok/arbiter"
 type Params struct {
 	// ClaimAfter is the time from the last contact with the other member until a claim.
 	ClaimAfter uint32
-	// HeadStart is added to ClaimAfter once or twice, so that the two agents do not both stop their
-	// etcd for the same claim. See headStarts.
+	// HeadStart is a delay. It is added to ClaimAfter once or twice, so that the two agents do not
+	// both stop their etcd for the same claim. See headStarts.
 	HeadStart uint32
 	// Election is one election timeout of etcd.
 	Election uint32
@@ -21,7 +21,7 @@ type Params struct {
 	RecordIdle  uint32 // the record, by an armed member of a pair with a leader
 	RecordAlone uint32 // the record, by a survivor that leads alone; at most RecordIdle
 	RecordBusy  uint32 // the record otherwise: leaderless, lost, or in a pair that is not armed
-	ListEvery   uint32 // the member list
+	ListEvery   uint32 // the member list; also the pause before a failed call is repeated
 
 	// ConfirmEach is the interval between two confirmations or commit marks (P10, P15).
 	ConfirmEach uint32
@@ -151,7 +151,7 @@ func (s StoreState) Reason() Reason {
 	return StoreUntrusted
 }
 
-// Obs is the shell's observation of the local etcd and the other member at one tick. Everything in
+// Obs is the agent's observation of the local etcd and the other member at one tick. Everything in
 // it may be stale. So it decides when a claim is tried, and never whether the data allow it (P20).
 type Obs struct {
 	Etcd    EtcdState
@@ -170,7 +170,7 @@ type Obs struct {
 	Token     Token
 
 	Runs         bool   // the local etcd has a process, whether it answers or not
-	Joins        bool   // etcd is told to join a cluster that exists (--initial-cluster-state)
+	Joins        bool   // etcd is configured to join a cluster that exists (--initial-cluster-state)
 	Blank        bool   // the data directory holds no WAL, and etcd is kept from starting on it
 	Contact      bool   // the other member has answered since the last tick
 	Peer         bool   // the other member's peer port answers
@@ -180,19 +180,19 @@ type Obs struct {
 	Unsafe       bool   // etcd runs with a flag that A0 excludes
 	Store        StoreState
 	Alarm        bool   // etcd has the alarm NOSPACE
-	Corrupt      bool   // any other alarm or error, as etcd last reported
+	Corrupt      bool   // any other alarm or error, not only CORRUPT, as etcd last reported
 	Denied       bool   // etcd's authentication refused the agent, and has not let it in since
 	Unfit        string // name of the preflight check that bars this member; empty: none
 	Unsupported  bool   // etcd is of a version whose files twok must not change
 	Unjudged     bool   // a lone member's etcd is kept from starting until the record was read (P16)
 	Founded      bool   // the data never had another member, and hold no token (P23)
-	InUse        bool   // with Founded: that cluster is not plainly new
+	InUse        bool   // with Founded: it has keys, and is too old or too much written to be new
 	Moved        bool   // the local member list has peer URLs that this member has left (P28)
 	Launch       Launch
-	PeerURL      string // one of this site's peer URLs; empty: not known
+	PeerURL      string // one of the local member's own peer URLs; empty: not known
 	Untried      bool   // etcd's next start is the first with a new program or new settings
 	Restarted    bool   // after a hand-over, somebody has started etcd again (P24)
-	Lag          uint32 // ticks by which a slow arbiter lengthens the head start (P20)
+	Lag          uint32 // not Raft lag: ticks that a slow arbiter adds to the head start (P20)
 	Segment      uint64 // number of the newest WAL segment; zero: not known, or the first
 }
 
@@ -207,7 +207,7 @@ const (
 	Empty
 	Garbage
 	Foreign
-	Future
+	Future // of a newer format than this agent knows
 	Unavailable
 	Forbidden
 	Misconfigured
@@ -238,7 +238,7 @@ func (s RecordStatus) Reason() Reason {
 	return RecordUnread
 }
 
-// Own is this member's last claim. The shell stores it in the state file before the swap, so that
+// Own is this member's last claim. The agent stores it in the state file before the swap, so that
 // an agent can distinguish its own claim from one by a copy of its disk, also after a restart
 // (P16).
 type Own struct {
@@ -315,7 +315,7 @@ type State struct {
 	LeaderState
 }
 
-// Persistent is the part of the state that the shell keeps in the state file. It exists to detect a
+// Persistent is the part of the state that the agent keeps in the state file. It exists to detect a
 // rolled-back store and a cloned disk. Losing it changes no member's role (F9).
 type Persistent struct {
 	// LastClaim is the claim that this member last tried. It is set when the swap is emitted, so the
@@ -355,9 +355,9 @@ type View struct {
 
 // InFlight describes the actions that were emitted and are not answered yet.
 type InFlight struct {
-	// Arb and Site are two slots, one for a call to the arbiter and one for any other action, so that
-	// neither kind has to wait for the other. A free slot holds NoAction. emit fills a slot, and only
-	// the matching reply frees it.
+	// Arb and Site are two slots, one for a call to the arbiter and one for any other action, local or
+	// at the other member, so that neither kind has to wait for the other. A free slot holds NoAction.
+	// emit fills a slot, and only the matching reply frees it.
 	Arb, Site ActionKind
 	// Purpose is what the swap in flight is for, because its reply does not say. It is NoPurpose while
 	// there is none.
@@ -379,8 +379,8 @@ type Timers struct {
 	// cannot be seen, and a leader resets it. With PeerLost it decides when a claim is due.
 	NoLeader uint32
 	// PeerLost is how long etcd has been up since the last contact with the other member. Both agents
-	// lose contact at about the same moment, so claim-after counts from there. While an order waits
-	// for this member, it also counts when etcd is down (P18).
+	// lose contact at about the same moment, so claim-after counts from there. While an order (a
+	// pending forced claim) waits for this member, it also counts when etcd is down (P18).
 	PeerLost uint32
 	// PeerBack is how long the other member's peer port has been answering while there is no leader.
 	// If that lasts, etcd's streams are stuck in TCP's back-off, and etcd is restarted.
@@ -401,8 +401,8 @@ type Timers struct {
 
 	// The back-offs count down. The action that each one names waits until it is zero.
 
-	// PreWait delays the next preflight after one that failed. It also delays the next attempt at an
-	// order or at giving a claim back, because unlike StopWait it counts while etcd is down.
+	// PreWait delays the next action Preflight after one that failed. It also delays the next attempt
+	// at an order or at giving a claim back, because unlike StopWait it counts while etcd is down.
 	PreWait uint32
 	// StopWait delays the next stop for a claim after one that failed. It counts only while etcd is
 	// up, so that etcd really gets that time to find a leader (P7).
@@ -437,9 +437,9 @@ type Election struct {
 	// Woken says that etcd was restarted since the other member came back, so that this happens only
 	// once. A leader, a new silence or a failed restart clears it.
 	Woken bool
-	// Preflight is the result of reading the WAL beside the running etcd. etcd is stopped for a claim
-	// only if it is None, so that a damaged WAL costs no stop (P7). It is notRun until a preflight has
-	// answered in this outage.
+	// Preflight is the result of the action Preflight, which reads the WAL beside the running etcd.
+	// etcd is stopped for a claim only if it is None, so that a damaged WAL costs no stop (P7). It is
+	// notRun until a preflight has answered in this outage.
 	Preflight Reason
 }
 
@@ -552,7 +552,7 @@ const (
 	ForConfirm          // the survivor's confirmation (P10)
 	ForWhole            // the whole note (P14)
 	ForMark             // the commit mark (P15)
-	ForReassert         // a claim without locks or append (P16, P17, P19)
+	ForReassert         // any claim without locks or append, a drain's too (P16, P17, P19)
 	ForFlags            // the end of a pause or of a drain (P19, P24)
 	ForGiveBack         // the claim that gives an earlier one back (P21)
 )

@@ -72,7 +72,7 @@ func (s *State) recordOld() bool { return s.Rec.Generation < s.Seen }
 // recordCurrent says whether the last read found the record, and it was not rolled back.
 func (s *State) recordCurrent() bool { return s.RecStatus == Readable && !s.recordOld() }
 
-// tick takes in the shell's observation, and does what is due in the resulting phase.
+// tick takes in the agent's observation, and does what is due in the resulting phase.
 func (m *machine) tick() {
 	m.advanceTimers()
 	switch m.s.Phase {
@@ -305,7 +305,7 @@ func (m *machine) isLoser() bool {
 		s.TokKnown && s.Tok.Generation < rec.Era()
 }
 
-// pollRecord reads the record if the last attempt is interval ticks ago, or the shell asks for it.
+// pollRecord reads the record if the last attempt is interval ticks ago, or the agent asks for it.
 func (m *machine) pollRecord(interval uint32) {
 	if m.s.RecAge >= interval || m.e.ReadNow {
 		m.emit(Action{Kind: ReadRecord})

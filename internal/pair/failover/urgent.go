@@ -2,7 +2,7 @@ package failover
 
 import "slices"
 
-// The shell asks these methods whether to cancel a call in flight before its deadline.
+// The agent asks these methods whether to cancel a call in flight before its deadline.
 
 // CallsArbiter says whether etcd is down for the calls of a claim, which need ticks to be repeated.
 func (s *State) CallsArbiter() bool { return s.Phase == Deciding || s.Phase == Claiming }
@@ -15,7 +15,7 @@ func (s *State) KeepsPairDown() bool {
 }
 
 // SiteBlocks says whether the site action in flight keeps this tick from beginning something more
-// urgent: a claim, or a stop or start of etcd. The shell then cancels a call to the other member
+// urgent: a claim, or a stop or start of etcd. The agent then cancels a call to the other member
 // before its deadline, which changes only when that call is answered (P20).
 func (s State) SiteBlocks(tick Event) bool {
 	if s.Site == NoAction {

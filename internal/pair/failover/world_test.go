@@ -274,7 +274,7 @@ func (w *world) forget(s *site) {
 	w.acked = slices.DeleteFunc(w.acked, func(id int) bool { return !have[id] })
 }
 
-// lineage is the term of the last forced append in this log.
+// of returns a site's lineage: the term of the last forced append in its log.
 func (w *world) of(s *site) uint64 {
 	for _, x := range slices.Backward(s.etcd.log) {
 		if w.begun[x.term] {
