@@ -8,7 +8,8 @@
 //	command := &cli.Command{Flags: settings.Flags()}
 //
 // One declaration gives the flag, its variable, its file in --config-dir, its help and its line in
-// the reference. The default is the value that the field has at the declaration.
+// the reference. The default is the value that the field has at the declaration. A reload can
+// change a setting unless it is marked with [Setting.AtStart].
 //
 // Invariants:
 //

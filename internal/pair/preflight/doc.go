@@ -11,12 +11,17 @@
 //
 // # Adding a check
 //
-//  1. Add its row to the list in checks.go: name, meaning, remedy, and whether it bars.
-//  2. Write its function, checkSomething, in the check_*.go file of its subject.
+//  1. Add its row to the list in checks.go: name, meaning, remedy, and whether a refusal forbids
+//     the agent to stop etcd ([Check.Bars]).
+//  2. Write its function, checkSomething, in the check_*.go file of its subject. It makes its
+//     result with ok, warn, refuse, refuseWithoutBarring or unchecked.
 //  3. If it needs a new fact, add a field to [Facts] in facts.go. Fill it in inspect*.go, or in the
 //     agent's inspect.go if that takes a call to etcd or to the arbiter.
-//  4. If it sees nothing while an earlier check refuses, add it to blockedBy in blocked.go.
-//  5. Add its cases to checks_test.go, and run `make docs`.
+//  4. If it sees nothing while an earlier check refuses, add it to the switch of blockedBy in
+//     blocked.go. If its own refusal blinds later checks, add it to the list at the end of that
+//     function.
+//  5. Add its cases to checks_test.go. Run `go test ./internal/pair/preflight -update`, which
+//     rewrites testdata/shown.golden, and `make docs`.
 //
 // # Invariants
 //
