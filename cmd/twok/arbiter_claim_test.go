@@ -397,9 +397,9 @@ func TestClaimOutcomes(t *testing.T) {
 // What a person reads before anything is given up.
 func TestClaimShows(t *testing.T) {
 	var out bytes.Buffer
-	section := func(name string, rec arbiter.Record, sights []etcdapi.Answer, local force.Local, want string) {
+	section := func(name string, rec arbiter.Record, answers []etcdapi.Answer, local force.Local, want string) {
 		t.Helper()
-		cs, err := force.Plan(rec, arbiter.At("v"), sights, local, want)
+		cs, err := force.Plan(rec, arbiter.At("v"), answers, local, want)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}

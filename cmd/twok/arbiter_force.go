@@ -103,7 +103,7 @@ func claimError(err error) error {
 			"look at it with `twok arbiter show`, and run this again if it is still needed")
 	case errors.Is(err, force.ErrUnknown):
 		return ui.Hint(ui.WithCode(err, exitUnknown), "the order may be in the record: "+
-			"look with `twok arbiter show`; running this command again is safe")
+			"check with `twok arbiter show`; running this command again is safe")
 	case ui.CodeOf(err) != ui.ExitError:
 		return err
 	}

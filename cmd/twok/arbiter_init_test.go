@@ -94,7 +94,7 @@ func (b *initBench) bind(key, site string, more ...string) {
 }
 
 // refuses insists on a code and on words, with a hint, and that neither the store's key nor the
-// token changed. It tries again with more patience after another refusal: there may have been an
+// token changed. It tries again with a longer timeout after another refusal: there may have been an
 // election, or the machine stood still.
 func (b *initBench) refuses(what string, code int, words, key, site string, more ...string) {
 	b.Helper()
@@ -102,8 +102,8 @@ func (b *initBench) refuses(what string, code int, words, key, site string, more
 	token := b.token(site)
 	var out, errs string
 	got := -1
-	for patience := 5 * time.Second; got != code && got != 0 && patience < lab.WaitTimeout; patience *= 2 {
-		out, errs, got = twok(b, append([]string{"arbiter", "init", "--timeout", patience.String(), "--arbiter", b.store + key, "--client-url", b.Site(site).ClientURL}, more...)...)
+	for timeout := 5 * time.Second; got != code && got != 0 && timeout < lab.WaitTimeout; timeout *= 2 {
+		out, errs, got = twok(b, append([]string{"arbiter", "init", "--timeout", timeout.String(), "--arbiter", b.store + key, "--client-url", b.Site(site).ClientURL}, more...)...)
 	}
 	if got != code || out != "" || !strings.Contains(errs, words) || !strings.Contains(errs, "\nhint: ") {
 		b.Errorf("%s: exit %d, want %d and %q\n%s%s", what, got, code, words, out, errs)

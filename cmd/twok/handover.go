@@ -28,7 +28,7 @@ func handOverCommand() *cli.Command {
 		Description: `For the ExecStop of etcd's unit or the preStop hook of its pod, beside an agent in
 signal mode. An agent that supervises etcd does the same with --on-stop hand-over.
 
-The other member takes the lead and removes this one. When etcd is started here again, it rejoins
+The other member becomes the leader and removes this one. When etcd starts here again, it rejoins
 with its log. So the command first asks this member's agent whether it could rejoin. If not, or if
 the hand-over cannot be made, the command says why and the pair stays as it is.
 

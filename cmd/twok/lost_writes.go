@@ -56,8 +56,8 @@ With --endpoints each key's present value is read from the survivor, and is:
 
 Exit codes: 0 listed, also when nothing is lost; 2 wrong usage; 10-24 an error of the arbiter, as
 for twok arbiter show; 30 no member directory or WAL there; 31 damaged; 32 the fork cannot be
-told, or the directory was not overridden; 33 etcd runs on it; 34 the endpoints could not be read;
-1 anything else.`,
+determined, or the directory was not overridden; 33 etcd runs on it; 34 the endpoints could not be
+read; 1 anything else.`,
 	})
 }
 

@@ -17,7 +17,7 @@ func TestStatus(t *testing.T) {
 	p := lab.StartPair(t, lab.Versions()[0])
 	a, b := p.Site("a"), p.Site("b")
 	agents := strings.NewReplacer("http://", "", "/health", "").Replace(a.HealthURL + "," + b.HealthURL)
-	look := func(args ...string) (status.Pair, string, int) {
+	runStatus := func(args ...string) (status.Pair, string, int) {
 		t.Helper()
 		args = append([]string{"status", "--json"}, args...)
 		out, errs, code := twok(t, args...)
@@ -33,7 +33,7 @@ func TestStatus(t *testing.T) {
 		var s status.Pair
 		lab.Until(t, what, func() bool {
 			var code int
-			s, _, code = look(args...)
+			s, _, code = runStatus(args...)
 			return ok(s, code)
 		})
 		return s
@@ -52,7 +52,7 @@ func TestStatus(t *testing.T) {
 	if _, errs, code := twok(t, "pause", "--arbiter", p.Arbiter); code != 0 {
 		t.Fatalf("pause: exit %d, %s", code, errs)
 	}
-	if s, _, code := look(all...); code != ui.ExitError || !strings.HasPrefix(s.Outlook, "The pair is paused.") {
+	if s, _, code := runStatus(all...); code != ui.ExitError || !strings.HasPrefix(s.Outlook, "The pair is paused.") {
 		t.Errorf("paused: exit %d, %+v", code, s)
 	}
 	if _, errs, code := twok(t, "resume", "--arbiter", p.Arbiter); code != 0 {

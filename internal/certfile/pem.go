@@ -34,7 +34,8 @@ func ReadPEM(file string) ([]byte, error) {
 	}
 	var b bytes.Buffer
 	for line := range strings.Lines(boundary.ReplaceAllString(textfile.Decode(raw), "\n$0\n")) {
-		if line = strings.TrimSpace(line); line != "" {
+		line = strings.TrimSpace(line)
+		if line != "" {
 			b.WriteString(line + "\n")
 		}
 	}

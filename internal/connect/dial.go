@@ -10,8 +10,9 @@ import (
 // packets.
 const Timeout = 4 * time.Second
 
-// The kernel repeats a SYN after 1, 3 and 7 seconds. A new attempt is sooner, after a lost packet
-// as after a partition. Beyond Timeout the kernel's own pace is enough.
+// redialAfter is the time until a new attempt to connect. The kernel repeats a SYN only after 1, 3
+// and 7 seconds, so a new attempt is sooner, after a lost packet as after a partition. Beyond
+// Timeout the kernel's own pace is enough.
 const redialAfter = 300 * time.Millisecond
 
 // Dial makes a TCP connection to host:port. While no attempt has ended, it begins another one every

@@ -51,7 +51,8 @@ func (ev *evaluation) evaluateClaimed() {
 		ev.setOutlook("Writes resume when the etcd of %s leads again. Only it has the newest writes.", s)
 	case age < -confirmTimeout:
 		ev.setState(Unclear, "%s %s, and whether it takes writes cannot be seen from here.", s, alone)
-		ev.setOutlook("The times in the record tell nothing, because this clock is %v behind them.", -age)
+		ev.setOutlook("The times in the record are meaningless, because this clock is %v behind them.",
+			-age)
 	case age > confirmTimeout:
 		ev.setState(SurvivorSilent, "%s %s and may be lost: it cannot be seen from here, and %s %s.",
 			s, alone, last, ago)

@@ -37,7 +37,7 @@ func (p Pair) Err() error {
 		return errors.New("not every voter is seen to take writes")
 	case p.Protection == Unknown:
 		return ui.Hint(errors.New("whether the pair is protected cannot be seen from here"),
-			cmp.Or(strings.Join(p.Remedies, "; "), "look again"))
+			cmp.Or(strings.Join(p.Remedies, "; "), "run it again"))
 	case p.State == Restored:
 		return ui.Hint(errors.New("the pair does not fit its record after a restore"),
 			"the steps are in "+RestoreSteps)

@@ -37,8 +37,9 @@ type Pair struct {
 	Outlook    string     `json:"outlook"` // what happens next, or if the network partitions now
 	Members    []Member   `json:"members"`
 	Arbiter    Arbiter    `json:"arbiter"`
-	Unanswered []string   `json:"unseen"` // endpoints that did not answer, with the reason
-	Remedies   []string   `json:"cures"`  // how to see what matters and could not be seen
+	// The JSON names of these two are released, and so differ from the Go names.
+	Unanswered []string `json:"unseen"` // endpoints that did not answer, with the reason
+	Remedies   []string `json:"cures"`  // how to see what matters and could not be seen
 
 	Cluster *Cluster `json:"cluster,omitempty"` // only of three or more voters
 

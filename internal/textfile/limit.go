@@ -41,7 +41,8 @@ func ReadBytes(name string) ([]byte, error) {
 	if info.Size() > Limit {
 		return nil, refusal(name, errTooLarge)
 	}
-	timeout, named := streamTimeout, isNamedPipe(name, info)
+	timeout := streamTimeout
+	named := isNamedPipe(name, info)
 	if named {
 		timeout = fifoTimeout
 	}

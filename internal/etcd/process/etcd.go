@@ -14,9 +14,9 @@ import (
 var (
 	// ErrNotRunning: there is no etcd on this data directory to ask.
 	ErrNotRunning = errors.New("no etcd runs on this data directory")
-	// ErrNoAccess: processes could not be looked into, one of them may be etcd. Remedy: run the agent
+	// ErrNoAccess: processes could not be inspected, one of them may be etcd. Remedy: run the agent
 	// as etcd's user or with CAP_SYS_PTRACE, in etcd's or the host's PID namespace.
-	ErrNoAccess = errors.New("not allowed to look into other processes " +
+	ErrNoAccess = errors.New("not allowed to inspect other processes " +
 		"(run as etcd's user or with CAP_SYS_PTRACE, in a shared or the host's PID namespace)")
 	// ErrUntried: etcd's program gave no answer in time, or could not be run just now. That says
 	// nothing about the program.

@@ -84,7 +84,7 @@ func serving(e Etcd) func() bool {
 	return func() bool { p := e.Process(); return p.Running && !p.Waiting }
 }
 
-// hasDB is true when the process is seen to hold the database's lock.
+// holdsDB is true when the process is seen to hold the database's lock.
 func holdsDB(t *testing.T, s *lab.Node) func() bool {
 	f, err := newFinder(s.DataDir)
 	if err != nil {

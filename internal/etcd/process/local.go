@@ -154,7 +154,7 @@ func isK3s(first string) bool {
 	return slices.Contains([]string{"k3s", "k3s-server"}, filepath.Base(program))
 }
 
-// holder is a process that has an etcd database open, or is called etcd and cannot be looked into.
+// holder is a process that has an etcd database open, or is called etcd and cannot be inspected.
 type holder struct {
 	pid int
 	dir string // as the process sees it; empty: not known

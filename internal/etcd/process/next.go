@@ -92,7 +92,7 @@ func (t *tracker) try(ctx context.Context, id StartID, c command, files []string
 	var n Next
 	path := filepath.Join(root, c.program)
 	if _, err := os.Stat(path); err != nil {
-		if _, gone := os.Stat(root + "/"); gone != nil { // etcd has ended, or cannot be looked into
+		if _, gone := os.Stat(root + "/"); gone != nil { // etcd has ended, or cannot be inspected
 			err = fmt.Errorf("%w: %w", ErrUntried, err)
 		}
 		n.Err = fmt.Errorf("the program that is started next: %w", err)

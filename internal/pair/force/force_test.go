@@ -31,7 +31,7 @@ func lone() arbiter.Record {
 
 func members(list ...etcdapi.Member) []etcdapi.Member { return list }
 
-func sight(id uint64, name string, list ...etcdapi.Member) etcdapi.Answer {
+func answerOf(id uint64, name string, list ...etcdapi.Member) etcdapi.Answer {
 	return etcdapi.Answer{URL: "http://" + name, Member: id, Name: name, Cluster: cluster, Term: 4, Commit: 40, Members: list}
 }
 
@@ -52,19 +52,19 @@ func TestConsiderFinds(t *testing.T) {
 		unseen  bool
 		says    string // of ErrMember
 	}{
-		{"itself, by name", lone(), []etcdapi.Answer{sight(idB, "b", a, b)}, Local{}, "b", idB, "b", false, ""},
-		{"itself, by ID", lone(), []etcdapi.Answer{sight(idB, "b", a, b)}, Local{}, "b0b0b0b0b0b0b0b0", idB, "b", false, ""},
-		{"with 0x", lone(), []etcdapi.Answer{sight(idB, "b", a, b)}, Local{}, "0xb0b0b0b0b0b0b0b0", idB, "b", false, ""},
+		{"itself, by name", lone(), []etcdapi.Answer{answerOf(idB, "b", a, b)}, Local{}, "b", idB, "b", false, ""},
+		{"itself, by ID", lone(), []etcdapi.Answer{answerOf(idB, "b", a, b)}, Local{}, "b0b0b0b0b0b0b0b0", idB, "b", false, ""},
+		{"with 0x", lone(), []etcdapi.Answer{answerOf(idB, "b", a, b)}, Local{}, "0xb0b0b0b0b0b0b0b0", idB, "b", false, ""},
 		{"a short ID that is known", lone(), nil, Local{}, "0xa", idA, "a", false, ""},
-		{"by the other's list", lone(), []etcdapi.Answer{sight(idA, "a", a, b)}, Local{}, "b", idB, "b", false, ""},
+		{"by the other's list", lone(), []etcdapi.Answer{answerOf(idA, "a", a, b)}, Local{}, "b", idB, "b", false, ""},
 		{"by its directory", lone(), nil, Local{Dir: "d", Member: idB, Cluster: cluster, Name: "b"}, "b", idB, "b", false, ""},
 		{"the record's survivor", lone(), nil, Local{}, "a", idA, "a", false, ""},
 		{"a voter of the whole note", whole, nil, Local{}, "b0b0b0b0b0b0b0b0", idB, "", false, ""},
-		{"an old list does not matter beside itself", lone(), []etcdapi.Answer{sight(idA, "a", a, old), sight(idB, "b", a, b)}, Local{}, "b", idB, "b", false, ""},
-		{"two lists, two IDs", lone(), []etcdapi.Answer{sight(idA, "a", a, old), {URL: "x", Cluster: cluster, Member: 0xd, Name: "d", Members: members(b)}}, Local{}, "b", 0, "", false, `"b" names the members b0b0b0b0b0b0b0b0, b1b1b1b1b1b1b1b1`},
-		{"two with the same name", lone(), []etcdapi.Answer{sight(idOld, "b"), sight(idB, "b")}, Local{}, "b", 0, "", false, "names the members"},
-		{"a name goes before an ID", lone(), []etcdapi.Answer{sight(0xc, "a", hexName)}, Local{}, "a", 0xc, "a", false, ""},
-		{"a name that begins another", lone(), []etcdapi.Answer{sight(idB, "b10", etcdapi.Member{ID: idB, Name: "b10"})}, Local{}, "b1", 0, "", false, "needs all 16 digits"},
+		{"an old list does not matter beside itself", lone(), []etcdapi.Answer{answerOf(idA, "a", a, old), answerOf(idB, "b", a, b)}, Local{}, "b", idB, "b", false, ""},
+		{"two lists, two IDs", lone(), []etcdapi.Answer{answerOf(idA, "a", a, old), {URL: "x", Cluster: cluster, Member: 0xd, Name: "d", Members: members(b)}}, Local{}, "b", 0, "", false, `"b" names the members b0b0b0b0b0b0b0b0, b1b1b1b1b1b1b1b1`},
+		{"two with the same name", lone(), []etcdapi.Answer{answerOf(idOld, "b"), answerOf(idB, "b")}, Local{}, "b", 0, "", false, "names the members"},
+		{"a name goes before an ID", lone(), []etcdapi.Answer{answerOf(0xc, "a", hexName)}, Local{}, "a", 0xc, "a", false, ""},
+		{"a name that begins another", lone(), []etcdapi.Answer{answerOf(idB, "b10", etcdapi.Member{ID: idB, Name: "b10"})}, Local{}, "b1", 0, "", false, "needs all 16 digits"},
 		{"an ID that nobody knows", lone(), nil, Local{}, "b0b0b0b0b0b0b0b0", idB, "", true, ""},
 		{"an ID that nobody knows, with 0x", lone(), nil, Local{}, "0xb0b0b0b0b0b0b0b0", idB, "", true, ""},
 		{"a name that could be an ID", lone(), nil, Local{}, "bee", 0, "", false, "needs all 16 digits"},
@@ -90,7 +90,7 @@ func TestConsiderFinds(t *testing.T) {
 // How far the named member's log is known to go, and what is given up at least.
 func TestConsiderEnds(t *testing.T) {
 	name := arbiter.FormatID(idB)
-	far := sight(idB, "b")
+	far := answerOf(idB, "b")
 	far.Commit = 95
 	marked := lone()
 	marked.Confirmed, marked.ConfirmedAt = arbiter.Position{}, 0
@@ -113,9 +113,9 @@ func TestConsiderEnds(t *testing.T) {
 		known   bool
 	}{
 		{"nothing is seen", lone(), nil, Local{}, 0, "", 90, 0, false},
-		{"by its commit index", lone(), []etcdapi.Answer{sight(idB, "b")}, Local{}, 40, "the commit index that http://b knows", 90, 50, true},
-		{"by its log", lone(), []etcdapi.Answer{sight(idB, "b")}, local(60), 60, "the end of the log in d", 90, 30, true},
-		{"the log is no further", lone(), []etcdapi.Answer{sight(idB, "b")}, local(40), 40, "the end of the log in d", 90, 50, true},
+		{"by its commit index", lone(), []etcdapi.Answer{answerOf(idB, "b")}, Local{}, 40, "the commit index that http://b knows", 90, 50, true},
+		{"by its log", lone(), []etcdapi.Answer{answerOf(idB, "b")}, local(60), 60, "the end of the log in d", 90, 30, true},
+		{"the log is no further", lone(), []etcdapi.Answer{answerOf(idB, "b")}, local(40), 40, "the end of the log in d", 90, 50, true},
 		{"the log was read before", lone(), []etcdapi.Answer{far}, local(60), 95, "the commit index that http://b knows", 90, 0, true},
 		{"another member's log", lone(), nil, Local{Dir: "d", Member: idA, Cluster: cluster, Last: arbiter.Position{Index: 99}}, 0, "", 90, 0, false},
 		{"beside the mark", marked, nil, local(60), 60, "the end of the log in d", 70, 10, true},
@@ -139,7 +139,7 @@ func TestConsiderEnds(t *testing.T) {
 
 // What speaks for a living survivor.
 func TestAlive(t *testing.T) {
-	led := sight(idB, "b")
+	led := answerOf(idB, "b")
 	led.Leader = idA
 	learner := led
 	learner.Learner = true
@@ -150,14 +150,14 @@ func TestAlive(t *testing.T) {
 		written time.Duration // ago
 		says    []string
 	}{
-		{"nothing", []etcdapi.Answer{sight(idB, "b"), away}, 5 * time.Minute, nil},
+		{"nothing", []etcdapi.Answer{answerOf(idB, "b"), away}, 5 * time.Minute, nil},
 		{"a learner keeps a dead leader", []etcdapi.Answer{learner, away}, 5 * time.Minute, nil},
 		{"exactly three minutes", nil, WatchWindow, nil},
-		{"the other one answers", []etcdapi.Answer{sight(idA, "a")}, 5 * time.Minute, []string{"a (000000000000000a) answers at http://a"}},
+		{"the other one answers", []etcdapi.Answer{answerOf(idA, "a")}, 5 * time.Minute, []string{"a (000000000000000a) answers at http://a"}},
 		{"it has a leader", []etcdapi.Answer{led}, 5 * time.Minute, []string{"b (b0b0b0b0b0b0b0b0) has a leader, 000000000000000a"}},
 		{"written just now", nil, WatchWindow - time.Second, []string{"the record was written 2m59s ago"}},
 		{"written by a clock ahead", nil, -time.Hour, []string{"by a clock ahead of this one"}},
-		{"all at once", []etcdapi.Answer{sight(idA, "a"), led}, time.Second, []string{"answers at", "has a leader", "1s ago"}},
+		{"all at once", []etcdapi.Answer{answerOf(idA, "a"), led}, time.Second, []string{"answers at", "has a leader", "1s ago"}},
 	} {
 		r := lone()
 		r.WrittenAt = theTime.Add(-c.written).UnixMilli()

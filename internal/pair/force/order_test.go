@@ -55,26 +55,26 @@ func TestWatch(t *testing.T) {
 		_, c, cs := stored(t, lone())
 		var last time.Duration
 		calls := 0
-		tell := func(left time.Duration) { last = left; calls++ }
+		onProgress := func(left time.Duration) { last = left; calls++ }
 		began := time.Now()
-		if err := cs.Watch(t.Context(), c, WatchWindow, tell); err != nil || time.Since(began) != WatchWindow || last != 0 || calls != 181 {
+		if err := cs.Watch(t.Context(), c, WatchWindow, onProgress); err != nil || time.Since(began) != WatchWindow || last != 0 || calls != 181 {
 			t.Errorf("quiet: %v after %v, %v left, %d calls", err, time.Since(began), last, calls)
 		}
 		// Refused for a minute: what is not seen does not count.
 		began = time.Now()
 		c.Inject(arbitertest.Read, arbitertest.Fail, 60)
-		if err := cs.Watch(t.Context(), c, WatchWindow, tell); err != nil || time.Since(began) < WatchWindow+55*time.Second {
+		if err := cs.Watch(t.Context(), c, WatchWindow, onProgress); err != nil || time.Since(began) < WatchWindow+55*time.Second {
 			t.Errorf("an arbiter that fails: %v after %v", err, time.Since(began))
 		}
 		// Silent: each read ends by itself.
 		began = time.Now()
 		c.Inject(arbitertest.Read, arbitertest.Stall, 3)
-		if err := cs.Watch(t.Context(), c, WatchWindow, tell); err != nil || time.Since(began) < WatchWindow+3*readTimeout-3*time.Second {
+		if err := cs.Watch(t.Context(), c, WatchWindow, onProgress); err != nil || time.Since(began) < WatchWindow+3*readTimeout-3*time.Second {
 			t.Errorf("an arbiter that is silent: %v after %v", err, time.Since(began))
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if err := cs.Watch(ctx, c, WatchWindow, tell); !errors.Is(err, context.DeadlineExceeded) {
+		if err := cs.Watch(ctx, c, WatchWindow, onProgress); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("interrupted: %v", err)
 		}
 	})
@@ -211,7 +211,7 @@ func carriedOut(order arbiter.Record, as uint64) arbiter.Record {
 }
 
 // How far an order has come, by the record alone.
-func TestLook(t *testing.T) {
+func TestReadProgress(t *testing.T) {
 	st := failover.Stamp{Nonce: "later", Now: 3}
 	order := failover.Force(lone(), arbiter.Member{ID: idB, Name: "b"}, "eve", "over a", failover.Stamp{Nonce: "order", Now: 1})
 	self, renamed := carriedOut(order, idB), carriedOut(order, 0xe)

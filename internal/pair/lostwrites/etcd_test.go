@@ -215,7 +215,7 @@ func TestExactly(t *testing.T) {
 							name, l.Applied, l.Fork.Index, l.Last)
 					}
 					for _, c := range l.Changes {
-						// Two entries revoke the same lease: the log does not tell which one
+						// Two entries revoke the same lease: the log does not show which one
 						// deleted the keys.
 						if c.MayPredateFork || c.Index == 0 && !strings.HasPrefix(string(c.Key),
 							"leased/") {
@@ -303,7 +303,7 @@ func survivor(p *pair, wanted map[string]string) {
 		}
 	}
 	keep := map[string]string{"shared/00": mine["shared/00"], "shared/01": mine["shared/01"]}
-	// Somebody writes between the look and the replay.
+	// Somebody writes between the listing and the replay.
 	_, err = cb.Put(p.WaitContext(), oddKeys[3], "meanwhile")
 	p.Must(err)
 	out, err := replay(p, l, false)

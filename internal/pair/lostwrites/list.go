@@ -157,16 +157,16 @@ func (l *Listing) list() error {
 			d.summary.TornAt)
 	}
 	if d.summary.Inconsistent != "" {
-		l.note("the WAL is not one history: %s; what follows its snapshot is doubtful",
+		l.note("the WAL is not one history: %s; what follows its snapshot is uncertain",
 			d.summary.Inconsistent)
 	}
 	if d.firstUndecoded > 0 {
-		l.note("entry %d is not understood: what it and the entries after it did to keys is doubtful",
+		l.note("entry %d is not understood: what it and the entries after it did to keys is uncertain",
 			d.firstUndecoded)
 	}
 	if !l.Fork.Exact {
 		l.note("entries below %d may differ from the other history too, if they were in the log "+
-			"but not yet committed when the histories parted; --against tells", l.Fork.Index)
+			"but not yet committed when the histories parted; use --against to find out", l.Fork.Index)
 	}
 	b := boundary{lo: d.newest, madeBy: d.replayedBy}
 	for rev, index := range d.replayedBy {
@@ -198,7 +198,7 @@ func (l *Listing) list() error {
 			"revisions %d to %d may predate the fork", d.summary.First.Index, l.Fork.Index, b.lo+1,
 			b.hi)
 	default:
-		l.note("the log does not tell which revision the fork is at: revisions %d to %d may "+
+		l.note("the log does not show which revision the fork is at: revisions %d to %d may "+
 			"predate it", b.lo+1, b.hi)
 	}
 	if l.Compacted > b.lo {

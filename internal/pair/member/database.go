@@ -52,7 +52,7 @@ type database struct {
 	corrupt bool // it holds another alarm than NOSPACE
 	token   appliedToken
 	// revisions are those in the key bucket of a cluster that never had another member, counted up
-	// to one more than newRevisions.
+	// to one more than newClusterRevisions.
 	revisions int
 	// newest is the highest main revision in the key bucket.
 	newest int64

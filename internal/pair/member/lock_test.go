@@ -70,7 +70,7 @@ func mustTry(t *testing.T, dir string) *Lock {
 	return l
 }
 
-// shared is somebody else's descriptor with LOCK_SH.
+// flockOther returns somebody else's descriptor, locked as how says.
 func flockOther(t *testing.T, dir string, how int) *os.File {
 	t.Helper()
 	f, err := os.Open(DBPath(dir))

@@ -24,7 +24,7 @@ import (
 //	WALUnreadable       an entry could not be read again, or is no continuation of the log
 //	WALOld              walsurgery.ErrTooOld
 //	DatabaseUnreadable  ErrDatabase
-//	DataInsane          ErrInsane
+//	DataInsane          ErrInconsistent
 //	LockFailed          ErrLockLost: take the locks anew, nothing is known about the data
 //
 // Member, Cluster, Term, Commit, Last, Snap and TermAtIndex are right in the first four

@@ -199,7 +199,7 @@ func (p *Recorder) OnRejoin(before *walsurgery.Summary, act failover.Action, kee
 	p.enqueue(m)
 }
 
-// enqueue holds m until etcd may run again, or for writeAfter. p.mu is held.
+// enqueue holds m until etcd may run again, or for maxWriteDelay. p.mu is held.
 func (p *Recorder) enqueue(m report) {
 	m.at = time.Now().UTC()
 	m.Format = 1

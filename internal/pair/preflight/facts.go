@@ -92,8 +92,8 @@ type Process struct {
 	// HasSettings says that an etcd of a unit was started with the agent's settings.
 	HasSettings bool
 
-	// Command are the flags of the command that the agent would start; nil in signal mode. ToldErr
-	// says why that command cannot be read or started.
+	// Command are the flags of the command that the agent would start; nil in signal mode.
+	// CommandErr says why that command cannot be read or started.
 	Command    *etcdprocess.Flags
 	CommandErr error
 }

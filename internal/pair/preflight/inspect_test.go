@@ -240,7 +240,7 @@ func TestInside(t *testing.T) {
 	fmt.Printf("\nRESULT %s\n", b)
 }
 
-// run runs one of inside in its own mount namespace, where this user is root.
+// runInside runs one of inside in its own mount namespace, where this user is root.
 func runInside(t *testing.T, what, dir string, v any) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestInside$")

@@ -85,7 +85,7 @@ func ProbePort(ctx context.Context, cfg *tls.Config, rawURL string) error {
 	return err
 }
 
-// IsCertificateError says whether an error of LookPort is about the port's or the client's
+// IsCertificateError says whether an error of ProbePort is about the port's or the client's
 // certificate.
 func IsCertificateError(err error) bool {
 	var verify *tls.CertificateVerificationError

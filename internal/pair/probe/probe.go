@@ -97,7 +97,7 @@ type progress struct {
 	repeated int
 	stormed  int  // swaps applied in the storm
 	storming bool // the storm is on, so latencies are not sampled
-	refusals int  // races in a row in which all were told "changed", and nothing had
+	refusals int  // races in a row in which all got the answer "changed", and nothing had
 	backoffs int  // after races in a row without a winner
 }
 
@@ -244,7 +244,7 @@ func (p *prober) evaluateRead(b []byte, v arbiter.Version) (*Problem, error) {
 			len(p.expected), len(b)), nil
 	case got.Turn <= p.older:
 		return problem(StaleRead, "a client read value %d "+
-			"after another one had been told that value %d is written", got.Turn, want.Turn), nil
+			"after the write of value %d had been acknowledged to another one", got.Turn, want.Turn), nil
 	}
 	return problem(LosesWin, "value %d was acknowledged, value %d, which was refused or older, "+
 		"is what a read gives", want.Turn, got.Turn), nil

@@ -104,7 +104,7 @@ func (p *prober) evaluateRace(ctx context.Context, from arbiter.Version, before 
 	}
 	if len(winners) > 1 {
 		return problem(TwoWinners, "of %d conditional writes from one version, made at the same time, "+
-			"%d were told that they won", p.cfg.Clients, len(winners)), nil
+			"%d got a success response", p.cfg.Clients, len(winners)), nil
 	}
 	b, v, err := p.read(ctx, p.clients[0])
 	if err != nil {
@@ -114,8 +114,8 @@ func (p *prober) evaluateRace(ctx context.Context, from arbiter.Version, before 
 	isUnknown := func(i int) bool { return slices.Contains(unknown, i) }
 	switch {
 	case len(winners) == 1 && at >= 0 && at != winners[0] && isUnknown(at):
-		return problem(TwoWinners, "one of %d conditional writes from one version was told that it won, "+
-			"another one was applied after it", p.cfg.Clients), nil
+		return problem(TwoWinners, "one of %d conditional writes from one version got a success "+
+			"response, another one was applied after it", p.cfg.Clients), nil
 	case len(winners) == 1:
 		p.expected = values[winners[0]]
 		p.older = older

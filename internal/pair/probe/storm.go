@@ -74,7 +74,7 @@ func (s *storm) once(ctx context.Context, i int) time.Duration {
 		s.failures = 0
 		if _, twice := s.applied[v]; twice {
 			s.endLocked(problem(TwoWinners, "of %d clients that write as fast as they can, "+
-				"two were told that they won from one version", s.cfg.Clients), nil)
+				"two got a success response for a write from one version", s.cfg.Clients), nil)
 		}
 		s.applied[v] = time.Now()
 		if len(s.applied) >= s.cfg.Storm {
@@ -115,7 +115,7 @@ func (s *storm) read(ctx context.Context, i int) (arbiter.Version, *Problem, err
 			"a compare-and-swap was answered with \"changed\", and is what a read gave later"), nil
 	case known && replaced.Before(at):
 		return v, problem(StaleRead,
-			"a read gave value %d after a client had been told that it is replaced", got.Turn), nil
+			"a read gave value %d after its replacement had been acknowledged", got.Turn), nil
 	}
 	return v, nil, nil
 }
