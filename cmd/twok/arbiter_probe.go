@@ -131,7 +131,7 @@ func showProbe(out io.Writer, url string, rep probe.Report) error {
 	if rep.Problem != nil {
 		result = "do not use this store: " + rep.Problem.String()
 	}
-	fmt.Fprintf(w, "result\t%s\n", result)
+	fmt.Fprintf(w, "verdict\t%s\n", result)
 	fmt.Fprintf(w, "scratch\t%s\n", url)
 	fmt.Fprintf(w, "races\t%d with one winner of %d, %d repeated\n",
 		rep.Rounds, rep.Clients, rep.Repeated)
