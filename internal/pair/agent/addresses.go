@@ -78,10 +78,10 @@ func sameMember(a, b etcdapi.Member) bool {
 
 // setOtherID sets the other member's ID. Among several it prefers a voter. p.mu is held.
 func (p *poller) setOtherID() {
-	p.obs.Other = 0
+	p.obs.PeerID = 0
 	for _, m := range p.stateFile.site().Other {
-		if p.obs.Other == 0 || !m.Learner {
-			p.obs.Other = m.ID
+		if p.obs.PeerID == 0 || !m.Learner {
+			p.obs.PeerID = m.ID
 		}
 	}
 }

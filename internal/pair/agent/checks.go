@@ -233,7 +233,7 @@ func (c *checkState) sleep(ctx context.Context, d time.Duration, keepWaiting fun
 func (p *poller) hasLeader() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.obs.Etcd == failover.EtcdLed
+	return p.obs.Etcd == failover.EtcdHasLeader
 }
 
 // outsideCriticalSection says whether the agent neither works on etcd or its files, nor keeps etcd
@@ -269,7 +269,7 @@ func (c *checkState) bars() bool {
 // it, and then gives the reason disk-full.
 func (c *checkState) barringCheck(etcd failover.EtcdState) string {
 	s := c.snapshot.Load()
-	led := etcd == failover.EtcdLed
+	led := etcd == failover.EtcdHasLeader
 	if s == nil {
 		if led {
 			return ""

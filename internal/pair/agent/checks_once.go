@@ -142,9 +142,9 @@ func (a *Agent) inspectArbiter(ctx context.Context, f *preflight.Facts) {
 	a.poller.readProcess(ctx, 0)
 	switch {
 	case arb.IsCircular || arb.Report.Problem != nil:
-		a.poller.setStoreState(failover.StoreFaulty)
+		a.poller.setStoreState(failover.StoreProbeFailed)
 	case arb.ProbeErr != nil || arb.Circular != nil:
-		a.poller.setStoreState(failover.StoreUntested)
+		a.poller.setStoreState(failover.StoreNotProbed)
 	}
 	obs, _ := a.poller.takeObservation()
 	tick := failover.Event{Kind: failover.Tick, Ticks: 1, Obs: obs}
@@ -154,12 +154,12 @@ func (a *Agent) inspectArbiter(ctx context.Context, f *preflight.Facts) {
 	cancel()
 	arb.Status = read.Status
 	s, _ := failover.Step(failover.New(a.cfg().Params(), a.stateFile.ownClaim()), tick)
-	asks := s.Arb == failover.ReadRecord
+	asks := s.ArbiterAction == failover.ReadRecord
 	for _, e := range []failover.Event{read, tick} {
 		s, _ = failover.Step(s, e) // the actions are not carried out
 	}
 	arb.Armed, arb.Reason = s.Armed()
-	arb.Evaluated = asks && obs.Etcd == failover.EtcdLed && obs.Voters.Count > 0
+	arb.Evaluated = asks && obs.Etcd == failover.EtcdHasLeader && obs.Voters.Count > 0
 	arb.Alone = s.Phase == failover.Alone
 	if read.Status == failover.Readable {
 		r := read.Record

@@ -125,7 +125,7 @@ func (p *poller) leadsLearner() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	o := &p.obs
-	return o.Etcd == failover.EtcdLed && o.Leader == o.Member && o.Voters.Learners > 0
+	return o.Etcd == failover.EtcdHasLeader && o.Leader == o.Member && o.Voters.Learners > 0
 }
 
 // whileBothReachable returns a context that ends when the peer port of the local etcd or of the

@@ -197,15 +197,16 @@ func (c Config) Params() failover.Params {
 	}
 	p := failover.Params{
 		ClaimAfter: ticks(c.ClaimAfter), HeadStart: uint32((c.HeadStart + c.Tick - 1) / c.Tick),
-		Election: ticks(c.Election), WakeAfter: ticks(2 * time.Second),
-		WakeOther:  ticks(15 * time.Second),
-		RecordIdle: ticks(c.RecordIdle), RecordAlone: ticks(c.RecordAlone),
-		RecordBusy:  ticks(c.RecordBusy),
-		ListEvery:   ticks(min(max(c.ClaimAfter/20, 50*time.Millisecond), 250*time.Millisecond)),
-		ConfirmEach: ticks(time.Minute), TokenEach: ticks(c.TokenInterval), TokenFew: 16, TokenSegs: 2,
-		GiveBack: ticks(giveBack), MinRun: ticks(c.MinRun), MaxRun: ticks(10 * time.Minute),
+		ElectionTimeout: ticks(c.Election), RestartAfter: ticks(2 * time.Second),
+		RestartStagger: ticks(15 * time.Second),
+		RecordIdle:     ticks(c.RecordIdle), RecordAlone: ticks(c.RecordAlone),
+		RecordBusy:      ticks(c.RecordBusy),
+		ListInterval:    ticks(min(max(c.ClaimAfter/20, 50*time.Millisecond), 250*time.Millisecond)),
+		ConfirmInterval: ticks(time.Minute), TokenRenewAfter: ticks(c.TokenInterval), TokenMinEntries: 16,
+		TokenMaxSegments: 2,
+		GiveBackAfter:    ticks(giveBack), MinRun: ticks(c.MinRun), MaxRun: ticks(10 * time.Minute),
 		HoldMax: ticks(5 * time.Minute), HoldWindow: ticks(10 * time.Minute), StopOnLoss: c.StopOnLoss,
-		Outages: 3, RetryFor: ticks(arbiterTimeout),
+		FlapThreshold: 3, RetryFor: ticks(arbiterTimeout),
 	}
 	if c.HoldDown > 0 {
 		p.HoldFirst = ticks(c.HoldDown)

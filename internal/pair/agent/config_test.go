@@ -16,7 +16,7 @@ func TestClaimWaitsForKubelet(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := Config{Etcd: etcd}.Default()
-	if wait := time.Duration(c.Params().GiveBack) * c.Tick; wait <= 5*time.Minute {
+	if wait := time.Duration(c.Params().GiveBackAfter) * c.Tick; wait <= 5*time.Minute {
 		t.Errorf("it is given back after %v", wait)
 	}
 }

@@ -86,22 +86,23 @@ type announcement struct {
 	done       chan struct{}
 }
 
-// state is the value of Obs.Launch. flagsRead says that the flags of the running etcd are known.
+// state is the value of Obs.StartState. flagsRead says that the flags of the running etcd are
+// known.
 func (a *announcedStarts) state(p etcdprocess.Process, flagsRead bool,
-	now time.Time) failover.Launch {
+	now time.Time) failover.StartState {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	recent := now.Sub(a.answered) < startGrace
 	switch {
 	case p.Running && flagsRead:
 		a.locked = false
-		return failover.LaunchFree
+		return failover.StartAllowed
 	case p.Running, len(a.waiting) > 0, recent && a.locked:
-		return failover.LaunchAnnounced
+		return failover.StartAnnounced
 	case recent, now.Sub(p.Ended) < startGrace: // an etcd that exits at once may never be seen
-		return failover.LaunchFree
+		return failover.StartAllowed
 	}
-	return failover.LaunchHalted
+	return failover.StartStopped
 }
 
 // afterStep lets the waiting starts go on, unless the core is about to take the locks or may be.
@@ -115,8 +116,9 @@ func (a *announcedStarts) afterStep(e failover.Event, s *failover.State, now tim
 	var still []*announcement
 	for _, w := range a.waiting {
 		w.recordRead = w.recordRead || w.seenByCore && e.Kind == failover.RecordRead
-		w.seenByCore = w.seenByCore || e.Kind == failover.Tick && e.Obs.Launch == failover.LaunchAnnounced
-		informed := w.recordRead || claimed || arbiterDown || s.Locked || s.Obs.Blank || s.Obs.Runs
+		w.seenByCore = w.seenByCore || e.Kind == failover.Tick &&
+			e.Obs.StartState == failover.StartAnnounced
+		informed := w.recordRead || claimed || arbiterDown || s.Locked || s.Obs.Blank || s.Obs.Running
 		if !informed || s.AwaitsLock() {
 			still = append(still, w)
 			continue

@@ -69,7 +69,7 @@ func (x *executor) stop(ctx context.Context) error {
 }
 
 func (x *executor) unlock() error {
-	x.closePreflightLog()
+	x.closePrereadLog()
 	var errs []error
 	if x.section.log != nil {
 		errs = append(errs, x.section.log.Close())
@@ -99,9 +99,9 @@ func (x *executor) release(ctx context.Context) error {
 	return err
 }
 
-// preflight reads the WAL beside the running etcd, before it is stopped for it (P7).
-func (x *executor) preflight(e *failover.Event) error {
-	x.closePreflightLog()
+// prereadWAL reads the WAL beside the running etcd, before it is stopped for it (P7).
+func (x *executor) prereadWAL(e *failover.Event) error {
+	x.closePrereadLog()
 	l, err := walsurgery.Inspect(x.log, x.cfg().walDir())
 	if err != nil {
 		e.Outcome = failover.Failed
@@ -113,17 +113,17 @@ func (x *executor) preflight(e *failover.Event) error {
 		e.Why = failover.DiskFull
 		return errors.Join(err, l.Close())
 	}
-	x.preflightLog = l // so that only newer entries have to be read while etcd is stopped
+	x.prereadLog = l // so that only newer entries have to be read while etcd is stopped
 	e.Outcome = failover.Done
 	return nil
 }
 
-// closePreflightLog closes what preflight has read.
-func (x *executor) closePreflightLog() {
-	if x.preflightLog != nil {
-		_ = x.preflightLog.Close() // read only
+// closePrereadLog closes what prereadWAL has read.
+func (x *executor) closePrereadLog() {
+	if x.prereadLog != nil {
+		_ = x.prereadLog.Close() // read only
 	}
-	x.preflightLog = nil
+	x.prereadLog = nil
 }
 
 func walReason(err error) failover.Reason {
@@ -159,8 +159,8 @@ func (x *executor) openLog() (locked bool, err error) {
 		x.section.spaceErr = nil // there is no WAL to copy, and making a new WAL has its own space check
 	}
 	if x.section.spaceErr == nil {
-		x.section.log, x.section.walErr = walsurgery.Reopen(x.log, x.cfg().walDir(), x.preflightLog)
-		x.preflightLog = nil
+		x.section.log, x.section.walErr = walsurgery.Reopen(x.log, x.cfg().walDir(), x.prereadLog)
+		x.prereadLog = nil
 	} else {
 		x.section.log, x.section.walErr = walsurgery.Inspect(x.log, x.cfg().walDir())
 	}

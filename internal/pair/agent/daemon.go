@@ -202,7 +202,7 @@ func waitingStatus(cfg Config) *Status {
 		Reason: failover.EtcdDown.String(), Remedy: "start etcd, or give its --data-dir",
 		WaitingFor: "an etcd to start on this machine", Mode: string(cfg.Mode),
 		Arbiter: failover.RecordUnread.String(), ArbiterName: cfg.ArbiterName,
-		Etcd:     EtcdStatus{State: etcdStates[failover.EtcdAway], Mode: "signal"},
+		Etcd:     EtcdStatus{State: etcdStates[failover.EtcdUnreachable], Mode: "signal"},
 		Checks:   []check.Result{preflight.SettingsResult(settings)},
 		Warnings: []string{}, Others: []Other{}}
 }

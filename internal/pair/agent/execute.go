@@ -44,7 +44,7 @@ func (a *Agent) execute(ctx context.Context, act failover.Action) failover.Event
 		}
 		log := a.log.Warn
 		switch act.Kind {
-		case failover.LookAtList, failover.Compare: // expected while the other side is away
+		case failover.ListMembers, failover.Compare: // expected while the other side is away
 			log = a.log.Debug
 		case failover.ReadRecord:
 			log = a.log.Info
@@ -75,11 +75,11 @@ func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Ev
 	call, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	switch act.Kind {
-	case failover.LookAtList:
+	case failover.ListMembers:
 		return a.readSurvivorList(call, e)
 	case failover.RemoveLearner, failover.AddLearner, failover.Promote:
 		return a.changeMember(call, act, e)
-	case failover.TakeLead, failover.RemoveVoter:
+	case failover.TransferLeadership, failover.RemoveVoter:
 		return setOutcome(e, a.drain(call, act))
 	case failover.UpdateURLs:
 		_, err := a.poller.local.MemberUpdate(call, act.ID, a.stateFile.site().PeerURLs)
@@ -139,9 +139,9 @@ type executor struct {
 	// section belongs to the site action that runs. There is one at a time, so it needs no lock. It is
 	// zero outside a critical section.
 	section criticalSection
-	// preflightLog is the WAL as it was read before etcd's stop, so that only newer entries have to be
+	// prereadLog is the WAL as it was read before etcd's stop, so that only newer entries have to be
 	// read while etcd is down. Nil: it was not read. It belongs to the site action too.
-	preflightLog *walsurgery.Log
+	prereadLog *walsurgery.Log
 
 	pause pauseTimer // belongs to the arbiter action that runs
 	// readLatency is how long the last answered read of the record took, in nanoseconds. hedgeDelay
@@ -191,8 +191,8 @@ func (x *executor) perform(ctx context.Context, act failover.Action, e *failover
 		return x.readRecord(ctx, e)
 	case failover.Swap:
 		return x.swap(ctx, act, e)
-	case failover.Preflight:
-		return x.preflight(e)
+	case failover.PrereadWAL:
+		return x.prereadWAL(e)
 	case failover.Stop:
 		return setOutcome(e, x.stop(ctx))
 	case failover.ReadData:

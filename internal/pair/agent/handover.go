@@ -24,16 +24,16 @@ import (
 type handOverState struct {
 	// stopping says that the agent was asked to stop, so a supervised etcd is not wanted again.
 	stopping atomic.Bool
-	// lastVoterStart is the last etcd process that voted, as Obs.Start. Any other process is a restart
-	// after the hand-over. Only the loop uses it.
+	// lastVoterStart is the last etcd process that voted, as Obs.StartID. Any other process is a
+	// restart after the hand-over. Only the loop uses it.
 	lastVoterStart uint32
 }
 
 // restarted says whether somebody wants etcd to run again after a hand-over. A supervising agent
 // wants that unless it is stopping. Otherwise a new etcd process shows it.
 func (h *handOverState) restarted(o failover.Obs, etcd etcdprocess.Process) bool {
-	if o.Etcd == failover.EtcdLed && !o.Learner {
-		h.lastVoterStart = o.Start
+	if o.Etcd == failover.EtcdHasLeader && !o.Learner {
+		h.lastVoterStart = o.StartID
 	}
 	if etcd.Mode == etcdprocess.ModeSupervise {
 		return !h.stopping.Load()
@@ -92,7 +92,7 @@ func (a *Agent) mayHandOver(ctx context.Context) error {
 		m.NextEtcd = etcdapi.Minor(cmp.Or(p.Next.Version, p.Version))
 		m.NextAgent = nextAgentError(ctx)
 		a.poller.mu.Lock()
-		m.OtherEtcd = a.poller.obs.OtherVersion
+		m.OtherEtcd = a.poller.obs.PeerVersion
 		a.poller.mu.Unlock()
 	}
 	return m.CouldRejoin()

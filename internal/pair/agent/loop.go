@@ -149,8 +149,8 @@ func (l *loop) tick() (e failover.Event) {
 	obs, readNow := a.poller.takeObservation()
 	e.Obs = obs
 	e.ReadNow = readNow
-	e.Obs.Unfit = a.checks.barringCheck(e.Obs.Etcd)
-	e.Obs.Untried = a.checks.nextStartUntried()
+	e.Obs.BarringCheck = a.checks.barringCheck(e.Obs.Etcd)
+	e.Obs.NextStartUntested = a.checks.nextStartUntried()
 	return e
 }
 
@@ -159,11 +159,11 @@ func (l *loop) step(e failover.Event) []failover.Action {
 	a := l.agent
 	etcd := l.agent.cfg().Etcd.Process()
 	if e.Kind == failover.Tick {
-		e.Obs.Runs = etcd.Running
+		e.Obs.Running = etcd.Running
 		e.Obs.Restarted = a.handOver.restarted(e.Obs, etcd)
-		e.Obs.Lag = a.lag()
+		e.Obs.ArbiterDelay = a.lag()
 		if a.cfg().AnnouncedStarts && a.cfg().Mode == daemon.Enforce {
-			e.Obs.Launch = a.starts.state(etcd, a.poller.hasRead(etcd), time.Now())
+			e.Obs.StartState = a.starts.state(etcd, a.poller.hasRead(etcd), time.Now())
 		}
 	}
 	e.Stamp = failover.Stamp{Nonce: arbiter.NewNonce(), Now: time.Now().UnixMilli()}
@@ -184,11 +184,11 @@ func (l *loop) step(e failover.Event) []failover.Action {
 	}
 	l.state = next
 	a.starts.afterStep(e, &l.state, time.Now())
-	if canClosePreflightLog(&l.state) {
-		a.closePreflightLog() // open files keep the space of segments that etcd removes
+	if canClosePrereadLog(&l.state) {
+		a.closePrereadLog() // open files keep the space of segments that etcd removes
 	}
 	if e.Kind == failover.Tick {
-		sameEtcd := etcd.Running && ProcessID(etcd) == next.Obs.Start
+		sameEtcd := etcd.Running && ProcessID(etcd) == next.Obs.StartID
 		l.setIdle(next.Whole() && next.Obs.Contact && sameEtcd)
 	}
 	return actions
@@ -256,11 +256,12 @@ func inCriticalSection(s failover.State) bool {
 	return s.Locked
 }
 
-// canClosePreflightLog says whether etcd has a leader again, so that no stop follows, and the WAL
-// that the action Preflight has read can be closed. A loser that sees its former leader after a
+// canClosePrereadLog says whether etcd has a leader again, so that no stop follows, and the WAL
+// that the action PrereadWAL has read can be closed. A loser that sees its former leader after a
 // heal is fenced, and that stop needs the WAL.
-func canClosePreflightLog(s *failover.State) bool {
-	return s.Obs.Etcd == failover.EtcdLed && s.Site == failover.NoAction && s.Phase != failover.Fenced
+func canClosePrereadLog(s *failover.State) bool {
+	return s.Obs.Etcd == failover.EtcdHasLeader && s.SiteAction == failover.NoAction &&
+		s.Phase != failover.Fenced
 }
 
 // callCanceler cancels calls that are in the way, so that the long timeouts which a distant site
@@ -304,8 +305,8 @@ func (c *callCanceler) cancelAll() {
 
 func waitsForOther(k failover.ActionKind) bool {
 	switch k {
-	case failover.LookAtList, failover.Compare, failover.WriteToken, failover.Sample,
-		failover.TakeLead, failover.RemoveVoter, failover.UpdateURLs:
+	case failover.ListMembers, failover.Compare, failover.WriteToken, failover.Sample,
+		failover.TransferLeadership, failover.RemoveVoter, failover.UpdateURLs:
 		return true
 	}
 	return false
@@ -322,8 +323,8 @@ func cancelIfSet(cancel context.CancelFunc) {
 func (c *callCanceler) cancelObsolete(before, after *failover.State, e failover.Event) {
 	alone := after.Phase == failover.Alone
 	led := alone || after.Phase == failover.Leading || after.Phase == failover.Following
-	if led && (after.Site == failover.LookAtList || after.Site == failover.Compare) ||
-		e.Kind == failover.Tick && waitsForOther(before.Site) && before.SiteBlocks(e) {
+	if led && (after.SiteAction == failover.ListMembers || after.SiteAction == failover.Compare) ||
+		e.Kind == failover.Tick && waitsForOther(before.SiteAction) && before.SiteBlocks(e) {
 		cancelIfSet(c.cancelMemberCall)
 	}
 	if after.KeepsPairDown() {
@@ -335,6 +336,6 @@ func (c *callCanceler) cancelObsolete(before, after *failover.State, e failover.
 // claim (P10) after a read, and the other member waits for that.
 func needsRecordRead(before, after *failover.State) bool {
 	alone := after.Phase == failover.Alone
-	waited := before.Phase != failover.Alone || before.Site == failover.LookAtList
-	return alone && waited && after.Site == failover.NoAction
+	waited := before.Phase != failover.Alone || before.SiteAction == failover.ListMembers
+	return alone && waited && after.SiteAction == failover.NoAction
 }

@@ -26,14 +26,14 @@ func TestNoStopFollows(t *testing.T) {
 		site  failover.ActionKind
 		want  bool
 	}{
-		{failover.Following, failover.EtcdLed, failover.NoAction, true},
-		{failover.Following, failover.EtcdLed, failover.Preflight, false},
+		{failover.Following, failover.EtcdHasLeader, failover.NoAction, true},
+		{failover.Following, failover.EtcdHasLeader, failover.PrereadWAL, false},
 		{failover.Lost, failover.EtcdNoLeader, failover.NoAction, false},
-		{failover.Fenced, failover.EtcdLed, failover.NoAction, false},
+		{failover.Fenced, failover.EtcdHasLeader, failover.NoAction, false},
 	} {
 		var s failover.State
-		s.Phase, s.Obs.Etcd, s.Site = c.phase, c.etcd, c.site
-		if canClosePreflightLog(&s) != c.want {
+		s.Phase, s.Obs.Etcd, s.SiteAction = c.phase, c.etcd, c.site
+		if canClosePrereadLog(&s) != c.want {
 			t.Errorf("%+v", c)
 		}
 	}
@@ -42,7 +42,7 @@ func TestNoStopFollows(t *testing.T) {
 // TestCallCanceler: when a member begins to lead alone, its read of the other member's list is cancelled, and the
 // record is read once, as soon as the confirmation could follow. Other members keep their call.
 func TestCallCanceler(t *testing.T) {
-	const list, none = failover.LookAtList, failover.NoAction
+	const list, none = failover.ListMembers, failover.NoAction
 	var h callCanceler
 	ctx := h.contextFor(t.Context(), failover.Action{Kind: list}, failover.Lost)
 	swap := h.contextFor(t.Context(), failover.Action{Kind: failover.Swap}, failover.Lost)
@@ -63,7 +63,7 @@ func TestCallCanceler(t *testing.T) {
 		{failover.Alone, none, true, true}, // without a read of the list
 	} {
 		var after failover.State
-		after.Phase, after.Site = step.phase, step.site
+		after.Phase, after.SiteAction = step.phase, step.site
 		h.cancelObsolete(&before, &after, failover.Event{})
 		read := needsRecordRead(&before, &after)
 		if ended := ctx.Err() != nil; ended != step.ended || read != step.read {

@@ -23,21 +23,21 @@ const withheldDelay = time.Second
 // only; Release gives locks back that were never taken, and lets etcd start where no pair exists
 // yet.
 var withheld = map[failover.ActionKind]string{
-	failover.Swap:           "write the record",
-	failover.Stop:           "stop etcd",
-	failover.Append:         "write the WAL",
-	failover.Undo:           "take an append to the WAL back",
-	failover.Restart:        "restart etcd, because the other member is back and there is no leader",
-	failover.RemoveLearner:  "remove a learner from the survivor's member list",
-	failover.AddLearner:     "rejoin the survivor as a learner",
-	failover.Rewrite:        "give the WAL its new member ID",
-	failover.Compare:        "compare this member with the survivor",
-	failover.Promote:        "become a voter again",
-	failover.WriteToken:     "write the pair token",
-	failover.DiscardOldWALs: "remove older copies of the WAL",
-	failover.TakeLead:       "take over the leadership, because the other member is to be drained",
-	failover.RemoveVoter:    "remove the other member, which is to be drained",
-	failover.UpdateURLs:     "put this member's new peer URLs into the member list",
+	failover.Swap:               "write the record",
+	failover.Stop:               "stop etcd",
+	failover.Append:             "write the WAL",
+	failover.Undo:               "take an append to the WAL back",
+	failover.Restart:            "restart etcd, because the other member is back and nobody leads",
+	failover.RemoveLearner:      "remove a learner from the survivor's member list",
+	failover.AddLearner:         "rejoin the survivor as a learner",
+	failover.Rewrite:            "give the WAL its new member ID",
+	failover.Compare:            "compare this member with the survivor",
+	failover.Promote:            "become a voter again",
+	failover.WriteToken:         "write the pair token",
+	failover.DiscardOldWALs:     "remove older copies of the WAL",
+	failover.TransferLeadership: "take over the leadership, because the other member is to be drained",
+	failover.RemoveVoter:        "remove the other member, which is to be drained",
+	failover.UpdateURLs:         "put this member's new peer URLs into the member list",
 }
 
 // executeInMode carries out one action, or says what it would be. The core takes Failed for "not

@@ -43,11 +43,11 @@ type poller struct {
 	// unsupported says that twok must not change the files of that binary.
 	unsupported bool
 	store       failover.StoreState // as the probe of the store has found it
-	joins       bool                // as Obs.Joins
+	joins       bool                // as Obs.JoinsExisting
 	// initialClusterURLs are the other members' peer URLs in etcd's --initial-cluster. The search for
 	// the survivor tries them too.
 	initialClusterURLs []string
-	// flagsReadFor is the start of etcd whose flags and version were read last, as Obs.Start. Any
+	// flagsReadFor is the start of etcd whose flags and version were read last, as Obs.StartID. Any
 	// other start is read at once.
 	flagsReadFor uint32
 	etcdErr      string // see etcdError
@@ -98,7 +98,7 @@ func (p *poller) readDataDir() {
 	}
 	if peek.TokenRead {
 		p.obs.SetToken(peek.Token)
-		p.obs.Corrupt = peek.Corrupt
+		p.obs.OtherAlarm = peek.Corrupt
 		p.obs.Founded = peek.Founded
 		if peek.InUse && p.stateFile.site().FencedAsNew {
 			_, peek.InUse = p.onlyEver(peek.Member)
@@ -152,12 +152,12 @@ func (p *poller) takeObservation() (o failover.Obs, readNow bool) {
 	readNow = p.readNow
 	o.Contact = p.contact
 	o.Store = p.store
-	o.Unjudged = p.awaitsRecord.Load()
-	o.Joins = p.joins
-	o.Stalled = !o.Peer && !p.quorum.confirmed.Load()
+	o.AwaitsRecord = p.awaitsRecord.Load()
+	o.JoinsExisting = p.joins
+	o.Stalled = !o.PeerReachable && !p.quorum.confirmed.Load()
 	o.Unsupported = p.unsupported || o.Version != 0 && !preflight.SupportedLine(o.Version)
 	if urls := p.stateFile.site().PeerURLs; len(urls) > 0 {
-		o.PeerURL = publicURL(urls[0])
+		o.LocalPeerURL = publicURL(urls[0])
 	}
 	p.contact = false
 	p.readNow = false

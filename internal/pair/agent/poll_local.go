@@ -27,7 +27,7 @@ import (
 // localHistory is what earlier polls of the local etcd mean for the next one. pollLocal resets it
 // for each new process.
 type localHistory struct {
-	start uint32 // the process that this is about, as Obs.Start
+	start uint32 // the process that this is about, as Obs.StartID
 	// served says that this process has answered at its client port. If that port falls silent, etcd
 	// is then not one that waits for its first leader.
 	served bool
@@ -53,9 +53,9 @@ func (p *poller) pollLocal(ctx context.Context, n int) {
 	o := p.obs
 	epoch := p.epoch
 	p.mu.Unlock()
-	o.Start = ProcessID(p.cfg.Etcd.Process())
-	if o.Start != p.history.start {
-		p.history.start = o.Start
+	o.StartID = ProcessID(p.cfg.Etcd.Process())
+	if o.StartID != p.history.start {
+		p.history.start = o.StartID
 		p.history.served = false
 		p.history.nextProbe = time.Time{}
 		p.history.term = 0
@@ -70,7 +70,7 @@ func (p *poller) pollLocal(ctx context.Context, n int) {
 	}
 	if err != nil {
 		p.applyFailure(ctx, &o, n, err)
-		if o.Etcd == failover.EtcdBlind {
+		if o.Etcd == failover.EtcdUnobservable {
 			etcdErr = err.Error()
 		}
 	}
@@ -87,9 +87,9 @@ func (p *poller) pollLocal(ctx context.Context, n int) {
 		o.Member = p.obs.Member
 		o.Cluster = p.obs.Cluster
 	}
-	o.Other = p.obs.Other
-	o.OtherVersion = p.obs.OtherVersion
-	o.Peer = p.obs.Peer
+	o.PeerID = p.obs.PeerID
+	o.PeerVersion = p.obs.PeerVersion
+	o.PeerReachable = p.obs.PeerReachable
 	o.Unsafe = p.obs.Unsafe
 	o.Segment = p.obs.Segment
 	if p.binaryVersion != 0 {
@@ -119,7 +119,7 @@ func (p *poller) applyStatus(ctx context.Context, o *failover.Obs,
 	o.Version = etcdapi.Minor(st.Version)
 	noSpace, others := etcdapi.Alarms(st)
 	o.Alarm = noSpace
-	o.Corrupt = len(others) > 0
+	o.OtherAlarm = len(others) > 0
 	if noSpace {
 		others = append(others, "alarm:NOSPACE")
 	}
@@ -159,7 +159,7 @@ func (p *poller) hideCommitOfNewLeader(ctx context.Context, o *failover.Obs) {
 // one (P22).
 func (p *poller) applyFailure(ctx context.Context, o *failover.Obs, n int, cause error) {
 	if etcdapi.Denied(cause) {
-		o.SetSilent(failover.EtcdBlind)
+		o.SetSilent(failover.EtcdUnobservable)
 		o.Denied = true
 		return
 	}
@@ -167,7 +167,7 @@ func (p *poller) applyFailure(ctx context.Context, o *failover.Obs, n int, cause
 	defer cancel()
 	v, _, err := p.cfg.Dialer.PeerVersion(cctx, p.cfg.PeerURL)
 	if err != nil {
-		o.SetSilent(failover.EtcdAway)
+		o.SetSilent(failover.EtcdUnreachable)
 		if !errors.Is(err, context.DeadlineExceeded) { // a wrapper may be starting another etcd
 			p.history.served = false
 			p.history.nextProbe = time.Time{}
@@ -186,7 +186,7 @@ func (p *poller) applyFailure(ctx context.Context, o *failover.Obs, n int, cause
 	}
 	o.SetSilent(failover.EtcdNoLeader)
 	if p.history.served || p.portIsOpen(ctx) {
-		o.Etcd = failover.EtcdBlind
+		o.Etcd = failover.EtcdUnobservable
 	}
 }
 
@@ -230,7 +230,7 @@ func (p *poller) readMembers(ctx context.Context, o *failover.Obs) error {
 	p.mu.Lock()
 	p.learnAddresses(ms)
 	p.mu.Unlock()
-	o.Moved = slices.ContainsFunc(ms, func(m etcdapi.Member) bool {
+	o.PeerURLsChanged = slices.ContainsFunc(ms, func(m etcdapi.Member) bool {
 		return m.ID == o.Member && p.stateFile.site().isFormer(m.PeerURLs)
 	})
 	get, err := p.local.Get(ctx, pairtoken.Key, clientv3.WithSerializable())

@@ -34,8 +34,8 @@ func (p *poller) probeOther(ctx context.Context, _ int) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.obs.Peer = peer || late && p.other.mayBeDelayed(time.Now(), timeout)
-	if !p.obs.Peer && p.obs.Etcd == failover.EtcdLed && p.obs.Voters.Count > 1 {
+	p.obs.PeerReachable = peer || late && p.other.mayBeDelayed(time.Now(), timeout)
+	if !p.obs.PeerReachable && p.obs.Etcd == failover.EtcdHasLeader && p.obs.Voters.Count > 1 {
 		p.readQuorum(ctx)
 	}
 	p.idle.requestTick()
@@ -53,11 +53,11 @@ func (p *poller) requestOtherVersion(ctx context.Context, urls []string) (answer
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.other.observe(asked, time.Now())
-	p.obs.Peer = true
+	p.obs.PeerReachable = true
 	p.contact = true
 	p.quorum.reset()
 	if v := etcdapi.Minor(version); v != 0 {
-		p.obs.OtherVersion = v
+		p.obs.PeerVersion = v
 	}
 	return true
 }

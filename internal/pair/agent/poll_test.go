@@ -143,12 +143,12 @@ func TestLateAnswerOfTheOtherMemberCounts(t *testing.T) {
 	w := &poller{cfg: Config{ClaimAfter: time.Second}.Default(), stateFile: mem}
 	defer w.other.probes.Wait()
 	w.probeOther(t.Context(), 0)
-	if o, _ := w.takeObservation(); o.Peer || o.Contact {
+	if o, _ := w.takeObservation(); o.PeerReachable || o.Contact {
 		t.Error("a member that has not answered is there")
 	}
 	close(answer)
 	lab.Eventually(t, "the late answer", func(context.Context) error {
-		if o, _ := w.takeObservation(); !o.Peer || !o.Contact {
+		if o, _ := w.takeObservation(); !o.PeerReachable || !o.Contact {
 			return errors.New("it does not count")
 		}
 		return nil

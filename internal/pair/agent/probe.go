@@ -37,7 +37,7 @@ func (a *Agent) storeAtStart() failover.StoreState {
 	if a.stateFile.probedArbiter() == a.cfg().ArbiterName {
 		return failover.StoreTrusted
 	}
-	return failover.StoreUntested
+	return failover.StoreNotProbed
 }
 
 // probeStore probes the arbiter's store until it passes (A1). The core does not arm before that.
@@ -127,7 +127,7 @@ func (a *Agent) probe(ctx context.Context, suffix string) (probe.Report, error) 
 
 // distrustStore keeps this member from claiming.
 func (a *Agent) distrustStore(fault, what, remedy string) {
-	a.poller.setStoreState(failover.StoreFaulty)
+	a.poller.setStoreState(failover.StoreProbeFailed)
 	if err := a.stateFile.setProbed("", 0); err != nil {
 		a.log.Warn("the probe's outcome could not be stored", zap.Error(err))
 	}

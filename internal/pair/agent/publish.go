@@ -64,7 +64,7 @@ func (a *Agent) publishStep(s failover.State, e failover.Event, next failover.St
 // saveFencedAsNew keeps siteInfo.FencedAsNew, until the member has rejoined or the record has
 // ended.
 func (a *Agent) saveFencedAsNew(s *failover.State) {
-	fenced := s.KeepDown && s.KeepDownFor == failover.Founded
+	fenced := s.FenceHeld && s.FenceReason == failover.Founded
 	if !fenced && !s.Whole() && s.RecStatus != failover.Absent {
 		return
 	}

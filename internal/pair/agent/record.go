@@ -43,7 +43,7 @@ func (x *executor) readRecord(ctx context.Context, e *failover.Event) error {
 	case errors.Is(err, arbiter.ErrForeign):
 		e.Status = failover.Foreign
 	case errors.Is(err, arbiter.ErrFuture):
-		e.Status = failover.Future
+		e.Status = failover.NewerFormat
 	default:
 		e.Status = failover.Garbage
 	}

@@ -86,7 +86,7 @@ func (l *loop) tryReload(running, lifetime context.Context) {
 	case waited > reloadTimeout:
 		err = busy("a claim or a rejoin is under way")
 	default:
-		cancellable := l.state.Site == failover.NoAction || waitsForOther(l.state.Site)
+		cancellable := l.state.SiteAction == failover.NoAction || waitsForOther(l.state.SiteAction)
 		if waited > reloadGap && l.state.Settled() && cancellable {
 			l.calls.cancelAll()
 		}

@@ -80,8 +80,9 @@ func (s Status) differs(o Status) bool {
 }
 
 var etcdStates = map[failover.EtcdState]string{
-	failover.EtcdUnknown: "unknown", failover.EtcdAway: "away",
-	failover.EtcdNoLeader: "no-leader", failover.EtcdLed: "led", failover.EtcdBlind: "unseen",
+	failover.EtcdUnknown: "unknown", failover.EtcdUnreachable: "away",
+	failover.EtcdNoLeader: "no-leader", failover.EtcdHasLeader: "led",
+	failover.EtcdUnobservable: "unseen",
 }
 
 func statusOf(s failover.State, name string, p etcdprocess.Process) Status {

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -123,7 +124,8 @@ func withoutZeros(v reflect.Value) any {
 		m := map[string]any{}
 		for i := range v.NumField() {
 			if x := withoutZeros(v.Field(i)); x != nil {
-				m[v.Type().Field(i).Name] = x
+				field := v.Type().Field(i)
+				m[cmp.Or(field.Tag.Get("json"), field.Name)] = x
 			}
 		}
 		return m

@@ -15,9 +15,8 @@ const (
 	// beside the data first. Answer: Swapped.
 	Swap
 
-	// Preflight reads the WAL beside the running etcd (P7). It is unrelated to the checks of package
-	// preflight. Answer: Preflighted.
-	Preflight
+	// PrereadWAL reads the WAL beside the running etcd (P7). Answer: WALPreread.
+	PrereadWAL
 	// Stop ends etcd and takes the locks; nothing to do if they are held. Answer: Stopped.
 	Stop
 	// ReadData reads the data under the locks, with the term at Index. Answer: DataRead.
@@ -33,8 +32,8 @@ const (
 	// Restart ends etcd and lets it start again, without taking the locks. Answer: Restarted.
 	Restart
 
-	// LookAtList reads the survivor's member list. Answer: Listed.
-	LookAtList
+	// ListMembers reads the survivor's member list. Answer: Listed.
+	ListMembers
 	// RemoveLearner removes the learner ID from the survivor's list. Answer: MemberChanged.
 	RemoveLearner
 	// AddLearner adds this site as a learner. Answer: MemberChanged, with the new ID.
@@ -57,9 +56,9 @@ const (
 	// DiscardOldWALs keeps at most one replaced WAL. Answer: OldWALsDiscarded.
 	DiscardOldWALs
 
-	// TakeLead transfers leadership from the other member to this one, ID (P19). Answer:
+	// TransferLeadership transfers leadership from the other member to this one, ID (P19). Answer:
 	// MemberChanged.
-	TakeLead
+	TransferLeadership
 	// RemoveVoter removes the voter ID through the local member, which leads (P19). Answer:
 	// MemberChanged.
 	RemoveVoter
@@ -128,7 +127,7 @@ const (
 	Tick
 	RecordRead
 	Swapped
-	Preflighted
+	WALPreread
 	Stopped
 	DataRead
 	Appended
@@ -220,8 +219,8 @@ func (k ActionKind) Reply() EventKind {
 		return RecordRead
 	case Swap:
 		return Swapped
-	case Preflight:
-		return Preflighted
+	case PrereadWAL:
+		return WALPreread
 	case Stop:
 		return Stopped
 	case ReadData:
@@ -234,9 +233,9 @@ func (k ActionKind) Reply() EventKind {
 		return Released
 	case Restart:
 		return Restarted
-	case LookAtList:
+	case ListMembers:
 		return Listed
-	case RemoveLearner, AddLearner, Promote, TakeLead, RemoveVoter, UpdateURLs:
+	case RemoveLearner, AddLearner, Promote, TransferLeadership, RemoveVoter, UpdateURLs:
 		return MemberChanged
 	case Rewrite:
 		return Rewritten

@@ -21,7 +21,7 @@ func TestRejoinThatFails(t *testing.T) {
 				switch a.Kind {
 				case ReadRecord:
 					e = readOf(edited(recordOf(idB, "theirs"), func(r *arbiter.Record) { r.Confirmed = arbiter.Position{Index: 110, Term: 6} }))
-				case LookAtList:
+				case ListMembers:
 					e.List = joinable()
 					e.List.Leftover = left
 				case AddLearner:
@@ -65,10 +65,10 @@ func TestRejoinWaits(t *testing.T) {
 		{1 << 20, 1 << 30, 1 << 30, 16, 16}, // no overflow
 	} {
 		s := representative(Preparing)
-		s.P.MinRun, s.P.MaxRun, s.StopLevel, s.Site = c.min, c.most, c.level, ReadData
+		s.P.MinRun, s.P.MaxRun, s.StopBackoffExponent, s.SiteAction = c.min, c.most, c.level, ReadData
 		s, _ = Step(s, Event{Kind: DataRead, Outcome: Done, Data: fullDisk()})
-		if s.JoinWait != c.want || s.StopLevel != c.next {
-			t.Errorf("%+v: wait %d, level %d", c, s.JoinWait, s.StopLevel)
+		if s.JoinWait != c.want || s.StopBackoffExponent != c.next {
+			t.Errorf("%+v: wait %d, level %d", c, s.JoinWait, s.StopBackoffExponent)
 		}
 	}
 }

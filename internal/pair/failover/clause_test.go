@@ -16,20 +16,20 @@ func TestUnjoinable(t *testing.T) {
 		want Reason
 	}{
 		{"base", func(*State, *List) {}, None},
-		{"record never read", func(s *State, _ *List) { s.RecKnown, s.RecStatus = false, Unavailable }, RecordUnavailable},
+		{"record never read", func(s *State, _ *List) { s.RecordKnown, s.RecStatus = false, Unavailable }, RecordUnavailable},
 		{"record unreadable by now", func(s *State, _ *List) { s.RecStatus = Unavailable }, None},
 		{"list of another cluster", func(_ *State, l *List) { l.Cluster++ }, RecordForeign},
 		{"own data of another cluster", func(s *State, _ *List) { s.Obs.Cluster++ }, RecordForeign},
-		{"record older than one seen", func(s *State, _ *List) { s.Seen = 5 }, RecordOld},
+		{"record older than one seen", func(s *State, _ *List) { s.HighestGeneration = 5 }, RecordOld},
 		{"paused", func(s *State, _ *List) { s.Rec.Pause = true }, Paused},
 		{"drained", func(s *State, _ *List) { s.Rec.Drain = true }, Drained},
 		{"record names nobody", func(s *State, _ *List) { s.Rec.Survivor.ID = 0 }, RemovedByHand},
 		{"record names this member", func(s *State, _ *List) { s.Rec.Survivor.ID = idA }, RemovedByHand},
 		{"whole at this generation, token not known", func(s *State, _ *List) {
-			s.TokKnown, s.Rec.WholeGeneration, s.Rec.WholeMembers = false, 4, [2]uint64{idA, idB}
+			s.TokenKnown, s.Rec.WholeGeneration, s.Rec.WholeMembers = false, 4, [2]uint64{idA, idB}
 		}, RemovedByHand},
 		{"whole at this generation with another member", func(s *State, _ *List) {
-			s.TokKnown, s.Rec.WholeGeneration, s.Rec.WholeMembers = false, 4, [2]uint64{idB, idC}
+			s.TokenKnown, s.Rec.WholeGeneration, s.Rec.WholeMembers = false, 4, [2]uint64{idB, idC}
 		}, None},
 		{"own token of this generation, no note", func(s *State, _ *List) { s.Tok.Generation = 4 }, RemovedByHand},
 		{"two voters without this one", func(_ *State, l *List) { l.Voters = Voters{Count: 2, IDs: [2]uint64{idB, idC}} }, ThirdVoter},
@@ -46,22 +46,22 @@ func TestUnjoinable(t *testing.T) {
 				s := representative(p)
 				l := joinable()
 				c.edit(&s, &l)
-				s.Site = LookAtList
+				s.SiteAction = ListMembers
 				next, acts := Step(s, Event{Kind: Listed, Outcome: Done, List: l})
 				want := c.want
 				if want == NamedOther && p == Fenced {
 					want = Overridden // it waits for the one that the record names
 				}
-				if want == Drained && (next.Phase != Fenced || !next.KeepDown || next.KeepDownFor != Overridden) {
-					t.Errorf("%s: %s, held %v: a drained member keeps its etcd down", p, next.Phase, next.KeepDown)
+				if want == Drained && (next.Phase != Fenced || !next.FenceHeld || next.FenceReason != Overridden) {
+					t.Errorf("%s: %s, held %v: a drained member keeps its etcd down", p, next.Phase, next.FenceHeld)
 				} else if want == Drained {
-					next.Phase, next.KeepDown = p, s.KeepDown
+					next.Phase, next.FenceHeld = p, s.FenceHeld
 				}
 				added := slices.ContainsFunc(acts, func(a Action) bool { return a.Kind == AddLearner })
 				if added != (want == None) || (want != None && (next.Why != want || next.Phase != p)) {
 					t.Errorf("%s: %s/%s, added %v, want %q", p, next.Phase, next.Why, added, want)
 				}
-				if next.KeepDown != s.KeepDown {
+				if next.FenceHeld != s.FenceHeld {
 					t.Errorf("%s: held changed", p)
 				}
 			}
@@ -81,7 +81,7 @@ func TestTokenWritten(t *testing.T) {
 		{"bad", func(s *State) { s.Obs.Token.Bad = true }, true},
 		{"older", func(s *State) { s.Obs.Token.Generation = 2 }, true},
 		{"misnamed", func(s *State) { s.Obs.Token.Members[1] = idC }, true},
-		{"written in a doubtful term", func(s *State) { s.TokStale = true }, true},
+		{"written in a doubtful term", func(s *State) { s.TokenStale = true }, true},
 		{"of another record", func(s *State) { s.Obs.Token.RecordID = "other" }, false},
 		{"newer than the record", func(s *State) { s.Obs.Token.Generation = 4 }, false},
 		{"missing, drained", func(s *State) { s.Obs.Token, s.Rec.Drain = Token{}, true }, false},
@@ -91,10 +91,10 @@ func TestTokenWritten(t *testing.T) {
 		{"missing, a third voter", func(s *State) { s.Obs.Token, s.Obs.Voters.Count = Token{}, 3 }, false},
 		{"missing, alone", func(s *State) { s.Obs.Token, s.Obs.Voters = Token{}, Voters{Count: 1, IDs: [2]uint64{idA}} }, false},
 		{"missing, the other leads", func(s *State) { s.Obs.Token, s.Obs.Leader = Token{}, idB }, false},
-		{"missing, not read now", func(s *State) { s.Obs.Token, s.Obs.TokenRead, s.Tok, s.TokKnown = Token{}, false, Token{}, true }, false},
+		{"missing, not read now", func(s *State) { s.Obs.Token, s.Obs.TokenRead, s.Tok, s.TokenKnown = Token{}, false, Token{}, true }, false},
 		{"missing, unsafe etcd", func(s *State) { s.Obs.Token, s.Obs.Unsafe = Token{}, true }, false},
 		{"missing, record of another cluster", func(s *State) { s.Obs.Token, s.Rec.ClusterID = Token{}, 8 }, false},
-		{"missing, record rolled back", func(s *State) { s.Obs.Token, s.Seen = Token{}, 4 }, false},
+		{"missing, record rolled back", func(s *State) { s.Obs.Token, s.HighestGeneration = Token{}, 4 }, false},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
@@ -111,10 +111,10 @@ func TestTokenWritten(t *testing.T) {
 				}) {
 					wrote = true
 				}
-				if s.Arb != ReadRecord {
+				if s.ArbiterAction != ReadRecord {
 					break
 				}
-				s, acts = Step(s, Event{Kind: RecordRead, Outcome: Done, Status: Readable, Record: rec, Version: s.RecVer, Seen: s.Seen})
+				s, acts = Step(s, Event{Kind: RecordRead, Outcome: Done, Status: Readable, Record: rec, Version: s.RecordVersion, Seen: s.HighestGeneration})
 			}
 			if wrote != c.want {
 				t.Errorf("written %v, want %v (%s)", wrote, c.want, s.Why)
@@ -132,10 +132,10 @@ func TestStopForClaim(t *testing.T) {
 	}{
 		{"base", func(*State) {}, None},
 		{"no leader for too short a time", func(s *State) { s.NoLeader = 5 }, NoLeader},
-		{"etcd away", func(s *State) { s.Obs.Etcd = EtcdAway }, EtcdDown},
+		{"etcd away", func(s *State) { s.Obs.Etcd = EtcdUnreachable }, EtcdDown},
 		{"unsafe flags", func(s *State) { s.Obs.Unsafe = true }, EtcdUnsafe},
-		{"the store failed its probe", func(s *State) { s.Obs.Store = StoreFaulty }, StoreUntrusted},
-		{"the store was not tried yet", func(s *State) { s.Obs.Store = StoreUntested }, StoreNotTried},
+		{"the store failed its probe", func(s *State) { s.Obs.Store = StoreProbeFailed }, StoreUntrusted},
+		{"the store was not tried yet", func(s *State) { s.Obs.Store = StoreNotProbed }, StoreNotTried},
 		{"record unavailable", func(s *State) { s.RecStatus = Unavailable }, RecordUnavailable},
 		{"record forbidden", func(s *State) { s.RecStatus = Forbidden }, RecordForbidden},
 		{"record misconfigured", func(s *State) { s.RecStatus = Misconfigured }, RecordMisconfigured},
@@ -144,20 +144,20 @@ func TestStopForClaim(t *testing.T) {
 		{"record empty", func(s *State) { s.RecStatus = Empty }, RecordEmpty},
 		{"record garbage", func(s *State) { s.RecStatus = Garbage }, RecordGarbage},
 		{"record foreign", func(s *State) { s.RecStatus = Foreign }, RecordForeign},
-		{"record of the future", func(s *State) { s.RecStatus = Future }, RecordFuture},
+		{"record of the future", func(s *State) { s.RecStatus = NewerFormat }, RecordFuture},
 		{"record of another cluster", func(s *State) { s.Rec.ClusterID++ }, RecordForeign},
-		{"record older than one seen", func(s *State) { s.Seen = 4 }, RecordOld},
+		{"record older than one seen", func(s *State) { s.HighestGeneration = 4 }, RecordOld},
 		{"paused", func(s *State) { s.Rec.Pause = true }, Paused},
 		{"bound elsewhere", func(s *State) { s.Obs.Token.RecordID = "other" }, RecordElsewhere},
 		{"no token", func(s *State) { s.Obs.Token = Token{} }, TokenMissing},
 		{"older token", func(s *State) { s.Obs.Token.Generation = 2 }, TokenGeneration},
-		{"preflight failed", func(s *State) { s.Preflight, s.PreWait = DiskFull, 5 }, DiskFull},
-		{"no preflight yet", func(s *State) { s.Preflight = notRun }, NoLeader},
+		{"preflight failed", func(s *State) { s.WALCheck, s.LocalRetryBackoff = DiskFull, 5 }, DiskFull},
+		{"no preflight yet", func(s *State) { s.WALCheck = notRun }, NoLeader},
 		{"stopped a short while ago", func(s *State) { s.StopWait = 5 }, RateLimited},
 		{"stopped a short while ago, refused", func(s *State) { s.StopWait, s.Refused = 5, TokenTail }, TokenTail},
-		{"this start and record were tried", func(s *State) { s.StopVer, s.StopStart = s.RecVer, s.Obs.Start }, RateLimited},
-		{"this start was tried with another record", func(s *State) { s.StopVer, s.StopStart = arbiter.At("0"), s.Obs.Start }, None},
-		{"this record was tried with another start", func(s *State) { s.StopVer, s.StopStart = s.RecVer, 9 }, None},
+		{"this start and record were tried", func(s *State) { s.StopVer, s.StopStart = s.RecordVersion, s.Obs.StartID }, RateLimited},
+		{"this start was tried with another record", func(s *State) { s.StopVer, s.StopStart = arbiter.At("0"), s.Obs.StartID }, None},
+		{"this record was tried with another start", func(s *State) { s.StopVer, s.StopStart = s.RecordVersion, 9 }, None},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {

@@ -11,10 +11,10 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 	begun := order
 	begun.Fork, begun.ClaimNonce = arbiter.Position{Index: 101, Term: 4 << 32}, "mine"
 	own := Own{RecordID: "rec", Generation: 4, Nonces: [4]string{"mine"}}
-	away := obsOf(EtcdAway)
+	away := obsOf(EtcdUnreachable)
 	with := func(r arbiter.Record, edits ...func(s *State)) func(s *State) {
 		return func(s *State) {
-			s.Rec, s.Seen, s.LastClaim, s.StopWait = r, 4, own, 0
+			s.Rec, s.HighestGeneration, s.LastClaim, s.StopWait = r, 4, own, 0
 			for _, e := range edits {
 				e(s)
 			}
@@ -22,7 +22,7 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 	}
 	blind := func(o *Obs) { o.TokenRead = false }
 	tok := func(edit func(t *Token)) func(s *State) {
-		return func(s *State) { s.TokKnown = true; edit(&s.Tok) }
+		return func(s *State) { s.TokenKnown = true; edit(&s.Tok) }
 	}
 	newer := tok(func(t *Token) { t.Generation = 4 })
 
@@ -33,7 +33,7 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 		add("order: "+p.String()+", begun", p, with(begun, func(s *State) { s.Removed = true }), tickOf(none))
 	}
 	add("order: the record is not readable", Leaderless, with(order, func(s *State) { s.RecStatus = Unavailable }), tickOf(none))
-	add("order: an older record", Leaderless, with(order, func(s *State) { s.Seen = 9 }), tickOf(none))
+	add("order: an older record", Leaderless, with(order, func(s *State) { s.HighestGeneration = 9 }), tickOf(none))
 	add("order: paused", Leaderless, with(order, func(s *State) { s.Rec.Pause = true }), tickOf(none))
 	add("order: whole since", Leaderless, with(order, func(s *State) { s.Rec.WholeGeneration = 4 }), tickOf(none))
 	add("order: another one's", Leaderless, with(order, func(s *State) { s.Rec.Survivor.ID = idC }), tickOf(none))
@@ -51,15 +51,15 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 		o.Learner, o.Contact = true, false
 		unnamed(&o.Token)
 	})))
-	add("order: refused a short while ago", Leaderless, with(order, func(s *State) { s.PreWait, s.Refused = 5, DiskFull }), tickOf(none))
-	add("order: waits", Leaderless, with(order, func(s *State) { s.PreWait = 5 }), tickOf(none))
-	add("order: waits, the last tick", Leaderless, with(order, func(s *State) { s.PreWait = 2 }), tickOf(none))
-	add("order: the preflight failed", Leaderless, with(order, func(s *State) { s.Preflight = DiskFull }), tickOf(none))
+	add("order: refused a short while ago", Leaderless, with(order, func(s *State) { s.LocalRetryBackoff, s.Refused = 5, DiskFull }), tickOf(none))
+	add("order: waits", Leaderless, with(order, func(s *State) { s.LocalRetryBackoff = 5 }), tickOf(none))
+	add("order: waits, the last tick", Leaderless, with(order, func(s *State) { s.LocalRetryBackoff = 2 }), tickOf(none))
+	add("order: the preflight failed", Leaderless, with(order, func(s *State) { s.WALCheck = DiskFull }), tickOf(none))
 	add("order: a learner, the record is not readable", CatchingUp, with(order, func(s *State) { s.RecStatus = Unavailable }), tickOf(none))
-	add("order: a learner, an older record", CatchingUp, with(order, func(s *State) { s.Seen = 9 }), tickOf(none))
-	add("order: another action is out", Leaderless, with(order, func(s *State) { s.Site = LookAtList }), tickOf(none))
+	add("order: a learner, an older record", CatchingUp, with(order, func(s *State) { s.HighestGeneration = 9 }), tickOf(none))
+	add("order: another action is out", Leaderless, with(order, func(s *State) { s.SiteAction = ListMembers }), tickOf(none))
 	add("order: void", Leaderless, with(order, newer), tickOf(edited(none, blind)))
-	add("order: void, not known", Leaderless, with(order, newer, func(s *State) { s.TokKnown = false }), tickOf(edited(none, blind)))
+	add("order: void, not known", Leaderless, with(order, newer, func(s *State) { s.TokenKnown = false }), tickOf(edited(none, blind)))
 	add("order: a bad token of its generation", Leaderless, with(order, newer, func(s *State) { s.Tok.Bad = true }), tickOf(edited(none, blind)))
 	add("order: another record's token", Leaderless, with(order, newer, func(s *State) { s.Tok.RecordID = "other" }), tickOf(edited(none, blind)))
 	add("order: no token of its generation", Leaderless, with(order, newer, func(s *State) { s.Tok.Present = false }), tickOf(edited(none, blind)))
@@ -79,7 +79,7 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 	removed := func(s *State) { s.Removed = true }
 	add("appointed: removed", Leaderless, with(begun, removed), tickOf(none))
 	add("appointed: not readable", Leaderless, with(begun, removed, func(s *State) { s.RecStatus = Unavailable }), tickOf(none))
-	add("appointed: older", Leaderless, with(begun, removed, func(s *State) { s.Seen = 9 }), tickOf(none))
+	add("appointed: older", Leaderless, with(begun, removed, func(s *State) { s.HighestGeneration = 9 }), tickOf(none))
 	add("appointed: void", Leaderless, with(begun, removed, newer), tickOf(edited(none, blind)))
 	add("appointed: not forced", Leaderless, with(begun, removed, func(s *State) { s.Rec.Forced = false }), tickOf(none))
 	add("appointed: own ID not known, nobody named", Leaderless, with(begun, removed, func(s *State) { s.Rec.Survivor.ID = 0 }), tickOf(edited(none, func(o *Obs) { o.Member = 0 })))
@@ -90,7 +90,7 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 		for _, p := range []Phase{Leaderless, Lost, Joining, CatchingUp} {
 			add("not in the list: "+p.String()+", "+r.name, p, with(r.rec), lacks)
 		}
-		add("not in the list: joining, held, "+r.name, Joining, with(r.rec, func(s *State) { s.KeepDown, s.Locked, s.KeepDownFor = true, true, Overridden }), lacks)
+		add("not in the list: joining, held, "+r.name, Joining, with(r.rec, func(s *State) { s.FenceHeld, s.Locked, s.FenceReason = true, true, Overridden }), lacks)
 		add("learner: "+r.name, CatchingUp, with(r.rec), tickOf(edited(led, func(o *Obs) { o.Learner = true })))
 	}
 
@@ -102,15 +102,15 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 	old := baseData()
 	gone := baseData()
 	gone.Confs = foldSite(idA, []string{url(idA)}, []ConfMember{{ID: 0x99, PeerURLs: []string{url(idA)}}, {ID: idB, PeerURLs: []string{url(idB)}}}, nil, nil)
-	sec := func(s *State) { s.ByOrder = true }
-	heldBy := func(s *State) { s.KeepDown, s.KeepDownFor = true, Overridden }
+	sec := func(s *State) { s.StoppedForOrder = true }
+	heldBy := func(s *State) { s.FenceHeld, s.FenceReason = true, Overridden }
 	add("section: an order", Deciding, with(order, sec), data(old, None))
 	add("section: an order, removed", Deciding, with(order, sec), data(gone, None))
 	add("section: an order, after one that a new ID was for", Deciding, with(order, sec, func(s *State) { s.NewID = 0xf1 }), data(old, None))
 	add("section: an order, disk full", Deciding, with(order, sec), data(old, DiskFull))
 	add("section: an order that came meanwhile, disk full", Deciding, with(order), data(old, DiskFull))
 	add("section: an order, disk full, held", Deciding, with(order, sec, heldBy), data(old, DiskFull))
-	add("section: begun for an order, eligible by the token", Deciding, func(s *State) { s.ByOrder = true }, data(old, None))
+	add("section: begun for an order, eligible by the token", Deciding, func(s *State) { s.StoppedForOrder = true }, data(old, None))
 	add("section: the same, not for an order", Deciding, nil, data(old, None))
 	add("section: unborn", Deciding, with(unborn, sec), data(gone, None))
 	add("section: unborn, another one's", Deciding, with(unborn, sec, func(s *State) { s.Rec.ClaimNonce = "theirs" }), data(gone, None))
@@ -118,13 +118,13 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 	add("section: won, removed", Claiming, func(s *State) { s.Purpose = ForClaim; renamed(s) }, Event{Kind: Swapped, Outcome: Done})
 	add("section: appended, removed", Appending, renamed, Event{Kind: Appended, Outcome: Done})
 	add("section: not appended, removed", Appending, renamed, Event{Kind: Appended, Outcome: Failed})
-	add("section: looked at again, held", Rechecking, func(s *State) { s.Removed, s.ByOrder = true, true; heldBy(s) }, readOf(mine))
+	add("section: looked at again, held", Rechecking, func(s *State) { s.Removed, s.StoppedForOrder = true, true; heldBy(s) }, readOf(mine))
 	add("section: released, removed", Releasing, func(s *State) { renamed(s); s.Obs.Voters.Count = 2 }, Event{Kind: Released, Outcome: Done})
 
 	// Fenced, and named after all.
 	fenced := func(edits ...func(s *State)) func(s *State) {
 		return func(s *State) {
-			s.Rec, s.RecAge = order, 1
+			s.Rec, s.RecordAge = order, 1
 			for _, e := range edits {
 				e(s)
 			}
@@ -132,16 +132,16 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 	}
 	add("fenced, ordered: a tick", Fenced, fenced(), tickOf(away))
 	add("fenced, ordered: not locked", Fenced, fenced(func(s *State) { s.Locked = false }), tickOf(away))
-	add("fenced, ordered: another action is out", Fenced, fenced(func(s *State) { s.Site = LookAtList }), tickOf(away))
-	add("fenced, ordered: refused a short while ago", Fenced, fenced(func(s *State) { s.PreWait = 5 }), tickOf(away))
+	add("fenced, ordered: another action is out", Fenced, fenced(func(s *State) { s.SiteAction = ListMembers }), tickOf(away))
+	add("fenced, ordered: refused a short while ago", Fenced, fenced(func(s *State) { s.LocalRetryBackoff = 5 }), tickOf(away))
 	add("fenced, ordered: paused", Fenced, fenced(func(s *State) { s.Rec.Pause = true }), tickOf(away))
-	add("fenced, ordered: the read is out", Fenced, fenced(func(s *State) { s.Arb = ReadRecord }), tickOf(away))
-	add("fenced, ordered: the read is out, one was fresh before", Fenced, fenced(func(s *State) { s.Arb, s.ReadUnderLocks = ReadRecord, true }), tickOf(away))
-	add("fenced, ordered: the record was read just now", Fenced, fenced(func(s *State) { s.RecAge = 0 }), tickOf(away))
+	add("fenced, ordered: the read is out", Fenced, fenced(func(s *State) { s.ArbiterAction = ReadRecord }), tickOf(away))
+	add("fenced, ordered: the read is out, one was fresh before", Fenced, fenced(func(s *State) { s.ArbiterAction, s.ReadUnderLocks = ReadRecord, true }), tickOf(away))
+	add("fenced, ordered: the record was read just now", Fenced, fenced(func(s *State) { s.RecordAge = 0 }), tickOf(away))
 	add("fenced, ordered: the list is due", Fenced, fenced(func(s *State) { s.ListAge = 3 }), tickOf(away))
-	add("fenced, ordered: read", Fenced, func(s *State) { s.KeepDownFor, s.Why = RolledBack, RolledBack }, readOf(order))
+	add("fenced, ordered: read", Fenced, func(s *State) { s.FenceReason, s.Why = RolledBack, RolledBack }, readOf(order))
 	add("fenced, ordered: read, overridden before", Fenced, nil, readOf(order))
-	add("fenced, unborn: read", Fenced, func(s *State) { s.KeepDownFor, s.Why = RolledBack, RolledBack }, readOf(unborn))
+	add("fenced, unborn: read", Fenced, func(s *State) { s.FenceReason, s.Why = RolledBack, RolledBack }, readOf(unborn))
 	voidOrder := order
 	voidOrder.WholeGeneration, voidOrder.WholeMembers = 4, [2]uint64{idA, idB}
 	add("fenced, a void order: read", Fenced, nil, readOf(voidOrder))
@@ -152,7 +152,7 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 	}
 	led4 := edited(begun, func(r *arbiter.Record) { r.Confirmed = arbiter.Position{Index: 102, Term: 4<<32 + 1} })
 	add("fenced, begun: a tick", Fenced, undone(), tickOf(away))
-	add("fenced, begun: refused a short while ago", Fenced, undone(func(s *State) { s.PreWait = 5 }), tickOf(away))
+	add("fenced, begun: refused a short while ago", Fenced, undone(func(s *State) { s.LocalRetryBackoff = 5 }), tickOf(away))
 	add("fenced, begun: led since", Fenced, undone(func(s *State) { s.Rec = led4 }), tickOf(away))
 	add("fenced, begun: another one's", Fenced, undone(func(s *State) { s.LastClaim.Nonces[0] = "other" }), tickOf(away))
 	add("fenced, begun: read, overridden before", Fenced, undone(), readOf(begun))
@@ -167,7 +167,7 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 			}
 		}), data(old, DiskFull))
 		add("section: not appended, an older record by now"+x.name, Appending, with(order, sec, func(s *State) {
-			s.Seen = 5 // the claim's own
+			s.HighestGeneration = 5 // the claim's own
 			if x.edit != nil {
 				x.edit(s)
 			}
@@ -178,14 +178,14 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 	}
 	add("sampled: in the claim's term", Alone, with(begun), sample(4<<32))
 	add("sampled: below the claim's term", Alone, with(begun), sample(4<<32-1))
-	add("sampled: below the claim's term, refused a short while ago", Alone, with(begun, func(s *State) { s.PreWait = 5 }), sample(4<<32-1))
+	add("sampled: below the claim's term, refused a short while ago", Alone, with(begun, func(s *State) { s.LocalRetryBackoff = 5 }), sample(4<<32-1))
 	add("sampled: below the claim's term, the memory is lost", Alone, with(begun, func(s *State) { s.LastClaim = Own{} }), sample(4<<32-1))
 	add("sampled: below the claim's term, led since", Alone, with(led4), sample(4<<32-1))
 	add("sampled: below the term of a claim that was not forced", Alone, with(edited(begun, func(r *arbiter.Record) { r.Forced = false })), sample(4<<32-1))
 	add("sampled: an order by now", Alone, with(order), sample(7))
 
 	// Leading alone.
-	add("alone, named: ordered", Alone, func(s *State) { s.TokKnown = true }, readOf(order))
+	add("alone, named: ordered", Alone, func(s *State) { s.TokenKnown = true }, readOf(order))
 	add("alone, named: ordered, not in its token", Alone, tok(unnamed), readOf(order))
 	add("alone, named: by a void order", Alone, func(s *State) { s.NoteAge = 30 }, readOf(voidOrder))
 	foreign := func(edit func(r *arbiter.Record)) Event {
@@ -195,7 +195,7 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 	add("alone, named: by a claim that it did not make, without a fork", Alone, nil, foreign(func(r *arbiter.Record) { r.Fork = arbiter.Position{} }))
 	knows := func(edits ...func(s *State)) func(s *State) {
 		return func(s *State) {
-			s.Rec, s.Seen, s.RecAge = theirs, 4, 1
+			s.Rec, s.HighestGeneration, s.RecordAge = theirs, 4, 1
 			for _, e := range edits {
 				e(s)
 			}
@@ -206,10 +206,10 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 	add("alone, knows better: nothing is known of etcd now", Alone, knows(), tickOf(edited(lone, func(o *Obs) { blind(o); o.Etcd = EtcdUnknown })))
 	add("alone, knows better: the own list is not known", Alone, knows(), tickOf(edited(lone, func(o *Obs) { blind(o); o.Voters = Voters{} })))
 	add("alone, knows better: not readable", Alone, knows(func(s *State) { s.RecStatus = Unavailable }), alive)
-	add("alone, knows better: an older record", Alone, knows(func(s *State) { s.Seen = 9 }), alive)
+	add("alone, knows better: an older record", Alone, knows(func(s *State) { s.HighestGeneration = 9 }), alive)
 	add("alone, knows better: nobody named", Alone, knows(func(s *State) { s.Rec.Survivor.ID = 0 }), alive)
 	add("alone, knows better: another cluster's", Alone, knows(func(s *State) { s.Rec.ClusterID++ }), alive)
-	add("alone, knows better: the token not known", Alone, knows(func(s *State) { s.TokKnown = false }), alive)
+	add("alone, knows better: the token not known", Alone, knows(func(s *State) { s.TokenKnown = false }), alive)
 	add("alone, knows better: no token", Alone, knows(func(s *State) { s.Tok.Present = false }), alive)
 	add("alone, knows better: a bad one", Alone, knows(func(s *State) { s.Tok.Bad = true }), alive)
 	add("alone, knows better: another record's", Alone, knows(func(s *State) { s.Tok.RecordID = "other" }), alive)
@@ -219,24 +219,24 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 	blank := edited(away, func(o *Obs) { o.Blank, o.Member, o.TokenRead = true, 0, false })
 	empty := func(edits ...func(s *State)) func(s *State) {
 		return func(s *State) {
-			s.Tok, s.TokKnown, s.RecAge = Token{}, false, 1
+			s.Tok, s.TokenKnown, s.RecordAge = Token{}, false, 1
 			for _, e := range edits {
 				e(s)
 			}
 		}
 	}
-	named := func(s *State) { s.Rec, s.Seen = theirs, 4 }
+	named := func(s *State) { s.Rec, s.HighestGeneration = theirs, 4 }
 	add("blank: a record, nobody named", Leaderless, empty(), tickOf(blank))
 	add("blank: a record, somebody named", Leaderless, empty(named), tickOf(blank))
 	add("blank: somebody was named, not readable now", Leaderless, empty(named, func(s *State) { s.RecStatus = Unavailable }), tickOf(blank))
 	add("blank: no record", Leaderless, empty(func(s *State) { s.RecStatus = Absent }), tickOf(blank))
-	add("blank: no record, another action is out", Leaderless, empty(func(s *State) { s.RecStatus, s.Site = Absent, LookAtList }), tickOf(blank))
+	add("blank: no record, another action is out", Leaderless, empty(func(s *State) { s.RecStatus, s.SiteAction = Absent, ListMembers }), tickOf(blank))
 	add("blank: not read yet", Starting, nil, tickOf(blank))
 	add("blank: forbidden", Leaderless, empty(func(s *State) { s.RecStatus = Forbidden }), tickOf(blank))
 	add("blank: a claim would be due", Leaderless, empty(func(s *State) { s.NoLeader = 20 }), tickOf(blank))
 	add("blank: removed, the record is not readable now", Lost, empty(func(s *State) { s.RecStatus = Unavailable }), tickOf(blank))
-	add("blank: not in the list, nobody named", Lost, empty(func(s *State) { s.Rec, s.Seen, s.Obs = baseRecord(), 3, blank }), lacks)
+	add("blank: not in the list, nobody named", Lost, empty(func(s *State) { s.Rec, s.HighestGeneration, s.Obs = baseRecord(), 3, blank }), lacks)
 	add("blank: not in the list", Lost, empty(func(s *State) { s.Obs = blank }), lacks)
-	add("blank: prepare fails", Preparing, func(s *State) { s.Obs, s.Site = blank, ReadData }, Event{Kind: DataRead, Outcome: Done, Data: Data{Problem: DiskBlank, NoSpace: true}})
+	add("blank: prepare fails", Preparing, func(s *State) { s.Obs, s.SiteAction = blank, ReadData }, Event{Kind: DataRead, Outcome: Done, Data: Data{Problem: DiskBlank, NoSpace: true}})
 	return cs
 }

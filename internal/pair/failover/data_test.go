@@ -57,9 +57,9 @@ func TestKeepLog(t *testing.T) {
 		}, Overridden},
 		{"a change not understood", func(_ *arbiter.Record, d *Data) { d.Confs.Unknown = true }, UnknownConfChange},
 		{"unreadable", func(_ *arbiter.Record, d *Data) { d.Problem = WALUnreadable }, WALUnreadable},
-		{"applied beyond the log", func(_ *arbiter.Record, d *Data) { d.Last.Index = 95 }, DataInsane},
-		{"commit beyond the log", func(_ *arbiter.Record, d *Data) { d.Commit, d.Applied, d.Last.Index = 96, 90, 95 }, DataInsane},
-		{"snapshot above applied", func(_ *arbiter.Record, d *Data) { d.Snap = 97 }, DataInsane},
+		{"applied beyond the log", func(_ *arbiter.Record, d *Data) { d.Last.Index = 95 }, DataInconsistent},
+		{"commit beyond the log", func(_ *arbiter.Record, d *Data) { d.Commit, d.Applied, d.Last.Index = 96, 90, 95 }, DataInconsistent},
+		{"snapshot above applied", func(_ *arbiter.Record, d *Data) { d.Snap = 97 }, DataInconsistent},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {

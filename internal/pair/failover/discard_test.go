@@ -7,9 +7,9 @@ import "testing"
 func TestDiscardThatFails(t *testing.T) {
 	s := representative(Following)
 	tick := func(s State) (State, int) {
-		s.Site = NoAction
+		s.SiteAction = NoAction
 		n := 0
-		s, acts := Step(s, tickOf(edited(obsOf(EtcdLed), func(o *Obs) { o.Leader = idB })))
+		s, acts := Step(s, tickOf(edited(obsOf(EtcdHasLeader), func(o *Obs) { o.Leader = idB })))
 		for _, a := range acts {
 			if a.Kind == DiscardOldWALs {
 				n++
@@ -31,8 +31,8 @@ func TestDiscardThatFails(t *testing.T) {
 	s, _ = Step(s, Event{Kind: OldWALsDiscarded, Outcome: Failed})
 	s.Rec.Generation, s.Rec.WholeGeneration = s.Rec.Generation+1, s.Rec.Generation+1
 	s.Tok.Generation, s.Obs.Token.Generation = s.Rec.Generation, s.Rec.Generation
-	s.Site = NoAction
-	s.Seen = s.Rec.Generation
+	s.SiteAction = NoAction
+	s.HighestGeneration = s.Rec.Generation
 	_, acts := Step(s, tickOf(s.Obs))
 	if len(acts) == 0 || acts[len(acts)-1].Kind != DiscardOldWALs {
 		t.Errorf("in the next generation: %v", acts)

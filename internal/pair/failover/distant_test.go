@@ -7,11 +7,11 @@ func TestUnarmedMemberReadsOften(t *testing.T) {
 		"a read has failed":    func(s *State) { s.RecStatus = Unavailable },
 		"the record is absent": func(s *State) { s.RecStatus = Absent },
 		"another record":       func(s *State) { s.Rec.ID = "another" },
-		"a check bars it":      func(s *State) { s.Obs.Unfit = "timing" },
+		"a check bars it":      func(s *State) { s.Obs.BarringCheck = "timing" },
 	} {
 		for _, phase := range []Phase{Leading, Following} {
 			s := representative(phase)
-			s.RecAge = 0
+			s.RecordAge = 0
 			s.NoteAge = 0
 			tick := Event{Kind: Tick, Ticks: s.P.RecordBusy, Obs: s.Obs}
 			if _, actions := Step(s, tick); asks(actions, ReadRecord) {
@@ -33,11 +33,11 @@ func TestPromotedMemberIsNotComparedAgain(t *testing.T) {
 	lost := Event{Kind: Listed, Outcome: Failed}
 	for _, answers := range [][]Event{{voter, voter}, {lost, voter}, {voter, lost}} {
 		s := representative(Promoting)
-		s.Obs.Etcd = EtcdLed
+		s.Obs.Etcd = EtcdHasLeader
 		s.Obs.Learner = true
 		s.PromotionPending = true
 		for i, answer := range answers {
-			s.Site = LookAtList
+			s.SiteAction = ListMembers
 			s, _ = Step(s, answer)
 			var actions []Action
 			if s, actions = Step(s, Event{Kind: Tick, Obs: s.Obs}); asks(actions, Compare) {
@@ -49,8 +49,8 @@ func TestPromotedMemberIsNotComparedAgain(t *testing.T) {
 
 func TestSiteBlocks(t *testing.T) {
 	s := representative(Leaderless)
-	s.Preflight = None
-	s.Site = LookAtList
+	s.WALCheck = None
+	s.SiteAction = ListMembers
 	tick := Event{Kind: Tick, Obs: s.Obs}
 	if s.SiteBlocks(tick) {
 		t.Error("a read of the member list is ended long before the claim")
@@ -59,7 +59,7 @@ func TestSiteBlocks(t *testing.T) {
 	if !s.SiteBlocks(tick) {
 		t.Error("a claim that is due waits for a read of the member list")
 	}
-	if s.Site = NoAction; s.SiteBlocks(tick) {
+	if s.SiteAction = NoAction; s.SiteBlocks(tick) {
 		t.Error("nothing is out, and yet something blocks")
 	}
 }
@@ -70,16 +70,16 @@ func TestKeepsPairDown(t *testing.T) {
 		want bool
 	}{
 		"the link has healed":            {func(*State) {}, true},
-		"the other member is silent":     {func(s *State) { s.Obs.Peer = false }, false},
+		"the other member is silent":     {func(s *State) { s.Obs.PeerReachable = false }, false},
 		"it has answered all the time":   {func(s *State) { s.PeerGone = false }, false},
-		"the arbiter is not slow yet":    {func(s *State) { s.Held = 1 }, false},
+		"the arbiter is not slow yet":    {func(s *State) { s.SectionTicks = 1 }, false},
 		"the claim is won":               {func(s *State) { s.Phase = Rechecking }, false},
-		"a person has ordered the claim": {func(s *State) { s.ByOrder = true }, false},
+		"a person has ordered the claim": {func(s *State) { s.StoppedForOrder = true }, false},
 	} {
 		s := representative(Claiming)
-		s.Obs.Peer = true
+		s.Obs.PeerReachable = true
 		s.PeerGone = true
-		s.Held = s.P.RetryFor
+		s.SectionTicks = s.P.RetryFor
 		if c.edit(&s); s.KeepsPairDown() != c.want {
 			t.Errorf("%s: want %t", name, c.want)
 		}
@@ -89,10 +89,10 @@ func TestKeepsPairDown(t *testing.T) {
 // A member that was back before the stop has had its chance to elect a leader.
 func TestClaimBesideAMemberThatWasBackBeforeIsNotCutShort(t *testing.T) {
 	s := representative(Leaderless)
-	s.Preflight = None
+	s.WALCheck = None
 	s.NoLeader = 10 * s.P.ClaimAfter
 	s.PeerGone = true
-	s.Obs.Peer = true
+	s.Obs.PeerReachable = true
 	s, _ = Step(s, Event{Kind: Tick, Obs: s.Obs})
 	s, _ = Step(s, Event{Kind: Stopped, Outcome: Done})
 	s, _ = Step(s, Event{Kind: Tick, Ticks: s.P.RetryFor, Obs: s.Obs})

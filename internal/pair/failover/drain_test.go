@@ -10,7 +10,7 @@ import (
 // or just after, or loses the answer; the other agent never runs. The drain is completed all the
 // same, and undrain brings the pair back.
 func TestDrainKilledAtEveryAction(t *testing.T) {
-	for _, k := range []ActionKind{ReadRecord, TakeLead, Sample, Swap, RemoveVoter} {
+	for _, k := range []ActionKind{ReadRecord, TransferLeadership, Sample, Swap, RemoveVoter} {
 		for _, how := range []string{"before", "after", "forget", "lose", "nothing"} {
 			for _, leads := range []string{"a", "b"} {
 				t.Run(fmt.Sprintf("%s/%s/%s-leads", k, how, leads), func(t *testing.T) {
@@ -36,7 +36,7 @@ func TestDrainKilledAtEveryAction(t *testing.T) {
 							b.perform(b.queue[i])
 						}
 						run([]string{"kill", "b"}, []string{"tick", "5"}, []string{"start", "b", how})
-					} else if b.held[k] && (k != TakeLead || leads == "a") {
+					} else if b.held[k] && (k != TransferLeadership || leads == "a") {
 						t.Errorf("b was never at %s", k)
 					}
 					run([]string{"go", "b"}, []string{"write", "3"}, []string{"tick", "60"}, []string{"start", "a"}, []string{"tick", "20"})

@@ -16,12 +16,12 @@ func TestHoldDownCountsEveryLossAndNoDrain(t *testing.T) {
 		want    uint8
 	}{{"a loss", NotListed, 0, 4}, {"an old list", ListedVoter, 0, 4}, {"a drain", NotListed, idA, 3}} {
 		s := representative(Following)
-		s.HoldLevel, s.LossAge, s.List.Self = 3, 5, c.listed
-		s.Rec, s.Seen = recordOf(idB, "theirs"), 4
+		s.RecentLosses, s.LossAge, s.List.Self = 3, 5, c.listed
+		s.Rec, s.HighestGeneration = recordOf(idB, "theirs"), 4
 		s.Rec.Leaving, s.Rec.Drain = c.leaving, c.leaving != 0
 		s, _ = Step(s, tickOf(obsOf(EtcdNoLeader)))
-		if s.Phase != Lost || s.HoldLevel != c.want {
-			t.Errorf("%s: %s, level %d; want lost, %d", c.name, s.Phase, s.HoldLevel, c.want)
+		if s.Phase != Lost || s.RecentLosses != c.want {
+			t.Errorf("%s: %s, level %d; want lost, %d", c.name, s.Phase, s.RecentLosses, c.want)
 		}
 	}
 }

@@ -61,19 +61,19 @@ func golden(t *testing.T, path, got string) {
 // wear gives a state a past: no field that a step may reset has its zero value. On a tick the counters
 // stand where it does not move them.
 func wear(s *State, tick bool) {
-	s.PeerGone, s.Woken, s.WasLeader = true, true, true
-	s.StopLevel, s.Refused, s.StopStart = 3, TokenTail, 1
-	s.Retries, s.Equal, s.PromotionPending, s.HoldLevel, s.Purpose = 1, true, true, 2, ForMark
-	s.ReadForToken, s.TokStale, s.TokenAt, s.SwapWhy, s.DiscardedAt = true, true, 7, RecordForbidden, 1
+	s.PeerGone, s.RestartedAfterHeal, s.WasLeader = true, true, true
+	s.StopBackoffExponent, s.Refused, s.StopStart = 3, TokenTail, 1
+	s.TokenWaitReads, s.HashesEqual, s.PromotionPending, s.RecentLosses, s.Purpose = 1, true, true, 2, ForMark
+	s.ReadForToken, s.TokenStale, s.TokenAt, s.SwapWhy, s.DiscardedAt = true, true, 7, RecordForbidden, 1
 	s.NoLeader, s.PeerLost, s.PeerBack, s.LossAge = 18, 18, 15, 200
-	s.RecAge, s.ListAge, s.NoteAge, s.TokenAge = 20, 3, 30, 120
+	s.RecordAge, s.ListAge, s.NoteAge, s.TokenAge = 20, 3, 30, 120
 	if !tick {
 		s.NoLeader, s.PeerLost, s.PeerBack, s.LossAge = 5, 4, 3, 50
-		s.RecAge, s.ListAge, s.NoteAge, s.TokenAge = 1, 1, 1, 1
-		s.PreWait, s.StopWait, s.JoinWait, s.TokenWait, s.SwapWait = 1, 2, 3, 4, 5
-		s.Hold = 6
+		s.RecordAge, s.ListAge, s.NoteAge, s.TokenAge = 1, 1, 1, 1
+		s.LocalRetryBackoff, s.StopWait, s.JoinWait, s.EtcdWriteBackoff, s.SwapWait = 1, 2, 3, 4, 5
+		s.HoldDown = 6
 		if s.Phase == CatchingUp {
-			s.Hold, s.PromotionPending = 0, false
+			s.HoldDown, s.PromotionPending = 0, false
 		}
 	}
 }

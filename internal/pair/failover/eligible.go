@@ -76,7 +76,7 @@ func checkRecord(rec arbiter.Record, d Data, seen uint64) Reason {
 		return RecordGarbage
 	}
 	view := View{Rec: rec, Obs: Obs{Cluster: d.Cluster}}
-	return facts{View: &view, Persistent: &Persistent{Seen: seen}}.refusal(ToClaim)
+	return facts{View: &view, Persistent: &Persistent{HighestGeneration: seen}}.refusal(ToClaim)
 }
 
 // contradictory says whether the parts of the data contradict each other.
@@ -91,7 +91,7 @@ func checkData(rec arbiter.Record, d Data) Reason {
 	case d.Problem != None:
 		return d.Problem
 	case contradictory(d):
-		return DataInsane
+		return DataInconsistent
 	case rec.MarkGeneration == rec.Era() && d.Last.Index < rec.MarkIndex:
 		return RolledBack // P15
 	}
@@ -198,7 +198,7 @@ func KeepLog(rec arbiter.Record, d Data) Reason {
 	case d.Problem != None:
 		return d.Problem
 	case d.Applied > d.Last.Index || d.Commit > d.Last.Index || d.Snap > d.Applied:
-		return DataInsane
+		return DataInconsistent
 	case d.Confs.Unknown:
 		return UnknownConfChange
 	case removedByRaft(rec, d):

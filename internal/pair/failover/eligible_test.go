@@ -80,16 +80,16 @@ func TestEligibleByToken(t *testing.T) {
 		// P6.
 		{"P6 WAL unreadable", func(_ *arbiter.Record, d *Data) { d.Problem = WALUnreadable }, 0, WALUnreadable},
 		{"P6 database unreadable", func(_ *arbiter.Record, d *Data) { d.Problem = DatabaseUnreadable }, 0, DatabaseUnreadable},
-		{"P6 no member ID", func(_ *arbiter.Record, d *Data) { d.Member = 0 }, 0, DataInsane},
-		{"P6 no cluster ID", func(_ *arbiter.Record, d *Data) { d.Cluster = 0 }, 0, DataInsane},
-		{"P6 empty log", func(_ *arbiter.Record, d *Data) { d.Last = arbiter.Position{} }, 0, DataInsane},
+		{"P6 no member ID", func(_ *arbiter.Record, d *Data) { d.Member = 0 }, 0, DataInconsistent},
+		{"P6 no cluster ID", func(_ *arbiter.Record, d *Data) { d.Cluster = 0 }, 0, DataInconsistent},
+		{"P6 empty log", func(_ *arbiter.Record, d *Data) { d.Last = arbiter.Position{} }, 0, DataInconsistent},
 		{"P6 consistent_index at the end of the log", func(_ *arbiter.Record, d *Data) { d.Applied = 100 }, 0, None},
-		{"P6 consistent_index beyond the log", func(_ *arbiter.Record, d *Data) { d.Applied = 101 }, 0, DataInsane},
+		{"P6 consistent_index beyond the log", func(_ *arbiter.Record, d *Data) { d.Applied = 101 }, 0, DataInconsistent},
 		{"P6 commit at the end of the log", func(_ *arbiter.Record, d *Data) { d.Commit = 100 }, 0, None},
-		{"P6 commit beyond the log", func(_ *arbiter.Record, d *Data) { d.Commit = 101 }, 0, DataInsane},
+		{"P6 commit beyond the log", func(_ *arbiter.Record, d *Data) { d.Commit = 101 }, 0, DataInconsistent},
 		{"P6 snapshot at consistent_index", func(_ *arbiter.Record, d *Data) { d.Snap = 95 }, 0, None},
-		{"P6 snapshot above consistent_index", func(_ *arbiter.Record, d *Data) { d.Snap = 96 }, 0, DataInsane},
-		{"P6 entry of a term above the hard state's", func(_ *arbiter.Record, d *Data) { d.Last.Term = 6 }, 0, DataInsane},
+		{"P6 snapshot above consistent_index", func(_ *arbiter.Record, d *Data) { d.Snap = 96 }, 0, DataInconsistent},
+		{"P6 entry of a term above the hard state's", func(_ *arbiter.Record, d *Data) { d.Last.Term = 6 }, 0, DataInconsistent},
 
 		// P15: only a mark of the record's own generation counts.
 		{"P15 log ends at the mark", func(r *arbiter.Record, _ *Data) { r.MarkIndex = 100 }, 0, None},
@@ -247,7 +247,7 @@ func TestEligibleByName(t *testing.T) {
 // The zero values are eligible for nothing, alone and together.
 func TestEligibleZero(t *testing.T) {
 	for _, r := range []arbiter.Record{{}, baseRecord(), namedRecord()} {
-		if _, why := Eligible(r, Data{}, 0); why != DataInsane {
+		if _, why := Eligible(r, Data{}, 0); why != DataInconsistent {
 			t.Errorf("empty data: %q", why)
 		}
 	}

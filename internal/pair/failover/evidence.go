@@ -115,7 +115,7 @@ func (o *Obs) SetStatus(member, cluster, leader uint64) {
 	o.Leader = leader
 	o.Etcd = EtcdNoLeader
 	if leader != 0 {
-		o.Etcd = EtcdLed
+		o.Etcd = EtcdHasLeader
 	}
 }
 
@@ -152,7 +152,8 @@ func (o *Obs) SetToken(t Token) {
 
 // WithNewID is what is left of the observation when the WAL has got another member ID.
 func (o Obs) WithNewID(member, cluster uint64) Obs {
-	return Obs{Etcd: EtcdAway, Member: member, Cluster: cluster,
-		Version: o.Version, Other: o.Other, OtherVersion: o.OtherVersion, Peer: o.Peer, Unsafe: o.Unsafe,
+	return Obs{Etcd: EtcdUnreachable, Member: member, Cluster: cluster,
+		Version: o.Version, PeerID: o.PeerID, PeerVersion: o.PeerVersion, PeerReachable: o.PeerReachable,
+		Unsafe:      o.Unsafe,
 		Unsupported: o.Unsupported}
 }

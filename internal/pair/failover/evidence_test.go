@@ -80,8 +80,8 @@ func TestListOf(t *testing.T) {
 
 // An observation drops what a new answer of etcd has made stale, and keeps the rest.
 func TestObservation(t *testing.T) {
-	before := obsOf(EtcdLed)
-	before.Learner, before.Alarm, before.Unsafe, before.OtherVersion = true, true, true, v37
+	before := obsOf(EtcdHasLeader)
+	before.Learner, before.Alarm, before.Unsafe, before.PeerVersion = true, true, true, v37
 	step := func(name string, do, want func(o *Obs)) {
 		t.Helper()
 		same(t, name, edited(before, do), edited(before, want))
@@ -90,8 +90,8 @@ func TestObservation(t *testing.T) {
 		func(o *Obs) { o.Etcd, o.Leader = EtcdNoLeader, 0 })
 	step("another member answers", func(o *Obs) { o.SetStatus(idC, 99, idA) },
 		func(o *Obs) { o.Member, o.Cluster, o.Voters, o.TokenRead = idC, 99, Voters{}, false })
-	step("silent", func(o *Obs) { o.SetSilent(EtcdAway) }, func(o *Obs) {
-		o.Etcd, o.Leader, o.Learner, o.Alarm, o.Voters = EtcdAway, 0, false, false, Voters{}
+	step("silent", func(o *Obs) { o.SetSilent(EtcdUnreachable) }, func(o *Obs) {
+		o.Etcd, o.Leader, o.Learner, o.Alarm, o.Voters = EtcdUnreachable, 0, false, false, Voters{}
 	})
 	step("not in its own list", func(o *Obs) { same(t, "listed", o.SetMembers(pairOf(idB)), false) },
 		func(o *Obs) { o.Learner, o.Voters = false, Voters{} })
@@ -100,6 +100,6 @@ func TestObservation(t *testing.T) {
 		func(o *Obs) { o.Voters = VotersOf(learner) })
 	step("a token", func(o *Obs) { o.SetToken(Token{Present: true, EntryTerm: 5}) },
 		func(o *Obs) { o.Token = Token{Present: true} })
-	same(t, "a new ID", before.WithNewID(idC, 99), Obs{Etcd: EtcdAway, Member: idC, Cluster: 99,
-		Version: v36, Other: idB, OtherVersion: v37, Peer: true, Unsafe: true})
+	same(t, "a new ID", before.WithNewID(idC, 99), Obs{Etcd: EtcdUnreachable, Member: idC, Cluster: 99,
+		Version: v36, PeerID: idB, PeerVersion: v37, PeerReachable: true, Unsafe: true})
 }

@@ -6,20 +6,20 @@ type Flapping struct {
 	// Downtime grows by each tick in which nothing can be written, and shrinks by each other tick. So
 	// it grows only while the pair is down for more than half of the time.
 	Downtime uint32
-	Outages  uint8 // how many have begun since Downtime was zero, up to Params.Outages
+	Outages  uint8 // how many have begun since Downtime was zero, up to Params.FlapThreshold
 	Down     bool  // the last tick was part of an outage, so the next one begins none
 }
 
 // after returns the count after so many ticks with this observation. An agent whose own etcd was
 // restarted begins anew, so that the member that keeps running claims, not the one that crashes.
 func (f Flapping) after(o Obs, restarted bool, ticks uint32, p Params) Flapping {
-	lone := o.Etcd == EtcdLed && o.Voters.Count == 1
+	lone := o.Etcd == EtcdHasLeader && o.Voters.Count == 1
 	switch {
-	case p.Outages == 0, restarted, lone, o.Learner, o.Etcd == EtcdAway:
+	case p.FlapThreshold == 0, restarted, lone, o.Learner, o.Etcd == EtcdUnreachable:
 		return Flapping{}
-	case o.Etcd == EtcdNoLeader, o.Etcd == EtcdLed && o.Stalled:
+	case o.Etcd == EtcdNoLeader, o.Etcd == EtcdHasLeader && o.Stalled:
 		if !f.Down {
-			f.Outages = min(f.Outages+1, p.Outages)
+			f.Outages = min(f.Outages+1, p.FlapThreshold)
 		}
 		f.Down = true
 		f.Downtime = min(f.Downtime+ticks, 2*(p.ClaimAfter+p.HeadStart))
@@ -34,7 +34,7 @@ func (f Flapping) after(o Obs, restarted bool, ticks uint32, p Params) Flapping 
 
 // flaps says whether the outages count together. One or two do not, so that a single short
 // partition, with the election after it, is subject to claim-after alone.
-func (s *State) flaps() bool { return s.P.Outages != 0 && s.Outages >= s.P.Outages }
+func (s *State) flaps() bool { return s.P.FlapThreshold != 0 && s.Outages >= s.P.FlapThreshold }
 
 // flappedFor is the time that counts towards claim-after because the other member flaps.
 func (s *State) flappedFor() uint32 {

@@ -60,7 +60,7 @@ func checkForced(rec arbiter.Record, d Data, seen uint64) Reason {
 	case d.Problem != None:
 		return d.Problem
 	case contradictory(d):
-		return DataInsane
+		return DataInconsistent
 	}
 	if r := checkRecord(rec, d, seen); r != None {
 		return r
@@ -82,7 +82,7 @@ func checkForced(rec arbiter.Record, d Data, seen uint64) Reason {
 	case d.needsNewID() && d.OwnURLsUnknown:
 		return URLsUnknown
 	case !d.Confs.Last && d.Confs.Only:
-		return DataInsane // the last voter has the peer URL that the new ID needs
+		return DataInconsistent // the last voter has the peer URL that the new ID needs
 	}
 	return None
 }

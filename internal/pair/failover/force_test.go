@@ -81,7 +81,7 @@ func TestForced(t *testing.T) {
 	learner := []ConfMember{{ID: idA, Learner: true, PeerURLs: []string{url(idA)}}, {ID: idB, PeerURLs: []string{url(idB)}}}
 	for _, c := range []claimCase{
 		{"an older generation", nil, 0, None},
-		{"nobody's data, nobody named", func(r *arbiter.Record, d *Data) { r.Survivor.ID, d.Member = 0, 0 }, 0, DataInsane},
+		{"nobody's data, nobody named", func(r *arbiter.Record, d *Data) { r.Survivor.ID, d.Member = 0, 0 }, 0, DataInconsistent},
 		{"the fork's index is 1, its term not there", func(r *arbiter.Record, _ *Data) { r.Fork = arbiter.Position{Index: 1, Term: 6 << 32} }, 0, None},
 		{"the fork's index is 1, its term there", func(r *arbiter.Record, d *Data) {
 			r.Fork, r.ClaimEnd = arbiter.Position{Index: 1, Term: 2}, arbiter.Position{Index: 101, Term: 5}
@@ -92,7 +92,7 @@ func TestForced(t *testing.T) {
 		{"another record's token of this generation", func(_ *arbiter.Record, d *Data) { d.Token.RecordID, d.Token.Generation = "x", 5 }, 0, RecordElsewhere},
 		{"a bad token of a newer generation", func(_ *arbiter.Record, d *Data) { d.Token.Bad, d.Token.Generation = true, 6 }, 0, None},
 		{"the log ends at index 1", func(_ *arbiter.Record, d *Data) { d.Last.Index, d.Applied, d.Commit, d.Snap = 1, 1, 1, 0 }, 0, None},
-		{"an empty log of nobody", func(r *arbiter.Record, d *Data) { r.Survivor.ID, d.Member, d.Last.Index = 0, 0, 0 }, 0, DataInsane},
+		{"an empty log of nobody", func(r *arbiter.Record, d *Data) { r.Survivor.ID, d.Member, d.Last.Index = 0, 0, 0 }, 0, DataInconsistent},
 		{"a voter whose peer URLs are not known", func(_ *arbiter.Record, d *Data) { d.OwnURLsUnknown = true }, 0, None},
 		{"no token", func(_ *arbiter.Record, d *Data) { d.Token = Token{} }, 0, None},
 		{"a bad token, of whatever record", func(_ *arbiter.Record, d *Data) { d.Token = Token{Present: true, Bad: true, RecordID: "x"} }, 0, None},
@@ -127,10 +127,10 @@ func TestForced(t *testing.T) {
 		{"a learner whose promotion is in the tail", conf(idA, learner, nil, ConfChange{Kind: ChangePromote, ID: idA}), 0, None},
 
 		{"the data cannot be read", func(_ *arbiter.Record, d *Data) { d.Problem = WALUnreadable }, 0, WALUnreadable},
-		{"contradictory data", func(_ *arbiter.Record, d *Data) { d.Applied = 101 }, 0, DataInsane},
+		{"contradictory data", func(_ *arbiter.Record, d *Data) { d.Applied = 101 }, 0, DataInconsistent},
 		{"an empty log", func(_ *arbiter.Record, d *Data) { d.Last, d.Applied, d.Commit, d.Snap = arbiter.Position{}, 0, 0, 0 }, 0, ForcedLearner},
-		{"an empty log on which etcd ran", func(_ *arbiter.Record, d *Data) { d.Last, d.Problem = arbiter.Position{}, DataInsane }, 0, ForcedLearner},
-		{"no identity", func(_ *arbiter.Record, d *Data) { d.Cluster = 0 }, 0, DataInsane},
+		{"an empty log on which etcd ran", func(_ *arbiter.Record, d *Data) { d.Last, d.Problem = arbiter.Position{}, DataInconsistent }, 0, ForcedLearner},
+		{"no identity", func(_ *arbiter.Record, d *Data) { d.Cluster = 0 }, 0, DataInconsistent},
 		{"another cluster", func(_ *arbiter.Record, d *Data) { d.Cluster = 8 }, 0, RecordForeign},
 		{"a newer record was seen", nil, 6, RecordOld},
 		{"paused", func(r *arbiter.Record, _ *Data) { r.Pause = true }, 0, Paused},
@@ -143,7 +143,7 @@ func TestForced(t *testing.T) {
 		{"removed, and its peer URLs are not known", func(_ *arbiter.Record, d *Data) {
 			d.Confs, d.OwnURLsUnknown = FoldConfs(idA, pairOf(idB), []uint64{idA}, nil), true
 		}, 0, URLsUnknown},
-		{"no voter would be left for a moment", conf(idA, twin[:1], []uint64{idB}), 0, DataInsane},
+		{"no voter would be left for a moment", conf(idA, twin[:1], []uint64{idB}), 0, DataInconsistent},
 		{"as many members as can be removed", func(_ *arbiter.Record, d *Data) {
 			d.Confs.Remove[MaxRemove-1] = 1
 		}, 0, None},
@@ -155,7 +155,7 @@ func TestForced(t *testing.T) {
 		}, 0, ForcedLearner},
 		{"no member ID, nobody named", func(r *arbiter.Record, d *Data) {
 			r.Survivor.ID, *d = 0, Data{}
-		}, 0, DataInsane},
+		}, 0, DataInconsistent},
 		{"no generation is left", func(r *arbiter.Record, d *Data) { r.Generation = maxForced }, 0, RecordGarbage},
 		{"the last generation", func(r *arbiter.Record, d *Data) { r.Generation = maxForced - 1 }, 0, None},
 
@@ -306,7 +306,7 @@ func TestResurrected(t *testing.T) {
 		{"the survivor's", func(s *State) { s.Rec.Survivor.ID = idA }, RolledBack},
 		{"the survivor did not confirm: nothing shows that it led", func(s *State) { s.Rec.Confirmed = arbiter.Position{} }, None},
 		{"the record is not known", func(s *State) { s.RecStatus = Unavailable }, None},
-		{"a newer one was seen", func(s *State) { s.Seen = 9 }, None},
+		{"a newer one was seen", func(s *State) { s.HighestGeneration = 9 }, None},
 		{"no leader", func(s *State) { s.Obs.Etcd = EtcdNoLeader }, None},
 		{"nothing is known of etcd now", func(s *State) { s.Obs.Etcd = EtcdUnknown }, None},
 		{"the survivor's, the loser came back under a new ID", func(s *State) { s.Rec.Survivor.ID, s.Obs.Voters.IDs[1] = idA, idC }, None},
@@ -336,22 +336,22 @@ func TestResurrected(t *testing.T) {
 	} {
 		for _, p := range []Phase{Leading, Following} {
 			s := New(testParams, Own{})
-			s.Phase, s.RecStatus, s.RecKnown, s.Rec, s.Seen = p, Readable, true, namedRecord(), 4
+			s.Phase, s.RecStatus, s.RecordKnown, s.Rec, s.HighestGeneration = p, Readable, true, namedRecord(), 4
 			s.Rec.Survivor.ID, s.Rec.Confirmed, s.Rec.ClaimEnd = idB, arbiter.Position{Index: 120, Term: 6}, end
-			s.RecAge, entry = 0, arbiter.Position{Index: 130, Term: 7}
+			s.RecordAge, entry = 0, arbiter.Position{Index: 130, Term: 7}
 			leader := idA
 			if p == Following {
 				leader = idB
 			}
-			s.Obs = Obs{Etcd: EtcdLed, Member: idA, Leader: leader, Cluster: clusterID, TokenRead: true, Token: baseData().Token,
-				Voters: Voters{Count: 2, IDs: [2]uint64{idA, idB}}, Version: v36, Other: idB}
+			s.Obs = Obs{Etcd: EtcdHasLeader, Member: idA, Leader: leader, Cluster: clusterID, TokenRead: true, Token: baseData().Token,
+				Voters: Voters{Count: 2, IDs: [2]uint64{idA, idB}}, Version: v36, PeerID: idB}
 			c.edit(&s)
 			got, acts := Step(s, Event{Kind: Tick, Ticks: 1, Obs: s.Obs})
-			if got.Site == Sample {
+			if got.SiteAction == Sample {
 				got, acts = Step(got, Event{Kind: Sampled, Outcome: Done, Position: entry})
 			}
-			if fenced := got.Phase == Fenced; fenced != (c.why != None) || (fenced && (got.KeepDownFor != c.why || !got.KeepDown || len(acts) != 1 || acts[0].Kind != Stop)) {
-				t.Errorf("%s, %s: %s/%s %v", p, c.name, got.Phase, got.KeepDownFor, acts)
+			if fenced := got.Phase == Fenced; fenced != (c.why != None) || (fenced && (got.FenceReason != c.why || !got.FenceHeld || len(acts) != 1 || acts[0].Kind != Stop)) {
+				t.Errorf("%s, %s: %s/%s %v", p, c.name, got.Phase, got.FenceReason, acts)
 			}
 		}
 	}

@@ -10,8 +10,9 @@ import (
 // claim instead (P21). checkGiveBack decides, under the locks.
 func (m *machine) giveBack() bool {
 	s, rec := &m.s, &m.s.Rec
-	if s.P.GiveBack == 0 || s.Away < s.P.GiveBack || s.Obs.Runs || s.Obs.Unsupported ||
-		s.PreWait > 0 || s.RecStatus != Readable ||
+	if s.P.GiveBackAfter == 0 || s.DownTicks < s.P.GiveBackAfter || s.Obs.Running ||
+		s.Obs.Unsupported ||
+		s.LocalRetryBackoff > 0 || s.RecStatus != Readable ||
 		rec.Confirmed.Index != 0 || rec.WholeGeneration != 0 ||
 		rec.Survivor.ID != m.claimer() || s.LastClaim.Mark == 0 || m.refusal(ToClaim) != None ||
 		!m.emit(Action{Kind: Stop}) {
@@ -37,7 +38,7 @@ func checkGiveBack(rec arbiter.Record, d Data, own Own) Reason {
 	case d.Problem != None:
 		return d.Problem
 	case contradictory(d):
-		return DataInsane
+		return DataInconsistent
 	case rec.ID != own.RecordID || rec.WholeGeneration != 0 || !own.hasNonce(rec.ClaimNonce),
 		rec.Survivor.ID != d.Member, own.Mark == 0, rec.Confirmed.Index != 0:
 		return SwapLost
@@ -69,7 +70,7 @@ func (m *machine) onUndone() {
 		m.abortSection(AppendFailed)
 		return
 	}
-	// If it cannot be sent now, all of this is done again after PreWait.
+	// If it cannot be sent now, all of this is done again after LocalRetryBackoff.
 	m.swap(ForGiveBack, givenBack(s.Rec, s.LastClaim, s.Data, m.e.Stamp))
 	m.abortSection(EtcdDown)
 }

@@ -16,27 +16,27 @@ func TestSlowStart(t *testing.T) {
 		edit func(s *State, o *Obs)
 	}{
 		{"does not run", true, func(*State, *Obs) {}},
-		{"runs", false, func(_ *State, o *Obs) { o.Runs = true }},
-		{"never", false, func(s *State, _ *Obs) { s.P.GiveBack = 0 }},
+		{"runs", false, func(_ *State, o *Obs) { o.Running = true }},
+		{"never", false, func(s *State, _ *Obs) { s.P.GiveBackAfter = 0 }},
 		{"no record", false, func(s *State, _ *Obs) { s.RecStatus = Unavailable }},
 		{"paused", false, func(s *State, _ *Obs) { s.Rec.Pause = true }},
-		{"an older record", false, func(s *State, _ *Obs) { s.Seen = 3 }},
+		{"an older record", false, func(s *State, _ *Obs) { s.HighestGeneration = 3 }},
 		{"another survivor", false, func(s *State, _ *Obs) { s.Rec.Survivor.ID = idB }},
 		{"it has led", false, func(s *State, _ *Obs) { s.Rec.Confirmed.Index = 1 }},
 		{"given back already", false, func(s *State, _ *Obs) { s.Rec.WholeGeneration = 1 }},
 		{"no whole pair before", false, func(s *State, _ *Obs) { s.LastClaim.Mark = 0 }},
 	} {
 		s := New(testParams, Own{RecordID: "rec", Nonces: [4]string{"n"}, Mark: 1})
-		s.Phase, s.RecStatus, s.RecKnown, s.Seen = Leaderless, Readable, true, 2
+		s.Phase, s.RecStatus, s.RecordKnown, s.HighestGeneration = Leaderless, Readable, true, 2
 		s.Rec = arbiter.Record{ID: "rec", Generation: 2, ClaimNonce: "n", Survivor: arbiter.Member{ID: idA}}
-		o := Obs{Etcd: EtcdAway, Member: idA}
+		o := Obs{Etcd: EtcdUnreachable, Member: idA}
 		c.edit(&s, &o)
-		s.Away = testParams.GiveBack // it was down for long: a process that runs by now is waited for, too
+		s.DownTicks = testParams.GiveBackAfter // it was down for long: a process that runs by now is waited for, too
 		stopped := false
-		for range 3 * testParams.GiveBack {
+		for range 3 * testParams.GiveBackAfter {
 			next, acts := Step(s, Event{Kind: Tick, Obs: o})
 			s = next
-			s.Site, s.Arb = NoAction, NoAction // all answers are lost
+			s.SiteAction, s.ArbiterAction = NoAction, NoAction // all answers are lost
 			for _, a := range acts {
 				stopped = stopped || a.Kind == Stop
 			}
@@ -60,7 +60,7 @@ func TestCheckGiveBack(t *testing.T) {
 		{"appended", None, func(*arbiter.Record, *Data, *Own) {}},
 		{"not appended", None, func(_ *arbiter.Record, d *Data, _ *Own) { d.Last, d.Term, d.Commit = end, 5, 18 }},
 		{"unreadable", WALUnreadable, func(_ *arbiter.Record, d *Data, _ *Own) { d.Problem = WALUnreadable }},
-		{"insane", DataInsane, func(_ *arbiter.Record, d *Data, _ *Own) { d.Cluster = 0 }},
+		{"insane", DataInconsistent, func(_ *arbiter.Record, d *Data, _ *Own) { d.Cluster = 0 }},
 		{"another record", SwapLost, func(r *arbiter.Record, _ *Data, _ *Own) { r.ID = "other" }},
 		{"another claim", SwapLost, func(r *arbiter.Record, _ *Data, _ *Own) { r.ClaimNonce = "other" }},
 		{"another member", SwapLost, func(r *arbiter.Record, _ *Data, _ *Own) { r.Survivor.ID = idB }},
@@ -90,8 +90,8 @@ func TestCheckGiveBack(t *testing.T) {
 		d.Confs = Confs{Applied: Voters{Count: 2, IDs: pair}, Others: 1, Other: idB}
 		c.edit(&rec, &d, &own)
 		s := New(testParams, own)
-		s.Phase, s.Locked, s.GivingBack, s.Site = Deciding, true, true, ReadData
-		s.RecStatus, s.RecKnown, s.Rec, s.Seen = Readable, true, rec, 3
+		s.Phase, s.Locked, s.GivingBack, s.SiteAction = Deciding, true, true, ReadData
+		s.RecStatus, s.RecordKnown, s.Rec, s.HighestGeneration = Readable, true, rec, 3
 		next, _ := Step(s, Event{Kind: DataRead, Outcome: Done, Data: d})
 		if undone := next.Phase == Appending; next.Refused != c.want || undone != (c.want == None) {
 			t.Errorf("%s: %s, taken back %t, want %s", c.name, next.Refused, undone, c.want)
@@ -99,14 +99,14 @@ func TestCheckGiveBack(t *testing.T) {
 		if c.want != None {
 			continue
 		}
-		s.Obs.Store = StoreFaulty
+		s.Obs.Store = StoreProbeFailed
 		if no, _ := Step(s, Event{Kind: DataRead, Outcome: Done, Data: d}); no.Refused != StoreUntrusted {
 			t.Errorf("%s, by a store that breaks its promise: %s", c.name, no.Refused)
 		}
 		for o, why := range map[Outcome]Reason{Done: EtcdDown, Failed: AppendFailed} {
 			last, _ := Step(next, Event{Kind: Undone, Outcome: o})
-			if last.Refused != why || (last.Arb == Swap) != (o == Done) {
-				t.Errorf("%s: after the undo (%d) %s, the record is swapped %t", c.name, o, last.Refused, last.Arb == Swap)
+			if last.Refused != why || (last.ArbiterAction == Swap) != (o == Done) {
+				t.Errorf("%s: after the undo (%d) %s, the record is swapped %t", c.name, o, last.Refused, last.ArbiterAction == Swap)
 			}
 		}
 	}
@@ -153,17 +153,17 @@ func TestGivenBackRecord(t *testing.T) {
 // when etcd answers.
 func TestTimeWithoutEtcd(t *testing.T) {
 	for o, want := range map[Obs]uint32{
-		{Etcd: EtcdAway}: 4, {Etcd: EtcdAway, Runs: true}: 3, {Etcd: EtcdNoLeader}: 0,
+		{Etcd: EtcdUnreachable}: 4, {Etcd: EtcdUnreachable, Running: true}: 3, {Etcd: EtcdNoLeader}: 0,
 	} {
 		s := representative(Leaderless)
-		s.Away = 3
+		s.DownTicks = 3
 		s, _ = Step(s, tickOf(o))
-		same(t, "ticks without etcd", s.Away, want)
+		same(t, "ticks without etcd", s.DownTicks, want)
 	}
 	for wait, want := range map[uint32]bool{1: true, 2: false} {
 		s := after(Alone, func(s *State) {
-			s.Obs, s.Rec.Confirmed, s.LastClaim.Mark = obsOf(EtcdAway), arbiter.Position{}, 1
-			s.Away, s.PreWait = s.P.GiveBack, wait
+			s.Obs, s.Rec.Confirmed, s.LastClaim.Mark = obsOf(EtcdUnreachable), arbiter.Position{}, 1
+			s.DownTicks, s.LocalRetryBackoff = s.P.GiveBackAfter, wait
 		}, Event{Kind: Tick})
 		same(t, "the next attempt begins", s.GivingBack, want)
 	}

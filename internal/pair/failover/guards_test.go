@@ -36,7 +36,7 @@ func TestRolledBackAlone(t *testing.T) {
 		{"another record's token", 0, 0, 4, edited(old, func(t *Token) { t.RecordID = "x" }), Alone},
 	} {
 		s := after(Alone, func(s *State) {
-			s.Site = Sample
+			s.SiteAction = Sample
 			s.Rec.MarkGeneration, s.Rec.MarkIndex, s.Rec.WholeGeneration = c.markAt, c.mark, c.wholeAt
 		}, Event{Kind: Sampled, Outcome: Done, Position: arbiter.Position{Index: 500}, Token: c.token})
 		same(t, c.name, s.Phase, c.want)
@@ -45,34 +45,34 @@ func TestRolledBackAlone(t *testing.T) {
 
 // A pair whose record a copy may have claimed is evaluated only on an entry that it has committed.
 func TestEntryAgainstACopy(t *testing.T) {
-	claimed := func(s *State) { s.Rec, s.Site = recordOf(idA, "copy"), Sample }
+	claimed := func(s *State) { s.Rec, s.SiteAction = recordOf(idA, "copy"), Sample }
 	s := after(Leading, claimed, Event{Kind: Sampled, Outcome: Failed})
 	same(t, "no entry", s.Phase, Leading)
-	same(t, "the wait for the next entry", s.TokenWait, testParams.ListEvery)
+	same(t, "the wait for the next entry", s.EtcdWriteBackoff, testParams.ListInterval)
 
 	early := Event{Kind: Sampled, Outcome: Done}
 	s = after(Leading, claimed, early)
 	same(t, "an entry that proves nothing", s.Phase, Fenced)
-	same(t, "the wait of a fenced member", s.TokenWait, 0)
+	same(t, "the wait of a fenced member", s.EtcdWriteBackoff, 0)
 
 	s = after(Leading, func(s *State) { claimed(s); s.Obs.Token.Generation = 4 }, early)
 	same(t, "the token of the claim came meanwhile", s.Phase, Leading)
 
 	s = after(Leading, func(s *State) { s.Rec, s.Why = recordOf(idA, "copy"), CopyElsewhere },
 		Event{Kind: Tick})
-	same(t, "the record is not taken back yet", s.Site, Sample)
+	same(t, "the record is not taken back yet", s.SiteAction, Sample)
 }
 
 // An order stops no etcd while the store is not trusted, and its append is a forced one.
 func TestOrderGuards(t *testing.T) {
 	for _, p := range []Phase{Leaderless, Fenced} {
-		for _, store := range []StoreState{StoreTrusted, StoreFaulty} {
+		for _, store := range []StoreState{StoreTrusted, StoreProbeFailed} {
 			s := after(p, func(s *State) { s.Rec, s.Obs.Store = orderedRecord(), store }, Event{Kind: Tick})
-			same(t, p.String()+": carried out", s.ByOrder, store == StoreTrusted)
+			same(t, p.String()+": carried out", s.StoppedForOrder, store == StoreTrusted)
 		}
 	}
 	s := representative(Claiming)
-	s.Arb, s.Purpose, s.Forced = Swap, ForClaim, true
+	s.ArbiterAction, s.Purpose, s.Forced = Swap, ForClaim, true
 	_, acts := Step(s, Event{Kind: Swapped, Outcome: Done})
 	same(t, "the append is forced", acts[0].Forced, true)
 }
@@ -81,31 +81,31 @@ func TestOrderGuards(t *testing.T) {
 func TestMaintenanceGuards(t *testing.T) {
 	tick := Event{Kind: Tick}
 	for _, flag := range []string{"pause", "drain"} {
-		s := after(Leading, func(s *State) { *s.Rec.Flags()[flag], s.RecAge = true, s.P.RecordBusy }, tick)
-		same(t, flag+": the leader reads the record often", s.Arb, ReadRecord)
+		s := after(Leading, func(s *State) { *s.Rec.Flags()[flag], s.RecordAge = true, s.P.RecordBusy }, tick)
+		same(t, flag+": the leader reads the record often", s.ArbiterAction, ReadRecord)
 	}
 
-	s := after(CatchingUp, func(s *State) { s.Equal, s.Rec.Pause, s.Hold = true, true, 9 }, tick)
+	s := after(CatchingUp, func(s *State) { s.HashesEqual, s.Rec.Pause, s.HoldDown = true, true, 9 }, tick)
 	same(t, "a learner in a pause and a hold-down", s.Why, Paused)
 
 	over := edited(readOf(recordOf(idB, "theirs")), func(e *Event) { e.PauseOver = true })
-	s = after(Fenced, func(s *State) { s.Arb = ReadRecord }, over)
-	same(t, "the end of a pause under the locks", s.Arb, NoAction)
+	s = after(Fenced, func(s *State) { s.ArbiterAction = ReadRecord }, over)
+	same(t, "the end of a pause under the locks", s.ArbiterAction, NoAction)
 
-	s = after(Leading, func(s *State) { s.Rec.Leaving, s.Site = idB, Sample }, tick)
-	same(t, "a drain whose step is under way", s.Arb, NoAction)
+	s = after(Leading, func(s *State) { s.Rec.Leaving, s.SiteAction = idB, Sample }, tick)
+	same(t, "a drain whose step is under way", s.ArbiterAction, NoAction)
 
-	s = after(Leading, func(s *State) { s.Rec.Leaving, s.Site, s.SwapWait = idB, Sample, 1 },
+	s = after(Leading, func(s *State) { s.Rec.Leaving, s.SiteAction, s.SwapWait = idB, Sample, 1 },
 		Event{Kind: Sampled, Outcome: Done})
-	same(t, "the wait of a drain that cannot swap yet", s.TokenWait, testParams.ListEvery)
+	same(t, "the wait of a drain that cannot swap yet", s.EtcdWriteBackoff, testParams.ListInterval)
 
-	s = after(Leading, func(s *State) { s.Site = RemoveVoter }, Event{Kind: MemberChanged})
-	same(t, "the wait after a removal", s.TokenWait, testParams.ListEvery)
+	s = after(Leading, func(s *State) { s.SiteAction = RemoveVoter }, Event{Kind: MemberChanged})
+	same(t, "the wait after a removal", s.EtcdWriteBackoff, testParams.ListInterval)
 }
 
 // A comparison that fails does not hide that the survivor is silent.
 func TestSilentSurvivorStaysNamed(t *testing.T) {
-	s := after(CatchingUp, func(s *State) { s.Site, s.Why = Compare, SurvivorSilent },
+	s := after(CatchingUp, func(s *State) { s.SiteAction, s.Why = Compare, SurvivorSilent },
 		Event{Kind: Compared, Outcome: Failed})
 	same(t, "the reason", s.Why, SurvivorSilent)
 }

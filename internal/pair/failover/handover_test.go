@@ -61,8 +61,8 @@ func TestClaimIsDue(t *testing.T) {
 		"an election has two timeouts":      {10, 0, 0, 0, 22},
 	} {
 		due := func(peerLost, noLeader uint32) bool {
-			m := machine{s: State{P: Params{ClaimAfter: c.claimAfter, HeadStart: 2, Election: 10}}}
-			m.s.PeerLost, m.s.NoLeader, m.s.Obs.Lag = peerLost, noLeader, c.lag
+			m := machine{s: State{P: Params{ClaimAfter: c.claimAfter, HeadStart: 2, ElectionTimeout: 10}}}
+			m.s.PeerLost, m.s.NoLeader, m.s.Obs.ArbiterDelay = peerLost, noLeader, c.lag
 			return m.claimIsDue(c.headStarts)
 		}
 		if !due(c.peerLost, c.noLeader) || c.peerLost > 0 && due(c.peerLost-1, c.noLeader) ||

@@ -6,7 +6,7 @@ import "testing"
 // after it is no loss, and does not lengthen the next hold-down.
 func TestHoldDownCountsLosses(t *testing.T) {
 	s := representative(Promoting)
-	s.Removed, s.Site = false, LookAtList
+	s.Removed, s.SiteAction = false, ListMembers
 	l := joinable()
 	l.Self, l.Voters = ListedVoter, Voters{Count: 2, IDs: [2]uint64{idA, idB}}
 	s, _ = Step(s, Event{Kind: Listed, Outcome: Done, List: l})
@@ -15,19 +15,19 @@ func TestHoldDownCountsLosses(t *testing.T) {
 		s, _ = Step(s, Event{Kind: Tick, Obs: o})
 	}
 	tick(obsOf(EtcdNoLeader))
-	if s.Phase != Lost || s.HoldLevel != 0 {
-		t.Fatalf("after the promotion: %s, level %d; want lost, 0", s.Phase, s.HoldLevel)
+	if s.Phase != Lost || s.RecentLosses != 0 {
+		t.Fatalf("after the promotion: %s, level %d; want lost, 0", s.Phase, s.RecentLosses)
 	}
-	led := obsOf(EtcdLed)
+	led := obsOf(EtcdHasLeader)
 	led.Leader = idB
 	tick(led)
 	if s.Phase != Following {
 		t.Fatalf("with a leader: %s", s.Phase)
 	}
-	s.Rec.Generation, s.Seen = 5, 5 // the survivor claims again
+	s.Rec.Generation, s.HighestGeneration = 5, 5 // the survivor claims again
 	tick(obsOf(EtcdNoLeader))
-	if s.Phase != Lost || s.HoldLevel != 1 {
-		t.Errorf("after a loss within the window: %s, level %d; want lost, 1", s.Phase, s.HoldLevel)
+	if s.Phase != Lost || s.RecentLosses != 1 {
+		t.Errorf("after a loss within the window: %s, level %d; want lost, 1", s.Phase, s.RecentLosses)
 	}
 }
 
@@ -35,13 +35,13 @@ func TestHoldDownCountsLosses(t *testing.T) {
 // waits before it asks again.
 func TestDifferentHashesWait(t *testing.T) {
 	s := representative(CatchingUp)
-	s.P.MinRun, s.Site = 120, Compare
+	s.P.MinRun, s.SiteAction = 120, Compare
 	s, _ = Step(s, Event{Kind: Compared, Outcome: Done})
 	s, _ = Step(s, Event{Kind: Listed, Outcome: Failed}) // a busy survivor is spared all the more
 	for tick := 1; tick <= 30; tick++ {
 		s, _ = Step(s, tickOf(s.Obs))
-		if (s.Site == Compare) != (tick == 30) {
-			t.Fatalf("tick %d: %s, %s", tick, s.Why, s.Site)
+		if (s.SiteAction == Compare) != (tick == 30) {
+			t.Fatalf("tick %d: %s, %s", tick, s.Why, s.SiteAction)
 		}
 	}
 }

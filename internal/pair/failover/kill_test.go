@@ -10,8 +10,8 @@ import (
 // it is carried out or just after; it starts again, with its state directory or
 // without, and the pair becomes whole without a violation.
 func TestKilledAtEveryAction(t *testing.T) {
-	hit := map[ActionKind]int{TakeLead: 1, RemoveVoter: 1} // of a drain: drain_test.go
-	hit[UpdateURLs] = 1                                    // of a new address: TestNewAddress of the simulation
+	hit := map[ActionKind]int{TransferLeadership: 1, RemoveVoter: 1} // of a drain: drain_test.go
+	hit[UpdateURLs] = 1                                              // of a new address: TestNewAddress of the simulation
 	for _, k := range ActionKinds() {
 		for _, who := range []int{0, 1} {
 			for _, after := range []bool{false, true} {

@@ -236,10 +236,10 @@ func TestEligibleMore(t *testing.T) {
 		{"P10 a loser of another record", func(r *arbiter.Record, d *Data) { loser(r, d); d.Token.RecordID = "other" }, RolledBack},
 		{"P10 with the record's token no loser", func(r *arbiter.Record, d *Data) { loser(r, d); d.Token.Generation = 3 }, RolledBack},
 		{"P10 nobody named", func(r *arbiter.Record, d *Data) { loser(r, d); r.Survivor.ID = 0 }, RolledBack},
-		{"P6 a loser's data that contradict each other", func(r *arbiter.Record, d *Data) { loser(r, d); d.Commit = 101 }, DataInsane},
+		{"P6 a loser's data that contradict each other", func(r *arbiter.Record, d *Data) { loser(r, d); d.Commit = 101 }, DataInconsistent},
 		{"P6 an empty log and nothing else", func(r *arbiter.Record, d *Data) {
 			r.MarkGeneration, d.Last, d.Commit, d.Applied, d.Snap = 0, arbiter.Position{}, 0, 0, 0
-		}, DataInsane},
+		}, DataInconsistent},
 		{"P6 a log of one entry", func(r *arbiter.Record, d *Data) {
 			r.MarkGeneration, d.Last.Index, d.Commit, d.Applied, d.Snap, d.First, d.TokenIndex = 0, 1, 1, 1, 0, 1, 1
 		}, None},

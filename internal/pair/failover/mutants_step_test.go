@@ -58,8 +58,8 @@ func TestRecordMore(t *testing.T) {
 	if Readable.Reason() != None || Unread.Reason() != RecordUnread || RecordStatus(99).Reason() != RecordUnread {
 		t.Error("a record's status and its reason")
 	}
-	begun := State{P: testParams, Persistent: Persistent{LastClaim: own}, Election: Election{Preflight: notRun},
-		Timers: Timers{LossAge: 200, RecAge: 20, ListAge: 3, NoteAge: 30}}
+	begun := State{P: testParams, Persistent: Persistent{LastClaim: own}, Outage: Outage{WALCheck: notRun},
+		Timers: Timers{LossAge: 200, RecordAge: 20, ListAge: 3, NoteAge: 30}}
 	if s := New(testParams, own); s != begun {
 		t.Errorf("a new agent's state: %+v", s)
 	}
@@ -68,16 +68,16 @@ func TestRecordMore(t *testing.T) {
 // Counters stop at their limits, whatever the number of ticks, and at zero; a tick without a number is one.
 func TestCounters(t *testing.T) {
 	up := func(s *State) []*uint32 {
-		return []*uint32{&s.NoLeader, &s.PeerLost, &s.RecAge, &s.ListAge, &s.NoteAge, &s.TokenAge, &s.LossAge}
+		return []*uint32{&s.NoLeader, &s.PeerLost, &s.RecordAge, &s.ListAge, &s.NoteAge, &s.TokenAge, &s.LossAge}
 	}
 	limits := []uint32{18, 18, 20, 3, 30, 120, 200}
 	down := func(s *State) []*uint32 {
-		return []*uint32{&s.Hold, &s.JoinWait, &s.TokenWait, &s.PreWait, &s.SwapWait, &s.StopWait}
+		return []*uint32{&s.HoldDown, &s.JoinWait, &s.EtcdWriteBackoff, &s.LocalRetryBackoff, &s.SwapWait, &s.StopWait}
 	}
 	for _, c := range []struct{ n, by uint32 }{{0, 1}, {1, 1}, {2, 2}, {math.MaxUint32, math.MaxUint32}} {
 		for from := range uint32(4) {
 			s := representative(Deciding)
-			s.Site = ReadData
+			s.SiteAction = ReadData
 			for _, x := range append(up(&s), down(&s)...) {
 				*x = from
 			}
@@ -101,10 +101,10 @@ func TestCounters(t *testing.T) {
 	// etcd that does not run gains no time until its next stop, and is none without a leader.
 	s := representative(Leaderless)
 	s.StopWait, s.NoLeader = 3, 2
-	if s, _ = Step(s, Event{Kind: Tick, Obs: obsOf(EtcdAway)}); s.StopWait != 3 || s.NoLeader != 2 {
+	if s, _ = Step(s, Event{Kind: Tick, Obs: obsOf(EtcdUnreachable)}); s.StopWait != 3 || s.NoLeader != 2 {
 		t.Errorf("etcd away: wait %d, no leader %d", s.StopWait, s.NoLeader)
 	}
-	if s, _ = Step(s, Event{Kind: Tick, Obs: obsOf(EtcdLed)}); s.StopWait != 0 || s.NoLeader != 0 {
+	if s, _ = Step(s, Event{Kind: Tick, Obs: obsOf(EtcdHasLeader)}); s.StopWait != 0 || s.NoLeader != 0 {
 		t.Errorf("etcd led: wait %d, no leader %d", s.StopWait, s.NoLeader)
 	}
 }
@@ -113,7 +113,7 @@ func TestCounters(t *testing.T) {
 func TestPeerMemory(t *testing.T) {
 	with := func(e EtcdState, peer, contact bool) Obs {
 		o := obsOf(e)
-		o.Peer, o.Contact = peer, contact
+		o.PeerReachable, o.Contact = peer, contact
 		return o
 	}
 	type memory struct {
@@ -128,20 +128,20 @@ func TestPeerMemory(t *testing.T) {
 		n    uint32
 		want memory
 	}{
-		{"led, the peer is there", with(EtcdLed, true, true), 1, memory{was: true}},
-		{"led, the peer is silent", with(EtcdLed, false, false), 1, memory{lost: 6, was: true}},
-		{"led, the peer is silent for long", with(EtcdLed, false, false), 90, memory{lost: 8, was: true}},
+		{"led, the peer is there", with(EtcdHasLeader, true, true), 1, memory{was: true}},
+		{"led, the peer is silent", with(EtcdHasLeader, false, false), 1, memory{lost: 6, was: true}},
+		{"led, the peer is silent for long", with(EtcdHasLeader, false, false), 90, memory{lost: 8, was: true}},
 		{"no leader, the peer is there", with(EtcdNoLeader, true, true), 1, memory{gone: true, woken: true, back: 6, preflightKnown: true}},
 		{"no leader, for long", with(EtcdNoLeader, true, false), 90, memory{gone: true, woken: true, back: 15, lost: 18, preflightKnown: true}},
 		{"no leader, the peer is silent", with(EtcdNoLeader, false, false), 1, memory{gone: true, lost: 6, preflightKnown: true}},
-		{"etcd away, the peer is silent", with(EtcdAway, false, false), 1, memory{gone: true, lost: 5, preflightKnown: true}},
-		{"etcd away, the peer is there", with(EtcdAway, true, true), 1, memory{gone: true, woken: true, back: 6, preflightKnown: true}},
+		{"etcd away, the peer is silent", with(EtcdUnreachable, false, false), 1, memory{gone: true, lost: 5, preflightKnown: true}},
+		{"etcd away, the peer is there", with(EtcdUnreachable, true, true), 1, memory{gone: true, woken: true, back: 6, preflightKnown: true}},
 	} {
 		s := representative(Leaderless)
-		s.PeerGone, s.Woken, s.PeerBack, s.PeerLost, s.Preflight = true, true, 5, 5, None
-		s.Arb, s.Site = ReadRecord, LookAtList // nothing is to be done now
+		s.PeerGone, s.RestartedAfterHeal, s.PeerBack, s.PeerLost, s.WALCheck = true, true, 5, 5, None
+		s.ArbiterAction, s.SiteAction = ReadRecord, ListMembers // nothing is to be done now
 		s, _ = Step(s, Event{Kind: Tick, Obs: c.o, Ticks: c.n})
-		got := memory{s.PeerGone, s.Woken, s.PeerBack, s.PeerLost, s.WasLeader, s.TokStale, s.Preflight == None}
+		got := memory{s.PeerGone, s.RestartedAfterHeal, s.PeerBack, s.PeerLost, s.WasLeader, s.TokenStale, s.WALCheck == None}
 		if got != c.want {
 			t.Errorf("%s: %+v, want %+v", c.name, got, c.want)
 		}
@@ -149,8 +149,8 @@ func TestPeerMemory(t *testing.T) {
 	// After a long silence etcd is not given time to find the peer by itself.
 	for _, c := range []struct{ lost, back uint32 }{{39, 1}, {40, 9}} {
 		s := representative(Leaderless)
-		s.Arb, s.Site = ReadRecord, LookAtList
-		s.P.WakeAfter, s.P.ClaimAfter, s.PeerLost = 8, 60, c.lost
+		s.ArbiterAction, s.SiteAction = ReadRecord, ListMembers
+		s.P.RestartAfter, s.P.ClaimAfter, s.PeerLost = 8, 60, c.lost
 		if s, _ = Step(s, Event{Kind: Tick, Obs: with(EtcdNoLeader, true, true)}); s.PeerBack != c.back {
 			t.Errorf("silent for %d ticks, then there for %d", c.lost, s.PeerBack)
 		}
@@ -161,7 +161,7 @@ func TestPeerMemory(t *testing.T) {
 		t.Error("the peer's silence is not noticed")
 	}
 	s = representative(Leading)
-	if s, _ = Step(s, Event{Kind: Tick, Obs: with(EtcdLed, false, false)}); s.PeerGone {
+	if s, _ = Step(s, Event{Kind: Tick, Obs: with(EtcdHasLeader, false, false)}); s.PeerGone {
 		t.Error("a silent peer under a leader counts")
 	}
 }
@@ -173,9 +173,9 @@ func TestUnaskedWhileBusy(t *testing.T) {
 			for _, k := range append(EventKinds(), NoEvent) {
 				s := representative(p)
 				if out.onArbiter() {
-					s.Arb = out
+					s.ArbiterAction = out
 				} else {
-					s.Site = out
+					s.SiteAction = out
 				}
 				if k == Tick || (k != NoEvent && k == out.Reply()) {
 					continue
@@ -197,9 +197,9 @@ func TestSectionIsNudged(t *testing.T) {
 		want bool
 	}{
 		{"nothing is out", func(s *State) {}, true},
-		{"the data are being read", func(s *State) { s.Site = ReadData }, false},
-		{"the record is being read", func(s *State) { s.Arb = ReadRecord }, false},
-		{"a swap is out", func(s *State) { s.Arb = Swap }, false},
+		{"the data are being read", func(s *State) { s.SiteAction = ReadData }, false},
+		{"the record is being read", func(s *State) { s.ArbiterAction = ReadRecord }, false},
+		{"a swap is out", func(s *State) { s.ArbiterAction = Swap }, false},
 	} {
 		for _, p := range []Phase{Deciding, Claiming, Preparing} {
 			s := representative(p)
@@ -264,10 +264,10 @@ func TestStopWait(t *testing.T) {
 		{0, 9, 0, 5, 9, 1},
 	} {
 		s := representative(Deciding)
-		s.P.MinRun, s.P.MaxRun, s.StopLevel, s.Arb = c.min, c.most, c.level, ReadRecord
+		s.P.MinRun, s.P.MaxRun, s.StopBackoffExponent, s.ArbiterAction = c.min, c.most, c.level, ReadRecord
 		s, _ = Step(s, Event{Kind: RecordRead, Status: Forbidden, Random: c.random})
-		if s.Phase != Releasing || s.StopWait != c.want || s.StopLevel != c.next || s.Refused != RecordForbidden {
-			t.Errorf("%+v: %s, wait %d, level %d, %s", c, s.Phase, s.StopWait, s.StopLevel, s.Refused)
+		if s.Phase != Releasing || s.StopWait != c.want || s.StopBackoffExponent != c.next || s.Refused != RecordForbidden {
+			t.Errorf("%+v: %s, wait %d, level %d, %s", c, s.Phase, s.StopWait, s.StopBackoffExponent, s.Refused)
 		}
 	}
 }
@@ -283,9 +283,9 @@ func TestHoldDown(t *testing.T) {
 		{4, math.MaxUint32, 32, 1 << 31}, {8, math.MaxUint32, 32, math.MaxUint32}, {3, math.MaxUint32, 31, 3 << 28},
 	} {
 		s := representative(Joining)
-		s.P.HoldFirst, s.P.HoldMax, s.HoldLevel, s.Site = c.first, c.most, c.level, AddLearner
-		if s, _ = Step(s, Event{Kind: MemberChanged, Outcome: Done, ID: idC}); s.Phase != Preparing || s.Hold != c.want {
-			t.Errorf("%+v: %s, %d", c, s.Phase, s.Hold)
+		s.P.HoldFirst, s.P.HoldMax, s.RecentLosses, s.SiteAction = c.first, c.most, c.level, AddLearner
+		if s, _ = Step(s, Event{Kind: MemberChanged, Outcome: Done, ID: idC}); s.Phase != Preparing || s.HoldDown != c.want {
+			t.Errorf("%+v: %s, %d", c, s.Phase, s.HoldDown)
 		}
 	}
 }

@@ -122,7 +122,7 @@ func (s *site) carry(a Action, e *Event) {
 		default:
 			e.Outcome = Conflict
 		}
-	case Preflight, DiscardOldWALs:
+	case PrereadWAL, DiscardOldWALs:
 		e.Outcome = Done
 	case Stop:
 		if !s.locked {
@@ -185,14 +185,14 @@ func (s *site) carry(a Action, e *Event) {
 	case Restart:
 		s.startEtcd()
 		e.Outcome = Done
-	case LookAtList:
+	case ListMembers:
 		e.Outcome = Failed
 		if o := s.other(); w.link && o.alive() && o.etcd.leads {
 			e.Outcome, e.List = Done, s.list(o)
 		}
 	case RemoveLearner, AddLearner, Promote:
 		s.change(a, e)
-	case TakeLead:
+	case TransferLeadership:
 		e.Outcome = Failed
 		if w.prefer(s) {
 			e.Outcome = Done
@@ -217,11 +217,11 @@ func (s *site) carry(a Action, e *Event) {
 		}
 	case Sample:
 		e.Outcome = Failed
-		if v, l := s.obs(), s.w.leader(); v.Etcd == EtcdLed && v.Voters.Count == 2 { // a write through the pair
+		if v, l := s.obs(), s.w.leader(); v.Etcd == EtcdHasLeader && v.Voters.Count == 2 { // a write through the pair
 			l.etcd.log = append(l.etcd.log, entry{term: l.etcd.term})
 			s.w.replicate(l)
 		}
-		if s.obs().Etcd == EtcdLed {
+		if s.obs().Etcd == EtcdHasLeader {
 			e.Outcome, e.Position = Done, arbiter.Position{Index: uint64(d.commit), Term: d.log[d.commit-1].term}
 			e.Token = d.token(d.commit)
 		}

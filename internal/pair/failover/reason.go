@@ -4,7 +4,7 @@ package failover
 // The zero value means that nothing is in the way.
 type Reason uint8
 
-// notRun stands in State.Preflight while no preflight has answered. It has the value of
+// notRun stands in State.WALCheck while no PrereadWAL has answered. It has the value of
 // RecordUnread, because a preflight without a record has checked nothing and is repeated as well.
 const notRun = RecordUnread
 
@@ -45,11 +45,11 @@ const (
 	WALOld // from before etcd 3.5
 	WALInUse
 	DatabaseUnreadable
-	DataInsane   // the parts of the data directory contradict each other
-	RolledBack   // the data end before something that they once held
-	DiskFull     // not enough space for an append or a rewrite
-	ClaimEnd     // named by the record, but the log ends before the claim's own log end
-	WholeUnknown // named by the record, but the data lack the token that the whole note promises
+	DataInconsistent // the parts of the data directory contradict each other
+	RolledBack       // the data end before something that they once held
+	DiskFull         // not enough space for an append or a rewrite
+	ClaimEnd         // named by the record, but the log ends before the claim's own log end
+	WholeUnknown     // named by the record, but the data lack the token that the whole note promises
 
 	// Etcd.
 	EtcdUnsafe      // runs with --force-new-cluster, --unsafe-no-fsync or --pre-vote=false (A0)
@@ -160,8 +160,9 @@ var reasonText = [numReasons]text{
 	WALInUse: {"wal-in-use", "another process holds the WAL: stop it"},
 	DatabaseUnreadable: {"database-unreadable", "the database is damaged: let the other member " +
 		"lead, and this one rejoin with a fresh copy of the data"},
-	DataInsane: {"data-insane", "the WAL and the database are inconsistent (a partial restore?): " +
-		"let the other member lead, and this one rejoin with a fresh copy of the data"},
+	DataInconsistent: {"data-insane",
+		"the WAL and the database are inconsistent (a partial restore?): " +
+			"let the other member lead, and this one rejoin with a fresh copy of the data"},
 	RolledBack: {"rolled-back", "the data are older than what this member once held: its disk was " +
 		"restored, or a copy of its disk runs elsewhere and has to be stopped; let the other member " +
 		"lead, or force a claim"},

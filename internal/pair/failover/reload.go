@@ -10,7 +10,8 @@ type Reload struct {
 	OldTick, NewTick uint64
 	NewArbiter       bool // the record is in another place now
 	NewMode          bool // the agent begins or ceases to carry out what the core decides
-	Enforced         bool // it has carried that out so far, so a fence without locks is one that has failed
+	// It has carried that out so far, so a fence without locks is one that has failed.
+	Enforced bool
 }
 
 // Settled says whether the agent is between two operations: it neither stops etcd nor changes the
@@ -22,18 +23,18 @@ func (s *State) Settled() bool {
 	case Fenced:
 		return true
 	}
-	return !s.Locked && s.Site != Restart
+	return !s.Locked && s.SiteAction != Restart
 }
 
 // MustEnforce says whether a change of the mode has to wait, because the agent keeps down an etcd
 // that could lead alone. In another mode it would have to let that etcd run (P16).
 func (s *State) MustEnforce(r Reload) bool {
-	return r.NewMode && r.Enforced && s.Phase == Fenced && !s.Optional
+	return r.NewMode && r.Enforced && s.Phase == Fenced && !s.FenceOptional
 }
 
 // MayReload says whether Reloaded may be called now.
 func (s *State) MayReload(r Reload) bool {
-	return s.Settled() && s.Site == NoAction && s.Arb == NoAction && !s.MustEnforce(r)
+	return s.Settled() && s.SiteAction == NoAction && s.ArbiterAction == NoAction && !s.MustEnforce(r)
 }
 
 // Reloaded returns the state with the new settings, and what to do. Every timer keeps its time, and
@@ -48,10 +49,10 @@ func (s State) Reloaded(r Reload) (State, []Action) {
 	if r.NewMode {
 		m.s.forgetAttempts()
 	}
-	unwanted := r.NewMode || s.OnLoss && s.P.StopOnLoss && !r.Params.StopOnLoss
+	unwanted := r.NewMode || s.FenceTemporary && s.P.StopOnLoss && !r.Params.StopOnLoss
 	switch {
 	case s.Phase != Fenced || !unwanted:
-	case s.Locked && s.Optional:
+	case s.Locked && s.FenceOptional:
 		m.allowStart()
 	case r.NewMode: // it never got the locks, as is so for an agent that observes
 		m.s.CriticalSection = CriticalSection{}
@@ -62,10 +63,11 @@ func (s State) Reloaded(r Reload) (State, []Action) {
 
 func (s *State) convertTimers(from, to uint64) {
 	for _, ticks := range []*uint32{
-		&s.NoLeader, &s.PeerLost, &s.PeerBack, &s.Away, &s.Held,
-		&s.RecAge, &s.ListAge, &s.NoteAge, &s.TokenAge, &s.LossAge,
-		&s.PreWait, &s.StopWait, &s.JoinWait, &s.HashWait, &s.Hold, &s.TokenWait, &s.SwapWait,
-		&s.MoveWait, &s.Downtime,
+		&s.NoLeader, &s.PeerLost, &s.PeerBack, &s.DownTicks, &s.SectionTicks,
+		&s.RecordAge, &s.ListAge, &s.NoteAge, &s.TokenAge, &s.LossAge,
+		&s.LocalRetryBackoff, &s.StopWait, &s.JoinWait, &s.HashWait, &s.HoldDown, &s.EtcdWriteBackoff,
+		&s.SwapWait,
+		&s.UpdateURLsBackoff, &s.Downtime,
 	} {
 		*ticks = uint32((uint64(*ticks)*from + to/2) / to)
 	}
@@ -75,11 +77,11 @@ func (s *State) convertTimers(from, to uint64) {
 // version of one store must never be the condition of a swap in another.
 func (s *State) forgetRecord() {
 	s.Rec = arbiter.Record{}
-	s.RecVer = arbiter.Absent
-	s.RecKnown = false
+	s.RecordVersion = arbiter.Absent
+	s.RecordKnown = false
 	s.RecStatus = Unread
-	s.RecAge = max(s.P.RecordIdle, s.P.RecordBusy)
-	s.Seen = 0
+	s.RecordAge = max(s.P.RecordIdle, s.P.RecordBusy)
+	s.HighestGeneration = 0
 	s.StopVer = arbiter.Absent
 	s.SwapWait = 0
 	s.SwapWhy = None
@@ -90,10 +92,10 @@ func (s *State) forgetRecord() {
 func (s *State) forgetAttempts() {
 	s.StopLimits = StopLimits{}
 	s.StopWait = 0
-	s.PreWait = 0
+	s.LocalRetryBackoff = 0
 	s.JoinWait = 0
-	s.TokenWait = 0
-	s.MoveWait = 0
+	s.EtcdWriteBackoff = 0
+	s.UpdateURLsBackoff = 0
 	s.SwapWait = 0
 	s.SwapWhy = None
 }

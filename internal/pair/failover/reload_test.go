@@ -10,7 +10,7 @@ import (
 func TestReloadKeepsEveryTimer(t *testing.T) {
 	s := New(testParams, Own{})
 	s.Downtime = 10
-	s.HoldLevel = 3
+	s.RecentLosses = 3
 	timers := reflect.ValueOf(&s.Timers).Elem()
 	for i := range timers.NumField() {
 		timers.Field(i).SetUint(10)
@@ -21,8 +21,8 @@ func TestReloadKeepsEveryTimer(t *testing.T) {
 			t.Errorf("%s is %d ticks of half the length, want 20", timers.Type().Field(i).Name, ticks)
 		}
 	}
-	if s.Downtime != 20 || s.HoldLevel != 3 || len(actions) > 0 {
-		t.Errorf("downtime %d, hold level %d, actions %v", s.Downtime, s.HoldLevel, actions)
+	if s.Downtime != 20 || s.RecentLosses != 3 || len(actions) > 0 {
+		t.Errorf("downtime %d, hold level %d, actions %v", s.Downtime, s.RecentLosses, actions)
 	}
 }
 
@@ -31,8 +31,8 @@ func TestReloadOfAFencedMember(t *testing.T) {
 	stops.StopOnLoss = true
 	serves := testParams
 	serves.StopOnLoss = false
-	onLoss := CriticalSection{Locked: true, KeepDown: true, OnLoss: true, Optional: true}
-	couldLead := CriticalSection{Locked: true, KeepDown: true, OnLoss: true}
+	onLoss := CriticalSection{Locked: true, FenceHeld: true, FenceTemporary: true, FenceOptional: true}
+	couldLead := CriticalSection{Locked: true, FenceHeld: true, FenceTemporary: true}
 	for name, c := range map[string]struct {
 		section CriticalSection
 		reload  Reload
@@ -44,8 +44,8 @@ func TestReloadOfAFencedMember(t *testing.T) {
 		"could lead, another arbiter": {couldLead, Reload{Params: stops, NewArbiter: true}, "fenced"},
 		"could lead, on-loss serve":   {couldLead, Reload{Params: serves}, "fenced"},
 		"could lead, another mode":    {couldLead, Reload{Params: stops, NewMode: true, Enforced: true}, "pending"},
-		"its stop has failed":         {CriticalSection{KeepDown: true}, Reload{Params: stops, NewMode: true, Enforced: true}, "pending"},
-		"it has only observed":        {CriticalSection{KeepDown: true}, Reload{Params: stops, NewMode: true}, "starting"},
+		"its stop has failed":         {CriticalSection{FenceHeld: true}, Reload{Params: stops, NewMode: true, Enforced: true}, "pending"},
+		"it has only observed":        {CriticalSection{FenceHeld: true}, Reload{Params: stops, NewMode: true}, "starting"},
 	} {
 		s := State{P: stops, Phase: Fenced, CriticalSection: c.section}
 		c.reload.OldTick = 1
@@ -57,8 +57,8 @@ func TestReloadOfAFencedMember(t *testing.T) {
 			if releases := len(actions) == 1 && actions[0].Kind == Release; releases != (got == "releasing") {
 				t.Errorf("%s: %s, with the actions %v", name, got, actions)
 			}
-			if next.KeepDown != (got == "fenced") {
-				t.Errorf("%s: %s, and KeepDown is %t", name, got, next.KeepDown)
+			if next.FenceHeld != (got == "fenced") {
+				t.Errorf("%s: %s, and FenceHeld is %t", name, got, next.FenceHeld)
 			}
 		}
 		if got != c.want {
@@ -70,7 +70,7 @@ func TestReloadOfAFencedMember(t *testing.T) {
 func TestReloadWaitsForOperations(t *testing.T) {
 	for _, s := range []State{
 		{Phase: Deciding}, {Phase: Joining}, {Phase: Releasing},
-		{Phase: Leading, InFlight: InFlight{Arb: Swap}}, {Phase: Fenced, InFlight: InFlight{Site: Stop}},
+		{Phase: Leading, InFlight: InFlight{ArbiterAction: Swap}}, {Phase: Fenced, InFlight: InFlight{SiteAction: Stop}},
 	} {
 		if s.MayReload(Reload{}) {
 			t.Errorf("a reload in the phase %s, with %v out", s.Phase, s.InFlight)
@@ -79,8 +79,8 @@ func TestReloadWaitsForOperations(t *testing.T) {
 }
 
 func TestReloadForgetsTheOldArbiter(t *testing.T) {
-	s := State{P: testParams, Phase: Fenced, CriticalSection: CriticalSection{Locked: true, KeepDown: true}}
-	s.View = View{RecStatus: Readable, RecKnown: true, Rec: arbiter.Record{ID: "old"}, RecVer: arbiter.At("7")}
+	s := State{P: testParams, Phase: Fenced, CriticalSection: CriticalSection{Locked: true, FenceHeld: true}}
+	s.View = View{RecStatus: Readable, RecordKnown: true, Rec: arbiter.Record{ID: "old"}, RecordVersion: arbiter.At("7")}
 	s, _ = s.Reloaded(Reload{Params: testParams, OldTick: 1, NewTick: 1, NewArbiter: true})
 	if s.View != (View{}) {
 		t.Errorf("it still knows %+v", s.View)
@@ -91,24 +91,24 @@ func TestReloadForgetsTheOldArbiter(t *testing.T) {
 }
 
 func TestNewModeEndsThePausesAfterFailures(t *testing.T) {
-	s := State{P: testParams, Phase: Leaderless, StopLimits: StopLimits{Refused: LockFailed, StopLevel: 4}}
+	s := State{P: testParams, Phase: Leaderless, StopLimits: StopLimits{Refused: LockFailed, StopBackoffExponent: 4}}
 	s.StopWait = 500
-	s.PreWait = 500
+	s.LocalRetryBackoff = 500
 	s.NoLeader = 7
 	s, _ = s.Reloaded(Reload{Params: testParams, OldTick: 1, NewTick: 1, NewMode: true})
-	if s.StopWait+s.PreWait != 0 || s.StopLimits != (StopLimits{}) || s.NoLeader != 7 {
+	if s.StopWait+s.LocalRetryBackoff != 0 || s.StopLimits != (StopLimits{}) || s.NoLeader != 7 {
 		t.Errorf("%+v, %+v", s.StopLimits, s.Timers)
 	}
 }
 
 func TestMistypedArbiterDoesNotReleaseANewCluster(t *testing.T) {
 	s := State{P: testParams, Phase: Fenced}
-	s.CriticalSection = CriticalSection{Locked: true, KeepDown: true, KeepDownFor: Founded}
+	s.CriticalSection = CriticalSection{Locked: true, FenceHeld: true, FenceReason: Founded}
 	s.Obs.Founded = true
-	s.RecKnown = true
+	s.RecordKnown = true
 	for newArbiter, want := range map[bool]Phase{false: Releasing, true: Fenced} {
 		next, _ := s.Reloaded(Reload{Params: testParams, OldTick: 1, NewTick: 1, NewArbiter: newArbiter})
-		next.Arb = ReadRecord
+		next.ArbiterAction = ReadRecord
 		next, _ = Step(next, Event{Kind: RecordRead, Outcome: Done, Status: Absent})
 		if next.Phase != want {
 			t.Errorf("no record, and the arbiter is new: %t: %s, want %s", newArbiter, next.Phase, want)

@@ -13,21 +13,21 @@ func stalls(down, up, outages int, edit func(o *Obs, outage int)) int {
 	ticks := 0
 	for outage := range outages {
 		for i := range down + up {
-			o := obsOf(EtcdLed)
+			o := obsOf(EtcdHasLeader)
 			o.Stalled = i < down
-			o.Peer = !o.Stalled
-			o.Contact = o.Peer
+			o.PeerReachable = !o.Stalled
+			o.Contact = o.PeerReachable
 			edit(&o, outage)
 			ticks++
-			s.Arb = NoAction
+			s.ArbiterAction = NoAction
 			s, _ = Step(s, Event{Kind: Tick, Obs: o})
-			if s.Site == Preflight {
-				s, _ = Step(s, Event{Kind: Preflighted, Outcome: Done})
+			if s.SiteAction == PrereadWAL {
+				s, _ = Step(s, Event{Kind: WALPreread, Outcome: Done})
 			}
 			if s.Phase == Stopping {
 				return ticks
 			}
-			s.Site = NoAction
+			s.SiteAction = NoAction
 		}
 	}
 	return 0
@@ -41,13 +41,13 @@ func TestOutagesAddUp(t *testing.T) {
 	same(t, "down for half of the time", stalls(4, 4, 50, plain), 0)
 	same(t, "only the peer port is silent", stalls(5, 1, 10, func(o *Obs, _ int) { o.Stalled = false }), 0)
 	same(t, "the own etcd is the one that restarts",
-		stalls(5, 1, 10, func(o *Obs, outage int) { o.Start = uint32(outage) }), 0)
+		stalls(5, 1, 10, func(o *Obs, outage int) { o.StartID = uint32(outage) }), 0)
 }
 
 // A list that no claim explains counts only while it is seen, and another cluster's never does.
 func TestListWithoutAClaim(t *testing.T) {
 	listed := func(s State, e Event) State {
-		s.Site = LookAtList
+		s.SiteAction = ListMembers
 		e.Kind = Listed
 		s, _ = Step(s, e)
 		s, _ = Step(s, Event{Kind: Tick, Obs: s.Obs})
@@ -93,24 +93,24 @@ func TestHaltedEtcd(t *testing.T) {
 	s := representative(Lost)
 	s.P.StopOnLoss = true
 	var acts []Action
-	tick := func(l Launch) {
-		o := obsOf(EtcdAway)
-		o.Launch = l
-		s.Arb, s.Site = NoAction, NoAction
+	tick := func(l StartState) {
+		o := obsOf(EtcdUnreachable)
+		o.StartState = l
+		s.ArbiterAction, s.SiteAction = NoAction, NoAction
 		s, acts = Step(s, Event{Kind: Tick, Obs: o})
 	}
 	list := func() {
-		s.Site = LookAtList
+		s.SiteAction = ListMembers
 		s, acts = Step(s, Event{Kind: Listed, Outcome: Done, List: joinable()})
 	}
-	tick(LaunchHalted)
+	tick(StartStopped)
 	same(t, "halted: a stop", asks(acts, Stop), false)
 	list()
 	same(t, "halted: a learner", asks(acts, AddLearner), false)
 	same(t, "halted: the reason", s.Why, EtcdDown)
 	same(t, "a start has to wait", s.AwaitsLock(), true)
 
-	tick(LaunchAnnounced)
+	tick(StartAnnounced)
 	same(t, "announced: the locks", asks(acts, Stop), true)
 	s, _ = Step(s, Event{Kind: Stopped, Outcome: Done})
 	same(t, "a start has to wait under the locks", s.AwaitsLock(), false)
@@ -118,16 +118,16 @@ func TestHaltedEtcd(t *testing.T) {
 	same(t, "announced: a learner", asks(acts, AddLearner), false)
 
 	locked := s
-	tick(LaunchHalted)
+	tick(StartStopped)
 	same(t, "halted again", len(acts) == 1 && acts[0] == Action{Kind: Release, Halted: true}, true)
 
 	s = locked
-	tick(LaunchFree)
+	tick(StartAllowed)
 	list()
 	same(t, "etcd waits for the lock: a learner", asks(acts, AddLearner), true)
 
 	s = representative(Fenced)
-	tick(LaunchHalted)
+	tick(StartStopped)
 	same(t, "an overridden survivor's locks are given up", asks(acts, Release), false)
 }
 
@@ -141,8 +141,8 @@ func TestHaltedFormerSurvivor(t *testing.T) {
 		s.Rec.History[s.Rec.HistoryCount()] = arbiter.HistoryEntry{
 			First: s.Rec.Generation, Last: s.Rec.Generation, Survivor: idB, Forced: true}
 		s.Rec.History[s.Rec.HistoryCount()-2].Survivor = idA
-		halted := Event{Kind: Tick, Obs: obsOf(EtcdAway)}
-		halted.Obs.Launch = LaunchHalted
+		halted := Event{Kind: Tick, Obs: obsOf(EtcdUnreachable)}
+		halted.Obs.StartState = StartStopped
 		s, acts := Step(s, halted)
 		same(t, "the locks are taken", asks(acts, Stop), true)
 		s, _ = Step(s, Event{Kind: Stopped, Outcome: Done})
@@ -154,16 +154,16 @@ func TestHaltedFormerSurvivor(t *testing.T) {
 // A voter updates its URLs. A learner under former URLs is added anew.
 func TestFormerURLs(t *testing.T) {
 	moved := func(s *State) {
-		s.Obs.Moved = true
+		s.Obs.PeerURLsChanged = true
 		s.DiscardedAt = s.Rec.Generation
 		s.Rec.WholeGeneration = s.Rec.Generation
 	}
 	for p, want := range map[Phase]bool{Alone: true, Following: true, CatchingUp: false} {
-		same(t, p.String(), after(p, moved, Event{Kind: Tick}).Site == UpdateURLs, want)
+		same(t, p.String(), after(p, moved, Event{Kind: Tick}).SiteAction == UpdateURLs, want)
 	}
-	s := after(Alone, func(s *State) { moved(s); s.Site = UpdateURLs }, Event{Kind: MemberChanged})
+	s := after(Alone, func(s *State) { moved(s); s.SiteAction = UpdateURLs }, Event{Kind: MemberChanged})
 	s, _ = Step(s, Event{Kind: Tick, Obs: s.Obs})
-	same(t, "at once again", s.Site, NoAction)
+	same(t, "at once again", s.SiteAction, NoAction)
 
 	ms := []ConfMember{{ID: idB}, {ID: idC, Learner: true, PeerURLs: []string{"http://old"}}}
 	l := ListOf(ms, idC, []string{"http://new"}, "http://old")
@@ -175,14 +175,14 @@ func TestFormerURLs(t *testing.T) {
 func TestRestoredPairWritesItsToken(t *testing.T) {
 	for above, want := range map[uint64]bool{0: false, 1: true} {
 		s := representative(Leading)
-		s.NoteAge = s.P.ConfirmEach
-		s.Arb = ReadRecord
+		s.NoteAge = s.P.ConfirmInterval
+		s.ArbiterAction = ReadRecord
 		rec := s.Rec
 		rec.MarkGeneration = rec.Generation
 		rec.MarkIndex = s.Obs.Commit + above
 		s, _ = Step(s, readOf(rec))
 		same(t, "the mark is written", s.Purpose, ForMark)
-		same(t, "the token is written again", s.TokStale, want)
+		same(t, "the token is written again", s.TokenStale, want)
 	}
 }
 
@@ -190,11 +190,11 @@ func TestRestoredPairWritesItsToken(t *testing.T) {
 func TestNoTokenPollsForTheSurvivor(t *testing.T) {
 	pollsList := func(rec arbiter.Record, token bool) bool {
 		s := representative(Leaderless)
-		s.Rec, s.ListAge, s.Site, s.TokKnown = rec, s.P.ListEvery, NoAction, false
+		s.Rec, s.ListAge, s.SiteAction, s.TokenKnown = rec, s.P.ListInterval, NoAction, false
 		o := obsOf(EtcdNoLeader)
-		o.Peer, o.Contact, o.TokenRead = false, false, token
+		o.PeerReachable, o.Contact, o.TokenRead = false, false, token
 		s, _ = Step(s, Event{Kind: Tick, Obs: o})
-		return s.Site == LookAtList
+		return s.SiteAction == ListMembers
 	}
 	whole := representative(Leaderless).Rec
 	whole.Survivor.ID = idB

@@ -87,28 +87,28 @@ var refusals = []Refusal{
 		func(c facts) bool { return c.Obs.Denied }},
 	{"P22", EtcdUnseen, ToStopForClaim | ToBeArmed | ToRestart,
 		"etcd runs, and the agent cannot see whether it has a leader",
-		func(c facts) bool { return c.Obs.Etcd == EtcdBlind }},
+		func(c facts) bool { return c.Obs.Etcd == EtcdUnobservable }},
 	{"P22", EtcdAlarm, ToStopForClaim | ToBeArmed,
 		"etcd reports an error, or another alarm than NOSPACE",
-		func(c facts) bool { return c.Obs.Corrupt }},
+		func(c facts) bool { return c.Obs.OtherAlarm }},
 	{"A0", EtcdUnsafe, ToStopForClaim | ToRunOrder | ToBeArmed,
 		"etcd runs with a flag that breaks the rules",
 		func(c facts) bool { return c.Obs.Unsafe }},
 	{"A1", StoreNotTried, ToStopForClaim | ToRunOrder | ToBeArmed,
 		"the store was not probed yet",
-		func(c facts) bool { return c.Obs.Store == StoreUntested }},
+		func(c facts) bool { return c.Obs.Store == StoreNotProbed }},
 	{"A1", StoreUntrusted, ToStopForClaim | ToRunOrder | ToBeArmed,
 		"the store failed its probe",
-		func(c facts) bool { return c.Obs.Store == StoreFaulty }},
+		func(c facts) bool { return c.Obs.Store == StoreProbeFailed }},
 	{"P3", RecordMissing, ToStopForClaim | ToRunOrder | ToBeArmed,
 		"there is neither a record nor a token",
-		func(c facts) bool { return c.RecStatus == Absent && c.TokKnown && !c.Tok.Present }},
+		func(c facts) bool { return c.RecStatus == Absent && c.TokenKnown && !c.Tok.Present }},
 	{"P11", RecordUnread, ToStopForClaim | ToRunOrder | ToBeArmed,
 		"the last attempt to read the record failed",
 		func(c facts) bool { return c.RecStatus != Readable }},
 	{"P12", RecordUnread, ToRejoin,
 		"the record was never read",
-		func(c facts) bool { return !c.RecKnown }},
+		func(c facts) bool { return !c.RecordKnown }},
 	{"P3", RecordForeign, ToStopForClaim | ToRunOrder | ToClaim | ToBeArmed | ToServeAlone | ToRejoin,
 		"the record is another cluster's than the data",
 		func(c facts) bool { return c.foreign() && !c.founded() }},
@@ -126,7 +126,7 @@ var refusals = []Refusal{
 		func(c facts) bool { return c.hasToken() && c.Tok.RecordID != c.Rec.ID }},
 	{"P17", RecordOld, ToStopForClaim | ToRunOrder | ToClaim | ToBeArmed | ToServeAlone | ToRejoin,
 		"a higher generation of the record was seen before",
-		func(c facts) bool { return c.Rec.Generation < c.Seen }},
+		func(c facts) bool { return c.Rec.Generation < c.HighestGeneration }},
 	{"P19", Paused, ToStopForClaim | ToRunOrder | ToClaim | ToRejoin | ToBePromoted | ToRestart,
 		"the record has the pause flag",
 		func(c facts) bool { return c.Rec.Pause }},
@@ -139,10 +139,10 @@ var refusals = []Refusal{
 		func(c facts) bool { return c.Obs.Voters.Count != 2 }},
 	{"P4", TokenMissing, ToBeArmed,
 		"there is no token",
-		func(c facts) bool { return !c.TokKnown || !c.Tok.Present }},
+		func(c facts) bool { return !c.TokenKnown || !c.Tok.Present }},
 	{"P4", TokenMissing, ToStopForClaim,
 		"there is no token, and the record does not name this member",
-		func(c facts) bool { return c.TokKnown && !c.Tok.Present && c.Rec.Survivor.ID != c.Self }},
+		func(c facts) bool { return c.TokenKnown && !c.Tok.Present && c.Rec.Survivor.ID != c.Self }},
 	{"P4", TokenBad, ToBeArmed,
 		"the token's key holds something else",
 		func(c facts) bool { return c.Tok.Bad }},
@@ -200,11 +200,11 @@ var refusals = []Refusal{
 		func(c facts) bool { return c.Obs.Unsupported }},
 	{"P22", Barred, ToStopForClaim | ToRejoin | ToRestart | ToStopOnLoss,
 		"another check bars this member",
-		func(c facts) bool { return c.Obs.Unfit != "" }},
+		func(c facts) bool { return c.Obs.BarringCheck != "" }},
 }
 
 // hasToken says whether this member's token is known and can be read.
-func (v *View) hasToken() bool { return v.TokKnown && v.Tok.Present && !v.Tok.Bad }
+func (v *View) hasToken() bool { return v.TokenKnown && v.Tok.Present && !v.Tok.Bad }
 
 // foreign says whether this member's data are known to be of another cluster than the record.
 func (v *View) foreign() bool { return v.Obs.Cluster != 0 && v.Rec.ClusterID != v.Obs.Cluster }
@@ -212,7 +212,7 @@ func (v *View) foreign() bool { return v.Obs.Cluster != 0 && v.Rec.ClusterID != 
 // otherGeneration says whether this member's token is known to be of another generation than the
 // record.
 func (c facts) otherGeneration() bool {
-	return c.TokKnown && (c.Tok.Generation < c.Rec.Era() || c.Tok.Generation > c.Rec.Generation)
+	return c.TokenKnown && (c.Tok.Generation < c.Rec.Era() || c.Tok.Generation > c.Rec.Generation)
 }
 
 // unclaimed says whether a lone leader became alone without a claim. Either the record names
@@ -240,13 +240,13 @@ func (c facts) removedByHand() bool {
 	rec := &c.Rec
 	return rec.Survivor.ID == 0 || rec.Survivor.ID == c.Self ||
 		rec.WholeGeneration == rec.Generation && slices.Contains(rec.WholeMembers[:], c.Self) ||
-		c.TokKnown && c.Tok.Present && c.Tok.RecordID == rec.ID && c.Tok.Generation == rec.Generation
+		c.TokenKnown && c.Tok.Present && c.Tok.RecordID == rec.ID && c.Tok.Generation == rec.Generation
 }
 
 // invited says whether a site without data finds a learner that waits for it, as kubeadm join adds
 // one. The site takes that ID, because whoever added the learner will promote it.
 func (v *View) invited() bool {
-	return v.Obs.Blank && v.Obs.Joins && v.List.Leftover != 0 && v.List.Unstarted
+	return v.Obs.Blank && v.Obs.JoinsExisting && v.List.Leftover != 0 && v.List.Unstarted
 }
 
 // addedByHand says whether the site is invited while no claim is open. A person then changes the

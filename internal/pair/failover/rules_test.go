@@ -14,15 +14,15 @@ func TestRefusedOperations(t *testing.T) {
 		edit func(s *State)
 	}{
 		{EtcdUnsafe, stop | ToServeAlone, func(s *State) { s.Obs.Unsafe = true }},
-		{StoreNotTried, stop, func(s *State) { s.Obs.Store = StoreUntested }},
-		{StoreUntrusted, stop, func(s *State) { s.Obs.Store = StoreFaulty }},
+		{StoreNotTried, stop, func(s *State) { s.Obs.Store = StoreNotProbed }},
+		{StoreUntrusted, stop, func(s *State) { s.Obs.Store = StoreProbeFailed }},
 		{RecordMissing, stop, func(s *State) { s.RecStatus, s.Tok = Absent, Token{} }},
 		{RecordForbidden, stop, func(s *State) { s.RecStatus = Forbidden }},
-		{RecordGarbage, stop | ToRejoin, func(s *State) { s.RecStatus, s.RecKnown = Garbage, false }},
+		{RecordGarbage, stop | ToRejoin, func(s *State) { s.RecStatus, s.RecordKnown = Garbage, false }},
 		{RecordForeign, trust, func(s *State) { s.Obs.Cluster++ }},
 		{Founded, stop | ToClaim | ToServeAlone, func(s *State) { s.Obs.Founded = true }},
 		{FoundedInUse, trust, func(s *State) { s.Obs.Founded, s.Obs.InUse = true, true }},
-		{RecordOld, trust, func(s *State) { s.Seen++ }},
+		{RecordOld, trust, func(s *State) { s.HighestGeneration++ }},
 		{Paused, ToStopForClaim | ToRunOrder | ToClaim | ToRejoin | ToBePromoted | ToRestart,
 			func(s *State) { s.Rec.Pause = true }},
 		{Drained, ToBeArmed | ToRejoin | ToBePromoted | ToWriteToken,
@@ -48,5 +48,5 @@ func TestOffline(t *testing.T) {
 	s, first := Offline(testParams, Own{})
 	same(t, "the first action", first.Kind, Stop)
 	s, _ = Step(s, Event{Kind: Stopped, Outcome: Done})
-	same(t, "under the locks", s.InFlight, InFlight{Arb: ReadRecord, ReadUnderLocks: true})
+	same(t, "under the locks", s.InFlight, InFlight{ArbiterAction: ReadRecord, ReadUnderLocks: true})
 }

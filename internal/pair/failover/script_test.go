@@ -246,7 +246,7 @@ func (w *world) command(cmd string, as []string) error {
 		s.etcd.leads = false
 		s.etcd.start++
 	case "store": // what the probe of the arbiter's store says
-		s.trust = map[string]StoreState{"trusted": StoreTrusted, "untested": StoreUntested, "faulty": StoreFaulty}[arg(1)]
+		s.trust = map[string]StoreState{"trusted": StoreTrusted, "untested": StoreNotProbed, "faulty": StoreProbeFailed}[arg(1)]
 	case "segments": // the WAL has come to this one
 		s.etcd.segment = uint64(num(1))
 	case "purge": // what is committed leaves the log
@@ -395,7 +395,7 @@ func (w *world) show() {
 			st = "down"
 		case e.leads:
 			st = "leads"
-		case s.obs().Etcd == EtcdLed:
+		case s.obs().Etcd == EtcdHasLeader:
 			st = "follows"
 		}
 		var l []string

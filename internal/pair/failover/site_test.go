@@ -58,7 +58,7 @@ func (s *site) print(e Event, before, after State, acts []Action) {
 			n = fmt.Sprintf("%s(g%d)", n, a.Generation)
 		}
 		as = append(as, n)
-		poll = poll && (a.Kind == ReadRecord || a.Kind == LookAtList || a.Kind == Compare)
+		poll = poll && (a.Kind == ReadRecord || a.Kind == ListMembers || a.Kind == Compare)
 	}
 	if before.Phase == after.Phase && before.Why == after.Why && poll {
 		return
@@ -95,7 +95,7 @@ func ids(l []uint64) string {
 // check is what must hold of every step.
 func (s *site) check(before, after State, acts []Action) {
 	w := s.w
-	slots := map[bool]int{before.Arb != NoAction && after.Arb == before.Arb: 0}
+	slots := map[bool]int{before.ArbiterAction != NoAction && after.ArbiterAction == before.ArbiterAction: 0}
 	clear(slots)
 	for _, a := range acts {
 		slots[a.Kind.onArbiter()]++
@@ -114,7 +114,7 @@ func (s *site) check(before, after State, acts []Action) {
 			if a.Claim && after.LastClaim.Nonces[0] != a.Record.ClaimNonce {
 				w.violation("%s claims with a nonce that it will not know again (P1)", s.name)
 			}
-			if a.Claim != (after.Purpose == ForClaim || after.Purpose == ForReassert || after.Purpose == ForGiveBack) || (!a.Claim && a.Record.Generation != max(1, before.Rec.Generation, after.Rec.Generation)) {
+			if a.Claim != (after.Purpose == ForClaim || after.Purpose == ForUnlockedClaim || after.Purpose == ForGiveBack) || (!a.Claim && a.Record.Generation != max(1, before.Rec.Generation, after.Rec.Generation)) {
 				w.violation("%s changes the generation without a claim (P2)", s.name)
 			}
 		case Rewrite:
@@ -124,25 +124,25 @@ func (s *site) check(before, after State, acts []Action) {
 			}
 			s.added = 0
 		case WriteToken:
-			if after.Phase != Leading || a.Generation != after.Rec.Generation || after.RecAge != 0 {
+			if after.Phase != Leading || a.Generation != after.Rec.Generation || after.RecordAge != 0 {
 				w.violation("%s writes a token of a generation that was not just read (P14)", s.name)
 			}
 		case Release:
-			if after.KeepDown {
+			if after.FenceHeld {
 				w.violation("%s releases an etcd that has to stay down (P16)", s.name)
 			}
 		}
 	}
-	if slots[true] > 1 || slots[false] > 1 || (before.Arb != NoAction && len(acts) > 0 && slots[true] > 0 && after.Arb == NoAction) {
+	if slots[true] > 1 || slots[false] > 1 || (before.ArbiterAction != NoAction && len(acts) > 0 && slots[true] > 0 && after.ArbiterAction == NoAction) {
 		w.violation("%s has two actions in one slot", s.name)
 	}
-	if (after.Arb == NoAction) != (!s.out(true) && slots[true] == 0) || (after.Site == NoAction) != (!s.out(false) && slots[false] == 0) {
+	if (after.ArbiterAction == NoAction) != (!s.out(true) && slots[true] == 0) || (after.SiteAction == NoAction) != (!s.out(false) && slots[false] == 0) {
 		w.violation("%s lost track of what is out", s.name)
 	}
-	if after.Arb == NoAction && after.Site == NoAction {
+	if after.ArbiterAction == NoAction && after.SiteAction == NoAction {
 		switch after.Phase {
 		case Stopping, Deciding, Claiming, Appending, Rechecking, Releasing, Joining, Preparing:
-			if next, as := Step(after, Event{Kind: Tick, Ticks: after.P.ListEvery, Obs: after.Obs}); len(as) == 0 && next.Phase == after.Phase {
+			if next, as := Step(after, Event{Kind: Tick, Ticks: after.P.ListInterval, Obs: after.Obs}); len(as) == 0 && next.Phase == after.Phase {
 				w.violation("%s is stuck in %s", s.name, after.Phase)
 			}
 		}

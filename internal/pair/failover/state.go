@@ -9,30 +9,31 @@ type Params struct {
 	// HeadStart is a delay. It is added to ClaimAfter once or twice, so that the two agents do not
 	// both stop their etcd for the same claim. See headStarts.
 	HeadStart uint32
-	// Election is one election timeout of etcd.
-	Election uint32
-	// WakeAfter is how long the other member must answer again, while there is still no leader, before
-	// the member with the lower ID restarts its etcd. The other one waits WakeOther longer. See
-	// restartAfterPartition.
-	WakeAfter uint32
-	WakeOther uint32
+	// ElectionTimeout is one election timeout of etcd.
+	ElectionTimeout uint32 `json:"Election"`
+	// RestartAfter is how long the other member must answer again, while there is still no leader,
+	// before the member with the lower ID restarts its etcd. The other one waits RestartStagger
+	// longer. See restartAfterPartition.
+	RestartAfter   uint32 `json:"WakeAfter"`
+	RestartStagger uint32 `json:"WakeOther"`
 
 	// The intervals at which the record and the survivor's member list are polled.
 	RecordIdle  uint32 // the record, by an armed member of a pair with a leader
 	RecordAlone uint32 // the record, by a survivor that leads alone; at most RecordIdle
 	RecordBusy  uint32 // the record otherwise: leaderless, lost, or in a pair that is not armed
-	ListEvery   uint32 // the member list; also the pause before a failed call is repeated
+	// ListInterval is for the member list. It is also the pause before a failed call is repeated.
+	ListInterval uint32 `json:"ListEvery"`
 
-	// ConfirmEach is the interval between two confirmations or commit marks (P10, P15).
-	ConfirmEach uint32
+	// ConfirmInterval is the interval between two confirmations or commit marks (P10, P15).
+	ConfirmInterval uint32 `json:"ConfirmEach"`
 
-	// The token is renewed so that its entry stays in the WAL (P5, P14). That needs at least TokenFew
-	// new entries, and never happens if TokenFew is zero. It then happens after about TokenEach, and
-	// at the latest after twice that; or after a sixth of TokenEach if the WAL has TokenSegs new
-	// segments.
-	TokenEach uint32
-	TokenFew  uint32
-	TokenSegs uint32
+	// The token is renewed so that its entry stays in the WAL (P5, P14). That needs at least
+	// TokenMinEntries new entries, and never happens if TokenMinEntries is zero. It then happens after
+	// about TokenRenewAfter, and at the latest after twice that; or after a sixth of TokenRenewAfter
+	// if the WAL has TokenMaxSegments new segments.
+	TokenRenewAfter  uint32 `json:"TokenEach"`
+	TokenMinEntries  uint32 `json:"TokenFew"`
+	TokenMaxSegments uint32 `json:"TokenSegs"`
 
 	// MinRun and MaxRun bound the back-off after a failed claim: etcd runs for that long before it is
 	// stopped again (P7).
@@ -40,9 +41,9 @@ type Params struct {
 	MaxRun uint32
 	// RetryFor is how long a claim repeats calls that the arbiter does not answer. Zero: never.
 	RetryFor uint32
-	// GiveBack is how long a survivor's etcd may fail to start before the claim is given back (P21).
-	// Zero: for ever.
-	GiveBack uint32
+	// GiveBackAfter is how long a survivor's etcd may fail to start before the claim is given back
+	// (P21). Zero: for ever.
+	GiveBackAfter uint32 `json:"GiveBack"`
 
 	// The hold-down delays the promotion of a member that keeps losing (F35). A loss counts if it
 	// comes within HoldWindow of the last rejoin. The fourth in a row waits HoldFirst, and each
@@ -51,8 +52,9 @@ type Params struct {
 	HoldMax    uint32
 	HoldWindow uint32
 
-	// Outages is the number of outages in a row from which their times add up (P26). Zero: never.
-	Outages uint8
+	// FlapThreshold is the number of outages in a row from which their times add up (P26). Zero:
+	// never.
+	FlapThreshold uint8 `json:"Outages"`
 	// StopOnLoss has the loser keep its etcd stopped until it rejoins (P25).
 	StopOnLoss bool
 }
@@ -113,21 +115,21 @@ type EtcdState uint8
 
 // The states of etcd.
 const (
-	EtcdUnknown  EtcdState = iota
-	EtcdAway               // not running, hung, or its peer port is silent
-	EtcdNoLeader           // it says so, or it has not opened its client port for want of a leader
-	EtcdLed                // it has a leader
-	EtcdBlind              // it runs, and the agent cannot see whether it has a leader (P22)
+	EtcdUnknown      EtcdState = iota
+	EtcdUnreachable            // not running, hung, or its peer port is silent
+	EtcdNoLeader               // it says so, or it has not opened its client port for want of a leader
+	EtcdHasLeader              // it has a leader
+	EtcdUnobservable           // it runs, and the agent cannot see whether it has a leader (P22)
 )
 
-// Launch says whether etcd's service manager may start an etcd that does not run (P27).
-type Launch uint8
+// StartState says whether etcd's service manager may start an etcd that does not run (P27).
+type StartState uint8
 
 // The states of the service manager.
 const (
-	LaunchFree      Launch = iota // etcd runs, or may be started at any moment without notice
-	LaunchHalted                  // etcd was stopped, and its next start will be announced
-	LaunchAnnounced               // etcd is about to start, with flags that are not known yet
+	StartAllowed   StartState = iota // etcd runs, or may be started at any moment without notice
+	StartStopped                     // etcd was stopped, and its next start will be announced
+	StartAnnounced                   // etcd is about to start, with flags that are not known yet
 )
 
 // StoreState is the result of the probe of the store's compare-and-swap (A1).
@@ -135,9 +137,9 @@ type StoreState uint8
 
 // The states of the store.
 const (
-	StoreTrusted  StoreState = iota // no fault is known
-	StoreUntested                   // not probed yet, or the probe could not run
-	StoreFaulty                     // it failed the probe
+	StoreTrusted     StoreState = iota // no fault is known
+	StoreNotProbed                     // not probed yet, or the probe could not run
+	StoreProbeFailed                   // it failed the probe
 )
 
 // Reason returns why no member may claim with a store in this state, or None.
@@ -145,7 +147,7 @@ func (s StoreState) Reason() Reason {
 	switch s {
 	case StoreTrusted:
 		return None
-	case StoreUntested:
+	case StoreNotProbed:
 		return StoreNotTried
 	}
 	return StoreUntrusted
@@ -153,9 +155,10 @@ func (s StoreState) Reason() Reason {
 
 // Obs is the agent's observation of the local etcd and the other member at one tick. Everything in
 // it may be stale. So it decides when a claim is tried, and never whether the data allow it (P20).
+// The tags here and in Params are the fields' released names in a trace.
 type Obs struct {
 	Etcd    EtcdState
-	Start   uint32 // changes with every start of etcd (P7)
+	StartID uint32 `json:"Start"` // changes with every start of etcd (P7)
 	Version uint32 // minor version, major<<16|minor; zero: not known
 
 	Member  uint64 // zero: not known
@@ -169,31 +172,52 @@ type Obs struct {
 	TokenRead bool // Token is known, from the member's own data
 	Token     Token
 
-	Runs         bool   // the local etcd has a process, whether it answers or not
-	Joins        bool   // etcd is configured to join a cluster that exists (--initial-cluster-state)
-	Blank        bool   // the data directory holds no WAL, and etcd is kept from starting on it
-	Contact      bool   // the other member has answered since the last tick
-	Peer         bool   // the other member's peer port answers
-	Stalled      bool   // that port is silent, and no linearizable read has succeeded since (P26)
-	Other        uint64 // the other member's ID, as last known
-	OtherVersion uint32 // the version of the other member's etcd, as Version, as last known
-	Unsafe       bool   // etcd runs with a flag that A0 excludes
-	Store        StoreState
-	Alarm        bool   // etcd has the alarm NOSPACE
-	Corrupt      bool   // any other alarm or error, not only CORRUPT, as etcd last reported
-	Denied       bool   // etcd's authentication refused the agent, and has not let it in since
-	Unfit        string // name of the preflight check that bars this member; empty: none
-	Unsupported  bool   // etcd is of a version whose files twok must not change
-	Unjudged     bool   // a lone member's etcd is kept from starting until the record was read (P16)
-	Founded      bool   // the data never had another member, and hold no token (P23)
-	InUse        bool   // with Founded: it has keys, and is too old or too much written to be new
-	Moved        bool   // the local member list has peer URLs that this member has left (P28)
-	Launch       Launch
-	PeerURL      string // one of the local member's own peer URLs; empty: not known
-	Untried      bool   // etcd's next start is the first with a new program or new settings
-	Restarted    bool   // after a hand-over, somebody has started etcd again (P24)
-	Lag          uint32 // not Raft lag: ticks that a slow arbiter adds to the head start (P20)
-	Segment      uint64 // number of the newest WAL segment; zero: not known, or the first
+	// The local etcd's process.
+
+	Running bool `json:"Runs"` // there is one, whether it answers or not
+	// JoinsExisting says that etcd has --initial-cluster-state=existing.
+	JoinsExisting bool       `json:"Joins"`
+	Unsafe        bool       // it runs with a flag that A0 excludes
+	Unsupported   bool       // it is of a version whose files twok must not change
+	Restarted     bool       // after a hand-over, somebody has started etcd again (P24)
+	StartState    StartState `json:"Launch"`
+	// NextStartUntested says that etcd's next start is the first with a new program or new settings.
+	NextStartUntested bool `json:"Untried"`
+	// AwaitsRecord says that a lone member's etcd is kept from starting until the record was read
+	// (P16).
+	AwaitsRecord bool `json:"Unjudged"`
+
+	// The local member.
+
+	Blank   bool   // the data directory holds no WAL, and etcd is kept from starting on it
+	Founded bool   // the data never had another member, and hold no token (P23)
+	InUse   bool   // with Founded: it has keys, and is too old or too much written to be new
+	Segment uint64 // number of the newest WAL segment; zero: not known, or the first
+	Alarm   bool   // etcd has the alarm NOSPACE
+	Denied  bool   // etcd's authentication refused the agent, and has not let it in since
+	// OtherAlarm says that etcd last reported another alarm than NOSPACE, or an error.
+	OtherAlarm bool `json:"Corrupt"`
+	// BarringCheck is the name of the preflight check that bars this member. Empty: none.
+	BarringCheck string `json:"Unfit"`
+	// LocalPeerURL is one of this member's own peer URLs. Empty: not known.
+	LocalPeerURL string `json:"PeerURL"`
+	// PeerURLsChanged says that the local member list has peer URLs that this member has left (P28).
+	PeerURLsChanged bool `json:"Moved"`
+
+	// The other member.
+
+	Contact bool // it has answered since the last tick
+	Stalled bool // its peer port is silent, and no linearizable read has succeeded since (P26)
+
+	PeerReachable bool   `json:"Peer"`         // its peer port answers
+	PeerID        uint64 `json:"Other"`        // as last known
+	PeerVersion   uint32 `json:"OtherVersion"` // of its etcd, like Version; as last known
+
+	// The arbiter.
+
+	Store StoreState
+	// ArbiterDelay is how many ticks a slow arbiter adds to the head start (P20).
+	ArbiterDelay uint32 `json:"Lag"`
 }
 
 // RecordStatus is the outcome of reading the record.
@@ -207,7 +231,7 @@ const (
 	Empty
 	Garbage
 	Foreign
-	Future // of a newer format than this agent knows
+	NewerFormat // of a newer format than this agent knows
 	Unavailable
 	Forbidden
 	Misconfigured
@@ -226,7 +250,7 @@ func (s RecordStatus) Reason() Reason {
 		return RecordGarbage
 	case Foreign:
 		return RecordForeign
-	case Future:
+	case NewerFormat:
 		return RecordFuture
 	case Unavailable:
 		return RecordUnavailable
@@ -307,7 +331,7 @@ type State struct {
 	View
 	InFlight
 	Timers
-	Election
+	Outage
 	Flapping
 	StopLimits
 	CriticalSection
@@ -321,10 +345,10 @@ type Persistent struct {
 	// LastClaim is the claim that this member last tried. It is set when the swap is emitted, so the
 	// record may never have shown it.
 	LastClaim Own
-	// Seen is the highest generation that the record with the ID Rec.ID is known to have had. A record
-	// below it was rolled back, and is refused (P17). It never falls, unless the record's ID or the
-	// arbiter changes.
-	Seen uint64
+	// HighestGeneration is the highest generation that the record with the ID Rec.ID is known to have
+	// had. A record below it was rolled back, and is refused (P17). It never falls, unless the
+	// record's ID or the arbiter changes.
+	HighestGeneration uint64
 }
 
 // View is the latest known of the local etcd, the record and the survivor's member list. Any part
@@ -335,30 +359,30 @@ type View struct {
 
 	// RecStatus is the outcome of the last attempt to read the record.
 	RecStatus RecordStatus
-	// Rec is the record of the last read that succeeded, and RecVer its version, which is the
+	// Rec is the record of the last read that succeeded, and RecordVersion its version, which is the
 	// condition of the next swap. A failed read changes neither, and nor does this agent's own swap.
-	// RecKnown says whether any read has succeeded; until then both are zero.
-	Rec      arbiter.Record
-	RecVer   arbiter.Version
-	RecKnown bool
+	// RecordKnown says whether any read has succeeded; until then both are zero.
+	Rec           arbiter.Record
+	RecordVersion arbiter.Version
+	RecordKnown   bool
 
 	// List is the member list as last read at the other member. It is cleared when a read fails, and
 	// when this member becomes a voter with a leader.
 	List List
 
-	// Tok is the pair token that this member has applied, if TokKnown. It comes from etcd or from the
-	// data under the locks. Unlike Obs.Token it is kept while etcd cannot be asked, which is when a
-	// claim needs it. If the data hold no token, TokKnown is true and Tok.Present false.
-	Tok      Token
-	TokKnown bool
+	// Tok is the pair token that this member has applied, if TokenKnown. It comes from etcd or from
+	// the data under the locks. Unlike Obs.Token it is kept while etcd cannot be asked, which is when
+	// a claim needs it. If the data hold no token, TokenKnown is true and Tok.Present false.
+	Tok        Token
+	TokenKnown bool
 }
 
 // InFlight describes the actions that were emitted and are not answered yet.
 type InFlight struct {
-	// Arb and Site are two slots, one for a call to the arbiter and one for any other action, local or
-	// at the other member, so that neither kind has to wait for the other. A free slot holds NoAction.
-	// emit fills a slot, and only the matching reply frees it.
-	Arb, Site ActionKind
+	// ArbiterAction and SiteAction are two slots, one for a call to the arbiter and one for any other
+	// action, local or at the other member, so that neither kind has to wait for the other. A free
+	// slot holds NoAction. emit fills a slot, and only the matching reply frees it.
+	ArbiterAction, SiteAction ActionKind
 	// Purpose is what the swap in flight is for, because its reply does not say. It is NoPurpose while
 	// there is none.
 	Purpose Purpose
@@ -385,25 +409,26 @@ type Timers struct {
 	// PeerBack is how long the other member's peer port has been answering while there is no leader.
 	// If that lasts, etcd's streams are stuck in TCP's back-off, and etcd is restarted.
 	PeerBack uint32
-	// Away is how long no etcd process has run since etcd last answered. At Params.GiveBack a survivor
-	// gives its unconfirmed claim back (P21).
-	Away uint32
-	// Held is how long this critical section has kept etcd down in Deciding and Claiming. It limits
-	// the retries of calls to the arbiter to Params.RetryFor (P7).
-	Held uint32
+	// DownTicks is how long no etcd process has run since etcd last answered. At Params.GiveBackAfter
+	// a survivor gives its unconfirmed claim back (P21).
+	DownTicks uint32
+	// SectionTicks is how long this critical section has kept etcd down in Deciding and Claiming. It
+	// limits the retries of calls to the arbiter to Params.RetryFor (P7).
+	SectionTicks uint32
 
 	// The ages count up from an event, and make periodic work due.
-	RecAge   uint32 // since the last attempt to read the record ended
-	ListAge  uint32 // since the last attempt to read the survivor's member list ended
-	NoteAge  uint32 // since the last confirmation, whole note or commit mark was written
-	TokenAge uint32 // since this member took its role, or last began to write the token
-	LossAge  uint32 // since the last rejoin ended; at HoldWindow earlier losses are forgotten
+	RecordAge uint32 // since the last attempt to read the record ended
+	ListAge   uint32 // since the last attempt to read the survivor's member list ended
+	NoteAge   uint32 // since the last confirmation, whole note or commit mark was written
+	TokenAge  uint32 // since this member took its role, or last began to write the token
+	LossAge   uint32 // since the last rejoin ended; at HoldWindow earlier losses are forgotten
 
 	// The back-offs count down. The action that each one names waits until it is zero.
 
-	// PreWait delays the next action Preflight after one that failed. It also delays the next attempt
-	// at an order or at giving a claim back, because unlike StopWait it counts while etcd is down.
-	PreWait uint32
+	// LocalRetryBackoff delays the next action PrereadWAL after one that failed. It also delays the
+	// next attempt at an order or at giving a claim back, because unlike StopWait it counts while etcd
+	// is down.
+	LocalRetryBackoff uint32
 	// StopWait delays the next stop for a claim after one that failed. It counts only while etcd is
 	// up, so that etcd really gets that time to find a leader (P7).
 	StopWait uint32
@@ -412,21 +437,21 @@ type Timers struct {
 	// HashWait delays the next comparison after the hashes differed, because each comparison hashes
 	// the survivor's database.
 	HashWait uint32
-	// Hold delays the promotion after frequent losses: the hold-down (F35).
-	Hold uint32
-	// TokenWait delays the next token write after one that failed. The steps of a drain and the check
-	// for a copy of a disk, which also go through the local etcd, share it.
-	TokenWait uint32
+	// HoldDown delays the promotion after frequent losses: the hold-down (F35).
+	HoldDown uint32
+	// EtcdWriteBackoff delays the next token write after one that failed. The steps of a drain and the
+	// check for a copy of a disk, which also go through the local etcd, share it.
+	EtcdWriteBackoff uint32
 	// SwapWait delays the next swap after one that failed other than by a conflict. A claim that an
 	// append follows does not wait for it.
 	SwapWait uint32
-	// MoveWait delays the next update of this member's peer URLs, so that the member list can show the
-	// last one (P28).
-	MoveWait uint32
+	// UpdateURLsBackoff delays the next update of this member's peer URLs, so that the member list can
+	// show the last one (P28).
+	UpdateURLsBackoff uint32
 }
 
-// Election is what the agent remembers during a time without a leader.
-type Election struct {
+// Outage is what the agent remembers during a time without a leader.
+type Outage struct {
 	// WasLeader says that the last leader was this member. Its agent then claims first, so that
 	// leadership stays where it was (P20).
 	WasLeader bool
@@ -434,13 +459,13 @@ type Election struct {
 	// leader, or since etcd was stopped for a claim. If the port answers now, a partition has healed.
 	// That distinguishes it from an election between members that always reached each other.
 	PeerGone bool
-	// Woken says that etcd was restarted since the other member came back, so that this happens only
-	// once. A leader, a new silence or a failed restart clears it.
-	Woken bool
-	// Preflight is the result of the action Preflight, which reads the WAL beside the running etcd.
+	// RestartedAfterHeal says that etcd was restarted since the other member came back, so that this
+	// happens only once. A leader, a new silence or a failed restart clears it.
+	RestartedAfterHeal bool
+	// WALCheck is the result of the action WALCheck, which reads the WAL beside the running etcd.
 	// etcd is stopped for a claim only if it is None, so that a damaged WAL costs no stop (P7). It is
-	// notRun until a preflight has answered in this outage.
-	Preflight Reason
+	// notRun until that action has answered in this outage.
+	WALCheck Reason
 }
 
 // StopLimits keep the agent from stopping etcd again and again for a claim that fails (P7).
@@ -448,10 +473,10 @@ type StopLimits struct {
 	// Refused is why the last critical section was aborted. While the next stop has to wait, it is
 	// reported in place of RateLimited, so that the operator sees the cause (P11).
 	Refused Reason
-	// StopLevel is the exponent of the back-off. It grows with failed claims and rejoins up to 16, and
-	// is reset by a claim that succeeds or by a leader.
-	StopLevel uint8
-	// StopStart and StopVer are Obs.Start and the record's version at the last stop. While both are
+	// StopBackoffExponent is the exponent of the back-off. It grows with failed claims and rejoins up
+	// to 16, and is reset by a claim that succeeds or by a leader.
+	StopBackoffExponent uint8
+	// StopStart and StopVer are Obs.StartID and the record's version at the last stop. While both are
 	// unchanged, there is no second stop.
 	StopStart uint32
 	// In Claiming, StopVer is the version that the claim's swap was made from. If the record still has
@@ -464,24 +489,25 @@ type StopLimits struct {
 type CriticalSection struct {
 	// Locked says that the locks are held: from a Stop that succeeded until a Release that did.
 	Locked bool
-	// KeepDown says that the member is fenced. It outlasts the phase Fenced: if a rejoin or a forced
+	// FenceHeld says that the member is fenced. It outlasts the phase Fenced: if a rejoin or a forced
 	// claim fails, the agent goes back there and does not release the locks (P16).
-	KeepDown bool
-	// KeepDownFor is the reason for KeepDown, kept apart because Why changes with each phase. A fenced
-	// member may rejoin only while it is Overridden.
-	KeepDownFor Reason
-	// OnLoss says that the fence was set after a confirmed loss, so that clients move to the survivor
-	// (P25), or because etcd is stopped or about to start (P27). It has a meaning only with KeepDown.
-	OnLoss bool
-	// Optional says that the fenced data cannot lead alone, so safety does not need the locks. They
-	// are then released when a person stops etcd or the settings change (P27, P29). It has a meaning
-	// only with KeepDown.
-	Optional bool
+	FenceHeld bool
+	// FenceReason is the reason for FenceHeld, kept apart because Why changes with each phase. A
+	// fenced member may rejoin only while it is Overridden.
+	FenceReason Reason
+	// FenceTemporary says that the fence was set after a confirmed loss, so that clients move to the
+	// survivor (P25), or because etcd is stopped or about to start (P27). It has a meaning only with
+	// FenceHeld.
+	FenceTemporary bool
+	// FenceOptional says that the fenced data cannot lead alone, so safety does not need the locks.
+	// They are then released when a person stops etcd or the settings change (P27, P29). It has a
+	// meaning only with FenceHeld.
+	FenceOptional bool
 	// Forced says that the claim under way carries out an order, so its append must be atomic (P18).
 	Forced bool
-	// ByOrder says that etcd was stopped for an order, without waiting for claim-after. So only a
-	// forced claim may follow, and none if the order turns out to be void (P18).
-	ByOrder bool
+	// StoppedForOrder says that etcd was stopped for an order, without waiting for claim-after. So
+	// only a forced claim may follow, and none if the order turns out to be void (P18).
+	StoppedForOrder bool
 	// Data is the data directory as read under these locks. The claim is decided on it and the append
 	// is computed from it. It is cleared when the locks are released.
 	Data Data
@@ -493,10 +519,10 @@ type CriticalSection struct {
 	// Retried says that this claim has repeated a call to the arbiter. The first retry is always made,
 	// and further ones only on conditions: see retryCall.
 	Retried bool
-	// Retries counts the reads of the record in which a lone member did not know its own token yet. It
-	// is not fenced before tokenWaitReads of them, because the token may show that nobody has claimed.
-	// It has nothing to do with Retried.
-	Retries uint8
+	// TokenWaitReads counts the reads of the record in which a lone member did not know its own token
+	// yet. It is not fenced before tokenWaitReads of them, because the token may show that nobody has
+	// claimed. It has nothing to do with Retried.
+	TokenWaitReads uint8
 	// NewID is the member ID that the WAL is about to get: that of the learner in a rejoin, or a fresh
 	// one in a forced claim. It is zero otherwise, and after a failure.
 	NewID uint64
@@ -507,27 +533,28 @@ type Rejoin struct {
 	// Removed says that a linearizable member list at the survivor lacked this member. That makes it
 	// the loser even if the record cannot be read (P12). A list that has the member clears it.
 	Removed bool
-	// Equal says that the key spaces were equal, and the promotion only waits for Hold or for a flag
-	// in the record. It saves comparisons during that wait. One more follows when the wait ends.
-	Equal bool
+	// HashesEqual says that the key spaces were equal, and the promotion only waits for HoldDown or
+	// for a flag in the record. It saves comparisons during that wait. One more follows when the wait
+	// ends.
+	HashesEqual bool
 	// PromotionPending says that a promotion was requested, and no member list was read since. It may
 	// have been applied, so the list is read before anything is repeated (F6).
 	PromotionPending bool
 	// Promoted says that the survivor lists this member as a voter. The local etcd may show a learner
 	// for a while yet, which must not start the catch-up again.
 	Promoted bool
-	// HoldLevel counts the losses in a row that came within HoldWindow of the last rejoin, up to 32.
-	// It sets the length of the hold-down (F35).
-	HoldLevel uint8
+	// RecentLosses counts the losses in a row that came within HoldWindow of the last rejoin, up to
+	// 32. It sets the length of the hold-down (F35).
+	RecentLosses uint8
 }
 
 // LeaderState is what the agent remembers of its periodic work, most of which it does while its
 // member leads: the token, the notes in the record, and the removal of old WALs.
 type LeaderState struct {
-	// TokStale says that the token must be written again although it matches the record, because it
+	// TokenStale says that the token must be written again although it matches the record, because it
 	// may not allow a claim. Its entry may be of a later term than it names (P14), a third voter was
 	// seen (P5), or both members were restored (P15). Only a token write in the right term clears it.
-	TokStale bool
+	TokenStale bool
 	// TokenAt and TokenSeg are the commit index and the newest WAL segment at this agent's last token
 	// write. The growth of the log since then decides when the token is renewed. Both are zero until
 	// the first write in this role.
@@ -546,15 +573,15 @@ type Purpose uint8
 
 // The purposes.
 const (
-	NoPurpose   Purpose = iota
-	ForCreate           // the first record (P3)
-	ForClaim            // a claim under the locks, which an append follows (P7)
-	ForConfirm          // the survivor's confirmation (P10)
-	ForWhole            // the whole note (P14)
-	ForMark             // the commit mark (P15)
-	ForReassert         // any claim without locks or append, a drain's too (P16, P17, P19)
-	ForFlags            // the end of a pause or of a drain (P19, P24)
-	ForGiveBack         // the claim that gives an earlier one back (P21)
+	NoPurpose        Purpose = iota
+	ForCreate                // the first record (P3)
+	ForClaim                 // a claim under the locks, which an append follows (P7)
+	ForConfirm               // the survivor's confirmation (P10)
+	ForWhole                 // the whole note (P14)
+	ForMark                  // the commit mark (P15)
+	ForUnlockedClaim         // any claim without locks or append, a drain's too (P16, P17, P19)
+	ForFlags                 // the end of a pause or of a drain (P19, P24)
+	ForGiveBack              // the claim that gives an earlier one back (P21)
 )
 
 // List is a linearizable member list at the other member, through its client port,
@@ -588,7 +615,7 @@ func Offline(p Params, mine Own) (State, Action) {
 	p.RetryFor = 0 // there are no ticks
 	s := New(p, mine)
 	s.Phase = Stopping
-	s.Site = Stop
+	s.SiteAction = Stop
 	return s, Action{Kind: Stop}
 }
 
@@ -596,10 +623,10 @@ func Offline(p Params, mine Own) (State, Action) {
 func New(p Params, mine Own) State {
 	s := State{P: p}
 	s.LastClaim = mine
-	s.Preflight = notRun
+	s.WALCheck = notRun
 	s.LossAge = p.HoldWindow
-	s.RecAge = p.RecordIdle
-	s.ListAge = p.ListEvery
-	s.NoteAge = p.ConfirmEach
+	s.RecordAge = p.RecordIdle
+	s.ListAge = p.ListInterval
+	s.NoteAge = p.ConfirmInterval
 	return s
 }

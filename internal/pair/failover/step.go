@@ -14,15 +14,15 @@ func Step(s State, e Event) (State, []Action) {
 	switch {
 	case e.Kind == Tick:
 		m.tick()
-	case e.Kind == RecordRead && s.Arb == ReadRecord:
-		m.s.Arb = NoAction
+	case e.Kind == RecordRead && s.ArbiterAction == ReadRecord:
+		m.s.ArbiterAction = NoAction
 		m.onRecordRead()
-	case e.Kind == Swapped && s.Arb == Swap:
-		m.s.Arb = NoAction
+	case e.Kind == Swapped && s.ArbiterAction == Swap:
+		m.s.ArbiterAction = NoAction
 		m.onSwapped()
-	case e.Kind != NoEvent && s.Site.Reply() == e.Kind:
-		m.s.Site = NoAction
-		m.onSiteReply(s.Site)
+	case e.Kind != NoEvent && s.SiteAction.Reply() == e.Kind:
+		m.s.SiteAction = NoAction
+		m.onSiteReply(s.SiteAction)
 	}
 	return m.s, m.out
 }
@@ -45,15 +45,15 @@ type machine struct {
 // that finds the slot taken tries again in a later step.
 func (m *machine) emit(a Action) bool {
 	if a.Kind.onArbiter() {
-		if m.s.Arb != NoAction {
+		if m.s.ArbiterAction != NoAction {
 			return false
 		}
-		m.s.Arb = a.Kind
+		m.s.ArbiterAction = a.Kind
 	} else {
-		if m.s.Site != NoAction {
+		if m.s.SiteAction != NoAction {
 			return false
 		}
-		m.s.Site = a.Kind
+		m.s.SiteAction = a.Kind
 	}
 	m.out = append(m.out, a)
 	return true
@@ -67,7 +67,7 @@ func (m *machine) refusal(d Operation) Reason {
 func (m *machine) self() uint64 { return m.s.Obs.Member }
 
 // recordOld says whether the record as read has a lower generation than one seen before (P17).
-func (s *State) recordOld() bool { return s.Rec.Generation < s.Seen }
+func (s *State) recordOld() bool { return s.Rec.Generation < s.HighestGeneration }
 
 // recordCurrent says whether the last read found the record, and it was not rolled back.
 func (s *State) recordCurrent() bool { return s.RecStatus == Readable && !s.recordOld() }
@@ -78,7 +78,7 @@ func (m *machine) tick() {
 	switch m.s.Phase {
 	case Stopping, Deciding, Claiming, Appending, Rechecking, Releasing, Joining, Preparing:
 		// Each of these waits for one reply, which always comes.
-		m.resumeSection()
+		m.resumeCriticalSection()
 		return
 	case Fenced:
 		m.stepFenced()
@@ -105,14 +105,14 @@ func (m *machine) tick() {
 	m.updateURLs()
 }
 
-// resumeSection sends the critical section's read of the record, if that is still to do. Either an
-// older call had the arbiter's slot when the locks were taken, or a call has failed and the pause
-// after it is over.
-func (m *machine) resumeSection() {
+// resumeCriticalSection sends the critical section's read of the record, if that is still to do.
+// Either an older call had the arbiter's slot when the locks were taken, or a call has failed and
+// the pause after it is over.
+func (m *machine) resumeCriticalSection() {
 	s := &m.s
 	reads := s.CallsArbiter() || s.Phase == Preparing && s.Locked
-	pauses := s.Retried && s.RecAge < s.P.ListEvery
-	if reads && !pauses && s.Site == NoAction && s.Arb == NoAction {
+	pauses := s.Retried && s.RecordAge < s.P.ListInterval
+	if reads && !pauses && s.SiteAction == NoAction && s.ArbiterAction == NoAction {
 		s.ReadUnderLocks = m.emit(Action{Kind: ReadRecord})
 	}
 }
@@ -125,79 +125,79 @@ func (m *machine) advanceTimers() {
 	up := func(counter, limit uint32) uint32 { return min(counter+min(n, limit), limit) }
 	down := func(counter uint32) uint32 { return counter - min(n, counter) }
 	p := s.P
-	if s.Phase == Leading && o.Etcd == EtcdLed && o.Term != s.Obs.Term {
-		s.NoteAge = p.ConfirmEach // an election, however short, needs a new commit mark (P15)
+	if s.Phase == Leading && o.Etcd == EtcdHasLeader && o.Term != s.Obs.Term {
+		s.NoteAge = p.ConfirmInterval // an election, however short, needs a new commit mark (P15)
 	}
-	s.Flapping = s.Flapping.after(o, o.Start != s.Obs.Start, n, p)
-	if s.flaps() && o.Etcd == EtcdLed && o.Stalled {
+	s.Flapping = s.Flapping.after(o, o.StartID != s.Obs.StartID, n, p)
+	if s.flaps() && o.Etcd == EtcdHasLeader && o.Stalled {
 		o.SetSilent(EtcdNoLeader) // etcd notices that only after an election timeout or two (P26)
 	}
 	s.Obs = o
 	switch o.Etcd {
-	case EtcdLed:
+	case EtcdHasLeader:
 		s.NoLeader = 0
-		s.Woken = false
+		s.RestartedAfterHeal = false
 		s.PeerGone = false
 		s.PeerBack = 0
 		s.WasLeader = o.Leader == o.Member
 		if !s.flaps() { // a large WAL is not read within one short outage
-			s.Preflight = notRun
+			s.WALCheck = notRun
 		}
-		s.TokStale = s.TokStale || o.Voters.Count > 2
+		s.TokenStale = s.TokenStale || o.Voters.Count > 2
 	case EtcdNoLeader:
-		s.NoLeader = up(s.NoLeader, p.maxLeaderless()+2*p.HeadStart+o.Lag)
-	case EtcdBlind:
+		s.NoLeader = up(s.NoLeader, p.maxLeaderless()+2*p.HeadStart+o.ArbiterDelay)
+	case EtcdUnobservable:
 		if o.Contact {
 			s.NoLeader = 0 // the pair may have a leader
 		}
 	}
 	switch {
 	case o.Contact:
-		if s.PeerLost >= 5*p.WakeAfter {
-			s.PeerBack = p.WakeAfter // restart etcd at once: TCP's back-off is long by now
+		if s.PeerLost >= 5*p.RestartAfter {
+			s.PeerBack = p.RestartAfter // restart etcd at once: TCP's back-off is long by now
 		}
 		s.PeerLost = 0
-	case o.Etcd != EtcdAway || m.hasOrder(): // an order needs no running etcd (P18)
-		s.PeerLost = up(s.PeerLost, p.ClaimAfter+2*p.HeadStart+o.Lag)
+	case o.Etcd != EtcdUnreachable || m.hasOrder(): // an order needs no running etcd (P18)
+		s.PeerLost = up(s.PeerLost, p.ClaimAfter+2*p.HeadStart+o.ArbiterDelay)
 	}
-	if o.Etcd == EtcdLed && !o.Learner { // a learner keeps naming a dead leader
-		s.PeerLost = min(s.PeerLost, 4*p.Election) // a leader without contact steps down by then
+	if o.Etcd == EtcdHasLeader && !o.Learner { // a learner keeps naming a dead leader
+		s.PeerLost = min(s.PeerLost, 4*p.ElectionTimeout) // a leader without contact steps down by then
 	}
-	if o.Peer {
-		if o.Etcd != EtcdLed {
-			s.PeerBack = up(s.PeerBack, p.WakeAfter+p.WakeOther)
+	if o.PeerReachable {
+		if o.Etcd != EtcdHasLeader {
+			s.PeerBack = up(s.PeerBack, p.RestartAfter+p.RestartStagger)
 		}
 	} else {
 		s.PeerBack = 0
-		s.Woken = false
-		s.PeerGone = o.Etcd != EtcdLed
+		s.RestartedAfterHeal = false
+		s.PeerGone = o.Etcd != EtcdHasLeader
 	}
 	if o.TokenRead {
 		s.Tok = o.Token
-		s.TokKnown = true
+		s.TokenKnown = true
 	}
 	switch { // the process of a large database runs for minutes before it answers
-	case o.Etcd != EtcdAway:
-		s.Away = 0
-	case !o.Runs:
-		s.Away = up(s.Away, p.GiveBack)
+	case o.Etcd != EtcdUnreachable:
+		s.DownTicks = 0
+	case !o.Running:
+		s.DownTicks = up(s.DownTicks, p.GiveBackAfter)
 	}
 	if s.CallsArbiter() {
-		s.Held = up(s.Held, p.RetryFor)
+		s.SectionTicks = up(s.SectionTicks, p.RetryFor)
 	}
-	s.RecAge = up(s.RecAge, max(p.RecordIdle, p.RecordBusy))
-	s.ListAge = up(s.ListAge, p.ListEvery)
-	s.NoteAge = up(s.NoteAge, p.ConfirmEach)
-	s.TokenAge = up(s.TokenAge, 2*p.TokenEach)
+	s.RecordAge = up(s.RecordAge, max(p.RecordIdle, p.RecordBusy))
+	s.ListAge = up(s.ListAge, p.ListInterval)
+	s.NoteAge = up(s.NoteAge, p.ConfirmInterval)
+	s.TokenAge = up(s.TokenAge, 2*p.TokenRenewAfter)
 	s.LossAge = up(s.LossAge, p.HoldWindow)
-	s.Hold = down(s.Hold)
+	s.HoldDown = down(s.HoldDown)
 	s.JoinWait = down(s.JoinWait)
-	s.TokenWait = down(s.TokenWait)
-	s.PreWait = down(s.PreWait)
+	s.EtcdWriteBackoff = down(s.EtcdWriteBackoff)
+	s.LocalRetryBackoff = down(s.LocalRetryBackoff)
 	s.SwapWait = down(s.SwapWait)
 	s.HashWait = down(s.HashWait)
-	s.MoveWait = down(s.MoveWait)
-	if o.Etcd == EtcdNoLeader || o.Etcd == EtcdLed {
+	s.UpdateURLsBackoff = down(s.UpdateURLsBackoff)
+	if o.Etcd == EtcdNoLeader || o.Etcd == EtcdHasLeader {
 		s.StopWait = down(s.StopWait)
 	}
 }
@@ -214,17 +214,17 @@ func (m *machine) updatePhase() {
 		next = Lost // a member without data cannot be the survivor
 	case o.Blank:
 		next = Leaderless
-	case o.Etcd == EtcdLed && o.Learner: // a learner refuses to show its list
+	case o.Etcd == EtcdHasLeader && o.Learner: // a learner refuses to show its list
 		if !rejoining && !s.Promoted {
 			next = CatchingUp
 		}
-	case o.Etcd == EtcdLed && o.Voters.Count == 0:
+	case o.Etcd == EtcdHasLeader && o.Voters.Count == 0:
 		return // a leader, but the local list is not known yet
-	case o.Etcd == EtcdLed && o.Leader == o.Member && o.Voters.Count == 1:
+	case o.Etcd == EtcdHasLeader && o.Leader == o.Member && o.Voters.Count == 1:
 		next = Alone
-	case o.Etcd == EtcdLed && o.Leader == o.Member:
+	case o.Etcd == EtcdHasLeader && o.Leader == o.Member:
 		next = Leading
-	case o.Etcd == EtcdLed:
+	case o.Etcd == EtcdHasLeader:
 		next = Following
 	case rejoining && !m.isVoterAgain() && !m.hasOrder(): // a rejoin outlasts a lost leader
 	case m.isLoser():
@@ -238,17 +238,17 @@ func (m *machine) updatePhase() {
 	if next == Following || next == Leading || next == Alone {
 		s.Removed = false
 		s.NewID = 0
-		s.Equal = false
+		s.HashesEqual = false
 		s.List = List{}
 		s.Promoted = false
 		// The next outage begins without a back-off (P7).
-		s.StopLevel = 0
+		s.StopBackoffExponent = 0
 		s.StopWait = 0
 		s.Refused = None
 		// A note is due at once, and the token's renewal counts from here.
 		s.ReadForToken = false
-		s.NoteAge = s.P.ConfirmEach
-		s.Retries = 0
+		s.NoteAge = s.P.ConfirmInterval
+		s.TokenWaitReads = 0
 		s.TokenAge = 0
 		s.TokenAt = 0
 		s.TokenSeg = 0
@@ -278,13 +278,13 @@ func (m *machine) enter(p Phase) {
 		switch {
 		case s.List.Self == ListedVoter && s.Tok.Other(m.self()) == 0:
 		case s.LossAge >= s.P.HoldWindow:
-			s.HoldLevel = 0
+			s.RecentLosses = 0
 		case s.Rec.Leaving == 0:
-			s.HoldLevel = min(s.HoldLevel+1, 32)
+			s.RecentLosses = min(s.RecentLosses+1, 32)
 		}
 	}
 	if p != Claiming { // the retries of one claim span Deciding and Claiming
-		s.Held = 0
+		s.SectionTicks = 0
 		s.Retried = false
 	}
 	s.Phase = p
@@ -301,13 +301,13 @@ func (m *machine) isLoser() bool {
 		return true
 	}
 	rec := s.Rec
-	return s.RecKnown && rec.Survivor.ID != 0 && m.self() != 0 && rec.Survivor.ID != m.self() &&
-		s.TokKnown && s.Tok.Generation < rec.Era()
+	return s.RecordKnown && rec.Survivor.ID != 0 && m.self() != 0 && rec.Survivor.ID != m.self() &&
+		s.TokenKnown && s.Tok.Generation < rec.Era()
 }
 
 // pollRecord reads the record if the last attempt is interval ticks ago, or the agent asks for it.
 func (m *machine) pollRecord(interval uint32) {
-	if m.s.RecAge >= interval || m.e.ReadNow {
+	if m.s.RecordAge >= interval || m.e.ReadNow {
 		m.emit(Action{Kind: ReadRecord})
 	}
 }
@@ -316,15 +316,15 @@ func (m *machine) pollRecord(interval uint32) {
 func (m *machine) onRecordRead() {
 	s, e := &m.s, m.e
 	s.RecStatus = e.Status
-	s.RecAge = 0
+	s.RecordAge = 0
 	if e.Status == Readable {
 		if e.Record.ID != s.Rec.ID {
-			s.Seen = 0
+			s.HighestGeneration = 0
 		}
-		s.Seen = max(s.Seen, e.Seen, e.Record.Generation)
+		s.HighestGeneration = max(s.HighestGeneration, e.Seen, e.Record.Generation)
 		s.Rec = e.Record
-		s.RecVer = e.Version
-		s.RecKnown = true
+		s.RecordVersion = e.Version
+		s.RecordKnown = true
 	}
 	switch s.Phase {
 	case Deciding:
@@ -363,7 +363,7 @@ func (m *machine) onSwapped() {
 		s.SwapWhy = m.e.Why
 	}
 	if s.Phase == Deciding || s.Phase == Preparing {
-		m.resumeSection()
+		m.resumeCriticalSection()
 		return
 	}
 	// Whatever the outcome, the record is read before the next swap (P1). After a periodic note the
@@ -391,18 +391,18 @@ func (m *machine) onSiteReply(kind ActionKind) {
 		m.onUndone()
 	case Release:
 		m.onReleased()
-	case Preflight:
-		s.Preflight = m.e.Why
-		if m.e.Outcome != Done && s.Preflight == None {
-			s.Preflight = WALUnreadable
+	case PrereadWAL:
+		s.WALCheck = m.e.Why
+		if m.e.Outcome != Done && s.WALCheck == None {
+			s.WALCheck = WALUnreadable
 		}
-		s.PreWait = max(s.P.MinRun, 1)
+		s.LocalRetryBackoff = max(s.P.MinRun, 1)
 	case Restart:
 		if m.e.Outcome == Failed {
-			s.Woken = false
+			s.RestartedAfterHeal = false
 			s.PeerBack = 0
 		}
-	case LookAtList:
+	case ListMembers:
 		m.onListed()
 	case RemoveLearner, AddLearner, Promote:
 		m.onMemberChanged(kind)
@@ -412,10 +412,10 @@ func (m *machine) onSiteReply(kind ActionKind) {
 		m.onCompared()
 	case Sample:
 		m.onSampled()
-	case TakeLead, RemoveVoter:
-		s.TokenWait = s.P.ListEvery // the next observation shows the outcome
+	case TransferLeadership, RemoveVoter:
+		s.EtcdWriteBackoff = s.P.ListInterval // the next observation shows the outcome
 	case UpdateURLs:
-		s.MoveWait = max(s.P.MinRun/4, 1) // the local member list will show the outcome
+		s.UpdateURLsBackoff = max(s.P.MinRun/4, 1) // the local member list will show the outcome
 	case WriteToken:
 		m.onTokenWritten()
 	case DiscardOldWALs:
@@ -428,12 +428,12 @@ func (m *machine) swap(p Purpose, next arbiter.Record) bool {
 	if p != ForClaim && m.s.SwapWait > 0 {
 		return false
 	}
-	prev := m.s.RecVer
+	prev := m.s.RecordVersion
 	if p == ForCreate {
 		prev = arbiter.Absent
 	}
 	a := Action{Kind: Swap, Record: next, Prev: prev,
-		Claim: p == ForClaim || p == ForReassert || p == ForGiveBack}
+		Claim: p == ForClaim || p == ForUnlockedClaim || p == ForGiveBack}
 	if a.Claim {
 		a.Own = m.s.LastClaim.With(m.s.Rec, next)
 		if p == ForClaim {

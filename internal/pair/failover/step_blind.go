@@ -6,7 +6,7 @@ package failover
 // order.
 func (m *machine) stepBlind() bool {
 	s := &m.s
-	if s.Obs.Etcd != EtcdBlind {
+	if s.Obs.Etcd != EtcdUnobservable {
 		return false
 	}
 	switch s.Phase {

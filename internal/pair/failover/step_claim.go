@@ -7,10 +7,10 @@ import (
 )
 
 // stepLeaderless waits until a claim is due, and then stops etcd. Meanwhile it polls the record and
-// the other member's list, and runs the preflight.
+// the other member's list, and has the WAL read.
 func (m *machine) stepLeaderless() {
 	s, o, p := &m.s, m.s.Obs, m.s.P
-	if o.Unjudged {
+	if o.AwaitsRecord {
 		m.beginStartCheck()
 		return
 	}
@@ -21,7 +21,7 @@ func (m *machine) stepLeaderless() {
 	}
 	headStarts := m.headStarts()
 	s.Why = m.precheckClaim()
-	claimNow := s.Why == None && m.claimIsDue(headStarts) && !m.hasOrder() && o.Etcd != EtcdAway
+	claimNow := s.Why == None && m.claimIsDue(headStarts) && !m.hasOrder() && o.Etcd != EtcdUnreachable
 	if !claimNow {
 		m.pollRecord(p.RecordBusy)
 	}
@@ -30,7 +30,7 @@ func (m *machine) stepLeaderless() {
 		if m.runOrder() {
 			return
 		}
-	case o.Etcd == EtcdAway:
+	case o.Etcd == EtcdUnreachable:
 		if m.giveBack() {
 			return
 		}
@@ -38,10 +38,11 @@ func (m *machine) stepLeaderless() {
 	case claimNow:
 		// A call that is still in flight may mean that the arbiter is unreachable too. Then a stop gains
 		// nothing.
-		if s.Arb == NoAction && m.emit(Action{Kind: Stop}) {
-			s.PeerGone = !o.Peer // the claim is cut short only if the peer comes back after the stop
-			s.StopStart = o.Start
-			s.StopVer = s.RecVer
+		if s.ArbiterAction == NoAction && m.emit(Action{Kind: Stop}) {
+			// The claim is cut short only if the peer comes back after the stop.
+			s.PeerGone = !o.PeerReachable
+			s.StopStart = o.StartID
+			s.StopVer = s.RecordVersion
 			m.enter(Stopping)
 			return
 		}
@@ -56,19 +57,19 @@ func (m *machine) stepLeaderless() {
 	if m.restartAfterPartition() {
 		return
 	}
-	if s.Preflight != None && s.PreWait == 0 {
-		s.Preflight = notRun // what was in the way may be gone
+	if s.WALCheck != None && s.LocalRetryBackoff == 0 {
+		s.WALCheck = notRun // what was in the way may be gone
 	}
 	halfway := 2*max(s.NoLeader, s.PeerLost, s.flappedFor()) >= p.ClaimAfter
-	if s.Preflight == notRun && halfway && o.Etcd == EtcdNoLeader {
-		m.emit(Action{Kind: Preflight})
+	if s.WALCheck == notRun && halfway && o.Etcd == EtcdNoLeader {
+		m.emit(Action{Kind: PrereadWAL})
 	}
 	// Find out whether the other member leads without this one (P12). A member whose etcd is down asks
 	// too, because its removal may be why. So does one that began on an empty disk, which may know the
 	// survivor only by a former address (P28).
 	beganEmpty := !s.hasToken() && s.recordCurrent() && s.Rec.Survivor.ID != 0 &&
 		s.Rec.Survivor.ID != m.self()
-	if s.ListAge >= p.ListEvery && (o.Peer || o.Etcd == EtcdAway || beganEmpty) {
+	if s.ListAge >= p.ListInterval && (o.PeerReachable || o.Etcd == EtcdUnreachable || beganEmpty) {
 		m.pollList()
 	}
 }
@@ -81,16 +82,16 @@ func (m *machine) claimIsDue(headStarts uint32) bool {
 	s, p := &m.s, m.s.P
 	wait := p.ClaimAfter + headStarts*p.HeadStart
 	if headStarts > 0 {
-		wait += s.Obs.Lag
+		wait += s.Obs.ArbiterDelay
 	}
-	minNoLeader := min(p.Election, p.ClaimAfter-min(p.Election, p.ClaimAfter))
+	minNoLeader := min(p.ElectionTimeout, p.ClaimAfter-min(p.ElectionTimeout, p.ClaimAfter))
 	return s.NoLeader >= max(wait, p.maxLeaderless()+p.HeadStart) ||
 		s.PeerLost >= wait && s.NoLeader >= minNoLeader ||
 		s.flappedFor() >= max(wait, p.maxLeaderless())
 }
 
 // maxLeaderless is how long a pair whose members reach each other may be without a leader.
-func (p Params) maxLeaderless() uint32 { return max(p.ClaimAfter, 2*p.Election) }
+func (p Params) maxLeaderless() uint32 { return max(p.ClaimAfter, 2*p.ElectionTimeout) }
 
 // headStarts is how many head starts this agent waits before it claims. In a pair of two minor
 // versions of etcd the older one's agent waits for none, because the older etcd cannot rejoin a
@@ -100,11 +101,11 @@ func (p Params) maxLeaderless() uint32 { return max(p.ClaimAfter, 2*p.Election) 
 func (m *machine) headStarts() uint32 {
 	o := &m.s.Obs
 	switch {
-	case o.Version != 0 && o.Version < o.OtherVersion:
+	case o.Version != 0 && o.Version < o.PeerVersion:
 		return 0
-	case o.Untried:
+	case o.NextStartUntested:
 		return 2
-	case m.s.WasLeader && (o.OtherVersion == 0 || o.Version <= o.OtherVersion):
+	case m.s.WasLeader && (o.PeerVersion == 0 || o.Version <= o.PeerVersion):
 		return 0
 	}
 	return 1
@@ -123,7 +124,7 @@ func (m *machine) stepBlank() {
 			m.enter(Releasing)
 		}
 	case Readable:
-		if s.Obs.Joins && s.ListAge >= s.P.ListEvery {
+		if s.Obs.JoinsExisting && s.ListAge >= s.P.ListInterval {
 			m.pollList() // somebody may have added a learner for this site
 		}
 	default:
@@ -139,14 +140,15 @@ func (m *machine) precheckClaim() Reason {
 		return why
 	}
 	switch {
-	case s.Preflight != None && s.Preflight != notRun:
-		return s.Preflight
-	case s.StopWait > 0 || (s.StopVer.Exists() && s.StopStart == o.Start && s.StopVer == s.RecVer):
+	case s.WALCheck != None && s.WALCheck != notRun:
+		return s.WALCheck
+	case s.StopWait > 0 || (s.StopVer.Exists() && s.StopStart == o.StartID &&
+		s.StopVer == s.RecordVersion):
 		if s.Refused != None {
 			return s.Refused
 		}
 		return RateLimited
-	case s.Preflight == notRun:
+	case s.WALCheck == notRun:
 		return NoLeader
 	}
 	return None
@@ -156,18 +158,18 @@ func (m *machine) precheckClaim() Reason {
 // the members apart, and says whether it did. It does not delay a claim.
 func (m *machine) restartAfterPartition() bool {
 	s, o, p := &m.s, m.s.Obs, m.s.P
-	wait := p.WakeAfter
-	if o.Other < o.Member {
-		wait += p.WakeOther
+	wait := p.RestartAfter
+	if o.PeerID < o.Member {
+		wait += p.RestartStagger
 	}
-	if m.refusal(ToRestart) != None || !s.PeerGone || s.Woken || s.PeerBack < wait ||
-		o.Etcd != EtcdNoLeader || o.Other == 0 || o.Member == 0 {
+	if m.refusal(ToRestart) != None || !s.PeerGone || s.RestartedAfterHeal || s.PeerBack < wait ||
+		o.Etcd != EtcdNoLeader || o.PeerID == 0 || o.Member == 0 {
 		return false
 	}
 	if !m.emit(Action{Kind: Restart}) {
 		return false
 	}
-	s.Woken = true
+	s.RestartedAfterHeal = true
 	return true
 }
 
@@ -199,11 +201,11 @@ func (m *machine) onStopped() {
 func (m *machine) onRecordDeciding() {
 	s := &m.s
 	switch {
-	case s.Site != NoAction:
+	case s.SiteAction != NoAction:
 		return // the data are being read already
 	case !s.ReadUnderLocks:
 		s.ReadUnderLocks = m.emit(Action{Kind: ReadRecord})
-	case s.RecStatus == Unavailable && m.retryCall(): // resumeSection reads again
+	case s.RecStatus == Unavailable && m.retryCall(): // resumeCriticalSection reads again
 	case s.RecStatus != Readable:
 		m.abortSection(s.RecStatus.Reason())
 	default:
@@ -218,7 +220,7 @@ func (m *machine) onDataRead() {
 		s.Data = e.Data
 		if e.Data.Problem == None {
 			s.Tok = e.Data.Token
-			s.TokKnown = true
+			s.TokenKnown = true
 		}
 	} else {
 		s.Data = Data{Problem: LockFailed}
@@ -247,8 +249,8 @@ func (m *machine) decideClaim() {
 	if m.forcedUnderNewID(s.Data.Member) {
 		rec.Survivor.ID = s.Data.Member
 	}
-	ground, r := Eligible(rec, s.Data, s.Seen)
-	if r == None && s.ByOrder && ground != ByForce {
+	ground, r := Eligible(rec, s.Data, s.HighestGeneration)
+	if r == None && s.StoppedForOrder && ground != ByForce {
 		r = NoLeader // the order is void by now
 	}
 	if r != None {
@@ -276,7 +278,7 @@ func (m *machine) decideClaim() {
 			s.NewID = next.Survivor.ID
 		}
 	}
-	s.StopVer = s.RecVer
+	s.StopVer = s.RecordVersion
 	if !m.swap(ForClaim, next) {
 		m.abortSection(SwapUnknown)
 		return
@@ -289,7 +291,8 @@ func (m *machine) decideClaim() {
 // cannot notice that the partition has healed. So only the first retry is unconditional (P7).
 func (m *machine) retryCall() bool {
 	s := &m.s
-	if s.P.RetryFor == 0 || s.StartCheck || s.Retried && (s.Obs.Peer || s.Held >= s.P.RetryFor) {
+	if s.P.RetryFor == 0 || s.StartCheck || s.Retried && (s.Obs.PeerReachable ||
+		s.SectionTicks >= s.P.RetryFor) {
 		return false
 	}
 	s.Retried = true
@@ -308,7 +311,7 @@ func (m *machine) onClaimSwapped() {
 		m.startAppend()
 	case m.e.Outcome == Failed && (why != RecordUnavailable || m.s.P.RetryFor == 0):
 		m.abortSection(why)
-	case !m.s.Retried: // else resumeSection reads, after a pause
+	case !m.s.Retried: // else resumeCriticalSection reads, after a pause
 		// The nonce in the record decides, even after a conflict, because a lower layer may have repeated
 		// the swap (P1, F29).
 		m.emit(Action{Kind: ReadRecord})
@@ -326,7 +329,7 @@ func (m *machine) resolveClaim() {
 		}
 	case s.Rec.ID == s.LastClaim.RecordID && s.Rec.ClaimNonce == s.LastClaim.Nonces[0]:
 		m.startAppend()
-	case s.RecVer != s.StopVer:
+	case s.RecordVersion != s.StopVer:
 		m.abortSection(SwapLost)
 	case m.retryCall():
 		// The earlier swap may still arrive. Both are from one version and make the same claim, so it
@@ -349,7 +352,8 @@ func (m *machine) startAppend() {
 		m.abortSection(AppendFailed)
 		return
 	}
-	s.Seen = max(s.Seen, s.LastClaim.Generation) // the record has had this generation (P17)
+	// The record has had this generation (P17).
+	s.HighestGeneration = max(s.HighestGeneration, s.LastClaim.Generation)
 	m.enter(Appending)
 }
 
@@ -382,13 +386,13 @@ func (m *machine) onRecordRechecking() {
 	}
 	s.NoLeader = 0
 	s.PeerLost = 0
-	s.StopLevel = 0
+	s.StopBackoffExponent = 0
 	s.Refused = None
 	s.WasLeader = false
 	s.Removed = false
-	s.KeepDown = false
-	s.KeepDownFor = None
-	s.ByOrder = false
+	s.FenceHeld = false
+	s.FenceReason = None
+	s.StoppedForOrder = false
 	m.emit(Action{Kind: Release})
 	m.enter(Releasing)
 }
@@ -425,7 +429,7 @@ func (m *machine) abortSection(why Reason) {
 		m.allowStart() // a record that cannot be read does not keep a true survivor down
 		return
 	}
-	wait := s.P.MinRun << s.StopLevel // StopLevel is at most 16
+	wait := s.P.MinRun << s.StopBackoffExponent // StopBackoffExponent is at most 16
 	if wait == 0 || wait > s.P.MaxRun {
 		wait = s.P.MaxRun
 	}
@@ -433,15 +437,15 @@ func (m *machine) abortSection(why Reason) {
 	s.StopWait = min(wait, s.P.MaxRun)
 	s.Refused = why
 	if why != SwapRefused { // a store that accepts writes again should be used without a long wait
-		s.StopLevel = min(s.StopLevel+1, 16)
+		s.StopBackoffExponent = min(s.StopBackoffExponent+1, 16)
 	}
 	s.NewID = 0
-	if s.ByOrder || s.KeepDown || s.GivingBack || m.hasOrder() {
-		s.PreWait = s.StopWait // unlike StopWait, it counts while etcd is down
+	if s.StoppedForOrder || s.FenceHeld || s.GivingBack || m.hasOrder() {
+		s.LocalRetryBackoff = s.StopWait // unlike StopWait, it counts while etcd is down
 	}
-	s.ByOrder = false
+	s.StoppedForOrder = false
 	s.GivingBack = false
-	if s.KeepDown { // etcd was down before, and stays so (P16)
+	if s.FenceHeld { // etcd was down before, and stays so (P16)
 		m.enter(Fenced)
 		s.Why = why
 		return

@@ -15,7 +15,7 @@ func (m *machine) drain() bool {
 		return false
 	}
 	if !rec.Drain {
-		why := o.Unfit
+		why := o.BarringCheck
 		switch s.Why {
 		case None:
 		case StoreNotTried, TokenLate, TokenPending:
@@ -24,16 +24,16 @@ func (m *machine) drain() bool {
 			why = s.Why.String()
 		}
 		if why != "" {
-			if s.TokKnown {
+			if s.TokenKnown {
 				m.swap(ForFlags, NotDrained(*rec, why, m.e.Stamp))
 			}
 			return false
 		}
 	}
 	switch {
-	case s.TokenWait > 0 || s.Site != NoAction:
+	case s.EtcdWriteBackoff > 0 || s.SiteAction != NoAction:
 	case s.Phase != Leading:
-		m.emit(Action{Kind: TakeLead, ID: o.Member})
+		m.emit(Action{Kind: TransferLeadership, ID: o.Member})
 	case m.e.Kind != RecordRead:
 		m.emit(Action{Kind: ReadRecord}) // the request may have been withdrawn
 	case rec.Drain:
@@ -66,10 +66,11 @@ func (m *machine) drainRequested() bool {
 func (m *machine) claimForDrain() {
 	s := &m.s
 	if m.e.Outcome == Done && s.Phase == Leading && s.Why == None && m.drainRequested() &&
-		m.swap(ForReassert, DrainClaim(s.Rec, arbiter.Member{ID: m.self()}, m.e.Position, m.e.Stamp)) {
+		m.swap(ForUnlockedClaim, DrainClaim(s.Rec, arbiter.Member{ID: m.self()}, m.e.Position,
+			m.e.Stamp)) {
 		return
 	}
-	s.TokenWait = s.P.ListEvery
+	s.EtcdWriteBackoff = s.P.ListInterval
 }
 
 // endHandOver clears the drain flag when the member that handed over was started again, and says

@@ -56,15 +56,15 @@ func (m *machine) runOrder() bool {
 		s.Why = why
 	case s.Phase != Alone && s.Tok.Other(m.claimer()) == 0 && s.PeerLost < s.P.ClaimAfter:
 		s.Why = ForcedLearner
-	case s.PreWait > 0:
+	case s.LocalRetryBackoff > 0:
 		s.Why = s.Refused
 		if s.Why == None {
 			s.Why = RateLimited
 		}
 	case m.emit(Action{Kind: Stop}):
-		s.ByOrder = true
-		s.StopStart = s.Obs.Start
-		s.StopVer = s.RecVer
+		s.StoppedForOrder = true
+		s.StopStart = s.Obs.StartID
+		s.StopVer = s.RecordVersion
 		m.enter(Stopping)
 		return true
 	}

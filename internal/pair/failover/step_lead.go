@@ -51,7 +51,7 @@ func (m *machine) fenceIfSuperseded() bool {
 	}
 	m.pollRecord(s.P.RecordBusy)
 	mine := s.Rec.Survivor.ID == m.self() // else the other member takes the record back
-	if s.TokenWait == 0 && (mine || s.Why != CopyElsewhere) {
+	if s.EtcdWriteBackoff == 0 && (mine || s.Why != CopyElsewhere) {
 		m.emit(Action{Kind: Sample})
 	}
 	return true
@@ -69,7 +69,7 @@ func (m *machine) fenceIfSuperseded() bool {
 // Or the pair lacks the survivor, because somebody added a third member at the overridden site.
 func (m *machine) superseded() (why Reason, maybeCopy bool) {
 	s, o, rec := &m.s, &m.s.Obs, &m.s.Rec
-	if !s.recordCurrent() || o.Etcd != EtcdLed || o.Voters.Count != 2 || !o.TokenRead ||
+	if !s.recordCurrent() || o.Etcd != EtcdHasLeader || o.Voters.Count != 2 || !o.TokenRead ||
 		rec.Survivor.ID == 0 {
 		return None, false
 	}
@@ -111,11 +111,11 @@ func (m *machine) checkDiskCopy() {
 		s.Why = CopyElsewhere
 		if rec.Survivor.ID == m.self() {
 			// If a read is in flight, this is tried again after the next entry.
-			m.swap(ForReassert, takenBack(*rec, m.e.Stamp))
+			m.swap(ForUnlockedClaim, takenBack(*rec, m.e.Stamp))
 			return
 		}
 	}
-	s.TokenWait = s.P.ListEvery
+	s.EtcdWriteBackoff = s.P.ListInterval
 }
 
 // Whole says whether this agent sees a pair with a leader whose token matches
@@ -138,7 +138,7 @@ func (s *State) Armed() (bool, Reason) {
 func (m *machine) whyUnarmed() Reason {
 	// ToBeArmed is asked first, so that a pause does not hide a missing token.
 	why := cmp.Or(m.refusal(ToBeArmed), m.refusal(ToClaim))
-	if why == None && m.s.TokStale && m.s.Phase == Leading { // only the leader can renew it
+	if why == None && m.s.TokenStale && m.s.Phase == Leading { // only the leader can renew it
 		return TokenLate
 	}
 	return why
@@ -149,7 +149,7 @@ func (m *machine) whyUnarmed() Reason {
 // tick, and after a read of the record or a token write.
 func (m *machine) stepLeading() {
 	s, o := &m.s, m.s.Obs
-	if o.Etcd != EtcdLed || o.Voters.Count == 0 {
+	if o.Etcd != EtcdHasLeader || o.Voters.Count == 0 {
 		return // the local list was not readable just now
 	}
 	if m.fenceIfSuperseded() {
@@ -163,7 +163,7 @@ func (m *machine) stepLeading() {
 	switch s.Why {
 	case RecordMissing:
 		if o.TokenRead && !o.Token.Present && o.Voters.Count == 2 && o.Voters.Learners == 0 &&
-			m.e.RecordID != "" && s.RecAge == 0 {
+			m.e.RecordID != "" && s.RecordAge == 0 {
 			m.swap(ForCreate, Create(m.e.RecordID, o.Cluster, m.e.Stamp))
 		}
 	case TokenMissing, TokenBad, TokenPending, TokenMisnamed, TokenLate:
@@ -184,7 +184,7 @@ func (m *machine) stepLeading() {
 // noteDue says whether the record was read just now, and the next note is almost due. A note that
 // is written a little early needs no read of its own.
 func (m *machine) noteDue() bool {
-	return m.e.Kind == RecordRead && m.s.NoteAge >= m.s.P.ConfirmEach-m.s.P.ConfirmEach/4
+	return m.e.Kind == RecordRead && m.s.NoteAge >= m.s.P.ConfirmInterval-m.s.P.ConfirmInterval/4
 }
 
 // renewToken writes the token again before its entry is purged from the WAL. A claim needs the
@@ -193,16 +193,16 @@ func (m *machine) noteDue() bool {
 func (m *machine) renewToken() {
 	s, p := &m.s, m.s.P
 	newEntries := s.Obs.Commit - min(s.TokenAt, s.Obs.Commit)
-	urgent := p.TokenSegs > 0 && s.Obs.Segment >= s.TokenSeg+uint64(p.TokenSegs) &&
-		s.TokenAge >= p.TokenEach/6
+	urgent := p.TokenMaxSegments > 0 && s.Obs.Segment >= s.TokenSeg+uint64(p.TokenMaxSegments) &&
+		s.TokenAge >= p.TokenRenewAfter/6
 	s.ReadForToken = false
 	switch {
-	case p.TokenFew == 0 || newEntries < uint64(p.TokenFew):
-	case !urgent && s.TokenAge < p.TokenEach-p.TokenEach/4:
+	case p.TokenMinEntries == 0 || newEntries < uint64(p.TokenMinEntries):
+	case !urgent && s.TokenAge < p.TokenRenewAfter-p.TokenRenewAfter/4:
 	case m.e.Kind == RecordRead:
 		s.ReadForToken = true // this read will do, because the generation does not change
 		m.writeToken()
-	case urgent || s.TokenAge >= 2*p.TokenEach:
+	case urgent || s.TokenAge >= 2*p.TokenRenewAfter:
 		m.emit(Action{Kind: ReadRecord})
 	}
 }
@@ -211,8 +211,9 @@ func (m *machine) renewToken() {
 // token always has a generation that was just read (P14).
 func (m *machine) writeToken() {
 	s, o := &m.s, m.s.Obs
-	if !o.TokenRead || o.Voters.Learners > 0 || m.refusal(ToWriteToken) != None || s.TokenWait > 0 ||
-		s.Site != NoAction {
+	if !o.TokenRead || o.Voters.Learners > 0 || m.refusal(ToWriteToken) != None ||
+		s.EtcdWriteBackoff > 0 ||
+		s.SiteAction != NoAction {
 		return
 	}
 	if m.e.Kind == RecordRead && s.ReadForToken {
@@ -232,16 +233,16 @@ func (m *machine) onTokenWritten() {
 	switch m.e.Outcome {
 	case Done:
 		s.Tok = m.e.Token
-		s.TokKnown = true
-		s.TokStale = m.e.Token.EntryTerm != m.e.Token.Term // the term has changed: write again (P14)
+		s.TokenKnown = true
+		s.TokenStale = m.e.Token.EntryTerm != m.e.Token.Term // the term has changed: write again (P14)
 		s.Obs.Token = m.e.Token
 		s.TokenAt = s.Obs.Commit
 		s.TokenSeg = s.Obs.Segment
 	case Unknown:
-		s.TokStale = true // if it was applied, then perhaps in another term (P14)
-		s.TokenWait = s.P.ListEvery
+		s.TokenStale = true // if it was applied, then perhaps in another term (P14)
+		s.EtcdWriteBackoff = s.P.ListInterval
 	default:
-		s.TokenWait = s.P.ListEvery
+		s.EtcdWriteBackoff = s.P.ListInterval
 	}
 	if s.Phase == Leading {
 		m.stepLeading()
@@ -252,7 +253,7 @@ func (m *machine) onTokenWritten() {
 // commit mark about once a minute (P14, P15).
 func (m *machine) writeNotes() {
 	s, o, rec := &m.s, m.s.Obs, &m.s.Rec
-	if o.Voters.Learners > 0 || o.Commit == 0 || s.Arb != NoAction || s.SwapWait > 0 {
+	if o.Voters.Learners > 0 || o.Commit == 0 || s.ArbiterAction != NoAction || s.SwapWait > 0 {
 		return
 	}
 	a, b := o.Voters.IDs[0], o.Voters.IDs[1]
@@ -263,9 +264,9 @@ func (m *machine) writeNotes() {
 	case m.noteDue():
 		// Both members were restored. Their new log lacks the token's entry, which a claim needs (P15).
 		restored := rec.MarkGeneration == rec.Generation && o.Commit < rec.MarkIndex
-		s.TokStale = s.TokStale || restored
+		s.TokenStale = s.TokenStale || restored
 		m.swap(ForMark, Mark(*rec, o.Commit, m.e.Stamp))
-	case s.NoteAge >= s.P.ConfirmEach:
+	case s.NoteAge >= s.P.ConfirmInterval:
 		m.emit(Action{Kind: ReadRecord})
 	}
 }
@@ -300,7 +301,7 @@ func (m *machine) stepAlone() {
 	switch {
 	case s.RecStatus != Readable:
 		s.Why = s.RecStatus.Reason()
-	case s.Why == None && (s.Obs.Alarm || s.Obs.Corrupt):
+	case s.Why == None && (s.Obs.Alarm || s.Obs.OtherAlarm):
 		s.Why = EtcdAlarm
 	case s.Why == None:
 		s.Why = s.Obs.Store.Reason()
@@ -312,7 +313,8 @@ func (m *machine) stepAlone() {
 // again (P16). It makes the same exceptions as onRecordAlone.
 func (m *machine) fenceIfOverridden() bool {
 	s, o, rec := &m.s, m.s.Obs, &m.s.Rec
-	lone := o.Etcd == EtcdLed && o.Voters.Count == 1 || o.Etcd == EtcdBlind // as it was last seen
+	// As it was last seen.
+	lone := o.Etcd == EtcdHasLeader && o.Voters.Count == 1 || o.Etcd == EtcdUnobservable
 	if !s.recordCurrent() || !lone || rec.ClusterID != o.Cluster ||
 		rec.Survivor.ID == 0 || rec.Survivor.ID == o.Member || !s.hasToken() ||
 		s.Tok.RecordID != rec.ID || s.Tok.Generation >= rec.Generation {
@@ -329,12 +331,14 @@ const tokenWaitReads = 3
 // claim, fences an overridden member, or begins a confirmation (P10, P16, P17).
 func (m *machine) onRecordAlone() {
 	s, o, rec := &m.s, m.s.Obs, &m.s.Rec
-	if s.RecStatus != Readable || o.Etcd != EtcdLed || o.Voters.Count != 1 || m.fenceIfFounded() {
+	if s.RecStatus != Readable || o.Etcd != EtcdHasLeader || o.Voters.Count != 1 ||
+		m.fenceIfFounded() {
 		return
 	}
 	s.Why = s.SwapWhy
 	switch why := m.refusal(ToServeAlone); {
-	case why == RecordOld && s.LastClaim.RecordID == rec.ID && s.LastClaim.Generation >= s.Seen &&
+	case why == RecordOld && s.LastClaim.RecordID == rec.ID &&
+		s.LastClaim.Generation >= s.HighestGeneration &&
 		s.LastClaim.Fork.Index != 0:
 		// The store was rolled back, and the highest generation was this member's own: say so in
 		// the store itself (P17).
@@ -342,9 +346,9 @@ func (m *machine) onRecordAlone() {
 		m.reassert()
 	case why != None:
 		s.Why = why
-	case rec.Survivor.ID != o.Member && !s.TokKnown && s.Retries < tokenWaitReads:
+	case rec.Survivor.ID != o.Member && !s.TokenKnown && s.TokenWaitReads < tokenWaitReads:
 		// The agent has just started. The token may yet show that nobody has claimed.
-		s.Retries++
+		s.TokenWaitReads++
 		s.Why = NamedOther
 	case m.hasOrder():
 		// An order is carried out although this member leads, because the other member may have led by
@@ -409,7 +413,7 @@ func (m *machine) reassert() {
 		me.ID = m.self()
 		me.Name = ""
 	}
-	m.swap(ForReassert, reasserted(s.Rec, s.LastClaim, s.Seen, me, m.e.Stamp))
+	m.swap(ForUnlockedClaim, reasserted(s.Rec, s.LastClaim, s.HighestGeneration, me, m.e.Stamp))
 }
 
 // fence stops etcd and keeps it down (P10, P16).
@@ -422,10 +426,10 @@ func (m *machine) fence(why Reason) {
 // keepDown marks the member as fenced, with locks that safety needs.
 func (m *machine) keepDown(why Reason) {
 	m.s.Why = why
-	m.s.KeepDown = true
-	m.s.KeepDownFor = why
-	m.s.OnLoss = false
-	m.s.Optional = false
+	m.s.FenceHeld = true
+	m.s.FenceReason = why
+	m.s.FenceTemporary = false
+	m.s.FenceOptional = false
 }
 
 // stepFenced keeps etcd down until this member may rejoin as a loser, or the record names it again.
@@ -434,7 +438,7 @@ func (m *machine) stepFenced() {
 	if m.unlockIfHalted() {
 		return
 	}
-	if s.foundedInUse() && s.Locked && s.Site == NoAction { // it grew during the stop (P23)
+	if s.foundedInUse() && s.Locked && s.SiteAction == NoAction { // it grew during the stop (P23)
 		m.allowStart()
 		return
 	}
@@ -442,15 +446,16 @@ func (m *machine) stepFenced() {
 		m.emit(Action{Kind: Stop})
 	}
 	m.pollRecord(s.P.RecordBusy)
-	if (m.hasOrder() || m.mustRepeatAppend()) && s.Locked && s.Site == NoAction && s.PreWait == 0 &&
+	if (m.hasOrder() || m.mustRepeatAppend()) && s.Locked && s.SiteAction == NoAction &&
+		s.LocalRetryBackoff == 0 &&
 		m.refusal(ToRunOrder) == None {
 		// An operator's forced claim names this member after all (P18), or its own one failed.
-		s.ByOrder = m.hasOrder()
+		s.StoppedForOrder = m.hasOrder()
 		m.enter(Deciding)
 		s.ReadUnderLocks = m.emit(Action{Kind: ReadRecord})
 		return
 	}
-	if s.Locked && s.KeepDownFor == Overridden && s.ListAge >= s.P.ListEvery && s.JoinWait == 0 {
+	if s.Locked && s.FenceReason == Overridden && s.ListAge >= s.P.ListInterval && s.JoinWait == 0 {
 		m.pollList()
 	}
 }
@@ -460,8 +465,8 @@ func (m *machine) stepFenced() {
 func (m *machine) onRecordFenced() {
 	s := &m.s
 	// A record that was never read in this store has not ended: its URL may be mistyped (P29).
-	ended := s.Obs.Founded && s.RecKnown && s.RecStatus == Absent
-	if ended && s.Locked && s.Site == NoAction {
+	ended := s.Obs.Founded && s.RecordKnown && s.RecStatus == Absent
+	if ended && s.Locked && s.SiteAction == NoAction {
 		m.allowStart() // a person has ended the old pair's record, and wants the new cluster (P23)
 		return
 	}
@@ -472,17 +477,18 @@ func (m *machine) onRecordFenced() {
 	case m.hasOrder(), m.mustRepeatAppend(): // stepFenced does that at the next tick
 	case s.Rec.Survivor.ID != 0 && s.Rec.Survivor.ID != m.claimer():
 		// Also after a clone or a rollback: somebody else leads by now.
-		if s.KeepDownFor != Overridden {
-			s.KeepDownFor = Overridden
+		if s.FenceReason != Overridden {
+			s.FenceReason = Overridden
 			s.Why = m.waitingReason()
 		}
 		if s.Why == Drained && s.Rec.Confirmed.Index != 0 {
 			m.endHandOver() // now, because reads may keep the arbiter's slot busy at every other time
 		}
-	case s.KeepDownFor == Overridden && s.Locked && s.Site == NoAction && m.whyOverridden() == None:
+	case s.FenceReason == Overridden && s.Locked && s.SiteAction == NoAction &&
+		m.whyOverridden() == None:
 		// The record names this member again.
-		s.KeepDown = false
-		s.KeepDownFor = None
+		s.FenceHeld = false
+		s.FenceReason = None
 		m.emit(Action{Kind: Release})
 		m.enter(Releasing)
 	}

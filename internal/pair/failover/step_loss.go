@@ -18,22 +18,23 @@ func (s *State) claimedAgainst() bool {
 func (m *machine) stopOnLoss() bool {
 	s := &m.s
 	comesBack := s.Rec.HandOver && s.Obs.Restarted // its etcd serves nobody before it has a leader
-	wanted := s.Obs.Launch == LaunchAnnounced || s.Obs.Launch == LaunchHalted && s.mayLeadAlone() ||
-		s.Obs.Launch == LaunchFree && s.P.StopOnLoss && !comesBack
+	wanted := s.Obs.StartState == StartAnnounced || s.Obs.StartState == StartStopped &&
+		s.mayLeadAlone() ||
+		s.Obs.StartState == StartAllowed && s.P.StopOnLoss && !comesBack
 	if !wanted || !s.claimedAgainst() || s.Rec.Confirmed.Index == 0 ||
 		m.refusal(ToStopOnLoss) != None {
 		return false
 	}
 	m.fenceRemoved()
 	s.Why = StoppedOnLoss
-	s.OnLoss = true
+	s.FenceTemporary = true
 	return true
 }
 
 // fenceRemoved keeps down the etcd of a member that the survivor has removed.
 func (m *machine) fenceRemoved() {
 	m.fence(Overridden)
-	m.s.Optional = !m.s.mayLeadAlone()
+	m.s.FenceOptional = !m.s.mayLeadAlone()
 }
 
 // mayLeadAlone says whether these data may hold a claim of their own, so that etcd would serve as
@@ -50,11 +51,12 @@ func (s *State) mayLeadAlone() bool {
 // whether it did. A tool such as etcdutl would wait for them for ever (P27).
 func (m *machine) unlockIfHalted() bool {
 	s := &m.s
-	if !s.Optional || s.Obs.Launch != LaunchHalted || !m.emit(Action{Kind: Release, Halted: true}) {
+	if !s.FenceOptional || s.Obs.StartState != StartStopped ||
+		!m.emit(Action{Kind: Release, Halted: true}) {
 		return false
 	}
-	s.KeepDown = false
-	s.KeepDownFor = None
+	s.FenceHeld = false
+	s.FenceReason = None
 	m.enter(Releasing)
 	return true
 }

@@ -11,13 +11,13 @@ func (m *machine) stepLost() {
 	if s.Why == None {
 		s.Why = NamedOther
 	}
-	if s.ListAge >= s.P.ListEvery && s.JoinWait == 0 {
+	if s.ListAge >= s.P.ListInterval && s.JoinWait == 0 {
 		m.pollList()
 	}
 }
 
 // pollList reads the member list at the other member.
-func (m *machine) pollList() { m.emit(Action{Kind: LookAtList}) }
+func (m *machine) pollList() { m.emit(Action{Kind: ListMembers}) }
 
 // onListed handles a member list that was read at the other member. What it says of this member
 // decides the next step of the rejoin.
@@ -39,7 +39,7 @@ func (m *machine) onListed() {
 		case CatchingUp, Promoting:
 			m.enter(CatchingUp)
 			s.Why = SurvivorSilent
-			s.Equal = false
+			s.HashesEqual = false
 		case Fenced:
 			m.onRecordFenced() // in a partition this call nearly always had the slot at the last read
 		}
@@ -63,8 +63,8 @@ func (m *machine) onListed() {
 		case Joining, Lost:
 			// It is a voter, again or still, and waits for its leader and its token.
 			m.enter(m.waitingPhase())
-			s.Why = s.KeepDownFor
-			if s.Why == None || s.OnLoss {
+			s.Why = s.FenceReason
+			if s.Why == None || s.FenceTemporary {
 				s.Why = m.waitingReason()
 			}
 		}
@@ -78,11 +78,11 @@ func (m *machine) onListed() {
 		case s.Locked:
 			// The WAL carries the new ID already, whatever the reply to Rewrite said:
 			// these data cannot lead any more.
-			s.KeepDown = false
-			s.KeepDownFor = None
+			s.FenceHeld = false
+			s.FenceReason = None
 			m.emit(Action{Kind: Release})
 			m.enter(Releasing)
-		case s.KeepDown: // the locks are being taken
+		case s.FenceHeld: // the locks are being taken
 		default:
 			m.enter(CatchingUp) // a promotion has not happened, so compare again
 		}
@@ -123,7 +123,7 @@ func (m *machine) finishRejoin() {
 	s := &m.s
 	s.LossAge = 0
 	s.NewID = 0
-	s.Equal = false
+	s.HashesEqual = false
 	s.NoLeader = 0
 	s.Promoted = true
 	m.enter(Leaderless)
@@ -131,7 +131,7 @@ func (m *machine) finishRejoin() {
 
 // waitingPhase is the phase in which this member waits for the survivor.
 func (m *machine) waitingPhase() Phase {
-	if m.s.KeepDown {
+	if m.s.FenceHeld {
 		return Fenced
 	}
 	return Lost
@@ -139,13 +139,13 @@ func (m *machine) waitingPhase() Phase {
 
 // waitingReason is what this member reports while it waits for the survivor that the record names.
 func (m *machine) waitingReason() Reason {
-	if m.s.KeepDown && m.s.founded() {
+	if m.s.FenceHeld && m.s.founded() {
 		return Founded
 	}
-	if m.s.KeepDown && m.s.OnLoss {
+	if m.s.FenceHeld && m.s.FenceTemporary {
 		return StoppedOnLoss
 	}
-	if m.s.KeepDown {
+	if m.s.FenceHeld {
 		return Overridden
 	}
 	return NamedOther
@@ -156,8 +156,8 @@ func (m *machine) waitingReason() Reason {
 // this site is adopted.
 func (m *machine) beginRejoin() {
 	s, l := &m.s, &m.s.List
-	if s.Phase == Fenced && (!s.Locked || s.KeepDownFor != Overridden) {
-		s.ListAge = s.P.ListEvery // no rejoin is allowed yet; read the list again as soon as one is
+	if s.Phase == Fenced && (!s.Locked || s.FenceReason != Overridden) {
+		s.ListAge = s.P.ListInterval // no rejoin is allowed yet; read the list again as soon as one is
 		return
 	}
 	if s.JoinWait > 0 {
@@ -169,8 +169,8 @@ func (m *machine) beginRejoin() {
 		m.enter(Lost) // a loss
 	}
 	if why := m.refusal(ToRejoin); why != None {
-		leftAlone := s.Obs.Launch == LaunchHalted && !s.mayLeadAlone()
-		if why == Drained && !m.endHandOver() && !s.KeepDown && !leftAlone {
+		leftAlone := s.Obs.StartState == StartStopped && !s.mayLeadAlone()
+		if why == Drained && !m.endHandOver() && !s.FenceHeld && !leftAlone {
 			m.fenceRemoved() // or the removed etcd would crash-loop for days
 		}
 		m.enter(m.waitingPhase())
@@ -183,8 +183,8 @@ func (m *machine) beginRejoin() {
 		}
 		return
 	}
-	if s.Obs.Launch != LaunchFree { // etcd may come back with other URLs, or under repair (P27)
-		if !s.KeepDown && s.mayLeadAlone() {
+	if s.Obs.StartState != StartAllowed { // etcd may come back with other URLs, or under repair (P27)
+		if !s.FenceHeld && s.mayLeadAlone() {
 			m.fenceRemoved()
 		}
 		m.enter(m.waitingPhase())
@@ -194,7 +194,7 @@ func (m *machine) beginRejoin() {
 	if s.invited() {
 		if m.emit(Action{Kind: Stop}) {
 			s.NewID = l.Leftover
-			s.Hold = 0
+			s.HoldDown = 0
 			m.enter(Preparing)
 		}
 		return
@@ -217,14 +217,14 @@ func (m *machine) onMemberChanged(kind ActionKind) {
 	s := &m.s
 	if kind == AddLearner && m.e.Outcome == Done && m.e.ID != 0 && s.Phase == Joining {
 		s.NewID = m.e.ID
-		s.Hold = m.holdDown()
+		s.HoldDown = m.holdDown()
 		m.enter(Preparing)
 		m.emit(Action{Kind: Stop})
 		return
 	}
 	if kind != Promote && m.e.Outcome != Done {
-		s.JoinWait = max(s.P.ListEvery, 1) // the list is read at once, the call not repeated at once
-		if m.e.Outcome == Failed {         // it was never sent: something is missing at this site
+		s.JoinWait = max(s.P.ListInterval, 1) // the list is read at once, the call not repeated at once
+		if m.e.Outcome == Failed {            // it was never sent: something is missing at this site
 			s.JoinWait = max(s.P.MinRun/4, 1)
 		}
 	}
@@ -238,10 +238,10 @@ const lossesWithoutHold = 3
 // last rejoin, doubling with each (F35).
 func (m *machine) holdDown() uint32 {
 	s := &m.s
-	if s.HoldLevel < lossesWithoutHold {
+	if s.RecentLosses < lossesWithoutHold {
 		return 0
 	}
-	hold := uint64(s.P.HoldFirst) << (s.HoldLevel - lossesWithoutHold) // by at most 29 bits
+	hold := uint64(s.P.HoldFirst) << (s.RecentLosses - lossesWithoutHold) // by at most 29 bits
 	return uint32(min(hold, uint64(s.P.HoldMax)))
 }
 
@@ -249,7 +249,7 @@ func (m *machine) holdDown() uint32 {
 // decides whether the log is kept (P13).
 func (m *machine) onRecordPreparing() {
 	s := &m.s
-	if s.Site != NoAction || !s.Locked {
+	if s.SiteAction != NoAction || !s.Locked {
 		return
 	}
 	if !s.ReadUnderLocks {
@@ -300,9 +300,9 @@ func (m *machine) onRewritten() {
 	if KeepLog(s.Rec, s.Data) != None {
 		s.Tok = Token{}
 	}
-	s.TokKnown = true
-	s.KeepDown = false // these data cannot lead any more
-	s.KeepDownFor = None
+	s.TokenKnown = true
+	s.FenceHeld = false // these data cannot lead any more
+	s.FenceReason = None
 	m.emit(Action{Kind: Release})
 }
 
@@ -312,15 +312,15 @@ func (m *machine) abortRejoin(why Reason) {
 	s := &m.s
 	s.NewID = 0
 	// Each attempt costs the survivor two membership changes, and uses up an ID for ever. So the
-	// back-off is exponential, as for claims. StopLevel is at most 16.
-	s.JoinWait = uint32(min(uint64(s.P.MinRun/4)<<s.StopLevel, uint64(s.P.MaxRun)))
-	s.StopLevel = min(s.StopLevel+1, 16)
+	// back-off is exponential, as for claims. StopBackoffExponent is at most 16.
+	s.JoinWait = uint32(min(uint64(s.P.MinRun/4)<<s.StopBackoffExponent, uint64(s.P.MaxRun)))
+	s.StopBackoffExponent = min(s.StopBackoffExponent+1, 16)
 	if s.Obs.Blank { // etcd must not start on an empty directory
 		m.enter(Lost)
 		s.Why = why
 		return
 	}
-	if s.KeepDown {
+	if s.FenceHeld {
 		s.Locked = s.Locked && why != LockFailed
 		m.enter(Fenced)
 		s.Why = why
@@ -343,7 +343,7 @@ func (m *machine) finishPreparing() {
 	// From here on the local WAL carries the new ID; the next tick says so.
 	s.Removed = false
 	s.NewID = 0
-	s.Equal = false
+	s.HashesEqual = false
 	s.PromotionPending = false
 	m.enter(CatchingUp)
 	s.Why = CatchingUpLog
@@ -354,7 +354,7 @@ func (m *machine) stepCatchingUp() {
 	s := &m.s
 	m.pollRecord(s.P.RecordBusy)
 	wait := m.refusal(ToBePromoted)
-	if wait == None && s.Hold > 0 {
+	if wait == None && s.HoldDown > 0 {
 		wait = HoldDown
 	}
 	switch {
@@ -362,16 +362,16 @@ func (m *machine) stepCatchingUp() {
 		m.runOrder()
 	case s.Phase == Promoting:
 		m.promote()
-	case s.Equal && wait != None:
+	case s.HashesEqual && wait != None:
 		s.Why = wait
-		if s.ListAge >= s.P.ListEvery {
+		if s.ListAge >= s.P.ListInterval {
 			m.pollList()
 		}
 	case s.PromotionPending:
 		m.pollList() // a member that was promoted is not compared again (F6)
 	case s.HashWait > 0: // each comparison hashes the survivor's database
 	default:
-		s.Equal = false
+		s.HashesEqual = false
 		m.emit(Action{Kind: Compare, ID: m.self()})
 	}
 }
@@ -392,11 +392,11 @@ func (m *machine) onCompared() {
 		s.Why = HashDiffers
 		s.HashWait = s.P.MinRun / 4
 		m.pollList()
-	case s.Hold > 0:
-		s.Equal = true
+	case s.HoldDown > 0:
+		s.HashesEqual = true
 		s.Why = HoldDown
 	case why != None:
-		s.Equal = true
+		s.HashesEqual = true
 		s.Why = why
 	default:
 		m.enter(Promoting)

@@ -55,8 +55,8 @@ func (m *machine) whyOutdated() Reason {
 func (m *machine) allowStart() {
 	s := &m.s
 	s.StartCheck = false
-	s.KeepDown = false
-	s.KeepDownFor = None
+	s.FenceHeld = false
+	s.FenceReason = None
 	m.emit(Action{Kind: Release})
 	m.enter(Releasing)
 }
@@ -68,7 +68,7 @@ func (v *View) founded() bool {
 	o, rec := &v.Obs, &v.Rec
 	other := rec.Survivor.ID != 0 && rec.Survivor.ID != o.Member
 	pairRan := other || rec.WholeGeneration != 0 || rec.Confirmed.Index != 0
-	return o.Founded && pairRan && (rec.ClusterID == o.Cluster || rec.HasPeer(o.PeerURL))
+	return o.Founded && pairRan && (rec.ClusterID == o.Cluster || rec.HasPeer(o.LocalPeerURL))
 }
 
 // foundedInUse says whether such a cluster may be somebody's real one, whose agent was given an old

@@ -104,17 +104,17 @@ func with(p Phase, k ActionKind) (State, bool) {
 	s := representative(p)
 	natural := map[Phase][]ActionKind{
 		Stopping: {Stop}, Deciding: {ReadRecord, Swap, ReadData}, Claiming: {Swap, ReadRecord}, Appending: {Append},
-		Rechecking: {ReadRecord}, Releasing: {Release}, Joining: {AddLearner, RemoveLearner, LookAtList}, Preparing: {Rewrite, Stop, ReadData, Release, ReadRecord, Swap},
+		Rechecking: {ReadRecord}, Releasing: {Release}, Joining: {AddLearner, RemoveLearner, ListMembers}, Preparing: {Rewrite, Stop, ReadData, Release, ReadRecord, Swap},
 	}[p]
 	if k.onArbiter() && (p == Stopping || p == Releasing || p == Joining) {
-		s.Arb, s.Site = k, natural[0] // from before the section
+		s.ArbiterAction, s.SiteAction = k, natural[0] // from before the section
 		return s, true
 	}
 	if natural == nil || slices.Contains(natural, k) {
 		if k.onArbiter() {
-			s.Arb = k
+			s.ArbiterAction = k
 		} else {
-			s.Site = k
+			s.SiteAction = k
 		}
 		return s, true
 	}
@@ -122,9 +122,9 @@ func with(p Phase, k ActionKind) (State, bool) {
 		return s, false
 	}
 	if natural[0].onArbiter() {
-		s.Arb = natural[0]
+		s.ArbiterAction = natural[0]
 	} else {
-		s.Site = natural[0]
+		s.SiteAction = natural[0]
 	}
 	return s, true
 }
@@ -132,12 +132,12 @@ func with(p Phase, k ActionKind) (State, bool) {
 // stuck: a phase that waits for a reply has its action out, or the next tick moves it.
 func stuck(t *testing.T, from Phase, name string, s State, acts []Action) {
 	t.Helper()
-	if s.Arb != NoAction || s.Site != NoAction {
+	if s.ArbiterAction != NoAction || s.SiteAction != NoAction {
 		return
 	}
 	switch s.Phase {
 	case Stopping, Deciding, Claiming, Appending, Rechecking, Releasing, Joining, Preparing:
-		if next, as := Step(s, Event{Kind: Tick, Ticks: s.P.ListEvery, Obs: s.Obs}); len(as) == 0 && next.Phase == s.Phase {
+		if next, as := Step(s, Event{Kind: Tick, Ticks: s.P.ListInterval, Obs: s.Obs}); len(as) == 0 && next.Phase == s.Phase {
 			t.Errorf("%s × %s: stuck in %s", from, name, s.Phase)
 		}
 	}
@@ -174,34 +174,34 @@ func cell(s, next State, acts []Action) string {
 func representative(p Phase) State {
 	s := New(testParams, Own{})
 	s.Phase = p
-	s.Rec, s.RecVer, s.RecStatus, s.RecKnown, s.Seen, s.RecAge = baseRecord(), arbiter.At("1"), Readable, true, 3, 1
-	s.Tok, s.TokKnown = baseData().Token, true
+	s.Rec, s.RecordVersion, s.RecStatus, s.RecordKnown, s.HighestGeneration, s.RecordAge = baseRecord(), arbiter.At("1"), Readable, true, 3, 1
+	s.Tok, s.TokenKnown = baseData().Token, true
 	s.Obs = obsOf(EtcdNoLeader)
 	s.ListAge, s.NoteAge = 1, 1
 	mine := Own{RecordID: "rec", Generation: 4, Nonces: [4]string{"mine"}, End: arbiter.Position{Index: 100, Term: 5}, Fork: arbiter.Position{Index: 101, Term: 6}}
 	survivor := func() {
 		s.LastClaim = mine
 		s.Rec = recordOf(idA, "mine")
-		s.Seen = 4
+		s.HighestGeneration = 4
 	}
 	loser := func() {
 		s.Rec = recordOf(idB, "theirs")
-		s.Seen, s.Removed = 4, true
+		s.HighestGeneration, s.Removed = 4, true
 		s.List = joinable()
 	}
 	switch p {
 	case Starting:
 		s = New(testParams, Own{})
 	case Following:
-		s.Obs = obsOf(EtcdLed)
+		s.Obs = obsOf(EtcdHasLeader)
 		s.Obs.Leader = idB
 	case Leading:
-		s.Obs = obsOf(EtcdLed)
+		s.Obs = obsOf(EtcdHasLeader)
 	case Alone:
 		survivor()
 		s.Obs = alone()
 	case Leaderless:
-		s.Preflight = None
+		s.WALCheck = None
 	case Stopping:
 		s.NoLeader = 20
 	case Deciding:
@@ -215,8 +215,8 @@ func representative(p Phase) State {
 		s.Locked = true
 	case Fenced:
 		loser()
-		s.Locked, s.KeepDown, s.KeepDownFor, s.Why, s.LastClaim, s.Removed = true, true, Overridden, Overridden, mine, false
-		s.Obs = obsOf(EtcdAway)
+		s.Locked, s.FenceHeld, s.FenceReason, s.Why, s.LastClaim, s.Removed = true, true, Overridden, Overridden, mine, false
+		s.Obs = obsOf(EtcdUnreachable)
 	case Lost:
 		loser()
 		s.Why = NamedOther
@@ -228,7 +228,7 @@ func representative(p Phase) State {
 	case CatchingUp, Promoting:
 		loser()
 		s.Removed = false
-		s.Obs = obsOf(EtcdLed)
+		s.Obs = obsOf(EtcdHasLeader)
 		s.Obs.Member, s.Obs.Leader, s.Obs.Learner, s.Obs.Voters = idC, idB, true, Voters{Count: 1, IDs: [2]uint64{idB}, Learners: 1}
 		s.Tok = Token{}
 	}
@@ -236,15 +236,15 @@ func representative(p Phase) State {
 }
 
 func obsOf(e EtcdState) Obs {
-	o := Obs{Etcd: e, Start: 1, Version: v36, Member: idA, Cluster: clusterID, Other: idB, TokenRead: true, Token: baseData().Token, Commit: 95, Term: 5}
-	if e == EtcdLed {
-		o.Leader, o.Voters, o.Peer, o.Contact = idA, Voters{Count: 2, IDs: [2]uint64{idA, idB}}, true, true
+	o := Obs{Etcd: e, StartID: 1, Version: v36, Member: idA, Cluster: clusterID, PeerID: idB, TokenRead: true, Token: baseData().Token, Commit: 95, Term: 5}
+	if e == EtcdHasLeader {
+		o.Leader, o.Voters, o.PeerReachable, o.Contact = idA, Voters{Count: 2, IDs: [2]uint64{idA, idB}}, true, true
 	}
 	return o
 }
 
 func alone() Obs {
-	o := obsOf(EtcdLed)
+	o := obsOf(EtcdHasLeader)
 	o.Voters = Voters{Count: 1, IDs: [2]uint64{idA}}
 	return o
 }
@@ -268,18 +268,18 @@ func rows() []row {
 	tick := func(name string, o Obs, prep func(s *State)) {
 		rs = append(rs, row{name: "tick, " + name, e: Event{Kind: Tick, Obs: o}, prep: prep})
 	}
-	follows, learner, peer := obsOf(EtcdLed), obsOf(EtcdLed), obsOf(EtcdNoLeader)
+	follows, learner, peer := obsOf(EtcdHasLeader), obsOf(EtcdHasLeader), obsOf(EtcdNoLeader)
 	follows.Leader = idB
 	learner.Leader, learner.Learner, learner.Voters = idB, true, Voters{Count: 1, IDs: [2]uint64{idB}, Learners: 1}
-	peer.Peer, peer.Contact = true, true
+	peer.PeerReachable, peer.Contact = true, true
 	tick("etcd not known", Obs{}, nil)
-	tick("etcd away", obsOf(EtcdAway), nil)
+	tick("etcd away", obsOf(EtcdUnreachable), nil)
 	tick("no leader", obsOf(EtcdNoLeader), nil)
 	tick("no leader, claim is due", obsOf(EtcdNoLeader), func(s *State) { s.NoLeader = 20 })
 	tick("no leader, peer is back for long", peer, func(s *State) { s.PeerGone, s.PeerBack = true, 15 })
-	tick("everything is due", obsOf(EtcdNoLeader), func(s *State) { s.RecAge, s.ListAge, s.NoteAge = 20, 3, 30 })
+	tick("everything is due", obsOf(EtcdNoLeader), func(s *State) { s.RecordAge, s.ListAge, s.NoteAge = 20, 3, 30 })
 	tick("follows", follows, nil)
-	tick("leads a pair", obsOf(EtcdLed), nil)
+	tick("leads a pair", obsOf(EtcdHasLeader), nil)
 	tick("leads alone", alone(), nil)
 	tick("a learner", learner, nil)
 
@@ -312,8 +312,8 @@ func rows() []row {
 			}
 		}
 	}
-	add("preflighted, done", Preflight, Event{Outcome: Done})
-	add("preflighted, failed", Preflight, Event{Outcome: Failed, Why: DiskFull})
+	add("preflighted, done", PrereadWAL, Event{Outcome: Done})
+	add("preflighted, failed", PrereadWAL, Event{Outcome: Failed, Why: DiskFull})
 	add("stopped, done", Stop, Event{Outcome: Done})
 	add("stopped, unknown", Stop, Event{})
 
@@ -336,7 +336,7 @@ func rows() []row {
 	list := func(name string, edit func(l *List)) {
 		l := joinable()
 		edit(&l)
-		add("listed, "+name, LookAtList, Event{Outcome: Done, List: l})
+		add("listed, "+name, ListMembers, Event{Outcome: Done, List: l})
 	}
 	list("not listed", func(*List) {})
 	list("not listed, a leftover", func(l *List) { l.Leftover = idC })
@@ -345,7 +345,7 @@ func rows() []row {
 	list("not listed, a higher version", func(l *List) { l.Version = v37 })
 	list("a learner", func(l *List) { l.Self = ListedLearner })
 	list("a voter", func(l *List) { l.Self = ListedVoter })
-	add("listed, silent", LookAtList, Event{Outcome: Failed})
+	add("listed, silent", ListMembers, Event{Outcome: Failed})
 
 	add("member-changed, removed", RemoveLearner, Event{Outcome: Done})
 	add("member-changed, removed?", RemoveLearner, Event{})
@@ -357,7 +357,7 @@ func rows() []row {
 	add("rewritten, unknown", Rewrite, Event{})
 	add("compared, equal", Compare, Event{Outcome: Done, Equal: true})
 	add("compared, equal, held down", Compare, Event{Outcome: Done, Equal: true})
-	rs[len(rs)-1].prep = func(s *State) { s.Hold = 5 }
+	rs[len(rs)-1].prep = func(s *State) { s.HoldDown = 5 }
 	add("compared, different", Compare, Event{Outcome: Done})
 	add("compared, failed", Compare, Event{Outcome: Failed})
 	add("sampled, done", Sample, Event{Outcome: Done, Position: arbiter.Position{Index: 110, Term: 6}})

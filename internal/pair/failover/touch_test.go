@@ -19,10 +19,10 @@ func TestNotArmedIsNotTouched(t *testing.T) {
 	}{
 		{"nothing", func(*Obs) {}, None},
 		{"NOSPACE", func(o *Obs) { o.Alarm = true }, None},
-		{"blind", func(o *Obs) { o.SetSilent(EtcdBlind) }, EtcdUnseen},
+		{"blind", func(o *Obs) { o.SetSilent(EtcdUnobservable) }, EtcdUnseen},
 		{"denied", func(o *Obs) { o.Denied = true }, EtcdAuth},
-		{"CORRUPT", func(o *Obs) { o.Corrupt = true }, EtcdAlarm},
-		{"a check", func(o *Obs) { o.Unfit = "exchange" }, Barred},
+		{"CORRUPT", func(o *Obs) { o.OtherAlarm = true }, EtcdAlarm},
+		{"a check", func(o *Obs) { o.BarringCheck = "exchange" }, Barred},
 		{"a version", func(o *Obs) { o.Unsupported = true }, Barred},
 	} {
 		for _, p := range []Phase{Following, Leading} {
@@ -45,9 +45,9 @@ func TestNotArmedIsNotTouched(t *testing.T) {
 
 // A member that a check bars does not return either, because a return rewrites its files.
 func TestBarredDoesNotRejoin(t *testing.T) {
-	for _, o := range []Obs{{Unfit: "wal-dir"}, {Unsupported: true}} {
+	for _, o := range []Obs{{BarringCheck: "wal-dir"}, {Unsupported: true}} {
 		s := representative(Lost)
-		s.Obs.Unfit, s.Obs.Unsupported, s.Site = o.Unfit, o.Unsupported, LookAtList
+		s.Obs.BarringCheck, s.Obs.Unsupported, s.SiteAction = o.BarringCheck, o.Unsupported, ListMembers
 		s, acts := Step(s, Event{Kind: Listed, Outcome: Done, List: joinable()})
 		if len(acts) > 0 || s.Why != Barred {
 			t.Errorf("%+v: %s, %v", o, s.Why, acts)
@@ -59,12 +59,12 @@ func TestBarredDoesNotRejoin(t *testing.T) {
 // a mark of its own.
 func TestMarkOfTheNewTerm(t *testing.T) {
 	s := representative(Leading)
-	s.NoteAge, s.RecAge, s.DiscardedAt = 0, 0, s.Rec.Generation
+	s.NoteAge, s.RecordAge, s.DiscardedAt = 0, 0, s.Rec.Generation
 	s.Rec.WholeGeneration, s.Rec.WholeMembers = s.Rec.Generation, s.Obs.Voters.IDs
 	marks := func(o Obs) (index uint64) {
 		var acts []Action
 		if s, acts = Step(s, Event{Kind: Tick, Obs: o}); asks(acts, ReadRecord) {
-			s, acts = Step(s, Event{Kind: RecordRead, Outcome: Done, Status: Readable, Record: s.Rec, Version: s.RecVer})
+			s, acts = Step(s, Event{Kind: RecordRead, Outcome: Done, Status: Readable, Record: s.Rec, Version: s.RecordVersion})
 		}
 		for _, a := range acts {
 			if a.Kind == Swap {
@@ -78,7 +78,7 @@ func TestMarkOfTheNewTerm(t *testing.T) {
 		t.Errorf("a mark of %d that is not due", got)
 	}
 	o.Term, o.Commit = o.Term+1, 0
-	if marks(o); s.Arb == Swap {
+	if marks(o); s.ArbiterAction == Swap {
 		t.Error("a mark before the new term's first commit")
 	}
 	o.Commit = 77
@@ -108,7 +108,7 @@ func TestFounded(t *testing.T) {
 		}, false},
 	} {
 		s := representative(Alone)
-		s.Obs.Founded, s.Obs.PeerURL, s.Obs.Token, s.Obs.Cluster = true, here, Token{}, s.Rec.ClusterID+1
+		s.Obs.Founded, s.Obs.LocalPeerURL, s.Obs.Token, s.Obs.Cluster = true, here, Token{}, s.Rec.ClusterID+1
 		s.Rec.Peers, s.Rec.Survivor.ID = here+" http://b", idB
 		c.edit(&s)
 		s, acts := Step(s, Event{Kind: Tick, Obs: s.Obs})
@@ -119,7 +119,7 @@ func TestFounded(t *testing.T) {
 			continue
 		}
 		s, _ = Step(s, Event{Kind: Stopped, Outcome: Done})
-		s.Arb = ReadRecord
+		s.ArbiterAction = ReadRecord
 		if _, acts = Step(s, Event{Kind: RecordRead, Outcome: Done, Status: Absent}); !asks(acts, Release) {
 			t.Errorf("%s: etcd stays down although the record was ended", c.name)
 		}

@@ -10,20 +10,21 @@ func (s *State) CallsArbiter() bool { return s.Phase == Deciding || s.Phase == C
 // KeepsPairDown says whether the other member is back while a slow arbiter keeps etcd stopped.
 // Without the claim the pair would write again.
 func (s *State) KeepsPairDown() bool {
-	ordinary := !s.ByOrder && !s.KeepDown && !s.GivingBack && !s.StartCheck
-	return ordinary && s.CallsArbiter() && s.Obs.Peer && s.PeerGone && 4*s.Held > s.P.RetryFor
+	ordinary := !s.StoppedForOrder && !s.FenceHeld && !s.GivingBack && !s.StartCheck
+	return ordinary && s.CallsArbiter() && s.Obs.PeerReachable && s.PeerGone &&
+		4*s.SectionTicks > s.P.RetryFor
 }
 
 // SiteBlocks says whether the site action in flight keeps this tick from beginning something more
 // urgent: a claim, or a stop or start of etcd. The agent then cancels a call to the other member
 // before its deadline, which changes only when that call is answered (P20).
 func (s State) SiteBlocks(tick Event) bool {
-	if s.Site == NoAction {
+	if s.SiteAction == NoAction {
 		return false
 	}
-	s.Site = NoAction
+	s.SiteAction = NoAction
 	next, actions := Step(s, tick)
 	return next.Phase == Deciding || slices.ContainsFunc(actions, func(a Action) bool {
-		return a.Kind == Preflight || a.Kind == Stop || a.Kind == Restart || a.Kind == Release
+		return a.Kind == PrereadWAL || a.Kind == Stop || a.Kind == Restart || a.Kind == Release
 	})
 }

@@ -123,8 +123,8 @@ const (
 )
 
 var testParams = Params{
-	ClaimAfter: 10, HeadStart: 4, GiveBack: 15, Election: 2, WakeAfter: 3, WakeOther: 12, RecordIdle: 20, RecordAlone: 6, RecordBusy: 2, ListEvery: 3,
-	ConfirmEach: 30, TokenEach: 60, TokenFew: 4, TokenSegs: 2, MinRun: 12, MaxRun: 100, HoldFirst: 5, HoldMax: 20, HoldWindow: 200, Outages: 3, RetryFor: 6,
+	ClaimAfter: 10, HeadStart: 4, GiveBackAfter: 15, ElectionTimeout: 2, RestartAfter: 3, RestartStagger: 12, RecordIdle: 20, RecordAlone: 6, RecordBusy: 2, ListInterval: 3,
+	ConfirmInterval: 30, TokenRenewAfter: 60, TokenMinEntries: 4, TokenMaxSegments: 2, MinRun: 12, MaxRun: 100, HoldFirst: 5, HoldMax: 20, HoldWindow: 200, FlapThreshold: 3, RetryFor: 6,
 }
 
 func newWorld() *world {
@@ -395,11 +395,11 @@ func (w *world) write(n int) string {
 
 func (s *site) obs() Obs {
 	w, e := s.w, &s.etcd
-	o := Obs{Start: e.start, Version: e.version, Member: e.id, Cluster: clusterID, Other: s.other().etcd.id, OtherVersion: s.other().etcd.version, Store: s.trust, Blank: s.blank, Joins: s.joins, Untried: s.untried == e.start, Unjudged: s.waits, Restarted: s.restarted}
-	o.SetSilent(EtcdAway)
+	o := Obs{StartID: e.start, Version: e.version, Member: e.id, Cluster: clusterID, PeerID: s.other().etcd.id, PeerVersion: s.other().etcd.version, Store: s.trust, Blank: s.blank, JoinsExisting: s.joins, NextStartUntested: s.untried == e.start, AwaitsRecord: s.waits, Restarted: s.restarted}
+	o.SetSilent(EtcdUnreachable)
 	o.SetToken(e.token(e.commit))
-	o.Peer = w.link && s.other().alive()
-	o.Contact = o.Peer
+	o.PeerReachable = w.link && s.other().alive()
+	o.Contact = o.PeerReachable
 	if s.blind || s.blank {
 		o.Member, o.Cluster, o.TokenRead, o.Token = 0, 0, false, Token{}
 	}
@@ -407,7 +407,7 @@ func (s *site) obs() Obs {
 		return o
 	}
 	if s.unseen {
-		o.SetSilent(EtcdBlind)
+		o.SetSilent(EtcdUnobservable)
 		return o
 	}
 	o.Etcd = EtcdNoLeader
@@ -424,7 +424,7 @@ func (s *site) obs() Obs {
 			}
 		}
 	}
-	if ms, _ := e.conf(e.commit); o.Etcd == EtcdLed && !o.Learner { // a learner refuses to show its list
+	if ms, _ := e.conf(e.commit); o.Etcd == EtcdHasLeader && !o.Learner { // a learner refuses to show its list
 		o.SetMembers(ms)
 	}
 	return o

@@ -24,7 +24,7 @@ import (
 //	WALUnreadable       an entry could not be read again, or is no continuation of the log
 //	WALOld              walsurgery.ErrTooOld
 //	DatabaseUnreadable  ErrDatabase
-//	DataInsane          ErrInconsistent
+//	DataInconsistent          ErrInconsistent
 //	LockFailed          ErrLockLost: take the locks anew, nothing is known about the data
 //
 // Member, Cluster, Term, Commit, Last, Snap and TermAtIndex are right in the first four
@@ -112,7 +112,8 @@ func appliedChanges(log *walsurgery.Log, db database) (changes []failover.Placed
 // checkConsistency is P6, as far as it needs no record.
 func checkConsistency(sum walsurgery.Summary, db database) (failover.Reason, error) {
 	inconsistent := func(format string, args ...any) (failover.Reason, error) {
-		return failover.DataInsane, fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), ErrInconsistent)
+		return failover.DataInconsistent, fmt.Errorf("%s: %w", fmt.Sprintf(format, args...),
+			ErrInconsistent)
 	}
 	switch {
 	case !sum.HasConfState:

@@ -128,7 +128,7 @@ func armedAgentsTakeOver(ls []Line) error {
 		_, add := l.action(failover.AddLearner)
 		o := seen[l.Site]
 		switch {
-		case (wake || add) && (o.Unfit != "" || o.Unsupported), wake && o.Etcd != failover.EtcdNoLeader:
+		case (wake || add) && (o.BarringCheck != "" || o.Unsupported), wake && o.Etcd != failover.EtcdNoLeader:
 			return fmt.Errorf("%s: etcd is touched, although it is barred or not seen (P22)", &l)
 		case l.To == failover.Following.String(), l.To == failover.Leading.String():
 			stopped[l.Site] = false

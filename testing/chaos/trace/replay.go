@@ -52,7 +52,7 @@ func exact(ls []Line) error {
 			alive[l.Site] = true
 			s[l.Site] = failover.New(l.Start.Params, l.Start.Own)
 			if l.Start.ByHand {
-				s[l.Site].Phase, s[l.Site].Site = failover.Stopping, failover.Stop
+				s[l.Site].Phase, s[l.Site].SiteAction = failover.Stopping, failover.Stop
 			}
 			continue
 		}

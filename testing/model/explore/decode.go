@@ -150,7 +150,7 @@ func decode(b []byte, off Switches, longest int) *World {
 		x.walk(sitePlan, unsafe.Pointer(&w.Sites[i]))
 		w.Sites[i].S.P = Params
 		o := &w.Sites[i].S.Obs
-		o.Start, o.Other = w.Nodes[i].Start, w.Nodes[1-i].ID
+		o.StartID, o.PeerID = w.Nodes[i].Start, w.Nodes[1-i].ID
 	}
 	for i := range w.Late {
 		if x.get() == 1 {

@@ -91,7 +91,7 @@ func (w *World) drain(i int, a *failover.Action, how How, e *failover.Event) boo
 	if how != OK && how != Lose || !w.alive(i) {
 		return false
 	}
-	if a.Kind == failover.TakeLead {
+	if a.Kind == failover.TransferLeadership {
 		if !w.meets(o, i) || !w.Nodes[o].Leader || n.ID != a.ID {
 			return false
 		}

@@ -47,7 +47,7 @@ func (w *World) step(i int, e failover.Event) {
 			w.violate("C1", "%s has two actions in one slot", w.name(i))
 			return
 		}
-		if a.Kind == failover.Release && next.KeepDown {
+		if a.Kind == failover.Release && next.FenceHeld {
 			w.violate("C2", "%s releases an etcd that has to stay down (P16)", w.name(i))
 		}
 		if a.Kind == failover.Rewrite && (a.ID == 0 || a.ID != s.Added) && !w.Off.any() {
@@ -81,7 +81,7 @@ func (w *World) runCommuting(i int) {
 				return
 			}
 			switch a.Kind {
-			case failover.Preflight, failover.DiscardOldWALs, failover.ReadData, failover.Release:
+			case failover.PrereadWAL, failover.DiscardOldWALs, failover.ReadData, failover.Release:
 			default:
 				return
 			}
@@ -116,7 +116,7 @@ func sensible(k failover.ActionKind, how How) bool {
 	case Fail:
 		return k != failover.Stop && k != failover.Sample && k != failover.Restart
 	case Keep:
-		return k == failover.ReadRecord || k == failover.LookAtList || k == failover.Compare || k == failover.Sample || k == failover.Swap
+		return k == failover.ReadRecord || k == failover.ListMembers || k == failover.Compare || k == failover.Sample || k == failover.Swap
 	}
 	return true
 }
@@ -249,7 +249,7 @@ func (w *World) applyEffect(i int, a *failover.Action, how How, e *failover.Even
 		return w.undo(i, how, e)
 	case failover.RemoveLearner, failover.AddLearner, failover.Promote:
 		return w.member(i, a, how, e)
-	case failover.TakeLead, failover.RemoveVoter:
+	case failover.TransferLeadership, failover.RemoveVoter:
 		return w.drain(i, a, how, e)
 	case failover.WriteToken:
 		return w.writeToken(i, a, how, e)
@@ -301,7 +301,7 @@ func (w *World) applyEffect(i int, a *failover.Action, how How, e *failover.Even
 		s.Won = false
 	case failover.Restart:
 		w.boot(i)
-	case failover.LookAtList:
+	case failover.ListMembers:
 		if !w.list(i, &e.List) {
 			return false
 		}

@@ -105,7 +105,7 @@ func (s Switches) event(w *World, i int, e *failover.Event) {
 	}
 	c := &w.Sites[i].S
 	d, rec := &e.Data, &e.Record
-	if e.Kind == failover.Tick && s.has(P14Leads) && e.Obs.Etcd == failover.EtcdLed && e.Obs.Voters.Count == 2 {
+	if e.Kind == failover.Tick && s.has(P14Leads) && e.Obs.Etcd == failover.EtcdHasLeader && e.Obs.Voters.Count == 2 {
 		e.Obs.Leader = e.Obs.Member // every agent writes tokens
 	}
 	if e.Kind == failover.DataRead {
@@ -167,7 +167,7 @@ func (s Switches) event(w *World, i int, e *failover.Event) {
 		}
 		if s.has(P17) {
 			e.Seen = rec.Generation
-			c.Seen = min(c.Seen, rec.Generation)
+			c.HighestGeneration = min(c.HighestGeneration, rec.Generation)
 		}
 	}
 	if s.has(P7Own) && e.Kind == failover.Swapped && e.Outcome == failover.Conflict && c.Phase == failover.Claiming &&

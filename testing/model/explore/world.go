@@ -72,7 +72,7 @@ const (
 // Params are the agents' settings: whatever may be due is due after one tick, so
 // that every order of events is within a few moves. Confirmations and marks are
 // due when a move says so.
-var Params = failover.Params{ClaimAfter: 1, WakeAfter: 1, RecordIdle: 1, RecordBusy: 1, ListEvery: 1, GiveBack: 1, RetryFor: 1, ConfirmEach: never, TokenEach: never, TokenFew: 1}
+var Params = failover.Params{ClaimAfter: 1, RestartAfter: 1, RecordIdle: 1, RecordBusy: 1, ListInterval: 1, GiveBackAfter: 1, RetryFor: 1, ConfirmInterval: never, TokenRenewAfter: never, TokenMinEntries: 1}
 
 // newWorld is a pair that has just been started: both members have the first
 // entries, nobody leads, there is no record.
@@ -146,13 +146,13 @@ func (w *World) obs(i int) failover.Obs {
 	n, o := &w.Nodes[i], &w.Nodes[1-i]
 	if n.ID == 0 {
 		up := w.Link && w.alive(1-i)
-		return failover.Obs{Etcd: failover.EtcdAway, Blank: true, Start: n.Start, Version: version, Other: o.ID, Peer: up, Contact: up}
+		return failover.Obs{Etcd: failover.EtcdUnreachable, Blank: true, StartID: n.Start, Version: version, PeerID: o.ID, PeerReachable: up, Contact: up}
 	}
 	at := max(n.Applied, min(n.DB, len(n.Log)))
-	ob := failover.Obs{Etcd: failover.EtcdAway, Start: n.Start, Version: version, Member: n.ID, Cluster: cluster, Other: o.ID}
+	ob := failover.Obs{Etcd: failover.EtcdUnreachable, StartID: n.Start, Version: version, Member: n.ID, Cluster: cluster, PeerID: o.ID}
 	ob.SetToken(coreToken(w.token(n, at)))
-	ob.Peer = w.Link && w.alive(1-i)
-	ob.Contact = ob.Peer
+	ob.PeerReachable = w.Link && w.alive(1-i)
+	ob.Contact = ob.PeerReachable
 	if !w.alive(i) {
 		return ob
 	}

@@ -68,11 +68,11 @@ const (
 func params(cfg config) failover.Params {
 	e := uint32(cfg.election)
 	p := failover.Params{
-		ClaimAfter: 2*e + 2, HeadStart: 3, Election: e, WakeAfter: 4, WakeOther: 12, RecordIdle: 10, RecordAlone: 2, RecordBusy: 2,
-		ListEvery: 2, ConfirmEach: 20, GiveBack: 12, MinRun: 12, MaxRun: 60, HoldMax: 12, HoldWindow: 100, Outages: 3, RetryFor: 4,
+		ClaimAfter: 2*e + 2, HeadStart: 3, ElectionTimeout: e, RestartAfter: 4, RestartStagger: 12, RecordIdle: 10, RecordAlone: 2, RecordBusy: 2,
+		ListInterval: 2, ConfirmInterval: 20, GiveBackAfter: 12, MinRun: 12, MaxRun: 60, HoldMax: 12, HoldWindow: 100, FlapThreshold: 3, RetryFor: 4,
 	}
 	if cfg.renew {
-		p.TokenEach, p.TokenFew = 20, 2
+		p.TokenRenewAfter, p.TokenMinEntries = 20, 2
 	}
 	if cfg.hold {
 		p.HoldFirst = 3
@@ -91,7 +91,7 @@ func (a *agent) start() {
 	a.st = failover.New(params(w.cfg), a.own)
 	a.st.P.StopOnLoss, a.leaving = w.onLoss, leaving{}
 	if w.off.Flapping {
-		a.st.P.Outages = 0
+		a.st.P.FlapThreshold = 0
 	}
 	a.obs = failover.Obs{}
 	a.overriddenFor, a.pause = 0, pauseTimer{}
@@ -141,9 +141,9 @@ func (a *agent) tick() {
 	o := a.obs
 	a.obs.Contact = false
 	o.Restarted = a.leaving.until == 0
-	o.Launch = a.s.launch()
+	o.StartState = a.s.launch()
 	if a.barredTo > w.now {
-		o.Unfit = "a check"
+		o.BarringCheck = "a check"
 	}
 	if a.overriddenFor > 0 {
 		a.overriddenFor++
@@ -189,7 +189,7 @@ var outcomes = [...]string{"", "done", "conflict", "failed"}
 
 func interesting(acts []failover.Action) bool {
 	for _, x := range acts {
-		if x.Kind != failover.ReadRecord && x.Kind != failover.LookAtList {
+		if x.Kind != failover.ReadRecord && x.Kind != failover.ListMembers {
 			return true
 		}
 	}
@@ -224,23 +224,23 @@ func (a *agent) inc() uint32 {
 func (a *agent) observe() {
 	w, s, o := a.s.w, a.s, &a.obs
 	other := w.sites[1-s.i]
-	if m, ok := s.disk.db.member(s.disk.id); ok || o.Other == 0 {
+	if m, ok := s.disk.db.member(s.disk.id); ok || o.PeerID == 0 {
 		_ = m
 		a.observeOther()
 	}
-	o.Version, o.Blank, o.Joins = 3<<16|6, s.disk.id == 0, s.joins
-	o.Peer = w.reach(s.i, other.i) && (other.running() || other.foreignTo > w.now)
-	o.Stalled = !o.Peer && w.third == 0
-	o.Contact = o.Contact || o.Peer
+	o.Version, o.Blank, o.JoinsExisting = 3<<16|6, s.disk.id == 0, s.joins
+	o.PeerReachable = w.reach(s.i, other.i) && (other.running() || other.foreignTo > w.now)
+	o.Stalled = !o.PeerReachable && w.third == 0
+	o.Contact = o.Contact || o.PeerReachable
 	n := s.n
 	if n == nil || s.pausedTo > w.now {
-		o.SetSilent(failover.EtcdAway)
+		o.SetSilent(failover.EtcdUnreachable)
 		if n == nil {
-			o.Start = 0
+			o.StartID = 0
 		}
 		return
 	}
-	o.Start = n.inc
+	o.StartID = n.inc
 	if !n.open {
 		o.SetSilent(failover.EtcdNoLeader)
 		return
@@ -256,7 +256,7 @@ func (a *agent) observe() {
 	}
 	if o.SetMembers(n.state.members) {
 		a.knowsURLs = true
-		o.Moved = s.movedIn(n.state.members, n.id)
+		o.PeerURLsChanged = s.movedIn(n.state.members, n.id)
 		o.SetToken(n.state.token)
 	}
 }
@@ -278,7 +278,7 @@ func (a *agent) observeOther() {
 		}
 	}
 	if other != 0 {
-		a.obs.Other = other
+		a.obs.PeerID = other
 	}
 }
 
@@ -312,7 +312,7 @@ func (a *agent) data(asked uint64) failover.Data {
 		out.TermAtIndex = d.term(asked)
 	}
 	if d.db.ci > last || snap.index > d.db.ci || d.hs.commit > last {
-		out.Problem = failover.DataInsane
+		out.Problem = failover.DataInconsistent
 		return out
 	}
 	kept := d.kept()
@@ -347,7 +347,7 @@ func (a *agent) data(asked uint64) failover.Data {
 	}
 	ents, ok := d.after(d.db.ci)
 	if !ok {
-		out.Problem = failover.DataInsane
+		out.Problem = failover.DataInconsistent
 		return out
 	}
 	var tail []failover.ConfChange

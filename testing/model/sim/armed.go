@@ -12,21 +12,21 @@ func (o Off) unseen() failover.EtcdState {
 	if o.Blind {
 		return failover.EtcdNoLeader
 	}
-	return failover.EtcdBlind
+	return failover.EtcdUnobservable
 }
 
 // checkAction checks an action that the core has just asked for: an agent that is blind or barred
 // stops etcd for no claim, and one that is barred begins no rejoin (P22).
 func (a *agent) checkAction(kind failover.ActionKind) {
 	st := &a.st
-	claim := kind == failover.Stop && st.Phase == failover.Stopping && !st.ByOrder && !st.GivingBack
+	claim := kind == failover.Stop && st.Phase == failover.Stopping && !st.StoppedForOrder && !st.GivingBack
 	stops := claim || kind == failover.Restart
 	switch {
 	case stops && st.Obs.Etcd != failover.EtcdNoLeader:
 		a.s.w.violation("%s stops an etcd that was not seen without a leader", a.s.name)
-	case (stops || kind == failover.AddLearner) && st.Obs.Unfit != "":
+	case (stops || kind == failover.AddLearner) && st.Obs.BarringCheck != "":
 		a.s.w.violation("%s asks for %s although a check bars it", a.s.name, kind)
-	case kind == failover.AddLearner && st.Obs.Launch != failover.LaunchFree:
+	case kind == failover.AddLearner && st.Obs.StartState != failover.StartAllowed:
 		a.s.w.violation("%s begins to rejoin before its etcd was started", a.s.name)
 	}
 }
@@ -48,7 +48,7 @@ func (w *world) tryTakeover(lose int) (end string) {
 	w.powerOff(lost)
 	lost.away = true
 	p := a.st.P
-	due := w.now + int(p.ClaimAfter+2*p.HeadStart+2*p.Election)
+	due := w.now + int(p.ClaimAfter+2*p.HeadStart+2*p.ElectionTimeout)
 	for a.st.Phase != failover.Stopping && !a.locked {
 		w.tick()
 		if w.now > due {

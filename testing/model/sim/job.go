@@ -120,7 +120,7 @@ func (a *agent) stage(j *job) bool {
 		return a.readRecord(j)
 	case failover.Swap:
 		return a.swap(j)
-	case failover.Preflight, failover.DiscardOldWALs:
+	case failover.PrereadWAL, failover.DiscardOldWALs:
 		return j.done()
 	case failover.Stop:
 		return a.stop(j)
@@ -143,7 +143,7 @@ func (a *agent) stage(j *job) bool {
 			return j.done() // etcd is kept from starting (internal/pair/agent, mayStart)
 		}
 		a.locked = false
-		if a.s.n == nil && !a.s.away && !a.s.cannotStart && a.s.launch() == failover.LaunchFree {
+		if a.s.n == nil && !a.s.away && !a.s.cannotStart && a.s.launch() == failover.StartAllowed {
 			a.s.startAt = w.now
 			a.s.boot()
 			if a.s.n != nil && w.campaigns {

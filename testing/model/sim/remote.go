@@ -34,7 +34,7 @@ func (a *agent) remote(j *job) bool {
 	if j.act.Kind == failover.RemoveVoter || j.act.Kind == failover.UpdateURLs {
 		far = s.i
 	}
-	if o := w.sites[far]; j.act.Kind == failover.LookAtList && o.foreignTo > w.now && w.reach(s.i, far) {
+	if o := w.sites[far]; j.act.Kind == failover.ListMembers && o.foreignTo > w.now && w.reach(s.i, far) {
 		j.e.List = o.foreignList
 		return j.done()
 	}
@@ -75,9 +75,9 @@ func (a *agent) noAnswer(j *job) bool {
 func (a *agent) ask(j *job, n *node) bool {
 	w, s := a.s.w, a.s
 	switch j.act.Kind {
-	case failover.LookAtList:
+	case failover.ListMembers:
 		j.req = n.read()
-	case failover.TakeLead:
+	case failover.TransferLeadership:
 		if !n.leads {
 			return false
 		}
@@ -116,13 +116,13 @@ func (n *node) learnerReady(id uint64) bool {
 func (a *agent) answered(j *job, n *node) bool {
 	w, s := a.s.w, a.s
 	switch j.act.Kind {
-	case failover.LookAtList:
+	case failover.ListMembers:
 		if !j.req.ok || n.lead == 0 {
 			return j.failed()
 		}
 		j.e.List = a.list(j.req.res.members, n.lead)
 		return j.done()
-	case failover.TakeLead, failover.UpdateURLs:
+	case failover.TransferLeadership, failover.UpdateURLs:
 		return j.done()
 	case failover.RemoveLearner, failover.AddLearner, failover.Promote, failover.RemoveVoter:
 		if !j.req.ok {
@@ -306,7 +306,7 @@ func (a *agent) sideToken() {
 	w, s := a.s.w, a.s
 	n := w.client(s.i, s.i)
 	rec := &a.st.Rec
-	if a.side != nil || n == nil || n.lead == 0 || !a.st.RecKnown || a.arb != arbUp || n.state.voters().Count != 2 {
+	if a.side != nil || n == nil || n.lead == 0 || !a.st.RecordKnown || a.arb != arbUp || n.state.voters().Count != 2 {
 		return
 	}
 

@@ -77,14 +77,14 @@ func (s *site) halt(ticks int) {
 }
 
 // launch is what the service manager tells the agent. An etcd that is due waits for the lock.
-func (s *site) launch() failover.Launch {
+func (s *site) launch() failover.StartState {
 	switch left := s.startAt - s.w.now; {
 	case !s.w.announces || s.n != nil || left <= 0:
-		return failover.LaunchFree
+		return failover.StartAllowed
 	case left <= 4:
-		return failover.LaunchAnnounced
+		return failover.StartAnnounced
 	}
-	return failover.LaunchHalted
+	return failover.StartStopped
 }
 
 // drawRoutine is drawHandOvers with crash loops, foreign clusters, new addresses and stopped etcds.

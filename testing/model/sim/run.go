@@ -409,7 +409,7 @@ func (w *world) show() string {
 		}
 		out += fmt.Sprintf("\n  %s: etcd %s, disk id %x hs %v db %d", s.name, s.n.status(), s.disk.id, s.disk.hs, s.disk.db.ci)
 		if s.a != nil {
-			out += fmt.Sprintf(", agent %v %s/%s locked %v site %s arb %s", s.a.up, s.a.st.Phase, s.a.st.Why, s.a.locked, s.a.st.Site, s.a.st.Arb)
+			out += fmt.Sprintf(", agent %v %s/%s locked %v site %s arb %s", s.a.up, s.a.st.Phase, s.a.st.Why, s.a.locked, s.a.st.SiteAction, s.a.st.ArbiterAction)
 		}
 	}
 	return out + fmt.Sprintf("\n  record g%d survivor %x whole %d", w.reg.rec.Generation, w.reg.rec.Survivor.ID, w.reg.rec.WholeGeneration)
