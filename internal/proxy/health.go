@@ -208,7 +208,9 @@ func (h health) machineSilent(r probeResult, t Timing) bool {
 // to say.
 func (h health) stateWhileHanging(r probeResult, waited, limit, stuckAfter time.Duration,
 ) (HealthState, string) {
-	noAnswer := !r.livezAnswered && r.waited >= max(noAnswerTimeout, stuckAfter, h.loadTimeout)
+	// A machine that acknowledges nothing does not accept connections. machineSilent decides on it.
+	noAnswer := !r.livezAnswered && r.silent == 0 &&
+		r.waited >= max(noAnswerTimeout, stuckAfter, h.loadTimeout)
 	switch {
 	case r.livezAnswered && limit < probeTimeout && waited >= limit && r.waited >= stuckAfter:
 		return Stuck, "/readyz hangs while /livez answers: its etcd has no quorum"

@@ -34,6 +34,8 @@ func TestObserve(t *testing.T) {
 	}
 	far := ended(0, 2*ms, Ready)
 	far.distance = distance{measured: true, rtt: 200 * ms}
+	veryFar := far
+	veryFar.rtt = 2 * s
 	localFailure := ended(s, ms, Unreachable)
 	localFailure.localFailure = true
 	slow := ended(s, 900*ms, Ready)
@@ -65,6 +67,7 @@ func TestObserve(t *testing.T) {
 		{"an outage does not raise the timeout", APIServer,
 			[]probeResult{hangs(s, s, ms), ended(s, 3*s, Ready), hangs(5*s, s, ms)}, Stuck, false},
 		{"no acknowledgement", APIServer, []probeResult{silent(750 * ms)}, Unreachable, false},
+		{"a silent machine is not overloaded", APIServer, []probeResult{veryFar, silent(3 * s)}, Slow, false},
 		{"a far server has longer", APIServer, []probeResult{far, silent(750 * ms)}, Slow, false},
 		{"a read between distant sites", Etcd, []probeResult{distant(hangs(s, 2*s, ms))}, Ready, false},
 		{"the first probe between distant sites", APIServer, []probeResult{first(distant(hangs(s, 4*s, ms)))}, Ready, false},
