@@ -19,7 +19,8 @@ const (
 	PrereadWAL
 	// Stop ends etcd and takes the locks; nothing to do if they are held. Answer: Stopped.
 	Stop
-	// ReadData reads the data under the locks, with the term at Index. Answer: DataRead.
+	// ReadData reads the data under the locks, or with Live beside the running etcd, with the term at
+	// Index. Answer: DataRead.
 	ReadData
 	// Append appends the removal of every member in Remove (P8). With ID set the WAL gets that member
 	// ID first and the append begins with its addition as a voter (P18). Answer: Appended.
@@ -65,6 +66,16 @@ const (
 	// UpdateURLs gives the local member, the voter ID, its present peer URLs in the member list (P28).
 	// Answer: MemberChanged.
 	UpdateURLs
+
+	// The three messages of a live append are of Term, and follow the entry After (P31). Each is
+	// answered by MessageSaved, with Done when the synced WAL answers it: see RaftState.Answers.
+
+	// SendVote asks the local etcd to vote for Candidate.
+	SendVote
+	// SendRemoval has it append the removal of the member ID.
+	SendRemoval
+	// SendCommit has it commit After, and then lead.
+	SendCommit
 	numActions
 )
 
@@ -72,6 +83,7 @@ var actionNames = [numActions]string{
 	"none", "read-record", "swap", "preflight", "stop", "read-data", "append", "undo",
 	"release", "restart", "look-at-list", "remove-learner", "add-learner", "rewrite", "compare",
 	"promote", "sample", "write-token", "tidy", "take-lead", "remove-voter", "update-urls",
+	"send-vote", "send-removal", "send-commit",
 }
 
 func (k ActionKind) String() string {
@@ -106,7 +118,7 @@ type Action struct {
 	Index      uint64          // ReadData: the index whose term is asked for
 	Remove     [MaxRemove]uint64
 	FormerIDs  uint8  // Append with ID: how many of Remove come before the addition
-	Term       uint64 // Append: the term of the appended entries
+	Term       uint64 // Append and the three messages: the term of the appended entries
 	Forced     bool   // Append: of a forced claim, so in force in one step or not at all (P18)
 	Empty      bool   // Release: etcd may start on an empty data directory
 	Halted     bool   // Release: a person has stopped etcd, so the agent must not start it
@@ -116,6 +128,11 @@ type Action struct {
 	Why        Reason // Rewrite without Keep
 	Generation uint64 // WriteToken
 	RecordID   string // WriteToken
+
+	Live      bool             // ReadData
+	Fallback  Fallback         // Append: for the post-mortem
+	After     arbiter.Position // SendVote, SendRemoval, SendCommit
+	Candidate uint64           // SendVote
 }
 
 // EventKind is what happened.
@@ -141,13 +158,14 @@ const (
 	Sampled
 	TokenWritten
 	OldWALsDiscarded
+	MessageSaved
 	numEvents
 )
 
 var eventNames = [numEvents]string{
 	"none", "tick", "record-read", "swapped", "preflighted", "stopped", "data-read", "appended",
 	"undone", "released", "restarted", "listed", "member-changed", "rewritten", "compared", "sampled",
-	"token-written", "tidied",
+	"token-written", "tidied", "message-saved",
 }
 
 func (k EventKind) String() string {
@@ -197,7 +215,8 @@ type Event struct {
 	Seen      uint64          // RecordRead: the highest generation read before for this record ID
 	PauseOver bool            // RecordRead: the record's pause has lasted its time here (P19)
 
-	Data Data // DataRead
+	Data Data      // DataRead
+	Raft RaftState // MessageSaved with Done
 
 	List List   // Listed
 	ID   uint64 // MemberChanged after AddLearner
@@ -208,7 +227,7 @@ type Event struct {
 
 	Stamp    Stamp  // a fresh nonce and the clock
 	RecordID string // a fresh record ID, for Create
-	FreshID  uint64 // a member ID that was never used, not zero (P18)
+	FreshID  uint64 // a member ID that was never used, not zero (P18, P31)
 	Random   uint32 // a random number
 }
 
@@ -247,6 +266,8 @@ func (k ActionKind) Reply() EventKind {
 		return TokenWritten
 	case DiscardOldWALs:
 		return OldWALsDiscarded
+	case SendVote, SendRemoval, SendCommit:
+		return MessageSaved
 	}
 	return NoEvent
 }

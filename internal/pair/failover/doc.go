@@ -35,7 +35,7 @@
 //     arbiter action (ReadRecord, Swap) and one site action (all others, also the calls to the
 //     other member) is in flight at a time. A reply that is not expected is ignored.
 //   - Stop is answered after the locks are held (or not); they stay held until Release. That
-//     time is the critical section.
+//     time is the critical section. A live claim is one without Stop and Release (P30).
 //   - Before a Swap whose Claim field is set the agent stores its Own beside
 //     the data, durably (P16); if that fails the swap is not sent.
 //   - Tick comes at a steady rate; Params count in ticks.
@@ -43,9 +43,10 @@
 // # Invariants
 //
 //  1. Append is emitted only directly after the Swap of the same critical section is known to
-//     be applied, on data read in that critical section (P7).
-//  2. Swap with Claim set is emitted only while the locks are held, on a record
-//     read after they were taken, and only if Eligible says so; the exceptions are
+//     be applied, on data read in that critical section (P7). So is SendVote, and each further
+//     message only when etcd has saved exactly the one before (P31).
+//  2. Swap with Claim set is emitted only in a critical section, on a record
+//     read after its beginning, and only if Eligible says so; the exceptions are
 //     reasserted (P17), takenBack (P16), DrainClaim (P19) and givenBack (P21), which append
 //     nothing.
 //  3. Between Stop and Release no other member's call is made, except to rejoin (P12).

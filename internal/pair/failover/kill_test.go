@@ -26,6 +26,7 @@ func TestKilledAtEveryAction(t *testing.T) {
 								}
 							}
 						}
+						s.live = k.Reply() == MessageSaved
 						killed := false
 						kill := func() {
 							i := slices.IndexFunc(s.queue, func(a Action) bool { return a.Kind == k })

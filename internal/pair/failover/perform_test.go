@@ -111,7 +111,7 @@ func (s *site) carry(a Action, e *Event) {
 			e.Outcome, e.Why = Failed, RecordUnavailable
 		case w.put(prevOf(a), a.Record):
 			e.Outcome = Done
-			s.won = s.won || (a.Claim && s.locked)
+			s.won = s.won || (a.Claim && (s.locked || s.s.Live))
 			if c := a.Record.Confirmed.Index; c != 0 && !w.current(s) {
 				w.lineage = w.of(s) // forced, and its append was not needed to lead: it led already
 				w.forget(s)
@@ -131,7 +131,10 @@ func (s *site) carry(a Action, e *Event) {
 		e.Outcome = Done
 	case ReadData:
 		e.Outcome, e.Data = Failed, Data{}
-		if s.locked {
+		if a.Live {
+			s.won = false
+		}
+		if s.locked || a.Live {
 			e.Outcome, e.Data = Done, s.data(a.Index)
 		}
 		if s.locked && s.blank {
@@ -163,6 +166,8 @@ func (s *site) carry(a Action, e *Event) {
 			}
 			d.was, d.commit, d.behind = d.commit, len(d.log), len(d.log)-d.commit
 		}
+	case SendVote, SendRemoval, SendCommit:
+		s.receive(a, e)
 	case Undo:
 		e.Outcome = Failed
 		if end := int(a.Own.End.Index); s.locked && d.term <= a.Own.Fork.Term {
@@ -233,6 +238,30 @@ func (s *site) carry(a Action, e *Event) {
 			d.log = append(d.log, entry{term: d.term, token: t})
 			e.Outcome, e.Token = Done, t
 		}
+	}
+}
+
+// receive is what etcd makes of a message of a live append.
+func (s *site) receive(a Action, e *Event) {
+	d := &s.etcd
+	e.Outcome = Failed
+	if !s.alive() {
+		return
+	}
+	switch {
+	case a.Kind == SendVote && d.term < a.Term && s.obs().Etcd == EtcdNoLeader:
+		d.term = a.Term
+		d.vote = a.Candidate
+	case d.term != a.Term || d.last() != a.After:
+	case a.Kind == SendRemoval:
+		d.log = append(d.log, entry{term: d.term, conf: ConfChange{Kind: ChangeRemove, ID: a.ID}})
+	case a.Kind == SendCommit:
+		d.commit = len(d.log)
+		d.log = append(d.log, entry{term: d.term})
+	}
+	e.Raft = RaftState{Term: d.term, Vote: d.vote, Commit: uint64(d.commit), Last: d.last()}
+	if e.Raft.Answers(a) {
+		e.Outcome = Done
 	}
 }
 

@@ -230,6 +230,8 @@ func (w *world) command(cmd string, as []string) error {
 		s.untried = s.etcd.start
 	case "blind":
 		s.blind = arg(1) == "on"
+	case "live": // --takeover live
+		s.live = true
 	case "unseen":
 		s.unseen = arg(1) == "on"
 	case "supervise": // the agent starts, and keeps etcd down until it has checked the data

@@ -16,6 +16,7 @@ func (s *site) step(e Event) {
 	if e.RecordID == "" {
 		e.RecordID = fmt.Sprintf("rec%d", w.nonces)
 	}
+	s.s.P.Live = s.live
 	before := s.s
 	after, acts := Step(before, e)
 	s.s = after
@@ -107,8 +108,12 @@ func (s *site) check(before, after State, acts []Action) {
 			if a.Term != s.etcd.term+1 && a.Term != s.term {
 				w.violation("%s appends in term %d, its log is at %d (P8)", s.name, a.Term, s.etcd.term)
 			}
+		case SendVote, SendRemoval, SendCommit:
+			if !s.won || s.locked {
+				w.violation("%s sends a message without its own swap in this claim (P31)", s.name)
+			}
 		case Swap:
-			if a.Claim && after.Purpose == ForClaim && (!before.Locked || !s.locked) {
+			if a.Claim && after.Purpose == ForClaim && !after.Live && (!before.Locked || !s.locked) {
 				w.violation("%s claims without the locks (P7)", s.name)
 			}
 			if a.Claim && after.LastClaim.Nonces[0] != a.Record.ClaimNonce {

@@ -57,6 +57,8 @@ type Params struct {
 	FlapThreshold uint8 `json:"Outages"`
 	// StopOnLoss has the loser keep its etcd stopped until it rejoins (P25).
 	StopOnLoss bool
+	// Live has a claim leave etcd running where it can (P30).
+	Live bool
 }
 
 // Phase is what an agent is doing. It follows from the member's data, the record and what etcd
@@ -71,7 +73,7 @@ const (
 	Alone                   // this member leads by itself
 	Leaderless              // no leader: the time until a claim runs
 	Stopping                // for a claim: etcd is being stopped, the locks taken
-	Deciding                // locks held: record, then data are read
+	Deciding                // locks held, or a live claim: record, then data are read
 	Claiming                // the swap is in flight, or the record is read for its outcome
 	Appending               // the swap is won, the WAL is being written
 	Rechecking              // the record is read once more
@@ -179,6 +181,7 @@ type Obs struct {
 	JoinsExisting bool       `json:"Joins"`
 	Unsafe        bool       // it runs with a flag that A0 excludes
 	Unsupported   bool       // it is of a version whose files twok must not change
+	LiveTested    bool       // it is of a line on which the live takeover is tested (A4)
 	Restarted     bool       // after a hand-over, somebody has started etcd again (P24)
 	StartState    StartState `json:"Launch"`
 	// NextStartUntested says that etcd's next start is the first with a new program or new settings.
@@ -337,6 +340,9 @@ type State struct {
 	CriticalSection
 	Rejoin
 	LeaderState
+
+	// LastTakeover is this agent's last one, for its status. It decides nothing.
+	LastTakeover Takeover
 }
 
 // Persistent is the part of the state that the agent keeps in the state file. It exists to detect a
@@ -466,6 +472,9 @@ type Outage struct {
 	// etcd is stopped for a claim only if it is None, so that a damaged WAL costs no stop (P7). It is
 	// notRun until that action has answered in this outage.
 	WALCheck Reason
+	// Fallback is why the claims of this outage restart etcd, although Params.Live is set. It stays
+	// until there is a leader, so that a live append is tried only once (P30).
+	Fallback Fallback
 }
 
 // StopLimits keep the agent from stopping etcd again and again for a claim that fails (P7).
@@ -485,8 +494,13 @@ type StopLimits struct {
 }
 
 // CriticalSection describes the time in which the agent holds the locks of the data directory, or
-// is about to, so that etcd cannot run.
+// is about to, so that etcd cannot run. A live claim is a critical section without locks.
 type CriticalSection struct {
+	// Live says that a claim is under way beside the running etcd. Locked is false then (P30).
+	Live bool
+	// Candidate is the ID in whose name a live claim has asked for the vote. It is new for each claim,
+	// so a WAL with this vote belongs to the etcd that got the message (P31).
+	Candidate uint64
 	// Locked says that the locks are held: from a Stop that succeeded until a Release that did.
 	Locked bool
 	// FenceHeld says that the member is fenced. It outlasts the phase Fenced: if a rejoin or a forced

@@ -245,6 +245,7 @@ func (m *machine) updatePhase() {
 		s.StopBackoffExponent = 0
 		s.StopWait = 0
 		s.Refused = None
+		s.Fallback = NoFallback
 		// A note is due at once, and the token's renewal counts from here.
 		s.ReadForToken = false
 		s.NoteAge = s.P.ConfirmInterval
@@ -342,7 +343,7 @@ func (m *machine) onRecordRead() {
 	case Leading:
 		m.stepLeading()
 	}
-	if e.PauseOver && !s.Locked {
+	if e.PauseOver && !s.Locked && !s.Live {
 		m.swap(ForFlags, Resume(s.Rec, e.Stamp))
 	}
 }
@@ -387,6 +388,8 @@ func (m *machine) onSiteReply(kind ActionKind) {
 		m.onDataRead()
 	case Append:
 		m.onAppended()
+	case SendVote, SendRemoval, SendCommit:
+		m.onMessageSaved(kind)
 	case Undo:
 		m.onUndone()
 	case Release:
@@ -438,6 +441,9 @@ func (m *machine) swap(p Purpose, next arbiter.Record) bool {
 		a.Own = m.s.LastClaim.With(m.s.Rec, next)
 		if p == ForClaim {
 			a.Own.Applied = m.s.Data.Applied
+		}
+		if m.s.Live {
+			a.Own.Mark = 0 // so it is never given back: a message may arrive after that (P21)
 		}
 	}
 	if !m.emit(a) {

@@ -6,7 +6,7 @@ import (
 	"twok/arbiter"
 )
 
-// stepLeaderless waits until a claim is due, and then stops etcd. Meanwhile it polls the record and
+// stepLeaderless waits until a claim is due, and then begins it. Meanwhile it polls the record and
 // the other member's list, and has the WAL read.
 func (m *machine) stepLeaderless() {
 	s, o, p := &m.s, m.s.Obs, m.s.P
@@ -38,12 +38,7 @@ func (m *machine) stepLeaderless() {
 	case claimNow:
 		// A call that is still in flight may mean that the arbiter is unreachable too. Then a stop gains
 		// nothing.
-		if s.ArbiterAction == NoAction && m.emit(Action{Kind: Stop}) {
-			// The claim is cut short only if the peer comes back after the stop.
-			s.PeerGone = !o.PeerReachable
-			s.StopStart = o.StartID
-			s.StopVer = s.RecordVersion
-			m.enter(Stopping)
+		if m.beginLive() || s.ArbiterAction == NoAction && m.stopForClaim() {
 			return
 		}
 		s.Why = NoLeader
@@ -54,7 +49,9 @@ func (m *machine) stepLeaderless() {
 			m.pollRecord(1)
 		}
 	}
-	if m.restartAfterPartition() {
+	// A live claim that can be made ends the outage without a restart, so it is waited for (P30).
+	awaitsLive := p.Live && s.Fallback == NoFallback && s.Why == NoLeader && o.Voters.Count == 2
+	if !awaitsLive && m.restartAfterPartition() {
 		return
 	}
 	if s.WALCheck != None && s.LocalRetryBackoff == 0 {
@@ -72,6 +69,19 @@ func (m *machine) stepLeaderless() {
 	if s.ListAge >= p.ListInterval && (o.PeerReachable || o.Etcd == EtcdUnreachable || beganEmpty) {
 		m.pollList()
 	}
+}
+
+// stopForClaim has etcd stopped, and says whether the slot for that was free.
+func (m *machine) stopForClaim() bool {
+	s := &m.s
+	if !m.emit(Action{Kind: Stop}) {
+		return false
+	}
+	s.PeerGone = !s.Obs.PeerReachable // the claim is cut short only if the peer comes back later
+	s.StopStart = s.Obs.StartID
+	s.StopVer = s.RecordVersion
+	m.enter(Stopping)
+	return true
 }
 
 // claimIsDue says whether this agent has waited long enough. The time runs from the last contact
@@ -209,7 +219,7 @@ func (m *machine) onRecordDeciding() {
 	case s.RecStatus != Readable:
 		m.abortSection(s.RecStatus.Reason())
 	default:
-		m.emit(Action{Kind: ReadData, Index: s.Rec.Confirmed.Index})
+		m.emit(Action{Kind: ReadData, Index: s.Rec.Confirmed.Index, Live: s.Live})
 	}
 }
 
@@ -246,6 +256,10 @@ func (m *machine) decideClaim() {
 		m.finishStartCheck()
 		return
 	}
+	if s.Live && m.unreadableLive() {
+		m.fallBack(FallbackData)
+		return
+	}
 	if m.forcedUnderNewID(s.Data.Member) {
 		rec.Survivor.ID = s.Data.Member
 	}
@@ -265,6 +279,9 @@ func (m *machine) decideClaim() {
 		m.abortSection(DiskFull)
 		return
 	}
+	if s.Live && !m.staysLive(ground) {
+		return
+	}
 	why := "no leader"
 	if s.PeerLost >= s.P.ClaimAfter {
 		why = "no leader, the other member is out of reach"
@@ -272,6 +289,9 @@ func (m *machine) decideClaim() {
 	next := Claim(s.Rec, s.Data, why, m.e.Stamp)
 	s.NewID = 0
 	s.Forced = ground == ByForce
+	if s.Forced && s.P.Live {
+		s.Fallback = FallbackForced
+	}
 	if s.Forced {
 		next = ForcedClaim(s.Rec, s.Data, m.e.FreshID, m.e.Stamp)
 		if next.Survivor.ID != s.Data.Member {
@@ -346,14 +366,20 @@ func (m *machine) resolveClaim() {
 // applied (P7, P8).
 func (m *machine) startAppend() {
 	s := &m.s
+	// The record has had this generation (P17).
+	s.HighestGeneration = max(s.HighestGeneration, s.LastClaim.Generation)
+	if s.Live {
+		m.sendVote()
+		return
+	}
 	claim := arbiter.Record{Forced: s.Forced, Fork: s.LastClaim.Fork}
 	claim.Survivor.ID = cmp.Or(s.NewID, s.Data.Member)
-	if !m.emit(AppendFor(s.Data, claim)) {
+	action := AppendFor(s.Data, claim)
+	action.Fallback = s.Fallback
+	if !m.emit(action) {
 		m.abortSection(AppendFailed)
 		return
 	}
-	// The record has had this generation (P17).
-	s.HighestGeneration = max(s.HighestGeneration, s.LastClaim.Generation)
 	m.enter(Appending)
 }
 
@@ -373,19 +399,37 @@ func (m *machine) onAppended() {
 	m.emit(Action{Kind: ReadRecord})
 }
 
-// onRecordRechecking lets etcd start after the append, unless the record has another claim by now
+// onRecordRechecking lets etcd lead after the append, unless the record has another claim by now
 // (P7, P16).
 func (m *machine) onRecordRechecking() {
 	s := &m.s
+	overridden := None
 	if s.recordCurrent() { // a rolled-back record fences nobody: P17 comes before P16
-		if r := m.whyOverridden(); r != None {
-			m.enter(Fenced)
-			m.keepDown(r)
-			return
-		}
+		overridden = m.whyOverridden()
 	}
+	switch {
+	case overridden != None && s.Live:
+		s.forgetLive()
+		m.fence(overridden)
+	case overridden != None:
+		m.enter(Fenced)
+		m.keepDown(overridden)
+	case s.Live:
+		m.sendCommit()
+	default:
+		m.completeClaim()
+		m.emit(Action{Kind: Release})
+		m.enter(Releasing)
+	}
+}
+
+// completeClaim ends the outage, whose append is complete.
+func (m *machine) completeClaim() {
+	s := &m.s
+	s.LastTakeover = Takeover{Generation: s.LastClaim.Generation, Live: s.Live, Fallback: s.Fallback}
 	s.NoLeader = 0
 	s.PeerLost = 0
+	s.PeerBack = 0
 	s.StopBackoffExponent = 0
 	s.Refused = None
 	s.WasLeader = false
@@ -393,8 +437,6 @@ func (m *machine) onRecordRechecking() {
 	s.FenceHeld = false
 	s.FenceReason = None
 	s.StoppedForOrder = false
-	m.emit(Action{Kind: Release})
-	m.enter(Releasing)
 }
 
 // whyOverridden returns why the record no longer lets this member lead alone, or None. It names
@@ -427,6 +469,12 @@ func (m *machine) abortSection(why Reason) {
 	s := &m.s
 	if s.StartCheck {
 		m.allowStart() // a record that cannot be read does not keep a true survivor down
+		return
+	}
+	if s.Live { // nobody was disturbed, so the pause is short and does not grow (P30)
+		s.StopWait = max(s.P.MinRun/8, 1)
+		s.Refused = why
+		m.endLive(why)
 		return
 	}
 	wait := s.P.MinRun << s.StopBackoffExponent // StopBackoffExponent is at most 16

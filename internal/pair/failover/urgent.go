@@ -4,13 +4,13 @@ import "slices"
 
 // The agent asks these methods whether to cancel a call in flight before its deadline.
 
-// CallsArbiter says whether etcd is down for the calls of a claim, which need ticks to be repeated.
+// CallsArbiter says whether a claim waits for its calls, which need ticks to be repeated.
 func (s *State) CallsArbiter() bool { return s.Phase == Deciding || s.Phase == Claiming }
 
 // KeepsPairDown says whether the other member is back while a slow arbiter keeps etcd stopped.
 // Without the claim the pair would write again.
 func (s *State) KeepsPairDown() bool {
-	ordinary := !s.StoppedForOrder && !s.FenceHeld && !s.GivingBack && !s.StartCheck
+	ordinary := !s.Live && !s.StoppedForOrder && !s.FenceHeld && !s.GivingBack && !s.StartCheck
 	return ordinary && s.CallsArbiter() && s.Obs.PeerReachable && s.PeerGone &&
 		4*s.SectionTicks > s.P.RetryFor
 }

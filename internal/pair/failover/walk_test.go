@@ -104,6 +104,10 @@ func walk(seed int64, quiet, force bool) (*world, []string) {
 			fmt.Fprintf(&w.out, "%v\n", err)
 		}
 	}
+	if seed%3 == 0 {
+		do("live a")
+		do("live b")
+	}
 	// Some walks begin in the middle of a return.
 	do("tick 30")
 	if r.Intn(2) == 0 {
@@ -114,6 +118,9 @@ func walk(seed int64, quiet, force bool) (*world, []string) {
 	}
 	kinds := []string{"read-record", "swap", "stop", "append", "release", "look-at-list", "remove-learner", "add-learner",
 		"rewrite", "compare", "promote", "sample", "write-token", "preflight", "restart", "take-lead", "remove-voter"}
+	if seed%3 == 0 {
+		kinds = append(kinds, "send-vote", "send-removal", "send-commit")
+	}
 	hows := []string{"fail", "lose", "nothing"}
 	for range 60 {
 		s := string("ab"[r.Intn(2)])

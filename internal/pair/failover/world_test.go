@@ -68,6 +68,7 @@ type etcd struct {
 	from    int // entries that are no longer in the log
 	segment uint64
 	term    uint64
+	vote    uint64 // of the last request by an agent
 	leads   bool
 	running bool
 	dead    bool // was told that it is removed
@@ -99,6 +100,7 @@ type site struct {
 	blank   bool   // the disk is new, and etcd is kept from starting on it
 
 	restarted bool // after a hand-over
+	live      bool // --takeover live
 
 	queue []Action
 	held  map[ActionKind]bool
@@ -424,9 +426,10 @@ func (s *site) obs() Obs {
 			}
 		}
 	}
-	if ms, _ := e.conf(e.commit); o.Etcd == EtcdHasLeader && !o.Learner { // a learner refuses to show its list
+	if ms, _ := e.conf(e.commit); (o.Etcd == EtcdHasLeader || s.live) && !o.Learner { // a learner refuses to show its list
 		o.SetMembers(ms)
 	}
+	o.LiveTested = s.live
 	return o
 }
 

@@ -72,6 +72,9 @@ var classes = map[string]class{
 	"failover.Action.Generation": gen, "failover.Action.RecordID": text,
 	"failover.Event.Seen": gen, "failover.Event.ID": id, "failover.Event.FreshID": dead, "failover.Event.RecordID": dead, "failover.Event.Stamp": dead, "failover.Event.Obs": dead,
 
+	"failover.State.LastTakeover": dead, "failover.Action.Fallback": dead, "failover.Action.Candidate": plain, "failover.CriticalSection.Candidate": plain,
+	"failover.RaftState.Term": term, "failover.RaftState.Vote": plain, "failover.RaftState.Commit": index,
+
 	"explore.Site.Seen": gen, "explore.Site.Before": index, "explore.Site.Added": id,
 	"explore.Node.ID": id, "explore.Node.Term": term, "explore.Node.Vote": dead, "explore.Node.HS": index, "explore.Node.Snap": above, "explore.Node.DB": index,
 	"explore.Node.Commit": index, "explore.Node.Applied": index, "explore.Node.Match": index, "explore.Node.Pending": index, "explore.Node.Start": start,

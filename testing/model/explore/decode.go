@@ -149,6 +149,7 @@ func decode(b []byte, off Switches, longest int) *World {
 	for i := range w.Sites {
 		x.walk(sitePlan, unsafe.Pointer(&w.Sites[i]))
 		w.Sites[i].S.P = Params
+		w.Sites[i].S.P.Live = w.Sites[i].Live
 		o := &w.Sites[i].S.Obs
 		o.StartID, o.PeerID = w.Nodes[i].Start, w.Nodes[1-i].ID
 	}

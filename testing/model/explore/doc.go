@@ -15,6 +15,9 @@
 // leases: the model grants every vote that Raft allows). A learner with an empty log gets a
 // snapshot of what its leader has applied.
 //
+// The seeds whose names begin with "live" have --takeover live. Each message of such an append may arrive late and any
+// number of times (messages.go). etcd saves a message in one step here; the simulation has the crashes within that step.
+//
 // With A1 off the store may be rolled back, with A2 off a disk may lose the last entries that it synced: no rule
 // closes either, the schedules in testdata show what the rules catch.
 //
@@ -33,7 +36,7 @@
 //	S2  a committed entry is never overwritten
 //	S3  no two members can commit at once
 //	S4  who claims, appends or is elected holds everything that was ever committed
-//	S5  an append has its own swap, under the same locks, on the data that it was decided on (P7)
+//	S5  an append has its own swap, under the same locks or in the same live claim, on the data that it was decided on (P7, P31)
 //	S6  a claim is taken back only if a copy of a disk made it (P16)
 //	C1–C3  contract of the core: one action in a slot; a fenced etcd is not released; a rewrite only to an ID that the survivor added
 //	L1  with everything up the pair becomes whole, unless a reason names what only a person can do

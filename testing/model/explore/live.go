@@ -107,6 +107,7 @@ func (w *World) goodRound(n int) {
 		}
 	}
 	w.arrive()
+	w.dropVoidMessages()
 	for i := range 2 {
 		if w.Nodes[i].Dead || w.Sites[i].Broken {
 			w.Sites[i].Broken = false

@@ -53,12 +53,14 @@ const (
 	CopyDisk // a copy of site A's disk, which reaches the store alone, claims if its data allow it, and confirms
 	Rollback // the store forgets the last claim (A1 off)
 	LoseLast // etcd A crashes and its disk has lost the last entry, which it had synced (A2 off)
+	GoLive   // agent A gets --takeover live; only the seeds do that
+	Repeat   // message B of agent A's live append arrives, late or again
 	numOps
 )
 
 var opNames = [numOps]string{"cut", "heal", "far-cut", "far-heal", "elect", "lead", "elect-lost", "step-down", "send", "send-all", "rep", "apply",
 	"persist", "restart", "compact", "sync", "put", "learn", "run", "tick", "do", "go", "deliver", "die", "forget", "break", "mend", "replace", "due", "late-swap", "late-token",
-	"add-third", "drop-third", "drop-other", "drain", "drop-drained", "undrain", "hand-over", "copy", "rollback", "lose-last"}
+	"add-third", "drop-third", "drop-other", "drain", "drop-drained", "undrain", "hand-over", "copy", "rollback", "lose-last", "live", "repeat"}
 
 // Move is one step of the environment or of an agent.
 type Move struct {
@@ -88,6 +90,8 @@ func (m Move) String() string {
 		f = append(f, string("abc"[m.A]), slotNames[m.B], howNames[m.How])
 	case Restart:
 		f = append(f, string("abc"[m.A]), [3]string{"lagging", "fresh", "ahead"}[m.B])
+	case Repeat:
+		f = append(f, string("abc"[m.A]), messageNames[m.B])
 	case Deliver:
 		f = append(f, string("abc"[m.A]), slotNames[m.B])
 	default:
@@ -154,6 +158,12 @@ var allMoves = func() (ms []Move) {
 			for a := range uint8(3) {
 				ms = append(ms, Move{Op: op, A: a}, Move{Op: op, A: a, B: 1}, Move{Op: op, A: a, B: 2})
 			}
+		case Repeat:
+			for a := range uint8(2) {
+				for b := range uint8(len(messageNames)) {
+					ms = append(ms, Move{Op: op, A: a, B: b})
+				}
+			}
 		case Deliver:
 			for a := range uint8(2) {
 				ms = append(ms, Move{Op: op, A: a}, Move{Op: op, A: a, B: 1})
@@ -196,6 +206,8 @@ func (x Options) moves() (ms []Move) {
 			}
 		case Persist: // a restart says what is on disk
 			continue
+		case GoLive:
+			continue
 		case Compact:
 			if !x.Compaction {
 				continue
@@ -205,7 +217,7 @@ func (x Options) moves() (ms []Move) {
 				continue
 			}
 		}
-		if !x.Third && (m.A == 2 || m.B == 2 && m.Op != Restart) && m.Op != Apply1 {
+		if !x.Third && (m.A == 2 || m.B == 2 && m.Op != Restart && m.Op != Repeat) && m.Op != Apply1 {
 			continue
 		}
 		ms = append(ms, m)
@@ -218,6 +230,7 @@ func (w *World) Apply(m Move) bool {
 	a, b := int(m.A), int(m.B)
 	ok := w.apply(m, a, b)
 	if ok && !w.Broken() {
+		w.dropVoidMessages()
 		w.check()
 	}
 	return ok
@@ -352,12 +365,16 @@ func (w *World) apply(m Move, a, b int) bool {
 		if w.compareAndSwap(late) && late.Claim {
 			for i := range w.Sites {
 				s := &w.Sites[i]
-				s.Won = s.Won || (s.Locked && s.S.LastClaim.Nonces[0] == late.Record.ClaimNonce)
+				s.Won = s.Won || ((s.Locked || s.S.Live) && s.S.LastClaim.Nonces[0] == late.Record.ClaimNonce)
 			}
 		}
 		return true
 	case Arrive:
 		return w.arrive()
+	case GoLive:
+		return w.goLive(a)
+	case Repeat:
+		return w.repeat(a, b)
 	case LoseLast:
 		return w.loseLast(a)
 	}

@@ -308,6 +308,8 @@ func (w *World) may(m Move) bool {
 		return s.Out[0] != nil || s.Out[1] != nil || s.Back[0] != nil || s.Back[1] != nil
 	case Deliver:
 		return w.Sites[m.A].Back[m.B] != nil
+	case Repeat:
+		return w.Sites[m.A].Sent[m.B] != nil
 	case Arrive:
 		return w.Txn != nil
 	case Apply1:

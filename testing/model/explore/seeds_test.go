@@ -28,7 +28,10 @@ func TestSeeds(t *testing.T) {
 		}
 		a, b := &w.Sites[0].S, &w.Sites[1].S
 		want := map[string][2]failover.Phase{
-			"new": {failover.Starting, failover.Starting}, "whole": {failover.Leading, failover.Following}, "alone": {failover.Alone, failover.Following},
+			"live": {failover.Leaderless, failover.Following}, "live-decided": {failover.Claiming, failover.Following},
+			"live-won": {failover.Appending, failover.Following}, "live-removal": {failover.Rechecking, failover.Following},
+			"live-follower": {failover.Leading, failover.Appending},
+			"new":           {failover.Starting, failover.Starting}, "whole": {failover.Leading, failover.Following}, "alone": {failover.Alone, failover.Following},
 			"lost": {failover.Alone, failover.Following}, "learner": {failover.Alone, failover.CatchingUp}, "promoting": {failover.Alone, failover.Promoting},
 			"returned": {failover.Alone, failover.Following}, "again": {failover.Leading, failover.Following}, "late": {failover.Leading, failover.CatchingUp}, "dangling": {failover.Starting, failover.Following},
 			"handing": {failover.Leading, failover.Following}, "handed": {failover.Alone, failover.Following},

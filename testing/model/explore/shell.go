@@ -28,6 +28,10 @@ func (w *World) step(i int, e failover.Event) {
 	w.Off.event(w, i, &e)
 	e.Stamp = w.stamp()
 	e.RecordID = recordID
+	e.FreshID = candidate
+	// The stop after a failed message reads these two, which the canonical form does not keep.
+	s.S.Obs.StartID = w.Nodes[i].Start
+	s.S.Obs.PeerReachable = false
 	next, acts := failover.Step(s.S, e)
 	if next.NoteAge < never {
 		next.NoteAge = 0
@@ -37,6 +41,9 @@ func (w *World) step(i int, e failover.Event) {
 	}
 	next.TokenAge = min(next.TokenAge, never) // due or not due
 	next.TokenAt = 0                          // how much was written since only decides when (P20)
+	if s.S.Live && !next.Live {
+		s.Won = false
+	}
 	s.S = next
 	for _, a := range acts {
 		slot := site
@@ -77,7 +84,7 @@ func (w *World) runCommuting(i int) {
 		}
 		if slot == site {
 			a := s.Out[site]
-			if a == nil {
+			if a == nil || a.Live { // beside a running etcd it matters when the data are read
 				return
 			}
 			switch a.Kind {
@@ -198,6 +205,7 @@ func (w *World) die(i int) {
 	s.Out, s.Back = [2]*failover.Action{}, [2]*failover.Event{}
 	s.Added, s.Won = 0, false
 	s.S = failover.New(Params, s.Own)
+	s.S.P.Live = s.Live
 	s.S.NoteAge = never
 	if s.Locked {
 		s.Locked, s.Running = false, false
@@ -245,6 +253,8 @@ func (w *World) applyEffect(i int, a *failover.Action, how How, e *failover.Even
 		return w.swap(i, a, how, e)
 	case failover.Append:
 		return w.appendEntries(i, a, how, e)
+	case failover.SendVote, failover.SendRemoval, failover.SendCommit:
+		return w.sendMessage(i, a, how, e)
 	case failover.Undo:
 		return w.undo(i, how, e)
 	case failover.RemoveLearner, failover.AddLearner, failover.Promote:
@@ -261,6 +271,7 @@ func (w *World) applyEffect(i int, a *failover.Action, how How, e *failover.Even
 			e.Outcome = failover.Done
 		}
 		n.ID = a.ID
+		s.Sent = [3]*failover.Action{}
 		for j := range w.Nodes {
 			w.Nodes[j].Match[i] = 0
 		}

@@ -50,6 +50,8 @@ const (
 	P19Leads                 // the other member is removed although the survivor does not lead
 	P21Led                   // a claim is given back although its member has led
 	P21Applied               // a claim is given back although its append was applied
+	P21Live                  // a live claim is given back
+	P31End                   // the log's end is not compared after the vote
 	numSwitches
 )
 
@@ -57,7 +59,7 @@ var switchNames = [numSwitches]string{
 	"A0", "P1", "P1.nonce", "P2", "P4.generation", "P4.applied", "P4.names", "P4.term", "P4.end", "P4.whole", "P4.tail",
 	"P5.every", "P5.pair", "P5.log", "P7.stop", "P7.order", "P7.own", "P8.term", "P8.truncate", "P10.confirm", "P10.index", "P13",
 	"P14.leads", "P14.lists", "P14.transaction", "P14.connection", "P15", "P16", "P17", "A1", "A2", "P19.flag", "P19.whole", "P19.leads",
-	"P21.led", "P21.applied",
+	"P21.led", "P21.applied", "P21.live", "P31.end",
 }
 
 func (s Switch) String() string { return switchNames[s] }
@@ -185,6 +187,8 @@ func (s Switches) action(w *World, i int, a *failover.Action) {
 	case s.has(P2) && a.Kind == failover.Swap && a.Claim:
 		a.Record.Generation = w.Sites[i].S.Rec.Generation
 		w.Sites[i].S.LastClaim.Generation = a.Record.Generation
+	case s.has(P21Live) && a.Kind == failover.Swap && a.Claim && w.Sites[i].S.Live:
+		w.Sites[i].S.LastClaim.Mark = w.Sites[i].S.Rec.MarkIndex
 	case s.has(P13) && a.Kind == failover.Rewrite:
 		a.Keep = true
 	}

@@ -67,6 +67,8 @@ func Cases() []Case {
 		{Off: without(P19Leads), Opt: ops, Text: "the other member removes the survivor of a drain", Stays: "etcd refuses through a member without a quorum; the survivor's log then holds its own removal (P5)"},
 		{Off: without(P21Led), Opt: rare, Text: "a claim is given back by a member that has led"},
 		{Off: without(P21Applied), Opt: rare, Text: "a claim is given back though the removal was applied", Stays: "in the model the database can be taken back with the log; etcd's cannot"},
+		{Off: without(P21Live), Opt: Options{Rare: true, Seeds: []string{"live-removal"}}, Text: "a live claim is given back, and its messages arrive after that"},
+		{Off: without(P31End), Opt: Options{Seeds: []string{"live-follower"}}, Text: "the log's end is not compared after the vote"},
 	}
 }
 

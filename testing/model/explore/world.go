@@ -54,6 +54,8 @@ type Site struct {
 	Broken  bool   // its etcd cannot start
 	Before  [2]int // the hard state's commit index, and how much was ever committed, before the last append (P21)
 	Added   uint64
+	Live    bool                // --takeover live
+	Sent    [3]*failover.Action // the messages of its last live append, which may still arrive
 	Out     [2]*failover.Action // arbiter slot, site slot
 	Back    [2]*failover.Event  // carried out, the reply is under way
 }
@@ -162,6 +164,9 @@ func (w *World) obs(i int) failover.Obs {
 		ob.SetStatus(n.ID, cluster, w.Nodes[l].ID)
 		c := w.conf(n, n.Applied)
 		ob.SetMembers(c.members(&peers{}))
+	} else if c := w.conf(n, n.Applied); w.Sites[i].Live {
+		ob.SetMembers(c.members(&peers{}))
+		ob.LiveTested = true
 	}
 	return ob
 }

@@ -11,6 +11,8 @@ import (
 // agent is one member's agent: the real core, and a shell that answers each
 // action as internal/pair/agent does.
 type agent struct {
+	liveShell
+
 	reload int // the kind of the reload that waits
 
 	s          *site
@@ -90,6 +92,7 @@ func (a *agent) start() {
 	a.up, a.jobs, a.carry = true, nil, 0
 	a.st = failover.New(params(w.cfg), a.own)
 	a.st.P.StopOnLoss, a.leaving = w.onLoss, leaving{}
+	a.st.P.Live = a.live
 	if w.off.Flapping {
 		a.st.P.FlapThreshold = 0
 	}
@@ -250,6 +253,7 @@ func (a *agent) observe() {
 		return
 	}
 	o.SetStatus(n.id, clusterID, n.lead)
+	o.LiveTested = true
 	o.Term, o.Commit = n.appliedT, n.commit
 	if n.leads && n.appliedT != n.term {
 		o.Commit = 0

@@ -22,6 +22,8 @@ func (a *agent) checkAction(kind failover.ActionKind) {
 	claim := kind == failover.Stop && st.Phase == failover.Stopping && !st.StoppedForOrder && !st.GivingBack
 	stops := claim || kind == failover.Restart
 	switch {
+	case claim && st.Fallback == failover.FallbackNotSaved && st.Obs.Etcd != failover.EtcdHasLeader:
+		// A live claim that was won goes on with a restart, also if etcd hangs (P30).
 	case stops && st.Obs.Etcd != failover.EtcdNoLeader:
 		a.s.w.violation("%s stops an etcd that was not seen without a leader", a.s.name)
 	case (stops || kind == failover.AddLearner) && st.Obs.BarringCheck != "":
@@ -49,7 +51,7 @@ func (w *world) tryTakeover(lose int) (end string) {
 	lost.away = true
 	p := a.st.P
 	due := w.now + int(p.ClaimAfter+2*p.HeadStart+2*p.ElectionTimeout)
-	for a.st.Phase != failover.Stopping && !a.locked {
+	for before := a.own; a.st.Phase != failover.Stopping && !a.locked && a.own == before; {
 		w.tick()
 		if w.now > due {
 			w.violation("%s was armed, and does not take over in time: %s", a.s.name, a.st.Why)

@@ -17,6 +17,7 @@
 //   - Log compaction, merged snapshots with the database in them, learners, publication before the client port opens, the end of a
 //     process that learns that it was removed.
 //   - A message may be lost, late, reordered, or come twice, but for proposals, which no transport of etcd repeats.
+//   - The messages of a live append are the agent's own (live.go). They may be late, and arrive again at any time, also at a later etcd.
 //
 // # What is checked
 //

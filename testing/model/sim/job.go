@@ -25,6 +25,7 @@ type job struct {
 	term    uint64
 	mod     uint64
 	rev     uint64 // Compare
+	db      db     // ReadData beside a running etcd
 	side    bool   // nobody waits for the answer
 }
 
@@ -124,7 +125,12 @@ func (a *agent) stage(j *job) bool {
 		return j.done()
 	case failover.Stop:
 		return a.stop(j)
+	case failover.SendVote, failover.SendRemoval, failover.SendCommit:
+		return a.sendMessage(j)
 	case failover.ReadData:
+		if j.act.Live {
+			return a.readDataLive(j)
+		}
 		if !a.locked {
 			return j.failed()
 		}
@@ -195,6 +201,10 @@ func (a *agent) readRecord(j *job) bool {
 	default:
 		e.Status, e.Record, e.Version = failover.Readable, w.reg.rec, w.reg.version()
 		e.Seen, e.PauseOver = a.seen[e.Record.ID], a.pause.over(&e.Record, w.now)
+		if w.off.Live.Won && a.st.Phase == failover.Rechecking { // only the swap is to keep two apart
+			e.Status = failover.Unavailable
+			break
+		}
 		a.noteOverridden(&e.Record)
 		if a.unfenced(e) {
 			break
@@ -221,15 +231,20 @@ func (a *agent) swap(j *job) bool {
 			return j.ends(failover.Failed, failover.RecordGarbage)
 		}
 		if j.act.Claim {
+			if w.off.Live.GiveBack && a.st.Live {
+				j.act.Own.Mark = a.st.Rec.MarkIndex
+			}
 			a.own = j.act.Own
 		}
-		return j.wait(w, 1)
+		j.wait(w, 1)
+		j.due += a.springTraps(j)
+		return false
 	case 1:
 		if w.off.OrderSwap && j.act.Claim && a.claim.fork.Index != 0 {
 			a.claim.prev, a.claim.next = j.act.Prev, b // after the append
 			return j.done()
 		}
-		if j.act.Claim && !a.locked && (w.reg.rec.Drain || !j.act.Record.Drain) { // a drain takes nothing back
+		if j.act.Claim && !a.locked && !a.st.Live && (w.reg.rec.Drain || !j.act.Record.Drain) { // a drain takes nothing back
 			w.checkTakeBack(&j.act)
 		}
 		fault := a.swapBad
@@ -246,7 +261,7 @@ func (a *agent) swap(j *job) bool {
 		}
 		switch fault {
 		case swapFine:
-			if w.reg.swap(j.act.Prev, b) {
+			if w.reg.swap(j.act.Prev, b) || w.off.Live.Won && a.st.Live {
 				w.logRecord(j.act.Record)
 				return j.done()
 			}

@@ -53,7 +53,7 @@ var rules = []struct {
 	}},
 	{"keep", "P13: a loser always keeps its log", Off{KeepLog: true}, []string{
 		"1 alone 200 32:drop,3,15 37:isolate,0 193:force,0",
-		"1008 joining 200 72:cut 111:force,0",
+		"4 learning 200 22:off,0 98:force,0",
 	}},
 	{"sync", "A2: what is synced is not durable", Off{Sync: true}, []string{
 		"1 alone 200 33:kill,0",
@@ -86,6 +86,28 @@ var rules = []struct {
 	{"copy", "P16: a claim by a copy of a member's disk counts as the member's", Off{Copy: true}, []string{
 		"1 whole 140 60:copy,0,0",
 		"2 whole 140 60:copy,1,0",
+	}},
+	{"live-won", "P31: the messages are sent although the claim was lost", Off{Live: LiveOff{Won: true}}, []string{
+		"38 whole 200 0:live,0 27:cut",
+	}},
+	{"live-vote", "P31: the member only learns the term, and does not vote", Off{Live: LiveOff{Vote: true}}, []string{
+		"1597 whole 120 0:live,0 30:between,0,2,0,11 40:cut",
+		"1682 whole 120 0:live,0 30:between,0,2,0,10 40:cut",
+	}},
+	{"live-vote-saved", "P31: the removal is sent before the vote is on disk", Off{Live: LiveOff{VoteSaved: true}}, []string{
+		"3042 whole 120 0:live,1 30:between,1,1,0,10 40:cut",
+	}},
+	{"live-end", "P31: the log's end is not compared after the vote", Off{Live: LiveOff{End: true}}, []string{
+		"7 whole 140 0:live,1 30:between,1,1,7,39 40:pause,0,24 64:burst,1 65:cut 65:kill,1",
+		"41 whole 140 0:live,0 30:between,0,1,7,39 40:pause,1,27 69:burst,1 70:cut 70:kill,0",
+	}},
+	{"live-removal-saved", "P31: the commit is sent before the removal is on disk", Off{Live: LiveOff{RemovalSaved: true}}, []string{
+		"3 whole 120 0:live,1 30:between,1,2,4,5 30:between,1,3,6,14 40:cut",
+		"6 whole 120 0:live,0 30:between,0,2,4,5 30:between,0,3,6,14 40:cut",
+	}},
+	{"live-give-back", "P21: a live claim is given back, and its messages arrive after that", Off{Live: LiveOff{GiveBack: true}}, []string{
+		"614 whole 200 0:live,1 40:between,1,3,8,12 40:cut 94:undud,1 100:echo,1,0",
+		"535 whole 200 0:live,0 35:between,0,3,8,24 35:pause,1,37 120:undud,0 122:echo,0,0",
 	}},
 	{"redial", "P14 alone: see TestRules", Off{TokenRedial: true}, nil},
 	{"port", "A0's second half alone: see TestRules", Off{Port: true}, nil},

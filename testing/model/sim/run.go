@@ -49,6 +49,7 @@ type result struct {
 	drained    int  // drains that were claimed, and taken back
 	handed     int  // hand-overs that ended with the removal
 	resets     int  // rejoins from an empty log
+	live       int  // live appends that were completed
 }
 
 func newWorld(seed uint64, off Off) *world {
@@ -148,6 +149,7 @@ func run(s schedule, off Off, cov *coverage, log func(string, ...any)) result {
 	res.copied = w.copied
 	res.drained = w.drained
 	res.undone = w.undone
+	res.live = w.liveTakeovers
 	return res
 }
 
@@ -167,6 +169,7 @@ func (w *world) endFaults() (string, int) {
 		s.slowApply, s.slowDisk, s.applySingly, s.noCommit = 0, 0, 0, 0
 		if i < 2 {
 			s.a.blindTo, s.a.barredTo = 0, 0
+			s.a.traps = nil
 			s.a.arb, s.a.crashAfter, s.a.failing, s.a.swapBad, s.a.rate = arbUp, 0, failover.NoAction, swapFine, 100
 		}
 	}

@@ -231,6 +231,13 @@ func init() {
 		"announce": {0, 0, none, func(w *world, _ []int) { w.announces = true }},
 		"halt":     {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].halt(a[1]) }},
 		"reload":   {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].a.reload = a[1] }},
+		// Drawn by drawLive only.
+		"live": {1, 0, nil, func(w *world, a []int) { w.sites[a[0]].a.goLive() }},
+		"echo": {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].a.echo(a[1] == 1) }},
+		"between": {4, 0, nil, func(w *world, a []int) {
+			g := w.sites[a[0]].a
+			g.traps = append(g.traps, trap{step: a[1], fault: a[2], ticks: a[3]})
+		}},
 		// For scripts.
 		"skew": {2, 0, nil, func(w *world, a []int) { w.setCut(a[0], a[1], true) }},
 		"mend": {2, 0, nil, func(w *world, a []int) { w.setCut(a[0], a[1], false) }},

@@ -167,7 +167,9 @@ func TestLong(t *testing.T) {
 	s.load(t, *flagState)
 	end, next := time.Now().Add(*flagFor), time.Now().Add(time.Minute)
 	for ; time.Now().Before(end) && !t.Failed(); s.Next++ {
-		if s.Next%4 == 3 {
+		if s.Next%5 == 4 {
+			s.one(t, drawLive(s.Next, *flagSteps))
+		} else if s.Next%4 == 3 {
 			s.one(t, drawForced(s.Next, *flagSteps, *flagThird))
 		} else if s.Next%8 == 1 {
 			s.one(t, drawRoutine(s.Next, *flagSteps))
@@ -221,6 +223,9 @@ func TestHunt(t *testing.T) {
 		s := drawFocus(seed, *flagSteps, *flagFocus)
 		if *flagForced > 0 {
 			s = drawForced(seed, *flagSteps, *flagThird)
+		}
+		if off.Live != (LiveOff{}) {
+			s = drawLive(seed, *flagSteps)
 		}
 		if off.Votes {
 			s = drawReplaced(seed, *flagSteps)

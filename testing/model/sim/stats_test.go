@@ -21,6 +21,7 @@ type stats struct {
 	Forks, Joins, Given                int // forced appends, of them by a removed member, acknowledged writes given up
 	Copied                             int // claims by copies of a member's disk while the pair was whole
 	Undone                             int // appends that were taken back
+	Live                               int // live appends that were completed
 	Drained                            int // drains that were claimed, and taken back
 	CPU                                time.Duration
 	Ends                               map[string]int
@@ -80,6 +81,7 @@ func (s *stats) one(t *testing.T, sc schedule) {
 	s.Copied += r.copied
 	s.Drained += r.drained
 	s.Undone += r.undone
+	s.Live += r.live
 	wrong := func(r result) bool {
 		return len(r.violations) > 0 || (r.end != "whole" && !s.known(r.end, sc))
 	}

@@ -43,6 +43,8 @@ type Off struct {
 	Fence        bool // P16: a lone survivor does not look at a record that names somebody else
 	Flapping     bool // P26: outages do not add up
 	Blind        bool // P22: an etcd that cannot be seen counts as one without a leader
+
+	Live LiveOff
 }
 
 // config is what a schedule draws once.
@@ -105,6 +107,7 @@ type world struct {
 	now   int
 	sites [3]*site
 	net   []envelope
+	local []localMessage
 	cut   [3][3]bool
 	slow  [3]int // per pair (sum of the sites - 1): the streams are in TCP backoff until then
 	drop  map[raftpb.MessageType]int
@@ -137,6 +140,8 @@ type world struct {
 	copied int // claims that copies made while the pair was whole
 
 	announces bool // the service manager announces each start of etcd (P27)
+
+	liveTakeovers int // live appends that were completed
 
 	undrains bool // somebody waits to take a drain back
 	onLoss   bool // the agents have --on-loss stop
@@ -352,6 +357,7 @@ func (w *world) tick() {
 			w.pump(s)
 		}
 	}
+	w.deliverLocal()
 	w.deliver()
 	w.claimByCopies()
 	w.undrain()

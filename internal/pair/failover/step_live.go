@@ -1,0 +1,136 @@
+package failover
+
+import "twok/arbiter"
+
+// This file has what is different in a claim that leaves etcd running (P30, P31). The record, the
+// decision and the swap are those of step_claim.go.
+
+// beginLive begins the claim that is due as a live one, and says whether it is one. If it has to
+// wait for a free slot, it is begun at a later tick.
+func (m *machine) beginLive() bool {
+	s, o := &m.s, &m.s.Obs
+	switch {
+	case !s.P.Live || s.Fallback != NoFallback:
+		return false
+	case o.Voters.Count == 0:
+		s.Fallback = FallbackSilent
+		return false
+	case !o.LiveTested:
+		s.Fallback = FallbackVersion
+		return false
+	case s.SiteAction != NoAction || s.ArbiterAction != NoAction:
+		s.Why = NoLeader
+		return true
+	}
+	s.Live = true
+	m.enter(Deciding)
+	s.ReadUnderLocks = m.emit(Action{Kind: ReadRecord})
+	return true
+}
+
+// unreadableLive says whether the data that were read beside etcd cannot be decided on. Under the
+// locks that may turn out to have been a write in progress.
+func (m *machine) unreadableLive() bool {
+	d := &m.s.Data
+	return d.Problem != None || contradictory(*d) || d.Member != m.self()
+}
+
+// staysLive says whether a claim that the data allow goes on as a live one, and ends it if not.
+func (m *machine) staysLive(ground Ground) bool {
+	s := &m.s
+	switch {
+	case s.Obs.Etcd == EtcdHasLeader:
+		m.endLive(NoLeader)
+	case ground == ByForce:
+		m.fallBack(FallbackForced)
+	case s.Data.Confs.AnyAlone || s.Data.Confs.Remove[1] != 0: // the append is not just one removal
+		m.fallBack(FallbackMembers)
+	}
+	return s.Live
+}
+
+// fallBack ends a live claim. If a claim is still due at the next tick, it restarts etcd.
+func (m *machine) fallBack(why Fallback) {
+	m.s.Fallback = why
+	m.endLive(NoLeader)
+}
+
+// sendVote sends the first message. It is called only when the claim's swap is known to be applied.
+func (m *machine) sendVote() {
+	s := &m.s
+	if s.Obs.Etcd == EtcdHasLeader {
+		m.endLive(NoLeader) // the pair goes on, and writes the token of the new generation
+		return
+	}
+	s.Candidate = m.e.FreshID
+	m.emit(Action{Kind: SendVote, Term: s.Data.Term + 1, After: s.Data.Last, Candidate: s.Candidate})
+	m.enter(Appending)
+}
+
+// liveFork is the place of the removal.
+func (s *State) liveFork() arbiter.Position {
+	return arbiter.Position{Index: s.Data.Last.Index + 1, Term: s.Data.Term + 1}
+}
+
+// sendCommit sends the last message, after the record was read again.
+func (m *machine) sendCommit() {
+	fork := m.s.liveFork()
+	m.emit(Action{Kind: SendCommit, Term: fork.Term, After: fork})
+	m.enter(Appending)
+}
+
+// onMessageSaved goes on to the next step if etcd has saved exactly what a message asked for.
+func (m *machine) onMessageSaved(message ActionKind) {
+	s, saved := &m.s, m.e.Raft
+	if !s.Live || s.Phase != Appending {
+		return
+	}
+	fork := s.liveFork()
+	voted := saved.Term == fork.Term && saved.Vote == s.Candidate
+	switch {
+	case m.e.Outcome != Done:
+		m.onMessageNotSaved()
+	case message == SendVote && voted && saved.Last == s.Data.Last:
+		m.emit(Action{Kind: SendRemoval, Term: fork.Term, After: s.Data.Last, ID: s.Data.Confs.Remove[0]})
+	case message == SendRemoval && voted && saved.Last == fork:
+		m.enter(Rechecking)
+		m.emit(Action{Kind: ReadRecord})
+	case message == SendCommit && saved.Commit >= fork.Index:
+		m.completeClaim()
+		m.endLive(None)
+	default:
+		// Only the other member changes a term or a log, so the pair may be about to have a leader.
+		m.fallBack(FallbackOvertaken)
+	}
+}
+
+// onMessageNotSaved goes on with a restart. It does not wait for etcd to answer again, as other
+// claims do: the record names this member, so nobody else can take over from an etcd that hangs.
+func (m *machine) onMessageNotSaved() {
+	s := &m.s
+	if s.Obs.Etcd == EtcdHasLeader {
+		m.fallBack(FallbackNotSaved)
+		return
+	}
+	s.forgetLive()
+	s.Fallback = FallbackNotSaved
+	m.stopForClaim()
+}
+
+// endLive returns to the time without a leader, whose timers have kept running.
+func (m *machine) endLive(why Reason) {
+	s := &m.s
+	s.forgetLive()
+	m.enter(Leaderless)
+	s.Why = why
+	if s.recordOld() { // by this agent's own claim
+		m.emit(Action{Kind: ReadRecord})
+	}
+}
+
+func (s *State) forgetLive() {
+	s.Live = false
+	s.Candidate = 0
+	s.Data = Data{}
+	s.StopVer = arbiter.Absent // nothing was stopped
+}

@@ -1,0 +1,56 @@
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"testing"
+)
+
+var flagLive = flag.Int("sim.live", 600, "schedules of TestLive")
+
+// Live takeovers in random schedules: all checks of doc.go hold.
+func TestLive(t *testing.T) {
+	if testing.Short() {
+		t.Skip("make test-models runs this")
+	}
+	s := newStats(t)
+	for seed := uint64(1); seed <= uint64(*flagLive); seed++ {
+		s.one(t, drawLive(seed, *flagSteps))
+	}
+	t.Logf("%d live takeovers; %s", s.Live, s)
+	if s.Live < *flagLive/4 || s.Ends["whole"] < *flagLive*9/10 {
+		t.Errorf("the schedules reach too little: %d live takeovers; %s", s.Live, s)
+	}
+}
+
+// Each fault before each step: somebody leads well before the link heals, and the pair becomes whole.
+func TestFaultBeforeEachLiveStep(t *testing.T) {
+	for step := range liveSteps {
+		for fault := range trapNoStart {
+			for seed := range 4 {
+				text := fmt.Sprintf("%d whole 160 0:swift 0:live,0 0:live,1 30:between,0,%d,%d,14 30:between,1,%[2]d,%[3]d,14 40:cut "+
+					"120:echo,0,0 120:echo,1,0", seed, step, fault)
+				s, err := parse(text)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if r := run(s, Off{}, nil, nil); len(r.violations) > 0 || !r.leads || r.end != "whole" {
+					t.Errorf("%s: %+v", text, r)
+				}
+			}
+		}
+	}
+}
+
+// Without an entry etcd does not save the commit, and no takeover is live.
+func TestCommitNeedsAnEntry(t *testing.T) {
+	s, err := parse("1 whole 120 0:live,0 0:live,1 40:cut")
+	if err != nil {
+		t.Fatal(err)
+	}
+	with := run(s, Off{}, nil, nil)
+	without := run(s, Off{Live: LiveOff{Entry: true}}, nil, nil)
+	if with.live != 1 || without.live != 0 {
+		t.Errorf("live takeovers: %d with the entry, %d without it", with.live, without.live)
+	}
+}
