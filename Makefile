@@ -183,6 +183,7 @@ test-routine-full: bin/dist ## every routine action in both modes, with upgrades
 test-oldest: ## failovers on the oldest etcd releases that twok supports, which are built first
 	@go run ./testing/tools/build etcd $(shell cd testing/tools && ls -d etcd-3.*.* | sed s/etcd-//)
 	@TWOK_OLDEST=1 go test -count=1 ./testing/e2e -run 'OldestReleases|PromotionThatIsNotStored'
+	@TWOK_OLDEST=1 go test -count=1 ./testing/e2e/assumptions -run Messages
 
 KUBERNETES_TEST = TWOK_KUBERNETES=$${TWOK_KUBERNETES:-1} go test -count=1 -timeout 2h
 
@@ -237,7 +238,7 @@ bench: bin/twok ## failover times, the hand-over and the cost at rest, for docs/
 
 .PHONY: bench-links
 bench-links: bin/twok ## failover, hand-over and rejoin on links with delay, beside three members; as root
-	@run="go run ./testing/bench/experiment/cmd --only distant,distant-rejoin --out $$(mktemp -d bin/bench.XXXX)"; \
+	@run="go run ./testing/bench/experiment/cmd --only distant,distant-rejoin,takeover --out $$(mktemp -d bin/bench.XXXX)"; \
 	$$run --versions 3.7 --total 3 && $$run --table
 
 experiments: bin/twok ## what docs/testing.md reports; runs add up: make experiments EXPERIMENTS='--total 100 --for 30m'

@@ -1,5 +1,5 @@
 // Package walsurgery reads, appends to and rewrites the write-ahead log of a
-// stopped etcd member. It is the only code outside tests that knows raftpb and
+// stopped etcd member. It is the only public code that knows raftpb and
 // walpb; its API has types of its own, because those two change between etcd's
 // minor versions. One build handles the logs of etcd 3.5, 3.6 and 3.7.
 //
@@ -16,7 +16,7 @@
 //
 // # Operations
 //
-//   - Inspect: read only, also beside a running etcd.
+//   - Inspect: read only, also beside a running etcd. Refresh and Tail read on from there (P30).
 //   - Open, Plan, Apply: the survivor's append (P8, P9). Reopen is an Open that reads
 //     only what has come since an Inspect: a claim does so while nobody can write.
 //   - Open, Plan, ApplyStaged: that of a forced claim, in a copy, in one step (P18).

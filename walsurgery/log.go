@@ -70,6 +70,29 @@ func Inspect(lg *zap.Logger, walDir string) (l *Log, err error) {
 	}
 }
 
+// Refresh reads what a running etcd has written since Inspect, or since the last call. Unlike
+// Inspect it expects an etcd that writes nothing just now: a torn end, or data behind the end, are
+// ErrCorrupt. After an error the Log is good for nothing but Close.
+func (l *Log) Refresh() (err error) {
+	defer guard("read WAL", l.dir, &err)
+	if l.lock != nil {
+		return nil // nobody else can write
+	}
+	if !l.s.resume() {
+		s, err := scanDir(l.dir)
+		if err != nil {
+			return err
+		}
+		l.s.close()
+		l.s = s
+	}
+	l.sum = l.s.summary()
+	if l.sum.Torn {
+		return fmt.Errorf("read WAL %s: %w", l.dir, corrupt("%s", l.sum.TornAt))
+	}
+	return l.s.checkBeyond()
+}
+
 // Open reads the log in walDir and takes etcd's own WAL lock on it, until Close.
 // A torn tail is cut off once, as etcd does when it starts: the segment is
 // copied to "<segment>.broken" first. Otherwise nothing is changed.

@@ -8,8 +8,10 @@ import (
 	"path/filepath"
 	"slices"
 
+	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 
+	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
 	"go.etcd.io/raft/v3/raftpb"
 )
 
@@ -19,33 +21,65 @@ type Tail struct {
 	seg    segment
 	off    int64
 	crc    uint32
+
+	state HardState
+	last  Position
+	// newTerm is the highest term of a hard state that was read by this Tail itself.
+	newTerm uint64
 }
 
 // Tail is the end of the log as it is now. It stays valid after Close.
 func (l *Log) Tail() *Tail {
-	return &Tail{walDir: l.dir, seg: l.s.segs[l.s.cur], off: l.s.off, crc: l.s.crc}
+	return &Tail{walDir: l.dir, seg: l.s.segs[l.s.cur], off: l.s.off, crc: l.s.crc,
+		state: l.s.hs, last: l.s.last()}
 }
 
 // Reached says whether etcd has saved a hard state of this term or a later one since. Half a record
 // at the end is not read yet; ask again. An error: the log cannot be read.
 func (t *Tail) Reached(term uint64) (bool, error) {
+	_, _, err := t.Read()
+	return err == nil && t.newTerm != 0 && t.newTerm >= term, err
+}
+
+// Read reads on, and returns the newest hard state and the end of the log. Half a record at the end
+// is not read yet; ask again. What it returns may not be on the disk yet: see Sync.
+func (t *Tail) Read() (HardState, Position, error) {
 	for {
-		if ok, err := t.read(term); ok || err != nil {
-			return ok, err
-		}
+		// etcd completes a segment before it begins the next one. So the names are listed first.
 		segs, err := segmentNames(t.walDir)
 		if err != nil {
-			return false, err
+			return HardState{}, Position{}, err
+		}
+		complete, err := t.readSegment()
+		if err != nil {
+			return HardState{}, Position{}, err
 		}
 		i := slices.IndexFunc(segs, func(s segment) bool { return s.seq == t.seg.seq+1 })
 		if i < 0 {
-			return false, nil
+			return t.state, t.last, nil
 		}
-		t.seg, t.off, t.crc = segs[i], 0, 0 // a segment begins with the current hard state
+		if !complete {
+			return HardState{}, Position{}, corrupt("follow WAL: %s is damaged at %d", t.seg.name, t.off)
+		}
+		t.seg = segs[i]
+		t.off = 0
 	}
 }
 
-func (t *Tail) read(term uint64) (bool, error) {
+// Sync makes all that Read has returned durable. etcd syncs it too, but a reader sees it earlier.
+func (t *Tail) Sync() error {
+	f, err := os.Open(filepath.Join(t.walDir, t.seg.name)) // etcd has synced the segments before it
+	if err == nil {
+		err = errors.Join(unix.Fdatasync(int(f.Fd())), f.Close())
+	}
+	if err != nil {
+		return fmt.Errorf("sync WAL segment %s: %w", t.seg.name, err)
+	}
+	return nil
+}
+
+// readSegment reads to the end of the present segment. It is not complete if etcd is writing there.
+func (t *Tail) readSegment() (complete bool, err error) {
 	f, err := os.Open(filepath.Join(t.walDir, t.seg.name))
 	if err != nil {
 		return false, fmt.Errorf("follow WAL: %w", err)
@@ -59,22 +93,46 @@ func (t *Tail) read(term uint64) (bool, error) {
 		t.seg.name, st.Size(), t.off, t.crc, true)
 	for {
 		fr, err := r.next()
-		if errors.Is(err, io.EOF) || errors.Is(err, errTorn) || errors.Is(err, ErrCorrupt) {
-			return false, nil // etcd is writing it
-		}
-		if err != nil {
+		switch {
+		case errors.Is(err, io.EOF):
+			return true, nil
+		case errors.Is(err, errTorn), errors.Is(err, ErrCorrupt):
+			return false, nil
+		case err != nil:
 			return false, err
 		}
-		t.off, t.crc = r.off, r.crc
-		if fr.typ != recState {
-			continue
+		if err := t.record(fr); err != nil {
+			return false, unexpected("follow WAL: a record of type %d does not decode: %v", fr.typ, err)
 		}
+		t.off = r.off
+		t.crc = r.crc
+	}
+}
+
+func (t *Tail) record(fr frame) error {
+	switch fr.typ {
+	case recState:
 		var hs raftpb.HardState
 		if err := proto.Unmarshal(fr.data, &hs); err != nil {
-			return false, unexpected("follow WAL: hard state does not decode: %v", err)
+			return err
 		}
-		if hs.GetTerm() >= term {
-			return true, nil
+		t.state = HardState{Term: hs.GetTerm(), Vote: hs.GetVote(), Commit: hs.GetCommit()}
+		t.newTerm = max(t.newTerm, hs.GetTerm())
+	case recEntry:
+		e, err := parseEntry(fr.data)
+		if err != nil {
+			return err
+		}
+		t.last = Position{Index: e.index, Term: e.term} // it replaces all from its index on
+	case recSnapshot:
+		var snap walpb.Snapshot
+		if err := proto.Unmarshal(fr.data, &snap); err != nil {
+			return err
+		}
+		// One that etcd took itself lies within its log.
+		if snap.GetIndex() > t.last.Index || snap.GetTerm() > t.last.Term {
+			t.last = Position{Index: snap.GetIndex(), Term: snap.GetTerm()}
 		}
 	}
+	return nil
 }

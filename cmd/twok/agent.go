@@ -57,6 +57,9 @@ The agent never stops the etcd of a healthy pair. On --health-listen, /health is
 member is armed or is the survivor, and 503 otherwise. /readyz is 200 while the member serves
 linearizable requests, and /livez while the agent works. /metrics is for Prometheus.
 
+A takeover restarts etcd, which takes seconds with a large database or under a kubelet. With
+--takeover live the same process leads alone, and is restarted only if that way fails.
+
 With --on-stop hand-over a supervised member that is stopped lets the other member take over
 first, so writes continue, and it rejoins at its next start. In signal mode "twok hand-over" does
 that.
@@ -104,6 +107,9 @@ func agentSettings(c *agent.Config) setting.Set {
 		setting.Duration(&c.MinRun, "min-run",
 			"etcd runs at least this long between two stops of a claim").Positive(),
 		holdDownSetting(&c.HoldDown),
+		setting.Switch(&c.Live, "takeover",
+			"restart, or live: etcd keeps running when this member takes over, and its clients stay",
+			"restart", "live"),
 		setting.Switch(&c.HandOver, "on-stop",
 			"stop, or hand-over: before a supervised etcd stops, the other member takes over",
 			"stop", "hand-over"),

@@ -37,6 +37,7 @@ Then it partitions the sites, heals the link, and looks for every acknowledged w
 members.
 
    twok demo --fast --claim-after 1s --cut kill-leader --rounds 3 --json
+   twok demo --takeover live
 
 It takes the etcd in PATH. If there is none, or --etcd-version asks for another one, it takes
 etcd-LINE in PATH or one that a checkout has built. In a checkout (or with TWOK_ROOT) it builds one.
@@ -74,6 +75,7 @@ type demoOptions struct {
 	cut                   string
 	rounds                int
 	claimAfter, headStart time.Duration
+	live                  bool
 	arbiter               string
 	dir                   string
 	json, jsonEvents      bool
@@ -95,6 +97,8 @@ func (o *demoOptions) settings() setting.Set {
 			"`TIME` that a member waits before it takes over (outside the demo: 20s)"),
 		setting.Duration(&o.headStart, "head-start", "extra `TIME` that the follower waits").
 			Default("500ms, or less with a short claim-after"),
+		setting.Switch(&o.live, "takeover",
+			"restart, or live: the survivor's etcd keeps running", "restart", "live"),
 		arbiterSetting(&o.arbiter, "`URL` of a record that does not exist yet, in a store of yours").
 			Default("a store of the demo's own"),
 		setting.Text(&o.dir, "dir", "empty `DIR` for data, logs and traces, which is kept").
@@ -154,7 +158,7 @@ func (o *demoOptions) run(c *cli.Context) error {
 // config checks the flags. It changes nothing.
 func (o *demoOptions) config(c *cli.Context) (cfg demo.Config, err error) {
 	cfg = demo.Config{Cut: o.cut, Rounds: o.rounds, Arbiter: o.arbiter,
-		ClaimAfter: o.claimAfter, HeadStart: o.headStart,
+		ClaimAfter: o.claimAfter, HeadStart: o.headStart, Live: o.live,
 		Election: time.Second, External: o.etcdRun == "external",
 		Out: c.App.Writer, Events: io.Discard}
 	if o.fast {

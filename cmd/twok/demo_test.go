@@ -23,6 +23,7 @@ func TestDemoUsage(t *testing.T) {
 		"hint: install etcd":            {"--etcd", "/no/such/etcd"},
 		"flag provided but not defined": {"--flag"},
 		"supervise or external":         {"--etcd-run", "plain"},
+		"restart or live":               {"--takeover", "quick"},
 		"must be positive":              {"--rounds", "0"},
 		"at least 2s":                   {"--claim-after", "1s"},
 		"at least 400ms":                {"--claim-after", "0s", "--fast"},
@@ -76,5 +77,17 @@ func TestDemo(t *testing.T) {
 				t.Errorf("left behind: %v, %v", left, err)
 			}
 		})
+	}
+}
+
+func TestDemoOfLiveTakeover(t *testing.T) {
+	lab.Long(t)
+	t.Parallel()
+	cmd := exec.CommandContext(lab.Context(t), lab.Twok(t), "demo", "--etcd", lab.Binary(t, "3.7"), "--takeover", "live")
+	cmd.Env = append(os.Environ(), "TMPDIR="+t.TempDir())
+	out, err := cmd.CombinedOutput()
+	steps := `(?s) claim +claim-after is over: etcd keeps running.* first-write .* takeover +etcd was not restarted: process [1-9].* 0 lost`
+	if err != nil || !regexp.MustCompile(steps).Match(out) {
+		t.Fatalf("%v:\n%s", err, out)
 	}
 }

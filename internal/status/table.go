@@ -8,6 +8,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"twok/internal/pair/failover"
 	"twok/internal/pair/recordtext"
 	"twok/internal/ui"
 )
@@ -88,6 +89,10 @@ func writeFacts(out io.Writer, p Pair, lastSeen map[string]time.Time, now time.T
 		for _, e := range m.Errors {
 			fmt.Fprintf(out, "The etcd of %s reports: %s\n", ui.Printable(m.String()), ui.Printable(e))
 		}
+		if t := m.LastTakeover; t.Generation != 0 && isLastFailover(p, t.Generation) {
+			fmt.Fprintf(out, "The takeover by %s in generation %d: %s (%s).\n", ui.Printable(m.String()),
+				t.Generation, ui.Printable(t.Way), ui.Printable(t.Detail))
+		}
 		if m.Remedy != "" {
 			fmt.Fprintf(out, "%s (%s): %s\n", ui.Printable(m.String()), m.Reason, ui.Printable(m.Remedy))
 		}
@@ -99,6 +104,11 @@ func writeFacts(out io.Writer, p Pair, lastSeen map[string]time.Time, now time.T
 		fmt.Fprintf(out, "To see more, %s.\n", ui.Printable(s))
 	}
 	return nil
+}
+
+// isLastFailover says whether the record knows of no later failover than this generation's.
+func isLastFailover(p Pair, generation uint64) bool {
+	return p.Arbiter.Record == nil || failover.LastFailover(*p.Arbiter.Record).First <= generation
 }
 
 // writeVotersTable prints the members of a cluster of three or more voters.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -22,15 +21,17 @@ import (
 type postMortem struct {
 	path string
 
-	Format     int             `json:"format"`
-	Kind       string          `json:"kind"`
-	MemberID   string          `json:"member_id"`
-	ClusterID  string          `json:"cluster_id"`
-	Generation uint64          `json:"generation"`
-	Reason     string          `json:"reason"`
-	Error      string          `json:"error"`
-	Plan       json.RawMessage `json:"plan"`
-	Before     struct {
+	Format         int             `json:"format"`
+	Kind           string          `json:"kind"`
+	MemberID       string          `json:"member_id"`
+	ClusterID      string          `json:"cluster_id"`
+	Generation     uint64          `json:"generation"`
+	Reason         string          `json:"reason"`
+	Takeover       string          `json:"takeover"`
+	TakeoverReason string          `json:"takeover_reason"`
+	Error          string          `json:"error"`
+	Plan           json.RawMessage `json:"plan"`
+	Before         struct {
 		Log *struct {
 			MemberID string              `json:"member_id"`
 			Term     uint64              `json:"term"`
@@ -232,7 +233,7 @@ func TestPostMortemCannotBeWritten(t *testing.T) {
 		unwritable(t, "not a directory", func(dir string) error { return os.Symlink(t.TempDir(), dir) })
 	})
 	t.Run("read only", func(t *testing.T) {
-		if !inMountNamespace(t) {
+		if !lab.InMountNamespace(t) {
 			return
 		}
 		unwritable(t, "read-only file system", func(dir string) error {
@@ -240,7 +241,7 @@ func TestPostMortemCannotBeWritten(t *testing.T) {
 		})
 	})
 	t.Run("full", func(t *testing.T) {
-		if !inMountNamespace(t) {
+		if !lab.InMountNamespace(t) {
 			return
 		}
 		unwritable(t, "no space left on device", func(dir string) error {
@@ -277,36 +278,4 @@ func unwritable(t *testing.T, says string, spoil func(dir string) error) {
 			t.Errorf("%s: left over: %q, %v", name, left, err)
 		}
 	}
-}
-
-// inMountNamespace runs the calling test again in a process that may mount and whose mounts end
-// with it, as root of a user namespace unless it is root anyway. It is true in that process. Where
-// no such namespace may be made the test fails.
-func inMountNamespace(t *testing.T) bool {
-	t.Helper()
-	const mark = "TWOK_E2E_MOUNTS"
-	if os.Getenv(mark) != "" {
-		return true
-	}
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	var pattern []string
-	for part := range strings.SplitSeq(t.Name(), "/") {
-		pattern = append(pattern, "^"+part+"$")
-	}
-	cmd := exec.CommandContext(t.Context(), self, "-test.run", strings.Join(pattern, "/"), "-test.v")
-	cmd.Env = append(os.Environ(), mark+"=1", "TWOK_TEST_PROGRAM="+lab.Twok(t))
-	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS}
-	if uid, gid := os.Geteuid(), os.Getegid(); uid != 0 {
-		cmd.SysProcAttr.Cloneflags |= syscall.CLONE_NEWUSER
-		cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: uid, Size: 1}}
-		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: gid, Size: 1}}
-	}
-	out, err := cmd.CombinedOutput()
-	if err != nil || !strings.Contains(string(out), "--- PASS: "+t.Name()) {
-		t.Fatalf("in a mount namespace: %v\n%s", err, out)
-	}
-	return false
 }

@@ -24,6 +24,10 @@ type Health struct {
 	Role        string `json:"role"`
 	Generation  uint64 `json:"generation"`
 	WaitingFor  string `json:"waiting_for"`
+	Survivor    string `json:"survivor"`
+	Takeover    string `json:"takeover"`
+
+	LastTakeover struct{ Way, Reason string } `json:"last_takeover"`
 }
 
 // String is a few words: the role, and armed or the reason why not.

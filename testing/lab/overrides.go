@@ -6,7 +6,8 @@ type siteOverrides struct {
 	etcd                  Binaries
 	etcdFlags, agentFlags []string
 	agentEnv              []string
-	mode                  Mode // empty: the cluster's
+	mode                  Mode   // empty: the cluster's
+	takeover              string // empty: the agent's default
 }
 
 // UseEtcd replaces the site's binaries from its next start on.
@@ -19,6 +20,10 @@ func (s *Site) EtcdFlags(flags ...string) { s.overrides.etcdFlags = flags }
 // AgentFlags replaces the flags that this site's agent gets beyond
 // Config.AgentFlags, from its next start on.
 func (s *Site) AgentFlags(flags ...string) { s.overrides.agentFlags = flags }
+
+// Takeover sets --takeover of this site's agent, from its next start on. Unlike AgentFlags it stays
+// when a test replaces the other flags.
+func (s *Site) Takeover(way string) { s.overrides.takeover = way }
 
 // WithoutArbiterFlag omits --arbiter, so that a file in --config-dir takes effect.
 func (s *Site) WithoutArbiterFlag() { s.overrides.noArbiterFlag = true }

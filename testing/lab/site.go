@@ -91,6 +91,9 @@ func (s *Site) AgentArgs() []string {
 	if cfg.Timing != Default && s.Mode() != Supervise { // a supervising agent reads it from etcd's flags
 		args = append(args, "--election-timeout", cfg.Timing.Election.String())
 	}
+	if s.overrides.takeover != "" {
+		args = append(args, "--takeover", s.overrides.takeover)
+	}
 	args = append(args, cfg.TLS.agentFlags()...)
 	args = append(append(args, cfg.AgentFlags...), s.overrides.agentFlags...)
 	if s.Mode() == Supervise {

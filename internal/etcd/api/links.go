@@ -5,13 +5,8 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
-	"net/http"
 	"regexp"
 	"strconv"
-	"strings"
-
-	"twok/internal/connect"
 )
 
 // Links is what a member's metrics say of its Raft connections. etcd notices a connection that has
@@ -21,31 +16,9 @@ type Links struct {
 	Snapshots []uint64 // the members to which it is sending a snapshot
 }
 
-// Links reads /metrics at a client port, which needs no login.
+// Links reads that from /metrics at a client port.
 func (d *Dialer) Links(ctx context.Context, clientURL string) (Links, error) {
-	url := strings.TrimSuffix(clientURL, "/") + "/metrics"
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return Links{}, err
-	}
-	t := &http.Transport{
-		TLSClientConfig: WithRoots(d.ClientTLS, d.ClientRoots), DisableKeepAlives: true,
-		DialContext:         (&net.Dialer{Timeout: connect.Timeout}).DialContext,
-		TLSHandshakeTimeout: connect.Timeout,
-	}
-	resp, err := t.RoundTrip(req)
-	if err != nil {
-		return Links{}, fmt.Errorf("%s: %w", url, err)
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return Links{}, fmt.Errorf("%s: %s", url, resp.Status)
-	}
-	links, err := parseLinks(resp.Body)
-	if err != nil {
-		return Links{}, fmt.Errorf("%s: %w", url, err)
-	}
-	return links, nil
+	return readMetrics(ctx, d, clientURL, parseLinks)
 }
 
 var linkSeries = regexp.MustCompile(`^etcd_network_(active_peers|snapshot_send_inflights_total)` +

@@ -33,6 +33,12 @@ func (d *Dialer) SendRaft(ctx context.Context, peerURL string, cluster, member, 
 		body = protowire.AppendTag(body, protowire.Number(i+1), protowire.VarintType)
 		body = protowire.AppendVarint(body, v)
 	}
+	return d.PostRaft(ctx, peerURL, cluster, body)
+}
+
+// PostRaft gives a member's Raft an encoded raftpb.Message. It says only whether the member took
+// it, which is before anything is saved.
+func (d *Dialer) PostRaft(ctx context.Context, peerURL string, cluster uint64, body []byte) error {
 	b, code, err := d.peerRequest(ctx, http.MethodPost, peerURL, "/raft", body, raftHeader(cluster))
 	if err == nil && code != http.StatusNoContent {
 		err = fmt.Errorf("peer port %s/raft: HTTP status %d: %s", peerURL, code, bytes.TrimSpace(b))

@@ -43,11 +43,12 @@ type Agent struct {
 	// gone can be deleted. Only runChecks uses it.
 	certificateLabels map[string]bool
 
-	// The next three belong to the site action that runs. There is one at a time, so they need no
+	// The next four belong to the site action that runs. There is one at a time, so they need no
 	// lock.
 
 	// stopCampaign ends the campaign of the last release, and waits for it. Nil: there was none.
 	stopCampaign func()
+	live         liveClaim // of the last live claim
 	// hashMismatchID is the member ID under which etcd's own hashes have differed, so that the
 	// survivor's writes are not blocked by a second hash with the same result.
 	hashMismatchID uint64

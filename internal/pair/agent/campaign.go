@@ -29,6 +29,8 @@ type campaign struct {
 	term    uint64 // of the append
 	removed uint64 // the member that the append's last entry removes
 	tail    *walsurgery.Tail
+	// process is the etcd that has taken a live append. Zero: the next one that starts.
+	process etcdprocess.StartID
 }
 
 // campaignAfter is the campaign for a plan that has removed at least one member from the log.
@@ -36,8 +38,8 @@ func campaignAfter(p walsurgery.Plan, l *walsurgery.Log) *campaign {
 	return &campaign{owner: p.Owner, term: p.Term, removed: p.Remove[len(p.Remove)-1], tail: l.Tail()}
 }
 
-// beginCampaign runs the campaign in the background, for an etcd that was just released. If the
-// campaign fails, etcd's own timeout calls the election.
+// beginCampaign runs the campaign in the background, for an etcd that has just got its append. If
+// the campaign fails, etcd's own timeout calls the election.
 func (a *Agent) beginCampaign(c campaign) {
 	ctx, cancel := context.WithTimeout(context.Background(), campaignTimeout)
 	done := make(chan struct{})
@@ -69,7 +71,7 @@ func (a *Agent) endCampaign() {
 // Nothing is sent to an etcd that is not alone. Nothing is sent to a second process either, because
 // an etcd that crashed and was started again lists itself alone from the beginning.
 func (a *Agent) campaign(ctx context.Context, c campaign) error {
-	var first etcdprocess.StartID
+	first := c.process
 	until := func(done func() (bool, error)) error {
 		for {
 			ok, err := done()

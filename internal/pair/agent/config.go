@@ -49,6 +49,7 @@ type Config struct {
 
 	HandOver   bool // a supervised member hands over before it stops (P24)
 	StopOnLoss bool // the loser keeps its etcd stopped until it rejoins (P25)
+	Live       bool // a takeover leaves etcd running where it can (P30)
 	// AnnouncedStarts says that etcd's unit runs twok announce-start before each start (P27).
 	AnnouncedStarts bool
 	// PrivateVariables names the variables that a supervised etcd does not get; nil: not given.
@@ -206,7 +207,7 @@ func (c Config) Params() failover.Params {
 		TokenMaxSegments: 2,
 		GiveBackAfter:    ticks(giveBack), MinRun: ticks(c.MinRun), MaxRun: ticks(10 * time.Minute),
 		HoldMax: ticks(5 * time.Minute), HoldWindow: ticks(10 * time.Minute), StopOnLoss: c.StopOnLoss,
-		FlapThreshold: 3, RetryFor: ticks(arbiterTimeout),
+		FlapThreshold: 3, RetryFor: ticks(arbiterTimeout), Live: c.Live,
 	}
 	if c.HoldDown > 0 {
 		p.HoldFirst = ticks(c.HoldDown)

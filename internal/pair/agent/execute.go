@@ -66,6 +66,12 @@ func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Ev
 	case failover.Release:
 		a.allowStart(act.Empty)
 		return a.executor.perform(ctx, act, e)
+	case failover.ReadData:
+		if act.Live {
+			return a.readDataLive(act, e)
+		}
+	case failover.SendVote, failover.SendRemoval, failover.SendCommit:
+		return a.sendMessage(ctx, act, e)
 	case failover.Compare:
 		timeout = compareTimeout
 	case failover.WriteToken, failover.AddLearner, failover.RemoveLearner, failover.Promote:

@@ -14,10 +14,12 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
 
 	"twok/arbiter"
 	"twok/internal/daemon"
 	etcdapi "twok/internal/etcd/api"
+	"twok/internal/pair/liveappend"
 	"twok/internal/pair/member"
 	"twok/internal/pair/preflight"
 	"twok/internal/pair/stores"
@@ -35,7 +37,7 @@ func (a *Agent) inspectLocal(ctx context.Context, f *preflight.Facts, deep bool)
 	f.Now = time.Now()
 	f.Settings = preflight.AgentSettings{DataDir: cfg.DataDir, HealthListen: cfg.HealthListen,
 		ClientURL: cfg.ClientURL, PeerURL: cfg.PeerURL,
-		ClaimAfter: cfg.ClaimAfter, Election: cfg.Election,
+		ClaimAfter: cfg.ClaimAfter, Election: cfg.Election, Live: cfg.Live,
 		Inherited: cfg.Inherited, Warnings: cfg.Warnings, SharedVariables: cfg.SharedVariables}
 	if deep {
 		f.Dir = preflight.InspectDir(cfg.DataDir, StateFileName)
@@ -74,6 +76,7 @@ func (a *Agent) inspect(ctx context.Context, f *preflight.Facts, deep bool) {
 	a.inspectOthers(ctx, f, ms)
 	if deep {
 		a.inspectCertificates(ctx, f, ms)
+		a.countKeys(ctx, f)
 	}
 	a.inspectArbiterCertificate(ctx, f, deep)
 }
@@ -131,6 +134,9 @@ func (a *Agent) inspectMembers(ctx context.Context, e *preflight.Etcd) []etcdapi
 	e.Member = st.Header.MemberId
 	e.Cluster = st.Header.ClusterId
 	e.Leader = st.Leader
+	e.Version = st.Version
+	e.Messages = liveappend.Sender{Dialer: a.cfg().Dialer, PeerURL: a.cfg().PeerURL,
+		Owner: walsurgery.Metadata{MemberID: e.Member, ClusterID: e.Cluster}}.Probe(ctx)
 	if e.Data != e.Member {
 		e.Dir = preflight.FindDataDir(e.Member, a.cfg().DataDir)
 	}
@@ -154,6 +160,20 @@ func (a *Agent) inspectMembers(ctx context.Context, e *preflight.Etcd) []etcdapi
 	e.Token = err
 	e.HasToken = err == nil && len(get.Kvs) > 0
 	return ms
+}
+
+// countKeys only serves a recommendation, so a failure is no finding.
+func (a *Agent) countKeys(ctx context.Context, f *preflight.Facts) {
+	if f.Etcd.Err != nil || a.cfg().Live {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	var err error
+	f.Keys, err = a.cfg().Dialer.Keys(ctx, a.cfg().ClientURL)
+	if err != nil {
+		a.log.Debug("the number of keys", zap.Error(err))
+	}
 }
 
 // compareStored says how the member list in the database, which is all that a claim can read (P5),

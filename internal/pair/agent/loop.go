@@ -246,7 +246,7 @@ func untilTick(now time.Time, tick time.Duration) time.Duration {
 }
 
 // inCriticalSection says whether etcd is, or is about to be, stopped by this agent: from the Stop
-// until its Release is answered.
+// until its Release is answered. A live claim counts too.
 func inCriticalSection(s failover.State) bool {
 	switch s.Phase {
 	case failover.Stopping, failover.Deciding, failover.Claiming, failover.Appending,
@@ -260,7 +260,7 @@ func inCriticalSection(s failover.State) bool {
 // that the action PrereadWAL has read can be closed. A loser that sees its former leader after a
 // heal is fenced, and that stop needs the WAL.
 func canClosePrereadLog(s *failover.State) bool {
-	return s.Obs.Etcd == failover.EtcdHasLeader && s.SiteAction == failover.NoAction &&
+	return !s.Live && s.Obs.Etcd == failover.EtcdHasLeader && s.SiteAction == failover.NoAction &&
 		s.Phase != failover.Fenced
 }
 

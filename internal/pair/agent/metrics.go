@@ -77,6 +77,11 @@ var (
 		"how often this member began to be unprotected for this reason")
 	claims = counter("twok_claims_total", "result",
 		"claims of this member that ended: `won`, or the reason why it gave up")
+	takeovers = counter("twok_takeovers_total", "way",
+		"takeovers of this member that were completed: `live`, or with a `restart` of etcd")
+	fallbacks = counter("twok_takeover_fallbacks_total", "reason",
+		"takeovers that restarted etcd in spite of `--takeover live`, by "+
+			"[the reason](operations.md#restart-or-live)")
 	rejoins = counter("twok_returns_total", "",
 		"how often this member became a voter again after it had lost")
 	stepTime = histogram("twok_step_duration_seconds", "step",
@@ -173,6 +178,12 @@ func (a *Agent) updateMetrics(s failover.State, e failover.Event, next failover.
 		comparisons.WithLabelValues("equal").Inc()
 	case e.Kind == failover.Compared:
 		comparisons.WithLabelValues("different").Inc()
+	}
+	if t := next.LastTakeover; t != s.LastTakeover {
+		takeovers.WithLabelValues(t.Way()).Inc()
+		if t.Fallback != failover.NoFallback {
+			fallbacks.WithLabelValues(t.Fallback.String()).Inc()
+		}
 	}
 	if s.Phase == next.Phase {
 		return

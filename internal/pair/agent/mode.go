@@ -26,6 +26,9 @@ var withheld = map[failover.ActionKind]string{
 	failover.Swap:               "write the record",
 	failover.Stop:               "stop etcd",
 	failover.Append:             "write the WAL",
+	failover.SendVote:           "ask etcd for its vote",
+	failover.SendRemoval:        "have etcd append the other member's removal",
+	failover.SendCommit:         "have etcd commit that removal",
 	failover.Undo:               "take an append to the WAL back",
 	failover.Restart:            "restart etcd, because the other member is back and nobody leads",
 	failover.RemoveLearner:      "remove a learner from the survivor's member list",
@@ -56,12 +59,19 @@ func (a *Agent) executeInMode(ctx context.Context, act failover.Action,
 			would = "stop etcd and keep it down: " + s.Why.String()
 		}
 	}
+	if s.Live {
+		would += ", to take over without a restart"
+	}
 	if repeated, ok := a.logLimit.allow("observe "+would, time.Now()); ok {
 		a.log.Warn("observing: not done",
 			zap.String("would", would), zap.Stringer("phase", s.Phase), zap.Int("repeated", repeated))
 	}
 	daemon.Sleep(ctx, withheldDelay)
-	return failover.Event{Kind: act.Kind.Reply(), Outcome: failover.Failed}
+	e := failover.Event{Kind: act.Kind.Reply(), Outcome: failover.Failed}
+	if s.Live {
+		e.Why = failover.LockFailed // as if a stop was withheld, so that the arbiter is not blamed
+	}
+	return e
 }
 
 // heldBack says whether, in Observe, the core's reason is only due to an action that was withheld.

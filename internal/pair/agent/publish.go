@@ -28,6 +28,10 @@ func (a *Agent) publishStep(s failover.State, e failover.Event, next failover.St
 			zap.Stringer("to", next.Phase), zap.String("reason", reasonIn(a.cfg().Mode, &next)),
 			zap.Strings("actions", line.Actions), zap.Uint64("generation", line.Generation))
 	}
+	if next.Fallback != s.Fallback && next.Fallback != failover.NoFallback {
+		a.log.Warn("a takeover will restart etcd", zap.Stringer("reason", next.Fallback),
+			zap.String("detail", next.Fallback.Meaning()))
+	}
 	a.saveFencedAsNew(&next)
 	st := statusOf(next, a.cfg().ArbiterName, p)
 	st.Name = a.stateFile.site().Name

@@ -52,7 +52,8 @@ var checksOfReason = []string{"token", "record", "arbiter-probe", "arbiter-circu
 // Report is the part of a status that an agent keeps in etcd.
 func (s Status) Report() agentreport.Report {
 	r := agentreport.Report{Armed: s.Armed, Reason: s.Reason, Remedy: s.Remedy, Role: s.Role,
-		Mode: s.Mode, Arbiter: s.Arbiter, Generation: s.Generation, Checks: []agentreport.Check{}}
+		Mode: s.Mode, Arbiter: s.Arbiter, Generation: s.Generation, Checks: []agentreport.Check{},
+		LastTakeover: s.LastTakeover}
 	for _, c := range s.Checks {
 		repeats := c.State == check.Refused && slices.Contains(checksOfReason, c.Name)
 		// These two refuse while the member is a learner, and are run again only after some seconds.

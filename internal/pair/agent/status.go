@@ -14,6 +14,7 @@ import (
 	"twok/internal/daemon"
 	"twok/internal/daemon/check"
 	etcdprocess "twok/internal/etcd/process"
+	"twok/internal/pair/agentreport"
 	"twok/internal/pair/failover"
 )
 
@@ -36,6 +37,9 @@ type Status struct {
 	WaitingFor  string     `json:"waiting_for"`
 	Mode        string     `json:"mode"`     // off, observe, enforce
 	Settings    string     `json:"settings"` // what is wrong with a changed setting, or empty
+
+	Takeover     string               `json:"takeover"` // the setting: restart or live
+	LastTakeover agentreport.Takeover `json:"last_takeover,omitzero"`
 
 	Reload daemon.Reload `json:"reload,omitzero"`
 
@@ -112,6 +116,11 @@ func statusOf(s failover.State, name string, p etcdprocess.Process) Status {
 			Mode: string(p.Mode), Starts: p.Starts},
 	}
 	st.heldBack = heldBack(&s)
+	st.Takeover = failover.Takeover{Live: s.P.Live}.Way()
+	if t := s.LastTakeover; t.Generation != 0 {
+		st.LastTakeover = agentreport.Takeover{Generation: t.Generation, Way: t.Way(),
+			Reason: t.Fallback.String(), Detail: t.Fallback.Meaning()}
+	}
 	st.lastFailover = failover.LastFailover(s.Rec).Last
 	if s.Obs.Version != 0 {
 		st.Etcd.Version = fmt.Sprintf("%d.%d", s.Obs.Version>>16, s.Obs.Version&0xffff)

@@ -60,7 +60,7 @@ func (x *executor) append(act failover.Action) error {
 	if x.section.log != nil {
 		after = x.section.log.Summary()
 	}
-	x.postmortem.OnAppend(before, plan, after, aside, err)
+	x.postmortem.OnAppend(before, plan, after, aside, act.Fallback, err)
 	if err != nil && x.section.log != nil { // the log cannot be used after an error
 		err = errors.Join(err, x.section.log.Close())
 		x.section.log = nil

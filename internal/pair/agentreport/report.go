@@ -26,6 +26,16 @@ type Report struct {
 	Arbiter    string  `json:"arbiter"`
 	Generation uint64  `json:"generation"`
 	Checks     []Check `json:"checks"` // only those that warn or refuse
+
+	LastTakeover Takeover `json:"last_takeover,omitzero"`
+}
+
+// Takeover says how an agent last took over, since its start.
+type Takeover struct {
+	Generation uint64 `json:"generation"` // of the claim
+	Way        string `json:"way"`        // live or restart
+	Reason     string `json:"reason"`     // "setting", or why a live takeover was not possible
+	Detail     string `json:"detail"`     // the same in words
 }
 
 // Check is the result of one of the agent's checks.
@@ -74,5 +84,6 @@ func outdated(old, now Report, withDetails bool) bool {
 	}
 	return old.Armed != now.Armed || old.Reason != now.Reason || old.Role != now.Role ||
 		old.Mode != now.Mode || old.Arbiter != now.Arbiter || old.Generation != now.Generation ||
-		old.Remedy != now.Remedy || !slices.EqualFunc(old.Checks, now.Checks, same)
+		old.Remedy != now.Remedy || old.LastTakeover != now.LastTakeover ||
+		!slices.EqualFunc(old.Checks, now.Checks, same)
 }

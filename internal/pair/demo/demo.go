@@ -42,6 +42,7 @@ type Config struct {
 	Arbiter  string // URL of the pair's record; empty: in a store of the demo's own
 	Cut      string // one of Cuts
 	Rounds   int
+	Live     bool // the agents have --takeover live
 
 	ClaimAfter, HeadStart time.Duration // of the agents
 	Election              time.Duration // of etcd; its heartbeat is a tenth
@@ -253,7 +254,27 @@ func (d *demo) untilWritten(ctx context.Context) error {
 	if err != nil || d.Cut == restartBoth {
 		return err
 	}
-	return d.pause(ctx, 2*time.Second)
+	if err := d.pause(ctx, 2*time.Second); err != nil {
+		return err
+	}
+	d.logTakeover()
+	return nil
+}
+
+// logTakeover notes which way the survivor took. It is printed only if the user asked for live.
+func (d *demo) logTakeover() {
+	for _, s := range d.sites {
+		if d.round.Survivor == nil || *d.round.Survivor != s.name {
+			continue
+		}
+		t := s.status.LastTakeover
+		d.round.Takeover = t.Way
+		text := "etcd was restarted: " + t.Detail
+		if t.Way == "live" {
+			text = fmt.Sprintf("etcd was not restarted: process %d leads alone", s.status.Etcd.PID)
+		}
+		d.logStep(step{at: time.Now(), site: s.name, kind: "takeover", text: text, detail: !d.Live})
+	}
 }
 
 // healFault undoes the cut.

@@ -28,9 +28,10 @@ type Round struct {
 	Round  int    `json:"round"`
 	Leader string `json:"leader"` // before the cut
 	Outcome
-	Unknown int    `json:"unknown"` // writes without an answer, which may be there or not
-	Audit   string `json:"audit"`
-	Error   string `json:"error,omitempty"`
+	Takeover string `json:"takeover,omitempty"` // the survivor's way: restart or live
+	Unknown  int    `json:"unknown"`            // writes without an answer, which may be there or not
+	Audit    string `json:"audit"`
+	Error    string `json:"error,omitempty"`
 }
 
 // add takes a round into the totals.

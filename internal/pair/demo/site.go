@@ -67,6 +67,9 @@ func (d *demo) start(ctx context.Context, s *site) (err error) {
 		"--health-listen", s.localHost + ":" + healthPort, "--trace", s.trace, "--arbiter", d.Arbiter,
 		"--claim-after", d.ClaimAfter.String(), "--head-start", d.HeadStart.String(),
 		"--election-timeout", d.Election.String()}
+	if d.Live {
+		agent = append(agent, "--takeover", "live")
+	}
 	if d.Rounds > 1 { // losses every few seconds would hold each promotion down for longer
 		agent = append(agent, "--hold-down", "0")
 	}

@@ -75,6 +75,8 @@ func (x decision) steps() (all []step) {
 	switch {
 	case x.From == x.To:
 		return all
+	case among(x.From, failover.Leaderless) && among(x.To, failover.Deciding):
+		return append(all, step{kind: "claim", text: "claim-after is over: etcd keeps running"})
 	case among(x.To, failover.Releasing) &&
 		among(x.From, failover.Stopping, failover.Deciding, failover.Claiming, failover.Appending):
 		return append(all, step{kind: "gave-up", text: "etcd starts again: " + x.Reason, detail: true})

@@ -46,8 +46,8 @@
 //
 // # What the data say
 //
-// [Read] fills failover.Data under both locks; [PeekDir] gives a starting agent its identity.
-// Sources:
+// [Read] fills failover.Data under both locks, and [ReadRunning] beside a running etcd. [PeekDir]
+// gives a starting agent its identity. Sources:
 //
 //   - WAL (walsurgery): member and cluster ID, hard state, end of the log, snapshot record.
 //   - bbolt `meta`: consistent_index, the applied index. Never meta.confState: it is

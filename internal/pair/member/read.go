@@ -33,14 +33,6 @@ import (
 //
 // site are this member's own peer URLs, as far as they are known (failover.Survey).
 func Read(lock *Lock, log *walsurgery.Log, termAt uint64, site ...string) (failover.Data, error) {
-	sum := log.Summary()
-	d := failover.Data{
-		Member: sum.MemberID, Cluster: sum.ClusterID, Term: sum.Term, Commit: sum.Commit,
-		Snap: sum.Snapshot.Index, First: sum.First.Index, Last: arbiter.Position(sum.Last),
-	}
-	if term, ok := log.Term(termAt); ok {
-		d.TermAtIndex = term
-	}
 	db, err := readDatabase(lock)
 	// The path must name what was read: a member directory that was exchanged meanwhile
 	// belongs to another log.
@@ -51,13 +43,48 @@ func Read(lock *Lock, log *walsurgery.Log, termAt uint64, site ...string) (failo
 	case errors.Is(err, ErrLockLost):
 		return failover.Data{Problem: failover.LockFailed}, err
 	case err != nil:
+		d := dataOfLog(log, termAt)
 		d.Problem = failover.DatabaseUnreadable
 		return d, err
 	}
+	return dataOf(db, log, termAt, site)
+}
+
+// ReadRunning is Read beside a running etcd that has no leader, without any lock (P30). log comes
+// from walsurgery.Inspect, and is refreshed after the database was read. So the result is a state
+// that a crash could have left. With a Problem, log is good for nothing but Close.
+func ReadRunning(dataDir string, log *walsurgery.Log, termAt uint64,
+	site ...string) (failover.Data, error) {
+	db, err := stored(dataDir, (*database).read)
+	if err != nil {
+		return failover.Data{Problem: failover.DatabaseUnreadable}, err
+	}
+	if err := log.Refresh(); err != nil {
+		return failover.Data{Problem: failover.WALUnreadable}, err
+	}
+	return dataOf(db, log, termAt, site)
+}
+
+// dataOfLog is the part of the data that needs no database.
+func dataOfLog(log *walsurgery.Log, termAt uint64) failover.Data {
+	sum := log.Summary()
+	d := failover.Data{
+		Member: sum.MemberID, Cluster: sum.ClusterID, Term: sum.Term, Commit: sum.Commit,
+		Snap: sum.Snapshot.Index, First: sum.First.Index, Last: arbiter.Position(sum.Last),
+	}
+	if term, ok := log.Term(termAt); ok {
+		d.TermAtIndex = term
+	}
+	return d
+}
+
+func dataOf(db database, log *walsurgery.Log, termAt uint64,
+	site []string) (d failover.Data, err error) {
+	d = dataOfLog(log, termAt)
 	d.Applied = db.applied
 	d.Name = db.name(d.Member)
 	d.Corrupt = db.corrupt
-	d.Problem, err = checkConsistency(sum, db)
+	d.Problem, err = checkConsistency(log.Summary(), db)
 	if err != nil {
 		return d, err
 	}

@@ -24,14 +24,14 @@ const storedAttempts = 20
 //
 // Errors: fs.ErrNotExist without a database; ErrBusy; ErrDatabase.
 func StoredMembers(dataDir string) ([]etcdapi.Member, error) {
-	db, err := stored(dataDir)
+	db, err := stored(dataDir, (*database).readMembers)
 	return db.members, err
 }
 
 // OnlyEver says whether the database never had another member than this one, and if so, whether
 // that cluster is in use by now. It reads as StoredMembers does.
 func OnlyEver(dataDir string, id uint64, now time.Time) (only, inUse bool, err error) {
-	db, err := stored(dataDir)
+	db, err := stored(dataDir, (*database).readMembers)
 	if !db.onlyEver(id) {
 		return false, false, err
 	}
@@ -39,10 +39,11 @@ func OnlyEver(dataDir string, id uint64, now time.Time) (only, inUse bool, err e
 	return true, inUse, err
 }
 
-func stored(dataDir string) (db database, err error) {
+// stored reads as much of the database as read does, as of one transaction.
+func stored(dataDir string, read func(*database, *tree) error) (db database, err error) {
 	for range storedAttempts {
 		var again bool
-		db, again, err = storedMembers(DBPath(dataDir))
+		db, again, err = tryStored(DBPath(dataDir), read)
 		if !again {
 			break
 		}
@@ -50,14 +51,15 @@ func stored(dataDir string) (db database, err error) {
 	return db, err
 }
 
-func storedMembers(path string) (db database, again bool, err error) {
+func tryStored(path string,
+	read func(*database, *tree) error) (db database, again bool, err error) {
 	d, err := OpenDB(path)
 	if err != nil {
 		return db, false, err
 	}
 	defer d.Close()
 	d.t.visitsLeft = 8 * d.t.pages
-	err = db.readMembers(d.t)
+	err = read(&db, d.t)
 	now := DBFile{path: path, f: d.f}
 	if nerr := now.open(); nerr != nil || now.tx != d.tx {
 		return database{}, true,

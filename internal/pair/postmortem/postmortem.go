@@ -56,21 +56,23 @@ type Recorder struct {
 
 // report is the content of a file. Its fields are documented and must stay as they are.
 type report struct {
-	Format     int             `json:"format"`
-	Kind       string          `json:"kind"`
-	Time       string          `json:"time"`
-	Twok       string          `json:"twok"`
-	DataDir    string          `json:"data_dir"`
-	ClusterID  string          `json:"cluster_id"`
-	MemberID   string          `json:"member_id"`
-	Generation uint64          `json:"generation"`
-	Reason     string          `json:"reason"`
-	Error      string          `json:"error,omitempty"`
-	Plan       any             `json:"plan"`
-	Before     state           `json:"before"`
-	After      state           `json:"after"`
-	OldRecord  json.RawMessage `json:"record_before,omitempty"`
-	Record     json.RawMessage `json:"record,omitempty"`
+	Format         int             `json:"format"`
+	Kind           string          `json:"kind"`
+	Time           string          `json:"time"`
+	Twok           string          `json:"twok"`
+	DataDir        string          `json:"data_dir"`
+	ClusterID      string          `json:"cluster_id"`
+	MemberID       string          `json:"member_id"`
+	Generation     uint64          `json:"generation"`
+	Reason         string          `json:"reason"`
+	Takeover       string          `json:"takeover,omitempty"`
+	TakeoverReason string          `json:"takeover_reason,omitempty"`
+	Error          string          `json:"error,omitempty"`
+	Plan           any             `json:"plan"`
+	Before         state           `json:"before"`
+	After          state           `json:"after"`
+	OldRecord      json.RawMessage `json:"record_before,omitempty"`
+	Record         json.RawMessage `json:"record,omitempty"`
 
 	at time.Time
 }
@@ -144,7 +146,7 @@ func (p *Recorder) OnClaim(r arbiter.Record) {
 	p.claimed = &r
 }
 
-// OnDataRead is called with the data that were read under the locks.
+// OnDataRead is called with the data that a claim or a rejoin is decided on.
 func (p *Recorder) OnDataRead(d failover.Data) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -154,13 +156,29 @@ func (p *Recorder) OnDataRead(d failover.Data) {
 // OnAppend is called after the plan was carried out, or has failed half-way. kept is the replaced
 // log, if any.
 func (p *Recorder) OnAppend(before walsurgery.Summary, plan walsurgery.Plan,
-	after walsurgery.Summary, kept string, err error) {
+	after walsurgery.Summary, kept string, why failover.Fallback, err error) {
+	p.onAppend(before, plan, after, kept, failover.Takeover{Fallback: why}, err)
+}
+
+// OnLiveAppend is called when the running etcd has saved the whole append, or a message has failed.
+func (p *Recorder) OnLiveAppend(before walsurgery.Summary, plan walsurgery.Plan,
+	saved failover.RaftState, err error) {
+	after := before
+	after.HardState = walsurgery.HardState{Term: saved.Term, Vote: saved.Vote, Commit: saved.Commit}
+	after.Last = walsurgery.Position(saved.Last)
+	p.onAppend(before, plan, after, "", failover.Takeover{Live: true}, err)
+}
+
+func (p *Recorder) onAppend(before walsurgery.Summary, plan walsurgery.Plan,
+	after walsurgery.Summary, kept string, how failover.Takeover, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := report{Kind: KindClaim, Plan: plan,
-		MemberID: arbiter.KnownID(plan.Owner.MemberID), ClusterID: arbiter.KnownID(before.ClusterID),
-		Before: state{Log: logOf(before), Data: dataOf(p.data)},
-		After:  state{Log: logOf(after), Kept: kept}}
+	m := report{Kind: KindClaim, Plan: plan, Takeover: how.Way(),
+		TakeoverReason: how.Fallback.String(),
+		MemberID:       arbiter.KnownID(plan.Owner.MemberID),
+		ClusterID:      arbiter.KnownID(before.ClusterID),
+		Before:         state{Log: logOf(before), Data: dataOf(p.data)},
+		After:          state{Log: logOf(after), Kept: kept}}
 	if err != nil {
 		m.Error = err.Error()
 		m.After.Log = nil

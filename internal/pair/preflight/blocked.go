@@ -32,7 +32,7 @@ func blockedBy(f *Facts, name string, refused func(name string) bool) string {
 		missing = noEtcd && f.Process.VersionErr != nil && f.Process.Command == nil
 	case "etcd-flags":
 		missing = noEtcd && f.Process.FlagsErr != nil && f.Process.Command == nil
-	case "etcd-answers", "voters", "addresses":
+	case "etcd-answers", "voters", "addresses", "takeover":
 		missing = f.Etcd.Err != nil
 	case "stored-members":
 		missing = f.Etcd.Err != nil || noDir

@@ -141,10 +141,14 @@ func checkDependents(f *Facts) check.Result {
 	case r.Unit != "" && r.Err != nil:
 		return unchecked("", "not known: %v", r.Err)
 	case len(r.Service.Dependents) > 0:
+		when := "at each takeover"
+		if f.Settings.Live {
+			when = "at each rejoin, and if a takeover cannot be live"
+		}
 		return warn("in each of them, write Wants="+r.Unit+" in place of Requires=, Requisite=, "+
 			"BindsTo= or PartOf= (systemctl edit --full "+r.Service.Dependents[0]+")",
-			"%s: systemd stops these with %s at each takeover, and starts etcd only after that",
-			strings.Join(r.Service.Dependents, ", "), r.Unit)
+			"%s: systemd stops these with %s %s, and starts etcd only after that",
+			strings.Join(r.Service.Dependents, ", "), r.Unit, when)
 	}
 	return ok("no unit is stopped together with etcd")
 }

@@ -90,6 +90,10 @@ var checks = []Check{
 			"which is all that a claim can read, is the one that etcd shows",
 		Remedy: "upgrade etcd to its newest patch release; " +
 			"if the lists still differ, remove this member with etcdctl and add it anew"},
+	{Name: "takeover", evaluate: checkTakeover,
+		Meaning: "`--takeover live` would work: it is tested on this etcd, whose peer port takes the " +
+			"agent's messages. `--check` recommends it where a restart is slow",
+		Remedy: "give the agent etcd's own peer port and peer certificate, or set --takeover restart"},
 	{Name: "addresses", evaluate: checkAddresses,
 		Meaning: "the member list and etcd's flags have the same peer URLs for this member",
 		Remedy:  "correct the one that is wrong: the flag, or the list with etcdctl member update"},

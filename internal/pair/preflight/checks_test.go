@@ -51,7 +51,7 @@ func fit() *Facts {
 			Restarter: Restarter{Manager: etcdService, Service: etcdprocess.Service{Restart: "always"}},
 			Next:      etcdprocess.Next{Version: "3.6.16"},
 		},
-		Etcd: Etcd{Cluster: 0xc, Member: 0xa, Leader: 0xb, Voters: []string{"a", "b"}, Listed: true, HasToken: true,
+		Etcd: Etcd{Version: "3.6.16", Cluster: 0xc, Member: 0xa, Leader: 0xb, Voters: []string{"a", "b"}, Listed: true, HasToken: true,
 			PeerURLs: []string{"https://10.0.0.1:2380"}},
 		Other:  []Other{{Name: "b", Version: "3.6.15"}},
 		Client: Certificates{TLS: true, Own: &own, Served: []Certificate{cert("https://10.0.0.1:2379", true), cert("https://10.0.0.2:2379", false)}},
@@ -117,7 +117,14 @@ var wrong = []struct {
 		f.Process.Mode, f.Settings.SharedVariables = etcdprocess.ModeSupervise, []string{"HTTPS_PROXY"}
 	}, "etcd-environment", check.Warning, "HTTPS_PROXY", "--private-variables", ""},
 	{"a client that requires etcd", func(f *Facts) { f.Process.Restarter.Service.Dependents = []string{"patroni.service"} },
-		"dependents", check.Warning, "patroni.service", "Wants=etcd.service", ""},
+		"dependents", check.Warning, "patroni.service", "Wants=etcd.service", "takeover"},
+	{"many keys", func(f *Facts) { f.Keys = 900_000 }, "takeover", check.Warning, "about 11s to start with its 900000 keys", "--takeover live", ""},
+	{"many keys, and an agent runs", func(f *Facts) { f.Keys, f.Running = 900_000, true }, "takeover", check.OK, "faster here", "", ""},
+	{"many keys, and a live takeover", func(f *Facts) { f.Keys, f.Settings.Live = 900_000, true }, "takeover", check.OK, "keeps running", "", ""},
+	{"a kubelet", func(f *Facts) { f.Process.Restarter = Restarter{Manager: etcdprocess.Manager{Pod: true}} }, "takeover", check.Warning, "a kubelet", "--takeover live", ""},
+	{"a live takeover on a newer etcd", func(f *Facts) { f.Settings.Live, f.Etcd.Version = true, "3.8.0" }, "takeover", check.Warning, "not tested on etcd 3.8.0", "", ""},
+	{"a peer port that takes no message", func(f *Facts) { f.Settings.Live, f.Etcd.Messages = true, errBoom }, "takeover", check.Warning, "boom", "", ""},
+	{"the same, with many keys and a restart", func(f *Facts) { f.Keys, f.Etcd.Messages = 900_000, errBoom }, "takeover", check.OK, "would not work", "", ""},
 	{"a unit that conflicts with etcd's", func(f *Facts) { f.Process.OwnUnit.Conflicts = []string{"etcd.service"} },
 		"dependents", check.Warning, "a start of etcd.service", "service install agent again", ""},
 	{"other peer URLs in the flags", func(f *Facts) {
@@ -305,7 +312,7 @@ func TestWrong(t *testing.T) {
 			}
 		}
 	}
-	warns := []string{"start-limit", "initial-cluster", "dependents", "addresses", "mixed-versions", "clock"}
+	warns := []string{"start-limit", "initial-cluster", "dependents", "takeover", "addresses", "mixed-versions", "clock"}
 	for _, c := range Checks() {
 		s, ok := worst[c.Name]
 		if !ok || (s != check.Refused) != slices.Contains(warns, c.Name) {

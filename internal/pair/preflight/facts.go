@@ -21,6 +21,7 @@ type Facts struct {
 	Space    Space
 	Process  Process
 	Etcd     Etcd
+	Keys     int64   // of the local etcd; zero also if that is not known
 	Other    []Other // the other voters
 	Client   Certificates
 	Peer     Certificates
@@ -33,6 +34,7 @@ type AgentSettings struct {
 	DataDir, ClientURL, PeerURL string
 	ClaimAfter                  time.Duration
 	Election                    time.Duration // the timeout that the agent assumes
+	Live                        bool          // --takeover live
 	HealthListen                string        // empty: none
 
 	// SharedVariables may be meant for the arbiter, and a supervised etcd gets them.
@@ -113,9 +115,11 @@ type Etcd struct {
 	Alarm    bool     // NOSPACE
 	Errors   []string // every other alarm or error that etcd reports
 	Peer     error
-	Token    error // the token's key could not be read
-	HasToken bool  // it holds something
-	Stored   error // the database has another member list, or it cannot be read
+	Token    error  // the token's key could not be read
+	HasToken bool   // it holds something
+	Stored   error  // the database has another member list, or it cannot be read
+	Version  string // of the etcd that answers
+	Messages error  // the peer port takes no Raft message from the agent
 }
 
 // Other is another voter.

@@ -13,8 +13,8 @@ import (
 const width = 80
 
 // Show writes for people what keeps a member from being armed, with what to do about it, then the
-// warnings, then what could not be checked yet. What is fine is a count, but for the timing,
-// whose round trips are needed to choose claim-after.
+// warnings, then what could not be checked yet. What is fine is a count, but for what is needed
+// to choose --takeover and --claim-after.
 func Show(w io.Writer, rs []check.Result) error {
 	var b strings.Builder
 	for _, group := range []struct {
@@ -49,7 +49,11 @@ func Show(w io.Writer, rs []check.Result) error {
 		b.WriteByte('\n')
 	}
 	for _, r := range rs {
-		if r.Name == "timing" && r.State == check.OK {
+		switch {
+		case r.State != check.OK:
+		case r.Name == "takeover":
+			wrap(&b, "Takeover: ", r.Detail)
+		case r.Name == "timing":
 			wrap(&b, "Timing: ", r.Detail)
 		}
 	}

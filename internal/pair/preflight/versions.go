@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -15,6 +16,16 @@ func SupportedLine(minor uint32) bool {
 // Supported says whether twok may change the files of this etcd version.
 func Supported(version string) bool {
 	return SupportedLine(etcdapi.Minor(version)) && !losesPromotions(version)
+}
+
+// liveLines are the release lines on which testing/e2e/assumptions tests A4. A line can be
+// supported before it is listed here.
+var liveLines = []string{"3.5", "3.6", "3.7"}
+
+// LiveTested says whether the live takeover may be used on this etcd version (P30).
+func LiveTested(version string) bool {
+	onLine := func(line string) bool { return etcdapi.Minor(line) == etcdapi.Minor(version) }
+	return Supported(version) && slices.ContainsFunc(liveLines, onLine)
 }
 
 // olderPatch says whether an etcd version ("3.5.19") is of this release line and older than the

@@ -196,6 +196,24 @@ func (p *pair) requiringClient() {
 	m.Run("systemctl stop client; rm /etc/systemd/system/client.service; systemctl daemon-reload")
 }
 
+// liveUnderSlowManager has systemd behave as Talos does: it starts etcd again only after 5 s, and
+// stops what depends on etcd when that exits. The survivor's etcd and its client keep running.
+func (p *pair) liveUnderSlowManager() {
+	m := p.a
+	const slow = "/etc/systemd/system/etcd.service.d/zz-slow.conf"
+	m.Put(slow, []byte("[Service]\nRestartSec=5\n"), 0o644)
+	m.Put("/etc/systemd/system/client.service", fmt.Appendf(nil, client, "BindsTo", 2379), 0o644)
+	m.Run("systemctl daemon-reload; systemctl start client")
+	p.says(m.Machine, "twok agent --check", 0, "systemd first stops client.service", "set --takeover live")
+	p.same(m.Machine, pid("client")+"; "+pid("etcd"), func() {
+		p.install(m, "--takeover live")
+		p.failOver(p.a, p.b)
+	})
+	p.says(p.b.Machine, "twok status", 0, "The takeover by a in generation", "live")
+	m.Run("systemctl stop client; rm /etc/systemd/system/client.service " + slow + "; systemctl daemon-reload")
+	p.install(m, "--takeover restart")
+}
+
 // restartWhenFull raises NOSPACE by a small quota, and then gives etcd its usual one again.
 func (p *pair) restartWhenFull() {
 	p.a.Run("echo ETCD_QUOTA_BACKEND_BYTES=1000000 >>/etc/default/etcd")

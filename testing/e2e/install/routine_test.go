@@ -38,6 +38,7 @@ var routine = []struct {
 	{"restart without the agent", signal, 0, (*pair).restartWithoutAgent},
 	{"restart without a hand-over", both, 0, (*pair).restartWithoutHandOver},
 	{"client that requires etcd", both, 0, (*pair).requiringClient},
+	{"live takeover under a slow manager", signal, 0, (*pair).liveUnderSlowManager},
 	{"restart with a full database", both, 0, (*pair).restartWhenFull},
 	{"replacement by hand", signal, 0, (*pair).replaceByHand},
 	{"twok leader without a flag", signal, 0, (*pair).installLeader},

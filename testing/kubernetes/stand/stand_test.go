@@ -2,6 +2,7 @@ package stand
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -156,8 +157,10 @@ users: [{name: pair, user: {token: %s}}]
 }
 
 // apply applies a user's kustomization of the shipped manifests, and returns what removes it.
+// The way may end in "-live", for --takeover.
 func (p *pair) apply(kind, way string) (remove func()) {
 	p.Helper()
+	way, takeover, _ := strings.Cut(way, "-")
 	secret := p.store(kind)
 	etcd, err := lab.Etcd(p.Context(), Etcd, os.Stderr)
 	p.must(err)
@@ -174,8 +177,8 @@ patches:
       apiVersion: v1
       kind: ConfigMap
       metadata: {name: twok}
-      data: {mode: enforce, arbiter: "%s", trace: /var/lib/etcd/trace}
-`, shipped, kind, etcd.Version, p.url)
+      data: {mode: enforce, arbiter: "%s", trace: /var/lib/etcd/trace, takeover: %s}
+`, shipped, kind, etcd.Version, p.url, cmp.Or(takeover, "restart"))
 	if way == "sidecar" {
 		text += "components: [" + filepath.Join(shipped, way) + "]\n"
 	}
@@ -560,6 +563,22 @@ func losses(p *pair) {
 	p.loss("node lost", lose, boot)
 }
 
+// thriceLive is three partitions in a row, in none of which the kubelet has to start an etcd.
+func thriceLive(p *pair) {
+	for range 3 {
+		containers := func(site string) string {
+			return p.kubectl("get", "pod", p.pod(site), "-o", "jsonpath={.status.containerStatuses[0].containerID}")
+		}
+		before := map[string]string{"a": containers("a"), "b": containers("b")}
+		var survivor string
+		p.loss("link cut", p.cut, func() { survivor = p.survivor(); p.heal() })
+		p.armed()
+		if now := containers(survivor); now != before[survivor] {
+			p.Errorf("the survivor's etcd was the container %s, and is %s", before[survivor], now)
+		}
+	}
+}
+
 // scenarios are the others, for TWOK_KUBERNETES=full.
 var scenarios = []struct {
 	name string
@@ -694,6 +713,7 @@ func TestKubernetesStand(t *testing.T) {
 		ok = ok && play("losses", arbiter, "wrapped", losses)
 	}
 	ok = ok && play("losses", "http", "sidecar", losses)
+	ok = ok && play("thrice", "http", "sidecar-live", thriceLive)
 	for _, way := range []string{"wrapped", "sidecar"} {
 		for _, x := range scenarios {
 			ok = ok && play(x.name, "http", way, x.play)

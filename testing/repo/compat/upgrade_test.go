@@ -12,7 +12,7 @@ import (
 
 // A pair under a released program is upgraded while one member is alone: first the arbiter and the
 // survivor. With one old and one new agent each site is then lost once, so each agent reads the
-// other's record and token. No acknowledged write is lost.
+// other's record and token. The old one also rejoins after a live takeover. No acknowledged write is lost.
 func TestUpgrade(t *testing.T) {
 	if os.Getenv("TWOK_UPGRADE") == "" {
 		t.Skip("TWOK_UPGRADE=1 runs this; it builds each release from git's history")
@@ -75,6 +75,20 @@ func TestUpgrade(t *testing.T) {
 			p.WaitForWhole()
 			p.Audit()
 		}
+
+		p.Site(first).Takeover("live")
+		p.Must(p.Site(first).Stop())
+		start(first, now)
+		p.WaitForWhole()
+		p.Must(p.Site(second).Kill())
+		p.WaitForWrite("after a live takeover")
+		lab.Until(t, "the takeover was live", func() bool {
+			h, err := p.Site(first).Health(t.Context())
+			return err == nil && h.LastTakeover.Way == "live"
+		})
+		start(second, old)
+		p.WaitForWhole()
+		p.Audit()
 
 		if commit != "8405b06" { // that release has no drain
 			p.Site(first).AgentFlags("--on-stop", "hand-over")
