@@ -16,7 +16,14 @@ type Needs struct {
 	Modes      []string // of cluster.Modes; empty: both with agents
 	Arbiters   []string // of cluster.Arbiters; empty: all
 	Minors     []string // of lab.Minors; empty: all
+	Takeover   string   // the agents' --takeover; empty: any
 }
+
+// The values of --takeover.
+const (
+	Restart = "restart"
+	Live    = "live"
+)
 
 // Fault is an entry of the catalogue.
 type Fault struct {

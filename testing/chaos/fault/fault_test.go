@@ -77,7 +77,7 @@ func TestCheckClaims(t *testing.T) {
 	without := []string{"blip", "cut-large", "loss", "flap", "cut-unclaimed", "etcd-kill", "etcd-term", "etcd-hiccup", "both-down", "chaos", "disk-full", "F3", "F4", "F33",
 		"step-wake-restart-before", "step-wake-restart-after"}
 	for _, f := range All() {
-		if free := slices.Contains(without, f.Name); free != (f.Claims == 0) {
+		if free := slices.Contains(without, f.Name) || f.Needs.Takeover == Live; free != (f.Claims == 0) {
 			t.Errorf("%s takes %d claims", f.Name, f.Claims)
 		}
 		if f.Random != (f.Name == "chaos") {
@@ -125,7 +125,7 @@ func TestSteps(t *testing.T) {
 		t.Fatalf("only %d steps were found in the program", len(program))
 	}
 	played := map[string]bool{}
-	for _, list := range []string{claimSteps, rejoinSteps, tokenSteps, wakeSteps, drainSteps} {
+	for _, list := range []string{claimSteps, liveSteps, rejoinSteps, tokenSteps, wakeSteps, drainSteps} {
 		for step := range strings.FieldsSeq(list) {
 			name, _, _ := strings.Cut(step, "@")
 			if played[name] = true; !program[name] {

@@ -23,6 +23,9 @@ const (
 		agent/swap/before@2 agent/swap/after@2 agent/append/before agent/append/after agent/release/before agent/release/after
 		agent/campaign/alone agent/campaign/ready agent/sample/before agent/sample/after
 		wal/append/begin wal/append/hardstate wal/append/entries wal/append/synced wal/repair/copied wal/repair/cut`
+	liveSteps = `agent/read-data/before agent/read-data/after agent/swap/before@2 agent/swap/after@2
+		agent/send-vote/before agent/send-vote/after agent/send-removal/before agent/send-removal/after
+		agent/send-commit/before agent/send-commit/after agent/campaign/alone agent/campaign/ready`
 	rejoinSteps = `agent/read-record/before agent/read-record/after agent/look-at-list/before agent/look-at-list/after
 		agent/remove-learner/before agent/remove-learner/after agent/add-learner/before agent/add-learner/after agent/stop/before agent/stop/after
 		agent/read-data/before agent/read-data/after agent/rewrite/before agent/rewrite/after agent/release/before agent/release/after
@@ -49,7 +52,7 @@ func steps() (all []Fault) {
 	for _, part := range []struct {
 		name, list string
 		run        func(ctx context.Context, s *Stage, point string) error
-	}{{"claim", claimSteps, claimStep}, {"return", rejoinSteps, rejoinStep}, {"token", tokenSteps, tokenStep}, {"wake", wakeSteps, wakeStep}, {"drain", drainSteps, drainStep},
+	}{{"claim", claimSteps, claimStep}, {"live", liveSteps, liveStep}, {"return", rejoinSteps, rejoinStep}, {"token", tokenSteps, tokenStep}, {"wake", wakeSteps, wakeStep}, {"drain", drainSteps, drainStep},
 		{"hand-over", drainSteps, handOverStep}} {
 		for point := range strings.FieldsSeq(part.list) {
 			name, _, _ := strings.Cut(strings.TrimPrefix(point, "agent/"), "@")
@@ -59,6 +62,11 @@ func steps() (all []Fault) {
 				Run:   func(ctx context.Context, s *Stage) error { return part.run(ctx, s, point) },
 			}
 			switch {
+			case part.name == "claim":
+				f.Needs.Takeover = Restart
+			case part.name == "live": // the link may heal before the claim is made
+				f.Needs.Takeover = Live
+				f.Claims = 0
 			case part.name == "wake": // by the lower member ID, whoever led; nobody can claim
 				f.Roles = []string{Pair}
 				f.Claims = 0
@@ -251,6 +259,49 @@ func claimStep(ctx context.Context, s *Stage, point string) error {
 		return err
 	}
 	return s.Up(s.Other())
+}
+
+// liveStep pauses a live claim of the target between two of its steps. Before the disruption the link
+// may heal, so that the pair elects a leader and writes while the agent still has its messages to send.
+func liveStep(ctx context.Context, s *Stage, point string) error {
+	gate := s.Gate()
+	if err := s.Failpoint(s.Target, pauseAt(point, gate)); err != nil {
+		return err
+	}
+	if _, err := s.WaitForWhole(ctx); err != nil {
+		return err
+	}
+	s.Note("SIGKILL of the agent of %s", s.Other())
+	s.Site(s.Other()).KillAgent()
+	if err := s.CutLink(); err != nil {
+		return err
+	}
+	if err := s.WaitForFailpoint(ctx, gate); err != nil {
+		return err
+	}
+	if err := s.Up(s.Other()); err != nil { // from now on either may be the first
+		return err
+	}
+	heals := s.Rand.IntN(2) == 0
+	if heals {
+		if err := s.HealLink(); err != nil {
+			return err
+		}
+		if err := s.Wait(ctx, s.Between(0, 2*s.ClaimAfter())); err != nil {
+			return err
+		}
+	}
+	var err error
+	if heals && s.Rand.IntN(2) == 0 {
+		s.Note("the agent goes on")
+		err = os.WriteFile(gate, nil, 0o600)
+	} else {
+		err = s.disrupt(ctx, s.Target, gate)
+	}
+	if err != nil {
+		return err
+	}
+	return do(ctx, s.WaitForResume, asStep(s.HealLink))
 }
 
 // rejoinStep loses the target and lets it rejoin. If the failpoint needs that, the target first

@@ -53,6 +53,7 @@ type Result struct {
 	CheckTime time.Duration `json:"judged_ns"`
 	Dir       string        `json:"dir,omitempty"` // logs, traces, history
 	Etcd      string        `json:"etcd,omitempty"`
+	Takeover  string        `json:"takeover,omitempty"` // of the agents: restart, live or mixed
 	// Broken is the assumption of docs/design/protocol.md that the fault broke, on purpose, and How in words. Holds: nothing may be
 	// lost even so.
 	Broken string `json:"broken_assumption,omitempty"`
@@ -131,6 +132,9 @@ func (r Result) Line() string {
 	s := fmt.Sprintf("%-11s %5.1f s  %s", r.Verdict(), r.Took.Seconds(), r.Name)
 	if r.Check != nil {
 		s += fmt.Sprintf("  %s, %d claims", strings.ReplaceAll(r.Check.String(), string(check.Violated), r.verdictText(check.Violated)), r.Claims)
+		if r.Takeover != "" {
+			s += " (" + r.Takeover + ")"
+		}
 		for _, site := range []string{"a", "b"} {
 			if x := r.Check.Stale[site]; x.Stale > 0 {
 				s += fmt.Sprintf(", %d of %d serializable reads at %s stale, up to %.1f s", x.Stale, x.Reads, site, x.Oldest.Seconds())

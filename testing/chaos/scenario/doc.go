@@ -7,6 +7,9 @@
 //	start → whole → clients write at both sites → the fault, until it is undone → whole →
 //	writes at both sites → clients stop → API, disks, record and traces are read → checks
 //
+// Each cell is played with one way of the takeover: restart, live, or one at each site. The run's seed
+// chooses it, unless the fault needs one or the run names one.
+//
 // go test -run selects cells by their names, TestSafety/cut-both/pair/3.6/serve/signal, part by part. A row of
 // testing/chaos/README.md in the place of the fault selects every fault that shows it, and makes the fault one level more:
 // TestSafety/F32/leader/3.7/serve/signal/both-down. Several rows are (F31|F32); rows and faults are not mixed, by an error.
@@ -18,13 +21,13 @@
 // A cell whose fault breaks an assumption on purpose is neither green nor red if the assumption was seen broken and all
 // else is right: see report.Result.
 //
-// [Gate] is twenty cells with each kind of fault, for every commit.
+// [Gate] is about twenty cells with each kind of fault, for every commit.
 //
-// The default selection ([Default]) is what fits in ten minutes on two cores: 60 cells,
+// The default selection ([Default]) is what fits in ten minutes on two cores: about 65 cells,
 // each of another fault, which go round roles, versions, arbiters and modes. It is less than every
 // fault once. It has each row of testing/chaos/README.md that is a scenario by name, and each row that a
-// fault shows at all, but F12 (rotation) and F15 (etcd-term); of the 71 named steps it has six.
-// Not in it, by selection and in a soak, are the other 65 steps and
+// fault shows at all, but F12 (rotation) and F15 (etcd-term); of the named steps it has about ten.
+// Not in it, by selection and in a soak, are the other steps and
 //
 //	arbiter-one agent-term auth-jwt auth-simple blip cut-after-refusal cut-unclaimed disk-full-claim etcd-hiccup etcd-term
 //	https-proxy lease-expiry local-peer many mixed-versions rotation snapshot-often store-lies-rollback store-lies-swaps survivor-restart tls wal-dir

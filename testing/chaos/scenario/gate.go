@@ -26,6 +26,7 @@ var gate = []string{
 	"snapshot/pair/3.5/s3/supervise",
 	"drain/leader/3.6/serve/supervise",
 	"step-claim-append-before/leader/3.5/serve/signal",
+	"step-live-send-removal-after/follower/3.6/serve/signal",
 	"step-return-promote-after/follower/3.7/etcd/supervise",
 	"step-token-write-token-before/leader/3.6/s3/supervise",
 	"F14/pair/3.7/s3/signal",

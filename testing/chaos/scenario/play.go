@@ -34,6 +34,9 @@ type Config struct {
 	V6   bool
 	// Links names the profile of the links, as cluster.Options.Links does.
 	Links string
+	// Takeover is fault.Restart, fault.Live or Mixed, for the faults that leave the choice. Empty: the
+	// seed chooses for each cell.
+	Takeover string
 	// Keep keeps the data directories of green scenarios; those of others always stay.
 	Keep bool
 	// Log receives the progress of slow steps.
@@ -133,6 +136,10 @@ func (p *play) run(ctx context.Context) error {
 	}
 	if p.c, err = cluster.New(ctx, o); err != nil {
 		return err
+	}
+	p.r.Takeover = p.cell.takeover(p.cfg)
+	for i, site := range lab.Sites {
+		p.c.Site(site).Takeover(takeoverAt(p.r.Takeover, i))
 	}
 	if err := p.c.Start(ctx); err != nil {
 		return fmt.Errorf("start the pair: %w", err)
@@ -362,7 +369,7 @@ func Replay(dir string) (r report.Result, err error) {
 	}
 	cr := check.Run(h, o.Options)
 	r = report.Result{
-		Name: was.Name, Seed: was.Seed, Ran: was.Ran, Dir: dir, Check: &cr, Moments: was.Moments, Claims: was.Claims,
+		Name: was.Name, Seed: was.Seed, Takeover: was.Takeover, Ran: was.Ran, Dir: dir, Check: &cr, Moments: was.Moments, Claims: was.Claims,
 		Broken: was.Broken, How: was.How, Holds: was.Holds, Refused: was.Refused,
 	}
 	if was.Error != "" {

@@ -31,11 +31,11 @@ func main() {
 }
 
 type flags struct {
-	sel, dir, twok, failpoints, replay, totals, links string
-	seed                                              uint64
-	rounds                                            int
-	soak                                              time.Duration
-	list, gate, real, v6, keep, untilRed              bool
+	sel, dir, twok, failpoints, replay, totals, links, takeover string
+	seed                                                        uint64
+	rounds                                                      int
+	soak                                                        time.Duration
+	list, gate, real, v6, keep, untilRed                        bool
 }
 
 // again are the flags that playing a scenario again needs beside its seed and name.
@@ -48,6 +48,9 @@ func (f flags) again() (out []string) {
 	}
 	if f.links != "" {
 		out = append(out, "--links", f.links)
+	}
+	if f.takeover != "" {
+		out = append(out, "--takeover", f.takeover)
 	}
 	if f.twok != "" {
 		out = append(out, "--twok", f.twok)
@@ -73,6 +76,7 @@ func start() (status int, err error) {
 	fs.BoolVar(&f.real, "real", false, "etcd's own timing and the agents' own claim-after")
 	fs.BoolVar(&f.v6, "v6", false, "IPv6 between the sites")
 	fs.StringVar(&f.links, "links", os.Getenv(cluster.LinksVariable), "the `profile` of the links: "+strings.Join(network.ProfileNames(), ", ")+"; by default they have no delay")
+	fs.StringVar(&f.takeover, "takeover", "", "the agents' `way`: "+strings.Join(scenario.Takeovers, ", ")+"; by default the seed chooses for each cell")
 	fs.BoolVar(&f.keep, "keep", false, "keep the data directories of green scenarios")
 	fs.BoolVar(&f.untilRed, "until-red", false, "stop after the first scenario that is not green")
 	fs.Int("trace-limit", 0, "has no effect")
@@ -86,6 +90,9 @@ func start() (status int, err error) {
 	}
 	if _, err := network.ProfileNamed(f.links); err != nil {
 		return 2, err
+	}
+	if f.takeover != "" && !slices.Contains(scenario.Takeovers, f.takeover) {
+		return 2, fmt.Errorf("--takeover %q is none of %s", f.takeover, strings.Join(scenario.Takeovers, ", "))
 	}
 	if f.gate && (f.sel != "" || f.soak > 0 || f.replay != "") {
 		return 2, errors.New("--gate chooses the scenarios itself: leave out --select, --for and --replay")
@@ -168,7 +175,7 @@ func play(ctx context.Context, f flags, cells []scenario.Cell) (status int, err 
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return 1, err
 	}
-	cfg := scenario.Config{Dir: dir, Seed: f.seed, Real: f.real, V6: f.v6, Links: f.links, Keep: f.keep, Log: os.Stderr}
+	cfg := scenario.Config{Dir: dir, Seed: f.seed, Real: f.real, V6: f.v6, Links: f.links, Takeover: f.takeover, Keep: f.keep, Log: os.Stderr}
 	run := &report.Run{Command: os.Args, Flags: f.again(), Select: f.sel, Seed: f.seed, Started: time.Now()}
 	sum := func() error {
 		run.Seconds = time.Since(run.Started).Seconds()
