@@ -18,7 +18,7 @@ const (
 // checkTakeover says whether the live takeover would work, and recommends it where a restart is
 // slow. It bars nothing, because a restart follows where the live way fails.
 func checkTakeover(f *Facts) check.Result {
-	if f.Etcd.Err != nil {
+	if f.Etcd.Err != nil || f.Etcd.Version == "" {
 		return unchecked("start etcd", "not tried: etcd does not answer")
 	}
 	obstacle := whyNotLive(f)

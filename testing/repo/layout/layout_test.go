@@ -83,7 +83,8 @@ func check(files []file) []string {
 		}
 		for _, imp := range f.imports {
 			if strings.HasSuffix(imp, "/raftpb") || strings.HasSuffix(imp, "/walpb") {
-				if !f.test() && !under(f.dir, "walsurgery") && !under(f.dir, "testing") {
+				// The messages of a live append must not be public, as walsurgery is.
+				if !f.test() && !under(f.dir, "walsurgery") && !under(f.dir, "internal/pair/liveappend") && !under(f.dir, "testing") {
 					say(f, "imports %s, which is walsurgery's part", imp)
 				}
 			}
