@@ -10,8 +10,6 @@ machine:
       content: https://arbiter.example:7379/control-plane
     - {path: /var/twok/settings/mode, op: create, permissions: 0o444, content: observe}
     - {path: /var/twok/settings/claim-after, op: create, permissions: 0o444, content: 5s}
-    # When etcd exits, Talos withdraws the apiserver and the controllers until its next health check.
-    - {path: /var/twok/settings/takeover, op: create, permissions: 0o444, content: live}
     - {path: /var/twok/token, op: create, permissions: 0o444, content: TOKEN}
     - {path: /var/twok/cert.pem, op: create, permissions: 0o444, content: CERTIFICATE}
   pods:
