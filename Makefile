@@ -32,7 +32,7 @@ EXPERIMENTS ?= --total 5
 # The steps of the gate, and those that a release needs besides.
 GATE := test test-scenarios test-routine test-proxy test-leader test-pods test-compat test-stores test-versions test-race \
 	build-tests lint test-models
-RELEASE := test-full test-packages test-routine-full test-oldest test-upgrade proof test-safety test-proxy-full test-endpoints test-leader-full test-links test-kubernetes-full
+RELEASE := test-full test-packages test-routine-full test-oldest test-upgrade proof test-safety test-safety-live test-proxy-full test-endpoints test-leader-full test-links test-kubernetes-full
 
 # The packages of the product that start goroutines.
 CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' \
@@ -280,6 +280,10 @@ test-network:
 # exec, so that a signal reaches the program and not make's shell.
 test-safety: bin/twok bin/scenario test-network ## faults on real pairs in network namespaces, checked for lost writes; ten minutes, as root (testing/chaos/README.md)
 	@exec bin/scenario --twok bin/twok $(SAFETY)
+
+.PHONY: test-safety-live
+test-safety-live: bin/twok bin/scenario ## the same faults with --takeover live; as root
+	@exec bin/scenario --twok bin/twok --takeover live $(SAFETY)
 
 soak: bin/twok bin/scenario ## make soak HOURS=1.5: the whole matrix in random order, until the first scenario that is not green
 	@exec bin/scenario --twok bin/twok --for $(HOURS)h --until-red --totals bin/soak.jsonl $(SAFETY)

@@ -108,7 +108,7 @@ func agentSettings(c *agent.Config) setting.Set {
 			"etcd runs at least this long between two stops of a claim").Positive(),
 		holdDownSetting(&c.HoldDown),
 		setting.Switch(&c.Live, "takeover",
-			"restart, or live: etcd keeps running when this member takes over, and its clients stay",
+			"restart, or live: etcd keeps running in a takeover, and its clients stay connected",
 			"restart", "live"),
 		setting.Switch(&c.HandOver, "on-stop",
 			"stop, or hand-over: before a supervised etcd stops, the other member takes over",

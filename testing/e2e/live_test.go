@@ -126,6 +126,23 @@ func TestLiveTakeoverAndForcedClaim(t *testing.T) {
 	p.tookOver(loser, "restart", "forced-claim")
 }
 
+// A claim that is overridden after etcd has saved the removal leaves a post-mortem.
+func TestLiveTakeoverIsOverridden(t *testing.T) {
+	long(t)
+	p := start(t, "3.7", live)
+	gate := filepath.Join(t.TempDir(), "gate")
+	p.wholeWith("a", "agent/send-removal/after=pause:"+gate)
+	other := p.ID("b")
+	p.Must(p.Site("b").Kill())
+	lab.Until(p, "the removal is saved", func() bool { _, err := os.Stat(gate + ".reached"); return err == nil })
+	p.claim(0, arbiter.FormatID(other), "--yes", "--override-live-survivor", "--wait", "0")
+	p.Must(os.WriteFile(gate, nil, 0o600))
+	p.role("a", "fenced")
+	if m := p.postMortems("a", 1)[0]; m.Takeover != "live" || !strings.Contains(m.Error, "overridden") {
+		t.Errorf("the post-mortem: %+v", m)
+	}
+}
+
 // The way is a setting that changes while the agent runs. An agent that observes sends nothing.
 func TestLiveTakeoverIsReloaded(t *testing.T) {
 	long(t)
@@ -144,6 +161,10 @@ func TestLiveTakeoverIsReloaded(t *testing.T) {
 	p.reason("a", "mode-observe")
 	if now := p.record().Generation; now != generation || p.did("a", "send-vote") > 0 {
 		t.Errorf("an agent that observes has claimed generation %d", now)
+	}
+	// The core would remember such a claim, and take a member that is alone for an overridden survivor.
+	if slices.ContainsFunc(p.trace("a"), func(l lab.TraceLine) bool { return l.To == "claiming" }) {
+		t.Error("an agent that observes has come as far as the compare-and-swap")
 	}
 	p.set(dir, "mode", "enforce")
 	p.WaitForWrite("a write by the survivor")

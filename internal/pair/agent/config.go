@@ -207,7 +207,10 @@ func (c Config) Params() failover.Params {
 		TokenMaxSegments: 2,
 		GiveBackAfter:    ticks(giveBack), MinRun: ticks(c.MinRun), MaxRun: ticks(10 * time.Minute),
 		HoldMax: ticks(5 * time.Minute), HoldWindow: ticks(10 * time.Minute), StopOnLoss: c.StopOnLoss,
-		FlapThreshold: 3, RetryFor: ticks(arbiterTimeout), Live: c.Live,
+		FlapThreshold: 3, RetryFor: ticks(arbiterTimeout),
+		// In the mode observe a claim must end at its first step, the stop that is withheld. A live claim
+		// would come as far as its swap, which the core remembers as possibly applied.
+		Live: c.Live && c.Mode != daemon.Observe,
 	}
 	if c.HoldDown > 0 {
 		p.HoldFirst = ticks(c.HoldDown)

@@ -25,9 +25,12 @@ type liveClaim struct {
 	// process is the etcd whose data were read. Another one is in no state to be taken over: it may be
 	// replaying its log.
 	process etcdprocess.StartID
-	// before and plan are for the post-mortem.
+	plan    walsurgery.Plan
+
+	// For the post-mortem: the log that was evaluated, and the outcome of the last message.
 	before walsurgery.Summary
-	plan   walsurgery.Plan
+	saved  failover.RaftState
+	err    error
 }
 
 // readDataLive reads the data beside the running etcd, and puts them into e.
@@ -73,17 +76,32 @@ func (a *Agent) sendMessage(ctx context.Context, act failover.Action, e *failove
 		a.log.Info("appending through the running etcd", zap.Stringer("plan", a.live.plan))
 	}
 	saved, err := a.sendToSameProcess(ctx, act)
-	committed := err == nil && act.Kind == failover.SendCommit && saved.Commit >= act.After.Index
-	if committed {
+	if err == nil && act.Kind == failover.SendCommit && saved.Commit >= act.After.Index {
 		a.beginCampaign(campaign{owner: a.live.sender.Owner, term: act.Term,
 			removed: a.live.plan.Remove[0], tail: a.live.sender.Tail, process: a.live.process})
 	}
-	if committed || err != nil {
-		a.postmortem.OnLiveAppend(a.live.before, a.live.plan, saved, err)
-		a.postmortem.Flush()
-	}
+	a.live.saved = saved
+	a.live.err = err
 	e.Raft = saved
 	return setOutcome(e, err)
+}
+
+// endLiveClaim writes the post-mortem of a live claim that has sent a message, however it ended.
+// The loop calls it. No action uses a.live then, because a live claim ends only between two.
+func (a *Agent) endLiveClaim(s, next *failover.State) {
+	if s.Candidate == 0 {
+		return
+	}
+	err := a.live.err
+	switch {
+	case err != nil, next.LastTakeover != s.LastTakeover:
+	case next.Fallback != failover.NoFallback:
+		err = errors.New(next.Fallback.Meaning())
+	default:
+		err = fmt.Errorf("the removal was not committed: %s", next.Why)
+	}
+	a.postmortem.OnLiveAppend(a.live.before, a.live.plan, a.live.saved, err)
+	a.postmortem.Flush()
 }
 
 // sendToSameProcess gives up as soon as etcd has exited, and does not wait for the timeout.

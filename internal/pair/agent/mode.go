@@ -55,23 +55,19 @@ func (a *Agent) executeInMode(ctx context.Context, act failover.Action,
 	}
 	if act.Kind == failover.Stop {
 		would += ", to take over"
+		if a.cfg().Live {
+			would = "try to take over without a restart"
+		}
 		if s.Phase == failover.Fenced {
 			would = "stop etcd and keep it down: " + s.Why.String()
 		}
-	}
-	if s.Live {
-		would += ", to take over without a restart"
 	}
 	if repeated, ok := a.logLimit.allow("observe "+would, time.Now()); ok {
 		a.log.Warn("observing: not done",
 			zap.String("would", would), zap.Stringer("phase", s.Phase), zap.Int("repeated", repeated))
 	}
 	daemon.Sleep(ctx, withheldDelay)
-	e := failover.Event{Kind: act.Kind.Reply(), Outcome: failover.Failed}
-	if s.Live {
-		e.Why = failover.LockFailed // as if a stop was withheld, so that the arbiter is not blamed
-	}
-	return e
+	return failover.Event{Kind: act.Kind.Reply(), Outcome: failover.Failed}
 }
 
 // heldBack says whether, in Observe, the core's reason is only due to an action that was withheld.

@@ -32,6 +32,9 @@ func (a *Agent) publishStep(s failover.State, e failover.Event, next failover.St
 		a.log.Warn("a takeover will restart etcd", zap.Stringer("reason", next.Fallback),
 			zap.String("detail", next.Fallback.Meaning()))
 	}
+	if s.Live && !next.Live {
+		a.endLiveClaim(&s, &next)
+	}
 	a.saveFencedAsNew(&next)
 	st := statusOf(next, a.cfg().ArbiterName, p)
 	st.Name = a.stateFile.site().Name
@@ -44,6 +47,7 @@ func (a *Agent) publishStep(s failover.State, e failover.Event, next failover.St
 	if a.cfg().Mode == daemon.Off { // what the core knows gets stale from now on
 		st = startingStatus(daemon.Off)
 	}
+	st.Takeover = failover.Takeover{Live: a.cfg().Live}.Way()
 	old := a.status.Swap(&st)
 	a.updateMetrics(s, e, next, old, &st)
 	if s.Phase != next.Phase {

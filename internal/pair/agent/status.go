@@ -116,7 +116,6 @@ func statusOf(s failover.State, name string, p etcdprocess.Process) Status {
 			Mode: string(p.Mode), Starts: p.Starts},
 	}
 	st.heldBack = heldBack(&s)
-	st.Takeover = failover.Takeover{Live: s.P.Live}.Way()
 	if t := s.LastTakeover; t.Generation != 0 {
 		st.LastTakeover = agentreport.Takeover{Generation: t.Generation, Way: t.Way(),
 			Reason: t.Fallback.String(), Detail: t.Fallback.Meaning()}

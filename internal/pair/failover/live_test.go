@@ -117,6 +117,17 @@ func TestLiveClaim(t *testing.T) {
 	}
 }
 
+// P26: the outages that led to a takeover do not count towards another one while etcd elects itself.
+func TestLiveClaimEndsFlapping(t *testing.T) {
+	r := liveAt(atCommit)
+	r.P.FlapThreshold = 3
+	r.Flapping = Flapping{Outages: 3, Down: true, Downtime: 2 * (r.P.ClaimAfter + r.P.HeadStart)}
+	r.saved(afterCommit)
+	if r.tick(); r.Phase != Leaderless {
+		t.Errorf("it claims again: %s", r.Phase)
+	}
+}
+
 // The record is the same as after a restart. Only the right to give the claim back is not kept (P21).
 func TestLiveClaimIsAnOrdinaryOne(t *testing.T) {
 	restart := liveAt(atData)
@@ -162,23 +173,27 @@ func TestLiveSurprises(t *testing.T) {
 	}{
 		"the client port is silent": {atDue, func(r *liveRun) { r.Obs.SetSilent(EtcdNoLeader) }, FallbackSilent},
 		"an untested version":       {atDue, func(r *liveRun) { r.Obs.LiveTested = false }, FallbackVersion},
-		"an order":                  {atRecord, order, FallbackForced},
-		"no data":                   {atData, func(r *liveRun) { r.step(Event{Kind: DataRead, Outcome: Failed}) }, FallbackData},
-		"a torn WAL":                {atData, data(func(d *Data) { d.Problem = WALUnreadable }), FallbackData},
-		"a database that is ahead":  {atData, data(func(d *Data) { d.Applied = d.Last.Index + 1 }), FallbackData},
-		"another member's data":     {atData, data(func(d *Data) { d.Member = idB }), FallbackData},
-		"a learner":                 {atData, data(func(d *Data) { d.Confs.Remove[1] = idC }), FallbackMembers},
-		"a removal in the tail":     {atData, data(func(d *Data) { d.Confs.AnyAlone = true }), FallbackMembers},
+		"etcd is silent before the swap": {atData, func(r *liveRun) {
+			r.Obs.SetSilent(EtcdNoLeader)
+			data(func(*Data) {})(r)
+		}, FallbackSilent},
+		"an order":                 {atRecord, order, FallbackForced},
+		"no data":                  {atData, func(r *liveRun) { r.step(Event{Kind: DataRead, Outcome: Failed}) }, FallbackData},
+		"a torn WAL":               {atData, data(func(d *Data) { d.Problem = WALUnreadable }), FallbackData},
+		"a database that is ahead": {atData, data(func(d *Data) { d.Applied = d.Last.Index + 1 }), FallbackData},
+		"another member's data":    {atData, data(func(d *Data) { d.Member = idB }), FallbackData},
+		"a learner":                {atData, data(func(d *Data) { d.Confs.Remove[1] = idC }), FallbackMembers},
+		"a removal in the tail":    {atData, data(func(d *Data) { d.Confs.AnyAlone = true }), FallbackMembers},
 
-		"another vote":              {atVote, saved(afterVote, func(s *RaftState) { s.Vote = idB }), FallbackOvertaken},
-		"the term without the vote": {atVote, saved(afterVote, func(s *RaftState) { s.Vote = 0 }), FallbackOvertaken},
-		"a later term":              {atVote, saved(afterVote, func(s *RaftState) { s.Term++ }), FallbackOvertaken},
-		"a longer log":              {atVote, saved(afterVote, func(s *RaftState) { s.Last.Index++ }), FallbackOvertaken},
-		"a removal before its time": {atVote, saved(afterCommit, func(s *RaftState) { s.Last = liveRemoval }), FallbackOvertaken},
-		"no removal":                {atRemoval, saved(afterVote, func(*RaftState) {}), FallbackOvertaken},
-		"another entry":             {atRemoval, saved(afterRemoval, func(s *RaftState) { s.Last.Term++ }), FallbackOvertaken},
-		"an election":               {atRemoval, saved(afterRemoval, func(s *RaftState) { s.Term++ }), FallbackOvertaken},
-		"no commit":                 {atCommit, saved(afterRemoval, func(*RaftState) {}), FallbackOvertaken},
+		"another vote":              {atVote, saved(afterVote, func(s *RaftState) { s.Vote = idB }), FallbackLogChanged},
+		"the term without the vote": {atVote, saved(afterVote, func(s *RaftState) { s.Vote = 0 }), FallbackLogChanged},
+		"a later term":              {atVote, saved(afterVote, func(s *RaftState) { s.Term++ }), FallbackLogChanged},
+		"a longer log":              {atVote, saved(afterVote, func(s *RaftState) { s.Last.Index++ }), FallbackLogChanged},
+		"a removal before its time": {atVote, saved(afterCommit, func(s *RaftState) { s.Last = liveRemoval }), FallbackLogChanged},
+		"no removal":                {atRemoval, saved(afterVote, func(*RaftState) {}), FallbackLogChanged},
+		"another entry":             {atRemoval, saved(afterRemoval, func(s *RaftState) { s.Last.Term++ }), FallbackLogChanged},
+		"an election":               {atRemoval, saved(afterRemoval, func(s *RaftState) { s.Term++ }), FallbackLogChanged},
+		"no commit":                 {atCommit, saved(afterRemoval, func(*RaftState) {}), FallbackLogChanged},
 
 		"the vote is not saved":    {atVote, notSaved, FallbackNotSaved},
 		"etcd hangs":               {atVote, hangs, FallbackNotSaved},
@@ -355,7 +370,7 @@ func TestNoRestartBeforeALiveClaim(t *testing.T) {
 	}{
 		"a live claim will come":    {func(*liveRun) {}, false},
 		"--takeover restart":        {func(r *liveRun) { r.P.Live = false }, true},
-		"the live way has failed":   {func(r *liveRun) { r.Fallback = FallbackOvertaken }, true},
+		"the live way has failed":   {func(r *liveRun) { r.Fallback = FallbackLogChanged }, true},
 		"the arbiter is away":       {func(r *liveRun) { r.RecStatus = Unavailable }, true},
 		"the client port is silent": {func(r *liveRun) { r.Obs.SetSilent(EtcdNoLeader) }, true},
 	} {

@@ -430,6 +430,7 @@ func (m *machine) completeClaim() {
 	s.NoLeader = 0
 	s.PeerLost = 0
 	s.PeerBack = 0
+	s.Flapping = Flapping{}
 	s.StopBackoffExponent = 0
 	s.Refused = None
 	s.WasLeader = false

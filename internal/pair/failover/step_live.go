@@ -41,6 +41,8 @@ func (m *machine) staysLive(ground Ground) bool {
 	switch {
 	case s.Obs.Etcd == EtcdHasLeader:
 		m.endLive(NoLeader)
+	case s.Obs.Voters.Count == 0: // it may be dead, and only a claim with a restart can be given back
+		m.fallBack(FallbackSilent)
 	case ground == ByForce:
 		m.fallBack(FallbackForced)
 	case s.Data.Confs.AnyAlone || s.Data.Confs.Remove[1] != 0: // the append is not just one removal
@@ -100,7 +102,7 @@ func (m *machine) onMessageSaved(message ActionKind) {
 		m.endLive(None)
 	default:
 		// Only the other member changes a term or a log, so the pair may be about to have a leader.
-		m.fallBack(FallbackOvertaken)
+		m.fallBack(FallbackLogChanged)
 	}
 }
 

@@ -14,20 +14,20 @@ const (
 	FallbackData
 	FallbackMembers
 	FallbackNotSaved
-	FallbackOvertaken
+	FallbackLogChanged
 	numFallbacks
 )
 
 // fallbackTexts has the names of /health and the metrics, and their meaning.
 var fallbackTexts = [numFallbacks]struct{ name, meaning string }{
-	NoFallback:        {"setting", "as --takeover says"},
-	FallbackForced:    {"forced-claim", "a forced claim always restarts etcd"},
-	FallbackVersion:   {"etcd-version", "the live takeover is not tested on this version of etcd"},
-	FallbackSilent:    {"etcd-silent", "etcd did not say at its client port that it has no leader"},
-	FallbackData:      {"data-unreadable", "the data could not be read beside the running etcd"},
-	FallbackMembers:   {"membership-change", "there was a learner, or the members were being changed"},
-	FallbackNotSaved:  {"message-not-saved", "etcd did not save one of the agent's messages"},
-	FallbackOvertaken: {"log-changed", "etcd's term or log changed during the claim"},
+	NoFallback:         {"setting", "as --takeover says"},
+	FallbackForced:     {"forced-claim", "a forced claim always restarts etcd"},
+	FallbackVersion:    {"etcd-version", "the live takeover is not tested on this version of etcd"},
+	FallbackSilent:     {"etcd-silent", "etcd did not say at its client port that it has no leader"},
+	FallbackData:       {"data-unreadable", "the data could not be read beside the running etcd"},
+	FallbackMembers:    {"membership-change", "the log has a learner, or an unfinished removal"},
+	FallbackNotSaved:   {"message-not-saved", "etcd did not save one of the agent's messages"},
+	FallbackLogChanged: {"log-changed", "etcd's term or log changed during the claim"},
 }
 
 func (f Fallback) String() string { return fallbackTexts[f].name }

@@ -160,7 +160,7 @@ func (p *Recorder) OnAppend(before walsurgery.Summary, plan walsurgery.Plan,
 	p.onAppend(before, plan, after, kept, failover.Takeover{Fallback: why}, err)
 }
 
-// OnLiveAppend is called when the running etcd has saved the whole append, or a message has failed.
+// OnLiveAppend is called when a live append has ended. err says why it is incomplete.
 func (p *Recorder) OnLiveAppend(before walsurgery.Summary, plan walsurgery.Plan,
 	saved failover.RaftState, err error) {
 	after := before

@@ -7,8 +7,7 @@
 //	start → whole → clients write at both sites → the fault, until it is undone → whole →
 //	writes at both sites → clients stop → API, disks, record and traces are read → checks
 //
-// Each cell is played with one way of the takeover: restart, live, or one at each site. The run's seed
-// chooses it, unless the fault needs one or the run names one.
+// The agents have --takeover restart, unless the fault needs live or the run asks for another way.
 //
 // go test -run selects cells by their names, TestSafety/cut-both/pair/3.6/serve/signal, part by part. A row of
 // testing/chaos/README.md in the place of the fault selects every fault that shows it, and makes the fault one level more:

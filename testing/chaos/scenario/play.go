@@ -34,8 +34,8 @@ type Config struct {
 	V6   bool
 	// Links names the profile of the links, as cluster.Options.Links does.
 	Links string
-	// Takeover is fault.Restart, fault.Live or Mixed, for the faults that leave the choice. Empty: the
-	// seed chooses for each cell.
+	// Takeover is fault.Restart, fault.Live or Mixed, for the faults that leave the choice. Empty:
+	// fault.Restart.
 	Takeover string
 	// Keep keeps the data directories of green scenarios; those of others always stay.
 	Keep bool

@@ -14,8 +14,7 @@ var Takeovers = []string{fault.Restart, fault.Live, Mixed}
 
 // takeover is the way that a cell is played in a run.
 func (c Cell) takeover(cfg Config) string {
-	bySeed := Takeovers[c.Seed(cfg.Seed)>>8%uint64(len(Takeovers))]
-	return cmp.Or(c.Fault.Needs.Takeover, cfg.Takeover, bySeed)
+	return cmp.Or(c.Fault.Needs.Takeover, cfg.Takeover, fault.Restart)
 }
 
 // takeoverAt is the setting of the site with this index.

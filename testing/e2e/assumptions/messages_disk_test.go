@@ -49,7 +49,7 @@ func TestMessagesThatCannotBeSaved(t *testing.T) {
 			pid, err := s.Site("a").EtcdPID()
 			s.Must(err)
 			s.Must(unix.Prlimit(pid, unix.RLIMIT_FSIZE, &unix.Rlimit{}, nil))
-			if saved, err := s.sendInVain(s.messages[sent]); err == nil {
+			if saved, err := s.trySend(s.messages[sent]); err == nil {
 				t.Fatalf("%v counts as saved: %+v", s.messages[sent].Kind, saved)
 			}
 			s.restart()

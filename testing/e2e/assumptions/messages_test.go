@@ -2,6 +2,7 @@ package assumptions
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -43,6 +44,11 @@ func withTLS(t *testing.T) func(*lab.Config) {
 	return func(c *lab.Config) { c.TLS = files }
 }
 
+// steadyLeader is for a test in which even a busy machine must not cause an election.
+func steadyLeader(c *lab.Config) {
+	c.Timing = lab.Timing{Heartbeat: 100 * time.Millisecond, Election: 3 * time.Second}
+}
+
 // survivor is the member a of a pair without agents. The test sends it what an agent would.
 type survivor struct {
 	*lab.Pair
@@ -54,7 +60,7 @@ type survivor struct {
 
 // startWithWrites returns a pair that has acknowledged writes, and none in flight.
 func startWithWrites(t *testing.T, release string, options ...func(*lab.Config)) *survivor {
-	s := &survivor{Pair: lab.NewPair(t, release, append(options, lab.WithoutAgents)...)}
+	s := &survivor{Pair: lab.NewPair(t, release, append([]func(*lab.Config){lab.WithoutAgents}, options...)...)}
 	s.run()
 	return s
 }
@@ -120,8 +126,8 @@ func (s *survivor) send(messages ...failover.Action) {
 	}
 }
 
-// sendInVain sends a message that may get no answer in the WAL, and returns what is saved then.
-func (s *survivor) sendInVain(m failover.Action) (failover.RaftState, error) {
+// trySend sends a message that may get no answer in the WAL, and returns what is saved then.
+func (s *survivor) trySend(m failover.Action) (failover.RaftState, error) {
 	ctx, cancel := context.WithTimeout(s.Context(), time.Second)
 	defer cancel()
 	return s.sender.Send(ctx, m)
@@ -200,7 +206,7 @@ func TestMessagesCanBeRepeated(t *testing.T) {
 		s.leadsAlone()
 		term := s.Status("a").RaftTerm
 		for _, m := range s.messages {
-			_, err := s.sendInVain(m)
+			_, err := s.trySend(m)
 			s.Must(err)
 		}
 		s.leadsAlone()
@@ -214,15 +220,13 @@ func TestMessagesCanBeRepeated(t *testing.T) {
 func TestMessagesGetNoWrongVote(t *testing.T) {
 	eachRelease(t, func(t *testing.T, release string) {
 		for _, leader := range lab.Sites {
-			s := startWithWrites(t, release)
+			s := startWithWrites(t, release, steadyLeader)
 			s.MoveLeader(leader)
 			_, err := s.Client("a").Put(s.WaitContext(), "/last", "x")
 			s.Must(err)
 			s.prepare()
-			term := s.Status("a").RaftTerm
-			// On a busy machine the pair may lose its leader by itself, and then the vote is right.
-			if saved, _ := s.sendInVain(s.messages[0]); saved.Vote == candidate && s.Status("b").RaftTerm == term {
-				t.Errorf("while %s leads, a has saved %+v", leader, saved)
+			if saved, err := s.trySend(s.messages[0]); !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("while %s leads, a has not ignored the request: %+v, %v", leader, saved, err)
 			}
 
 			s.prepare()
@@ -233,7 +237,7 @@ func TestMessagesGetNoWrongVote(t *testing.T) {
 			})
 			s.partition()
 			stale.Term = s.fork.Term
-			_, err = s.sendInVain(stale)
+			_, err = s.trySend(stale)
 			s.Must(err)
 			var state walsurgery.HardState
 			lab.Until(s, "a has learnt the term", func() bool {
@@ -259,7 +263,7 @@ func TestMessagesAndACrash(t *testing.T) {
 			case 1:
 				s.HealLink()
 				s.Must(s.WaitServing(s.WaitContext()))
-				_, err := s.sendInVain(s.messages[1]) // void by now
+				_, err := s.trySend(s.messages[1]) // void by now
 				s.Must(err)
 				s.Audit()
 			case 2:
@@ -275,16 +279,18 @@ func TestMessagesAndACrash(t *testing.T) {
 // The probe of the check changes nothing, and etcd logs nothing about it.
 func TestMessagesOfTheCheck(t *testing.T) {
 	eachRelease(t, func(t *testing.T, release string) {
-		s := startWithWrites(t, release, withTLS(t))
+		s := startWithWrites(t, release, withTLS(t), steadyLeader)
 		for _, leader := range lab.Sites {
 			s.MoveLeader(leader)
+			s.Audit() // both have saved the election
 			s.prepare()
+			before := s.inspect().Summary()
 			for range 20 {
 				s.Must(s.sender.Probe(s.WaitContext()))
 			}
 			s.Audit()
-			if state := s.inspect().Summary().HardState; state.Vote == 0 {
-				t.Errorf("after the probes a has %+v", state)
+			if after := s.inspect().Summary(); after.Term != before.Term || after.Vote != before.Vote {
+				t.Errorf("the probes changed %+v to %+v", before.HardState, after.HardState)
 			}
 		}
 		log, err := os.ReadFile(s.Site("a").EtcdLog)

@@ -76,7 +76,7 @@ func start() (status int, err error) {
 	fs.BoolVar(&f.real, "real", false, "etcd's own timing and the agents' own claim-after")
 	fs.BoolVar(&f.v6, "v6", false, "IPv6 between the sites")
 	fs.StringVar(&f.links, "links", os.Getenv(cluster.LinksVariable), "the `profile` of the links: "+strings.Join(network.ProfileNames(), ", ")+"; by default they have no delay")
-	fs.StringVar(&f.takeover, "takeover", "", "the agents' `way`: "+strings.Join(scenario.Takeovers, ", ")+"; by default the seed chooses for each cell")
+	fs.StringVar(&f.takeover, "takeover", "", "the agents' `way`: "+strings.Join(scenario.Takeovers, ", ")+"; by default restart, unless a fault needs live")
 	fs.BoolVar(&f.keep, "keep", false, "keep the data directories of green scenarios")
 	fs.BoolVar(&f.untilRed, "until-red", false, "stop after the first scenario that is not green")
 	fs.Int("trace-limit", 0, "has no effect")
