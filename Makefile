@@ -32,7 +32,8 @@ EXPERIMENTS ?= --total 5
 # The steps of the gate, and those that a release needs besides.
 GATE := test test-scenarios test-routine test-proxy test-leader test-pods test-compat test-stores test-versions test-race \
 	build-tests lint test-models
-RELEASE := test-full test-packages test-routine-full test-oldest test-upgrade proof test-safety test-safety-live test-proxy-full test-endpoints test-leader-full test-links test-kubernetes-full
+RELEASE := test-full test-packages test-routine-full test-oldest test-upgrade proof test-safety test-safety-live test-proxy-full test-endpoints test-leader-full test-links test-kubernetes-full \
+	test-kubeadm
 
 # The packages of the product that start goroutines.
 CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' \
@@ -179,6 +180,10 @@ test-routine: bin/dist ## gate: restart, reboot, repair, new address and removal
 
 test-routine-full: bin/dist ## every routine action in both modes, with upgrades and downgrades; as root
 	@TWOK_ROUTINE=full $(ROUTINE_TEST)
+
+.PHONY: test-kubeadm
+test-kubeadm: bin/dist ## twok kubeadm on nodes of the real kubeadm: faults, upgrade, join, removal; as root
+	@TWOK_DIST=$(CURDIR)/bin/dist go test -count=1 -timeout 2h -v ./testing/kubernetes/kubeadm $(KUBERNETES_FLAGS)
 
 test-oldest: ## failovers on the oldest etcd releases that twok supports, which are built first
 	@go run ./testing/tools/build etcd $(shell cd testing/tools && ls -d etcd-3.*.* | sed s/etcd-//)

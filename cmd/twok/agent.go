@@ -118,6 +118,9 @@ func agentSettings(c *agent.Config) setting.Set {
 			"serve", "stop"),
 		setting.Bool(&c.AnnouncedStarts, "announced-starts", "etcd's unit runs twok announce-start, "+
 			"so the agent leaves the files of a stopped etcd alone until then"),
+		setting.Text(&c.ContainerRuntime, "container-runtime-endpoint",
+			"`SOCKET` of the runtime of etcd's static pod, at which the agent ends the kubelet's back-off").
+			Default("none").AtStart(),
 		setting.OptionalText(&c.PrivateVariables, "private-variables",
 			"`NAMES` of variables that a supervised etcd does not get, with commas; "+
 				"* at the end matches any text, and TWOK_* always counts").Default("TWOK_*").AtStart(),

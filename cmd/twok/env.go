@@ -34,6 +34,9 @@ func variable(c *cli.Command, flag string) string {
 	if c.Name == "arbiter" { // of twok service install
 		return envName("serve-" + flag)
 	}
+	if c.Name == "watch" { // of twok kubeadm
+		return envName("kubeadm-" + flag)
+	}
 	if c.Name == "serve" || c.Name == proxyName || c.Name == endpointsName {
 		return envName(c.Name + "-" + flag)
 	}

@@ -12,6 +12,7 @@ import (
 	"twok/internal/daemon"
 	"twok/internal/daemon/setting"
 	"twok/internal/install"
+	"twok/internal/install/systemd"
 	"twok/internal/pair/agent"
 	"twok/internal/pair/clientport"
 	"twok/internal/pair/handover"
@@ -51,6 +52,7 @@ type handOverOptions struct {
 	handover.Options
 	healthListen string
 	configDir    string
+	atShutdown   bool
 	json         bool
 }
 
@@ -69,6 +71,8 @@ func (o *handOverOptions) settings() setting.Set {
 		mode,
 		setting.Duration(&o.Wait, "wait", "how long to wait for the other member's agent"),
 		timeoutSetting(&o.Timeout, "for each call to the arbiter"),
+		setting.Bool(&o.atShutdown, "at-shutdown",
+			"do nothing unless systemd is shutting the machine down").Typed(),
 		setting.Bool(&o.json, "json", "print one JSON object {handed_over, member, seconds}"))
 }
 
@@ -77,6 +81,11 @@ func (o *handOverOptions) complete(_ *cli.Context, settings setting.Set) error {
 }
 
 func (o *handOverOptions) run(c *cli.Context) error {
+	if o.atShutdown {
+		if stopping, err := systemd.IsShuttingDown(c.Context); err != nil || !stopping {
+			return err
+		}
+	}
 	began := time.Now()
 	o.OnStep = func(step string) { fmt.Fprintln(c.App.ErrWriter, ui.Printable(ui.OneLine(step))) }
 	if o.healthListen != "" {

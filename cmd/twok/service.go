@@ -26,7 +26,7 @@ func serviceKinds() []serviceKind {
 		{Service: install.Proxy(), command: proxyCommand, example: "--servers a:6443,b:6443,c:6443"},
 		{Service: install.Endpoints(), command: endpointsCommand,
 			example: "--server https://127.0.0.1:7445 --kubeconfig FILE"},
-		{Service: install.Leader(), command: leaderCommand, example: "--weight 10"},
+		leaderService(),
 		arbiterService(),
 	}
 }
@@ -79,6 +79,10 @@ get them.
 				setting.Text(new(string), "arbiter-key-file", "`FILE` with its key"))
 		},
 	}
+}
+
+func leaderService() serviceKind {
+	return serviceKind{Service: install.Leader(), command: leaderCommand, example: "--weight 10"}
 }
 
 func arbiterService() serviceKind {

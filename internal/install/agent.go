@@ -124,6 +124,11 @@ func (in *installation) adaptTo(etcd etcdprocess.Local) {
 func planAgentRemoval(ctx context.Context, o RemoveOptions,
 	settings *systemd.Settings, r *systemd.Removal) error {
 	r.DropIns = dropIns()
+	for _, path := range staticPodDropInPaths() {
+		if _, err := os.Stat(path); err == nil {
+			r.DropIns = append(r.DropIns, path)
+		}
+	}
 	// An agent that does not answer holds nothing back.
 	st, _, err := AgentHealth(ctx, Agent().value(settings, "health-listen"))
 	idle := []string{failover.Following.String(), failover.Leading.String(),

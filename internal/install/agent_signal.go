@@ -38,6 +38,11 @@ func planSignal(ctx context.Context, in *installation) (string, error) {
 	// state file while etcd is down.
 	in.setDefault("data-dir", etcd.DataDir)
 	in.adaptTo(etcd)
+	if etcd.Pod {
+		if err := in.adaptToKubelet(ctx, etcd.DataDir); err != nil {
+			return "", err
+		}
+	}
 	return etcd.DataDir, in.addDropIn(ctx, etcd.Unit, etcd.DataDir)
 }
 

@@ -18,6 +18,9 @@ import (
 type Options struct {
 	// Settings are those of the service's command. The ones that were given are stored.
 	Settings setting.Set
+	// Values are stored as if they were given, and Defaults where a setting has no value. Both are
+	// by flag, for a caller that works settings out.
+	Values, Defaults map[string]string
 	// Required names the settings that must be given now, or be stored already.
 	Required []string
 	// EtcdCommand is what an agent is to supervise. Empty: it runs in signal mode.
@@ -71,24 +74,57 @@ func (svc Service) PrintInstall(ctx context.Context, o Options, out io.Writer) e
 // Install checks the command, writes its files, starts its unit, and waits until it works. The
 // caller asks [MayManage] first.
 func (svc Service) Install(ctx context.Context, o Options) (Result, error) {
-	in := &installation{service: svc, options: o}
-	if err := in.prepare(ctx); err != nil {
+	p, err := svc.Prepare(ctx, o)
+	if err != nil {
 		return Result{}, err
 	}
+	if err := p.Check(ctx); err != nil {
+		return Result{}, err
+	}
+	return p.Apply(ctx)
+}
+
+// Prepared is an installation in its steps, for a caller that checks several services before it
+// changes anything.
+type Prepared struct {
+	in     *installation
+	before *systemd.Snapshot // nil before Apply
+}
+
+// Prepare makes the plan, and changes nothing.
+func (svc Service) Prepare(ctx context.Context, o Options) (*Prepared, error) {
+	in := &installation{service: svc, options: o}
+	return &Prepared{in: in}, in.prepare(ctx)
+}
+
+// Print shows what Apply would write and run.
+func (p *Prepared) Print(out io.Writer) error { return p.in.Print(out) }
+
+// Check runs the command's own check as the service's user, whom it creates if need be.
+func (p *Prepared) Check(ctx context.Context) error {
+	in := p.in
 	if in.User.Missing {
-		fmt.Fprintln(o.Log, "creating the user", in.User.Name)
+		fmt.Fprintln(in.options.Log, "creating the user", in.User.Name)
 		created, err := systemd.Create(ctx, in.User.Name)
 		if err != nil {
-			return Result{}, ui.Hint(err, "create that user, or give --run-as")
+			return ui.Hint(err, "create that user, or give --run-as")
 		}
 		in.User = created
 	}
-	if !o.SkipCheck {
-		if err := in.check(ctx); err != nil {
-			return Result{}, err
-		}
+	if in.options.SkipCheck {
+		return nil
 	}
-	changed, err := in.Apply(ctx, o.Log)
+	return in.check(ctx)
+}
+
+// Apply writes the files, starts the unit, and waits until it works. Check comes first.
+func (p *Prepared) Apply(ctx context.Context) (_ Result, err error) {
+	in := p.in
+	p.before, err = in.Snapshot(ctx)
+	if err != nil {
+		return Result{}, err
+	}
+	changed, err := in.Apply(ctx, in.options.Log)
 	if err != nil {
 		return Result{}, ui.Hint(err, "correct the cause, and run the same command again")
 	}
@@ -98,6 +134,14 @@ func (svc Service) Install(ctx context.Context, o Options) (Result, error) {
 	}
 	next := append([]string{}, in.next...) // [] in JSON, and not null
 	return Result{Unit: in.Name, Changed: changed, State: state, Next: next}, nil
+}
+
+// Undo takes Apply back, however far it came. It is not for an agent in supervise mode.
+func (p *Prepared) Undo(ctx context.Context) error {
+	if p.before == nil {
+		return nil
+	}
+	return p.before.Restore(ctx, p.in.options.Log)
 }
 
 // prepare makes the plan, and changes nothing.

@@ -11,6 +11,8 @@ import (
 	"twok/internal/daemon/setting"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/install/systemd"
+	"twok/internal/kube"
+	"twok/internal/proxy"
 	"twok/internal/ui"
 )
 
@@ -37,7 +39,32 @@ type Service struct {
 // Proxy is the service of twok proxy.
 func Proxy() Service {
 	return Service{Name: "proxy", unit: "systemd/twok-proxy.service", prefix: "proxy-",
-		SettingsFile: "/etc/twok/proxy.env", HealthListen: "127.0.0.1:7446"}
+		SettingsFile: "/etc/twok/proxy.env", HealthListen: "127.0.0.1:7446",
+		planRemoval: planProxyRemoval}
+}
+
+// KubeletKubeconfig is where kubeadm puts the kubelet's kubeconfig.
+const KubeletKubeconfig = "/etc/kubernetes/kubelet.conf"
+
+// planProxyRemoval refuses while the kubelet reaches the API only through this proxy.
+func planProxyRemoval(_ context.Context, o RemoveOptions, s *systemd.Settings, _ *systemd.Removal,
+) error {
+	access, err := kube.Load(KubeletKubeconfig)
+	if err != nil || o.Force || !Proxy().IsInstalled() {
+		return nil // a kubelet that cannot load its kubeconfig does not use the proxy either
+	}
+	listen := cmp.Or(Proxy().value(s, "listen"), proxy.Defaults().Listen)
+	if access.Base.Host != dialable(listen) {
+		return nil
+	}
+	return ui.Hint(fmt.Errorf("the kubelet needs this proxy: %s names it", KubeletKubeconfig),
+		"run `twok kubeadm remove`, or give the kubelet another server first; --yes removes it anyway")
+}
+
+// KubeadmWatcher is the service of twok kubeadm watch. Only `twok kubeadm install` installs it.
+func KubeadmWatcher() Service {
+	return Service{Name: "kubeadm", unit: "systemd/twok-kubeadm.service", prefix: "kubeadm-",
+		SettingsFile: "/etc/twok/kubeadm.env", HealthListen: "127.0.0.1:7383"}
 }
 
 // Endpoints is the service of twok endpoints.
@@ -76,6 +103,31 @@ func (svc Service) UnitName() string { return path.Base(svc.unit) }
 
 // Variable is the name that a flag has in the service's settings.
 func (svc Service) Variable(flag string) string { return setting.Variable(svc.prefix + flag) }
+
+// IsInstalled says whether the service has a unit.
+func (svc Service) IsInstalled() bool {
+	_, err := os.Stat(path.Join(UnitDir, svc.UnitName()))
+	return err == nil
+}
+
+// Setting is the value that the installed service has for a flag, or nothing.
+func (svc Service) Setting(flag string) (string, error) {
+	s, err := systemd.ReadSettings(svc.SettingsFile)
+	if err != nil {
+		return "", settingsError(err)
+	}
+	return svc.value(s, flag), nil
+}
+
+// Ask sends a GET to the command on this machine: where its service listens, or else at the port
+// that the shipped manifests have too.
+func (svc Service) Ask(ctx context.Context, route string) (status int, body []byte, err error) {
+	listen, err := svc.Setting("health-listen")
+	if err != nil {
+		return 0, nil, err
+	}
+	return getLocal(ctx, cmp.Or(listen, svc.HealthListen), route)
+}
 
 // value is a setting as the service gets it: from its environment, or else from its --config-dir.
 func (svc Service) value(s *systemd.Settings, flag string) string {

@@ -2,6 +2,7 @@ package install
 
 import (
 	"errors"
+	"maps"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -29,10 +30,16 @@ func (in *installation) setDefault(flag, value string) {
 
 // storeGiven puts what was given, by flags or by variables, into the settings.
 func (in *installation) storeGiven() (err error) {
+	for _, flag := range slices.Sorted(maps.Keys(in.options.Values)) {
+		err = errors.Join(err, in.setVariable(in.service.Variable(flag), in.options.Values[flag]))
+	}
 	for _, s := range in.options.Settings {
 		if s.IsSet() {
 			err = errors.Join(err, in.setVariable(in.service.Variable(s.Name), s.Text()))
 		}
+	}
+	for _, flag := range slices.Sorted(maps.Keys(in.options.Defaults)) {
+		in.setDefault(flag, in.options.Defaults[flag])
 	}
 	return err
 }

@@ -114,11 +114,11 @@ certificatesDir: %s
 			"-advertise-client-urls=https://"+ip+":2379", "-advertise-client-urls=https://"+s.toClient,
 			"-advertise-peer-urls=https://"+ip+":2380", "-advertise-peer-urls=https://"+s.toPeer,
 			ip+":2379", lab.FreeAddress(t), "127.0.0.1:2379", s.client,
-			ip+":2380", s.peer, "status.hostIP:2380", s.peer, "127.0.0.1:2381", lab.FreeAddress(t),
+			ip+":2380", s.peer, "127.0.0.1:2381", lab.FreeAddress(t),
 			"127.0.0.1:7380", s.health, "0.0.0.0:7380", s.health)
 		p.must(os.CopyFS(filepath.Join(m.dir, "etcd-certs"), os.DirFS(filepath.Join(pki[i], "etcd"))))
 		for file, text := range p.files["Secret/twok-arbiter"] {
-			m.write("twok-settings", file, text)
+			m.write("twok-settings", strings.Replace(file, "cert.pem", "ca.pem", 1), text) // it is its own CA
 		}
 		m.write(p.mode, "arbiter", "https://"+p.arbiter+"/control-plane")
 		m.write(p.mode, "mode", "observe")

@@ -30,6 +30,10 @@ var (
 			"kubeadm", "kubectl",
 		},
 	}
+	formerKubernetes = prebuilt{
+		name: "kubernetes", version: "1.33.4", variable: "TWOK_KUBERNETES_FORMER_DIR",
+		packages: kubernetes.packages, programs: kubernetes.programs,
+	}
 	coreDNS = prebuilt{
 		name: "coredns", version: "1.8.4", variable: "TWOK_COREDNS_DIR",
 		packages: []string{"coredns"}, programs: []string{"coredns"},
@@ -45,6 +49,11 @@ func KubeAPIServer(ctx context.Context, log io.Writer) (string, error) {
 // Kubeadm returns the path of the kubeadm beside [KubeAPIServer].
 func Kubeadm(ctx context.Context, log io.Writer) (string, error) {
 	return kubernetes.get(ctx, log, "kubeadm")
+}
+
+// FormerKubeadm is [Kubeadm] of the minor release before, from which a test upgrades.
+func FormerKubeadm(ctx context.Context, log io.Writer) (string, error) {
+	return formerKubernetes.get(ctx, log, "kubeadm")
 }
 
 // Kubectl returns the path of the kubectl beside [KubeAPIServer].

@@ -2,13 +2,16 @@ package lab
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 )
 
 // Machine is a [Systemd] with a system of its own, where a test may install packages, users and
@@ -17,32 +20,76 @@ import (
 type Machine struct {
 	*Systemd
 	Name string
+	// Timeout ends a command that hangs. Zero means WaitTimeout.
+	Timeout time.Duration
+
+	place    *Place
+	hardware Hardware
 }
 
-// machineScript takes the machine's name and the checkout. It ends at the first mount that fails, so
-// nothing is written to the real system.
+// Hardware is what a machine has beyond the least. The zero value has none of it.
+type Hardware struct {
+	// Disk is a directory for the machine's files, which then outlast [Machine.PowerOff].
+	Disk string
+	// Shared is a directory that the machine has as /run/shared.
+	Shared string
+	// Containers gives it the controllers of cgroup v1, which a kubelet needs.
+	Containers bool
+}
+
+// machineScript takes the machine's name, the checkout, the disk, the shared directory, and the
+// names of the hierarchies of cgroup v1. It ends at the first mount that fails, so nothing is
+// written to the real system.
 const machineScript = `mount --make-rprivate /
 cd /
 umount -R /sys/fs/cgroup
-mount -t cgroup2 cgroup2 /sys/fs/cgroup
+if [ -n "$5" ]; then
+	mount -t tmpfs -o mode=755 tmpfs /sys/fs/cgroup
+	for name in $5; do
+		mkdir /sys/fs/cgroup/$name
+		mount -t cgroup -o "$(echo $name | sed s/^systemd/none,name=systemd/)" cgroup /sys/fs/cgroup/$name
+	done
+	mkdir /sys/fs/cgroup/unified
+	mount -t cgroup2 cgroup2 /sys/fs/cgroup/unified
+else
+	mount -t cgroup2 cgroup2 /sys/fs/cgroup
+fi
 mount -t tmpfs -o mode=755 tmpfs /run
+mkdir /run/layers /run/shared
+if [ -n "$3" ]; then mount --bind "$3" /run/layers; fi
+if [ -n "$4" ]; then mount --bind -o ro "$4" /run/shared; fi
 for dir in etc usr var; do
 	mkdir -p /run/layers/$dir /run/layers/$dir.work
 	mount -t overlay -o lowerdir=/$dir,upperdir=/run/layers/$dir,workdir=/run/layers/$dir.work overlay /$dir
 done
 mkdir /run/kept
 (cd /usr/lib/systemd/system && cp dbus.service dbus.socket systemd-journald.socket /run/kept)
+if [ -n "$5" ]; then mkdir -p /var/lib/containerd /var/lib/etcd /var/lib/kubelet; fi
 for dir in "$2" /root /home /srv /var/log /var/lib/apt/lists /etc/systemd /usr/lib/systemd/system \
-	/usr/lib/systemd/system-generators; do
-	if [ -d "$dir" ]; then mount -t tmpfs -o mode=755 tmpfs "$dir"; fi
+	/usr/lib/systemd/system-generators ${5:+/var/lib/containerd /var/lib/etcd /var/lib/kubelet}; do
+	if [ -d "$dir" ]; then
+		mkdir -p "/run/layers/own$dir"
+		mount --bind "/run/layers/own$dir" "$dir"
+	fi
 done
 chmod 700 /root
 mount -t tmpfs tmpfs /tmp
 mount -t tmpfs tmpfs /var/tmp
-rm -f /etc/hostname /etc/hosts /var/lib/man-db/auto-update
+if [ -n "$5" ]; then # a kubelet sets these for the whole system, and here it sets copies
+	for name in vm/overcommit_memory vm/panic_on_oom kernel/panic kernel/panic_on_oops \
+		kernel/keys/root_maxkeys kernel/keys/root_maxbytes; do
+		cat /proc/sys/$name >/run/kept.${name##*/}
+		mount --bind /run/kept.${name##*/} /proc/sys/$name
+	done
+	mount --make-rshared /
+fi
 echo "$1" >/proc/sys/kernel/hostname
-echo 127.0.0.1 localhost >/etc/hosts
-mkdir /etc/systemd/system
+if ! [ -d /etc/systemd/system ]; then # the first boot
+	rm -f /etc/hostname /etc/hosts /var/lib/man-db/auto-update
+	echo 127.0.0.1 localhost >/etc/hosts
+	if [ -n "$3" ]; then tr -d - </proc/sys/kernel/random/uuid >/etc/machine-id; fi
+	mkdir /etc/systemd/system
+fi
 printf '[Journal]\nStorage=volatile\nReadKMsg=no\nAudit=\n' >/etc/systemd/journald.conf
 cd /usr/lib/systemd/system
 cp /run/kept/* .
@@ -58,19 +105,20 @@ exec env -i container=lab SYSTEMD_UNIT_PATH=/etc/systemd/system:/run/systemd/sys
 // StartMachine boots a machine in the network of a site. It ends with the test.
 func StartMachine(t testing.TB, place *Place, site string) *Machine {
 	t.Helper()
+	return Hardware{}.StartMachine(t, place, site)
+}
+
+// StartMachine is the function of that name, for a machine with this hardware.
+func (h Hardware) StartMachine(t testing.TB, place *Place, site string) *Machine {
+	t.Helper()
 	if _, err := exec.LookPath("dbus-daemon"); err != nil {
 		Missing(t, "install dbus")
 	}
-	root, err := Root()
-	if err != nil {
-		t.Fatal(err)
-	}
-	m := &Machine{Systemd: startSystemd(t, place, site, machineScript, site, root), Name: site}
-	if got := m.Run("stat -f -c %T /etc /usr /var"); got != strings.Repeat("overlayfs\n", 3) {
-		t.Fatalf("the system of %s is not its own: %s", site, got)
-	}
+	m := &Machine{Systemd: &Systemd{TB: t}, Name: site, place: place, hardware: h}
+	t.Cleanup(m.end)
+	m.PowerOn()
 	t.Cleanup(func() {
-		if t.Failed() {
+		if t.Failed() && m.IsOn() {
 			log, _ := m.Try(`journalctl | grep -av '"caller":' | tail -n 150 | cut -c 1-400
 				journalctl | grep -a '"caller":' | tail -n 20 | cut -c 1-400`) // etcd writes far more
 			t.Logf("the journal of %s:\n%s", site, log)
@@ -79,9 +127,53 @@ func StartMachine(t testing.TB, place *Place, site string) *Machine {
 	return m
 }
 
+// PowerOn boots a machine that is off.
+func (m *Machine) PowerOn() {
+	m.Helper()
+	root, err := Root()
+	if err != nil {
+		m.Fatal(err)
+	}
+	var hierarchies, names []string
+	if m.hardware.Containers {
+		tasks, _ := filepath.Glob("/sys/fs/cgroup/*/tasks") // the pattern is valid
+		for _, file := range tasks {
+			if info, err := os.Lstat(filepath.Dir(file)); err == nil && info.IsDir() {
+				hierarchies = append(hierarchies, filepath.Dir(file))
+				names = append(names, info.Name())
+			}
+		}
+		if len(names) == 0 {
+			Missing(m.TB, "boot with cgroup v1: systemd.unified_cgroup_hierarchy=0")
+		}
+	}
+	m.start(m.place, m.Name, hierarchies, machineScript,
+		m.Name, root, m.hardware.Disk, m.hardware.Shared, strings.Join(names, " "))
+	if got := m.Run("stat -f -c %T /etc /usr /var"); got != strings.Repeat("overlayfs\n", 3) {
+		m.Fatalf("the system of %s is not its own: %s", m.Name, got)
+	}
+}
+
+// PowerOff ends all of the machine's processes at once. The site's network stays, so its kernel
+// refuses connections unless the test cuts the site off.
+func (m *Machine) PowerOff() { m.end() }
+
+// IsOn says whether the machine runs.
+func (m *Machine) IsOn() bool { return m.kill != nil }
+
+// ShutDown stops all services in the order of a shutdown, and then switches the machine off.
+func (m *Machine) ShutDown() {
+	m.Helper()
+	m.Run(shutDown)
+	m.PowerOff()
+}
+
+const shutDown = "systemctl start --job-mode=replace-irreversibly shutdown.target\n" +
+	"while systemctl list-jobs --no-legend | grep -q .; do sleep 0.1; done\n"
+
 func (m *Machine) shell(commands string) *exec.Cmd {
 	cmd := exec.Command("nsenter", "-t", strconv.Itoa(m.pid), "-p", "-m", "-C", "-n", "-u", "-i",
-		"timeout", fmt.Sprint(WaitTimeout.Seconds()), "bash", "-euc", "cd; "+commands)
+		"timeout", fmt.Sprint(cmp.Or(m.Timeout, WaitTimeout).Seconds()), "bash", "-euc", "cd; "+commands)
 	cmd.Env = []string{"HOME=/root", "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin"}
 	return cmd
 }
@@ -111,9 +203,7 @@ func (m *Machine) Run(commands string) string {
 // in the order of a boot. systemd itself and the files stay.
 func (m *Machine) Reboot(meanwhile string) {
 	m.Helper()
-	m.Run("systemctl start --job-mode=replace-irreversibly shutdown.target\n" +
-		"while systemctl list-jobs --no-legend | grep -q .; do sleep 0.1; done\n" +
-		meanwhile + "\nsystemctl start multi-user.target")
+	m.Run(shutDown + meanwhile + "\nsystemctl start multi-user.target")
 }
 
 // Put writes a file of the machine, and the directories above it.

@@ -18,6 +18,8 @@ import (
 type Systemd struct {
 	testing.TB
 	pid int
+	// kill ends it with all its units at once. It is nil if that has been done.
+	kill func()
 }
 
 const systemdScript = `mount --make-rprivate /
@@ -33,11 +35,35 @@ exec "$0" --system --unit=lab.target --log-target=console --show-status=0`
 // ends. If the machine cannot run it, see [Missing].
 func StartSystemd(t testing.TB) *Systemd {
 	t.Helper()
-	return startSystemd(t, nil, "", systemdScript)
+	s := &Systemd{TB: t}
+	t.Cleanup(s.end)
+	s.start(nil, "", nil, systemdScript)
+	return s
 }
 
-// startSystemd runs a script that execs systemd, in the network of a site.
-func startSystemd(t testing.TB, place *Place, site, script string, args ...string) *Systemd {
+func (s *Systemd) end() {
+	if s.kill != nil {
+		s.kill()
+		s.kill = nil
+	}
+}
+
+// joinControllers puts the shell into a new group of each hierarchy of cgroup v1 that it is given.
+const joinControllers = `while [ "$1" != -- ]; do
+	mkdir "$1"
+	for file in cpuset.cpus cpuset.mems; do # a new group may use none
+		if [ -e "$1/$file" ]; then cat "$1/../$file" >"$1/$file"; fi
+	done
+	echo $$ >"$1/cgroup.procs"
+	shift
+done
+shift
+exec "$@"`
+
+// start runs a script that execs systemd, in the network of a site. It gets a group of its own in
+// cgroup v2, and in these hierarchies of v1.
+func (s *Systemd) start(place *Place, site string, hierarchies []string, script string, args ...string) {
+	t := s.TB
 	t.Helper()
 	const program = "/usr/lib/systemd/systemd"
 	top := cgroup2(t)
@@ -48,16 +74,21 @@ func startSystemd(t testing.TB, place *Place, site, script string, args ...strin
 	if err != nil {
 		t.Fatal(err)
 	}
-	log := filepath.Join(t.TempDir(), "systemd.log")
-	out, err := os.Create(log)
+	out, err := os.CreateTemp("", "twok-systemd-")
 	if err != nil {
 		t.Fatal(err)
 	}
+	log := out.Name()
 	dir, err := os.Open(group)
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command("unshare", "--pid", "--fork", "--kill-child", "--mount", "--mount-proc", "--cgroup", "--uts", "--ipc",
+	cmd := exec.Command("sh", "-ec", joinControllers, "sh")
+	groups := []string{group}
+	for _, h := range hierarchies {
+		groups = append(groups, filepath.Join(h, filepath.Base(group)))
+	}
+	cmd.Args = append(append(cmd.Args, groups[1:]...), "--", "unshare", "--pid", "--fork", "--kill-child", "--mount", "--mount-proc", "--cgroup", "--uts", "--ipc",
 		"sh", "-ec", script, program)
 	cmd.Args = append(cmd.Args, args...)
 	cmd.Stdout, cmd.Stderr = out, out
@@ -65,8 +96,8 @@ func startSystemd(t testing.TB, place *Place, site, script string, args ...strin
 	if err := place.in(site, cmd.Start); err != nil {
 		t.Fatal(err)
 	}
-	s := &Systemd{TB: t}
-	t.Cleanup(func() {
+	s.pid = 0
+	s.kill = func() {
 		if err := cmd.Process.Kill(); err != nil { // this kills systemd, and so all of its units
 			t.Error(err)
 		}
@@ -75,19 +106,29 @@ func startSystemd(t testing.TB, place *Place, site, script string, args ...strin
 		}
 		out.Close()
 		dir.Close()
-		Until(t, "the control groups of systemd are removed", func() bool { return removeGroups(group) })
+		for _, group := range groups {
+			Until(t, "the control groups of systemd are removed", func() bool { return removeGroups(group) })
+		}
 		if b, err := os.ReadFile(log); err == nil && t.Failed() {
 			t.Logf("systemd: %s", b)
 		}
-	})
+		if err := os.Remove(log); err != nil {
+			t.Error(err)
+		}
+	}
 	Until(t, "systemd starts", func() bool {
 		b, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", cmd.Process.Pid))
 		if err == nil {
 			s.pid, _ = strconv.Atoi(strings.TrimSpace(string(b)))
 		}
-		return s.pid != 0 && s.command("is-system-running").Run() == nil
+		return s.pid != 0 && s.hasBooted()
 	})
-	return s
+}
+
+// hasBooted also holds if a unit has failed, as one may on a machine that boots again.
+func (s *Systemd) hasBooted() bool {
+	state, _ := s.command("is-system-running").Output() // it fails unless the state is "running"
+	return string(state) == "running\n" || string(state) == "degraded\n"
 }
 
 // cgroup2 returns the mount point of cgroup v2.

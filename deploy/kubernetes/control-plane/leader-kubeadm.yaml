@@ -18,16 +18,15 @@ spec:
       imagePullPolicy: IfNotPresent
       args: [leader]
       env:
-        # The address that kubeadm advertises. Write it here if the kubelet has another --node-ip,
-        # and put brackets around $(NODE_IP) below if it is an IPv6 address.
+        # The address that kubeadm advertises. Write it here if the kubelet has another --node-ip.
         - {name: NODE_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
         - {name: TWOK_CONFIG_DIR, value: /etc/twok/leader}
         - {name: TWOK_HEALTH_LISTEN, value: ":7381"}
-        - {name: TWOK_CLIENT_URL, value: "https://127.0.0.1:2379"}
+        - {name: TWOK_CLIENT_URL, value: "https://[$(NODE_IP)]:2379"}
         - {name: TWOK_CLIENT_CERT, value: /etc/kubernetes/pki/etcd/healthcheck-client.crt}
         - {name: TWOK_CLIENT_KEY, value: /etc/kubernetes/pki/etcd/healthcheck-client.key}
         - {name: TWOK_CLIENT_CA, value: /etc/kubernetes/pki/etcd/ca.crt}
-        - {name: TWOK_PEER_URL, value: "https://$(NODE_IP):2380"}
+        - {name: TWOK_PEER_URL, value: "https://[$(NODE_IP)]:2380"}
         - {name: TWOK_PEER_CERT, value: /etc/kubernetes/pki/etcd/peer.crt}
         - {name: TWOK_PEER_KEY, value: /etc/kubernetes/pki/etcd/peer.key}
         - {name: TWOK_PEER_CA, value: /etc/kubernetes/pki/etcd/ca.crt}

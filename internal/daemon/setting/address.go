@@ -7,6 +7,9 @@ import (
 
 var schemes = regexp.MustCompile(`(?i)https?://`)
 
+// bracketedIPv4 comes from a manifest that writes [$(NODE_IP)], to fit both address families.
+var bracketedIPv4 = regexp.MustCompile(`\[(\d+(?:\.\d+){3})\]`)
+
 // EtcdURLs normalizes a list of etcd's addresses. It drops a user and a password, which etcd does
 // not take from a URL, so that nothing can print them.
 func EtcdURLs(list string) string {
@@ -19,7 +22,7 @@ func EtcdURLs(list string) string {
 	}
 	urls := strings.Fields(strings.ReplaceAll(strings.Join(parts, "://"), ",", " "))
 	for i, url := range urls {
-		urls[i] = strings.TrimRight(url, "/")
+		urls[i] = bracketedIPv4.ReplaceAllString(strings.TrimRight(url, "/"), "$1")
 	}
 	return strings.Join(urls, ",")
 }

@@ -150,6 +150,9 @@ type Config struct {
 	// Forward are the agent's signals that Run passes on to etcd in supervise mode, SIGHUP
 	// and SIGUSR1 say. SIGTERM and SIGINT are the caller's, by ctx.
 	Forward []os.Signal
+	// Runtime is the endpoint of the container runtime that runs etcd in signal mode. With it, the
+	// kubelet's back-off does not delay a Start.
+	Runtime string
 	// Logger gets starts, ends, adoptions and escalations; nil: none.
 	Logger *zap.Logger
 }

@@ -96,9 +96,16 @@ func (t *tracker) setExited() {
 type external struct {
 	*tracker
 	unit string // the systemd unit of the etcd that Stop ended, until Start; under tracker.mu
+	// wanted is when Start was called, and zero after Stop; under tracker.mu.
+	wanted time.Time
 }
 
 func (s *external) Run(ctx context.Context) error {
+	var background sync.WaitGroup
+	defer background.Wait()
+	if s.cfg.Runtime != "" {
+		background.Go(func() { s.endBackOffs(ctx) })
+	}
 	var last StartID
 	for {
 		wait := s.cfg.PollInterval
@@ -126,6 +133,9 @@ func (s *external) Process() Process {
 }
 
 func (s *external) Stop(ctx context.Context) error {
+	s.mu.Lock()
+	s.wanted = time.Time{}
+	s.mu.Unlock()
 	ps, err := s.finder.scan()
 	if err != nil {
 		return fmt.Errorf("stop etcd: %w", err)
@@ -151,6 +161,7 @@ func (s *external) Start(ctx context.Context) error {
 	s.mu.Lock()
 	unit := s.unit
 	s.unit = ""
+	s.wanted = time.Now()
 	s.mu.Unlock()
 	if unit == "" {
 		return nil

@@ -134,7 +134,8 @@ func removeFiles(log io.Writer, paths []string) error {
 			return err
 		}
 		fmt.Fprintln(log, "removed", path)
-		if dir := filepath.Dir(path); strings.HasSuffix(dir, ".service.d") {
+		if dir := filepath.Dir(path); below(dir, UnitDir, "/run/systemd/system") &&
+			strings.HasSuffix(dir, ".d") {
 			if err := os.Remove(dir); err != nil && !errors.Is(err, syscall.ENOTEMPTY) {
 				return err
 			}

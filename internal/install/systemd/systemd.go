@@ -24,6 +24,17 @@ func Booted() bool {
 	return err == nil
 }
 
+// IsShuttingDown says whether the machine is on its way to a reboot or to power-off.
+func IsShuttingDown(ctx context.Context) (bool, error) {
+	state, err := output(ctx, "systemctl", "show", "--property=SystemState", "--value")
+	return strings.TrimSpace(state) == "stopping", err
+}
+
+// Restart restarts a unit.
+func Restart(ctx context.Context, log io.Writer, unit string) error {
+	return systemctl(ctx, log, "restart", unit)
+}
+
 // State is what systemd says of a unit.
 type State struct {
 	Loaded      bool

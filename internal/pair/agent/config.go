@@ -52,6 +52,8 @@ type Config struct {
 	Live       bool // a takeover leaves etcd running where it can (P30)
 	// AnnouncedStarts says that etcd's unit runs twok announce-start before each start (P27).
 	AnnouncedStarts bool
+	// ContainerRuntime is the endpoint at which the kubelet's back-off for etcd is ended; empty: none.
+	ContainerRuntime string
 	// PrivateVariables names the variables that a supervised etcd does not get; nil: not given.
 	PrivateVariables *string
 	TraceFile        string // becomes Trace

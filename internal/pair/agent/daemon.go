@@ -32,7 +32,10 @@ type Daemon struct {
 	process  daemon.Process
 	etcd     *etcdsettings.Follower
 	warnings []etcdsettings.Problem // about the environment, which no reload changes
-	trace    *os.File               // nil without --trace
+	// startsEtcd says that a supervised etcd waits for this configuration, so that a refusal would keep
+	// it down. It holds for the first one alone.
+	startsEtcd bool
+	trace      *os.File // nil without --trace
 
 	// agent is nil while no etcd has run on this machine and no data directory was given, because an
 	// agent needs that directory. found is closed when it is set, and waiting is the status until
@@ -49,7 +52,7 @@ func newDaemon(cfg Config, p daemon.Process) *Daemon {
 	}
 	// With arguments the agent supervises etcd. Otherwise somebody else runs it.
 	etcd := &etcdsettings.Follower{LoadSaved: SavedEtcdSettings, Config: etcdprocess.Config{
-		DataDir: cfg.Given.DataDir, Argv: p.Args, Logger: p.Log,
+		DataDir: cfg.Given.DataDir, Argv: p.Args, Logger: p.Log, Runtime: cfg.ContainerRuntime,
 		Env: etcdsettings.Without(os.Environ(), private),
 		// Not SIGHUP: it would end etcd, as a hang-up ends the agent.
 		Forward: []os.Signal{syscall.SIGUSR1, syscall.SIGUSR2},
@@ -70,7 +73,10 @@ func NewDaemon(ctx context.Context, cfg Config, p daemon.Process) (*Daemon, erro
 	for _, warning := range cfg.Warnings {
 		p.Log.Warn(warning.What, zap.String("remedy", warning.Remedy))
 	}
-	if err := d.Reload(ctx, cfg); err != nil {
+	d.startsEtcd = len(p.Args) > 0
+	err := d.Reload(ctx, cfg)
+	d.startsEtcd = false
+	if err != nil {
 		return nil, errors.Join(permissionHint(err), d.closeTrace())
 	}
 	return d, nil
@@ -151,7 +157,11 @@ func (d *Daemon) makeAgent(cfg Config) error {
 func (d *Daemon) complete(ctx context.Context, cfg Config) (Config, error) {
 	log := d.process.Log
 	onError := func(err error) { log.Warn("certificates that cannot be read again", zap.Error(err)) }
-	store, err := stores.OpenFlag(cfg.ArbiterName, onError) // first, for it needs no etcd
+	open := stores.OpenFlag
+	if d.startsEtcd {
+		open = stores.OpenOrLater
+	}
+	store, err := open(cfg.ArbiterName, onError) // first, for it needs no etcd
 	if err != nil {
 		return cfg, err
 	}

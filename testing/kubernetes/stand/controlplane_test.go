@@ -114,7 +114,7 @@ etcd: {local: {imageTag: %s}}
 		p.must(os.WriteFile(manifest, []byte(both), 0o600))
 		for name, text := range map[string]string{
 			"settings/arbiter": p.url, "settings/mode": "enforce",
-			"settings/trace": "/var/lib/etcd/trace", "token": string(token), "cert.pem": string(cert),
+			"settings/trace": "/var/lib/etcd/trace", "token": string(token), "ca.pem": string(cert),
 		} {
 			p.must(os.MkdirAll(filepath.Dir(in("twok/"+name)), 0o700))
 			p.must(os.WriteFile(in("twok/"+name), []byte(text), 0o600))

@@ -20,22 +20,18 @@ spec:
   containers:
     - name: etcd
       env:
-        # The address that kubeadm advertises. Write it here if the kubelet has another --node-ip.
-        - {name: NODE_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
         - {name: TWOK_CONFIG_DIR, value: /etc/twok/settings}
         - {name: TWOK_DATA_DIR, value: /var/lib/etcd}
         - {name: TWOK_HEALTH_LISTEN, value: ":7380"}
-        - {name: TWOK_CLIENT_URL, value: "https://127.0.0.1:2379"}
         - {name: TWOK_CLIENT_CERT, value: /etc/kubernetes/pki/etcd/healthcheck-client.crt}
         - {name: TWOK_CLIENT_KEY, value: /etc/kubernetes/pki/etcd/healthcheck-client.key}
         - {name: TWOK_CLIENT_CA, value: /etc/kubernetes/pki/etcd/ca.crt}
-        - {name: TWOK_PEER_URL, value: "https://$(NODE_IP):2380"}
         - {name: TWOK_PEER_CERT, value: /etc/kubernetes/pki/etcd/peer.crt}
         - {name: TWOK_PEER_KEY, value: /etc/kubernetes/pki/etcd/peer.key}
         - {name: TWOK_PEER_CA, value: /etc/kubernetes/pki/etcd/ca.crt}
         # For `twok arbiter serve`. docs/arbiters has those of the other stores.
         - {name: TWOK_ARBITER_TOKEN_FILE, value: /etc/twok/token}
-        - {name: TWOK_ARBITER_CA_FILE, value: /etc/twok/cert.pem}
+        - {name: TWOK_ARBITER_CA_FILE, value: /etc/twok/ca.pem}
       # A restart helps no member that waits for its link, so these two ask the agent and not etcd.
       livenessProbe:
         httpGet: {host: 127.0.0.1, path: /livez, port: 7380, scheme: HTTP}

@@ -1,0 +1,219 @@
+package kubeadm
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"time"
+
+	"sigs.k8s.io/yaml"
+
+	"twok/internal/textfile"
+)
+
+// This file makes the apiservers leave the Service default/kubernetes to the publishers, and back.
+
+const (
+	apiserverName  = "kube-apiserver"
+	reconcilerName = "endpoint-reconciler-type"
+	reconcilerFlag = "--" + reconcilerName + "=none"
+
+	kubeadmConfigPath = systemPath + "/configmaps/kubeadm-config"
+	kubeadmConfigKey  = "ClusterConfiguration"
+	servicePath       = "/api/v1/namespaces/default/services/kubernetes"
+	// distributionAnnotation says that twok has set the Service's trafficDistribution.
+	distributionAnnotation = "twok/traffic-distribution"
+)
+
+var (
+	programLine = regexp.MustCompile(`(?m)^([ \t]*- )["']?kube-apiserver["']?[ \t]*(\r?\n)`)
+	flagLine    = regexp.MustCompile(`(?m)^[ \t]*- ["']?` + reconcilerFlag + `["']?[ \t]*\r?\n`)
+)
+
+// manifestWithFlag adds or removes the flag's line, and leaves all other lines as they are.
+func manifestWithFlag(manifest []byte, on bool) ([]byte, error) {
+	edited := flagLine.ReplaceAll(manifest, nil)
+	if on {
+		edited = programLine.ReplaceAll(edited, []byte("${0}${1}"+reconcilerFlag+"${2}"))
+	}
+	pod, err := parseStaticPod(edited)
+	if err != nil {
+		return nil, err
+	}
+	if value := pod.flag(reconcilerName); on && value != "none" && value != "" {
+		return nil, fmt.Errorf("it has --%s=%s", reconcilerName, value)
+	}
+	if slices.Contains(pod.command, reconcilerFlag) != on {
+		return nil, errors.New("its command does not have one word on each line, as kubeadm writes it")
+	}
+	return edited, nil
+}
+
+// editedManifest is the node's manifest of the apiserver, with or without the flag.
+func editedManifest(n node, on bool) ([]byte, error) {
+	text, err := textfile.ReadBytes(n.apiserver.path)
+	if err != nil {
+		return nil, err
+	}
+	text, err = manifestWithFlag(text, on)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", n.apiserver.path, err)
+	}
+	return text, nil
+}
+
+// setFlag changes the manifest, and waits until the apiserver that follows from it is ready.
+func setFlag(ctx context.Context, on bool, timeout time.Duration, log io.Writer) error {
+	n, err := readNode() // kubeadm may have written the manifest meanwhile
+	if err != nil {
+		return err
+	}
+	if !n.isControlPlane() {
+		return errors.New("this node has no manifest of an apiserver")
+	}
+	if slices.Contains(n.apiserver.command, reconcilerFlag) != on {
+		text, err := editedManifest(n, on)
+		if err != nil {
+			return err
+		}
+		if err := rewrite(n.apiserver.path, text); err != nil {
+			return err
+		}
+	}
+	return await(ctx, timeout, log, "the apiserver to restart", func() error {
+		ps, err := readProcesses()
+		if err != nil {
+			return err
+		}
+		p := ps.find(apiserverName)
+		if p.pid == 0 || slices.Contains(p.argv, reconcilerFlag) != on {
+			return errors.New("none runs with the new manifest")
+		}
+		return ownAPIServer(n).ready(ctx)
+	})
+}
+
+// setClusterFlag puts the flag into kubeadm's configuration, from which `kubeadm upgrade` and
+// `join` write the manifest, or takes it out.
+func setClusterFlag(ctx context.Context, a api, on bool) error {
+	return retryConflicts(func() error {
+		config, err := get[configMap](ctx, a, kubeadmConfigPath)
+		if err != nil {
+			return err
+		}
+		text, err := configurationWithFlag(config.Data[kubeadmConfigKey], on)
+		if err != nil {
+			return fmt.Errorf("the ConfigMap kube-system/kubeadm-config: %w", err)
+		}
+		if text == config.Data[kubeadmConfigKey] {
+			return nil
+		}
+		p := patchOf(config.Metadata)
+		p.Data = map[string]string{kubeadmConfigKey: text}
+		return a.patch(ctx, kubeadmConfigPath, p)
+	})
+}
+
+// fields are those of an object, of which only some are understood.
+type fields map[string]json.RawMessage
+
+// configurationWithFlag edits a ClusterConfiguration. The result has its keys in order, as kubeadm
+// writes it.
+func configurationWithFlag(text string, on bool) (string, error) {
+	var config fields
+	if err := yaml.Unmarshal([]byte(text), &config); err != nil {
+		return "", err
+	}
+	if config == nil {
+		return "", errors.New("it has no " + kubeadmConfigKey)
+	}
+	apiServer := fields{}
+	if err := decode(config["apiServer"], &apiServer); err != nil {
+		return "", err
+	}
+	edit := editArgList
+	if string(config["apiVersion"]) == `"kubeadm.k8s.io/v1beta3"` {
+		edit = editArgMap
+	}
+	args, changed, err := edit(apiServer["extraArgs"], on)
+	if err != nil || !changed {
+		return text, err
+	}
+	apiServer["extraArgs"] = args
+	if string(args) == "[]" || string(args) == "{}" {
+		delete(apiServer, "extraArgs")
+	}
+	config["apiServer"], err = json.Marshal(apiServer)
+	if err != nil {
+		return "", err
+	}
+	edited, err := yaml.Marshal(config)
+	return string(edited), err
+}
+
+// decode leaves the value as it is if the field is missing.
+func decode[T any](field json.RawMessage, value *T) error {
+	if field == nil || string(field) == "null" {
+		return nil
+	}
+	return json.Unmarshal(field, value)
+}
+
+func editArgList(field json.RawMessage, on bool) (_ json.RawMessage, changed bool, err error) {
+	type arg struct {
+		Name  string `json:"name"`
+		Value string `json:"value"`
+	}
+	var args []arg
+	flag := arg{Name: reconcilerName, Value: "none"}
+	if err := decode(field, &args); err != nil || slices.Contains(args, flag) == on {
+		return nil, false, err
+	}
+	args = slices.DeleteFunc(args, func(a arg) bool { return a.Name == flag.Name })
+	if on {
+		args = append(args, flag)
+	}
+	field, err = json.Marshal(args)
+	return field, true, err
+}
+
+func editArgMap(field json.RawMessage, on bool) (_ json.RawMessage, changed bool, err error) {
+	args := map[string]string{}
+	if err := decode(field, &args); err != nil || (args[reconcilerName] == "none") == on {
+		return nil, false, err
+	}
+	delete(args, reconcilerName)
+	if on {
+		args[reconcilerName] = "none"
+	}
+	field, err = json.Marshal(args)
+	return field, true, err
+}
+
+// setTrafficDistribution lets Cilium follow the zone hints. A value that a person has set stays.
+func setTrafficDistribution(ctx context.Context, a api, on bool) error {
+	return retryConflicts(func() error {
+		service, err := get[struct {
+			Metadata objectMeta
+			Spec     struct{ TrafficDistribution string }
+		}](ctx, a, servicePath)
+		if err != nil {
+			return err
+		}
+		value := ""
+		switch {
+		case on && service.Spec.TrafficDistribution == "":
+			value = "PreferClose"
+		case on, service.Metadata.Annotations[distributionAnnotation] == "":
+			return nil
+		}
+		p := patchOf(service.Metadata)
+		p.Spec = map[string]*string{"trafficDistribution": orNil(value)}
+		p.annotate(distributionAnnotation, value)
+		return a.patch(ctx, servicePath, p)
+	})
+}

@@ -1,0 +1,214 @@
+package kubeadm
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"twok/internal/daemon/check"
+	"twok/internal/ui"
+)
+
+// installCommand mends whatever kubeadm or a person has undone.
+const installCommand = "twok kubeadm install"
+
+// nodesCheck is about the other nodes, so a node does not report it as its own.
+const nodesCheck = "nodes"
+
+func passed(format string, args ...any) check.Result {
+	return check.Result{State: check.OK, Detail: fmt.Sprintf(format, args...)}
+}
+
+func warned(detail, remedy string) check.Result {
+	return check.Result{State: check.Warning, Detail: detail, Remedy: remedy}
+}
+
+func failed(detail, remedy string) check.Result {
+	return check.Result{State: check.Refused, Detail: detail, Remedy: remedy}
+}
+
+func unknown(detail, remedy string) check.Result {
+	return check.Result{State: check.NotChecked, Detail: detail, Remedy: remedy}
+}
+
+// evaluate runs the checks that apply to this node. docs/kubernetes.md lists them.
+func evaluate(f *facts) (results []check.Result) {
+	add := func(name string, r check.Result) {
+		r.Name = name
+		results = append(results, r)
+	}
+	add("api", evaluateAPI(f))
+	add("proxy", evaluateService(f.proxy, "it has a ready apiserver"))
+	for _, c := range f.clients {
+		add(c.check, evaluateClient(c))
+	}
+	add(kubeProxyName, evaluateKubeProxy(f))
+	add("other-clients", evaluateOtherClients(f))
+	if f.node.isControlPlane() {
+		add("apiserver", evaluateAPIServer(f))
+		add("etcd", evaluateEtcd(f))
+		add("endpoints", evaluateEndpoints(f))
+	}
+	add("watcher", evaluateService(f.watcher, "it runs"))
+	add(nodesCheck, evaluateNodes(f))
+	return results
+}
+
+func evaluateAPI(f *facts) check.Result {
+	if f.apiErr != nil {
+		return failed(ui.OneLine(f.apiErr.Error()), ui.HintOf(f.apiErr))
+	}
+	return passed("it answers")
+}
+
+func evaluateAPIServer(f *facts) check.Result {
+	if f.apiserverErr != nil {
+		return failed("this node's apiserver is not ready: "+ui.OneLine(f.apiserverErr.Error()),
+			"mend its etcd first; do not stop another control-plane node meanwhile")
+	}
+	return passed("it is ready")
+}
+
+func evaluateService(s serviceFacts, works string) check.Result {
+	switch {
+	case !s.isPresent():
+		return failed("it is not installed", installCommand)
+	case s.problem != "":
+		return failed(s.problem, s.remedy)
+	case s.inPod:
+		return passed("%s, in a pod", works)
+	}
+	return passed("%s", works)
+}
+
+func evaluateClient(c clientFacts) check.Result {
+	switch {
+	case !c.server.isProxy():
+		return failed(fmt.Sprintf("%s names %s, and not the proxy", c.kubeconfig, c.server.URL),
+			installCommand)
+	case c.route == direct:
+		return failed("it bypasses the proxy, because it has not restarted", installCommand)
+	case c.route == notRunning:
+		return failed("it does not run", "look at its log")
+	case c.route == notConnected:
+		return failed("it has no connection to the API", "mend the proxy, or look at its log")
+	}
+	return passed("it is connected to the proxy")
+}
+
+func evaluateKubeProxy(f *facts) check.Result {
+	config := f.cluster.kubeProxy
+	lacking := f.cluster.withoutProxy()
+	switch {
+	case f.apiErr != nil:
+		return unknown("the API does not answer", "")
+	case config == nil:
+		return passed("the cluster has none")
+	case !config.server.isProxy() && len(lacking) > 0:
+		return failed("its ConfigMap names "+config.server.URL+" until every node has the proxy",
+			installCommand+", on "+listNames(lacking))
+	case !config.server.isProxy() && !f.node.isControlPlane():
+		return failed("its ConfigMap names "+config.server.URL+" until every node has the proxy",
+			"twok kubeadm check, on a control-plane node, names those that lack it")
+	case !config.server.isProxy():
+		return failed("its ConfigMap names "+config.server.URL+", as after kubeadm upgrade",
+			"wait some seconds for the watcher")
+	case f.kubeProxy == direct:
+		return failed("it bypasses the proxy, because it has not restarted",
+			"wait some seconds for the watcher; else "+installCommand)
+	case f.kubeProxy != throughProxy:
+		return failed("it has no connection to the API, or does not run", "look at its pod")
+	}
+	return passed("it is connected to the proxy")
+}
+
+func evaluateOtherClients(f *facts) check.Result {
+	if len(f.otherClients) > 0 {
+		return warned("these programs bypass the proxy: "+ui.Printable(listNames(f.otherClients)),
+			"give them the server "+proxyServer.URL+" with the name "+proxyServer.Name)
+	}
+	return passed("no other program of this node is connected to an apiserver")
+}
+
+func evaluateEtcd(f *facts) check.Result {
+	if f.node.etcd == nil {
+		return warned("etcd is external",
+			"run `twok service install agent` beside two members, or `leader` beside more")
+	}
+	present := f.presentGuard()
+	switch wanted := decideGuard(f.voters, present); {
+	case wanted == noGuard && f.etcdErr != nil:
+		return failed(ui.OneLine(f.etcdErr.Error()), "look at etcd's log")
+	case wanted == noGuard:
+		return warned("etcd has one member, which nothing can replace",
+			"join a second control-plane node, and run "+installCommand+" --arbiter URL on both")
+	case wanted == agentGuard && present != agentGuard:
+		return failed("etcd has two voters and no agent", installCommand+" --arbiter URL")
+	case wanted == leaderGuard && present == agentGuard && f.agent.inPod:
+		return failed(fmt.Sprintf("etcd has %d voters, and still the agent of a pair", f.voters),
+			"take the patches out of etcd.yaml as docs/kubernetes.md says, then "+installCommand)
+	case wanted == leaderGuard && present != leaderGuard:
+		return failed(fmt.Sprintf("etcd has %d voters, which need twok leader", f.voters),
+			installCommand)
+	case wanted == leaderGuard:
+		return evaluateService(f.leader, fmt.Sprintf("twok leader runs beside %d voters", f.voters))
+	case f.agent.problem == "" && f.voters < 2:
+		return failed("this member leads alone, and has the only copy of the newest writes",
+			"bring the other control-plane node back; `twok status` says what it waits for")
+	case f.agent.problem == "" && f.node.stopsPodsFirst && !f.agent.inPod:
+		return warned("the agent is armed, but the kubelet's shutdownGracePeriod ends etcd before "+
+			"it can hand over", "run `systemctl stop kubelet` before a reboot")
+	}
+	return evaluateService(f.agent, "the agent is armed")
+}
+
+func evaluateEndpoints(f *facts) check.Result {
+	hasFlag := slices.Contains(f.node.apiserver.command, reconcilerFlag)
+	switch {
+	case !f.publisher.isPresent() && (hasFlag || len(f.cluster.publishing()) > 0):
+		return failed("this apiserver has no publisher", installCommand+" --endpoints")
+	case !f.publisher.isPresent():
+		return warned("pods use the apiservers of all zones, and a dead one for some more seconds",
+			installCommand+" --endpoints, on each control-plane node")
+	case f.state.Endpoints == endpointsFailed:
+		return failed("the apiserver did not come up with "+reconcilerFlag+", which was taken back",
+			"see journalctl -u twok-kubeadm; "+installCommand+" tries again")
+	case f.state.Endpoints == endpointsPublishing:
+		if what := flagWaitsFor(f.cluster, f.node.name); what != "" && f.apiErr == nil {
+			return failed("zones are off: the apiserver's restart waits for "+what,
+				installCommand+" --endpoints, on each node that lacks it")
+		}
+		return failed("zones are off until the apiserver has restarted", "wait for the watcher")
+	case f.state.Endpoints == endpointsOn && !hasFlag:
+		return failed("the apiserver's manifest has lost "+reconcilerFlag, installCommand)
+	}
+	return evaluateService(f.publisher, "pods use the apiserver of their zone")
+}
+
+func evaluateNodes(f *facts) check.Result {
+	c := f.cluster
+	if len(c.nodes) == 0 && f.node.isControlPlane() {
+		return unknown("the API does not answer", "")
+	}
+	if len(c.nodes) == 0 {
+		return unknown("a worker may not read the other nodes",
+			"twok kubeadm check, on a control-plane node")
+	}
+	var failing []string
+	for _, n := range c.nodes {
+		if n.name != f.node.name && n.ready && len(n.report.Failed) > 0 {
+			failing = append(failing, fmt.Sprintf("%s (%s)", n.name, strings.Join(n.report.Failed, ", ")))
+		}
+	}
+	notReady := c.names(func(n clusterNode) bool { return !n.ready })
+	switch {
+	case len(c.withoutProxy()) > 0:
+		return failed("twok is not installed on "+listNames(c.withoutProxy()),
+			installCommand+" there; delete a Node that is gone for good")
+	case len(failing) > 0:
+		return failed("checks fail on "+ui.Printable(listNames(failing)), "twok kubeadm check, there")
+	case len(notReady) > 0:
+		return warned("not ready, so their reports are old: "+listNames(notReady), "bring them back")
+	}
+	return passed("all %d are protected", len(c.nodes))
+}

@@ -1,0 +1,206 @@
+package kubeadm
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"twok/internal/endpoints"
+	"twok/internal/install"
+	"twok/internal/pair/agent"
+	"twok/internal/pair/clientport"
+	"twok/internal/ui"
+)
+
+// facts are all that the checks and the plans know.
+type facts struct {
+	node  node
+	state *state
+
+	cluster cluster
+	apiErr  error // why cluster is empty
+
+	clients   []clientFacts
+	kubeProxy route
+	// otherClients are programs that connect to an apiserver directly. Only Check looks for them.
+	otherClients []string
+
+	proxy, agent, leader, publisher, watcher serviceFacts
+
+	// On a control-plane node:
+	voters       int // of etcd; zero if it does not answer
+	etcdErr      error
+	apiserverErr error // why the own one is not ready
+	apiserverPID int
+}
+
+type clientFacts struct {
+	client
+	server server // in its kubeconfig
+	route  route
+}
+
+// serviceFacts are about a command of twok on this node.
+type serviceFacts struct {
+	hasUnit bool
+	inPod   bool   // a person has set it up from the shipped manifests
+	problem string // why it does not do its work; empty if it does
+	remedy  string
+}
+
+func (s serviceFacts) isPresent() bool { return s.hasUnit || s.inPod }
+
+// presentGuard prefers the agent, which a node has beside the leader only while it changes over.
+func (f *facts) presentGuard() guard {
+	switch {
+	case f.agent.isPresent():
+		return agentGuard
+	case f.leader.isPresent():
+		return leaderGuard
+	}
+	return noGuard
+}
+
+// gather reads the node and the cluster. Its error is about this machine's own files. The client is
+// open unless the facts have an apiErr.
+func gather(ctx context.Context) (f *facts, a api, err error) {
+	f = &facts{}
+	f.node, err = readNode()
+	if err != nil {
+		return nil, a, err
+	}
+	f.state, err = readState()
+	if err != nil {
+		return nil, a, err
+	}
+	if err := f.readClients(); err != nil {
+		return nil, a, err
+	}
+	a, f.apiErr = connect(ctx, f.node)
+	if f.apiErr == nil {
+		f.cluster, f.apiErr = readCluster(ctx, a, f.node)
+	}
+	if f.apiErr != nil {
+		a.close()
+	}
+	f.readServices(ctx)
+	if f.node.isControlPlane() {
+		f.apiserverErr = ownAPIServer(f.node).ready(ctx)
+	}
+	if f.node.etcd != nil {
+		f.voters, f.etcdErr = countVoters(ctx, *f.node.etcd)
+	}
+	return f, a, nil
+}
+
+func (f *facts) readClients() error {
+	ps, err := readProcesses()
+	if err != nil {
+		return err
+	}
+	for _, c := range clients {
+		if !c.runsHere() {
+			continue
+		}
+		s, err := readServer(c.kubeconfig)
+		if err != nil {
+			return err
+		}
+		f.clients = append(f.clients, clientFacts{c, s, ps.routeOf(ps.find(c.program))})
+	}
+	f.kubeProxy = ps.routeOf(ps.find(kubeProxyName))
+	f.apiserverPID = ps.find(apiserverName).pid
+	return nil
+}
+
+// findOtherClients reads the sockets of every process, which is too much for each round of a
+// watcher.
+func (f *facts) findOtherClients(ctx context.Context, a api) error {
+	servers, err := readAPIServers(ctx, a, f.node)
+	if err != nil {
+		return err
+	}
+	for _, former := range f.state.Kubeconfigs {
+		servers = append(servers, resolve(ctx, former)...)
+	}
+	if config := f.cluster.kubeProxy; config != nil && config.former != nil {
+		servers = append(servers, resolve(ctx, *config.former)...) // the controlPlaneEndpoint
+	}
+	ps, err := readProcesses()
+	f.otherClients = ps.otherClients(servers)
+	return err
+}
+
+func (f *facts) readServices(ctx context.Context) {
+	read := func(svc install.Service, inPod bool, route string, explain func([]byte) (string, string),
+	) serviceFacts {
+		s := serviceFacts{hasUnit: svc.IsInstalled(), inPod: inPod || f.node.inPod[svc.Name]}
+		if !s.isPresent() {
+			return s
+		}
+		switch status, body, err := svc.Ask(ctx, route); {
+		case err != nil && s.inPod:
+			s.problem = "its pod does not answer: " + err.Error()
+			s.remedy = "look at the pod's log"
+		case err != nil:
+			s.problem = "it does not answer: " + err.Error()
+			s.remedy = installCommand
+		case status != http.StatusOK:
+			s.problem, s.remedy = explain(body)
+			s.problem = ui.Printable(ui.OneLine(cmp.Or(s.problem, http.StatusText(status))))
+			s.remedy = ui.Printable(cmp.Or(s.remedy, "journalctl -u "+svc.UnitName()))
+		}
+		return s
+	}
+	plain := func(body []byte) (string, string) { return strings.TrimSpace(string(body)), "" }
+	f.proxy = read(install.Proxy(), false, "/readyz", plain)
+	f.leader = read(install.Leader(), false, "/readyz", plain)
+	f.watcher = read(install.KubeadmWatcher(), false, "/livez", plain)
+	f.agent = read(install.Agent(), false, "/health", explainAgent)
+	f.publisher = read(install.Endpoints(), f.cluster.publisherInPod, "/health", explainPublisher)
+}
+
+func explainAgent(health []byte) (problem, remedy string) {
+	var st agent.Status
+	if err := json.Unmarshal(health, &st); err != nil {
+		return "its /health is no agent's: " + err.Error(), ""
+	}
+	if len(st.Warnings) > 0 {
+		return "the agent's checks refuse: " + strings.Join(st.Warnings, ", "), "twok agent --check"
+	}
+	return "the agent is not armed: " + st.Reason, st.Remedy
+}
+
+func explainPublisher(health []byte) (problem, remedy string) {
+	var st endpoints.Status
+	if err := json.Unmarshal(health, &st); err != nil || len(st.Problems) == 0 {
+		return "the publisher is not ready", ""
+	}
+	return st.Problems[0].Detail, st.Problems[0].Remedy
+}
+
+// countVoters asks the local etcd, with the certificate that kubeadm also makes valid for clients.
+func countVoters(ctx context.Context, etcd staticPod) (voters int, err error) {
+	url, _, _ := strings.Cut(etcd.flag("listen-client-urls"), ",")
+	answers, err := clientport.Config{URLs: []string{url}, Cert: etcd.flag("cert-file"),
+		Key: etcd.flag("key-file"), CA: etcd.flag("trusted-ca-file")}.Survey(ctx)
+	if err == nil {
+		err = answers[0].Err
+	}
+	if err == nil && len(answers[0].Members) == 0 {
+		err = errors.New("it is a learner")
+	}
+	if err != nil {
+		return 0, fmt.Errorf("etcd at %s: %w", url, err)
+	}
+	for _, m := range answers[0].Members {
+		if !m.Learner {
+			voters++
+		}
+	}
+	return voters, nil
+}

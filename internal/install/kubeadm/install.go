@@ -1,0 +1,374 @@
+package kubeadm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"twok/internal/daemon"
+	"twok/internal/daemon/setting"
+	"twok/internal/endpoints"
+	"twok/internal/install"
+	"twok/internal/ui"
+)
+
+// InstallOptions say how a node is protected. A node ignores what is not for its kind.
+type InstallOptions struct {
+	// Agent and Leader are the settings of those services. The ones that were given are stored.
+	Agent, Leader setting.Set
+	Endpoints     bool
+	Witness       string        // the name of the node at the third site, or empty
+	Wait          time.Duration // for each step
+	Print         io.Writer     // not nil: the plan goes there, and nothing is changed
+	Log           io.Writer
+}
+
+// installer makes the plan of one Install.
+type installer struct {
+	plan
+	InstallOptions
+	*facts
+	api api
+}
+
+// Install protects this node. It can be repeated, and then mends what was undone.
+func Install(ctx context.Context, o InstallOptions) (Outcome, error) {
+	unlock, err := lock(ctx, o.Log)
+	if err != nil {
+		return Outcome{}, err
+	}
+	defer unlock()
+	f, a, err := gather(ctx)
+	if err != nil {
+		return Outcome{}, err
+	}
+	defer a.close()
+	if f.apiErr != nil {
+		return Outcome{}, f.apiErr
+	}
+	in := &installer{InstallOptions: o, facts: f, api: a,
+		plan: plan{nodeName: f.node.name, role: f.node.role()}}
+	fmt.Fprintf(o.Log, "%s is a %s node\n", in.nodeName, in.role)
+	for _, part := range []func(context.Context) error{
+		in.planProxy, in.planClients, in.planGuard, in.planPublisher, in.planWatcher,
+	} {
+		if err := part(ctx); err != nil {
+			return Outcome{}, err
+		}
+	}
+	in.sayWhatIsLeft()
+	if o.Print != nil {
+		return in.outcome(), in.print(o.Print)
+	}
+	return in.outcome(), in.run(ctx, o.Log)
+}
+
+// serviceStep installs a service. Its health endpoint listens on all addresses, as in the shipped
+// manifests, so that the cluster's Prometheus and `twok status` reach it.
+func (in *installer) serviceStep(ctx context.Context, svc install.Service, what string,
+	o install.Options) (step, error) {
+	_, port, err := net.SplitHostPort(svc.HealthListen)
+	if err != nil {
+		return step{}, err
+	}
+	defaults := map[string]string{"health-listen": ":" + port}
+	maps.Copy(defaults, o.Defaults)
+	o.Defaults = defaults
+	o.Wait = in.Wait
+	o.Log = in.Log
+	prepared, err := svc.Prepare(ctx, o)
+	if err != nil {
+		return step{}, err
+	}
+	isNew := !svc.IsInstalled() && !in.state.owns(svc)
+	return step{
+		what:  fmt.Sprintf("run %s, %s", svc.UnitName(), what),
+		print: prepared.Print,
+		check: prepared.Check,
+		do: func(ctx context.Context) error {
+			if isNew {
+				in.state.Services = append(in.state.Services, svc.Name)
+			}
+			if err := in.state.save(); err != nil {
+				return err
+			}
+			result, err := prepared.Apply(ctx)
+			if err == nil {
+				fmt.Fprintln(in.Log, result.Unit, "runs:", result.State)
+			}
+			return err
+		},
+		undo: func(ctx context.Context) error {
+			if err := prepared.Undo(ctx); err != nil || !isNew {
+				return err
+			}
+			return in.state.forget(svc)
+		},
+	}, nil
+}
+
+func (in *installer) planProxy(ctx context.Context) error {
+	if in.proxy.inPod {
+		in.say("The proxy's static pod stays as it is.")
+		return nil
+	}
+	listen, err := install.Proxy().Setting("listen")
+	if err != nil {
+		return err
+	}
+	if !slices.Contains([]string{"", proxyAddress, "0.0.0.0:7445", "[::]:7445", ":7445"}, listen) {
+		return ui.Hint(fmt.Errorf("%s has the proxy listen at %s, and kubeadm's nodes need it at %s",
+			install.Proxy().SettingsFile, listen, proxyAddress),
+			"run `twok service remove proxy --purge` first")
+	}
+	servers, err := readAPIServers(ctx, in.api, in.node)
+	if err != nil {
+		return err
+	}
+	var addresses []string
+	for _, s := range servers {
+		addresses = append(addresses, s.String())
+	}
+	s, err := in.serviceStep(ctx, install.Proxy(), "for "+strings.Join(addresses, " and "),
+		install.Options{Values: map[string]string{
+			"servers": strings.Join(addresses, ","), "kind": "apiserver", "discover": "true",
+			"cert": in.node.cert, "key": in.node.key, "ca": in.node.ca, "server-name": proxyServer.Name,
+		}})
+	in.add(s)
+	return err
+}
+
+func (in *installer) planClients(context.Context) error {
+	for _, c := range in.clients {
+		if c.server != proxyServer || c.route == direct {
+			in.add(in.clientStep(c))
+		}
+	}
+	if config := in.cluster.kubeProxy; config != nil && config.server.isProxy() &&
+		in.kubeProxy == direct {
+		in.add(step{what: "restart kube-proxy, so that it uses the proxy; Services keep working",
+			do: func(ctx context.Context) error {
+				return moveKubeProxy(ctx, in.api, in.node.name, proxyServer, in.Wait, in.Log)
+			}})
+	}
+	return nil
+}
+
+func (in *installer) clientStep(c clientFacts) step {
+	moved := false
+	return step{
+		what: fmt.Sprintf("let %s name the proxy, and restart %s; %s",
+			c.kubeconfig, c.program, c.restartEffect()),
+		do: func(ctx context.Context) error {
+			if err := through(c.kubeconfig, proxyServer).ready(ctx); err != nil {
+				return fmt.Errorf("%s does not work through the proxy: %w", c.kubeconfig, err)
+			}
+			if !c.server.isProxy() {
+				in.state.Kubeconfigs[c.kubeconfig] = c.server
+			}
+			if err := in.state.save(); err != nil {
+				return err
+			}
+			moved = true
+			return c.move(ctx, proxyServer, in.Wait, in.Log)
+		},
+		undo: func(ctx context.Context) error {
+			if !moved || c.server.isProxy() {
+				return nil
+			}
+			if err := c.move(ctx, c.server, max(in.Wait, restartTimeout), in.Log); err != nil {
+				return err
+			}
+			delete(in.state.Kubeconfigs, c.kubeconfig)
+			return in.state.save()
+		},
+	}
+}
+
+// planGuard installs the agent or the leader, and removes the other one.
+func (in *installer) planGuard(ctx context.Context) error {
+	switch {
+	case !in.node.isControlPlane():
+		return nil
+	case in.node.etcd == nil:
+		in.say("etcd is external: protect it on its own machines, with `twok service install`.")
+		return nil
+	case in.agent.inPod:
+		in.say("etcd.yaml has twok's patches, which stay as they are.")
+		return nil
+	case in.etcdErr != nil:
+		return ui.Hint(in.etcdErr, "wait until this node's etcd is a voter; `twok status` says why not")
+	}
+	switch decideGuard(in.voters, in.presentGuard()) {
+	case agentGuard:
+		return in.planAgent(ctx)
+	case leaderGuard:
+		return in.planLeader(ctx)
+	}
+	in.say("etcd has one member. Run this again when a second control-plane node has joined.")
+	return nil
+}
+
+func (in *installer) planAgent(ctx context.Context) error {
+	s, err := in.serviceStep(ctx, install.Agent(), "beside this member of a pair; etcd keeps running",
+		install.Options{Settings: in.Agent, Required: []string{"arbiter"},
+			Values: map[string]string{"data-dir": in.node.etcd.flag("data-dir")},
+			// Under a kubelet, and with kubeadm's corruption check, etcd's start takes many seconds.
+			Defaults: map[string]string{"takeover": "live"},
+			// The check refuses a member that is alone, whose agent is installed already.
+			SkipCheck: in.voters < 2})
+	if errors.As(err, new(install.MissingSetting)) {
+		return ui.Hint(ui.UsageError("etcd has two members, so this node needs --arbiter"),
+			"start a store at a third place with `twok service install arbiter`, and give its URL")
+	}
+	in.add(s)
+	in.planRetirement(install.Leader(), in.leader)
+	return err
+}
+
+func (in *installer) planLeader(ctx context.Context) error {
+	if in.leader.inPod {
+		in.say("The static pod of twok leader stays as it is.")
+	} else {
+		values := map[string]string{"data-dir": in.node.etcd.flag("data-dir")}
+		if strings.EqualFold(in.Witness, in.node.name) {
+			values["weight"] = "-1"
+		}
+		s, err := in.serviceStep(ctx, install.Leader(), fmt.Sprintf("beside %d voters", in.voters),
+			install.Options{Settings: in.Leader, Values: values})
+		if err != nil {
+			return err
+		}
+		in.add(s)
+	}
+	in.planRetirement(install.Agent(), in.agent)
+	return nil
+}
+
+// planRetirement removes the service for the other number of members. Its settings stay, for the
+// way back.
+func (in *installer) planRetirement(svc install.Service, f serviceFacts) {
+	if !f.hasUnit {
+		return
+	}
+	o := install.RemoveOptions{Log: in.Log}
+	in.add(step{
+		what:  fmt.Sprintf("remove %s, which is not for %d voters", svc.UnitName(), in.voters),
+		check: func(ctx context.Context) error { return svc.PrintRemove(ctx, o, io.Discard) },
+		do:    func(ctx context.Context) error { return svc.Remove(ctx, o) },
+		final: true,
+	})
+}
+
+func (in *installer) planPublisher(ctx context.Context) error {
+	wanted := in.Endpoints || in.state.Endpoints != endpointsOff || len(in.cluster.publishing()) > 0
+	switch {
+	case !wanted || !in.node.isControlPlane():
+		return nil
+	case in.publisher.inPod:
+		in.say("The DaemonSet twok-endpoints stays as it is.")
+		return nil
+	case len(in.cluster.controlPlane()) < 2 && in.state.Endpoints == endpointsOff:
+		return ui.Hint(ui.UsageError("--endpoints needs two control-plane nodes, and there is one"),
+			"leave it out until the second one has joined")
+	}
+	cfg, err := in.publisherConfig()
+	if err != nil {
+		return err
+	}
+	values := map[string]string{
+		"node": cfg.Node, "address": cfg.Address.String(), "kubeconfig": cfg.Kubeconfig,
+		"server": proxyServer.URL, "zones": strings.Join(cfg.Zones, ","),
+	}
+	if in.Witness != "" {
+		values["witness"] = in.Witness
+	}
+	// Its own check would go through the proxy, which may not run yet.
+	s, err := in.serviceStep(ctx, install.Endpoints(), "which publishes this node's apiserver",
+		install.Options{Values: values, SkipCheck: true,
+			Defaults: map[string]string{"port": strconv.Itoa(cfg.Port)}})
+	if err != nil {
+		return err
+	}
+	s.check = func(ctx context.Context) error { return in.checkPublisher(ctx, cfg) }
+	s.final = true // without the agent, a failover that begins now would not end
+	in.add(s)
+	if in.state.Endpoints != endpointsOn || !slices.Contains(in.node.apiserver.command, reconcilerFlag) {
+		in.add(step{what: "have the watcher restart this apiserver with " + reconcilerFlag +
+			", when all nodes are ready for that; the other apiservers serve meanwhile",
+			do: func(context.Context) error {
+				in.state.Endpoints = endpointsPublishing
+				return in.state.save()
+			}})
+	}
+	return nil
+}
+
+// publisherConfig leads to the node's own apiserver, and not through the proxy.
+func (in *installer) publisherConfig() (cfg endpoints.Config, err error) {
+	address, err := netip.ParseAddrPort(in.node.apiserverAddress())
+	if err != nil {
+		return cfg, fmt.Errorf("--advertise-address in %s: %w", in.node.apiserver.path, err)
+	}
+	cfg = endpoints.Defaults()
+	cfg.Node = in.node.name
+	cfg.Address = address.Addr()
+	cfg.Port = int(address.Port())
+	cfg.Kubeconfig = adminKubeconfig
+	cfg.Server = "https://" + address.String()
+	cfg.Zones = in.cluster.zonesWithoutServer()
+	return cfg, nil
+}
+
+func (in *installer) checkPublisher(ctx context.Context, cfg endpoints.Config) error {
+	if _, err := editedManifest(in.node, true); err != nil {
+		return ui.Hint(err, "leave out --endpoints, or follow docs/endpoints.md by hand")
+	}
+	if lacking := in.cluster.names(func(n clusterNode) bool { return n.zone == "" }); len(lacking) > 0 {
+		if in.state.Endpoints == endpointsOff || slices.Contains(lacking, in.node.name) {
+			return ui.Hint(errors.New("--endpoints needs each node's zone, and none is known of "+
+				listNames(lacking)), "kubectl label node "+lacking[0]+" "+zoneLabel+"=ZONE")
+		}
+	}
+	if in.publisher.hasUnit {
+		return nil // the watcher reports what it lacks, which must not keep the rest from being mended
+	}
+	report, err := endpoints.CheckSettings(ctx, cfg, daemon.Process{})
+	if err != nil {
+		return err
+	}
+	return report.Err()
+}
+
+// planWatcher comes last, because with its report the cluster begins to rely on this node's proxy.
+func (in *installer) planWatcher(ctx context.Context) error {
+	s, err := in.serviceStep(ctx, install.KubeadmWatcher(),
+		"which repeats the checks, and moves kube-proxy to the proxy when every node has one",
+		install.Options{SkipCheck: true})
+	s.final = true
+	in.add(s)
+	return err
+}
+
+func (in *installer) sayWhatIsLeft() {
+	others := slices.DeleteFunc(in.cluster.withoutProxy(),
+		func(name string) bool { return name == in.node.name })
+	switch {
+	case len(others) > 0:
+		in.say("Run the same command on %s.", listNames(others))
+	case !in.node.isControlPlane():
+		in.say("Run the same command on each other node.")
+	}
+	if in.node.isControlPlane() {
+		in.say("For a kubectl that fails over, give it --kubeconfig %s.", ProxyKubeconfig)
+	}
+	in.say("`twok kubeadm check --wait 5m` on a control-plane node shows when all is protected.")
+}

@@ -1,0 +1,120 @@
+package kubeadm
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+)
+
+const (
+	kubeProxyName = "kube-proxy"
+	kubeProxyPath = systemPath + "/configmaps/kube-proxy"
+	kubeconfigKey = "kubeconfig.conf"
+	// formerAnnotation holds the server that the ConfigMap named before twok changed it.
+	formerAnnotation = "twok/former-server"
+)
+
+// kubeProxyConfig is the ConfigMap kube-proxy.
+type kubeProxyConfig struct {
+	configMap
+	server server
+	former *server // nil: twok has not changed it, or kubeadm has written it anew
+}
+
+func readKubeProxyConfig(ctx context.Context, a api) (*kubeProxyConfig, error) {
+	found, err := getOptional[configMap](ctx, a, kubeProxyPath)
+	if err != nil || found == nil || found.Data[kubeconfigKey] == "" {
+		return nil, err
+	}
+	config := &kubeProxyConfig{configMap: *found}
+	config.server, err = serverOf([]byte(found.Data[kubeconfigKey]))
+	if text := found.Metadata.Annotations[formerAnnotation]; err == nil && text != "" {
+		err = json.Unmarshal([]byte(text), &config.former)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the ConfigMap kube-system/kube-proxy: %w", err)
+	}
+	return config, nil
+}
+
+// stepKubeProxy carries out what decideKubeProxy says, and returns a sentence about it, or nothing.
+func stepKubeProxy(ctx context.Context, a api, c cluster) (did string, err error) {
+	config := c.kubeProxy
+	switch decideKubeProxy(c) {
+	case useProxy:
+		return "every node has the proxy: the ConfigMap kube-proxy names it now",
+			config.write(ctx, a, proxyServer, config.server)
+	case useFormerServer:
+		did = fmt.Sprintf("the ConfigMap kube-proxy names %s again, for %s",
+			config.former.URL, listNames(c.withoutProxy()))
+		return did, config.write(ctx, a, *config.former, *config.former)
+	case restartWithoutProxy:
+		for _, node := range c.withoutProxy() {
+			if err := restartKubeProxy(ctx, a, node); err != nil {
+				return "", err
+			}
+		}
+		p := patchOf(config.Metadata)
+		p.annotate(formerAnnotation, "")
+		return "restarted kube-proxy on " + listNames(c.withoutProxy()), a.patch(ctx, kubeProxyPath, p)
+	}
+	return "", nil
+}
+
+func (c kubeProxyConfig) write(ctx context.Context, a api, to, former server) error {
+	kubeconfig, err := withServer([]byte(c.Data[kubeconfigKey]), to)
+	if err != nil {
+		return err
+	}
+	annotation, err := json.Marshal(former)
+	if err != nil {
+		return err
+	}
+	p := patchOf(c.Metadata)
+	p.Data = map[string]string{kubeconfigKey: string(kubeconfig)}
+	p.annotate(formerAnnotation, string(annotation))
+	return a.patch(ctx, kubeProxyPath, p)
+}
+
+// restartKubeProxy deletes a node's pod, unless that is being replaced already. The node's rules
+// stay in force meanwhile. A kubelet may do this for its own node.
+func restartKubeProxy(ctx context.Context, a api, node string) error {
+	pods, err := list[object](ctx, a,
+		systemPath+"/pods?labelSelector=k8s-app=kube-proxy&fieldSelector=spec.nodeName="+node+"&")
+	isEnding := func(pod object) bool { return pod.Metadata.DeletionTimestamp != "" }
+	if err != nil || slices.ContainsFunc(pods, isEnding) {
+		return err
+	}
+	for _, pod := range pods {
+		if err := a.delete(ctx, systemPath+"/pods/"+pod.Metadata.Name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// moveKubeProxy restarts this node's kube-proxy, and waits until it uses the ConfigMap's server.
+func moveKubeProxy(ctx context.Context, a api, node string, to server, timeout time.Duration,
+	log io.Writer) error {
+	ps, err := readProcesses()
+	if err != nil {
+		return err
+	}
+	old := ps.find(kubeProxyName)
+	if old.pid == 0 || ps.expectRoute(old, 0, to) == nil {
+		return nil
+	}
+	if err := restartKubeProxy(ctx, a, node); err != nil {
+		return err
+	}
+	return await(ctx, timeout, log, "kube-proxy to connect to "+to.URL, func() error {
+		ps, err := readProcesses()
+		if err != nil {
+			return err
+		}
+		return ps.expectRoute(ps.find(kubeProxyName), 0, to)
+	})
+}

@@ -1,0 +1,329 @@
+package kubeadm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+
+	"twok/internal/endpoints"
+	"twok/internal/install"
+	"twok/internal/ui"
+)
+
+// proxyStateDir is the StateDirectory of the proxy's unit.
+const proxyStateDir = "/var/lib/twok-proxy"
+
+// RemoveOptions say how a node's protection is removed.
+type RemoveOptions struct {
+	Force bool          // even if the cluster needs it now, or does not answer
+	Wait  time.Duration // for each step
+	Print io.Writer     // not nil: the plan goes there, and nothing is changed
+	Log   io.Writer
+}
+
+// remover makes the plan of one Remove. Its steps have no undo: after an error the same command
+// goes on from there, and Install goes back.
+type remover struct {
+	plan
+	RemoveOptions
+	*facts
+	api       api
+	hasAPI    bool
+	keepProxy string // who still needs it, or empty
+}
+
+// Remove takes back what Install did on this node, and what the watchers did because of it.
+func Remove(ctx context.Context, o RemoveOptions) (Outcome, error) {
+	unlock, err := lock(ctx, o.Log)
+	if err != nil {
+		return Outcome{}, err
+	}
+	defer unlock()
+	r, err := newRemover(ctx, o)
+	if err != nil {
+		return Outcome{}, err
+	}
+	defer r.api.close()
+	r.planGuard()
+	r.planService(install.KubeadmWatcher())
+	r.planReport()
+	r.planPublisher()
+	r.planKubeProxy()
+	r.planClients()
+	r.planProxy()
+	r.planState()
+	r.sayWhatStays()
+	if o.Print != nil {
+		return r.outcome(), r.print(o.Print)
+	}
+	return r.outcome(), r.run(ctx, o.Log)
+}
+
+func newRemover(ctx context.Context, o RemoveOptions) (*remover, error) {
+	f, a, err := gather(ctx)
+	if errors.Is(err, errNoNode) { // after kubeadm reset nothing needs the services any more
+		o.Force = true
+		s, err := readState()
+		return &remover{RemoveOptions: o, facts: &facts{state: s}}, err
+	}
+	if err != nil {
+		return nil, err
+	}
+	if f.apiErr != nil && !o.Force && len(f.state.Services) > 0 {
+		return nil, ui.Hint(errors.New(f.apiErr.Error()), "without the API, kube-proxy cannot be "+
+			"taken off the proxy; --yes removes twok from this node anyway")
+	}
+	return &remover{RemoveOptions: o, facts: f, api: a, hasAPI: f.apiErr == nil,
+		plan: plan{nodeName: f.node.name, role: f.node.role()}}, nil
+}
+
+// planService removes a service with its settings, if Install has brought it.
+func (r *remover) planService(svc install.Service) {
+	if !r.state.owns(svc) {
+		if svc.IsInstalled() {
+			r.say("%s stays, because it was there before: `twok service remove %s`.",
+				svc.UnitName(), svc.Name)
+		}
+		return
+	}
+	o := install.RemoveOptions{Purge: true, Force: r.Force, Log: r.Log}
+	s := step{
+		what:  fmt.Sprintf("remove %s and its settings", svc.UnitName()),
+		print: func(w io.Writer) error { return svc.PrintRemove(context.Background(), o, w) },
+		do: func(ctx context.Context) error {
+			if err := svc.Remove(ctx, o); err != nil {
+				return err
+			}
+			return r.state.forget(svc)
+		},
+	}
+	if svc.Name == install.Proxy().Name {
+		s.print = nil // the installer refuses until the kubelet has left the proxy
+	} else {
+		s.check = func(ctx context.Context) error { return svc.PrintRemove(ctx, o, io.Discard) }
+	}
+	r.add(s)
+}
+
+// planGuard comes first, so that the pair is still as the check has seen it.
+func (r *remover) planGuard() {
+	if r.state.owns(install.Agent()) && r.agent.hasUnit && r.voters < 2 && !r.Force {
+		r.add(step{what: "find two voters", check: func(context.Context) error {
+			return ui.Hint(errors.New("etcd does not have two voters now, so the pair needs its agents"),
+				"wait until `twok status` shows both members; --yes is for a member that stays alone")
+		}})
+	}
+	r.planService(install.Agent())
+	r.planService(install.Leader())
+}
+
+func (r *remover) planReport() {
+	if !r.hasAPI || r.cluster.own.Metadata.Annotations[reportAnnotation] == "" {
+		return
+	}
+	r.add(step{what: "delete the annotation " + reportAnnotation + " of this Node",
+		do: func(ctx context.Context) error { return writeReport(ctx, r.api, r.cluster.own, nil) }})
+}
+
+// planPublisher gives the Service back to this apiserver. The slices stay until the last publisher
+// goes, because they carry the pods while the other apiservers do not fill the Service.
+func (r *remover) planPublisher() {
+	r.planService(install.Endpoints())
+	if r.state.Endpoints == endpointsOff || !r.node.isControlPlane() {
+		return
+	}
+	if slices.Contains(r.node.apiserver.command, reconcilerFlag) {
+		r.add(step{
+			what:  "restart this apiserver without " + reconcilerFlag + "; the others serve meanwhile",
+			check: r.checkOtherAPIServer,
+			do:    func(ctx context.Context) error { return setFlag(ctx, false, r.Wait, r.Log) },
+		})
+	}
+	r.add(step{
+		what: "take that flag out of kubeadm-config, and after the last publisher delete the slices",
+		do: func(ctx context.Context) error {
+			if r.hasAPI {
+				if err := r.withAPI(ctx, "the Service default/kubernetes", r.releaseService); err != nil {
+					return err
+				}
+			}
+			r.state.Endpoints = endpointsOff
+			return r.state.save()
+		},
+	})
+}
+
+func (r *remover) checkOtherAPIServer(ctx context.Context) error {
+	if r.Force {
+		return nil
+	}
+	servers, err := readAPIServers(ctx, r.api, r.node)
+	if err != nil {
+		return err
+	}
+	for _, s := range servers {
+		other := through(adminKubeconfig, server{URL: "https://" + s.String(), Name: proxyServer.Name})
+		if s.String() != r.node.apiserverAddress() && other.ready(ctx) == nil {
+			return nil
+		}
+	}
+	return ui.Hint(errors.New("this apiserver has to restart, and no other one is ready"),
+		"wait for another one; with --yes the API is away for about half a minute")
+}
+
+// withAPI repeats a call with a fresh view of the cluster until it succeeds. An apiserver may be
+// restarting, here or on a node where Remove runs at the same time.
+func (r *remover) withAPI(ctx context.Context, what string,
+	call func(context.Context, api, cluster) error) error {
+	return await(ctx, r.Wait, r.Log, what, func() error {
+		a, err := connect(ctx, r.node)
+		if err != nil {
+			return err
+		}
+		defer a.close()
+		c, err := readCluster(ctx, a, r.node)
+		if err != nil {
+			return err
+		}
+		return call(ctx, a, c)
+	})
+}
+
+func (r *remover) releaseService(ctx context.Context, a api, c cluster) error {
+	if err := setClusterFlag(ctx, a, false); err != nil || len(c.publishing()) > 0 {
+		return err
+	}
+	cfg := endpoints.Defaults()
+	cfg.Node = r.node.name
+	cfg.Kubeconfig = adminKubeconfig
+	cfg.Server = "https://" + r.node.apiserverAddress()
+	_, err := endpoints.Remove(ctx, cfg, func(text string) { fmt.Fprintln(r.Log, text) })
+	if err != nil {
+		return err
+	}
+	return setTrafficDistribution(ctx, a, false)
+}
+
+func (r *remover) planKubeProxy() {
+	config := r.cluster.kubeProxy
+	switch {
+	case config == nil || !r.state.owns(install.Proxy()) && !r.state.owns(install.KubeadmWatcher()):
+		return
+	case config.server.isProxy() && config.former == nil:
+		r.keepProxy = "the ConfigMap kube-proxy"
+		return
+	}
+	r.add(step{
+		what: "give kube-proxy its former server, and restart it; Services keep working",
+		do: func(ctx context.Context) error {
+			var to server
+			err := r.withAPI(ctx, "a control-plane node to restore the ConfigMap kube-proxy",
+				func(ctx context.Context, a api, c cluster) error {
+					if c.kubeProxy == nil {
+						return nil
+					}
+					to = c.kubeProxy.server
+					if c.kubeProxy.former == nil {
+						return nil
+					}
+					_, err := stepKubeProxy(ctx, a, c) // which does nothing on a worker
+					return errors.Join(errors.New("it is still as twok has changed it"), err)
+				})
+			if err != nil {
+				return err
+			}
+			return moveKubeProxy(ctx, r.api, r.node.name, to, r.Wait, r.Log)
+		},
+	})
+}
+
+func (r *remover) planClients() {
+	for _, c := range r.clients {
+		former, changed := r.state.Kubeconfigs[c.kubeconfig]
+		switch {
+		case !changed && c.server.isProxy():
+			r.keepProxy = c.kubeconfig
+			continue
+		case !changed, !c.server.isProxy() && c.route != throughProxy:
+			continue
+		case !c.server.isProxy(): // an earlier run was interrupted before the restart
+			former = c.server
+		}
+		r.add(step{
+			what: fmt.Sprintf("let %s name %s again, and restart %s; %s",
+				c.kubeconfig, former.URL, c.program, c.restartEffect()),
+			check: func(ctx context.Context) error {
+				if err := through(c.kubeconfig, former).ready(ctx); err != nil && !r.Force {
+					return ui.Hint(fmt.Errorf("%s would have no API at %s: %w", c.program, former.URL, err),
+						"bring that server back, or give --yes")
+				}
+				return nil
+			},
+			do: func(ctx context.Context) error {
+				if !r.Force {
+					return c.move(ctx, former, r.Wait, r.Log)
+				}
+				_, err := c.restart(ctx, former, r.Log) // the server may not answer
+				return err
+			},
+		})
+	}
+}
+
+func (r *remover) planProxy() {
+	if r.keepProxy != "" && r.state.owns(install.Proxy()) {
+		r.say("%s stays, because a person has let %s name it.", install.Proxy().UnitName(), r.keepProxy)
+		return
+	}
+	r.planService(install.Proxy())
+	if r.state.owns(install.Proxy()) {
+		r.add(step{what: "delete " + proxyStateDir,
+			do: func(context.Context) error { return os.RemoveAll(proxyStateDir) }})
+	}
+}
+
+func (r *remover) planState() {
+	if _, err := os.Stat(stateDir); errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	r.add(step{what: "delete " + stateDir, do: func(context.Context) error {
+		if err := os.RemoveAll(stateDir); err != nil {
+			return err
+		}
+		err := os.Remove(filepath.Dir(install.AgentSettingsFile))
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTEMPTY) {
+			return nil
+		}
+		return err
+	}})
+}
+
+func (r *remover) sayWhatStays() {
+	for _, svc := range []install.Service{install.Proxy(), install.Agent(), install.Leader()} {
+		if r.node.inPod[svc.Name] {
+			r.say("The %s stays in its static pod: docs/kubernetes.md says how to remove it.", svc.Name)
+		}
+	}
+	if r.publisher.inPod {
+		r.say("The DaemonSet twok-endpoints stays: docs/endpoints.md says how to remove it.")
+	}
+	if r.state.owns(install.Agent()) && r.node.etcd != nil {
+		r.say("These stay, and do no harm: the record in the arbiter (`twok arbiter forget`), "+
+			"the keys below /twok/ in etcd, and twok's files in %s.", r.node.etcd.flag("data-dir"))
+	}
+	others := r.cluster.names(func(n clusterNode) bool { return n.hasProxy && n.name != r.node.name })
+	if len(others) > 0 {
+		r.say("Run the same command on %s.", listNames(others))
+	}
+	if r.state.owns(install.Agent()) && len(others) > 0 {
+		r.say("Until then, a takeover at the other member would leave this one out.")
+	}
+	r.say("The package stays.")
+}

@@ -1,0 +1,116 @@
+package kubeadm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"twok/internal/ui"
+)
+
+// step is one change of a plan.
+type step struct {
+	what  string                      // for people, in the imperative
+	print func(io.Writer) error       // shows the details; may be nil
+	check func(context.Context) error // runs before any step is carried out; may be nil
+	do    func(context.Context) error
+	undo  func(context.Context) error // takes do back, however far it came; may be nil
+	// final says that once this step begins, the earlier ones are not taken back any more.
+	final bool
+}
+
+// Outcome is what Install or Remove did, and what --json prints.
+type Outcome struct {
+	Node  string   `json:"node"`
+	Role  string   `json:"role"`
+	Steps []string `json:"steps"`
+	Next  []string `json:"next"` // lines that say what is left, and what to do next
+}
+
+// plan is all that a command does on this node.
+type plan struct {
+	nodeName, role string
+	steps          []step
+	next           []string
+}
+
+func (p *plan) add(s step) { p.steps = append(p.steps, s) }
+
+func (p *plan) say(format string, args ...any) {
+	p.next = append(p.next, fmt.Sprintf(format, args...))
+}
+
+func (p *plan) outcome() Outcome {
+	o := Outcome{Node: p.nodeName, Role: p.role, Steps: []string{}, Next: append([]string{}, p.next...)}
+	for _, s := range p.steps {
+		o.Steps = append(o.Steps, s.what)
+	}
+	return o
+}
+
+func (p *plan) print(out io.Writer) error {
+	var b strings.Builder
+	for i, s := range p.steps {
+		fmt.Fprintf(&b, "%d. %s\n", i+1, s.what)
+	}
+	for i, s := range p.steps {
+		if s.print == nil {
+			continue
+		}
+		fmt.Fprintf(&b, "\n# Step %d\n", i+1)
+		if err := s.print(&b); err != nil {
+			return err
+		}
+	}
+	_, err := fmt.Fprintf(out, "%s\nNothing was changed.\n", b.String())
+	return err
+}
+
+// run checks all steps, and then carries them out. After an error or an interruption it takes back
+// what it has done, from the last step to the first.
+func (p *plan) run(ctx context.Context, log io.Writer) error {
+	for _, s := range p.steps {
+		if s.check == nil {
+			continue
+		}
+		if err := s.check(ctx); err != nil {
+			return err
+		}
+	}
+	var begun []step
+	for i, s := range p.steps {
+		if s.final {
+			begun = nil
+		}
+		begun = append(begun, s)
+		fmt.Fprintf(log, "[%d/%d] %s\n", i+1, len(p.steps), s.what)
+		if err := s.do(ctx); err != nil {
+			return takeBack(ctx, begun, err, log)
+		}
+	}
+	return nil
+}
+
+// takeBack stops at the first step that it cannot undo, because a client may still need the proxy.
+func takeBack(ctx context.Context, begun []step, cause error, log io.Writer) error {
+	ctx = context.WithoutCancel(ctx)
+	hint := "correct the cause, and run the same command again"
+	for _, s := range slices.Backward(begun) {
+		if s.undo == nil {
+			continue
+		}
+		fmt.Fprintln(log, "taking back:", s.what)
+		if err := s.undo(ctx); err != nil {
+			return ui.Hint(errors.Join(errors.New(cause.Error()), fmt.Errorf("take it back: %w", err)),
+				"`twok kubeadm check` shows how the node is now; install or remove goes on from there")
+		}
+		hint = "the failed step was taken back; correct the cause, and run the same command again"
+	}
+	if errors.Is(cause, context.Canceled) {
+		return cause
+	}
+	return ui.Hint(errors.New(cause.Error()), hint) // the step's own hint is about what stayed
+}

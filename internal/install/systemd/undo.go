@@ -1,0 +1,76 @@
+package systemd
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"syscall"
+)
+
+// Snapshot holds the files of a plan as they were before Apply.
+type Snapshot struct {
+	unit    string
+	running bool
+	files   []savedFile
+	missing []string // the paths that did not exist
+}
+
+type savedFile struct {
+	path  string
+	data  []byte
+	mode  fs.FileMode
+	owner Account
+}
+
+// Snapshot is for a plan that replaces no other unit.
+func (p *Plan) Snapshot(ctx context.Context) (*Snapshot, error) {
+	state, err := Show(ctx, p.Name)
+	if err != nil {
+		return nil, err
+	}
+	s := &Snapshot{unit: p.Name, running: state.PID != 0}
+	for _, f := range p.files() {
+		info, err := os.Stat(f.Path)
+		if errors.Is(err, fs.ErrNotExist) {
+			s.missing = append(s.missing, f.Path)
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		data, err := os.ReadFile(f.Path)
+		if err != nil {
+			return nil, err
+		}
+		st := info.Sys().(*syscall.Stat_t)
+		s.files = append(s.files, savedFile{f.Path, data, info.Mode(), Account{UID: st.Uid, GID: st.Gid}})
+	}
+	return s, nil
+}
+
+// Restore puts the files back. A service that ran before runs with them again, and any other one
+// is stopped.
+func (s *Snapshot) Restore(ctx context.Context, log io.Writer) error {
+	if !s.running {
+		if err := disable(ctx, log, s.unit); err != nil {
+			return err
+		}
+	}
+	changed := len(s.missing) > 0
+	for _, f := range s.files {
+		wrote, err := write(f.path, f.data, f.mode, f.owner)
+		if err != nil {
+			return err
+		}
+		changed = changed || wrote
+	}
+	if err := removeFiles(log, s.missing); err != nil || !changed {
+		return err
+	}
+	if err := systemctl(ctx, log, "daemon-reload"); err != nil || !s.running {
+		return err
+	}
+	return Restart(ctx, log, s.unit)
+}

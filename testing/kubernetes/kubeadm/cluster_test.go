@@ -1,0 +1,341 @@
+package kubeadm
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"twok/internal/release"
+	"twok/testing/lab"
+	"twok/testing/lab/network"
+)
+
+// cluster has the control-plane nodes a and b in two cities, the worker w beside a, and the arbiter
+// at a third place, where the node c may join.
+type cluster struct {
+	*testing.T
+	net        *network.Network
+	v6         bool
+	third      *lab.Machine
+	a, b, w, c *lab.Machine
+	// members are the nodes of the cluster, and controlPlane those with an apiserver.
+	members, controlPlane []*lab.Machine
+	began                 time.Time
+}
+
+var zones = map[string]string{"a": "a", "w": "a", "b": "b", "c": "third"}
+
+func (c *cluster) must(err error) {
+	c.Helper()
+	if err != nil {
+		c.Fatal(err)
+	}
+}
+
+// step logs where a long test is.
+func (c *cluster) step(what string) {
+	c.Helper()
+	c.Logf("=== %v: %s", time.Since(c.began).Round(time.Second), what)
+}
+
+func newCluster(t *testing.T, version string, v6 bool) *cluster {
+	if dist == "" {
+		t.Skip("make test-kubeadm runs this")
+	}
+	c := &cluster{T: t, v6: v6, began: time.Now()}
+	cities, err := network.ProfileNamed("cities")
+	c.must(err)
+	c.net, err = network.New(t.Context(), network.Config{V6: v6, Sites: []string{"a", "b", "w", "c", "third"},
+		Links: func(from, to string) network.Link {
+			if zones[from] == zones[to] {
+				return network.Link{}
+			}
+			return cities(zones[from], zones[to])
+		}})
+	c.must(err)
+	t.Cleanup(func() { c.must(c.net.Close()) })
+	c.third = lab.StartMachine(t, c.net.Place(), "third")
+	c.putPackage(c.third)
+	c.a = c.boot("a", version)
+	c.b = c.boot("b", version)
+	c.w = c.boot("w", version)
+	t.Cleanup(c.afterFailure)
+
+	c.step("kubeadm init")
+	c.a.Put("/root/kubeadm.yaml", c.configuration(version), 0o600)
+	c.a.Run("kubeadm init --config kubeadm.yaml --ignore-preflight-errors all")
+	c.joined(c.a, true)
+	c.join(c.w, false)
+	c.join(c.b, true)
+	c.a.Put("/root/probe.yaml", []byte(probeManifest), 0o600)
+	c.kubectl("apply -f probe.yaml")
+	c.works(time.Now(), c.members...)
+	return c
+}
+
+func (c *cluster) afterFailure() {
+	if !c.Failed() {
+		return
+	}
+	for _, m := range c.members {
+		if m.IsOn() {
+			out, _ := m.Try("twok kubeadm check; journalctl -o cat -n 40 -u 'twok-*' | cut -c 1-400")
+			c.Logf("%s:\n%s", m.Name, out)
+		}
+	}
+	for hold := os.Getenv("TWOK_KUBERNETES_HOLD"); hold != ""; time.Sleep(time.Second) {
+		if _, err := os.Stat(hold); err != nil {
+			return
+		}
+	}
+}
+
+// either chooses by the address family.
+func (c *cluster) either(v4, v6 string) string {
+	if c.v6 {
+		return v6
+	}
+	return v4
+}
+
+// configuration has an endpoint that leads to a alone, which is the worst case.
+func (c *cluster) configuration(version string) []byte {
+	return fmt.Appendf(nil, `apiVersion: kubeadm.k8s.io/v1beta4
+kind: InitConfiguration
+localAPIEndpoint: {advertiseAddress: %q}
+---
+apiVersion: kubeadm.k8s.io/v1beta4
+kind: ClusterConfiguration
+kubernetesVersion: %s
+controlPlaneEndpoint: api.example:6443
+imageRepository: localhost
+dns: {disabled: true}
+networking: {serviceSubnet: %q}
+---
+apiVersion: kubelet.config.k8s.io/v1beta1
+kind: KubeletConfiguration
+failCgroupV1: false
+failSwapOn: false
+resolvConf: ""
+localStorageCapacityIsolation: false
+imageGCHighThresholdPercent: 100
+evictionHard: {memory.available: 100Mi, nodefs.available: 1%%, imagefs.available: 1%%}
+---
+apiVersion: kubeproxy.config.k8s.io/v1alpha1
+kind: KubeProxyConfiguration
+mode: nftables
+nftables: {masqueradeAll: true}
+conntrack: {maxPerCore: 0}
+`, c.net.Host("a"), c.version(version), c.either("10.96.0.0/16", "fd96::/112"))
+}
+
+func (c *cluster) version(version string) string {
+	return strings.TrimSpace(c.a.Run("/run/shared/" + version + "/bin/kubeadm version -o short"))
+}
+
+// nodeScript installs what Kubernetes' own packages would. It takes the release, the node's address,
+// the pods' network and their default route.
+const nodeScript = `cp -a /run/shared/runtime/usr/. /usr
+mkdir -p /etc/containerd /etc/cni/net.d /etc/default /usr/lib/systemd/system/kubelet.service.d
+cat >/etc/containerd/config.toml <<END
+version = 2
+[plugins."io.containerd.grpc.v1.cri"]
+  restrict_oom_score_adj = true
+  disable_apparmor = true
+  sandbox_image = "$(grep /pause: /run/shared/$1/built-from)"
+  [plugins."io.containerd.grpc.v1.cri".cni]
+    bin_dir = "/usr/lib/cni"
+  [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
+    runtime_type = "io.containerd.runc.v2"
+    options = {SystemdCgroup = true}
+END
+cat >/etc/cni/net.d/pods.conflist <<END
+{"cniVersion": "0.4.0", "name": "pods", "plugins": [{"type": "ptp",
+  "ipam": {"type": "host-local", "dataDir": "/run/cni", "ranges": [[{"subnet": "$3"}]], "routes": [{"dst": "$4"}]}}]}
+END
+echo "KUBELET_EXTRA_ARGS=--node-ip=$2" >/etc/default/kubelet
+cd /usr/lib/systemd/system
+cat >containerd.service <<END
+[Unit]
+After=network.target
+[Service]
+ExecStart=/usr/bin/containerd
+Type=notify
+Delegate=yes
+KillMode=process
+Restart=always
+[Install]
+WantedBy=multi-user.target
+END
+cat >kubelet.service <<END
+[Unit]
+Wants=network-online.target
+After=network-online.target
+StartLimitIntervalSec=0
+[Service]
+Restart=always
+RestartSec=10
+[Install]
+WantedBy=multi-user.target
+END
+cat >kubelet.service.d/10-kubeadm.conf <<'END'
+[Service]
+EnvironmentFile=-/var/lib/kubelet/kubeadm-flags.env
+EnvironmentFile=-/etc/default/kubelet
+ExecStart=/usr/bin/kubelet --bootstrap-kubeconfig=/etc/kubernetes/bootstrap-kubelet.conf --kubeconfig=/etc/kubernetes/kubelet.conf --config=/var/lib/kubelet/config.yaml $KUBELET_KUBEADM_ARGS $KUBELET_EXTRA_ARGS
+END
+# As on a real machine, the network goes at a shutdown when network.target has stopped.
+cat >networking.service <<END
+[Unit]
+Wants=network.target
+Before=network.target network-online.target
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=sh -c 'echo 1 | tee /proc/sys/net/ipv4/ip_forward /proc/sys/net/ipv6/conf/all/forwarding'
+ExecStop=touch /run/network-is-down
+[Install]
+WantedBy=multi-user.target
+END
+systemctl daemon-reload
+systemctl enable --now networking containerd
+systemctl enable kubelet
+`
+
+// boot starts a machine that is ready for kubeadm, with twok's package in root's home.
+func (c *cluster) boot(site, version string) *lab.Machine {
+	shared, err := sharedDir()
+	c.must(err)
+	m := lab.Hardware{Disk: c.TempDir(), Shared: shared, Containers: true}.StartMachine(c.T, c.net.Place(), site)
+	m.Timeout = 10 * time.Minute
+	c.putPackage(m)
+	m.Run(fmt.Sprintf("echo %s api.example >>/etc/hosts; set -- %s %s %s %s\n%s", c.net.Host("a"), version,
+		c.net.Host(site), c.either("10.244.0.0/24", "fd44::/64"), c.either("0.0.0.0/0", "::/0"), nodeScript))
+	c.getRelease(m, version, site != "w")
+	return m
+}
+
+// getRelease gives a node the programs and the images of a release.
+func (c *cluster) getRelease(m *lab.Machine, version string, controlPlane bool) {
+	images := "{pause,probe,kube-proxy}"
+	if controlPlane {
+		images = "*"
+	}
+	m.Run(fmt.Sprintf(`ln -sf /run/shared/%[1]s/bin/* /usr/bin
+		for image in /run/shared/%[1]s/images/%[2]s.tar; do ctr -n k8s.io images import $image; done`, version, images))
+}
+
+func (c *cluster) putPackage(m *lab.Machine) {
+	deb := fmt.Sprintf("twok_%s_%s.deb", release.Version, runtime.GOARCH)
+	data, err := os.ReadFile(filepath.Join(dist, deb))
+	c.must(err)
+	m.Put("/root/"+deb, data, 0o644)
+	m.Run("echo " + c.net.Host("third") + " arbiter.example >>/etc/hosts")
+}
+
+// join uses the command that kubeadm prints.
+func (c *cluster) join(m *lab.Machine, controlPlane bool) {
+	c.step("kubeadm join of " + m.Name)
+	command := lastLine(c.a.Run("kubeadm token create --print-join-command"))
+	if controlPlane {
+		key := lastLine(c.a.Run("kubeadm init phase upload-certs --upload-certs --config kubeadm.yaml"))
+		command += " --control-plane --certificate-key " + key + " --apiserver-advertise-address " + c.net.Host(m.Name)
+	}
+	m.Run(command + " --ignore-preflight-errors all")
+	c.joined(m, controlPlane)
+}
+
+func (c *cluster) joined(m *lab.Machine, controlPlane bool) {
+	if !slices.Contains(c.members, m) {
+		c.members = append(c.members, m)
+	}
+	if controlPlane && !slices.Contains(c.controlPlane, m) {
+		c.controlPlane = append(c.controlPlane, m)
+	}
+	c.kubectl("label --overwrite node " + m.Name + " topology.kubernetes.io/zone=" + zones[m.Name])
+}
+
+func lastLine(text string) string {
+	lines := strings.Split(strings.TrimSpace(text), "\n")
+	return strings.TrimSpace(lines[len(lines)-1])
+}
+
+// kubectl is an administrator at a. It repeats a command while the API is away.
+func (c *cluster) kubectl(args string) string {
+	c.Helper()
+	return c.eventually(c.a, "kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout 20s "+args)
+}
+
+// eventually repeats commands until they succeed.
+func (c *cluster) eventually(m *lab.Machine, commands string) (out string) {
+	c.Helper()
+	c.must(lab.Retry(lab.Context(c), m.Name+": "+commands, func(context.Context) error {
+		var code int
+		if out, code = m.Try(commands); code != 0 {
+			time.Sleep(time.Second)
+			return fmt.Errorf("exit %d: %s", code, out)
+		}
+		return nil
+	}))
+	return out
+}
+
+// says runs commands, and expects an exit code and these texts in what they print.
+func (c *cluster) says(m *lab.Machine, commands string, code int, texts ...string) string {
+	c.Helper()
+	out, got := m.Try(commands)
+	c.Logf("%s# %s\n%s", m.Name, commands, out)
+	if got != code {
+		c.Fatalf("exit %d, want %d", got, code)
+	}
+	for _, text := range texts {
+		if !strings.Contains(out, text) {
+			c.Errorf("that lacks %q", text)
+		}
+	}
+	return out
+}
+
+// cut lets nothing pass between two groups of sites.
+func (c *cluster) cut(these, those string) {
+	for from := range strings.FieldsSeq(these) {
+		for to := range strings.FieldsSeq(those) {
+			if from != to {
+				c.must(c.net.Cut(network.Both(from, to, network.All)...))
+			}
+		}
+	}
+}
+
+const allSites = "a b w c third"
+
+func (c *cluster) heal() { c.must(c.net.Set()) }
+
+// lose takes the power from a node.
+func (c *cluster) lose(m *lab.Machine) {
+	c.cut(m.Name, allSites)
+	m.PowerOff()
+}
+
+// shutDown stops a node in order, and cuts it off at the moment when systemd takes its network down.
+func (c *cluster) shutDown(m *lab.Machine) {
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		m.Try("until [ -e /run/network-is-down ]; do sleep 0.02; done")
+		c.cut(m.Name, allSites)
+	})
+	m.ShutDown()
+	watching.Wait()
+}
+
+func (c *cluster) address(m *lab.Machine, port string) string {
+	return net.JoinHostPort(c.net.Host(m.Name), port)
+}

@@ -1,0 +1,329 @@
+package kubeadm
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"twok/testing/lab"
+)
+
+// The life of a cluster with two sites, from the installation to the removal.
+func TestTwoSites(t *testing.T) {
+	c := newCluster(t, currentRelease, false)
+	c.stockLosesNode()
+	c.prepare()
+	before := c.snapshot()
+	c.refusals(before)
+	c.install(c.b, c.a, c.w)
+	c.repeat()
+	c.partition()
+	c.loseNode(c.a)
+	c.loseNode(c.b)
+	c.reboot(c.a)
+	c.backOff()
+	c.coldStart()
+	c.remove(before, c.w, c.a, c.b)
+}
+
+// What kubeadm does to a protected cluster.
+func TestKubeadmCommands(t *testing.T) {
+	c := newCluster(t, formerRelease, false)
+	c.prepare()
+	c.install(c.w, c.a, c.b)
+	c.upgrade()
+	c.renewCertificates()
+	c.replaceNode(c.b)
+	c.loseNode(c.a)
+	c.grow()
+	c.partialPartition("with twok")
+	c.remove("", c.c, c.a, c.b, c.w)
+	c.partialPartition("stock")
+}
+
+// IPv6, and a node that has the shipped patches and the proxy's static pod.
+func TestIPv6(t *testing.T) {
+	c := newCluster(t, currentRelease, true)
+	c.prepare()
+	c.followManifestsPage(c.b)
+	before := c.snapshot()
+	c.install(c.a, c.w, c.b)
+	c.loseNode(c.a)
+	c.loseNode(c.b)
+	c.remove(before, c.b, c.a, c.w)
+}
+
+func page(c *cluster, text string) string { return lab.ManualCommands(c, "kubernetes.md", text) }
+
+// pageLine is the line of the page's three commands that begins so.
+func pageLine(c *cluster, prefix string) string {
+	for line := range strings.Lines(page(c, "twok kubeadm remove")) {
+		if strings.HasPrefix(line, prefix) {
+			return line
+		}
+	}
+	c.Fatalf("docs/kubernetes.md has no command %q", prefix)
+	return ""
+}
+
+// prepare starts the arbiter, and gives the nodes the package and the arbiter's files.
+func (c *cluster) prepare() {
+	c.step("the arbiter and the packages")
+	c.third.Run("apt install ./twok_*.deb; twok service install arbiter --host arbiter.example")
+	for _, m := range c.members {
+		c.prepareNode(m)
+	}
+}
+
+// scp stands for the real one: it copies from what the test has put below /run/HOST.
+const scp = "#!/bin/sh\nexec cp -p \"/run/${1%%:*}${1#*:}\" \"$2\"\n"
+
+func (c *cluster) prepareNode(m *lab.Machine) {
+	m.Put("/usr/local/bin/scp", []byte(scp), 0o755)
+	for _, file := range []string{"/etc/twok-arbiter/ca.pem", "/etc/twok-arbiter/token"} {
+		m.Put("/run/arbiter.example"+file, []byte(c.third.Run("cat "+file)), 0o600)
+	}
+	m.Run("apt install ./twok_*.deb")
+	if m != c.w {
+		m.Run(page(c, "scp arbiter.example"))
+	}
+}
+
+// nodeFiles shows what `twok kubeadm` may change on a node, but for the arbiter's two files.
+const nodeFiles = `find /etc/kubernetes /etc/systemd /etc/twok /var/lib/twok* \( -type f -o -type l \) \
+	! -name 'arbiter-*' ! -name 'discovered*' -printf '%p %m %u ' -exec sh -c 'sha256sum <$0' {} \; 2>/dev/null | sort`
+
+// snapshot has the files of all nodes, and the objects that `twok kubeadm` may change.
+func (c *cluster) snapshot() (text string) {
+	for _, m := range c.members {
+		text += m.Name + ":\n" + m.Run(nodeFiles)
+	}
+	const show = ` -o jsonpath='{range .items[*]}{.metadata.name} {.metadata.labels} {.metadata.annotations} ` +
+		`{.data} {.spec.trafficDistribution} {.endpoints[*].addresses}{"\n"}{end}'`
+	return text + c.kubectl("get -n kube-system configmap kube-proxy kubeadm-config"+show) +
+		c.kubectl("get -n default services,endpointslices,nodes"+show)
+}
+
+func (c *cluster) expectSnapshot(want string) {
+	c.Helper()
+	got := c.snapshot()
+	// The apiservers need some seconds to fill the Service.
+	for end := time.Now().Add(time.Minute); got != want && time.Now().Before(end); got = c.snapshot() {
+		time.Sleep(2 * time.Second)
+	}
+	if got != want {
+		c.Fatalf("files and objects were\n%s\nand are\n%s", want, got)
+	}
+}
+
+func (c *cluster) refusals(before string) {
+	c.step("what is refused changes nothing")
+	install := strings.TrimSpace(strings.Split(pageLine(c, "twok kubeadm install"), "#")[0])
+	c.says(c.third, "twok kubeadm install", 1, "no node of a kubeadm cluster")
+	c.says(c.a, "twok kubeadm check", 1, "NOT protected", "not the proxy", "two voters and no agent")
+	c.says(c.a, "twok kubeadm install", 2, "needs --arbiter")
+	c.says(c.a, "twok kubeadm install --arbiter https://arbiter.example:1/x", 1, "nothing was installed")
+	c.says(c.a, install+" --print", 0, "twok-proxy.service", "TWOK_TAKEOVER=live", "Nothing was changed")
+	c.says(c.a, "twok kubeadm remove", 0)
+
+	c.step("a step that does not come up is taken back")
+	c.a.Put("/run/systemd/system/twok-agent.service.d/fail.conf",
+		[]byte("[Service]\nExecStart=\nExecStart=/bin/false\n"), 0o644)
+	c.says(c.a, install, 1, "taking back: let /etc/kubernetes/kubelet.conf", "twok-agent.service has exited")
+	c.a.Run("rm -r /run/systemd/system/twok-agent.service.d; systemctl reset-failed")
+	c.expectSnapshot(before)
+
+	c.step("an installation is killed")
+	c.says(c.w, install+` & until grep -q 7445 /etc/kubernetes/kubelet.conf; do sleep 0.01; done; kill -9 $!`, 0)
+}
+
+// install runs the page's command on these nodes, with zones.
+func (c *cluster) install(nodes ...*lab.Machine) {
+	c.step("twok kubeadm install")
+	etcds := c.a.Run("pidof etcd") + c.b.Run("pidof etcd")
+	c.observe("install", c.members, 0, func() {
+		for _, m := range nodes {
+			c.says(m, pageLine(c, "twok kubeadm install"), 0, "twok is installed on this node")
+		}
+		c.protected()
+	})
+	c.observe("install --endpoints", c.members, 0, func() {
+		for _, m := range nodes {
+			c.says(m, page(c, "twok kubeadm install --endpoints"), 0)
+		}
+		c.protected()
+	})
+	if now := c.a.Run("pidof etcd") + c.b.Run("pidof etcd"); now != etcds {
+		c.Errorf("etcd was the processes %q, and is %q", etcds, now)
+	}
+	c.says(c.a, "twok kubeadm check", 0, "pods use the apiserver of their zone", "the agent is armed")
+	c.says(c.a, "kubeadm token create --print-join-command", 0, "kubeadm join api.example:6443")
+}
+
+// protected waits until the page's check passes on each node.
+func (c *cluster) protected() {
+	c.Helper()
+	for _, m := range c.members {
+		if out, code := m.Try(pageLine(c, "twok kubeadm check")); code != 0 {
+			c.Fatalf("%s is not protected:\n%s", m.Name, out)
+		}
+	}
+}
+
+func (c *cluster) repeat() {
+	c.step("a repeated installation restarts nothing")
+	const pids = "pidof twok kubelet kube-proxy kube-apiserver kube-controller-manager kube-scheduler etcd; " + nodeFiles
+	before := c.a.Run(pids)
+	c.says(c.a, "twok kubeadm install --json", 0, `"role": "control-plane"`)
+	if after := c.a.Run(pids); after != before {
+		c.Errorf("before:\n%s\nafter:\n%s", before, after)
+	}
+	c.says(c.w, "twok kubeadm check --json", 0, `"ok": true`, `"role": "worker"`)
+	c.says(c.w, "twok service remove proxy", 1, "the kubelet needs this proxy")
+	c.says(c.w, "dpkg -r twok", 1, "twok kubeadm remove")
+	c.w.Run("echo twok install | dpkg --set-selections")
+	c.says(c.w, fmt.Sprintf("exec 3<>/dev/tcp/%s/6443; twok kubeadm check 3<&-", c.net.Host("b")), 0,
+		"these programs bypass the proxy: bash")
+	c.says(c.w, "curl -s 127.0.0.1:7383/metrics", 0, `twok_kubeadm_check_failed{check="kubelet"} 0`)
+}
+
+// outageWindow is longer than a controller needs to give up its lease and exit.
+const outageWindow = 25 * time.Second
+
+func (c *cluster) others(m *lab.Machine) (nodes []*lab.Machine) {
+	for _, o := range c.members {
+		if o != m {
+			nodes = append(nodes, o)
+		}
+	}
+	return nodes
+}
+
+func (c *cluster) otherOfPair(m *lab.Machine) *lab.Machine {
+	if m == c.a {
+		return c.b
+	}
+	return c.a
+}
+
+// survive expects that these nodes work again after a fault, and that no controller of the
+// surviving control-plane node exits.
+func (c *cluster) survive(what string, survivor *lab.Machine, nodes []*lab.Machine, fault func()) {
+	c.Helper()
+	c.step(what)
+	before := c.controllers(survivor) + survivor.Run("pidof etcd")
+	if gap := c.observe(what, nodes, outageWindow, fault); gap >= outageWindow {
+		c.Fatal("a pod or kubectl has not worked again")
+	}
+	if after := c.controllers(survivor) + survivor.Run("pidof etcd"); after != before {
+		c.Errorf("controllers and etcd of %s were the processes %q, and are %q", survivor.Name, before, after)
+	}
+}
+
+// recovers waits until all is as before a fault.
+func (c *cluster) recovers(what string) {
+	c.Helper()
+	since := time.Now()
+	c.protected()
+	c.Logf("FIGURE %s: protected again after %v", what, time.Since(since).Round(time.Second))
+	c.works(time.Now(), c.members...)
+	c.nodesAreReady(since)
+	c.audit()
+}
+
+func (c *cluster) stockLosesNode() {
+	c.step("stock Kubernetes loses b")
+	gap := c.observe("stock, b is cut off", c.others(c.b), 15*time.Second, func() { c.cut("b", allSites) })
+	if gap < 14*time.Second {
+		c.Errorf("two members without twok have written after %v", gap)
+	}
+	c.heal()
+	c.works(time.Now(), c.members...)
+}
+
+func (c *cluster) partition() {
+	survivor, nodes := c.b, []*lab.Machine{c.b}
+	if strings.Contains(c.a.Run("curl -s 127.0.0.1:7380/health"), `"role": "leading"`) {
+		survivor, nodes = c.a, c.others(c.b)
+	}
+	c.survive("a partition between the sites", survivor, nodes, func() { c.cut("a w", "b") })
+	c.says(survivor, "twok kubeadm check", 1, "leads alone")
+	c.says(survivor, "twok kubeadm remove", 1, "needs its agents")
+	c.heal()
+	c.recovers("after the partition")
+}
+
+func (c *cluster) loseNode(m *lab.Machine) {
+	c.survive(m.Name+" loses its power", c.otherOfPair(m), c.others(m), func() { c.lose(m) })
+	c.heal()
+	m.PowerOn()
+	c.recovers("after the boot of " + m.Name)
+}
+
+func (c *cluster) reboot(m *lab.Machine) {
+	other := c.otherOfPair(m)
+	c.survive(m.Name+" shuts down", other, c.others(m), func() { c.shutDown(m) })
+	c.says(other, "curl -s 127.0.0.1:7380/health", 0, `"reason": "handed-over"`)
+	c.heal()
+	m.PowerOn()
+	c.recovers("after the reboot of " + m.Name)
+}
+
+// backOff has the kubelet of a cut-off node wait for 80 s before it starts etcd and the apiserver
+// again, as it does after some minutes of a real partition.
+func (c *cluster) backOff() {
+	c.step("the kubelet's back-off")
+	c.cut("b", "a w")
+	c.cut("b", "third")
+	c.eventually(c.a, `curl -s 127.0.0.1:7380/health | grep '"role": "alone"'`)
+	c.must(c.net.Heal("b", "third"))
+	c.b.Run(`until journalctl -u kubelet --since -10s | grep -q 'back-off 1m20s restarting failed container=etcd'; do
+		pkill -9 -x etcd || true
+		pkill -9 -x kube-apiserver || true
+		sleep 2
+	done`)
+	c.heal()
+	c.recovers("after a back-off of 80 s")
+	c.says(c.b, "journalctl -o cat -u 'twok-*' | grep back-off", 0,
+		"ended the kubelet's back-off for etcd", "back-off for the apiserver")
+}
+
+func (c *cluster) coldStart() {
+	c.step("a cold start")
+	for _, m := range c.members {
+		m.PowerOff()
+	}
+	for _, m := range c.members {
+		m.PowerOn()
+	}
+	c.recovers("after the cold start")
+}
+
+// remove runs the page's command on these nodes. An empty snapshot is not compared.
+func (c *cluster) remove(before string, nodes ...*lab.Machine) {
+	c.step("twok kubeadm remove")
+	since := time.Now()
+	for _, m := range nodes {
+		c.says(m, pageLine(c, "twok kubeadm remove"), 0, "twok is removed from this node")
+		c.works(time.Now(), c.members...)
+	}
+	for _, m := range c.members {
+		c.Logf("FIGURE remove; longest gap of the pod at %s: %v", m.Name, longestGap(c.acks(m, "probe"), since))
+	}
+	if before != "" {
+		c.expectSnapshot(before)
+	}
+	for _, m := range c.members {
+		if units := m.Run("ls /etc/systemd/system"); strings.Contains(units, "twok") {
+			c.Errorf("%s still has\n%s", m.Name, units)
+		}
+	}
+	members := c.a.Run("cd /etc/kubernetes/pki/etcd; curl -sSg --cacert ca.crt --cert peer.crt --key peer.key https://" +
+		c.address(c.a, "2380") + "/members")
+	if strings.Count(members, "peerURLs") != len(c.controlPlane) || strings.Contains(members, "isLearner") {
+		c.Errorf("etcd's members are %s", members)
+	}
+	c.nodesAreReady(time.Now())
+	c.audit()
+}

@@ -1,0 +1,168 @@
+package kubeadm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strings"
+	"testing"
+
+	"twok/build/image"
+	"twok/testing/lab"
+	"twok/testing/lab/network"
+)
+
+var dist = os.Getenv("TWOK_DIST")
+
+// The releases, as directories of the shared one. Each has bin and images.
+const (
+	formerRelease  = "former"
+	currentRelease = "current"
+)
+
+func TestMain(m *testing.M) {
+	if dist == "" {
+		os.Exit(m.Run())
+	}
+	var err error
+	if network.Outside() { // nothing can be downloaded inside
+		err = buildShared(context.Background())
+	}
+	inside, status := false, 1
+	if err == nil {
+		inside, status, err = network.Enter()
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "error:", err)
+	} else if inside {
+		status = m.Run()
+	}
+	os.Exit(status)
+}
+
+// sharedDir is what each node has as /run/shared.
+func sharedDir() (string, error) { return lab.CacheDir("kubeadm") }
+
+func command(ctx context.Context, argv ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	cmd.Stderr = os.Stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", strings.Join(argv, " "), err)
+	}
+	return strings.TrimSpace(string(out)), nil
+}
+
+// buildShared fills the shared directory with programs and images.
+func buildShared(ctx context.Context) error {
+	dir, dirErr := sharedDir()
+	containerd, runtimeErr := lab.Containerd(ctx, os.Stderr)
+	former, formerErr := lab.FormerKubeadm(ctx, os.Stderr)
+	current, currentErr := lab.Kubeadm(ctx, os.Stderr)
+	err := errors.Join(dirErr, runtimeErr, formerErr, currentErr, lab.OnPath(ctx, os.Stderr, "nft", "ip"))
+	if err != nil {
+		return err
+	}
+	nft, err := withLibraries(ctx, "nft")
+	if err != nil {
+		return err
+	}
+	probe := filepath.Join(dir, "probe")
+	for _, argv := range [][]string{
+		{"mkdir", "-p", dir + "/runtime"},
+		{"cp", "-au", filepath.Dir(containerd) + "/root/.", dir + "/runtime"},
+		{"env", "CGO_ENABLED=0", "go", "build", "-o", probe, "./probe"},
+	} {
+		if _, err := command(ctx, argv...); err != nil {
+			return err
+		}
+	}
+	return errors.Join(buildRelease(ctx, filepath.Join(dir, formerRelease), former, "3.5", probe, nft),
+		buildRelease(ctx, filepath.Join(dir, currentRelease), current, "3.6", probe, nft))
+}
+
+// buildRelease writes the images that a kubeadm asks for, with the pinned etcd of its line.
+func buildRelease(ctx context.Context, dir, kubeadm, etcdLine, probe string, nft map[string]string) error {
+	etcd, err := lab.Etcd(ctx, etcdLine, os.Stderr)
+	if err != nil {
+		return err
+	}
+	version, err := command(ctx, kubeadm, "version", "-o", "short")
+	if err != nil {
+		return err
+	}
+	names, err := command(ctx, kubeadm, "config", "images", "list",
+		"--kubernetes-version", version, "--image-repository", "localhost")
+	if err != nil {
+		return err
+	}
+	stamp := filepath.Join(dir, "built-from")
+	source := strings.Join([]string{kubeadm, etcd.Etcd, names}, "\n")
+	built, _ := os.ReadFile(stamp) // without it everything is built
+	bin := filepath.Dir(kubeadm)
+	if string(built) != source {
+		if _, err := command(ctx, "sh", "-ec", `rm -rf "$0"; mkdir -p "$0/bin" "$0/images"
+			cd "$1"; cp kubeadm kubelet kubectl "$0/bin"`, dir, bin); err != nil {
+			return err
+		}
+	}
+	for name := range strings.FieldsSeq(names + " localhost/probe:1") {
+		program, _, _ := strings.Cut(path.Base(name), ":")
+		files := map[string]string{"/usr/local/bin/" + program: etcd.Etcd}
+		switch {
+		case program == "pause" || program == "probe":
+			files = map[string]string{"/usr/local/bin/" + program: probe, "/pause": probe}
+		case program == "coredns", string(built) == source:
+			continue
+		case program != "etcd":
+			files, err = withLibraries(ctx, filepath.Join(bin, program))
+		}
+		if err != nil {
+			return err
+		}
+		if program == "kube-proxy" {
+			maps.Copy(files, nft)
+		}
+		err := image.Write(filepath.Join(dir, "images", program+".tar"), image.Image{Name: name,
+			Command: []string{"/usr/local/bin/" + program},
+			Files:   map[string]map[string]string{runtime.GOARCH: files}})
+		if err != nil {
+			return err
+		}
+	}
+	return os.WriteFile(stamp, []byte(source), 0o644)
+}
+
+var libraryLine = regexp.MustCompile(`(?m)^\s*(?:(\S+) => )?(/\S+) \(0x`)
+
+// withLibraries returns the files of an image with a program, as in image.Image.
+func withLibraries(ctx context.Context, program string) (map[string]string, error) {
+	file, err := exec.LookPath(program)
+	if err != nil {
+		return nil, err
+	}
+	// lab.OnPath gives a script, beside the packages that it has unpacked.
+	root := filepath.Join(filepath.Dir(file), "root")
+	unpacked, _ := filepath.Glob(root + "/usr/*bin/" + path.Base(program)) // the pattern is valid
+	if len(unpacked) > 0 {
+		file = unpacked[0]
+	}
+	out, err := command(ctx, "sh", "-ec",
+		`LD_LIBRARY_PATH=$(echo "$0"/usr/lib/*-linux-* "$0"/lib/*-linux-* | tr ' ' :) ldd "$1"`, root, file)
+	files := map[string]string{"/usr/local/bin/" + path.Base(program): file}
+	for _, m := range libraryLine.FindAllStringSubmatch(out, -1) {
+		if m[1] == "" { // the loader
+			files[m[2]] = m[2]
+		} else {
+			files["/usr/lib/"+m[1]] = m[2]
+		}
+	}
+	return files, err
+}
