@@ -1,5 +1,5 @@
-# NOT RUN ON TALOS YET. `twok leader` for the etcd of three or five Talos nodes: a patch for the
-# machine configuration of each. Set the image. docs/leader.md#kubernetes
+# NOT RUN ON TALOS. `twok leader` for the etcd of three or five Talos nodes: a patch for the machine
+# configuration of each. Set the image. docs/leader.md#kubernetes, docs/limits.md#talos
 machine:
   pods:
     - apiVersion: v1
@@ -27,7 +27,7 @@ machine:
               - {name: TWOK_CLIENT_CERT, value: /system/secrets/etcd/admin.crt}
               - {name: TWOK_CLIENT_KEY, value: /system/secrets/etcd/admin.key}
               - {name: TWOK_CLIENT_CA, value: /system/secrets/etcd/ca.crt}
-              - {name: TWOK_PEER_URL, value: "https://$(NODE_IP):2380"}
+              - {name: TWOK_PEER_URL, value: "https://[$(NODE_IP)]:2380"}
               - {name: TWOK_PEER_CERT, value: /system/secrets/etcd/peer.crt}
               - {name: TWOK_PEER_KEY, value: /system/secrets/etcd/peer.key}
               - {name: TWOK_PEER_CA, value: /system/secrets/etcd/ca.crt}

@@ -1,23 +1,28 @@
-# NOT RUN YET, written by Talos' documentation. twok for the etcd of a control plane of two Talos
-# nodes: a patch for the machine configuration of both. Talos goes on running etcd, and the agent
-# signals it. Set the image, the arbiter and its secrets. The arbiter must not stand on this
-# cluster.
+# NOT RUN ON TALOS. twok for the etcd of a control plane of two Talos nodes: a patch for the machine
+# configuration of both. Talos runs etcd, and the agent takes its URLs and certificates from that
+# process. Set the image, the arbiter and its CA. docs/limits.md#talos
+#
+# The arbiter must not depend on this cluster. It knows the agents by a certificate of etcd's CA, so
+# the pod holds no secret:
+#
+#   talosctl -n NODE read /system/secrets/etcd/ca.crt > etcd-ca.crt
+#   twok service install arbiter --host arbiter.example --client-ca etcd-ca.crt
+#
+# Apply this patch once, because a second time adds a second pod. Make later changes with
+# `talosctl edit machineconfig`, one node at a time. They restart the agent, and need no reboot.
 machine:
-  files:
-    - path: /var/twok/settings/arbiter
-      op: create
-      permissions: 0o444
-      content: https://arbiter.example:7379/control-plane
-    - {path: /var/twok/settings/mode, op: create, permissions: 0o444, content: observe}
-    - {path: /var/twok/settings/claim-after, op: create, permissions: 0o444, content: 5s}
-    - {path: /var/twok/token, op: create, permissions: 0o444, content: TOKEN}
-    - {path: /var/twok/cert.pem, op: create, permissions: 0o444, content: CERTIFICATE}
   pods:
     - apiVersion: v1
       kind: Pod
       metadata:
         name: twok
         namespace: kube-system
+        # The kubelet makes files of these. Everybody who may read pods here sees them.
+        annotations:
+          arbiter-ca: | # the arbiter's /etc/twok-arbiter/ca.pem
+            -----BEGIN CERTIFICATE-----
+            REPLACE
+            -----END CERTIFICATE-----
       spec:
         hostNetwork: true
         hostPID: true # the agent finds etcd by its open files
@@ -31,26 +36,22 @@ machine:
             image: localhost/twok:dev
             args: [agent]
             env:
-              - {name: NODE_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
-              - {name: TWOK_CONFIG_DIR, value: /etc/twok/settings}
+              - {name: TWOK_MODE, value: observe} # enforce, when both agents pass their checks
+              - {name: TWOK_CLAIM_AFTER, value: 5s}
+              # When etcd exits, Talos stops the apiserver, controller manager and scheduler.
+              - {name: TWOK_TAKEOVER, value: live}
               - {name: TWOK_DATA_DIR, value: /var/lib/etcd}
               - {name: TWOK_HEALTH_LISTEN, value: ":7380"}
-              - {name: TWOK_CLIENT_URL, value: "https://127.0.0.1:2379"}
-              - {name: TWOK_CLIENT_CERT, value: /system/secrets/etcd/admin.crt}
-              - {name: TWOK_CLIENT_KEY, value: /system/secrets/etcd/admin.key}
-              - {name: TWOK_CLIENT_CA, value: /system/secrets/etcd/ca.crt}
-              - {name: TWOK_PEER_URL, value: "https://$(NODE_IP):2380"}
-              - {name: TWOK_PEER_CERT, value: /system/secrets/etcd/peer.crt}
-              - {name: TWOK_PEER_KEY, value: /system/secrets/etcd/peer.key}
-              - {name: TWOK_PEER_CA, value: /system/secrets/etcd/ca.crt}
-              - {name: TWOK_ARBITER_TOKEN_FILE, value: /etc/twok/token}
-              - {name: TWOK_ARBITER_CA_FILE, value: /etc/twok/cert.pem}
+              - {name: TWOK_ARBITER, value: "https://arbiter.example:7379/control-plane"}
+              - {name: TWOK_ARBITER_CA_FILE, value: /etc/twok/ca.pem}
+              - {name: TWOK_ARBITER_CERT_FILE, value: /system/secrets/etcd/admin.crt}
+              - {name: TWOK_ARBITER_KEY_FILE, value: /system/secrets/etcd/admin.key}
             livenessProbe:
               httpGet: {host: 127.0.0.1, path: /livez, port: 7380}
-            volumeMounts:
+            volumeMounts: # etcd's files have the same paths as in etcd's container
               - {name: data, mountPath: /var/lib/etcd}
               - {name: certificates, mountPath: /system/secrets/etcd, readOnly: true}
-              - {name: settings, mountPath: /etc/twok, readOnly: true}
+              - {name: arbiter, mountPath: /etc/twok, readOnly: true}
             securityContext:
               allowPrivilegeEscalation: false
               readOnlyRootFilesystem: true
@@ -58,4 +59,7 @@ machine:
         volumes:
           - {name: data, hostPath: {path: /var/lib/etcd}}
           - {name: certificates, hostPath: {path: /system/secrets/etcd}}
-          - {name: settings, hostPath: {path: /var/twok}}
+          - name: arbiter
+            downwardAPI:
+              items:
+                - {path: ca.pem, fieldRef: {fieldPath: "metadata.annotations['arbiter-ca']"}}

@@ -1,12 +1,15 @@
-# NOT RUN ON TALOS YET; only the pod is tested, under another kubelet. A patch for the machine
-# configuration of each node. Set the image, the servers and the issuer. Try it on a worker first.
+# NOT RUN ON TALOS; only the pod is tested, under another kubelet. A patch for the machine
+# configuration of each node, if that was generated for Talos 1.13 or older. One that has the
+# document KubeClusterConfig needs talos-1.14.yaml. Set the image, the servers, and the former
+# endpoint in three places. Try it on a worker first. docs/limits.md#talos
 #
 # Kubelets use the cluster's endpoint when KubePrism is off, so the proxy takes the place of both.
-# Give `talosctl kubeconfig` users a real address afterwards.
 cluster:
   controlPlane:
     endpoint: https://localhost:7445
   apiServer:
+    # The certificate names the endpoint's host. Keep the former one, for clients that still use it.
+    certSANs: [former-endpoint.example]
     # Both follow the endpoint otherwise. Keep its former value, so that tokens stay valid.
     extraArgs:
       service-account-issuer: https://former-endpoint.example:6443

@@ -1,0 +1,65 @@
+# NOT RUN ON TALOS, and not validated by talosctl. The patch talos.yaml, for a machine configuration
+# that was generated for Talos 1.14 or later. It is for each node, and a control-plane node needs
+# talos-1.14-control-plane.yaml in the same command. Set the image and the servers. Try it on a
+# worker first. docs/limits.md#talos
+#
+# Kubelets use the cluster's endpoint when KubePrism is off, so the proxy takes the place of both.
+# Tokens stay valid, because KubeServiceAccountConfig keeps their issuer.
+apiVersion: v1alpha1
+kind: KubeClusterConfig
+endpoint: https://localhost:7445
+---
+apiVersion: v1alpha1
+kind: KubePrismConfig
+$patch: delete
+---
+apiVersion: v1alpha1
+kind: KubeStaticPodConfig
+name: twok-proxy
+pod: # the same as in talos.yaml
+  apiVersion: v1
+  kind: Pod
+  metadata:
+    name: twok-proxy
+    namespace: kube-system
+    labels: {app.kubernetes.io/name: twok-proxy}
+  spec:
+    hostNetwork: true
+    dnsPolicy: Default # the cluster's DNS needs an apiserver
+    priorityClassName: system-node-critical
+    priority: 2000001000 # the kubelet does not look the class up for a static pod
+    securityContext:
+      runAsUser: 0 # only root may read the kubelet's key
+      seccompProfile: {type: RuntimeDefault}
+    containers:
+      - name: proxy
+        image: localhost/twok:dev
+        imagePullPolicy: IfNotPresent
+        args:
+          - proxy
+          - --servers=cp-a.example:6443,cp-b.example:6443,cp-c.example:6443
+          - --listen=127.0.0.1:7445
+          - --health-listen=:7446 # for Prometheus; 127.0.0.1:7446 hides it
+          - --cert=/var/lib/kubelet/pki/kubelet-client-current.pem
+          - --ca=/etc/kubernetes/pki/ca.crt
+          - --server-name=kubernetes
+          - --discover
+        resources:
+          requests: {cpu: 50m, memory: 32Mi}
+        livenessProbe:
+          httpGet: {host: 127.0.0.1, path: /livez, port: 7446}
+          timeoutSeconds: 10
+        volumeMounts:
+          - {name: kubelet-pki, mountPath: /var/lib/kubelet/pki, readOnly: true}
+          - {name: ca, mountPath: /etc/kubernetes/pki/ca.crt, readOnly: true}
+          - {name: state, mountPath: /var/lib/twok-proxy}
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities: {drop: [ALL]}
+    volumes:
+      # The directory, because the kubelet writes its certificate later and replaces it.
+      - {name: kubelet-pki, hostPath: {path: /var/lib/kubelet/pki, type: DirectoryOrCreate}}
+      # Restart the pod when this file is replaced.
+      - {name: ca, hostPath: {path: /etc/kubernetes/pki/ca.crt, type: File}}
+      - {name: state, hostPath: {path: /var/lib/twok-proxy, type: DirectoryOrCreate}}
