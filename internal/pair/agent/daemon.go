@@ -157,11 +157,12 @@ func (d *Daemon) makeAgent(cfg Config) error {
 func (d *Daemon) complete(ctx context.Context, cfg Config) (Config, error) {
 	log := d.process.Log
 	onError := func(err error) { log.Warn("certificates that cannot be read again", zap.Error(err)) }
-	open := stores.OpenFlag
-	if d.startsEtcd {
-		open = stores.OpenOrLater
+	store, err := stores.OpenFlag(cfg.ArbiterName, onError) // first, for it needs no etcd
+	if d.startsEtcd && errors.Is(err, fs.ErrNotExist) {
+		log.Error("etcd runs without protection until this file is there", zap.Error(err))
+		store = stores.OpenLater(cfg.ArbiterName, onError)
+		err = nil
 	}
-	store, err := open(cfg.ArbiterName, onError) // first, for it needs no etcd
 	if err != nil {
 		return cfg, err
 	}

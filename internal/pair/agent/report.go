@@ -49,6 +49,9 @@ func reportActionFor(st Status) reportAction {
 // checksOfReason are the checks whose refusal repeats the status's reason, but up to a minute late.
 var checksOfReason = []string{"token", "record", "arbiter-probe", "arbiter-circular"}
 
+// checksOfRejoin refuse while the member rejoins, and are run again only after some seconds.
+var checksOfRejoin = []string{"etcd-process", "etcd-answers", "voters"}
+
 // Report is the part of a status that an agent keeps in etcd.
 func (s Status) Report() agentreport.Report {
 	r := agentreport.Report{Armed: s.Armed, Reason: s.Reason, Remedy: s.Remedy, Role: s.Role,
@@ -56,9 +59,7 @@ func (s Status) Report() agentreport.Report {
 		LastTakeover: s.LastTakeover}
 	for _, c := range s.Checks {
 		repeats := c.State == check.Refused && slices.Contains(checksOfReason, c.Name)
-		// These two refuse while the member is a learner, and are run again only after some seconds.
-		outdated := s.Armed && (c.Name == "etcd-answers" || c.Name == "voters") &&
-			c.State == check.Refused
+		outdated := s.Armed && slices.Contains(checksOfRejoin, c.Name) && c.State == check.Refused
 		if !repeats && !outdated && (c.State == check.Warning || c.State == check.Refused) {
 			r.Checks = append(r.Checks, agentreport.Check{Name: c.Name, State: c.State.String(),
 				Detail: c.Detail, Remedy: c.Remedy})

@@ -2,23 +2,16 @@ package stores
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"sync"
 
 	"twok/arbiter"
 )
 
-// OpenOrLater is OpenFlag for an agent whose end would be its etcd's. A file with a credential may
-// be missing, which goes to onError. Until it appears, the store counts as misconfigured.
-func OpenOrLater(raw string, onError func(error)) (arbiter.Register, error) {
-	r, err := OpenFlag(raw, onError)
-	if !errors.Is(err, fs.ErrNotExist) {
-		return r, err
-	}
-	onError(err)
-	return &later{open: func() (arbiter.Register, error) { return Open(raw, onError) }}, nil
+// OpenLater is for a store that cannot be opened yet, because a file with a credential is missing.
+// Until that file appears, the store counts as misconfigured.
+func OpenLater(raw string, onError func(error)) arbiter.Register {
+	return &later{open: func() (arbiter.Register, error) { return Open(raw, onError) }}
 }
 
 // later opens its store at the first call at which that is possible.

@@ -204,7 +204,7 @@ func (p *pair) liveUnderSlowManager() {
 	m.Put(slow, []byte("[Service]\nRestartSec=5\n"), 0o644)
 	m.Put("/etc/systemd/system/client.service", fmt.Appendf(nil, client, "BindsTo", 2379), 0o644)
 	m.Run("systemctl daemon-reload; systemctl start client")
-	p.says(m.Machine, "twok agent --check", 0, "systemd first stops client.service", "set --takeover live")
+	p.says(m.Machine, "twok agent --check", 0, "slow here: systemd first stops", "set --takeover live")
 	p.same(m.Machine, pid("client")+"; "+pid("etcd"), func() {
 		p.install(m, "--takeover live")
 		p.failOver(p.a, p.b)

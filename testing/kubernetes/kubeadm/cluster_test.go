@@ -161,6 +161,9 @@ cat >/etc/cni/net.d/pods.conflist <<END
 {"cniVersion": "0.4.0", "name": "pods", "plugins": [{"type": "ptp",
   "ipam": {"type": "host-local", "dataDir": "/run/cni", "ranges": [[{"subnet": "$3"}]], "routes": [{"dst": "$4"}]}}]}
 END
+echo "$2 $(hostname)" >>/etc/hosts
+rm -f /etc/resolv.conf
+echo nameserver 127.0.0.1 >/etc/resolv.conf # which refuses at once
 echo "KUBELET_EXTRA_ARGS=--node-ip=$2" >/etc/default/kubelet
 cd /usr/lib/systemd/system
 cat >containerd.service <<END

@@ -105,10 +105,12 @@ func (c *cluster) followManifestsPage(m *lab.Machine) {
 		cd /usr/share/doc/twok/deploy/kubernetes
 		cp -r control-plane/kubeadm /etc/twok/patches
 		cp -r control-plane/settings /etc/twok
-		cp /run/arbiter.example/etc/twok-arbiter/* /etc/twok
 		sed 's/--servers=.*/--servers=%s,%s/' proxy/twok-proxy.yaml >/etc/kubernetes/manifests/twok-proxy.yaml`,
 		c.address(c.a, "6443"), c.address(c.b, "6443")))
 	m.Run(strings.ReplaceAll(page(c, "etcd-with-twok.yaml"), "/control-plane", "/my-cluster"))
+	c.eventually(m, "curl -s 127.0.0.1:7380/health | grep arbiter-misconfigured")
+	c.works(time.Now(), c.members...) // although the arbiter's files are missing
+	m.Run("cp /run/arbiter.example/etc/twok-arbiter/* /etc/twok")
 	c.eventually(m, "curl -s 127.0.0.1:7380/health | grep record-missing; curl -sf 127.0.0.1:7446/readyz")
 	m.Run("echo enforce >/etc/twok/settings/mode")
 	c.works(time.Now(), c.members...)

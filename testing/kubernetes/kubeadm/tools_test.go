@@ -115,10 +115,10 @@ func buildRelease(ctx context.Context, dir, kubeadm, etcdLine, probe string, nft
 	}
 	for name := range strings.FieldsSeq(names + " localhost/probe:1") {
 		program, _, _ := strings.Cut(path.Base(name), ":")
-		files := map[string]string{"/usr/local/bin/" + program: etcd.Etcd}
+		files := map[string]string{"/bin/" + program: etcd.Etcd}
 		switch {
 		case program == "pause" || program == "probe":
-			files = map[string]string{"/usr/local/bin/" + program: probe, "/pause": probe}
+			files = map[string]string{"/bin/" + program: probe, "/pause": probe}
 		case program == "coredns", string(built) == source:
 			continue
 		case program != "etcd":
@@ -129,9 +129,11 @@ func buildRelease(ctx context.Context, dir, kubeadm, etcdLine, probe string, nft
 		}
 		if program == "kube-proxy" {
 			maps.Copy(files, nft)
+			files["/usr/local/bin/kube-proxy"] = files["/bin/kube-proxy"] // as its DaemonSet calls it
+			delete(files, "/bin/kube-proxy")
 		}
 		err := image.Write(filepath.Join(dir, "images", program+".tar"), image.Image{Name: name,
-			Command: []string{"/usr/local/bin/" + program},
+			Command: []string{"/bin/" + program},
 			Files:   map[string]map[string]string{runtime.GOARCH: files}})
 		if err != nil {
 			return err
@@ -156,7 +158,7 @@ func withLibraries(ctx context.Context, program string) (map[string]string, erro
 	}
 	out, err := command(ctx, "sh", "-ec",
 		`LD_LIBRARY_PATH=$(echo "$0"/usr/lib/*-linux-* "$0"/lib/*-linux-* | tr ' ' :) ldd "$1"`, root, file)
-	files := map[string]string{"/usr/local/bin/" + path.Base(program): file}
+	files := map[string]string{"/bin/" + path.Base(program): file}
 	for _, m := range libraryLine.FindAllStringSubmatch(out, -1) {
 		if m[1] == "" { // the loader
 			files[m[2]] = m[2]
