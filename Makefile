@@ -33,7 +33,7 @@ EXPERIMENTS ?= --total 5
 GATE := test test-scenarios test-routine test-proxy test-leader test-pods test-compat test-stores test-versions test-race \
 	build-tests lint test-models
 RELEASE := test-full test-packages test-routine-full test-oldest test-upgrade proof test-safety test-safety-live test-proxy-full test-endpoints test-leader-full test-links test-kubernetes-full \
-	test-kubeadm
+	test-kubeadm test-patroni
 
 # The packages of the product that start goroutines.
 CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' \
@@ -181,7 +181,10 @@ test-routine: bin/dist ## gate: restart, reboot, repair, new address and removal
 test-routine-full: bin/dist ## every routine action in both modes, with upgrades and downgrades; as root
 	@TWOK_ROUTINE=full $(ROUTINE_TEST)
 
-.PHONY: test-kubeadm
+.PHONY: test-kubeadm test-patroni
+test-patroni: bin/dist ## Debian's Patroni and PostgreSQL on a pair: partition, power loss, reboot; as root
+	@TWOK_DIST=$(CURDIR)/bin/dist go test -count=1 -timeout 40m -v ./testing/e2e/patroni
+
 test-kubeadm: bin/dist ## twok kubeadm on nodes of the real kubeadm: faults, upgrade, join, removal; as root
 	@TWOK_DIST=$(CURDIR)/bin/dist go test -count=1 -timeout 2h -v ./testing/kubernetes/kubeadm $(KUBERNETES_FLAGS)
 

@@ -3,7 +3,8 @@
 # and refuses only where the next boot would leave a kubelet without its API.
 case $1 in
 remove | 0) # of dpkg and of rpm; an upgrade says something else
-	if [ -e /etc/systemd/system/twok-kubeadm.service ]; then
+	if [ -e /etc/systemd/system/twok-proxy.service ] &&
+		grep -qs '127\.0\.0\.1:7445' /etc/kubernetes/kubelet.conf; then
 		echo "twok: error: the kubelet of this node needs twok's proxy. Run 'twok kubeadm remove' first." >&2
 		exit 1
 	fi

@@ -410,8 +410,7 @@ func TestClaimShows(t *testing.T) {
 		out.WriteString("\n")
 	}
 	lone := claimable(4*time.Minute, claimTime)
-	local := force.Local{Dir: "/var/lib/etcd", Member: claimB, Cluster: claimCluster, Name: "b", Last: arbiter.Position{Index: 60, Term: 3},
-		Written: claimTime.Add(-5 * time.Minute)}
+	local := force.Local{Dir: "/var/lib/etcd", Member: claimB, Cluster: claimCluster, Name: "b", Last: arbiter.Position{Index: 60, Term: 3}}
 	at := func(id uint64, name string, commit uint64) etcdapi.Answer {
 		return etcdapi.Answer{URL: "http://" + name + ":2379", Member: id, Name: name, Cluster: claimCluster, Commit: commit, Term: 3}
 	}
@@ -427,6 +426,9 @@ func TestClaimShows(t *testing.T) {
 	fresh.Survivor, fresh.Confirmed, fresh.ConfirmedAt, fresh.Reason, fresh.History = arbiter.Member{}, arbiter.Position{}, 0, "", [arbiter.HistoryLen]arbiter.HistoryEntry{}
 	section("nobody ever claimed", fresh, nil, local, "b")
 	section("the survivor itself, rolled back", lone, nil, force.Local{Dir: "/var/lib/etcd", Member: claimA, Cluster: claimCluster, Name: "a", Last: arbiter.Position{Index: 80, Term: 4}}, "a")
+	twice := lone
+	twice.WholeGeneration, twice.WholeAt = 2, claimTime.Add(-48*time.Hour).UnixMilli()
+	section("two claims since the pair was whole", twice, nil, local, "b")
 	hostile := lone
 	hostile.Survivor.Name, hostile.Reason = "a\x1b[2J", "x\ny"
 	section("a record that plays with the terminal", hostile, nil, local, "b")

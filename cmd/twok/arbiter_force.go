@@ -40,13 +40,13 @@ func (o *forceOptions) livenessSettings() setting.Set {
 // refuseIfAlive fails if there is a sign that the other side is alive. With
 // --override-live-survivor it returns that sign as text instead.
 func (o *forceOptions) refuseIfAlive(ctx context.Context, reg arbiter.Register,
-	cs force.Case, progress io.Writer) (overridden string, err error) {
+	cs force.Case, progress io.Writer) (ignored string, err error) {
 	if o.overrideLiveSurvivor {
 		if err := cs.Alive(time.Now()); err != nil {
-			overridden = err.Error()
-			fmt.Fprintf(progress, "overridden: %s\n", ui.OneLine(overridden))
+			ignored = err.Error()
+			fmt.Fprintf(progress, "ignored, as --override-live-survivor says: %s\n", ui.OneLine(ignored))
 		}
-		return overridden, nil
+		return ignored, nil
 	}
 	if err := cs.Answering(); err != nil {
 		return "", err

@@ -12,6 +12,7 @@ import (
 	"twok/internal/daemon/setting"
 	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/pair/stores"
+	"twok/internal/ui"
 )
 
 // assignVariables lets each flag of a command be given as TWOK_ and its name. `twok arbiter serve`
@@ -51,6 +52,11 @@ func unquoteVariables() error {
 	for _, v := range os.Environ() {
 		name, raw, _ := strings.Cut(v, "=")
 		value := setting.Unquote(raw) // also the CR of a file from Windows that a shell has read
+		if slices.Contains(stores.Variables(), name) && strings.HasSuffix(name, "_FILE") {
+			if err := setting.RefusePEM(name, value); err != nil {
+				return ui.WithCode(err, ui.ExitUsage)
+			}
+		}
 		if !strings.HasPrefix(name, envName("")) || value == raw {
 			continue
 		}

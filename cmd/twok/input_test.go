@@ -252,3 +252,27 @@ func TestAgentNamesTyposAndNoPassword(t *testing.T) {
 		}
 	}
 }
+
+func TestKeyInPlaceOfItsPath(t *testing.T) {
+	const key = "-----BEGIN PRIVATE KEY-----\nSECRET\n-----END PRIVATE KEY-----\n"
+	refused := func(t *testing.T, origin string, args ...string) {
+		stdout, stderr, code := twok(t, args...)
+		if code != 2 || strings.Contains(stdout+stderr, "SECRET") || !strings.Contains(stderr, origin+" has the text of a key") {
+			t.Errorf("exit %d: %s%s", code, stdout, stderr)
+		}
+	}
+	check := []string{"proxy", "--check", "--servers", "127.0.0.1:1"}
+	t.Run("file", func(t *testing.T) {
+		dir := t.TempDir()
+		if err := os.WriteFile(filepath.Join(dir, "key"), []byte(key), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		refused(t, "key", append(check, "--config-dir", dir)...)
+	})
+	for _, name := range []string{"TWOK_PROXY_KEY", "TWOK_ARBITER_KEY_FILE"} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv(name, key)
+			refused(t, name, check...)
+		})
+	}
+}

@@ -40,7 +40,7 @@ func kubeadmInstallCommand() *cli.Command {
 	o := &kubeadmInstallOptions{}
 	o.Wait = kubeadmStepTimeout
 	o.Agent = agentService().installOptions().Settings
-	o.Leader = leaderService().installOptions().Settings
+	o.Leader = setting.Set{o.Agent.Named("weight")} // it means the same for both
 	cmd := newCommand(o, &cli.Command{
 		Name: "install", Usage: "protect this node, or mend what an upgrade has undone",
 		Description: `   twok kubeadm install --arbiter https://arbiter.example:7379/my-cluster
@@ -77,7 +77,7 @@ func (o *kubeadmInstallOptions) settings() (own setting.Set) {
 		}
 	}
 	return slices.Concat(own, setting.Set{
-		o.Leader.Named("weight"),
+		o.Agent.Named("weight"),
 		setting.Bool(&o.Endpoints, "endpoints",
 			"also send pods to the apiserver of their zone; each apiserver restarts once").Typed(),
 		setting.Text(&o.Witness, "witness", "`NAME` of the control-plane node at the third site, "+
@@ -179,7 +179,7 @@ func kubeadmCheckCommand() *cli.Command {
    twok kubeadm check --wait 5m     # after the installation, a reboot or an upgrade
 
 It finds who bypasses the proxy by the connections that are open, and says for each failed check
-what mends it. On a control-plane node it also shows what the other nodes report. It changes nothing.
+what mends it. A control-plane node also shows what the other nodes report. It changes nothing.
 
 Exit codes:
 0   no check fails; there may be warnings

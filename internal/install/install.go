@@ -120,7 +120,7 @@ func (p *Prepared) Check(ctx context.Context) error {
 // Apply writes the files, starts the unit, and waits until it works. Check comes first.
 func (p *Prepared) Apply(ctx context.Context) (_ Result, err error) {
 	in := p.in
-	p.before, err = in.Snapshot(ctx)
+	p.before, err = in.Snapshot()
 	if err != nil {
 		return Result{}, err
 	}

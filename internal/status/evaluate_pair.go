@@ -10,6 +10,7 @@ import (
 	etcdapi "twok/internal/etcd/api"
 	"twok/internal/pair/agentreport"
 	"twok/internal/pair/failover"
+	"twok/internal/ui"
 )
 
 // arbiterNeeded is said in place of a promise that a member takes over.
@@ -56,6 +57,7 @@ func (ev *evaluation) evaluateTogether(leader string) {
 	case len(armed) == 2:
 		ev.setOutlook("If the network partitions now, %s takes over. If its site is lost, %s does.",
 			armed[0], armed[1])
+		ev.Outlook += preferenceOf(armed, leader)
 		ev.Protection = Yes
 	case len(armed) == 1 && !incomplete:
 		ev.setOutlook("If the network partitions now, %s takes over. "+
@@ -76,6 +78,19 @@ func (ev *evaluation) evaluateTogether(leader string) {
 		if len(unarmed) == 0 {
 			ev.Protection = Unknown
 		}
+	}
+}
+
+// preferenceOf says what the weights of two armed members mean, or nothing if they are equal (P32).
+func preferenceOf(pair []Member, leader string) string {
+	heavier := slices.MaxFunc(pair, func(a, b Member) int { return cmp.Compare(a.Weight, b.Weight) })
+	switch name := ui.Printable(heavier.String()); {
+	case pair[0].Weight == pair[1].Weight:
+		return ""
+	case heavier.ID == leader:
+		return " " + name + " has the higher weight."
+	default:
+		return " " + name + " has the higher weight, and leads after --return-after."
 	}
 }
 

@@ -168,6 +168,7 @@ func (m *Member) describe(maxApplied uint64) {
 		m.Armed = &st.Armed
 		m.Role = st.Role
 		m.Checks = append(m.Checks, st.Checks...)
+		m.Weight = st.Weight
 		m.LastTakeover = st.LastTakeover
 		m.AgentSource = viaReport
 		if m.agent != nil {

@@ -62,6 +62,7 @@ type Member struct {
 	Remedy  string   `json:"remedy"`
 	Errors  []string `json:"errors"` // the alarms and errors that its etcd reports
 
+	Weight      int                 `json:"weight"`       // its agent's
 	AgentSource string              `json:"agent_source"` // "health-port", "report", or empty
 	Checks      []agentreport.Check `json:"checks"`       // those of its agent that warn or refuse
 	// LastTakeover is how its agent last took over, if it has since its start.

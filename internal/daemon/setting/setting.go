@@ -152,6 +152,14 @@ func (s *Setting) normalized() string {
 // maxValue leaves room for a list of a thousand servers.
 const maxValue = 64 << 10
 
+// RefusePEM keeps a key out of errors and logs, which would repeat it as a path that is not found.
+func RefusePEM(origin, text string) error {
+	if strings.Contains(text, "-----BEGIN ") {
+		return fmt.Errorf("%s has the text of a key or certificate: give the path of its file", origin)
+	}
+	return nil
+}
+
 func (s *Setting) parse() error {
 	if s.once && s.given.count > 1 {
 		return fmt.Errorf("%s is given twice: give one list, with commas", s.given.origin)
@@ -161,6 +169,9 @@ func (s *Setting) parse() error {
 	}
 	if len(s.given.text) > maxValue {
 		return fmt.Errorf("%s is longer than %d KiB, the limit for a value", s.given.origin, maxValue>>10)
+	}
+	if err := RefusePEM(s.given.origin, s.given.text); err != nil {
+		return err
 	}
 	err := s.field.parse(s.normalized())
 	switch {

@@ -46,9 +46,11 @@ func connect(ctx context.Context, n node) (api, error) {
 		"try `kubectl --kubeconfig "+n.kubeconfig()+" get node "+n.name+"`")
 }
 
-func ownAPIServer(n node) api {
-	return through(n.kubeconfig(),
-		server{URL: "https://" + n.apiserverAddress(), Name: proxyServer.Name})
+func ownAPIServer(n node) api { return apiserverAt(n.apiserverAddress()) }
+
+// apiserverAt is for a control-plane node.
+func apiserverAt(address string) api {
+	return through(adminKubeconfig, server{URL: "https://" + address, Name: proxyServer.Name})
 }
 
 func (a api) do(ctx context.Context, method, path string, body []byte) ([]byte, error) {

@@ -66,23 +66,29 @@ func editedManifest(n node, on bool) ([]byte, error) {
 	return text, nil
 }
 
+// writeFlag changes the manifest as it is now, because kubeadm may have written it meanwhile.
+func writeFlag(on bool) (node, error) {
+	n, err := readNode()
+	switch {
+	case err != nil:
+		return n, err
+	case !n.isControlPlane():
+		return n, errors.New("this node has no manifest of an apiserver")
+	case slices.Contains(n.apiserver.command, reconcilerFlag) == on:
+		return n, nil
+	}
+	text, err := editedManifest(n, on)
+	if err != nil {
+		return n, err
+	}
+	return n, rewrite(n.apiserver.path, text)
+}
+
 // setFlag changes the manifest, and waits until the apiserver that follows from it is ready.
 func setFlag(ctx context.Context, on bool, timeout time.Duration, log io.Writer) error {
-	n, err := readNode() // kubeadm may have written the manifest meanwhile
+	n, err := writeFlag(on)
 	if err != nil {
 		return err
-	}
-	if !n.isControlPlane() {
-		return errors.New("this node has no manifest of an apiserver")
-	}
-	if slices.Contains(n.apiserver.command, reconcilerFlag) != on {
-		text, err := editedManifest(n, on)
-		if err != nil {
-			return err
-		}
-		if err := rewrite(n.apiserver.path, text); err != nil {
-			return err
-		}
 	}
 	return await(ctx, timeout, log, "the apiserver to restart", func() error {
 		ps, err := readProcesses()

@@ -115,6 +115,7 @@ func TestChecks(t *testing.T) {
 		{"endpoints", "has lost", func(f *facts) { f.node.apiserver.command = nil }},
 		{"endpoints", "no publisher", func(f *facts) { f.publisher = serviceFacts{} }},
 		{"nodes", "not installed on w", func(f *facts) { f.cluster.nodes[2].hasProxy = false }},
+		{"nodes", "not ready: b:6443", func(f *facts) { f.otherServersDown = []string{"b:6443"} }},
 		{"nodes", "b (kubelet)", func(f *facts) { f.cluster.nodes[1].report.Failed = []string{"kubelet"} }},
 	} {
 		f := protectedNode()

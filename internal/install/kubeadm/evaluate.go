@@ -205,6 +205,9 @@ func evaluateNodes(f *facts) check.Result {
 	case len(c.withoutProxy()) > 0:
 		return failed("twok is not installed on "+listNames(c.withoutProxy()),
 			installCommand+" there; delete a Node that is gone for good")
+	case len(f.otherServersDown) > 0:
+		return failed("these apiservers are not ready: "+listNames(f.otherServersDown),
+			"wait for them before you stop another control-plane node")
 	case len(failing) > 0:
 		return failed("checks fail on "+ui.Printable(listNames(failing)), "twok kubeadm check, there")
 	case len(notReady) > 0:

@@ -36,6 +36,9 @@ type facts struct {
 	etcdErr      error
 	apiserverErr error // why the own one is not ready
 	apiserverPID int
+	// otherServersDown are the other apiservers that are not ready, for example because their etcd
+	// is not. A Node's condition would show that most of a minute later.
+	otherServersDown []string
 }
 
 type clientFacts struct {
@@ -84,6 +87,9 @@ func gather(ctx context.Context) (f *facts, a api, err error) {
 	if f.apiErr == nil {
 		f.cluster, f.apiErr = readCluster(ctx, a, f.node)
 	}
+	if f.apiErr == nil && f.node.isControlPlane() {
+		f.apiErr = f.probeOtherServers(ctx, a)
+	}
 	if f.apiErr != nil {
 		a.close()
 	}
@@ -103,10 +109,10 @@ func (f *facts) readClients() error {
 		return err
 	}
 	for _, c := range clients {
-		if !c.runsHere() {
+		s, err := readServer(c.kubeconfig)
+		if !c.runsHere() && (err != nil || !s.isProxy()) { // its manifest may be moved aside
 			continue
 		}
-		s, err := readServer(c.kubeconfig)
 		if err != nil {
 			return err
 		}
@@ -115,6 +121,16 @@ func (f *facts) readClients() error {
 	f.kubeProxy = ps.routeOf(ps.find(kubeProxyName))
 	f.apiserverPID = ps.find(apiserverName).pid
 	return nil
+}
+
+func (f *facts) probeOtherServers(ctx context.Context, a api) error {
+	servers, err := readAPIServers(ctx, a, f.node)
+	for _, s := range servers {
+		if s.String() != f.node.apiserverAddress() && apiserverAt(s.String()).ready(ctx) != nil {
+			f.otherServersDown = append(f.otherServersDown, s.String())
+		}
+	}
+	return err
 }
 
 // findOtherClients reads the sockets of every process, which is too much for each round of a

@@ -17,6 +17,7 @@ import (
 	"twok/internal/daemon/setting"
 	"twok/internal/endpoints"
 	"twok/internal/install"
+	"twok/internal/install/systemd"
 	"twok/internal/ui"
 )
 
@@ -204,8 +205,16 @@ func (in *installer) planGuard(ctx context.Context) error {
 	case in.agent.inPod:
 		in.say("etcd.yaml has twok's patches, which stay as they are.")
 		return nil
+	case in.etcdErr != nil && in.agent.hasUnit: // the member may be out, and needs its agent to rejoin
+		in.add(step{what: "start " + install.Agent().UnitName() + " unless it runs",
+			do: func(ctx context.Context) error {
+				return systemd.Start(ctx, in.Log, install.Agent().UnitName())
+			}})
+		in.say("The agent's settings were not changed: %v.", in.etcdErr)
+		return nil
 	case in.etcdErr != nil:
-		return ui.Hint(in.etcdErr, "wait until this node's etcd is a voter; `twok status` says why not")
+		return ui.Hint(in.etcdErr, "mend etcd first; if its member has to rejoin, run `twok service "+
+			"install agent --arbiter URL --data-dir "+in.node.etcd.flag("data-dir")+" --skip-check`")
 	}
 	switch decideGuard(in.voters, in.presentGuard()) {
 	case agentGuard:
@@ -276,6 +285,9 @@ func (in *installer) planPublisher(ctx context.Context) error {
 	case in.publisher.inPod:
 		in.say("The DaemonSet twok-endpoints stays as it is.")
 		return nil
+	case in.publisher.hasUnit && !in.state.owns(install.Endpoints()):
+		in.say("%s was installed by hand, and stays as it is.", install.Endpoints().UnitName())
+		return nil
 	case len(in.cluster.controlPlane()) < 2 && in.state.Endpoints == endpointsOff:
 		return ui.Hint(ui.UsageError("--endpoints needs two control-plane nodes, and there is one"),
 			"leave it out until the second one has joined")
@@ -299,9 +311,9 @@ func (in *installer) planPublisher(ctx context.Context) error {
 		return err
 	}
 	s.check = func(ctx context.Context) error { return in.checkPublisher(ctx, cfg) }
-	s.final = true // without the agent, a failover that begins now would not end
-	in.add(s)
-	if in.state.Endpoints != endpointsOn || !slices.Contains(in.node.apiserver.command, reconcilerFlag) {
+	// The state comes first, so that Remove knows of a slice whenever there is one.
+	hasFlag := slices.Contains(in.node.apiserver.command, reconcilerFlag)
+	if in.state.Endpoints != endpointsOn || !hasFlag {
 		in.add(step{what: "have the watcher restart this apiserver with " + reconcilerFlag +
 			", when all nodes are ready for that; the other apiservers serve meanwhile",
 			do: func(context.Context) error {
@@ -309,6 +321,8 @@ func (in *installer) planPublisher(ctx context.Context) error {
 				return in.state.save()
 			}})
 	}
+	s.final = true // without the agent, a failover that begins now would not end
+	in.add(s)
 	return nil
 }
 
@@ -332,11 +346,10 @@ func (in *installer) checkPublisher(ctx context.Context, cfg endpoints.Config) e
 	if _, err := editedManifest(in.node, true); err != nil {
 		return ui.Hint(err, "leave out --endpoints, or follow docs/endpoints.md by hand")
 	}
-	if lacking := in.cluster.names(func(n clusterNode) bool { return n.zone == "" }); len(lacking) > 0 {
-		if in.state.Endpoints == endpointsOff || slices.Contains(lacking, in.node.name) {
-			return ui.Hint(errors.New("--endpoints needs each node's zone, and none is known of "+
-				listNames(lacking)), "kubectl label node "+lacking[0]+" "+zoneLabel+"=ZONE")
-		}
+	lacking := in.cluster.names(func(n clusterNode) bool { return n.zone == "" })
+	if len(lacking) > 0 && in.state.Endpoints == endpointsOff {
+		return ui.Hint(errors.New("--endpoints needs each node's zone, and none is known of "+
+			listNames(lacking)), "kubectl label node "+lacking[0]+" "+zoneLabel+"=ZONE")
 	}
 	if in.publisher.hasUnit {
 		return nil // the watcher reports what it lacks, which must not keep the rest from being mended

@@ -143,21 +143,40 @@ func (r *remover) planPublisher() {
 		r.add(step{
 			what:  "restart this apiserver without " + reconcilerFlag + "; the others serve meanwhile",
 			check: r.checkOtherAPIServer,
-			do:    func(ctx context.Context) error { return setFlag(ctx, false, r.Wait, r.Log) },
+			do:    r.restartAPIServer,
 		})
 	}
 	r.add(step{
 		what: "take that flag out of kubeadm-config, and after the last publisher delete the slices",
 		do: func(ctx context.Context) error {
-			if r.hasAPI {
-				if err := r.withAPI(ctx, "the Service default/kubernetes", r.releaseService); err != nil {
-					return err
-				}
+			if !r.hasAPI {
+				return nil // the state keeps this for the next run
+			}
+			if err := r.withAPI(ctx, "the Service default/kubernetes", r.releaseService); err != nil {
+				return err
 			}
 			r.state.Endpoints = endpointsOff
 			return r.state.save()
 		},
 	})
+}
+
+// restartAPIServer waits for its turn, because Remove may run on all nodes at once.
+func (r *remover) restartAPIServer(ctx context.Context) error {
+	if !r.hasAPI {
+		_, err := writeFlag(false)
+		return err
+	}
+	err := await(ctx, r.Wait, r.Log, "the other apiservers", func() error {
+		if err := r.checkOtherAPIServer(ctx); err != nil {
+			return err
+		}
+		return takeTurn(ctx, r.api, r.node.name)
+	})
+	if err != nil {
+		return err
+	}
+	return errors.Join(setFlag(ctx, false, r.Wait, r.Log), endTurn(ctx, r.api))
 }
 
 func (r *remover) checkOtherAPIServer(ctx context.Context) error {
@@ -169,8 +188,7 @@ func (r *remover) checkOtherAPIServer(ctx context.Context) error {
 		return err
 	}
 	for _, s := range servers {
-		other := through(adminKubeconfig, server{URL: "https://" + s.String(), Name: proxyServer.Name})
-		if s.String() != r.node.apiserverAddress() && other.ready(ctx) == nil {
+		if s.String() != r.node.apiserverAddress() && apiserverAt(s.String()).ready(ctx) == nil {
 			return nil
 		}
 	}
@@ -197,7 +215,10 @@ func (r *remover) withAPI(ctx context.Context, what string,
 }
 
 func (r *remover) releaseService(ctx context.Context, a api, c cluster) error {
-	if err := setClusterFlag(ctx, a, false); err != nil || len(c.publishing()) > 0 {
+	running := c.names(func(n clusterNode) bool {
+		return n.ready && n.report.Endpoints != endpointsOff
+	})
+	if err := setClusterFlag(ctx, a, false); err != nil || len(running) > 0 {
 		return err
 	}
 	cfg := endpoints.Defaults()
@@ -214,7 +235,7 @@ func (r *remover) releaseService(ctx context.Context, a api, c cluster) error {
 func (r *remover) planKubeProxy() {
 	config := r.cluster.kubeProxy
 	switch {
-	case config == nil || !r.state.owns(install.Proxy()) && !r.state.owns(install.KubeadmWatcher()):
+	case config == nil, config.former == nil && len(r.state.Services) == 0:
 		return
 	case config.server.isProxy() && config.former == nil:
 		r.keepProxy = "the ConfigMap kube-proxy"
@@ -267,10 +288,10 @@ func (r *remover) planClients() {
 				return nil
 			},
 			do: func(ctx context.Context) error {
-				if !r.Force {
+				if !r.Force && c.runsHere() {
 					return c.move(ctx, former, r.Wait, r.Log)
 				}
-				_, err := c.restart(ctx, former, r.Log) // the server may not answer
+				_, err := c.restart(ctx, former, r.Log) // there may be no connection to wait for
 				return err
 			},
 		})
@@ -290,6 +311,10 @@ func (r *remover) planProxy() {
 }
 
 func (r *remover) planState() {
+	if r.apiErr != nil && len(r.state.Services) > 0 {
+		r.say("The cluster's objects are not restored: run this again when the API answers.")
+		return
+	}
 	if _, err := os.Stat(stateDir); errors.Is(err, fs.ErrNotExist) {
 		return
 	}
@@ -310,6 +335,14 @@ func (r *remover) sayWhatStays() {
 		if r.node.inPod[svc.Name] {
 			r.say("The %s stays in its static pod: docs/kubernetes.md says how to remove it.", svc.Name)
 		}
+	}
+	if r.node.name == "" {
+		r.say("Before this machine joins again without twok, delete its old Node: kubectl delete node.")
+	}
+	if r.node.isControlPlane() && slices.Contains(r.node.apiserver.command, reconcilerFlag) &&
+		r.state.Endpoints == endpointsOff && !r.publisher.isPresent() {
+		r.say("%s stays in %s. Without a publisher no pod uses this apiserver, so delete that line.",
+			reconcilerFlag, r.node.apiserver.path)
 	}
 	if r.publisher.inPod {
 		r.say("The DaemonSet twok-endpoints stays: docs/endpoints.md says how to remove it.")

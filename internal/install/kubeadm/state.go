@@ -43,9 +43,9 @@ type endpointsPhase string
 
 const (
 	endpointsOff        endpointsPhase = ""
-	endpointsPublishing endpointsPhase = "publishing" // the apiserver waits for its turn to get the flag
+	endpointsPublishing endpointsPhase = "publishing" // the apiserver waits for its turn
 	endpointsOn         endpointsPhase = "on"
-	endpointsFailed     endpointsPhase = "failed" // it did not start with the flag, which was taken back
+	endpointsFailed     endpointsPhase = "failed" // the flag was taken back
 )
 
 func (s *state) owns(svc install.Service) bool { return slices.Contains(s.Services, svc.Name) }

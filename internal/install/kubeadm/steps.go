@@ -44,7 +44,8 @@ func (p *plan) say(format string, args ...any) {
 }
 
 func (p *plan) outcome() Outcome {
-	o := Outcome{Node: p.nodeName, Role: p.role, Steps: []string{}, Next: append([]string{}, p.next...)}
+	o := Outcome{Node: p.nodeName, Role: p.role,
+		Steps: []string{}, Next: append([]string{}, p.next...)}
 	for _, s := range p.steps {
 		o.Steps = append(o.Steps, s.what)
 	}

@@ -106,7 +106,8 @@ func (w *Watcher) round(ctx context.Context) (nodes int, err error) {
 	f.watcher = serviceFacts{hasUnit: true}
 	r := reportOf(f)
 	// Only Check looks for these, so nothing is known of them here.
-	r.Checks = slices.DeleteFunc(r.Checks, func(c check.Result) bool { return c.Name == "other-clients" })
+	r.Checks = slices.DeleteFunc(r.Checks,
+		func(c check.Result) bool { return c.Name == "other-clients" })
 	w.publish(r)
 	err = errors.Join(copyErr, w.startAPIServer(ctx, f))
 	if f.apiErr != nil {
@@ -170,9 +171,16 @@ func (w *Watcher) keepKubeProxy(ctx context.Context, a api, f *facts) error {
 
 // takeFlag restarts the apiserver with the flag when it is this node's turn. It tries that once.
 func (w *Watcher) takeFlag(ctx context.Context, a api, f *facts) error {
-	if f.state.Endpoints != endpointsPublishing || !f.node.isControlPlane() ||
-		flagWaitsFor(f.cluster, f.node.name) != "" {
+	switch {
+	case !f.node.isControlPlane() || flagWaitsFor(f.cluster, f.node.name) != "":
 		return nil
+	case f.state.Endpoints == endpointsOn:
+		return setClusterFlag(ctx, a, true) // Remove takes it out, also on a node that then leaves
+	case f.state.Endpoints != endpointsPublishing:
+		return nil
+	}
+	if err := takeTurn(ctx, a, f.node.name); err != nil {
+		return err
 	}
 	// With the flag in kubeadm's configuration first, an upgrade at the same time cannot lose it.
 	err := errors.Join(setClusterFlag(ctx, a, true), setTrafficDistribution(ctx, a, true))
@@ -190,7 +198,7 @@ func (w *Watcher) takeFlag(ctx context.Context, a api, f *facts) error {
 		err = errors.Join(err, setFlag(ctx, false, restartTimeout, io.Discard),
 			setClusterFlag(ctx, a, false))
 	}
-	return errors.Join(err, f.state.save())
+	return errors.Join(err, endTurn(ctx, a), f.state.save())
 }
 
 // startAPIServer ends the apiserver's back-off when its etcd is back. During a long partition it

@@ -30,6 +30,11 @@ func IsShuttingDown(ctx context.Context) (bool, error) {
 	return strings.TrimSpace(state) == "stopping", err
 }
 
+// Start starts a unit, unless it runs.
+func Start(ctx context.Context, log io.Writer, unit string) error {
+	return systemctl(ctx, log, "start", unit)
+}
+
 // Restart restarts a unit.
 func Restart(ctx context.Context, log io.Writer, unit string) error {
 	return systemctl(ctx, log, "restart", unit)

@@ -6,13 +6,14 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"slices"
 	"syscall"
 )
 
 // Snapshot holds the files of a plan as they were before Apply.
 type Snapshot struct {
 	unit    string
-	running bool
 	files   []savedFile
 	missing []string // the paths that did not exist
 }
@@ -25,12 +26,8 @@ type savedFile struct {
 }
 
 // Snapshot is for a plan that replaces no other unit.
-func (p *Plan) Snapshot(ctx context.Context) (*Snapshot, error) {
-	state, err := Show(ctx, p.Name)
-	if err != nil {
-		return nil, err
-	}
-	s := &Snapshot{unit: p.Name, running: state.PID != 0}
+func (p *Plan) Snapshot() (*Snapshot, error) {
+	s := &Snapshot{unit: p.Name}
 	for _, f := range p.files() {
 		info, err := os.Stat(f.Path)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -50,10 +47,11 @@ func (p *Plan) Snapshot(ctx context.Context) (*Snapshot, error) {
 	return s, nil
 }
 
-// Restore puts the files back. A service that ran before runs with them again, and any other one
-// is stopped.
+// Restore puts the files back. A service that had a unit runs with them, even if it was stopped,
+// because its clients may need it. A new one is removed.
 func (s *Snapshot) Restore(ctx context.Context, log io.Writer) error {
-	if !s.running {
+	isNew := slices.Contains(s.missing, filepath.Join(UnitDir, s.unit))
+	if isNew {
 		if err := disable(ctx, log, s.unit); err != nil {
 			return err
 		}
@@ -69,7 +67,7 @@ func (s *Snapshot) Restore(ctx context.Context, log io.Writer) error {
 	if err := removeFiles(log, s.missing); err != nil || !changed {
 		return err
 	}
-	if err := systemctl(ctx, log, "daemon-reload"); err != nil || !s.running {
+	if err := systemctl(ctx, log, "daemon-reload"); err != nil || isNew {
 		return err
 	}
 	return Restart(ctx, log, s.unit)

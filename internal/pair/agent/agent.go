@@ -60,6 +60,7 @@ type Agent struct {
 	handOver handOverState
 	search   survivorSearch
 	starts   announcedStarts
+	weighing weighing
 }
 
 // New checks the configuration and prepares an agent; Run runs it.
@@ -72,6 +73,7 @@ func New(cfg Config) (*Agent, error) {
 		trace:         &tracer{w: cfg.Trace},
 		checks:        checkState{phaseChanged: make(chan struct{}, 1)},
 		search:        survivorSearch{requests: make(chan error, 1)},
+		weighing:      weighing{began: time.Now()},
 		reloads:       make(chan *reloadRequest),
 		statusChanged: make(chan struct{}, 1),
 	}
@@ -170,6 +172,7 @@ func (a *Agent) startWorkers(running, lifetime context.Context) {
 	}
 	if cfg.Mode == daemon.Enforce {
 		g.Go(func() { a.serveDigests(ctx) })
+		g.Go(func() { a.followWeights(reporting) })
 	}
 	if cfg.Scratch != nil && cfg.Mode != daemon.Off {
 		a.poller.setStoreState(a.storeAtStart())

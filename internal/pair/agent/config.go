@@ -50,6 +50,7 @@ type Config struct {
 	HandOver   bool // a supervised member hands over before it stops (P24)
 	StopOnLoss bool // the loser keeps its etcd stopped until it rejoins (P25)
 	Live       bool // a takeover leaves etcd running where it can (P30)
+	Weight     int  // the member with the higher one gets the leadership (P32)
 	// AnnouncedStarts says that etcd's unit runs twok announce-start before each start (P27).
 	AnnouncedStarts bool
 	// ContainerRuntime is the endpoint at which the kubelet's back-off for etcd is ended; empty: none.
@@ -70,6 +71,7 @@ type Config struct {
 	RecordBusy    time.Duration // the same otherwise; 1 s, less with a short ClaimAfter
 	TokenInterval time.Duration // between the leader's token renewals, if etcd was written (P5); 1 min
 	MinRun        time.Duration // etcd runs at least this long between two stops; 30 s
+	ReturnAfter   time.Duration // that the pair is whole before a transfer by weight; 5 min
 	HoldDown      time.Duration // before promotion, at the 4th loss in 10 min; 5 s, negative: none
 
 	// SharedVariables are those of the agent's environment that a supervised etcd gets too, although
@@ -99,6 +101,7 @@ func Defaults() Config {
 	return Config{
 		Mode: daemon.Enforce, ClaimAfter: 20 * time.Second, RecordIdle: time.Minute,
 		TokenInterval: time.Minute, MinRun: 30 * time.Second, HoldDown: 5 * time.Second,
+		ReturnAfter: 5 * time.Minute,
 	}
 }
 
@@ -135,6 +138,7 @@ func (c Config) Default() Config {
 	def(&c.RecordBusy, min(max(c.ClaimAfter/4, 100*time.Millisecond), time.Second))
 	def(&c.TokenInterval, Defaults().TokenInterval)
 	def(&c.MinRun, Defaults().MinRun)
+	def(&c.ReturnAfter, Defaults().ReturnAfter)
 	def(&c.HoldDown, Defaults().HoldDown)
 	if c.Mode == "" {
 		c.Mode = daemon.Enforce

@@ -32,8 +32,8 @@ type Daemon struct {
 	process  daemon.Process
 	etcd     *etcdsettings.Follower
 	warnings []etcdsettings.Problem // about the environment, which no reload changes
-	// startsEtcd says that a supervised etcd waits for this configuration, so that a refusal would keep
-	// it down. It holds for the first one alone.
+	// startsEtcd says that a supervised etcd waits for this configuration, so that a refusal would
+	// keep it down. It holds for the first one alone.
 	startsEtcd bool
 	trace      *os.File // nil without --trace
 

@@ -47,6 +47,7 @@ func (a *Agent) publishStep(s failover.State, e failover.Event, next failover.St
 	if a.cfg().Mode == daemon.Off { // what the core knows gets stale from now on
 		st = startingStatus(daemon.Off)
 	}
+	st.Weight = a.cfg().Weight
 	st.Takeover = failover.Takeover{Live: a.cfg().Live}.Way()
 	old := a.status.Swap(&st)
 	a.updateMetrics(s, e, next, old, &st)

@@ -38,6 +38,7 @@ type Status struct {
 	Mode        string     `json:"mode"`     // off, observe, enforce
 	Settings    string     `json:"settings"` // what is wrong with a changed setting, or empty
 
+	Weight       int                  `json:"weight"`
 	Takeover     string               `json:"takeover"` // the setting: restart or live
 	LastTakeover agentreport.Takeover `json:"last_takeover,omitzero"`
 
@@ -80,7 +81,7 @@ type EtcdStatus struct {
 
 func (s Status) differs(o Status) bool {
 	return s.Armed != o.Armed || s.Unprotected != o.Unprotected || s.Reason != o.Reason ||
-		s.Role != o.Role || s.Generation != o.Generation
+		s.Role != o.Role || s.Generation != o.Generation || s.Weight != o.Weight
 }
 
 var etcdStates = map[failover.EtcdState]string{

@@ -2,7 +2,8 @@
 // says whether its member is armed. With them `twok status` sees both agents from either member,
 // although their health ports are on loopback.
 //
-// A report is for people. No agent reads another one's report, and no rule depends on one.
+// A report is for people, but for its weight, by which the other agent places the leader (P32). No
+// rule of safety depends on one.
 //
 // # Invariants
 //

@@ -25,6 +25,7 @@ type Report struct {
 	Mode       string  `json:"mode"`
 	Arbiter    string  `json:"arbiter"`
 	Generation uint64  `json:"generation"`
+	Weight     int     `json:"weight"`
 	Checks     []Check `json:"checks"` // only those that warn or refuse
 
 	LastTakeover Takeover `json:"last_takeover,omitzero"`
@@ -75,6 +76,19 @@ func Read(ctx context.Context, kv clientv3.KV) (map[string]Report, error) {
 	return reports, nil
 }
 
+// ReadLocal returns one member's report as the asked member has it, without a call to any other.
+func ReadLocal(ctx context.Context, kv clientv3.KV, memberID string) (Report, bool, error) {
+	get, err := kv.Get(ctx, Prefix+memberID, clientv3.WithSerializable())
+	if err != nil {
+		return Report{}, false, fmt.Errorf("read %s: %w", Prefix+memberID, err)
+	}
+	if len(get.Kvs) == 0 {
+		return Report{}, false, nil
+	}
+	r, ok := decode(get.Kvs[0])
+	return r, ok, nil
+}
+
 // outdated says whether a stored report has to be replaced by the present one. The details of
 // checks hold figures that drift, such as the time that a certificate has left, so they count only
 // if withDetails is set.
@@ -84,6 +98,6 @@ func outdated(old, now Report, withDetails bool) bool {
 	}
 	return old.Armed != now.Armed || old.Reason != now.Reason || old.Role != now.Role ||
 		old.Mode != now.Mode || old.Arbiter != now.Arbiter || old.Generation != now.Generation ||
-		old.Remedy != now.Remedy || old.LastTakeover != now.LastTakeover ||
+		old.Remedy != now.Remedy || old.Weight != now.Weight || old.LastTakeover != now.LastTakeover ||
 		!slices.EqualFunc(old.Checks, now.Checks, same)
 }

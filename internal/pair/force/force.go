@@ -39,7 +39,6 @@ type Local struct {
 	Cluster uint64
 	Name    string
 	Last    arbiter.Position // the end of the log
-	Written time.Time        // nothing in the log is newer
 }
 
 // Case is a forced claim that is being considered.
@@ -49,7 +48,6 @@ type Case struct {
 	Member    arbiter.Member
 	End       arbiter.Position // how far the named member's log surely goes; zero: not known
 	EndSource string           // what End is
-	EndAt     time.Time        // nothing up to End is newer; zero: not known
 	Ordered   bool             // the record holds this very order already
 	Answers   []etcdapi.Answer
 	Unlisted  bool // nobody who answered knows the member: only its ID was given
@@ -85,7 +83,6 @@ func Plan(rec arbiter.Record, v arbiter.Version, answers []etcdapi.Answer, local
 	if local.Member == c.Member.ID && local.Last.Index >= c.End.Index {
 		c.End = local.Last
 		c.EndSource = "the end of the log in " + local.Dir
-		c.EndAt = local.Written
 	}
 	c.Ordered = failover.Ordered(rec, c.Member.ID)
 	return c, nil

@@ -2,9 +2,7 @@ package force
 
 import (
 	"errors"
-	"os"
 	"path/filepath"
-	"slices"
 
 	"go.uber.org/zap"
 
@@ -23,17 +21,9 @@ func ReadLocal(dir string, identity func(dir string) (name string, id uint64, er
 	s := l.Summary()
 	local := Local{Dir: dir, Member: s.MemberID, Cluster: s.ClusterID,
 		Last: arbiter.Position{Index: s.Last.Index, Term: s.Last.Term}}
-	segments, statErr := filepath.Glob(filepath.Join(dir, "member", "wal", "*.wal"))
-	if len(segments) > 0 {
-		var newest os.FileInfo
-		newest, statErr = os.Stat(slices.Max(segments))
-		if statErr == nil {
-			local.Written = newest.ModTime()
-		}
-	}
 	name, id, err := identity(dir)
 	if id == s.MemberID {
 		local.Name = name
 	}
-	return local, errors.Join(err, statErr, l.Close())
+	return local, errors.Join(err, l.Close())
 }

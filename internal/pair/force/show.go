@@ -50,11 +50,8 @@ func (c Case) Show(out io.Writer, now time.Time) error {
 	if c.End.Index == 0 {
 		row("its log", "cannot be seen from here: give --endpoints or, on its machine, --data-dir")
 	} else {
-		written := ""
-		if !c.EndAt.IsZero() {
-			written = ", with nothing newer than " + recordtext.Time(c.EndAt.UnixMilli(), now)
-		}
-		row("its log", "to index %d, %s%s", c.End.Index, c.EndSource, written)
+		// No time is given, because each restart and each vote writes the log without adding an entry.
+		row("its log", "to index %d, %s", c.End.Index, c.EndSource)
 	}
 	switch n, known := c.GivenUp(); {
 	case !known:
@@ -65,6 +62,10 @@ func (c Case) Show(out io.Writer, now time.Time) error {
 	default:
 		row("given up", "at least %d entries up to index %d, as of %s, and whatever came after",
 			n, ref, recordtext.Age(at, now))
+	}
+	if r.WholeGeneration != 0 && r.WholeGeneration+1 < r.Generation && !c.Ordered {
+		row("", "the loss may begin before the last claim: the pair was last whole in generation %d, "+
+			"as noted %s", r.WholeGeneration, recordtext.Time(r.WholeAt, now))
 	}
 	for _, s := range c.Answers {
 		if s.Err != nil && s.Member == 0 {

@@ -54,7 +54,8 @@ func runTakeover(ctx context.Context, s *Session, n int) error {
 		for range n {
 			values := map[string]float64{}
 			err := timeSiteLoss(ctx, c, way, values)
-			if err == nil && way != "three" {
+			// A leader steps down only after 1 to 2 s, so with 1 s the survivor is not known beforehand.
+			if err == nil && way != "three" && rest[1] != "1s" {
 				err = timePartition(ctx, c, way, values)
 			}
 			if err == nil {

@@ -101,7 +101,7 @@ func newWorld(t *testing.T, etcd string) *world {
 	w.a = member{w.boot("a"), "etcd.service", "etcd", "/var/lib/etcd/default", "/usr/bin/etcd"}
 	w.b = member{w.boot("b"), "store.service", "kv", "/srv/kv data", ""}
 	// The audit asks the peer ports, where etcd compares the client's address with its certificate.
-	hosts := []string{"127.0.0.1", w.net.Host("a"), w.net.Host("b"), w.secondHost(w.a)}
+	hosts := []string{"127.0.0.1", w.net.Host("a"), w.net.Host("b"), w.net.Host("third"), w.secondHost(w.a)}
 	own, err := net.InterfaceAddrs()
 	w.must(err)
 	for _, address := range own {

@@ -142,7 +142,7 @@ func buildRelease(ctx context.Context, dir, kubeadm, etcdLine, probe string, nft
 	return os.WriteFile(stamp, []byte(source), 0o644)
 }
 
-var libraryLine = regexp.MustCompile(`(?m)^\s*(?:(\S+) => )?(/\S+) \(0x`)
+var libraryLine = regexp.MustCompile(`(?m)^\s*(\S+) => (/\S+) \(0x`)
 
 // withLibraries returns the files of an image with a program, as in image.Image.
 func withLibraries(ctx context.Context, program string) (map[string]string, error) {
@@ -160,11 +160,15 @@ func withLibraries(ctx context.Context, program string) (map[string]string, erro
 		`LD_LIBRARY_PATH=$(echo "$0"/usr/lib/*-linux-* "$0"/lib/*-linux-* | tr ' ' :) ldd "$1"`, root, file)
 	files := map[string]string{"/bin/" + path.Base(program): file}
 	for _, m := range libraryLine.FindAllStringSubmatch(out, -1) {
-		if m[1] == "" { // the loader
-			files[m[2]] = m[2]
-		} else {
-			files["/usr/lib/"+m[1]] = m[2]
-		}
+		files["/usr/lib/"+path.Base(m[1])] = m[2]
+	}
+	if err != nil {
+		return nil, err
+	}
+	// The programs of conda-forge need the loader, although they use no library.
+	loader, err := lab.Loader(file)
+	if loader != "" {
+		files[loader] = loader
 	}
 	return files, err
 }

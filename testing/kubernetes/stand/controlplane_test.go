@@ -2,9 +2,7 @@ package stand
 
 import (
 	"context"
-	"debug/elf"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -30,7 +28,9 @@ func (p *pair) controlPlane() {
 	p.must(err)
 	for _, name := range append(controllers, "kube-apiserver") {
 		files := map[string]string{"/bin/" + name: filepath.Join(filepath.Dir(program), name)}
-		if loader := p.loader(program); loader != "" {
+		loader, err := lab.Loader(program) // those of conda-forge need it, although they use no library
+		p.must(err)
+		if loader != "" {
 			files[loader] = loader
 		}
 		p.must(image.Write(filepath.Join(p.Dir, "images", name+".tar"), image.Image{
@@ -135,23 +135,6 @@ etcd: {local: {imageTag: %s}}
 	for _, site := range lab.Sites {
 		p.must(p.Boot(site))
 	}
-}
-
-// loader is the dynamic loader that a program names, if any. The programs of conda-forge need it,
-// although they use no library.
-func (p *pair) loader(program string) string {
-	p.Helper()
-	f, err := elf.Open(program)
-	p.must(err)
-	defer f.Close()
-	for _, segment := range f.Progs {
-		if segment.Type == elf.PT_INTERP {
-			name, err := io.ReadAll(segment.Open())
-			p.must(err)
-			return strings.TrimRight(string(name), "\x00")
-		}
-	}
-	return ""
 }
 
 // kubeWorks waits until a node's API server takes writes, and returns how long that took since

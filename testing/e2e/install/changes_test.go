@@ -1,0 +1,111 @@
+package install
+
+import (
+	"fmt"
+	"strings"
+
+	"twok/testing/lab"
+)
+
+// These rows of the routine run the blocks of docs/install.md#changes as they are printed.
+
+func (p *pair) printed(text string) string { return lab.ManualCommands(p, "install.md", text) }
+
+// share lets the members' scp find the arbiter's files under a host name.
+func (p *pair) share(host string, names ...string) {
+	for _, m := range p.members() {
+		for _, name := range names {
+			path := "/etc/twok-arbiter/" + name
+			m.Put("/run/"+host+path, []byte(p.third.Run("cat "+path)), 0o600)
+		}
+	}
+}
+
+func (p *pair) isProtected() {
+	p.Helper()
+	p.armed()
+	lab.Until(p.T, "twok status exits with 0", func() bool {
+		_, code := p.a.Try("twok status")
+		return code == 0
+	})
+}
+
+// newMachine takes all of twok and all of etcd's data from a.
+func (p *pair) newMachine() {
+	m := p.a
+	p.systemctl(m, "stop")
+	m.Run("twok service remove agent --yes --purge; find " + m.dataDir + " -mindepth 1 -delete\n" +
+		"scp arbiter.example:/etc/twok-arbiter/ca.pem /etc/twok/arbiter-ca.crt\n" +
+		"scp arbiter.example:/etc/twok-arbiter/token /etc/twok/arbiter-token")
+	p.says(m.Machine, strings.ReplaceAll(p.printed("--skip-check --wait 0"), "/var/lib/etcd", m.dataDir), 0, "runs: armed")
+	p.install(m, "--hold-down 0")
+	p.isProtected()
+}
+
+func (p *pair) newCredentials() {
+	old := strings.TrimSpace(p.third.Run("cat /etc/twok-arbiter/token"))
+	p.says(p.third, p.printed("/dev/urandom"), 0)
+	p.share("arbiter.example", "token.new")
+	for _, m := range p.members() {
+		p.says(m.Machine, p.printed("--arbiter-token-file new-token"), 0, "runs: armed")
+	}
+	p.says(p.third, p.printed("rm /etc/twok-arbiter/token.new"), 0)
+	lab.Until(p.T, "the old token is refused", func() bool {
+		_, code := p.a.Try("curl -sfk -H 'Authorization: Bearer " + old + "' https://arbiter.example:7379/my-pair")
+		return code == 22
+	})
+	const served = "echo | openssl s_client -connect 127.0.0.1:7379 2>/dev/null | openssl x509 -noout -serial"
+	before := p.third.Run(served)
+	p.says(p.third, p.printed("rm /etc/twok-arbiter/cert.pem"), 0)
+	lab.Until(p.T, "the new certificate is served", func() bool { return p.third.Run(served) != before })
+	p.isProtected()
+	p.failOver(p.a, p.b)
+}
+
+// newArbiter destroys the old one first.
+func (p *pair) newArbiter() {
+	p.third.Run(`twok service remove arbiter --purge
+		rm -rf /var/lib/twok-arbiter /etc/twok-arbiter
+		twok service install arbiter --host new.example --host arbiter.example`)
+	p.share("new.example", "ca.pem", "token")
+	for _, m := range p.members() {
+		m.Run("echo " + p.net.Host("third") + " new.example >>/etc/hosts")
+		p.says(m.Machine, p.printed("--rebind"), 0, "runs: armed")
+	}
+	p.isProtected()
+	p.failOver(p.b, p.a)
+	// The later rows have a proxy for all but the first name.
+	for _, m := range p.members() {
+		p.install(m, "--arbiter https://arbiter.example:7379/my-pair")
+	}
+}
+
+func (p *pair) thirdMember() {
+	c := member{Machine: p.third, unit: "etcd.service", user: "etcd", dataDir: "/var/lib/etcd/c"}
+	id := strings.Fields(p.a.Run("ctl member add third --learner --peer-urls " + p.url(c, "2380")))[1]
+	c.command = "/usr/bin/etcd --name third --initial-cluster-state existing --data-dir " + c.dataDir
+	for _, s := range p.etcdSettings(c) {
+		if s[0] == "initial-cluster" {
+			s[1] += ",third=" + p.url(c, "2380")
+		}
+		c.command += fmt.Sprintf(" --%s=%s", s[0], s[1])
+	}
+	p.startEtcd(c, "")
+	lab.Until(p.T, "the third member is promoted", func() bool {
+		_, code := p.a.Try("ctl member promote " + id)
+		return code == 0
+	})
+	for _, m := range append(p.members(), c) {
+		p.says(m.Machine, p.printed("install leader"), 0, "twok-leader.service runs: ready")
+	}
+	p.written()
+	lab.Until(p.T, "the third member is removed", func() bool {
+		_, code := p.a.Try("ctl member remove " + id + " || ! ctl member list | grep " + id)
+		return code == 0
+	})
+	p.third.Run("twok service remove leader --purge; systemctl disable --now etcd; rm -r " + c.dataDir)
+	for _, m := range p.members() {
+		p.says(m.Machine, p.printed("remove leader"), 0, "twok-agent.service runs")
+	}
+	p.failOver(p.a, p.b)
+}

@@ -1,0 +1,110 @@
+package patroni
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"twok/testing/lab"
+	"twok/testing/lab/network"
+)
+
+func TestPatroni(t *testing.T) {
+	s := newSites(t)
+	cutLink := func(*lab.Machine) { s.must(s.net.Set(network.Both("a", "b", network.All)...)) }
+	cutOff := func(m *lab.Machine) {
+		s.must(s.net.Set(slices.Concat(network.Both("a", "b", network.All),
+			network.Both(m.Name, "arbiter", network.All))...))
+	}
+	powerOff := func(m *lab.Machine) {
+		cutOff(m)
+		m.PowerOff()
+	}
+	shutDown := func(m *lab.Machine) {
+		m.ShutDown()
+		cutOff(m)
+	}
+	primary := s.a
+	for _, c := range []struct {
+		name        string
+		fault       func(*lab.Machine)
+		hitsPrimary bool
+	}{
+		{"partition", cutLink, false},
+		{"the primary's site is cut off, also from the arbiter", cutOff, true},
+		{"partition, with the primary at the other site", cutLink, false},
+		{"the replica loses its power", powerOff, false},
+		{"the primary loses its power", powerOff, true},
+		{"the replica shuts down", shutDown, false},
+		{"the primary shuts down", shutDown, true},
+	} {
+		s.settle(primary)
+		hit := s.other(primary)
+		if c.hitsPrimary {
+			hit = primary
+		}
+		began := time.Now()
+		c.fault(hit)
+		primary = s.other(hit)
+		// By then a primary without its lock has stopped, and one that goes on has renewed it.
+		time.Sleep(25 * time.Second)
+		now := time.Now()
+		lab.Until(t, "the primary commits after: "+c.name, func() bool {
+			time.Sleep(500 * time.Millisecond)
+			return len(s.commits(primary, now)) > 0
+		})
+		s.must(s.net.Set())
+		if !hit.IsOn() {
+			hit.PowerOn()
+		}
+		s.settle(primary)
+		s.audit(c.name, began, primary, c.hitsPrimary)
+	}
+}
+
+// settle waits until the replica streams, and the primary's site is the one that would survive.
+func (s *sites) settle(primary *lab.Machine) {
+	s.Helper()
+	s.eventually(primary, `psql -h /tmp -U postgres -Atc "select state from pg_stat_replication" | grep streaming`)
+	s.eventually(s.other(primary), "curl -sf "+s.other(primary).Name+":8008/replica")
+	s.eventually(primary, fmt.Sprintf(
+		"twok status | grep 'partitions now, %[1]s takes over.* %[1]s has the higher weight\\.'", primary.Name))
+}
+
+type commit struct{ began, done time.Time }
+
+// commits are those at a machine's PostgreSQL that began after a moment.
+func (s *sites) commits(m *lab.Machine, since time.Time) (commits []commit) {
+	for line := range strings.Lines(m.Run("cat /var/log/commits 2>/dev/null || true")) {
+		var began, done int64
+		_, err := fmt.Sscan(line, &began, &done)
+		s.must(err)
+		if began > since.UnixNano() {
+			commits = append(commits, commit{time.Unix(0, began), time.Unix(0, done)})
+		}
+	}
+	return commits
+}
+
+// audit fails if the other site has committed after the primary's first commit, or at all if the
+// primary was to stay.
+func (s *sites) audit(name string, since time.Time, primary *lab.Machine, moved bool) {
+	own := s.commits(primary, since)
+	former := s.commits(s.other(primary), since)
+	last := since
+	if len(former) > 0 {
+		last = former[len(former)-1].done
+		if !moved || last.After(own[0].began) {
+			s.Errorf("%s: two primaries: %s committed from %v, and the other site until %v",
+				name, primary.Name, own[0].began, last)
+		}
+	}
+	var gap time.Duration
+	for _, c := range own {
+		gap = max(gap, c.done.Sub(last))
+		last = c.done
+	}
+	s.Logf("FIGURE %s: the longest gap between commits is %v", name, gap.Round(100*time.Millisecond))
+}

@@ -1,0 +1,205 @@
+package patroni
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"twok/internal/release"
+	"twok/testing/lab"
+	"twok/testing/lab/network"
+)
+
+var dist = os.Getenv("TWOK_DIST")
+
+func TestMain(m *testing.M) {
+	if dist == "" {
+		os.Exit(m.Run())
+	}
+	var err error
+	if network.Outside() { // nothing can be downloaded inside
+		err = download(context.Background())
+	}
+	inside, status := false, 1
+	if err == nil {
+		inside, status, err = network.Enter()
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "error:", err)
+	} else if inside {
+		status = m.Run()
+	}
+	os.Exit(status)
+}
+
+// downloadScript fetches the packages, with all that this machine lacks for them. It installs nothing.
+const downloadScript = `[ ! -e "$0/complete" ] || exit 0
+mkdir -p "$0/lists/partial" "$0/archives/partial"
+apt="apt-get -qq -o Dir::State::Lists=$0/lists -o Dir::Cache=$0 -o Debug::NoLocking=1"
+$apt update
+$apt install --download-only --no-install-recommends --yes patroni python3-etcd postgresql
+touch "$0/complete"`
+
+func download(ctx context.Context) error {
+	if _, err := lab.Etcd(ctx, "3.7", os.Stderr); err != nil {
+		return err
+	}
+	dir, err := lab.CacheDir("patroni")
+	if err != nil {
+		return err
+	}
+	if out, err := exec.CommandContext(ctx, "sh", "-ec", downloadScript, dir).CombinedOutput(); err != nil {
+		return fmt.Errorf("download Debian's patroni: %w: %s", err, out)
+	}
+	return nil
+}
+
+// sites are the two machines, and the arbiter's.
+type sites struct {
+	*testing.T
+	net  *network.Network
+	a, b *lab.Machine
+}
+
+func (s *sites) must(err error) {
+	s.Helper()
+	if err != nil {
+		s.Fatal(err)
+	}
+}
+
+func (s *sites) read(path string) []byte {
+	s.Helper()
+	data, err := os.ReadFile(path)
+	s.must(err)
+	return data
+}
+
+func (s *sites) other(m *lab.Machine) *lab.Machine {
+	if m == s.a {
+		return s.b
+	}
+	return s.a
+}
+
+// eventually repeats commands until they succeed.
+func (s *sites) eventually(m *lab.Machine, commands string) {
+	s.Helper()
+	s.must(lab.Retry(lab.Context(s), m.Name+": "+commands, func(context.Context) error {
+		if out, code := m.Try(commands); code != 0 {
+			time.Sleep(500 * time.Millisecond)
+			return fmt.Errorf("exit %d: %s", code, out)
+		}
+		return nil
+	}))
+}
+
+const etcdUnit = `[Unit]
+After=network.target
+[Service]
+Type=notify
+User=etcd
+StateDirectory=etcd
+ExecStart=/usr/bin/etcd --name %%H --data-dir /var/lib/etcd --listen-client-urls http://0.0.0.0:2379 \
+  --advertise-client-urls http://%[1]s:2379 --listen-peer-urls http://%[1]s:2380 \
+  --initial-advertise-peer-urls http://%[1]s:2380 --initial-cluster a=http://%[2]s:2380,b=http://%[3]s:2380
+[Install]
+WantedBy=multi-user.target
+`
+
+// patroniConfig is followed by the page's settings, which end in the section postgresql.
+const patroniConfig = `scope: test
+name: %[1]s
+restapi: {listen: "%[2]s:8008", connect_address: "%[2]s:8008"}
+bootstrap:
+  dcs: {postgresql: {use_pg_rewind: true}}
+  initdb: [data-checksums]
+%[3]s  listen: 0.0.0.0:5432
+  connect_address: %[2]s:5432
+  data_dir: /srv/postgres/data
+  bin_dir: %[4]s
+  pgpass: /srv/postgres/pgpass
+  parameters: {unix_socket_directories: /tmp, dynamic_shared_memory_type: sysv, wal_keep_size: 1GB}
+  pg_hba: [local all all trust, host all all 0.0.0.0/0 trust, host replication all 0.0.0.0/0 trust]
+  authentication:
+    superuser: {username: postgres, password: test}
+    replication: {username: replicator, password: test}
+`
+
+// writerUnit commits to the machine's own PostgreSQL, and notes when each commit began and ended.
+const writerUnit = `[Service]
+ExecStart=bash -c 'while sleep 0.2; do began=$$(date +%%s%%N); \
+  timeout 2 psql -h /tmp -U postgres -qc "insert into writes values (now())" 2>/dev/null && \
+  echo $$began $$(date +%%s%%N) >>/var/log/commits; done'
+[Install]
+WantedBy=multi-user.target
+`
+
+// newSites follows README and docs/patroni.md. The primary is at a.
+func newSites(t *testing.T) *sites {
+	if dist == "" {
+		t.Skip("make test-patroni runs this")
+	}
+	s := &sites{T: t}
+	cities, err := network.ProfileNamed("cities")
+	s.must(err)
+	s.net, err = network.New(t.Context(), network.Config{Sites: []string{"a", "b", "arbiter"}, Links: cities})
+	s.must(err)
+	t.Cleanup(func() { s.must(s.net.Close()) })
+	third := s.boot("arbiter")
+	third.Run("twok service install arbiter --host arbiter.example")
+	s.a = s.boot("a")
+	s.b = s.boot("b")
+	for _, m := range []*lab.Machine{s.a, s.b} {
+		m.Put("/usr/bin/etcd", s.read(lab.Binary(t, "3.7")), 0o755)
+		m.Put("/etc/systemd/system/etcd.service",
+			fmt.Appendf(nil, etcdUnit, s.net.Host(m.Name), s.net.Host("a"), s.net.Host("b")), 0o644)
+		m.Put("/etc/twok/arbiter-ca.crt", []byte(third.Run("cat /etc/twok-arbiter/ca.pem")), 0o644)
+		m.Put("/etc/twok/arbiter-token", []byte(third.Run("cat /etc/twok-arbiter/token")), 0o600)
+		m.Run("id etcd || useradd --system etcd; systemctl enable --now --no-block etcd")
+	}
+	for _, m := range []*lab.Machine{s.a, s.b} {
+		s.eventually(m, "systemctl is-active etcd")
+		m.Run("twok service install agent --arbiter https://arbiter.example:7379/my-pair --hold-down 0")
+	}
+	for _, m := range []*lab.Machine{s.a, s.b} {
+		s.installPatroni(m)
+	}
+	s.a.Run(`psql -h /tmp -U postgres -c "create table writes (at timestamptz)"`)
+	return s
+}
+
+func (s *sites) boot(site string) *lab.Machine {
+	shared, err := lab.CacheDir("patroni")
+	s.must(err)
+	m := lab.Hardware{Disk: s.TempDir(), Shared: shared}.StartMachine(s.T, s.net.Place(), site)
+	deb := fmt.Sprintf("twok_%s_%s.deb", release.Version, runtime.GOARCH)
+	m.Put("/root/"+deb, s.read(filepath.Join(dist, deb)), 0o644)
+	for _, name := range []string{"a", "b", "arbiter"} {
+		m.Run(fmt.Sprintf("echo %s %[2]s.example %[2]s >>/etc/hosts", s.net.Host(name), name))
+	}
+	m.Run("apt install ./twok_*.deb")
+	return m
+}
+
+func (s *sites) installPatroni(m *lab.Machine) {
+	m.Run(`DEBIAN_FRONTEND=noninteractive dpkg -i /run/shared/archives/*.deb
+		systemctl disable --now postgresql || true
+		install -d -o postgres /srv/postgres`)
+	settings := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindSubmatch(s.read("../../../docs/patroni.md"))
+	bin := strings.TrimSpace(m.Run("ls -d /usr/lib/postgresql/*/bin | tail -n 1"))
+	m.Put("/etc/patroni/config.yml",
+		fmt.Appendf(nil, patroniConfig, m.Name, s.net.Host(m.Name), settings[1], bin), 0o644)
+	m.Put("/etc/systemd/system/writer.service", []byte(writerUnit), 0o644)
+	m.Run(lab.ManualCommands(s, "patroni.md", "twok-weight"))
+	m.Run(lab.ManualCommands(s, "patroni.md", "Wants="))
+	m.Run("systemctl enable --now patroni writer")
+	s.eventually(m, "curl -sf "+m.Name+":8008/health")
+}
