@@ -176,7 +176,7 @@ func evaluateEndpoints(f *facts) check.Result {
 	case f.state.Endpoints == endpointsPublishing:
 		if what := flagWaitsFor(f.cluster, f.node.name); what != "" && f.apiErr == nil {
 			return failed("zones are off: the apiserver's restart waits for "+what,
-				installCommand+" --endpoints, on each node that lacks it")
+				"wait; run "+installCommand+" --endpoints on each node that lacks it")
 		}
 		return failed("zones are off until the apiserver has restarted", "wait for the watcher")
 	case f.state.Endpoints == endpointsOn && !hasFlag:

@@ -93,7 +93,15 @@ func (in *installer) serviceStep(ctx context.Context, svc install.Service, what 
 	return step{
 		what:  fmt.Sprintf("run %s, %s", svc.UnitName(), what),
 		print: prepared.Print,
-		check: prepared.Check,
+		check: func(ctx context.Context) error {
+			err := prepared.Check(ctx)
+			if err == nil || ui.CodeOf(err) != ui.ExitError || ctx.Err() != nil {
+				return err
+			}
+			// The installer's hint names --skip-check, which this command does not have.
+			return ui.Hint(errors.New(err.Error()), "mend what the check of the "+svc.Name+
+				" says above, and run the same command again")
+		},
 		do: func(ctx context.Context) error {
 			if isNew {
 				in.state.Services = append(in.state.Services, svc.Name)
@@ -169,8 +177,10 @@ func (in *installer) clientStep(c clientFacts) step {
 		what: fmt.Sprintf("let %s name the proxy, and restart %s; %s",
 			c.kubeconfig, c.program, c.restartEffect()),
 		do: func(ctx context.Context) error {
-			if err := through(c.kubeconfig, proxyServer).ready(ctx); err != nil {
-				return fmt.Errorf("%s does not work through the proxy: %w", c.kubeconfig, err)
+			err := await(ctx, in.Wait, in.Log, c.kubeconfig+" to work through the proxy",
+				func() error { return through(c.kubeconfig, proxyServer).ready(ctx) })
+			if err != nil {
+				return err
 			}
 			if !c.server.isProxy() {
 				in.state.Kubeconfigs[c.kubeconfig] = c.server

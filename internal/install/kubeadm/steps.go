@@ -103,7 +103,8 @@ func takeBack(ctx context.Context, begun []step, cause error, log io.Writer) err
 		if s.undo == nil {
 			continue
 		}
-		fmt.Fprintln(log, "taking back:", s.what)
+		action, _, _ := strings.Cut(s.what, ";") // without its effects
+		fmt.Fprintln(log, "taking back:", action)
 		if err := s.undo(ctx); err != nil {
 			return ui.Hint(errors.Join(errors.New(cause.Error()), fmt.Errorf("take it back: %w", err)),
 				"`twok kubeadm check` shows how the node is now; install or remove goes on from there")

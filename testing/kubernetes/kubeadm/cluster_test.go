@@ -122,6 +122,9 @@ networking: {serviceSubnet: %q}
 ---
 apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
+# Where cpu and cpuacct are two hierarchies, each daemon-reload takes the slices of the driver
+# systemd out of the first, and the kubelet then restarts their pods.
+cgroupDriver: cgroupfs
 failCgroupV1: false
 failSwapOn: false
 resolvConf: ""
@@ -155,7 +158,6 @@ version = 2
     bin_dir = "/usr/lib/cni"
   [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
     runtime_type = "io.containerd.runc.v2"
-    options = {SystemdCgroup = true}
 END
 cat >/etc/cni/net.d/pods.conflist <<END
 {"cniVersion": "0.4.0", "name": "pods", "plugins": [{"type": "ptp",
