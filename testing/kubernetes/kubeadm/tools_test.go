@@ -129,6 +129,8 @@ func buildRelease(ctx context.Context, dir, kubeadm, etcdLine, probe string, nft
 		}
 		if program == "kube-proxy" {
 			maps.Copy(files, nft)
+			// Without it nft lists "6" for "tcp", and a restarted kube-proxy deletes its own rules.
+			files["/etc/protocols"] = "/etc/protocols"
 			files["/usr/local/bin/kube-proxy"] = files["/bin/kube-proxy"] // as its DaemonSet calls it
 			delete(files, "/bin/kube-proxy")
 		}
