@@ -30,7 +30,7 @@ func commands(cs []*cli.Command, f func(c *cli.Command)) {
 // Each flag of each command is also TWOK_ and its name, but for those that a person has to type and the demo's.
 func TestEveryFlagHasItsVariable(t *testing.T) {
 	typed := strings.Fields("check yes accept-data-loss override-live-survivor rebind dry-run " +
-		"for reason man print skip-check purge remove")
+		"for reason man print skip-check purge remove at-shutdown")
 	n := 0
 	commands(app().Commands, func(c *cli.Command) {
 		for _, f := range c.Flags {
@@ -44,7 +44,8 @@ func TestEveryFlagHasItsVariable(t *testing.T) {
 			for _, name := range f.Names() {
 				want = append(want, variable(c, name))
 			}
-			if slices.Contains(typed, name) || c.Name == demoName {
+			zones := c.Name == "install" && name == "endpoints" // TWOK_ENDPOINTS has the URLs of etcd
+			if slices.Contains(typed, name) || zones || c.Name == demoName {
 				want = nil
 			}
 			if !slices.Equal(s.Variables, want) {

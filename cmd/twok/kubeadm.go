@@ -81,7 +81,7 @@ func (o *kubeadmInstallOptions) settings() (own setting.Set) {
 		setting.Bool(&o.Endpoints, "endpoints",
 			"also send pods to the apiserver of their zone; each apiserver restarts once").Typed(),
 		setting.Text(&o.Witness, "witness", "`NAME` of the control-plane node at the third site, "+
-			"which leads last and adopts zones first").Typed(),
+			"which leads last and adopts zones first"),
 	}, o.kubeadmOutput.settings(&o.Wait))
 }
 
@@ -99,7 +99,7 @@ type kubeadmOutput struct{ print, json bool }
 func (o *kubeadmOutput) settings(wait *time.Duration) setting.Set {
 	return setting.Set{
 		setting.Bool(&o.print, "print", "show the plan, and change nothing").Typed(),
-		setting.Duration(wait, "wait", "`TIME` that each step has to come up").Positive().Typed(),
+		setting.Duration(wait, "wait", "`TIME` that each step has to come up").Positive(),
 		setting.Bool(&o.json, "json", "print one JSON object {node, role, steps, next}"),
 	}
 }
@@ -195,7 +195,7 @@ type kubeadmCheckOptions struct {
 
 func (o *kubeadmCheckOptions) settings() setting.Set {
 	return setting.Set{
-		setting.Duration(&o.wait, "wait", "`TIME` to wait until no check fails").Typed(),
+		setting.Duration(&o.wait, "wait", "`TIME` to wait until no check fails"),
 		setting.Bool(&o.json, "json", kubeadmReportUsage),
 	}
 }
