@@ -18,9 +18,9 @@ const (
 	controlPlaneLabel = "node-role.kubernetes.io/control-plane"
 	zoneLabel         = "topology.kubernetes.io/zone"
 
-	systemPath = "/api/v1/namespaces/kube-system"
-	slicesPath = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices" +
-		"?labelSelector=kubernetes.io/service-name=kubernetes&"
+	systemPath     = "/api/v1/namespaces/kube-system"
+	slicesBase     = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
+	slicesPath     = slicesBase + "?labelSelector=kubernetes.io/service-name=kubernetes&"
 	publishersPath = "/apis/apps/v1/namespaces/kube-system/daemonsets/twok-endpoints"
 )
 
@@ -36,6 +36,16 @@ type object struct{ Metadata objectMeta }
 type configMap struct {
 	Metadata objectMeta
 	Data     map[string]string
+}
+
+type endpointSlice struct {
+	Metadata  objectMeta
+	Endpoints []sliceEndpoint
+}
+
+type sliceEndpoint struct {
+	Addresses  []string
+	Conditions struct{ Ready bool }
 }
 
 type nodeObject struct {
@@ -147,10 +157,6 @@ func readNodes(ctx context.Context, a api) ([]clusterNode, error) {
 	objects, err := list[nodeObject](ctx, a, "/api/v1/nodes?")
 	if err != nil {
 		return nil, err
-	}
-	type endpointSlice struct {
-		Metadata  objectMeta
-		Endpoints []struct{ Conditions struct{ Ready bool } }
 	}
 	published, err := list[endpointSlice](ctx, a, slicesPath)
 	if err != nil {

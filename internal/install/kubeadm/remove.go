@@ -132,8 +132,8 @@ func (r *remover) planReport() {
 		do: func(ctx context.Context) error { return writeReport(ctx, r.api, r.cluster.own, nil) }})
 }
 
-// planPublisher gives the Service back to this apiserver. The slices stay until the last publisher
-// goes, because they carry the pods while the other apiservers do not fill the Service.
+// planPublisher gives the Service back to this apiserver. The other nodes' slices stay until the
+// last publisher goes, because their apiservers do not fill the Service.
 func (r *remover) planPublisher() {
 	r.planService(install.Endpoints())
 	if r.state.Endpoints == endpointsOff || !r.node.isControlPlane() {
@@ -176,7 +176,34 @@ func (r *remover) restartAPIServer(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(setFlag(ctx, false, r.Wait, r.Log), endTurn(ctx, r.api))
+	err = await(ctx, r.Wait, r.Log, "another apiserver in the Service default/kubernetes",
+		func() error { return r.deleteOwnSlice(ctx) })
+	if err == nil {
+		err = setFlag(ctx, false, r.Wait, r.Log)
+	}
+	return errors.Join(err, endTurn(ctx, r.api))
+}
+
+// deleteOwnSlice takes the pods off this apiserver before it restarts. A slice that stayed would
+// be withdrawn, and kube-proxy may then take the address for unready in every slice.
+func (r *remover) deleteOwnSlice(ctx context.Context) error {
+	published, err := list[endpointSlice](ctx, r.api, slicesPath)
+	if err != nil {
+		return err
+	}
+	own := r.node.apiserver.flag("advertise-address")
+	servesElsewhere := func(s endpointSlice) bool {
+		return slices.ContainsFunc(s.Endpoints, func(e sliceEndpoint) bool {
+			return e.Conditions.Ready && !slices.Contains(e.Addresses, own)
+		})
+	}
+	switch {
+	case slices.ContainsFunc(published, servesElsewhere):
+		return r.api.delete(ctx, slicesBase+"/kubernetes-"+r.node.name)
+	case r.Force:
+		return nil // the slice is all that pods have when the apiserver is back
+	}
+	return errors.New("it has no other ready endpoint")
 }
 
 func (r *remover) checkOtherAPIServer(ctx context.Context) error {

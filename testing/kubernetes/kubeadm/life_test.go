@@ -309,7 +309,11 @@ func (c *cluster) remove(before string, nodes ...*lab.Machine) {
 		c.works(time.Now(), c.members...)
 	}
 	for _, m := range c.members {
-		c.Logf("FIGURE remove; longest gap of the pod at %s: %v", m.Name, longestGap(c.acks(m, "probe"), since))
+		gap := longestGap(c.acks(m, "probe"), since)
+		c.Logf("FIGURE remove; longest gap of the pod at %s: %v", m.Name, gap)
+		if gap >= outageWindow {
+			c.Errorf("the pod at %s had no API while an apiserver restarted", m.Name)
+		}
 	}
 	if before != "" {
 		c.expectSnapshot(before)
@@ -320,7 +324,7 @@ func (c *cluster) remove(before string, nodes ...*lab.Machine) {
 		}
 	}
 	members := c.a.Run("cd /etc/kubernetes/pki/etcd; curl -sSg --cacert ca.crt --cert peer.crt --key peer.key https://" +
-		c.address(c.a, "2380") + "/members")
+		c.address(c.a, "2379") + "/v3/cluster/member/list -d {}")
 	if strings.Count(members, "peerURLs") != len(c.controlPlane) || strings.Contains(members, "isLearner") {
 		c.Errorf("etcd's members are %s", members)
 	}
