@@ -37,7 +37,7 @@ func (p *pair) newMachine() {
 	m.Run("twok service remove agent --yes --purge; find " + m.dataDir + " -mindepth 1 -delete\n" +
 		"scp arbiter.example:/etc/twok-arbiter/ca.pem /etc/twok/arbiter-ca.crt\n" +
 		"scp arbiter.example:/etc/twok-arbiter/token /etc/twok/arbiter-token")
-	p.says(m.Machine, strings.ReplaceAll(p.printed("--skip-check --wait 0"), "/var/lib/etcd", m.dataDir), 0, "runs: armed")
+	p.says(m.Machine, strings.ReplaceAll(p.printed("--skip-check --wait 0"), "/var/lib/etcd", m.dataDir), 0, "The pair takes writes")
 	p.install(m, "--hold-down 0")
 	p.isProtected()
 }
