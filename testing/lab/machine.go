@@ -3,6 +3,7 @@ package lab
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -195,6 +196,39 @@ func (m *Machine) Run(commands string) string {
 	out, code := m.Try(commands)
 	if code != 0 {
 		m.Fatalf("%s: %s: exit %d:\n%s", m.Name, commands, code, out)
+	}
+	return out
+}
+
+// Says runs commands, and expects an exit code and these texts in what they print.
+func (m *Machine) Says(commands string, code int, texts ...string) string {
+	m.Helper()
+	out, got := m.Try(commands)
+	m.Logf("%s# %s\n%s", m.Name, commands, out)
+	if got != code {
+		m.Fatalf("exit %d, want %d", got, code)
+	}
+	for _, text := range texts {
+		if !strings.Contains(out, text) {
+			m.Errorf("that lacks %q", text)
+		}
+	}
+	return out
+}
+
+// Eventually repeats commands until they succeed.
+func (m *Machine) Eventually(commands string) (out string) {
+	m.Helper()
+	err := Retry(Context(m.TB), m.Name+": "+commands, func(context.Context) error {
+		var code int
+		if out, code = m.Try(commands); code != 0 {
+			time.Sleep(time.Second)
+			return fmt.Errorf("exit %d: %s", code, out)
+		}
+		return nil
+	})
+	if err != nil {
+		m.Fatal(err)
 	}
 	return out
 }

@@ -21,13 +21,13 @@ func (p *pair) restart() {
 		p.handsOver(true, func() {
 			p.systemctl(m, "restart")
 			if m.unit == p.a.unit {
-				p.says(m.Machine, "ctl put after-restart yes", 0)
+				m.Says("ctl put after-restart yes", 0)
 			}
 			p.armed()
 		})
 		p.plainEnvironment(m)
 	}
-	p.says(p.a.Machine, "twok agent --check", 0)
+	p.a.Says("twok agent --check", 0)
 	lab.Until(p.T, "twok status exits with 0", func() bool {
 		out, code := p.a.Try("twok status")
 		return code == 0 && !strings.Contains(out, "REFUSED")
@@ -51,7 +51,7 @@ func (p *pair) reboot() {
 	m := p.a
 	install := "cd /etc/pki/etcd; twok service install proxy --cert etcd.crt --key etcd.key " +
 		"--ca ca.crt --servers " + p.url(p.a, "2379") + "," + p.url(p.b, "2379")
-	p.says(m.Machine, install, 1, "permission denied", "--run-as") // root has no capabilities there
+	m.Says(install, 1, "permission denied", "--run-as") // root has no capabilities there
 	m.Run(install + " --run-as etcd")
 	m.Put("/etc/systemd/system/client.service", fmt.Appendf(nil, client, "Wants", 7445), 0o644)
 	m.Run("ctl del released; systemctl enable --now client")
@@ -59,15 +59,15 @@ func (p *pair) reboot() {
 		m.Reboot("if pgrep -x 'etcd|twok'; then exit 1; fi")
 		p.armed()
 	})
-	p.says(m.Machine, "ctl get released; systemctl is-active client twok-proxy", 0, "released\nyes\n")
+	m.Says("ctl get released; systemctl is-active client twok-proxy", 0, "released\nyes\n")
 	m.Run("systemctl disable --now client; twok service remove proxy --purge")
 }
 
 // repairOffline runs a tool as etcd's user, whose processes the agent may signal, and as root.
 func (p *pair) repairOffline() {
 	defrag := fmt.Sprintf("timeout 60 etcdutl defrag --data-dir %q", p.a.dataDir)
-	p.says(p.a.Machine, "systemctl stop etcd && runuser -u etcd -- "+defrag, 0)
-	p.says(p.a.Machine, "sleep 3; "+defrag+"; chown -R etcd "+p.a.dataDir, 0)
+	p.a.Says("systemctl stop etcd && runuser -u etcd -- "+defrag, 0)
+	p.a.Says("sleep 3; "+defrag+"; chown -R etcd "+p.a.dataDir, 0)
 	p.until(p.b, "stays alone", func(st agent.Status) bool { return st.Reason == "handed-over" })
 	p.systemctl(p.a, "start")
 }
@@ -123,7 +123,7 @@ func (p *pair) stopDuringRejoin() {
 	p.systemctl(p.b, "stop")
 	p.a.Run("systemctl start --no-block etcd; sleep 2")
 	p.systemctl(p.a, "stop")
-	p.says(p.a.Machine, "pgrep -x etcd", 1)
+	p.a.Says("pgrep -x etcd", 1)
 	p.systemctl(p.b, "start")
 	p.systemctl(p.a, "start")
 }
@@ -166,7 +166,7 @@ func (p *pair) newDiskWithoutAgent() {
 func (p *pair) restartWithoutAgent() {
 	p.a.Run("systemctl stop twok-agent")
 	p.handsOver(false, func() { p.systemctl(p.a, "restart") })
-	p.says(p.a.Machine, "journalctl -u etcd | grep -a 'not handed over'", 0, "could not rejoin")
+	p.a.Says("journalctl -u etcd | grep -a 'not handed over'", 0, "could not rejoin")
 	p.a.Run("systemctl start twok-agent")
 }
 
@@ -204,12 +204,12 @@ func (p *pair) liveUnderSlowManager() {
 	m.Put(slow, []byte("[Service]\nRestartSec=5\n"), 0o644)
 	m.Put("/etc/systemd/system/client.service", fmt.Appendf(nil, client, "BindsTo", 2379), 0o644)
 	m.Run("systemctl daemon-reload; systemctl start client")
-	p.says(m.Machine, "twok agent --check", 0, "slow here: systemd first stops", "set --takeover live")
+	m.Says("twok agent --check", 0, "slow here: systemd first stops", "set --takeover live")
 	p.same(m.Machine, pid("client")+"; "+pid("etcd"), func() {
 		p.install(m, "--takeover live")
 		p.failOver(p.a, p.b)
 	})
-	p.says(p.b.Machine, "twok status", 0, "The takeover by a in generation", "live")
+	p.b.Says("twok status", 0, "The takeover by a in generation", "live")
 	m.Run("systemctl stop client; rm /etc/systemd/system/client.service " + slow + "; systemctl daemon-reload")
 	p.install(m, "--takeover restart")
 }
@@ -253,7 +253,7 @@ func (p *pair) replaceByHand() {
 // certificates from within its sandbox.
 func (p *pair) installLeader() {
 	m := p.b.Machine
-	p.says(m, "twok service install leader", 1, "answers as the member b", "2 of 2 members vote")
+	m.Says("twok service install leader", 1, "answers as the member b", "2 of 2 members vote")
 	m.Run("twok service install leader --skip-check --wait 0")
 	lab.Until(p.T, "the service sees both members", func() bool {
 		out, _ := m.Try("curl -s http://127.0.0.1:7381/health")
@@ -330,7 +330,7 @@ func (p *pair) downgradeBeforeHandOver() {
 	p.a.Put("/usr/bin/twok.new", p.read(program), 0o755)
 	p.a.Run("mv /usr/bin/twok.new /usr/bin/twok")
 	p.a.Run("systemctl stop twok-etcd")
-	p.says(p.a.Machine, "journalctl -u twok-etcd | grep -a 'without a hand-over' | tail -n 1", 0, "an earlier release")
+	p.a.Says("journalctl -u twok-etcd | grep -a 'without a hand-over' | tail -n 1", 0, "an earlier release")
 	p.a.Run("dpkg -i twok_*.deb; systemctl start twok-etcd")
 }
 
@@ -340,13 +340,13 @@ func (p *pair) removal() {
 	p.a.Run("systemctl daemon-reload; systemctl start client")
 	for _, m := range p.members() {
 		p.until(m, "is at rest", func(st agent.Status) bool { return st.Whole })
-		p.says(m.Machine, "twok service remove agent --purge", 0)
+		m.Says("twok service remove agent --purge", 0)
 		p.written()
 	}
-	p.says(p.a.Machine, "systemctl is-active client && systemctl stop client", 0)
+	p.a.Says("systemctl is-active client && systemctl stop client", 0)
 	p.removed = true
 	for _, m := range p.members() {
-		p.says(m.Machine, "dpkg --purge twok; ls /etc/systemd/system | grep -c 'twok\\|service.d' || true", 0, "\n0\n")
+		m.Says("dpkg --purge twok; ls /etc/systemd/system | grep -c 'twok\\|service.d' || true", 0, "\n0\n")
 		p.systemctl(m, "restart")
 		p.written()
 		p.plainEnvironment(m)

@@ -37,26 +37,26 @@ func (p *pair) newMachine() {
 	m.Run("twok service remove agent --yes --purge; find " + m.dataDir + " -mindepth 1 -delete\n" +
 		"scp arbiter.example:/etc/twok-arbiter/ca.pem /etc/twok/arbiter-ca.crt\n" +
 		"scp arbiter.example:/etc/twok-arbiter/token /etc/twok/arbiter-token")
-	p.says(m.Machine, strings.ReplaceAll(p.printed("--skip-check --wait 0"), "/var/lib/etcd", m.dataDir), 0, "The pair takes writes")
+	m.Says(strings.ReplaceAll(p.printed("--skip-check --wait 0"), "/var/lib/etcd", m.dataDir), 0, "The pair takes writes")
 	p.install(m, "--hold-down 0")
 	p.isProtected()
 }
 
 func (p *pair) newCredentials() {
 	old := strings.TrimSpace(p.third.Run("cat /etc/twok-arbiter/token"))
-	p.says(p.third, p.printed("/dev/urandom"), 0)
+	p.third.Says(p.printed("/dev/urandom"), 0)
 	p.share("arbiter.example", "token.new")
 	for _, m := range p.members() {
-		p.says(m.Machine, p.printed("--arbiter-token-file new-token"), 0, "runs: armed")
+		m.Says(p.printed("--arbiter-token-file new-token"), 0, "runs: armed")
 	}
-	p.says(p.third, p.printed("rm /etc/twok-arbiter/token.new"), 0)
+	p.third.Says(p.printed("rm /etc/twok-arbiter/token.new"), 0)
 	lab.Until(p.T, "the old token is refused", func() bool {
 		_, code := p.a.Try("curl -sfk -H 'Authorization: Bearer " + old + "' https://arbiter.example:7379/my-pair")
 		return code == 22
 	})
 	const served = "echo | openssl s_client -connect 127.0.0.1:7379 2>/dev/null | openssl x509 -noout -serial"
 	before := p.third.Run(served)
-	p.says(p.third, p.printed("rm /etc/twok-arbiter/cert.pem"), 0)
+	p.third.Says(p.printed("rm /etc/twok-arbiter/cert.pem"), 0)
 	lab.Until(p.T, "the new certificate is served", func() bool { return p.third.Run(served) != before })
 	p.isProtected()
 	p.failOver(p.a, p.b)
@@ -70,7 +70,7 @@ func (p *pair) newArbiter() {
 	p.share("new.example", "ca.pem", "token")
 	for _, m := range p.members() {
 		m.Run("echo " + p.net.Host("third") + " new.example >>/etc/hosts")
-		p.says(m.Machine, p.printed("--rebind"), 0, "runs: armed")
+		m.Says(p.printed("--rebind"), 0, "runs: armed")
 	}
 	p.isProtected()
 	p.failOver(p.b, p.a)
@@ -96,7 +96,7 @@ func (p *pair) thirdMember() {
 		return code == 0
 	})
 	for _, m := range append(p.members(), c) {
-		p.says(m.Machine, p.printed("install leader"), 0, "twok-leader.service runs: ready")
+		m.Says(p.printed("install leader"), 0, "twok-leader.service runs: ready")
 	}
 	p.written()
 	lab.Until(p.T, "the third member is removed", func() bool {
@@ -105,7 +105,7 @@ func (p *pair) thirdMember() {
 	})
 	p.third.Run("twok service remove leader --purge; systemctl disable --now etcd; rm -r " + c.dataDir)
 	for _, m := range p.members() {
-		p.says(m.Machine, p.printed("remove leader"), 0, "twok-agent.service runs")
+		m.Says(p.printed("remove leader"), 0, "twok-agent.service runs")
 	}
 	p.failOver(p.a, p.b)
 }

@@ -50,7 +50,7 @@ func (w *world) installPackage(atThird, atMembers string) {
 	for _, m := range w.members() {
 		m.Run(atMembers)
 	}
-	w.says(w.third, "type twok; twok version; systemctl cat twok-agent | grep ^ExecStart", 0,
+	w.third.Says("type twok; twok version; systemctl cat twok-agent | grep ^ExecStart", 0,
 		"/usr/bin/twok\n", "twok "+release.Version+", commit ", "ExecStart=/usr/bin/twok agent")
 }
 
@@ -59,16 +59,16 @@ const scp = "#!/bin/sh\nexec cp -p \"/run/${1%%:*}${1#*:}\" \"$2\"\n"
 
 func (w *world) installArbiter(command, atMembers string) {
 	w.same(w.third, files, func() {
-		w.says(w.third, strings.TrimSpace(command)+" --print", 0, "User=twok-arbiter", "useradd")
-		w.says(w.third, "twok service install arbiter --host https://x:1", 2, "without scheme and port")
+		w.third.Says(strings.TrimSpace(command)+" --print", 0, "User=twok-arbiter", "useradd")
+		w.third.Says("twok service install arbiter --host https://x:1", 2, "without scheme and port")
 	})
-	out := w.says(w.third, "umask 077; "+command, 0, "twok-arbiter.service runs")
+	out := w.third.Says("umask 077; "+command, 0, "twok-arbiter.service runs")
 	for line := range strings.Lines(atMembers) {
 		if !strings.Contains(out, line) {
 			w.Errorf("README.md has a command that the arbiter does not print: %s", line)
 		}
 	}
-	w.says(w.third, "cd /etc/twok-arbiter; stat -c '%n %a %U' *", 0, "token 600 twok-arbiter",
+	w.third.Says("cd /etc/twok-arbiter; stat -c '%n %a %U' *", 0, "token 600 twok-arbiter",
 		"\nkey.pem 600 twok-arbiter", "ca-key.pem 600 root", "arbiter.env 600 root")
 	token := w.third.Run("cat /etc/twok-arbiter/token")
 	if strings.Contains(out+w.third.Run("twok service install arbiter --print"), strings.TrimSpace(token)) {
@@ -89,36 +89,36 @@ func (w *world) refusals(atMembers string) {
 	m := w.b.Machine
 	m.Run("echo wrong >token; cp /run/arbiter.example/etc/twok-arbiter/ca.pem .")
 	w.same(m, files+"; ls /run", func() {
-		w.says(m, "twok service install agent", 2, "needs --arbiter")
-		w.says(m, "runuser -u nobody -- "+install, 1, "needs root")
-		w.says(m, install+" --arbiter-token-file nowhere", 2, "/root/nowhere: no such file")
-		w.says(m, install+" --arbiter-ca-file ca.pem --arbiter-token-file token", 1,
+		m.Says("twok service install agent", 2, "needs --arbiter")
+		m.Says("runuser -u nobody -- "+install, 1, "needs root")
+		m.Says(install+" --arbiter-token-file nowhere", 2, "/root/nowhere: no such file")
+		m.Says(install+" --arbiter-ca-file ca.pem --arbiter-token-file token", 1,
 			"nothing was installed", "arbiter-probe")
-		w.says(m, install+" --arbiter-token-file token --print", 0, "User=kv",
+		m.Says(install+" --arbiter-token-file token --print", 0, "User=kv",
 			`ReadWritePaths="/srv/kv data"`, "store.service.d/twok.conf", "(a copy of /root/token)")
-		w.says(m, install+" -- etcd --data-dir /srv/other", 2, "would use /srv/other")
+		m.Says(install+" -- etcd --data-dir /srv/other", 2, "would use /srv/other")
 	})
 }
 
 func (w *world) installAgents(commands string) {
 	order := w.leaderLast()
-	w.says(order[0].Machine, commands, 0, "Install the agent at the other member")
-	w.says(order[1].Machine, "umask 077; "+commands, 0, "twok-agent.service runs: armed")
+	order[0].Says(commands, 0, "Install the agent at the other member")
+	order[1].Says("umask 077; "+commands, 0, "twok-agent.service runs: armed")
 	w.armed()
 	for _, m := range w.members() {
-		w.says(m.Machine, "stat -c '%n %a %U' /etc/twok/*; systemctl is-enabled twok-agent; "+
+		m.Says("stat -c '%n %a %U' /etc/twok/*; systemctl is-enabled twok-agent; "+
 			"systemctl show --property Restart "+m.unit, 0,
 			"agent.env 600 root", "arbiter-token 600 "+m.user, "enabled", "Restart=always")
-		w.says(m.Machine, "cat /etc/twok/agent.env", 0, "TWOK_ON_LOSS=stop")
+		m.Says("cat /etc/twok/agent.env", 0, "TWOK_ON_LOSS=stop")
 		if out := m.Run("twok service install agent"); strings.Contains(out, "WARNING") {
 			w.Errorf("the installation has left something to warn of:\n%s", out)
 		}
 	}
 	w.same(w.a.Machine, files+"; "+pid("twok-agent"), func() {
-		w.says(w.a.Machine, "twok service install agent --json", 0, `"changed": false`)
+		w.a.Says("twok service install agent --json", 0, `"changed": false`)
 	})
 	for _, m := range w.members() {
-		w.says(m.Machine, "twok service install agent --claim-after 4s --min-run 3s --hold-down 0", 0,
+		m.Says("twok service install agent --claim-after 4s --min-run 3s --hold-down 0", 0,
 			"systemctl restart twok-agent.service", "runs: armed")
 	}
 }
@@ -126,13 +126,13 @@ func (w *world) installAgents(commands string) {
 // repeatArbiter changes the arbiter under running agents, whose CA and token stay valid.
 func (w *world) repeatArbiter() {
 	w.same(w.third, files+"; "+pid("twok-arbiter"), func() {
-		w.says(w.third, "twok service install arbiter", 0, "nothing had to be changed", "arbiter.example")
+		w.third.Says("twok service install arbiter", 0, "nothing had to be changed", "arbiter.example")
 	})
 	w.same(w.third, "cat /etc/twok-arbiter/{token,ca.pem}", func() {
-		w.says(w.third, "twok service install arbiter --host "+w.net.Host("third"), 0, "cert.pem")
-		w.says(w.third, "twok service install arbiter --skip-check --listen "+w.net.Host("a")+":7379", 1,
+		w.third.Says("twok service install arbiter --host "+w.net.Host("third"), 0, "cert.pem")
+		w.third.Says("twok service install arbiter --skip-check --listen "+w.net.Host("a")+":7379", 1,
 			"has exited", "cannot assign requested address")
-		w.says(w.third, "twok service install arbiter --listen ''", 0, "serves at 0.0.0.0:7379")
+		w.third.Says("twok service install arbiter --listen ''", 0, "serves at 0.0.0.0:7379")
 	})
 	for _, host := range []string{"arbiter.example", w.net.Host("third")} {
 		w.a.Run("set -a; . /etc/twok/agent.env; twok arbiter show --arbiter https://" + host + ":7379/my-pair")
@@ -143,16 +143,16 @@ func (w *world) repeatArbiter() {
 func (w *world) replaceHandWritten() {
 	const unit = "/etc/systemd/system/twok-agent.service"
 	w.a.Run("sed -i '1s/.*/# mine/' " + unit)
-	w.says(w.a.Machine, "twok service install agent --run-as root", 0, "as the user root", "runs: armed")
-	w.says(w.a.Machine, "head -1 "+unit+".bak; rm "+unit+".bak; ps -o user= -C twok", 0, "# mine\nroot\n")
+	w.a.Says("twok service install agent --run-as root", 0, "as the user root", "runs: armed")
+	w.a.Says("head -1 "+unit+".bak; rm "+unit+".bak; ps -o user= -C twok", 0, "# mine\nroot\n")
 }
 
 // handOver stops an etcd by its unit, whose drop-in lets the other member go on alone first.
 func (w *world) handOver() {
 	w.b.Run("systemctl stop " + w.b.unit)
-	w.says(w.b.Machine, "journalctl --output cat --identifier twok --unit "+w.b.unit+" | tail", 0, "handed over")
+	w.b.Says("journalctl --output cat --identifier twok --unit "+w.b.unit+" | tail", 0, "handed over")
 	w.written()
-	w.says(w.a.Machine, "twok service remove agent", 1, "the pair needs this agent now")
+	w.a.Says("twok service remove agent", 1, "the pair needs this agent now")
 	w.b.Run("systemctl start --no-block " + w.b.unit)
 	w.armed()
 }
@@ -164,11 +164,11 @@ func (w *world) proxy() {
 	}
 	install := "twok service install proxy --cert crt --key key --ca ca --servers " + w.url(w.a, "2379")
 	w.same(w.third, files, func() {
-		w.says(w.third, install+","+w.url(w.b, "9"), 1, "nothing was installed")
+		w.third.Says(install+","+w.url(w.b, "9"), 1, "nothing was installed")
 	})
-	w.says(w.third, install+","+w.url(w.b, "2379"), 0, "twok-proxy.service runs: ready")
-	w.says(w.third, "curl -s --cacert ca --cert crt --key key https://127.0.0.1:7445/health", 0, `"health":"true"`)
-	w.says(w.third, "stat -c %a /etc/twok/proxy-key; twok service remove proxy --purge; rmdir /etc/twok", 0, "600\n")
+	w.third.Says(install+","+w.url(w.b, "2379"), 0, "twok-proxy.service runs: ready")
+	w.third.Says("curl -s --cacert ca --cert crt --key key https://127.0.0.1:7445/health", 0, `"health":"true"`)
+	w.third.Says("stat -c %a /etc/twok/proxy-key; twok service remove proxy --purge; rmdir /etc/twok", 0, "600\n")
 }
 
 // supervise moves both members to supervise mode.
@@ -176,11 +176,11 @@ func (w *world) supervise() {
 	for _, m := range w.members() {
 		w.armed()
 		install := "twok service install agent -- " + m.command
-		w.says(m.Machine, install, 0, "twok-etcd.service runs")
+		m.Says(install, 0, "twok-etcd.service runs")
 		w.until(m, "supervises", func(st agent.Status) bool { return st.Etcd.Mode == "supervise" })
-		w.says(m.Machine, "systemctl is-enabled "+m.unit, 1, "disabled")
-		w.says(m.Machine, "twok service install agent", 2, "supervises etcd here")
-		w.same(m.Machine, files+"; "+pid("twok-etcd"), func() { w.says(m.Machine, install, 0) })
+		m.Says("systemctl is-enabled "+m.unit, 1, "disabled")
+		m.Says("twok service install agent", 2, "supervises etcd here")
+		w.same(m.Machine, files+"; "+pid("twok-etcd"), func() { m.Says(install, 0) })
 	}
 	w.failOver(w.a, w.b)
 }
@@ -189,19 +189,19 @@ func (w *world) supervise() {
 func (w *world) removeAll() {
 	for _, m := range w.members() {
 		w.armed()
-		w.says(m.Machine, "twok service remove agent", 0, "systemctl enable "+m.unit)
-		w.says(m.Machine, fmt.Sprintf("systemctl is-active %s; systemctl is-enabled %[1]s", m.unit), 0)
+		m.Says("twok service remove agent", 0, "systemctl enable "+m.unit)
+		m.Says(fmt.Sprintf("systemctl is-active %s; systemctl is-enabled %[1]s", m.unit), 0)
 		w.written()
-		w.says(m.Machine, "twok service install agent", 0, "twok-agent.service runs: armed")
+		m.Says("twok service install agent", 0, "twok-agent.service runs: armed")
 	}
 	w.armed()
-	w.says(w.third, "apt remove -y twok", 0, "twok-arbiter.service cannot start again")
-	w.says(w.third, "apt install ./twok_*.deb >/dev/null 2>&1; twok service install arbiter", 0,
+	w.third.Says("apt remove -y twok", 0, "twok-arbiter.service cannot start again")
+	w.third.Says("apt install ./twok_*.deb >/dev/null 2>&1; twok service install arbiter", 0,
 		"systemctl restart twok-arbiter.service") // the program is a new file, as after an upgrade
 	for _, m := range w.members() {
 		w.same(m.Machine, pid(m.unit), func() {
 			w.same(m.Machine, files, func() {
-				w.says(m.Machine, "twok service remove agent --print", 0, m.unit+".d/twok.conf")
+				m.Says("twok service remove agent --print", 0, m.unit+".d/twok.conf")
 			})
 			m.Run("twok service remove agent --purge; twok service remove agent; apt purge -y twok")
 		})
@@ -213,7 +213,7 @@ func (w *world) removeAll() {
 	w.same(w.third, "grep -ar generation /var/lib/twok-arbiter", func() {
 		w.third.Run("twok service remove arbiter --purge; apt purge -y twok")
 	})
-	w.says(w.third, "rmdir /etc/twok-arbiter; ! pgrep twok", 0)
+	w.third.Says("rmdir /etc/twok-arbiter; ! pgrep twok", 0)
 	w.written()
 	w.audit()
 }

@@ -23,22 +23,7 @@ import (
 
 var dist = os.Getenv("TWOK_DIST")
 
-func TestMain(m *testing.M) {
-	if dist == "" {
-		os.Exit(m.Run())
-	}
-	err := buildTools(context.Background()) // nothing can be downloaded inside
-	inside, status := false, 1
-	if err == nil {
-		inside, status, err = network.Enter()
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "error:", err)
-	} else if inside {
-		status = m.Run()
-	}
-	os.Exit(status)
-}
+func TestMain(m *testing.M) { os.Exit(network.RunTests(m, dist != "", buildTools)) }
 
 // member is a machine with an etcd that its operator has set up, before twok came.
 type member struct {
@@ -245,22 +230,6 @@ func (w *world) leaderLast() []member {
 		return []member{w.b, w.a}
 	}
 	return w.members()
-}
-
-// says runs commands, and expects an exit code and these texts in what they print.
-func (w *world) says(m *lab.Machine, commands string, code int, texts ...string) string {
-	w.Helper()
-	out, got := m.Try(commands)
-	w.Logf("%s# %s\n%s", m.Name, commands, out)
-	if got != code {
-		w.Fatalf("exit %d, want %d", got, code)
-	}
-	for _, text := range texts {
-		if !strings.Contains(out, text) {
-			w.Errorf("that lacks %q", text)
-		}
-	}
-	return out
 }
 
 // same fails if what a command prints is different after f.

@@ -136,7 +136,7 @@ func (p *pair) install(m member, flags string) string {
 	if p.mode == supervise {
 		flags += " -- " + m.command
 	}
-	return p.says(m.Machine, proxied+"twok service install agent "+flags, 0)
+	return m.Says(proxied+"twok service install agent "+flags, 0)
 }
 
 // handedOver is the generation of the last hand-over in the record's history.
@@ -168,7 +168,7 @@ func (p *pair) handsOver(want bool, action func()) {
 // systemctl runs a command on etcd's own unit, in both modes, and expects exit code 0.
 func (p *pair) systemctl(m member, verb string) {
 	p.Helper()
-	p.says(m.Machine, fmt.Sprintf("systemctl %s %s", verb, m.unit), 0)
+	m.Says(fmt.Sprintf("systemctl %s %s", verb, m.unit), 0)
 }
 
 // plainEnvironment fails if a member's etcd has a variable that is meant for the agent.

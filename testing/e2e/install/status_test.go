@@ -18,30 +18,30 @@ import (
 func (w *world) dailyCommands() {
 	for _, m := range w.members() {
 		w.statusUntil(m, "If the network partitions now")
-		w.says(m.Machine, "twok status --json", 0, `"agent_source": "health-port"`,
+		m.Says("twok status --json", 0, `"agent_source": "health-port"`,
 			`"agent_source": "report"`)
-		w.says(m.Machine, "twok arbiter show; twok arbiter history; twok arbiter probe --rounds 1", 0,
+		m.Says("twok arbiter show; twok arbiter history; twok arbiter probe --rounds 1", 0,
 			"The pair is whole")
-		w.says(m.Machine, "twok agent --check", 0, "Nothing keeps this member from being armed")
-		w.says(m.Machine, fmt.Sprintf("! find %q -user root | grep .", m.dataDir), 0)
-		w.says(m.Machine, "runuser -u nobody -- twok arbiter show", 2, "sudo")
+		m.Says("twok agent --check", 0, "Nothing keeps this member from being armed")
+		m.Says(fmt.Sprintf("! find %q -user root | grep .", m.dataDir), 0)
+		m.Says("runuser -u nobody -- twok arbiter show", 2, "sudo")
 		if out, _ := m.Try("runuser -u nobody -- twok status"); !strings.Contains(out, "sudo") {
 			w.Errorf("a user who cannot read the settings gets no hint about sudo:\n%s", out)
 		}
 	}
-	w.says(w.a.Machine, "twok arbiter init --rebind", 0, "already")
-	w.says(w.a.Machine, "twok arbiter claim --accept-data-loss --member a --yes --endpoints "+
+	w.a.Says("twok arbiter init --rebind", 0, "already")
+	w.a.Says("twok arbiter claim --accept-data-loss --member a --yes --endpoints "+
 		w.url(w.b, "2379"), 2, "needs --arbiter")
-	w.says(w.a.Machine, `. /etc/twok/agent.env; twok arbiter claim --arbiter "$TWOK_ARBITER" `+
+	w.a.Says(`. /etc/twok/agent.env; twok arbiter claim --arbiter "$TWOK_ARBITER" `+
 		"--accept-data-loss --member a --yes --endpoints "+w.url(w.b, "2379"), 40)
-	w.says(w.a.Machine, "twok pause && twok resume", 0)
+	w.a.Says("twok pause && twok resume", 0)
 	w.statusUntil(w.a, "If the network partitions now")
 	w.statusUntil(w.b, "If the network partitions now")
-	w.says(w.b.Machine, "twok drain b", 0)
+	w.b.Says("twok drain b", 0)
 	for _, m := range w.members() {
 		w.statusUntil(m, "the other member is drained")
 	}
-	w.says(w.b.Machine, "twok undrain", 0)
+	w.b.Says("twok undrain", 0)
 	w.armed()
 	w.renewArbiter()
 }
@@ -55,7 +55,7 @@ func (w *world) statusUntil(m member, text string) {
 		}
 		return nil
 	})
-	w.says(m.Machine, "twok status", 0)
+	m.Says("twok status", 0)
 }
 
 // renewArbiter ages the arbiter's certificate and then its CA, and lets the installer renew each.
@@ -75,21 +75,21 @@ func (w *world) renewArbiter() {
 		w.third.Put(dir+file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o644)
 	}
 	renew := func(texts ...string) {
-		w.says(w.third, "twok service install arbiter", 0, texts...)
+		w.third.Says("twok service install arbiter", 0, texts...)
 		leaf := read("cert.pem", "key.pem").Leaf
 		w.must(leaf.VerifyHostname("arbiter.example"))
 		if leaf.NotAfter.Before(time.Now().AddDate(19, 0, 0)) {
 			w.Errorf("the renewed certificate ends at %v", leaf.NotAfter)
 		}
-		w.says(w.a.Machine, "twok arbiter show", 0) // with the CA that it has had all the time
+		w.a.Says("twok arbiter show", 0) // with the CA that it has had all the time
 	}
 
 	age("cert.pem", *read("cert.pem", "key.pem").Leaf, 10*24*time.Hour)
 	w.a.Run("systemctl restart twok-agent") // otherwise it would take up to an hour to notice
 	w.statusUntil(w.b, "WARNING at a, arbiter-certificate: the arbiter: 9 days left")
-	w.says(w.a.Machine, "curl -s 127.0.0.1:7380/metrics | grep certificate_expiry", 0, `"the arbiter"`)
+	w.a.Says("curl -s 127.0.0.1:7380/metrics | grep certificate_expiry", 0, `"the arbiter"`)
 	age("cert.pem", *read("cert.pem", "key.pem").Leaf, -time.Hour)
-	w.says(w.a.Machine, "twok status", 1, "expired")
+	w.a.Says("twok status", 1, "expired")
 	renew("cert.pem")
 	age("ca.pem", *ca.Leaf, 10*24*time.Hour)
 	renew("The CA is renewed")

@@ -67,9 +67,9 @@ func TestPatroni(t *testing.T) {
 // settle waits until the replica streams, and the primary's site is the one that would survive.
 func (s *sites) settle(primary *lab.Machine) {
 	s.Helper()
-	s.eventually(primary, `psql -h /tmp -U postgres -Atc "select state from pg_stat_replication" | grep streaming`)
-	s.eventually(s.other(primary), "curl -sf "+s.other(primary).Name+":8008/replica")
-	s.eventually(primary, fmt.Sprintf(
+	primary.Eventually(`psql -h /tmp -U postgres -Atc "select state from pg_stat_replication" | grep streaming`)
+	s.other(primary).Eventually("curl -sf "+s.other(primary).Name+":8008/replica")
+	primary.Eventually(fmt.Sprintf(
 		"twok status | grep 'partitions now, %[1]s takes over.* %[1]s has the higher weight\\.'", primary.Name))
 }
 

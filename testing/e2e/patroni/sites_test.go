@@ -10,7 +10,6 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-	"time"
 
 	"twok/internal/release"
 	"twok/testing/lab"
@@ -19,25 +18,7 @@ import (
 
 var dist = os.Getenv("TWOK_DIST")
 
-func TestMain(m *testing.M) {
-	if dist == "" {
-		os.Exit(m.Run())
-	}
-	var err error
-	if network.Outside() { // nothing can be downloaded inside
-		err = download(context.Background())
-	}
-	inside, status := false, 1
-	if err == nil {
-		inside, status, err = network.Enter()
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "error:", err)
-	} else if inside {
-		status = m.Run()
-	}
-	os.Exit(status)
-}
+func TestMain(m *testing.M) { os.Exit(network.RunTests(m, dist != "", download)) }
 
 // downloadScript fetches the packages, with all that this machine lacks for them. It installs nothing.
 const downloadScript = `[ ! -e "$0/complete" ] || exit 0
@@ -87,18 +68,6 @@ func (s *sites) other(m *lab.Machine) *lab.Machine {
 		return s.b
 	}
 	return s.a
-}
-
-// eventually repeats commands until they succeed.
-func (s *sites) eventually(m *lab.Machine, commands string) {
-	s.Helper()
-	s.must(lab.Retry(lab.Context(s), m.Name+": "+commands, func(context.Context) error {
-		if out, code := m.Try(commands); code != 0 {
-			time.Sleep(500 * time.Millisecond)
-			return fmt.Errorf("exit %d: %s", code, out)
-		}
-		return nil
-	}))
 }
 
 const etcdUnit = `[Unit]
@@ -166,7 +135,7 @@ func newSites(t *testing.T) *sites {
 		m.Run("id etcd || useradd --system etcd; systemctl enable --now --no-block etcd")
 	}
 	for _, m := range []*lab.Machine{s.a, s.b} {
-		s.eventually(m, "systemctl is-active etcd")
+		m.Eventually("systemctl is-active etcd")
 		m.Run("twok service install agent --arbiter https://arbiter.example:7379/my-pair --hold-down 0")
 	}
 	for _, m := range []*lab.Machine{s.a, s.b} {
@@ -201,5 +170,5 @@ func (s *sites) installPatroni(m *lab.Machine) {
 	m.Run(lab.ManualCommands(s, "patroni.md", "twok-weight"))
 	m.Run(lab.ManualCommands(s, "patroni.md", "Wants="))
 	m.Run("systemctl enable --now patroni writer")
-	s.eventually(m, "curl -sf "+m.Name+":8008/health")
+	m.Eventually("curl -sf " + m.Name + ":8008/health")
 }

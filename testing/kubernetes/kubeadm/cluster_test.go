@@ -1,7 +1,6 @@
 package kubeadm
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"os"
@@ -276,37 +275,7 @@ func lastLine(text string) string {
 // kubectl is an administrator at a. It repeats a command while the API is away.
 func (c *cluster) kubectl(args string) string {
 	c.Helper()
-	return c.eventually(c.a, "kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout 20s "+args)
-}
-
-// eventually repeats commands until they succeed.
-func (c *cluster) eventually(m *lab.Machine, commands string) (out string) {
-	c.Helper()
-	c.must(lab.Retry(lab.Context(c), m.Name+": "+commands, func(context.Context) error {
-		var code int
-		if out, code = m.Try(commands); code != 0 {
-			time.Sleep(time.Second)
-			return fmt.Errorf("exit %d: %s", code, out)
-		}
-		return nil
-	}))
-	return out
-}
-
-// says runs commands, and expects an exit code and these texts in what they print.
-func (c *cluster) says(m *lab.Machine, commands string, code int, texts ...string) string {
-	c.Helper()
-	out, got := m.Try(commands)
-	c.Logf("%s# %s\n%s", m.Name, commands, out)
-	if got != code {
-		c.Fatalf("exit %d, want %d", got, code)
-	}
-	for _, text := range texts {
-		if !strings.Contains(out, text) {
-			c.Errorf("that lacks %q", text)
-		}
-	}
-	return out
+	return c.a.Eventually("kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout 20s " + args)
 }
 
 // cut lets nothing pass between two groups of sites.

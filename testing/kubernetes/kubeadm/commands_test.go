@@ -22,7 +22,7 @@ func (c *cluster) upgrade() {
 		}
 		c.getRelease(m, currentRelease, m != c.w)
 		since := time.Now()
-		c.says(m, command+" --ignore-preflight-errors all", 0)
+		m.Says(command+" --ignore-preflight-errors all", 0)
 		m.Run("systemctl restart kubelet")
 		c.Logf("FIGURE %s took %v; longest gap of the worker's pod: %v", command,
 			time.Since(since).Round(time.Second), longestGap(c.acks(c.w, "probe"), since))
@@ -30,14 +30,14 @@ func (c *cluster) upgrade() {
 	}
 	c.kubectl("rollout status -n kube-system daemonset/kube-proxy")
 	c.recovers("after the upgrade") // kubeadm has written the ConfigMap kube-proxy anew
-	c.says(c.b, "twok status; grep reconciler /etc/kubernetes/manifests/kube-apiserver.yaml", 0, " 3.6.")
-	c.says(c.b, "journalctl -o cat -u twok-kubeadm", 0, "restarted kube-proxy")
+	c.b.Says("twok status; grep reconciler /etc/kubernetes/manifests/kube-apiserver.yaml", 0, " 3.6.")
+	c.b.Says("journalctl -o cat -u twok-kubeadm", 0, "restarted kube-proxy")
 }
 
 func (c *cluster) renewCertificates() {
 	c.step("kubeadm certs renew")
 	c.a.Run("kubeadm certs renew all")
-	c.eventually(c.a, "grep -qF \"$(grep client-key-data /etc/kubernetes/admin.conf)\" /run/twok-kubeadm/admin.conf")
+	c.a.Eventually("grep -qF \"$(grep client-key-data /etc/kubernetes/admin.conf)\" /run/twok-kubeadm/admin.conf")
 	c.protected()
 }
 
@@ -45,15 +45,15 @@ func (c *cluster) renewCertificates() {
 func (c *cluster) replaceNode(m *lab.Machine) {
 	c.step("kubeadm reset and join of " + m.Name)
 	c.observe("kubeadm reset", c.others(m), 10*time.Second, func() {
-		c.says(m, "kubeadm reset --force", 0)
+		m.Says("kubeadm reset --force", 0)
 		c.kubectl("delete node " + m.Name)
 	})
-	c.says(m, "twok kubeadm check", 1, "no node of a kubeadm cluster")
-	c.says(c.a, "twok kubeadm check", 1, "leads alone")
+	m.Says("twok kubeadm check", 1, "no node of a kubeadm cluster")
+	c.a.Says("twok kubeadm check", 1, "leads alone")
 	c.join(m, true)
-	c.eventually(m, `curl -s 127.0.0.1:7383/metrics | grep 'check_failed{check="kubelet"} 1'`)
-	c.says(m, "twok kubeadm check", 1, "to do: twok kubeadm install")
-	c.says(m, "twok kubeadm install", 0)
+	m.Eventually(`curl -s 127.0.0.1:7383/metrics | grep 'check_failed{check="kubelet"} 1'`)
+	m.Says("twok kubeadm check", 1, "to do: twok kubeadm install")
+	m.Says("twok kubeadm install", 0)
 	c.recovers("after the join")
 }
 
@@ -62,12 +62,12 @@ func (c *cluster) grow() {
 	c.c = c.boot("c", currentRelease)
 	c.join(c.c, true)
 	c.works(time.Now(), c.c)
-	c.says(c.a, "twok kubeadm check", 1, "3 voters, which need twok leader", "twok is not installed on c")
+	c.a.Says("twok kubeadm check", 1, "3 voters, which need twok leader", "twok is not installed on c")
 	c.c.Run("apt install ./twok_*.deb")
 	for _, m := range c.controlPlane {
-		c.says(m, "twok kubeadm install --witness c", 0, "twok-leader.service runs")
+		m.Says("twok kubeadm install --witness c", 0, "twok-leader.service runs")
 	}
-	c.says(c.a, "systemctl is-active twok-agent", 3)
+	c.a.Says("systemctl is-active twok-agent", 3)
 	c.recovers("with three control-plane nodes")
 }
 
@@ -79,7 +79,7 @@ func (c *cluster) partialPartition(name string) {
 	for _, m := range c.others(c.w) { // only the leader takes the request
 		m.Try(fmt.Sprintf(`%s/v3/maintenance/transfer-leadership -d '{"targetID": "%s"}'`, pki, strings.TrimSpace(id)))
 	}
-	c.eventually(c.a, pki+`/v3/maintenance/status -d {} | grep '"leader":"`+strings.TrimSpace(id)+`"'`)
+	c.a.Eventually(pki + `/v3/maintenance/status -d {} | grep '"leader":"` + strings.TrimSpace(id) + `"'`)
 	time.Sleep(10 * time.Second)
 	gap := c.observe("partial partition, "+name, c.members, outageWindow, func() { c.cut("a w", "b") })
 	if name != "stock" && gap >= outageWindow {
@@ -108,10 +108,10 @@ func (c *cluster) followManifestsPage(m *lab.Machine) {
 		sed 's/--servers=.*/--servers=%s,%s/' proxy/twok-proxy.yaml >/etc/kubernetes/manifests/twok-proxy.yaml`,
 		c.address(c.a, "6443"), c.address(c.b, "6443")))
 	m.Run(strings.ReplaceAll(page(c, "etcd-with-twok.yaml"), "/control-plane", "/my-cluster"))
-	c.eventually(m, "curl -s 127.0.0.1:7380/health | grep arbiter-misconfigured")
+	m.Eventually("curl -s 127.0.0.1:7380/health | grep arbiter-misconfigured")
 	c.works(time.Now(), c.members...) // although the arbiter's files are missing
 	m.Run("cp /run/arbiter.example/etc/twok-arbiter/* /etc/twok")
-	c.eventually(m, "curl -s 127.0.0.1:7380/health | grep record-missing; curl -sf 127.0.0.1:7446/readyz")
+	m.Eventually("curl -s 127.0.0.1:7380/health | grep record-missing; curl -sf 127.0.0.1:7446/readyz")
 	m.Run("echo enforce >/etc/twok/settings/mode")
 	c.works(time.Now(), c.members...)
 }

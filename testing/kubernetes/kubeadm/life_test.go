@@ -120,22 +120,22 @@ func (c *cluster) expectSnapshot(want string) {
 func (c *cluster) refusals(before string) {
 	c.step("what is refused changes nothing")
 	install := strings.TrimSpace(strings.Split(pageLine(c, "twok kubeadm install"), "#")[0])
-	c.says(c.third, "twok kubeadm install", 1, "no node of a kubeadm cluster")
-	c.says(c.a, "twok kubeadm check", 1, "NOT protected", "not the proxy", "two voters and no agent")
-	c.says(c.a, "twok kubeadm install", 2, "needs --arbiter")
-	c.says(c.a, "twok kubeadm install --arbiter https://arbiter.example:1/x", 1, "nothing was installed")
-	c.says(c.a, install+" --print", 0, "twok-proxy.service", "TWOK_TAKEOVER=live", "Nothing was changed")
-	c.says(c.a, "twok kubeadm remove", 0)
+	c.third.Says("twok kubeadm install", 1, "no node of a kubeadm cluster")
+	c.a.Says("twok kubeadm check", 1, "NOT protected", "not the proxy", "two voters and no agent")
+	c.a.Says("twok kubeadm install", 2, "needs --arbiter")
+	c.a.Says("twok kubeadm install --arbiter https://arbiter.example:1/x", 1, "nothing was installed")
+	c.a.Says(install+" --print", 0, "twok-proxy.service", "TWOK_TAKEOVER=live", "Nothing was changed")
+	c.a.Says("twok kubeadm remove", 0)
 
 	c.step("a step that does not come up is taken back")
 	c.a.Put("/run/systemd/system/twok-agent.service.d/fail.conf",
 		[]byte("[Service]\nExecStart=\nExecStart=/bin/false\n"), 0o644)
-	c.says(c.a, install, 1, "taking back: let /etc/kubernetes/kubelet.conf", "twok-agent.service has exited")
+	c.a.Says(install, 1, "taking back: let /etc/kubernetes/kubelet.conf", "twok-agent.service has exited")
 	c.a.Run("rm -r /run/systemd/system/twok-agent.service.d; systemctl reset-failed")
 	c.expectSnapshot(before)
 
 	c.step("an installation is killed")
-	c.says(c.w, install+` & until grep -q 7445 /etc/kubernetes/kubelet.conf; do sleep 0.01; done; kill -9 $!`, 0)
+	c.w.Says(install+` & until grep -q 7445 /etc/kubernetes/kubelet.conf; do sleep 0.01; done; kill -9 $!`, 0)
 }
 
 // install runs the page's command on these nodes, with zones.
@@ -144,21 +144,21 @@ func (c *cluster) install(nodes ...*lab.Machine) {
 	etcds := c.a.Run("pidof etcd") + c.b.Run("pidof etcd")
 	c.observe("install", c.members, 0, func() {
 		for _, m := range nodes {
-			c.says(m, pageLine(c, "twok kubeadm install"), 0, "twok is installed on this node")
+			m.Says(pageLine(c, "twok kubeadm install"), 0, "twok is installed on this node")
 		}
 		c.protected()
 	})
 	c.observe("install --endpoints", c.members, 0, func() {
 		for _, m := range nodes {
-			c.says(m, page(c, "twok kubeadm install --endpoints"), 0)
+			m.Says(page(c, "twok kubeadm install --endpoints"), 0)
 		}
 		c.protected()
 	})
 	if now := c.a.Run("pidof etcd") + c.b.Run("pidof etcd"); now != etcds {
 		c.Errorf("etcd was the processes %q, and is %q", etcds, now)
 	}
-	c.says(c.a, "twok kubeadm check", 0, "pods use the apiserver of their zone", "the agent is armed")
-	c.says(c.a, "kubeadm token create --print-join-command", 0, "kubeadm join api.example:6443")
+	c.a.Says("twok kubeadm check", 0, "pods use the apiserver of their zone", "the agent is armed")
+	c.a.Says("kubeadm token create --print-join-command", 0, "kubeadm join api.example:6443")
 }
 
 // protected waits until the page's check passes on each node.
@@ -175,17 +175,17 @@ func (c *cluster) repeat() {
 	c.step("a repeated installation restarts nothing")
 	const pids = "pidof twok kubelet kube-proxy kube-apiserver kube-controller-manager kube-scheduler etcd; " + nodeFiles
 	before := c.a.Run(pids)
-	c.says(c.a, "twok kubeadm install --json", 0, `"role": "control-plane"`)
+	c.a.Says("twok kubeadm install --json", 0, `"role": "control-plane"`)
 	if after := c.a.Run(pids); after != before {
 		c.Errorf("before:\n%s\nafter:\n%s", before, after)
 	}
-	c.says(c.w, "twok kubeadm check --json", 0, `"ok": true`, `"role": "worker"`)
-	c.says(c.w, "twok service remove proxy", 1, "the kubelet needs this proxy")
-	c.says(c.w, "dpkg -r twok", 1, "twok kubeadm remove")
+	c.w.Says("twok kubeadm check --json", 0, `"ok": true`, `"role": "worker"`)
+	c.w.Says("twok service remove proxy", 1, "the kubelet needs this proxy")
+	c.w.Says("dpkg -r twok", 1, "twok kubeadm remove")
 	c.w.Run("echo twok install | dpkg --set-selections")
-	c.says(c.w, fmt.Sprintf("exec 3<>/dev/tcp/%s/6443; twok kubeadm check 3<&-", c.net.Host("b")), 0,
+	c.w.Says(fmt.Sprintf("exec 3<>/dev/tcp/%s/6443; twok kubeadm check 3<&-", c.net.Host("b")), 0,
 		"these programs bypass the proxy: bash")
-	c.says(c.w, "curl -s 127.0.0.1:7383/metrics", 0, `twok_kubeadm_check_failed{check="kubelet"} 0`)
+	c.w.Says("curl -s 127.0.0.1:7383/metrics", 0, `twok_kubeadm_check_failed{check="kubelet"} 0`)
 }
 
 // outageWindow is longer than a controller needs to give up its lease and exit.
@@ -248,8 +248,8 @@ func (c *cluster) partition() {
 		survivor, nodes = c.a, c.others(c.b)
 	}
 	c.survive("a partition between the sites", survivor, nodes, func() { c.cut("a w", "b") })
-	c.says(survivor, "twok kubeadm check", 1, "leads alone")
-	c.says(survivor, "twok kubeadm remove", 1, "needs its agents")
+	survivor.Says("twok kubeadm check", 1, "leads alone")
+	survivor.Says("twok kubeadm remove", 1, "needs its agents")
 	c.heal()
 	c.recovers("after the partition")
 }
@@ -264,7 +264,7 @@ func (c *cluster) loseNode(m *lab.Machine) {
 func (c *cluster) reboot(m *lab.Machine) {
 	other := c.otherOfPair(m)
 	c.survive(m.Name+" shuts down", other, c.others(m), func() { c.shutDown(m) })
-	c.says(other, "curl -s 127.0.0.1:7380/health", 0, `"reason": "handed-over"`)
+	other.Says("curl -s 127.0.0.1:7380/health", 0, `"reason": "handed-over"`)
 	c.heal()
 	m.PowerOn()
 	c.recovers("after the reboot of " + m.Name)
@@ -276,7 +276,7 @@ func (c *cluster) backOff() {
 	c.step("the kubelet's back-off")
 	c.cut("b", "a w")
 	c.cut("b", "third")
-	c.eventually(c.a, `curl -s 127.0.0.1:7380/health | grep '"role": "alone"'`)
+	c.a.Eventually(`curl -s 127.0.0.1:7380/health | grep '"role": "alone"'`)
 	c.must(c.net.Heal("b", "third"))
 	c.b.Run(`until journalctl -u kubelet --since -10s | grep -q 'back-off 1m20s restarting failed container=etcd'; do
 		pkill -9 -x etcd || true
@@ -285,7 +285,7 @@ func (c *cluster) backOff() {
 	done`)
 	c.heal()
 	c.recovers("after a back-off of 80 s")
-	c.says(c.b, "journalctl -o cat -u 'twok-*' | grep back-off", 0,
+	c.b.Says("journalctl -o cat -u 'twok-*' | grep back-off", 0,
 		"ended the kubelet's back-off for etcd", "back-off for the apiserver")
 }
 
@@ -305,7 +305,7 @@ func (c *cluster) remove(before string, nodes ...*lab.Machine) {
 	c.step("twok kubeadm remove")
 	since := time.Now()
 	for _, m := range nodes {
-		c.says(m, pageLine(c, "twok kubeadm remove"), 0, "twok is removed from this node")
+		m.Says(pageLine(c, "twok kubeadm remove"), 0, "twok is removed from this node")
 		c.works(time.Now(), c.members...)
 	}
 	for _, m := range c.members {

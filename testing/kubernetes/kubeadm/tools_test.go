@@ -27,25 +27,7 @@ const (
 	currentRelease = "current"
 )
 
-func TestMain(m *testing.M) {
-	if dist == "" {
-		os.Exit(m.Run())
-	}
-	var err error
-	if network.Outside() { // nothing can be downloaded inside
-		err = buildShared(context.Background())
-	}
-	inside, status := false, 1
-	if err == nil {
-		inside, status, err = network.Enter()
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "error:", err)
-	} else if inside {
-		status = m.Run()
-	}
-	os.Exit(status)
-}
+func TestMain(m *testing.M) { os.Exit(network.RunTests(m, dist != "", buildShared)) }
 
 // sharedDir is what each node has as /run/shared.
 func sharedDir() (string, error) { return lab.CacheDir("kubeadm") }

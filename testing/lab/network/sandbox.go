@@ -8,6 +8,7 @@ import (
 	"os/signal"
 	"runtime"
 	"syscall"
+	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -63,6 +64,27 @@ func Enter() (inside bool, status int, err error) {
 		return false, 1, err
 	}
 	return false, exitStatus(st.Sys().(syscall.WaitStatus)), nil
+}
+
+// RunTests is for a TestMain, and returns its exit status. If the tests are enabled, it calls
+// download and runs them in the namespaces. Otherwise they run here, to skip themselves.
+func RunTests(m *testing.M, enabled bool, download func(context.Context) error) int {
+	if !enabled {
+		return m.Run()
+	}
+	if Outside() {
+		if err := download(context.Background()); err != nil {
+			fmt.Fprintln(os.Stderr, "error:", err)
+			return 1
+		}
+	}
+	inside, status, err := Enter()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "error:", err)
+	} else if inside {
+		return m.Run()
+	}
+	return status
 }
 
 func start(next string, attr *syscall.SysProcAttr) (*os.Process, error) {
