@@ -68,7 +68,7 @@ func TestPatroni(t *testing.T) {
 func (s *sites) settle(primary *lab.Machine) {
 	s.Helper()
 	primary.Eventually(`psql -h /tmp -U postgres -Atc "select state from pg_stat_replication" | grep streaming`)
-	s.other(primary).Eventually("curl -sf "+s.other(primary).Name+":8008/replica")
+	s.other(primary).Eventually("curl -sf " + s.other(primary).Name + ":8008/replica")
 	primary.Eventually(fmt.Sprintf(
 		"twok status | grep 'partitions now, %[1]s takes over.* %[1]s has the higher weight\\.'", primary.Name))
 }
