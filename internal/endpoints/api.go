@@ -128,6 +128,11 @@ func (c *client) write(ctx context.Context, w write) error {
 		method = http.MethodPut
 		path = path + "/" + m.Name
 	}
+	if w.deletes {
+		verb = "delete"
+		method = http.MethodDelete
+		body = fmt.Appendf(nil, `{"preconditions":{"resourceVersion":%q}}`, m.ResourceVersion)
+	}
 	what := verb + " the " + kind + " " + m.Name
 	_, err = send[struct{}](ctx, c, what, method, path+"?fieldManager="+manager, body)
 	return err

@@ -41,6 +41,8 @@ type write struct {
 	why    string
 	slice  *slice
 	legacy *legacy
+	// deletes says that the slice is deleted, if it still has this version.
+	deletes bool
 }
 
 // plan is the result of a round.

@@ -290,7 +290,13 @@ func TestDefaultObjects(t *testing.T) {
 }
 
 func TestThereAndBack(t *testing.T) {
-	w := newWorld(t, "IPv4", "a", "b", "c*")
+	for _, family := range []string{"IPv4", "IPv6"} {
+		t.Run(family, func(t *testing.T) { thereAndBack(t, family) })
+	}
+}
+
+func thereAndBack(t *testing.T, family string) {
+	w := newWorld(t, family, "a", "b", "c*")
 	for _, m := range w.machines {
 		m.reconciles = true
 	}

@@ -32,7 +32,12 @@ func (r *round) keepDefaultObjects() {
 		missing := slice{Meta: meta{Name: serviceName}, AddressType: r.ownSlice.AddressType}
 		r.detach(missing, "it is missing")
 		r.keepLegacy()
-	case !r.defaultSlice.inService(): // else it was detached between the two reads
+	case r.defaultSlice.inService(): // it was detached between the two reads
+	case r.defaultSlice.AddressType != r.ownSlice.AddressType:
+		r.keepLegacy() // first, because the roles of 0.1.0 may not delete
+		r.writes = append(r.writes, write{slice: r.defaultSlice, deletes: true,
+			why: "it has the wrong family, which only a new slice can change"})
+	default:
 		r.detach(*r.defaultSlice, "the ready apiservers have changed")
 		r.keepLegacy()
 	}
@@ -86,11 +91,13 @@ func (r *round) detach(defaultSlice slice, why string) {
 	// slice out of what it watches, which it treats as a deletion.
 	delete(want.Meta.Labels, serviceLabel)
 	want.Meta.Labels[headlessLabel] = ""
-	want.Ports = ports
-	want.Endpoints = nil
-	for _, a := range addresses {
-		want.Endpoints = append(want.Endpoints,
-			endpoint{Addresses: []string{a}, Conditions: conditions{Ready: &ready}})
+	if want.AddressType == r.ownSlice.AddressType { // else it is replaced next
+		want.Ports = ports
+		want.Endpoints = nil
+		for _, a := range addresses {
+			want.Endpoints = append(want.Endpoints,
+				endpoint{Addresses: []string{a}, Conditions: conditions{Ready: &ready}})
+		}
 	}
 	if len(addresses) > 0 && !reflect.DeepEqual(want, defaultSlice.copy()) {
 		r.addWrite(want, "%s", why)

@@ -54,10 +54,11 @@ func (r *round) chooseAddress() (netip.Addr, bool) {
 }
 
 // serviceFamily is the family of the default slice, else that of the first publisher. It is empty
-// in a cluster whose apiservers have never reconciled.
+// in a cluster whose apiservers have never reconciled. An empty default slice says nothing, because
+// an apiserver calls it IPv4 in every cluster.
 func (r *round) serviceFamily() string {
-	if defaultSlice := r.newestDefaultSlice(); defaultSlice != nil {
-		return defaultSlice.AddressType
+	if s := r.newestDefaultSlice(); s != nil && len(s.Endpoints) > 0 {
+		return s.AddressType
 	}
 	if all := adoptionOrder(where(r.slices, slice.managedByTwok)); len(all) > 0 {
 		return all[0].AddressType

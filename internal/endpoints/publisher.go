@@ -279,7 +279,8 @@ func (p *Publisher) apply(ctx context.Context, writes []write) error {
 		case err == nil:
 			p.writes.WithLabelValues("ok").Inc()
 			p.log.Info("written", fields...)
-		case kube.StatusCode(err) == http.StatusConflict:
+		case kube.StatusCode(err) == http.StatusConflict,
+			kube.StatusCode(err) == http.StatusNotFound && w.deletes:
 			p.writes.WithLabelValues("conflict").Inc()
 			p.log.Info("not written, because another writer was first", fields...)
 			return err

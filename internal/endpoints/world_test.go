@@ -80,7 +80,9 @@ func (s *store) write(w write) bool {
 	if next.Meta.ResourceVersion != old.Meta.ResourceVersion {
 		return false
 	}
-	if !reflect.DeepEqual(old, next) {
+	if w.deletes {
+		s.remove(next.Meta.Name)
+	} else if !reflect.DeepEqual(old, next) {
 		next.Meta.ResourceVersion = version
 		s.slices[next.Meta.Name] = next
 		s.notify(next.Meta.Name)
@@ -108,10 +110,11 @@ func (s *store) reconcile(family string, addresses ...string) {
 	s.edit(serviceName, func(x *slice) {
 		x.Meta.Labels = map[string]string{serviceLabel: serviceName}
 		x.Meta.Annotations = nil
-		x.AddressType = family
+		x.AddressType = "IPv4" // also in an IPv6 cluster, if it is empty
 		x.Ports = nil
 		x.Endpoints = nil
 		for _, a := range addresses {
+			x.AddressType = family
 			x.Ports = https(6443)
 			x.Endpoints = append(x.Endpoints, endpoint{Addresses: []string{a}})
 		}
@@ -345,6 +348,10 @@ func (w *world) checkedWrite(m *machine, x write) bool {
 	var old slice
 	if x.slice != nil {
 		old = w.slices[x.slice.Meta.Name]
+	}
+	if old.AddressType != "" && old.Meta.ResourceVersion == x.slice.Meta.ResourceVersion &&
+		old.AddressType != x.slice.AddressType {
+		w.Fatalf("%s has changed the family of %s, which the API refuses", m.cfg.Node, x.name())
 	}
 	ok := w.write(x)
 	w.writes++

@@ -13,7 +13,8 @@ rules:
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
     resourceNames: [kubernetes]
-    verbs: [get]
+    # In an IPv6 cluster, the last apiserver that reconciles leaves it behind as an empty IPv4 slice.
+    verbs: [get, delete]
   - {apiGroups: [""], resources: [endpoints], verbs: [create]}
   - {apiGroups: [""], resources: [endpoints], resourceNames: [kubernetes], verbs: [get, update]}
 ---
