@@ -22,6 +22,8 @@ const (
 	reconcilerName = "endpoint-reconciler-type"
 	reconcilerFlag = "--" + reconcilerName + "=none"
 
+	apiserverRestartEffect = "the others serve meanwhile, and its pods need some seconds to move"
+
 	kubeadmConfigPath = systemPath + "/configmaps/kubeadm-config"
 	kubeadmConfigKey  = "ClusterConfiguration"
 	servicePath       = "/api/v1/namespaces/default/services/kubernetes"

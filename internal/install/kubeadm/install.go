@@ -325,7 +325,7 @@ func (in *installer) planPublisher(ctx context.Context) error {
 	hasFlag := slices.Contains(in.node.apiserver.command, reconcilerFlag)
 	if in.state.Endpoints != endpointsOn || !hasFlag {
 		in.add(step{what: "have the watcher restart this apiserver with " + reconcilerFlag +
-			", when all nodes are ready for that; the other apiservers serve meanwhile",
+			", when all nodes are ready for that; " + apiserverRestartEffect,
 			do: func(context.Context) error {
 				in.state.Endpoints = endpointsPublishing
 				return in.state.save()

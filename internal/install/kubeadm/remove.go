@@ -141,7 +141,7 @@ func (r *remover) planPublisher() {
 	}
 	if slices.Contains(r.node.apiserver.command, reconcilerFlag) {
 		r.add(step{
-			what:  "restart this apiserver without " + reconcilerFlag + "; the others serve meanwhile",
+			what:  "restart this apiserver without " + reconcilerFlag + "; " + apiserverRestartEffect,
 			check: r.checkOtherAPIServer,
 			do:    r.restartAPIServer,
 		})

@@ -70,7 +70,7 @@ func newCluster(t *testing.T, version string, v6 bool) *cluster {
 
 	c.step("kubeadm init")
 	c.a.Put("/root/kubeadm.yaml", c.configuration(version), 0o600)
-	c.a.Run("kubeadm init --config kubeadm.yaml --ignore-preflight-errors all")
+	c.a.Run("kubeadm init --config kubeadm.yaml")
 	c.joined(c.a, true)
 	c.join(c.w, false)
 	c.join(c.b, true)
@@ -223,18 +223,21 @@ func (c *cluster) boot(site, version string) *lab.Machine {
 	c.putPackage(m)
 	m.Run(fmt.Sprintf("echo %s api.example >>/etc/hosts; set -- %s %s %s %s\n%s", c.net.Host("a"), version,
 		c.net.Host(site), c.either("10.244.0.0/24", "fd44::/64"), c.either("0.0.0.0/0", "::/0"), nodeScript))
-	c.getRelease(m, version, site != "w")
+	c.getPrograms(m, version)
+	c.getImages(m, version)
 	return m
 }
 
-// getRelease gives a node the programs and the images of a release.
-func (c *cluster) getRelease(m *lab.Machine, version string, controlPlane bool) {
-	images := "{pause,probe,kube-proxy}"
-	if controlPlane {
-		images = "*"
+func (c *cluster) getPrograms(m *lab.Machine, version string) {
+	m.Run("ln -sf /run/shared/" + version + "/bin/* /usr/bin")
+}
+
+func (c *cluster) getImages(m *lab.Machine, version string) {
+	images := "*"
+	if m.Name == "w" {
+		images = "{pause,probe,kube-proxy}"
 	}
-	m.Run(fmt.Sprintf(`ln -sf /run/shared/%[1]s/bin/* /usr/bin
-		for image in /run/shared/%[1]s/images/%[2]s.tar; do ctr -n k8s.io images import $image; done`, version, images))
+	m.Run(fmt.Sprintf("for image in /run/shared/%s/images/%s.tar; do ctr -n k8s.io images import $image; done", version, images))
 }
 
 func (c *cluster) putPackage(m *lab.Machine) {
@@ -253,7 +256,7 @@ func (c *cluster) join(m *lab.Machine, controlPlane bool) {
 		key := lastLine(c.a.Run("kubeadm init phase upload-certs --upload-certs --config kubeadm.yaml"))
 		command += " --control-plane --certificate-key " + key + " --apiserver-advertise-address " + c.net.Host(m.Name)
 	}
-	m.Run(command + " --ignore-preflight-errors all")
+	m.Run(command)
 	c.joined(m, controlPlane)
 }
 

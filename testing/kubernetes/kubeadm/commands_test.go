@@ -15,14 +15,17 @@ import (
 // upgrade goes to the next minor release, which also brings the next one of etcd.
 func (c *cluster) upgrade() {
 	c.step("kubeadm upgrade")
+	for _, m := range c.members { // they have no registry, and kube-proxy is replaced on all at once
+		c.getImages(m, currentRelease)
+	}
 	for _, m := range []*lab.Machine{c.a, c.b, c.w} {
 		command := "kubeadm upgrade node"
 		if m == c.a {
 			command = "kubeadm upgrade apply --yes " + c.version(currentRelease)
 		}
-		c.getRelease(m, currentRelease, m != c.w)
+		c.getPrograms(m, currentRelease)
 		since := time.Now()
-		m.Says(command+" --ignore-preflight-errors all", 0)
+		m.Says(command, 0)
 		m.Run("systemctl restart kubelet")
 		c.Logf("FIGURE %s took %v; longest gap of the worker's pod: %v", command,
 			time.Since(since).Round(time.Second), longestGap(c.acks(c.w, "probe"), since))

@@ -56,9 +56,9 @@ func TestIPv6(t *testing.T) {
 
 func page(c *cluster, text string) string { return lab.ManualCommands(c, "kubernetes.md", text) }
 
-// pageLine is the line of the page's three commands that begins so.
+// pageLine is the line of the page's first block that begins so.
 func pageLine(c *cluster, prefix string) string {
-	for line := range strings.Lines(page(c, "twok kubeadm remove")) {
+	for line := range strings.Lines(page(c, "twok kubeadm check --wait")) {
 		if strings.HasPrefix(line, prefix) {
 			return line
 		}
@@ -305,7 +305,7 @@ func (c *cluster) remove(before string, nodes ...*lab.Machine) {
 	c.step("twok kubeadm remove")
 	since := time.Now()
 	for _, m := range nodes {
-		m.Says(pageLine(c, "twok kubeadm remove"), 0, "twok is removed from this node")
+		m.Says(page(c, "twok kubeadm remove"), 0, "twok is removed from this node")
 		c.works(time.Now(), c.members...)
 	}
 	for _, m := range c.members {
