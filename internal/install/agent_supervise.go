@@ -23,6 +23,9 @@ const superviseUnit = "twok-etcd.service"
 // planSupervise plans the agent as etcd's parent, in place of etcd's own unit. It returns etcd's
 // data directory.
 func planSupervise(ctx context.Context, in *installation) (dataDir string, err error) {
+	if err := in.checkRejoinAfterRestart(ctx); err != nil {
+		return "", err
+	}
 	in.Name = superviseUnit
 	in.command = slices.Clone(in.options.EtcdCommand)
 	in.command[0], err = exec.LookPath(in.command[0])
@@ -66,6 +69,28 @@ func planSupervise(ctx context.Context, in *installation) (dataDir string, err e
 	// etcd may write elsewhere too, for example its log.
 	in.Unit.Set("ProtectSystem", "full")
 	return dataDir, in.addStandIn(dataDir)
+}
+
+// checkRejoinAfterRestart refuses a mode in which the next agent would leave the member out, after
+// this one has handed over.
+func (in *installation) checkRejoinAfterRestart(ctx context.Context) error {
+	mode := in.get("mode")
+	if mode != "observe" && mode != "off" {
+		return nil
+	}
+	onStop, onStopErr := in.service.Setting("on-stop")
+	listen, listenErr := in.service.Setting("health-listen")
+	if err := cmp.Or(onStopErr, listenErr); err != nil || onStop != "hand-over" {
+		return err
+	}
+	// An agent that does not answer does not hand over.
+	st, _, err := AgentHealth(ctx, listen)
+	if err != nil || !st.Armed || st.Etcd.Mode != "supervise" {
+		return nil
+	}
+	return ui.Hint(fmt.Errorf("this member would hand over as %s restarts, and in mode %s it "+
+		"could not rejoin", superviseUnit, mode),
+		"run `twok pause` first and `twok resume` afterwards; writes stop while etcd restarts")
 }
 
 // addStandIn makes etcd's own unit a second name for the agent's. With Conflicts= instead, a script

@@ -20,6 +20,10 @@ func (c Case) Show(out io.Writer, now time.Time) error {
 	}
 	row("record", "%s, generation %d, written %s",
 		r.ID, r.Generation, recordtext.Time(r.WrittenAt, now))
+	earlier := "overridden"
+	if r.Survivor.ID == c.Member.ID {
+		earlier = "so far" // a member does not override itself
+	}
 	switch {
 	case r.WholeGeneration == r.Generation:
 		row("overridden", "a pair that was whole, as noted %s: %s and %s",
@@ -28,10 +32,10 @@ func (c Case) Show(out io.Writer, now time.Time) error {
 	case r.Survivor.ID == 0:
 		row("overridden", "nobody: no member ever claimed")
 	case failover.Ordered(r, r.Survivor.ID):
-		row("overridden", "%s, which was ordered to take over %s and has not: %s",
+		row(earlier, "%s, which was ordered to take over %s and has not: %s",
 			who(r.Survivor), recordtext.Time(r.ClaimedAt, now), ui.Printable(r.Reason))
 	case r.Survivor.ID == c.Member.ID:
-		row("overridden", "what this member itself had: it claimed %s: %s",
+		row(earlier, "what this member itself had: it claimed %s: %s",
 			recordtext.Time(r.ClaimedAt, now), ui.Printable(r.Reason))
 	default:
 		row("overridden", "%s, which claimed %s: %s",

@@ -183,6 +183,18 @@ func (p *pair) restartWithoutHandOver() {
 	p.install(p.a, "--on-stop hand-over")
 }
 
+// turnOff needs a pause, because a member in mode off would not rejoin after its hand-over.
+func (p *pair) turnOff() {
+	p.handsOver(false, func() {
+		p.a.Says("twok service install agent --mode off -- "+p.a.command, 1, "twok pause")
+		p.a.Run("twok pause --for 10m --reason test")
+		p.install(p.a, "--mode off")
+		p.written()
+		p.a.Run("twok resume")
+		p.install(p.a, "--mode enforce")
+	})
+}
+
 // requiringClient is named by the check in signal mode. In supervise mode a takeover leaves it alone.
 func (p *pair) requiringClient() {
 	m := p.a

@@ -37,6 +37,7 @@ var routine = []struct {
 	{"partition", both, 0, func(p *pair) { p.failOver(p.a, p.b) }},
 	{"restart without the agent", signal, 0, (*pair).restartWithoutAgent},
 	{"restart without a hand-over", both, 0, (*pair).restartWithoutHandOver},
+	{"mode off and back", supervise, 0, (*pair).turnOff},
 	{"client that requires etcd", both, 0, (*pair).requiringClient},
 	{"live takeover under a slow manager", signal, 0, (*pair).liveUnderSlowManager},
 	{"restart with a full database", both, 0, (*pair).restartWhenFull},

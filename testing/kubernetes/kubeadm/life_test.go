@@ -212,11 +212,13 @@ func (c *cluster) otherOfPair(m *lab.Machine) *lab.Machine {
 func (c *cluster) survive(what string, survivor *lab.Machine, nodes []*lab.Machine, fault func()) {
 	c.Helper()
 	c.step(what)
-	before := c.controllers(survivor) + survivor.Run("pidof etcd")
+	// The agent of the shipped patches restarts etcd.
+	const liveEtcd = "! systemctl is-active -q twok-agent || pidof etcd"
+	before := c.controllers(survivor) + survivor.Run(liveEtcd)
 	if gap := c.observe(what, nodes, outageWindow, fault); gap >= outageWindow {
 		c.Fatal("a pod or kubectl has not worked again")
 	}
-	if after := c.controllers(survivor) + survivor.Run("pidof etcd"); after != before {
+	if after := c.controllers(survivor) + survivor.Run(liveEtcd); after != before {
 		c.Errorf("controllers and etcd of %s were the processes %q, and are %q", survivor.Name, before, after)
 	}
 }
