@@ -21,7 +21,8 @@ func (c *cluster) upgrade() {
 	for _, m := range []*lab.Machine{c.a, c.b, c.w} {
 		command := "kubeadm upgrade node"
 		if m == c.a {
-			command = "kubeadm upgrade apply --yes " + c.version(currentRelease)
+			command = "kubeadm upgrade apply --yes " + c.version(currentRelease) +
+				" --ignore-preflight-errors CoreDNSUnsupportedPlugins,CoreDNSMigration" // there is none
 		}
 		c.getPrograms(m, currentRelease)
 		since := time.Now()
