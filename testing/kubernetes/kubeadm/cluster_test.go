@@ -205,6 +205,8 @@ Before=network.target network-online.target
 Type=oneshot
 RemainAfterExit=yes
 ExecStart=sh -c 'echo 1 | tee /proc/sys/net/ipv4/ip_forward /proc/sys/net/ipv6/conf/all/forwarding'
+# The site's network outlasts a loss of power, and with it the pods' interfaces and their routes.
+ExecStart=-sh -c 'ip -o link show type veth | grep -o "veth[0-9a-f]*@" | tr -d @ | xargs -rn1 ip link delete'
 ExecStop=touch /run/network-is-down
 [Install]
 WantedBy=multi-user.target

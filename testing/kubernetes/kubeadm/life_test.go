@@ -280,7 +280,8 @@ func (c *cluster) backOff() {
 	c.cut("b", "third")
 	c.a.Eventually(`curl -s 127.0.0.1:7380/health | grep '"role": "alone"'`)
 	c.must(c.net.Heal("b", "third"))
-	c.b.Run(`until journalctl -u kubelet --since -10s | grep -q 'back-off 1m20s restarting failed container=etcd'; do
+	c.b.Run(`waits() { journalctl -u kubelet | grep -q "back-off 1m20s restarting failed container=$1"; }
+	until waits etcd && waits kube-apiserver; do
 		pkill -9 -x etcd || true
 		pkill -9 -x kube-apiserver || true
 		sleep 2
