@@ -54,14 +54,18 @@ func (r *round) chooseAddress() (netip.Addr, bool) {
 }
 
 // serviceFamily is the family of the default slice, else that of the first publisher. It is empty
-// in a cluster whose apiservers have never reconciled. An empty default slice says nothing, because
-// an apiserver calls it IPv4 in every cluster.
+// if nothing shows it. An apiserver calls an empty default slice IPv4 in every cluster, so that
+// slice counts last, and not against --address.
 func (r *round) serviceFamily() string {
-	if s := r.newestDefaultSlice(); s != nil && len(s.Endpoints) > 0 {
-		return s.AddressType
+	defaultSlice := r.newestDefaultSlice()
+	if defaultSlice != nil && len(defaultSlice.Endpoints) > 0 {
+		return defaultSlice.AddressType
 	}
 	if all := adoptionOrder(where(r.slices, slice.managedByTwok)); len(all) > 0 {
 		return all[0].AddressType
+	}
+	if defaultSlice != nil && !r.cfg.Address.IsValid() {
+		return defaultSlice.AddressType
 	}
 	return ""
 }
