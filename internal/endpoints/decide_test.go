@@ -289,6 +289,18 @@ func TestDefaultObjects(t *testing.T) {
 	}
 }
 
+// Before the first publisher has a slice, an empty default slice gives way only to --address.
+func TestFamilyOfEmptyDefaultSlice(t *testing.T) {
+	r := &round{view: view{defaultSlice: &slice{AddressType: "IPv4"}}}
+	if got := r.serviceFamily(); got != "IPv4" {
+		t.Errorf("without --address the family is %q, want IPv4", got)
+	}
+	r.cfg.Address = netip.MustParseAddr("fd00::1")
+	if got := r.serviceFamily(); got != "" {
+		t.Errorf("with --address the family is %q, want none", got)
+	}
+}
+
 func TestThereAndBack(t *testing.T) {
 	for _, family := range []string{"IPv4", "IPv6"} {
 		t.Run(family, func(t *testing.T) { thereAndBack(t, family) })

@@ -276,6 +276,9 @@ func (p *Publisher) apply(ctx context.Context, writes []write) error {
 		}
 		err := p.reader.api.write(ctx, w)
 		switch {
+		case err == nil && w.deletes:
+			p.writes.WithLabelValues("ok").Inc()
+			p.log.Info("deleted", fields...)
 		case err == nil:
 			p.writes.WithLabelValues("ok").Inc()
 			p.log.Info("written", fields...)

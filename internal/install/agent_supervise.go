@@ -84,13 +84,14 @@ func (in *installation) checkRejoinAfterRestart(ctx context.Context) error {
 		return err
 	}
 	// An agent that does not answer does not hand over.
-	st, _, err := AgentHealth(ctx, listen)
+	st, _, err := AgentHealth(ctx, cmp.Or(listen, in.service.HealthListen))
 	if err != nil || !st.Armed || st.Etcd.Mode != "supervise" {
 		return nil
 	}
 	return ui.Hint(fmt.Errorf("this member would hand over as %s restarts, and in mode %s it "+
 		"could not rejoin", superviseUnit, mode),
-		"run `twok pause` first and `twok resume` afterwards; writes stop while etcd restarts")
+		"run `twok pause`, repeat this when the agent has read the pause (within a minute), "+
+			"and then run `twok resume`; writes stop while etcd restarts")
 }
 
 // addStandIn makes etcd's own unit a second name for the agent's. With Conflicts= instead, a script

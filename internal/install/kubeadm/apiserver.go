@@ -22,7 +22,7 @@ const (
 	reconcilerName = "endpoint-reconciler-type"
 	reconcilerFlag = "--" + reconcilerName + "=none"
 
-	apiserverRestartEffect = "the others serve meanwhile, and its pods need some seconds to move"
+	apiserverRestartEffect = "the others serve meanwhile, and pods that use it reconnect in seconds"
 
 	kubeadmConfigPath = systemPath + "/configmaps/kubeadm-config"
 	kubeadmConfigKey  = "ClusterConfiguration"

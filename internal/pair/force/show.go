@@ -35,7 +35,7 @@ func (c Case) Show(out io.Writer, now time.Time) error {
 		row(earlier, "%s, which was ordered to take over %s and has not: %s",
 			who(r.Survivor), recordtext.Time(r.ClaimedAt, now), ui.Printable(r.Reason))
 	case r.Survivor.ID == c.Member.ID:
-		row(earlier, "what this member itself had: it claimed %s: %s",
+		row(earlier, "this member itself, which claimed %s: %s",
 			recordtext.Time(r.ClaimedAt, now), ui.Printable(r.Reason))
 	default:
 		row("overridden", "%s, which claimed %s: %s",

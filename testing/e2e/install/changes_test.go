@@ -82,7 +82,8 @@ func (p *pair) newArbiter() {
 
 func (p *pair) thirdMember() {
 	c := member{Machine: p.third, unit: "etcd.service", user: "etcd", dataDir: "/var/lib/etcd/c"}
-	id := strings.Fields(p.a.Run("ctl member add third --learner --peer-urls " + p.url(c, "2380")))[1]
+	// etcd adds no member until the others have been connected for five seconds.
+	id := strings.Fields(p.a.Eventually("ctl member add third --learner --peer-urls " + p.url(c, "2380")))[1]
 	c.command = "/usr/bin/etcd --name third --initial-cluster-state existing --data-dir " + c.dataDir
 	for _, s := range p.etcdSettings(c) {
 		if s[0] == "initial-cluster" {

@@ -25,6 +25,8 @@ type cluster struct {
 	v6         bool
 	third      *lab.Machine
 	a, b, w, c *lab.Machine
+	// patched has the agent in etcd's static pod, or is nil.
+	patched *lab.Machine
 	// members are the nodes of the cluster, and controlPlane those with an apiserver.
 	members, controlPlane []*lab.Machine
 	began                 time.Time

@@ -15,7 +15,7 @@ import (
 // upgrade goes to the next minor release, which also brings the next one of etcd.
 func (c *cluster) upgrade() {
 	c.step("kubeadm upgrade")
-	for _, m := range c.members { // they have no registry, and kube-proxy is replaced on all at once
+	for _, m := range c.members { // there is no registry, and kube-proxy's rollout does not wait for a node's upgrade
 		c.getImages(m, currentRelease)
 	}
 	for _, m := range []*lab.Machine{c.a, c.b, c.w} {
@@ -98,6 +98,7 @@ func (c *cluster) partialPartition(name string) {
 // followManifestsPage gives a node the shipped patches and the proxy's static pod.
 func (c *cluster) followManifestsPage(m *lab.Machine) {
 	c.step("the shipped manifests on " + m.Name)
+	c.patched = m
 	dir := c.TempDir()
 	c.must(os.WriteFile(dir+"/twok", []byte(m.Run("cat /usr/bin/twok")), 0o755))
 	c.must(image.Write(dir+"/twok.tar", image.Image{Name: "localhost/twok:dev", Command: []string{"/bin/twok"},

@@ -212,13 +212,17 @@ func (c *cluster) otherOfPair(m *lab.Machine) *lab.Machine {
 func (c *cluster) survive(what string, survivor *lab.Machine, nodes []*lab.Machine, fault func()) {
 	c.Helper()
 	c.step(what)
-	// The agent of the shipped patches restarts etcd.
-	const liveEtcd = "! systemctl is-active -q twok-agent || pidof etcd"
-	before := c.controllers(survivor) + survivor.Run(liveEtcd)
+	processes := func() string {
+		if survivor == c.patched { // the shipped patches take over by a restart of etcd
+			return c.controllers(survivor)
+		}
+		return c.controllers(survivor) + survivor.Run("pidof etcd")
+	}
+	before := processes()
 	if gap := c.observe(what, nodes, outageWindow, fault); gap >= outageWindow {
 		c.Fatal("a pod or kubectl has not worked again")
 	}
-	if after := c.controllers(survivor) + survivor.Run(liveEtcd); after != before {
+	if after := processes(); after != before {
 		c.Errorf("controllers and etcd of %s were the processes %q, and are %q", survivor.Name, before, after)
 	}
 }
