@@ -75,7 +75,7 @@ func planSupervise(ctx context.Context, in *installation) (dataDir string, err e
 // this one has handed over.
 func (in *installation) checkRejoinAfterRestart(ctx context.Context) error {
 	mode := in.get("mode")
-	if mode != "observe" && mode != "off" {
+	if in.options.SkipCheck || mode != "observe" && mode != "off" {
 		return nil
 	}
 	onStop, onStopErr := in.service.Setting("on-stop")
@@ -90,8 +90,8 @@ func (in *installation) checkRejoinAfterRestart(ctx context.Context) error {
 	}
 	return ui.Hint(fmt.Errorf("this member would hand over as %s restarts, and in mode %s it "+
 		"could not rejoin", superviseUnit, mode),
-		"run `twok pause`, repeat this when the agent has read the pause (within a minute), "+
-			"and then run `twok resume`; writes stop while etcd restarts")
+		"run `twok pause`, this command with --skip-check, and `twok resume`; "+
+			"writes stop while etcd restarts")
 }
 
 // addStandIn makes etcd's own unit a second name for the agent's. With Conflicts= instead, a script

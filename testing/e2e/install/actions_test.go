@@ -188,8 +188,7 @@ func (p *pair) turnOff() {
 	p.handsOver(false, func() {
 		p.a.Says("twok service install agent --mode off -- "+p.a.command, 1, "twok pause")
 		p.a.Run("twok pause --for 10m --reason test")
-		p.until(p.a, "reads the pause", func(st agent.Status) bool { return st.Reason == "paused" })
-		p.install(p.a, "--mode off")
+		p.install(p.a, "--mode off --skip-check")
 		p.written()
 		p.a.Run("twok resume")
 		p.install(p.a, "--mode enforce")

@@ -96,6 +96,7 @@ func (p *pair) thirdMember() {
 		_, code := p.a.Try("ctl member promote " + id)
 		return code == 0
 	})
+	p.a.Eventually("ctl endpoint health --cluster")
 	for _, m := range append(p.members(), c) {
 		m.Says(p.printed("install leader"), 0, "twok-leader.service runs: ready")
 	}
