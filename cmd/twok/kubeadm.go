@@ -29,7 +29,10 @@ func kubeadmCommand() *cli.Command {
 
    twok kubeadm install --arbiter https://arbiter.example:7379/my-cluster
    twok kubeadm check
-   twok kubeadm remove`,
+   twok kubeadm remove
+
+Only two control-plane nodes need --arbiter. Give both its CA and its token first, as
+/etc/twok/arbiter-ca.crt and /etc/twok/arbiter-token.`,
 		Subcommands: []*cli.Command{
 			kubeadmInstallCommand(), kubeadmCheckCommand(), kubeadmRemoveCommand(), kubeadmWatchCommand(),
 		},

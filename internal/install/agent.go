@@ -98,15 +98,35 @@ func (in *installation) addArbiterAccess() (err error) {
 			err = errors.Join(err, in.setVariable(name, value))
 		}
 	}
-	for _, flag := range []string{"arbiter-ca-file", "arbiter-token-file"} {
+	for _, flag := range in.arbiterFileFlags() {
 		path := in.service.copyPath(setting.Variable(flag))
-		_, statErr := os.Stat(path)
-		login := flag == "arbiter-token-file" && in.get("arbiter-user") != ""
-		if scheme == "https" && statErr == nil && !in.isGiven(flag) && !login {
+		if _, statErr := os.Stat(path); statErr == nil && !in.isGiven(flag) {
 			in.setDefault(flag, path)
 		}
 	}
 	return err
+}
+
+// arbiterFileFlags are the flags whose files the installer looks for by itself.
+func (in *installation) arbiterFileFlags() []string {
+	switch {
+	case !strings.HasPrefix(strings.ToLower(in.get("arbiter")), "https://"):
+		return nil
+	case in.get("arbiter-user") != "":
+		return []string{"arbiter-ca-file"}
+	}
+	return []string{"arbiter-ca-file", "arbiter-token-file"}
+}
+
+// missingArbiterFiles names the files that the installer has looked for and not found.
+func (in *installation) missingArbiterFiles() string {
+	var paths []string
+	for _, flag := range in.arbiterFileFlags() {
+		if in.get(flag) == "" {
+			paths = append(paths, in.service.copyPath(setting.Variable(flag)))
+		}
+	}
+	return strings.Join(paths, " and no ")
 }
 
 // adaptTo lets the unit see etcd's files, and notes etcd's timing.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"twok/internal/daemon/check"
@@ -43,6 +44,10 @@ func checkAgent(ctx context.Context, in *installation, trial *systemd.Trial) err
 	}
 	if refused := check.Names(report.Checks, check.Refused); len(refused) > 0 {
 		err := fmt.Errorf("nothing was installed: the check refuses: %s", strings.Join(refused, ", "))
+		if missing := in.missingArbiterFiles(); missing != "" && slices.Contains(refused, "record") {
+			err = fmt.Errorf("%w. If the arbiter has its own CA and a token, copy them here: "+
+				"there is no %s", err, missing)
+		}
 		return ui.Hint(err,
 			"docs/operations.md#check-"+refused[0]+" explains the first one; --skip-check installs anyway")
 	}

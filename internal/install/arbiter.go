@@ -108,7 +108,8 @@ func memberSteps(host, port, ca string, token bool) []string {
 		steps = append(steps, "  scp "+from+arbiterToken+" "+agent.copyPath("TWOK_ARBITER_TOKEN_FILE"))
 	}
 	steps = append(steps, "  twok service install agent --arbiter https://"+from+port+"/my-pair",
-		"", "Give each pair a name of its own in place of my-pair.")
+		"", "Give each pair a name of its own in place of my-pair. On the nodes of a kubeadm cluster,",
+		"write `twok kubeadm install` in place of `twok service install agent`.")
 	if ca == "" || !token {
 		steps = append(steps, "Add the flags for your own CA and credentials: "+
 			"see `twok help service install agent`.")

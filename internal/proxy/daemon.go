@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -69,6 +70,9 @@ func (p *Proxy) Ready(context.Context) error {
 	var states []string
 	for _, s := range st.Servers {
 		states = append(states, fmt.Sprintf("%s is %s", s.Server, s.State))
+	}
+	if slices.ContainsFunc(st.Servers, func(s UpstreamStatus) bool { return s.Ready }) {
+		return errors.New("no ready server is chosen yet: " + strings.Join(states, ", "))
 	}
 	return errors.New("no server is known to be ready: " + strings.Join(states, ", "))
 }

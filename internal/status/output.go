@@ -30,7 +30,8 @@ func (p Pair) Err() error {
 	switch {
 	case !p.Reached():
 		return ui.Hint(ui.WithCode(errors.New("nothing of the pair was reached"), ExitUnreached),
-			"check --endpoints, --agents and --arbiter: "+strings.Join(p.Unanswered, "; "))
+			"run it on an etcd machine, or check --endpoints, --agents and --arbiter: "+
+				strings.Join(p.Unanswered, "; "))
 	case p.Cluster != nil && p.Protected:
 		return nil
 	case p.Cluster != nil:

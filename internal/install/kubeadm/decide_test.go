@@ -128,6 +128,29 @@ func TestChecks(t *testing.T) {
 	}
 }
 
+func TestChecksWhileTheNodesAreInstalled(t *testing.T) {
+	result := func(f *facts, name string) check.Result {
+		checks := evaluate(f)
+		return checks[slices.IndexFunc(checks, func(r check.Result) bool { return r.Name == name })]
+	}
+	f := protectedNode()
+	f.cluster.nodes[0].hasProxy = false // its watcher has not reported yet
+	f.cluster.nodes[1].hasProxy = false
+	if r := result(f, "nodes"); r.Detail != "twok is not installed on b" {
+		t.Errorf("%+v", r)
+	}
+	if r := result(f, "etcd"); r.State != check.Warning || !strings.HasSuffix(r.Remedy, "on b") {
+		t.Errorf("%+v", r)
+	}
+	f.proxy = serviceFacts{}
+	f.agent = serviceFacts{}
+	for _, name := range []string{"proxy", "etcd"} {
+		if r := result(f, name); r.Remedy != "twok kubeadm install --arbiter URL" {
+			t.Errorf("%+v", r)
+		}
+	}
+}
+
 func TestPlanTakesItsStepsBack(t *testing.T) {
 	for _, c := range []struct{ fails, final, want string }{
 		{"", "", "check1 check2 check3 do1 do2 do3"},

@@ -35,6 +35,9 @@ func unknown(detail, remedy string) check.Result {
 func evaluate(f *facts) (results []check.Result) {
 	add := func(name string, r check.Result) {
 		r.Name = name
+		if r.Remedy == installCommand && f.needsAgent() {
+			r.Remedy += " --arbiter URL"
+		}
 		results = append(results, r)
 	}
 	add("api", evaluateAPI(f))
@@ -98,7 +101,7 @@ func evaluateClient(c clientFacts) check.Result {
 
 func evaluateKubeProxy(f *facts) check.Result {
 	config := f.cluster.kubeProxy
-	lacking := f.cluster.withoutProxy()
+	lacking := f.withoutTwok()
 	switch {
 	case f.apiErr != nil:
 		return unknown("the API does not answer", "")
@@ -111,7 +114,8 @@ func evaluateKubeProxy(f *facts) check.Result {
 		return failed("its ConfigMap names "+config.server.URL+" until every node has the proxy",
 			"twok kubeadm check, on a control-plane node, names those that lack it")
 	case !config.server.isProxy():
-		return failed("its ConfigMap names "+config.server.URL+", as after kubeadm upgrade",
+		return failed("its ConfigMap names "+config.server.URL+
+			", as it does just after the last installation or kubeadm upgrade",
 			"wait some seconds for the watcher")
 	case f.kubeProxy == direct:
 		return failed("it bypasses the proxy, because it has not restarted",
@@ -142,8 +146,8 @@ func evaluateEtcd(f *facts) check.Result {
 	case wanted == noGuard:
 		return warned("etcd has one member, which nothing can replace",
 			"join a second control-plane node, and run "+installCommand+" --arbiter URL on both")
-	case wanted == agentGuard && present != agentGuard:
-		return failed("etcd has two voters and no agent", installCommand+" --arbiter URL")
+	case f.needsAgent():
+		return failed("etcd has two voters and no agent", installCommand)
 	case wanted == leaderGuard && present == agentGuard && f.agent.inPod:
 		return failed(fmt.Sprintf("etcd has %d voters, and still the agent of a pair", f.voters),
 			"take the patches out of etcd.yaml as docs/kubernetes.md says, then "+installCommand)
@@ -155,6 +159,9 @@ func evaluateEtcd(f *facts) check.Result {
 	case f.agent.problem == "" && f.voters < 2:
 		return failed("this member leads alone, and has the only copy of the newest writes",
 			"bring the other control-plane node back; `twok status` says what it waits for")
+	case f.agent.problem == "" && len(f.controlPlaneWithoutTwok()) > 0:
+		return warned("the agent is armed, but the other member may have none",
+			installCommand+" --arbiter URL, on "+listNames(f.controlPlaneWithoutTwok()))
 	case f.agent.problem == "" && f.node.stopsPodsFirst && !f.agent.inPod:
 		return warned("the agent is armed, but the kubelet's shutdownGracePeriod ends etcd before "+
 			"it can hand over", "run `systemctl stop kubelet` before a reboot")
@@ -202,8 +209,8 @@ func evaluateNodes(f *facts) check.Result {
 	}
 	notReady := c.names(func(n clusterNode) bool { return !n.ready })
 	switch {
-	case len(c.withoutProxy()) > 0:
-		return failed("twok is not installed on "+listNames(c.withoutProxy()),
+	case len(f.withoutTwok()) > 0:
+		return failed("twok is not installed on "+listNames(f.withoutTwok()),
 			installCommand+" there; delete a Node that is gone for good")
 	case len(f.otherServersDown) > 0:
 		return failed("these apiservers are not ready: "+listNames(f.otherServersDown),

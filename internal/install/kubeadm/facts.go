@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"twok/internal/endpoints"
@@ -66,6 +67,25 @@ func (f *facts) presentGuard() guard {
 		return leaderGuard
 	}
 	return noGuard
+}
+
+func (f *facts) needsAgent() bool {
+	present := f.presentGuard()
+	return present != agentGuard && decideGuard(f.voters, present) == agentGuard
+}
+
+// withoutTwok are the nodes that have no report. This node counts by its services, because its
+// watcher reports only after the installation has ended.
+func (f *facts) withoutTwok() []string {
+	return slices.DeleteFunc(f.cluster.withoutProxy(), func(name string) bool {
+		return name == f.node.name && f.proxy.isPresent() && f.watcher.isPresent()
+	})
+}
+
+func (f *facts) controlPlaneWithoutTwok() []string {
+	return slices.DeleteFunc(f.withoutTwok(), func(name string) bool {
+		return name == f.node.name || !slices.Contains(f.cluster.controlPlane(), name)
+	})
 }
 
 // gather reads the node and the cluster. Its error is about this machine's own files. The client is

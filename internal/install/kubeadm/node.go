@@ -87,7 +87,8 @@ func (n node) apiserverPort() string { return cmp.Or(n.apiserver.flag("secure-po
 func readNode() (n node, err error) {
 	_, err = os.Stat(install.KubeletKubeconfig)
 	if errors.Is(err, fs.ErrNotExist) {
-		return n, ui.Hint(errNoNode, "run `kubeadm init` or `kubeadm join` first")
+		return n, ui.Hint(errNoNode, "run it on a node, after `kubeadm init` or `kubeadm join`; "+
+			"beside another etcd run `twok service install agent`")
 	}
 	if err := n.readIdentity(); err != nil {
 		if errors.Is(err, fs.ErrPermission) {

@@ -61,7 +61,8 @@ var checks = []Check{
 		Meaning: "on an empty disk etcd would not found a cluster of its own, " +
 			"as it does if `--initial-cluster` names this member alone",
 		Remedy: "name both members in etcd's --initial-cluster; " +
-			"an etcd that has data ignores that flag, so the change needs no restart"},
+			"an etcd that has data ignores that flag, so you need not restart it. A kubelet does restart " +
+			"it when etcd.yaml changes, so there edit one node at a time"},
 	{Name: "next-start", Bars: true, evaluate: checkNextStart,
 		Meaning: "etcd will start when it is started next: its program takes its flags (tried " +
 			"with `--version`), and its program, unit and configuration are unchanged since it " +

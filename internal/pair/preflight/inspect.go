@@ -308,10 +308,14 @@ func InspectHealth(ctx context.Context, addr, memberID string) Health {
 	var who struct {
 		MemberID string `json:"member_id"`
 		Role     string `json:"role"`
+		Mode     string `json:"mode"`
 	}
 	b, rerr := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
-	h.Own = rerr == nil && json.Unmarshal(b, &who) == nil &&
-		who.Role != "" && strings.EqualFold(who.MemberID, memberID)
+	if rerr != nil || json.Unmarshal(b, &who) != nil || who.Role == "" {
+		return h
+	}
+	// An agent names no member in mode off, or before it has found its etcd.
+	h.Own = strings.EqualFold(who.MemberID, memberID) || who.MemberID == "" && who.Mode != ""
 	return h
 }
 

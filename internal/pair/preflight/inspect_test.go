@@ -382,6 +382,7 @@ func TestInspectHealth(t *testing.T) {
 	}{
 		{"hello", "0a", false}, {`{"role":"leading","member_id":"0b"}`, "0a", false},
 		{`{"role":"leading","member_id":"0a"}`, "0a", true}, {`{"role":"leading","member_id":""}`, "", false}, {`{"member_id":"0a"}`, "0a", false},
+		{`{"role":"starting","mode":"off"}`, "0a", true}, {`{"role":"primary"}`, "0a", false},
 	} {
 		body = c.body
 		if h := InspectHealth(t.Context(), addr, c.member); !errors.Is(h.Err, unix.EADDRINUSE) || h.Own != c.own {

@@ -93,7 +93,7 @@ func Variables() []string {
 func open(raw string, env secrets) (arbiter.Register, error) {
 	scheme, rest, ok := strings.Cut(raw, "://")
 	if !ok {
-		return nil, errors.New("it has no scheme")
+		return nil, errors.New("it has no scheme with two slashes, as in https://")
 	}
 	authority, _, _ := strings.Cut(rest, "/")
 	if decoded, err := url.QueryUnescape(raw); err == nil && redact.URLs(decoded) != decoded ||

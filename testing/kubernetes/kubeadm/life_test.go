@@ -124,6 +124,8 @@ func (c *cluster) refusals(before string) {
 	c.a.Says("twok kubeadm check", 1, "NOT protected", "not the proxy", "two voters and no agent")
 	c.a.Says("twok kubeadm install", 2, "needs --arbiter")
 	c.a.Says("twok kubeadm install --arbiter https://arbiter.example:1/x", 1, "nothing was installed")
+	c.a.Says("mv /etc/twok/arbiter-token .; "+install, 1, "there is no /etc/twok/arbiter-token")
+	c.a.Run("mv arbiter-token /etc/twok")
 	c.a.Says(install+" --print", 0, "twok-proxy.service", "TWOK_TAKEOVER=live", "Nothing was changed")
 	c.a.Says("twok kubeadm remove", 0)
 
