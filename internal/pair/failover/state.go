@@ -30,7 +30,7 @@ type Params struct {
 	// The token is renewed so that its entry stays in the WAL (P5, P14). That needs at least
 	// TokenMinEntries new entries, and never happens if TokenMinEntries is zero. It then happens after
 	// about TokenRenewAfter, and at the latest after twice that; or after a sixth of TokenRenewAfter
-	// if the WAL has TokenMaxSegments new segments.
+	// if the WAL has TokenMaxSegments new segments. An agent's first renewal waits for nothing.
 	TokenRenewAfter  uint32 `json:"TokenEach"`
 	TokenMinEntries  uint32 `json:"TokenFew"`
 	TokenMaxSegments uint32 `json:"TokenSegs"`
@@ -569,6 +569,9 @@ type LeaderState struct {
 	// may not allow a claim. Its entry may be of a later term than it names (P14), a third voter was
 	// seen (P5), or both members were restored (P15). Only a token write in the right term clears it.
 	TokenStale bool
+	// TokenWritten says that this agent has begun a token write since it started. Until then a third
+	// voter may have come and gone unseen (P5), so the renewal is due at once.
+	TokenWritten bool
 	// TokenAt and TokenSeg are the commit index and the newest WAL segment at this agent's last token
 	// write. The growth of the log since then decides when the token is renewed. Both are zero until
 	// the first write in this role.

@@ -193,11 +193,11 @@ func (m *machine) noteDue() bool {
 func (m *machine) renewToken() {
 	s, p := &m.s, m.s.P
 	newEntries := s.Obs.Commit - min(s.TokenAt, s.Obs.Commit)
-	urgent := p.TokenMaxSegments > 0 && s.Obs.Segment >= s.TokenSeg+uint64(p.TokenMaxSegments) &&
-		s.TokenAge >= p.TokenRenewAfter/6
+	grown := p.TokenMaxSegments > 0 && s.Obs.Segment >= s.TokenSeg+uint64(p.TokenMaxSegments)
+	urgent := !s.TokenWritten || grown && s.TokenAge >= p.TokenRenewAfter/6
 	s.ReadForToken = false
 	switch {
-	case p.TokenMinEntries == 0 || newEntries < uint64(p.TokenMinEntries):
+	case p.TokenMinEntries == 0 || s.TokenWritten && newEntries < uint64(p.TokenMinEntries):
 	case !urgent && s.TokenAge < p.TokenRenewAfter-p.TokenRenewAfter/4:
 	case m.e.Kind == RecordRead:
 		s.ReadForToken = true // this read will do, because the generation does not change
@@ -219,6 +219,7 @@ func (m *machine) writeToken() {
 	if m.e.Kind == RecordRead && s.ReadForToken {
 		s.ReadForToken = false
 		s.TokenAge = 0
+		s.TokenWritten = true
 		m.emit(Action{Kind: WriteToken, Generation: s.Rec.Generation, RecordID: s.Rec.ID})
 		return
 	}

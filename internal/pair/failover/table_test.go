@@ -175,7 +175,7 @@ func representative(p Phase) State {
 	s := New(testParams, Own{})
 	s.Phase = p
 	s.Rec, s.RecordVersion, s.RecStatus, s.RecordKnown, s.HighestGeneration, s.RecordAge = baseRecord(), arbiter.At("1"), Readable, true, 3, 1
-	s.Tok, s.TokenKnown = baseData().Token, true
+	s.Tok, s.TokenKnown, s.TokenWritten = baseData().Token, true, true
 	s.Obs = obsOf(EtcdNoLeader)
 	s.ListAge, s.NoteAge = 1, 1
 	mine := Own{RecordID: "rec", Generation: 4, Nonces: [4]string{"mine"}, End: arbiter.Position{Index: 100, Term: 5}, Fork: arbiter.Position{Index: 101, Term: 6}}

@@ -41,6 +41,7 @@ func (w *World) step(i int, e failover.Event) {
 	}
 	next.TokenAge = min(next.TokenAge, never) // due or not due
 	next.TokenAt = 0                          // how much was written since only decides when (P20)
+	next.TokenWritten = true                  // so does this: a renewal may be due at any time
 	if s.S.Live && !next.Live {
 		s.Won = false
 	}

@@ -91,7 +91,7 @@ var rules = []struct {
 		"38 whole 200 0:live,0 27:cut",
 	}},
 	{"live-vote", "P31: the member only learns the term, and does not vote", Off{Live: LiveOff{Vote: true}}, []string{
-		"1597 whole 120 0:live,0 30:between,0,2,0,11 40:cut",
+		"423 whole 120 0:live,0 30:between,0,2,0,11 40:cut",
 		"1682 whole 120 0:live,0 30:between,0,2,0,10 40:cut",
 	}},
 	{"live-vote-saved", "P31: the removal is sent before the vote is on disk", Off{Live: LiveOff{VoteSaved: true}}, []string{
@@ -99,7 +99,7 @@ var rules = []struct {
 	}},
 	{"live-end", "P31: the log's end is not compared after the vote", Off{Live: LiveOff{End: true}}, []string{
 		"7 whole 140 0:live,1 30:between,1,1,7,39 40:pause,0,24 64:burst,1 65:cut 65:kill,1",
-		"41 whole 140 0:live,0 30:between,0,1,7,39 40:pause,1,27 69:burst,1 70:cut 70:kill,0",
+		"48 whole 140 0:live,0 30:between,0,1,7,39 40:pause,1,27 69:burst,1 70:cut 70:kill,0",
 	}},
 	{"live-removal-saved", "P31: the commit is sent before the removal is on disk", Off{Live: LiveOff{RemovalSaved: true}}, []string{
 		"3 whole 120 0:live,1 30:between,1,2,4,5 30:between,1,3,6,14 40:cut",
