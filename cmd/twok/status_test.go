@@ -75,7 +75,7 @@ func TestStatus(t *testing.T) {
 	if rec, err := arbiter.Decode(s.Arbiter.Stored); err != nil || rec.Generation != 2 || rec.Survivor.Name != survivor {
 		t.Errorf("the record: %+v, %v", rec, err)
 	}
-	if _, errs, code := twok(t, "status", "--endpoints", "http://127.0.0.1:1", "--agents", "127.0.0.1:1"); code != status.ExitUnreached || !strings.Contains(errs, "hint: check --endpoints") {
+	if _, errs, code := twok(t, "status", "--endpoints", "http://127.0.0.1:1", "--agents", "127.0.0.1:1"); code != status.ExitUnreached || !strings.Contains(errs, "or check --endpoints") {
 		t.Errorf("nothing there: exit %d, %s", code, errs)
 	}
 }

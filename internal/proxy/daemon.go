@@ -71,7 +71,7 @@ func (p *Proxy) Ready(context.Context) error {
 	for _, s := range st.Servers {
 		states = append(states, fmt.Sprintf("%s is %s", s.Server, s.State))
 	}
-	if slices.ContainsFunc(st.Servers, func(s UpstreamStatus) bool { return s.Ready }) {
+	if slices.ContainsFunc(st.Servers, func(s UpstreamStatus) bool { return s.Ready && !s.removed }) {
 		return errors.New("no ready server is chosen yet: " + strings.Join(states, ", "))
 	}
 	return errors.New("no server is known to be ready: " + strings.Join(states, ", "))

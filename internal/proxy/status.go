@@ -48,6 +48,8 @@ type UpstreamStatus struct {
 	// ClusterError is why the cluster is not known. Such an upstream counts as one of the cluster in
 	// use.
 	ClusterError string `json:"cluster_error,omitempty"`
+
+	removed bool // from the settings; it only keeps its clients
 }
 
 func upstreamStatus(u upstream, s upstreamState, active activeCluster) UpstreamStatus {
@@ -59,7 +61,7 @@ func upstreamStatus(u upstream, s upstreamState, active activeCluster) UpstreamS
 		Discovered: u.discovered, Unlisted: u.unlistedAt != 0,
 		Ready: s.state.usable(), State: s.state, Detail: s.detail,
 		RoundTrip: s.rtt.Seconds(), Local: s.local,
-		Cluster: s.cluster, ClusterError: s.clusterError,
+		Cluster: s.cluster, ClusterError: s.clusterError, removed: s.removed,
 	}
 }
 
