@@ -117,6 +117,7 @@ func (c *cluster) followManifestsPage(m *lab.Machine) {
 	c.works(time.Now(), c.members...) // although the arbiter's files are missing
 	m.Run("cp /run/arbiter.example/etc/twok-arbiter/* /etc/twok")
 	m.Eventually("curl -s 127.0.0.1:7380/health | grep record-missing; curl -sf 127.0.0.1:7446/readyz")
+	m.Eventually(page(c, "--raw /readyz"))
 	m.Run("echo enforce >/etc/twok/settings/mode")
 	c.works(time.Now(), c.members...)
 }
