@@ -115,7 +115,7 @@ certificatesDir: %s
 			"-advertise-peer-urls=https://"+ip+":2380", "-advertise-peer-urls=https://"+s.toPeer,
 			ip+":2379", lab.FreeAddress(t), "127.0.0.1:2379", s.client,
 			ip+":2380", s.peer, "127.0.0.1:2381", lab.FreeAddress(t),
-			"127.0.0.1:7380", s.health, ":7380", s.health)
+			"127.0.0.1:7380", s.health, "0.0.0.0:7380", s.health, ":7380", s.health)
 		p.must(os.CopyFS(filepath.Join(m.dir, "etcd-certs"), os.DirFS(filepath.Join(pki[i], "etcd"))))
 		for file, text := range p.files["Secret/twok-arbiter"] {
 			m.write("twok-settings", strings.Replace(file, "cert.pem", "ca.pem", 1), text) // it is its own CA
