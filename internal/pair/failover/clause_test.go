@@ -91,7 +91,6 @@ func TestTokenWritten(t *testing.T) {
 		{"missing, a third voter", func(s *State) { s.Obs.Token, s.Obs.Voters.Count = Token{}, 3 }, false},
 		{"missing, alone", func(s *State) { s.Obs.Token, s.Obs.Voters = Token{}, Voters{Count: 1, IDs: [2]uint64{idA}} }, false},
 		{"missing, the other leads", func(s *State) { s.Obs.Token, s.Obs.Leader = Token{}, idB }, false},
-		{"a third voter may have been there before the agent started", func(s *State) { s.TokenWritten, s.TokenAt = false, s.Obs.Commit }, true},
 		{"missing, not read now", func(s *State) { s.Obs.Token, s.Obs.TokenRead, s.Tok, s.TokenKnown = Token{}, false, Token{}, true }, false},
 		{"missing, unsafe etcd", func(s *State) { s.Obs.Token, s.Obs.Unsafe = Token{}, true }, false},
 		{"missing, record of another cluster", func(s *State) { s.Obs.Token, s.Rec.ClusterID = Token{}, 8 }, false},

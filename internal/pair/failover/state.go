@@ -569,8 +569,8 @@ type LeaderState struct {
 	// may not allow a claim. Its entry may be of a later term than it names (P14), a third voter was
 	// seen (P5), or both members were restored (P15). Only a token write in the right term clears it.
 	TokenStale bool
-	// TokenWritten says that this agent has begun a token write since it started. Until then a third
-	// voter may have come and gone unseen (P5), so the renewal is due at once.
+	// TokenWritten says that this agent has written the token since it started. Until then a third
+	// voter may have come and gone unseen (P5), so the renewal is urgent.
 	TokenWritten bool
 	// TokenAt and TokenSeg are the commit index and the newest WAL segment at this agent's last token
 	// write. The growth of the log since then decides when the token is renewed. Both are zero until

@@ -251,6 +251,9 @@ func (m *machine) updatePhase() {
 		s.NoteAge = s.P.ConfirmInterval
 		s.TokenWaitReads = 0
 		s.TokenAge = 0
+		if !s.TokenWritten {
+			s.TokenAge = s.P.TokenRenewAfter / 6 // the first renewal is due at once
+		}
 		s.TokenAt = 0
 		s.TokenSeg = 0
 		if rejoining {

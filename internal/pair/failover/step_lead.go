@@ -194,10 +194,11 @@ func (m *machine) renewToken() {
 	s, p := &m.s, m.s.P
 	newEntries := s.Obs.Commit - min(s.TokenAt, s.Obs.Commit)
 	grown := p.TokenMaxSegments > 0 && s.Obs.Segment >= s.TokenSeg+uint64(p.TokenMaxSegments)
-	urgent := !s.TokenWritten || grown && s.TokenAge >= p.TokenRenewAfter/6
+	urgent := (grown || !s.TokenWritten) && s.TokenAge >= p.TokenRenewAfter/6
 	s.ReadForToken = false
 	switch {
 	case p.TokenMinEntries == 0 || s.TokenWritten && newEntries < uint64(p.TokenMinEntries):
+	case s.Obs.Voters.Learners > 0 || !s.Obs.TokenRead: // writeToken would not, so no read helps
 	case !urgent && s.TokenAge < p.TokenRenewAfter-p.TokenRenewAfter/4:
 	case m.e.Kind == RecordRead:
 		s.ReadForToken = true // this read will do, because the generation does not change
@@ -219,7 +220,6 @@ func (m *machine) writeToken() {
 	if m.e.Kind == RecordRead && s.ReadForToken {
 		s.ReadForToken = false
 		s.TokenAge = 0
-		s.TokenWritten = true
 		m.emit(Action{Kind: WriteToken, Generation: s.Rec.Generation, RecordID: s.Rec.ID})
 		return
 	}
@@ -235,6 +235,7 @@ func (m *machine) onTokenWritten() {
 	case Done:
 		s.Tok = m.e.Token
 		s.TokenKnown = true
+		s.TokenWritten = true
 		s.TokenStale = m.e.Token.EntryTerm != m.e.Token.Term // the term has changed: write again (P14)
 		s.Obs.Token = m.e.Token
 		s.TokenAt = s.Obs.Commit

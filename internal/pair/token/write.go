@@ -47,6 +47,9 @@ func Write(ctx context.Context, d *etcdapi.Dialer, c *clientv3.Client, recordID 
 	if err != nil {
 		return t, false, fmt.Errorf("token: status: %w", err)
 	}
+	if st.Leader != self || st.Header.RaftTerm != list.Header.RaftTerm {
+		return t, false, errors.New("token: the leader has changed meanwhile") // it would be late (P14)
+	}
 	if noSpace, _ := etcdapi.Alarms(st); noSpace {
 		return t, false, errors.New("token: etcd has a NOSPACE alarm")
 	}

@@ -44,7 +44,7 @@ var rules = []struct {
 		"1128 pending 200 0:batch,0,60 0:traptoken,0,23 25:burst,1 32:cut",
 	}},
 	{"same-term", "P8: the removal in the term that the log has already", Off{NextTerm: true}, []string{
-		"64 whole 200 10:apply,0,17 17:cut",
+		"4 whole 200 10:apply,0,17 17:cut",
 		"116 fresh 200 133:cut 146:third",
 	}},
 	{"swap", "P1, A1: the register takes every swap", Off{Swap: true}, []string{
@@ -99,7 +99,7 @@ var rules = []struct {
 	}},
 	{"live-end", "P31: the log's end is not compared after the vote", Off{Live: LiveOff{End: true}}, []string{
 		"7 whole 140 0:live,1 30:between,1,1,7,39 40:pause,0,24 64:burst,1 65:cut 65:kill,1",
-		"48 whole 140 0:live,0 30:between,0,1,7,39 40:pause,1,27 69:burst,1 70:cut 70:kill,0",
+		"71 whole 140 0:live,0 30:between,0,1,7,39 40:pause,1,27 69:burst,1 70:cut 70:kill,0",
 	}},
 	{"live-removal-saved", "P31: the commit is sent before the removal is on disk", Off{Live: LiveOff{RemovalSaved: true}}, []string{
 		"3 whole 120 0:live,1 30:between,1,2,4,5 30:between,1,3,6,14 40:cut",
