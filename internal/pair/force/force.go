@@ -200,7 +200,33 @@ func (c Case) GivenUp() (entries uint64, known bool) {
 	if ref == 0 || c.End.Index == 0 {
 		return 0, false
 	}
-	return ref - min(ref, c.End.Index), true
+	return ref - min(ref, c.sharedEnd()), true
+}
+
+// fork is where the history that is overridden began to grow at one member alone. It is zero if the
+// pair was whole since, or if that member is the named one.
+func (c Case) fork() (fork arbiter.Position) {
+	for _, h := range c.Record.History {
+		if h.First != 0 && h.Last == c.Record.Generation && h.Survivor != c.Member.ID &&
+			c.Record.WholeGeneration == 0 {
+			fork = h.Fork
+		}
+	}
+	return fork
+}
+
+// sharedEnd is how much of the overridden history the named member has at most. If it cannot have
+// rejoined since the fork, its entries beyond the fork are of another history.
+func (c Case) sharedEnd() uint64 {
+	fork := c.fork()
+	// A rejoin gives a new ID, so a former survivor has not rejoined.
+	survived := slices.ContainsFunc(c.Record.History[:], func(h arbiter.HistoryEntry) bool {
+		return h.Survivor == c.Member.ID
+	})
+	if fork.Index != 0 && (survived || c.End.Term < fork.Term) {
+		return min(c.End.Index, fork.Index-1)
+	}
+	return c.End.Index
 }
 
 // Answering returns the signs of life that no waiting takes away, or nil if there are none: another

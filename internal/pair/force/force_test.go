@@ -101,6 +101,13 @@ func TestConsiderEnds(t *testing.T) {
 	local := func(i uint64) Local {
 		return Local{Dir: "d", Member: idB, Cluster: cluster, Name: "b", Last: arbiter.Position{Index: i, Term: 3}}
 	}
+	learner := local(60)
+	learner.Last.Term = 4
+	former := local(5000)
+	former.Last.Term = 5
+	overridden := lone()
+	overridden.History[1] = overridden.History[0]
+	overridden.History[0] = arbiter.HistoryEntry{First: 3, Last: 3, Survivor: idB}
 	for _, c := range []struct {
 		name    string
 		rec     arbiter.Record
@@ -114,7 +121,9 @@ func TestConsiderEnds(t *testing.T) {
 	}{
 		{"nothing is seen", lone(), nil, Local{}, 0, "", 90, 0, false},
 		{"by its commit index", lone(), []etcdapi.Answer{answerOf(idB, "b")}, Local{}, 40, "the commit index that http://b knows", 90, 50, true},
-		{"by its log", lone(), []etcdapi.Answer{answerOf(idB, "b")}, local(60), 60, "the end of the log in d", 90, 30, true},
+		{"by its log", lone(), []etcdapi.Answer{answerOf(idB, "b")}, local(60), 60, "the end of the log in d", 90, 40, true},
+		{"a learner with the survivor's entries", lone(), nil, learner, 60, "the end of the log in d", 90, 30, true},
+		{"a former survivor, with a longer log of its own", overridden, nil, former, 5000, "the end of the log in d", 90, 40, true},
 		{"the log is no further", lone(), []etcdapi.Answer{answerOf(idB, "b")}, local(40), 40, "the end of the log in d", 90, 50, true},
 		{"the log was read before", lone(), []etcdapi.Answer{far}, local(60), 95, "the commit index that http://b knows", 90, 0, true},
 		{"another member's log", lone(), nil, Local{Dir: "d", Member: idA, Cluster: cluster, Last: arbiter.Position{Index: 99}}, 0, "", 90, 0, false},

@@ -67,9 +67,8 @@ func (c Case) Show(out io.Writer, now time.Time) error {
 		row("given up", "at least %d entries up to index %d, as of %s, and whatever came after",
 			n, ref, recordtext.Age(at, now))
 	}
-	if r.WholeGeneration != 0 && r.WholeGeneration+1 < r.Generation && !c.Ordered {
-		row("", "the loss may begin before the last claim: the pair was last whole in generation %d, "+
-			"as noted %s", r.WholeGeneration, recordtext.Time(r.WholeAt, now))
+	if fork := c.fork(); fork.Index != 0 {
+		row("", "the loss may begin at index %d, from which the survivor was alone", fork.Index)
 	}
 	for _, s := range c.Answers {
 		if s.Err != nil && s.Member == 0 {
