@@ -87,7 +87,7 @@ func preferenceOf(pair []Member, leader string) string {
 	switch name := ui.Printable(heavier.String()); {
 	case pair[0].Weight == pair[1].Weight:
 		return ""
-	case heavier.ID == leader:
+	case heavier.ID == leader, etcdapi.Minor(pair[0].Version) != etcdapi.Minor(pair[1].Version):
 		return " " + name + " has the higher weight."
 	default:
 		return " " + name + " has the higher weight, and leads after --return-after."

@@ -62,6 +62,9 @@ func TestPatroni(t *testing.T) {
 		s.settle(primary)
 		s.audit(c.name, began, primary, c.hitsPrimary)
 	}
+	// No callback lowers the weight of a site whose Patroni is stopped while its etcd runs.
+	primary.Run("systemctl stop patroni")
+	wouldSurvive(s.other(primary))
 }
 
 // settle waits until the replica streams, and the primary's site is the one that would survive.
@@ -69,6 +72,11 @@ func (s *sites) settle(primary *lab.Machine) {
 	s.Helper()
 	primary.Eventually(`psql -h /tmp -U postgres -Atc "select state from pg_stat_replication" | grep streaming`)
 	s.other(primary).Eventually("curl -sf " + s.other(primary).Name + ":8008/replica")
+	wouldSurvive(primary)
+}
+
+func wouldSurvive(primary *lab.Machine) {
+	primary.Helper()
 	primary.Eventually(fmt.Sprintf(
 		"twok status | grep 'partitions now, %[1]s takes over.* %[1]s has the higher weight\\.'", primary.Name))
 }
