@@ -44,7 +44,8 @@ func checkAgent(ctx context.Context, in *installation, trial *systemd.Trial) err
 	}
 	if refused := check.Names(report.Checks, check.Refused); len(refused) > 0 {
 		err := fmt.Errorf("nothing was installed: the check refuses: %s", strings.Join(refused, ", "))
-		if missing := in.missingArbiterFiles(); missing != "" && slices.Contains(refused, "record") {
+		byArbiter := slices.Contains(refused, "arbiter-probe") || slices.Contains(refused, "record")
+		if missing := in.missingArbiterFiles(); missing != "" && byArbiter {
 			err = fmt.Errorf("%w. If the arbiter has its own CA and a token, copy them here: "+
 				"there is no %s", err, missing)
 		}
