@@ -151,6 +151,25 @@ func TestChecksWhileTheNodesAreInstalled(t *testing.T) {
 	}
 }
 
+func TestChecksOfAMemberThatIsOut(t *testing.T) {
+	f := protectedNode()
+	f.agent.problem, f.agent.remedy = f.explainAgent(
+		[]byte(`{"role": "lost", "reason": "survivor-silent", "remedy": "check the link"}`))
+	f.apiserverErr = errors.New("refused")
+	f.clients[0].route = notConnected
+	f.proxy = serviceFacts{}
+	remedies := map[string]string{}
+	for _, r := range evaluate(f) {
+		remedies[r.Name] = r.Remedy
+	}
+	for name, want := range map[string]string{"etcd": "check the link", "proxy": installCommand,
+		"apiserver": "nothing, until", "kubelet": "nothing, until"} {
+		if !strings.HasPrefix(remedies[name], want) {
+			t.Errorf("%s: %q, want %q", name, remedies[name], want)
+		}
+	}
+}
+
 func TestPlanTakesItsStepsBack(t *testing.T) {
 	for _, c := range []struct{ fails, final, want string }{
 		{"", "", "check1 check2 check3 do1 do2 do3"},

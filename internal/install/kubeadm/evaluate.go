@@ -38,6 +38,10 @@ func evaluate(f *facts) (results []check.Result) {
 		if r.Remedy == installCommand && f.needsAgent() {
 			r.Remedy += " --arbiter URL"
 		}
+		if f.memberIsOut && r.State == check.Refused && needsEtcd(name) &&
+			!strings.HasPrefix(r.Remedy, installCommand) {
+			r.Remedy = "nothing, until the check etcd passes"
+		}
 		results = append(results, r)
 	}
 	add("api", evaluateAPI(f))
@@ -57,6 +61,11 @@ func evaluate(f *facts) (results []check.Result) {
 	return results
 }
 
+// needsEtcd says whether a check may fail only because this node's etcd has no leader.
+func needsEtcd(name string) bool {
+	return name != "etcd" && name != "watcher" && name != nodesCheck
+}
+
 func evaluateAPI(f *facts) check.Result {
 	if f.apiErr != nil {
 		return failed(ui.OneLine(f.apiErr.Error()), ui.HintOf(f.apiErr))
@@ -67,7 +76,7 @@ func evaluateAPI(f *facts) check.Result {
 func evaluateAPIServer(f *facts) check.Result {
 	if f.apiserverErr != nil {
 		return failed("this node's apiserver is not ready: "+ui.OneLine(f.apiserverErr.Error()),
-			"mend its etcd first; do not stop another control-plane node meanwhile")
+			"it follows its etcd within a minute, else look at its log; stop no other control-plane node")
 	}
 	return passed("it is ready")
 }
@@ -158,7 +167,7 @@ func evaluateEtcd(f *facts) check.Result {
 		return evaluateService(f.leader, fmt.Sprintf("twok leader runs beside %d voters", f.voters))
 	case f.agent.problem == "" && f.voters < 2:
 		return failed("this member leads alone, and has the only copy of the newest writes",
-			"bring the other control-plane node back; `twok status` says what it waits for")
+			"bring the other control-plane node back, or the link to it; it rejoins by itself")
 	case f.agent.problem == "" && len(f.controlPlaneWithoutTwok()) > 0:
 		return warned("the agent is armed, but the other member may have none",
 			installCommand+" --arbiter URL, on "+listNames(f.controlPlaneWithoutTwok()))
@@ -197,6 +206,10 @@ func evaluateNodes(f *facts) check.Result {
 	if len(c.nodes) == 0 && f.node.isControlPlane() {
 		return unknown("the API does not answer", "")
 	}
+	if len(c.nodes) == 0 && len(f.otherServersDown) > 0 {
+		return warned("these apiservers are not ready: "+listNames(f.otherServersDown),
+			"twok kubeadm check, on a control-plane node")
+	}
 	if len(c.nodes) == 0 {
 		return unknown("a worker may not read the other nodes",
 			"twok kubeadm check, on a control-plane node")
@@ -220,5 +233,5 @@ func evaluateNodes(f *facts) check.Result {
 	case len(notReady) > 0:
 		return warned("not ready, so their reports are old: "+listNames(notReady), "bring them back")
 	}
-	return passed("all %d are protected", len(c.nodes))
+	return passed("all %d have twok, and no other one reports a failed check", len(c.nodes))
 }

@@ -14,6 +14,8 @@ import (
 	"twok/internal/install"
 	"twok/internal/pair/agent"
 	"twok/internal/pair/clientport"
+	"twok/internal/pair/failover"
+	"twok/internal/proxy"
 	"twok/internal/ui"
 )
 
@@ -37,8 +39,10 @@ type facts struct {
 	etcdErr      error
 	apiserverErr error // why the own one is not ready
 	apiserverPID int
+	memberIsOut  bool // the agent says that its etcd has no leader, or has yet to rejoin
+
 	// otherServersDown are the other apiservers that are not ready, for example because their etcd
-	// is not. A Node's condition would show that most of a minute later.
+	// is not. A Node's condition would show that most of a minute later. A worker asks its proxy.
 	otherServersDown []string
 }
 
@@ -116,6 +120,8 @@ func gather(ctx context.Context) (f *facts, a api, err error) {
 	f.readServices(ctx)
 	if f.node.isControlPlane() {
 		f.apiserverErr = ownAPIServer(f.node).ready(ctx)
+	} else if f.proxy.isPresent() {
+		f.otherServersDown = serversDown(ctx)
 	}
 	if f.node.etcd != nil {
 		f.voters, f.etcdErr = countVoters(ctx, *f.node.etcd)
@@ -151,6 +157,22 @@ func (f *facts) probeOtherServers(ctx context.Context, a api) error {
 		}
 	}
 	return err
+}
+
+// serversDown are the apiservers that this node's proxy finds not ready. If it gives no answer, the
+// check proxy says so.
+func serversDown(ctx context.Context) (down []string) {
+	var st proxy.Status
+	_, health, err := install.Proxy().Ask(ctx, "/health")
+	if err != nil || json.Unmarshal(health, &st) != nil {
+		return nil
+	}
+	for _, s := range st.Servers {
+		if !s.Ready && !s.Unlisted {
+			down = append(down, cmp.Or(s.Address, s.Server))
+		}
+	}
+	return down
 }
 
 // findOtherClients reads the sockets of every process, which is too much for each round of a
@@ -196,15 +218,18 @@ func (f *facts) readServices(ctx context.Context) {
 	f.proxy = read(install.Proxy(), false, "/readyz", plain)
 	f.leader = read(install.Leader(), false, "/readyz", plain)
 	f.watcher = read(install.KubeadmWatcher(), false, "/livez", plain)
-	f.agent = read(install.Agent(), false, "/health", explainAgent)
+	f.agent = read(install.Agent(), false, "/health", f.explainAgent)
 	f.publisher = read(install.Endpoints(), f.cluster.publisherInPod, "/health", explainPublisher)
 }
 
-func explainAgent(health []byte) (problem, remedy string) {
+func (f *facts) explainAgent(health []byte) (problem, remedy string) {
 	var st agent.Status
 	if err := json.Unmarshal(health, &st); err != nil {
 		return "its /health is no agent's: " + err.Error(), ""
 	}
+	serving := []string{failover.Leading.String(), failover.Following.String(),
+		failover.Alone.String()}
+	f.memberIsOut = !slices.Contains(serving, st.Role)
 	if len(st.Warnings) > 0 {
 		return "the agent's checks refuse: " + strings.Join(st.Warnings, ", "), "twok agent --check"
 	}

@@ -386,7 +386,7 @@ func (in *installer) sayWhatIsLeft() {
 		func(name string) bool { return name == in.node.name })
 	switch {
 	case len(others) > 0:
-		in.say("Run the same command on %s.", listNames(others))
+		in.say("Run the same command on %s, unless you just have.", listNames(others))
 	case !in.node.isControlPlane():
 		in.say("Run the same command on each other node.")
 	}

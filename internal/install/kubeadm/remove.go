@@ -60,10 +60,13 @@ func Remove(ctx context.Context, o RemoveOptions) (Outcome, error) {
 	r.planProxy()
 	r.planState()
 	r.sayWhatStays()
-	if o.Print != nil {
-		return r.outcome(), r.print(o.Print)
+	if o.Print == nil {
+		return r.outcome(), r.run(ctx, o.Log)
 	}
-	return r.outcome(), r.run(ctx, o.Log)
+	if err := r.check(ctx); err != nil {
+		return r.outcome(), err
+	}
+	return r.outcome(), r.print(o.Print)
 }
 
 func newRemover(ctx context.Context, o RemoveOptions) (*remover, error) {
@@ -78,7 +81,8 @@ func newRemover(ctx context.Context, o RemoveOptions) (*remover, error) {
 	}
 	if f.apiErr != nil && !o.Force && len(f.state.Services) > 0 {
 		return nil, ui.Hint(errors.New(f.apiErr.Error()), "without the API, kube-proxy cannot be "+
-			"taken off the proxy; --yes removes twok from this node anyway")
+			"taken off the proxy; --yes removes twok from this node anyway, and a member that is out "+
+			"then cannot rejoin")
 	}
 	return &remover{RemoveOptions: o, facts: f, api: a, hasAPI: f.apiErr == nil,
 		plan: plan{nodeName: f.node.name, role: f.node.role()}}, nil
@@ -375,14 +379,17 @@ func (r *remover) sayWhatStays() {
 		r.say("The DaemonSet twok-endpoints stays: docs/endpoints.md says how to remove it.")
 	}
 	if r.state.owns(install.Agent()) && r.node.etcd != nil {
-		r.say("These stay, and do no harm: the record in the arbiter (`twok arbiter forget`), "+
-			"the keys below /twok/ in etcd, and twok's files in %s.", r.node.etcd.flag("data-dir"))
+		r.say("These stay, and do no harm: twok's keys in etcd and in the arbiter, and its files and "+
+			"old WALs in %s. docs/install.md#removal says how to delete them.",
+			r.node.etcd.flag("data-dir"))
+		r.say("To install again, give --arbiter, and first copy its CA and token here once more.")
 	}
 	others := r.cluster.names(func(n clusterNode) bool { return n.hasProxy && n.name != r.node.name })
 	if len(others) > 0 {
 		r.say("Run the same command on %s.", listNames(others))
 	}
-	if r.state.owns(install.Agent()) && len(others) > 0 {
+	isMember := func(name string) bool { return slices.Contains(r.cluster.controlPlane(), name) }
+	if r.state.owns(install.Agent()) && slices.ContainsFunc(others, isMember) {
 		r.say("Until then, a takeover at the other member would leave this one out.")
 	}
 	r.say("The package stays.")

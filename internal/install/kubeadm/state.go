@@ -112,7 +112,7 @@ func lock(ctx context.Context, log io.Writer) (unlock func(), err error) {
 			return unlock, err
 		}
 		if waited == 2*time.Second { // a round of the watcher is shorter
-			fmt.Fprintln(log, "waiting for another twok kubeadm on this node")
+			fmt.Fprintln(log, "waiting for the watcher, or another twok kubeadm on this node")
 		}
 		if !daemon.Sleep(ctx, interval) {
 			return nil, ctx.Err()

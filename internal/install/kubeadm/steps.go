@@ -70,9 +70,8 @@ func (p *plan) print(out io.Writer) error {
 	return err
 }
 
-// run checks all steps, and then carries them out. After an error or an interruption it takes back
-// what it has done, from the last step to the first.
-func (p *plan) run(ctx context.Context, log io.Writer) error {
+// check returns the first reason why a step cannot be carried out.
+func (p *plan) check(ctx context.Context) error {
 	for _, s := range p.steps {
 		if s.check == nil {
 			continue
@@ -80,6 +79,15 @@ func (p *plan) run(ctx context.Context, log io.Writer) error {
 		if err := s.check(ctx); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// run checks all steps, and then carries them out. After an error or an interruption it takes back
+// what it has done, from the last step to the first.
+func (p *plan) run(ctx context.Context, log io.Writer) error {
+	if err := p.check(ctx); err != nil {
+		return err
 	}
 	var begun []step
 	for i, s := range p.steps {

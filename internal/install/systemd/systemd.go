@@ -175,6 +175,8 @@ func Wait(ctx context.Context, unit string, log io.Writer, ready Ready) (string,
 			return text, nil
 		case ok:
 			text = unit + " to be active"
+		case text == "":
+			text = "an answer of " + unit
 		}
 		if text != last {
 			fmt.Fprintln(log, "waiting for", text)

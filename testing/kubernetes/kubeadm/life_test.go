@@ -258,6 +258,8 @@ func (c *cluster) partition() {
 	c.survive("a partition between the sites", survivor, nodes, func() { c.cut("a w", "b") })
 	survivor.Says("twok kubeadm check", 1, "leads alone")
 	survivor.Says("twok kubeadm remove", 1, "needs its agents")
+	c.otherOfPair(survivor).Says("twok kubeadm check", 1, "nothing, until the check etcd passes")
+	c.w.Eventually("twok kubeadm check | grep 'apiservers are not ready'")
 	c.heal()
 	c.recovers("after the partition")
 }
