@@ -412,7 +412,7 @@ func TestClaimShows(t *testing.T) {
 	lone := claimable(4*time.Minute, claimTime)
 	local := force.Local{Dir: "/var/lib/etcd", Member: claimB, Cluster: claimCluster, Name: "b", Last: arbiter.Position{Index: 60, Term: 3}}
 	at := func(id uint64, name string, commit uint64) etcdapi.Answer {
-		return etcdapi.Answer{URL: "http://" + name + ":2379", Member: id, Name: name, Cluster: claimCluster, Commit: commit, Term: 3}
+		return etcdapi.Answer{URL: "http://" + name + ":2379", Member: id, Name: name, Cluster: claimCluster, Commit: commit, Term: 4}
 	}
 	away := etcdapi.Answer{URL: "http://a:2379", Err: errors.New("dial tcp: connection refused")}
 	section("the survivor is dead, the named one's log is here", lone, []etcdapi.Answer{away}, local, "b")
@@ -427,7 +427,7 @@ func TestClaimShows(t *testing.T) {
 	section("nobody ever claimed", fresh, nil, local, "b")
 	section("the survivor itself, rolled back", lone, nil, force.Local{Dir: "/var/lib/etcd", Member: claimA, Cluster: claimCluster, Name: "a", Last: arbiter.Position{Index: 80, Term: 4}}, "a")
 	twice := lone
-	twice.WholeGeneration, twice.WholeAt = 2, claimTime.Add(-48*time.Hour).UnixMilli()
+	twice.History[0].First, twice.History[0].Fork = 3, arbiter.Position{Index: 31, Term: 4}
 	section("two claims since the pair was whole", twice, nil, local, "b")
 	hostile := lone
 	hostile.Survivor.Name, hostile.Reason = "a\x1b[2J", "x\ny"
