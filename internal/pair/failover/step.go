@@ -170,7 +170,8 @@ func (m *machine) advanceTimers() {
 	} else {
 		s.PeerBack = 0
 		s.RestartedAfterHeal = false
-		s.PeerGone = o.Etcd != EtcdHasLeader
+		polled := s.Phase != Starting || o.Etcd != EtcdUnreachable
+		s.PeerGone = polled && o.Etcd != EtcdHasLeader
 	}
 	if o.TokenRead {
 		s.Tok = o.Token
