@@ -71,7 +71,7 @@ func unquoteVariables() error {
 // those of twok's own build and tests.
 var notOurs = regexp.MustCompile(`_SERVICE_(HOST|PORT)|_PORT(_\d+_[A-Z_]+)?$|^TWOK_(CACHE|ROOT|` +
 	`LAB|GATE|E2E|TEST|FAILPOINTS|HARNESS|KUBERNETES|COREDNS|OLDEST|SAFETY|UPGRADE|MUTANT|` +
-	`EXPERIMENT)(_|$)`)
+	`EXPERIMENT|LINKS|ROUTINE|DIST)(_|$)`)
 
 // unknownVariables names the TWOK_ variables that no command reads, with the nearest one that this
 // command reads. A mistyped TWOK_MODE would otherwise let an agent enforce without a warning.

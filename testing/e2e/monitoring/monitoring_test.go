@@ -396,6 +396,9 @@ func TestAlertsAndDashboardOnAPair(t *testing.T) {
 	pair.Audit()
 
 	for _, q := range queries(t) {
+		if strings.HasPrefix(q, "twok_takeover_fallbacks_total") {
+			continue // it has a series only after a live takeover has fallen back, and this pair restarts
+		}
 		if len(p.query("last_over_time(("+q+")[1h:1s])")) == 0 {
 			t.Errorf("the dashboard's query returns nothing: %s", q)
 		}

@@ -30,6 +30,7 @@ func TestProxyAlerts(t *testing.T) {
 		{"TwokProxyRefuses", "4m", "7m", map[string]string{
 			`twok_proxy_refused_total{reason="descriptors"}`: "0x5 3x50",
 		}},
+		{"TwokProxyWarning", "14m", "16m", map[string]string{`twok_proxy_warning{code="c"}`: rests}},
 		{"TwokProxyGone", "4m", "6m", map[string]string{`up{job="twok-proxy"}`: down}},
 	})
 }
