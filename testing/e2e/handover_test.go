@@ -1,9 +1,11 @@
 package e2e
 
 import (
+	"context"
 	"errors"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -115,6 +117,50 @@ func TestHandOverRefused(t *testing.T) {
 		stopAndStart("did not begin", func() { p.Must(p.Site("b").StartAgent()) })
 		p.wholeAndAudited()
 	})
+}
+
+// A member loses the other one while it waits for its hand-over. It does not claim, so the other
+// member takes over when it is back first.
+func TestOtherMemberLostInHandOver(t *testing.T) {
+	long(t)
+	for name, c := range map[string]struct {
+		mode     func(*lab.Config)
+		handOver func(*pair, *lab.Site)
+	}{
+		"supervise": {func(*lab.Config) {}, func(_ *pair, a *lab.Site) { a.StopAgent() }},
+		"signal": {external, func(p *pair, a *lab.Site) {
+			p.maintain(43, "hand-over", "--client-url", a.ClientURL, "--data-dir", a.DataDir)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := start(t, "3.7", c.mode, handsOver, func(c *lab.Config) { c.ClaimAfter = 3 * time.Second })
+			a := p.Site("a")
+			b := p.Site("b")
+			p.Must(syscall.Kill(b.AgentPID(), syscall.SIGSTOP)) // so the request stays unanswered
+			var loss errgroup.Group
+			loss.Go(func() error {
+				err := lab.Retry(p.WaitContext(), "the request", func(ctx context.Context) error {
+					rec, err := p.Record(ctx)
+					if err == nil && !rec.HandOver {
+						return errors.New("the record has none")
+					}
+					return err
+				})
+				return errors.Join(err, b.Kill())
+			})
+			c.handOver(p, a)
+			p.Must(loss.Wait())
+			p.Must(a.Stop())
+			if rec := p.record(); rec.Generation != 1 {
+				t.Fatalf("%s has claimed before it stopped", rec.Survivor.Name)
+			}
+			p.Must(b.Start())
+			p.WaitForWrite("a write by the member that is back first")
+			p.Must(a.Start())
+			p.wholeAndAudited()
+		})
+	}
 }
 
 // Both sites are shut down, at once or one after the other, and start in either order.

@@ -35,6 +35,7 @@ func (a *Agent) serveControl(ctx context.Context, dir fs.FileInfo) {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
+		a.handOver.announceStop(a.cfg().Etcd.Process(), time.Now().Add(q.Wait))
 		var out maintain.Outcome
 		err := a.mayHandOver(r.Context())
 		if err == nil && !q.OnlyAsk {

@@ -71,3 +71,14 @@ func TestClaimIsDue(t *testing.T) {
 		}
 	}
 }
+
+// A member that is about to stop begins no claim, however long the other one is away (P24).
+func TestNoClaimBeforePlannedStop(t *testing.T) {
+	for _, planned := range []bool{false, true} {
+		ticks := stalls(100, 0, 1, func(o *Obs, _ int) {
+			o.SetSilent(EtcdNoLeader)
+			o.PlannedStop = planned
+		})
+		same(t, "a claim", ticks != 0, !planned)
+	}
+}

@@ -184,6 +184,8 @@ type Obs struct {
 	LiveTested    bool       // it is of a line on which the live takeover is tested (A4)
 	Restarted     bool       // after a hand-over, somebody has started etcd again (P24)
 	StartState    StartState `json:"Launch"`
+	// PlannedStop says that this etcd is about to be stopped, whether it can hand over or not (P24).
+	PlannedStop bool
 	// NextStartUntested says that etcd's next start is the first with a new program or new settings.
 	NextStartUntested bool `json:"Untried"`
 	// AwaitsRecord says that a lone member's etcd is kept from starting until the record was read

@@ -90,6 +90,11 @@ func (m *machine) stopForClaim() bool {
 // two election timeouts at least.
 func (m *machine) claimIsDue(headStarts uint32) bool {
 	s, p := &m.s, m.s.P
+	if s.Obs.PlannedStop {
+		// After a claim only this member could serve, and it will be down. Without one, whichever member
+		// is back first takes over (P24).
+		return false
+	}
 	wait := p.ClaimAfter + headStarts*p.HeadStart
 	if headStarts > 0 {
 		wait += s.Obs.ArbiterDelay

@@ -93,7 +93,11 @@ func (o Options) askAgent(ctx context.Context, request control.HandOverRequest,
 		return maintain.Outcome{}, fmt.Errorf("%w: %w", control.ErrNoAgent, err)
 	}
 	// The agent needs Wait and four Timeouts at most, unless it hangs.
-	ctx, cancel := context.WithTimeout(ctx, request.Wait+4*o.Timeout)
+	timeout := 4 * o.Timeout
+	if !request.OnlyAsk {
+		timeout += request.Wait
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return control.HandOver(ctx, dir, request)
 }
@@ -113,7 +117,7 @@ func (o Options) refuseWithoutAgent(ctx context.Context, err error) error {
 // couldRejoin asks the agent. One of an earlier release, or in another network namespace, can only
 // say whether it is armed.
 func (o Options) couldRejoin(ctx context.Context) error {
-	_, err := o.askAgent(ctx, control.HandOverRequest{OnlyAsk: true})
+	_, err := o.askAgent(ctx, control.HandOverRequest{OnlyAsk: true, Wait: o.Wait})
 	if errors.Is(err, control.ErrNoAgent) && o.AgentHealth != nil {
 		if st, healthErr := o.AgentHealth(ctx); healthErr == nil {
 			return maintain.Leaver{Armed: st.Armed, Reason: st.Reason}.CouldRejoin()

@@ -144,6 +144,7 @@ func (a *agent) tick() {
 	o := a.obs
 	a.obs.Contact = false
 	o.Restarted = a.leaving.until == 0
+	o.PlannedStop = a.leaving.until != 0
 	o.StartState = a.s.launch()
 	if a.barredTo > w.now {
 		o.BarringCheck = "a check"

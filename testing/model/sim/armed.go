@@ -24,6 +24,8 @@ func (a *agent) checkAction(kind failover.ActionKind) {
 	switch {
 	case claim && st.Fallback == failover.FallbackNotSaved && st.Obs.Etcd != failover.EtcdHasLeader:
 		// A live claim that was won goes on with a restart, also if etcd hangs (P30).
+	case claim && st.Obs.PlannedStop:
+		a.s.w.violation("%s begins a claim although it is about to stop (P24)", a.s.name)
 	case stops && st.Obs.Etcd != failover.EtcdNoLeader:
 		a.s.w.violation("%s stops an etcd that was not seen without a leader", a.s.name)
 	case (stops || kind == failover.AddLearner) && st.Obs.BarringCheck != "":
