@@ -180,14 +180,15 @@ func formatIDs(ids []uint64) string {
 }
 
 // Reference is how far the history that is overridden surely went: the survivor's confirmation, or
-// the commit mark of a whole pair (P10, P15). Zero: the record does not say.
+// the commit mark of a whole pair (P10, P15). Zero: the record does not say. A mark has no time,
+// because a pause also writes the record, and would make an old mark look new.
 func (c Case) Reference() (index uint64, at int64, what string) {
 	r := c.Record
 	if r.Confirmed.Index != 0 {
 		return r.Confirmed.Index, r.ConfirmedAt, "confirmed by the survivor"
 	}
 	if r.MarkGeneration == r.Generation && r.MarkIndex != 0 {
-		return r.MarkIndex, r.WrittenAt, "the commit mark of the whole pair"
+		return r.MarkIndex, 0, "the commit mark of the whole pair"
 	}
 	return 0, 0, ""
 }

@@ -140,7 +140,7 @@ func TestConsiderEnds(t *testing.T) {
 		if got.End.Index != c.end || got.EndSource != c.endIs || ref != c.ref || n != c.givenUp || known != c.known {
 			t.Errorf("%s: end %d, %q; reference %d; given up %d %t", c.name, got.End.Index, got.EndSource, ref, n, known)
 		}
-		if ref != 0 && (at == 0 || what == "") || ref == 0 && (at != 0 || what != "") {
+		if (at != 0) != (c.rec.Confirmed.Index != 0) || (what != "") != (ref != 0) {
 			t.Errorf("%s: reference %d at %d, %q", c.name, ref, at, what)
 		}
 	}

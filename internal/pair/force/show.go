@@ -42,10 +42,15 @@ func (c Case) Show(out io.Writer, now time.Time) error {
 			who(r.Survivor), recordtext.Time(r.ClaimedAt, now), ui.Printable(r.Reason))
 	}
 	ref, at, what := c.Reference()
+	var asOf string
+	if at != 0 {
+		what += " " + recordtext.Time(at, now)
+		asOf = ", as of " + recordtext.Age(at, now)
+	}
 	if ref == 0 {
 		row("its log", "not known: it never confirmed how far it came")
 	} else {
-		row("its log", "at least to index %d, %s %s", ref, what, recordtext.Time(at, now))
+		row("its log", "at least to index %d, %s", ref, what)
 	}
 	row("to take over", "%s", who(c.Member))
 	if c.Unlisted {
@@ -61,14 +66,18 @@ func (c Case) Show(out io.Writer, now time.Time) error {
 	case !known:
 		row("given up", "not known: whatever the other member acknowledged beyond this one's data")
 	case n == 0:
-		row("given up", "nothing that the record knows of; "+
-			"what came after index %d, %s, is not known to it", ref, recordtext.Age(at, now))
+		row("given up", "nothing that the record knows of, but it knows only up to index %d%s", ref, asOf)
 	default:
-		row("given up", "at least %d entries up to index %d, as of %s, and whatever came after",
-			n, ref, recordtext.Age(at, now))
+		row("given up", "at least %d entries up to index %d%s, and whatever came after", n, ref, asOf)
 	}
-	if fork := c.fork(); fork.Index != 0 {
-		row("", "the loss may begin at index %d, from which the survivor was alone", fork.Index)
+	switch fork := c.fork().Index; {
+	case fork == 0:
+	case c.End.Index == 0:
+		row("", "the survivor was alone from index %d, and the loss may begin there or earlier", fork)
+	case c.End.Index+1 < fork:
+		row("", "the loss may begin at index %d; the survivor was alone from index %d", c.End.Index+1, fork)
+	default:
+		row("", "the loss may begin at index %d, from which the survivor was alone", fork)
 	}
 	for _, s := range c.Answers {
 		if s.Err != nil && s.Member == 0 {
