@@ -163,6 +163,21 @@ func TestOtherMemberLostInHandOver(t *testing.T) {
 	}
 }
 
+// A pod's etcd outlives its preStop hook. If the other member is lost already, the hook is refused
+// at once, and the member still does not claim. It does if nobody stops it after all.
+func TestHandOverWithoutTheOtherMember(t *testing.T) {
+	long(t)
+	const claimAfter = 8 * time.Second
+	p := start(t, "3.7", external, func(c *lab.Config) { c.ClaimAfter = claimAfter })
+	a := p.Site("a")
+	p.Must(p.Site("b").Kill())
+	p.maintain(44, "hand-over", "--client-url", a.ClientURL, "--data-dir", a.DataDir)
+	p.expectNoWrites("a is about to stop", claimAfter+claimTime)
+	p.WaitForWrite("a takes over, because it was not stopped")
+	p.Must(p.Site("b").Start())
+	p.wholeAndAudited()
+}
+
 // Both sites are shut down, at once or one after the other, and start in either order.
 func TestBothSitesShutDown(t *testing.T) {
 	long(t)

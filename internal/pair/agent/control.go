@@ -35,7 +35,10 @@ func (a *Agent) serveControl(ctx context.Context, dir fs.FileInfo) {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		a.handOver.announceStop(a.cfg().Etcd.Process(), time.Now().Add(q.Wait))
+		if a.handOver.announced.announce(a.cfg().Etcd.Process(), time.Now()) {
+			a.log.Info("etcd is about to stop, so this member does not take over until its next start",
+				zap.Duration("at_most", stopWindow))
+		}
 		var out maintain.Outcome
 		err := a.mayHandOver(r.Context())
 		if err == nil && !q.OnlyAsk {

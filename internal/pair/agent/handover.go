@@ -27,39 +27,13 @@ type handOverState struct {
 	// lastVoterStart is the last etcd process that voted, as Obs.StartID. Any other process is a
 	// restart after the hand-over. Only the loop uses it.
 	lastVoterStart uint32
-	// announced is the last request of twok hand-over. Nil: there was none.
-	announced atomic.Pointer[announcedStop]
+	announced      plannedStop
 }
 
-// stopWindow is how long after the hand-over's wait etcd still counts as about to stop. It covers
-// the last calls to the arbiter and etcd's own shutdown. It has to end, because a person may run
-// twok hand-over and then stop nothing.
-const stopWindow = 18 * time.Second
-
-// announcedStop is a stop of one etcd process that its manager has begun.
-type announcedStop struct {
-	process uint32 // as Obs.StartID
-	until   time.Time
-}
-
-// announceStop notes that etcd will be stopped after a hand-over that waits until waitEnd at most.
-func (h *handOverState) announceStop(etcd etcdprocess.Process, waitEnd time.Time) {
-	if etcd.Running { // systemd runs ExecStop also after etcd has died
-		h.announced.Store(&announcedStop{process: ProcessID(etcd), until: waitEnd.Add(stopWindow)})
-	}
-}
-
-// plannedStop says whether this etcd is about to be stopped, by its manager or with the agent.
-func (h *handOverState) plannedStop(etcd etcdprocess.Process, now time.Time) bool {
-	if etcd.Mode == etcdprocess.ModeSupervise && h.stopping.Load() {
-		return true
-	}
-	stop := h.announced.Load()
-	if stop == nil || !now.Before(stop.until) {
-		return false
-	}
-	// Just after etcd's exit, the last poll still shows it without a leader.
-	return !etcd.Running || ProcessID(etcd) == stop.process
+// aboutToStop says whether etcd is about to be stopped, by its manager or with the agent.
+func (h *handOverState) aboutToStop(o failover.Obs, etcd etcdprocess.Process) bool {
+	return h.announced.observe(o.Etcd, etcd, time.Now()) ||
+		etcd.Mode == etcdprocess.ModeSupervise && h.stopping.Load()
 }
 
 // restarted says whether somebody wants etcd to run again after a hand-over. A supervising agent
@@ -75,7 +49,7 @@ func (h *handOverState) restarted(o failover.Obs, etcd etcdprocess.Process) bool
 }
 
 // awaitStop returns when the loop is to stop: after ctx has ended and, if it is to, the member has
-// handed over. The loop goes on meanwhile, because the other member may have asked first.
+// handed over. The loop goes on meanwhile, to finish a drain that this member has claimed.
 func (a *Agent) awaitStop(ctx, lifetime context.Context) {
 	supervises := a.cfg().Etcd.Process().Mode == etcdprocess.ModeSupervise
 	if a.cfg().HandOver && !supervises {

@@ -161,7 +161,7 @@ func (l *loop) step(e failover.Event) []failover.Action {
 	if e.Kind == failover.Tick {
 		e.Obs.Running = etcd.Running
 		e.Obs.Restarted = a.handOver.restarted(e.Obs, etcd)
-		e.Obs.PlannedStop = a.handOver.plannedStop(etcd, time.Now())
+		e.Obs.PlannedStop = a.handOver.aboutToStop(e.Obs, etcd)
 		e.Obs.ArbiterDelay = a.lag()
 		if a.cfg().AnnouncedStarts && a.cfg().Mode == daemon.Enforce {
 			e.Obs.StartState = a.starts.state(etcd, a.poller.hasRead(etcd), time.Now())

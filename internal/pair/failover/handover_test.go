@@ -82,3 +82,19 @@ func TestNoClaimBeforePlannedStop(t *testing.T) {
 		same(t, "a claim", ticks != 0, !planned)
 	}
 }
+
+// Nor does it begin the other member's drain. One that it has claimed is finished.
+func TestNoDrainBeforePlannedStop(t *testing.T) {
+	for _, c := range []struct{ planned, claimed, want bool }{
+		{false, false, true}, {true, false, false}, {true, true, true},
+	} {
+		m := machine{s: representative(Leading)}
+		m.s.Rec = recordOf(idA, "mine")
+		m.s.Rec.Leaving = idB
+		m.s.Rec.Drain = c.claimed
+		m.s.Obs.PlannedStop = c.planned
+		if got := m.drain(); got != c.want {
+			t.Errorf("%+v: the drain goes on: %v", c, got)
+		}
+	}
+}

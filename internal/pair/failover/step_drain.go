@@ -55,11 +55,11 @@ func (m *machine) drainedReplaced() bool {
 }
 
 // drainRequested says whether the record asks this member to continue without the other one, which
-// is still a voter.
+// is still a voter. A member that is about to stop only finishes a drain that it has claimed (P24).
 func (m *machine) drainRequested() bool {
 	s, rec := &m.s, &m.s.Rec
 	return s.recordCurrent() && rec.Leaving != 0 && rec.Leaving == s.Obs.Voters.other(m.self()) &&
-		(!rec.Drain || rec.Survivor.ID == m.self())
+		(!rec.Drain && !s.Obs.PlannedStop || rec.Drain && rec.Survivor.ID == m.self())
 }
 
 // claimForDrain makes the claim of a drain, as of an entry that the pair has just committed.

@@ -72,7 +72,10 @@ func (o Options) order(ctx context.Context) (out maintain.Outcome, err error) {
 		return out, err
 	}
 	drain.Register = arbiter.Current(register)
-	drain.Guard = func() error { return o.couldRejoin(ctx) }
+	// The agent is asked first, because it has to learn of the stop also if the pair has no leader.
+	// What is wrong with the pair is still reported before its answer.
+	answer := o.couldRejoin(ctx)
+	drain.Guard = func() error { return answer }
 	return drain.HandOver(ctx)
 }
 
@@ -93,11 +96,7 @@ func (o Options) askAgent(ctx context.Context, request control.HandOverRequest,
 		return maintain.Outcome{}, fmt.Errorf("%w: %w", control.ErrNoAgent, err)
 	}
 	// The agent needs Wait and four Timeouts at most, unless it hangs.
-	timeout := 4 * o.Timeout
-	if !request.OnlyAsk {
-		timeout += request.Wait
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, request.Wait+4*o.Timeout)
 	defer cancel()
 	return control.HandOver(ctx, dir, request)
 }
@@ -117,7 +116,7 @@ func (o Options) refuseWithoutAgent(ctx context.Context, err error) error {
 // couldRejoin asks the agent. One of an earlier release, or in another network namespace, can only
 // say whether it is armed.
 func (o Options) couldRejoin(ctx context.Context) error {
-	_, err := o.askAgent(ctx, control.HandOverRequest{OnlyAsk: true, Wait: o.Wait})
+	_, err := o.askAgent(ctx, control.HandOverRequest{OnlyAsk: true})
 	if errors.Is(err, control.ErrNoAgent) && o.AgentHealth != nil {
 		if st, healthErr := o.AgentHealth(ctx); healthErr == nil {
 			return maintain.Leaver{Armed: st.Armed, Reason: st.Reason}.CouldRejoin()
