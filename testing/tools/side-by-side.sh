@@ -11,5 +11,6 @@ program=$1 jobs=$2
 shift 2
 # shellcheck disable=SC2016 # the inner shell expands them
 printf '%s\n' "$@" | xargs -d '\n' -n 1 -P "$jobs" bash -c \
-	'out=$("$0" -test.v -test.timeout "${TWOK_TEST_TIMEOUT:-15m}" -test.run "$1" 2>&1); status=$?; echo "$out"; exit $((status > 0))' \
+	'out=$("$0" -test.v -test.timeout "${TWOK_TEST_TIMEOUT:-15m}" -test.run "$1" 2>&1); status=$?; echo "$out"
+	[[ $status = 0 && $out != *"no tests to run"* ]]' \
 	"$program"

@@ -60,7 +60,8 @@ func (p *pair) reboot() {
 		p.armed()
 	})
 	m.Says("ctl get released; systemctl is-active client twok-proxy", 0, "released\nyes\n")
-	m.Run("systemctl disable --now client; twok service remove proxy --purge")
+	m.Run("systemctl disable --now client\n" + p.printed("remove proxy"))
+	m.Says("ctl get released; systemctl cat twok-proxy", 1, "released\nyes\n", "No files found")
 }
 
 // repairOffline runs a tool as etcd's user, whose processes the agent may signal, and as root.

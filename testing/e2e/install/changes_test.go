@@ -82,8 +82,10 @@ func (p *pair) newArbiter() {
 
 func (p *pair) thirdMember() {
 	c := member{Machine: p.third, unit: "etcd.service", user: "etcd", dataDir: "/var/lib/etcd/c"}
-	// etcd adds no member until the others have been connected for five seconds.
-	id := strings.Fields(p.a.Eventually("ctl member add third --learner --peer-urls " + p.url(c, "2380")))[1]
+	ctl := func(text, placeholder, value string) string {
+		return strings.NewReplacer("etcdctl", "ctl", placeholder, value, "\n", "").Replace(p.printed(text))
+	}
+	id := strings.Fields(p.a.Eventually(ctl("member add", "https://third.example:2380", p.url(c, "2380"))))[1]
 	c.command = "/usr/bin/etcd --name third --initial-cluster-state existing --data-dir " + c.dataDir
 	for _, s := range p.etcdSettings(c) {
 		if s[0] == "initial-cluster" {
@@ -93,7 +95,7 @@ func (p *pair) thirdMember() {
 	}
 	p.startEtcd(c, "")
 	lab.Until(p.T, "the third member is promoted", func() bool {
-		_, code := p.a.Try("ctl member promote " + id)
+		_, code := p.a.Try(ctl("member promote", "ID", id))
 		return code == 0
 	})
 	p.a.Eventually("ctl endpoint health --cluster")
@@ -102,12 +104,12 @@ func (p *pair) thirdMember() {
 	}
 	p.written()
 	lab.Until(p.T, "the third member is removed", func() bool {
-		_, code := p.a.Try("ctl member remove " + id + " || ! ctl member list | grep " + id)
+		_, code := p.a.Try(ctl("member remove", "ID", id) + " || ! ctl member list | grep " + id)
 		return code == 0
 	})
-	p.third.Run("twok service remove leader --purge; systemctl disable --now etcd; rm -r " + c.dataDir)
+	p.third.Run(p.printed("remove leader --purge") + "rm -r " + c.dataDir)
 	for _, m := range p.members() {
-		m.Says(p.printed("remove leader"), 0, "twok-agent.service runs")
+		m.Says(p.printed("remove leader\n"), 0, "twok-agent.service runs")
 	}
 	p.failOver(p.a, p.b)
 }
