@@ -120,7 +120,7 @@ func (h Hardware) StartMachine(t testing.TB, place *Place, site string) *Machine
 	m.PowerOn()
 	t.Cleanup(func() {
 		if t.Failed() && m.IsOn() {
-			log, _ := m.Try(`journalctl | grep -av '"caller":' | tail -n 150 | cut -c 1-400
+			log, _ := m.Try(`journalctl | grep -av -e '"caller":' -e 'WARNING: .core' | tail -n 150 | cut -c 1-400
 				journalctl | grep -a '"caller":' | tail -n 20 | cut -c 1-400`) // etcd writes far more
 			t.Logf("the journal of %s:\n%s", site, log)
 		}

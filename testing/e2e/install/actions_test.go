@@ -162,6 +162,8 @@ func (p *pair) newDiskWithoutAgent() {
 		return code == 0
 	})
 	p.b.Run("systemctl start twok-agent")
+	p.armed()
+	p.newAddress() // back to the only address of a that the writer has
 }
 
 func (p *pair) restartWithoutAgent() {
