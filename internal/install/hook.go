@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"twok/internal/install/systemd"
-	"twok/internal/pair/agent"
 	"twok/internal/pair/control"
 )
 
@@ -15,9 +14,9 @@ import (
 // both units start together, so it tries again while systemd has only just started that agent.
 //
 // Errors: call's, such as control.ErrNoAgent.
-func CallAgent(ctx context.Context, dataDir string,
+func CallAgent(ctx context.Context, dataDir string, timeout time.Duration,
 	call func(ctx context.Context, dataDir string) error) error {
-	ctx, cancel := context.WithTimeout(ctx, agent.HookTimeout+time.Second)
+	ctx, cancel := context.WithTimeout(ctx, timeout+time.Second) // the agent answers at timeout
 	defer cancel()
 	err := call(ctx, dataDir)
 	for errors.Is(err, control.ErrNoAgent) && agentIsStarting(ctx, dataDir) {

@@ -27,7 +27,9 @@ func (a *Agent) serveControl(ctx context.Context, dir fs.FileInfo) {
 		a.holdStart(r.Context())
 	})
 	mux.HandleFunc("POST "+control.RejoinRoute, func(_ http.ResponseWriter, r *http.Request) {
-		a.awaitRejoin(r.Context())
+		if a.cfg().Mode == daemon.Enforce {
+			a.starts.awaitRejoin(r.Context())
+		}
 	})
 	mux.HandleFunc("POST "+control.HandOverRoute, func(w http.ResponseWriter, r *http.Request) {
 		var q control.HandOverRequest
@@ -64,8 +66,11 @@ const (
 	// startGrace is how long etcd still counts as wanted after an announcement or its exit. It covers
 	// the time until it has opened its database, and the RestartSec of the shipped drop-in.
 	startGrace = 2500 * time.Millisecond
-	// HookTimeout bounds how long the agent keeps a hook of etcd's unit waiting.
+	// HookTimeout bounds how long the agent keeps a hook of etcd's unit waiting without progress.
 	HookTimeout = 10 * time.Second
+	// RejoinHookTimeout bounds the wait for a rejoin that is under way, which grows with the database
+	// and the distance. It is below systemd's default timeout for a start.
+	RejoinHookTimeout = time.Minute
 )
 
 // announcedStarts follows the starts that etcd's service manager announces (P27).
@@ -81,6 +86,8 @@ type announcedStarts struct {
 
 	// rejoinDone says that the member is known not to be rejoining, which awaitRejoin waits for.
 	rejoinDone atomic.Bool
+	// rejoinUnderWay says that a rejoin has begun, and that nothing but its own work delays it.
+	rejoinUnderWay atomic.Bool
 }
 
 // announcement is a start of etcd that waits for the agent.
@@ -112,6 +119,7 @@ func (a *announcedStarts) state(p etcdprocess.Process, flagsRead bool,
 // afterStep lets the waiting starts go on, unless the core is about to take the locks or may be.
 func (a *announcedStarts) afterStep(e failover.Event, s *failover.State, now time.Time) {
 	a.rejoinDone.Store(!rejoining(s))
+	a.rejoinUnderWay.Store(rejoinUnderWay(s))
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	// A claimer's etcd must start at once, and an arbiter that is away must not delay a restart.
@@ -177,14 +185,26 @@ func rejoining(s *failover.State) bool {
 	return s.Tok.Generation < rec.Era()
 }
 
+func rejoinUnderWay(s *failover.State) bool {
+	switch s.Phase {
+	case failover.Joining, failover.Preparing, failover.CatchingUp, failover.Promoting:
+		return s.Why == failover.None || s.Why == failover.CatchingUpLog
+	}
+	return false
+}
+
 // awaitRejoin returns when the member is a voter again. etcd tells systemd that it is ready while
 // it is still a learner, which refuses most requests.
-func (a *Agent) awaitRejoin(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, HookTimeout)
+func (a *announcedStarts) awaitRejoin(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, RejoinHookTimeout)
 	defer cancel()
-	for a.cfg().Mode == daemon.Enforce && !a.starts.rejoinDone.Load() {
+	lastProgress := time.Now()
+	for !a.rejoinDone.Load() && time.Since(lastProgress) < HookTimeout {
 		if !daemon.Sleep(ctx, 20*time.Millisecond) {
 			return
+		}
+		if a.rejoinUnderWay.Load() {
+			lastProgress = time.Now()
 		}
 	}
 }

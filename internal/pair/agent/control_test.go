@@ -1,0 +1,38 @@
+package agent
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"twok/internal/pair/failover"
+)
+
+// The start of etcd's unit waits for a slow rejoin, but not for one that something holds up.
+func TestAwaitRejoin(t *testing.T) {
+	const slow = 25 * time.Second
+	for name, c := range map[string]struct {
+		phase       failover.Phase
+		why         failover.Reason
+		takes, want time.Duration
+	}{
+		"a large database":     {failover.CatchingUp, failover.CatchingUpLog, slow, slow},
+		"it never catches up":  {failover.CatchingUp, failover.CatchingUpLog, time.Hour, RejoinHookTimeout},
+		"a hold-down":          {failover.CatchingUp, failover.HoldDown, slow, HookTimeout},
+		"the survivor is away": {failover.Lost, failover.SurvivorSilent, slow, HookTimeout},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var starts announcedStarts
+			var s failover.State
+			s.Phase = c.phase
+			s.Why = c.why
+			began := time.Now()
+			starts.afterStep(failover.Event{}, &s, began)
+			defer time.AfterFunc(c.takes, func() { starts.rejoinDone.Store(true) }).Stop()
+			starts.awaitRejoin(t.Context())
+			if got := time.Since(began).Round(time.Second); got != c.want {
+				t.Errorf("%s: waited for %v, want %v", name, got, c.want)
+			}
+		})
+	}
+}
