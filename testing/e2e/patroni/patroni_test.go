@@ -26,19 +26,37 @@ func TestPatroni(t *testing.T) {
 		m.ShutDown()
 		cutOff(m)
 	}
+	// The restart hands over, so the member list lacks the primary's own member for a moment.
+	restartAndCut := func(replica *lab.Machine) {
+		s.other(replica).Run("systemctl stop etcd; sleep 12; systemctl start etcd")
+		wouldSurvive(s.other(replica))
+		cutLink(replica)
+	}
+	// As without step 3 of the page, etcd's leader is at the replica's site.
+	cutAtFollower := func(m *lab.Machine) {
+		s.other(m).Run("twok-weight on_start primary")
+		wouldSurvive(s.other(m))
+		cutLink(m)
+	}
 	primary := s.a
+	installed := time.Now()
+	s.followPage()
+	s.settle(primary)
+	s.audit("the installation", installed, primary, false)
 	for _, c := range []struct {
 		name        string
 		fault       func(*lab.Machine)
 		hitsPrimary bool
 	}{
 		{"partition", cutLink, false},
+		{"partition after a restart of the primary's etcd", restartAndCut, false},
 		{"the primary's site is cut off, also from the arbiter", cutOff, true},
 		{"partition, with the primary at the other site", cutLink, false},
 		{"the replica loses its power", powerOff, false},
 		{"the primary loses its power", powerOff, true},
 		{"the replica shuts down", shutDown, false},
 		{"the primary shuts down", shutDown, true},
+		{"partition, with etcd's leader at the replica's site", cutAtFollower, true},
 	} {
 		s.settle(primary)
 		hit := s.other(primary)
@@ -108,6 +126,10 @@ func (s *sites) audit(name string, since time.Time, primary *lab.Machine, moved 
 			s.Errorf("%s: two primaries: %s committed from %v, and the other site until %v",
 				name, primary.Name, own[0].began, last)
 		}
+	}
+	log := primary.Run(fmt.Sprintf("journalctl -u patroni --since @%d", since.Unix()))
+	if !moved && strings.Contains(log, "demoting self") {
+		s.Errorf("%s: the primary was demoted:\n%s", name, log)
 	}
 	var gap time.Duration
 	for _, c := range own {

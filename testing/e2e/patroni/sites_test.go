@@ -111,7 +111,7 @@ ExecStart=bash -c 'while sleep 0.2; do began=$$(date +%%s%%N); \
 WantedBy=multi-user.target
 `
 
-// newSites follows README and docs/patroni.md. The primary is at a.
+// newSites has Patroni on a pair without agents. The primary is at a.
 func newSites(t *testing.T) *sites {
 	if dist == "" {
 		t.Skip("make test-patroni runs this")
@@ -136,9 +136,6 @@ func newSites(t *testing.T) *sites {
 	}
 	for _, m := range []*lab.Machine{s.a, s.b} {
 		m.Eventually("systemctl is-active etcd")
-		m.Run("twok service install agent --arbiter https://arbiter.example:7379/my-pair --hold-down 0")
-	}
-	for _, m := range []*lab.Machine{s.a, s.b} {
 		s.installPatroni(m)
 	}
 	s.a.Run(`psql -h /tmp -U postgres -c "create table writes (at timestamptz)"`)
@@ -162,13 +159,30 @@ func (s *sites) installPatroni(m *lab.Machine) {
 	m.Run(`DEBIAN_FRONTEND=noninteractive dpkg -i /run/shared/archives/*.deb
 		systemctl disable --now postgresql || true
 		install -d -o postgres /srv/postgres`)
-	settings := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindSubmatch(s.read("../../../docs/patroni.md"))
-	bin := strings.TrimSpace(m.Run("ls -d /usr/lib/postgresql/*/bin | tail -n 1"))
-	m.Put("/etc/patroni/config.yml",
-		fmt.Appendf(nil, patroniConfig, m.Name, s.net.Host(m.Name), settings[1], bin), 0o644)
+	s.configure(m, "etcd3: {host: \"127.0.0.1:2379\"}\npostgresql:\n")
 	m.Put("/etc/systemd/system/writer.service", []byte(writerUnit), 0o644)
-	m.Run(lab.ManualCommands(s, "patroni.md", "twok-weight"))
-	m.Run(lab.ManualCommands(s, "patroni.md", "Wants="))
 	m.Run("systemctl enable --now patroni writer")
 	m.Eventually("curl -sf " + m.Name + ":8008/health")
+}
+
+func (s *sites) configure(m *lab.Machine, settings string) {
+	bin := strings.TrimSpace(m.Run("ls -d /usr/lib/postgresql/*/bin | tail -n 1"))
+	m.Put("/etc/patroni/config.yml",
+		fmt.Appendf(nil, patroniConfig, m.Name, s.net.Host(m.Name), settings, bin), 0o644)
+}
+
+// followPage takes the steps of README and docs/patroni.md, while Patroni runs.
+func (s *sites) followPage() {
+	settings := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindSubmatch(s.read("../../../docs/patroni.md"))
+	machines := []*lab.Machine{s.a, s.b}
+	for _, m := range machines {
+		m.Run("twok service install agent --arbiter https://arbiter.example:7379/my-pair --hold-down 0")
+		s.configure(m, string(settings[1]))
+	}
+	// The weight's step is repeated, which must change nothing.
+	for _, step := range []string{"twok-weight", "Wants=", "restart patroni", "twok-weight"} {
+		for _, m := range machines {
+			m.Run(lab.ManualCommands(s, "patroni.md", step))
+		}
+	}
 }
