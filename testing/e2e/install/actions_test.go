@@ -61,7 +61,7 @@ func (p *pair) reboot() {
 	})
 	m.Says("ctl get released; systemctl is-active client twok-proxy", 0, "released\nyes\n")
 	m.Run("systemctl disable --now client\n" + p.printed("remove proxy"))
-	m.Says("ctl get released; systemctl cat twok-proxy", 1, "released\nyes\n", "No files found")
+	m.Says("ctl get released; systemctl is-active twok-proxy", 3, "released\nyes\n", "inactive")
 }
 
 // repairOffline runs a tool as etcd's user, whose processes the agent may signal, and as root.
