@@ -112,18 +112,12 @@ func TestBlankDiskInSignalMode(t *testing.T) {
 func TestSurvivorsDiskReplaced(t *testing.T) {
 	long(t)
 	p := start(t, "3.6", external)
-	survivor := p.LeaderSite()
-	loser := lab.Other(survivor)
 	p.CutLink()
+	p.confirmed()
+	survivor := p.record().Survivor.Name // on a busy machine the follower may win
+	loser := lab.Other(survivor)
 	p.WaitForWrite("the survivor leads alone")
 	p.role(loser, "lost")
-	lab.Eventually(p, "the survivor confirms", func(ctx context.Context) error {
-		rec, err := p.Record(ctx)
-		if err == nil && rec.Confirmed.Index == 0 {
-			err = errors.New("not confirmed")
-		}
-		return err
-	})
 	p.Writer.Stop()
 	p.Must(p.Site(survivor).Kill())
 	p.Must(os.RemoveAll(p.Site(survivor).DataDir))

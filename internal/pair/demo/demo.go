@@ -296,6 +296,9 @@ func (d *demo) audit(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, d.waitTimeout())
 	defer cancel()
 	f, err := d.writes.audit(ctx, d.sites)
+	for unavailable(err) && d.pause(ctx, time.Second) == nil {
+		f, err = d.writes.audit(ctx, d.sites)
+	}
 	r := &d.round
 	if err != nil {
 		r.Audit = "not checked: " + err.Error()

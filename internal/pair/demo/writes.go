@@ -2,12 +2,15 @@ package demo
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/codes"
 
 	etcdapi "twok/internal/etcd/api"
 )
@@ -131,4 +134,11 @@ func (w *writes) audit(ctx context.Context, sites [2]*site) (findings, error) {
 		}
 	}
 	return findings{len(w.acked), w.unknown, len(lost), hashes[0].Hash == hashes[1].Hash}, nil
+}
+
+// unavailable says whether etcd could not answer just then, as in an election on a busy machine.
+// That says nothing about the writes.
+func unavailable(err error) bool {
+	e, ok := errors.AsType[rpctypes.EtcdError](err)
+	return ok && e.Code() == codes.Unavailable
 }
