@@ -163,7 +163,7 @@ test-upgrade: ## a pair under each released program is upgraded, and fails over 
 	@TWOK_UPGRADE=1 go test -count=1 -timeout 30m ./testing/repo/compat -run Upgrade
 
 test-full: ## every test on every version of etcd and on every store
-	@go run ./testing/tools/maketest $(PACKAGES)
+	@go run ./testing/tools/maketest -timeout 90m $(PACKAGES)
 
 test-packages: dist ## dist again for the same bytes; the .deb under a real systemd, with failovers; as root
 	@TWOK_DIST=$(CURDIR)/dist go test -count=1 -p 1 -timeout 30m -skip Routine ./build/dist ./testing/e2e/install
