@@ -28,7 +28,7 @@ func TestForcedLearner(t *testing.T) {
 		p.Site(survivor).KillAgent() // else it would stop its etcd
 		out, _ := p.claim(43, loser, "--data-dir", p.Site(loser).DataDir, "--yes", "--override-live-survivor",
 			"--wait", "3s")
-		if !strings.Contains(out, " ago, is not known to it") {
+		if !strings.Contains(out, "it knows only up to index ") || !strings.Contains(out, ", as of ") {
 			t.Errorf("the command does not say how old the data are:\n%s", out)
 		}
 		p.reason(loser, "forced-learner")
