@@ -270,10 +270,8 @@ func (p *pair) installLeader() {
 	m := p.b.Machine
 	m.Says("twok service install leader", 1, "answers as the member b", "2 of 2 members vote")
 	m.Run("twok service install leader --skip-check --wait 0")
-	lab.Until(p.T, "the service sees both members", func() bool {
-		out, _ := m.Try("curl -s http://127.0.0.1:7381/health")
-		return strings.Contains(out, `"too-few-voters"`) && strings.Contains(out, `"problems":[]`)
-	})
+	m.Eventually(`health=$(curl -s http://127.0.0.1:7381/health | tr -d ' \n'); echo "$health"
+		[[ $health = *'"too-few-voters"'*'"problems":[]'* ]]`)
 	m.Run("twok service remove leader --purge")
 }
 
