@@ -210,7 +210,8 @@ var reasonText = [numReasons]text{
 		"after that"},
 	StateUnwritable: {"state-unwritable", "the agent cannot write beside the data directory: check " +
 		"permissions and space"},
-	NoLeader: {"no-leader", "wait: the claim is made when claim-after has passed"},
+	NoLeader: {"no-leader", "wait: the claim is made when claim-after has passed, " +
+		"and not within 30s after twok hand-over"},
 	NamedOther: {"named-other", "the record names the other member: this one rejoins when the " +
 		"survivor answers"},
 	NotConfirmed: {"not-confirmed", "wait: the survivor has not yet confirmed in the record that it " +
