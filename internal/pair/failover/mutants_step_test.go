@@ -135,7 +135,7 @@ func TestPeerMemory(t *testing.T) {
 		{"no leader, for long", with(EtcdNoLeader, true, false), 90, memory{gone: true, woken: true, back: 15, lost: 18, preflightKnown: true}},
 		{"no leader, the peer is silent", with(EtcdNoLeader, false, false), 1, memory{gone: true, lost: 6, preflightKnown: true}},
 		{"etcd away, the peer is silent", with(EtcdUnreachable, false, false), 1, memory{gone: true, lost: 5, preflightKnown: true}},
-		{"etcd away, the peer is there", with(EtcdUnreachable, true, true), 1, memory{gone: true, woken: true, back: 6, preflightKnown: true}},
+		{"etcd away, the peer is there", with(EtcdUnreachable, true, true), 1, memory{gone: true, woken: true, back: 5, preflightKnown: true}},
 	} {
 		s := representative(Leaderless)
 		s.PeerGone, s.RestartedAfterHeal, s.PeerBack, s.PeerLost, s.WALCheck = true, true, 5, 5, None

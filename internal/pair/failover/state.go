@@ -414,7 +414,7 @@ type Timers struct {
 	// lose contact at about the same moment, so claim-after counts from there. While an order (a
 	// pending forced claim) waits for this member, it also counts when etcd is down (P18).
 	PeerLost uint32
-	// PeerBack is how long the other member's peer port has been answering while there is no leader.
+	// PeerBack is how long the other member's peer port has been answering while etcd has no leader.
 	// If that lasts, etcd's streams are stuck in TCP's back-off, and etcd is restarted.
 	PeerBack uint32
 	// DownTicks is how long no etcd process has run since etcd last answered. At Params.GiveBackAfter

@@ -164,13 +164,13 @@ func (m *machine) advanceTimers() {
 		s.PeerLost = min(s.PeerLost, 4*p.ElectionTimeout) // a leader without contact steps down by then
 	}
 	if o.PeerReachable {
-		if o.Etcd != EtcdHasLeader {
+		if o.Etcd == EtcdNoLeader { // an etcd that is still starting has had no chance to connect
 			s.PeerBack = up(s.PeerBack, p.RestartAfter+p.RestartStagger)
 		}
 	} else {
 		s.PeerBack = 0
 		s.RestartedAfterHeal = false
-		polled := s.Phase != Starting || o.Etcd != EtcdUnreachable
+		polled := s.Phase != Starting || o.Etcd == EtcdNoLeader
 		s.PeerGone = polled && o.Etcd != EtcdHasLeader
 	}
 	if o.TokenRead {

@@ -20,7 +20,7 @@ var rules = []struct {
 	}},
 	{"anyone", "P14: the token through the returned member, whose apply is ahead of the survivor's", Off{TokenAnyone: true}, []string{
 		"27 learning 200 4:trap,1,30 22:cut",
-		"143 learning 200 1:trap,1,31 23:cut",
+		"6 learning 200 1:trap,1,31 23:cut",
 	}},
 	{"pair", "P5: a third voter in the tail", Off{Pair: true}, []string{
 		"38 whole 200 6:apply,0,27 6:third",
@@ -28,7 +28,7 @@ var rules = []struct {
 	}},
 	{"past", "P5: a third voter that came and went", Off{Past: true}, []string{
 		"577 pending 200 21:apply,0,28 21:third 28:isle,0 69:third- 73:kill,1",
-		"1010 whole 200 19:apply,0,11 19:third 20:isle,0 55:third- 101:off,1",
+		"23 whole 200 19:apply,0,11 19:third 20:isle,0 55:third- 101:off,1",
 	}},
 	{"votes", "P5: a learner's peer URLs were changed before its promotion", Off{Votes: true}, []string{
 		"47 rewritten 200 18:update 101:pause,1,17",
