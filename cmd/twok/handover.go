@@ -32,7 +32,7 @@ signal mode. An agent that supervises etcd does the same with --on-stop hand-ove
 The other member becomes the leader and removes this one. When etcd starts here again, it rejoins
 with its log. So the command first asks this member's agent whether it could rejoin. If not, or if
 the hand-over cannot be made, the command says why and the pair stays as it is. In either case this
-member then does not take over until etcd's next start, for 30s at most, because it is about to stop.
+member counts as stopping, and does not take over until etcd's next start, for 30s at most.
 
 Without --arbiter the agent does the work, and the command needs no other setting. With --arbiter
 it takes the agent's settings from the environment and from --config-dir.

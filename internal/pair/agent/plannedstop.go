@@ -38,7 +38,8 @@ func (p *plannedStop) announce(etcd etcdprocess.Process, now time.Time) bool {
 }
 
 // observe is called at each tick, and says whether this etcd is about to be stopped.
-func (p *plannedStop) observe(state failover.EtcdState, etcd etcdprocess.Process, now time.Time) bool {
+func (p *plannedStop) observe(state failover.EtcdState, etcd etcdprocess.Process,
+	now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if state == failover.EtcdHasLeader {

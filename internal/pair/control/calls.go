@@ -39,8 +39,8 @@ func AwaitRejoin(ctx context.Context, dataDir string) error {
 	return err
 }
 
-// HandOverRequest tells the agent that etcd is about to stop, and asks it for a hand-over. The times
-// are those of maintain.Drain.
+// HandOverRequest tells the agent that etcd is about to stop, and asks it for a hand-over. The
+// times are those of maintain.Drain.
 type HandOverRequest struct {
 	OnlyAsk       bool // the agent only says whether its member could rejoin
 	Wait, Timeout time.Duration

@@ -75,7 +75,8 @@ func (c Case) Show(out io.Writer, now time.Time) error {
 	case c.End.Index == 0:
 		row("", "the survivor was alone from index %d, and the loss may begin there or earlier", fork)
 	case c.End.Index+1 < fork:
-		row("", "the loss may begin at index %d; the survivor was alone from index %d", c.End.Index+1, fork)
+		row("", "the loss may begin at index %d; the survivor was alone from index %d",
+			c.End.Index+1, fork)
 	default:
 		row("", "the loss may begin at index %d, from which the survivor was alone", fork)
 	}
