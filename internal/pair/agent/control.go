@@ -186,6 +186,10 @@ func rejoining(s *failover.State) bool {
 }
 
 func rejoinUnderWay(s *failover.State) bool {
+	// systemd restarts an etcd that has died only when the hook has returned.
+	if !s.Obs.Running {
+		return false
+	}
 	switch s.Phase {
 	case failover.Joining, failover.Preparing, failover.CatchingUp, failover.Promoting:
 		return s.Why == failover.None || s.Why == failover.CatchingUpLog

@@ -14,18 +14,21 @@ func TestAwaitRejoin(t *testing.T) {
 	for name, c := range map[string]struct {
 		phase       failover.Phase
 		why         failover.Reason
+		etcdRuns    bool
 		takes, want time.Duration
 	}{
-		"a large database":     {failover.CatchingUp, failover.CatchingUpLog, slow, slow},
-		"it never catches up":  {failover.CatchingUp, failover.CatchingUpLog, time.Hour, RejoinHookTimeout},
-		"a hold-down":          {failover.CatchingUp, failover.HoldDown, slow, HookTimeout},
-		"the survivor is away": {failover.Lost, failover.SurvivorSilent, slow, HookTimeout},
+		"a large database":     {failover.CatchingUp, failover.CatchingUpLog, true, slow, slow},
+		"it never catches up":  {failover.CatchingUp, failover.CatchingUpLog, true, time.Hour, RejoinHookTimeout},
+		"the learner has died": {failover.CatchingUp, failover.CatchingUpLog, false, time.Hour, HookTimeout},
+		"a hold-down":          {failover.CatchingUp, failover.HoldDown, true, slow, HookTimeout},
+		"the survivor is away": {failover.Lost, failover.SurvivorSilent, true, slow, HookTimeout},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var starts announcedStarts
 			var s failover.State
 			s.Phase = c.phase
 			s.Why = c.why
+			s.Obs.Running = c.etcdRuns
 			began := time.Now()
 			starts.afterStep(failover.Event{}, &s, began)
 			defer time.AfterFunc(c.takes, func() { starts.rejoinDone.Store(true) }).Stop()
