@@ -237,6 +237,7 @@ func TestCertificatesAppearLateAndChange(t *testing.T) {
 	p.awaitState(f, Ready)
 	only("second")
 	p.awaitLog("401 Unauthorized: the server does not accept")
+	p.awaitState(f, Denied) // the status follows the log, and may still say ready
 	writeIdentity(t, cfg.Cert, ca.Issue("second"))
 	p.awaitState(f, Ready)
 	if err := os.WriteFile(cfg.Cert, nil, 0o600); err != nil {
