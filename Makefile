@@ -201,7 +201,7 @@ test-kubernetes: bin/twok ## the manifests on a real kube-apiserver and on a clu
 	@$(KUBERNETES_TEST) -v ./testing/kubernetes/stand $(KUBERNETES_FLAGS)
 	@$(KUBERNETES_TEST) -run '^TestKubernetes' ./testing/e2e $(KUBERNETES_FLAGS)
 
-test-kubernetes-full: ## the same with every scenario in pods, and with a control plane; half an hour
+test-kubernetes-full: ## the same with every scenario in pods, and with a control plane; an hour
 	@TWOK_KUBERNETES=full $(MAKE) --no-print-directory test-kubernetes
 
 LEADER_BENCH ?= .
