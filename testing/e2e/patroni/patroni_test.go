@@ -43,6 +43,7 @@ func TestPatroni(t *testing.T) {
 	s.followPage()
 	s.settle(primary)
 	s.audit("the installation", installed, primary, false)
+	s.restartWhileDrained(s.other(primary))
 	for _, c := range []struct {
 		name        string
 		fault       func(*lab.Machine)
@@ -66,13 +67,7 @@ func TestPatroni(t *testing.T) {
 		began := time.Now()
 		c.fault(hit)
 		primary = s.other(hit)
-		// By then a primary without its lock has stopped, and one that goes on has renewed it.
-		time.Sleep(25 * time.Second)
-		now := time.Now()
-		lab.Until(t, "the primary commits after: "+c.name, func() bool {
-			time.Sleep(500 * time.Millisecond)
-			return len(s.commits(primary, now)) > 0
-		})
+		s.awaitCommit(c.name, primary)
 		s.must(s.net.Set())
 		if !hit.IsOn() {
 			hit.PowerOn()
@@ -83,14 +78,69 @@ func TestPatroni(t *testing.T) {
 	// No callback lowers the weight of a site whose Patroni is stopped while its etcd runs.
 	primary.Run("systemctl stop patroni")
 	wouldSurvive(s.other(primary))
+	primary.Run("systemctl start patroni")
+	s.remove(s.other(primary))
+}
+
+// restartWhileDrained restarts Patroni at a site whose etcd cannot start.
+func (s *sites) restartWhileDrained(replica *lab.Machine) {
+	primary := s.other(replica)
+	began := time.Now()
+	primary.Run("twok drain " + replica.Name)
+	replica.Eventually("! systemctl is-active etcd")
+	replica.Run("timeout 60 systemctl restart patroni")
+	s.replicates(primary)
+	primary.Run("twok undrain")
+	s.settle(primary)
+	s.audit("a restart at a drained site", began, primary, false)
+}
+
+// remove takes twok away. The primary must stay, and a switchover must not call the deleted script.
+func (s *sites) remove(primary *lab.Machine) {
+	s.settle(primary)
+	began := time.Now()
+	s.followRemoval()
+	s.awaitCommit("the removal", primary)
+	s.audit("the removal", began, primary, false)
+
+	next := s.other(primary)
+	began = time.Now()
+	primary.Run("patronictl -c /etc/patroni/config.yml switchover --force --candidate " + next.Name)
+	s.replicates(next)
+	for _, m := range []*lab.Machine{primary, next} {
+		if log := patroniLog(m, began); strings.Contains(log, "twok-weight") {
+			s.Errorf("%s still calls twok-weight:\n%s", m.Name, log)
+		}
+	}
+}
+
+// awaitCommit waits until a primary without its lock has stopped, and one that goes on has
+// renewed it. Then it waits for a commit.
+func (s *sites) awaitCommit(name string, primary *lab.Machine) {
+	s.Helper()
+	time.Sleep(25 * time.Second)
+	now := time.Now()
+	lab.Until(s.T, "the primary commits after: "+name, func() bool {
+		time.Sleep(500 * time.Millisecond)
+		return len(s.commits(primary, now)) > 0
+	})
 }
 
 // settle waits until the replica streams, and the primary's site is the one that would survive.
 func (s *sites) settle(primary *lab.Machine) {
 	s.Helper()
+	s.replicates(primary)
+	wouldSurvive(primary)
+}
+
+func (s *sites) replicates(primary *lab.Machine) {
+	s.Helper()
 	primary.Eventually(`psql -h /tmp -U postgres -Atc "select state from pg_stat_replication" | grep streaming`)
 	s.other(primary).Eventually("curl -sf " + s.other(primary).Name + ":8008/replica")
-	wouldSurvive(primary)
+}
+
+func patroniLog(m *lab.Machine, since time.Time) string {
+	return m.Run(fmt.Sprintf("journalctl -u patroni --since @%d", since.Unix()))
 }
 
 func wouldSurvive(primary *lab.Machine) {
@@ -127,7 +177,7 @@ func (s *sites) audit(name string, since time.Time, primary *lab.Machine, moved 
 				name, primary.Name, own[0].began, last)
 		}
 	}
-	log := primary.Run(fmt.Sprintf("journalctl -u patroni --since @%d", since.Unix()))
+	log := patroniLog(primary, since)
 	if !moved && strings.Contains(log, "demoting self") {
 		s.Errorf("%s: the primary was demoted:\n%s", name, log)
 	}

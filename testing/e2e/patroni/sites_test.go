@@ -171,18 +171,32 @@ func (s *sites) configure(m *lab.Machine, settings string) {
 		fmt.Appendf(nil, patroniConfig, m.Name, s.net.Host(m.Name), settings, bin), 0o644)
 }
 
+// pageSettings are those of docs/patroni.md.
+func (s *sites) pageSettings() string {
+	block := regexp.MustCompile("(?s)```yaml\n(.*?)```")
+	return string(block.FindSubmatch(s.read("../../../docs/patroni.md"))[1])
+}
+
 // followPage takes the steps of README and docs/patroni.md, while Patroni runs.
 func (s *sites) followPage() {
-	settings := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindSubmatch(s.read("../../../docs/patroni.md"))
 	machines := []*lab.Machine{s.a, s.b}
 	for _, m := range machines {
 		m.Run("twok service install agent --arbiter https://arbiter.example:7379/my-pair --hold-down 0")
-		s.configure(m, string(settings[1]))
+		s.configure(m, s.pageSettings())
 	}
 	// The weight's step is repeated, which must change nothing.
-	for _, step := range []string{"twok-weight", "Wants=", "restart patroni", "twok-weight"} {
+	for _, step := range []string{"--config-dir", "Wants=", "restart patroni", "--config-dir"} {
 		for _, m := range machines {
 			m.Run(lab.ManualCommands(s, "patroni.md", step))
 		}
+	}
+}
+
+// followRemoval takes the steps of the page's last section.
+func (s *sites) followRemoval() {
+	settings, _, _ := strings.Cut(s.pageSettings(), "  callbacks:\n")
+	for _, m := range []*lab.Machine{s.a, s.b} {
+		s.configure(m, settings)
+		m.Run(lab.ManualCommands(s, "patroni.md", "twok service remove"))
 	}
 }
