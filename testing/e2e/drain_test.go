@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"twok/testing/lab"
 )
@@ -145,6 +146,21 @@ func TestDrainInterrupted(t *testing.T) {
 	})
 }
 
+// awaitIdleLog returns when the site's log has got no entry for two seconds.
+func (p *pair) awaitIdleLog(site string) {
+	p.Helper()
+	index := func() uint64 {
+		status, err := p.Client(site).Status(p.WaitContext(), p.Site(site).ClientURL)
+		p.Must(err)
+		return status.RaftIndex
+	}
+	lab.Until(p, "nobody writes", func() bool {
+		before := index()
+		time.Sleep(2 * time.Second)
+		return index() == before
+	})
+}
+
 // TestPowerLostInDrain: both sites are killed right after the removal, and no client has written
 // since. etcd syncs a commit only with the next entry, so the log of the member that stays does not
 // say that the removal is committed, although its database has it. etcd 3.5 and 3.6 then wait for
@@ -155,11 +171,19 @@ func TestPowerLostInDrain(t *testing.T) {
 		p := start(t, minor, external) // etcd outlives its agent
 		p.Writer.Stop()
 		stays, leaves := "a", "b"
-		p.restart(stays, kill("agent/remove-voter/after"))
+		gate := filepath.Join(p.Config.Dir, "gate")
+		p.restart(stays, "agent/remove-voter/before=pause:"+gate+";"+kill("agent/remove-voter/after"))
 		p.WaitForWhole()
 		cmd := exec.CommandContext(p.WaitContext(), lab.Twok(p), "drain", "--arbiter", p.Arbiter,
 			"--endpoints", p.Site(stays).ClientURL, leaves)
 		p.Must(cmd.Start())
+		lab.Until(p, "the removal begins", func() bool {
+			_, err := os.Stat(gate + ".reached")
+			return err == nil
+		})
+		// The agents report the drain in etcd. Behind the removal that entry would sync its commit.
+		p.awaitIdleLog(stays)
+		p.Must(os.WriteFile(gate, nil, 0o600))
 		p.died(stays)
 		// This writes the database out, and adds no entry to the log.
 		_, err := p.Client(stays).Defragment(p.WaitContext(), p.Site(stays).ClientURL)
