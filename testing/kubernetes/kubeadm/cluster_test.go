@@ -82,6 +82,13 @@ func newCluster(t *testing.T, version string, v6 bool) *cluster {
 	return c
 }
 
+// controlPlaneState prints what is not in the journal: how far etcd is, and the static pods' logs.
+const controlPlaneState = `cd /etc/kubernetes/pki/etcd || exit
+etcd="curl -sS -m 10 --cacert ca.crt --cert peer.crt --key peer.key https://127.0.0.1:2379"
+$etcd/v3/maintenance/status -d {} || true
+$etcd/readyz?verbose || true
+tail -n 40 /var/log/pods/kube-system_{etcd,kube-apiserver}-*/*/*.log | cut -c 1-400`
+
 func (c *cluster) afterFailure() {
 	if !c.Failed() {
 		return
@@ -90,6 +97,8 @@ func (c *cluster) afterFailure() {
 		if m.IsOn() {
 			out, _ := m.Try("twok kubeadm check; journalctl -o cat -n 40 -u 'twok-*' | cut -c 1-400")
 			c.Logf("%s:\n%s", m.Name, out)
+			out, _ = m.Try(controlPlaneState)
+			c.Logf("the control plane of %s:\n%s", m.Name, out)
 		}
 	}
 	for hold := os.Getenv("TWOK_KUBERNETES_HOLD"); hold != ""; time.Sleep(time.Second) {
