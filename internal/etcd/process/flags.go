@@ -361,12 +361,11 @@ func editedSince(id StartID, path string) bool {
 		base = "cwd"
 	}
 	var st unix.Stat_t
-	started, err := startedAt(id)
+	started, err := id.StartedBefore()
 	if err != nil || unix.Stat(fmt.Sprintf("/proc/%d/%s/%s", id.PID, base, path), &st) != nil {
 		return true
 	}
-	const precision = 20 * time.Millisecond // of the start's time
-	return time.Unix(st.Ctim.Unix()).After(started.Add(precision))
+	return time.Unix(st.Ctim.Unix()).After(started)
 }
 
 // readIn reads a file by the process's root (symbolic links stay inside) and working directory.

@@ -167,6 +167,14 @@ func (v *versions) acceptsArgs(ctx context.Context, exe string, args []string) e
 	return fmt.Errorf("etcd does not take its command line: %w: %s", err, first)
 }
 
+// StartedBefore returns a time just after the start of the process. A file that is older was not
+// written by it.
+func (id StartID) StartedBefore() (time.Time, error) {
+	const precision = 20 * time.Millisecond // of the start's time
+	started, err := startedAt(id)
+	return started.Add(precision), err
+}
+
 func startedAt(id StartID) (time.Time, error) {
 	b, err := os.ReadFile("/proc/uptime")
 	if err != nil {

@@ -60,7 +60,9 @@ type Agent struct {
 	handOver handOverState
 	search   survivorSearch
 	starts   announcedStarts
-	weighing weighing
+
+	snapshots snapshotWatch
+	weighing  weighing
 }
 
 // New checks the configuration and prepares an agent; Run runs it.
@@ -173,6 +175,7 @@ func (a *Agent) startWorkers(running, lifetime context.Context) {
 	if cfg.Mode == daemon.Enforce {
 		g.Go(func() { a.serveDigests(ctx) })
 		g.Go(func() { a.followWeights(reporting) })
+		g.Go(func() { a.watchSnapshots(reporting) })
 	}
 	if cfg.Scratch != nil && cfg.Mode != daemon.Off {
 		a.poller.setStoreState(a.storeAtStart())

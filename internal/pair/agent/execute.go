@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -148,6 +149,9 @@ type executor struct {
 	// prereadLog is the WAL as it was read before etcd's stop, so that only newer entries have to be
 	// read while etcd is down. Nil: it was not read. It belongs to the site action too.
 	prereadLog *walsurgery.Log
+
+	// snapshotMu keeps two repairs of a snapshot file apart, which would share a temporary file.
+	snapshotMu sync.Mutex
 
 	pause pauseTimer // belongs to the arbiter action that runs
 	// readLatency is how long the last answered read of the record took, in nanoseconds. hedgeDelay

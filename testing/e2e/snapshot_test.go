@@ -1,0 +1,146 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"twok/testing/lab"
+)
+
+const (
+	snapshotRepaired = "repaired a snapshot"
+	staleRestarted   = "restarting etcd: etcd runs with other voters"
+)
+
+// TestStaleSnapshot: after an upgrade, etcd 3.6 takes a snapshot at the first megabyte of its
+// replay. Here a was alone at that index, so from its next start on it would lead without b (P33).
+func TestStaleSnapshot(t *testing.T) {
+	long(t)
+	t.Run("the agent repairs it before it is loaded", func(t *testing.T) {
+		t.Parallel()
+		p := upgradedAfterDrain(t)
+		pid := p.restartEtcd("a")
+		lab.Until(p, "the repair", func() bool { return p.logContains("a", snapshotRepaired) })
+		p.consistently("a right etcd keeps running", 2*time.Second, func(context.Context) error {
+			if now := p.etcdPID("a"); now != pid {
+				return fmt.Errorf("process %d became %d", pid, now)
+			}
+			return nil
+		})
+		p.restartEtcd("a")
+		p.needsBothMembers()
+		if p.logContains("a", staleRestarted) {
+			t.Error("the agent has restarted etcd")
+		}
+	})
+	t.Run("the agent restarts an etcd that has loaded it", func(t *testing.T) {
+		t.Parallel()
+		p := upgradedAfterDrain(t)
+		a := p.Site("a")
+		a.KillAgent()
+		p.restartEtcd("a")
+		pid := p.restartEtcd("a")
+		p.CutLink()
+		lab.Eventually(p, "without the agent, a writes alone", func(context.Context) error {
+			return p.put("a", "alone", "yes")
+		})
+		p.HealLink()
+		p.Must(a.StartAgent())
+		lab.Until(p, "the restart", func() bool { return p.logContains("a", staleRestarted) })
+		p.awaitNewEtcd("a", pid)
+		p.needsBothMembers()
+	})
+	t.Run("a member rejoins with it", func(t *testing.T) {
+		t.Parallel()
+		p := upgradedAfterDrain(t)
+		a := p.Site("a")
+		a.KillAgent()
+		p.restartEtcd("a")
+		p.panicsOK = true // without its agent, etcd starts on that file, and removes its only voter
+		p.maintain(0, "drain", "--endpoints", p.Site("b").ClientURL, "a")
+		p.Must(a.StartAgent())
+		p.maintain(0, "undrain")
+		p.needsBothMembers()
+		// Raft drops the answer of a leader that is not in its configuration.
+		p.MoveLeader("b")
+		_, err := p.Client("a").Get(p.WaitContext(), "started")
+		p.Must(err)
+	})
+}
+
+// upgradedAfterDrain is a whole pair on 3.6 whose log begins on 3.5, with 3 MB in which a is alone.
+// Nobody claims, so a write in a partition is one that Raft has allowed.
+func upgradedAfterDrain(t *testing.T) *pair {
+	p := prepare(t, "3.6", external, neverClaims)
+	programs := map[string]switchable{"a": p.switchable("a", "3.5"), "b": p.switchable("b", "3.5")}
+	p.Must(p.Start(p.WaitContext()))
+	p.WaitForWhole()
+	p.maintain(0, "drain", "--endpoints", p.Site("a").ClientURL, "b")
+	for i := range 6 {
+		lab.Eventually(p, "the ballast", func(context.Context) error {
+			return p.put("a", fmt.Sprint("ballast/", i), strings.Repeat("x", 500_000))
+		})
+	}
+	p.maintain(0, "undrain")
+	p.WaitForWhole()
+	for _, site := range lab.Sites {
+		programs[site].point(lab.Binary(t, "3.6"))
+		p.restartEtcd(site)
+	}
+	lab.Eventually(p, "the cluster version is 3.6", func(ctx context.Context) error {
+		st, err := p.Client("a").Status(ctx, p.Site("a").ClientURL)
+		if err == nil && st.StorageVersion != "3.6.0" {
+			err = fmt.Errorf("its storage version is %q", st.StorageVersion)
+		}
+		return err
+	})
+	return p
+}
+
+func (p *pair) put(site, key, value string) error {
+	ctx, cancel := context.WithTimeout(p.Context(), 4*time.Second)
+	defer cancel()
+	_, err := p.Client(site).Put(ctx, key, value)
+	return err
+}
+
+// restartEtcd kills a site's etcd, and returns the PID of the next one when that takes writes.
+func (p *pair) restartEtcd(site string) int {
+	p.Helper()
+	pid := p.etcdPID(site)
+	p.Must(p.Site(site).KillEtcd())
+	return p.awaitNewEtcd(site, pid)
+}
+
+func (p *pair) awaitNewEtcd(site string, old int) (pid int) {
+	p.Helper()
+	lab.Eventually(p, "the next etcd of "+site+" takes writes", func(context.Context) (err error) {
+		pid, err = p.Site(site).EtcdPID()
+		if err != nil {
+			return err
+		}
+		if pid == old || pid == 0 {
+			return errStill
+		}
+		return p.put(site, "started", site)
+	})
+	return pid
+}
+
+// needsBothMembers fails if a acknowledges a write in a partition, or if the pair is not well after.
+func (p *pair) needsBothMembers() {
+	p.Helper()
+	p.WaitForWhole()
+	p.CutLink()
+	for range 2 { // the second one comes after an election
+		if p.put("a", "alone", "again") == nil {
+			p.Fatal("a has acknowledged a write without b")
+		}
+	}
+	p.HealLink()
+	p.Write()
+	p.wholeAndAudited()
+}
