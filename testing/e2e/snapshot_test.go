@@ -53,6 +53,20 @@ func TestStaleSnapshot(t *testing.T) {
 		p.awaitNewEtcd("a", pid)
 		p.needsBothMembers()
 	})
+	t.Run("a supervised etcd does not start on it", func(t *testing.T) {
+		t.Parallel()
+		p := upgradedAfterDrain(t)
+		a := p.Site("a")
+		a.KillAgent()
+		p.restartEtcd("a")
+		p.Must(a.Kill())
+		a.UseMode(lab.Supervise)
+		p.Must(a.Start())
+		p.needsBothMembers()
+		if !p.logContains("a", snapshotRepaired) || p.logContains("a", staleRestarted) {
+			t.Error("the repair did not come before the start")
+		}
+	})
 	t.Run("a member rejoins with it", func(t *testing.T) {
 		t.Parallel()
 		p := upgradedAfterDrain(t)

@@ -149,6 +149,9 @@ func (a *Agent) holdStart(ctx context.Context) {
 	if !a.cfg().AnnouncedStarts || a.cfg().Mode != daemon.Enforce {
 		return
 	}
+	if !a.cfg().Etcd.Process().Running {
+		a.repairBeforeStart()
+	}
 	starts := &a.starts
 	start := &announcement{done: make(chan struct{})}
 	starts.mu.Lock()

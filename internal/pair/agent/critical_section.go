@@ -75,9 +75,7 @@ func (x *executor) unlock() error {
 		errs = append(errs, x.section.log.Close())
 	}
 	if x.section.lock != nil {
-		if err := x.repairSnapshotsUnderLocks(); err != nil {
-			x.log.Warn("etcd's snapshots", zap.Error(err)) // watchSnapshots tries again
-		}
+		x.repairBeforeStart()
 		errs = append(errs, x.section.lock.Release())
 	}
 	x.section = criticalSection{}

@@ -116,7 +116,13 @@ func (a *Agent) gateStart() {
 		a.poller.dirEmpty.Store(false)
 		return
 	}
-	g.MayStart(a.mayStart)
+	g.MayStart(func() bool {
+		may := a.mayStart()
+		if may && a.cfg().Mode == daemon.Enforce {
+			a.repairBeforeStart()
+		}
+		return may
+	})
 	// A member that is alone by its data would serve at once, whatever has become of the pair (P16).
 	a.poller.awaitsRecord.Store(
 		a.cfg().Mode == daemon.Enforce && a.poller.onlyVoter && !a.cfg().Etcd.Process().Running)

@@ -11,19 +11,30 @@ import (
 
 	"twok/internal/daemon"
 	etcdapi "twok/internal/etcd/api"
-	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/snapfile"
 	"twok/walsurgery"
 )
 
-// snapshotInterval is how often the agent looks for a new snapshot file.
-const snapshotInterval = 500 * time.Millisecond
+const (
+	// snapshotInterval is how often the agent looks for a new snapshot file.
+	snapshotInterval = 500 * time.Millisecond
+	// findEtcdWindow is how long after a repair an etcd may turn up that was started before it.
+	findEtcdWindow = 10 * time.Second
+)
 
 // snapshotWatch outlasts a reload. Only watchSnapshots uses it.
 type snapshotWatch struct {
 	checked []snapfile.File
-	// stale is the etcd that runs with a stale configuration. After the repair no file shows that.
-	stale etcdprocess.StartID
+	found   *staleSnapshots // nil: there is nothing to do
+}
+
+// staleSnapshots are the files as they were found, because after the repair nothing shows which
+// etcd has loaded one.
+type staleSnapshots struct {
+	snapshots []snapfile.Snapshot
+	repaired  time.Time // zero: not yet
+	// lastChange is read from the WAL at most once, because that can take seconds.
+	lastChange map[uint64]uint64
 }
 
 // snapshotFiles are none if etcd is not of the line that can write a stale one.
@@ -34,22 +45,23 @@ func (x *executor) snapshotFiles() ([]snapfile.File, error) {
 	return snapfile.List(x.cfg().DataDir)
 }
 
-// repairSnapshotsUnderLocks keeps the etcd that starts next from loading a stale snapshot (P33).
-func (x *executor) repairSnapshotsUnderLocks() error {
-	x.snapshotMu.Lock()
-	defer x.snapshotMu.Unlock()
+// repairBeforeStart keeps the etcd that starts next from loading a stale snapshot (P33). No etcd
+// may be running on the data. After an error watchSnapshots tries again.
+func (x *executor) repairBeforeStart() {
 	files, err := x.snapshotFiles()
-	if err != nil {
-		return err
+	var snapshots []snapfile.Snapshot
+	if err == nil {
+		snapshots, err = snapfile.Read(files)
 	}
-	snapshots, err := snapfile.Read(files)
-	if err != nil {
-		return err
+	if err == nil {
+		err = x.repairSnapshots(snapshots)
 	}
-	return x.repairSnapshots(snapshots)
+	x.logSnapshotError(err)
 }
 
 func (x *executor) repairSnapshots(snapshots []snapfile.Snapshot) error {
+	x.snapshotMu.Lock()
+	defer x.snapshotMu.Unlock()
 	for _, s := range snapshots {
 		if !s.Stale() {
 			continue
@@ -64,66 +76,105 @@ func (x *executor) repairSnapshots(snapshots []snapfile.Snapshot) error {
 	return nil
 }
 
-// watchSnapshots repairs each stale snapshot, and restarts an etcd that has loaded one (P33).
-func (a *Agent) watchSnapshots(ctx context.Context) {
-	for daemon.Sleep(ctx, snapshotInterval) {
-		if !a.outsideCriticalSection() {
-			continue
-		}
-		err := a.checkSnapshots()
-		if err == nil { // otherwise etcd would load the same file again
-			err = a.restartStaleEtcd(ctx)
-		}
-		if err == nil || ctx.Err() != nil {
-			continue
-		}
-		if repeated, ok := a.logLimit.allow("snapshots "+err.Error(), time.Now()); ok {
-			a.log.Warn("etcd's snapshots", zap.Error(err), zap.Int("repeated", repeated))
-		}
+func (x *executor) logSnapshotError(err error) {
+	if err == nil {
+		return
+	}
+	if repeated, ok := x.logLimit.allow("snapshots "+err.Error(), time.Now()); ok {
+		x.log.Warn("etcd's snapshots", zap.Error(err), zap.Int("repeated", repeated))
 	}
 }
 
-func (a *Agent) checkSnapshots() error {
-	a.snapshotMu.Lock()
-	defer a.snapshotMu.Unlock()
+// watchSnapshots repairs each stale snapshot, and restarts an etcd that has loaded one (P33).
+func (a *Agent) watchSnapshots(ctx context.Context) {
+	for daemon.Sleep(ctx, snapshotInterval) {
+		// Before the first checks it is not known whether one bars the member.
+		if !a.outsideCriticalSection() || a.checks.snapshot.Load() == nil {
+			continue
+		}
+		err := a.findStaleSnapshots()
+		if err == nil && a.snapshots.found != nil {
+			err = a.handleStaleSnapshots(ctx, a.snapshots.found)
+		}
+		a.logSnapshotError(err)
+	}
+}
+
+func (a *Agent) findStaleSnapshots() error {
+	w := &a.snapshots
 	files, err := a.snapshotFiles()
-	if err != nil || slices.Equal(files, a.snapshots.checked) {
+	if err != nil || slices.Equal(files, w.checked) {
 		return err
 	}
 	snapshots, err := snapfile.Read(files)
 	if err != nil {
 		return err
 	}
+	w.checked = files
 	if slices.ContainsFunc(snapshots, snapfile.Snapshot.Stale) {
-		if err := a.noteStaleEtcd(snapshots); err != nil {
-			return err
-		}
-		if err := a.repairSnapshots(snapshots); err != nil {
-			return err
-		}
+		w.found = &staleSnapshots{snapshots: snapshots}
+	} else if w.found != nil && w.found.repaired.IsZero() { // by repairBeforeStart
+		w.found = nil
 	}
-	a.snapshots.checked = files
 	return nil
 }
 
-// noteStaleEtcd remembers the running etcd if it has taken its configuration from a stale snapshot.
-func (a *Agent) noteStaleEtcd(snapshots []snapfile.Snapshot) error {
-	lastChange, err := lastChanges(a.log, a.cfg().walDir())
+func (a *Agent) handleStaleSnapshots(ctx context.Context, found *staleSnapshots) error {
+	const cause = "etcd runs with other voters in Raft than its member list has"
+	if a.checks.bars() {
+		// It is not certain that etcd would come back. The files stay, so that a later agent sees them.
+		stale, err := a.etcdIsStale(found)
+		if err != nil {
+			return err
+		}
+		if stale {
+			return errors.New(cause + ", so it may lead alone; the agent repairs that when no check " +
+				"bars this member: see twok agent --check")
+		}
+	}
+	if found.repaired.IsZero() {
+		if err := a.repairSnapshots(found.snapshots); err != nil {
+			return err
+		}
+		found.repaired = time.Now()
+	}
+	stale, err := a.etcdIsStale(found)
 	if err != nil {
 		return err
 	}
-	etcd := a.cfg().Etcd.Process()
-	if !etcd.Running {
+	if !stale && time.Since(found.repaired) > findEtcdWindow {
+		a.snapshots.found = nil
+	}
+	if !stale || a.checks.bars() || !a.outsideCriticalSection() || ctx.Err() != nil {
 		return nil
 	}
+	a.log.Warn("restarting etcd: " + cause)
+	// A reload must not come between the stop and the start.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
+	defer cancel()
+	return a.cfg().Etcd.Restart(ctx)
+}
+
+// etcdIsStale says whether the running etcd has taken its configuration from a stale snapshot.
+func (a *Agent) etcdIsStale(found *staleSnapshots) (bool, error) {
+	etcd := a.cfg().Etcd.Process()
+	if !etcd.Running {
+		return false, etcd.Err
+	}
 	started, err := etcd.StartedBefore()
-	if err != nil {
-		return err
+	if err != nil || !found.repaired.IsZero() && started.After(found.repaired) {
+		return false, err
 	}
-	if snapfile.InUse(snapshots, started, lastChange) {
-		a.snapshots.stale = etcd.StartID
+	if snapfile.Loaded(found.snapshots, started) {
+		return true, nil
 	}
-	return nil
+	if found.lastChange == nil {
+		found.lastChange, err = lastChanges(a.log, a.cfg().walDir())
+		if err != nil {
+			return false, err
+		}
+	}
+	return snapfile.Inherited(found.snapshots, found.lastChange), nil
 }
 
 // lastChanges has the index of each member's last change in the log.
@@ -137,24 +188,4 @@ func lastChanges(lg *zap.Logger, walDir string) (map[uint64]uint64, error) {
 		last[e.Change.NodeID] = e.Index
 	}
 	return last, log.Close()
-}
-
-func (a *Agent) restartStaleEtcd(ctx context.Context) error {
-	if a.snapshots.stale == (etcdprocess.StartID{}) {
-		return nil
-	}
-	if etcd := a.cfg().Etcd.Process(); !etcd.Running || etcd.StartID != a.snapshots.stale {
-		return nil
-	}
-	const cause = "etcd runs with other voters in Raft than its member list has"
-	if a.checks.bars() { // it is not certain then that etcd would come back
-		return errors.New(cause + ", and a check bars this member: restart etcd now")
-	}
-	if !a.outsideCriticalSection() {
-		return nil
-	}
-	a.log.Warn("restarting etcd: " + cause)
-	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
-	defer cancel()
-	return a.cfg().Etcd.Restart(ctx)
 }

@@ -38,33 +38,34 @@ func (s Snapshot) Stale() bool {
 	}
 	differing := s.differing()
 	for _, id := range differing {
-		left := s.Raft.has(id) && !s.List.has(id)
-		demoted := slices.Contains(s.Raft.Voters, id) && slices.Contains(s.List.Learners, id)
-		if demoted || left && !slices.Contains(s.Removed, id) {
+		if slices.Contains(s.Raft.Voters, id) && !slices.Contains(s.Removed, id) {
 			return false
 		}
 	}
 	return len(differing) > 0
 }
 
-// InUse says whether an etcd that was started then runs with a stale configuration. The snapshots
-// are sorted by index. lastChange has the index of each member's last change in the log.
-func InUse(snapshots []Snapshot, started time.Time, lastChange map[uint64]uint64) bool {
-	if len(snapshots) == 0 || !snapshots[len(snapshots)-1].Stale() {
-		return false
-	}
+// Loaded says whether an etcd that was started then has loaded a stale file, and has not got a
+// right configuration since. The snapshots are sorted by index, here and in Inherited.
+func Loaded(snapshots []Snapshot, started time.Time) bool {
 	var loaded Snapshot
 	for _, s := range snapshots {
 		if s.Written.Before(started) {
 			loaded = s
 		}
 	}
-	if loaded.Stale() {
-		return true
+	return loaded.Stale() && snapshots[len(snapshots)-1].Stale()
+}
+
+// Inherited says whether the newest file is stale because the running etcd is. An etcd that wrote
+// it in the middle of its replay is not, and has the missing changes later in its log. lastChange
+// has the index of each member's last change there.
+func Inherited(snapshots []Snapshot, lastChange map[uint64]uint64) bool {
+	if len(snapshots) == 0 {
+		return false
 	}
-	// An etcd that wrote the file in the middle of its replay has applied the changes since.
 	newest := snapshots[len(snapshots)-1]
-	return slices.ContainsFunc(newest.differing(), func(id uint64) bool {
+	return newest.Stale() && slices.ContainsFunc(newest.differing(), func(id uint64) bool {
 		return lastChange[id] <= newest.Index
 	})
 }

@@ -21,6 +21,7 @@ func TestStale(t *testing.T) {
 		"a learner was promoted":            {withLearner, voters(1, 2), nil, true},
 		"the other member was removed":      {voters(1, 2), voters(1), []uint64{2}, true},
 		"both members have rejoined":        {voters(1, 2), voters(3, 4), []uint64{1, 2}, true},
+		"only Raft has a learner":           {withLearner, voters(1, 3), nil, true},
 		"the list has lost a voter":         {voters(1, 2), voters(1), nil, false},
 		"the list has missed a promotion":   {voters(1, 2), withLearner, nil, false},
 		"the list has a member of its own":  {voters(1, 2), voters(1, 2, 3), nil, false},
@@ -56,7 +57,7 @@ func TestInUse(t *testing.T) {
 		"a later change has made it right":     {[]Snapshot{stale(10, before), right(60, after)}, false},
 		"an old one lies before the one taken": {[]Snapshot{stale(5, before), right(8, before), stale(10, after)}, false},
 	} {
-		if got := InUse(c.snapshots, started, addedAt50); got != c.want {
+		if got := Loaded(c.snapshots, started) || Inherited(c.snapshots, addedAt50); got != c.want {
 			t.Errorf("%s: in use is %t", name, got)
 		}
 	}
