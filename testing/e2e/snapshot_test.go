@@ -82,6 +82,9 @@ func TestStaleSnapshot(t *testing.T) {
 		p.MoveLeader("b")
 		_, err := p.Client("a").Get(p.WaitContext(), "started")
 		p.Must(err)
+		if !p.logContains("a", snapshotRepaired) {
+			t.Error("no snapshot was stale, so this showed nothing")
+		}
 	})
 }
 
@@ -111,6 +114,9 @@ func upgradedAfterDrain(t *testing.T) *pair {
 		}
 		return err
 	})
+	// This writes the database out, so that a kill does not take that version back.
+	_, err := p.Client("a").Defragment(p.WaitContext(), p.Site("a").ClientURL)
+	p.Must(err)
 	return p
 }
 
