@@ -51,8 +51,9 @@ func kubeadmInstallCommand() *cli.Command {
 
 Each node gets the proxy, and its kubelet, controller manager and scheduler are restarted to use it.
 kube-proxy follows when every node has it. A control-plane node also gets the agent if etcd has two
-members, or twok leader if it has more. etcd is not restarted, and no write fails. A worker ignores
-the flags, so all nodes can run the same command.
+members, or twok leader if it has more. etcd is not restarted, and no write fails, unless etcd 3.6
+runs with outdated voters (docs/limits.md#upgrades-to-etcd-36). A worker ignores the flags, so all
+nodes can run the same command.
 
 It checks everything first, and takes its steps back if one does not come up. It can be interrupted
 and repeated, and settings that are not given again stay. An https arbiter gets

@@ -56,7 +56,8 @@ func agentService() serviceKind {
 		example: "--arbiter https://arbiter.example:7379/my-pair",
 		about: `
 The unit is made for the user and the data directory of the etcd that runs here. etcd's own unit
-gets a drop-in that starts etcd again after every exit. etcd is not restarted.
+gets a drop-in that starts etcd again after every exit. etcd is not restarted, unless it is a 3.6
+that runs with outdated voters (docs/limits.md#upgrades-to-etcd-36).
 
 With "-- etcd FLAGS..." the unit is twok-etcd.service, and runs etcd with the variables of etcd's
 own unit, which becomes a second name for it. That restarts etcd, and so does every later change.

@@ -60,7 +60,10 @@ func findings(p Pair) (all []finding) {
 			}
 		}
 	}
-	return all
+	// This one can mean two writers and causes refusals itself, so it must not be the one that is cut.
+	stale := func(f finding) bool { return f.Name == "snapshots" }
+	others := slices.DeleteFunc(slices.Clone(all), stale)
+	return append(slices.DeleteFunc(all, func(f finding) bool { return !stale(f) }), others...)
 }
 
 // findingsText has as many findings in full as fit into maxRows, and the names of the others.

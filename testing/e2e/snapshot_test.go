@@ -3,10 +3,13 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"twok/internal/daemon/check"
 	"twok/testing/lab"
 )
 
@@ -52,6 +55,34 @@ func TestStaleSnapshot(t *testing.T) {
 		lab.Until(p, "the restart", func() bool { return p.logContains("a", staleRestarted) })
 		p.awaitNewEtcd("a", pid)
 		p.needsBothMembers()
+	})
+	t.Run("a barred member's etcd keeps running, and twok status warns", func(t *testing.T) {
+		t.Parallel()
+		p := upgradedAfterDrain(t)
+		a := p.Site("a")
+		a.KillAgent()
+		p.restartEtcd("a")
+		pid := p.restartEtcd("a")
+		// This claim-after is below the election timeout that etcd really has.
+		a.AgentFlags("--election-timeout", "100ms", "--claim-after", "200ms", "--head-start", "100ms")
+		p.Must(a.StartAgent())
+		p.statusSays("a", 1, "timing", "has outdated voters")
+		lab.Until(p, "the warning", func() bool { return p.logContains("a", "so it may lead alone") })
+		_, report := p.check("a")
+		if got := report.get("snapshots"); got.State != check.Warning {
+			t.Errorf("twok agent --check: %+v", got)
+		}
+		if p.etcdPID("a") != pid || p.logContains("a", snapshotRepaired) {
+			t.Fatal("the agent has acted while a check bars the member")
+		}
+		a.StopAgent()
+		a.AgentFlags()
+		p.Must(a.StartAgent())
+		p.awaitNewEtcd("a", pid)
+		p.needsBothMembers()
+		p.shows("a", http.StatusOK, func(st checkStatus) bool {
+			return slices.Contains(check.Names(st.Checks, check.OK), "snapshots")
+		})
 	})
 	t.Run("a supervised etcd does not start on it", func(t *testing.T) {
 		t.Parallel()

@@ -32,6 +32,8 @@ type criticalSection struct {
 
 // stop ends etcd and takes the locks. Held locks are verified instead.
 func (x *executor) stop(ctx context.Context) error {
+	x.stopMu.Lock()
+	defer x.stopMu.Unlock()
 	if x.section.lock != nil {
 		if err := x.section.lock.Verify(); err == nil {
 			return nil

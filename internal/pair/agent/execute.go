@@ -152,6 +152,8 @@ type executor struct {
 
 	// snapshotMu keeps two repairs of a snapshot file apart, which would share a temporary file.
 	snapshotMu sync.Mutex
+	// stopMu keeps the restart of a stale etcd from starting the etcd that stop has just ended.
+	stopMu sync.Mutex
 
 	pause pauseTimer // belongs to the arbiter action that runs
 	// readLatency is how long the last answered read of the record took, in nanoseconds. hedgeDelay

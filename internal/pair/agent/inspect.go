@@ -72,6 +72,8 @@ func (a *Agent) inspect(ctx context.Context, f *preflight.Facts, deep bool) {
 	if f.Etcd.Err == nil && !seen {
 		a.inspectLocal(ctx, f, true) // etcd may have started while it was asked
 	}
+	f.Snapshots = inspectSnapshots(a.cfg().DataDir,
+		etcdapi.Minor(f.Process.Version), etcdapi.Minor(f.Etcd.Version))
 	a.cfg().Progress("the other member")
 	a.inspectOthers(ctx, f, ms)
 	if deep {

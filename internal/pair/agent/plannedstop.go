@@ -41,9 +41,16 @@ func (p *plannedStop) announce(etcd etcdprocess.Process, now time.Time) bool {
 func (p *plannedStop) observe(state failover.EtcdState, etcd etcdprocess.Process,
 	now time.Time) bool {
 	p.mu.Lock()
-	defer p.mu.Unlock()
 	if state == failover.EtcdHasLeader {
 		p.hadLeader = true
 	}
+	p.mu.Unlock()
+	return p.covers(etcd, now)
+}
+
+// covers says whether this etcd is about to be stopped.
+func (p *plannedStop) covers(etcd etcdprocess.Process, now time.Time) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	return ProcessID(etcd) == p.process && now.Before(p.until)
 }

@@ -63,6 +63,9 @@ type poller struct {
 	// Only readNudge uses it.
 	lastNudge string
 
+	// runningVersion is the minor version that etcd has reported last. Zero: none yet.
+	runningVersion atomic.Uint32
+
 	idle idleState
 
 	// These keep a supervised etcd from serving a wrong history; see gateStart.

@@ -117,6 +117,7 @@ func (p *poller) applyStatus(ctx context.Context, o *failover.Obs,
 	o.Commit = st.RaftIndex
 	o.Learner = st.IsLearner
 	o.Version = etcdapi.Minor(st.Version)
+	p.runningVersion.Store(o.Version)
 	o.LiveTested = preflight.LiveTested(st.Version)
 	noSpace, others := etcdapi.Alarms(st)
 	o.Alarm = noSpace

@@ -11,11 +11,15 @@ import (
 
 	"twok/internal/daemon"
 	etcdapi "twok/internal/etcd/api"
+	etcdprocess "twok/internal/etcd/process"
+	"twok/internal/pair/preflight"
 	"twok/internal/pair/snapfile"
 	"twok/walsurgery"
 )
 
 const (
+	staleEtcd = "etcd runs with other voters in Raft than its member list has"
+
 	// snapshotInterval is how often the agent looks for a new snapshot file.
 	snapshotInterval = 500 * time.Millisecond
 	// findEtcdWindow is how long after a repair an etcd may turn up that was started before it.
@@ -37,18 +41,31 @@ type staleSnapshots struct {
 	lastChange map[uint64]uint64
 }
 
-// snapshotFiles are none if etcd is not of the line that can write a stale one.
-func (x *executor) snapshotFiles() ([]snapfile.File, error) {
-	if x.stateFile.site().Version != etcdapi.Minor("3.6.0") {
+// snapshotFiles are none unless one of these minor versions of etcd can write a stale one.
+func snapshotFiles(dataDir string, minors ...uint32) ([]snapfile.File, error) {
+	if !slices.Contains(minors, etcdapi.Minor("3.6.0")) {
 		return nil, nil
 	}
-	return snapfile.List(x.cfg().DataDir)
+	return snapfile.List(dataDir)
+}
+
+// inspectSnapshots finds what the agent has not repaired, in any mode and without an agent.
+func inspectSnapshots(dataDir string, minors ...uint32) preflight.Snapshots {
+	files, err := snapshotFiles(dataDir, minors...)
+	if err != nil {
+		return preflight.Snapshots{Err: err}
+	}
+	snapshots, err := snapfile.Read(files)
+	if i := slices.IndexFunc(snapshots, snapfile.Snapshot.Stale); i >= 0 {
+		return preflight.Snapshots{Stale: snapshots[i].Path}
+	}
+	return preflight.Snapshots{Err: err}
 }
 
 // repairBeforeStart keeps the etcd that starts next from loading a stale snapshot (P33). No etcd
 // may be running on the data. After an error watchSnapshots tries again.
 func (x *executor) repairBeforeStart() {
-	files, err := x.snapshotFiles()
+	files, err := snapshotFiles(x.cfg().DataDir, x.stateFile.site().Version)
 	var snapshots []snapfile.Snapshot
 	if err == nil {
 		snapshots, err = snapfile.Read(files)
@@ -57,6 +74,14 @@ func (x *executor) repairBeforeStart() {
 		err = x.repairSnapshots(snapshots)
 	}
 	x.logSnapshotError(err)
+}
+
+// beforeSupervisedStart repairs the files if etcd may start, and returns may.
+func (x *executor) beforeSupervisedStart(may bool) bool {
+	if may && x.cfg().Mode == daemon.Enforce {
+		x.repairBeforeStart()
+	}
+	return may
 }
 
 func (x *executor) repairSnapshots(snapshots []snapfile.Snapshot) error {
@@ -102,7 +127,9 @@ func (a *Agent) watchSnapshots(ctx context.Context) {
 
 func (a *Agent) findStaleSnapshots() error {
 	w := &a.snapshots
-	files, err := a.snapshotFiles()
+	// A supervised etcd may be older than the program that the next start runs.
+	files, err := snapshotFiles(a.cfg().DataDir,
+		a.stateFile.site().Version, a.poller.runningVersion.Load())
 	if err != nil || slices.Equal(files, w.checked) {
 		return err
 	}
@@ -120,17 +147,26 @@ func (a *Agent) findStaleSnapshots() error {
 }
 
 func (a *Agent) handleStaleSnapshots(ctx context.Context, found *staleSnapshots) error {
-	const cause = "etcd runs with other voters in Raft than its member list has"
-	if a.checks.bars() {
-		// It is not certain that etcd would come back. The files stay, so that a later agent sees them.
-		stale, err := a.etcdIsStale(found)
-		if err != nil {
-			return err
-		}
-		if stale {
-			return errors.New(cause + ", so it may lead alone; the agent repairs that when no check " +
-				"bars this member: see twok agent --check")
-		}
+	// This can take seconds, and comes before the repair, so that an agent which ends meanwhile leaves
+	// the files for the next one to see. So does each return below that leaves a stale etcd running.
+	etcd := a.cfg().Etcd.Process()
+	stale, undecided := a.etcdIsStale(etcd, found)
+
+	a.stopMu.Lock()
+	defer a.stopMu.Unlock()
+	now := a.cfg().Etcd.Process()
+	barred := a.checks.bars()
+	switch {
+	case now.Running != etcd.Running || ProcessID(now) != ProcessID(etcd),
+		!a.outsideCriticalSection(), ctx.Err() != nil:
+		return nil
+	case barred && undecided != nil:
+		return undecided
+	case barred && stale: // it is not certain that etcd would come back
+		return errors.New(staleEtcd + ", so it may lead alone; the agent repairs that when no check " +
+			"bars this member: see twok agent --check")
+	case stale && a.handOver.announced.covers(etcd, time.Now()): // the restart would undo that stop
+		return nil
 	}
 	if found.repaired.IsZero() {
 		if err := a.repairSnapshots(found.snapshots); err != nil {
@@ -138,26 +174,21 @@ func (a *Agent) handleStaleSnapshots(ctx context.Context, found *staleSnapshots)
 		}
 		found.repaired = time.Now()
 	}
-	stale, err := a.etcdIsStale(found)
-	if err != nil {
-		return err
+	if !stale {
+		if undecided == nil && time.Since(found.repaired) > findEtcdWindow {
+			a.snapshots.found = nil
+		}
+		return undecided
 	}
-	if !stale && time.Since(found.repaired) > findEtcdWindow {
-		a.snapshots.found = nil
-	}
-	if !stale || a.checks.bars() || !a.outsideCriticalSection() || ctx.Err() != nil {
-		return nil
-	}
-	a.log.Warn("restarting etcd: " + cause)
+	a.log.Warn("restarting etcd: " + staleEtcd)
 	// A reload must not come between the stop and the start.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 	defer cancel()
 	return a.cfg().Etcd.Restart(ctx)
 }
 
-// etcdIsStale says whether the running etcd has taken its configuration from a stale snapshot.
-func (a *Agent) etcdIsStale(found *staleSnapshots) (bool, error) {
-	etcd := a.cfg().Etcd.Process()
+// etcdIsStale says whether this etcd has taken its configuration from a stale snapshot.
+func (a *Agent) etcdIsStale(etcd etcdprocess.Process, found *staleSnapshots) (bool, error) {
 	if !etcd.Running {
 		return false, etcd.Err
 	}

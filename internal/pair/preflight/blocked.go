@@ -36,6 +36,8 @@ func blockedBy(f *Facts, name string, refused func(name string) bool) string {
 		missing = f.Etcd.Err != nil
 	case "stored-members":
 		missing = f.Etcd.Err != nil || noDir
+	case "snapshots":
+		missing = noEtcd && f.Process.Version == ""
 	case "other-member":
 		missing = len(f.Other) == 0
 	case "mixed-versions":

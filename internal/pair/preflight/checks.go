@@ -91,6 +91,11 @@ var checks = []Check{
 			"which is all that a claim can read, is the one that etcd shows",
 		Remedy: "upgrade etcd to its newest patch release; " +
 			"if the lists still differ, remove this member with etcdctl and add it anew"},
+	{Name: "snapshots", evaluate: checkSnapshots,
+		Meaning: "no snapshot file of etcd 3.6 has [outdated voters](limits.md#upgrades-to-etcd-36), " +
+			"with which this member may lead alone",
+		Remedy: "run the agent in mode enforce, and put right each check that bars this member: " +
+			"it then repairs the file, and restarts etcd if that is needed"},
 	{Name: "takeover", evaluate: checkTakeover,
 		Meaning: "`--takeover live` would work: it is tested on this etcd, whose peer port takes the " +
 			"agent's messages. `--check` recommends it where a restart is slow",

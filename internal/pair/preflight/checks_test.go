@@ -223,6 +223,8 @@ var wrong = []struct {
 		f.Etcd.Dir, f.Etcd.Stored = "/var/lib/etcd", errBoom
 	}, "stored-members", check.NotChecked, "boom", "", "data-dir"},
 	{"another list in the database", func(f *Facts) { f.Etcd.Stored = errBoom }, "stored-members", check.Refused, "boom", "upgrade etcd", ""},
+	{"a stale snapshot", func(f *Facts) { f.Snapshots.Stale = "/data/1.snap" }, "snapshots", check.Warning, "/data/1.snap has outdated voters", "mode enforce", ""},
+	{"unreadable snapshots", func(f *Facts) { f.Snapshots.Err = errBoom }, "snapshots", check.NotChecked, "boom", "again", ""},
 	{"other unknown", func(f *Facts) { f.Other = nil }, "other-member", check.NotChecked, "not checked", "", "mixed-versions"},
 	{"other silent", func(f *Facts) { f.Other[0].Peer = errBoom }, "other-member", check.Refused, "b: boom", "link", ""},
 	{"other's client port", func(f *Facts) { f.Other[0].Client = errBoom }, "other-member", check.Refused, "client port: boom", "", ""},
@@ -312,7 +314,7 @@ func TestWrong(t *testing.T) {
 			}
 		}
 	}
-	warns := []string{"start-limit", "initial-cluster", "dependents", "takeover", "addresses", "mixed-versions", "clock"}
+	warns := []string{"start-limit", "initial-cluster", "dependents", "snapshots", "takeover", "addresses", "mixed-versions", "clock"}
 	for _, c := range Checks() {
 		s, ok := worst[c.Name]
 		if !ok || (s != check.Refused) != slices.Contains(warns, c.Name) {

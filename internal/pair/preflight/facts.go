@@ -27,6 +27,8 @@ type Facts struct {
 	Peer     Certificates
 	Arbiter  Arbiter
 	Health   Health
+
+	Snapshots Snapshots
 }
 
 // AgentSettings are the agent's, after its defaults.
@@ -76,6 +78,12 @@ type Trial struct {
 type Space struct {
 	Free, Need uint64
 	Err        error // walsurgery.CheckSpace's own: it refuses
+}
+
+// Snapshots are the files member/snap/*.snap, if etcd is of the line that can write a stale one.
+type Snapshots struct {
+	Stale string // the path of a stale one; empty: none is
+	Err   error
 }
 
 // Process is etcd's process, its flags and its program.
