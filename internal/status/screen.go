@@ -38,6 +38,12 @@ type finding struct {
 	members []string
 }
 
+func (f finding) text() string {
+	what := fmt.Sprintf("%s at %s, %s: %s.", strings.ToUpper(f.State),
+		strings.Join(f.members, " and "), f.Name, f.Detail)
+	return ui.Printable(what) + "\n  To do: " + ui.Printable(f.Remedy) + ".\n"
+}
+
 // findings lists refusals before warnings. While a member is out, the checks that refuse only
 // repeat that, so they are left out.
 func findings(p Pair) (all []finding) {
@@ -60,10 +66,7 @@ func findings(p Pair) (all []finding) {
 			}
 		}
 	}
-	// This one can mean two writers and causes refusals itself, so it must not be the one that is cut.
-	stale := func(f finding) bool { return f.Name == "snapshots" }
-	others := slices.DeleteFunc(slices.Clone(all), stale)
-	return append(slices.DeleteFunc(all, func(f finding) bool { return !stale(f) }), others...)
+	return all
 }
 
 // findingsText has as many findings in full as fit into maxRows, and the names of the others.
@@ -71,9 +74,7 @@ func findingsText(all []finding, maxRows int) (text string) {
 	for shown := len(all); shown >= 0; shown-- {
 		text = ""
 		for _, f := range all[:shown] {
-			text += ui.Printable(fmt.Sprintf("%s at %s, %s: %s.", strings.ToUpper(f.State),
-				strings.Join(f.members, " and "), f.Name, f.Detail)) + "\n"
-			text += "  To do: " + ui.Printable(f.Remedy) + ".\n"
+			text += f.text()
 		}
 		var names []string
 		for _, f := range all[shown:] {
@@ -115,6 +116,14 @@ func claimsText(r *arbiter.Record, now time.Time, maxRows int) string {
 
 // fillScreen adds the checks' findings and the history to what twok status always prints.
 func fillScreen(text string, p Pair, now time.Time, maxRows int) string {
-	text += findingsText(findings(p), maxRows-rows(text))
+	var rest []finding
+	for _, f := range findings(p) {
+		if f.Name == "snapshots" { // it can mean two writers, so it is shown even if it does not fit
+			text += f.text()
+		} else {
+			rest = append(rest, f)
+		}
+	}
+	text += findingsText(rest, maxRows-rows(text))
 	return text + claimsText(p.Arbiter.Record, now, maxRows-rows(text))
 }

@@ -49,3 +49,14 @@ func TestStatusFitsOneScreen(t *testing.T) {
 		}
 	}
 }
+
+func TestStaleSnapshotIsNeverCut(t *testing.T) {
+	p := Pair{State: Together, Members: []Member{{Name: "a", Checks: []agentreport.Check{
+		{Name: "timing", State: "refused", Detail: "too short"},
+		{Name: "snapshots", State: "warning", Detail: "outdated voters"},
+	}}}}
+	got := fillScreen("", p, time.Now(), 0)
+	if !strings.Contains(got, "outdated voters") || strings.Contains(got, "too short") {
+		t.Errorf("on a full screen:\n%s", got)
+	}
+}
