@@ -154,10 +154,13 @@ func (l *ledger) more(n int64) {
 func (l *ledger) held() map[string]int64 {
 	l.Helper()
 	var both []map[string]int64
+	var revision int64 // one for both, because a write that its client has given up may still commit
 	for _, site := range lab.Sites {
 		l.Must(l.Site(site).WaitServing(l.WaitContext()))
-		get, err := l.Client(site).Get(l.WaitContext(), l.prefix, clientv3.WithPrefix())
+		get, err := l.Client(site).Get(l.WaitContext(), l.prefix, clientv3.WithPrefix(),
+			clientv3.WithRev(revision))
 		l.Must(err)
+		revision = get.Header.Revision
 		m := map[string]int64{}
 		for _, kv := range get.Kvs {
 			m[string(kv.Key)] = kv.ModRevision
