@@ -180,6 +180,7 @@ func (w *world) supervise() {
 		w.until(m, "supervises", func(st agent.Status) bool { return st.Etcd.Mode == "supervise" })
 		m.Says("systemctl is-enabled "+m.unit, 1, "disabled")
 		m.Says("twok service install agent", 2, "supervises etcd here")
+		w.armed() // on a busy machine the restart of etcd can outlast claim-after
 		w.same(m.Machine, files+"; "+pid("twok-etcd"), func() { m.Says(install, 0) })
 	}
 	w.failOver(w.a, w.b)
