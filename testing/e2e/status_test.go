@@ -245,7 +245,7 @@ func TestStatusAfterRestoreWithOldToken(t *testing.T) {
 			}
 			restoreBoth(".first", "restored-1", oldToken)
 			if c.bFirst {
-				p.Must(p.Site("b").Start())
+				p.Must(p.Site("b").StartAgent()) // it would leave a running etcd alone after a hand-over
 				p.role("b", "fenced")
 			}
 			startBoth()
