@@ -43,9 +43,7 @@ func TestStaleSnapshot(t *testing.T) {
 		t.Parallel()
 		p := upgradedAfterDrain(t)
 		a := p.Site("a")
-		a.KillAgent()
-		p.restartEtcd("a")
-		pid := p.restartEtcd("a")
+		pid := p.loadStaleSnapshot("a")
 		p.CutLink()
 		lab.Eventually(p, "without the agent, a writes alone", func(context.Context) error {
 			return p.put("a", "alone", "yes")
@@ -60,9 +58,7 @@ func TestStaleSnapshot(t *testing.T) {
 		t.Parallel()
 		p := upgradedAfterDrain(t)
 		a := p.Site("a")
-		a.KillAgent()
-		p.restartEtcd("a")
-		pid := p.restartEtcd("a")
+		pid := p.loadStaleSnapshot("a")
 		// This claim-after is below the election timeout that etcd really has.
 		a.AgentFlags("--election-timeout", "100ms", "--claim-after", "200ms", "--head-start", "100ms")
 		p.Must(a.StartAgent())
@@ -149,6 +145,15 @@ func upgradedAfterDrain(t *testing.T) *pair {
 	_, err := p.Client("a").Defragment(p.WaitContext(), p.Site("a").ClientURL)
 	p.Must(err)
 	return p
+}
+
+// loadStaleSnapshot kills a site's agent, and starts its etcd twice: the first one writes the file,
+// and the second one, whose PID is returned, loads it.
+func (p *pair) loadStaleSnapshot(site string) int {
+	p.Helper()
+	p.Site(site).KillAgent()
+	p.restartEtcd(site)
+	return p.restartEtcd(site)
 }
 
 func (p *pair) put(site, key, value string) error {

@@ -110,7 +110,7 @@ func (a *Agent) gateStart() {
 		return
 	}
 	if a.cfg().Mode == daemon.Off || a.hasSeparateWALDir() {
-		g.MayStart(func() bool { return a.beforeSupervisedStart(true) }) // as without an agent
+		g.MayStart(func() bool { return a.beforeSupervisedStart(true) }) // no start is held
 		// etcd starts without the agent's consent now, so a hold of an earlier mode would never end.
 		a.poller.awaitsRecord.Store(false)
 		a.poller.dirEmpty.Store(false)

@@ -72,8 +72,9 @@ func (a *Agent) inspect(ctx context.Context, f *preflight.Facts, deep bool) {
 	if f.Etcd.Err == nil && !seen {
 		a.inspectLocal(ctx, f, true) // etcd may have started while it was asked
 	}
-	f.Snapshots = inspectSnapshots(a.cfg().DataDir,
-		etcdapi.Minor(f.Process.Version), etcdapi.Minor(f.Etcd.Version))
+	// An etcd with outdated voters may give no member list, and f.Etcd then has no version.
+	f.Snapshots = inspectSnapshots(a.cfg().DataDir, etcdapi.Minor(f.Process.Version),
+		etcdapi.Minor(f.Etcd.Version), a.poller.runningVersion.Load())
 	a.cfg().Progress("the other member")
 	a.inspectOthers(ctx, f, ms)
 	if deep {
