@@ -30,9 +30,14 @@ type handOverState struct {
 	announced      plannedStop
 }
 
-// aboutToStop says whether etcd is about to be stopped, by its manager or with the agent.
+// aboutToStop is stopPlanned for the loop, which calls it at each tick.
 func (h *handOverState) aboutToStop(o failover.Obs, etcd etcdprocess.Process) bool {
-	return h.announced.observe(o.Etcd, etcd, time.Now()) ||
+	return h.announced.observe(o.Etcd, etcd, time.Now()) || h.stopPlanned(etcd)
+}
+
+// stopPlanned says whether etcd is about to be stopped, by its manager or with the agent.
+func (h *handOverState) stopPlanned(etcd etcdprocess.Process) bool {
+	return h.announced.covers(etcd, time.Now()) ||
 		etcd.Mode == etcdprocess.ModeSupervise && h.stopping.Load()
 }
 

@@ -72,7 +72,6 @@ func (a *Agent) inspect(ctx context.Context, f *preflight.Facts, deep bool) {
 	if f.Etcd.Err == nil && !seen {
 		a.inspectLocal(ctx, f, true) // etcd may have started while it was asked
 	}
-	// An etcd with outdated voters may give no member list, and f.Etcd then has no version.
 	f.Snapshots = inspectSnapshots(a.cfg().DataDir, etcdapi.Minor(f.Process.Version),
 		etcdapi.Minor(f.Etcd.Version), a.poller.runningVersion.Load())
 	a.cfg().Progress("the other member")
@@ -110,7 +109,8 @@ func (a *Agent) inspectMembers(ctx context.Context, e *preflight.Etcd) []etcdapi
 		e.Data = md.MemberID
 	}
 	pctx, cancel := context.WithTimeout(ctx, checkTimeout)
-	_, _, e.Peer = a.cfg().Dialer.PeerVersion(pctx, a.cfg().PeerURL)
+	// An etcd with outdated voters may give no member list, but its peer port has the version.
+	e.Version, _, e.Peer = a.cfg().Dialer.PeerVersion(pctx, a.cfg().PeerURL)
 	if e.Peer == nil {
 		// A client port has a version too.
 		if err := a.cfg().Dialer.Probe(pctx, a.cfg().PeerURL); err != nil {

@@ -26,6 +26,9 @@ const (
 	findEtcdWindow = 10 * time.Second
 )
 
+var errUnseenEtcd = errors.New("a snapshot has outdated voters, and the WAL is held by a process " +
+	"that the agent cannot see: run the agent in etcd's PID namespace")
+
 // snapshotWatch outlasts a reload. Only watchSnapshots uses it.
 type snapshotWatch struct {
 	checked []snapfile.File
@@ -155,17 +158,16 @@ func (a *Agent) handleStaleSnapshots(ctx context.Context, found *staleSnapshots)
 	a.stopMu.Lock()
 	defer a.stopMu.Unlock()
 	now := a.cfg().Etcd.Process()
-	barred := a.checks.bars()
 	switch {
 	case now.Running != etcd.Running || ProcessID(now) != ProcessID(etcd),
 		!a.outsideCriticalSection(), ctx.Err() != nil:
 		return nil
-	case barred && undecided != nil:
+	case undecided != nil:
 		return undecided
-	case barred && stale: // it is not certain that etcd would come back
+	case stale && a.checks.bars(): // it is not certain that etcd would come back
 		return errors.New(staleEtcd + ", so it may lead alone; the agent repairs that when no check " +
 			"bars this member: see twok agent --check")
-	case stale && a.handOver.announced.covers(etcd, time.Now()): // the restart would undo that stop
+	case stale && a.handOver.stopPlanned(etcd): // the restart would undo that stop
 		return nil
 	}
 	if found.repaired.IsZero() {
@@ -175,10 +177,10 @@ func (a *Agent) handleStaleSnapshots(ctx context.Context, found *staleSnapshots)
 		found.repaired = time.Now()
 	}
 	if !stale {
-		if undecided == nil && time.Since(found.repaired) > findEtcdWindow {
+		if time.Since(found.repaired) > findEtcdWindow {
 			a.snapshots.found = nil
 		}
-		return undecided
+		return nil
 	}
 	a.log.Warn("restarting etcd: " + staleEtcd)
 	// A reload must not come between the stop and the start.
@@ -187,10 +189,19 @@ func (a *Agent) handleStaleSnapshots(ctx context.Context, found *staleSnapshots)
 	return a.cfg().Etcd.Restart(ctx)
 }
 
-// etcdIsStale says whether this etcd has taken its configuration from a stale snapshot.
+// etcdIsStale says whether this etcd has taken its configuration from a stale snapshot. With an
+// error that is not known.
 func (a *Agent) etcdIsStale(etcd etcdprocess.Process, found *staleSnapshots) (bool, error) {
 	if !etcd.Running {
-		return false, etcd.Err
+		if etcd.Err != nil {
+			return false, etcd.Err
+		}
+		// An etcd in another PID namespace shows only by its lock.
+		held, err := walsurgery.Locked(a.cfg().walDir())
+		if held {
+			return false, errUnseenEtcd
+		}
+		return false, err
 	}
 	started, err := etcd.StartedBefore()
 	if err != nil || !found.repaired.IsZero() && started.After(found.repaired) {

@@ -2,12 +2,14 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
 	"go.etcd.io/etcd/server/v3/etcdserver/api/snap"
+	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
@@ -109,6 +111,10 @@ func TestStaleEtcdIsRestarted(t *testing.T) {
 		"a stop is announced": {func(a *Agent, etcd *restartedEtcd, _ context.CancelFunc) {
 			a.handOver.announced.announce(etcd.process, time.Now())
 		}, 0},
+		"a supervising agent hands over": {func(a *Agent, etcd *restartedEtcd, _ context.CancelFunc) {
+			etcd.process.Mode = etcdprocess.ModeSupervise
+			a.handOver.stopping.Store(true)
+		}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -131,5 +137,32 @@ func TestStaleEtcdIsRestarted(t *testing.T) {
 				t.Errorf("%d restarts, want %d; the file: %+v", etcd.restarts, c.restarts, left)
 			}
 		})
+	}
+}
+
+// An agent in another PID namespace finds no process, and so cannot restart a stale etcd.
+func TestFileIsKeptWhileEtcdIsUnseen(t *testing.T) {
+	dir := t.TempDir()
+	writeStaleSnapshot(t, dir)
+	a := snapshotAgent(Config{DataDir: dir, Mode: daemon.Enforce, Etcd: &restartedEtcd{}}, "3.6.16")
+	log, err := wal.Create(zap.NewNop(), a.cfg().walDir(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := a.findStaleSnapshots(); err != nil {
+		t.Fatal(err)
+	}
+	err = a.handleStaleSnapshots(t.Context(), a.snapshots.found)
+	left := inspectSnapshots(dir, etcdapi.Minor("3.6.16"))
+	if !errors.Is(err, errUnseenEtcd) || left.Stale == "" {
+		t.Errorf("while the WAL is held: %v; the file: %+v", err, left)
+	}
+	if err := log.Close(); err != nil {
+		t.Fatal(err)
+	}
+	err = a.handleStaleSnapshots(t.Context(), a.snapshots.found)
+	left = inspectSnapshots(dir, etcdapi.Minor("3.6.16"))
+	if err != nil || left.Stale != "" {
+		t.Errorf("after etcd's exit: %v; the file: %+v", err, left)
 	}
 }

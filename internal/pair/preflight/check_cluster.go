@@ -72,13 +72,13 @@ func checkStoredMembers(f *Facts) check.Result {
 // checkSnapshots only warns, because the agent does not restart a barred member's etcd (P33).
 func checkSnapshots(f *Facts) check.Result {
 	switch s := f.Snapshots; {
+	case s.Stale != "":
+		return warn("", "%s has outdated voters: etcd may lead alone, and in a partition both members "+
+			"may write", s.Stale)
 	case f.Process.Version == "":
 		return unchecked("start etcd first", "not checked: etcd's version is not known")
 	case s.Err != nil:
 		return unchecked("check again", "not checked: %v", s.Err)
-	case s.Stale != "":
-		return warn("", "%s has outdated voters: etcd may lead alone, and in a partition both members "+
-			"may write", s.Stale)
 	}
 	return ok("none has outdated voters")
 }

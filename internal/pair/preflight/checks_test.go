@@ -224,6 +224,10 @@ var wrong = []struct {
 	}, "stored-members", check.NotChecked, "boom", "", "data-dir"},
 	{"another list in the database", func(f *Facts) { f.Etcd.Stored = errBoom }, "stored-members", check.Refused, "boom", "upgrade etcd", ""},
 	{"a stale snapshot", func(f *Facts) { f.Snapshots.Stale = "/data/1.snap" }, "snapshots", check.Warning, "/data/1.snap has outdated voters", "mode enforce", ""},
+	{"a stale snapshot, and an etcd that is not seen", func(f *Facts) {
+		f.Snapshots.Stale = "/data/1.snap"
+		f.Process.Running, f.Process.Version, f.Process.VersionErr = false, "", errBoom
+	}, "snapshots", check.Warning, "outdated voters", "bars this member", "locks etcd-process etcd-signal etcd-restart start-limit initial-cluster next-start etcd-environment dependents etcd-version mixed-versions"},
 	{"unreadable snapshots", func(f *Facts) { f.Snapshots.Err = errBoom }, "snapshots", check.NotChecked, "boom", "again", ""},
 	{"other unknown", func(f *Facts) { f.Other = nil }, "other-member", check.NotChecked, "not checked", "", "mixed-versions"},
 	{"other silent", func(f *Facts) { f.Other[0].Peer = errBoom }, "other-member", check.Refused, "b: boom", "link", ""},
