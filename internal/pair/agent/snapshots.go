@@ -189,19 +189,14 @@ func (a *Agent) handleStaleSnapshots(ctx context.Context, found *staleSnapshots)
 	return a.cfg().Etcd.Restart(ctx)
 }
 
-// etcdIsStale says whether this etcd has taken its configuration from a stale snapshot. With an
-// error that is not known.
+// etcdIsStale says whether this etcd has taken its configuration from a stale snapshot. An error
+// means that the agent cannot tell.
 func (a *Agent) etcdIsStale(etcd etcdprocess.Process, found *staleSnapshots) (bool, error) {
 	if !etcd.Running {
-		if etcd.Err != nil {
+		if etcd.Err != nil || !found.repaired.IsZero() {
 			return false, etcd.Err
 		}
-		// An etcd in another PID namespace shows only by its lock.
-		held, err := walsurgery.Locked(a.cfg().walDir())
-		if held {
-			return false, errUnseenEtcd
-		}
-		return false, err
+		return false, unseenEtcd(a.cfg().walDir())
 	}
 	started, err := etcd.StartedBefore()
 	if err != nil || !found.repaired.IsZero() && started.After(found.repaired) {
@@ -217,6 +212,18 @@ func (a *Agent) etcdIsStale(etcd etcdprocess.Process, found *staleSnapshots) (bo
 		}
 	}
 	return snapfile.Inherited(found.snapshots, found.lastChange), nil
+}
+
+// unseenEtcd looks for an etcd in another PID namespace, which shows only by its lock on the WAL.
+func unseenEtcd(walDir string) error {
+	held, err := walsurgery.Locked(walDir)
+	switch {
+	case held:
+		return errUnseenEtcd
+	case errors.Is(err, walsurgery.ErrNoWAL): // etcd runs with --wal-dir
+		return nil
+	}
+	return err
 }
 
 // lastChanges has the index of each member's last change in the log.

@@ -166,3 +166,27 @@ func TestFileIsKeptWhileEtcdIsUnseen(t *testing.T) {
 		t.Errorf("after etcd's exit: %v; the file: %+v", err, left)
 	}
 }
+
+// With --wal-dir the data directory has no WAL, and the file is repaired all the same.
+func TestStoppedEtcdIsRepaired(t *testing.T) {
+	dir := t.TempDir()
+	writeStaleSnapshot(t, dir)
+	a := snapshotAgent(Config{DataDir: dir, Mode: daemon.Enforce, Etcd: &restartedEtcd{}}, "3.6.16")
+	if err := a.findStaleSnapshots(); err != nil {
+		t.Fatal(err)
+	}
+	err := a.handleStaleSnapshots(t.Context(), a.snapshots.found)
+	if left := inspectSnapshots(dir, etcdapi.Minor("3.6.16")); err != nil || left.Stale != "" {
+		t.Errorf("without a WAL: %v; the file: %+v", err, left)
+	}
+	log, err := wal.Create(zap.NewNop(), a.cfg().walDir(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := a.handleStaleSnapshots(t.Context(), a.snapshots.found); err != nil {
+		t.Errorf("an etcd that starts after the repair, and is not found yet: %v", err)
+	}
+	if err := log.Close(); err != nil {
+		t.Fatal(err)
+	}
+}
