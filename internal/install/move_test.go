@@ -52,18 +52,19 @@ func (s *refusingServer) wantOnly(t *testing.T, identity string) {
 
 // In a move each store is sent its own credentials, and never the other's.
 func TestMoveKeepsCredentialsApart(t *testing.T) {
+	// Both stores have it, so that no mix-up of their variables sends the AWS chain off this machine.
+	const noMetadata = "AWS_EC2_METADATA_DISABLED=true"
 	// store returns the URL of a store at this server, and the variables with this identity for it.
 	store := func(t *testing.T, kind, server, identity string) (string, []string) {
 		if kind == "s3" {
 			return "s3://bucket/pair?region=x&path-style=true&endpoint=" + server,
-				[]string{"AWS_ACCESS_KEY_ID=" + identity, "AWS_SECRET_ACCESS_KEY=x",
-					"AWS_EC2_METADATA_DISABLED=true"}
+				[]string{"AWS_ACCESS_KEY_ID=" + identity, "AWS_SECRET_ACCESS_KEY=x", noMetadata}
 		}
 		file := filepath.Join(t.TempDir(), "token")
 		if err := os.WriteFile(file, []byte(identity), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		return server + "/pair", []string{"TWOK_ARBITER_TOKEN_FILE=" + file}
+		return server + "/pair", []string{"TWOK_ARBITER_TOKEN_FILE=" + file, noMetadata}
 	}
 	for _, move := range []string{"http to http", "http to s3", "s3 to http", "s3 to s3"} {
 		t.Run(move, func(t *testing.T) {
