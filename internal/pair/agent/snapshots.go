@@ -12,6 +12,7 @@ import (
 	"twok/internal/daemon"
 	etcdapi "twok/internal/etcd/api"
 	etcdprocess "twok/internal/etcd/process"
+	"twok/internal/pair/member"
 	"twok/internal/pair/preflight"
 	"twok/internal/pair/snapfile"
 	"twok/walsurgery"
@@ -26,8 +27,8 @@ const (
 	findEtcdWindow = 10 * time.Second
 )
 
-var errUnseenEtcd = errors.New("a snapshot has outdated voters, and the WAL is held by a process " +
-	"that the agent cannot see: run the agent in etcd's PID namespace")
+var errUnseenEtcd = errors.New("a snapshot has outdated voters, and etcd's files are locked " +
+	"by a process that the agent cannot see: run the agent in etcd's PID namespace")
 
 // snapshotWatch outlasts a reload. Only watchSnapshots uses it.
 type snapshotWatch struct {
@@ -196,7 +197,7 @@ func (a *Agent) etcdIsStale(etcd etcdprocess.Process, found *staleSnapshots) (bo
 		if etcd.Err != nil || !found.repaired.IsZero() {
 			return false, etcd.Err
 		}
-		return false, unseenEtcd(a.cfg().walDir())
+		return false, unseenEtcd(a.cfg())
 	}
 	started, err := etcd.StartedBefore()
 	if err != nil || !found.repaired.IsZero() && started.After(found.repaired) {
@@ -214,14 +215,15 @@ func (a *Agent) etcdIsStale(etcd etcdprocess.Process, found *staleSnapshots) (bo
 	return snapfile.Inherited(found.snapshots, found.lastChange), nil
 }
 
-// unseenEtcd looks for an etcd in another PID namespace, which shows only by its lock on the WAL.
-func unseenEtcd(walDir string) error {
-	held, err := walsurgery.Locked(walDir)
-	switch {
-	case held:
+// unseenEtcd looks for an etcd in another PID namespace, which shows only by its locks.
+func unseenEtcd(cfg *Config) error {
+	held, err := walsurgery.Locked(cfg.walDir())
+	if errors.Is(err, walsurgery.ErrNoWAL) {
+		// etcd has --wal-dir, or the WAL is lost. Held disturbs no claim, because a claim needs the WAL.
+		held, err = member.Held(cfg.DataDir)
+	}
+	if held {
 		return errUnseenEtcd
-	case errors.Is(err, walsurgery.ErrNoWAL): // etcd runs with --wal-dir
-		return nil
 	}
 	return err
 }

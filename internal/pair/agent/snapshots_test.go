@@ -3,11 +3,13 @@ package agent
 import (
 	"context"
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
+	"go.etcd.io/bbolt"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/snap"
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.etcd.io/raft/v3/raftpb"
@@ -142,28 +144,42 @@ func TestStaleEtcdIsRestarted(t *testing.T) {
 
 // An agent in another PID namespace finds no process, and so cannot restart a stale etcd.
 func TestFileIsKeptWhileEtcdIsUnseen(t *testing.T) {
-	dir := t.TempDir()
-	writeStaleSnapshot(t, dir)
-	a := snapshotAgent(Config{DataDir: dir, Mode: daemon.Enforce, Etcd: &restartedEtcd{}}, "3.6.16")
-	log, err := wal.Create(zap.NewNop(), a.cfg().walDir(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := a.findStaleSnapshots(); err != nil {
-		t.Fatal(err)
-	}
-	err = a.handleStaleSnapshots(t.Context(), a.snapshots.found)
-	left := inspectSnapshots(dir, etcdapi.Minor("3.6.16"))
-	if !errors.Is(err, errUnseenEtcd) || left.Stale == "" {
-		t.Errorf("while the WAL is held: %v; the file: %+v", err, left)
-	}
-	if err := log.Close(); err != nil {
-		t.Fatal(err)
-	}
-	err = a.handleStaleSnapshots(t.Context(), a.snapshots.found)
-	left = inspectSnapshots(dir, etcdapi.Minor("3.6.16"))
-	if err != nil || left.Stale != "" {
-		t.Errorf("after etcd's exit: %v; the file: %+v", err, left)
+	for name, open := range map[string]func(*Config) (io.Closer, error){
+		"the WAL is locked": func(cfg *Config) (io.Closer, error) {
+			return wal.Create(zap.NewNop(), cfg.walDir(), nil)
+		},
+		"with --wal-dir only the database is": func(cfg *Config) (io.Closer, error) {
+			return bbolt.Open(member.DBPath(cfg.DataDir), 0o600, &bbolt.Options{Timeout: time.Second})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			writeStaleSnapshot(t, dir)
+			a := snapshotAgent(Config{DataDir: dir, Mode: daemon.Enforce, Etcd: &restartedEtcd{}}, "3.6.16")
+			etcd, err := open(a.cfg())
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := a.findStaleSnapshots(); err != nil {
+				t.Fatal(err)
+			}
+			err = a.handleStaleSnapshots(t.Context(), a.snapshots.found)
+			left := inspectSnapshots(dir, etcdapi.Minor("3.6.16"))
+			if !errors.Is(err, errUnseenEtcd) || left.Stale == "" {
+				t.Errorf("while etcd runs: %v; the file: %+v", err, left)
+			}
+			if err := etcd.Close(); err != nil {
+				t.Fatal(err)
+			}
+			err = a.handleStaleSnapshots(t.Context(), a.snapshots.found)
+			left = inspectSnapshots(dir, etcdapi.Minor("3.6.16"))
+			if err != nil || left.Stale != "" {
+				t.Errorf("after etcd's exit: %v; the file: %+v", err, left)
+			}
+			if held, err := member.Held(dir); held || err != nil {
+				t.Errorf("the next etcd would wait for the database: %v, %v", held, err)
+			}
+		})
 	}
 }
 

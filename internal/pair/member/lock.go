@@ -63,6 +63,22 @@ func tryLock(dataDir string) (*Lock, error) {
 	return newLock(path, fd)
 }
 
+// Held says whether somebody has the database's lock. /proc/locks hides other PID namespaces, so
+// Held takes the lock for a moment: do not call it beside a claim, whose lock changes between
+// shared and exclusive. While etcd swaps the file, as at the end of a defrag, it holds no lock.
+func Held(dataDir string) (bool, error) {
+	l, err := tryLock(dataDir)
+	switch {
+	case errors.Is(err, ErrHeld):
+		return true, nil
+	case errors.Is(err, fs.ErrNotExist):
+		return false, nil
+	case err != nil:
+		return false, err
+	}
+	return false, l.Release()
+}
+
 // newLock takes over fd, which holds LOCK_EX. On an error fd is closed.
 func newLock(path string, fd int) (*Lock, error) {
 	var st unix.Stat_t
