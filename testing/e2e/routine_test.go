@@ -25,9 +25,19 @@ func TestFoundedBeforeTheClaim(t *testing.T) {
 	p.Writer.Stop()
 	b.StopAgent()
 	p.Must(a.Kill())
+	// While b leads, its heartbeat makes an etcd that has lost its log panic (F23).
+	lab.Eventually(p, "b has no leader", func(ctx context.Context) error {
+		st, err := p.Client("b").Status(ctx, b.ClientURL)
+		if err == nil && st.Leader != 0 {
+			err = errStill
+		}
+		return err
+	})
+	p.CutLink() // until the new etcd leads, it would vote for b
 	p.Must(os.RemoveAll(a.DataDir))
 	p.Must(a.StartEtcd())
 	p.Must(a.WaitServing(p.WaitContext()))
+	p.HealLink()
 	p.Must(b.StartAgent())
 	p.reason("b", "removed-by-hand")
 	p.Must(a.StartAgent())
