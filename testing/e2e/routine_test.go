@@ -26,13 +26,7 @@ func TestFoundedBeforeTheClaim(t *testing.T) {
 	b.StopAgent()
 	p.Must(a.Kill())
 	// While b leads, its heartbeat makes an etcd that has lost its log panic (F23).
-	lab.Eventually(p, "b has no leader", func(ctx context.Context) error {
-		st, err := p.Client("b").Status(ctx, b.ClientURL)
-		if err == nil && st.Leader != 0 {
-			err = errStill
-		}
-		return err
-	})
+	lab.Until(p, "b has no leader", func() bool { return p.Status("b").Leader == 0 })
 	p.CutLink() // until the new etcd leads, it would vote for b
 	p.Must(os.RemoveAll(a.DataDir))
 	p.Must(a.StartEtcd())
