@@ -190,14 +190,10 @@ func rejoining(s *failover.State) bool {
 
 func rejoinUnderWay(s *failover.State) bool {
 	// systemd restarts an etcd that has died only when the hook has returned.
-	if !s.Obs.Running {
+	if !s.Obs.Running || !s.Phase.Rejoins() {
 		return false
 	}
-	switch s.Phase {
-	case failover.Joining, failover.Preparing, failover.CatchingUp, failover.Promoting:
-		return s.Why == failover.None || s.Why == failover.CatchingUpLog
-	}
-	return false
+	return s.Why == failover.None || s.Why == failover.CatchingUpLog
 }
 
 // awaitRejoin returns when the member is a voter again. etcd tells systemd that it is ready while

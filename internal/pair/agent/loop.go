@@ -249,19 +249,14 @@ func untilTick(now time.Time, tick time.Duration) time.Duration {
 // inCriticalSection says whether etcd is, or is about to be, stopped by this agent: from the Stop
 // until its Release is answered. A live claim counts too.
 func inCriticalSection(s failover.State) bool {
-	switch s.Phase {
-	case failover.Stopping, failover.Deciding, failover.Claiming, failover.Appending,
-		failover.Rechecking, failover.Releasing, failover.Preparing:
-		return true
-	}
-	return s.Locked
+	return s.Phase.WorksOnData() || s.Locked
 }
 
 // canClosePrereadLog says whether etcd has a leader again, so that no stop follows, and the WAL
 // that the action PrereadWAL has read can be closed. A loser that sees its former leader after a
 // heal is fenced, and that stop needs the WAL.
 func canClosePrereadLog(s *failover.State) bool {
-	return !s.Live && s.Obs.Etcd == failover.EtcdHasLeader && s.SiteAction == failover.NoAction &&
+	return !s.Live() && s.Obs.Etcd == failover.EtcdHasLeader && s.SiteAction == failover.NoAction &&
 		s.Phase != failover.Fenced
 }
 
@@ -322,10 +317,9 @@ func cancelIfSet(cancel context.CancelFunc) {
 // cancelObsolete is called after each step. It ends a call that is in the way of a claim, and one
 // of a rejoin once this member is a voter with a leader.
 func (c *callCanceler) cancelObsolete(before, after *failover.State, e failover.Event) {
-	alone := after.Phase == failover.Alone
-	led := alone || after.Phase == failover.Leading || after.Phase == failover.Following
-	if led && (after.SiteAction == failover.ListMembers || after.SiteAction == failover.Compare) ||
-		e.Kind == failover.Tick && waitsForOther(before.SiteAction) && before.SiteBlocks(e) {
+	ofRejoin := after.SiteAction == failover.ListMembers || after.SiteAction == failover.Compare
+	inTheWay := e.Kind == failover.Tick && waitsForOther(before.SiteAction) && before.SiteBlocks(e)
+	if after.Phase.HasLeader() && ofRejoin || inTheWay {
 		cancelIfSet(c.cancelMemberCall)
 	}
 	if after.KeepsPairDown() {

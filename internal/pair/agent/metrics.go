@@ -196,7 +196,7 @@ func (a *Agent) updateMetrics(s failover.State, e failover.Event, next failover.
 	}
 	a.phaseSince = time.Now()
 	switch {
-	case s.StartCheck: // no claim
+	case s.Section == failover.StartCheck: // no claim
 	case claiming(s.Phase) && !claiming(next.Phase) && next.Why == failover.None:
 		claims.WithLabelValues("won").Inc()
 	case claiming(s.Phase) && !claiming(next.Phase):

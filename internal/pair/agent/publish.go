@@ -32,7 +32,7 @@ func (a *Agent) publishStep(s failover.State, e failover.Event, next failover.St
 		a.log.Warn("a takeover will restart etcd", zap.Stringer("reason", next.Fallback),
 			zap.String("detail", next.Fallback.Meaning()))
 	}
-	if s.Live && !next.Live {
+	if s.Live() && !next.Live() {
 		a.endLiveClaim(&s, &next)
 	}
 	a.saveFencedAsNew(&next)
@@ -73,7 +73,7 @@ func (a *Agent) publishStep(s failover.State, e failover.Event, next failover.St
 // saveFencedAsNew keeps siteInfo.FencedAsNew, until the member has rejoined or the record has
 // ended.
 func (a *Agent) saveFencedAsNew(s *failover.State) {
-	fenced := s.FenceHeld && s.FenceReason == failover.Founded
+	fenced := s.Fence.Why == failover.Founded
 	if !fenced && !s.Whole() && s.RecStatus != failover.Absent {
 		return
 	}

@@ -52,16 +52,16 @@ func TestUnjoinable(t *testing.T) {
 				if want == NamedOther && p == Fenced {
 					want = Overridden // it waits for the one that the record names
 				}
-				if want == Drained && (next.Phase != Fenced || !next.FenceHeld || next.FenceReason != Overridden) {
-					t.Errorf("%s: %s, held %v: a drained member keeps its etcd down", p, next.Phase, next.FenceHeld)
+				if want == Drained && (next.Phase != Fenced || !next.Fence.Held() || next.Fence.Why != Overridden) {
+					t.Errorf("%s: %s, held %v: a drained member keeps its etcd down", p, next.Phase, next.Fence.Held())
 				} else if want == Drained {
-					next.Phase, next.FenceHeld = p, s.FenceHeld
+					next.Phase, next.Fence = p, s.Fence
 				}
 				added := slices.ContainsFunc(acts, func(a Action) bool { return a.Kind == AddLearner })
 				if added != (want == None) || (want != None && (next.Why != want || next.Phase != p)) {
 					t.Errorf("%s: %s/%s, added %v, want %q", p, next.Phase, next.Why, added, want)
 				}
-				if next.FenceHeld != s.FenceHeld {
+				if next.Fence.Held() != s.Fence.Held() {
 					t.Errorf("%s: held changed", p)
 				}
 			}

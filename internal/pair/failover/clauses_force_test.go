@@ -90,7 +90,7 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 		for _, p := range []Phase{Leaderless, Lost, Joining, CatchingUp} {
 			add("not in the list: "+p.String()+", "+r.name, p, with(r.rec), lacks)
 		}
-		add("not in the list: joining, held, "+r.name, Joining, with(r.rec, func(s *State) { s.FenceHeld, s.Locked, s.FenceReason = true, true, Overridden }), lacks)
+		add("not in the list: joining, held, "+r.name, Joining, with(r.rec, func(s *State) { s.Locked, s.Fence.Why = true, Overridden }), lacks)
 		add("learner: "+r.name, CatchingUp, with(r.rec), tickOf(edited(led, func(o *Obs) { o.Learner = true })))
 	}
 
@@ -102,15 +102,15 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 	old := baseData()
 	gone := baseData()
 	gone.Confs = foldSite(idA, []string{url(idA)}, []ConfMember{{ID: 0x99, PeerURLs: []string{url(idA)}}, {ID: idB, PeerURLs: []string{url(idB)}}}, nil, nil)
-	sec := func(s *State) { s.StoppedForOrder = true }
-	heldBy := func(s *State) { s.FenceHeld, s.FenceReason = true, Overridden }
+	sec := func(s *State) { s.Section = OrderedClaim }
+	heldBy := func(s *State) { s.Fence.Why = Overridden }
 	add("section: an order", Deciding, with(order, sec), data(old, None))
 	add("section: an order, removed", Deciding, with(order, sec), data(gone, None))
 	add("section: an order, after one that a new ID was for", Deciding, with(order, sec, func(s *State) { s.NewID = 0xf1 }), data(old, None))
 	add("section: an order, disk full", Deciding, with(order, sec), data(old, DiskFull))
 	add("section: an order that came meanwhile, disk full", Deciding, with(order), data(old, DiskFull))
 	add("section: an order, disk full, held", Deciding, with(order, sec, heldBy), data(old, DiskFull))
-	add("section: begun for an order, eligible by the token", Deciding, func(s *State) { s.StoppedForOrder = true }, data(old, None))
+	add("section: begun for an order, eligible by the token", Deciding, func(s *State) { s.Section = OrderedClaim }, data(old, None))
 	add("section: the same, not for an order", Deciding, nil, data(old, None))
 	add("section: unborn", Deciding, with(unborn, sec), data(gone, None))
 	add("section: unborn, another one's", Deciding, with(unborn, sec, func(s *State) { s.Rec.ClaimNonce = "theirs" }), data(gone, None))
@@ -118,7 +118,7 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 	add("section: won, removed", Claiming, func(s *State) { s.Purpose = ForClaim; renamed(s) }, Event{Kind: Swapped, Outcome: Done})
 	add("section: appended, removed", Appending, renamed, Event{Kind: Appended, Outcome: Done})
 	add("section: not appended, removed", Appending, renamed, Event{Kind: Appended, Outcome: Failed})
-	add("section: looked at again, held", Rechecking, func(s *State) { s.Removed, s.StoppedForOrder = true, true; heldBy(s) }, readOf(mine))
+	add("section: looked at again, held", Rechecking, func(s *State) { s.Removed, s.Section = true, OrderedClaim; heldBy(s) }, readOf(mine))
 	add("section: released, removed", Releasing, func(s *State) { renamed(s); s.Obs.Voters.Count = 2 }, Event{Kind: Released, Outcome: Done})
 
 	// Fenced, and named after all.
@@ -139,9 +139,9 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 	add("fenced, ordered: the read is out, one was fresh before", Fenced, fenced(func(s *State) { s.ArbiterAction, s.ReadUnderLocks = ReadRecord, true }), tickOf(away))
 	add("fenced, ordered: the record was read just now", Fenced, fenced(func(s *State) { s.RecordAge = 0 }), tickOf(away))
 	add("fenced, ordered: the list is due", Fenced, fenced(func(s *State) { s.ListAge = 3 }), tickOf(away))
-	add("fenced, ordered: read", Fenced, func(s *State) { s.FenceReason, s.Why = RolledBack, RolledBack }, readOf(order))
+	add("fenced, ordered: read", Fenced, func(s *State) { s.Fence.Why, s.Why = RolledBack, RolledBack }, readOf(order))
 	add("fenced, ordered: read, overridden before", Fenced, nil, readOf(order))
-	add("fenced, unborn: read", Fenced, func(s *State) { s.FenceReason, s.Why = RolledBack, RolledBack }, readOf(unborn))
+	add("fenced, unborn: read", Fenced, func(s *State) { s.Fence.Why, s.Why = RolledBack, RolledBack }, readOf(unborn))
 	voidOrder := order
 	voidOrder.WholeGeneration, voidOrder.WholeMembers = 4, [2]uint64{idA, idB}
 	add("fenced, a void order: read", Fenced, nil, readOf(voidOrder))

@@ -242,7 +242,7 @@ func fencedClauses(rec editRecord, mine, theirs arbiter.Record) (cs []clause) {
 	due := func(s *State) { s.ListAge = 3 }
 	add("fenced: the survivor's list is due", due, away)
 	add("fenced: a return failed a short while ago", func(s *State) { due(s); s.JoinWait = 2 }, away)
-	add("fenced: a clone", func(s *State) { due(s); s.FenceReason, s.Why = Clone, Clone }, away)
+	add("fenced: a clone", func(s *State) { due(s); s.Fence.Why, s.Why = Clone, Clone }, away)
 	add("fenced: not locked", func(s *State) { due(s); s.Locked = false }, away)
 	add("fenced: not locked, the stop is out", func(s *State) { due(s); s.Locked, s.SiteAction = false, Stop }, away)
 	again := mine
@@ -252,10 +252,10 @@ func fencedClauses(rec editRecord, mine, theirs arbiter.Record) (cs []clause) {
 	add("fenced: named again, not locked", func(s *State) { s.Locked = false }, readOf(again))
 	add("fenced: named again, another action is out", func(s *State) { s.SiteAction = ListMembers }, readOf(again))
 	add("fenced: named again, a claim that it did not make", nil, readOf(recordOf(idA, "forged")))
-	add("fenced: named again, a clone", func(s *State) { s.FenceReason, s.Why = Clone, Clone }, readOf(again))
+	add("fenced: named again, a clone", func(s *State) { s.Fence.Why, s.Why = Clone, Clone }, readOf(again))
 	add("fenced: not readable, named again before", func(s *State) { s.Rec = again }, unread(Unavailable))
 	add("fenced: named again by an older record", func(s *State) { s.HighestGeneration = 9 }, readOf(again))
-	rolled := func(s *State) { s.FenceReason, s.Why = RolledBack, RolledBack }
+	rolled := func(s *State) { s.Fence.Why, s.Why = RolledBack, RolledBack }
 	add("fenced: rolled back, another named", rolled, readOf(theirs))
 	add("fenced: rolled back, the ID 1 named", rolled, rec(theirs, func(r *arbiter.Record) { r.Survivor.ID = 1 }))
 	add("fenced: rolled back, nobody named", rolled, rec(theirs, func(r *arbiter.Record) { r.Survivor.ID = 0 }))

@@ -17,7 +17,7 @@ func rejoinClauses(rec editRecord, list func(func(l *List)) Event, none Obs, min
 		add("list not read: "+p.String()+", no leader there", p, nil, notOK)
 		add("list not read: "+p.String()+", failed", p, nil, failed)
 	}
-	add("list not read: joining, held", Joining, func(s *State) { s.FenceHeld, s.Locked, s.FenceReason = true, true, Overridden }, failed)
+	add("list not read: joining, held", Joining, func(s *State) { s.Locked, s.Fence.Why = true, Overridden }, failed)
 	for _, p := range []Phase{Leaderless, Lost, Joining, CatchingUp, Promoting, Fenced} {
 		add("listed as a voter: "+p.String(), p, func(s *State) { s.NewID, s.LossAge = idC, 50 }, voter)
 		add("listed as a learner: "+p.String(), p, nil, learner)
@@ -25,14 +25,14 @@ func rejoinClauses(rec editRecord, list func(func(l *List)) Event, none Obs, min
 		add("not listed: "+p.String()+", paused", p, func(s *State) { s.Rec = theirs; s.Rec.Pause, s.LossAge, s.RecentLosses = true, 5, 1 }, lacks)
 		add("not listed: "+p.String()+", a return failed a short while ago", p, func(s *State) { s.JoinWait, s.LossAge, s.RecentLosses = 1, 5, 1 }, lacks)
 	}
-	held := func(s *State) { s.FenceHeld, s.Locked, s.FenceReason = true, true, Overridden }
+	held := func(s *State) { s.Locked, s.Fence.Why = true, Overridden }
 	add("not listed: leaderless, named another", Leaderless, func(s *State) { s.Rec, s.HighestGeneration, s.LossAge, s.RecentLosses = theirs, 4, 5, 1 }, lacks)
 	add("listed as a voter: joining, held", Joining, held, voter)
-	add("listed as a voter: lost, with a reason to be fenced", Lost, func(s *State) { s.FenceReason = Overridden }, voter)
+	add("listed as a voter: lost, with a reason to be fenced", Lost, func(s *State) { s.Fence.Why = Overridden }, voter)
 	add("listed as a learner: fenced, not locked", Fenced, func(s *State) { s.Locked = false }, learner)
 	add("not listed: fenced, not locked", Fenced, func(s *State) { s.Locked = false }, lacks)
-	add("not listed: fenced, a clone", Fenced, func(s *State) { s.FenceReason, s.Why = Clone, Clone }, lacks)
-	add("not listed: fenced, not locked, a clone", Fenced, func(s *State) { s.Locked, s.FenceReason, s.Why = false, Clone, Clone }, lacks)
+	add("not listed: fenced, a clone", Fenced, func(s *State) { s.Fence.Why, s.Why = Clone, Clone }, lacks)
+	add("not listed: fenced, not locked, a clone", Fenced, func(s *State) { s.Locked, s.Fence.Why, s.Why = false, Clone, Clone }, lacks)
 	add("not listed: a leftover", Lost, nil, list(func(l *List) { l.Leftover = idC }))
 	add("not listed: another survivor", Lost, nil, list(func(l *List) { l.Voters.IDs[0] = idC }))
 	add("not listed: not confirmed", Lost, func(s *State) { s.Rec.Confirmed.Index = 0 }, lacks)

@@ -74,7 +74,7 @@ func TestKeepsPairDown(t *testing.T) {
 		"it has answered all the time":   {func(s *State) { s.PeerGone = false }, false},
 		"the arbiter is not slow yet":    {func(s *State) { s.SectionTicks = 1 }, false},
 		"the claim is won":               {func(s *State) { s.Phase = Rechecking }, false},
-		"a person has ordered the claim": {func(s *State) { s.StoppedForOrder = true }, false},
+		"a person has ordered the claim": {func(s *State) { s.Section = OrderedClaim }, false},
 	} {
 		s := representative(Claiming)
 		s.Obs.PeerReachable = true

@@ -53,8 +53,8 @@ func leftByDrain(rec arbiter.Record, d Data) bool {
 func removedByRaft(rec arbiter.Record, d Data) bool {
 	e, _ := rec.Newest()
 	t, c := d.Token, d.Confs
-	oneClaim := t.Present && !t.Bad && t.RecordID == rec.ID && t.Generation+1 == rec.Generation &&
-		e.First == rec.Generation && !e.Forced
+	oneClaim := t.isFor(&rec) && t.Generation+1 == rec.Generation && e.First == rec.Generation &&
+		!e.Forced
 	noAppend := rec.Fork.Index != 0 && rec.Fork.Term == rec.ClaimEnd.Term
 	neverAlone := c.Others == 1 && c.Other == rec.Survivor.ID && !(c.AnyAlone && c.Last)
 	return oneClaim && noAppend && neverAlone && d.Committed() < rec.Confirmed.Index

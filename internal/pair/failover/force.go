@@ -40,10 +40,11 @@ func Ordered(rec arbiter.Record, self uint64) bool {
 // lack the append now, they were rolled back, and nobody ordered that. And a token of this
 // generation, applied or not, shows that the pair was whole under the order, which is then void.
 func forceApplies(rec arbiter.Record, d Data) bool {
-	return d.Member != 0 && rec.Survivor.ID == d.Member && forcePending(rec) &&
-		(rec.Fork.Index == 0 || rec.Confirmed.Index == 0 &&
-			(d.Last.Term < rec.Fork.Term || (!d.Confs.Self && d.Committed() < rec.Fork.Index))) &&
-		!holdsToken(rec, d)
+	if d.Member == 0 || rec.Survivor.ID != d.Member || !forcePending(rec) || holdsToken(rec, d) {
+		return false
+	}
+	lacksAppend := d.Last.Term < rec.Fork.Term || !d.Confs.Self && d.Committed() < rec.Fork.Index
+	return rec.Fork.Index == 0 || rec.Confirmed.Index == 0 && lacksAppend
 }
 
 // maxForced is the highest generation whose forced term fits into 63 bits.

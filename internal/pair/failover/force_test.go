@@ -350,8 +350,8 @@ func TestResurrected(t *testing.T) {
 			if got.SiteAction == Sample {
 				got, acts = Step(got, Event{Kind: Sampled, Outcome: Done, Position: entry})
 			}
-			if fenced := got.Phase == Fenced; fenced != (c.why != None) || (fenced && (got.FenceReason != c.why || !got.FenceHeld || len(acts) != 1 || acts[0].Kind != Stop)) {
-				t.Errorf("%s, %s: %s/%s %v", p, c.name, got.Phase, got.FenceReason, acts)
+			if fenced := got.Phase == Fenced; fenced != (c.why != None) || (fenced && (got.Fence.Why != c.why || !got.Fence.Held() || len(acts) != 1 || acts[0].Kind != Stop)) {
+				t.Errorf("%s, %s: %s/%s %v", p, c.name, got.Phase, got.Fence.Why, acts)
 			}
 		}
 	}

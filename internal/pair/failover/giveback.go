@@ -9,18 +9,29 @@ import (
 // giveBack stops an etcd that does not start after this member's claim, to let the other member
 // claim instead (P21). checkGiveBack decides, under the locks.
 func (m *machine) giveBack() bool {
-	s, rec := &m.s, &m.s.Rec
-	if s.P.GiveBackAfter == 0 || s.DownTicks < s.P.GiveBackAfter || s.Obs.Running ||
-		s.Obs.Unsupported ||
-		s.LocalRetryBackoff > 0 || s.RecStatus != Readable ||
-		rec.Confirmed.Index != 0 || rec.WholeGeneration != 0 ||
-		rec.Survivor.ID != m.claimer() || s.LastClaim.Mark == 0 || m.refusal(ToClaim) != None ||
-		!m.emit(Action{Kind: Stop}) {
+	s := &m.s
+	if !s.etcdFailsToStart() || !m.holdsUnconfirmedClaim() || s.LocalRetryBackoff > 0 {
 		return false
 	}
-	s.GivingBack = true
+	if s.Obs.Unsupported || m.refusal(ToClaim) != None || !m.emit(Action{Kind: Stop}) {
+		return false
+	}
+	s.Section = GiveBack
 	m.enter(Stopping)
 	return true
+}
+
+// etcdFailsToStart says whether no etcd has run for so long that none is expected any more.
+func (s *State) etcdFailsToStart() bool {
+	return s.P.GiveBackAfter != 0 && s.DownTicks >= s.P.GiveBackAfter && !s.Obs.Running
+}
+
+// holdsUnconfirmedClaim says whether the record has a claim of this member that directly followed a
+// whole pair, and under which it may never have led.
+func (m *machine) holdsUnconfirmedClaim() bool {
+	s, rec := &m.s, &m.s.Rec
+	own := s.RecStatus == Readable && rec.Survivor.ID == m.claimer() && s.LastClaim.Mark != 0
+	return own && rec.Confirmed.Index == 0 && rec.WholeGeneration == 0
 }
 
 // checkGiveBack decides whether the claim own, which the record shows, may be given back (P21).

@@ -90,7 +90,7 @@ func TestCheckGiveBack(t *testing.T) {
 		d.Confs = Confs{Applied: Voters{Count: 2, IDs: pair}, Others: 1, Other: idB}
 		c.edit(&rec, &d, &own)
 		s := New(testParams, own)
-		s.Phase, s.Locked, s.GivingBack, s.SiteAction = Deciding, true, true, ReadData
+		s.Phase, s.Locked, s.Section, s.SiteAction = Deciding, true, GiveBack, ReadData
 		s.RecStatus, s.RecordKnown, s.Rec, s.HighestGeneration = Readable, true, rec, 3
 		next, _ := Step(s, Event{Kind: DataRead, Outcome: Done, Data: d})
 		if undone := next.Phase == Appending; next.Refused != c.want || undone != (c.want == None) {
@@ -165,6 +165,6 @@ func TestTimeWithoutEtcd(t *testing.T) {
 			s.Obs, s.Rec.Confirmed, s.LastClaim.Mark = obsOf(EtcdUnreachable), arbiter.Position{}, 1
 			s.DownTicks, s.LocalRetryBackoff = s.P.GiveBackAfter, wait
 		}, Event{Kind: Tick})
-		same(t, "the next attempt begins", s.GivingBack, want)
+		same(t, "the next attempt begins", s.Section == GiveBack, want)
 	}
 }

@@ -68,7 +68,7 @@ func TestOrderGuards(t *testing.T) {
 	for _, p := range []Phase{Leaderless, Fenced} {
 		for _, store := range []StoreState{StoreTrusted, StoreProbeFailed} {
 			s := after(p, func(s *State) { s.Rec, s.Obs.Store = orderedRecord(), store }, Event{Kind: Tick})
-			same(t, p.String()+": carried out", s.StoppedForOrder, store == StoreTrusted)
+			same(t, p.String()+": carried out", s.Section == OrderedClaim, store == StoreTrusted)
 		}
 	}
 	s := representative(Claiming)

@@ -131,7 +131,7 @@ func TestLiveClaimEndsFlapping(t *testing.T) {
 // The record is the same as after a restart. Only the right to give the claim back is not kept (P21).
 func TestLiveClaimIsAnOrdinaryOne(t *testing.T) {
 	restart := liveAt(atData)
-	restart.Live = false
+	restart.Section = RestartClaim
 	restart.Locked = true
 	restart.step(Event{Kind: DataRead, Outcome: Done, Data: baseData()})
 	want := restart.actions[0]
@@ -208,7 +208,7 @@ func TestLiveSurprises(t *testing.T) {
 		if r.Phase == Leaderless {
 			r.tick()
 		}
-		if r.Phase != Stopping || !slices.Contains(r.kinds(), Stop) || r.Live || r.Fallback != c.want ||
+		if r.Phase != Stopping || !slices.Contains(r.kinds(), Stop) || r.Live() || r.Fallback != c.want ||
 			r.Data != (Data{}) || r.LastTakeover != (Takeover{}) {
 			t.Errorf("%s: %s/%s, %v, fallback %s; want a stop, and %s", name, r.Phase, r.Why, r.kinds(), r.Fallback, c.want)
 		}
@@ -267,7 +267,7 @@ func TestLostLiveClaimStopsNothing(t *testing.T) {
 	} {
 		r := liveAt(c.moment)
 		c.fail(r)
-		if r.Phase != Leaderless || r.Why != c.want || len(r.actions) > 0 || r.Live || r.Fallback != NoFallback {
+		if r.Phase != Leaderless || r.Why != c.want || len(r.actions) > 0 || r.Live() || r.Fallback != NoFallback {
 			t.Errorf("%s: %s/%s, %v", name, r.Phase, r.Why, r.kinds())
 		}
 		if r.Rec == theirs {
@@ -276,11 +276,11 @@ func TestLostLiveClaimStopsNothing(t *testing.T) {
 		r.P.RecordBusy = 100
 		r.StopStart = r.Obs.StartID // the limit for each start of etcd does not apply
 		for range r.P.MinRun/8 - 1 {
-			if r.tick(); r.Live || r.Why != c.want {
+			if r.tick(); r.Live() || r.Why != c.want {
 				t.Fatalf("%s: no pause: %s/%s", name, r.Phase, r.Why)
 			}
 		}
-		if r.tick(); !r.Live {
+		if r.tick(); !r.Live() {
 			t.Errorf("%s: no live claim after the pause: %s/%s", name, r.Phase, r.Why)
 		}
 	}
@@ -298,7 +298,7 @@ func TestLiveClaimEndsWithALeader(t *testing.T) {
 		r.step(Event{Kind: Tick, Obs: obsOf(EtcdHasLeader)})
 		r.step(reply)
 		acts := slices.ContainsFunc(r.kinds(), func(k ActionKind) bool { return k != ReadRecord })
-		if r.tick(); acts || r.Phase != Leading || r.Live {
+		if r.tick(); acts || r.Phase != Leading || r.Live() {
 			t.Errorf("moment %d: %s, acts: %t", moment, r.Phase, acts)
 		}
 	}
@@ -308,7 +308,7 @@ func TestLiveClaimEndsWithALeader(t *testing.T) {
 func TestOverriddenLiveClaim(t *testing.T) {
 	r := liveAt(atRecheck)
 	r.read(Force(liveClaim, arbiter.Member{ID: idB}, "", "", Stamp{Nonce: "order"}), "3")
-	if r.Phase != Fenced || r.Why != Overridden || r.Live || !slices.Equal(r.kinds(), []ActionKind{Stop}) {
+	if r.Phase != Fenced || r.Why != Overridden || r.Live() || !slices.Equal(r.kinds(), []ActionKind{Stop}) {
 		t.Errorf("%s/%s, %v", r.Phase, r.Why, r.kinds())
 	}
 }

@@ -111,7 +111,7 @@ func (s *site) carry(a Action, e *Event) {
 			e.Outcome, e.Why = Failed, RecordUnavailable
 		case w.put(prevOf(a), a.Record):
 			e.Outcome = Done
-			s.won = s.won || (a.Claim && (s.locked || s.s.Live))
+			s.won = s.won || (a.Claim && (s.locked || s.s.Live()))
 			if c := a.Record.Confirmed.Index; c != 0 && !w.current(s) {
 				w.lineage = w.of(s) // forced, and its append was not needed to lead: it led already
 				w.forget(s)

@@ -17,19 +17,16 @@ type Reload struct {
 // Settled says whether the agent is between two operations: it neither stops etcd nor changes the
 // member list. It may keep etcd down.
 func (s *State) Settled() bool {
-	switch s.Phase {
-	case Stopping, Deciding, Claiming, Appending, Rechecking, Releasing, Joining, Preparing:
+	if s.Phase.awaitsReply() {
 		return false
-	case Fenced:
-		return true
 	}
-	return !s.Locked && s.SiteAction != Restart
+	return s.Phase == Fenced || !s.Locked && s.SiteAction != Restart
 }
 
 // MustEnforce says whether a change of the mode has to wait, because the agent keeps down an etcd
 // that could lead alone. In another mode it would have to let that etcd run (P16).
 func (s *State) MustEnforce(r Reload) bool {
-	return r.NewMode && r.Enforced && s.Phase == Fenced && !s.FenceOptional
+	return r.NewMode && r.Enforced && s.Phase == Fenced && !s.Fence.Optional
 }
 
 // MayReload says whether Reloaded may be called now.
@@ -49,10 +46,10 @@ func (s State) Reloaded(r Reload) (State, []Action) {
 	if r.NewMode {
 		m.s.forgetAttempts()
 	}
-	unwanted := r.NewMode || s.FenceTemporary && s.P.StopOnLoss && !r.Params.StopOnLoss
+	unwanted := r.NewMode || s.Fence.Temporary && s.P.StopOnLoss && !r.Params.StopOnLoss
 	switch {
 	case s.Phase != Fenced || !unwanted:
-	case s.Locked && s.FenceOptional:
+	case s.Locked && s.Fence.Optional:
 		m.allowStart()
 	case r.NewMode: // it never got the locks, as is so for an agent that observes
 		m.s.CriticalSection = CriticalSection{}

@@ -31,8 +31,8 @@ func TestReloadOfAFencedMember(t *testing.T) {
 	stops.StopOnLoss = true
 	serves := testParams
 	serves.StopOnLoss = false
-	onLoss := CriticalSection{Locked: true, FenceHeld: true, FenceTemporary: true, FenceOptional: true}
-	couldLead := CriticalSection{Locked: true, FenceHeld: true, FenceTemporary: true}
+	onLoss := CriticalSection{Locked: true, Fence: Fence{Why: Overridden, Temporary: true, Optional: true}}
+	couldLead := CriticalSection{Locked: true, Fence: Fence{Why: Overridden, Temporary: true}}
 	for name, c := range map[string]struct {
 		section CriticalSection
 		reload  Reload
@@ -44,8 +44,8 @@ func TestReloadOfAFencedMember(t *testing.T) {
 		"could lead, another arbiter": {couldLead, Reload{Params: stops, NewArbiter: true}, "fenced"},
 		"could lead, on-loss serve":   {couldLead, Reload{Params: serves}, "fenced"},
 		"could lead, another mode":    {couldLead, Reload{Params: stops, NewMode: true, Enforced: true}, "pending"},
-		"its stop has failed":         {CriticalSection{FenceHeld: true}, Reload{Params: stops, NewMode: true, Enforced: true}, "pending"},
-		"it has only observed":        {CriticalSection{FenceHeld: true}, Reload{Params: stops, NewMode: true}, "starting"},
+		"its stop has failed":         {CriticalSection{Fence: Fence{Why: Overridden}}, Reload{Params: stops, NewMode: true, Enforced: true}, "pending"},
+		"it has only observed":        {CriticalSection{Fence: Fence{Why: Overridden}}, Reload{Params: stops, NewMode: true}, "starting"},
 	} {
 		s := State{P: stops, Phase: Fenced, CriticalSection: c.section}
 		c.reload.OldTick = 1
@@ -57,8 +57,8 @@ func TestReloadOfAFencedMember(t *testing.T) {
 			if releases := len(actions) == 1 && actions[0].Kind == Release; releases != (got == "releasing") {
 				t.Errorf("%s: %s, with the actions %v", name, got, actions)
 			}
-			if next.FenceHeld != (got == "fenced") {
-				t.Errorf("%s: %s, and FenceHeld is %t", name, got, next.FenceHeld)
+			if next.Fence.Held() != (got == "fenced") {
+				t.Errorf("%s: %s, and FenceHeld is %t", name, got, next.Fence.Held())
 			}
 		}
 		if got != c.want {
@@ -79,7 +79,7 @@ func TestReloadWaitsForOperations(t *testing.T) {
 }
 
 func TestReloadForgetsTheOldArbiter(t *testing.T) {
-	s := State{P: testParams, Phase: Fenced, CriticalSection: CriticalSection{Locked: true, FenceHeld: true}}
+	s := State{P: testParams, Phase: Fenced, CriticalSection: CriticalSection{Locked: true, Fence: Fence{Why: Overridden}}}
 	s.View = View{RecStatus: Readable, RecordKnown: true, Rec: arbiter.Record{ID: "old"}, RecordVersion: arbiter.At("7")}
 	s, _ = s.Reloaded(Reload{Params: testParams, OldTick: 1, NewTick: 1, NewArbiter: true})
 	if s.View != (View{}) {
@@ -103,7 +103,7 @@ func TestNewModeEndsThePausesAfterFailures(t *testing.T) {
 
 func TestMistypedArbiterDoesNotReleaseANewCluster(t *testing.T) {
 	s := State{P: testParams, Phase: Fenced}
-	s.CriticalSection = CriticalSection{Locked: true, FenceHeld: true, FenceReason: Founded}
+	s.CriticalSection = CriticalSection{Locked: true, Fence: Fence{Why: Founded}}
 	s.Obs.Founded = true
 	s.RecordKnown = true
 	for newArbiter, want := range map[bool]Phase{false: Releasing, true: Fenced} {

@@ -206,6 +206,16 @@ var refusals = []Refusal{
 // hasToken says whether this member's token is known and can be read.
 func (v *View) hasToken() bool { return v.TokenKnown && v.Tok.Present && !v.Tok.Bad }
 
+// tokenIsBelow says whether this member's token is known to be the record's, of a lower generation.
+func (v *View) tokenIsBelow(generation uint64) bool {
+	return v.TokenKnown && v.Tok.isFor(&v.Rec) && v.Tok.Generation < generation
+}
+
+// namesOther says whether the record names a survivor that is not this member.
+func (v *View) namesOther() bool {
+	return v.Rec.Survivor.ID != 0 && v.Rec.Survivor.ID != v.Obs.Member
+}
+
 // foreign says whether this member's data are known to be of another cluster than the record.
 func (v *View) foreign() bool { return v.Obs.Cluster != 0 && v.Rec.ClusterID != v.Obs.Cluster }
 
@@ -220,9 +230,8 @@ func (c facts) otherGeneration() bool {
 // nobody has claimed since the pair was whole. The other member's log then holds its own removal,
 // and it cannot claim.
 func (c facts) unclaimed() bool {
-	return c.Rec.Survivor.ID == 0 ||
-		c.Rec.Survivor.ID != c.Obs.Member && c.hasToken() && c.Tok.Generation == c.Rec.Generation &&
-			!c.mayHaveClaimed()
+	wasWhole := c.hasToken() && c.Tok.Generation == c.Rec.Generation
+	return c.Rec.Survivor.ID == 0 || c.namesOther() && wasWhole && !c.mayHaveClaimed()
 }
 
 // mayHaveClaimed says whether this member may be alone by a later claim than the record shows. It
@@ -238,9 +247,10 @@ func (c facts) mayHaveClaimed() bool {
 // record names nobody or itself, or the pair was whole with it in this generation.
 func (c facts) removedByHand() bool {
 	rec := &c.Rec
-	return rec.Survivor.ID == 0 || rec.Survivor.ID == c.Self ||
-		rec.WholeGeneration == rec.Generation && slices.Contains(rec.WholeMembers[:], c.Self) ||
-		c.TokenKnown && c.Tok.Present && c.Tok.RecordID == rec.ID && c.Tok.Generation == rec.Generation
+	byNote := rec.WholeGeneration == rec.Generation && slices.Contains(rec.WholeMembers[:], c.Self)
+	byToken := c.TokenKnown && c.Tok.Present && c.Tok.RecordID == rec.ID &&
+		c.Tok.Generation == rec.Generation
+	return rec.Survivor.ID == 0 || rec.Survivor.ID == c.Self || byNote || byToken
 }
 
 // invited says whether a site without data finds a learner that waits for it, as kubeadm join adds

@@ -113,7 +113,7 @@ func (s *site) check(before, after State, acts []Action) {
 				w.violation("%s sends a message without its own swap in this claim (P31)", s.name)
 			}
 		case Swap:
-			if a.Claim && after.Purpose == ForClaim && !after.Live && (!before.Locked || !s.locked) {
+			if a.Claim && after.Purpose == ForClaim && !after.Live() && (!before.Locked || !s.locked) {
 				w.violation("%s claims without the locks (P7)", s.name)
 			}
 			if a.Claim && after.LastClaim.Nonces[0] != a.Record.ClaimNonce {
@@ -133,7 +133,7 @@ func (s *site) check(before, after State, acts []Action) {
 				w.violation("%s writes a token of a generation that was not just read (P14)", s.name)
 			}
 		case Release:
-			if after.FenceHeld {
+			if after.Fence.Held() {
 				w.violation("%s releases an etcd that has to stay down (P16)", s.name)
 			}
 		}

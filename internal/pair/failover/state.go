@@ -61,170 +61,6 @@ type Params struct {
 	Live bool
 }
 
-// Phase is what an agent is doing. It follows from the member's data, the record and what etcd
-// says, so it need not be stored: only Persistent outlives the process.
-type Phase uint8
-
-// The phases.
-const (
-	Starting   Phase = iota // nothing is known yet
-	Following               // the other member leads
-	Leading                 // this member leads a pair
-	Alone                   // this member leads by itself
-	Leaderless              // no leader: the time until a claim runs
-	Stopping                // for a claim: etcd is being stopped, the locks taken
-	Deciding                // locks held, or a live claim: record, then data are read
-	Claiming                // the swap is in flight, or the record is read for its outcome
-	Appending               // the swap is won, the WAL is being written
-	Rechecking              // the record is read once more
-	Releasing               // the locks are released, etcd starts
-	Fenced                  // locks held, etcd stays down (P10, P16)
-	Lost                    // this member is the loser and waits for the survivor
-	Joining                 // a learner is removed from or added to the survivor's list
-	Preparing               // the local WAL gets the new member ID, under the locks
-	CatchingUp              // a learner of the survivor
-	Promoting               // caught up and compared: to become a voter
-	numPhases
-)
-
-var phaseNames = [numPhases]string{
-	"starting", "following", "leading", "alone", "leaderless", "stopping", "deciding", "claiming",
-	"appending", "rechecking", "releasing", "fenced", "lost", "joining", "preparing",
-	"catching-up", "promoting",
-}
-
-func (p Phase) String() string {
-	if p >= numPhases {
-		return "unknown"
-	}
-	return phaseNames[p]
-}
-
-// MarshalText makes phases readable in JSON.
-func (p Phase) MarshalText() ([]byte, error) { return []byte(p.String()), nil }
-
-// Phases lists all phases.
-func Phases() []Phase {
-	ps := make([]Phase, numPhases)
-	for i := range ps {
-		ps[i] = Phase(i)
-	}
-	return ps
-}
-
-// EtcdState is what the local etcd looks like from outside.
-type EtcdState uint8
-
-// The states of etcd.
-const (
-	EtcdUnknown      EtcdState = iota
-	EtcdUnreachable            // not running, hung, or its peer port is silent
-	EtcdNoLeader               // it says so, or it has not opened its client port for want of a leader
-	EtcdHasLeader              // it has a leader
-	EtcdUnobservable           // it runs, and the agent cannot see whether it has a leader (P22)
-)
-
-// StartState says whether etcd's service manager may start an etcd that does not run (P27).
-type StartState uint8
-
-// The states of the service manager.
-const (
-	StartAllowed   StartState = iota // etcd runs, or may be started at any moment without notice
-	StartStopped                     // etcd was stopped, and its next start will be announced
-	StartAnnounced                   // etcd is about to start, with flags that are not known yet
-)
-
-// StoreState is the result of the probe of the store's compare-and-swap (A1).
-type StoreState uint8
-
-// The states of the store.
-const (
-	StoreTrusted     StoreState = iota // no fault is known
-	StoreNotProbed                     // not probed yet, or the probe could not run
-	StoreProbeFailed                   // it failed the probe
-)
-
-// Reason returns why no member may claim with a store in this state, or None.
-func (s StoreState) Reason() Reason {
-	switch s {
-	case StoreTrusted:
-		return None
-	case StoreNotProbed:
-		return StoreNotTried
-	}
-	return StoreUntrusted
-}
-
-// Obs is the agent's observation of the local etcd and the other member at one tick. Everything in
-// it may be stale. So it decides when a claim is tried, and never whether the data allow it (P20).
-// The tags here and in Params are the fields' released names in a trace.
-type Obs struct {
-	Etcd    EtcdState
-	StartID uint32 `json:"Start"` // changes with every start of etcd (P7)
-	Version uint32 // minor version, major<<16|minor; zero: not known
-
-	Member  uint64 // zero: not known
-	Cluster uint64
-	Leader  uint64
-	Term    uint64
-	Commit  uint64 // zero at a new leader, until an entry of its term is committed (P15)
-	Learner bool   // this member is a learner in its own list
-	Voters  Voters // of its own list; Count zero: not known
-
-	TokenRead bool // Token is known, from the member's own data
-	Token     Token
-
-	// The local etcd's process.
-
-	Running bool `json:"Runs"` // there is one, whether it answers or not
-	// JoinsExisting says that etcd has --initial-cluster-state=existing.
-	JoinsExisting bool       `json:"Joins"`
-	Unsafe        bool       // it runs with a flag that A0 excludes
-	Unsupported   bool       // it is of a version whose files twok must not change
-	LiveTested    bool       // it is of a line on which the live takeover is tested (A4)
-	Restarted     bool       // after a hand-over, somebody has started etcd again (P24)
-	StartState    StartState `json:"Launch"`
-	// PlannedStop says that this etcd is about to be stopped, whether it can hand over or not (P24).
-	PlannedStop bool
-	// NextStartUntested says that etcd's next start is the first with a new program or new settings.
-	NextStartUntested bool `json:"Untried"`
-	// AwaitsRecord says that a lone member's etcd is kept from starting until the record was read
-	// (P16).
-	AwaitsRecord bool `json:"Unjudged"`
-
-	// The local member.
-
-	Blank   bool   // the data directory holds no WAL, and etcd is kept from starting on it
-	Founded bool   // the data never had another member, and hold no token (P23)
-	InUse   bool   // with Founded: it has keys, and is too old or too much written to be new
-	Segment uint64 // number of the newest WAL segment; zero: not known, or the first
-	Alarm   bool   // etcd has the alarm NOSPACE
-	Denied  bool   // etcd's authentication refused the agent, and has not let it in since
-	// OtherAlarm says that etcd last reported another alarm than NOSPACE, or an error.
-	OtherAlarm bool `json:"Corrupt"`
-	// BarringCheck is the name of the preflight check that bars this member. Empty: none.
-	BarringCheck string `json:"Unfit"`
-	// LocalPeerURL is one of this member's own peer URLs. Empty: not known.
-	LocalPeerURL string `json:"PeerURL"`
-	// PeerURLsChanged says that the local member list has peer URLs that this member has left (P28).
-	PeerURLsChanged bool `json:"Moved"`
-
-	// The other member.
-
-	Contact bool // it has answered since the last tick
-	Stalled bool // its peer port is silent, and no linearizable read has succeeded since (P26)
-
-	PeerReachable bool   `json:"Peer"`         // its peer port answers
-	PeerID        uint64 `json:"Other"`        // as last known
-	PeerVersion   uint32 `json:"OtherVersion"` // of its etcd, like Version; as last known
-
-	// The arbiter.
-
-	Store StoreState
-	// ArbiterDelay is how many ticks a slow arbiter adds to the head start (P20).
-	ArbiterDelay uint32 `json:"Lag"`
-}
-
 // RecordStatus is the outcome of reading the record.
 type RecordStatus uint8
 
@@ -495,43 +331,62 @@ type StopLimits struct {
 	StopVer arbiter.Version
 }
 
+// Section is the purpose of a critical section that reads record and data, and decides on them.
+type Section uint8
+
+// The purposes.
+const (
+	// RestartClaim is a claim for which etcd is stopped (P7).
+	RestartClaim Section = iota
+	// LiveClaim is a claim beside the running etcd, without the locks (P30).
+	LiveClaim
+	// OrderedClaim has not waited for claim-after. So only a forced claim may follow, and none if the
+	// order turns out to be void (P18).
+	OrderedClaim
+	// GiveBack gives this member's claim back (P21).
+	GiveBack
+	// StartCheck checks a lone member's data against the record before its etcd starts (P16). No claim
+	// follows, and a failure lets etcd start.
+	StartCheck
+)
+
+// Live says whether a claim is under way beside the running etcd.
+func (s *State) Live() bool { return s.Section == LiveClaim }
+
+// Fence says why the agent keeps etcd down. The zero value means that it does not.
+type Fence struct {
+	// Why is kept apart from State.Why, which changes with each phase. A fenced member may rejoin only
+	// while it is Overridden.
+	Why Reason
+	// Temporary says that the fence was set after a confirmed loss, so that clients move to the
+	// survivor (P25), or because etcd is stopped or about to start (P27).
+	Temporary bool
+	// Optional says that the fenced data cannot lead alone, so safety does not need the locks. They are
+	// then released when a person stops etcd or the settings change (P27, P29).
+	Optional bool
+}
+
+// Held says whether the member is fenced.
+func (f Fence) Held() bool { return f.Why != None }
+
 // CriticalSection describes the time in which the agent holds the locks of the data directory, or
 // is about to, so that etcd cannot run. A live claim is a critical section without locks.
 type CriticalSection struct {
-	// Live says that a claim is under way beside the running etcd. Locked is false then (P30).
-	Live bool
+	// Section is what the critical section is for, from Stopping to Rechecking.
+	Section Section
 	// Candidate is the ID in whose name a live claim has asked for the vote. It is new for each claim,
 	// so a WAL with this vote belongs to the etcd that got the message (P31).
 	Candidate uint64
 	// Locked says that the locks are held: from a Stop that succeeded until a Release that did.
 	Locked bool
-	// FenceHeld says that the member is fenced. It outlasts the phase Fenced: if a rejoin or a forced
-	// claim fails, the agent goes back there and does not release the locks (P16).
-	FenceHeld bool
-	// FenceReason is the reason for FenceHeld, kept apart because Why changes with each phase. A
-	// fenced member may rejoin only while it is Overridden.
-	FenceReason Reason
-	// FenceTemporary says that the fence was set after a confirmed loss, so that clients move to the
-	// survivor (P25), or because etcd is stopped or about to start (P27). It has a meaning only with
-	// FenceHeld.
-	FenceTemporary bool
-	// FenceOptional says that the fenced data cannot lead alone, so safety does not need the locks.
-	// They are then released when a person stops etcd or the settings change (P27, P29). It has a
-	// meaning only with FenceHeld.
-	FenceOptional bool
+	// Fence outlasts the phase Fenced: if a rejoin or a forced claim fails, the agent goes back there
+	// and does not release the locks (P16).
+	Fence Fence
 	// Forced says that the claim under way carries out an order, so its append must be atomic (P18).
 	Forced bool
-	// StoppedForOrder says that etcd was stopped for an order, without waiting for claim-after. So
-	// only a forced claim may follow, and none if the order turns out to be void (P18).
-	StoppedForOrder bool
 	// Data is the data directory as read under these locks. The claim is decided on it and the append
 	// is computed from it. It is cleared when the locks are released.
 	Data Data
-	// GivingBack says that the locks were taken to give this member's claim back (P21).
-	GivingBack bool
-	// StartCheck says that the locks were taken to check a lone member's data against the record
-	// before its etcd starts (P16). No claim follows, and a failure lets etcd start.
-	StartCheck bool
 	// Retried says that this claim has repeated a call to the arbiter. The first retry is always made,
 	// and further ones only on conditions: see retryCall.
 	Retried bool

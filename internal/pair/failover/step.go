@@ -75,12 +75,11 @@ func (s *State) recordCurrent() bool { return s.RecStatus == Readable && !s.reco
 // tick takes in the agent's observation, and does what is due in the resulting phase.
 func (m *machine) tick() {
 	m.advanceTimers()
-	switch m.s.Phase {
-	case Stopping, Deciding, Claiming, Appending, Rechecking, Releasing, Joining, Preparing:
-		// Each of these waits for one reply, which always comes.
+	if m.s.Phase.awaitsReply() {
 		m.resumeCriticalSection()
 		return
-	case Fenced:
+	}
+	if m.s.Phase == Fenced {
 		m.stepFenced()
 		return
 	}
@@ -206,7 +205,7 @@ func (m *machine) advanceTimers() {
 // updatePhase derives the phase from what etcd says and from the record.
 func (m *machine) updatePhase() {
 	s, o := &m.s, m.s.Obs
-	rejoining := s.Phase == CatchingUp || s.Phase == Promoting
+	rejoining := s.Phase.isLearner()
 	next := s.Phase
 	switch {
 	case o.Etcd == EtcdUnknown:
@@ -233,36 +232,9 @@ func (m *machine) updatePhase() {
 	default:
 		next = Leaderless
 	}
-	if next == s.Phase {
-		return
+	if next != s.Phase {
+		m.enter(next)
 	}
-	if next == Following || next == Leading || next == Alone {
-		s.Removed = false
-		s.NewID = 0
-		s.HashesEqual = false
-		s.List = List{}
-		s.Promoted = false
-		// The next outage begins without a back-off (P7).
-		s.StopBackoffExponent = 0
-		s.StopWait = 0
-		s.Refused = None
-		s.Fallback = NoFallback
-		// A note is due at once, and the token's renewal counts from here.
-		s.ReadForToken = false
-		s.NoteAge = s.P.ConfirmInterval
-		s.TokenWaitReads = 0
-		s.TokenAge = 0
-		if !s.TokenWritten {
-			s.TokenAge = s.P.TokenRenewAfter / 6 // the first renewal is due at once
-		}
-		s.TokenAt = 0
-		s.TokenSeg = 0
-		if rejoining {
-			s.LossAge = 0 // a rejoin ends here
-		}
-		m.leaderRegained = true
-	}
-	m.enter(next)
 }
 
 // isVoterAgain says whether this member's token is of the record's generation and names it. Tokens
@@ -270,30 +242,6 @@ func (m *machine) updatePhase() {
 func (m *machine) isVoterAgain() bool {
 	t := m.s.Tok
 	return m.s.hasToken() && t.Generation >= m.s.Rec.Generation && t.Other(m.self()) != 0
-}
-
-// enter changes the phase and resets Why, so a caller sets Why afterwards.
-func (m *machine) enter(p Phase) {
-	s := &m.s
-	if p == Lost && s.Phase != Lost && s.Phase != Joining && s.Phase != Preparing &&
-		s.Phase != CatchingUp && s.Phase != Promoting {
-		// This is a loss, and frequent losses delay the promotion (F35). Two cases do not count. One is a
-		// drain. The other is a member that was just promoted: the survivor lists it as a voter, and its
-		// own token does not name it yet.
-		switch {
-		case s.List.Self == ListedVoter && s.Tok.Other(m.self()) == 0:
-		case s.LossAge >= s.P.HoldWindow:
-			s.RecentLosses = 0
-		case s.Rec.Leaving == 0:
-			s.RecentLosses = min(s.RecentLosses+1, 32)
-		}
-	}
-	if p != Claiming { // the retries of one claim span Deciding and Claiming
-		s.SectionTicks = 0
-		s.Retried = false
-	}
-	s.Phase = p
-	s.Why = None
 }
 
 // isLoser says whether the record or the survivor's member list shows that this member lost (P12).
@@ -305,9 +253,8 @@ func (m *machine) isLoser() bool {
 	if s.Removed {
 		return true
 	}
-	rec := s.Rec
-	return s.RecordKnown && rec.Survivor.ID != 0 && m.self() != 0 && rec.Survivor.ID != m.self() &&
-		s.TokenKnown && s.Tok.Generation < rec.Era()
+	lostTo := s.RecordKnown && m.self() != 0 && s.namesOther()
+	return lostTo && s.TokenKnown && s.Tok.Generation < s.Rec.Era()
 }
 
 // pollRecord reads the record if the last attempt is interval ticks ago, or the agent asks for it.
@@ -347,7 +294,7 @@ func (m *machine) onRecordRead() {
 	case Leading:
 		m.stepLeading()
 	}
-	if e.PauseOver && !s.Locked && !s.Live {
+	if e.PauseOver && !s.Locked && !s.Live() {
 		m.swap(ForFlags, Resume(s.Rec, e.Stamp))
 	}
 }
@@ -446,7 +393,7 @@ func (m *machine) swap(p Purpose, next arbiter.Record) bool {
 		if p == ForClaim {
 			a.Own.Applied = m.s.Data.Applied
 		}
-		if m.s.Live {
+		if m.s.Live() {
 			a.Own.Mark = 0 // so it is never given back: a message may arrive after that (P21)
 		}
 	}

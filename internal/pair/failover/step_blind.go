@@ -9,9 +9,7 @@ func (m *machine) stepBlind() bool {
 	if s.Obs.Etcd != EtcdUnobservable {
 		return false
 	}
-	switch s.Phase {
-	case Starting, Following, Leading, Alone:
-	default:
+	if s.Phase != Starting && !s.Phase.HasLeader() {
 		return false // the other phases need no leader, and the refusals forbid a claim
 	}
 	if s.Phase == Alone && m.fenceIfOverridden() {

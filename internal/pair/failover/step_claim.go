@@ -177,8 +177,9 @@ func (m *machine) restartAfterPartition() bool {
 	if o.PeerID < o.Member {
 		wait += p.RestartStagger
 	}
-	if m.refusal(ToRestart) != None || !s.PeerGone || s.RestartedAfterHeal || s.PeerBack < wait ||
-		o.Etcd != EtcdNoLeader || o.PeerID == 0 || o.Member == 0 {
+	healed := s.PeerGone && s.PeerBack >= wait && !s.RestartedAfterHeal
+	known := o.Etcd == EtcdNoLeader && o.PeerID != 0 && o.Member != 0
+	if !healed || !known || m.refusal(ToRestart) != None {
 		return false
 	}
 	if !m.emit(Action{Kind: Restart}) {
@@ -224,7 +225,7 @@ func (m *machine) onRecordDeciding() {
 	case s.RecStatus != Readable:
 		m.abortSection(s.RecStatus.Reason())
 	default:
-		m.emit(Action{Kind: ReadData, Index: s.Rec.Confirmed.Index, Live: s.Live})
+		m.emit(Action{Kind: ReadData, Index: s.Rec.Confirmed.Index, Live: s.Live()})
 	}
 }
 
@@ -253,15 +254,14 @@ func (m *machine) onDataRead() {
 func (m *machine) decideClaim() {
 	s := &m.s
 	rec := s.Rec
-	if s.GivingBack {
+	switch {
+	case s.Section == GiveBack:
 		m.undo()
 		return
-	}
-	if s.StartCheck {
+	case s.Section == StartCheck:
 		m.finishStartCheck()
 		return
-	}
-	if s.Live && m.unreadableLive() {
+	case s.Live() && m.unreadableLive():
 		m.fallBack(FallbackData)
 		return
 	}
@@ -269,7 +269,7 @@ func (m *machine) decideClaim() {
 		rec.Survivor.ID = s.Data.Member
 	}
 	ground, r := Eligible(rec, s.Data, s.HighestGeneration)
-	if r == None && s.StoppedForOrder && ground != ByForce {
+	if r == None && s.Section == OrderedClaim && ground != ByForce {
 		r = NoLeader // the order is void by now
 	}
 	if r != None {
@@ -284,7 +284,12 @@ func (m *machine) decideClaim() {
 		m.abortSection(DiskFull)
 		return
 	}
-	if s.Live && !m.staysLive(ground) {
+	if s.Live() && s.Obs.Etcd == EtcdHasLeader {
+		m.endLive(NoLeader)
+		return
+	}
+	if why := s.whyNotLive(ground); s.Live() && why != NoFallback {
+		m.fallBack(why)
 		return
 	}
 	why := "no leader"
@@ -316,8 +321,10 @@ func (m *machine) decideClaim() {
 // cannot notice that the partition has healed. So only the first retry is unconditional (P7).
 func (m *machine) retryCall() bool {
 	s := &m.s
-	if s.P.RetryFor == 0 || s.StartCheck || s.Retried && (s.Obs.PeerReachable ||
-		s.SectionTicks >= s.P.RetryFor) {
+	if s.P.RetryFor == 0 || s.Section == StartCheck {
+		return false
+	}
+	if s.Retried && (s.Obs.PeerReachable || s.SectionTicks >= s.P.RetryFor) {
 		return false
 	}
 	s.Retried = true
@@ -373,7 +380,7 @@ func (m *machine) startAppend() {
 	s := &m.s
 	// The record has had this generation (P17).
 	s.HighestGeneration = max(s.HighestGeneration, s.LastClaim.Generation)
-	if s.Live {
+	if s.Live() {
 		m.sendVote()
 		return
 	}
@@ -413,13 +420,13 @@ func (m *machine) onRecordRechecking() {
 		overridden = m.whyOverridden()
 	}
 	switch {
-	case overridden != None && s.Live:
+	case overridden != None && s.Live():
 		s.forgetLive()
 		m.fence(overridden)
 	case overridden != None:
 		m.enter(Fenced)
 		m.keepDown(overridden)
-	case s.Live:
+	case s.Live():
 		m.sendCommit()
 	default:
 		m.completeClaim()
@@ -431,7 +438,7 @@ func (m *machine) onRecordRechecking() {
 // completeClaim ends the outage, whose append is complete.
 func (m *machine) completeClaim() {
 	s := &m.s
-	s.LastTakeover = Takeover{Generation: s.LastClaim.Generation, Live: s.Live, Fallback: s.Fallback}
+	s.LastTakeover = Takeover{Generation: s.LastClaim.Generation, Live: s.Live(), Fallback: s.Fallback}
 	s.NoLeader = 0
 	s.PeerLost = 0
 	s.PeerBack = 0
@@ -440,9 +447,7 @@ func (m *machine) completeClaim() {
 	s.Refused = None
 	s.WasLeader = false
 	s.Removed = false
-	s.FenceHeld = false
-	s.FenceReason = None
-	s.StoppedForOrder = false
+	s.Fence = Fence{}
 }
 
 // whyOverridden returns why the record no longer lets this member lead alone, or None. It names
@@ -473,11 +478,11 @@ func (m *machine) claimer() uint64 {
 // again at once. The next stop waits for an exponential back-off with jitter (P7).
 func (m *machine) abortSection(why Reason) {
 	s := &m.s
-	if s.StartCheck {
+	if s.Section == StartCheck {
 		m.allowStart() // a record that cannot be read does not keep a true survivor down
 		return
 	}
-	if s.Live { // nobody was disturbed, so the pause is short and does not grow (P30)
+	if s.Live() { // nobody was disturbed, so the pause is short and does not grow (P30)
 		s.StopWait = max(s.P.MinRun/8, 1)
 		s.Refused = why
 		m.endLive(why)
@@ -494,12 +499,10 @@ func (m *machine) abortSection(why Reason) {
 		s.StopBackoffExponent = min(s.StopBackoffExponent+1, 16)
 	}
 	s.NewID = 0
-	if s.StoppedForOrder || s.FenceHeld || s.GivingBack || m.hasOrder() {
+	if s.Section != RestartClaim || s.Fence.Held() || m.hasOrder() {
 		s.LocalRetryBackoff = s.StopWait // unlike StopWait, it counts while etcd is down
 	}
-	s.StoppedForOrder = false
-	s.GivingBack = false
-	if s.FenceHeld { // etcd was down before, and stays so (P16)
+	if s.Fence.Held() { // etcd was down before, and stays so (P16)
 		m.enter(Fenced)
 		s.Why = why
 		return

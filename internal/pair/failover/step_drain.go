@@ -50,27 +50,34 @@ func (m *machine) drain() bool {
 func (m *machine) drainedReplaced() bool {
 	s, rec := &m.s, &m.s.Rec
 	other := s.Obs.Voters.other(rec.Survivor.ID)
-	return s.recordCurrent() && rec.Drain && rec.Confirmed.Index != 0 && rec.Leaving != 0 &&
-		other != 0 && other != rec.Leaving
+	drained := s.recordCurrent() && rec.Drain && rec.Confirmed.Index != 0 && rec.Leaving != 0
+	return drained && other != 0 && other != rec.Leaving
 }
 
 // drainRequested says whether the record asks this member to continue without the other one, which
 // is still a voter. A member that is about to stop only finishes a drain that it has claimed (P24).
 func (m *machine) drainRequested() bool {
 	s, rec := &m.s, &m.s.Rec
-	return s.recordCurrent() && rec.Leaving != 0 && rec.Leaving == s.Obs.Voters.other(m.self()) &&
-		(!rec.Drain && !s.Obs.PlannedStop || rec.Drain && rec.Survivor.ID == m.self())
+	if !s.recordCurrent() || rec.Leaving == 0 || rec.Leaving != s.Obs.Voters.other(m.self()) {
+		return false
+	}
+	if rec.Drain {
+		return rec.Survivor.ID == m.self()
+	}
+	return !s.Obs.PlannedStop
 }
 
 // claimForDrain makes the claim of a drain, as of an entry that the pair has just committed.
 func (m *machine) claimForDrain() {
 	s := &m.s
-	if m.e.Outcome == Done && s.Phase == Leading && s.Why == None && m.drainRequested() &&
-		m.swap(ForUnlockedClaim, DrainClaim(s.Rec, arbiter.Member{ID: m.self()}, m.e.Position,
-			m.e.Stamp)) {
-		return
+	sent := false
+	if m.e.Outcome == Done && s.Phase == Leading && s.Why == None && m.drainRequested() {
+		me := arbiter.Member{ID: m.self()}
+		sent = m.swap(ForUnlockedClaim, DrainClaim(s.Rec, me, m.e.Position, m.e.Stamp))
 	}
-	s.EtcdWriteBackoff = s.P.ListInterval
+	if !sent {
+		s.EtcdWriteBackoff = s.P.ListInterval
+	}
 }
 
 // endHandOver clears the drain flag when the member that handed over was started again, and says

@@ -62,7 +62,7 @@ func (m *machine) runOrder() bool {
 			s.Why = RateLimited
 		}
 	case m.emit(Action{Kind: Stop}):
-		s.StoppedForOrder = true
+		s.Section = OrderedClaim
 		s.StopStart = s.Obs.StartID
 		s.StopVer = s.RecordVersion
 		m.enter(Stopping)

@@ -69,8 +69,8 @@ func (m *machine) fenceIfSuperseded() bool {
 // Or the pair lacks the survivor, because somebody added a third member at the overridden site.
 func (m *machine) superseded() (why Reason, maybeCopy bool) {
 	s, o, rec := &m.s, &m.s.Obs, &m.s.Rec
-	if !s.recordCurrent() || o.Etcd != EtcdHasLeader || o.Voters.Count != 2 || !o.TokenRead ||
-		rec.Survivor.ID == 0 {
+	seesPair := o.Etcd == EtcdHasLeader && o.Voters.Count == 2 && o.TokenRead
+	if !seesPair || !s.recordCurrent() || rec.Survivor.ID == 0 {
 		return None, false
 	}
 	t := o.Token
@@ -121,7 +121,7 @@ func (m *machine) checkDiskCopy() {
 // Whole says whether this agent sees a pair with a leader whose token matches
 // the record: the state in which nothing is left to do.
 func (s *State) Whole() bool {
-	return (s.Phase == Following || s.Phase == Leading) && s.Why == None
+	return s.Phase.InPair() && s.Why == None
 }
 
 // Armed says whether this member could claim now if its leader went away; if not, why.
@@ -162,8 +162,8 @@ func (m *machine) stepLeading() {
 	suspended := Suspended(s.Rec)
 	switch s.Why {
 	case RecordMissing:
-		if o.TokenRead && !o.Token.Present && o.Voters.Count == 2 && o.Voters.Learners == 0 &&
-			m.e.RecordID != "" && s.RecordAge == 0 {
+		newPair := o.TokenRead && !o.Token.Present && o.Voters.Count == 2 && o.Voters.Learners == 0
+		if newPair && m.e.RecordID != "" && s.RecordAge == 0 {
 			m.swap(ForCreate, Create(m.e.RecordID, o.Cluster, m.e.Stamp))
 		}
 	case TokenMissing, TokenBad, TokenPending, TokenMisnamed, TokenLate:
@@ -212,9 +212,10 @@ func (m *machine) renewToken() {
 // token always has a generation that was just read (P14).
 func (m *machine) writeToken() {
 	s, o := &m.s, m.s.Obs
-	if !o.TokenRead || o.Voters.Learners > 0 || m.refusal(ToWriteToken) != None ||
-		s.EtcdWriteBackoff > 0 ||
-		s.SiteAction != NoAction {
+	if !o.TokenRead || o.Voters.Learners > 0 || m.refusal(ToWriteToken) != None {
+		return
+	}
+	if s.EtcdWriteBackoff > 0 || s.SiteAction != NoAction {
 		return
 	}
 	if m.e.Kind == RecordRead && s.ReadForToken {
@@ -279,219 +280,5 @@ func (m *machine) discardOldWALs() {
 	if s.Why == None && s.DiscardedAt != s.Rec.Generation &&
 		s.Rec.WholeGeneration == s.Rec.Generation {
 		m.emit(Action{Kind: DiscardOldWALs})
-	}
-}
-
-// stepAlone polls the record while this member leads alone. The reply, in onRecordAlone, confirms
-// the claim or fences the member.
-func (m *machine) stepAlone() {
-	s := &m.s
-	if m.fenceIfFounded() || m.fenceIfOverridden() {
-		return
-	}
-	if s.Why == EtcdUnseen || s.Why == EtcdAuth {
-		s.Why = None
-	}
-	switch {
-	case s.RecStatus == Unread:
-		m.pollRecord(0)
-	case s.RecStatus != Readable || s.Rec.Confirmed.Index == 0: // the loser waits for the confirmation
-		m.pollRecord(s.P.RecordBusy)
-	default:
-		m.pollRecord(s.P.RecordAlone)
-	}
-	switch {
-	case s.RecStatus != Readable:
-		s.Why = s.RecStatus.Reason()
-	case s.Why == None && (s.Obs.Alarm || s.Obs.OtherAlarm):
-		s.Why = EtcdAlarm
-	case s.Why == None:
-		s.Why = s.Obs.Store.Reason()
-	}
-}
-
-// fenceIfOverridden fences a member that leads alone although an earlier read showed that the
-// record names another one, and says whether it did. It does not wait for the arbiter to answer
-// again (P16). It makes the same exceptions as onRecordAlone.
-func (m *machine) fenceIfOverridden() bool {
-	s, o, rec := &m.s, m.s.Obs, &m.s.Rec
-	// As it was last seen.
-	lone := o.Etcd == EtcdHasLeader && o.Voters.Count == 1 || o.Etcd == EtcdUnobservable
-	if !s.recordCurrent() || !lone || rec.ClusterID != o.Cluster ||
-		rec.Survivor.ID == 0 || rec.Survivor.ID == o.Member || !s.hasToken() ||
-		s.Tok.RecordID != rec.ID || s.Tok.Generation >= rec.Generation {
-		return false
-	}
-	m.fence(Overridden)
-	return true
-}
-
-// tokenWaitReads is for how many reads of the record a lone member waits for its own token.
-const tokenWaitReads = 3
-
-// onRecordAlone evaluates the record for a member that leads alone: it reasserts a rolled-back
-// claim, fences an overridden member, or begins a confirmation (P10, P16, P17).
-func (m *machine) onRecordAlone() {
-	s, o, rec := &m.s, m.s.Obs, &m.s.Rec
-	if s.RecStatus != Readable || o.Etcd != EtcdHasLeader || o.Voters.Count != 1 ||
-		m.fenceIfFounded() {
-		return
-	}
-	s.Why = s.SwapWhy
-	switch why := m.refusal(ToServeAlone); {
-	case why == RecordOld && s.LastClaim.RecordID == rec.ID &&
-		s.LastClaim.Generation >= s.HighestGeneration &&
-		s.LastClaim.Fork.Index != 0:
-		// The store was rolled back, and the highest generation was this member's own: say so in
-		// the store itself (P17).
-		s.Why = why
-		m.reassert()
-	case why != None:
-		s.Why = why
-	case rec.Survivor.ID != o.Member && !s.TokenKnown && s.TokenWaitReads < tokenWaitReads:
-		// The agent has just started. The token may yet show that nobody has claimed.
-		s.TokenWaitReads++
-		s.Why = NamedOther
-	case m.hasOrder():
-		// An order is carried out although this member leads, because the other member may have led by
-		// another order in between (P18).
-		m.runOrder()
-	case m.whyOverridden() != None:
-		m.fence(m.whyOverridden())
-	case (rec.Confirmed.Index == 0 || m.noteDue()) && s.SwapWait == 0:
-		m.emit(Action{Kind: Sample})
-	}
-}
-
-// onSampled uses the position of an entry that was just committed. In a pair that is for a drain's
-// claim or the check for a copy of a disk, and alone it is for the confirmation.
-func (m *machine) onSampled() {
-	s := &m.s
-	if s.Phase == Following || s.Phase == Leading {
-		if s.Rec.Leaving != 0 && !s.Rec.Drain {
-			m.claimForDrain()
-		} else {
-			m.checkDiskCopy()
-		}
-		return
-	}
-	rec := s.Rec
-	if m.e.Outcome != Done || s.Phase != Alone || rec.Survivor.ID != m.self() || s.recordOld() {
-		return
-	}
-	if m.hasOrder() || m.forcedUnconfirmed() && m.e.Position.Term < rec.Fork.Term {
-		// An order came meanwhile, or the forced claim has no append and this member still leads in an
-		// old term. In both cases the claim is made again (P18).
-		m.runOrder()
-		return
-	}
-	if m.rolledBackAlone() {
-		m.fence(RolledBack)
-		return
-	}
-	m.swap(ForConfirm, Confirm(rec, m.e.Position, m.e.Stamp))
-}
-
-// rolledBackAlone says whether the lone leader's data lack something that the record proves. The
-// sample was taken after the record was read, so the data held all of this once: the index that
-// this survivor confirmed (P10), the commit mark of this generation (P15), and, if the pair was
-// whole in this generation, its token (P14). The last two are lacking when the disk is a copy from
-// the time when this member was alone before.
-func (m *machine) rolledBackAlone() bool {
-	rec := &m.s.Rec
-	at := m.e.Position.Index
-	t := m.e.Token
-	return at < rec.Confirmed.Index ||
-		rec.MarkGeneration == rec.Generation && at < rec.MarkIndex ||
-		rec.WholeGeneration == rec.Generation && t.Present && !t.Bad && t.RecordID == rec.ID &&
-			t.Generation < rec.Generation
-}
-
-// reassert claims above the highest generation seen, after the store was rolled back (P17).
-func (m *machine) reassert() {
-	s := &m.s
-	me := s.Rec.Survivor
-	if me.ID != m.self() {
-		me.ID = m.self()
-		me.Name = ""
-	}
-	m.swap(ForUnlockedClaim, reasserted(s.Rec, s.LastClaim, s.HighestGeneration, me, m.e.Stamp))
-}
-
-// fence stops etcd and keeps it down (P10, P16).
-func (m *machine) fence(why Reason) {
-	m.enter(Fenced)
-	m.keepDown(why)
-	m.emit(Action{Kind: Stop})
-}
-
-// keepDown marks the member as fenced, with locks that safety needs.
-func (m *machine) keepDown(why Reason) {
-	m.s.Why = why
-	m.s.FenceHeld = true
-	m.s.FenceReason = why
-	m.s.FenceTemporary = false
-	m.s.FenceOptional = false
-}
-
-// stepFenced keeps etcd down until this member may rejoin as a loser, or the record names it again.
-func (m *machine) stepFenced() {
-	s := &m.s
-	if m.unlockIfHalted() {
-		return
-	}
-	if s.foundedInUse() && s.Locked && s.SiteAction == NoAction { // it grew during the stop (P23)
-		m.allowStart()
-		return
-	}
-	if !s.Locked {
-		m.emit(Action{Kind: Stop})
-	}
-	m.pollRecord(s.P.RecordBusy)
-	if (m.hasOrder() || m.mustRepeatAppend()) && s.Locked && s.SiteAction == NoAction &&
-		s.LocalRetryBackoff == 0 &&
-		m.refusal(ToRunOrder) == None {
-		// An operator's forced claim names this member after all (P18), or its own one failed.
-		s.StoppedForOrder = m.hasOrder()
-		m.enter(Deciding)
-		s.ReadUnderLocks = m.emit(Action{Kind: ReadRecord})
-		return
-	}
-	if s.Locked && s.FenceReason == Overridden && s.ListAge >= s.P.ListInterval && s.JoinWait == 0 {
-		m.pollList()
-	}
-}
-
-// onRecordFenced evaluates the record for a fenced member. It may now allow a rejoin, or lift the
-// fence.
-func (m *machine) onRecordFenced() {
-	s := &m.s
-	// A record that was never read in this store has not ended: its URL may be mistyped (P29).
-	ended := s.Obs.Founded && s.RecordKnown && s.RecStatus == Absent
-	if ended && s.Locked && s.SiteAction == NoAction {
-		m.allowStart() // a person has ended the old pair's record, and wants the new cluster (P23)
-		return
-	}
-	if !s.recordCurrent() {
-		return
-	}
-	switch {
-	case m.hasOrder(), m.mustRepeatAppend(): // stepFenced does that at the next tick
-	case s.Rec.Survivor.ID != 0 && s.Rec.Survivor.ID != m.claimer():
-		// Also after a clone or a rollback: somebody else leads by now.
-		if s.FenceReason != Overridden {
-			s.FenceReason = Overridden
-			s.Why = m.waitingReason()
-		}
-		if s.Why == Drained && s.Rec.Confirmed.Index != 0 {
-			m.endHandOver() // now, because reads may keep the arbiter's slot busy at every other time
-		}
-	case s.FenceReason == Overridden && s.Locked && s.SiteAction == NoAction &&
-		m.whyOverridden() == None:
-		// The record names this member again.
-		s.FenceHeld = false
-		s.FenceReason = None
-		m.emit(Action{Kind: Release})
-		m.enter(Releasing)
 	}
 }

@@ -22,7 +22,7 @@ func (m *machine) beginLive() bool {
 		s.Why = NoLeader
 		return true
 	}
-	s.Live = true
+	s.Section = LiveClaim
 	m.enter(Deciding)
 	s.ReadUnderLocks = m.emit(Action{Kind: ReadRecord})
 	return true
@@ -35,20 +35,17 @@ func (m *machine) unreadableLive() bool {
 	return d.Problem != None || contradictory(*d) || d.Member != m.self()
 }
 
-// staysLive says whether a claim that the data allow goes on as a live one, and ends it if not.
-func (m *machine) staysLive(ground Ground) bool {
-	s := &m.s
+// whyNotLive returns why a claim that the data allow has to restart etcd, or NoFallback.
+func (s *State) whyNotLive(ground Ground) Fallback {
 	switch {
-	case s.Obs.Etcd == EtcdHasLeader:
-		m.endLive(NoLeader)
 	case s.Obs.Voters.Count == 0: // it may be dead, and only a claim with a restart can be given back
-		m.fallBack(FallbackSilent)
+		return FallbackSilent
 	case ground == ByForce:
-		m.fallBack(FallbackForced)
+		return FallbackForced
 	case s.Data.Confs.AnyAlone || s.Data.Confs.Remove[1] != 0: // the append is not just one removal
-		m.fallBack(FallbackMembers)
+		return FallbackMembers
 	}
-	return s.Live
+	return NoFallback
 }
 
 // fallBack ends a live claim. If a claim is still due at the next tick, it restarts etcd.
@@ -84,7 +81,7 @@ func (m *machine) sendCommit() {
 // onMessageSaved goes on to the next step if etcd has saved exactly what a message asked for.
 func (m *machine) onMessageSaved(message ActionKind) {
 	s, saved := &m.s, m.e.Raft
-	if !s.Live || s.Phase != Appending {
+	if !s.Live() || s.Phase != Appending {
 		return
 	}
 	fork := s.liveFork()
@@ -131,7 +128,7 @@ func (m *machine) endLive(why Reason) {
 }
 
 func (s *State) forgetLive() {
-	s.Live = false
+	s.Section = RestartClaim
 	s.Candidate = 0
 	s.Data = Data{}
 	s.StopVer = arbiter.Absent // nothing was stopped

@@ -4,10 +4,8 @@ package failover
 // this one, so that its ID is from before that claim. A member with a newer ID may be the
 // survivor's voter again.
 func (s *State) claimedAgainst() bool {
-	rec, self := &s.Rec, s.Obs.Member
-	return s.recordCurrent() && rec.Survivor.ID != 0 && rec.Survivor.ID != self && !s.Obs.Blank &&
-		s.hasToken() && s.Tok.RecordID == rec.ID && s.Tok.Generation < rec.Era() &&
-		s.Tok.Other(self) != 0
+	wasInPair := s.tokenIsBelow(s.Rec.Era()) && s.Tok.Other(s.Obs.Member) != 0
+	return s.recordCurrent() && s.namesOther() && !s.Obs.Blank && wasInPair
 }
 
 // stopOnLoss keeps the etcd of a removed member down, and says whether it does. With --on-loss stop
@@ -17,24 +15,32 @@ func (s *State) claimedAgainst() bool {
 // The removal is certain once the survivor has confirmed, because it cannot give its claim back.
 func (m *machine) stopOnLoss() bool {
 	s := &m.s
-	comesBack := s.Rec.HandOver && s.Obs.Restarted // its etcd serves nobody before it has a leader
-	wanted := s.Obs.StartState == StartAnnounced || s.Obs.StartState == StartStopped &&
-		s.mayLeadAlone() ||
-		s.Obs.StartState == StartAllowed && s.P.StopOnLoss && !comesBack
-	if !wanted || !s.claimedAgainst() || s.Rec.Confirmed.Index == 0 ||
-		m.refusal(ToStopOnLoss) != None {
+	confirmedLoss := s.claimedAgainst() && s.Rec.Confirmed.Index != 0
+	if !confirmedLoss || !s.loserStaysDown() || m.refusal(ToStopOnLoss) != None {
 		return false
 	}
 	m.fenceRemoved()
 	s.Why = StoppedOnLoss
-	s.FenceTemporary = true
+	s.Fence.Temporary = true
 	return true
+}
+
+// loserStaysDown says whether a loser's etcd is to be kept from running until the rejoin.
+func (s *State) loserStaysDown() bool {
+	switch s.Obs.StartState {
+	case StartAnnounced:
+		return true
+	case StartStopped:
+		return s.mayLeadAlone()
+	}
+	comesBack := s.Rec.HandOver && s.Obs.Restarted // its etcd serves nobody before it has a leader
+	return s.P.StopOnLoss && !comesBack
 }
 
 // fenceRemoved keeps down the etcd of a member that the survivor has removed.
 func (m *machine) fenceRemoved() {
 	m.fence(Overridden)
-	m.s.FenceOptional = !m.s.mayLeadAlone()
+	m.s.Fence.Optional = !m.s.mayLeadAlone()
 }
 
 // mayLeadAlone says whether these data may hold a claim of their own, so that etcd would serve as
@@ -51,12 +57,13 @@ func (s *State) mayLeadAlone() bool {
 // whether it did. A tool such as etcdutl would wait for them for ever (P27).
 func (m *machine) unlockIfHalted() bool {
 	s := &m.s
-	if !s.FenceOptional || s.Obs.StartState != StartStopped ||
-		!m.emit(Action{Kind: Release, Halted: true}) {
+	if !s.Fence.Optional || s.Obs.StartState != StartStopped {
 		return false
 	}
-	s.FenceHeld = false
-	s.FenceReason = None
+	if !m.emit(Action{Kind: Release, Halted: true}) {
+		return false
+	}
+	s.Fence = Fence{}
 	m.enter(Releasing)
 	return true
 }

@@ -6,8 +6,8 @@ package failover
 func (m *machine) updateURLs() {
 	s := &m.s
 	voter := s.Phase == Alone || s.Whole()
-	if voter && s.Obs.PeerURLsChanged && s.Obs.Etcd == EtcdHasLeader && !s.Obs.Learner &&
-		s.UpdateURLsBackoff == 0 {
+	canWrite := voter && s.Obs.Etcd == EtcdHasLeader && !s.Obs.Learner
+	if canWrite && s.Obs.PeerURLsChanged && s.UpdateURLsBackoff == 0 {
 		m.emit(Action{Kind: UpdateURLs, ID: m.self()})
 	}
 }

@@ -63,8 +63,8 @@ func (m *machine) onListed() {
 		case Joining, Lost:
 			// It is a voter, again or still, and waits for its leader and its token.
 			m.enter(m.waitingPhase())
-			s.Why = s.FenceReason
-			if s.Why == None || s.FenceTemporary {
+			s.Why = s.Fence.Why
+			if s.Why == None || s.Fence.Temporary {
 				s.Why = m.waitingReason()
 			}
 		}
@@ -78,11 +78,10 @@ func (m *machine) onListed() {
 		case s.Locked:
 			// The WAL carries the new ID already, whatever the reply to Rewrite said:
 			// these data cannot lead any more.
-			s.FenceHeld = false
-			s.FenceReason = None
+			s.Fence = Fence{}
 			m.emit(Action{Kind: Release})
 			m.enter(Releasing)
-		case s.FenceHeld: // the locks are being taken
+		case s.Fence.Held(): // the locks are being taken
 		default:
 			m.enter(CatchingUp) // a promotion has not happened, so compare again
 		}
@@ -131,7 +130,7 @@ func (m *machine) finishRejoin() {
 
 // waitingPhase is the phase in which this member waits for the survivor.
 func (m *machine) waitingPhase() Phase {
-	if m.s.FenceHeld {
+	if m.s.Fence.Held() {
 		return Fenced
 	}
 	return Lost
@@ -139,13 +138,13 @@ func (m *machine) waitingPhase() Phase {
 
 // waitingReason is what this member reports while it waits for the survivor that the record names.
 func (m *machine) waitingReason() Reason {
-	if m.s.FenceHeld && m.s.founded() {
+	if m.s.Fence.Held() && m.s.founded() {
 		return Founded
 	}
-	if m.s.FenceHeld && m.s.FenceTemporary {
+	if m.s.Fence.Held() && m.s.Fence.Temporary {
 		return StoppedOnLoss
 	}
-	if m.s.FenceHeld {
+	if m.s.Fence.Held() {
 		return Overridden
 	}
 	return NamedOther
@@ -156,7 +155,7 @@ func (m *machine) waitingReason() Reason {
 // this site is adopted.
 func (m *machine) beginRejoin() {
 	s, l := &m.s, &m.s.List
-	if s.Phase == Fenced && (!s.Locked || s.FenceReason != Overridden) {
+	if s.Phase == Fenced && (!s.Locked || s.Fence.Why != Overridden) {
 		s.ListAge = s.P.ListInterval // no rejoin is allowed yet; read the list again as soon as one is
 		return
 	}
@@ -170,7 +169,7 @@ func (m *machine) beginRejoin() {
 	}
 	if why := m.refusal(ToRejoin); why != None {
 		leftAlone := s.Obs.StartState == StartStopped && !s.mayLeadAlone()
-		if why == Drained && !m.endHandOver() && !s.FenceHeld && !leftAlone {
+		if why == Drained && !m.endHandOver() && !s.Fence.Held() && !leftAlone {
 			m.fenceRemoved() // or the removed etcd would crash-loop for days
 		}
 		m.enter(m.waitingPhase())
@@ -184,7 +183,7 @@ func (m *machine) beginRejoin() {
 		return
 	}
 	if s.Obs.StartState != StartAllowed { // etcd may come back with other URLs, or under repair (P27)
-		if !s.FenceHeld && s.mayLeadAlone() {
+		if !s.Fence.Held() && s.mayLeadAlone() {
 			m.fenceRemoved()
 		}
 		m.enter(m.waitingPhase())
@@ -301,8 +300,7 @@ func (m *machine) onRewritten() {
 		s.Tok = Token{}
 	}
 	s.TokenKnown = true
-	s.FenceHeld = false // these data cannot lead any more
-	s.FenceReason = None
+	s.Fence = Fence{} // these data cannot lead any more
 	m.emit(Action{Kind: Release})
 }
 
@@ -320,7 +318,7 @@ func (m *machine) abortRejoin(why Reason) {
 		s.Why = why
 		return
 	}
-	if s.FenceHeld {
+	if s.Fence.Held() {
 		s.Locked = s.Locked && why != LockFailed
 		m.enter(Fenced)
 		s.Why = why

@@ -7,7 +7,7 @@ package failover
 // and the data are then read as for a claim, and finishStartCheck decides.
 func (m *machine) beginStartCheck() {
 	if m.emit(Action{Kind: Stop}) {
-		m.s.StartCheck = true
+		m.s.Section = StartCheck
 		m.enter(Stopping)
 	}
 }
@@ -20,7 +20,6 @@ func (m *machine) finishStartCheck() {
 		m.allowStart()
 		return
 	}
-	m.s.StartCheck = false
 	m.enter(Fenced)
 	m.keepDown(why)
 }
@@ -54,9 +53,7 @@ func (m *machine) whyOutdated() Reason {
 // allowStart ends a critical section that was no claim, and so causes no back-off.
 func (m *machine) allowStart() {
 	s := &m.s
-	s.StartCheck = false
-	s.FenceHeld = false
-	s.FenceReason = None
+	s.Fence = Fence{}
 	m.emit(Action{Kind: Release})
 	m.enter(Releasing)
 }

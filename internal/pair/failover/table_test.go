@@ -215,7 +215,7 @@ func representative(p Phase) State {
 		s.Locked = true
 	case Fenced:
 		loser()
-		s.Locked, s.FenceHeld, s.FenceReason, s.Why, s.LastClaim, s.Removed = true, true, Overridden, Overridden, mine, false
+		s.Locked, s.Fence.Why, s.Why, s.LastClaim, s.Removed = true, Overridden, Overridden, mine, false
 		s.Obs = obsOf(EtcdUnreachable)
 	case Lost:
 		loser()

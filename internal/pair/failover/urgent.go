@@ -10,9 +10,9 @@ func (s *State) CallsArbiter() bool { return s.Phase == Deciding || s.Phase == C
 // KeepsPairDown says whether the other member is back while a slow arbiter keeps etcd stopped.
 // Without the claim the pair would write again.
 func (s *State) KeepsPairDown() bool {
-	ordinary := !s.Live && !s.StoppedForOrder && !s.FenceHeld && !s.GivingBack && !s.StartCheck
-	return ordinary && s.CallsArbiter() && s.Obs.PeerReachable && s.PeerGone &&
-		4*s.SectionTicks > s.P.RetryFor
+	ordinary := s.Section == RestartClaim && !s.Fence.Held()
+	healed := s.Obs.PeerReachable && s.PeerGone
+	return ordinary && s.CallsArbiter() && healed && 4*s.SectionTicks > s.P.RetryFor
 }
 
 // SiteBlocks says whether the site action in flight keeps this tick from beginning something more

@@ -22,14 +22,14 @@ func (w *World) swap(i int, a *failover.Action, how How, e *failover.Event) bool
 			w.checkComplete(i, "claims")
 		}
 		for j := range w.Sites { // without the locks it takes back the record
-			if a.Claim && !drains && !s.Locked && !s.S.Live && a.Record.WholeGeneration == 0 && prevOf(a) == w.Ver && !w.Off.has(A1) && slices.Contains(w.Sites[j].Own.Nonces[:], w.Rec.ClaimNonce) {
+			if a.Claim && !drains && !s.Locked && !s.S.Live() && a.Record.WholeGeneration == 0 && prevOf(a) == w.Ver && !w.Off.has(A1) && slices.Contains(w.Sites[j].Own.Nonces[:], w.Rec.ClaimNonce) {
 				w.violate("S6", "the claim that %s made is taken back", w.name(j))
 			}
 		}
 		e.Outcome = failover.Conflict
 		if w.compareAndSwap(a) {
 			e.Outcome = failover.Done
-			s.Won = s.Won || (a.Claim && (s.Locked || s.S.Live))
+			s.Won = s.Won || (a.Claim && (s.Locked || s.S.Live()))
 			if a.Claim && s.Locked { // a live claim may be outdated: its vote is refused then
 				w.checkComplete(i, "claims")
 			}

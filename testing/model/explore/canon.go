@@ -383,7 +383,7 @@ func encode(w *World) []byte {
 		if n := &w.Nodes[i]; !(disk && n.appended(&s.Own)) && !(mind && n.appended(&s.S.LastClaim)) {
 			c.Before = [2]int{}
 		}
-		if c.S.StopStart != w.Nodes[i].Start && !c.S.Live { // etcd was started since
+		if c.S.StopStart != w.Nodes[i].Start && !c.S.Live() { // etcd was started since
 			c.S.StopVer = arbiter.Version{}
 		}
 		if c.S.Phase != failover.Joining && c.S.Phase != failover.Preparing {

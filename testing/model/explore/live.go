@@ -241,7 +241,7 @@ func (l *Liveness) single(id uint32, from *World, i int) {
 	if w.Broken() {
 		l.bad(id, "L2", w.Prop+": "+w.Text, from)
 	}
-	if why == failover.None && !s.FenceHeld {
+	if why == failover.None && !s.Fence.Held() {
 		l.bad(id, "L2", "a member may claim and does not: "+text, from)
 	}
 }

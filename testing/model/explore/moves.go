@@ -365,7 +365,7 @@ func (w *World) apply(m Move, a, b int) bool {
 		if w.compareAndSwap(late) && late.Claim {
 			for i := range w.Sites {
 				s := &w.Sites[i]
-				s.Won = s.Won || ((s.Locked || s.S.Live) && s.S.LastClaim.Nonces[0] == late.Record.ClaimNonce)
+				s.Won = s.Won || ((s.Locked || s.S.Live()) && s.S.LastClaim.Nonces[0] == late.Record.ClaimNonce)
 			}
 		}
 		return true

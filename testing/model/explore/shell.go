@@ -42,7 +42,7 @@ func (w *World) step(i int, e failover.Event) {
 	next.TokenAge = min(next.TokenAge, never) // due or not due
 	next.TokenAt = 0                          // how much was written since only decides when (P20)
 	next.TokenWritten = true                  // so does this: a renewal may be due at any time
-	if s.S.Live && !next.Live {
+	if s.S.Live() && !next.Live() {
 		s.Won = false
 	}
 	s.S = next
@@ -55,7 +55,7 @@ func (w *World) step(i int, e failover.Event) {
 			w.violate("C1", "%s has two actions in one slot", w.name(i))
 			return
 		}
-		if a.Kind == failover.Release && next.FenceHeld {
+		if a.Kind == failover.Release && next.Fence.Held() {
 			w.violate("C2", "%s releases an etcd that has to stay down (P16)", w.name(i))
 		}
 		if a.Kind == failover.Rewrite && (a.ID == 0 || a.ID != s.Added) && !w.Off.any() {

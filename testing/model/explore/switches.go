@@ -113,10 +113,10 @@ func (s Switches) event(w *World, i int, e *failover.Event) {
 	if e.Kind == failover.DataRead {
 		other := d.Token.Other(d.Member)
 		switch {
-		case c.GivingBack && s.has(P21Led):
+		case c.Section == failover.GiveBack && s.has(P21Led):
 			d.Term, d.Last.Term = min(d.Term, c.LastClaim.Fork.Term), min(d.Last.Term, c.LastClaim.Fork.Term)
 			fallthrough
-		case c.GivingBack && s.has(P21Applied):
+		case c.Section == failover.GiveBack && s.has(P21Applied):
 			d.Applied = c.LastClaim.Applied
 		case s.has(P4Gen) && d.Token.Present:
 			d.Token.Generation = c.Rec.Generation
@@ -187,7 +187,7 @@ func (s Switches) action(w *World, i int, a *failover.Action) {
 	case s.has(P2) && a.Kind == failover.Swap && a.Claim:
 		a.Record.Generation = w.Sites[i].S.Rec.Generation
 		w.Sites[i].S.LastClaim.Generation = a.Record.Generation
-	case s.has(P21Live) && a.Kind == failover.Swap && a.Claim && w.Sites[i].S.Live:
+	case s.has(P21Live) && a.Kind == failover.Swap && a.Claim && w.Sites[i].S.Live():
 		w.Sites[i].S.LastClaim.Mark = w.Sites[i].S.Rec.MarkIndex
 	case s.has(P13) && a.Kind == failover.Rewrite:
 		a.Keep = true

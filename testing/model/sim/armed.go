@@ -19,7 +19,7 @@ func (o Off) unseen() failover.EtcdState {
 // stops etcd for no claim, and one that is barred begins no rejoin (P22).
 func (a *agent) checkAction(kind failover.ActionKind) {
 	st := &a.st
-	claim := kind == failover.Stop && st.Phase == failover.Stopping && !st.StoppedForOrder && !st.GivingBack
+	claim := kind == failover.Stop && st.Phase == failover.Stopping && st.Section != failover.OrderedClaim && st.Section != failover.GiveBack
 	stops := claim || kind == failover.Restart
 	switch {
 	case claim && st.Fallback == failover.FallbackNotSaved && st.Obs.Etcd != failover.EtcdHasLeader:

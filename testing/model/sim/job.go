@@ -231,7 +231,7 @@ func (a *agent) swap(j *job) bool {
 			return j.ends(failover.Failed, failover.RecordGarbage)
 		}
 		if j.act.Claim {
-			if w.off.Live.GiveBack && a.st.Live {
+			if w.off.Live.GiveBack && a.st.Live() {
 				j.act.Own.Mark = a.st.Rec.MarkIndex
 			}
 			a.own = j.act.Own
@@ -244,7 +244,7 @@ func (a *agent) swap(j *job) bool {
 			a.claim.prev, a.claim.next = j.act.Prev, b // after the append
 			return j.done()
 		}
-		if j.act.Claim && !a.locked && !a.st.Live && (w.reg.rec.Drain || !j.act.Record.Drain) { // a drain takes nothing back
+		if j.act.Claim && !a.locked && !a.st.Live() && (w.reg.rec.Drain || !j.act.Record.Drain) { // a drain takes nothing back
 			w.checkTakeBack(&j.act)
 		}
 		fault := a.swapBad
@@ -261,7 +261,7 @@ func (a *agent) swap(j *job) bool {
 		}
 		switch fault {
 		case swapFine:
-			if w.reg.swap(j.act.Prev, b) || w.off.Live.Won && a.st.Live {
+			if w.reg.swap(j.act.Prev, b) || w.off.Live.Won && a.st.Live() {
 				w.logRecord(j.act.Record)
 				return j.done()
 			}

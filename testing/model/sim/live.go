@@ -62,7 +62,7 @@ const (
 // springTraps lets the faults happen that wait for this action, and returns the message's delay.
 func (a *agent) springTraps(j *job) (delay int) {
 	w, s := a.s.w, a.s
-	due := func(t trap) bool { return a.st.Live && liveSteps[t.step] == j.act.Kind }
+	due := func(t trap) bool { return a.st.Live() && liveSteps[t.step] == j.act.Kind }
 	for _, t := range a.traps {
 		if !due(t) {
 			continue

@@ -1,0 +1,114 @@
+package failover
+
+// EtcdState is what the local etcd looks like from outside.
+type EtcdState uint8
+
+// The states of etcd.
+const (
+	EtcdUnknown      EtcdState = iota
+	EtcdUnreachable            // not running, hung, or its peer port is silent
+	EtcdNoLeader               // it says so, or it has not opened its client port for want of a leader
+	EtcdHasLeader              // it has a leader
+	EtcdUnobservable           // it runs, and the agent cannot see whether it has a leader (P22)
+)
+
+// StartState says whether etcd's service manager may start an etcd that does not run (P27).
+type StartState uint8
+
+// The states of the service manager.
+const (
+	StartAllowed   StartState = iota // etcd runs, or may be started at any moment without notice
+	StartStopped                     // etcd was stopped, and its next start will be announced
+	StartAnnounced                   // etcd is about to start, with flags that are not known yet
+)
+
+// StoreState is the result of the probe of the store's compare-and-swap (A1).
+type StoreState uint8
+
+// The states of the store.
+const (
+	StoreTrusted     StoreState = iota // no fault is known
+	StoreNotProbed                     // not probed yet, or the probe could not run
+	StoreProbeFailed                   // it failed the probe
+)
+
+// Reason returns why no member may claim with a store in this state, or None.
+func (s StoreState) Reason() Reason {
+	switch s {
+	case StoreTrusted:
+		return None
+	case StoreNotProbed:
+		return StoreNotTried
+	}
+	return StoreUntrusted
+}
+
+// Obs is the agent's observation of the local etcd and the other member at one tick. Everything in
+// it may be stale. So it decides when a claim is tried, and never whether the data allow it (P20).
+// The tags here and in Params are the fields' released names in a trace.
+type Obs struct {
+	Etcd    EtcdState
+	StartID uint32 `json:"Start"` // changes with every start of etcd (P7)
+	Version uint32 // minor version, major<<16|minor; zero: not known
+
+	Member  uint64 // zero: not known
+	Cluster uint64
+	Leader  uint64
+	Term    uint64
+	Commit  uint64 // zero at a new leader, until an entry of its term is committed (P15)
+	Learner bool   // this member is a learner in its own list
+	Voters  Voters // of its own list; Count zero: not known
+
+	TokenRead bool // Token is known, from the member's own data
+	Token     Token
+
+	// The local etcd's process.
+
+	Running bool `json:"Runs"` // there is one, whether it answers or not
+	// JoinsExisting says that etcd has --initial-cluster-state=existing.
+	JoinsExisting bool       `json:"Joins"`
+	Unsafe        bool       // it runs with a flag that A0 excludes
+	Unsupported   bool       // it is of a version whose files twok must not change
+	LiveTested    bool       // it is of a line on which the live takeover is tested (A4)
+	Restarted     bool       // after a hand-over, somebody has started etcd again (P24)
+	StartState    StartState `json:"Launch"`
+	// PlannedStop says that this etcd is about to be stopped, whether it can hand over or not (P24).
+	PlannedStop bool
+	// NextStartUntested says that etcd's next start is the first with a new program or new settings.
+	NextStartUntested bool `json:"Untried"`
+	// AwaitsRecord says that a lone member's etcd is kept from starting until the record was read
+	// (P16).
+	AwaitsRecord bool `json:"Unjudged"`
+
+	// The local member.
+
+	Blank   bool   // the data directory holds no WAL, and etcd is kept from starting on it
+	Founded bool   // the data never had another member, and hold no token (P23)
+	InUse   bool   // with Founded: it has keys, and is too old or too much written to be new
+	Segment uint64 // number of the newest WAL segment; zero: not known, or the first
+	Alarm   bool   // etcd has the alarm NOSPACE
+	Denied  bool   // etcd's authentication refused the agent, and has not let it in since
+	// OtherAlarm says that etcd last reported another alarm than NOSPACE, or an error.
+	OtherAlarm bool `json:"Corrupt"`
+	// BarringCheck is the name of the preflight check that bars this member. Empty: none.
+	BarringCheck string `json:"Unfit"`
+	// LocalPeerURL is one of this member's own peer URLs. Empty: not known.
+	LocalPeerURL string `json:"PeerURL"`
+	// PeerURLsChanged says that the local member list has peer URLs that this member has left (P28).
+	PeerURLsChanged bool `json:"Moved"`
+
+	// The other member.
+
+	Contact bool // it has answered since the last tick
+	Stalled bool // its peer port is silent, and no linearizable read has succeeded since (P26)
+
+	PeerReachable bool   `json:"Peer"`         // its peer port answers
+	PeerID        uint64 `json:"Other"`        // as last known
+	PeerVersion   uint32 `json:"OtherVersion"` // of its etcd, like Version; as last known
+
+	// The arbiter.
+
+	Store StoreState
+	// ArbiterDelay is how many ticks a slow arbiter adds to the head start (P20).
+	ArbiterDelay uint32 `json:"Lag"`
+}
