@@ -77,6 +77,7 @@ type known struct {
 type (
 	hexID  uint64  // is written as FormatID does
 	millis int64   // is written as a time
+	minor  uint32  // is written like "3.6"
 	object []known // has no further fields
 )
 
@@ -112,6 +113,7 @@ func (r *Record) fields() []known {
 		{"forced", &r.Forced},
 		{"note", &r.Note},
 		{"peers", &r.Peers},
+		{"raft", &r.Raft},
 		{"history", &r.History},
 	}
 }
@@ -140,6 +142,12 @@ func (e *HistoryEntry) fields() []known {
 		{"at", (*millis)(&e.At)},
 	}
 }
+
+func (n *RaftNote) object() object {
+	return object{{"id", (*hexID)(&n.Member)}, {"etcd", (*minor)(&n.Etcd)}}
+}
+
+func (v minor) String() string { return fmt.Sprintf("%d.%d", v>>16, v&0xffff) }
 
 func (p *Position) object() object { return object{{"index", &p.Index}, {"term", &p.Term}} }
 
@@ -193,6 +201,19 @@ func appendValue(b []byte, at any) []byte {
 		if *v != 0 {
 			return appendString(b, formatTime(int64(*v)))
 		}
+	case *minor:
+		if *v != 0 {
+			return appendString(b, v.String())
+		}
+	case *[2]RaftNote:
+		if v[0].Member == 0 {
+			break
+		}
+		b = appendValue(append(b, '['), v[0].object())
+		if v[1].Member != 0 {
+			b = appendValue(append(b, ','), v[1].object())
+		}
+		return append(b, ']')
 	case object:
 		if with := appendFields(append(b, '{'), ",", v, ""); len(with) > len(b)+1 {
 			return append(with, '}')

@@ -15,7 +15,7 @@ import (
 // largest has every field set, History full, and every number at the bound for
 // which the package promises that a fitted record encodes.
 func largest() Record {
-	const n = 1e15 - 17
+	const n = 1e14 - 17
 	pos := Position{n, n}
 	r := Record{
 		ID: NewID(), Nonce: NewNonce(), ClaimNonce: NewNonce(), ClusterID: ^uint64(0), Generation: n,
@@ -26,6 +26,7 @@ func largest() Record {
 		WholeGeneration: n, WholeMembers: [2]uint64{^uint64(0), ^uint64(0) - 1}, WholeAt: maxTime,
 		MarkGeneration: n, MarkIndex: n,
 		Leaving: ^uint64(0), PauseFor: 999_999_999, Note: "n",
+		Raft: [2]RaftNote{{^uint64(0), 3<<16 | 10}, {^uint64(0) - 1, 3<<16 | 10}},
 	}
 	for _, flag := range r.Flags() {
 		*flag = true

@@ -136,6 +136,25 @@ func (d *decoder) value(path string, n node, at any) {
 			d.fail("%s is %.40q, not a time like %q", path, n.text, formatTime(0))
 		}
 		*v = millis(t.UnixMilli())
+	case *minor:
+		var major, rest uint16
+		_, err := fmt.Sscanf(n.text, "%d.%d", &major, &rest)
+		*v = minor(major)<<16 | minor(rest)
+		if d.is(path, n, kindString) && (err != nil || *v == 0 || v.String() != n.text) {
+			d.fail("%s is %.40q, not a version like \"3.6\"", path, n.text)
+		}
+	case *[2]RaftNote:
+		if d.is(path, n, kindArray) && len(n.items) > len(v) {
+			d.fail("%s has %d notes, at most %d", path, len(n.items), len(v))
+			return
+		}
+		for i, note := range n.items {
+			at := fmt.Sprintf("%s[%d]", path, i)
+			d.object(at, note, v[i].object(), nil)
+			if v[i].Member == 0 {
+				d.fail("%s has no id", at)
+			}
+		}
 	case object:
 		d.object(path, n, v, nil)
 	case *[2]uint64:

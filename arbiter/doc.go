@@ -33,6 +33,7 @@
 //	"pause_for":7200000,                           milliseconds
 //	"note":"paused by root@m1",
 //	"peers":"https://m1:2380 https://m2:2380",
+//	"raft":[{"id":"…","etcd":"3.6"},{"id":"…"}],   without "etcd": Raft's voters differ
 //	"history":[
 //	{"first":2,"last":3,"survivor":"…","fork":{"index":9,"term":2},"forced":true,"at":"…"},
 //	{"first":4,"last":4,"survivor":"8e9e05c52164694d","at":"…"}
@@ -62,4 +63,5 @@
 //   - I6 Times are in 1970 to 9999.
 //   - I7 Texts are UTF-8.
 //   - I8 Extra is empty or a canonical JSON object of fields that are not known ones.
+//   - I9 Each note on Raft is of another member, and the used places come first.
 package arbiter

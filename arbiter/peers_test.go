@@ -30,6 +30,7 @@ func TestPeers(t *testing.T) {
 // An older agent carries Peers along as an unknown field, which it cannot leave out. So the longest
 // ones have to fit beside a full history, with the IDs that agents make, the longest reason of any
 // release, and numbers of a cluster that has taken 10,000 writes a second for thirty years.
+// Half of the claims in that history were forced.
 func TestPeersLeaveRoomForOlderAgents(t *testing.T) {
 	const g, index, term = 99_999, 9_999_999_999_999, 99_999 << 32
 	r, at := largest(), Position{Index: index, Term: term}
@@ -40,6 +41,7 @@ func TestPeersLeaveRoomForOlderAgents(t *testing.T) {
 	for i := range r.History {
 		e, last := &r.History[i], uint64(g-HistoryLen+1+i)
 		e.First, e.Last, e.Fork = last, last, at
+		e.Forced = i%2 == 0
 	}
 	if _, err := Encode(r); err != nil {
 		t.Error(err)

@@ -68,6 +68,9 @@ type Record struct {
 	// finds the other one by them. They are left out if the record has no room for them.
 	Peers string
 
+	// Raft has the last note of each member's agent, the older one first (P34). Claims keep them.
+	Raft [2]RaftNote
+
 	// History has the newest claims, oldest first, unused places zero at the
 	// end. The newest entry describes Generation itself, once there was a claim.
 	History [HistoryLen]HistoryEntry
@@ -75,6 +78,25 @@ type Record struct {
 	// Extra holds the fields of the encoded record that this version does not
 	// know, as one canonical JSON object, so that they survive a rewrite.
 	Extra string
+}
+
+// RaftNote says whether a member's Raft has the voters of its member list, now and at its next
+// start. Only then does each write of that member need the other one.
+type RaftNote struct {
+	Member uint64 // zero: the place is unused
+	// Etcd is the minor version of the etcd for which that holds, as major<<16|minor. Zero means that
+	// it does not hold.
+	Etcd uint32
+}
+
+// RaftNoteOf returns the note of a member, or the zero value.
+func (r *Record) RaftNoteOf(member uint64) RaftNote {
+	for _, n := range r.Raft {
+		if n.Member == member {
+			return n
+		}
+	}
+	return RaftNote{}
 }
 
 // Era is the lowest generation of a pair token that counts with this record. That is the record's

@@ -12,12 +12,12 @@ import (
 // maxTime is the last millisecond of the year 9999, the last that RFC 3339 can write.
 var maxTime = time.Date(9999, 12, 31, 23, 59, 59, 999e6, time.UTC).UnixMilli()
 
-// Validate checks the invariants I1 to I8 of the package documentation. The error wraps ErrInvalid
+// Validate checks the invariants I1 to I9 of the package documentation. The error wraps ErrInvalid
 // and names the field. Encode refuses, and Decode calls garbage, what Validate refuses.
 func (r Record) Validate() error {
 	for _, check := range []func(Record) error{
 		checkIdentity, checkSurvivor, checkHistory, checkPositions,
-		checkNotes, checkTimes, checkText, checkExtra,
+		checkNotes, checkTimes, checkText, checkExtra, checkRaft,
 	} {
 		if err := check(r); err != nil {
 			return fmt.Errorf("%w: %w", ErrInvalid, err)
@@ -203,6 +203,18 @@ func checkExtra(r Record) error {
 	return nil
 }
 
+// I9
+func checkRaft(r Record) error {
+	first, second := r.Raft[0], r.Raft[1]
+	switch {
+	case first.Member == 0 && r.Raft != [2]RaftNote{}, second.Member == 0 && second.Etcd != 0:
+		return fmt.Errorf("raft has a note without a member")
+	case second.Member != 0 && second.Member == first.Member:
+		return fmt.Errorf("raft has two notes of %s", FormatID(first.Member))
+	}
+	return nil
+}
+
 // Only the names of these fields are used.
 var recordFields, entryFields = new(Record).fields(), new(HistoryEntry).fields()
 
@@ -234,7 +246,7 @@ const notes = 400
 // Fit returns r with the texts that are for people only made valid UTF-8 and cut: the reason to
 // MaxReason bytes, the survivor's name to MaxName, the note to MaxNote, and those of the history to
 // MaxBy; the last two are kept as far as there is room, of the newest claims first. A fitted record
-// without Extra and with numbers below 10^15 always encodes.
+// without Extra and with numbers below 10^14 always encodes.
 //
 // A reason of up to 128 bytes stays whole while the record has room, because stored records have
 // such reasons.

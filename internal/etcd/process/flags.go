@@ -399,3 +399,6 @@ func noAccess(err error) error {
 	}
 	return err
 }
+
+// Unsafe says whether one of the flags breaks the protocol's assumptions (A0, A2).
+func (f Flags) Unsafe() bool { return f.ForceNewCluster || f.UnsafeNoFsync || !f.PreVote }

@@ -25,6 +25,8 @@ type Next struct {
 	Err error
 	// Changed lists what was replaced or modified since the running etcd was started.
 	Changed []string
+	// Unsafe is Flags.Unsafe of the next start, as far as its flags can be read.
+	Unsafe bool
 }
 
 // command is a program with its arguments, as a process sees its path.
@@ -47,7 +49,9 @@ func (s *supervisor) Next(ctx context.Context, _ Service) Next {
 		id = StartID{}
 	}
 	file := Local{WorkDir: resolved(".")}.Path(flags.ConfigFile)
-	return s.try(ctx, id, command{program, s.cfg.Argv[1:]}, []string{file})
+	n := s.try(ctx, id, command{program, s.cfg.Argv[1:]}, []string{file})
+	n.Unsafe = flags.Unsafe()
+	return n
 }
 
 func (s *external) Next(ctx context.Context, unit Service) Next {
@@ -80,7 +84,24 @@ func (s *external) Next(ctx context.Context, unit Service) Next {
 	}
 	n := s.try(ctx, p.StartID, c, files)
 	n.Changed = append(changed, n.Changed...)
+	n.Unsafe = len(n.Changed) > 0 && nextIsUnsafe(p.PID, c, unit.Files)
 	return n
+}
+
+// nextIsUnsafe reads the flags that a command would have in place of the running etcd, with the
+// variables that these files set by now. What cannot be read adds no flag.
+func nextIsUnsafe(pid int, c command, environmentFiles []string) bool {
+	env, _ := readProcStrings(pid, "environ")
+	for _, file := range environmentFiles {
+		content, _ := readIn(pid, file)
+		for line := range strings.Lines(string(content)) {
+			name, value, _ := strings.Cut(line, "=")
+			env = append(env, strings.TrimSpace(name)+"="+strings.Trim(value, " \t\r\n\"'"))
+		}
+	}
+	read := func(path string) ([]byte, error) { return readIn(pid, path) }
+	flags, err := parseFlags(append([]string{c.program}, c.args...), env, read)
+	return err == nil && flags.Unsafe()
 }
 
 // try tests a command without starting etcd, beside the etcd that runs.

@@ -15,6 +15,7 @@ import (
 	"twok/internal/daemon"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
+	"twok/rejoin"
 )
 
 // Agent guards one member of a pair. It lives as long as the process: a reload replaces its Config
@@ -61,8 +62,9 @@ type Agent struct {
 	search   survivorSearch
 	starts   announcedStarts
 
-	snapshots snapshotWatch
-	weighing  weighing
+	raft raftWatch
+	// mayStray is Obs.MayStray.
+	mayStray atomic.Bool
 }
 
 // New checks the configuration and prepares an agent; Run runs it.
@@ -75,7 +77,6 @@ func New(cfg Config) (*Agent, error) {
 		trace:         &tracer{w: cfg.Trace},
 		checks:        checkState{phaseChanged: make(chan struct{}, 1)},
 		search:        survivorSearch{requests: make(chan error, 1)},
-		weighing:      weighing{began: time.Now()},
 		reloads:       make(chan *reloadRequest),
 		statusChanged: make(chan struct{}, 1),
 	}
@@ -106,9 +107,8 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	}
 	defer func() { err = errors.Join(err, dir.lock.Close()) }()
 	a.dir = dir.info
-	if err := evictStrays(ctx, a.cfg().DataDir); err != nil {
-		a.log.Warn("an etcd on replaced data", zap.Error(err))
-	}
+	replaced, err := rejoin.ReplacedDatabases(a.cfg().DataDir)
+	a.mayStray.Store(len(replaced) > 0 || err != nil) // the action reports the error
 	state, warning, err := loadStateFile(a.cfg().DataDir)
 	if err != nil {
 		return err
@@ -171,11 +171,10 @@ func (a *Agent) startWorkers(running, lifetime context.Context) {
 	g.Go(func() { a.detectRestore(ctx) })
 	if cfg.Mode != daemon.Off {
 		g.Go(func() { a.runChecks(ctx) })
+		g.Go(func() { a.watchRaft(ctx) })
 	}
 	if cfg.Mode == daemon.Enforce {
 		g.Go(func() { a.serveDigests(ctx) })
-		g.Go(func() { a.followWeights(reporting) })
-		g.Go(func() { a.watchSnapshots(reporting) })
 	}
 	if cfg.Scratch != nil && cfg.Mode != daemon.Off {
 		a.poller.setStoreState(a.storeAtStart())

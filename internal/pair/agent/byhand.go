@@ -53,7 +53,7 @@ type Survival struct {
 
 // Survive is the agent's claim by hand: the same critical section, decided by the same core, with
 // the same refusals (P4 to P8). It needs DataDir and Arbiter of cfg, refuses while etcd or an agent
-// runs (ErrEtcdRuns, member.ErrHeld), and starts nothing. A dry run swaps and appends nothing.
+// runs (ErrEtcdRuns, member.ErrHeld), and starts nothing. A dry run changes neither record nor data.
 //
 // Errors: *RefusedError with the rule's reason; ErrAnotherSurvivor.
 func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err error) {
@@ -66,12 +66,9 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 		return res, err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	state, warning, err := loadStateFile(cfg.DataDir)
+	state, err := stateByHand(cfg, dryRun)
 	if err != nil {
 		return res, err
-	}
-	if warning != nil {
-		cfg.Logger.Warn("state file set aside", zap.Error(warning))
 	}
 	if v := state.site().Version; v != 0 && !preflight.SupportedLine(v) {
 		return res, &RefusedError{failover.Barred,
@@ -85,15 +82,18 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 	x := newExecutor(cfg, noHooks{})
 	trace := &tracer{w: cfg.Trace}
 	x.stateFile = state
+	x.dryRun = dryRun
 	defer func() { err = errors.Join(err, x.unlock()); x.postmortem.Close() }()
 
-	s, stop := failover.Offline(cfg.Params(), state.ownClaim())
+	known := failover.Obs{Version: state.site().Version, PeerVersion: state.site().OtherVersion}
+	s, stop := failover.Offline(cfg.Params(), state.ownClaim(), known)
 	trace.step(startLine(s, x.stateFile.generationsSeen(), true))
 	defer trace.flush()
 	todo := []failover.Action{stop}
 	var cause error
 	for len(todo) > 0 {
 		act := todo[0]
+		act.Repair = act.Repair && !dryRun
 		if act.Kind == failover.Swap {
 			res.Before = s.Rec
 			res.Record = act.Record
@@ -135,6 +135,22 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 	return res, nil
 }
 
+// stateByHand loads the state file. A dry run gets a copy that is never written.
+func stateByHand(cfg Config, dryRun bool) (*stateFile, error) {
+	if dryRun {
+		data, err := readStateFile(cfg.DataDir)
+		if err != nil {
+			cfg.Logger.Warn("deciding without the state file", zap.Error(err))
+		}
+		return &stateFile{data: data}, nil
+	}
+	state, warning, err := loadStateFile(cfg.DataDir)
+	if warning != nil {
+		cfg.Logger.Warn("state file set aside", zap.Error(warning))
+	}
+	return state, err
+}
+
 // readOnlyEtcd is an etcd that is inspected, but never stopped or started.
 type readOnlyEtcd struct{ etcdprocess.Etcd }
 
@@ -156,3 +172,6 @@ func (noHooks) dataIsBlank() bool           { return false }
 func (noHooks) onRecordRead(arbiter.Record) {}
 func (noHooks) onMemberIDChanged()          {}
 func (noHooks) beginCampaign(campaign)      {}
+
+func (noHooks) runningVersion(etcdprocess.Process) uint32 { return 0 }
+func (noHooks) onRepair(error, etcdprocess.StartID)       {}

@@ -53,6 +53,9 @@ type checkState struct {
 	// the first pass.
 	snapshot atomic.Pointer[checkSnapshot]
 
+	// nextStartUnsafe says that etcd's next start would have a flag that breaks the rules.
+	nextStartUnsafe atomic.Bool
+
 	phaseChanged chan struct{} // of size one; see wake
 
 	// criticalSections grows at each phase of a critical section. A pass during which it has grown is
@@ -181,6 +184,7 @@ func (a *Agent) runChecks(ctx context.Context) {
 				continue
 			}
 			a.updateFactMetrics(&f)
+			a.checks.nextStartUnsafe.Store(f.Process.Next.Unsafe)
 			rs := preflight.Run(&f)
 			a.checks.setResults(rs, a.awaitsRejoin())
 			changed := a.logChanges(rs, before, logged)
@@ -211,6 +215,7 @@ func (a *Agent) checkFiles(ctx context.Context) {
 	a.inspectLocal(ctx, &f, true)
 	f.Client.Own = preflight.InspectOwnCertificate(a.cfg().Dialer.ClientTLS, "--client-cert")
 	f.Peer.Own = preflight.InspectOwnCertificate(a.cfg().Dialer.PeerTLS, "--peer-cert")
+	a.checks.nextStartUnsafe.Store(f.Process.Next.Unsafe)
 	a.checks.setResults(preflight.Barring(preflight.Run(&f), nil, false), false)
 }
 
@@ -239,24 +244,19 @@ func (p *poller) hasLeader() bool {
 // outsideCriticalSection says whether the agent neither works on etcd or its files, nor keeps etcd
 // down.
 func (a *Agent) outsideCriticalSection() bool {
-	switch a.status.Load().Role {
-	case failover.Stopping.String(), failover.Deciding.String(), failover.Claiming.String(),
-		failover.Appending.String(), failover.Rechecking.String(), failover.Releasing.String(),
-		failover.Preparing.String(), failover.Fenced.String():
-		return false
-	}
-	return true
+	phase := a.status.Load().phase
+	return !phase.WorksOnData() && phase != failover.Fenced && !a.locked.Load()
 }
 
 // fencedAndBarred says whether the agent keeps etcd down, and a check keeps it from rejoining.
 func (a *Agent) fencedAndBarred() bool {
-	return a.status.Load().Role == failover.Fenced.String() && a.checks.bars()
+	return a.status.Load().phase == failover.Fenced && a.checks.bars()
 }
 
 // awaitsRejoin says whether this member waits to rejoin the survivor.
 func (a *Agent) awaitsRejoin() bool {
-	role := a.status.Load().Role
-	return role == failover.Lost.String() || role == failover.Fenced.String()
+	phase := a.status.Load().phase
+	return phase == failover.Lost || phase == failover.Fenced
 }
 
 func (c *checkState) bars() bool {
@@ -311,8 +311,7 @@ func (c *checkState) setResults(rs []check.Result, rejoining bool) {
 func (a *Agent) logChanges(rs []check.Result, before, logged map[string]check.State) bool {
 	changed := false
 	bars := map[string]bool{}
-	switch a.status.Load().Role {
-	case failover.Following.String(), failover.Leading.String(), failover.Alone.String():
+	if a.status.Load().phase.HasLeader() {
 		for _, r := range preflight.Barring(rs, nil, false) {
 			bars[r.Name] = true
 		}
@@ -347,7 +346,7 @@ func (a *Agent) refreshFacts(ctx context.Context, f *preflight.Facts, deep bool)
 	a.checks.fillArbiterFacts(arb)
 	st := a.status.Load()
 	f.Now = time.Now() // the record may have been written during the inspection
-	if st.Role == failover.Fenced.String() {
+	if st.phase == failover.Fenced {
 		f.Locks.WALHeld = false // by this agent
 	}
 	rec := st.record
@@ -362,7 +361,7 @@ func (a *Agent) refreshFacts(ctx context.Context, f *preflight.Facts, deep bool)
 	}
 	arb.Armed = rec.armed
 	arb.Reason = rec.why
-	arb.Evaluated = st.Role != failover.Starting.String()
-	arb.Alone = st.Role == failover.Alone.String()
+	arb.Evaluated = st.phase != failover.Starting
+	arb.Alone = st.phase == failover.Alone
 	f.Health = preflight.Health{Own: true}
 }

@@ -213,7 +213,7 @@ func (c Config) Params() failover.Params {
 		TokenMaxSegments: 2,
 		GiveBackAfter:    ticks(giveBack), MinRun: ticks(c.MinRun), MaxRun: ticks(10 * time.Minute),
 		HoldMax: ticks(5 * time.Minute), HoldWindow: ticks(10 * time.Minute), StopOnLoss: c.StopOnLoss,
-		FlapThreshold: 3, RetryFor: ticks(arbiterTimeout),
+		FlapThreshold: 3, RetryFor: ticks(arbiterTimeout), ReturnAfter: ticks(c.ReturnAfter),
 		// In the mode observe a claim must end at its first step, the stop that is withheld. A live claim
 		// would come as far as its swap, which the core remembers as possibly applied.
 		Live: c.Live && c.Mode != daemon.Observe,

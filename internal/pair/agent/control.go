@@ -149,8 +149,7 @@ func (a *Agent) holdStart(ctx context.Context) {
 	if !a.cfg().AnnouncedStarts || a.cfg().Mode != daemon.Enforce {
 		return
 	}
-	if !a.cfg().Etcd.Process().Running {
-		a.repairBeforeStart()
+	for !a.cfg().Etcd.Process().Running && a.awaitsRepair() && daemon.Sleep(ctx, raftInterval) {
 	}
 	starts := &a.starts
 	start := &announcement{done: make(chan struct{})}

@@ -32,8 +32,6 @@ type criticalSection struct {
 
 // stop ends etcd and takes the locks. Held locks are verified instead.
 func (x *executor) stop(ctx context.Context) error {
-	x.stopMu.Lock()
-	defer x.stopMu.Unlock()
 	if x.section.lock != nil {
 		if err := x.section.lock.Verify(); err == nil {
 			return nil
@@ -53,6 +51,7 @@ func (x *executor) stop(ctx context.Context) error {
 			return err
 		}
 		x.section = criticalSection{lock: lock}
+		x.locked.Store(true)
 		locked, err := x.openLog()
 		if err != nil {
 			return errors.Join(err, x.unlock())
@@ -77,21 +76,26 @@ func (x *executor) unlock() error {
 		errs = append(errs, x.section.log.Close())
 	}
 	if x.section.lock != nil {
-		x.repairBeforeStart()
 		errs = append(errs, x.section.lock.Release())
 	}
 	x.section = criticalSection{}
+	x.locked.Store(false)
 	return errors.Join(errs...)
 }
 
 // release gives the locks back and lets etcd run. The locks are gone in any case.
-func (x *executor) release(ctx context.Context) error {
+func (x *executor) release(ctx context.Context, act failover.Action) error {
 	pending := x.section.campaign
+	if act.Repair && x.section.lock != nil {
+		if err := x.repairRaft(ctx); err != nil {
+			x.log.Warn("etcd starts although Raft's voters could not be repaired", zap.Error(err))
+		}
+	}
 	if err := x.unlock(); err != nil {
 		x.log.Warn("releasing the locks", zap.Error(err))
 	}
 	err := x.cfg().Etcd.Start(ctx)
-	if pending != nil {
+	if act.Campaign && pending != nil {
 		x.hooks.beginCampaign(*pending)
 	}
 	x.postmortem.Flush()
@@ -105,11 +109,18 @@ func (x *executor) release(ctx context.Context) error {
 // prereadWAL reads the WAL beside the running etcd, before it is stopped for it (P7).
 func (x *executor) prereadWAL(e *failover.Event) error {
 	x.closePrereadLog()
+	members, dbErr := member.StoredMembership(x.cfg().DataDir)
 	l, err := walsurgery.Inspect(x.log, x.cfg().walDir())
 	if err != nil {
 		e.Outcome = failover.Failed
 		e.Why = walReason(err)
 		return err
+	}
+	if dbErr == nil {
+		e.Data, dbErr = members.Survey(l)
+	}
+	if dbErr != nil { // a claim reads the members again, and is refused if that fails too
+		x.log.Info("the members cannot be read beside etcd", zap.Error(dbErr))
 	}
 	if err := walsurgery.CheckSpace(x.cfg().walDir()); err != nil {
 		e.Outcome = failover.Failed
@@ -152,23 +163,24 @@ func (x *executor) openLog() (locked bool, err error) {
 		}
 		x.section.log = nil
 	}
-	// A forced claim that was killed leaves a copy of the WAL behind, which takes space.
-	_, serr := walsurgery.Settle(x.log, x.cfg().walDir())
-	if serr != nil && !errors.Is(serr, fs.ErrNotExist) {
-		x.log.Warn("what an interrupted append left beside the WAL stays there", zap.Error(serr))
+	if !x.dryRun { // a forced claim that was killed leaves a copy of the WAL behind, which takes space
+		_, serr := walsurgery.Settle(x.log, x.cfg().walDir())
+		if serr != nil && !errors.Is(serr, fs.ErrNotExist) {
+			x.log.Warn("what an interrupted append left beside the WAL stays there", zap.Error(serr))
+		}
 	}
 	x.section.spaceErr = walsurgery.CheckSpace(x.cfg().walDir())
 	if errors.Is(x.section.spaceErr, fs.ErrNotExist) {
 		x.section.spaceErr = nil // there is no WAL to copy, and making a new WAL has its own space check
 	}
-	if x.section.spaceErr == nil {
+	if x.section.spaceErr == nil && !x.dryRun {
 		x.section.log, x.section.walErr = walsurgery.Reopen(x.log, x.cfg().walDir(), x.prereadLog)
 		x.prereadLog = nil
 	} else {
 		x.section.log, x.section.walErr = walsurgery.Inspect(x.log, x.cfg().walDir())
 	}
 	locked = errors.Is(x.section.walErr, walsurgery.ErrLocked)
-	if !locked && (x.section.walErr != nil || x.section.spaceErr != nil) {
+	if !locked && (x.section.walErr != nil || x.section.spaceErr != nil || x.dryRun) {
 		// Nothing of ours holds the WAL: prove at least that nobody else does.
 		locked, err = walsurgery.Locked(x.cfg().walDir())
 		if errors.Is(err, walsurgery.ErrNoWAL) {

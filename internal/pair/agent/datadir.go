@@ -110,13 +110,13 @@ func (a *Agent) gateStart() {
 		return
 	}
 	if a.cfg().Mode == daemon.Off || a.hasSeparateWALDir() {
-		g.MayStart(func() bool { return a.beforeSupervisedStart(true) }) // no start is held
+		g.MayStart(func() bool { return !a.awaitsRepair() })
 		// etcd starts without the agent's consent now, so a hold of an earlier mode would never end.
 		a.poller.awaitsRecord.Store(false)
 		a.poller.dirEmpty.Store(false)
 		return
 	}
-	g.MayStart(func() bool { return a.beforeSupervisedStart(a.mayStart()) })
+	g.MayStart(func() bool { return a.mayStart() && !a.awaitsRepair() })
 	// A member that is alone by its data would serve at once, whatever has become of the pair (P16).
 	a.poller.awaitsRecord.Store(
 		a.cfg().Mode == daemon.Enforce && a.poller.onlyVoter && !a.cfg().Etcd.Process().Running)

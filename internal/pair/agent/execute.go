@@ -3,13 +3,13 @@ package agent
 import (
 	"context"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
 	"twok/arbiter"
+	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/failpoint"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/postmortem"
@@ -61,9 +61,18 @@ func (a *Agent) execute(ctx context.Context, act failover.Action) failover.Event
 func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Event) error {
 	timeout := memberTimeout
 	switch act.Kind {
-	case failover.Stop:
+	case failover.Stop, failover.Halt:
 		a.endCampaign()
+		defer a.handOver.onHalted()
 		return a.executor.perform(ctx, act, e)
+	case failover.Restart, failover.RepairRaft:
+		// A pass of the checks must not take the agent's own locks and stop for faults.
+		a.checks.criticalSections.Add(1)
+		defer a.checks.criticalSections.Add(1)
+		return a.executor.perform(ctx, act, e)
+	case failover.Evict:
+		a.mayStray.Store(false)
+		return setOutcome(e, evictStrays(ctx, a.cfg().DataDir))
 	case failover.Release:
 		a.allowStart(act.Empty)
 		return a.executor.perform(ctx, act, e)
@@ -87,6 +96,9 @@ func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Ev
 	case failover.RemoveLearner, failover.AddLearner, failover.Promote:
 		return a.changeMember(call, act, e)
 	case failover.TransferLeadership, failover.RemoveVoter:
+		if act.For == failover.ToPrefer {
+			return setOutcome(e, a.transferByWeight(ctx, act.ID))
+		}
 		return setOutcome(e, a.drain(call, act))
 	case failover.UpdateURLs:
 		_, err := a.poller.local.MemberUpdate(call, act.ID, a.stateFile.site().PeerURLs)
@@ -101,10 +113,13 @@ func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Ev
 	return a.executor.perform(ctx, act, e)
 }
 
-// An Agent supplies its executor's hooks. beginCampaign is in campaign.go.
+// An Agent supplies its executor's hooks. beginCampaign is in campaign.go, and onRepair in
+// raft_watch.go.
 
 func (a *Agent) dataIsBlank() bool  { return a.poller.dirEmpty.Load() }
 func (a *Agent) onMemberIDChanged() { a.poller.reloadMemberID() }
+
+func (a *Agent) runningVersion(p etcdprocess.Process) uint32 { return a.poller.runningVersion(p) }
 
 func (a *Agent) onRecordRead(rec arbiter.Record) {
 	a.poller.mayStartEmpty.Store(false)
@@ -150,10 +165,10 @@ type executor struct {
 	// read while etcd is down. Nil: it was not read. It belongs to the site action too.
 	prereadLog *walsurgery.Log
 
-	// snapshotMu keeps two repairs of a snapshot file apart, which would share a temporary file.
-	snapshotMu sync.Mutex
-	// stopMu keeps the restart of a stale etcd from starting the etcd that stop has just ended.
-	stopMu sync.Mutex
+	// locked says whether section has the locks, for those who run beside the site action.
+	locked atomic.Bool
+	// dryRun has the WAL opened for reading only, so that not even a torn end is cut off.
+	dryRun bool
 
 	pause pauseTimer // belongs to the arbiter action that runs
 	// readLatency is how long the last answered read of the record took, in nanoseconds. hedgeDelay
@@ -171,6 +186,11 @@ type executorHooks interface {
 	onMemberIDChanged()
 	// beginCampaign is called after etcd was released to take over.
 	beginCampaign(campaign)
+	// runningVersion is the minor version that this process has reported, or zero.
+	runningVersion(etcdprocess.Process) uint32
+	// onRepair is called after each attempt to repair Raft's voters, with an etcd that has started
+	// during it, if any.
+	onRepair(err error, suspect etcdprocess.StartID)
 }
 
 // newExecutor returns an executor whose state file the caller still has to load.
@@ -193,7 +213,7 @@ func (x *executor) perform(ctx context.Context, act failover.Action, e *failover
 	switch act.Kind {
 	case failover.ReadRecord, failover.Swap:
 		timeout = arbiterTimeout
-	case failover.Stop, failover.Restart:
+	case failover.Stop, failover.Restart, failover.Halt:
 		timeout = stopTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -217,9 +237,13 @@ func (x *executor) perform(ctx context.Context, act failover.Action, e *failover
 		if act.Halted {
 			return setOutcome(e, x.unlock())
 		}
-		return setOutcome(e, x.release(ctx))
+		return setOutcome(e, x.release(ctx, act))
 	case failover.Restart:
-		return setOutcome(e, x.cfg().Etcd.Restart(ctx))
+		return setOutcome(e, x.restart(ctx, act))
+	case failover.Halt:
+		return setOutcome(e, x.cfg().Etcd.Stop(ctx))
+	case failover.RepairRaft:
+		return setOutcome(e, x.repairRaft(ctx))
 	case failover.Rewrite:
 		return setOutcome(e, x.rewrite(ctx, act, e))
 	case failover.DiscardOldWALs:

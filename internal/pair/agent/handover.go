@@ -28,6 +28,30 @@ type handOverState struct {
 	// restart after the hand-over. Only the loop uses it.
 	lastVoterStart uint32
 	announced      plannedStop
+	// removed is the etcd that its hand-over has removed, until the core has had it stopped.
+	removed atomic.Pointer[removedEtcd]
+}
+
+type removedEtcd struct {
+	process etcdprocess.StartID
+	halted  chan struct{}
+}
+
+// awaitsHalt is the value of Obs.HandedOver. A supervisor may have started the removed etcd again.
+func (h *handOverState) awaitsHalt(etcd etcdprocess.Process) bool {
+	r := h.removed.Load()
+	if r != nil && r.process != etcd.StartID && etcd.Mode == etcdprocess.ModeSignal {
+		h.onHalted() // it has exited by itself, and somebody wants the next one
+		return false
+	}
+	return r != nil
+}
+
+// onHalted ends the wait of a hand-over, if there is one.
+func (h *handOverState) onHalted() {
+	if r := h.removed.Swap(nil); r != nil {
+		close(r.halted)
+	}
 }
 
 // aboutToStop is stopPlanned for the loop, which calls it at each tick.
@@ -98,8 +122,10 @@ func (a *Agent) mayHandOver(ctx context.Context) error {
 		daemon.Sleep(ctx, a.cfg().Tick)
 	}
 	st := a.Status()
-	m := maintain.Leaver{Armed: st.Armed, Reason: st.Reason}
-	if st.Armed {
+	// The other member removes this one by consensus, which needs no note of its agent (P34).
+	m := maintain.Leaver{Armed: st.Armed || st.Whole && st.Reason == failover.VoteUnsure.String(),
+		Reason: st.Reason}
+	if m.Armed {
 		p := preflight.InspectProcess(ctx, a.cfg().Etcd)
 		m.NextEtcd = etcdapi.Minor(cmp.Or(p.Next.Version, p.Version))
 		m.NextAgent = nextAgentError(ctx)
@@ -125,21 +151,28 @@ func nextAgentError(ctx context.Context) error {
 	return err
 }
 
-// runHandOver has the other member remove this one, and then stops etcd so that its clients move.
+// runHandOver has the other member remove this one, and waits until the core has had etcd
+// stopped, so that its clients move.
 func (a *Agent) runHandOver(ctx context.Context,
 	wait, timeout time.Duration) (maintain.Outcome, error) {
 	order := maintain.Drain{Register: a.cfg().Arbiter, Dialer: a.cfg().Dialer,
 		Endpoints: []string{a.cfg().ClientURL}, Timeout: timeout, Wait: wait,
 		OnStep: func(step string) { a.log.Info(step) }}
+	process := a.cfg().Etcd.Process().StartID
 	out, err := order.HandOver(ctx)
 	if err != nil || out.End != maintain.Done {
 		return out, err
 	}
 	a.poller.requestRecordRead() // the next start must find that the agent knows of the removal
-	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
-	defer cancel()
-	if err := a.cfg().Etcd.Stop(ctx); err != nil {
-		a.log.Warn("the removed etcd did not stop", zap.Error(err))
+	removed := &removedEtcd{process: process, halted: make(chan struct{})}
+	a.handOver.removed.Store(removed)
+	defer a.handOver.removed.CompareAndSwap(removed, nil)
+	a.poller.idle.tickNow()
+	select {
+	case <-removed.halted:
+	case <-ctx.Done():
+	case <-time.After(stopTimeout):
+		a.log.Warn("the removed etcd was not stopped in time")
 	}
 	return out, nil
 }

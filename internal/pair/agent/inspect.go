@@ -72,8 +72,7 @@ func (a *Agent) inspect(ctx context.Context, f *preflight.Facts, deep bool) {
 	if f.Etcd.Err == nil && !seen {
 		a.inspectLocal(ctx, f, true) // etcd may have started while it was asked
 	}
-	f.Snapshots = inspectSnapshots(a.cfg().DataDir, etcdapi.Minor(f.Process.Version),
-		etcdapi.Minor(f.Etcd.Version), a.poller.runningVersion.Load())
+	a.inspectVoters(ctx, f)
 	a.cfg().Progress("the other member")
 	a.inspectOthers(ctx, f, ms)
 	if deep {
@@ -81,6 +80,18 @@ func (a *Agent) inspect(ctx context.Context, f *preflight.Facts, deep bool) {
 		a.countKeys(ctx, f)
 	}
 	a.inspectArbiterCertificate(ctx, f, deep)
+}
+
+// inspectVoters takes the finding on Raft's voters from a running agent, and makes one for Check.
+func (a *Agent) inspectVoters(ctx context.Context, f *preflight.Facts) {
+	etcd := a.cfg().Etcd.Process()
+	id, _ := a.poller.identity()
+	found, err := a.raft.finding(etcd, id)
+	if !f.Running {
+		version := cmp.Or(etcdapi.Minor(f.Etcd.Version), etcdapi.Minor(f.Process.Version))
+		found, err = a.inspectRaft(ctx, etcd, version)
+	}
+	f.Voters = preflight.RaftVoters{Check: found.State, Detail: found.Detail, Err: err}
 }
 
 // inspectProcess reads etcd's process and the WAL's lock until they agree. They disagree for a

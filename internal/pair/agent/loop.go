@@ -10,6 +10,7 @@ import (
 	"twok/arbiter"
 	"twok/internal/connect"
 	"twok/internal/daemon"
+	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
 )
 
@@ -151,6 +152,8 @@ func (l *loop) tick() (e failover.Event) {
 	e.ReadNow = readNow
 	e.Obs.BarringCheck = a.checks.barringCheck(e.Obs.Etcd)
 	e.Obs.NextStartUntested = a.checks.nextStartUntried()
+	e.Obs.Unsafe = e.Obs.Unsafe || a.checks.nextStartUnsafe.Load()
+	e.Obs.MayStray = a.mayStray.Load()
 	return e
 }
 
@@ -162,6 +165,8 @@ func (l *loop) step(e failover.Event) []failover.Action {
 		e.Obs.Running = etcd.Running
 		e.Obs.Restarted = a.handOver.restarted(e.Obs, etcd)
 		e.Obs.PlannedStop = a.handOver.aboutToStop(e.Obs, etcd)
+		e.Obs.HandedOver = a.handOver.awaitsHalt(etcd)
+		e.Obs.Raft = a.raftCheck(e.Obs, etcd)
 		e.Obs.ArbiterDelay = a.lag()
 		if a.cfg().AnnouncedStarts && a.cfg().Mode == daemon.Enforce {
 			e.Obs.StartState = a.starts.state(etcd, a.poller.hasRead(etcd), time.Now())
@@ -193,6 +198,17 @@ func (l *loop) step(e failover.Event) []failover.Action {
 		l.setIdle(next.Whole() && next.Obs.Contact && sameEtcd)
 	}
 	return actions
+}
+
+// raftCheck is the value of Obs.Raft. Agreement counts only together with the rest of what is known
+// of the same process, and an agent that only observes promises nothing.
+func (a *Agent) raftCheck(o failover.Obs, etcd etcdprocess.Process) failover.RaftCheck {
+	found, _ := a.raft.finding(etcd, o.Member) // the check snapshots reports the error
+	known := o.StartID == ProcessID(etcd) && (!etcd.Running || a.poller.hasRead(etcd))
+	if found.State == failover.RaftAgrees && (!known || a.cfg().Mode != daemon.Enforce) {
+		return failover.RaftUnchecked
+	}
+	return found.State
 }
 
 // setIdle hands the ticks to the poller's probes of the other member, or takes them back.
@@ -249,7 +265,7 @@ func untilTick(now time.Time, tick time.Duration) time.Duration {
 // inCriticalSection says whether etcd is, or is about to be, stopped by this agent: from the Stop
 // until its Release is answered. A live claim counts too.
 func inCriticalSection(s failover.State) bool {
-	return s.Phase.WorksOnData() || s.Locked
+	return s.Phase.WorksOnData() || s.Locked || s.SiteAction == failover.Restart
 }
 
 // canClosePrereadLog says whether etcd has a leader again, so that no stop follows, and the WAL

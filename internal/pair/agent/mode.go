@@ -31,6 +31,8 @@ var withheld = map[failover.ActionKind]string{
 	failover.SendCommit:         "have etcd commit that removal",
 	failover.Undo:               "take an append to the WAL back",
 	failover.Restart:            "restart etcd, because the other member is back and nobody leads",
+	failover.RepairRaft:         "repair Raft's voters in a snapshot",
+	failover.Halt:               "stop the etcd that has handed over",
 	failover.RemoveLearner:      "remove a learner from the survivor's member list",
 	failover.AddLearner:         "rejoin the survivor as a learner",
 	failover.Rewrite:            "give the WAL its new member ID",
@@ -61,6 +63,9 @@ func (a *Agent) executeInMode(ctx context.Context, act failover.Action,
 		if s.Phase == failover.Fenced {
 			would = "stop etcd and keep it down: " + s.Why.String()
 		}
+	}
+	if act.For == failover.ToRestartRaft {
+		would = "restart etcd, because its Raft has other voters than its member list"
 	}
 	if repeated, ok := a.logLimit.allow("observe "+would, time.Now()); ok {
 		a.log.Warn("observing: not done",

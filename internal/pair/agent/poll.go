@@ -51,7 +51,11 @@ type poller struct {
 	// other start is read at once.
 	flagsReadFor uint32
 	etcdErr      string // see etcdError
-	other        otherMember
+	// reported is the minor version that etcd has reported last, and reportedBy that start of etcd.
+	reported, reportedBy uint32
+	// peerArmed and peerPreferred are as in Obs.
+	peerArmed, peerPreferred bool
+	other                    otherMember
 
 	history localHistory // only pollLocal uses this
 	quorum  quorumRead   // only probeOther uses this
@@ -62,9 +66,6 @@ type poller struct {
 	// lastNudge is the last nudge that a command wrote, so that each causes one read of the record.
 	// Only readNudge uses it.
 	lastNudge string
-
-	// runningVersion is the minor version that etcd has reported last. Zero: none yet.
-	runningVersion atomic.Uint32
 
 	idle idleState
 
@@ -95,6 +96,7 @@ func (p *poller) readDataDir() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.obs.Member = p.stateFile.site().MemberID
+	p.obs.PeerVersion = p.stateFile.site().OtherVersion
 	if peek.Member != 0 {
 		p.obs.Member = peek.Member
 		p.obs.Cluster = peek.Cluster
@@ -157,6 +159,8 @@ func (p *poller) takeObservation() (o failover.Obs, readNow bool) {
 	o.Store = p.store
 	o.AwaitsRecord = p.awaitsRecord.Load()
 	o.JoinsExisting = p.joins
+	o.PeerArmed = p.peerArmed
+	o.PeerPreferred = p.peerPreferred
 	o.Stalled = !o.PeerReachable && !p.quorum.confirmed.Load()
 	o.Unsupported = p.unsupported || o.Version != 0 && !preflight.SupportedLine(o.Version)
 	if urls := p.stateFile.site().PeerURLs; len(urls) > 0 {
@@ -175,6 +179,9 @@ func (p *poller) run(ctx context.Context) {
 	g.Go(func() { p.every(ctx, slowInterval, p.readProcess) })
 	g.Go(func() { p.every(ctx, slowInterval, p.readNudge) })
 	g.Go(func() { p.every(ctx, max(100*time.Millisecond, p.cfg.Tick), p.readNewProcess) })
+	if p.cfg.Mode == daemon.Enforce {
+		g.Go(func() { p.every(ctx, weightInterval, p.readOtherReport) })
+	}
 	r, ok := p.cfg.Arbiter.(interface{ Reach(context.Context) error })
 	if ok && p.cfg.Mode != daemon.Off {
 		var lastErr error
@@ -257,9 +264,13 @@ func (i *idleState) active() bool { return i.done() != nil }
 
 // requestTick gives the loop a tick if the agent is idle. Otherwise its timer does.
 func (i *idleState) requestTick() {
-	if !i.active() {
-		return
+	if i.active() {
+		i.tickNow()
 	}
+}
+
+// tickNow gives the loop a tick without waiting for its timer.
+func (i *idleState) tickNow() {
 	select {
 	case i.tick <- struct{}{}:
 	default:

@@ -117,7 +117,7 @@ func (p *poller) applyStatus(ctx context.Context, o *failover.Obs,
 	o.Commit = st.RaftIndex
 	o.Learner = st.IsLearner
 	o.Version = etcdapi.Minor(st.Version)
-	p.runningVersion.Store(o.Version)
+	p.setReported(o)
 	o.LiveTested = preflight.LiveTested(st.Version)
 	noSpace, others := etcdapi.Alarms(st)
 	o.Alarm = noSpace
@@ -132,6 +132,25 @@ func (p *poller) applyStatus(ctx context.Context, o *failover.Obs,
 	}
 	p.hideCommitOfNewLeader(ctx, o)
 	return strings.Join(others, "; "), nil
+}
+
+// setReported keeps the version that the running etcd has reported. The program of its next start
+// may be another one.
+func (p *poller) setReported(o *failover.Obs) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.reported = o.Version
+	p.reportedBy = o.StartID
+}
+
+// runningVersion is the minor version that this process has reported, or zero.
+func (p *poller) runningVersion(etcd etcdprocess.Process) uint32 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.reportedBy != ProcessID(etcd) {
+		return 0
+	}
+	return p.reported
 }
 
 // hideCommitOfNewLeader hides the commit index of a pair's new leader until it has committed an
@@ -178,6 +197,7 @@ func (p *poller) applyFailure(ctx context.Context, o *failover.Obs, n int, cause
 	}
 	if m := etcdapi.Minor(v); m != 0 {
 		o.Version = m
+		p.setReported(o)
 	}
 	if n%10 == 0 {
 		if ms, err := p.cfg.Dialer.PeerMembers(cctx, p.cfg.PeerURL); err == nil {
@@ -328,7 +348,7 @@ func (p *poller) readProcess(ctx context.Context, n int) {
 	if ferr == nil {
 		p.learnFromFlags(f)
 		p.joins = f.Joins
-		p.obs.Unsafe = f.ForceNewCluster || f.UnsafeNoFsync || !f.PreVote
+		p.obs.Unsafe = f.Unsafe()
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.uber.org/zap"
+
 	etcdapi "twok/internal/etcd/api"
 	"twok/internal/pair/failover"
 	"twok/internal/roundtrip"
@@ -56,8 +58,15 @@ func (p *poller) requestOtherVersion(ctx context.Context, urls []string) (answer
 	p.obs.PeerReachable = true
 	p.contact = true
 	p.quorum.reset()
-	if v := etcdapi.Minor(version); v != 0 {
+	if v := etcdapi.Minor(version); v != 0 && v != p.obs.PeerVersion {
 		p.obs.PeerVersion = v
+		err := p.stateFile.updateSite(func(s *siteInfo) bool {
+			s.OtherVersion = v
+			return true
+		})
+		if err != nil {
+			p.log.Warn("the other member's version could not be stored", zap.Error(err))
+		}
 	}
 	return true
 }

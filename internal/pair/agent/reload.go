@@ -107,6 +107,7 @@ func (a *Agent) reconfigure(req *reloadRequest, c failover.Reload) {
 	})
 	a.poller.cfg = *req.cfg
 	a.poller.local = req.local
+	a.poller.peerPreferred = false // until the report is compared with the new weight
 	if c.NewArbiter {
 		a.checks.forgetArbiter()
 	}

@@ -69,6 +69,9 @@ type siteInfo struct {
 	PeerURLs []string         `json:"peer_urls,omitempty"`
 	Other    []etcdapi.Member `json:"other,omitempty"`
 	Version  uint32           `json:"etcd_version,omitempty"`
+	// OtherVersion is that of the other member's etcd, which decides whether a claim needs its note
+	// (P34).
+	OtherVersion uint32 `json:"other_etcd_version,omitempty"`
 
 	// Advertised is etcd's --initial-advertise-peer-urls as last seen, so that a change shows.
 	Advertised []string `json:"advertised_peer_urls,omitempty"`

@@ -54,6 +54,7 @@ type Status struct {
 	// Restored: this member was restored from a snapshot, and the token was not written since.
 	Restored bool `json:"restored"`
 
+	phase        failover.Phase // Role, for the agent itself
 	record       recordSummary
 	heldBack     bool   // see heldBack
 	lastFailover uint64 // the generation of the last claim that was no drain
@@ -108,7 +109,7 @@ func statusOf(s failover.State, name string, p etcdprocess.Process) Status {
 	st := Status{
 		Armed: armed, Unprotected: !armed && !planned, Whole: s.Whole(),
 		Reason: why.String(), Remedy: why.Remedy(),
-		Role: s.Phase.String(), Generation: s.Rec.Generation,
+		Role: s.Phase.String(), phase: s.Phase, Generation: s.Rec.Generation,
 		MemberID: arbiter.KnownID(s.Obs.Member), Leader: arbiter.KnownID(s.Obs.Leader),
 		Survivor: arbiter.KnownID(s.Rec.Survivor.ID),
 		Arbiter:  "ok", ArbiterName: name, WaitingFor: waitingFor(s),
@@ -209,6 +210,9 @@ var waitingForByReason = map[failover.Reason]string{
 	failover.SwapUnknown:    "the outcome of the claim",
 	failover.RateLimited:    "etcd to have run for a while",
 	failover.StoppedOnLoss:  "the survivor to answer",
+	failover.ApplyingLog:    "etcd to apply its log",
+	failover.VoteUnsure:     "the other member's agent to check its Raft",
+	failover.WriteNotShown:  "the store to show a write",
 	failover.Drained:        "somebody to run twok undrain",
 }
 

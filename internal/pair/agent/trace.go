@@ -59,6 +59,9 @@ type Start struct {
 	Own    failover.Own      `json:"own"`
 	Seen   map[string]uint64 `json:"seen"`              // generations, by record
 	ByHand bool              `json:"by_hand,omitempty"` // a claim by hand: it begins with Stop
+	// Version and PeerVersion are what a claim by hand knows of the two etcds.
+	Version     uint32 `json:"version,omitempty"`
+	PeerVersion uint32 `json:"peer_version,omitempty"`
 }
 
 // TracedEvent is an event of the core. Fields that are zero are left out.
@@ -161,7 +164,8 @@ func startLine(s failover.State, seen map[string]uint64, byHand bool) Line {
 	return Line{
 		T: now.UnixMilli(), At: now.UnixNano(), From: s.Phase.String(), Event: "start",
 		To: s.Phase.String(), Actions: []string{}, Reason: s.Why.String(),
-		Start: &Start{Params: s.P, Own: s.LastClaim, Seen: seen, ByHand: byHand},
+		Start: &Start{Params: s.P, Own: s.LastClaim, Seen: seen, ByHand: byHand,
+			Version: s.Obs.Version, PeerVersion: s.Obs.PeerVersion},
 	}
 }
 

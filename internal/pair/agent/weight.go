@@ -2,74 +2,51 @@ package agent
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"go.uber.org/zap"
 
 	"twok/arbiter"
-	"twok/internal/daemon"
 	"twok/internal/pair/agentreport"
-	"twok/internal/pair/failover"
-	"twok/internal/pair/preference"
 )
 
-// weightInterval is how often the leader's agent reads the other agent's weight.
+// weightInterval is how often the leader's agent reads the other agent's report.
 const weightInterval = time.Second
 
-// weighing outlasts a reload, which is how a weight changes. Only followWeights uses it.
-type weighing struct {
-	began time.Time // of the clock of package preference
-	state preference.State
-}
-
-// followWeights gives the leadership to the other member when package preference says so (P32).
-func (a *Agent) followWeights(ctx context.Context) {
-	for daemon.Sleep(ctx, weightInterval) {
-		obs, other := a.observeWeights(ctx)
-		if ctx.Err() != nil {
+// readOtherReport observes whether the other agent is armed, and has the higher weight (P32). It
+// asks etcd only while this member leads a pair.
+func (p *poller) readOtherReport(ctx context.Context, _ int) {
+	p.mu.Lock()
+	o := p.obs
+	p.mu.Unlock()
+	var report agentreport.Report
+	if o.Leader != 0 && o.Leader == o.Member && o.Voters.Count == 2 {
+		call, cancel := context.WithTimeout(ctx, weightInterval)
+		defer cancel()
+		stored, found, err := agentreport.ReadLocal(call, p.local, arbiter.FormatID(o.PeerID))
+		switch {
+		case ctx.Err() != nil:
 			return // a read that a reload has cut short says nothing about the pair
-		}
-		var transfer bool
-		a.weighing.state, transfer = preference.Step(a.weighing.state, obs)
-		if !transfer {
-			continue
-		}
-		call, cancel := context.WithTimeout(ctx, 5*a.cfg().Election)
-		_, err := a.cfg().client.MoveLeader(call, other)
-		cancel()
-		log := a.log.With(zap.Int("weight", obs.Weight), zap.Int("other_weight", obs.OtherWeight))
-		if err != nil {
-			log.Warn("the leadership could not be transferred to the preferred member", zap.Error(err))
-		} else {
-			log.Info("transferred the leadership to the preferred member")
+		case err != nil:
+			p.log.Debug("the other member's weight is not known", zap.Error(err))
+		case found:
+			report = stored
 		}
 	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.peerArmed = report.Armed
+	p.peerPreferred = report.Weight > p.cfg.Weight
 }
 
-// observeWeights also returns the other member's ID. It asks etcd only while this member leads.
-func (a *Agent) observeWeights(ctx context.Context) (obs preference.Observation, other uint64) {
-	cfg := a.cfg()
-	obs = preference.Observation{Now: time.Since(a.weighing.began), ReturnAfter: cfg.ReturnAfter,
-		Weight: cfg.Weight}
-	st := a.Status()
-	if !st.Armed || st.Role != failover.Leading.String() || len(st.Others) != 1 {
-		return obs, 0
-	}
-	ctx, cancel := context.WithTimeout(ctx, weightInterval)
+// transferByWeight gives the leadership to the preferred member.
+func (a *Agent) transferByWeight(ctx context.Context, to uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, 5*a.cfg().Election)
 	defer cancel()
-	report, found, err := agentreport.ReadLocal(ctx, cfg.client, st.Others[0].ID)
-	if err == nil {
-		other, err = arbiter.ParseID(st.Others[0].ID)
+	if _, err := a.poller.local.MoveLeader(ctx, to); err != nil {
+		return fmt.Errorf("the leadership could not be transferred to the preferred member: %w", err)
 	}
-	if err != nil {
-		a.log.Debug("the other member's weight is not known", zap.Error(err))
-		return obs, 0
-	}
-	obs.Leads = found && report.Armed
-	obs.OtherWeight = report.Weight
-	a.poller.mu.Lock()
-	obs.MixedVersions = a.poller.obs.PeerVersion != 0 &&
-		a.poller.obs.PeerVersion != a.poller.obs.Version
-	a.poller.mu.Unlock()
-	return obs, other
+	a.log.Info("transferred the leadership to the preferred member", zap.Int("weight", a.cfg().Weight))
+	return nil
 }

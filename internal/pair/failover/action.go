@@ -15,7 +15,8 @@ const (
 	// beside the data first. Answer: Swapped.
 	Swap
 
-	// PrereadWAL reads the WAL beside the running etcd (P7). Answer: WALPreread.
+	// PrereadWAL reads the WAL beside the running etcd (P7). Answer: WALPreread, with as much of the
+	// Data as concerns the members, if that could be read.
 	PrereadWAL
 	// Stop ends etcd and takes the locks; nothing to do if they are held. Answer: Stopped.
 	Stop
@@ -28,9 +29,10 @@ const (
 	// Undo truncates what Append wrote for the claim Own, under which nobody has led: the log ends at
 	// Own.End again (P21). Answer: Undone.
 	Undo
-	// Release releases the locks and lets etcd start. Answer: Released.
+	// Release releases the locks and lets etcd start. With Repair it does RepairRaft first, and with
+	// Campaign it then has etcd lead without an election timeout (P8). Answer: Released.
 	Release
-	// Restart ends etcd and lets it start again, without taking the locks. Answer: Restarted.
+	// Restart is Stop and Release in one action, with Repair. Answer: Restarted.
 	Restart
 
 	// ListMembers reads the survivor's member list. Answer: Listed.
@@ -57,8 +59,8 @@ const (
 	// DiscardOldWALs keeps at most one replaced WAL. Answer: OldWALsDiscarded.
 	DiscardOldWALs
 
-	// TransferLeadership transfers leadership from the other member to this one, ID (P19). Answer:
-	// MemberChanged.
+	// TransferLeadership makes the member ID the leader: this one (P19), or the other one (P32).
+	// Answer: MemberChanged.
 	TransferLeadership
 	// RemoveVoter removes the voter ID through the local member, which leads (P19). Answer:
 	// MemberChanged.
@@ -76,6 +78,14 @@ const (
 	SendRemoval
 	// SendCommit has it commit After, and then lead.
 	SendCommit
+
+	// RepairRaft gives the next start of etcd the voters of the member list, unless a running etcd has
+	// other ones (P33). Answer: RaftRepaired.
+	RepairRaft
+	// Halt ends an etcd that has handed over, without taking the locks (P24). Answer: Halted.
+	Halt
+	// Evict ends each etcd that has a database open which a Rewrite has replaced (P13). Answer: Halted.
+	Evict
 	numActions
 )
 
@@ -83,7 +93,7 @@ var actionNames = [numActions]string{
 	"none", "read-record", "swap", "preflight", "stop", "read-data", "append", "undo",
 	"release", "restart", "look-at-list", "remove-learner", "add-learner", "rewrite", "compare",
 	"promote", "sample", "write-token", "tidy", "take-lead", "remove-voter", "update-urls",
-	"send-vote", "send-removal", "send-commit",
+	"send-vote", "send-removal", "send-commit", "repair-raft", "halt", "evict",
 }
 
 func (k ActionKind) String() string {
@@ -108,9 +118,22 @@ func ActionKinds() []ActionKind {
 // onArbiter says whether the action takes the arbiter's slot of InFlight, and not the site's.
 func (k ActionKind) onArbiter() bool { return k == ReadRecord || k == Swap }
 
+// Touches says whether the action stops, restarts or sends a message to etcd, transfers the
+// leadership, or changes the data directory. Such an action names the operation that it is for, and
+// is emitted only if the table of refusals allows that one.
+func (k ActionKind) Touches() bool {
+	switch k {
+	case Stop, Restart, Halt, Evict, SendVote, SendRemoval, SendCommit, TransferLeadership,
+		Append, Undo, Rewrite, RepairRaft, DiscardOldWALs:
+		return true
+	}
+	return false
+}
+
 // Action is one thing to do. Only the fields that its kind names are set.
 type Action struct {
 	Kind       ActionKind
+	For        Operation       // if the kind Touches
 	Record     arbiter.Record  // Swap
 	Prev       arbiter.Version // Swap
 	Claim      bool            // Swap
@@ -122,6 +145,8 @@ type Action struct {
 	Forced     bool   // Append: of a forced claim, so in force in one step or not at all (P18)
 	Empty      bool   // Release: etcd may start on an empty data directory
 	Halted     bool   // Release: a person has stopped etcd, so the agent must not start it
+	Repair     bool   // Release, Restart
+	Campaign   bool   // Release
 	ID         uint64 // the member, for the kinds that name one
 	Keep       bool   // Rewrite
 	Cluster    uint64 // Rewrite: the cluster ID of the prepared log
@@ -159,13 +184,15 @@ const (
 	TokenWritten
 	OldWALsDiscarded
 	MessageSaved
+	RaftRepaired
+	Halted
 	numEvents
 )
 
 var eventNames = [numEvents]string{
 	"none", "tick", "record-read", "swapped", "preflighted", "stopped", "data-read", "appended",
 	"undone", "released", "restarted", "listed", "member-changed", "rewritten", "compared", "sampled",
-	"token-written", "tidied", "message-saved",
+	"token-written", "tidied", "message-saved", "raft-repaired", "halted",
 }
 
 func (k EventKind) String() string {
@@ -215,7 +242,7 @@ type Event struct {
 	Seen      uint64          // RecordRead: the highest generation read before for this record ID
 	PauseOver bool            // RecordRead: the record's pause has lasted its time here (P19)
 
-	Data Data      // DataRead
+	Data Data      // DataRead, WALPreread
 	Raft RaftState // MessageSaved with Done
 
 	List List   // Listed
@@ -268,6 +295,10 @@ func (k ActionKind) Reply() EventKind {
 		return OldWALsDiscarded
 	case SendVote, SendRemoval, SendCommit:
 		return MessageSaved
+	case RepairRaft:
+		return RaftRepaired
+	case Halt, Evict:
+		return Halted
 	}
 	return NoEvent
 }

@@ -42,6 +42,9 @@ type Data struct {
 	Corrupt         bool // the database holds another alarm than NOSPACE
 	OwnURLsUnknown  bool // this member's peer URLs are not known
 	VoteMayNotCount bool // the other etcd may not count this member's vote; see votes.go
+	// NeedsNobody says that this member is the only voter at the end of its log, and that the saved
+	// hard state commits every membership change. Such an etcd elects itself.
+	NeedsNobody bool
 }
 
 // reaches says whether the log still has every entry after the index since.
@@ -231,6 +234,7 @@ type Confs struct {
 	AnyAlone  bool   // in one of them there is, or may be, a single voter
 	Unknown   bool   // an entry that this version does not understand
 	Last      bool   // self is a voter in the last one
+	Alone     bool   // self is the only voter in the last one
 	Learner   bool   // self is a learner in one of them
 	Only      bool   // the last one has no voter but self and members of this site; see foldSite
 
@@ -446,6 +450,7 @@ func (c *Confs) add(self uint64, members map[uint64]ConfMember, others map[uint6
 	}
 	c.Self = c.Self && selfVotes
 	c.Last = selfVotes
+	c.Alone = selfVotes && otherVoters == 0
 	c.MaxOthers = max(c.MaxOthers, otherVoters)
 	c.AnyAlone = c.AnyAlone || certainVoters < 2
 	return v

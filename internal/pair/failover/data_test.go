@@ -96,7 +96,7 @@ func TestFoldConfs(t *testing.T) {
 		{"add a learner", nil, []ConfChange{addL}, with(func(c *Confs) { c.Remove[1] = idC })},
 		{"a learner that came and went", nil, []ConfChange{addL, remove(idC)}, with(func(c *Confs) { c.Remove[1] = idC })},
 		{"promote", nil, []ConfChange{addL, {Kind: ChangePromote, ID: idC}}, third},
-		{"remove the other", nil, []ConfChange{remove(idB)}, with(func(c *Confs) { c.AnyAlone = true })},
+		{"remove the other", nil, []ConfChange{remove(idB)}, with(func(c *Confs) { c.AnyAlone, c.Alone = true, true })},
 		{"remove self", nil, []ConfChange{remove(idA)}, with(func(c *Confs) { c.Self, c.AnyAlone = false, true })},
 		{"exchange the other", nil, []ConfChange{remove(idB), add}, with(func(c *Confs) {
 			c.AnyAlone, c.Other, c.Others, c.Remove = true, idC, 2, [MaxRemove]uint64{idB, idC}

@@ -18,6 +18,7 @@ func baseRecord() arbiter.Record {
 		ID: "rec", ClusterID: clusterID, Generation: 3, Nonce: "n",
 		WholeGeneration: 3, WholeMembers: [2]uint64{idA, idB},
 		MarkGeneration: 3, MarkIndex: 90,
+		Raft: [2]arbiter.RaftNote{{Member: idA, Etcd: v36}, {Member: idB, Etcd: v36}},
 	}
 }
 

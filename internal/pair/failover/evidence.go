@@ -14,7 +14,7 @@ type Membership struct {
 }
 
 // Survey completes the data of one directory. The caller fills in what can be read from it; what
-// follows from its members, Confs, Past, OwnURLsUnknown and VoteMayNotCount, is derived here.
+// follows from its members, such as Confs and Past, is derived here.
 func Survey(d Data, m Membership) Data {
 	n := 0
 	for n < len(m.Changes) && m.Changes[n].Index <= d.Applied {
@@ -29,6 +29,8 @@ func Survey(d Data, m Membership) Data {
 	d.Confs = foldSite(d.Member, m.Site, m.Applied, m.Removed, tail)
 	d.Past = foldPast(m.Applied, m.Removed, applied)
 	d.VoteMayNotCount = voteMayNotCount(d.Member, applied)
+	committed := len(m.Changes) == 0 || m.Changes[len(m.Changes)-1].Index <= d.Commit
+	d.NeedsNobody = d.Confs.Alone && !d.Confs.Unknown && committed
 	if d.TokenIndex == 0 {
 		d.Token.EntryTerm = 0 // the entry has left the log
 	}

@@ -114,8 +114,8 @@ func ForcedClaim(rec arbiter.Record, d Data, fresh uint64, st Stamp) arbiter.Rec
 // AppendFor returns the action that appends this claim's entries to the WAL (P8). If the claim
 // gives the member a new ID, the old one is removed before the new one is added.
 func AppendFor(d Data, claim arbiter.Record) Action {
-	a := Action{Kind: Append, Term: claim.Fork.Term, Forced: claim.Forced, Remove: d.Confs.Remove,
-		FormerIDs: d.Confs.FormerIDs}
+	a := Action{Kind: Append, For: ToChangeData, Term: claim.Fork.Term, Forced: claim.Forced,
+		Remove: d.Confs.Remove, FormerIDs: d.Confs.FormerIDs}
 	if claim.Survivor.ID == d.Member {
 		return a
 	}

@@ -13,7 +13,7 @@ func (m *machine) giveBack() bool {
 	if !s.etcdFailsToStart() || !m.holdsUnconfirmedClaim() || s.LocalRetryBackoff > 0 {
 		return false
 	}
-	if s.Obs.Unsupported || m.refusal(ToClaim) != None || !m.emit(Action{Kind: Stop}) {
+	if !m.emit(Action{Kind: Stop, For: ToGiveBack}) {
 		return false
 	}
 	s.Section = GiveBack
@@ -66,12 +66,12 @@ func checkGiveBack(rec arbiter.Record, d Data, own Own) Reason {
 // in the record and nothing is appended, which is how each claim begins (P7).
 func (m *machine) undo() {
 	s := &m.s
-	why := cmp.Or(m.refusal(ToClaim), s.Obs.Store.Reason(), checkGiveBack(s.Rec, s.Data, s.LastClaim))
+	why := cmp.Or(m.refusal(ToGiveBack), checkGiveBack(s.Rec, s.Data, s.LastClaim))
 	if why != None {
 		m.abortSection(why)
 		return
 	}
-	m.emit(Action{Kind: Undo, Own: s.LastClaim})
+	m.emit(Action{Kind: Undo, For: ToGiveBack, Own: s.LastClaim})
 	m.enter(Appending)
 }
 

@@ -72,8 +72,10 @@ func TestOrderGuards(t *testing.T) {
 		}
 	}
 	s := representative(Claiming)
-	s.ArbiterAction, s.Purpose, s.Forced = Swap, ForClaim, true
-	_, acts := Step(s, Event{Kind: Swapped, Outcome: Done})
+	s.ArbiterAction = ReadRecord
+	shown := recordOf(idA, "mine")
+	shown.Forced = true
+	_, acts := Step(s, Event{Kind: RecordRead, Outcome: Done, Status: Readable, Record: shown})
 	same(t, "the append is forced", acts[0].Forced, true)
 }
 

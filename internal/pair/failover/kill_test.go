@@ -12,6 +12,8 @@ import (
 func TestKilledAtEveryAction(t *testing.T) {
 	hit := map[ActionKind]int{TransferLeadership: 1, RemoveVoter: 1} // of a drain: drain_test.go
 	hit[UpdateURLs] = 1                                              // of a new address: TestNewAddress of the simulation
+	hit[Halt] = 1                                                    // of a hand-over, after which etcd exits by itself too
+	hit[Evict] = 1                                                   // each agent begins with it
 	for _, k := range ActionKinds() {
 		for _, who := range []int{0, 1} {
 			for _, after := range []bool{false, true} {
@@ -43,6 +45,9 @@ func TestKilledAtEveryAction(t *testing.T) {
 						run([]string{"tick", "60"}, []string{"write", "3"})
 						if k == Restart { // nobody claims, the healed pair is woken
 							run([]string{"arbiter", "a", "down"}, []string{"arbiter", "b", "down"})
+						}
+						if k == RepairRaft {
+							run([]string{"raft", s.name, "next-differs"})
 						}
 						run([]string{"cut"})
 						if k == Undo { // the claimer's etcd does not start

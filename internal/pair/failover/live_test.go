@@ -55,6 +55,7 @@ const (
 	atRecord
 	atData
 	atSwap
+	atReadBack
 	atVote
 	atRemoval
 	atRecheck
@@ -79,6 +80,7 @@ func liveAt(moment int) *liveRun {
 		func() { r.read(whole, "1") },
 		func() { r.step(Event{Kind: DataRead, Outcome: Done, Data: baseData()}) },
 		func() { r.step(Event{Kind: Swapped, Outcome: Done}) },
+		func() { r.read(liveClaim, "2") },
 		func() { r.saved(afterVote) },
 		func() { r.saved(afterRemoval) },
 		func() { r.read(liveClaim, "2") },
@@ -93,13 +95,14 @@ func liveAt(moment int) *liveRun {
 func TestLiveClaim(t *testing.T) {
 	term := liveRemoval.Term
 	for moment, want := range map[int][]Action{
-		atRecord:  {{Kind: ReadRecord}},
-		atData:    {{Kind: ReadData, Live: true}},
-		atVote:    {{Kind: SendVote, Term: term, After: liveEnd, Candidate: candidate}},
-		atRemoval: {{Kind: SendRemoval, Term: term, After: liveEnd, ID: idB}},
-		atRecheck: {{Kind: ReadRecord}},
-		atCommit:  {{Kind: SendCommit, Term: term, After: liveRemoval}},
-		atEnd:     nil,
+		atRecord:   {{Kind: ReadRecord}},
+		atData:     {{Kind: ReadData, Live: true}},
+		atReadBack: {{Kind: ReadRecord}},
+		atVote:     {{Kind: SendVote, For: ToChangeData, Term: term, After: liveEnd, Candidate: candidate}},
+		atRemoval:  {{Kind: SendRemoval, For: ToChangeData, Term: term, After: liveEnd, ID: idB}},
+		atRecheck:  {{Kind: ReadRecord}},
+		atCommit:   {{Kind: SendCommit, For: ToChangeData, Term: term, After: liveRemoval}},
+		atEnd:      nil,
 	} {
 		if got := liveAt(moment).actions; !slices.Equal(got, want) {
 			t.Errorf("moment %d:\n got %+v\nwant %+v", moment, got, want)
@@ -229,6 +232,7 @@ func TestRestartAfterLive(t *testing.T) {
 		t.Fatalf("want a claim that cannot be given back: %+v", swap)
 	}
 	r.step(Event{Kind: Swapped, Outcome: Done})
+	r.read(swap.Record, "3")
 	if a := r.actions[0]; a.Kind != Append || a.Term != liveRemoval.Term+1 || a.Fallback != FallbackNotSaved {
 		t.Fatalf("want an append above the term of the messages: %+v", a)
 	}
@@ -289,10 +293,10 @@ func TestLostLiveClaimStopsNothing(t *testing.T) {
 // P30: an etcd that has a leader again gets no message, and is not stopped.
 func TestLiveClaimEndsWithALeader(t *testing.T) {
 	for moment, reply := range map[int]Event{
-		atData:    {Kind: DataRead, Outcome: Done, Data: baseData()},
-		atSwap:    {Kind: Swapped, Outcome: Done},
-		atVote:    {Kind: MessageSaved, Outcome: Failed},
-		atRemoval: {Kind: MessageSaved, Outcome: Failed},
+		atData:     {Kind: DataRead, Outcome: Done, Data: baseData()},
+		atReadBack: {Kind: RecordRead, Outcome: Done, Status: Readable, Record: liveClaim},
+		atVote:     {Kind: MessageSaved, Outcome: Failed},
+		atRemoval:  {Kind: MessageSaved, Outcome: Failed},
 	} {
 		r := liveAt(moment)
 		r.step(Event{Kind: Tick, Obs: obsOf(EtcdHasLeader)})

@@ -58,7 +58,7 @@ func TestRecordMore(t *testing.T) {
 	if Readable.Reason() != None || Unread.Reason() != RecordUnread || RecordStatus(99).Reason() != RecordUnread {
 		t.Error("a record's status and its reason")
 	}
-	begun := State{P: testParams, Persistent: Persistent{LastClaim: own}, Outage: Outage{WALCheck: notRun},
+	begun := State{P: testParams, Persistent: Persistent{LastClaim: own}, View: View{WALCheck: notRun},
 		Timers: Timers{LossAge: 200, RecordAge: 20, ListAge: 3, NoteAge: 30}}
 	if s := New(testParams, own); s != begun {
 		t.Errorf("a new agent's state: %+v", s)

@@ -43,6 +43,18 @@ func (s StoreState) Reason() Reason {
 	return StoreUntrusted
 }
 
+// RaftCheck says whether the voters of the local etcd's Raft are those of its member list (P33).
+type RaftCheck uint8
+
+// The results.
+const (
+	RaftUnchecked    RaftCheck = iota // not worked out for this etcd yet
+	RaftAgrees                        // in the running etcd, if there is one, and at its next start
+	RaftNextDiffers                   // the next start would get other voters; a repair prevents that
+	RaftDiffers                       // the running etcd has other voters; a repair and a restart end that
+	RaftBeyondRepair                  // one of the two has other voters, or may have, and nothing helps
+)
+
 // Obs is the agent's observation of the local etcd and the other member at one tick. Everything in
 // it may be stale. So it decides when a claim is tried, and never whether the data allow it (P20).
 // The tags here and in Params are the fields' released names in a trace.
@@ -66,14 +78,20 @@ type Obs struct {
 
 	Running bool `json:"Runs"` // there is one, whether it answers or not
 	// JoinsExisting says that etcd has --initial-cluster-state=existing.
-	JoinsExisting bool       `json:"Joins"`
-	Unsafe        bool       // it runs with a flag that A0 excludes
+	JoinsExisting bool `json:"Joins"`
+	Unsafe        bool // it has a flag that A0 excludes, or its next start would
+	Raft          RaftCheck
 	Unsupported   bool       // it is of a version whose files twok must not change
 	LiveTested    bool       // it is of a line on which the live takeover is tested (A4)
 	Restarted     bool       // after a hand-over, somebody has started etcd again (P24)
 	StartState    StartState `json:"Launch"`
 	// PlannedStop says that this etcd is about to be stopped, whether it can hand over or not (P24).
 	PlannedStop bool
+	// HandedOver says that this etcd's own hand-over has removed it, and it was not halted yet (P24).
+	HandedOver bool
+	// MayStray says that an earlier agent has replaced the database, and may have ended before it had
+	// evicted the etcd that waited for the old one (P13).
+	MayStray bool
 	// NextStartUntested says that etcd's next start is the first with a new program or new settings.
 	NextStartUntested bool `json:"Untried"`
 	// AwaitsRecord says that a lone member's etcd is kept from starting until the record was read
@@ -105,6 +123,10 @@ type Obs struct {
 	PeerReachable bool   `json:"Peer"`         // its peer port answers
 	PeerID        uint64 `json:"Other"`        // as last known
 	PeerVersion   uint32 `json:"OtherVersion"` // of its etcd, like Version; as last known
+
+	// PeerArmed and PeerPreferred are from its agent's report: it is armed, and it has the higher
+	// weight (P32). They are known only while this member leads.
+	PeerArmed, PeerPreferred bool
 
 	// The arbiter.
 

@@ -89,7 +89,9 @@ func (s *site) carry(a Action, e *Event) {
 	switch a.Kind {
 	case ReadRecord:
 		switch {
-		case s.arb != "up":
+		case s.arb == "stale" && w.cached < w.ver:
+			e.Outcome, e.Status, e.Record, e.Version = Done, Readable, w.old[w.cached], arbiter.At(fmt.Sprint(w.cached))
+		case s.arb == "down" || s.arb == "silent":
 			e.Status = Unavailable
 		case w.status > Readable:
 			e.Status = w.status
@@ -107,7 +109,9 @@ func (s *site) carry(a Action, e *Event) {
 		s.store(a)
 		switch {
 		case s.arb == "silent":
-		case s.arb != "up":
+		case s.arb == "swallows":
+			e.Outcome = Done
+		case s.arb == "down":
 			e.Outcome, e.Why = Failed, RecordUnavailable
 		case w.put(prevOf(a), a.Record):
 			e.Outcome = Done
@@ -122,7 +126,20 @@ func (s *site) carry(a Action, e *Event) {
 		default:
 			e.Outcome = Conflict
 		}
-	case PrereadWAL, DiscardOldWALs:
+	case PrereadWAL:
+		e.Outcome, e.Data = Done, s.data(0)
+	case DiscardOldWALs:
+		e.Outcome = Done
+	case RepairRaft:
+		if s.raft == RaftNextDiffers {
+			s.raft = RaftAgrees
+		}
+		e.Outcome = Done
+	case Evict:
+		s.stray = false
+		e.Outcome = Done
+	case Halt:
+		s.removed, d.running, d.leads = false, false, false
 		e.Outcome = Done
 	case Stop:
 		if !s.locked {
@@ -188,6 +205,12 @@ func (s *site) carry(a Action, e *Event) {
 		}
 		s.locked, s.won, e.Outcome = false, false, Done
 	case Restart:
+		if s.unsafe {
+			w.violation("%s restarts an etcd that has --force-new-cluster", s.name)
+		}
+		if a.Repair && s.raft == RaftDiffers {
+			s.raft = RaftAgrees
+		}
 		s.startEtcd()
 		e.Outcome = Done
 	case ListMembers:
@@ -199,7 +222,11 @@ func (s *site) carry(a Action, e *Event) {
 		s.change(a, e)
 	case TransferLeadership:
 		e.Outcome = Failed
-		if w.prefer(s) {
+		to := s
+		if a.ID != d.id {
+			to = s.other()
+		}
+		if w.prefer(to) {
 			e.Outcome = Done
 		}
 	case RemoveVoter:

@@ -83,6 +83,9 @@ func (m *machine) enter(p Phase) {
 	if p.HasLeader() {
 		m.endOutage()
 	}
+	if p == Leading || p == Alone {
+		s.NoteAge = s.P.ConfirmInterval // a mark or a confirmation is due at once
+	}
 	if !p.hasSection() {
 		s.Section = RestartClaim
 	}
@@ -121,9 +124,8 @@ func (m *machine) endOutage() {
 	s.StopWait = 0
 	s.Refused = None
 	s.Fallback = NoFallback
-	// A note is due at once, and the token's renewal counts from here.
+	// The token's renewal counts from here.
 	s.ReadForToken = false
-	s.NoteAge = s.P.ConfirmInterval
 	s.TokenWaitReads = 0
 	s.TokenAge = 0
 	if !s.TokenWritten {

@@ -85,7 +85,7 @@ const (
 	DiskBlank       // the data directory holds no data, and there may be a record of a pair
 	URLsUnknown     // this member needs a new ID, and its peer URLs are not known (P18)
 	ForcedLearner   // an order names a learner whose survivor answers or whose log is empty (P18)
-	VoteUnsure      // another member's etcd may not count this member's vote, and lead without it (P5)
+	VoteUnsure      // the other member's Raft may not count this one, and lead without it (P5, P34)
 	SwapRefused     // the store answers reads, and did not store an uncontested claim
 	OnlyCopy        // the survivor leads alone as it should; for people, no rule asks for it
 	CopyElsewhere   // a copy of a member's disk claimed, while the pair went on (P16)
@@ -97,6 +97,10 @@ const (
 	StoppedOnLoss   // the loser's etcd is kept stopped, so that its clients leave (P25)
 	FoundedInUse    // a site of the pair has a cluster of its own that is not plainly new (P23)
 	SurvivorError   // the survivor answers, with an error; for people, no rule asks for it
+	WriteNotShown   // a read after a write of the record showed the record from before (P1)
+	ApplyingLog     // etcd is the only voter by its committed log, and leads when it has applied that
+	VotersDiffer    // the local etcd's Raft has other voters than its member list (P33)
+	PeerServes      // the other member serves linearizable reads, and this one has no leader (P34)
 	numReasons
 )
 
@@ -220,9 +224,9 @@ var reasonText = [numReasons]text{
 		"survivor; if it is gone for good, twok arbiter claim lets this member take over: " +
 		"docs/operations.md#after-a-double-failure"},
 	SwapLost: {"swap-lost", "another write to the record came first: the record is read again"},
-	SwapRefused: {"claim-not-stored", "the arbiter answers reads but did not store this member's " +
-		"claim, and nobody else changed the record: check the arbiter's disk, quota and log; the claim " +
-		"is tried again within a minute"},
+	SwapRefused: {"claim-not-stored", "the arbiter answers reads but does not show this member's " +
+		"claim, and nobody else changed the record: check the arbiter's disk, quota and log, and any " +
+		"firewall or cache before it; the claim is tried again within a minute"},
 	OnlyCopy: {"alone", "this member has the only copy of the newest writes: bring the other member " +
 		"back, and take a snapshot now (etcdctl snapshot save)"},
 	SwapUnknown: {"swap-unknown",
@@ -257,10 +261,19 @@ var reasonText = [numReasons]text{
 	ForcedLearner: {"forced-learner", "a forced claim names this member, which was rejoining: " +
 		"if the survivor still answers, stop its etcd; if this member's log is empty, see " +
 		"docs/operations.md#after-a-double-failure"},
-	VoteUnsure: {"vote-unsure", "after a restart the other member may commit writes without " +
-		"this one: stop this member's etcd and agent until the other one " +
-		"has claimed, and start them again: it rejoins under a new ID; if the other one keeps writing " +
-		"without a claim, remove this one with etcdctl and add it anew"},
+	VoteUnsure: {"vote-unsure", "nothing shows that the other member needs this one for each write: " +
+		"run its agent in mode enforce and at this release, and see twok status there; " +
+		"docs/operations.md#vote-unsure"},
+	VotersDiffer: {"voters-differ", "this etcd's Raft has other voters than its member list: the " +
+		"agent repairs that and restarts etcd, unless the pair is paused, a check bars this member, or " +
+		"etcd's program or settings have changed since its start"},
+	PeerServes: {"other-member-serves", "wait if this etcd is still starting; otherwise the other " +
+		"member's Raft does not count this one: run its agent, which repairs that"},
+	ApplyingLog: {"applying-log", "wait: this member has taken over, and its etcd leads as soon as it " +
+		"has applied its log; a restart would begin that work again"},
+	WriteNotShown: {"write-not-shown", "a write of the record was not refused, and a read after it " +
+		"showed the record from before: let no firewall, proxy or cache answer in the store's place, " +
+		"and see the store's log"},
 	LogCompacted: {"log-compacted", "this member's log no longer shows what came after the pair " +
 		"token was written: while there is a leader, its agent writes the token again within a minute " +
 		"or so; without one the other member has to lead; if that one is gone for good, force a claim"},

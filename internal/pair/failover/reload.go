@@ -60,10 +60,10 @@ func (s State) Reloaded(r Reload) (State, []Action) {
 
 func (s *State) convertTimers(from, to uint64) {
 	for _, ticks := range []*uint32{
-		&s.NoLeader, &s.PeerLost, &s.PeerBack, &s.DownTicks, &s.SectionTicks,
+		&s.NoLeader, &s.PeerLost, &s.PeerBack, &s.DownTicks, &s.SectionTicks, &s.BothArmed,
 		&s.RecordAge, &s.ListAge, &s.NoteAge, &s.TokenAge, &s.LossAge,
 		&s.LocalRetryBackoff, &s.StopWait, &s.JoinWait, &s.HashWait, &s.HoldDown, &s.EtcdWriteBackoff,
-		&s.SwapWait,
+		&s.SwapWait, &s.RestartWait,
 		&s.UpdateURLsBackoff, &s.Downtime,
 	} {
 		*ticks = uint32((uint64(*ticks)*from + to/2) / to)
@@ -80,6 +80,7 @@ func (s *State) forgetRecord() {
 	s.RecordAge = max(s.P.RecordIdle, s.P.RecordBusy)
 	s.HighestGeneration = 0
 	s.StopVer = arbiter.Absent
+	s.Unverified = NoReply
 	s.SwapWait = 0
 	s.SwapWhy = None
 }
@@ -90,6 +91,7 @@ func (s *State) forgetAttempts() {
 	s.StopLimits = StopLimits{}
 	s.StopWait = 0
 	s.LocalRetryBackoff = 0
+	s.RestartWait = 0
 	s.JoinWait = 0
 	s.EtcdWriteBackoff = 0
 	s.UpdateURLsBackoff = 0

@@ -119,7 +119,7 @@ func TestHaltedEtcd(t *testing.T) {
 
 	locked := s
 	tick(StartStopped)
-	same(t, "halted again", len(acts) == 1 && acts[0] == Action{Kind: Release, Halted: true}, true)
+	same(t, "halted again", len(acts) == 1 && acts[0] == Action{Kind: Release, Halted: true, Repair: true}, true)
 
 	s = locked
 	tick(StartAllowed)

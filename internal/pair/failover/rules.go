@@ -9,25 +9,45 @@ import (
 
 // Operation is something that a member or its agent does, and that a rule may refuse.
 // Each is one bit, so a value can be a set of operations.
-type Operation uint16
+type Operation uint32
 
 // The operations, in the order of the table in docs/design/rules.md.
 const (
-	ToStopForClaim Operation = 1 << iota // etcd is stopped for a claim (P7)
-	ToRunOrder                           // the same for an operator's forced claim (P18)
-	ToClaim                              // a claim is made (Eligible asks more) or given back (P21)
-	ToBeArmed                            // this member could claim now; ToClaim is asked next
-	ToServeAlone                         // a survivor keeps serving alone
-	ToRejoin                             // a learner is added, and the local WAL rewritten (P12)
-	ToBePromoted                         // that learner is promoted
-	ToWriteToken                         // the pair token is written (P14)
-	ToRestart                            // etcd is restarted: the peer is back, and nobody leads
-	ToStopOnLoss                         // the loser's etcd is stopped, so its clients leave (P25)
+	ToStopForClaim  Operation = 1 << iota // etcd is stopped for a claim (P7)
+	ToRunOrder                            // the same for an operator's forced claim (P18)
+	ToClaim                               // any claim is made (Eligible asks more)
+	ToClaimUnforced                       // the same without an order, and with an append (P34)
+	ToGiveBack                            // etcd is stopped, and a claim given back (P21)
+	ToBeArmed                             // this member could claim now; ToClaim is asked next
+	ToServeAlone                          // a survivor keeps serving alone
+	ToRejoin                              // a learner is added, and etcd stopped for its new ID (P12)
+	ToBePromoted                          // that learner is promoted
+	ToWriteToken                          // the pair token is written (P14)
+	ToNoteRaft                            // the record is told of this member's Raft (P34)
+	ToRestart                             // etcd is restarted: the peer is back, and nobody leads
+	ToRestartRaft                         // etcd is restarted, because its voters differ (P33)
+	ToStopOnLoss                          // the loser's etcd is stopped, so its clients leave (P25)
+	ToKeepDown                            // an etcd that must not serve is stopped (P16, P24)
+	ToChangeData                          // the data are changed, on disk or by a message
+	ToTransfer                            // a drain gives the leadership to this member (P19)
+	ToPrefer                              // the higher weight gets the leadership (P32)
+)
+
+const (
+	// toRestartAny are the restarts of which the agent alone sees the need.
+	toRestartAny = ToRestart | ToRestartRaft
+	// toRunAgain are all operations that stop etcd and let it start again.
+	toRunAgain = ToStopForClaim | ToRunOrder | ToGiveBack | ToRejoin | toRestartAny
+	// toUseRecord are all operations that rest on the record being this pair's present one.
+	toUseRecord = ToStopForClaim | ToRunOrder | ToClaim | ToGiveBack | ToBeArmed | ToServeAlone |
+		ToRejoin | ToNoteRaft
 )
 
 var operationNames = [...]string{"stop etcd for a claim", "carry out a forced claim", "claim",
-	"be armed", "serve alone", "rejoin", "be promoted", "write the token", "restart etcd",
-	"stop etcd on loss"}
+	"claim without force", "give a claim back", "be armed", "serve alone", "rejoin", "be promoted",
+	"write the token", "write the Raft note", "restart etcd after a partition",
+	"restart etcd for its voters", "stop etcd on loss", "keep etcd down", "change the data",
+	"take the leadership for a drain", "transfer by weight"}
 
 // String names the operations of a set.
 func (d Operation) String() string {
@@ -46,6 +66,20 @@ type facts struct {
 	*View
 	*Persistent
 	Self uint64
+	// Peer is the other voter that a claim would remove. Zero: there is none, or only the data show it.
+	Peer uint64
+}
+
+// facts returns what the table is evaluated on. Data that were read for a decision come first.
+func (s *State) facts() facts {
+	c := facts{View: &s.View, Persistent: &s.Persistent, Self: s.Obs.Member}
+	if s.Data.Member != 0 {
+		c.Self = s.Data.Member
+		c.Peer = s.Data.Confs.Other
+	} else if s.hasToken() && !c.otherGeneration() {
+		c.Peer = s.Tok.Other(c.Self)
+	}
+	return c
 }
 
 // Refusal is one row of the table: while its condition holds, it refuses these operations.
@@ -82,52 +116,55 @@ func Suspended(rec arbiter.Record) Reason {
 // refusals is the table of what forbids each operation. The rows that concern both members come
 // first. What a claim asks of the data is in eligible.go.
 var refusals = []Refusal{
-	{"P22", EtcdAuth, ToStopForClaim | ToBeArmed | ToRestart,
+	{"P22", EtcdAuth, ToStopForClaim | ToBeArmed | toRestartAny | ToTransfer,
 		"etcd's authentication refuses the agent",
 		func(c facts) bool { return c.Obs.Denied }},
-	{"P22", EtcdUnseen, ToStopForClaim | ToBeArmed | ToRestart,
+	{"P22", EtcdUnseen, ToStopForClaim | ToBeArmed | toRestartAny | ToTransfer,
 		"etcd runs, and the agent cannot see whether it has a leader",
 		func(c facts) bool { return c.Obs.Etcd == EtcdUnobservable }},
 	{"P22", EtcdAlarm, ToStopForClaim | ToBeArmed,
 		"etcd reports an error, or another alarm than NOSPACE",
 		func(c facts) bool { return c.Obs.OtherAlarm }},
-	{"A0", EtcdUnsafe, ToStopForClaim | ToRunOrder | ToBeArmed,
-		"etcd runs with a flag that breaks the rules",
+	{"A0", EtcdUnsafe, toRunAgain | ToBeArmed,
+		"etcd has a flag that breaks the rules, or its next start would",
 		func(c facts) bool { return c.Obs.Unsafe }},
-	{"A1", StoreNotTried, ToStopForClaim | ToRunOrder | ToBeArmed,
+	{"A1", StoreNotTried, ToStopForClaim | ToRunOrder | ToClaim | ToGiveBack | ToBeArmed,
 		"the store was not probed yet",
 		func(c facts) bool { return c.Obs.Store == StoreNotProbed }},
-	{"A1", StoreUntrusted, ToStopForClaim | ToRunOrder | ToBeArmed,
+	{"A1", StoreUntrusted, ToStopForClaim | ToRunOrder | ToClaim | ToGiveBack | ToBeArmed,
 		"the store failed its probe",
 		func(c facts) bool { return c.Obs.Store == StoreProbeFailed }},
 	{"P3", RecordMissing, ToStopForClaim | ToRunOrder | ToBeArmed,
 		"there is neither a record nor a token",
 		func(c facts) bool { return c.RecStatus == Absent && c.TokenKnown && !c.Tok.Present }},
-	{"P11", RecordUnread, ToStopForClaim | ToRunOrder | ToBeArmed,
+	{"P11", RecordUnread, ToStopForClaim | ToRunOrder | ToBeArmed | ToNoteRaft,
 		"the last attempt to read the record failed",
 		func(c facts) bool { return c.RecStatus != Readable }},
+	{"P19", RecordUnread, toRestartAny,
+		"no attempt to read the record has ended, so a pause may be unknown",
+		func(c facts) bool { return c.RecStatus == Unread }},
 	{"P12", RecordUnread, ToRejoin,
 		"the record was never read",
 		func(c facts) bool { return !c.RecordKnown }},
-	{"P3", RecordForeign, ToStopForClaim | ToRunOrder | ToClaim | ToBeArmed | ToServeAlone | ToRejoin,
+	{"P3", RecordForeign, toUseRecord,
 		"the record is another cluster's than the data",
 		func(c facts) bool { return c.foreign() && !c.founded() }},
-	{"P23", FoundedInUse, ToStopForClaim | ToRunOrder | ToClaim | ToBeArmed | ToServeAlone | ToRejoin,
+	{"P23", FoundedInUse, toUseRecord,
 		"a site of the pair has a cluster of its own that is not plainly new",
 		func(c facts) bool { return c.foundedInUse() }},
-	{"P23", Founded, ToStopForClaim | ToRunOrder | ToClaim | ToBeArmed | ToServeAlone,
+	{"P23", Founded, toUseRecord &^ ToRejoin,
 		"etcd founded a cluster of its own at a site of the pair",
 		func(c facts) bool { return c.founded() }},
 	{"P12", RecordForeign, ToRejoin,
 		"the record is another cluster's than the survivor",
 		func(c facts) bool { return c.Rec.ClusterID != c.List.Cluster }},
-	{"P3", RecordElsewhere, ToStopForClaim | ToBeArmed | ToServeAlone,
+	{"P3", RecordElsewhere, ToStopForClaim | ToBeArmed | ToServeAlone | ToNoteRaft,
 		"the token belongs to another record",
 		func(c facts) bool { return c.hasToken() && c.Tok.RecordID != c.Rec.ID }},
-	{"P17", RecordOld, ToStopForClaim | ToRunOrder | ToClaim | ToBeArmed | ToServeAlone | ToRejoin,
+	{"P17", RecordOld, toUseRecord,
 		"a higher generation of the record was seen before",
 		func(c facts) bool { return c.Rec.Generation < c.HighestGeneration }},
-	{"P19", Paused, ToStopForClaim | ToRunOrder | ToClaim | ToRejoin | ToBePromoted | ToRestart,
+	{"P19", Paused, toRunAgain | ToClaim | ToBePromoted,
 		"the record has the pause flag",
 		func(c facts) bool { return c.Rec.Pause }},
 	{"P19", Drained, ToBeArmed | ToRejoin | ToBePromoted | ToWriteToken,
@@ -194,73 +231,38 @@ var refusals = []Refusal{
 		"another site's learner takes the place",
 		func(c facts) bool { return c.List.Stranger != 0 }},
 
-	// These two leave the token and the notes alone, which the other member needs. Armed asks them.
-	{"P22", Barred, ToStopForClaim | ToRunOrder | ToRejoin | ToRestart | ToStopOnLoss,
+	// The rest leave the token and the notes alone, which the other member needs. Armed asks them.
+	{"P22", Barred, toRunAgain | ToStopOnLoss | ToChangeData,
 		"etcd is of a version that twok does not support",
 		func(c facts) bool { return c.Obs.Unsupported }},
-	{"P22", Barred, ToStopForClaim | ToRejoin | ToRestart | ToStopOnLoss,
+	{"P22", Barred, ToStopForClaim | ToRejoin | toRestartAny | ToStopOnLoss,
 		"another check bars this member",
 		func(c facts) bool { return c.Obs.BarringCheck != "" }},
-}
-
-// hasToken says whether this member's token is known and can be read.
-func (v *View) hasToken() bool { return v.TokenKnown && v.Tok.Present && !v.Tok.Bad }
-
-// tokenIsBelow says whether this member's token is known to be the record's, of a lower generation.
-func (v *View) tokenIsBelow(generation uint64) bool {
-	return v.TokenKnown && v.Tok.isFor(&v.Rec) && v.Tok.Generation < generation
-}
-
-// namesOther says whether the record names a survivor that is not this member.
-func (v *View) namesOther() bool {
-	return v.Rec.Survivor.ID != 0 && v.Rec.Survivor.ID != v.Obs.Member
-}
-
-// foreign says whether this member's data are known to be of another cluster than the record.
-func (v *View) foreign() bool { return v.Obs.Cluster != 0 && v.Rec.ClusterID != v.Obs.Cluster }
-
-// otherGeneration says whether this member's token is known to be of another generation than the
-// record.
-func (c facts) otherGeneration() bool {
-	return c.TokenKnown && (c.Tok.Generation < c.Rec.Era() || c.Tok.Generation > c.Rec.Generation)
-}
-
-// unclaimed says whether a lone leader became alone without a claim. Either the record names
-// nobody. Or it names another member, but this member holds the token of that very generation, so
-// nobody has claimed since the pair was whole. The other member's log then holds its own removal,
-// and it cannot claim.
-func (c facts) unclaimed() bool {
-	wasWhole := c.hasToken() && c.Tok.Generation == c.Rec.Generation
-	return c.Rec.Survivor.ID == 0 || c.namesOther() && wasWhole && !c.mayHaveClaimed()
-}
-
-// mayHaveClaimed says whether this member may be alone by a later claim than the record shows. It
-// is not if the pair has committed an entry behind the log end of that claim, because the claim's
-// append would have ended the pair there.
-func (c facts) mayHaveClaimed() bool {
-	own, rec := &c.LastClaim, &c.Rec
-	pairWentOn := rec.MarkGeneration == rec.Generation && rec.MarkIndex > own.End.Index
-	return own.RecordID == rec.ID && own.Generation > rec.Generation && !pairWentOn
-}
-
-// removedByHand says whether a member that the survivor's list lacks was removed by no claim: the
-// record names nobody or itself, or the pair was whole with it in this generation.
-func (c facts) removedByHand() bool {
-	rec := &c.Rec
-	byNote := rec.WholeGeneration == rec.Generation && slices.Contains(rec.WholeMembers[:], c.Self)
-	byToken := c.TokenKnown && c.Tok.Present && c.Tok.RecordID == rec.ID &&
-		c.Tok.Generation == rec.Generation
-	return rec.Survivor.ID == 0 || rec.Survivor.ID == c.Self || byNote || byToken
-}
-
-// invited says whether a site without data finds a learner that waits for it, as kubeadm join adds
-// one. The site takes that ID, because whoever added the learner will promote it.
-func (v *View) invited() bool {
-	return v.Obs.Blank && v.Obs.JoinsExisting && v.List.Leftover != 0 && v.List.Unstarted
-}
-
-// addedByHand says whether the site is invited while no claim is open. A person then changes the
-// members, and there is no survivor for the record to name.
-func (c facts) addedByHand() bool {
-	return c.invited() && (c.Rec.Survivor.ID == 0 || c.Rec.WholeGeneration == c.Rec.Generation)
+	{"P22", Barred, toRestartAny,
+		"etcd's next start is the first with a new program or new settings",
+		func(c facts) bool { return c.Obs.NextStartUntested }},
+	{"P24", HandedOver, toRestartAny,
+		"etcd is about to be stopped",
+		func(c facts) bool { return c.Obs.PlannedStop }},
+	{"P7", ApplyingLog, ToStopForClaim | ToRestart,
+		"the committed log leaves this member the only voter",
+		func(c facts) bool { return c.WALCheck == ApplyingLog }},
+	{"P33", VotersDiffer, ToStopForClaim,
+		"the running etcd's Raft has other voters than its member list, and a restart ends that",
+		func(c facts) bool { return c.Obs.Raft == RaftDiffers }},
+	{"P33", VotersDiffer, ToRestart | ToBePromoted,
+		"Raft has other voters than the member list, or would have at the next start, beyond repair",
+		func(c facts) bool { return c.Obs.Raft == RaftBeyondRepair }},
+	{"P34", VoteUnsure, ToStopForClaim | ToClaimUnforced,
+		"nothing shows that the other member's Raft counts this one",
+		func(c facts) bool { return c.Peer != 0 && !needsOther(&c.Rec, c.Peer, c.peerVersion()) }},
+	{"P34", PeerServes, ToStopForClaim,
+		"the other member answers a linearizable read, and this voter has no leader",
+		func(c facts) bool { return c.peerServes() }},
+	{"P34", CatchingUpLog, ToBePromoted,
+		"nothing shows yet that this learner's Raft counts the survivor",
+		func(c facts) bool { return !needsOther(&c.Rec, c.Self, c.Obs.Version) }},
+	{"P32", VersionTooOld, ToPrefer,
+		"the two etcds are of different minor versions",
+		func(c facts) bool { return c.peerVersion() != c.Obs.Version }},
 }

@@ -19,6 +19,11 @@ import (
 //	tick [a|b] N              time passes
 //	cut | heal [slow]         the link between the sites; slow: the etcds find each other after 40 ticks or a restart
 //	arbiter S up|down|silent  (silent: deadlines pass, swaps are unknown)
+//	arbiter S swallows|stale  a front answers each swap with success; or serves the record as it is now
+//	raft S unchecked|agrees|next-differs|differs|beyond-repair  what the agent finds of its Raft (P33)
+//	unsafe S on|off           etcd has --force-new-cluster
+//	busy S on|off             etcd works through its log
+//	weight S | removed S      S has the higher weight; its hand-over has removed it
 //	next S ACTION HOW… [N]    how the next actions of this kind end, N times, see perform
 //	hold S ACTION | carry S ACTION | go S   an action stays out; it happens now, its answer does not come yet; both (go S ACTION: this one)
 //	kill S | start S [forget] the agent; forget: with an empty state directory (F9)
@@ -90,7 +95,8 @@ func (w *world) command(cmd string, as []string) error {
 	}
 	s := w.site(arg(0))
 	needs := map[string]bool{"arbiter": true, "next": true, "hold": true, "carry": true, "go": true, "kill": true, "start": true, "crash": true,
-		"boot": true, "tail": true, "version": true, "untried": true, "blind": true, "unseen": true, "supervise": true, "snapshot": true, "restore": true, "dup": true, "prefer": true, "purge": true, "segments": true, "store": true, "wipe": true, "drain": true, "hand-over": true, "restarted": true, "on-loss": true}
+		"boot": true, "tail": true, "version": true, "untried": true, "blind": true, "unseen": true, "supervise": true, "snapshot": true, "restore": true, "dup": true, "prefer": true, "purge": true, "segments": true, "store": true, "wipe": true, "drain": true, "hand-over": true, "restarted": true, "on-loss": true,
+		"raft": true, "unsafe": true, "busy": true, "weight": true, "removed": true}
 	if needs[cmd] && s == nil {
 		return fmt.Errorf("%s: which agent?", cmd)
 	}
@@ -112,7 +118,18 @@ func (w *world) command(cmd string, as []string) error {
 		w.link, w.slow, w.until = true, arg(0) == "slow", w.now+40
 		w.since = [2]uint32{w.sites[0].etcd.start, w.sites[1].etcd.start}
 	case "arbiter":
-		s.arb = arg(1)
+		s.arb, w.cached = arg(1), w.ver
+	case "raft":
+		names := []string{"unchecked", "agrees", "next-differs", "differs", "beyond-repair"}
+		s.raft = RaftCheck(slices.Index(names, arg(1)))
+	case "unsafe":
+		s.unsafe = arg(1) == "on"
+	case "busy":
+		s.busy = arg(1) == "on"
+	case "weight":
+		s.preferred, s.other().preferred = true, false
+	case "removed":
+		s.removed = true
 	case "next", "hold":
 		k := kind(arg(1))
 		if k == NoAction {
@@ -147,7 +164,7 @@ func (w *world) command(cmd string, as []string) error {
 			s.own, s.seen = Own{}, map[string]uint64{}
 		}
 		s.kill()
-		s.up, s.s = true, New(testParams, s.own)
+		s.up, s.s, s.stray = true, New(testParams, s.own), len(s.aside) > 0
 	case "crash":
 		s.etcd.running, s.etcd.leads, s.away = false, false, true
 	case "wipe": // the disk is replaced, and the agent's memory with it
@@ -225,7 +242,7 @@ func (w *world) command(cmd string, as []string) error {
 		}
 		w.put(w.ver, withHistory(w.rec, next))
 	case "version":
-		s.etcd.version = map[string]uint32{"3.6": v36, "3.7": v37}[arg(1)]
+		s.etcd.version = map[string]uint32{"3.5": v36 - 1, "3.6": v36, "3.7": v37}[arg(1)]
 	case "untried":
 		s.untried = s.etcd.start
 	case "blind":

@@ -80,7 +80,7 @@ func (s *site) print(e Event, before, after State, acts []Action) {
 
 var (
 	outcomeNames = []string{"unknown", "done", "conflict", "failed"}
-	purposeNames = []string{"none", "create", "claim", "confirm", "whole", "mark", "reassert", "flags", "give-back"}
+	purposeNames = []string{"none", "create", "claim", "confirm", "whole", "mark", "reassert", "flags", "give-back", "drain", "raft"}
 )
 
 func ids(l []uint64) string {
@@ -100,6 +100,9 @@ func (s *site) check(before, after State, acts []Action) {
 	clear(slots)
 	for _, a := range acts {
 		slots[a.Kind.onArbiter()]++
+		if a.Kind.Touches() != (a.For != 0) {
+			w.violation("%s asks for %s without the table", s.name, a.Kind)
+		}
 		switch a.Kind {
 		case Append:
 			if !s.won || !s.locked {
@@ -119,7 +122,7 @@ func (s *site) check(before, after State, acts []Action) {
 			if a.Claim && after.LastClaim.Nonces[0] != a.Record.ClaimNonce {
 				w.violation("%s claims with a nonce that it will not know again (P1)", s.name)
 			}
-			if a.Claim != (after.Purpose == ForClaim || after.Purpose == ForUnlockedClaim || after.Purpose == ForGiveBack) || (!a.Claim && a.Record.Generation != max(1, before.Rec.Generation, after.Rec.Generation)) {
+			if a.Claim != after.Purpose.claims() || (!a.Claim && a.Record.Generation != max(1, before.Rec.Generation, after.Rec.Generation)) {
 				w.violation("%s changes the generation without a claim (P2)", s.name)
 			}
 		case Rewrite:

@@ -13,7 +13,7 @@ type Params struct {
 	ElectionTimeout uint32 `json:"Election"`
 	// RestartAfter is how long the other member must answer again, while there is still no leader,
 	// before the member with the lower ID restarts its etcd. The other one waits RestartStagger
-	// longer. See restartAfterPartition.
+	// longer. See streamsAreStuck.
 	RestartAfter   uint32 `json:"WakeAfter"`
 	RestartStagger uint32 `json:"WakeOther"`
 
@@ -24,7 +24,7 @@ type Params struct {
 	// ListInterval is for the member list. It is also the pause before a failed call is repeated.
 	ListInterval uint32 `json:"ListEvery"`
 
-	// ConfirmInterval is the interval between two confirmations or commit marks (P10, P15).
+	// ConfirmInterval is the interval at which an agent with a leader writes the record (P1, P10, P15).
 	ConfirmInterval uint32 `json:"ConfirmEach"`
 
 	// The token is renewed so that its entry stays in the WAL (P5, P14). That needs at least
@@ -51,6 +51,9 @@ type Params struct {
 	HoldFirst  uint32
 	HoldMax    uint32
 	HoldWindow uint32
+
+	// ReturnAfter is how long both agents must be armed before a transfer by weight (P32).
+	ReturnAfter uint32
 
 	// FlapThreshold is the number of outages in a row from which their times add up (P26). Zero:
 	// never.
@@ -219,6 +222,11 @@ type View struct {
 	// a claim needs it. If the data hold no token, TokenKnown is true and Tok.Present false.
 	Tok        Token
 	TokenKnown bool
+
+	// WALCheck is the result of the action PrereadWAL, which reads the WAL beside the running etcd.
+	// etcd is stopped for a claim only if it is None, so that no stop is in vain (P7). It is notRun
+	// until that action has answered in this outage.
+	WALCheck Reason
 }
 
 // InFlight describes the actions that were emitted and are not answered yet.
@@ -230,6 +238,9 @@ type InFlight struct {
 	// Purpose is what the swap in flight is for, because its reply does not say. It is NoPurpose while
 	// there is none.
 	Purpose Purpose
+	// Unverified is the reply to the last swap, until a read has answered after it. That read has to
+	// show another version of the record (P1).
+	Unverified SwapReply
 	// ReadForToken says that the token is to be written when the next read of the record returns. A
 	// token always gets a generation that was just read (P14).
 	ReadForToken bool
@@ -237,61 +248,6 @@ type InFlight struct {
 	// earlier read may still be in flight at that moment, and a claim must not rest on it (P7). It has
 	// a meaning only in a critical section.
 	ReadUnderLocks bool
-}
-
-// Timers count ticks. They decide when to act and never whether an action is allowed, so the table
-// of refusals cannot see them (P20). Those that count up stop at the highest value that matters, so
-// that the number of states is finite. A new timer must be added to convertTimers.
-type Timers struct {
-	// NoLeader is how long etcd has been up without a leader. It stands still while etcd is down or
-	// cannot be seen, and a leader resets it. With PeerLost it decides when a claim is due.
-	NoLeader uint32
-	// PeerLost is how long etcd has been up since the last contact with the other member. Both agents
-	// lose contact at about the same moment, so claim-after counts from there. While an order (a
-	// pending forced claim) waits for this member, it also counts when etcd is down (P18).
-	PeerLost uint32
-	// PeerBack is how long the other member's peer port has been answering while etcd has no leader.
-	// If that lasts, etcd's streams are stuck in TCP's back-off, and etcd is restarted.
-	PeerBack uint32
-	// DownTicks is how long no etcd process has run since etcd last answered. At Params.GiveBackAfter
-	// a survivor gives its unconfirmed claim back (P21).
-	DownTicks uint32
-	// SectionTicks is how long this critical section has kept etcd down in Deciding and Claiming. It
-	// limits the retries of calls to the arbiter to Params.RetryFor (P7).
-	SectionTicks uint32
-
-	// The ages count up from an event, and make periodic work due.
-	RecordAge uint32 // since the last attempt to read the record ended
-	ListAge   uint32 // since the last attempt to read the survivor's member list ended
-	NoteAge   uint32 // since the last confirmation, whole note or commit mark was written
-	TokenAge  uint32 // since this member took its role, or last began to write the token
-	LossAge   uint32 // since the last rejoin ended; at HoldWindow earlier losses are forgotten
-
-	// The back-offs count down. The action that each one names waits until it is zero.
-
-	// LocalRetryBackoff delays the next action PrereadWAL after one that failed. It also delays the
-	// next attempt at an order or at giving a claim back, because unlike StopWait it counts while etcd
-	// is down.
-	LocalRetryBackoff uint32
-	// StopWait delays the next stop for a claim after one that failed. It counts only while etcd is
-	// up, so that etcd really gets that time to find a leader (P7).
-	StopWait uint32
-	// JoinWait delays the next attempt to rejoin after one that failed.
-	JoinWait uint32
-	// HashWait delays the next comparison after the hashes differed, because each comparison hashes
-	// the survivor's database.
-	HashWait uint32
-	// HoldDown delays the promotion after frequent losses: the hold-down (F35).
-	HoldDown uint32
-	// EtcdWriteBackoff delays the next token write after one that failed. The steps of a drain and the
-	// check for a copy of a disk, which also go through the local etcd, share it.
-	EtcdWriteBackoff uint32
-	// SwapWait delays the next swap after one that failed other than by a conflict. A claim that an
-	// append follows does not wait for it.
-	SwapWait uint32
-	// UpdateURLsBackoff delays the next update of this member's peer URLs, so that the member list can
-	// show the last one (P28).
-	UpdateURLsBackoff uint32
 }
 
 // Outage is what the agent remembers during a time without a leader.
@@ -306,10 +262,6 @@ type Outage struct {
 	// RestartedAfterHeal says that etcd was restarted since the other member came back, so that this
 	// happens only once. A leader, a new silence or a failed restart clears it.
 	RestartedAfterHeal bool
-	// WALCheck is the result of the action WALCheck, which reads the WAL beside the running etcd.
-	// etcd is stopped for a claim only if it is None, so that a damaged WAL costs no stop (P7). It is
-	// notRun until that action has answered in this outage.
-	WALCheck Reason
 	// Fallback is why the claims of this outage restart etcd, although Params.Live is set. It stays
 	// until there is a leader, so that a live append is tried only once (P30).
 	Fallback Fallback
@@ -382,8 +334,6 @@ type CriticalSection struct {
 	// Fence outlasts the phase Fenced: if a rejoin or a forced claim fails, the agent goes back there
 	// and does not release the locks (P16).
 	Fence Fence
-	// Forced says that the claim under way carries out an order, so its append must be atomic (P18).
-	Forced bool
 	// Data is the data directory as read under these locks. The claim is decided on it and the append
 	// is computed from it. It is cleared when the locks are released.
 	Data Data
@@ -434,13 +384,23 @@ type LeaderState struct {
 	// the first write in this role.
 	TokenAt  uint64
 	TokenSeg uint64
-	// SwapWhy is why the last swap that was no claim failed, or None after one that succeeded. It is
-	// reported, because an arbiter that refuses these writes would refuse a claim too.
+	// SwapWhy is why the last swap failed, or None after one that the store has shown. It disarms,
+	// because a store that loses these writes would lose a claim too (P1).
 	SwapWhy Reason
 	// DiscardedAt is the generation in which replaced WALs were last discarded, so that this happens
 	// once in each.
 	DiscardedAt uint64
 }
+
+// SwapReply is what the store, or something before it, has said of a swap.
+type SwapReply uint8
+
+// The replies.
+const (
+	NoReply      SwapReply = iota // there is nothing to verify
+	MaybeApplied                  // a conflict, or no answer
+	SaidApplied
+)
 
 // Purpose says what a swap is for.
 type Purpose uint8
@@ -452,11 +412,21 @@ const (
 	ForClaim                 // a claim under the locks, which an append follows (P7)
 	ForConfirm               // the survivor's confirmation (P10)
 	ForWhole                 // the whole note (P14)
-	ForMark                  // the commit mark (P15)
-	ForUnlockedClaim         // any claim without locks or append, a drain's too (P16, P17, P19)
+	ForMark                  // the commit mark (P15), or a follower's test of the store (P1)
+	ForUnlockedClaim         // a claim without locks or append (P16, P17)
 	ForFlags                 // the end of a pause or of a drain (P19, P24)
 	ForGiveBack              // the claim that gives an earlier one back (P21)
+	ForDrain                 // the claim of a drain (P19)
+	ForRaftNote              // the note on this member's Raft (P34)
 )
+
+// claims says whether the swap raises the generation.
+func (p Purpose) claims() bool {
+	return p == ForClaim || p == ForUnlockedClaim || p == ForGiveBack || p == ForDrain
+}
+
+// periodic says whether the swap is one of those that Params.ConfirmInterval makes due.
+func (p Purpose) periodic() bool { return p == ForConfirm || p == ForWhole || p == ForMark }
 
 // List is a linearizable member list at the other member, through its client port,
 // as it concerns this site.
@@ -484,13 +454,14 @@ const (
 )
 
 // Offline returns the state and the first action of a claim that an operator makes without a
-// running agent. It begins with the stop.
-func Offline(p Params, mine Own) (State, Action) {
+// running agent. It begins with the stop. known is what the state file says of both etcds.
+func Offline(p Params, mine Own, known Obs) (State, Action) {
 	p.RetryFor = 0 // there are no ticks
 	s := New(p, mine)
+	s.Obs = known
 	s.Phase = Stopping
 	s.SiteAction = Stop
-	return s, Action{Kind: Stop}
+	return s, Action{Kind: Stop, For: ToStopForClaim}
 }
 
 // New is the state of an agent that has just started.

@@ -1,10 +1,6 @@
 package failover
 
-import (
-	"sync"
-
-	"twok/arbiter"
-)
+import "sync"
 
 // Step is one step of an agent: its next state, and what to do.
 func Step(s State, e Event) (State, []Action) {
@@ -39,11 +35,17 @@ type machine struct {
 	// leaderRegained says that in this step the phase became one with a leader: etcd has one again, or
 	// its role has changed, or this agent sees it for the first time.
 	leaderRegained bool
+	// reply is the one that the read of this step has verified.
+	reply SwapReply
 }
 
-// emit emits an action if its slot is free, and says whether it did. Nothing is queued: a caller
-// that finds the slot taken tries again in a later step.
+// emit emits an action, and says whether it did. It is the one door to etcd and its data: what
+// touches them passes only if the table allows the operation that it is for. Nothing is queued, so
+// a caller that finds the slot taken tries again in a later step.
 func (m *machine) emit(a Action) bool {
+	if a.Kind.Touches() && (a.For == 0 || m.refusal(a.For) != None) {
+		return false
+	}
 	if a.Kind.onArbiter() {
 		if m.s.ArbiterAction != NoAction {
 			return false
@@ -60,9 +62,7 @@ func (m *machine) emit(a Action) bool {
 }
 
 // refusal returns why the table of refusals forbids the operation now, or None.
-func (m *machine) refusal(d Operation) Reason {
-	return facts{&m.s.View, &m.s.Persistent, m.claimer()}.refusal(d)
-}
+func (m *machine) refusal(d Operation) Reason { return m.s.facts().refusal(d) }
 
 func (m *machine) self() uint64 { return m.s.Obs.Member }
 
@@ -79,13 +79,23 @@ func (m *machine) tick() {
 		m.resumeCriticalSection()
 		return
 	}
+	if m.s.Obs.MayStray {
+		m.emit(Action{Kind: Evict, For: ToKeepDown})
+	}
+	m.haltIfHandedOver()
+	m.keepRaftRight()
 	if m.s.Phase == Fenced {
 		m.stepFenced()
 		return
 	}
-	if m.stepBlind() {
-		return
+	if !m.stepBlind() {
+		m.stepPhase()
 	}
+	m.followWeights()
+}
+
+// stepPhase does what is due in the phase that follows from the observation.
+func (m *machine) stepPhase() {
 	m.updatePhase()
 	switch m.s.Phase {
 	case Following:
@@ -113,92 +123,6 @@ func (m *machine) resumeCriticalSection() {
 	pauses := s.Retried && s.RecordAge < s.P.ListInterval
 	if reads && !pauses && s.SiteAction == NoAction && s.ArbiterAction == NoAction {
 		s.ReadUnderLocks = m.emit(Action{Kind: ReadRecord})
-	}
-}
-
-// advanceTimers stores the tick's observation and moves every timer on. All of them saturate, so
-// that the number of states is finite.
-func (m *machine) advanceTimers() {
-	s, o := &m.s, m.e.Obs
-	n := max(m.e.Ticks, 1)
-	up := func(counter, limit uint32) uint32 { return min(counter+min(n, limit), limit) }
-	down := func(counter uint32) uint32 { return counter - min(n, counter) }
-	p := s.P
-	if s.Phase == Leading && o.Etcd == EtcdHasLeader && o.Term != s.Obs.Term {
-		s.NoteAge = p.ConfirmInterval // an election, however short, needs a new commit mark (P15)
-	}
-	s.Flapping = s.Flapping.after(o, o.StartID != s.Obs.StartID, n, p)
-	if s.flaps() && o.Etcd == EtcdHasLeader && o.Stalled {
-		o.SetSilent(EtcdNoLeader) // etcd notices that only after an election timeout or two (P26)
-	}
-	s.Obs = o
-	switch o.Etcd {
-	case EtcdHasLeader:
-		s.NoLeader = 0
-		s.RestartedAfterHeal = false
-		s.PeerGone = false
-		s.PeerBack = 0
-		s.WasLeader = o.Leader == o.Member
-		if !s.flaps() { // a large WAL is not read within one short outage
-			s.WALCheck = notRun
-		}
-		s.TokenStale = s.TokenStale || o.Voters.Count > 2
-	case EtcdNoLeader:
-		s.NoLeader = up(s.NoLeader, p.maxLeaderless()+2*p.HeadStart+o.ArbiterDelay)
-	case EtcdUnobservable:
-		if o.Contact {
-			s.NoLeader = 0 // the pair may have a leader
-		}
-	}
-	switch {
-	case o.Contact:
-		if s.PeerLost >= 5*p.RestartAfter {
-			s.PeerBack = p.RestartAfter // restart etcd at once: TCP's back-off is long by now
-		}
-		s.PeerLost = 0
-	case o.Etcd != EtcdUnreachable || m.hasOrder(): // an order needs no running etcd (P18)
-		s.PeerLost = up(s.PeerLost, p.ClaimAfter+2*p.HeadStart+o.ArbiterDelay)
-	}
-	if o.Etcd == EtcdHasLeader && !o.Learner { // a learner keeps naming a dead leader
-		s.PeerLost = min(s.PeerLost, 4*p.ElectionTimeout) // a leader without contact steps down by then
-	}
-	if o.PeerReachable {
-		if o.Etcd == EtcdNoLeader { // an etcd that is still starting has had no chance to connect
-			s.PeerBack = up(s.PeerBack, p.RestartAfter+p.RestartStagger)
-		}
-	} else {
-		s.PeerBack = 0
-		s.RestartedAfterHeal = false
-		polled := s.Phase != Starting || o.Etcd == EtcdNoLeader
-		s.PeerGone = polled && o.Etcd != EtcdHasLeader
-	}
-	if o.TokenRead {
-		s.Tok = o.Token
-		s.TokenKnown = true
-	}
-	switch { // the process of a large database runs for minutes before it answers
-	case o.Etcd != EtcdUnreachable:
-		s.DownTicks = 0
-	case !o.Running:
-		s.DownTicks = up(s.DownTicks, p.GiveBackAfter)
-	}
-	if s.CallsArbiter() {
-		s.SectionTicks = up(s.SectionTicks, p.RetryFor)
-	}
-	s.RecordAge = up(s.RecordAge, max(p.RecordIdle, p.RecordBusy))
-	s.ListAge = up(s.ListAge, p.ListInterval)
-	s.NoteAge = up(s.NoteAge, p.ConfirmInterval)
-	s.TokenAge = up(s.TokenAge, 2*p.TokenRenewAfter)
-	s.LossAge = up(s.LossAge, p.HoldWindow)
-	s.HoldDown = down(s.HoldDown)
-	s.JoinWait = down(s.JoinWait)
-	s.EtcdWriteBackoff = down(s.EtcdWriteBackoff)
-	s.LocalRetryBackoff = down(s.LocalRetryBackoff)
-	s.SwapWait = down(s.SwapWait)
-	s.HashWait = down(s.HashWait)
-	s.UpdateURLsBackoff = down(s.UpdateURLsBackoff)
-	if o.Etcd == EtcdNoLeader || o.Etcd == EtcdHasLeader {
-		s.StopWait = down(s.StopWait)
 	}
 }
 
@@ -269,6 +193,7 @@ func (m *machine) onRecordRead() {
 	s, e := &m.s, m.e
 	s.RecStatus = e.Status
 	s.RecordAge = 0
+	m.verifySwap()
 	if e.Status == Readable {
 		if e.Record.ID != s.Rec.ID {
 			s.HighestGeneration = 0
@@ -293,40 +218,12 @@ func (m *machine) onRecordRead() {
 		m.onRecordAlone()
 	case Leading:
 		m.stepLeading()
+	case Following:
+		m.testStore()
 	}
 	if e.PauseOver && !s.Locked && !s.Live() {
 		m.swap(ForFlags, Resume(s.Rec, e.Stamp))
 	}
-}
-
-// onSwapped handles the reply to a swap. One that was no claim needs no more than a back-off.
-func (m *machine) onSwapped() {
-	s := &m.s
-	purpose := s.Purpose
-	s.Purpose = NoPurpose
-	switch {
-	case purpose == ForClaim:
-		m.onClaimSwapped()
-		return
-	case m.e.Outcome == Done:
-		s.SwapWhy = None
-	case m.e.Outcome != Conflict:
-		s.SwapWait = max(s.P.RecordBusy, 1)
-		s.SwapWhy = m.e.Why
-	}
-	if s.Phase == Deciding || s.Phase == Preparing {
-		m.resumeCriticalSection()
-		return
-	}
-	// Whatever the outcome, the record is read before the next swap (P1). After a periodic note the
-	// next poll is early enough; otherwise it is read now.
-	if m.e.Outcome == Done && (purpose == ForConfirm || purpose == ForMark || purpose == ForWhole) {
-		s.NoteAge = 0
-		if purpose == ForMark || (purpose == ForConfirm && s.Rec.Confirmed.Index != 0) {
-			return
-		}
-	}
-	m.emit(Action{Kind: ReadRecord})
 }
 
 // onSiteReply handles the reply to an action of this kind, which had the site's slot.
@@ -346,12 +243,9 @@ func (m *machine) onSiteReply(kind ActionKind) {
 	case Release:
 		m.onReleased()
 	case PrereadWAL:
-		s.WALCheck = m.e.Why
-		if m.e.Outcome != Done && s.WALCheck == None {
-			s.WALCheck = WALUnreadable
-		}
-		s.LocalRetryBackoff = max(s.P.MinRun, 1)
+		m.onWALPreread()
 	case Restart:
+		s.RestartWait = s.P.MinRun
 		if m.e.Outcome == Failed {
 			s.RestartedAfterHeal = false
 			s.PeerBack = 0
@@ -375,34 +269,4 @@ func (m *machine) onSiteReply(kind ActionKind) {
 	case DiscardOldWALs:
 		s.DiscardedAt = s.Rec.Generation // after a failure, the next generation tries again
 	}
-}
-
-// swap emits a compare-and-swap from the record as last read to next, and says whether it did.
-func (m *machine) swap(p Purpose, next arbiter.Record) bool {
-	if p != ForClaim && m.s.SwapWait > 0 {
-		return false
-	}
-	prev := m.s.RecordVersion
-	if p == ForCreate {
-		prev = arbiter.Absent
-	}
-	a := Action{Kind: Swap, Record: next, Prev: prev,
-		Claim: p == ForClaim || p == ForUnlockedClaim || p == ForGiveBack}
-	if a.Claim {
-		a.Own = m.s.LastClaim.With(m.s.Rec, next)
-		if p == ForClaim {
-			a.Own.Applied = m.s.Data.Applied
-		}
-		if m.s.Live() {
-			a.Own.Mark = 0 // so it is never given back: a message may arrive after that (P21)
-		}
-	}
-	if !m.emit(a) {
-		return false
-	}
-	if a.Claim {
-		m.s.LastClaim = a.Own
-	}
-	m.s.Purpose = p
-	return true
 }

@@ -6,189 +6,6 @@ import (
 	"twok/arbiter"
 )
 
-// stepLeaderless waits until a claim is due, and then begins it. Meanwhile it polls the record and
-// the other member's list, and has the WAL read.
-func (m *machine) stepLeaderless() {
-	s, o, p := &m.s, m.s.Obs, m.s.P
-	if o.AwaitsRecord {
-		m.beginStartCheck()
-		return
-	}
-	if o.Blank {
-		m.pollRecord(p.RecordBusy)
-		m.stepBlank()
-		return
-	}
-	headStarts := m.headStarts()
-	s.Why = m.precheckClaim()
-	claimNow := s.Why == None && m.claimIsDue(headStarts) && !m.hasOrder() && o.Etcd != EtcdUnreachable
-	if !claimNow {
-		m.pollRecord(p.RecordBusy)
-	}
-	switch {
-	case m.hasOrder():
-		if m.runOrder() {
-			return
-		}
-	case o.Etcd == EtcdUnreachable:
-		if m.giveBack() {
-			return
-		}
-		s.Why = EtcdDown
-	case claimNow:
-		// A call that is still in flight may mean that the arbiter is unreachable too. Then a stop gains
-		// nothing.
-		if m.beginLive() || s.ArbiterAction == NoAction && m.stopForClaim() {
-			return
-		}
-		s.Why = NoLeader
-	case s.Why == None:
-		s.Why = NoLeader
-		if headStarts > 0 && s.PeerLost >= p.ClaimAfter {
-			// The other agent may be claiming just now. Then etcd need not be stopped here.
-			m.pollRecord(1)
-		}
-	}
-	// A live claim that can be made ends the outage without a restart, so it is waited for (P30).
-	awaitsLive := p.Live && s.Fallback == NoFallback && s.Why == NoLeader && o.Voters.Count == 2
-	if !awaitsLive && m.restartAfterPartition() {
-		return
-	}
-	if s.WALCheck != None && s.LocalRetryBackoff == 0 {
-		s.WALCheck = notRun // what was in the way may be gone
-	}
-	halfway := 2*max(s.NoLeader, s.PeerLost, s.flappedFor()) >= p.ClaimAfter
-	if s.WALCheck == notRun && halfway && o.Etcd == EtcdNoLeader {
-		m.emit(Action{Kind: PrereadWAL})
-	}
-	// Find out whether the other member leads without this one (P12). A member whose etcd is down asks
-	// too, because its removal may be why. So does one that began on an empty disk, which may know the
-	// survivor only by a former address (P28).
-	beganEmpty := !s.hasToken() && s.recordCurrent() && s.Rec.Survivor.ID != 0 &&
-		s.Rec.Survivor.ID != m.self()
-	if s.ListAge >= p.ListInterval && (o.PeerReachable || o.Etcd == EtcdUnreachable || beganEmpty) {
-		m.pollList()
-	}
-}
-
-// stopForClaim has etcd stopped, and says whether the slot for that was free.
-func (m *machine) stopForClaim() bool {
-	s := &m.s
-	if !m.emit(Action{Kind: Stop}) {
-		return false
-	}
-	s.PeerGone = !s.Obs.PeerReachable // the claim is cut short only if the peer comes back later
-	s.StopStart = s.Obs.StartID
-	s.StopVer = s.RecordVersion
-	m.enter(Stopping)
-	return true
-}
-
-// claimIsDue says whether this agent has waited long enough. The time runs from the last contact
-// with the other member and not from the lost leader, so that both agents count from the same
-// moment. A pair that merely elects does not claim: while the other member answers, an election has
-// two election timeouts at least.
-func (m *machine) claimIsDue(headStarts uint32) bool {
-	s, p := &m.s, m.s.P
-	if s.Obs.PlannedStop {
-		// After a claim only this member could serve, and it will be down. Without one, whichever member
-		// is back first takes over (P24).
-		return false
-	}
-	wait := p.ClaimAfter + headStarts*p.HeadStart
-	if headStarts > 0 {
-		wait += s.Obs.ArbiterDelay
-	}
-	minNoLeader := min(p.ElectionTimeout, p.ClaimAfter-min(p.ElectionTimeout, p.ClaimAfter))
-	return s.NoLeader >= max(wait, p.maxLeaderless()+p.HeadStart) ||
-		s.PeerLost >= wait && s.NoLeader >= minNoLeader ||
-		s.flappedFor() >= max(wait, p.maxLeaderless())
-}
-
-// maxLeaderless is how long a pair whose members reach each other may be without a leader.
-func (p Params) maxLeaderless() uint32 { return max(p.ClaimAfter, 2*p.ElectionTimeout) }
-
-// headStarts is how many head starts this agent waits before it claims. In a pair of two minor
-// versions of etcd the older one's agent waits for none, because the older etcd cannot rejoin a
-// newer survivor. Otherwise the former leader's agent waits for none, so that leadership stays
-// where it is. An etcd that was never started with its new program or settings may fail to start,
-// so its agent lets the other one go first.
-func (m *machine) headStarts() uint32 {
-	o := &m.s.Obs
-	switch {
-	case o.Version != 0 && o.Version < o.PeerVersion:
-		return 0
-	case o.NextStartUntested:
-		return 2
-	case m.s.WasLeader && (o.PeerVersion == 0 || o.Version <= o.PeerVersion):
-		return 0
-	}
-	return 1
-}
-
-// stepBlank handles an empty data directory. Without a record this is a new pair, and etcd may
-// start. With a record etcd must stay down, because it would be a member that the pair knows,
-// without anything that this member once acknowledged. It rejoins like any loser, once the other
-// member leads alone (P12, P13).
-func (m *machine) stepBlank() {
-	s := &m.s
-	s.Why = DiskBlank
-	switch s.RecStatus {
-	case Absent:
-		if m.emit(Action{Kind: Release, Empty: true}) {
-			m.enter(Releasing)
-		}
-	case Readable:
-		if s.Obs.JoinsExisting && s.ListAge >= s.P.ListInterval {
-			m.pollList() // somebody may have added a learner for this site
-		}
-	default:
-		s.Why = s.RecStatus.Reason()
-	}
-}
-
-// precheckClaim returns why etcd should not be stopped for a claim now, or None (P7). It grants
-// nothing: Eligible decides, under the locks.
-func (m *machine) precheckClaim() Reason {
-	s, o := &m.s, &m.s.Obs
-	if why := m.refusal(ToStopForClaim); why != None {
-		return why
-	}
-	switch {
-	case s.WALCheck != None && s.WALCheck != notRun:
-		return s.WALCheck
-	case s.StopWait > 0 || (s.StopVer.Exists() && s.StopStart == o.StartID &&
-		s.StopVer == s.RecordVersion):
-		if s.Refused != None {
-			return s.Refused
-		}
-		return RateLimited
-	case s.WALCheck == notRun:
-		return NoLeader
-	}
-	return None
-}
-
-// restartAfterPartition restarts etcd when a partition has healed and TCP's back-off still keeps
-// the members apart, and says whether it did. It does not delay a claim.
-func (m *machine) restartAfterPartition() bool {
-	s, o, p := &m.s, m.s.Obs, m.s.P
-	wait := p.RestartAfter
-	if o.PeerID < o.Member {
-		wait += p.RestartStagger
-	}
-	healed := s.PeerGone && s.PeerBack >= wait && !s.RestartedAfterHeal
-	known := o.Etcd == EtcdNoLeader && o.PeerID != 0 && o.Member != 0
-	if !healed || !known || m.refusal(ToRestart) != None {
-		return false
-	}
-	if !m.emit(Action{Kind: Restart}) {
-		return false
-	}
-	s.RestartedAfterHeal = true
-	return true
-}
-
 // onStopped continues the claim or the rejoin, if the locks were taken.
 func (m *machine) onStopped() {
 	s := &m.s
@@ -272,11 +89,11 @@ func (m *machine) decideClaim() {
 	if r == None && s.Section == OrderedClaim && ground != ByForce {
 		r = NoLeader // the order is void by now
 	}
-	if r != None {
-		m.abortSection(r)
-		return
+	if r == None && ground != ByForce {
+		r = m.refusal(ToClaimUnforced)
 	}
-	if r := s.Obs.Store.Reason(); r != None {
+	r = cmp.Or(r, m.refusal(ToClaim), m.refusal(ToChangeData))
+	if r != None {
 		m.abortSection(r)
 		return
 	}
@@ -298,11 +115,10 @@ func (m *machine) decideClaim() {
 	}
 	next := Claim(s.Rec, s.Data, why, m.e.Stamp)
 	s.NewID = 0
-	s.Forced = ground == ByForce
-	if s.Forced && s.P.Live {
-		s.Fallback = FallbackForced
-	}
-	if s.Forced {
+	if ground == ByForce {
+		if s.P.Live {
+			s.Fallback = FallbackForced
+		}
 		next = ForcedClaim(s.Rec, s.Data, m.e.FreshID, m.e.Stamp)
 		if next.Survivor.ID != s.Data.Member {
 			s.NewID = next.Survivor.ID
@@ -331,19 +147,17 @@ func (m *machine) retryCall() bool {
 	return true
 }
 
-// onClaimSwapped handles the reply to a claim's swap. If that leaves the outcome open, the record
-// is read.
+// onClaimSwapped has the record read, unless the claim has certainly failed. A claim counts only
+// when the store has shown it.
 func (m *machine) onClaimSwapped() {
 	if m.s.Phase != Claiming {
 		return
 	}
 	why := cmp.Or(m.e.Why, RecordUnavailable)
 	switch {
-	case m.e.Outcome == Done:
-		m.startAppend()
 	case m.e.Outcome == Failed && (why != RecordUnavailable || m.s.P.RetryFor == 0):
 		m.abortSection(why)
-	case !m.s.Retried: // else resumeCriticalSection reads, after a pause
+	case m.e.Outcome == Done || !m.s.Retried: // else resumeCriticalSection reads, after a pause
 		// The nonce in the record decides, even after a conflict, because a lower layer may have repeated
 		// the swap (P1, F29).
 		m.emit(Action{Kind: ReadRecord})
@@ -363,7 +177,7 @@ func (m *machine) resolveClaim() {
 		m.startAppend()
 	case s.RecordVersion != s.StopVer:
 		m.abortSection(SwapLost)
-	case m.retryCall():
+	case m.reply != SaidApplied && m.retryCall():
 		// The earlier swap may still arrive. Both are from one version and make the same claim, so it
 		// does not matter which of them is applied (P1).
 		m.e.Stamp.Nonce = s.LastClaim.Nonces[0]
@@ -374,19 +188,15 @@ func (m *machine) resolveClaim() {
 	}
 }
 
-// startAppend has the WAL appended to. It is called only when the claim's swap is known to be
-// applied (P7, P8).
+// startAppend has the WAL appended to. It is called only when the record, as just read, is this
+// claim (P7, P8).
 func (m *machine) startAppend() {
 	s := &m.s
-	// The record has had this generation (P17).
-	s.HighestGeneration = max(s.HighestGeneration, s.LastClaim.Generation)
 	if s.Live() {
 		m.sendVote()
 		return
 	}
-	claim := arbiter.Record{Forced: s.Forced, Fork: s.LastClaim.Fork}
-	claim.Survivor.ID = cmp.Or(s.NewID, s.Data.Member)
-	action := AppendFor(s.Data, claim)
+	action := AppendFor(s.Data, s.Rec)
 	action.Fallback = s.Fallback
 	if !m.emit(action) {
 		m.abortSection(AppendFailed)
@@ -427,17 +237,23 @@ func (m *machine) onRecordRechecking() {
 		m.enter(Fenced)
 		m.keepDown(overridden)
 	case s.Live():
-		m.sendCommit()
+		m.send(Action{Kind: SendCommit, After: s.liveFork()})
 	default:
 		m.completeClaim()
-		m.emit(Action{Kind: Release})
+		m.release(Action{Campaign: true})
 		m.enter(Releasing)
 	}
 }
 
-// completeClaim ends the outage, whose append is complete.
+// completeClaim ends a claim whose append is complete. Until etcd leads, the next one waits, and is
+// decided on the new WAL (P7).
 func (m *machine) completeClaim() {
 	s := &m.s
+	s.StopWait = s.P.MinRun
+	if s.Live() {
+		s.StopWait = s.P.livePause()
+	}
+	s.WALCheck = notRun
 	s.LastTakeover = Takeover{Generation: s.LastClaim.Generation, Live: s.Live(), Fallback: s.Fallback}
 	s.NoLeader = 0
 	s.PeerLost = 0
@@ -466,13 +282,8 @@ func (m *machine) whyOverridden() Reason {
 	return None
 }
 
-// claimer is this member's ID, from the data where they were read under the locks.
-func (m *machine) claimer() uint64 {
-	if m.s.Locked && m.s.Data.Member != 0 {
-		return m.s.Data.Member
-	}
-	return m.self()
-}
+// claimer is this member's ID, from the data where they were read.
+func (m *machine) claimer() uint64 { return m.s.facts().Self }
 
 // abortSection ends a critical section without an append. Unless the member is fenced, etcd runs
 // again at once. The next stop waits for an exponential back-off with jitter (P7).
@@ -482,8 +293,8 @@ func (m *machine) abortSection(why Reason) {
 		m.allowStart() // a record that cannot be read does not keep a true survivor down
 		return
 	}
-	if s.Live() { // nobody was disturbed, so the pause is short and does not grow (P30)
-		s.StopWait = max(s.P.MinRun/8, 1)
+	if s.Live() {
+		s.StopWait = s.P.livePause()
 		s.Refused = why
 		m.endLive(why)
 		return
@@ -507,7 +318,7 @@ func (m *machine) abortSection(why Reason) {
 		s.Why = why
 		return
 	}
-	m.emit(Action{Kind: Release})
+	m.release(Action{})
 	m.enter(Releasing)
 	s.Why = why
 }
@@ -517,7 +328,7 @@ func (m *machine) onReleased() {
 	s := &m.s
 	if m.e.Outcome != Done {
 		// etcd cannot start while the locks are held, so ask again.
-		m.emit(Action{Kind: Release})
+		m.release(Action{})
 		return
 	}
 	s.Locked = false

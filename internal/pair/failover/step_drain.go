@@ -33,7 +33,7 @@ func (m *machine) drain() bool {
 	switch {
 	case s.EtcdWriteBackoff > 0 || s.SiteAction != NoAction:
 	case s.Phase != Leading:
-		m.emit(Action{Kind: TransferLeadership, ID: o.Member})
+		m.emit(Action{Kind: TransferLeadership, For: ToTransfer, ID: o.Member})
 	case m.e.Kind != RecordRead:
 		m.emit(Action{Kind: ReadRecord}) // the request may have been withdrawn
 	case rec.Drain:
@@ -73,7 +73,7 @@ func (m *machine) claimForDrain() {
 	sent := false
 	if m.e.Outcome == Done && s.Phase == Leading && s.Why == None && m.drainRequested() {
 		me := arbiter.Member{ID: m.self()}
-		sent = m.swap(ForUnlockedClaim, DrainClaim(s.Rec, me, m.e.Position, m.e.Stamp))
+		sent = m.swap(ForDrain, DrainClaim(s.Rec, me, m.e.Position, m.e.Stamp))
 	}
 	if !sent {
 		s.EtcdWriteBackoff = s.P.ListInterval
@@ -93,4 +93,13 @@ func (m *machine) endHandOver() bool {
 		m.swap(ForFlags, Undrain(*rec, m.e.Stamp))
 	}
 	return true
+}
+
+// haltIfHandedOver ends the etcd that its own hand-over has removed, so that its clients move at
+// once (P24). In the later phases of a loss the agent has stopped that etcd already.
+func (m *machine) haltIfHandedOver() {
+	s := &m.s
+	if s.Obs.HandedOver && s.Phase != Fenced && !s.Phase.Rejoins() {
+		m.emit(Action{Kind: Halt, For: ToKeepDown})
+	}
 }

@@ -4,7 +4,7 @@ package failover
 func (m *machine) fence(why Reason) {
 	m.enter(Fenced)
 	m.keepDown(why)
-	m.emit(Action{Kind: Stop})
+	m.emit(Action{Kind: Stop, For: ToKeepDown})
 }
 
 // keepDown marks the member as fenced, with locks that safety needs.
@@ -24,7 +24,7 @@ func (m *machine) stepFenced() {
 		return
 	}
 	if !s.Locked {
-		m.emit(Action{Kind: Stop})
+		m.emit(Action{Kind: Stop, For: ToKeepDown})
 	}
 	m.pollRecord(s.P.RecordBusy)
 	// An operator's forced claim names this member after all (P18), or its own one failed.
@@ -69,7 +69,7 @@ func (m *machine) onRecordFenced() {
 	case s.Fence.Why == Overridden && s.idleUnderLocks() && m.whyOverridden() == None:
 		// The record names this member again.
 		s.Fence = Fence{}
-		m.emit(Action{Kind: Release})
+		m.release(Action{})
 		m.enter(Releasing)
 	}
 }

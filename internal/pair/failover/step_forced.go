@@ -61,7 +61,7 @@ func (m *machine) runOrder() bool {
 		if s.Why == None {
 			s.Why = RateLimited
 		}
-	case m.emit(Action{Kind: Stop}):
+	case m.emit(Action{Kind: Stop, For: ToRunOrder}):
 		s.Section = OrderedClaim
 		s.StopStart = s.Obs.StartID
 		s.StopVer = s.RecordVersion

@@ -13,6 +13,7 @@ func (m *machine) stepFollowing() {
 		if m.drain() {
 			return
 		}
+		s.Why = cmp.Or(s.Why, s.SwapWhy)
 	}
 	m.pollInPair()
 	m.discardOldWALs()
@@ -128,7 +129,7 @@ func (s *State) Whole() bool {
 func (s *State) Armed() (bool, Reason) {
 	switch s.Phase {
 	case Following, Leading:
-		why := cmp.Or(s.Why, facts{&s.View, &s.Persistent, s.Obs.Member}.refusal(ToStopForClaim))
+		why := cmp.Or(s.Why, s.facts().refusal(ToStopForClaim))
 		return why == None, why
 	}
 	return false, s.Why
@@ -179,12 +180,6 @@ func (m *machine) stepLeading() {
 		s.Why = s.SwapWhy
 	}
 	m.pollInPair()
-}
-
-// noteDue says whether the record was read just now, and the next note is almost due. A note that
-// is written a little early needs no read of its own.
-func (m *machine) noteDue() bool {
-	return m.e.Kind == RecordRead && m.s.NoteAge >= m.s.P.ConfirmInterval-m.s.P.ConfirmInterval/4
 }
 
 // renewToken writes the token again before its entry is purged from the WAL. A claim needs the
@@ -279,6 +274,6 @@ func (m *machine) discardOldWALs() {
 	s := &m.s
 	if s.Why == None && s.DiscardedAt != s.Rec.Generation &&
 		s.Rec.WholeGeneration == s.Rec.Generation {
-		m.emit(Action{Kind: DiscardOldWALs})
+		m.emit(Action{Kind: DiscardOldWALs, For: ToChangeData})
 	}
 }

@@ -54,7 +54,7 @@ func (m *machine) fallBack(why Fallback) {
 	m.endLive(NoLeader)
 }
 
-// sendVote sends the first message. It is called only when the claim's swap is known to be applied.
+// sendVote sends the first message. It is called only when the store has shown the claim.
 func (m *machine) sendVote() {
 	s := &m.s
 	if s.Obs.Etcd == EtcdHasLeader {
@@ -62,20 +62,26 @@ func (m *machine) sendVote() {
 		return
 	}
 	s.Candidate = m.e.FreshID
-	m.emit(Action{Kind: SendVote, Term: s.Data.Term + 1, After: s.Data.Last, Candidate: s.Candidate})
+	m.send(Action{Kind: SendVote, After: s.Data.Last, Candidate: s.Candidate})
+}
+
+// send sends one message of the live append, or ends the claim if the table forbids that.
+func (m *machine) send(message Action) {
+	message.For = ToChangeData
+	message.Term = m.s.liveFork().Term
+	if !m.emit(message) {
+		m.abortSection(m.refusal(ToChangeData))
+		return
+	}
 	m.enter(Appending)
 }
+
+// livePause is the time between two live claims. It is short, because they disturb nobody (P30).
+func (p Params) livePause() uint32 { return max(p.MinRun/8, 1) }
 
 // liveFork is the place of the removal.
 func (s *State) liveFork() arbiter.Position {
 	return arbiter.Position{Index: s.Data.Last.Index + 1, Term: s.Data.Term + 1}
-}
-
-// sendCommit sends the last message, after the record was read again.
-func (m *machine) sendCommit() {
-	fork := m.s.liveFork()
-	m.emit(Action{Kind: SendCommit, Term: fork.Term, After: fork})
-	m.enter(Appending)
 }
 
 // onMessageSaved goes on to the next step if etcd has saved exactly what a message asked for.
@@ -90,7 +96,7 @@ func (m *machine) onMessageSaved(message ActionKind) {
 	case m.e.Outcome != Done:
 		m.onMessageNotSaved()
 	case message == SendVote && voted && saved.Last == s.Data.Last:
-		m.emit(Action{Kind: SendRemoval, Term: fork.Term, After: s.Data.Last, ID: s.Data.Confs.Remove[0]})
+		m.send(Action{Kind: SendRemoval, After: s.Data.Last, ID: s.Data.Confs.Remove[0]})
 	case message == SendRemoval && voted && saved.Last == fork:
 		m.enter(Rechecking)
 		m.emit(Action{Kind: ReadRecord})
@@ -113,7 +119,9 @@ func (m *machine) onMessageNotSaved() {
 	}
 	s.forgetLive()
 	s.Fallback = FallbackNotSaved
-	m.stopForClaim()
+	if !m.stopForClaim(ToChangeData) {
+		m.endLive(m.refusal(ToChangeData))
+	}
 }
 
 // endLive returns to the time without a leader, whose timers have kept running.
@@ -122,9 +130,6 @@ func (m *machine) endLive(why Reason) {
 	s.forgetLive()
 	m.enter(Leaderless)
 	s.Why = why
-	if s.recordOld() { // by this agent's own claim
-		m.emit(Action{Kind: ReadRecord})
-	}
 }
 
 func (s *State) forgetLive() {

@@ -60,7 +60,7 @@ func (m *machine) unlockIfHalted() bool {
 	if !s.Fence.Optional || s.Obs.StartState != StartStopped {
 		return false
 	}
-	if !m.emit(Action{Kind: Release, Halted: true}) {
+	if !m.release(Action{Halted: true}) {
 		return false
 	}
 	s.Fence = Fence{}
@@ -71,6 +71,6 @@ func (m *machine) unlockIfHalted() bool {
 // AwaitsLock says whether an announced start of etcd should wait, because this agent is about to
 // take the locks (P27).
 func (s *State) AwaitsLock() bool {
-	allowed := facts{&s.View, &s.Persistent, s.Obs.Member}.refusal(ToStopOnLoss) == None
+	allowed := s.facts().refusal(ToStopOnLoss) == None
 	return !s.Locked && (s.Phase == Fenced || s.claimedAgainst() && allowed)
 }

@@ -1,5 +1,7 @@
 package failover
 
+import "cmp"
+
 // stepLost polls for a member that the record or the survivor shows to be the loser. The rejoin
 // begins when a linearizable member list at the survivor lacks it, and on no other evidence (P12).
 func (m *machine) stepLost() {
@@ -79,7 +81,7 @@ func (m *machine) onListed() {
 			// The WAL carries the new ID already, whatever the reply to Rewrite said:
 			// these data cannot lead any more.
 			s.Fence = Fence{}
-			m.emit(Action{Kind: Release})
+			m.release(Action{})
 			m.enter(Releasing)
 		case s.Fence.Held(): // the locks are being taken
 		default:
@@ -112,7 +114,7 @@ func (m *machine) onListed() {
 // It may be that of a cluster that the other site founded on an empty disk, which can have the
 // pair's cluster ID. A member that was really removed has that in its log, and cannot claim (P12).
 func (m *machine) forgetUnclaimedRemoval() {
-	if (facts{&m.s.View, &m.s.Persistent, m.claimer()}).removedByHand() {
+	if m.s.facts().removedByHand() {
 		m.s.Removed = false
 	}
 }
@@ -191,7 +193,7 @@ func (m *machine) beginRejoin() {
 		return
 	}
 	if s.invited() {
-		if m.emit(Action{Kind: Stop}) {
+		if m.emit(Action{Kind: Stop, For: ToRejoin}) {
 			s.NewID = l.Leftover
 			s.HoldDown = 0
 			m.enter(Preparing)
@@ -217,9 +219,11 @@ func (m *machine) onMemberChanged(kind ActionKind) {
 	if kind == AddLearner && m.e.Outcome == Done && m.e.ID != 0 && s.Phase == Joining {
 		s.NewID = m.e.ID
 		s.HoldDown = m.holdDown()
-		m.enter(Preparing)
-		m.emit(Action{Kind: Stop})
-		return
+		if m.emit(Action{Kind: Stop, For: ToRejoin}) {
+			m.enter(Preparing)
+			return
+		}
+		s.NewID = 0 // the learner is a leftover by now
 	}
 	if kind != Promote && m.e.Outcome != Done {
 		s.JoinWait = max(s.P.ListInterval, 1) // the list is read at once, the call not repeated at once
@@ -281,7 +285,11 @@ func (m *machine) rewriteForRejoin() {
 	if why != None && s.founded() {
 		why = Founded
 	}
-	m.emit(Action{Kind: Rewrite, ID: s.NewID, Keep: why == None, Why: why, Cluster: s.Rec.ClusterID})
+	rewrite := Action{Kind: Rewrite, For: ToChangeData, ID: s.NewID, Keep: why == None, Why: why,
+		Cluster: s.Rec.ClusterID}
+	if !m.emit(rewrite) {
+		m.abortRejoin(m.refusal(ToChangeData))
+	}
 }
 
 // onRewritten releases the locks once the WAL has the new ID.
@@ -301,7 +309,7 @@ func (m *machine) onRewritten() {
 	}
 	s.TokenKnown = true
 	s.Fence = Fence{} // these data cannot lead any more
-	m.emit(Action{Kind: Release})
+	m.release(Action{})
 }
 
 // abortRejoin releases the locks, unless etcd has to stay down. The next poll of the member list
@@ -324,7 +332,7 @@ func (m *machine) abortRejoin(why Reason) {
 		s.Why = why
 		return
 	}
-	m.emit(Action{Kind: Release})
+	m.release(Action{})
 	s.Why = why
 }
 
@@ -351,7 +359,7 @@ func (m *machine) finishPreparing() {
 func (m *machine) stepCatchingUp() {
 	s := &m.s
 	m.pollRecord(s.P.RecordBusy)
-	wait := m.refusal(ToBePromoted)
+	wait := m.whyNotPromoted()
 	if wait == None && s.HoldDown > 0 {
 		wait = HoldDown
 	}
@@ -374,13 +382,23 @@ func (m *machine) stepCatchingUp() {
 	}
 }
 
+// whyNotPromoted returns what the promotion waits for, or None. If that is this learner's note, a
+// store that does not take it is the cause (P34).
+func (m *machine) whyNotPromoted() Reason {
+	why := m.refusal(ToBePromoted)
+	if why == CatchingUpLog {
+		return cmp.Or(m.s.RecStatus.Reason(), m.s.SwapWhy, why)
+	}
+	return why
+}
+
 // onCompared promotes the learner if the key spaces are equal and nothing delays that.
 func (m *machine) onCompared() {
 	s := &m.s
 	if s.Phase != CatchingUp {
 		return
 	}
-	switch why := m.refusal(ToBePromoted); {
+	switch why := m.whyNotPromoted(); {
 	case m.e.Outcome != Done:
 		if s.Why != SurvivorSilent {
 			s.Why = CatchingUpLog

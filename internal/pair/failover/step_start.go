@@ -6,7 +6,7 @@ package failover
 // beginStartCheck takes the locks of a lone member whose etcd has not been started yet. The record
 // and the data are then read as for a claim, and finishStartCheck decides.
 func (m *machine) beginStartCheck() {
-	if m.emit(Action{Kind: Stop}) {
+	if m.emit(Action{Kind: Stop, For: ToKeepDown}) {
 		m.s.Section = StartCheck
 		m.enter(Stopping)
 	}
@@ -54,7 +54,7 @@ func (m *machine) whyOutdated() Reason {
 func (m *machine) allowStart() {
 	s := &m.s
 	s.Fence = Fence{}
-	m.emit(Action{Kind: Release})
+	m.release(Action{})
 	m.enter(Releasing)
 }
 

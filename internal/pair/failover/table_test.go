@@ -231,6 +231,7 @@ func representative(p Phase) State {
 		s.Obs = obsOf(EtcdHasLeader)
 		s.Obs.Member, s.Obs.Leader, s.Obs.Learner, s.Obs.Voters = idC, idB, true, Voters{Count: 1, IDs: [2]uint64{idB}, Learners: 1}
 		s.Tok = Token{}
+		s.Rec.Raft[0].Member = idC
 	}
 	return s
 }

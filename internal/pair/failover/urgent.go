@@ -25,6 +25,6 @@ func (s State) SiteBlocks(tick Event) bool {
 	s.SiteAction = NoAction
 	next, actions := Step(s, tick)
 	return next.Phase == Deciding || slices.ContainsFunc(actions, func(a Action) bool {
-		return a.Kind == PrereadWAL || a.Kind == Stop || a.Kind == Restart || a.Kind == Release
+		return slices.Contains([]ActionKind{PrereadWAL, Stop, Restart, Release, Halt, RepairRaft}, a.Kind)
 	})
 }

@@ -87,7 +87,7 @@ func forcedUnderNewID(t *testing.T, d Data) {
 	}
 	claim := ForcedClaim(order, d, 99, Stamp{Nonce: "claim"})
 	got := AppendFor(d, claim)
-	want := Action{Kind: Append, Term: claim.Fork.Term, Forced: true, ID: 99, Remove: [MaxRemove]uint64{idA, idB}, FormerIDs: 1}
+	want := Action{Kind: Append, For: ToChangeData, Term: claim.Fork.Term, Forced: true, ID: 99, Remove: [MaxRemove]uint64{idA, idB}, FormerIDs: 1}
 	if got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}

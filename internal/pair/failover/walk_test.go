@@ -53,7 +53,7 @@ func TestRandomWalks(t *testing.T) {
 	t.Logf("%d walks: %d claims, %d cells of phase and event, actions %v, set aside %v, ends %v", *walks, generations, len(cells), did, aside, ends)
 	// A walk that does nothing finds nothing.
 	for _, k := range ActionKinds() {
-		if did[k] == 0 && *walks >= 100 && k != UpdateURLs { // no walk changes an address
+		if did[k] == 0 && *walks >= 100 && k != UpdateURLs && k.Reply() != Halted { // see the scripts
 			t.Errorf("no walk ever did %s", k)
 		}
 	}
@@ -117,7 +117,7 @@ func walk(seed int64, quiet, force bool) (*world, []string) {
 		do(fmt.Sprintf("tick %d", r.Intn(6)))
 	}
 	kinds := []string{"read-record", "swap", "stop", "append", "release", "look-at-list", "remove-learner", "add-learner",
-		"rewrite", "compare", "promote", "sample", "write-token", "preflight", "restart", "take-lead", "remove-voter"}
+		"rewrite", "compare", "promote", "sample", "write-token", "preflight", "restart", "take-lead", "remove-voter", "repair-raft"}
 	if seed%3 == 0 {
 		kinds = append(kinds, "send-vote", "send-removal", "send-commit")
 	}
@@ -134,6 +134,9 @@ func walk(seed int64, quiet, force bool) (*world, []string) {
 				do("force " + s)
 			}
 		}
+		if r.Intn(30) == 0 {
+			do("raft " + s + " " + []string{"next-differs", "differs"}[r.Intn(2)])
+		}
 		k := kinds[r.Intn(len(kinds))]
 		switch r.Intn(31) {
 		case 0, 1:
@@ -141,7 +144,7 @@ func walk(seed int64, quiet, force bool) (*world, []string) {
 		case 2, 3:
 			do("heal" + []string{"", " slow"}[r.Intn(2)])
 		case 4:
-			do("arbiter " + s + " " + []string{"down", "silent"}[r.Intn(2)])
+			do("arbiter " + s + " " + []string{"down", "silent", "swallows", "stale"}[r.Intn(4)])
 		case 5, 6:
 			do("arbiter a up")
 			do("arbiter b up")

@@ -18,9 +18,11 @@ type world struct {
 	now   int
 	link  bool
 	third bool // a third member, at neither site, is reachable
-	slow  bool // the etcds' streams are in TCP backoff: 40 ticks, or until one of them restarts
-	until int
-	since [2]uint32 // their starts when slow was set
+	// cached is the version of the record that a cache before the store serves; see site.arb.
+	cached int
+	slow   bool // the etcds' streams are in TCP backoff: 40 ticks, or until one of them restarts
+	until  int
+	since  [2]uint32 // their starts when slow was set
 
 	rec    arbiter.Record
 	ver    int // 0: absent
@@ -99,6 +101,13 @@ type site struct {
 	waits   bool   // etcd is kept from starting until its data are checked
 	blank   bool   // the disk is new, and etcd is kept from starting on it
 
+	raft      RaftCheck
+	unsafe    bool // its etcd has --force-new-cluster
+	busy      bool // its etcd works through its log, and does not lead
+	preferred bool // it has the higher weight
+
+	stray     bool // a database was replaced before this agent started
+	removed   bool // its own hand-over has removed it
 	restarted bool // after a hand-over
 	live      bool // --takeover live
 
@@ -127,12 +136,13 @@ const (
 var testParams = Params{
 	ClaimAfter: 10, HeadStart: 4, GiveBackAfter: 15, ElectionTimeout: 2, RestartAfter: 3, RestartStagger: 12, RecordIdle: 20, RecordAlone: 6, RecordBusy: 2, ListInterval: 3,
 	ConfirmInterval: 30, TokenRenewAfter: 60, TokenMinEntries: 4, TokenMaxSegments: 2, MinRun: 12, MaxRun: 100, HoldFirst: 5, HoldMax: 20, HoldWindow: 200, FlapThreshold: 3, RetryFor: 6,
+	ReturnAfter: 20,
 }
 
 func newWorld() *world {
 	w := &world{link: true, begun: map[uint64]bool{}, ids: idB, seen: map[[2]string]int{}, did: map[ActionKind]int{}}
 	for i, name := range []string{"a", "b"} {
-		s := &site{w: w, name: name, n: i, up: true, s: New(testParams, Own{}), seen: map[string]uint64{}, held: map[ActionKind]bool{}, next: map[ActionKind][]string{}, ready: map[ActionKind]Event{}, arb: "up"}
+		s := &site{w: w, name: name, n: i, up: true, s: New(testParams, Own{}), seen: map[string]uint64{}, held: map[ActionKind]bool{}, next: map[ActionKind][]string{}, ready: map[ActionKind]Event{}, arb: "up", raft: RaftAgrees}
 		s.etcd = etcd{id: idA + uint64(i), running: true, start: 1, version: v36, term: 1, log: []entry{{term: 1}}, commit: 1}
 		w.sites[i] = s
 	}
@@ -200,7 +210,7 @@ func (s *site) alive() bool { return s.etcd.running && !s.locked && !s.etcd.dead
 // find is the site whose etcd has this ID, runs and is connected to from.
 func (w *world) find(from *site, id uint64) *site {
 	for _, s := range w.sites {
-		if s.etcd.id == id && s.alive() && (s == from || w.joined()) {
+		if s.etcd.id == id && s.alive() && !s.busy && (s == from || w.joined()) {
 			return s
 		}
 	}
@@ -209,7 +219,7 @@ func (w *world) find(from *site, id uint64) *site {
 
 // canLead: every voter of its own configuration is connected, itself one.
 func (w *world) canLead(s *site) bool {
-	if !s.alive() {
+	if !s.alive() || s.busy {
 		return false
 	}
 	ms, _ := s.etcd.conf(s.etcd.commit)
@@ -398,6 +408,9 @@ func (w *world) write(n int) string {
 func (s *site) obs() Obs {
 	w, e := s.w, &s.etcd
 	o := Obs{StartID: e.start, Version: e.version, Member: e.id, Cluster: clusterID, PeerID: s.other().etcd.id, PeerVersion: s.other().etcd.version, Store: s.trust, Blank: s.blank, JoinsExisting: s.joins, NextStartUntested: s.untried == e.start, AwaitsRecord: s.waits, Restarted: s.restarted}
+	o.Raft, o.Unsafe, o.HandedOver, o.MayStray = s.raft, s.unsafe, s.removed, s.stray
+	o.PeerArmed, _ = s.other().s.Armed()
+	o.PeerPreferred = s.other().preferred
 	o.SetSilent(EtcdUnreachable)
 	o.SetToken(e.token(e.commit))
 	o.PeerReachable = w.link && s.other().alive()

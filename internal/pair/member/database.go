@@ -114,6 +114,17 @@ func guardDatabase(path string, fn func() error) (err error) {
 }
 
 func (db *database) read(t *tree) error {
+	if err := db.readMembership(t); err != nil {
+		return err
+	}
+	if err := db.readAlarms(t); err != nil {
+		return err
+	}
+	return db.findToken(t)
+}
+
+// readMembership reads the members, and the index as of which they are.
+func (db *database) readMembership(t *tree) error {
 	err := t.each(bucketMeta, false, func(e Element) (bool, error) {
 		if string(e.Key) != keyApplied {
 			return false, nil
@@ -130,13 +141,7 @@ func (db *database) read(t *tree) error {
 	if err != nil {
 		return err
 	}
-	if err := db.readMembers(t); err != nil {
-		return err
-	}
-	if err := db.readAlarms(t); err != nil {
-		return err
-	}
-	return db.findToken(t)
+	return db.readMembers(t)
 }
 
 func (db *database) readMembers(t *tree) error {

@@ -63,6 +63,16 @@ func tryLock(dataDir string) (*Lock, error) {
 	return newLock(path, fd)
 }
 
+// WithLock runs f while it holds the database's lock, so that a starting etcd reads nothing
+// meanwhile. It does not wait: the error is ErrHeld if somebody has the lock.
+func WithLock(dataDir string, f func() error) error {
+	l, err := tryLock(dataDir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f(), l.Release())
+}
+
 // Held says whether somebody has the database's lock. /proc/locks hides other PID namespaces, so
 // Held takes the lock for a moment: do not call it beside a claim, whose lock changes between
 // shared and exclusive. While etcd swaps the file, as at the end of a defrag, it holds no lock.

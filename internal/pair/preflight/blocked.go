@@ -37,7 +37,7 @@ func blockedBy(f *Facts, name string, refused func(name string) bool) string {
 	case "stored-members":
 		missing = f.Etcd.Err != nil || noDir
 	case "snapshots":
-		missing = noEtcd && f.Process.Version == "" && f.Snapshots.Stale == ""
+		missing = noEtcd && f.Process.Version == "" && f.Voters.Detail == ""
 	case "other-member":
 		missing = len(f.Other) == 0
 	case "mixed-versions":

@@ -71,7 +71,7 @@ func checkRecord(f *Facts) check.Result {
 func clearedByAgents(r failover.Reason) bool {
 	switch r {
 	case failover.RecordMissing, failover.TokenMissing, failover.TokenBad,
-		failover.TokenMisnamed, failover.TokenLate, failover.TokenPending:
+		failover.TokenMisnamed, failover.TokenLate, failover.TokenPending, failover.VoteUnsure:
 		return true
 	}
 	return false

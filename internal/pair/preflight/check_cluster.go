@@ -71,16 +71,18 @@ func checkStoredMembers(f *Facts) check.Result {
 
 // checkSnapshots only warns, because the agent does not restart a barred member's etcd (P33).
 func checkSnapshots(f *Facts) check.Result {
-	switch s := f.Snapshots; {
-	case s.Stale != "":
-		return warn("", "%s has outdated voters: etcd may lead alone, and in a partition both members "+
-			"may write", s.Stale)
+	switch v := f.Voters; {
+	case v.Check == failover.RaftBeyondRepair:
+		return warn("let this member rejoin under a new ID: docs/operations.md#vote-unsure",
+			"outdated voters: %s", v.Detail)
+	case v.Detail != "":
+		return warn("", "outdated voters: %s", v.Detail)
 	case f.Process.Version == "":
 		return unchecked("start etcd first", "not checked: etcd's version is not known")
-	case s.Err != nil:
-		return unchecked("check again", "not checked: %v", s.Err)
+	case v.Err != nil:
+		return unchecked("check again", "not checked: %v", v.Err)
 	}
-	return ok("none has outdated voters")
+	return ok("Raft has the voters of the member list, now and at etcd's next start")
 }
 
 func checkAddresses(f *Facts) check.Result {

@@ -103,6 +103,10 @@ func checkFlags(f *Facts) check.Result {
 				"the command after -- has --data-dir %s, the agent %s", p.Command.DataDir, f.Settings.DataDir)
 		}
 	}
+	if p.Next.Unsafe {
+		return refuse("", "%s: etcd's next start would have such a flag, from %s", failover.EtcdUnsafe,
+			strings.Join(p.Next.Changed, " or "))
+	}
 	return ok("none that twok refuses%s", where)
 }
 

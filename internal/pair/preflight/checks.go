@@ -92,10 +92,10 @@ var checks = []Check{
 		Remedy: "upgrade etcd to its newest patch release; " +
 			"if the lists still differ, remove this member with etcdctl and add it anew"},
 	{Name: "snapshots", evaluate: checkSnapshots,
-		Meaning: "no snapshot file of etcd 3.6 has [outdated voters](limits.md#upgrades-to-etcd-36), " +
-			"with which this member may lead alone",
-		Remedy: "run the agent in mode enforce, and put right each check that bars this member: " +
-			"it then repairs the file, and restarts etcd if that is needed"},
+		Meaning: "etcd's Raft has the voters of its member list, now and at its next start. With " +
+			"[outdated voters](limits.md#upgrades-to-etcd-36) this member may lead alone",
+		Remedy: "run the agent in mode enforce, end a pause, and put right each check that bars this " +
+			"member: it then repairs the file, and restarts etcd if that is needed"},
 	{Name: "takeover", evaluate: checkTakeover,
 		Meaning: "`--takeover live` would work: it is tested on this etcd, whose peer port takes the " +
 			"agent's messages. `--check` recommends it where a restart is slow",

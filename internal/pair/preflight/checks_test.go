@@ -223,12 +223,13 @@ var wrong = []struct {
 		f.Etcd.Dir, f.Etcd.Stored = "/var/lib/etcd", errBoom
 	}, "stored-members", check.NotChecked, "boom", "", "data-dir"},
 	{"another list in the database", func(f *Facts) { f.Etcd.Stored = errBoom }, "stored-members", check.Refused, "boom", "upgrade etcd", ""},
-	{"a stale snapshot", func(f *Facts) { f.Snapshots.Stale = "/data/1.snap" }, "snapshots", check.Warning, "/data/1.snap has outdated voters", "mode enforce", ""},
+	{"a stale snapshot", func(f *Facts) { f.Voters = RaftVoters{Check: failover.RaftDiffers, Detail: "only a"} }, "snapshots", check.Warning, "outdated voters: only a", "mode enforce", ""},
+	{"an unsafe flag at the next start", func(f *Facts) { f.Process.Next.Unsafe = true }, "etcd-flags", check.Refused, "next start", "--force-new-cluster", ""},
 	{"a stale snapshot, and an etcd that is not seen", func(f *Facts) {
-		f.Snapshots.Stale = "/data/1.snap"
+		f.Voters = RaftVoters{Check: failover.RaftBeyondRepair, Detail: "only a"}
 		f.Process.Running, f.Process.Version, f.Process.VersionErr = false, "", errBoom
-	}, "snapshots", check.Warning, "outdated voters", "bars this member", "locks etcd-process etcd-signal etcd-restart start-limit initial-cluster next-start etcd-environment dependents etcd-version mixed-versions"},
-	{"unreadable snapshots", func(f *Facts) { f.Snapshots.Err = errBoom }, "snapshots", check.NotChecked, "boom", "again", ""},
+	}, "snapshots", check.Warning, "outdated voters", "new ID", "locks etcd-process etcd-signal etcd-restart start-limit initial-cluster next-start etcd-environment dependents etcd-version mixed-versions"},
+	{"unreadable snapshots", func(f *Facts) { f.Voters.Err = errBoom }, "snapshots", check.NotChecked, "boom", "again", ""},
 	{"other unknown", func(f *Facts) { f.Other = nil }, "other-member", check.NotChecked, "not checked", "", "mixed-versions"},
 	{"other silent", func(f *Facts) { f.Other[0].Peer = errBoom }, "other-member", check.Refused, "b: boom", "link", ""},
 	{"other's client port", func(f *Facts) { f.Other[0].Client = errBoom }, "other-member", check.Refused, "client port: boom", "", ""},

@@ -28,7 +28,7 @@ type Facts struct {
 	Arbiter  Arbiter
 	Health   Health
 
-	Snapshots Snapshots
+	Voters RaftVoters
 }
 
 // AgentSettings are the agent's, after its defaults.
@@ -80,10 +80,11 @@ type Space struct {
 	Err        error // walsurgery.CheckSpace's own: it refuses
 }
 
-// Snapshots are the files member/snap/*.snap, if etcd is of the line that can write a stale one.
-type Snapshots struct {
-	Stale string // the path of a stale one; empty: none is
-	Err   error
+// RaftVoters says whether etcd's Raft has the voters of its member list.
+type RaftVoters struct {
+	Check  failover.RaftCheck
+	Detail string // what differs
+	Err    error  // why that is not known
 }
 
 // Process is etcd's process, its flags and its program.

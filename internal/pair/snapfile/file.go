@@ -19,7 +19,9 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
+	"twok/internal/pair/failover"
 	"twok/internal/pair/member"
+	"twok/internal/pair/raftconf"
 	"twok/internal/textfile"
 )
 
@@ -59,8 +61,8 @@ func List(dataDir string) ([]File, error) {
 
 // Read returns what the files say, sorted by index. It leaves out a file that is gone or does not
 // decode, because etcd does not start from such a file either, and may be writing it just now.
-func Read(files []File) ([]Snapshot, error) {
-	var snapshots []Snapshot
+func Read(files []File) ([]raftconf.Snapshot, error) {
+	var snapshots []raftconf.Snapshot
 	for _, f := range files {
 		stored, err := snap.Read(zap.NewNop(), f.Path)
 		if errors.As(err, new(*fs.PathError)) && !errors.Is(err, fs.ErrNotExist) {
@@ -70,16 +72,17 @@ func Read(files []File) ([]Snapshot, error) {
 			continue
 		}
 		raft := stored.GetMetadata().GetConfState()
-		s := Snapshot{Path: f.Path, Index: stored.GetMetadata().GetIndex(),
+		s := raftconf.Snapshot{Path: f.Path, Index: stored.GetMetadata().GetIndex(),
 			Written: time.Unix(0, f.modified),
-			Raft:    Configuration{sorted(raft.GetVoters()), sorted(raft.GetLearners())}}
-		s.List, s.Removed, err = memberList(stored.GetData())
+			Raft: raftconf.Configuration{
+				Voters: sorted(raft.GetVoters()), Learners: sorted(raft.GetLearners())}}
+		s.List, err = memberList(stored.GetData())
 		if err != nil {
 			return nil, fmt.Errorf("the member list in %s: %w", f.Path, err)
 		}
 		snapshots = append(snapshots, s)
 	}
-	slices.SortFunc(snapshots, func(a, b Snapshot) int { return cmp.Compare(a.Index, b.Index) })
+	slices.SortFunc(snapshots, func(a, b raftconf.Snapshot) int { return cmp.Compare(a.Index, b.Index) })
 	return snapshots, nil
 }
 
@@ -91,46 +94,46 @@ type node struct {
 	Children map[string]node
 }
 
-func memberList(data []byte) (list Configuration, removed []uint64, err error) {
+func memberList(data []byte) (list raftconf.List, err error) {
 	var store struct{ Root node }
 	if err := json.Unmarshal(data, &store); err != nil {
-		return list, nil, err
+		return list, err
 	}
 	cluster := store.Root.Children["0"].Children
 	for name, m := range cluster["members"].Children {
 		id, err := strconv.ParseUint(name, 16, 64)
 		if err != nil {
-			return list, nil, err
+			return list, err
 		}
-		var attributes struct{ IsLearner bool }
+		var attributes struct {
+			PeerURLs  []string
+			IsLearner bool
+		}
 		if err := json.Unmarshal([]byte(m.Children["raftAttributes"].Value), &attributes); err != nil {
-			return list, nil, fmt.Errorf("member %s: %w", name, err)
+			return list, fmt.Errorf("member %s: %w", name, err)
 		}
-		if attributes.IsLearner {
-			list.Learners = append(list.Learners, id)
-		} else {
-			list.Voters = append(list.Voters, id)
-		}
+		list.Members = append(list.Members,
+			failover.ConfMember{ID: id, PeerURLs: attributes.PeerURLs, Learner: attributes.IsLearner})
 	}
 	for name := range cluster["removed_members"].Children {
 		id, err := strconv.ParseUint(name, 16, 64)
 		if err != nil {
-			return list, nil, err
+			return list, err
 		}
-		removed = append(removed, id)
+		list.Removed = append(list.Removed, id)
 	}
-	return Configuration{sorted(list.Voters), sorted(list.Learners)}, sorted(removed), nil
+	return list, nil
 }
 
-// Repair gives Raft the member list of a stale snapshot. A file that is gone is no error.
-func Repair(s Snapshot) error {
+// Repair gives Raft the snapshot's own member list. A file that is gone is no error.
+func Repair(s raftconf.Snapshot) error {
 	if err := repair(s); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("repair the snapshot %s: %w", s.Path, err)
 	}
 	return nil
 }
 
-func repair(s Snapshot) error {
+func repair(s raftconf.Snapshot) error {
 	info, err := os.Stat(s.Path)
 	if err != nil {
 		return err
@@ -143,8 +146,9 @@ func repair(s Snapshot) error {
 	if raft == nil {
 		return errors.New("it has no Raft configuration")
 	}
-	raft.Voters = s.List.Voters
-	raft.Learners = s.List.Learners
+	listed := s.List.Configuration()
+	raft.Voters = listed.Voters
+	raft.Learners = listed.Learners
 	data, err := proto.Marshal(stored)
 	if err != nil {
 		return err

@@ -124,11 +124,12 @@ func armedAgentsTakeOver(ls []Line) error {
 			seen[l.Site] = l.In.Obs
 		}
 		_, stop := l.action(failover.Stop)
-		_, wake := l.action(failover.Restart)
+		restart, restarts := l.action(failover.Restart)
+		wake := restart.For == failover.ToRestart
 		_, add := l.action(failover.AddLearner)
 		o := seen[l.Site]
 		switch {
-		case (wake || add) && (o.BarringCheck != "" || o.Unsupported), wake && o.Etcd != failover.EtcdNoLeader:
+		case (restarts || add) && (o.BarringCheck != "" || o.Unsupported || o.Unsafe), wake && o.Etcd != failover.EtcdNoLeader:
 			return fmt.Errorf("%s: etcd is touched, although it is barred or not seen (P22)", &l)
 		case l.To == failover.Following.String(), l.To == failover.Leading.String():
 			stopped[l.Site] = false

@@ -52,7 +52,8 @@ func exact(ls []Line) error {
 			alive[l.Site] = true
 			s[l.Site] = failover.New(l.Start.Params, l.Start.Own)
 			if l.Start.ByHand {
-				s[l.Site].Phase, s[l.Site].SiteAction = failover.Stopping, failover.Stop
+				known := failover.Obs{Version: l.Start.Version, PeerVersion: l.Start.PeerVersion}
+				s[l.Site], _ = failover.Offline(l.Start.Params, l.Start.Own, known)
 			}
 			continue
 		}

@@ -45,7 +45,8 @@ var classes = map[string]class{
 	"arbiter.Record.ConfirmedAt": dead, "arbiter.Record.WholeAt": dead, "arbiter.Record.WholeGeneration": gen, "arbiter.Record.WholeMembers": ids,
 	"arbiter.Record.MarkGeneration": gen, "arbiter.Record.MarkIndex": index, "arbiter.Record.Extra": dead, "arbiter.Record.ClusterID": plain,
 	"arbiter.Record.Leaving": id, "arbiter.Record.PauseFor": dead, "arbiter.Record.Note": dead, "arbiter.Record.Peers": dead, "failover.Obs.LocalPeerURL": dead,
-	"arbiter.Member.ID": id, "arbiter.Member.Name": dead,
+	"arbiter.RaftNote.Member": id,
+	"arbiter.Member.ID":       id, "arbiter.Member.Name": dead,
 	"arbiter.HistoryEntry.First": gen, "arbiter.HistoryEntry.Last": gen, "arbiter.HistoryEntry.Survivor": id, "arbiter.HistoryEntry.At": dead,
 	"arbiter.HistoryEntry.Extra": dead, "arbiter.HistoryEntry.By": dead, "arbiter.HistoryEntry.Name": dead, "arbiter.Version.tag": tagged,
 

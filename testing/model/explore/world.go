@@ -67,7 +67,7 @@ const (
 	cluster  = 0xc
 	recordID = "r"
 	name     = "m"
-	version  = 3<<16 | 6
+	version  = 3<<16 | 7
 	never    = 1 << 30
 )
 

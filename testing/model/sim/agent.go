@@ -146,6 +146,7 @@ func (a *agent) tick() {
 	o.Restarted = a.leaving.until == 0
 	o.PlannedStop = a.leaving.until != 0
 	o.StartState = a.s.launch()
+	o.Raft = failover.RaftAgrees
 	if a.barredTo > w.now {
 		o.BarringCheck = "a check"
 	}

@@ -121,7 +121,10 @@ func (a *agent) stage(j *job) bool {
 		return a.readRecord(j)
 	case failover.Swap:
 		return a.swap(j)
-	case failover.PrereadWAL, failover.DiscardOldWALs:
+	case failover.PrereadWAL:
+		j.e.Data = a.data(0)
+		return j.done()
+	case failover.DiscardOldWALs:
 		return j.done()
 	case failover.Stop:
 		return a.stop(j)

@@ -1,0 +1,177 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"go.uber.org/zap"
+
+	etcdapi "twok/internal/etcd/api"
+	etcdprocess "twok/internal/etcd/process"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/member"
+	"twok/internal/pair/raftconf"
+	"twok/internal/pair/snapfile"
+	"twok/walsurgery"
+)
+
+// This file reads what package raftconf decides on (P33). It changes nothing.
+
+// errChanging means that the files were read in the middle of a change.
+var errChanging = errors.New("etcd's database, WAL and snapshots are not of one moment")
+
+// readSnapshots reads the snapshot files.
+func readSnapshots(dataDir string) ([]raftconf.Snapshot, error) {
+	files, err := snapfile.List(dataDir)
+	if err != nil {
+		return nil, err
+	}
+	return snapfile.Read(files)
+}
+
+// readRaftFiles reads the snapshot files, and then the database, which is at least as new.
+func readRaftFiles(dataDir string) (f raftconf.Files, err error) {
+	f.Snapshots, err = readSnapshots(dataDir)
+	if err != nil {
+		return f, err
+	}
+	db, err := member.StoredMembership(dataDir)
+	if err != nil {
+		return f, err
+	}
+	f.Applied = db.Applied
+	f.Stored = raftconf.List{Members: db.Members, Removed: db.Removed}
+	received := len(f.Snapshots) > 0 && f.Snapshots[len(f.Snapshots)-1].Index > f.Applied
+	if received || f.Applied == 0 {
+		return f, errChanging
+	}
+	return f, nil
+}
+
+// raftEtcd describes the etcd that has read the files, or will. running is the version that the
+// running one has reported, or zero.
+func (x *executor) raftEtcd(p etcdprocess.Process, running uint32) (raftconf.Etcd, error) {
+	e := raftconf.Etcd{NextVersion: cmp.Or(x.stateFile.site().Version, running)}
+	e.Version = cmp.Or(running, e.NextVersion)
+	var err error
+	switch {
+	case e.Version == 0:
+		err = errors.New("etcd's version is not known")
+	case x.locked.Load(), p.Waiting: // an etcd reads no file before it has the locks
+	case p.Running:
+		e.Running = true
+		e.Started, err = p.StartedBefore()
+	default: // one in another PID namespace shows only by its locks, and its start is not known
+		e.Running, err = walsurgery.Locked(x.cfg().walDir())
+		if errors.Is(err, walsurgery.ErrNoWAL) {
+			// etcd has --wal-dir, or the WAL is lost. Held disturbs no claim, because that needs the WAL.
+			e.Running, err = member.Held(x.cfg().DataDir)
+		}
+	}
+	return e, err
+}
+
+// checkRaft reads the WAL, which can take seconds, and compares Raft's voters with the member list.
+// log is the open WAL, or nil.
+func (x *executor) checkRaft(ctx context.Context, f raftconf.Files, e raftconf.Etcd,
+	log *walsurgery.Log) (found raftconf.Finding, err error) {
+	if log == nil {
+		log, err = walsurgery.Inspect(x.log, x.realWALDir(ctx))
+		if err != nil {
+			return found, err
+		}
+		defer func() { err = errors.Join(err, log.Close()) }()
+	}
+	sum := log.Summary()
+	if sum.Last.Index < f.Applied {
+		return found, errChanging
+	}
+	f.Log.Reach = sum.Last.Index
+	if sum.First.Index != 0 {
+		f.Log.Reach = sum.First.Index - 1
+	}
+	for _, s := range sum.Snapshots {
+		f.Log.Snapshots = append(f.Log.Snapshots, s.Index)
+	}
+	f.Log.Changes, err = member.Changes(log)
+	if err != nil {
+		return found, err
+	}
+	f.Present = []uint64{sum.MemberID}
+	// Each further kind of evidence takes longer than the last, and is rarely needed.
+	found = raftconf.Check(f, e)
+	if found.Unproven != 0 {
+		token, err := member.TokenInLog(x.cfg().DataDir, log)
+		if err != nil {
+			x.log.Debug("the pair token shows no member", zap.Error(err))
+		}
+		f.Present = append(f.Present, token.Members[:]...)
+		found = raftconf.Check(f, e)
+	}
+	if found.Unproven != 0 && x.answers(ctx, f.Stored, found.Unproven) {
+		f.Present = append(f.Present, found.Unproven)
+		found = raftconf.Check(f, e)
+	}
+	return found, nil
+}
+
+// answers says whether an etcd at a member's peer URLs lists that member.
+func (x *executor) answers(ctx context.Context, list raftconf.List, id uint64) bool {
+	i := slices.IndexFunc(list.Members, func(m failover.ConfMember) bool { return m.ID == id })
+	if i < 0 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
+	defer cancel()
+	listed, _, err := etcdapi.First(ctx, list.Members[i].PeerURLs, x.cfg().Dialer.PeerMembers)
+	return err == nil && slices.ContainsFunc(listed, func(m etcdapi.Member) bool { return m.ID == id })
+}
+
+// realWALDir is where etcd keeps its WAL, also with --wal-dir. That flag bars this member, but the
+// other one can still take over.
+func (x *executor) realWALDir(ctx context.Context) string {
+	flags, err := x.cfg().Etcd.Flags(ctx)
+	if err != nil || flags.WALDir == "" {
+		return x.cfg().walDir()
+	}
+	p := x.cfg().Etcd.Process()
+	switch {
+	case !p.Running:
+		return flags.WALDir
+	case filepath.IsAbs(flags.WALDir):
+		return fmt.Sprintf("/proc/%d/root%s", p.PID, flags.WALDir)
+	}
+	return fmt.Sprintf("/proc/%d/cwd/%s", p.PID, flags.WALDir)
+}
+
+// inspectRaft does all of that for the etcd as it is now. If the WAL cannot show that a suspect file
+// is harmless, it counts as beyond repair.
+func (x *executor) inspectRaft(ctx context.Context, p etcdprocess.Process,
+	running uint32) (raftconf.Finding, error) {
+	e, err := x.raftEtcd(p, running)
+	if err != nil {
+		return raftconf.Finding{}, err
+	}
+	f, err := readRaftFiles(x.cfg().DataDir)
+	if err != nil {
+		return raftconf.Finding{}, err
+	}
+	if f.Agrees(e) {
+		return raftconf.Finding{State: failover.RaftAgrees}, nil
+	}
+	found, err := x.checkRaft(ctx, f, e, nil)
+	switch {
+	case err != nil && !errors.Is(err, errChanging) && !raftconf.AllConsistent(f.Snapshots):
+		return raftconf.Finding{State: failover.RaftBeyondRepair,
+			Detail: "a snapshot has other voters than its member list, and " + err.Error()}, nil
+	case found.State == failover.RaftDiffers && e.Started.IsZero():
+		return raftconf.Finding{State: failover.RaftBeyondRepair, Detail: "a snapshot has outdated " +
+			"voters, and the agent cannot see the etcd that may have loaded it: run the agent in " +
+			"etcd's PID namespace"}, nil
+	}
+	return found, err
+}

@@ -1,0 +1,79 @@
+package failover
+
+import (
+	"cmp"
+	"slices"
+)
+
+// This file has the conditions that the table of refusals and the steps share.
+
+// hasToken says whether this member's token is known and can be read.
+func (v *View) hasToken() bool { return v.TokenKnown && v.Tok.Present && !v.Tok.Bad }
+
+// tokenIsBelow says whether this member's token is known to be the record's, of a lower generation.
+func (v *View) tokenIsBelow(generation uint64) bool {
+	return v.TokenKnown && v.Tok.isFor(&v.Rec) && v.Tok.Generation < generation
+}
+
+// namesOther says whether the record names a survivor that is not this member.
+func (v *View) namesOther() bool {
+	return v.Rec.Survivor.ID != 0 && v.Rec.Survivor.ID != v.Obs.Member
+}
+
+// foreign says whether this member's data are known to be of another cluster than the record.
+func (v *View) foreign() bool { return v.Obs.Cluster != 0 && v.Rec.ClusterID != v.Obs.Cluster }
+
+// otherGeneration says whether this member's token is known to be of another generation than the
+// record.
+func (c facts) otherGeneration() bool {
+	return c.TokenKnown && (c.Tok.Generation < c.Rec.Era() || c.Tok.Generation > c.Rec.Generation)
+}
+
+// unclaimed says whether a lone leader became alone without a claim. Either the record names
+// nobody. Or it names another member, but this member holds the token of that very generation, so
+// nobody has claimed since the pair was whole. The other member's log then holds its own removal,
+// and it cannot claim.
+func (c facts) unclaimed() bool {
+	wasWhole := c.hasToken() && c.Tok.Generation == c.Rec.Generation
+	return c.Rec.Survivor.ID == 0 || c.namesOther() && wasWhole && !c.mayHaveClaimed()
+}
+
+// mayHaveClaimed says whether this member may be alone by a later claim than the record shows. It
+// is not if the pair has committed an entry behind the log end of that claim, because the claim's
+// append would have ended the pair there.
+func (c facts) mayHaveClaimed() bool {
+	own, rec := &c.LastClaim, &c.Rec
+	pairWentOn := rec.MarkGeneration == rec.Generation && rec.MarkIndex > own.End.Index
+	return own.RecordID == rec.ID && own.Generation > rec.Generation && !pairWentOn
+}
+
+// removedByHand says whether a member that the survivor's list lacks was removed by no claim: the
+// record names nobody or itself, or the pair was whole with it in this generation.
+func (c facts) removedByHand() bool {
+	rec := &c.Rec
+	byNote := rec.WholeGeneration == rec.Generation && slices.Contains(rec.WholeMembers[:], c.Self)
+	byToken := c.TokenKnown && c.Tok.Present && c.Tok.RecordID == rec.ID &&
+		c.Tok.Generation == rec.Generation
+	return rec.Survivor.ID == 0 || rec.Survivor.ID == c.Self || byNote || byToken
+}
+
+// invited says whether a site without data finds a learner that waits for it, as kubeadm join adds
+// one. The site takes that ID, because whoever added the learner will promote it.
+func (v *View) invited() bool {
+	return v.Obs.Blank && v.Obs.JoinsExisting && v.List.Leftover != 0 && v.List.Unstarted
+}
+
+// addedByHand says whether the site is invited while no claim is open. A person then changes the
+// members, and there is no survivor for the record to name.
+func (c facts) addedByHand() bool {
+	return c.invited() && (c.Rec.Survivor.ID == 0 || c.Rec.WholeGeneration == c.Rec.Generation)
+}
+
+// peerVersion is the minor version of the other member's etcd. An agent that has never seen that
+// etcd takes it to be that of its own.
+func (v *View) peerVersion() uint32 { return cmp.Or(v.Obs.PeerVersion, v.Obs.Version) }
+
+// peerServes says whether the other member has a quorum, although this voter has no leader.
+func (v *View) peerServes() bool {
+	return v.Obs.Etcd == EtcdNoLeader && v.Obs.PeerReachable && v.List.Self == ListedVoter
+}

@@ -1,0 +1,195 @@
+package failover
+
+import "cmp"
+
+// stepLeaderless waits until a claim is due, and then begins it. Meanwhile it polls the record and
+// the other member's list, and has the WAL read.
+func (m *machine) stepLeaderless() {
+	s, o, p := &m.s, m.s.Obs, m.s.P
+	if o.AwaitsRecord {
+		m.beginStartCheck()
+		return
+	}
+	if o.Blank {
+		m.pollRecord(p.RecordBusy)
+		m.stepBlank()
+		return
+	}
+	headStarts := m.headStarts()
+	s.Why = m.precheckClaim()
+	claimNow := s.Why == None && m.claimIsDue(headStarts) && !m.hasOrder() && o.Etcd != EtcdUnreachable
+	if !claimNow {
+		m.pollRecord(p.RecordBusy)
+	}
+	switch {
+	case m.hasOrder():
+		if m.runOrder() {
+			return
+		}
+	case o.Etcd == EtcdUnreachable:
+		if m.giveBack() {
+			return
+		}
+		s.Why = EtcdDown
+	case claimNow:
+		// A call that is still in flight may mean that the arbiter is unreachable too. Then a stop gains
+		// nothing.
+		if m.beginLive() || s.ArbiterAction == NoAction && m.stopForClaim(ToStopForClaim) {
+			return
+		}
+		s.Why = NoLeader
+	case s.Why == None:
+		s.Why = NoLeader
+		if headStarts > 0 && s.PeerLost >= p.ClaimAfter {
+			// The other agent may be claiming just now. Then etcd need not be stopped here.
+			m.pollRecord(1)
+		}
+	}
+	// A live claim that can be made ends the outage without a restart, so it is waited for (P30).
+	awaitsLive := p.Live && s.Fallback == NoFallback && s.Why == NoLeader && o.Voters.Count == 2
+	restartDue := !awaitsLive && s.streamsAreStuck()
+	if restartDue && s.WALCheck != notRun && m.restart(ToRestart) {
+		s.RestartedAfterHeal = true
+		return
+	}
+	if s.WALCheck != None && s.WALCheck != ApplyingLog && s.LocalRetryBackoff == 0 {
+		s.WALCheck = notRun // what was in the way may be gone
+	}
+	halfway := 2*max(s.NoLeader, s.PeerLost, s.flappedFor()) >= p.ClaimAfter
+	if s.WALCheck == notRun && (halfway || restartDue) && o.Etcd == EtcdNoLeader {
+		m.emit(Action{Kind: PrereadWAL})
+	}
+	// Find out whether the other member leads without this one (P12). A member whose etcd is down asks
+	// too, because its removal may be why. So does one that began on an empty disk, which may know the
+	// survivor only by a former address (P28).
+	beganEmpty := !s.hasToken() && s.recordCurrent() && s.Rec.Survivor.ID != 0 &&
+		s.Rec.Survivor.ID != m.self()
+	if s.ListAge >= p.ListInterval && (o.PeerReachable || o.Etcd == EtcdUnreachable || beganEmpty) {
+		m.pollList()
+	}
+}
+
+// stopForClaim has etcd stopped, and says whether the table and the slot allowed that.
+func (m *machine) stopForClaim(op Operation) bool {
+	s := &m.s
+	if !m.emit(Action{Kind: Stop, For: op}) {
+		return false
+	}
+	s.PeerGone = !s.Obs.PeerReachable // the claim is cut short only if the peer comes back later
+	s.StopStart = s.Obs.StartID
+	s.StopVer = s.RecordVersion
+	m.enter(Stopping)
+	return true
+}
+
+// claimIsDue says whether this agent has waited long enough. The time runs from the last contact
+// with the other member and not from the lost leader, so that both agents count from the same
+// moment. A pair that merely elects does not claim: while the other member answers, an election has
+// two election timeouts at least.
+func (m *machine) claimIsDue(headStarts uint32) bool {
+	s, p := &m.s, m.s.P
+	if s.Obs.PlannedStop {
+		// After a claim only this member could serve, and it will be down. Without one, whichever member
+		// is back first takes over (P24).
+		return false
+	}
+	wait := p.ClaimAfter + headStarts*p.HeadStart
+	if headStarts > 0 {
+		wait += s.Obs.ArbiterDelay
+	}
+	minNoLeader := min(p.ElectionTimeout, p.ClaimAfter-min(p.ElectionTimeout, p.ClaimAfter))
+	return s.NoLeader >= max(wait, p.maxLeaderless()+p.HeadStart) ||
+		s.PeerLost >= wait && s.NoLeader >= minNoLeader ||
+		s.flappedFor() >= max(wait, p.maxLeaderless())
+}
+
+// maxLeaderless is how long a pair whose members reach each other may be without a leader.
+func (p Params) maxLeaderless() uint32 { return max(p.ClaimAfter, 2*p.ElectionTimeout) }
+
+// headStarts is how many head starts this agent waits before it claims. In a pair of two minor
+// versions of etcd the older one's agent waits for none, because the older etcd cannot rejoin a
+// newer survivor. Otherwise the former leader's agent waits for none, so that leadership stays
+// where it is. An etcd that was never started with its new program or settings may fail to start,
+// so its agent lets the other one go first.
+func (m *machine) headStarts() uint32 {
+	o := &m.s.Obs
+	switch {
+	case o.Version != 0 && o.Version < o.PeerVersion:
+		return 0
+	case o.NextStartUntested:
+		return 2
+	case m.s.WasLeader && (o.PeerVersion == 0 || o.Version <= o.PeerVersion):
+		return 0
+	}
+	return 1
+}
+
+// stepBlank handles an empty data directory. Without a record this is a new pair, and etcd may
+// start. With a record etcd must stay down, because it would be a member that the pair knows,
+// without anything that this member once acknowledged. It rejoins like any loser, once the other
+// member leads alone (P12, P13).
+func (m *machine) stepBlank() {
+	s := &m.s
+	s.Why = DiskBlank
+	switch s.RecStatus {
+	case Absent:
+		if m.release(Action{Empty: true}) {
+			m.enter(Releasing)
+		}
+	case Readable:
+		if s.Obs.JoinsExisting && s.ListAge >= s.P.ListInterval {
+			m.pollList() // somebody may have added a learner for this site
+		}
+	default:
+		s.Why = s.RecStatus.Reason()
+	}
+}
+
+// precheckClaim returns why etcd should not be stopped for a claim now, or None (P7). It grants
+// nothing: Eligible decides, under the locks.
+func (m *machine) precheckClaim() Reason {
+	s, o := &m.s, &m.s.Obs
+	if why := m.refusal(ToStopForClaim); why != None {
+		return why
+	}
+	switch {
+	case s.WALCheck != None && s.WALCheck != notRun:
+		return s.WALCheck
+	case s.StopWait > 0 || (s.StopVer.Exists() && s.StopStart == o.StartID &&
+		s.StopVer == s.RecordVersion):
+		if s.WALCheck == notRun && s.Refused == None { // as after a claim that has succeeded
+			return NoLeader
+		}
+		return cmp.Or(s.Refused, RateLimited)
+	case s.WALCheck == notRun:
+		return NoLeader
+	}
+	return None
+}
+
+// streamsAreStuck says whether a partition has healed, and TCP's back-off still keeps the members
+// apart. A restart of one etcd ends that.
+func (s *State) streamsAreStuck() bool {
+	o := &s.Obs
+	wait := s.P.RestartAfter
+	if o.PeerID < o.Member {
+		wait += s.P.RestartStagger
+	}
+	healed := s.PeerGone && s.PeerBack >= wait && !s.RestartedAfterHeal
+	return healed && o.Etcd == EtcdNoLeader && o.PeerID != 0 && o.Member != 0
+}
+
+// onWALPreread notes whether a stop of etcd would be in vain. An etcd that needs nobody has no
+// leader only because it has work to do, and would begin that work again (P7).
+func (m *machine) onWALPreread() {
+	s, e := &m.s, &m.e
+	s.LocalRetryBackoff = max(s.P.MinRun, 1)
+	switch {
+	case e.Outcome != Done:
+		s.WALCheck = cmp.Or(e.Why, WALUnreadable)
+	case e.Data.NeedsNobody:
+		s.WALCheck = ApplyingLog
+	default:
+		s.WALCheck = None
+	}
+}

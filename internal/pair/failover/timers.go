@@ -1,0 +1,151 @@
+package failover
+
+// Timers count ticks. They decide when to act and never whether an action is allowed, so the table
+// of refusals cannot see them (P20). Those that count up stop at the highest value that matters, so
+// that the number of states is finite. A new timer must be added to convertTimers.
+type Timers struct {
+	// NoLeader is how long etcd has been up without a leader. It stands still while etcd is down or
+	// cannot be seen, and a leader resets it. With PeerLost it decides when a claim is due.
+	NoLeader uint32
+	// PeerLost is how long etcd has been up since the last contact with the other member. Both agents
+	// lose contact at about the same moment, so claim-after counts from there. While an order (a
+	// pending forced claim) waits for this member, it also counts when etcd is down (P18).
+	PeerLost uint32
+	// PeerBack is how long the other member's peer port has been answering while etcd has no leader.
+	// If that lasts, etcd's streams are stuck in TCP's back-off, and etcd is restarted.
+	PeerBack uint32
+	// DownTicks is how long no etcd process has run since etcd last answered. At Params.GiveBackAfter
+	// a survivor gives its unconfirmed claim back (P21).
+	DownTicks uint32
+	// SectionTicks is how long this critical section has kept etcd down in Deciding and Claiming. It
+	// limits the retries of calls to the arbiter to Params.RetryFor (P7).
+	SectionTicks uint32
+
+	// BothArmed is how long this member has led with both agents armed (P32).
+	BothArmed uint32
+
+	// The ages count up from an event, and make periodic work due.
+	RecordAge uint32 // since the last attempt to read the record ended
+	ListAge   uint32 // since the last attempt to read the survivor's member list ended
+	NoteAge   uint32 // since the last periodic write of the record
+	TokenAge  uint32 // since this member took its role, or last began to write the token
+	LossAge   uint32 // since the last rejoin ended; at HoldWindow earlier losses are forgotten
+
+	// The back-offs count down. The action that each one names waits until it is zero.
+
+	// LocalRetryBackoff delays the next action PrereadWAL after one that failed. It also delays the
+	// next attempt at an order or at giving a claim back, because unlike StopWait it counts while etcd
+	// is down.
+	LocalRetryBackoff uint32
+	// StopWait delays the next claim of an outage, however the last one ended. It counts only while
+	// etcd is up, so that etcd really gets that time to find a leader (P7).
+	StopWait uint32
+	// RestartWait delays the next restart for Raft's voters after one, in case that it did not help.
+	RestartWait uint32
+	// JoinWait delays the next attempt to rejoin after one that failed.
+	JoinWait uint32
+	// HashWait delays the next comparison after the hashes differed, because each comparison hashes
+	// the survivor's database.
+	HashWait uint32
+	// HoldDown delays the promotion after frequent losses: the hold-down (F35).
+	HoldDown uint32
+	// EtcdWriteBackoff delays the next token write after one that failed. The steps of a drain and the
+	// check for a copy of a disk, which also go through the local etcd, share it.
+	EtcdWriteBackoff uint32
+	// SwapWait delays the next swap after one that failed or did not show, and after a claim that needs
+	// nothing but the swap. A claim that an append follows has StopWait in its place.
+	SwapWait uint32
+	// UpdateURLsBackoff delays the next update of this member's peer URLs, so that the member list can
+	// show the last one (P28).
+	UpdateURLsBackoff uint32
+}
+
+// advanceTimers stores the tick's observation and moves every timer on. All of them saturate, so
+// that the number of states is finite.
+func (m *machine) advanceTimers() {
+	s, o := &m.s, m.e.Obs
+	n := max(m.e.Ticks, 1)
+	up := func(counter, limit uint32) uint32 { return min(counter+min(n, limit), limit) }
+	down := func(counter uint32) uint32 { return counter - min(n, counter) }
+	p := s.P
+	if s.Phase == Leading && o.Etcd == EtcdHasLeader && o.Term != s.Obs.Term {
+		s.NoteAge = p.ConfirmInterval // an election, however short, needs a new commit mark (P15)
+	}
+	s.Flapping = s.Flapping.after(o, o.StartID != s.Obs.StartID, n, p)
+	if s.flaps() && o.Etcd == EtcdHasLeader && o.Stalled {
+		o.SetSilent(EtcdNoLeader) // etcd notices that only after an election timeout or two (P26)
+	}
+	if s.WALCheck == ApplyingLog && o.StartID != s.Obs.StartID {
+		s.WALCheck = notRun // the commit may not have outlasted a crash
+	}
+	s.Obs = o
+	switch o.Etcd {
+	case EtcdHasLeader:
+		s.NoLeader = 0
+		s.RestartedAfterHeal = false
+		s.PeerGone = false
+		s.PeerBack = 0
+		s.WasLeader = o.Leader == o.Member
+		if !s.flaps() { // a large WAL is not read within one short outage
+			s.WALCheck = notRun
+		}
+		s.TokenStale = s.TokenStale || o.Voters.Count > 2
+	case EtcdNoLeader:
+		s.NoLeader = up(s.NoLeader, p.maxLeaderless()+2*p.HeadStart+o.ArbiterDelay)
+	case EtcdUnobservable:
+		if o.Contact {
+			s.NoLeader = 0 // the pair may have a leader
+		}
+	}
+	switch {
+	case o.Contact:
+		if s.PeerLost >= 5*p.RestartAfter {
+			s.PeerBack = p.RestartAfter // restart etcd at once: TCP's back-off is long by now
+		}
+		s.PeerLost = 0
+	case o.Etcd != EtcdUnreachable || m.hasOrder(): // an order needs no running etcd (P18)
+		s.PeerLost = up(s.PeerLost, p.ClaimAfter+2*p.HeadStart+o.ArbiterDelay)
+	}
+	if o.Etcd == EtcdHasLeader && !o.Learner { // a learner keeps naming a dead leader
+		s.PeerLost = min(s.PeerLost, 4*p.ElectionTimeout) // a leader without contact steps down by then
+	}
+	if o.PeerReachable {
+		if o.Etcd == EtcdNoLeader { // an etcd that is still starting has had no chance to connect
+			s.PeerBack = up(s.PeerBack, p.RestartAfter+p.RestartStagger)
+		}
+	} else {
+		s.PeerBack = 0
+		s.RestartedAfterHeal = false
+		polled := s.Phase != Starting || o.Etcd == EtcdNoLeader
+		s.PeerGone = polled && o.Etcd != EtcdHasLeader
+	}
+	if o.TokenRead {
+		s.Tok = o.Token
+		s.TokenKnown = true
+	}
+	switch { // the process of a large database runs for minutes before it answers
+	case o.Etcd != EtcdUnreachable:
+		s.DownTicks = 0
+	case !o.Running:
+		s.DownTicks = up(s.DownTicks, p.GiveBackAfter)
+	}
+	if s.CallsArbiter() {
+		s.SectionTicks = up(s.SectionTicks, p.RetryFor)
+	}
+	s.RecordAge = up(s.RecordAge, max(p.RecordIdle, p.RecordBusy))
+	s.ListAge = up(s.ListAge, p.ListInterval)
+	s.NoteAge = up(s.NoteAge, p.ConfirmInterval)
+	s.TokenAge = up(s.TokenAge, 2*p.TokenRenewAfter)
+	s.LossAge = up(s.LossAge, p.HoldWindow)
+	s.HoldDown = down(s.HoldDown)
+	s.RestartWait = down(s.RestartWait)
+	s.JoinWait = down(s.JoinWait)
+	s.EtcdWriteBackoff = down(s.EtcdWriteBackoff)
+	s.LocalRetryBackoff = down(s.LocalRetryBackoff)
+	s.SwapWait = down(s.SwapWait)
+	s.HashWait = down(s.HashWait)
+	s.UpdateURLsBackoff = down(s.UpdateURLsBackoff)
+	if o.Etcd == EtcdNoLeader || o.Etcd == EtcdHasLeader {
+		s.StopWait = down(s.StopWait)
+	}
+}

@@ -1,0 +1,198 @@
+package raftconf
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"twok/internal/pair/failover"
+)
+
+// The minor versions that differ here, as major<<16|minor.
+const (
+	etcd35 = 3<<16 | 5
+	etcd37 = 3<<16 | 7
+)
+
+// Files is what a data directory says about its members.
+type Files struct {
+	Snapshots []Snapshot // the files, oldest first; none is newer than the database
+	Applied   uint64     // the database's consistent_index
+	Stored    List       // the database's member list
+	Log       Log
+	// Present are the members that are known to exist by other evidence than Log.Changes.
+	Present []uint64
+}
+
+// Log is what the WAL says. It is at least as new as the database.
+type Log struct {
+	// Reach is the lowest index after which the WAL has every entry.
+	Reach uint64
+	// Snapshots are the indexes of its valid snapshot records, oldest first.
+	Snapshots []uint64
+	Changes   []failover.PlacedChange
+}
+
+// Etcd is the process on that directory.
+type Etcd struct {
+	Running bool
+	Started time.Time // zero: not known
+	// Version is the minor version of the running etcd, and NextVersion that of the next one.
+	Version, NextVersion uint32
+}
+
+// Finding is the result of Check.
+type Finding struct {
+	State  failover.RaftCheck
+	Detail string     // what differs, in words
+	Repair []Snapshot // the files whose repair gives the next start the right voters
+	// Unproven is the member that has to be among Files.Present for a repair. Zero: none.
+	Unproven uint64
+}
+
+// Agrees says whether the voters are right, as far as that shows without the WAL. If it returns
+// false, only Check can tell.
+func (f Files) Agrees(e Etcd) bool {
+	if !AllConsistent(f.Snapshots) {
+		return e.NextVersion >= etcd37 && !e.Running
+	}
+	if e.NextVersion >= etcd37 && (!e.Running || e.Version >= etcd37) {
+		return true
+	}
+	if len(f.Snapshots) == 0 {
+		return false
+	}
+	// No member has come, gone or been promoted since the newest file.
+	newest := f.Snapshots[len(f.Snapshots)-1]
+	return newest.Raft.Equal(f.Stored.Configuration()) &&
+		len(newest.List.Removed) == len(f.Stored.Removed)
+}
+
+// Check compares Raft's voters with the member list, for the running etcd and for its next start.
+func Check(f Files, e Etcd) Finding {
+	var next []Snapshot
+	if e.NextVersion < etcd37 {
+		next = f.wrongStarts(e.NextVersion)
+	}
+	wrong := next
+	running := e.Running && !f.runsRight(e)
+	if running {
+		wrong = f.wrongStarts(e.Version)
+	}
+	if len(wrong) == 0 {
+		return Finding{State: failover.RaftAgrees}
+	}
+	found := Finding{State: failover.RaftNextDiffers, Repair: next}
+	subject := "at its next start etcd's Raft would have"
+	if running {
+		found.State = failover.RaftDiffers
+		subject = "etcd's Raft has"
+	}
+	raft, _ := f.replay(wrong[0])
+	found.Detail = fmt.Sprintf("%s the voters %x, and its member list %x", subject, raft.Voters,
+		f.wanted(wrong[0], e.Version).Voters)
+	for _, s := range next {
+		if why, unproven := f.whyNoRepair(s, e.NextVersion); why != "" {
+			return Finding{State: failover.RaftBeyondRepair, Detail: found.Detail + "; " + why,
+				Unproven: unproven}
+		}
+	}
+	return found
+}
+
+// wanted is the configuration of the member list that an etcd shows after a start from the snapshot.
+func (f Files) wanted(from Snapshot, version uint32) Configuration {
+	if version == etcd35 {
+		_, list := f.replay(from)
+		return list.Configuration()
+	}
+	return f.Stored.Configuration()
+}
+
+// leadsRight says whether Raft has the right configuration after a replay from the snapshot.
+func (f Files) leadsRight(from Snapshot, version uint32) bool {
+	raft, _ := f.replay(from)
+	return from.Index >= f.Log.Reach && len(raft.Voters) > 0 && raft.Equal(f.wanted(from, version))
+}
+
+// wrongStarts returns the snapshots that the next start may load, and from which it goes wrong. etcd
+// loads the newest file that has a valid record in the WAL. A newer file may get one at any moment.
+func (f Files) wrongStarts(version uint32) []Snapshot {
+	starts := []Snapshot{{}}
+	for _, s := range f.Snapshots {
+		if slices.Contains(f.Log.Snapshots, s.Index) {
+			starts = nil
+		}
+		starts = append(starts, s)
+	}
+	return slices.DeleteFunc(starts, func(s Snapshot) bool { return f.leadsRight(s, version) })
+}
+
+// runsRight says whether the running etcd has the right voters. Each file that it has written or
+// received shows its configuration at that index, and so does the one that it has loaded. It is right
+// if the replay from any of them is, because etcd validates a new change by a list that is right.
+func (f Files) runsRight(e Etcd) bool {
+	if len(f.wrongStarts(e.Version)) == 0 {
+		return true
+	}
+	if e.Started.IsZero() {
+		return false
+	}
+	older := 0
+	for older < len(f.Snapshots) && f.Snapshots[older].Written.Before(e.Started) {
+		older++
+	}
+	shown := slices.Clone(f.Snapshots[older:])
+	switch {
+	case e.Version >= etcd37 && len(shown) == 0:
+		return true // it has started from its database, and no leader has sent it a snapshot
+	case e.Version >= etcd37:
+	case older > 0:
+		shown = append(shown, f.Snapshots[older-1])
+	case !f.purged():
+		shown = append(shown, Snapshot{})
+	}
+	return slices.ContainsFunc(shown, func(s Snapshot) bool { return f.leadsRight(s, e.Version) })
+}
+
+// purged says whether a snapshot's file is gone, which the running etcd may have loaded.
+func (f Files) purged() bool {
+	return slices.ContainsFunc(f.Log.Snapshots, func(index uint64) bool {
+		return index > 0 && !slices.ContainsFunc(f.Snapshots, func(s Snapshot) bool {
+			return s.Index == index
+		})
+	})
+}
+
+// whyNoRepair returns why the file must not be repaired, or the empty string.
+func (f Files) whyNoRepair(s Snapshot, version uint32) (why string, unproven uint64) {
+	want := f.wanted(s, version)
+	if !f.leadsRight(s.repaired(), version) {
+		return "no repair of a snapshot changes that", 0
+	}
+	if len(want.Voters) > 2 {
+		return "twok repairs that only in a pair", 0
+	}
+	has, _ := f.replay(s)
+	for _, id := range want.Voters {
+		if !slices.Contains(has.Voters, id) && !f.exists(id) {
+			return fmt.Sprintf("nothing shows that the member %x still exists", id), id
+		}
+	}
+	return "", 0
+}
+
+// exists says whether there is evidence that a listed member is no zombie.
+func (f Files) exists(id uint64) bool {
+	present := slices.Contains(f.Present, id)
+	for _, c := range f.Log.Changes {
+		if c.ID != id || c.Index > f.Applied {
+			continue
+		}
+		if c.Kind == failover.ChangeRemove {
+			return false
+		}
+		present = true
+	}
+	return present
+}
