@@ -2,14 +2,18 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"twok/arbiter"
 	"twok/internal/daemon/check"
+	"twok/internal/pair/member"
 	"twok/testing/lab"
 )
 
@@ -63,7 +67,8 @@ func TestStaleSnapshot(t *testing.T) {
 		a.AgentFlags("--election-timeout", "100ms", "--claim-after", "200ms", "--head-start", "100ms")
 		p.Must(a.StartAgent())
 		p.statusSays("a", 1, "timing", "has outdated voters")
-		lab.Until(p, "the warning", func() bool { return p.logContains("a", "so it may lead alone") })
+		lab.Until(p, "the warning", func() bool { return p.logContains("a", "voters differ") })
+		p.reason("b", "vote-unsure")
 		_, report := p.check("a")
 		if got := report.get("snapshots"); got.State != check.Warning {
 			t.Errorf("twok agent --check: %+v", got)
@@ -79,6 +84,49 @@ func TestStaleSnapshot(t *testing.T) {
 		p.shows("a", http.StatusOK, func(st checkStatus) bool {
 			return slices.Contains(check.Names(st.Checks, check.OK), "snapshots")
 		})
+	})
+	t.Run("a pause keeps the restart back, and the other member is not armed", func(t *testing.T) {
+		t.Parallel()
+		p := upgradedAfterDrain(t)
+		p.maintain(0, "pause")
+		pid := p.loadStaleSnapshot("a")
+		p.Must(p.Site("a").StartAgent())
+		p.noteOf("a", false)
+		p.keepsStaleEtcd("a", pid)
+		p.Site("a").KillAgent()
+		p.swap(func(r *arbiter.Record) { r.Pause, r.PauseFor = false, 0 })
+		p.reason("b", "vote-unsure")
+		p.Must(p.Site("a").StartAgent())
+		p.awaitNewEtcd("a", pid)
+		p.needsBothMembers()
+	})
+	t.Run("an etcd that would come back with --force-new-cluster is not restarted", func(t *testing.T) {
+		t.Parallel()
+		p := upgradedAfterDrain(t)
+		a := p.Site("a")
+		pid := p.loadStaleSnapshot("a")
+		a.UseMode(lab.Supervise) // the agent adopts the etcd that runs
+		a.EtcdFlags("--force-new-cluster")
+		p.Must(a.StartAgent())
+		p.reason("b", "vote-unsure")
+		p.keepsStaleEtcd("a", pid)
+	})
+	t.Run("a dry run of a claim changes nothing", func(t *testing.T) {
+		t.Parallel()
+		p := upgradedAfterDrain(t)
+		a := p.Site("a")
+		a.KillAgent()
+		p.restartEtcd("a")
+		p.Must(p.Site("b").Kill())
+		p.Must(a.Kill())
+		dir := filepath.Join(a.DataDir, "member")
+		before := digest(t, dir)
+		if code, stdout, stderr := p.run("wal", "survive", "--dry-run", "--arbiter", p.Arbiter, a.DataDir); code != 0 {
+			t.Fatalf("exit code %d: %s%s", code, stdout, stderr)
+		}
+		unchanged(t, "a dry run", dir, before)
+		p.Must(a.StartAgent())
+		lab.Until(p, "the file was stale", func() bool { return p.logContains("a", snapshotRepaired) })
 	})
 	t.Run("a supervised etcd does not start on it", func(t *testing.T) {
 		t.Parallel()
@@ -112,6 +160,81 @@ func TestStaleSnapshot(t *testing.T) {
 		if !p.logContains("a", snapshotRepaired) {
 			t.Error("no snapshot was stale, so this showed nothing")
 		}
+	})
+}
+
+// TestZombieMember: a lone member's database lists a voter that Raft does not have, and nothing
+// shows that this voter exists. A repair would leave etcd without a quorum.
+func TestZombieMember(t *testing.T) {
+	long(t)
+	p := start(t, "3.6", external, func(c *lab.Config) { c.EtcdFlags = []string{"--snapshot-count", "20"} })
+	p.Writer.Stop()
+	a := p.Site("a")
+	p.maintain(0, "drain", "--endpoints", a.ClientURL, "b")
+	p.Must(a.Kill())
+	p.Must(lab.AddZombie(member.DBPath(a.DataDir), 0x20b1e, "http://127.0.0.1:1"))
+	p.Must(a.Start())
+	for i := range 50 {
+		lab.Eventually(p, "a write", func(context.Context) error { return p.put("a", "k", fmt.Sprint(i)) })
+	}
+	pid := p.etcdPID("a")
+	lab.Until(p, "the warning", func() bool { return p.logContains("a", "the member 20b1e still exists") })
+	p.keepsStaleEtcd("a", pid)
+	p.restartEtcd("a")
+}
+
+// TestOtherAgentIsMissing: beside etcd 3.6 a member is armed only when the other agent has checked
+// its Raft. 3.7 takes its voters from the member list, so there one agent is enough (P34).
+func TestOtherAgentIsMissing(t *testing.T) {
+	long(t)
+	for minor, armed := range map[string]bool{"3.6": false, "3.7": true} {
+		t.Run(minor, func(t *testing.T) {
+			t.Parallel()
+			p := prepare(t, minor, external)
+			p.Site("b").AgentFlags("--mode", "observe")
+			p.Must(p.Start(p.WaitContext()))
+			p.Must(p.WaitServing(p.WaitContext()))
+			p.MoveLeader("a")
+			p.Write()
+			if armed {
+				p.health("a", "armed", func(h lab.Health) bool { return h.Armed })
+			} else {
+				p.reason("a", "vote-unsure")
+				p.CutLink()
+				p.expectNoWrites("a partition without the other agent's note", claimTime)
+				p.HealLink()
+				p.Site("b").StopAgent()
+				p.Site("b").AgentFlags()
+				p.Must(p.Site("b").StartAgent())
+				p.WaitForWhole()
+			}
+			p.Must(p.Site("b").Kill()) // the note outlasts its agent
+			p.role("a", "alone")
+			p.WaitForWrite("a leads alone")
+		})
+	}
+}
+
+// noteOf waits until the record says of a site's Raft that it agrees with its member list, or not.
+func (p *pair) noteOf(site string, agrees bool) {
+	p.Helper()
+	id := p.ID(site)
+	lab.Until(p, "the note of "+site, func() bool {
+		rec := p.record()
+		note := rec.RaftNoteOf(id)
+		return note.Member == id && agrees == (note.Etcd != 0)
+	})
+}
+
+// keepsStaleEtcd checks that the agent has found other voters, and touches neither etcd nor file.
+func (p *pair) keepsStaleEtcd(site string, pid int) {
+	p.Helper()
+	lab.Until(p, "the finding", func() bool { return p.logContains(site, "voters differ") })
+	p.consistently("etcd and its files are left alone", 3*time.Second, func(context.Context) error {
+		if p.etcdPID(site) != pid || p.logContains(site, snapshotRepaired) {
+			return errors.New("the agent has acted")
+		}
+		return nil
 	})
 }
 

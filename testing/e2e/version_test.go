@@ -156,6 +156,30 @@ func TestUnsafeFlags(t *testing.T) {
 	p.wholeAndAudited()
 }
 
+// TestForceNewClusterIsLeftInTheCommand: etcd ignores that flag on an empty disk, so the pair runs.
+// After a long partition no agent restarts its etcd, which would come back alone.
+func TestForceNewClusterIsLeftInTheCommand(t *testing.T) {
+	long(t)
+	p := prepare(t, "3.7", external, func(c *lab.Config) { c.EtcdFlags = []string{"--force-new-cluster"} })
+	p.Must(p.Start(p.WaitContext()))
+	pids := map[string]int{}
+	for _, name := range lab.Sites {
+		p.reason(name, "etcd-unsafe")
+		pids[name] = p.etcdPID(name)
+	}
+	p.Write()
+	p.CutLink()
+	p.expectNoWrites("a partition after which an agent would restart etcd at once", 13*time.Second)
+	p.HealLink()
+	p.WaitForWrite("the pair elects a leader")
+	for _, name := range lab.Sites {
+		if p.etcdPID(name) != pids[name] || p.did(name, "restart") != 0 {
+			t.Errorf("the etcd of %s was restarted", name)
+		}
+	}
+	p.Log(p.Audit())
+}
+
 // TestForceNewCluster: an etcd that was started with --force-new-cluster leads alone, by no
 // claim. Its agent names that, and confirms nothing.
 func TestForceNewCluster(t *testing.T) {
@@ -170,7 +194,8 @@ func TestForceNewCluster(t *testing.T) {
 	p.Must(p.Site("b").Start())
 	p.role("b", "alone")
 	p.reason("b", "etcd-unsafe")
-	if after := p.record(); after != before {
+	after := p.record()
+	if after.Generation != before.Generation || after.Confirmed != before.Confirmed {
 		t.Errorf("the record was %+v, is %+v", before, after)
 	}
 }

@@ -11,6 +11,20 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
+// AddZombie lists a voter in the database of an etcd that does not run, as 3.5 could leave one there
+// after Raft had removed it.
+func AddZombie(path string, id uint64, peerURL string) error {
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: 5 * time.Second})
+	if err != nil {
+		return fmt.Errorf("open %s: %w", path, err)
+	}
+	err = db.Update(func(tx *bbolt.Tx) error {
+		member := fmt.Appendf(nil, `{"id":%d,"peerURLs":[%q],"name":"zombie"}`, id, peerURL)
+		return tx.Bucket([]byte("members")).Put(fmt.Appendf(nil, "%x", id), member)
+	})
+	return errors.Join(err, db.Close())
+}
+
 // AlterValue changes the last byte of a key's newest value in the database of an etcd that does not run.
 func AlterValue(path, key string) error {
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: 5 * time.Second})

@@ -53,6 +53,8 @@ type checkState struct {
 	// the first pass.
 	snapshot atomic.Pointer[checkSnapshot]
 
+	// complete says that a pass with all checks has ended, and not only that of checkFiles.
+	complete atomic.Bool
 	// nextStartUnsafe says that etcd's next start would have a flag that breaks the rules.
 	nextStartUnsafe atomic.Bool
 
@@ -187,6 +189,7 @@ func (a *Agent) runChecks(ctx context.Context) {
 			a.checks.nextStartUnsafe.Store(f.Process.Next.Unsafe)
 			rs := preflight.Run(&f)
 			a.checks.setResults(rs, a.awaitsRejoin())
+			a.checks.complete.Store(true)
 			changed := a.logChanges(rs, before, logged)
 			switch {
 			case changed, a.checks.bars() && !a.poller.hasLeader(): // a claim or a rejoin may be waiting

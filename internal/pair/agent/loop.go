@@ -153,6 +153,7 @@ func (l *loop) tick() (e failover.Event) {
 	e.Obs.BarringCheck = a.checks.barringCheck(e.Obs.Etcd)
 	e.Obs.NextStartUntested = a.checks.nextStartUntried()
 	e.Obs.Unsafe = e.Obs.Unsafe || a.checks.nextStartUnsafe.Load()
+	e.Obs.ChecksPending = !a.checks.complete.Load()
 	e.Obs.MayStray = a.mayStray.Load()
 	return e
 }

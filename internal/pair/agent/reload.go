@@ -117,6 +117,7 @@ func (a *Agent) reconfigure(req *reloadRequest, c failover.Reload) {
 	}
 	if old.Mode == daemon.Off {
 		a.checks.snapshot.Store(nil) // no check has run since then
+		a.checks.complete.Store(false)
 	}
 	a.saveEtcdSettings()
 }

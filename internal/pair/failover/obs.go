@@ -110,6 +110,8 @@ type Obs struct {
 	OtherAlarm bool `json:"Corrupt"`
 	// BarringCheck is the name of the preflight check that bars this member. Empty: none.
 	BarringCheck string `json:"Unfit"`
+	// ChecksPending says that the checks which ask etcd have not run yet, so one of them may bar.
+	ChecksPending bool
 	// LocalPeerURL is one of this member's own peer URLs. Empty: not known.
 	LocalPeerURL string `json:"PeerURL"`
 	// PeerURLsChanged says that the local member list has peer URLs that this member has left (P28).

@@ -37,6 +37,7 @@ func TestRefusedOperations(t *testing.T) {
 		{Barred, ToStopForClaim | restart | ToStopOnLoss,
 			func(s *State) { s.Obs.BarringCheck = "locks" }},
 		{Barred, restart, func(s *State) { s.Obs.NextStartUntested = true }},
+		{Barred, restart, func(s *State) { s.Obs.ChecksPending = true }},
 		{HandedOver, restart, func(s *State) { s.Obs.PlannedStop = true }},
 		{ApplyingLog, ToStopForClaim | ToRestart, func(s *State) { s.WALCheck = ApplyingLog }},
 		{VotersDiffer, ToStopForClaim, func(s *State) { s.Obs.Raft = RaftDiffers }},

@@ -17,7 +17,11 @@ func (m *machine) stepLeaderless() {
 	}
 	headStarts := m.headStarts()
 	s.Why = m.precheckClaim()
-	claimNow := s.Why == None && m.claimIsDue(headStarts) && !m.hasOrder() && o.Etcd != EtcdUnreachable
+	due := m.claimIsDue(headStarts)
+	if s.Why == PeerServes && !due {
+		s.Why = NoLeader // after most elections the other member is seen to serve a moment earlier
+	}
+	claimNow := s.Why == None && due && !m.hasOrder() && o.Etcd != EtcdUnreachable
 	if !claimNow {
 		m.pollRecord(p.RecordBusy)
 	}

@@ -74,9 +74,9 @@ func checkSnapshots(f *Facts) check.Result {
 	switch v := f.Voters; {
 	case v.Check == failover.RaftBeyondRepair:
 		return warn("let this member rejoin under a new ID: docs/operations.md#vote-unsure",
-			"outdated voters: %s", v.Detail)
+			"this member has outdated voters: %s", v.Detail)
 	case v.Detail != "":
-		return warn("", "outdated voters: %s", v.Detail)
+		return warn("", "this member has outdated voters: %s", v.Detail)
 	case f.Process.Version == "":
 		return unchecked("start etcd first", "not checked: etcd's version is not known")
 	case v.Err != nil:

@@ -13,4 +13,6 @@
 //  6. testing/lab imports arbiter and internal/linkproxy only, so that it serves the tests inside
 //     every other package. The packages below it may import more.
 //  7. A line of the program has at most 100 characters. A tab counts as one.
+//  8. In internal/pair/agent, whatever stops or starts etcd, sends it a message, transfers the
+//     leadership or changes the data directory is reached only by carrying out an action of the core.
 package layout
