@@ -9,7 +9,6 @@ import (
 	"go/token"
 	"go/types"
 	"io"
-	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -33,7 +32,7 @@ func compiled(t *testing.T, root string) (public []string, imp types.Importer) {
 		"-f", "{{.ImportPath}}\t{{.Export}}\t{{.DepOnly}}", "./arbiter/...", "./rejoin/...", "./walsurgery/...")
 	for line := range strings.Lines(string(list)) {
 		f := strings.Split(strings.TrimSpace(line), "\t")
-		if exports[f[0]] = f[1]; f[2] == "false" && !strings.Contains(f[0], "/internal") {
+		if exports[f[0]] = f[1]; f[2] == "false" && !isInternal(f[0]) {
 			public = append(public, f[0])
 		}
 	}
@@ -44,75 +43,48 @@ func compiled(t *testing.T, root string) (public []string, imp types.Importer) {
 
 var importComment = regexp.MustCompile(`// import "(.*)"`)
 
-// moved lets an internal type move to another internal package that the public one imports.
-// Callers cannot name such a type, so they do not notice.
-type moved struct {
-	types.Importer
-	public *types.Package
+// parsePackage checks the types of a package's source, which has an import comment.
+func parsePackage(text []byte, imp types.Importer) (*types.Package, error) {
+	path, files := string(importComment.FindSubmatch(text)[1]), token.NewFileSet()
+	file, err := parser.ParseFile(files, path, text, 0)
+	if err != nil {
+		return nil, err
+	}
+	config := types.Config{Importer: imp, IgnoreFuncBodies: true}
+	return config.Check(path, files, []*ast.File{file}, nil)
 }
 
-func (m moved) Import(path string) (*types.Package, error) {
-	if !strings.HasPrefix(path, "twok/internal/") {
-		return m.Importer.Import(path)
-	}
-	all := types.NewPackage(path, filepath.Base(path))
-	for _, same := range []bool{true, false} { // the first of a name counts
-		for _, p := range m.public.Imports() {
-			if strings.HasPrefix(p.Path(), "twok/") && same == (p.Path() == path) {
-				for _, name := range p.Scope().Names() {
-					if o, ok := p.Scope().Lookup(name).(*types.TypeName); ok {
-						all.Scope().Insert(types.NewTypeName(token.NoPos, all, name, o.Type()))
-					}
-				}
-			}
-		}
-	}
-	all.MarkComplete()
-	return all, nil
-}
-
-// changes compares the declarations of a released package with the package that imp has.
-func changes(t *testing.T, released []byte, imp types.Importer) (breaking, others []string) {
+// breakingChanges compares the declarations of a released package with those of the package that
+// imp has.
+func breakingChanges(t *testing.T, released []byte, imp types.Importer) (breaking []string) {
 	t.Helper()
 	path := string(importComment.FindSubmatch(released)[1])
-	now, err := imp.Import(path)
+	today, err := imp.Import(path)
 	if err != nil {
-		return []string{path + ": the package is gone"}, nil
+		return []string{fmt.Sprintf("%s: the package is gone: %v", path, err)}
 	}
-	files := token.NewFileSet()
-	file := must(parser.ParseFile(files, path, released, 0))(t)
-	config := types.Config{Importer: moved{imp, now}, IgnoreFuncBodies: true}
-	old, err := config.Check(path, files, []*ast.File{file}, nil)
+	old, err := parsePackage(released, imp)
 	if err != nil {
-		return []string{fmt.Sprintf("a type that the API uses is gone: %v", err)}, nil
+		return []string{fmt.Sprintf("a type that the API uses is gone: %v", err)}
 	}
+	now := must(parsePackage(declarations(today), imp))(t)
 	for _, c := range apidiff.Changes(old, now).Changes {
-		if c.Compatible {
-			others = append(others, path+": "+c.Message)
-		} else {
+		if !c.Compatible {
 			breaking = append(breaking, path+": "+c.Message)
 		}
 	}
-	return breaking, others
+	return breaking
 }
 
 func TestGoAPI(t *testing.T) {
 	_, imp := compiled(t, checkout(t))
 	eachRelease(t, func(t *testing.T, commit, dir string) {
 		for _, file := range find(t, dir, "api", "*.txt") {
-			breaking, _ := changes(t, must(os.ReadFile(file))(t), imp)
-			for _, b := range breaking {
+			for _, b := range breakingChanges(t, must(os.ReadFile(file))(t), imp) {
 				if !slices.Contains(superseded[commit], b) {
 					t.Error(b)
 				}
 			}
-		}
-	})
-	t.Run("moved", func(t *testing.T) {
-		text := "package rejoin // import \"twok/rejoin\"\nimport x \"twok/internal/elsewhere\"\n" +
-			"type Survivor struct{Dialer *x.Dialer; _ func()}"
-		if got, _ := changes(t, []byte(text), imp); len(got) > 0 {
-			t.Error(got)
 		}
 	})
 	t.Run("detects changes", func(t *testing.T) {
@@ -123,7 +95,8 @@ func TestGoAPI(t *testing.T) {
 			"type Member struct{X int}": "Member.X: removed",
 			"type Register interface{}": "added",
 		} {
-			got, _ := changes(t, []byte("package arbiter // import \"twok/arbiter\"\n"+declaration), imp)
+			text := "package arbiter // import \"twok/arbiter\"\n" + declaration
+			got := breakingChanges(t, []byte(text), imp)
 			if !strings.Contains(strings.Join(got, "\n"), want) {
 				t.Errorf("%s: %q", declaration, got)
 			}
@@ -131,88 +104,22 @@ func TestGoAPI(t *testing.T) {
 	})
 }
 
+var internalCopy = regexp.MustCompile(`(?m)^type [a-z]\w*_`)
+
 // recordAPI writes the declarations of a checkout's public packages. Unlike compiled export data,
 // source can be read by people and by every later Go.
 func recordAPI(t *testing.T, root, dir string) {
 	public, imp := compiled(t, root)
 	for _, path := range public {
-		text := must(format.Source(declarations(must(imp.Import(path))(t))))(t)
-		if breaking, others := changes(t, text, imp); len(breaking)+len(others) > 0 {
-			t.Fatalf("the declarations are not those of the package: %q, %q", breaking, others)
+		pkg := must(imp.Import(path))(t)
+		text := must(format.Source(declarations(pkg)))(t)
+		for _, c := range apidiff.Changes(must(parsePackage(text, imp))(t), pkg).Changes {
+			// To apidiff, the copy of an internal type is another type.
+			if !internalCopy.Match(text) || !strings.Contains(c.Message, ": changed from ") {
+				t.Fatalf("the declarations are not those of %s: %s", path, c.Message)
+			}
 		}
 		name := strings.ReplaceAll(strings.TrimPrefix(path, "twok/"), "/", "-")
 		write(t, filepath.Join(dir, name+".txt"), text)
 	}
-}
-
-// declarations are a package's exported names, and the unexported types that those lead to.
-func declarations(pkg *types.Package) []byte {
-	imports := map[string]string{} // paths by name
-	qualify := func(p *types.Package) string {
-		if p == pkg {
-			return ""
-		}
-		name := p.Name()
-		for imports[name] != "" && imports[name] != p.Path() {
-			name += "_"
-		}
-		imports[name] = p.Path()
-		return name
-	}
-	body, done := "", map[string]bool{}
-	for more := true; more; {
-		more = false
-		for _, name := range pkg.Scope().Names() {
-			o := pkg.Scope().Lookup(name)
-			_, isType := o.(*types.TypeName)
-			used := isType && regexp.MustCompile(`[^.\w"]`+name+`[^\w ]`).MatchString(body)
-			if !done[name] && (o.Exported() || used) {
-				body += declaration(o, qualify) + "\n"
-				done[name], more = true, true
-			}
-		}
-	}
-	head := fmt.Sprintf("package %s // import %q\n\n", pkg.Name(), pkg.Path())
-	for _, name := range slices.Sorted(maps.Keys(imports)) {
-		head += fmt.Sprintf("import %s %q\n", name, imports[name])
-	}
-	return []byte(head + body)
-}
-
-func declaration(o types.Object, q types.Qualifier) string {
-	if c, ok := o.(*types.Const); ok {
-		typ := types.TypeString(c.Type(), q)
-		if strings.HasPrefix(typ, "untyped") {
-			typ = ""
-		}
-		return fmt.Sprintf("const %s %s = %s", c.Name(), typ, c.Val().ExactString())
-	}
-	named, ok := o.Type().(*types.Named)
-	if !ok || named.Obj() != o {
-		return types.ObjectString(o, q)
-	}
-	var text string
-	if s, ok := named.Underlying().(*types.Struct); ok {
-		hidden := "" // unexported fields only decide whether values can be compared
-		for f := range s.Fields() {
-			switch {
-			case f.Embedded():
-				text += types.TypeString(f.Type(), q) + "\n"
-			case f.Exported():
-				text += f.Name() + " " + types.TypeString(f.Type(), q) + "\n"
-			case !types.Comparable(f.Type()):
-				hidden = "_ func()\n"
-			}
-		}
-		text = "type " + o.Name() + " struct {\n" + text + hidden + "}"
-	} else {
-		text = types.ObjectString(o, q)
-	}
-	for m := range named.Methods() {
-		if m.Exported() {
-			text += fmt.Sprintf("\nfunc (%s) %s%s", types.TypeString(m.Signature().Recv().Type(), q),
-				m.Name(), strings.TrimPrefix(types.TypeString(m.Type(), q), "func"))
-		}
-	}
-	return text
 }

@@ -12,7 +12,9 @@
 // Each directory of testdata is a released commit:
 //
 //   - api: the exported declarations of arbiter/..., rejoin and walsurgery, as Go source without
-//     bodies. apidiff compares them with today's packages.
+//     bodies. apidiff compares them with today's packages. Each internal type that a caller can
+//     reach, by an alias, a field or a signature, is there with its fields and methods, under a
+//     name such as api_Dialer.
 //   - surface.txt: one fact a line. Commands, flags, defaults, variables, cuts and exit codes are
 //     read from --help, and make targets from the Makefile. Routes, metrics and JSON fields with
 //     their types are those of a tour: a real pair under the program fails over, is paused, drained
@@ -28,7 +30,7 @@
 //
 // A JSON field that is left out when empty may not show on one tour. Then a struct anywhere in the
 // program must still declare it, beside one of its released neighbours. The test logs those fields.
-// An internal type in the Go API may move to another package, but keeps its name.
+// An internal type in the Go API may move and change its name, because no caller can write that.
 // What a flag does and what a field means is for the tests of each command.
 //
 // # Adding a release
@@ -38,5 +40,6 @@
 // This builds the commit, takes it on the tour, and writes testdata/COMMIT. Read the files and
 // commit them. Before that, give each new command with --json and each new route a step in
 // tour_test.go or tour_side_test.go. Record on a machine without /etc/twok and /etc/twok-arbiter.
+// With -run Record/api it writes only the API.
 // Never take anything out of an older release's files: bring back what is missing.
 package compat

@@ -124,8 +124,12 @@ func TestRecord(t *testing.T) {
 		t.Skip("-record COMMIT runs this")
 	}
 	commit := strings.TrimSpace(string(output(t, "", "git", "rev-parse", "--short=7", *record)))
-	source, twok, dir := sourceOf(t, commit), programOf(t, commit), filepath.Join("testdata", commit)
-	recordAPI(t, source, filepath.Join(dir, "api"))
+	source, dir := sourceOf(t, commit), filepath.Join("testdata", commit)
+	t.Run("api", func(t *testing.T) { recordAPI(t, source, filepath.Join(dir, "api")) })
+	t.Run("program", func(t *testing.T) { recordProgram(t, programOf(t, commit), source, dir) })
+}
+
+func recordProgram(t *testing.T, twok, source, dir string) {
 	s := offered(t, twok, source)
 	takeTour(t, twok, s, filepath.Join(dir, "stored"))
 	recordSettings(t, twok, s, filepath.Join(dir, "stored", "settings"))
