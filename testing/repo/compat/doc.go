@@ -4,8 +4,9 @@
 //	go test ./testing/repo/compat                               # against the files in testdata
 //	TWOK_UPGRADE=1 go test ./testing/repo/compat -run Upgrade   # with the released programs
 //
-// The first command needs no git history. With -short it leaves out the real pair. The second one
-// builds each release from git into the cache of tools.
+// The first command needs no git history. With -short it leaves out the real pair and the node of
+// `twok kubeadm`, which needs root. The second one builds each release from git into the cache of
+// tools.
 //
 // # What is checked
 //
@@ -21,12 +22,19 @@
 //     and forced, and each command runs with --json. Beside it a second pair gets a proxy and a
 //     hand-over, three members get `twok leader`, and `twok endpoints` gets a fake of the API.
 //     `twok service install` needs root and systemd, so its files and JSON fields are those that
-//     its help names.
+//     its help names. `twok kubeadm` runs on a node that is made of namespaces, with stand-ins for
+//     systemd, the kubelet and the API. The tour also notes the names of the agent's files.
 //   - stored: records, tokens, twok-memory.json and the arbiter server's directory, as that
 //     commit's program wrote them on the tour. Each must open and be written again with every
 //     field. (long-reason is from that commit's arbiter.Fit and arbiter.Encode.) Each
 //     service must start on the settings that the installer printed, `twok leader` must read the
 //     stored weights, and `twok endpoints` the stored slices.
+//   - stored/*/reports.json and stored/digest: the keys below /twok/agent/, and /twok/digest in
+//     each state, with the database of its digest. Each must be read and written again with every
+//     field, and that database must have the same digest.
+//   - stored/kubeadm: the node's files and the cluster's objects, in each phase of --endpoints.
+//     Today's program must run the stored units, read the annotations, write the state file again
+//     with every field, and take every change back. The node's etcd is external.
 //
 // A JSON field that is left out when empty may not show on one tour. Then a struct anywhere in the
 // program must still declare it, beside one of its released neighbours. The test logs those fields.
@@ -39,7 +47,7 @@
 //
 // This builds the commit, takes it on the tour, and writes testdata/COMMIT. Read the files and
 // commit them. Before that, give each new command with --json and each new route a step in
-// tour_test.go or tour_side_test.go. Record on a machine without /etc/twok and /etc/twok-arbiter.
-// With -run Record/api it writes only the API.
+// tour_test.go, tour_side_test.go or kubeadm_test.go. Record as root, on a machine without
+// /etc/twok and /etc/twok-arbiter. With -run Record/api it writes only the API.
 // Never take anything out of an older release's files: bring back what is missing.
 package compat

@@ -133,8 +133,12 @@ func recordProgram(t *testing.T, twok, source, dir string) {
 	s := offered(t, twok, source)
 	takeTour(t, twok, s, filepath.Join(dir, "stored"))
 	recordSettings(t, twok, s, filepath.Join(dir, "stored", "settings"))
+	if s["command twok kubeadm"] {
+		tourKubeadm(t, twok, s, filepath.Join(dir, "stored", "kubeadm"))
+		recordDigests(t, twok, filepath.Join(dir, "stored", "digest")) // they came with kubeadm
+	}
 	if _, err := os.Stat(filepath.Join(dir, surfaceFile)); err == nil {
 		maps.Copy(s, readSurface(t, dir))
 	}
-	write(t, filepath.Join(dir, surfaceFile), []byte(strings.Join(s.lines(), "\n")+"\n"))
+	writeSurface(t, dir, s)
 }

@@ -31,10 +31,15 @@ func readSurface(t *testing.T, dir string) surface {
 	return s
 }
 
+func writeSurface(t testing.TB, dir string, s surface) {
+	write(t, filepath.Join(dir, surfaceFile), []byte(strings.Join(s.lines(), "\n")+"\n"))
+}
+
 // toured says whether only a running pair shows a fact.
 func toured(fact string) bool {
 	kind, _, _ := strings.Cut(fact, " ")
-	return slices.Contains([]string{"json", "json-type", "metric", "metric-label", "route"}, kind)
+	return slices.Contains(
+		[]string{"file", "json", "json-type", "metric", "metric-label", "route"}, kind)
 }
 
 var (
@@ -119,7 +124,7 @@ func TestCommandLine(t *testing.T) {
 	})
 }
 
-// Routes, metrics and JSON fields only grow.
+// Routes, metrics, JSON fields and the names of files only grow.
 func TestOutputs(t *testing.T) {
 	t.Parallel()
 	lab.Long(t)
@@ -130,10 +135,16 @@ func TestOutputs(t *testing.T) {
 		now.addJSON(t, "record", rewritten(t, file)) // with fields that come and go on a tour
 	}
 	eachRelease(t, func(t *testing.T, _, dir string) {
-		gone, unseen := missingOutputs(readSurface(t, dir), now, structs)
-		for _, fact := range gone {
-			t.Errorf("released, and gone or changed: %s", fact)
-		}
-		t.Logf("declared, but not shown by this tour: %q", unseen)
+		released := readSurface(t, dir)
+		maps.DeleteFunc(released, func(fact string, _ bool) bool { return ofKubeadm(fact) })
+		compareOutputs(t, released, now, structs)
 	})
+}
+
+func compareOutputs(t *testing.T, released, now surface, structs []jsonStruct) {
+	gone, unseen := missingOutputs(released, now, structs)
+	for _, fact := range gone {
+		t.Errorf("released, and gone or changed: %s", fact)
+	}
+	t.Logf("declared, but not shown by this tour: %q", unseen)
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"net/http"
 	"os"
@@ -15,8 +16,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"twok/arbiter"
 	"twok/testing/lab"
@@ -154,6 +153,19 @@ func (s surface) addRoutes(t testing.TB, command, base string) {
 	}
 }
 
+// inFileName matches an ID, a generation or a time, and the suffix of a name that was taken.
+var inFileName = regexp.MustCompile(`[0-9a-f]{8,}(T\w+)?(\.\d+)?Z?|\d+`)
+
+// addFiles takes in the names of the files that an agent leaves in a data directory.
+func (s surface) addFiles(t testing.TB, dataDir string) {
+	for _, pattern := range []string{"twok-*.lock", "twok-*.json", "twok-postmortem",
+		"twok-postmortem/*.json", "member/wal.before-*", "member.set-aside-overridden-*"} {
+		for _, name := range must(fs.Glob(os.DirFS(dataDir), pattern))(t) {
+			s.add("file", inFileName.ReplaceAllString(name, "N"))
+		}
+	}
+}
+
 // inspect adds to the surface what the agents of these sites, their files and the record show now.
 func (p *tour) inspect(sites ...string) {
 	var agents []string
@@ -162,6 +174,7 @@ func (p *tour) inspect(sites ...string) {
 		agents = append(agents, strings.TrimPrefix(base, "http://"))
 		p.seen.addRoutes(p, "agent", base)
 		dir := p.Site(name).DataDir
+		p.seen.addFiles(p, dir)
 		p.seen.addJSON(p, stateFile, must(os.ReadFile(filepath.Join(dir, stateFile)))(p))
 		for _, file := range must(filepath.Glob(filepath.Join(dir, "twok-postmortem", "*.json")))(p) {
 			p.seen.addJSON(p, "postmortem", must(os.ReadFile(file))(p))
@@ -186,10 +199,7 @@ func (p *tour) keep(moment, site string) {
 	})
 	p.seen.addJSON(p, "record", record)
 	p.seen.addJSON(p, "token", token)
-	reports := must(p.Client(site).Get(p.WaitContext(), "/twok/agent/", clientv3.WithPrefix()))(p)
-	for _, kv := range reports.Kvs {
-		p.seen.addJSON(p, "/twok/agent/ID", kv.Value)
-	}
+	p.keepReports(moment, site)
 	for name, data := range map[string][]byte{"record.json": record, "token.json": token,
 		stateFile: must(os.ReadFile(filepath.Join(p.Site(site).DataDir, stateFile)))(p)} {
 		write(p, filepath.Join(p.stored, moment, name), data)
@@ -231,8 +241,15 @@ func (p *tour) atRest() {
 }
 
 func (p *tour) failover() {
-	survivor, _ := aloneByCut(p.Pair)
+	survivor, loser := aloneByCut(p.Pair)
 	p.inspect(survivor)
+	if *record != "" && p.seen["command twok kubeadm"] { // the field came with it, and takes seconds
+		lab.Until(p, "the loser fails to reach the survivor", func() bool {
+			_, health := request(p, "GET", p.Site(loser).HealthURL, "")
+			p.seen.addJSON(p, "GET /health", health)
+			return p.seen["json GET /health .survivor_error"]
+		})
+	}
 	p.keep("alone", survivor)
 	p.HealLink()
 	p.WaitForWhole()
@@ -245,6 +262,7 @@ func (p *tour) maintenance() {
 		return
 	}
 	p.run("pause", "--for", "1h", "--reason", "new switch")
+	p.inspect("a")
 	p.keep("paused", "a")
 	p.run("resume")
 	p.WaitForWhole()
