@@ -13,7 +13,7 @@ import (
 func TestForcedKilled(t *testing.T) {
 	long(t)
 	points := slices.Concat(
-		beforeAndAfter("stop", "read-data", "swap*", "append", "release*", "sample"),
+		beforeAndAfter("stop", "read-data", "swap-claim*", "append", "release*", "sample"),
 		steps("wal/staged/begin wal/staged/segment wal/append/begin wal/append/hardstate wal/append/entries* wal/append/synced wal/staged/appended wal/staged/exchanged* wal/staged/aside"))
 	p := forcing(t, "3.6")
 	for _, point := range points {
@@ -33,7 +33,7 @@ func TestForcedKilled(t *testing.T) {
 func TestForcedRemovedKilled(t *testing.T) {
 	long(t)
 	points := slices.Concat(
-		beforeAndAfter("stop", "read-data", "swap*", "append", "release"),
+		beforeAndAfter("stop", "read-data", "swap-claim*", "append", "release"),
 		steps("wal/staged/begin wal/staged/segment wal/append/begin wal/append/hardstate wal/append/entries* wal/append/synced wal/staged/appended wal/staged/exchanged* wal/staged/aside"))
 	p := forcing(t, "3.5")
 	for _, point := range points {

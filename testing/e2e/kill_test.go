@@ -108,9 +108,8 @@ func TestClaimerKilled(t *testing.T) {
 	long(t)
 	p := start(t, "3.6")
 	for _, point := range slices.Concat(
-		beforeAndAfter("preflight", "stop*", "read-data", "*append", "release*", "*sample"),
-		// The first swap of an agent that leads a whole pair is the commit mark.
-		steps("agent/swap/before=kill@2* agent/swap/after=kill@2* wal/append/begin wal/append/hardstate* wal/append/entries* wal/append/synced")) {
+		beforeAndAfter("preflight", "stop*", "read-data", "*swap-claim*", "*append", "release*", "*sample"),
+		steps("wal/append/begin wal/append/hardstate* wal/append/entries* wal/append/synced")) {
 		p.step(point, func() { p.killClaimer(point) })
 	}
 }
@@ -120,7 +119,7 @@ func TestClaimerKilled(t *testing.T) {
 func TestClaimerKilledOtherClaims(t *testing.T) {
 	long(t)
 	p := start(t, "3.7")
-	for _, point := range append(beforeAndAfter("stop*", "read-data"), "agent/swap/before=kill@2") {
+	for _, point := range append(beforeAndAfter("stop*", "read-data"), "agent/swap-claim/before") {
 		p.step(point, func() {
 			claimer := p.LeaderSite()
 			other := lab.Other(claimer)
@@ -157,7 +156,7 @@ func TestKilledInSignalMode(t *testing.T) {
 	long(t)
 	p := start(t, "3.5", external)
 	for _, point := range append(beforeAndAfter("stop*", "read-data", "append", "release"),
-		steps("agent/swap/after=kill@2 wal/append/hardstate wal/append/entries*")...) {
+		steps("agent/swap-claim/after wal/append/hardstate wal/append/entries*")...) {
 		p.step("claimer/"+point, func() { p.killClaimer(point) })
 	}
 	for _, point := range append(beforeAndAfter("stop", "rewrite*", "release"),
@@ -206,8 +205,7 @@ func TestLoserKilledInReset(t *testing.T) {
 func TestLeaderKilled(t *testing.T) {
 	long(t)
 	p := start(t, "3.7")
-	for _, point := range append(beforeAndAfter("*write-token*", "tidy"), // The first swap of an agent that finds itself alone is a confirmation.
-		steps("agent/swap/before=kill@2 agent/swap/after=kill@2*")...) {
+	for _, point := range beforeAndAfter("*write-token*", "tidy", "swap-whole*") {
 		p.step(point, func() {
 			survivor := p.loserDown()
 			p.confirmed()
@@ -224,8 +222,7 @@ func TestLeaderKilled(t *testing.T) {
 // writes the token and the note.
 func TestKilledAtBirth(t *testing.T) {
 	long(t)
-	for i, point := range append(beforeAndAfter("*write-token*"),
-		steps("agent/swap/before=kill@1 agent/swap/after=kill@1* agent/swap/before=kill@2 agent/swap/after=kill@2")...) {
+	for i, point := range beforeAndAfter("*write-token*", "swap-create*", "swap-whole") {
 		t.Run(point, func(t *testing.T) {
 			t.Parallel()
 			p := prepare(t, lab.Minors[i%len(lab.Minors)], neverClaims)

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"twok/arbiter"
 	"twok/internal/daemon/check"
 	"twok/internal/pair/member"
@@ -181,6 +183,61 @@ func TestZombieMember(t *testing.T) {
 	lab.Until(p, "the warning", func() bool { return p.logContains("a", "the member 20b1e still exists") })
 	p.keepsStaleEtcd("a", pid)
 	p.restartEtcd("a")
+}
+
+// TestLearnerWithNewURLs: after a restart, etcd 3.6 does not count a voter whose peer URLs were
+// changed while it was a learner. No repair helps, and the manual's drain does.
+func TestLearnerWithNewURLs(t *testing.T) {
+	long(t)
+	p := start(t, "3.6", external)
+	p.Writer.Stop()
+	a, b := p.Site("a"), p.Site("b")
+	p.drain("b")
+	p.restart("b", kill("agent/compare/before"))
+	p.maintain(0, "undrain")
+	p.died("b")
+	lab.Eventually(p, "the update", func(ctx context.Context) error {
+		list, err := p.Client("a").MemberList(ctx)
+		if err != nil {
+			return err
+		}
+		i := slices.IndexFunc(list.Members, func(m *pb.Member) bool { return m.IsLearner })
+		_, err = p.Client("a").MemberUpdate(ctx, list.Members[i].ID, []string{b.AdvertisedPeerURL})
+		return err
+	})
+	p.restart("b", "")
+	p.role("b", "following")
+	p.noteOf("a", false)
+	p.reason("b", "vote-unsure")
+	p.statusSays("a", 1, "has outdated voters", "cannot repair")
+	pid := p.etcdPID("a")
+
+	p.drain("b")
+	p.maintain(0, "undrain")
+	p.Write()
+	p.wholeAndAudited()
+	if now, err := a.EtcdPID(); err != nil || now != pid {
+		t.Errorf("the etcd that would have come back alone was restarted: %v", err)
+	}
+}
+
+// TestKilledInRepair: an agent that dies at the repair of its next start leaves either the old or
+// the repaired file, and the next agent goes on from there.
+func TestKilledInRepair(t *testing.T) {
+	long(t)
+	for _, point := range beforeAndAfter("repair-raft*") {
+		t.Run(point, func(t *testing.T) {
+			t.Parallel()
+			p := upgradedAfterDrain(t)
+			p.restart("a", kill(point))
+			p.restartEtcd("a")
+			p.died("a")
+			p.restart("a", "")
+			p.noteOf("a", true)
+			p.restartEtcd("a")
+			p.needsBothMembers()
+		})
+	}
 }
 
 // TestOtherAgentIsMissing: beside etcd 3.6 a member is armed only when the other agent has checked

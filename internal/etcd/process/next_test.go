@@ -101,3 +101,25 @@ NeedDaemonReload=yes
 		t.Errorf("%+v", got)
 	}
 }
+
+// A flag that breaks the rules may wait in the unit's command, or in a file of variables.
+func TestNextStartIsUnsafe(t *testing.T) {
+	variables := filepath.Join(t.TempDir(), "etcd.env")
+	for _, c := range []struct {
+		args, variables string
+		unsafe          bool
+	}{
+		{"--name a", "# ETCD_FORCE_NEW_CLUSTER=true\n", false},
+		{"--name a --force-new-cluster", "", true},
+		{"--name a", "ETCD_NAME=a\r\nETCD_FORCE_NEW_CLUSTER=\"true\"\r\n", true},
+		{"--name a", "ETCD_FORCE_NEW_CLUSTER=false", false},
+	} {
+		if err := os.WriteFile(variables, []byte(c.variables), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		next := command{"etcd", strings.Fields(c.args)}
+		if got := nextIsUnsafe(os.Getpid(), next, []string{variables}); got != c.unsafe {
+			t.Errorf("etcd %s with %q: unsafe is %t", c.args, c.variables, got)
+		}
+	}
+}

@@ -18,7 +18,8 @@ import (
 	"twok/testing/lab"
 )
 
-// As long as an agent runs, another one of the same data directory does not: neither in this process nor in another one.
+// As long as an agent runs, another one of the same data directory does not: neither in this
+// process nor in another one.
 func TestOneAgentRuns(t *testing.T) {
 	data := t.TempDir()
 	reg, err := httpcas.New(httpcas.Config{URL: "http://127.0.0.1:1/pair"})
@@ -71,7 +72,8 @@ func (e *hungEtcd) Process() etcdprocess.Process {
 
 func (e *hungEtcd) Run(ctx context.Context) error { <-ctx.Done(); return nil }
 
-// An agent that hangs does not go on saying what it saw last: neither 200 nor armed. When it can go on, it says what it sees.
+// An agent that hangs does not go on saying what it saw last: neither 200 nor armed. When it can go
+// on, it says what it sees.
 func TestHungAgentSaysSo(t *testing.T) {
 	before := stuckAfter
 	stuckAfter = 300 * time.Millisecond

@@ -53,7 +53,8 @@ type Survival struct {
 
 // Survive is the agent's claim by hand: the same critical section, decided by the same core, with
 // the same refusals (P4 to P8). It needs DataDir and Arbiter of cfg, refuses while etcd or an agent
-// runs (ErrEtcdRuns, member.ErrHeld), and starts nothing. A dry run changes neither record nor data.
+// runs (ErrEtcdRuns, member.ErrHeld), and starts nothing. A dry run changes neither record nor
+// data.
 //
 // Errors: *RefusedError with the rule's reason; ErrAnotherSurvivor.
 func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err error) {

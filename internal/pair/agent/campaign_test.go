@@ -47,7 +47,8 @@ func campaigner(t *testing.T, n *lab.Node) *Agent {
 	return &Agent{executor: executor{config: inForce(Config{PeerURL: n.PeerURL, Etcd: &seenEtcd{Etcd: etcd}}), log: zap.NewNop(), hooks: noHooks{}}}
 }
 
-// survivor makes a pair, writes to it, and appends the removal of the second member to the log of the first.
+// survivor makes a pair, writes to it, and appends the removal of the second member to the log of
+// the first.
 func survivor(t *testing.T, minor string) (*lab.Node, campaign) {
 	t.Helper()
 	ns := lab.NewNodes(t, minor, 2)
@@ -108,7 +109,8 @@ func TestCampaign(t *testing.T) {
 	})
 }
 
-// TestNoCampaign: nothing is sent to a member that is not alone, nor to another process than the first.
+// TestNoCampaign: nothing is sent to a member that is not alone, nor to another process than the
+// first.
 func TestNoCampaign(t *testing.T) {
 	n, alone := survivor(t, "3.7")
 	a := campaigner(t, n)

@@ -46,8 +46,8 @@ func results(t *testing.T, other map[string]check.State) []check.Result {
 	return rs
 }
 
-// What the checks add to a status: a refusal that bars is louder than the core's "armed", and nothing else is
-// changed. The HTTP status follows.
+// What the checks add to a status: a refusal that bars is louder than the core's "armed", and
+// nothing else is changed. The HTTP status follows.
 func TestStatusWithChecks(t *testing.T) {
 	armed := Status{Armed: true, Whole: true, Reason: "none", Role: "leading"}
 	alone := Status{Unprotected: true, Reason: failover.OnlyCopy.String(), Role: "alone"}
@@ -107,7 +107,7 @@ func TestStatusWithChecks(t *testing.T) {
 func TestChecksInTheLog(t *testing.T) {
 	core, logs := observer.New(zapcore.DebugLevel)
 	a := &Agent{executor: executor{log: zap.New(core)}}
-	a.status.Store(&Status{Role: "leading"})
+	a.status.Store(&Status{phase: failover.Leading})
 	before, logged := map[string]check.State{}, map[string]check.State{}
 	pass := func(other map[string]check.State) {
 		rs := results(t, other)
@@ -157,8 +157,8 @@ func (silentEtcd) Flags(context.Context) (etcdprocess.Flags, error) {
 	return etcdprocess.Flags{}, etcdprocess.ErrNotRunning
 }
 
-// A check without an agent changes nothing of an agent's: not its state file, readable or not, and not the record. It
-// takes no agent's lock.
+// A check without an agent changes nothing of an agent's: not its state file, readable or not, and
+// not the record. It takes no agent's lock.
 func TestCheckChangesNothing(t *testing.T) {
 	record := arbitertest.NewMemory()
 	each := func(t *testing.T, content string) {
@@ -202,8 +202,9 @@ func TestCheckChangesNothing(t *testing.T) {
 	}
 }
 
-// An agent that is still probing has the scratch register that is named after its member. A check probes in one
-// of its own beside it; where rights are by exact names there is none, and it takes the agent's.
+// An agent that is still probing has the scratch register that is named after its member. A check
+// probes in one of its own beside it; where rights are by exact names there is none, and it takes
+// the agent's.
 func TestCheckBesideAProbe(t *testing.T) {
 	t.Parallel()
 	own := ScratchSuffix(0)
@@ -260,7 +261,7 @@ func TestChecksTakeInTheProbe(t *testing.T) {
 func TestChecksWaitForSections(t *testing.T) {
 	a := &Agent{}
 	for _, p := range failover.Phases() {
-		a.status.Store(&Status{Role: p.String()})
+		a.status.Store(&Status{phase: p})
 		s := failover.State{Phase: p}
 		if a.outsideCriticalSection() == (inCriticalSection(s) || p == failover.Fenced) {
 			t.Errorf("%s: steady %t", p, a.outsideCriticalSection())
@@ -268,7 +269,8 @@ func TestChecksWaitForSections(t *testing.T) {
 	}
 }
 
-// A running agent checks again when its phase changes, when its certificates have changed, and at the latest after the wait.
+// A running agent checks again when its phase changes, when its certificates have changed, and at
+// the latest after the wait.
 func TestChecksSleep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := checkState{phaseChanged: make(chan struct{}, 1)}

@@ -14,7 +14,8 @@ import (
 	"twok/walsurgery"
 )
 
-// sectionAgent is an agent in a critical section on a copy of a stored WAL, beside an empty database; nothing runs there.
+// sectionAgent is an agent in a critical section on a copy of a stored WAL, beside an empty
+// database; nothing runs there.
 func sectionAgent(t *testing.T) *Agent {
 	t.Helper()
 	data := t.TempDir()
@@ -60,7 +61,8 @@ func reads(t *testing.T, a *Agent) failover.Data {
 	return e.Data
 }
 
-// A fenced member keeps its locks for as long as it takes. Room that was made meanwhile counts when it is to claim, or to rejoin.
+// A fenced member keeps its locks for as long as it takes. Room that was made meanwhile counts when
+// it is to claim, or to rejoin.
 func TestHeldSectionSeesRoom(t *testing.T) {
 	a := sectionAgent(t)
 	if err := a.section.log.Close(); err != nil {
@@ -76,7 +78,8 @@ func TestHeldSectionSeesRoom(t *testing.T) {
 	reads(t, a)
 }
 
-// An append that failed uses up the log. The next one, in the same critical section, is made when its cause is gone.
+// An append that failed uses up the log. The next one, in the same critical section, is made when
+// its cause is gone.
 func TestAppendAgainInHeldSection(t *testing.T) {
 	a := sectionAgent(t)
 	d := reads(t, a)

@@ -13,8 +13,9 @@ import (
 	"twok/internal/ui"
 )
 
-// An agent does not supervise an etcd that says another data directory than its own, or a default one: nothing is
-// started and nothing is made. A wrapper that says none, and the same directory by another name, pass.
+// An agent does not supervise an etcd that says another data directory than its own, or a default
+// one: nothing is started and nothing is made. A wrapper that says none, and the same directory by
+// another name, pass.
 func TestSameDirectory(t *testing.T) {
 	dir := t.TempDir()
 	link := filepath.Join(t.TempDir(), "link")

@@ -9,8 +9,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// What lies on a directory that was mounted over the agent's since its start is not started: the agent's lock and state file are another
-// directory's. The agent's own, put back, is.
+// What lies on a directory that was mounted over the agent's since its start is not started: the
+// agent's lock and state file are another directory's. The agent's own, put back, is.
 func TestDataMountedOver(t *testing.T) {
 	data := t.TempDir()
 	a := &Agent{executor: executor{config: inForce(Config{DataDir: data, Logger: zap.NewNop()}), log: zap.NewNop(), hooks: noHooks{}}, poller: &poller{}}

@@ -18,7 +18,8 @@
 // The critical section belongs to whichever site action runs.
 //
 // Workers run beside the loop: the poller, the preflight checks (checks.go, inspect.go), the probe
-// of the store (probe.go), the search for the survivor (survivor.go) and the report (report.go).
+// of the store (probe.go), the search for the survivor (survivor.go), the finding on Raft's voters
+// (raft_watch.go) and the report (report.go). None of them touches etcd's process or files.
 //
 // # Reloads
 //

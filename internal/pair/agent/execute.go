@@ -29,15 +29,29 @@ var actionFailpoints = func() map[failover.ActionKind][2]string {
 	return m
 }()
 
+// swapFailpoints name the swaps that change the pair's state, among the many that only write notes.
+var swapFailpoints = map[failover.Purpose][2]string{
+	failover.ForCreate: {failpoint.Declare("agent/swap-create/before"),
+		failpoint.Declare("agent/swap-create/after")},
+	failover.ForClaim: {failpoint.Declare("agent/swap-claim/before"),
+		failpoint.Declare("agent/swap-claim/after")},
+	failover.ForWhole: {failpoint.Declare("agent/swap-whole/before"),
+		failpoint.Declare("agent/swap-whole/after")},
+}
+
 // execute carries out one action and answers it.
 func (a *Agent) execute(ctx context.Context, act failover.Action) failover.Event {
 	e := failover.Event{Kind: act.Kind.Reply()}
-	err := failpoint.Hit(actionFailpoints[act.Kind][0])
+	failpoints, named := swapFailpoints[act.Purpose]
+	if !named {
+		failpoints = actionFailpoints[act.Kind]
+	}
+	err := failpoint.Hit(failpoints[0])
 	if err == nil {
 		err = a.perform(ctx, act, &e)
 	}
 	if err == nil {
-		err = failpoint.Hit(actionFailpoints[act.Kind][1])
+		err = failpoint.Hit(failpoints[1])
 	}
 	if err != nil {
 		if e.Outcome == failover.Done {

@@ -8,7 +8,8 @@ import (
 	"twok/internal/pair/failover"
 )
 
-// A tick follows each poll by a quarter of a tick, and a late tick is not followed by another at once.
+// A tick follows each poll by a quarter of a tick, and a late tick is not followed by another at
+// once.
 func TestUntilTick(t *testing.T) {
 	for now, want := range map[int64]int64{1000: 1125, 1024: 1125, 1025: 1125, 1075: 1125, 1076: 1225, 1099: 1225} {
 		if got := now + untilTick(time.UnixMilli(now), 100*time.Millisecond).Milliseconds(); got != want {
@@ -39,8 +40,9 @@ func TestNoStopFollows(t *testing.T) {
 	}
 }
 
-// TestCallCanceler: when a member begins to lead alone, its read of the other member's list is cancelled, and the
-// record is read once, as soon as the confirmation could follow. Other members keep their call.
+// TestCallCanceler: when a member begins to lead alone, its read of the other member's list is
+// cancelled, and the record is read once, as soon as the confirmation could follow. Other members
+// keep their call.
 func TestCallCanceler(t *testing.T) {
 	const list, none = failover.ListMembers, failover.NoAction
 	var h callCanceler

@@ -51,7 +51,7 @@ func (a *Agent) executeInMode(ctx context.Context, act failover.Action,
 	s failover.State) failover.Event {
 	would, effect := withheld[act.Kind]
 	// Without a confirmation the other member cannot rejoin, and a forced claim finds no sign of life.
-	confirms := act.Kind == failover.Swap && s.Purpose == failover.ForConfirm
+	confirms := act.Kind == failover.Swap && act.Purpose == failover.ForConfirm
 	if a.cfg().Mode != daemon.Observe || !effect || confirms {
 		return a.execute(ctx, act)
 	}

@@ -72,8 +72,8 @@ func (e briefEtcd) Flags(context.Context) (etcdprocess.Flags, error) {
 		Cluster: map[string][]string{"a": {"http://a:2380"}, "b": {"http://b:2380"}}}, nil
 }
 
-// On a replaced disk in signal mode an etcd that lives for a moment only, again and again, still shows who this member and
-// the other one are.
+// On a replaced disk in signal mode an etcd that lives for a moment only, again and again, still
+// shows who this member and the other one are.
 func TestFlagsOfABriefEtcd(t *testing.T) { learnsFromFlags(t, 0) }
 
 // Such an etcd may have written its ID, and ended before it stored any member.

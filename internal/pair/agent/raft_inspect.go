@@ -101,7 +101,7 @@ func (x *executor) checkRaft(ctx context.Context, f raftconf.Files, e raftconf.E
 	if err != nil {
 		return found, err
 	}
-	f.Present = []uint64{sum.MemberID}
+	f.Self = sum.MemberID
 	// Each further kind of evidence takes longer than the last, and is rarely needed.
 	found = raftconf.Check(f, e)
 	if found.Unproven != 0 {
@@ -148,8 +148,8 @@ func (x *executor) realWALDir(ctx context.Context) string {
 	return fmt.Sprintf("/proc/%d/cwd/%s", p.PID, flags.WALDir)
 }
 
-// inspectRaft does all of that for the etcd as it is now. If the WAL cannot show that a suspect file
-// is harmless, it counts as beyond repair.
+// inspectRaft does all of that for the etcd as it is now. If the WAL cannot show that a suspect
+// file is harmless, it counts as beyond repair.
 func (x *executor) inspectRaft(ctx context.Context, p etcdprocess.Process,
 	running uint32) (raftconf.Finding, error) {
 	e, err := x.raftEtcd(p, running)

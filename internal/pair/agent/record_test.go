@@ -73,7 +73,8 @@ func (n *stateFileSpy) CompareAndSwap(context.Context, arbiter.Version, []byte) 
 	return nil
 }
 
-// A claim is in the state file before its swap is sent: who is killed in between knows its nonce. If it cannot be written nothing is sent.
+// A claim is in the state file before its swap is sent: who is killed in between knows its nonce.
+// If it cannot be written nothing is sent.
 func TestClaimIsNotedBeforeItsSwap(t *testing.T) {
 	data := t.TempDir()
 	mem, _, err := loadStateFile(data)

@@ -11,8 +11,8 @@ import (
 	"twok/internal/pair/member"
 )
 
-// What an agent leaves in a data directory belongs to the directory's owner, also when it ran as root: the
-// next one may run as etcd's user.
+// What an agent leaves in a data directory belongs to the directory's owner, also when it ran as
+// root: the next one may run as etcd's user.
 func TestStateFileBelongsToOwner(t *testing.T) {
 	dir, uid := t.TempDir(), os.Geteuid()
 	if uid == 0 {
@@ -43,8 +43,8 @@ func TestStateFileBelongsToOwner(t *testing.T) {
 	}
 }
 
-// The name under which a store passed is kept when the member has another ID, and when the store fails; a store that
-// passes under the new one replaces it.
+// The name under which a store passed is kept when the member has another ID, and when the store
+// fails; a store that passes under the new one replaces it.
 func TestScratchID(t *testing.T) {
 	dir := t.TempDir()
 	for _, c := range []struct {
@@ -75,8 +75,8 @@ func TestScratchID(t *testing.T) {
 	}
 }
 
-// A generation that could not be written, since the disk was full or read-only, is written with the next read of the same: the
-// core, and the next agent, must not take a lower one (P17).
+// A generation that could not be written, since the disk was full or read-only, is written with the
+// next read of the same: the core, and the next agent, must not take a lower one (P17).
 func TestGenerationIsWrittenLater(t *testing.T) {
 	dir := t.TempDir()
 	m, _, err := loadStateFile(dir)

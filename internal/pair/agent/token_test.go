@@ -14,7 +14,8 @@ import (
 	"twok/testing/lab"
 )
 
-// What writes the token goes over one connection, dialled once: an etcd that was restarted meanwhile is not reached.
+// What writes the token goes over one connection, dialled once: an etcd that was restarted
+// meanwhile is not reached.
 func TestTokenIsDialledOnce(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(lab.Context(t))

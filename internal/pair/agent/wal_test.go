@@ -15,8 +15,8 @@ import (
 	"twok/walsurgery"
 )
 
-// Of what is beside the WAL only the logs that this program set aside are removed, all but the newest, and none with
-// anything in it that etcd does not put into a log.
+// Of what is beside the WAL only the logs that this program set aside are removed, all but the
+// newest, and none with anything in it that etcd does not put into a log.
 func TestDiscardKeepsWhatIsNotOurs(t *testing.T) {
 	a := sectionAgent(t)
 	wal := a.cfg().walDir()
@@ -68,8 +68,8 @@ func TestDiscardKeepsWhatIsNotOurs(t *testing.T) {
 	}
 }
 
-// A log that was replaced when the agent was killed gets its name when the pair is whole, as if nothing had happened: what is beside the
-// WAL does not stay under a name that nobody looks at.
+// A log that was replaced when the agent was killed gets its name when the pair is whole, as if
+// nothing had happened: what is beside the WAL does not stay under a name that nobody looks at.
 func TestDiscardNamesReplacedLog(t *testing.T) {
 	a := sectionAgent(t)
 	if err := a.section.log.Close(); err != nil {
@@ -92,7 +92,8 @@ func TestDiscardNamesReplacedLog(t *testing.T) {
 }
 
 // An agent that starts ends an etcd that has a replaced database open: its predecessor was killed
-// between the exchange of the member directory and the end of the etcd that waited for the old lock.
+// between the exchange of the member directory and the end of the etcd that waited for the old
+// lock.
 func TestStrayEtcdIsEvicted(t *testing.T) {
 	data := t.TempDir()
 	snap := filepath.Join(data, "member.prepared-00000000000000aa", "snap")

@@ -84,7 +84,8 @@ const (
 	RepairRaft
 	// Halt ends an etcd that has handed over, without taking the locks (P24). Answer: Halted.
 	Halt
-	// Evict ends each etcd that has a database open which a Rewrite has replaced (P13). Answer: Halted.
+	// Evict ends each etcd that has a database open which a Rewrite has replaced (P13). Answer:
+	// Halted.
 	Evict
 	numActions
 )
@@ -136,6 +137,7 @@ type Action struct {
 	For        Operation       // if the kind Touches
 	Record     arbiter.Record  // Swap
 	Prev       arbiter.Version // Swap
+	Purpose    Purpose         // Swap
 	Claim      bool            // Swap
 	Own        Own             // Swap with Claim; Undo
 	Index      uint64          // ReadData: the index whose term is asked for

@@ -6,8 +6,9 @@ import (
 	"twok/arbiter"
 )
 
-// A return that fails for a lasting reason, a full disk say, is tried ever more rarely: each attempt adds and removes a learner at the
-// survivor, whose ID etcd keeps among the removed ones for ever. When there is room the member returns.
+// A return that fails for a lasting reason, a full disk say, is tried ever more rarely: each
+// attempt adds and removes a learner at the survivor, whose ID etcd keeps among the removed ones
+// for ever. When there is room the member returns.
 func TestRejoinThatFails(t *testing.T) {
 	s := representative(Lost)
 	adds, rewrites, left, full := 0, 0, uint64(0), true
@@ -54,7 +55,8 @@ func TestRejoinThatFails(t *testing.T) {
 	}
 }
 
-// How long a return that failed is not tried again: a quarter of MinRun, doubled each time, MaxRun at most.
+// How long a return that failed is not tried again: a quarter of MinRun, doubled each time, MaxRun
+// at most.
 func TestRejoinWaits(t *testing.T) {
 	for _, c := range []struct {
 		min, most, want uint32

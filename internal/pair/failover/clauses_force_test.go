@@ -2,7 +2,8 @@ package failover
 
 import "twok/arbiter"
 
-// forceClauses are those of forced claims (P18), of pairs and survivors that were given up (P10, P16), and of empty disks (P12).
+// forceClauses are those of forced claims (P18), of pairs and survivors that were given up (P10,
+// P16), and of empty disks (P12).
 func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record) (cs []clause) {
 	add := func(name string, p Phase, edit func(s *State), e Event) { cs = append(cs, clause{name, p, edit, e}) }
 	order := mine

@@ -8,7 +8,8 @@ import (
 	"twok/arbiter"
 )
 
-// clause is one row of TestClauses: an event on a phase's representative state, with one thing changed.
+// clause is one row of TestClauses: an event on a phase's representative state, with one thing
+// changed.
 type clause struct {
 	name  string
 	phase Phase
@@ -27,8 +28,8 @@ func edited[T any](v T, edit func(v *T)) T {
 	return v
 }
 
-// The steps' clauses, one change a row, in the manner of TestEffects: a row differs from the one above it by a
-// clause of the step that it is about.
+// The steps' clauses, one change a row, in the manner of TestEffects: a row differs from the one
+// above it by a clause of the step that it is about.
 func TestClauses(t *testing.T) {
 	var b strings.Builder
 	section := ""

@@ -71,7 +71,9 @@ type Token struct {
 }
 
 // isFor says whether this is a token that can be read, and belongs to the record.
-func (t Token) isFor(rec *arbiter.Record) bool { return t.Present && !t.Bad && t.RecordID == rec.ID }
+func (t Token) isFor(rec *arbiter.Record) bool {
+	return t.Present && !t.Bad && t.RecordID == rec.ID
+}
 
 // Names says whether the token names exactly these two members.
 func (t Token) Names(a, b uint64) bool {

@@ -2,8 +2,8 @@ package failover
 
 import "testing"
 
-// An old WAL that could not be discarded stays until the next generation. A whole pair is not busy with it at each tick: reading the WAL for it takes
-// the place of the token's renewal (P5, P14).
+// An old WAL that could not be discarded stays until the next generation. A whole pair is not busy
+// with it at each tick: reading the WAL for it takes the place of the token's renewal (P5, P14).
 func TestDiscardThatFails(t *testing.T) {
 	s := representative(Following)
 	tick := func(s State) (State, int) {

@@ -15,10 +15,10 @@
 //
 // # Where to read
 //
-// state.go has the State and action.go the actions and events. step.go dispatches each event: a
-// tick to the method step<Phase> of the current phase, and a reply to the method on<Event>. These
-// are in the files step_*.go, by subject. None of them blocks: a method emits an action, and the
-// reply to it continues the work in a later step.
+// state.go has the State, obs.go what the agent observes, and action.go the actions and events.
+// step.go dispatches each event: a tick to the method step<Phase> of the current phase, and a reply
+// to the method on<Event>. These are in the files step_*.go, by subject. None of them blocks: a
+// method emits an action, and the reply to it continues the work in a later step.
 //
 // # What is decided here
 //
@@ -26,7 +26,8 @@
 //   - Claim, Confirm, NoteWhole, …: every change of the record (P2, P10, P14, P15, P17).
 //   - Refusals: what forbids each operation, as one table (rules.go).
 //   - KeepLog: whether a loser may keep its log (P13).
-//   - Step: when to poll, stop, claim, append, fence, and how to rejoin (P7, P12, P14, P16).
+//   - Step: when to poll, stop, claim, append, fence, and how to rejoin (P7, P12, P14, P16);
+//     when to repair or restart etcd (P33), and to transfer the leadership (P32).
 //
 // # Contract with the agent
 //
@@ -42,8 +43,8 @@
 //
 // # Invariants
 //
-//  1. Append is emitted only directly after the Swap of the same critical section is known to
-//     be applied, on data read in that critical section (P7). So is SendVote, and each further
+//  1. Append is emitted only directly after a read has shown the Swap of the same critical
+//     section, on data read in that critical section (P7). So is SendVote, and each further
 //     message only when etcd has saved exactly the one before (P31).
 //  2. Swap with Claim set is emitted only in a critical section, on a record
 //     read after its beginning, and only if Eligible says so; the exceptions are
@@ -54,4 +55,6 @@
 //     the survivor has added the new member ID (P12).
 //  5. Time decides when, never whether (P20): no Reason is granted or lifted by a counter alone,
 //     except the rate limits, which only delay.
+//  6. An action that Touches etcd or its data names an Operation, and is emitted only if the table
+//     allows that one. Nothing else in the agent touches them.
 package failover

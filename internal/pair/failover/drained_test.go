@@ -26,8 +26,8 @@ func TestHoldDownCountsEveryLossAndNoDrain(t *testing.T) {
 	}
 }
 
-// The history distinguishes a drain from a failover, also after the drain has ended. The data of the
-// drained member are called drained only if they hold nothing that the pair has given up.
+// The history distinguishes a drain from a failover, also after the drain has ended. The data of
+// the drained member are called drained only if they hold nothing that the pair has given up.
 func TestDrainInHistory(t *testing.T) {
 	mine, theirs := baseData(), baseData()
 	theirs.Member = idB

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// The table of TestTable in full: the same events, on states with a past, with every field that a step changes and
-// every field of its actions. What a step should leave alone or forget shows here.
+// The table of TestTable in full: the same events, on states with a past, with every field that a
+// step changes and every field of its actions. What a step should leave alone or forget shows here.
 func TestEffects(t *testing.T) {
 	var b strings.Builder
 	for _, p := range Phases() {
@@ -58,8 +58,8 @@ func golden(t *testing.T, path, got string) {
 	}
 }
 
-// wear gives a state a past: no field that a step may reset has its zero value. On a tick the counters
-// stand where it does not move them.
+// wear gives a state a past: no field that a step may reset has its zero value. On a tick the
+// counters stand where it does not move them.
 func wear(s *State, tick bool) {
 	s.PeerGone, s.RestartedAfterHeal, s.WasLeader = true, true, true
 	s.StopBackoffExponent, s.Refused, s.StopStart = 3, TokenTail, 1

@@ -72,9 +72,9 @@ func (l *etcdList) otherVoters(self uint64) (ids []uint64) {
 	return ids
 }
 
-// Whatever --max-learners is, and though a rejected addition comes again under the same ID, what FoldConfs
-// and foldPast say is on the safe side of what etcd did: no voter and no other member is missed, no configuration
-// without this member, and none in which somebody was alone.
+// Whatever --max-learners is, and though a rejected addition comes again under the same ID, what
+// FoldConfs and foldPast say is on the safe side of what etcd did: no voter and no other member is
+// missed, no configuration without this member, and none in which somebody was alone.
 func TestFoldsCoverEtcd(t *testing.T) {
 	const self = 1
 	var unlike, crowds, exact int

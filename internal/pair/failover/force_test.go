@@ -6,7 +6,8 @@ import (
 	"twok/arbiter"
 )
 
-// orderedRecord is a forced claim for A that nobody carried out: B survived, and A's data are of an older generation.
+// orderedRecord is a forced claim for A that nobody carried out: B survived, and A's data are of an
+// older generation.
 func orderedRecord() arbiter.Record {
 	r := baseRecord()
 	r.Generation, r.Survivor = 4, arbiter.Member{ID: idB, Name: "b"}
@@ -159,7 +160,8 @@ func TestForced(t *testing.T) {
 		{"no generation is left", func(r *arbiter.Record, d *Data) { r.Generation = maxForced }, 0, RecordGarbage},
 		{"the last generation", func(r *arbiter.Record, d *Data) { r.Generation = maxForced - 1 }, 0, None},
 
-		// Carried out, the member led by it (P10), and its disk was rolled back since: nobody ordered that.
+		// Carried out, the member led by it (P10), and its disk was rolled back since: nobody ordered
+		// that.
 		{"led, and rolled back behind the append", func(r *arbiter.Record, _ *Data) {
 			r.Fork, r.ClaimEnd = arbiter.Position{Index: 101, Term: 6 << 32}, arbiter.Position{Index: 100, Term: 5}
 			r.Confirmed = arbiter.Position{Index: 200, Term: 6<<32 + 1}
@@ -205,7 +207,8 @@ func TestForced(t *testing.T) {
 	}
 }
 
-// The claim that carries an order out: the end of the log, a term above all others, and a fresh ID for a removed member.
+// The claim that carries an order out: the end of the log, a term above all others, and a fresh ID
+// for a removed member.
 func TestForcedClaim(t *testing.T) {
 	r, d := orderedRecord(), baseData()
 	got := ForcedClaim(r, d, 0xf1, Stamp{Nonce: "claim", Now: 9})
@@ -254,7 +257,8 @@ func TestKeepLogAcrossForce(t *testing.T) {
 	}
 }
 
-// What this site's member was called before is removed first: etcd takes no second member with its peer URLs.
+// What this site's member was called before is removed first: etcd takes no second member with its
+// peer URLs.
 func TestFoldSite(t *testing.T) {
 	site := []string{url(idA)}
 	m := func(id uint64, learner bool, urls ...string) ConfMember {

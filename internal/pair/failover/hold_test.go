@@ -2,8 +2,8 @@ package failover
 
 import "testing"
 
-// A return is over when the survivor's list shows a voter. That the own etcd shows no leader for a moment
-// after it is no loss, and does not lengthen the next hold-down.
+// A return is over when the survivor's list shows a voter. That the own etcd shows no leader for a
+// moment after it is no loss, and does not lengthen the next hold-down.
 func TestHoldDownCountsLosses(t *testing.T) {
 	s := representative(Promoting)
 	s.Removed, s.SiteAction = false, ListMembers

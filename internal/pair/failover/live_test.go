@@ -120,7 +120,8 @@ func TestLiveClaim(t *testing.T) {
 	}
 }
 
-// P26: the outages that led to a takeover do not count towards another one while etcd elects itself.
+// P26: the outages that led to a takeover do not count towards another one while etcd elects
+// itself.
 func TestLiveClaimEndsFlapping(t *testing.T) {
 	r := liveAt(atCommit)
 	r.P.FlapThreshold = 3
@@ -131,7 +132,8 @@ func TestLiveClaimEndsFlapping(t *testing.T) {
 	}
 }
 
-// The record is the same as after a restart. Only the right to give the claim back is not kept (P21).
+// The record is the same as after a restart. Only the right to give the claim back is not kept
+// (P21).
 func TestLiveClaimIsAnOrdinaryOne(t *testing.T) {
 	restart := liveAt(atData)
 	restart.Section = RestartClaim

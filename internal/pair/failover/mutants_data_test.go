@@ -69,7 +69,8 @@ func TestFoldPastExact(t *testing.T) {
 		{"added twice", []ConfChange{add(idB), add(idB)}, newest(0, Change{70, 5, idB, false})},
 		{"added as a learner when it is a voter, and removed", []ConfChange{add(idC), learner(idC), remove(idC)},
 			newest(0, Change{72, 5, idC, true}, Change{70, 5, idC, false})},
-		// Perhaps what came before was rejected, and this was not: the same URLs in the same second are the same ID.
+		// Perhaps what came before was rejected, and this was not: the same URLs in the same second are
+		// the same ID.
 		{"added when it is a learner", []ConfChange{learner(idB), add(idB), promote(idB)}, newest(0, Change{71, 5, idB, false})},
 		{"added when it is gone", []ConfChange{remove(idC), add(idC), learner(idC), remove(idC)},
 			newest(0, Change{73, 5, idC, true}, Change{71, 5, idC, false}, Change{70, 5, idC, true})},

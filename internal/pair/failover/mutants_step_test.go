@@ -7,7 +7,8 @@ import (
 	"twok/arbiter"
 )
 
-// What no other test of the steps pins down, found by changing the core in one place at a time (make mutants).
+// What no other test of the steps pins down, found by changing the core in one place at a time
+// (make mutants).
 
 func TestRecordMore(t *testing.T) {
 	own := Own{RecordID: "rec", Generation: 6, End: arbiter.Position{Index: 100, Term: 5}, Fork: arbiter.Position{Index: 101, Term: 6}}
@@ -65,7 +66,8 @@ func TestRecordMore(t *testing.T) {
 	}
 }
 
-// Counters stop at their limits, whatever the number of ticks, and at zero; a tick without a number is one.
+// Counters stop at their limits, whatever the number of ticks, and at zero; a tick without a number
+// is one.
 func TestCounters(t *testing.T) {
 	up := func(s *State) []*uint32 {
 		return []*uint32{&s.NoLeader, &s.PeerLost, &s.RecordAge, &s.ListAge, &s.NoteAge, &s.TokenAge, &s.LossAge}
@@ -224,7 +226,8 @@ func TestSectionIsNudged(t *testing.T) {
 	}
 }
 
-// Only a pair with a leader and nothing in the way is whole, and armed; all else says what is in the way.
+// Only a pair with a leader and nothing in the way is whole, and armed; all else says what is in
+// the way.
 func TestWholeAndArmed(t *testing.T) {
 	for _, p := range Phases() {
 		for _, why := range []Reason{None, RecordUnread, TokenMissing} {
@@ -239,8 +242,8 @@ func TestWholeAndArmed(t *testing.T) {
 	}
 }
 
-// How long the next stop waits after one that came to nothing (P7): doubling, with a random part of at most a half of
-// the first, never above the most.
+// How long the next stop waits after one that came to nothing (P7): doubling, with a random part of
+// at most a half of the first, never above the most.
 func TestStopWait(t *testing.T) {
 	for _, c := range []struct {
 		min, most uint32

@@ -51,8 +51,8 @@ const (
 	RaftUnchecked    RaftCheck = iota // not worked out for this etcd yet
 	RaftAgrees                        // in the running etcd, if there is one, and at its next start
 	RaftNextDiffers                   // the next start would get other voters; a repair prevents that
-	RaftDiffers                       // the running etcd has other voters; a repair and a restart end that
-	RaftBeyondRepair                  // one of the two has other voters, or may have, and nothing helps
+	RaftDiffers                       // the running etcd has other voters; a restart ends that
+	RaftBeyondRepair                  // one of the two has other voters, and no repair helps
 )
 
 // Obs is the agent's observation of the local etcd and the other member at one tick. Everything in

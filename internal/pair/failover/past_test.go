@@ -14,10 +14,11 @@ func placed(index, term uint64, cs ...ConfChange) (ps []PlacedChange) {
 	return ps
 }
 
-// A third voter that came and went while the token stayed. Found by testing/model/sim (seed 4654, reduced to
-// "promoted 200 21:apply,0,21 21:third 22:isle,0 146:third- 187:kill,1"): A is cut off with {A,B,C} at the end
-// of its log; B and C remove C again; B, whose token names {A,B} as ever, claims; C, which has not
-// heard that its removal is committed, is elected by A's vote. Both sides acknowledge writes.
+// A third voter that came and went while the token stayed. Found by testing/model/sim (seed 4654,
+// reduced to "promoted 200 21:apply,0,21 21:third 22:isle,0 146:third- 187:kill,1"): A is cut off
+// with {A,B,C} at the end of its log; B and C remove C again; B, whose token names {A,B} as ever,
+// claims; C, which has not heard that its removal is committed, is elected by A's vote. Both sides
+// acknowledge writes.
 func TestThirdVoterThatCameAndWent(t *testing.T) {
 	add := func(id uint64) ConfChange {
 		return ConfChange{Kind: ChangeAdd, ID: id, PeerURLs: []string{"http://" + string(rune(id))}}

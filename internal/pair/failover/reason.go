@@ -263,14 +263,14 @@ var reasonText = [numReasons]text{
 		"docs/operations.md#after-a-double-failure"},
 	VoteUnsure: {"vote-unsure", "nothing shows that the other member needs this one for each write: " +
 		"run its agent in mode enforce and at this release, and see twok status there; " +
-		"docs/operations.md#vote-unsure"},
+		"docs/operations.md#rafts-voters"},
 	VotersDiffer: {"voters-differ", "this etcd's Raft has other voters than its member list: the " +
 		"agent repairs that and restarts etcd, unless the pair is paused, a check bars this member, or " +
 		"etcd's program or settings have changed since its start"},
 	PeerServes: {"other-member-serves", "wait if this etcd is still starting; otherwise the other " +
 		"member's Raft does not count this one: run its agent, which repairs that"},
-	ApplyingLog: {"applying-log", "wait: this member has taken over, and its etcd leads as soon as it " +
-		"has applied its log; a restart would begin that work again"},
+	ApplyingLog: {"applying-log", "wait: this member has taken over, and its etcd leads as soon as " +
+		"it has applied its log; a restart would begin that work again"},
 	WriteNotShown: {"write-not-shown", "a write of the record was not refused, and a read after it " +
 		"showed the record from before: let no firewall, proxy or cache answer in the store's place, " +
 		"and see the store's log"},

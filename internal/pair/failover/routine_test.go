@@ -186,7 +186,8 @@ func TestRestoredPairWritesItsToken(t *testing.T) {
 	}
 }
 
-// An etcd that began on an empty disk may know the other member only by an address that it has left.
+// An etcd that began on an empty disk may know the other member only by an address that it has
+// left.
 func TestNoTokenPollsForTheSurvivor(t *testing.T) {
 	pollsList := func(rec arbiter.Record, token bool) bool {
 		s := representative(Leaderless)

@@ -66,7 +66,8 @@ type facts struct {
 	*View
 	*Persistent
 	Self uint64
-	// Peer is the other voter that a claim would remove. Zero: there is none, or only the data show it.
+	// Peer is the other voter that a claim would remove. Zero: there is none, or only the data show
+	// it.
 	Peer uint64
 }
 

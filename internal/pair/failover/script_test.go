@@ -13,7 +13,8 @@ import (
 )
 
 // The scripts in testdata/script. Each names its rules in its head. A command
-// prints what the agents did: time, agent, event, phase/reason -> actions; polls that change nothing are left out.
+// prints what the agents did: time, agent, event, phase/reason -> actions; polls that change
+// nothing are left out.
 //
 //	whole                     the pair, run until its token and its notes are there
 //	tick [a|b] N              time passes

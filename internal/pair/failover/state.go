@@ -24,7 +24,8 @@ type Params struct {
 	// ListInterval is for the member list. It is also the pause before a failed call is repeated.
 	ListInterval uint32 `json:"ListEvery"`
 
-	// ConfirmInterval is the interval at which an agent with a leader writes the record (P1, P10, P15).
+	// ConfirmInterval is the interval at which an agent with a leader writes the record (P1, P10,
+	// P15).
 	ConfirmInterval uint32 `json:"ConfirmEach"`
 
 	// The token is renewed so that its entry stays in the WAL (P5, P14). That needs at least
@@ -313,8 +314,8 @@ type Fence struct {
 	// Temporary says that the fence was set after a confirmed loss, so that clients move to the
 	// survivor (P25), or because etcd is stopped or about to start (P27).
 	Temporary bool
-	// Optional says that the fenced data cannot lead alone, so safety does not need the locks. They are
-	// then released when a person stops etcd or the settings change (P27, P29).
+	// Optional says that the fenced data cannot lead alone, so safety does not need the locks. They
+	// are then released when a person stops etcd or the settings change (P27, P29).
 	Optional bool
 }
 

@@ -21,14 +21,19 @@ func needsOther(rec *arbiter.Record, member uint64, version uint32) bool {
 	return note.Etcd != 0
 }
 
-// withRaftNote puts a note into the record, in place of any but that of the member other.
+// withRaftNote puts a note into the record. Beside it stays the note of the member other, or else
+// the newest one.
 func withRaftNote(rec arbiter.Record, note arbiter.RaftNote, other uint64,
 	st Stamp) arbiter.Record {
 	next := stamped(rec, st)
 	next.Raft = [2]arbiter.RaftNote{note}
 	for _, old := range rec.Raft {
-		if old.Member != 0 && old.Member != note.Member && (other == 0 || old.Member == other) {
-			next.Raft = [2]arbiter.RaftNote{old, note}
+		if old.Member == 0 || old.Member == note.Member {
+			continue
+		}
+		next.Raft = [2]arbiter.RaftNote{old, note}
+		if old.Member == other {
+			break
 		}
 	}
 	return arbiter.Fit(next)

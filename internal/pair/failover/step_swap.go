@@ -8,7 +8,7 @@ func (m *machine) swap(p Purpose, next arbiter.Record) bool {
 	if p != ForClaim && s.SwapWait > 0 {
 		return false
 	}
-	a := Action{Kind: Swap, Record: next, Prev: s.RecordVersion, Claim: p.claims()}
+	a := Action{Kind: Swap, Record: next, Prev: s.RecordVersion, Purpose: p, Claim: p.claims()}
 	if p == ForCreate {
 		a.Prev = arbiter.Absent
 	}

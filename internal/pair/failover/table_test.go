@@ -16,7 +16,8 @@ var update = flag.Bool("update", false, "write testdata/table.golden")
 // The table: for a representative state of every phase, every event with its main
 // outcomes, once with the action out that it answers, also where that action is left over from an
 // earlier phase, and once without (always ignored). A cell is the next phase and
-// reason with the actions; "=" means the same phase and reason, "ignored" an unchanged state without actions.
+// reason with the actions; "=" means the same phase and reason, "ignored" an unchanged state
+// without actions.
 func TestTable(t *testing.T) {
 	got := table(t)
 	const path = "testdata/table.golden"
@@ -170,7 +171,8 @@ func cell(s, next State, acts []Action) string {
 }
 
 // representative is a state of the phase as a real run reaches it, with nothing out. The
-// member is A; it owns the claim of generation 4 where it is the survivor, and B does where it is the loser.
+// member is A; it owns the claim of generation 4 where it is the survivor, and B does where it is
+// the loser.
 func representative(p Phase) State {
 	s := New(testParams, Own{})
 	s.Phase = p

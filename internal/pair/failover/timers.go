@@ -52,8 +52,8 @@ type Timers struct {
 	// EtcdWriteBackoff delays the next token write after one that failed. The steps of a drain and the
 	// check for a copy of a disk, which also go through the local etcd, share it.
 	EtcdWriteBackoff uint32
-	// SwapWait delays the next swap after one that failed or did not show, and after a claim that needs
-	// nothing but the swap. A claim that an append follows has StopWait in its place.
+	// SwapWait delays the next swap after one that failed or did not show, and after a claim that
+	// needs nothing but the swap. A claim that an append follows has StopWait in its place.
 	SwapWait uint32
 	// UpdateURLsBackoff delays the next update of this member's peer URLs, so that the member list can
 	// show the last one (P28).

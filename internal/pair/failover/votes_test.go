@@ -6,8 +6,9 @@ import (
 	"twok/arbiter"
 )
 
-// A voter whose peer URLs were changed while it was a learner may not claim, by neither ground: another member may do
-// without its vote. Any other change of URLs is in nobody's way, nor is what happened to others.
+// A voter whose peer URLs were changed while it was a learner may not claim, by neither ground:
+// another member may do without its vote. Any other change of URLs is in nobody's way, nor is what
+// happened to others.
 func TestVoteUnsure(t *testing.T) {
 	update := func(id uint64) ConfChange {
 		return ConfChange{Kind: ChangeUpdate, ID: id, PeerURLs: []string{url(id)}}
@@ -55,8 +56,8 @@ func TestVoteUnsure(t *testing.T) {
 	}
 }
 
-// A forced claim of such a member gives it a new ID. Its old one is removed first: Raft may know that
-// as a learner, and would be left without any voter.
+// A forced claim of such a member gives it a new ID. Its old one is removed first: Raft may know
+// that as a learner, and would be left without any voter.
 func TestForcedWithAnUnsureVote(t *testing.T) {
 	d := baseData()
 	d.VoteMayNotCount = true

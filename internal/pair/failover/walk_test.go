@@ -16,9 +16,9 @@ var walkForce = flag.Bool("walk-force", false, "with -walk-seed: a walk of TestF
 // step: an append has its own swap under the same locks, a claim is made under
 // locks, no rewrite before the survivor added that ID, one action in each slot, no
 // section phase without an action out that a tick does not move, no release of
-// a fenced etcd; and of the etcds: never two leaders, no acknowledged write missing at a leader, no committed
-// entry overwritten. In the end everything is healed, and the pair becomes whole,
-// unless it is in a state that names why only a person can go on.
+// a fenced etcd; and of the etcds: never two leaders, no acknowledged write missing at a leader, no
+// committed entry overwritten. In the end everything is healed, and the pair becomes whole, unless
+// it is in a state that names why only a person can go on.
 func TestRandomWalks(t *testing.T) {
 	if *walkSeed != 0 {
 		w, cmds := walk(*walkSeed, false, *walkForce)
@@ -62,9 +62,9 @@ func TestRandomWalks(t *testing.T) {
 	}
 }
 
-// Forced claims at any time, for either member, removals by hand, and replaced disks: no two entries
-// share an index and a term, no committed entry is overwritten where two members talk, each history loses nothing
-// that it acknowledged, and only one of them is left in the end.
+// Forced claims at any time, for either member, removals by hand, and replaced disks: no two
+// entries share an index and a term, no committed entry is overwritten where two members talk, each
+// history loses nothing that it acknowledged, and only one of them is left in the end.
 func TestForcedWalks(t *testing.T) {
 	ends, forks, joined := map[string]int{}, 0, 0
 	for seed := int64(1); seed <= int64(2**walks); seed++ {

@@ -270,7 +270,8 @@ func (w *world) settle() {
 	}
 }
 
-// fork: a forced claim begins a history of its own. Nothing else that was acknowledged counts from here on.
+// fork: a forced claim begins a history of its own. Nothing else that was acknowledged counts from
+// here on.
 func (w *world) fork(s *site, term uint64) {
 	w.begun[term] = true
 	w.lineage, w.forks = term, w.forks+1
@@ -299,13 +300,15 @@ func (w *world) of(s *site) uint64 {
 // current says whether this log is of the history that goes on.
 func (w *world) current(s *site) bool { return len(s.etcd.log) == 0 || w.of(s) == w.lineage }
 
-// apart: one of the members goes on with a history that was given up. Raft does not bring the two together.
+// apart: one of the members goes on with a history that was given up. Raft does not bring the two
+// together.
 func (w *world) apart() bool {
 	a, b := w.sites[0], w.sites[1]
 	return len(a.etcd.log) > 0 && len(b.etcd.log) > 0 && w.of(a) != w.of(b)
 }
 
-// terms is Raft's Log Matching, across all histories: two entries of one index and term are one entry (P18).
+// terms is Raft's Log Matching, across all histories: two entries of one index and term are one
+// entry (P18).
 func (w *world) terms() {
 	a, b := w.sites[0].etcd.log, w.sites[1].etcd.log
 	for i := range min(len(a), len(b)) {

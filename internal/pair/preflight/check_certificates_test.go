@@ -91,7 +91,8 @@ func serve(t *testing.T, c *tls.Certificate, clients *x509.CertPool, version uin
 	return "https://" + l.Addr().String()
 }
 
-// What a port serves is seen though it would be refused, and evaluated: its time, whose it is, for what name.
+// What a port serves is seen though it would be refused, and evaluated: its time, whose it is, for
+// what name.
 func TestInspectServedCertificate(t *testing.T) {
 	ca, stranger := newAuthority(t), newAuthority(t)
 	now := time.Now()
@@ -143,7 +144,8 @@ func TestInspectServedCertificate(t *testing.T) {
 	}
 }
 
-// A port that does not take the client's certificate says so, with TLS 1.3 too, where the handshake is over by then.
+// A port that does not take the client's certificate says so, with TLS 1.3 too, where the handshake
+// is over by then.
 func TestProbePort(t *testing.T) {
 	ca, stranger := newAuthority(t), newAuthority(t)
 	now := time.Now()

@@ -73,7 +73,8 @@ func checkStoredMembers(f *Facts) check.Result {
 func checkSnapshots(f *Facts) check.Result {
 	switch v := f.Voters; {
 	case v.Check == failover.RaftBeyondRepair:
-		return warn("let this member rejoin under a new ID: docs/operations.md#vote-unsure",
+		return warn("the agent cannot repair that, and the other member does not take over: "+
+			"docs/operations.md#rafts-voters",
 			"this member has outdated voters: %s", v.Detail)
 	case v.Detail != "":
 		return warn("", "this member has outdated voters: %s", v.Detail)

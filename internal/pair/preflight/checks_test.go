@@ -74,7 +74,8 @@ func TestFit(t *testing.T) {
 	}
 }
 
-// Nothing seen is nothing passed: without any fact every check that looks at something refuses or warns.
+// Nothing seen is nothing passed: without any fact every check that looks at something refuses or
+// warns.
 func TestNothingSeenIsNoPass(t *testing.T) {
 	var passed []string
 	for _, r := range Run(&Facts{Now: now}) {
@@ -228,7 +229,7 @@ var wrong = []struct {
 	{"a stale snapshot, and an etcd that is not seen", func(f *Facts) {
 		f.Voters = RaftVoters{Check: failover.RaftBeyondRepair, Detail: "only a"}
 		f.Process.Running, f.Process.Version, f.Process.VersionErr = false, "", errBoom
-	}, "snapshots", check.Warning, "outdated voters", "new ID", "locks etcd-process etcd-signal etcd-restart start-limit initial-cluster next-start etcd-environment dependents etcd-version mixed-versions"},
+	}, "snapshots", check.Warning, "outdated voters", "cannot repair", "locks etcd-process etcd-signal etcd-restart start-limit initial-cluster next-start etcd-environment dependents etcd-version mixed-versions"},
 	{"unreadable snapshots", func(f *Facts) { f.Voters.Err = errBoom }, "snapshots", check.NotChecked, "boom", "again", ""},
 	{"other unknown", func(f *Facts) { f.Other = nil }, "other-member", check.NotChecked, "not checked", "", "mixed-versions"},
 	{"other silent", func(f *Facts) { f.Other[0].Peer = errBoom }, "other-member", check.Refused, "b: boom", "link", ""},
@@ -297,8 +298,8 @@ var wrong = []struct {
 	{"health taken by the agent", func(f *Facts) { f.Health = Health{Err: errBoom, Own: true} }, "health-listen", check.OK, "this member's agent", "", ""},
 }
 
-// Each thing that can be wrong is noticed by its check, in words and with a remedy, and by no other one; and each
-// check is made to refuse or, where it never does, to warn.
+// Each thing that can be wrong is noticed by its check, in words and with a remedy, and by no other
+// one; and each check is made to refuse or, where it never does, to warn.
 func TestWrong(t *testing.T) {
 	worst := map[string]check.State{}
 	for _, w := range wrong {
@@ -328,7 +329,8 @@ func TestWrong(t *testing.T) {
 	}
 }
 
-// Every check has its texts, and a name that is no reason of the core: both are anchors of one document.
+// Every check has its texts, and a name that is no reason of the core: both are anchors of one
+// document.
 func TestTexts(t *testing.T) {
 	seen := map[string]bool{}
 	for _, r := range failover.Reasons() {
@@ -475,7 +477,8 @@ func TestShown(t *testing.T) {
 	}
 }
 
-// far has 200 ms to both other sites, and TLS at the arbiter. Some of the probe's packets were lost.
+// far has 200 ms to both other sites, and TLS at the arbiter. Some of the probe's packets were
+// lost.
 func far(f *Facts) {
 	f.Other[0].RoundTrip = 200 * time.Millisecond
 	calls := probe.Latency{P50: 800 * time.Millisecond, P99: 3 * time.Second}

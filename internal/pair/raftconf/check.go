@@ -16,6 +16,7 @@ const (
 
 // Files is what a data directory says about its members.
 type Files struct {
+	Self      uint64
 	Snapshots []Snapshot // the files, oldest first; none is newer than the database
 	Applied   uint64     // the database's consistent_index
 	Stored    List       // the database's member list
@@ -100,7 +101,8 @@ func Check(f Files, e Etcd) Finding {
 	return found
 }
 
-// wanted is the configuration of the member list that an etcd shows after a start from the snapshot.
+// wanted is the configuration of the member list that an etcd shows after a start from the
+// snapshot.
 func (f Files) wanted(from Snapshot, version uint32) Configuration {
 	if version == etcd35 {
 		_, list := f.replay(from)
@@ -115,8 +117,9 @@ func (f Files) leadsRight(from Snapshot, version uint32) bool {
 	return from.Index >= f.Log.Reach && len(raft.Voters) > 0 && raft.Equal(f.wanted(from, version))
 }
 
-// wrongStarts returns the snapshots that the next start may load, and from which it goes wrong. etcd
-// loads the newest file that has a valid record in the WAL. A newer file may get one at any moment.
+// wrongStarts returns the snapshots that the next start may load, and from which it goes wrong.
+// etcd loads the newest file that has a valid record in the WAL. A newer file may get one at any
+// moment.
 func (f Files) wrongStarts(version uint32) []Snapshot {
 	starts := []Snapshot{{}}
 	for _, s := range f.Snapshots {
@@ -125,12 +128,25 @@ func (f Files) wrongStarts(version uint32) []Snapshot {
 		}
 		starts = append(starts, s)
 	}
-	return slices.DeleteFunc(starts, func(s Snapshot) bool { return f.leadsRight(s, version) })
+	return slices.DeleteFunc(starts, func(s Snapshot) bool {
+		return f.leadsRight(s, version) || f.forgetsOwnVote(s, version)
+	})
+}
+
+// forgetsOwnVote says whether Raft lacks only this member's own vote, and no repair changes that.
+// Such an etcd commits nothing without the other voter, and P5 keeps it from claiming.
+func (f Files) forgetsOwnVote(from Snapshot, version uint32) bool {
+	raft, _ := f.replay(from)
+	isSelf := func(id uint64) bool { return id == f.Self }
+	others := slices.DeleteFunc(f.wanted(from, version).Voters, isSelf)
+	lacksOnlySelf := from.Index >= f.Log.Reach && len(others) > 0 && slices.Equal(raft.Voters, others)
+	return lacksOnlySelf && !f.leadsRight(from.repaired(), version)
 }
 
 // runsRight says whether the running etcd has the right voters. Each file that it has written or
-// received shows its configuration at that index, and so does the one that it has loaded. It is right
-// if the replay from any of them is, because etcd validates a new change by a list that is right.
+// received shows its configuration at that index, and so does the one that it has loaded. It is
+// right if the replay from any of them is, because etcd validates a new change by a list that is
+// right.
 func (f Files) runsRight(e Etcd) bool {
 	if len(f.wrongStarts(e.Version)) == 0 {
 		return true
@@ -184,7 +200,7 @@ func (f Files) whyNoRepair(s Snapshot, version uint32) (why string, unproven uin
 
 // exists says whether there is evidence that a listed member is no zombie.
 func (f Files) exists(id uint64) bool {
-	present := slices.Contains(f.Present, id)
+	present := id == f.Self || slices.Contains(f.Present, id)
 	for _, c := range f.Log.Changes {
 		if c.ID != id || c.Index > f.Applied {
 			continue

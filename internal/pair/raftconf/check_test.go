@@ -41,7 +41,7 @@ func change(index uint64, kind failover.ConfChangeKind, id uint64) failover.Plac
 func grown() Files {
 	stored := listOf(a, b)
 	stored.Removed = []uint64{c}
-	return Files{Applied: 100, Stored: stored, Present: []uint64{a},
+	return Files{Applied: 100, Stored: stored, Self: a,
 		Log: Log{Snapshots: []uint64{0}, Changes: []failover.PlacedChange{
 			change(1, failover.ChangeAdd, a),
 			change(20, failover.ChangeAddLearner, b), change(21, failover.ChangePromote, b),
@@ -139,6 +139,10 @@ func TestCheck(t *testing.T) {
 		"a learner's URLs were changed": {func(f *Files, _ *Etcd) {
 			f.Log.Changes = slices.Insert(f.Log.Changes, 2, change(20, failover.ChangeUpdate, b))
 		}, failover.RaftBeyondRepair, 0, "no repair"},
+		"they were this member's own": {func(f *Files, _ *Etcd) {
+			f.Self = b
+			f.Log.Changes = slices.Insert(f.Log.Changes, 2, change(20, failover.ChangeUpdate, b))
+		}, failover.RaftAgrees, 0, ""},
 		"a voter's URLs were changed": {func(f *Files, _ *Etcd) {
 			f.Log.Changes = append(f.Log.Changes, change(70, failover.ChangeUpdate, b))
 		}, failover.RaftAgrees, 0, ""},

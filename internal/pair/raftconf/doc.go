@@ -7,10 +7,10 @@
 //
 // # What etcd does
 //
-// 3.5 and 3.6 start from the newest snapshot file, or from nothing. The file has a configuration for
-// Raft and a member list. They replay each later membership change, and give it to Raft only if it
-// is valid for that list. 3.7 takes Raft's configuration from the member list in its database. Each
-// version takes the configuration in a snapshot that a leader sends.
+// 3.5 and 3.6 start from the newest snapshot file, or from nothing. The file has a configuration
+// for Raft and a member list. They replay each later membership change, and give it to Raft only if
+// it is valid for that list. 3.7 takes Raft's configuration from the member list in its database.
+// Each version takes the configuration in a snapshot that a leader sends.
 //
 // 3.6 fills a file's list from its database, which is ahead while it replays its log. At the next
 // start it rejects the changes in between, because the list has them already. Raft never gets them:
@@ -19,10 +19,10 @@
 //
 // # Invariants
 //
-//  1. A repair gives Raft a file's own member list. It is proposed only if the replay then ends with
-//     the right voters, and those are at most two.
-//  2. A repair adds no voter without evidence that it exists. A database can list a member that Raft
-//     removed long ago, which etcd calls a zombie.
+//  1. A repair gives Raft a file's own member list. It is proposed only if the replay then ends
+//     with the right voters, and those are at most two.
+//  2. A repair adds no voter without evidence that it exists. A database can list a member that
+//     Raft removed long ago, which etcd calls a zombie.
 //  3. The files of a running etcd with other voters are repaired only after it has stopped, because
 //     only they show that it has other voters.
 //  4. What cannot be decided counts as other voters.

@@ -71,7 +71,8 @@ type Snapshot struct {
 	List    List
 }
 
-// AllConsistent says whether each file gives Raft its own member list, so that no repair changes it.
+// AllConsistent says whether each file gives Raft its own member list, so that no repair changes
+// it.
 func AllConsistent(snapshots []Snapshot) bool {
 	return !slices.ContainsFunc(snapshots, func(s Snapshot) bool {
 		return !s.Raft.Equal(s.List.Configuration())

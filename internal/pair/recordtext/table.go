@@ -46,6 +46,15 @@ func Show(out io.Writer, r arbiter.Record, now time.Time) error {
 	if r.MarkGeneration != 0 {
 		row("commit mark", "index %d at generation %d", r.MarkIndex, r.MarkGeneration)
 	}
+	for _, n := range r.Raft {
+		switch {
+		case n.Etcd != 0:
+			row("raft", "%s has the voters of its member list, on etcd %d.%d",
+				arbiter.FormatID(n.Member), n.Etcd>>16, n.Etcd&0xffff)
+		case n.Member != 0:
+			row("raft", "%s may commit without the other member", arbiter.FormatID(n.Member))
+		}
+	}
 	flags := r.Flags()
 	maps.DeleteFunc(flags, func(_ string, set *bool) bool { return !*set })
 	row("flags", "%s", cmp.Or(strings.Join(slices.Sorted(maps.Keys(flags)), " "), "none"))

@@ -82,7 +82,9 @@ func Read(files []File) ([]raftconf.Snapshot, error) {
 		}
 		snapshots = append(snapshots, s)
 	}
-	slices.SortFunc(snapshots, func(a, b raftconf.Snapshot) int { return cmp.Compare(a.Index, b.Index) })
+	slices.SortFunc(snapshots, func(a, b raftconf.Snapshot) int {
+		return cmp.Compare(a.Index, b.Index)
+	})
 	return snapshots, nil
 }
 

@@ -14,16 +14,14 @@ import (
 	"twok/testing/lab"
 )
 
-// The failpoints, as internal/failpoint and the declaring packages name them. "@2" means the second
-// hit. The first swap of an agent that leads a whole pair is its commit mark, and the first swap of
-// a lone survivor is its confirmation.
+// The failpoints, as internal/failpoint and the declaring packages name them.
 const (
 	claimSteps = `agent/preflight/before agent/preflight/after agent/stop/before agent/stop/after agent/read-record/before agent/read-record/after
 		agent/read-data/before agent/read-data/after
-		agent/swap/before@2 agent/swap/after@2 agent/append/before agent/append/after agent/release/before agent/release/after
+		agent/swap-claim/before agent/swap-claim/after agent/append/before agent/append/after agent/release/before agent/release/after
 		agent/campaign/alone agent/campaign/ready agent/sample/before agent/sample/after
 		wal/append/begin wal/append/hardstate wal/append/entries wal/append/synced wal/repair/copied wal/repair/cut`
-	liveSteps = `agent/read-data/before agent/read-data/after agent/swap/before@2 agent/swap/after@2
+	liveSteps = `agent/read-data/before agent/read-data/after agent/swap-claim/before agent/swap-claim/after
 		agent/send-vote/before agent/send-vote/after agent/send-removal/before agent/send-removal/after
 		agent/send-commit/before agent/send-commit/after agent/campaign/alone agent/campaign/ready`
 	rejoinSteps = `agent/read-record/before agent/read-record/after agent/look-at-list/before agent/look-at-list/after
@@ -33,7 +31,7 @@ const (
 		wal/rewrite/begin wal/rewrite/segment wal/rewrite/staged wal/rewrite/exchanged wal/rewrite/aside
 		wal/create/created rejoin/reset/prepared rejoin/reset/exchanged rejoin/reset/aside`
 	tokenSteps = `agent/read-record/before agent/read-record/after agent/write-token/before agent/write-token/after agent/tidy/before agent/tidy/after
-		agent/swap/before@2 agent/swap/after@2`
+		agent/swap-whole/before agent/swap-whole/after`
 	wakeSteps = `agent/restart/before agent/restart/after`
 )
 
@@ -41,6 +39,11 @@ const (
 var testedElsewhere = map[string]string{
 	"agent/undo/":        "only an etcd that does not start leads there: TestGivenBack of testing/e2e",
 	"agent/update-urls/": "one request to etcd, and no state of the agent's: TestRoutine of testing/e2e/install",
+	"agent/swap/":        "a note, which the next agent writes again if the record lacks it",
+	"agent/swap-create/": "only a new pair gets there: TestKilledAtBirth of testing/e2e",
+	"agent/repair-raft/": "one file is replaced atomically: TestKilledInRepair of testing/e2e",
+	"agent/halt/":        "a signal to an etcd that has handed over, and no state of the agent's",
+	"agent/evict/":       "a signal to a stray etcd, which the next agent looks for again",
 	"leader/":            "twok leader is not for a pair: TestInterruptedMove of testing/e2e/leader",
 	"wal/undo/":          "TestUndo of walsurgery",
 	"wal/staged/":        "the append of a forced claim, which a person orders: TestForcedKilled and TestForcedRemovedKilled of testing/e2e",

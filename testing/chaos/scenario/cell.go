@@ -119,7 +119,7 @@ var defaultFaults = []string{
 	"site-loss", "etcd-kill", "etcd-freeze", "site-freeze", "agent-kill", "agent-freeze", "both-down", "both-down-one-back", "both-down-apart", "survivor-loss", "chaos",
 	"disk-full", "slow-fsync", "auth", "snapshot", "compaction",
 	"F2", "F4", "F8", "F20", "F33",
-	"step-claim-swap-after", "step-claim-append-before", "step-return-add-learner-after", "step-return-promote-after", "step-token-write-token-before",
+	"step-claim-swap-claim-after", "step-claim-append-before", "step-return-add-learner-after", "step-return-promote-after", "step-token-write-token-before",
 	"store-lies-probe", "store-lies-split", "store-lies-stale",
 	"F7", "F23", "F9", "F14", "F17", "F18", "F21", "F3", "quota", "F24", "wiped", "store-mute", "drain", // F23 with a supervising agent: with another parent it takes half a minute
 	"hand-over", "step-hand-over-remove-voter-before", "stop-on-loss", "crash-loop", "far", "store-late",

@@ -246,7 +246,7 @@ func TestRefusalsTable(t *testing.T) {
 		fmt.Fprintf(&table, "| %s | %s | %s | %s |\n", r.Rule, r.When, r.Operations, why)
 	}
 	table.WriteString("\n")
-	if all != failover.ToStopOnLoss<<1-1 {
+	if all|failover.ToKeepDown != failover.ToPrefer<<1-1 { // nothing may keep a fence from holding
 		t.Errorf("only these operations are ever refused: %s", all)
 	}
 	current(t, "../../../docs/design/rules.md",
