@@ -14,7 +14,8 @@ func TestRaftNotes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const notes = `[{"id":"a","etcd":"3.6"},{"id":"b"}]`
+	const a, b = `"id":"000000000000000a"`, `"id":"000000000000000b"`
+	const notes = `[{` + a + `,"etcd":"3.6"},{` + b + `}]`
 	if !bytes.Contains(stored, []byte(`"raft":`+notes)) {
 		t.Fatalf("the stored record lacks %s:\n%s", notes, stored)
 	}
@@ -26,12 +27,12 @@ func TestRaftNotes(t *testing.T) {
 		t.Errorf("a member without a note has %+v", got)
 	}
 	for bad, says := range map[string]string{
-		`[{"id":"a"},{"id":"b"},{"id":"c"}]`: "at most 2",
-		`[{"id":"a"},{"id":"a"}]`:            "two notes of a",
-		`[{"etcd":"3.6"}]`:                   "raft[0] has no id",
-		`[{"id":"a","etcd":"3.6.4"}]`:        "not a version",
-		`[{"id":"a","etcd":3.6}]`:            "raft[0].etcd",
-		`{"id":"a"}`:                         "raft",
+		`[{` + a + `},{` + b + `},{}]`: "at most 2",
+		`[{` + a + `},{` + a + `}]`:    "two notes of 000000000000000a",
+		`[{"etcd":"3.6"}]`:             "raft[0] has no id",
+		`[{` + a + `,"etcd":"3.6.4"}]`: "not a version",
+		`[{` + a + `,"etcd":3.6}]`:     "raft[0].etcd",
+		`{` + a + `}`:                  "raft",
 	} {
 		_, err := Decode(bytes.Replace(stored, []byte(notes), []byte(bad), 1))
 		if !errors.Is(err, ErrGarbage) || !strings.Contains(err.Error(), says) {
