@@ -27,7 +27,8 @@ func TestTwoStores(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(b.data, "arbitre"), 0o700); err != nil { // a directory is a bucket
 		t.Fatal(err)
 	}
-	p := b.newPair(t, "3.6", func(c *lab.Config) { c.CutArbiter = false })
+	// Beside 3.6 neither would be armed, because each needs the other's note (P34).
+	p := b.newPair(t, "3.7", func(c *lab.Config) { c.CutArbiter = false })
 	typo := strings.Replace(b.url, "s3://arbiter/", "s3://arbitre/", 1)
 	if typo == b.url {
 		t.Fatalf("no bucket in %s", b.url)

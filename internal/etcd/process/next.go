@@ -84,20 +84,31 @@ func (s *external) Next(ctx context.Context, unit Service) Next {
 	}
 	n := s.try(ctx, p.StartID, c, files)
 	n.Changed = append(changed, n.Changed...)
-	n.Unsafe = len(n.Changed) > 0 && nextIsUnsafe(p.PID, c, unit.Files)
+	n.Unsafe = nextIsUnsafe(p.PID, c, unit)
 	return n
 }
 
 // nextIsUnsafe reads the flags that a command would have in place of the running etcd, with the
-// variables that these files set by now. What cannot be read adds no flag.
-func nextIsUnsafe(pid int, c command, environmentFiles []string) bool {
-	env, _ := readProcStrings(pid, "environ")
-	for _, file := range environmentFiles {
+// variables that its unit sets by now. What cannot be read adds no flag.
+func nextIsUnsafe(pid int, c command, unit Service) bool {
+	assignments, _ := readProcStrings(pid, "environ")
+	assignments = append(assignments, unit.environment...)
+	for _, file := range unit.Files {
 		content, _ := readIn(pid, file)
-		for line := range strings.Lines(string(content)) {
-			name, value, _ := strings.Cut(line, "=")
-			env = append(env, strings.TrimSpace(name)+"="+strings.Trim(value, " \t\r\n\"'"))
-		}
+		assignments = slices.AppendSeq(assignments, strings.Lines(string(content)))
+	}
+	const blanksAndQuotes = " \t\r\n\"'"
+	var env []string
+	values := map[string]string{}
+	for _, a := range assignments {
+		name, value, _ := strings.Cut(a, "=")
+		name = strings.Trim(name, blanksAndQuotes)
+		values[name] = strings.Trim(value, blanksAndQuotes)
+		env = append(env, name+"="+values[name])
+	}
+	expanded := strings.Fields(os.Expand(unit.Command, func(name string) string { return values[name] }))
+	if len(expanded) > 0 && unit.Program == c.program { // else the unit starts a wrapper
+		c.args = expanded[1:]
 	}
 	read := func(path string) ([]byte, error) { return readIn(pid, path) }
 	flags, err := parseFlags(append([]string{c.program}, c.args...), env, read)

@@ -102,24 +102,29 @@ NeedDaemonReload=yes
 	}
 }
 
-// A flag that breaks the rules may wait in the unit's command, or in a file of variables.
+// A flag that breaks the rules may wait in the unit's command, its variables, or a file of those.
 func TestNextStartIsUnsafe(t *testing.T) {
-	variables := filepath.Join(t.TempDir(), "etcd.env")
+	file := filepath.Join(t.TempDir(), "etcd.env")
 	for _, c := range []struct {
-		args, variables string
-		unsafe          bool
+		args, environment, file string
+		unsafe                  bool
 	}{
-		{"--name a", "# ETCD_FORCE_NEW_CLUSTER=true\n", false},
-		{"--name a --force-new-cluster", "", true},
-		{"--name a", "ETCD_NAME=a\r\nETCD_FORCE_NEW_CLUSTER=\"true\"\r\n", true},
-		{"--name a", "ETCD_FORCE_NEW_CLUSTER=false", false},
+		{"--name a $ARGS", "", "# ETCD_FORCE_NEW_CLUSTER=true\n", false},
+		{"--name a --force-new-cluster", "", "", true},
+		{"--name a", "", "ETCD_NAME=a\r\nETCD_FORCE_NEW_CLUSTER=\"true\"\r\n", true},
+		{"--name a", "A=b ETCD_FORCE_NEW_CLUSTER=true", "", true},
+		{"--name a", "ETCD_FORCE_NEW_CLUSTER=true", "ETCD_FORCE_NEW_CLUSTER=false", false},
+		{"--name a $ARGS", "", `ARGS="--log-level warn --force-new-cluster"`, true},
+		{"--name a $ARGS", `A=b "ARGS=--log-level warn --force-new-cluster"`, "", true},
 	} {
-		if err := os.WriteFile(variables, []byte(c.variables), 0o600); err != nil {
+		if err := os.WriteFile(file, []byte(c.file), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		next := command{"etcd", strings.Fields(c.args)}
-		if got := nextIsUnsafe(os.Getpid(), next, []string{variables}); got != c.unsafe {
-			t.Errorf("etcd %s with %q: unsafe is %t", c.args, c.variables, got)
+		unit := parseService("ExecStart={ path=/usr/bin/etcd ; argv[]=/usr/bin/etcd " + c.args +
+			" ; ignore_errors=no }\nEnvironment=" + c.environment + "\nEnvironmentFiles=" + file + "\n")
+		running := command{"/usr/bin/etcd", []string{"--name", "a"}}
+		if got := nextIsUnsafe(os.Getpid(), running, unit); got != c.unsafe {
+			t.Errorf("%+v: unsafe is %t", c, got)
 		}
 	}
 }

@@ -74,13 +74,15 @@ type Service struct {
 	Reload           bool     // its files have changed since systemd read them
 	Dependents       []string // services that systemd stops or restarts together with this one
 	Conflicts        []string // services whose start stops this one
+
+	environment []string // Environment=, which may hold secrets
 }
 
 // AskSystemd asks for a unit of the system.
 func AskSystemd(ctx context.Context, unit string) (Service, error) {
 	out, err := exec.CommandContext(ctx, "systemctl", "show",
 		"--property=Restart,ExecStart,EnvironmentFiles,NeedDaemonReload,Type,TimeoutStartUSec,"+
-			"RequiredBy,RequisiteOf,BoundBy,ConsistsOf,Conflicts", unit).Output()
+			"RequiredBy,RequisiteOf,BoundBy,ConsistsOf,Conflicts,Environment", unit).Output()
 	s := parseService(string(out))
 	s.Name = unit
 	var exit *exec.ExitError
@@ -93,6 +95,9 @@ func AskSystemd(ctx context.Context, unit string) (Service, error) {
 	}
 	return s, err
 }
+
+// assignment is one variable of Environment=. systemd quotes one that has blanks.
+var assignment = regexp.MustCompile(`"[^"]*"|\S+`)
 
 // parseService reads lines like
 //
@@ -116,6 +121,8 @@ func parseService(show string) Service {
 			s.Conflicts = withServices(s.Conflicts, value)
 		case "NeedDaemonReload":
 			s.Reload = value == "yes"
+		case "Environment":
+			s.environment = assignment.FindAllString(value, -1)
 		case "EnvironmentFiles":
 			file, _, _ := strings.Cut(value, " (")
 			s.Files = append(s.Files, file)

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -86,7 +87,9 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 	x.dryRun = dryRun
 	defer func() { err = errors.Join(err, x.unlock()); x.postmortem.Close() }()
 
-	known := failover.Obs{Version: state.site().Version, PeerVersion: state.site().OtherVersion}
+	// An agent of 0.2.0 has not stored the other version. Here a person vouches for the pair.
+	site := state.site()
+	known := failover.Obs{Version: site.Version, PeerVersion: cmp.Or(site.OtherVersion, site.Version)}
 	s, stop := failover.Offline(cfg.Params(), state.ownClaim(), known)
 	trace.step(startLine(s, x.stateFile.generationsSeen(), true))
 	defer trace.flush()

@@ -181,6 +181,8 @@ type executor struct {
 
 	// locked says whether section has the locks, for those who run beside the site action.
 	locked atomic.Bool
+	// raftChecks counts the checks of Raft's voters that are reading the WAL.
+	raftChecks atomic.Int32
 	// dryRun has the WAL opened for reading only, so that not even a torn end is cut off.
 	dryRun bool
 

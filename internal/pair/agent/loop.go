@@ -166,7 +166,11 @@ func (l *loop) step(e failover.Event) []failover.Action {
 		e.Obs.Running = etcd.Running
 		e.Obs.Restarted = a.handOver.restarted(e.Obs, etcd)
 		e.Obs.PlannedStop = a.handOver.aboutToStop(e.Obs, etcd)
+		if a.locked.Load() { // the core has stopped the removed etcd before the hand-over knew of it
+			a.handOver.onHalted()
+		}
 		e.Obs.HandedOver = a.handOver.awaitsHalt(etcd)
+		e.Obs.RunningVersion = a.poller.runningVersion(etcd)
 		e.Obs.Raft = a.raftCheck(e.Obs, etcd)
 		e.Obs.ArbiterDelay = a.lag()
 		if a.cfg().AnnouncedStarts && a.cfg().Mode == daemon.Enforce {
@@ -202,12 +206,16 @@ func (l *loop) step(e failover.Event) []failover.Action {
 }
 
 // raftCheck is the value of Obs.Raft. Agreement counts only together with the rest of what is known
-// of the same process, and an agent that only observes promises nothing.
+// of the same process. An agent that only observes promises nothing, and repairs nothing.
 func (a *Agent) raftCheck(o failover.Obs, etcd etcdprocess.Process) failover.RaftCheck {
 	found, _ := a.raft.finding(etcd, o.Member) // the check snapshots reports the error
 	known := o.StartID == ProcessID(etcd) && (!etcd.Running || a.poller.hasRead(etcd))
-	if found.State == failover.RaftAgrees && (!known || a.cfg().Mode != daemon.Enforce) {
+	enforces := a.cfg().Mode == daemon.Enforce
+	switch {
+	case found.State == failover.RaftAgrees && (!known || !enforces):
 		return failover.RaftUnchecked
+	case found.State == failover.RaftNextDiffers && !enforces:
+		return failover.RaftBeyondRepair
 	}
 	return found.State
 }

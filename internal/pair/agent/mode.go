@@ -52,7 +52,10 @@ func (a *Agent) executeInMode(ctx context.Context, act failover.Action,
 	would, effect := withheld[act.Kind]
 	// Without a confirmation the other member cannot rejoin, and a forced claim finds no sign of life.
 	confirms := act.Kind == failover.Swap && act.Purpose == failover.ForConfirm
-	if a.cfg().Mode != daemon.Observe || !effect || confirms {
+	// The other member relies on a yes from the time when this agent enforced (P34).
+	retracts := act.Purpose == failover.ForRaftNote && s.RaftPast == failover.PastWrong &&
+		s.Rec.RaftNoteOf(s.Obs.Member).Etcd != 0
+	if a.cfg().Mode != daemon.Observe || !effect || confirms || retracts {
 		return a.execute(ctx, act)
 	}
 	if act.Kind == failover.Stop {

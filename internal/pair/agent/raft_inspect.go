@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -30,7 +31,13 @@ func readSnapshots(dataDir string) ([]raftconf.Snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	return snapfile.Read(files)
+	snapshots, err := snapfile.Read(files)
+	for i, s := range snapshots {
+		if s.Written.After(time.Now()) { // the clock was set back, so any etcd may have loaded it
+			snapshots[i].Written = time.Time{}
+		}
+	}
+	return snapshots, err
 }
 
 // readRaftFiles reads the snapshot files, and then the database, which is at least as new.
@@ -79,6 +86,8 @@ func (x *executor) raftEtcd(p etcdprocess.Process, running uint32) (raftconf.Etc
 // log is the open WAL, or nil.
 func (x *executor) checkRaft(ctx context.Context, f raftconf.Files, e raftconf.Etcd,
 	log *walsurgery.Log) (found raftconf.Finding, err error) {
+	x.raftChecks.Add(1)
+	defer x.raftChecks.Add(-1)
 	if log == nil {
 		log, err = walsurgery.Inspect(x.log, x.realWALDir(ctx))
 		if err != nil {

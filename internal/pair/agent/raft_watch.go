@@ -21,8 +21,8 @@ const (
 	// voters. A finding that may not last is made again after that time, and then ever more slowly.
 	raftInterval    = 100 * time.Millisecond
 	maxRaftInterval = time.Minute
-	// repairTimeout is how long a start of etcd waits for a repair, and how long one that has failed
-	// counts as impossible.
+	// repairTimeout is how long a start of etcd waits for a repair that is not under way, and how
+	// long one that has failed counts as impossible.
 	repairTimeout = 10 * time.Second
 )
 
@@ -205,7 +205,7 @@ func (a *Agent) awaitsRepair() bool {
 	if w.heldSince.IsZero() {
 		w.heldSince = time.Now()
 	}
-	if time.Since(w.heldSince) < repairTimeout {
+	if time.Since(w.heldSince) < repairTimeout || a.raftChecks.Load() > 0 {
 		return true
 	}
 	w.heldSince = time.Time{}

@@ -1,7 +1,6 @@
 package failover
 
 import (
-	"cmp"
 	"slices"
 )
 
@@ -68,10 +67,6 @@ func (v *View) invited() bool {
 func (c facts) addedByHand() bool {
 	return c.invited() && (c.Rec.Survivor.ID == 0 || c.Rec.WholeGeneration == c.Rec.Generation)
 }
-
-// peerVersion is the minor version of the other member's etcd. An agent that has never seen that
-// etcd takes it to be that of its own.
-func (v *View) peerVersion() uint32 { return cmp.Or(v.Obs.PeerVersion, v.Obs.Version) }
 
 // peerServes says whether the other member has a quorum, although this voter has no leader.
 func (v *View) peerServes() bool {

@@ -62,6 +62,9 @@ type Obs struct {
 	Etcd    EtcdState
 	StartID uint32 `json:"Start"` // changes with every start of etcd (P7)
 	Version uint32 // minor version, major<<16|minor; zero: not known
+	// RunningVersion is that of the process, if it has reported one. Version may be that of a program
+	// which was installed since.
+	RunningVersion uint32
 
 	Member  uint64 // zero: not known
 	Cluster uint64

@@ -183,6 +183,9 @@ type State struct {
 	Rejoin
 	LeaderState
 
+	// RaftPast decides on the Raft note (P34).
+	RaftPast RaftPast
+
 	// LastTakeover is this agent's last one, for its status. It decides nothing.
 	LastTakeover Takeover
 }

@@ -177,14 +177,15 @@ func (m *machine) resolveClaim() {
 		m.startAppend()
 	case s.RecordVersion != s.StopVer:
 		m.abortSection(SwapLost)
-	case m.reply != SaidApplied && m.retryCall():
+	case !m.retryCall():
+		m.abortSection(SwapRefused)
+	case m.reply == SaidApplied: // the read may be an old one; resumeCriticalSection reads again
+	default:
 		// The earlier swap may still arrive. Both are from one version and make the same claim, so it
 		// does not matter which of them is applied (P1).
 		m.e.Stamp.Nonce = s.LastClaim.Nonces[0]
 		m.e.FreshID = cmp.Or(s.NewID, m.e.FreshID)
 		m.decideClaim()
-	default:
-		m.abortSection(SwapRefused)
 	}
 }
 

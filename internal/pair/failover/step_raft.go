@@ -16,7 +16,7 @@ func needsOther(rec *arbiter.Record, member uint64, version uint32) bool {
 	case note.Member == 0:
 		return version != 0 && version != etcd36
 	case version == etcd36:
-		return note.Etcd >= etcd36 // else its agent has not seen the upgrade
+		return note.Etcd == etcd36 // else its agent has not seen that etcd come
 	}
 	return note.Etcd != 0
 }
@@ -39,6 +39,40 @@ func withRaftNote(rec arbiter.Record, note arbiter.RaftNote, other uint64,
 	return arbiter.Fit(next)
 }
 
+// raftIsWrong says whether this etcd may commit alone, or its next start may.
+func (o *Obs) raftIsWrong() bool {
+	return o.Unsafe || o.Raft == RaftDiffers || o.Raft == RaftBeyondRepair
+}
+
+// raftIsProven says whether this etcd is right, and makes up for every earlier one. An etcd opens its
+// client port when an entry of its own is committed. With the right voters that needed the other
+// member, which so has all that an earlier etcd here may have committed alone.
+func (o *Obs) raftIsProven() bool {
+	return !o.Unsafe && o.Raft == RaftAgrees && o.Etcd == EtcdHasLeader
+}
+
+// RaftPast is what one run of an agent has seen of all its member's etcds, which a repair hides.
+type RaftPast uint8
+
+// The pasts.
+const (
+	PastUnseen RaftPast = iota // an etcd may have been wrong before the agent's start
+	PastRight                  // one was proven, and none was wrong since
+	PastWrong                  // one was wrong, and none was proven since
+)
+
+func (p RaftPast) after(o *Obs) RaftPast {
+	switch {
+	case o.raftIsWrong():
+		return PastWrong
+	case p == PastUnseen && o.Raft == RaftNextDiffers && !o.Running: // the last etcd may have had that
+		return PastWrong
+	case o.raftIsProven():
+		return PastRight
+	}
+	return p
+}
+
 // dueRaftNote returns the note that the record should have of this member, if it has another one.
 func (m *machine) dueRaftNote() (note arbiter.RaftNote, due bool) {
 	s, o := &m.s, &m.s.Obs
@@ -47,40 +81,45 @@ func (m *machine) dueRaftNote() (note arbiter.RaftNote, due bool) {
 	switch {
 	case o.Member == 0 || old.Member == 0 && o.Voters.Count > 2: // the record has two places
 		return note, false
-	case o.Unsafe || o.Raft == RaftDiffers || o.Raft == RaftBeyondRepair:
+	case s.RaftPast == PastWrong:
 		return note, note != old
 	}
-	// An etcd opens its client port when an entry of its own is committed. With the right voters that
-	// needed the other member, which so has all that an earlier etcd here may have committed alone.
-	proven := o.Raft == RaftAgrees && o.Etcd == EtcdHasLeader
 	note.Etcd = o.Version
-	return note, note.Etcd != 0 && note != old && (proven || old.Etcd != 0)
+	if o.RunningVersion == etcd36 { // the other agent sees this one, whatever is installed
+		note.Etcd = etcd36
+	}
+	// An upgrade that fails is a loss like any other, so a yes is renewed without a leader.
+	renews := s.RaftPast == PastRight && old.Etcd != 0
+	return note, note.Etcd != 0 && note != old && (o.raftIsProven() || renews)
 }
 
-// noteRaft brings this member's note up to date, and says whether that is under way. A survivor
-// and a loser have no other voter that could rely on it.
-func (m *machine) noteRaft() bool {
+// noteRaft brings this member's note up to date, and says whether the other member may still rely on
+// another one. A survivor and a loser have no other voter that could.
+func (m *machine) noteRaft() (outdated bool) {
 	s := &m.s
-	if s.Phase == Alone || s.Phase == Lost || s.Phase == Fenced || m.refusal(ToNoteRaft) != None {
+	note, due := m.dueRaftNote()
+	if !due || s.Phase == Alone || s.Phase == Lost || s.Phase == Fenced {
 		return false
 	}
-	note, due := m.dueRaftNote()
-	if due {
+	why := m.refusal(ToNoteRaft)
+	if why == None {
 		m.swap(ForRaftNote, withRaftNote(s.Rec, note, s.Obs.PeerID, m.e.Stamp))
 	}
-	return due && s.SwapWhy == None
+	return why == None || why == RecordUnread && s.RecStatus != Absent
 }
 
 // keepRaftRight has the note written, the files repaired, and an etcd with other voters restarted.
 // The note comes first, because the other member could claim while this etcd is down, and may lack
-// what it has committed. A store that does not take the note delays nothing.
+// what it has committed. That member holds back only while it reaches this etcd. So in a partition
+// a store that does not take the note delays nothing.
 func (m *machine) keepRaftRight() {
 	s := &m.s
-	noting := m.noteRaft()
+	storeWorks := s.RecStatus == Readable && s.SwapWhy == None
+	awaitsNote := m.noteRaft() && (storeWorks || s.Obs.PeerReachable)
 	switch {
 	case s.Obs.Raft == RaftNextDiffers:
 		m.emit(Action{Kind: RepairRaft, For: ToChangeData})
-	case s.Obs.Raft == RaftDiffers && !noting && s.Phase != Fenced && s.RestartWait == 0:
+	case s.Obs.Raft == RaftDiffers && !awaitsNote && s.Phase != Fenced && s.RestartWait == 0:
 		m.restart(ToRestartRaft)
 	}
 }

@@ -79,6 +79,7 @@ func (m *machine) advanceTimers() {
 		s.WALCheck = notRun // the commit may not have outlasted a crash
 	}
 	s.Obs = o
+	s.RaftPast = s.RaftPast.after(&o)
 	switch o.Etcd {
 	case EtcdHasLeader:
 		s.NoLeader = 0

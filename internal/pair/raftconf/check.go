@@ -154,9 +154,9 @@ func (f Files) runsRight(e Etcd) bool {
 	if e.Started.IsZero() {
 		return false
 	}
-	older := 0
-	for older < len(f.Snapshots) && f.Snapshots[older].Written.Before(e.Started) {
-		older++
+	older := len(f.Snapshots)
+	for older > 0 && !f.Snapshots[older-1].Written.Before(e.Started) {
+		older--
 	}
 	shown := slices.Clone(f.Snapshots[older:])
 	switch {
