@@ -29,12 +29,31 @@ func Survey(d Data, m Membership) Data {
 	d.Confs = foldSite(d.Member, m.Site, m.Applied, m.Removed, tail)
 	d.Past = foldPast(m.Applied, m.Removed, applied)
 	d.VoteMayNotCount = voteMayNotCount(d.Member, applied)
-	committed := len(m.Changes) == 0 || m.Changes[len(m.Changes)-1].Index <= d.Commit
-	d.NeedsNobody = d.Confs.Alone && !d.Confs.Unknown && committed
+	d.NeedsNobody = d.Confs.Alone && !d.Confs.Unknown &&
+		lastChangeOfVoters(m.Applied, m.Changes[n:]) <= d.Commit
 	if d.TokenIndex == 0 {
 		d.Token.EntryTerm = 0 // the entry has left the log
 	}
 	return d
+}
+
+// lastChangeOfVoters returns the index of the last change that may concern a voter, or zero.
+func lastChangeOfVoters(members []ConfMember, changes []PlacedChange) (index uint64) {
+	learners := map[uint64]bool{}
+	for _, m := range members {
+		learners[m.ID] = m.Learner
+	}
+	for _, c := range changes {
+		switch {
+		case c.Kind == ChangeAddLearner:
+			learners[c.ID] = true
+		case c.Kind == ChangeUpdate, c.Kind == ChangeRemove && learners[c.ID]:
+		default:
+			learners[c.ID] = false
+			index = c.Index
+		}
+	}
+	return index
 }
 
 // AddWrite adds a write of the token's key. Writes for two record IDs make the tail Bad.

@@ -103,3 +103,27 @@ func TestObservation(t *testing.T) {
 	same(t, "a new ID", before.WithNewID(idC, 99), Obs{Etcd: EtcdUnreachable, Member: idC, Cluster: 99,
 		Version: v36, PeerID: idB, PeerVersion: v37, PeerReachable: true, Unsafe: true})
 }
+
+// A member needs nobody when the change that leaves it the only voter is committed.
+func TestNeedsNobody(t *testing.T) {
+	removeB := ConfChange{Kind: ChangeRemove, ID: idB}
+	addC := ConfChange{Kind: ChangeAddLearner, ID: idC, PeerURLs: []string{"c"}}
+	promoteC := ConfChange{Kind: ChangePromote, ID: idC}
+	removeC := ConfChange{Kind: ChangeRemove, ID: idC}
+	for name, c := range map[string]struct {
+		changes   []ConfChange
+		committed uint64
+		want      bool
+	}{
+		"the removal is committed":            {[]ConfChange{removeB}, 1, true},
+		"it is not":                           {[]ConfChange{removeB}, 0, false},
+		"a learner comes and goes after it":   {[]ConfChange{removeB, addC, removeC}, 1, true},
+		"that learner has become a voter too": {[]ConfChange{removeB, addC, promoteC, removeC}, 3, false},
+	} {
+		m := Membership{Site: []string{"a"}, Applied: pairOf(idA, idB)}
+		for i, change := range c.changes {
+			m.Changes = append(m.Changes, PlacedChange{change, uint64(i + 1), 2})
+		}
+		same(t, name, Survey(Data{Member: idA, Commit: c.committed}, m).NeedsNobody, c.want)
+	}
+}

@@ -15,6 +15,7 @@ type Operation uint32
 const (
 	ToStopForClaim  Operation = 1 << iota // etcd is stopped for a claim (P7)
 	ToRunOrder                            // the same for an operator's forced claim (P18)
+	ToFinishClaim                         // the same for a live claim that etcd does not answer (P30)
 	ToClaim                               // any claim is made (Eligible asks more)
 	ToClaimUnforced                       // the same without an order, and with an append (P34)
 	ToGiveBack                            // etcd is stopped, and a claim given back (P21)
@@ -37,14 +38,15 @@ const (
 	// toRestartAny are the restarts of which the agent alone sees the need.
 	toRestartAny = ToRestart | ToRestartRaft
 	// toRunAgain are all operations that stop etcd and let it start again.
-	toRunAgain = ToStopForClaim | ToRunOrder | ToGiveBack | ToRejoin | toRestartAny
+	toRunAgain = ToStopForClaim | ToRunOrder | ToFinishClaim | ToGiveBack | ToRejoin | toRestartAny
 	// toUseRecord are all operations that rest on the record being this pair's present one.
 	toUseRecord = ToStopForClaim | ToRunOrder | ToClaim | ToGiveBack | ToBeArmed | ToServeAlone |
 		ToRejoin | ToNoteRaft
 )
 
-var operationNames = [...]string{"stop etcd for a claim", "carry out a forced claim", "claim",
-	"claim without force", "give a claim back", "be armed", "serve alone", "rejoin", "be promoted",
+var operationNames = [...]string{"stop etcd for a claim", "carry out a forced claim",
+	"stop etcd to finish a live claim", "claim", "claim without force",
+	"give a claim back", "be armed", "serve alone", "rejoin", "be promoted",
 	"write the token", "write the Raft note", "restart etcd after a partition",
 	"restart etcd for its voters", "stop etcd on loss", "keep etcd down", "change the data",
 	"take the leadership for a drain", "transfer by weight"}

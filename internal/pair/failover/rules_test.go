@@ -15,7 +15,7 @@ func TestRefusedOperations(t *testing.T) {
 		want Operation
 		edit func(s *State)
 	}{
-		{EtcdUnsafe, stop | restart | ToGiveBack | ToRejoin | ToServeAlone,
+		{EtcdUnsafe, stop | ToFinishClaim | restart | ToGiveBack | ToRejoin | ToServeAlone,
 			func(s *State) { s.Obs.Unsafe = true }},
 		{StoreNotTried, stop | claim, func(s *State) { s.Obs.Store = StoreNotProbed }},
 		{StoreUntrusted, stop | claim, func(s *State) { s.Obs.Store = StoreProbeFailed }},
@@ -28,15 +28,17 @@ func TestRefusedOperations(t *testing.T) {
 		{Founded, trust &^ ToRejoin, func(s *State) { s.Obs.Founded = true }},
 		{FoundedInUse, trust, func(s *State) { s.Obs.Founded, s.Obs.InUse = true, true }},
 		{RecordOld, trust, func(s *State) { s.HighestGeneration++ }},
-		{Paused, ToStopForClaim | ToRunOrder | claim | ToRejoin | ToBePromoted | restart,
+		{Paused, ToStopForClaim | ToRunOrder | ToFinishClaim | claim | ToRejoin | ToBePromoted | restart,
 			func(s *State) { s.Rec.Pause = true }},
 		{Drained, ToBeArmed | ToRejoin | ToBePromoted | ToWriteToken,
 			func(s *State) { s.Rec.Drain = true }},
-		{Barred, ToStopForClaim | ToRunOrder | ToGiveBack | restart | ToStopOnLoss | ToChangeData,
-			func(s *State) { s.Obs.Unsupported = true }},
+		{Barred, ToStopForClaim | ToRunOrder | ToFinishClaim | ToGiveBack | restart | ToStopOnLoss |
+			ToChangeData, func(s *State) { s.Obs.Unsupported = true }},
 		{Barred, ToStopForClaim | restart | ToStopOnLoss,
 			func(s *State) { s.Obs.BarringCheck = "locks" }},
 		{Barred, restart, func(s *State) { s.Obs.NextStartUntested = true }},
+		{Barred, ToRestart,
+			func(s *State) { s.Obs.NextStartUntested, s.Obs.Etcd = true, EtcdNoLeader }},
 		{Barred, restart, func(s *State) { s.Obs.ChecksPending = true }},
 		{HandedOver, restart, func(s *State) { s.Obs.PlannedStop = true }},
 		{ApplyingLog, ToStopForClaim | ToRestart, func(s *State) { s.WALCheck = ApplyingLog }},

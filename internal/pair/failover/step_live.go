@@ -119,8 +119,8 @@ func (m *machine) onMessageNotSaved() {
 	}
 	s.forgetLive()
 	s.Fallback = FallbackNotSaved
-	if !m.stopForClaim(ToChangeData) {
-		m.endLive(m.refusal(ToChangeData))
+	if !m.stopForClaim(ToFinishClaim) {
+		m.endLive(m.refusal(ToFinishClaim))
 	}
 }
 
