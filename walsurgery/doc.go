@@ -20,6 +20,7 @@
 //   - Open, Plan, Apply: the survivor's append (P8, P9). Reopen is an Open that reads
 //     only what has come since an Inspect: a claim does so while nobody can write.
 //   - Open, Plan, ApplyStaged: that of a forced claim, in a copy, in one step (P18).
+//     ApplyInLastSegment does the same where directories cannot be exchanged.
 //   - RewriteID: the same log under another member ID (P12).
 //   - CreateEmpty: the prepared log of an empty member (P13).
 //
@@ -47,6 +48,7 @@
 //     unfinished copies; the replaced log stays as "<wal>.before-<old ID>".
 //     RewriteID called again after a kill at any step completes. The next ApplyStaged, or Settle,
 //     cleans up after a killed ApplyStaged; SettleRewrite cleans up after a killed RewriteID.
+//     ApplyInLastSegment leaves the old log or the complete new one too, and keeps no old one.
 //  6. Open, ApplyStaged, RewriteID and CreateEmpty take etcd's own WAL lock, which proves
 //     that etcd is out; they do not keep a restarted etcd waiting. The caller
 //     holds the flock of member/snap/db for that (protocol.md, "the locks").

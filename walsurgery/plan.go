@@ -53,6 +53,8 @@ type Plan struct {
 	JoinAfter int
 	// Fork is the first entry of the append, End the last one; both in Term.
 	Fork, End Position
+	// Snapshot adds a snapshot record at End, with the owner as the only voter.
+	Snapshot bool
 }
 
 // String says in one line what would be written.
@@ -72,9 +74,13 @@ func (p Plan) String() string {
 			what = "its own addition at " + strings.Join(p.Join, ",")
 		}
 	}
-	return fmt.Sprintf(
+	line := fmt.Sprintf(
 		"append to %s (%s, log ends at %s, term %d, commit %d): %s as %s to %s, and commit %d",
 		p.Dir, p.Owner, p.Last, p.State.Term, p.State.Commit, what, p.Fork, p.End, p.End.Index)
+	if p.Snapshot {
+		line += ", with a snapshot there"
+	}
+	return line
 }
 
 // planJSON has IDs in hexadecimal, as etcd prints them: JSON numbers lose digits.
@@ -93,6 +99,7 @@ type planJSON struct {
 	After   int      `json:"join_after,omitempty"`
 	Fork    Position `json:"fork"`
 	End     Position `json:"end"`
+	Snap    bool     `json:"snapshot,omitempty"`
 }
 
 // MarshalJSON writes the plan with its IDs in hexadecimal.
@@ -100,7 +107,8 @@ func (p Plan) MarshalJSON() ([]byte, error) {
 	hex := func(id uint64) string { return strconv.FormatUint(id, 16) }
 	j := planJSON{Dir: p.Dir, Member: hex(p.Owner.MemberID), Cluster: hex(p.Owner.ClusterID), At: p.At,
 		Term: p.State.Term, Vote: hex(p.State.Vote), Commit: p.State.Commit, Last: p.Last,
-		NewTerm: p.Term, Remove: []string{}, Join: p.Join, After: p.JoinAfter, Fork: p.Fork, End: p.End}
+		NewTerm: p.Term, Remove: []string{}, Join: p.Join, After: p.JoinAfter, Fork: p.Fork, End: p.End,
+		Snap: p.Snapshot}
 	for _, id := range p.Remove {
 		j.Remove = append(j.Remove, hex(id))
 	}
@@ -121,7 +129,7 @@ func (p *Plan) UnmarshalJSON(b []byte) error {
 	}
 	q := Plan{Dir: j.Dir, Owner: Metadata{hex(j.Member), hex(j.Cluster)}, At: j.At,
 		State: HardState{Term: j.Term, Vote: hex(j.Vote), Commit: j.Commit}, Last: j.Last,
-		Term: j.NewTerm, Join: j.Join, JoinAfter: j.After, Fork: j.Fork, End: j.End}
+		Term: j.NewTerm, Join: j.Join, JoinAfter: j.After, Fork: j.Fork, End: j.End, Snapshot: j.Snap}
 	for _, s := range j.Remove {
 		q.Remove = append(q.Remove, hex(s))
 	}
@@ -268,6 +276,11 @@ func (l *Log) save(p Plan) error {
 	if err := save(w, recState, hs(p.End.Index)); err != nil {
 		return err
 	}
+	if p.Snapshot {
+		if err := save(w, recSnapshot, p.snapshotRecord()); err != nil {
+			return err
+		}
+	}
 	return failpoint.Hit(stepAppendSynced)
 }
 
@@ -311,6 +324,9 @@ func (l *Log) readBack(p Plan) error {
 	if l.sum.HardState != want || l.sum.Last != p.End || l.sum.Torn {
 		return corrupt("it ends at %s with %+v, not at %s with %+v",
 			l.sum.Last, l.sum.HardState, p.End, want)
+	}
+	if p.Snapshot && l.sum.Snapshot != p.End {
+		return corrupt("its snapshot is at %s, not at %s", l.sum.Snapshot, p.End)
 	}
 	changes, err := p.changes()
 	if err != nil {

@@ -144,12 +144,15 @@ func (p Plan) options() []PlanOption {
 	if p.Join != nil {
 		opts = append(opts, Join(p.Join, p.JoinAfter))
 	}
+	if p.Snapshot {
+		opts = append(opts, WithSnapshot())
+	}
 	return opts
 }
 
-// Settle cleans up what a killed ApplyStaged left beside walDir, if anything. It removes a copy
-// that was never exchanged. After an exchange it sets the old log aside and returns its path. The
-// caller holds the flock of member/snap/db.
+// Settle cleans up what a killed ApplyStaged or ApplyInLastSegment left, if anything. It removes a
+// copy that never came into force. After an exchange it sets the old log aside and returns its
+// path. The caller holds the flock of member/snap/db.
 //
 // The leftover's name has the term of the append, which nobody else has. If the WAL's hard state is
 // below that term, the WAL has never been the copy, so the leftover is the copy. If the hard state
@@ -160,6 +163,9 @@ func Settle(lg *zap.Logger, walDir string) (aside string, err error) {
 	walDir = filepath.Clean(walDir)
 	defer guard("settle WAL", walDir, &err)
 	lg = nonFatal(lg)
+	if err := removeSegmentCopy(walDir); err != nil {
+		return "", err
+	}
 	left, err := beside(walDir, appendInfix)
 	if err != nil || len(left) == 0 {
 		return "", err
