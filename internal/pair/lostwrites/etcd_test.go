@@ -139,8 +139,8 @@ func keysOf(p *pair, c *clientv3.Client) map[string]string {
 	return out
 }
 
-// replay runs the script with the real etcdctl and a real shell.
-func replay(p *pair, l *Listing, overwrite bool) (string, error) {
+// runScript runs the script with the real etcdctl and a real shell.
+func runScript(p *pair, l *Listing, overwrite bool) (string, error) {
 	p.Helper()
 	var script bytes.Buffer
 	p.Must(l.Script(&script, overwrite))
@@ -306,7 +306,7 @@ func survivor(p *pair, wanted map[string]string) {
 	// Somebody writes between the listing and the replay.
 	_, err = cb.Put(p.WaitContext(), oddKeys[3], "meanwhile")
 	p.Must(err)
-	out, err := replay(p, l, false)
+	out, err := runScript(p, l, false)
 	if code := exitCode(err); code != 3 || strings.Count(out, "left as it is") != 1 {
 		t.Fatalf("replay: exit %d, %s", code, out)
 	}
@@ -329,14 +329,14 @@ func survivor(p *pair, wanted map[string]string) {
 
 	// With everything overwritten both are the same. A listing without endpoints guards by the
 	// fork: it leaves all that was written since.
-	out, err = replay(p, unseen, false)
+	out, err = runScript(p, unseen, false)
 	if code := exitCode(err); code != 3 || strings.Contains(out, "failed") {
 		t.Fatalf("replay without endpoints: exit %d, %s", code, out)
 	}
 	expect("after the guarded replay", skipped)
 	wanted["shared/02"] = ""
 	p.Must(l.Compare(p.WaitContext(), cb))
-	if out, err := replay(p, l, true); err != nil {
+	if out, err := runScript(p, l, true); err != nil {
 		t.Fatalf("replay with conflicts: %v, %s", err, out)
 	}
 	expect("after the overwrite", nil)

@@ -162,7 +162,7 @@ func TestCompacted(t *testing.T) {
 		if testing.Short() {
 			return // the script needs etcdctl
 		}
-		if out, err := replay(p, l, false); err != nil {
+		if out, err := runScript(p, l, false); err != nil {
 			t.Fatalf("replay: %v, %s", err, out)
 		}
 		if got := keysOf(p, cb); got["shared/00"] != "" || got["shared/11"] != "survivor's" ||
