@@ -33,7 +33,7 @@ func (d *dir) align(fork uint64, floor int64) (boundary, error) {
 	latest := map[int64]uint64{}
 	base := d.newest // base will be the revision before the log's first entry
 	at := d.applied
-	for ; base > 1; base-- {
+	for ; base > 1; base = d.bumps.Before(base) {
 		for at >= first {
 			ok, err := d.canHaveMade(at, base)
 			if err != nil {
@@ -52,12 +52,12 @@ func (d *dir) align(fork uint64, floor int64) (boundary, error) {
 	}
 	if first <= fork {
 		b.lo = max(b.lo, base)
-		for latest[b.lo+1] > 0 && latest[b.lo+1] < fork {
-			b.lo++
+		for rev := d.bumps.After(b.lo); latest[rev] > 0 && latest[rev] < fork; rev = d.bumps.After(rev) {
+			b.lo = rev
 		}
 	}
 	at = first
-	for rev := base + 1; rev <= d.newest; rev++ {
+	for rev := d.bumps.After(base); rev <= d.newest; rev = d.bumps.After(rev) {
 		for ; at < latest[rev]; at++ {
 			if ok, err := d.canHaveMade(at, rev); err != nil {
 				return b, err
@@ -66,7 +66,7 @@ func (d *dir) align(fork uint64, floor int64) (boundary, error) {
 			}
 		}
 		if at >= fork {
-			b.hi = min(b.hi, rev-1)
+			b.hi = min(b.hi, d.bumps.Before(rev))
 		}
 		if at == latest[rev] {
 			b.madeBy[rev] = at
@@ -80,6 +80,10 @@ func (d *dir) align(fork uint64, floor int64) (boundary, error) {
 // canHaveMade says whether an entry can have made a revision. The key space at that time is not
 // known, so only the answer false is certain.
 func (d *dir) canHaveMade(index uint64, rev int64) (bool, error) {
+	if b, ok := d.bumps.To(rev); ok {
+		term, _ := d.log.Term(index) // zero, which no bump has, if the log lacks the entry
+		return index == b.Index && term == b.Term, nil
+	}
 	var w writes
 	for e := range d.log.From(index) {
 		r, err := member.DecodeRequest(e.Data)

@@ -151,7 +151,7 @@ func (l *Listing) writtenSinceFork(k Key) bool {
 // findDeleted finds the keys that this history deleted before it was compacted: the survivor has
 // them, unchanged since the fork, and the database has nothing of them.
 func (l *Listing) findDeleted(ctx context.Context, c clientv3.KV) error {
-	if l.Compacted <= l.LowRevision {
+	if !l.compactedBeyondFork() {
 		return nil
 	}
 	listed := map[string]bool{}
@@ -191,9 +191,12 @@ func (l *Listing) narrowFork(ctx context.Context, c clientv3.KV) error {
 	if l.LowRevision == l.HighRevision {
 		return nil
 	}
+	if err := l.narrowByBumps(ctx, c); err != nil {
+		return err
+	}
 	var puts []Change
 	for _, ch := range l.Changes {
-		if ch.MayPredateFork && !ch.Delete {
+		if ch.MayPredateFork && !ch.Delete && ch.Revision <= l.HighRevision {
 			puts = append(puts, ch)
 		}
 	}

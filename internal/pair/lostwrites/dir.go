@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/etcd/server/v3/lease/leasepb"
 	"google.golang.org/protobuf/proto"
 
+	"twok/internal/pair/bump"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/member"
 	pairtoken "twok/internal/pair/token"
@@ -35,6 +36,8 @@ type dir struct {
 	tokenRevision  int64            // revision of the token, 0: there is none
 	replayedBy     map[int64]uint64 // the entry behind applied that made a revision (see replay)
 	firstUndecoded uint64           // the first entry that replay did not understand, 0: none
+	bumps          bump.History     // of this directory's own history
+	bumpsErr       error            // why they are not known
 
 	// The rest is as of the end of the log.
 	db        *member.DBFile
@@ -131,6 +134,9 @@ func (d *dir) committed() uint64 { return max(d.applied, d.summary.HardState.Com
 
 func (d *dir) readDatabase() error {
 	if err := d.readKeys(); err != nil {
+		return err
+	}
+	if err := d.readBumps(); err != nil {
 		return err
 	}
 	for _, r := range d.revs {

@@ -25,14 +25,15 @@
 // # How entries become changes
 //
 //   - etcd's own code applies what the log has behind consistent_index, to a copy of the database
-//     (replay.go). It is the code of the etcd release in go.mod, for the logs of etcd 3.5 and 3.6
-//     too. The tests compare with what clients of each release saw.
+//     (package replay).
 //   - All changes are then read from that copy: exact values, leases, tombstones.
 //   - The revision at the fork is known if the fork lies behind consistent_index. Otherwise it is
 //     found by laying the log beside the revisions (align.go). Where identical writes make that
 //     ambiguous, the older revision counts, and the changes between are marked MayPredateFork.
 //   - Where the WAL no longer reaches back to the fork, everything since the pair token, which is
 //     older than the fork, is listed, and what may predate the fork is marked MayPredateFork.
+//   - A forced claim makes the revision jump, and compacts (package bump). Its key says from where.
+//     So the directory's own jumps are passed over, and the survivor's bound the fork (bumps.go).
 //   - A compacted database has only the last value of each key, and no deleted key. That is enough
 //     to bring keys back. Compare finds the deleted ones: the survivor still has them.
 //     The entries that may have made the changes that are gone are listed as Unknown.

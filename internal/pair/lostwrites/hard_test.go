@@ -226,16 +226,23 @@ func TestPurged(t *testing.T) {
 			t.Errorf("notes: %s", notes)
 		}
 		p.lead("b")
-		p.Must(l.Compare(p.WaitContext(), p.Client("b")))
-		for _, k := range l.Keys {
-			want := Lost
-			if shared[string(k.Key)] {
-				want = Same
-			}
-			if k.Status != want {
-				t.Errorf("%q is %s, want %s", k.Key, k.Status, want)
+		compare := func(l *Listing, by string) {
+			p.Must(l.Compare(p.WaitContext(), p.Client("b")))
+			for _, k := range l.Keys {
+				want := Lost
+				if shared[string(k.Key)] {
+					want = Same
+				}
+				if k.Status != want {
+					t.Errorf("by %s: %q is %s, want %s", by, k.Key, k.Status, want)
+				}
 			}
 		}
+		compare(l, "the survivor's history")
+		p.kill("b")
+		p.force("b", 3)
+		p.lead("b")
+		compare(p.open(p.atFork()), "the survivor's bump")
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 
 	etcdapi "twok/internal/etcd/api"
 	"twok/internal/pair/agentreport"
+	"twok/internal/pair/bump"
 	"twok/internal/pair/digest"
 	pairtoken "twok/internal/pair/token"
 	"twok/walsurgery"
@@ -164,6 +165,9 @@ func (l *Listing) list() error {
 		l.note("entry %d is not understood: what it and the entries after it did to keys is uncertain",
 			d.firstUndecoded)
 	}
+	if d.bumpsErr != nil {
+		l.note("writes from before a forced claim of this member may be missing: %v", d.bumpsErr)
+	}
 	if !l.Fork.Exact {
 		l.note("entries below %d may differ from the other history too, if they were in the log "+
 			"but not yet committed when the histories parted; use --against to find out", l.Fork.Index)
@@ -201,7 +205,7 @@ func (l *Listing) list() error {
 		l.note("the log does not show which revision the fork is at: revisions %d to %d may "+
 			"predate it", b.lo+1, b.hi)
 	}
-	if l.Compacted > b.lo {
+	if l.compactedBeyondFork() {
 		l.note("COMPACTED: of each key that was written up to revision %d only the last value is "+
 			"left, and what was deleted up to there is found only by a comparison with the "+
 			"survivor (--endpoints)", l.Compacted)
@@ -258,10 +262,11 @@ func (l *Listing) summarize() {
 	slices.SortFunc(l.Leases, func(x, y Lease) int { return cmp.Compare(x.ID, y.ID) })
 }
 
-// internal: twok's token, nudges, digests and reports.
+// internal: twok's token, nudges, digests, reports and list of bumps.
 func internal(key []byte) bool {
 	return string(key) == pairtoken.Key || string(key) == etcdapi.NudgeKey ||
-		string(key) == digest.Key || strings.HasPrefix(string(key), agentreport.Prefix)
+		string(key) == digest.Key || string(key) == bump.Key ||
+		strings.HasPrefix(string(key), agentreport.Prefix)
 }
 
 // before is a key's state before a revision that is not compacted.

@@ -19,7 +19,7 @@ type Unknown struct {
 // listUnknown lists the entries whose changes may be missing from Changes. madeBy is the entry that
 // made a revision, where that is known.
 func (l *Listing) listUnknown(madeBy map[int64]uint64) {
-	if l.Compacted <= l.LowRevision {
+	if !l.compactedBeyondFork() {
 		return
 	}
 	made := make(map[uint64]int64, len(madeBy))

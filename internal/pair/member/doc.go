@@ -31,7 +31,8 @@
 //
 //  1. A *Lock is handed out only while its descriptor holds LOCK_EX and is the file at
 //     the path. Otherwise the caller gets ErrReplaced, ErrHeld or errLost.
-//  2. Nothing in this package writes to, creates or truncates the database.
+//  2. Nothing in this package writes to or truncates the database. [Lock.Replace] puts another
+//     file in its place, which is locked before it has that name.
 //  3. No lock is granted unnoticed. A queued request that is abandoned ends at once: its
 //     descriptor number is pointed at an O_PATH file and its thread gets SIGURG; the
 //     kernel restarts the flock (Go's handlers have SA_RESTART), which then fails with EBADF.

@@ -175,7 +175,8 @@ func checkConsistency(sum walsurgery.Summary, db database) (failover.Reason, err
 // Where it can be: each entry adds at most one to the main revision (etcd server/storage/mvcc,
 // storeTxnWrite.End), and the newest revision in the database is no higher than the applied one. So
 // the token's entry is at least as far below consistent_index as its revision is below the newest.
-// The search goes back from there; usually it ends soon.
+// The search goes back from there; usually it ends soon. A forced claim adds more (P18), so a token
+// from before it is not found. That token is of an older generation, and allows no claim anyway.
 func tokenEntry(log *walsurgery.Log, db database,
 	term uint64) (foundTerm, foundIndex uint64, err error) {
 	since := uint64(db.newest - db.token.main)

@@ -2,6 +2,7 @@ package member
 
 import (
 	"fmt"
+	"strings"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
@@ -27,4 +28,12 @@ func DecodeRequest(b []byte) (*etcdserverpb.InternalRaftRequest, error) {
 		return nil, err
 	}
 	return r, nil
+}
+
+// WritesV2Data says whether a payload writes to the store of etcd 2 on behalf of a client. etcd 3.5
+// keeps its members and its version there too, below /0.
+func WritesV2Data(b []byte) bool {
+	method, path := v2Request(b)
+	writes := method == "PUT" || method == "POST"
+	return writes && strings.HasPrefix(path, "/") && !strings.HasPrefix(path, "/0/")
 }

@@ -194,17 +194,28 @@ func unknownFields(m proto.Message, harmless ...protowire.Number) error {
 // isV2 recognises a request to the store of etcd 2, as etcd 3.5 proposed it: an
 // etcdserverpb.Request with ID (1), Method (2), Path (3).
 func isV2(b []byte) bool {
-	var method, path string
+	method, path := v2Request(b)
+	switch method {
+	case "SYNC":
+		return true
+	case "GET", "PUT", "POST", "DELETE", "QGET", "HEAD":
+		return len(path) > 0 && path[0] == '/'
+	}
+	return false
+}
+
+// v2Request returns empty strings if b cannot be an etcdserverpb.Request.
+func v2Request(b []byte) (method, path string) {
 	for len(b) > 0 {
 		num, typ, n := protowire.ConsumeTag(b)
 		if n < 0 || num > 18 {
-			return false
+			return "", ""
 		}
 		b = b[n:]
 		if typ == protowire.BytesType {
 			v, n := protowire.ConsumeString(b)
 			if n < 0 {
-				return false
+				return "", ""
 			}
 			switch num {
 			case 2:
@@ -215,17 +226,11 @@ func isV2(b []byte) bool {
 		}
 		n = protowire.ConsumeFieldValue(num, typ, b)
 		if n < 0 {
-			return false
+			return "", ""
 		}
 		b = b[n:]
 	}
-	switch method {
-	case "SYNC":
-		return true
-	case "GET", "PUT", "POST", "DELETE", "QGET", "HEAD":
-		return len(path) > 0 && path[0] == '/'
-	}
-	return false
+	return method, path
 }
 
 // changeContext is etcd's membership.ConfigChangeContext.

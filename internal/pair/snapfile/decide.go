@@ -20,6 +20,7 @@ type Snapshot struct {
 	Raft    Configuration
 	List    Configuration
 	Removed []uint64
+	V2Data  bool // it holds keys or users of etcd's v2 API
 }
 
 // differing are the members that Raft and the list see differently. An ID may be repeated.

@@ -73,10 +73,15 @@ func Read(files []File) ([]Snapshot, error) {
 		s := Snapshot{Path: f.Path, Index: stored.GetMetadata().GetIndex(),
 			Written: time.Unix(0, f.modified),
 			Raft:    Configuration{sorted(raft.GetVoters()), sorted(raft.GetLearners())}}
-		s.List, s.Removed, err = memberList(stored.GetData())
+		var store struct{ Root node }
+		err = json.Unmarshal(stored.GetData(), &store)
+		if err == nil {
+			s.List, s.Removed, err = memberList(store.Root)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("the member list in %s: %w", f.Path, err)
 		}
+		s.V2Data = len(store.Root.Children["1"].Children)+len(store.Root.Children["2"].Children) > 0
 		snapshots = append(snapshots, s)
 	}
 	slices.SortFunc(snapshots, func(a, b Snapshot) int { return cmp.Compare(a.Index, b.Index) })
@@ -91,12 +96,8 @@ type node struct {
 	Children map[string]node
 }
 
-func memberList(data []byte) (list Configuration, removed []uint64, err error) {
-	var store struct{ Root node }
-	if err := json.Unmarshal(data, &store); err != nil {
-		return list, nil, err
-	}
-	cluster := store.Root.Children["0"].Children
+func memberList(root node) (list Configuration, removed []uint64, err error) {
+	cluster := root.Children["0"].Children
 	for name, m := range cluster["members"].Children {
 		id, err := strconv.ParseUint(name, 16, 64)
 		if err != nil {

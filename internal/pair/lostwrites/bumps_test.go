@@ -1,0 +1,96 @@
+package lostwrites
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"testing"
+
+	"go.uber.org/zap"
+
+	"twok/internal/pair/bump"
+	"twok/internal/pair/member"
+	"twok/testing/lab"
+	"twok/walsurgery"
+)
+
+// force makes a forced claim at a stopped member that is alone.
+func (p *pair) force(site string, generation uint64) {
+	p.Helper()
+	dir := p.Site(site).DataDir
+	lock, err := member.Acquire(p.WaitContext(), dir, func(context.Context) error { return nil })
+	p.Must(err)
+	log, err := walsurgery.Open(nil, p.wal(site))
+	p.Must(err)
+	plan, err := log.Plan(nil, walsurgery.MinTerm(generation<<32), walsurgery.WithSnapshot())
+	p.Must(err)
+	claim := bump.Claim{RecordID: recordID, Generation: generation}
+	_, err = bump.Prepare(zap.NewNop(), dir, log, plan, claim)
+	p.Must(err)
+	p.Must(log.Apply(plan))
+	p.Must(bump.Settle(p.WaitContext(), dir, lock, log.Summary()))
+	p.Must(errors.Join(log.Close(), lock.Release()))
+}
+
+// The overridden directory has a bump of its own beyond the fork. What it wrote before that bump is
+// lost too, although the revisions in between do not exist.
+func TestOwnBump(t *testing.T) {
+	lab.Long(t)
+	t.Parallel()
+	for _, writesBefore := range []int{0, 5} {
+		t.Run(fmt.Sprint(writesBefore), func(t *testing.T) {
+			t.Parallel()
+			p := startPair(t, "3.6")
+			put := func(site, key string) int64 {
+				r, err := p.Client(site).Put(p.WaitContext(), key, site)
+				p.Must(err)
+				return r.Header.Revision
+			}
+			put("a", "shared")
+			fork := put("b", "both")
+			p.Must(p.Site("a").WaitServing(p.WaitContext()))
+			p.split()
+			want := map[string]Status{"after": Lost, "both": Superseded}
+			p.lead("a")
+			for i := range writesBefore {
+				key := fmt.Sprint("before", i)
+				put("a", key)
+				want[key] = Lost
+			}
+			p.kill("a")
+			p.force("a", 3)
+			p.lead("a")
+			put("a", "after")
+			put("a", "both")
+			p.flush(p.Client("a"))
+			p.kill("a")
+			p.lead("b")
+			put("b", "theirs")
+			put("b", "both")
+			p.kill("b")
+			p.force("b", 5)
+			p.lead("b")
+
+			l := p.open(p.atFork())
+			if l.LowRevision != fork || l.HighRevision != fork {
+				t.Errorf("the fork is at revision %d, not %d to %d", fork, l.LowRevision, l.HighRevision)
+			}
+			notes := strings.Join(l.Notes, "\n")
+			if strings.Contains(notes, "COMPACTED") != (writesBefore > 0) {
+				t.Errorf("notes: %s", notes)
+			}
+			p.Must(l.Compare(p.WaitContext(), p.Client("b")))
+			got := map[string]Status{}
+			for _, k := range l.Keys {
+				if !k.Internal {
+					got[string(k.Key)] = k.Status
+				}
+			}
+			if !maps.Equal(got, want) {
+				t.Errorf("listed %v, want %v", got, want)
+			}
+		})
+	}
+}
