@@ -45,6 +45,10 @@ record. The member's own agent then carries the claim out: it has to run, and it
 readable. If the overridden survivor lives, its agent stops it at the next read of the record,
 within 6 s.
 
+The revision jumps above all that the other member has handed out, and older revisions are
+compacted. So each client that resumes a watch gets an error, and lists again. For this the member
+needs room for a copy of its database and of its WAL.
+
 It is refused while the other member answers at one of --endpoints. Otherwise the command watches
 the record for three minutes, and is refused if somebody writes it: a survivor does that about once
 a minute. You need not wait before you start it. --override-live-survivor skips both: then both

@@ -1,6 +1,10 @@
 package e2e
 
 import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
 	"testing"
 
@@ -14,7 +18,8 @@ func TestForcedKilled(t *testing.T) {
 	long(t)
 	points := slices.Concat(
 		beforeAndAfter("stop", "read-data", "swap*", "append", "release*", "sample"),
-		steps("wal/staged/begin wal/staged/segment wal/append/begin wal/append/hardstate wal/append/entries* wal/append/synced wal/staged/appended wal/staged/exchanged* wal/staged/aside"))
+		steps("wal/staged/begin wal/staged/segment wal/append/begin wal/append/hardstate wal/append/entries* wal/append/synced wal/staged/appended wal/staged/exchanged* wal/staged/aside"),
+		steps("bump/prepare/copied bump/prepare/snapshot bump/prepare/database* bump/settle/replaced"))
 	p := forcing(t, "3.6")
 	for _, point := range points {
 		p.step(point, func() {
@@ -34,7 +39,8 @@ func TestForcedRemovedKilled(t *testing.T) {
 	long(t)
 	points := slices.Concat(
 		beforeAndAfter("stop", "read-data", "swap*", "append", "release"),
-		steps("wal/staged/begin wal/staged/segment wal/append/begin wal/append/hardstate wal/append/entries* wal/append/synced wal/staged/appended wal/staged/exchanged* wal/staged/aside"))
+		steps("wal/staged/begin wal/staged/segment wal/append/begin wal/append/hardstate wal/append/entries* wal/append/synced wal/staged/appended wal/staged/exchanged* wal/staged/aside"),
+		steps("bump/prepare/copied bump/prepare/snapshot bump/prepare/database bump/settle/replaced*"))
 	p := forcing(t, "3.5")
 	for _, point := range points {
 		p.step(point, func() {
@@ -59,6 +65,7 @@ func (p *pair) killedInClaim(survivor, loser, point string) {
 	p.restart(loser, "")
 	p.role(loser, "alone")
 	p.confirmed()
+	p.bumped(loser)
 	p.Write(loser)
 	p.Must(p.Site(survivor).Start())
 	rec := p.WaitForWhole()
@@ -71,4 +78,42 @@ func (p *pair) killedInClaim(survivor, loser, point string) {
 	if !h.Forced || h.Survivor != rec.Survivor.ID || h.Fork.Term < (before.Generation+2)<<32 {
 		p.Errorf("the history ends with %+v", h)
 	}
+}
+
+// TestForcedInPlaceKilled: the WAL is a symlink, so it cannot be exchanged. The agent is killed at
+// one step after the other, and each time the log has none of the append. After the last step it
+// has all of it, and an etcd that starts without an agent has the bump.
+func TestForcedInPlaceKilled(t *testing.T) {
+	long(t)
+	on(t, "3.6", func(t *testing.T, minor string) {
+		p := forcing(t, minor, external)
+		survivor, loser := p.aloneByCut()
+		seen := p.advance(survivor)
+		p.Must(p.Site(survivor).Kill())
+		self := p.Site(loser)
+		self.StopAgent()
+		self.PauseRestarter()
+		p.Must(self.StopEtcd())
+		wal := p.memberDir(loser, "wal")
+		elsewhere := filepath.Join(p.Config.Dir, "wal-elsewhere")
+		p.Must(errors.Join(os.Rename(wal, elsewhere), os.Symlink(elsewhere, wal)))
+		p.claim(0, loser, "--data-dir", self.DataDir, "--yes", "--override-live-survivor", "--wait", "0")
+		_, end := p.logOf(wal)
+		for _, point := range []string{"wal/append/hardstate", "wal/append/entries", "wal/append/synced",
+			"wal/segment/appended", "wal/segment/renamed"} {
+			cmd := exec.CommandContext(p.WaitContext(), lab.Twok(p),
+				"wal", "survive", "--arbiter", p.Arbiter, self.DataDir)
+			cmd.Env = append(os.Environ(), "TWOK_FAILPOINTS="+kill(point))
+			if out, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != -1 {
+				t.Fatalf("not killed at %s: %v, %s", point, err, out)
+			}
+			if _, now := p.logOf(wal); (now > end) != (point == "wal/segment/renamed") {
+				t.Fatalf("killed at %s: the log ends at %d, and ended at %d", point, now, end)
+			}
+		}
+		p.Must(self.StartEtcd())
+		p.Must(self.WaitServing(p.WaitContext()))
+		p.resumeFails(loser, seen)
+		p.bumped(loser)
+	})
 }

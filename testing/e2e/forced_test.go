@@ -355,12 +355,24 @@ func TestForcedByHand(t *testing.T) {
 			t.Errorf("a dry run says %s", out)
 		}
 		unchanged(t, "a dry run", p.memberDir(loser), before)
+		order := p.record()
+		shrink := p.outgrowDisk(loser)
+		for _, args := range [][]string{{"--dry-run"}, nil} {
+			if _, stderr := survive(32, args...); !strings.Contains(stderr, "copies the database") {
+				t.Errorf("without room for the database: %s", stderr)
+			}
+		}
+		if now := p.record().Generation; now != order.Generation {
+			t.Errorf("a refusal made generation %d of %d", now, order.Generation)
+		}
+		shrink()
 		survive(0)
 		if now := p.walID(loser); now == id || p.record().Survivor.ID != now {
 			t.Errorf("the WAL is of %x, was of %x; the record names %+v", now, id, p.record().Survivor)
 		}
 		p.Must(self.Start())
 		p.role(loser, "alone")
+		p.bumped(loser)
 		p.Must(p.Site(survivor).Start())
 		if rec := p.WaitForWhole(); rec.Survivor.Name != loser {
 			t.Errorf("%q survives", rec.Survivor.Name)

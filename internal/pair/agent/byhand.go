@@ -98,6 +98,9 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 			res.Before = s.Rec
 			res.Record = act.Record
 			res.Data = s.Data
+			if err := x.checkSpaceFor(act); err != nil {
+				return res, &RefusedError{failover.DiskFull, err}
+			}
 			res.Plan, err = x.plan(failover.AppendFor(s.Data, act.Record))
 			if err != nil || dryRun {
 				return res, err

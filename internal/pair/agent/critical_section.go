@@ -175,6 +175,9 @@ func (x *executor) openLog() (locked bool, err error) {
 			err = nil
 		}
 	}
+	if !locked && err == nil && x.section.log != nil {
+		x.settleBump()
+	}
 	return locked, err
 }
 

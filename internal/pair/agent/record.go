@@ -81,6 +81,11 @@ func (x *executor) swap(ctx context.Context, act failover.Action, e *failover.Ev
 		e.Why = failover.RecordGarbage
 		return err
 	}
+	if err := x.checkSpaceFor(act); err != nil {
+		e.Outcome = failover.Failed
+		e.Why = failover.DiskFull
+		return err
+	}
 	if act.Claim {
 		if err := x.stateFile.setOwnClaim(act.Own); err != nil {
 			e.Outcome = failover.Failed

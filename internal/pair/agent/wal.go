@@ -25,6 +25,9 @@ func (x *executor) plan(act failover.Action) (walsurgery.Plan, error) {
 		urls := x.stateFile.site().PeerURLs
 		opts = append(opts, walsurgery.As(act.ID), walsurgery.Join(urls, int(act.FormerIDs)))
 	}
+	if act.Forced {
+		opts = append(opts, walsurgery.WithSnapshot())
+	}
 	remove := slices.DeleteFunc(act.Remove[:], func(id uint64) bool { return id == 0 })
 	return x.section.log.Plan(remove, opts...)
 }
@@ -49,7 +52,7 @@ func (x *executor) append(act failover.Action) error {
 	before := x.section.log.Summary()
 	aside := ""
 	if act.Forced {
-		aside, err = x.appendStaged(plan, act)
+		plan, aside, err = x.appendForced(plan)
 	} else {
 		err = x.section.log.Apply(plan)
 		if err == nil && len(plan.Remove) > 0 {
@@ -83,41 +86,6 @@ func (x *executor) undo(act failover.Action) error {
 	x.log.Warn("etcd did not start: the append is taken back, and the other member may claim",
 		zap.Stringer("end", end))
 	return nil
-}
-
-// appendStaged makes a forced claim's append (P18) in a copy of the log, which then replaces the
-// log. An overridden survivor can share a configuration with this member until the whole append is
-// in force, so half an append would let Raft mix the two histories. The WAL of a removed member
-// gets its new ID in the same step. Where directories cannot be exchanged, the append is made in
-// place like any other. A kill in the middle then leaves half of it until the claim is repeated.
-func (x *executor) appendStaged(plan walsurgery.Plan, act failover.Action,
-) (aside string, err error) {
-	aside, err = x.section.log.ApplyStaged(plan)
-	inPlace := errors.Is(err, walsurgery.ErrCannotExchange) && act.ID == 0
-	if err != nil && !inPlace {
-		return aside, err
-	}
-	if err := x.section.log.Close(); err != nil {
-		return aside, err
-	}
-	x.section.log = nil
-	l, oerr := walsurgery.Open(x.log, x.cfg().walDir())
-	if oerr != nil {
-		return aside, errors.Join(err, oerr)
-	}
-	x.section.log = l
-	if inPlace {
-		x.log.Warn("a copy of the WAL cannot take its place, so the append is made in the WAL itself: "+
-			"if this is interrupted the claim must be repeated before the other member is started",
-			zap.Error(err))
-		return "", l.Apply(plan)
-	}
-	x.log.Info("the append is in force in one step",
-		zap.String("id", arbiter.KnownID(plan.Owner.MemberID)), zap.String("replaced", aside))
-	if act.ID != 0 {
-		x.hooks.onMemberIDChanged()
-	}
-	return aside, nil
 }
 
 // rewrite gives the local WAL its new member ID (P13). If the log is not kept, e.Why says why.

@@ -43,6 +43,8 @@ var testedElsewhere = map[string]string{
 	"agent/update-urls/": "one request to etcd, and no state of the agent's: TestRoutine of testing/e2e/install",
 	"leader/":            "twok leader is not for a pair: TestInterruptedMove of testing/e2e/leader",
 	"wal/undo/":          "TestUndo of walsurgery",
+	"wal/segment/":       "a forced claim where directories cannot be exchanged: TestForcedInPlaceKilled of testing/e2e",
+	"bump/":              "the database of a forced claim: TestForcedKilled of testing/e2e",
 	"wal/staged/":        "the append of a forced claim, which a person orders: TestForcedKilled and TestForcedRemovedKilled of testing/e2e",
 }
 
