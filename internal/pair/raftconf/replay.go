@@ -69,6 +69,7 @@ type Snapshot struct {
 	Written time.Time
 	Raft    Configuration
 	List    List
+	V2Data  bool // it holds keys or users of etcd's v2 API
 }
 
 // AllConsistent says whether each file gives Raft its own member list, so that no repair changes

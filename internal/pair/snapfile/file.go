@@ -76,10 +76,15 @@ func Read(files []File) ([]raftconf.Snapshot, error) {
 			Written: time.Unix(0, f.modified),
 			Raft: raftconf.Configuration{
 				Voters: sorted(raft.GetVoters()), Learners: sorted(raft.GetLearners())}}
-		s.List, err = memberList(stored.GetData())
+		var store struct{ Root node }
+		err = json.Unmarshal(stored.GetData(), &store)
+		if err == nil {
+			s.List, err = memberList(store.Root)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("the member list in %s: %w", f.Path, err)
 		}
+		s.V2Data = len(store.Root.Children["1"].Children)+len(store.Root.Children["2"].Children) > 0
 		snapshots = append(snapshots, s)
 	}
 	slices.SortFunc(snapshots, func(a, b raftconf.Snapshot) int {
@@ -96,12 +101,8 @@ type node struct {
 	Children map[string]node
 }
 
-func memberList(data []byte) (list raftconf.List, err error) {
-	var store struct{ Root node }
-	if err := json.Unmarshal(data, &store); err != nil {
-		return list, err
-	}
-	cluster := store.Root.Children["0"].Children
+func memberList(root node) (list raftconf.List, err error) {
+	cluster := root.Children["0"].Children
 	for name, m := range cluster["members"].Children {
 		id, err := strconv.ParseUint(name, 16, 64)
 		if err != nil {
