@@ -14,6 +14,7 @@
 //
 //	answer                                 PUT             GET
 //	200                                    applied         the value
+//	200 with a page of HTML and no ETag    unknown         misconfigured
 //	201, 204                               applied         misconfigured
 //	other 2xx                              unknown         misconfigured
 //	303                                    unknown         misconfigured

@@ -234,7 +234,17 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 	if class := putClass(a.status, prev.Exists(), a.header.Get(HeaderApplied) == "no"); class != nil {
 		return fail(class, "%w", a.refusal())
 	}
+	if a.isWebPage() {
+		return fail(arbiter.ErrUnknown, "%w: %s", arbiter.ErrIntercepted, a.describe())
+	}
 	return nil
+}
+
+// isWebPage looks at the body too, because a script that stores values may label a plain "OK" as
+// HTML.
+func (a answer) isWebPage() bool {
+	return arbiter.IsWebPage(a.status, a.header) &&
+		strings.HasPrefix(http.DetectContentType(a.body), "text/html")
 }
 
 // absent says whether a read shows that there is no value. It tells the two meanings of a 409 to a

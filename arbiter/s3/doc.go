@@ -24,6 +24,7 @@
 //
 //	answer                                      PUT             GET
 //	200                                         applied         the value
+//	200 with HTML and no ETag                   unknown         misconfigured
 //	other 2xx                                   unknown         misconfigured
 //	3xx (never followed)                        misconfigured   misconfigured
 //	400 AuthorizationHeaderMalformed (region)   misconfigured   misconfigured

@@ -259,6 +259,10 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 	if v := classify(c.outcome(true, prev.Exists(), err)); v.class != nil {
 		return fail(v.class, "%w", r.refusal(ctx, c, v, err))
 	}
+	if arbiter.IsWebPage(http.StatusOK, c.header()) {
+		return fail(arbiter.ErrUnknown, "%w: PUT answered 200 with HTML and no ETag",
+			arbiter.ErrIntercepted)
+	}
 	return nil
 }
 

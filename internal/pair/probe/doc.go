@@ -4,7 +4,7 @@
 // A probe can only disprove. It looks for what real stores were seen to do: ignore the conditions;
 // take two of many swaps from one version; answer "changed" to a swap that they applied; store
 // other bytes than were sent; show half a value; show one client less than another one was
-// acknowledged; answer "changed" where nothing has.
+// acknowledged; answer "changed" where nothing has; answer with a success and store nothing.
 //
 // Sequential checks alone do not find a store that fails under concurrency
 // (docs/design/facts.md), so it races: several clients, one version, one winner a round.

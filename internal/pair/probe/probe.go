@@ -70,6 +70,10 @@ func Run(ctx context.Context, cfg Config) (rep Report, err error) {
 		p.opened = append(p.opened, r)
 	}
 	rep.Problem, err = p.runForms(ctx)
+	if errors.Is(err, arbiter.ErrIntercepted) {
+		rep.Problem = problem(DropsWrites, "a write did not get the store's answer: %v", err)
+		return rep, nil
+	}
 	if err != nil {
 		err = fmt.Errorf("probe %v: %w", p.opened[0], err)
 	}
@@ -216,11 +220,12 @@ func (p *prober) run(ctx context.Context) (*Problem, error) {
 }
 
 // rootCause looks for the cause of a problem in the first race. A store that ignores conditions
-// lets all clients win, too; the sequential checks recognise such a store.
+// or drops writes lets all clients win, too; the sequential checks recognise such a store.
 func (p *prober) rootCause(ctx context.Context, bad *Problem) *Problem {
 	p.expected = nil
 	again, err := p.checkConditions(ctx)
-	if err == nil && again != nil && (again.Fault == IgnoresVersion || again.Fault == IgnoresAbsence) {
+	causes := []Fault{IgnoresVersion, IgnoresAbsence, DropsWrites}
+	if err == nil && again != nil && slices.Contains(causes, again.Fault) {
 		return again
 	}
 	return bad
@@ -257,6 +262,9 @@ func (p *prober) write(ctx context.Context, k int, v arbiter.Version) (applied b
 	for n := range maxRepeats {
 		next := p.next(k)
 		err := p.swap(ctx, p.clients[k], v, next)
+		if errors.Is(err, arbiter.ErrIntercepted) {
+			return false, err
+		}
 		paused := backOff(ctx, err, n)
 		if (paused || unanswered(err, n)) && arbiter.Class(err) == arbiter.ErrUnavailable {
 			continue // it was not applied
@@ -307,6 +315,9 @@ func (p *prober) checkConditions(ctx context.Context) (*Problem, error) {
 		}
 	}
 	if bad, err := p.replace(ctx, old); bad != nil || err != nil {
+		return bad, err
+	}
+	if bad, err := p.checkStored(ctx, old); bad != nil || err != nil {
 		return bad, err
 	}
 	if bad, err := p.readByAll(ctx); bad != nil || err != nil {

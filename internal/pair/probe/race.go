@@ -92,6 +92,9 @@ func (p *prober) evaluateRace(ctx context.Context, from arbiter.Version, before 
 	values [][]byte, errs []error) (*Problem, error) {
 	var winners, unknown []int
 	for i, err := range errs {
+		if errors.Is(err, arbiter.ErrIntercepted) {
+			return nil, err
+		}
 		switch arbiter.Class(err) {
 		case nil:
 			winners = append(winners, i)

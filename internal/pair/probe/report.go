@@ -30,6 +30,7 @@ const (
 	StaleRead      Fault = "stale-read"      // a read misses another client's acknowledged swap
 	Vanishes       Fault = "vanishes"        // the value was there and a read says that there is none
 	FalseConflict  Fault = "false-conflict"  // "changed" was the answer, and nothing had changed
+	DropsWrites    Fault = "drops-writes"    // success was the answer, and nothing was stored
 )
 
 var remedies = map[Fault]string{
@@ -53,6 +54,8 @@ var remedies = map[Fault]string{
 		"use one that replaces atomically and reads consistently",
 	FalseConflict: "the store does not recognise its own versions, or a proxy changes the ETag " +
 		"(compression does): reach the store directly, or use another one",
+	DropsWrites: "a firewall, proxy or login portal answers writes in the store's place: " +
+		"let PUT requests for the record and its probe keys through, or reach the store directly",
 }
 
 // Problem is what a store did that it must not do.
