@@ -8,6 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"twok/arbiter"
+	"twok/internal/pair/readback"
 	"twok/internal/pair/stores"
 	"twok/internal/ui"
 )
@@ -98,6 +99,7 @@ func arbiterError(err error) error {
 		{arbiter.ErrGarbage, exitGarbage, findWriter},
 		{arbiter.ErrForeign, exitForeign, findWriter},
 		{arbiter.ErrFuture, exitFuture, "upgrade this twok to the version that wrote the record"},
+		{readback.ErrNotShown, exitUnknown, readback.Remedy},
 	} {
 		if errors.Is(err, c.is) {
 			return ui.Hint(ui.WithCode(err, c.code), c.hint)

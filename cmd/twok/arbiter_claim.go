@@ -156,6 +156,7 @@ func (o *claimOptions) run(c *cli.Context) error {
 		}
 		callCtx, cancel := context.WithTimeout(ctx, o.timeout)
 		defer cancel()
+		cs.IgnoreNotes = o.overrideLiveSurvivor
 		order, err = cs.Order(callCtx, reg, out.By)
 		if err != nil {
 			return claimError(err)

@@ -14,6 +14,7 @@ import (
 	"twok/arbiter"
 	"twok/internal/daemon/setting"
 	"twok/internal/pair/force"
+	"twok/internal/pair/readback"
 	"twok/internal/ui"
 )
 
@@ -89,6 +90,8 @@ func operator() string {
 
 func claimError(err error) error {
 	switch {
+	case errors.Is(err, readback.ErrNotShown):
+		return arbiterError(err)
 	case errors.Is(err, force.ErrAlive):
 		return ui.Hint(ui.WithCode(err, exitAlive),
 			"wait: if a survivor lives, the other member rejoins "+

@@ -71,7 +71,7 @@ func (o *forgetOptions) run(c *cli.Context) error {
 	default:
 		return err
 	}
-	cs := force.Case{Record: rec.Record, Version: rec.version}
+	cs := force.Case{Record: rec.Record, Version: rec.version, IgnoreNotes: o.overrideLiveSurvivor}
 	cs.Answers, err = o.members.Survey(ctx)
 	if err != nil {
 		return err
@@ -86,7 +86,7 @@ func (o *forgetOptions) run(c *cli.Context) error {
 		return fmt.Errorf("keep what the record held: %w", err)
 	}
 	ended := arbiter.Ended(rec.ID, operator(), time.Now())
-	if err := force.EndRecord(ctx, o.timeout, reg, rec.version, ended); err != nil {
+	if err := cs.EndRecord(ctx, o.timeout, reg, ended); err != nil {
 		return arbiterError(err)
 	}
 	_, err = fmt.Fprintf(c.App.Writer, "the record is ended: "+

@@ -13,6 +13,7 @@ import (
 	"twok/internal/daemon/setting"
 	"twok/internal/install"
 	"twok/internal/pair/bind"
+	"twok/internal/pair/readback"
 	"twok/internal/pair/stores"
 	pairtoken "twok/internal/pair/token"
 	"twok/internal/ui"
@@ -163,6 +164,7 @@ func initError(err error) error {
 		code int
 		hint string
 	}{
+		{readback.ErrNotShown, exitUnknown, readback.Remedy + "; the pair's token was not written"},
 		{bind.ErrBound, exitBound, "check the name at the end of the arbiter URL; only to move the " +
 			"pair to another record, give --rebind, and --old-arbiter URL if the old record can be read"},
 		{bind.ErrUnusable, exitBound,

@@ -3,7 +3,8 @@
 // # Binding
 //
 // A pair is bound to one record by the record ID in its token. Init creates a record,
-// create-if-absent, and only then the token, through the member that leads:
+// create-if-absent. Only when a read has shown that record does it write the token, through the
+// member that leads:
 //
 //	the data hold              the new record                      the new token
 //	no token, a running pair   generation 1; names nobody          generation 1

@@ -15,6 +15,7 @@ import (
 	"twok/arbiter"
 	etcdapi "twok/internal/etcd/api"
 	"twok/internal/pair/failover"
+	"twok/internal/pair/readback"
 	pairtoken "twok/internal/pair/token"
 )
 
@@ -61,13 +62,24 @@ type Result struct {
 	Before     string `json:"bound_before"` // the record ID that the data named; empty: none
 }
 
-// attempts is how often a token's write is tried if its key or the term changes meanwhile.
+// attempts is how often a write is tried if the record, the token or the term changes meanwhile.
 const attempts = 5
 
 // Init binds a running pair, or a survivor that leads alone, to the record in Options.Register
 // (P3). After an error that is none of the package's, a record may have been created and the token
 // not: call it again.
 func Init(ctx context.Context, o Options) (res Result, err error) {
+	for range attempts {
+		// After a conflict all is read again: the pair's agents may have created the record.
+		res, err = initOnce(ctx, o)
+		if !errors.Is(err, arbiter.ErrConflict) {
+			break
+		}
+	}
+	return res, err
+}
+
+func initOnce(ctx context.Context, o Options) (res Result, err error) {
 	b := &binder{Options: o}
 	if err := b.connect(ctx); err != nil {
 		return res, err
@@ -327,25 +339,18 @@ func (b *binder) appliedPosition(ctx context.Context) (arbiter.Position, error) 
 	return arbiter.Position{Index: st.RaftAppliedIndex, Term: st.RaftTerm}, nil
 }
 
-// swap writes the record, and settles an unknown outcome by reading (P1).
+// swap writes the record, and reads until that shows (P1). A token without its record would leave
+// the pair unprotected.
 func (b *binder) swap(ctx context.Context, prev arbiter.Version, next arbiter.Record) error {
 	data, err := arbiter.Encode(next)
 	if err != nil {
 		return err
 	}
-	err = b.Register.CompareAndSwap(ctx, prev, data)
-	if c := arbiter.Class(err); c != arbiter.ErrUnknown && c != arbiter.ErrConflict {
-		return err
+	hasItsID := func(s readback.State) bool {
+		rec, err := arbiter.Decode(s.Value)
+		return err == nil && rec.ID == next.ID
 	}
-	now, v, rerr := b.Register.Read(ctx)
-	if rerr != nil {
-		return errors.Join(err, rerr)
-	}
-	if v.Exists() {
-		if rec, derr := arbiter.Decode(now); derr == nil && rec.Nonce == next.Nonce && rec.ID == next.ID {
-			return nil
-		}
-	}
+	_, err = readback.Write{From: prev, Value: data, ShownBy: hasItsID}.Do(ctx, b.Register)
 	return err
 }
 

@@ -51,6 +51,9 @@ type Case struct {
 	Ordered   bool             // the record holds this very order already
 	Answers   []etcdapi.Answer
 	Unlisted  bool // nobody who answered knows the member: only its ID was given
+	// IgnoreNotes lets Order and EndRecord write over an agent's note that came after Plan. Such a
+	// note is a sign of life, so this is only for an operator who overrides those.
+	IgnoreNotes bool
 }
 
 // Plan finds the member that want names, by name or by ID in hexadecimal, and how far its log goes.
@@ -305,57 +308,4 @@ func (c Case) Watch(ctx context.Context, r arbiter.Register,
 		case <-t.C:
 		}
 	}
-}
-
-// Order names the member in the record, if the record has not changed since Plan. If the reply is
-// lost, Order reads the record to learn the outcome (P1).
-//
-// Errors: ErrChanged, ErrUnknown, or of the arbiter's classes.
-func (c Case) Order(ctx context.Context, r arbiter.Register, by string) (arbiter.Record, error) {
-	ref, _, _ := c.Reference()
-	reason := fmt.Sprintf("forced by %s", by)
-	if c.Record.Survivor.ID != 0 {
-		reason += fmt.Sprintf(" over %s of generation %d",
-			formatMember(c.Record.Survivor), c.Record.Generation)
-	}
-	if ref != 0 {
-		reason += fmt.Sprintf(", index %d", ref)
-	}
-	stamp := failover.Stamp{Nonce: arbiter.NewNonce(), Now: time.Now().UnixMilli()}
-	next := failover.Force(c.Record, c.Member, by, reason, stamp)
-	b, err := arbiter.Encode(next)
-	if err != nil {
-		return next, err
-	}
-	err = r.CompareAndSwap(ctx, c.Version, b)
-	switch arbiter.Class(err) {
-	case nil:
-		return next, nil
-	case arbiter.ErrConflict, arbiter.ErrUnknown:
-	default:
-		return next, err
-	}
-	for range 5 {
-		data, _, rerr := r.Read(ctx)
-		if rerr == nil {
-			got, derr := arbiter.Decode(data)
-			switch {
-			case derr != nil:
-				return next, fmt.Errorf("%w: %w", ErrChanged, derr)
-			case got.ClaimNonce == next.ClaimNonce || carriesOut(got, next):
-				return next, nil
-			case got.Generation > c.Record.Generation:
-				return next, fmt.Errorf("%w: it names %s by now, %s",
-					ErrChanged, formatMember(got.Survivor), got.Reason)
-			case arbiter.Class(err) == arbiter.ErrConflict:
-				return next, ErrChanged
-			}
-		}
-		select {
-		case <-ctx.Done():
-			return next, fmt.Errorf("%w: %w", ErrUnknown, errors.Join(err, ctx.Err()))
-		case <-time.After(500 * time.Millisecond):
-		}
-	}
-	return next, fmt.Errorf("%w: %w", ErrUnknown, err)
 }

@@ -2,27 +2,32 @@ package force
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"twok/arbiter"
+	"twok/internal/pair/readback"
 )
 
-// EndRecord swaps the record for the value that ends it. If the reply is lost, it reads the
-// register to learn the outcome (P1).
-func EndRecord(ctx context.Context, timeout time.Duration,
-	reg arbiter.Register, v arbiter.Version, ended []byte) error {
-	swapCtx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	err := reg.CompareAndSwap(swapCtx, v, ended)
-	if arbiter.Class(err) != arbiter.ErrUnknown {
-		return err
+// EndRecord swaps the record for the value that ends it, and reads until that shows (P1). reg must
+// hide an ended record, as arbiter.Current does. timeout bounds each call.
+//
+// Errors: readback.ErrNotShown, or of the arbiter's classes.
+func (c Case) EndRecord(ctx context.Context, timeout time.Duration, reg arbiter.Register,
+	ended []byte) error {
+	for attempt := 1; ; attempt++ {
+		write := readback.Write{From: c.Version, Value: ended, ShownBy: c.isEnded, Timeout: timeout}
+		met, err := write.Do(ctx, reg)
+		next, again := c.pastNote(met, err)
+		if !again || attempt == maxWrites {
+			return err
+		}
+		c = next
 	}
-	readCtx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	_, current, readErr := reg.Read(readCtx)
-	if readErr == nil && !current.Exists() {
-		return nil
-	}
-	return errors.Join(err, readErr)
+}
+
+// isEnded says whether the record is gone. The agents of a new pair may have created theirs by now,
+// which is of the first generation and names nobody.
+func (c Case) isEnded(s readback.State) bool {
+	now, err := arbiter.Decode(s.Value)
+	return !s.Version.Exists() || err == nil && now.ID != c.Record.ID && now.Generation == 1
 }

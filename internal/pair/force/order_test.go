@@ -143,6 +143,8 @@ func TestOrderLostReplies(t *testing.T) {
 		{name: "ordered by another one", before: func(t *testing.T, m *arbitertest.Memory) { m.Put(encoded(t, other(lone()))) }, want: ErrChanged},
 		{name: "gone", before: func(_ *testing.T, m *arbitertest.Memory) { m.Remove() }, want: ErrChanged},
 		{name: "the reply is lost, and another one ordered", fault: arbitertest.LoseReply,
+			during: func(t *testing.T, m *arbitertest.Memory) { m.Put(encoded(t, other(held(t, m)))) }, ordered: true},
+		{name: "the request is lost, and another one ordered", fault: arbitertest.CutBefore,
 			during: func(t *testing.T, m *arbitertest.Memory) { m.Put(encoded(t, other(held(t, m)))) }, want: ErrChanged},
 		{name: "the reply is lost, and it was carried out", fault: arbitertest.LoseReply,
 			during: func(t *testing.T, m *arbitertest.Memory) { m.Put(encoded(t, carriedOut(held(t, m), idB))) }, ordered: true},
