@@ -3,8 +3,10 @@ package fault
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"os/exec"
 
+	"twok/testing/chaos/past"
 	"twok/testing/lab/cluster"
 )
 
@@ -35,6 +37,8 @@ type Fault struct {
 	Needs Needs
 	// Prepare changes the pair before it starts. May be nil.
 	Prepare func(*cluster.Options)
+	// Past draws what the pair lives through before the fault, up to a release line. May be nil.
+	Past func(rng *rand.Rand, minor string) past.Plan
 	// Large makes some of the clients' values longer than a packet that passes network.Large.
 	Large bool
 	// Claims is the least number of won claims that the agents' traces must show. With fewer, the
@@ -50,6 +54,8 @@ type Fault struct {
 	Breaks string
 	// Holds says that nothing may be lost although the assumption is broken.
 	Holds bool
+	// Misleads says that agents get answers which are not the store's. That excuses no lost write.
+	Misleads bool
 	// Slow says that it takes minutes and much disk space. A soak leaves it out.
 	Slow bool
 	Run  func(context.Context, *Stage) error
@@ -73,7 +79,10 @@ var bothRoles = []string{Leader, Follower}
 // All is the catalogue.
 func All() []Fault {
 	var all []Fault
-	for _, part := range [][]Fault{links(), blip(), crashLoop(), distant(), arbiters(), liars(), processes(), disks(), settings(), rows(), drains(), handOvers(), steps(), extended()} {
+	for _, part := range [][]Fault{
+		links(), blip(), crashLoop(), distant(), arbiters(), liars(), fronts(), processes(), disks(),
+		settings(), pasts(), rows(), drains(), handOvers(), steps(), extended(),
+	} {
 		all = append(all, part...)
 	}
 	return all

@@ -33,6 +33,8 @@ type Stage struct {
 	Rand *rand.Rand
 	// Target is the site that the fault is aimed at, Leader the one that leads as it begins.
 	Target, Leader string
+	// Role is that of the target.
+	Role string
 	// Note adds an entry to the run's timeline.
 	Note func(format string, args ...any)
 

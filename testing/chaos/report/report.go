@@ -59,6 +59,10 @@ type Result struct {
 	Broken string `json:"broken_assumption,omitempty"`
 	How    string `json:"broken_how,omitempty"`
 	Holds  bool   `json:"holds,omitempty"`
+	// Past is what the pair has lived through before the clients began, a step a line. EndedInPast
+	// says that they never did: with Broken because etcd went wrong by itself, else because of Error.
+	Past        []string `json:"past,omitempty"`
+	EndedInPast bool     `json:"ended_in_past,omitempty"`
 	// Refused is how the arbiter's store was refused by its probe.
 	Refused string `json:"store_refused,omitempty"`
 	// Trace is what became of the agents' traces. Nil: it did not come to that.
@@ -117,6 +121,8 @@ func (r Result) Verdict() string {
 		return "VIOLATED"
 	case r.Error != "":
 		return "FAILED"
+	case r.EndedInPast && r.Broken != "":
+		return r.broken()
 	case r.Check == nil || len(r.Check.Results) == 0 || r.found(check.NotChecked):
 		return "NOT CHECKED"
 	case r.Trace != nil && r.Trace.Verdict == Refused:
@@ -276,7 +282,7 @@ func (r *Run) Text(w io.Writer) error {
 	}
 	fmt.Fprintf(&b, "traces: %d accepted, %d refused\n", r.Traces[Accepted], r.Traces[Refused])
 	if r.Broken > 0 {
-		fmt.Fprintf(&b, "%d ended as a broken assumption, by a fault that breaks one: neither green nor red\n", r.Broken)
+		fmt.Fprintf(&b, "%d ended as a broken assumption, by a fault that breaks one or by etcd itself: neither green nor red\n", r.Broken)
 	}
 	b.WriteString("\n planned   run not run   red\n")
 	for _, c := range r.Cells {
@@ -284,11 +290,19 @@ func (r *Run) Text(w io.Writer) error {
 	}
 	red := slices.DeleteFunc(slices.Clone(r.Results), func(x Result) bool { return !x.Red() })
 	for _, x := range append(slices.DeleteFunc(slices.Clone(r.Results), Result.Red), red...) {
-		if x.OK() {
+		if x.OK() && len(x.Past) == 0 {
 			continue
 		}
 		fmt.Fprintf(&b, "\n%s: %s\n", x.Verdict(), x.Name)
-		if x.Broken != "" {
+		for _, step := range x.Past {
+			fmt.Fprintf(&b, "  past: %s\n", step)
+		}
+		if x.OK() {
+			continue
+		}
+		if x.Broken != "" && x.EndedInPast {
+			fmt.Fprintf(&b, "  %s\n", x.How)
+		} else if x.Broken != "" {
 			fmt.Fprintf(&b, "  the fault broke %s: %s\n", x.Broken, x.How)
 		}
 		if x.Error != "" {

@@ -124,6 +124,7 @@ var defaultFaults = []string{
 	"F7", "F23", "F9", "F14", "F17", "F18", "F21", "F3", "quota", "F24", "wiped", "store-mute", "drain", // F23 with a supervising agent: with another parent it takes half a minute
 	"hand-over", "step-hand-over-remove-voter-before", "stop-on-loss", "crash-loop", "far", "store-late",
 	"step-live-send-vote-before", "step-live-send-removal-before", "step-live-send-commit-before",
+	"front-swallows", "past-cut", "past-grown", "front-blocks", "past-site-loss", "front-caches",
 }
 
 // Default is what make test-safety plays. Roles, versions, arbiters and modes go round. The apiserver is not among

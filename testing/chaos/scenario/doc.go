@@ -7,6 +7,8 @@
 //	start → whole → clients write at both sites → the fault, until it is undone → whole →
 //	writes at both sites → clients stop → API, disks, record and traces are read → checks
 //
+// A fault with a past (testing/chaos/past) has that in the place of the start.
+//
 // The agents have --takeover restart, unless the fault needs live or the run asks for another way.
 //
 // go test -run selects cells by their names, TestSafety/cut-both/pair/3.6/serve/signal, part by part. A row of
@@ -22,13 +24,14 @@
 //
 // [Gate] is about twenty cells with each kind of fault, for every commit.
 //
-// The default selection ([Default]) is what fits in ten minutes on two cores: 63 cells,
+// The default selection ([Default]) is what fits in ten minutes on two cores: 69 cells,
 // each of another fault, which go round roles, versions, arbiters and modes. It is less than every
 // fault once. It has each row of testing/chaos/README.md that is a scenario by name, and each row that a
 // fault shows at all, but F12 (rotation) and F15 (etcd-term); of the 83 named steps it has nine.
 // Not in it, by selection and in a soak, are the other 74 steps and
 //
 //	arbiter-one agent-term auth-jwt auth-simple blip cut-after-refusal cut-unclaimed disk-full-claim etcd-hiccup etcd-term
+//	front-blocks-idle front-caches-idle front-swallows-idle
 //	https-proxy lease-expiry local-peer many mixed-versions rotation snapshot-often store-lies-rollback store-lies-swaps survivor-restart tls wal-dir
 //
 // and by selection alone big. Each of these would add seven seconds or more. What

@@ -16,6 +16,8 @@ var gate = []string{
 	"isolated/leader/3.7/serve/signal",
 	"store-mute/pair/3.6/serve/signal",
 	"store-lies-probe/pair/3.7/serve/supervise",
+	"front-swallows/pair/3.7/serve/signal",
+	"past-grown/pair/3.6/serve/signal",
 	"site-loss/leader/3.6/etcd/supervise",
 	"etcd-freeze/leader/3.7/s3/supervise",
 	"agent-kill/follower/3.5/etcd/signal",

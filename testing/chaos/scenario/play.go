@@ -17,6 +17,7 @@ import (
 	"twok/testing/chaos/check"
 	"twok/testing/chaos/fault"
 	"twok/testing/chaos/history"
+	"twok/testing/chaos/past"
 	"twok/testing/chaos/report"
 	"twok/testing/chaos/trace"
 	"twok/testing/chaos/workload"
@@ -71,7 +72,7 @@ func Play(ctx context.Context, cell Cell, cfg Config) (r report.Result) {
 		r.Error = strings.ReplaceAll(err.Error(), "\n", "; ")
 	}
 	r.Took = time.Since(begun)
-	if r.Ran {
+	if r.Ran && !r.EndedInPast {
 		if perr := r.Page(p.h, p.phases, p.started); perr != nil && r.Error == "" {
 			r.Error = perr.Error()
 		}
@@ -82,7 +83,7 @@ func Play(ctx context.Context, cell Cell, cfg Config) (r report.Result) {
 			r.Error = jerr.Error()
 		}
 	}
-	if !r.Red() && !cfg.Keep {
+	if !r.Red() && !r.EndedInPast && !cfg.Keep {
 		if err := p.removeData(); err != nil {
 			r.Error = err.Error()
 		}
@@ -97,6 +98,7 @@ type play struct {
 	dir  string
 
 	c    *cluster.Cluster
+	life *past.Life // nil: the pair has no past
 	load *workload.Load
 	h    history.History // of r.Ran
 
@@ -141,8 +143,8 @@ func (p *play) run(ctx context.Context) error {
 	for i, site := range lab.Sites {
 		p.c.Site(site).Takeover(takeoverAt(p.r.Takeover, i))
 	}
-	if err := p.c.Start(ctx); err != nil {
-		return fmt.Errorf("start the pair: %w", err)
+	if err := p.start(ctx); err != nil || p.r.EndedInPast {
+		return err
 	}
 	if err := p.config(); err != nil {
 		return err
@@ -166,6 +168,10 @@ func (p *play) run(ctx context.Context) error {
 	p.r.Ran = true
 	seen := pollProcesses(p.c.Site, p.started)
 	stage := &fault.Stage{Cluster: p.c, Rec: rec, Rand: rand.New(rand.NewPCG(seed, 1)), Note: p.note}
+	stage.Role = p.cell.Role
+	if p.life != nil {
+		stage.AtEnd(p.life.CheckWrites)
+	}
 	played := p.play(ctx, stage)
 	p.r.Refused = stage.RefusedAs()
 	played = errors.Join(played, p.broken())
@@ -283,7 +289,9 @@ func validate(f fault.Fault, a, b string) *report.Trace {
 	if err == nil {
 		// A store that lies can also make a loser keep a log that is not the survivor's.
 		lies := f.Breaks != ""
-		allowed := trace.Allowed{StaleRecord: lies, OtherKeySpaces: lies || slices.Contains(f.Rows, "F24")}
+		allowed := trace.Allowed{
+			StaleRecord: lies || f.Misleads, OtherKeySpaces: lies || slices.Contains(f.Rows, "F24"),
+		}
 		err = errors.Join(trace.Replay(ls), trace.Assert(ls, allowed))
 	}
 	if err != nil {
@@ -324,7 +332,9 @@ func (p *play) close() error {
 // removeData removes the large files of a green scenario: data directories and stores.
 func (p *play) removeData() error {
 	var errs []error
-	for _, name := range []string{"a/data", "b/data", "a/data.moved-away", "b/data.moved-away", "store", "arbiter"} {
+	for _, name := range []string{
+		"a/data", "b/data", "c", "d", "a/data.moved-away", "b/data.moved-away", "store", "arbiter",
+	} {
 		errs = append(errs, os.RemoveAll(filepath.Join(p.dir, name)))
 	}
 	return errors.Join(errs...)
@@ -370,7 +380,7 @@ func Replay(dir string) (r report.Result, err error) {
 	cr := check.Run(h, o.Options)
 	r = report.Result{
 		Name: was.Name, Seed: was.Seed, Takeover: was.Takeover, Ran: was.Ran, Dir: dir, Check: &cr, Moments: was.Moments, Claims: was.Claims,
-		Broken: was.Broken, How: was.How, Holds: was.Holds, Refused: was.Refused,
+		Broken: was.Broken, How: was.How, Holds: was.Holds, Refused: was.Refused, Past: was.Past,
 	}
 	if was.Error != "" {
 		r.Error = "as it was played: " + was.Error

@@ -36,7 +36,11 @@ func Prepare(ctx context.Context, cells []Cell, twok, failpoints string, log io.
 		if c.Fault.Prepare != nil {
 			c.Fault.Prepare(&o)
 		}
-		for _, m := range append(slices.Collect(maps.Values(o.MinorOf)), c.Minor) {
+		minors := append(slices.Collect(maps.Values(o.MinorOf)), c.Minor)
+		if c.Fault.Past != nil {
+			minors = lab.Minors
+		}
+		for _, m := range minors {
 			once("etcd "+m, func() error { _, err := lab.Etcd(ctx, m, log); return err })
 		}
 		switch c.Arbiter {

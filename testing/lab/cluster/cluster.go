@@ -50,6 +50,8 @@ type Options struct {
 	// Real selects etcd's default timing and the agents' default claim-after. Otherwise both are as
 	// short as the links allow.
 	Real bool
+	// MinClaimAfter raises the agents' claim-after, if it would be shorter.
+	MinClaimAfter time.Duration
 	// Links names a profile of network.ProfileNames; empty: that of TWOK_LINKS, or links without delay.
 	Links string
 	BBR   bool // as network.Config.BBR
@@ -91,7 +93,8 @@ type Options struct {
 type Cluster struct {
 	*lab.Cluster
 	Options Options
-	Liar    *Liar // with Options.Lies
+	Liar    *Liar  // with Options.Lies
+	Front   *Front // before the Liar
 
 	net     *network.Network // nil: proxy
 	tls     *lab.TLS
@@ -150,9 +153,7 @@ func New(ctx context.Context, o Options) (c *Cluster, err error) {
 	if !o.Real {
 		cfg.ClaimAfter = c.ClaimAfter()
 	}
-	if !o.Real && !c.distant() {
-		cfg.Timing = lab.Fast
-	}
+	cfg.Timing = c.Timing()
 	hosts := []string{"127.0.0.1"}
 	if !Proxy() {
 		sites := slices.Concat(members, []string{lab.ArbiterSite}, o.Sites)

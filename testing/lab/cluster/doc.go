@@ -34,7 +34,8 @@
 //  3. A program has one cluster at a time, because its own namespace is the router.
 //  4. Collect reads a pair over the API while it serves, ends the members in order, and reads their
 //     databases from disk without etcd's code.
-//  5. A store that misbehaves (Liar) counts each response that a correct one cannot give.
+//  5. A store that misbehaves (Liar), and a proxy before it (Front), count each response that a
+//     correct store cannot give.
 //  6. CheckCutsDropped reports each cut that has dropped no packet.
 //  7. After Close nothing runs and nothing is mounted. The directory stays.
 package cluster

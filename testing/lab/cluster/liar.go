@@ -107,7 +107,8 @@ func (c *Cluster) liar(cfg *lab.Config) error {
 		},
 	}
 	c.Liar.SetLie(c.Options.Lie, "")
-	srv := &http.Server{Handler: c.Liar, ReadHeaderTimeout: 10 * time.Second}
+	c.Front = newFront(c.Liar, c.Liar.pair, c.Liar.site)
+	srv := &http.Server{Handler: c.Front, ReadHeaderTimeout: 10 * time.Second}
 	go srv.Serve(l) // it ends with Close
 	c.closers = append(c.closers, srv.Close)
 	cfg.Arbiter, cfg.CutArbiter = "http://"+l.Addr().String()+c.Liar.pair, false

@@ -13,6 +13,10 @@ import (
 
 // ClaimAfter is the agents' --claim-after, as long as AgentFlags say nothing else.
 func (c *Cluster) ClaimAfter() time.Duration {
+	return max(c.shortestClaimAfter(), c.Options.MinClaimAfter)
+}
+
+func (c *Cluster) shortestClaimAfter() time.Duration {
 	if c.Options.Real {
 		return 20 * time.Second // their own default
 	}
@@ -20,6 +24,14 @@ func (c *Cluster) ClaimAfter() time.Duration {
 		return 5 * time.Second // as shipped
 	}
 	return 800 * time.Millisecond
+}
+
+// Timing is that of the members' etcds.
+func (c *Cluster) Timing() lab.Timing {
+	if c.Options.Real || c.distant() {
+		return lab.Default
+	}
+	return lab.Fast
 }
 
 // LinksVariable names the link profile of every cluster whose options have none.
