@@ -125,7 +125,7 @@ func (x *behindFront) partition(ctx context.Context) error {
 // awaitCause waits until the agents behind the front name the cause. It ends early if a member
 // leads by a claim that the store has not shown.
 func (x *behindFront) awaitCause(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second+3*x.ClaimAfter())
+	ctx, cancel := context.WithTimeout(ctx, x.claimTimeout())
 	defer cancel()
 	for _, site := range x.sites {
 		err := lab.Retry(ctx, "an agent names the cause", func(ctx context.Context) error {

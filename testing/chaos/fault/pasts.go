@@ -66,8 +66,10 @@ func (s *Stage) expectTakeover(ctx context.Context, inject, undo func() error) e
 	if err := inject(); err != nil {
 		return err
 	}
+	limited, cancel := context.WithTimeout(ctx, s.claimTimeout())
+	defer cancel()
 	survivor := ""
-	err = lab.Retry(ctx, "wait for a takeover", func(ctx context.Context) error {
+	err = lab.Retry(limited, "wait for a takeover", func(ctx context.Context) error {
 		rec, err := s.Record(ctx)
 		if err == nil && (rec.Generation == before.Generation || rec.Confirmed.Index == 0) {
 			err = fmt.Errorf("no claim after generation %d is confirmed", before.Generation)

@@ -116,6 +116,9 @@ func (s *Stage) ExpectNoWrites(ctx context.Context, what string, d time.Duration
 // claim-after and the former leader's head start, with a margin.
 func atLeastClaimTime(d, claimAfter time.Duration) time.Duration { return max(d, claimAfter*3/2) }
 
+// claimTimeout ends the wait for a claim that does not come, long before the scenario's timeout.
+func (s *Stage) claimTimeout() time.Duration { return 30*time.Second + 3*s.ClaimAfter() }
+
 func (s *Stage) expectNoWrites(ctx context.Context, what string, d time.Duration) error {
 	since := s.Rec.Now()
 	if err := s.Wait(ctx, d); err != nil {

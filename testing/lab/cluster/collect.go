@@ -300,7 +300,7 @@ func (p Pair) traces(f *history.Final) error {
 		return fmt.Errorf("read the traces: %w", err)
 	}
 	f.IDs, f.Phases = map[string][]uint64{}, map[string][]history.Phase{}
-	asked := map[string]int{} // by site, the claim in flight, as an index of Claims
+	f.Claims = claimsIn(ls)
 	rewrites := map[string]failover.Action{}
 	for i := range ls {
 		l := &ls[i]
@@ -311,16 +311,6 @@ func (p Pair) traces(f *history.Final) error {
 		if ph := f.Phases[site]; len(ph) == 0 || ph[len(ph)-1].Name != l.To || ph[len(ph)-1].Generation != l.Generation {
 			f.Phases[site] = append(ph, history.Phase{At: l.At, Name: l.To, Generation: l.Generation})
 		}
-		n, out := asked[site]
-		switch {
-		case l.Start != nil:
-			delete(asked, site)
-		case out && l.Event == failover.Swapped.String() && l.Outcome == "done", out && l.From == "claiming" && l.To == "appending":
-			f.Claims[n].Won = true
-			delete(asked, site)
-		case out && l.Event == failover.Swapped.String() && l.Outcome != "unknown":
-			delete(asked, site)
-		}
 		if rw, out := rewrites[site]; out && l.Event == failover.Rewritten.String() && l.Outcome == "done" && l.In != nil {
 			f.Rejoins = append(f.Rejoins, history.Rejoin{
 				Site: site, ID: rw.ID, Kept: rw.Keep && l.In.Why == failover.None, Blank: rw.Why == failover.DiskBlank,
@@ -329,10 +319,6 @@ func (p Pair) traces(f *history.Final) error {
 		for _, a := range l.Out {
 			if a.Kind == failover.Rewrite {
 				rewrites[site] = a.Action
-			}
-			if a.Kind == failover.Swap && a.Claim && a.Record.Generation > 1 {
-				asked[site] = len(f.Claims)
-				f.Claims = append(f.Claims, history.Claim{Site: site, Generation: a.Record.Generation, At: l.T})
 			}
 		}
 	}
