@@ -33,6 +33,8 @@ type Stage struct {
 	Rand *rand.Rand
 	// Target is the site that the fault is aimed at, Leader the one that leads as it begins.
 	Target, Leader string
+	// Role is that of the target.
+	Role string
 	// Note adds an entry to the run's timeline.
 	Note func(format string, args ...any)
 
@@ -113,6 +115,9 @@ func (s *Stage) ExpectNoWrites(ctx context.Context, what string, d time.Duration
 // atLeastClaimTime returns d, or the time that any agent needs to claim if that is longer:
 // claim-after and the former leader's head start, with a margin.
 func atLeastClaimTime(d, claimAfter time.Duration) time.Duration { return max(d, claimAfter*3/2) }
+
+// claimTimeout ends the wait for a claim that does not come, long before the scenario's timeout.
+func (s *Stage) claimTimeout() time.Duration { return 30*time.Second + 3*s.ClaimAfter() }
 
 func (s *Stage) expectNoWrites(ctx context.Context, what string, d time.Duration) error {
 	since := s.Rec.Now()
