@@ -1,11 +1,13 @@
 package agent
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"go.etcd.io/bbolt"
 	"go.uber.org/zap"
 
 	etcdprocess "twok/internal/etcd/process"
@@ -79,6 +81,19 @@ func TestHeldSectionSeesRoom(t *testing.T) {
 // An append that failed uses up the log. The next one, in the same critical section, is made when its cause is gone.
 func TestAppendAgainInHeldSection(t *testing.T) {
 	a := sectionAgent(t)
+	// A forced append applies the log to a copy of the database, so there has to be one.
+	empty := filepath.Join(t.TempDir(), "db")
+	db, err := bbolt.Open(empty, 0o600, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pages, err := os.ReadFile(empty)
+	if err == nil {
+		err = os.WriteFile(member.DBPath(a.cfg().DataDir), pages, 0o600)
+	}
+	if err := errors.Join(err, db.Close()); err != nil {
+		t.Fatal(err)
+	}
 	d := reads(t, a)
 	mine := filepath.Join(a.cfg().walDir()+".append-500000000", "mine")
 	if err := os.MkdirAll(filepath.Dir(mine), 0o700); err != nil {

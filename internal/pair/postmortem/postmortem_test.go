@@ -34,7 +34,7 @@ func noted(p *Recorder) {
 	p.OnDataRead(d)
 	log := walsurgery.Summary{Metadata: walsurgery.Metadata{MemberID: 0xa, ClusterID: 7}, HardState: walsurgery.HardState{Term: 2, Vote: 0xa, Commit: 8},
 		Last: walsurgery.Position{Index: 9, Term: 2}, TornAt: "somewhere"}
-	p.OnAppend(log, walsurgery.Plan{Owner: log.Metadata, Term: 3, Remove: []uint64{0xb}, Join: []string{"http://a:2380"}, JoinAfter: 1}, log, "/data/member/wal.before-a", failover.NoFallback, nil)
+	p.OnAppend(log, walsurgery.Plan{Owner: log.Metadata, Term: 3, Remove: []uint64{0xb}, Join: []string{"http://a:2380"}, JoinAfter: 1, Snapshot: true}, log, "/data/member/wal.before-a", failover.NoFallback, nil)
 	p.OnAppend(log, walsurgery.Plan{Owner: log.Metadata, Term: 3}, log, "", failover.FallbackSilent, errors.New("the disk"))
 	p.OnDataRead(failover.Data{Problem: failover.WALUnreadable})
 	p.OnRejoin(nil, failover.Action{ID: 0xc, Cluster: 7}, false, failover.WALUnreadable, "kept")
