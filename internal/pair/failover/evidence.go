@@ -29,8 +29,9 @@ func Survey(d Data, m Membership) Data {
 	d.Confs = foldSite(d.Member, m.Site, m.Applied, m.Removed, tail)
 	d.Past = foldPast(m.Applied, m.Removed, applied)
 	d.VoteMayNotCount = voteMayNotCount(d.Member, applied)
-	d.NeedsNobody = d.Confs.Alone && !d.Confs.Unknown &&
-		lastChangeOfVoters(m.Applied, m.Changes[n:]) <= d.Commit
+	// Raft goes by the saved commit, which a crash can leave behind the database.
+	committed := lastChangeOfVoters(m.Applied, m.Changes) <= d.Commit
+	d.NeedsNobody = d.Confs.Alone && !d.Confs.Unknown && committed
 	if d.TokenIndex == 0 {
 		d.Token.EntryTerm = 0 // the entry has left the log
 	}

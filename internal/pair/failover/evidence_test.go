@@ -126,4 +126,8 @@ func TestNeedsNobody(t *testing.T) {
 		}
 		same(t, name, Survey(Data{Member: idA, Commit: c.committed}, m).NeedsNobody, c.want)
 	}
+	applied := Membership{Site: []string{"a"}, Applied: pairOf(idA, idB)[:1],
+		Changes: []PlacedChange{{removeB, 1, 2}}}
+	same(t, "only the database has the removal as committed",
+		Survey(Data{Member: idA, Applied: 1}, applied).NeedsNobody, false)
 }

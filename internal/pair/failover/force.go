@@ -107,7 +107,9 @@ func ForcedClaim(rec arbiter.Record, d Data, fresh uint64, st Stamp) arbiter.Rec
 	next := claim(rec, me, rec.Generation+1, rec.Reason, st)
 	next.Forced = true
 	next.ClaimEnd = d.Last
-	next.Fork = arbiter.Position{Index: d.Last.Index + 1, Term: max(d.Term+1, next.Generation<<32)}
+	// The log may have the term of a forced claim under an earlier record, which is higher.
+	term := max(next.Generation, d.Term>>32+1) << 32
+	next.Fork = arbiter.Position{Index: d.Last.Index + 1, Term: term}
 	return arbiter.Fit(withHistory(rec, next))
 }
 

@@ -220,7 +220,7 @@ func TestForcedClaim(t *testing.T) {
 		t.Errorf("\n got %+v\nwant %+v", got, want)
 	}
 	d.Term = 7 << 32
-	if got := ForcedClaim(r, d, 0xf1, Stamp{}); got.Fork.Term != 7<<32+1 {
+	if got := ForcedClaim(r, d, 0xf1, Stamp{}); got.Fork.Term != 8<<32 {
 		t.Errorf("above its own term: %x", got.Fork.Term)
 	}
 	d.Confs = foldSite(idA, []string{url(idA)}, pairOf(idB), []uint64{0x99}, []ConfChange{{Kind: ChangeAdd, ID: idA, PeerURLs: []string{url(idA)}}})

@@ -171,7 +171,7 @@ var reasonText = [numReasons]text{
 		"restored, or a copy of its disk runs elsewhere and has to be stopped; let the other member " +
 		"lead, or force a claim"},
 	DiskFull: {"disk-full", "free space on the data volume: the size of the WAL and 128 MB are " +
-		"needed"},
+		"needed, and for a forced claim the size of the database and 64 MB more"},
 	ClaimEnd: {"claim-end", "the log ends before what this member held when it claimed: only an " +
 		"operator's forced claim helps"},
 	WholeUnknown: {"whole-unknown", "the record says that the pair was whole at this generation, " +
