@@ -106,7 +106,8 @@ func nextIsUnsafe(pid int, c command, unit Service) bool {
 		values[name] = strings.Trim(value, blanksAndQuotes)
 		env = append(env, name+"="+values[name])
 	}
-	expanded := strings.Fields(os.Expand(unit.Command, func(name string) string { return values[name] }))
+	valueOf := func(name string) string { return values[name] }
+	expanded := strings.Fields(os.Expand(unit.Command, valueOf))
 	if len(expanded) > 0 && unit.Program == c.program { // else the unit starts a wrapper
 		c.args = expanded[1:]
 	}

@@ -44,9 +44,9 @@ func (o *Obs) raftIsWrong() bool {
 	return o.Unsafe || o.Raft == RaftDiffers || o.Raft == RaftBeyondRepair
 }
 
-// raftIsProven says whether this etcd is right, and makes up for every earlier one. An etcd opens its
-// client port when an entry of its own is committed. With the right voters that needed the other
-// member, which so has all that an earlier etcd here may have committed alone.
+// raftIsProven says whether this etcd is right, and makes up for every earlier one. An etcd opens
+// its client port when an entry of its own is committed. With the right voters that needed the
+// other member, which so has all that an earlier etcd here may have committed alone.
 func (o *Obs) raftIsProven() bool {
 	return !o.Unsafe && o.Raft == RaftAgrees && o.Etcd == EtcdHasLeader
 }
@@ -93,8 +93,8 @@ func (m *machine) dueRaftNote() (note arbiter.RaftNote, due bool) {
 	return note, note.Etcd != 0 && note != old && (o.raftIsProven() || renews)
 }
 
-// noteRaft brings this member's note up to date, and says whether the other member may still rely on
-// another one. A survivor and a loser have no other voter that could.
+// noteRaft brings this member's note up to date, and says whether the other member may still rely
+// on another one. A survivor and a loser have no other voter that could.
 func (m *machine) noteRaft() (outdated bool) {
 	s := &m.s
 	note, due := m.dueRaftNote()
@@ -105,7 +105,7 @@ func (m *machine) noteRaft() (outdated bool) {
 	if why == None {
 		m.swap(ForRaftNote, withRaftNote(s.Rec, note, s.Obs.PeerID, m.e.Stamp))
 	}
-	return why == None || why == RecordUnread && s.RecStatus != Absent
+	return why == None || s.RecStatus != Readable && s.RecStatus != Absent
 }
 
 // keepRaftRight has the note written, the files repaired, and an etcd with other voters restarted.
