@@ -6,9 +6,10 @@ import (
 	"net/http"
 )
 
-// ErrIntercepted is in the chain of a swap that was answered with a web page, as a firewall or a
-// login portal answers. The class is ErrUnknown, because the request may have been passed on.
-var ErrIntercepted = errors.New("a web page came in place of the store's answer")
+// ErrIntercepted is in the chain of a swap that got an answer which no store gives. One is a web
+// page, as of a firewall or a login portal; its class is ErrUnknown, because the request may have
+// been passed on. The other is 304, which nginx makes of such a page if the swap is a create.
+var ErrIntercepted = errors.New("a firewall or proxy has answered in the store's place")
 
 // IsWebPage says whether the answer to a PUT is a page for people: status 200, HTML, and no ETag. A
 // 201 is none, because WebDAV servers describe in HTML what they have created.

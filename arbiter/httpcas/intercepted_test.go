@@ -19,6 +19,7 @@ func TestWebPageIsNoSuccess(t *testing.T) {
 		body, want string
 	}{
 		{"a block page", http.StatusOK, html, page, "unknown"},
+		{"nginx has seen If-None-Match", http.StatusNotModified, nil, "", "misconfigured"},
 		{"WebDAV describes what it has created", http.StatusCreated, html, page, "applied"},
 		{"a script's default type", http.StatusOK, html, "OK", "applied"},
 		{"no body", http.StatusOK, html, "", "applied"},

@@ -231,6 +231,9 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 		return fail(arbiter.ErrMisconfigured, "%w, and there is no value: the directory %s is missing "+
 			"on the server; create it there, or use a name without a directory", a.refusal(), r.directory())
 	}
+	if a.status == http.StatusNotModified {
+		return fail(arbiter.ErrMisconfigured, "%w: PUT answered 304", arbiter.ErrIntercepted)
+	}
 	if class := putClass(a.status, prev.Exists(), a.header.Get(HeaderApplied) == "no"); class != nil {
 		return fail(class, "%w", a.refusal())
 	}

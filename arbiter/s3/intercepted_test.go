@@ -9,14 +9,20 @@ import (
 )
 
 func TestWebPageIsNoSuccess(t *testing.T) {
-	for want, header := range map[string]http.Header{
-		"unknown": {"Content-Type": {"text/html"}},
-		"applied": {"Content-Type": {"text/html"}, "Etag": {`"t"`}},
+	html := http.Header{"Content-Type": {"text/html"}}
+	for _, c := range []struct {
+		status int
+		header http.Header
+		want   string
+	}{
+		{http.StatusOK, html, "unknown"},
+		{http.StatusNotModified, html, "misconfigured"},
+		{http.StatusOK, http.Header{"Content-Type": {"text/html"}, "Etag": {`"t"`}}, "applied"},
 	} {
-		r, _ := answering(t, http.StatusOK, header, "<html>This request was blocked.</html>")
+		r, _ := answering(t, c.status, c.header, "<html>This request was blocked.</html>")
 		err := r.CompareAndSwap(t.Context(), arbiter.At(`"old"`), []byte("{}"))
-		if className(err) != want || errors.Is(err, arbiter.ErrIntercepted) != (err != nil) {
-			t.Errorf("%v: %v, want %s", header, err, want)
+		if className(err) != c.want || errors.Is(err, arbiter.ErrIntercepted) != (err != nil) {
+			t.Errorf("%d %v: %v, want %s", c.status, c.header, err, c.want)
 		}
 	}
 }

@@ -256,10 +256,14 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 	}
 	ctx, c := withCall(ctx, r.sender)
 	_, err := r.client.PutObject(ctx, in)
-	if v := classify(c.outcome(true, prev.Exists(), err)); v.class != nil {
+	o := c.outcome(true, prev.Exists(), err)
+	if o.status == http.StatusNotModified {
+		return fail(arbiter.ErrMisconfigured, "%w: PUT answered 304", arbiter.ErrIntercepted)
+	}
+	if v := classify(o); v.class != nil {
 		return fail(v.class, "%w", r.refusal(ctx, c, v, err))
 	}
-	if arbiter.IsWebPage(http.StatusOK, c.header()) {
+	if arbiter.IsWebPage(o.status, c.header()) {
 		return fail(arbiter.ErrUnknown, "%w: PUT answered 200 with HTML and no ETag",
 			arbiter.ErrIntercepted)
 	}

@@ -71,7 +71,7 @@ func Run(ctx context.Context, cfg Config) (rep Report, err error) {
 	}
 	rep.Problem, err = p.runForms(ctx)
 	if errors.Is(err, arbiter.ErrIntercepted) {
-		rep.Problem = problem(DropsWrites, "a write did not get the store's answer: %v", err)
+		rep.Problem = problem(DropsWrites, "a write was intercepted: %v", err)
 		return rep, nil
 	}
 	if err != nil {
