@@ -77,7 +77,8 @@ func TestCheckClaims(t *testing.T) {
 	without := []string{"blip", "cut-large", "loss", "flap", "cut-unclaimed", "etcd-kill", "etcd-term", "etcd-hiccup", "both-down", "chaos", "disk-full", "F3", "F4", "F33",
 		"step-wake-restart-before", "step-wake-restart-after"}
 	for _, f := range All() {
-		if free := slices.Contains(without, f.Name) || f.Misleads || f.Needs.Takeover == Live; free != (f.Claims == 0) {
+		free := slices.Contains(without, f.Name) || f.Misleads || f.Needs.Takeover == Live
+		if free != (f.Claims == 0) {
 			t.Errorf("%s takes %d claims", f.Name, f.Claims)
 		}
 		if f.Random != (f.Name == "chaos") {

@@ -148,6 +148,11 @@ func (x *behindFront) holdCut(ctx context.Context) error {
 	if x.Role == Pair {
 		return x.ExpectNoWrites(ctx, "both are behind the front", x.Between(time.Second, 3*time.Second))
 	}
+	// An agent that has disarmed earlier names the cause before the cuts have dropped anything.
+	dropped := func(context.Context) error { return x.CheckCutsDropped() }
+	if err := lab.Retry(ctx, "the cuts drop a packet", dropped); err != nil {
+		return err
+	}
 	if err := x.HealArbiter(x.Other()); err != nil {
 		return err
 	}

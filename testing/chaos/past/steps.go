@@ -136,7 +136,7 @@ func (l *Life) remove(ctx context.Context, s Step) error {
 }
 
 func (l *Life) moveLeader(ctx context.Context, site string) error {
-	return l.atLeader(ctx, "move the leadership", func(ctx context.Context, cl *clientv3.Client) error {
+	return l.atLeader(ctx, "move it", func(ctx context.Context, cl *clientv3.Client) error {
 		_, err := cl.MoveLeader(ctx, l.sites[site].id)
 		return err
 	})

@@ -282,7 +282,8 @@ func (r *Run) Text(w io.Writer) error {
 	}
 	fmt.Fprintf(&b, "traces: %d accepted, %d refused\n", r.Traces[Accepted], r.Traces[Refused])
 	if r.Broken > 0 {
-		fmt.Fprintf(&b, "%d ended as a broken assumption, by a fault that breaks one or by etcd itself: neither green nor red\n", r.Broken)
+		fmt.Fprintf(&b, "%d ended as a broken assumption, by a fault that breaks one "+
+			"or by etcd itself: neither green nor red\n", r.Broken)
 	}
 	b.WriteString("\n planned   run not run   red\n")
 	for _, c := range r.Cells {

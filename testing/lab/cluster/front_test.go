@@ -57,7 +57,8 @@ func TestFront(t *testing.T) {
 		answer := write(claim)
 		shown := showsClaim()
 		front.SwitchOff()
-		if stored := showsClaim(); !errors.Is(answer, c.answer) || shown != c.shown || stored != c.stored {
+		stored := showsClaim()
+		if !errors.Is(answer, c.answer) || shown != c.shown || stored != c.stored {
 			t.Errorf("%s of %s: %v, shown %t, stored %t", c.filter, c.site, answer, shown, stored)
 		}
 		want := 1
