@@ -22,6 +22,7 @@
 //  1. A plan follows from its random numbers and the final release line alone.
 //  2. A plan has only what the manuals of etcd and twok allow: one change at a time, at most one
 //     learner, and upgrades by one minor version, member by member, with no other step in between.
+//     Before 3.7, each member has a snapshot that covers the entries of 3.5.
 //  3. Agents are installed only beside the two voters a and b. From then on these two stay.
 //  4. No link is cut, and no two members are down at once.
 package past

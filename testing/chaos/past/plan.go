@@ -35,7 +35,8 @@ type Step struct {
 	Minor string
 	// Kill ends etcd by SIGKILL instead of SIGTERM, in a Restart or an Upgrade.
 	Kill bool
-	// SnapshotCount is the member's --snapshot-count from this Restart on. Zero keeps it.
+	// SnapshotCount is the member's --snapshot-count from this Restart or Upgrade on. Zero
+	// keeps it.
 	SnapshotCount int
 	// Keys is how many keys a Write puts, and Size the length of each value.
 	Keys, Size int

@@ -129,7 +129,7 @@ func (d *draft) shrink() {
 func (d *draft) restart(site string) {
 	s := Step{Kind: Restart, Site: site, Kill: d.oneIn(3)}
 	if d.tunes {
-		s.SnapshotCount = pick(d.rng, []int{0, 5, 40, 10_000})
+		s.SnapshotCount = pick(d.rng, []int{0, 5, 40, usualSnapshotCount})
 	}
 	d.add(s)
 }
@@ -162,10 +162,28 @@ func (d *draft) toggleAgents() {
 // upgrade is a rolling one. Operators often restart members soon after, to change their flags.
 func (d *draft) upgrade(minor string) {
 	d.promote()
+	count := 0
+	if d.Minor == "3.5" && minor == "3.7" {
+		d.snapshotAll()
+		count = usualSnapshotCount
+	}
 	for _, i := range d.rng.Perm(len(d.voters)) {
-		d.add(Step{Kind: Upgrade, Site: d.voters[i], Minor: minor})
+		d.add(Step{Kind: Upgrade, Site: d.voters[i], Minor: minor, SnapshotCount: count})
 	}
 	d.restartSome()
+}
+
+// usualSnapshotCount is the default of 3.6 and 3.7.
+const usualSnapshotCount = 10_000
+
+// snapshotAll makes each member take a snapshot, as weeks of writes do between two upgrades. etcd
+// 3.7 panics if it has to replay the requests of the v2 API that 3.5 writes for itself.
+func (d *draft) snapshotAll() {
+	const count = 40
+	for _, site := range d.voters {
+		d.add(Step{Kind: Restart, Site: site, SnapshotCount: count})
+	}
+	d.add(Step{Kind: Write, Keys: count + 10, Size: 20})
 }
 
 func (d *draft) becomePair() {
