@@ -388,6 +388,9 @@ func encode(w *World) []byte {
 		}
 		if c.S.Phase != failover.Joining && c.S.Phase != failover.Preparing {
 			c.S.List = failover.List{}
+			if s.S.List.Self == failover.ListedVoter { // a voter without a leader asks for that (P34)
+				c.S.List.Self = failover.ListedVoter
+			}
 		}
 		x.walk(sitePlan, unsafe.Pointer(&c))
 	}

@@ -35,12 +35,12 @@ var seeds = []struct{ name, from, moves string }{
 	{"live", "whole", "live a; live b; cut; step-down a; run a"},
 	// a has read its data beside the running etcd, and has not claimed yet.
 	{"live-decided", "live", "tick a; do a arbiter ok; do a site ok"},
-	// a has won, and has not sent anything.
-	{"live-won", "live-decided", "do a arbiter ok"},
+	// a has won and read its claim back, and has not sent anything.
+	{"live-won", "live-decided", "do a arbiter ok; do a arbiter ok"},
 	// a's etcd has voted, and has the removal.
 	{"live-removal", "live-won", "do a site ok; do a site ok"},
 	// b has won, and a still takes itself for the leader.
-	{"live-follower", "whole", "live a; live b; cut; run b; tick b; do b arbiter ok; do b site ok; do b arbiter ok"},
+	{"live-follower", "whole", "live a; live b; cut; run b; tick b; do b arbiter ok; do b site ok; do b arbiter ok; do b arbiter ok"},
 }
 
 // seedNames lists the starts.
