@@ -12,6 +12,8 @@ import (
 // action as internal/pair/agent does.
 type agent struct {
 	liveShell
+	raftShell
+	front
 
 	reload int // the kind of the reload that waits
 
@@ -29,10 +31,16 @@ type agent struct {
 	phase      int
 	carry      uint32
 
+	ticks         uint32 // that its cores have been given
+	transferredAt uint32 // in those ticks, by weight
+	sawUnsafe     bool   // etcd's command had --force-new-cluster at the last tick
+	endedUnsafe   bool   // it has ended etcd, although it knew of --force-new-cluster
+
 	// Kept beside the data.
-	own       failover.Own
-	seen      map[string]uint64
-	knowsURLs bool // the own peer URLs
+	own         failover.Own
+	seen        map[string]uint64
+	knowsURLs   bool   // the own peer URLs
+	peerVersion uint32 // of the other etcd; zero: it was never seen
 
 	obs     failover.Obs
 	swapBad int // how the next swap ends: see swapFault
@@ -72,6 +80,7 @@ func params(cfg config) failover.Params {
 	p := failover.Params{
 		ClaimAfter: 2*e + 2, HeadStart: 3, ElectionTimeout: e, RestartAfter: 4, RestartStagger: 12, RecordIdle: 10, RecordAlone: 2, RecordBusy: 2,
 		ListInterval: 2, ConfirmInterval: 20, GiveBackAfter: 12, MinRun: 12, MaxRun: 60, HoldMax: 12, HoldWindow: 100, FlapThreshold: 3, RetryFor: 4,
+		ReturnAfter: 15,
 	}
 	if cfg.renew {
 		p.TokenRenewAfter, p.TokenMinEntries = 20, 2
@@ -146,7 +155,14 @@ func (a *agent) tick() {
 	o.Restarted = a.leaving.until == 0
 	o.PlannedStop = a.leaving.until != 0
 	o.StartState = a.s.launch()
-	o.Raft = failover.RaftAgrees
+	o.HandedOver = a.leaving.removed && !a.leaving.halted
+	o.Running = a.s.n != nil
+	o.PeerVersion = a.peerVersion
+	o.Raft = a.raftCheck()
+	o.Unsafe = a.showsUnsafe()
+	a.sawUnsafe = a.s.isUnsafe()
+	a.exchangeReports(&o)
+	a.ticks += min(n, 5)
 	if a.barredTo > w.now {
 		o.BarringCheck = "a check"
 	}
@@ -233,10 +249,13 @@ func (a *agent) observe() {
 		_ = m
 		a.observeOther()
 	}
-	o.Version, o.Blank, o.JoinsExisting = 3<<16|6, s.disk.id == 0, s.joins
+	o.Version, o.Blank, o.JoinsExisting = w.cfg.version(), s.disk.id == 0, s.joins
 	o.PeerReachable = w.reach(s.i, other.i) && (other.running() || other.foreignTo > w.now)
 	o.Stalled = !o.PeerReachable && w.third == 0
 	o.Contact = o.Contact || o.PeerReachable
+	if o.PeerReachable {
+		a.peerVersion = w.cfg.version()
+	}
 	n := s.n
 	if n == nil || s.pausedTo > w.now {
 		o.SetSilent(failover.EtcdUnreachable)
@@ -407,8 +426,9 @@ func (a *agent) weaken(out *failover.Data, changes []failover.ConfChange) {
 func (a *agent) begin(acts []failover.Action) {
 	w := a.s.w
 	for i := range acts {
-		a.checkAction(acts[i].Kind)
+		a.checkAction(&acts[i])
 		j := w.job()
+		j.unsafe = a.sawUnsafe
 		j.act, j.due, j.inc = acts[i], w.now+w.r.IntN(2), a.inc()
 		a.jobs = append(a.jobs, j)
 	}

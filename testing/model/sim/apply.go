@@ -14,7 +14,7 @@ import (
 // raft routine has written the WAL, a snapshot and the messages that wait for one.
 func (n *node) apply() {
 	w, s := n.s.w, n.s
-	for len(n.queue) > 0 {
+	for len(n.queue) > 0 && n.busyTo <= w.now {
 		ap := n.queue[0]
 		if s.slowApply > w.now && ap.snap != nil {
 			return
@@ -40,7 +40,11 @@ func (n *node) apply() {
 				if e.GetIndex() != n.applied+1 {
 					panic("unexpected committed entry index")
 				}
+				if e.GetIndex() == n.snapBefore {
+					n.takeSnapshot()
+				}
 				n.applyEntry(ap, e)
+				n.checkForesight()
 				if w.r.IntN(6) == 0 && s.noCommit <= w.now {
 					s.disk.db = n.state
 				}
@@ -74,6 +78,7 @@ func (n *node) applySnapshot(ap *toApply) {
 	n.v2, n.v2gone = n.state.members, n.state.removed
 	n.applied, n.appliedT, n.snapAt = md.GetIndex(), md.GetTerm(), md.GetIndex()
 	n.cs = md.GetConfState()
+	n.foreseen = foresight{}
 	n.noteHash()
 	n.s.w.checkSnapshot(n)
 }
@@ -199,17 +204,27 @@ func (n *node) applyConf(ap *toApply, e *raftpb.Entry, v3 bool) {
 
 // snapshot is snapshotIfNeededAndCompactRaftLog.
 func (n *node) snapshot() {
-	w, d := n.s.w, n.s.disk
-	if n.applied-n.snapAt <= w.cfg.snapCount {
-		return
+	if n.applied-n.snapAt > n.s.w.cfg.snapCount {
+		n.takeSnapshot()
 	}
+}
+
+// takeSnapshot writes a file with Raft's configuration and the database's member list. During a
+// replay that list is ahead, as in 3.6. Beside a third member, where twok repairs nothing, it is
+// the list of the index, as in 3.5.
+func (n *node) takeSnapshot() {
+	w, d := n.s.w, n.s.disk
 	d.db = n.state // KV().Commit()
 	if _, err := n.ms.CreateSnapshot(n.applied, n.cs, nil); err != nil {
 		return
 	}
 	n.snapAt = n.applied
-	// Membership at the index, as ConfState holds it.
-	d.write(record{kind: recSnap, snap: snapRec{index: n.applied, term: n.appliedT, db: db{members: n.state.members, removed: n.state.removed}}})
+	list := db{members: n.state.members, removed: n.state.removed}
+	if w.third != 0 && !w.cfg.v37 {
+		list = db{members: n.v2, removed: n.v2gone}
+	}
+	d.write(record{kind: recSnap, snap: snapRec{index: n.applied, term: n.appliedT, db: list,
+		cs: proto.CloneOf(n.cs), written: w.stamp()}})
 	if w.off.A0 { // else the snapshot would not be valid
 		d.write(record{kind: recState, hs: hardState{d.saved.term, d.saved.vote, max(n.applied, d.hs.commit)}})
 	}

@@ -15,10 +15,23 @@ func (o Off) unseen() failover.EtcdState {
 	return failover.EtcdUnobservable
 }
 
+func (a *agent) isArmed() bool {
+	armed, _ := a.st.Armed()
+	return armed
+}
+
 // checkAction checks an action that the core has just asked for: an agent that is blind or barred
 // stops etcd for no claim, and one that is barred begins no rejoin (P22).
-func (a *agent) checkAction(kind failover.ActionKind) {
-	st := &a.st
+func (a *agent) checkAction(act *failover.Action) {
+	st, kind := &a.st, act.Kind
+	a.checkPurpose(act)
+	a.checkLeftToWork(act)
+	if act.For == failover.ToPrefer {
+		a.checkTransfer(act)
+	}
+	if act.For == failover.ToRestartRaft {
+		a.checkNoteCameFirst()
+	}
 	claim := kind == failover.Stop && st.Phase == failover.Stopping && st.Section != failover.OrderedClaim && st.Section != failover.GiveBack
 	stops := claim || kind == failover.Restart
 	switch {
@@ -26,7 +39,9 @@ func (a *agent) checkAction(kind failover.ActionKind) {
 		// A live claim that was won goes on with a restart, also if etcd hangs (P30).
 	case claim && st.Obs.PlannedStop:
 		a.s.w.violation("%s begins a claim although it is about to stop (P24)", a.s.name)
-	case stops && st.Obs.Etcd != failover.EtcdNoLeader:
+	case act.For == failover.ToRestartRaft && st.Obs.Raft != failover.RaftDiffers:
+		a.s.w.violation("%s restarts an etcd whose voters were not found to differ", a.s.name)
+	case stops && act.For != failover.ToRestartRaft && st.Obs.Etcd != failover.EtcdNoLeader:
 		a.s.w.violation("%s stops an etcd that was not seen without a leader", a.s.name)
 	case (stops || kind == failover.AddLearner) && st.Obs.BarringCheck != "":
 		a.s.w.violation("%s asks for %s although a check bars it", a.s.name, kind)

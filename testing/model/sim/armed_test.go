@@ -18,8 +18,8 @@ func TestArmed(t *testing.T) {
 func TestBlind(t *testing.T) {
 	for seed := uint64(4); seed <= 40; seed += 4 {
 		sc := schedule{seed: seed, start: whole, steps: 200,
-			events: []event{{40, "blind", []int{0, 150}}, {40, "blind", []int{1, 150}}}}
-		seeing := run(schedule{seed: seed, start: whole, steps: 40}, Off{}, nil, nil) // a slow start may claim
+			events: []event{{80, "blind", []int{0, 110}}, {80, "blind", []int{1, 110}}}}
+		seeing := run(schedule{seed: seed, start: whole, steps: 80}, Off{}, nil, nil) // a slow start may claim
 		if r := run(sc, Off{}, nil, nil); r.generation != seeing.generation || r.end != "whole" || len(r.violations) > 0 {
 			t.Errorf("%s: %+v", sc, r)
 		}

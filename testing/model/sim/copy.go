@@ -30,12 +30,11 @@ func (w *world) claimByCopies() {
 		w.nonce++
 		next := failover.Claim(g.rec, c.data, "no leader", failover.Stamp{Nonce: "n" + strconv.FormatUint(w.nonce, 10), Now: int64(w.now+1) * 100})
 		next.Confirmed = next.Fork
-		b, err := arbiter.Encode(next)
-		if err != nil {
+		if _, err := arbiter.Encode(next); err != nil {
 			w.violation("the copy's claim cannot be encoded: %v", err)
 			return true
 		}
-		g.swap(g.version(), b)
+		g.swap(g.version(), next)
 		if whole {
 			w.copied++
 		}

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -89,8 +90,10 @@ type hardState struct{ term, vote, commit uint64 }
 
 type snapRec struct {
 	index, term uint64
-	db          db // membership at index; of a received snapshot the whole snap.db file
+	db          db // the member list in the file; of a received snapshot the whole snap.db file
 	received    bool
+	cs          *raftpb.ConfState // Raft's configuration in the file; replaced, never changed
+	written     time.Time
 }
 
 // recKind is the kind of a WAL record.
@@ -117,6 +120,7 @@ type disk struct {
 	hs     hardState
 	ents   []*raftpb.Entry // continuous
 	snaps  []snapRec       // ascending
+	purged uint64          // the index of the newest snapshot whose file is gone
 	pend   []record
 	db     db
 	before hardState // the one before the last append
@@ -135,6 +139,7 @@ func (d *disk) sync(n int) {
 		case recSnap:
 			d.snaps = append(d.snaps, r.snap)
 			if len(d.snaps) > 4 {
+				d.purged = d.snaps[0].index
 				d.snaps = slices.Delete(d.snaps, 0, 1)
 			}
 		case recEntry:

@@ -1,7 +1,7 @@
 // Package sim runs two agents on the real raft library, deterministically.
 //
 // What is real: go.etcd.io/raft/v3 (RawNode and MemoryStorage, configured as
-// etcd's raftConfig does), internal/pair/failover (Step, Eligible, KeepLog, FoldConfs), the record's codec,
+// etcd's raftConfig does), internal/pair/failover (Step, Eligible, KeepLog, FoldConfs), internal/pair/raftconf, the record's codec,
 // and a linearizability checker. What is modelled: the etcd server around raft, after its source
 // (etcdserver/raft.go, server.go, bootstrap.go), the shell around the core, after internal/pair/agent, the
 // network, disks, clocks, processes and the arbiter.
@@ -13,11 +13,21 @@
 //     configuration changes in it were applied; Advance. Raft steps messages meanwhile. A crash can come between any two.
 //   - The WAL is a sequence of records; a crash keeps a prefix of those not yet synced.
 //   - Apply runs beside it and can lag. The database is committed in batches; consistent_index, members and
-//     token travel in one. Restarts replay from the WAL's newest valid snapshot, as 3.7 does or as 3.5 and 3.6 do.
+//     token travel in one. Restarts replay from the WAL's newest valid snapshot, as 3.7 does or as 3.6 does.
+//   - Both etcds of a run are 3.6, or both are 3.7. A snapshot that 3.6 takes in its replay has Raft's configuration of its
+//     index and the database's member list, and the next start loads both (voters.go). That start waits for the agent's repair.
+//     If the agent is away and has vouched for its Raft, the start waits too: that is the assumption of P34.
+//   - A start may take long to apply the log (slowstart.go). The command may have --force-new-cluster (unsafe.go).
 //   - Log compaction, merged snapshots with the database in them, learners, publication before the client port opens, the end of a
 //     process that learns that it was removed.
 //   - A message may be lost, late, reordered, or come twice, but for proposals, which no transport of etcd repeats.
 //   - The messages of a live append are the agent's own (live.go). They may be late, and arrive again at any time, also at a later etcd.
+//
+// # The model of the agent's surroundings
+//
+//   - A front before the store, at one site or at both, swallows swaps with success, or serves a record that is up to three versions old (front.go).
+//   - An agent may be of a release that writes no note and repairs nothing (notes.go).
+//   - Weights come from reports that outlast their agents (weight.go).
 //
 // # What is checked
 //
@@ -37,11 +47,18 @@
 //     site is lost, and the other member returns (armed.go).
 //  8. A member in a crash loop is lost. Another cluster at a member's address keeps nobody from taking over once it has
 //     ended. After a change of address the member list has the new URLs. No rejoin begins beside a stopped etcd (routine.go).
+//  9. What raftconf finds is true of the real Raft's configuration, after each replay and at each tick. A note is
+//     withdrawn before the restart, unless neither the store nor the other member is reached.
+//  10. The agent restarts no etcd that it knows to have --force-new-cluster, stops no survivor that is applying its log, halts only
+//     a removed etcd, and transfers only to the higher weight, return-after apart. Each action that touches etcd names its operation (touch.go).
+//  11. Behind a front, etcd is stopped once in min-run at most, and a claim is sent twice at most (stories_test.go).
 //
 // # What is left out
 //
 // What a copy of a disk writes after its claim; rolled-back stores (the explorer has them); a third
-// member beside forced claims (-sim.third); mixed versions, alarms and defrags; etcd's refusal of
+// member beside forced claims (-sim.third); mixed versions, upgrades and 3.5; stale snapshots beside a third member; a repair that
+// fails, or races a start; Evict; a front that shows each site its own writes; what --force-new-cluster drops
+// from a log; alarms and defrags; etcd's refusal of
 // work when its apply is far behind, and the stalled publication after it; torn sectors within a
 // record. Users wait with a membership change until the leader has applied what it committed: a
 // lone leader with a lagging apply would take two on top of each other, which is plain etcd's own

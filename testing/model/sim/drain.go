@@ -31,12 +31,12 @@ func (w *world) maintain(edit func(arbiter.Record, failover.Stamp) arbiter.Recor
 		return
 	}
 	w.nonce++
-	b, err := arbiter.Encode(edit(g.rec, failover.Stamp{Nonce: "n" + strconv.FormatUint(w.nonce, 10), Now: int64(w.now+1) * 100}))
-	if err != nil {
+	next := edit(g.rec, failover.Stamp{Nonce: "n" + strconv.FormatUint(w.nonce, 10), Now: int64(w.now+1) * 100})
+	if _, err := arbiter.Encode(next); err != nil {
 		w.violation("the command's record cannot be encoded: %v", err)
 		return
 	}
-	g.swap(g.version(), b)
+	g.swap(g.version(), next)
 	w.logf("record: drain %v, %x leaves, pause %v", g.rec.Drain, g.rec.Leaving, g.rec.Pause)
 }
 

@@ -15,7 +15,7 @@ type forcedClaim struct {
 	from  uint64           // the generation that it was made from
 	joins bool             // under a new member ID
 	prev  arbiter.Version  // Off.OrderSwap: the swap that comes after the append
-	next  []byte
+	next  *arbiter.Record
 }
 
 type shown struct {
@@ -32,12 +32,11 @@ func (w *world) order(i int) {
 	w.nonce++
 	st := failover.Stamp{Nonce: "n" + strconv.FormatUint(w.nonce, 10), Now: int64(w.now+1) * 100}
 	rec := failover.Force(g.rec, arbiter.Member{ID: s.disk.id, Name: s.name}, "operator", "forced", st)
-	b, err := arbiter.Encode(rec)
-	if err != nil {
+	if _, err := arbiter.Encode(rec); err != nil {
 		w.violation("the order cannot be encoded: %v", err)
 		return
 	}
-	g.swap(g.version(), b)
+	g.swap(g.version(), rec)
 	w.logRecord(g.rec)
 }
 

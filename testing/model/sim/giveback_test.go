@@ -15,9 +15,11 @@ func TestGivenBack(t *testing.T) {
 		site := int(seed % 2)
 		sc := schedule{seed: seed, start: whole, steps: 240, events: []event{{40, "cut", nil}, {40 + int(seed%40), "dud", []int{site}}}}
 		r := run(sc, Off{}, nil, nil)
-		calm += min(r.undone, 1)
-		if r.undone > 0 && r.leads {
-			leads++
+		if r.undone > 0 && r.armed { // a slow pair is not whole yet at the cut
+			calm++
+			if r.leads {
+				leads++
+			}
 		}
 		if r.end != "whole" || len(r.violations) > 0 {
 			t.Errorf("%s: without other trouble the end is %s %v", sc, r.end, r.violations)

@@ -15,6 +15,9 @@ const handOverTimeout = 30
 type leaving struct {
 	until int // the agent stops then, handed over or not; zero: it is not stopping
 	down  int // ticks until the site starts again
+
+	removed bool // the other member's list has lacked this one
+	halted  bool // the core has had that etcd ended
 }
 
 // handOver tells the agent to stop, and to stay down for so many ticks. It gives the order, or
@@ -40,28 +43,42 @@ func (a *agent) handOver(down int) {
 	}
 }
 
-// leave stops the site once the other member has removed it, or when the time is over. An order that
-// nobody has begun stays in the record, as it does when the arbiter is away.
+// leave stops the site once the core has ended the etcd that the other member has removed, or when
+// the time is over. An order that nobody has begun stays in the record, as it does when the arbiter is away.
 func (a *agent) leave() {
 	w, s := a.s.w, a.s
 	if !a.up || a.leaving.until == 0 {
 		return
 	}
-	removed := false
-	if n := w.client(s.i, 1-s.i); n != nil {
+	if n := w.client(s.i, 1-s.i); n != nil && !a.leaving.removed {
 		_, listed := n.state.member(s.disk.id)
-		removed = !listed && w.reg.rec.HandOver
+		a.leaving.removed = !listed && w.reg.rec.HandOver
 	}
-	if !removed && w.now < a.leaving.until {
+	if !a.leaving.halted && w.now < a.leaving.until {
 		return
 	}
-	if removed {
+	if a.leaving.removed {
 		w.handed++
 	}
-	w.logf("%s stops, handed over: %v", s.name, removed)
+	w.logf("%s stops, handed over: %v", s.name, a.leaving.removed)
 	s.crash(len(s.disk.pend))
 	a.kill()
 	s.startAt, a.startAt = w.now+a.leaving.down, w.now+a.leaving.down
+}
+
+// haltEtcd is the action Halt, which may end only an etcd that the pair has removed.
+func (a *agent) haltEtcd(j *job) bool {
+	w := a.s.w
+	if !a.leaving.removed {
+		w.violation("%s halts an etcd that no hand-over has removed", a.s.name)
+	}
+	if j.stage == 0 {
+		return j.wait(w, 1)
+	}
+	a.s.crash(-1)
+	a.leaving.halted = true
+	w.tally.Halts++
+	return j.done()
 }
 
 // stopOnLoss gives both agents --on-loss stop (P25).

@@ -19,7 +19,6 @@ type job struct {
 	inc   uint32 // the etcd that ran when the job began
 	req   *request
 	e     failover.Event
-	bytes []byte // Swap: the encoded record
 
 	members []failover.ConfMember // WriteToken: the list
 	term    uint64
@@ -27,6 +26,7 @@ type job struct {
 	rev     uint64 // Compare
 	db      db     // ReadData beside a running etcd
 	side    bool   // nobody waits for the answer
+	unsafe  bool   // the agent had seen --force-new-cluster when it began
 }
 
 func (w *world) payloadOf(e *raftpb.Entry) (uint64, *payload, bool) {
@@ -123,6 +123,7 @@ func (a *agent) stage(j *job) bool {
 		return a.swap(j)
 	case failover.PrereadWAL:
 		j.e.Data = a.data(0)
+		j.e.Data.NeedsNobody = j.e.Data.NeedsNobody && !w.off.Applying
 		return j.done()
 	case failover.DiscardOldWALs:
 		return j.done()
@@ -151,10 +152,13 @@ func (a *agent) stage(j *job) bool {
 			a.locked = false
 			return j.done() // etcd is kept from starting (internal/pair/agent, mayStart)
 		}
+		if a.locked && a.repairs(j) {
+			a.s.repairRaft()
+		}
 		a.locked = false
 		if a.s.n == nil && !a.s.away && !a.s.cannotStart && a.s.launch() == failover.StartAllowed {
 			a.s.startAt = w.now
-			a.s.boot()
+			a.startEtcd()
 			if a.s.n != nil && w.campaigns {
 				a.s.n.alone = a.appended
 			}
@@ -162,17 +166,15 @@ func (a *agent) stage(j *job) bool {
 		a.appended = 0
 		return j.done()
 	case failover.Restart:
-		if a.s.disk.id == 0 {
-			return j.failed()
-		}
+		return a.restart(j)
+	case failover.RepairRaft:
 		if j.stage == 0 {
-			a.s.crash(w.r.IntN(len(a.s.disk.pend)+2) - 1)
-			return j.wait(w, 1)
+			return j.wait(w, 2)
 		}
-		if a.s.n == nil && !a.s.away && !a.s.cannotStart {
-			a.s.boot()
-		}
+		a.s.repairRaft()
 		return j.done()
+	case failover.Halt:
+		return a.haltEtcd(j)
 	case failover.Rewrite:
 		return a.rewrite(j)
 	case failover.Sample:
@@ -198,11 +200,10 @@ func (a *agent) readRecord(j *job) bool {
 		return j.ends(failover.Unknown, failover.None)
 	case w.reg.ver == 0:
 		e.Status = failover.Absent
-	case w.reg.err != nil:
-		w.violation("%s wrote a record that does not decode: %v", a.s.name, w.reg.err)
-		e.Status = failover.Garbage
 	default:
-		e.Status, e.Record, e.Version = failover.Readable, w.reg.rec, w.reg.version()
+		e.Status = failover.Readable
+		e.Record, e.Version = a.served()
+		a.showNotes(&e.Record)
 		e.Seen, e.PauseOver = a.seen[e.Record.ID], a.pause.over(&e.Record, w.now)
 		if w.off.Live.Won && a.st.Phase == failover.Rechecking { // only the swap is to keep two apart
 			e.Status = failover.Unavailable
@@ -221,15 +222,19 @@ func (a *agent) readRecord(j *job) bool {
 }
 
 func (a *agent) swap(j *job) bool {
-	w, b := a.s.w, j.bytes
+	w := a.s.w
 	switch j.stage {
 	case 0:
-		var err error
 		if j.act.Claim {
 			a.noteClaim(&j.act.Record)
+			w.tally.Claims++
 		}
-		j.bytes, err = arbiter.Encode(j.act.Record)
-		if err != nil {
+		a.hideNotes(&j.act.Record)
+		a.notePromise(&j.act.Record)
+		if a.believes() {
+			a.believed = shown{j.act.Record, arbiter.At("believed")}
+		}
+		if _, err := arbiter.Encode(j.act.Record); err != nil {
 			w.violation("%s cannot encode: %v", a.s.name, err)
 			return j.ends(failover.Failed, failover.RecordGarbage)
 		}
@@ -244,7 +249,11 @@ func (a *agent) swap(j *job) bool {
 		return false
 	case 1:
 		if w.off.OrderSwap && j.act.Claim && a.claim.fork.Index != 0 {
-			a.claim.prev, a.claim.next = j.act.Prev, b // after the append
+			a.claim.prev, a.claim.next = j.act.Prev, ptr(j.act.Record) // after the append
+			return j.done()
+		}
+		if a.swallowsTo > w.now {
+			w.tally.Swallowed++
 			return j.done()
 		}
 		if j.act.Claim && !a.locked && !a.st.Live() && (w.reg.rec.Drain || !j.act.Record.Drain) { // a drain takes nothing back
@@ -264,18 +273,18 @@ func (a *agent) swap(j *job) bool {
 		}
 		switch fault {
 		case swapFine:
-			if w.reg.swap(j.act.Prev, b) || w.off.Live.Won && a.st.Live() {
+			if w.reg.swap(j.act.Prev, j.act.Record) || w.off.Live.Won && a.st.Live() {
 				w.logRecord(j.act.Record)
 				return j.done()
 			}
 			return j.ends(failover.Conflict, failover.None)
 		case swapLost:
-			w.reg.swap(j.act.Prev, b)
+			w.reg.swap(j.act.Prev, j.act.Record)
 		case swapConflict:
-			w.reg.swap(j.act.Prev, b)
+			w.reg.swap(j.act.Prev, j.act.Record)
 			return j.ends(failover.Conflict, failover.None)
 		case swapLate:
-			w.reg.late = append(w.reg.late, lateSwap{w.now + w.r.IntN(12), j.act.Prev, b})
+			w.reg.late = append(w.reg.late, lateSwap{w.now + w.r.IntN(12), j.act.Prev, j.act.Record})
 		}
 		j.stage, j.due = 2, w.now+1+w.r.IntN(3)
 		return false
@@ -300,8 +309,10 @@ func (a *agent) stop(j *job) bool {
 	if w.r.IntN(2) == 0 {
 		keep = w.r.IntN(len(s.disk.pend) + 1)
 	}
-	s.crash(keep)
+	a.endEtcd(j, keep)
 	a.locked = true
+	a.leaving.halted = a.leaving.removed
+	w.tally.Stops++
 	return j.done()
 }
 
@@ -364,7 +375,7 @@ func (a *agent) append(j *job) bool {
 			a.commit()
 		}
 		if a.claim.next != nil { // Off.OrderSwap
-			w.reg.swap(a.claim.prev, a.claim.next)
+			w.reg.swap(a.claim.prev, *a.claim.next)
 			a.claim.next = nil
 		}
 		a.appended = j.term

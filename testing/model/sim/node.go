@@ -1,9 +1,11 @@
 package sim
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"time"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
@@ -73,14 +75,19 @@ type node struct {
 	stage int
 	queue []*toApply
 
-	applied  uint64
-	appliedT uint64
-	advanced uint64 // raft has been told so
-	replay   uint64 // what was known to be committed at the start: it is applied at once
-	snapAt   uint64
-	snapMsgs []*raftpb.Message
-	inflight int // until this tick no compaction, a snapshot is on its way
-	received []snapRec
+	applied      uint64
+	appliedT     uint64
+	advanced     uint64 // raft has been told so
+	replay       uint64 // what was known to be committed at the start: it is applied at once
+	snapAt       uint64
+	snapBefore   uint64 // it takes a snapshot before it replays this entry; zero: none
+	busyTo       int    // until this tick it applies nothing
+	startedAlone bool   // its committed log left it the only voter; known only after a slow start
+	started      time.Time
+	foreseen     foresight
+	snapMsgs     []*raftpb.Message
+	inflight     int // until this tick no compaction, a snapshot is on its way
+	received     []snapRec
 
 	reqs    []*request
 	open    bool // the client port answers
@@ -124,9 +131,17 @@ func (s *site) boot() {
 		return
 	}
 	n.v2, n.v2gone = snap.db.members, snap.db.removed
-	n.cs = confState(n.v2)
+	n.cs = cmp.Or(snap.cs, &raftpb.ConfState{})
 	if w.cfg.v37 {
 		n.cs = confState(d.db.members)
+	}
+	n.foreseen = s.foresee()
+	n.started = w.stamp()
+	n.busyTo = w.now + s.slowStart
+	n.startedAlone = s.slowStart > 0 && s.committedAlone()
+	s.hasty = false
+	if s.a != nil {
+		s.a.endedUnsafe = false
 	}
 	n.ms = raft.NewMemoryStorage()
 	_ = n.ms.ApplySnapshot(&raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: &snap.index, Term: &snap.term, ConfState: n.cs}})
@@ -147,6 +162,10 @@ func (s *site) boot() {
 		n.rn = rn
 	})
 	n.term, n.commit, n.replay = hs.term, hs.commit, hs.commit
+	n.planSnapshot(ents)
+	if n.foreseen.applied != 0 {
+		n.checkForesight() // there may be nothing to replay
+	}
 	n.pubAt = w.now + 1 + w.r.IntN(3)
 	n.ring[n.state.rev%64] = struct{ rev, hash uint64 }{n.state.rev, n.state.hash}
 	for i := range w.slow {
@@ -274,7 +293,8 @@ func (n *node) advance() bool {
 		}
 		if !raft.IsEmptySnap(rd.Snapshot) {
 			md := rd.Snapshot.GetMetadata()
-			s.disk.write(record{kind: recSnap, snap: snapRec{index: md.GetIndex(), term: md.GetTerm(), db: n.ap.snapDB, received: true}})
+			s.disk.write(record{kind: recSnap, snap: snapRec{index: md.GetIndex(), term: md.GetTerm(), db: n.ap.snapDB, received: true,
+				cs: proto.CloneOf(md.GetConfState()), written: w.stamp()}})
 			s.disk.sync(len(s.disk.pend))
 		}
 	case 2:

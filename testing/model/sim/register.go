@@ -6,39 +6,44 @@ import (
 	"twok/arbiter"
 )
 
-// register is the arbiter: the bytes of the real codec under a compare-and-swap.
-// Requests can be on their way for long (late).
+// register is the arbiter: a record under a compare-and-swap. Each one has passed the real codec's
+// Encode, which reads it back. Requests can be on their way for long (late).
 type register struct {
-	value  []byte
-	ver    int
-	rec    arbiter.Record // value, decoded
-	err    error
-	late   []lateSwap
-	onSwap func(*arbiter.Record)     // of every swap that was applied
-	any    bool                      // Off.Swap
-	forks  map[arbiter.Position]bool // where forced claims that were ever in the record begin
+	rec     arbiter.Record
+	earlier [pastVersions]arbiter.Record // the ones before it, newest first
+	ver     int
+	late    []lateSwap
+	onSwap  func(*arbiter.Record)     // of every swap that was applied
+	any     bool                      // Off.Swap
+	forks   map[arbiter.Position]bool // where forced claims that were ever in the record begin
 }
+
+// pastVersions is how far back a front's reads can be.
+const pastVersions = 3
 
 type lateSwap struct {
 	due  int
 	prev arbiter.Version
-	next []byte
+	next arbiter.Record
 }
 
 func (g *register) version() arbiter.Version {
 	if g.ver == 0 {
 		return arbiter.Absent
 	}
-	return arbiter.At(strconv.Itoa(g.ver))
+	return versionAt(g.ver)
 }
 
-func (g *register) swap(prev arbiter.Version, next []byte) bool {
+func versionAt(n int) arbiter.Version { return arbiter.At(strconv.Itoa(n)) }
+
+func (g *register) swap(prev arbiter.Version, next arbiter.Record) bool {
 	if g.version() != prev && !g.any {
 		return false
 	}
-	g.value = next
+	copy(g.earlier[1:], g.earlier[:])
+	g.earlier[0] = g.rec
+	g.rec = next
 	g.ver++
-	g.rec, g.err = arbiter.Decode(next)
 	if g.rec.Forced && g.rec.Fork.Index != 0 && g.forks != nil {
 		g.forks[g.rec.Fork] = true
 	}

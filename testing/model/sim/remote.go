@@ -31,12 +31,15 @@ func (w *world) client(from, to int) *node {
 func (a *agent) remote(j *job) bool {
 	w, s := a.s.w, a.s
 	far := 1 - s.i
-	if j.act.Kind == failover.RemoveVoter || j.act.Kind == failover.UpdateURLs {
+	if j.act.Kind == failover.RemoveVoter || j.act.Kind == failover.UpdateURLs || j.act.For == failover.ToPrefer {
 		far = s.i
 	}
 	if o := w.sites[far]; j.act.Kind == failover.ListMembers && o.foreignTo > w.now && w.reach(s.i, far) {
 		j.e.List = o.foreignList
 		return j.done()
+	}
+	if w.off.Blind && a.blindTo > w.now {
+		return j.failed() // else the other member's answer shows that the pair has a leader (P34)
 	}
 	n := w.client(s.i, far)
 	if j.stage == 0 {
@@ -164,7 +167,7 @@ func (a *agent) answered(j *job, n *node) bool {
 func (a *agent) list(ms []failover.ConfMember, lead uint64) failover.List {
 	l := failover.ListOf(ms, a.s.disk.id, a.s.peerURLs(), a.s.former...)
 	l.Unstarted = l.Unstarted && !slices.Contains(a.s.w.replaced, l.Leftover) // the model has no names
-	l.Leader, l.Cluster, l.Version = lead, clusterID, 3<<16|6
+	l.Leader, l.Cluster, l.Version = lead, clusterID, a.s.w.cfg.version()
 	return l
 }
 

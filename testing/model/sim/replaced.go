@@ -25,6 +25,7 @@ func (w *world) replaceDisk(s *site) {
 	w.powerOff(s)
 	s.disk = &disk{}
 	s.a.own, s.a.seen = failover.Own{}, map[string]uint64{}
+	s.a.peerVersion = 0
 	s.a.knowsURLs = true // etcd's flags name the URLs
 }
 

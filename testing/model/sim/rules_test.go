@@ -1,62 +1,79 @@
 package sim
 
 import (
+	"flag"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// rules are the rules that can be taken away, with schedules that show it. Found by TestHunt and
-// reduced; a change of the model may make a schedule miss, then the command in TestRules renews it.
-var rules = []struct {
+// rule is one that can be taken away.
+type rule struct {
 	name  string
 	rules string
 	off   Off
 	shows []string // none: none was found, see TestRules
-}{
+}
+
+// whyNotShown returns why a schedule does not show that the rule is needed, or the empty string.
+func (r rule) whyNotShown(s schedule) string {
+	ends := r.name == "force-keep" || r.name == "copy" // nothing is lost, but the pair does not become whole
+	if got := run(s, r.off, nil, nil); len(got.violations) == 0 && (!ends || got.end == "whole") {
+		return fmt.Sprintf("%s: no violation, it ends %s", r.rules, got.end)
+	}
+	if got := run(s, Off{}, nil, nil); len(got.violations) > 0 || (ends && got.end != "whole") {
+		return fmt.Sprintf("with the rule: %v, it ends %s", got.violations, got.end)
+	}
+	return ""
+}
+
+// rules are the rules that can be taken away, with schedules that show it. Found by TestHunt and
+// reduced; a change of the model may make a schedule miss, then the command in TestRules renews it.
+var rules = []rule{
 	{"promotion", "P4 a, P14: the promotion through the survivor counts as completeness", Off{TokenApplied: true}, []string{
-		"13 learning 200 26:isle,1 41:term,0",
-		"12 joining 200 21:cut1,1 61:fuse,1,59 70:agent,0",
+		"37 learning 200 26:isle,1 41:term,0",
+		"1 learning 200 26:isle,0 41:term,1",
 	}},
 	{"anyone", "P14: the token through the returned member, whose apply is ahead of the survivor's", Off{TokenAnyone: true}, []string{
 		"27 learning 200 4:trap,1,30 22:cut",
-		"6 learning 200 1:trap,1,31 23:cut",
+		"8 learning 200 1:trap,1,31 23:cut",
 	}},
 	{"pair", "P5: a third voter in the tail", Off{Pair: true}, []string{
-		"38 whole 200 6:apply,0,27 6:third",
+		"137 whole 200 6:apply,0,27 6:third",
 		"8 whole 200 16:apply,1,24 16:third 20:isle,1",
 	}},
 	{"past", "P5: a third voter that came and went", Off{Past: true}, []string{
-		"577 pending 200 21:apply,0,28 21:third 28:isle,0 69:third- 73:kill,1",
+		"549 pending 200 21:apply,0,28 21:third 28:isle,0 69:third- 73:kill,1",
 		"23 whole 200 19:apply,0,11 19:third 20:isle,0 55:third- 101:off,1",
 	}},
 	{"votes", "P5: a learner's peer URLs were changed before its promotion", Off{Votes: true}, []string{
-		"47 rewritten 200 18:update 101:pause,1,17",
-		"175 rewritten 200 10:update 32:swap,1,3 48:fuse,1,13 66:cut",
+		"5 rewritten 200 0:swallow,0,200 10:update 13:update 16:update 80:cut 80:term,0",
+		"175 rewritten 200 0:swallow,1,200 10:update 13:update 16:update 80:cut 80:term,1",
 	}},
 	{"compacted", "P5: the log need not reach back to the token's entry", Off{Compacted: true}, nil},
 	{"A0", "A0: a restart below a promotion", Off{A0: true}, []string{
-		"50 pending 200 25:cut",
+		"5 pending 200 25:cut",
 		"112 rewritten 200 118:isle,0 126:crash,0",
 	}},
 	{"late-token", "P14 and A0: the token's transaction outlives a restart, and the port opens early", Off{TokenRedial: true, Port: true}, []string{
-		"99 pending 200 3:traptoken,0,19 27:cut1,0",
-		"1128 pending 200 0:batch,0,60 0:traptoken,0,23 25:burst,1 32:cut",
+		"114 pending 200 3:traptoken,0,19 27:cut1,0",
+		"114 pending 200 0:batch,0,60 0:traptoken,0,23 25:burst,1 32:cut",
 	}},
 	{"same-term", "P8: the removal in the term that the log has already", Off{NextTerm: true}, []string{
 		"4 whole 200 10:apply,0,17 17:cut",
 		"116 fresh 200 133:cut 146:third",
 	}},
 	{"swap", "P1, A1: the register takes every swap", Off{Swap: true}, []string{
-		"19 pending 200 23:cut 29:afuse,0,26",
-		"1018 whole 200 36:afuse,0,2",
+		"57 pending 200 23:cut 29:afuse,0,26",
+		"233 whole 200 36:afuse,0,2",
 	}},
 	{"keep", "P13: a loser always keeps its log", Off{KeepLog: true}, []string{
 		"1 alone 200 32:drop,3,15 37:isolate,0 193:force,0",
 		"4 learning 200 22:off,0 98:force,0",
 	}},
 	{"sync", "A2: what is synced is not durable", Off{Sync: true}, []string{
-		"1 alone 200 33:kill,0",
+		"2 alone 200 33:kill,0",
 		"3 learning 200 156:crash,1",
 	}},
 	{"force-term", "P18: a forced append in the next term, as any other", Off{ForceTerm: true}, []string{
@@ -69,14 +86,14 @@ var rules = []struct {
 	}},
 	{"order", "P7, P18: one appends on the order, and swaps afterwards", Off{OrderSwap: true}, []string{
 		"12 joining 200 99:fuse,0,37 103:force,0 111:force,0 117:arb,0,2",
-		"150 alone 200 43:off,0 52:force,1 58:arb,1,2 58:force,0",
+		"96 alone 200 43:off,0 52:force,1 58:arb,1,2 58:force,0",
 	}},
 	{"place", "P18: a forced append is made in the log itself, where a kill can cut it short", Off{InPlace: true}, []string{
-		"86 whole 200 18:trap,1,18 29:burst,6 29:burst,3 30:cut 107:heal,0 127:cut 138:arb,0,1 140:force,0 153:arbup 158:afuse,0,9 180:heal,0",
-		"1034 whole 200 18:trap,1,14 29:burst,6 29:burst,3 30:cut 106:heal,0 127:cut 138:arb,0,1 140:force,0 153:arbup 158:afuse,0,6 180:heal,0",
+		"122 whole 200 18:trap,1,18 29:burst,6 29:burst,3 30:cut 107:heal,0 127:cut 138:arb,0,1 140:force,0 153:arbup 158:afuse,0,9 180:heal,0",
+		"395 whole 200 18:trap,1,14 29:burst,6 29:burst,3 30:cut 106:heal,0 127:cut 138:arb,0,1 140:force,0 153:arbup 158:afuse,0,6 180:heal,0",
 	}},
 	{"void", "P18: an order counts although the pair was whole under it", Off{VoidOrder: true}, []string{
-		"5 whole 200 10:force,0 60:third 80:isle,0",
+		"1 whole 200 10:force,0 60:third 80:isle,0",
 		"10 whole 200 10:force,1 60:third 80:isle,1",
 	}},
 	{"fence", "P16: a lone survivor does not look at a record that names somebody else", Off{Fence: true}, []string{
@@ -88,26 +105,43 @@ var rules = []struct {
 		"2 whole 140 60:copy,1,0",
 	}},
 	{"live-won", "P31: the messages are sent although the claim was lost", Off{Live: LiveOff{Won: true}}, []string{
-		"38 whole 200 0:live,0 27:cut",
+		"2 whole 200 0:live,0 27:cut",
 	}},
 	{"live-vote", "P31: the member only learns the term, and does not vote", Off{Live: LiveOff{Vote: true}}, []string{
-		"423 whole 120 0:live,0 30:between,0,2,0,11 40:cut",
+		"1192 whole 120 0:live,0 30:between,0,2,0,11 40:cut",
 		"1682 whole 120 0:live,0 30:between,0,2,0,10 40:cut",
 	}},
 	{"live-vote-saved", "P31: the removal is sent before the vote is on disk", Off{Live: LiveOff{VoteSaved: true}}, []string{
-		"3042 whole 120 0:live,1 30:between,1,1,0,10 40:cut",
+		"587 whole 140 0:live,1 30:between,1,1,7,39 40:pause,0,24 64:burst,1 65:cut",
+		"43 whole 140 0:live,0 30:between,0,1,7,39 40:pause,1,27 69:burst,1 70:cut 70:kill,0",
 	}},
 	{"live-end", "P31: the log's end is not compared after the vote", Off{Live: LiveOff{End: true}}, []string{
-		"7 whole 140 0:live,1 30:between,1,1,7,39 40:pause,0,24 64:burst,1 65:cut 65:kill,1",
-		"71 whole 140 0:live,0 30:between,0,1,7,39 40:pause,1,27 69:burst,1 70:cut 70:kill,0",
+		"14 whole 140 0:live,1 30:between,1,1,7,39 40:pause,0,24 64:burst,1 65:cut 65:kill,1",
+		"43 whole 140 0:live,0 30:between,0,1,7,39 40:pause,1,27 69:burst,1 70:cut 70:kill,0",
 	}},
 	{"live-removal-saved", "P31: the commit is sent before the removal is on disk", Off{Live: LiveOff{RemovalSaved: true}}, []string{
-		"3 whole 120 0:live,1 30:between,1,2,4,5 30:between,1,3,6,14 40:cut",
-		"6 whole 120 0:live,0 30:between,0,2,4,5 30:between,0,3,6,14 40:cut",
+		"2 whole 120 0:live,1 30:between,1,2,4,5 30:between,1,3,6,14 40:cut",
+		"1 whole 120 0:live,0 30:between,0,2,4,5 30:between,0,3,6,14 40:cut",
 	}},
 	{"live-give-back", "P21: a live claim is given back, and its messages arrive after that", Off{Live: LiveOff{GiveBack: true}}, []string{
-		"614 whole 200 0:live,1 40:between,1,3,8,12 40:cut 94:undud,1 100:echo,1,0",
+		"5 whole 200 0:live,1 40:between,1,3,8,12 40:cut 94:undud,1 100:echo,1,0",
 		"535 whole 200 0:live,0 35:between,0,3,8,24 35:pause,1,37 120:undud,0 122:echo,0,0",
+	}},
+	{"read-back", "P1: a claim counts without being read back", Off{ReadBack: true}, []string{
+		"1 whole 200 40:swallow,0,200 40:cut 60:afuse,0,30",
+	}},
+	{"applying", "P7: a survivor that applies its log is stopped for another claim", Off{Applying: true}, []string{
+		"1 whole 200 60:slowstart,0,150 60:off,1",
+	}},
+	{"evidence", "P34: a claim needs no note of the other member", Off{Evidence: true}, []string{
+		"21 pending 200 60:elder,0,140 60:stale,0,1 60:term,0 90:cut 90:term,0",
+		"2 whole 200 60:unsafe,0,140 80:refound,0 80:cut",
+	}},
+	{"absent", "P34: its assumption; etcd starts twice while the agent is away, and writes a stale snapshot the first time", Off{Absent: true}, []string{
+		"5 pending 200 60:hang,0,100 60:stale,0,1 60:term,0 80:cut 80:term,0",
+	}},
+	{"unsafe", "A0: etcd is restarted although it has --force-new-cluster", Off{Unsafe: true}, []string{
+		"1 whole 200 60:unsafe,0,140 80:off,1",
 	}},
 	{"redial", "P14 alone: see TestRules", Off{TokenRedial: true}, nil},
 	{"port", "A0's second half alone: see TestRules", Off{Port: true}, nil},
@@ -132,36 +166,70 @@ func offOf(name string) (Off, error) {
 // Alone, neither the connection dialled once (with the check of the entry's term, "redial") nor the late opening of
 // the client port ("port") was found to be needed: etcd serves nobody before its own publication was applied, and that
 // lies behind the promotion, so a late transaction comes to a member that needs the other one. Both off ("late-token"), it diverges.
+// For "votes" the survivor's note must not reach the store, because P34 refuses that claim too.
 // For "compacted" the explorer has the schedule (testing/model/explore/testdata/off_P5.log.txt); here a third voter would have to send its
 // snapshot just after its removal, in 100,000 random schedules with one it did not.
 // For "keep" (P13) 20,000 random schedules without forced claims show nothing: what a loser has committed lies below the fork in all of
 // them. Where only what P13 says of forced claims is off ("force-keep") the two schedules, made by hand, violate nothing, but the member never comes
 // back: Raft takes what a learner of another history has committed for a match. 12,000 random schedules with forced claims show nothing else.
 //
-// To renew, try the same schedule with other seeds. Or: go test ./testing/model/sim -run TestHunt -v -sim.hunt 5000 -sim.off NAME (with -sim.focus 6 -sim.start learning for
+// To renew: go test ./testing/model/sim -run TestRenew -v -sim.renew 5000. Or: go test ./testing/model/sim -run TestHunt -v -sim.hunt 5000 -sim.off NAME (with -sim.focus 6 -sim.start learning for
 // anyone, -sim.focus 2 for pair and past, -sim.focus 7 -sim.start pending for late-token,
 // -sim.forced 1 for those of forced claims; "void" and "place" are made by hand: 3,000 random schedules with forced claims do not show them.
 // "place" is a survivor's learner that was promoted, did not get all that the survivor had committed alone, and is killed behind the entries of its
 // forced append: the survivor is in its configuration and knows more. 158:afuse is the kill).
 func TestRules(t *testing.T) {
 	for _, r := range rules {
-		ends := r.name == "force-keep" || r.name == "copy" // nothing is lost, but the pair does not become whole
 		t.Run(r.name, func(t *testing.T) {
 			for _, text := range r.shows {
 				s, err := parse(text)
 				if err != nil {
 					t.Fatal(err)
 				}
-				if got := run(s, r.off, nil, nil); len(got.violations) == 0 && (!ends || got.end == "whole") {
-					t.Errorf("%s\n%s: no violation, it ends %s", r.rules, text, got.end)
-				}
-				if got := run(s, Off{}, nil, nil); len(got.violations) > 0 || (ends && got.end != "whole") {
-					t.Errorf("%s\nwith the rule: %v, it ends %s", text, got.violations, got.end)
+				if why := r.whyNotShown(s); why != "" {
+					t.Errorf("%s\n%s", text, why)
 				}
 			}
 			if len(r.shows) == 0 && r.name != "redial" && r.name != "port" && r.name != "compacted" {
 				t.Errorf("%s: no schedule", r.name)
 			}
 		})
+	}
+}
+
+var flagRenew = flag.Int("sim.renew", 0, "TestRenew tries so many seeds for each schedule of TestRules that misses")
+
+// TestRenew prints a schedule with the same events and another seed for each one that misses. Any
+// change of the core or the model shifts what a seed draws.
+func TestRenew(t *testing.T) {
+	if *flagRenew == 0 {
+		t.Skip("give -sim.renew")
+	}
+	for _, r := range rules {
+		t.Run(r.name, func(t *testing.T) { r.renew(t, *flagRenew) })
+	}
+}
+
+func (r rule) renew(t *testing.T, seeds int) {
+	taken := slices.Clone(r.shows)
+	for _, text := range r.shows {
+		s, err := parse(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		found := r.whyNotShown(s) == ""
+		if found {
+			continue
+		}
+		for seed := 1; seed <= seeds && !found; seed++ {
+			s.seed = uint64(seed)
+			found = !slices.Contains(taken, s.String()) && r.whyNotShown(s) == ""
+		}
+		if !found {
+			t.Errorf("no seed for %q", text)
+			continue
+		}
+		taken = append(taken, s.String())
+		t.Logf("%s: %q becomes %q: %v", r.name, text, s, run(s, r.off, nil, nil).violations)
 	}
 }

@@ -40,16 +40,44 @@ type result struct {
 	reads      int
 	generation uint64
 	entries    int
-	forks      int  // histories that a forced claim began
-	joins      int  // of them by a removed member
-	lostWrites int  // acknowledged writes that are not of the history that went on
-	copied     int  // claims by copies of a member's disk while the pair was whole
-	undone     int  // appends that were taken back
-	leads      bool // somebody led when the schedule ended
-	drained    int  // drains that were claimed, and taken back
-	handed     int  // hand-overs that ended with the removal
-	resets     int  // rejoins from an empty log
-	live       int  // live appends that were completed
+	forks      int   // histories that a forced claim began
+	joins      int   // of them by a removed member
+	lostWrites int   // acknowledged writes that are not of the history that went on
+	copied     int   // claims by copies of a member's disk while the pair was whole
+	undone     int   // appends that were taken back
+	leads      bool  // somebody led when the schedule ended
+	drained    int   // drains that were claimed, and taken back
+	handed     int   // hand-overs that ended with the removal
+	resets     int   // rejoins from an empty log
+	live       int   // live appends that were completed
+	armed      bool  // both agents were, at the first event
+	leader     int   // the site that led when the schedule ended, if leads
+	during     tally // until the faults ended
+	tally      tally
+}
+
+// tally counts what a run has reached since its first event, so that a test can tell that it has tested something.
+type tally struct {
+	Claims, Stops int // that the agents began
+	Swallowed     int // swaps that a front kept from the store
+	Repairs       int // of stale snapshots
+	WrongStarts   int // of an etcd whose Raft got other voters than its member list
+	RaftRestarts  int // by the agent, for that reason
+	Refounded     int // starts with --force-new-cluster
+	Transfers     int // by weight
+	Halts         int // after a hand-over
+}
+
+func (t *tally) add(o tally) {
+	t.Claims += o.Claims
+	t.Stops += o.Stops
+	t.Swallowed += o.Swallowed
+	t.Repairs += o.Repairs
+	t.WrongStarts += o.WrongStarts
+	t.RaftRestarts += o.RaftRestarts
+	t.Refounded += o.Refounded
+	t.Transfers += o.Transfers
+	t.Halts += o.Halts
 }
 
 func newWorld(seed uint64, off Off) *world {
@@ -106,8 +134,13 @@ func run(s schedule, off Off, cov *coverage, log func(string, ...any)) result {
 		w.watchForces()
 	}
 	next := 0
+	armed := false
 	for w.now < base+s.steps {
 		for next < len(s.events) && s.events[next].at <= w.now-base {
+			if next == 0 {
+				w.tally = tally{} // a slow first election may have led to a claim
+				armed = w.sites[0].a.isArmed() && w.sites[1].a.isArmed()
+			}
 			e := s.events[next]
 			next++
 			w.logf("> %s", e)
@@ -123,7 +156,10 @@ func run(s schedule, off Off, cov *coverage, log func(string, ...any)) result {
 			break
 		}
 	}
-	res := result{end: "violated", leads: w.leader() != nil}
+	res := result{end: "violated", leads: w.leader() != nil, during: w.tally, armed: armed}
+	if res.leads {
+		res.leader = w.leader().s.i
+	}
 	if len(w.violations) == 0 {
 		res.end, res.ticks = w.endFaults()
 	}
@@ -150,6 +186,7 @@ func run(s schedule, off Off, cov *coverage, log func(string, ...any)) result {
 	res.drained = w.drained
 	res.undone = w.undone
 	res.live = w.liveTakeovers
+	res.tally = w.tally
 	return res
 }
 
@@ -166,10 +203,14 @@ func (w *world) endFaults() (string, int) {
 		s.away, s.cannotStart, s.crashAfter, s.rate = false, false, 0, 100
 		s.loopsTo = 0
 		s.foreignTo = 0
+		s.slowStart = 0
+		s.unsafeTo = 0
 		s.slowApply, s.slowDisk, s.applySingly, s.noCommit = 0, 0, 0, 0
 		if i < 2 {
 			s.a.blindTo, s.a.barredTo = 0, 0
 			s.a.traps = nil
+			s.a.front = front{}
+			s.a.elderTo = 0
 			s.a.arb, s.a.crashAfter, s.a.failing, s.a.swapBad, s.a.rate = arbUp, 0, failover.NoAction, swapFine, 100
 		}
 	}
@@ -183,7 +224,8 @@ func (w *world) endFaults() (string, int) {
 		if w.now > from+recoveryTicks*2/3 {
 			for i := range seen {
 				st := &w.sites[i].a.st
-				seen[i][st.Phase.String()+"/"+st.Why.String()]++
+				_, why := st.Armed()
+				seen[i][st.Phase.String()+"/"+why.String()]++
 			}
 		}
 		if len(w.violations) > 0 {
@@ -226,10 +268,13 @@ func (w *world) endFaults() (string, int) {
 	return ends[0] + "+" + ends[1], recoveryTicks
 }
 
-// whole: both agents say so, one leads, both have applied the same, and hashes are equal.
+// whole: both agents are armed, one leads, both have applied the same, and hashes are equal.
 func (w *world) whole() bool {
 	a, b := w.sites[0], w.sites[1]
 	if !a.a.st.Whole() || !b.a.st.Whole() || a.n == nil || b.n == nil || (a.a.st.Phase == failover.Leading) == (b.a.st.Phase == failover.Leading) {
+		return false
+	}
+	if !a.a.isArmed() || !b.a.isArmed() {
 		return false
 	}
 	if w.reg.rec.WholeGeneration != w.reg.rec.Generation || a.n.state.ci != b.n.state.ci || !a.n.open || !b.n.open || !a.a.up || !b.a.up {
@@ -277,16 +322,17 @@ type startKey struct {
 
 // startState is a world at rest: disks, record, memories, and what was committed.
 type startState struct {
-	disks [2]disk
-	own   [2]failover.Own
-	seen  [2]map[string]uint64
-	reg   register
-	pays  []payload
-	chain []link // of the only history
-	ref   map[uint64]bool
-	nonce uint64
-	incs  uint32
-	bad   string
+	disks  [2]disk
+	own    [2]failover.Own
+	seen   [2]map[string]uint64
+	reg    register
+	pays   []payload
+	chain  []link // of the only history
+	ref    map[uint64]bool
+	nonce  uint64
+	incs   uint32
+	stamps int64
+	bad    string
 }
 
 var startStates = map[startKey]*startState{}
@@ -352,6 +398,7 @@ func build(k startKey) *startState {
 	}
 	p.reg, p.pays, p.chain, p.ref, p.nonce, p.incs = w.reg, w.payloads, w.histories[0].chain, w.refused, w.nonce, w.incs
 	p.reg.late = nil
+	p.stamps = w.stamps
 	return p
 }
 
@@ -395,6 +442,7 @@ func (p *startState) restore(w *world) {
 		d.ents, d.snaps = slices.Clone(d.ents), slices.Clone(d.snaps)
 		s.disk = &d
 		s.a.own, s.a.seen = p.own[i], maps.Clone(p.seen[i])
+		s.a.peerVersion = w.cfg.version()
 		s.startAt = w.r.IntN(4)
 		s.a.startAt = w.r.IntN(6)
 	}
@@ -402,6 +450,7 @@ func (p *startState) restore(w *world) {
 	w.payloads, w.histories = slices.Clone(p.pays), []*history{{chain: slices.Clone(p.chain)}}
 	w.refused, w.nonce, w.incs = maps.Clone(p.ref), p.nonce, p.incs
 	w.reads = 1 << 32
+	w.stamps = p.stamps
 }
 
 func (w *world) show() string {

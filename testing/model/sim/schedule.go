@@ -64,6 +64,13 @@ func (s schedule) String() string {
 	return strings.Join(f, " ")
 }
 
+// sorted returns the schedule with its events in order, and without those that come too late.
+func (s schedule) sorted() schedule {
+	s.events = slices.DeleteFunc(s.events, func(e event) bool { return e.at >= s.steps })
+	slices.SortStableFunc(s.events, func(a, b event) int { return a.at - b.at })
+	return s
+}
+
 // parse reads what String wrote.
 func parse(text string) (schedule, error) {
 	f := strings.Fields(text)
@@ -238,13 +245,24 @@ func init() {
 			g := w.sites[a[0]].a
 			g.traps = append(g.traps, trap{step: a[1], fault: a[2], ticks: a[3]})
 		}},
+		// Drawn by drawVoters, drawUnsafe, drawFronts, drawSlowStarts and drawWeights only.
+		"stale":     {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].snapsInReplay = a[1] }},
+		"elder":     {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].a.becomeElder(a[1]) }},
+		"unsafe":    {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].unsafeTo = w.now + a[1] }},
+		"swallow":   {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].a.swallowsTo = w.now + a[1] }},
+		"cache":     {3, 0, nil, func(w *world, a []int) { w.sites[a[0]].a.cache(a[1], a[2]) }},
+		"slowstart": {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].slowStart = a[1] }},
+		"weight":    {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].weight = a[1] }},
 		// For scripts.
-		"skew": {2, 0, nil, func(w *world, a []int) { w.setCut(a[0], a[1], true) }},
-		"mend": {2, 0, nil, func(w *world, a []int) { w.setCut(a[0], a[1], false) }},
+		"hasty":   {1, 0, nil, func(w *world, a []int) { w.sites[a[0]].hasty = true }},
+		"refound": {1, 0, nil, func(w *world, a []int) { w.refound(w.sites[a[0]]) }},
+		"skew":    {2, 0, nil, func(w *world, a []int) { w.setCut(a[0], a[1], true) }},
+		"mend":    {2, 0, nil, func(w *world, a []int) { w.setCut(a[0], a[1], false) }},
 		"wipe": {1, 1, site, func(w *world, a []int) { // the agent's memory is lost (F9)
 			g := w.sites[a[0]].a
 			g.kill()
 			g.own, g.seen, g.knowsURLs = failover.Own{}, map[string]uint64{}, false
+			g.peerVersion = 0
 		}},
 	}
 	for name := range verbs {

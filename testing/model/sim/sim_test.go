@@ -87,7 +87,8 @@ func TestReplaced(t *testing.T) {
 		s.one(t, drawReplaced(seed, *flagSteps))
 	}
 	t.Log(s)
-	if s.Ends["whole"] < *flagReplaced*8/10 {
+	unarmed := s.Ends["following/vote-unsure+leading/none"] + s.Ends["following/none+leading/vote-unsure"]
+	if s.Ends["whole"]+unarmed < *flagReplaced*8/10 {
 		t.Errorf("the schedules reach too little: %s", s)
 	}
 }
@@ -167,7 +168,9 @@ func TestLong(t *testing.T) {
 	s.load(t, *flagState)
 	end, next := time.Now().Add(*flagFor), time.Now().Add(time.Minute)
 	for ; time.Now().Before(end) && !t.Failed(); s.Next++ {
-		if s.Next%5 == 4 {
+		if s.Next%3 == 0 {
+			s.one(t, families[s.Next/3%uint64(len(families))].draw(s.Next, *flagSteps))
+		} else if s.Next%5 == 4 {
 			s.one(t, drawLive(s.Next, *flagSteps))
 		} else if s.Next%4 == 3 {
 			s.one(t, drawForced(s.Next, *flagSteps, *flagThird))
@@ -229,6 +232,11 @@ func TestHunt(t *testing.T) {
 		}
 		if off.Votes {
 			s = drawReplaced(seed, *flagSteps)
+		}
+		for _, f := range families {
+			if f.name == *flagFamily {
+				s = f.draw(seed, *flagSteps)
+			}
 		}
 		if i := slices.Index(startNames[:], *flagStart); i >= 0 {
 			s.start = start(i)

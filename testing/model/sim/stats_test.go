@@ -23,6 +23,7 @@ type stats struct {
 	Undone                             int // appends that were taken back
 	Live                               int // live appends that were completed
 	Drained                            int // drains that were claimed, and taken back
+	Tally                              tally
 	CPU                                time.Duration
 	Ends                               map[string]int
 	Cover                              *coverage
@@ -82,6 +83,7 @@ func (s *stats) one(t *testing.T, sc schedule) {
 	s.Drained += r.drained
 	s.Undone += r.undone
 	s.Live += r.live
+	s.Tally.add(r.tally)
 	wrong := func(r result) bool {
 		return len(r.violations) > 0 || (r.end != "whole" && !s.known(r.end, sc))
 	}
@@ -101,8 +103,8 @@ func (s *stats) String() string {
 	now := cpuTime()
 	s.CPU, s.cpu = s.CPU+now-s.cpu, now
 	cpu := s.CPU.Seconds()
-	return fmt.Sprintf("%d schedules, %.0f a second of CPU, %.0f steps a second, claims %d, forced %d (%d by a removed member), by copies beside a whole pair %d, writes %d (%d given up), reads %d, %d cells of phase and event, ends %v",
-		s.Runs, float64(s.Runs)/cpu, float64(s.Ticks)/cpu, s.Claims, s.Forks, s.Joins, s.Copied, s.Writes, s.Given, s.Reads, s.Cover.count(), s.Ends)
+	return fmt.Sprintf("%d schedules, %.0f a second of CPU, %.0f steps a second, claims %d, forced %d (%d by a removed member), by copies beside a whole pair %d, writes %d (%d given up), reads %d, %d cells of phase and event, %+v, ends %v",
+		s.Runs, float64(s.Runs)/cpu, float64(s.Ticks)/cpu, s.Claims, s.Forks, s.Joins, s.Copied, s.Writes, s.Given, s.Reads, s.Cover.count(), s.Tally, s.Ends)
 }
 
 // load goes on from what save kept.

@@ -11,12 +11,13 @@ import (
 
 var flagUpdate = flag.Bool("sim.update", false, "TestTable rewrites its table in docs/design/rules.md")
 
-// The table of the rules of forced claims, of copies and of the live takeover that are taken away here is made from the
+// The table of the rules that are taken away here is made from the
 // recorded schedules, each replayed. To renew: go test ./testing/model/sim -run TestTable -sim.update
 func TestTable(t *testing.T) {
 	rows := []struct{ name, off string }{
 		{"force-term", "P18.term"}, {"order", "P18.own P7"}, {"place", "P18.staged"}, {"void", "P18.void"}, {"keep", "P13"}, {"force-keep", "P13.forced"}, {"fence", "P16"}, {"copy", "P16.copy"},
 		{"live-won", "P31.won"}, {"live-vote", "P31.vote"}, {"live-vote-saved", "P31.vote-saved"}, {"live-end", "P31.end"}, {"live-removal-saved", "P31.removal-saved"}, {"live-give-back", "P21.live"},
+		{"read-back", "P1.read-back"}, {"applying", "P7.applying"}, {"evidence", "P34"}, {"absent", "P34.absent"}, {"unsafe", "A0.flags"},
 	}
 	var b strings.Builder
 	b.WriteString("\n| Off | What is off | Schedule of the simulation | Breaks |\n|---|---|---|---|\n")
@@ -29,6 +30,9 @@ func TestTable(t *testing.T) {
 			s, err := parse(r.shows[0])
 			if err != nil {
 				t.Fatal(err)
+			}
+			if why := r.whyNotShown(s); why != "" {
+				t.Fatalf("%s\n%s", s, why)
 			}
 			got := run(s, r.off, nil, nil)
 			breaks := "never whole again: " + got.end

@@ -43,13 +43,18 @@ type Off struct {
 	Fence        bool // P16: a lone survivor does not look at a record that names somebody else
 	Flapping     bool // P26: outages do not add up
 	Blind        bool // P22: an etcd that cannot be seen counts as one without a leader
+	ReadBack     bool // P1: a claim that the store is said to have taken counts as shown
+	Applying     bool // P7: a survivor that applies its log is an etcd without a leader like any other
+	Evidence     bool // P34: a claim needs no note of the other member
+	Absent       bool // P34's assumption: etcd starts on a stale snapshot while its agent is away
+	Unsafe       bool // A0: --force-new-cluster does not keep the agent from restarting etcd
 
 	Live LiveOff
 }
 
 // config is what a schedule draws once.
 type config struct {
-	v37       bool // restarts as etcd 3.7 does, else as 3.5 and 3.6
+	v37       bool // restarts as etcd 3.7 does, else as 3.6
 	election  int
 	snapCount uint64
 	catchUp   uint64
@@ -85,8 +90,13 @@ type site struct {
 	trap        int  // a promotion is appended here: the apply lags from then on, for so many ticks
 	trapCrash   int  // at a promotion here, crashAfter gets this value
 	trapToken   int  // the agent is about to send its token: etcd is killed, its apply lags from then on
+	slowStart   int  // after each start etcd applies nothing for so many ticks
+	unsafeTo    int  // until this tick its command has --force-new-cluster
+	weight      int  // --weight
+	report      report
 
 	routine
+	staleness
 
 	a *agent // nil at the third site
 }
@@ -119,6 +129,7 @@ type world struct {
 	reads    uint64
 	incs     uint32
 	nonce    uint64
+	stamps   int64
 
 	histories  []*history
 	match      map[arbiter.Position]uint64 // every entry that was ever written to any log; nil: no forced claims
@@ -150,6 +161,8 @@ type world struct {
 	undone   int  // appends that were taken back
 	drained  int  // drains that were claimed, and taken back
 
+	tally tally
+
 	violations []string
 	cover      *coverage
 	log        func(format string, args ...any)
@@ -169,12 +182,18 @@ func (w *world) logf(format string, args ...any) {
 	}
 }
 
-// guard runs raft code: a panic there is a violation and the process's end.
+// guard runs raft code: a panic there is the process's end. It is a violation, unless etcd was
+// started on a stale snapshot that no agent has repaired.
 func (w *world) guard(s *site, f func()) {
 	defer func() {
 		if p := recover(); p != nil {
 			if _, mine := p.(runtime.Error); mine { // a nil dereference and such: ours
 				panic(p)
+			}
+			if s.n != nil && s.n.foreseen.wrong && fmt.Sprint(p) == "removed all voters" {
+				w.logf("%s: etcd panics, as a 3.6 with other voters does: %v", s.name, p)
+				s.crash(0)
+				return
 			}
 			w.violation("%s: etcd panics: %v", s.name, p)
 			s.n = nil
@@ -375,7 +394,8 @@ func (w *world) supervise(s *site) {
 		return
 	}
 	locked := s.a != nil && s.a.locked
-	if s.n == nil && !s.away && !s.cannotStart && !locked && s.disk.id != 0 && s.startAt <= w.now {
+	due := s.n == nil && !s.away && !s.cannotStart && !locked && s.disk.id != 0 && s.startAt <= w.now
+	if due && !s.awaitsRepair() {
 		s.boot()
 	}
 }
