@@ -38,6 +38,9 @@ func (w *World) swap(i int, a *failover.Action, how How, e *failover.Event) bool
 			e.Outcome = failover.Unknown
 		}
 		return true
+	case Swallow:
+		e.Outcome = failover.Done
+		return true
 	case Later:
 		for k := range w.Late {
 			if w.Stale(w.Late[k]) {

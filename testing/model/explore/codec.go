@@ -55,6 +55,7 @@ var classes = map[string]class{
 	"failover.Obs.ArbiterDelay": dead,
 	// Read in the tick that sets them, or not at all; TestDeadFields checks that.
 	"failover.Obs.StartID": dead, "failover.Obs.Leader": dead, "failover.Obs.PeerID": dead, "failover.Obs.Contact": dead, "failover.Obs.PeerReachable": dead,
+	"failover.Obs.Running": dead, "failover.Obs.PeerArmed": dead, "failover.Obs.PeerPreferred": dead, "failover.Obs.HandedOver": dead,
 	"failover.Obs.Learner": dead, "failover.Obs.Term": dead,
 	// With Params, a tick makes these what it needs, whatever they were; or they only delay, for no time.
 	"failover.Timers.ListAge": dead, "failover.Timers.NoLeader": dead, "failover.Timers.PeerLost": dead, "failover.Timers.PeerBack": dead,

@@ -18,6 +18,14 @@
 // The seeds whose names begin with "live" have --takeover live. Each message of such an append may arrive late and any
 // number of times (messages.go). etcd saves a message in one step here; the simulation has the crashes within that step.
 //
+// A swap may be swallowed with success, and a read may be answered with the record that the agent has read last (P1).
+// At any tick a leader's agent may find that the other member has the higher weight (P32), and one that hands over
+// that it is removed (P24).
+//
+// Most seeds run etcd 3.7 and have no notes. In "lone", "noted" and "unnoted" both run 3.6, which may write a snapshot
+// from which its next start does not count the other member (voters.go). The agent's finding is then the truth, or there
+// is none. No move starts etcd on such a file while a note vouches for it: that is the assumption of P34.
+//
 // With A1 off the store may be rolled back, with A2 off a disk may lose the last entries that it synced: no rule
 // closes either, the schedules in testdata show what the rules catch.
 //
@@ -25,6 +33,9 @@
 // peer URLs are changed, forced claims, what a copy of a data directory does after its claim,
 // rebinding, more than one removal under way. The simulation (testing/model/sim) has the first three; the
 // others are assumptions or operators' actions.
+//
+// The simulation alone has package raftconf, a Raft that waits for a removed member, --force-new-cluster, and a
+// survivor that is left to apply its log: here the WAL that is read beside etcd shows no members, so more claims are made.
 //
 // Real etcd does two more things that the search leaves out. A learner with an empty log may get
 // every entry instead of a snapshot. And a follower may apply a change of members whose commit is
@@ -39,8 +50,9 @@
 //	S5  an append has its own swap, under the same locks or in the same live claim, on the data that it was decided on (P7, P31)
 //	S6  a claim is taken back only if a copy of a disk made it (P16)
 //	C1–C3  contract of the core: one action in a slot; a fenced etcd is not released; a rewrite only to an ID that the survivor added
+//	C4, C5  exactly the actions that touch etcd name an operation; no voter is halted
 //	L1  with everything up the pair becomes whole, unless a reason names what only a person can do
-//	L2  with only the store and one member up, that member leads if Eligible says that it may claim
+//	L2  with only the store and one member up, that member leads if Eligible says that it may claim, and P34 has its evidence
 //
 // # Bounds
 //

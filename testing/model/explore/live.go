@@ -109,10 +109,8 @@ func (w *World) goodRound(n int) {
 	w.arrive()
 	w.dropVoidMessages()
 	for i := range 2 {
-		if w.Nodes[i].Dead || w.Sites[i].Broken {
-			w.Sites[i].Broken = false
-			w.boot(i) // whoever runs etcd starts it again
-		}
+		w.Sites[i].Checks = w.Sites[i].Runs36 // a learner of 3.6 is not promoted without
+		w.startAgain(i)
 	}
 	w.sync()
 	led := false
@@ -130,6 +128,15 @@ func (w *World) goodRound(n int) {
 		w.tick(i)
 		w.run(i)
 		w.sync()
+	}
+}
+
+// startAgain is whoever runs etcd. The start waits until the agent has repaired a stale snapshot.
+func (w *World) startAgain(i int) {
+	s, n := &w.Sites[i], &w.Nodes[i]
+	if (n.Dead || s.Broken) && !(n.Stale && s.Checks) {
+		s.Broken = false
+		w.boot(i)
 	}
 }
 
@@ -212,10 +219,7 @@ func (l *Liveness) single(id uint32, from *World, i int) {
 		}
 	}
 	for range 12 {
-		if w.Nodes[i].Dead || w.Sites[i].Broken {
-			w.Sites[i].Broken = false
-			w.boot(i)
-		}
+		w.startAgain(i)
 		w.sync()
 		w.applyAll(i)
 		w.elect(i, false)
@@ -232,7 +236,11 @@ func (l *Liveness) single(id uint32, from *World, i int) {
 			break
 		}
 	}
-	_, why := failover.Eligible(w.Rec, w.data(i, w.Rec.Confirmed.Index), w.Sites[i].Seen)
+	data := w.data(i, w.Rec.Confirmed.Index)
+	_, why := failover.Eligible(w.Rec, data, w.Sites[i].Seen)
+	if why == failover.None && w.mayLackVote(i, data.Confs.Other) {
+		why = failover.VoteUnsure
+	}
 	s := &w.Sites[i].S
 	text := fmt.Sprintf("%s/%s: %s", s.Phase, s.Why, why)
 	l.mu.Lock()

@@ -11,7 +11,7 @@ func (w *World) list(i int, l *failover.List) bool {
 	}
 	c := w.conf(&w.Nodes[o], w.Nodes[o].Applied)
 	*l = failover.ListOf(c.members(&peers{}), w.Nodes[i].ID, urls[i])
-	l.Leader, l.Cluster, l.Version = w.Nodes[ld].ID, cluster, version
+	l.Leader, l.Cluster, l.Version = w.Nodes[ld].ID, cluster, w.Sites[i].version()
 	return true
 }
 

@@ -55,12 +55,18 @@ const (
 	LoseLast // etcd A crashes and its disk has lost the last entry, which it had synced (A2 off)
 	GoLive   // agent A gets --takeover live; only the seeds do that
 	Repeat   // message B of agent A's live append arrives, late or again
+	Use36    // site A runs etcd 3.6; only the seeds do that
+	Check    // agent A works out Raft's voters from now on
+	Stale    // etcd A writes a snapshot from which its next start does not count the other member
+	Prefer   // agent A ticks, and finds that the other member has the higher weight
+	Removed  // agent A ticks, and finds that its hand-over has removed its member
 	numOps
 )
 
 var opNames = [numOps]string{"cut", "heal", "far-cut", "far-heal", "elect", "lead", "elect-lost", "step-down", "send", "send-all", "rep", "apply",
 	"persist", "restart", "compact", "sync", "put", "learn", "run", "tick", "do", "go", "deliver", "die", "forget", "break", "mend", "replace", "due", "late-swap", "late-token",
-	"add-third", "drop-third", "drop-other", "drain", "drop-drained", "undrain", "hand-over", "copy", "rollback", "lose-last", "live", "repeat"}
+	"add-third", "drop-third", "drop-other", "drain", "drop-drained", "undrain", "hand-over", "copy", "rollback", "lose-last", "live", "repeat",
+	"etcd36", "check", "stale", "prefer", "removed"}
 
 // Move is one step of the environment or of an agent.
 type Move struct {
@@ -188,7 +194,7 @@ func (x Options) moves() (ms []Move) {
 			if !x.Third {
 				continue
 			}
-		case DropOther, Drain, DropDrained, Undrain, HandOver:
+		case DropOther, Drain, DropDrained, Undrain, HandOver, Prefer, Removed:
 			if !x.Operators {
 				continue
 			}
@@ -206,7 +212,7 @@ func (x Options) moves() (ms []Move) {
 			}
 		case Persist: // a restart says what is on disk
 			continue
-		case GoLive:
+		case GoLive, Use36:
 			continue
 		case Compact:
 			if !x.Compaction {
@@ -228,7 +234,7 @@ func (x Options) moves() (ms []Move) {
 // Apply makes a move. It returns false if it is not possible; then w is spoilt.
 func (w *World) Apply(m Move) bool {
 	a, b := int(m.A), int(m.B)
-	ok := w.apply(m, a, b)
+	ok := !w.excludedByAssumption(m) && w.apply(m, a, b)
 	if ok && !w.Broken() {
 		w.dropVoidMessages()
 		w.check()
@@ -373,6 +379,17 @@ func (w *World) apply(m Move, a, b int) bool {
 		return w.arrive()
 	case GoLive:
 		return w.goLive(a)
+	case Use36:
+		w.Sites[a].Runs36 = true
+		return true
+	case Check:
+		return w.startChecking(a)
+	case Stale:
+		return w.writeStale(a)
+	case Prefer:
+		return w.tickPreferring(a)
+	case Removed:
+		return w.tickHandedOver(a)
 	case Repeat:
 		return w.repeat(a, b)
 	case LoseLast:

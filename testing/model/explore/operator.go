@@ -91,7 +91,11 @@ func (w *World) drain(i int, a *failover.Action, how How, e *failover.Event) boo
 	if how != OK && how != Lose || !w.alive(i) {
 		return false
 	}
-	if a.Kind == failover.TransferLeadership {
+	if a.For == failover.ToPrefer {
+		if !w.transferByWeight(i, a.ID) {
+			return false
+		}
+	} else if a.Kind == failover.TransferLeadership {
 		if !w.meets(o, i) || !w.Nodes[o].Leader || n.ID != a.ID {
 			return false
 		}

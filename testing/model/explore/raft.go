@@ -17,6 +17,8 @@ type Node struct {
 	Leader  bool
 	Up      bool
 	Dead    bool // was told, or has applied, that it is removed
+	Stale   bool // its snapshot file gives the next start a Raft that does not count the other member
+	Lone    bool // it has started on such a file
 	Start   uint32
 	Match   [3]int // a leader's knowledge of the others' logs
 	Pending int    // a leader proposes a configuration change only after applying this index
@@ -97,7 +99,7 @@ func (w *World) canElect(i int) (term uint32, ok bool) {
 	if !w.alive(i) || n.Leader {
 		return 0, false
 	}
-	c := w.conf(n, n.Applied)
+	c := w.raftConf(n)
 	if !c.voter(n.ID) {
 		return 0, false
 	}
@@ -139,7 +141,7 @@ func (w *World) elect(i int, lost bool) bool {
 		return false
 	}
 	n := &w.Nodes[i]
-	c := w.conf(n, n.Applied)
+	c := w.raftConf(n)
 	if lost && c.voters() == 1 {
 		return false
 	}
@@ -184,7 +186,7 @@ func (w *World) maybeCommit(i int) {
 	if !n.Leader {
 		return
 	}
-	c := w.conf(n, n.Applied)
+	c := w.raftConf(n)
 	for at := len(n.Log); at > n.Commit && n.Log[at-1].Term == n.Term; at-- {
 		have := 0
 		for _, p := range c.Peers[:c.N] {
@@ -325,6 +327,10 @@ func (w *World) applyOne(i int) bool {
 	if !e.conf() {
 		return true
 	}
+	if e.Kind == Remove && e.ID != n.ID { // Raft and the list agree again
+		n.Stale = false
+		n.Lone = false
+	}
 	if !w.Off.has(A0) {
 		n.HS = max(n.HS, n.Applied)
 	}
@@ -382,6 +388,7 @@ func (w *World) boot(i int) {
 	w.halt(i)
 	n := &w.Nodes[i]
 	n.Start++
+	n.Lone = n.Stale
 	c := w.conf(n, max(n.Applied, min(n.DB, len(n.Log))))
 	n.Up, n.Dead = n.ID != 0 && !(i < 2 && w.Sites[i].Broken), c.gone(n.ID) // the agent keeps etcd from starting on an empty disk (P12)
 }
@@ -409,7 +416,7 @@ func (w *World) canCommit(i int) bool {
 	if !n.Leader || !w.alive(i) {
 		return false
 	}
-	c := w.conf(n, n.Applied)
+	c := w.raftConf(n)
 	have := 0
 	for _, p := range c.Peers[:c.N] {
 		if p.Learner {

@@ -297,12 +297,17 @@ func (w *World) may(m Move) bool {
 		return !w.Link
 	case Elect, Lead, ElectLost:
 		return !w.Nodes[m.A].Leader && w.alive(int(m.A))
-	case Send, SendAll, Rep, StepDown, Put, AddThird, DropThird, DropOther:
+	case Send, SendAll, Rep, StepDown, Put, AddThird, DropThird, DropOther, Prefer:
 		return w.Nodes[m.A].Leader
 	case Apply:
 		return w.Nodes[m.A].Applied < w.Nodes[m.A].Commit
 	case Do:
-		return w.Sites[m.A].Out[m.B] != nil
+		a := w.Sites[m.A].Out[m.B]
+		return a != nil && sensible(a.Kind, m.How)
+	case Check, Stale:
+		return w.Sites[m.A].Runs36
+	case Removed:
+		return w.Rec.HandOver
 	case Go:
 		s := &w.Sites[m.A]
 		return s.Out[0] != nil || s.Out[1] != nil || s.Back[0] != nil || s.Back[1] != nil

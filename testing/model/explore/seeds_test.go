@@ -34,6 +34,8 @@ func TestSeeds(t *testing.T) {
 			"new":           {failover.Starting, failover.Starting}, "whole": {failover.Leading, failover.Following}, "alone": {failover.Alone, failover.Following},
 			"lost": {failover.Alone, failover.Following}, "learner": {failover.Alone, failover.CatchingUp}, "promoting": {failover.Alone, failover.Promoting},
 			"returned": {failover.Alone, failover.Following}, "again": {failover.Leading, failover.Following}, "late": {failover.Leading, failover.CatchingUp}, "dangling": {failover.Starting, failover.Following},
+			"lone": {failover.Leading, failover.Following}, "noted": {failover.Leading, failover.Following},
+			"unnoted": {failover.Alone, failover.CatchingUp},
 			"handing": {failover.Leading, failover.Following}, "handed": {failover.Alone, failover.Following},
 		}[s.name]
 		if got := [2]failover.Phase{a.Phase, b.Phase}; got != want {

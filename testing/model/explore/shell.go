@@ -10,18 +10,20 @@ type How uint8
 
 // The ways. Each action has those that its reply can be.
 const (
-	OK    How = iota // carried out, and the reply arrives
-	Fail             // not carried out, and the reply says so
-	Lose             // carried out as far as the own part goes, the reply is Unknown
-	Later            // not yet: the reply is Unknown, the effect may come
-	Keep             // carried out, the reply is under way
-	Fresh            // etcd is stopped, all that it knew is on disk
-	Tear1            // an append that ends after the first hard state; the agent dies
-	Tear2            // an append that ends before the last hard state; the agent dies
+	OK      How = iota // carried out, and the reply arrives
+	Fail               // not carried out, and the reply says so
+	Lose               // carried out as far as the own part goes, the reply is Unknown
+	Later              // not yet: the reply is Unknown, the effect may come
+	Keep               // carried out, the reply is under way
+	Fresh              // etcd is stopped, all that it knew is on disk
+	Tear1              // an append that ends after the first hard state; the agent dies
+	Tear2              // an append that ends before the last hard state; the agent dies
+	Swallow            // a swap that something before the store answers with success
+	Old                // a read that it answers with the record that this agent has read last
 	numHows
 )
 
-var howNames = [numHows]string{"ok", "fail", "lose", "late", "keep", "fresh", "tear1", "tear2"}
+var howNames = [numHows]string{"ok", "fail", "lose", "late", "keep", "fresh", "tear1", "tear2", "swallow", "old"}
 
 func (w *World) step(i int, e failover.Event) {
 	s := &w.Sites[i]
@@ -54,6 +56,9 @@ func (w *World) step(i int, e failover.Event) {
 		if s.Out[slot] != nil || s.Back[slot] != nil {
 			w.violate("C1", "%s has two actions in one slot", w.name(i))
 			return
+		}
+		if a.Kind.Touches() != (a.For != 0) {
+			w.violate("C4", "%s asks for %s in order to %q", w.name(i), a.Kind, a.For)
 		}
 		if a.Kind == failover.Release && next.Fence.Held() {
 			w.violate("C2", "%s releases an etcd that has to stay down (P16)", w.name(i))
@@ -101,8 +106,9 @@ func (w *World) runCommuting(i int) {
 }
 
 // tick lets the agent see what is there now.
-func (w *World) tick(i int) {
-	obs := w.obs(i)
+func (w *World) tick(i int) { w.tickWith(i, w.obs(i)) }
+
+func (w *World) tickWith(i int, obs failover.Obs) {
 	obs.Restarted = true // a later start is a later tick
 	w.step(i, failover.Event{Kind: failover.Tick, Obs: obs})
 	w.runCommuting(i)
@@ -123,6 +129,10 @@ func sensible(k failover.ActionKind, how How) bool {
 	switch how {
 	case Fail:
 		return k != failover.Stop && k != failover.Sample && k != failover.Restart
+	case Swallow:
+		return k == failover.Swap
+	case Old:
+		return k == failover.ReadRecord
 	case Keep:
 		return k == failover.ReadRecord || k == failover.ListMembers || k == failover.Compare || k == failover.Sample || k == failover.Swap
 	}
@@ -225,6 +235,17 @@ func (w *World) read(i int, e *failover.Event) {
 	e.Status, e.Record, e.Version, e.Seen = failover.Readable, w.Rec, arbiter.At(tag(w.Ver)), s.Seen
 }
 
+// readOld answers a read from a cache, if that is not the same as the store's answer.
+func (w *World) readOld(i int, e *failover.Event) bool {
+	s := &w.Sites[i]
+	e.Outcome = failover.Done
+	e.Status = failover.Readable
+	e.Record = s.S.Rec
+	e.Version = s.S.RecordVersion
+	e.Seen = s.Seen
+	return s.S.RecordKnown && e.Version != arbiter.At(tag(w.Ver))
+}
+
 // compareAndSwap is the store's compare-and-swap.
 func (w *World) compareAndSwap(a *failover.Action) bool {
 	at := uint32(0)
@@ -246,6 +267,9 @@ func (w *World) applyEffect(i int, a *failover.Action, how How, e *failover.Even
 	simple := how == OK || how == Keep
 	switch a.Kind {
 	case failover.ReadRecord:
+		if how == Old {
+			return w.readOld(i, e)
+		}
 		if simple {
 			w.read(i, e)
 		}
@@ -272,6 +296,7 @@ func (w *World) applyEffect(i int, a *failover.Action, how How, e *failover.Even
 			e.Outcome = failover.Done
 		}
 		n.ID = a.ID
+		n.Stale = false // under its new ID it is a learner in any Raft
 		s.Sent = [3]*failover.Action{}
 		for j := range w.Nodes {
 			w.Nodes[j].Match[i] = 0
@@ -306,13 +331,24 @@ func (w *World) applyEffect(i int, a *failover.Action, how How, e *failover.Even
 		}
 		e.Data = w.data(i, a.Index)
 	case failover.Release:
+		if s.Locked && a.Repair {
+			w.repairRaft(i)
+		}
 		if s.Locked || !n.Up {
 			s.Locked, s.Running = false, false
 			w.boot(i)
 		}
 		s.Won = false
 	case failover.Restart:
+		n.Lone = false // it has ended
+		if a.Repair {
+			w.repairRaft(i)
+		}
 		w.boot(i)
+	case failover.RepairRaft:
+		w.repairRaft(i)
+	case failover.Halt:
+		w.haltEtcd(i)
 	case failover.ListMembers:
 		if !w.list(i, &e.List) {
 			return false

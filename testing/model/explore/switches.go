@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"twok/arbiter"
 	"twok/internal/pair/failover"
 )
 
@@ -52,6 +53,10 @@ const (
 	P21Applied               // a claim is given back although its append was applied
 	P21Live                  // a live claim is given back
 	P31End                   // the log's end is not compared after the vote
+	P1ReadBack               // a claim that the store is said to have taken counts as shown
+	P34                      // a claim needs no note of the other member
+	P34Port                  // a note is written before the restarted etcd has committed an entry
+	P34Absent                // the assumption: etcd starts on a stale snapshot although its agent has vouched for it
 	numSwitches
 )
 
@@ -59,7 +64,7 @@ var switchNames = [numSwitches]string{
 	"A0", "P1", "P1.nonce", "P2", "P4.generation", "P4.applied", "P4.names", "P4.term", "P4.end", "P4.whole", "P4.tail",
 	"P5.every", "P5.pair", "P5.log", "P7.stop", "P7.order", "P7.own", "P8.term", "P8.truncate", "P10.confirm", "P10.index", "P13",
 	"P14.leads", "P14.lists", "P14.transaction", "P14.connection", "P15", "P16", "P17", "A1", "A2", "P19.flag", "P19.whole", "P19.leads",
-	"P21.led", "P21.applied", "P21.live", "P31.end",
+	"P21.led", "P21.applied", "P21.live", "P31.end", "P1.read-back", "P34", "P34.port", "P34.absent",
 }
 
 func (s Switch) String() string { return switchNames[s] }
@@ -158,6 +163,10 @@ func (s Switches) event(w *World, i int, e *failover.Event) {
 			rec.WholeGeneration = 0
 		case (s.has(P1Nonce) || s.has(P7Own)) && c.Phase == failover.Claiming && rec.Survivor.ID == c.Data.Member:
 			rec.ClaimNonce = c.LastClaim.Nonces[0]
+		case s.has(P1ReadBack) && c.Phase == failover.Claiming && c.Unverified == failover.SaidApplied:
+			rec.ClaimNonce = c.LastClaim.Nonces[0]
+		case s.has(P34) && !c.Phase.HasLeader():
+			rec.Raft[0] = arbiter.RaftNote{Member: w.Nodes[1-i].ID, Etcd: etcd36}
 		case s.has(P10Confirm) && rec.Confirmed.Index == 0 && (c.Phase == failover.Lost || c.Phase == failover.Leaderless):
 			rec.Confirmed.Index, rec.Confirmed.Term = 1, 1
 		case s.has(P16) && (c.Phase == failover.Alone || c.Phase == failover.Rechecking):

@@ -31,6 +31,7 @@ func Cases() []Case {
 			Stays: "etcd promises it; the surgery's removal is committed on disk by the append itself"},
 		{Off: without(P1), Opt: o, Text: "the store takes every swap"},
 		{Off: without(P1Nonce), Opt: o, Text: "a claim of unknown outcome counts as won if the record names this member"},
+		{Off: without(P1ReadBack), Opt: o, Text: "a claim counts without being read back"},
 		{Off: without(P2), Opt: o, Text: "a claim keeps the generation"},
 		{Off: without(P4Gen), Opt: o, Text: "P4 (a): the token's generation"},
 		{Off: without(P4Applied), Opt: back, Text: "P4 (a): the token may be in the tail only",
@@ -69,6 +70,9 @@ func Cases() []Case {
 		{Off: without(P21Applied), Opt: rare, Text: "a claim is given back though the removal was applied", Stays: "in the model the database can be taken back with the log; etcd's cannot"},
 		{Off: without(P21Live), Opt: Options{Rare: true, Seeds: []string{"live-removal"}}, Text: "a live claim is given back, and its messages arrive after that"},
 		{Off: without(P31End), Opt: Options{Seeds: []string{"live-follower"}}, Text: "the log's end is not compared after the vote"},
+		{Off: without(P34), Opt: Options{Seeds: []string{"lone"}}, Text: "a claim needs no note of the other member"},
+		{Off: without(P34Port), Opt: Options{Seeds: []string{"lone"}}, Text: "a note is written before the restarted etcd has committed an entry"},
+		{Off: without(P34Absent), Opt: Options{Seeds: []string{"noted"}}, Text: "the assumption of P34: etcd starts on a stale snapshot although its agent has vouched for it (nothing closes it)"},
 	}
 }
 

@@ -55,6 +55,8 @@ type Site struct {
 	Before  [2]int // the hard state's commit index, and how much was ever committed, before the last append (P21)
 	Added   uint64
 	Live    bool                // --takeover live
+	Runs36  bool                // its etcd is 3.6, and not 3.7
+	Checks  bool                // its agent works out Raft's voters
 	Sent    [3]*failover.Action // the messages of its last live append, which may still arrive
 	Out     [2]*failover.Action // arbiter slot, site slot
 	Back    [2]*failover.Event  // carried out, the reply is under way
@@ -67,7 +69,6 @@ const (
 	cluster  = 0xc
 	recordID = "r"
 	name     = "m"
-	version  = 3<<16 | 7
 	never    = 1 << 30
 )
 
@@ -148,13 +149,16 @@ func (w *World) obs(i int) failover.Obs {
 	n, o := &w.Nodes[i], &w.Nodes[1-i]
 	if n.ID == 0 {
 		up := w.Link && w.alive(1-i)
-		return failover.Obs{Etcd: failover.EtcdUnreachable, Blank: true, StartID: n.Start, Version: version, PeerID: o.ID, PeerReachable: up, Contact: up}
+		return failover.Obs{Etcd: failover.EtcdUnreachable, Blank: true, StartID: n.Start, Version: w.Sites[i].version(), PeerID: o.ID, PeerReachable: up, Contact: up}
 	}
 	at := max(n.Applied, min(n.DB, len(n.Log)))
-	ob := failover.Obs{Etcd: failover.EtcdUnreachable, StartID: n.Start, Version: version, Member: n.ID, Cluster: cluster, PeerID: o.ID}
+	ob := failover.Obs{Etcd: failover.EtcdUnreachable, StartID: n.Start, Version: w.Sites[i].version(), Member: n.ID, Cluster: cluster, PeerID: o.ID}
 	ob.SetToken(coreToken(w.token(n, at)))
 	ob.PeerReachable = w.Link && w.alive(1-i)
 	ob.Contact = ob.PeerReachable
+	ob.PeerVersion = w.Sites[1-i].version()
+	ob.Running = w.alive(i)
+	ob.Raft = w.raftCheck(i)
 	if !w.alive(i) {
 		return ob
 	}
