@@ -35,12 +35,18 @@ var seeds = []struct{ name, from, moves string }{
 	{"live", "whole", "live a; live b; cut; step-down a; run a"},
 	// a has read its data beside the running etcd, and has not claimed yet.
 	{"live-decided", "live", "tick a; do a arbiter ok; do a site ok"},
-	// a has won, and has not sent anything.
-	{"live-won", "live-decided", "do a arbiter ok"},
+	// a has won and read its claim back, and has not sent anything.
+	{"live-won", "live-decided", "do a arbiter ok; do a arbiter ok"},
 	// a's etcd has voted, and has the removal.
 	{"live-removal", "live-won", "do a site ok; do a site ok"},
 	// b has won, and a still takes itself for the leader.
-	{"live-follower", "whole", "live a; live b; cut; run b; tick b; do b arbiter ok; do b site ok; do b arbiter ok"},
+	{"live-follower", "whole", "live a; live b; cut; run b; tick b; do b arbiter ok; do b site ok; do b arbiter ok; do b arbiter ok"},
+	// Both run 3.6, and a's agent knows nothing of Raft's voters. a has started with a Raft that does not count b.
+	{"lone", "whole", "etcd36 a; etcd36 b; check b; run b; run b; run a; stale a; restart a fresh"},
+	// Both run 3.6 and have their notes, and a's next start would not count b.
+	{"noted", "whole", "etcd36 a; etcd36 b; check a; check b; run b; run b; run a; run a; run b; stale a"},
+	// b is a learner of 3.6, and has no note yet.
+	{"unnoted", "learner", "etcd36 a; etcd36 b; check a; check b; sync"},
 }
 
 // seedNames lists the starts.
