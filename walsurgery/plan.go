@@ -53,7 +53,8 @@ type Plan struct {
 	JoinAfter int
 	// Fork is the first entry of the append, End the last one; both in Term.
 	Fork, End Position
-	// Snapshot adds a snapshot record at End, with the owner as the only voter.
+	// Snapshot adds a snapshot record at End, with the owner as the only voter, and one empty entry
+	// after it.
 	Snapshot bool
 }
 
@@ -194,7 +195,8 @@ func (l *Log) Plan(remove []uint64, opts ...PlanOption) (Plan, error) {
 	if id := p.Owner.MemberID; id == 0 || slices.Contains(remove, id) {
 		return fail(fmt.Errorf("the append cannot be member %x's: that is zero or removed by it", id))
 	}
-	if base == math.MaxUint64 || s.Last.Index > math.MaxUint64-n {
+	if base == math.MaxUint64 || s.Last.Index > math.MaxUint64-n ||
+		p.Snapshot && s.Last.Index+n == math.MaxUint64 {
 		return fail(fmt.Errorf("term %d or index %d cannot grow", base, s.Last.Index))
 	}
 	p.Fork = Position{Index: s.Last.Index + 1, Term: p.Term}
@@ -280,6 +282,9 @@ func (l *Log) save(p Plan) error {
 		if err := save(w, recSnapshot, p.snapshotRecord()); err != nil {
 			return err
 		}
+		if err := save(w, recEntry, p.entryAfterSnapshot()); err != nil {
+			return err
+		}
 	}
 	return failpoint.Hit(stepAppendSynced)
 }
@@ -321,9 +326,9 @@ func (l *Log) readBack(p Plan) error {
 	}
 	l.sum = l.s.summary()
 	want := HardState{Term: p.Term, Vote: p.Owner.MemberID, Commit: p.End.Index}
-	if l.sum.HardState != want || l.sum.Last != p.End || l.sum.Torn {
+	if l.sum.HardState != want || l.sum.Last != p.last() || l.sum.Torn {
 		return corrupt("it ends at %s with %+v, not at %s with %+v",
-			l.sum.Last, l.sum.HardState, p.End, want)
+			l.sum.Last, l.sum.HardState, p.last(), want)
 	}
 	if p.Snapshot && l.sum.Snapshot != p.End {
 		return corrupt("its snapshot is at %s, not at %s", l.sum.Snapshot, p.End)
@@ -337,7 +342,7 @@ func (l *Log) readBack(p Plan) error {
 		if e.Err != nil {
 			return e.Err
 		}
-		ok := e.Term == p.Term && e.Kind == KindNormal && len(changes) == 0 && len(e.Data) == 0
+		ok := e.Term == p.Term && e.Kind == KindNormal && len(e.Data) == 0
 		if i < len(changes) {
 			c := changes[i]
 			ok = e.Term == p.Term && e.Kind == KindConfChange && e.Change.Type == c.Type &&

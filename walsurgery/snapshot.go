@@ -28,6 +28,22 @@ func (p Plan) snapshotRecord() *walpb.Snapshot {
 	return &walpb.Snapshot{Index: &p.End.Index, Term: &p.End.Term, ConfState: p.confState()}
 }
 
+// last is where the log ends after the append.
+func (p Plan) last() Position {
+	if p.Snapshot {
+		return Position{Index: p.End.Index + 1, Term: p.Term}
+	}
+	return p.End
+}
+
+// entryAfterSnapshot ends the log for etcd's reader. A WAL keeps the entries that Raft has
+// overwritten, and that reader drops them only for a later entry above its snapshot. Without one it
+// would take those above the snapshot for the log.
+func (p Plan) entryAfterSnapshot() *raftpb.Entry {
+	last := p.last()
+	return &raftpb.Entry{Term: &last.Term, Index: &last.Index, Type: raftpb.EntryNormal.Enum()}
+}
+
 // SnapshotFile returns the name and the content of the file in member/snap that belongs to the
 // plan's snapshot record. data is etcd's v2 store, from which etcd 3.5 reads its members.
 func (p Plan) SnapshotFile(data []byte) (name string, content []byte, err error) {

@@ -132,6 +132,9 @@ func (l *Log) appendToCopy(p Plan, staging string) (segmentLocks, error) {
 	if err == nil {
 		err = c.Apply(q)
 	}
+	if err == nil && q.Snapshot { // etcd begins to read elsewhere now
+		err = c.s.sameAsEtcd(l.lg)
+	}
 	if err = errors.Join(err, c.Close()); err != nil {
 		return nil, err
 	}

@@ -90,6 +90,14 @@ func (x *executor) reopenLog() error {
 // settleBump finishes the bump of a forced claim, or removes what was prepared for one. An error
 // stops nothing, because etcd finishes the bump too.
 func (x *executor) settleBump() {
+	if x.dryRun {
+		waiting, err := bump.AwaitsInstall(x.cfg().DataDir, x.section.log.Summary())
+		if waiting || err != nil {
+			x.log.Warn("a forced claim has left a newer database, which a dry run does not put in "+
+				"place: start the agent or etcd", zap.Error(err))
+		}
+		return
+	}
 	// The action's own deadline may have passed while a large database was copied.
 	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()

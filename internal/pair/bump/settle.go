@@ -33,7 +33,7 @@ func Settle(ctx context.Context, dataDir string, lock *member.Lock, log walsurge
 }
 
 func install(ctx context.Context, dataDir string, lock *member.Lock, log walsurgery.Summary) error {
-	waiting, err := awaitsInstall(dataDir, log)
+	waiting, err := AwaitsInstall(dataDir, log)
 	if err != nil || !waiting {
 		return err
 	}
@@ -47,9 +47,9 @@ func install(ctx context.Context, dataDir string, lock *member.Lock, log walsurg
 	return errors.Join(err, etcdprocess.Evict(ctx, dev, ino), replaced.Release())
 }
 
-// awaitsInstall says whether the database is behind a snapshot of Prepare. A snapshot that a leader
+// AwaitsInstall says whether the database is behind a snapshot of Prepare. A snapshot that a leader
 // has sent has that leader as a voter, and is left to etcd.
-func awaitsInstall(dataDir string, log walsurgery.Summary) (bool, error) {
+func AwaitsInstall(dataDir string, log walsurgery.Summary) (bool, error) {
 	if !slices.Equal(log.Voters, []uint64{log.MemberID}) {
 		return false, nil
 	}

@@ -74,6 +74,9 @@ func (c change) isIn(rec arbiter.Record) bool {
 	}
 	pause := kept(c.from.Pause, c.to.Pause, rec.Pause) &&
 		kept(c.from.PauseFor, c.to.PauseFor, rec.PauseFor)
+	if c.to.Pause { // also one that is only renewed
+		pause = rec.Pause && rec.PauseFor == c.to.PauseFor
+	}
 	drain := kept(c.from.Drain, c.to.Drain, rec.Drain) &&
 		kept(c.from.Leaving, c.to.Leaving, rec.Leaving) &&
 		kept(c.from.HandOver, c.to.HandOver, rec.HandOver)

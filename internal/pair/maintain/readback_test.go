@@ -91,3 +91,14 @@ func TestOrderIsReadBack(t *testing.T) {
 		})
 	}
 }
+
+func TestEndedPauseIsNoRenewal(t *testing.T) {
+	paused := arbiter.Record{ID: "r", Nonce: "1", Pause: true, PauseFor: 1000, Note: "by a"}
+	renewed := paused
+	renewed.Nonce = "2"
+	renewed.Note = "by b"
+	c := change{paused, renewed}
+	if !c.isIn(renewed) || c.isIn(arbiter.Record{ID: "r", Nonce: "3"}) {
+		t.Error("only a record with the pause may count as its renewal")
+	}
+}
