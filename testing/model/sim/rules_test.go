@@ -33,7 +33,7 @@ func (r rule) whyNotShown(s schedule) string {
 var rules = []rule{
 	{"promotion", "P4 a, P14: the promotion through the survivor counts as completeness", Off{TokenApplied: true}, []string{
 		"37 learning 200 26:isle,1 41:term,0",
-		"1 learning 200 26:isle,0 41:term,1",
+		"13 learning 200 26:isle,0 41:term,1",
 	}},
 	{"anyone", "P14: the token through the returned member, whose apply is ahead of the survivor's", Off{TokenAnyone: true}, []string{
 		"27 learning 200 4:trap,1,30 22:cut",
