@@ -49,8 +49,8 @@ func (w *World) tickHandedOver(i int) bool {
 
 // haltEtcd is the action Halt. Whoever runs that etcd may start it again.
 func (w *World) haltEtcd(i int) {
-	n, o := &w.Nodes[i], &w.Nodes[1-i]
-	if c := w.conf(o, o.Applied); c.voter(n.ID) {
+	n := &w.Nodes[i]
+	if committed := w.conf(&Node{Log: w.Hist}, len(w.Hist)); committed.voter(n.ID) {
 		w.violate("C5", "%s halts a voter (P24)", w.name(i))
 	}
 	n.Dead = true
