@@ -24,7 +24,8 @@
 //
 // Most seeds run etcd 3.7 and have no notes. In "lone", "noted" and "unnoted" both run 3.6, which may write a snapshot
 // from which its next start does not count the other member (voters.go). The agent's finding is then the truth, or there
-// is none. No move starts etcd on such a file while a note vouches for it: that is the assumption of P34.
+// is none. No move starts etcd on such a file while a note vouches for it: that is the assumption of P34. Nobody
+// changes the members of such a pair by hand, and such an etcd does not elect itself once its log holds its own removal.
 //
 // With A1 off the store may be rolled back, with A2 off a disk may lose the last entries that it synced: no rule
 // closes either, the schedules in testdata show what the rules catch.

@@ -56,6 +56,9 @@ func (w *World) operator(m Move, a int) bool {
 		if _, why := failover.Eligible(w.Rec, d, w.Rec.Generation); w.Ver == 0 || why != failover.None {
 			return false
 		}
+		if w.mayLackVote(a, d.Confs.Other) {
+			return false // the copy's agent follows P34 too
+		}
 		next := failover.Claim(w.Rec, d, "", w.stamp())
 		next.Confirmed = next.Fork
 		w.operatorSwap(next)

@@ -100,7 +100,7 @@ func (w *World) canElect(i int) (term uint32, ok bool) {
 		return 0, false
 	}
 	c := w.raftConf(n)
-	if !c.voter(n.ID) {
+	if !c.voter(n.ID) || n.wouldPanic() {
 		return 0, false
 	}
 	for _, e := range n.Log[n.Applied:n.Commit] {

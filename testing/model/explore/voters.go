@@ -1,6 +1,10 @@
 package explore
 
-import "twok/internal/pair/failover"
+import (
+	"slices"
+
+	"twok/internal/pair/failover"
+)
 
 // This file has etcd 3.6, whose Raft may not count the other member (P33), and the agents' notes on
 // that (P34). Of the ways in which its voters can be wrong, only that one can lose a write.
@@ -25,6 +29,14 @@ func (w *World) raftConf(n *Node) Conf {
 		p.Learner = p.Learner || n.Lone && p.ID != n.ID
 	}
 	return c
+}
+
+// wouldPanic says whether a Raft that counts only this member holds its removal. It could elect
+// itself, but panics when it applies that entry, before it has answered any client.
+func (n *Node) wouldPanic() bool {
+	return n.Lone && slices.ContainsFunc(n.Log, func(e Entry) bool {
+		return e.Kind == Remove && e.ID == n.ID
+	})
 }
 
 // writeStale has a 3.6 of a pair write a snapshot from which its next start does not count the
