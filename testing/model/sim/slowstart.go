@@ -28,11 +28,14 @@ func (s *site) committedAlone() bool {
 }
 
 // checkLeftToWork checks that a survivor is not stopped in its replay, which it would begin again.
-// The agent reads the WAL once, so what etcd commits after its start does not count.
+// The core reads the WAL once in an outage, and again after a claim. So what etcd commits after its
+// start does not count, and neither does an etcd that started after that read.
 func (a *agent) checkLeftToWork(act *failover.Action) {
 	s := a.s
-	impatient := act.For == failover.ToStopForClaim || act.For == failover.ToRestart
-	if impatient && s.n != nil && s.n.busyTo > s.w.now && s.n.startedAlone {
+	unread := a.st.WALCheck == failover.WALUnreadable // that keeps back a claim, and no restart
+	impatient := act.For == failover.ToStopForClaim || act.For == failover.ToRestart && !unread
+	outdated := a.prereadAt != 0 && a.prereadAt != a.inc()
+	if impatient && !outdated && s.n != nil && s.n.busyTo > s.w.now && s.n.startedAlone {
 		s.w.violation("%s stops a survivor that is applying its log", s.name)
 	}
 }
