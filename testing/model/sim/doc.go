@@ -50,8 +50,8 @@
 //  9. What raftconf finds is true of the real Raft's configuration, after each replay and at each tick. A note is
 //     withdrawn before the restart, unless neither the store nor the other member is reached.
 //  10. The agent restarts no etcd that it knows to have --force-new-cluster, stops no survivor that its read of the WAL shows to be
-//     applying its log, halts only a removed etcd,
-//     and transfers only to the higher weight, return-after apart. Each action that touches etcd names its operation (touch.go).
+//     applying its log, halts only a removed etcd, and transfers only to the higher weight, return-after apart.
+//     Each action that touches etcd names its operation (touch.go).
 //  11. Behind a front, etcd is stopped once in min-run at most, and a claim is sent twice at most (stories_test.go).
 //
 // # What is left out

@@ -162,6 +162,9 @@ const fenceTimeout = 24
 
 // noteOverridden notes that the agent has read this record while it knows that its member leads alone.
 func (a *agent) noteOverridden(rec *arbiter.Record) {
+	if rec.Generation < a.seen[rec.ID] {
+		return // an old record from a cache overrides nobody (P17)
+	}
 	n := a.s.n
 	if n == nil || a.st.Phase != failover.Alone || !n.leads || !n.open || n.state.voters().Count != 1 || rec.Survivor.ID == 0 || rec.Survivor.ID == n.id ||
 		(n.state.token.Present && n.state.token.Generation == rec.Generation) { // it was left alone by hand (F33)
