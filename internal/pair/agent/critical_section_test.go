@@ -118,7 +118,8 @@ func TestAppendAgainInHeldSection(t *testing.T) {
 	if err := a.append(act); err != nil {
 		t.Fatal(err)
 	}
-	if got := reads(t, a); got.Term != act.Term || got.Last.Index != d.Last.Index+1 {
+	got := reads(t, a) // the append's one entry, and the one after its snapshot
+	if got.Term != act.Term || got.Snap != d.Last.Index+1 || got.Last.Index != d.Last.Index+2 {
 		t.Fatalf("appended to %+v: %+v", d, got)
 	}
 }
