@@ -16,7 +16,7 @@ func TestUnjoinable(t *testing.T) {
 		want Reason
 	}{
 		{"base", func(*State, *List) {}, None},
-		{"record never read", func(s *State, _ *List) { s.RecordKnown, s.RecStatus = false, Unavailable }, RecordUnavailable},
+		{"record never read", func(s *State, _ *List) { s.Rec, s.RecStatus = arbiter.Record{}, Unavailable }, RecordUnavailable},
 		{"record unreadable by now", func(s *State, _ *List) { s.RecStatus = Unavailable }, None},
 		{"list of another cluster", func(_ *State, l *List) { l.Cluster++ }, RecordForeign},
 		{"own data of another cluster", func(s *State, _ *List) { s.Obs.Cluster++ }, RecordForeign},

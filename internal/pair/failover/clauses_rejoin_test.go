@@ -95,7 +95,9 @@ func rejoinClauses(rec editRecord, list func(func(l *List)) Event, none Obs, min
 	add("rewritten: started", Preparing, func(s *State) { s.SiteAction, s.Obs.Voters.Count, s.Obs.TokenRead = Release, 2, true }, Event{Kind: Released, Outcome: Done})
 
 	// Catching up (P12, F35).
-	equal := func(hold uint32) func(s *State) { return func(s *State) { s.HashesEqual, s.HoldDown = true, hold } }
+	equal := func(hold uint32) func(s *State) {
+		return func(s *State) { s.Promotion, s.HoldDown = HashesEqual, hold }
+	}
 	watched := tickOf(representative(CatchingUp).Obs)
 	add("held down: a while yet", CatchingUp, equal(3), watched)
 	add("held down: one tick yet", CatchingUp, equal(2), watched)
@@ -107,7 +109,7 @@ func rejoinClauses(rec editRecord, list func(func(l *List)) Event, none Obs, min
 	add("compared: equal, held down for a tick", CatchingUp, func(s *State) { s.HoldDown = 1 }, compared)
 	add("compared: equal, paused", CatchingUp, func(s *State) { s.Rec.Pause = true }, compared)
 	add("compared: equal, drained", CatchingUp, func(s *State) { s.Rec.Drain = true }, compared)
-	add("compared: equal, asked before", CatchingUp, func(s *State) { s.PromotionPending = true }, compared)
+	add("compared: equal, asked before", CatchingUp, func(s *State) { s.Promotion = PromotionPending }, compared)
 	add("compared: different", CatchingUp, nil, Event{Kind: Compared, Outcome: Done})
 	add("compared: failed", CatchingUp, nil, Event{Kind: Compared, Outcome: Failed, Equal: true})
 	return cs

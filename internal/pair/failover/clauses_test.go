@@ -112,7 +112,7 @@ func clauses() (cs []clause) {
 	loser := func(s *State) { s.Rec, s.HighestGeneration = theirs, 4 }
 	add("loser: the record names the other", Leaderless, loser, tickOf(none))
 	add("loser: with the ID 1", Leaderless, loser, tickOf(edited(none, func(o *Obs) { o.Member = 1 })))
-	add("loser: no record was read", Leaderless, func(s *State) { loser(s); s.RecordKnown = false }, tickOf(none))
+	add("loser: no record was read", Leaderless, func(s *State) { loser(s); s.Rec, s.RecStatus = arbiter.Record{}, Unavailable }, tickOf(none))
 	add("loser: own ID not known", Leaderless, loser, tickOf(edited(none, func(o *Obs) { o.Member = 0 })))
 	add("loser: own token not known", Leaderless, func(s *State) { loser(s); s.TokenKnown = false }, tickOf(edited(none, func(o *Obs) { o.TokenRead = false })))
 	add("loser: own token of the record's generation", Leaderless, func(s *State) { loser(s); s.Rec.Generation = 3 }, tickOf(none))
@@ -189,13 +189,14 @@ func clauses() (cs []clause) {
 	add("claimable: newer token, nobody named", Leaderless, due, tok(func(t *Token) { t.Generation = 5 }))
 
 	// The restart after a partition (F37).
-	back := func(s *State) { s.PeerGone, s.PeerBack, s.WALCheck, s.LocalRetryBackoff = true, 14, DiskFull, 0 }
+	back := func(s *State) { s.PeerGone, s.PeerBack, s.WALCheck, s.LocalRetryBackoff = true, 14, None, 0 }
 	add("wake: the other member's turn", Leaderless, back, tickOf(edited(peer, func(o *Obs) { o.PeerID = 9 })))
 	add("wake: a tick less", Leaderless, func(s *State) { back(s); s.PeerBack = 13 }, tickOf(edited(peer, func(o *Obs) { o.PeerID = 9 })))
 	add("wake: the lower member's turn", Leaderless, func(s *State) { back(s); s.PeerBack = 2 }, tickOf(peer))
 	add("wake: a tick less for it", Leaderless, func(s *State) { back(s); s.PeerBack = 1 }, tickOf(peer))
 	add("wake: the peer was never gone", Leaderless, func(s *State) { back(s); s.PeerGone = false }, tickOf(peer))
-	add("wake: woken", Leaderless, func(s *State) { back(s); s.RestartedAfterHeal = true }, tickOf(peer))
+	add("wake: the WAL is unreadable", Leaderless, func(s *State) { back(s); s.WALCheck = WALUnreadable }, tickOf(peer))
+	add("wake: woken", Leaderless, func(s *State) { back(s); s.PeerGone = false }, tickOf(peer))
 	add("wake: paused", Leaderless, func(s *State) { back(s); s.Rec.Pause = true }, tickOf(peer))
 	add("wake: the other's ID not known", Leaderless, back, tickOf(edited(peer, func(o *Obs) { o.PeerID = 0 })))
 	add("wake: the other's ID is 1", Leaderless, back, tickOf(edited(peer, func(o *Obs) { o.PeerID = 1 })))

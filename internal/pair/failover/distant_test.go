@@ -35,7 +35,7 @@ func TestPromotedMemberIsNotComparedAgain(t *testing.T) {
 		s := representative(Promoting)
 		s.Obs.Etcd = EtcdHasLeader
 		s.Obs.Learner = true
-		s.PromotionPending = true
+		s.Promotion = PromotionPending
 		for i, answer := range answers {
 			s.SiteAction = ListMembers
 			s, _ = Step(s, answer)

@@ -61,9 +61,9 @@ func golden(t *testing.T, path, got string) {
 // wear gives a state a past: no field that a step may reset has its zero value. On a tick the
 // counters stand where it does not move them.
 func wear(s *State, tick bool) {
-	s.PeerGone, s.RestartedAfterHeal, s.WasLeader = true, true, true
+	s.PeerGone, s.WasLeader = true, true
 	s.StopBackoffExponent, s.Refused, s.StopStart = 3, TokenTail, 1
-	s.TokenWaitReads, s.HashesEqual, s.PromotionPending, s.RecentLosses, s.Purpose = 1, true, true, 2, ForMark
+	s.TokenWaitReads, s.Promotion, s.RecentLosses, s.Purpose = 1, PromotionPending, 2, ForMark
 	s.ReadForToken, s.TokenStale, s.TokenAt, s.SwapWhy, s.DiscardedAt = true, true, 7, RecordForbidden, 1
 	s.NoLeader, s.PeerLost, s.PeerBack, s.LossAge = 18, 18, 15, 200
 	s.RecordAge, s.ListAge, s.NoteAge, s.TokenAge = 20, 3, 30, 120
@@ -73,7 +73,7 @@ func wear(s *State, tick bool) {
 		s.LocalRetryBackoff, s.StopWait, s.JoinWait, s.EtcdWriteBackoff, s.SwapWait = 1, 2, 3, 4, 5
 		s.HoldDown = 6
 		if s.Phase == CatchingUp {
-			s.HoldDown, s.PromotionPending = 0, false
+			s.HoldDown, s.Promotion = 0, HashesEqual
 		}
 	}
 }

@@ -6,6 +6,9 @@ import (
 
 // This file has the conditions that the table of refusals and the steps share.
 
+// RecordKnown says whether any read of the record has succeeded.
+func (v *View) RecordKnown() bool { return v.Rec.ID != "" }
+
 // hasToken says whether this member's token is known and can be read.
 func (v *View) hasToken() bool { return v.TokenKnown && v.Tok.Present && !v.Tok.Bad }
 

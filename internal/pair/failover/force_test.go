@@ -340,7 +340,7 @@ func TestResurrected(t *testing.T) {
 	} {
 		for _, p := range []Phase{Leading, Following} {
 			s := New(testParams, Own{})
-			s.Phase, s.RecStatus, s.RecordKnown, s.Rec, s.HighestGeneration = p, Readable, true, namedRecord(), 4
+			s.Phase, s.RecStatus, s.Rec, s.HighestGeneration = p, Readable, namedRecord(), 4
 			s.Rec.Survivor.ID, s.Rec.Confirmed, s.Rec.ClaimEnd = idB, arbiter.Position{Index: 120, Term: 6}, end
 			s.RecordAge, entry = 0, arbiter.Position{Index: 130, Term: 7}
 			leader := idA

@@ -27,7 +27,7 @@ func TestSlowStart(t *testing.T) {
 		{"no whole pair before", false, func(s *State, _ *Obs) { s.LastClaim.Mark = 0 }},
 	} {
 		s := New(testParams, Own{RecordID: "rec", Nonces: [4]string{"n"}, Mark: 1})
-		s.Phase, s.RecStatus, s.RecordKnown, s.HighestGeneration = Leaderless, Readable, true, 2
+		s.Phase, s.RecStatus, s.HighestGeneration = Leaderless, Readable, 2
 		s.Rec = arbiter.Record{ID: "rec", Generation: 2, ClaimNonce: "n", Survivor: arbiter.Member{ID: idA}}
 		o := Obs{Etcd: EtcdUnreachable, Member: idA}
 		c.edit(&s, &o)
@@ -91,7 +91,7 @@ func TestCheckGiveBack(t *testing.T) {
 		c.edit(&rec, &d, &own)
 		s := New(testParams, own)
 		s.Phase, s.Locked, s.Section, s.SiteAction = Deciding, true, GiveBack, ReadData
-		s.RecStatus, s.RecordKnown, s.Rec, s.HighestGeneration = Readable, true, rec, 3
+		s.RecStatus, s.Rec, s.HighestGeneration = Readable, rec, 3
 		next, _ := Step(s, Event{Kind: DataRead, Outcome: Done, Data: d})
 		if undone := next.Phase == Appending; next.Refused != c.want || undone != (c.want == None) {
 			t.Errorf("%s: %s, taken back %t, want %s", c.name, next.Refused, undone, c.want)

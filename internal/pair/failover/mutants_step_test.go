@@ -119,7 +119,7 @@ func TestPeerMemory(t *testing.T) {
 		return o
 	}
 	type memory struct {
-		gone, woken    bool
+		gone           bool
 		back, lost     uint32
 		was, stale     bool
 		preflightKnown bool
@@ -133,17 +133,17 @@ func TestPeerMemory(t *testing.T) {
 		{"led, the peer is there", with(EtcdHasLeader, true, true), 1, memory{was: true}},
 		{"led, the peer is silent", with(EtcdHasLeader, false, false), 1, memory{lost: 6, was: true}},
 		{"led, the peer is silent for long", with(EtcdHasLeader, false, false), 90, memory{lost: 8, was: true}},
-		{"no leader, the peer is there", with(EtcdNoLeader, true, true), 1, memory{gone: true, woken: true, back: 6, preflightKnown: true}},
-		{"no leader, for long", with(EtcdNoLeader, true, false), 90, memory{gone: true, woken: true, back: 15, lost: 18, preflightKnown: true}},
+		{"no leader, the peer is there", with(EtcdNoLeader, true, true), 1, memory{gone: true, back: 6, preflightKnown: true}},
+		{"no leader, for long", with(EtcdNoLeader, true, false), 90, memory{gone: true, back: 15, lost: 18, preflightKnown: true}},
 		{"no leader, the peer is silent", with(EtcdNoLeader, false, false), 1, memory{gone: true, lost: 6, preflightKnown: true}},
 		{"etcd away, the peer is silent", with(EtcdUnreachable, false, false), 1, memory{gone: true, lost: 5, preflightKnown: true}},
-		{"etcd away, the peer is there", with(EtcdUnreachable, true, true), 1, memory{gone: true, woken: true, back: 5, preflightKnown: true}},
+		{"etcd away, the peer is there", with(EtcdUnreachable, true, true), 1, memory{gone: true, back: 5, preflightKnown: true}},
 	} {
 		s := representative(Leaderless)
-		s.PeerGone, s.RestartedAfterHeal, s.PeerBack, s.PeerLost, s.WALCheck = true, true, 5, 5, None
+		s.PeerGone, s.PeerBack, s.PeerLost, s.WALCheck = true, 5, 5, None
 		s.ArbiterAction, s.SiteAction = ReadRecord, ListMembers // nothing is to be done now
 		s, _ = Step(s, Event{Kind: Tick, Obs: c.o, Ticks: c.n})
-		got := memory{s.PeerGone, s.RestartedAfterHeal, s.PeerBack, s.PeerLost, s.WasLeader, s.TokenStale, s.WALCheck == None}
+		got := memory{s.PeerGone, s.PeerBack, s.PeerLost, s.WasLeader, s.TokenStale, s.WALCheck == None}
 		if got != c.want {
 			t.Errorf("%s: %+v, want %+v", c.name, got, c.want)
 		}

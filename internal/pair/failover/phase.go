@@ -116,9 +116,8 @@ func (m *machine) endOutage() {
 	s := &m.s
 	s.Removed = false
 	s.NewID = 0
-	s.HashesEqual = false
 	s.List = List{}
-	s.Promoted = false
+	s.Promotion = NotCompared
 	// The next outage begins without a back-off (P7).
 	s.StopBackoffExponent = 0
 	s.StopWait = 0

@@ -75,7 +75,6 @@ func (s *State) convertTimers(from, to uint64) {
 func (s *State) forgetRecord() {
 	s.Rec = arbiter.Record{}
 	s.RecordVersion = arbiter.Absent
-	s.RecordKnown = false
 	s.RecStatus = Unread
 	s.RecordAge = max(s.P.RecordIdle, s.P.RecordBusy)
 	s.HighestGeneration = 0

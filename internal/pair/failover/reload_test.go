@@ -80,7 +80,7 @@ func TestReloadWaitsForOperations(t *testing.T) {
 
 func TestReloadForgetsTheOldArbiter(t *testing.T) {
 	s := State{P: testParams, Phase: Fenced, CriticalSection: CriticalSection{Locked: true, Fence: Fence{Why: Overridden}}}
-	s.View = View{RecStatus: Readable, RecordKnown: true, Rec: arbiter.Record{ID: "old"}, RecordVersion: arbiter.At("7")}
+	s.View = View{RecStatus: Readable, Rec: arbiter.Record{ID: "old"}, RecordVersion: arbiter.At("7")}
 	s, _ = s.Reloaded(Reload{Params: testParams, OldTick: 1, NewTick: 1, NewArbiter: true})
 	if s.View != (View{}) {
 		t.Errorf("it still knows %+v", s.View)
@@ -105,7 +105,7 @@ func TestMistypedArbiterDoesNotReleaseANewCluster(t *testing.T) {
 	s := State{P: testParams, Phase: Fenced}
 	s.CriticalSection = CriticalSection{Locked: true, Fence: Fence{Why: Founded}}
 	s.Obs.Founded = true
-	s.RecordKnown = true
+	s.Rec.ID = "rec"
 	for newArbiter, want := range map[bool]Phase{false: Releasing, true: Fenced} {
 		next, _ := s.Reloaded(Reload{Params: testParams, OldTick: 1, NewTick: 1, NewArbiter: newArbiter})
 		next.ArbiterAction = ReadRecord

@@ -23,7 +23,7 @@ func TestRefusedOperations(t *testing.T) {
 		{RecordForbidden, stop | ToNoteRaft, func(s *State) { s.RecStatus = Forbidden }},
 		{RecordUnread, stop | restart | ToNoteRaft, func(s *State) { s.RecStatus = Unread }},
 		{RecordGarbage, stop | ToRejoin | ToNoteRaft,
-			func(s *State) { s.RecStatus, s.RecordKnown = Garbage, false }},
+			func(s *State) { s.RecStatus, s.Rec.ID = Garbage, "" }},
 		{RecordForeign, trust, func(s *State) { s.Obs.Cluster++ }},
 		{Founded, trust &^ ToRejoin, func(s *State) { s.Obs.Founded = true }},
 		{FoundedInUse, trust, func(s *State) { s.Obs.Founded, s.Obs.InUse = true, true }},
@@ -42,6 +42,7 @@ func TestRefusedOperations(t *testing.T) {
 		{Barred, restart, func(s *State) { s.Obs.ChecksPending = true }},
 		{HandedOver, restart, func(s *State) { s.Obs.PlannedStop = true }},
 		{ApplyingLog, ToStopForClaim | ToRestart, func(s *State) { s.WALCheck = ApplyingLog }},
+		{WALUnreadable, ToRestart, func(s *State) { s.WALCheck = DiskFull }},
 		{VotersDiffer, ToStopForClaim, func(s *State) { s.Obs.Raft = RaftDiffers }},
 		{VotersDiffer, ToRestart | ToBePromoted, func(s *State) { s.Obs.Raft = RaftBeyondRepair }},
 		{VoteUnsure, ToStopForClaim | ToClaimUnforced, func(s *State) { s.Rec.Raft[1].Etcd = 0 }},
@@ -52,6 +53,7 @@ func TestRefusedOperations(t *testing.T) {
 	} {
 		m := machine{s: representative(Leading)}
 		m.s.List = joinable()
+		m.s.WALCheck = None
 		c.edit(&m.s)
 		var got Operation
 		for i := range operationNames {

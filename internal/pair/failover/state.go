@@ -212,10 +212,9 @@ type View struct {
 	RecStatus RecordStatus
 	// Rec is the record of the last read that succeeded, and RecordVersion its version, which is the
 	// condition of the next swap. A failed read changes neither, and nor does this agent's own swap.
-	// RecordKnown says whether any read has succeeded; until then both are zero.
+	// Both are zero until a read has succeeded.
 	Rec           arbiter.Record
 	RecordVersion arbiter.Version
-	RecordKnown   bool
 
 	// List is the member list as last read at the other member. It is cleared when a read fails, and
 	// when this member becomes a voter with a leader.
@@ -229,7 +228,7 @@ type View struct {
 
 	// WALCheck is the result of the action PrereadWAL, which reads the WAL beside the running etcd.
 	// etcd is stopped for a claim only if it is None, so that no stop is in vain (P7). It is notRun
-	// until that action has answered in this outage.
+	// until that action has answered in this outage, and beside this etcd.
 	WALCheck Reason
 }
 
@@ -260,12 +259,9 @@ type Outage struct {
 	// leadership stays where it was (P20).
 	WasLeader bool
 	// PeerGone says that the other member's peer port has been silent at some time since the last
-	// leader, or since etcd was stopped for a claim. If the port answers now, a partition has healed.
+	// leader, or since the agent last stopped etcd. If the port answers now, a partition has healed.
 	// That distinguishes it from an election between members that always reached each other.
 	PeerGone bool
-	// RestartedAfterHeal says that etcd was restarted since the other member came back, so that this
-	// happens only once. A leader, a new silence or a failed restart clears it.
-	RestartedAfterHeal bool
 	// Fallback is why the claims of this outage restart etcd, although Params.Live is set. It stays
 	// until there is a leader, so that a live append is tried only once (P30).
 	Fallback Fallback
@@ -353,21 +349,36 @@ type CriticalSection struct {
 	NewID uint64
 }
 
+// Promotion is how far a learner has come on its way to a voter.
+type Promotion uint8
+
+// The stages.
+const (
+	NotCompared Promotion = iota
+	// HashesEqual means that the promotion only waits for HoldDown or for the table. That saves
+	// comparisons during the wait. One more follows when the wait ends.
+	HashesEqual
+	// PromotionPending means that it was requested, and no member list was read since. It may have
+	// been applied, so the list is read before anything is repeated (F6).
+	PromotionPending
+	// Promoted means that the survivor lists this member as a voter. The local etcd may show a learner
+	// for a while yet, which must not start the catch-up again.
+	Promoted
+)
+
+// leave goes back to NotCompared if the promotion is at this stage.
+func (p *Promotion) leave(stage Promotion) {
+	if *p == stage {
+		*p = NotCompared
+	}
+}
+
 // Rejoin is the progress of a loser on its way back into the pair.
 type Rejoin struct {
 	// Removed says that a linearizable member list at the survivor lacked this member. That makes it
 	// the loser even if the record cannot be read (P12). A list that has the member clears it.
-	Removed bool
-	// HashesEqual says that the key spaces were equal, and the promotion only waits for HoldDown or
-	// for a flag in the record. It saves comparisons during that wait. One more follows when the wait
-	// ends.
-	HashesEqual bool
-	// PromotionPending says that a promotion was requested, and no member list was read since. It may
-	// have been applied, so the list is read before anything is repeated (F6).
-	PromotionPending bool
-	// Promoted says that the survivor lists this member as a voter. The local etcd may show a learner
-	// for a while yet, which must not start the catch-up again.
-	Promoted bool
+	Removed   bool
+	Promotion Promotion
 	// RecentLosses counts the losses in a row that came within HoldWindow of the last rejoin, up to
 	// 32. It sets the length of the hold-down (F35).
 	RecentLosses uint8

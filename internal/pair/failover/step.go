@@ -139,7 +139,7 @@ func (m *machine) updatePhase() {
 	case o.Blank:
 		next = Leaderless
 	case o.Etcd == EtcdHasLeader && o.Learner: // a learner refuses to show its list
-		if !rejoining && !s.Promoted {
+		if !rejoining && s.Promotion != Promoted {
 			next = CatchingUp
 		}
 	case o.Etcd == EtcdHasLeader && o.Voters.Count == 0:
@@ -177,7 +177,7 @@ func (m *machine) isLoser() bool {
 	if s.Removed {
 		return true
 	}
-	lostTo := s.RecordKnown && m.self() != 0 && s.namesOther()
+	lostTo := s.RecordKnown() && m.self() != 0 && s.namesOther()
 	return lostTo && s.TokenKnown && s.Tok.Generation < s.Rec.Era()
 }
 
@@ -201,7 +201,6 @@ func (m *machine) onRecordRead() {
 		s.HighestGeneration = max(s.HighestGeneration, e.Seen, e.Record.Generation)
 		s.Rec = e.Record
 		s.RecordVersion = e.Version
-		s.RecordKnown = true
 	}
 	switch s.Phase {
 	case Deciding:
@@ -247,7 +246,7 @@ func (m *machine) onSiteReply(kind ActionKind) {
 	case Restart:
 		s.RestartWait = s.P.MinRun
 		if m.e.Outcome == Failed {
-			s.RestartedAfterHeal = false
+			s.PeerGone = true // the restart is due again
 			s.PeerBack = 0
 		}
 	case ListMembers:

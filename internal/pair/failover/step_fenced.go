@@ -47,7 +47,7 @@ func (m *machine) stepFenced() {
 func (m *machine) onRecordFenced() {
 	s := &m.s
 	// A record that was never read in this store has not ended: its URL may be mistyped (P29).
-	ended := s.Obs.Founded && s.RecordKnown && s.RecStatus == Absent
+	ended := s.Obs.Founded && s.RecordKnown() && s.RecStatus == Absent
 	if ended && s.idleUnderLocks() {
 		m.allowStart() // a person has ended the old pair's record, and wants the new cluster (P23)
 		return

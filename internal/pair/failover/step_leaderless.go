@@ -52,8 +52,8 @@ func (m *machine) stepLeaderless() {
 	// A live claim that can be made ends the outage without a restart, so it is waited for (P30).
 	awaitsLive := p.Live && s.Fallback == NoFallback && s.Why == NoLeader && o.Voters.Count == 2
 	restartDue := !awaitsLive && s.streamsAreStuck()
-	if restartDue && s.WALCheck != notRun && m.restart(ToRestart) {
-		s.RestartedAfterHeal = true
+	if restartDue && m.restart(ToRestart) {
+		s.PeerGone = false // so it happens once for each partition
 		return
 	}
 	if s.WALCheck != None && s.WALCheck != ApplyingLog && s.LocalRetryBackoff == 0 {
@@ -179,7 +179,7 @@ func (s *State) streamsAreStuck() bool {
 	if o.PeerID < o.Member {
 		wait += s.P.RestartStagger
 	}
-	healed := s.PeerGone && s.PeerBack >= wait && !s.RestartedAfterHeal
+	healed := s.PeerGone && s.PeerBack >= wait
 	return healed && o.Etcd == EtcdNoLeader && o.PeerID != 0 && o.Member != 0
 }
 

@@ -41,15 +41,17 @@ func (m *machine) onListed() {
 		case CatchingUp, Promoting:
 			m.enter(CatchingUp)
 			s.Why = SurvivorSilent
-			s.HashesEqual = false
+			s.Promotion.leave(HashesEqual)
 		case Fenced:
 			m.onRecordFenced() // in a partition this call nearly always had the slot at the last read
 		}
 		return
 	}
 	s.List = l
-	s.PromotionPending = false
-	s.Promoted = s.Promoted && l.Self == ListedVoter
+	s.Promotion.leave(PromotionPending)
+	if l.Self != ListedVoter {
+		s.Promotion.leave(Promoted)
+	}
 	switch s.Phase {
 	case Leaderless, Lost, Joining, CatchingUp, Promoting, Fenced:
 	default:
@@ -124,9 +126,8 @@ func (m *machine) finishRejoin() {
 	s := &m.s
 	s.LossAge = 0
 	s.NewID = 0
-	s.HashesEqual = false
 	s.NoLeader = 0
-	s.Promoted = true
+	s.Promotion = Promoted
 	m.enter(Leaderless)
 }
 
@@ -349,8 +350,7 @@ func (m *machine) finishPreparing() {
 	// From here on the local WAL carries the new ID; the next tick says so.
 	s.Removed = false
 	s.NewID = 0
-	s.HashesEqual = false
-	s.PromotionPending = false
+	s.Promotion = NotCompared
 	m.enter(CatchingUp)
 	s.Why = CatchingUpLog
 }
@@ -368,16 +368,16 @@ func (m *machine) stepCatchingUp() {
 		m.runOrder()
 	case s.Phase == Promoting:
 		m.promote()
-	case s.HashesEqual && wait != None:
+	case s.Promotion == HashesEqual && wait != None:
 		s.Why = wait
 		if s.ListAge >= s.P.ListInterval {
 			m.pollList()
 		}
-	case s.PromotionPending:
+	case s.Promotion == PromotionPending:
 		m.pollList() // a member that was promoted is not compared again (F6)
 	case s.HashWait > 0: // each comparison hashes the survivor's database
 	default:
-		s.HashesEqual = false
+		s.Promotion = NotCompared
 		m.emit(Action{Kind: Compare, ID: m.self()})
 	}
 }
@@ -409,10 +409,10 @@ func (m *machine) onCompared() {
 		s.HashWait = s.P.MinRun / 4
 		m.pollList()
 	case s.HoldDown > 0:
-		s.HashesEqual = true
+		s.Promotion = HashesEqual
 		s.Why = HoldDown
 	case why != None:
-		s.HashesEqual = true
+		s.Promotion = HashesEqual
 		s.Why = why
 	default:
 		m.enter(Promoting)
@@ -422,6 +422,6 @@ func (m *machine) onCompared() {
 
 func (m *machine) promote() {
 	if m.emit(Action{Kind: Promote, ID: m.self()}) {
-		m.s.PromotionPending = true
+		m.s.Promotion = PromotionPending
 	}
 }

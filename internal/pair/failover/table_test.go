@@ -176,7 +176,7 @@ func cell(s, next State, acts []Action) string {
 func representative(p Phase) State {
 	s := New(testParams, Own{})
 	s.Phase = p
-	s.Rec, s.RecordVersion, s.RecStatus, s.RecordKnown, s.HighestGeneration, s.RecordAge = baseRecord(), arbiter.At("1"), Readable, true, 3, 1
+	s.Rec, s.RecordVersion, s.RecStatus, s.HighestGeneration, s.RecordAge = baseRecord(), arbiter.At("1"), Readable, 3, 1
 	s.Tok, s.TokenKnown, s.TokenWritten = baseData().Token, true, true
 	s.Obs = obsOf(EtcdNoLeader)
 	s.ListAge, s.NoteAge = 1, 1

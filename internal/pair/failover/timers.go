@@ -75,15 +75,14 @@ func (m *machine) advanceTimers() {
 	if s.flaps() && o.Etcd == EtcdHasLeader && o.Stalled {
 		o.SetSilent(EtcdNoLeader) // etcd notices that only after an election timeout or two (P26)
 	}
-	if s.WALCheck == ApplyingLog && o.StartID != s.Obs.StartID {
-		s.WALCheck = notRun // the commit may not have outlasted a crash
+	if o.StartID != s.Obs.StartID {
+		s.WALCheck = notRun // another etcd may have another log to work through
 	}
 	s.Obs = o
 	s.RaftPast = s.RaftPast.after(&o)
 	switch o.Etcd {
 	case EtcdHasLeader:
 		s.NoLeader = 0
-		s.RestartedAfterHeal = false
 		s.PeerGone = false
 		s.PeerBack = 0
 		s.WasLeader = o.Leader == o.Member
@@ -116,7 +115,6 @@ func (m *machine) advanceTimers() {
 		}
 	} else {
 		s.PeerBack = 0
-		s.RestartedAfterHeal = false
 		polled := s.Phase != Starting || o.Etcd == EtcdNoLeader
 		s.PeerGone = polled && o.Etcd != EtcdHasLeader
 	}

@@ -243,7 +243,7 @@ func (w *World) readOld(i int, e *failover.Event) bool {
 	e.Record = s.S.Rec
 	e.Version = s.S.RecordVersion
 	e.Seen = s.Seen
-	return s.S.RecordKnown && e.Version != arbiter.At(tag(w.Ver))
+	return s.S.RecordKnown() && e.Version != arbiter.At(tag(w.Ver))
 }
 
 // compareAndSwap is the store's compare-and-swap.

@@ -33,7 +33,6 @@ type agent struct {
 
 	ticks         uint32 // that its cores have been given
 	transferredAt uint32 // in those ticks, by weight
-	prereadAt     uint32 // the etcd beside which the WAL was last read; zero: none since the last append
 	sawUnsafe     bool   // etcd's command had --force-new-cluster at the last tick
 	endedUnsafe   bool   // it has ended etcd, although it knew of --force-new-cluster
 

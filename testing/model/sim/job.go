@@ -122,7 +122,6 @@ func (a *agent) stage(j *job) bool {
 	case failover.Swap:
 		return a.swap(j)
 	case failover.PrereadWAL:
-		a.prereadAt = a.inc()
 		j.e.Data = a.data(0)
 		j.e.Data.NeedsNobody = j.e.Data.NeedsNobody && !w.off.Applying
 		return j.done()
@@ -380,7 +379,6 @@ func (a *agent) append(j *job) bool {
 			a.claim.next = nil
 		}
 		a.appended = j.term
-		a.prereadAt = 0
 		w.logf("%s appended: log ends at %d/%d", a.s.name, last, lastTerm)
 	}
 	return j.done()

@@ -148,7 +148,6 @@ func (a *agent) sendMessage(j *job) bool {
 	}
 	if j.act.Kind == failover.SendCommit && saved.Commit >= j.act.After.Index {
 		w.liveTakeovers++
-		a.prereadAt = 0
 		if n := a.s.n; n != nil && n.inc == j.inc {
 			n.alone = j.act.Term
 		}

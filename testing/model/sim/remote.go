@@ -309,7 +309,7 @@ func (a *agent) sideToken() {
 	w, s := a.s.w, a.s
 	n := w.client(s.i, s.i)
 	rec := &a.st.Rec
-	if a.side != nil || n == nil || n.lead == 0 || !a.st.RecordKnown || a.arb != arbUp || n.state.voters().Count != 2 {
+	if a.side != nil || n == nil || n.lead == 0 || !a.st.RecordKnown() || a.arb != arbUp || n.state.voters().Count != 2 {
 		return
 	}
 

@@ -44,8 +44,8 @@ var rules = []rule{
 		"8 whole 200 16:apply,1,24 16:third 20:isle,1",
 	}},
 	{"past", "P5: a third voter that came and went", Off{Past: true}, []string{
-		"549 pending 200 21:apply,0,28 21:third 28:isle,0 69:third- 73:kill,1",
-		"23 whole 200 19:apply,0,11 19:third 20:isle,0 55:third- 101:off,1",
+		"127 pending 200 21:apply,0,28 21:third 28:isle,0 69:third- 73:kill,1",
+		"85 whole 200 19:apply,0,11 19:third 20:isle,0 55:third- 101:off,1",
 	}},
 	{"votes", "P5: a learner's peer URLs were changed before its promotion", Off{Votes: true}, []string{
 		"5 rewritten 200 0:swallow,0,200 10:update 13:update 16:update 80:cut 80:term,0",

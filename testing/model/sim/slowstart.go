@@ -28,14 +28,13 @@ func (s *site) committedAlone() bool {
 }
 
 // checkLeftToWork checks that a survivor is not stopped in its replay, which it would begin again.
-// The core reads the WAL once in an outage, and again after a claim. So what etcd commits after its
-// start does not count, and neither does an etcd that started after that read.
+// The core reads the WAL beside each etcd that it has seen. So what etcd commits after its start
+// does not count.
 func (a *agent) checkLeftToWork(act *failover.Action) {
 	s := a.s
-	unread := a.st.WALCheck == failover.WALUnreadable // that keeps back a claim, and no restart
-	impatient := act.For == failover.ToStopForClaim || act.For == failover.ToRestart && !unread
-	outdated := a.prereadAt != 0 && a.prereadAt != a.inc()
-	if impatient && !outdated && s.n != nil && s.n.busyTo > s.w.now && s.n.startedAlone {
+	impatient := act.For == failover.ToStopForClaim || act.For == failover.ToRestart
+	seen := a.st.Obs.StartID == a.inc()
+	if impatient && seen && s.n != nil && s.n.busyTo > s.w.now && s.n.startedAlone {
 		s.w.violation("%s stops a survivor that is applying its log", s.name)
 	}
 }
