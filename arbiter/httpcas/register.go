@@ -159,6 +159,28 @@ func (r *Register) Reach(ctx context.Context) error {
 	return c.Close()
 }
 
+// WriteError returns why the store takes no write, if it is a [Server] and its /healthz says so. Any
+// other answer, and none, gives nil.
+func (r *Register) WriteError(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, r.url, nil)
+	if err != nil {
+		return nil
+	}
+	req.URL = req.URL.ResolveReference(&url.URL{Path: "/healthz"})
+	resp, err := r.sender.RoundTrip(r.transport(), req)
+	if err != nil {
+		return nil
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusServiceUnavailable || resp.Header.Get(HeaderApplied) != "no" {
+		return nil
+	}
+	reason, _ := io.ReadAll(io.LimitReader(resp.Body, 1024)) // the status is the answer
+	return errors.New(cmp.Or(strings.TrimSpace(string(reason)), resp.Status))
+}
+
 // Read implements arbiter.Register.
 func (r *Register) Read(ctx context.Context) ([]byte, arbiter.Version, error) {
 	noCache := func(h http.Header) { h.Set("Cache-Control", "no-cache") }

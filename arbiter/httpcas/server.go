@@ -130,7 +130,8 @@ func (s *Server) health(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusMethodNotAllowed, "/healthz is not a key")
 		return
 	}
-	if err := s.store.usable(); err != nil {
+	if err := s.store.whyUnhealthy(); err != nil {
+		w.Header().Set(HeaderApplied, "no")
 		refuse(w, http.StatusServiceUnavailable, err.Error())
 		return
 	}

@@ -23,7 +23,7 @@ import (
 //
 //	lock      flock of the serving process; holds its PID, for people
 //	v.KEY     the value of a key, "/" written as "%2F"
-//	t.KEY     an unfinished write; never read
+//	t.KEY     an unfinished write; never read. t.healthz is that of the health check
 //
 // A value file is one line, then the value:
 //
@@ -53,6 +53,7 @@ type store struct {
 	disk    disk
 	stripes [64]sync.RWMutex // by key: held while a value is read or replaced
 	state   atomic.Pointer[error]
+	trial   writeTrial
 }
 
 type value struct {
@@ -159,15 +160,8 @@ func (s *store) put(key string, data []byte,
 // replace is S1 and S2: write, fsync, rename, fsync the directory.
 func (s *store) replace(key string, v value) error {
 	temp := fileName(tempPrefix, key)
-	f, err := s.disk.create(temp)
+	err := s.write(temp, encodeFile(key, v))
 	if err != nil {
-		return err
-	}
-	_, err = f.Write(encodeFile(key, v))
-	if err == nil {
-		err = f.Sync()
-	}
-	if err := cmp.Or(err, f.Close()); err != nil {
 		return err
 	}
 	err = s.disk.rename(temp, fileName(valuePrefix, key))
@@ -181,6 +175,19 @@ func (s *store) replace(key string, v value) error {
 		return &applyError{broken}
 	}
 	return nil
+}
+
+// write makes a file with these data, and syncs it.
+func (s *store) write(name string, data []byte) error {
+	f, err := s.disk.create(name)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	if err == nil {
+		err = f.Sync()
+	}
+	return cmp.Or(err, f.Close())
 }
 
 // close waits for what is going on; everything later gets errClosed.
@@ -225,7 +232,7 @@ func (s *store) scan() (leftovers, damaged []string, err error) {
 		return nil, nil, err
 	}
 	for _, name := range names {
-		if name == lockName {
+		if name == lockName || name == trialName {
 			continue
 		}
 		key, isValue := strings.CutPrefix(name, valuePrefix)

@@ -74,11 +74,30 @@ func EndBackOff(ctx context.Context, endpoint string, c Container) (ended bool, 
 			}
 		}
 		ended = true
-		return r.stopIdleSandbox(ctx, slices.MaxFunc(instances, func(a, b *runtimeapi.Container) int {
-			return cmp.Compare(a.CreatedAt, b.CreatedAt)
-		}))
+		return r.stopIdleSandbox(ctx, newest(instances))
 	})
 	return ended, err
+}
+
+// LogPath returns the log file of the container's last start, or nothing.
+func LogPath(ctx context.Context, endpoint string, c Container) (path string, err error) {
+	err = call(ctx, endpoint, func(ctx context.Context, r runtime) error {
+		instances, err := r.instances(ctx, c)
+		if err != nil || len(instances) == 0 {
+			return err
+		}
+		request := &runtimeapi.ContainerStatusRequest{ContainerId: newest(instances).Id}
+		resp, err := r.ContainerStatus(ctx, request)
+		path = resp.GetStatus().GetLogPath()
+		return err
+	})
+	return path, err
+}
+
+func newest(instances []*runtimeapi.Container) *runtimeapi.Container {
+	return slices.MaxFunc(instances, func(a, b *runtimeapi.Container) int {
+		return cmp.Compare(a.CreatedAt, b.CreatedAt)
+	})
 }
 
 func isAlive(c *runtimeapi.Container) bool {

@@ -1,4 +1,4 @@
-// Package cri ends the kubelet's back-off for one container of a static pod.
+// Package cri ends the kubelet's back-off for one container of a static pod, and finds its log.
 //
 //	ended, err := cri.EndBackOff(ctx, "unix:///run/containerd/containerd.sock",
 //		cri.Container{Name: "etcd", HostPath: "/var/lib/etcd"})

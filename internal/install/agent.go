@@ -151,9 +151,8 @@ func planAgentRemoval(ctx context.Context, o RemoveOptions,
 	}
 	// An agent that does not answer holds nothing back.
 	st, _, err := AgentHealth(ctx, Agent().value(settings, "health-listen"))
-	idle := []string{failover.Following.String(), failover.Leading.String(),
-		failover.Starting.String()}
-	if err == nil && !slices.Contains(idle, st.Role) && !o.Force {
+	idle := st.Phase().InPair() || st.Phase() == failover.Starting
+	if err == nil && !idle && !o.Force {
 		return ui.Hint(fmt.Errorf("the pair needs this agent now: its role is %s", st.Role),
 			"wait until `twok status` shows both members; or give --yes, "+
 				"and if the role is fenced stop etcd's unit first")

@@ -75,23 +75,23 @@ func agentReady(ctx context.Context, in *installation) (string, bool) {
 
 // evaluateAgent says whether an agent has come as far as it can by itself.
 func evaluateAgent(st agent.Status, healthy bool) (string, bool) {
-	unpaired := st.Reason == failover.RecordMissing.String() ||
-		st.Reason == failover.TokenMissing.String()
+	why := st.Why()
+	unpaired := why == failover.RecordMissing || why == failover.TokenMissing
 	switch {
 	case healthy && st.Armed:
 		return "armed. The pair is protected when the agents of both members are armed.", true
 	case healthy:
 		return "this member leads alone (" + st.Reason + ")", true
-	case st.Reason == "mode-observe" || st.Reason == "mode-off":
+	case why == failover.ModeObserve || why == failover.ModeOff:
 		return "not armed, because its mode is " + st.Mode, true
-	case unpaired && st.Role == failover.Following.String():
+	case unpaired && st.Phase() == failover.Following:
 		return "not armed yet. Install the agent at the other member, which leads, " +
 			"and both are armed.", true
 	case len(st.Warnings) > 0:
 		return "these checks to pass: " + strings.Join(st.Warnings, ", "), false
-	case st.Reason == failover.StoreNotTried.String():
+	case why == failover.StoreNotTried:
 		return "the probe of the arbiter's store", false
-	case st.WaitingFor == st.Reason:
+	case st.WaitingFor == st.Reason || st.Stuck.Is():
 		return fmt.Sprintf("the end of %s: %s", st.Reason, st.Remedy), false
 	}
 	return st.WaitingFor, false

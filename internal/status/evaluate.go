@@ -192,7 +192,7 @@ func (ev *evaluation) evaluateAlone(alone []Member) {
 	}
 	m := alone[0]
 	says := func(why failover.Reason) bool {
-		return len(ev.filter(func(m Member) bool { return m.Reason == why.String() })) > 0
+		return len(ev.filter(func(m Member) bool { return m.says(why) })) > 0
 	}
 	drained := says(failover.Drained)
 	handedOver := says(failover.HandedOver)
@@ -215,10 +215,12 @@ func (ev *evaluation) evaluateAlone(alone []Member) {
 	default:
 		ev.setState(Alone, "%s takes writes alone.", m)
 		rejoin := "The other member rejoins when the two reach each other."
-		if len(ev.filter(Member.learner)) > 0 {
+		switch {
+		case len(ev.filter(Member.isStuck)) > 0:
+			rejoin = "The other member is stuck on its way back."
+		case len(ev.filter(Member.learner)) > 0:
 			rejoin = "The other member is on its way back."
-		} else if m.Reason == failover.AloneUnclaimed.String() ||
-			ev.rec != nil && !namesLoneSurvivor(ev.rec) {
+		case m.says(failover.AloneUnclaimed), ev.rec != nil && !namesLoneSurvivor(ev.rec):
 			rejoin = "No claim made it so, and the other member does not rejoin by itself."
 		}
 		ev.setOutlook("%s leads alone. If it is lost, nothing can write until it is back. %s", m, rejoin)
@@ -235,6 +237,10 @@ func (ev *evaluation) evaluateHandedOver(m Member) {
 	ev.setState(HandedOver,
 		"%s takes writes alone, because the other member handed over when it stopped.", m)
 	ev.setOutlook("If %s is lost, nothing can write. The other member rejoins when it is started.", m)
+	if len(ev.filter(Member.isStuck)) > 0 {
+		ev.setOutlook("If %s is lost, nothing can write. The other member is stuck on its way back.", m)
+		return
+	}
 	if ev.rec == nil {
 		return
 	}
@@ -249,7 +255,7 @@ func (ev *evaluation) evaluateHandedOver(m Member) {
 func (ev *evaluation) evaluateAlarms() {
 	for _, m := range ev.Members {
 		said := strings.Join(m.Errors, "; ")
-		if said == "" && m.Reason == failover.EtcdAlarm.String() {
+		if said == "" && m.says(failover.EtcdAlarm) {
 			said = "an alarm, says its agent"
 		}
 		if said == "" {
@@ -278,7 +284,7 @@ func (ev *evaluation) evaluateAlarms() {
 // forced claim, which would lose data here: nothing shows that the survivor is gone.
 func (ev *evaluation) adviseNoForce() {
 	for i, m := range ev.Members {
-		if m.Reason == failover.SurvivorSilent.String() {
+		if m.says(failover.SurvivorSilent) {
 			ev.Members[i].Remedy = "this member does not reach the survivor: " +
 				"check the link, and run twok status at the survivor's site"
 		}

@@ -78,7 +78,7 @@ func (ev *evaluation) evaluateClaimed() {
 // survivor.
 func (ev *evaluation) evaluateUnclaimed() {
 	out := ev.filter(func(m Member) bool { return m.leaderless() || m.learner() })
-	denied := ev.filter(func(m Member) bool { return m.Reason == failover.EtcdAuth.String() })
+	denied := ev.filter(func(m Member) bool { return m.says(failover.EtcdAuth) })
 	switch {
 	case len(out) == 0 && len(denied) > 0:
 		ev.setState(Unclear,
@@ -110,7 +110,7 @@ func (ev *evaluation) evaluateUnclaimed() {
 // explainTakeover says what the agents of a pair without a leader will do.
 func (ev *evaluation) explainTakeover() {
 	claims := ev.filter(func(m Member) bool {
-		waits := m.hasRole(failover.Leaderless) && m.Reason == failover.NoLeader.String()
+		waits := m.hasRole(failover.Leaderless) && m.says(failover.NoLeader)
 		acts := m.hasRole(failover.Stopping, failover.Deciding, failover.Claiming, failover.Appending,
 			failover.Rechecking)
 		return (waits || acts) && m.agent.Mode != string(daemon.Observe)

@@ -41,6 +41,9 @@ func (ev *evaluation) evaluateTogether(leader string) {
 		ev.setOutlook("The pair is %s. Until that ends, nothing can write if the link or a site is lost.",
 			suspended)
 		return
+	case ev.Arbiter.WriteError != "": // the agents write the record only once a minute
+		ev.setOutlook("If the network partitions now, nothing can write: the arbiter takes no write.")
+		return
 	case (len(unarmed) == 0 || len(armed) > 0) && ev.recordProblem != "":
 		// The agents may not have read that record yet.
 		ev.setOutlook("What a network partition would do is not known: %s.", ev.recordProblem)

@@ -170,6 +170,7 @@ func (m *Member) describe(maxApplied uint64) {
 		m.Checks = append(m.Checks, st.Checks...)
 		m.Weight = st.Weight
 		m.LastTakeover = st.LastTakeover
+		m.Stuck = st.Stuck
 		m.AgentSource = viaReport
 		if m.agent != nil {
 			m.AgentSource = viaHealthPort
@@ -178,7 +179,7 @@ func (m *Member) describe(maxApplied uint64) {
 		if !st.Armed {
 			m.Reason = st.Reason
 			m.Remedy = st.Remedy
-			if m.Reason == failover.None.String() { // nothing is wrong; it may be joining, for example
+			if st.Why() == failover.None { // nothing is wrong; it may be joining, for example
 				m.Reason = m.Role
 			}
 		}
@@ -191,9 +192,13 @@ func (m Member) String() string { return cmp.Or(m.Name, m.ID, "a member without 
 func (m Member) answered() bool { return m.etcd != nil || m.agentReport() != nil }
 
 func (m Member) hasRole(roles ...failover.Phase) bool {
-	return m.agent != nil &&
-		slices.ContainsFunc(roles, func(p failover.Phase) bool { return p.String() == m.agent.Role })
+	return m.agent != nil && slices.Contains(roles, m.agent.Phase())
 }
+
+// says says whether this is the reason why the member is not armed.
+func (m Member) says(why failover.Reason) bool { return failover.ReasonNamed(m.Reason) == why }
+
+func (m Member) isStuck() bool { return m.Stuck.Is() }
 
 func (m Member) learner() bool {
 	if m.etcd != nil {
@@ -209,7 +214,7 @@ func (m Member) leader() (id string, known bool) {
 	case m.learner():
 	case m.etcd != nil:
 		return arbiter.KnownID(m.etcd.Leader), true
-	case m.agent == nil || m.agent.Reason == "agent-stuck":
+	case m.agent == nil || m.agent.Why() == failover.AgentStuck:
 	case m.agent.Etcd.State == "led":
 		return m.agent.Leader, m.agent.Leader != ""
 	case m.agent.Etcd.State == "no-leader" || m.agent.Etcd.State == "away":

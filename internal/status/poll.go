@@ -67,6 +67,7 @@ type Member struct {
 	Checks      []agentreport.Check `json:"checks"`       // those of its agent that warn or refuse
 	// LastTakeover is how its agent last took over, if it has since its start.
 	LastTakeover agentreport.Takeover `json:"last_takeover,omitzero"`
+	Stuck        agentreport.Stuck    `json:"stuck,omitzero"` // as its agent says
 
 	etcd   *etcdapi.Answer     // nil: it did not answer
 	agent  *agent.Status       // the same, of its health port
@@ -78,12 +79,14 @@ type Member struct {
 
 // Arbiter is the record as it was read.
 type Arbiter struct {
-	URL     string          `json:"url"`
-	State   string          `json:"state"` // "ok", "not asked", or why it was not read
-	Latency time.Duration   `json:"latency_ns"`
-	Meaning []string        `json:"words"`  // what the record means
-	Stored  json.RawMessage `json:"record"` // as it is stored; null if it was not read
-	Record  *arbiter.Record `json:"-"`
+	URL     string        `json:"url"`
+	State   string        `json:"state"` // "ok", "not asked", or why it was not read
+	Latency time.Duration `json:"latency_ns"`
+	// WriteError is why the store takes no write, if it says so itself.
+	WriteError string          `json:"write_error,omitempty"`
+	Meaning    []string        `json:"words"`  // what the record means
+	Stored     json.RawMessage `json:"record"` // as it is stored; null if it was not read
+	Record     *arbiter.Record `json:"-"`
 
 	answered bool // the store did, with a record or not
 }
@@ -174,9 +177,18 @@ func readRecord(ctx context.Context, cfg Config) Arbiter {
 	a := Arbiter{URL: fmt.Sprint(cfg.Arbiter), State: "ok"}
 	ctx, cancel := context.WithTimeout(ctx, cfg.Timeout)
 	defer cancel()
+	var asking sync.WaitGroup
+	if store, ok := cfg.Arbiter.(interface{ WriteError(context.Context) error }); ok {
+		asking.Go(func() {
+			if err := store.WriteError(ctx); err != nil {
+				a.WriteError = err.Error()
+			}
+		})
+	}
 	began := time.Now()
 	data, v, err := cfg.Arbiter.Read(ctx)
 	a.Latency = time.Since(began)
+	asking.Wait()
 	a.answered = err == nil
 	if err == nil && !v.Exists() {
 		err = errors.New("the key holds no record")

@@ -45,6 +45,9 @@ func writeFacts(out io.Writer, p Pair, lastSeen map[string]time.Time, now time.T
 			if !*m.Armed {
 				armed = "no: " + m.Reason
 			}
+			if m.isStuck() {
+				armed += ", stuck"
+			}
 		}
 		behind := "unknown"
 		if m.Behind != nil {
@@ -76,6 +79,9 @@ func writeFacts(out io.Writer, p Pair, lastSeen map[string]time.Time, now time.T
 			e, _ := r.Newest()
 			fmt.Fprintf(out, "The last %s lasted %v, until both members could take over again.\n",
 				recordtext.Kind(e), alone.Round(time.Second/10))
+		}
+		if p.Arbiter.WriteError != "" {
+			fmt.Fprintf(out, "The arbiter takes no write: %s\n", ui.Printable(p.Arbiter.WriteError))
 		}
 		if r.Note != "" {
 			fmt.Fprintf(out, "The record says: %s.\n", ui.Printable(r.Note))

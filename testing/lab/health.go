@@ -28,6 +28,11 @@ type Health struct {
 	Takeover    string `json:"takeover"`
 
 	LastTakeover struct{ Way, Reason string } `json:"last_takeover"`
+
+	Stuck *struct { // nil: no step is stuck
+		Error     string `json:"error"`
+		EtcdFatal string `json:"etcd_fatal"`
+	} `json:"stuck"`
 }
 
 // String is a few words: the role, and armed or the reason why not.

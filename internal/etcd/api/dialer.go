@@ -110,14 +110,16 @@ func (d *Dialer) http() *http.Client {
 		return c
 	}
 	// net/http goes on connecting after a request has ended, so both steps need a limit of their own.
-	dialer := &net.Dialer{Timeout: connect.Timeout}
+	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+		return d.peerDialer(addr).DialContext(ctx, network, addr)
+	}
 	t := &http.Transport{
 		TLSClientConfig: d.PeerTLS, MaxIdleConnsPerHost: 2, IdleConnTimeout: time.Minute,
-		DialContext: dialer.DialContext, TLSHandshakeTimeout: connect.Timeout,
+		DialContext: dial, TLSHandshakeTimeout: connect.Timeout,
 	}
 	if d.PeerTLS != nil && d.PeerRoots != nil {
 		t.DialTLSContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			secure := &tls.Dialer{NetDialer: dialer, Config: WithRoots(d.PeerTLS, d.PeerRoots)}
+			secure := &tls.Dialer{NetDialer: d.peerDialer(addr), Config: WithRoots(d.PeerTLS, d.PeerRoots)}
 			return secure.DialContext(ctx, network, addr)
 		}
 	}

@@ -22,6 +22,8 @@ type tracker struct {
 	process Process
 	known   found     // valid while process.Running; it makes the next poll cheap
 	scanned time.Time // the last full search, which limits the rate of searches
+	output  output    // of the last process
+	closes  closeWatch
 }
 
 func newTracker(cfg Config, mode Mode) (*tracker, error) {
@@ -35,6 +37,7 @@ func newTracker(cfg Config, mode Mode) (*tracker, error) {
 // observe brings t.process up to date; t.mu is held. With fresh it searches in any case
 // when no process is known.
 func (t *tracker) observe(fresh bool) {
+	exited := t.process.Running
 	if t.process.Running {
 		if now, ok := t.finder.verify(t.known); ok {
 			t.setRunning(now)
@@ -43,6 +46,9 @@ func (t *tracker) observe(fresh bool) {
 		t.setExited()
 	} else if !fresh && time.Since(t.scanned) < t.cfg.ScanInterval {
 		return
+	}
+	if t.closes.happened() || exited {
+		t.process.Exits++
 	}
 	ps, err := t.finder.scan()
 	t.scanned = time.Now()
@@ -69,6 +75,7 @@ func primary(ps []found) found {
 func (t *tracker) setRunning(p found) {
 	if !t.process.Running && t.process.StartID != p.id {
 		t.process.Starts++
+		t.output = outputOf(p.id.PID)
 		t.log.Info("found etcd", zap.Int("pid", p.id.PID), zap.Bool("waits_for_lock", p.waiting))
 	}
 	t.known = p
@@ -103,6 +110,8 @@ type external struct {
 func (s *external) Run(ctx context.Context) error {
 	var background sync.WaitGroup
 	defer background.Wait()
+	s.countExitsAnew()
+	defer s.endCloseWatch()
 	if s.cfg.Runtime != "" {
 		background.Go(func() { s.endBackOffs(ctx) })
 	}
@@ -150,6 +159,7 @@ func (s *external) Stop(ctx context.Context) error {
 	defer s.mu.Unlock()
 	s.unit = by.Unit
 	s.observe(false)
+	s.process.Exits = 0
 	if !s.process.Running {
 		s.process.Ended = time.Now()
 		s.process.Stopped = true
@@ -158,6 +168,7 @@ func (s *external) Stop(ctx context.Context) error {
 }
 
 func (s *external) Start(ctx context.Context) error {
+	s.countExitsAnew()
 	s.mu.Lock()
 	unit := s.unit
 	s.unit = ""

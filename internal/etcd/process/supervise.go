@@ -200,6 +200,7 @@ func (s *supervisor) begin(c *child, p found) {
 	s.known = p
 	if s.process.StartID != p.id {
 		s.process.Starts++
+		s.output = outputOf(p.id.PID)
 	}
 	s.process.Running = true
 	s.process.StartID = p.id
@@ -224,6 +225,7 @@ func (s *supervisor) ended(c *child, exit string) {
 	if c.exitRequested {
 		s.notBefore = time.Time{}
 	} else {
+		s.process.Exits++
 		d = s.backOff(ran)
 	}
 	s.log.Info("etcd exited", zap.Int("pid", c.h.id.PID), zap.String("exit", exit),
@@ -383,6 +385,7 @@ func (s *supervisor) stopAll(ctx context.Context, grace time.Duration) error {
 	if c != nil {
 		c.exitRequested = true
 	}
+	s.process.Exits = 0
 	s.mu.Unlock()
 	ps, err := s.finder.scan()
 	if err != nil {

@@ -47,7 +47,7 @@ func evaluate(f *facts) (results []check.Result) {
 	add("api", evaluateAPI(f))
 	add("proxy", evaluateService(f.proxy, "it has a ready apiserver"))
 	for _, c := range f.clients {
-		add(c.check, evaluateClient(c))
+		add(c.check, evaluateClient(f, c))
 	}
 	add(kubeProxyName, evaluateKubeProxy(f))
 	add("other-clients", evaluateOtherClients(f))
@@ -93,7 +93,7 @@ func evaluateService(s serviceFacts, works string) check.Result {
 	return passed("%s", works)
 }
 
-func evaluateClient(c clientFacts) check.Result {
+func evaluateClient(f *facts, c clientFacts) check.Result {
 	switch {
 	case !c.server.isProxy():
 		return failed(fmt.Sprintf("%s names %s, and not the proxy", c.kubeconfig, c.server.URL),
@@ -104,6 +104,15 @@ func evaluateClient(c clientFacts) check.Result {
 		return failed("it does not run", "look at its log")
 	case c.route == notConnected:
 		return failed("it has no connection to the API", "mend the proxy, or look at its log")
+	}
+	return connectedToProxy(f)
+}
+
+// connectedToProxy is the result of a client that does its part. The check proxy has the remedy for
+// the rest.
+func connectedToProxy(f *facts) check.Result {
+	if f.proxy.problem != "" {
+		return unknown("it is connected to the proxy, which does not lead it to the API", "")
 	}
 	return passed("it is connected to the proxy")
 }
@@ -132,7 +141,7 @@ func evaluateKubeProxy(f *facts) check.Result {
 	case f.kubeProxy != throughProxy:
 		return failed("it has no connection to the API, or does not run", "look at its pod")
 	}
-	return passed("it is connected to the proxy")
+	return connectedToProxy(f)
 }
 
 func evaluateOtherClients(f *facts) check.Result {

@@ -14,7 +14,6 @@ import (
 	"twok/internal/install"
 	"twok/internal/pair/agent"
 	"twok/internal/pair/clientport"
-	"twok/internal/pair/failover"
 	"twok/internal/proxy"
 	"twok/internal/ui"
 )
@@ -227,9 +226,7 @@ func (f *facts) explainAgent(health []byte) (problem, remedy string) {
 	if err := json.Unmarshal(health, &st); err != nil {
 		return "its /health is no agent's: " + err.Error(), ""
 	}
-	serving := []string{failover.Leading.String(), failover.Following.String(),
-		failover.Alone.String()}
-	f.memberIsOut = !slices.Contains(serving, st.Role)
+	f.memberIsOut = !st.Phase().HasLeader()
 	if len(st.Warnings) > 0 {
 		return "the agent's checks refuse: " + strings.Join(st.Warnings, ", "), "twok agent --check"
 	}

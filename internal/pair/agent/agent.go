@@ -62,7 +62,10 @@ type Agent struct {
 	search   survivorSearch
 	starts   announcedStarts
 
-	raft raftWatch
+	raft      raftWatch
+	rehearsal rehearsal
+	stall     stallWatch
+	failures  failures
 	// mayStray is Obs.MayStray.
 	mayStray atomic.Bool
 }
@@ -77,6 +80,7 @@ func New(cfg Config) (*Agent, error) {
 		trace:         &tracer{w: cfg.Trace},
 		checks:        checkState{phaseChanged: make(chan struct{}, 1)},
 		search:        survivorSearch{requests: make(chan error, 1)},
+		rehearsal:     rehearsal{wanted: make(chan struct{}, 1), why: failover.DataUnchecked},
 		reloads:       make(chan *reloadRequest),
 		statusChanged: make(chan struct{}, 1),
 	}
@@ -84,13 +88,6 @@ func New(cfg Config) (*Agent, error) {
 	first := startingStatus(connected.Mode)
 	a.status.Store(&first)
 	return a, nil
-}
-
-// startingStatus is that of an agent whose core has seen nothing.
-func startingStatus(mode daemon.Mode) Status {
-	st := Status{Role: failover.Starting.String(), Unprotected: true, Reason: "starting"}
-	st.addMode(mode)
-	return st
 }
 
 // Run runs the agent. It returns when ctx has ended, after an open critical section is complete and
@@ -172,6 +169,8 @@ func (a *Agent) startWorkers(running, lifetime context.Context) {
 	if cfg.Mode != daemon.Off {
 		g.Go(func() { a.runChecks(ctx) })
 		g.Go(func() { a.watchRaft(ctx) })
+		g.Go(func() { a.runRehearsals(ctx) })
+		g.Go(func() { a.watchStall(ctx) })
 	}
 	if cfg.Mode == daemon.Enforce {
 		g.Go(func() { a.serveDigests(ctx) })

@@ -75,9 +75,9 @@ func (e *hungEtcd) Run(ctx context.Context) error { <-ctx.Done(); return nil }
 // An agent that hangs does not go on saying what it saw last: neither 200 nor armed. When it can go
 // on, it says what it sees.
 func TestHungAgentSaysSo(t *testing.T) {
-	before := stuckAfter
-	stuckAfter = 300 * time.Millisecond
-	defer func() { stuckAfter = before }()
+	before := hangsAfter
+	hangsAfter = 300 * time.Millisecond
+	defer func() { hangsAfter = before }()
 	record := arbitertest.NewMemory()
 	e := &hungEtcd{}
 	a, err := New(Config{
@@ -108,7 +108,7 @@ func TestHungAgentSaysSo(t *testing.T) {
 	e.mu.Lock()
 	a.status.Store(&st)
 	until("it says that it hangs", func(code int, st Status) bool {
-		return code == http.StatusServiceUnavailable && !st.Armed && st.Unprotected && st.Reason == reasonStuck && st.Remedy != ""
+		return code == http.StatusServiceUnavailable && !st.Armed && st.Unprotected && st.Reason == "agent-stuck" && st.Remedy != ""
 	})
 	e.mu.Unlock()
 	until("it goes on", func(_ int, st Status) bool { return st.Reason == "etcd-down" })

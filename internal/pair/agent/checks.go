@@ -21,8 +21,8 @@ import (
 
 // Cheap checks run every checkInterval. While a check refuses, the wait starts at
 // checkRetryInterval and doubles. Checks that write or dial (trials, certificates) run every
-// deepCheckInterval, when the agent's own certificates have changed, and while a check bars the
-// member.
+// deepCheckInterval, when the agent's own certificates have changed, while one of them could not
+// see what it looks at, and while a check bars the member.
 const (
 	checkInterval           = time.Minute
 	checkRetryInterval      = 2 * time.Second
@@ -78,6 +78,8 @@ type checkSnapshot struct {
 	results  []check.Result
 	barring  []check.Result
 	warnings []string
+	// diskFailure is the error of a disk that has failed, or nil.
+	diskFailure error
 }
 
 func (c *checkState) setProbe(rep probe.Report, err error) {
@@ -119,33 +121,12 @@ func (c *checkState) fillArbiterFacts(a *preflight.Arbiter) {
 	a.IsCircular = errors.Is(c.circular, stores.ErrCircular)
 }
 
-// applyTo adds the checks to a status. The core knows only that a check bars the member, so the
-// check supplies the remedy, and the reason too where the core gives none.
-func (c *checkState) applyTo(st *Status) {
-	s := c.snapshot.Load()
+// shown returns the results and the warnings for a status, in which they are never null.
+func (s *checkSnapshot) shown() ([]check.Result, []string) {
 	if s == nil {
-		st.Checks = []check.Result{}
-		st.Warnings = []string{}
-		return
+		return []check.Result{}, []string{}
 	}
-	st.Checks = s.results
-	st.Warnings = s.warnings
-	noReason := st.Reason == failover.None.String() && st.Role != failover.Alone.String()
-	if len(s.barring) > 0 && (st.Armed || noReason || st.Reason == failover.Barred.String()) {
-		st.Armed = false
-		st.Unprotected = true
-		st.Reason = failover.Barred.String()
-		st.Remedy = s.barring[0].Name + ": " + s.barring[0].Remedy
-	}
-	// The core sees only that it waits. A check may know that waiting will not help.
-	cause := map[string]string{failover.TokenMissing.String(): "other-member",
-		failover.TokenPending.String(): "other-member", failover.RecordMissing.String(): "other-member",
-		failover.EtcdUnseen.String(): "settings"}[st.Reason]
-	for _, r := range s.results {
-		if r.Name == cause && r.State == check.Refused {
-			st.Remedy = r.Name + ": " + r.Detail + ": " + r.Remedy
-		}
-	}
+	return s.results, s.warnings
 }
 
 // runChecks repeats the checks until ctx ends.
@@ -172,7 +153,8 @@ func (a *Agent) runChecks(ctx context.Context) {
 				presentedCertificate(a.cfg().Dialer.PeerTLS),
 			}
 			rotated := !bytes.Equal(ownCerts[0], certs[0]) || !bytes.Equal(ownCerts[1], certs[1])
-			deep := rotated || time.Since(lastDeep) >= deepCheckInterval || a.checks.bars()
+			outdated := rotated || f.HasGaps() || time.Since(lastDeep) >= deepCheckInterval
+			deep := outdated || a.checks.bars()
 			ownCerts = certs
 			if deep {
 				lastDeep = time.Now()
@@ -188,7 +170,7 @@ func (a *Agent) runChecks(ctx context.Context) {
 			a.updateFactMetrics(&f)
 			a.checks.nextStartUnsafe.Store(f.Process.Next.Unsafe)
 			rs := preflight.Run(&f)
-			a.checks.setResults(rs, a.awaitsRejoin())
+			a.checks.setResults(rs, f.DiskFailure(), a.awaitsRejoin())
 			a.checks.complete.Store(true)
 			changed := a.logChanges(rs, before, logged)
 			switch {
@@ -219,7 +201,7 @@ func (a *Agent) checkFiles(ctx context.Context) {
 	f.Client.Own = preflight.InspectOwnCertificate(a.cfg().Dialer.ClientTLS, "--client-cert")
 	f.Peer.Own = preflight.InspectOwnCertificate(a.cfg().Dialer.PeerTLS, "--peer-cert")
 	a.checks.nextStartUnsafe.Store(f.Process.Next.Unsafe)
-	a.checks.setResults(preflight.Barring(preflight.Run(&f), nil, false), false)
+	a.checks.setResults(preflight.Barring(preflight.Run(&f), nil, false), f.DiskFailure(), false)
 }
 
 // sleep waits for d, or until the phase changes or keepWaiting returns false. It returns false if
@@ -247,18 +229,18 @@ func (p *poller) hasLeader() bool {
 // outsideCriticalSection says whether the agent neither works on etcd or its files, nor keeps etcd
 // down.
 func (a *Agent) outsideCriticalSection() bool {
-	phase := a.status.Load().phase
+	phase := a.status.Load().facts.phase
 	return !phase.WorksOnData() && phase != failover.Fenced && !a.locked.Load()
 }
 
 // fencedAndBarred says whether the agent keeps etcd down, and a check keeps it from rejoining.
 func (a *Agent) fencedAndBarred() bool {
-	return a.status.Load().phase == failover.Fenced && a.checks.bars()
+	return a.status.Load().facts.phase == failover.Fenced && a.checks.bars()
 }
 
 // awaitsRejoin says whether this member waits to rejoin the survivor.
 func (a *Agent) awaitsRejoin() bool {
-	phase := a.status.Load().phase
+	phase := a.status.Load().facts.phase
 	return phase == failover.Lost || phase == failover.Fenced
 }
 
@@ -295,13 +277,13 @@ func (c *checkState) nextStartUntried() bool {
 }
 
 // setResults publishes the results of a pass. rejoining is as in preflight.Barring.
-func (c *checkState) setResults(rs []check.Result, rejoining bool) {
+func (c *checkState) setResults(rs []check.Result, diskFailure error, rejoining bool) {
 	var before []check.Result
 	if s := c.snapshot.Load(); s != nil {
 		before = s.barring
 	}
 	s := &checkSnapshot{results: append([]check.Result{}, rs...), warnings: []string{},
-		barring: preflight.Barring(rs, before, rejoining)}
+		barring: preflight.Barring(rs, before, rejoining), diskFailure: diskFailure}
 	for _, r := range s.barring {
 		s.warnings = append(s.warnings, r.Name+": "+r.Detail)
 	}
@@ -314,7 +296,7 @@ func (c *checkState) setResults(rs []check.Result, rejoining bool) {
 func (a *Agent) logChanges(rs []check.Result, before, logged map[string]check.State) bool {
 	changed := false
 	bars := map[string]bool{}
-	if a.status.Load().phase.HasLeader() {
+	if a.status.Load().facts.phase.HasLeader() {
 		for _, r := range preflight.Barring(rs, nil, false) {
 			bars[r.Name] = true
 		}
@@ -349,7 +331,7 @@ func (a *Agent) refreshFacts(ctx context.Context, f *preflight.Facts, deep bool)
 	a.checks.fillArbiterFacts(arb)
 	st := a.status.Load()
 	f.Now = time.Now() // the record may have been written during the inspection
-	if st.phase == failover.Fenced {
+	if st.facts.phase == failover.Fenced {
 		f.Locks.WALHeld = false // by this agent
 	}
 	rec := st.record
@@ -364,7 +346,7 @@ func (a *Agent) refreshFacts(ctx context.Context, f *preflight.Facts, deep bool)
 	}
 	arb.Armed = rec.armed
 	arb.Reason = rec.why
-	arb.Evaluated = st.phase != failover.Starting
-	arb.Alone = st.phase == failover.Alone
+	arb.Evaluated = st.facts.phase != failover.Starting
+	arb.Alone = st.facts.phase == failover.Alone
 	f.Health = preflight.Health{Own: true}
 }

@@ -147,12 +147,15 @@ func (a *Agent) inspectArbiter(ctx context.Context, f *preflight.Facts) {
 		a.poller.setStoreState(failover.StoreNotProbed)
 	}
 	obs, _ := a.poller.takeObservation()
-	tick := failover.Event{Kind: failover.Tick, Ticks: 1, Obs: obs}
 	read := failover.Event{Kind: failover.RecordRead}
 	rctx, cancel := context.WithTimeout(ctx, arbiterTimeout)
 	arb.ReadErr = a.readRecord(rctx, &read)
 	cancel()
 	arb.Status = read.Status
+	if read.Status == failover.Readable && obs.Token.Present {
+		obs.Ineligible = a.rehearseOnce(ctx, &read.Record, &obs)
+	}
+	tick := failover.Event{Kind: failover.Tick, Ticks: 1, Obs: obs}
 	s, _ := failover.Step(failover.New(a.cfg().Params(), a.stateFile.ownClaim()), tick)
 	asks := s.ArbiterAction == failover.ReadRecord
 	for _, e := range []failover.Event{read, tick} {
@@ -167,5 +170,18 @@ func (a *Agent) inspectArbiter(ctx context.Context, f *preflight.Facts) {
 		arb.Cluster = r.ClusterID
 		arb.Generation = r.Generation
 		arb.Written = time.UnixMilli(r.WrittenAt)
+	}
+}
+
+// rehearseOnce is for Check what runRehearsals is for an agent.
+func (a *Agent) rehearseOnce(ctx context.Context, rec *arbiter.Record,
+	o *failover.Obs) failover.Reason {
+	a.cfg().Progress("the database and the WAL, as a claim would read them")
+	var r rehearser
+	for {
+		d, why, _ := a.rehearse(ctx, rec, o) // the reason names the error
+		if r.learn(d, why, 0) || r.wait == maxRehearsalWait || !daemon.Sleep(ctx, r.wait) {
+			return why
+		}
 	}
 }

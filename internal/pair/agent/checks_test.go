@@ -20,6 +20,7 @@ import (
 
 	"twok/arbiter"
 	"twok/arbiter/arbitertest"
+	"twok/internal/daemon"
 	"twok/internal/daemon/check"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
@@ -50,8 +51,8 @@ func results(t *testing.T, other map[string]check.State) []check.Result {
 // nothing else is changed. The HTTP status follows.
 func TestStatusWithChecks(t *testing.T) {
 	armed := Status{Armed: true, Whole: true, Reason: "none", Role: "leading"}
-	alone := Status{Unprotected: true, Reason: failover.OnlyCopy.String(), Role: "alone"}
-	elsewhere := Status{Unprotected: true, Reason: "record-elsewhere", Remedy: "x", Role: "leading"}
+	alone := Status{Unprotected: true, Reason: "alone", Remedy: failover.OnlyCopy.Remedy(), Role: "alone"}
+	elsewhere := Status{Unprotected: true, Reason: "record-elsewhere", Remedy: failover.RecordElsewhere.Remedy(), Role: "leading"}
 	for _, c := range []struct {
 		name  string
 		core  Status
@@ -73,9 +74,12 @@ func TestStatusWithChecks(t *testing.T) {
 	} {
 		a := &Agent{}
 		rs := results(t, c.other)
-		a.checks.setResults(rs, false)
+		a.checks.setResults(rs, nil, false)
 		got := c.core
-		a.checks.applyTo(&got)
+		facts := statusFacts{mode: daemon.Enforce, phase: got.Phase(), armed: got.Armed, why: got.Why(),
+			checks: a.checks.snapshot.Load()}
+		got.Checks, got.Warnings = facts.checks.shown()
+		got.show(facts.verdict())
 		a.status.Store(&got)
 		if got.Armed != c.want.Armed || got.Unprotected != c.want.Unprotected || got.Reason != c.want.Reason || got.Remedy != c.want.Remedy || got.Role != c.want.Role || got.Whole != c.want.Whole {
 			t.Errorf("%s: %+v", c.name, got)
@@ -96,9 +100,7 @@ func TestStatusWithChecks(t *testing.T) {
 			t.Errorf("%s: HTTP %d, %+v", c.name, w.Code, body)
 		}
 	}
-	var none checkState
-	st := armed
-	if none.applyTo(&st); !st.Armed || st.Checks == nil || st.Warnings == nil {
+	if st := startingStatus(daemon.Enforce); st.Checks == nil || st.Warnings == nil {
 		t.Errorf("before the first pass: %+v", st)
 	}
 }
@@ -107,7 +109,7 @@ func TestStatusWithChecks(t *testing.T) {
 func TestChecksInTheLog(t *testing.T) {
 	core, logs := observer.New(zapcore.DebugLevel)
 	a := &Agent{executor: executor{log: zap.New(core)}}
-	a.status.Store(&Status{phase: failover.Leading})
+	a.status.Store(&Status{facts: statusFacts{phase: failover.Leading}})
 	before, logged := map[string]check.State{}, map[string]check.State{}
 	pass := func(other map[string]check.State) {
 		rs := results(t, other)
@@ -261,7 +263,7 @@ func TestChecksTakeInTheProbe(t *testing.T) {
 func TestChecksWaitForSections(t *testing.T) {
 	a := &Agent{}
 	for _, p := range failover.Phases() {
-		a.status.Store(&Status{phase: p})
+		a.status.Store(&Status{facts: statusFacts{phase: p}})
 		s := failover.State{Phase: p}
 		if a.outsideCriticalSection() == (inCriticalSection(s) || p == failover.Fenced) {
 			t.Errorf("%s: steady %t", p, a.outsideCriticalSection())

@@ -60,11 +60,18 @@ func (a *Agent) compareWith(ctx context.Context, s *rejoin.Survivor,
 	if err != nil {
 		return false, err
 	}
-	defer func() { err = errors.Join(err, c.Close()) }()
+	defer c.Close()
 	size, err := a.catchUp(catchUpCtx, c, s.PeerURLs, site.ID)
 	if err != nil {
 		return false, err
 	}
+	// Compare would repeat a hash that fails until its time is over.
+	_, cluster := a.poller.identity()
+	if err := a.tryHash(ctx, "this member", cluster, a.cfg().PeerURL); err != nil {
+		return false, err
+	}
+	a.stall.comparing.Store(true)
+	defer a.stall.comparing.Store(false)
 	if size > smallDatabase {
 		switch equal, err := a.compareDigests(ctx, c); {
 		case equal:

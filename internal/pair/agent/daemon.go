@@ -232,7 +232,7 @@ func (d *Daemon) Live() error {
 	if a == nil {
 		return nil
 	}
-	if at := a.lastIteration.Load(); at != nil && time.Since(*at) > stuckAfter {
+	if at := a.lastIteration.Load(); at != nil && time.Since(*at) > hangsAfter {
 		return fmt.Errorf("the agent has waited %v for the data directory or for its log's reader",
 			time.Since(*at).Round(time.Second))
 	}

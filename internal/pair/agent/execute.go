@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -53,15 +54,18 @@ func (a *Agent) execute(ctx context.Context, act failover.Action) failover.Event
 	if err == nil {
 		err = failpoint.Hit(failpoints[1])
 	}
+	a.failures.note(act.Kind, err)
 	if err != nil {
 		if e.Outcome == failover.Done {
 			e.Outcome = failover.Unknown
 		}
 		log := a.log.Warn
-		switch act.Kind {
-		case failover.ListMembers, failover.Compare: // expected while the other side is away
+		switch {
+		case act.Kind == failover.ListMembers: // expected while the other side is away
 			log = a.log.Debug
-		case failover.ReadRecord:
+		case act.Kind == failover.Compare && (isOnlyBehind(err) || errors.Is(err, context.Canceled)):
+			log = a.log.Debug
+		case act.Kind == failover.ReadRecord:
 			log = a.log.Info
 		}
 		if repeated, ok := a.logLimit.allow(act.Kind.String()+" "+err.Error(), time.Now()); ok {

@@ -117,21 +117,26 @@ func (a *Agent) mayHandOver(ctx context.Context) error {
 		return maintain.ErrNoProcess
 	}
 	// A pair that has just become whole is armed within a moment.
-	pending := func() bool { return a.Status().Reason == failover.TokenPending.String() }
+	pending := func() bool {
+		why := a.Status().Why()
+		return why == failover.TokenPending || why == failover.DataUnchecked
+	}
 	for end := time.Now().Add(time.Second); pending() && time.Now().Before(end); {
 		daemon.Sleep(ctx, a.cfg().Tick)
 	}
 	st := a.Status()
-	// The other member removes this one by consensus, which needs no note of its agent (P34).
-	m := maintain.Leaver{Armed: st.Armed || st.Whole && st.Reason == failover.VoteUnsure.String(),
-		Reason: st.Reason}
+	// The other member removes this one by consensus. That needs no note of its agent (P34), and this
+	// member's own data need not allow a claim (P35).
+	claimOnly := st.Why() == failover.VoteUnsure || st.Why() == failover.DataUnchecked
+	m := maintain.Leaver{Armed: st.Armed || st.Whole && claimOnly, Reason: st.Reason}
 	if m.Armed {
+		calls := make(chan error, 1)
+		go func() { calls <- a.tryRejoinCalls(ctx) }()
 		p := preflight.InspectProcess(ctx, a.cfg().Etcd)
 		m.NextEtcd = etcdapi.Minor(cmp.Or(p.Next.Version, p.Version))
 		m.NextAgent = nextAgentError(ctx)
-		a.poller.mu.Lock()
-		m.OtherEtcd = a.poller.obs.PeerVersion
-		a.poller.mu.Unlock()
+		m.OtherEtcd = a.poller.observation().PeerVersion
+		m.Calls = <-calls
 	}
 	return m.CouldRejoin()
 }

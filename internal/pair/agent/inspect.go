@@ -25,6 +25,7 @@ import (
 	"twok/internal/pair/stores"
 	pairtoken "twok/internal/pair/token"
 	"twok/internal/roundtrip"
+	"twok/rejoin"
 	"twok/walsurgery"
 )
 
@@ -39,8 +40,8 @@ func (a *Agent) inspectLocal(ctx context.Context, f *preflight.Facts, deep bool)
 		ClientURL: cfg.ClientURL, PeerURL: cfg.PeerURL,
 		ClaimAfter: cfg.ClaimAfter, Election: cfg.Election, Live: cfg.Live,
 		Inherited: cfg.Inherited, Warnings: cfg.Warnings, SharedVariables: cfg.SharedVariables}
+	f.Dir = preflight.InspectDir(cfg.DataDir, StateFileName)
 	if deep {
-		f.Dir = preflight.InspectDir(cfg.DataDir, StateFileName)
 		f.Trial = preflight.TryExchange(cfg.DataDir)
 		f.Locks = preflight.InspectLocks(cfg.DataDir)
 	}
@@ -73,13 +74,32 @@ func (a *Agent) inspect(ctx context.Context, f *preflight.Facts, deep bool) {
 		a.inspectLocal(ctx, f, true) // etcd may have started while it was asked
 	}
 	a.inspectVoters(ctx, f)
+	a.inspectOldEntries(f)
 	a.cfg().Progress("the other member")
 	a.inspectOthers(ctx, f, ms)
+	a.inspectRejoin(ctx, f, ms, deep)
 	if deep {
 		a.inspectCertificates(ctx, f, ms)
 		a.countKeys(ctx, f)
 	}
 	a.inspectArbiterCertificate(ctx, f, deep)
+}
+
+// inspectRejoin repeats calls that have worked only in a deep pass, because etcd logs each of them.
+func (a *Agent) inspectRejoin(ctx context.Context, f *preflight.Facts, ms []etcdapi.Member,
+	deep bool) {
+	answers := len(f.Other) == 1 && f.Other[0].Peer == nil && f.Other[0].Client == nil
+	if !answers {
+		f.Rejoin = preflight.RejoinCalls{}
+		return
+	}
+	if f.Rejoin.Tried && f.Rejoin.Err == nil && !deep {
+		return
+	}
+	i := slices.IndexFunc(ms, func(m etcdapi.Member) bool { return m.ID != f.Etcd.Member && !m.Learner })
+	other := &rejoin.Survivor{Dialer: a.cfg().Dialer, Self: f.Etcd.Member,
+		ClientURLs: ms[i].ClientURLs, PeerURLs: ms[i].PeerURLs}
+	f.Rejoin = preflight.RejoinCalls{Tried: true, Err: a.tryCallsTo(ctx, other, f.Etcd.Cluster)}
 }
 
 // inspectVoters takes the finding on Raft's voters from a running agent, and makes one for Check.

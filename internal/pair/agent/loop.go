@@ -23,9 +23,12 @@ const shutdownGrace = 20 * time.Second
 // time does not count.
 const maxTicks = 2 * idleTicks
 
-// stuckAfter is how long an iteration of the loop may take before the status reports it. The loop
+// hangsAfter is how long an iteration of the loop may take before the status reports it. The loop
 // waits only for the files of the data directory and for the reader of the log.
-var stuckAfter = 10 * time.Second
+var hangsAfter = 10 * time.Second
+
+// crashLoopExits is how often etcd has to exit by itself until that counts as a crash loop.
+const crashLoopExits = 3
 
 // loop owns the core's state. Each iteration takes the next event, steps the core, and dispatches
 // the actions that the core asks for.
@@ -164,6 +167,8 @@ func (l *loop) step(e failover.Event) []failover.Action {
 	etcd := l.agent.cfg().Etcd.Process()
 	if e.Kind == failover.Tick {
 		e.Obs.Running = etcd.Running
+		e.Obs.CrashLoops = etcd.Exits >= crashLoopExits
+		e.Obs.Ineligible = a.rehearsal.result(&e.Obs)
 		e.Obs.Restarted = a.handOver.restarted(e.Obs, etcd)
 		e.Obs.PlannedStop = a.handOver.aboutToStop(e.Obs, etcd)
 		if a.locked.Load() { // the core has stopped the removed etcd before the hand-over knew of it
@@ -201,6 +206,9 @@ func (l *loop) step(e failover.Event) []failover.Action {
 	if e.Kind == failover.Tick {
 		sameEtcd := etcd.Running && ProcessID(etcd) == next.Obs.StartID
 		l.setIdle(next.Whole() && next.Obs.Contact && sameEtcd)
+	}
+	if next.Whole() && next.Obs.Ineligible == failover.DataUnchecked {
+		a.rehearsal.wake()
 	}
 	return actions
 }

@@ -24,13 +24,15 @@ var (
 	_ = statusGauge("twok_role", "role", "1 for the role that the agent has, 0 for each other one",
 		func(st *Status, emit emitFunc) {
 			for _, p := range failover.Phases() {
-				emit(daemon.Truth(p.String() == st.Role), p.String())
+				emit(daemon.Truth(p == st.Phase()), p.String())
 			}
 		})
 	_ = statusGauge("twok_armed", "", "1 while this member could take over if its leader went away",
 		func(st *Status, emit emitFunc) { emit(daemon.Truth(st.Armed)) })
 	_ = statusGauge("twok_unprotected", "reason", "1 while it could not, with the reason; else 0",
 		func(st *Status, emit emitFunc) { emit(daemon.Truth(st.Unprotected), st.Reason) })
+	_ = statusGauge("twok_stuck", "", "1 while a step that should end by itself makes no progress",
+		func(st *Status, emit emitFunc) { emit(daemon.Truth(st.Stuck.Is())) })
 	_ = statusGauge("twok_has_leader", "", "1 while the local etcd names a leader",
 		func(st *Status, emit emitFunc) { emit(daemon.Truth(st.Leader != "")) })
 	_ = statusGauge("twok_generation", "",

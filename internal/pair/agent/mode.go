@@ -92,21 +92,7 @@ func heldBack(s *failover.State) bool {
 // reasonIn is the core's reason as log and metrics name it in a mode.
 func reasonIn(m daemon.Mode, s *failover.State) string {
 	if m == daemon.Observe && heldBack(s) {
-		return "mode-" + string(m)
+		return failover.ModeObserve.String()
 	}
 	return s.Why.String()
-}
-
-// addMode adds the mode. A member that the core would arm is protected only in the mode enforce.
-func (st *Status) addMode(m daemon.Mode) {
-	st.Mode = string(m)
-	noFault := st.Armed || st.Reason == failover.None.String() || st.Role == failover.Alone.String() ||
-		st.heldBack
-	if m == daemon.Enforce || (m == daemon.Observe && !noFault) {
-		return // the core's own reason comes first
-	}
-	st.Armed = false
-	st.Unprotected = true
-	st.Reason = "mode-" + string(m)
-	st.Remedy = "set --mode enforce, or the file mode in --config-dir, at both members"
 }

@@ -53,8 +53,9 @@ type poller struct {
 	etcdErr      string // see etcdError
 	// reported is the minor version that etcd has reported last, and reportedBy that start of etcd.
 	reported, reportedBy uint32
-	// peerArmed and peerPreferred are as in Obs.
+	// peerArmed, peerPreferred and peerWhy are as in Obs.
 	peerArmed, peerPreferred bool
+	peerWhy                  failover.Reason
 	other                    otherMember
 
 	history localHistory // only pollLocal uses this
@@ -161,6 +162,7 @@ func (p *poller) takeObservation() (o failover.Obs, readNow bool) {
 	o.JoinsExisting = p.joins
 	o.PeerArmed = p.peerArmed
 	o.PeerPreferred = p.peerPreferred
+	o.PeerWhy = p.peerWhy
 	o.Stalled = !o.PeerReachable && !p.quorum.confirmed.Load()
 	o.Unsupported = p.unsupported || o.Version != 0 && !preflight.SupportedLine(o.Version)
 	if urls := p.stateFile.site().PeerURLs; len(urls) > 0 {
@@ -169,6 +171,13 @@ func (p *poller) takeObservation() (o failover.Obs, readNow bool) {
 	p.contact = false
 	p.readNow = false
 	return o, readNow
+}
+
+// observation returns the latest one of the local etcd, and leaves it for the next tick too.
+func (p *poller) observation() failover.Obs {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.obs
 }
 
 func (p *poller) run(ctx context.Context) {

@@ -36,19 +36,7 @@ func (a *Agent) publishStep(s failover.State, e failover.Event, next failover.St
 		a.endLiveClaim(&s, &next)
 	}
 	a.saveFencedAsNew(&next)
-	st := statusOf(next, a.cfg().ArbiterName, p)
-	st.Name = a.stateFile.site().Name
-	st.Etcd.Error = a.poller.etcdError()
-	st.Others = othersOf(a.stateFile.site())
-	a.liveness.applyTo(&st, &next, time.Now(), a.cfg().ClaimAfter)
-	a.search.applyTo(&st, &next)
-	a.checks.applyTo(&st)
-	st.addMode(a.cfg().Mode)
-	if a.cfg().Mode == daemon.Off { // what the core knows gets stale from now on
-		st = startingStatus(daemon.Off)
-	}
-	st.Weight = a.cfg().Weight
-	st.Takeover = failover.Takeover{Live: a.cfg().Live}.Way()
+	st := a.nextStatus(&next, p, time.Now())
 	old := a.status.Swap(&st)
 	a.updateMetrics(s, e, next, old, &st)
 	if s.Phase != next.Phase {
@@ -59,15 +47,56 @@ func (a *Agent) publishStep(s failover.State, e failover.Event, next failover.St
 	}
 	if old.differs(st) {
 		a.requestReport()
-		log := a.log.Info
-		if st.Unprotected && !old.Unprotected && s.Phase != failover.Starting {
-			log = a.log.Warn
-		}
-		log("status", zap.String("role", st.Role), zap.Bool("armed", st.Armed),
-			zap.Bool("unprotected", st.Unprotected), zap.String("reason", st.Reason),
-			zap.String("remedy", st.Remedy), zap.Uint64("generation", st.Generation),
-			zap.String("etcd_error", st.Etcd.Error))
+		a.logStatus(old, &st)
 	}
+}
+
+// nextStatus puts a status together. Only the loop calls it.
+func (a *Agent) nextStatus(s *failover.State, p etcdprocess.Process, now time.Time) Status {
+	cfg := a.cfg()
+	st := startingStatus(daemon.Off) // in that mode, what the core knows gets stale
+	if cfg.Mode != daemon.Off {
+		st = statusOf(s, p)
+		st.Mode = string(cfg.Mode)
+		st.ArbiterName = cfg.ArbiterName
+		st.Name = a.stateFile.site().Name
+		st.Etcd.Error = a.poller.etcdError()
+		st.Others = othersOf(a.stateFile.site())
+		st.facts = a.statusFacts(s, p, now)
+		st.Checks, st.Warnings = st.facts.checks.shown()
+		if st.facts.survivor != nil {
+			st.SurvivorError = st.facts.survivor.text
+		}
+		st.show(a.markStuck(st.facts.verdict(), &st.facts, s, now))
+	}
+	st.Weight = cfg.Weight
+	st.Takeover = failover.Takeover{Live: cfg.Live}.Way()
+	return st
+}
+
+func (a *Agent) statusFacts(s *failover.State, p etcdprocess.Process, now time.Time) statusFacts {
+	f := factsOf(s, p, now)
+	f.mode = a.cfg().Mode
+	f.checks = a.checks.snapshot.Load()
+	f.failure = a.failures.behind(f.why)
+	f.survivor = a.search.failureIn(s.Phase)
+	f.survivorLost = a.liveness.isLost(&f, s, now, a.cfg().ClaimAfter)
+	if words := a.stall.lastWords.Load(); words != nil {
+		f.lastWords = *words
+	}
+	return f
+}
+
+func (a *Agent) logStatus(old, st *Status) {
+	log := a.log.Info
+	becomesUnprotected := st.Unprotected && !old.Unprotected && old.Phase() != failover.Starting
+	if becomesUnprotected || st.Stuck.Is() && !old.Stuck.Is() {
+		log = a.log.Warn
+	}
+	log("status", zap.String("role", st.Role), zap.Bool("armed", st.Armed),
+		zap.Bool("unprotected", st.Unprotected), zap.Bool("stuck", st.Stuck.Is()),
+		zap.String("reason", st.Reason), zap.String("remedy", st.Remedy),
+		zap.Uint64("generation", st.Generation), zap.String("etcd_error", st.Etcd.Error))
 }
 
 // saveFencedAsNew keeps siteInfo.FencedAsNew, until the member has rejoined or the record has
@@ -103,22 +132,13 @@ type survivorLiveness struct {
 	index uint64
 }
 
-// applyTo replaces the reason of an etcd that is stopped on purpose if the survivor may be lost,
-// because then nothing can write. A link that is down is no loss while the survivor confirms.
-func (v *survivorLiveness) applyTo(st *Status, s *failover.State, now time.Time,
-	timeout time.Duration) {
-	stopped := s.Phase == failover.Fenced &&
+// isLost says whether this etcd is stopped on purpose and the survivor may be lost, so that nothing
+// can write. A link that is down is no loss while the survivor confirms.
+func (v *survivorLiveness) isLost(f *statusFacts, s *failover.State, now time.Time,
+	timeout time.Duration) bool {
+	keptDown := s.Phase == failover.Fenced &&
 		(s.Why == failover.Drained || s.Why == failover.StoppedOnLoss)
-	if s.Phase == failover.Lost && s.Rec.Drain && s.Why == failover.SurvivorSilent { // etcd is halted
-		stopped = true
-		planned := *s
-		planned.Why = failover.Drained
-		p := statusOf(planned, "", etcdprocess.Process{})
-		st.Unprotected = false
-		st.Reason = p.Reason
-		st.Remedy = p.Remedy
-		st.WaitingFor = p.WaitingFor
-	}
+	stopped := keptDown || f.isHaltedByPlan()
 	if !stopped || s.List.OK {
 		v.listed = now
 	}
@@ -129,13 +149,7 @@ func (v *survivorLiveness) applyTo(st *Status, s *failover.State, now time.Time,
 		v.confirmed = now
 	}
 	v.index = s.Rec.Confirmed.Index
-	if now.Sub(v.listed) > timeout && now.Sub(v.confirmed) > confirmationTimeout {
-		why := failover.SurvivorSilent
-		st.Unprotected = true
-		st.Reason = why.String()
-		st.Remedy = why.Remedy()
-		st.WaitingFor = waitingForByReason[why]
-	}
+	return now.Sub(v.listed) > timeout && now.Sub(v.confirmed) > confirmationTimeout
 }
 
 // detectRestore keeps Status.Restored. That decides nothing: it lets `twok status` explain why the
@@ -143,13 +157,13 @@ func (v *survivorLiveness) applyTo(st *Status, s *failover.State, now time.Time,
 func (a *Agent) detectRestore(ctx context.Context) {
 	defer a.restored.Store(false)
 	var cluster uint64 // of the restored log; 0: it was not restored
-	for role := failover.Starting.String(); daemon.Sleep(ctx, time.Second); {
+	for role := failover.Starting; daemon.Sleep(ctx, time.Second); {
 		st := a.Status()
-		if st.Armed || st.Role == failover.Alone.String() || a.cfg().Mode == daemon.Off {
+		if st.Armed || st.Phase() == failover.Alone || a.cfg().Mode == daemon.Off {
 			return
 		}
-		if st.Role != role { // a WAL takes too long to read it at each poll
-			role = st.Role
+		if st.Phase() != role { // a WAL takes too long to read it at each poll
+			role = st.Phase()
 			var err error
 			cluster, err = restoredCluster(a.cfg().DataDir)
 			if err != nil {

@@ -30,8 +30,11 @@ func TestDrainedWithoutSurvivor(t *testing.T) {
 		{"it is back", 200, true, 9, "drained"},
 	} {
 		s.List.OK, s.Rec.Confirmed.Index = c.answers, c.confirmed
-		st := statusOf(s, "", etcdprocess.Process{})
-		signs.applyTo(&st, &s, time.Unix(c.second, 0), 20*time.Second)
+		now := time.Unix(c.second, 0)
+		f := factsOf(&s, etcdprocess.Process{}, now)
+		f.survivorLost = signs.isLost(&f, &s, now, 20*time.Second)
+		var st Status
+		st.show(f.verdict())
 		if st.Reason != c.want || st.Unprotected != (c.want != "drained") {
 			t.Errorf("%s: %s, unprotected %t; want %s", c.what, st.Reason, st.Unprotected, c.want)
 		}

@@ -118,7 +118,7 @@ func (a *Agent) watchRaft(ctx context.Context) {
 		files, err := snapfile.List(a.cfg().DataDir)
 		changed := in != last || !slices.Equal(files, lastFiles) || err != nil
 		due := changed || !again.IsZero() && time.Now().After(again)
-		if !due || a.status.Load().phase.WorksOnData() {
+		if !due || a.status.Load().facts.phase.WorksOnData() {
 			return
 		}
 		// Without a leader only a repair is urgent, and etcd needs the processor more.

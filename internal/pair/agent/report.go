@@ -34,8 +34,8 @@ const (
 
 // reportActionFor decides by the agent's status.
 func reportActionFor(st Status) reportAction {
-	inPair := st.Role == failover.Following.String() || st.Role == failover.Leading.String()
-	survivor := st.Role == failover.Alone.String() && st.Survivor == st.MemberID
+	inPair := st.Phase().InPair()
+	survivor := st.Phase() == failover.Alone && st.Survivor == st.MemberID
 	switch {
 	case st.Mode != string(daemon.Enforce) || st.MemberID == "" || !inPair && !survivor:
 		return reportExpires
@@ -56,7 +56,7 @@ var checksOfRejoin = []string{"etcd-process", "etcd-answers", "voters"}
 func (s Status) Report() agentreport.Report {
 	r := agentreport.Report{Armed: s.Armed, Reason: s.Reason, Remedy: s.Remedy, Role: s.Role,
 		Mode: s.Mode, Arbiter: s.Arbiter, Generation: s.Generation, Checks: []agentreport.Check{},
-		Weight: s.Weight, LastTakeover: s.LastTakeover}
+		Weight: s.Weight, LastTakeover: s.LastTakeover, Stuck: s.Stuck}
 	for _, c := range s.Checks {
 		repeats := c.State == check.Refused && slices.Contains(checksOfReason, c.Name)
 		outdated := s.Armed && slices.Contains(checksOfRejoin, c.Name) && c.State == check.Refused

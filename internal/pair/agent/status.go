@@ -54,11 +54,19 @@ type Status struct {
 	// Restored: this member was restored from a snapshot, and the token was not written since.
 	Restored bool `json:"restored"`
 
-	phase        failover.Phase // Role, for the agent itself
+	// Stuck is set while a step that should end by itself makes no progress.
+	Stuck agentreport.Stuck `json:"stuck,omitzero"`
+
+	facts        statusFacts // what Armed, Reason, Remedy and WaitingFor follow from
 	record       recordSummary
-	heldBack     bool   // see heldBack
 	lastFailover uint64 // the generation of the last claim that was no drain
 }
+
+// Why is the reason as a value.
+func (st Status) Why() failover.Reason { return failover.ReasonNamed(st.Reason) }
+
+// Phase is the role as a value.
+func (st Status) Phase() failover.Phase { return failover.PhaseNamed(st.Role) }
 
 // recordSummary is what the checks and the metrics need of the core's view of the record.
 type recordSummary struct {
@@ -82,7 +90,8 @@ type EtcdStatus struct {
 
 func (s Status) differs(o Status) bool {
 	return s.Armed != o.Armed || s.Unprotected != o.Unprotected || s.Reason != o.Reason ||
-		s.Role != o.Role || s.Generation != o.Generation || s.Weight != o.Weight
+		s.Role != o.Role || s.Generation != o.Generation || s.Weight != o.Weight ||
+		s.Stuck.Is() != o.Stuck.Is()
 }
 
 var etcdStates = map[failover.EtcdState]string{
@@ -91,136 +100,54 @@ var etcdStates = map[failover.EtcdState]string{
 	failover.EtcdUnobservable: "unseen",
 }
 
-func statusOf(s failover.State, name string, p etcdprocess.Process) Status {
+// startingStatus is that of an agent whose core has seen nothing.
+func startingStatus(mode daemon.Mode) Status {
+	st := Status{Role: failover.Starting.String(), Mode: string(mode),
+		Checks: []check.Result{}, Warnings: []string{},
+		facts: statusFacts{mode: mode, why: failover.AgentStarting}}
+	st.show(st.facts.verdict())
+	return st
+}
+
+// statusOf is the part of a status that repeats what the core and etcd's process say.
+func statusOf(s *failover.State, p etcdprocess.Process) Status {
 	armed, why := s.Armed()
-	if s.Phase == failover.Alone && why == failover.None {
-		why = failover.OnlyCopy
-		if s.Rec.Drain {
-			why = failover.Drained
-		}
-	}
-	switch {
-	case why == failover.Drained && s.Rec.HandOver:
-		why = failover.HandedOver
-	case why == failover.Drained && !s.Rec.Drain: // it has just ended
-		why = failover.NamedOther
-	}
-	planned := why == failover.Drained || why == failover.HandedOver
 	st := Status{
-		Armed: armed, Unprotected: !armed && !planned, Whole: s.Whole(),
-		Reason: why.String(), Remedy: why.Remedy(),
-		Role: s.Phase.String(), phase: s.Phase, Generation: s.Rec.Generation,
+		Whole: s.Whole(), Role: s.Phase.String(), Generation: s.Rec.Generation,
 		MemberID: arbiter.KnownID(s.Obs.Member), Leader: arbiter.KnownID(s.Obs.Leader),
-		Survivor: arbiter.KnownID(s.Rec.Survivor.ID),
-		Arbiter:  "ok", ArbiterName: name, WaitingFor: waitingFor(s),
+		Survivor: arbiter.KnownID(s.Rec.Survivor.ID), Arbiter: "ok",
 		record: recordSummary{s.RecStatus, s.Rec.ID, s.Rec.ClusterID, s.Rec.WrittenAt, armed, why},
 		Etcd: EtcdStatus{State: etcdStates[s.Obs.Etcd], PID: p.PID,
 			Mode: string(p.Mode), Starts: p.Starts},
+		lastFailover: failover.LastFailover(s.Rec).Last,
 	}
-	st.heldBack = heldBack(&s)
 	if t := s.LastTakeover; t.Generation != 0 {
 		st.LastTakeover = agentreport.Takeover{Generation: t.Generation, Way: t.Way(),
 			Reason: t.Fallback.String(), Detail: t.Fallback.Meaning()}
 	}
-	st.lastFailover = failover.LastFailover(s.Rec).Last
 	if s.Obs.Version != 0 {
 		st.Etcd.Version = fmt.Sprintf("%d.%d", s.Obs.Version>>16, s.Obs.Version&0xffff)
 	}
 	if s.RecStatus != failover.Readable {
 		st.Arbiter = s.RecStatus.Reason().String()
 	}
-	needed := s.Phase == failover.CatchingUp ||
-		(s.Phase == failover.Leaderless || s.Phase == failover.Lost) && s.Why == failover.EtcdDown
-	down := time.Since(p.Ended)
-	if needed && !p.Running && !p.Ended.IsZero() && down > notStartedAfter {
-		how := "it exited"
-		if p.Stopped {
-			how = "twok stopped it"
-		}
-		st.Reason = reasonNotStarted
-		st.Remedy = "start etcd, and have it restarted whenever it exits"
-		st.WaitingFor = fmt.Sprintf("somebody to start etcd: %s %v ago, and none has run since",
-			how, down.Round(time.Second))
-		if p.NotStarted != nil {
-			st.WaitingFor += " (" + p.NotStarted.Error() + ")"
-		}
-	}
 	return st
 }
 
-// reasonNotStarted is the reason of a member that only waits for somebody to start its etcd.
-// Systemd and a kubelet start etcd in less than notStartedAfter.
-const (
-	reasonNotStarted = "etcd-not-started"
-	notStartedAfter  = 10 * time.Second
-)
-
-// waitingFor says in words what the agent's next move depends on.
-func waitingFor(s failover.State) string {
-	switch s.Phase {
-	case failover.Following, failover.Leading:
-		if s.Why == failover.None {
-			return "nothing: the pair is whole"
-		}
-	case failover.Alone:
-		if s.Why == failover.None {
-			return "the other member to come back"
-		}
-	case failover.Stopping:
-		return "etcd to stop and its locks"
-	case failover.Deciding, failover.Claiming, failover.Rechecking:
-		return "the arbiter"
-	case failover.Appending:
-		return "the append to the WAL"
-	case failover.Releasing:
-		return "etcd to start"
-	case failover.Joining:
-		return "the survivor's member list"
-	case failover.Preparing:
-		return "the WAL under its new member ID"
-	case failover.Promoting:
-		return "the promotion"
-	case failover.Starting:
-		return "the first poll of etcd"
-	}
-	if s.Rec.HandOver && s.Why == failover.Drained {
-		return "the member that handed over to be started"
-	}
-	if w, ok := waitingForByReason[s.Why]; ok {
-		return w
-	}
-	return s.Why.String()
-}
-
-var waitingForByReason = map[failover.Reason]string{
-	failover.NoLeader:       "a leader, or claim-after",
-	failover.NamedOther:     "the survivor",
-	failover.SurvivorSilent: "the survivor to answer",
-	failover.NotConfirmed:   "the survivor's confirmation",
-	failover.HoldDown:       "the hold-down",
-	failover.CatchingUpLog:  "the learner to catch up",
-	failover.TokenPending:   "the pair token",
-	failover.TokenMissing:   "the pair token",
-	failover.RecordMissing:  "the record to be created",
-	failover.RecordAbsent:   "a record in the store",
-	failover.RecordUnread:   "the arbiter",
-	failover.EtcdDown:       "etcd",
-	failover.EtcdUnseen:     "etcd's client port to answer",
-	failover.EtcdAuth:       "etcd to let the agent in",
-	failover.SwapUnknown:    "the outcome of the claim",
-	failover.RateLimited:    "etcd to have run for a while",
-	failover.StoppedOnLoss:  "the survivor to answer",
-	failover.ApplyingLog:    "etcd to apply its log",
-	failover.VoteUnsure:     "the other member's agent to check its Raft",
-	failover.WriteNotShown:  "the store to show a write",
-	failover.Drained:        "somebody to run twok undrain",
+// show is the one place that sets these fields.
+func (st *Status) show(v verdict) {
+	st.Armed = v.armed
+	st.Unprotected = !v.armed && !v.planned
+	st.Reason = v.why.String()
+	st.Remedy = v.remedy
+	st.WaitingFor = v.waitingFor
+	st.Stuck = v.stuck
 }
 
 // Healthy says whether the member is armed or alone, as the survivor or because the other member is
 // drained, and no check bars it.
 func (st Status) Healthy() bool {
-	alone := st.Role == failover.Alone.String() &&
-		(st.Reason == failover.OnlyCopy.String() || !st.Unprotected)
+	alone := st.Phase() == failover.Alone && (st.Why() == failover.OnlyCopy || !st.Unprotected)
 	return (st.Armed || alone) && len(st.Warnings) == 0
 }
 
@@ -231,24 +158,17 @@ func (st Status) WithReload(r daemon.Reload) Status {
 	return st
 }
 
-// reasonStuck is the reason of a member whose agent has not polled anything for a while (F13).
-const reasonStuck = "agent-stuck"
-
 // Status is the agent's latest status. While the agent itself hangs, the member is unprotected.
 func (a *Agent) Status() Status {
 	st := *a.status.Load()
 	st.Restored = a.restored.Load()
+	if at := a.lastIteration.Load(); at != nil && time.Since(*at) > hangsAfter {
+		st.facts.hangsFor = time.Since(*at)
+		st.show(st.facts.verdict())
+		st.Whole = false
+	}
 	if st.Restored && !st.Armed {
 		st.Unprotected = true // also if the record says that a member is away by plan
-	}
-	if at := a.lastIteration.Load(); at != nil && time.Since(*at) > stuckAfter {
-		st.Armed = false
-		st.Whole = false
-		st.Unprotected = true
-		st.Reason = reasonStuck
-		st.Remedy = "the agent waits for the data directory's file system " +
-			"or for whoever reads its log: look at these, then restart it"
-		st.WaitingFor = fmt.Sprintf("the agent itself, for %v", time.Since(*at).Round(time.Second))
 	}
 	return st
 }

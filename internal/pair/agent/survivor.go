@@ -250,27 +250,11 @@ func (a *Agent) diagnose(ctx context.Context, err error) *survivorFailure {
 	return f
 }
 
-// applyTo gives a status that calls the survivor silent the real error. Beside a survivor that
-// lives it must not suggest a forced claim.
-func (s *survivorSearch) applyTo(st *Status, core *failover.State) {
-	if core.Phase == failover.Following || core.Phase == failover.Leading {
+// failureIn returns why the survivor's member list cannot be read, or nil.
+func (s *survivorSearch) failureIn(p failover.Phase) *survivorFailure {
+	if p.InPair() {
 		s.found.Store(nil) // this member's own list is current again
 		s.failure.Store(nil)
 	}
-	f := s.failure.Load()
-	if f == nil {
-		return
-	}
-	st.SurvivorError = f.text
-	waits := slices.Contains([]string{failover.SurvivorSilent.String(),
-		failover.StoppedOnLoss.String(), failover.Overridden.String()}, st.Reason)
-	switch {
-	case waits && f.alive:
-		why := failover.SurvivorError
-		st.Reason = why.String()
-		st.Remedy = f.text + ": " + why.Remedy()
-		st.WaitingFor = "that error to be corrected"
-	case st.Reason == failover.SurvivorSilent.String():
-		st.Remedy = f.text + ": " + st.Remedy
-	}
+	return s.failure.Load()
 }

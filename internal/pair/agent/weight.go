@@ -9,13 +9,14 @@ import (
 
 	"twok/arbiter"
 	"twok/internal/pair/agentreport"
+	"twok/internal/pair/failover"
 )
 
 // weightInterval is how often the leader's agent reads the other agent's report.
 const weightInterval = time.Second
 
-// readOtherReport observes whether the other agent is armed, and has the higher weight (P32). It
-// asks etcd only while this member leads a pair.
+// readOtherReport observes whether the other agent is armed, and has the higher weight (P32, P35).
+// It asks etcd only while this member leads a pair.
 func (p *poller) readOtherReport(ctx context.Context, _ int) {
 	p.mu.Lock()
 	o := p.obs
@@ -38,6 +39,10 @@ func (p *poller) readOtherReport(ctx context.Context, _ int) {
 	defer p.mu.Unlock()
 	p.peerArmed = report.Armed
 	p.peerPreferred = report.Weight > p.cfg.Weight
+	p.peerWhy = failover.None
+	if report.Why().Known() {
+		p.peerWhy = report.Why()
+	}
 }
 
 // transferByWeight gives the leadership to the preferred member.

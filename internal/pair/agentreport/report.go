@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"twok/internal/pair/failover"
 )
 
 // Prefix is followed by the member's ID, in 16 hexadecimal digits.
@@ -29,7 +32,21 @@ type Report struct {
 	Checks     []Check `json:"checks"` // only those that warn or refuse
 
 	LastTakeover Takeover `json:"last_takeover,omitzero"`
+	Stuck        Stuck    `json:"stuck,omitzero"`
 }
+
+// Why is the reason as a value.
+func (r Report) Why() failover.Reason { return failover.ReasonNamed(r.Reason) }
+
+// Stuck describes a step that makes no progress. The zero value means that there is none.
+type Stuck struct {
+	Since     time.Time `json:"since"`      // the last progress, by the agent's clock
+	Error     string    `json:"error"`      // the last one of the agent's own calls, or empty
+	EtcdFatal string    `json:"etcd_fatal"` // etcd's last fatal line, if the agent can read its log
+}
+
+// Is says whether a step is stuck.
+func (s Stuck) Is() bool { return !s.Since.IsZero() }
 
 // Takeover says how an agent last took over, since its start.
 type Takeover struct {
@@ -99,5 +116,5 @@ func outdated(old, now Report, withDetails bool) bool {
 	return old.Armed != now.Armed || old.Reason != now.Reason || old.Role != now.Role ||
 		old.Mode != now.Mode || old.Arbiter != now.Arbiter || old.Generation != now.Generation ||
 		old.Remedy != now.Remedy || old.Weight != now.Weight || old.LastTakeover != now.LastTakeover ||
-		!slices.EqualFunc(old.Checks, now.Checks, same)
+		old.Stuck.Is() != now.Stuck.Is() || !slices.EqualFunc(old.Checks, now.Checks, same)
 }

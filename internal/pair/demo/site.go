@@ -50,7 +50,7 @@ type site struct {
 	traceOffset int        // so many bytes of it were read
 }
 
-func (s *site) is(p failover.Phase) bool { return s.status.Role == p.String() }
+func (s *site) is(p failover.Phase) bool { return s.status.Phase() == p }
 
 func (s *site) url(port string) string { return "http://" + s.localHost + ":" + port }
 

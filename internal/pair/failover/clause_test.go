@@ -47,6 +47,7 @@ func TestUnjoinable(t *testing.T) {
 				l := joinable()
 				c.edit(&s, &l)
 				s.SiteAction = ListMembers
+				s.Why = RecordUnread // the record was read after an earlier list
 				next, acts := Step(s, Event{Kind: Listed, Outcome: Done, List: l})
 				want := c.want
 				if want == NamedOther && p == Fenced {

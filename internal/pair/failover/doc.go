@@ -23,6 +23,7 @@
 // # What is decided here
 //
 //   - Eligible: whether a member may claim, from its own data and the record (P4, P5, P6, P11).
+//   - Rehearse, State.Armed: whether it could, before a claim is due (P35).
 //   - Claim, Confirm, NoteWhole, …: every change of the record (P2, P10, P14, P15, P17).
 //   - Refusals: what forbids each operation, as one table (rules.go).
 //   - KeepLog: whether a loser may keep its log (P13).

@@ -24,8 +24,9 @@ func Eligible(rec arbiter.Record, d Data, seen uint64) (Ground, Reason) {
 		return ByForce, None
 	}
 	if r := checkData(rec, d); r != None {
-		if r == RolledBack && d.Token.Present && d.Token.RecordID == rec.ID &&
-			d.Token.Generation < rec.Generation && rec.Survivor.ID != 0 && rec.Survivor.ID != d.Member {
+		olderToken := d.Token.isFor(&rec) && d.Token.Generation < rec.Generation
+		namesOther := rec.Survivor.ID != 0 && rec.Survivor.ID != d.Member
+		if r == RolledBack && olderToken && namesOther {
 			r = NamedOther // a loser's log may well end before what the survivor confirmed
 		}
 		return NoGround, r
@@ -111,14 +112,8 @@ func rolledBack(rec arbiter.Record, d Data) bool {
 // tokenOperations checks that every operation on the token's key, applied or in the log's tail, is
 // a write for this record and no later generation (P4).
 func tokenOperations(rec arbiter.Record, d Data) Reason {
-	t := d.Token
-	switch {
-	case t.Bad:
-		return TokenBad
-	case t.Present && t.RecordID != rec.ID:
-		return RecordElsewhere
-	case t.Present && t.Generation > rec.Generation:
-		return RecordOld
+	if why := tokenOfRecord(&rec, &d.Token); why != None {
+		return why
 	}
 	if !d.Tail.Writes && !d.Tail.Bad {
 		return None
@@ -129,21 +124,28 @@ func tokenOperations(rec arbiter.Record, d Data) Reason {
 	return None
 }
 
+// tokenOfRecord is the part of tokenOperations that needs no log.
+func tokenOfRecord(rec *arbiter.Record, t *Token) Reason {
+	switch {
+	case t.Bad:
+		return TokenBad
+	case t.Present && t.RecordID != rec.ID:
+		return RecordElsewhere
+	case t.Present && t.Generation > rec.Generation:
+		return RecordOld
+	}
+	return None
+}
+
 // tokenGround checks that the applied token proves these data complete (P4 a), and that the member
 // it names has been the only other voter since (P5).
 func tokenGround(rec arbiter.Record, d Data) Reason {
 	t := d.Token
 	skipNone := func(Change) bool { return false }
+	if why := tokenNamesPair(&rec, &d); why != None {
+		return why
+	}
 	switch {
-	case !t.Present:
-		return TokenMissing
-	case t.Generation < rec.Era(): // a higher one than the record's was refused before
-		return TokenGeneration
-	case t.Cluster != d.Cluster:
-		return TokenBad
-	case d.Confs.Applied.Count != 2 || t.Other(d.Member) == 0 ||
-		!t.Names(d.Confs.Applied.IDs[0], d.Confs.Applied.IDs[1]):
-		return TokenMisnamed
 	case d.TokenIndex == 0:
 		return LogCompacted // the log no longer shows who was a voter since the token
 	case t.EntryTerm != t.Term:
@@ -152,6 +154,22 @@ func tokenGround(rec arbiter.Record, d Data) Reason {
 		return ThirdVoter
 	case d.Past.hadThirdVoter(d.Member, d.Confs.Applied, d.TokenIndex, skipNone):
 		return ThirdVoterSince
+	}
+	return None
+}
+
+// tokenNamesPair is the part of tokenGround that needs no log.
+func tokenNamesPair(rec *arbiter.Record, d *Data) Reason {
+	t, voters := &d.Token, &d.Confs.Applied
+	switch {
+	case !t.Present:
+		return TokenMissing
+	case t.Generation < rec.Era(): // a higher one than the record's was refused before
+		return TokenGeneration
+	case t.Cluster != d.Cluster:
+		return TokenBad
+	case voters.Count != 2 || t.Other(d.Member) == 0 || !t.Names(voters.IDs[0], voters.IDs[1]):
+		return TokenMisnamed
 	}
 	return None
 }

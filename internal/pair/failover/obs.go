@@ -88,6 +88,8 @@ type Obs struct {
 	LiveTested    bool       // it is of a line on which the live takeover is tested (A4)
 	Restarted     bool       // after a hand-over, somebody has started etcd again (P24)
 	StartState    StartState `json:"Launch"`
+	// CrashLoops says that etcd has exited several times since the agent last stopped it (P13).
+	CrashLoops bool
 	// PlannedStop says that this etcd is about to be stopped, whether it can hand over or not (P24).
 	PlannedStop bool
 	// HandedOver says that this etcd's own hand-over has removed it, and it was not halted yet (P24).
@@ -113,6 +115,8 @@ type Obs struct {
 	OtherAlarm bool `json:"Corrupt"`
 	// BarringCheck is the name of the preflight check that bars this member. Empty: none.
 	BarringCheck string `json:"Unfit"`
+	// Ineligible is the result of Rehearse on the data beside an etcd with a leader.
+	Ineligible Reason
 	// ChecksPending says that the checks which ask etcd have not run yet, so one of them may bar.
 	ChecksPending bool
 	// LocalPeerURL is one of this member's own peer URLs. Empty: not known.
@@ -132,6 +136,8 @@ type Obs struct {
 	// PeerArmed and PeerPreferred are from its agent's report: it is armed, and it has the higher
 	// weight (P32). They are known only while this member leads.
 	PeerArmed, PeerPreferred bool
+	// PeerWhy is from that report too: why the other member is not armed (P35).
+	PeerWhy Reason
 
 	// The arbiter.
 

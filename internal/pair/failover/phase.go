@@ -118,6 +118,7 @@ func (m *machine) endOutage() {
 	s.NewID = 0
 	s.List = List{}
 	s.Promotion = NotCompared
+	s.OldData = MayBeKept
 	// The next outage begins without a back-off (P7).
 	s.StopBackoffExponent = 0
 	s.StopWait = 0

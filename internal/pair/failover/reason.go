@@ -101,6 +101,17 @@ const (
 	ApplyingLog     // etcd is the only voter by its committed log, and leads when it has applied that
 	VotersDiffer    // the local etcd's Raft has other voters than its member list (P33)
 	PeerServes      // the other member serves linearizable reads, and this one has no leader (P34)
+	StartFailed     // the learner's etcd kept exiting on the data that were kept for it (P13)
+	DataUnchecked   // the data beside the running etcd have changed, and were not read again yet
+
+	// Only a status has these. No rule asks for them.
+	WriteFailed    // the store answers reads, and a write of the record has failed
+	DiskFailing    // the data directory's file system returns errors, or has turned read-only
+	EtcdNotStarted // the member needs its etcd, and none has run for a while
+	AgentStarting  // the core has seen nothing yet
+	AgentStuck     // the agent has not polled anything for a while (F13)
+	ModeObserve
+	ModeOff
 	numReasons
 )
 
@@ -283,7 +294,23 @@ var reasonText = [numReasons]text{
 		"record: find it and stop it; this pair keeps working, and takes the record back by itself"},
 	AloneUnclaimed: {"alone-unclaimed", "the other member was removed by somebody: add a member " +
 		"again, or do without twok"},
+	StartFailed: {"start-failed", "wait: etcd does not start on this member's old data, so they are " +
+		"set aside, and the member rejoins with a fresh copy"},
+	DataUnchecked: {"data-unchecked", "wait: the agent reads this member's data, as a claim would"},
+	WriteFailed: {"write-failed", "the store answers reads and takes no write: check its disk, its " +
+		"quota and its log"},
+	DiskFailing: {"disk-failing", "the disk of the data directory has failed: see dmesg; repair its " +
+		"file system and mount it again, or give this member an empty disk: " +
+		"docs/operations.md#a-failing-disk"},
+	EtcdNotStarted: {"etcd-not-started", "start etcd, and have it restarted whenever it exits"},
+	AgentStarting:  {"starting", "wait: the agent has just started"},
+	AgentStuck: {"agent-stuck", "the agent waits for the data directory's file system " +
+		"or for whoever reads its log: look at these, then restart it"},
+	ModeObserve: {"mode-observe", setModeEnforce},
+	ModeOff:     {"mode-off", setModeEnforce},
 }
+
+const setModeEnforce = "set --mode enforce, or the file mode in --config-dir, at both members"
 
 // String is the reason's name, as status, metrics and log show it.
 func (r Reason) String() string {

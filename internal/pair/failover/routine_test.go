@@ -54,6 +54,11 @@ func TestListWithoutAClaim(t *testing.T) {
 		return s
 	}
 	s := listed(representative(Leaderless), Event{Outcome: Done, List: joinable()})
+	same(t, "before the record was read again", s.Why, RecordUnread)
+	unread, _ := Step(s, Event{Kind: RecordRead, Status: Unavailable})
+	same(t, "if that fails", listed(unread, Event{Outcome: Done, List: joinable()}).Why, RecordUnavailable)
+	s, _ = Step(s, Event{Kind: RecordRead, Status: Readable, Record: s.Rec, Version: s.RecordVersion})
+	s = listed(s, Event{Outcome: Done, List: joinable()})
 	same(t, "while it is seen", s.Why, RemovedByHand)
 	same(t, "afterwards", listed(s, Event{Outcome: Failed}).Phase, Leaderless)
 

@@ -19,7 +19,7 @@ const (
 	ToClaim                               // any claim is made (Eligible asks more)
 	ToClaimUnforced                       // the same without an order, and with an append (P34)
 	ToGiveBack                            // etcd is stopped, and a claim given back (P21)
-	ToBeArmed                             // this member could claim now; ToClaim is asked next
+	ToBeArmed                             // the pair is whole; State.Armed asks more
 	ToServeAlone                          // a survivor keeps serving alone
 	ToRejoin                              // a learner is added, and etcd stopped for its new ID (P12)
 	ToBePromoted                          // that learner is promoted
@@ -174,27 +174,9 @@ var refusals = []Refusal{
 		"the record has the drain flag",
 		func(c facts) bool { return c.Rec.Drain }},
 
-	{"P5", ThirdVoter, ToBeArmed,
-		"the member list does not have two voters",
-		func(c facts) bool { return c.Obs.Voters.Count != 2 }},
-	{"P4", TokenMissing, ToBeArmed,
-		"there is no token",
-		func(c facts) bool { return !c.TokenKnown || !c.Tok.Present }},
 	{"P4", TokenMissing, ToStopForClaim,
 		"there is no token, and the record does not name this member",
 		func(c facts) bool { return c.TokenKnown && !c.Tok.Present && c.Rec.Survivor.ID != c.Self }},
-	{"P4", TokenBad, ToBeArmed,
-		"the token's key holds something else",
-		func(c facts) bool { return c.Tok.Bad }},
-	{"P17", RecordOld, ToBeArmed,
-		"the token is of a higher generation than the record",
-		func(c facts) bool { return c.Tok.Generation > c.Rec.Generation }},
-	{"P14", TokenPending, ToBeArmed,
-		"the token is of a lower generation than the record",
-		func(c facts) bool { return c.Tok.Generation < c.Rec.Generation }},
-	{"P4", TokenMisnamed, ToBeArmed,
-		"the token names others than the two voters",
-		func(c facts) bool { return !c.Tok.Names(c.Obs.Voters.IDs[0], c.Obs.Voters.IDs[1]) }},
 	{"P4", TokenGeneration, ToStopForClaim,
 		"the token is of another generation, and the record names nobody",
 		func(c facts) bool { return c.otherGeneration() && c.Rec.Survivor.ID == 0 }},

@@ -373,12 +373,23 @@ func (p *Promotion) leave(stage Promotion) {
 	}
 }
 
+// OldData is what becomes of the data that a loser had. It lets a rejoin begin anew only once (P13).
+type OldData uint8
+
+// The fates.
+const (
+	MayBeKept OldData = iota // KeepLog decides
+	Unusable                 // etcd does not start on them, so the next rewrite sets them aside
+	SetAside
+)
+
 // Rejoin is the progress of a loser on its way back into the pair.
 type Rejoin struct {
 	// Removed says that a linearizable member list at the survivor lacked this member. That makes it
 	// the loser even if the record cannot be read (P12). A list that has the member clears it.
 	Removed   bool
 	Promotion Promotion
+	OldData   OldData
 	// RecentLosses counts the losses in a row that came within HoldWindow of the last rejoin, up to
 	// 32. It sets the length of the hold-down (F35).
 	RecentLosses uint8

@@ -9,7 +9,7 @@ func (m *machine) stepFollowing() {
 		return
 	}
 	if s.Obs.Voters.Count != 0 { // else the local list was not readable just now
-		s.Why = m.whyUnarmed()
+		s.Why = m.whyNotWhole()
 		if m.drain() {
 			return
 		}
@@ -48,7 +48,7 @@ func (m *machine) fenceIfSuperseded() bool {
 		m.fence(why)
 		return true
 	case s.Why != CopyElsewhere:
-		s.Why = m.whyUnarmed()
+		s.Why = m.whyNotWhole()
 	}
 	m.pollRecord(s.P.RecordBusy)
 	mine := s.Rec.Survivor.ID == m.self() // else the other member takes the record back
@@ -119,32 +119,6 @@ func (m *machine) checkDiskCopy() {
 	s.EtcdWriteBackoff = s.P.ListInterval
 }
 
-// Whole says whether this agent sees a pair with a leader whose token matches
-// the record: the state in which nothing is left to do.
-func (s *State) Whole() bool {
-	return s.Phase.InPair() && s.Why == None
-}
-
-// Armed says whether this member could claim now if its leader went away; if not, why.
-func (s *State) Armed() (bool, Reason) {
-	switch s.Phase {
-	case Following, Leading:
-		why := cmp.Or(s.Why, s.facts().refusal(ToStopForClaim))
-		return why == None, why
-	}
-	return false, s.Why
-}
-
-// whyUnarmed returns why this member of a pair with a leader could not claim, or None.
-func (m *machine) whyUnarmed() Reason {
-	// ToBeArmed is asked first, so that a pause does not hide a missing token.
-	why := cmp.Or(m.refusal(ToBeArmed), m.refusal(ToClaim))
-	if why == None && m.s.TokenStale && m.s.Phase == Leading { // only the leader can renew it
-		return TokenLate
-	}
-	return why
-}
-
 // stepLeading does the work of the agent whose member leads a pair. Only that agent creates the
 // record, and writes the token, the whole note and the commit mark (P3, P14, P15). It runs at each
 // tick, and after a read of the record or a token write.
@@ -156,7 +130,7 @@ func (m *machine) stepLeading() {
 	if m.fenceIfSuperseded() {
 		return
 	}
-	s.Why = m.whyUnarmed()
+	s.Why = m.whyNotWhole()
 	if m.drain() {
 		return
 	}
@@ -189,10 +163,13 @@ func (m *machine) renewToken() {
 	s, p := &m.s, m.s.P
 	newEntries := s.Obs.Commit - min(s.TokenAt, s.Obs.Commit)
 	grown := p.TokenMaxSegments > 0 && s.Obs.Segment >= s.TokenSeg+uint64(p.TokenMaxSegments)
-	urgent := (grown || !s.TokenWritten) && s.TokenAge >= p.TokenRenewAfter/6
+	needed := s.Obs.Ineligible.curedByRenewal() || s.Obs.PeerWhy.curedByRenewal()
+	refused := needed && s.TokenAge >= p.ListInterval
+	urgent := (grown || refused || !s.TokenWritten) && s.TokenAge >= p.TokenRenewAfter/6
+	quiet := p.TokenMinEntries == 0 || s.TokenWritten && newEntries < uint64(p.TokenMinEntries)
 	s.ReadForToken = false
 	switch {
-	case p.TokenMinEntries == 0 || s.TokenWritten && newEntries < uint64(p.TokenMinEntries):
+	case quiet && !refused:
 	case s.Obs.Voters.Learners > 0 || !s.Obs.TokenRead: // writeToken would not, so no read helps
 	case !urgent && s.TokenAge < p.TokenRenewAfter-p.TokenRenewAfter/4:
 	case m.e.Kind == RecordRead:

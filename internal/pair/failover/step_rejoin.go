@@ -75,6 +75,13 @@ func (m *machine) onListed() {
 	case ListedLearner:
 		s.Removed = false
 		switch {
+		case m.mustBeginAnew():
+			// A learner that lost its log would break what it has told the leader. So it needs another ID.
+			if m.emit(Action{Kind: RemoveLearner, ID: m.self()}) {
+				s.OldData = Unusable
+				m.enter(Joining)
+				s.Why = StartFailed
+			}
 		case s.Phase == CatchingUp:
 			if s.Why == SurvivorSilent {
 				s.Why = CatchingUpLog
@@ -110,6 +117,15 @@ func (m *machine) onListed() {
 		}
 		m.beginRejoin()
 	}
+}
+
+// mustBeginAnew says whether this learner's etcd keeps exiting, and may run on a fresh copy of the
+// data (P13).
+func (m *machine) mustBeginAnew() bool {
+	s := &m.s
+	fails := s.Phase == CatchingUp && s.Obs.CrashLoops && s.OldData != SetAside
+	ordered := m.hasOrder() || m.namedByForce()
+	return fails && !ordered && s.JoinWait == 0 && m.refusal(ToRejoin) == None
 }
 
 // forgetUnclaimedRemoval lets a list that the record does not support count only while it is seen.
@@ -175,11 +191,9 @@ func (m *machine) beginRejoin() {
 		if why == Drained && !m.endHandOver() && !s.Fence.Held() && !leftAlone {
 			m.fenceRemoved() // or the removed etcd would crash-loop for days
 		}
+		reported := m.reportedRefusal(why)
 		m.enter(m.waitingPhase())
-		s.Why = why
-		if why == NamedOther {
-			s.Why = m.waitingReason()
-		}
+		s.Why = reported
 		if why == NotConfirmed || why == NamedOther || why == RemovedByHand { // the record may be stale
 			m.emit(Action{Kind: ReadRecord})
 		}
@@ -210,6 +224,22 @@ func (m *machine) beginRejoin() {
 	if m.emit(Action{Kind: AddLearner}) {
 		m.enter(Joining)
 	}
+}
+
+// reportedRefusal is what the status says of a refused rejoin. A claim comes before the removal, so
+// only a record that was read after the list can show that there was none.
+func (m *machine) reportedRefusal(why Reason) Reason {
+	s := &m.s
+	readSince := s.Why == RecordUnread && s.ArbiterAction == NoAction || s.Why == RemovedByHand
+	switch {
+	case why == NamedOther:
+		return m.waitingReason()
+	case why == RemovedByHand && s.RecStatus != Readable:
+		return s.RecStatus.Reason()
+	case why == RemovedByHand && !readSince:
+		return RecordUnread
+	}
+	return why
 }
 
 // onMemberChanged handles the reply to a membership call at the survivor. Whatever it says, the
@@ -279,18 +309,26 @@ func (m *machine) rewriteForRejoin() {
 		m.abortRejoin(DiskFull)
 		return
 	}
-	why := KeepLog(s.Rec, s.Data)
-	if (why == Overridden || why == RolledBack) && leftByDrain(s.Rec, s.Data) {
-		why = Drained // its log holds its own removal, and nothing that the survivor lacks
-	}
-	if why != None && s.founded() {
-		why = Founded
-	}
+	why := s.whySetAside()
 	rewrite := Action{Kind: Rewrite, For: ToChangeData, ID: s.NewID, Keep: why == None, Why: why,
 		Cluster: s.Rec.ClusterID}
 	if !m.emit(rewrite) {
 		m.abortRejoin(m.refusal(ToChangeData))
 	}
+}
+
+// whySetAside returns why this member rejoins from an empty log, or None.
+func (s *State) whySetAside() Reason {
+	why := KeepLog(s.Rec, s.Data)
+	switch {
+	case s.OldData == Unusable:
+		return StartFailed
+	case why != None && s.founded():
+		return Founded
+	case (why == Overridden || why == RolledBack) && leftByDrain(s.Rec, s.Data):
+		return Drained // its log holds its own removal, and nothing that the survivor lacks
+	}
+	return why
 }
 
 // onRewritten releases the locks once the WAL has the new ID.
@@ -305,8 +343,9 @@ func (m *machine) onRewritten() {
 	}
 	// A log that was kept holds the token that it held, an empty one none: until etcd
 	// shows more, this member is known to be unable to claim, and is not stopped for it.
-	if KeepLog(s.Rec, s.Data) != None {
+	if s.whySetAside() != None {
 		s.Tok = Token{}
+		s.OldData = SetAside
 	}
 	s.TokenKnown = true
 	s.Fence = Fence{} // these data cannot lead any more

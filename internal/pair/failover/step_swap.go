@@ -1,6 +1,10 @@
 package failover
 
-import "twok/arbiter"
+import (
+	"cmp"
+
+	"twok/arbiter"
+)
 
 // swap emits a compare-and-swap from the record as last read to next, and says whether it did.
 func (m *machine) swap(p Purpose, next arbiter.Record) bool {
@@ -94,7 +98,8 @@ func (m *machine) noteDue() bool {
 // commit mark. Otherwise its first write would be its claim. The notes go first.
 func (m *machine) testStore() {
 	s := &m.s
-	whole := s.Rec.WholeGeneration == s.Rec.Generation && m.refusal(ToBeArmed) == None
+	whole := s.Rec.WholeGeneration == s.Rec.Generation &&
+		cmp.Or(m.refusal(ToBeArmed), s.whyTokenDue()) == None
 	if _, noting := m.dueRaftNote(); whole && !noting && m.noteDue() {
 		m.swap(ForMark, stamped(s.Rec, m.e.Stamp))
 	}

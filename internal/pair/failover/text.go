@@ -19,13 +19,34 @@ func (k *EventKind) UnmarshalText(b []byte) error {
 
 // UnmarshalText reads what MarshalText writes.
 func (r *Reason) UnmarshalText(b []byte) error {
-	for i := range reasonText {
-		if reasonText[i].name == string(b) {
-			*r = Reason(i)
-			return nil
-		}
+	named := ReasonNamed(string(b))
+	if !named.Known() {
+		return fmt.Errorf("no reason %q", b)
 	}
-	return fmt.Errorf("no reason %q", b)
+	*r = named
+	return nil
+}
+
+// ReasonNamed returns the reason that a status names. A name of a later release gives a value that
+// equals no constant.
+func ReasonNamed(name string) Reason {
+	r := None
+	for r < numReasons && reasonText[r].name != name {
+		r++
+	}
+	return r
+}
+
+// Known says whether this release has the reason.
+func (r Reason) Known() bool { return r < numReasons }
+
+// PhaseNamed is ReasonNamed for the role in a status.
+func PhaseNamed(name string) Phase {
+	p := Starting
+	for p < numPhases && phaseNames[p] != name {
+		p++
+	}
+	return p
 }
 
 func parseName[T ~uint8](v *T, names []string, name, what string) error {

@@ -134,7 +134,7 @@ func (m *machine) advanceTimers() {
 	s.RecordAge = up(s.RecordAge, max(p.RecordIdle, p.RecordBusy))
 	s.ListAge = up(s.ListAge, p.ListInterval)
 	s.NoteAge = up(s.NoteAge, p.ConfirmInterval)
-	s.TokenAge = up(s.TokenAge, 2*p.TokenRenewAfter)
+	s.TokenAge = up(s.TokenAge, max(2*p.TokenRenewAfter, p.ListInterval))
 	s.LossAge = up(s.LossAge, p.HoldWindow)
 	s.HoldDown = down(s.HoldDown)
 	s.RestartWait = down(s.RestartWait)

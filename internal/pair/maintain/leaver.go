@@ -11,6 +11,8 @@ type Leaver struct {
 	NextEtcd, OtherEtcd uint32
 	// NextAgent says why the program that is started as its agent next could not end a hand-over.
 	NextAgent error
+	// Calls is the error of a call that a rejoin needs.
+	Calls error
 }
 
 // CouldRejoin is the guard of every hand-over. A hand-over removes the member, so it is made only
@@ -27,6 +29,8 @@ func (m Leaver) CouldRejoin() error {
 	case m.NextAgent != nil:
 		return fmt.Errorf("%w: the next agent could not bring this member back: %w",
 			ErrRefused, m.NextAgent)
+	case m.Calls != nil:
+		return fmt.Errorf("%w: this member could not rejoin: %w", ErrRefused, m.Calls)
 	}
 	return nil
 }

@@ -6,6 +6,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
+
+	"twok/walsurgery"
 )
 
 // DecodeRequest reads the payload of a normal entry. It returns nil for an empty payload and for a
@@ -36,4 +38,15 @@ func WritesV2Data(b []byte) bool {
 	method, path := v2Request(b)
 	writes := method == "PUT" || method == "POST"
 	return writes && strings.HasPrefix(path, "/") && !strings.HasPrefix(path, "/0/")
+}
+
+// LastV2Request returns the index of the last request to the store of etcd 2 after the log's
+// snapshot, or zero. etcd 3.7 panics when it replays one.
+func LastV2Request(log *walsurgery.Log) (index uint64) {
+	for e := range log.From(log.Summary().Snapshot.Index + 1) {
+		if e.Kind == walsurgery.KindNormal && isV2(e.Data) {
+			index = e.Index
+		}
+	}
+	return index
 }

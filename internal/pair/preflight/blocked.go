@@ -9,6 +9,10 @@ import (
 	"twok/walsurgery"
 )
 
+// readDataDir are the checks that a failed disk refuses with a remedy for something else.
+var readDataDir = []string{"wal-dir", "locks", "exchange", "free-space", "etcd-process",
+	"stored-members", "snapshots", "etcd-upgrade"}
+
 // blockedBy names the refused check that must pass before the named check can see anything, so that
 // one cause gives one refusal. It returns "" if the check's own result stands.
 func blockedBy(f *Facts, name string, refused func(name string) bool) string {
@@ -40,6 +44,8 @@ func blockedBy(f *Facts, name string, refused func(name string) bool) string {
 		missing = noEtcd && f.Process.Version == "" && f.Voters.Detail == ""
 	case "other-member":
 		missing = len(f.Other) == 0
+	case "rejoin":
+		missing = !f.Rejoin.Tried
 	case "mixed-versions":
 		missing = len(f.Other) == 0 || noDir
 	case "arbiter-circular":
@@ -59,6 +65,9 @@ func blockedBy(f *Facts, name string, refused func(name string) bool) string {
 		default:
 			missing = !f.Arbiter.Evaluated || f.Etcd.Dir != ""
 		}
+	}
+	if f.DiskFailure() != nil && slices.Contains(readDataDir, name) {
+		return "data-dir"
 	}
 	if !missing && !(f.Process.K3s && (name == "etcd-version" || name == "etcd-flags")) {
 		return ""

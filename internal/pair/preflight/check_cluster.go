@@ -117,6 +117,16 @@ func checkOtherMember(f *Facts) check.Result {
 	return ok("%s answers on peer and client port", f.Other[0].Name)
 }
 
+func checkRejoin(f *Facts) check.Result {
+	switch {
+	case !f.Rejoin.Tried:
+		return unchecked("let both members answer", "not tried: no other voter answers")
+	case f.Rejoin.Err != nil:
+		return refuseWithoutBarring("", "%v", f.Rejoin.Err)
+	}
+	return ok("both members take the calls of a rejoin")
+}
+
 func minor(v string) string {
 	w := strings.SplitN(v, ".", 3)
 	if len(w) < 2 {

@@ -16,6 +16,8 @@ import (
 func checkDataDir(f *Facts) check.Result {
 	d := f.Dir
 	switch {
+	case f.DiskFailure() != nil:
+		return refuse(failover.DiskFailing.Remedy(), "%s: %v", failover.DiskFailing, f.DiskFailure())
 	case f.Etcd.Dir != "":
 		return refuse(
 			"give --data-dir "+f.Etcd.Dir+", or the URLs of the etcd that uses "+f.Settings.DataDir,

@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -71,6 +72,9 @@ func checkStartLimit(f *Facts) check.Result {
 	return ok("no unit limits the time that etcd takes to start")
 }
 
+// kubeadmPKI is where kubeadm keeps the certificates of its etcd.
+const kubeadmPKI = "/etc/kubernetes/pki/etcd/"
+
 func checkInitialCluster(f *Facts) check.Result {
 	p := f.Process
 	switch {
@@ -78,6 +82,9 @@ func checkInitialCluster(f *Facts) check.Result {
 		return ok("the agent keeps etcd from starting on an empty disk")
 	case p.FlagsErr != nil || !p.Running:
 		return unchecked("start etcd", "not checked: the flags of a running etcd are not known")
+	case p.Flags.Founds && p.Restarter.Pod && strings.HasPrefix(p.Flags.PeerTLS.Cert, kubeadmPKI):
+		// kubeadm writes that flag anew at each upgrade, so a warning could never be put right.
+		return ok("as kubeadm has set it: replace a node that has lost its data by reset and join")
 	case p.Flags.Founds:
 		return warn("", "--initial-cluster names no other member: on an empty disk etcd would found "+
 			"a cluster of its own, and what it acknowledges until the agent has stopped it is lost")
@@ -102,6 +109,25 @@ func checkNextStart(f *Facts) check.Result {
 		return ok("a wrapper, which is not tried")
 	}
 	return ok("etcd %s takes its flags", n.Version)
+}
+
+// checkUpgrade bars only while 3.6 runs and 3.7 is installed, because a takeover's restart would
+// then fail. A member whose 3.7 fails already may get well by a rejoin.
+func checkUpgrade(f *Facts) check.Result {
+	old := f.OldEntries
+	const seen = "the log has a request of etcd 3.5 at index %d, after the newest snapshot: %s"
+	next := minor(cmp.Or(f.Process.Next.Version, f.Process.Version))
+	switch {
+	case old.Err != nil:
+		return unchecked("check again", "not checked: %v", old.Err)
+	case old.Last <= old.Snapshot || next == "3.5":
+		return ok("the log has nothing on which etcd 3.7 would panic")
+	case next == "3.6":
+		return warn("", seen, old.Last, "etcd 3.7 would panic on it at each start")
+	case minor(f.Etcd.Version) == "3.6":
+		return refuse("", seen, old.Last, "the installed etcd "+next+" would panic on it at its start")
+	}
+	return refuseWithoutBarring("", seen, old.Last, "etcd "+next+" panics on it at each start")
 }
 
 func checkEnvironment(f *Facts) check.Result {

@@ -73,6 +73,11 @@ var checks = []Check{
 		Meaning: "etcd is 3.5.20 or later, 3.6 " +
 			"or 3.7; in supervise mode, the command after `--`",
 		Remedy: "use etcd 3.5, 3.6 or 3.7, in a current patch release"},
+	{Name: "etcd-upgrade", Bars: true, evaluate: checkUpgrade,
+		Meaning: "etcd 3.7 could start on this log. It panics on the requests that 3.5 has written for " +
+			"itself, until 3.6 has taken a snapshot after them",
+		Remedy: "keep etcd 3.6 at both members until it has taken a snapshot, " +
+			"which it does after 10,000 writes (--snapshot-count)"},
 	{Name: "etcd-flags", evaluate: checkFlags,
 		Meaning: "etcd runs without `--force-new-cluster`, " +
 			"`--unsafe-no-fsync` and `--pre-vote=false` (`etcd-unsafe`), on the agent's data directory; " +
@@ -106,6 +111,11 @@ var checks = []Check{
 	{Name: "other-member", evaluate: checkOtherMember,
 		Meaning: "the other voter answers on the peer and client URLs that it advertises",
 		Remedy:  "check the link, the other member, and that it advertises URLs that this site reaches"},
+	{Name: "rejoin", evaluate: checkRejoin,
+		Meaning: "both peer ports give the agent a hash, and the other member's client port lets it " +
+			"change the members. Otherwise this member could not rejoin, and does not hand over",
+		Remedy: "see the log of the etcd that refuses; the agent needs a peer certificate that both " +
+			"members accept, and with etcd's authentication the root role"},
 	{Name: "mixed-versions", evaluate: checkMixedVersions,
 		Meaning: "both members are of one minor version: the older one cannot rejoin a newer survivor",
 		Remedy:  "upgrade the older member soon"},

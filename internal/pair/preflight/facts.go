@@ -1,6 +1,8 @@
 package preflight
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	etcdprocess "twok/internal/etcd/process"
@@ -29,6 +31,34 @@ type Facts struct {
 	Health   Health
 
 	Voters RaftVoters
+	Rejoin RejoinCalls
+
+	OldEntries OldEntries
+}
+
+// OldEntries says whether a start of etcd would replay a request that only 3.5 writes.
+type OldEntries struct {
+	Last     uint64 // the index of the last such request; zero: there is none
+	Snapshot uint64 // the index of the newest snapshot
+	Err      error
+	// ReadFor names the member and the versions for which the WAL was read, because that takes long.
+	ReadFor string
+}
+
+// HasGaps says whether a fact that is rarely collected was not seen, or shows a fault. It is then
+// collected again soon, so that no result outlasts its cause.
+func (f *Facts) HasGaps() bool {
+	faulty := func(c Certificate) bool { return c.Err != nil || c.Invalid != nil }
+	if slices.ContainsFunc(slices.Concat(f.Client.Served, f.Peer.Served), faulty) {
+		return true
+	}
+	return cmp.Or(f.Locks.DB, f.Locks.Trial, f.Trial.Exchange) != nil || f.Etcd.Err != nil
+}
+
+// RejoinCalls is the outcome of trying the calls that a rejoin needs.
+type RejoinCalls struct {
+	Tried bool
+	Err   error
 }
 
 // AgentSettings are the agent's, after its defaults.
@@ -53,6 +83,7 @@ type Dir struct {
 	Owner     int // user ID
 	User      int // this process's
 	Write     error
+	Sandboxed bool  // Write has failed only because this process has a read-only mount
 	StateFile error // the agent's state file is there and cannot be read
 }
 

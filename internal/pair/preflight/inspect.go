@@ -52,6 +52,7 @@ func InspectDir(dataDir, stateFile string) Dir {
 	} else if err := unix.Access(dataDir, unix.W_OK); err != nil {
 		d.Write = &os.PathError{Op: "access", Path: dataDir, Err: err}
 	}
+	d.Sandboxed = errors.Is(d.Write, syscall.EROFS) && isSandboxed(dataDir)
 	if b, err := textfile.ReadBytes(filepath.Join(dataDir, stateFile)); err == nil {
 		if !json.Valid(b) {
 			d.StateFile = fmt.Errorf("%s is not JSON", filepath.Join(dataDir, stateFile))

@@ -108,12 +108,8 @@ func (p *pair) thirdMember() {
 		return code == 0
 	})
 	p.third.Run(p.printed("remove leader --purge") + "rm -r " + c.dataDir)
-	const tokenRevision = "ctl get /twok/pair --write-out fields | grep ModRevision"
-	old := p.a.Eventually(tokenRevision)
 	for _, m := range p.members() {
 		m.Says(p.printed("remove leader\n"), 0, "twok-agent.service runs")
 	}
-	// Neither agent has seen the third voter, so both are armed before a claim is allowed (P5).
-	lab.Until(p.T, "the token is renewed", func() bool { return p.a.Eventually(tokenRevision) != old })
 	p.failOver(p.a, p.b)
 }

@@ -26,6 +26,7 @@ type configuration struct {
 	client    string // if etcd is not at http://127.0.0.1:2379
 	taken     string // words of --check's output
 	checks    int    // how often the check runs, where the first URL to answer is a matter of chance
+	hosts     string // a line that /etc/hosts begins with
 	promotes  bool   // the platform promotes each learner as soon as etcd lets it
 }
 
@@ -71,6 +72,17 @@ var configurations = []configuration{
 			ETCD_ADVERTISE_CLIENT_URLS=http://localhost:2379,http://{ip}:2379
 			ETCD_LISTEN_PEER_URLS=http://{ip}:2380 ETCD_INITIAL_ADVERTISE_PEER_URLS=http://{ip}:2380`,
 		taken: "{root}/data/default ETCD_LISTEN_PEER_URLS", checks: 10},
+	{name: "Debian with host names", minor: "3.6", hosts: "127.0.1.1 {name}.headless",
+		flags: `--name={name} --data-dir={root}/data
+			--initial-cluster=a=https://a.headless:2380,b=https://b.headless:2380
+			--listen-client-urls=https://0.0.0.0:2379 --advertise-client-urls=https://{name}.headless:2379
+			--listen-peer-urls=https://0.0.0.0:2380 --initial-advertise-peer-urls=https://{name}.headless:2380
+			--client-cert-auth=true --trusted-ca-file={root}/pki/ca.crt
+			--cert-file={root}/pki/member.crt --key-file={root}/pki/member.key
+			--peer-client-cert-auth=true --peer-trusted-ca-file={root}/pki/ca.crt
+			--peer-cert-file={root}/pki/member.crt --peer-key-file={root}/pki/member.key`,
+		certs: "member=ca,{name}.headless", client: "https://127.0.0.1:2379",
+		taken: "https://{name}.headless:2380"},
 	{name: "RKE2", minor: "3.6", promotes: true, flags: "--config-file={root}/config",
 		env: "ETCD_DATA_DIR=/ignored/beside/a/file", file: `
 name: {name}
@@ -129,6 +141,9 @@ func (c configuration) install(a *machine) {
 		"ca": lab.NewCA("etcd", yearLong), "peer-ca": lab.NewCA("peers", yearLong)}
 	for _, m := range []*machine{a, a.other} {
 		m.write("config", c.file)
+		if c.hosts != "" {
+			m.write("hosts", "127.0.0.1 localhost\n"+c.hosts+"\n"+m.other.expand("{ip} {name}.headless\n"))
+		}
 		m.sh("mkdir -m 700 data pki; ln -s data link; ln -s " + lab.Binary(m.t, c.minor) + " etcd; " +
 			"ip route add 10.8.0.0/24 via 10.9.0.3") // the third place drops what is for 10.8.0.9
 		m.data = filepath.Join(m.root, "data")
@@ -143,6 +158,9 @@ func (c configuration) install(a *machine) {
 		}
 		if c.client != "" {
 			m.client, m.tls = c.client, cas["ca"].Client(cas["ca"].Issue("test"))
+		}
+		if c.hosts != "" {
+			m.tls.ServerName = m.name + ".headless"
 		}
 	}
 }

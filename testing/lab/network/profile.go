@@ -49,8 +49,11 @@ func cities(from, to string) Link {
 func ProfileNames() []string { return slices.Sorted(maps.Keys(profiles)) }
 
 // ProfileNamed returns one of the profiles that docs/testing.md describes. The empty name gives nil,
-// which means links without delay.
+// which means links without delay. A duration, such as 250ms, is the round trip of every link.
 func ProfileNamed(name string) (Profile, error) {
+	if roundTrip, err := time.ParseDuration(name); err == nil {
+		return func(string, string) Link { return Link{Delay: roundTrip / 2, Rate: hundredMbit} }, nil
+	}
 	p, ok := profiles[name]
 	if !ok && name != "" {
 		return nil, fmt.Errorf("there is no link profile %q: choose one of %s", name, strings.Join(ProfileNames(), ", "))

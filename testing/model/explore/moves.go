@@ -60,13 +60,14 @@ const (
 	Stale    // etcd A writes a snapshot from which its next start does not count the other member
 	Prefer   // agent A ticks, and finds that the other member has the higher weight
 	Removed  // agent A ticks, and finds that its hand-over has removed its member
+	Crashing // agent A ticks, and finds that its learner keeps exiting
 	numOps
 )
 
 var opNames = [numOps]string{"cut", "heal", "far-cut", "far-heal", "elect", "lead", "elect-lost", "step-down", "send", "send-all", "rep", "apply",
 	"persist", "restart", "compact", "sync", "put", "learn", "run", "tick", "do", "go", "deliver", "die", "forget", "break", "mend", "replace", "due", "late-swap", "late-token",
 	"add-third", "drop-third", "drop-other", "drain", "drop-drained", "undrain", "hand-over", "copy", "rollback", "lose-last", "live", "repeat",
-	"etcd36", "check", "stale", "prefer", "removed"}
+	"etcd36", "check", "stale", "prefer", "removed", "crashing"}
 
 // Move is one step of the environment or of an agent.
 type Move struct {
@@ -194,7 +195,7 @@ func (x Options) moves() (ms []Move) {
 			if !x.Third {
 				continue
 			}
-		case DropOther, Drain, DropDrained, Undrain, HandOver, Prefer, Removed:
+		case DropOther, Drain, DropDrained, Undrain, HandOver, Prefer, Removed, Crashing:
 			if !x.Operators {
 				continue
 			}
@@ -390,6 +391,8 @@ func (w *World) apply(m Move, a, b int) bool {
 		return w.tickPreferring(a)
 	case Removed:
 		return w.tickHandedOver(a)
+	case Crashing:
+		return w.tickCrashing(a)
 	case Repeat:
 		return w.repeat(a, b)
 	case LoseLast:

@@ -47,6 +47,15 @@ func (w *World) tickHandedOver(i int) bool {
 	return true
 }
 
+// tickCrashing is a tick at which a learner's etcd counts as crash-looping, so that its rejoin
+// begins anew (P13). That may be wrong, and it may be promoted meanwhile.
+func (w *World) tickCrashing(i int) bool {
+	obs := w.obs(i)
+	obs.CrashLoops = true
+	w.tickWith(i, obs)
+	return true
+}
+
 // haltEtcd is the action Halt. Whoever runs that etcd may start it again.
 func (w *World) haltEtcd(i int) {
 	n := &w.Nodes[i]

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"twok/internal/pair/failover"
 )
 
 // Options bound an exploration.
@@ -306,6 +308,8 @@ func (w *World) may(m Move) bool {
 		return a != nil && sensible(a.Kind, m.How)
 	case Check, Stale:
 		return w.Sites[m.A].Runs36
+	case Crashing:
+		return w.Sites[m.A].S.Phase == failover.CatchingUp
 	case Removed:
 		return w.Rec.HandOver
 	case Go:

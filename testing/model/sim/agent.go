@@ -14,6 +14,7 @@ type agent struct {
 	liveShell
 	raftShell
 	front
+	rehearsal rehearsal
 
 	reload int // the kind of the reload that waits
 
@@ -33,6 +34,7 @@ type agent struct {
 
 	ticks         uint32 // that its cores have been given
 	transferredAt uint32 // in those ticks, by weight
+	exits         int    // of etcd, since this agent last stopped it
 	sawUnsafe     bool   // etcd's command had --force-new-cluster at the last tick
 	endedUnsafe   bool   // it has ended etcd, although it knew of --force-new-cluster
 
@@ -106,6 +108,8 @@ func (a *agent) start() {
 		a.st.P.FlapThreshold = 0
 	}
 	a.obs = failover.Obs{}
+	a.rehearsal = rehearsal{}
+	a.exits = 0
 	a.overriddenFor, a.pause = 0, pauseTimer{}
 	a.inspectDisk()
 }
@@ -160,6 +164,8 @@ func (a *agent) tick() {
 	o.PeerVersion = a.peerVersion
 	o.Raft = a.raftCheck()
 	o.Unsafe = a.showsUnsafe()
+	o.Ineligible = a.rehearse(&o)
+	o.CrashLoops = a.exits >= 3 && !w.off.BeginAnew
 	a.sawUnsafe = a.s.isUnsafe()
 	a.exchangeReports(&o)
 	a.ticks += min(n, 5)

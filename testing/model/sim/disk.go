@@ -126,6 +126,9 @@ type disk struct {
 	before hardState // the one before the last append
 	chain  int       // how much was committed by anybody then
 	saved  hardState // the last one written, synced or not: what Save compares with
+
+	// rottenBeside is the one member ID under which etcd runs on these data. Zero: any.
+	rottenBeside uint64
 }
 
 func (d *disk) write(r record) { d.pend = append(d.pend, r) }

@@ -18,6 +18,7 @@
 //     index and the database's member list, and the next start loads both (voters.go). That start waits for the agent's repair.
 //     If the agent is away and has vouched for its Raft, the start waits too: that is the assumption of P34.
 //   - A start may take long to apply the log (slowstart.go). The command may have --force-new-cluster (unsafe.go).
+//   - A loser's data may be damaged so that etcd exits on them as a learner (rehearse.go).
 //   - Log compaction, merged snapshots with the database in them, learners, publication before the client port opens, the end of a
 //     process that learns that it was removed.
 //   - A message may be lost, late, reordered, or come twice, but for proposals, which no transport of etcd repeats.
@@ -44,7 +45,7 @@
 //  6. When the faults end the pair becomes whole within a bound, its key spaces and member lists are equal; or it ends in a state
 //     of testdata/refusals, which names why only an operator can go on.
 //  7. An agent that is blind or barred stops etcd for no claim; one that is armed takes over in time when the other
-//     site is lost, and the other member returns (armed.go).
+//     site is lost, and the other member returns (armed.go). That holds from the first tick at which both are armed (rehearse.go).
 //  8. A member in a crash loop is lost. Another cluster at a member's address keeps nobody from taking over once it has
 //     ended. After a change of address the member list has the new URLs. No rejoin begins beside a stopped etcd (routine.go).
 //  9. What raftconf finds is true of the real Raft's configuration, after each replay and at each tick. A note is

@@ -22,6 +22,8 @@ var families = []struct {
 	{"unsafe", drawUnsafe, func(t tally) bool { return t.Stops >= 100 }},
 	{"fronts", drawFronts, func(t tally) bool { return t.Swallowed >= 100 }},
 	{"slow-starts", drawSlowStarts, func(t tally) bool { return t.Claims >= 60 }},
+	{"trials", drawTrials, func(t tally) bool { return t.Trials >= 100 }},
+	{"rotten", drawRotten, func(t tally) bool { return t.BegunAnew >= 30 }},
 	{"weights", drawWeights, func(t tally) bool { return t.Transfers >= 15 && t.Halts > 0 }},
 }
 

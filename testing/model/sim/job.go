@@ -310,6 +310,7 @@ func (a *agent) stop(j *job) bool {
 		keep = w.r.IntN(len(s.disk.pend) + 1)
 	}
 	a.endEtcd(j, keep)
+	a.exits = 0
 	a.locked = true
 	a.leaving.halted = a.leaving.removed
 	w.tally.Stops++
@@ -445,6 +446,9 @@ func (a *agent) rewrite(j *job) bool {
 		} else {
 			s.disk = &disk{id: j.act.ID}
 			w.resets++
+			if j.act.Why == failover.StartFailed {
+				w.tally.BegunAnew++
+			}
 		}
 		a.reread()
 		return j.wait(w, 1)

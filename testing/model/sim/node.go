@@ -195,6 +195,9 @@ func (s *site) crash(keep int) {
 		return
 	}
 	s.n = nil
+	if s.a != nil {
+		s.a.exits++
+	}
 	if keep < 0 {
 		keep = len(s.disk.pend)
 		s.disk.db = n.state // backend.Close commits

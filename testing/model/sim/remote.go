@@ -145,7 +145,7 @@ func (a *agent) answered(j *job, n *node) bool {
 		}
 		j.rev = j.req.res.rev
 	}
-	if !s.running() {
+	if !s.running() || s.disk.isRotten() { // the hash reads every page
 		return j.failed()
 	}
 	mine, ok1 := s.n.hashAt(j.rev)

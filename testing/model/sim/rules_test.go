@@ -18,7 +18,7 @@ type rule struct {
 
 // whyNotShown returns why a schedule does not show that the rule is needed, or the empty string.
 func (r rule) whyNotShown(s schedule) string {
-	ends := r.name == "force-keep" || r.name == "copy" // nothing is lost, but the pair does not become whole
+	ends := r.name == "force-keep" || r.name == "copy" || r.name == "anew" // nothing is lost, but the pair does not become whole
 	if got := run(s, r.off, nil, nil); len(got.violations) == 0 && (!ends || got.end == "whole") {
 		return fmt.Sprintf("%s: no violation, it ends %s", r.rules, got.end)
 	}
@@ -129,6 +129,12 @@ var rules = []rule{
 	}},
 	{"read-back", "P1: a claim counts without being read back", Off{ReadBack: true}, []string{
 		"1 whole 200 40:swallow,0,200 40:cut 60:afuse,0,30",
+	}},
+	{"rehearsal", "P35: a member is armed without a look at its data", Off{Rehearsal: true}, []string{
+		"1 whole 80 0:armed-trial 10:hang,0,50 10:hang,1,50 11:third 40:third-",
+	}},
+	{"anew", "P13: a learner keeps data on which its etcd does not start", Off{BeginAnew: true}, []string{
+		"1 whole 100 5:rot,0 5:rot,1 6:cut",
 	}},
 	{"applying", "P7: a survivor that applies its log is stopped for another claim", Off{Applying: true}, []string{
 		"1 whole 200 60:slowstart,0,150 60:off,1",

@@ -66,6 +66,8 @@ type tally struct {
 	Refounded     int // starts with --force-new-cluster
 	Transfers     int // by weight
 	Halts         int // after a hand-over
+	Trials        int // sites that were lost while both members were armed
+	BegunAnew     int // rejoins from an empty log, because etcd did not start on the kept one
 }
 
 func (t *tally) add(o tally) {
@@ -78,6 +80,8 @@ func (t *tally) add(o tally) {
 	t.Refounded += o.Refounded
 	t.Transfers += o.Transfers
 	t.Halts += o.Halts
+	t.Trials += o.Trials
+	t.BegunAnew += o.BegunAnew
 }
 
 func newWorld(seed uint64, off Off) *world {
@@ -160,6 +164,9 @@ func run(s schedule, off Off, cov *coverage, log func(string, ...any)) result {
 	if res.leads {
 		res.leader = w.leader().s.i
 	}
+	if w.armedTrial && len(w.violations) == 0 {
+		w.loseWhenArmed(int(s.seed / 3 % 2))
+	}
 	if len(w.violations) == 0 {
 		res.end, res.ticks = w.endFaults()
 	}
@@ -190,8 +197,8 @@ func run(s schedule, off Off, cov *coverage, log func(string, ...any)) result {
 	return res
 }
 
-// endFaults ends every fault and waits for the pair to become whole.
-func (w *world) endFaults() (string, int) {
+// calm ends every fault.
+func (w *world) calm() {
 	w.logf("> calm")
 	w.cut, w.slow = [3][3]bool{}, [3]int{}
 	clear(w.drop)
@@ -214,6 +221,11 @@ func (w *world) endFaults() (string, int) {
 			s.a.arb, s.a.crashAfter, s.a.failing, s.a.swapBad, s.a.rate = arbUp, 0, failover.NoAction, swapFine, 100
 		}
 	}
+}
+
+// endFaults ends every fault and waits for the pair to become whole.
+func (w *world) endFaults() (string, int) {
+	w.calm()
 	from := w.now
 	var seen [2]map[string]int // what each agent said in the last third
 	for i := range seen {

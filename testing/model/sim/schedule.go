@@ -231,6 +231,9 @@ func init() {
 		"blind":  {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].a.blindTo = w.now + a[1] }},
 		"barred": {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].a.barredTo = w.now + a[1] }},
 		"trial":  {0, 0, none, func(w *world, _ []int) { w.trial = true }},
+		// Drawn by drawTrials and drawRotten only.
+		"armed-trial": {0, 0, none, func(w *world, _ []int) { w.armedTrial = true }},
+		"rot":         {1, 0, site, func(w *world, a []int) { d := w.sites[a[0]].disk; d.rottenBeside = d.id }},
 		// Drawn by drawRoutine only.
 		"loop":     {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].loopsTo = w.now + a[1] }},
 		"foreign":  {3, 0, nil, func(w *world, a []int) { w.foundCluster(w.sites[a[0]], a[1], a[2] == 1) }},

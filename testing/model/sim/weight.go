@@ -9,6 +9,7 @@ import (
 // report is what an agent has last written into etcd (P32). It outlasts the agent.
 type report struct {
 	armed  bool
+	why    failover.Reason
 	weight int
 }
 
@@ -16,13 +17,15 @@ type report struct {
 func (a *agent) exchangeReports(o *failover.Obs) {
 	w, s := a.s.w, a.s
 	n := w.client(s.i, s.i)
-	if n == nil || n.lead == 0 || w.sites[0].weight == w.sites[1].weight {
+	if n == nil || n.lead == 0 {
 		return
 	}
-	s.report = report{armed: a.isArmed(), weight: s.weight}
+	armed, why := a.st.Armed()
+	s.report = report{armed: armed, why: why, weight: s.weight}
 	if other := w.sites[1-s.i].report; n.leads {
 		o.PeerArmed = other.armed
 		o.PeerPreferred = other.weight > s.weight
+		o.PeerWhy = other.why
 	}
 }
 
@@ -47,6 +50,9 @@ func drawWeights(seed uint64, steps int) schedule {
 	s.events = append(s.events, event{0, "weight", []int{two(r), 1}})
 	for weight := range r.IntN(3) {
 		s.events = append(s.events, event{r.IntN(steps), "weight", []int{two(r), 2 + weight}})
+	}
+	if seed%4 == 1 {
+		s.events = append(s.events, event{0, "handover", []int{two(r), 10}}) // before any other trouble
 	}
 	return s.sorted()
 }

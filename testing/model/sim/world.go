@@ -49,6 +49,9 @@ type Off struct {
 	Absent       bool // P34's assumption: etcd starts on a stale snapshot while its agent is away
 	Unsafe       bool // A0: --force-new-cluster does not keep the agent from restarting etcd
 
+	Rehearsal bool // P35: a member is armed without a look at its data
+	BeginAnew bool // P13: a learner keeps data on which its etcd does not start
+
 	Live LiveOff
 }
 
@@ -139,6 +142,7 @@ type world struct {
 	ops        []*op
 	seq        int64
 	third      uint64
+	armedTrial bool // the same as soon as both members are armed (rehearse.go)
 	trial      bool // the run ends with the loss of a site (armed.go)
 	campaigns  bool // survivors campaign at once, as internal/pair/agent makes them
 
@@ -356,6 +360,7 @@ func (w *world) tick() {
 			continue
 		}
 		s.crashLoop()
+		s.exitIfRotten()
 		w.supervise(s)
 		if s.running() {
 			n := s.n

@@ -1,0 +1,309 @@
+package agent
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"twok/internal/daemon"
+	"twok/internal/daemon/check"
+	etcdprocess "twok/internal/etcd/process"
+	"twok/internal/pair/agentreport"
+	"twok/internal/pair/failover"
+)
+
+// verdict is what a status tells a person: whether the member is armed, why not, and what to do.
+type verdict struct {
+	armed      bool
+	planned    bool // a member is away on purpose, which raises no alert
+	why        failover.Reason
+	remedy     string
+	waitingFor string
+	stuck      agentreport.Stuck
+}
+
+// statusFacts are all that a verdict follows from.
+type statusFacts struct {
+	mode     daemon.Mode
+	hangsFor time.Duration // the agent's loop; zero: it runs
+
+	// Of the core.
+	phase          failover.Phase
+	armed          bool
+	why            failover.Reason
+	recordReadable bool
+	drain          bool // the record's flag
+	handOver       bool // likewise
+	comingBack     bool // this member has handed over, and was started again
+	heldBack       bool // see heldBack
+
+	etcd      etcdprocess.Process
+	etcdDown  time.Duration // since etcd's exit; zero: it runs, or none was seen
+	lastWords etcdprocess.LastWords
+
+	checks *checkSnapshot // nil: none have run
+	// failure is the error behind the core's reason, or empty.
+	failure string
+
+	survivor *survivorFailure // nil: its member list was read, or not asked for
+	// survivorLost says that this etcd is stopped on purpose, and the survivor gives no sign of life.
+	survivorLost bool
+}
+
+// factsOf begins the facts with those of the core and of etcd's process.
+func factsOf(s *failover.State, p etcdprocess.Process, now time.Time) statusFacts {
+	f := statusFacts{phase: s.Phase, recordReadable: s.RecStatus == failover.Readable, etcd: p,
+		drain: s.Rec.Drain, handOver: s.Rec.HandOver, heldBack: heldBack(s)}
+	f.armed, f.why = s.Armed()
+	f.comingBack = s.Rec.HandOver && s.Obs.Restarted && !s.Phase.HasLeader()
+	if !p.Running && !p.Ended.IsZero() {
+		f.etcdDown = now.Sub(p.Ended)
+	}
+	return f
+}
+
+// verdicts is the order in which causes hide each other. The first row that applies decides.
+var verdicts = []struct {
+	applies func(*statusFacts) bool
+	verdict func(*statusFacts) verdict
+}{
+	{(*statusFacts).agentHangs, (*statusFacts).agentStuck},
+	{(*statusFacts).isOff, because(failover.ModeOff)},
+	{(*statusFacts).diskFails, (*statusFacts).diskFailing},
+	{(*statusFacts).isOnlyBarred, (*statusFacts).barred},
+	{(*statusFacts).onlyObserves, because(failover.ModeObserve)},
+	{(*statusFacts).lacksEtcd, (*statusFacts).etcdNotStarted},
+	{(*statusFacts).survivorRefuses, (*statusFacts).survivorError},
+	{(*statusFacts).missesSurvivor, (*statusFacts).survivorSilent},
+	{(*statusFacts).isByPlan, (*statusFacts).planned},
+	{(*statusFacts).drainHasEnded, because(failover.NamedOther)},
+	{(*statusFacts).isOnlyCopy, because(failover.OnlyCopy)},
+	{(*statusFacts).storeTakesNoWrite, (*statusFacts).writeFailed},
+	{(*statusFacts).waitsInVain, (*statusFacts).causedByCheck},
+}
+
+func (f *statusFacts) verdict() verdict {
+	for _, row := range verdicts {
+		if row.applies(f) {
+			return row.verdict(f)
+		}
+	}
+	v := f.with(f.why, f.failure)
+	v.armed = f.armed
+	return v
+}
+
+// with is the verdict of a member that is not armed. cause comes before the reason's remedy.
+func (f *statusFacts) with(why failover.Reason, cause string) verdict {
+	v := verdict{why: why, remedy: why.Remedy(), waitingFor: waitingFor(f.phase, why)}
+	if cause != "" {
+		v.remedy = cause + ": " + v.remedy
+	}
+	return v
+}
+
+func because(why failover.Reason) func(*statusFacts) verdict {
+	return func(f *statusFacts) verdict { return f.with(why, "") }
+}
+
+func (f *statusFacts) agentHangs() bool { return f.hangsFor > 0 }
+
+func (f *statusFacts) agentStuck() verdict {
+	v := f.with(failover.AgentStuck, "")
+	v.waitingFor = fmt.Sprintf("the agent itself, for %v", f.hangsFor.Round(time.Second))
+	return v
+}
+
+func (f *statusFacts) isOff() bool { return f.mode == daemon.Off }
+
+func (f *statusFacts) diskFails() bool { return f.checks != nil && f.checks.diskFailure != nil }
+
+func (f *statusFacts) diskFailing() verdict {
+	return f.with(failover.DiskFailing, f.checks.diskFailure.Error())
+}
+
+// isOnlyBarred says whether a check bars the member, and the core has no other reason.
+func (f *statusFacts) isOnlyBarred() bool {
+	noReason := f.why == failover.None && f.phase != failover.Alone
+	return f.checks != nil && len(f.checks.barring) > 0 && (noReason || f.why == failover.Barred)
+}
+
+func (f *statusFacts) barred() verdict {
+	v := f.with(failover.Barred, "")
+	v.remedy = f.checks.barring[0].Name + ": " + f.checks.barring[0].Remedy
+	return v
+}
+
+// onlyObserves says whether the mode is all that is in the way.
+func (f *statusFacts) onlyObserves() bool {
+	noFault := f.why == failover.None || f.phase == failover.Alone || f.heldBack
+	return f.mode == daemon.Observe && noFault
+}
+
+// notStartedAfter is longer than systemd and a kubelet need to start etcd.
+const notStartedAfter = 10 * time.Second
+
+func (f *statusFacts) lacksEtcd() bool {
+	waits := f.phase == failover.Leaderless || f.phase == failover.Lost
+	needed := f.phase == failover.CatchingUp || waits && f.why == failover.EtcdDown
+	return needed && f.etcdDown > notStartedAfter
+}
+
+// etcdNotStarted cannot tell an etcd that nobody starts from one that exits before it opens its
+// database, as it does after a mistake in its settings.
+func (f *statusFacts) etcdNotStarted() verdict {
+	v := f.with(failover.EtcdNotStarted, "")
+	switch w := f.lastWords; {
+	case w.Fatal != "":
+		v.remedy = "etcd exits at its start, with " + w.Fatal + ": correct that"
+	case w.Pod:
+		v.remedy = "the kubelet does not get etcd running: look for a mistake in its manifest, " +
+			"with " + w.Command() + " and journalctl -u kubelet"
+	case w.Unit != "":
+		v.remedy = "start " + w.Unit + "; if etcd exits at once, correct what its log names: " +
+			w.Command()
+	}
+	how := "it exited"
+	if f.etcd.Stopped {
+		how = "twok stopped it"
+	}
+	v.waitingFor = fmt.Sprintf("somebody to start etcd: %s %v ago, and none has run since",
+		how, f.etcdDown.Round(time.Second))
+	if f.etcd.NotStarted != nil {
+		v.waitingFor += " (" + f.etcd.NotStarted.Error() + ")"
+	}
+	return v
+}
+
+// isHaltedByPlan says whether a drained member whose etcd is stopped does not reach the survivor.
+// That is no fault while it has no need to.
+func (f *statusFacts) isHaltedByPlan() bool {
+	silent := f.phase == failover.Lost && f.why == failover.SurvivorSilent
+	return silent && f.drain && !f.comingBack
+}
+
+func (f *statusFacts) missesSurvivor() bool {
+	return f.survivorLost || f.why == failover.SurvivorSilent && !f.isHaltedByPlan()
+}
+
+// survivorRefuses says whether the survivor lives, so that no forced claim may be suggested.
+func (f *statusFacts) survivorRefuses() bool {
+	waits := f.missesSurvivor() || f.why == failover.StoppedOnLoss || f.why == failover.Overridden
+	return waits && f.survivor != nil && f.survivor.alive
+}
+
+func (f *statusFacts) survivorError() verdict {
+	return f.with(failover.SurvivorError, f.survivor.text)
+}
+
+func (f *statusFacts) survivorSilent() verdict {
+	if f.survivor == nil {
+		return f.with(failover.SurvivorSilent, "")
+	}
+	return f.with(failover.SurvivorSilent, f.survivor.text)
+}
+
+func (f *statusFacts) isOnlyCopy() bool {
+	return f.phase == failover.Alone && f.why == failover.None
+}
+
+func (f *statusFacts) isByPlan() bool {
+	return f.drain && (f.why == failover.Drained || f.isOnlyCopy() || f.isHaltedByPlan())
+}
+
+func (f *statusFacts) planned() verdict {
+	v := f.with(failover.Drained, "")
+	if f.handOver {
+		v = f.with(failover.HandedOver, "")
+	}
+	if f.comingBack {
+		v.remedy = "wait: this member was started again, and rejoins"
+		v.waitingFor = "the end of the hand-over"
+	}
+	v.planned = true
+	return v
+}
+
+func (f *statusFacts) drainHasEnded() bool { return f.why == failover.Drained }
+
+func (f *statusFacts) storeTakesNoWrite() bool {
+	return f.why == failover.RecordUnavailable && f.recordReadable
+}
+
+func (f *statusFacts) writeFailed() verdict { return f.with(failover.WriteFailed, f.failure) }
+
+// causingChecks are the checks whose refusal shows that a wait for this reason will not end.
+var causingChecks = map[failover.Reason]string{
+	failover.TokenMissing: "other-member", failover.TokenPending: "other-member",
+	failover.RecordMissing: "other-member", failover.EtcdUnseen: "settings",
+}
+
+func (f *statusFacts) causingCheck() int {
+	if f.checks == nil {
+		return -1
+	}
+	return slices.IndexFunc(f.checks.results, func(r check.Result) bool {
+		return r.Name == causingChecks[f.why] && r.State == check.Refused
+	})
+}
+
+func (f *statusFacts) waitsInVain() bool { return f.causingCheck() >= 0 }
+
+func (f *statusFacts) causedByCheck() verdict {
+	r := f.checks.results[f.causingCheck()]
+	v := f.with(f.why, "")
+	v.remedy = r.Name + ": " + r.Detail + ": " + r.Remedy
+	return v
+}
+
+// waitingFor says in words what the agent's next move depends on.
+func waitingFor(p failover.Phase, why failover.Reason) string {
+	switch {
+	case p.InPair() && why == failover.None:
+		return "nothing: the pair is whole"
+	case why == failover.OnlyCopy:
+		return "the other member to come back"
+	}
+	return cmp.Or(waitingForByPhase[p], waitingForByReason[why], why.String())
+}
+
+var waitingForByPhase = map[failover.Phase]string{
+	failover.Starting:   "the first poll of etcd",
+	failover.Stopping:   "etcd to stop and its locks",
+	failover.Deciding:   "the arbiter",
+	failover.Claiming:   "the arbiter",
+	failover.Rechecking: "the arbiter",
+	failover.Appending:  "the append to the WAL",
+	failover.Releasing:  "etcd to start",
+	failover.Joining:    "the survivor's member list",
+	failover.Preparing:  "the WAL under its new member ID",
+	failover.Promoting:  "the promotion",
+}
+
+var waitingForByReason = map[failover.Reason]string{
+	failover.NoLeader:       "a leader, or claim-after",
+	failover.NamedOther:     "the survivor",
+	failover.SurvivorSilent: "the survivor to answer",
+	failover.SurvivorError:  "that error to be corrected",
+	failover.NotConfirmed:   "the survivor's confirmation",
+	failover.HoldDown:       "the hold-down",
+	failover.CatchingUpLog:  "the learner to catch up",
+	failover.TokenPending:   "the pair token",
+	failover.TokenMissing:   "the pair token",
+	failover.DataUnchecked:  "the data to be read",
+	failover.RecordMissing:  "the record to be created",
+	failover.RecordAbsent:   "a record in the store",
+	failover.RecordUnread:   "the arbiter",
+	failover.EtcdDown:       "etcd",
+	failover.EtcdUnseen:     "etcd's client port to answer",
+	failover.EtcdAuth:       "etcd to let the agent in",
+	failover.SwapUnknown:    "the outcome of the claim",
+	failover.RateLimited:    "etcd to have run for a while",
+	failover.StoppedOnLoss:  "the survivor to answer",
+	failover.ApplyingLog:    "etcd to apply its log",
+	failover.VoteUnsure:     "the other member's agent to check its Raft",
+	failover.WriteNotShown:  "the store to show a write",
+	failover.Drained:        "somebody to run twok undrain",
+	failover.HandedOver:     "the member that handed over to be started",
+}
