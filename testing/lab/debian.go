@@ -67,10 +67,17 @@ var tools = map[string]debian{
 	"zsh":     {name: "zsh", packages: []string{"zsh", "zsh-common"}, path: "bin/zsh", versionFlag: "--version"},
 	"fish":    {name: "fish", packages: []string{"fish", "fish-common"}, path: "usr/bin/fish", versionFlag: "--version"},
 	"buildah": {name: "buildah", packages: []string{"buildah"}, path: "usr/bin/buildah", versionFlag: "-v"},
+
+	"mkfs.ext4": {
+		name: "mkfs.ext4", packages: []string{"e2fsprogs"}, path: "sbin/mkfs.ext4", versionFlag: "-V",
+	},
+	"mkfs.xfs": {
+		name: "mkfs.xfs", packages: []string{"xfsprogs"}, path: "sbin/mkfs.xfs", versionFlag: "-V",
+	},
 }
 
-// OnPath makes sure that this process and its children find these programs (nft, ip, strace,
-// buildah). Those that the machine lacks are unpacked from Debian packages, like Lighttpd, and
+// OnPath makes sure that this process and its children find these programs, which are keys of
+// tools. Those that the machine lacks are unpacked from Debian packages, like Lighttpd, and
 // appended to PATH.
 func OnPath(ctx context.Context, log io.Writer, names ...string) error {
 	for _, name := range names {
