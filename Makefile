@@ -90,6 +90,7 @@ tools: ## build the pinned etcd releases, the other tools of the tests and the l
 	@go run ./testing/tools/build lighttpd
 	@go run ./testing/tools/build nginx
 	@go run ./testing/tools/build prometheus
+	@go run ./testing/tools/build mkfs
 
 etcd: ## print the path of a pinned etcd, which is built first: make -s etcd ETCD=3.6
 	@go run ./testing/tools/build etcd $(ETCD)
@@ -282,8 +283,8 @@ bin/scenario: FORCE
 	@go build -o $@ ./testing/chaos/scenario/cmd >&2
 
 test-network:
-	@if [ "$${TWOK_HARNESS:-}" = proxy ]; then echo "left out, TWOK_HARNESS=proxy: the tests of testing/lab/network and cluster, which need namespaces"; \
-	else TWOK_SAFETY=1 go test -count=1 ./testing/lab/network ./testing/lab/cluster; fi
+	@if [ "$${TWOK_HARNESS:-}" = proxy ]; then echo "left out, TWOK_HARNESS=proxy: the tests of testing/lab/network, cluster and disk, which need namespaces"; \
+	else TWOK_SAFETY=1 go test -count=1 ./testing/lab/network ./testing/lab/cluster ./testing/lab/disk; fi
 
 # exec, so that a signal reaches the program and not make's shell.
 test-safety: bin/twok bin/scenario test-network ## faults on real pairs in network namespaces, checked for lost writes; ten minutes, as root (testing/chaos/README.md)

@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -75,14 +74,7 @@ func disks() []Fault {
 			Needs: Needs{Namespaces: true}, Prepare: small, Large: true,
 			Run: func(ctx context.Context, s *Stage) error {
 				err := full(ctx, s, 0, func(ctx context.Context) error { return s.Wait(ctx, s.Between(4*time.Second, 8*time.Second)) })
-				s.AtEnd(func(context.Context) error {
-					for _, path := range []string{s.Site(s.Target).AgentLog, s.Site(s.Target).EtcdLog} {
-						if data, err := os.ReadFile(path); err == nil && strings.Contains(string(data), "no space left on device") {
-							return nil
-						}
-					}
-					return fmt.Errorf("nobody at %s noticed the full disk: this showed nothing", s.Target)
-				})
+				s.AtEnd(func(context.Context) error { return s.checkLogged("no space left on device") })
 				return errors.Join(err, s.WaitForResume(ctx))
 			},
 		},

@@ -12,6 +12,7 @@
 //  2. What a script chooses follows from [Stage.Rand] alone.
 //  3. A fault that cannot be made here is an error, never left out.
 //  4. A fault proves that it took effect: by the claims that have to be won (Fault.Claims), by the packets that its cuts dropped, by
-//     the processes that received its signals. A fault without effect is an error.
+//     the processes that received its signals, by an unsynced write that a power loss took. A fault
+//     without effect is an error.
 //  5. A fault that breaks an assumption of docs/design/protocol.md says which, and fails if it did not.
 package fault

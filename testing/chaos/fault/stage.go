@@ -40,6 +40,9 @@ type Stage struct {
 
 	atEnd   []func(context.Context) error
 	refused string
+	// atStep takes the place of the random disruption at a named step. May be nil.
+	atStep      func(ctx context.Context, site string) error
+	powerLosses int
 }
 
 // Other is the site that is not the target.

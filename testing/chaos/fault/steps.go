@@ -82,7 +82,7 @@ func steps() (all []Fault) {
 					f.Prepare = handsOver
 					f.Needs.Modes = []string{"supervise"}
 				}
-				if strings.Contains(point, "take-lead") {
+				if onlyForLeader(point) {
 					f.Roles = []string{Leader}
 				}
 			case part.name == "return" && strings.Contains(point, "learner"):
@@ -95,6 +95,9 @@ func steps() (all []Fault) {
 	}
 	return all
 }
+
+// onlyForLeader says whether a drain or a hand-over only reaches this failpoint if the target leads.
+func onlyForLeader(point string) bool { return strings.Contains(point, "take-lead") }
 
 // needsEmptyLog says whether a rejoin only reaches this failpoint if its log cannot be kept.
 func needsEmptyLog(point string) bool {
@@ -138,6 +141,9 @@ var withoutEtcd = map[int]int{termEtcd: termAgent, freezeEtcd: freezeAgent, free
 func (s *Stage) disrupt(ctx context.Context, site, gate string) error {
 	x := s.Site(site)
 	x.AgentEnv() // for the next start
+	if s.atStep != nil {
+		return s.atStep(ctx, site)
+	}
 	disruption := s.Rand.IntN(len(disruptions))
 	if disruption >= termEtcd {
 		switch pid, err := x.EtcdPID(); {
@@ -297,7 +303,7 @@ func liveStep(ctx context.Context, s *Stage, point string) error {
 		}
 	}
 	var err error
-	if heals && s.Rand.IntN(2) == 0 {
+	if heals && s.Rand.IntN(2) == 0 && s.atStep == nil {
 		s.Note("the agent goes on")
 		err = os.WriteFile(gate, nil, 0o600)
 	} else {
@@ -328,6 +334,11 @@ func rejoinStep(ctx context.Context, s *Stage, point string) error {
 		before, err := corruptWAL(filepath.Join(x.DataDir, "member", "wal"))
 		if err != nil {
 			return err
+		}
+		if d := s.Disk(s.Target); d != nil { // the damage has to outlast a power loss
+			if err := d.Sync(); err != nil {
+				return err
+			}
 		}
 		s.Note("the WAL of %s is damaged", s.Target)
 		s.AtEnd(func(context.Context) error { return checkSetAside(x.DataDir, before) })

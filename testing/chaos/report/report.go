@@ -63,6 +63,8 @@ type Result struct {
 	// says that they never did: with Broken because etcd went wrong by itself, else because of Error.
 	Past        []string `json:"past,omitempty"`
 	EndedInPast bool     `json:"ended_in_past,omitempty"`
+	// PowerLosses counts one that hits several sites once.
+	PowerLosses int `json:"power_losses,omitempty"`
 	// Refused is how the arbiter's store was refused by its probe.
 	Refused string `json:"store_refused,omitempty"`
 	// Trace is what became of the agents' traces. Nil: it did not come to that.

@@ -173,7 +173,7 @@ func (p *play) run(ctx context.Context) error {
 		stage.AtEnd(p.life.CheckWrites)
 	}
 	played := p.play(ctx, stage)
-	p.r.Refused = stage.RefusedAs()
+	p.r.Refused, p.r.PowerLosses = stage.RefusedAs(), stage.PowerLosses()
 	played = errors.Join(played, p.broken())
 	p.load.Stop()
 	p.note("the clients have stopped")
@@ -381,6 +381,7 @@ func Replay(dir string) (r report.Result, err error) {
 	r = report.Result{
 		Name: was.Name, Seed: was.Seed, Takeover: was.Takeover, Ran: was.Ran, Dir: dir, Check: &cr, Moments: was.Moments, Claims: was.Claims,
 		Broken: was.Broken, How: was.How, Holds: was.Holds, Refused: was.Refused, Past: was.Past,
+		PowerLosses: was.PowerLosses,
 	}
 	if was.Error != "" {
 		r.Error = "as it was played: " + was.Error

@@ -11,6 +11,7 @@ import (
 
 	"twok/testing/lab"
 	"twok/testing/lab/cluster"
+	"twok/testing/lab/disk"
 )
 
 // The programs under test, as the outer program hands them to the one in its namespaces.
@@ -35,6 +36,9 @@ func Prepare(ctx context.Context, cells []Cell, twok, failpoints string, log io.
 		o := cluster.Options{Minor: c.Minor}
 		if c.Fault.Prepare != nil {
 			c.Fault.Prepare(&o)
+		}
+		if o.Disks != "" {
+			once("mkfs", func() error { return disk.Prepare(ctx, log) })
 		}
 		minors := append(slices.Collect(maps.Values(o.MinorOf)), c.Minor)
 		if c.Fault.Past != nil {

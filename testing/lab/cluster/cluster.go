@@ -21,6 +21,7 @@ import (
 	"twok/internal/pair/stores"
 	"twok/testing/chaos/workload"
 	"twok/testing/lab"
+	"twok/testing/lab/disk"
 	"twok/testing/lab/network"
 )
 
@@ -77,6 +78,9 @@ type Options struct {
 	LocalPeer bool
 	// SmallDisk mounts a file system of so many bytes for the data of this site.
 	SmallDisk map[string]int64
+	// Disks puts each member's data, and those of the arbiter "serve", on a disk of this kind. It
+	// needs disk.Prepare. See Disk and PowerLoss.
+	Disks disk.FS
 	// Lies makes the arbiter a store that can misbehave (Liar), and overrides Arbiter. Lie is its
 	// initial fault.
 	Lies bool
@@ -102,6 +106,7 @@ type Cluster struct {
 	kube    *lab.Kubernetes
 	closers []func() error
 	mounts  []string
+	disks   map[string]*disk.Disk // by site
 
 	ca    lab.Certificate // has signed the certificates in tls
 	hosts []string        // the addresses that those certificates are valid for
@@ -213,6 +218,9 @@ func New(ctx context.Context, o Options) (c *Cluster, err error) {
 		if err := c.mount(site, size); err != nil {
 			return c, err
 		}
+	}
+	if err := c.mountDisks(ctx); err != nil {
+		return c, err
 	}
 	return c, c.restoreDataSet(ctx)
 }
@@ -405,7 +413,7 @@ func (c *Cluster) SignalArbiter(sig syscall.Signal) error {
 
 // Close ends everything. It may be called more than once.
 func (c *Cluster) Close() error {
-	var errs []error
+	errs := []error{c.thawDisks()}
 	if c.Cluster != nil {
 		errs = append(errs, c.Cluster.Close())
 	}
@@ -418,6 +426,7 @@ func (c *Cluster) Close() error {
 	if c.kube != nil {
 		errs = append(errs, c.kube.Close())
 	}
+	errs = append(errs, c.closeDisks())
 	for _, dir := range c.mounts {
 		err := unix.Unmount(dir, 0)
 		for range 100 { // a process that was killed a moment ago may not have let go of its files yet

@@ -23,6 +23,11 @@
 //	client, err := c.ClientAt("a", c.Site("b").ClientURL)  // an etcd client at a
 //	c.Site("b").Kill()                                     // the site is lost, with all that Run started
 //
+// With Options.Disks the data are on disks of package disk, which can fail:
+//
+//	c.PowerLoss("a", "b", lab.ArbiterSite) // a kill that also takes what was not synced
+//	c.Disk("a").Freeze()
+//
 // TWOK_LINKS=cities, far or lossy gives every cluster the links of that [network.Profile].
 // With TWOK_HARNESS=proxy a pair runs on loopback, behind a proxy, as any user.
 //
@@ -37,5 +42,6 @@
 //  5. A store that misbehaves (Liar), and a proxy before it (Front), count each response that a
 //     correct store cannot give.
 //  6. CheckCutsDropped reports each cut that has dropped no packet.
-//  7. After Close nothing runs and nothing is mounted. The directory stays.
+//  7. After Close nothing runs and nothing is mounted. The directory stays, with a copy of what
+//     was on the disks.
 package cluster

@@ -8,6 +8,7 @@ import (
 	"os/signal"
 
 	"twok/testing/lab"
+	"twok/testing/lab/disk"
 )
 
 func main() {
@@ -45,8 +46,13 @@ func run(ctx context.Context, args []string) int {
 			return 1
 		}
 		fmt.Println(path)
+	case len(args) == 1 && args[0] == "mkfs":
+		if err := disk.Prepare(ctx, os.Stderr); err != nil {
+			fmt.Fprintln(os.Stderr, "error:", err)
+			return 1
+		}
 	default:
-		fmt.Fprintln(os.Stderr, "usage: build etcd [3.5 3.6 3.7] | build staticcheck | build versitygw | build s3rver | build kube-apiserver | build kubeadm | build kubectl | build coredns | build containerd | build lighttpd | build nginx | build prometheus")
+		fmt.Fprintln(os.Stderr, "usage: build etcd [3.5 3.6 3.7] | build staticcheck | build versitygw | build s3rver | build kube-apiserver | build kubeadm | build kubectl | build coredns | build containerd | build lighttpd | build nginx | build prometheus | build mkfs")
 		return 2
 	}
 	return 0
