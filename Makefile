@@ -22,6 +22,9 @@ BENCH_ROUNDS ?= 20
 FOR ?= 60m
 HOURS ?= 1
 SAFETY ?=
+FAILOVERS ?= 2000
+WAYS ?= restart live
+TOTALS ?= bin/campaign.jsonl
 PROXY_BENCH ?= .
 PROXY_ROUNDS ?= 5
 IMAGE ?= localhost/twok:dev
@@ -287,7 +290,7 @@ test-network:
 	else TWOK_SAFETY=1 go test -count=1 ./testing/lab/network ./testing/lab/cluster ./testing/lab/disk; fi
 
 # exec, so that a signal reaches the program and not make's shell.
-test-safety: bin/twok bin/scenario test-network ## faults on real pairs in network namespaces, checked for lost writes; ten minutes, as root (testing/chaos/README.md)
+test-safety: bin/twok bin/scenario test-network ## faults on real pairs in network namespaces, checked for lost writes; twelve minutes, as root (testing/chaos/README.md)
 	@exec bin/scenario --twok bin/twok $(SAFETY)
 
 .PHONY: test-safety-live
@@ -296,6 +299,17 @@ test-safety-live: bin/twok bin/scenario ## the same faults with --takeover live;
 
 soak: bin/twok bin/scenario ## make soak HOURS=1.5: the whole matrix in random order, until the first scenario that is not green
 	@exec bin/scenario --twok bin/twok --for $(HOURS)h --until-red --totals bin/soak.jsonl $(SAFETY)
+
+# A scenario mostly waits, so one run for each of WAYS plays at the same time. They share the totals.
+.PHONY: campaign
+campaign: bin/twok bin/scenario ## a soak until so many failovers; runs add up: make campaign FAILOVERS=2000 LINKS=cities
+	@runs=; status=0; trap 'kill $$runs; wait' INT TERM; \
+	for way in $(WAYS); do \
+		bin/scenario --twok bin/twok --takeover $$way --failovers $(FAILOVERS) --totals $(TOTALS) $(SAFETY) & \
+		runs="$$runs $$!"; \
+	done; \
+	for run in $$runs; do wait $$run || status=1; done; \
+	bin/scenario --totals $(TOTALS) --table; exit $$status
 
 replay: bin/scenario ## make replay DIR=bin/safety/RUN/SCENARIO: its checks again
 	@exec bin/scenario --replay $(DIR)

@@ -173,6 +173,7 @@ type Run struct {
 	Command []string  `json:"command"`
 	Flags   []string  `json:"flags,omitempty"` // of Command, those that playing a scenario again needs beside its seed and name
 	Select  string    `json:"select,omitempty"`
+	Links   string    `json:"links,omitempty"` // their profile; empty: no delay
 	Seed    uint64    `json:"seed"`
 	Started time.Time `json:"started"`
 	Seconds float64   `json:"seconds"`

@@ -21,6 +21,7 @@ type totals struct {
 	Planned int            `json:"planned"`
 	Ran     int            `json:"ran"`
 	Red     []string       `json:"red"`
+	RedDirs []string       `json:"red_dirs,omitempty"`
 	Claims  int            `json:"claims"`
 	Ops     int            `json:"operations"`
 	Acked   int            `json:"acknowledged_writes"`
@@ -29,6 +30,25 @@ type totals struct {
 
 	Broken int                  `json:"broken_assumptions"`
 	Traces map[TraceVerdict]int `json:"traces"`
+
+	Links      string           `json:"links,omitempty"`
+	ByTakeover map[string]Count `json:"by_takeover"`
+}
+
+// readTotals returns the runs of a file, which may be missing, each with its line.
+func readTotals(path string) (runs []totals, lines [][]byte, err error) {
+	data, err := os.ReadFile(path)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, nil, err
+	}
+	for l := range bytes.Lines(data) {
+		var x totals
+		if err := json.Unmarshal(l, &x); err != nil {
+			return nil, nil, fmt.Errorf("%s: %q: %w", path, l, err)
+		}
+		runs, lines = append(runs, x), append(lines, bytes.TrimRight(l, "\n"))
+	}
+	return runs, lines, nil
 }
 
 // SaveTotals writes the run's totals as one line of a file, which is created if needed, and
@@ -40,10 +60,17 @@ func (r *Run) SaveTotals(path string) (err error) {
 			err = fmt.Errorf("save the run's totals: %w", err)
 		}
 	}()
-	own := totals{r.Started.UTC(), r.Seconds, r.Seed, r.Flags, r.Select, len(r.Planned), r.Ran, nil, r.Claims, r.Ops, r.Acked, r.Unknown, r.ByFault, r.Broken, r.Traces}
+	own := totals{
+		Started: r.Started.UTC(), Seconds: r.Seconds, Seed: r.Seed, Flags: r.Flags, Select: r.Select,
+		Planned: len(r.Planned), Ran: r.Ran, Claims: r.Claims, Ops: r.Ops, Acked: r.Acked,
+		Unknown: r.Unknown, ByFault: r.ByFault, Broken: r.Broken, Traces: r.Traces,
+		Links: r.Links, ByTakeover: map[string]Count{},
+	}
 	for _, x := range r.Results {
+		own.ByTakeover[x.Takeover] = own.ByTakeover[x.Takeover].plus(countOf(x))
 		if x.Red() {
 			own.Red = append(own.Red, x.Name)
+			own.RedDirs = append(own.RedDirs, x.Dir)
 		}
 	}
 	line, err := json.Marshal(own)
@@ -58,18 +85,14 @@ func (r *Run) SaveTotals(path string) (err error) {
 	if err := syscall.Flock(int(dir.Fd()), syscall.LOCK_EX); err != nil {
 		return fmt.Errorf("lock %s: %w", dir.Name(), err)
 	}
-	old, err := os.ReadFile(path)
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
+	runs, lines, err := readTotals(path)
+	if err != nil {
 		return err
 	}
 	var out []byte
-	for l := range bytes.Lines(old) {
-		var x totals
-		if err := json.Unmarshal(l, &x); err != nil {
-			return fmt.Errorf("%s: %q: %w", path, l, err)
-		}
+	for i, x := range runs {
 		if x.Seed != own.Seed || !x.Started.Equal(own.Started) {
-			out = append(append(out, bytes.TrimRight(l, "\n")...), '\n')
+			out = append(append(out, lines[i]...), '\n')
 		}
 	}
 	tmp := path + ".new"

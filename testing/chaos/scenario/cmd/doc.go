@@ -1,5 +1,6 @@
-// Command cmd plays scenarios of testing/chaos/scenario: those that fit ten minutes, the gate, or a selection. It needs
-// root, since each site gets a network namespace; TWOK_HARNESS=proxy plays what a proxy on loopback can show.
+// Command cmd plays scenarios of testing/chaos/scenario: those that fit twelve minutes, the gate,
+// or a selection. It needs root, since each site gets a network namespace;
+// TWOK_HARNESS=proxy plays what a proxy on loopback can show.
 //
 // It prints a line for each scenario as it ends, and a report, which it also leaves in a directory
 // of its own below --dir. Its exit status is 1 if anything was red or did not run. A scenario that ended as a broken

@@ -33,9 +33,39 @@ func main() {
 type flags struct {
 	sel, dir, twok, failpoints, replay, totals, links, takeover string
 	seed                                                        uint64
-	rounds                                                      int
+	rounds, failovers                                           int
 	soak                                                        time.Duration
-	list, gate, real, v6, keep, untilRed                        bool
+	list, gate, real, v6, keep, untilRed, table                 bool
+}
+
+// random says whether the run is a soak, which plays cells in random order up to a limit.
+func (f flags) random() bool { return f.soak > 0 || f.failovers > 0 }
+
+// reached says whether a soak is over. The failovers of all runs in the file of totals count.
+func (f flags) reached(run *report.Run) (bool, error) {
+	if f.soak > 0 && len(run.Results) > 0 && time.Since(run.Started) > f.soak {
+		return true, nil
+	}
+	if f.failovers == 0 {
+		return false, nil
+	}
+	if f.totals == "" {
+		return run.Claims >= f.failovers, nil
+	}
+	c, err := report.ReadCampaign(f.totals)
+	return c.Total().Failovers >= f.failovers, err
+}
+
+// limit is that of a soak, in words.
+func (f flags) limit() string {
+	var limits []string
+	if f.soak > 0 {
+		limits = append(limits, "for "+f.soak.String())
+	}
+	if f.failovers > 0 {
+		limits = append(limits, fmt.Sprintf("until %d failovers", f.failovers))
+	}
+	return strings.Join(limits, " or ")
 }
 
 // again are the flags that playing a scenario again needs beside its seed and name.
@@ -73,6 +103,9 @@ func start() (status int, err error) {
 	fs.IntVar(&f.rounds, "rounds", 1, "play all cells so often, each round with its own seed")
 	fs.DurationVar(&f.soak, "for", 0, "play cells in random order, each fault before any comes again, each cell with a seed of its own, until this `time` is over; without --select of all but those with an apiserver and those that take minutes")
 	fs.StringVar(&f.totals, "totals", "", "put the run's totals into this `file`, a JSON object a line")
+	fs.IntVar(&f.failovers, "failovers", 0, "as --for, until this `number` of claims is won; "+
+		"those of other runs in the file of --totals count too")
+	fs.BoolVar(&f.table, "table", false, "print the sums of the file of --totals and play nothing")
 	fs.BoolVar(&f.real, "real", false, "etcd's own timing and the agents' own claim-after")
 	fs.BoolVar(&f.v6, "v6", false, "IPv6 between the sites")
 	fs.StringVar(&f.links, "links", os.Getenv(cluster.LinksVariable), "the `profile` of the links: "+strings.Join(network.ProfileNames(), ", ")+"; by default they have no delay")
@@ -94,8 +127,15 @@ func start() (status int, err error) {
 	if f.takeover != "" && !slices.Contains(scenario.Takeovers, f.takeover) {
 		return 2, fmt.Errorf("--takeover %q is none of %s", f.takeover, strings.Join(scenario.Takeovers, ", "))
 	}
-	if f.gate && (f.sel != "" || f.soak > 0 || f.replay != "") {
-		return 2, errors.New("--gate chooses the scenarios itself: leave out --select, --for and --replay")
+	if f.gate && (f.sel != "" || f.random() || f.replay != "") {
+		return 2, errors.New("--gate chooses the scenarios itself: " +
+			"leave out --select, --for, --failovers and --replay")
+	}
+	if f.failovers < 0 {
+		return 2, fmt.Errorf("--failovers %d is negative", f.failovers)
+	}
+	if f.table {
+		return printTable(f.totals)
 	}
 	if f.replay != "" {
 		r, err := scenario.Replay(f.replay)
@@ -116,7 +156,7 @@ func start() (status int, err error) {
 			return 2, err
 		}
 	}
-	if f.soak > 0 && f.sel == "" {
+	if f.random() && f.sel == "" {
 		cells = slices.DeleteFunc(scenario.Matrix(), func(c scenario.Cell) bool { return c.Arbiter == "configmap" || c.Fault.Slow })
 	}
 	if cluster.Proxy() && f.sel == "" {
@@ -154,6 +194,21 @@ func start() (status int, err error) {
 	return play(ctx, f, cells)
 }
 
+func printTable(totals string) (status int, err error) {
+	if totals == "" {
+		return 2, errors.New("--table needs --totals")
+	}
+	c, err := report.ReadCampaign(totals)
+	if err != nil {
+		return 1, err
+	}
+	if c.Total().Scenarios == 0 {
+		return 1, fmt.Errorf("%s has the totals of no scenario", totals)
+	}
+	fmt.Print(c.Table())
+	return 0, nil
+}
+
 // one prints a result and all its findings.
 func one(r report.Result) int {
 	run := report.Run{Planned: []string{r.Name}, Results: []report.Result{r}}
@@ -176,7 +231,10 @@ func play(ctx context.Context, f flags, cells []scenario.Cell) (status int, err 
 		return 1, err
 	}
 	cfg := scenario.Config{Dir: dir, Seed: f.seed, Real: f.real, V6: f.v6, Links: f.links, Takeover: f.takeover, Keep: f.keep, Log: os.Stderr}
-	run := &report.Run{Command: os.Args, Flags: f.again(), Select: f.sel, Seed: f.seed, Started: time.Now()}
+	run := &report.Run{
+		Command: os.Args, Flags: f.again(), Select: f.sel, Links: f.links, Seed: f.seed,
+		Started: time.Now(),
+	}
 	sum := func() error {
 		run.Seconds = time.Since(run.Started).Seconds()
 		run.Sum()
@@ -185,11 +243,17 @@ func play(ctx context.Context, f flags, cells []scenario.Cell) (status int, err 
 		}
 		return run.SaveTotals(f.totals)
 	}
-	if f.soak > 0 {
+	if f.random() {
+		if over, err := f.reached(run); err != nil {
+			return 1, err
+		} else if over {
+			fmt.Printf("%s has %d failovers already\n", f.totals, f.failovers)
+			return 0, nil
+		}
 		f.rounds = 1 << 30
 		run.Of = len(cells)
 		cells = scenario.Shuffle(cells, rand.New(rand.NewPCG(f.seed, 0)))
-		fmt.Printf("%d cells in random order for %s, seed %d, in %s\n", len(cells), f.soak, f.seed, dir)
+		fmt.Printf("%d cells in random order %s, seed %d, in %s\n", len(cells), f.limit(), f.seed, dir)
 	} else {
 		for round := range f.rounds {
 			for _, c := range cells {
@@ -208,11 +272,11 @@ func play(ctx context.Context, f flags, cells []scenario.Cell) (status int, err 
 			}
 		}
 		for _, c := range cells {
-			over = ctx.Err() != nil || f.soak > 0 && time.Since(run.Started) > f.soak
-			if over {
+			over, err = f.reached(run)
+			if over = over || err != nil || ctx.Err() != nil; over {
 				break
 			}
-			if f.soak > 0 {
+			if f.random() {
 				run.Planned = append(run.Planned, roundName(c, round))
 			}
 			r := scenario.Play(ctx, c, cfg)
