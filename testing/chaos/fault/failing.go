@@ -58,7 +58,8 @@ func (f diskFailure) play(ctx context.Context, s *Stage) error {
 		return err
 	}
 	reasons := s.watchHealth(ctx)
-	s.AtEnd(func(context.Context) error {
+	s.AtEnd(func(context.Context) error { reasons(); return nil }) // before the agents are ended
+	s.AfterChecks(func() error {
 		if reasons()[core.RemovedByHand.String()] {
 			return fmt.Errorf("an agent said %s, and nobody has removed a member", core.RemovedByHand)
 		}
@@ -66,16 +67,16 @@ func (f diskFailure) play(ctx context.Context, s *Stage) error {
 	})
 	// The disk recovers whatever went wrong, so that the report shows what the pair does then.
 	failed := f.whileFailing(ctx, s)
+	s.AfterChecks(func() error { return failed })
 	s.Note("the disk of %s recovers", s.Target)
 	if err := f.end(s); err != nil {
-		return errors.Join(failed, err)
+		return err
 	}
-	s.AtEnd(func(context.Context) error { return failed })
 	return s.WaitForResume(ctx)
 }
 
 // whileFailing expects that the other member takes over. It must still write after the target's
-// agent has had the time to try a rejoin with its bad disk.
+// agent has had the time to try a rejoin with its bad disk, and that agent must not be armed then.
 func (f diskFailure) whileFailing(ctx context.Context, s *Stage) error {
 	within := func(what string, step func(context.Context) error) func(context.Context) error {
 		return func(ctx context.Context) error {
@@ -96,7 +97,16 @@ func (f diskFailure) whileFailing(ctx context.Context, s *Stage) error {
 		within(s.Other()+" takes over", writes),
 		func(ctx context.Context) error { return s.CheckSurvivor(ctx, s.Other()) },
 		func(ctx context.Context) error { return s.Wait(ctx, s.Between(3*time.Second, 6*time.Second)) },
-		within(s.Other()+" still writes", writes))
+		within(s.Other()+" still writes", writes), s.checkTargetUnarmed)
+}
+
+// checkTargetUnarmed accepts an agent that does not answer, because monitoring notices that too.
+func (s *Stage) checkTargetUnarmed(ctx context.Context) error {
+	if h, err := s.Site(s.Target).Health(ctx); err == nil && (h.Armed || h.Whole) {
+		return fmt.Errorf("%s has survived alone for seconds, and the agent of %s says %s; whole: %t",
+			s.Other(), s.Target, h, h.Whole)
+	}
+	return nil
 }
 
 // turnReadOnly lets a site on xfs boot with a read-only disk, because xfs does not turn read-only

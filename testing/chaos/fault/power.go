@@ -68,26 +68,23 @@ func onEachFS(f Fault) (all []Fault) {
 }
 
 func powerAtRandom(r reach) []Fault {
-	script := func(run func(context.Context, *Stage, reach) error) func(context.Context, *Stage) error {
-		return func(ctx context.Context, s *Stage) error { return run(ctx, s, r) }
-	}
 	return []Fault{{
-		Name: "power-loss", Roles: bothRoles, Claims: 1, Run: script(powerUnderLoad),
+		Name: "power-loss", Roles: bothRoles, Claims: 1, Run: r.underLoad,
 		About: "under load, and the target stays down until the other member has survived",
 	}, {
-		Name: "power-takeover", Roles: bothRoles, Claims: 1, Run: script(powerInTakeover),
+		Name: "power-takeover", Roles: bothRoles, Claims: 1, Run: r.inTakeover,
 		About: "at a random moment of the takeover in a partition",
 	}, {
-		Name: "power-rejoin", Roles: bothRoles, Claims: 1, Run: script(powerInRejoin),
+		Name: "power-rejoin", Roles: bothRoles, Claims: 1, Run: r.inRejoin,
 		About: "at a random moment of the target's rejoin",
 	}, {
-		Name: "power-hand-over", Roles: bothRoles, Claims: 1, Run: script(powerInHandOver),
+		Name: "power-hand-over", Roles: bothRoles, Claims: 1, Run: r.inHandOver,
 		About: "at a random moment of the target's hand-over",
 		Needs: Needs{Modes: []string{"supervise"}}, Prepare: handsOver,
 	}}
 }
 
-func powerUnderLoad(ctx context.Context, s *Stage, r reach) error {
+func (r reach) underLoad(ctx context.Context, s *Stage) error {
 	if err := s.randomDelay(ctx); err != nil {
 		return err
 	}
@@ -99,20 +96,20 @@ func powerUnderLoad(ctx context.Context, s *Stage, r reach) error {
 		func(ctx context.Context) error { return s.CheckSurvivor(ctx, s.Other()) }, s.startTarget)
 }
 
-func powerInTakeover(ctx context.Context, s *Stage, r reach) error {
+func (r reach) inTakeover(ctx context.Context, s *Stage) error {
 	// The claim begins about claim-after into the partition, and takes some tenths of a second.
 	delay := s.ClaimAfter() + s.Between(-100*time.Millisecond, 700*time.Millisecond)
 	return do(ctx, asStep(s.CutLink), func(ctx context.Context) error { return s.Wait(ctx, delay) },
 		s.powerCycle(r.sites(s.Target)...), s.WaitForResume, asStep(s.HealLink))
 }
 
-func powerInRejoin(ctx context.Context, s *Stage, r reach) error {
+func (r reach) inRejoin(ctx context.Context, s *Stage) error {
 	either := lab.Sites[s.Rand.IntN(2)]
 	return do(ctx, asStep(func() error { return s.PowerOff(s.Target) }), s.WaitForResume,
 		s.startTarget, s.randomDelay, s.powerCycle(r.sites(either)...), s.WaitForResume)
 }
 
-func powerInHandOver(ctx context.Context, s *Stage, r reach) error {
+func (r reach) inHandOver(ctx context.Context, s *Stage) error {
 	sites := r.sites(lab.Sites[s.Rand.IntN(2)])
 	stopped := s.beginStop()
 	delay := func(ctx context.Context) error { return s.Wait(ctx, s.Between(0, time.Second)) }

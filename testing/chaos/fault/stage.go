@@ -40,6 +40,8 @@ type Stage struct {
 
 	atEnd   []func(context.Context) error
 	refused string
+
+	afterChecks []func() error
 	// atStep takes the place of the random disruption at a named step. May be nil.
 	atStep      func(ctx context.Context, site string) error
 	powerLosses int
@@ -68,6 +70,18 @@ func (s *Stage) RunAtEnd(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// AfterChecks runs f when the history has been checked. It is for what must fail the scenario, and
+// must not keep the checks from running.
+func (s *Stage) AfterChecks(f func() error) { s.afterChecks = append(s.afterChecks, f) }
+
+// RunAfterChecks runs all functions given to AfterChecks.
+func (s *Stage) RunAfterChecks() (err error) {
+	for _, f := range s.afterChecks {
+		err = errors.Join(err, f())
+	}
+	return err
 }
 
 // Writes waits for n acknowledgements of writes that begin from now on, at any site.

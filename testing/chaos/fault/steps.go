@@ -96,7 +96,7 @@ func steps() (all []Fault) {
 	return all
 }
 
-// onlyForLeader says whether a drain or a hand-over only reaches this failpoint if the target leads.
+// onlyForLeader says whether this failpoint is only reached if the target leads.
 func onlyForLeader(point string) bool { return strings.Contains(point, "take-lead") }
 
 // needsEmptyLog says whether a rejoin only reaches this failpoint if its log cannot be kept.

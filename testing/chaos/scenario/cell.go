@@ -125,6 +125,9 @@ var defaultFaults = []string{
 	"hand-over", "step-hand-over-remove-voter-before", "stop-on-loss", "crash-loop", "far", "store-late",
 	"step-live-send-vote-before", "step-live-send-removal-before", "step-live-send-commit-before",
 	"front-swallows", "past-cut", "past-grown", "front-blocks", "past-site-loss", "front-caches",
+	"power-takeover-all-xfs", "power-rejoin-site-ext4", "power-hand-over-all-ext4",
+	"power-step-return-all-xfs", "power-loss-all-ext4", "power-claimed-xfs", "power-appended-ext4",
+	"disk-frozen-xfs", "disk-read-only-ext4", "disk-errors-xfs",
 }
 
 // Default is what make test-safety plays. Roles, versions, arbiters and modes go round. The apiserver is not among

@@ -160,7 +160,7 @@ func TestDefault(t *testing.T) {
 	}
 	// Of the rows that some fault shows: F12 is rotation's and F15 etcd-term's, and neither is among them.
 	var lacks, left []string
-	steps, stepsLeft, total := 0, 0, 0
+	steps, stepsLeft, powerLeft, total := 0, 0, 0, 0
 	for _, f := range fault.All() {
 		total++
 		if strings.HasPrefix(f.Name, "step-") {
@@ -175,6 +175,8 @@ func TestDefault(t *testing.T) {
 		case parts[f.Name]:
 		case strings.HasPrefix(f.Name, "step-"):
 			stepsLeft++
+		case strings.HasPrefix(f.Name, "power-"):
+			powerLeft++
 		default:
 			left = append(left, f.Name)
 		}
@@ -192,13 +194,16 @@ func TestDefault(t *testing.T) {
 	if list = strings.ReplaceAll(list, "and by selection alone big.", "big"); !sameNames(strings.Fields(list), left) {
 		t.Errorf("doc.go says that %s are left out, and %s are", list, left)
 	}
-	for _, said := range []string{fmt.Sprintf("%d cells", len(Default())), fmt.Sprintf("of the %d named steps", steps), fmt.Sprintf("the other %d steps", stepsLeft)} {
+	for _, said := range []string{
+		fmt.Sprintf("%d cells", len(Default())), fmt.Sprintf("of the %d named steps", steps),
+		fmt.Sprintf("%d power losses, the other %d steps", powerLeft, stepsLeft),
+	} {
 		if !strings.Contains(text, said) {
 			t.Errorf("doc.go does not say %q", said)
 		}
 	}
-	if len(Default()) != total-stepsLeft-len(left) {
-		t.Errorf("%d cells for %d faults: one is there twice", len(Default()), total-stepsLeft-len(left))
+	if faults := total - stepsLeft - powerLeft - len(left); len(Default()) != faults {
+		t.Errorf("%d cells for %d faults: one is there twice", len(Default()), faults)
 	}
 }
 

@@ -24,13 +24,14 @@
 //
 // [Gate] is about twenty cells with each kind of fault, for every commit.
 //
-// The default selection ([Default]) is what fits in ten minutes on two cores: 69 cells,
+// The default selection ([Default]) is what fits in twelve minutes on two cores: 79 cells,
 // each of another fault, which go round roles, versions, arbiters and modes. It is less than every
 // fault once. It has each row of testing/chaos/README.md that is a scenario by name, and each row that a
 // fault shows at all, but F12 (rotation) and F15 (etcd-term); of the 83 named steps it has nine.
-// Not in it, by selection and in a soak, are the other 74 steps and
+// Not in it, by selection and in a soak, are 33 power losses, the other 74 steps and
 //
 //	arbiter-one agent-term auth-jwt auth-simple blip cut-after-refusal cut-unclaimed disk-full-claim etcd-hiccup etcd-term
+//	disk-errors-ext4 disk-frozen-ext4 disk-read-only-xfs
 //	front-blocks-idle front-caches-idle front-swallows-idle
 //	https-proxy lease-expiry local-peer many mixed-versions rotation snapshot-often store-lies-rollback store-lies-swaps survivor-restart tls wal-dir
 //

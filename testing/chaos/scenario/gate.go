@@ -24,6 +24,7 @@ var gate = []string{
 	"both-down-one-back/leader/3.7/serve/signal",
 	"wiped/follower/3.5/serve/supervise",
 	"disk-full/follower/3.6/serve/supervise",
+	"power-loss-all-xfs/follower/3.6/serve/supervise",
 	"auth/pair/3.7/etcd/supervise",
 	"snapshot/pair/3.5/s3/supervise",
 	"drain/leader/3.6/serve/supervise",

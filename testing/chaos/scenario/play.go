@@ -218,7 +218,7 @@ func (p *play) run(ctx context.Context) error {
 	err = errors.Join(err, opts.save(p.dir))
 	cr := check.Run(h, opts.Options)
 	p.r.Check = &cr
-	return errors.Join(played, err)
+	return errors.Join(played, err, stage.RunAfterChecks())
 }
 
 // play is the scenario between the first write and the last one.
