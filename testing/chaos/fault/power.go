@@ -81,7 +81,28 @@ func powerAtRandom(r reach) []Fault {
 		Name: "power-hand-over", Roles: bothRoles, Claims: 1, Run: r.inHandOver,
 		About: "at a random moment of the target's hand-over",
 		Needs: Needs{Modes: []string{"supervise"}}, Prepare: handsOver,
+	}, {
+		Name: "power-series", Roles: []string{Pair}, Claims: seriesLength, Run: r.series,
+		About: "again and again on the same disks: under load, in takeovers and in rejoins",
 	}}
+}
+
+// seriesLength is how many failovers a series has. They share one start and one run of the checks,
+// so a campaign gets more of them in a minute.
+const seriesLength = 8
+
+func (r reach) series(ctx context.Context, s *Stage) error {
+	scripts := []func(context.Context, *Stage) error{r.underLoad, r.inTakeover, r.inRejoin}
+	for range seriesLength {
+		s.Target = lab.Sites[s.Rand.IntN(2)]
+		if err := scripts[s.Rand.IntN(len(scripts))](ctx, s); err != nil {
+			return err
+		}
+		if _, err := s.WaitForWhole(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (r reach) underLoad(ctx context.Context, s *Stage) error {
