@@ -19,6 +19,7 @@ func blip() []Fault {
 		},
 		Run: func(ctx context.Context, s *Stage) error {
 			for _, ms := range []time.Duration{300, 1000, 1500, 2000, 2500, 3000} {
+				begun := time.Now()
 				down := func(ctx context.Context) error { return s.Wait(ctx, ms*time.Millisecond) }
 				if err := do(ctx, asStep(s.CutLink), down, asStep(s.HealLink), s.WaitForResume); err != nil {
 					return err
@@ -29,6 +30,10 @@ func blip() []Fault {
 				}
 				if rec.Generation != 1 {
 					return fmt.Errorf("a cut of %d ms led to a failover", ms)
+				}
+				// Outages add up to a claim while the pair is down more than half of the time (P26).
+				if err := s.Wait(ctx, time.Since(begun)); err != nil {
+					return err
 				}
 			}
 			return nil
