@@ -29,9 +29,9 @@ const (
 	uffdModeMissing = 1
 )
 
-type uffdAPI struct{ version, features, ioctls uint64 }
+type uffdAPI struct{ version, _, _ uint64 }
 
-type uffdRegister struct{ start, length, mode, ioctls uint64 }
+type uffdRegister struct{ start, length, mode, _ uint64 }
 
 // beginStall returns when the lock is held.
 func beginStall(image *os.File) (*stall, error) {

@@ -247,7 +247,7 @@ func play(ctx context.Context, f flags, cells []scenario.Cell) (status int, err 
 		if over, err := f.reached(run); err != nil {
 			return 1, err
 		} else if over {
-			fmt.Printf("%s has %d failovers already\n", f.totals, f.failovers)
+			fmt.Printf("%s already has %d failovers or more\n", f.totals, f.failovers)
 			return 0, nil
 		}
 		f.rounds = 1 << 30
