@@ -22,6 +22,9 @@ BENCH_ROUNDS ?= 20
 FOR ?= 60m
 HOURS ?= 1
 SAFETY ?=
+FAILOVERS ?= 2000
+WAYS ?= restart live
+TOTALS ?= bin/campaign.jsonl
 PROXY_BENCH ?= .
 PROXY_ROUNDS ?= 5
 IMAGE ?= localhost/twok:dev
@@ -90,6 +93,7 @@ tools: ## build the pinned etcd releases, the other tools of the tests and the l
 	@go run ./testing/tools/build lighttpd
 	@go run ./testing/tools/build nginx
 	@go run ./testing/tools/build prometheus
+	@go run ./testing/tools/build mkfs
 
 etcd: ## print the path of a pinned etcd, which is built first: make -s etcd ETCD=3.6
 	@go run ./testing/tools/build etcd $(ETCD)
@@ -282,11 +286,11 @@ bin/scenario: FORCE
 	@go build -o $@ ./testing/chaos/scenario/cmd >&2
 
 test-network:
-	@if [ "$${TWOK_HARNESS:-}" = proxy ]; then echo "left out, TWOK_HARNESS=proxy: the tests of testing/lab/network and cluster, which need namespaces"; \
-	else TWOK_SAFETY=1 go test -count=1 ./testing/lab/network ./testing/lab/cluster; fi
+	@if [ "$${TWOK_HARNESS:-}" = proxy ]; then echo "left out, TWOK_HARNESS=proxy: the tests of testing/lab/network, cluster and disk, which need namespaces"; \
+	else TWOK_SAFETY=1 go test -count=1 ./testing/lab/network ./testing/lab/cluster ./testing/lab/disk; fi
 
 # exec, so that a signal reaches the program and not make's shell.
-test-safety: bin/twok bin/scenario test-network ## faults on real pairs in network namespaces, checked for lost writes; ten minutes, as root (testing/chaos/README.md)
+test-safety: bin/twok bin/scenario test-network ## faults on real pairs in network namespaces, checked for lost writes; twelve minutes, as root (testing/chaos/README.md)
 	@exec bin/scenario --twok bin/twok $(SAFETY)
 
 .PHONY: test-safety-live
@@ -295,6 +299,17 @@ test-safety-live: bin/twok bin/scenario ## the same faults with --takeover live;
 
 soak: bin/twok bin/scenario ## make soak HOURS=1.5: the whole matrix in random order, until the first scenario that is not green
 	@exec bin/scenario --twok bin/twok --for $(HOURS)h --until-red --totals bin/soak.jsonl $(SAFETY)
+
+# A scenario mostly waits, so one run for each of WAYS plays at the same time. They share the totals.
+.PHONY: campaign
+campaign: bin/twok bin/scenario ## a soak until so many failovers; runs add up: make campaign FAILOVERS=2000 LINKS=cities
+	@runs=; status=0; trap 'kill $$runs; wait' INT TERM; \
+	for way in $(WAYS); do \
+		bin/scenario --twok bin/twok --takeover $$way --failovers $(FAILOVERS) --totals $(TOTALS) $(SAFETY) & \
+		runs="$$runs $$!"; \
+	done; \
+	for run in $$runs; do wait $$run || status=1; done; \
+	bin/scenario --totals $(TOTALS) --table; exit $$status
 
 replay: bin/scenario ## make replay DIR=bin/safety/RUN/SCENARIO: its checks again
 	@exec bin/scenario --replay $(DIR)
