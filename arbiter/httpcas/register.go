@@ -159,8 +159,8 @@ func (r *Register) Reach(ctx context.Context) error {
 	return c.Close()
 }
 
-// WriteError returns why the store takes no write, if it is a [Server] and its /healthz says so. Any
-// other answer, and none, gives nil.
+// WriteError returns why the store takes no write, if it is a [Server] and its /healthz says so.
+// Any other answer, and none, gives nil.
 func (r *Register) WriteError(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()

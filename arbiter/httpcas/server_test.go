@@ -107,7 +107,9 @@ func TestServerAnswers(t *testing.T) {
 	if body, _ := io.ReadAll(resp.Body); string(body) != "one" || resp.Header.Get("ETag") != tag {
 		t.Errorf("after all refusals: %q %s, want \"one\" %s", body, resp.Header.Get("ETag"), tag)
 	}
-	if entries, _ := os.ReadDir(s.dir); len(entries) != 2 {
+	entries, _ := os.ReadDir(s.dir)
+	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { return e.Name() == trialName })
+	if len(entries) != 2 {
 		t.Errorf("refused requests left files: %v", entries)
 	}
 	resp = do(s, "HEAD", "/a/b", "")

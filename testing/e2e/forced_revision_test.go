@@ -2,10 +2,14 @@ package e2e
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -46,6 +50,66 @@ func TestForcedRevisions(t *testing.T) {
 		p.wholeAndAudited()
 		p.failover(lab.CutKillLeader) // the rejoined member can claim, and keeps the revisions
 	})
+}
+
+// A database above 16 MB is bumped whole, and the member that rejoins is compared by digests.
+func TestForcedWithLargeDatabase(t *testing.T) {
+	long(t)
+	on(t, "3.7", func(t *testing.T, minor string) {
+		p := forcing(t, minor)
+		const keys = 40
+		for i := range keys {
+			_, err := p.Client("a").Put(p.WaitContext(), fmt.Sprint("/large/", i), strings.Repeat("v", 1<<20))
+			p.Must(err)
+		}
+		survivor, loser := p.aloneByCut()
+		p.Must(p.Site(survivor).Kill())
+		p.force(loser)
+		p.bumped(loser)
+		p.HealLink()
+		p.Must(p.Site(survivor).Start())
+		p.WaitForWhole()
+		if n := p.metric(p.Site(loser).ClientURL, "etcd_mvcc_hash_rev_duration_seconds_count"); n != 0 {
+			t.Errorf("the digests have not sufficed: etcd has hashed %v times", n)
+		}
+		get, err := p.Client(survivor).Get(p.WaitContext(), "/large/", clientv3.WithPrefix(),
+			clientv3.WithCountOnly(), clientv3.WithSerializable())
+		if err != nil || get.Count != keys {
+			t.Errorf("%v, %v", get, err)
+		}
+	})
+}
+
+// The agent dies when the append of a forced claim is in force, and its database is not in place
+// yet. A dry run then changes no file, and says what it leaves undone.
+func TestDryRunBesideWaitingBump(t *testing.T) {
+	long(t)
+	p := forcing(t, "3.6")
+	survivor, loser := p.aloneByCut()
+	p.Must(p.Site(survivor).Kill())
+	p.Must(p.Site(loser).Kill())
+	p.failpoints(loser, kill("wal/staged/exchanged"))
+	p.Must(p.Site(loser).Start())
+	p.claim(0, fmt.Sprintf("%016x", p.walID(loser)), "--yes", "--override-live-survivor", "--wait", "0")
+	p.died(loser)
+	files := func() (all []string) {
+		entries, err := os.ReadDir(p.memberDir(loser, "snap"))
+		p.Must(err)
+		for _, e := range entries {
+			content, err := os.ReadFile(p.memberDir(loser, "snap", e.Name()))
+			p.Must(err)
+			all = append(all, fmt.Sprintf("%s %x", e.Name(), sha256.Sum256(content)))
+		}
+		return all
+	}
+	before := files()
+	_, out, errs := p.run("wal", "survive", "--dry-run", "--arbiter", p.Arbiter, "--data-dir", p.Site(loser).DataDir)
+	if after := files(); !slices.Equal(before, after) || !strings.Contains(out+errs, "newer database") {
+		t.Errorf("%q became %q\n%s%s", before, after, out, errs)
+	}
+	p.restart(loser, "")
+	p.role(loser, "alone")
+	p.bumped(loser)
 }
 
 // TestForcedKeepsV2Data: the bump would drop them, so the claim is made without it, and says so.

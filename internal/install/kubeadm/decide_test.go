@@ -170,6 +170,17 @@ func TestChecksOfAMemberThatIsOut(t *testing.T) {
 	}
 }
 
+// At the loser of a partition the kubelet keeps a connection to a proxy that has no server.
+func TestClientOfAProxyWithoutServer(t *testing.T) {
+	f := protectedNode()
+	f.proxy.problem = "no server is ready"
+	for _, r := range evaluate(f) {
+		if (r.Name == "kubelet" || r.Name == "kube-proxy") && r.State == check.OK {
+			t.Errorf("%+v", r)
+		}
+	}
+}
+
 func TestPlanTakesItsStepsBack(t *testing.T) {
 	for _, c := range []struct{ fails, final, want string }{
 		{"", "", "check1 check2 check3 do1 do2 do3"},

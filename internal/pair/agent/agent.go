@@ -100,7 +100,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	}
 	dir, err := a.lockDataDir()
 	if err != nil {
-		return err
+		return a.withDiskRemedy(err)
 	}
 	defer func() { err = errors.Join(err, dir.lock.Close()) }()
 	a.dir = dir.info

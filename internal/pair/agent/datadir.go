@@ -14,7 +14,10 @@ import (
 
 	"twok/internal/daemon"
 	etcdprocess "twok/internal/etcd/process"
+	"twok/internal/pair/failover"
 	"twok/internal/pair/member"
+	"twok/internal/pair/preflight"
+	"twok/internal/ui"
 	"twok/walsurgery"
 )
 
@@ -190,4 +193,13 @@ func (a *Agent) allowStart(emptyAllowed bool) {
 	}
 	a.poller.mayStartEmpty.Store(noWAL)
 	a.poller.dirEmpty.Store(false)
+}
+
+// withDiskRemedy adds the remedy to an error that a failed disk has caused.
+func (a *Agent) withDiskRemedy(err error) error {
+	f := preflight.Facts{Dir: preflight.InspectDir(a.cfg().DataDir, StateFileName)}
+	if f.DiskFailure() == nil {
+		return err
+	}
+	return ui.Hint(err, failover.DiskFailing.Remedy())
 }

@@ -96,7 +96,8 @@ func (a *Agent) inspectRejoin(ctx context.Context, f *preflight.Facts, ms []etcd
 	if f.Rejoin.Tried && f.Rejoin.Err == nil && !deep {
 		return
 	}
-	i := slices.IndexFunc(ms, func(m etcdapi.Member) bool { return m.ID != f.Etcd.Member && !m.Learner })
+	isOtherVoter := func(m etcdapi.Member) bool { return m.ID != f.Etcd.Member && !m.Learner }
+	i := slices.IndexFunc(ms, isOtherVoter)
 	other := &rejoin.Survivor{Dialer: a.cfg().Dialer, Self: f.Etcd.Member,
 		ClientURLs: ms[i].ClientURLs, PeerURLs: ms[i].PeerURLs}
 	f.Rejoin = preflight.RejoinCalls{Tried: true, Err: a.tryCallsTo(ctx, other, f.Etcd.Cluster)}

@@ -78,6 +78,10 @@ func (a *Agent) statusFacts(s *failover.State, p etcdprocess.Process, now time.T
 	f := factsOf(s, p, now)
 	f.mode = a.cfg().Mode
 	f.checks = a.checks.snapshot.Load()
+	f.diskFailure = a.stateFile.hangs(now)
+	if f.checks != nil && f.diskFailure == nil {
+		f.diskFailure = f.checks.diskFailure
+	}
 	f.failure = a.failures.behind(f.why)
 	f.survivor = a.search.failureIn(s.Phase)
 	f.survivorLost = a.liveness.isLost(&f, s, now, a.cfg().ClaimAfter)

@@ -15,12 +15,15 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"twok/arbiter"
+	"twok/arbiter/arbitertest"
 	"twok/internal/daemon"
 	etcdapi "twok/internal/etcd/api"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/member"
 	"twok/internal/pair/raftconf"
+	"twok/internal/pair/snapfile"
 )
 
 // stoppedEtcd is an etcd of which the agent finds no process.
@@ -135,4 +138,50 @@ func TestFindingIsOfOneProcessAndMember(t *testing.T) {
 	expect("a repair has failed", etcd, 0xa, failover.RaftBeyondRepair)
 	w.repairedAt = time.Now().Add(-repairTimeout)
 	expect("it is time to try again", etcd, 0xa, failover.RaftNextDiffers)
+}
+
+// After the clock was set back, a file's time does not show that it is newer than the running etcd.
+func TestSnapshotFromTheFuture(t *testing.T) {
+	dir := agentWithStaleSnapshot(t, Config{}).cfg().DataDir
+	files, err := snapfile.List(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for offset, known := range map[time.Duration]bool{-time.Minute: true, time.Hour: false} {
+		if err := os.Chtimes(files[0].Path, time.Time{}, time.Now().Add(offset)); err != nil {
+			t.Fatal(err)
+		}
+		if s, err := readSnapshots(dir); err != nil || s[0].Written.IsZero() == known {
+			t.Errorf("written in %v: %v, %v", offset, s[0].Written, err)
+		}
+	}
+}
+
+// An agent that only observes writes no note, but it takes back a yes that has become untrue.
+//
+// Rules: P34.
+func TestObserverRetractsItsYes(t *testing.T) {
+	const self = 0xa
+	for _, c := range []struct {
+		past   failover.RaftPast
+		stored uint32
+		writes bool
+	}{
+		{failover.PastWrong, etcdapi.Minor("3.6"), true},
+		{failover.PastWrong, 0, false},
+		{failover.PastRight, etcdapi.Minor("3.5"), false},
+	} {
+		store := arbitertest.NewMemory().Client()
+		a := agentWithStaleSnapshot(t, Config{Mode: daemon.Observe, Arbiter: store})
+		var s failover.State
+		s.Obs.Member = self
+		s.RaftPast = c.past
+		s.Rec = failover.Create("record", 0xc, failover.Stamp{Nonce: "n"})
+		s.Rec.Raft[0] = arbiter.RaftNote{Member: self, Etcd: c.stored}
+		note := failover.Action{Kind: failover.Swap, Purpose: failover.ForRaftNote, Record: s.Rec}
+		a.executeInMode(t.Context(), note, s)
+		if _, version, err := store.Read(t.Context()); err != nil || version.Exists() != c.writes {
+			t.Errorf("%+v: the record is at %v, %v", c, version, err)
+		}
+	}
 }

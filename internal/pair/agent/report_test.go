@@ -37,7 +37,7 @@ func TestStuckAgentReportsNotArmed(t *testing.T) {
 	a.status.Store(&Status{Armed: true, Role: "leading"})
 	lastTurn := time.Now().Add(-time.Hour)
 	a.lastIteration.Store(&lastTurn)
-	if r := a.Status().Report(); r.Armed || r.Reason != reasonStuck {
+	if r := a.Status().Report(); r.Armed || r.Reason != "agent-stuck" {
 		t.Errorf("%+v", r)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"sync"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -29,14 +30,17 @@ const StateFileName = "twok-memory.json"
 // generation read of each record (P17), and addresses, which a crash-looping etcd cannot be asked
 // for.
 type stateFile struct {
-	mu   sync.Mutex
-	path string
-	data savedState
+	writing sync.Mutex // one write at a time
+	mu      sync.Mutex
+	path    string
+	data    savedState
 	// dirty says that the file is behind data, because its last write failed or was put off.
 	dirty bool
 
 	// skipIfEmpty keeps an empty data directory empty (member.Empty). No claim is made from one.
 	skipIfEmpty bool
+	// writeBegan is when the write that is under way began. Zero: there is none. mu guards it.
+	writeBegan time.Time
 }
 
 // savedState is the content of the state file. Its JSON is a released format.
@@ -211,23 +215,45 @@ func (m *stateFile) scratchID(member uint64) uint64 {
 // the new one all the same, but it is not durable.
 func (m *stateFile) update(f func(*savedState) bool) error {
 	m.mu.Lock()
-	defer m.mu.Unlock()
-	if !f(&m.data) || m.path == "" { // no path: Check's copy, which is never written
+	changed := f(&m.data)
+	m.mu.Unlock()
+	if !changed || m.path == "" { // no path: Check's copy, which is never written
 		return nil
 	}
-	b, err := json.MarshalIndent(m.data, "", "  ")
-	if err != nil {
+	if err := m.write(); err != nil {
 		return fmt.Errorf("the agent's state file: %w", err)
 	}
-	m.dirty = true
-	if m.skipIfEmpty && member.Empty(filepath.Dir(m.path)) {
-		return nil
-	}
-	if err := member.WriteDurably(m.path, append(b, '\n')); err != nil {
-		return fmt.Errorf("the agent's state file: %w", err)
-	}
-	m.dirty = false
 	return nil
+}
+
+// write stores the newest data. It does not hold mu meanwhile, because the loop needs that to go on
+// beside a disk that hangs.
+func (m *stateFile) write() error {
+	m.writing.Lock()
+	defer m.writing.Unlock()
+	m.mu.Lock()
+	b, err := json.MarshalIndent(m.data, "", "  ")
+	m.writeBegan = time.Now()
+	m.mu.Unlock()
+	skip := m.skipIfEmpty && member.Empty(filepath.Dir(m.path))
+	if err == nil && !skip {
+		err = member.WriteDurably(m.path, append(b, '\n'))
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.writeBegan = time.Time{}
+	m.dirty = skip || err != nil
+	return err
+}
+
+// hangs returns an error while the disk has not finished a write for long.
+func (m *stateFile) hangs(now time.Time) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.writeBegan.IsZero() || now.Sub(m.writeBegan) < hangsAfter {
+		return nil
+	}
+	return fmt.Errorf("a write of %s has not ended for more than %v", m.path, hangsAfter)
 }
 
 // Identity is what the agent of this data directory last knew of its own member: its name and ID,

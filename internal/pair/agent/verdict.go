@@ -33,7 +33,7 @@ type statusFacts struct {
 	armed          bool
 	why            failover.Reason
 	recordReadable bool
-	drain          bool // the record's flag
+	drainFlag      bool // of the record
 	handOver       bool // likewise
 	comingBack     bool // this member has handed over, and was started again
 	heldBack       bool // see heldBack
@@ -43,6 +43,8 @@ type statusFacts struct {
 	lastWords etcdprocess.LastWords
 
 	checks *checkSnapshot // nil: none have run
+	// diskFailure is the error of a disk that has failed or hangs, or nil.
+	diskFailure error
 	// failure is the error behind the core's reason, or empty.
 	failure string
 
@@ -54,7 +56,7 @@ type statusFacts struct {
 // factsOf begins the facts with those of the core and of etcd's process.
 func factsOf(s *failover.State, p etcdprocess.Process, now time.Time) statusFacts {
 	f := statusFacts{phase: s.Phase, recordReadable: s.RecStatus == failover.Readable, etcd: p,
-		drain: s.Rec.Drain, handOver: s.Rec.HandOver, heldBack: heldBack(s)}
+		drainFlag: s.Rec.Drain, handOver: s.Rec.HandOver, heldBack: heldBack(s)}
 	f.armed, f.why = s.Armed()
 	f.comingBack = s.Rec.HandOver && s.Obs.Restarted && !s.Phase.HasLeader()
 	if !p.Running && !p.Ended.IsZero() {
@@ -117,10 +119,10 @@ func (f *statusFacts) agentStuck() verdict {
 
 func (f *statusFacts) isOff() bool { return f.mode == daemon.Off }
 
-func (f *statusFacts) diskFails() bool { return f.checks != nil && f.checks.diskFailure != nil }
+func (f *statusFacts) diskFails() bool { return f.diskFailure != nil }
 
 func (f *statusFacts) diskFailing() verdict {
-	return f.with(failover.DiskFailing, f.checks.diskFailure.Error())
+	return f.with(failover.DiskFailing, f.diskFailure.Error())
 }
 
 // isOnlyBarred says whether a check bars the member, and the core has no other reason.
@@ -180,7 +182,7 @@ func (f *statusFacts) etcdNotStarted() verdict {
 // That is no fault while it has no need to.
 func (f *statusFacts) isHaltedByPlan() bool {
 	silent := f.phase == failover.Lost && f.why == failover.SurvivorSilent
-	return silent && f.drain && !f.comingBack
+	return silent && f.drainFlag && !f.comingBack
 }
 
 func (f *statusFacts) missesSurvivor() bool {
@@ -209,7 +211,7 @@ func (f *statusFacts) isOnlyCopy() bool {
 }
 
 func (f *statusFacts) isByPlan() bool {
-	return f.drain && (f.why == failover.Drained || f.isOnlyCopy() || f.isHaltedByPlan())
+	return f.drainFlag && (f.why == failover.Drained || f.isOnlyCopy() || f.isHaltedByPlan())
 }
 
 func (f *statusFacts) planned() verdict {

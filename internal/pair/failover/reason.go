@@ -299,8 +299,8 @@ var reasonText = [numReasons]text{
 	DataUnchecked: {"data-unchecked", "wait: the agent reads this member's data, as a claim would"},
 	WriteFailed: {"write-failed", "the store answers reads and takes no write: check its disk, its " +
 		"quota and its log"},
-	DiskFailing: {"disk-failing", "the disk of the data directory has failed: see dmesg; repair its " +
-		"file system and mount it again, or give this member an empty disk: " +
+	DiskFailing: {"disk-failing", "the disk of the data directory has failed or hangs: see dmesg; " +
+		"repair its file system and mount it again, or give this member an empty disk: " +
 		"docs/operations.md#a-failing-disk"},
 	EtcdNotStarted: {"etcd-not-started", "start etcd, and have it restarted whenever it exits"},
 	AgentStarting:  {"starting", "wait: the agent has just started"},

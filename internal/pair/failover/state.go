@@ -373,7 +373,8 @@ func (p *Promotion) leave(stage Promotion) {
 	}
 }
 
-// OldData is what becomes of the data that a loser had. It lets a rejoin begin anew only once (P13).
+// OldData is what becomes of the data that a loser had. It lets a rejoin begin anew only once
+// (P13).
 type OldData uint8
 
 // The fates.

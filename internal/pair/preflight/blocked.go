@@ -32,7 +32,7 @@ func blockedBy(f *Facts, name string, refused func(name string) bool) string {
 	case "etcd-signal", "etcd-restart", "start-limit", "initial-cluster", "next-start",
 		"etcd-environment", "dependents":
 		missing = noEtcd
-	case "etcd-version":
+	case "etcd-version", "etcd-upgrade":
 		missing = noEtcd && f.Process.VersionErr != nil && f.Process.Command == nil
 	case "etcd-flags":
 		missing = noEtcd && f.Process.FlagsErr != nil && f.Process.Command == nil

@@ -120,6 +120,8 @@ func checkUpgrade(f *Facts) check.Result {
 	switch {
 	case old.Err != nil:
 		return unchecked("check again", "not checked: %v", old.Err)
+	case next == "":
+		return unchecked("start etcd", "not checked: etcd's version is not known")
 	case old.Last <= old.Snapshot || next == "3.5":
 		return ok("the log has nothing on which etcd 3.7 would panic")
 	case next == "3.6":

@@ -53,6 +53,7 @@ func fit() *Facts {
 		},
 		Etcd: Etcd{Version: "3.6.16", Cluster: 0xc, Member: 0xa, Leader: 0xb, Voters: []string{"a", "b"}, Listed: true, HasToken: true,
 			PeerURLs: []string{"https://10.0.0.1:2380"}},
+		Rejoin: RejoinCalls{Tried: true},
 		Other:  []Other{{Name: "b", Version: "3.6.15"}},
 		Client: Certificates{TLS: true, Own: &own, Served: []Certificate{cert("https://10.0.0.1:2379", true), cert("https://10.0.0.2:2379", false)}},
 		Peer:   Certificates{TLS: true, Own: &peer, Served: []Certificate{cert("https://10.0.0.1:2380", true), cert("https://10.0.0.2:2380", false)}},
@@ -131,7 +132,18 @@ var wrong = []struct {
 	{"other peer URLs in the flags", func(f *Facts) {
 		f.Process.Flags.Advertises, f.Process.Flags.PeerURLs = true, []string{"https://10.0.0.9:2380"}
 	}, "addresses", check.Warning, "10.0.0.9", "member update", ""},
-	{"a sandbox", func(f *Facts) { f.Dir.Write = syscall.EROFS }, "data-dir", check.Refused, "read-only", "ReadWritePaths", ""},
+	{"a sandbox", func(f *Facts) { f.Dir.Write, f.Dir.Sandboxed = syscall.EROFS, true }, "data-dir", check.Refused, "read-only", "ReadWritePaths", ""},
+	{"a disk that has turned read-only", func(f *Facts) { f.Dir.Write = syscall.EROFS }, "data-dir", check.Refused, "disk-failing", "dmesg", ""},
+	{"a disk with errors", func(f *Facts) { f.Dir.Err = syscall.EIO }, "data-dir", check.Refused, "input/output error", "dmesg", ""},
+	{"a peer port that gives no hash", func(f *Facts) { f.Rejoin.Err = errBoom }, "rejoin", check.Refused, "boom", "peer certificate", ""},
+	{"entries of 3.5", func(f *Facts) { f.OldEntries.Last = 7 }, "etcd-upgrade", check.Warning, "at index 7", "snapshot", ""},
+	{"a snapshot after them", func(f *Facts) { f.OldEntries = OldEntries{Last: 7, Snapshot: 7} }, "etcd-upgrade", check.OK, "", "", ""},
+	{"3.7 is installed for them", func(f *Facts) { f.OldEntries.Last, f.Process.Next.Version = 7, "3.7.3" },
+		"etcd-upgrade", check.Refused, "the installed etcd 3.7", "keep etcd 3.6", ""},
+	{"kubeadm's first node", func(f *Facts) {
+		f.Running, f.Process.Restarter = true, Restarter{Manager: etcdprocess.Manager{Pod: true}}
+		f.Process.Flags.Founds, f.Process.Flags.PeerTLS.Cert = true, "/etc/kubernetes/pki/etcd/peer.crt"
+	}, "initial-cluster", check.OK, "reset and join", "", ""},
 	{"k3s", func(f *Facts) { f.Process.K3s = true }, "etcd-process", check.Refused, "k3s is not supported", "external datastore", ""},
 	{"auto-tls", func(f *Facts) { f.Peer.Unverified = true }, "peer-certificate", check.Warning, "auto-tls", "CA", ""},
 	{"no directory", func(f *Facts) { f.Dir = Dir{Err: fs.ErrNotExist} }, "data-dir", check.Refused, "/data does not exist", "--data-dir", ""},

@@ -3,6 +3,7 @@ package compat
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -102,6 +103,32 @@ func TestUpgrade(t *testing.T) {
 				t.Fatalf("the old agent did not carry the hand-over out: %+v", alone)
 			}
 		}
+
+		// The old agent rejoins a bumped database, and takes over with it.
+		p.Site(first).AgentFlags()
+		p.Writer.Stop()
+		p.Must(p.Site(first).Kill())
+		lab.Until(t, "the old agent has taken over", func() bool {
+			r, err := p.Record(t.Context())
+			return err == nil && r.Survivor.Name == second && r.Confirmed.Index != 0
+		})
+		p.Must(p.Site(second).Kill())
+		start(first, now)
+		force := exec.Command(now, "arbiter", "claim", "--accept-data-loss", "--yes",
+			"--override-live-survivor", "--arbiter", p.Arbiter, "--member", first)
+		if out, err := force.CombinedOutput(); err != nil {
+			t.Fatalf("the forced claim: %v\n%s", err, out)
+		}
+		start(second, old)
+		p.WaitForWhole()
+		p.Write()
+		p.Must(p.Site(first).Kill())
+		p.WaitForWrite("by the old agent's member, on the bumped database")
+		if revision := p.Status(second).Header.Revision; revision < 10_000_000_000 {
+			t.Errorf("the revision is %d", revision)
+		}
+		start(first, now)
+		p.WaitForWhole()
 
 		p.Must(p.Site(second).Stop())
 		start(second, now)
