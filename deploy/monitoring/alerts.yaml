@@ -29,6 +29,14 @@ groups:
           summary: "the member of {{ $labels.instance }} could not take over now:{{ range printf `twok_unprotected{instance=%q} == 1` $labels.instance | query }} {{ .Labels.reason }}{{ end }}"
           runbook: docs/metrics.md#twokunprotected
 
+      - alert: TwokStuck
+        expr: twok_stuck == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "the member of {{ $labels.instance }} makes no progress, and twok status there says why"
+          runbook: docs/metrics.md#twokstuck
+
       - alert: TwokAlone
         expr: twok_unprotected{reason="alone"} == 1
         for: 1h

@@ -19,7 +19,9 @@
 //
 // Workers run beside the loop: the poller, the preflight checks (checks.go, inspect.go), the probe
 // of the store (probe.go), the search for the survivor (survivor.go), the finding on Raft's voters
-// (raft_watch.go) and the report (report.go). None of them touches etcd's process or files.
+// (raft_watch.go), the test of the data that a claim would make (rehearsal.go), the watch on a step
+// without progress (stall.go) and the report (report.go). None of them touches etcd's process or
+// files.
 //
 // # Reloads
 //

@@ -159,6 +159,7 @@ var recordings = []recorded{
 		`twok_unprotected{instance="a",reason="disk-full"}`: "1 1 1 _x200",
 		`twok_unprotected{instance="a",reason="preflight"}`: "_ _ _ 1x200",
 	}},
+	{"TwokStuck", "0m", "2m", map[string]string{`twok_stuck{instance="a"}`: rests}},
 	{"TwokAlone", "59m", "61m", map[string]string{
 		`twok_unprotected{instance="a",reason="alone"}`: rests,
 	}},

@@ -52,7 +52,13 @@ func drawWeights(seed uint64, steps int) schedule {
 		s.events = append(s.events, event{r.IntN(steps), "weight", []int{two(r), 2 + weight}})
 	}
 	if seed%4 == 1 {
-		s.events = append(s.events, event{0, "handover", []int{two(r), 10}}) // before any other trouble
+		// A hand-over needs an armed member, and the time to complete before the other trouble.
+		const quiet = 60
+		for i := range s.events {
+			s.events[i].at += quiet
+		}
+		s.steps += quiet
+		s.events = append(s.events, event{quiet / 2, "handover", []int{two(r), 10}})
 	}
 	return s.sorted()
 }

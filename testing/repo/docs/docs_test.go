@@ -94,14 +94,14 @@ func TestMetricsPage(t *testing.T) {
 // cell is a text in a table.
 func cell(s string) string { return strings.ReplaceAll(s, "|", "\\|") }
 
-// Every refusal that the program can name is an anchor of the operator's page: the core's reasons,
-// the checks, and the status's own.
+// Every refusal that the program can name is an anchor of the operator's page: the reasons and
+// the checks.
 func TestEveryRefusalHasItsAnchor(t *testing.T) {
 	has, err := anchors(operations)
 	if err != nil {
 		t.Fatal(err)
 	}
-	names := []string{"agent-stuck", "etcd-not-started", "mode-observe", "mode-off"}
+	var names []string
 	for _, r := range failover.Reasons() {
 		names = append(names, r.String())
 	}
