@@ -219,7 +219,7 @@ func (ev *evaluation) evaluateAlone(alone []Member) {
 		case len(ev.filter(Member.isStuck)) > 0:
 			rejoin = "The other member is stuck on its way back."
 		case len(ev.filter(Member.learner)) > 0:
-			rejoin = "The other member is on its way back."
+			rejoin = "The other member is on its way back. If that takes long, run twok status there."
 		case m.says(failover.AloneUnclaimed), ev.rec != nil && !namesLoneSurvivor(ev.rec):
 			rejoin = "No claim made it so, and the other member does not rejoin by itself."
 		}

@@ -6,12 +6,15 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"twok/arbiter"
+	"twok/arbiter/httpcas"
 	"twok/internal/daemon"
 	etcdapi "twok/internal/etcd/api"
 	f "twok/internal/pair/failover"
@@ -324,5 +327,42 @@ func TestStatusPromisesNothingWithoutArbiter(t *testing.T) {
 				t.Errorf("exit code %d:\n%s", code, out)
 			}
 		})
+	}
+}
+
+// Agents write the record once a minute, so they say "armed" for a while after its disk has failed.
+func TestStatusOfArbiterThatTakesNoWrite(t *testing.T) {
+	whole, _, _, _ := stubpair.Records(0)
+	at := stubpair.Pair{A: stubpair.Site{Etcd: "leads", Role: f.Leading},
+		B: stubpair.Site{Etcd: "follows", Role: f.Following}, Rec: whole}.Serve(t, "outside")
+	dir := filepath.Join(t.TempDir(), "arbiter")
+	server, err := httpcas.NewServer(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+	store := httptest.NewServer(server)
+	defer store.Close()
+	at.Arbiter = store.URL + "/pair"
+	register, err := stores.OpenFlag(at.Arbiter, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	value, err := arbiter.Encode(whole)
+	if err == nil {
+		err = register.CompareAndSwap(t.Context(), arbiter.Version{}, value)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	// Root writes whatever the permissions say, but it opens no directory for writing.
+	if err := os.Mkdir(filepath.Join(dir, "t.healthz"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	out, _, code := show(t, at, false)
+	for _, want := range []string{"nothing can write: the arbiter takes no write.", "t.healthz"} {
+		if code != ui.ExitError || !strings.Contains(out, want) {
+			t.Errorf("exit code %d, want 1 and %q:\n%s", code, want, out)
+		}
 	}
 }

@@ -176,6 +176,9 @@ func TestUpgradeThatWouldPanic(t *testing.T) {
 	}
 	t.Log(h.Remedy)
 	p.refusesCheck("b", "etcd-upgrade", "panics on it")
+	p.Site("b").StopAgent()
+	p.Must(p.Site("b").StartAgent())
+	p.stuck("b")
 	if aside, err := filepath.Glob(filepath.Join(p.Site("b").DataDir, "member.*")); len(aside) != 1 {
 		t.Errorf("set aside: %q, %v", aside, err)
 	}
@@ -204,6 +207,9 @@ func TestMistakeInEtcdSettings(t *testing.T) {
 	b.StopAgent()
 	p.Must(b.StartAgent())
 	p.checkIs("b", "client-certificate", check.Warning, "connection refused")
+	p.health("b", "names the mistake of an etcd that it has never seen", func(h lab.Health) bool {
+		return h.Reason == "etcd-not-started" && strings.Contains(h.Remedy, "snapshot-cuont")
+	})
 	b.EtcdFlags()
 	b.PauseRestarter()
 	p.Must(b.StartEtcd())

@@ -68,12 +68,16 @@ func ValidFor(d time.Duration) func(*x509.Certificate) {
 	return func(c *x509.Certificate) { c.NotAfter = time.Now().Add(d) }
 }
 
-// ValidAt is an edit: the certificate is for these IP addresses.
+// ValidAt is an edit: the certificate is for these IP addresses and host names.
 func ValidAt(addresses ...string) func(*x509.Certificate) {
 	return func(c *x509.Certificate) {
 		c.IPAddresses = nil
 		for _, a := range addresses {
-			c.IPAddresses = append(c.IPAddresses, net.ParseIP(a))
+			if ip := net.ParseIP(a); ip != nil {
+				c.IPAddresses = append(c.IPAddresses, ip)
+			} else {
+				c.DNSNames = append(c.DNSNames, a)
+			}
 		}
 	}
 }

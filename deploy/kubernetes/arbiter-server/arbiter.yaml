@@ -5,6 +5,8 @@ metadata:
   name: twok-arbiter
 spec:
   selector: {app.kubernetes.io/name: twok-arbiter}
+  # With a failed disk the pod is not ready. It must still serve reads, and say why it takes no write.
+  publishNotReadyAddresses: true
   ports:
     - {name: arbiter, port: 7379}
 ---

@@ -17,15 +17,19 @@ type closeWatch struct{ inotify *os.File }
 // countExitsAnew is called when the agent holds no lock of the database, because the release of one
 // would count too. The directory may be another one by now.
 func (s *external) countExitsAnew() {
-	watch, err := watchCloses(filepath.Dir(s.finder.db))
-	if err != nil {
-		s.log.Debug("an etcd that exits at once may go unnoticed", zap.Error(err))
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.closes.end()
-	s.closes = watch
+	s.renewCloseWatch()
 	s.process.Exits = 0
+}
+
+// renewCloseWatch forgets the closes until now; t.mu is held.
+func (t *tracker) renewCloseWatch() {
+	t.closes.end()
+	var err error
+	if t.closes, err = watchCloses(filepath.Dir(t.finder.db)); err != nil {
+		t.log.Debug("an etcd that exits at once may go unnoticed", zap.Error(err))
+	}
 }
 
 func (s *external) endCloseWatch() {

@@ -108,8 +108,11 @@ type Process struct {
 	// Starts counts the starts seen by this value: in supervise mode its own and
 	// adopted ones, in signal mode each new process found.
 	Starts uint64
-	// Exits counts how often etcd has ended by itself since the last Stop or Restart.
+	// Exits counts how often etcd has ended by itself since the last Stop, Restart or Served.
 	Exits int
+	// Unopened: the last process has ended before it opened its database, so its data are no cause.
+	// Signal mode does not see such a process at all.
+	Unopened bool
 	// LastExit is how the last process ended ("exit status 1", "signal: killed"), for people.
 	LastExit string
 	// Waiting: etcd has the database open and waits for its lock.

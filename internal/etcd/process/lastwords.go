@@ -2,6 +2,7 @@ package process
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -20,9 +21,13 @@ import (
 
 // Witness is an Etcd that can look into etcd's log. Both modes are.
 type Witness interface {
+	// Served says that etcd serves as a voter, so that its exits and its log until now explain no
+	// later outage. It returns where that etcd logs.
+	Served() Log
+
 	// LastWords reads the end of the log: a file, the journal, or a container's log. Without the
-	// right to do so it finds no fatal line.
-	LastWords(ctx context.Context) LastWords
+	// right to do so it finds no fatal line. former counts if no process has been seen.
+	LastWords(ctx context.Context, former Log) LastWords
 }
 
 // LastWords is why etcd has ended, and who has its log.
@@ -42,60 +47,93 @@ func (w LastWords) Command() string {
 	return "etcd's log"
 }
 
-// output is where a process writes its errors. The next etcd is taken to do the same.
-type output struct {
-	file string // empty: it is no regular file
+// Log is where a process writes its errors. The next etcd is taken to do the same. The agent's
+// state file has its JSON.
+type Log struct {
+	File string `json:"file,omitempty"` // empty: it is no regular file
 	Manager
 }
 
-func outputOf(pid int) (o output) {
-	o.Manager, _ = ManagerOf(pid) // what is not known shows no log
+func logOf(pid int) (l Log) {
+	l.Manager, _ = ManagerOf(pid) // what is not known shows no log
 	stderr := fmt.Sprintf("/proc/%d/fd/2", pid)
 	if info, err := os.Stat(stderr); err == nil && info.Mode().IsRegular() {
-		o.file, _ = os.Readlink(stderr)
+		l.File, _ = os.Readlink(stderr)
 	}
-	return o
+	return l
 }
 
-// tailBytes holds the stacks that follow a panic.
-const tailBytes = 512 << 10
+// logMark is a place in etcd's log. At the level warn, no line of the log shows that etcd has
+// served.
+type logMark struct {
+	at   time.Time
+	size int64 // of the file
+}
 
-func (t *tracker) LastWords(ctx context.Context) LastWords {
+// Served keeps two marks, because the etcd of the newer one may have just ended.
+func (t *tracker) Served() Log {
+	t.mu.Lock()
+	output := t.output
+	t.mu.Unlock()
+	mark := logMark{at: time.Now()}
+	if info, err := os.Stat(output.File); err == nil {
+		mark.size = info.Size()
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.served = [2]logMark{t.served[1], mark}
+	t.process.Exits = 0
+	return output
+}
+
+const (
+	// tailBytes holds the stacks that follow a panic.
+	tailBytes = 512 << 10
+	// logBeforeStart is how far the log counts back from the agent's start, until etcd has served.
+	logBeforeStart = 10 * time.Minute
+)
+
+func (t *tracker) LastWords(ctx context.Context, former Log) LastWords {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	t.mu.Lock()
-	o := t.output
+	l, from := cmp.Or(t.output, former), t.served[0]
 	t.mu.Unlock()
 	var text []byte
 	var err error
-	if t.cfg.Runtime != "" {
-		o.Pod = true
-		o.file, err = cri.LogPath(ctx, t.cfg.Runtime, Container(t.cfg.DataDir))
+	if t.cfg.Runtime != "" { // each container has a file of its own
+		l.Pod = true
+		from = logMark{}
+		l.File, err = cri.LogPath(ctx, t.cfg.Runtime, Container(t.cfg.DataDir))
 	}
 	switch {
-	case o.file != "":
-		text, err = tail(o.file)
-	case o.Unit != "":
-		text, err = exec.CommandContext(ctx, "journalctl", "--unit", o.Unit, "--lines=2000",
-			"--output=cat", "--quiet", "--no-pager").Output()
+	case l.File != "":
+		text, err = tail(l.File, from)
+	case l.Unit != "":
+		text, err = exec.CommandContext(ctx, "journalctl", "--unit", l.Unit, "--lines=2000",
+			fmt.Sprint("--since=@", from.at.Unix()), "--output=cat", "--quiet", "--no-pager").Output()
 	}
 	if err != nil {
 		t.log.Debug("etcd's log cannot be read", zap.Error(err))
 	}
-	return LastWords{Fatal: lastFatal(text), Manager: o.Manager}
+	return LastWords{Fatal: lastFatal(text), Manager: l.Manager}
 }
 
-func tail(path string) ([]byte, error) {
+// tail returns the end of what a file has after a mark.
+func tail(path string, from logMark) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
 	info, err := f.Stat()
-	if err != nil {
+	if err != nil || info.ModTime().Before(from.at) {
 		return nil, err
 	}
-	return io.ReadAll(io.NewSectionReader(f, max(info.Size()-tailBytes, 0), tailBytes))
+	if info.Size() < from.size { // it was rotated
+		from.size = 0
+	}
+	return io.ReadAll(io.NewSectionReader(f, max(info.Size()-tailBytes, from.size), tailBytes))
 }
 
 var (

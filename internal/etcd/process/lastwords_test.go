@@ -1,9 +1,13 @@
 package process
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
+
+	"go.uber.org/zap"
 
 	"twok/internal/redact"
 )
@@ -57,4 +61,63 @@ func TestExitsThatNoSearchSees(t *testing.T) {
 	_, err = os.ReadFile(db)
 	step("a reader", err, 2)
 	step("after a restart by the agent", e.Restart(t.Context()), 0)
+}
+
+// A fatal line and the exits from before etcd has served explain no later outage, whatever the
+// level of its log.
+func TestWordsFromBeforeEtcdServed(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "etcd.log")
+	tr, err := newTracker(Config{DataDir: t.TempDir(), Logger: zap.NewNop()}, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	step := func(log string, former Log, want string) {
+		t.Helper()
+		if err := os.WriteFile(path, []byte(log), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		soon := time.Now().Add(time.Second) // the time of a file is coarse
+		if err := os.Chtimes(path, soon, soon); err != nil {
+			t.Fatal(err)
+		}
+		if got := tr.LastWords(t.Context(), former).Fatal; got != want {
+			t.Errorf("%q: %q, want %q", log, got, want)
+		}
+	}
+	step("panic: old\n", Log{File: path}, "panic: old")
+	tr.output.File = path
+	tr.process.Exits = 3
+	tr.Served()
+	if log := tr.Served(); log.File != path || tr.process.Exits != 0 {
+		t.Errorf("%+v, and %d exits", log, tr.process.Exits)
+	}
+	step("panic: old\n", Log{}, "")
+	step("panic: old\npanic: new\n", Log{}, "panic: new")
+	step("panic: x\n", Log{}, "panic: x") // rotated
+}
+
+// A supervised etcd that refuses its flags has not touched its data.
+func TestExitBeforeTheDatabase(t *testing.T) {
+	for script, want := range map[string]bool{"exit 2": true, ": >>$0; exit 2": false} {
+		dir := t.TempDir()
+		db := filepath.Join(dir, database)
+		if err := os.MkdirAll(filepath.Dir(db), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		e, err := NewSupervisor(Config{DataDir: dir, Argv: []string{"sh", "-c", script, db}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, stop := context.WithCancel(t.Context())
+		ended := make(chan error)
+		go func() { ended <- e.Run(ctx) }()
+		p := e.Process()
+		for ; p.Exits == 0; p = e.Process() {
+			time.Sleep(10 * time.Millisecond)
+		}
+		stop()
+		if err := <-ended; err != nil || p.Unopened != want {
+			t.Errorf("%s: unopened is %t; %v", script, p.Unopened, err)
+		}
+	}
 }

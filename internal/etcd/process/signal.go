@@ -20,9 +20,10 @@ type tracker struct {
 
 	mu      sync.Mutex
 	process Process
-	known   found     // valid while process.Running; it makes the next poll cheap
-	scanned time.Time // the last full search, which limits the rate of searches
-	output  output    // of the last process
+	known   found      // valid while process.Running; it makes the next poll cheap
+	scanned time.Time  // the last full search, which limits the rate of searches
+	output  Log        // of the last process
+	served  [2]logMark // the last two calls of Served
 	closes  closeWatch
 }
 
@@ -31,7 +32,9 @@ func newTracker(cfg Config, mode Mode) (*tracker, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &tracker{cfg: cfg, log: cfg.Logger, finder: f, process: Process{Mode: mode}}, nil
+	began := logMark{at: time.Now().Add(-logBeforeStart)}
+	return &tracker{cfg: cfg, log: cfg.Logger, finder: f, process: Process{Mode: mode},
+		served: [2]logMark{began, began}}, nil
 }
 
 // observe brings t.process up to date; t.mu is held. With fresh it searches in any case
@@ -75,7 +78,7 @@ func primary(ps []found) found {
 func (t *tracker) setRunning(p found) {
 	if !t.process.Running && t.process.StartID != p.id {
 		t.process.Starts++
-		t.output = outputOf(p.id.PID)
+		t.output = logOf(p.id.PID)
 		t.log.Info("found etcd", zap.Int("pid", p.id.PID), zap.Bool("waits_for_lock", p.waiting))
 	}
 	t.known = p

@@ -149,6 +149,7 @@ func (s *supervisor) start() (*child, error) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	// Only for writers that are no files: a grandchild may keep the pipe open.
 	cmd.WaitDelay = time.Second
+	s.renewCloseWatch()
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start etcd: %w", err)
 	}
@@ -200,7 +201,7 @@ func (s *supervisor) begin(c *child, p found) {
 	s.known = p
 	if s.process.StartID != p.id {
 		s.process.Starts++
-		s.output = outputOf(p.id.PID)
+		s.output = logOf(p.id.PID)
 	}
 	s.process.Running = true
 	s.process.StartID = p.id
@@ -220,6 +221,8 @@ func (s *supervisor) ended(c *child, exit string) {
 	s.process.Paused = false
 	s.process.Adopted = false
 	s.process.LastExit = exit
+	s.process.Unopened = s.closes.inotify != nil && !s.closes.happened()
+	s.closes.end()
 	ran := time.Since(c.since)
 	var d time.Duration
 	if c.exitRequested {

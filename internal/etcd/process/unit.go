@@ -16,8 +16,8 @@ import (
 // Manager is who starts the etcd of a process, as far as its control group shows. The zero value
 // means unknown.
 type Manager struct {
-	Pod  bool   // a kubelet
-	Unit string // a unit of the system's systemd
+	Pod  bool   `json:"pod,omitempty"`  // a kubelet
+	Unit string `json:"unit,omitempty"` // a unit of the system's systemd
 }
 
 // ManagerOf reads the control group of a process, which is named after the pod or the unit.

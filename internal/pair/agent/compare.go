@@ -46,7 +46,7 @@ func (a *Agent) compare(ctx context.Context, act failover.Action, e *failover.Ev
 	ctx, stop := a.whileBothReachable(ctx, s.PeerURLs)
 	defer stop()
 	e.Equal, err = a.compareWith(ctx, s, site)
-	if cause := context.Cause(ctx); err != nil && cause != nil {
+	if cause := context.Cause(ctx); err != nil && cause != nil && cause != context.DeadlineExceeded {
 		err = cause
 	}
 	return setOutcome(e, err)
@@ -67,7 +67,7 @@ func (a *Agent) compareWith(ctx context.Context, s *rejoin.Survivor,
 	}
 	// Compare would repeat a hash that fails until its time is over.
 	_, cluster := a.poller.identity()
-	if err := a.tryHash(ctx, "this member", cluster, a.cfg().PeerURL); err != nil {
+	if err := a.tryHashes(ctx, cluster, s.PeerURLs); err != nil {
 		return false, err
 	}
 	a.stall.comparing.Store(true)
@@ -167,6 +167,9 @@ func (a *Agent) catchUp(ctx context.Context, survivor *clientv3.Client, peerURLs
 	learner uint64) (size int64, err error) {
 	for n := 0; ; n++ {
 		written, err := etcdapi.Nudge(ctx, survivor)
+		if err != nil && n > 0 && ctx.Err() != nil {
+			return 0, rejoin.ErrNotCaughtUp // the survivor takes writes, and the time is over
+		}
 		if err != nil {
 			return 0, err
 		}

@@ -56,6 +56,13 @@ func (f *failures) newest(after time.Time) (text string) {
 	return text
 }
 
+// failedAfter says whether the last action of a kind has failed, after a time.
+func (f *failures) failedAfter(kind failover.ActionKind, after time.Time) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.byKind[kind].at.After(after)
+}
+
 // causes are the actions whose errors explain a reason, the more telling one first.
 var causes = map[failover.Reason][]failover.ActionKind{
 	failover.RecordUnavailable:   {failover.ReadRecord, failover.Swap},

@@ -127,7 +127,8 @@ func (a *Agent) mayHandOver(ctx context.Context) error {
 	st := a.Status()
 	// The other member removes this one by consensus. That needs no note of its agent (P34), and this
 	// member's own data need not allow a claim (P35).
-	claimOnly := st.Why() == failover.VoteUnsure || st.Why() == failover.DataUnchecked
+	ownData := st.facts.byRehearsal && st.Why() == st.facts.why
+	claimOnly := a.cfg().Mode == daemon.Enforce && (ownData || st.Why() == failover.VoteUnsure)
 	m := maintain.Leaver{Armed: st.Armed || st.Whole && claimOnly, Reason: st.Reason}
 	if m.Armed {
 		calls := make(chan error, 1)

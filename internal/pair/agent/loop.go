@@ -167,7 +167,8 @@ func (l *loop) step(e failover.Event) []failover.Action {
 	etcd := l.agent.cfg().Etcd.Process()
 	if e.Kind == failover.Tick {
 		e.Obs.Running = etcd.Running
-		e.Obs.CrashLoops = etcd.Exits >= crashLoopExits
+		exitsOnData := etcd.Exits >= crashLoopExits && !etcd.Unopened
+		e.Obs.CrashLoops = exitsOnData && !a.stateFile.site().SetAside
 		e.Obs.Ineligible = a.rehearsal.result(&e.Obs)
 		e.Obs.Restarted = a.handOver.restarted(e.Obs, etcd)
 		e.Obs.PlannedStop = a.handOver.aboutToStop(e.Obs, etcd)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"sync"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -31,10 +30,8 @@ func (a *Agent) tryRejoinCalls(ctx context.Context) error {
 func (a *Agent) tryCallsTo(ctx context.Context, s *rejoin.Survivor, cluster uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
-	var errs [3]error
-	var g sync.WaitGroup
-	g.Go(func() { errs[0] = a.tryHash(ctx, "this member", cluster, a.cfg().PeerURL) })
-	g.Go(func() { errs[1] = a.tryHash(ctx, "the other member", cluster, s.PeerURLs...) })
+	hashes := make(chan error, 1)
+	go func() { hashes <- a.tryHashes(ctx, cluster, s.PeerURLs) }()
 	c, err := s.Client(ctx)
 	if err == nil {
 		// With etcd's authentication on, this needs the root role, as a change of the members does.
@@ -43,10 +40,19 @@ func (a *Agent) tryCallsTo(ctx context.Context, s *rejoin.Survivor, cluster uint
 		c.Close()
 	}
 	if err != nil && !errors.Is(rpctypes.Error(err), rpctypes.ErrFutureRev) {
-		errs[2] = fmt.Errorf("the client port of the other member: %w", err)
+		return errors.Join(<-hashes, fmt.Errorf("the client port of the other member: %w", err))
 	}
-	g.Wait()
-	return errors.Join(errs[:]...)
+	return <-hashes
+}
+
+// tryHashes asks this member's peer port and the other one's.
+func (a *Agent) tryHashes(ctx context.Context, cluster uint64, otherURLs []string) error {
+	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
+	defer cancel()
+	own := make(chan error, 1)
+	go func() { own <- a.tryHash(ctx, "this member", cluster, a.cfg().PeerURL) }()
+	other := a.tryHash(ctx, "the other member", cluster, otherURLs...)
+	return errors.Join(<-own, other)
 }
 
 // tryHash asks the peer ports of one member.

@@ -1,12 +1,15 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"go.uber.org/zap"
 
 	"twok/internal/daemon"
 	etcdprocess "twok/internal/etcd/process"
@@ -23,6 +26,8 @@ const (
 	// longPatience is for work that shows no progress until it is done: etcd loads a large database,
 	// or applies one large request.
 	longPatience = 10 * time.Minute
+	// loadRate is less than the bytes of a new database that a learner loads in a second.
+	loadRate = 10 << 20
 	// stallInterval is how often etcd's files and its log are looked at while a step waits.
 	stallInterval = 2 * time.Second
 )
@@ -110,7 +115,9 @@ type stallWatch struct {
 	// comparing says that a learner has caught up, and the key spaces are being hashed.
 	comparing atomic.Bool
 	// grown says that etcd's files have grown since the loop last asked.
-	grown     atomic.Bool
+	grown atomic.Bool
+	// stored are the bytes of the database, and of a snapshot that arrives.
+	stored    atomic.Uint64
 	lastWords atomic.Pointer[etcdprocess.LastWords] // nil: not asked in this outage
 }
 
@@ -118,20 +125,26 @@ type stallWatch struct {
 func (a *Agent) markStuck(v verdict, f *statusFacts, s *failover.State, now time.Time) verdict {
 	w := &a.stall
 	// An action fails a moment before the stage that its failure leads to.
-	failed := a.failures.newest(w.clock.progressAt.Add(-time.Second))
+	since := w.clock.progressAt.Add(-time.Second)
 	catchesUp := s.Phase == failover.CatchingUp && s.Promotion == failover.NotCompared
+	// A learner also applies the writes of comparisons that fail.
+	catchesUp = catchesUp && !a.failures.failedAfter(failover.Compare, since)
 	busy := w.grown.Swap(false) && (catchesUp || v.why == failover.ApplyingLog) || w.comparing.Load()
 	limit := f.patienceFor(v, a.cfg())
-	if s.Phase == failover.CatchingUp && s.Obs.Etcd == failover.EtcdUnreachable && limit != 0 {
+	switch {
+	case s.Phase != failover.CatchingUp || limit == 0:
+	case s.Obs.Etcd == failover.EtcdUnreachable:
 		limit = max(patience, f.patienceWithEtcd())
+	case catchesUp:
+		limit += time.Duration(w.stored.Load()/loadRate) * time.Second
 	}
 	settled := v.armed || v.why == failover.OnlyCopy || v.planned && !f.comingBack
-	waited := w.clock.observe(now, stage{f.phase, v.why}, settled, limit != 0, busy && failed == "")
+	waited := w.clock.observe(now, stage{f.phase, v.why}, settled, limit != 0, busy)
 	if limit == 0 || waited < limit {
 		return v
 	}
-	v.stuck = agentreport.Stuck{Since: w.clock.progressAt.UTC().Truncate(time.Second), Error: failed,
-		EtcdFatal: f.lastWords.Fatal}
+	v.stuck = agentreport.Stuck{Since: w.clock.progressAt.UTC().Truncate(time.Second),
+		Error: a.failures.newest(since), EtcdFatal: f.lastWords.Fatal}
 	v.remedy = f.stuckRemedy(v)
 	v.planned = false
 	return v
@@ -158,18 +171,60 @@ func (f *statusFacts) stuckRemedy(v verdict) string {
 
 // watchStall looks at etcd's files and log while the member has no leader or is a learner.
 func (a *Agent) watchStall(ctx context.Context) {
-	var last uint64
+	var last extent
+	var reader lastWordsReader
 	for daemon.Sleep(ctx, stallInterval) {
-		if a.status.Load().facts.phase.HasLeader() {
+		f := &a.status.Load().facts
+		a.saveOutage(f)
+		if f.phase.HasLeader() {
+			reader = lastWordsReader{}
 			a.stall.lastWords.Store(nil)
 			continue
 		}
-		if now := extent(a.cfg().DataDir); now != last {
+		if now := extentOf(a.cfg().DataDir); now != last {
 			last = now
+			a.stall.stored.Store(now.bytes)
 			a.stall.grown.Store(true)
 		}
-		a.readLastWords(ctx)
+		if reader.isDue(a.cfg().Etcd.Process(), time.Now()) {
+			a.readLastWords(ctx)
+		}
 	}
+}
+
+// saveOutage keeps what an agent needs that starts while etcd does not: where etcd logs, and that
+// this rejoin has begun from an empty log already (P13).
+func (a *Agent) saveOutage(f *statusFacts) {
+	var log etcdprocess.Log
+	if witness, ok := a.cfg().Etcd.(etcdprocess.Witness); ok && f.phase.HasLeader() {
+		log = witness.Served()
+	}
+	err := a.stateFile.updateSite(func(site *siteInfo) bool {
+		before, was := site.EtcdLog, site.SetAside
+		site.EtcdLog = cmp.Or(log, before)
+		site.SetAside = f.setAside || was && !f.phase.HasLeader()
+		return site.EtcdLog != before || site.SetAside != was
+	})
+	if err != nil {
+		a.log.Warn("the state of this member's etcd could not be stored", zap.Error(err))
+	}
+}
+
+// lastWordsReader reads etcd's log ever less often, because etcd may be stopped for days.
+type lastWordsReader struct {
+	exits       int
+	since, next time.Time
+}
+
+func (r *lastWordsReader) isDue(p etcdprocess.Process, now time.Time) bool {
+	if r.since.IsZero() || p.Exits != r.exits {
+		*r = lastWordsReader{exits: p.Exits, since: now}
+	}
+	if now.Before(r.next) && !p.Running {
+		return false
+	}
+	r.next = now.Add(min(now.Sub(r.since)/10, patience))
+	return true
 }
 
 // readLastWords keeps a fatal line until etcd has been stopped or has a leader, because each start
@@ -181,24 +236,26 @@ func (a *Agent) readLastWords(ctx context.Context) {
 		a.stall.lastWords.Store(nil)
 		return
 	}
-	words := witness.LastWords(ctx)
+	words := witness.LastWords(ctx, a.stateFile.site().EtcdLog)
 	if before := a.stall.lastWords.Load(); words.Fatal == "" && before != nil {
 		words.Fatal = before.Fatal
 	}
 	a.stall.lastWords.Store(&words)
 }
 
-// extent changes while etcd applies its log or receives a snapshot. A file that cannot be read
-// shows no progress.
-func extent(dataDir string) (sum uint64) {
+// extent changes while etcd applies its log or receives a snapshot.
+type extent struct{ applied, bytes uint64 }
+
+// extentOf leaves out what cannot be read, which so shows no progress.
+func extentOf(dataDir string) (e extent) {
 	if db, err := member.StoredMembership(dataDir); err == nil {
-		sum = db.Applied
+		e.applied = db.Applied
 	}
 	files, _ := os.ReadDir(filepath.Join(dataDir, "member", "snap"))
 	for _, file := range files {
 		if info, err := file.Info(); err == nil {
-			sum += uint64(info.Size())
+			e.bytes += uint64(info.Size())
 		}
 	}
-	return sum
+	return e
 }

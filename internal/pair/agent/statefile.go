@@ -16,6 +16,7 @@ import (
 
 	"twok/arbiter"
 	etcdapi "twok/internal/etcd/api"
+	etcdprocess "twok/internal/etcd/process"
 	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/member"
@@ -84,6 +85,11 @@ type siteInfo struct {
 
 	// FencedAsNew: the cluster that etcd has founded here is kept down, and so does not age (P23).
 	FencedAsNew bool `json:"fenced_as_new,omitempty"`
+	// SetAside: the rejoin that is under way has begun from an empty log (P13).
+	SetAside bool `json:"set_aside,omitempty"`
+
+	// EtcdLog is where etcd has last logged, which an etcd that exits at once does not show.
+	EtcdLog etcdprocess.Log `json:"etcd_log,omitzero"`
 }
 
 // readStateFile reads the file. The state is empty if there is no file, and after an error.

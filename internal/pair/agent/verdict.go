@@ -37,6 +37,8 @@ type statusFacts struct {
 	handOver       bool // likewise
 	comingBack     bool // this member has handed over, and was started again
 	heldBack       bool // see heldBack
+	byRehearsal    bool // why is what the read of this member's data has found (P35)
+	setAside       bool // this rejoin has begun from an empty log
 
 	etcd      etcdprocess.Process
 	etcdDown  time.Duration // since etcd's exit; zero: it runs, or none was seen
@@ -58,6 +60,8 @@ func factsOf(s *failover.State, p etcdprocess.Process, now time.Time) statusFact
 	f := statusFacts{phase: s.Phase, recordReadable: s.RecStatus == failover.Readable, etcd: p,
 		drainFlag: s.Rec.Drain, handOver: s.Rec.HandOver, heldBack: heldBack(s)}
 	f.armed, f.why = s.Armed()
+	f.byRehearsal = s.Whole() && f.why == s.Obs.Ineligible
+	f.setAside = s.OldData == failover.SetAside
 	f.comingBack = s.Rec.HandOver && s.Obs.Restarted && !s.Phase.HasLeader()
 	if !p.Running && !p.Ended.IsZero() {
 		f.etcdDown = now.Sub(p.Ended)
@@ -149,7 +153,8 @@ const notStartedAfter = 10 * time.Second
 func (f *statusFacts) lacksEtcd() bool {
 	waits := f.phase == failover.Leaderless || f.phase == failover.Lost
 	needed := f.phase == failover.CatchingUp || waits && f.why == failover.EtcdDown
-	return needed && f.etcdDown > notStartedAfter
+	neverSeen := !f.etcd.Running && f.etcd.Starts == 0
+	return needed && (f.etcdDown > notStartedAfter || neverSeen && f.lastWords.Fatal != "")
 }
 
 // etcdNotStarted cannot tell an etcd that nobody starts from one that exits before it opens its
@@ -170,8 +175,11 @@ func (f *statusFacts) etcdNotStarted() verdict {
 	if f.etcd.Stopped {
 		how = "twok stopped it"
 	}
-	v.waitingFor = fmt.Sprintf("somebody to start etcd: %s %v ago, and none has run since",
-		how, f.etcdDown.Round(time.Second))
+	v.waitingFor = "somebody to start etcd"
+	if f.etcdDown > 0 {
+		v.waitingFor += fmt.Sprintf(": %s %v ago, and none has run since", how,
+			f.etcdDown.Round(time.Second))
+	}
 	if f.etcd.NotStarted != nil {
 		v.waitingFor += " (" + f.etcd.NotStarted.Error() + ")"
 	}

@@ -65,6 +65,7 @@ func TestLearnerBeginsAnew(t *testing.T) {
 	listed := func(edit func(*State)) (State, []Action) {
 		s := representative(CatchingUp)
 		s.Obs.CrashLoops = true
+		s.Obs.Etcd = EtcdUnreachable
 		s.SiteAction = ListMembers
 		edit(&s)
 		list := edited(joinable(), func(l *List) { l.Self = ListedLearner })
@@ -74,6 +75,7 @@ func TestLearnerBeginsAnew(t *testing.T) {
 	same(t, "removed", slices.Contains(acts, Action{Kind: RemoveLearner, ID: idC}), true)
 	for name, edit := range map[string]func(*State){
 		"its etcd runs":       func(s *State) { s.Obs.CrashLoops = false },
+		"it has recovered":    func(s *State) { s.Obs.Etcd = EtcdHasLeader },
 		"it has begun anew":   func(s *State) { s.OldData = SetAside },
 		"the pair is paused":  func(s *State) { s.Rec.Pause = true },
 		"the call has failed": func(s *State) { s.JoinWait = 1 },

@@ -88,7 +88,7 @@ type Obs struct {
 	LiveTested    bool       // it is of a line on which the live takeover is tested (A4)
 	Restarted     bool       // after a hand-over, somebody has started etcd again (P24)
 	StartState    StartState `json:"Launch"`
-	// CrashLoops says that etcd has exited several times since the agent last stopped it (P13).
+	// CrashLoops says that etcd keeps exiting on data that a rejoin has kept (P13).
 	CrashLoops bool
 	// PlannedStop says that this etcd is about to be stopped, whether it can hand over or not (P24).
 	PlannedStop bool

@@ -123,9 +123,9 @@ func (m *machine) onListed() {
 // data (P13).
 func (m *machine) mustBeginAnew() bool {
 	s := &m.s
-	fails := s.Phase == CatchingUp && s.Obs.CrashLoops && s.OldData != SetAside
-	ordered := m.hasOrder() || m.namedByForce()
-	return fails && !ordered && s.JoinWait == 0 && m.refusal(ToRejoin) == None
+	fails := s.Phase == CatchingUp && s.Obs.CrashLoops && s.Obs.Etcd != EtcdHasLeader
+	mustKeep := s.OldData == SetAside || m.hasOrder() || m.namedByForce()
+	return fails && !mustKeep && s.JoinWait == 0 && m.refusal(ToRejoin) == None
 }
 
 // forgetUnclaimedRemoval lets a list that the record does not support count only while it is seen.

@@ -122,7 +122,9 @@ func checkUpgrade(f *Facts) check.Result {
 		return unchecked("check again", "not checked: %v", old.Err)
 	case next == "":
 		return unchecked("start etcd", "not checked: etcd's version is not known")
-	case old.Last <= old.Snapshot || next == "3.5":
+	case next == "3.5":
+		return ok("nothing is to be checked before the upgrade to etcd 3.6")
+	case old.Last <= old.Snapshot:
 		return ok("the log has nothing on which etcd 3.7 would panic")
 	case next == "3.6":
 		return warn("", seen, old.Last, "etcd 3.7 would panic on it at each start")

@@ -76,7 +76,7 @@ func (f diskFailure) play(ctx context.Context, s *Stage) error {
 }
 
 // whileFailing expects that the other member takes over. It must still write after the target's
-// agent has had the time to try a rejoin with its bad disk, and that agent must not be armed then.
+// agent has had the time to try a rejoin with its bad disk, and that agent must name the cause.
 func (f diskFailure) whileFailing(ctx context.Context, s *Stage) error {
 	within := func(what string, step func(context.Context) error) func(context.Context) error {
 		return func(ctx context.Context) error {
@@ -93,11 +93,15 @@ func (f diskFailure) whileFailing(ctx context.Context, s *Stage) error {
 		return lab.Retry(ctx, "wait for it", func(context.Context) error { return f.noticed(s) })
 	}
 	writes := func(ctx context.Context) error { return s.WritesAt(ctx, s.Other(), 50) }
+	named := func(ctx context.Context) error {
+		return s.WaitForReason(ctx, s.Target, core.DiskFailing.String())
+	}
 	return do(ctx, within("the failure hits "+s.Target, noticed),
 		within(s.Other()+" takes over", writes),
 		func(ctx context.Context) error { return s.CheckSurvivor(ctx, s.Other()) },
 		func(ctx context.Context) error { return s.Wait(ctx, s.Between(3*time.Second, 6*time.Second)) },
-		within(s.Other()+" still writes", writes), s.checkTargetUnarmed)
+		within(s.Other()+" still writes", writes), s.checkTargetUnarmed,
+		within("the agent of "+s.Target+" names its disk", named))
 }
 
 // checkTargetUnarmed accepts an agent that does not answer, because monitoring notices that too.

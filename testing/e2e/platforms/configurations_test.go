@@ -81,7 +81,7 @@ var configurations = []configuration{
 			--cert-file={root}/pki/member.crt --key-file={root}/pki/member.key
 			--peer-client-cert-auth=true --peer-trusted-ca-file={root}/pki/ca.crt
 			--peer-cert-file={root}/pki/member.crt --peer-key-file={root}/pki/member.key`,
-		certs: "member=ca,{name}.headless", client: "https://127.0.0.1:2379",
+		certs: "member=ca,{name}.headless", client: "https://{name}.headless:2379",
 		taken: "https://{name}.headless:2380"},
 	{name: "RKE2", minor: "3.6", promotes: true, flags: "--config-file={root}/config",
 		env: "ETCD_DATA_DIR=/ignored/beside/a/file", file: `
@@ -157,10 +157,7 @@ func (c configuration) install(a *machine) {
 				Write(filepath.Join(m.root, "pki", name)))
 		}
 		if c.client != "" {
-			m.client, m.tls = c.client, cas["ca"].Client(cas["ca"].Issue("test"))
-		}
-		if c.hosts != "" {
-			m.tls.ServerName = m.name + ".headless"
+			m.client, m.tls = m.expand(c.client), cas["ca"].Client(cas["ca"].Issue("test"))
 		}
 	}
 }

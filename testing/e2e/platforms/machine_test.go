@@ -182,6 +182,7 @@ func (m *machine) twok(env []string, args ...string) (output string, code int) {
 
 // dial connects from inside the machine.
 func (m *machine) dial(ctx context.Context, addr string) (conn net.Conn, err error) {
+	addr = strings.Replace(addr, m.name+".headless", "127.0.0.1", 1) // this process has other hosts
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
