@@ -33,7 +33,7 @@ func (r rule) whyNotShown(s schedule) string {
 var rules = []rule{
 	{"promotion", "P4 a, P14: the promotion through the survivor counts as completeness", Off{TokenApplied: true}, []string{
 		"37 learning 200 26:isle,1 41:term,0",
-		"13 learning 200 26:isle,0 41:term,1",
+		"37 learning 200 26:isle,0 41:term,1",
 	}},
 	{"anyone", "P14: the token through the returned member, whose apply is ahead of the survivor's", Off{TokenAnyone: true}, []string{
 		"27 learning 200 4:trap,1,30 22:cut",
@@ -44,7 +44,7 @@ var rules = []rule{
 		"8 whole 200 16:apply,1,24 16:third 20:isle,1",
 	}},
 	{"past", "P5: a third voter that came and went", Off{Past: true}, []string{
-		"127 pending 200 21:apply,0,28 21:third 28:isle,0 69:third- 73:kill,1",
+		"485 pending 200 21:apply,0,28 21:third 28:isle,0 69:third- 73:kill,1",
 		"85 whole 200 19:apply,0,11 19:third 20:isle,0 55:third- 101:off,1",
 	}},
 	{"votes", "P5: a learner's peer URLs were changed before its promotion", Off{Votes: true}, []string{
@@ -73,7 +73,7 @@ var rules = []rule{
 		"4 learning 200 22:off,0 98:force,0",
 	}},
 	{"sync", "A2: what is synced is not durable", Off{Sync: true}, []string{
-		"2 alone 200 33:kill,0",
+		"1 alone 200 33:kill,0",
 		"3 learning 200 156:crash,1",
 	}},
 	{"force-term", "P18: a forced append in the next term, as any other", Off{ForceTerm: true}, []string{
@@ -86,7 +86,7 @@ var rules = []rule{
 	}},
 	{"order", "P7, P18: one appends on the order, and swaps afterwards", Off{OrderSwap: true}, []string{
 		"12 joining 200 99:fuse,0,37 103:force,0 111:force,0 117:arb,0,2",
-		"96 alone 200 43:off,0 52:force,1 58:arb,1,2 58:force,0",
+		"182 alone 200 43:off,0 52:force,1 58:arb,1,2 58:force,0",
 	}},
 	{"place", "P18: a forced append is made in the log itself, where a kill can cut it short", Off{InPlace: true}, []string{
 		"122 whole 200 18:trap,1,18 29:burst,6 29:burst,3 30:cut 107:heal,0 127:cut 138:arb,0,1 140:force,0 153:arbup 158:afuse,0,9 180:heal,0",
@@ -113,11 +113,11 @@ var rules = []rule{
 	}},
 	{"live-vote-saved", "P31: the removal is sent before the vote is on disk", Off{Live: LiveOff{VoteSaved: true}}, []string{
 		"587 whole 140 0:live,1 30:between,1,1,7,39 40:pause,0,24 64:burst,1 65:cut",
-		"43 whole 140 0:live,0 30:between,0,1,7,39 40:pause,1,27 69:burst,1 70:cut 70:kill,0",
+		"74 whole 140 0:live,0 30:between,0,1,7,39 40:pause,1,27 69:burst,1 70:cut 70:kill,0",
 	}},
 	{"live-end", "P31: the log's end is not compared after the vote", Off{Live: LiveOff{End: true}}, []string{
 		"14 whole 140 0:live,1 30:between,1,1,7,39 40:pause,0,24 64:burst,1 65:cut 65:kill,1",
-		"43 whole 140 0:live,0 30:between,0,1,7,39 40:pause,1,27 69:burst,1 70:cut 70:kill,0",
+		"74 whole 140 0:live,0 30:between,0,1,7,39 40:pause,1,27 69:burst,1 70:cut 70:kill,0",
 	}},
 	{"live-removal-saved", "P31: the commit is sent before the removal is on disk", Off{Live: LiveOff{RemovalSaved: true}}, []string{
 		"2 whole 120 0:live,1 30:between,1,2,4,5 30:between,1,3,6,14 40:cut",
@@ -131,7 +131,7 @@ var rules = []rule{
 		"1 whole 200 40:swallow,0,200 40:cut 60:afuse,0,30",
 	}},
 	{"rehearsal", "P35: a member is armed without a look at its data", Off{Rehearsal: true}, []string{
-		"1 whole 80 0:armed-trial 10:hang,0,50 10:hang,1,50 11:third 40:third-",
+		"6 whole 80 0:armed-trial 10:hang,0,50 10:hang,1,50 11:third 40:third-",
 	}},
 	{"anew", "P13: a learner keeps data on which its etcd does not start", Off{BeginAnew: true}, []string{
 		"1 whole 100 5:rot,0 5:rot,1 6:cut",
