@@ -81,10 +81,10 @@ func (p *Pair) Evaluate(now time.Time) {
 		ev.Protection = Unknown
 	case len(alone) > 0:
 		ev.evaluateAlone(alone)
-	case len(ev.restored()) > 0:
-		ev.explainRestore(leader)
-	case leader != "":
+	case leader != "": // a restored pair that keeps its leader gets a new token, and is armed
 		ev.evaluateTogether(leader)
+	case len(ev.restored()) > 0:
+		ev.explainRestore()
 	case ev.rec != nil && namesLoneSurvivor(ev.rec):
 		ev.evaluateClaimed()
 	default:

@@ -18,13 +18,10 @@ func (ev *evaluation) restored() []Member {
 }
 
 // explainRestore replaces the agents' remedies, which are about a single member's disk.
-func (ev *evaluation) explainRestore(leader string) {
+func (ev *evaluation) explainRestore() {
 	const cause = "was restored from a snapshot with its old cluster token"
 	const steps = "with a new cluster token and a new record: " + RestoreSteps + "."
 	switch restored := ev.restored(); {
-	case leader != "": // it takes both members to elect one
-		ev.setState(Restored, "The pair takes writes, but it %s, and no member can take over.", cause)
-		ev.setOutlook("Stop the clients and save a new snapshot. Restore both members again, " + steps)
 	case len(restored) > 1:
 		ev.setState(Restored, "Nothing takes writes now: the pair %s, and the record is newer.", cause)
 		ev.setOutlook("Restore both members again, " + steps)

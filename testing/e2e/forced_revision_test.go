@@ -103,7 +103,7 @@ func TestDryRunBesideWaitingBump(t *testing.T) {
 		return all
 	}
 	before := files()
-	_, out, errs := p.run("wal", "survive", "--dry-run", "--arbiter", p.Arbiter, "--data-dir", p.Site(loser).DataDir)
+	_, out, errs := p.run("wal", "survive", "--dry-run", "--arbiter", p.Arbiter, p.Site(loser).DataDir)
 	if after := files(); !slices.Equal(before, after) || !strings.Contains(out+errs, "newer database") {
 		t.Errorf("%q became %q\n%s%s", before, after, out, errs)
 	}

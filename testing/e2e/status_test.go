@@ -191,12 +191,12 @@ func TestStatusAtEitherMember(t *testing.T) {
 func TestStatusAfterRestoreWithOldToken(t *testing.T) {
 	long(t)
 	for name, c := range map[string]struct {
-		failover bool // before the snapshot, so that its token has a term that a new log lacks
-		bFirst   bool // with --on-loss stop, so that b is fenced before any election
-		says     string
+		failover bool   // before the snapshot, so that its token has a term that a new log lacks
+		bFirst   bool   // with --on-loss stop, so that b is fenced before any election
+		says     string // empty: the pair gets over it by itself
 	}{
 		"fenced":      {says: "takes no writes: it was restored from a snapshot"},
-		"serving":     {failover: true, says: "The pair takes writes, but it was restored"},
+		"serving":     {failover: true},
 		"no election": {bFirst: true, says: "takes no writes: it was restored from a snapshot"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -249,6 +249,15 @@ func TestStatusAfterRestoreWithOldToken(t *testing.T) {
 				p.role("b", "fenced")
 			}
 			startBoth()
+			if c.says == "" {
+				p.statusSays("a", 0, "The pair takes writes, and")
+				p.Must(p.Site("b").Kill())
+				p.statusSays("a", 1, "a takes writes alone.")
+				startBoth()
+				r.armed()
+				r.has("saved", true)
+				return
+			}
 			for _, site := range lab.Sites {
 				out := p.statusSays(site, 1, c.says, "docs/backup.md#restore")
 				if strings.Contains(out, "force a claim") || strings.Contains(out, "arbiter claim") {
@@ -273,7 +282,7 @@ func TestStatusAfterRestoreWithOldToken(t *testing.T) {
 			if c.bFirst {
 				notCalledRestored() // beside the old record
 			}
-			if c.failover { // the page offers two ways
+			if !c.bFirst { // the page offers two ways
 				p.Arbiter += "-restored"
 				for _, site := range lab.Sites {
 					p.Site(site).AgentFlags("--arbiter", p.Arbiter)

@@ -170,6 +170,12 @@ func TestUpgradeThatWouldPanic(t *testing.T) {
 
 	binaries["b"].point(lab.Binary(t, "3.7"))
 	p.Must(p.Site("b").StopEtcd())
+	p.health("b", "begins anew", func(h lab.Health) bool { return p.logContains("b", "start-failed") })
+	if snapshots, err := filepath.Glob(p.memberDir("a", "snap", "*.snap")); err != nil || len(snapshots) > 0 {
+		t.Log("3.6 has taken a snapshot at its upgrade, as it sometimes does, so a fresh copy cures b", err)
+		p.wholeAndAudited()
+		return
+	}
 	h := p.stuck("b")
 	if !strings.HasPrefix(h.Stuck.EtcdFatal, "panic: ") || !strings.Contains(h.Remedy, h.Stuck.EtcdFatal) {
 		t.Errorf("%+v, %+v", h, h.Stuck)

@@ -45,7 +45,7 @@ func blockedBy(f *Facts, name string, refused func(name string) bool) string {
 	case "other-member":
 		missing = len(f.Other) == 0
 	case "rejoin":
-		missing = !f.Rejoin.Tried
+		missing = !f.Rejoin.Tried || refused("etcd-answers")
 	case "mixed-versions":
 		missing = len(f.Other) == 0 || noDir
 	case "arbiter-circular":
