@@ -85,7 +85,11 @@ func members(r memberList, etcds []etcdapi.Answer, agents []agentAnswer, rec *ar
 	for _, n := range etcds {
 		maxApplied = max(maxApplied, n.Applied)
 	}
-	for i := range r {
+	for i, m := range r {
+		// Such a report is from before the last claim, as in a snapshot that was just restored.
+		if rec != nil && m.report != nil && m.report.Armed && m.report.Generation < rec.Generation {
+			r[i].report = nil
+		}
 		r[i].describe(maxApplied)
 	}
 	silentEtcds, silentAgents = r.unanswered(etcds, agents)

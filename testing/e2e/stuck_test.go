@@ -147,9 +147,8 @@ func TestLearnerThatPanics(t *testing.T) {
 	}
 }
 
-// After an upgrade from 3.5 the agent warns of 3.7 until a snapshot, and is not armed once 3.7 is
-// installed. If it is started all the same, it panics on any copy of the log, and the status says
-// so. The data are set aside only once.
+// After an upgrade from 3.5 the agent warns of 3.7 until a snapshot. If 3.7 is started all the
+// same, it panics on any copy of the log, and the status says so. The data are set aside only once.
 //
 // Rules: P13, P22.
 func TestUpgradeThatWouldPanic(t *testing.T) {
@@ -160,22 +159,28 @@ func TestUpgradeThatWouldPanic(t *testing.T) {
 	p.Must(p.Start(p.WaitContext()))
 	p.WaitForWhole()
 	p.checkIs("b", "etcd-upgrade", check.OK, "nothing")
+	// At its second start 3.6 takes a snapshot, which would cure b. So a must never take over.
+	p.swap(func(rec *arbiter.Record) { rec.Pause = true })
+	for _, site := range lab.Sites {
+		p.health(site, "knows of the pause", func(h lab.Health) bool { return h.Reason == "paused" })
+	}
 	for _, site := range lab.Sites {
 		p.Must(p.Site(site).Stop())
 		binaries[site].point(lab.Binary(t, "3.6"))
 		p.Must(p.Site(site).Start())
-		p.WaitForWhole()
+		p.Must(p.WaitServing(p.WaitContext()))
 	}
+	p.swap(func(rec *arbiter.Record) { rec.Pause = false })
+	p.WaitForWhole()
 	p.checkIs("b", "etcd-upgrade", check.Warning, "3.7 would panic")
 
-	binaries["b"].point(lab.Binary(t, "3.7"))
-	p.Must(p.Site("b").StopEtcd())
-	p.health("b", "begins anew", func(h lab.Health) bool { return p.logContains("b", "start-failed") })
-	if snapshots, err := filepath.Glob(p.memberDir("a", "snap", "*.snap")); err != nil || len(snapshots) > 0 {
-		t.Log("3.6 has taken a snapshot at its upgrade, as it sometimes does, so a fresh copy cures b", err)
-		p.wholeAndAudited()
-		return
+	p.health("b", "is armed", func(h lab.Health) bool { return h.Armed })
+	if code, out, errs := p.run("hand-over", "--data-dir", p.Site("b").DataDir, "--arbiter", p.Arbiter); code != 0 {
+		t.Fatalf("twok hand-over: exit %d\n%s%s", code, out, errs)
 	}
+	p.Must(p.Site("b").Stop())
+	binaries["b"].point(lab.Binary(t, "3.7"))
+	p.Must(p.Site("b").Start())
 	h := p.stuck("b")
 	if !strings.HasPrefix(h.Stuck.EtcdFatal, "panic: ") || !strings.Contains(h.Remedy, h.Stuck.EtcdFatal) {
 		t.Errorf("%+v, %+v", h, h.Stuck)

@@ -116,6 +116,11 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 		if actErr != nil && (act.Kind == failover.Stop || unread) {
 			return res, actErr
 		}
+		if dryRun && act.Kind == failover.ReadData {
+			if err := x.refuseWaitingBump(); err != nil {
+				return res, err
+			}
+		}
 		if actErr != nil {
 			cause = actErr
 			cfg.Logger.Warn("action", zap.Stringer("action", act.Kind), zap.Error(actErr))

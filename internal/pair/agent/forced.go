@@ -87,15 +87,23 @@ func (x *executor) reopenLog() error {
 	return errors.Join(err, x.section.walErr)
 }
 
+// refuseWaitingBump is for a dry run, to which the old database would not seem to fit the log.
+func (x *executor) refuseWaitingBump() error {
+	if x.section.log == nil {
+		return nil // the read of the data says why
+	}
+	waiting, err := bump.AwaitsInstall(x.cfg().DataDir, x.section.log.Summary())
+	if waiting {
+		return errors.New("a forced claim has left a newer database, which a dry run does not put in " +
+			"place: start the agent or etcd")
+	}
+	return err
+}
+
 // settleBump finishes the bump of a forced claim, or removes what was prepared for one. An error
 // stops nothing, because etcd finishes the bump too.
 func (x *executor) settleBump() {
 	if x.dryRun {
-		waiting, err := bump.AwaitsInstall(x.cfg().DataDir, x.section.log.Summary())
-		if waiting || err != nil {
-			x.log.Warn("a forced claim has left a newer database, which a dry run does not put in "+
-				"place: start the agent or etcd", zap.Error(err))
-		}
 		return
 	}
 	// The action's own deadline may have passed while a large database was copied.

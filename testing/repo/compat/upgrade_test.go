@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"twok/arbiter"
 	"twok/testing/lab"
 )
 
@@ -107,6 +108,7 @@ func TestUpgrade(t *testing.T) {
 		// The old agent rejoins a bumped database, and takes over with it.
 		p.Site(first).AgentFlags()
 		p.Writer.Stop()
+		id := arbiter.FormatID(p.ID(first))
 		p.Must(p.Site(first).Kill())
 		lab.Until(t, "the old agent has taken over", func() bool {
 			r, err := p.Record(t.Context())
@@ -115,7 +117,7 @@ func TestUpgrade(t *testing.T) {
 		p.Must(p.Site(second).Kill())
 		start(first, now)
 		force := exec.Command(now, "arbiter", "claim", "--accept-data-loss", "--yes",
-			"--override-live-survivor", "--arbiter", p.Arbiter, "--member", first)
+			"--override-live-survivor", "--arbiter", p.Arbiter, "--member", id)
 		if out, err := force.CombinedOutput(); err != nil {
 			t.Fatalf("the forced claim: %v\n%s", err, out)
 		}
