@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"twok/internal/daemon/check"
 	etcdsettings "twok/internal/etcd/settings"
@@ -70,11 +71,17 @@ func agentReady(ctx context.Context, in *installation) (string, bool) {
 	if err != nil {
 		return "an answer at " + listen, false
 	}
-	return evaluateAgent(st, healthy)
+	if st.Why() != failover.VoteUnsure || in.unsureSince.IsZero() {
+		in.unsureSince = time.Now()
+	}
+	return evaluateAgent(st, healthy, time.Since(in.unsureSince))
 }
 
+// otherAgentsNote is how long an agent of this release at the other member needs for its Raft note.
+const otherAgentsNote = 10 * time.Second
+
 // evaluateAgent says whether an agent has come as far as it can by itself.
-func evaluateAgent(st agent.Status, healthy bool) (string, bool) {
+func evaluateAgent(st agent.Status, healthy bool, unsureFor time.Duration) (string, bool) {
 	why := st.Why()
 	unpaired := why == failover.RecordMissing || why == failover.TokenMissing
 	switch {
@@ -86,6 +93,9 @@ func evaluateAgent(st agent.Status, healthy bool) (string, bool) {
 		return "not armed, because its mode is " + st.Mode, true
 	case unpaired && st.Phase() == failover.Following:
 		return "not armed yet. Install the agent at the other member, which leads, " +
+			"and both are armed.", true
+	case why == failover.VoteUnsure && unsureFor >= otherAgentsNote && len(st.Warnings) == 0:
+		return "not armed yet. Install or upgrade the agent at the other member, " +
 			"and both are armed.", true
 	case len(st.Warnings) > 0:
 		return "these checks to pass: " + strings.Join(st.Warnings, ", "), false

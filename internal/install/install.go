@@ -56,10 +56,12 @@ type installation struct {
 	given   []string // the variables that this run has set; only their files may be copied
 	next    []string // as Result.Next
 
-	checkEnv []string      // what the unit adds to the settings, which the check needs too
-	checkDir string        // the unit's working directory, likewise
-	command  []string      // what the agent supervises, with the program's absolute path
-	election time.Duration // etcd's election timeout, which scales the default of claim-after
+	checkEnv []string // what the unit adds to the settings, which the check needs too
+	checkDir string   // the unit's working directory, likewise
+	command  []string // what the agent supervises, with the program's absolute path
+	// unsureSince is when the agent that is waited for last had another reason than vote-unsure.
+	unsureSince time.Time
+	election    time.Duration // etcd's election timeout, which scales the default of claim-after
 }
 
 // PrintInstall shows what Install would write and run, and changes nothing.

@@ -54,9 +54,10 @@ func TestEvaluateAgent(t *testing.T) {
 		{agent.Status{Armed: true, Warnings: []string{"locks"}}, false, false, "locks"},
 		{agent.Status{Reason: "record-missing", Role: "following"}, false, true, "the other member"},
 		{agent.Status{Reason: "record-missing", Role: "leading", WaitingFor: "the record"}, false, false, "the record"},
+		{agent.Status{Reason: "vote-unsure", Role: "leading"}, false, true, "the other member"},
 		{agent.Status{Reason: "mode-observe", Mode: "observe"}, false, true, "mode is observe"},
 	} {
-		if text, done := evaluateAgent(c.st, c.healthy); done != c.done || !strings.Contains(text, c.text) {
+		if text, done := evaluateAgent(c.st, c.healthy, otherAgentsNote); done != c.done || !strings.Contains(text, c.text) {
 			t.Errorf("%+v: %q, %v", c, text, done)
 		}
 	}
