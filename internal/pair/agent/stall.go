@@ -38,6 +38,9 @@ func (f *statusFacts) patienceFor(v verdict, cfg *Config) time.Duration {
 	if f.mode != daemon.Enforce || v.armed {
 		return 0
 	}
+	if f.phase == failover.Leaderless && f.etcd.Exits >= crashLoopExits {
+		return patience // whichever reason the core has while etcd is up for a moment
+	}
 	switch v.why {
 	case failover.NoLeader:
 		return patience + stopWindow + cfg.ClaimAfter + 2*cfg.HeadStart

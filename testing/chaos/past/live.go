@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"twok/testing/lab/cluster"
@@ -46,7 +47,7 @@ func Live(ctx context.Context, c *cluster.Cluster, plan Plan) (*Life, error) {
 	for _, step := range plan.Steps {
 		err := l.take(ctx, step)
 		if err != nil {
-			return l, l.recover(ctx, err)
+			return l, l.recover(ctx, step, err)
 		}
 	}
 	return l, nil
@@ -96,14 +97,16 @@ func (l *Life) take(ctx context.Context, s Step) error {
 
 // recover judges a step that failed, by the table in the package comment. It returns nil if the
 // agents have made a whole pair of what etcd left.
-func (l *Life) recover(ctx context.Context, failure error) error {
+func (l *Life) recover(ctx context.Context, step Step, failure error) error {
 	wrong, err := l.wrongVoters(ctx)
 	if err != nil || wrong == "" {
 		return errors.Join(failure, err)
 	}
 	l.note("that failed: %s", wrong)
+	// A member that panics at the removal of the third voter still lists that one.
+	listsThird := step.Kind == Remove && strings.Contains(wrong, lastVoterRemoved)
 	switch {
-	case !l.isPair():
+	case !l.isPair() || listsThird:
 		return fmt.Errorf("%w: %s", ErrEtcd, wrong)
 	case l.agents:
 		return fmt.Errorf("%w; the agents have not repaired this: %s", failure, wrong)
