@@ -10,22 +10,11 @@ import (
 	"unicode/utf8"
 
 	"twok/arbiter"
+	"twok/internal/kube"
 )
 
-// object is the part of a ConfigMap that this package reads.
-type object struct {
-	APIVersion string `json:"apiVersion"`
-	Kind       string `json:"kind"`
-	Metadata   struct {
-		Namespace         string `json:"namespace"`
-		Name              string `json:"name"`
-		UID               string `json:"uid"`
-		ResourceVersion   string `json:"resourceVersion"`
-		DeletionTimestamp string `json:"deletionTimestamp"`
-	} `json:"metadata"`
-	Data       map[string]string `json:"data"`
-	BinaryData map[string][]byte `json:"binaryData"`
-}
+// object is the ConfigMap of a register.
+type object kube.ConfigMap
 
 // decode checks that a whole answer is this ConfigMap in a usable version.
 func (r *Register) decode(a answer) (object, error) {
@@ -37,7 +26,7 @@ func (r *Register) decode(a answer) (object, error) {
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
 		return o, errors.New("the answer has something after the ConfigMap; " + checkServer)
 	}
-	m := o.Metadata
+	m := o.Meta
 	switch {
 	case o.Kind != "ConfigMap", o.APIVersion != "v1", m.Namespace != r.namespace, m.Name != r.name:
 		return o, fmt.Errorf("the answer is %.40q %.40q %.80q in %.80q; "+checkServer,
@@ -65,7 +54,7 @@ func (o object) value(key string) (value []byte, ok bool) {
 
 // version names the object by its UID too.
 func (o object) version() arbiter.Version {
-	return arbiter.At(o.Metadata.ResourceVersion + "@" + o.Metadata.UID)
+	return arbiter.At(o.Meta.ResourceVersion + "@" + o.Meta.UID)
 }
 
 // split is the reverse of version. ok is false for a tag that no read can have given (R2).

@@ -144,10 +144,10 @@ func (r *Register) get(ctx context.Context) (o object, exists bool, err error) {
 	if err != nil {
 		return o, false, fmt.Errorf("%w: %w", arbiter.ErrMisconfigured, err)
 	}
-	if o.Metadata.DeletionTimestamp != "" {
+	if o.Meta.Deleted != "" {
 		return o, false, fmt.Errorf("%w: the ConfigMap is being deleted since %.40s "+
 			"and waits for its finalizers; let it go, or use another name",
-			arbiter.ErrMisconfigured, o.Metadata.DeletionTimestamp)
+			arbiter.ErrMisconfigured, o.Meta.Deleted)
 	}
 	return o, true, nil
 }
@@ -185,7 +185,7 @@ func (r *Register) swap(ctx context.Context, prev arbiter.Version, next []byte) 
 	if _, ok := o.value(r.key); ok {
 		return fmt.Errorf("%w: there is a value at version %s", arbiter.ErrConflict, o.version().Tag())
 	}
-	return r.write(ctx, patch, o.Metadata.ResourceVersion, o.Metadata.UID, next)
+	return r.write(ctx, patch, o.Meta.ResourceVersion, o.Meta.UID, next)
 }
 
 // write makes the one write of a call.

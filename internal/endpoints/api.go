@@ -18,7 +18,7 @@ import (
 const (
 	slicesPath  = "/apis/discovery.k8s.io/v1/namespaces/" + namespace + "/endpointslices"
 	legacyPath  = "/api/v1/namespaces/" + namespace + "/endpoints"
-	leasesPath  = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
+	leasesPath  = kube.SystemLeasesPath
 	reviewsPath = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
 
 	requestTimeout = 5 * time.Second
@@ -107,7 +107,7 @@ func (c *client) slicesInService(ctx context.Context) ([]slice, error) {
 }
 
 // encode returns the object's kind, its metadata, the path of its collection, and its JSON.
-func (w write) encode() (kind string, m meta, path string, body []byte, err error) {
+func (w write) encode() (kind string, m kube.Meta, path string, body []byte, err error) {
 	if w.slice != nil {
 		body, err = json.Marshal(w.slice)
 		return w.slice.Kind, w.slice.Meta, slicesPath, body, err

@@ -1,6 +1,10 @@
 package endpoints
 
-import "slices"
+import (
+	"slices"
+
+	"twok/internal/kube"
+)
 
 // Cilium keeps one backend for each address, and drops it when the address leaves any slice, even
 // if another slice still has it. It takes the address again at the next change of that other slice.
@@ -27,7 +31,7 @@ func (r *round) annotateDefaultVersion(version string) {
 	for _, s := range where(r.published, slice.ready) {
 		if s.Meta.Annotations[defaultVersionAnnotation] != version {
 			s = s.copy()
-			s.Meta.annotate(defaultVersionAnnotation, version)
+			s.Meta.Annotate(defaultVersionAnnotation, version)
 			r.addWrite(s, "the slice kubernetes has changed")
 		}
 	}
@@ -39,7 +43,7 @@ func (r *round) drainDefaultSlice(defaultSlice slice) {
 	ready := where(r.published, slice.ready)
 	next := defaultSlice.copy()
 	if len(ready) > 1 && len(where(ready, defaultSlice.has)) == len(ready) {
-		next.Endpoints = slices.DeleteFunc(next.Endpoints, func(e endpoint) bool {
+		next.Endpoints = slices.DeleteFunc(next.Endpoints, func(e kube.Endpoint) bool {
 			return slices.Contains(e.Addresses, r.ownSlice.address())
 		})
 	} else {

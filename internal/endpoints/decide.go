@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"twok/internal/daemon"
+	"twok/internal/kube"
+	"twok/internal/suspicion"
 )
 
 // view is what one round has read. It is the input of decide.
@@ -21,18 +23,18 @@ type view struct {
 	localHealth health       // of the server at this node's published address
 	local       []netip.Addr // this machine's addresses
 	// reachability is that of the other nodes' addresses.
-	reachability map[netip.AddrPort]reachability
+	reachability map[netip.AddrPort]suspicion.Reachability
 	dryRun       bool // in observe mode and in Check: no other node would confirm a port
 
-	leases     []lease // the apiservers' identity leases
+	leases     []kube.Lease // the apiservers' identity leases
 	leasesRead bool
 
 	// These three are read only in a full read, and before the slices. Nil means that there is no such
 	// object. The last two may be written only in a round that has read them.
 	// legacy is the v1 Endpoints object, which is older than EndpointSlices.
-	node                         *node
+	node                         *kube.Node
 	defaultSlice                 *slice
-	legacy                       *legacy
+	legacy                       *kube.Endpoints
 	defaultSliceRead, legacyRead bool
 }
 
@@ -40,7 +42,7 @@ type view struct {
 type write struct {
 	why    string
 	slice  *slice
-	legacy *legacy
+	legacy *kube.Endpoints
 	// deletes says that the slice is deleted, if it still has this version.
 	deletes bool
 }
@@ -132,9 +134,9 @@ func (r *round) announce() {
 		return
 	}
 	want := r.ownSlice.copy()
-	want.Meta.annotate(suspicionsAnnotation, strings.Join(r.unreached(), ","))
-	want.Meta.annotate(nextPortAnnotation, r.nextPort())
-	want.Meta.annotate(confirmedPortsAnnotation, strings.Join(r.confirmed(), ","))
+	want.Meta.Annotate(suspicionsAnnotation, strings.Join(r.unreached(), ","))
+	want.Meta.Annotate(nextPortAnnotation, r.nextPort())
+	want.Meta.Annotate(confirmedPortsAnnotation, strings.Join(r.confirmed(), ","))
 	if !maps.Equal(want.Meta.Annotations, r.ownSlice.Meta.Annotations) {
 		r.addWrite(want, "it announces which addresses it reaches, or which port it wants")
 	}
@@ -209,7 +211,7 @@ func (r *round) publishReady(want slice, alreadyReady bool) {
 	if heartbeat {
 		// A counter that is no number counts as 0.
 		n, _ := strconv.ParseUint(want.Meta.Annotations[heartbeatAnnotation], 10, 64)
-		want.Meta.annotate(heartbeatAnnotation, strconv.FormatUint(n+1, 10))
+		want.Meta.Annotate(heartbeatAnnotation, strconv.FormatUint(n+1, 10))
 	}
 	r.addWrite(want, "%s", why)
 }
@@ -260,7 +262,7 @@ func (r *round) withdraw(old slice, why string) {
 	for _, s := range adopters {
 		s = s.withHints(assignment.hintsOf(s))
 		// The version makes the text new. A write that changes nothing would not count.
-		s.Meta.annotate(adoptionAnnotation, name+" at version "+s.Meta.ResourceVersion)
+		s.Meta.Annotate(adoptionAnnotation, name+" at version "+s.Meta.ResourceVersion)
 		r.addWrite(s, "it adopts the zones of %s", name)
 	}
 	r.addWrite(old.withReady(false), "%s", why)

@@ -8,7 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"twok/internal/kube"
 	"twok/internal/roundtrip"
+	"twok/internal/suspicion"
 )
 
 const second = time.Second
@@ -112,7 +114,7 @@ func TestScenarios(t *testing.T) {
 			w.at("b").down = true
 			w.run(60 * second)
 			w.at("a").noAPI = false
-			for range baseAnswerTimeout/tick - 1 {
+			for range suspicion.AnswerTimeout(0)/tick - 1 {
 				w.run(tick)
 				w.shows("a=a b=b")
 			}
@@ -272,7 +274,7 @@ func (w *world) defaultObjectsName(machines ...string) {
 		defaultSlice.AddressType != w.family || !slices.Equal(defaultSlice.readyAddresses(), want) {
 		w.Errorf("the default slice is %+v, want %v", defaultSlice, want)
 	}
-	if l := w.legacy; l == nil || l.Meta.Labels[skipMirrorLabel] != "true" || !slices.Equal(l.Subsets[0].ips(), want) {
+	if l := w.legacy; l == nil || l.Meta.Labels[skipMirrorLabel] != "true" || !slices.Equal(ipsOf(l.Subsets[0]), want) {
 		w.Errorf("the Endpoints are %+v, want %v", l, want)
 	}
 }
@@ -358,7 +360,7 @@ func TestWithoutEvidenceNothingIsWritten(t *testing.T) {
 		{"no InternalIP", func(_ *Config, v *view) { v.node.Status.Addresses = nil }, "address"},
 		{"the wrong family", func(c *Config, v *view) { c.Address, v.local = other, []netip.Addr{other} }, "address"},
 		{"both families", func(_ *Config, v *view) {
-			v.node.Status.Addresses = slices.Insert(v.node.Status.Addresses, 0, nodeAddress{"InternalIP", other.String()})
+			v.node.Status.Addresses = slices.Insert(v.node.Status.Addresses, 0, kube.NodeAddress{Type: "InternalIP", Address: other.String()})
 		}, ""},
 		{"the Node cannot be read", func(_ *Config, v *view) { v.node = nil }, ""},
 		{"the leases cannot be read", func(_ *Config, v *view) { v.leases, v.leasesRead = nil, false }, ""},
@@ -424,7 +426,7 @@ func TestDistantServerHasLongerAfterAnElection(t *testing.T) {
 func TestSlowRoundBetweenDistantSitesCountsAsWatched(t *testing.T) {
 	last := time.Unix(100, 0)
 	for rtt, leasesReadAt := range map[time.Duration]bool{time.Millisecond: false, roundtrip.Far: true} {
-		m := history{leasesReadAt: last, ownLeaseLiveSince: last, ownLease: trackedValue{"renewed", last}}
+		m := history{leasesReadAt: last, ownLeaseLiveSince: last, ownLease: suspicion.Tracked{Text: "renewed", Since: last}}
 		v := view{at: last.Add(7 * second), leasesRead: true, localHealth: health{roundTrip: rtt}}
 		if got := !m.observeLeases(v, "own").ownLeaseLiveSince.IsZero(); got != leasesReadAt {
 			t.Errorf("at a round trip of %v: watched is %t", rtt, got)

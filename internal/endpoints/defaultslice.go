@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"twok/internal/kube"
 )
 
 // The default objects are the EndpointSlice and the Endpoints that apiservers write. Both are named
@@ -29,7 +31,7 @@ func (r *round) keepDefaultObjects() {
 	switch {
 	case !mayWrite || !r.defaultSliceRead:
 	case r.defaultSlice == nil:
-		missing := slice{Meta: meta{Name: serviceName}, AddressType: r.ownSlice.AddressType}
+		missing := slice{Meta: kube.Meta{Name: serviceName}, AddressType: r.ownSlice.AddressType}
 		r.detach(missing, "it is missing")
 		r.keepLegacy()
 	case r.defaultSlice.inService(): // it was detached between the two reads
@@ -70,7 +72,7 @@ func (r *round) mayDetachAndReport(defaultSlice slice) bool {
 
 // apiservers returns the addresses of the ready servers, and their port. An object has room for
 // only one port, so a server with another port than the first one's is left out.
-func (r *round) apiservers() (addresses []string, ports []port) {
+func (r *round) apiservers() (addresses []string, ports []kube.Port) {
 	for _, s := range adoptionOrder(where(r.published, slice.ready)) {
 		n, err := strconv.Atoi(s.Meta.Annotations[portAnnotation])
 		if err == nil && (ports == nil || ports[0].Port == n) {
@@ -96,7 +98,7 @@ func (r *round) detach(defaultSlice slice, why string) {
 		want.Endpoints = nil
 		for _, a := range addresses {
 			want.Endpoints = append(want.Endpoints,
-				endpoint{Addresses: []string{a}, Conditions: conditions{Ready: &ready}})
+				kube.Endpoint{Addresses: []string{a}, Conditions: kube.EndpointConditions{Ready: &ready}})
 		}
 	}
 	if len(addresses) > 0 && !reflect.DeepEqual(want, defaultSlice.copy()) {
@@ -110,24 +112,25 @@ func (r *round) keepLegacy() {
 	if !r.legacyRead || len(addresses) == 0 {
 		return
 	}
-	have := legacy{Meta: meta{Name: serviceName}}
+	have := kube.Endpoints{Meta: kube.Meta{Name: serviceName}}
 	if r.legacy != nil {
 		have = *r.legacy
 	}
-	want := legacy{"v1", "Endpoints", have.Meta.copy(), []subset{{Ports: ports}}}
+	want := kube.Endpoints{APIVersion: "v1", Kind: "Endpoints", Meta: writable(have.Meta),
+		Subsets: []kube.Subset{{Ports: ports}}}
 	want.Meta.Labels[skipMirrorLabel] = "true" // or a controller makes a slice without hints of it
 	for _, a := range addresses {
-		want.Subsets[0].Addresses = append(want.Subsets[0].Addresses, subsetAddress{a})
+		want.Subsets[0].Addresses = append(want.Subsets[0].Addresses, kube.SubsetAddress{IP: a})
 	}
 	current := have.Meta.Labels[skipMirrorLabel] == "true" && len(have.Subsets) == 1 &&
-		slices.Equal(have.Subsets[0].Ports, ports) && slices.Equal(have.Subsets[0].ips(), addresses)
+		slices.Equal(have.Subsets[0].Ports, ports) && slices.Equal(ipsOf(have.Subsets[0]), addresses)
 	if !current {
 		r.writes = append(r.writes, write{why: "the ready apiservers have changed", legacy: &want})
 	}
 }
 
 // ips is sorted, because the API may change the order.
-func (s subset) ips() (all []string) {
+func ipsOf(s kube.Subset) (all []string) {
 	for _, a := range s.Addresses {
 		all = append(all, a.IP)
 	}

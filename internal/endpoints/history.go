@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"twok/internal/roundtrip"
+	"twok/internal/suspicion"
 )
 
 const (
@@ -35,16 +36,14 @@ type history struct {
 	// leasesReadAt is when the leases were last read. After a gap heartbeats, ownLease and
 	// ownLeaseLiveSince begin anew, because heartbeats may have been missed.
 	leasesReadAt time.Time
-	heartbeats   map[string]trackedValue // by slice
-	ownLease     trackedValue            // its renewTime
+	heartbeats   map[string]suspicion.Tracked // by slice
+	ownLease     suspicion.Tracked            // its renewTime
 	// ownLeaseLiveSince is since when this node's lease is being renewed, and zero while it is not.
 	// Without that, another node's silence may mean that nobody can write.
 	ownLeaseLiveSince time.Time
 
-	// slicesReadAt is when the slices were last read. After a gap the suspicions begin anew.
-	slicesReadAt time.Time
 	// suspicions are those that are not answered, by the suspected slice. See suspicion.go.
-	suspicions map[string]trackedValue
+	suspicions suspicion.Open
 
 	// lastResortPort needs no confirmation by another node, because the last ready slice has failed.
 	lastResortPort int
@@ -58,19 +57,6 @@ type history struct {
 	detached       bool
 	emptiedVersion string
 	nextDetachAt   time.Time
-}
-
-// trackedValue is a text, and since when it has not changed.
-type trackedValue struct {
-	text  string
-	since time.Time
-}
-
-func (t trackedValue) observe(text string, now time.Time) trackedValue {
-	if t.text != text || t.since.IsZero() {
-		return trackedValue{text, now}
-	}
-	return t
 }
 
 // observeHealth records when the API worked although the local server did not.
@@ -94,7 +80,7 @@ func (h history) observeLeases(v view, ownLeaseName string) history {
 	longestGap := max(maxReadGap, 3*roundtrip.Allowance(v.localHealth.roundTrip))
 	if !v.leasesRead || v.at.Sub(h.leasesReadAt) > longestGap {
 		h.heartbeats = nil
-		h.ownLease = trackedValue{}
+		h.ownLease = suspicion.Tracked{}
 		h.ownLeaseLiveSince = time.Time{}
 	}
 	if !v.leasesRead {
@@ -110,18 +96,18 @@ func (h history) observeLeases(v view, ownLeaseName string) history {
 			h.nextDetachAt = time.Time{}
 		}
 	}
-	heartbeats := map[string]trackedValue{}
+	heartbeats := map[string]suspicion.Tracked{}
 	for _, s := range v.slices {
 		annotations := s.Meta.Annotations
 		text := renewed[annotations[leaseAnnotation]] + " " + annotations[heartbeatAnnotation]
-		heartbeats[s.Meta.Name] = h.heartbeats[s.Meta.Name].observe(text, v.at)
+		heartbeats[s.Meta.Name] = h.heartbeats[s.Meta.Name].Observe(text, v.at)
 	}
-	ownRenewed := h.ownLease.text != "" && renewed[ownLeaseName] != "" &&
-		renewed[ownLeaseName] != h.ownLease.text
-	h.ownLease = h.ownLease.observe(renewed[ownLeaseName], v.at)
+	ownRenewed := h.ownLease.Text != "" && renewed[ownLeaseName] != "" &&
+		renewed[ownLeaseName] != h.ownLease.Text
+	h.ownLease = h.ownLease.Observe(renewed[ownLeaseName], v.at)
 	if ownRenewed && h.ownLeaseLiveSince.IsZero() {
 		h.ownLeaseLiveSince = v.at
-	} else if v.at.Sub(h.ownLease.since) > leaseStaleAfter {
+	} else if v.at.Sub(h.ownLease.Since) > leaseStaleAfter {
 		h.ownLeaseLiveSince = time.Time{} // perhaps nobody can write
 	}
 	h.leasesReadAt = v.at
@@ -134,7 +120,7 @@ func (h history) observeLeases(v view, ownLeaseName string) history {
 func (h history) dead(s slice, now time.Time) bool {
 	last, known := h.heartbeats[s.Meta.Name]
 	return known && s.Meta.Annotations[leaseAnnotation] != "" && !h.ownLeaseLiveSince.IsZero() &&
-		now.Sub(h.ownLeaseLiveSince) >= deadAfter && now.Sub(last.since) >= deadAfter
+		now.Sub(h.ownLeaseLiveSince) >= deadAfter && now.Sub(last.Since) >= deadAfter
 }
 
 // needsHeartbeat says whether the others would soon take this node's slice for dead. That happens
@@ -142,7 +128,7 @@ func (h history) dead(s slice, now time.Time) bool {
 func (h history) needsHeartbeat(own slice, now time.Time) bool {
 	last, known := h.heartbeats[own.Meta.Name]
 	return known && own.Meta.Annotations[leaseAnnotation] != "" &&
-		now.Sub(h.ownLease.since) >= leaseStaleAfter && now.Sub(last.since) >= heartbeatInterval
+		now.Sub(h.ownLease.Since) >= leaseStaleAfter && now.Sub(last.Since) >= heartbeatInterval
 }
 
 // observeDefaultSlice records whether an apiserver has put the default slice back into the Service.

@@ -1,9 +1,10 @@
 package endpoints
 
 import (
-	"maps"
 	"net/netip"
 	"slices"
+
+	"twok/internal/kube"
 )
 
 // Kubernetes' own names.
@@ -11,12 +12,12 @@ const (
 	serviceName = "kubernetes" // also that of the default slice and of the Endpoints object
 	namespace   = "default"
 
-	serviceLabel    = "kubernetes.io/service-name"
-	managerLabel    = "endpointslice.kubernetes.io/managed-by"
+	serviceLabel    = kube.ServiceLabel
+	managerLabel    = kube.SliceManagerLabel
 	headlessLabel   = "service.kubernetes.io/headless"
 	skipMirrorLabel = "endpointslice.kubernetes.io/skip-mirror"
-	zoneLabel       = "topology.kubernetes.io/zone"
-	hostnameLabel   = "kubernetes.io/hostname"
+	zoneLabel       = kube.ZoneLabel
+	hostnameLabel   = kube.HostnameLabel
 	identityLabel   = "apiserver.kubernetes.io/identity"
 
 	maxHints = 8 // of one endpoint
@@ -59,98 +60,8 @@ const (
 	noZone = "twok-no-zone"
 )
 
-// The types below have only those fields of the API's objects that a publisher needs.
-
-type meta struct {
-	Name            string            `json:"name"`
-	Namespace       string            `json:"namespace,omitempty"`
-	UID             string            `json:"uid,omitempty"`
-	ResourceVersion string            `json:"resourceVersion,omitempty"`
-	Labels          map[string]string `json:"labels,omitempty"`
-	Annotations     map[string]string `json:"annotations,omitempty"`
-	Owners          []owner           `json:"ownerReferences,omitempty"`
-	Finalizers      []string          `json:"finalizers,omitempty"`
-}
-
-type owner struct {
-	APIVersion string `json:"apiVersion"`
-	Kind       string `json:"kind"`
-	Name       string `json:"name"`
-	UID        string `json:"uid"`
-}
-
-type slice struct {
-	APIVersion  string     `json:"apiVersion"`
-	Kind        string     `json:"kind"`
-	Meta        meta       `json:"metadata"`
-	AddressType string     `json:"addressType"`
-	Ports       []port     `json:"ports"`
-	Endpoints   []endpoint `json:"endpoints"`
-}
-
-type port struct {
-	Name     string `json:"name"`
-	Port     int    `json:"port"`
-	Protocol string `json:"protocol"`
-}
-
-type endpoint struct {
-	Addresses  []string   `json:"addresses"`
-	Conditions conditions `json:"conditions"`
-	NodeName   string     `json:"nodeName,omitempty"`
-	Zone       string     `json:"zone,omitempty"`
-	Hints      hints      `json:"hints,omitzero"`
-}
-
-type conditions struct {
-	Ready   *bool `json:"ready,omitempty"` // nil means true
-	Serving *bool `json:"serving,omitempty"`
-}
-
-type hints struct {
-	ForZones []named `json:"forZones,omitempty"`
-}
-
-type named struct {
-	Name string `json:"name"`
-}
-
-// legacy is an object of the kind Endpoints.
-type legacy struct {
-	APIVersion string   `json:"apiVersion"`
-	Kind       string   `json:"kind"`
-	Meta       meta     `json:"metadata"`
-	Subsets    []subset `json:"subsets"`
-}
-
-type subset struct {
-	Addresses []subsetAddress `json:"addresses"`
-	Ports     []port          `json:"ports"`
-}
-
-type subsetAddress struct {
-	IP string `json:"ip"`
-}
-
-type lease struct {
-	Meta meta `json:"metadata"`
-	Spec struct {
-		Holder  string `json:"holderIdentity"` // new at each start of the apiserver
-		Renewed string `json:"renewTime"`      // compared with itself, never with a clock
-	} `json:"spec"`
-}
-
-type node struct {
-	Meta   meta `json:"metadata"`
-	Status struct {
-		Addresses []nodeAddress `json:"addresses"`
-	} `json:"status"`
-}
-
-type nodeAddress struct {
-	Type    string `json:"type"`
-	Address string `json:"address"`
-}
+// slice has the methods that a publisher needs.
+type slice kube.EndpointSlice
 
 func sliceName(node string) string { return serviceName + "-" + node }
 
@@ -161,33 +72,22 @@ func familyOf(a netip.Addr) string {
 	return "IPv6"
 }
 
-func https(number int) []port { return []port{{"https", number, "TCP"}} }
-
-// copy returns metadata whose labels and annotations may be changed.
-func (m meta) copy() meta {
-	labels := map[string]string{}
-	annotations := map[string]string{}
-	maps.Copy(labels, m.Labels)
-	maps.Copy(annotations, m.Annotations)
-	m.Labels = labels
-	m.Annotations = annotations
-	m.Namespace = namespace
-	return m
+func https(number int) []kube.Port {
+	return []kube.Port{{Name: "https", Port: number, Protocol: "TCP"}}
 }
 
-// annotate sets an annotation, or removes it if the value is empty.
-func (m meta) annotate(key, value string) {
-	m.Annotations[key] = value
-	if value == "" {
-		delete(m.Annotations, key)
-	}
+// writable returns metadata whose labels and annotations may be changed.
+func writable(m kube.Meta) kube.Meta {
+	m = m.Copy()
+	m.Namespace = namespace
+	return m
 }
 
 // copy returns a slice that may be changed and written. Items of a list come without a kind.
 func (s slice) copy() slice {
 	s.APIVersion = "discovery.k8s.io/v1"
 	s.Kind = "EndpointSlice"
-	s.Meta = s.Meta.copy()
+	s.Meta = writable(s.Meta)
 	s.Endpoints = slices.Clone(s.Endpoints)
 	return s
 }
@@ -222,16 +122,16 @@ func (s slice) hints() (zones []string) {
 
 func (s slice) withHints(zones []string) slice {
 	s = s.copy()
-	s.Endpoints[0].Hints = hints{}
+	s.Endpoints[0].Hints = kube.Hints{}
 	for _, z := range zones {
-		s.Endpoints[0].Hints.ForZones = append(s.Endpoints[0].Hints.ForZones, named{z})
+		s.Endpoints[0].Hints.ForZones = append(s.Endpoints[0].Hints.ForZones, kube.Zone{Name: z})
 	}
 	return s
 }
 
 func (s slice) withReady(ready bool) slice {
 	s = s.copy()
-	s.Endpoints[0].Conditions = conditions{Ready: &ready, Serving: &ready}
+	s.Endpoints[0].Conditions = kube.EndpointConditions{Ready: &ready, Serving: &ready}
 	return s
 }
 
@@ -241,7 +141,7 @@ func (s slice) ready() bool { return len(s.readyAddresses()) > 0 }
 
 func (s slice) readyAddresses() (all []string) {
 	for _, e := range s.Endpoints {
-		if e.Conditions.Ready == nil || *e.Conditions.Ready {
+		if e.IsReady() {
 			all = append(all, e.Addresses...)
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"twok/internal/kube"
 )
 
 // The functions here find out what this node's slice says about the node. What cannot be read at
@@ -138,8 +140,8 @@ func (r *round) apiserverPort() string {
 // desiredSlice returns this node's slice as the settings and the Node say. It is ready, and has the
 // hints that it had.
 func (r *round) desiredSlice(address netip.Addr, leaseName string) slice {
-	s := slice{Meta: meta{Name: sliceName(r.cfg.Node)}}.copy()
-	e := endpoint{Addresses: []string{address.String()}, NodeName: r.cfg.Node}
+	s := slice{Meta: kube.Meta{Name: sliceName(r.cfg.Node)}}.copy()
+	e := kube.Endpoint{Addresses: []string{address.String()}, NodeName: r.cfg.Node}
 	e.Zone = cmp.Or(r.ownZone(), noZone)
 	if r.ownSlice != nil {
 		s = r.ownSlice.copy()
@@ -149,19 +151,20 @@ func (r *round) desiredSlice(address netip.Addr, leaseName string) slice {
 	}
 	s.AddressType = familyOf(address)
 	s.Ports = https(int(r.target.Port()))
-	s.Endpoints = []endpoint{e}
+	s.Endpoints = []kube.Endpoint{e}
 	s.Meta.Labels[serviceLabel] = serviceName
 	s.Meta.Labels[managerLabel] = manager
 	if r.node != nil {
-		s.Meta.Owners = []owner{{"v1", "Node", r.cfg.Node, r.node.Meta.UID}}
+		s.Meta.Owners = []kube.Reference{
+			{APIVersion: "v1", Kind: "Node", Name: r.cfg.Node, UID: r.node.Meta.UID}}
 	}
-	s.Meta.annotate(leaseAnnotation, leaseName)
-	s.Meta.annotate(portAnnotation, r.apiserverPort())
-	s.Meta.annotate(zonesAnnotation, strings.Join(slices.Sorted(slices.Values(r.cfg.Zones)), ","))
-	s.Meta.annotate(fallbackAnnotation, "")
+	s.Meta.Annotate(leaseAnnotation, leaseName)
+	s.Meta.Annotate(portAnnotation, r.apiserverPort())
+	s.Meta.Annotate(zonesAnnotation, strings.Join(slices.Sorted(slices.Values(r.cfg.Zones)), ","))
+	s.Meta.Annotate(fallbackAnnotation, "")
 	if r.cfg.Fallback {
-		s.Meta.annotate(fallbackAnnotation, "true")
+		s.Meta.Annotate(fallbackAnnotation, "true")
 	}
-	s.Meta.annotate(defaultVersionAnnotation, r.defaultSliceVersion())
+	s.Meta.Annotate(defaultVersionAnnotation, r.defaultSliceVersion())
 	return s.withReady(true)
 }

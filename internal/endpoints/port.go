@@ -62,7 +62,7 @@ func (s slice) pendingTarget() netip.AddrPort {
 // confirmed returns the announced addresses that answer from here.
 func (r *round) confirmed() (entries []string) {
 	for _, s := range r.others() {
-		if r.reachability[s.pendingTarget()].lastProbeOK {
+		if r.reachability[s.pendingTarget()].LastProbeOK {
 			entries = append(entries, s.pendingTarget().String())
 		}
 	}

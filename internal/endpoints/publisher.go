@@ -16,6 +16,7 @@ import (
 
 	"twok/internal/daemon"
 	"twok/internal/kube"
+	"twok/internal/suspicion"
 )
 
 const (
@@ -34,7 +35,7 @@ type Publisher struct {
 	log      *zap.Logger
 	out      io.Writer
 	writes   *prometheus.CounterVec
-	peers    *peers
+	peers    *suspicion.Prober
 	reloads  chan configWithClient // of size one: for the loop to take before its next round
 	probeNow chan struct{}         // the loop asks for a probe ahead of its interval
 	wakeLoop chan struct{}         // a probe has found a change, so the loop is not to pause
@@ -73,7 +74,7 @@ func New(cfg Config, log *zap.Logger, out io.Writer) (*Publisher, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.peers = newPeers(first.cfg, p.wake)
+	p.peers = &suspicion.Prober{OnChange: p.wake}
 	p.configure(first)
 	p.status = statusAfter(first.cfg, nil, plan{})
 	return p, nil
@@ -104,7 +105,7 @@ func (p *Publisher) Reload(_ context.Context, cfg Config) error {
 
 func (p *Publisher) configure(c configWithClient) {
 	p.cfg = c.cfg
-	p.peers.cfg = c.cfg
+	configurePeers(p.peers, c.cfg)
 	p.reader = reader{api: c.api, local: localAddresses}
 	p.printed = ""
 }
@@ -128,7 +129,7 @@ func (p *Publisher) publishUntilReload(ctx context.Context) (*configWithClient, 
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	defer p.peers.stop()
+	defer p.peers.Wait()
 	defer cancel()
 	defer p.reader.api.Close()
 	wg.Go(func() { p.keepProbing(ctx) })
@@ -208,7 +209,7 @@ func (p *Publisher) runRound(ctx context.Context) (pause time.Duration, throttle
 	v, problems, err := p.reader.read(ctx)
 	denied, mayWrite := p.reader.permissions()
 	if err == nil {
-		v.reachability = p.peers.results()
+		v.reachability = p.peers.Results()
 		v.dryRun = p.cfg.Mode == daemon.Observe
 		p.mu.Lock()
 		v.localHealth = p.health
@@ -219,12 +220,12 @@ func (p *Publisher) runRound(ctx context.Context) (pause time.Duration, throttle
 	}
 	wrote := false
 	if err == nil && p.cfg.Mode == daemon.Observe {
-		p.peers.setTargets(ctx, nil)
+		p.peers.SetTargets(ctx, nil)
 		if err := p.print(v); err != nil {
 			return 0, false, err
 		}
 	} else if err == nil && mayWrite {
-		p.peers.setTargets(ctx, pl.peers)
+		p.peers.SetTargets(ctx, pl.peers)
 		if pl.probeNow {
 			signal(p.probeNow)
 		}

@@ -46,7 +46,7 @@ func (r *reader) read(ctx context.Context) (v view, problems []Problem, err erro
 		}
 	}
 	problems = slices.Clone(r.fullReadProblems)
-	v.leases, err = list[lease](ctx, r.api, "Leases", leasesPath, identityLabel+"=kube-apiserver")
+	v.leases, err = list[kube.Lease](ctx, r.api, "Leases", leasesPath, identityLabel+"=kube-apiserver")
 	v.leasesRead = err == nil
 	if isForbidden(err) {
 		problems = append(problems, apiProblem(err))
@@ -87,7 +87,7 @@ func (r *reader) readFull(ctx context.Context, v *view) (err error) {
 		return err
 	}
 	name := r.api.node
-	v.node, err = get[node](ctx, r.api, "Node", "/api/v1/nodes", name)
+	v.node, err = get[kube.Node](ctx, r.api, "Node", "/api/v1/nodes", name)
 	switch {
 	case isForbidden(err):
 		problems = append(problems, apiProblem(err))
@@ -97,7 +97,7 @@ func (r *reader) readFull(ctx context.Context, v *view) (err error) {
 		problems = append(problems, problem(NoNode, "give --node as in `kubectl get nodes`",
 			"there is no node %s", name))
 	}
-	v.legacy, err = get[legacy](ctx, r.api, "Endpoints", legacyPath, serviceName)
+	v.legacy, err = get[kube.Endpoints](ctx, r.api, "Endpoints", legacyPath, serviceName)
 	v.legacyRead = err == nil
 	if isForbidden(err) {
 		problems = append(problems, apiProblem(err))

@@ -5,31 +5,14 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"twok/internal/suspicion"
 )
 
-// A dead node cannot withdraw its slice. So each publisher probes the other nodes, and lists in its
-// own slice those that it does not reach, each with that node's heartbeat counter. Such an entry is
-// a suspicion. A node that lives answers it by raising its counter. The list stays as it is for as
-// long as the node is not reached, so a partial partition costs two writes, however long it lasts.
-
-// baseAnswerTimeout is how long a node has for its answer, beside the time of the links: one round
-// that has just begun, and the next one.
-const baseAnswerTimeout = 2 * interval
-
-// reachability is what the probes of another node's address say.
-type reachability struct {
-	lastProbeOK bool
-	misses      int // in a row
-	// everReached is set once a probe was answered. An address that never was may be behind a firewall
-	// that lets pods through.
-	everReached bool
-}
-
-// suspect is enough to ask the node for an answer, which costs it one write. So the time for that
-// answer runs while the next probe does.
-func (r reachability) suspect() bool { return r.everReached && r.misses > 0 }
-
-func (r reachability) lost() bool { return r.everReached && r.misses >= probeThreshold }
+// This file keeps the entries of package suspicion in the slices. Each publisher lists in its own
+// slice the nodes that it does not reach, each with that node's heartbeat counter. The list stays
+// as it is for as long as the node is not reached, so a partial partition costs two writes, however
+// long it lasts.
 
 // target is what pods connect to. It is not valid for a slice that is malformed.
 func (s slice) target() netip.AddrPort {
@@ -66,36 +49,35 @@ func suspected(s slice, all []slice) bool {
 	})
 }
 
-func answerTimeout(v view) time.Duration { return baseAnswerTimeout + 10*v.localHealth.roundTrip }
+func answerTimeout(v view) time.Duration { return suspicion.AnswerTimeout(v.localHealth.roundTrip) }
 
-// observeSuspicions records since when each one is open. The time begins anew after the API or the
-// local server has failed, because then nobody may have been able to answer.
+// observeSuspicions records since when each one is open. The time also begins anew after the local
+// server has failed.
 func (h history) observeSuspicions(v view) history {
-	before := h.suspicions
-	if v.localHealth.failing() || v.at.Sub(h.slicesReadAt) > answerTimeout(v) {
-		before = nil
+	if v.localHealth.failing() {
+		h.suspicions = suspicion.Open{}
 	}
-	h.suspicions = map[string]trackedValue{}
+	open := map[string]string{}
 	for _, s := range v.slices {
 		if s.managedByTwok() && s.ready() && suspected(s, v.slices) {
-			h.suspicions[s.Meta.Name] = before[s.Meta.Name].observe(s.suspicion(), v.at)
+			open[s.Meta.Name] = s.suspicion()
 		}
 	}
-	h.slicesReadAt = v.at
+	h.suspicions = h.suspicions.Observe(open, v.at, answerTimeout(v))
 	return h
 }
 
 // mustAnswer says whether this node's slice is suspected, and the server has passed a probe since.
 // An older probe may be from before a shutdown, and the answer would keep a dead node published.
 func (r *round) mustAnswer() bool {
-	open, ok := r.suspicions[r.ownSlice.Meta.Name]
-	return ok && !r.localHealth.passedAt.Before(open.since)
+	since, isOpen := r.suspicions.Since(r.ownSlice.Meta.Name)
+	return isOpen && !r.localHealth.passedAt.Before(since)
 }
 
 // answerNeedsProbe says whether this node's slice is suspected, and no probe has passed since.
 func (r *round) answerNeedsProbe() bool {
-	open, ok := r.suspicions[r.ownSlice.Meta.Name]
-	return ok && r.localHealth.passedAt.Before(open.since)
+	since, isOpen := r.suspicions.Since(r.ownSlice.Meta.Name)
+	return isOpen && r.localHealth.passedAt.Before(since)
 }
 
 // unreached returns the entries that this node's slice should have.
@@ -103,31 +85,22 @@ func (r *round) unreached() (entries []string) {
 	for _, s := range r.others() {
 		probes := r.reachability[s.target()]
 		entry := r.ownSlice.entryFor(s)
-		if entry == "" && probes.suspect() && s.ready() {
+		if entry == "" && probes.Suspect() && s.ready() {
 			entry = s.suspicion()
 		}
-		if entry != "" && !probes.lastProbeOK {
+		if entry != "" && !probes.LastProbeOK {
 			entries = append(entries, entry)
 		}
 	}
 	return entries
 }
 
-// unanswered says whether nobody reaches a node, and it has not answered in time. A node that is
-// reached from here and does not list it vouches for it, because in a partial partition the node's
-// own publisher may need some seconds to find another apiserver. left is the time that the
-// node still has for its answer, or zero.
+// unanswered says whether a slice's node is dead, and else how long it still has for its answer.
 func (r *round) unanswered(s slice) (overdue bool, left time.Duration) {
-	open, ok := r.suspicions[s.Meta.Name]
-	if !ok || !r.reachability[s.target()].lost() {
-		return false, 0
+	var peers []suspicion.Peer
+	for _, o := range where(r.others(), slice.ready) {
+		peers = append(peers, suspicion.Peer{Reachability: r.reachability[o.target()],
+			Suspects: o.entryFor(s) != ""})
 	}
-	left = answerTimeout(r.view) - r.at.Sub(open.since)
-	if left > 0 {
-		return false, left
-	}
-	vouchedFor := slices.ContainsFunc(r.others(), func(o slice) bool {
-		return o.ready() && r.reachability[o.target()].misses < probeThreshold && o.entryFor(s) == ""
-	})
-	return !vouchedFor, 0
+	return r.suspicions.Dead(s.Meta.Name, r.reachability[s.target()], peers)
 }

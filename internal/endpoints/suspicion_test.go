@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"twok/internal/daemon"
+	"twok/internal/suspicion"
 )
 
 func TestDeadNodeIsWithdrawnSoon(t *testing.T) {
@@ -145,7 +146,7 @@ func TestOneMissedProbeWithdrawsNothing(t *testing.T) {
 	w := settled(t, "a", "b")
 	a, b := w.at("a"), w.at("b")
 	b.stopped = true
-	a.reachability[target(b, 6443)] = reachability{everReached: true, misses: 1}
+	a.reachability[target(b, 6443)] = suspicion.Reachability{EverReached: true, Misses: 1}
 	asked := false
 	for range 40 {
 		w.now = w.now.Add(tick)

@@ -12,13 +12,15 @@ import (
 	"testing"
 	"time"
 
+	"twok/internal/kube"
+	"twok/internal/suspicion"
 	"twok/testing/lab/consumer"
 )
 
 // store keeps objects as the API does: by version, and through JSON.
 type store struct {
 	slices  map[string]slice
-	legacy  *legacy
+	legacy  *kube.Endpoints
 	version int
 
 	consumers map[string]consumer.Consumer // they get each event
@@ -45,9 +47,9 @@ func (s *store) remove(name string) {
 	s.notify(name)
 }
 
-func viaJSON[T slice | legacy](in T) T { return convert[T](in) }
+func viaJSON[T slice | kube.Endpoints](in T) T { return convert[T](in) }
 
-func convert[To, From slice | legacy | consumer.Slice](in From) (out To) {
+func convert[To, From slice | kube.Endpoints | consumer.Slice](in From) (out To) {
 	b, err := json.Marshal(in)
 	if err == nil {
 		err = json.Unmarshal(b, &out)
@@ -116,7 +118,7 @@ func (s *store) reconcile(family string, addresses ...string) {
 		for _, a := range addresses {
 			x.AddressType = family
 			x.Ports = https(6443)
-			x.Endpoints = append(x.Endpoints, endpoint{Addresses: []string{a}})
+			x.Endpoints = append(x.Endpoints, kube.Endpoint{Addresses: []string{a}})
 		}
 	})
 }
@@ -132,11 +134,11 @@ type machine struct {
 	reconciles bool
 	stopped    bool // the publisher
 	noAPI      bool // the publisher does not reach the API
-	lease      lease
+	lease      kube.Lease
 
 	history      history
 	health       health
-	reachability map[netip.AddrPort]reachability
+	reachability map[netip.AddrPort]suspicion.Reachability
 	cutFrom      []*machine
 	early        view // what a round reads before the slices
 	pending      []write
@@ -176,7 +178,7 @@ func newWorld(t testing.TB, family string, machines ...string) *world {
 		if !given {
 			m.zone = m.cfg.Node
 		}
-		m.lease.Meta = meta{Name: "apiserver-" + m.cfg.Node, Labels: map[string]string{hostnameLabel: m.cfg.Node}}
+		m.lease.Meta = kube.Meta{Name: "apiserver-" + m.cfg.Node, Labels: map[string]string{hostnameLabel: m.cfg.Node}}
 		m.lease.Spec.Renewed = "at the start"
 		w.machines = append(w.machines, m)
 	}
@@ -225,13 +227,13 @@ func (w *world) cut(a, b string) {
 
 // probePeers is one probe of each address that a publisher follows.
 func (w *world) probePeers(m *machine) {
-	results := map[netip.AddrPort]reachability{}
+	results := map[netip.AddrPort]suspicion.Reachability{}
 	for _, peer := range m.last.peers {
-		results[peer] = reachability{misses: m.reachability[peer].misses + 1, everReached: m.reachability[peer].everReached}
+		results[peer] = suspicion.Reachability{Misses: m.reachability[peer].Misses + 1, EverReached: m.reachability[peer].EverReached}
 		for _, o := range w.machines {
 			open := !slices.Contains(m.cutFrom, o) && (!w.firewall || peer.Port() == 6443)
 			if o.address == peer.Addr() && open && w.servesAt(o, peer.Port()) {
-				results[peer] = reachability{lastProbeOK: true, everReached: true}
+				results[peer] = suspicion.Reachability{LastProbeOK: true, EverReached: true}
 			}
 		}
 	}
@@ -281,9 +283,9 @@ func (w *world) pass() {
 	}
 }
 
-func (w *world) nodeOf(m *machine) *node {
-	n := &node{Meta: meta{Name: m.cfg.Node, UID: "uid", Labels: map[string]string{zoneLabel: m.zone}}}
-	n.Status.Addresses = []nodeAddress{{"Hostname", m.cfg.Node}, {"InternalIP", m.address.String()}}
+func (w *world) nodeOf(m *machine) *kube.Node {
+	n := &kube.Node{Meta: kube.Meta{Name: m.cfg.Node, UID: "uid", Labels: map[string]string{zoneLabel: m.zone}}}
+	n.Status.Addresses = []kube.NodeAddress{{Type: "Hostname", Address: m.cfg.Node}, {Type: "InternalIP", Address: m.address.String()}}
 	return n
 }
 

@@ -64,8 +64,8 @@ func (c *Client) Close() {
 }
 
 // Do sends a request with a JSON body, which may be nil, and returns the body of the response.
-// That of a PATCH is a merge patch. A response other than 2xx is a *StatusError.
-// Redirects are not followed.
+// That of a PATCH is a merge patch, or a JSON patch if it is a list. A response other than 2xx is a
+// *StatusError. Redirects are not followed.
 func (c *Client) Do(ctx context.Context, method, path string, body []byte) ([]byte, error) {
 	if c.transport == nil {
 		if err := c.Open(); err != nil {
@@ -77,7 +77,9 @@ func (c *Client) Do(ctx context.Context, method, path string, body []byte) ([]by
 		return nil, err
 	}
 	req.Header.Set("Content-Type", "application/json")
-	if method == http.MethodPatch {
+	if method == http.MethodPatch && bytes.HasPrefix(body, []byte("[")) {
+		req.Header.Set("Content-Type", "application/json-patch+json")
+	} else if method == http.MethodPatch {
 		req.Header.Set("Content-Type", "application/merge-patch+json")
 	}
 	resp, err := c.sender.RoundTrip(req)

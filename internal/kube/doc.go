@@ -6,8 +6,9 @@
 //	body, err := c.Do(ctx, http.MethodGet, "/version", nil)
 //	forbidden := kube.StatusCode(err) == http.StatusForbidden
 //
-// [Load] reads the files each time, so a caller that loads again sees a rotated credential. Callers
-// speak plain JSON, because the generated API types would make the program much larger.
+// [Load] reads the files each time, so a caller that loads again sees a rotated credential. The
+// objects are declared here with only the fields that twok needs, because the generated API types
+// would make the program much larger.
 //
 // Two callers send their requests themselves, and use only parts of this package:
 //

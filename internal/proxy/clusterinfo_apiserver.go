@@ -1,13 +1,17 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"time"
+
+	"twok/internal/kube"
 )
 
 const (
@@ -83,20 +87,15 @@ func (p *prober) serviceClusterInfo(ctx context.Context, id identity) (clusterIn
 		return clusterInfo{}, err
 	}
 	p.serviceGone = a.status == http.StatusNotFound && (p.clusterReader.worked || p.serviceGone)
-	var service struct {
-		Metadata struct {
-			UID               string
-			ResourceVersion   int64 `json:",string"`
-			CreationTimestamp time.Time
-		}
-	}
+	var service kube.Object
 	err = json.Unmarshal(a.body, &service)
-	if a.status != http.StatusOK || err != nil || service.Metadata.UID == "" {
+	m := service.Meta
+	version, versionErr := strconv.ParseInt(cmp.Or(m.ResourceVersion, "0"), 10, 64)
+	if a.status != http.StatusOK || cmp.Or(err, versionErr) != nil || m.UID == "" {
 		return clusterInfo{}, fmt.Errorf("get the Service default/kubernetes: status %d", a.status)
 	}
-	m := service.Metadata
 	return clusterInfo{
-		cluster: fmt.Sprintf("%.36s", m.UID), version: m.ResourceVersion,
-		seniority: -m.CreationTimestamp.Unix(),
+		cluster: fmt.Sprintf("%.36s", m.UID), version: version,
+		seniority: -m.Created.Unix(),
 	}, nil
 }

@@ -10,6 +10,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"twok/internal/kube"
 )
 
 const (
@@ -106,29 +108,14 @@ func discover(ctx context.Context, u upstream, id identity, listen netip.AddrPor
 }
 
 func parseEndpoints(body []byte, listen netip.AddrPort) ([]upstream, error) {
-	var object struct {
-		Subsets []struct {
-			Addresses []struct{ IP netip.Addr }
-			Ports     []struct {
-				Name string
-				Port uint16
-			}
-		}
-	}
+	var object kube.Endpoints
 	if err := json.Unmarshal(body, &object); err != nil {
 		return nil, err
 	}
 	var all []upstream
-	for _, subset := range object.Subsets {
-		for _, port := range subset.Ports {
-			for _, a := range subset.Addresses {
-				addr := netip.AddrPortFrom(a.IP.Unmap(), port.Port)
-				if port.Name != "https" && len(subset.Ports) > 1 || !addr.IsValid() ||
-					len(all) == maxDiscovered || isSelf(addr, listen) {
-					continue
-				}
-				all = append(all, discoveredUpstream(addr))
-			}
+	for _, addr := range object.HTTPS() {
+		if len(all) < maxDiscovered && !isSelf(addr, listen) {
+			all = append(all, discoveredUpstream(addr))
 		}
 	}
 	if len(all) == 0 {

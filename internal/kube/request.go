@@ -1,0 +1,173 @@
+package kube
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+)
+
+// RequestTimeout ends each request of this file.
+const RequestTimeout = 5 * time.Second
+
+// The paths of collections.
+const (
+	NodesPath = "/api/v1/nodes"
+	// SystemLeasesPath has the Leases of the controllers and the apiservers.
+	SystemLeasesPath = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
+)
+
+// PodPath is the path of a pod.
+func PodPath(pod Meta) string { return "/api/v1/namespaces/" + pod.Namespace + "/pods/" + pod.Name }
+
+// Request is Do with a timeout, and with an error that names the request.
+func (c *Client) Request(ctx context.Context, method, path string, body []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
+	defer cancel()
+	answer, err := c.Do(ctx, method, path, body)
+	if err != nil {
+		resource, _, _ := strings.Cut(path, "?")
+		return nil, fmt.Errorf("%s %s: %w", method, resource, err)
+	}
+	return answer, nil
+}
+
+// Get reads an object.
+func Get[T any](ctx context.Context, c *Client, path string) (*T, error) {
+	body, err := c.Request(ctx, http.MethodGet, path, nil)
+	if err != nil {
+		return nil, err
+	}
+	object := new(T)
+	if err := json.Unmarshal(body, object); err != nil {
+		return nil, fmt.Errorf("the answer for %s: %w", path, err)
+	}
+	return object, nil
+}
+
+// GetOptional returns nil for an object that does not exist.
+func GetOptional[T any](ctx context.Context, c *Client, path string) (*T, error) {
+	object, err := Get[T](ctx, c, path)
+	if StatusCode(err) == http.StatusNotFound {
+		return nil, nil
+	}
+	return object, err
+}
+
+// List reads a collection in pages. path may have a query.
+func List[T any](ctx context.Context, c *Client, path string) (all []T, err error) {
+	type page struct {
+		Metadata struct{ Continue string }
+		Items    []T
+	}
+	separator := "?"
+	if strings.Contains(path, "?") {
+		separator = "&"
+	}
+	for next := ""; ; {
+		p, err := Get[page](ctx, c, path+separator+"limit=100&continue="+url.QueryEscape(next))
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, p.Items...)
+		next = p.Metadata.Continue
+		if next == "" {
+			return all, nil
+		}
+	}
+}
+
+// Send writes an object, or a patch.
+func Send[T any](ctx context.Context, c *Client, method, path string, object T) error {
+	body, err := json.Marshal(object)
+	if err == nil {
+		_, err = c.Request(ctx, method, path, body)
+	}
+	return err
+}
+
+// DeleteOptions make a deletion conditional, or immediate. The zero value does neither.
+type DeleteOptions struct {
+	GraceSeconds *int `json:"gracePeriodSeconds,omitempty"`
+	Only         struct {
+		UID             string `json:"uid,omitempty"`
+		ResourceVersion string `json:"resourceVersion,omitempty"`
+	} `json:"preconditions,omitzero"`
+}
+
+// OnlyThis spares another object that has taken the name.
+func OnlyThis(m Meta) (o DeleteOptions) {
+	o.Only.UID = m.UID
+	return o
+}
+
+// Delete succeeds also if the object does not exist.
+func (c *Client) Delete(ctx context.Context, path string, o DeleteOptions) error {
+	err := Send(ctx, c, http.MethodDelete, path, o)
+	if StatusCode(err) == http.StatusNotFound {
+		return nil
+	}
+	return err
+}
+
+// MergePatch changes single fields. A nil text deletes its key.
+type MergePatch struct {
+	Meta struct {
+		ResourceVersion string             `json:"resourceVersion,omitempty"`
+		Annotations     map[string]*string `json:"annotations,omitempty"`
+	} `json:"metadata"`
+	Data map[string]string  `json:"data,omitempty"`
+	Spec map[string]*string `json:"spec,omitempty"`
+}
+
+// PatchOf begins a patch that fails with a conflict if the object has changed.
+func PatchOf(m Meta) (p MergePatch) {
+	p.Meta.ResourceVersion = m.ResourceVersion
+	return p
+}
+
+// Annotate sets an annotation, or deletes it if the text is empty.
+func (p *MergePatch) Annotate(key, text string) {
+	if p.Meta.Annotations == nil {
+		p.Meta.Annotations = map[string]*string{}
+	}
+	p.Meta.Annotations[key] = OrNil(text)
+}
+
+// OrNil is the value of a merge patch that deletes a key if the text is empty.
+func OrNil(text string) *string {
+	if text == "" {
+		return nil
+	}
+	return &text
+}
+
+// Patch sends a merge patch.
+func (c *Client) Patch(ctx context.Context, path string, p MergePatch) error {
+	return Send(ctx, c, http.MethodPatch, path, p)
+}
+
+// Edit is an operation of a JSON patch, which can change one item of a list.
+type Edit struct {
+	Op    string          `json:"op"`
+	Path  string          `json:"path"`
+	Value json.RawMessage `json:"value"`
+}
+
+// Set is the edit that gives a field a value.
+func Set[T string | bool | []Taint](path string, value T) Edit {
+	text, _ := json.Marshal(value) // none of these types can fail
+	return Edit{Op: "add", Path: path, Value: text}
+}
+
+// Edit sends a JSON patch that fails with a conflict if the object has changed.
+func (c *Client) Edit(ctx context.Context, path string, m Meta, edits ...Edit) error {
+	edits = append(edits, Set("/metadata/resourceVersion", m.ResourceVersion))
+	return Send(ctx, c, http.MethodPatch, path, edits)
+}
+
+// IsConflict says whether a write has failed because another one came first.
+func IsConflict(err error) bool { return StatusCode(err) == http.StatusConflict }
