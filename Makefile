@@ -190,7 +190,13 @@ test-patroni: bin/dist ## Debian's Patroni and PostgreSQL on a pair: partition, 
 	@TWOK_DIST=$(CURDIR)/bin/dist go test -count=1 -timeout 40m -v ./testing/e2e/patroni
 
 test-kubeadm: bin/dist ## twok kubeadm on nodes of the real kubeadm: faults, upgrade, join, removal; as root
-	@TWOK_DIST=$(CURDIR)/bin/dist go test -count=1 -timeout 2h -v ./testing/kubernetes/kubeadm $(KUBERNETES_FLAGS)
+	@TWOK_DIST=$(CURDIR)/bin/dist go test -count=1 -timeout 3h -v ./testing/kubernetes/kubeadm $(KUBERNETES_FLAGS)
+
+.PHONY: bench-applications
+LOST_NODE_ROUNDS ?= 1
+bench-applications: bin/dist ## applications through the loss of a node, beside stock Kubernetes with three; as root
+	@TWOK_DIST=$(CURDIR)/bin/dist go test -timeout 3h -v ./testing/kubernetes/kubeadm \
+		-run '^$$' -bench LostNode -benchtime $(LOST_NODE_ROUNDS)x
 
 test-oldest: ## failovers on the oldest etcd releases that twok supports, which are built first
 	@go run ./testing/tools/build etcd $(shell cd testing/tools && ls -d etcd-3.*.* | sed s/etcd-//)
@@ -235,6 +241,7 @@ test-links: ## no needless reaction on any link profile in ten minutes; as root:
 	@go test -c -o bin/test-links ./testing/e2e/links
 	@TWOK_LINKS_FOR=$(LINKS_FOR) TWOK_KUBERNETES=1 TWOK_TEST_TIMEOUT=1h \
 		testing/tools/side-by-side.sh bin/test-links 3 /cities /far /lossy
+	@TWOK_LINKS_FOR=$(LINKS_FOR) bin/test-links -test.v -test.run RejoinFromAfar
 
 matrix: bin/twok ## every cut on every etcd release with etcd's own timing
 	@go run ./testing/bench/figures

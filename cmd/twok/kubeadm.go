@@ -16,6 +16,7 @@ import (
 	"twok/internal/daemon/setting"
 	"twok/internal/install"
 	"twok/internal/install/kubeadm"
+	"twok/internal/install/kubeadm/nodeloss"
 	"twok/internal/ui"
 )
 
@@ -44,6 +45,10 @@ func kubeadmInstallCommand() *cli.Command {
 	o.Wait = kubeadmStepTimeout
 	o.Agent = agentService().installOptions().Settings
 	o.Leader = setting.Set{o.Agent.Named("weight")} // it means the same for both
+	o.Watcher = lossSettings(new(nodeloss.Defaults()))
+	for _, s := range o.Watcher {
+		s.Removable()
+	}
 	cmd := newCommand(o, &cli.Command{
 		Name: "install", Usage: "protect this node, or mend what an upgrade has undone",
 		Description: `   twok kubeadm install --arbiter https://arbiter.example:7379/my-cluster
@@ -54,6 +59,9 @@ kube-proxy follows when every node has it. A control-plane node also gets the ag
 members, or twok leader if it has more. etcd is not restarted, and no write fails, unless etcd 3.6
 runs with outdated voters (docs/limits.md#upgrades-to-etcd-36). A worker ignores the flags, so all
 nodes can run the same command.
+
+When a control-plane node is lost, its pods leave their Services, and those that may run twice move.
+StatefulSets and pods with volumes move only with --fence-command: docs/applications.md.
 
 It checks everything first, and takes its steps back if one does not come up. It can be interrupted
 and repeated, and settings that are not given again stay. An https arbiter gets
@@ -86,7 +94,37 @@ func (o *kubeadmInstallOptions) settings() (own setting.Set) {
 			"also send pods to the apiserver of their zone; each apiserver restarts once").Typed(),
 		setting.Text(&o.Witness, "witness", "`NAME` of the control-plane node at the third site, "+
 			"which leads last and adopts zones first"),
-	}, o.kubeadmOutput.settings(&o.Wait))
+	}, o.Watcher, o.kubeadmOutput.settings(&o.Wait))
+}
+
+// lossSettings are those of the watcher that install stores.
+func lossSettings(s *nodeloss.Settings) setting.Set {
+	return setting.Set{
+		setting.Parsed(&s.EvictAfter, "evict-after", "`TIME` from the loss of a control-plane node "+
+			"until its pods that may run twice are evicted, or never", parseEvictAfter, formatEvictAfter),
+		setting.Text(&s.FenceCommand, "fence-command", "absolute `PATH` of a program that is given "+
+			"the name of a lost node, and exits with 0 when that node is off"),
+		setting.Duration(&s.FenceTimeout, "fence-timeout", "`TIME` after which that program is killed").
+			Positive(),
+	}
+}
+
+func parseEvictAfter(text string) (time.Duration, error) {
+	if text == "never" {
+		return nodeloss.Never, nil
+	}
+	d, err := setting.ParseDuration(text)
+	if err != nil || d <= 0 {
+		return 0, errors.New("give a time such as 15s, or never")
+	}
+	return d, nil
+}
+
+func formatEvictAfter(d time.Duration) string {
+	if d == nodeloss.Never {
+		return "never"
+	}
+	return d.String()
 }
 
 func (o *kubeadmInstallOptions) run(c *cli.Context) error {
@@ -223,8 +261,9 @@ func kubeadmWatchCommand() *cli.Command {
 	return daemon.Command[config, kubeadm.Report]{
 		Defaults: kubeadm.WatcherDefaults,
 		Settings: func(c *config) setting.Set {
-			return setting.Set{setting.Duration(&c.Interval, "interval",
-				"`TIME` between two rounds; at least 0.1s for each node").Positive()}
+			return append(setting.Set{setting.Duration(&c.Interval, "interval",
+				"`TIME` between two rounds; at least 0.1s for each node").Positive()},
+				lossSettings(&c.Loss)...)
 		},
 		New: func(_ context.Context, cfg config, p daemon.Process,
 		) (daemon.Daemon[config, kubeadm.Report], error) {
@@ -242,7 +281,8 @@ func kubeadmWatchCommand() *cli.Command {
 
 It repeats the checks for /health and /metrics, and reports them in an annotation of its Node. It
 lets kube-proxy use the proxy while every node has one, also after kubeadm upgrade. With --endpoints
-it restarts the apiserver once, when all nodes are ready for that.
+it restarts the apiserver once, when all nodes are ready for that. When a control-plane node is
+lost, it keeps applications working: docs/applications.md.
 
 Exit codes:
 0   stopped by a signal

@@ -64,7 +64,22 @@ func planProxyRemoval(_ context.Context, o RemoveOptions, s *systemd.Settings, _
 // KubeadmWatcher is the service of twok kubeadm watch. Only `twok kubeadm install` installs it.
 func KubeadmWatcher() Service {
 	return Service{Name: "kubeadm", unit: "systemd/twok-kubeadm.service", prefix: "kubeadm-",
-		SettingsFile: "/etc/twok/kubeadm.env", HealthListen: "127.0.0.1:7383"}
+		SettingsFile: "/etc/twok/kubeadm.env", HealthListen: "127.0.0.1:7383", plan: planWatcher}
+}
+
+// planWatcher lets the user's fence command work as it does in root's shell, with its files and
+// devices. A sandbox would make it fail when it is needed, and it cannot be tried before that.
+func planWatcher(_ context.Context, in *installation) error {
+	if in.get("fence-command") == "" {
+		return nil
+	}
+	for _, key := range []string{"NoNewPrivileges", "CapabilityBoundingSet", "ProtectSystem",
+		"ReadWritePaths", "ProtectHome", "PrivateTmp", "PrivateDevices", "ProtectKernelTunables",
+		"ProtectKernelModules", "ProtectControlGroups", "RestrictSUIDSGID", "RestrictAddressFamilies"} {
+		in.Unit.Set(key)
+	}
+	in.Unit.Set("Environment", "HOME=/root")
+	return nil
 }
 
 // Endpoints is the service of twok endpoints.

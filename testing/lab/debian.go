@@ -57,6 +57,14 @@ func Containerd(ctx context.Context, log io.Writer) (string, error) {
 	}.get(ctx, log)
 }
 
+// Keepalived returns the path of a script that execs keepalived, as Lighttpd does. The directory
+// "root" beside it also has nft, ipmitool, OpenIPMI's simulator of a BMC, and the fence agents. Of
+// those, the ones for IPMI run with the system's Python.
+func Keepalived(ctx context.Context, log io.Writer) (string, error) {
+	return debian{name: "keepalived", packages: []string{"keepalived", "nftables", "ipmitool", "openipmi",
+		"fence-agents", "python3-pexpect", "python3-ptyprocess", "python3-pycurl"}}.get(ctx, log)
+}
+
 // tools are programs that a machine may lack, with their paths in Debian's packages and the flags
 // that print their versions.
 var tools = map[string]debian{

@@ -34,12 +34,14 @@ type Hardware struct {
 	Disk string
 	// Shared is a directory that the machine has as /run/shared.
 	Shared string
+	// Volume is one that it has as /run/volume, and may write.
+	Volume string
 	// Containers gives it the controllers of cgroup v1, which a kubelet needs.
 	Containers bool
 }
 
-// machineScript takes the machine's name, the checkout, the disk, the shared directory, and the
-// names of the hierarchies of cgroup v1. It ends at the first mount that fails, so nothing is
+// machineScript takes the machine's name, the checkout, the disk, the shared directory, the names
+// of the hierarchies of cgroup v1, and the volume. It ends at the first mount that fails, so nothing is
 // written to the real system.
 const machineScript = `mount --make-rprivate /
 cd /
@@ -59,6 +61,7 @@ mount -t tmpfs -o mode=755 tmpfs /run
 mkdir /run/layers /run/shared
 if [ -n "$3" ]; then mount --bind "$3" /run/layers; fi
 if [ -n "$4" ]; then mount --bind -o ro "$4" /run/shared; fi
+if [ -n "$6" ]; then mkdir /run/volume; mount --bind "$6" /run/volume; fi
 for dir in etc usr var; do
 	mkdir -p /run/layers/$dir /run/layers/$dir.work
 	mount -t overlay -o lowerdir=/$dir,upperdir=/run/layers/$dir,workdir=/run/layers/$dir.work overlay /$dir
@@ -149,7 +152,7 @@ func (m *Machine) PowerOn() {
 		}
 	}
 	m.start(m.place, m.Name, hierarchies, machineScript,
-		m.Name, root, m.hardware.Disk, m.hardware.Shared, strings.Join(names, " "))
+		m.Name, root, m.hardware.Disk, m.hardware.Shared, strings.Join(names, " "), m.hardware.Volume)
 	if got := m.Run("stat -f -c %T /etc /usr /var"); got != strings.Repeat("overlayfs\n", 3) {
 		m.Fatalf("the system of %s is not its own: %s", m.Name, got)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"sigs.k8s.io/yaml"
 
+	"twok/internal/kube"
 	"twok/internal/textfile"
 )
 
@@ -35,6 +36,12 @@ var (
 	programLine = regexp.MustCompile(`(?m)^([ \t]*- )["']?kube-apiserver["']?[ \t]*(\r?\n)`)
 	flagLine    = regexp.MustCompile(`(?m)^[ \t]*- ["']?` + reconcilerFlag + `["']?[ \t]*\r?\n`)
 )
+
+func (n node) hasFlag() bool {
+	return n.isControlPlane() && slices.Contains(n.apiserver.command, reconcilerFlag)
+}
+
+func (p process) hasFlag() bool { return slices.Contains(p.argv, reconcilerFlag) }
 
 // manifestWithFlag adds or removes the flag's line, and leaves all other lines as they are.
 func manifestWithFlag(manifest []byte, on bool) ([]byte, error) {
@@ -76,7 +83,7 @@ func writeFlag(on bool) (node, error) {
 		return n, err
 	case !n.isControlPlane():
 		return n, errors.New("this node has no manifest of an apiserver")
-	case slices.Contains(n.apiserver.command, reconcilerFlag) == on:
+	case n.hasFlag() == on:
 		return n, nil
 	}
 	text, err := editedManifest(n, on)
@@ -98,32 +105,32 @@ func setFlag(ctx context.Context, on bool, timeout time.Duration, log io.Writer)
 			return err
 		}
 		p := ps.find(apiserverName)
-		if p.pid == 0 || slices.Contains(p.argv, reconcilerFlag) != on {
+		if p.pid == 0 || p.hasFlag() != on {
 			return errors.New("none runs with the new manifest")
 		}
 		return ownAPIServer(n).ready(ctx)
 	})
 }
 
-// setClusterFlag puts the flag into kubeadm's configuration, from which `kubeadm upgrade` and
+// writeClusterFlag puts the flag into kubeadm's configuration, from which `kubeadm upgrade` and
 // `join` write the manifest, or takes it out.
-func setClusterFlag(ctx context.Context, a api, on bool) error {
-	return retryConflicts(func() error {
-		config, err := get[configMap](ctx, a, kubeadmConfigPath)
-		if err != nil {
-			return err
-		}
-		text, err := configurationWithFlag(config.Data[kubeadmConfigKey], on)
-		if err != nil {
-			return fmt.Errorf("the ConfigMap kube-system/kubeadm-config: %w", err)
-		}
-		if text == config.Data[kubeadmConfigKey] {
-			return nil
-		}
-		p := patchOf(config.Metadata)
-		p.Data = map[string]string{kubeadmConfigKey: text}
-		return a.patch(ctx, kubeadmConfigPath, p)
-	})
+func writeClusterFlag(ctx context.Context, a api, config kube.ConfigMap, on bool) error {
+	text, err := configurationWithFlag(config.Data[kubeadmConfigKey], on)
+	if err != nil {
+		return fmt.Errorf("the ConfigMap kube-system/kubeadm-config: %w", err)
+	}
+	if text == config.Data[kubeadmConfigKey] {
+		return nil
+	}
+	p := kube.PatchOf(config.Meta)
+	p.Data = map[string]string{kubeadmConfigKey: text}
+	return a.Patch(ctx, kubeadmConfigPath, p)
+}
+
+// configHasFlag is false for a configuration that cannot be read, which writeClusterFlag reports.
+func configHasFlag(config kube.ConfigMap) bool {
+	text, err := configurationWithFlag(config.Data[kubeadmConfigKey], true)
+	return err == nil && text == config.Data[kubeadmConfigKey]
 }
 
 // fields are those of an object, of which only some are understood.
@@ -205,10 +212,7 @@ func editArgMap(field json.RawMessage, on bool) (_ json.RawMessage, changed bool
 // setTrafficDistribution lets Cilium follow the zone hints. A value that a person has set stays.
 func setTrafficDistribution(ctx context.Context, a api, on bool) error {
 	return retryConflicts(func() error {
-		service, err := get[struct {
-			Metadata objectMeta
-			Spec     struct{ TrafficDistribution string }
-		}](ctx, a, servicePath)
+		service, err := kube.Get[kube.Service](ctx, a.Client, servicePath)
 		if err != nil {
 			return err
 		}
@@ -216,12 +220,12 @@ func setTrafficDistribution(ctx context.Context, a api, on bool) error {
 		switch {
 		case on && service.Spec.TrafficDistribution == "":
 			value = "PreferClose"
-		case on, service.Metadata.Annotations[distributionAnnotation] == "":
+		case on, service.Meta.Annotations[distributionAnnotation] == "":
 			return nil
 		}
-		p := patchOf(service.Metadata)
-		p.Spec = map[string]*string{"trafficDistribution": orNil(value)}
-		p.annotate(distributionAnnotation, value)
-		return a.patch(ctx, servicePath, p)
+		p := kube.PatchOf(service.Meta)
+		p.Spec = map[string]*string{"trafficDistribution": kube.OrNil(value)}
+		p.Annotate(distributionAnnotation, value)
+		return a.Patch(ctx, servicePath, p)
 	})
 }

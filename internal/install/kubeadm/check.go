@@ -66,6 +66,9 @@ func checkOnce(ctx context.Context) (Report, error) {
 	if f.apiErr == nil {
 		f.apiErr = f.findOtherClients(ctx, a)
 	}
+	if f.apiErr == nil && f.node.isControlPlane() {
+		f.survey, f.apiErr = readSurvey(ctx, a)
+	}
 	return reportOf(f), ctx.Err()
 }
 

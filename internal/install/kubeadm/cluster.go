@@ -15,46 +15,16 @@ import (
 
 const (
 	reportAnnotation  = "twok/kubeadm"
-	controlPlaneLabel = "node-role.kubernetes.io/control-plane"
-	zoneLabel         = "topology.kubernetes.io/zone"
+	controlPlaneLabel = kube.ControlPlaneLabel
+	zoneLabel         = kube.ZoneLabel
 
 	systemPath     = "/api/v1/namespaces/kube-system"
 	slicesBase     = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
-	slicesPath     = slicesBase + "?labelSelector=kubernetes.io/service-name=kubernetes&"
+	slicesPath     = slicesBase + "?labelSelector=kubernetes.io/service-name=kubernetes"
 	publishersPath = "/apis/apps/v1/namespaces/kube-system/daemonsets/twok-endpoints"
 )
 
-func nodePath(name string) string { return "/api/v1/nodes/" + name }
-
-type objectMeta struct {
-	Name, ResourceVersion, DeletionTimestamp string
-	Labels, Annotations                      map[string]string
-}
-
-type object struct{ Metadata objectMeta }
-
-type configMap struct {
-	Metadata objectMeta
-	Data     map[string]string
-}
-
-type endpointSlice struct {
-	Metadata  objectMeta
-	Endpoints []sliceEndpoint
-}
-
-type sliceEndpoint struct {
-	Addresses  []string
-	Conditions struct{ Ready bool }
-}
-
-type nodeObject struct {
-	Metadata objectMeta
-	Status   struct {
-		Conditions []struct{ Type, Status string }
-		NodeInfo   struct{ MachineID string }
-	}
-}
+func nodePath(name string) string { return kube.NodesPath + "/" + name }
 
 // report is what a node's watcher says in its Node. docs/formats.md describes it.
 type report struct {
@@ -74,14 +44,11 @@ type clusterNode struct {
 	sliceReady   bool // its publisher's slice
 }
 
-func (o nodeObject) summary() clusterNode {
-	n := clusterNode{name: o.Metadata.Name, zone: o.Metadata.Labels[zoneLabel]}
-	_, n.controlPlane = o.Metadata.Labels[controlPlaneLabel]
-	for _, c := range o.Status.Conditions {
-		n.ready = n.ready || c.Type == "Ready" && c.Status == "True"
-	}
+func summaryOf(o kube.Node) clusterNode {
+	n := clusterNode{name: o.Meta.Name, zone: o.Meta.Labels[zoneLabel],
+		controlPlane: o.IsControlPlane(), ready: o.IsReady()}
 	var r report
-	err := json.Unmarshal([]byte(o.Metadata.Annotations[reportAnnotation]), &r)
+	err := json.Unmarshal([]byte(o.Meta.Annotations[reportAnnotation]), &r)
 	if err == nil && r.MachineID == o.Status.NodeInfo.MachineID {
 		n.hasProxy = true
 		n.report = r
@@ -91,11 +58,16 @@ func (o nodeObject) summary() clusterNode {
 
 // cluster is what a node may read of the cluster.
 type cluster struct {
-	own       nodeObject
+	own       kube.Node
+	service   kube.Service     // default/kubernetes
 	kubeProxy *kubeProxyConfig // nil: the cluster has none, as with Cilium
 	// The rest is known on a control-plane node only.
-	nodes          []clusterNode // by name
-	publisherInPod bool          // the shipped DaemonSet is there
+	nodes          []clusterNode  // by name
+	objects        []kube.Node    // the same
+	publisherInPod bool           // the shipped DaemonSet is there
+	kubeadmConfig  kube.ConfigMap // the zero value if there is none
+	turn           *kube.Lease
+	dns            []kube.Pod
 }
 
 func (c cluster) names(match func(clusterNode) bool) (names []string) {
@@ -132,11 +104,16 @@ func (c cluster) zonesWithoutServer() (zones []string) {
 }
 
 func readCluster(ctx context.Context, a api, n node) (c cluster, err error) {
-	own, err := get[nodeObject](ctx, a, nodePath(n.name))
+	own, err := kube.Get[kube.Node](ctx, a.Client, nodePath(n.name))
+	if err != nil {
+		return c, err
+	}
+	service, err := kube.Get[kube.Service](ctx, a.Client, servicePath)
 	if err != nil {
 		return c, err
 	}
 	c.own = *own
+	c.service = *service
 	c.kubeProxy, err = readKubeProxyConfig(ctx, a)
 	if !n.isControlPlane() && kube.StatusCode(err) == http.StatusForbidden {
 		return c, nil // a kubelet may read it only if kubeadm has installed kube-proxy
@@ -144,39 +121,52 @@ func readCluster(ctx context.Context, a api, n node) (c cluster, err error) {
 	if err != nil || !n.isControlPlane() {
 		return c, err
 	}
-	publishers, err := getOptional[object](ctx, a, publishersPath)
+	publishers, err := kube.GetOptional[kube.Object](ctx, a.Client, publishersPath)
 	if err != nil {
 		return c, err
 	}
 	c.publisherInPod = publishers != nil
-	c.nodes, err = readNodes(ctx, a)
+	// Before the nodes: see flagView.
+	config, err := kube.GetOptional[kube.ConfigMap](ctx, a.Client, kubeadmConfigPath)
+	if err != nil {
+		return c, err
+	}
+	if config != nil {
+		c.kubeadmConfig = *config
+	}
+	if err := c.readNodes(ctx, a); err != nil {
+		return c, err
+	}
+	c.turn, err = kube.GetOptional[kube.Lease](ctx, a.Client, turnPath)
+	if err == nil {
+		c.dns, err = kube.List[kube.Pod](ctx, a.Client, dnsPodsPath)
+	}
 	return c, err
 }
 
-func readNodes(ctx context.Context, a api) ([]clusterNode, error) {
-	objects, err := list[nodeObject](ctx, a, "/api/v1/nodes?")
+func (c *cluster) readNodes(ctx context.Context, a api) (err error) {
+	c.objects, err = kube.List[kube.Node](ctx, a.Client, kube.NodesPath)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	published, err := list[endpointSlice](ctx, a, slicesPath)
+	published, err := kube.List[kube.EndpointSlice](ctx, a.Client, slicesPath)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	var nodes []clusterNode
-	for _, o := range objects {
-		n := o.summary()
-		n.sliceReady = slices.ContainsFunc(published, func(s endpointSlice) bool {
-			return s.Metadata.Name == "kubernetes-"+n.name &&
-				len(s.Endpoints) > 0 && s.Endpoints[0].Conditions.Ready
+	slices.SortFunc(c.objects,
+		func(a, b kube.Node) int { return strings.Compare(a.Meta.Name, b.Meta.Name) })
+	for _, o := range c.objects {
+		n := summaryOf(o)
+		n.sliceReady = slices.ContainsFunc(published, func(s kube.EndpointSlice) bool {
+			return s.Meta.Name == "kubernetes-"+n.name && len(s.Endpoints) > 0 && s.Endpoints[0].IsReady()
 		})
-		nodes = append(nodes, n)
+		c.nodes = append(c.nodes, n)
 	}
-	slices.SortFunc(nodes, func(a, b clusterNode) int { return strings.Compare(a.name, b.name) })
-	return nodes, nil
+	return nil
 }
 
 // writeReport stores a node's report, unless it is there already. Nil deletes it.
-func writeReport(ctx context.Context, a api, own nodeObject, r *report) error {
+func writeReport(ctx context.Context, a api, own kube.Node, r *report) error {
 	text := ""
 	if r != nil {
 		data, err := json.Marshal(r)
@@ -185,41 +175,32 @@ func writeReport(ctx context.Context, a api, own nodeObject, r *report) error {
 		}
 		text = string(data)
 	}
-	if text == own.Metadata.Annotations[reportAnnotation] {
+	if text == own.Meta.Annotations[reportAnnotation] {
 		return nil
 	}
-	var p patch
-	p.annotate(reportAnnotation, text)
-	return a.patch(ctx, nodePath(own.Metadata.Name), p)
+	var p kube.MergePatch
+	p.Annotate(reportAnnotation, text)
+	return a.Patch(ctx, nodePath(own.Meta.Name), p)
 }
 
 // readAPIServers returns the addresses of the apiservers, in order. A worker sees only those that
 // are ready; its proxy discovers the others when they are.
 func readAPIServers(ctx context.Context, a api, n node) (servers []netip.AddrPort, err error) {
-	endpoints, err := get[struct {
-		Subsets []struct {
-			Addresses []struct{ IP netip.Addr }
-			Ports     []struct{ Port uint16 }
-		}
-	}](ctx, a, "/api/v1/namespaces/default/endpoints/kubernetes")
+	endpoints, err := kube.Get[kube.Endpoints](ctx, a.Client,
+		"/api/v1/namespaces/default/endpoints/kubernetes")
 	if err != nil {
 		return nil, err
 	}
-	for _, subset := range endpoints.Subsets {
-		for _, address := range subset.Addresses {
-			for _, port := range subset.Ports {
-				servers = append(servers, netip.AddrPortFrom(address.IP, port.Port))
-			}
-		}
-	}
+	servers = endpoints.HTTPS()
 	if n.isControlPlane() {
-		pods, err := list[object](ctx, a, systemPath+"/pods?labelSelector=component=kube-apiserver&")
+		pods, err := kube.List[kube.Object](ctx, a.Client,
+			systemPath+"/pods?labelSelector=component=kube-apiserver")
 		if err != nil {
 			return nil, err
 		}
 		for _, pod := range pods {
 			const key = "kubeadm.kubernetes.io/kube-apiserver.advertise-address.endpoint"
-			if address, err := netip.ParseAddrPort(pod.Metadata.Annotations[key]); err == nil {
+			if address, err := netip.ParseAddrPort(pod.Meta.Annotations[key]); err == nil {
 				servers = append(servers, address)
 			}
 		}
@@ -239,7 +220,7 @@ func resolve(ctx context.Context, s server) (addresses []netip.AddrPort) {
 		host = strings.Trim(hostPort, "[]")
 		port = "443"
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, kube.RequestTimeout)
 	defer cancel()
 	ips, _ := net.DefaultResolver.LookupHost(ctx, host) // a name without an address has no clients
 	for _, ip := range ips {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"twok/internal/daemon/check"
+	"twok/internal/kube"
 )
 
 var endpoint = server{URL: "https://api.example:6443"}
@@ -23,8 +24,8 @@ func protectedNode() *facts {
 	nodes[0].name = "a"
 	nodes[1].name = "b"
 	return &facts{
-		node:    node{name: "a", apiserver: &staticPod{command: []string{reconcilerFlag}}, etcd: &staticPod{}},
-		state:   &state{Endpoints: endpointsOn},
+		node:  node{name: "a", apiserver: &staticPod{command: []string{reconcilerFlag}}, etcd: &staticPod{}},
+		state: &state{Endpoints: endpointsOn, Applications: true}, survey: &survey{},
 		cluster: cluster{nodes: nodes, kubeProxy: &kubeProxyConfig{server: proxyServer, former: &endpoint}},
 		clients: []clientFacts{{clients[0], proxyServer, throughProxy}}, kubeProxy: throughProxy,
 		proxy: works, agent: works, publisher: works, watcher: works, voters: 2,
@@ -85,10 +86,10 @@ func TestOneAPIServerAtATime(t *testing.T) {
 
 func TestReportOfAnotherMachineIsVoid(t *testing.T) {
 	for id, want := range map[string]bool{"1": true, "2": false} {
-		var o nodeObject
+		var o kube.Node
 		err := json.Unmarshal([]byte(`{"metadata": {"annotations": {"twok/kubeadm": "{\"machine_id\": \"1\"}"}},
 			"status": {"nodeInfo": {"machineID": "`+id+`"}}}`), &o)
-		if got := o.summary().hasProxy; err != nil || got != want {
+		if got := summaryOf(o).hasProxy; err != nil || got != want {
 			t.Errorf("machine %s has the proxy: %v, %v", id, got, err)
 		}
 	}

@@ -8,7 +8,8 @@
 // A command changes its own node only. What concerns the cluster is left to the [Watcher] of each
 // node, because the nodes are done in any order, a worker has no right to do it, and `kubeadm
 // upgrade` and `kubeadm join` change the conditions later. Each watcher reports in an annotation of
-// its Node. decide.go has what follows from those reports, and evaluate.go has the checks.
+// its Node. decide.go, flag.go and dns.go have what follows from those reports, and evaluate.go and
+// survival.go have the checks. The packages nodeloss and steer act when a node is lost.
 //
 // Invariants:
 //

@@ -2,7 +2,6 @@ package kubeadm
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"twok/internal/daemon/check"
@@ -12,8 +11,22 @@ import (
 // installCommand mends whatever kubeadm or a person has undone.
 const installCommand = "twok kubeadm install"
 
-// nodesCheck is about the other nodes, so a node does not report it as its own.
 const nodesCheck = "nodes"
+
+// clusterChecks say what would not survive the loss of a node. Only a control-plane node can tell.
+var clusterChecks = []struct {
+	name     string
+	evaluate func(*facts) check.Result
+}{
+	{"dns", evaluateDNS}, {"workloads", evaluateWorkloads}, {"fencing", evaluateFencing},
+	{"lost-nodes", evaluateLostNodes}, {"sites", evaluateSites}, {"kube-vip", evaluateKubeVIP},
+}
+
+// isOfCluster says whether a check fails on every control-plane node alike, so that no node reports
+// it as its own.
+func isOfCluster(name string) bool {
+	return name == nodesCheck || name == "dns" || name == "lost-nodes"
+}
 
 func passed(format string, args ...any) check.Result {
 	return check.Result{State: check.OK, Detail: fmt.Sprintf(format, args...)}
@@ -55,6 +68,13 @@ func evaluate(f *facts) (results []check.Result) {
 		add("apiserver", evaluateAPIServer(f))
 		add("etcd", evaluateEtcd(f))
 		add("endpoints", evaluateEndpoints(f))
+		for _, c := range clusterChecks {
+			if f.apiErr != nil || f.survey == nil {
+				add(c.name, unknown("the API does not answer", ""))
+			} else {
+				add(c.name, c.evaluate(f))
+			}
+		}
 	}
 	add("watcher", evaluateService(f.watcher, "it runs"))
 	add(nodesCheck, evaluateNodes(f))
@@ -188,7 +208,7 @@ func evaluateEtcd(f *facts) check.Result {
 }
 
 func evaluateEndpoints(f *facts) check.Result {
-	hasFlag := slices.Contains(f.node.apiserver.command, reconcilerFlag)
+	hasFlag := f.node.hasFlag()
 	switch {
 	case !f.publisher.isPresent() && (hasFlag || len(f.cluster.publishing()) > 0):
 		return failed("this apiserver has no publisher", installCommand+" --endpoints")

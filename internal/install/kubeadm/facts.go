@@ -12,6 +12,7 @@ import (
 
 	"twok/internal/endpoints"
 	"twok/internal/install"
+	"twok/internal/install/kubeadm/nodeloss"
 	"twok/internal/pair/agent"
 	"twok/internal/pair/clientport"
 	"twok/internal/proxy"
@@ -37,8 +38,11 @@ type facts struct {
 	voters       int // of etcd; zero if it does not answer
 	etcdErr      error
 	apiserverErr error // why the own one is not ready
-	apiserverPID int
+	apiserver    process
 	memberIsOut  bool // the agent says that its etcd has no leader, or has yet to rejoin
+	fenceCommand string
+	fenceErr     error   // why that cannot be started
+	survey       *survey // nil: it was not read
 
 	// otherServersDown are the other apiservers that are not ready, for example because their etcd
 	// is not. A Node's condition would show that most of a minute later. A worker asks its proxy.
@@ -119,6 +123,10 @@ func gather(ctx context.Context) (f *facts, a api, err error) {
 	f.readServices(ctx)
 	if f.node.isControlPlane() {
 		f.apiserverErr = ownAPIServer(f.node).ready(ctx)
+		f.fenceCommand, f.fenceErr = install.KubeadmWatcher().Setting("fence-command")
+		if f.fenceCommand != "" {
+			f.fenceErr = nodeloss.CheckFenceCommand(f.fenceCommand)
+		}
 	} else if f.proxy.isPresent() {
 		f.otherServersDown = serversDown(ctx)
 	}
@@ -144,7 +152,7 @@ func (f *facts) readClients() error {
 		f.clients = append(f.clients, clientFacts{c, s, ps.routeOf(ps.find(c.program))})
 	}
 	f.kubeProxy = ps.routeOf(ps.find(kubeProxyName))
-	f.apiserverPID = ps.find(apiserverName).pid
+	f.apiserver = ps.find(apiserverName)
 	return nil
 }
 

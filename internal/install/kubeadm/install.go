@@ -17,19 +17,21 @@ import (
 	"twok/internal/daemon/setting"
 	"twok/internal/endpoints"
 	"twok/internal/install"
+	"twok/internal/install/kubeadm/nodeloss"
 	"twok/internal/install/systemd"
+	"twok/internal/kube"
 	"twok/internal/ui"
 )
 
 // InstallOptions say how a node is protected. A node ignores what is not for its kind.
 type InstallOptions struct {
-	// Agent and Leader are the settings of those services. The ones that were given are stored.
-	Agent, Leader setting.Set
-	Endpoints     bool
-	Witness       string        // the name of the node at the third site, or empty
-	Wait          time.Duration // for each step
-	Print         io.Writer     // not nil: the plan goes there, and nothing is changed
-	Log           io.Writer
+	// These are the settings of those services. The ones that were given are stored.
+	Agent, Leader, Watcher setting.Set
+	Endpoints              bool
+	Witness                string        // the name of the node at the third site, or empty
+	Wait                   time.Duration // for each step
+	Print                  io.Writer     // not nil: the plan goes there, and nothing is changed
+	Log                    io.Writer
 }
 
 // installer makes the plan of one Install.
@@ -59,7 +61,7 @@ func Install(ctx context.Context, o InstallOptions) (Outcome, error) {
 		plan: plan{nodeName: f.node.name, role: f.node.role()}}
 	fmt.Fprintf(o.Log, "%s is a %s node\n", in.nodeName, in.role)
 	for _, part := range []func(context.Context) error{
-		in.planProxy, in.planClients, in.planGuard, in.planPublisher, in.planWatcher,
+		in.planProxy, in.planClients, in.planGuard, in.planPublisher, in.planDNS, in.planWatcher,
 	} {
 		if err := part(ctx); err != nil {
 			return Outcome{}, err
@@ -119,7 +121,10 @@ func (in *installer) serviceStep(ctx context.Context, svc install.Service, what 
 			if err := prepared.Undo(ctx); err != nil || !isNew {
 				return err
 			}
-			return in.state.forget(svc)
+			if err := in.state.forget(svc); err != nil {
+				return err
+			}
+			return in.state.deleteIfEmpty()
 		},
 	}, nil
 }
@@ -322,8 +327,7 @@ func (in *installer) planPublisher(ctx context.Context) error {
 	}
 	s.check = func(ctx context.Context) error { return in.checkPublisher(ctx, cfg) }
 	// The state comes first, so that Remove knows of a slice whenever there is one.
-	hasFlag := slices.Contains(in.node.apiserver.command, reconcilerFlag)
-	if in.state.Endpoints != endpointsOn || !hasFlag {
+	if in.state.Endpoints != endpointsOn || !in.node.hasFlag() {
 		in.add(step{what: "have the watcher restart this apiserver with " + reconcilerFlag +
 			", when all nodes are ready for that; " + apiserverRestartEffect,
 			do: func(context.Context) error {
@@ -371,14 +375,65 @@ func (in *installer) checkPublisher(ctx context.Context, cfg endpoints.Config) e
 	return report.Err()
 }
 
+// planDNS only begins the move. The check dns says what has come of it, and the watcher goes on.
+func (in *installer) planDNS(context.Context) error {
+	if !in.cluster.dnsIsCrowded() {
+		return nil
+	}
+	in.add(step{what: "move a replica of CoreDNS to another node; the others answer meanwhile",
+		final: true,
+		do: func(ctx context.Context) error {
+			c, err := readCluster(ctx, in.api, in.node)
+			var pod *kube.Pod
+			if err == nil {
+				pod, err = spreadDNS(ctx, in.api, c)
+			}
+			switch {
+			case err != nil:
+				fmt.Fprintf(in.Log, "the watcher tries that again: %v\n", err)
+			case pod != nil:
+				fmt.Fprintln(in.Log, spreadText(pod))
+			}
+			return ctx.Err()
+		}})
+	return nil
+}
+
 // planWatcher comes last, because with its report the cluster begins to rely on this node's proxy.
 func (in *installer) planWatcher(ctx context.Context) error {
-	s, err := in.serviceStep(ctx, install.KubeadmWatcher(),
-		"which repeats the checks, and moves kube-proxy to the proxy when every node has one",
-		install.Options{SkipCheck: true})
+	o := install.Options{SkipCheck: true}
+	if in.node.isControlPlane() {
+		o.Settings = in.Watcher
+		if given := in.Watcher.Named("fence-command"); given != nil && given.IsSet() {
+			in.fenceCommand = given.Text()
+		}
+	}
+	if in.fenceCommand != "" {
+		if err := nodeloss.CheckFenceCommand(in.fenceCommand); err != nil {
+			return ui.Hint(ui.UsageError("%v", err),
+				"give a program that takes a node's name, or an empty text: "+lossPage+"#fencing")
+		}
+	}
+	s, err := in.serviceStep(ctx, install.KubeadmWatcher(), "which repeats the checks, acts when a "+
+		"node is lost, and moves kube-proxy to the proxy when every node has one", o)
+	if in.watcher.hasUnit && !in.state.Applications {
+		in.sayWhatIsNew()
+	}
+	start := s.do
+	s.do = func(ctx context.Context) error {
+		in.state.Applications = true
+		return start(ctx)
+	}
 	s.final = true
 	in.add(s)
 	return err
+}
+
+func (in *installer) sayWhatIsNew() {
+	in.say("New: when a control-plane node is lost, the watchers take its pods out of their Services.")
+	in.say("After --evict-after they evict those that may run twice; --fence-command moves the rest.")
+	in.say("They also keep CoreDNS on more than one node, and pods off a dead apiserver: %s.",
+		lossPage)
 }
 
 func (in *installer) sayWhatIsLeft() {

@@ -7,6 +7,8 @@ import (
 	"io"
 	"slices"
 	"time"
+
+	"twok/internal/kube"
 )
 
 const (
@@ -19,19 +21,19 @@ const (
 
 // kubeProxyConfig is the ConfigMap kube-proxy.
 type kubeProxyConfig struct {
-	configMap
+	kube.ConfigMap
 	server server
 	former *server // nil: twok has not changed it, or kubeadm has written it anew
 }
 
 func readKubeProxyConfig(ctx context.Context, a api) (*kubeProxyConfig, error) {
-	found, err := getOptional[configMap](ctx, a, kubeProxyPath)
+	found, err := kube.GetOptional[kube.ConfigMap](ctx, a.Client, kubeProxyPath)
 	if err != nil || found == nil || found.Data[kubeconfigKey] == "" {
 		return nil, err
 	}
-	config := &kubeProxyConfig{configMap: *found}
+	config := &kubeProxyConfig{ConfigMap: *found}
 	config.server, err = serverOf([]byte(found.Data[kubeconfigKey]))
-	if text := found.Metadata.Annotations[formerAnnotation]; err == nil && text != "" {
+	if text := found.Meta.Annotations[formerAnnotation]; err == nil && text != "" {
 		err = json.Unmarshal([]byte(text), &config.former)
 	}
 	if err != nil {
@@ -57,9 +59,9 @@ func stepKubeProxy(ctx context.Context, a api, c cluster) (did string, err error
 				return "", err
 			}
 		}
-		p := patchOf(config.Metadata)
-		p.annotate(formerAnnotation, "")
-		return "restarted kube-proxy on " + listNames(c.withoutProxy()), a.patch(ctx, kubeProxyPath, p)
+		p := kube.PatchOf(config.Meta)
+		p.Annotate(formerAnnotation, "")
+		return "restarted kube-proxy on " + listNames(c.withoutProxy()), a.Patch(ctx, kubeProxyPath, p)
 	}
 	return "", nil
 }
@@ -73,23 +75,23 @@ func (c kubeProxyConfig) write(ctx context.Context, a api, to, former server) er
 	if err != nil {
 		return err
 	}
-	p := patchOf(c.Metadata)
+	p := kube.PatchOf(c.Meta)
 	p.Data = map[string]string{kubeconfigKey: string(kubeconfig)}
-	p.annotate(formerAnnotation, string(annotation))
-	return a.patch(ctx, kubeProxyPath, p)
+	p.Annotate(formerAnnotation, string(annotation))
+	return a.Patch(ctx, kubeProxyPath, p)
 }
 
 // restartKubeProxy deletes a node's pod, unless that is being replaced already. The node's rules
 // stay in force meanwhile. A kubelet may do this for its own node.
 func restartKubeProxy(ctx context.Context, a api, node string) error {
-	pods, err := list[object](ctx, a,
-		systemPath+"/pods?labelSelector=k8s-app=kube-proxy&fieldSelector=spec.nodeName="+node+"&")
-	isEnding := func(pod object) bool { return pod.Metadata.DeletionTimestamp != "" }
+	pods, err := kube.List[kube.Object](ctx, a.Client,
+		systemPath+"/pods?labelSelector=k8s-app=kube-proxy&fieldSelector=spec.nodeName="+node)
+	isEnding := func(pod kube.Object) bool { return pod.Meta.IsEnding() }
 	if err != nil || slices.ContainsFunc(pods, isEnding) {
 		return err
 	}
 	for _, pod := range pods {
-		if err := a.delete(ctx, systemPath+"/pods/"+pod.Metadata.Name); err != nil {
+		if err := a.Delete(ctx, kube.PodPath(pod.Meta), kube.OnlyThis(pod.Meta)); err != nil {
 			return err
 		}
 	}

@@ -14,6 +14,9 @@ import (
 
 	"twok/internal/endpoints"
 	"twok/internal/install"
+	"twok/internal/install/kubeadm/nodeloss"
+	"twok/internal/install/kubeadm/steer"
+	"twok/internal/kube"
 	"twok/internal/ui"
 )
 
@@ -51,14 +54,23 @@ func Remove(ctx context.Context, o RemoveOptions) (Outcome, error) {
 		return Outcome{}, err
 	}
 	defer r.api.close()
-	r.planGuard()
-	r.planService(install.KubeadmWatcher())
-	r.planReport()
-	r.planPublisher()
-	r.planKubeProxy()
-	r.planClients()
-	r.planProxy()
-	r.planState()
+	parts := map[removalStep]func(){
+		removeGuard: r.planGuard, removeWatcher: r.planWatcher, removeNotes: r.planNotes,
+		removePublisher: func() { r.planService(install.Endpoints()) },
+		takeFlagOut:     r.planRestart, releaseService: r.planRelease, restoreKubeProxy: r.planKubeProxy,
+		restoreClients: r.planClients, removeProxy: r.planProxy, deleteState: r.planState,
+	}
+	// After kubeadm reset there is no apiErr, because nothing is left to do in the cluster.
+	for _, step := range decideRemoval(r.state.Endpoints, r.node.hasFlag(), r.apiErr == nil) {
+		parts[step]()
+	}
+	if r.apiErr != nil && r.state.exists {
+		const unfinished = "objects are not restored: run this again when the API answers"
+		if len(r.steps) == 0 {
+			return r.outcome(), ui.Hint(errors.New(r.apiErr.Error()), "the cluster's "+unfinished)
+		}
+		r.say("The cluster's %s.", unfinished)
+	}
 	r.sayWhatStays()
 	if o.Print == nil {
 		return r.outcome(), r.run(ctx, o.Log)
@@ -128,34 +140,54 @@ func (r *remover) planGuard() {
 	r.planService(install.Leader())
 }
 
-func (r *remover) planReport() {
-	if !r.hasAPI || r.cluster.own.Metadata.Annotations[reportAnnotation] == "" {
-		return
+// planWatcher also deletes the rules of one that was killed.
+func (r *remover) planWatcher() {
+	r.planService(install.KubeadmWatcher())
+	if r.state.Applications && r.state.owns(install.KubeadmWatcher()) {
+		r.add(step{what: "delete the watcher's table of nftables, if it has left one",
+			do: func(context.Context) error {
+				if err := steer.RemoveRules(); err != nil {
+					fmt.Fprintln(r.Log, "it has no effect any more:", err)
+				}
+				return nil
+			}})
 	}
-	r.add(step{what: "delete the annotation " + reportAnnotation + " of this Node",
-		do: func(ctx context.Context) error { return writeReport(ctx, r.api, r.cluster.own, nil) }})
 }
 
-// planPublisher gives the Service back to this apiserver. The other nodes' slices stay until the
-// last publisher goes, because their apiservers do not fill the Service.
-func (r *remover) planPublisher() {
-	r.planService(install.Endpoints())
-	if r.state.Endpoints == endpointsOff || !r.node.isControlPlane() {
+func (r *remover) planNotes() {
+	own := r.cluster.own
+	hasNotes := own.Meta.Annotations[reportAnnotation] != "" || nodeloss.HasNotes(own)
+	if !r.hasAPI || !hasNotes && !r.state.Applications {
 		return
 	}
-	if slices.Contains(r.node.apiserver.command, reconcilerFlag) {
-		r.add(step{
-			what:  "restart this apiserver without " + reconcilerFlag + "; " + apiserverRestartEffect,
-			check: r.checkOtherAPIServer,
-			do:    r.restartAPIServer,
-		})
+	r.add(step{what: "delete twok's annotations of this Node, and what no watcher would remove",
+		do: func(ctx context.Context) error {
+			return r.withAPI(ctx, "the Nodes", func(ctx context.Context, a api, c cluster) error {
+				if err := writeReport(ctx, a, c.own, nil); err != nil {
+					return err
+				}
+				return nodeloss.Remove(ctx, a.Client, r.node.name, r.node.isControlPlane())
+			})
+		}})
+}
+
+func (r *remover) planRestart() {
+	r.add(step{
+		what:  "restart this apiserver without " + reconcilerFlag + "; " + apiserverRestartEffect,
+		check: r.checkOtherAPIServer,
+		do:    r.restartAPIServer,
+	})
+}
+
+// planRelease gives the Service back to this apiserver. The other nodes' slices stay until the last
+// publisher goes, because their apiservers do not fill the Service.
+func (r *remover) planRelease() {
+	if !r.node.isControlPlane() {
+		return
 	}
 	r.add(step{
 		what: "take that flag out of kubeadm-config, and after the last publisher delete the slices",
 		do: func(ctx context.Context) error {
-			if !r.hasAPI {
-				return nil // the state keeps this for the next run
-			}
 			if err := r.withAPI(ctx, "the Service default/kubernetes", r.releaseService); err != nil {
 				return err
 			}
@@ -172,10 +204,14 @@ func (r *remover) restartAPIServer(ctx context.Context) error {
 		return err
 	}
 	err := await(ctx, r.Wait, r.Log, "the other apiservers", func() error {
-		if err := r.checkOtherAPIServer(ctx); err != nil {
+		// The turn comes first, because the other apiserver may begin its restart until then.
+		if err := takeTurn(ctx, r.api, r.node.name); err != nil {
 			return err
 		}
-		return takeTurn(ctx, r.api, r.node.name)
+		if err := r.checkOtherAPIServer(ctx); err != nil {
+			return errors.Join(err, endTurn(ctx, r.api, r.node.name))
+		}
+		return nil
 	})
 	if err != nil {
 		return err
@@ -185,25 +221,29 @@ func (r *remover) restartAPIServer(ctx context.Context) error {
 	if err == nil {
 		err = setFlag(ctx, false, r.Wait, r.Log)
 	}
-	return errors.Join(err, endTurn(ctx, r.api))
+	// This tries for a while, because the client's connection may have ended with the apiserver.
+	ctx = context.WithoutCancel(ctx)
+	return errors.Join(err, await(ctx, 3*kube.RequestTimeout, io.Discard,
+		"the API, to delete the Lease "+turnName,
+		func() error { return endTurn(ctx, r.api, r.node.name) }))
 }
 
 // deleteOwnSlice takes the pods off this apiserver before it restarts. A slice that stayed would
 // be withdrawn, and kube-proxy may then take the address for unready in every slice.
 func (r *remover) deleteOwnSlice(ctx context.Context) error {
-	published, err := list[endpointSlice](ctx, r.api, slicesPath)
+	published, err := kube.List[kube.EndpointSlice](ctx, r.api.Client, slicesPath)
 	if err != nil {
 		return err
 	}
 	own := r.node.apiserver.flag("advertise-address")
-	servesElsewhere := func(s endpointSlice) bool {
-		return slices.ContainsFunc(s.Endpoints, func(e sliceEndpoint) bool {
-			return e.Conditions.Ready && !slices.Contains(e.Addresses, own)
+	servesElsewhere := func(s kube.EndpointSlice) bool {
+		return slices.ContainsFunc(s.Endpoints, func(e kube.Endpoint) bool {
+			return e.IsReady() && !slices.Contains(e.Addresses, own)
 		})
 	}
 	switch {
 	case slices.ContainsFunc(published, servesElsewhere):
-		return r.api.delete(ctx, slicesBase+"/kubernetes-"+r.node.name)
+		return r.api.Delete(ctx, slicesBase+"/kubernetes-"+r.node.name, kube.DeleteOptions{})
 	case r.Force:
 		return nil // the slice is all that pods have when the apiserver is back
 	}
@@ -249,14 +289,16 @@ func (r *remover) releaseService(ctx context.Context, a api, c cluster) error {
 	running := c.names(func(n clusterNode) bool {
 		return n.ready && n.report.Endpoints != endpointsOff
 	})
-	if err := setClusterFlag(ctx, a, false); err != nil || len(running) > 0 {
+	// A run that was killed may have left its turn.
+	err := errors.Join(endTurn(ctx, a, r.node.name), writeClusterFlag(ctx, a, c.kubeadmConfig, false))
+	if err != nil || len(running) > 0 {
 		return err
 	}
 	cfg := endpoints.Defaults()
 	cfg.Node = r.node.name
 	cfg.Kubeconfig = adminKubeconfig
 	cfg.Server = "https://" + r.node.apiserverAddress()
-	_, err := endpoints.Remove(ctx, cfg, func(text string) { fmt.Fprintln(r.Log, text) })
+	_, err = endpoints.Remove(ctx, cfg, func(text string) { fmt.Fprintln(r.Log, text) })
 	if err != nil {
 		return err
 	}
@@ -266,7 +308,7 @@ func (r *remover) releaseService(ctx context.Context, a api, c cluster) error {
 func (r *remover) planKubeProxy() {
 	config := r.cluster.kubeProxy
 	switch {
-	case config == nil, config.former == nil && len(r.state.Services) == 0:
+	case config == nil, config.former == nil && !r.state.exists:
 		return
 	case config.server.isProxy() && config.former == nil:
 		r.keepProxy = "the ConfigMap kube-proxy"
@@ -342,10 +384,6 @@ func (r *remover) planProxy() {
 }
 
 func (r *remover) planState() {
-	if r.apiErr != nil && len(r.state.Services) > 0 {
-		r.say("The cluster's objects are not restored: run this again when the API answers.")
-		return
-	}
 	if _, err := os.Stat(stateDir); errors.Is(err, fs.ErrNotExist) {
 		return
 	}
@@ -370,8 +408,7 @@ func (r *remover) sayWhatStays() {
 	if r.node.name == "" {
 		r.say("Before this machine joins again without twok, delete its old Node: kubectl delete node.")
 	}
-	if r.node.isControlPlane() && slices.Contains(r.node.apiserver.command, reconcilerFlag) &&
-		r.state.Endpoints == endpointsOff && !r.publisher.isPresent() {
+	if r.node.hasFlag() && r.state.Endpoints == endpointsOff && !r.publisher.isPresent() {
 		r.say("%s stays in %s. Without a publisher no pod uses this apiserver, so delete that line.",
 			reconcilerFlag, r.node.apiserver.path)
 	}

@@ -36,6 +36,10 @@ type state struct {
 	// Kubeconfigs has, by path, where each file led before.
 	Kubeconfigs map[string]server `json:"kubeconfigs"`
 	Endpoints   endpointsPhase    `json:"endpoints,omitempty"`
+	// Applications lets the watcher act on lost nodes. An upgrade of the package alone does not.
+	Applications bool `json:"applications,omitempty"`
+
+	exists bool // there was a file
 }
 
 // endpointsPhase is how far a control-plane node is with --endpoints.
@@ -54,6 +58,7 @@ func readState() (*state, error) {
 	s := &state{Format: stateFormat}
 	text, err := textfile.ReadBytes(stateFile)
 	if err == nil {
+		s.exists = true
 		err = json.Unmarshal(text, s)
 	}
 	if s.Kubeconfigs == nil {
@@ -142,11 +147,15 @@ func rewrite(path string, data []byte) error {
 	return os.Rename(hidden, path)
 }
 
-// forget takes a service out of the state, and deletes a state that is empty then.
 func (s *state) forget(svc install.Service) error {
 	s.Services = slices.DeleteFunc(s.Services, func(name string) bool { return name == svc.Name })
-	if len(s.Services) == 0 && len(s.Kubeconfigs) == 0 && s.Endpoints == endpointsOff {
-		return os.RemoveAll(stateDir)
-	}
 	return s.save()
+}
+
+// deleteIfEmpty is for an installation that was taken back.
+func (s *state) deleteIfEmpty() error {
+	if len(s.Services) > 0 || len(s.Kubeconfigs) > 0 || s.Endpoints != endpointsOff {
+		return nil
+	}
+	return os.RemoveAll(stateDir)
 }

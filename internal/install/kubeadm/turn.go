@@ -3,46 +3,83 @@ package kubeadm
 import (
 	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"time"
+
+	"twok/internal/kube"
 )
 
+// A Lease lets one node at a time restart its apiserver. It is never changed, only created and
+// deleted, so its UID stands for its holder and its age.
+
 const (
-	leasesPath = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
-	turnName   = "twok-apiserver-restart"
-	turnPath   = leasesPath + "/" + turnName
-	// turnExpiry is longer than a restart and its undoing. It frees the turn of a node that died.
+	turnName = "twok-apiserver-restart"
+	turnPath = kube.SystemLeasesPath + "/" + turnName
+	// turnExpiry frees the turn of a node that has died. A restart begins in the first third of it, so
+	// that the rest is enough for that restart and its undoing.
 	turnExpiry = 3 * restartTimeout
 )
 
-// takeTurn creates a Lease that lets one node at a time restart its apiserver. It fails while
-// another node has it.
-func takeTurn(ctx context.Context, a api, node string) error {
-	held, err := getOptional[struct {
-		Metadata struct{ CreationTimestamp time.Time }
-		Spec     struct{ HolderIdentity string }
-	}](ctx, a, turnPath)
+// turn is what the Lease means to a node.
+type turn int
+
+const (
+	turnFree turn = iota
+	turnTaken
+	turnMine
+	// turnOver has to be deleted before this node may restart: it has expired, or it is the node's
+	// own and too old to begin with.
+	turnOver
+)
+
+func turnOf(lease *kube.Lease, self string, now time.Time) turn {
 	switch {
-	case err != nil:
+	case lease == nil:
+		return turnFree
+	case lease.Spec.Holder == self && now.Sub(lease.Meta.Created) < restartTimeout:
+		return turnMine
+	case lease.Spec.Holder == self, now.Sub(lease.Meta.Created) > turnExpiry:
+		return turnOver
+	}
+	return turnTaken
+}
+
+func createTurn(ctx context.Context, a api, self string) error {
+	var lease kube.Lease
+	lease.Meta.Name = turnName
+	lease.Spec.Holder = self
+	return kube.Send(ctx, a.Client, http.MethodPost, kube.SystemLeasesPath, lease)
+}
+
+// deleteTurn spares a Lease that another node has created since this one was read.
+func deleteTurn(ctx context.Context, a api, lease *kube.Lease) error {
+	return a.Delete(ctx, turnPath, kube.OnlyThis(lease.Meta))
+}
+
+// takeTurn fails while another node has the turn.
+func takeTurn(ctx context.Context, a api, self string) error {
+	lease, err := kube.GetOptional[kube.Lease](ctx, a.Client, turnPath)
+	if err != nil {
 		return err
-	case held == nil:
-		_, err = a.do(ctx, http.MethodPost, leasesPath, fmt.Appendf(nil,
-			`{"metadata": {"name": %q}, "spec": {"holderIdentity": %q}}`, turnName, node))
-		return err
-	case held.Spec.HolderIdentity == node:
+	}
+	switch turnOf(lease, self, time.Now()) {
+	case turnMine:
 		return nil
-	case time.Since(held.Metadata.CreationTimestamp) > turnExpiry:
-		if err := a.delete(ctx, turnPath); err != nil {
+	case turnTaken:
+		return fmt.Errorf("%s is restarting its apiserver", lease.Spec.Holder)
+	case turnOver:
+		if err := deleteTurn(ctx, a, lease); err != nil {
 			return err
 		}
 	}
-	return fmt.Errorf("%s is restarting its apiserver", held.Spec.HolderIdentity)
+	return createTurn(ctx, a, self)
 }
 
-// endTurn tries for a while, because the client's connection may have ended with the apiserver.
-func endTurn(ctx context.Context, a api) error {
-	ctx = context.WithoutCancel(ctx)
-	return await(ctx, 3*requestTimeout, io.Discard, "the API, to delete the Lease "+turnName,
-		func() error { return a.delete(ctx, turnPath) })
+// endTurn deletes the Lease if it is this node's.
+func endTurn(ctx context.Context, a api, self string) error {
+	lease, err := kube.GetOptional[kube.Lease](ctx, a.Client, turnPath)
+	if err != nil || lease == nil || lease.Spec.Holder != self {
+		return err
+	}
+	return deleteTurn(ctx, a, lease)
 }

@@ -6,10 +6,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
+	"maps"
+	"net/netip"
 	"os"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +20,8 @@ import (
 
 	"twok/internal/daemon"
 	"twok/internal/daemon/check"
+	"twok/internal/install/kubeadm/nodeloss"
+	"twok/internal/kube"
 	"twok/internal/textfile"
 	"twok/internal/ui"
 )
@@ -32,21 +36,40 @@ const (
 	intervalPerNode = 100 * time.Millisecond
 )
 
+// surveyInterval is the time between two reads of all pods, for the checks that only warn.
+const surveyInterval = time.Minute
+
 // WatcherConfig holds the settings of `twok kubeadm watch`.
-type WatcherConfig struct{ Interval time.Duration }
+type WatcherConfig struct {
+	Interval time.Duration
+	Loss     nodeloss.Settings
+}
 
 // WatcherDefaults returns its defaults.
-func WatcherDefaults() WatcherConfig { return WatcherConfig{Interval: 5 * time.Second} }
+func WatcherDefaults() WatcherConfig {
+	return WatcherConfig{Interval: 5 * time.Second, Loss: nodeloss.Defaults()}
+}
 
 // Watcher is `twok kubeadm watch`. It repeats the checks, for alerts and for the other nodes, and
 // takes the steps that depend on all nodes.
 type Watcher struct {
-	log      *zap.Logger
-	interval atomic.Int64
-	report   atomic.Pointer[Report]
+	log    *zap.Logger
+	cfg    atomic.Pointer[WatcherConfig]
+	report atomic.Pointer[Report]
 	// roundAt is when the last round began.
 	roundAt atomic.Pointer[time.Time]
+	// service is the address of default/kubernetes, as last read.
+	service atomic.Pointer[netip.AddrPort]
+	metrics nodeloss.Metrics
+	acts    chan ownAct
 
+	survey     *survey
+	surveyedAt time.Time
+	settledAt  time.Time // see flagView
+	// A replica of CoreDNS was last moved at dnsTriedAt, when so many nodes were ready.
+	dnsTriedAt time.Time
+	dnsWait    time.Duration
+	readyNodes int
 	// restartedFor is the version of the ConfigMap for which kube-proxy was restarted. One that
 	// ignores its ConfigMap would otherwise be restarted for ever.
 	restartedFor string
@@ -57,8 +80,10 @@ type Watcher struct {
 
 // NewWatcher does nothing before Run.
 func NewWatcher(cfg WatcherConfig, log *zap.Logger) *Watcher {
-	w := &Watcher{log: log}
-	w.interval.Store(int64(cfg.Interval))
+	w := &Watcher{log: log, acts: make(chan ownAct, 32),
+		metrics: nodeloss.NewMetrics(slices.Collect(maps.Keys(eventReasons)))}
+	w.cfg.Store(&cfg)
+	w.service.Store(&netip.AddrPort{})
 	w.report.Store(&Report{Checks: []check.Result{}})
 	w.roundAt.Store(new(time.Now()))
 	return w
@@ -66,9 +91,12 @@ func NewWatcher(cfg WatcherConfig, log *zap.Logger) *Watcher {
 
 // Run implements daemon.Daemon.
 func (w *Watcher) Run(ctx context.Context) error {
+	var beside sync.WaitGroup
+	defer beside.Wait()
+	beside.Go(func() { w.watchForLosses(ctx) })
 	for {
 		w.roundAt.Store(new(time.Now()))
-		nodes, err := w.round(ctx)
+		wait, err := w.round(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -80,18 +108,18 @@ func (w *Watcher) Run(ctx context.Context) error {
 			w.log.Warn("the round failed, and is repeated", zap.String("error", text))
 		}
 		w.lastError = text
-		interval := max(time.Duration(w.interval.Load()), time.Duration(nodes)*intervalPerNode)
-		if !daemon.Sleep(ctx, interval) {
+		if !daemon.Sleep(ctx, wait) {
 			return nil
 		}
 	}
 }
 
-// round returns the number of nodes that it has read.
-func (w *Watcher) round(ctx context.Context) (nodes int, err error) {
+// round returns the time until the next one.
+func (w *Watcher) round(ctx context.Context) (wait time.Duration, err error) {
+	wait = w.cfg.Load().Interval
 	unlock, err := tryLock()
 	if unlock == nil {
-		return 0, err // a command is changing the node, and the facts would be of its middle
+		return wait, err // a command is changing the node, and the facts would be of its middle
 	}
 	defer unlock()
 	copyErr := keepProxyKubeconfig()
@@ -100,21 +128,38 @@ func (w *Watcher) round(ctx context.Context) (nodes int, err error) {
 		noNode := failed(ui.OneLine(err.Error()), cmp.Or(ui.HintOf(err), "twok kubeadm check"))
 		noNode.Name = "node"
 		w.publish(Report{Checks: []check.Result{noNode}})
-		return 0, errors.Join(copyErr, err)
+		return wait, errors.Join(copyErr, err)
 	}
 	defer a.close()
 	f.watcher = serviceFacts{hasUnit: true}
+	surveyErr := w.keepSurvey(ctx, a, f)
 	r := reportOf(f)
 	// Only Check looks for these, so nothing is known of them here.
 	r.Checks = slices.DeleteFunc(r.Checks,
 		func(c check.Result) bool { return c.Name == "other-clients" })
 	w.publish(r)
-	err = errors.Join(copyErr, w.startAPIServer(ctx, f))
-	if f.apiErr != nil {
-		return 0, errors.Join(err, f.apiErr)
+	err = errors.Join(copyErr, surveyErr, w.startAPIServer(ctx, f), f.apiErr)
+	if f.apiErr == nil {
+		w.service.Store(new(addressOf(f.cluster.service)))
+		err = errors.Join(err, w.writeReport(ctx, a, f, r), w.keepKubeProxy(ctx, a, f),
+			w.keepDNS(ctx, a, f), w.writeEvents(ctx, a, f.cluster.own.Meta))
 	}
-	return len(f.cluster.nodes), errors.Join(err, w.writeReport(ctx, a, f, r),
-		w.keepKubeProxy(ctx, a, f), w.takeFlag(ctx, a, f))
+	soon, flagErr := w.stepFlag(ctx, a, f)
+	if soon {
+		wait = min(wait, time.Second)
+	}
+	return max(wait, time.Duration(len(f.cluster.nodes))*intervalPerNode), errors.Join(err, flagErr)
+}
+
+func (w *Watcher) keepSurvey(ctx context.Context, a api, f *facts) (err error) {
+	if f.apiErr == nil && f.node.isControlPlane() && time.Since(w.surveyedAt) >= surveyInterval {
+		w.survey, err = readSurvey(ctx, a)
+		if err == nil {
+			w.surveyedAt = time.Now()
+		}
+	}
+	f.survey = w.survey
+	return err
 }
 
 func (w *Watcher) publish(r Report) {
@@ -140,14 +185,14 @@ func (w *Watcher) writeReport(ctx context.Context, a api, f *facts, r Report) er
 	}
 	return writeReport(ctx, a, own, &report{
 		MachineID: own.Status.NodeInfo.MachineID, Endpoints: f.state.Endpoints,
-		Failed: slices.DeleteFunc(r.failed(), func(name string) bool { return name == nodesCheck }),
+		Failed: slices.DeleteFunc(r.failed(), isOfCluster),
 	})
 }
 
 func (w *Watcher) keepKubeProxy(ctx context.Context, a api, f *facts) error {
 	did, err := stepKubeProxy(ctx, a, f.cluster)
 	if did != "" || err != nil {
-		if isConflict(err) {
+		if kube.IsConflict(err) {
 			return nil // another watcher was first
 		}
 		if err == nil {
@@ -158,47 +203,15 @@ func (w *Watcher) keepKubeProxy(ctx context.Context, a api, f *facts) error {
 	config := f.cluster.kubeProxy
 	if config == nil || !config.server.isProxy() || f.kubeProxy != direct ||
 		!f.proxy.isPresent() || f.proxy.problem != "" ||
-		w.restartedFor == config.Metadata.ResourceVersion {
+		w.restartedFor == config.Meta.ResourceVersion {
 		return nil
 	}
 	if err := restartKubeProxy(ctx, a, f.node.name); err != nil {
 		return err
 	}
-	w.restartedFor = config.Metadata.ResourceVersion
+	w.restartedFor = config.Meta.ResourceVersion
 	w.log.Info("restarted kube-proxy, so that it uses the proxy")
 	return nil
-}
-
-// takeFlag restarts the apiserver with the flag when it is this node's turn. It tries that once.
-func (w *Watcher) takeFlag(ctx context.Context, a api, f *facts) error {
-	switch {
-	case !f.node.isControlPlane() || flagWaitsFor(f.cluster, f.node.name) != "":
-		return nil
-	case f.state.Endpoints == endpointsOn:
-		return setClusterFlag(ctx, a, true) // Remove takes it out, also on a node that then leaves
-	case f.state.Endpoints != endpointsPublishing:
-		return nil
-	}
-	if err := takeTurn(ctx, a, f.node.name); err != nil {
-		return err
-	}
-	// With the flag in kubeadm's configuration first, an upgrade at the same time cannot lose it.
-	err := errors.Join(setClusterFlag(ctx, a, true), setTrafficDistribution(ctx, a, true))
-	if err != nil {
-		return err
-	}
-	w.log.Info("restarting the apiserver with " + reconcilerFlag)
-	err = setFlag(ctx, true, restartTimeout, io.Discard)
-	if ctx.Err() != nil {
-		return ctx.Err() // the next watcher goes on waiting
-	}
-	f.state.Endpoints = endpointsOn
-	if err != nil {
-		f.state.Endpoints = endpointsFailed
-		err = errors.Join(err, setFlag(ctx, false, restartTimeout, io.Discard),
-			setClusterFlag(ctx, a, false))
-	}
-	return errors.Join(err, endTurn(ctx, a), f.state.save())
 }
 
 // startAPIServer ends the apiserver's back-off when its etcd is back. During a long partition it
@@ -213,7 +226,7 @@ func (w *Watcher) startAPIServer(ctx context.Context, f *facts) error {
 		w.etcdWasDown = true
 	case f.apiserverErr == nil:
 		w.etcdWasDown = false
-	case w.etcdWasDown && f.apiserverPID == 0:
+	case w.etcdWasDown && f.apiserver.pid == 0:
 		w.etcdWasDown = false
 		w.log.Info("etcd is back: ending the kubelet's back-off for the apiserver")
 		return endBackOff(ctx, apiserverName, f.node.apiserver.flag("tls-cert-file"))
@@ -241,17 +254,17 @@ func keepProxyKubeconfig() error {
 
 // Reload implements daemon.Daemon.
 func (w *Watcher) Reload(_ context.Context, cfg WatcherConfig) error {
-	w.interval.Store(int64(cfg.Interval))
+	w.cfg.Store(&cfg)
 	return nil
 }
 
 // Status implements daemon.Daemon.
 func (w *Watcher) Status() Report { return *w.report.Load() }
 
-// Live implements daemon.Daemon. A round may restart the apiserver twice.
+// Live implements daemon.Daemon. Without the API, each request of a round takes its whole time.
 func (w *Watcher) Live() error {
 	age := time.Since(*w.roundAt.Load())
-	if age > 3*restartTimeout+time.Duration(w.interval.Load()) {
+	if age > restartTimeout+w.cfg.Load().Interval {
 		return fmt.Errorf("no round has begun for %v", age.Round(time.Second))
 	}
 	return nil
@@ -261,7 +274,7 @@ func (w *Watcher) Live() error {
 func (w *Watcher) Ready(context.Context) error { return w.Live() }
 
 // Collectors implements daemon.Daemon.
-func (w *Watcher) Collectors() []prometheus.Collector { return nil }
+func (w *Watcher) Collectors() []prometheus.Collector { return w.metrics.Collectors() }
 
 // Healthy implements daemon.Status.
 func (r Report) Healthy() bool { return r.OK }

@@ -23,7 +23,8 @@ type Status struct {
 	Armed       bool       `json:"armed"`       // could claim now if its leader went away
 	Unprotected bool       `json:"unprotected"` // not armed, unless one member is away by plan
 	Whole       bool       `json:"whole"`
-	Reason      string     `json:"reason"` // "none", or why not armed
+	Paused      bool       `json:"paused,omitempty"` // whatever the reason is
+	Reason      string     `json:"reason"`           // "none", or why not armed
 	Remedy      string     `json:"remedy"`
 	Role        string     `json:"role"` // the phase
 	Generation  uint64     `json:"generation"`
@@ -113,7 +114,7 @@ func startingStatus(mode daemon.Mode) Status {
 func statusOf(s *failover.State, p etcdprocess.Process) Status {
 	armed, why := s.Armed()
 	st := Status{
-		Whole: s.Whole(), Role: s.Phase.String(), Generation: s.Rec.Generation,
+		Whole: s.Whole(), Paused: s.Rec.Pause, Role: s.Phase.String(), Generation: s.Rec.Generation,
 		MemberID: arbiter.KnownID(s.Obs.Member), Leader: arbiter.KnownID(s.Obs.Leader),
 		Survivor: arbiter.KnownID(s.Rec.Survivor.ID), Arbiter: "ok",
 		record: recordSummary{s.RecStatus, s.Rec.ID, s.Rec.ClusterID, s.Rec.WrittenAt, armed, why},

@@ -20,9 +20,12 @@ import (
 // cluster has the control-plane nodes a and b in two cities, the worker w beside a, and the arbiter
 // at a third place, where the node c may join.
 type cluster struct {
-	*testing.T
+	testing.TB
 	net        *network.Network
 	v6         bool
+	zoned      bool   // the Nodes have their zones as labels
+	volume     string // what each machine has as /run/volume
+	bmcs       []string
 	third      *lab.Machine
 	a, b, w, c *lab.Machine
 	// patched has the agent in etcd's static pod, or is nil.
@@ -47,11 +50,20 @@ func (c *cluster) step(what string) {
 	c.Logf("=== %v: %s", time.Since(c.began).Round(time.Second), what)
 }
 
-func newCluster(t *testing.T, version string, v6 bool) *cluster {
+func newCluster(t testing.TB, version string, v6 bool) *cluster {
+	c := newPair(t, version, v6, true)
+	c.w = c.boot("w", version)
+	c.join(c.w, false)
+	c.works(time.Now(), c.w)
+	return c
+}
+
+// newPair has only a and b.
+func newPair(t testing.TB, version string, v6, zoned bool) *cluster {
 	if dist == "" {
 		t.Skip("make test-kubeadm runs this")
 	}
-	c := &cluster{T: t, v6: v6, began: time.Now()}
+	c := &cluster{TB: t, v6: v6, zoned: zoned, volume: t.TempDir(), began: time.Now()}
 	cities, err := network.ProfileNamed("cities")
 	c.must(err)
 	c.net, err = network.New(t.Context(), network.Config{V6: v6, Sites: []string{"a", "b", "w", "c", "third"},
@@ -63,18 +75,19 @@ func newCluster(t *testing.T, version string, v6 bool) *cluster {
 		}})
 	c.must(err)
 	t.Cleanup(func() { c.must(c.net.Close()) })
-	c.third = lab.StartMachine(t, c.net.Place(), "third")
+	shared, err := sharedDir()
+	c.must(err)
+	c.third = lab.Hardware{Shared: shared, Volume: c.volume}.StartMachine(t, c.net.Place(), "third")
 	c.putPackage(c.third)
 	c.a = c.boot("a", version)
 	c.b = c.boot("b", version)
-	c.w = c.boot("w", version)
 	t.Cleanup(c.afterFailure)
 
 	c.step("kubeadm init")
 	c.a.Put("/root/kubeadm.yaml", c.configuration(version), 0o600)
 	c.a.Run("kubeadm init --config kubeadm.yaml")
 	c.joined(c.a, true)
-	c.join(c.w, false)
+	c.kubectl("rollout status -n kube-system deployment/coredns") // as a person waits before the next node
 	c.join(c.b, true)
 	c.a.Put("/root/probe.yaml", []byte(probeManifest), 0o600)
 	c.kubectl("apply -f probe.yaml")
@@ -127,7 +140,6 @@ kind: ClusterConfiguration
 kubernetesVersion: %s
 controlPlaneEndpoint: api.example:6443
 imageRepository: localhost
-dns: {disabled: true}
 networking: {serviceSubnet: %q}
 ---
 apiVersion: kubelet.config.k8s.io/v1beta1
@@ -137,7 +149,7 @@ kind: KubeletConfiguration
 cgroupDriver: cgroupfs
 failCgroupV1: false
 failSwapOn: false
-resolvConf: ""
+resolvConf: /etc/pods-resolv.conf
 localStorageCapacityIsolation: false
 imageGCHighThresholdPercent: 100
 evictionHard: {memory.available: 100Mi, nodefs.available: 1%%, imagefs.available: 1%%}
@@ -170,12 +182,13 @@ version = 2
     runtime_type = "io.containerd.runc.v2"
 END
 cat >/etc/cni/net.d/pods.conflist <<END
-{"cniVersion": "0.4.0", "name": "pods", "plugins": [{"type": "ptp",
+{"cniVersion": "0.4.0", "name": "pods", "plugins": [{"type": "ptp", "mtu": 1400,
   "ipam": {"type": "host-local", "dataDir": "/run/cni", "ranges": [[{"subnet": "$3"}]], "routes": [{"dst": "$4"}]}}]}
 END
 echo "$2 $(hostname)" >>/etc/hosts
 rm -f /etc/resolv.conf
 echo nameserver 127.0.0.1 >/etc/resolv.conf # which refuses at once
+echo nameserver "$2" >/etc/pods-resolv.conf # likewise, and CoreDNS does not take it for itself
 echo "KUBELET_EXTRA_ARGS=--node-ip=$2" >/etc/default/kubelet
 cd /usr/lib/systemd/system
 cat >containerd.service <<END
@@ -218,6 +231,7 @@ RemainAfterExit=yes
 ExecStart=sh -c 'echo 1 | tee /proc/sys/net/ipv4/ip_forward /proc/sys/net/ipv6/conf/all/forwarding'
 # The site's network outlasts a loss of power, and with it the pods' interfaces and their routes.
 ExecStart=-sh -c 'ip -o link show type veth | grep -o "veth[0-9a-f]*@" | tr -d @ | xargs -rn1 ip link delete'
+ExecStart=sh -e /etc/overlay.sh
 ExecStop=touch /run/network-is-down
 [Install]
 WantedBy=multi-user.target
@@ -227,15 +241,42 @@ systemctl enable --now networking containerd
 systemctl enable kubelet
 `
 
+var nodeSites = []string{"a", "b", "w", "c"}
+
+func (c *cluster) podNetwork(site string) string {
+	return fmt.Sprintf(c.either("10.244.%d.0/24", "fd44:%d::/64"), slices.Index(nodeSites, site)+1)
+}
+
+// overlayScript joins a node to one Ethernet of all nodes, and routes the pods' networks over it.
+func (c *cluster) overlayScript(site string) string {
+	address := func(site string) string {
+		return fmt.Sprintf(c.either("10.243.0.%d", "fd43::%d"), slices.Index(nodeSites, site)+1)
+	}
+	script := fmt.Sprintf(`ip link delete overlay 2>/dev/null || true
+ip link add overlay address 02:00:00:00:00:0%d mtu 1400 type vxlan id 1 dstport 4789 local %s
+ip address add %s dev overlay %s
+ip link set overlay up
+`, slices.Index(nodeSites, site)+1, c.net.Host(site), address(site)+c.either("/24", "/64"), c.either("", "nodad"))
+	for _, other := range nodeSites {
+		if other != site {
+			script += fmt.Sprintf("bridge fdb append 00:00:00:00:00:00 dev overlay dst %s\nip route add %s via %s\n",
+				c.net.Host(other), c.podNetwork(other), address(other))
+		}
+	}
+	return script
+}
+
 // boot starts a machine that is ready for kubeadm, with twok's package in root's home.
 func (c *cluster) boot(site, version string) *lab.Machine {
 	shared, err := sharedDir()
 	c.must(err)
-	m := lab.Hardware{Disk: c.TempDir(), Shared: shared, Containers: true}.StartMachine(c.T, c.net.Place(), site)
+	m := lab.Hardware{Disk: c.TempDir(), Shared: shared, Volume: c.volume, Containers: true}.
+		StartMachine(c.TB, c.net.Place(), site)
 	m.Timeout = 10 * time.Minute
 	c.putPackage(m)
+	m.Put("/etc/overlay.sh", []byte(c.overlayScript(site)), 0o644)
 	m.Run(fmt.Sprintf("echo %s api.example >>/etc/hosts; set -- %s %s %s %s\n%s", c.net.Host("a"), version,
-		c.net.Host(site), c.either("10.244.0.0/24", "fd44::/64"), c.either("0.0.0.0/0", "::/0"), nodeScript))
+		c.net.Host(site), c.podNetwork(site), c.either("0.0.0.0/0", "::/0"), nodeScript))
 	c.getPrograms(m, version)
 	c.getImages(m, version)
 	return m
@@ -248,7 +289,7 @@ func (c *cluster) getPrograms(m *lab.Machine, version string) {
 func (c *cluster) getImages(m *lab.Machine, version string) {
 	images := "*"
 	if m.Name == "w" {
-		images = "{pause,probe,kube-proxy}"
+		images = "{pause,probe,kube-proxy,coredns}"
 	}
 	m.Run(fmt.Sprintf("for image in /run/shared/%s/images/%s.tar; do ctr -n k8s.io images import $image; done", version, images))
 }
@@ -280,7 +321,9 @@ func (c *cluster) joined(m *lab.Machine, controlPlane bool) {
 	if controlPlane && !slices.Contains(c.controlPlane, m) {
 		c.controlPlane = append(c.controlPlane, m)
 	}
-	c.kubectl("label --overwrite node " + m.Name + " topology.kubernetes.io/zone=" + zones[m.Name])
+	if c.zoned {
+		c.kubectl("label --overwrite node " + m.Name + " topology.kubernetes.io/zone=" + zones[m.Name])
+	}
 }
 
 func lastLine(text string) string {

@@ -22,7 +22,7 @@ func (c *cluster) upgrade() {
 		command := "kubeadm upgrade node"
 		if m == c.a {
 			command = "kubeadm upgrade apply --yes " + c.version(currentRelease) +
-				" --ignore-preflight-errors CoreDNSUnsupportedPlugins,CoreDNSMigration" // there is none
+				" --ignore-preflight-errors CoreDNSUnsupportedPlugins,CoreDNSMigration" // no registry has its digest
 		}
 		c.getPrograms(m, currentRelease)
 		since := time.Now()

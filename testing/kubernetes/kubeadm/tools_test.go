@@ -48,7 +48,8 @@ func buildShared(ctx context.Context) error {
 	containerd, runtimeErr := lab.Containerd(ctx, os.Stderr)
 	former, formerErr := lab.FormerKubeadm(ctx, os.Stderr)
 	current, currentErr := lab.Kubeadm(ctx, os.Stderr)
-	err := errors.Join(dirErr, runtimeErr, formerErr, currentErr, lab.OnPath(ctx, os.Stderr, "nft", "ip"))
+	tools, toolsErr := lab.Keepalived(ctx, os.Stderr)
+	err := errors.Join(dirErr, toolsErr, runtimeErr, formerErr, currentErr, lab.OnPath(ctx, os.Stderr, "nft", "ip"))
 	if err != nil {
 		return err
 	}
@@ -58,7 +59,8 @@ func buildShared(ctx context.Context) error {
 	}
 	probe := filepath.Join(dir, "probe")
 	for _, argv := range [][]string{
-		{"mkdir", "-p", dir + "/runtime"},
+		{"mkdir", "-p", dir + "/runtime", dir + "/tools"},
+		{"cp", "-au", filepath.Dir(tools) + "/root/.", dir + "/tools"},
 		{"cp", "-au", filepath.Dir(containerd) + "/root/.", dir + "/runtime"},
 		{"env", "CGO_ENABLED=0", "go", "build", "-o", probe, "./probe"},
 	} {
@@ -101,7 +103,10 @@ func buildRelease(ctx context.Context, dir, kubeadm, etcdLine, probe string, nft
 		switch {
 		case program == "pause" || program == "probe":
 			files = map[string]string{"/bin/" + program: probe, "/pause": probe}
-		case program == "coredns", string(built) == source:
+		case program == "coredns":
+			files["/bin/coredns"] = probe
+			files["/coredns"], err = lab.CoreDNS(ctx, os.Stderr)
+		case string(built) == source:
 			continue
 		case program != "etcd":
 			files, err = withLibraries(ctx, filepath.Join(bin, program))

@@ -1,4 +1,9 @@
-// Probe is the workload of the kubeadm tests. As `probe NODE FILE` in a pod, it creates ConfigMaps
-// through the Service default/kubernetes, and appends the name and the time of each one that was
-// acknowledged to FILE. Without arguments it is a pause container.
+// Probe has the workloads of the kubeadm tests. Without arguments it is a pause container.
+//
+//	probe NODE FILE      creates ConfigMaps through the Service default/kubernetes, and appends the
+//	                     name and the time of each one that was acknowledged to FILE
+//	probe serve [FILE]   answers at port 8080, and notes in FILE that this process still runs
+//	probe ask FILE       calls the applications' Services and the cluster's DNS, holds an idle
+//	                     connection to the API, and appends each result to FILE
+//	probe -conf FILE     runs the pinned CoreDNS, which is older than kubeadm's Corefile
 package main

@@ -16,14 +16,22 @@ import (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
-	switch len(os.Args) {
-	case 1:
+	var err error
+	switch args := os.Args[1:]; {
+	case len(args) == 0:
 		<-ctx.Done()
-	case 3:
-		if err := write(ctx, os.Args[1], os.Args[2]); err != nil {
-			log.Fatal(err)
-		}
-	default: // kubeadm upgrade runs `pause -v`
+	case args[0] == "serve":
+		serve(ctx, args[1:])
+	case len(args) == 1: // kubeadm upgrade runs `pause -v`
+	case args[0] == "ask":
+		ask(ctx, args[1])
+	case args[0] == "-conf":
+		err = coreDNS(args[1])
+	default:
+		err = write(ctx, args[0], args[1])
+	}
+	if err != nil {
+		log.Fatal(err)
 	}
 }
 

@@ -1,0 +1,110 @@
+package nodeloss
+
+import (
+	"cmp"
+	"context"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"twok/internal/kube"
+	"twok/internal/suspicion"
+)
+
+const (
+	probeInterval = 500 * time.Millisecond
+	// intervalPerNode stretches the probes of workers in a large cluster.
+	intervalPerNode = 20 * time.Millisecond
+	kubeletPort     = 10250
+)
+
+// probes asks each node's kubelet, and a control-plane node's apiserver too.
+type probes struct {
+	suspicion.Prober
+	apiserverPort uint16
+	targets       atomic.Pointer[targets]
+}
+
+type targets struct {
+	byNode         map[string][]netip.AddrPort
+	controlPlane   []netip.Addr
+	workerInterval time.Duration
+}
+
+func newProbes(apiserverPort uint16, onChange func()) *probes {
+	p := &probes{apiserverPort: apiserverPort}
+	p.Timeout = time.Second
+	p.OnChange = onChange
+	p.Open = func(target netip.AddrPort) suspicion.Probe {
+		if target.Port() == apiserverPort {
+			return suspicion.Anonymous(target, suspicion.APIServerPath)
+		}
+		return suspicion.Anonymous(target, "/healthz")
+	}
+	p.Interval = func(target netip.AddrPort) time.Duration {
+		if t := p.targets.Load(); !slices.Contains(t.controlPlane, target.Addr()) {
+			return t.workerInterval
+		}
+		return probeInterval
+	}
+	return p
+}
+
+// follow probes these nodes from now on.
+func (p *probes) follow(ctx context.Context, nodes []kube.Node, self string,
+	reached []netip.AddrPort) {
+	t := &targets{byNode: map[string][]netip.AddrPort{},
+		workerInterval: max(probeInterval, time.Duration(len(nodes))*intervalPerNode)}
+	var all []netip.AddrPort
+	for _, n := range nodes {
+		ip := n.InternalIP()
+		if n.Meta.Name == self || !ip.IsValid() {
+			continue
+		}
+		own := []netip.AddrPort{
+			netip.AddrPortFrom(ip, cmp.Or(n.Status.DaemonEndpoints.Kubelet.Port, kubeletPort)),
+		}
+		if n.IsControlPlane() {
+			own = append(own, netip.AddrPortFrom(ip, p.apiserverPort))
+			t.controlPlane = append(t.controlPlane, ip)
+		}
+		t.byNode[n.Meta.Name] = own
+		all = append(all, own...)
+	}
+	p.targets.Store(t)
+	p.SetTargets(ctx, all, reached...)
+}
+
+// results returns those of each node, and the addresses that have ever answered, in order.
+func (p *probes) results() (byNode map[string]suspicion.Reachability, reached []netip.AddrPort) {
+	results := p.Results()
+	byNode = map[string]suspicion.Reachability{}
+	for node, addresses := range p.targets.Load().byNode {
+		r := results[addresses[0]]
+		for _, address := range addresses {
+			r = either(r, results[address])
+			if results[address].EverReached {
+				reached = append(reached, address)
+			}
+		}
+		byNode[node] = r
+	}
+	slices.SortFunc(reached, netip.AddrPort.Compare)
+	return byNode, reached
+}
+
+// either says that a node is reached if one of its ports is.
+func either(a, b suspicion.Reachability) suspicion.Reachability {
+	switch {
+	case a.EverReached && !b.EverReached:
+		return a
+	case b.EverReached && !a.EverReached:
+		return b
+	case b.SilentSince.After(a.SilentSince):
+		a.SilentSince = b.SilentSince
+	}
+	a.LastProbeOK = a.LastProbeOK || b.LastProbeOK
+	a.Misses = min(a.Misses, b.Misses)
+	return a
+}

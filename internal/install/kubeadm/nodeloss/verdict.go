@@ -1,0 +1,110 @@
+package nodeloss
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"twok/internal/suspicion"
+)
+
+const (
+	// leastSilence lets a short break of a link pass.
+	leastSilence = 5 * time.Second
+	// togetherWithin is how much earlier or later than a control-plane node a worker of the same site
+	// may fall silent.
+	togetherWithin = 10 * time.Second
+	// kubeletPause is longer than the time between two renewals of a kubelet's Lease.
+	kubeletPause = 15 * time.Second
+)
+
+func (r *round) observeSuspicions(all []*subject) {
+	open := map[string]string{}
+	for _, s := range all {
+		if slices.Contains(slices.Collect(maps.Values(s.suspicions)), s.sign) {
+			open[s.name] = s.sign.String()
+		}
+	}
+	r.next.suspicions = r.before.suspicions.Observe(open, r.at, suspicion.AnswerTimeout(r.roundTrip))
+}
+
+// peers are the other control-plane nodes whose watchers probe.
+func (r *round) peers(s *subject, all []*subject) (peers []suspicion.Peer) {
+	for _, o := range all {
+		probes := o.IsControlPlane() && o.hasHeartbeat && !o.heartbeat.Stopped
+		if probes && o != s && o.name != r.self {
+			_, suspects := s.suspicions[o.name]
+			peers = append(peers, suspicion.Peer{Reachability: o.reach, Suspects: suspects})
+		}
+	}
+	return peers
+}
+
+// judge keeps this node's suspicion of another one, and gives the verdict. A node without a
+// heartbeat could not answer, and so is never lost.
+func (r *round) judge(s *subject, all []*subject) {
+	if s.reach.LastProbeOK || !s.hasHeartbeat {
+		r.suspect(s, false)
+		return
+	}
+	peers := r.peers(s, all)
+	if !s.IsControlPlane() && !r.fellSilentWith(s, all, func(*subject) bool { return true }) {
+		return
+	}
+	if r.mustAsk(s, peers) {
+		r.suspect(s, true)
+	}
+	dead, _ := r.next.suspicions.Dead(s.name, s.reach, peers)
+	silence := r.at.Sub(s.reach.SilentSince)
+	if !dead || s.isLost() || silence < leastSilence {
+		return
+	}
+	if s.IsControlPlane() || r.fellSilentWith(s, all, (*subject).isLost) {
+		r.writeLoss(s, declareLost, loss{sign: s.sign},
+			fmt.Sprintf("not reached for %v, and it has stopped writing", silence.Round(time.Second)))
+	}
+}
+
+// mustAsk says whether this node's suspicion is missing, or has been answered long enough ago. A
+// node that shuts down answers, and dies a moment later.
+func (r *round) mustAsk(s *subject, peers []suspicion.Peer) bool {
+	asked, has := s.suspicions[r.self]
+	pause := suspicion.AnswerTimeout(r.roundTrip)
+	switch {
+	case !has:
+		// A node that has never reached it joins in, because it would otherwise vouch for it.
+		return s.reach.Suspect() || s.reach.Silent() && len(s.suspicions) > 0
+	case asked == s.sign || !s.reach.Lost() || suspicion.VouchedFor(peers):
+		return false
+	case asked.asksFor(s.heartbeat): // only its kubelet writes, and that does not hurry
+		pause = kubeletPause
+	}
+	return r.at.Sub(s.nodeHistory.sign.Since) >= pause
+}
+
+func (r *round) suspect(s *subject, suspects bool) {
+	if _, has := s.suspicions[r.self]; !has && !suspects {
+		return
+	}
+	next := suspicions{}
+	for _, n := range r.nodes { // a node that has left the cluster cannot take its entry back
+		if entry, has := s.suspicions[n.Meta.Name]; has && n.Meta.Name != r.self {
+			next[n.Meta.Name] = entry
+		}
+	}
+	if suspects {
+		next[r.self] = s.sign
+	}
+	r.changeNode(s, act{kind: noteSuspicion, annotation: suspicionsAnnotation, text: textOf(next)})
+}
+
+// fellSilentWith says whether a worker has stopped answering together with such a control-plane
+// node.
+func (r *round) fellSilentWith(worker *subject, all []*subject, is func(*subject) bool) bool {
+	return worker.reach.Misses > 0 && slices.ContainsFunc(all, func(o *subject) bool {
+		apart := worker.reach.SilentSince.Sub(o.reach.SilentSince).Abs()
+		return o.IsControlPlane() && o.reach.Misses > 0 && apart <= togetherWithin+r.workerInterval &&
+			is(o)
+	})
+}
