@@ -63,7 +63,7 @@ func (h history) observeSuspicions(v view) history {
 			open[s.Meta.Name] = s.suspicion()
 		}
 	}
-	h.suspicions = h.suspicions.Observe(open, v.at, answerTimeout(v))
+	h.suspicions = h.suspicions.Observe(open, v.at, v.at, answerTimeout(v))
 	return h
 }
 

@@ -18,7 +18,10 @@ type Client struct {
 	Server     string // a URL in place of the kubeconfig's
 	ServerName string // is expected in the certificate at Server
 	Direct     bool   // never go through an HTTP proxy; for loopback that always holds
+	// Outlast keeps the credentials in use when their file can no longer be loaded.
+	Outlast bool
 
+	access    Access // as last loaded
 	url       string
 	transport *http.Transport   // nil: the credentials are loaded before the next request
 	sender    http.RoundTripper // transport with the credentials
@@ -27,9 +30,14 @@ type Client struct {
 // Open loads the kubeconfig and the credentials, and sends nothing. Do calls it when needed.
 func (c *Client) Open() error {
 	access, err := Load(c.Kubeconfig)
-	if err != nil {
+	if err != nil && (!c.Outlast || c.access.Base == nil) {
 		return err
 	}
+	if err != nil {
+		access = c.access
+	}
+	c.access = access
+	access.TLS = access.TLS.Clone()
 	if c.Server != "" {
 		access.Base, err = url.Parse(c.Server)
 		if err != nil {

@@ -3,6 +3,7 @@ package kube
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -35,11 +36,16 @@ func (c *Client) Request(ctx context.Context, method, path string, body []byte) 
 	return answer, nil
 }
 
+var errTooLarge = errors.New("it is too large")
+
 // Get reads an object.
 func Get[T any](ctx context.Context, c *Client, path string) (*T, error) {
 	body, err := c.Request(ctx, http.MethodGet, path, nil)
 	if err != nil {
 		return nil, err
+	}
+	if len(body) >= responseLimit {
+		return nil, fmt.Errorf("the answer for %s: %w", path, errTooLarge)
 	}
 	object := new(T)
 	if err := json.Unmarshal(body, object); err != nil {
@@ -67,8 +73,13 @@ func List[T any](ctx context.Context, c *Client, path string) (all []T, err erro
 	if strings.Contains(path, "?") {
 		separator = "&"
 	}
-	for next := ""; ; {
-		p, err := Get[page](ctx, c, path+separator+"limit=100&continue="+url.QueryEscape(next))
+	for limit, next := 100, ""; ; {
+		p, err := Get[page](ctx, c,
+			fmt.Sprintf("%s%slimit=%d&continue=%s", path, separator, limit, url.QueryEscape(next)))
+		if errors.Is(err, errTooLarge) && limit > 1 {
+			limit /= 2
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -37,6 +37,7 @@ type Endpoint struct {
 	Conditions EndpointConditions `json:"conditions"`
 	NodeName   string             `json:"nodeName,omitempty"`
 	Zone       string             `json:"zone,omitempty"`
+	Target     Reference          `json:"targetRef,omitzero"`
 	Hints      Hints              `json:"hints,omitzero"`
 }
 

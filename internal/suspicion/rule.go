@@ -54,19 +54,20 @@ func (t Tracked) Observe(text string, now time.Time) Tracked {
 
 // Open are the suspicions that have no answer, by the suspected node. The zero value has none.
 type Open struct {
-	readAt  time.Time
-	timeout time.Duration
-	byNode  map[string]Tracked
+	began, readAt time.Time // of the last read
+	timeout       time.Duration
+	byNode        map[string]Tracked
 }
 
-// Observe takes in a read of the API, which has shown these suspicions unanswered. Their time
+// Observe takes in a read of the API from began until now, which has shown these suspicions unanswered. Their time
 // begins anew after a gap between two reads, because then nobody may have been able to answer.
-func (o Open) Observe(entries map[string]string, now time.Time, timeout time.Duration) Open {
+func (o Open) Observe(entries map[string]string, began, now time.Time,
+	timeout time.Duration) Open {
 	before := o.byNode
-	if now.Sub(o.readAt) > timeout {
+	if began.Sub(o.readAt) > timeout {
 		before = nil
 	}
-	next := Open{readAt: now, timeout: timeout, byNode: map[string]Tracked{}}
+	next := Open{began: began, readAt: now, timeout: timeout, byNode: map[string]Tracked{}}
 	for node, entry := range entries {
 		next.byNode[node] = before[node].Observe(entry, now)
 	}
@@ -93,7 +94,7 @@ func (o Open) Dead(node string, r Reachability, peers []Peer) (dead bool, left t
 	if !isOpen || !r.Lost() {
 		return false, 0
 	}
-	if left = o.timeout - o.readAt.Sub(since); left > 0 {
+	if left = o.timeout - o.began.Sub(since); left > 0 {
 		return false, left
 	}
 	return !VouchedFor(peers), 0

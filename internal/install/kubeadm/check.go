@@ -67,7 +67,7 @@ func checkOnce(ctx context.Context) (Report, error) {
 		f.apiErr = f.findOtherClients(ctx, a)
 	}
 	if f.apiErr == nil && f.node.isControlPlane() {
-		f.survey, f.apiErr = readSurvey(ctx, a)
+		f.survey, f.surveyErr = readSurvey(ctx, a)
 	}
 	return reportOf(f), ctx.Err()
 }

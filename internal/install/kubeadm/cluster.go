@@ -21,6 +21,7 @@ const (
 	systemPath     = "/api/v1/namespaces/kube-system"
 	slicesBase     = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
 	slicesPath     = slicesBase + "?labelSelector=kubernetes.io/service-name=kubernetes"
+	endpointsPath  = "/api/v1/namespaces/default/endpoints/kubernetes"
 	publishersPath = "/apis/apps/v1/namespaces/kube-system/daemonsets/twok-endpoints"
 )
 
@@ -60,6 +61,7 @@ func summaryOf(o kube.Node) clusterNode {
 type cluster struct {
 	own       kube.Node
 	service   kube.Service     // default/kubernetes
+	endpoints []netip.AddrPort // of that
 	kubeProxy *kubeProxyConfig // nil: the cluster has none, as with Cilium
 	// The rest is known on a control-plane node only.
 	nodes          []clusterNode  // by name
@@ -111,6 +113,13 @@ func readCluster(ctx context.Context, a api, n node) (c cluster, err error) {
 	service, err := kube.Get[kube.Service](ctx, a.Client, servicePath)
 	if err != nil {
 		return c, err
+	}
+	endpoints, err := kube.GetOptional[kube.Endpoints](ctx, a.Client, endpointsPath)
+	if err != nil {
+		return c, err
+	}
+	if endpoints != nil {
+		c.endpoints = endpoints.HTTPS()
 	}
 	c.own = *own
 	c.service = *service
@@ -186,8 +195,7 @@ func writeReport(ctx context.Context, a api, own kube.Node, r *report) error {
 // readAPIServers returns the addresses of the apiservers, in order. A worker sees only those that
 // are ready; its proxy discovers the others when they are.
 func readAPIServers(ctx context.Context, a api, n node) (servers []netip.AddrPort, err error) {
-	endpoints, err := kube.Get[kube.Endpoints](ctx, a.Client,
-		"/api/v1/namespaces/default/endpoints/kubernetes")
+	endpoints, err := kube.Get[kube.Endpoints](ctx, a.Client, endpointsPath)
 	if err != nil {
 		return nil, err
 	}

@@ -69,7 +69,7 @@ func evaluate(f *facts) (results []check.Result) {
 		add("etcd", evaluateEtcd(f))
 		add("endpoints", evaluateEndpoints(f))
 		for _, c := range clusterChecks {
-			if f.apiErr != nil || f.survey == nil {
+			if f.apiErr != nil {
 				add(c.name, unknown("the API does not answer", ""))
 			} else {
 				add(c.name, c.evaluate(f))

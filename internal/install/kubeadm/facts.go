@@ -43,6 +43,7 @@ type facts struct {
 	fenceCommand string
 	fenceErr     error   // why that cannot be started
 	survey       *survey // nil: it was not read
+	surveyErr    error
 
 	// otherServersDown are the other apiservers that are not ready, for example because their etcd
 	// is not. A Node's condition would show that most of a minute later. A worker asks its proxy.

@@ -36,6 +36,15 @@ func readSurvey(ctx context.Context, a api) (*survey, error) {
 	return &survey{pods, workloads}, nil
 }
 
+const notSurveyed = "the pods were not read"
+
+func (f *facts) withoutSurvey() check.Result {
+	if f.surveyErr != nil {
+		return unknown(ui.OneLine(f.surveyErr.Error()), "check again")
+	}
+	return unknown(notSurveyed, "")
+}
+
 // replicas returns the pods of each Deployment, ReplicaSet and StatefulSet, by its kind and name.
 func (s *survey) replicas() map[string][]kube.Pod {
 	byOwner := map[string][]kube.Pod{}
@@ -80,6 +89,9 @@ func evaluateDNS(f *facts) check.Result {
 }
 
 func evaluateWorkloads(f *facts) check.Result {
+	if f.survey == nil {
+		return f.withoutSurvey()
+	}
 	scheduler := placement.Of(f.cluster.objects, f.survey.pods)
 	var together, stuck, single []string
 	replicas := f.survey.replicas()
@@ -126,6 +138,9 @@ func evaluateFencing(f *facts) check.Result {
 	if f.fenceErr != nil {
 		return failed(f.fenceErr.Error(), remedy+"this node")
 	}
+	if f.survey == nil {
+		return f.withoutSurvey()
+	}
 	var lacking, sets []string
 	for _, n := range f.cluster.objects {
 		fences := nodeloss.StateOf(n).Fences
@@ -164,7 +179,7 @@ func evaluateLostNodes(f *facts) check.Result {
 				"wait: the watcher removes it when the node's old pods and volumes are gone")
 		case tainted && n.IsReady():
 			return failed(name+" is ready, and has the taint "+kube.OutOfService, taint+"-")
-		case state.Lost && !tainted && (state.Fence == nodeloss.Failed || state.Fence == nodeloss.Void):
+		case state.Lost && !tainted && state.Fence == nodeloss.Failed:
 			return failed(fmt.Sprintf("%s is lost, and the fence command on %s has not proved that it is "+
 				"off", name, state.FencedBy), "switch it off, and then run "+taint+"=twok:NoExecute")
 		case state.Lost:
@@ -181,7 +196,7 @@ func evaluateLostNodes(f *facts) check.Result {
 			"node to Kubernetes for six minutes", installCommand)
 	case len(lost) > 0:
 		return warned("lost: "+listNames(lost),
-			"bring them back; kubectl describe node shows what was done")
+			"bring them back; for a node that is off and not fenced, see "+lossPage+"#what-can-go-wrong")
 	case len(unwatched) > 0:
 		return warned("the watcher is stopped, or was installed by an earlier release, on "+
 			listNames(unwatched), installCommand+" there")
@@ -237,6 +252,9 @@ func kubeVIPDeadline(pods []kube.Pod) (shortest int) {
 }
 
 func evaluateKubeVIP(f *facts) check.Result {
+	if f.survey == nil {
+		return f.withoutSurvey()
+	}
 	switch seconds := kubeVIPDeadline(f.survey.pods); {
 	case seconds == 0:
 		return passed("the cluster has none")

@@ -142,15 +142,19 @@ func TestWhichReplicaOfDNSMoves(t *testing.T) {
 }
 
 func TestWhatTheAgentSaysOfAFence(t *testing.T) {
-	for reason, want := range map[string]nodeloss.Pair{
-		"alone": nodeloss.PairAllows, "handed-over": nodeloss.PairByPlan, "drained": nodeloss.PairByPlan,
-		"none": nodeloss.PairUnsure, "arbiter-unavailable": nodeloss.PairUnsure,
+	for i, c := range []struct {
+		st   agent.Status
+		want nodeloss.Pair
+	}{
+		{agent.Status{Role: "alone", Reason: "alone"}, nodeloss.PairAllows},
+		{agent.Status{Role: "alone", Reason: "arbiter-unavailable"}, nodeloss.PairAllows},
+		{agent.Status{Role: "alone", Reason: "arbiter-unavailable", Drain: true}, nodeloss.PairByPlan},
+		{agent.Status{Role: "alone", Reason: "alone", Paused: true}, nodeloss.PairByPlan},
+		{agent.Status{Role: "alone", Reason: "handed-over"}, nodeloss.PairByPlan},
+		{agent.Status{Role: "leading", Reason: "none"}, nodeloss.PairUnsure},
 	} {
-		if got := pairOf(agent.Status{Reason: reason}); got != want {
-			t.Errorf("%s: %d, want %d", reason, got, want)
-		}
-		if got := pairOf(agent.Status{Reason: reason, Paused: true}); got != nodeloss.PairByPlan {
-			t.Errorf("%s, in a pause: %d", reason, got)
+		if got := pairOf(c.st); got != c.want {
+			t.Errorf("case %d: %d, want %d", i, got, c.want)
 		}
 	}
 }

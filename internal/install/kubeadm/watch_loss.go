@@ -62,7 +62,7 @@ func (w *Watcher) watchForLosses(ctx context.Context) {
 		if role.name != "" {
 			cfg := role.config()
 			running.Go(func() { nodeloss.Run(ctx, cfg, w.log, w.metrics) })
-			pods := steer.Config{Service: w.serviceAddress, Servers: proxyServers, Done: w.did}
+			pods := steer.Config{Service: w.service.Load, Servers: proxyServers, Done: w.did}
 			running.Go(func() { steer.Run(ctx, pods, w.log) })
 		}
 		for was := role; role == was && daemon.Sleep(ctx, w.cfg.Load().Interval); {
@@ -101,9 +101,10 @@ func (r lossRole) askAgent(ctx context.Context) nodeloss.Pair {
 
 func pairOf(st agent.Status) nodeloss.Pair {
 	switch why := st.Why(); {
-	case st.Paused, why == failover.Drained, why == failover.HandedOver:
+	case st.Paused, st.Drain, why == failover.Drained, why == failover.HandedOver,
+		why == failover.AloneUnclaimed:
 		return nodeloss.PairByPlan
-	case why == failover.OnlyCopy:
+	case st.Phase() == failover.Alone:
 		return nodeloss.PairAllows
 	}
 	return nodeloss.PairUnsure
@@ -121,13 +122,11 @@ func proxyServers(ctx context.Context) (servers []steer.Server, err error) {
 		address, err := netip.ParseAddrPort(s.Address)
 		if err == nil && !address.Addr().IsLoopback() && s.State != proxy.Foreign {
 			servers = append(servers,
-				steer.Server{Address: address, Listed: !s.Unlisted, InUse: s.Ready && s.Address == st.Current})
+				steer.Server{Address: address, InUse: s.Ready && s.Address == st.Current})
 		}
 	}
 	return servers, err
 }
-
-func (w *Watcher) serviceAddress() netip.AddrPort { return *w.service.Load() }
 
 func addressOf(s kube.Service) netip.AddrPort {
 	ip, err := netip.ParseAddr(s.Spec.ClusterIP)

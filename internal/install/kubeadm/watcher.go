@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"net/netip"
 	"os"
 	"slices"
 	"sync"
@@ -21,6 +20,7 @@ import (
 	"twok/internal/daemon"
 	"twok/internal/daemon/check"
 	"twok/internal/install/kubeadm/nodeloss"
+	"twok/internal/install/kubeadm/steer"
 	"twok/internal/kube"
 	"twok/internal/textfile"
 	"twok/internal/ui"
@@ -35,9 +35,6 @@ const (
 	// intervalPerNode stretches the rounds in a large cluster, since each one reads all nodes.
 	intervalPerNode = 100 * time.Millisecond
 )
-
-// surveyInterval is the time between two reads of all pods, for the checks that only warn.
-const surveyInterval = time.Minute
 
 // WatcherConfig holds the settings of `twok kubeadm watch`.
 type WatcherConfig struct {
@@ -58,14 +55,12 @@ type Watcher struct {
 	report atomic.Pointer[Report]
 	// roundAt is when the last round began.
 	roundAt atomic.Pointer[time.Time]
-	// service is the address of default/kubernetes, as last read.
-	service atomic.Pointer[netip.AddrPort]
+	// service is default/kubernetes, as last read.
+	service atomic.Pointer[steer.Service]
 	metrics nodeloss.Metrics
 	acts    chan ownAct
 
-	survey     *survey
-	surveyedAt time.Time
-	settledAt  time.Time // see flagView
+	settledAt time.Time // see flagView
 	// A replica of CoreDNS was last moved at dnsTriedAt, when so many nodes were ready.
 	dnsTriedAt time.Time
 	dnsWait    time.Duration
@@ -83,7 +78,7 @@ func NewWatcher(cfg WatcherConfig, log *zap.Logger) *Watcher {
 	w := &Watcher{log: log, acts: make(chan ownAct, 32),
 		metrics: nodeloss.NewMetrics(slices.Collect(maps.Keys(eventReasons)))}
 	w.cfg.Store(&cfg)
-	w.service.Store(&netip.AddrPort{})
+	w.service.Store(&steer.Service{})
 	w.report.Store(&Report{Checks: []check.Result{}})
 	w.roundAt.Store(new(time.Now()))
 	return w
@@ -132,15 +127,15 @@ func (w *Watcher) round(ctx context.Context) (wait time.Duration, err error) {
 	}
 	defer a.close()
 	f.watcher = serviceFacts{hasUnit: true}
-	surveyErr := w.keepSurvey(ctx, a, f)
 	r := reportOf(f)
 	// Only Check looks for these, so nothing is known of them here.
 	r.Checks = slices.DeleteFunc(r.Checks,
-		func(c check.Result) bool { return c.Name == "other-clients" })
+		func(c check.Result) bool { return c.Name == "other-clients" || c.Detail == notSurveyed })
 	w.publish(r)
-	err = errors.Join(copyErr, surveyErr, w.startAPIServer(ctx, f), f.apiErr)
+	err = errors.Join(copyErr, w.startAPIServer(ctx, f), f.apiErr)
 	if f.apiErr == nil {
-		w.service.Store(new(addressOf(f.cluster.service)))
+		w.service.Store(
+			&steer.Service{Address: addressOf(f.cluster.service), Endpoints: f.cluster.endpoints})
 		err = errors.Join(err, w.writeReport(ctx, a, f, r), w.keepKubeProxy(ctx, a, f),
 			w.keepDNS(ctx, a, f), w.writeEvents(ctx, a, f.cluster.own.Meta))
 	}
@@ -149,17 +144,6 @@ func (w *Watcher) round(ctx context.Context) (wait time.Duration, err error) {
 		wait = min(wait, time.Second)
 	}
 	return max(wait, time.Duration(len(f.cluster.nodes))*intervalPerNode), errors.Join(err, flagErr)
-}
-
-func (w *Watcher) keepSurvey(ctx context.Context, a api, f *facts) (err error) {
-	if f.apiErr == nil && f.node.isControlPlane() && time.Since(w.surveyedAt) >= surveyInterval {
-		w.survey, err = readSurvey(ctx, a)
-		if err == nil {
-			w.surveyedAt = time.Now()
-		}
-	}
-	f.survey = w.survey
-	return err
 }
 
 func (w *Watcher) publish(r Report) {

@@ -24,6 +24,7 @@ type Status struct {
 	Unprotected bool       `json:"unprotected"` // not armed, unless one member is away by plan
 	Whole       bool       `json:"whole"`
 	Paused      bool       `json:"paused,omitempty"` // whatever the reason is
+	Drain       bool       `json:"drain,omitempty"`  // likewise; a hand-over is one too
 	Reason      string     `json:"reason"`           // "none", or why not armed
 	Remedy      string     `json:"remedy"`
 	Role        string     `json:"role"` // the phase
@@ -114,7 +115,8 @@ func startingStatus(mode daemon.Mode) Status {
 func statusOf(s *failover.State, p etcdprocess.Process) Status {
 	armed, why := s.Armed()
 	st := Status{
-		Whole: s.Whole(), Paused: s.Rec.Pause, Role: s.Phase.String(), Generation: s.Rec.Generation,
+		Whole: s.Whole(), Paused: s.Rec.Pause, Drain: s.Rec.Drain,
+		Role: s.Phase.String(), Generation: s.Rec.Generation,
 		MemberID: arbiter.KnownID(s.Obs.Member), Leader: arbiter.KnownID(s.Obs.Leader),
 		Survivor: arbiter.KnownID(s.Rec.Survivor.ID), Arbiter: "ok",
 		record: recordSummary{s.RecStatus, s.Rec.ID, s.Rec.ClusterID, s.Rec.WrittenAt, armed, why},

@@ -24,6 +24,8 @@ func TestApplications(t *testing.T) {
 	}
 	for _, m := range c.controlPlane {
 		c.blip(m)
+	}
+	for _, m := range c.controlPlane {
 		c.rebootWithApplications(m)
 	}
 	c.fenceFails()
@@ -205,19 +207,17 @@ func (c *cluster) rebootWithApplications(m *lab.Machine) {
 // fenceFails has a BMC that does not answer. The StatefulSet waits for a person, who follows the check.
 func (c *cluster) fenceFails() {
 	c.step("the fence command fails")
-	c.prepareLoss(c.b, c.b, c.a)
-	c.third.Run("systemctl stop bmc-b")
-	stateful := c.podsOf("stateful")
-	c.measure(c.a, 3*time.Minute, func() { c.cut("b", allSites) }, "dns", "spread", "single")
-	out := c.a.Eventually("twok kubeadm check | grep -o 'kubectl taint.*'")
-	if now := c.podsOf("stateful"); now != stateful {
-		c.Errorf("the StatefulSet's pod was %s, and is %s", stateful, now)
-	}
-	c.b.PowerOff()
-	c.kubectl(strings.TrimPrefix(lastLine(out), "kubectl "))
+	c.prepareLoss(c.a, c.a, c.b)
+	c.third.Run("systemctl stop bmc-a")
+	c.measure(c.b, 3*time.Minute, func() { c.cut("a", allSites) }, "dns", "spread", "single")
+	const admin = "export KUBECONFIG=/run/twok-kubeadm/admin.conf; "
+	remedy := c.b.Eventually("twok kubeadm check 2>&1 | grep -o 'kubectl taint.*'")
+	c.b.Says(admin+"kubectl get -n probe pod stateful-0", 0, "Running")
+	c.a.PowerOff()
+	c.b.Run(admin + remedy)
 	c.untilAllWork(time.Now())
 	c.heal()
-	c.b.PowerOn()
+	c.a.PowerOn()
 	c.isTidyAgain("after the fence by hand")
 }
 

@@ -29,6 +29,7 @@ const (
 	addTaint        actKind = "taint"
 	forcePod        actKind = "force-delete-pod"
 	restorePod      actKind = "restore-pod"
+	republish       actKind = "restore-endpoints"
 	restoreNode     actKind = "restore-node"
 	removeTaint     actKind = "remove-taint"
 	declareBack     actKind = "declare-back"

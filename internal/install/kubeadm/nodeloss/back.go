@@ -16,7 +16,9 @@ func (r *round) actOnReturn(s *subject) {
 	if s.hasLoss && r.restore(s, pods) {
 		return
 	}
-	if hasOwnTaint(s.Node) && s.IsReady() && isClean(s.Node, pods) {
+	// Its kubelet reports. It may get ready only without the taint, which keeps a network plugin off.
+	reports := s.Status.Conditions.Ready().Status != kube.Unknown
+	if hasOwnTaint(s.Node) && reports && isClean(s.Node, pods) {
 		r.changeNode(s, act{kind: removeTaint, taints: withoutOwnTaint(s.Node)})
 	}
 	if s.hasLoss && s.IsReady() {
@@ -24,25 +26,37 @@ func (r *round) actOnReturn(s *subject) {
 	}
 }
 
-// restore takes the marks back, and says whether there are any. The kubelet would need up to ten
-// seconds for that, in which Kubernetes alone would have used the pods. After a reboot, or once
-// Kubernetes has noticed the loss too, only the kubelet knows what is ready.
+// restore takes the marks back, and says whether it has more to do. The node may need ten seconds
+// until it has an API, and its kubelet ten more, in which Kubernetes alone would have used its
+// pods. After a reboot, or once Kubernetes has noticed the loss too, only the kubelet knows what is
+// ready.
 func (r *round) restore(s *subject, pods []kube.Pod) bool {
 	h := s.heartbeat
-	answered := h.Boot == s.loss.Boot && h.Count != s.loss.Count && !h.Stopped
 	memory, _ := s.Status.Conditions.Get("MemoryPressure")
-	if !answered || memory.Status == kube.Unknown || s.reach.Lost() {
+	hasRunOn := h.Boot == s.loss.Boot && !h.Stopped && s.loss.Fence != Off && s.loss.Fence != Void
+	answers := s.reach.LastProbeOK || h.Count != s.loss.Count && !s.reach.Lost()
+	if !hasRunOn || !answers || memory.Status == kube.Unknown {
 		return false
 	}
 	acts := len(r.acts)
+	s.withdrawn = false
 	if s.Status.Conditions.Ready().Reason == markReason {
 		r.changeNode(s, act{kind: restoreNode, indexes: []int{readyIndex(s.Status.Conditions)}})
 	}
+	serving := map[string]bool{}
 	for _, p := range pods {
-		if p.Status.Conditions.Ready().Reason == markReason && !p.IsReady() && !p.Meta.IsEnding() {
+		isMarked := p.Status.Conditions.Ready().Reason == markReason && !p.IsReady()
+		serving[p.Meta.UID] = !p.Meta.IsEnding() && (isMarked || p.IsReady())
+		if isMarked && !p.Meta.IsEnding() {
 			r.change(s, restorePod, p.Meta, readyIndex(p.Status.Conditions))
 		}
 	}
+	r.wantsServices = true
+	if !r.triedServices {
+		return true
+	}
+	r.changeEndpoints(s, republish,
+		func(e kube.Endpoint) bool { return serving[e.Target.UID] && !e.IsReady() })
 	return len(r.acts) > acts
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"twok/internal/kube"
@@ -53,9 +54,9 @@ type Pair int
 const (
 	// PairAllows: the other member was lost, or this node has no agent.
 	PairAllows Pair = iota
-	// PairUnsure: the other member still takes part, or the agent cannot tell why it is out.
+	// PairUnsure: the other member still takes part, or the agent does not answer.
 	PairUnsure
-	// PairByPlan: a hand-over, a drain or a pause.
+	// PairByPlan: a hand-over, a drain, a pause, or a removal by hand.
 	PairByPlan
 )
 
@@ -80,15 +81,21 @@ type ways struct {
 	next int
 }
 
+// newWays loads the credentials at once, and keeps them. kubeadm reset deletes them together with
+// the ports that are probed, and the watcher must still be able to say that it has stopped.
 func newWays(all []kube.Client) *ways {
-	w := &ways{Client: &kube.Client{}, all: all}
+	w := &ways{Client: &kube.Client{}, all: slices.Clone(all)}
+	for i := range w.all {
+		w.all[i].Outlast = true
+		_ = w.all[i].Open() // each request tries again, and reports the error
+	}
 	w.change()
 	return w
 }
 
 func (w *ways) change() {
 	w.Close()
-	*w.Client = w.all[w.next%len(w.all)]
+	w.Client = &w.all[w.next%len(w.all)]
 	w.next++
 }
 

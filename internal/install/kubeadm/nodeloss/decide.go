@@ -18,10 +18,11 @@ type view struct {
 
 	nodes []kube.Node
 	// pods are those of the nodes with a loss or with twok's taint. With workloads they are all.
-	pods      []kube.Pod
-	workloads placement.Workloads // nil: not read
-	services  *services           // nil: not read
-	leaders   []leaderLease
+	pods          []kube.Pod
+	workloads     placement.Workloads // nil: not read
+	services      *services           // nil: not read
+	triedServices bool                // also if that has failed
+	leaders       []leaderLease
 	// renewed has the renewTime of each kubelet's Lease. It is read last, because it shows that a
 	// node was still silent when its pods were as read.
 	renewed map[string]string
@@ -68,6 +69,12 @@ type nodeHistory struct {
 	withdrawn bool
 	// nextEviction spaces the reads of all pods, for a pod that can run nowhere else.
 	nextEviction time.Time
+	// The UIDs of the node's pods at the first eviction, and at the proof. A later pod has been put on
+	// the lost node in spite of its taint, and its replacement would be too.
+	atEviction, atProof map[string]bool
+	askedSince          time.Time // when an open suspicion was first seen
+	// answeredAt is when the node has last answered a suspicion. It outlasts a change of the sign.
+	answeredAt time.Time
 }
 
 // plan is the result of decide.
@@ -79,7 +86,9 @@ type plan struct {
 	fencing []string
 	// busy says that a control-plane node is not reached, or that a loss has not ended.
 	busy bool
-	lost []string
+	// awaitsAnswer says that the time for an answer runs, which it does only between quick rounds.
+	awaitsAnswer bool
+	lost         []string
 }
 
 // round is one call of decide.
@@ -106,6 +115,11 @@ type subject struct {
 
 // isLost says whether the verdict still holds.
 func (s *subject) isLost() bool { return s.hasLoss && s.loss.sign == s.sign }
+
+// silence is the time since a node was last reached, or has last answered.
+func (r *round) silence(s *subject) time.Duration {
+	return min(r.at.Sub(s.reach.SilentSince), r.at.Sub(s.answeredAt))
+}
 
 func decide(v view, h history) (plan, history) {
 	r := &round{view: v, before: h,
@@ -137,7 +151,10 @@ func (r *round) subjects() (all []*subject) {
 		s.loss, s.hasLoss = noteOf[loss](n, lossAnnotation)
 		s.sign = sign{s.heartbeat.Boot, s.heartbeat.Count, r.renewed[name]}
 		if s.nodeHistory.sign.Text != s.sign.String() {
-			s.nodeHistory = nodeHistory{}
+			s.nodeHistory = nodeHistory{answeredAt: s.answeredAt}
+			if _, wasAsked := r.before.suspicions.Since(name); wasAsked {
+				s.answeredAt = r.at
+			}
 		}
 		s.nodeHistory.sign = s.nodeHistory.sign.Observe(s.sign.String(), r.at)
 		s.nodeHistory.loss = s.nodeHistory.loss.Observe(n.Meta.Annotations[lossAnnotation], r.at)
@@ -153,4 +170,16 @@ func (r *round) podsOf(s *subject) (pods []kube.Pod) {
 		}
 	}
 	return pods
+}
+
+// firstOf returns the UIDs of the pods, unless they are known from an earlier round.
+func firstOf(known map[string]bool, pods []kube.Pod) map[string]bool {
+	if known != nil {
+		return known
+	}
+	known = map[string]bool{}
+	for _, p := range pods {
+		known[p.Meta.UID] = true
+	}
+	return known
 }

@@ -100,6 +100,11 @@ func TestWhatLosesNoNode(t *testing.T) {
 			w.blocked[[2]string{"b", "a"}] = true
 			w.machine("a").watcher = nil
 		},
+		"the same, and its kubelet is stopped": func(w *world) {
+			w.blocked[[2]string{"b", "a"}] = true
+			w.machine("a").watcher = nil
+			w.machine("a").noKubelet = true
+		},
 		"a new firewall": func(w *world) {
 			w.blocked[[2]string{"b", "a"}] = true
 			w.blocked[[2]string{"c", "a"}] = true
@@ -161,7 +166,11 @@ func TestBlip(t *testing.T) {
 	w.run(13 * time.Second)
 	a.cutOff = false
 	a.nextRenewal = w.now.Add(10 * time.Second)
+	a.watcher = nil // it has no API yet
 	w.run(4 * time.Second)
+	if len(w.acts[withdraw]) != 1 || !w.slice.Endpoints[0].IsReady() {
+		t.Errorf("the endpoint is not back, after %v", w.kinds())
+	}
 	for _, p := range w.sortedPods() {
 		if !p.IsReady() || p.Meta.IsEnding() || !w.nodes["a"].IsReady() || len(w.acts[markPod]) != 4 {
 			t.Errorf("%s is not ready again, after %v", p.Meta.Name, w.kinds())
@@ -284,7 +293,12 @@ func (w *world) randomFault() {
 		w.after(lasts, func() { w.powerOn(m) })
 	case 1, 2:
 		w.cut(m)
-		w.after(lasts, func() { m.cutOff = false })
+		w.after(lasts, func() {
+			m.cutOff = false
+			if m.nextRenewal.Before(w.now) && len(m.running) > 0 { // its kubelet backs off
+				m.nextRenewal = w.now.Add(w.upTo(7 * time.Second))
+			}
+		})
 	case 3:
 		w.blocked[[2]string{m.name, other.name}] = true
 	case 4: // a shutdown
@@ -332,4 +346,46 @@ func TestDamagedNotes(t *testing.T) {
 		t.Errorf("%v", w.kinds())
 	}
 	w.calm(t)
+}
+
+// A peer that is reached, and whose watcher is gone, vouches only for a while.
+func TestPeerWithoutWatcher(t *testing.T) {
+	w := started("a b c")
+	w.machine("c").watcher = nil
+	w.powerOff(w.machine("a"))
+	if w.run(time.Minute); !w.runs("stateful", "b") && !w.runs("stateful", "c") {
+		t.Errorf("%v", w.kinds())
+	}
+	w.calm(t)
+}
+
+// A node that is not reached, and has answered for long, gets the whole time from its last answer.
+func TestLateAnswer(t *testing.T) {
+	w := started("a b")
+	a := w.machine("a")
+	w.blocked[[2]string{"b", "a"}] = true
+	w.run(time.Minute)
+	a.cutOff = true
+	w.run(9 * time.Second)
+	a.cutOff = false
+	if w.run(time.Minute); len(w.acts[evictPod])+len(w.acts[startFence]) > 0 {
+		t.Errorf("%v", w.kinds())
+	}
+	w.calm(t)
+}
+
+// A pod whose replacements go to the lost node too is deleted a few times, and holds nothing up.
+func TestPodThatReturnsToTheLostNode(t *testing.T) {
+	w := started("a b")
+	w.powerOff(w.machine("a"))
+	for range 4 * 40 {
+		isThere := func(p *kube.Pod) bool { return p.Meta.Name == "web" && p.Spec.NodeName == "a" && !p.Meta.IsEnding() }
+		if !slices.ContainsFunc(w.sortedPods(), isThere) && !hasOwnTaint(*w.nodes["a"]) {
+			w.create("web", "a")
+		}
+		w.run(tick)
+	}
+	if len(w.acts[evictPod]) != 1 || !w.runs("stateful", "b") {
+		t.Errorf("%d evictions, and %v", len(w.acts[evictPod]), w.kinds())
+	}
 }

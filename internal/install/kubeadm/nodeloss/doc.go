@@ -23,8 +23,8 @@
 //  6. With proof, the pods are deleted gracefully first, because a kubelet starts no pod that is
 //     being deleted. The taint and the forced deletion follow only if the node is still silent a
 //     moment later. So a node that boots at any point runs no pod beside its replacement.
-//  7. What was marked is restored for a node that answers without having rebooted. Only twok's own
-//     taint is removed.
+//  7. What was marked is restored for a node that answers again, unless it has rebooted. Only
+//     twok's own taint is removed.
 //
 // Invariant 6 assumes that a node which reads its pods also gives a sign of life within that
 // moment.

@@ -13,15 +13,15 @@ import (
 // sideBySide is how many writes are under way at a time, because a node may have a hundred pods.
 const sideBySide = 8
 
-// execute returns the error of each act. The slices come last, because their controller would make
-// the endpoint of a ready pod ready again.
+// execute returns the error of each act. The slices come last, because their controller would undo a
+// change that the pods do not show yet.
 func (g *guard) execute(ctx context.Context, acts []act) []error {
 	errs := make([]error, len(acts))
 	for _, ofSlices := range []bool{false, true} {
 		queue := make(chan int, len(acts))
 		for i, a := range acts {
 			switch {
-			case (a.kind == withdraw) != ofSlices:
+			case (a.kind == withdraw || a.kind == republish) != ofSlices:
 			case a.kind == startFence:
 				g.fences.start(ctx, a.node.Name, a.sign)
 			default:
@@ -64,11 +64,12 @@ func write(ctx context.Context, api *kube.Client, a act) error {
 		return setReady(ctx, api, pod, a, kube.True, "", "")
 	case stopScheduling, addTaint, removeTaint:
 		return api.Edit(ctx, node, a.object, kube.Set("/spec/taints", dated(a.taints)))
-	case withdraw:
+	case withdraw, republish:
 		var edits []kube.Edit
+		isReady := a.kind == republish
 		for _, i := range a.indexes {
 			path := fmt.Sprintf("/endpoints/%d/conditions/", i)
-			edits = append(edits, kube.Set(path+"ready", false), kube.Set(path+"serving", false))
+			edits = append(edits, kube.Set(path+"ready", isReady), kube.Set(path+"serving", isReady))
 		}
 		return api.Edit(ctx, "/apis/discovery.k8s.io/v1/namespaces/"+a.object.Namespace+
 			"/endpointslices/"+a.object.Name, a.object, edits...)

@@ -91,7 +91,7 @@ func (g *guard) loop(ctx context.Context) {
 			continue
 		}
 		daemon.Sleep(ctx, quickInterval)
-		if err != nil || g.plan.busy && time.Since(changedAt) < quickFor {
+		if err != nil || g.plan.awaitsAnswer || g.plan.busy && time.Since(changedAt) < quickFor {
 			continue
 		}
 		select {
@@ -103,6 +103,19 @@ func (g *guard) loop(ctx context.Context) {
 	}
 }
 
+// diedAlone are the workers that have long been silent without a suspicion. The next watcher must
+// not take them for ones that have just fallen silent with a control-plane node.
+func diedAlone(v view) (names []string) {
+	for _, n := range v.nodes {
+		r := v.reach[n.Meta.Name]
+		isSuspected := n.Meta.Annotations[suspicionsAnnotation] != ""
+		if !n.IsControlPlane() && !isSuspected && r.Lost() && v.at.Sub(r.SilentSince) > quickFor {
+			names = append(names, n.Meta.Name)
+		}
+	}
+	return names
+}
+
 // round says whether it has changed anything. Its error is that of a read.
 func (g *guard) round(ctx context.Context) (acted bool, err error) {
 	v, err := g.read(ctx, g.plan)
@@ -112,8 +125,8 @@ func (g *guard) round(ctx context.Context) (acted bool, err error) {
 	g.nodes = len(v.nodes)
 	v.commands = g.fences.results()
 	v.workerInterval = g.probes.targets.Load().workerInterval
-	reach, reached := g.probes.results()
-	v.reach = reach
+	v.reach = g.probes.results()
+	reached := g.probes.reached(diedAlone(v))
 	if !slices.Equal(reached, g.boot.Reached) {
 		g.boot.Reached = reached
 		g.errors.note("the file of this boot", g.boot.save(g.cfg.RunDir))

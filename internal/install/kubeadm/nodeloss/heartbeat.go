@@ -22,8 +22,8 @@ func nextHeartbeat(n kube.Node, own heartbeat) (_ heartbeat, due bool) {
 	own.Count = stored.Count
 	due = own != stored
 	asked, _ := noteOf[suspicions](n, suspicionsAnnotation)
-	for _, entry := range asked {
-		due = due || entry.asksFor(stored)
+	for _, e := range asked {
+		due = due || !e.Reached && e.asksFor(stored)
 	}
 	l, hasLoss := noteOf[loss](n, lossAnnotation)
 	own.Count++
@@ -36,8 +36,12 @@ func keepHeartbeat(ctx context.Context, cfg Config, bootID string, log *errorLog
 	api := newWays(cfg.Ways)
 	defer api.Close()
 	own := heartbeat{Boot: bootID, Fences: cfg.FenceCommand != ""}
+	query := fromCache
+	if len(cfg.Ways) > 1 { // no proxy sees to it that the cache of the own apiserver is current
+		query = ""
+	}
 	beat := func(ctx context.Context) error {
-		n, err := api.ownNode(ctx, cfg.Node, fromCache)
+		n, err := api.ownNode(ctx, cfg.Node, query)
 		if err != nil {
 			return err
 		}

@@ -27,6 +27,9 @@ const (
 func (r *round) actOnLoss(s *subject, all []*subject) {
 	unreached := s.reach.Silent() && !suspicion.VouchedFor(r.peers(s, all))
 	r.followFence(s)
+	if s.reach.LastProbeOK {
+		r.restore(s, r.podsOf(s))
+	}
 	// After a restart of the whole cluster, an old verdict may be about a node that is booting.
 	if !unreached || !s.reach.Lost() && s.loss.Fence != Off {
 		return
@@ -72,33 +75,36 @@ func (r *round) withdraw(s *subject, pods []kube.Pod) {
 		}
 	}
 	if r.services != nil && !s.withdrawn {
-		for _, slice := range r.services.slices {
-			if indexes := r.services.endpointsOn(s.name, slice); len(indexes) > 0 {
-				r.change(s, withdraw, slice.Meta, indexes...)
-			}
-		}
+		r.changeEndpoints(s, withdraw, kube.Endpoint.IsReady)
 		s.withdrawn = len(r.acts) == acts
 	}
 	r.wantsServices = r.wantsServices || !s.withdrawn
 }
 
-// endpointsOn returns the ready endpoints that the controller would make unready.
-func (all *services) endpointsOn(node string, slice kube.EndpointSlice) (indexes []int) {
-	service := slice.Meta.Namespace + "/" + slice.Meta.Labels[kube.ServiceLabel]
-	if slice.Meta.Labels[kube.SliceManagerLabel] != sliceController || all.keepUnready[service] {
-		return nil
+// changeEndpoints does for some endpoints on a node what the controller of the slices would do.
+func (r *round) changeEndpoints(s *subject, kind actKind, chosen func(kube.Endpoint) bool) {
+	if r.services == nil {
+		return
 	}
-	for i, e := range slice.Endpoints {
-		if e.NodeName == node && e.IsReady() {
-			indexes = append(indexes, i)
+	for _, slice := range r.services.slices {
+		var indexes []int
+		for i, e := range slice.Endpoints {
+			if e.NodeName == s.name && chosen(e) {
+				indexes = append(indexes, i)
+			}
+		}
+		service := slice.Meta.Namespace + "/" + slice.Meta.Labels[kube.ServiceLabel]
+		followsPods := slice.Meta.Labels[kube.SliceManagerLabel] == sliceController &&
+			!r.services.keepUnready[service]
+		if followsPods && len(indexes) > 0 {
+			r.change(s, kind, slice.Meta, indexes...)
 		}
 	}
-	return indexes
 }
 
 func (r *round) freeLeases(s *subject, pods []kube.Pod) {
 	for _, l := range r.leaders {
-		givenUp := s.loss.Fence == Off || r.at.Sub(l.seenAt) >= givesUpAfter(l.Lease, pods)
+		givenUp := r.at.Sub(l.seenAt) >= givesUpAfter(l.Lease, pods)
 		if isHeldBy(l.Lease, s.Node) && givenUp {
 			r.change(s, freeLease, l.Meta)
 		}
@@ -132,11 +138,13 @@ func givesUpAfter(l kube.Lease, pods []kube.Pod) time.Duration {
 }
 
 func (r *round) evict(s *subject, pods []kube.Pod) {
-	if r.EvictAfter == Never || r.at.Sub(s.reach.SilentSince) < r.EvictAfter {
+	if r.EvictAfter == Never || r.silence(s) < r.EvictAfter {
 		return
 	}
+	s.atEviction = firstOf(s.atEviction, pods)
 	pods = slices.DeleteFunc(pods, func(p kube.Pod) bool {
-		return p.Meta.IsEnding() || p.IsDone() || p.Meta.Controller().Kind != "ReplicaSet"
+		runs := s.atEviction[p.Meta.UID] && !p.Meta.IsEnding() && !p.IsDone()
+		return !runs || p.Meta.Controller().Kind != "ReplicaSet"
 	})
 	if len(pods) == 0 || r.at.Before(s.nextEviction) {
 		return

@@ -42,8 +42,19 @@ func (s sign) String() string { return fmt.Sprint(s.Boot, " ", s.Count, " ", s.R
 // asksFor says whether a suspicion with this sign waits for an answer to a heartbeat.
 func (s sign) asksFor(h heartbeat) bool { return s.Boot == h.Boot && s.Count == h.Count }
 
-// suspicions has, by the node that does not reach this one, the sign that it has seen then.
-type suspicions map[string]sign
+// suspicions has an entry of each node that does not reach this one, or contradicts those.
+type suspicions map[string]entry
+
+type entry struct {
+	sign         // as seen then
+	Reached bool `json:"reached,omitempty"`
+}
+
+// suspects says whether a node has an entry, and does not reach this one.
+func (all suspicions) suspects(node string) bool {
+	e, has := all[node]
+	return has && !e.Reached
+}
 
 // loss is the verdict. It holds while the node's sign is this one.
 type loss struct {

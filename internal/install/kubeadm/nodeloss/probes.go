@@ -76,22 +76,32 @@ func (p *probes) follow(ctx context.Context, nodes []kube.Node, self string,
 	p.SetTargets(ctx, all, reached...)
 }
 
-// results returns those of each node, and the addresses that have ever answered, in order.
-func (p *probes) results() (byNode map[string]suspicion.Reachability, reached []netip.AddrPort) {
+// results returns those of each node.
+func (p *probes) results() map[string]suspicion.Reachability {
 	results := p.Results()
-	byNode = map[string]suspicion.Reachability{}
+	byNode := map[string]suspicion.Reachability{}
 	for node, addresses := range p.targets.Load().byNode {
 		r := results[addresses[0]]
-		for _, address := range addresses {
+		for _, address := range addresses[1:] {
 			r = either(r, results[address])
-			if results[address].EverReached {
-				reached = append(reached, address)
-			}
 		}
 		byNode[node] = r
 	}
+	return byNode
+}
+
+// reached returns the addresses that have ever answered, in order, but for those of some nodes.
+func (p *probes) reached(except []string) (reached []netip.AddrPort) {
+	results := p.Results()
+	for node, addresses := range p.targets.Load().byNode {
+		for _, address := range addresses {
+			if results[address].EverReached && !slices.Contains(except, node) {
+				reached = append(reached, address)
+			}
+		}
+	}
 	slices.SortFunc(reached, netip.AddrPort.Compare)
-	return byNode, reached
+	return reached
 }
 
 // either says that a node is reached if one of its ports is.

@@ -23,7 +23,7 @@ func (r *round) beginFence(s *subject) {
 	if after == Never {
 		after = DefaultEvictAfter
 	}
-	if r.FenceCommand == "" || r.at.Sub(s.reach.SilentSince) < after || r.pair == PairUnsure {
+	if r.FenceCommand == "" || r.silence(s) < after || r.pair == PairUnsure {
 		return
 	}
 	l := s.loss
@@ -89,7 +89,10 @@ func leaves(p kube.Pod) bool { return !p.IsStatic() && !p.Spec.Tolerates(ownTain
 // actOnProof keeps invariant 6. Kubernetes deletes by force too, as soon as the taint is there.
 func (r *round) actOnProof(s *subject, pods []kube.Pod) {
 	var settled []kube.Pod
-	pods = slices.DeleteFunc(pods, func(p kube.Pod) bool { return !leaves(p) })
+	s.atProof = firstOf(s.atProof, pods)
+	pods = slices.DeleteFunc(pods, func(p kube.Pod) bool {
+		return !leaves(p) || !s.atProof[p.Meta.UID] && p.Meta.Controller().Kind != "StatefulSet"
+	})
 	for _, p := range pods {
 		if !p.Meta.IsEnding() {
 			r.end(s, deletePod, p)

@@ -58,8 +58,17 @@ func (g *guard) readAroundLosses(ctx context.Context, v *view, wanted plan) (err
 	if v.FenceCommand != "" {
 		v.pair = g.cfg.Pair(ctx)
 	}
+	// The two large reads may fail for ever, and the rest must go on without them.
 	if wanted.wantsWorkloads {
 		v.pods, v.workloads, err = ReadWorkloads(ctx, api)
+		g.errors.note("the read of all pods", err)
+	}
+	if wanted.wantsServices {
+		v.triedServices = true
+		v.services, err = readServices(ctx, api)
+		g.errors.note("the read of the Services", err)
+	}
+	if v.workloads != nil {
 		concerned = nil
 	}
 	for _, n := range concerned {
@@ -69,12 +78,7 @@ func (g *guard) readAroundLosses(ctx context.Context, v *view, wanted plan) (err
 		}
 		v.pods = append(v.pods, pods...)
 	}
-	if err == nil && wanted.wantsServices {
-		v.services, err = readServices(ctx, api)
-	}
-	if err == nil {
-		v.leaders, err = g.leaders.read(ctx, api, "")
-	}
+	v.leaders, err = g.leaders.read(ctx, api, "")
 	return err
 }
 
@@ -107,7 +111,10 @@ func readServices(ctx context.Context, api *kube.Client) (*services, error) {
 		s.keepUnready[service.Meta.String()] = service.Spec.PublishNotReady
 	}
 	s.slices, err = kube.List[kube.EndpointSlice](ctx, api, "/apis/discovery.k8s.io/v1/endpointslices")
-	return s, err
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
 }
 
 // leaderWatch knows since when the leaders' Leases are unchanged. A version that was seen at some

@@ -43,6 +43,7 @@ var reports = map[actKind]struct {
 	addTaint:        {"OutOfService", "set the taint " + kube.OutOfService, true},
 	forcePod:        {"PodsForceDeleted", "deleted pods by force", false},
 	restorePod:      {"PodsRestored", "marked pods ready again", false},
+	republish:       {"EndpointsRestored", "put the node's pods back into EndpointSlices", false},
 	restoreNode:     {"NodeRestored", "marked the node ready again", false},
 	removeTaint:     {"InService", "removed the taint " + kube.OutOfService, false},
 	declareBack:     {"NodeBack", "the node is back", false},

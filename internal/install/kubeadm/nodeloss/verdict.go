@@ -1,6 +1,7 @@
 package nodeloss
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -17,16 +18,37 @@ const (
 	togetherWithin = 10 * time.Second
 	// kubeletPause is longer than the time between two renewals of a kubelet's Lease.
 	kubeletPause = 15 * time.Second
+	// A peer vouches by its silence only for a while, because its watcher may be unable to write. One
+	// that reaches the node says so well before that.
+	silentVouching = 20 * time.Second
+	vouchAfter     = 5 * time.Second
 )
+
+// isAsked says whether a suspicion has no answer.
+func (s *subject) isAsked() bool {
+	return slices.Contains(slices.Collect(maps.Values(s.suspicions)), entry{sign: s.sign})
+}
 
 func (r *round) observeSuspicions(all []*subject) {
 	open := map[string]string{}
 	for _, s := range all {
-		if slices.Contains(slices.Collect(maps.Values(s.suspicions)), s.sign) {
+		if s.isAsked() {
 			open[s.name] = s.sign.String()
+			s.askedSince = cmp.Or(s.askedSince, r.at)
+		} else {
+			s.askedSince = time.Time{}
 		}
 	}
-	r.next.suspicions = r.before.suspicions.Observe(open, r.at, suspicion.AnswerTimeout(r.roundTrip))
+	r.next.suspicions = r.before.suspicions.Observe(open, r.began, r.at,
+		suspicion.AnswerTimeout(r.roundTrip))
+}
+
+// unansweredFor is zero without an open suspicion.
+func (r *round) unansweredFor(s *subject) time.Duration {
+	if !s.isAsked() {
+		return 0
+	}
+	return r.at.Sub(s.askedSince)
 }
 
 // peers are the other control-plane nodes whose watchers probe.
@@ -34,8 +56,9 @@ func (r *round) peers(s *subject, all []*subject) (peers []suspicion.Peer) {
 	for _, o := range all {
 		probes := o.IsControlPlane() && o.hasHeartbeat && !o.heartbeat.Stopped
 		if probes && o != s && o.name != r.self {
-			_, suspects := s.suspicions[o.name]
-			peers = append(peers, suspicion.Peer{Reachability: o.reach, Suspects: suspects})
+			vouches := s.suspicions[o.name] == entry{s.sign, true} ||
+				!s.suspicions.suspects(o.name) && r.unansweredFor(s) < silentVouching
+			peers = append(peers, suspicion.Peer{Reachability: o.reach, Suspects: !vouches})
 		}
 	}
 	return peers
@@ -45,7 +68,7 @@ func (r *round) peers(s *subject, all []*subject) (peers []suspicion.Peer) {
 // heartbeat could not answer, and so is never lost.
 func (r *round) judge(s *subject, all []*subject) {
 	if s.reach.LastProbeOK || !s.hasHeartbeat {
-		r.suspect(s, false)
+		r.vouch(s)
 		return
 	}
 	peers := r.peers(s, all)
@@ -53,10 +76,11 @@ func (r *round) judge(s *subject, all []*subject) {
 		return
 	}
 	if r.mustAsk(s, peers) {
-		r.suspect(s, true)
+		r.writeEntry(s, &entry{sign: s.sign})
 	}
-	dead, _ := r.next.suspicions.Dead(s.name, s.reach, peers)
-	silence := r.at.Sub(s.reach.SilentSince)
+	dead, left := r.next.suspicions.Dead(s.name, s.reach, peers)
+	r.awaitsAnswer = r.awaitsAnswer || left > 0 && !s.isLost()
+	silence := r.silence(s)
 	if !dead || s.isLost() || silence < leastSilence {
 		return
 	}
@@ -69,12 +93,12 @@ func (r *round) judge(s *subject, all []*subject) {
 // mustAsk says whether this node's suspicion is missing, or has been answered long enough ago. A
 // node that shuts down answers, and dies a moment later.
 func (r *round) mustAsk(s *subject, peers []suspicion.Peer) bool {
-	asked, has := s.suspicions[r.self]
+	asked, has := s.suspicions[r.self].sign, s.suspicions.suspects(r.self)
 	pause := suspicion.AnswerTimeout(r.roundTrip)
 	switch {
 	case !has:
 		// A node that has never reached it joins in, because it would otherwise vouch for it.
-		return s.reach.Suspect() || s.reach.Silent() && len(s.suspicions) > 0
+		return s.reach.Suspect() || s.reach.Silent() && r.unansweredFor(s) > 0
 	case asked == s.sign || !s.reach.Lost() || suspicion.VouchedFor(peers):
 		return false
 	case asked.asksFor(s.heartbeat): // only its kubelet writes, and that does not hurry
@@ -83,18 +107,28 @@ func (r *round) mustAsk(s *subject, peers []suspicion.Peer) bool {
 	return r.at.Sub(s.nodeHistory.sign.Since) >= pause
 }
 
-func (r *round) suspect(s *subject, suspects bool) {
-	if _, has := s.suspicions[r.self]; !has && !suspects {
-		return
+// vouch takes this node's suspicion back, and contradicts one that the node has not answered.
+func (r *round) vouch(s *subject) {
+	own, has := s.suspicions[r.self]
+	reached := entry{s.sign, true}
+	switch {
+	case has && !own.Reached, has && !s.isAsked():
+		r.writeEntry(s, nil)
+	case own != reached && s.reach.LastProbeOK && r.unansweredFor(s) >= vouchAfter:
+		r.writeEntry(s, &reached)
 	}
+}
+
+// writeEntry deletes this node's entry if own is nil.
+func (r *round) writeEntry(s *subject, own *entry) {
 	next := suspicions{}
 	for _, n := range r.nodes { // a node that has left the cluster cannot take its entry back
-		if entry, has := s.suspicions[n.Meta.Name]; has && n.Meta.Name != r.self {
-			next[n.Meta.Name] = entry
+		if e, has := s.suspicions[n.Meta.Name]; has && n.Meta.Name != r.self {
+			next[n.Meta.Name] = e
 		}
 	}
-	if suspects {
-		next[r.self] = s.sign
+	if own != nil {
+		next[r.self] = *own
 	}
 	r.changeNode(s, act{kind: noteSuspicion, annotation: suspicionsAnnotation, text: textOf(next)})
 }

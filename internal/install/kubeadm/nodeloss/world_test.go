@@ -98,7 +98,7 @@ func newWorld(seed uint64, names string) *world {
 		w.create(kind, first)
 	}
 	w.slice.Meta = kube.Meta{Name: "web", Labels: map[string]string{kube.SliceManagerLabel: sliceController}}
-	w.slice.Endpoints = []kube.Endpoint{{NodeName: first}}
+	w.slice.Endpoints = []kube.Endpoint{{NodeName: first, Target: kube.Reference{UID: w.sortedPods()[0].Meta.UID}}}
 	w.leader.Meta.Name = "kube-scheduler"
 	w.leader.Spec.Holder = first + ".example_1"
 	w.leader.Spec.Seconds = 15
@@ -390,7 +390,7 @@ func (w *world) read(m *machine, x *watcher) *view {
 	if x.plan.wantsWorkloads {
 		v.workloads = workloads
 	}
-	if x.plan.wantsServices {
+	if v.triedServices = x.plan.wantsServices; v.triedServices {
 		v.services = &services{slices: []kube.EndpointSlice{w.slice}}
 		v.services.slices[0].Endpoints = slices.Clone(w.slice.Endpoints)
 	}
@@ -409,7 +409,7 @@ func (w *world) apply(by *machine, a act) {
 			return
 		}
 		stored = &p.Meta
-	case withdraw:
+	case withdraw, republish:
 		stored = &w.slice.Meta
 	case freeLease:
 		stored = &w.leader.Meta
@@ -433,8 +433,8 @@ func (w *world) apply(by *machine, a act) {
 		w.setReady(stored, p.Status.Conditions, kube.True, "")
 	case stopScheduling, addTaint, removeTaint:
 		n.Spec.Taints = a.taints
-	case withdraw:
-		w.slice.Endpoints[a.indexes[0]].Conditions.Ready = new(false)
+	case withdraw, republish:
+		w.slice.Endpoints[a.indexes[0]].Conditions.Ready = new(a.kind == republish)
 	case freeLease:
 		if m.on && w.now.Sub(w.renewedAt) < retryPeriod+renewDeadline && !w.fenced[m.name] {
 			w.violation("the Lease is freed while %s may lead", m.name)

@@ -75,6 +75,7 @@ func TestWhyOnlyOnce(t *testing.T) {
 	for _, c := range []struct{ kind, pod, template, strategy, want string }{
 		{"ReplicaSet", "volumes: [{name: v, emptyDir: {}}], tolerations: [" + usual + "]", "", "RollingUpdate", ""},
 		{"ReplicaSet", "", "tolerations: [{key: CriticalAddonsOnly, operator: Exists}]", "", ""},
+		{"ReplicaSet", "", "nodeName: a", "", "its template names the node"},
 		{"StatefulSet", "", "", "", "it is not of a ReplicaSet"},
 		{"ReplicaSet", "volumes: [{name: v, persistentVolumeClaim: {}}]", "", "", "it has a volume"},
 		{"ReplicaSet", "volumes: [{name: v, ephemeral: {}}]", "", "", "it has a volume"},

@@ -37,6 +37,8 @@ func (w Workloads) WhyOnlyOnce(pod kube.Pod) string {
 	switch {
 	case owner.Kind != "ReplicaSet" || !known:
 		return "it is not of a ReplicaSet"
+	case set.Spec.Template.Spec.NodeName != "":
+		return "its template names the node"
 	case HasDisk(pod):
 		return "it has a volume"
 	case set.Meta.Controller().Kind == "Deployment" && !knownToo:

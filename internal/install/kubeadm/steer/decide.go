@@ -7,10 +7,20 @@ import (
 	"twok/internal/suspicion"
 )
 
+// Service is default/kubernetes. It is the zero value while that is not known.
+type Service struct {
+	Address   netip.AddrPort
+	Endpoints []netip.AddrPort
+}
+
+func (s Service) leadsTo(server Server) bool {
+	return slices.ContainsFunc(s.Endpoints,
+		func(e netip.AddrPort) bool { return e.Addr() == server.Address.Addr() })
+}
+
 // Server is an apiserver, as this node's proxy knows it.
 type Server struct {
 	Address netip.AddrPort
-	Listed  bool // the Service may still lead there
 	InUse   bool // by the proxy, which finds it ready
 }
 
@@ -20,9 +30,10 @@ type plan struct {
 	dead []netip.Addr   // no connection to these may live
 }
 
-func decide(servers []Server, reach map[netip.AddrPort]suspicion.Reachability) (p plan) {
+func decide(service Service, servers []Server,
+	reach map[netip.AddrPort]suspicion.Reachability) (p plan) {
 	living := slices.DeleteFunc(slices.Clone(servers),
-		func(s Server) bool { return !reach[s.Address].LastProbeOK })
+		func(s Server) bool { return !reach[s.Address].LastProbeOK || !service.leadsTo(s) })
 	if len(living) == 0 {
 		return plan{} // it is this node that is cut off
 	}
@@ -33,7 +44,7 @@ func decide(servers []Server, reach map[netip.AddrPort]suspicion.Reachability) (
 			continue
 		}
 		p.dead = append(p.dead, s.Address.Addr())
-		if s.Listed {
+		if service.leadsTo(s) {
 			p.to = to.Address
 		}
 	}

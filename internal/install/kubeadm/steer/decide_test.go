@@ -18,17 +18,21 @@ func TestDecide(t *testing.T) {
 		"ln":  "invalid AddrPort []",
 		"dd":  "invalid AddrPort []",
 	} {
+		var service Service
 		var servers []Server
 		reach := map[netip.AddrPort]suspicion.Reachability{}
 		for i, state := range states {
-			s := Server{netip.MustParseAddrPort(fmt.Sprintf("10.0.0.%d:6443", i)), state != 'g', state == 'u'}
+			s := Server{netip.MustParseAddrPort(fmt.Sprintf("10.0.0.%d:6443", i)), state == 'u'}
+			if state != 'g' {
+				service.Endpoints = append(service.Endpoints, s.Address)
+			}
 			servers = append(servers, s)
 			reach[s.Address] = suspicion.Reachability{Misses: 2, EverReached: state != 'n'}
 			if state == 'l' || state == 'u' {
 				reach[s.Address] = suspicion.Reachability{LastProbeOK: true, EverReached: true}
 			}
 		}
-		if p := decide(servers, reach); fmt.Sprint(p.to, p.dead) != want {
+		if p := decide(service, servers, reach); fmt.Sprint(p.to, p.dead) != want {
 			t.Errorf("%s: %v, want %s", states, p, want)
 		}
 	}

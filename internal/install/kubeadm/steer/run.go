@@ -22,8 +22,7 @@ const (
 
 // Config says what is steered.
 type Config struct {
-	// Service returns the address of default/kubernetes, or the zero value while that is not known.
-	Service func() netip.AddrPort
+	Service func() *Service
 	Servers func(context.Context) ([]Server, error)
 	// Done is told each act, by the label of its metric and in words.
 	Done func(act, text string)
@@ -85,11 +84,12 @@ func (s *steerer) round(ctx context.Context) (wait time.Duration, err error) {
 		targets = append(targets, server.Address)
 	}
 	s.prober.SetTargets(ctx, targets)
-	service := s.Service()
+	known := *s.Service()
+	service := known.Address
 	if !service.IsValid() {
 		return busyInterval, err
 	}
-	p := decide(s.servers, s.prober.Results())
+	p := decide(known, s.servers, s.prober.Results())
 	if p.to.Addr().Is4() != service.Addr().Is4() {
 		p.to = netip.AddrPort{}
 	}

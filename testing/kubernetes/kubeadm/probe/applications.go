@@ -51,7 +51,8 @@ func ask(ctx context.Context, file string) {
 	calls := map[string]func() error{"dns": func() error {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		_, err := net.DefaultResolver.LookupIP(ctx, "ip4", "kubernetes.default.svc.cluster.local.")
+		// One resolver would let calls at the same time share one query.
+		_, err := new(net.Resolver).LookupIP(ctx, "ip4", "kubernetes.default.svc.cluster.local.")
 		return err
 	}}
 	for _, name := range []string{"spread", "single", "stateful"} {
