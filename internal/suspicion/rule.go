@@ -59,8 +59,9 @@ type Open struct {
 	byNode        map[string]Tracked
 }
 
-// Observe takes in a read of the API from began until now, which has shown these suspicions unanswered. Their time
-// begins anew after a gap between two reads, because then nobody may have been able to answer.
+// Observe takes in a read of the API from began until now, which has shown these suspicions
+// unanswered. Their time begins anew after a gap between two reads, because then nobody may have
+// been able to answer.
 func (o Open) Observe(entries map[string]string, began, now time.Time,
 	timeout time.Duration) Open {
 	before := o.byNode

@@ -48,7 +48,7 @@ func TestApplicationsOnThreeSites(t *testing.T) {
 	c.losesNoNode("a partial partition", func() { c.cut("a w", "b") })
 	c.losesNoNode("a crash of etcd", func() { c.b.Run("pkill -9 -x etcd") })
 	c.losesNoNode("a worker that is cut off alone", func() { c.cut("w", allSites) })
-	c.loseSite("are cut off", c.b, func(m *lab.Machine) { c.cut(m.Name, "b c third") }, c.a, c.w)
+	c.loseSite("is cut off with its worker", c.b, func(m *lab.Machine) { c.cut(m.Name, "b c third") }, c.a, c.w)
 	c.losesNoNode("a restart of the whole cluster, with a late node", func() {
 		for _, m := range c.members {
 			m.PowerOff()
@@ -292,6 +292,27 @@ func BenchmarkLostNode(b *testing.B) {
 		}
 		report(b, all)
 	})
+	// The other way to help pods that are connected to a dead node, in place of ending the connections.
+	b.Run("published-proxy-port", func(b *testing.B) {
+		c := newPair(b, currentRelease, false, false)
+		c.prepare()
+		c.startApplications(c.a)
+		c.protectApplications()
+		c.publishProxies()
+		var all []outage
+		for b.Loop() {
+			c.prepareLoss(c.a, c.a, c.b)
+			all = append(all, c.measure(c.b, 3*time.Minute, func() {
+				c.lose(c.a)
+				time.Sleep(30 * time.Second) // for the ping's timeout
+			}, "dns", "spread", "single"))
+			b.Log(all[len(all)-1])
+			c.heal()
+			c.a.PowerOn()
+			c.recovers("after the boot")
+		}
+		report(b, all)
+	})
 	b.Run("stock-three-nodes", func(b *testing.B) {
 		c := newPair(b, currentRelease, false, false)
 		c.c = c.boot("c", currentRelease)
@@ -320,4 +341,20 @@ func (c *cluster) useOwnAPIServers() {
 	}
 	c.kubectl("delete pods -n kube-system -l k8s-app=kube-proxy")
 	c.kubectl("rollout status -n kube-system daemonset/kube-proxy")
+}
+
+// publishProxies lets the Service lead to the proxies, in one zone, and keeps the watchers from
+// steering and fencing.
+func (c *cluster) publishProxies() {
+	c.kubectl("label nodes --all topology.kubernetes.io/zone=one")
+	for _, m := range c.controlPlane {
+		m.Put("/etc/systemd/system/twok-kubeadm.service.d/test.conf",
+			[]byte("[Service]\nRestrictAddressFamilies=\nRestrictAddressFamilies=~AF_NETLINK\n"), 0o644)
+		m.Run("twok service install proxy --listen 0.0.0.0:7445; twok kubeadm install --endpoints --fence-command ''")
+	}
+	c.protected()
+	for _, m := range c.controlPlane {
+		m.Run("twok service install endpoints --port 7445")
+	}
+	c.kubectl("get endpointslices -o jsonpath='{.items[*].ports[*].port}' | grep '7445 7445'")
 }

@@ -122,7 +122,7 @@ func (c *cluster) prepareLoss(victim, host, survivor *lab.Machine) {
 	c.kubectl("delete -n probe --ignore-not-found pod/clients lease/operator")
 	survivor.Run(fmt.Sprintf(`nft -f - <<END
 table inet test {
-	chain prerouting { type filter hook prerouting priority 0; iifname "veth*" ct status dnat tcp dport 6443 ip daddr != %s ct state new reject with tcp reset; }
+	chain prerouting { type filter hook prerouting priority 0; iifname "veth*" ct status dnat tcp dport { 6443, 7445 } ip daddr != %s ct state new reject with tcp reset; }
 }
 END`, c.net.Host(victim.Name)))
 	c.a.Put("/root/clients.yaml", fmt.Appendf(nil, clientsManifest, survivor.Name, c.version(currentRelease)), 0o600)

@@ -13,8 +13,8 @@ import (
 // sideBySide is how many writes are under way at a time, because a node may have a hundred pods.
 const sideBySide = 8
 
-// execute returns the error of each act. The slices come last, because their controller would undo a
-// change that the pods do not show yet.
+// execute returns the error of each act. The slices come last, because their controller would undo
+// a change that the pods do not show yet.
 func (g *guard) execute(ctx context.Context, acts []act) []error {
 	errs := make([]error, len(acts))
 	for _, ofSlices := range []bool{false, true} {

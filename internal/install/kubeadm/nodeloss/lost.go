@@ -37,6 +37,7 @@ func (r *round) actOnLoss(s *subject, all []*subject) {
 	pods := r.podsOf(s)
 	r.freeLeases(s, pods)
 	if !r.mark(s) {
+		r.wantsServices = true
 		return
 	}
 	r.withdraw(s, pods)
