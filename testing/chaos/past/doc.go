@@ -17,6 +17,8 @@
 //	a and b vote    none     wrong    the agents are installed at once, and have to repair it
 //	others          any      wrong    ErrEtcd, because twok promises nothing to such a cluster
 //
+// A member that panics at the removal of the third voter still has three, and counts as "others".
+//
 // # Invariants
 //
 //  1. A plan follows from its random numbers and the final release line alone.

@@ -138,7 +138,7 @@ func TestWhoseFault(t *testing.T) {
 			"a": logging(t, "1 2", 2), "b": logging(t, c.logged, c.listed), "c": logging(t, "1", 1),
 		}}
 		l.agents = c.agents
-		err := l.recover(t.Context(), failure)
+		err := l.recover(t.Context(), Step{}, failure)
 		if !errors.Is(err, c.want) || errors.Is(err, ErrEtcd) != (c.want == ErrEtcd) {
 			t.Errorf("%s: %v", c.name, err)
 		}
