@@ -2,6 +2,7 @@ package kubeadm
 
 import (
 	"context"
+	"errors"
 	"time"
 )
 
@@ -52,7 +53,11 @@ func (w *Watcher) stepFlag(ctx context.Context, a api, f *facts) (soon bool, err
 		err = setTrafficDistribution(ctx, a, true)
 	case addToManifest:
 		w.log.Info("restarting the apiserver with " + reconcilerFlag)
-		_, err = writeFlag(true)
+		if _, err = writeFlag(true); err != nil {
+			// Otherwise this node would keep the turn, and kubeadm-config the flag.
+			f.state.Endpoints = endpointsFailed
+			err = errors.Join(err, f.state.save())
+		}
 	case removeFromManifest:
 		w.log.Warn("the apiserver has not come up with " + reconcilerFlag + ", which is taken back")
 		_, err = writeFlag(false)

@@ -15,6 +15,7 @@ import (
 	"os/exec"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -168,11 +169,30 @@ func (c *clusterAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.URL.Query().Get("labelSelector") == "component=kube-apiserver":
 		const key = "kubeadm.kubernetes.io/kube-apiserver.advertise-address.endpoint"
 		fmt.Fprintf(w, `{"items":[{"metadata":{"annotations":{%q:"%s:6443"}}}]}`, key, otherIP)
-	case path.Base(at) == "pods":
+	case r.Method == http.MethodPost && path.Base(at) == "leases":
+		c.create(w, r)
+	case slices.Contains(emptyCollections, path.Base(at)):
 		fmt.Fprint(w, `{"items":[]}`)
 	default:
 		c.kubeAPI.ServeHTTP(w, r)
 	}
+}
+
+var emptyCollections = []string{"pods", "events", "replicasets", "deployments", "statefulsets",
+	"daemonsets"}
+
+// create gives an object its age, as an apiserver does.
+func (c *clusterAPI) create(w http.ResponseWriter, r *http.Request) {
+	object, err := io.ReadAll(r.Body)
+	if err == nil {
+		object, err = merged(object, fmt.Appendf(nil, `{"metadata":{"creationTimestamp":%q}}`,
+			time.Now().UTC().Format(time.RFC3339)))
+	}
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	w.Write(c.put(r.URL.Path, object))
 }
 
 func (c *clusterAPI) get(at string) []byte {
