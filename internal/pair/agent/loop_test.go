@@ -92,3 +92,20 @@ func TestReadNowIsTraced(t *testing.T) {
 		t.Errorf("the trace lacks ReadNow:\n%s", &b)
 	}
 }
+
+// The first tick with another etcd counts for no outage, and the next ones do (P26).
+func TestNewEtcdIsTracedAlone(t *testing.T) {
+	var b strings.Builder
+	tr := &tracer{w: &b}
+	var s failover.State
+	e := failover.Event{Kind: failover.Tick, Ticks: 1, Obs: failover.Obs{StartID: 7}}
+	for range 3 {
+		tr.step(lineOf(s, e, s, nil))
+		s.Obs = e.Obs
+	}
+	tr.flush()
+	if first, rest, _ := strings.Cut(b.String(), "\n"); !strings.Contains(first, `"ticks":1,`) ||
+		!strings.Contains(rest, `"ticks":2,`) {
+		t.Errorf("the trace is\n%s", &b)
+	}
+}

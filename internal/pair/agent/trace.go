@@ -48,6 +48,10 @@ type Line struct {
 	Out   []TracedAction `json:"out,omitempty"`
 	// Dropped: the agent is stopping. Out is not carried out, and running actions may end untraced.
 	Dropped bool `json:"dropped,omitempty"`
+
+	// newEtcd marks the first tick with another process. It counts for no outage (P26), and a line
+	// that stood for the next ticks too would take those with it.
+	newEtcd bool
 }
 
 // reloadEvent is the Event of a line whose step is State.Reloaded.
@@ -182,6 +186,7 @@ func lineOf(s failover.State, e failover.Event, next failover.State,
 	}
 	if e.Kind == failover.Tick {
 		l.Ticks = max(e.Ticks, 1)
+		l.newEtcd = e.Obs.StartID != s.Obs.StartID
 		if !e.Obs.Contact {
 			l.Quiet = l.Ticks
 		}
@@ -227,7 +232,7 @@ func (t *tracer) step(l Line) {
 		return
 	}
 	quiet := l.Event == failover.Tick.String() && l.From == l.To && len(l.Out) == 0 && !l.Dropped &&
-		!l.In.ReadNow
+		!l.In.ReadNow && !l.newEtcd
 	if p := t.pending; p != nil {
 		if quiet && p.Reason == l.Reason && sameObservation(p.In.Obs, l.In.Obs) {
 			l.Ticks += p.Ticks

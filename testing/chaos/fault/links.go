@@ -20,7 +20,7 @@ func links() []Fault {
 		},
 		{
 			Name: "cut-after-refusal", About: "the target's claim fails and the link heals; when the other site is lost, the target takes over without extra delay", Claims: 1, Roles: bothRoles,
-			Needs:   Needs{Failpoints: true},
+			Needs:   Needs{Failpoints: true, Takeover: Restart}, // a live claim falls back, and succeeds
 			Prepare: func(o *cluster.Options) { o.AgentFlags = append(o.AgentFlags, "--min-run", "5m") },
 			Run:     cutAfterRefusal,
 		},
