@@ -23,10 +23,9 @@ type Settings struct {
 type setting struct{ name, value string }
 
 var (
-	assignment = regexp.MustCompile(`(?s)^(?:export\s+)?([A-Za-z_]\w*)\s*=\s*(.*)$`)
+	assignment = regexp.MustCompile(`^\s*(?:export\s+)?([A-Za-z_]\w*)\s*=`)
 	commented  = regexp.MustCompile(`^("[^"\\]*"|'[^']*'|[^"'\\#]*?)\s+(#.*)$`)
 	plainValue = regexp.MustCompile(`^[\w@%+=:,./-]*$`)
-	escaped    = regexp.MustCompile("\\\\([\\\\\"$`])")
 	secretName = regexp.MustCompile(`SECRET|PASSWORD|TOKEN|ACCESS_KEY`)
 	urlUser    = regexp.MustCompile(`(\w+://)?[^,]*@`)
 )
@@ -55,55 +54,33 @@ func ShippedSettings(name string) (*Settings, error) {
 // refuses a line that systemd would ignore, and gives a comment behind a value a line of its own.
 func parseSettings(path, text string, ours bool) (*Settings, error) {
 	s := &Settings{Path: path}
-	n := 0
-	statement := ""
-	for line := range strings.Lines(text) {
-		n++
-		statement += line
-		line = strings.TrimSpace(statement)
-		if line == "" || line[0] == '#' || line[0] == ';' || !ours && !assignment.MatchString(line) {
+	for rest := text; rest != ""; {
+		line, next, _ := strings.Cut(rest, "\n")
+		number := func() int { return 1 + strings.Count(text[:len(text)-len(rest)], "\n") }
+		m := assignment.FindStringSubmatch(line)
+		if line = strings.TrimSpace(line); m == nil {
+			if ours && line != "" && line[0] != '#' && line[0] != ';' {
+				// The line is not shown, because it may be a secret.
+				return nil, fmt.Errorf("%s: line %d is not NAME=VALUE", path, number())
+			}
 			s.lines = append(s.lines, setting{value: line})
-			statement = ""
+			rest = next
 			continue
 		}
-		m := assignment.FindStringSubmatch(line)
-		if m == nil { // the line is not shown, because it may be a secret
-			return nil, fmt.Errorf("%s: line %d is not NAME=VALUE", path, n)
+		from := rest[len(m[0]):]
+		value, next, complete := readValue(from)
+		if !complete {
+			return nil, fmt.Errorf("%s: the value in line %d lacks its closing quote", path, number())
 		}
-		if c := commented.FindStringSubmatch(m[2]); c != nil && ours {
+		statement := strings.TrimSpace(from[:len(from)-len(next)])
+		if c := commented.FindStringSubmatch(statement); c != nil && ours {
 			s.lines = append(s.lines, setting{value: c[2]})
-			m[2] = c[1]
+			value, _, _ = readValue(c[1])
 		}
-		if value, complete := unquote(m[2]); complete {
-			s.lines = append(s.lines, setting{m[1], value})
-			statement = ""
-		}
-	}
-	if statement != "" {
-		return nil, fmt.Errorf("%s: the last value lacks its closing quote", path)
+		s.lines = append(s.lines, setting{m[1], value})
+		rest = next
 	}
 	return s, nil
-}
-
-var (
-	doubleQuoted = regexp.MustCompile(`(?s)^"((?:[^"\\]|\\.)*)"(.*)$`)
-	singleQuoted = regexp.MustCompile(`(?s)^'([^']*)'(.*)$`)
-	backslashed  = regexp.MustCompile(`\\(.)`)
-)
-
-// unquote reads a value as systemd does. It is not complete if it continues on the next line.
-func unquote(text string) (value string, complete bool) {
-	if m := singleQuoted.FindStringSubmatch(text); m != nil {
-		rest, complete := unquote(strings.TrimSpace(m[2]))
-		return m[1] + rest, complete
-	}
-	if m := doubleQuoted.FindStringSubmatch(text); m != nil {
-		rest, complete := unquote(strings.TrimSpace(m[2]))
-		return escaped.ReplaceAllString(strings.ReplaceAll(m[1], "\\\n", ""), "$1") + rest, complete
-	}
-	open := strings.HasPrefix(text, `"`) || strings.HasPrefix(text, "'") ||
-		(len(text)-len(strings.TrimRight(text, `\`)))%2 == 1
-	return backslashed.ReplaceAllString(strings.ReplaceAll(text, "\\\n", ""), "$1"), !open
 }
 
 // Get is empty for a variable that is not set.

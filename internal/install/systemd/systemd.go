@@ -89,7 +89,7 @@ func parseState(show string, boot time.Time) (s State, err error) {
 			s.Started = boot.Add(time.Duration(micros) * time.Microsecond)
 		case "Environment":
 			for _, word := range shownWord.FindAllString(value, -1) {
-				word, _ = unquote(word)
+				word, _, _ = readValue(word)
 				s.Environment = append(s.Environment, word)
 			}
 		case "EnvironmentFiles":
