@@ -68,8 +68,6 @@ func leaderSettings(c *leader.Config) setting.Set {
 		setting.Int(&c.Given.MetricsPort, "metrics-port",
 			"`PORT` of etcd's --listen-client-http-urls, the same at all members").
 			Default("the client port"),
-		setting.Text(&c.User, "user", "`NAME` of an etcd user with the root role"),
-		setting.Text(&c.PasswordFile, "password-file", "`FILE` with that user's password"),
 		setting.Int(&c.Weight, "weight",
 			"`NUMBER` that makes this member the preferred leader if it is the highest"),
 		setting.Duration(&c.ReturnAfter, "return-after",

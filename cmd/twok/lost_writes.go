@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"slices"
 	"strconv"
@@ -14,11 +13,9 @@ import (
 
 	"twok/internal/daemon/setting"
 	etcdapi "twok/internal/etcd/api"
-	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/install"
 	"twok/internal/pair/lostwrites"
 	"twok/internal/pair/member"
-	"twok/internal/textfile"
 	"twok/internal/ui"
 	"twok/walsurgery"
 )
@@ -65,7 +62,6 @@ type lostWritesOptions struct {
 	memberOptions
 	dataDir            string
 	fork, against      string
-	user, passwordFile string
 	script             bool
 	overwriteConflicts bool
 }
@@ -78,10 +74,7 @@ func (o *lostWritesOptions) settings() setting.Set {
 		setting.Text(&o.fork, "fork", "`INDEX/TERM` of the other history's first own entry"),
 		setting.Text(&o.against, "against", "the other member's data `DIR`"),
 		endpointsSetting(&o.members, "client `URL`s of the survivor; may be given several times"),
-	}, clientTLSSettings(&o.members), setting.Set{
-		setting.Text(&o.user, "user",
-			"etcd user `NAME`, if users are enabled and the certificate names none"),
-		setting.Text(&o.passwordFile, "password-file", "`FILE` with the user's password"),
+	}, credentialSettings(&o.members), setting.Set{
 		timeoutSetting(&o.timeout, "give up after this `TIME`"),
 		setting.Bool(&o.json, "json", "print one JSON object"),
 		setting.Bool(&o.script, "script",
@@ -180,21 +173,16 @@ func parsePosition(text string) (walsurgery.Position, error) {
 // compare reads each key's present value from the survivor. ctx has the deadline of --timeout.
 func (o *lostWritesOptions) compare(ctx context.Context, c *cli.Context,
 	l *lostwrites.Listing) error {
-	port := etcdsettings.Endpoint{Cert: o.members.Cert, Key: o.members.Key, CA: o.members.CA}
-	var survivor lostwrites.Survivor
-	for _, url := range o.members.URLs {
-		survivor.URLs = append(survivor.URLs, port.WithScheme(url))
-	}
-	var err error
-	survivor.TLS, _, err = port.TLS("client", nil)
+	dialer, urls, err := o.members.Resolve(ctx)
 	if err != nil {
 		return err
 	}
-	survivor.User, survivor.Password, err = login(o.user, o.passwordFile)
+	survivor, err := dialer.Client(urls...)
 	if err != nil {
 		return err
 	}
-	err = l.CompareWith(ctx, survivor)
+	defer survivor.Close()
+	err = l.Compare(ctx, survivor)
 	switch {
 	case errors.Is(err, lostwrites.ErrOtherCluster):
 		return ui.Hint(ui.WithCode(err, exitNotCompared),
@@ -203,27 +191,12 @@ func (o *lostWritesOptions) compare(ctx context.Context, c *cli.Context,
 	case err != nil:
 		probeCtx, cancel := context.WithTimeout(c.Context, time.Second)
 		defer cancel()
-		err = errors.Join(err, etcdapi.WrongScheme(probeCtx, survivor.URLs[0]))
+		err = errors.Join(err, etcdapi.WrongScheme(probeCtx, urls[0]))
 		return ui.Hint(ui.WithCode(err, exitNotCompared),
 			"check --endpoints, certificates and user; without --endpoints the list is made all "+
 				"the same")
 	}
 	return nil
-}
-
-func login(user, file string) (name, password string, err error) {
-	if (user == "") != (file == "") {
-		return "", "", ui.UsageError("--user and --password-file belong together")
-	}
-	if user == "" {
-		return "", "", nil
-	}
-	password, err = textfile.Secret(file)
-	if err != nil {
-		return "", "", ui.Hint(fmt.Errorf("the password of user %s: %w", user, err),
-			"give a file that holds the password alone")
-	}
-	return user, password, nil
 }
 
 func lostWritesError(err error) error {

@@ -70,19 +70,19 @@ func memberSettings(p *clientport.Config) setting.Set {
 	if p.DefaultToLocal {
 		urls.Default(strconv.Quote(etcdsettings.DefaultClientURL))
 	}
-	return append(setting.Set{urls}, clientTLSSettings(p)...)
+	return append(setting.Set{urls}, credentialSettings(p)...)
 }
 
 func endpointsSetting(p *clientport.Config, usage string) *setting.Setting {
 	return setting.StrictList(&p.URLs, "endpoints", usage).Normalize(setting.EtcdURLs)
 }
 
-func clientTLSSettings(p *clientport.Config) setting.Set {
-	return setting.Set{
+func credentialSettings(p *clientport.Config) setting.Set {
+	return append(setting.Set{
 		setting.Text(&p.Cert, "client-cert", "certificate for etcd's client ports"),
 		setting.Text(&p.Key, "client-key", "its key"),
 		setting.Text(&p.CA, "client-ca", "the CA of etcd's client ports"),
-	}
+	}, p.Account.Settings()...)
 }
 
 // configDirSetting declares the agent's --config-dir for another command; see offerConfigDir.

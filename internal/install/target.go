@@ -55,6 +55,12 @@ func (t Target) namedMembers() (named []string) {
 	return named
 }
 
+// namesNoOther says whether the user has named no member but the installed one.
+func (t Target) namesNoOther(clientURL string) bool {
+	members := t.namedMembers()
+	return len(members) == 0 || slices.Equal(members, []string{clientURL})
+}
+
 // share is how much of the installed settings a command gets.
 type share struct {
 	pair        bool // the arbiter's URL, and how this member and its agent are reached
@@ -66,7 +72,7 @@ type share struct {
 // shareOf decides by the installed arbiter and client URL.
 func shareOf(t Target, arbiter, clientURL string) share {
 	members := t.namedMembers()
-	own := len(members) == 0 || slices.Equal(members, []string{clientURL})
+	own := t.namesNoOther(clientURL)
 	// Other members may be another pair's. If they are down nothing shows that, and a command would
 	// take their silence for the end of this pair.
 	if arbiter == "" || t.Arbiter == "" && !own && !t.AnyMembers {
@@ -115,7 +121,12 @@ func (t Target) Complete(ctx context.Context, settings setting.Set, stderr io.Wr
 			return fmt.Errorf("%w at %s: %w", ErrEtcdDown, dataDir, err)
 		}
 	}
-	for _, name := range t.sharedNames(s, asksLocal, dataDir) {
+	names := t.sharedNames(s, asksLocal, dataDir)
+	// Unlike a certificate, a password could be used again by whoever answers at a mistyped address.
+	if t.namesNoOther(clientURL) && t.Members != nil && t.Members.Account == (etcdsettings.Account{}) {
+		names = append(names, "user", "password-file")
+	}
+	for _, name := range names {
 		if err := offer(settings, name, installed[setting.Variable(name)]); err != nil {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 
 	"twok/internal/daemon"
 	"twok/internal/daemon/check"
+	etcdapi "twok/internal/etcd/api"
 	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/ui"
 )
@@ -147,7 +148,7 @@ func (r *Report) checkLocal(ctx context.Context, p *poller, obs Observation, d D
 		return
 	}
 	switch err := p.self.mayTransfer(ctx); {
-	case denied(err):
+	case etcdapi.Denied(err):
 		r.add("permission", check.Refused, err.Error(), NoAccess.Remedy())
 	case err != nil:
 		r.add("permission", check.NotChecked, err.Error(), "check again")

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -12,7 +11,6 @@ import (
 	"twok/internal/daemon"
 	etcdapi "twok/internal/etcd/api"
 	etcdsettings "twok/internal/etcd/settings"
-	"twok/internal/textfile"
 	"twok/internal/ui"
 )
 
@@ -22,16 +20,12 @@ type Config struct {
 	Mode    daemon.Mode
 	Given   etcdsettings.Access // what is not given here is taken from the local etcd
 	Timeout time.Duration       // of each request to a member, or more between distant sites
-	// User logs in with the password in PasswordFile. Empty: etcd has no authentication, or goes by
-	// the client certificate.
-	User, PasswordFile string
 
 	// complete derives the fields below, and DecisionSettings.Observe, so bind no flag to them. The
 	// flags for the URLs and the metrics port are bound to Given.
 	ClientURL, PeerURL string // of the local member
 	MetricsPort        int    // of every member, if /metrics is not at the client port
 	Dialer             *etcdapi.Dialer
-	Password           func() (string, error) // called for each login
 }
 
 // complete adds what was taken from etcd, checks the settings, and loads the credentials.
@@ -41,19 +35,8 @@ func (c Config) complete(inherited etcdsettings.Inherited, log *zap.Logger) (Con
 	c.PeerURL = access.Peer.URL
 	c.MetricsPort = access.MetricsPort
 	c.Observe = c.Mode != daemon.Enforce
-	if strings.Contains(c.User, ":") { // as etcdctl takes it
-		return c, ui.UsageError("--user takes a name only: put the password into --password-file")
-	}
-	if c.PasswordFile != "" {
-		c.Password = func() (string, error) { return textfile.Secret(c.PasswordFile) }
-	}
 	if err := c.Validate(); err != nil {
 		return c, ui.WithCode(err, ui.ExitUsage)
-	}
-	if c.Password != nil {
-		if _, err := c.Password(); err != nil {
-			return c, ui.Hint(fmt.Errorf("--password-file: %w", err), "it holds the password in one line")
-		}
 	}
 	dialer, err := access.Dialer(func(err error) {
 		log.Warn("certificates that cannot be read again", zap.Error(err))
@@ -87,9 +70,6 @@ func (c Config) Validate() error {
 	}
 	if c.MetricsPort < 0 || c.MetricsPort > 65535 {
 		errs = append(errs, fmt.Errorf("--metrics-port is %d: give 0 to 65535", c.MetricsPort))
-	}
-	if (c.User == "") != (c.Password == nil) {
-		errs = append(errs, errors.New("--user and --password-file belong together"))
 	}
 	return errors.Join(errs...)
 }

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"twok/internal/daemon"
+	etcdapi "twok/internal/etcd/api"
 	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/failpoint"
 )
@@ -195,7 +196,7 @@ func (d *Daemon) prepareForTransfer(ctx context.Context, obs Observation) {
 func (d *Daemon) checkPermission(ctx context.Context) {
 	err := d.poller.self.mayTransfer(ctx)
 	d.permitted = err == nil
-	if err == nil || denied(err) {
+	if err == nil || etcdapi.Denied(err) {
 		d.denial = err
 	}
 }

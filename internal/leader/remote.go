@@ -118,7 +118,7 @@ func (r *remote) pollClientPort(ctx context.Context) (a pollResult) {
 		a.Answered = true
 		a.Learner = true
 	case err != nil:
-		a.Denied = denied(err)
+		a.Denied = etcdapi.Denied(err)
 		a.clientErr = fmt.Errorf("%s: %w", r.url, err)
 	case r.listed.ID != 0 && st.Header.MemberId != r.listed.ID: // it advertises localhost
 		a.clientErr = errors.Join(fmt.Errorf("%s leads to another member from here, %s",

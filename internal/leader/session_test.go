@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"encoding/base64"
 	"reflect"
 	"testing"
 	"time"
@@ -9,21 +8,6 @@ import (
 	etcdapi "twok/internal/etcd/api"
 	"twok/internal/roundtrip"
 )
-
-func TestRenewal(t *testing.T) {
-	now := time.Unix(1000, 0)
-	jwt := func(claims string) string {
-		return "e30." + base64.RawURLEncoding.EncodeToString([]byte(claims)) + ".c2ln"
-	}
-	for token, want := range map[string]time.Time{
-		jwt(`{"exp":1300}`): time.Unix(1150, 0),
-		jwt(`{"exp":900}`):  {}, jwt(`[`): {}, "simple.17": {}, "": {},
-	} {
-		if got := renewal(token, now); !got.Equal(want) {
-			t.Errorf("%q: %v, want %v", token, got, want)
-		}
-	}
-}
 
 func TestWeightsOfFormerMembersAreDropped(t *testing.T) {
 	w := weights{ByID: map[string]int{"a": 1, "b": 2, "c": 3}, revision: 7}

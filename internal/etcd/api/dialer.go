@@ -45,6 +45,8 @@ type Dialer struct {
 	// ClientRoots and PeerRoots return the CAs for each connection, so that a changed file is
 	// noticed. They are not called for plain text. Nil: the CAs of ClientTLS and PeerTLS.
 	ClientRoots, PeerRoots func() *x509.CertPool
+	// Login is for client ports with authentication by password. Nil: nobody logs in.
+	Login *Login
 
 	peers atomic.Pointer[http.Client]
 }
@@ -85,6 +87,13 @@ func dial(ctx context.Context, addr string) (net.Conn, error) {
 }
 
 func (d *Dialer) client(urls []string, opts ...grpc.DialOption) (*clientv3.Client, error) {
+	if d.Login != nil {
+		opts = append(opts, d.loginOptions(urls)...)
+	}
+	return d.anonymous(urls, opts...)
+}
+
+func (d *Dialer) anonymous(urls []string, opts ...grpc.DialOption) (*clientv3.Client, error) {
 	if len(urls) == 0 {
 		return nil, errors.New("no client URL is known")
 	}

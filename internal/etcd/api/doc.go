@@ -7,6 +7,7 @@
 //  3. PeerMembers is never proof of a configuration: a member list from the peer port
 //     can be ahead of its member's Raft (A0). It gives addresses, nothing more.
 //  4. The URLs of one member are not one address: see [First] and [Dialer.Pick].
+//  5. A password goes only to a member that has refused a call, or to one that has taken it before.
 //
 // [Cluster] finds the members of a cluster of any size, and asks each for its state. It needs no
 // leader, because each member answers from what it knows itself.

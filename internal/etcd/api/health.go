@@ -7,22 +7,11 @@ import (
 	"io"
 	"net"
 	"net/url"
-	"slices"
 	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
-
-// Denied says whether etcd's authentication refused a call.
-func Denied(err error) bool {
-	return slices.ContainsFunc([]error{rpctypes.ErrUserEmpty, rpctypes.ErrUserNotFound,
-		rpctypes.ErrPermissionDenied, rpctypes.ErrInvalidAuthToken, rpctypes.ErrAuthFailed,
-	}, func(e error) bool {
-		// etcd passes some of them on as plain text.
-		return err != nil && strings.Contains(err.Error(), strings.TrimPrefix(e.Error(), "etcdserver: "))
-	})
-}
 
 // Alarms sorts what a member reports in its status: whether the database is full, and every other
 // alarm or error. The lack of a leader is neither.

@@ -25,6 +25,7 @@ const (
 type Access struct {
 	DataDir      string
 	Client, Peer Endpoint
+	Account      Account       // is never taken from etcd
 	Election     time.Duration // etcd's election timeout; only the agent has this setting
 	MetricsPort  int           // of --listen-client-http-urls; only twok leader has this setting
 }
@@ -32,9 +33,9 @@ type Access struct {
 // Endpoint is one port of the local etcd, with the PEM files for all members' ports of that kind.
 type Endpoint struct{ URL, Cert, Key, CA string }
 
-// Settings declares both URLs and the certificates.
+// Settings declares both URLs, the certificates and the user.
 func (a *Access) Settings(clientUsage, peerUsage string) setting.Set {
-	return setting.Set{
+	return append(setting.Set{
 		setting.Text(&a.Client.URL, "client-url", clientUsage).
 			Default(strconv.Quote(DefaultClientURL)).Normalize(setting.EtcdURLs),
 		setting.Text(&a.Peer.URL, "peer-url", peerUsage).
@@ -47,7 +48,7 @@ func (a *Access) Settings(clientUsage, peerUsage string) setting.Set {
 			"certificate `FILE` for the peer ports: the member's own peer certificate"),
 		setting.Text(&a.Peer.Key, "peer-key", "its key `FILE`"),
 		setting.Text(&a.Peer.CA, "peer-ca", "`FILE` with the CA of the peer ports"),
-	}
+	}, a.Account.Settings()...)
 }
 
 // Complete returns the given settings with those that were taken from etcd, and with the default
@@ -58,6 +59,7 @@ func (s Inherited) Complete(given Access) Access {
 		DataDir:     cmp.Or(taken.DataDir, given.DataDir),
 		Client:      given.Client.with(taken.Client, DefaultClientURL),
 		Peer:        given.Peer.with(taken.Peer, DefaultPeerURL),
+		Account:     given.Account,
 		Election:    cmp.Or(taken.Election, given.Election),
 		MetricsPort: cmp.Or(taken.MetricsPort, given.MetricsPort),
 	}
@@ -84,7 +86,8 @@ func (e Endpoint) WithScheme(url string) string {
 }
 
 // Dialer loads the certificates. They are read again when their files change, so that a rotation
-// needs no restart (F12). onError gets the errors of those reads.
+// needs no restart (F12). onError gets the errors of those reads. The dialer works beside an error
+// that is etcdapi.ErrPasswordFile.
 func (a Access) Dialer(onError func(error)) (d *etcdapi.Dialer, err error) {
 	d = &etcdapi.Dialer{}
 	d.ClientTLS, d.ClientRoots, err = a.Client.TLS("client", onError)
@@ -92,6 +95,10 @@ func (a Access) Dialer(onError func(error)) (d *etcdapi.Dialer, err error) {
 		return nil, err
 	}
 	d.PeerTLS, d.PeerRoots, err = a.Peer.TLS("peer", onError)
+	if err != nil {
+		return nil, err
+	}
+	d.Login, err = a.Account.Login()
 	return d, err
 }
 

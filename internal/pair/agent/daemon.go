@@ -17,6 +17,7 @@ import (
 	"twok/arbiter"
 	"twok/internal/daemon"
 	"twok/internal/daemon/check"
+	etcdapi "twok/internal/etcd/api"
 	etcdprocess "twok/internal/etcd/process"
 	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/pair/failover"
@@ -192,6 +193,10 @@ func (d *Daemon) complete(ctx context.Context, cfg Config) (Config, error) {
 	cfg.HealthListen = d.process.HealthListen
 	cfg.Logger = log
 	cfg.Dialer, err = access.Dialer(onError)
+	if d.startsEtcd && errors.Is(err, etcdapi.ErrPasswordFile) {
+		log.Error("etcd runs without protection until this file is there", zap.Error(err))
+		err = nil
+	}
 	return cfg, err
 }
 

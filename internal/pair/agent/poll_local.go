@@ -106,7 +106,7 @@ func (p *poller) etcdError() string {
 	return p.etcdErr
 }
 
-// applyStatus puts etcd's status into o, and returns its alarms. The error is a refusal by etcd's
+// applyStatus puts etcd's status into o, and returns its alarms. The error comes from etcd's
 // authentication, which may show the status and nothing else.
 func (p *poller) applyStatus(ctx context.Context, o *failover.Obs,
 	st *pb.StatusResponse) (alarms string, err error) {
@@ -127,7 +127,7 @@ func (p *poller) applyStatus(ctx context.Context, o *failover.Obs,
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.quorumTimeout())
 	defer cancel()
-	if err := p.readMembers(ctx, o); etcdapi.Denied(err) {
+	if err := p.readMembers(ctx, o); etcdapi.Denied(err) || etcdapi.Leaderless(err) {
 		return "", err
 	}
 	p.hideCommitOfNewLeader(ctx, o)
@@ -175,9 +175,9 @@ func (p *poller) hideCommitOfNewLeader(ctx context.Context, o *failover.Obs) {
 	}
 }
 
-// applyFailure puts into o the state of an etcd whose client port gave an error. Only an etcd that
-// has not opened that port yet is known to have no leader. Every other error hides whether it has
-// one (P22).
+// applyFailure puts into o the state of an etcd whose client port gave an error. It is known to
+// have no leader only if it has not opened that port yet, or has refused a login for that reason.
+// Every other error hides whether it has one (P22).
 func (p *poller) applyFailure(ctx context.Context, o *failover.Obs, n int, cause error) {
 	if etcdapi.Denied(cause) {
 		o.SetSilent(failover.EtcdUnobservable)
@@ -207,7 +207,9 @@ func (p *poller) applyFailure(ctx context.Context, o *failover.Obs, n int, cause
 		}
 	}
 	o.SetSilent(failover.EtcdNoLeader)
-	if p.history.served || p.portIsOpen(ctx) {
+	if etcdapi.Leaderless(cause) {
+		p.history.served = true
+	} else if p.history.served || p.portIsOpen(ctx) {
 		o.Etcd = failover.EtcdUnobservable
 	}
 }

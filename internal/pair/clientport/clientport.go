@@ -18,6 +18,7 @@ import (
 type Config struct {
 	URLs          []string // nil: not given
 	Cert, Key, CA string   // PEM files
+	Account       etcdsettings.Account
 	// DefaultToLocal makes a command without URLs ask the etcd of this machine. Otherwise it asks
 	// no member then.
 	DefaultToLocal bool
@@ -35,7 +36,7 @@ func (c Config) Access() etcdsettings.Access {
 	return etcdsettings.Access{Client: client}
 }
 
-// Resolve returns the URLs to ask, each with its scheme, and a dialer with the certificates.
+// Resolve returns the URLs to ask, each with its scheme, and a dialer with the credentials.
 func (c Config) Resolve(ctx context.Context) (*etcdapi.Dialer, []string, error) {
 	var taken etcdsettings.Inherited
 	urls := slices.Clone(c.URLs)
@@ -48,10 +49,14 @@ func (c Config) Resolve(ctx context.Context) (*etcdapi.Dialer, []string, error) 
 	if err != nil {
 		return nil, nil, err
 	}
+	login, err := c.Account.Login()
+	if err != nil {
+		return nil, nil, err
+	}
 	for i := range urls {
 		urls[i] = client.WithScheme(urls[i])
 	}
-	return &etcdapi.Dialer{ClientTLS: tlsConfig}, urls, nil
+	return &etcdapi.Dialer{ClientTLS: tlsConfig, Login: login}, urls, nil
 }
 
 // Survey asks each member for its status.

@@ -197,9 +197,8 @@ var reasonText = [numReasons]text{
 	EtcdUnseen: {"etcd-unseen", "etcd runs, but its client port refuses the agent or does not " +
 		"answer (etcd.error in /health says how): wait if etcd is being defragmented, " +
 		"else check --client-url and the client certificate"},
-	EtcdAuth: {"etcd-auth", "etcd's authentication refuses the agent, which cannot log in with a " +
-		"password: run etcd with --client-cert-auth, and give the agent a --client-cert " +
-		"whose common name is a user with the root role"},
+	EtcdAuth: {"etcd-auth", "etcd's authentication refuses the agent: give it the --user and " +
+		"--password-file of a user with the root role, or a --client-cert whose common name is one"},
 	Barred: {"preflight", "a check forbids the agent to stop etcd: twok agent --check says " +
 		"which one, and what to do"},
 	Founded: {"founded-anew", "etcd started on an empty disk and founded a cluster of its own, so " +

@@ -47,6 +47,18 @@ func settings() []Fault {
 			Run:     func(ctx context.Context, s *Stage) error { return passwords(ctx, s, true) },
 		},
 		{
+			Name: "auth-agents-simple", Rows: []string{"F25"}, Claims: 1, Roles: []string{Pair},
+			About:   "the agents log in with a password too: a cut",
+			Prepare: func(o *cluster.Options) { agentsLogIn(o, "simple") },
+			Run:     func(ctx context.Context, s *Stage) error { return failover(ctx, s) },
+		},
+		{
+			Name: "auth-agents-jwt", Rows: []string{"F25"}, Claims: 1, Roles: []string{Pair},
+			About:   "the agents log in with a password too, and their tokens last six seconds: a cut",
+			Prepare: func(o *cluster.Options) { agentsLogIn(o, "jwt") },
+			Run:     func(ctx context.Context, s *Stage) error { return failover(ctx, s) },
+		},
+		{
 			Name: "rotation", About: "the certificates are replaced: no role and no generation changes; then a cut", Rows: []string{"F12"}, Claims: 1, Roles: []string{Pair},
 			Prepare: func(o *cluster.Options) { o.TLS = true },
 			Run: func(ctx context.Context, s *Stage) error {
@@ -155,6 +167,11 @@ func (s *Stage) autoCompacted(ctx context.Context) error {
 		}
 		return errors.New("no log says so")
 	})
+}
+
+func agentsLogIn(o *cluster.Options, tokens string) {
+	o.TLS, o.Auth, o.AgentsLogIn = true, true, true
+	o.Tokens = tokens
 }
 
 // passwords loses the target and lets it rejoin. lasting says whether a token outlives the restart

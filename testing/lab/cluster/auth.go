@@ -26,16 +26,22 @@ const (
 	clientPassword = "only of this pair"
 )
 
+// The account of the agents, with Options.AgentsLogIn.
+const (
+	agentUser     = "agents"
+	agentPassword = "only of these agents"
+)
+
 // tokenFlags returns etcd's flags for a kind of auth token. It writes the JWT keys into dir.
-func tokenFlags(dir, kind string) ([]string, error) {
+func tokenFlags(dir string, o Options) ([]string, error) {
 	// A hash of a password takes 60 ms otherwise, at each of two members.
 	cheap := []string{"--bcrypt-cost", "4"}
-	switch kind {
+	switch o.Tokens {
 	case "simple":
 		return append(cheap, "--auth-token", "simple"), nil
 	case "jwt":
 	default:
-		return nil, fmt.Errorf("no kind of tokens %q", kind)
+		return nil, fmt.Errorf("no kind of tokens %q", o.Tokens)
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -55,7 +61,18 @@ func tokenFlags(dir, kind string) ([]string, error) {
 			return nil, err
 		}
 	}
-	return append(cheap, "--auth-token", fmt.Sprintf("jwt,pub-key=%s,priv-key=%s,sign-method=ES256,ttl=1h", path("pub"), path("key"))), nil
+	ttl := "1h"
+	if o.AgentsLogIn {
+		ttl = "6s"
+	}
+	return append(cheap, "--auth-token", fmt.Sprintf("jwt,pub-key=%s,priv-key=%s,sign-method=ES256,ttl=%s", path("pub"), path("key"), ttl)), nil
+}
+
+// loginFlags are those of an agent with Options.AgentsLogIn.
+func (c *Cluster) loginFlags() ([]string, error) {
+	file := filepath.Join(c.Options.Dir, "tls", "password")
+	return []string{"--client-cert", c.tls.Cert, "--client-key", c.tls.Key,
+		"--user", agentUser, "--password-file", file}, os.WriteFile(file, []byte(agentPassword), 0o600)
 }
 
 // enableAuth turns authentication on.
@@ -88,6 +105,14 @@ func (c *Cluster) enableAuth(ctx context.Context) error {
 			return err
 		}
 		if _, err := cl.UserGrantRole(ctx, clientUser, clientUser); err != nil {
+			return err
+		}
+	}
+	if c.Options.AgentsLogIn {
+		if _, err := cl.UserAdd(ctx, agentUser, agentPassword); err != nil {
+			return err
+		}
+		if _, err := cl.UserGrantRole(ctx, agentUser, "root"); err != nil {
 			return err
 		}
 	}

@@ -64,7 +64,10 @@ type Options struct {
 	// in with a user and a password, and their certificate has no common name. It requires Auth. The
 	// agents still use their certificates.
 	Tokens string
-	V6     bool
+	// AgentsLogIn gives the agents a password too, in place of a certificate with a common name. It
+	// requires Tokens, and JSON web tokens then last some seconds only.
+	AgentsLogIn bool
+	V6          bool
 	// EtcdFlags and AgentFlags are added at all sites, AgentEnv to the agents' environment.
 	EtcdFlags, AgentFlags, AgentEnv []string
 	// MinorOf overrides Minor by site. SiteEtcdFlags are added by site, until lab.Site.EtcdFlags
@@ -185,11 +188,18 @@ func New(ctx context.Context, o Options) (c *Cluster, err error) {
 		cfg.TLS = c.tls
 	}
 	if o.Tokens != "" {
-		flags, err := tokenFlags(filepath.Join(o.Dir, "tls"), o.Tokens)
+		flags, err := tokenFlags(filepath.Join(o.Dir, "tls"), o)
 		if err != nil {
 			return c, err
 		}
 		cfg.EtcdFlags = append(slices.Clone(cfg.EtcdFlags), flags...)
+	}
+	if o.AgentsLogIn {
+		flags, err := c.loginFlags()
+		if err != nil {
+			return c, err
+		}
+		cfg.AgentFlags = append(cfg.AgentFlags, flags...)
 	}
 	if err := c.arbiter(ctx, &cfg); err != nil {
 		return c, err

@@ -41,7 +41,7 @@ func TestSynced(t *testing.T) {
 func TestTokens(t *testing.T) {
 	a, b := t.TempDir(), t.TempDir()
 	for _, dir := range []string{a, b} {
-		flags, err := tokenFlags(dir, "jwt")
+		flags, err := tokenFlags(dir, Options{Tokens: "jwt"})
 		if err != nil || !strings.Contains(strings.Join(flags, " "), "priv-key="+filepath.Join(dir, "jwt.key")) {
 			t.Errorf("%q, %v", flags, err)
 		}
@@ -61,7 +61,7 @@ func TestTokens(t *testing.T) {
 	if keys[0] == keys[1] {
 		t.Error("two pairs have one key")
 	}
-	if _, err := tokenFlags(a, "other"); err == nil {
+	if _, err := tokenFlags(a, Options{Tokens: "other"}); err == nil {
 		t.Error("a kind that there is not")
 	}
 }
