@@ -150,12 +150,9 @@ func (o *claimOptions) run(c *cli.Context) error {
 	}
 	order := cs.Record
 	if !cs.Ordered {
-		out.Overridable, err = o.refuseIfAlive(ctx, reg, cs, progress)
-		if err != nil {
-			return claimError(err)
-		}
 		name := cmp.Or(cs.Member.Name, arbiter.FormatID(cs.Member.ID))
-		if err := o.confirm(c, name, "let it take over and give up newer writes"); err != nil {
+		out.Overridable, err = o.permit(c, reg, cs, name, "let it take over and give up newer writes")
+		if err != nil {
 			return err
 		}
 		callCtx, cancel := context.WithTimeout(ctx, o.timeout)

@@ -278,14 +278,14 @@ func writtenWhileWatched(t *testing.T, reg arbiter.Register) hook {
 	}}
 }
 
-// Without --override-live-survivor the record is watched before anybody is asked; what is written
+// Without --override-live-survivor the record is watched; what is written
 // meanwhile ends it. The watch begins at once, also if the record was written a moment ago.
 func TestClaimWatches(t *testing.T) {
 	t.Parallel()
 	url, reg := claimStore(t, claimable(time.Second, time.Now()))
 	errs := writtenWhileWatched(t, reg)
-	code := run(t.Context(), []string{"twok", "arbiter", "claim", "--arbiter", url, "--accept-data-loss", "--member", "b", "--data-dir", claimDir(t)}, io.Discard, &errs)
-	if stderr := errs.String(); code != exitAlive || errs.f != nil || !strings.Contains(stderr, "somebody wrote the record while it was watched") || strings.Contains(stderr, "Type b") {
+	code := run(t.Context(), []string{"twok", "arbiter", "claim", "--arbiter", url, "--accept-data-loss", "--yes", "--member", "b", "--data-dir", claimDir(t)}, io.Discard, &errs)
+	if stderr := errs.String(); code != exitAlive || errs.f != nil || !strings.Contains(stderr, "somebody wrote the record while it was watched") {
 		t.Errorf("exit %d: %s", code, stderr)
 	}
 	if r, _ := current(t, reg); r.Generation != 4 {

@@ -1,10 +1,8 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/user"
 	"time"
@@ -38,29 +36,38 @@ func (o *forceOptions) livenessSettings() setting.Set {
 		o.settingsFileSetting())
 }
 
-// refuseIfAlive fails if there is a sign that the other side is alive. With
-// --override-live-survivor it returns that sign as text instead.
-func (o *forceOptions) refuseIfAlive(ctx context.Context, reg arbiter.Register,
-	cs force.Case, progress io.Writer) (ignored string, err error) {
+// permit fails if there is a sign that the other side is alive, or if the user does not type the
+// name. With --override-live-survivor it returns that sign as text instead. It asks before it
+// watches the record, so that nobody has to wait at the terminal.
+func (o *forceOptions) permit(c *cli.Context, reg arbiter.Register, cs force.Case,
+	name, action string) (ignored string, err error) {
+	progress := c.App.ErrWriter
 	if o.overrideLiveSurvivor {
 		if err := cs.Alive(time.Now()); err != nil {
 			ignored = err.Error()
 			fmt.Fprintf(progress, "ignored, as --override-live-survivor says: %s\n", ui.OneLine(ignored))
 		}
-		return ignored, nil
+		return ignored, o.confirm(c, name, action)
 	}
 	if err := cs.Answering(); err != nil {
+		return "", claimError(err)
+	}
+	if err := o.confirm(c, name, action+" after three minutes"); err != nil {
 		return "", err
 	}
 	fmt.Fprintf(progress, "watching the record for %v: "+
 		"a survivor that lives writes it about once a minute\n", force.WatchWindow)
 	lastShown := force.WatchWindow
-	return "", cs.Watch(ctx, reg, force.WatchWindow, func(left time.Duration) {
+	err = cs.Watch(c.Context, reg, force.WatchWindow, func(left time.Duration) {
 		if left <= lastShown-30*time.Second || left == 0 {
 			lastShown = left
 			fmt.Fprintf(progress, "nobody wrote it; %v left\n", left.Round(time.Second))
 		}
 	})
+	if err != nil {
+		return "", claimError(err)
+	}
+	return "", nil
 }
 
 // confirm has the user type a name, unless --yes is given.

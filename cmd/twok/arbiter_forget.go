@@ -32,7 +32,8 @@ needs, do not use this command: bring that member back, or see "twok arbiter cla
 The command asks for the name of the record, which is the end of its URL. It is refused while a
 member of the record's cluster answers at one of --endpoints. Then it watches the record for three
 minutes, and is refused if somebody writes it. --override-live-survivor skips both. What the record
-held is kept in a file of the current directory.
+held is kept in a file of the current directory. A pair that was restored from a snapshot with a
+new cluster token may serve meanwhile.
 
 Exit codes:
 0      the record is ended
@@ -76,10 +77,7 @@ func (o *forgetOptions) run(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	if _, err := o.refuseIfAlive(ctx, reg, cs, c.App.ErrWriter); err != nil {
-		return claimError(err)
-	}
-	if err := o.confirm(c, recordName(o.arbiter), "end this record"); err != nil {
+	if _, err := o.permit(c, reg, cs, recordName(o.arbiter), "end this record"); err != nil {
 		return err
 	}
 	if err := backUpRecord(c, rec.data); err != nil {

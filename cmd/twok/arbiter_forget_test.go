@@ -115,9 +115,18 @@ func TestForgetWatches(t *testing.T) {
 	t.Parallel()
 	url, reg := claimStore(t, claimable(time.Second, time.Now()))
 	errs := writtenWhileWatched(t, reg)
-	code := run(t.Context(), []string{"twok", "arbiter", "forget", "--arbiter", url, "--accept-data-loss"}, io.Discard, &errs)
+	code := run(t.Context(), []string{"twok", "arbiter", "forget", "--arbiter", url, "--accept-data-loss", "--yes"}, io.Discard, &errs)
 	if stderr := errs.String(); code != exitAlive || errs.f != nil || !strings.Contains(stderr, "somebody wrote the record while it was watched") {
 		t.Errorf("exit %d: %s", code, stderr)
 	}
 	current(t, reg)
+}
+
+func TestForgetAsksBeforeItWatches(t *testing.T) {
+	t.Parallel()
+	url, _ := claimStore(t, claimable(time.Hour, time.Now()))
+	_, errs, code := forget(t, "no\n", "--accept-data-loss", "--arbiter", url)
+	if code != exitDeclined || strings.Contains(errs, "watching") {
+		t.Errorf("exit %d: %s", code, errs)
+	}
 }

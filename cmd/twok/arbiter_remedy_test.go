@@ -47,7 +47,7 @@ func TestRemediesOfTheRecordWork(t *testing.T) {
 	// The remedy of record-foreign runs beside the new pair, whose members are no sign of life.
 	url, old := claimStore(t, claimable(time.Hour, time.Now()))
 	errs := writtenWhileWatched(t, old)
-	run(t.Context(), []string{"twok", "arbiter", "forget", "--arbiter", url, "--accept-data-loss",
+	run(t.Context(), []string{"twok", "arbiter", "forget", "--arbiter", url, "--accept-data-loss", "--yes",
 		"--endpoints", b.Site("a").ClientURL}, new(strings.Builder), &errs)
 	if errs.f != nil {
 		t.Errorf("forget did not begin to watch: %s", errs.String())

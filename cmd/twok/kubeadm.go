@@ -28,12 +28,12 @@ func kubeadmCommand() *cli.Command {
 		Name: "kubeadm", Usage: "protect a kubeadm cluster, with one command on each node",
 		Description: `As root, on each node and in any order:
 
-   twok kubeadm install --arbiter https://arbiter.example:7379/my-cluster
+   twok kubeadm install --join
    twok kubeadm check
    twok kubeadm remove
 
-Only two control-plane nodes need --arbiter. Give both its CA and its token first, as
-/etc/twok/arbiter-ca.crt and /etc/twok/arbiter-token.`,
+Only the two members of a pair need --join, which asks for the join token that "twok service install
+arbiter" has printed. For another store, give --arbiter and its credentials.`,
 		Subcommands: []*cli.Command{
 			kubeadmInstallCommand(), kubeadmCheckCommand(), kubeadmRemoveCommand(), kubeadmWatchCommand(),
 		},
@@ -51,7 +51,8 @@ func kubeadmInstallCommand() *cli.Command {
 	}
 	cmd := newCommand(o, &cli.Command{
 		Name: "install", Usage: "protect this node, or mend what an upgrade has undone",
-		Description: `   twok kubeadm install --arbiter https://arbiter.example:7379/my-cluster
+		Description: `   twok kubeadm install --join          # two; asks for the arbiter's join token
+   twok kubeadm install --arbiter s3://my-bucket/my-cluster
    twok kubeadm install --endpoints     # three or five control-plane nodes, with zones
 
 Each node gets the proxy, and its kubelet, controller manager and scheduler are restarted to use it.
@@ -79,6 +80,7 @@ Exit codes:
 
 type kubeadmInstallOptions struct {
 	kubeadm.InstallOptions
+	join joinOptions
 	kubeadmOutput
 }
 
@@ -88,10 +90,12 @@ func (o *kubeadmInstallOptions) settings() (own setting.Set) {
 			own = append(own, s)
 		}
 	}
-	return slices.Concat(own, setting.Set{
+	return slices.Concat(own, o.join.settings(), setting.Set{
 		o.Agent.Named("weight"),
 		setting.Bool(&o.Endpoints, "endpoints",
 			"also send pods to the apiserver of their zone; each apiserver restarts once").Typed(),
+		setting.Bool(&o.NoEndpoints, "no-endpoints",
+			"take --endpoints back; this apiserver restarts once").Typed(),
 		setting.Text(&o.Witness, "witness", "`NAME` of the control-plane node at the third site, "+
 			"which leads last and adopts zones first"),
 	}, o.Watcher, o.kubeadmOutput.settings(&o.Wait))
@@ -128,6 +132,10 @@ func formatEvictAfter(d time.Duration) string {
 }
 
 func (o *kubeadmInstallOptions) run(c *cli.Context) error {
+	if o.Endpoints && o.NoEndpoints {
+		return ui.UsageError("give either --endpoints or --no-endpoints")
+	}
+	o.JoinToken = o.join.source(c)
 	o.Log = c.App.ErrWriter
 	o.Print = o.planWriter(c)
 	return o.show(c, "twok is installed on this node.", func() (kubeadm.Outcome, error) {

@@ -29,6 +29,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	a.Writer = stdout
 	a.ErrWriter = stderr
 	report := ui.Reporter()
+	if err := refuseJoinToken(args); err != nil {
+		return report(stderr, err)
+	}
 	args, err := flagsFirst(a, args)
 	if err == nil {
 		err = unquoteVariables()
@@ -116,7 +119,7 @@ func loadSettings(c *cli.Command) {
 		}
 		for _, origin := range settings.DroppedLogins() {
 			fmt.Fprintf(ctx.App.ErrWriter, "twok: warning: the user and password in %s are not used; "+
-				"etcd knows twok by its client certificate\n", origin)
+				"give --client-cert, or --user and --password-file\n", origin)
 		}
 		if before == nil {
 			return nil

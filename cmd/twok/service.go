@@ -45,7 +45,7 @@ func serviceCommand() *cli.Command {
 		Description: `At the third place, and then at both members:
 
    twok service install arbiter --host arbiter.example
-   twok service install agent --arbiter https://arbiter.example:7379/my-pair`,
+   twok service install agent --join     # asks for the join token that the first command prints`,
 		Subcommands: []*cli.Command{installGroup, removeGroup},
 	}
 }
@@ -55,6 +55,9 @@ func agentService() serviceKind {
 		Service: install.Agent(), command: agentCommand,
 		example: "--arbiter https://arbiter.example:7379/my-pair",
 		about: `
+For a store that "twok service install arbiter" has set up, give only --join and paste its join
+token. That has the store's address, its token and the hash of its CA.
+
 The unit is made for the user and the data directory of the etcd that runs here. etcd's own unit
 gets a drop-in that starts etcd again after every exit. etcd is not restarted, unless it is a 3.6
 that runs with outdated voters (docs/limits.md#upgrades-to-etcd-36).
@@ -68,8 +71,9 @@ KUBECONFIG and the variables for a proxy are taken from this command's environme
 get them.
 `,
 		defaults: map[string]string{"on-stop": "hand-over", "on-loss": "stop",
-			"claim-after": "5s; more if etcd's election timeout is above 1s"},
+			"claim-after": "5s, or etcd's election timeout if that is longer"},
 		declare: func(o *installOptions) {
+			o.notStored = append(o.notStored, o.join.settings()...)
 			// The agent has no such flags. The installer stores their texts as the stores' variables.
 			o.Settings = append(o.Settings,
 				setting.Text(new(string), "arbiter-ca-file", "`FILE` with the arbiter's CA"),
@@ -96,7 +100,7 @@ func arbiterService() serviceKind {
 		},
 		example: "--host arbiter.example",
 		about: `
-Unless others are given, it makes a CA, a certificate and a token, and prints what to run at the
+Unless others are given, it makes a CA, a certificate and a token, and prints a join token for the
 two members. A new --host gets a new certificate from the same CA, so the members need no change.
 Run it again to renew that certificate, and the CA, in their last 90 days or after they expired.
 `,

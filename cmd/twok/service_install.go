@@ -43,6 +43,7 @@ type installOptions struct {
 	install.Options
 	kind      serviceKind
 	notStored setting.Set // of this kind of service, for the installation alone
+	join      joinOptions
 	print     bool
 	json      bool
 }
@@ -78,7 +79,8 @@ func (o *installOptions) settings() setting.Set {
 		setting.Text(&o.RunAs, "run-as", "the service's `USER`").
 			Default("etcd's for the agent and the leader; else as before, or as --print shows"),
 		setting.Duration(&o.Wait, "wait", "`TIME` to wait until the service works; 0: do not wait"),
-		setting.Bool(&o.json, "json", "print one JSON object {unit, changed, state, next}"),
+		setting.Bool(&o.json, "json",
+			"print one JSON object {unit, changed, state, next}, of an arbiter also with join_token"),
 	})
 }
 
@@ -94,10 +96,14 @@ func (o *installOptions) run(c *cli.Context) error {
 	}
 	o.EtcdCommand = c.Args().Slice()
 	o.Log = c.App.ErrWriter
+	o.JoinToken = o.join.source(c)
 	err := o.install(c)
 	if missing, ok := errors.AsType[install.MissingSetting](err); ok {
-		return ui.Hint(ui.UsageError("%s needs --%s", command, missing.Name),
-			fmt.Sprintf("for example: %s %s", command, o.kind.example))
+		hint := fmt.Sprintf("for example: %s %s", command, o.kind.example)
+		if o.notStored.Named("join") != nil {
+			hint += "; or give --join, and paste the join token of `twok service install arbiter`"
+		}
+		return ui.Hint(ui.UsageError("%s needs --%s", command, missing.Name), hint)
 	}
 	return err
 }
@@ -117,6 +123,9 @@ func (o *installOptions) install(c *cli.Context) error {
 		fmt.Fprintln(c.App.ErrWriter, "nothing had to be changed")
 	}
 	lines := append([]string{result.Unit + " runs: " + result.State}, result.Next...)
+	if result.JoinToken != "" {
+		lines = append(lines, "", result.JoinToken)
+	}
 	_, err = fmt.Fprintln(c.App.Writer, strings.Join(lines, "\n"))
 	return err
 }

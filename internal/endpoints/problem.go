@@ -23,12 +23,13 @@ const (
 
 	ServiceEmpty    Code = "service-empty"
 	PortUnconfirmed Code = "port-unconfirmed"
+	Calico          Code = "calico"
 )
 
 // Codes are all of them.
 var Codes = []Code{NoAPI, NoPermission, NoNode, WrongAddress, NoZoneLabel, NoLease, ServerDown,
 	ProbeInconclusive, LastReady, Reconciler, Unpublished, ForeignSlice, TooManyZones, ServiceEmpty,
-	PortUnconfirmed}
+	PortUnconfirmed, Calico}
 
 // Problem is something that is not as it should be, with what to do about it.
 type Problem struct {

@@ -34,6 +34,7 @@ type reader struct {
 
 	reviewDue time.Time // of the next check of the permissions
 	denied    []permission
+	calico    []Problem // as of that check
 }
 
 // read returns a view without the results of the probes. If the API refuses what a publisher can do
@@ -112,7 +113,7 @@ func (r *reader) readFull(ctx context.Context, v *view) (err error) {
 	r.last.node = v.node
 	r.last.defaultSlice = v.defaultSlice
 	r.last.local = v.local
-	r.fullReadProblems = problems
+	r.fullReadProblems = append(problems, r.calico...)
 	r.fullReadDue = time.Now().Add(fullReadInterval)
 	return nil
 }
@@ -125,9 +126,13 @@ func (r *reader) review(ctx context.Context) error {
 	if err != nil && !isForbidden(err) { // if the review is forbidden, the requests will show it
 		return err
 	}
+	r.calico, err = r.api.calicoProblems(ctx)
+	if err != nil {
+		return err
+	}
 	r.denied = denied
 	r.reviewDue = time.Now().Add(reviewInterval)
-	if len(denied) > 0 {
+	if len(denied)+len(r.calico) > 0 {
 		r.reviewDue = time.Now().Add(fullReadInterval)
 	}
 	return nil

@@ -9,13 +9,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"twok/internal/daemon/setting"
 	etcdprocess "twok/internal/etcd/process"
 	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/install/systemd"
-	"twok/internal/pair/agent"
 	"twok/internal/pair/failover"
 	"twok/internal/ui"
 )
@@ -37,6 +35,11 @@ func Agent() Service {
 
 // planAgent plans the agent in signal mode, or in supervise mode if etcd's command was given.
 func planAgent(ctx context.Context, in *installation) (err error) {
+	if in.options.JoinToken != nil {
+		if err := in.join(ctx); err != nil {
+			return err
+		}
+	}
 	if in.get("arbiter") == "" {
 		return nil // the caller names the missing flag, before anybody looks for etcd
 	}
@@ -59,7 +62,9 @@ func planAgent(ctx context.Context, in *installation) (err error) {
 	}
 	in.Unit.Set("ReadWritePaths", systemd.Words(writes...))
 	in.Unit.AllowPaths(writes...)
-	return in.setShippedDefaults()
+	err = in.setShippedDefaults()
+	in.sayDowntime()
+	return err
 }
 
 // setShippedDefaults gives a first installation the settings of the shipped agent.env, but for its
@@ -78,10 +83,10 @@ func (in *installation) setShippedDefaults() error {
 		if value == "" || strings.Contains(value, "/") || s.IsSet() {
 			continue
 		}
-		// The shipped claim-after is meant for etcd's default election timeout of a second.
-		if d, err := time.ParseDuration(value); err == nil && name == "claim-after" {
-			scaled := time.Duration(max(1, in.election.Seconds()) * float64(d))
-			value = min(scaled, agent.Defaults().ClaimAfter).String()
+		// No agent may claim before etcd can have noticed. Then a takeover takes as long as an election
+		// among three members.
+		if name == "claim-after" {
+			value = max(shippedClaimAfter, in.election).String()
 		}
 		in.setDefault(name, value)
 	}

@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"net"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"twok/internal/install/systemd"
@@ -71,9 +70,7 @@ func planArbiter(_ context.Context, in *installation) error {
 	if err != nil {
 		return err
 	}
-	in.next = append(in.next,
-		memberSteps(hosts[0], port, ca, in.get("tokens-file") == arbiterToken)...)
-	return nil
+	return in.sayMemberSteps(hosts[0], port, ca)
 }
 
 // admitMembers makes a token, unless the server has another way to know its clients.
@@ -93,28 +90,6 @@ func (in *installation) admitMembers() error {
 	in.Files = append(in.Files,
 		systemd.File{Path: arbiterToken, Data: []byte(rand.Text() + "\n"), Secrecy: systemd.Secret})
 	return nil
-}
-
-// memberSteps are the commands for the two members. They copy the token, so that it is not printed.
-func memberSteps(host, port, ca string, token bool) []string {
-	agent := Agent()
-	from := strings.TrimSuffix(net.JoinHostPort(host, "0"), "0") // IPv6 in brackets, as scp wants it
-	steps := []string{"", "Run this as root at both members, which must reach port " + port + " here:",
-		"", "  mkdir -p " + filepath.Dir(agent.SettingsFile)}
-	if ca != "" {
-		steps = append(steps, "  scp "+from+ca+" "+agent.copyPath("TWOK_ARBITER_CA_FILE"))
-	}
-	if token {
-		steps = append(steps, "  scp "+from+arbiterToken+" "+agent.copyPath("TWOK_ARBITER_TOKEN_FILE"))
-	}
-	steps = append(steps, "  twok service install agent --arbiter https://"+from+port+"/my-pair",
-		"", "Give each pair a name of its own in place of my-pair. On the nodes of a kubeadm cluster,",
-		"write `twok kubeadm install` in place of `twok service install agent`.")
-	if ca == "" || !token {
-		steps = append(steps, "Add the flags for your own CA and credentials: "+
-			"see `twok help service install agent`.")
-	}
-	return steps
 }
 
 // checkArbiter starts a server with these certificates and accounts on a port and a directory of

@@ -71,7 +71,7 @@ func (in *installation) serverCertificate() (hosts []string, ca string, err erro
 		return hosts, "", nil
 	case handMade:
 		return hosts, arbiterCert, nil
-	case unusable == nil && !lacks && !expiring && !caExpiring:
+	case unusable == nil && !lacks && !expiring && !caExpiring && issuer.IsInChainOf(pair):
 		return hosts, arbiterCA, nil
 	}
 	return hosts, arbiterCA, in.issue(issuer, hosts)
@@ -94,8 +94,8 @@ func (in *installation) issue(issuer systemd.KeyPair, hosts []string) (err error
 				"replace it, or remove it with its key and "+arbiterCert+" to get a new CA")
 		}
 		in.Files = append(in.Files, systemd.File{Path: arbiterCA, Data: issuer.Cert})
-		in.next = append(in.next, "", fmt.Sprintf("The CA is renewed. Copy %s to both members as "+
-			"below, because their copy is valid only until %s.", arbiterCA, expiry.Format(time.DateOnly)))
+		in.next = append(in.next, "", fmt.Sprintf("The CA is renewed. Give it to both members as "+
+			"below, because their copy is valid only until %s.", expiry.Format(time.DateOnly)))
 	}
 	pair, err := issuer.Issue(hosts)
 	if err != nil {

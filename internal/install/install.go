@@ -27,6 +27,8 @@ type Options struct {
 	EtcdCommand []string
 	// Hosts are the names and addresses by which the members reach an arbiter.
 	Hosts []string
+	// JoinToken returns the one for an agent, and may ask the user for it. Nil: none is used.
+	JoinToken func(context.Context) (string, error)
 
 	RunAs     string        // the service's user; empty: as the service chooses
 	SkipCheck bool          // install without the command's own check
@@ -45,23 +47,26 @@ type Result struct {
 	Changed bool     `json:"changed"`
 	State   string   `json:"state"` // of the running service, for people
 	Next    []string `json:"next"`  // lines that say what to do next
+	// JoinToken is that of an arbiter with the installer's own CA and token. It is a secret.
+	JoinToken string `json:"join_token,omitempty"`
 }
 
 // installation is one run of twok service install.
 type installation struct {
 	systemd.Plan
-	service Service
-	options Options
-	dryRun  bool     // the plan is only printed
-	given   []string // the variables that this run has set; only their files may be copied
-	next    []string // as Result.Next
+	service   Service
+	options   Options
+	dryRun    bool     // the plan is only printed
+	given     []string // the variables that this run has set; only their files may be copied
+	next      []string // as Result.Next
+	joinToken string   // likewise
 
 	checkEnv []string // what the unit adds to the settings, which the check needs too
 	checkDir string   // the unit's working directory, likewise
 	command  []string // what the agent supervises, with the program's absolute path
 	// unsureSince is when the agent that is waited for last had another reason than vote-unsure.
 	unsureSince time.Time
-	election    time.Duration // etcd's election timeout, which scales the default of claim-after
+	election    time.Duration // etcd's election timeout, which is the least claim-after
 }
 
 // PrintInstall shows what Install would write and run, and changes nothing.
@@ -135,7 +140,8 @@ func (p *Prepared) Apply(ctx context.Context) (_ Result, err error) {
 		return Result{}, err
 	}
 	next := append([]string{}, in.next...) // [] in JSON, and not null
-	return Result{Unit: in.Name, Changed: changed, State: state, Next: next}, nil
+	return Result{Unit: in.Name, Changed: changed, State: state, Next: next,
+		JoinToken: in.joinToken}, nil
 }
 
 // Undo takes Apply back, however far it came. It is not for an agent in supervise mode.

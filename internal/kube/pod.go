@@ -74,20 +74,23 @@ type Spread struct {
 
 // Container is one program of a pod.
 type Container struct {
-	Image   string   `json:"image"`
-	Command []string `json:"command"`
-	Args    []string `json:"args"`
-	Env     []struct {
-		Name  string `json:"name"`
-		Value string `json:"value"`
-	} `json:"env"`
-	Ports []struct {
+	Image   string     `json:"image"`
+	Command []string   `json:"command"`
+	Args    []string   `json:"args"`
+	Env     []Variable `json:"env"`
+	Ports   []struct {
 		HostPort int    `json:"hostPort"`
 		Protocol string `json:"protocol"`
 	} `json:"ports"`
 	Resources struct {
 		Requests Resources `json:"requests"`
 	} `json:"resources"`
+}
+
+// Variable is one of a container's environment.
+type Variable struct {
+	Name  string `json:"name"`
+	Value string `json:"value"`
 }
 
 // Argv is the container's command with its arguments.

@@ -57,6 +57,11 @@ func (ev *evaluation) evaluateTogether(leader string) {
 			ev.Protection = Unknown
 		}
 		ev.addRecordRemedy()
+	case len(armed) == 2 && slices.ContainsFunc(armed, Member.eitherFirst):
+		ev.setOutlook("If the network partitions now, the member that notices it first takes over. " +
+			"If one site is lost, the other one does.")
+		ev.Outlook += preferenceOf(armed, leader)
+		ev.Protection = Yes
 	case len(armed) == 2:
 		ev.setOutlook("If the network partitions now, %s takes over. If its site is lost, %s does.",
 			armed[0], armed[1])
@@ -82,6 +87,11 @@ func (ev *evaluation) evaluateTogether(leader string) {
 			ev.Protection = Unknown
 		}
 	}
+}
+
+func (m Member) eitherFirst() bool {
+	report := m.agentReport()
+	return report != nil && report.EitherFirst
 }
 
 // preferenceOf says what the weights of two armed members mean, or nothing if they are equal (P32).

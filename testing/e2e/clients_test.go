@@ -148,3 +148,45 @@ func TestWhatClientsSee(t *testing.T) {
 		p.Must(lasting.Close())
 	})
 }
+
+// The TTL that docs/clients.md names outlasts a renewal that hangs at the lost leader, whenever in
+// its cycle the site is lost.
+func TestSessionOutlastsLostLeader(t *testing.T) {
+	long(t)
+	p := start(t, "3.7", func(c *lab.Config) {
+		c.Timing = lab.Default
+		c.AgentFlags = append(c.AgentFlags, "--takeover", "live", "--claim-after", "1s")
+	})
+	lost := p.LeaderSite()
+	const enough = 15
+	sessions := map[int][]*concurrency.Session{}
+	for range 8 { // through a third of the longest TTL
+		for _, ttl := range []int{6, 9, 12, enough} {
+			c, err := p.Site(lab.Other(lost)).Client() // one client would renew all in one stream
+			p.Must(err)
+			defer c.Close()
+			s, err := concurrency.NewSession(c, concurrency.WithTTL(ttl))
+			p.Must(err)
+			sessions[ttl] = append(sessions[ttl], s)
+		}
+		time.Sleep(enough * time.Second / 3 / 8)
+	}
+	p.CutLink()
+	p.Must(p.Site(lost).Kill())
+	p.WaitForWrite("a write by the survivor")
+	time.Sleep((enough + 2) * time.Second)
+	for ttl, all := range sessions {
+		ended := 0
+		for _, s := range all {
+			select {
+			case <-s.Done():
+				ended++
+			default:
+			}
+		}
+		t.Logf("with a TTL of %d s, %d of %d sessions have ended", ttl, ended, len(all))
+		if ttl == enough && ended > 0 {
+			t.Fail()
+		}
+	}
+}

@@ -32,6 +32,8 @@ func newReader(p *pair, pages ...string) *reader {
 	for _, page := range pages {
 		text, err := os.ReadFile(filepath.Join("../../docs", page))
 		p.Must(err)
+		// testing/kubernetes/kubeadm runs that section.
+		text = regexp.MustCompile(`(?s)### With kubeadm\n.*?\n## `).ReplaceAll(text, nil)
 		for _, m := range regexp.MustCompile("(?ms)^ *```sh\n(.*?)^ *```$").FindAllSubmatch(text, -1) {
 			r.blocks = append(r.blocks, string(m[1]))
 		}
@@ -190,9 +192,11 @@ func (r *reader) restore() {
 		s := r.Site(site)
 		r.Must(os.Rename(s.DataDir, s.DataDir+".old"))
 		r.restoreAt(site)
-		s.AgentFlags("--arbiter", r.Arbiter+"-restored")
 		r.Must(s.Start())
 	}
+	r.reason("a", "record-foreign")
+	r.put("a", "before the old record is ended")
+	r.at("a", "echo pair | "+strings.TrimSpace(r.block("arbiter forget")))
 	r.armed()
 	r.has("saved", true)
 	r.has("not saved", false)

@@ -282,7 +282,7 @@ func TestStatusAfterRestoreWithOldToken(t *testing.T) {
 			if c.bFirst {
 				notCalledRestored() // beside the old record
 			}
-			if !c.bFirst { // the page offers two ways
+			if !c.bFirst { // a new record's name does as well
 				p.Arbiter += "-restored"
 				for _, site := range lab.Sites {
 					p.Site(site).AgentFlags("--arbiter", p.Arbiter)

@@ -20,7 +20,7 @@ func ManualCommands(t testing.TB, page, text string) string {
 		t.Fatal(err)
 	}
 	var found []string
-	blocks := regexp.MustCompile("(?ms)^```sh\n(.*?)^```$")
+	blocks := regexp.MustCompile("(?ms)^ *```sh\n(.*?)^ *```$")
 	for _, m := range blocks.FindAllStringSubmatch(string(whole), -1) {
 		if strings.Contains(m[1], text) {
 			found = append(found, m[1])
@@ -30,4 +30,9 @@ func ManualCommands(t testing.TB, page, text string) string {
 		t.Fatalf("docs/%s has %d blocks with %q", page, len(found), text)
 	}
 	return found[0]
+}
+
+// Pasting returns commands that get a line as their input.
+func Pasting(line, commands string) string {
+	return "{ " + strings.TrimSpace(commands) + "\n} <<<'" + strings.TrimSpace(line) + "'"
 }

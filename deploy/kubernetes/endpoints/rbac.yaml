@@ -41,6 +41,7 @@ kind: ClusterRole
 metadata: {name: twok-endpoints}
 rules:
   - {apiGroups: [""], resources: [nodes], verbs: [get]} # the own node's zone and address
+  - {apiGroups: [apps], resources: [daemonsets], resourceNames: [calico-node], verbs: [get]} # docs/endpoints.md#calico
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

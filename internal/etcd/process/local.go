@@ -55,6 +55,24 @@ func FindLocal(ctx context.Context, dataDir string) (Local, error) {
 	return e.(Describer).Describe(ctx)
 }
 
+// FindAll returns each etcd of this machine that [FindLocal] would find by its data directory.
+func FindAll(ctx context.Context) (found []Local, err error) {
+	all, err := holders()
+	if err != nil {
+		return nil, fmt.Errorf("find etcd: %w", err)
+	}
+	for _, h := range all {
+		if h.dir == "" {
+			continue
+		}
+		// The errors are of an etcd that has just ended, or of one with files of its own, as in a pod.
+		if l, err := FindLocal(ctx, h.dir); err == nil {
+			found = append(found, l)
+		}
+	}
+	return found, ctx.Err()
+}
+
 // Describer is an Etcd that says what its etcd is. Both modes are.
 type Describer interface {
 	// Describe returns the etcd that has the data open. Without one, signal mode returns

@@ -34,20 +34,28 @@ const (
 
 var (
 	programLine = regexp.MustCompile(`(?m)^([ \t]*- )["']?kube-apiserver["']?[ \t]*(\r?\n)`)
-	flagLine    = regexp.MustCompile(`(?m)^[ \t]*- ["']?` + reconcilerFlag + `["']?[ \t]*\r?\n`)
+	// defaultLine has Kubernetes' default, which Kubespray spells out.
+	defaultLine = regexp.MustCompile(
+		`(?m)^([ \t]*- )["']?--` + reconcilerName + `=lease["']?[ \t]*(\r?\n)`)
+	flagLine = regexp.MustCompile(`(?m)^[ \t]*- ["']?` + reconcilerFlag + `["']?[ \t]*\r?\n`)
 )
 
 func (n node) hasFlag() bool {
-	return n.isControlPlane() && slices.Contains(n.apiserver.command, reconcilerFlag)
+	return n.isControlPlane() && n.apiserver.flag(reconcilerName) == "none"
 }
 
-func (p process) hasFlag() bool { return slices.Contains(p.argv, reconcilerFlag) }
+func (p process) hasFlag() bool { return flagOf(p.argv, reconcilerName) == "none" }
 
-// manifestWithFlag adds or removes the flag's line, and leaves all other lines as they are.
+// manifestWithFlag adds or removes the flag's line, and leaves all other lines as they are. An
+// apiserver takes the last value of a flag.
 func manifestWithFlag(manifest []byte, on bool) ([]byte, error) {
 	edited := flagLine.ReplaceAll(manifest, nil)
+	after := programLine
+	if defaultLine.Match(edited) {
+		after = defaultLine
+	}
 	if on {
-		edited = programLine.ReplaceAll(edited, []byte("${0}${1}"+reconcilerFlag+"${2}"))
+		edited = after.ReplaceAll(edited, []byte("${0}${1}"+reconcilerFlag+"${2}"))
 	}
 	pod, err := parseStaticPod(edited)
 	if err != nil {
@@ -188,7 +196,10 @@ func editArgList(field json.RawMessage, on bool) (_ json.RawMessage, changed boo
 	if err := decode(field, &args); err != nil || slices.Contains(args, flag) == on {
 		return nil, false, err
 	}
-	args = slices.DeleteFunc(args, func(a arg) bool { return a.Name == flag.Name })
+	// A value "lease" stays for the way back. kubeadm writes it into the manifest before "none".
+	args = slices.DeleteFunc(args, func(a arg) bool {
+		return a.Name == flag.Name && a.Value != "lease"
+	})
 	if on {
 		args = append(args, flag)
 	}

@@ -59,10 +59,11 @@ func summaryOf(o kube.Node) clusterNode {
 
 // cluster is what a node may read of the cluster.
 type cluster struct {
-	own       kube.Node
-	service   kube.Service     // default/kubernetes
-	endpoints []netip.AddrPort // of that
-	kubeProxy *kubeProxyConfig // nil: the cluster has none, as with Cilium
+	own             kube.Node
+	service         kube.Service     // default/kubernetes
+	endpoints       []netip.AddrPort // of that
+	kubeProxy       *kubeProxyConfig // nil: the cluster has none, as with Cilium
+	hasKubeProxyPod bool             // on this node
 	// The rest is known on a control-plane node only.
 	nodes          []clusterNode  // by name
 	objects        []kube.Node    // the same
@@ -123,7 +124,12 @@ func readCluster(ctx context.Context, a api, n node) (c cluster, err error) {
 	}
 	c.own = *own
 	c.service = *service
-	c.kubeProxy, err = readKubeProxyConfig(ctx, a)
+	c.kubeProxy, err = readKubeProxyConfig(ctx, a, n)
+	if c.kubeProxy != nil {
+		var pods []kube.Object
+		pods, err = kubeProxyPods(ctx, a, n.name)
+		c.hasKubeProxyPod = len(pods) > 0
+	}
 	if !n.isControlPlane() && kube.StatusCode(err) == http.StatusForbidden {
 		return c, nil // a kubelet may read it only if kubeadm has installed kube-proxy
 	}

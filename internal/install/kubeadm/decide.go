@@ -17,6 +17,8 @@ const (
 	// restartWithoutProxy follows useFormerServer, because such a node's kube-proxy may have loaded
 	// the proxy's address, and nothing on that node would restart it.
 	restartWithoutProxy
+	// mendAnnotation is also for the watchers of 0.2.0, which stop at one that is no JSON.
+	mendAnnotation
 )
 
 // decideKubeProxy is for a control-plane node. Several of them may act on it at the same time,
@@ -29,6 +31,8 @@ func decideKubeProxy(c cluster) kubeProxyStep {
 		return keepKubeProxy
 	case everyNodeHasProxy && !config.server.isProxy():
 		return useProxy
+	case config.damaged:
+		return mendAnnotation
 	case everyNodeHasProxy, config.former == nil: // the second: it is as a person has left it
 		return keepKubeProxy
 	case config.server.isProxy():

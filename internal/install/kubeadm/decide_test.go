@@ -24,7 +24,7 @@ func protectedNode() *facts {
 	nodes[0].name = "a"
 	nodes[1].name = "b"
 	return &facts{
-		node:  node{name: "a", apiserver: &staticPod{command: []string{reconcilerFlag}}, etcd: &staticPod{}},
+		node:  node{name: "a", apiserver: &staticPod{command: []string{reconcilerFlag}}, etcd: &localEtcd{}},
 		state: &state{Endpoints: endpointsOn, Applications: true}, survey: &survey{},
 		cluster: cluster{nodes: nodes, kubeProxy: &kubeProxyConfig{server: proxyServer, former: &endpoint}},
 		clients: []clientFacts{{clients[0], proxyServer, throughProxy}}, kubeProxy: throughProxy,
@@ -110,6 +110,7 @@ func TestChecks(t *testing.T) {
 		{"proxy", "not installed", func(f *facts) { f.proxy = serviceFacts{} }},
 		{"apiserver", "not ready", func(f *facts) { f.apiserverErr = errors.New("refused") }},
 		{"etcd", "leads alone", func(f *facts) { f.voters = 1 }},
+		{"etcd", "one member", func(f *facts) { f.voters, f.agent = 1, serviceFacts{} }},
 		{"etcd", "need twok leader", func(f *facts) { f.voters = 3 }},
 		{"etcd", "no agent", func(f *facts) { f.agent, f.leader = f.leader, f.agent }},
 		{"etcd", "not armed", func(f *facts) { f.agent.problem = "not armed" }},
@@ -146,7 +147,7 @@ func TestChecksWhileTheNodesAreInstalled(t *testing.T) {
 	f.proxy = serviceFacts{}
 	f.agent = serviceFacts{}
 	for _, name := range []string{"proxy", "etcd"} {
-		if r := result(f, name); r.Remedy != "twok kubeadm install --arbiter URL" {
+		if r := result(f, name); r.Remedy != "twok kubeadm install --join, or with --arbiter URL" {
 			t.Errorf("%+v", r)
 		}
 	}

@@ -77,9 +77,18 @@ spec:
 	if off, err := manifestWithFlag(on, false); err != nil || string(off) != manifest {
 		t.Errorf("came back as\n%s%v", off, err)
 	}
+	const lease = "--endpoint-reconciler-type=lease\n"
+	kubespray := strings.Replace(manifest, "--secure-port=6443\n", lease, 1)
+	on, err = manifestWithFlag([]byte(kubespray), true)
+	if err != nil || !strings.Contains(string(on), lease+"    - "+reconcilerFlag+"\n") {
+		t.Fatalf("%s%v", on, err)
+	}
+	if off, err := manifestWithFlag(on, false); err != nil || string(off) != kubespray {
+		t.Errorf("came back as\n%s%v", off, err)
+	}
 	for want, text := range map[string]string{
-		"it has --endpoint-reconciler-type=lease": strings.Replace(manifest,
-			"--secure-port=6443", "--endpoint-reconciler-type=lease", 1),
+		"it has --endpoint-reconciler-type=master-count": strings.Replace(manifest,
+			"--secure-port=6443", "--endpoint-reconciler-type=master-count", 1),
 		"one word on each line": "spec: {containers: [{command: [kube-apiserver]}]}",
 	} {
 		if _, err := manifestWithFlag([]byte(text), true); err == nil || !strings.Contains(err.Error(), want) {
@@ -93,6 +102,7 @@ func TestClusterConfigurationThereAndBack(t *testing.T) {
 	for text, want := range map[string]string{
 		"apiServer: {}\napiVersion: kubeadm.k8s.io/v1beta4\ncertificateValidityPeriod: 8760h0m0s\n":     list,
 		"apiServer:\n  extraArgs:\n  - name: v\n    value: \"2\"\napiVersion: kubeadm.k8s.io/v1beta4\n": list,
+		"apiServer:\n  extraArgs:\n  - name: endpoint-reconciler-type\n    value: lease\n":              "lease\n" + list,
 		"apiServer:\n  certSANs:\n  - x\napiVersion: kubeadm.k8s.io/v1beta3\n":                          "    endpoint-reconciler-type: none\n",
 	} {
 		on, err := configurationWithFlag(text, true)

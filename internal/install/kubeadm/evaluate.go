@@ -49,7 +49,7 @@ func evaluate(f *facts) (results []check.Result) {
 	add := func(name string, r check.Result) {
 		r.Name = name
 		if r.Remedy == installCommand && f.needsAgent() {
-			r.Remedy += " --arbiter URL"
+			r.Remedy += " --join, or with --arbiter URL"
 		}
 		if f.memberIsOut && r.State == check.Refused && needsEtcd(name) &&
 			!strings.HasPrefix(r.Remedy, installCommand) {
@@ -145,6 +145,8 @@ func evaluateKubeProxy(f *facts) check.Result {
 		return unknown("the API does not answer", "")
 	case config == nil:
 		return passed("the cluster has none")
+	case f.kubeProxy == notRunning && !f.cluster.hasKubeProxyPod:
+		return passed("this node has none") // Calico's operator turns it off, and leaves the ConfigMap
 	case !config.server.isProxy() && len(lacking) > 0:
 		return failed("its ConfigMap names "+config.server.URL+" until every node has the proxy",
 			installCommand+", on "+listNames(lacking))
@@ -174,16 +176,50 @@ func evaluateOtherClients(f *facts) check.Result {
 
 func evaluateEtcd(f *facts) check.Result {
 	if f.node.etcd == nil {
-		return warned("etcd is external",
-			"run `twok service install agent` beside two members, or `leader` beside more")
+		return evaluateExternalEtcd(*f.external)
 	}
+	own := evaluateOwnEtcd(f)
+	if f.external != nil && own.State != check.Refused && f.voters <= 2 {
+		return evaluateExternalEtcd(*f.external)
+	}
+	return own
+}
+
+// evaluateExternalEtcd is for members whose machines need not be nodes.
+func evaluateExternalEtcd(e externalEtcd) check.Result {
+	switch {
+	case e.err != nil:
+		return failed("the external etcd cannot be seen: "+ui.OneLine(e.err.Error()),
+			"twok status, at one of its members")
+	case len(e.voters) < 2:
+		return failed("the external etcd has one voter, which has the only copy of the newest writes",
+			"bring the other member back, or add one")
+	case len(e.voters) > 2:
+		return passed("the external etcd has %d voters, so it outlasts the loss of one", len(e.voters))
+	}
+	for _, v := range e.voters {
+		name := ui.Printable(v.name)
+		if v.agent == nil {
+			return failed("etcd has two voters, and no agent reports for "+name,
+				installCommand+" --join if its machine is a control-plane node, "+
+					"else twok service install agent --join there")
+		}
+		if !v.agent.Armed {
+			return failed("the agent of "+name+" is not armed: "+ui.Printable(v.agent.Reason),
+				ui.Printable(v.agent.Remedy))
+		}
+	}
+	return passed("the agents of both members of the external etcd are armed")
+}
+
+func evaluateOwnEtcd(f *facts) check.Result {
 	present := f.presentGuard()
 	switch wanted := decideGuard(f.voters, present); {
 	case wanted == noGuard && f.etcdErr != nil:
 		return failed(ui.OneLine(f.etcdErr.Error()), "look at etcd's log")
 	case wanted == noGuard:
-		return warned("etcd has one member, which nothing can replace",
-			"join a second control-plane node, and run "+installCommand+" --arbiter URL on both")
+		return failed("etcd has one member, which nothing can replace",
+			"join a second control-plane node, and run "+installCommand+" --join on both")
 	case f.needsAgent():
 		return failed("etcd has two voters and no agent", installCommand)
 	case wanted == leaderGuard && present == agentGuard && f.agent.inPod:
@@ -199,8 +235,8 @@ func evaluateEtcd(f *facts) check.Result {
 			"bring the other control-plane node back, or the link to it; it rejoins by itself")
 	case f.agent.problem == "" && len(f.controlPlaneWithoutTwok()) > 0:
 		return warned("the agent is armed, but the other member may have none",
-			installCommand+" --arbiter URL, on "+listNames(f.controlPlaneWithoutTwok()))
-	case f.agent.problem == "" && f.node.stopsPodsFirst && !f.agent.inPod:
+			installCommand+" --join, on "+listNames(f.controlPlaneWithoutTwok()))
+	case f.agent.problem == "" && f.node.stopsPodsFirst && !f.agent.inPod && !f.node.etcd.onHost:
 		return warned("the agent is armed, but the kubelet's shutdownGracePeriod ends etcd before "+
 			"it can hand over", "run `systemctl stop kubelet` before a reboot")
 	}
@@ -211,7 +247,8 @@ func evaluateEndpoints(f *facts) check.Result {
 	hasFlag := f.node.hasFlag()
 	switch {
 	case !f.publisher.isPresent() && (hasFlag || len(f.cluster.publishing()) > 0):
-		return failed("this apiserver has no publisher", installCommand+" --endpoints")
+		return failed("this apiserver has no publisher",
+			installCommand+" --endpoints; or with --no-endpoints, on each control-plane node")
 	case !f.publisher.isPresent():
 		return warned("pods use the apiservers of all zones, and a dead one for some more seconds",
 			installCommand+" --endpoints, on each control-plane node")

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -14,7 +12,6 @@ import (
 	"twok/internal/install"
 	"twok/internal/install/kubeadm/nodeloss"
 	"twok/internal/pair/agent"
-	"twok/internal/pair/clientport"
 	"twok/internal/proxy"
 	"twok/internal/ui"
 )
@@ -37,7 +34,8 @@ type facts struct {
 	// On a control-plane node:
 	voters       int // of etcd; zero if it does not answer
 	etcdErr      error
-	apiserverErr error // why the own one is not ready
+	external     *externalEtcd // nil: kubeadm runs etcd
+	apiserverErr error         // why the own one is not ready
 	apiserver    process
 	memberIsOut  bool // the agent says that its etcd has no leader, or has yet to rejoin
 	fenceCommand string
@@ -48,6 +46,11 @@ type facts struct {
 	// otherServersDown are the other apiservers that are not ready, for example because their etcd
 	// is not. A Node's condition would show that most of a minute later. A worker asks its proxy.
 	otherServersDown []string
+}
+
+type externalEtcd struct {
+	voters []voter
+	err    error
 }
 
 type clientFacts struct {
@@ -111,6 +114,7 @@ func gather(ctx context.Context) (f *facts, a api, err error) {
 	if err := f.readClients(); err != nil {
 		return nil, a, err
 	}
+	f.findFormerServer()
 	a, f.apiErr = connect(ctx, f.node)
 	if f.apiErr == nil {
 		f.cluster, f.apiErr = readCluster(ctx, a, f.node)
@@ -131,10 +135,30 @@ func gather(ctx context.Context) (f *facts, a api, err error) {
 	} else if f.proxy.isPresent() {
 		f.otherServersDown = serversDown(ctx)
 	}
-	if f.node.etcd != nil {
-		f.voters, f.etcdErr = countVoters(ctx, *f.node.etcd)
-	}
+	f.readEtcd(ctx)
 	return f, a, nil
+}
+
+func (f *facts) readEtcd(ctx context.Context) {
+	if f.node.isControlPlane() && f.node.etcd == nil {
+		f.external = &externalEtcd{}
+		f.external.voters, f.external.err = readVoters(ctx, etcdOf(*f.node.apiserver))
+		f.node.etcd, f.etcdErr = etcdOnHost(ctx, *f.node.apiserver)
+	}
+	if f.node.etcd != nil {
+		f.voters, f.etcdErr = f.node.etcd.countVoters(ctx)
+	}
+}
+
+// findFormerServer takes what kubeadm has given this node: twok never changes admin.conf.
+func (f *facts) findFormerServer() {
+	former, known := f.state.Kubeconfigs[install.KubeletKubeconfig]
+	if admin, err := readServer(adminKubeconfig); err == nil && !admin.isProxy() {
+		former, known = admin, true
+	}
+	if known && f.state.owns(install.Proxy()) {
+		f.node.formerServer = &former
+	}
 }
 
 func (f *facts) readClients() error {
@@ -248,26 +272,4 @@ func explainPublisher(health []byte) (problem, remedy string) {
 		return "the publisher is not ready", ""
 	}
 	return st.Problems[0].Detail, st.Problems[0].Remedy
-}
-
-// countVoters asks the local etcd, with the certificate that kubeadm also makes valid for clients.
-func countVoters(ctx context.Context, etcd staticPod) (voters int, err error) {
-	url, _, _ := strings.Cut(etcd.flag("listen-client-urls"), ",")
-	answers, err := clientport.Config{URLs: []string{url}, Cert: etcd.flag("cert-file"),
-		Key: etcd.flag("key-file"), CA: etcd.flag("trusted-ca-file")}.Survey(ctx)
-	if err == nil {
-		err = answers[0].Err
-	}
-	if err == nil && len(answers[0].Members) == 0 {
-		err = errors.New("it is a learner")
-	}
-	if err != nil {
-		return 0, fmt.Errorf("etcd at %s: %w", url, err)
-	}
-	for _, m := range answers[0].Members {
-		if !m.Learner {
-			voters++
-		}
-	}
-	return voters, nil
 }

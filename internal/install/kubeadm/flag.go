@@ -1,6 +1,9 @@
 package kubeadm
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // This file decides the steps by which an apiserver gets reconcilerFlag, and loses it again. Each
 // follows from what is stored, so the watcher may die, and the node reboot, between any two.
@@ -126,4 +129,10 @@ func decideRemoval(phase endpointsPhase, inManifest, hasAPI bool) (steps []remov
 		}
 	}
 	return steps
+}
+
+// decideSwitchOff is the part of a removal that takes --endpoints back.
+func decideSwitchOff(phase endpointsPhase, inManifest bool) []removalStep {
+	return slices.DeleteFunc(decideRemoval(phase, inManifest, true),
+		func(step removalStep) bool { return step < removePublisher || step > releaseService })
 }

@@ -23,6 +23,7 @@ type flagWorld struct {
 	distributed   bool
 	turn          *kube.Lease
 	steps         map[flagStep]int
+	switchesOff   bool // by install --no-endpoints, which leaves the watchers
 }
 
 type flagNode struct {
@@ -225,7 +226,11 @@ func (w *flagWorld) run(ticks int, faults, removes bool) {
 			case faults && w.rand.IntN(3) == 0:
 			case len(n.removal) > 0:
 				w.stepRemoval(n)
-			case removes && n.hasState && n.reads == 0 && w.rand.IntN(10) == 0:
+			case removes && w.switchesOff && n.phase != endpointsOff && n.reads == 0 &&
+				w.hasAPI(n) && w.rand.IntN(10) == 0:
+				n.report = &report{}
+				n.removal = decideSwitchOff(n.phase, n.inManifest)
+			case removes && !w.switchesOff && n.hasState && n.reads == 0 && w.rand.IntN(10) == 0:
 				n.removal = decideRemoval(n.phase, n.inManifest, w.hasAPI(n))
 			case n.hasWatcher:
 				w.stepWatcher(n)
@@ -247,6 +252,16 @@ func TestFlagWithCrashes(t *testing.T) {
 			if seed%5 > 0 {
 				w.run(600, false, false)
 				w.expectSettled()
+			}
+			if w.switchesOff = seed%4 == 0; w.switchesOff {
+				w.run(200, true, true)
+				w.run(600, false, true)
+				for _, n := range w.nodes {
+					if n.phase != endpointsOff || n.inManifest || w.inConfig || w.turn != nil {
+						t.Errorf("after --no-endpoints: %+v, in the configuration: %t, %+v", n, w.inConfig, w.turn)
+					}
+				}
+				w.switchesOff = false
 			}
 			w.run(200, true, true)
 			w.run(600, false, true)

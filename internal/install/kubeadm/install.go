@@ -27,7 +27,9 @@ import (
 type InstallOptions struct {
 	// These are the settings of those services. The ones that were given are stored.
 	Agent, Leader, Watcher setting.Set
+	JoinToken              func(context.Context) (string, error) // as in install.Options
 	Endpoints              bool
+	NoEndpoints            bool          // takes Endpoints back
 	Witness                string        // the name of the node at the third site, or empty
 	Wait                   time.Duration // for each step
 	Print                  io.Writer     // not nil: the plan goes there, and nothing is changed
@@ -114,6 +116,9 @@ func (in *installer) serviceStep(ctx context.Context, svc install.Service, what 
 			result, err := prepared.Apply(ctx)
 			if err == nil {
 				fmt.Fprintln(in.Log, result.Unit, "runs:", result.State)
+				for _, line := range result.Next {
+					fmt.Fprintln(in.Log, line)
+				}
 			}
 			return err
 		},
@@ -215,8 +220,10 @@ func (in *installer) planGuard(ctx context.Context) error {
 	case !in.node.isControlPlane():
 		return nil
 	case in.node.etcd == nil:
-		in.say("etcd is external: protect it on its own machines, with `twok service install`.")
-		return nil
+		in.say("No member of etcd runs here, so this node gets no agent, and uses no arbiter.")
+		in.say("Beside each of two members, run `twok service install agent --join`; " +
+			"beside more, `twok service install leader`.")
+		return in.etcdErr
 	case in.agent.inPod:
 		in.say("etcd.yaml has twok's patches, which stay as they are.")
 		return nil
@@ -229,7 +236,7 @@ func (in *installer) planGuard(ctx context.Context) error {
 		return nil
 	case in.etcdErr != nil:
 		return ui.Hint(in.etcdErr, "mend etcd first; if its member has to rejoin, run `twok service "+
-			"install agent --arbiter URL --data-dir "+in.node.etcd.flag("data-dir")+" --skip-check`")
+			"install agent --arbiter URL --data-dir "+in.node.etcd.dataDir+" --skip-check`")
 	}
 	switch decideGuard(in.voters, in.presentGuard()) {
 	case agentGuard:
@@ -243,15 +250,15 @@ func (in *installer) planGuard(ctx context.Context) error {
 
 func (in *installer) planAgent(ctx context.Context) error {
 	s, err := in.serviceStep(ctx, install.Agent(), "beside this member of a pair; etcd keeps running",
-		install.Options{Settings: in.Agent, Required: []string{"arbiter"},
-			Values: map[string]string{"data-dir": in.node.etcd.flag("data-dir")},
+		install.Options{Settings: in.Agent, Required: []string{"arbiter"}, JoinToken: in.JoinToken,
+			Values: map[string]string{"data-dir": in.node.etcd.dataDir},
 			// Under a kubelet, and with kubeadm's corruption check, etcd's start takes many seconds.
 			Defaults: map[string]string{"takeover": "live"},
 			// The check refuses a member that is alone, whose agent is installed already.
 			SkipCheck: in.voters < 2})
 	if errors.As(err, new(install.MissingSetting)) {
-		return ui.Hint(ui.UsageError("etcd has two members, so this node needs --arbiter"),
-			"start a store at a third place with `twok service install arbiter`, and give its URL")
+		return ui.Hint(ui.UsageError("etcd has two members, so this node needs --arbiter or --join"),
+			"`twok service install arbiter` starts a store at a third place, and prints its join token")
 	}
 	in.add(s)
 	in.planRetirement(install.Leader(), in.leader)
@@ -262,7 +269,7 @@ func (in *installer) planLeader(ctx context.Context) error {
 	if in.leader.inPod {
 		in.say("The static pod of twok leader stays as it is.")
 	} else {
-		values := map[string]string{"data-dir": in.node.etcd.flag("data-dir")}
+		values := map[string]string{"data-dir": in.node.etcd.dataDir}
 		if strings.EqualFold(in.Witness, in.node.name) {
 			values["weight"] = "-1"
 		}
@@ -296,6 +303,9 @@ func (in *installer) planPublisher(ctx context.Context) error {
 	wanted := in.Endpoints || in.state.Endpoints != endpointsOff || len(in.cluster.publishing()) > 0
 	switch {
 	case !wanted || !in.node.isControlPlane():
+		return nil
+	case in.NoEndpoints:
+		in.planNoPublisher()
 		return nil
 	case in.publisher.inPod:
 		in.say("The DaemonSet twok-endpoints stays as it is.")
@@ -338,6 +348,37 @@ func (in *installer) planPublisher(ctx context.Context) error {
 	s.final = true // without the agent, a failover that begins now would not end
 	in.add(s)
 	return nil
+}
+
+// planNoPublisher takes the steps of Remove that concern --endpoints.
+func (in *installer) planNoPublisher() {
+	if in.state.Endpoints == endpointsOff {
+		if in.publisher.isPresent() {
+			in.say("The publisher was set up by hand, and stays: docs/endpoints.md says how to remove it.")
+		}
+		return
+	}
+	// The other watchers must not set the flag again, and the last node must know that it is the last.
+	in.add(step{what: "report that this node does without a publisher", final: true,
+		do: func(ctx context.Context) error {
+			own := summaryOf(in.cluster.own)
+			if !own.hasProxy {
+				return nil
+			}
+			own.report.Endpoints = endpointsOff
+			return writeReport(ctx, in.api, in.cluster.own, &own.report)
+		}})
+	r := &remover{RemoveOptions: RemoveOptions{Wait: in.Wait, Log: in.Log}, facts: in.facts,
+		api: in.api, hasAPI: true}
+	r.planSteps(decideSwitchOff(in.state.Endpoints, in.node.hasFlag()))
+	in.steps = append(in.steps, r.steps...)
+	in.next = append(in.next, r.next...)
+	others := slices.DeleteFunc(in.cluster.publishing(),
+		func(name string) bool { return name == in.node.name })
+	if len(others) > 0 {
+		in.say("Run the same command on %s. Until then, one without --no-endpoints turns the "+
+			"publisher on again here.", listNames(others))
+	}
 }
 
 // publisherConfig leads to the node's own apiserver, and not through the proxy.

@@ -16,7 +16,6 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 	"sigs.k8s.io/yaml"
 
-	"twok/internal/daemon/setting"
 	"twok/internal/install"
 	"twok/internal/textfile"
 	"twok/internal/ui"
@@ -44,7 +43,10 @@ type node struct {
 	stopsPodsFirst bool
 
 	apiserver *staticPod // nil on a worker
-	etcd      *staticPod // nil there too, and with an external etcd
+	etcd      *localEtcd // nil there too, and if all members are on other machines
+	// formerServer stands in for a formerAnnotation that is lost. It is nil unless Install has brought
+	// the proxy, because before that nothing can have named it.
+	formerServer *server
 	// inPod says, by the service's name, which commands the shipped manifests and patches run here.
 	inPod map[string]bool
 }
@@ -56,11 +58,15 @@ type staticPod struct {
 	command []string
 }
 
-// flag is the last value of a flag, or nothing.
-func (p staticPod) flag(name string) (value string) {
-	for _, arg := range p.command {
+func (p staticPod) flag(name string) string { return flagOf(p.command, name) }
+
+// flagOf is the last value of a flag that takes one, or nothing.
+func flagOf(command []string, name string) (value string) {
+	for i, arg := range command {
 		if v, ok := strings.CutPrefix(arg, "--"+name+"="); ok {
 			value = v
+		} else if arg == "--"+name && i+1 < len(command) {
+			value = command[i+1]
 		}
 	}
 	return value
@@ -133,24 +139,14 @@ func (n *node) readIdentity() error {
 }
 
 func (n *node) readKubeletConfig() error {
-	var config struct {
-		Authentication struct {
-			X509 struct{ ClientCAFile string }
-		}
-		ShutdownGracePeriod              string
-		ShutdownGracePeriodByPodPriority []struct{}
+	ps, err := readProcesses()
+	if err != nil {
+		return err
 	}
-	text, err := textfile.ReadBytes(kubeletConfig)
-	if err == nil {
-		err = yaml.Unmarshal(text, &config)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%s: %w", kubeletConfig, err)
-	}
-	n.ca = cmp.Or(config.Authentication.X509.ClientCAFile, defaultCA)
-	grace, err := setting.ParseDuration(config.ShutdownGracePeriod)
-	n.stopsPodsFirst = err == nil && grace > 0 || len(config.ShutdownGracePeriodByPodPriority) > 0
-	return nil
+	settings, err := readKubeletSettings(ps.find("kubelet"))
+	n.ca = settings.Authentication.X509.ClientCAFile
+	n.stopsPodsFirst = settings.stopsPodsFirst()
+	return err
 }
 
 func (n *node) readManifests() error {
@@ -173,7 +169,7 @@ func (n *node) readManifests() error {
 		case err != nil:
 			return err
 		case name == "etcd.yaml":
-			n.etcd = &pod
+			n.etcd = etcdInPod(pod)
 			n.inPod[install.Agent().Name] = path.Base(pod.command[0]) == "twok"
 		default:
 			n.apiserver = &pod

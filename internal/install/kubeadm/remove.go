@@ -54,16 +54,8 @@ func Remove(ctx context.Context, o RemoveOptions) (Outcome, error) {
 		return Outcome{}, err
 	}
 	defer r.api.close()
-	parts := map[removalStep]func(){
-		removeGuard: r.planGuard, removeWatcher: r.planWatcher, removeNotes: r.planNotes,
-		removePublisher: func() { r.planService(install.Endpoints()) },
-		takeFlagOut:     r.planRestart, releaseService: r.planRelease, restoreKubeProxy: r.planKubeProxy,
-		restoreClients: r.planClients, removeProxy: r.planProxy, deleteState: r.planState,
-	}
 	// After kubeadm reset there is no apiErr, because nothing is left to do in the cluster.
-	for _, step := range decideRemoval(r.state.Endpoints, r.node.hasFlag(), r.apiErr == nil) {
-		parts[step]()
-	}
+	r.planSteps(decideRemoval(r.state.Endpoints, r.node.hasFlag(), r.apiErr == nil))
 	if r.apiErr != nil && r.state.exists {
 		const unfinished = "objects are not restored: run this again when the API answers"
 		if len(r.steps) == 0 {
@@ -79,6 +71,18 @@ func Remove(ctx context.Context, o RemoveOptions) (Outcome, error) {
 		return r.outcome(), err
 	}
 	return r.outcome(), r.print(o.Print)
+}
+
+func (r *remover) planSteps(steps []removalStep) {
+	parts := map[removalStep]func(){
+		removeGuard: r.planGuard, removeWatcher: r.planWatcher, removeNotes: r.planNotes,
+		removePublisher: func() { r.planService(install.Endpoints()) },
+		takeFlagOut:     r.planRestart, releaseService: r.planRelease, restoreKubeProxy: r.planKubeProxy,
+		restoreClients: r.planClients, removeProxy: r.planProxy, deleteState: r.planState,
+	}
+	for _, step := range steps {
+		parts[step]()
+	}
 }
 
 func newRemover(ctx context.Context, o RemoveOptions) (*remover, error) {
@@ -264,7 +268,7 @@ func (r *remover) checkOtherAPIServer(ctx context.Context) error {
 		}
 	}
 	return ui.Hint(errors.New("this apiserver has to restart, and no other one is ready"),
-		"wait for another one; with --yes the API is away for about half a minute")
+		"wait for another one; with `twok kubeadm remove --yes` the API is away for about half a minute")
 }
 
 // withAPI repeats a call with a fresh view of the cluster until it succeeds. An apiserver may be
@@ -418,8 +422,8 @@ func (r *remover) sayWhatStays() {
 	if r.state.owns(install.Agent()) && r.node.etcd != nil {
 		r.say("These stay, and do no harm: twok's keys in etcd and in the arbiter, and its files and "+
 			"old WALs in %s. docs/install.md#removal says how to delete them.",
-			r.node.etcd.flag("data-dir"))
-		r.say("To install again, give --arbiter, and first copy its CA and token here once more.")
+			r.node.etcd.dataDir)
+		r.say("To install again, give the join token or the arbiter's files once more.")
 	}
 	others := r.cluster.names(func(n clusterNode) bool { return n.hasProxy && n.name != r.node.name })
 	if len(others) > 0 {

@@ -139,7 +139,8 @@ func rewrite(path string, data []byte) error {
 	// A kubelet takes each file among the manifests for a pod, unless its name begins with a dot.
 	hidden := filepath.Join(filepath.Dir(path), "."+filepath.Base(path))
 	err = textfile.Replace(hidden, data, func(f *os.File) error {
-		return errors.Join(f.Chown(int(owner.Uid), int(owner.Gid)), f.Chmod(info.Mode()))
+		// In this order, because the watcher may not change the mode of another user's file.
+		return errors.Join(f.Chmod(info.Mode()), f.Chown(int(owner.Uid), int(owner.Gid)))
 	})
 	if err != nil {
 		return err

@@ -60,11 +60,11 @@ func (ca KeyPair) Renew(now time.Time) (KeyPair, error) {
 	if err != nil {
 		return KeyPair{}, fmt.Errorf("renew the CA: %w", err)
 	}
-	return KeyPair{Cert: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}),
-		Key: ca.Key}, nil
+	return KeyPair{Cert: encodeCertificate(der), Key: ca.Key}, nil
 }
 
-// Issue makes a server's certificate for names and IP addresses, valid as long as the CA.
+// Issue makes a server's certificate for names and IP addresses, valid as long as the CA. The CA
+// follows it in the chain, from where a member with a join token takes it.
 func (ca KeyPair) Issue(hosts []string) (KeyPair, error) {
 	signer, err := tls.X509KeyPair(ca.Cert, ca.Key)
 	if err != nil {
@@ -83,7 +83,19 @@ func (ca KeyPair) Issue(hosts []string) (KeyPair, error) {
 			c.DNSNames = append(c.DNSNames, host)
 		}
 	}
-	return sign(c, &signer)
+	pair, err := sign(c, &signer)
+	pair.Cert = append(pair.Cert, encodeCertificate(signer.Leaf.Raw)...)
+	return pair, err
+}
+
+// IsInChainOf is false for a certificate that twok 0.2.0 or earlier has issued.
+func (ca KeyPair) IsInChainOf(server KeyPair) bool {
+	c := FirstCertificate(ca.Cert)
+	return c != nil && bytes.Contains(server.Cert, encodeCertificate(c.Raw))
+}
+
+func encodeCertificate(der []byte) []byte {
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }
 
 // MayReplace says whether a server's certificate may be overwritten by one from this CA. One that
@@ -92,16 +104,16 @@ func (ca KeyPair) MayReplace(server KeyPair) bool {
 	if ca.Key == nil {
 		return server.Cert == nil
 	}
-	leaf := firstCertificate(server.Cert)
+	leaf := FirstCertificate(server.Cert)
 	if leaf == nil {
 		return true // missing or damaged, so no member can rely on it
 	}
-	issuer := firstCertificate(ca.Cert)
+	issuer := FirstCertificate(ca.Cert)
 	return issuer != nil && leaf.CheckSignatureFrom(issuer) == nil
 }
 
-// firstCertificate is nil if the PEM text has none that can be parsed.
-func firstCertificate(text []byte) *x509.Certificate {
+// FirstCertificate is nil if the PEM text has none that can be parsed.
+func FirstCertificate(text []byte) *x509.Certificate {
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if c, err := x509.ParseCertificate(block.Bytes); err == nil {
 			return c
@@ -138,7 +150,7 @@ func sign(c *x509.Certificate, signer *tls.Certificate) (KeyPair, error) {
 	}
 	private, err := x509.MarshalPKCS8PrivateKey(key)
 	return KeyPair{
-		Cert: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}),
+		Cert: encodeCertificate(der),
 		Key:  pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}),
 	}, err
 }

@@ -38,7 +38,7 @@ func (a *Agent) inspectLocal(ctx context.Context, f *preflight.Facts, deep bool)
 	f.Now = time.Now()
 	f.Settings = preflight.AgentSettings{DataDir: cfg.DataDir, HealthListen: cfg.HealthListen,
 		ClientURL: cfg.ClientURL, PeerURL: cfg.PeerURL,
-		ClaimAfter: cfg.ClaimAfter, Election: cfg.Election, Live: cfg.Live,
+		ClaimAfter: cfg.ClaimAfter, Election: cfg.Election, Live: cfg.Live, Weight: cfg.Weight,
 		Inherited: cfg.Inherited, Warnings: cfg.Warnings, SharedVariables: cfg.SharedVariables}
 	f.Dir = preflight.InspectDir(cfg.DataDir, StateFileName)
 	if deep {

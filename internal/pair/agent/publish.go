@@ -14,6 +14,7 @@ import (
 	"twok/internal/daemon"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
+	"twok/internal/pair/preflight"
 	pairtoken "twok/internal/pair/token"
 	"twok/walsurgery"
 )
@@ -70,6 +71,7 @@ func (a *Agent) nextStatus(s *failover.State, p etcdprocess.Process, now time.Ti
 		st.show(a.markStuck(st.facts.verdict(), &st.facts, s, now))
 	}
 	st.Weight = cfg.Weight
+	st.EitherFirst = preflight.EitherFirst(cfg.ClaimAfter, cfg.Election)
 	st.Takeover = failover.Takeover{Live: cfg.Live}.Way()
 	return st
 }

@@ -40,7 +40,9 @@ type Status struct {
 	Mode        string     `json:"mode"`     // off, observe, enforce
 	Settings    string     `json:"settings"` // what is wrong with a changed setting, or empty
 
-	Weight       int                  `json:"weight"`
+	Weight int `json:"weight"`
+	// EitherFirst: see agentreport.Report.
+	EitherFirst  bool                 `json:"either_first,omitempty"`
 	Takeover     string               `json:"takeover"` // the setting: restart or live
 	LastTakeover agentreport.Takeover `json:"last_takeover,omitzero"`
 
@@ -93,7 +95,7 @@ type EtcdStatus struct {
 func (s Status) differs(o Status) bool {
 	return s.Armed != o.Armed || s.Unprotected != o.Unprotected || s.Reason != o.Reason ||
 		s.Role != o.Role || s.Generation != o.Generation || s.Weight != o.Weight ||
-		s.Stuck.Is() != o.Stuck.Is()
+		s.Stuck.Is() != o.Stuck.Is() || s.EitherFirst != o.EitherFirst
 }
 
 var etcdStates = map[failover.EtcdState]string{

@@ -31,6 +31,10 @@ type Report struct {
 	Weight     int     `json:"weight"`
 	Checks     []Check `json:"checks"` // only those that warn or refuse
 
+	// EitherFirst says that etcd may notice a partition only after claim-after. Then the head start
+	// does not decide who takes over.
+	EitherFirst bool `json:"either_first,omitempty"`
+
 	LastTakeover Takeover `json:"last_takeover,omitzero"`
 	Stuck        Stuck    `json:"stuck,omitzero"`
 }

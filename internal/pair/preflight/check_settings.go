@@ -41,6 +41,10 @@ func SettingsResult(s AgentSettings) check.Result {
 	return r
 }
 
+// EitherFirst says whether chance decides which member takes over in a partition. Each etcd needs
+// one to two election timeouts to notice it, and its agent does not claim before that.
+func EitherFirst(claimAfter, election time.Duration) bool { return claimAfter < 2*election }
+
 func checkTiming(f *Facts) check.Result {
 	s := f.Settings
 	p := f.Process
@@ -61,6 +65,10 @@ func checkTiming(f *Facts) check.Result {
 		return warn(trips.remedy()+", or use a nearer store",
 			"claim-after %v%s: a short partition would stop etcd for longer than it lasts",
 			s.ClaimAfter, trips)
+	case s.Weight != 0 && EitherFirst(s.ClaimAfter, s.Election):
+		return warn(fmt.Sprintf("lower etcd's election timeout, or raise --claim-after to %v at both "+
+			"members", 2*s.Election), "claim-after %v, election timeout %v: the member with the "+
+			"lower weight may notice a partition first, and take over", s.ClaimAfter, s.Election)
 	case f.Arbiter.Report.Throttled > 0:
 		return warn("use a store with a higher limit", "the store limits the rate of requests, "+
 			"and put off %d calls of the probe: a failover may wait for it", f.Arbiter.Report.Throttled)

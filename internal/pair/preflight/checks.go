@@ -148,7 +148,8 @@ var checks = []Check{
 	{Name: "timing", Bars: true, evaluate: checkTiming,
 		Meaning: "claim-after is at least the election timeout that etcd really has. " +
 			"One that is too short for the measured round trips, " +
-			"to the other member or to the arbiter, is a warning",
+			"to the other member or to the arbiter, is a warning. " +
+			"So is one below two election timeouts beside a --weight",
 		Remedy: "raise --claim-after"},
 	{Name: "clock", evaluate: checkClock,
 		Meaning: "the record was not written in this clock's future: " +

@@ -67,7 +67,8 @@ type AgentSettings struct {
 	ClaimAfter                  time.Duration
 	Election                    time.Duration // the timeout that the agent assumes
 	Live                        bool          // --takeover live
-	HealthListen                string        // empty: none
+	Weight                      int
+	HealthListen                string // empty: none
 
 	// SharedVariables may be meant for the arbiter, and a supervised etcd gets them.
 	SharedVariables []string

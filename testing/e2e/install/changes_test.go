@@ -34,10 +34,9 @@ func (p *pair) isProtected() {
 func (p *pair) newMachine() {
 	m := p.a
 	p.systemctl(m, "stop")
-	m.Run("twok service remove agent --yes --purge; find " + m.dataDir + " -mindepth 1 -delete\n" +
-		"scp arbiter.example:/etc/twok-arbiter/ca.pem /etc/twok/arbiter-ca.crt\n" +
-		"scp arbiter.example:/etc/twok-arbiter/token /etc/twok/arbiter-token")
-	m.Says(strings.ReplaceAll(p.printed("--skip-check --wait 0"), "/var/lib/etcd", m.dataDir), 0, "The pair takes writes")
+	m.Run("twok service remove agent --yes --purge; find " + m.dataDir + " -mindepth 1 -delete")
+	m.Says(p.pasting(strings.ReplaceAll(p.printed("--skip-check --wait 0"), "/var/lib/etcd", m.dataDir)),
+		0, "The pair takes writes")
 	p.install(m, "--hold-down 0")
 	p.isProtected()
 }
@@ -45,9 +44,8 @@ func (p *pair) newMachine() {
 func (p *pair) newCredentials() {
 	old := strings.TrimSpace(p.third.Run("cat /etc/twok-arbiter/token"))
 	p.third.Says(p.printed("/dev/urandom"), 0)
-	p.share("arbiter.example", "token.new")
 	for _, m := range p.members() {
-		m.Says(p.printed("--arbiter-token-file new-token"), 0, "runs: armed")
+		m.Says(p.pasting(p.printed("with the new token")), 0, "runs: armed")
 	}
 	p.third.Says(p.printed("rm /etc/twok-arbiter/token.new"), 0)
 	lab.Until(p.T, "the old token is refused", func() bool {

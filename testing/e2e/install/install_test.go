@@ -8,6 +8,7 @@ import (
 
 	"twok/internal/pair/agent"
 	"twok/internal/release"
+	"twok/testing/lab"
 )
 
 // The life of the package on a pair that serves clients all the time.
@@ -64,14 +65,15 @@ func (w *world) installArbiter(command, atMembers string) {
 	})
 	out := w.third.Says("umask 077; "+command, 0, "twok-arbiter.service runs")
 	for line := range strings.Lines(atMembers) {
-		if !strings.Contains(out, line) {
+		if !strings.Contains(out, strings.TrimSpace(line)) {
 			w.Errorf("README.md has a command that the arbiter does not print: %s", line)
 		}
 	}
 	w.third.Says("cd /etc/twok-arbiter; stat -c '%n %a %U' *", 0, "token 600 twok-arbiter",
 		"\nkey.pem 600 twok-arbiter", "ca-key.pem 600 root", "arbiter.env 600 root")
 	token := w.third.Run("cat /etc/twok-arbiter/token")
-	if strings.Contains(out+w.third.Run("twok service install arbiter --print"), strings.TrimSpace(token)) {
+	plan := w.third.Run("twok service install arbiter --print")
+	if strings.Contains(out+plan, strings.TrimSpace(token)) || strings.Contains(plan, "twok-join") {
 		w.Error("the token was printed")
 	}
 	for _, m := range w.members() {
@@ -82,14 +84,23 @@ func (w *world) installArbiter(command, atMembers string) {
 	}
 }
 
+// pasting gives commands the arbiter's join token as their input.
+func (w *world) pasting(commands string) string {
+	return lab.Pasting(w.third.Run("twok service install arbiter | tail -n 1"), commands)
+}
+
 // refusals are the mistakes of a first try. None leaves anything behind.
 func (w *world) refusals(atMembers string) {
-	_, install, _ := strings.Cut(strings.TrimSpace(atMembers), "\ntwok ")
-	install = "twok " + install
+	const install = "twok service install agent --arbiter https://arbiter.example:7379/my-pair"
+	join := strings.TrimSpace(atMembers)
 	m := w.b.Machine
 	m.Run("echo wrong >token; cp /run/arbiter.example/etc/twok-arbiter/ca.pem .")
 	w.same(m, files+"; ls /run", func() {
 		m.Says("twok service install agent", 2, "needs --arbiter")
+		m.Says(join, 2, "no join token was given")
+		m.Says(w.pasting("head -c 100 | "+join), 2, "a part of it is missing")
+		m.Says(w.pasting(join+" --arbiter https://arbiter.example:1/x"), 1, "nothing was installed")
+		m.Says(w.pasting(join+" --print"), 0, "TWOK_ARBITER=https://arbiter.example:7379/my-pair")
 		m.Says("runuser -u nobody -- "+install, 1, "needs root")
 		m.Says(install+" --arbiter-token-file nowhere", 2, "/root/nowhere: no such file")
 		m.Says(install+" --arbiter-ca-file ca.pem --arbiter-token-file token", 1,
@@ -102,8 +113,12 @@ func (w *world) refusals(atMembers string) {
 
 func (w *world) installAgents(commands string) {
 	order := w.leaderLast()
-	order[0].Says(commands, 0, "Install the agent at the other member")
-	order[1].Says("umask 077; "+commands, 0, "twok-agent.service runs: armed")
+	order[0].Says(w.pasting(commands), 0, "Install the agent at the other member")
+	order[1].Says(`umask 077; mkdir -p /etc/twok # by the files, as before the join token
+		scp arbiter.example:/etc/twok-arbiter/ca.pem /etc/twok/arbiter-ca.crt
+		scp arbiter.example:/etc/twok-arbiter/token /etc/twok/arbiter-token
+		twok service install agent --arbiter https://arbiter.example:7379/my-pair`,
+		0, "twok-agent.service runs: armed")
 	w.armed()
 	for _, m := range w.members() {
 		m.Says("stat -c '%n %a %U' /etc/twok/*; systemctl is-enabled twok-agent; "+

@@ -118,7 +118,7 @@ func newPair(t *testing.T, mode modes) *pair {
 		m.Put("/usr/local/bin/ctl", []byte("#!/bin/sh\ncd /etc/pki/etcd\n"+
 			`exec etcdctl --cacert ca.crt --cert etcd.crt --key etcd.key "$@"`+"\n"), 0o755)
 		// The test's own load makes the pair fail over many times within ten minutes.
-		m.Run(proxied + strings.TrimSpace(atMembers[2]) + " --hold-down 0")
+		m.Run(p.pasting(proxied + strings.TrimSpace(atMembers[2]) + " --hold-down 0"))
 	}
 	p.armed()
 	if mode == supervise {

@@ -11,8 +11,17 @@ import (
 	"twok/testing/lab/network"
 )
 
+// The two runs begin with the primary at different sites, so each row has each member in each role.
 func TestPatroni(t *testing.T) {
-	s := newSites(t)
+	for name, pigsty := range map[string]bool{"plain": false, "Pigsty": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			newSites(t, pigsty).live()
+		})
+	}
+}
+
+func (s *sites) live() {
 	cutLink := func(*lab.Machine) { s.must(s.net.Set(network.Both("a", "b", network.All)...)) }
 	cutOff := func(m *lab.Machine) {
 		s.must(s.net.Set(slices.Concat(network.Both("a", "b", network.All),
@@ -38,7 +47,7 @@ func TestPatroni(t *testing.T) {
 		wouldSurvive(s.other(m))
 		cutLink(m)
 	}
-	primary := s.a
+	primary := s.first()
 	installed := time.Now()
 	s.followPage()
 	s.settle(primary)
@@ -75,6 +84,8 @@ func TestPatroni(t *testing.T) {
 		s.settle(primary)
 		s.audit(c.name, began, primary, c.hitsPrimary)
 	}
+	s.rebootAlone(primary)
+	s.synchronous(primary)
 	// No callback lowers the weight of a site whose Patroni is stopped while its etcd runs.
 	primary.Run("systemctl stop patroni")
 	wouldSurvive(s.other(primary))
@@ -89,10 +100,44 @@ func (s *sites) restartWhileDrained(replica *lab.Machine) {
 	primary.Run("twok drain " + replica.Name)
 	replica.Eventually("! systemctl is-active etcd")
 	replica.Run("timeout 60 systemctl restart patroni")
+	primary.Run("timeout 30 patronictl -c /etc/patroni/config.yml list")
 	s.replicates(primary)
 	primary.Run("twok undrain")
 	s.settle(primary)
 	s.audit("a restart at a drained site", began, primary, false)
+}
+
+// rebootAlone starts the primary's machine while the other one is off.
+func (s *sites) rebootAlone(primary *lab.Machine) {
+	replica := s.other(primary)
+	replica.ShutDown()
+	s.must(s.net.Set(network.Both("a", "b", network.All)...))
+	primary.ShutDown()
+	primary.PowerOn()
+	s.awaitCommit("a reboot of the only site", primary)
+	primary.Run("timeout 30 patronictl -c /etc/patroni/config.yml list")
+	s.must(s.net.Set())
+	replica.PowerOn()
+	s.settle(primary)
+}
+
+// synchronous measures how long commits hang in a partition, also with the page's remedy.
+func (s *sites) synchronous(primary *lab.Machine) {
+	const edit = "patronictl -c /etc/patroni/config.yml edit-config --force -s synchronous_mode="
+	for _, c := range []struct{ name, command string }{
+		{"a partition with synchronous_mode", edit + "true"},
+		{"the same with the page's settings", lab.ManualCommands(s, "patroni.md", "wal_sender_timeout") + "sleep 12"},
+	} {
+		primary.Run(c.command)
+		primary.Eventually(`psql -h /tmp -U postgres -Atc "select sync_state from pg_stat_replication" | grep -x sync`)
+		began := time.Now()
+		s.must(s.net.Set(network.Both("a", "b", network.All)...))
+		s.awaitCommit(c.name, primary)
+		s.must(s.net.Set())
+		s.settle(primary)
+		s.audit(c.name, began, primary, false)
+	}
+	primary.Run(edit + "false")
 }
 
 // remove takes twok away. The primary must stay, and a switchover must not call the deleted script.

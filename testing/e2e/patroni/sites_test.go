@@ -2,6 +2,7 @@ package patroni
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -29,7 +30,9 @@ $apt install --download-only --no-install-recommends --yes patroni python3-etcd 
 touch "$0/complete"`
 
 func download(ctx context.Context) error {
-	if _, err := lab.Etcd(ctx, "3.7", os.Stderr); err != nil {
+	_, etcdErr := lab.Etcd(ctx, "3.7", os.Stderr)
+	_, ctlErr := lab.Etcdctl(ctx, "3.7", os.Stderr)
+	if err := errors.Join(etcdErr, ctlErr); err != nil {
 		return err
 	}
 	dir, err := lab.CacheDir("patroni")
@@ -47,6 +50,9 @@ type sites struct {
 	*testing.T
 	net  *network.Network
 	a, b *lab.Machine
+	// pigsty gives etcd TLS and passwords, as that project's role does.
+	pigsty    bool
+	joinToken string
 }
 
 func (s *sites) must(err error) {
@@ -76,9 +82,9 @@ After=network.target
 Type=notify
 User=etcd
 StateDirectory=etcd
-ExecStart=/usr/bin/etcd --name %%H --data-dir /var/lib/etcd --listen-client-urls http://0.0.0.0:2379 \
-  --advertise-client-urls http://%[1]s:2379 --listen-peer-urls http://%[1]s:2380 \
-  --initial-advertise-peer-urls http://%[1]s:2380 --initial-cluster a=http://%[2]s:2380,b=http://%[3]s:2380
+ExecStart=/usr/bin/etcd --name %%H --data-dir /var/lib/etcd --listen-client-urls %[4]s://0.0.0.0:2379 \
+  --advertise-client-urls %[4]s://%[1]s:2379 --listen-peer-urls %[4]s://%[1]s:2380 \
+  --initial-advertise-peer-urls %[4]s://%[1]s:2380 --initial-cluster a=%[4]s://%[2]s:2380,b=%[4]s://%[3]s:2380 %[5]s
 [Install]
 WantedBy=multi-user.target
 `
@@ -102,6 +108,8 @@ bootstrap:
     replication: {username: replicator, password: test}
 `
 
+const withoutTwok = "etcd3:\n  hosts: a.example:2379,b.example:2379\npostgresql:\n"
+
 // writerUnit commits to the machine's own PostgreSQL, and notes when each commit began and ended.
 const writerUnit = `[Service]
 ExecStart=bash -c 'while sleep 0.2; do began=$$(date +%%s%%N); \
@@ -111,35 +119,48 @@ ExecStart=bash -c 'while sleep 0.2; do began=$$(date +%%s%%N); \
 WantedBy=multi-user.target
 `
 
-// newSites has Patroni on a pair without agents. The primary is at a.
-func newSites(t *testing.T) *sites {
+// newSites has Patroni on a pair without agents. The primary is at a, or with pigsty at b.
+func newSites(t *testing.T, pigsty bool) *sites {
 	if dist == "" {
 		t.Skip("make test-patroni runs this")
 	}
-	s := &sites{T: t}
+	s := &sites{T: t, pigsty: pigsty}
 	cities, err := network.ProfileNamed("cities")
 	s.must(err)
 	s.net, err = network.New(t.Context(), network.Config{Sites: []string{"a", "b", "arbiter"}, Links: cities})
 	s.must(err)
 	t.Cleanup(func() { s.must(s.net.Close()) })
 	third := s.boot("arbiter")
-	third.Run("twok service install arbiter --host arbiter.example")
+	s.joinToken = third.Run("twok service install arbiter --host arbiter.example | tail -n 1")
 	s.a = s.boot("a")
 	s.b = s.boot("b")
+	scheme, flags := "http", ""
+	if pigsty {
+		scheme, flags = "https", pigstyFlags
+		s.putCertificates()
+	}
 	for _, m := range []*lab.Machine{s.a, s.b} {
 		m.Put("/usr/bin/etcd", s.read(lab.Binary(t, "3.7")), 0o755)
-		m.Put("/etc/systemd/system/etcd.service",
-			fmt.Appendf(nil, etcdUnit, s.net.Host(m.Name), s.net.Host("a"), s.net.Host("b")), 0o644)
-		m.Put("/etc/twok/arbiter-ca.crt", []byte(third.Run("cat /etc/twok-arbiter/ca.pem")), 0o644)
-		m.Put("/etc/twok/arbiter-token", []byte(third.Run("cat /etc/twok-arbiter/token")), 0o600)
+		m.Put("/etc/systemd/system/etcd.service", fmt.Appendf(nil, etcdUnit,
+			s.net.Host(m.Name), s.net.Host("a"), s.net.Host("b"), scheme, flags), 0o644)
 		m.Run("id etcd || useradd --system etcd; systemctl enable --now --no-block etcd")
 	}
-	for _, m := range []*lab.Machine{s.a, s.b} {
-		m.Eventually("systemctl is-active etcd")
-		s.installPatroni(m)
+	s.a.Eventually("systemctl is-active etcd")
+	if pigsty {
+		s.enableAuthentication()
 	}
-	s.a.Run(`psql -h /tmp -U postgres -c "create table writes (at timestamptz)"`)
+	s.installPatroni(s.first())
+	s.installPatroni(s.other(s.first()))
+	s.first().Run(`psql -h /tmp -U postgres -c "create table writes (at timestamptz)"`)
 	return s
+}
+
+// first has the primary at the beginning.
+func (s *sites) first() *lab.Machine {
+	if s.pigsty {
+		return s.b
+	}
+	return s.a
 }
 
 func (s *sites) boot(site string) *lab.Machine {
@@ -159,13 +180,16 @@ func (s *sites) installPatroni(m *lab.Machine) {
 	m.Run(`DEBIAN_FRONTEND=noninteractive dpkg -i /run/shared/archives/*.deb
 		systemctl disable --now postgresql || true
 		install -d -o postgres /srv/postgres`)
-	s.configure(m, "etcd3: {host: \"127.0.0.1:2379\"}\npostgresql:\n")
+	s.configure(m, withoutTwok)
 	m.Put("/etc/systemd/system/writer.service", []byte(writerUnit), 0o644)
 	m.Run("systemctl enable --now patroni writer")
 	m.Eventually("curl -sf " + m.Name + ":8008/health")
 }
 
 func (s *sites) configure(m *lab.Machine, settings string) {
+	if s.pigsty {
+		settings = strings.Replace(settings, "etcd3:\n", "etcd3:\n"+pigstyClient, 1)
+	}
 	bin := strings.TrimSpace(m.Run("ls -d /usr/lib/postgresql/*/bin | tail -n 1"))
 	m.Put("/etc/patroni/config.yml",
 		fmt.Appendf(nil, patroniConfig, m.Name, s.net.Host(m.Name), settings, bin), 0o644)
@@ -180,8 +204,14 @@ func (s *sites) pageSettings() string {
 // followPage takes the steps of README and docs/patroni.md, while Patroni runs.
 func (s *sites) followPage() {
 	machines := []*lab.Machine{s.a, s.b}
+	agent, proxy := "twok service install agent --join", "--servers http://"
+	if s.pigsty {
+		agent, proxy = strings.TrimSpace(lab.ManualCommands(s, "patroni.md", "--password-file")), "--servers https://"
+		s.a.Says(lab.Pasting(s.joinToken, "twok service install agent --join"), 1, "--password-file")
+	}
 	for _, m := range machines {
-		m.Run("twok service install agent --arbiter https://arbiter.example:7379/my-pair --hold-down 0")
+		m.Run(lab.Pasting(s.joinToken, agent+" --hold-down 0"))
+		m.Run(lab.ManualCommands(s, "patroni.md", proxy))
 		s.configure(m, s.pageSettings())
 	}
 	// The weight's step is repeated, which must change nothing.
@@ -194,9 +224,10 @@ func (s *sites) followPage() {
 
 // followRemoval takes the steps of the page's last section.
 func (s *sites) followRemoval() {
-	settings, _, _ := strings.Cut(s.pageSettings(), "  callbacks:\n")
-	for _, m := range []*lab.Machine{s.a, s.b} {
-		s.configure(m, settings)
-		m.Run(lab.ManualCommands(s, "patroni.md", "twok service remove"))
+	for _, step := range []string{"restart patroni", "twok service remove"} {
+		for _, m := range []*lab.Machine{s.a, s.b} {
+			s.configure(m, withoutTwok)
+			m.Run(lab.ManualCommands(s, "patroni.md", step))
+		}
 	}
 }

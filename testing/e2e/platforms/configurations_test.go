@@ -21,13 +21,14 @@ type configuration struct {
 	env, flags  string
 	file        string // for --config-file
 	// certs are the files below pki: NAME=CA,HOST,… Each is for servers and clients.
-	certs     string
-	supervise bool
-	client    string // if etcd is not at http://127.0.0.1:2379
-	taken     string // words of --check's output
-	checks    int    // how often the check runs, where the first URL to answer is a matter of chance
-	hosts     string // a line that /etc/hosts begins with
-	promotes  bool   // the platform promotes each learner as soon as etcd lets it
+	certs      string
+	supervise  bool
+	client     string // if etcd is not at http://127.0.0.1:2379
+	taken      string // words of --check's output
+	claimAfter string // if the election timeout is above the tests' own
+	checks     int    // how often the check runs, where the first URL to answer is a matter of chance
+	hosts      string // a line that /etc/hosts begins with
+	promotes   bool   // the platform promotes each learner as soon as etcd lets it
 }
 
 const (
@@ -54,18 +55,18 @@ var kubeadm = configuration{name: "kubeadm", minor: "3.6", supervise: true,
 
 var configurations = []configuration{
 	kubeadm,
-	{name: "Kubespray", minor: "3.5",
+	{name: "Kubespray", minor: "3.5", claimAfter: "5s",
 		env: `ETCD_NAME={name} ETCD_DATA_DIR={root}/data ETCD_INITIAL_CLUSTER=` + tlsPair + `
 			ETCD_LISTEN_CLIENT_URLS=https://{ip}:2379,https://127.0.0.1:2379
 			ETCD_ADVERTISE_CLIENT_URLS=https://{ip}:2379 ETCD_LISTEN_PEER_URLS=https://{ip}:2380
 			ETCD_INITIAL_ADVERTISE_PEER_URLS=https://{ip}:2380 ETCD_PROXY=off
-			ETCD_ELECTION_TIMEOUT=1250 ETCD_HEARTBEAT_INTERVAL=250
+			ETCD_ELECTION_TIMEOUT=5000 ETCD_HEARTBEAT_INTERVAL=250
 			ETCD_CLIENT_CERT_AUTH=true ETCD_TRUSTED_CA_FILE={root}/pki/ca.crt
 			ETCD_CERT_FILE={root}/pki/member.crt ETCD_KEY_FILE={root}/pki/member.key
 			ETCD_PEER_CLIENT_CERT_AUTH=True ETCD_PEER_TRUSTED_CA_FILE={root}/pki/ca.crt
 			ETCD_PEER_CERT_FILE={root}/pki/member.crt ETCD_PEER_KEY_FILE={root}/pki/member.key`,
 		certs: "member=ca,127.0.0.1,{ip}", client: "https://127.0.0.1:2379",
-		taken: "1.25s ETCD_ELECTION_TIMEOUT ETCD_PEER_KEY_FILE ETCD_DATA_DIR"},
+		taken: "5s ETCD_ELECTION_TIMEOUT ETCD_PEER_KEY_FILE ETCD_DATA_DIR"},
 	{name: "Debian", minor: "3.5", // the data are one level down, and localhost is advertised too
 		env: `ETCD_NAME={name} ETCD_DATA_DIR={root}/data/default ETCD_INITIAL_CLUSTER=` + plainPair + `
 			ETCD_LISTEN_CLIENT_URLS=http://localhost:2379,http://{ip}:2379
@@ -83,7 +84,7 @@ var configurations = []configuration{
 			--peer-cert-file={root}/pki/member.crt --peer-key-file={root}/pki/member.key`,
 		certs: "member=ca,{name}.headless", client: "https://{name}.headless:2379",
 		taken: "https://{name}.headless:2380"},
-	{name: "RKE2", minor: "3.6", promotes: true, flags: "--config-file={root}/config",
+	{name: "RKE2", minor: "3.6", claimAfter: "5s", promotes: true, flags: "--config-file={root}/config",
 		env: "ETCD_DATA_DIR=/ignored/beside/a/file", file: `
 name: {name}
 data-dir: {root}/data
@@ -93,7 +94,8 @@ listen-client-http-urls: https://127.0.0.1:2382
 advertise-client-urls: https://{ip}:2379
 listen-peer-urls: https://127.0.0.1:2380,https://{ip}:2380
 initial-advertise-peer-urls: https://{ip}:2380
-election-timeout: 1200
+election-timeout: 5000
+heartbeat-interval: 500
 client-transport-security:
   client-cert-auth: true
   cert-file: {root}/pki/server-client.crt
@@ -105,7 +107,7 @@ peer-transport-security:
   key-file: {root}/pki/peer-server-client.key
   trusted-ca-file: {root}/pki/peer-ca.crt
 `, certs: "server-client=ca,127.0.0.1,{ip} peer-server-client=peer-ca,127.0.0.1,{ip}",
-		client: "https://127.0.0.1:2379", taken: "{root}/pki/peer-ca.crt {root}/config 1.2s"},
+		client: "https://127.0.0.1:2379", taken: "{root}/pki/peer-ca.crt {root}/config 5s"},
 	{name: "Talos", minor: "3.6", // it listens everywhere, and its peer certificate lacks loopback
 		flags: `--name={name} --data-dir={root}/data --auto-tls=false --peer-auto-tls=false
 			--listen-client-urls=https://[::]:2379 --advertise-client-urls=https://{ip}:2379
@@ -195,6 +197,7 @@ func TestConfigurations(t *testing.T) {
 	for _, c := range configurations {
 		t.Run(c.name, func(t *testing.T) {
 			a, b := machines(t)
+			a.claimAfter, b.claimAfter = c.claimAfter, c.claimAfter
 			c.install(a)
 			c.run(a)
 			c.run(b)

@@ -1,6 +1,7 @@
 package platforms
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -36,14 +37,15 @@ const arbiterURL = "http://10.9.0.3:7379/pair"
 
 // machine has its own network, processes and /etc/hosts. Its files are below root.
 type machine struct {
-	t        *testing.T
-	name, ip string
-	root     string
-	init     int // the first process, as the test sees it
-	other    *machine
-	tls      *tls.Config // of the test's clients
-	client   string      // a URL of its etcd, from inside
-	data     string      // etcd's data directory
+	t          *testing.T
+	name, ip   string
+	root       string
+	init       int // the first process, as the test sees it
+	other      *machine
+	tls        *tls.Config // of the test's clients
+	client     string      // a URL of its etcd, from inside
+	data       string      // etcd's data directory
+	claimAfter string      // empty: the tests' own
 }
 
 // machines are two sites, and a third place that switches between them and has the arbiter.
@@ -170,7 +172,7 @@ func (m *machine) unit(env []string, argv ...string) (stop func()) {
 
 func (m *machine) agent(env []string, more ...string) (stop func()) {
 	return m.start("agent", env, append([]string{lab.Twok(m.t), "agent", "--arbiter", arbiterURL,
-		"--claim-after", "3s", "--health-listen", ":7380"}, more...)...)
+		"--claim-after", cmp.Or(m.claimAfter, "3s"), "--health-listen", ":7380"}, more...)...)
 }
 
 // twok runs a command to its end.

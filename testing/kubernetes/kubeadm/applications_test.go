@@ -73,7 +73,7 @@ func (c *cluster) protectApplications() {
 	c.a.Says("twok kubeadm check", 1, "all of CoreDNS is on a", "StatefulSets wait until their node is back: probe/stateful")
 	c.startBMCs(c.members...)
 	for _, m := range c.members {
-		m.Says(pageLine(c, "twok kubeadm install"), 0)
+		m.Says(c.installCommand(), 0)
 		m.Says(lab.ManualCommands(c, "applications.md", "--fence-command"), 0)
 	}
 	c.a.Says("twok kubeadm install --fence-command '/usr/local/sbin/fence-node --off'", 2, "takes no arguments")

@@ -26,6 +26,7 @@ type cluster struct {
 	zoned      bool   // the Nodes have their zones as labels
 	volume     string // what each machine has as /run/volume
 	bmcs       []string
+	joinToken  string
 	third      *lab.Machine
 	a, b, w, c *lab.Machine
 	// patched has the agent in etcd's static pod, or is nil.
@@ -33,6 +34,8 @@ type cluster struct {
 	// members are the nodes of the cluster, and controlPlane those with an apiserver.
 	members, controlPlane []*lab.Machine
 	began                 time.Time
+	// A restore has given up the writes between these two.
+	savedAt, restoredAt time.Time
 }
 
 var zones = map[string]string{"a": "a", "w": "a", "b": "b", "c": "third"}
@@ -60,6 +63,13 @@ func newCluster(t testing.TB, version string, v6 bool) *cluster {
 
 // newPair has only a and b.
 func newPair(t testing.TB, version string, v6, zoned bool) *cluster {
+	c := newMachines(t, version, v6, zoned)
+	c.initPair(string(c.configuration(version)))
+	return c
+}
+
+// newMachines has a and b before kubeadm, and the third place.
+func newMachines(t testing.TB, version string, v6, zoned bool) *cluster {
 	if dist == "" {
 		t.Skip("make test-kubeadm runs this")
 	}
@@ -82,9 +92,12 @@ func newPair(t testing.TB, version string, v6, zoned bool) *cluster {
 	c.a = c.boot("a", version)
 	c.b = c.boot("b", version)
 	t.Cleanup(c.afterFailure)
+	return c
+}
 
+func (c *cluster) initPair(configuration string) {
 	c.step("kubeadm init")
-	c.a.Put("/root/kubeadm.yaml", c.configuration(version), 0o600)
+	c.a.Put("/root/kubeadm.yaml", []byte(configuration), 0o600)
 	c.a.Run("kubeadm init --config kubeadm.yaml")
 	c.joined(c.a, true)
 	c.kubectl("rollout status -n kube-system deployment/coredns") // as a person waits before the next node
@@ -92,7 +105,6 @@ func newPair(t testing.TB, version string, v6, zoned bool) *cluster {
 	c.a.Put("/root/probe.yaml", []byte(probeManifest), 0o600)
 	c.kubectl("apply -f probe.yaml")
 	c.works(time.Now(), c.members...)
-	return c
 }
 
 // controlPlaneState prints what is not in the journal: how far etcd is, and the static pods' logs.

@@ -61,6 +61,36 @@ func (c *cluster) replaceNode(m *lab.Machine) {
 	c.recovers("after the join")
 }
 
+// restore takes the cluster back to a snapshot, by docs/backup.md.
+func (c *cluster) restore() {
+	c.step("a restore")
+	printed := func(text string) string { return lab.ManualCommands(c, "backup.md", text) }
+	c.kubectl("create configmap saved")
+	c.savedAt = time.Now()
+	c.a.Run(strings.ReplaceAll(printed("exec etcd-NODE"), "NODE", "a"))
+	c.a.Run("mv /var/lib/etcd/snapshot.db /var/lib; cp /var/lib/snapshot.db /run/volume")
+	c.b.Run("mv /run/volume/snapshot.db /var/lib")
+	c.kubectl("create configmap not-saved")
+	addresses := strings.NewReplacer("192.0.2.1:2380", c.address(c.a, "2380"),
+		"192.0.2.2:2380", c.address(c.b, "2380"))
+	for _, step := range []string{"systemctl stop twok-agent", "ctr -n k8s.io run", "systemctl start twok-agent"} {
+		for _, m := range c.controlPlane {
+			m.Says(addresses.Replace(printed(step)), 0)
+		}
+	}
+	since := time.Now()
+	c.restoredAt = since
+	c.kubectl("create configmap restored") // while the old record is still there
+	c.Logf("FIGURE the restored API takes writes after %v", time.Since(since).Round(time.Second))
+	if names := c.kubectl("get configmaps -o name"); !strings.Contains(names, "/saved") ||
+		strings.Contains(names, "not-saved") {
+		c.Errorf("after the restore there are\n%s", names)
+	}
+	c.a.Says(lab.Pasting("my-pair", printed("arbiter forget")), 0, "the record is ended")
+	c.protected()
+	c.works(time.Now(), c.members...)
+}
+
 // grow joins a third control-plane node, whose kube-proxy must work before it has twok.
 func (c *cluster) grow() {
 	c.c = c.boot("c", currentRelease)
@@ -108,14 +138,15 @@ func (c *cluster) followManifestsPage(m *lab.Machine) {
 	m.Put("/root/twok.tar", archive, 0o644)
 	m.Run(fmt.Sprintf(`ctr -n k8s.io images import twok.tar
 		cd /usr/share/doc/twok/deploy/kubernetes
+		mkdir -p /etc/twok
 		cp -r control-plane/kubeadm /etc/twok/patches
 		cp -r control-plane/settings /etc/twok
 		sed 's/--servers=.*/--servers=%s,%s/' proxy/twok-proxy.yaml >/etc/kubernetes/manifests/twok-proxy.yaml`,
 		c.address(c.a, "6443"), c.address(c.b, "6443")))
-	m.Run(strings.ReplaceAll(page(c, "etcd-with-twok.yaml"), "/control-plane", "/my-cluster"))
+	m.Run(strings.ReplaceAll(page(c, "etcd-with-twok.yaml"), "/control-plane", "/my-pair"))
 	m.Eventually("curl -s 127.0.0.1:7380/health | grep arbiter-misconfigured")
 	c.works(time.Now(), c.members...) // although the arbiter's files are missing
-	m.Run("cp /run/arbiter.example/etc/twok-arbiter/* /etc/twok")
+	c.copyArbiterFiles(m, "ca.pem", "token")
 	m.Eventually("curl -s 127.0.0.1:7380/health | grep record-missing; curl -sf 127.0.0.1:7446/readyz")
 	m.Eventually(page(c, "--raw /readyz"))
 	m.Run("echo enforce >/etc/twok/settings/mode")

@@ -24,6 +24,7 @@ func TestTwoSites(t *testing.T) {
 	c.reboot(c.a)
 	c.backOff()
 	c.coldStart()
+	c.restore()
 	c.remove(before, c.w, c.a, c.b)
 }
 
@@ -67,27 +68,24 @@ func pageLine(c *cluster, prefix string) string {
 	return ""
 }
 
-// prepare starts the arbiter, and gives the nodes the package and the arbiter's files.
+// prepare starts the arbiter, and gives the nodes the package.
 func (c *cluster) prepare() {
 	c.step("the arbiter and the packages")
-	c.third.Run("apt install ./twok_*.deb; twok service install arbiter --host arbiter.example")
+	c.joinToken = lastLine(c.third.Run("apt install ./twok_*.deb; twok service install arbiter --host arbiter.example"))
 	for _, m := range c.members {
-		c.prepareNode(m)
+		m.Run("apt install ./twok_*.deb")
 	}
 }
 
-// scp stands for the real one: it copies from what the test has put below /run/HOST.
-const scp = "#!/bin/sh\nexec cp -p \"/run/${1%%:*}${1#*:}\" \"$2\"\n"
+// installCommand is that of the page, with the join token as its input.
+func (c *cluster) installCommand() string {
+	return lab.Pasting(c.joinToken, pageLine(c, "twok kubeadm install"))
+}
 
-func (c *cluster) prepareNode(m *lab.Machine) {
-	m.Put("/usr/local/bin/scp", []byte(scp), 0o755)
-	for _, file := range []string{"/etc/twok-arbiter/ca.pem", "/etc/twok-arbiter/token"} {
-		m.Put("/run/arbiter.example"+file, []byte(c.third.Run("cat "+file)), 0o600)
-	}
-	m.Run("apt install ./twok_*.deb")
-	if m != c.w {
-		m.Run(page(c, "scp arbiter.example"))
-	}
+// copyArbiterFiles is the way without the join token.
+func (c *cluster) copyArbiterFiles(m *lab.Machine, ca, token string) {
+	m.Put("/etc/twok/"+ca, []byte(c.third.Run("cat /etc/twok-arbiter/ca.pem")), 0o644)
+	m.Put("/etc/twok/"+token, []byte(c.third.Run("cat /etc/twok-arbiter/token")), 0o600)
 }
 
 // nodeFiles shows what `twok kubeadm` may change on a node, but for the arbiter's two files.
@@ -119,14 +117,14 @@ func (c *cluster) expectSnapshot(want string) {
 
 func (c *cluster) refusals(before string) {
 	c.step("what is refused changes nothing")
-	install := strings.TrimSpace(strings.Split(pageLine(c, "twok kubeadm install"), "#")[0])
+	install := c.installCommand()
 	c.third.Says("twok kubeadm install", 1, "no node of a kubeadm cluster")
 	c.a.Says("twok kubeadm check", 1, "NOT protected", "not the proxy", "two voters and no agent")
 	c.a.Says("twok kubeadm install", 2, "needs --arbiter")
 	c.a.Says("twok kubeadm install --arbiter https://arbiter.example:1/x", 1, "nothing was installed")
-	c.a.Says("mv /etc/twok/arbiter-token .; "+install, 1, "there is no /etc/twok/arbiter-token")
-	c.a.Run("mv arbiter-token /etc/twok")
-	c.a.Says(install+" --print", 0, "twok-proxy.service", "TWOK_TAKEOVER=live", "Nothing was changed")
+	c.a.Says("twok kubeadm install --arbiter https://arbiter.example:7379/x", 1, "no /etc/twok/arbiter-token")
+	c.a.Says(lab.Pasting(c.joinToken, "twok kubeadm install --join --print"), 0,
+		"twok-proxy.service", "TWOK_TAKEOVER=live", "Nothing was changed")
 	c.a.Says("twok kubeadm remove", 0)
 
 	c.step("a step that does not come up is taken back")
@@ -137,7 +135,7 @@ func (c *cluster) refusals(before string) {
 	c.expectSnapshot(before)
 
 	c.step("an installation is killed")
-	c.w.Says(install+` & until grep -q 7445 /etc/kubernetes/kubelet.conf; do sleep 0.01; done; kill -9 $!`, 0)
+	c.w.Says(`twok kubeadm install --join & until grep -q 7445 /etc/kubernetes/kubelet.conf; do sleep 0.01; done; kill -9 $!`, 0)
 }
 
 // install runs the page's command on these nodes, with zones.
@@ -146,7 +144,7 @@ func (c *cluster) install(nodes ...*lab.Machine) {
 	etcds := c.a.Run("pidof etcd") + c.b.Run("pidof etcd")
 	c.observe("install", c.members, 0, func() {
 		for _, m := range nodes {
-			m.Says(pageLine(c, "twok kubeadm install"), 0, "twok is installed on this node")
+			m.Says(c.installCommand(), 0, "twok is installed on this node")
 		}
 		c.protected()
 	})

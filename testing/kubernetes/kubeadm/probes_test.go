@@ -148,7 +148,9 @@ func (c *cluster) audit() {
 	for name := range strings.FieldsSeq(c.kubectl("get configmaps -n probe -o name")) {
 		stored[strings.TrimPrefix(name, "configmap/")] = true
 	}
-	lost := slices.DeleteFunc(slices.Clone(acks), func(a ack) bool { return stored[a.name] })
+	lost := slices.DeleteFunc(slices.Clone(acks), func(a ack) bool {
+		return stored[a.name] || a.done.After(c.savedAt) && a.began.Before(c.restoredAt)
+	})
 	if len(lost) > 0 || len(acks) == 0 {
 		c.Fatalf("of %d acknowledged writes these are lost: %v", len(acks), lost)
 	}

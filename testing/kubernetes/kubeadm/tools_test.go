@@ -87,8 +87,13 @@ func buildRelease(ctx context.Context, dir, kubeadm, etcdLine, probe string, nft
 	if err != nil {
 		return err
 	}
+	etcdctl, ctlErr := lab.Etcdctl(ctx, "3.7", os.Stderr)
+	etcdutl, utlErr := lab.Etcdutl(ctx, "3.6", os.Stderr)
+	if err := errors.Join(ctlErr, utlErr); err != nil {
+		return err
+	}
 	stamp := filepath.Join(dir, "built-from")
-	source := strings.Join([]string{kubeadm, etcd.Etcd, names}, "\n")
+	source := strings.Join([]string{kubeadm, etcd.Etcd, etcdctl, etcdutl, names}, "\n")
 	built, _ := os.ReadFile(stamp) // without it everything is built
 	bin := filepath.Dir(kubeadm)
 	if string(built) != source {
@@ -99,12 +104,12 @@ func buildRelease(ctx context.Context, dir, kubeadm, etcdLine, probe string, nft
 	}
 	for name := range strings.FieldsSeq(names + " localhost/probe:1") {
 		program, _, _ := strings.Cut(path.Base(name), ":")
-		files := map[string]string{"/bin/" + program: etcd.Etcd}
+		files := map[string]string{"/bin/etcd": etcd.Etcd, "/bin/etcdctl": etcdctl, "/bin/etcdutl": etcdutl}
 		switch {
 		case program == "pause" || program == "probe":
 			files = map[string]string{"/bin/" + program: probe, "/pause": probe}
 		case program == "coredns":
-			files["/bin/coredns"] = probe
+			files = map[string]string{"/bin/coredns": probe}
 			files["/coredns"], err = lab.CoreDNS(ctx, os.Stderr)
 		case string(built) == source:
 			continue

@@ -109,7 +109,7 @@ func (n *node) tour() {
 	n.keep(s, "publishing")
 
 	// The watcher does not overrule another value of its flag.
-	check(n, lab.Replace(manifestFile, []byte(manifest+"    - --endpoint-reconciler-type=lease\n")))
+	check(n, lab.Replace(manifestFile, []byte(manifest+"    - --endpoint-reconciler-type=master-count\n")))
 	n.api.publishOther()
 	n.awaitReport("failed")
 	check(n, lab.Replace(manifestFile, []byte(manifest)))

@@ -1,0 +1,57 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"twok/internal/daemon/setting"
+	"twok/internal/install"
+	"twok/internal/textfile"
+	"twok/internal/ui"
+)
+
+// joinOptions say where the arbiter's join token comes from.
+type joinOptions struct {
+	ask  bool
+	file string
+}
+
+func (o *joinOptions) settings() setting.Set {
+	return setting.Set{
+		setting.Bool(&o.ask, "join",
+			"ask for the arbiter's join token, or read it from standard input").Typed(),
+		setting.Text(&o.file, "join-file", "`FILE` with the arbiter's join token"),
+	}
+}
+
+// source is nil if no token is to be used.
+func (o *joinOptions) source(c *cli.Context) func(context.Context) (string, error) {
+	switch {
+	case o.file != "" && o.file != "-":
+		return func(context.Context) (string, error) {
+			text, err := textfile.Read(o.file)
+			if err != nil {
+				return "", ui.UsageError("--join-file: %w", err)
+			}
+			return text, nil
+		}
+	case o.ask || o.file == "-":
+		return func(ctx context.Context) (string, error) {
+			return ui.AskSecret(ctx, c.App.Reader, c.App.ErrWriter, "join token")
+		}
+	}
+	return nil
+}
+
+// refuseJoinToken comes before all parsing, because an error about an argument would repeat it.
+func refuseJoinToken(args []string) error {
+	isToken := func(arg string) bool { return strings.Contains(arg, install.JoinTokenPrefix) }
+	if !slices.ContainsFunc(args, isToken) {
+		return nil
+	}
+	return ui.Hint(ui.UsageError("a join token is a secret, and every user can read a command line"),
+		"give --join alone and paste the token when it is asked for, or give --join-file")
+}

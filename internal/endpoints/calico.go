@@ -1,0 +1,46 @@
+package endpoints
+
+import (
+	"context"
+	"slices"
+
+	"twok/internal/kube"
+)
+
+// With bpfNetworkBootstrap, Calico's operator writes the addresses of all slices of the Service
+// into calico-node's pod template, in the random order of its cache. With more than one slice, each
+// of its rounds may change that template, and so restart the network of every node.
+
+const calicoDaemonSets = "/apis/apps/v1/namespaces/calico-system/daemonsets"
+
+type daemonSet struct {
+	Spec struct {
+		Template struct {
+			Spec struct {
+				InitContainers []kube.Container `json:"initContainers"`
+			} `json:"spec"`
+		} `json:"template"`
+	} `json:"spec"`
+}
+
+func (d daemonSet) holdsTheSlices() bool {
+	return slices.ContainsFunc(d.Spec.Template.Spec.InitContainers, func(c kube.Container) bool {
+		return slices.ContainsFunc(c.Env,
+			func(v kube.Variable) bool { return v.Name == "KUBERNETES_APISERVER_ENDPOINTS" })
+	})
+}
+
+// calicoProblems has none for a publisher whose role is older than the rule for that DaemonSet.
+func (c *client) calicoProblems(ctx context.Context) ([]Problem, error) {
+	node, err := get[daemonSet](ctx, c, "DaemonSet", calicoDaemonSets, "calico-node")
+	if isForbidden(err) || err == nil && (node == nil || !node.holdsTheSlices()) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return []Problem{problem(Calico,
+		"do without the publisher, or disable bpfNetworkBootstrap: docs/endpoints.md#calico",
+		"Calico runs with bpfNetworkBootstrap: with a slice for each apiserver, its operator would "+
+			"restart calico-node on all nodes again and again")}, nil
+}

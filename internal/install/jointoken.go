@@ -1,0 +1,99 @@
+package install
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/hex"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"twok/internal/ui"
+)
+
+// JoinTokenPrefix begins each join token. Its digit is the format, which docs/formats.md describes.
+const JoinTokenPrefix = "twok-join-1."
+
+// joinToken is all that a member needs to use an arbiter that twok has installed.
+type joinToken struct {
+	url    string // of the record
+	caHash string // of the CA's public key, which a renewal keeps
+	secret string
+}
+
+// encode adds a checksum, so that a token that was cut off in a terminal is told from a wrong one.
+func (t joinToken) encode() string {
+	fields := []byte(t.url + "\n" + t.caHash + "\n" + t.secret)
+	return fmt.Sprintf("%s%s.%08x", JoinTokenPrefix, base64.RawURLEncoding.EncodeToString(fields),
+		crc32.ChecksumIEEE(fields))
+}
+
+// parseJoinToken ignores white space, which a mail program or a terminal may have put anywhere. Its
+// errors do not repeat the text.
+func parseJoinToken(text string) (joinToken, error) {
+	text = strings.Trim(strings.Join(strings.Fields(text), ""), `"'`)
+	body, hasPrefix := strings.CutPrefix(text, JoinTokenPrefix)
+	body, _, _ = strings.Cut(body, ".")
+	decoded, _ := base64.RawURLEncoding.DecodeString(body) // the comparison below shows an error
+	fields := append(strings.SplitN(string(decoded), "\n", 3), "", "")
+	t := joinToken{url: fields[0], caHash: fields[1], secret: fields[2]}
+	var err error
+	switch {
+	case text == "":
+		err = ui.UsageError("no join token was given")
+	case !hasPrefix:
+		err = ui.UsageError("that is no join token: one begins with %s", JoinTokenPrefix)
+	case t.encode() != text || t.secret == "":
+		err = ui.UsageError("the join token is damaged, or a part of it is missing")
+	default:
+		return t, nil
+	}
+	return t, ui.Hint(err, "`twok service install arbiter` prints it again at the arbiter's machine")
+}
+
+func publicKeyHash(c *x509.Certificate) string {
+	sum := sha256.Sum256(c.RawSubjectPublicKeyInfo)
+	return hex.EncodeToString(sum[:])
+}
+
+var errOtherCA = errors.New("its certificate is not from the CA that the join token names")
+
+// fetchCA returns the CA in the chain of the server of a record. It sends no secret.
+func (t joinToken) fetchCA(ctx context.Context, record *url.URL) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+record.Host+"/healthz", nil)
+	if err != nil {
+		return nil, err
+	}
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true,
+		TLSClientConfig: &tls.Config{InsecureSkipVerify: true}} // the chain is verified below
+	resp, err := transport.RoundTrip(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	chain := resp.TLS.PeerCertificates
+	i := slices.IndexFunc(chain,
+		func(c *x509.Certificate) bool { return publicKeyHash(c) == t.caHash })
+	if i < 0 {
+		return nil, errOtherCA
+	}
+	// The CA is public, so anybody can put it into a chain. The handshake proves only the first key.
+	roots := x509.NewCertPool()
+	roots.AddCert(chain[i])
+	_, err = chain[0].Verify(x509.VerifyOptions{Roots: roots, DNSName: record.Hostname()})
+	if err != nil {
+		return nil, err
+	}
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: chain[i].Raw}), nil
+}
