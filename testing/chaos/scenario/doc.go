@@ -31,7 +31,7 @@
 // Not in it, by selection and in a soak, are 37 power losses, the other 74 steps and
 //
 //	arbiter-one agent-term auth-jwt auth-simple blip cut-after-refusal cut-unclaimed disk-full-claim etcd-hiccup etcd-term
-//	disk-errors-ext4 disk-frozen-ext4 disk-read-only-xfs
+//	auth-agents-simple auth-agents-jwt disk-errors-ext4 disk-frozen-ext4 disk-read-only-xfs
 //	front-blocks-idle front-caches-idle front-swallows-idle
 //	https-proxy lease-expiry local-peer many mixed-versions rotation snapshot-often store-lies-rollback store-lies-swaps survivor-restart tls wal-dir
 //

@@ -22,7 +22,7 @@ type rehearsed struct {
 	voters     failover.Voters
 	token      failover.Token
 	removed    int
-	purged     uint64
+	oldest     uint64 // the index with which the log begins
 }
 
 // rehearse is Obs.Ineligible.
@@ -32,7 +32,10 @@ func (a *agent) rehearse(o *failover.Obs) failover.Reason {
 		return failover.None
 	}
 	now := rehearsed{etcd: o.StartID, generation: a.st.Rec.Generation, voters: o.Voters,
-		token: o.Token, removed: len(d.db.removed), purged: d.purged}
+		token: o.Token, removed: len(d.db.removed)}
+	if len(d.ents) > 0 {
+		now.oldest = d.ents[0].GetIndex()
+	}
 	if a.rehearsal.of != now || a.rehearsal.why != failover.None {
 		a.rehearsal = rehearsal{now, failover.Rehearse(a.st.Rec, a.data(a.st.Rec.Confirmed.Index), o)}
 	}
