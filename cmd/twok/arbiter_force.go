@@ -99,6 +99,9 @@ func claimError(err error) error {
 	switch {
 	case errors.Is(err, readback.ErrNotShown):
 		return arbiterError(err)
+	case errors.Is(err, force.ErrAnonymous):
+		return ui.Hint(ui.WithCode(err, exitAlive), "give --user and --password-file; a member "+
+			"without a leader allows no login, so stop the etcd that is to be given up")
 	case errors.Is(err, force.ErrAlive):
 		return ui.Hint(ui.WithCode(err, exitAlive),
 			"wait: if a survivor lives, the other member rejoins "+

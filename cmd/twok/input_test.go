@@ -278,8 +278,9 @@ func TestKeyInPlaceOfItsPath(t *testing.T) {
 }
 
 func TestJoinTokenIsNoArgument(t *testing.T) {
-	const token = "twok-join-1.aHVudGVyMg.00000000"
-	for _, args := range [][]string{{"--join", token}, {"--join=" + token}, {"--join-file", token}} {
+	const token = "twok-join-1.aHVudGVyMiBodW50ZXIyIGh1bnRlcjI.00000000"
+	t.Setenv("TWOK_JOIN_FILE", token)
+	for _, args := range [][]string{{"--join", token}, {"--join=" + token}, {"--join-file", token}, nil} {
 		out, errs, code := twok(t, append([]string{"service", "install", "agent", "--print"}, args...)...)
 		if code != 2 || strings.Contains(out+errs, token) || !strings.Contains(errs, "paste") {
 			t.Errorf("%q: exit %d: %s%s", args, code, out, errs)

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -30,6 +29,8 @@ func (o *joinOptions) settings() setting.Set {
 // source is nil if no token is to be used.
 func (o *joinOptions) source(c *cli.Context) func(context.Context) (string, error) {
 	switch {
+	case install.HasJoinToken(o.file): // from its variable
+		return func(context.Context) (string, error) { return "", refuseJoinToken([]string{o.file}) }
 	case o.file != "" && o.file != "-":
 		return func(context.Context) (string, error) {
 			text, err := textfile.Read(o.file)
@@ -48,10 +49,9 @@ func (o *joinOptions) source(c *cli.Context) func(context.Context) (string, erro
 
 // refuseJoinToken comes before all parsing, because an error about an argument would repeat it.
 func refuseJoinToken(args []string) error {
-	isToken := func(arg string) bool { return strings.Contains(arg, install.JoinTokenPrefix) }
-	if !slices.ContainsFunc(args, isToken) {
+	if !slices.ContainsFunc(args, install.HasJoinToken) {
 		return nil
 	}
-	return ui.Hint(ui.UsageError("a join token is a secret, and every user can read a command line"),
+	return ui.Hint(ui.UsageError("a join token is a secret, which belongs in no flag or variable"),
 		"give --join alone and paste the token when it is asked for, or give --join-file")
 }

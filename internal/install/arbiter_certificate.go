@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 
@@ -52,12 +51,19 @@ func (in *installation) serverCertificate() (hosts []string, ca string, err erro
 		}
 		hosts = []string{strings.ToLower(name)}
 	}
-	lacks := slices.ContainsFunc(hosts, func(h string) bool { return !slices.Contains(certified, h) })
+	named := map[string]bool{}
+	for _, host := range hosts {
+		named[host] = true
+	}
 	for _, host := range certified {
-		if !slices.Contains(hosts, host) {
+		if !named[host] {
 			hosts = append(hosts, host)
 		}
 	}
+	for _, host := range certified {
+		delete(named, host)
+	}
+	lacks := len(named) > 0
 	expiry, expiring := pair.Expiring(time.Now())
 	_, caExpiring := issuer.Expiring(time.Now())
 	given := in.get("cert") != arbiterCert

@@ -12,6 +12,7 @@ import (
 	"twok/internal/daemon/setting"
 	"twok/internal/failpoint"
 	"twok/internal/install/systemd"
+	"twok/internal/textfile"
 )
 
 // DefaultSettingsFile is where the installed agent's settings are read from. The program that tests
@@ -74,9 +75,15 @@ func unitOf(settings *systemd.Settings, name string) (*systemd.Unit, error) {
 
 // installedUnit is nil if there is none.
 func installedUnit(name string) (*systemd.Unit, error) {
-	text, err := os.ReadFile(filepath.Join(UnitDir, name))
+	text, err := textfile.Read(filepath.Join(UnitDir, name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	return systemd.ParseUnit(string(text)), err
+	return systemd.ParseUnit(text), err
+}
+
+// IsSupervising says whether an agent is installed that runs etcd itself.
+func IsSupervising() bool {
+	_, err := os.Stat(filepath.Join(UnitDir, superviseUnit))
+	return err == nil
 }

@@ -13,6 +13,7 @@ import (
 	"hash/crc32"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -20,8 +21,13 @@ import (
 	"twok/internal/ui"
 )
 
-// JoinTokenPrefix begins each join token. Its digit is the format, which docs/formats.md describes.
-const JoinTokenPrefix = "twok-join-1."
+// joinTokenPrefix begins each join token. Its digit is the format, which docs/formats.md describes.
+const joinTokenPrefix = "twok-join-1."
+
+var joinTokenShape = regexp.MustCompile(regexp.QuoteMeta(joinTokenPrefix) + `[\w-]{20}`)
+
+// HasJoinToken tells a text with a join token from the name of a file, such as twok-join-1.txt.
+func HasJoinToken(text string) bool { return joinTokenShape.MatchString(text) }
 
 // joinToken is all that a member needs to use an arbiter that twok has installed.
 type joinToken struct {
@@ -33,7 +39,7 @@ type joinToken struct {
 // encode adds a checksum, so that a token that was cut off in a terminal is told from a wrong one.
 func (t joinToken) encode() string {
 	fields := []byte(t.url + "\n" + t.caHash + "\n" + t.secret)
-	return fmt.Sprintf("%s%s.%08x", JoinTokenPrefix, base64.RawURLEncoding.EncodeToString(fields),
+	return fmt.Sprintf("%s%s.%08x", joinTokenPrefix, base64.RawURLEncoding.EncodeToString(fields),
 		crc32.ChecksumIEEE(fields))
 }
 
@@ -41,7 +47,7 @@ func (t joinToken) encode() string {
 // errors do not repeat the text.
 func parseJoinToken(text string) (joinToken, error) {
 	text = strings.Trim(strings.Join(strings.Fields(text), ""), `"'`)
-	body, hasPrefix := strings.CutPrefix(text, JoinTokenPrefix)
+	body, hasPrefix := strings.CutPrefix(text, joinTokenPrefix)
 	body, _, _ = strings.Cut(body, ".")
 	decoded, _ := base64.RawURLEncoding.DecodeString(body) // the comparison below shows an error
 	fields := append(strings.SplitN(string(decoded), "\n", 3), "", "")
@@ -51,7 +57,7 @@ func parseJoinToken(text string) (joinToken, error) {
 	case text == "":
 		err = ui.UsageError("no join token was given")
 	case !hasPrefix:
-		err = ui.UsageError("that is no join token: one begins with %s", JoinTokenPrefix)
+		err = ui.UsageError("that is no join token: one begins with %s", joinTokenPrefix)
 	case t.encode() != text || t.secret == "":
 		err = ui.UsageError("the join token is damaged, or a part of it is missing")
 	default:

@@ -23,7 +23,7 @@ func TestJoinTokenAsPeoplePasteIt(t *testing.T) {
 	}
 	wrong := map[string]string{"": "no join token was given", "hunter2": "begins with",
 		text[:30] + "A" + text[31:]: "damaged", text + "0": "damaged"}
-	for n := len(JoinTokenPrefix); n < len(text); n++ {
+	for n := len(joinTokenPrefix); n < len(text); n++ {
 		wrong[text[:n]] = "damaged"
 	}
 	for pasted, says := range wrong {

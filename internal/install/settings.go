@@ -105,11 +105,16 @@ func (svc Service) copies(s *systemd.Settings) (paths []string) {
 // provideFiles lets the service read the files that its settings name. Only a file that was given
 // just now is copied, because root would copy whatever the writer of an older settings file named.
 func (in *installation) provideFiles() error {
+	const maxFiles = 100 // each one is looked up in all settings, and in the unit
+	files := 0
 	for _, v := range in.Settings.Environ() {
 		name, path, _ := strings.Cut(v, "=")
 		s, isFile := secrecy(name)
 		if !isFile {
 			continue
+		}
+		if files++; files > maxFiles {
+			return ui.UsageError("%s names more than %d files", in.Settings.Path, maxFiles)
 		}
 		to := in.service.copyPath(name)
 		if !slices.Contains(in.given, name) && path != to {

@@ -123,7 +123,9 @@ func (t Target) Complete(ctx context.Context, settings setting.Set, stderr io.Wr
 	}
 	names := t.sharedNames(s, asksLocal, dataDir)
 	// Unlike a certificate, a password could be used again by whoever answers at a mistyped address.
-	if t.namesNoOther(clientURL) && t.Members != nil && t.Members.Account == (etcdsettings.Account{}) {
+	onlyEtcd := Target{Members: t.Members} // no password goes to an agent
+	noAccount := t.Members != nil && t.Members.Account == (etcdsettings.Account{})
+	if noAccount && onlyEtcd.namesNoOther(clientURL) {
 		names = append(names, "user", "password-file")
 	}
 	for _, name := range names {

@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -58,6 +57,7 @@ func ParseUpstreams(list string) ([]UpstreamSpec, error) {
 		return strings.ContainsRune(",;\"'\ufeff", r) || unicode.IsSpace(r)
 	}
 	var all []UpstreamSpec
+	seen := map[string]UpstreamSpec{}
 	for line := range strings.Lines(strings.ReplaceAll(list, "\r", "\n")) {
 		line, _, _ = strings.Cut(line, "#")
 		if strings.Contains(line, "@") { // not quoted, because it may hold a password
@@ -68,16 +68,22 @@ func ParseUpstreams(list string) ([]UpstreamSpec, error) {
 			if err != nil {
 				return nil, fmt.Errorf("the server %q: %w", entry, err)
 			}
-			i := slices.IndexFunc(all, func(o UpstreamSpec) bool { return o.String() == t.String() })
-			if i < 0 {
+			if first, found := seen[t.String()]; !found {
+				seen[t.String()] = t
 				all = append(all, t)
-			} else if all[i] != t {
+			} else if first != t {
 				return nil, fmt.Errorf("the server %s is listed twice, in different ways", t)
 			}
 		}
 	}
+	if len(all) > maxUpstreams {
+		return nil, fmt.Errorf("%d servers are listed; the limit is %d", len(all), maxUpstreams)
+	}
 	return all, nil
 }
+
+// maxUpstreams bounds the probes, and the work of each decision.
+const maxUpstreams = 1000
 
 func parseSpec(entry string) (t UpstreamSpec, err error) {
 	clients, probe, apart := strings.Cut(entry, "=")

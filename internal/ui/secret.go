@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 
+	"golang.org/x/sys/unix"
 	"golang.org/x/term"
 )
 
@@ -23,7 +24,11 @@ func AskSecret(ctx context.Context, stdin io.Reader, stderr io.Writer, name stri
 		}
 		fmt.Fprintf(stderr, "Paste the %s, which is not shown: ", name)
 		defer fmt.Fprintln(stderr)
-		read = func() ([]byte, error) { return term.ReadPassword(int(f.Fd())) }
+		read = func() ([]byte, error) {
+			line, err := term.ReadPassword(int(f.Fd()))
+			// The rest of a paste with several lines would reach the shell and its history.
+			return line, errors.Join(err, unix.IoctlSetInt(int(f.Fd()), unix.TCFLSH, unix.TCIFLUSH))
+		}
 		restore = func() error { return term.Restore(int(f.Fd()), state) }
 	}
 	var text []byte

@@ -151,8 +151,8 @@ func (l *Login) begin(s *session, authenticate authenticator) *attempt {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		a.token, a.err, a.ended = token, err, time.Now()
-		if err == nil {
-			s.token = token
+		if err == nil || errors.Is(rpctypes.Error(err), rpctypes.ErrAuthNotEnabled) {
+			s.token = token // none is needed once authentication is off
 			s.renewAt = renewal(token, a.ended)
 		}
 		close(a.done)

@@ -72,7 +72,9 @@ func (k portKind) candidates() (all []candidate) {
 		all = append(all, candidate{u, flag, named})
 	}
 	listen := parse(k.Listen)
+	served := map[string]bool{}
 	for _, l := range listen {
+		served[l.Scheme+l.Port()] = true
 		hosts := []string{l.Hostname()}
 		if hosts[0] == "localhost" || hosts[0] == "127.0.0.1" || isWildcard(hosts[0]) {
 			hosts = []string{"127.0.0.1", "localhost"}
@@ -85,8 +87,7 @@ func (k portKind) candidates() (all []candidate) {
 		}
 	}
 	for _, a := range parse(k.Advertise) {
-		served := func(l *url.URL) bool { return l.Scheme == a.Scheme && l.Port() == a.Port() }
-		if !isWildcard(a.Hostname()) && slices.ContainsFunc(listen, served) {
+		if !isWildcard(a.Hostname()) && served[a.Scheme+a.Port()] {
 			add(a.Scheme, a.Hostname(), a.Port(), k.advertiseFlag)
 		}
 	}

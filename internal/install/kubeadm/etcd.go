@@ -24,6 +24,7 @@ type localEtcd struct {
 	dataDir string
 	port    clientport.Config // without a URL while one on the host is down
 	onHost  bool              // and not in kubeadm's static pod
+	name    string            // of one that runs on the host
 }
 
 // etcdInPod uses the certificate that kubeadm also makes valid for clients.
@@ -40,6 +41,19 @@ func etcdOf(apiserver staticPod) clientport.Config {
 		CA: apiserver.flag("etcd-cafile")}
 }
 
+// overridesOf are the other clusters of etcd in which an apiserver keeps some resources, such as
+// Kubespray's for events.
+func overridesOf(apiserver staticPod) (ports []clientport.Config) {
+	for override := range strings.SplitSeq(apiserver.flag("etcd-servers-overrides"), ",") {
+		if _, servers, found := strings.Cut(override, "#"); found {
+			port := etcdOf(apiserver)
+			port.URLs = strings.Split(servers, ";")
+			ports = append(ports, port)
+		}
+	}
+	return ports
+}
+
 // etcdOnHost finds a member that the apiserver uses, as Kubespray installs it. Another etcd of this
 // machine, such as one for events, is not it. One that is down is known by its agent or its leader.
 func etcdOnHost(ctx context.Context, apiserver staticPod) (*localEtcd, error) {
@@ -53,7 +67,8 @@ func etcdOnHost(ctx context.Context, apiserver staticPod) (*localEtcd, error) {
 		isOwn := func(url string) bool { return slices.Contains(own, url) }
 		if i := slices.IndexFunc(port.URLs, isOwn); i >= 0 {
 			port.URLs = port.URLs[i : i+1]
-			return &localEtcd{dataDir: etcd.DataDir, port: port, onHost: true}, nil
+			return &localEtcd{dataDir: etcd.DataDir, port: port, onHost: true,
+				name: etcd.Flags.Name}, nil
 		}
 	}
 	for _, svc := range []install.Service{install.Agent(), install.Leader()} {
@@ -100,6 +115,9 @@ type voter struct {
 
 // readVoters takes the first answer, so that a lost member does not hold the watcher up.
 func readVoters(ctx context.Context, port clientport.Config) ([]voter, error) {
+	if port.URLs[0] == "" {
+		return nil, errors.New("the apiserver's manifest has no --etcd-servers")
+	}
 	ctx, cancel := context.WithTimeout(ctx, kube.RequestTimeout)
 	defer cancel()
 	dialer, urls, err := port.Resolve(ctx)

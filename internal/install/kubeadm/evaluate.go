@@ -175,7 +175,18 @@ func evaluateOtherClients(f *facts) check.Result {
 }
 
 func evaluateEtcd(f *facts) check.Result {
-	if f.node.etcd == nil {
+	main := evaluateMainEtcd(f)
+	for _, e := range f.overrides {
+		if r := evaluateExternalEtcd(e); r.State == check.Refused && main.State != check.Refused {
+			return failed("of --etcd-servers-overrides: "+r.Detail,
+				"take that flag out of the apiserver's manifest, or give that etcd three members")
+		}
+	}
+	return main
+}
+
+func evaluateMainEtcd(f *facts) check.Result {
+	if f.node.etcd == nil || f.hasOtherAgent() {
 		return evaluateExternalEtcd(*f.external)
 	}
 	own := evaluateOwnEtcd(f)

@@ -34,8 +34,9 @@ type facts struct {
 	// On a control-plane node:
 	voters       int // of etcd; zero if it does not answer
 	etcdErr      error
-	external     *externalEtcd // nil: kubeadm runs etcd
-	apiserverErr error         // why the own one is not ready
+	external     *externalEtcd  // nil: kubeadm runs etcd
+	overrides    []externalEtcd // of --etcd-servers-overrides
+	apiserverErr error          // why the own one is not ready
 	apiserver    process
 	memberIsOut  bool // the agent says that its etcd has no leader, or has yet to rejoin
 	fenceCommand string
@@ -49,8 +50,9 @@ type facts struct {
 }
 
 type externalEtcd struct {
-	voters []voter
-	err    error
+	voters     []voter
+	err        error
+	supervised bool // an agent of this node runs its member
 }
 
 type clientFacts struct {
@@ -82,7 +84,16 @@ func (f *facts) presentGuard() guard {
 
 func (f *facts) needsAgent() bool {
 	present := f.presentGuard()
-	return present != agentGuard && decideGuard(f.voters, present) == agentGuard
+	return present != agentGuard && decideGuard(f.voters, present) == agentGuard && !f.hasOtherAgent()
+}
+
+// hasOtherAgent says whether a member on the host has an agent that is not twok-agent.service.
+func (f *facts) hasOtherAgent() bool {
+	if f.external == nil || f.node.etcd == nil || f.agent.isPresent() {
+		return false
+	}
+	reports := func(v voter) bool { return v.name == f.node.etcd.name && v.agent != nil }
+	return f.external.supervised || slices.ContainsFunc(f.external.voters, reports)
 }
 
 // withoutTwok are the nodes that have no report. This node counts by its services, because its
@@ -141,12 +152,18 @@ func gather(ctx context.Context) (f *facts, a api, err error) {
 
 func (f *facts) readEtcd(ctx context.Context) {
 	if f.node.isControlPlane() && f.node.etcd == nil {
-		f.external = &externalEtcd{}
+		f.external = &externalEtcd{supervised: install.IsSupervising()}
 		f.external.voters, f.external.err = readVoters(ctx, etcdOf(*f.node.apiserver))
 		f.node.etcd, f.etcdErr = etcdOnHost(ctx, *f.node.apiserver)
 	}
 	if f.node.etcd != nil {
 		f.voters, f.etcdErr = f.node.etcd.countVoters(ctx)
+	}
+	if f.node.isControlPlane() {
+		for _, port := range overridesOf(*f.node.apiserver) {
+			voters, err := readVoters(ctx, port)
+			f.overrides = append(f.overrides, externalEtcd{voters: voters, err: err})
+		}
 	}
 }
 

@@ -224,6 +224,9 @@ func (in *installer) planGuard(ctx context.Context) error {
 		in.say("Beside each of two members, run `twok service install agent --join`; " +
 			"beside more, `twok service install leader`.")
 		return in.etcdErr
+	case in.hasOtherAgent():
+		in.say("This member of etcd has an agent already, which stays as it is.")
+		return nil
 	case in.agent.inPod:
 		in.say("etcd.yaml has twok's patches, which stay as they are.")
 		return nil

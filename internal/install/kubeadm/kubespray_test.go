@@ -61,6 +61,41 @@ func TestExternalEtcdIsProtectedOnlyIfSeen(t *testing.T) {
 	}
 }
 
+func TestEtcdForEvents(t *testing.T) {
+	ports := overridesOf(staticPod{command: []string{"--etcd-servers=https://a:2379",
+		"--etcd-servers-overrides=/events#https://a:2383;https://b:2383"}})
+	if len(ports) != 1 || strings.Join(ports[0].URLs, " ") != "https://a:2383 https://b:2383" {
+		t.Errorf("the overrides are %+v", ports)
+	}
+	for voters, protected := range map[int]bool{2: false, 3: true} {
+		f := protectedNode()
+		f.overrides = []externalEtcd{{voters: make([]voter, voters)}}
+		if reportOf(f).OK != protected {
+			t.Errorf("with %d voters for events: %+v", voters, evaluateEtcd(f))
+		}
+	}
+}
+
+func TestAgentInAnotherUnit(t *testing.T) {
+	armed := &agentreport.Report{Armed: true}
+	for name, c := range map[string]struct {
+		external  externalEtcd
+		protected bool
+		needed    bool
+	}{
+		"it reports":         {externalEtcd{voters: []voter{{"etcd1", armed}, {"etcd2", armed}}}, true, false},
+		"only the other one": {externalEtcd{voters: []voter{{"etcd1", nil}, {"etcd2", armed}}}, false, true},
+		"it is stopped":      {externalEtcd{err: errors.New("refused"), supervised: true}, false, false},
+	} {
+		f := protectedNode()
+		f.node.etcd, f.external = &localEtcd{onHost: true, name: "etcd1"}, &c.external
+		f.agent = serviceFacts{}
+		if reportOf(f).OK != c.protected || f.needsAgent() != c.needed {
+			t.Errorf("%s: %+v; it needs an agent: %v", name, evaluateEtcd(f), f.needsAgent())
+		}
+	}
+}
+
 func TestKubeProxyThatIsTurnedOff(t *testing.T) {
 	for hasPod, want := range map[bool][]string{false: nil, true: {"kube-proxy"}} {
 		f := protectedNode()

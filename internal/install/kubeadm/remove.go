@@ -17,6 +17,7 @@ import (
 	"twok/internal/install/kubeadm/nodeloss"
 	"twok/internal/install/kubeadm/steer"
 	"twok/internal/kube"
+	"twok/internal/redact"
 	"twok/internal/ui"
 )
 
@@ -423,7 +424,11 @@ func (r *remover) sayWhatStays() {
 		r.say("These stay, and do no harm: twok's keys in etcd and in the arbiter, and its files and "+
 			"old WALs in %s. docs/install.md#removal says how to delete them.",
 			r.node.etcd.dataDir)
-		r.say("To install again, give the join token or the arbiter's files once more.")
+		r.say("To install again, give the join token or the arbiter's files once more, " +
+			"and the same --arbiter.")
+		if url, err := install.Agent().Setting("arbiter"); err == nil && url != "" {
+			r.say("That is %s.", ui.Printable(redact.URLs(url)))
+		}
 	}
 	others := r.cluster.names(func(n clusterNode) bool { return n.hasProxy && n.name != r.node.name })
 	if len(others) > 0 {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os/user"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -35,14 +34,26 @@ func Shipped(name, program string) (*Unit, error) {
 	return u, nil
 }
 
-var continued = regexp.MustCompile(`(?m)^([^#;\n].*?) *\\\n *`)
-
-// ParseUnit reads the text of a unit.
+// ParseUnit reads the text of a unit. A line that ends with a backslash goes on in the next one.
 func ParseUnit(text string) *Unit {
-	for continued.MatchString(text) {
-		text = continued.ReplaceAllString(text, "$1 ")
+	u := &Unit{}
+	var parts []string
+	for line := range strings.SplitSeq(strings.TrimSpace(text), "\n") {
+		isComment := len(parts) == 0 && strings.IndexAny(line, "#;") == 0
+		if len(parts) > 0 {
+			line = strings.TrimLeft(line, " ")
+		}
+		if part, goesOn := strings.CutSuffix(line, `\`); goesOn && !isComment {
+			parts = append(parts, strings.TrimRight(part, " "))
+			continue
+		}
+		u.lines = append(u.lines, strings.Join(append(parts, line), " "))
+		parts = nil
 	}
-	return &Unit{strings.Split(strings.TrimSpace(text), "\n")}
+	if len(parts) > 0 {
+		u.lines = append(u.lines, strings.Join(parts, " "))
+	}
+	return u
 }
 
 // Get returns the last value of a key, or nothing.

@@ -26,6 +26,8 @@ var (
 	ErrMember = errors.New("this member cannot be named")
 	// ErrAlive: the other side answers, or its agent wrote the record a short while ago.
 	ErrAlive = errors.New("the other side may be alive")
+	// ErrAnonymous is an ErrAlive: an etcd runs, and its authentication keeps it from saying more.
+	ErrAnonymous = errors.New("and does not say who it is without a login")
 	// ErrChanged: the record changed since it was read. Nothing was written.
 	ErrChanged = errors.New("the record changed meanwhile")
 	// ErrUnknown: whether the record was written is not known; it may yet be.
@@ -247,6 +249,8 @@ func alive(signs []error) error {
 func (c Case) signsOfLife() (errs []error) {
 	for _, s := range c.Answers {
 		switch {
+		case etcdapi.Denied(s.Err), etcdapi.Leaderless(s.Err) && !c.isNamedMember(s):
+			errs = append(errs, fmt.Errorf("an etcd answers at %s, %w", s.URL, ErrAnonymous))
 		case s.Member == 0:
 		case c.Record.ClusterID != 0 && s.Cluster != c.Record.ClusterID: // the pair that comes after
 		case s.Member != c.Member.ID:
@@ -258,6 +262,15 @@ func (c Case) signsOfLife() (errs []error) {
 		}
 	}
 	return errs
+}
+
+// isNamedMember says whether an etcd that has no leader, and so allows no login, counts as the
+// member that is to be forced. It does if no other one answers.
+func (c Case) isNamedMember(s etcdapi.Answer) bool {
+	isAnother := func(o etcdapi.Answer) bool {
+		return o.URL != s.URL && (o.Member != 0 || etcdapi.Leaderless(o.Err))
+	}
+	return c.Member.ID != 0 && !slices.ContainsFunc(c.Answers, isAnother)
 }
 
 // Alive returns all signs that the other side may be alive, for a caller that does not watch: those

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
 	"twok/arbiter"
 	etcdapi "twok/internal/etcd/api"
 )
@@ -153,6 +155,8 @@ func TestAlive(t *testing.T) {
 	learner := led
 	learner.Learner = true
 	away := etcdapi.Answer{URL: "http://a", Err: errors.New("refused")}
+	denied := etcdapi.Answer{URL: "http://a", Err: rpctypes.ErrUserEmpty}
+	noLogin := func(url string) etcdapi.Answer { return etcdapi.Answer{URL: url, Err: rpctypes.ErrGRPCNoLeader} }
 	for _, c := range []struct {
 		name    string
 		answers []etcdapi.Answer
@@ -163,6 +167,10 @@ func TestAlive(t *testing.T) {
 		{"a learner keeps a dead leader", []etcdapi.Answer{learner, away}, 5 * time.Minute, nil},
 		{"exactly three minutes", nil, WatchWindow, nil},
 		{"the other one answers", []etcdapi.Answer{answerOf(idA, "a")}, 5 * time.Minute, []string{"a (000000000000000a) answers at http://a"}},
+		{"one wants a password", []etcdapi.Answer{denied}, 5 * time.Minute, []string{"an etcd answers at http://a"}},
+		{"only one allows no login", []etcdapi.Answer{noLogin("http://b"), away}, 5 * time.Minute, nil},
+		{"two allow no login", []etcdapi.Answer{noLogin("http://a"), noLogin("http://b")}, 5 * time.Minute, []string{"at http://a"}},
+		{"the other one allows no login", []etcdapi.Answer{noLogin("http://a"), answerOf(idB, "b")}, 5 * time.Minute, []string{"at http://a"}},
 		{"it has a leader", []etcdapi.Answer{led}, 5 * time.Minute, []string{"b (b0b0b0b0b0b0b0b0) has a leader, 000000000000000a"}},
 		{"written just now", nil, WatchWindow - time.Second, []string{"the record was written 2m59s ago"}},
 		{"written by a clock ahead", nil, -time.Hour, []string{"by a clock ahead of this one"}},

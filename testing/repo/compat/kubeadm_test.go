@@ -181,7 +181,7 @@ func (n *node) upgrade() {
 	awaitOK(n, watcherHealth+"/livez")
 	n.expectDiscovered(discovered)
 	again := n.parseReport(n.awaitReport(stored.Endpoints))
-	if again.MachineID != stored.MachineID || !slices.Contains(again.Failed, "kube-proxy") {
+	if again.MachineID != stored.MachineID || !slices.Contains(again.Failed, "etcd") { // the node has none
 		n.Errorf("the report %s is written again as %+v", report, again)
 	}
 
