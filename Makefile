@@ -258,7 +258,7 @@ bench: bin/twok ## failover times, the hand-over and the cost at rest, for docs/
 .PHONY: bench-links
 bench-links: bin/twok ## failover, hand-over and rejoin on links with delay, beside three members; as root
 	@run="go run ./testing/bench/experiment/cmd --only distant,distant-rejoin,takeover --out $$(mktemp -d bin/bench.XXXX)"; \
-	$$run --versions 3.7 --total 3 && $$run --table
+	$$run --versions 3.7 --total 3 && $$run --table && $$run --chart docs/downtime.svg
 
 experiments: bin/twok ## what docs/testing.md reports; runs add up: make experiments EXPERIMENTS='--total 100 --for 30m'
 	@go run ./testing/bench/experiment/cmd $(EXPERIMENTS)

@@ -39,7 +39,7 @@ func lostWritesCommand() *cli.Command {
 (member.set-aside-…). This command lists what is in it that the other history does not have: keys,
 revisions, old and new values, leases. It changes nothing, in the directory or at the endpoints. If
 the log holds writes that the database does not have yet, the command works on a copy of the
-database in $TMPDIR, which is gone when the command exits. See docs/backup.md#lost-writes.
+database in $TMPDIR, which is gone when the command exits. See docs/tasks/lost-writes.md.
 
 The point where the histories forked comes from one of
   --arbiter URL       the record's history

@@ -51,7 +51,7 @@ func checkAgent(ctx context.Context, in *installation, trial *systemd.Trial) err
 				"there is no %s", err, missing)
 		}
 		return ui.Hint(err,
-			"docs/operations.md#check-"+refused[0]+" explains the first one; --skip-check installs anyway")
+			"docs/reasons.md#check-"+refused[0]+" explains the first one; --skip-check installs anyway")
 	}
 	return nil
 }

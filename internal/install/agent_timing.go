@@ -36,7 +36,7 @@ func downtimeLines(claimAfter, election time.Duration) []string {
 	}
 	if 2*election > shippedClaimAfter {
 		lines = append(lines, fmt.Sprintf("For %v, give etcd --election-timeout 1000 and "+
-			"--heartbeat-interval 100: docs/operations.md#slow-timers.", shippedClaimAfter))
+			"--heartbeat-interval 100: docs/tasks/claim-after.md#slow-timers.", shippedClaimAfter))
 	}
 	return lines
 }

@@ -159,7 +159,7 @@ func MayManage(command string) error {
 			"run it with sudo; --print shows what it would do")
 	case !systemd.Booted():
 		return ui.Hint(errors.New("systemd does not run this machine"),
-			"--print shows the settings for another service manager; for pods see docs/kubernetes.md")
+			"--print shows the settings for another service manager; for pods see docs/pods.md")
 	}
 	return nil
 }

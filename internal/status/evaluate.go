@@ -32,6 +32,8 @@ const (
 	Unclear        State = "unknown"         // too little can be seen
 )
 
+const splitBrainSteps = "docs/tasks/split-brain.md"
+
 // Protection distinguishes "not protected" from "that cannot be seen".
 type Protection string
 
@@ -186,7 +188,8 @@ func (ev *evaluation) evaluateAlone(alone []Member) {
 			ev.setState(Overridden, "%s takes writes that will be given up, because the record names %s.",
 				m, ev.member(arbiter.FormatID(ev.rec.Survivor.ID)))
 			ev.setOutlook("The agent of %s stops its etcd when it reads the record. "+
-				"If that agent does not run or does not reach the arbiter, stop that etcd.", m)
+				"If that agent does not run or does not reach the arbiter, stop that etcd: "+
+				splitBrainSteps, m)
 			return
 		}
 	}
@@ -204,7 +207,8 @@ func (ev *evaluation) evaluateAlone(alone []Member) {
 	case len(alone) > 1:
 		ev.setState(Overridden, "%s each take writes alone, and the writes of one will be given up.",
 			names(alone))
-		ev.setOutlook("The record says which member is the survivor. Stop the etcd of the other one.")
+		ev.setOutlook("The record says which member is the survivor. Stop the etcd of the other one: " +
+			splitBrainSteps)
 		ev.addRecordRemedy()
 	case handedOver:
 		ev.evaluateHandedOver(m)

@@ -3,7 +3,7 @@ package status
 import "twok/internal/pair/failover"
 
 // RestoreSteps is the page that gets a pair out of the state Restored.
-const RestoreSteps = "docs/backup.md#restore"
+const RestoreSteps = "docs/tasks/restore.md"
 
 // restored are the members that were restored from a snapshot under their old cluster ID, while the
 // record has a survivor whose writes the snapshot lacks. If both were, no agent can resolve that.

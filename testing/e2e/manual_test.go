@@ -32,10 +32,11 @@ func newReader(p *pair, pages ...string) *reader {
 	for _, page := range pages {
 		text, err := os.ReadFile(filepath.Join("../../docs", page))
 		p.Must(err)
-		// testing/kubernetes/kubeadm runs that section.
-		text = regexp.MustCompile(`(?s)### With kubeadm\n.*?\n## `).ReplaceAll(text, nil)
 		for _, m := range regexp.MustCompile("(?ms)^ *```sh\n(.*?)^ *```$").FindAllSubmatch(text, -1) {
-			r.blocks = append(r.blocks, string(m[1]))
+			// testing/kubernetes/kubeadm and testing/e2e/install run the blocks that need a machine.
+			if !regexp.MustCompile(`kubectl|twok service`).Match(m[1]) {
+				r.blocks = append(r.blocks, string(m[1]))
+			}
 		}
 	}
 	etcdctl, err := lab.Etcdctl(p.Context(), "3.7", os.Stderr)
@@ -108,11 +109,12 @@ func (r *reader) armed() {
 	}
 }
 
-// Each block of commands in operations.md and backup.md does what its page says.
+// Each block of commands of the tasks that need no systemd does what its page says.
 func TestOperationsAsPrinted(t *testing.T) {
 	long(t)
 	p := prepare(t, "3.7", external, func(c *lab.Config) { c.AgentFlags = append(c.AgentFlags, "--record-interval", "1s") })
-	r := newReader(p, "operations.md", "backup.md")
+	r := newReader(p, "status.md", "backup.md", "tasks/drain.md", "tasks/pause.md",
+		"tasks/move-store.md", "tasks/force-claim.md", "tasks/lost-writes.md", "tasks/restore.md")
 	p.Must(p.Start(p.WaitContext()))
 	r.armed()
 	r.maintenance()

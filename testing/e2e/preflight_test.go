@@ -256,7 +256,7 @@ func TestCheckAlone(t *testing.T) {
 	p.role("a", "alone")
 	p.refuses("a", map[string]string{"voters": "this member is alone"})
 
-	// A double failure: what refuses is what docs/operations.md tells the person who is to force a
+	// A double failure: what refuses is what docs/tasks/force-claim.md tells the person who is to force a
 	// claim, and not the port that the agent of this member has.
 	p.Must(p.Site("a").Kill())
 	p.Must(p.Site("b").Start())

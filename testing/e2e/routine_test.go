@@ -110,7 +110,7 @@ func TestRestoreUnderWholeRecord(t *testing.T) {
 		t.Run(fmt.Sprint("after a failover ", failover), func(t *testing.T) {
 			t.Parallel()
 			p := prepare(t, "3.7", external)
-			r := newReader(p, "backup.md")
+			r := newReader(p, "backup.md", "tasks/restore.md")
 			p.Must(p.Start(p.WaitContext()))
 			p.WaitForWhole()
 			if failover {

@@ -206,7 +206,7 @@ func TestStatusAfterRestoreWithOldToken(t *testing.T) {
 					cfg.AgentFlags = append(cfg.AgentFlags, "--on-loss", "stop")
 				}
 			})
-			r := newReader(p, "backup.md")
+			r := newReader(p, "backup.md", "tasks/restore.md")
 			restoreBoth := func(aside string, more ...string) {
 				for _, site := range lab.Sites {
 					p.Must(p.Site(site).Stop())
@@ -259,7 +259,7 @@ func TestStatusAfterRestoreWithOldToken(t *testing.T) {
 				return
 			}
 			for _, site := range lab.Sites {
-				out := p.statusSays(site, 1, c.says, "docs/backup.md#restore")
+				out := p.statusSays(site, 1, c.says, "docs/tasks/restore.md")
 				if strings.Contains(out, "force a claim") || strings.Contains(out, "arbiter claim") {
 					t.Errorf("it points to a forced claim:\n%s", out)
 				}

@@ -22,7 +22,7 @@ func shell(t *testing.T, kubectl, dir string, env []string, commands string) {
 	}
 }
 
-// TestKubernetesPage: the commands of docs/kubernetes.md work as they are printed, but for those
+// TestKubernetesPage: the commands of docs/pods.md work as they are printed, but for those
 // that wait for pods or look into them, since nothing runs pods here. Package stand has the removals.
 func TestKubernetesPage(t *testing.T) {
 	c := newCluster(t)
@@ -64,7 +64,7 @@ spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
 	}
 	run := func(text string) {
 		t.Helper()
-		block := lab.ManualCommands(t, "kubernetes.md", text)
+		block := lab.ManualCommands(t, "pods.md", text)
 		shell(t, c.kubectl, dir, c.env, strings.ReplaceAll(block, "sleep 60", ""))
 	}
 	const containers = ".spec.template.spec.containers[0]"

@@ -1,5 +1,5 @@
 # Two etcd members with twok, without an arbiter: use one of the overlays ../arbiter-*, which name
-# it. docs/kubernetes.md has the steps. One pair fits into a namespace. Your own kustomization says
+# it. docs/pods.md has the steps. One pair fits into a namespace. Your own kustomization says
 # where your nodes find the two images:
 #
 #   images:

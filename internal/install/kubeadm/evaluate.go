@@ -235,7 +235,7 @@ func evaluateOwnEtcd(f *facts) check.Result {
 		return failed("etcd has two voters and no agent", installCommand)
 	case wanted == leaderGuard && present == agentGuard && f.agent.inPod:
 		return failed(fmt.Sprintf("etcd has %d voters, and still the agent of a pair", f.voters),
-			"take the patches out of etcd.yaml as docs/kubernetes.md says, then "+installCommand)
+			"take the patches out of etcd.yaml as docs/static-pod.md says, then "+installCommand)
 	case wanted == leaderGuard && present != leaderGuard:
 		return failed(fmt.Sprintf("etcd has %d voters, which need twok leader", f.voters),
 			installCommand)

@@ -407,7 +407,7 @@ func (r *remover) planState() {
 func (r *remover) sayWhatStays() {
 	for _, svc := range []install.Service{install.Proxy(), install.Agent(), install.Leader()} {
 		if r.node.inPod[svc.Name] {
-			r.say("The %s stays in its static pod: docs/kubernetes.md says how to remove it.", svc.Name)
+			r.say("The %s stays in its static pod: docs/static-pod.md says how to remove it.", svc.Name)
 		}
 	}
 	if r.node.name == "" {

@@ -44,7 +44,7 @@ func (r Report) Err() error {
 		consequence = "this member can take over, but these have to be put right"
 	}
 	return ui.Hint(fmt.Errorf("%s: %s", consequence, strings.Join(refused, ", ")),
-		"docs/operations.md#check-"+refused[0]+" explains the first one")
+		"docs/reasons.md#check-"+refused[0]+" explains the first one")
 }
 
 // CheckSettings completes the settings as a [Daemon] does, and runs Check.

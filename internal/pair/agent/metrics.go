@@ -83,7 +83,7 @@ var (
 		"takeovers of this member that were completed: `live`, or with a `restart` of etcd")
 	fallbacks = counter("twok_takeover_fallbacks_total", "reason",
 		"takeovers that restarted etcd in spite of `--takeover live`, by "+
-			"[the reason](operations.md#restart-or-live)")
+			"[the reason](tasks/live-takeover.md#what-can-go-wrong)")
 	rejoins = counter("twok_returns_total", "",
 		"how often this member became a voter again after it had lost")
 	stepTime = histogram("twok_step_duration_seconds", "step",

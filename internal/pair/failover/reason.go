@@ -232,7 +232,7 @@ var reasonText = [numReasons]text{
 		"leads"},
 	SurvivorSilent: {"survivor-silent", "the survivor does not answer: check the link and the " +
 		"survivor; if it is gone for good, twok arbiter claim lets this member take over: " +
-		"docs/operations.md#after-a-double-failure"},
+		"docs/tasks/force-claim.md"},
 	SwapLost: {"swap-lost", "another write to the record came first: the record is read again"},
 	SwapRefused: {"claim-not-stored", "the arbiter answers reads but does not show this member's " +
 		"claim, and nobody else changed the record: check the arbiter's disk, quota and log, and any " +
@@ -270,10 +270,10 @@ var reasonText = [numReasons]text{
 		"--initial-advertise-peer-urls"},
 	ForcedLearner: {"forced-learner", "a forced claim names this member, which was rejoining: " +
 		"if the survivor still answers, stop its etcd; if this member's log is empty, see " +
-		"docs/operations.md#after-a-double-failure"},
+		"docs/tasks/force-claim.md"},
 	VoteUnsure: {"vote-unsure", "nothing shows that the other member needs this one for each write: " +
 		"run its agent in mode enforce and at this release, and see twok status there; " +
-		"docs/operations.md#rafts-voters"},
+		"docs/tasks/raft-voters.md"},
 	VotersDiffer: {"voters-differ", "this etcd's Raft has other voters than its member list: the " +
 		"agent repairs that and restarts etcd, unless the pair is paused, a check bars this member, or " +
 		"etcd's program or settings have changed since its start"},
@@ -300,7 +300,7 @@ var reasonText = [numReasons]text{
 		"quota and its log"},
 	DiskFailing: {"disk-failing", "the disk of the data directory has failed or hangs: see dmesg; " +
 		"repair its file system and mount it again, or give this member an empty disk: " +
-		"docs/operations.md#a-failing-disk"},
+		"docs/tasks/failing-disk.md"},
 	EtcdNotStarted: {"etcd-not-started", "start etcd, and have it restarted whenever it exits"},
 	AgentStarting:  {"starting", "wait: the agent has just started"},
 	AgentStuck: {"agent-stuck", "the agent waits for the data directory's file system " +

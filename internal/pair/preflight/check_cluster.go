@@ -74,7 +74,7 @@ func checkSnapshots(f *Facts) check.Result {
 	switch v := f.Voters; {
 	case v.Check == failover.RaftBeyondRepair:
 		return warn("the agent cannot repair that, and the other member does not take over: "+
-			"docs/operations.md#rafts-voters",
+			"docs/tasks/raft-voters.md",
 			"this member has outdated voters: %s", v.Detail)
 	case v.Detail != "":
 		return warn("", "this member has outdated voters: %s", v.Detail)

@@ -35,7 +35,7 @@ func checkTakeover(f *Facts) check.Result {
 	case f.Running: // the default is no fault, so a running agent does not warn of it for ever
 		return ok("restart; --takeover live would work, and is faster here: %s", slow)
 	}
-	return warn("set --takeover live, which works here; docs/operations.md#restart-or-live "+
+	return warn("set --takeover live, which works here; docs/tasks/live-takeover.md "+
 		"says what it rests on", "a takeover restarts etcd, which is slow here: %s", slow)
 }
 

@@ -34,6 +34,6 @@
 //     afterwards. If a killed process left a scratch directory, the next trial there removes it
 //     once it is a minute old. Only names that this package creates are removed. An empty data
 //     directory gets no trial, and stays empty.
-//  4. Every refusal and warning has a remedy, and every check an anchor in docs/operations.md
+//  4. Every refusal and warning has a remedy, and every check an anchor in docs/reasons.md
 //     (testing/repo/docs).
 package preflight

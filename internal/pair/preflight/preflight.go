@@ -11,7 +11,7 @@ import (
 
 // Check is one condition that a member must meet before it is armed.
 type Check struct {
-	Name    string // released: it is in the JSON, and an anchor in docs/operations.md
+	Name    string // released: it is in the JSON, and an anchor in docs/reasons.md
 	Meaning string // what it checks, for the manual
 	Remedy  string // what to do in general; a result's own is about what was seen
 	// Bars says that a refusal can bar the member, for a cause that the core does not see.

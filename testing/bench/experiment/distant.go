@@ -22,8 +22,11 @@ func distant() Experiment {
 	return Experiment{
 		Name:  "distant",
 		About: "the leader's site is lost and comes back, and the leader is restarted: a pair and three members, by links and keys",
-		Cases: []string{"cities-0-pair", "cities-0-three", "cities-300000-pair", "cities-300000-three",
-			"cities-900000-pair", "far-0-pair", "far-0-three", "lossy-0-pair", "lossy-0-three"},
+		// A pair's name may go on with --takeover, and then with --claim-after.
+		Cases: []string{"cities-0-pair", "cities-0-pair-live", "cities-0-three",
+			"cities-300000-pair", "cities-300000-pair-live", "cities-300000-pair-live-1s", "cities-300000-three",
+			"cities-900000-pair", "cities-900000-pair-live", "cities-900000-three",
+			"far-0-pair", "far-0-three", "lossy-0-pair", "lossy-0-three"},
 		Namespaces: true,
 		DataSet:    true,
 		Batch:      10,
@@ -63,11 +66,18 @@ func runDistant(ctx context.Context, s *Session, n int) error {
 	if rest[0] == "three" {
 		o = cluster.Options{Links: o.Links, Keys: o.Keys, TLS: true, Members: 3}
 	}
+	for i, value := range rest[1:] {
+		o.AgentFlags = append(o.AgentFlags, []string{"--takeover", "--claim-after"}[i], value)
+	}
+	way := ""
+	if len(rest) > 1 {
+		way = rest[1]
+	}
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(5+3*n)*time.Minute)
 	defer cancel()
 	return s.withCluster(ctx, o, true, func(c *cluster.Cluster, _ string) error {
 		for range n {
-			values, err := loseAndRestart(ctx, c)
+			values, err := loseAndRestart(ctx, c, way)
 			if err == nil {
 				err = s.Add(values, nil)
 			}
@@ -79,7 +89,8 @@ func runDistant(ctx context.Context, s *Session, n int) error {
 	})
 }
 
-func loseAndRestart(ctx context.Context, c *cluster.Cluster) (map[string]float64, error) {
+// loseAndRestart fails if a way is given, and the takeover went another one.
+func loseAndRestart(ctx context.Context, c *cluster.Cluster, way string) (map[string]float64, error) {
 	v := map[string]float64{}
 	for _, planned := range []bool{false, true} {
 		leader, err := leaderInACity(ctx, c)
@@ -103,6 +114,11 @@ func loseAndRestart(ctx context.Context, c *cluster.Cluster) (map[string]float64
 			return nil, err
 		}
 		away := w.takeGap()
+		if way != "" && !planned {
+			if err := checkWay(ctx, c, lab.Other(leader), way); err != nil {
+				return nil, err
+			}
+		}
 		started := time.Now()
 		if err := errors.Join(site.Start(), voting(ctx, c, leader)); err != nil {
 			return nil, err

@@ -7,9 +7,11 @@ import (
 	"twok/testing/lab"
 )
 
-// These rows of the routine run the blocks of docs/install.md#changes as they are printed.
+// These rows of the routine run the blocks of docs/tasks as they are printed.
 
-func (p *pair) printed(text string) string { return lab.ManualCommands(p, "install.md", text) }
+func (p *pair) printed(task, text string) string {
+	return lab.ManualCommands(p, "tasks/"+task+".md", text)
+}
 
 // share lets the members' scp find the arbiter's files under a host name.
 func (p *pair) share(host string, names ...string) {
@@ -35,7 +37,7 @@ func (p *pair) newMachine() {
 	m := p.a
 	p.systemctl(m, "stop")
 	m.Run("twok service remove agent --yes --purge; find " + m.dataDir + " -mindepth 1 -delete")
-	m.Says(p.pasting(strings.ReplaceAll(p.printed("--skip-check --wait 0"), "/var/lib/etcd", m.dataDir)),
+	m.Says(p.pasting(strings.ReplaceAll(p.printed("replace-machine", "--skip-check --wait 0"), "/var/lib/etcd", m.dataDir)),
 		0, "The pair takes writes")
 	p.install(m, "--hold-down 0")
 	p.isProtected()
@@ -43,18 +45,18 @@ func (p *pair) newMachine() {
 
 func (p *pair) newCredentials() {
 	old := strings.TrimSpace(p.third.Run("cat /etc/twok-arbiter/token"))
-	p.third.Says(p.printed("/dev/urandom"), 0)
+	p.third.Says(p.printed("new-token", "/dev/urandom"), 0)
 	for _, m := range p.members() {
-		m.Says(p.pasting(p.printed("with the new token")), 0, "runs: armed")
+		m.Says(p.pasting(p.printed("new-token", "with the new token")), 0, "runs: armed")
 	}
-	p.third.Says(p.printed("rm /etc/twok-arbiter/token.new"), 0)
+	p.third.Says(p.printed("new-token", "rm /etc/twok-arbiter/token.new"), 0)
 	lab.Until(p.T, "the old token is refused", func() bool {
 		_, code := p.a.Try("curl -sfk -H 'Authorization: Bearer " + old + "' https://arbiter.example:7379/my-pair")
 		return code == 22
 	})
 	const served = "echo | openssl s_client -connect 127.0.0.1:7379 2>/dev/null | openssl x509 -noout -serial"
 	before := p.third.Run(served)
-	p.third.Says(p.printed("rm /etc/twok-arbiter/cert.pem"), 0)
+	p.third.Says(p.printed("certificates", "rm /etc/twok-arbiter/cert.pem"), 0)
 	lab.Until(p.T, "the new certificate is served", func() bool { return p.third.Run(served) != before })
 	p.isProtected()
 	p.failOver(p.a, p.b)
@@ -68,7 +70,7 @@ func (p *pair) newArbiter() {
 	p.share("new.example", "ca.pem", "token")
 	for _, m := range p.members() {
 		m.Run("echo " + p.net.Host("third") + " new.example >>/etc/hosts")
-		m.Says(p.printed("--rebind"), 0, "runs: armed")
+		m.Says(p.printed("move-store", "scp"), 0, "runs: armed")
 	}
 	p.isProtected()
 	p.failOver(p.b, p.a)
@@ -81,7 +83,7 @@ func (p *pair) newArbiter() {
 func (p *pair) thirdMember() {
 	c := member{Machine: p.third, unit: "etcd.service", user: "etcd", dataDir: "/var/lib/etcd/c"}
 	ctl := func(text, placeholder, value string) string {
-		return strings.NewReplacer("etcdctl", "ctl", placeholder, value, "\n", "").Replace(p.printed(text))
+		return strings.NewReplacer("etcdctl", "ctl", placeholder, value, "\n", "").Replace(p.printed("third-member", text))
 	}
 	id := strings.Fields(p.a.Eventually(ctl("member add", "https://third.example:2380", p.url(c, "2380"))))[1]
 	c.command = "/usr/bin/etcd --name third --initial-cluster-state existing --data-dir " + c.dataDir
@@ -98,16 +100,16 @@ func (p *pair) thirdMember() {
 	})
 	p.a.Eventually("ctl endpoint health --cluster")
 	for _, m := range append(p.members(), c) {
-		m.Says(p.printed("install leader"), 0, "twok-leader.service runs: ready")
+		m.Says(p.printed("third-member", "install leader"), 0, "twok-leader.service runs: ready")
 	}
 	p.written()
 	lab.Until(p.T, "the third member is removed", func() bool {
 		_, code := p.a.Try(ctl("member remove", "ID", id) + " || ! ctl member list | grep " + id)
 		return code == 0
 	})
-	p.third.Run(p.printed("remove leader --purge") + "rm -r " + c.dataDir)
+	p.third.Run(p.printed("third-member", "remove leader --purge") + "rm -r " + c.dataDir)
 	for _, m := range p.members() {
-		m.Says(p.printed("remove leader\n"), 0, "twok-agent.service runs")
+		m.Says(p.printed("third-member", "remove leader\n"), 0, "twok-agent.service runs")
 	}
 	p.failOver(p.a, p.b)
 }

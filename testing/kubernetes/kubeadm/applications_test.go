@@ -74,7 +74,7 @@ func (c *cluster) protectApplications() {
 	c.startBMCs(c.members...)
 	for _, m := range c.members {
 		m.Says(c.installCommand(), 0)
-		m.Says(lab.ManualCommands(c, "applications.md", "--fence-command"), 0)
+		m.Says(lab.ManualCommands(c, "tasks/fencing.md", "--fence-command"), 0)
 	}
 	c.a.Says("twok kubeadm install --fence-command '/usr/local/sbin/fence-node --off'", 2, "takes no arguments")
 	c.protected()
@@ -241,7 +241,7 @@ func (c *cluster) virtualAddress() {
 	c.step("keepalived")
 	const address = "10.243.0.100"
 	commands := strings.NewReplacer("eth0", "overlay", "192.0.2.10", address).
-		Replace(lab.ManualCommands(c, "kubernetes.md", "vrrp_instance"))
+		Replace(lab.ManualCommands(c, "tasks/cluster-address.md", "vrrp_instance"))
 	has := "ip address show dev overlay | grep " + address
 	c.b.Run(commands)
 	c.b.Eventually(has)

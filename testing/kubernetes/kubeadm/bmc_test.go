@@ -54,7 +54,7 @@ func (c *cluster) startBMCs(nodes ...*lab.Machine) {
 		c.third.Run(fmt.Sprintf("set -- %s %d\n%s", m.Name, 9000+len(c.bmcs), bmcScript))
 	}
 	for _, m := range c.controlPlane {
-		m.Run(lab.ManualCommands(c, "applications.md", "fence_ipmilan"))
+		m.Run(lab.ManualCommands(c, "tasks/fencing.md", "fence_ipmilan"))
 		for i, name := range c.bmcs {
 			m.Put("/etc/fence/"+name, fmt.Appendf(nil, "ip=%s\nipport=%d\nusername=admin\npassword=secret\n"+
 				"lanplus=1\ncipher=3\n", c.net.Host("third"), 9001+i), 0o600)

@@ -61,13 +61,13 @@ func (c *cluster) replaceNode(m *lab.Machine) {
 	c.recovers("after the join")
 }
 
-// restore takes the cluster back to a snapshot, by docs/backup.md.
+// restore takes the cluster back to a snapshot, by docs/tasks/restore-kubeadm.md.
 func (c *cluster) restore() {
 	c.step("a restore")
-	printed := func(text string) string { return lab.ManualCommands(c, "backup.md", text) }
+	printed := func(text string) string { return lab.ManualCommands(c, "tasks/restore-kubeadm.md", text) }
 	c.kubectl("create configmap saved")
 	c.savedAt = time.Now()
-	c.a.Run(strings.ReplaceAll(printed("exec etcd-NODE"), "NODE", "a"))
+	c.a.Run(strings.ReplaceAll(lab.ManualCommands(c, "backup.md", "exec etcd-NODE"), "NODE", "a"))
 	c.a.Run("mv /var/lib/etcd/snapshot.db /var/lib; cp /var/lib/snapshot.db /run/volume")
 	c.b.Run("mv /run/volume/snapshot.db /var/lib")
 	c.kubectl("create configmap not-saved")
@@ -143,12 +143,12 @@ func (c *cluster) followManifestsPage(m *lab.Machine) {
 		cp -r control-plane/settings /etc/twok
 		sed 's/--servers=.*/--servers=%s,%s/' proxy/twok-proxy.yaml >/etc/kubernetes/manifests/twok-proxy.yaml`,
 		c.address(c.a, "6443"), c.address(c.b, "6443")))
-	m.Run(strings.ReplaceAll(page(c, "etcd-with-twok.yaml"), "/control-plane", "/my-pair"))
+	m.Run(strings.ReplaceAll(lab.ManualCommands(c, "static-pod.md", "etcd-with-twok.yaml"), "/control-plane", "/my-pair"))
 	m.Eventually("curl -s 127.0.0.1:7380/health | grep arbiter-misconfigured")
 	c.works(time.Now(), c.members...) // although the arbiter's files are missing
 	c.copyArbiterFiles(m, "ca.pem", "token")
 	m.Eventually("curl -s 127.0.0.1:7380/health | grep record-missing; curl -sf 127.0.0.1:7446/readyz")
-	m.Eventually(page(c, "--raw /readyz"))
+	m.Eventually(lab.ManualCommands(c, "static-pod.md", "--raw /readyz"))
 	m.Run("echo enforce >/etc/twok/settings/mode")
 	c.works(time.Now(), c.members...)
 }

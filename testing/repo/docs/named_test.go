@@ -2,6 +2,7 @@ package docs
 
 import (
 	"io/fs"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -35,6 +36,30 @@ func TestPagesNamedOutsideTheManual(t *testing.T) {
 	}
 	if n < 20 {
 		t.Errorf("only %d names were checked", n)
+	}
+}
+
+// Each page and anchor that a released program, alert, unit or manifest names is still there.
+func TestPagesNamedByReleases(t *testing.T) {
+	for name := range strings.FieldsSeq(read(t, "testdata/released.txt")) {
+		page, anchor, _ := strings.Cut(name, "#")
+		if has, err := anchors(filepath.Join(root, page)); err != nil || anchor != "" && has[anchor] == 0 {
+			t.Errorf("a release names %s, which is not there (%v)", name, err)
+		}
+	}
+}
+
+// Each task is reached from the page that leads from a symptom to a task.
+func TestEveryTaskIsListed(t *testing.T) {
+	index := read(t, root+"/docs/operations.md")
+	tasks, err := fs.Glob(os.DirFS(root+"/docs"), "tasks/*.md")
+	if err != nil || len(tasks) == 0 {
+		t.Fatalf("no tasks: %v", err)
+	}
+	for _, task := range tasks {
+		if !strings.Contains(index, "]("+task+")") {
+			t.Errorf("docs/operations.md does not lead to %s", task)
+		}
 	}
 }
 

@@ -27,7 +27,7 @@ func main() {
 
 func start() (status int, err error) {
 	var cfg experiment.Config
-	var only, versions, cases string
+	var only, versions, cases, chart string
 	var table, list bool
 	fs := flag.NewFlagSet("experiment", flag.ContinueOnError)
 	fs.StringVar(&cfg.Out, "out", "bin/experiments", "`directory` for raw logs, runs and summary.json; what is there is added to")
@@ -38,6 +38,7 @@ func start() (status int, err error) {
 	fs.IntVar(&cfg.Total, "total", 5, "without --runs: what is missing to so many of each")
 	fs.DurationVar(&cfg.For, "for", 0, "begin no session after this `time`")
 	fs.BoolVar(&table, "table", false, "print the tables of all runs and play nothing")
+	fs.StringVar(&chart, "chart", "", "draw the downtimes of all runs into this SVG `file` and play nothing")
 	fs.BoolVar(&list, "list", false, "list experiments and cases and play nothing")
 	if err := fs.Parse(os.Args[1:]); err != nil {
 		return 2, nil // the flag set has printed the error
@@ -55,6 +56,8 @@ func start() (status int, err error) {
 			fmt.Printf("%-16s %s: %s\n", e.Name, e.About, strings.Join(e.Cases, ", "))
 		}
 		return 0, nil
+	case chart != "":
+		return 0, draw(chart, cfg.Out)
 	case table:
 		return 0, tables(es, cfg.Out)
 	}
@@ -119,4 +122,16 @@ func tables(es []experiment.Experiment, out string) error {
 		}
 	}
 	return nil
+}
+
+func draw(file, out string) error {
+	s, err := experiment.ReadSummary(out)
+	if err != nil {
+		return err
+	}
+	svg, err := experiment.DowntimeChart(s)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(file, []byte(svg), 0o644)
 }
