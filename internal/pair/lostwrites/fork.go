@@ -39,6 +39,40 @@ type Sources struct {
 }
 
 func (d *dir) fork(s Sources) (Fork, error) {
+	f, err := d.forkOfSource(s)
+	if own := d.firstTermAlone(); err == nil && own < f.Index {
+		f.Index = own
+		f.Exact = false
+		f.Source = "this member's first election after it was left alone"
+	}
+	return f, err
+}
+
+// firstTermAlone is the first entry that the member wrote in a term of its own, if it has had no
+// other member since. Otherwise it is MaxUint64. No source shows that for --force-new-cluster,
+// which leaves nothing in the record, and after which two members can lead in one term.
+func (d *dir) firstTermAlone() uint64 {
+	if !d.alone() {
+		return math.MaxUint64
+	}
+	var last walsurgery.Entry
+	for e := range d.log.Changes() {
+		last = e
+	}
+	if last.Index == 0 { // it was alone before its log begins
+		return max(d.summary.First.Index, 2) - 1
+	}
+	if last.Kind == walsurgery.KindConfChange && last.Change.Type == walsurgery.RemoveNode {
+		for i := last.Index + 1; i <= d.summary.Last.Index; i++ {
+			if term, _ := d.log.Term(i); term > last.Term {
+				return i
+			}
+		}
+	}
+	return math.MaxUint64
+}
+
+func (d *dir) forkOfSource(s Sources) (Fork, error) {
 	switch {
 	case s.Record != nil:
 		return d.forkOfRecord(*s.Record)
