@@ -42,7 +42,7 @@ func (in *installation) join(ctx context.Context) error {
 			"arbiter; --arbiter gives another address"
 		if !sameStore(token.url, in.get("arbiter")) {
 			hint = "the join token names " + ui.Printable(token.url) + "; give that as --arbiter, or " +
-				"see docs/install.md for moving a pair to another store"
+				"see docs/tasks/move-store.md for moving a pair to another store"
 		}
 		return ui.Hint(fmt.Errorf("nothing was installed: the arbiter at %s: %w", record.Host, err), hint)
 	}
