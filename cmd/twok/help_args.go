@@ -27,6 +27,10 @@ func flagsFirst(a *cli.App, args []string) ([]string, error) {
 			return slices.Concat(head, []string{"help"}), nil
 		case isHelp(word):
 			return slices.Concat(head, flags, rest[:1]), nil
+		case isFlag(word) && !strings.Contains(word, "=") &&
+			flagNamed(c, strings.TrimLeft(word, "-")) == nil:
+			// cli names the unknown flag. The next word may be its value, and a secret.
+			return slices.Concat(head, flags, rest[:1]), nil
 		case !isFlag(word) && strings.HasPrefix(c.ArgsUsage, "[--"): // the flags after it are etcd's
 			return nil, ui.Hint(ui.UsageError("%q is not a flag of %s", word, commandName(head[1:])),
 				"put etcd's command after --")

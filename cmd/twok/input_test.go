@@ -287,3 +287,12 @@ func TestJoinTokenIsNoArgument(t *testing.T) {
 		}
 	}
 }
+
+func TestPasswordIsNotPrinted(t *testing.T) {
+	for _, args := range [][]string{{"--user", "root:hunter2"}, {"--user", "root", "--password", "hunter2"}} {
+		out, errs, code := twok(t, append([]string{"service", "install", "agent", "--print"}, args...)...)
+		if code != 2 || strings.Contains(out+errs, "hunter2") || !strings.Contains(errs, "password") {
+			t.Errorf("%q: exit %d: %s%s", args, code, out, errs)
+		}
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"twok/internal/daemon/setting"
+	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/install/systemd"
 	"twok/internal/ui"
 )
@@ -170,6 +171,12 @@ func (in *installation) prepare(ctx context.Context) (err error) {
 	}
 	if err := in.storeGiven(); err != nil {
 		return err
+	}
+	if in.isGiven("user") || in.isGiven("password-file") { // --print and --skip-check run no check
+		account := etcdsettings.Account{User: in.get("user"), PasswordFile: in.get("password-file")}
+		if _, err := account.Login(); err != nil {
+			return ui.WithCode(err, ui.ExitUsage)
+		}
 	}
 	if svc.plan != nil {
 		if err := svc.plan(ctx, in); err != nil {

@@ -107,7 +107,12 @@ func (r memberList) unanswered(etcds []etcdapi.Answer, agents []agentAnswer,
 		if n.Err == nil {
 			continue
 		}
-		silentEtcds = append(silentEtcds, fmt.Sprintf("etcd at %s: %v", n.URL, unwrapGRPC(n.Err)))
+		cause := unwrapGRPC(n.Err)
+		if etcdapi.Denied(n.Err) {
+			cause = "it wants a login; give this command --user and --password-file of a user with " +
+				"the root role"
+		}
+		silentEtcds = append(silentEtcds, fmt.Sprintf("etcd at %s: %v", n.URL, cause))
 		for i, m := range r {
 			if m.etcd == nil && slices.Contains(m.urls, n.URL) {
 				r[i].Etcd = unwrapGRPC(n.Err)
@@ -170,7 +175,11 @@ func (m *Member) describe(maxApplied uint64) {
 	if st := m.agentReport(); st != nil {
 		m.Agent = "ok"
 		m.Armed = &st.Armed
-		m.Role = st.Role
+		// An agent that cannot ask its etcd knows of no leader, although there may be one.
+		blind := st.Why() == failover.EtcdAuth || st.Why() == failover.EtcdUnseen
+		if !blind || m.etcd == nil {
+			m.Role = st.Role
+		}
 		m.Checks = append(m.Checks, st.Checks...)
 		m.Weight = st.Weight
 		m.LastTakeover = st.LastTakeover

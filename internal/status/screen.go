@@ -54,7 +54,8 @@ func findings(p Pair) (all []finding) {
 	for _, state := range states {
 		for _, m := range p.Members {
 			for _, c := range m.Checks {
-				if c.State != state.String() {
+				// The check token only repeats the reason that the table shows.
+				if c.State != state.String() || c.Name == "token" && m.Reason != "" {
 					continue
 				}
 				i := slices.IndexFunc(all, func(f finding) bool { return f.Check == c })

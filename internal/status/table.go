@@ -77,7 +77,7 @@ func writeFacts(out io.Writer, p Pair, lastSeen map[string]time.Time, now time.T
 		alone := time.Duration(r.WholeAt-r.ClaimedAt) * time.Millisecond
 		if r.Survivor.ID != 0 && alone > 0 {
 			e, _ := r.Newest()
-			fmt.Fprintf(out, "The last %s lasted %v, until both members could take over again.\n",
+			fmt.Fprintf(out, "The last %s lasted %v, from its claim until the pair was whole.\n",
 				recordtext.Kind(e), alone.Round(time.Second/10))
 		}
 		if p.Arbiter.WriteError != "" {
@@ -96,8 +96,8 @@ func writeFacts(out io.Writer, p Pair, lastSeen map[string]time.Time, now time.T
 			fmt.Fprintf(out, "The etcd of %s reports: %s\n", ui.Printable(m.String()), ui.Printable(e))
 		}
 		if t := m.LastTakeover; t.Generation != 0 && isLastFailover(p, t.Generation) {
-			fmt.Fprintf(out, "The takeover by %s in generation %d: %s (%s).\n", ui.Printable(m.String()),
-				t.Generation, ui.Printable(t.Way), ui.Printable(t.Detail))
+			fmt.Fprintf(out, "The takeover by %s in generation %d was of the kind %s (%s).\n",
+				ui.Printable(m.String()), t.Generation, ui.Printable(t.Way), ui.Printable(t.Detail))
 		}
 		if m.Remedy != "" {
 			fmt.Fprintf(out, "%s (%s): %s\n", ui.Printable(m.String()), m.Reason, ui.Printable(m.Remedy))

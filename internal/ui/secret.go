@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -13,23 +14,18 @@ import (
 
 // AskSecret reads a line that a terminal does not show. From anything else it reads to the end.
 func AskSecret(ctx context.Context, stdin io.Reader, stderr io.Writer, name string,
-) (string, error) {
+) (_ string, err error) {
 	const limit = 1 << 16
 	read := func() ([]byte, error) { return io.ReadAll(io.LimitReader(stdin, limit)) }
-	restore := func() error { return nil }
 	if f, ok := stdin.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
-		state, err := term.GetState(int(f.Fd()))
-		if err != nil {
-			return "", err
+		restore, hideErr := hideInput(int(f.Fd()))
+		if hideErr != nil {
+			return "", hideErr
 		}
+		defer func() { err = errors.Join(err, restore()) }()
 		fmt.Fprintf(stderr, "Paste the %s, which is not shown: ", name)
 		defer fmt.Fprintln(stderr)
-		read = func() ([]byte, error) {
-			line, err := term.ReadPassword(int(f.Fd()))
-			// The rest of a paste with several lines would reach the shell and its history.
-			return line, errors.Join(err, unix.IoctlSetInt(int(f.Fd()), unix.TCFLSH, unix.TCIFLUSH))
-		}
-		restore = func() error { return term.Restore(int(f.Fd()), state) }
+		read = func() ([]byte, error) { return bufio.NewReader(f).ReadBytes('\n') }
 	}
 	var text []byte
 	done := make(chan error, 1)
@@ -45,6 +41,19 @@ func AskSecret(ctx context.Context, stdin io.Reader, stderr io.Writer, name stri
 		}
 		return string(text), nil
 	case <-ctx.Done():
-		return "", errors.Join(ctx.Err(), restore())
+		return "", ctx.Err()
 	}
+}
+
+// hideInput turns a terminal's echo off. term.ReadPassword would not end at Ctrl-D.
+func hideInput(fd int) (restore func() error, err error) {
+	shown, err := unix.IoctlGetTermios(fd, unix.TCGETS)
+	if err != nil {
+		return nil, err
+	}
+	hidden := *shown
+	hidden.Lflag &^= unix.ECHO
+	// TCSETSF drops the rest of a paste with several lines, which would reach the shell's history.
+	restore = func() error { return unix.IoctlSetTermios(fd, unix.TCSETSF, shown) }
+	return restore, unix.IoctlSetTermios(fd, unix.TCSETS, &hidden)
 }

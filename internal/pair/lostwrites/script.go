@@ -77,8 +77,7 @@ func (l *Listing) Script(w io.Writer, overwrite bool) error {
 
 const prelude = `
 set -u
-ETCDCTL_API=3
-export ETCDCTL_API
+unset ETCDCTL_API
 written=0
 skipped=0
 

@@ -31,12 +31,17 @@ func (l *Listing) WriteTable(out io.Writer) error {
 	}
 	keys := map[string]Key{}
 	count := map[Status]int{}
+	own := 0 // twok's keys, which are not replayed
 	for _, k := range l.Keys {
 		keys[string(k.Key)] = k
-		count[k.Status]++
+		if k.Internal {
+			own++
+		} else {
+			count[k.Status]++
+		}
 	}
 	row("lost", "%d changes of %d keys", len(l.Changes), len(l.Keys))
-	compared := len(l.Keys) > count[NotCompared]
+	compared := len(l.Keys) > own+count[NotCompared]
 	if compared {
 		row("now", "%d lost, %d the same, %d superseded", count[Lost],
 			count[Same], count[Superseded])

@@ -100,8 +100,9 @@ func (f diskFailure) whileFailing(ctx context.Context, s *Stage) error {
 		within(s.Other()+" takes over", writes),
 		func(ctx context.Context) error { return s.CheckSurvivor(ctx, s.Other()) },
 		func(ctx context.Context) error { return s.Wait(ctx, s.Between(3*time.Second, 6*time.Second)) },
-		within(s.Other()+" still writes", writes), s.checkTargetUnarmed,
-		within("the agent of "+s.Target+" names its disk", named))
+		within(s.Other()+" still writes", writes),
+		// An agent whose own write hangs says so after ten seconds.
+		within("the agent of "+s.Target+" names its disk", named), s.checkTargetUnarmed)
 }
 
 // checkTargetUnarmed accepts an agent that does not answer, because monitoring notices that too.

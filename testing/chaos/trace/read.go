@@ -63,6 +63,8 @@ func parse(r io.Reader, site int, path string) ([]Line, error) {
 	var out []Line
 	for raw := range bytes.Lines(data) {
 		l := Line{Site: site, File: path, No: len(out) + 1}
+		// An agent that is killed can leave half a line, to which the next agent appends its first.
+		raw = raw[max(0, bytes.LastIndex(raw, []byte(`{"t":`))):]
 		if err := json.Unmarshal(raw, &l.Line); err != nil {
 			if !bytes.HasSuffix(raw, []byte("\n")) {
 				break

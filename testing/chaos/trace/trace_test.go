@@ -92,6 +92,10 @@ func TestRead(t *testing.T) {
 	if err != nil || !slices.Equal(sites, []int{1, 0, 1, 0, 1, 0}) {
 		t.Errorf("sites %v, %v", sites, err)
 	}
+	const torn = `{"t":7,"in":{"Obs{"t":9,"at":9,"start":{}}` + "\n"
+	if ls, err := Read(write(1, torn), write(2, "")); err != nil || len(ls) != 7 {
+		t.Errorf("a start after half a line: %d lines, %v", len(ls), err)
+	}
 	if _, err := Read(write(1, "{\n"), write(2, "")); err == nil || !strings.Contains(err.Error(), ":4:") {
 		t.Errorf("a broken line: %v", err)
 	}
