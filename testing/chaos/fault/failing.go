@@ -94,6 +94,9 @@ func (f diskFailure) whileFailing(ctx context.Context, s *Stage) error {
 	}
 	writes := func(ctx context.Context) error { return s.WritesAt(ctx, s.Other(), 50) }
 	named := func(ctx context.Context) error {
+		if s.checkLogged("hint: "+core.DiskFailing.Remedy()) == nil {
+			return nil // an agent that starts on a read-only disk exits with that
+		}
 		return s.WaitForReason(ctx, s.Target, core.DiskFailing.String())
 	}
 	return do(ctx, within("the failure hits "+s.Target, noticed),
