@@ -22,7 +22,7 @@ type rehearsed struct {
 	voters     failover.Voters
 	token      failover.Token
 	removed    int
-	oldest     uint64 // the index with which the log begins
+	oldest     uint64
 }
 
 // rehearse is Obs.Ineligible.
@@ -32,10 +32,7 @@ func (a *agent) rehearse(o *failover.Obs) failover.Reason {
 		return failover.None
 	}
 	now := rehearsed{etcd: o.StartID, generation: a.st.Rec.Generation, voters: o.Voters,
-		token: o.Token, removed: len(d.db.removed)}
-	if len(d.ents) > 0 {
-		now.oldest = d.ents[0].GetIndex()
-	}
+		token: o.Token, removed: len(d.db.removed), oldest: d.oldest()}
 	if a.rehearsal.of != now || a.rehearsal.why != failover.None {
 		a.rehearsal = rehearsal{now, failover.Rehearse(a.st.Rec, a.data(a.st.Rec.Confirmed.Index), o)}
 	}
@@ -81,7 +78,18 @@ func (a *agent) isUpToDate() bool {
 	if !s.running() || s.n.inc != o.StartID || s.n.state.voters() != o.Voters {
 		return false
 	}
+	if a.rehearsal.of.oldest != s.disk.oldest() && !s.w.off.Rehearsal {
+		return false
+	}
 	return a.st.Rec.Generation == s.w.reg.rec.Generation && !s.changesMembers()
+}
+
+// oldest is the index with which the log begins, or zero.
+func (d *disk) oldest() uint64 {
+	if len(d.ents) == 0 {
+		return 0
+	}
+	return d.ents[0].GetIndex()
 }
 
 // changesMembers says whether the log has a membership change that the database lacks.
