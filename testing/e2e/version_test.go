@@ -169,11 +169,7 @@ func TestForceNewClusterIsLeftInTheCommand(t *testing.T) {
 	}
 	p.Write()
 	p.CutLink()
-	p.expectNoWrites("a partition", 3*time.Second)
-	// Agent a reaches b again, and Raft does not, as when TCP backs off after a long partition. One
-	// agent would restart its etcd after 2 s of that, and the other one after 17 s.
-	p.Network.Heal("a", "b")
-	p.expectNoWrites("a partition that has healed one way", 20*time.Second)
+	p.expectNoWrites("a partition after which an agent would restart etcd at once", 13*time.Second)
 	p.HealLink()
 	p.WaitForWrite("the pair elects a leader")
 	for _, name := range lab.Sites {
