@@ -60,7 +60,7 @@ func (p *pair) reboot() {
 		p.armed()
 	})
 	m.Says("ctl get released; systemctl is-active client twok-proxy", 0, "released\nyes\n")
-	m.Run("systemctl disable --now client\n" + p.printed("remove proxy"))
+	m.Run("systemctl disable --now client\n" + lab.ManualCommands(p, "install.md", "remove proxy"))
 	m.Says("ctl get released; systemctl is-active twok-proxy", 3, "released\nyes\n", "inactive")
 }
 
