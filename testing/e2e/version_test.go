@@ -160,7 +160,12 @@ func TestUnsafeFlags(t *testing.T) {
 // After a long partition no agent restarts its etcd, which would come back alone.
 func TestForceNewClusterIsLeftInTheCommand(t *testing.T) {
 	long(t)
-	p := prepare(t, "3.7", external, func(c *lab.Config) { c.EtcdFlags = []string{"--force-new-cluster"} })
+	p := prepare(t, "3.7", external, func(c *lab.Config) {
+		c.EtcdFlags = []string{"--force-new-cluster"}
+		// The lab's link has no TCP back-off. A slow election leaves the pair without a leader instead.
+		c.Timing = lab.Timing{Heartbeat: 250 * time.Millisecond, Election: 5 * time.Second}
+		c.ClaimAfter = 20 * time.Second
+	})
 	p.Must(p.Start(p.WaitContext()))
 	pids := map[string]int{}
 	for _, name := range lab.Sites {
@@ -169,7 +174,7 @@ func TestForceNewClusterIsLeftInTheCommand(t *testing.T) {
 	}
 	p.Write()
 	p.CutLink()
-	p.expectNoWrites("a partition after which an agent would restart etcd at once", 13*time.Second)
+	p.expectNoWrites("a partition after which an agent would restart etcd at once", 22*time.Second)
 	p.HealLink()
 	p.WaitForWrite("the pair elects a leader")
 	for _, name := range lab.Sites {
