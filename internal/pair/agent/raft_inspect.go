@@ -52,6 +52,7 @@ func readRaftFiles(dataDir string) (f raftconf.Files, err error) {
 	}
 	f.Applied = db.Applied
 	f.Stored = raftconf.List{Members: db.Members, Removed: db.Removed}
+	f.Recorded = raftconf.Configuration(db.Raft)
 	received := len(f.Snapshots) > 0 && f.Snapshots[len(f.Snapshots)-1].Index > f.Applied
 	if received || f.Applied == 0 {
 		return f, errChanging

@@ -42,6 +42,7 @@ const (
 	bucketRemoved = "members_removed"
 	bucketAlarm   = "alarm"
 	keyApplied    = "consistent_index"
+	keyConfState  = "confState"
 )
 
 // database is what the rules ask of bbolt, copied out of it.

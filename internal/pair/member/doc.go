@@ -51,8 +51,8 @@
 // gives a starting agent its identity. Sources:
 //
 //   - WAL (walsurgery): member and cluster ID, hard state, end of the log, snapshot record.
-//   - bbolt `meta`: consistent_index, the applied index. Never meta.confState: it is
-//     set apart from the index, and lagged after a promotion (facts.md).
+//   - bbolt `meta`: consistent_index, the applied index. Not confState: it is set apart from the
+//     index, and a replay sets it back. Only [StoredMembership] reports it, for P33.
 //   - bbolt `members` and `members_removed`: the applied configuration, in step with
 //     consistent_index. Proof: apply sets the applying index first, the membership store takes the
 //     batch transaction's lock, whose hook makes that index the consistent one, and puts the member

@@ -1,24 +1,62 @@
 package member
 
 import (
+	"encoding/json"
+	"fmt"
 	"math"
+	"slices"
 
 	"twok/internal/pair/failover"
 	"twok/walsurgery"
 )
+
+// maxConfState bounds what is read of a value whose length may be damaged.
+const maxConfState = 64 << 10
 
 // Membership is the member list in a database, as of one of its transactions.
 type Membership struct {
 	Applied uint64 // consistent_index
 	Members []failover.ConfMember
 	Removed []uint64
+	Raft    ConfState // zero: the database has none
+}
+
+// ConfState is Raft's configuration as etcd records it. It is not in step with the member list.
+type ConfState struct {
+	Voters   []uint64 `json:"voters"`
+	Learners []uint64 `json:"learners"`
 }
 
 // StoredMembership reads as StoredMembers does. It reads no key, so it also succeeds beside an etcd
 // that applies its log as fast as it can.
 func StoredMembership(dataDir string) (Membership, error) {
-	db, err := stored(dataDir, (*database).readMembership)
-	return Membership{db.applied, Configuration(db.members), db.removed}, err
+	var raft ConfState
+	db, err := stored(dataDir, func(db *database, t *tree) (err error) {
+		if raft, err = readConfState(t); err != nil {
+			return err
+		}
+		return db.readMembership(t)
+	})
+	return Membership{db.applied, Configuration(db.members), db.removed, raft}, err
+}
+
+func readConfState(t *tree) (raft ConfState, err error) {
+	err = t.each(bucketMeta, false, func(e Element) (bool, error) {
+		if string(e.Key) != keyConfState {
+			return false, nil
+		}
+		value, err := e.Head(maxConfState)
+		if err == nil {
+			err = json.Unmarshal(value, &raft)
+		}
+		if err != nil {
+			return true, fmt.Errorf("%s: %w", keyConfState, err)
+		}
+		return true, nil
+	})
+	slices.Sort(raft.Voters)
+	slices.Sort(raft.Learners)
+	return raft, err
 }
 
 // Changes returns every membership change in the log, committed or not, oldest first.

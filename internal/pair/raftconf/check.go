@@ -20,7 +20,10 @@ type Files struct {
 	Snapshots []Snapshot // the files, oldest first; none is newer than the database
 	Applied   uint64     // the database's consistent_index
 	Stored    List       // the database's member list
-	Log       Log
+	// Recorded is the database's confState: Raft's configuration after the last change that an etcd
+	// has accepted, also in a replay. It can be one change ahead of Stored. No voters: there is none.
+	Recorded Configuration
+	Log      Log
 	// Present are the members that are known to exist by other evidence than Log.Changes.
 	Present []uint64
 }
@@ -57,6 +60,9 @@ func (f Files) Agrees(e Etcd) bool {
 	if !AllConsistent(f.Snapshots) {
 		return e.NextVersion >= etcd37 && !e.Running
 	}
+	if f.suspectsRecorded(e) {
+		return false
+	}
 	if e.NextVersion >= etcd37 && (!e.Running || e.Version >= etcd37) {
 		return true
 	}
@@ -75,23 +81,27 @@ func Check(f Files, e Etcd) Finding {
 	if e.NextVersion < etcd37 {
 		next = f.wrongStarts(e.NextVersion)
 	}
-	wrong := next
-	running := e.Running && !f.runsRight(e)
-	if running {
-		wrong = f.wrongStarts(e.Version)
-	}
-	if len(wrong) == 0 {
+	found := Finding{State: failover.RaftDiffers, Repair: next}
+	subject := "etcd's Raft has"
+	var raft Configuration
+	var from Snapshot
+	switch {
+	case e.Running && !f.runsRight(e):
+		from = f.wrongStarts(e.Version)[0]
+		raft, _ = f.replay(from)
+	case f.recordedDiffers(e):
+		from = f.Snapshots[len(f.Snapshots)-1]
+		raft = f.Recorded
+	case len(next) > 0:
+		found.State = failover.RaftNextDiffers
+		subject = "at its next start etcd's Raft would have"
+		from = next[0]
+		raft, _ = f.replay(from)
+	default:
 		return Finding{State: failover.RaftAgrees}
 	}
-	found := Finding{State: failover.RaftNextDiffers, Repair: next}
-	subject := "at its next start etcd's Raft would have"
-	if running {
-		found.State = failover.RaftDiffers
-		subject = "etcd's Raft has"
-	}
-	raft, _ := f.replay(wrong[0])
 	found.Detail = fmt.Sprintf("%s the voters %x, and its member list %x", subject, raft.Voters,
-		f.wanted(wrong[0], e.Version).Voters)
+		f.wanted(from, e.Version).Voters)
 	for _, s := range next {
 		if why, unproven := f.whyNoRepair(s, e.NextVersion); why != "" {
 			return Finding{State: failover.RaftBeyondRepair, Detail: found.Detail + "; " + why,

@@ -73,6 +73,14 @@ func TestCheck(t *testing.T) {
 		f.Log.Snapshots = []uint64{80, 90}
 		f.purge(70)
 	}
+	// A leader has sent this file, and c has left since.
+	received := func(written time.Time, recorded Configuration) func(*Files, *Etcd) {
+		return func(f *Files, _ *Etcd) {
+			f.snapshot(50, written, voters(a, b, c), listOf(a, b, c))
+			f.Recorded = recorded
+		}
+	}
+	demoted := Configuration{[]uint64{a}, []uint64{b}}
 	all := func(edits ...func(*Files, *Etcd)) func(*Files, *Etcd) {
 		return func(f *Files, e *Etcd) {
 			for _, edit := range edits {
@@ -152,6 +160,19 @@ func TestCheck(t *testing.T) {
 			secondLearner := change(20, failover.ChangeAddLearner, 0xe)
 			f.Log.Changes = append(slices.Insert(f.Log.Changes, 2, secondLearner), taken,
 				change(71, failover.ChangeAdd, c), change(72, failover.ChangePromote, 0xf))
+		}, failover.RaftAgrees, 0, ""},
+		"an older change has altered a leader's snapshot": {received(after, demoted),
+			failover.RaftDiffers, 0, "has the voters [a], and its member list [a b]"},
+		"it has done so in 3.7": {all(received(after, demoted), versions(etcd37, etcd37)),
+			failover.RaftDiffers, 0, ""},
+		"it has done so in an earlier etcd": {received(before, demoted), failover.RaftAgrees, 0, ""},
+		"a replay has recorded the past":    {received(after, voters(a, b, c)), failover.RaftAgrees, 0, ""},
+		"the record is one change ahead": {all(received(after, voters(a)), func(f *Files, _ *Etcd) {
+			f.Log.Changes = append(f.Log.Changes, change(101, failover.ChangeRemove, b))
+		}), failover.RaftAgrees, 0, ""},
+		"the record came with the leader's database": {func(f *Files, _ *Etcd) {
+			f.snapshot(70, after, voters(a, b), f.Stored)
+			f.Recorded = demoted
 		}, failover.RaftAgrees, 0, ""},
 		"a change that is not applied": {func(f *Files, _ *Etcd) {
 			f.Log.Changes = append(f.Log.Changes, change(101, failover.ChangeRemove, b))

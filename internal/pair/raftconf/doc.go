@@ -17,6 +17,10 @@
 // it waits for a member that is gone, or leads alone beside a second voter. Each later snapshot
 // inherits that configuration.
 //
+// Raft takes a leader's snapshot at once, while etcd may still be applying an older change. That
+// change then alters the snapshot's configuration. etcd learns the result at its next change, and
+// records it in its database.
+//
 // # Invariants
 //
 //  1. A repair gives Raft a file's own member list. It is proposed only if the replay then ends
@@ -24,6 +28,6 @@
 //  2. A repair adds no voter without evidence that it exists. A database can list a member that
 //     Raft removed long ago, which etcd calls a zombie.
 //  3. The files of a running etcd with other voters are repaired only after it has stopped, because
-//     only they show that it has other voters.
+//     they may be all that shows it.
 //  4. What cannot be decided counts as other voters.
 package raftconf

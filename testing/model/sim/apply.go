@@ -78,6 +78,7 @@ func (n *node) applySnapshot(ap *toApply) {
 	n.v2, n.v2gone = n.state.members, n.state.removed
 	n.applied, n.appliedT, n.snapAt = md.GetIndex(), md.GetTerm(), md.GetIndex()
 	n.cs = md.GetConfState()
+	n.overtaken = !n.raftHas(n.cs)
 	n.foreseen = foresight{}
 	n.noteHash()
 	n.s.w.checkSnapshot(n)
@@ -189,6 +190,7 @@ func (n *node) applyConf(ap *toApply, e *raftpb.Entry, v3 bool) {
 		n.rn.ApplyConfChange(cc)
 	case ok:
 		n.cs = n.rn.ApplyConfChange(cc)
+		n.state.raft = n.cs
 	}
 	if ok && change.Kind == failover.ChangeRemove && change.ID == n.id && n.dieAt == 0 {
 		n.dieAt = w.now + 1 + w.r.IntN(4)

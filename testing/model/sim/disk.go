@@ -27,6 +27,8 @@ type db struct {
 	removed []uint64
 	pubs    []uint64 // members that have published their attributes
 	hist    int      // the history that this state was applied in
+
+	raft *raftpb.ConfState // meta.confState
 }
 
 func (d *db) member(id uint64) (failover.ConfMember, bool) {

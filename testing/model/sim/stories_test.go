@@ -33,6 +33,16 @@ func tell(t *testing.T, seed uint64, story string) result {
 	return r
 }
 
+// A learner takes the survivor's snapshot while it still replays the addition of its former self,
+// and so keeps that voter. Its promotion shows it, and the agent restarts etcd.
+func TestSnapshotOvertakesAChange(t *testing.T) {
+	r := tell(t, 1010445, "alone 200 5:cut 37:heal,2 37:slowstart,1,79 53:cut 60:slowstart,0,98 "+
+		"121:crash,0 143:heal,0 155:fuse,1,45")
+	if r.tally.RaftRestarts != 1 || r.end != "whole" {
+		t.Errorf("%d restarts for Raft's voters, and it ends %s", r.tally.RaftRestarts, r.end)
+	}
+}
+
 // A stale snapshot is repaired before the next start. If that start comes first, the agent restarts
 // etcd once; and so does a new agent, after one that knew nothing of it.
 func TestStaleSnapshot(t *testing.T) {

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -109,7 +110,8 @@ func (s *site) inspectRaft(running *node) raftconf.Finding {
 		e.Running = true
 		e.Started = running.started
 	}
-	f := raftconf.Files{Self: d.id, Applied: d.db.ci, Stored: d.db.list()}
+	f := raftconf.Files{Self: d.id, Applied: d.db.ci, Stored: d.db.list(),
+		Recorded: configurationOf(d.db.raft)}
 	for _, r := range d.snaps {
 		f.Snapshots = append(f.Snapshots, raftconf.Snapshot{Index: r.index, Written: r.written,
 			Raft: configurationOf(r.cs), List: r.db.list()})
@@ -246,11 +248,23 @@ func (n *node) lacksOnlyOwnVote() bool {
 	return len(others) > 0 && slices.Equal(configurationOf(n.cs).Voters, others)
 }
 
+// raftHas says whether Raft itself has a configuration. etcd learns that only at a change.
+func (n *node) raftHas(cs *raftpb.ConfState) bool {
+	has := n.rn.Status().Config
+	return configurationOf(cs).Equal(raftconf.Configuration{
+		Voters:   has.Voters[0].Slice(),
+		Learners: slices.Sorted(maps.Keys(has.Learners)),
+	})
+}
+
 // checkFinding compares what the core is about to be told with the running Raft's configuration.
 func (a *agent) checkFinding(state failover.RaftCheck) {
 	w, n := a.s.w, a.s.n
 	if n == nil || n.applied < n.state.ci || w.off != (Off{}) {
 		return
+	}
+	if n.overtaken && a.inputs.voters != n.state.voters() {
+		return // the database does not have the change yet that shows it
 	}
 	right := gives(n.cs, n.state.members)
 	stored := gives(n.cs, a.s.disk.db.members) // else a change has just made it right
