@@ -305,11 +305,11 @@ func (p *pair) downgradeEtcd() {
 	p.replaceEtcd(p.b, "3.6")
 }
 
-// downgradeTwok follows the manual to the last release and back. That release gives etcd the
+// downgradeTwok follows the manual to an earlier release and back. That release gives etcd the
 // agent's variables, which the check has to find and a new installation has to fix.
 func (p *pair) downgradeTwok() {
 	m := p.b
-	deb, err := releasedPackage(p.Context())
+	deb, err := lab.ReleasedPackage(p.Context(), withOldUnits)
 	p.must(err)
 	m.Put("/root/released.deb", p.read(deb), 0o644)
 	m.Run("dpkg -i released.deb")
@@ -338,7 +338,7 @@ func (p *pair) downgradeTwok() {
 
 // downgradeBeforeHandOver puts a program in place that would take a hand-over for a drain.
 func (p *pair) downgradeBeforeHandOver() {
-	program, err := releasedProgram(p.Context())
+	program, err := lab.ReleasedProgram(p.Context(), withoutHandOver)
 	p.must(err)
 	p.a.Put("/usr/bin/twok.new", p.read(program), 0o755)
 	p.a.Run("mv /usr/bin/twok.new /usr/bin/twok")

@@ -3,19 +3,15 @@ package install
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io/fs"
 	"os"
-	"os/exec"
-	"path/filepath"
-	"runtime"
 
 	"twok/testing/lab"
 )
 
-// Releases for the downgrade: the last one, and one that has no hand-over and no packages.
+// Releases for the downgrade: one whose units give etcd the agent's variables, and
+// one that has no hand-over and no packages.
 const (
-	lastRelease     = "73ea9f5"
+	withOldUnits    = "73ea9f5"
 	withoutHandOver = "8405b06"
 )
 
@@ -31,45 +27,7 @@ func buildTools(ctx context.Context) error {
 		return err
 	}
 	_, etcdErr = lab.Etcd(ctx, "3.6", os.Stderr)
-	_, debErr := releasedPackage(ctx)
-	_, programErr := releasedProgram(ctx)
+	_, debErr := lab.ReleasedPackage(ctx, withOldUnits)
+	_, programErr := lab.ReleasedProgram(ctx, withoutHandOver)
 	return errors.Join(etcdErr, debErr, programErr)
-}
-
-func releasedPackage(ctx context.Context) (string, error) {
-	return buildRelease(ctx, lastRelease, "twok-"+lastRelease+".deb",
-		"go run ./build/dist --arch "+runtime.GOARCH+` >/dev/null && mv dist/*.deb "$out"`)
-}
-
-func releasedProgram(ctx context.Context) (string, error) {
-	return buildRelease(ctx, withoutHandOver, "twok-"+withoutHandOver,
-		`go build -buildvcs=false -trimpath -o "$out" ./cmd/twok`)
-}
-
-// buildRelease returns a file of the cache of tools, which a script makes once from a commit.
-func buildRelease(ctx context.Context, commit, name, script string) (string, error) {
-	root, rootErr := lab.Root()
-	cache, cacheErr := lab.CacheDir("released")
-	if err := errors.Join(rootErr, cacheErr); err != nil {
-		return "", err
-	}
-	path := filepath.Join(cache, name)
-	unlock, err := lab.Lock(ctx, path+".lock", func() {})
-	if err != nil {
-		return "", err
-	}
-	defer unlock()
-	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
-		return path, err
-	}
-	fmt.Fprintln(os.Stderr, "building", path)
-	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", `source=$(mktemp -d)
-		trap 'rm -rf "$source"' EXIT
-		git archive "$1" | tar -x -C "$source"
-		cd "$source"
-		out=$2.tmp
-		`+script+`
-		mv "$out" "$2"`, "build", commit, path)
-	cmd.Dir, cmd.Stderr = root, os.Stderr
-	return path, cmd.Run()
 }

@@ -49,7 +49,9 @@ func buildShared(ctx context.Context) error {
 	former, formerErr := lab.FormerKubeadm(ctx, os.Stderr)
 	current, currentErr := lab.Kubeadm(ctx, os.Stderr)
 	tools, toolsErr := lab.Keepalived(ctx, os.Stderr)
-	err := errors.Join(dirErr, toolsErr, runtimeErr, formerErr, currentErr, lab.OnPath(ctx, os.Stderr, "nft", "ip"))
+	_, releasedErr := lab.ReleasedPackage(ctx, lastTwok)
+	err := errors.Join(dirErr, toolsErr, runtimeErr, formerErr, currentErr, releasedErr,
+		lab.OnPath(ctx, os.Stderr, "nft", "ip"))
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,79 @@
+package kubeadm
+
+import (
+	"os"
+	"testing"
+	"time"
+
+	"twok/testing/lab"
+)
+
+// lastTwok is the commit of 0.2.0.
+const lastTwok = "36a433d"
+
+// A pair that 0.2.0 has installed is upgraded by the manual, one node at a time.
+func TestFromLastRelease(t *testing.T) {
+	c := newPair(t, currentRelease, false, true)
+	c.startApplications(c.a)
+	c.installLastRelease()
+
+	c.step("the new program alone acts on no node")
+	for _, m := range []*lab.Machine{c.third, c.a, c.b} {
+		m.Run("dpkg -i twok_*.deb")
+	}
+	c.third.Says("twok service install arbiter", 0)
+	c.b.Run("systemctl restart twok-kubeadm")
+	c.b.Says("twok kubeadm check", 1, "all of CoreDNS is on a", "twok kubeadm install")
+	began := time.Now()
+	c.cut("a", allSites)
+	time.Sleep(outageWindow)
+	c.heal()
+	if acts := c.acts(c.a, began); acts != "" {
+		c.Errorf("a counts as lost:\n%s", acts)
+	}
+	c.a.Eventually("twok status")
+
+	c.step("twok kubeadm install")
+	etcds := c.a.Run("pidof etcd") + c.b.Run("pidof etcd")
+	c.observe("the upgrade of twok", c.members, 0, func() {
+		for _, m := range c.controlPlane {
+			m.Says("twok kubeadm install", 0, "New: when a control-plane node is lost")
+		}
+		c.protected()
+	})
+	if now := c.a.Run("pidof etcd") + c.b.Run("pidof etcd"); now != etcds {
+		c.Errorf("etcd was the processes %q, and is %q", etcds, now)
+	}
+	c.a.Says("twok kubeadm check", 0, "CoreDNS is on more than one node", "pods use the apiserver of their zone")
+
+	c.step("a loses its power")
+	c.prepareLoss(c.a, c.a, c.b)
+	// Kubernetes alone would take more than five minutes.
+	c.Logf("FIGURE after the upgrade: %v",
+		c.measure(c.b, 3*time.Minute, func() { c.lose(c.a) }, "dns", "spread", "single"))
+	c.heal()
+	c.a.PowerOn()
+	c.isTidyAgain("after the boot of a")
+	c.remove("", c.a, c.b)
+}
+
+func (c *cluster) installLastRelease() {
+	c.step("twok kubeadm install, of 0.2.0")
+	path, err := lab.ReleasedPackage(c.Context(), lastTwok)
+	c.must(err)
+	deb, err := os.ReadFile(path)
+	c.must(err)
+	for _, m := range []*lab.Machine{c.third, c.a, c.b} {
+		m.Put("/root/released.deb", deb, 0o644)
+		m.Run("dpkg -i released.deb")
+	}
+	c.third.Run("twok service install arbiter --host arbiter.example")
+	for _, m := range c.controlPlane {
+		c.copyArbiterFiles(m, "arbiter-ca.pem", "arbiter-token")
+		m.Run("twok kubeadm install --arbiter https://arbiter.example:7379/my-cluster")
+	}
+	for _, m := range c.controlPlane {
+		m.Run("twok kubeadm install --endpoints")
+	}
+	c.protected()
+}
