@@ -66,13 +66,7 @@ func (f Files) Agrees(e Etcd) bool {
 	if e.NextVersion >= etcd37 && (!e.Running || e.Version >= etcd37) {
 		return true
 	}
-	if len(f.Snapshots) == 0 {
-		return false
-	}
-	// No member has come, gone or been promoted since the newest file.
-	newest := f.Snapshots[len(f.Snapshots)-1]
-	return newest.Raft.Equal(f.Stored.Configuration()) &&
-		len(newest.List.Removed) == len(f.Stored.Removed)
+	return len(f.Snapshots) > 0 && !f.Stored.changedSince(f.Snapshots[len(f.Snapshots)-1].List)
 }
 
 // Check compares Raft's voters with the member list, for the running etcd and for its next start.

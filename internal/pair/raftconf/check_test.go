@@ -167,6 +167,10 @@ func TestCheck(t *testing.T) {
 			failover.RaftDiffers, 0, ""},
 		"it has done so in an earlier etcd": {received(before, demoted), failover.RaftAgrees, 0, ""},
 		"a replay has recorded the past":    {received(after, voters(a, b, c)), failover.RaftAgrees, 0, ""},
+		"it has done so behind a stale file": {func(f *Files, _ *Etcd) {
+			f.snapshot(10, after, voters(a), f.Stored)
+			f.Recorded = voters(a, b, c)
+		}, failover.RaftNextDiffers, 1, ""},
 		"the record is one change ahead": {all(received(after, voters(a)), func(f *Files, _ *Etcd) {
 			f.Log.Changes = append(f.Log.Changes, change(101, failover.ChangeRemove, b))
 		}), failover.RaftAgrees, 0, ""},

@@ -55,6 +55,11 @@ func (l List) Configuration() (c Configuration) {
 	return c
 }
 
+// changedSince says whether a member has come, gone or been promoted since an earlier list.
+func (l List) changedSince(earlier List) bool {
+	return !l.Configuration().Equal(earlier.Configuration()) || len(l.Removed) != len(earlier.Removed)
+}
+
 // knows says whether etcd has ever accepted the addition of a member.
 func (l List) knows(id uint64) bool {
 	is := func(m failover.ConfMember) bool { return m.ID == id }
