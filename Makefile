@@ -9,8 +9,9 @@ SHELL := /bin/bash
 export TWOK_ROOT := $(CURDIR)
 export GOTOOLCHAIN ?= local
 # Static programs, and one cache of compiled packages for twok, its tests and etcd.
+# lint runs vet, which would add half to the time that the tests need to build.
 export CGO_ENABLED := 0
-export GOFLAGS := -trimpath
+export GOFLAGS := -trimpath -vet=off
 
 # cities, far or lossy: the links of every harness scenario and benchmark; make test-safety LINKS=cities
 LINKS ?= $(TWOK_LINKS)
@@ -187,7 +188,8 @@ test-routine-full: bin/dist ## every routine action in both modes, with upgrades
 
 .PHONY: test-kubeadm test-patroni
 test-patroni: bin/dist ## Debian's Patroni and PostgreSQL on a pair: partition, power loss, reboot; as root
-	@TWOK_DIST=$(CURDIR)/bin/dist go test -count=1 -timeout 40m -v ./testing/e2e/patroni
+	@go test -c -o bin/test-patroni ./testing/e2e/patroni
+	@TWOK_DIST=$(CURDIR)/bin/dist testing/tools/side-by-side.sh bin/test-patroni 2 /plain /Pigsty
 
 test-kubeadm: bin/dist ## twok kubeadm on nodes of the real kubeadm: faults, upgrade, join, removal; as root
 	@TWOK_DIST=$(CURDIR)/bin/dist go test -count=1 -timeout 3h -v ./testing/kubernetes/kubeadm $(KUBERNETES_FLAGS)

@@ -12,12 +12,10 @@ import (
 )
 
 // The two runs begin with the primary at different sites, so each row has each member in each role.
+// A process has one network, so make runs them in two.
 func TestPatroni(t *testing.T) {
 	for name, pigsty := range map[string]bool{"plain": false, "Pigsty": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			newSites(t, pigsty).live()
-		})
+		t.Run(name, func(t *testing.T) { newSites(t, pigsty).live() })
 	}
 }
 
