@@ -189,7 +189,8 @@ test-routine-full: bin/dist ## every routine action in both modes, with upgrades
 .PHONY: test-kubeadm test-patroni
 test-patroni: bin/dist ## Debian's Patroni and PostgreSQL on a pair: partition, power loss, reboot; as root
 	@go test -c -o bin/test-patroni ./testing/e2e/patroni
-	@TWOK_DIST=$(CURDIR)/bin/dist testing/tools/side-by-side.sh bin/test-patroni 2 /plain /Pigsty
+	@TWOK_DIST=$(CURDIR)/bin/dist TWOK_TEST_TIMEOUT=40m \
+		testing/tools/side-by-side.sh bin/test-patroni 2 /plain /Pigsty
 
 test-kubeadm: bin/dist ## twok kubeadm on nodes of the real kubeadm: faults, upgrade, join, removal; as root
 	@TWOK_DIST=$(CURDIR)/bin/dist go test -count=1 -timeout 3h -v ./testing/kubernetes/kubeadm $(KUBERNETES_FLAGS)

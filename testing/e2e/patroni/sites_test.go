@@ -131,7 +131,7 @@ func newSites(t *testing.T, pigsty bool) *sites {
 	s.must(err)
 	t.Cleanup(func() { s.must(s.net.Close()) })
 	third := s.boot("arbiter")
-	s.joinToken = third.Run("twok service install arbiter --host arbiter.example | tail -n 1")
+	s.joinToken = third.Run("twok service install arbiter --host arbiter.example 2>&1 | tail -n 1")
 	s.a = s.boot("a")
 	s.b = s.boot("b")
 	scheme, flags := "http", ""
