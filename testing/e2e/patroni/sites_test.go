@@ -22,12 +22,14 @@ var dist = os.Getenv("TWOK_DIST")
 func TestMain(m *testing.M) { os.Exit(network.RunTests(m, dist != "", download)) }
 
 // downloadScript fetches the packages, with all that this machine lacks for them. It installs nothing.
-const downloadScript = `[ ! -e "$0/complete" ] || exit 0
+// Patroni's client needs idna for TLS.
+const downloadScript = `packages='patroni python3-etcd python3-idna postgresql'
+! grep -qsx "$packages" "$0/complete" || exit 0
 mkdir -p "$0/lists/partial" "$0/archives/partial"
 apt="apt-get -qq -o Dir::State::Lists=$0/lists -o Dir::Cache=$0 -o Debug::NoLocking=1"
 $apt update
-$apt install --download-only --no-install-recommends --yes patroni python3-etcd postgresql
-touch "$0/complete"`
+$apt install --download-only --no-install-recommends --yes $packages
+echo "$packages" >"$0/complete"`
 
 func download(ctx context.Context) error {
 	_, etcdErr := lab.Etcd(ctx, "3.7", os.Stderr)
@@ -39,6 +41,11 @@ func download(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	unlock, err := lab.Lock(ctx, dir+".lock", func() {}) // the other run downloads too
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	if out, err := exec.CommandContext(ctx, "sh", "-ec", downloadScript, dir).CombinedOutput(); err != nil {
 		return fmt.Errorf("download Debian's patroni: %w: %s", err, out)
 	}
@@ -198,7 +205,9 @@ func (s *sites) configure(m *lab.Machine, settings string) {
 // pageSettings are those of docs/patroni.md.
 func (s *sites) pageSettings() string {
 	block := regexp.MustCompile("(?s)```yaml\n(.*?)```")
-	return string(block.FindSubmatch(s.read("../../../docs/patroni.md"))[1])
+	root, err := lab.Root()
+	s.must(err)
+	return string(block.FindSubmatch(s.read(filepath.Join(root, "docs", "patroni.md")))[1])
 }
 
 // followPage takes the steps of README and docs/patroni.md, while Patroni runs.
