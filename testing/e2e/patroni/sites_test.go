@@ -195,7 +195,12 @@ func (s *sites) installPatroni(m *lab.Machine) {
 
 func (s *sites) configure(m *lab.Machine, settings string) {
 	if s.pigsty {
-		settings = strings.Replace(settings, "etcd3:\n", "etcd3:\n"+pigstyClient, 1)
+		client := pigstyClient
+		if settings == withoutTwok {
+			// Debian's Patroni asks for the member list before it logs in, which this etcd refuses.
+			client += "  use_proxies: true\n"
+		}
+		settings = strings.Replace(settings, "etcd3:\n", "etcd3:\n"+client, 1)
 	}
 	bin := strings.TrimSpace(m.Run("ls -d /usr/lib/postgresql/*/bin | tail -n 1"))
 	m.Put("/etc/patroni/config.yml",

@@ -69,7 +69,7 @@ func (c *cluster) installLastRelease() {
 	}
 	c.third.Run("twok service install arbiter --host arbiter.example")
 	for _, m := range c.controlPlane {
-		c.copyArbiterFiles(m, "arbiter-ca.pem", "arbiter-token")
+		c.copyArbiterFiles(m, "arbiter-ca.crt", "arbiter-token")
 		m.Run("twok kubeadm install --arbiter https://arbiter.example:7379/my-cluster")
 	}
 	for _, m := range c.controlPlane {
