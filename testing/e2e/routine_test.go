@@ -102,6 +102,35 @@ func TestSurvivorWithExpiredCertificate(t *testing.T) {
 	p.wholeAndAudited()
 }
 
+// TestRestoreServesBesideLaterClaim: the old record has a claim that the snapshot knows nothing of.
+// With a new cluster token the pair is another cluster, and serves before that record is ended.
+func TestRestoreServesBesideLaterClaim(t *testing.T) {
+	long(t)
+	p := prepare(t, "3.7", external)
+	r := newReader(p, "backup.md", "tasks/restore.md")
+	p.Must(p.Start(p.WaitContext()))
+	p.WaitForWhole()
+	r.put("a", "saved")
+	r.at("a", r.block("snapshot save"))
+	p.Must(p.Site("b").Kill())
+	p.confirmed()
+	p.Must(p.Site("a").Kill())
+	for _, site := range lab.Sites {
+		p.Must(os.Rename(p.Site(site).DataDir, p.Site(site).DataDir+".old"))
+		r.restoreAt(site)
+	}
+	for _, site := range lab.Sites {
+		p.Must(p.Site(site).Start())
+	}
+	for _, site := range lab.Sites {
+		p.health(site, "in the pair, beside a foreign record", func(h lab.Health) bool {
+			return h.Reason == "record-foreign" && (h.Role == "leading" || h.Role == "following")
+		})
+	}
+	r.put("b", "restored")
+	r.has("saved", true)
+}
+
 // TestRestoreUnderWholeRecord: a restore with the old cluster token, whose snapshot is as new as the
 // record. A member that then says that it is armed takes over.
 func TestRestoreUnderWholeRecord(t *testing.T) {

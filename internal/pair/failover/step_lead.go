@@ -68,10 +68,13 @@ func (m *machine) fenceIfSuperseded() bool {
 // whether that is possible.
 //
 // Or the pair lacks the survivor, because somebody added a third member at the overridden site.
+//
+// The record of another cluster rules out nothing. A pair that was restored with a new cluster
+// token is such a cluster.
 func (m *machine) superseded() (why Reason, maybeCopy bool) {
 	s, o, rec := &m.s, &m.s.Obs, &m.s.Rec
 	seesPair := o.Etcd == EtcdHasLeader && o.Voters.Count == 2 && o.TokenRead
-	if !seesPair || !s.recordCurrent() || rec.Survivor.ID == 0 {
+	if !seesPair || !s.recordCurrent() || s.foreign() || rec.Survivor.ID == 0 {
 		return None, false
 	}
 	t := o.Token
