@@ -14,6 +14,7 @@ const lastTwok = "36a433d"
 // A pair that 0.2.0 has installed is upgraded by the manual, one node at a time.
 func TestFromLastRelease(t *testing.T) {
 	c := newPair(t, currentRelease, false, true)
+	c.installTools(c.b)
 	c.startApplications(c.a)
 	c.installLastRelease()
 
