@@ -178,7 +178,14 @@ func TestRules(t *testing.T) {
 			want("large packets", talk(c, 5000, dropTimeout), false)
 			cut()
 			cut(network.Both("a", "b", network.Loss)...)
-			want("with loss, TCP gets through", talk(open(), 3000, waitTimeout), true)
+			lossy := open()
+			for range 100 { // chance may spare the few packets of one exchange
+				want("with loss, TCP gets through", talk(lossy, 3000, waitTimeout), true)
+				dropped, err := n.Dropped()
+				if err != nil || dropped[network.Rule{From: "a", To: "b", Kind: network.Loss}] > 0 {
+					break // an error shows below
+				}
+			}
 			cut(network.Both("a", "arbiter", network.All)...)
 			want("another pair of sites", talk(open(), 10, waitTimeout), true)
 			if _, to, err := n.Bytes("b"); err != nil || to < 3000 {
