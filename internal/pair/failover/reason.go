@@ -146,8 +146,8 @@ var reasonText = [numReasons]text{
 		"which; use another store"},
 	StoreNotTried: {"store-not-tried", "wait: the store has not passed its probe yet; if this " +
 		"lasts, see the log, or run twok arbiter probe"},
-	RecordMissing: {"record-missing", "wait for a running pair with a leader: its agent creates the " +
-		"record"},
+	RecordMissing: {"record-missing", "the leader's agent creates the record: wait for a leader, " +
+		"and if the other member leads, install or start its agent"},
 	TokenMissing: {"token-missing", "wait until the pair is whole: the leader's agent writes the " +
 		"token; check that it runs"},
 	TokenBad: {"token-bad", "the key /twok/pair holds something that twok did not write: let the " +

@@ -26,7 +26,7 @@ func TestKubespray(t *testing.T) {
 	c.step("twok kubeadm install")
 	c.a.Says("twok kubeadm install", 2, "--join")
 	c.a.Says(c.installCommand(), 0, "twok-agent.service runs", "writes stop for about 5s to 10s")
-	c.a.Eventually("twok kubeadm check | grep 'etcd *FAILED .*vote-unsure'") // b has no agent yet
+	c.a.Eventually("twok kubeadm check | grep 'etcd *FAILED .*not armed'") // b has no agent yet
 	c.b.Says(c.installCommand(), 0)
 	c.protected()
 	c.a.Says("twok status; cat /etc/twok/proxy.env", 0, "notices it first", "/etc/kubernetes/ssl/ca.crt")
