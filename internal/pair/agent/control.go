@@ -181,6 +181,8 @@ func rejoining(s *failover.State) bool {
 	switch {
 	case s.RecStatus == failover.Unread:
 		return true
+	case s.RecordIsForeign():
+		return false
 	case rec.Drain && !rec.HandOver, rec.Survivor.ID == 0, rec.Survivor.ID == s.Obs.Member:
 		return false
 	}

@@ -25,6 +25,10 @@ func (v *View) namesOther() bool {
 // foreign says whether this member's data are known to be of another cluster than the record.
 func (v *View) foreign() bool { return v.Obs.Cluster != 0 && v.Rec.ClusterID != v.Obs.Cluster }
 
+// RecordIsForeign says whether the record concerns this member in no way. A new cluster in the
+// place of a member is the exception (P23).
+func (v *View) RecordIsForeign() bool { return v.foreign() && !v.founded() }
+
 // otherGeneration says whether this member's token is known to be of another generation than the
 // record.
 func (c facts) otherGeneration() bool {

@@ -151,7 +151,7 @@ var refusals = []Refusal{
 		func(c facts) bool { return !c.RecordKnown() }},
 	{"P3", RecordForeign, toUseRecord,
 		"the record is another cluster's than the data",
-		func(c facts) bool { return c.foreign() && !c.founded() }},
+		func(c facts) bool { return c.RecordIsForeign() }},
 	{"P23", FoundedInUse, toUseRecord,
 		"a site of the pair has a cluster of its own that is not plainly new",
 		func(c facts) bool { return c.foundedInUse() }},

@@ -177,7 +177,7 @@ func (m *machine) isLoser() bool {
 	if s.Removed {
 		return true
 	}
-	lostTo := s.RecordKnown() && m.self() != 0 && s.namesOther()
+	lostTo := s.RecordKnown() && m.self() != 0 && s.namesOther() && !s.RecordIsForeign()
 	return lostTo && s.TokenKnown && s.Tok.Generation < s.Rec.Era()
 }
 

@@ -84,7 +84,7 @@ func Check(f Files, e Etcd) Finding {
 		from = f.wrongStarts(e.Version)[0]
 		raft, _ = f.replay(from)
 	case f.recordedDiffers(e):
-		from = f.Snapshots[len(f.Snapshots)-1]
+		from = f.lastConsistent()
 		raft = f.Recorded
 	case len(next) > 0:
 		found.State = failover.RaftNextDiffers

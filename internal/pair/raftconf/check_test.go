@@ -165,6 +165,9 @@ func TestCheck(t *testing.T) {
 			failover.RaftDiffers, 0, "has the voters [a], and its member list [a b]"},
 		"it has done so in 3.7": {all(received(after, demoted), versions(etcd37, etcd37)),
 			failover.RaftDiffers, 0, ""},
+		"that etcd has written a file since": {all(received(after, demoted), func(f *Files, _ *Etcd) {
+			f.snapshot(90, after, demoted, f.Stored)
+		}), failover.RaftDiffers, 1, ""},
 		"it has done so in an earlier etcd": {received(before, demoted), failover.RaftAgrees, 0, ""},
 		"a replay has recorded the past":    {received(after, voters(a, b, c)), failover.RaftAgrees, 0, ""},
 		"it has done so behind a stale file": {func(f *Files, _ *Etcd) {

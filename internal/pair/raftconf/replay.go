@@ -80,10 +80,10 @@ type Snapshot struct {
 // AllConsistent says whether each file gives Raft its own member list, so that no repair changes
 // it.
 func AllConsistent(snapshots []Snapshot) bool {
-	return !slices.ContainsFunc(snapshots, func(s Snapshot) bool {
-		return !s.Raft.Equal(s.List.Configuration())
-	})
+	return !slices.ContainsFunc(snapshots, func(s Snapshot) bool { return !s.isConsistent() })
 }
+
+func (s Snapshot) isConsistent() bool { return s.Raft.Equal(s.List.Configuration()) }
 
 // repaired is the file after a repair.
 func (s Snapshot) repaired() Snapshot {
