@@ -86,7 +86,7 @@ func (w *world) renewArbiter() {
 
 	age("cert.pem", *read("cert.pem", "key.pem").Leaf, 10*24*time.Hour)
 	w.a.Run("systemctl restart twok-agent") // otherwise it would take up to an hour to notice
-	w.statusUntil(w.b, "WARNING at a") // b may have noticed it too
+	w.statusUntil(w.b, "WARNING at a")      // b may have noticed it too
 	w.b.Says("twok status", 0, ", arbiter-certificate: the arbiter: 9 days left")
 	w.a.Says("curl -s 127.0.0.1:7380/metrics | grep certificate_expiry", 0, `"the arbiter"`)
 	age("cert.pem", *read("cert.pem", "key.pem").Leaf, -time.Hour)
