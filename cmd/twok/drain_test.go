@@ -70,26 +70,11 @@ func TestDrainRefuses(t *testing.T) {
 
 	// The agent's own refusal, with the reason's remedy.
 	url, reg = claimStore(t, whole)
+	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan error, 1)
-	go func() {
-		for {
-			b, v, err := reg.Read(t.Context())
-			if err != nil {
-				done <- err
-				return
-			}
-			if r, err := arbiter.Decode(b); err == nil && r.Leaving != 0 {
-				b, err := arbiter.Encode(failover.NotDrained(r, failover.TokenMissing.String(), failover.Stamp{Nonce: "no", Now: 1}))
-				if err == nil {
-					err = reg.CompareAndSwap(t.Context(), v, b)
-				}
-				done <- err
-				return
-			}
-			time.Sleep(10 * time.Millisecond)
-		}
-	}()
+	go func() { done <- refuseDrains(ctx, reg) }()
 	out, code = drain(url, append(ends, "--wait", "1m", "b")...)
+	stop()
 	if err := <-done; err != nil || code != exitUndrained || !strings.Contains(out, "refuses: token-missing") || !strings.Contains(out, "hint: "+failover.TokenMissing.Remedy()) {
 		t.Errorf("%v, exit %d:\n%s", err, code, out)
 	}
@@ -102,4 +87,31 @@ func TestDrainRefuses(t *testing.T) {
 	if out, code := drain(url, append(ends, "b")...); code != exitUndrained || !strings.Contains(out, "has 3 members") {
 		t.Errorf("with a third member: exit %d:\n%s", code, out)
 	}
+}
+
+// refuseDrains answers each order as an agent without a token does, until ctx ends. The command
+// orders again if the refusal comes before it has read its order back.
+func refuseDrains(ctx context.Context, reg arbiter.Register) error {
+	calls := context.WithoutCancel(ctx)
+	for ; ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
+		b, v, err := reg.Read(calls)
+		if err != nil {
+			return err
+		}
+		r, err := arbiter.Decode(b)
+		if err != nil {
+			return err
+		}
+		if r.Leaving == 0 {
+			continue
+		}
+		st := failover.Stamp{Nonce: arbiter.NewNonce(), Now: 1}
+		if b, err = arbiter.Encode(failover.NotDrained(r, failover.TokenMissing.String(), st)); err != nil {
+			return err
+		}
+		if err := reg.CompareAndSwap(calls, v, b); err != nil {
+			return err
+		}
+	}
+	return nil
 }
