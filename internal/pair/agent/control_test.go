@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"twok/arbiter"
 	"twok/internal/pair/failover"
 )
 
@@ -37,5 +38,20 @@ func TestAwaitRejoin(t *testing.T) {
 				t.Errorf("%s: waited for %v, want %v", name, got, c.want)
 			}
 		})
+	}
+}
+
+// A member that was restored with a new cluster token has lost no claim of the old record, and the
+// start of its etcd waits for no rejoin.
+func TestRejoiningByOwnRecordOnly(t *testing.T) {
+	var s failover.State
+	s.RecStatus = failover.Readable
+	s.Rec = arbiter.Record{ID: "r", ClusterID: 7, Generation: 2, Survivor: arbiter.Member{ID: 0xa}}
+	s.Obs.Member = 0xb
+	for cluster, want := range map[uint64]bool{7: true, 8: false} {
+		s.Obs.Cluster = cluster
+		if got := rejoining(&s); got != want {
+			t.Errorf("with data of cluster %d: rejoining is %t", cluster, got)
+		}
 	}
 }

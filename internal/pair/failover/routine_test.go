@@ -208,3 +208,17 @@ func TestNoTokenPollsForTheSurvivor(t *testing.T) {
 	same(t, "a token, so that a claim may need the site's slot", pollsList(whole, true), false)
 	same(t, "the record names this member", pollsList(recordOf(idA, "mine"), false), false)
 }
+
+// A member that was restored with a new cluster token has not lost the old record's claim (P12).
+func TestNoLossByForeignRecord(t *testing.T) {
+	for cluster, want := range map[uint64]Phase{clusterID: Lost, clusterID + 1: Leaderless} {
+		s := representative(Leaderless)
+		s.Rec = recordOf(idB, "theirs")
+		s.HighestGeneration = s.Rec.Generation
+		obs := obsOf(EtcdNoLeader)
+		obs.Cluster = cluster
+		if s, _ = Step(s, tickOf(obs)); s.Phase != want {
+			t.Errorf("with data of cluster %d: %s, want %s", cluster, s.Phase, want)
+		}
+	}
+}
