@@ -24,6 +24,7 @@ type cluster struct {
 	net        *network.Network
 	v6         bool
 	zoned      bool   // the Nodes have their zones as labels
+	apiByZone  bool   // pods use the apiserver of their zone
 	volume     string // what each machine has as /run/volume
 	bmcs       []string
 	joinToken  string

@@ -76,5 +76,6 @@ func (c *cluster) installLastRelease() {
 	for _, m := range c.controlPlane {
 		m.Run("twok kubeadm install --endpoints")
 	}
+	c.apiByZone = true
 	c.protected()
 }

@@ -110,7 +110,8 @@ func (c *cluster) podsOf(app string) string {
 }
 
 // prepareLoss makes the loss of a node as bad as it can be. That node gets the leaders, and the
-// clients at the survivor are connected to its apiserver. host gets the single pods.
+// clients at the survivor are connected to its apiserver, unless zones keep them at their own.
+// host gets the single pods.
 func (c *cluster) prepareLoss(victim, host, survivor *lab.Machine) {
 	on := " on " + host.Name + ";"
 	if !strings.Contains(c.podsOf("single"), on) || !strings.Contains(c.podsOf("stateful"), on) {
@@ -120,17 +121,18 @@ func (c *cluster) prepareLoss(victim, host, survivor *lab.Machine) {
 		c.moveLeader(leader, victim)
 	}
 	c.kubectl("delete -n probe --ignore-not-found pod/clients lease/operator")
-	survivor.Run(fmt.Sprintf(`nft -f - <<END
+	if !c.apiByZone {
+		defer survivor.Run("nft delete table inet test")
+		survivor.Run(fmt.Sprintf(`nft -f - <<END
 table inet test {
 	chain prerouting { type filter hook prerouting priority 0; iifname "veth*" ct status dnat tcp dport { 6443, 7445 } ip daddr != %s ct state new reject with tcp reset; }
 }
 END`, c.net.Host(victim.Name)))
+	}
 	c.a.Put("/root/clients.yaml", fmt.Appendf(nil, clientsManifest, survivor.Name, c.version(currentRelease)), 0o600)
 	c.kubectl("apply -n probe -f clients.yaml")
 	c.kubectl("get -n probe lease operator")
-	since := time.Now()
-	c.untilAllWork(since)
-	survivor.Run("nft delete table inet test")
+	c.untilAllWork(time.Now())
 }
 
 // moveLeader ends the leaders of other nodes, until the one of this node has the Lease.
