@@ -537,3 +537,44 @@ func appendRecord(b []byte, crc uint32, typ int64, data []byte) ([]byte, uint32)
 	crc = crc32Update(crc, data)
 	return appendFrame(b, typ, crc, data, true), crc
 }
+
+// A leader's snapshot shows in the summary only if it came in the place of entries.
+func TestSummaryReplaced(t *testing.T) {
+	u := func(v uint64) *uint64 { return &v }
+	for name, c := range map[string]struct {
+		before, after []uint64 // the entries around a snapshot at index 2
+		want          bool
+	}{
+		"a local snapshot":        {[]uint64{1, 2}, []uint64{3}, false},
+		"a new member":            {nil, []uint64{3}, false},
+		"a member that lagged":    {[]uint64{1}, []uint64{3}, true},
+		"no entry has come since": {[]uint64{1}, nil, true},
+	} {
+		dir := filepath.Join(fastDir(t), "wal")
+		w, err := wal.Create(zap.NewNop(), dir, []byte{8, 0xaa, 1, 16, 7})
+		if err != nil {
+			t.Fatal(err)
+		}
+		save := func(commit uint64, indexes []uint64) error {
+			var ents []*raftpb.Entry
+			for _, i := range indexes {
+				ents = append(ents, &raftpb.Entry{Term: u(1), Index: u(i)})
+			}
+			return w.Save(&raftpb.HardState{Term: u(1), Commit: u(commit)}, ents)
+		}
+		snapshot := &walpb.Snapshot{Index: u(2), Term: u(1), ConfState: &raftpb.ConfState{Voters: []uint64{170}}}
+		if err := errors.Join(save(0, c.before), w.SaveSnapshot(snapshot), save(2, c.after), w.Close()); err != nil {
+			t.Fatal(err)
+		}
+		l, err := Inspect(nil, dir)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if got := l.Summary().Replaced; got != c.want {
+			t.Errorf("%s: Replaced is %t", name, got)
+		}
+		if err := l.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

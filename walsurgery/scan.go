@@ -47,6 +47,7 @@ type scan struct {
 	gapEnd  uint64 // largest index that followed a gap, 0 if none did
 
 	replacedBy snapRecord // the last received snapshot that replaced entries, see dropReplaced
+	outrun     bool       // a received snapshot lies beyond the last entry
 
 	cur   int    // segment of the last valid frame
 	start End    // of that frame; no segment
@@ -336,6 +337,7 @@ func (s *scan) summary() Summary {
 		Metadata: s.meta, HardState: s.hs,
 		Snapshot: snap.Position, HasConfState: snap.hasConf, Voters: snap.voters, Learners: snap.learners,
 		Last: s.last(), Segments: len(s.segs), LogBytes: s.bytes + s.off,
+		Replaced: s.gapEnd > 0 || s.outrun || s.replacedBy.Index > 0,
 	}
 	for _, r := range s.snaps {
 		if r.Index <= s.hs.Commit {
@@ -373,6 +375,7 @@ func (s *scan) dropReplaced() {
 			continue
 		}
 		if s.ents.last().Index < r.Index {
+			s.outrun = true
 			s.ents = entryIndex{}
 		} else if t, ok := s.ents.term(r.Index); ok && t != r.Term {
 			s.replacedBy = r

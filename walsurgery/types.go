@@ -138,6 +138,9 @@ type Summary struct {
 	// space included; LogBytes is what is really written.
 	Segments        int
 	Bytes, LogBytes int64
+
+	// Replaced: the WAL has records of entries before First, which a leader's snapshot has replaced.
+	Replaced bool
 }
 
 // String gives the essentials in one line.

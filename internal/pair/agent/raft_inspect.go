@@ -104,6 +104,7 @@ func (x *executor) checkRaft(ctx context.Context, f raftconf.Files, e raftconf.E
 	if sum.First.Index != 0 {
 		f.Log.Reach = sum.First.Index - 1
 	}
+	f.Log.Replaced = sum.Replaced
 	for _, s := range sum.Snapshots {
 		f.Log.Snapshots = append(f.Log.Snapshots, s.Index)
 	}

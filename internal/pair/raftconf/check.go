@@ -32,6 +32,8 @@ type Files struct {
 type Log struct {
 	// Reach is the lowest index after which the WAL has every entry.
 	Reach uint64
+	// Replaced says that a leader's snapshot at that index has replaced older entries.
+	Replaced bool
 	// Snapshots are the indexes of its valid snapshot records, oldest first.
 	Snapshots []uint64
 	Changes   []failover.PlacedChange
@@ -60,7 +62,7 @@ func (f Files) Agrees(e Etcd) bool {
 	if !AllConsistent(f.Snapshots) {
 		return e.NextVersion >= etcd37 && !e.Running
 	}
-	if f.suspectsRecorded(e) {
+	if f.suspectsRecorded(e) || len(f.afterReplacement(e)) > 0 {
 		return false
 	}
 	if e.NextVersion >= etcd37 && (!e.Running || e.Version >= etcd37) {
@@ -86,6 +88,10 @@ func Check(f Files, e Etcd) Finding {
 	case f.recordedDiffers(e):
 		from = f.lastConsistent()
 		raft = f.Recorded
+	case len(next) == 0 && f.mayBeAltered(e):
+		found.Detail = "etcd took a leader's snapshot while a member was replaced, " +
+			"so its Raft may lack a voter"
+		return found
 	case len(next) > 0:
 		found.State = failover.RaftNextDiffers
 		subject = "at its next start etcd's Raft would have"

@@ -80,6 +80,14 @@ func TestCheck(t *testing.T) {
 			f.Recorded = recorded
 		}
 	}
+	// This file has the removal of c already. The leader has sent it if the WAL begins after it.
+	replaced := func(written time.Time, reach uint64) func(*Files, *Etcd) {
+		return func(f *Files, _ *Etcd) {
+			f.snapshot(70, written, voters(a, b), f.Stored)
+			f.purge(reach)
+			f.Log.Replaced = true
+		}
+	}
 	demoted := Configuration{[]uint64{a}, []uint64{b}}
 	all := func(edits ...func(*Files, *Etcd)) func(*Files, *Etcd) {
 		return func(f *Files, e *Etcd) {
@@ -181,6 +189,19 @@ func TestCheck(t *testing.T) {
 			f.snapshot(70, after, voters(a, b), f.Stored)
 			f.Recorded = demoted
 		}, failover.RaftAgrees, 0, ""},
+		"no change follows the leader's snapshot": {replaced(after, 70), failover.RaftDiffers, 0, "may lack"},
+		"nor in 3.7": {all(replaced(after, 70), versions(etcd37, etcd37)), failover.RaftDiffers, 0, "may lack"},
+		"a later file hides nothing": {all(replaced(after, 70), func(f *Files, _ *Etcd) {
+			f.snapshot(90, after, voters(a, b), f.Stored)
+		}), failover.RaftDiffers, 0, "may lack"},
+		"a new member had no log to apply": {all(replaced(after, 70), func(f *Files, _ *Etcd) {
+			f.Log.Replaced = false
+		}), failover.RaftAgrees, 0, ""},
+		"an earlier etcd took that snapshot": {replaced(before, 70), failover.RaftAgrees, 0, ""},
+		"etcd wrote that file itself":        {replaced(after, 40), failover.RaftAgrees, 0, ""},
+		"b was a voter in the file before": {all(func(f *Files, _ *Etcd) {
+			f.snapshot(25, before, voters(a, b), listOf(a, b))
+		}, replaced(after, 70)), failover.RaftAgrees, 0, ""},
 		"a change that is not applied": {func(f *Files, _ *Etcd) {
 			f.Log.Changes = append(f.Log.Changes, change(101, failover.ChangeRemove, b))
 		}, failover.RaftAgrees, 0, ""},

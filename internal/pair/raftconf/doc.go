@@ -19,7 +19,7 @@
 //
 // Raft takes a leader's snapshot at once, while etcd may still be applying an older change. That
 // change then alters the snapshot's configuration. etcd learns the result at its next change, and
-// records it in its database.
+// records it in its database. If no change follows, the gap in the WAL shows that it may be so.
 //
 // # Invariants
 //

@@ -73,6 +73,7 @@ func (n *node) applySnapshot(ap *toApply) {
 	if md.GetIndex() <= n.applied {
 		panic("unexpected leader snapshot from outdated index")
 	}
+	n.outrun = true
 	n.state = ap.snapDB
 	n.s.disk.db = ap.snapDB // snap.db becomes db
 	n.v2, n.v2gone = n.state.members, n.state.removed

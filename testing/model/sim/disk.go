@@ -123,6 +123,7 @@ type disk struct {
 	ents   []*raftpb.Entry // continuous
 	snaps  []snapRec       // ascending
 	purged uint64          // the index of the newest snapshot whose file is gone
+	gap    bool            // entries before a received snapshot are not purged yet
 	pend   []record
 	db     db
 	before hardState // the one before the last append
@@ -168,6 +169,7 @@ func (d *disk) entry(e *raftpb.Entry) {
 			d.ents = d.ents[: at-first : at-first]
 		case at-first > uint64(n):
 			// A received snapshot lies between: the segments before it are not read any more.
+			d.gap = true
 			d.ents = nil
 		}
 	}
@@ -255,6 +257,7 @@ func (d *disk) purge() {
 	keep := d.snaps[len(d.snaps)-3].index
 	first := d.ents[0].GetIndex()
 	if keep > first && keep-first < uint64(len(d.ents)) {
+		d.gap = false
 		d.ents = slices.Clone(d.ents[keep-first:])
 	}
 }

@@ -85,6 +85,7 @@ type node struct {
 	startedAlone bool   // its committed log left it the only voter; known only after a slow start
 	started      time.Time
 	foreseen     foresight
+	outrun       bool // it took a leader's snapshot, and so may be suspected
 	overtaken    bool // Raft took a leader's snapshot before an older change was applied
 	snapMsgs     []*raftpb.Message
 	inflight     int // until this tick no compaction, a snapshot is on its way

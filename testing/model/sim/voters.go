@@ -146,6 +146,7 @@ func (w *world) logOf(d *disk) (log raftconf.Log) {
 	if len(kept) > 0 {
 		log.Reach = kept[0].GetIndex() - 1
 	}
+	log.Replaced = d.gap || len(kept) < len(d.ents)
 	log.Snapshots = []uint64{d.purged}
 	for _, r := range d.snaps {
 		if r.index <= d.hs.commit {
@@ -269,7 +270,8 @@ func (a *agent) checkFinding(state failover.RaftCheck) {
 	right := gives(n.cs, n.state.members)
 	stored := gives(n.cs, a.s.disk.db.members) // else a change has just made it right
 	trusted := state == failover.RaftAgrees || state == failover.RaftNextDiffers
-	if !right && trusted && !n.lacksOnlyOwnVote() || right && stored && state == failover.RaftDiffers {
+	needless := right && stored && state == failover.RaftDiffers && !n.outrun
+	if !right && trusted && !n.lacksOnlyOwnVote() || needless {
 		w.violation("%s runs with %v and the members %v, and raftconf finds %d",
 			a.s.name, configurationOf(n.cs), n.state.list().Configuration(), state)
 	}
