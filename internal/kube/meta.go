@@ -96,9 +96,10 @@ func (s *Selector) Matches(of map[string]string) bool {
 
 // Condition is one of a Node or of a Pod.
 type Condition struct {
-	Type   string `json:"type"`
-	Status string `json:"status"`
-	Reason string `json:"reason,omitempty"`
+	Type    string `json:"type"`
+	Status  string `json:"status"`
+	Reason  string `json:"reason,omitempty"`
+	Message string `json:"message,omitempty"`
 }
 
 // Conditions are those of an object's status.

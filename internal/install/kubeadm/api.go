@@ -33,6 +33,11 @@ func connect(ctx context.Context, n node) (api, error) {
 			return a, nil
 		}
 		a.Close()
+		if kube.StatusCode(err) == http.StatusNotFound {
+			// The cure is in the text, because callers replace the hint with one for a missing API.
+			return api{}, fmt.Errorf("the cluster has no Node %s; restart the kubelet to register it "+
+				"again, or run `kubeadm reset` first if the node has left", n.name)
+		}
 	}
 	if ctx.Err() != nil {
 		return api{}, ctx.Err()

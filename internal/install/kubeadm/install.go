@@ -455,7 +455,7 @@ func (in *installer) planWatcher(ctx context.Context) error {
 	if in.fenceCommand != "" {
 		if err := nodeloss.CheckFenceCommand(in.fenceCommand); err != nil {
 			return ui.Hint(ui.UsageError("%v", err),
-				"give a program that takes a node's name, or an empty text: "+lossPage+"#fencing")
+				"give a program that takes a node's name, or an empty text: "+fencingPage)
 		}
 	}
 	s, err := in.serviceStep(ctx, install.KubeadmWatcher(), "which repeats the checks, acts when a "+

@@ -20,7 +20,10 @@ import (
 
 // This file has the checks that say what would not survive the loss of a node.
 
-const lossPage = "docs/applications.md"
+const (
+	lossPage    = "docs/applications.md"
+	fencingPage = "docs/tasks/fencing.md"
+)
 
 // survey is all that runs in the cluster. That is too much for each round of a watcher.
 type survey struct {
@@ -103,7 +106,7 @@ func evaluateWorkloads(f *facts) check.Result {
 			continue
 		}
 		why := f.survey.workloads.WhyOnlyOnce(pod)
-		if f.fenceCommand != "" {
+		if f.fenceCommand != "" && nodeloss.Leaves(pod) {
 			why = ""
 		}
 		if why == "" && scheduler.Elsewhere(pod, nil) == "" {
@@ -173,13 +176,14 @@ func evaluateLostNodes(f *facts) check.Result {
 		name, state := n.Meta.Name, nodeloss.StateOf(n)
 		_, tainted := n.Taint(kube.OutOfService, kube.NoExecute)
 		taint := "kubectl taint node " + name + " " + kube.OutOfService
+		unproved := state.Fence == nodeloss.Failed || state.Fence == nodeloss.Void
 		switch {
 		case tainted && n.IsReady() && state.OwnTaint:
 			return failed(name+" is back, and still has the taint "+kube.OutOfService,
 				"wait: the watcher removes it when the node's old pods and volumes are gone")
 		case tainted && n.IsReady():
 			return failed(name+" is ready, and has the taint "+kube.OutOfService, taint+"-")
-		case state.Lost && !tainted && state.Fence == nodeloss.Failed:
+		case state.Lost && !tainted && unproved:
 			return failed(fmt.Sprintf("%s is lost, and the fence command on %s has not proved that it is "+
 				"off", name, state.FencedBy), "switch it off, and then run "+taint+"=twok:NoExecute")
 		case state.Lost:
@@ -196,7 +200,7 @@ func evaluateLostNodes(f *facts) check.Result {
 			"node to Kubernetes for six minutes", installCommand)
 	case len(lost) > 0:
 		return warned("lost: "+listNames(lost),
-			"bring them back; for a node that is off and not fenced, see "+lossPage+"#what-can-go-wrong")
+			"bring them back; for a node that is off and not fenced, see "+fencingPage+"#what-can-go-wrong")
 	case len(unwatched) > 0:
 		return warned("the watcher is stopped, or was installed by an earlier release, on "+
 			listNames(unwatched), installCommand+" there")

@@ -88,6 +88,15 @@ func TestWhatWouldNotSurvive(t *testing.T) {
 			f.cluster.objects[1].Status.Conditions = nil
 			f.cluster.objects[1].Meta.Annotate("twok/lost", `{"fence": "failed", "by": "a"}`)
 		}},
+		{"lost-nodes", check.Refused, "switch it off", func(f *facts) {
+			f.cluster.objects[1].Status.Conditions = nil
+			f.cluster.objects[1].Meta.Annotate("twok/lost", `{"fence": "void", "by": "a"}`)
+		}},
+		{"workloads", check.Warning, "would not move soon: StatefulSet", func(f *facts) {
+			runs("StatefulSet", "a")(f)
+			f.fenceCommand = "/fence"
+			f.survey.pods[0].Spec.Tolerations = []kube.Toleration{{Operator: "Exists"}}
+		}},
 		{"sites", check.OK, "keeps evicting", func(f *facts) { withNodes(f, "a b w") }},
 		{"sites", check.OK, "keeps evicting", func(f *facts) { withNodes(f, "a/x b/y w1/x w2/x w3/x") }},
 		{"sites", check.Warning, "5 nodes for one zone, and stops evicting when a site with 3",
@@ -151,7 +160,7 @@ func TestWhatTheAgentSaysOfAFence(t *testing.T) {
 		{agent.Status{Role: "alone", Reason: "arbiter-unavailable", Drain: true}, nodeloss.PairByPlan},
 		{agent.Status{Role: "alone", Reason: "alone", Paused: true}, nodeloss.PairByPlan},
 		{agent.Status{Role: "alone", Reason: "handed-over"}, nodeloss.PairByPlan},
-		{agent.Status{Role: "leading", Reason: "none"}, nodeloss.PairUnsure},
+		{agent.Status{Role: "leading", Reason: "none"}, nodeloss.PairWhole},
 	} {
 		if got := pairOf(c.st); got != c.want {
 			t.Errorf("case %d: %d, want %d", i, got, c.want)

@@ -85,18 +85,22 @@ func (r lossRole) config() nodeloss.Config {
 	return cfg
 }
 
-func (r lossRole) askAgent(ctx context.Context) nodeloss.Pair {
-	if !r.agentInPod && !install.Agent().IsInstalled() {
-		return nodeloss.PairAllows
-	}
+// askAgent also asks where twok has installed none, because a person may have.
+func (r lossRole) askAgent(ctx context.Context) (nodeloss.Pair, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	var st agent.Status
 	_, health, err := install.Agent().Ask(ctx, "/health")
-	if err != nil || json.Unmarshal(health, &st) != nil {
-		return nodeloss.PairUnsure
+	if err == nil {
+		err = json.Unmarshal(health, &st)
 	}
-	return pairOf(st)
+	switch {
+	case err == nil:
+		return pairOf(st), nil
+	case r.agentInPod, install.Agent().IsInstalled(), install.IsSupervising():
+		return nodeloss.PairUnsure, err
+	}
+	return nodeloss.PairAllows, nil
 }
 
 func pairOf(st agent.Status) nodeloss.Pair {
@@ -107,7 +111,7 @@ func pairOf(st agent.Status) nodeloss.Pair {
 	case st.Phase() == failover.Alone:
 		return nodeloss.PairAllows
 	}
-	return nodeloss.PairUnsure
+	return nodeloss.PairWhole
 }
 
 func proxyServers(ctx context.Context) (servers []steer.Server, err error) {

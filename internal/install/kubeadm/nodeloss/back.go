@@ -61,8 +61,9 @@ func (r *round) restore(s *subject, pods []kube.Pod) bool {
 }
 
 // isClean says whether the pods that the taint has taken off a node are gone, with their volumes.
+// A template that names the node gives it pending pods for as long as the taint deletes them.
 func isClean(n kube.Node, pods []kube.Pod) bool {
-	stays := func(p kube.Pod) bool { return leaves(p) && !p.IsDone() }
+	stays := func(p kube.Pod) bool { return Leaves(p) && !p.IsDone() && p.Status.Phase != "Pending" }
 	detached := len(n.Status.VolumesAttached) == 0 || slices.ContainsFunc(pods, placement.HasDisk)
 	return detached && !slices.ContainsFunc(pods, stays)
 }

@@ -54,8 +54,10 @@ type Pair int
 const (
 	// PairAllows: the other member was lost, or this node has no agent.
 	PairAllows Pair = iota
-	// PairUnsure: the other member still takes part, or the agent does not answer.
+	// PairUnsure: the agent does not answer.
 	PairUnsure
+	// PairWhole: the other member takes part, or is on its way back. Its workers may still be lost.
+	PairWhole
 	// PairByPlan: a hand-over, a drain, a pause, or a removal by hand.
 	PairByPlan
 )
@@ -71,7 +73,8 @@ type Config struct {
 	Ways []kube.Client
 	// RunDir outlasts a restart of the watcher, and no reboot.
 	RunDir string
-	Pair   func(context.Context) Pair
+	// Pair returns an error with PairUnsure.
+	Pair func(context.Context) (Pair, error)
 }
 
 // ways is a client that changes its way after a failure.

@@ -194,12 +194,19 @@ func TestWithoutProof(t *testing.T) {
 		"no command":       {func(w *world) { w.FenceCommand = "" }, 0, NotFenced},
 		"never":            {func(w *world) { w.FenceCommand, w.EvictAfter = "", Never }, 0, NotFenced},
 		"an unsure agent":  {func(w *world) { w.pair = PairUnsure }, 0, NotFenced},
+		"a whole pair":     {func(w *world) { w.pair = PairWhole }, 0, NotFenced},
 		"a hand-over":      {func(w *world) { w.pair = PairByPlan }, 0, Spared},
 		"a cordon":         {func(w *world) { w.nodes["a"].Spec.Unschedulable = true }, 0, Spared},
 		"a failed command": {ends(Failed, time.Second), 1, Failed},
 		"a shutdown": {func(w *world) {
 			w.beat(w.machine("a"), true)
 			w.machine("a").watcher = nil
+		}, 0, Spared},
+		"a shutdown that only the kubelet has announced": {func(w *world) {
+			ready := &w.nodes["a"].Status.Conditions[0]
+			ready.Status, ready.Message = kube.False, "node is shutting down"
+			w.EvictAfter = 2 * time.Minute
+			w.after(50*time.Second, func() { ready.Status, ready.Message = kube.Unknown, "" })
 		}, 0, Spared},
 		"the watcher is killed": {func(w *world) {
 			ends(Off, 20*time.Second)(w)
@@ -388,4 +395,30 @@ func TestPodThatReturnsToTheLostNode(t *testing.T) {
 	if len(w.acts[evictPod]) != 1 || !w.runs("stateful", "b") {
 		t.Errorf("%d evictions, and %v", len(w.acts[evictPod]), w.kinds())
 	}
+}
+
+// Such a pod is always pending at a node that is back, and must not keep the taint there.
+func TestPendingPodKeepsNoTaint(t *testing.T) {
+	var pod kube.Pod
+	for phase, want := range map[string]bool{"Pending": true, "Running": false} {
+		pod.Status.Phase = phase
+		if got := isClean(kube.Node{}, []kube.Pod{pod}); got != want {
+			t.Errorf("with a pod in the phase %s: clean is %t", phase, got)
+		}
+	}
+}
+
+func TestWorkerThatStaysLost(t *testing.T) {
+	w := started("a b w")
+	w.EvictAfter = 2 * time.Minute
+	w.powerOff(w.machine("a"))
+	w.powerOff(w.machine("w"))
+	w.run(time.Minute)
+	w.powerOn(w.machine("a"))
+	w.pair = PairWhole
+	w.run(2 * time.Minute)
+	if state := StateOf(*w.nodes["w"]); state.Fence != Off || len(w.acts[startFence]) != 1 {
+		t.Errorf("%+v after %v", state, w.kinds())
+	}
+	w.calm(t)
 }

@@ -10,8 +10,8 @@ import (
 
 const (
 	heartbeatInterval = time.Second
-	// lastWordTimeout lets the API come back from the hand-over of the same shutdown.
-	lastWordTimeout = 5 * time.Second
+	// lastWordTimeout lets the API come back if the same shutdown has ended etcd.
+	lastWordTimeout = 10 * time.Second
 	// fromCache spares etcd, and works without a quorum.
 	fromCache = "?resourceVersion=0"
 )

@@ -3,6 +3,7 @@ package nodeloss
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"twok/internal/kube"
@@ -23,7 +24,10 @@ func (r *round) beginFence(s *subject) {
 	if after == Never {
 		after = DefaultEvictAfter
 	}
-	if r.FenceCommand == "" || r.silence(s) < after || r.pair == PairUnsure {
+	// The node controller overwrites the kubelet's last word, so that is noted at once.
+	isDue := r.silence(s) >= after || isShuttingDown(s.Node)
+	mayLive := r.pair == PairUnsure || r.pair == PairWhole && s.IsControlPlane()
+	if r.FenceCommand == "" || !isDue || mayLive {
 		return
 	}
 	l := s.loss
@@ -47,8 +51,17 @@ func (r *round) whyByPlan(s *subject) string {
 		return "it is cordoned"
 	case s.heartbeat.Stopped:
 		return "its watcher has stopped in order, as at a shutdown"
+	case isShuttingDown(s.Node):
+		return "its kubelet has announced a shutdown"
 	}
 	return ""
+}
+
+// isShuttingDown reads what a kubelet with a shutdownGracePeriod reports before it ends its pods.
+// etcd is one of those, so no hand-over follows, and the watcher may find no API for its last word.
+func isShuttingDown(n kube.Node) bool {
+	ready := n.Status.Conditions.Ready()
+	return ready.Status == kube.False && strings.Contains(ready.Message, "node is shutting down")
 }
 
 // followFence starts the command that this watcher has announced, and notes what came of one.
@@ -83,15 +96,15 @@ func (r *round) followFence(s *subject) {
 	}
 }
 
-// leaves says whether the taint takes a pod off its node.
-func leaves(p kube.Pod) bool { return !p.IsStatic() && !p.Spec.Tolerates(ownTaint) }
+// Leaves says whether the taint takes a pod off its node.
+func Leaves(p kube.Pod) bool { return !p.IsStatic() && !p.Spec.Tolerates(ownTaint) }
 
 // actOnProof keeps invariant 6. Kubernetes deletes by force too, as soon as the taint is there.
 func (r *round) actOnProof(s *subject, pods []kube.Pod) {
 	var settled []kube.Pod
 	s.atProof = firstOf(s.atProof, pods)
 	pods = slices.DeleteFunc(pods, func(p kube.Pod) bool {
-		return !leaves(p) || !s.atProof[p.Meta.UID] && p.Meta.Controller().Kind != "StatefulSet"
+		return !Leaves(p) || !s.atProof[p.Meta.UID] && p.Meta.Controller().Kind != "StatefulSet"
 	})
 	for _, p := range pods {
 		if !p.Meta.IsEnding() {

@@ -56,7 +56,8 @@ func (g *guard) readAroundLosses(ctx context.Context, v *view, wanted plan) (err
 		return nil
 	}
 	if v.FenceCommand != "" {
-		v.pair = g.cfg.Pair(ctx)
+		v.pair, err = g.cfg.Pair(ctx)
+		g.errors.note("the call to the agent, without which no node is fenced,", err)
 	}
 	// The two large reads may fail for ever, and the rest must go on without them.
 	if wanted.wantsWorkloads {
