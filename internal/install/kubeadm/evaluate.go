@@ -2,6 +2,7 @@ package kubeadm
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"twok/internal/daemon/check"
@@ -54,6 +55,10 @@ func evaluate(f *facts) (results []check.Result) {
 		if f.memberIsOut && r.State == check.Refused && needsEtcd(name) &&
 			!strings.HasPrefix(r.Remedy, installCommand) {
 			r.Remedy = "nothing, until the check etcd passes"
+		}
+		isPlacement := name == "dns" || name == "workloads"
+		if isPlacement && r.State != check.OK && slices.ContainsFunc(f.cluster.objects, isLost) {
+			r.Remedy = "bring the lost nodes back first"
 		}
 		results = append(results, r)
 	}
@@ -261,8 +266,12 @@ func evaluateEndpoints(f *facts) check.Result {
 		return failed("this apiserver has no publisher",
 			installCommand+" --endpoints; or with --no-endpoints, on each control-plane node")
 	case !f.publisher.isPresent():
+		remedy := installCommand + " --endpoints, on each control-plane node"
+		if len(f.cluster.names(func(n clusterNode) bool { return n.zone == "" })) > 0 {
+			remedy = "give each node the label " + zoneLabel + "; then " + remedy
+		}
 		return warned("pods use the apiservers of all zones, and a dead one for some more seconds",
-			installCommand+" --endpoints, on each control-plane node")
+			remedy)
 	case f.state.Endpoints == endpointsFailed:
 		return failed("the apiserver did not come up with "+reconcilerFlag+", which was taken back",
 			"see journalctl -u twok-kubeadm; "+installCommand+" tries again")

@@ -130,8 +130,12 @@ func evaluateWorkloads(f *facts) check.Result {
 	say("all replicas are on one node", together)
 	say("the only replica would not move soon", stuck)
 	say("the only replica would be down until it has moved", single)
+	remedy := "spread their replicas: "
+	if len(stuck) > 0 && f.fenceCommand == "" {
+		remedy = "give them a replica on another node, or set up fencing: "
+	}
 	if len(together)+len(stuck) > 0 {
-		return warned(strings.Join(says, "; "), "spread their replicas: "+lossPage+"#prepare-a-workload")
+		return warned(strings.Join(says, "; "), remedy+lossPage+"#prepare-a-workload")
 	}
 	return passed("%s", cmp.Or(strings.Join(says, "; "), "each has replicas on more than one node"))
 }
@@ -170,8 +174,10 @@ func evaluateFencing(f *facts) check.Result {
 		"back: "+ui.Printable(listNames(sets)), remedy+listNames(lacking))
 }
 
+func isLost(n kube.Node) bool { return nodeloss.StateOf(n).Lost }
+
 func evaluateLostNodes(f *facts) check.Result {
-	var lost, unwatched []string
+	var lost, fenced, unwatched []string
 	for _, n := range f.cluster.objects {
 		name, state := n.Meta.Name, nodeloss.StateOf(n)
 		_, tainted := n.Taint(kube.OutOfService, kube.NoExecute)
@@ -186,6 +192,8 @@ func evaluateLostNodes(f *facts) check.Result {
 		case state.Lost && !tainted && unproved:
 			return failed(fmt.Sprintf("%s is lost, and the fence command on %s has not proved that it is "+
 				"off", name, state.FencedBy), "switch it off, and then run "+taint+"=twok:NoExecute")
+		case state.Lost && state.Fence == nodeloss.Off:
+			fenced = append(fenced, name)
 		case state.Lost:
 			lost = append(lost, name)
 		case !state.Watched && summaryOf(n).hasProxy && n.IsReady() && name != f.node.name:
@@ -201,6 +209,8 @@ func evaluateLostNodes(f *facts) check.Result {
 	case len(lost) > 0:
 		return warned("lost: "+listNames(lost),
 			"bring them back; for a node that is off and not fenced, see "+fencingPage+"#what-can-go-wrong")
+	case len(fenced) > 0:
+		return warned("lost, and fenced: "+listNames(fenced), "switch them on")
 	case len(unwatched) > 0:
 		return warned("the watcher is stopped, or was installed by an earlier release, on "+
 			listNames(unwatched), installCommand+" there")

@@ -65,6 +65,13 @@ func TestWhatWouldNotSurvive(t *testing.T) {
 			f.survey.pods = []kube.Pod{{Spec: kube.PodSpec{Containers: []kube.Container{c}}}}
 		}
 	}
+	lost := func(fence string, also func(*facts)) func(*facts) {
+		return func(f *facts) {
+			f.cluster.objects[1].Status.Conditions = nil
+			f.cluster.objects[1].Meta.Annotate("twok/lost", `{"fence": "`+fence+`", "by": "a"}`)
+			also(f)
+		}
+	}
 	for _, c := range []struct {
 		check  string
 		state  check.State
@@ -84,14 +91,12 @@ func TestWhatWouldNotSurvive(t *testing.T) {
 		{"lost-nodes", check.Refused, "the watcher removes it", tainted("twok")},
 		{"lost-nodes", check.Refused, "kubectl taint node b " + kube.OutOfService + "-", tainted("nodeshutdown")},
 		{"lost-nodes", check.Warning, "earlier release", func(f *facts) { f.state.Applications = false }},
-		{"lost-nodes", check.Refused, "switch it off", func(f *facts) {
-			f.cluster.objects[1].Status.Conditions = nil
-			f.cluster.objects[1].Meta.Annotate("twok/lost", `{"fence": "failed", "by": "a"}`)
-		}},
-		{"lost-nodes", check.Refused, "switch it off", func(f *facts) {
-			f.cluster.objects[1].Status.Conditions = nil
-			f.cluster.objects[1].Meta.Annotate("twok/lost", `{"fence": "void", "by": "a"}`)
-		}},
+		{"lost-nodes", check.Refused, "switch it off", lost("failed", dns("a a"))},
+		{"lost-nodes", check.Refused, "switch it off", lost("void", dns("a a"))},
+		{"lost-nodes", check.Warning, "fenced: b switch them on", lost("off", dns("a a"))},
+		{"lost-nodes", check.Warning, "not fenced, see " + fencingPage, lost("", dns("a a"))},
+		{"dns", check.Refused, "bring the lost nodes back", lost("", dns("a a"))},
+		{"workloads", check.Warning, "set up fencing", runs("StatefulSet", "a")},
 		{"workloads", check.Warning, "would not move soon: StatefulSet", func(f *facts) {
 			runs("StatefulSet", "a")(f)
 			f.fenceCommand = "/fence"

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"twok/internal/kube"
@@ -37,8 +38,10 @@ func CheckFenceCommand(path string) error {
 	switch {
 	case !filepath.IsAbs(path):
 		return fmt.Errorf("the fence command %q is no absolute path", path)
+	case errors.Is(err, os.ErrNotExist) && strings.Contains(path, " "):
+		return fmt.Errorf("the fence command %q does not exist; the setting takes no arguments", path)
 	case errors.Is(err, os.ErrNotExist):
-		return fmt.Errorf("the fence command %q does not exist; it takes no arguments", path)
+		return fmt.Errorf("the fence command %q does not exist", path)
 	case err != nil:
 		return fmt.Errorf("the fence command: %w", err)
 	case !info.Mode().IsRegular() || info.Mode()&0o111 == 0:

@@ -108,7 +108,7 @@ func (s *steerer) steer(service, to netip.AddrPort) error {
 	if to.IsValid() {
 		s.Done("steer", "an apiserver does not answer, so this node's pods now use "+to.String())
 	} else {
-		s.Done("end-steering", "this node's pods use all apiservers of the Service again")
+		s.Done("end-steering", "kube-proxy chooses the apiserver for this node's pods again")
 	}
 	return nil
 }
