@@ -68,9 +68,11 @@ func (p *pair) newArbiter() {
 		rm -rf /var/lib/twok-arbiter /etc/twok-arbiter
 		twok service install arbiter --host new.example --host arbiter.example`)
 	p.share("new.example", "ca.pem", "token")
-	for _, m := range p.members() {
+	// The first member needs the other one's Raft note in the new record.
+	ends := []string{"runs: not armed yet", "runs: armed"}
+	for i, m := range p.members() {
 		m.Run("echo " + p.net.Host("third") + " new.example >>/etc/hosts")
-		m.Says(p.printed("move-store", "scp"), 0, "runs: armed")
+		m.Says(p.printed("move-store", "scp"), 0, ends[i])
 	}
 	p.isProtected()
 	p.failOver(p.b, p.a)
