@@ -83,7 +83,9 @@ const otherAgentsNote = 10 * time.Second
 // evaluateAgent says whether an agent has come as far as it can by itself.
 func evaluateAgent(st agent.Status, healthy bool, unsureFor time.Duration) (string, bool) {
 	why := st.Why()
-	unpaired := why == failover.RecordMissing || why == failover.TokenMissing
+	// The leader's agent ends each of these with a new token.
+	unpaired := why == failover.RecordMissing || why == failover.TokenMissing ||
+		why == failover.ThirdVoterSince || why == failover.LogCompacted
 	switch {
 	case healthy && st.Armed:
 		return "armed. The pair is protected when the agents of both members are armed.", true

@@ -71,7 +71,8 @@ func checkRecord(f *Facts) check.Result {
 func clearedByAgents(r failover.Reason) bool {
 	switch r {
 	case failover.RecordMissing, failover.TokenMissing, failover.TokenBad,
-		failover.TokenMisnamed, failover.TokenLate, failover.TokenPending, failover.VoteUnsure:
+		failover.TokenMisnamed, failover.TokenLate, failover.TokenPending, failover.VoteUnsure,
+		failover.ThirdVoterSince, failover.LogCompacted:
 		return true
 	}
 	return false
