@@ -94,6 +94,9 @@ func (r lossRole) askAgent(ctx context.Context) (nodeloss.Pair, error) {
 	if err == nil {
 		err = json.Unmarshal(health, &st)
 	}
+	if err == nil && st.Role == "" {
+		err = errors.New("another program answers at the agent's port")
+	}
 	switch {
 	case err == nil:
 		return pairOf(st), nil
