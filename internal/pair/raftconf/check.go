@@ -88,10 +88,10 @@ func Check(f Files, e Etcd) Finding {
 	case f.recordedDiffers(e):
 		from = f.lastConsistent()
 		raft = f.Recorded
-	case len(next) == 0 && f.mayBeAltered(e):
+	case f.mayBeAltered(e):
 		found.Detail = "etcd took a leader's snapshot while a member was replaced, " +
 			"so its Raft may lack a voter"
-		return found
+		return f.unlessBeyondRepair(found, e)
 	case len(next) > 0:
 		found.State = failover.RaftNextDiffers
 		subject = "at its next start etcd's Raft would have"
@@ -102,7 +102,12 @@ func Check(f Files, e Etcd) Finding {
 	}
 	found.Detail = fmt.Sprintf("%s the voters %x, and its member list %x", subject, raft.Voters,
 		f.wanted(from, e.Version).Voters)
-	for _, s := range next {
+	return f.unlessBeyondRepair(found, e)
+}
+
+// unlessBeyondRepair returns the finding as it is if each of its files may be repaired.
+func (f Files) unlessBeyondRepair(found Finding, e Etcd) Finding {
+	for _, s := range found.Repair {
 		if why, unproven := f.whyNoRepair(s, e.NextVersion); why != "" {
 			return Finding{State: failover.RaftBeyondRepair, Detail: found.Detail + "; " + why,
 				Unproven: unproven}

@@ -194,6 +194,10 @@ func TestCheck(t *testing.T) {
 		"a later file hides nothing": {all(replaced(after, 70), func(f *Files, _ *Etcd) {
 			f.snapshot(90, after, voters(a, b), f.Stored)
 		}), failover.RaftDiffers, 0, "may lack"},
+		"nor does one that needs a repair": {all(replaced(after, 70), func(f *Files, _ *Etcd) {
+			f.snapshot(90, after, demoted, f.Stored)
+			f.Present = append(f.Present, b)
+		}), failover.RaftDiffers, 1, "may lack"},
 		"a new member had no log to apply": {all(replaced(after, 70), func(f *Files, _ *Etcd) {
 			f.Log.Replaced = false
 		}), failover.RaftAgrees, 0, ""},
