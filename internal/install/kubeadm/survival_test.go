@@ -172,3 +172,16 @@ func TestWhatTheAgentSaysOfAFence(t *testing.T) {
 		}
 	}
 }
+
+// Another program's answer would read as a whole pair, and no lost node would be fenced.
+func TestOnlyAnAgentsHealthCounts(t *testing.T) {
+	for _, body := range []string{`{"status":"ok"}`, "null", "ok", ""} {
+		if _, err := parseAgentHealth([]byte(body)); err == nil {
+			t.Errorf("%q counts as an agent's answer", body)
+		}
+	}
+	st, err := parseAgentHealth([]byte(`{"role":"alone","reason":"handed-over"}`))
+	if err != nil || pairOf(st) != nodeloss.PairByPlan {
+		t.Errorf("an agent's answer gives %+v, %v", st, err)
+	}
+}

@@ -92,10 +92,7 @@ func (r lossRole) askAgent(ctx context.Context) (nodeloss.Pair, error) {
 	var st agent.Status
 	_, health, err := install.Agent().Ask(ctx, "/health")
 	if err == nil {
-		err = json.Unmarshal(health, &st)
-	}
-	if err == nil && st.Role == "" {
-		err = errors.New("another program answers at the agent's port")
+		st, err = parseAgentHealth(health)
 	}
 	switch {
 	case err == nil:
@@ -104,6 +101,13 @@ func (r lossRole) askAgent(ctx context.Context) (nodeloss.Pair, error) {
 		return nodeloss.PairUnsure, err
 	}
 	return nodeloss.PairAllows, nil
+}
+
+func parseAgentHealth(body []byte) (st agent.Status, err error) {
+	if err = json.Unmarshal(body, &st); err == nil && st.Role == "" {
+		err = errors.New("another program answers at the agent's port")
+	}
+	return st, err
 }
 
 func pairOf(st agent.Status) nodeloss.Pair {
