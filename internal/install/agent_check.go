@@ -95,7 +95,7 @@ func evaluateAgent(st agent.Status, healthy bool, unsureFor time.Duration) (stri
 		return "not armed, because its mode is " + st.Mode, true
 	case unpaired && st.Phase() == failover.Following:
 		return "not armed yet. Install the agent at the other member, which leads, " +
-			"and both are armed.", true
+			"if it has none. That agent arms both.", true
 	case why == failover.VoteUnsure && unsureFor >= otherAgentsNote && len(st.Warnings) == 0:
 		return "not armed yet. Install or upgrade the agent at the other member, " +
 			"and both are armed.", true
