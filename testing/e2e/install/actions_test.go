@@ -320,7 +320,7 @@ func (p *pair) downgradeTwok() {
 
 	m.Run("dpkg -i twok_*.deb")
 	unit := map[modes]string{signal: "twok-agent", supervise: "twok-etcd"}[p.mode]
-	m.Run("systemctl kill -s KILL --kill-whom=main " + unit)
+	m.Run("systemctl kill -s KILL --kill-who=main " + unit)
 	p.until(m, "names the variables", func(st agent.Status) bool {
 		return slices.ContainsFunc(st.Checks, func(r check.Result) bool {
 			return r.Name == "etcd-environment" && strings.Contains(r.Remedy, "service install agent again")
