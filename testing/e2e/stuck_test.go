@@ -153,7 +153,9 @@ func TestLearnerThatPanics(t *testing.T) {
 // Rules: P13, P22.
 func TestUpgradeThatWouldPanic(t *testing.T) {
 	long(t)
-	p := prepare(t, "3.5")
+	p := prepare(t, "3.5", func(c *lab.Config) {
+		c.AgentFlags = append(c.AgentFlags, "--on-stop", "hand-over")
+	})
 	p.panicsOK = true
 	binaries := map[string]switchable{"a": p.switchable("a", "3.5"), "b": p.switchable("b", "3.5")}
 	p.Must(p.Start(p.WaitContext()))
@@ -175,10 +177,9 @@ func TestUpgradeThatWouldPanic(t *testing.T) {
 	p.checkIs("b", "etcd-upgrade", check.Warning, "3.7 would panic")
 
 	p.health("b", "is armed", func(h lab.Health) bool { return h.Armed })
-	if code, out, errs := p.run("hand-over", "--data-dir", p.Site("b").DataDir, "--arbiter", p.Arbiter); code != 0 {
-		t.Fatalf("twok hand-over: exit %d\n%s%s", code, out, errs)
-	}
+	// An agent that outlived the hand-over would start 3.6 again, and so cure b too.
 	p.Must(p.Site("b").Stop())
+	p.role("a", "alone")
 	binaries["b"].point(lab.Binary(t, "3.7"))
 	p.Must(p.Site("b").Start())
 	h := p.stuck("b")
