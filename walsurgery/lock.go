@@ -62,8 +62,12 @@ func lockSegments(walDir string) (segmentLocks, error) {
 	return locks, nil
 }
 
+// release unlocks before it closes, because a child that another goroutine is starting has a copy
+// of each descriptor until its exec, and the lock would last as long.
 func (l segmentLocks) release() {
 	for _, f := range l {
+		// If that fails, the last close still ends the lock.
+		_ = syscall.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &syscall.Flock_t{Type: syscall.F_UNLCK})
 		f.Close()
 	}
 }
