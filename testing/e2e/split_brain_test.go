@@ -62,6 +62,10 @@ func (p *pair) splitByForcedClaim() string {
 }
 
 func (p *pair) splitByFlag() string {
+	// The flag drops what the WAL does not show as committed. This write takes the commit of the
+	// earlier ones there.
+	_, err := p.Client("a").Put(p.WaitContext(), "last", "")
+	p.Must(err)
 	for _, site := range lab.Sites {
 		p.Must(p.Site(site).Kill())
 	}
