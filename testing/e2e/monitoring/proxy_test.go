@@ -69,7 +69,7 @@ func testAlerts(t *testing.T, rulesName, pageName string, recordings []recorded)
 		if r.alert != "" {
 			fires = append(fires, map[string]any{"labels": `{alertname="` + r.alert + `"}`, "value": 1})
 			untried = strings.Replace(untried, "- alert: "+r.alert+"\n", "", 1)
-			if !strings.Contains(string(page), "#### "+r.alert+"\n") ||
+			if !strings.Contains(string(page), "### "+r.alert+"\n") ||
 				!strings.Contains(string(text), pageName+"#"+strings.ToLower(r.alert)+"\n") {
 				t.Errorf("%s has no runbook", r.alert)
 			}
