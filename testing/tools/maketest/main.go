@@ -30,7 +30,10 @@ example: go run ./testing/tools/maketest -short ./internal/pair/failover ./testi
 `
 
 // The packages that take longest come first, so that no one of them is left for the end.
-var longest = []string{"testing/e2e", "walsurgery", "cmd/twok", "internal/pair/lostwrites", "internal/pair/member", "internal/etcd/process", "testing/lab",
+var longest = []string{"testing/e2e", "walsurgery", "cmd/twok", "internal/proxy",
+	"testing/e2e/assumptions", "internal/pair/lostwrites", "internal/pair/member",
+	"internal/endpoints", "internal/pair/agent", "internal/etcd/api", "testing/repo/compat",
+	"internal/etcd/process", "testing/model/explore", "testing/model/sim", "testing/lab",
 	"arbiter/configmap", "arbiter/etcd", "arbiter/httpcas"}
 
 type options struct {
