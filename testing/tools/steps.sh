@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # steps.sh TARGET...: makes each target, also after one has failed, so that one run shows all faults.
-# It ends with the time and the verdict of each step, and with a line of totals.
+# It ends with the time, the CPU time and the verdict of each step, and with a line of totals.
 #
 # A step that prints NOT RUN has failed. A step that prints a line "left out: WHY" is counted as
 # skipped. TWOK_GATE makes a test fail if the machine lacks something that the test needs.
@@ -22,16 +22,16 @@ trap 'exit 143' TERM
 
 # step TARGET [WRAPPER...] makes one target, and adds its verdict to the summary.
 step() {
-	local begin=$SECONDS log=$dir/$1.log verdict
+	local begin=$SECONDS log=$dir/$1.log TIMEFORMAT='%0U + %0S' verdict
 	echo "== $1"
-	if ! "${@:2}" make --no-print-directory "$1" 2>&1 | tee "$log"; then
+	if ! { time "${@:2}" make --no-print-directory "$1" 2>&1 | tee "$log"; } 2>"$log.cpu"; then
 		verdict=FAILED
 	elif grep -aq 'NOT RUN' "$log"; then
 		verdict="FAILED, because it did not run everything"
 	elif ! verdict=$(grep -a -m 1 '^left out: ' "$log"); then
 		verdict=ok
 	fi
-	echo "step $1 $((SECONDS - begin)) s $verdict" | tee -a "$dir/summary"
+	echo "step $1 $((SECONDS - begin)) s, CPU $(($(tail -n 1 "$log.cpu"))) s $verdict" | tee -a "$dir/summary"
 }
 
 first=() idle=()
