@@ -33,8 +33,9 @@ PREFIX ?= /usr/local
 REGISTRY ?= localhost
 EXPERIMENTS ?= --total 5
 
-# The steps of the gate, and those that a release needs besides.
-GATE := test test-scenarios test-routine test-proxy test-leader test-pods test-compat test-stores test-versions test-race \
+# The steps of the gate, and those that a release needs besides. The gate's steps are in the order in
+# which build-tests has their programs ready, so that none of them waits for a compiler.
+GATE := test test-proxy test-leader test-compat test-pods test-scenarios test-versions test-stores test-routine test-race \
 	build-tests lint test-models
 RELEASE := test-full test-packages test-routine-full test-oldest test-upgrade proof test-safety test-safety-live test-proxy-full test-endpoints test-leader-full test-links test-kubernetes-full \
 	test-kubeadm test-patroni
@@ -119,6 +120,7 @@ check-all: ## all that is not in the gate, for a release, as root
 .PHONY: build-tests
 build-tests: ## gate: build what the later steps run, while the first ones wait for their servers
 	@go run ./testing/tools/maketest -build -name test-versions $(VERSIONED)
+	@for tool in nfpm kustomize; do go tool -modfile=build/tools/go.mod -n $$tool >/dev/null; done
 	@go run ./testing/tools/maketest -build -name test-race -race -short $(CONCURRENT) ./testing/e2e
 
 test-compat: ## gate: what was released still works, and what it stored still opens
@@ -131,11 +133,11 @@ test-race: ## gate: the race detector on the packages that start goroutines; nee
 	@go run ./testing/tools/maketest -name test-race -race -short -skip '$(RACE_SKIP)' $(CONCURRENT) ./testing/e2e
 
 test-versions: ## gate: the WAL, the data directory and the assumptions on every etcd line
-	@go run ./testing/tools/maketest -name test-versions $(VERSIONED)
+	@go run ./testing/tools/maketest -name test-versions -parallel 3 $(VERSIONED)
 
 # The two slowest tests of the ConfigMap are left to test-kubernetes.
 test-stores: ## gate: the arbiters on real S3, etcd, web and Kubernetes API servers
-	@TWOK_KUBERNETES=1 go run ./testing/tools/maketest -name test-stores \
+	@TWOK_KUBERNETES=1 go run ./testing/tools/maketest -name test-stores -parallel 3 \
 		-skip '^Test(ConformanceNamed|PlaceOnRealEtcd)$$' ./arbiter/... ./testing/e2e/stores
 
 test-scenarios: bin/twok bin/scenario ## gate: a scenario for each kind of fault; as root

@@ -34,7 +34,7 @@ var longest = []string{"testing/e2e", "walsurgery", "cmd/twok", "internal/proxy"
 	"testing/e2e/assumptions", "internal/pair/lostwrites", "internal/pair/member",
 	"internal/endpoints", "internal/pair/agent", "internal/etcd/api", "testing/repo/compat",
 	"internal/etcd/process", "testing/model/explore", "testing/model/sim", "testing/lab",
-	"arbiter/configmap", "arbiter/etcd", "arbiter/httpcas"}
+	"arbiter/configmap", "testing/e2e/stores", "arbiter/etcd", "arbiter/httpcas"}
 
 type options struct {
 	short    bool
