@@ -21,6 +21,7 @@ import (
 
 	"go.uber.org/zap"
 	logs "go.uber.org/zap/zaptest/observer"
+	"golang.org/x/sys/unix"
 
 	"twok/testing/lab"
 )
@@ -28,7 +29,8 @@ import (
 // fake is an upstream whose answers a test sets. The tests with real upstreams are below testing/.
 type fake struct {
 	*httptest.Server
-	kind Kind
+	kind   Kind
+	socket *net.TCPListener // of Server, without TLS
 	// GET /raw answers with a line that names the upstream, and then gives raw the connection.
 	raw    func(net.Conn)
 	probes atomic.Int64
@@ -41,6 +43,7 @@ func newFake(t testing.TB, kind Kind, secure *tls.Config) *fake {
 	f := &fake{kind: kind, routes: map[string]http.HandlerFunc{}}
 	f.raw = func(c net.Conn) { io.Copy(struct{ io.Writer }{c}, struct{ io.Reader }{c}) }
 	f.Server = httptest.NewUnstartedServer(f)
+	f.socket = f.Listener.(*net.TCPListener)
 	f.Config.ErrorLog = log.New(io.Discard, "", 0)
 	f.TLS = secure
 	if secure != nil {
@@ -50,6 +53,16 @@ func newFake(t testing.TB, kind Kind, secure *tls.Config) *fake {
 	}
 	t.Cleanup(func() { f.CloseClientConnections(); f.Close() })
 	return f
+}
+
+// Close makes the port refuse connections at once. Closing the listener alone does not: while
+// another test starts an etcd, the child has a copy of the socket until its exec.
+func (f *fake) Close() {
+	// These fail only if the listener is closed already.
+	if raw, err := f.socket.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { _ = unix.Shutdown(int(fd), unix.SHUT_RD) })
+	}
+	f.Server.Close()
 }
 
 func (f *fake) addr() string { return f.Listener.Addr().String() }
