@@ -109,7 +109,7 @@ demo-s3 demo-etcd demo-configmap: bin/twok ## the demo with its arbiter in a rea
 
 test: ## what a contributor runs: the short tests, on the newest etcd; make test PACKAGES=./internal/pair/failover
 	@echo "compiling the test runner; on a new machine everything together takes some minutes"
-	@go run ./testing/tools/maketest -short $(PACKAGES)
+	@go run ./testing/tools/maketest -short -parallel 3 $(PACKAGES)
 
 gate: ## what every change must pass, as root; some steps only: make gate GATE='lint test-race'
 	@IDLE='build-tests lint test-models' testing/tools/steps.sh $(GATE)
