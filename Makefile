@@ -33,8 +33,8 @@ PREFIX ?= /usr/local
 REGISTRY ?= localhost
 EXPERIMENTS ?= --total 5
 
-# The steps of the gate, and those that a release needs besides. The gate's steps are in the order in
-# which build-tests has their programs ready, so that none of them waits for a compiler.
+# The steps of the gate, and those that a release needs besides. The steps that need most programs
+# come late, so that build-tests can build those while the earlier steps wait for their servers.
 GATE := test test-proxy test-leader test-compat test-pods test-scenarios test-versions test-stores test-routine test-race \
 	build-tests lint test-models
 RELEASE := test-full test-packages test-routine-full test-oldest test-upgrade proof test-safety test-safety-live test-proxy-full test-endpoints test-leader-full test-links test-kubernetes-full \

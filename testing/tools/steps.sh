@@ -25,7 +25,7 @@ step() {
 	local begin=$SECONDS log=$dir/$1.log TIMEFORMAT='%0U + %0S' verdict
 	echo "== $1"
 	# In a subshell, or the step during which the other lane ends would get that lane's CPU time too.
-	if ! (time "${@:2}" make --no-print-directory "$1" 2>&1 | tee "$log") 2>"$log.cpu"; then
+	if ! (time "${@:2}" make --no-print-directory "$1" 2>&1 | tee "$log" 2>&1) 2>"$log.cpu"; then
 		verdict=FAILED
 	elif grep -aq 'NOT RUN' "$log"; then
 		verdict="FAILED, because it did not run everything"

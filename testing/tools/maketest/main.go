@@ -92,11 +92,14 @@ func test(ctx context.Context, o options, out io.Writer) error {
 		return err
 	}
 	defer unlock()
-	if err := removeLogs(dir); err != nil {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
 	packages, err := build(ctx, o, root, dir, out)
 	if err != nil || o.build {
+		return err
+	}
+	if err := removeLogs(dir); err != nil {
 		return err
 	}
 	built := time.Since(start)
@@ -121,12 +124,9 @@ func test(ctx context.Context, o options, out io.Writer) error {
 	return raced
 }
 
-// removeLogs makes dir, or clears it of an earlier run's output. The programs stay, because the go
-// command does not link one again that is current.
+// removeLogs clears dir of an earlier run's output. The programs stay, because the go command does
+// not link one again that is current.
 func removeLogs(dir string) error {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
 	files, err := os.ReadDir(dir)
 	for _, f := range files {
 		if strings.HasSuffix(f.Name(), ".log") || strings.HasPrefix(f.Name(), raceLog+".") {
