@@ -238,6 +238,11 @@ bench-applications: bin/dist ## applications through the loss of a node, beside 
 	@TWOK_DIST=$(CURDIR)/bin/dist go test -timeout 3h -v ./testing/kubernetes/kubeadm \
 		-run '^$$' -bench LostNode -benchtime $(LOST_NODE_ROUNDS)x
 
+.PHONY: bench-database
+bench-database: bin/dist ## CloudNativePG through the loss of a site, beside stock Kubernetes; as root: make bench-database PLAYS=page/power
+	@TWOK_DIST=$(CURDIR)/bin/dist TWOK_DATABASE=1 go test -timeout 5h -v ./testing/kubernetes/kubeadm \
+		-run '^$$' -bench 'Database/$(CLUSTERS)' -benchtime 1x -plays '$(PLAYS)'
+
 test-oldest: ## failovers on the oldest etcd releases that twok supports, which are built first
 	@go run ./testing/tools/build etcd $(shell cd testing/tools && ls -d etcd-3.*.* | sed s/etcd-//)
 	@TWOK_OLDEST=1 go test -count=1 ./testing/e2e -run 'OldestReleases|PromotionThatIsNotStored'

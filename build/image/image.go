@@ -3,6 +3,7 @@ package image
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"fmt"
 	"io"
@@ -28,6 +29,7 @@ type Image struct {
 	Files   map[string]map[string]string // by architecture (amd64): path in the image, program here
 	Command []string                     // the entrypoint
 	User    string                       // UID:GID; empty: root
+	Path    string                       // the variable PATH; empty: /bin
 	Labels  map[string]string
 	Created time.Time // of the image and all that is in it
 }
@@ -118,7 +120,7 @@ func (img Image) build(arch string) (v1.Image, error) {
 	base, err = mutate.ConfigFile(base, &v1.ConfigFile{
 		OS: "linux", Architecture: arch, Created: created, RootFS: v1.RootFS{Type: "layers"},
 		Config: v1.Config{User: img.User, Entrypoint: img.Command,
-			Labels: img.Labels, Env: []string{"PATH=/bin"}},
+			Labels: img.Labels, Env: []string{"PATH=" + cmp.Or(img.Path, "/bin")}},
 	})
 	if err != nil {
 		return nil, err

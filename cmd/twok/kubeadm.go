@@ -17,6 +17,7 @@ import (
 	"twok/internal/install"
 	"twok/internal/kubeadm"
 	"twok/internal/kubeadm/check"
+	"twok/internal/kubeadm/facts"
 	"twok/internal/kubeadm/watch"
 	"twok/internal/nodeloss"
 	"twok/internal/ui"
@@ -47,7 +48,7 @@ func kubeadmInstallCommand() *cli.Command {
 	o.Wait = kubeadmStepTimeout
 	o.Agent = agentService().installOptions().Settings
 	o.Leader = setting.Set{o.Agent.Named("weight")} // it means the same for both
-	o.Watcher = lossSettings(new(nodeloss.Defaults()))
+	o.Watcher = watcherSettings(new(watch.Defaults()))
 	for _, s := range o.Watcher {
 		s.Removable()
 	}
@@ -104,8 +105,9 @@ func (o *kubeadmInstallOptions) settings() (own setting.Set) {
 	}, o.Watcher, o.kubeadmOutput.settings(&o.Wait))
 }
 
-// lossSettings are those of the watcher that install stores.
-func lossSettings(s *nodeloss.Settings) setting.Set {
+// watcherSettings are those that install stores.
+func watcherSettings(c *watch.Config) setting.Set {
+	s := &c.Loss
 	return setting.Set{
 		setting.Choice(&s.Mode, "mode", "what the watcher does about a lost node: off, observe (log "+
 			"what would be done) or enforce", daemon.Off, daemon.Observe, daemon.Enforce),
@@ -118,6 +120,9 @@ func lossSettings(s *nodeloss.Settings) setting.Set {
 			"given the name of a fenced node when its pods have moved, and switches it on"),
 		setting.Duration(&s.FenceTimeout, "fence-timeout", "`TIME` after which either program is killed").
 			Positive(),
+		setting.Parsed(&c.PreferPods, "prefer-pods", "label `SELECTOR`, such as role=primary; the site "+
+			"with most of these pods wins a partition of a pair", facts.ParseSelector, strings.Clone).
+			Once("one selector"),
 	}
 }
 
@@ -290,7 +295,7 @@ func kubeadmWatchCommand() *cli.Command {
 		Settings: func(c *config) setting.Set {
 			return append(setting.Set{setting.Duration(&c.Interval, "interval",
 				"`TIME` between two rounds; at least 0.1s for each node").Positive()},
-				lossSettings(&c.Loss)...)
+				watcherSettings(c)...)
 		},
 		New: func(_ context.Context, cfg config, p daemon.Process,
 		) (daemon.Daemon[config, check.Report], error) {

@@ -68,7 +68,7 @@ func Install(ctx context.Context, o InstallOptions) (Outcome, error) {
 		plan: plan{nodeName: f.Node.Name, role: f.Node.Role()}}
 	fmt.Fprintf(o.Log, "%s is a %s node\n", in.nodeName, in.role)
 	for _, part := range []func(context.Context) error{
-		in.takeLossSettings,
+		in.takeLossSettings, in.checkPreference,
 		in.planProxy, in.planClients, in.planGuard, in.planPublisher, in.planDNS, in.planWatcher,
 	} {
 		if err := part(ctx); err != nil {
@@ -265,12 +265,16 @@ func (in *installer) planGuard(ctx context.Context) error {
 }
 
 func (in *installer) planAgent(ctx context.Context) error {
+	// Under a kubelet, and with kubeadm's corruption check, etcd's start takes many seconds.
+	defaults := map[string]string{"takeover": "live"}
+	if in.PreferPods != "" {
+		defaults["return-after"] = "10s" // the leadership is to follow each switchover
+	}
 	s, err := in.serviceStep(ctx, install.Agent(), "beside this member of a pair; etcd keeps running",
 		install.Options{Settings: in.InstallOptions.Agent, Required: []string{"arbiter"},
 			JoinToken: in.JoinToken,
 			Values:    map[string]string{"data-dir": in.Node.Etcd.DataDir},
-			// Under a kubelet, and with kubeadm's corruption check, etcd's start takes many seconds.
-			Defaults: map[string]string{"takeover": "live"},
+			Defaults:  defaults,
 			// The check refuses a member that is alone, whose agent is installed already.
 			SkipCheck: in.Voters < 2})
 	if errors.As(err, new(install.MissingSetting)) {
@@ -465,7 +469,8 @@ func (in *installer) takeLossSettings(context.Context) error {
 		*given = setting.Set{given.Named("mode")}
 	}
 	for name, field := range map[string]*string{"mode": (*string)(&in.Loss.Mode),
-		"fence-command": &in.Loss.FenceCommand, "power-on-command": &in.Loss.PowerOnCommand} {
+		"fence-command": &in.Loss.FenceCommand, "power-on-command": &in.Loss.PowerOnCommand,
+		"prefer-pods": &in.PreferPods} {
 		if s := given.Named(name); s != nil && s.IsSet() {
 			*field = s.Text()
 		}
@@ -473,6 +478,17 @@ func (in *installer) takeLossSettings(context.Context) error {
 	if err := in.Loss.CheckCommands(); err != nil {
 		return ui.Hint(ui.UsageError("%v", err),
 			"give a program that takes a node's name, or an empty text: "+check.FencingPage)
+	}
+	return nil
+}
+
+func (in *installer) checkPreference(context.Context) error {
+	switch {
+	case in.PreferPods == "":
+	case in.Node.Etcd == nil:
+		in.say("--prefer-pods has no effect without a member of etcd here. Give an agent --weight.")
+	case in.Voters > 2:
+		in.say("--prefer-pods has no effect with %d voters, whose majority wins a partition.", in.Voters)
 	}
 	return nil
 }

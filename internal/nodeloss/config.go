@@ -84,6 +84,8 @@ type Config struct {
 	// RunDir outlasts a restart of the watcher, and no reboot.
 	RunDir string
 	Etcd   Store // nil on a worker
+	// Responds waits or fails while this node's disk or container runtime hangs. It may be nil.
+	Responds func(context.Context) error
 }
 
 // ways is a client that changes its way after a failure.

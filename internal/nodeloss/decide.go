@@ -28,6 +28,8 @@ type view struct {
 	hasSlices bool          // they were wanted, whether or not the read has failed
 	pods      []*corev1.Pod // of the nodes that are lost, or have something of a loss left
 	leaders   []leaderLease
+	// apiservers has the renewTime of each apiserver's Lease, by the name of its host.
+	apiservers map[string]string
 	// renewed has the renewTime of each kubelet's Lease. It is read last, because it shows that a
 	// node was still silent when its pods were as read.
 	renewed map[string]string
@@ -53,8 +55,8 @@ type census struct {
 // history is what decide carries from one round to the next. The zero value is a controller that
 // has just started, and it is the most careful one.
 type history struct {
-	suspicions suspicion.Open
-	nodes      map[string]nodeHistory
+	suspicions, challenges suspicion.Open
+	nodes                  map[string]nodeHistory
 	// terminatingSince is when each pod of a lost node was first seen to be deleted.
 	terminatingSince map[types.UID]time.Time
 	// ready has the last transition of each ready pod whose ReplicaSet has a released one.
@@ -64,8 +66,6 @@ type history struct {
 // nodeHistory begins anew at each sign of life.
 type nodeHistory struct {
 	sign suspicion.Tracked
-	// step is how far the fence is, and times its back-off.
-	step suspicion.Tracked
 	// withdrawn says that no Service has a ready endpoint on the lost node any more.
 	withdrawn bool
 	// givenBack has each ReplicaSet that was given pods back, because it could create no others.
@@ -74,9 +74,17 @@ type nodeHistory struct {
 	// its taint, and its successor would be too.
 	atProof    map[types.UID]bool
 	askedSince time.Time // when an open suspicion was first seen
-	// answeredAt is when the node has last answered a suspicion. It outlasts a sign of life, as step
-	// does.
-	answeredAt time.Time
+	lasting
+}
+
+// lasting is the history of a node that outlasts a sign of life.
+type lasting struct {
+	// step is how far the fence is, and times its back-off.
+	step       suspicion.Tracked
+	answeredAt time.Time // when the node has last answered a suspicion
+	hasWritten bool      // its sign has changed since this controller started
+	// apiserver is the renewTime of its apiserver's Lease, and stall its stallSign.
+	apiserver, stall suspicion.Tracked
 }
 
 // plan is the result of decide.
@@ -116,6 +124,7 @@ type subject struct {
 	hasHeartbeat bool
 	sign         sign
 	suspicions   suspicions
+	challenge    sign
 	loss         loss
 	hasLoss      bool
 	reach        suspicion.Reachability
@@ -123,11 +132,24 @@ type subject struct {
 }
 
 // isLost says whether the verdict still holds.
-func (s *subject) isLost() bool { return s.hasLoss && s.loss.sign == s.sign }
+func (s *subject) isLost() bool {
+	if s.loss.Stalled {
+		return s.loss.sign == s.stallSign()
+	}
+	return s.hasLoss && s.loss.sign == s.sign
+}
 
 // silence is the time since a node was last reached, or has last answered.
 func (r *round) silence(s *subject) time.Duration {
 	return min(r.at.Sub(s.reach.SilentSince), r.at.Sub(s.answeredAt))
+}
+
+// absence is the time since the fault, as far as that is known.
+func (r *round) absence(s *subject) time.Duration {
+	if s.loss.Stalled {
+		return r.at.Sub(s.stall.Since)
+	}
+	return r.silence(s)
 }
 
 // isGone says whether a node has stopped answering, with a verdict or without.
@@ -140,11 +162,12 @@ func (r *round) isGoneNode(n *corev1.Node) bool { return r.isGone(n.Name) }
 func decide(v view, h history) (plan, history) {
 	r := newRound(v, h)
 	for _, s := range r.subjects {
-		isSuspect := kube.IsControlPlane(s.Node) && s.reach.Suspect()
+		isSuspect := kube.IsControlPlane(s.Node) && (s.reach.Suspect() || s.isUnheard())
 		r.busy = r.busy || isSuspect || isConcerned(s.Node)
 		// The verdict must not wait for the catalog. A node behind a firewall is suspect for ever.
 		r.wantsCatalog = r.wantsCatalog || isSuspect && r.at.Sub(s.reach.SilentSince) < quickFor
 		r.judge(s)
+		r.judgeStall(s)
 		if s.hasLoss {
 			r.actOnLoss(s)
 		}
@@ -185,6 +208,7 @@ func newRound(v view, h history) *round {
 		r.cluster = placement.Of(v.nodes, v.census.pods, v.catalog)
 	}
 	r.observeSuspicions()
+	r.observeChallenges()
 	r.observeTerminations()
 	r.observeReplacements()
 	r.dispensable = r.dispensablePods()
@@ -195,11 +219,12 @@ func (r *round) subjectOf(n *corev1.Node) *subject {
 	s := &subject{Node: n, reach: r.reach[n.Name], nodeHistory: r.before.nodes[n.Name]}
 	s.heartbeat, s.hasHeartbeat = noteOf[heartbeat](n, heartbeatAnnotation)
 	s.suspicions, _ = noteOf[suspicions](n, suspicionsAnnotation)
+	s.challenge, _ = noteOf[sign](n, challengeAnnotation)
 	s.loss, s.hasLoss = noteOf[loss](n, lossAnnotation)
 	s.sign = sign{s.heartbeat.Boot, s.heartbeat.Count, r.renewed[n.Name]}
 	if s.nodeHistory.sign.Text != s.sign.String() {
-		s.nodeHistory = nodeHistory{answeredAt: s.answeredAt, step: s.step,
-			givenBack: map[types.UID]failedCreation{}}
+		s.hasWritten = s.nodeHistory.sign.Text != ""
+		s.nodeHistory = nodeHistory{lasting: s.lasting, givenBack: map[types.UID]failedCreation{}}
 		if _, wasAsked := r.before.suspicions.Since(n.Name); wasAsked {
 			s.answeredAt = r.at
 		}
@@ -207,6 +232,8 @@ func (r *round) subjectOf(n *corev1.Node) *subject {
 	s.givenBack = maps.Clone(s.givenBack)
 	s.nodeHistory.sign = s.nodeHistory.sign.Observe(s.sign.String(), r.at)
 	s.step = s.step.Observe(s.loss.step(), r.at)
+	s.apiserver = s.apiserver.Observe(r.apiserverRenewal(n.Name), r.at)
+	s.stall = s.stall.Observe(s.stallSign().String(), r.at)
 	for _, p := range r.pods {
 		if p.Spec.NodeName == n.Name {
 			s.pods = append(s.pods, p)

@@ -55,8 +55,15 @@ func TestWhatLosesNoNode(t *testing.T) {
 			w.blocked[[2]string{"b", "a"}] = true
 			w.blocked[[2]string{"c", "a"}] = true
 		},
-		"a stopped kubelet":   func(w *world) { w.machine("a").noKubelet = true },
-		"a worker dies alone": func(w *world) { w.powerOff(w.machine("w")) },
+		"a stopped kubelet":    func(w *world) { w.machine("a").noKubelet = true },
+		"a worker dies alone":  func(w *world) { w.powerOff(w.machine("w")) },
+		"an etcd that is down": func(w *world) { w.machine("a").noAPIServer = true },
+		"the same, and the watcher is stopped": func(w *world) {
+			w.beat(w.machine("a"), true)
+			w.machine("a").watcher = nil
+			w.machine("a").noAPIServer = true
+		},
+		"a runtime that hangs under running pods": func(w *world) { w.machine("a").hangs = true },
 		"a short break": func(w *world) {
 			w.machine("a").cutOff = true
 			w.after(4*time.Second, func() { w.machine("a").cutOff = false })
@@ -68,6 +75,7 @@ func TestWhatLosesNoNode(t *testing.T) {
 					w.after(20*time.Second, func() { w.powerOn(m) })
 				}
 			}
+			w.after(34*time.Second, func() { w.powerOn(w.machine("a")) })
 		},
 		"a firewall that never let the probe through": func(w *world) {
 			for _, name := range []string{"b", "c"} {
@@ -75,7 +83,7 @@ func TestWhatLosesNoNode(t *testing.T) {
 				w.machine(name).reached = map[string]bool{}
 				w.startWatcher(w.machine(name))
 			}
-			w.after(10*time.Second, func() { w.powerOff(w.machine("a")) })
+			w.after(12*time.Second, func() { w.powerOff(w.machine("a")) })
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

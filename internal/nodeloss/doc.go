@@ -9,9 +9,10 @@
 //	read.go ──► decide.go ──► refusals.go ──► execute.go ──► the API, the fence command
 //
 // The pure function decide turns a view and the history of earlier rounds into acts: the verdict
-// (verdict.go), Services (withdraw.go), Leases (leases.go), pods that may run twice (replace.go),
-// the fence (fence.go), what needs proof (proof.go), and what follows a return (back.go). All that
-// the next controller must know is in the Nodes (notes.go) and the pods, so any of them can go on.
+// (verdict.go, stall.go), Services (withdraw.go), Leases (leases.go), pods that may run twice
+// (replace.go), the fence (fence.go), what needs proof (proof.go), and what follows a return
+// (back.go). All that the next controller must know is in the Nodes (notes.go) and the pods, so any
+// of them can go on.
 //
 // The rule is that whenever the node returns, no workload is worse off for what twok did.
 // docs/design/node-loss.md has the invariants N1 to N10 that follow from it, with their reasons.

@@ -19,6 +19,14 @@ const (
 	fromCache = "?resourceVersion=0"
 )
 
+// isChallenged says whether a node has to show that it is not stalled.
+func isChallenged(n *corev1.Node) bool {
+	stored, _ := noteOf[heartbeat](n, heartbeatAnnotation)
+	challenge, has := noteOf[sign](n, challengeAnnotation)
+	l, _ := noteOf[loss](n, lossAnnotation)
+	return has && challenge.asksFor(stored) || l.Stalled && l.asksFor(stored)
+}
+
 // nextHeartbeat returns what a node's watcher has to write, if anything. own has no count.
 func nextHeartbeat(n *corev1.Node, own heartbeat) (_ heartbeat, due bool) {
 	stored, _ := noteOf[heartbeat](n, heartbeatAnnotation)
@@ -30,7 +38,7 @@ func nextHeartbeat(n *corev1.Node, own heartbeat) (_ heartbeat, due bool) {
 	}
 	l, hasLoss := noteOf[loss](n, lossAnnotation)
 	own.Count++
-	return own, due || hasLoss && l.asksFor(stored)
+	return own, due || isChallenged(n) || hasLoss && l.asksFor(stored)
 }
 
 // keepHeartbeat answers suspicions until ctx ends, and then says that it has stopped. While nobody
@@ -53,6 +61,11 @@ func keepHeartbeat(ctx context.Context, cfg Config, bootID string, log *errorLog
 		next, due := nextHeartbeat(n, own)
 		if !due {
 			return nil
+		}
+		if isChallenged(n) && !own.Stopped && cfg.Responds != nil {
+			if err := cfg.Responds(ctx); err != nil {
+				return err
+			}
 		}
 		p := kube.PatchOf(kube.VersionOf(n))
 		p.Annotate(heartbeatAnnotation, textOf(next))

@@ -16,6 +16,7 @@ import (
 const (
 	heartbeatAnnotation  = "twok/heartbeat"
 	suspicionsAnnotation = "twok/unreached"
+	challengeAnnotation  = "twok/challenge"
 	lossAnnotation       = "twok/lost"
 	// FalseProofAnnotation names the node whose fence command has called this one off, although it
 	// has not rebooted. It stays until a person removes it.
@@ -71,7 +72,9 @@ func (all suspicions) suspects(node string) bool {
 // loss is the verdict. It holds while the node's sign is this one.
 type loss struct {
 	sign
-	Fence FenceState `json:"fence,omitempty"`
+	// Stalled says that the node is reached, and that the sign is its stallSign.
+	Stalled bool       `json:"stalled,omitempty"`
+	Fence   FenceState `json:"fence,omitempty"`
 	// By and Process name the watcher that runs the fence command.
 	By      string `json:"by,omitempty"`
 	Process string `json:"process,omitempty"`
@@ -112,14 +115,14 @@ const (
 // IsUnproved says whether the fence command has run, and nothing proves that the node is off.
 func (f FenceState) IsUnproved() bool { return f == Failed || f == Void }
 
-func noteOf[T heartbeat | suspicions | loss](n *corev1.Node, key string) (note T, has bool) {
+func noteOf[T heartbeat | suspicions | sign | loss](n *corev1.Node, key string) (note T, has bool) {
 	if text := n.Annotations[key]; text == "" || json.Unmarshal([]byte(text), &note) != nil {
 		return *new(T), false
 	}
 	return note, true
 }
 
-func textOf[T heartbeat | suspicions | loss](note T) string {
+func textOf[T heartbeat | suspicions | sign | loss](note T) string {
 	text, _ := json.Marshal(note) // none of these types can fail
 	if string(text) == "{}" {
 		return ""
@@ -156,6 +159,7 @@ type State struct {
 	Fences, PowersOn bool
 
 	Lost         bool
+	Stalled      bool // it is lost although it is reached
 	Fence        FenceState
 	FencedBy     string
 	FenceFails   bool // also while the command is repeated
@@ -172,7 +176,7 @@ func StateOf(n *corev1.Node) State {
 	_, falseProof := n.Annotations[FalseProofAnnotation]
 	return State{Watched: hasHeartbeat && !h.Stopped, Mode: h.Mode, Fences: h.Fences,
 		PowersOn: h.PowersOn, Lost: hasLoss && !l.Back && l.asksFor(h), Fence: l.Fence,
-		FencedBy: l.By, MayGoOff: l.mayTakeEffect(), FalseProof: falseProof,
+		FencedBy: l.By, MayGoOff: l.mayTakeEffect(), FalseProof: falseProof, Stalled: l.Stalled,
 		FenceFails:   !l.Proved && (l.Fence.IsUnproved() || l.Fence == Fencing && l.Attempts > 1),
 		PowerOnFails: l.Fence == PoweringOn && l.PowerOnFailures > 0, OwnTaint: hasOwnTaint(n)}
 }

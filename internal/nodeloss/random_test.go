@@ -61,7 +61,7 @@ func randomFence(w *world, node string) (bool, time.Duration) {
 func (w *world) randomFault() {
 	m, other := w.machines[w.rand.IntN(len(w.machines))], w.machines[w.rand.IntN(len(w.machines))]
 	lasts := w.upTo(time.Minute)
-	switch w.rand.IntN(7) {
+	switch w.rand.IntN(8) {
 	case 0:
 		w.powerOff(m)
 		w.after(lasts, func() { w.powerOn(m) })
@@ -81,6 +81,11 @@ func (w *world) randomFault() {
 		}
 		w.powerOff(m)
 		w.after(lasts, func() { w.powerOn(m) })
+	case 5:
+		m.noAPIServer = true
+		m.hangs = w.rand.IntN(3) > 0
+		w.after(lasts, func() { m.noAPIServer = false })
+		w.after(w.upTo(2*time.Minute), func() { m.hangs = false })
 	default:
 		for range 3 {
 			w.after(w.upTo(30*time.Second), func() { w.startWatcher(m) })

@@ -3,6 +3,7 @@ package nodeloss
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -17,8 +18,10 @@ import (
 )
 
 const (
-	nodeLeasesPath = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
-	releasedPath   = kube.ActivePodsPath + "&labelSelector=" + placement.ReleasedLabel
+	nodeLeasesPath      = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
+	apiserverLeasesPath = kube.SystemLeasesPath +
+		"?labelSelector=apiserver.kubernetes.io/identity=kube-apiserver"
+	releasedPath = kube.ActivePodsPath + "&labelSelector=" + placement.ReleasedLabel
 	// sweepInterval is the time between two searches for a released pod whose Node has no notes. A
 	// person may have deleted those, and a slow write may have come after the node's return.
 	sweepInterval = time.Minute
@@ -38,6 +41,14 @@ func (c *controller) read(ctx context.Context) (v view, err error) {
 	}
 	c.probes.follow(ctx, v.nodes, v.self, c.boot.Reached)
 	if err := c.readAroundLosses(ctx, &v); err != nil {
+		return v, err
+	}
+	v.apiservers = map[string]string{}
+	err = kube.Each(ctx, c.api.Client, apiserverLeasesPath, func(l kube.Lease) {
+		host := strings.ToLower(l.Meta.Labels[kube.HostnameLabel])
+		v.apiservers[host] = max(v.apiservers[host], l.Spec.Renewed)
+	})
+	if err != nil {
 		return v, err
 	}
 	v.renewed = map[string]string{}

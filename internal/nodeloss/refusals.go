@@ -47,7 +47,7 @@ var refusals = []refusal{
 	{"own-node", all(accuses | changes), proposal.isOwnNode, ""},
 	{"not-lost", all(changes), proposal.isNotLost, ""},
 	{"reached", all(changes), proposal.mayBeReached, ""},
-	{"never-reached", all(changes), proposal.mayBeBooting, "it was not reached since this boot"},
+	{"starting", all(withdraws | replaces), proposal.mayStartSoon, ""},
 	{"exempt", all(changes), proposal.isExempt, "the node has the label " + placement.PolicyLabel},
 	{"left-alone", all(changes), proposal.isLeftAlone, ""},
 	{"operator", only(markPod), proposal.keepsReadiness, ""},
@@ -62,10 +62,15 @@ var refusals = []refusal{
 	{"maintenance", all(replaces | fences), proposal.isMaintenance, maintenance},
 	{"spared", all(replaces | fences), proposal.isSpared, "it has left by plan"},
 	{"schedulable", only(releasePod), proposal.takesPods, ""},
+	{"database", only(releasePod), proposal.wouldFailOver,
+		"this operator would fail over a database that may come back with the node"},
 	{"not-replaced", only(evictPod), proposal.lacksReplacement, ""},
 
 	{"by-hand", all(fences | powersOn), proposal.isFencedByHand, "a person has fenced it"},
 	{"no-gain", all(fences), proposal.helpsNoPod, "no pod could move because of a fence"},
+	{"never-reached", all(fences | powersOn), proposal.mayBeBooting,
+		"it was not reached since this boot"},
+	{"stalled", all(fences), proposal.isStalled, "it is stalled, and still answers"},
 	{"voter", all(fences), proposal.hasVoter, "its member of etcd still votes"},
 	{"false-proof", all(fences), proposal.hadFalseProof, "the fence command was wrong about it"},
 
@@ -114,11 +119,18 @@ func (p proposal) isExempt() bool     { return IsExempt(p.s.Node) }
 func (p proposal) isLeftAlone() bool  { return p.a.pod() != nil && !p.treatment().Managed }
 
 func (p proposal) mayBeReached() bool {
+	if p.s.loss.Stalled {
+		return p.a.kind == freeLease // a holder that stands still gives nothing up
+	}
 	return !p.s.reach.Silent() || suspicion.VouchedFor(p.peers(p.s))
 }
 
-// mayBeBooting is for a restart of the whole cluster, which finds an old verdict. A power-on
-// disturbs no boot.
+func (p proposal) isStalled() bool { return p.s.loss.Stalled }
+
+// mayStartSoon is for a restart of the whole cluster, which finds an old verdict.
+func (p proposal) mayStartSoon() bool { return p.mayBeBooting() && p.absence(p.s) < kubeletPause }
+
+// mayBeBooting keeps a fence from a node that is slow to boot. A power-on disturbs no boot.
 func (p proposal) mayBeBooting() bool {
 	return !p.s.reach.EverReached && p.s.loss.Fence != Off && p.s.loss.Fence != PoweringOn &&
 		p.a.kind != announcePowerOn
@@ -138,9 +150,9 @@ func (p proposal) isTooEarly() bool {
 	case p.a.kind == releasePod && (p.treatment().Immediate || p.s.loss.Proved):
 		return false
 	case p.EvictAfter == Never:
-		return p.a.kind == releasePod || p.silence(p.s) < DefaultEvictAfter
+		return p.a.kind == releasePod || p.absence(p.s) < DefaultEvictAfter
 	}
-	return p.silence(p.s) < p.EvictAfter
+	return p.absence(p.s) < p.EvictAfter
 }
 
 func (p proposal) isCordoned() bool    { return p.s.Spec.Unschedulable }
@@ -163,6 +175,10 @@ func (p proposal) hasShutDown() bool {
 func (p proposal) takesPods() bool {
 	return !kube.HasTaint(p.s.Node, placement.LostTaint.Key) &&
 		!kube.HasTaint(p.s.Node, corev1.TaintNodeUnreachable) && !p.onlyObserves()
+}
+
+func (p proposal) wouldFailOver() bool {
+	return !p.s.loss.Proved && p.catalog.WouldFailOver(p.a.pod(), p.pods, p.census.pods)
 }
 
 func (p proposal) lacksReplacement() bool { return !p.surplus[p.a.object.GetUID()] }

@@ -67,8 +67,19 @@ func TestEachRefusalIsASoleCause(t *testing.T) {
 		"not-lost":      {forcePod, "stateful", func(p proposal) { p.s.sign.Renewed = "later" }},
 		"reached":       {startFence, "", func(p proposal) { p.s.reach.Misses = 1 }},
 		"never-reached": {startFence, "", func(p proposal) { p.s.reach.EverReached = false }},
-		"exempt":        {freeLease, "", func(p proposal) { p.s.Labels[label] = "never" }},
-		"left-alone":    {evictPod, "web", func(p proposal) { p.a.pod().Labels[label] = "never" }},
+		"starting": {markPod, "web",
+			func(p proposal) { p.s.reach = suspicion.Reachability{Misses: 9, SilentSince: p.at} }},
+		"stalled": {startFence, "", func(p proposal) { p.s.loss = loss{sign: p.s.stallSign(), Stalled: true} }},
+		"database": {releasePod, "web", func(p proposal) {
+			instance := p.census.pods[3] // operated
+			instance.Labels["app.kubernetes.io/managed-by"] = "web"
+			instance.Spec.Volumes = make([]corev1.Volume, 1)
+			instance.Spec.Volumes[0].PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{}
+			p.a.pod().Labels["app.kubernetes.io/name"] = "web"
+			p.census.pods = append(p.census.pods, &corev1.Pod{ObjectMeta: instance.ObjectMeta})
+		}},
+		"exempt":     {freeLease, "", func(p proposal) { p.s.Labels[label] = "never" }},
+		"left-alone": {evictPod, "web", func(p proposal) { p.a.pod().Labels[label] = "never" }},
 		"operator": {markPod, "web", func(p proposal) {
 			p.a.pod().Labels["app.kubernetes.io/managed-by"] = "operator"
 		}},

@@ -15,7 +15,8 @@ import (
 // HasNotes says whether a Node has something that [Remove] takes away.
 func HasNotes(n *corev1.Node) bool {
 	has := func(key string) bool { return n.Annotations[key] != "" }
-	return has(heartbeatAnnotation) || has(suspicionsAnnotation) || has(lossAnnotation)
+	return has(heartbeatAnnotation) || has(suspicionsAnnotation) || has(lossAnnotation) ||
+		has(challengeAnnotation)
 }
 
 // Remove takes a node's notes away after its watcher has ended. A control-plane node also takes its
@@ -27,7 +28,8 @@ func Remove(ctx context.Context, admin *kube.Client, self string, isControlPlane
 		return err
 	}
 	err = annotate(ctx, admin, own,
-		map[string]string{heartbeatAnnotation: "", suspicionsAnnotation: "", lossAnnotation: ""})
+		map[string]string{heartbeatAnnotation: "", suspicionsAnnotation: "", lossAnnotation: "",
+			challengeAnnotation: ""})
 	if err != nil || !isControlPlane {
 		return err
 	}
@@ -80,7 +82,8 @@ func removeAllNotes(ctx context.Context, admin *kube.Client, nodes []*corev1.Nod
 	for _, n := range nodes {
 		n.ResourceVersion = "" // which a taint has changed; no watcher is left to come between
 		err := annotate(ctx, admin, n,
-			map[string]string{suspicionsAnnotation: "", lossAnnotation: "", FalseProofAnnotation: ""})
+			map[string]string{suspicionsAnnotation: "", lossAnnotation: "", FalseProofAnnotation: "",
+				challengeAnnotation: ""})
 		if err != nil {
 			return err
 		}

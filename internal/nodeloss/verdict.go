@@ -81,10 +81,14 @@ func (r *round) judge(s *subject) {
 	if r.mustAsk(s, peers) {
 		r.writeEntry(s, &entry{sign: s.sign})
 	}
-	dead, left := r.next.suspicions.Dead(s.Name, s.reach, peers)
-	r.awaitsAnswer = r.awaitsAnswer || left > 0 && !s.isLost()
+	hasVerdict := s.isLost() && !s.loss.Stalled // a stalled node may die too
+	if hasVerdict || !r.isMissed(s) {
+		return
+	}
+	dead, left := r.next.suspicions.Unanswered(s.Name, peers)
+	r.awaitsAnswer = r.awaitsAnswer || left > 0
 	silence := r.silence(s)
-	if !dead || s.isLost() || silence < leastSilence {
+	if !dead || silence < leastSilence {
 		return
 	}
 	if kube.IsControlPlane(s.Node) || r.fellSilentWith(s, (*subject).isLost) {
@@ -92,6 +96,17 @@ func (r *round) judge(s *subject) {
 		r.writeLoss(s, declareLost, s.nextLoss(),
 			fmt.Sprintf("not reached for %v, and it has stopped writing", silence.Round(time.Second)))
 	}
+}
+
+// isUnheard says whether a node has neither answered a probe since this boot, nor written since
+// this controller started. A node behind a firewall is so only until its kubelet's next renewal.
+func (s *subject) isUnheard() bool {
+	return !s.reach.EverReached && s.reach.Silent() && !s.hasWritten
+}
+
+// isMissed says whether a node has stopped answering, or has not come up with the cluster.
+func (r *round) isMissed(s *subject) bool {
+	return s.reach.Lost() || s.isUnheard() && r.silence(s) >= kubeletPause
 }
 
 // nextLoss keeps what is left of a loss from which the node has only just returned.
@@ -117,8 +132,8 @@ func (r *round) mustAsk(s *subject, peers []suspicion.Peer) bool {
 	switch {
 	case !has:
 		// A node that has never reached it joins in, because it would otherwise vouch for it.
-		return s.reach.Suspect() || s.reach.Silent() && r.unansweredFor(s) > 0
-	case asked == s.sign || !s.reach.Lost() || suspicion.VouchedFor(peers):
+		return s.reach.Suspect() || r.isMissed(s) || s.reach.Silent() && r.unansweredFor(s) > 0
+	case asked == s.sign || !r.isMissed(s) || suspicion.VouchedFor(peers):
 		return false
 	case asked.asksFor(s.heartbeat): // only its kubelet writes, and that does not hurry
 		pause = kubeletPause

@@ -179,6 +179,12 @@ func (w *world) setPodReady(p *corev1.Pod, status corev1.ConditionStatus, reason
 	}
 }
 
+func (w *world) stepAPIServer(m *machine) {
+	if m.controlPlane && w.hasAPI(m) && !m.noAPIServer {
+		w.apiservers[m.name+".example"] = w.now.Truncate(10 * time.Second).String()
+	}
+}
+
 func (w *world) stepKubelet(m *machine) {
 	maps.DeleteFunc(m.running,
 		func(_ types.UID, end time.Time) bool { return !end.IsZero() && w.now.After(end) })

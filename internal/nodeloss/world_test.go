@@ -55,6 +55,7 @@ type world struct {
 	apps       []app
 	catalog    *placement.Catalog
 	renewed    map[string]string
+	apiservers map[string]string
 	slices     []*discoveryv1.EndpointSlice
 	leader     *coordinationv1.Lease
 	renewedAt  time.Time // of that
@@ -70,6 +71,8 @@ type machine struct {
 	controlPlane bool
 	on, cutOff   bool
 	noKubelet    bool
+	noAPIServer  bool
+	hangs        bool // its disk or its runtime
 	boot         int
 	running      map[types.UID]time.Time // with a time: the pod is being killed until then
 	nextRenewal  time.Time
@@ -85,7 +88,7 @@ type machine struct {
 func newWorld(seed uint64, names string) *world {
 	w := &world{rand: rand.New(rand.NewPCG(seed, 1)), now: time.Unix(1e9, 0), Settings: Defaults(),
 		etcd: threeVoters, blocked: map[[2]string]bool{}, later: map[time.Time][]func(){},
-		nodes: map[string]*corev1.Node{}, renewed: map[string]string{},
+		nodes: map[string]*corev1.Node{}, renewed: map[string]string{}, apiservers: map[string]string{},
 		acts: map[actKind][]time.Time{}, fence: switchesOff, switchOn: switchesOn}
 	w.FenceCommand = "/fence"
 	for name := range strings.FieldsSeq(names) {
@@ -181,6 +184,7 @@ func (w *world) run(d time.Duration) {
 		}
 		delete(w.later, w.now)
 		for _, m := range w.machines {
+			w.stepAPIServer(m)
 			w.stepKubelet(m)
 			w.stepWatcher(m)
 		}
@@ -227,6 +231,8 @@ func (w *world) calm(t *testing.T) {
 		for _, m := range w.machines {
 			m.cutOff = false
 			m.noKubelet = false
+			m.noAPIServer = false
+			m.hangs = false
 			if m.watcher == nil {
 				w.startWatcher(m)
 			}

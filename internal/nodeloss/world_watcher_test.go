@@ -46,7 +46,7 @@ func (w *world) stepWatcher(m *machine) {
 		return
 	}
 	everySecond := w.now.Nanosecond() == 0
-	if w.hasAPI(m) && everySecond {
+	if w.hasAPI(m) && everySecond && !(m.hangs && isChallenged(w.nodes[m.name])) {
 		w.beat(m, false)
 	}
 	if !m.controlPlane {
@@ -75,6 +75,7 @@ func (w *world) stepWatcher(m *machine) {
 
 func (w *world) finishRound(m *machine, x *watcher) {
 	v := *x.view
+	v.apiservers = w.apiservers
 	v.renewed = w.renewed
 	v.at = w.now
 	v.reach = x.reach
@@ -104,7 +105,7 @@ func (w *world) finishRound(m *machine, x *watcher) {
 }
 
 func (w *world) beat(m *machine, stopped bool) {
-	own := heartbeat{Boot: fmt.Sprint(m.boot), Stopped: stopped}
+	own := heartbeat{Boot: fmt.Sprint(m.boot), Stopped: stopped, Mode: w.Mode}
 	if next, due := nextHeartbeat(w.nodes[m.name], own); due {
 		annotateNode(w.editNode(m.name), heartbeatAnnotation, textOf(next))
 	}
@@ -239,6 +240,7 @@ func (w *world) record(by *machine, a act) {
 		h, _ := noteOf[heartbeat](a.node, heartbeatAnnotation)
 		require(h.Boot == l.Boot && h.Count > l.Count, "without an answer from the same boot (N8)")
 	case startFence:
+		require(!l.Stalled && by.reached[m.name], "was not seen to fall silent (N5)")
 		require(w.now.Sub(m.fencedAt[l.sign]) >= firstRetry, "without a back-off (N5)")
 		m.fencedAt[l.sign] = w.now
 	}

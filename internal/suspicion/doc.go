@@ -10,7 +10,7 @@
 //
 //  1. A node is dead only if it has left a suspicion unanswered while the API worked. So only the
 //     side with a quorum takes a node for dead, and an outage of the API takes none.
-//  2. A node that was never reached from here is not dead, because a firewall may keep the probe
-//     out, or the whole cluster may be starting.
+//  2. The probes say nothing of a node that was never reached from here, because a firewall may
+//     keep them out, or the whole cluster may be starting.
 //  3. A node is not dead while another one that is reached from here does not suspect it.
 package suspicion

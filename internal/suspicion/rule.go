@@ -91,8 +91,16 @@ type Peer struct {
 // because in a partial partition the node may need some seconds to find another apiserver. left is
 // the time that the node still has for its answer, or zero.
 func (o Open) Dead(node string, r Reachability, peers []Peer) (dead bool, left time.Duration) {
+	if !r.Lost() {
+		return false, 0
+	}
+	return o.Unanswered(node, peers)
+}
+
+// Unanswered is Dead for a caller that has its own reason to miss a node that was never reached.
+func (o Open) Unanswered(node string, peers []Peer) (dead bool, left time.Duration) {
 	since, isOpen := o.Since(node)
-	if !isOpen || !r.Lost() {
+	if !isOpen {
 		return false, 0
 	}
 	if left = o.timeout - o.began.Sub(since); left > 0 {

@@ -1,8 +1,13 @@
 package e2e
 
 import (
+	"context"
 	"testing"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"twok/arbiter"
+	"twok/internal/pair/agentreport"
 	"twok/testing/lab"
 )
 
@@ -22,6 +27,11 @@ func TestWeight(t *testing.T) {
 		p.health(site, "leads", func(h lab.Health) bool { return h.Role == "leading" && h.Armed })
 		p.health(lab.Other(site), "follows", func(h lab.Health) bool { return h.Role == "following" && h.Armed })
 	}
+	for _, site := range lab.Sites { // pods decide only while the weights are equal
+		preferPods(t, p.Site(lab.Other(site)).ClientURL, false)
+		preferPods(t, p.Site(site).ClientURL, true)
+		leads(site)
+	}
 	p.set(dirs["a"], "weight", "1")
 	leads("a")
 	p.set(dirs["b"], "weight", "2")
@@ -35,4 +45,20 @@ func TestWeight(t *testing.T) {
 	p.HealLink()
 	leads("a")
 	p.wholeAndAudited()
+}
+
+// preferPods does what the watcher of a member's node does.
+func preferPods(t *testing.T, url string, preferred bool) {
+	lab.Eventually(t, "write the preference", func(ctx context.Context) error {
+		c, err := clientv3.NewFromURL(url)
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		status, err := c.Status(ctx, url)
+		if err != nil {
+			return err
+		}
+		return agentreport.SetPreferred(ctx, c, arbiter.FormatID(status.Header.MemberId), preferred)
+	})
 }

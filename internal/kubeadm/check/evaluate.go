@@ -20,7 +20,8 @@ var clusterChecks = []struct {
 }{
 	{"dns", evaluateDNS}, {"workloads", evaluateWorkloads}, {"fencing", evaluateFencing},
 	{"lost-nodes", evaluateLostNodes}, {"sites", evaluateSites}, {"kube-vip", evaluateKubeVIP},
-	{"webhooks", evaluateWebhooks},
+	{"webhooks", evaluateWebhooks}, {"databases", evaluateDatabases},
+	{"preferred-site", evaluatePreferredSite},
 }
 
 // isOfCluster says whether a check fails on every control-plane node alike, so that no node reports
@@ -56,7 +57,7 @@ func evaluate(f *facts.Facts) (results []check.Result) {
 			!strings.HasPrefix(r.Remedy, facts.InstallCommand) {
 			r.Remedy = "nothing, until the check etcd passes"
 		}
-		isPlacement := name == "dns" || name == "workloads"
+		isPlacement := name == "dns" || name == "workloads" || name == "databases"
 		if isPlacement && r.State != check.OK && slices.ContainsFunc(f.Cluster.Objects, isLost) {
 			r.Remedy = "bring the lost nodes back first"
 		}

@@ -69,9 +69,7 @@ func (f forecast) whyNowhereElse(p *corev1.Pod) string {
 	}
 	node := p.Spec.NodeName
 	if f.replaced[node] == nil {
-		neighbours := slices.DeleteFunc(slices.Clone(f.Survey.Pods),
-			func(o *corev1.Pod) bool { return o.Spec.NodeName != node })
-		f.replaced[node] = f.scheduler.AfterReplacing(neighbours, gone)
+		f.replaced[node] = f.scheduler.AfterReplacing(f.podsOn(node), gone)
 	}
 	return f.replaced[node].WhyNowhereElse(p, gone)
 }
@@ -81,6 +79,17 @@ func (f forecast) callsForFence(p *corev1.Pod) bool {
 	t := f.Survey.Catalog.TreatmentOf(p)
 	gains := t.AsksForFence() || t.NeedsFence && f.whyNowhereElse(p) == ""
 	return gains && p.Spec.NodeName != "" && !nodeloss.IsExempt(f.nodeOf(p))
+}
+
+// movesByFence leaves out a pod that asks for a fence by its label, and stays where it is.
+func (f forecast) movesByFence(p *corev1.Pod) bool {
+	moves := f.Survey.Catalog.TreatmentOf(p).Way == placement.Moves
+	return moves && f.callsForFence(p) && f.whyNowhereElse(p) == ""
+}
+
+func (f forecast) podsOn(node string) []*corev1.Pod {
+	return slices.DeleteFunc(slices.Clone(f.Survey.Pods),
+		func(p *corev1.Pod) bool { return p.Spec.NodeName != node })
 }
 
 const ofWorker = "it is on a worker, and moves early only if a control-plane node is lost too"
@@ -104,6 +113,9 @@ func (f forecast) whyStays(p *corev1.Pod) string {
 		return ofWorker
 	case t.Way == placement.Replaced && f.Loss.EvictAfter == nodeloss.Never && !t.Immediate:
 		return "--evict-after is never"
+	case t.Way == placement.Replaced &&
+		f.Survey.Catalog.WouldFailOver(p, f.podsOn(node.Name), f.Survey.Pods):
+		return "it operates a database that has an instance on the same node"
 	case t.Way == placement.Replaced:
 		return ""
 	case !f.callsForFence(p):

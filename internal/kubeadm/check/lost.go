@@ -47,7 +47,7 @@ func evaluateFencing(f *facts.Facts) check.Result {
 	lacking := controlPlaneWithout(f, fences)
 	var waiting []string
 	for _, w := range workloadsOf(f.Survey) {
-		if len(lacking) > 0 && slices.ContainsFunc(w.pods, ahead.callsForFence) {
+		if len(lacking) > 0 && slices.ContainsFunc(w.pods, ahead.movesByFence) {
 			waiting = append(waiting, w.name)
 		}
 	}
@@ -55,7 +55,14 @@ func evaluateFencing(f *facts.Facts) check.Result {
 	says.add("without a fence command, the pods of these wait for their node", waiting)
 	says.add("a fence would leave these pods down until a person switches their node on, and "+
 		"after five minutes Kubernetes would evict them", ahead.stranded())
-	switch {
+	mayBeFenced := func(n *corev1.Node) bool {
+		return !nodeloss.IsExempt(n) && ahead.survivorsOf(n.Name, fences)
+	}
+	fenceMatters := len(waiting) > 0 || slices.ContainsFunc(f.Cluster.Objects, mayBeFenced)
+	switch drivers := replicatedStorage(f.Survey); {
+	case len(drivers) > 0 && fenceMatters:
+		says.add("a fence can switch off the only current replica of a volume of", drivers)
+		return warned(says.String(), "read "+statePage+" before you use a fence command")
 	case len(waiting) > 0:
 		return warned(says.String(),
 			facts.InstallCommand+" --fence-command PROGRAM, on "+facts.ListNames(lacking))
@@ -99,7 +106,7 @@ func evaluateNode(n *corev1.Node) check.Result {
 }
 
 func evaluateLostNodes(f *facts.Facts) check.Result {
-	var lost, fenced, unwatched, exempt []string
+	var lost, stalled, fenced, unwatched, exempt []string
 	for _, n := range f.Cluster.Objects {
 		if r := evaluateNode(n); r.State != check.OK {
 			return r
@@ -107,6 +114,8 @@ func evaluateLostNodes(f *facts.Facts) check.Result {
 		switch state := nodeloss.StateOf(n); {
 		case state.Lost && state.Fence == nodeloss.Off:
 			fenced = append(fenced, n.Name)
+		case state.Lost && state.Stalled:
+			stalled = append(stalled, n.Name)
 		case state.Lost:
 			lost = append(lost, n.Name)
 		case nodeloss.IsExempt(n):
@@ -123,6 +132,9 @@ func evaluateLostNodes(f *facts.Facts) check.Result {
 	case !f.State.Applications:
 		return warned("this node was installed by an earlier release, which leaves the pods of a lost "+
 			"node to Kubernetes for six minutes", facts.InstallCommand)
+	case len(stalled) > 0:
+		return warned("stalled, although their ports answer: "+facts.ListNames(stalled),
+			"check their disks and container runtimes, or switch them off")
 	case len(lost) > 0:
 		return warned("lost: "+facts.ListNames(lost),
 			"bring them back; for a node that is off and not fenced, see "+FencingPage+"#what-can-go-wrong")

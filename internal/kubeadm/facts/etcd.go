@@ -84,9 +84,9 @@ func etcdOnHost(ctx context.Context, apiserver StaticPod) (*LocalEtcd, error) {
 	return nil, nil
 }
 
-func (e LocalEtcd) countVoters(ctx context.Context) (voters int, err error) {
+func (e LocalEtcd) survey(ctx context.Context) (voters int, leads bool, err error) {
 	if len(e.port.URLs) == 0 {
-		return 0, fmt.Errorf("no etcd runs on %s", e.DataDir)
+		return 0, false, fmt.Errorf("no etcd runs on %s", e.DataDir)
 	}
 	answers, err := e.port.Survey(ctx)
 	if err == nil {
@@ -96,14 +96,14 @@ func (e LocalEtcd) countVoters(ctx context.Context) (voters int, err error) {
 		err = errors.New("it is a learner")
 	}
 	if err != nil {
-		return 0, fmt.Errorf("etcd at %s: %w", e.port.URLs[0], err)
+		return 0, false, fmt.Errorf("etcd at %s: %w", e.port.URLs[0], err)
 	}
 	for _, m := range answers[0].Members {
 		if !m.Learner {
 			voters++
 		}
 	}
-	return voters, nil
+	return voters, answers[0].Leader == answers[0].Member, nil
 }
 
 // FindEtcd says how a control-plane node reaches the cluster's etcd: at its own member if it has

@@ -34,11 +34,13 @@ type Facts struct {
 
 	Proxy, Agent, Leader, Publisher, Watcher Service
 
-	Loss    nodeloss.Settings // those of the installed watcher
-	LossErr error             // why they cannot be read, or a command cannot be started
+	Loss       nodeloss.Settings // those of the installed watcher
+	LossErr    error             // why they cannot be read, or a command cannot be started
+	PreferPods string            // its label selector, or empty
 
 	// On a control-plane node:
-	Voters       int // of etcd; zero if it does not answer
+	Voters       int  // of etcd; zero if it does not answer
+	Leads        bool // this node's member
 	EtcdErr      error
 	External     *ExternalEtcd  // nil: kubeadm runs etcd
 	Overrides    []ExternalEtcd // of --etcd-servers-overrides
@@ -148,7 +150,7 @@ func Gather(ctx context.Context) (f *Facts, a API, err error) {
 		a.Close()
 	}
 	f.readServices(ctx)
-	f.Loss, f.LossErr = readLossSettings()
+	f.Loss, f.PreferPods, f.LossErr = readWatcherSettings()
 	if f.Node.IsControlPlane() {
 		f.APIServerErr = OwnAPIServer(f.Node).Ready(ctx)
 		f.checkAccess(ctx)
@@ -166,7 +168,7 @@ func (f *Facts) readEtcd(ctx context.Context) {
 		f.Node.Etcd, f.EtcdErr = etcdOnHost(ctx, *f.Node.APIServer)
 	}
 	if f.Node.Etcd != nil {
-		f.Voters, f.EtcdErr = f.Node.Etcd.countVoters(ctx)
+		f.Voters, f.Leads, f.EtcdErr = f.Node.Etcd.survey(ctx)
 	}
 	if f.Node.IsControlPlane() {
 		for _, port := range overridesOf(*f.Node.APIServer) {

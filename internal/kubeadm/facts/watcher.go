@@ -13,8 +13,8 @@ import (
 // ControllerKubeconfig has the narrow role of the node-loss controller. The watcher writes it.
 const ControllerKubeconfig = "/run/twok-kubeadm/node-loss.conf"
 
-// readLossSettings reads those that the checks need.
-func readLossSettings() (s nodeloss.Settings, err error) {
+// readWatcherSettings reads those that the checks need.
+func readWatcherSettings() (s nodeloss.Settings, preferPods string, err error) {
 	read := func(flag string) string {
 		value, readErr := install.KubeadmWatcher().Setting(flag)
 		err = cmp.Or(err, readErr)
@@ -27,7 +27,8 @@ func readLossSettings() (s nodeloss.Settings, err error) {
 	if read("evict-after") == "never" {
 		s.EvictAfter = nodeloss.Never
 	}
-	return s, errors.Join(err, s.CheckCommands())
+	preferPods = read("prefer-pods")
+	return s, preferPods, errors.Join(err, s.CheckCommands())
 }
 
 // checkAccess leaves a proxy that fails to its own check.

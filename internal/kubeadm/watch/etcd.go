@@ -9,6 +9,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"twok/arbiter"
 	"twok/internal/kube"
 	"twok/internal/kubeadm/facts"
 	"twok/internal/nodeloss"
@@ -102,4 +103,19 @@ func (s store) Hold(ctx context.Context, why string, ttl time.Duration) (func() 
 	}
 	release := func() error { return s.with(context.WithoutCancel(ctx), revoke) }
 	return release, s.with(ctx, hold)
+}
+
+// setPreferred writes the key of this node's member.
+func (s store) setPreferred(ctx context.Context, preferred bool) error {
+	set := func(ctx context.Context, c *clientv3.Client, _ []facts.Voter, isLocal bool) error {
+		if !isLocal {
+			return errors.New("--prefer-pods needs a member of etcd on this node")
+		}
+		list, err := c.MemberList(ctx)
+		if err != nil {
+			return err
+		}
+		return agentreport.SetPreferred(ctx, c, arbiter.FormatID(list.Header.MemberId), preferred)
+	}
+	return s.with(ctx, set)
 }

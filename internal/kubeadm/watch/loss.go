@@ -74,7 +74,9 @@ func (w *Watcher) start(ctx context.Context, role lossRole, running *sync.WaitGr
 	}
 	running.Go(func() {
 		if role.apiserver == "" || awaitAccess(ctx) {
-			nodeloss.Run(ctx, role.config(), w.log, w.metrics)
+			cfg := role.config()
+			cfg.Responds = w.responds
+			nodeloss.Run(ctx, cfg, w.log, w.metrics)
 		}
 	})
 	if role.apiserver != "" {

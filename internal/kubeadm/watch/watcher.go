@@ -35,6 +35,8 @@ const intervalPerNode = 100 * time.Millisecond
 type Config struct {
 	Interval time.Duration
 	Loss     nodeloss.Settings
+	// PreferPods selects the pods whose site is to win a partition. It may be empty.
+	PreferPods string
 }
 
 // Defaults returns its defaults.
@@ -64,8 +66,9 @@ type Watcher struct {
 	// ignores its ConfigMap would otherwise be restarted for ever.
 	restartedFor string
 	// etcdWasDown says that the apiserver may be in a back-off that it is not to blame for.
-	etcdWasDown bool
-	lastError   string // an error is logged once
+	etcdWasDown   bool
+	lastError     string // an error is logged once
+	preferredSite string // likewise
 }
 
 // New does nothing before Run.
@@ -127,7 +130,7 @@ func (w *Watcher) round(ctx context.Context) (wait time.Duration, err error) {
 		w.service.Store(
 			&steer.Service{Address: addressOf(f.Cluster.Service), Endpoints: f.Cluster.Endpoints})
 		err = errors.Join(err, w.writeReport(ctx, a, f, r), w.keepKubeProxy(ctx, a, f),
-			w.keepDNS(ctx, a, f), w.writeEvents(ctx, a, f.Cluster.Own))
+			w.keepDNS(ctx, a, f), w.keepPreference(ctx, a, f), w.writeEvents(ctx, a, f.Cluster.Own))
 	}
 	soon, flagErr := w.flag.Step(ctx, a, f)
 	if soon {

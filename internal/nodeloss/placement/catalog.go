@@ -54,8 +54,9 @@ type Workload struct {
 // Webhook is an admission webhook that runs in the cluster.
 type Webhook struct {
 	Name    string
-	Service string // NAMESPACE/NAME
-	Ignored bool   // its failurePolicy is Ignore
+	Service string   // NAMESPACE/NAME
+	Ignored bool     // its failurePolicy is Ignore
+	Groups  []string // the API groups of its rules
 }
 
 func workloadOf(o metav1.Object, template *corev1.PodSpec) Workload {
@@ -76,7 +77,7 @@ func ownerOf(o metav1.Object) metav1.OwnerReference {
 }
 
 func namesOperator(o metav1.Object) bool {
-	return strings.Contains(strings.ToLower(o.GetLabels()["app.kubernetes.io/managed-by"]), "operator")
+	return strings.Contains(strings.ToLower(o.GetLabels()[managedByLabel]), "operator")
 }
 
 func (c *Catalog) addReplicaSet(s *appsv1.ReplicaSet) {
@@ -130,8 +131,14 @@ func (c *Catalog) addDaemonSet(s *appsv1.DaemonSet) {
 // addWebhooks takes mutating ones too, which have the same fields.
 func (c *Catalog) addWebhooks(config *admissionv1.ValidatingWebhookConfiguration) {
 	for _, w := range config.Webhooks {
+		var groups []string
+		for _, rule := range w.Rules {
+			groups = append(groups, rule.APIGroups...)
+		}
+		slices.Sort(groups)
 		if s := w.ClientConfig.Service; s != nil {
 			c.Webhooks = append(c.Webhooks, Webhook{Name: w.Name, Service: s.Namespace + "/" + s.Name,
+				Groups:  slices.Compact(groups),
 				Ignored: ptr.Deref(w.FailurePolicy, admissionv1.Fail) == admissionv1.Ignore})
 		}
 	}

@@ -267,6 +267,7 @@ func internal(key []byte) bool {
 	return string(key) == pairtoken.Key || string(key) == etcdapi.NudgeKey ||
 		string(key) == digest.Key || string(key) == bump.Key ||
 		strings.HasPrefix(string(key), agentreport.Prefix) ||
+		strings.HasPrefix(string(key), agentreport.PreferredPrefix) ||
 		strings.HasPrefix(string(key), pairtoken.HoldPrefix)
 }
 

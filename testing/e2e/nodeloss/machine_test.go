@@ -28,6 +28,7 @@ type machine struct {
 
 	silent atomic.Bool // to probes
 	cutOff atomic.Bool // from the API
+	hangs  atomic.Bool // its container runtime
 	probes atomic.Int32
 	// holdsReports keeps its kubelet from correcting the readiness of running pods.
 	holdsReports atomic.Bool
@@ -111,7 +112,7 @@ func (m *machine) startWatcher() {
 	s := m.s
 	way := m.newProxy(s.anonymous)
 	cfg := nodeloss.Config{Settings: s.settings, Node: m.nodeName(), RunDir: m.runDir,
-		Ways: []kube.Client{way.client(s.token)}}
+		Responds: m.responds, Ways: []kube.Client{way.client(s.token)}}
 	if m == s.b {
 		cfg.APIServerPort = s.port
 		cfg.Etcd = s.etcd
@@ -125,6 +126,13 @@ func (m *machine) startWatcher() {
 		running.Wait()
 		way.server.Close()
 	})
+}
+
+func (m *machine) responds(context.Context) error {
+	if m.hangs.Load() {
+		return context.DeadlineExceeded
+	}
+	return nil
 }
 
 // killWatcher leaves it no last word.

@@ -15,7 +15,8 @@ func TestVerdictsOfOthers(t *testing.T) {
 	}
 	s.etcd.set(onlyCopyOn("elsewhere"))
 	s.machines["unseen"].silent.Store(true)
-	s.forbid(changes, "(b|writes|answers|unseen)(db)?")
+	s.forbid(changes, "(b|writes|answers)(db)?")
+	s.forbid("fence", "unseen")
 	s.start()
 	s.a.stopWatcher() // or it would vouch for the others
 	s.reject("heartbeat", ".*")

@@ -46,18 +46,28 @@ func TestApplicationsOnThreeSites(t *testing.T) {
 	c.losesNoNode("a crash of etcd", func() { c.b.Run("pkill -9 -x etcd") })
 	c.losesNoNode("a worker that is cut off alone", func() { c.cut("w", allSites) })
 	c.loseSite("is cut off with its worker", c.b, func(m *lab.Machine) { c.cut(m.Name, "b c third") }, c.a, c.w)
-	c.losesNoNode("a restart of the whole cluster, with a late node", func() {
-		for _, m := range c.members {
-			m.PowerOff()
-		}
-		for _, m := range c.others(c.b) {
-			m.PowerOn()
-		}
-		c.works(time.Now(), c.a)
-		time.Sleep(outageWindow)
-		c.b.PowerOn()
-	})
+	c.startLate(c.b)
 	c.auditStatefulSet()
+}
+
+// startLate restarts the whole cluster. The node with the StatefulSet's pod is late, and keeps it.
+func (c *cluster) startLate(late *lab.Machine) {
+	c.step("a restart of the whole cluster, with a late node")
+	c.placeSinglePods(late)
+	before, began := c.podsOf("stateful"), time.Now()
+	for _, m := range c.members {
+		m.PowerOff()
+	}
+	for _, m := range c.others(late) {
+		m.PowerOn()
+	}
+	c.kubectl("get node " + late.Name + " -o yaml | grep twok/lost")
+	time.Sleep(outageWindow)
+	late.PowerOn()
+	c.isTidyAgain("after the restart")
+	if acts := c.acts(late, began); c.podsOf("stateful") != before || strings.Contains(acts, `"act":"fence"`) {
+		c.Errorf("%s was fenced, or has lost its pod:\n%s", late.Name, acts)
+	}
 }
 
 // protectApplications installs by the pages, with a fence command and without --endpoints.
@@ -169,7 +179,7 @@ func (c *cluster) loseSite(what string, survivor *lab.Machine, fault func(*lab.M
 func (c *cluster) isTidyAgain(what string) {
 	c.Helper()
 	c.recovers(what)
-	c.kubectl("get nodes -o yaml >nodes; ! grep -E 'twok/lost|twok/unreached|out-of-service' nodes")
+	c.kubectl("get nodes -o yaml >nodes; ! grep -E 'twok/lost|twok/unreached|twok/challenge|out-of-service' nodes")
 	c.kubectl("get pods -A --show-labels >pods; ! grep -E 'twok/|Pending' pods")
 	for _, m := range c.controlPlane {
 		m.Eventually("! nft list tables | grep twok")

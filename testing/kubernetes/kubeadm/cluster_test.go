@@ -386,3 +386,13 @@ func (c *cluster) shutDown(m *lab.Machine) {
 func (c *cluster) address(m *lab.Machine, port string) string {
 	return net.JoinHostPort(c.net.Host(m.Name), port)
 }
+
+// moveEtcdLeader gives a node's member the leadership.
+func (c *cluster) moveEtcdLeader(to *lab.Machine) {
+	const etcd = "cd /etc/kubernetes/pki/etcd; curl -sSf --cacert ca.crt --cert peer.crt --key peer.key https://127.0.0.1:2379"
+	id := strings.TrimSpace(to.Eventually(etcd + `/v3/maintenance/status -d {} | grep -Po '"member_id":"\K[0-9]*'`))
+	for _, m := range c.controlPlane { // only the leader takes the request
+		m.Try(fmt.Sprintf(`%s/v3/maintenance/transfer-leadership -d '{"targetID": "%s"}'`, etcd, id))
+	}
+	to.Eventually(etcd + `/v3/maintenance/status -d {} | grep '"leader":"` + id + `"'`)
+}

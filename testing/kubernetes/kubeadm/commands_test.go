@@ -108,12 +108,7 @@ func (c *cluster) grow() {
 // partialPartition cuts etcd's leader off from the other city. Both still reach the third place.
 func (c *cluster) partialPartition(name string) {
 	c.step("a partial partition, " + name)
-	const pki = "cd /etc/kubernetes/pki/etcd; curl -sSf --cacert ca.crt --cert peer.crt --key peer.key https://127.0.0.1:2379"
-	id := c.a.Run(pki + `/v3/maintenance/status -d {} | sed 's/.*"member_id":"\([0-9]*\)".*/\1/'`)
-	for _, m := range c.others(c.w) { // only the leader takes the request
-		m.Try(fmt.Sprintf(`%s/v3/maintenance/transfer-leadership -d '{"targetID": "%s"}'`, pki, strings.TrimSpace(id)))
-	}
-	c.a.Eventually(pki + `/v3/maintenance/status -d {} | grep '"leader":"` + strings.TrimSpace(id) + `"'`)
+	c.moveEtcdLeader(c.a)
 	time.Sleep(10 * time.Second)
 	gap := c.observe("partial partition, "+name, c.members, outageWindow, func() { c.cut("a w", "b") })
 	if name != "stock" && gap >= outageWindow {

@@ -71,6 +71,11 @@ func buildShared(ctx context.Context) error {
 			return err
 		}
 	}
+	if withDatabase {
+		if err := buildDatabase(ctx, filepath.Join(dir, "database")); err != nil {
+			return err
+		}
+	}
 	return errors.Join(buildRelease(ctx, filepath.Join(dir, formerRelease), former, "3.5", probe, nft),
 		buildRelease(ctx, filepath.Join(dir, currentRelease), current, "3.6", probe, nft))
 }
@@ -153,9 +158,19 @@ func withLibraries(ctx context.Context, program string) (map[string]string, erro
 	if len(unpacked) > 0 {
 		file = unpacked[0]
 	}
+	files, err := librariesOf(ctx, root, file)
+	if err != nil {
+		return nil, err
+	}
+	files["/bin/"+path.Base(program)] = file
+	return files, nil
+}
+
+// librariesOf finds those of a program among the packages that are unpacked in root, or on this machine.
+func librariesOf(ctx context.Context, root, file string) (map[string]string, error) {
 	out, err := command(ctx, "sh", "-ec",
 		`LD_LIBRARY_PATH=$(echo "$0"/usr/lib/*-linux-* "$0"/lib/*-linux-* | tr ' ' :) ldd "$1"`, root, file)
-	files := map[string]string{"/bin/" + path.Base(program): file}
+	files := map[string]string{}
 	for _, m := range libraryLine.FindAllStringSubmatch(out, -1) {
 		files["/usr/lib/"+path.Base(m[1])] = m[2]
 	}

@@ -139,7 +139,11 @@ table inet test {
 }
 END`, c.net.Host(victim.Name)))
 	}
-	c.a.Put("/root/clients.yaml", fmt.Appendf(nil, clientsManifest, survivor.Name, c.version(currentRelease)), 0o600)
+	c.startClients(survivor)
+}
+
+func (c *cluster) startClients(on *lab.Machine) {
+	c.a.Put("/root/clients.yaml", fmt.Appendf(nil, clientsManifest, on.Name, c.version(currentRelease)), 0o600)
 	c.kubectl("apply -n probe -f clients.yaml")
 	c.kubectl("get -n probe lease operator")
 	c.untilAllWork(time.Now())

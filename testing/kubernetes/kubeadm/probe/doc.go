@@ -6,5 +6,7 @@
 //	probe keep FILE      answers at port 8080 with FILE, which it fills at random if there is none
 //	probe ask FILE       calls the applications' Services and the cluster's DNS, holds an idle
 //	                     connection to the API, and appends each result to FILE
+//	probe commit DIR DB… commits to databases of CloudNativePG, over an open session and over new
+//	                     ones, and appends what was acknowledged to DIR/DB.commits
 //	probe -conf FILE     runs the pinned CoreDNS, which is older than kubeadm's Corefile
 package main

@@ -1,0 +1,141 @@
+package check
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"twok/internal/daemon/check"
+	"twok/internal/kube"
+	"twok/internal/kubeadm/facts"
+	"twok/internal/nodeloss/placement"
+	"twok/internal/ui"
+)
+
+// This file has the checks of what a replicated database needs to fail over.
+
+// databasesOf returns those that have more than one instance.
+func databasesOf(s *facts.Survey) (all []workload) {
+	byName := map[string][]*corev1.Pod{}
+	for _, p := range s.Pods {
+		if owner, isInstance := s.Catalog.DatabaseOf(p); isInstance {
+			name := owner.Kind + " " + p.Namespace + "/" + owner.Name
+			byName[name] = append(byName[name], p)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		if len(byName[name]) > 1 {
+			all = append(all, workload{name, byName[name]})
+		}
+	}
+	return all
+}
+
+// isCloudNativePG only chooses the advice.
+func isCloudNativePG(database workload) bool {
+	return strings.HasPrefix(placement.ParentOf(database.pods[0]).APIVersion, "postgresql.cnpg.io/")
+}
+
+// weakPoint says how one loss would stop all of some pods, or nothing.
+func weakPoint(pods []*corev1.Pod, nodes []*corev1.Node) string {
+	if len(pods) == 0 {
+		return "has no ready replica"
+	}
+	if at := facts.WhereaboutsOf(pods, nodes); at != (facts.Whereabouts{}) {
+		return "is only " + at.String()
+	}
+	return ""
+}
+
+// whyNoFailover is empty for a database whose operator and webhooks survive the loss of a site.
+func whyNoFailover(f *facts.Facts, instance *corev1.Pod) (why string, hasOperator bool) {
+	catalog := f.Survey.Catalog
+	operator := slices.DeleteFunc(slices.Clone(f.Survey.Pods),
+		func(p *corev1.Pod) bool { return !catalog.Operates(p, instance) })
+	for _, w := range workloadsOf(&facts.Survey{Pods: operator, Catalog: catalog}) {
+		if weak := weakPoint(facts.Serving(w.pods), f.Cluster.Objects); weak != "" {
+			return "its operator, " + w.name + ", " + weak, true
+		}
+	}
+	owner, _ := catalog.DatabaseOf(instance)
+	for _, w := range catalog.WebhooksOf(owner) {
+		if weak := weakPoint(backendsOf(f.Survey, w), f.Cluster.Objects); weak != "" {
+			return "its webhook " + w.Name + " " + weak, true
+		}
+	}
+	return "", len(operator) > 0
+}
+
+func evaluateDatabases(f *facts.Facts) check.Result {
+	if f.Survey == nil {
+		return withoutSurvey(f)
+	}
+	var stuck, unknown, sound []string
+	page := statePage
+	for _, database := range databasesOf(f.Survey) {
+		switch why, hasOperator := whyNoFailover(f, database.pods[0]); {
+		case why != "":
+			stuck = append(stuck, database.name+" ("+why+")")
+			if isCloudNativePG(database) {
+				page = "docs/cloudnative-pg.md"
+			}
+		case hasOperator:
+			sound = append(sound, database.name)
+		default:
+			unknown = append(unknown, database.name)
+		}
+	}
+	var says findings
+	says.add("one loss could leave these without a failover", stuck)
+	says.add("the operator runs on more than one node for", sound)
+	says.add("no operator was found for", unknown)
+	if len(stuck) > 0 {
+		return warned(says.String(), "give the operator a replica at each site: "+page)
+	}
+	return passed("%s", cmp.Or(says.String(), "no operator manages a replicated database"))
+}
+
+// evaluatePreferredSite compares the pods with etcd's leader, so it notices whatever keeps the
+// leadership from following them.
+func evaluatePreferredSite(f *facts.Facts) check.Result {
+	switch {
+	case f.Survey == nil:
+		return withoutSurvey(f)
+	case f.Voters != 2 || f.MemberIsOut:
+		return passed("this node has no member of a whole pair")
+	case f.PreferPods == "" && slices.ContainsFunc(databasesOf(f.Survey), isCloudNativePG):
+		return warned("the site of a database's primary may lose a partition", facts.InstallCommand+
+			" --prefer-pods cnpg.io/instanceRole=primary, on both control-plane nodes")
+	case f.PreferPods == "":
+		return passed("--prefer-pods is not set")
+	}
+	pods := facts.Selected(f.Survey.Pods, f.PreferPods)
+	site := facts.PreferredSite(pods, f.Cluster.Objects)
+	var elsewhere, unplaced []string
+	for _, p := range pods {
+		if at := facts.SiteOf(p.Spec.NodeName, f.Cluster.Objects); at == "" {
+			unplaced = append(unplaced, kube.NameOf(p))
+		} else if at != site {
+			elsewhere = append(elsewhere, kube.NameOf(p))
+		}
+	}
+	switch {
+	case len(pods) == 0:
+		return warned("no ready pod matches --prefer-pods "+ui.Printable(f.PreferPods),
+			"compare it with kubectl get pods -A --show-labels")
+	case len(unplaced) > 0:
+		return warned("the site of these pods is not known: "+facts.ListNames(unplaced),
+			"give each node the label "+kube.ZoneLabel+" with the name of its site")
+	case site != "" && f.Leads != (site == f.Node.Name):
+		return warned("the preferred pods are at the site of "+site+", and etcd's leader is not",
+			"wait for the agents' --return-after; both nodes need the same --prefer-pods, "+
+				"and both agents the same --weight")
+	case len(elsewhere) > 0:
+		return warned("both sites have preferred pods, and these may lose a partition: "+
+			facts.ListNames(elsewhere), "move them to one site, or narrow --prefer-pods")
+	}
+	return passed("the site of %s has the preferred pods, and wins a partition", site)
+}

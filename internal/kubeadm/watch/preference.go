@@ -1,0 +1,33 @@
+package watch
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+
+	"go.uber.org/zap"
+	corev1 "k8s.io/api/core/v1"
+
+	"twok/internal/kube"
+	"twok/internal/kubeadm/facts"
+)
+
+// keepPreference tells the agents whether this node's site has the pods of --prefer-pods. Without
+// that setting it writes nothing, and an earlier key expires.
+func (w *Watcher) keepPreference(ctx context.Context, a facts.API, f *facts.Facts) error {
+	selector := w.cfg.Load().PreferPods
+	if selector == "" || f.Voters != 2 || f.MemberIsOut {
+		return nil
+	}
+	pods, err := kube.List[*corev1.Pod](ctx, a.Client,
+		kube.ActivePodsPath+"&labelSelector="+url.QueryEscape(selector))
+	if err != nil {
+		return fmt.Errorf("--prefer-pods: %w", err)
+	}
+	site := facts.PreferredSite(facts.Serving(pods), f.Cluster.Objects)
+	if site != w.preferredSite {
+		w.log.Info("the preferred site has changed", zap.String("site", site))
+		w.preferredSite = site
+	}
+	return store{facts.FindEtcd}.setPreferred(ctx, site == f.Node.Name)
+}
