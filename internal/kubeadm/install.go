@@ -68,7 +68,7 @@ func Install(ctx context.Context, o InstallOptions) (Outcome, error) {
 		plan: plan{nodeName: f.Node.Name, role: f.Node.Role()}}
 	fmt.Fprintf(o.Log, "%s is a %s node\n", in.nodeName, in.role)
 	for _, part := range []func(context.Context) error{
-		in.takeLossSettings, in.checkPreference,
+		in.takeLossSettings, in.explainPreference,
 		in.planProxy, in.planClients, in.planGuard, in.planPublisher, in.planDNS, in.planWatcher,
 	} {
 		if err := part(ctx); err != nil {
@@ -482,13 +482,16 @@ func (in *installer) takeLossSettings(context.Context) error {
 	return nil
 }
 
-func (in *installer) checkPreference(context.Context) error {
-	switch {
-	case in.PreferPods == "":
+func (in *installer) explainPreference(context.Context) error {
+	switch given := in.InstallOptions.Watcher.Named("prefer-pods"); {
+	case given == nil || !given.IsSet():
 	case in.Node.Etcd == nil:
 		in.say("--prefer-pods has no effect without a member of etcd here. Give an agent --weight.")
 	case in.Voters > 2:
 		in.say("--prefer-pods has no effect with %d voters, whose majority wins a partition.", in.Voters)
+	default:
+		in.say("--prefer-pods gives the agent a --return-after of 10s unless it has one. That stays " +
+			"until you change it with `twok service install agent`.")
 	}
 	return nil
 }

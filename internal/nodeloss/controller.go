@@ -127,7 +127,7 @@ func (c *controller) loop(ctx context.Context) {
 }
 
 // diedAlone are the workers that have long been silent without a suspicion. The next watcher must
-// not take them for ones that have just fallen silent with a control-plane node.
+// not fence them as ones that have just fallen silent with a control-plane node.
 func diedAlone(v view) (names []string) {
 	for _, n := range v.nodes {
 		r := v.reach[n.Name]

@@ -114,6 +114,8 @@ type round struct {
 	dispensable, surplus map[types.UID]bool
 	// steady are the siblings of released pods that have shown that they work.
 	steady map[types.UID]bool
+	// silentInstances are the pods of databases on nodes that are lost, or only do not answer.
+	silentInstances []*corev1.Pod
 }
 
 // subject is a Node with its notes.
@@ -206,6 +208,10 @@ func newRound(v view, h history) *round {
 	}
 	if v.catalog != nil && !v.census.at.IsZero() {
 		r.cluster = placement.Of(v.nodes, v.census.pods, v.catalog)
+		r.silentInstances = slices.DeleteFunc(slices.Clone(v.census.pods), func(p *corev1.Pod) bool {
+			_, isInstance := v.catalog.DatabaseOf(p)
+			return !isInstance || r.reach[p.Spec.NodeName].Misses == 0 && !r.isGone(p.Spec.NodeName)
+		})
 	}
 	r.observeSuspicions()
 	r.observeChallenges()
@@ -222,7 +228,13 @@ func (r *round) subjectOf(n *corev1.Node) *subject {
 	s.challenge, _ = noteOf[sign](n, challengeAnnotation)
 	s.loss, s.hasLoss = noteOf[loss](n, lossAnnotation)
 	s.sign = sign{s.heartbeat.Boot, s.heartbeat.Count, r.renewed[n.Name]}
-	if s.nodeHistory.sign.Text != s.sign.String() {
+	renewal := r.apiserverRenewal(n.Name)
+	if renewal == "" && s.loss.Stalled { // Kubernetes deletes the Lease after an hour
+		renewal = s.loss.Renewed
+	}
+	s.apiserver = s.apiserver.Observe(renewal, r.at)
+	staysStalled := s.loss.Stalled && s.isLost() && s.givenBack != nil // its kubelet may go on writing
+	if s.nodeHistory.sign.Text != s.sign.String() && !staysStalled {
 		s.hasWritten = s.nodeHistory.sign.Text != ""
 		s.nodeHistory = nodeHistory{lasting: s.lasting, givenBack: map[types.UID]failedCreation{}}
 		if _, wasAsked := r.before.suspicions.Since(n.Name); wasAsked {
@@ -232,7 +244,6 @@ func (r *round) subjectOf(n *corev1.Node) *subject {
 	s.givenBack = maps.Clone(s.givenBack)
 	s.nodeHistory.sign = s.nodeHistory.sign.Observe(s.sign.String(), r.at)
 	s.step = s.step.Observe(s.loss.step(), r.at)
-	s.apiserver = s.apiserver.Observe(r.apiserverRenewal(n.Name), r.at)
 	s.stall = s.stall.Observe(s.stallSign().String(), r.at)
 	for _, p := range r.pods {
 		if p.Spec.NodeName == n.Name {

@@ -32,6 +32,9 @@ func nextHeartbeat(n *corev1.Node, own heartbeat) (_ heartbeat, due bool) {
 	stored, _ := noteOf[heartbeat](n, heartbeatAnnotation)
 	own.Count = stored.Count
 	due = own != stored
+	if own.Stopped && isChallenged(n) { // a last word does not show that the node responds
+		return own, due
+	}
 	asked, _ := noteOf[suspicions](n, suspicionsAnnotation)
 	for _, e := range asked {
 		due = due || !e.Reached && e.asksFor(stored)

@@ -86,6 +86,9 @@ var refusals = []refusal{
 	{"observe", all(changes), proposal.onlyObserves, "the mode is observe"},
 }
 
+// isAboutPod says whether a row can only refuse the release of a single pod.
+func (r *refusal) isAboutPod() bool { return r.covers(releasePod) && !r.covers(stopScheduling) }
+
 // byObserver is the last row, so an observer logs only what would otherwise be done.
 var byObserver = &refusals[len(refusals)-1]
 
@@ -136,10 +139,16 @@ func (p proposal) mayBeBooting() bool {
 		p.a.kind != announcePowerOn
 }
 
-func (p proposal) keepsReadiness() bool { return p.lacksProof() && !p.treatment().Withdrawn }
+// asksForMark ignores the label on a stalled node. A pod there may still work, and an operator that
+// reaches its primary promotes no other.
+func (p proposal) asksForMark() bool { return p.treatment().Immediate && !p.isStalled() }
+
+func (p proposal) keepsReadiness() bool {
+	return p.lacksProof() && p.treatment().Watched && !p.asksForMark()
+}
 
 func (p proposal) helpsNoService() bool {
-	return p.lacksProof() && !p.treatment().Immediate && !p.dispensable[p.a.object.GetUID()]
+	return p.lacksProof() && !p.asksForMark() && !p.dispensable[p.a.object.GetUID()]
 }
 
 func (p proposal) lacksCommand() bool { return p.commandFor(kinds[p.a.kind].effect) == "" }
@@ -149,6 +158,8 @@ func (p proposal) isTooEarly() bool {
 	switch {
 	case p.a.kind == releasePod && (p.treatment().Immediate || p.s.loss.Proved):
 		return false
+	case p.a.kind == releasePod && p.cluster == nil: // the databases are not known yet
+		return true
 	case p.EvictAfter == Never:
 		return p.a.kind == releasePod || p.absence(p.s) < DefaultEvictAfter
 	}
@@ -178,7 +189,7 @@ func (p proposal) takesPods() bool {
 }
 
 func (p proposal) wouldFailOver() bool {
-	return !p.s.loss.Proved && p.catalog.WouldFailOver(p.a.pod(), p.pods, p.census.pods)
+	return !p.s.loss.Proved && p.catalog.WouldFailOver(p.a.pod(), p.silentInstances, p.census.pods)
 }
 
 func (p proposal) lacksReplacement() bool { return !p.surplus[p.a.object.GetUID()] }

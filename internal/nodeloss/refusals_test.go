@@ -76,6 +76,7 @@ func TestEachRefusalIsASoleCause(t *testing.T) {
 			instance.Spec.Volumes = make([]corev1.Volume, 1)
 			instance.Spec.Volumes[0].PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{}
 			p.a.pod().Labels["app.kubernetes.io/name"] = "web"
+			p.silentInstances = []*corev1.Pod{instance}
 			p.census.pods = append(p.census.pods, &corev1.Pod{ObjectMeta: instance.ObjectMeta})
 		}},
 		"exempt":     {freeLease, "", func(p proposal) { p.s.Labels[label] = "never" }},

@@ -61,7 +61,7 @@ func (r *reporter) reportPlan(nodes []*corev1.Node, p plan) {
 	for _, a := range p.refused {
 		r.refused[a.key()] = a.by
 		// A cause that is about the node would otherwise be repeated for each of its pods.
-		isNews := a.by.text != "" && (a.pod() == nil || a.by == byObserver)
+		isNews := a.by.text != "" && (a.pod() == nil || a.by == byObserver || a.by.isAboutPod())
 		if isNews && before[a.key()] != a.by {
 			r.log.Info("not done, because "+a.by.text, zap.String("node", a.node.Name),
 				zap.String("refused", strings.TrimPrefix(string(a.kind), "announce-")),

@@ -3,6 +3,8 @@ package nodeloss
 import (
 	"testing"
 	"time"
+
+	"twok/internal/nodeloss/placement"
 )
 
 func (w *world) requireFirst(t *testing.T, kind actKind, since time.Time, from, to float64) {
@@ -79,5 +81,21 @@ func TestStalledNodeDies(t *testing.T) {
 	w.powerOff(a)
 	w.run(time.Minute)
 	w.requireFirst(t, startFence, death, 15, 18)
+	w.calm(t)
+}
+
+func TestWhatEndsNoStall(t *testing.T) {
+	w := started("a b")
+	w.pod("operated").Labels[placement.PolicyLabel] = string(placement.Immediate) // it stays ready
+	a := w.machine("a")
+	a.noAPIServer = true
+	a.hangs = true
+	w.run(time.Minute)
+	delete(w.apiservers, "a.example")
+	w.beat(a, true)
+	w.startWatcher(a)
+	if w.run(time.Minute); w.count(declareLost) != 1 || w.count(declareBack) > 0 {
+		t.Errorf("%v", w.kinds())
+	}
 	w.calm(t)
 }

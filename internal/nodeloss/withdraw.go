@@ -71,7 +71,7 @@ func (r *round) withdraw(s *subject) {
 	if r.hasSlices && r.catalog != nil {
 		s.withdrawn = !slices.ContainsFunc(s.pods, kube.IsPodReady) && !r.awaits(s, withdraw)
 	}
-	r.wantsSlices = r.wantsSlices || !s.withdrawn
+	r.wantsSlices = r.wantsSlices || !s.withdrawn || s.loss.Stalled // a kubelet undoes marks
 }
 
 // followPods does for the endpoints on a node what the controller of the slices would do, in one of

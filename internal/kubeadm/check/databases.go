@@ -89,7 +89,7 @@ func evaluateDatabases(f *facts.Facts) check.Result {
 		}
 	}
 	var says findings
-	says.add("one loss could leave these without a failover", stuck)
+	says.add("one loss could leave these without their operator, which a failover may need", stuck)
 	says.add("the operator runs on more than one node for", sound)
 	says.add("no operator was found for", unknown)
 	if len(stuck) > 0 {
@@ -132,7 +132,7 @@ func evaluatePreferredSite(f *facts.Facts) check.Result {
 	case site != "" && f.Leads != (site == f.Node.Name):
 		return warned("the preferred pods are at the site of "+site+", and etcd's leader is not",
 			"wait for the agents' --return-after; both nodes need the same --prefer-pods, "+
-				"and both agents the same --weight")
+				"and both agents the same --weight and release")
 	case len(elsewhere) > 0:
 		return warned("both sites have preferred pods, and these may lose a partition: "+
 			facts.ListNames(elsewhere), "move them to one site, or narrow --prefer-pods")

@@ -92,6 +92,16 @@ func (f forecast) podsOn(node string) []*corev1.Pod {
 		func(p *corev1.Pod) bool { return p.Spec.NodeName != node })
 }
 
+// podsAtSiteOf takes a control-plane node.
+func (f forecast) podsAtSiteOf(node string) []*corev1.Pod {
+	isThere := map[string]bool{}
+	for _, n := range f.Cluster.Objects {
+		isThere[n.Name] = facts.SiteOf(n.Name, f.Cluster.Objects) == node
+	}
+	return slices.DeleteFunc(slices.Clone(f.Survey.Pods),
+		func(p *corev1.Pod) bool { return !isThere[p.Spec.NodeName] })
+}
+
 const ofWorker = "it is on a worker, and moves early only if a control-plane node is lost too"
 
 // whyStays says why a pod would wait for Kubernetes, or nothing.
@@ -114,8 +124,8 @@ func (f forecast) whyStays(p *corev1.Pod) string {
 	case t.Way == placement.Replaced && f.Loss.EvictAfter == nodeloss.Never && !t.Immediate:
 		return "--evict-after is never"
 	case t.Way == placement.Replaced &&
-		f.Survey.Catalog.WouldFailOver(p, f.podsOn(node.Name), f.Survey.Pods):
-		return "it operates a database that has an instance on the same node"
+		f.Survey.Catalog.WouldFailOver(p, f.podsAtSiteOf(node.Name), f.Survey.Pods):
+		return "it operates a database that has an instance at the same site"
 	case t.Way == placement.Replaced:
 		return ""
 	case !f.callsForFence(p):

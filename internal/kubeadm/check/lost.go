@@ -62,7 +62,8 @@ func evaluateFencing(f *facts.Facts) check.Result {
 	switch drivers := replicatedStorage(f.Survey); {
 	case len(drivers) > 0 && fenceMatters:
 		says.add("a fence can switch off the only current replica of a volume of", drivers)
-		return warned(says.String(), "read "+statePage+" before you use a fence command")
+		return warned(says.String(),
+			"read "+statePage+" before you use a fence command, and "+FencingPage+" for a power-on command")
 	case len(waiting) > 0:
 		return warned(says.String(),
 			facts.InstallCommand+" --fence-command PROGRAM, on "+facts.ListNames(lacking))

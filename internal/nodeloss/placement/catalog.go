@@ -182,12 +182,16 @@ func ReadCatalog(ctx context.Context, api *kube.Client) (*Catalog, error) {
 }
 
 // ReadPods returns all active pods, with only what they mean to other pods: their labels, their
-// readiness, and what they take of their nodes.
+// readiness, their disks, and what they take of their nodes.
 func ReadPods(ctx context.Context, api *kube.Client) (pods []*corev1.Pod, err error) {
 	err = kube.Each(ctx, api, kube.ActivePodsPath, func(p *corev1.Pod) {
 		ready, _ := kube.PodReady(p)
 		p.Annotations = map[string]string{corev1.PodDeletionCost: p.Annotations[corev1.PodDeletionCost]}
+		if !hasDisk(p) {
+			p.Spec.Volumes = nil
+		}
 		p.Spec = corev1.PodSpec{NodeName: p.Spec.NodeName, Priority: p.Spec.Priority,
+			Volumes: p.Spec.Volumes,
 			Containers: []corev1.Container{{Ports: hostPorts(p),
 				Resources: corev1.ResourceRequirements{Requests: requests(p)}}}}
 		p.Status = corev1.PodStatus{Phase: p.Status.Phase, Conditions: []corev1.PodCondition{ready}}

@@ -51,7 +51,7 @@ func (c *Catalog) Operates(operator, instance *corev1.Pod) bool {
 
 // WouldFailOver says whether a new replica of an operator could promote another instance in place
 // of one of the lost pods, without the consent of a label. With asynchronous replication that loses
-// commits, which would have come back with the node. all is nil if the other pods are not known.
+// commits, which would have come back with the node.
 func (c *Catalog) WouldFailOver(operator *corev1.Pod, lost, all []*corev1.Pod) bool {
 	if c.PolicyOf(operator) == Immediate {
 		return false
@@ -62,6 +62,6 @@ func (c *Catalog) WouldFailOver(operator *corev1.Pod, lost, all []*corev1.Pod) b
 			return p.Spec.NodeName != instance.Spec.NodeName && c.lineageOf(p).top.UID == database.UID
 		}
 		return c.Operates(operator, instance) && c.PolicyOf(instance) != Immediate &&
-			(all == nil || slices.ContainsFunc(all, isSuccessor))
+			slices.ContainsFunc(all, isSuccessor)
 	})
 }

@@ -61,6 +61,8 @@ type Treatment struct {
 	Managed bool
 	// Withdrawn says that it may be marked not ready without proof that its node is off.
 	Withdrawn bool
+	// Watched says that a controller acts on its readiness, so that only its label withdraws it.
+	Watched bool
 	// Immediate says that its label asks for a failover at once.
 	Immediate bool
 	// NeedsFence says that the pod is reason enough for a fence, if another node takes it.
@@ -153,7 +155,8 @@ func (c *Catalog) TreatmentOf(p *corev1.Pod) Treatment {
 	isPassing := l.top.Kind == "" || l.parent.Kind == "Job"
 	t.Immediate = policy == Immediate && (!isPassing || p.Labels[PolicyLabel] != "")
 	// A DaemonSet's rollout deletes the pods that are not ready, even if no new one works.
-	t.Withdrawn = t.Immediate || !l.byOperator && !l.direct.Updating
+	t.Watched = l.byOperator || l.direct.Updating
+	t.Withdrawn = t.Immediate || !t.Watched
 	stays := c.whyStays(p, l, t)
 	once := whyOnlyOnce(p, l)
 	t.Why = cmp.Or(stays, once, whyNotReplaced(p, l, t.Immediate))

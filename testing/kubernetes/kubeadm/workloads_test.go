@@ -208,6 +208,10 @@ type service struct {
 	works       bool          // for the last four seconds
 }
 
+func (s service) String() string {
+	return fmt.Sprintf("(last failure %v, longest gap %v, works %t)", s.lastFailure, s.longestGap, s.works)
+}
+
 func (c *cluster) services(fault time.Time) map[string]service {
 	all := map[string]service{}
 	answered := map[string]time.Duration{}
