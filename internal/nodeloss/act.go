@@ -1,6 +1,7 @@
 package nodeloss
 
 import (
+	"net/netip"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -17,6 +18,7 @@ const (
 	declareLost     actKind = "declare-lost"
 	markPod         actKind = "mark-pod"
 	withdraw        actKind = "withdraw-endpoints"
+	disconnect      actKind = "disconnect"
 	freeLease       actKind = "free-lease"
 	spare           actKind = "spare"
 	stopScheduling  actKind = "stop-scheduling"
@@ -70,6 +72,7 @@ var kinds = map[actKind]struct {
 	declareLost:     {accuses, "NodeLost", "the node is lost", true},
 	markPod:         {withdraws, "PodsMarked", "marked pods not ready", false},
 	withdraw:        {withdraws, "EndpointsWithdrawn", "took pods out of EndpointSlices", false},
+	disconnect:      {withdraws, "PodsDisconnected", "closed the connections to pods", false},
 	freeLease:       {withdraws, "LeaseFreed", "freed Leases that the node has given up", false},
 	spare:           {accuses, "NotFenced", "the node keeps its pods, and is not fenced", false},
 	stopScheduling:  {replaces, "SchedulingStopped", "set the taint twok/lost", false},
@@ -96,7 +99,7 @@ var kinds = map[actKind]struct {
 	declareBack:     {tidies, "NodeBack", "the node is back", false},
 }
 
-// act is one write, or the start of a command.
+// act is one write, the start of a command, or the closing of connections.
 type act struct {
 	kind actKind
 	node *corev1.Node // that it is about
@@ -107,6 +110,7 @@ type act struct {
 	annotations map[string]string // an empty text deletes one
 	taints      []corev1.Taint    // all that the Node is to have
 	indexes     []int             // of the endpoints
+	addresses   []netip.Addr      // of the pods to disconnect
 	run         run               // of a command
 }
 

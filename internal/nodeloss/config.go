@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -84,6 +85,8 @@ type Config struct {
 	// RunDir outlasts a restart of the watcher, and no reboot.
 	RunDir string
 	Etcd   Store // nil on a worker
+	// Disconnect closes the connections of this node and its pods to some pods, and counts them.
+	Disconnect func([]netip.Addr) (int, error)
 	// Responds waits or fails while this node's disk or container runtime hangs. It may be nil.
 	Responds func(context.Context) error
 }

@@ -90,7 +90,7 @@ func newController(cfg Config, log *zap.Logger, metrics Metrics) *controller {
 	c.probes = newProbes(cfg.APIServerPort, c.wake)
 	c.reporter = newReporter(cfg.Node, c.errors, metrics)
 	c.executor = executor{errors: c.errors, onDone: c.wake, underWay: map[types.UID]actKind{},
-		outdated: map[types.UID]string{}, failures: map[actKey]failure{},
+		outdated: map[types.UID]string{}, failures: map[actKey]failure{}, disconnect: cfg.Disconnect,
 		commands: &commands{Settings: cfg.Settings, store: cfg.Etcd, errors: c.errors, onEnd: c.wake,
 			byNode: map[string]command{}, stops: map[string]context.CancelFunc{}}}
 	return c

@@ -68,6 +68,8 @@ type nodeHistory struct {
 	sign suspicion.Tracked
 	// withdrawn says that no Service has a ready endpoint on the lost node any more.
 	withdrawn bool
+	// disconnected are the pods to which this node has closed its connections.
+	disconnected []types.UID
 	// givenBack has each ReplicaSet that was given pods back, because it could create no others.
 	givenBack map[types.UID]failedCreation
 	// atProof has the node's pods at the proof. A later pod has been put on the lost node in spite of
@@ -191,6 +193,7 @@ func (r *round) actOnLoss(s *subject) {
 	r.freeLeases(s)
 	r.actOnProof(s)
 	r.withdraw(s)
+	r.disconnect(s)
 	r.replace(s)
 	r.beginFence(s)
 	r.powerOn(s)

@@ -305,3 +305,14 @@ func TestReturnBesideAReplacementThatWillCrash(t *testing.T) {
 		t.Error("the old pod is gone")
 	}
 }
+
+func TestDisconnect(t *testing.T) {
+	for policy, want := range map[placement.Policy]int{placement.Default: 0, placement.Immediate: 1} {
+		w := started("a b")
+		w.pod("stateful").Labels[placement.PolicyLabel] = string(policy)
+		w.cut(w.machine("a"))
+		if w.run(time.Minute); w.count(disconnect) != want {
+			t.Errorf("with the label %q: %d times, want %d", policy, w.count(disconnect), want)
+		}
+	}
+}

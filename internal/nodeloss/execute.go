@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"net/http"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -23,9 +24,10 @@ const (
 // executor carries acts out beside the loop, because a webhook may delay each write by half a
 // minute (N9). It queues nothing: an act that has to wait is decided anew in the next round.
 type executor struct {
-	commands *commands
-	errors   *errorLog
-	onDone   func()
+	commands   *commands
+	errors     *errorLog
+	onDone     func()
+	disconnect func([]netip.Addr) (int, error)
 
 	running  sync.WaitGroup
 	mu       sync.Mutex
@@ -56,6 +58,8 @@ func (e *executor) execute(ctx context.Context, api *kube.Client, acts []act) {
 		case a.kind == startFence || a.kind == startPowerOn:
 			e.commands.start(ctx, a.node, a.run)
 			e.done = append(e.done, a)
+		case a.kind == disconnect:
+			e.running.Go(func() { e.closeConnections(a) })
 		case e.underWay[uid] != "" || e.outdated[uid] == a.object.GetResourceVersion():
 		case counts[a.kind] >= sideBySide || time.Now().Before(e.failures[a.key()].retryAt):
 		default:
@@ -70,6 +74,17 @@ func (e *executor) execute(ctx context.Context, api *kube.Client, acts []act) {
 				}
 			})
 		}
+	}
+}
+
+// closeConnections is not repeated after a failure, because the clients have their own timeouts.
+func (e *executor) closeConnections(a act) {
+	count, err := e.disconnect(a.addresses)
+	e.errors.note("closing the connections to lost pods", err)
+	if err == nil && count > 0 {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		e.done = append(e.done, a)
 	}
 }
 

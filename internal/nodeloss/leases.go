@@ -22,7 +22,19 @@ const (
 
 var leaderLeases = []string{"kube-controller-manager", "kube-scheduler"}
 
-// leaderLease is one of those.
+// isOfControlPlane says whether a Lease is one of those.
+func isOfControlPlane(l *coordinationv1.Lease) bool { return slices.Contains(leaderLeases, l.Name) }
+
+// holderOf returns the host name in an identity of the usual form HOST_UUID, or nothing. A Lease
+// with another form may belong to a protocol that gives a free Lease a meaning of its own.
+func holderOf(l *coordinationv1.Lease) string {
+	if host, _, is := strings.Cut(ptr.Deref(l.Spec.HolderIdentity, ""), "_"); is {
+		return host
+	}
+	return ""
+}
+
+// leaderLease has such a holder.
 type leaderLease struct {
 	*coordinationv1.Lease
 	seenAt time.Time // when this version was first seen
@@ -31,16 +43,20 @@ type leaderLease struct {
 func (r *round) freeLeases(s *subject) {
 	for _, l := range r.leaders {
 		givenUp := r.at.Sub(l.seenAt) >= givesUpAfter(l.Lease, s.pods)
-		if isHeldBy(l.Lease, s.Node) && givenUp {
+		// The other candidates time a Lease only from when the API is back.
+		asks := func(p *corev1.Pod) bool {
+			holds := p.Namespace == l.Namespace && p.Name == holderOf(l.Lease)
+			return holds && l.Spec.LeaseDurationSeconds != nil && r.catalog.TreatmentOf(p).Immediate
+		}
+		isOfNode := isOfControlPlane(l.Lease) && isHeldBy(l.Lease, s.Node)
+		if givenUp && (isOfNode || slices.ContainsFunc(s.pods, asks)) {
 			r.propose(s, act{kind: freeLease, object: l.Lease})
 		}
 	}
 }
 
-// isHeldBy compares host names, because a holder is HOST_UUID.
 func isHeldBy(l *coordinationv1.Lease, n *corev1.Node) bool {
-	host, _, isHeld := strings.Cut(ptr.Deref(l.Spec.HolderIdentity, ""), "_")
-	return isHeld && shortName(host) == shortName(n.Name)
+	return shortName(holderOf(l)) == shortName(n.Name)
 }
 
 func shortName(host string) string {

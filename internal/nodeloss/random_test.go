@@ -36,7 +36,7 @@ func TestRandomFaults(t *testing.T) {
 		})
 	}
 	for kind := range kinds {
-		if counts[kind] == 0 && kind != noteFalseProof && played >= 60 {
+		if counts[kind] == 0 && kind != noteFalseProof && kind != disconnect && played >= 60 {
 			t.Errorf("no schedule has the act %s", kind)
 		}
 	}

@@ -21,6 +21,8 @@ const (
 	nodeLeasesPath      = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 	apiserverLeasesPath = kube.SystemLeasesPath +
 		"?labelSelector=apiserver.kubernetes.io/identity=kube-apiserver"
+	otherLeasesPath = "/apis/coordination.k8s.io/v1/leases" +
+		"?fieldSelector=metadata.namespace!=kube-node-lease"
 	releasedPath = kube.ActivePodsPath + "&labelSelector=" + placement.ReleasedLabel
 	// sweepInterval is the time between two searches for a released pod whose Node has no notes. A
 	// person may have deleted those, and a slow write may have come after the node's return.
@@ -157,23 +159,25 @@ type leaderWatch struct {
 func (w *leaderWatch) run(ctx context.Context, own kube.Client, log *errorLog) {
 	defer own.Close()
 	for daemon.Sleep(ctx, time.Second) {
-		_, err := w.read(ctx, &own, fromCache)
+		_, err := w.read(ctx, &own, "&resourceVersion=0")
 		log.note("the read of the leaders' Leases", err)
 	}
 }
 
 func (w *leaderWatch) read(ctx context.Context, api *kube.Client,
 	query string) (leaders []leaderLease, err error) {
-	all, err := kube.Get[coordinationv1.LeaseList](ctx, api, kube.SystemLeasesPath+query)
+	all, err := kube.Get[coordinationv1.LeaseList](ctx, api, otherLeasesPath+query)
 	if err != nil {
 		return nil, err
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	before := w.seen
+	w.seen = map[string]suspicion.Tracked{}
 	for _, l := range all.Items {
-		if slices.Contains(leaderLeases, l.Name) {
-			w.seen[l.Name] = w.seen[l.Name].Observe(l.ResourceVersion, time.Now())
-			leaders = append(leaders, leaderLease{&l, w.seen[l.Name].Since})
+		if name := kube.NameOf(&l); holderOf(&l) != "" {
+			w.seen[name] = before[name].Observe(l.ResourceVersion, time.Now())
+			leaders = append(leaders, leaderLease{&l, w.seen[name].Since})
 		}
 	}
 	return leaders, nil

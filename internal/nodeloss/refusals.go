@@ -123,7 +123,8 @@ func (p proposal) isLeftAlone() bool  { return p.a.pod() != nil && !p.treatment(
 
 func (p proposal) mayBeReached() bool {
 	if p.s.loss.Stalled {
-		return p.a.kind == freeLease // a holder that stands still gives nothing up
+		// A holder that stands still gives nothing up, and a connection may still work.
+		return p.a.kind == freeLease || p.a.kind == disconnect
 	}
 	return !p.s.reach.Silent() || suspicion.VouchedFor(p.peers(p.s))
 }

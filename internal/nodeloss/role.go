@@ -42,8 +42,7 @@ var rules = []rbacv1.PolicyRule{
 	rule("list", "coordination.k8s.io", "leases"),
 	rule("patch", "", "nodes", "nodes/status", "pods", "pods/status"),
 	rule("patch", "discovery.k8s.io", "endpointslices"),
-	{Verbs: []string{"patch"}, APIGroups: []string{"coordination.k8s.io"},
-		Resources: []string{"leases"}, ResourceNames: leaderLeases},
+	rule("patch", "coordination.k8s.io", "leases"),
 	rule("delete", "", "pods"),
 	rule("create", "", "events"),
 }

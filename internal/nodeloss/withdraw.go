@@ -1,7 +1,9 @@
 package nodeloss
 
 import (
+	"net/netip"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
@@ -72,6 +74,31 @@ func (r *round) withdraw(s *subject) {
 		s.withdrawn = !slices.ContainsFunc(s.pods, kube.IsPodReady) && !r.awaits(s, withdraw)
 	}
 	r.wantsSlices = r.wantsSlices || !s.withdrawn || s.loss.Stalled // a kubelet undoes marks
+}
+
+// disconnect closes this node's connections to the marked pods that ask for an immediate failover.
+// An operator would otherwise wait for its timeout on a connection to the old primary.
+func (r *round) disconnect(s *subject) {
+	a := act{kind: disconnect}
+	done := slices.Clone(s.disconnected)
+	var names []string
+	for _, p := range s.pods {
+		asks := isMarked(p) && r.catalog.TreatmentOf(p).Immediate && !p.Spec.HostNetwork
+		if !asks || slices.Contains(done, p.UID) {
+			continue
+		}
+		done = append(done, p.UID)
+		names = append(names, kube.NameOf(p))
+		for _, ip := range p.Status.PodIPs {
+			if address, err := netip.ParseAddr(ip.IP); err == nil { // the API has validated it
+				a.addresses = append(a.addresses, address)
+			}
+		}
+	}
+	a.detail = strings.Join(names, ", ")
+	if len(names) > 0 && r.propose(s, a) {
+		s.disconnected = done
+	}
 }
 
 // followPods does for the endpoints on a node what the controller of the slices would do, in one of

@@ -91,6 +91,8 @@ func (w *world) finishRound(m *machine, x *watcher) {
 		isTaken := slices.ContainsFunc(x.queue, func(o act) bool { return o.object == a.object })
 		if a.run.effect != 0 {
 			w.startCommand(m, a)
+		} else if a.kind == disconnect {
+			w.record(m, a)
 		} else if !isTaken {
 			x.queue = append(x.queue, a)
 		}

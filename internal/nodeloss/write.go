@@ -37,7 +37,8 @@ func write(ctx context.Context, api *kube.Client, a act) error {
 	case withdraw, republish:
 		return w.setEndpoints(a.object, a.indexes, a.kind == republish)
 	case freeLease:
-		return w.edit(kube.SystemLeasesPath+"/"+a.object.GetName(), kube.Set("/spec/holderIdentity", ""))
+		leases := "/apis/coordination.k8s.io/v1/namespaces/" + a.object.GetNamespace() + "/leases/"
+		return w.edit(leases+a.object.GetName(), kube.Set("/spec/holderIdentity", ""))
 	case releasePod:
 		return w.moveHash(pod, hashLabel, placement.ReleasedLabel)
 	case putBackPod:

@@ -95,6 +95,7 @@ func (r lossRole) config() nodeloss.Config {
 		Ways:   []kube.Client{*facts.Through(install.KubeletKubeconfig, facts.ProxyServer).Client}}
 	if r.apiserver != "" {
 		own := facts.Server{URL: "https://" + r.apiserver, Name: facts.ProxyServer.Name}
+		cfg.Disconnect = steer.Disconnect
 		cfg.Etcd = store{facts.FindEtcd}
 		cfg.Ways = []kube.Client{
 			*facts.Through(facts.ControllerKubeconfig, facts.ProxyServer).Client,

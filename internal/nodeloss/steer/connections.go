@@ -14,9 +14,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// Disconnect ends the TCP connections to some pods, direct or through any Service.
+func Disconnect(pods []netip.Addr) (count int, err error) {
+	return endConnections(netip.AddrPort{}, pods)
+}
+
+// connection has the two ends as its client sees them.
+type connection struct{ local, remote netip.AddrPort }
+
 // endConnections aborts the clients' sockets, so that a client which only waits notices too. Then
 // it deletes the entries of conntrack. A socket that it could not reach, as in a pod with a kernel
-// of its own, so gets a reset from a living apiserver when it next sends.
+// of its own, so gets a reset from a living apiserver when it next sends. The zero service stands
+// for any destination.
 func endConnections(service netip.AddrPort, dead []netip.Addr) (count int, err error) {
 	c, err := conntrack.Dial(nil)
 	if err != nil {
@@ -27,21 +36,22 @@ func endConnections(service netip.AddrPort, dead []netip.Addr) (count int, err e
 	if err != nil {
 		return 0, fmt.Errorf("conntrack: %w", err)
 	}
-	var clients []netip.AddrPort
+	clients := map[connection]bool{}
 	flows = slices.DeleteFunc(flows, func(f conntrack.Flow) bool {
 		sent := f.TupleOrig
-		toService := sent.Proto.Protocol == unix.IPPROTO_TCP &&
-			netip.AddrPortFrom(sent.IP.DestinationAddress, sent.Proto.DestinationPort) == service
+		remote := netip.AddrPortFrom(sent.IP.DestinationAddress, sent.Proto.DestinationPort)
+		toService := sent.Proto.Protocol == unix.IPPROTO_TCP && (remote == service || !service.IsValid())
 		if !toService || !slices.Contains(dead, f.TupleReply.IP.SourceAddress) {
 			return true
 		}
-		clients = append(clients, netip.AddrPortFrom(sent.IP.SourceAddress, sent.Proto.SourcePort))
+		local := netip.AddrPortFrom(sent.IP.SourceAddress, sent.Proto.SourcePort)
+		clients[connection{local, remote}] = true
 		return false
 	})
 	if len(flows) == 0 {
 		return 0, nil
 	}
-	err = inEachNetwork(func(namespace *os.File) error { return abort(namespace, clients, service) })
+	err = inEachNetwork(func(namespace *os.File) error { return abort(namespace, clients) })
 	for _, f := range flows {
 		if deleteErr := c.Delete(f); !errors.Is(deleteErr, unix.ENOENT) {
 			err = errors.Join(err, deleteErr)
@@ -93,7 +103,7 @@ func request(kind netlink.HeaderType, flags netlink.HeaderFlags, family byte,
 }
 
 // endsOf reads the ID of a socket: two ports, and two addresses of 16 bytes.
-func endsOf(family byte, id []byte) (local, remote netip.AddrPort) {
+func endsOf(family byte, id []byte) connection {
 	end := func(port, address []byte) netip.AddrPort {
 		ip := netip.AddrFrom16([16]byte(address)).Unmap()
 		if family == unix.AF_INET {
@@ -101,12 +111,12 @@ func endsOf(family byte, id []byte) (local, remote netip.AddrPort) {
 		}
 		return netip.AddrPortFrom(ip, binary.BigEndian.Uint16(port))
 	}
-	return end(id[0:], id[4:]), end(id[2:], id[20:])
+	return connection{end(id[0:], id[4:]), end(id[2:], id[20:])}
 }
 
 // abort lists the sockets first. A request by addresses alone could hit a listener on the same
 // port.
-func abort(namespace *os.File, clients []netip.AddrPort, service netip.AddrPort) error {
+func abort(namespace *os.File, clients map[connection]bool) error {
 	c, err := netlink.Dial(unix.NETLINK_SOCK_DIAG, &netlink.Config{NetNS: int(namespace.Fd())})
 	if err != nil {
 		return err
@@ -122,7 +132,7 @@ func abort(namespace *os.File, clients []netip.AddrPort, service netip.AddrPort)
 				continue
 			}
 			id := s.Data[answerHeader:][:socketIDSize]
-			if local, remote := endsOf(family, id); remote != service || !slices.Contains(clients, local) {
+			if !clients[endsOf(family, id)] {
 				continue
 			}
 			_, err := c.Execute(request(unix.SOCK_DESTROY, netlink.Acknowledge, family, id))

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -116,6 +117,7 @@ func (m *machine) startWatcher() {
 	if m == s.b {
 		cfg.APIServerPort = s.port
 		cfg.Etcd = s.etcd
+		cfg.Disconnect = func([]netip.Addr) (int, error) { return 0, nil } // these pods have no network
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup

@@ -30,7 +30,7 @@ var (
 	quiet = log.New(io.Discard, "", 0)
 
 	namespacedList = regexp.MustCompile(
-		`/v1/(pods|services|persistentvolumeclaims|endpointslices|deployments|\w+sets)$`)
+		`/v1/(pods|leases|services|persistentvolumeclaims|endpointslices|deployments|\w+sets)$`)
 	sharedNamespace = regexp.MustCompile(`/namespaces/kube-[\w-]+/leases`)
 )
 

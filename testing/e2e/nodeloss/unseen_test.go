@@ -52,7 +52,8 @@ spec: {renewTime: "2020-01-01T00:00:00.000000Z"}`)
 	s.awaitAsBefore("db")
 }
 
-// An operator is replaced early only if its database has asked for an immediate failover.
+// An operator is replaced early only if its database has asked for an immediate failover. That label
+// also frees the expired Leases of its pod.
 func TestOperatorOfADatabase(t *testing.T) {
 	s := newScenario(t)
 	s.settings.FenceCommand = ""
@@ -66,8 +67,18 @@ func TestOperatorOfADatabase(t *testing.T) {
 		}
 	}
 	s.forbid("release", "slowoperator")
+	s.forbid("free", "unlabelled|primary|valid")
 	s.start()
+	for name, spec := range map[string]string{
+		"expired":    "quickoperatora_1, leaseDurationSeconds: 1",
+		"valid":      "quickoperatora_1, leaseDurationSeconds: 3600",
+		"primary":    "quickoperatora, leaseDurationSeconds: 1",
+		"unlabelled": "slowoperatora_1, leaseDurationSeconds: 1",
+	} {
+		s.create(leases, "{metadata: {name: "+name+"}, spec: {holderIdentity: "+spec+"}}")
+	}
 	s.loseSite()
+	s.await("free", "expired")
 	s.awaitMoved("quickoperator")
 	s.awaitRefusal(s.a, "replace-pod", "database")
 }

@@ -10,7 +10,7 @@ import (
 	"twok/testing/lab"
 )
 
-var plays = flag.String("plays", "", "an expression that selects among the plays of BenchmarkDatabase, such as page/power")
+var plays = flag.String("plays", "", "an expression that selects among the plays of BenchmarkDatabase, such as twok/page/power")
 
 // siteFault takes the site of b away for a while.
 type siteFault struct {
@@ -69,7 +69,7 @@ func BenchmarkDatabase(b *testing.B) {
 func (c *databaseCluster) playAll(settings string, selected *regexp.Regexp, report func(float64, string)) {
 	for _, f := range siteFaults {
 		for _, operator := range []*lab.Machine{c.a, c.b} {
-			if name := settings + "/" + f.name + "/operator-at-" + operator.Name; selected.MatchString(name) {
+			if name := settings + "/" + f.name + "/operator-at-" + operator.Name; selected.MatchString(c.Name() + "/" + name) {
 				c.step(name)
 				c.play(name, f, operator, report)
 			}

@@ -66,7 +66,7 @@ func (c *cluster) playQuiet(f quietFault, mode string) {
 		defer f.end(c) // a frozen process cannot be killed
 		time.Sleep(time.Until(began.Add(quietFaultLasts)))
 		s := c.services(began)
-		c.Logf("FIGURE %s: API %v; Service %+v; DNS %+v; Deployment %+v\n%s", what,
+		c.Logf("FIGURE %s: API %v; Service %v; DNS %v; Deployment %v\n%s", what,
 			longestGap(c.acks(c.a, "probe"), began), s["spread"], s["dns"], s["single"], c.acts(c.b, began))
 		if mode == "enforce" {
 			c.untilWork(began, quietFaultLasts+time.Minute, "spread", "dns", "single")
