@@ -20,7 +20,7 @@ var readOnly = map[string]string{
 	"twok/internal/etcd/api": "Alarms Denied Dialable First Leaderless Listed Member Minor NudgeKey " +
 		"RecordChanged SameMember Syncs WithRoots WrongScheme",
 	"twok/internal/etcd/process":     "Flags Process Reader Recaller StartID",
-	"twok/internal/pair/agentreport": "ReadLocal Report",
+	"twok/internal/pair/agentreport": "IsPreferredOver ReadLocal Report",
 	"twok/internal/pair/member": "Changes Configuration ErrBehind ErrBusy ErrHeld Held LastV2Request " +
 		"OnlyEver PeekDir ReadServing Serving StoredMembers StoredMembership " +
 		"TokenInLog",
