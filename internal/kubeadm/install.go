@@ -485,6 +485,8 @@ func (in *installer) takeLossSettings(context.Context) error {
 func (in *installer) explainPreference(context.Context) error {
 	switch given := in.InstallOptions.Watcher.Named("prefer-pods"); {
 	case given == nil || !given.IsSet():
+	case in.PreferPods == "":
+		in.say("The agent keeps its --return-after, which `twok service install agent` can change.")
 	case in.Node.Etcd == nil:
 		in.say("--prefer-pods has no effect without a member of etcd here. Give an agent --weight.")
 	case in.Voters > 2:

@@ -116,7 +116,7 @@ type round struct {
 	dispensable, surplus map[types.UID]bool
 	// steady are the siblings of released pods that have shown that they work.
 	steady map[types.UID]bool
-	// silentInstances are the pods of databases on nodes that are lost, or only do not answer.
+	// silentInstances are the pods of databases on nodes that do not answer, and may still run.
 	silentInstances []*corev1.Pod
 }
 
@@ -211,10 +211,7 @@ func newRound(v view, h history) *round {
 	}
 	if v.catalog != nil && !v.census.at.IsZero() {
 		r.cluster = placement.Of(v.nodes, v.census.pods, v.catalog)
-		r.silentInstances = slices.DeleteFunc(slices.Clone(v.census.pods), func(p *corev1.Pod) bool {
-			_, isInstance := v.catalog.DatabaseOf(p)
-			return !isInstance || r.reach[p.Spec.NodeName].Misses == 0 && !r.isGone(p.Spec.NodeName)
-		})
+		r.observeInstances()
 	}
 	r.observeSuspicions()
 	r.observeChallenges()

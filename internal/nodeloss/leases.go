@@ -71,7 +71,8 @@ func givesUpAfter(l *coordinationv1.Lease, pods []*corev1.Pod) time.Duration {
 		return strings.HasPrefix(arg, "--leader-elect-re") || strings.HasPrefix(arg, "--config")
 	}
 	for _, p := range pods {
-		if !kube.IsStatic(p) || p.Labels["component"] != l.Name || len(p.Spec.Containers) == 0 {
+		isHolder := p.Namespace == l.Namespace && p.Labels["component"] == l.Name
+		if !kube.IsStatic(p) || !isHolder || len(p.Spec.Containers) == 0 {
 			continue
 		}
 		c := p.Spec.Containers[0]

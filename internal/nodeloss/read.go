@@ -84,7 +84,8 @@ func (c *controller) readAroundLosses(ctx context.Context, v *view) (err error) 
 		v.pods = append(v.pods, pods...)
 	}
 	v.leaders, err = c.leaders.read(ctx, api, "")
-	return err
+	c.errors.note("the list of the leaders' Leases", err) // they also expire by themselves
+	return nil
 }
 
 func readCensus(ctx context.Context, api *kube.Client) (c census, err error) {
@@ -158,15 +159,17 @@ type leaderWatch struct {
 // last renewal would seem as young as the end of the takeover.
 func (w *leaderWatch) run(ctx context.Context, own kube.Client, log *errorLog) {
 	defer own.Close()
-	for daemon.Sleep(ctx, time.Second) {
+	for wait := time.Second; daemon.Sleep(ctx, wait); {
+		began := time.Now()
 		_, err := w.read(ctx, &own, "&resourceVersion=0")
 		log.note("the read of the leaders' Leases", err)
+		wait = max(time.Second, 4*time.Since(began)) // a cluster may have thousands of Leases
 	}
 }
 
 func (w *leaderWatch) read(ctx context.Context, api *kube.Client,
 	query string) (leaders []leaderLease, err error) {
-	all, err := kube.Get[coordinationv1.LeaseList](ctx, api, otherLeasesPath+query)
+	all, err := kube.List[*coordinationv1.Lease](ctx, api, otherLeasesPath+query)
 	if err != nil {
 		return nil, err
 	}
@@ -174,10 +177,10 @@ func (w *leaderWatch) read(ctx context.Context, api *kube.Client,
 	defer w.mu.Unlock()
 	before := w.seen
 	w.seen = map[string]suspicion.Tracked{}
-	for _, l := range all.Items {
-		if name := kube.NameOf(&l); holderOf(&l) != "" {
+	for _, l := range all {
+		if name := kube.NameOf(l); holderOf(l) != "" {
 			w.seen[name] = before[name].Observe(l.ResourceVersion, time.Now())
-			leaders = append(leaders, leaderLease{&l, w.seen[name].Since})
+			leaders = append(leaders, leaderLease{l, w.seen[name].Since})
 		}
 	}
 	return leaders, nil

@@ -157,10 +157,10 @@ func (p proposal) runsOnlyOnce() bool { return p.treatment().Way != placement.Re
 
 func (p proposal) isTooEarly() bool {
 	switch {
-	case p.a.kind == releasePod && (p.treatment().Immediate || p.s.loss.Proved):
-		return false
 	case p.a.kind == releasePod && p.cluster == nil: // the databases are not known yet
 		return true
+	case p.a.kind == releasePod && (p.treatment().Immediate || p.s.loss.Proved):
+		return false
 	case p.EvictAfter == Never:
 		return p.a.kind == releasePod || p.absence(p.s) < DefaultEvictAfter
 	}
@@ -190,7 +190,7 @@ func (p proposal) takesPods() bool {
 }
 
 func (p proposal) wouldFailOver() bool {
-	return !p.s.loss.Proved && p.catalog.WouldFailOver(p.a.pod(), p.silentInstances, p.census.pods)
+	return p.catalog.WouldFailOver(p.a.pod(), p.silentInstances, p.census.pods)
 }
 
 func (p proposal) lacksReplacement() bool { return !p.surplus[p.a.object.GetUID()] }

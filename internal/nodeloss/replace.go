@@ -87,6 +87,20 @@ func (r *round) observeReplacements() {
 	}
 }
 
+// observeInstances also counts a worker that has no verdict.
+func (r *round) observeInstances() {
+	silent := map[string]bool{}
+	for _, s := range r.subjects {
+		silent[s.Name] = (s.isLost() || s.reach.Suspect() || s.isUnheard()) && !s.loss.Proved
+	}
+	for _, p := range r.census.pods {
+		_, isInstance := r.catalog.DatabaseOf(p)
+		if isInstance && silent[p.Spec.NodeName] && !kube.IsTerminating(p) {
+			r.silentInstances = append(r.silentInstances, p)
+		}
+	}
+}
+
 func (r *round) replace(s *subject) {
 	if !kube.HasTaint(s.Node, placement.LostTaint.Key) {
 		r.propose(s,
