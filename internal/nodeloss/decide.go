@@ -233,10 +233,12 @@ func (r *round) subjectOf(n *corev1.Node) *subject {
 		renewal = s.loss.Renewed
 	}
 	s.apiserver = s.apiserver.Observe(renewal, r.at)
-	staysStalled := s.loss.Stalled && s.isLost() && s.givenBack != nil // its kubelet may go on writing
-	if s.nodeHistory.sign.Text != s.sign.String() && !staysStalled {
+	if s.nodeHistory.sign.Text != s.sign.String() {
 		s.hasWritten = s.nodeHistory.sign.Text != ""
 		s.nodeHistory = nodeHistory{lasting: s.lasting, givenBack: map[types.UID]failedCreation{}}
+		if s.loss.Stalled && s.isLost() { // its kubelet's renewals end no back-off
+			maps.Copy(s.givenBack, r.before.nodes[n.Name].givenBack)
+		}
 		if _, wasAsked := r.before.suspicions.Since(n.Name); wasAsked {
 			s.answeredAt = r.at
 		}

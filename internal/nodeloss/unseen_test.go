@@ -84,6 +84,26 @@ func TestStalledNodeDies(t *testing.T) {
 	w.calm(t)
 }
 
+// The time until a fence counts from the kubelet's last answer.
+func TestStalledNodeThatAnswersASuspicion(t *testing.T) {
+	w := started("a b")
+	a := w.machine("a")
+	a.noAPIServer = true
+	a.hangs = true
+	w.run(time.Minute)
+	w.blocked[[2]string{"b", "a"}] = true
+	a.nextRenewal = w.now.Add(4 * time.Second)
+	w.run(4 * time.Second)
+	a.noKubelet = true
+	answered := w.now
+	w.run(time.Minute)
+	if got := w.machine("b").watcher.history.nodes["a"].answeredAt; got.Before(answered) {
+		t.Errorf("the answer at %v is noted as %v", answered, got)
+	}
+	w.requireFirst(t, startFence, answered, 15, 25)
+	w.calm(t)
+}
+
 func TestWhatEndsNoStall(t *testing.T) {
 	w := started("a b")
 	w.pod("operated").Labels[placement.PolicyLabel] = string(placement.Immediate) // it stays ready
