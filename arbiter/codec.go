@@ -48,7 +48,7 @@ func Encode(r Record) ([]byte, error) {
 	}
 	// Nothing is written that could not be read again.
 	if back, err := Decode(b); err != nil || back != r {
-		return nil, fmt.Errorf("encode the record: %w: it does not survive its own encoding (%v)",
+		return nil, fmt.Errorf("encode the record: %w: it does not survive an encoding round trip (%v)",
 			ErrInvalid, err)
 	}
 	return b, nil

@@ -67,9 +67,9 @@ func checkFormat(n node) error {
 		return fmt.Errorf("%w: no field \"version\"", ErrGarbage)
 	case version.kind != kindNumber || strings.Trim(version.text, "0123456789") != "" ||
 		version.text == "0":
-		return fmt.Errorf("%w: version is %.40q, not a whole number above 0", ErrGarbage, version.text)
+		return fmt.Errorf("%w: version is %.40q, not a positive integer", ErrGarbage, version.text)
 	case version.text != strconv.Itoa(FormatVersion):
-		return fmt.Errorf("%w: version %.40s, this twok knows %d; upgrade it",
+		return fmt.Errorf("%w: version %.40s, this twok supports %d; upgrade it",
 			ErrFuture, version.text, FormatVersion)
 	}
 	return nil
@@ -145,7 +145,7 @@ func (d *decoder) value(path string, n node, at any) {
 		}
 	case *[2]RaftNote:
 		if d.is(path, n, kindArray) && len(n.items) > len(v) {
-			d.fail("%s has %d notes, at most %d", path, len(n.items), len(v))
+			d.fail("%s has %d notes, the limit is %d", path, len(n.items), len(v))
 			return
 		}
 		for i, note := range n.items {
@@ -167,7 +167,7 @@ func (d *decoder) value(path string, n node, at any) {
 		}
 	case *[HistoryLen]HistoryEntry:
 		if d.is(path, n, kindArray) && len(n.items) > len(v) {
-			d.fail("%s has %d entries, at most %d", path, len(n.items), len(v))
+			d.fail("%s has %d entries, the limit is %d", path, len(n.items), len(v))
 			return
 		}
 		for i, e := range n.items {
@@ -186,7 +186,7 @@ func (d *decoder) number(path string, n node) uint64 {
 	}
 	u, err := strconv.ParseUint(n.text, 10, 64)
 	if err != nil {
-		d.fail("%s is %.40s, not a whole number below 2^64", path, n.text)
+		d.fail("%s is %.40s, not an unsigned integer below 2^64", path, n.text)
 	}
 	return u
 }

@@ -14,7 +14,7 @@ import (
 
 // ErrPending is in the chain of an ErrUnavailable if the call ended while it waited for something
 // that it needs first: addresses, credentials or a login. That work goes on for a later call.
-var ErrPending = errors.New("the answer will serve a later call")
+var ErrPending = errors.New("a later call will use the response")
 
 const (
 	// lookupTimeout is how long Dial waits for a lookup before it uses the last good addresses.

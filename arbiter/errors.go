@@ -18,7 +18,7 @@ var (
 	ErrForeign = errors.New("the value is not a twok record")
 	// ErrFuture: a record of a newer format. This version neither understands
 	// nor rewrites it: upgrade twok.
-	ErrFuture = errors.New("the record has a newer format than this twok")
+	ErrFuture = errors.New("the record has a newer format than this twok supports")
 )
 
 // What Encode refuses. Nothing is to be written after either.

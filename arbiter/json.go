@@ -114,7 +114,7 @@ func parseObject(dec *json.Decoder, depth int) (node, error) {
 		}
 		name, ok := tok.(string)
 		if !ok {
-			return node{}, fmt.Errorf("unexpected token %v in place of a field's name", tok)
+			return node{}, fmt.Errorf("unexpected token %v instead of a field name", tok)
 		}
 		if seen[name] {
 			return node{}, fmt.Errorf("field %q occurs twice", name)

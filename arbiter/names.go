@@ -127,7 +127,7 @@ func (n *name) demote(addrs ...string) {
 	}
 }
 
-var errSilentServer = errors.New("this name server was asked already and has not answered")
+var errSilentServer = errors.New("this name server was already queried and has not responded")
 
 // resolve asks the resolver for a host's addresses. While there is no answer it asks again after
 // each nextServerAfter, and leaves out the name servers for which earlier attempts still wait. The

@@ -27,7 +27,7 @@ func TestRaftNotes(t *testing.T) {
 		t.Errorf("a member without a note has %+v", got)
 	}
 	for bad, says := range map[string]string{
-		`[{` + a + `},{` + b + `},{}]`: "at most 2",
+		`[{` + a + `},{` + b + `},{}]`: "the limit is 2",
 		`[{` + a + `},{` + a + `}]`:    "two notes of 000000000000000a",
 		`[{"etcd":"3.6"}]`:             "raft[0] has no id",
 		`[{` + a + `,"etcd":"3.6.4"}]`: "not a version",

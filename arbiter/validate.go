@@ -69,7 +69,7 @@ func checkSurvivor(r Record) error {
 			r.Generation, newest.Last)
 	case r.Survivor.ID == 0 && (r.ClaimEnd != Position{} || r.Fork != Position{} ||
 		r.Confirmed != Position{} || r.ClaimedAt != 0 || r.ClaimNonce != "" || r.Forced):
-		return fmt.Errorf("a claim's details are there but no survivor is named")
+		return fmt.Errorf("a claim's details are present but no survivor is named")
 	}
 	return nil
 }
@@ -81,7 +81,7 @@ func checkHistory(r Record) error {
 	for i, e := range r.History {
 		if i >= n {
 			if e != (HistoryEntry{}) {
-				return fmt.Errorf("history[%d] follows an unused place", i)
+				return fmt.Errorf("history[%d] follows an unused slot", i)
 			}
 			continue
 		}
@@ -132,7 +132,7 @@ func checkNotes(r Record) error {
 	case r.WholeGeneration == 0 && (r.WholeMembers != [2]uint64{} || r.WholeAt != 0):
 		return fmt.Errorf("whole has details but no generation")
 	case r.WholeGeneration > r.Generation:
-		return fmt.Errorf("whole is of generation %d, above the record's %d",
+		return fmt.Errorf("whole has generation %d, above the record's %d",
 			r.WholeGeneration, r.Generation)
 	case r.WholeGeneration != 0 && (a == 0 || b == 0 || a == b):
 		return fmt.Errorf("whole does not name two members: %s and %s", FormatID(a), FormatID(b))
@@ -141,7 +141,7 @@ func checkNotes(r Record) error {
 	case r.MarkGeneration != 0 && r.MarkIndex == 0:
 		return fmt.Errorf("mark has a generation but no index")
 	case r.MarkGeneration > r.Generation:
-		return fmt.Errorf("mark is of generation %d, above the record's %d",
+		return fmt.Errorf("mark has generation %d, above the record's %d",
 			r.MarkGeneration, r.Generation)
 	case r.PauseFor < 0 || r.PauseFor > maxTime || r.PauseFor != 0 && !r.Pause:
 		return fmt.Errorf("pause_for is %d ms, with pause %t", r.PauseFor, r.Pause)

@@ -25,13 +25,13 @@ func (a answer) is(status int, code string) bool { return a.Status == status && 
 
 // remedies are for the codes of a 4xx.
 var remedies = map[string]string{
-	"AuthorizationProtocolMismatch": "this SAS is only for an endpoint with https://",
-	"ContainerNotFound":             "create the container, or check its name and the account's",
-	"ContainerBeingDeleted":         "create the container again when it is gone",
+	"AuthorizationProtocolMismatch": "this SAS requires an https:// endpoint",
+	"ContainerNotFound":             "create the container, or check its name and the account name",
+	"ContainerBeingDeleted":         "create the container again after its deletion completes",
 	"AccountIsDisabled":             "enable the storage account and its subscription",
-	"LeaseIdMissing":                "break the lease that somebody has taken on the blob",
+	"LeaseIdMissing":                "break the lease on the blob",
 	"InvalidBlobType":               "a blob of another type has this name; use another name",
-	"BlobArchived":                  "rehydrate the blob, and keep lifecycle rules away from it",
+	"BlobArchived":                  "rehydrate the blob, and exclude it from lifecycle rules",
 	"BlobImmutableDueToPolicy":      "use a container without an immutability policy",
 	"BlobImmutableDueToLegalHold":   "use a container without a legal hold",
 
@@ -67,7 +67,7 @@ func (a answer) denial() error {
 	switch {
 	case a.key != nil && time.Since(now).Abs() > maxSkew:
 		class = arbiter.ErrMisconfigured
-		remedy = "this machine's clock and the store's differ by too much: synchronise it"
+		remedy = "this machine's clock and the store's differ by too much: synchronize the clock"
 	case !a.expiry.IsZero() && !now.Before(a.expiry):
 		remedy = "the SAS expired at " + a.expiry.Format(time.RFC3339) + "; give the agents a new one"
 	}

@@ -83,8 +83,8 @@ func (r *Register) parseCredentials(text string) (credentials, error) {
 		return parseSAS(text)
 	}
 	if key, err := base64.StdEncoding.DecodeString(text); err != nil || len(key) != keySize {
-		return credentials{}, errors.New("they are no SAS (sv=…&sig=…), " +
-			"account key (88 characters) or connection string; copy one of these whole")
+		return credentials{}, errors.New("they are not a SAS (sv=…&sig=…), " +
+			"account key (88 characters) or connection string; copy one of these in full")
 	}
 	key, err := blob.NewSharedKeyCredential(r.cfg.Account, text)
 	return credentials{key: key}, err
@@ -101,11 +101,11 @@ func (r *Register) checkPlace(account, service string) error {
 	}
 	u, err := url.Parse(service)
 	if err != nil {
-		return errors.New("the URL in them is damaged; copy them again") // err would repeat it
+		return errors.New("the URL in them is malformed; copy them again") // err would repeat it
 	}
 	if !strings.EqualFold(u.Hostname(), r.blob.Hostname()) {
-		return fmt.Errorf("they are for %q, and the URL leads to %q; "+
-			"correct its account, or give it an endpoint", u.Hostname(), r.blob.Hostname())
+		return fmt.Errorf("they are for %q, and the URL points to %q; correct its account, "+
+			"or set an endpoint in it", u.Hostname(), r.blob.Hostname())
 	}
 	return nil
 }
@@ -115,7 +115,7 @@ func parseSAS(text string) (credentials, error) {
 	values, err := url.ParseQuery(strings.ReplaceAll(text, "+", "%2B"))
 	if err != nil || len(values["sig"]) != 1 || len(values["sv"]) != 1 {
 		return credentials{}, errors.New("the SAS is damaged: it needs one sv= and one sig=; " +
-			"copy it whole, and quote it in a shell")
+			"copy it in full, and quote it in a shell")
 	}
 	p := sas.NewQueryParameters(values, false)
 	// These would turn the request into another operation, or have it read an old value.

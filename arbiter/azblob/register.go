@@ -67,7 +67,7 @@ func New(cfg Config) (*Register, error) {
 func (cfg Config) blobURL() (*url.URL, error) {
 	switch {
 	case strings.Contains(cfg.Account+" "+strings.ToLower(cfg.Endpoint), "-secondary"):
-		return nil, errors.New("an account's secondary location serves old values; use the primary")
+		return nil, errors.New("an account's secondary location serves stale values; use the primary")
 	case !accountName.MatchString(cfg.Account):
 		return nil, errors.New("a storage account's name is 3 to 24 lower-case letters and digits")
 	case !containerName.MatchString(cfg.Container):
@@ -129,7 +129,7 @@ func (r *Register) swap(ctx context.Context, prev arbiter.Version, next []byte) 
 		return err
 	}
 	if err := checkETag(prev.Tag()); prev.Exists() && err != nil {
-		return cloud.Errorf(arbiter.ErrConflict, "version %.80q is not one that this store gave: %w",
+		return cloud.Errorf(arbiter.ErrConflict, "version %.80q was not issued by this store: %w",
 			prev.Tag(), err)
 	}
 	a, err := r.do(ctx, putBlob(prev, next), next)
@@ -162,7 +162,7 @@ func (r *Register) Advice(context.Context) ([]arbiter.Advice, error) {
 		return nil, nil
 	}
 	return []arbiter.Advice{{
-		What:   "the storage account keeps old versions, and a pair writes some 3,000 a day",
+		What:   "the storage account keeps old versions, and a pair writes about 3,000 a day",
 		Remedy: "turn versioning off, or expire old versions: docs/arbiters/azure.md#old-versions",
 	}}, nil
 }

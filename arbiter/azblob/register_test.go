@@ -39,7 +39,7 @@ func TestAnswers(t *testing.T) {
 		read, swap error
 		words      string
 	}{
-		{0, "", unavailable, unknown, "no whole answer"},
+		{0, "", unavailable, unknown, "no complete response"},
 		{200, "", wrong, unknown, "firewall"},
 		{201, "", wrong, unknown, "firewall"},
 		{307, "", wrong, wrong, "check the URL"},
@@ -125,9 +125,9 @@ func TestFormsOfCredentials(t *testing.T) {
 		}
 	}
 	for text, words := range map[string]string{
-		"": "no SAS", "SECRET12": "no SAS", "sp=rw&sig=SECRET": "damaged", testSAS + "\n" + testSAS: "damaged",
+		"": "not a SAS", "SECRET12": "not a SAS", "sp=rw&sig=SECRET": "damaged", testSAS + "\n" + testSAS: "damaged",
 		"AccountName=other;AccountKey=SECRET":                    `account "other"`,
-		"AccountKey=SECRET;EndpointSuffix=core.chinacloudapi.cn": "give it an endpoint",
+		"AccountKey=SECRET;EndpointSuffix=core.chinacloudapi.cn": "set an endpoint",
 	} {
 		if _, err := New(config("", text)); err == nil || !strings.Contains(err.Error(), words) || strings.Contains(err.Error(), "SECRET") {
 			t.Errorf("%q: %v, want %q", text, err, words)

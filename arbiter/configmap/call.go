@@ -33,7 +33,7 @@ type answer struct {
 
 var (
 	errSecondRequest = errors.New("a second request in one call was stopped")
-	errGivenUp       = errors.New("the credentials came after the call had ended")
+	errGivenUp       = errors.New("the credentials arrived after the call had ended")
 )
 
 // gate is the innermost round tripper: it sends one request, once, and not after
@@ -101,7 +101,7 @@ func (r *Register) exchange(ctx context.Context, a *answer, body []byte) {
 	select {
 	case r.slots <- struct{}{}:
 	case <-ctx.Done():
-		a.err = fmt.Errorf("earlier calls wait for the credential plugin (%w): %w",
+		a.err = fmt.Errorf("earlier calls are still waiting for the credential plugin (%w): %w",
 			arbiter.ErrPending, ctx.Err())
 		return
 	}
@@ -165,8 +165,8 @@ func (r *Register) access() (kube.Access, error) {
 	a, err := kube.Load(r.kubeconfig)
 	if err == nil && a.Server() != r.server {
 		err = &kube.ConfigError{Err: fmt.Errorf(
-			"the kubeconfig names the server %s, and named %s at first: "+
-				"that would be another arbiter; restore it, or start again if the record is to be there",
+			"the kubeconfig points to the server %s, but originally pointed to %s: that would be another "+
+				"arbiter; restore the kubeconfig, or restart twok if the record belongs on the new server",
 			a.Server(), r.server)}
 	}
 	return a, err
@@ -231,7 +231,7 @@ func (a answer) describe(c classification) error {
 
 func (a answer) refuseCached() error {
 	if a.cached != "" {
-		return fmt.Errorf("a cache answered (Age: %s); the apiserver must be reached directly", a.cached)
+		return fmt.Errorf("a cache answered (Age: %s); the API server must be reached directly", a.cached)
 	}
 	return nil
 }

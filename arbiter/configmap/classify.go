@@ -41,13 +41,13 @@ func misconfigured(remedy string) classification {
 }
 
 const (
-	checkServer = "does the kubeconfig lead to an apiserver?"
-	checkLogin  = "the credentials are not known or expired: " +
+	checkServer = "does the kubeconfig point to an API server?"
+	checkLogin  = "the credentials are unknown or expired: " +
 		"renew them in the kubeconfig or in the token file, which are read for each call"
 	checkRole = "the user needs get and patch on this ConfigMap, " +
 		"and create if it does not exist (deploy/arbiters/configmap-role.yaml)"
 	checkNamespace = "create the namespace, or check its name"
-	checkImmutable = "the ConfigMap is immutable: delete it and make another, or use another name"
+	checkImmutable = "the ConfigMap is immutable: delete it and create it again, or use another name"
 )
 
 // classify is the table of the package documentation.
@@ -93,7 +93,7 @@ func classify(o outcome) classification {
 			return classification{class: arbiter.ErrConflict}
 		case write && o.status.Reason == "Conflict":
 			return classification{class: arbiter.ErrUnavailable,
-				remedy: "another object was changed meanwhile"}
+				remedy: "another object was changed concurrently"}
 		}
 		return misconfigured(checkServer)
 	case http.StatusUnprocessableEntity:
@@ -102,7 +102,7 @@ func classify(o outcome) classification {
 		otherUID := func(_, field, _ string) bool { return field == "metadata.uid" }
 		if o.method == patch && about && o.status.HasCause(otherUID) {
 			return classification{class: arbiter.ErrConflict,
-				remedy: "another ConfigMap of this name took its place"}
+				remedy: "the ConfigMap was replaced by another one with the same name"}
 		}
 		immutable := func(_, _, text string) bool { return strings.Contains(text, "immutable") }
 		if o.status.HasCause(immutable) {
@@ -113,7 +113,8 @@ func classify(o outcome) classification {
 		return indeterminate
 	case http.StatusTooManyRequests:
 		return classification{class: arbiter.ErrUnavailable,
-			remedy: "the apiserver limits the rate of requests; see its priority and fairness"}
+			remedy: "the API server limits the rate of requests; " +
+				"check its API Priority and Fairness settings"}
 	case http.StatusNotImplemented, http.StatusHTTPVersionNotSupported:
 		return misconfigured(checkServer)
 	}
@@ -143,14 +144,15 @@ func classifyTransportError(o outcome) classification {
 	case o.connected && o.method != get:
 		return classification{class: arbiter.ErrUnknown}
 	case errors.As(o.err, &unverified), errors.As(o.err, &unknownCA):
-		return misconfigured("check the apiserver's certificate, its dates and names, " +
+		return misconfigured("check the API server's certificate, its dates and names, " +
 			"and certificate-authority in the kubeconfig")
 	case errors.As(o.err, &record):
-		return misconfigured("the server speaks no TLS; use http:// in the kubeconfig if that is right")
+		return misconfigured("the server does not use TLS; " +
+			"use http:// in the kubeconfig if that is intended")
 	case !o.entered && o.err != nil && strings.Contains(o.err.Error(), "getting credentials"):
 		// The plugin's error is text only: a program that is missing looks like one that failed.
 		return classification{class: arbiter.ErrUnavailable,
-			remedy: "the credential plugin of the kubeconfig failed; run it by hand"}
+			remedy: "the credential plugin of the kubeconfig failed; run it manually"}
 	}
 	return classification{class: arbiter.ErrUnavailable}
 }

@@ -322,7 +322,7 @@ func TestTransport(t *testing.T) {
 	both("a certificate that nobody knows", at(t, secure.URL, "", "token: t"), "misconfigured", "certificate-authority")
 	plain := httptest.NewServer(http.NotFoundHandler())
 	defer plain.Close()
-	both("TLS to a server without", at(t, strings.Replace(plain.URL, "http:", "https:", 1), "", "token: t"), "misconfigured", "no TLS")
+	both("TLS to a server without", at(t, strings.Replace(plain.URL, "http:", "https:", 1), "", "token: t"), "misconfigured", "does not use TLS")
 }
 
 // A second request within one call is stopped, whoever asks for it; and one that

@@ -21,21 +21,21 @@ func (r *Register) decode(a answer) (object, error) {
 	var o object
 	dec := json.NewDecoder(bytes.NewReader(a.body))
 	if err := dec.Decode(&o); err != nil {
-		return o, fmt.Errorf("the answer is no ConfigMap: %w; "+checkServer, err)
+		return o, fmt.Errorf("the response is not a ConfigMap: %w; "+checkServer, err)
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return o, errors.New("the answer has something after the ConfigMap; " + checkServer)
+		return o, errors.New("the response has extra data after the ConfigMap; " + checkServer)
 	}
 	m := o.Meta
 	switch {
 	case o.Kind != "ConfigMap", o.APIVersion != "v1", m.Namespace != r.namespace, m.Name != r.name:
-		return o, fmt.Errorf("the answer is %.40q %.40q %.80q in %.80q; "+checkServer,
+		return o, fmt.Errorf("the response is %.40q %.40q %.80q in %.80q; "+checkServer,
 			o.APIVersion, o.Kind, m.Name, m.Namespace)
 	case !decimal(m.ResourceVersion):
-		return o, fmt.Errorf("resourceVersion %.40q is no positive number; compare-and-swap needs one",
+		return o, fmt.Errorf("resourceVersion %.40q is not a positive number; compare-and-swap needs one",
 			m.ResourceVersion)
 	case !validUID(m.UID):
-		return o, fmt.Errorf("UID %.80q is none", m.UID)
+		return o, fmt.Errorf("UID %.80q is not valid", m.UID)
 	}
 	return o, nil
 }

@@ -45,7 +45,7 @@ func (r *Register) Mark(ctx context.Context) (Place, error) {
 		return Place{}, fmt.Errorf("mark %s: %w", r.shown, err)
 	}
 	if !strings.Contains(r.name, Scratch) {
-		return fail(fmt.Errorf("%w: this is no scratch ConfigMap, whose name has %q in it",
+		return fail(fmt.Errorf("%w: this is not a scratch ConfigMap: its name does not contain %q",
 			arbiter.ErrMisconfigured, Scratch))
 	}
 	_, v, err := r.Read(ctx)
@@ -61,12 +61,12 @@ func (r *Register) Mark(ctx context.Context) (Place, error) {
 		return fail(err)
 	}
 	if !bytes.Equal(value, mine) {
-		return fail(fmt.Errorf("%w: somebody else wrote it meanwhile", arbiter.ErrConflict))
+		return fail(fmt.Errorf("%w: another client wrote it concurrently", arbiter.ErrConflict))
 	}
 	p := Place{Suffix: "configmaps/" + r.namespace + "/" + r.name}
 	resourceVersion, _, _ := split(v)
 	if _, err := fmt.Sscan(resourceVersion, &p.Revision); err != nil {
-		return fail(fmt.Errorf("%w: resourceVersion %s is no revision of an etcd",
+		return fail(fmt.Errorf("%w: resourceVersion %s is not an etcd revision",
 			arbiter.ErrMisconfigured, resourceVersion))
 	}
 	return p, nil

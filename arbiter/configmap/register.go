@@ -83,18 +83,18 @@ func (cfg Config) check() error {
 		return s != "" && strings.Trim(s, lowerDigits+"-") == "" && s[0] != '-' && s[len(s)-1] != '-'
 	}
 	if !label(cfg.Namespace) || len(cfg.Namespace) > 63 {
-		return fmt.Errorf("namespace %q: 1 to 63 lower-case letters, digits and '-'; "+
+		return fmt.Errorf("namespace %q must be 1 to 63 lower-case letters, digits and '-'; "+
 			"use configmap://NAMESPACE/NAME", cfg.Namespace)
 	}
 	for _, part := range strings.Split(cfg.Name, ".") {
 		if !label(part) || len(cfg.Name) > 253 {
-			return fmt.Errorf("name %q: 1 to 253 lower-case letters, digits, '-' and '.'; "+
+			return fmt.Errorf("name %q must be 1 to 253 lower-case letters, digits, '-' and '.'; "+
 				"use configmap://NAMESPACE/NAME", cfg.Name)
 		}
 	}
 	if cfg.Key != "" && (len(cfg.Key) > 253 || strings.Trim(cfg.Key, lettersDigits+"-_.") != "" ||
 		cfg.Key == "." || strings.HasPrefix(cfg.Key, "..")) {
-		return fmt.Errorf("key %q: at most 253 letters, digits, '-', '_' and '.'", cfg.Key)
+		return fmt.Errorf("key %q must be at most 253 letters, digits, '-', '_' and '.'", cfg.Key)
 	}
 	if cfg.Timeout < 0 {
 		return fmt.Errorf("the timeout %v is negative", cfg.Timeout)
@@ -119,7 +119,7 @@ func (r *Register) Read(ctx context.Context) ([]byte, arbiter.Version, error) {
 	}
 	if len(value) > MaxValue {
 		return nil, arbiter.Absent, fmt.Errorf("read %s: %w: key %s has more than %d bytes; "+
-			"it is no record", r.shown, arbiter.ErrMisconfigured, r.key, MaxValue)
+			"it is not a record", r.shown, arbiter.ErrMisconfigured, r.key, MaxValue)
 	}
 	return value, o.version(), nil
 }
@@ -137,7 +137,7 @@ func (r *Register) get(ctx context.Context) (o object, exists bool, err error) {
 		return o, false, nil
 	}
 	if a.bodyErr != nil {
-		return o, false, fmt.Errorf("%w: the answer broke off after %d bytes: %w",
+		return o, false, fmt.Errorf("%w: the response was truncated after %d bytes: %w",
 			arbiter.ErrUnavailable, len(a.body), a.bodyErr)
 	}
 	o, err = r.decode(a)
@@ -145,8 +145,8 @@ func (r *Register) get(ctx context.Context) (o object, exists bool, err error) {
 		return o, false, fmt.Errorf("%w: %w", arbiter.ErrMisconfigured, err)
 	}
 	if o.Meta.Deleted != "" {
-		return o, false, fmt.Errorf("%w: the ConfigMap is being deleted since %.40s "+
-			"and waits for its finalizers; let it go, or use another name",
+		return o, false, fmt.Errorf("%w: the ConfigMap is being deleted (since %.40s) and is waiting "+
+			"for its finalizers; let the deletion finish, or use another name",
 			arbiter.ErrMisconfigured, o.Meta.Deleted)
 	}
 	return o, true, nil
@@ -164,13 +164,13 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 
 func (r *Register) swap(ctx context.Context, prev arbiter.Version, next []byte) error {
 	if len(next) > MaxValue {
-		return fmt.Errorf("%w: the new value has %d bytes, at most %d",
+		return fmt.Errorf("%w: the new value has %d bytes, the limit is %d",
 			arbiter.ErrMisconfigured, len(next), MaxValue)
 	}
 	if prev.Exists() {
 		resourceVersion, uid, ok := split(prev)
 		if !ok { // R2
-			return fmt.Errorf("%w: version %.80q is not one that this store gave",
+			return fmt.Errorf("%w: version %.80q was not issued by this store",
 				arbiter.ErrConflict, prev.Tag())
 		}
 		return r.write(ctx, patch, resourceVersion, uid, next)
@@ -214,7 +214,7 @@ func (r *Register) write(ctx context.Context, method, resourceVersion, uid strin
 // checkStored checks that the object in the answer holds what was sent.
 func (r *Register) checkStored(a answer, next []byte) error {
 	if a.bodyErr != nil {
-		return fmt.Errorf("the answer broke off after %d bytes: %w", len(a.body), a.bodyErr)
+		return fmt.Errorf("the response was truncated after %d bytes: %w", len(a.body), a.bodyErr)
 	}
 	if err := a.refuseCached(); err != nil {
 		return err

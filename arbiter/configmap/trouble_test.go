@@ -203,7 +203,7 @@ func TestConfiguredWrong(t *testing.T) {
 	_, _, err := open(t, Config{Namespace: namespace, Name: "pair", kubeconfig: other}).Read(t.Context())
 	fails(t, "no TLS", err, arbiter.ErrMisconfigured, "HTTPS")
 	write(t, other, kubeconfig("http://"+c.Etcd.Addr, "", "{}"))
-	all("an etcd", open(t, Config{Namespace: namespace, Name: "pair", kubeconfig: other}), arbiter.ErrMisconfigured, "apiserver")
+	all("an etcd", open(t, Config{Namespace: namespace, Name: "pair", kubeconfig: other}), arbiter.ErrMisconfigured, "API server")
 
 	none := open(t, c.adminConfig(t, "none", "pair"))
 	if _, v, err := none.Read(t.Context()); err != nil || v.Exists() {
@@ -331,7 +331,7 @@ spec:
 			t.Fatalf("%d requests of one swap: %v", n, err)
 		}
 		if err != nil {
-			fails(t, "swap", err, arbiter.ErrUnavailable, "429", "fairness")
+			fails(t, "swap", err, arbiter.ErrUnavailable, "429", "Fairness")
 			if now, _, err := direct.Read(t.Context()); err != nil || string(now) == next {
 				t.Errorf("%q, %v", now, err)
 			}
@@ -344,7 +344,7 @@ spec:
 	}
 	select {
 	case err := <-refused:
-		fails(t, "read", err, arbiter.ErrUnavailable, "429", "fairness")
+		fails(t, "read", err, arbiter.ErrUnavailable, "429", "Fairness")
 	case <-time.After(lab.WaitTimeout):
 		t.Error("no read was refused")
 	}

@@ -42,35 +42,36 @@ func misconfigured(remedy string) result {
 var refusals = map[string]result{
 	desc(rpctypes.ErrGRPCPermissionDenied): forbidden("grant the user's role readwrite on exactly " +
 		"this key (etcdctl role grant-permission ROLE readwrite KEY)"),
-	desc(rpctypes.ErrGRPCUserEmpty): forbidden("this etcd wants a user: " +
+	desc(rpctypes.ErrGRPCUserEmpty): forbidden("this etcd requires a user: " +
 		"set TWOK_ARBITER_USER and TWOK_ARBITER_PASSWORD_FILE, or a client certificate"),
 	desc(rpctypes.ErrGRPCUserNotFound): forbidden(
-		"the user, or the client certificate's common name, is no user of this etcd"),
+		"the user, or the client certificate's common name, is not a user of this etcd"),
 	desc(rpctypes.ErrGRPCAuthFailed): forbidden("check the user name and the password"),
 	desc(rpctypes.ErrGRPCInvalidAuthToken): forbidden(
 		"a fresh login was not accepted either; check etcd's --auth-token on all its members"),
 	desc(rpctypes.ErrGRPCInvalidAuthMgmt): forbidden("check the user's roles"),
 
 	desc(rpctypes.ErrGRPCAuthOldRevision): unavailable(
-		"its users or roles were changed at this moment; the next call logs in again"),
+		"its users or roles have just changed; the next call logs in again"),
 	desc(rpctypes.ErrGRPCNoLeader): tryElsewhere(
-		"the arbiter's etcd has lost its majority; look at its members"),
+		"the arbiter's etcd has lost quorum; check its members"),
 	desc(rpctypes.ErrGRPCNotSupportedForLearner): tryElsewhere(
-		"this endpoint is a learner; name the voters"),
+		"this endpoint is a learner; list only voting members"),
 	desc(rpctypes.ErrGRPCNotCapable):             tryElsewhere("it is still starting"),
 	desc(rpctypes.ErrGRPCRequestTooManyRequests): unavailable("the arbiter's etcd is overloaded"),
 	desc(rpctypes.ErrGRPCCorrupt): unavailable(
 		"its members hold different data: see etcdctl alarm list and repair it before anything else"),
-	desc(rpctypes.ErrGRPCRequestTooLarge):         misconfigured("raise --max-request-bytes"),
-	desc(rpctypes.ErrGRPCEmptyKey):                misconfigured("name a key"),
-	desc(rpctypes.ErrGRPCInvalidClientAPIVersion): misconfigured("its release does not fit this twok"),
+	desc(rpctypes.ErrGRPCRequestTooLarge): misconfigured("raise --max-request-bytes"),
+	desc(rpctypes.ErrGRPCEmptyKey):        misconfigured("specify a key"),
+	desc(rpctypes.ErrGRPCInvalidClientAPIVersion): misconfigured("its version is not compatible " +
+		"with this twok"),
 }
 
 // errNoSpace is no refusal: etcd also says so after it has applied the transaction that filled it.
 var errNoSpace = errors.New(desc(rpctypes.ErrGRPCNoSpace))
 
 const freeSpace = "compact and defragment it, or raise --quota-backend-bytes, " +
-	"then etcdctl alarm disarm"
+	"then run etcdctl alarm disarm"
 
 func desc(err error) string { return rpctypes.ErrorDesc(err) }
 
@@ -87,7 +88,7 @@ func classify(o op, sent bool, err error) result {
 	case !sent:
 		return unsent(text)
 	case status.Code(err) == codes.Unimplemented:
-		return misconfigured("the endpoint speaks gRPC and is no etcd")
+		return misconfigured("the endpoint speaks gRPC but is not etcd")
 	case o == opTxn:
 		return result{class: arbiter.ErrUnknown}
 	}
@@ -104,17 +105,17 @@ func unsent(text string) result {
 		v = forbidden("the server refused the client certificate; " +
 			"check it, its dates, and the server's --trusted-ca-file")
 	case has("first record does not look like a TLS handshake"):
-		v = misconfigured("the endpoint speaks no TLS; add tls=false if that is right")
+		v = misconfigured("the endpoint does not use TLS; add tls=false if that is intended")
 	case has("x509: certificate has expired or is not yet valid"):
 		v = misconfigured("renew the server's certificate, or set this machine's clock")
 	case has("x509: "), has("tls: failed to verify"):
-		v = misconfigured("check the CA file and that the certificate names this host")
+		v = misconfigured("check the CA file and that the certificate is valid for this host")
 	case has("looked like an HTTP/1.1 header"):
-		v = misconfigured("the endpoint speaks HTTP/1 and is no etcd, or wants TLS")
+		v = misconfigured("the endpoint speaks HTTP/1 and is not etcd, or requires TLS")
 	case has("no such host"):
-		v.remedy = "check the host's name"
+		v.remedy = "check the hostname"
 	case has("error reading server preface"):
-		v.remedy = "it may want TLS: set TWOK_ARBITER_CA_FILE or add tls=true"
+		v.remedy = "it may require TLS: set TWOK_ARBITER_CA_FILE or add tls=true"
 	}
 	v.elsewhere = true
 	return v

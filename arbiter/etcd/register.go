@@ -71,12 +71,12 @@ func New(cfg Config) (*Register, error) {
 	}
 	switch {
 	case len(cfg.Endpoints) == 0:
-		return fail("it names no endpoint; use etcd://HOST:PORT[,HOST:PORT]/KEY")
+		return fail("it has no endpoint; use etcd://HOST:PORT[,HOST:PORT]/KEY")
 	case cfg.Key == "":
-		return fail("it names no key; use one for each pair, for example %s/my-pair",
+		return fail("it has no key; use one for each pair, for example %s/my-pair",
 			strings.TrimRight(r.shown, "/"))
 	case len(cfg.Key) > maxKey:
-		return fail("the key has %d bytes, at most %d", len(cfg.Key), maxKey)
+		return fail("the key has %d bytes, the limit is %d", len(cfg.Key), maxKey)
 	case strings.ContainsRune(cfg.Key, 0):
 		return fail("the key has a zero byte")
 	case cfg.Timeout < 0:
@@ -94,7 +94,7 @@ func New(cfg Config) (*Register, error) {
 		case perr != nil || n == 0:
 			return fail("endpoint %q has no usable port; etcd's clients use 2379", e)
 		case seen[e]:
-			return fail("endpoint %q is named twice", e)
+			return fail("endpoint %q is listed twice", e)
 		}
 		seen[e] = true
 	}
@@ -120,11 +120,12 @@ func (r *Register) Read(ctx context.Context) ([]byte, arbiter.Version, error) {
 	kv := resp.Kvs[0]
 	switch {
 	case len(kv.Value) > MaxValue:
-		return fail(fmt.Errorf("%w: the value has %d bytes, a record at most %d; "+
+		return fail(fmt.Errorf("%w: the value has %d bytes, a record has at most %d; "+
 			"is it another program's key?", arbiter.ErrMisconfigured, len(kv.Value), MaxValue))
 	case kv.Lease != 0:
-		return fail(fmt.Errorf("%w: the key has the lease %x and would vanish with it; twok writes "+
-			"none: find out who put it, and revoke nothing before the key is written without a lease",
+		return fail(fmt.Errorf("%w: the key is attached to the lease %x and would be deleted with it; "+
+			"twok attaches no lease: find out who wrote the key, "+
+			"and do not revoke the lease until the key is rewritten without one",
 			arbiter.ErrMisconfigured, kv.Lease))
 	case kv.Value == nil:
 		kv.Value = []byte{}
@@ -164,7 +165,7 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 		return fmt.Errorf("swap %s: %w: %w", r.shown, class, fmt.Errorf(format, args...))
 	}
 	if len(next) > MaxValue {
-		return fail(arbiter.ErrMisconfigured, "the new value has %d bytes, at most %d",
+		return fail(arbiter.ErrMisconfigured, "the new value has %d bytes, the limit is %d",
 			len(next), MaxValue)
 	}
 	var revision int64 // 0: there is no such key
@@ -173,10 +174,11 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 		var ok bool
 		cluster, revision, ok = parseTag(prev.Tag())
 		if !ok {
-			return fail(arbiter.ErrConflict, "version %.80q is not one that this store gave", prev.Tag())
+			return fail(arbiter.ErrConflict, "version %.80q was not issued by this store", prev.Tag())
 		}
 		if known := r.known(); known != 0 && known != cluster {
-			return fail(arbiter.ErrConflict, "version %.80q is of another cluster than %x, which answers",
+			return fail(arbiter.ErrConflict, "version %.80q is from another cluster, not from %x, "+
+				"which responded",
 				prev.Tag(), known)
 		}
 	}
@@ -247,16 +249,17 @@ func (r *Register) sameCluster(id uint64) error {
 	defer r.mu.Unlock()
 	switch {
 	case id == 0:
-		return fmt.Errorf("%w: the answer names no cluster; is this an etcd?", arbiter.ErrMisconfigured)
+		return fmt.Errorf("%w: the response has no cluster ID; is this an etcd?",
+			arbiter.ErrMisconfigured)
 	case r.cluster == 0:
 		r.cluster = id
 	case r.cluster != id && r.other == 0:
 		r.other = id
 	}
 	if r.other != 0 {
-		return fmt.Errorf("%w: the clusters %x and %x both answered: "+
-			"the endpoints belong to two, or the arbiter was replaced; "+
-			"correct the endpoints, or restart the agents if it was replaced on purpose",
+		return fmt.Errorf("%w: the clusters %x and %x both answered: the endpoints belong to different "+
+			"clusters, or the arbiter was replaced; correct the endpoints, "+
+			"or restart the agents if it was replaced on purpose",
 			arbiter.ErrMisconfigured, r.cluster, r.other)
 	}
 	return nil

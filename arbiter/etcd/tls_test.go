@@ -103,7 +103,7 @@ func TestTLS(t *testing.T) {
 	web := httptest.NewServer(http.NotFoundHandler())
 	defer web.Close()
 	addr = web.Listener.Addr().String()
-	both("TLS to a server without", with(good.Client()), arbiter.ErrMisconfigured, "no TLS")
+	both("TLS to a server without", with(good.Client()), arbiter.ErrMisconfigured, "does not use TLS")
 	both("a web server", with(nil), arbiter.ErrMisconfigured, "HTTP/1")
 }
 

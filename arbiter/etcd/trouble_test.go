@@ -96,7 +96,7 @@ func TestEndpointsInTrouble(t *testing.T) {
 		if !strings.Contains(err.Error(), "learner") {
 			return false
 		}
-		refused(t, "read at a learner", err, arbiter.ErrUnavailable, "name the voters")
+		refused(t, "read at a learner", err, arbiter.ErrUnavailable, "list only voting members")
 		return true
 	})
 	refused(t, "swap at a learner", only.CompareAndSwap(t.Context(), arbiter.Absent, []byte("x")), arbiter.ErrUnavailable, "learner")
@@ -126,7 +126,7 @@ func TestEndpointsInTrouble(t *testing.T) {
 		if !strings.Contains(err.Error(), "no leader") {
 			return false
 		}
-		refused(t, "swap without a leader", err, arbiter.ErrUnavailable, "majority")
+		refused(t, "swap without a leader", err, arbiter.ErrUnavailable, "quorum")
 		return true
 	})
 	if _, _, err := r.Read(t.Context()); arbiter.Class(err) != arbiter.ErrUnavailable {
@@ -164,7 +164,7 @@ func TestTwoClusters(t *testing.T) {
 	if _, _, err := r2.Read(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	refused(t, "swap with a tag of another cluster", r2.CompareAndSwap(t.Context(), v, []byte("y")), arbiter.ErrConflict, "of another cluster than")
+	refused(t, "swap with a tag of another cluster", r2.CompareAndSwap(t.Context(), v, []byte("y")), arbiter.ErrConflict, "is from another cluster")
 	one.Kill()
 	refused(t, "swap at the second cluster", r.CompareAndSwap(t.Context(), v, []byte("y")), arbiter.ErrConflict, "another cluster")
 	_, _, err = r.Read(t.Context())

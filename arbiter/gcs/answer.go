@@ -36,7 +36,7 @@ func (a answer) uploadRefusal() error {
 	switch {
 	case a.Status == http.StatusPreconditionFailed && a.has("orgPolicyConstraintFailed"):
 		return a.Refusal(arbiter.ErrMisconfigured, a.message(),
-			"let the bucket's settings meet that policy of the organization")
+			"make the bucket's settings comply with that organization policy")
 	case a.Status == http.StatusPreconditionFailed:
 		return a.Refusal(arbiter.ErrConflict, a.message(), "")
 	case a.Status == http.StatusConflict: // it has met another write, and a read shows which has won

@@ -34,7 +34,7 @@ func parseKey(text string) (*jwt.Config, error) {
 	data := []byte(strings.Trim(remark.ReplaceAllString(text, ""), "' \t\r\n"))
 	key, err := google.JWTConfigFromJSON(data, scope)
 	if err != nil {
-		return nil, fmt.Errorf("they are no key of a service account (%w); %s", err, newKey)
+		return nil, fmt.Errorf("they are not a service account key (%w); %s", err, newKey)
 	}
 	// This signs without a request. Later a damaged key would look like a failure of the network.
 	if _, err := google.JWTAccessTokenSourceWithScope(data, scope); err != nil || key.Email == "" {
@@ -68,7 +68,7 @@ func (r *Register) issue(key *jwt.Config) (*oauth2.Token, error) {
 			class, err = arbiter.ErrForbidden, fmt.Errorf("%w; %s", err, checkKey)
 		}
 	} else if err == nil {
-		err = errors.New("its answer has no valid token")
+		err = errors.New("its response has no valid token")
 	}
 	return nil, cloud.Errorf(class, "get a token for %s from %s: %w", key.Email, key.TokenURL, err)
 }

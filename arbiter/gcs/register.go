@@ -128,7 +128,7 @@ func (r *Register) swap(ctx context.Context, prev arbiter.Version, next []byte) 
 		return err
 	}
 	if prev.Exists() && !generation.MatchString(prev.Tag()) {
-		return cloud.Errorf(arbiter.ErrConflict, "version %.80q is not one that this store gave",
+		return cloud.Errorf(arbiter.ErrConflict, "version %.80q was not issued by this store",
 			prev.Tag())
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.Timeout)
@@ -168,7 +168,7 @@ func (r *Register) Advice(ctx context.Context) ([]arbiter.Advice, error) {
 		return nil, nil
 	case a.Status == http.StatusOK:
 		return []arbiter.Advice{{
-			What:   "the bucket keeps old versions, and a pair writes some 3,000 a day",
+			What:   "the bucket keeps old versions, and a pair writes about 3,000 a day",
 			Remedy: "turn versioning off, or expire old versions: docs/arbiters/gcs.md#old-versions",
 		}}, nil
 	default:

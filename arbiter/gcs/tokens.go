@@ -81,7 +81,7 @@ func (t *tokens) get(ctx context.Context) (*oauth2.Token, error) {
 	case <-r.done:
 		return r.token, r.err
 	case <-ctx.Done():
-		return nil, cloud.Errorf(arbiter.ErrUnavailable, "%s has given no token yet (%w): %w",
+		return nil, cloud.Errorf(arbiter.ErrUnavailable, "%s has not issued a token yet (%w): %w",
 			l.key.TokenURL, arbiter.ErrPending, ctx.Err())
 	}
 }

@@ -67,7 +67,8 @@ func parseLimited(line string) (account, error) {
 			key = prefix + "x"
 		}
 		if checkKey(key) != nil {
-			return account{}, errors.New("has a name that no record can have; * may only end a name")
+			return account{}, errors.New("has a name that no record can have; " +
+				"* is only allowed at the end of a name")
 		}
 	}
 	if strings.EqualFold(m[2], "user") {

@@ -119,7 +119,8 @@ func (a *Accounts) check(r *http.Request, key string) error {
 }
 
 var (
-	errWho    = errors.New("this needs a user and password, or a token, that the arbiter knows")
+	errWho = errors.New("authentication required: send a user and password, or a token, " +
+		"that the arbiter accepts")
 	errPasted = errors.New("the secret differs from the arbiter's only by quotes or the word " +
 		"Bearer: remove them from the file that has them")
 	errNotYours = errors.New("this account is limited to other names")
@@ -143,7 +144,8 @@ func (s *Server) permitted(w http.ResponseWriter, r *http.Request) bool {
 		refuse(w, http.StatusUnauthorized, err.Error())
 	case err != nil:
 		w.Header().Set(HeaderApplied, "no")
-		refuse(w, http.StatusServiceUnavailable, "the arbiter cannot read its accounts; its log says why")
+		refuse(w, http.StatusServiceUnavailable, "the arbiter cannot read its accounts; "+
+			"see its log for the cause")
 		s.complain(err)
 	default:
 		return true

@@ -154,7 +154,7 @@ func TestCertificatesClassed(t *testing.T) {
 	}}, arbiter.ErrForbidden, "client certificate")
 	try("another authority", addr, stranger.Client(), arbiter.ErrMisconfigured, "TWOK_ARBITER_CA_FILE")
 	try("an expired server", expired.Listener.Addr().String(), ca.Client(), arbiter.ErrMisconfigured, "expired")
-	try("a server without TLS", plain.Listener.Addr().String(), ca.Client(), arbiter.ErrMisconfigured, "no TLS")
+	try("a server without TLS", plain.Listener.Addr().String(), ca.Client(), arbiter.ErrMisconfigured, "does not use TLS")
 	try("nobody", lab.FreeAddress(t), ca.Client(), arbiter.ErrUnavailable, "")
 	if _, err := New(Config{URL: "http://" + addr + "/pair", TLS: &tls.Config{}}); arbiter.Class(err) != arbiter.ErrMisconfigured {
 		t.Errorf("certificates without https: %v", err)

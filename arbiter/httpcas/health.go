@@ -41,7 +41,7 @@ func (s *store) whyUnhealthy() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.err != nil {
-		return fmt.Errorf("its disk takes no write: %w", t.err)
+		return fmt.Errorf("its disk is not writable: %w", t.err)
 	}
 	return nil
 }

@@ -85,14 +85,14 @@ func New(cfg Config) (*Register, error) {
 	case u.Hostname() == "":
 		return fail("no host")
 	case strings.Trim(u.Path, "/") == "":
-		return fail("no path; it names the record, for example %s/my-pair",
+		return fail("no path; the path is the record's name, for example %s/my-pair",
 			strings.TrimRight(shown(u), "/"))
 	case u.Fragment != "":
 		return fail("it has a fragment (#%s), which is never sent", u.Fragment)
 	case u.User != nil:
-		return fail("it holds a user; set TWOK_ARBITER_USER and TWOK_ARBITER_PASSWORD_FILE instead")
+		return fail("it contains a user; set TWOK_ARBITER_USER and TWOK_ARBITER_PASSWORD_FILE instead")
 	case cfg.TLS != nil && u.Scheme != "https":
-		return fail("certificates are set and the URL is not https")
+		return fail("certificates are set but the URL is not https")
 	case cfg.Timeout < 0:
 		return nil, fmt.Errorf("the arbiter's timeout: %w: %v is negative",
 			arbiter.ErrMisconfigured, cfg.Timeout)
@@ -215,11 +215,11 @@ func (r *Register) Read(ctx context.Context) ([]byte, arbiter.Version, error) {
 		return fail(arbiter.ErrMisconfigured, "%w", err)
 	}
 	if a.bodyErr != nil {
-		return fail(arbiter.ErrUnavailable, "the reply broke off after %d bytes: %w",
+		return fail(arbiter.ErrUnavailable, "the response was truncated after %d bytes: %w",
 			len(a.body), a.bodyErr)
 	}
 	if len(a.body) > MaxValue {
-		return fail(arbiter.ErrMisconfigured, "the value has more than %d bytes; it is no record",
+		return fail(arbiter.ErrMisconfigured, "the value has more than %d bytes; it is not a record",
 			MaxValue)
 	}
 	return a.body, arbiter.At(a.header.Get("ETag")), nil
@@ -231,12 +231,12 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 		return fmt.Errorf("swap %s: %w: %w", r.shown, class, fmt.Errorf(format, args...))
 	}
 	if len(next) > MaxValue {
-		return fail(arbiter.ErrMisconfigured, "the new value has %d bytes, at most %d",
+		return fail(arbiter.ErrMisconfigured, "the new value has %d bytes, the limit is %d",
 			len(next), MaxValue)
 	}
 	if prev.Exists() {
 		if err := arbiter.StrongETag(prev.Tag()); err != nil { // R2
-			return fail(arbiter.ErrConflict, "version %.80q is not one that this store gave: %w",
+			return fail(arbiter.ErrConflict, "version %.80q was not issued by this store: %w",
 				prev.Tag(), err)
 		}
 	}
@@ -380,7 +380,7 @@ func (a answer) describe() string {
 		s += fmt.Sprintf(" (%q)", text)
 	}
 	if a.status/100 == 3 {
-		s += fmt.Sprintf(", to %q; redirects are not followed: give the final URL",
+		s += fmt.Sprintf(", to %q; redirects are not followed: use the final URL",
 			a.header.Get("Location"))
 	}
 	switch a.status {
@@ -394,7 +394,7 @@ func (a answer) describe() string {
 			s += "; the secret's file has quotes or the word Bearer, which are sent too"
 		}
 	case http.StatusMethodNotAllowed, http.StatusNotImplemented:
-		s += "; is this a store that takes PUT?"
+		s += "; does this store accept PUT?"
 	}
 	return s
 }

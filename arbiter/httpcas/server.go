@@ -120,7 +120,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.put(w, r, key)
 	default:
 		w.Header().Set("Allow", "GET, HEAD, PUT")
-		refuse(w, http.StatusMethodNotAllowed, r.Method+" is not offered; a value is never deleted")
+		refuse(w, http.StatusMethodNotAllowed, r.Method+" is not supported; a value is never deleted")
 	}
 }
 
@@ -182,7 +182,7 @@ func (s *Server) put(w http.ResponseWriter, r *http.Request, key string) {
 				fmt.Sprintf("a value has at most %d bytes", MaxValue))
 			return
 		}
-		refuse(w, http.StatusBadRequest, "the request broke off: "+err.Error())
+		refuse(w, http.StatusBadRequest, "the request was interrupted: "+err.Error())
 		return
 	}
 	v, created, err := s.store.put(key, data, allowed)
@@ -253,7 +253,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener, grace time.Duration,
 		deadline, cancel := context.WithTimeout(context.WithoutCancel(ctx), grace)
 		defer cancel()
 		if err = hs.Shutdown(deadline); err != nil {
-			err = fmt.Errorf("stop the arbiter: requests were cut off after %v: %w", grace, err)
+			err = fmt.Errorf("stop the arbiter: requests were aborted after %v: %w", grace, err)
 			hs.Close()
 		}
 		<-done

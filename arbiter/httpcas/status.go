@@ -83,7 +83,7 @@ func transportClass(put, connected bool, err error) (remedy string, class error)
 		return "; check the server's certificate, its dates and names, and TWOK_ARBITER_CA_FILE",
 			arbiter.ErrMisconfigured
 	case errors.As(err, &record):
-		return "; the server speaks no TLS: use http:// if that is right", arbiter.ErrMisconfigured
+		return "; the server does not use TLS: use http:// if that is intended", arbiter.ErrMisconfigured
 	}
 	return "", arbiter.ErrUnavailable
 }

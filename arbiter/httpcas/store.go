@@ -64,10 +64,10 @@ type value struct {
 // checkKey accepts only a path of plain segments (S5).
 func checkKey(key string) error {
 	if key == "" {
-		return errors.New("the path names no key; use one like /my-pair")
+		return errors.New("the path has no key; use one like /my-pair")
 	}
 	if len(key) > maxKey {
-		return fmt.Errorf("the key has %d bytes, at most %d", len(key), maxKey)
+		return fmt.Errorf("the key has %d bytes, the limit is %d", len(key), maxKey)
 	}
 	if len(fileName(valuePrefix, key)) > 255 {
 		return errors.New("the key has too many slashes for the name of a file")
@@ -81,8 +81,8 @@ func checkKey(key string) error {
 			case '0' <= c && c <= '9', 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z',
 				c == '-', c == '_', c == '.', c == '~':
 			default:
-				return fmt.Errorf("the key %q has the character %q; "+
-					"allowed are letters, digits, '-', '_', '.', '~' and '/'", key, c)
+				return fmt.Errorf("the key %q has the character %q; use only letters, digits, '-', '_', '.', "+
+					"'~' and '/'", key, c)
 			}
 		}
 	}
@@ -126,8 +126,8 @@ func (s *store) load(key string) (value, error) {
 	}
 	v, err := decodeFile(key, data)
 	if err != nil {
-		return value{}, fmt.Errorf("the file %s is damaged: %w; "+
-			"set it aside or repair it, nothing overwrites it", fileName(valuePrefix, key), err)
+		return value{}, fmt.Errorf("the file %s is damaged: %w; move it away or repair it: "+
+			"the arbiter does not overwrite it", fileName(valuePrefix, key), err)
 	}
 	return v, nil
 }
@@ -170,7 +170,7 @@ func (s *store) replace(key string, v value) error {
 	}
 	if err != nil { // S8
 		broken := fmt.Errorf("a write of %s failed after it may have been applied: %w; "+
-			"check the disk and start the arbiter again", key, err)
+			"check the disk and restart the arbiter", key, err)
 		s.state.CompareAndSwap(nil, &broken)
 		return &applyError{broken}
 	}

@@ -10,7 +10,7 @@ import (
 func (r *Register) Advice(context.Context) (advice []arbiter.Advice, _ error) {
 	if r.versioned.Load() {
 		advice = append(advice, arbiter.Advice{
-			What: "the bucket keeps old versions; a pair writes some 3,000 a day, " +
+			What: "the bucket keeps old versions; a pair writes about 3,000 a day, " +
 				"and some stores refuse writes beyond a limit",
 			Remedy: "turn versioning off, or expire old versions: docs/arbiters/s3.md#old-versions"})
 	}

@@ -36,17 +36,17 @@ func misconfigured(remedy string) result {
 }
 
 const (
-	checkRegion = "check the region (region=…): a bucket is reached by its own region only"
-	checkClock  = "this machine's clock and the store's differ by too much: synchronise it"
-	checkSecret = "check the access key and its secret in the AWS chain"
-	checkRights = "the user needs s3:GetObject and s3:PutObject on the object, " +
-		"and s3:ListBucket on the bucket: without that S3 says so also where there is no object"
-	newToken     = "renew the credentials of the AWS chain"
+	checkRegion = "check the region (region=…): a bucket is only accessible through its own region"
+	checkClock  = "this machine's clock and the store's differ by too much: synchronize the clock"
+	checkSecret = "check the access key and its secret in the AWS credential chain"
+	checkRights = "the user needs s3:GetObject and s3:PutObject on the object, and s3:ListBucket on " +
+		"the bucket: without the latter, S3 also denies access if the object does not exist"
+	newToken     = "renew the credentials in the AWS credential chain"
 	checkBucket  = "create the bucket, or check its name, the endpoint and path-style"
-	damaged      = "the bytes were damaged on the way"
-	noConditions = "this store does not know conditional PUTs; use another"
-	checkPath    = "this store keeps objects as files, and a part of the key is a file " +
-		"where a directory is needed, or the other way round; use another key"
+	damaged      = "the data was corrupted in transit"
+	noConditions = "this store does not support conditional PUTs; use another"
+	checkPath    = "this store keeps objects as files, and a part of the key is a file where a " +
+		"directory is needed, or the other way around; use another key"
 )
 
 // codes are S3's codes that say more than the HTTP status.
@@ -100,7 +100,7 @@ func classify(o outcome) result {
 	case http.StatusNotFound:
 		switch {
 		case o.code != "NoSuchKey":
-			return misconfigured("this is no answer of an S3 store; check the endpoint")
+			return misconfigured("this is not an S3 response; check the endpoint")
 		case !o.put:
 			return result{absent: true}
 		case o.ifMatch:
@@ -147,10 +147,10 @@ func transport(o outcome) result {
 	case errors.As(o.err, &unverified), errors.As(o.err, &unknownCA):
 		return misconfigured("check the store's certificate, its dates and names, and AWS_CA_BUNDLE")
 	case errors.As(o.err, &record):
-		return misconfigured("the endpoint speaks no TLS; use endpoint=http://… if that is right")
+		return misconfigured("the endpoint does not use TLS; use endpoint=http://… if that is intended")
 	case o.requests == 0 && failedLocally(o.err):
-		return misconfigured("give the AWS chain credentials: AWS_ACCESS_KEY_ID and " +
-			"AWS_SECRET_ACCESS_KEY, AWS_PROFILE, a web identity, or an instance's role")
+		return misconfigured("provide AWS credentials: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, " +
+			"AWS_PROFILE, a web identity, or an instance role")
 	}
 	return result{class: arbiter.ErrUnavailable}
 }

@@ -321,7 +321,7 @@ func TestTransport(t *testing.T) {
 	both("a certificate that nobody knows", at(t, secure.URL), "misconfigured", "misconfigured", "AWS_CA_BUNDLE")
 	plain := httptest.NewServer(http.NotFoundHandler())
 	defer plain.Close()
-	both("TLS to a server without", at(t, strings.Replace(plain.URL, "http:", "https:", 1)), "misconfigured", "misconfigured", "no TLS")
+	both("TLS to a server without", at(t, strings.Replace(plain.URL, "http:", "https:", 1)), "misconfigured", "misconfigured", "does not use TLS")
 }
 
 // A stale idle connection is where net/http would resend by itself. There is none.

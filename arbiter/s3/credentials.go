@@ -97,7 +97,8 @@ func (k *keeper) Retrieve(ctx context.Context) (aws.Credentials, error) {
 	case <-r.done:
 	case <-useOld:
 	case <-ctx.Done():
-		return aws.Credentials{}, fmt.Errorf("the AWS chain has given no credentials yet (%w): %w",
+		return aws.Credentials{}, fmt.Errorf("the AWS credential chain has returned no credentials "+
+			"yet (%w): %w",
 			arbiter.ErrPending, ctx.Err())
 	}
 	k.mu.Lock()

@@ -82,7 +82,8 @@ func New(cfg Config) (*Register, error) {
 	}
 	chain, err := loadChain()
 	if err != nil {
-		return fail("the AWS configuration: %w; check AWS_PROFILE, AWS_CONFIG_FILE and what they name",
+		return fail("the AWS configuration: %w; check AWS_PROFILE, "+
+			"AWS_CONFIG_FILE and what they refer to",
 			err)
 	}
 	cfg.Region = cmp.Or(cfg.Region, chain.Region)
@@ -119,25 +120,25 @@ func New(cfg Config) (*Register, error) {
 func (cfg Config) check() error {
 	switch {
 	case cfg.Bucket == "":
-		return errors.New("it names no bucket; use s3://BUCKET/KEY")
+		return errors.New("it has no bucket; use s3://BUCKET/KEY")
 	case strings.Trim(cfg.Bucket, "abcdefghijklmnopqrstuvwxyz0123456789.-") != "" ||
 		len(cfg.Bucket) < 3 || len(cfg.Bucket) > 63:
-		return errors.New("this is no bucket's name: 3 to 63 lower-case letters, digits, '.' and '-'")
+		return errors.New("invalid bucket name: use 3 to 63 lower-case letters, digits, '.' and '-'")
 	case strings.HasSuffix(cfg.Bucket, "--x-s3"):
 		return errors.New("directory buckets are not supported; use a general purpose bucket")
 	case cfg.Key == "":
-		return errors.New("it names no key; use one for each pair, for example my-pair")
+		return errors.New("it has no key; use one for each pair, for example my-pair")
 	case len(cfg.Key) > 900 || !utf8.ValidString(cfg.Key) ||
 		strings.ContainsFunc(cfg.Key, func(c rune) bool { return c < ' ' || c == 0x7f }):
 		return errors.New("the key must be at most 900 bytes of UTF-8 without control characters")
 	case cfg.ProofKey == cfg.Key:
-		return errors.New("the proof needs another key than the value")
+		return errors.New("the proof's key must differ from the value's key")
 	case cfg.Timeout < 0:
 		return fmt.Errorf("the timeout %v is negative", cfg.Timeout)
 	}
 	for _, segment := range strings.Split(cfg.Key, "/") {
 		if segment == "" || segment == "." || segment == ".." {
-			return fmt.Errorf("the key has the segment %q, which proxies and stores change", segment)
+			return fmt.Errorf("the key has the segment %q, which proxies and stores rewrite", segment)
 		}
 	}
 	if cfg.Endpoint == "" {
@@ -148,8 +149,8 @@ func (cfg Config) check() error {
 	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "":
 		return errors.New("the endpoint must be http://HOST[:PORT] or https://HOST[:PORT]")
 	case u.User != nil:
-		return errors.New("the endpoint holds a user; credentials come from the AWS chain: " +
-			"set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE")
+		return errors.New("the endpoint contains a user; credentials come from the AWS credential " +
+			"chain: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE")
 	case u.RawQuery != "" || u.Fragment != "":
 		return errors.New("the endpoint has a query or a fragment")
 	}
@@ -180,8 +181,8 @@ func (r *Register) Read(ctx context.Context) ([]byte, arbiter.Version, error) {
 		}
 		last = pair
 	}
-	return nil, arbiter.Absent, fmt.Errorf("read %s: %w: the value is overwritten all the time, "+
-		"and comes with the ETag of another one", r.shown, arbiter.ErrUnavailable)
+	return nil, arbiter.Absent, fmt.Errorf("read %s: %w: the value keeps being overwritten, "+
+		"and is returned with the ETag of another value", r.shown, arbiter.ErrUnavailable)
 }
 
 // maxReads is how often Read asks while the ETag does not match the value.
@@ -224,10 +225,11 @@ func (r *Register) get(ctx context.Context) (value []byte, tag string, err error
 	}
 	value, err = io.ReadAll(io.LimitReader(out.Body, MaxValue+1))
 	if err != nil {
-		return fail(arbiter.ErrUnavailable, "the reply broke off after %d bytes: %w", len(value), err)
+		return fail(arbiter.ErrUnavailable, "the response was truncated after %d bytes: %w",
+			len(value), err)
 	}
 	if len(value) > MaxValue {
-		return fail(arbiter.ErrMisconfigured, "the value has more than %d bytes; it is no record",
+		return fail(arbiter.ErrMisconfigured, "the value has more than %d bytes; it is not a record",
 			MaxValue)
 	}
 	return value, header.Get("ETag"), nil
@@ -239,7 +241,7 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 		return fmt.Errorf("swap %s: %w: %w", r.shown, class, fmt.Errorf(format, args...))
 	}
 	if len(next) > MaxValue {
-		return fail(arbiter.ErrMisconfigured, "the new value has %d bytes, at most %d",
+		return fail(arbiter.ErrMisconfigured, "the new value has %d bytes, the limit is %d",
 			len(next), MaxValue)
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
@@ -250,7 +252,7 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 	}
 	if prev.Exists() {
 		if err := arbiter.StrongETag(prev.Tag()); err != nil { // R2
-			return fail(arbiter.ErrConflict, "version %.80q is not one that this store gave: %w",
+			return fail(arbiter.ErrConflict, "version %.80q was not issued by this store: %w",
 				prev.Tag(), err)
 		}
 		in.IfMatch = aws.String(r.ifMatch(ctx, prev.Tag()))

@@ -15,7 +15,7 @@ import (
 // CheckSize refuses a value that is too large to be a record.
 func CheckSize(value []byte) error {
 	if len(value) > MaxValue {
-		return Errorf(arbiter.ErrMisconfigured, "the value has more than %d bytes; it is no record",
+		return Errorf(arbiter.ErrMisconfigured, "the value has more than %d bytes; it is not a record",
 			MaxValue)
 	}
 	return nil
@@ -24,14 +24,14 @@ func CheckSize(value []byte) error {
 // CheckName checks the name of an object. It leaves room for the suffix of a probe.
 func CheckName(name string) error {
 	if name == "" {
-		return errors.New("it names no record; use one for each pair, for example my-pair")
+		return errors.New("it has no record name; use one for each pair, for example my-pair")
 	}
 	if len(name) > 900 || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
 		return errors.New("the name must be at most 900 bytes of UTF-8 without control characters")
 	}
 	for segment := range strings.SplitSeq(name, "/") {
 		if segment == "" || strings.HasSuffix(segment, ".") || strings.Contains(segment, `\`) {
-			return fmt.Errorf("the name has the segment %q, which proxies and stores change", segment)
+			return fmt.Errorf("the name has the segment %q, which proxies and stores rewrite", segment)
 		}
 	}
 	return nil

@@ -78,7 +78,7 @@ func (c *Client) Do(ctx context.Context, req *http.Request, body []byte) (Answer
 		err = fmt.Errorf("%w: %w", ctx.Err(), err)
 	}
 	if connected.Load() {
-		return a, Errorf(a.inDoubt(), "%s got no whole answer: %w", a.method, err)
+		return a, Errorf(a.inDoubt(), "%s got no complete response: %w", a.method, err)
 	}
 	return a, notConnected(err)
 }
@@ -89,7 +89,7 @@ func notConnected(err error) error {
 			"TWOK_ARBITER_CA_FILE, if it is set, replaces those CAs", err)
 	}
 	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
-		return Errorf(arbiter.ErrMisconfigured, "%w; the endpoint speaks no TLS", err)
+		return Errorf(arbiter.ErrMisconfigured, "%w; the endpoint does not use TLS", err)
 	}
 	return Errorf(arbiter.ErrUnavailable, "nothing was sent: %w", err)
 }
