@@ -45,7 +45,7 @@ func Reset(lg *zap.Logger, dataDir string, md walsurgery.Metadata,
 	memberDir := filepath.Join(dataDir, "member")
 	defer func() {
 		if err != nil {
-			err = fmt.Errorf("replace %s by an empty prepared member: %w", memberDir, err)
+			err = fmt.Errorf("replace %s with an empty prepared member: %w", memberDir, err)
 		}
 	}()
 	if err := Settle(dataDir); err != nil {

@@ -19,7 +19,7 @@ import (
 
 var (
 	// ErrNoLeader: the asked member has no leader, its list proves nothing.
-	ErrNoLeader = errors.New("the asked member has no leader")
+	ErrNoLeader = errors.New("the queried member has no leader")
 	// ErrOwnURL: the other member's client URL leads to this member: both advertise
 	// the same address (localhost, a common virtual IP). Give each --advertise-client-urls of its own.
 	ErrOwnURL = errors.New("the other member's client URL leads to this member: " +
@@ -28,7 +28,7 @@ var (
 	ErrNotCaughtUp = errors.New("the learner is not caught up yet")
 	// ErrHashTime: the learner has the revision, but the hash of a key space did not
 	// arrive in time. Try again with more: a large key space takes seconds.
-	ErrHashTime = errors.New("the hash of the key space takes longer")
+	ErrHashTime = errors.New("hashing the key space timed out")
 )
 
 // Site is this site, as the survivor's list may show it.

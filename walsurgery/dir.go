@@ -176,8 +176,8 @@ func create(lg *zap.Logger, walDir string, md Metadata) (err error) {
 		return fmt.Errorf("create WAL %s: %w", walDir, err)
 	}
 	if w == nil { // wal.Create returns nil, nil when that sync fails
-		return fmt.Errorf("create WAL %s: "+
-			"etcd's code could not sync the directory above it, its log line says why: %w", walDir, unix.EIO)
+		return fmt.Errorf("create WAL %s: etcd's code could not sync the parent directory (see its log "+
+			"line for the cause): %w", walDir, unix.EIO)
 	}
 	return closeWAL(walDir, w)
 }

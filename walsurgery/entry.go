@@ -14,10 +14,10 @@ import (
 func parseMetadata(raw []byte) (Metadata, error) {
 	var m etcdserverpb.Metadata
 	if err := proto.Unmarshal(raw, &m); err != nil {
-		return Metadata{}, unexpected("metadata do not decode: %v", err)
+		return Metadata{}, unexpected("metadata does not decode: %v", err)
 	}
 	if m.GetNodeID() == 0 {
-		return Metadata{}, unexpected("metadata name no member")
+		return Metadata{}, unexpected("metadata has no member ID")
 	}
 	return Metadata{MemberID: m.GetNodeID(), ClusterID: m.GetClusterID()}, nil
 }

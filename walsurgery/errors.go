@@ -22,12 +22,12 @@ var (
 			"let it rejoin with a fresh copy of the data")
 
 	// ErrUnexpectedFormat: intact, but not as any supported etcd writes it.
-	ErrUnexpectedFormat = errors.New("not a WAL as etcd 3.5 to 3.7 write it")
+	ErrUnexpectedFormat = errors.New("not a WAL in the format of etcd 3.5 to 3.7")
 
 	// ErrTooOld: the newest snapshot record carries no configuration, as before
 	// etcd 3.5. It is also an ErrUnexpectedFormat.
 	ErrTooOld = fmt.Errorf("the newest snapshot record was written before etcd 3.5 and has no "+
-		"configuration, let etcd 3.5 or later write one more snapshot: %w", ErrUnexpectedFormat)
+		"configuration; let etcd 3.5 or later write one more snapshot: %w", ErrUnexpectedFormat)
 
 	// ErrNoSpace: the file system has less free space than the operation may need.
 	ErrNoSpace = errors.New("not enough free disk space")

@@ -131,7 +131,7 @@ func (r *spanReader) read(p span) ([][]byte, error) {
 		return nil, fmt.Errorf("read entries %d to %d again: %w", p.index, p.last(), err)
 	case r.frames.off != p.end, r.frames.crc != p.after, len(r.data) != p.bytes,
 		len(r.entries) < p.skip+p.count:
-		return nil, corrupt("read entries %d to %d again: %s changed meanwhile",
+		return nil, corrupt("read entries %d to %d again: %s changed in the meantime",
 			p.index, p.last(), seg.name)
 	}
 	return r.entries[p.skip:][:p.count], nil

@@ -30,9 +30,9 @@ func TestJoinPlan(t *testing.T) {
 		says   string
 	}{
 		{"alone", nil, Join(url, 0), 3, "its own addition at http://a:2380,https://[::1]:2380 as 3@3 to 3@3"},
-		{"before all", []uint64{11}, Join(url, 0), 4, "0 of them before, the removal of b as 3@3 to 4@3"},
-		{"between", []uint64{12, 11}, Join(url, 1), 5, "1 of them before, the removal of c, b as 3@3 to 5@3"},
-		{"after all", []uint64{12, 11}, Join(url, 2), 5, "2 of them before"},
+		{"before all", []uint64{11}, Join(url, 0), 4, "0 of the removals) and the removal of b as 3@3 to 4@3"},
+		{"between", []uint64{12, 11}, Join(url, 1), 5, "1 of the removals) and the removal of c, b as 3@3 to 5@3"},
+		{"after all", []uint64{12, 11}, Join(url, 2), 5, "after 2 of the removals"},
 	} {
 		p, err := l.Plan(c.remove, c.opt)
 		if err != nil || p.Fork != (Position{3, 3}) || p.End != (Position{c.end, 3}) || !strings.Contains(p.String(), c.says) {

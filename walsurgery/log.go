@@ -284,6 +284,6 @@ func nonFatal(lg *zap.Logger) *zap.Logger {
 // guard turns a panic of etcd's code, or of ours, into an error.
 func guard(op, object string, err *error) {
 	if r := recover(); r != nil {
-		*err = fmt.Errorf("%s %s: %w", op, object, unexpected("the storage code gave up: %v", r))
+		*err = fmt.Errorf("%s %s: %w", op, object, unexpected("the storage code aborted: %v", r))
 	}
 }

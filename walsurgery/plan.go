@@ -69,7 +69,7 @@ func (p Plan) String() string {
 		what = "the removal of " + strings.Join(ids, ", ")
 	}
 	if p.Join != nil {
-		what = fmt.Sprintf("its own addition at %s and, %d of them before, %s",
+		what = fmt.Sprintf("its own addition at %s (after %d of the removals) and %s",
 			strings.Join(p.Join, ","), p.JoinAfter, what)
 		if len(p.Remove) == 0 {
 			what = "its own addition at " + strings.Join(p.Join, ",")
@@ -193,7 +193,8 @@ func (l *Log) Plan(remove []uint64, opts ...PlanOption) (Plan, error) {
 		return fail(err)
 	}
 	if id := p.Owner.MemberID; id == 0 || slices.Contains(remove, id) {
-		return fail(fmt.Errorf("the append cannot be member %x's: that is zero or removed by it", id))
+		return fail(fmt.Errorf("the append cannot be made for member %x: the ID is zero, "+
+			"or the append removes it", id))
 	}
 	if base == math.MaxUint64 || s.Last.Index > math.MaxUint64-n ||
 		p.Snapshot && s.Last.Index+n == math.MaxUint64 {

@@ -486,7 +486,7 @@ func TestGarbage(t *testing.T) {
 			if _, err := os.Stat(dir); err == nil {
 				before = dirHash(t, dir)
 			}
-			if _, err := Inspect(nil, dir); !errors.Is(err, c.want) || strings.Contains(err.Error(), "gave up") {
+			if _, err := Inspect(nil, dir); !errors.Is(err, c.want) || strings.Contains(err.Error(), "aborted") {
 				t.Errorf("Inspect: %v", err)
 			}
 			if _, err := Open(nil, dir); !errors.Is(err, c.want) {

@@ -68,7 +68,7 @@ func removeFiles(dir string, may func(name string) bool) error {
 	}
 	for _, e := range d {
 		if !may(e.Name()) || !e.Type().IsRegular() {
-			return fmt.Errorf("%s: %q in it is not ours: move it away", dir, e.Name())
+			return fmt.Errorf("%s: %q in it was not created by twok: move it away", dir, e.Name())
 		}
 	}
 	// The oldest segment, which has the ID, goes first. What a kill leaves still counts as a copy.

@@ -122,7 +122,7 @@ func beside(walDir, infix string) ([]string, error) {
 	parent, prefix := filepath.Dir(walDir), filepath.Base(walDir)+infix
 	d, err := os.ReadDir(parent)
 	if err != nil {
-		return nil, fmt.Errorf("look beside WAL %s: %w", walDir, err)
+		return nil, fmt.Errorf("list the parent directory of WAL %s: %w", walDir, err)
 	}
 	var names []string
 	for _, e := range d {
@@ -364,11 +364,11 @@ func (c *copier) frame(fr frame, before uint32) ([]byte, error) {
 	case recMetadata:
 		var m etcdserverpb.Metadata
 		if err := proto.Unmarshal(data, &m); err != nil {
-			return nil, unexpected("metadata do not decode: %v", err)
+			return nil, unexpected("metadata does not decode: %v", err)
 		}
 		same, err := proto.Marshal(&m)
 		if err != nil || !bytes.Equal(same, data) {
-			return nil, unexpected("metadata are encoded in a way that cannot be reproduced")
+			return nil, unexpected("metadata is encoded in a way that cannot be reproduced")
 		}
 		m.NodeID = proto.Uint64(c.newID)
 		data, err = proto.Marshal(&m)

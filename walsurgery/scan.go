@@ -263,7 +263,7 @@ func (s *scan) record(f frame, before, after uint32) error {
 func (s *scan) metadata(raw []byte) error {
 	if s.metaRaw != nil {
 		if !slices.Equal(s.metaRaw, raw) {
-			return corrupt("metadata differ from those of an earlier segment")
+			return corrupt("metadata differs from that of an earlier segment")
 		}
 		return nil
 	}

@@ -96,7 +96,7 @@ func (l *Log) ApplyStaged(p Plan) (aside string, err error) {
 	if err != nil {
 		return aside, fmt.Errorf("append to a copy of WAL %s: %w", walDir, err)
 	}
-	l.lg.Info("the WAL with the append took the place of the old one",
+	l.lg.Info("replaced the old WAL with the copy that has the append",
 		zap.String("wal", walDir), zap.Stringer("fork", p.Fork), zap.String("replaced", aside))
 	return aside, nil
 }
@@ -113,7 +113,7 @@ func exchangeable(walDir string) error {
 	case wal.Mode&unix.S_IFMT != unix.S_IFDIR:
 		return fmt.Errorf("%s is a symlink: %w", walDir, ErrCannotExchange)
 	case wal.Dev != parent.Dev:
-		return fmt.Errorf("%s is a mount of its own: %w", walDir, ErrCannotExchange)
+		return fmt.Errorf("%s is a separate mount point: %w", walDir, ErrCannotExchange)
 	}
 	return nil
 }

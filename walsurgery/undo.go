@@ -26,7 +26,7 @@ var (
 // then.
 func (l *Log) Undo(end Position, term uint64) (err error) {
 	fail := func(err error) error {
-		return fmt.Errorf("take back an append to WAL %s: %w", l.dir, err)
+		return fmt.Errorf("undo an append to WAL %s: %w", l.dir, err)
 	}
 	if l.done {
 		return fail(ErrClosed)
@@ -36,7 +36,8 @@ func (l *Log) Undo(end Position, term uint64) (err error) {
 	for e := range l.From(end.Index + 1) {
 		entries++
 		if e.Kind != KindConfChange || e.Change.Type != RemoveNode || e.Change.ID != 0 || e.Term != term {
-			return fail(fmt.Errorf("entry %d@%d is not of the append: %w", e.Index, e.Term, ErrStalePlan))
+			return fail(fmt.Errorf("entry %d@%d is not part of the append: %w",
+				e.Index, e.Term, ErrStalePlan))
 		}
 	}
 	switch at, ok := l.Term(end.Index); {

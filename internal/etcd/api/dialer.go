@@ -29,13 +29,13 @@ import (
 
 var (
 	// ErrFutureRevision: the member has not got this revision yet; try again.
-	ErrFutureRevision = errors.New("the member has not got this revision yet")
+	ErrFutureRevision = errors.New("the member does not have this revision yet")
 	// ErrCompacted: the revision is gone at this member; take a newer one.
 	ErrCompacted = errors.New("the revision was compacted")
 	// ErrOtherCluster: the member belongs to another cluster.
 	ErrOtherCluster = errors.New("the member belongs to another cluster")
 	// errDialledOnce: the connection of Once was lost.
-	errDialledOnce = errors.New("the connection is dialled once only and was lost")
+	errDialledOnce = errors.New("the connection was lost and is not redialed")
 )
 
 // Dialer reaches members. Nil TLS configurations mean plain text.

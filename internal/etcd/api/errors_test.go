@@ -66,7 +66,7 @@ func testAnswers(t *testing.T, minor string) {
 	expect("denied", read(dialFor(t, &Dialer{}, voter), 0))
 	expect("denied", read(dialFor(t, as("reader", "secret"), voter), 0))
 	expect("denied password", read(dialFor(t, as("nobody", "secret"), voter), 0))
-	for password, cause := range map[string]string{"secret ": "a blank", `"secret"`: "quotes"} {
+	for password, cause := range map[string]string{"secret ": "whitespace", `"secret"`: "quotes"} {
 		err := read(dialFor(t, as("root", password), voter), 0)(t.Context())
 		if !WrongPassword(err) || !strings.Contains(err.Error(), cause) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%q: %v", password, err)

@@ -49,5 +49,5 @@ func parseLinks(metrics io.Reader) (links Links, err error) {
 		return links, err
 	}
 	// Metrics under other names must not pass for a member without links.
-	return links, fmt.Errorf("etcd_network_active_peers names no member")
+	return links, fmt.Errorf("etcd_network_active_peers lists no member")
 }

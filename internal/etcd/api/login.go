@@ -178,7 +178,7 @@ func logIn(authenticate authenticator, urls []string, others [][]string) (string
 			return token, nil
 		}
 	}
-	return "", fmt.Errorf("no voter has given a token for this learner: %w", err)
+	return "", fmt.Errorf("no voter has issued a token for this learner: %w", err)
 }
 
 // authenticate has a connection of its own, because the client that needs the token may be closed

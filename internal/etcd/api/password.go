@@ -16,7 +16,7 @@ func explainPassword(err error, password string) error {
 	case !WrongPassword(err):
 		return err
 	case strings.TrimSpace(password) != password:
-		return fmt.Errorf("%w (the password in --password-file begins or ends with a blank)", err)
+		return fmt.Errorf("%w (the password in --password-file begins or ends with whitespace)", err)
 	case strings.Trim(password, "\"'`“”‘’") != password:
 		return fmt.Errorf("%w (the password in --password-file has quotes, which count as a part of it)",
 			err)

@@ -16,7 +16,7 @@ import (
 )
 
 // ErrAnotherMember says that a URL leads to a member that was not asked for.
-var ErrAnotherMember = errors.New("another member answers there")
+var ErrAnotherMember = errors.New("another member responds at that URL")
 
 // First asks all URLs of one member at the same time, because a URL that does not answer uses up
 // the deadline. It returns the first answer without an error, and its URL, or else all errors.
@@ -170,7 +170,8 @@ func WrongScheme(ctx context.Context, rawURL string) error {
 	case speaksTLS && u.Scheme == "http":
 		return fmt.Errorf("%s speaks TLS: write https://%[1]s", u.Host)
 	case (plain || errors.Is(err, io.EOF)) && u.Scheme == "https": // etcd closes the connection
-		return fmt.Errorf("%s does not answer in TLS: if it has none, write http://%[1]s", u.Host)
+		return fmt.Errorf("%s does not respond over TLS: if it does not use TLS, use http://%[1]s",
+			u.Host)
 	}
 	return nil
 }

@@ -28,7 +28,7 @@ func (t *tracker) renewCloseWatch() {
 	t.closes.end()
 	var err error
 	if t.closes, err = watchCloses(filepath.Dir(t.finder.db)); err != nil {
-		t.log.Debug("an etcd that exits at once may go unnoticed", zap.Error(err))
+		t.log.Debug("an etcd that exits immediately may go unnoticed", zap.Error(err))
 	}
 }
 

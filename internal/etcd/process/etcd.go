@@ -20,7 +20,7 @@ var (
 		"(run as etcd's user or with CAP_SYS_PTRACE, in a shared or the host's PID namespace)")
 	// ErrUntried: etcd's program gave no answer in time, or could not be run just now. That says
 	// nothing about the program.
-	ErrUntried = errors.New("etcd's program could not be tried")
+	ErrUntried = errors.New("the etcd binary could not be tested")
 	// errStuck: a process did not end, not even by SIGKILL, before the context did
 	// (waiting for a disk, usually). It may end at any time later.
 	errStuck = errors.New("the process does not exit")
@@ -225,7 +225,7 @@ func NewSupervisor(cfg Config) (Etcd, error) {
 		return nil, err
 	}
 	if len(cfg.Argv) == 0 || cfg.Argv[0] == "" {
-		return nil, errors.New("etcd's process: no command of etcd to supervise (put it after --)")
+		return nil, errors.New("etcd's process: no etcd command to supervise (put it after --)")
 	}
 	w, err := newTracker(cfg, ModeSupervise)
 	if err != nil {

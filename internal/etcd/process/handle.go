@@ -119,7 +119,8 @@ func (h *handle) terminate(ctx context.Context, grace time.Duration, log *zap.Lo
 		if err = h.wait(term); err == nil {
 			return nil
 		}
-		log.Info("etcd did not exit by SIGTERM", zap.Int("pid", h.id.PID), zap.Duration("grace", grace))
+		log.Info("etcd did not exit after SIGTERM",
+			zap.Int("pid", h.id.PID), zap.Duration("grace", grace))
 	}
 	if ctx.Err() == nil {
 		if err := h.signal(unix.SIGKILL); err != nil {

@@ -17,7 +17,7 @@ var (
 	// ErrSeveral says that more than one etcd runs here, so the data directory has to be given.
 	ErrSeveral = errors.New("more than one etcd runs on this machine")
 	// ErrElsewhere says that etcd's data directory has another path here, or none.
-	ErrElsewhere = errors.New("etcd sees other files than this process")
+	ErrElsewhere = errors.New("etcd sees a different file system than this process")
 	// ErrK3s says that the database belongs to k3s, which twok does not support.
 	ErrK3s = errors.New("k3s is not supported: its etcd is a part of the k3s process, " +
 		"and k3s moves the data of a removed member away")
@@ -227,7 +227,8 @@ func onlyDataDir() (string, error) {
 		dir = h.dir // the process may have just ended
 	}
 	if here, err := inodeAt(filepath.Join(dir, database)); err != nil || here != h.db {
-		return "", fmt.Errorf("%w: process %d has its data in %s, which is not that directory here",
+		return "", fmt.Errorf("%w: process %d has its data in %s, "+
+			"but that path is not the same directory here",
 			ErrElsewhere, h.pid, h.dir)
 	}
 	return dir, nil

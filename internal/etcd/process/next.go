@@ -182,7 +182,7 @@ func (t *tracker) try(ctx context.Context, id StartID, c command, files []string
 		if _, gone := os.Stat(root + "/"); gone != nil { // etcd has ended, or cannot be inspected
 			err = fmt.Errorf("%w: %w", ErrUntried, err)
 		}
-		n.Err = fmt.Errorf("the program that is started next: %w", err)
+		n.Err = fmt.Errorf("the binary for etcd's next start: %w", err)
 		return n
 	}
 	v, err := t.versions.of(ctx, path)
@@ -251,7 +251,7 @@ func (v *versions) acceptsArgs(ctx context.Context, exe string, args []string) e
 		out = append(exit.Stderr, out...)
 	}
 	first, _, _ := bytes.Cut(bytes.TrimSpace(out), []byte("\n"))
-	return fmt.Errorf("etcd does not take its command line: %w: %s", err, first)
+	return fmt.Errorf("etcd does not accept its command line: %w: %s", err, first)
 }
 
 // StartedBefore returns a time just after the start of the process. A file that is older was not

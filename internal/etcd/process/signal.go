@@ -97,7 +97,7 @@ func (t *tracker) setExited() {
 	t.process.Running = false
 	t.process.Waiting = false
 	t.process.Paused = false
-	t.process.LastExit = fmt.Sprintf("process %d exited (not a child: how is not known)",
+	t.process.LastExit = fmt.Sprintf("process %d exited (not a child: exit status unknown)",
 		t.process.PID)
 	t.process.Ended = time.Now()
 	t.log.Info("etcd exited", zap.Int("pid", t.process.PID))

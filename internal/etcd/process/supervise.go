@@ -190,7 +190,7 @@ func (s *supervisor) adopt(p found) (*child, bool) {
 		zap.Int("pid", p.id.PID), zap.Uint64("starts", s.process.Starts))
 	go func() {
 		h.wait(context.Background())
-		s.ended(c, fmt.Sprintf("process %d exited (adopted: how is not known)", p.id.PID))
+		s.ended(c, fmt.Sprintf("process %d exited (adopted: exit status unknown)", p.id.PID))
 	}()
 	return c, true
 }
@@ -296,13 +296,14 @@ func (s *supervisor) yield(ctx context.Context, c *child) {
 	}
 	for _, p := range ps {
 		if p.id != c.h.id && !p.waiting {
-			s.log.Info("another etcd has the database, stopping ours which waits for it",
+			s.log.Info("another etcd has locked the database; stopping the supervised etcd, "+
+				"which is waiting for the lock",
 				zap.Int("other_pid", p.id.PID), zap.Int("pid", c.h.id.PID))
 			s.mu.Lock()
 			c.exitRequested = true
 			s.mu.Unlock()
 			if err := s.stopChild(ctx, c, 0); err != nil {
-				s.log.Warn("stopping our etcd", zap.Error(err))
+				s.log.Warn("stopping the supervised etcd", zap.Error(err))
 			}
 			return
 		}
@@ -438,7 +439,7 @@ func (s *supervisor) Start(context.Context) error {
 	over := s.shuttingDown
 	s.mu.Unlock()
 	if over {
-		return errors.New("start etcd: the supervisor has ended")
+		return errors.New("start etcd: the supervisor has stopped")
 	}
 	select {
 	case s.wake <- struct{}{}:

@@ -104,7 +104,7 @@ func AskSystemd(ctx context.Context, unit string) (Service, error) {
 		said := strings.Join(strings.Fields(string(exit.Stderr)), " ")
 		err = fmt.Errorf("systemctl show %s: %w: %s", unit, err, said)
 	case err == nil && s.Restart == "":
-		err = fmt.Errorf("systemctl show %s says %q", unit, out)
+		err = fmt.Errorf("systemctl show %s printed %q", unit, out)
 	}
 	return s, err
 }

@@ -54,7 +54,7 @@ func (v *versions) last() string {
 	return v.latest
 }
 
-var errScript = errors.New("it is a script, which is not asked for its version")
+var errScript = errors.New("it is a script, so it is not run to get its version")
 
 // checkBinary returns errScript unless exe is a binary. A script must not be run, because a wrapper
 // that ignores its arguments would start etcd even while etcd is held.
@@ -110,7 +110,7 @@ func (v *versions) of(ctx context.Context, exe string) (string, error) {
 	}
 	m := versionLine.FindSubmatch(out)
 	if m == nil {
-		return "", fmt.Errorf("version of etcd: %s --version does not say \"etcd Version: …\": "+
+		return "", fmt.Errorf("version of etcd: %s --version does not print \"etcd Version: …\": "+
 			"is it etcd?", exe)
 	}
 	if v.known == nil {

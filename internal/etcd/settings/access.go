@@ -110,7 +110,7 @@ func (e Endpoint) TLS(kind string, onError func(error),
 		return nil, nil, nil
 	}
 	if (e.Cert == "") != (e.Key == "") {
-		return nil, nil, ui.UsageError("--%s-cert and --%[1]s-key belong together", kind)
+		return nil, nil, ui.UsageError("--%s-cert and --%[1]s-key must be set together", kind)
 	}
 	unverified := e.CA == Unverified
 	if unverified {
@@ -119,7 +119,7 @@ func (e Endpoint) TLS(kind string, onError func(error),
 	cfg, roots, err := certfile.Client(e.Cert, e.Key, e.CA, onError)
 	if err != nil {
 		err = fmt.Errorf("--%s-cert, --%[1]s-key and --%[1]s-ca: %w", kind, err)
-		return nil, nil, ui.Hint(err, "give a certificate with its key, and the CAs, as PEM files")
+		return nil, nil, ui.Hint(err, "provide a certificate with its key, and the CAs, as PEM files")
 	}
 	cfg.InsecureSkipVerify = unverified
 	return cfg, roots, nil

@@ -28,7 +28,7 @@ func (a Account) Login() (*etcdapi.Login, error) {
 	case strings.Contains(a.User, ":"): // as etcdctl takes it
 		return nil, ui.UsageError("--user takes a name only: put the password into --password-file")
 	case (a.User == "") != (a.PasswordFile == ""):
-		return nil, ui.UsageError("--user and --password-file belong together")
+		return nil, ui.UsageError("--user and --password-file must be set together")
 	case a.User == "":
 		return nil, nil
 	}
@@ -36,7 +36,7 @@ func (a Account) Login() (*etcdapi.Login, error) {
 		Password: func() (string, error) { return textfile.Secret(a.PasswordFile) }}
 	if _, err := login.Password(); err != nil {
 		err = fmt.Errorf("%w: %w", etcdapi.ErrPasswordFile, err)
-		return login, ui.Hint(err, "it holds the password in one line")
+		return login, ui.Hint(err, "the file must contain the password on one line")
 	}
 	return login, nil
 }

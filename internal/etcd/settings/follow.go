@@ -13,7 +13,8 @@ import (
 )
 
 // ErrWrapped says that the command is a wrapper, and does not name etcd's data directory.
-var ErrWrapped = errors.New("the command after -- is a wrapper that names no data directory")
+var ErrWrapped = errors.New("the command after -- is a wrapper that does not specify a " +
+	"data directory")
 
 // A Follower searches for an etcd that it has never seen at fastPollInterval, because an etcd whose
 // member was removed runs only for a tenth of a second at a time. Otherwise it polls at

@@ -38,22 +38,23 @@ var ErrNoEtcd = errors.New("no etcd runs on this machine, so its settings cannot
 
 // Explain names the setting to give if the one etcd of this machine cannot be found.
 func Explain(err error) error {
-	const flag = "give --data-dir (TWOK_DATA_DIR): "
+	const flag = "set --data-dir (TWOK_DATA_DIR): "
 	switch {
 	case errors.Is(err, etcdprocess.ErrNotRunning):
 		return ui.Hint(ErrNoEtcd, "start etcd; in a container, share etcd's PID namespace; "+
-			"or give --data-dir")
+			"or set --data-dir")
 	case errors.Is(err, etcdprocess.ErrSeveral):
 		err = fmt.Errorf("%w; choose one with --data-dir", err) // the log shows no hint
 		return ui.Hint(ui.WithCode(err, ui.ExitUsage), flag+"the directory of this pair's member")
 	case errors.Is(err, etcdprocess.ErrElsewhere):
-		return ui.Hint(ui.WithCode(err, ui.ExitUsage), flag+"the path that etcd's directory has here")
+		return ui.Hint(ui.WithCode(err, ui.ExitUsage), flag+"the path of etcd's data directory as this "+
+			"process sees it")
 	case errors.Is(err, ErrWrapped):
 		return ui.Hint(ui.WithCode(err, ui.ExitUsage),
-			flag+"the directory that the wrapper gives to etcd")
+			flag+"the directory that the wrapper passes to etcd")
 	case errors.Is(err, etcdprocess.ErrK3s):
 		return ui.Hint(err,
-			"run etcd apart from k3s, as its external datastore: docs/limits.md#platforms")
+			"run etcd separately from k3s, as its external datastore: docs/limits.md#platforms")
 	}
 	return err
 }

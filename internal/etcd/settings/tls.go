@@ -46,9 +46,9 @@ func (k portKind) takeCA(s *Inherited) {
 		s.take(&k.taken.CA, flag, k.TLS.Cert, k.etcd.source(k.prefix+"cert-file"))
 	default:
 		s.Problems = append(s.Problems, Problem{
-			fmt.Sprintf("etcd's settings name no file with %q, which signed %s",
+			fmt.Sprintf("no file in etcd's settings contains the CA %q, which signed %s",
 				own[0].Issuer, k.TLS.Cert),
-			"give --" + flag + ": the CA of etcd's server certificates"})
+			"set --" + flag + ": the CA of etcd's server certificates"})
 	}
 }
 
@@ -79,9 +79,9 @@ func (k portKind) takePair(s *Inherited) {
 	}
 	if why != "" {
 		s.Problems = append(s.Problems, Problem{
-			fmt.Sprintf("etcd asks for a client certificate, and its own, %s, cannot be one: %s",
+			fmt.Sprintf("etcd requires a client certificate, and its own, %s, cannot be used as one: %s",
 				cert, why),
-			"give " + flags + ": a certificate that etcd accepts from a " + k.name})
+			"set " + flags + ": a certificate that etcd accepts from a " + k.name})
 		return
 	}
 	s.take(&k.taken.Cert, k.name+"-cert", cert, k.etcd.source(theirs+"cert-file"))
@@ -94,7 +94,7 @@ func forClients(u x509.ExtKeyUsage) bool {
 
 func (k portKind) unreadable(theirs string, err error, flags string) Problem {
 	return Problem{fmt.Sprintf("%s cannot be read here: %v", k.etcd.source(theirs), err),
-		"let the agent read etcd's files at the same paths, or give " + flags}
+		"let the agent read etcd's files at the same paths, or set " + flags}
 }
 
 // verify checks who signed a chain. It leaves the dates to the checks of the certificates. Nil

@@ -26,7 +26,7 @@ func (k portKind) takeURL(s *Inherited) string {
 			atPort("https") && !atPort("http") {
 			u.Scheme = "https"
 			own = u.String()
-			s.take(&k.taken.URL, flag, own, "https by "+k.etcd.source(listens))
+			s.take(&k.taken.URL, flag, own, "https from "+k.etcd.source(listens))
 		}
 		return own
 	}

@@ -69,7 +69,7 @@ func raise(lg *zap.Logger, c *replay.Copy, claim Claim, end walsurgery.Position)
 	if len(found.KVs) > 0 {
 		history, err = Decode(found.KVs[0].Value)
 		if err != nil {
-			lg.Warn("the list of earlier forced claims is begun anew", zap.Error(err))
+			lg.Warn("starting a new list of earlier forced claims", zap.Error(err))
 		}
 	}
 	b := Bump{Claim: claim, From: found.Rev, To: history.target(found.Rev, claim),

@@ -40,7 +40,7 @@ func leaveAlone(cluster *membership.RaftCluster, log *walsurgery.Log, applied ui
 		cluster.AddMember(&membership.Member{ID: self, RaftAttributes: urls}, membership.ApplyBoth)
 	}
 	if m := cluster.Member(self); m == nil || m.IsLearner {
-		return fmt.Errorf("member %s is no voter after the append: %w", self, member.ErrInconsistent)
+		return fmt.Errorf("member %s is not a voter after the append: %w", self, member.ErrInconsistent)
 	}
 	return nil
 }

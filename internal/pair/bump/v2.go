@@ -26,14 +26,14 @@ func checkNoV2Data(dataDir string, log *walsurgery.Log) error {
 		return s.Index == start && s.V2Data
 	})
 	if i >= 0 {
-		return fmt.Errorf("%w: %s has data of the v2 API", ErrUnsupported, snapshots[i].Path)
+		return fmt.Errorf("%w: %s has v2 API data", ErrUnsupported, snapshots[i].Path)
 	}
 	for e := range log.From(start + 1) {
 		if e.Err != nil {
 			return e.Err
 		}
 		if member.WritesV2Data(e.Data) {
-			return fmt.Errorf("%w: entry %d is a write of the v2 API", ErrUnsupported, e.Index)
+			return fmt.Errorf("%w: entry %d is a v2 API write", ErrUnsupported, e.Index)
 		}
 	}
 	return nil

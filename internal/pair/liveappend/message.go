@@ -39,7 +39,7 @@ func Message(act failover.Action, member uint64) (*raftpb.Message, error) {
 		m.Commit = &act.After.Index
 		m.Entries = []*raftpb.Entry{entry}
 	default:
-		return nil, fmt.Errorf("%v is no message of a live append", act.Kind)
+		return nil, fmt.Errorf("%v is not a live append message", act.Kind)
 	}
 	return m, nil
 }

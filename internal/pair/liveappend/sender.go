@@ -47,7 +47,7 @@ func (s Sender) Send(ctx context.Context, act failover.Action) (failover.RaftSta
 		}
 		select {
 		case <-ctx.Done():
-			return failover.RaftState{}, fmt.Errorf("etcd took the message and has not saved it: "+
+			return failover.RaftState{}, fmt.Errorf("etcd accepted the message but has not saved it: "+
 				"its WAL ends at %s in term %d: %w", last, state.Term, context.Cause(ctx))
 		case <-time.After(pollInterval):
 		}

@@ -90,7 +90,7 @@ func Acknowledge(dir string) (ended []Note, err error) {
 		ended = append(ended, n)
 	}
 	if len(ended) == 0 && len(notes) > 0 {
-		return nil, fmt.Errorf("the open report is not on the data in %s", dir)
+		return nil, fmt.Errorf("the open report is not about the data in %s", dir)
 	}
 	return ended, err
 }

@@ -102,7 +102,7 @@ func (c ofCluster) Get(ctx context.Context, key string,
 	opts ...clientv3.OpOption) (*clientv3.GetResponse, error) {
 	resp, err := c.KV.Get(ctx, key, opts...)
 	if err == nil && resp.Header.ClusterId != c.id {
-		return nil, fmt.Errorf("the endpoints are of cluster %x, the directory of %x: %w",
+		return nil, fmt.Errorf("the endpoints belong to cluster %x, the directory to %x: %w",
 			resp.Header.ClusterId, c.id, ErrOtherCluster)
 	}
 	return resp, err

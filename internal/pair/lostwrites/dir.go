@@ -110,8 +110,8 @@ func openDir(path, copyDir string) (d *dir, err error) {
 	}
 	if bytes := d.unapplied(); bytes > 0 {
 		if err := d.replay(copyDir, bytes); err != nil {
-			return d, fmt.Errorf("apply what its log has after entry %d to a copy of its "+
-				"database: %w", d.applied, err)
+			return d, fmt.Errorf("apply its log after entry %d to a copy of its database: %w",
+				d.applied, err)
 		}
 		err = d.readKeys()
 	}

@@ -7,17 +7,17 @@ import "errors"
 // errors.Is. Nothing was changed, whatever the error.
 var (
 	// ErrNoMember: the path is neither a data directory nor a member directory.
-	ErrNoMember = errors.New("no member directory here: it holds wal and snap")
+	ErrNoMember = errors.New("no member directory here: expected one that contains wal and snap")
 	// ErrNoDatabase: there is a WAL but no snap/db.
-	ErrNoDatabase = errors.New("there is no database beside the WAL: nothing that it had applied " +
-		"can be determined")
+	ErrNoDatabase = errors.New("there is no database next to the WAL, " +
+		"so what the member had applied cannot be determined")
 	// ErrInUse: a process, normally etcd, holds the WAL's lock.
-	ErrInUse = errors.New("etcd runs on this directory: lost writes are those of a directory that " +
-		"was set aside")
+	ErrInUse = errors.New("etcd runs on this directory: " +
+		"lost writes are read from a directory that was set aside")
 	// ErrSameHistory: the directory's own log holds the fork's first entry, so the other history is
 	// its own.
-	ErrSameHistory = errors.New("the directory's own history holds the fork's entry: nothing was " +
-		"overridden there")
+	ErrSameHistory = errors.New("the directory's own history contains the fork's entry: " +
+		"nothing was overridden there")
 	// ErrForkUnknown: what was given does not show the fork of the histories. Remedy: give
 	// another source.
 	ErrForkUnknown = errors.New("the fork of the two histories cannot be determined")

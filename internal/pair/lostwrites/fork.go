@@ -147,7 +147,7 @@ func writesToken(data []byte, tok failover.Token) bool {
 // too, unless the end of the other log, as the record has it, shows that this one holds it.
 func (d *dir) forkOfRecord(rec arbiter.Record) (Fork, error) {
 	if rec.ClusterID != d.summary.ClusterID {
-		return Fork{}, fmt.Errorf("the record is of cluster %016x, the directory of %016x: %w",
+		return Fork{}, fmt.Errorf("the record belongs to cluster %016x, the directory to %016x: %w",
 			rec.ClusterID, d.summary.ClusterID, ErrOtherCluster)
 	}
 	if d.token.Present && d.token.RecordID != rec.ID {
@@ -167,8 +167,8 @@ func (d *dir) forkOfRecord(rec arbiter.Record) (Fork, error) {
 			// An order. Nobody carried it out, or its member did so under the new ID of the next
 			// entry.
 		case h.Fork.Index == 0 && h.Last > d.token.Generation:
-			return Fork{}, fmt.Errorf("the record does not know the fork of generation %d yet, the "+
-				"member that it names has not claimed: %w", h.First, ErrForkUnknown)
+			return Fork{}, fmt.Errorf("the record does not have the fork of generation %d yet, "+
+				"because the member that it names has not claimed: %w", h.First, ErrForkUnknown)
 		case d.owns(h) && !d.isRival(h, rec.History[i+1:n]):
 			if h.Last > d.token.Generation {
 				own = min(own, h.Fork.Index)
@@ -183,7 +183,7 @@ func (d *dir) forkOfRecord(rec arbiter.Record) (Fork, error) {
 	}
 	if n == arbiter.HistoryLen && d.token.Generation+1 < rec.History[0].First &&
 		!d.owns(rec.History[0]) {
-		return Fork{}, fmt.Errorf("the record has forgotten the claims before generation %d: %w",
+		return Fork{}, fmt.Errorf("the record no longer has the claims before generation %d: %w",
 			rec.History[0].First, ErrForkUnknown)
 	}
 	f := Fork{Index: min(first.Fork.Index, own), Other: walsurgery.Position(first.Fork),
@@ -253,7 +253,7 @@ func (d *dir) forkAgainst(path string) (Fork, error) {
 	defer log.Close()
 	sum := log.Summary()
 	if sum.ClusterID != d.summary.ClusterID {
-		return Fork{}, fmt.Errorf("%s is of cluster %x, the directory of %x: %w", path,
+		return Fork{}, fmt.Errorf("%s belongs to cluster %x, the directory to %x: %w", path,
 			sum.ClusterID, d.summary.ClusterID, ErrOtherCluster)
 	}
 	last := min(sum.Last.Index, d.summary.Last.Index)

@@ -158,19 +158,20 @@ func (l *Listing) list() error {
 			d.summary.TornAt)
 	}
 	if d.summary.Inconsistent != "" {
-		l.note("the WAL is not one history: %s; what follows its snapshot is uncertain",
+		l.note("the WAL is not a single consistent history: %s; what follows its snapshot is uncertain",
 			d.summary.Inconsistent)
 	}
 	if d.firstUndecoded > 0 {
-		l.note("entry %d is not understood: what it and the entries after it did to keys is uncertain",
+		l.note("entry %d cannot be interpreted: "+
+			"what it and the entries after it did to keys is uncertain",
 			d.firstUndecoded)
 	}
 	if d.bumpsErr != nil {
 		l.note("writes from before a forced claim of this member may be missing: %v", d.bumpsErr)
 	}
 	if !l.Fork.Exact {
-		l.note("entries below %d may differ from the other history too, if they were in the log "+
-			"but not yet committed when the histories parted; use --against to find out", l.Fork.Index)
+		l.note("entries below %d may differ from the other history too, if they were in the log but "+
+			"not yet committed when the histories diverged; use --against to find out", l.Fork.Index)
 	}
 	b := boundary{lo: d.newest, madeBy: d.replayedBy}
 	for rev, index := range d.replayedBy {
@@ -206,9 +207,9 @@ func (l *Listing) list() error {
 			"predate it", b.lo+1, b.hi)
 	}
 	if l.compactedBeyondFork() {
-		l.note("COMPACTED: of each key that was written up to revision %d only the last value is "+
-			"left, and what was deleted up to there is found only by a comparison with the "+
-			"survivor (--endpoints)", l.Compacted)
+		l.note("COMPACTED: for each key that was written up to revision %d only the last value is "+
+			"left, and deletions up to that revision are found only by a comparison with the survivor "+
+			"(--endpoints)", l.Compacted)
 	}
 	for _, r := range d.revs[d.from(b.lo+1):] {
 		c := Change{Revision: r.main, Sub: r.sub, Index: b.madeBy[r.main], Key: []byte(r.key),

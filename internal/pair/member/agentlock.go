@@ -109,7 +109,7 @@ func GiveToOwner(f *os.File) error {
 		return fmt.Errorf("owner of %s: %w", dir, err)
 	}
 	if err := f.Chown(int(st.Uid), int(st.Gid)); err != nil && !errors.Is(err, unix.EPERM) {
-		return fmt.Errorf("give %s to the owner of its directory: %w", f.Name(), err)
+		return fmt.Errorf("change the owner of %s to that of its directory: %w", f.Name(), err)
 	}
 	return nil
 }

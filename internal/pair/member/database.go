@@ -32,7 +32,7 @@ var (
 )
 
 // errNoBucket: the database has no bucket of that name.
-var errNoBucket = errors.New("there is none")
+var errNoBucket = errors.New("it does not exist")
 
 // etcd's buckets (server/storage/schema/bucket.go) and keys.
 const (
@@ -202,7 +202,7 @@ func (db *database) member(e Element) (bool, error) {
 		return false, fmt.Errorf("member %x: %w", id, err)
 	}
 	if m.ID != id {
-		return false, fmt.Errorf("member %x calls itself %x", id, m.ID)
+		return false, fmt.Errorf("member %x contains the ID %x", id, m.ID)
 	}
 	db.members = append(db.members, m)
 	return false, nil

@@ -104,7 +104,7 @@ func (d *DBFile) open() error {
 		}
 	}
 	if !ok {
-		return errors.New("neither metadata page is whole")
+		return errors.New("neither metadata page is intact")
 	}
 	if best.pages > uint64(st.Size())/best.pageSize {
 		return fmt.Errorf("the file has %d bytes, its %d pages need more: it is truncated",

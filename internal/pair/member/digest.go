@@ -19,7 +19,7 @@ type Digest struct {
 }
 
 // ErrCompacted means that a compaction came in between. A newer revision will do.
-var ErrCompacted = errors.New("the database was compacted meanwhile")
+var ErrCompacted = errors.New("the database was compacted in the meantime")
 
 const (
 	// chunkBytes take well below a millisecond to read, so few chunks meet one of etcd's commits.

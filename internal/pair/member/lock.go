@@ -133,12 +133,12 @@ func (l *Lock) samePath() error {
 	var st unix.Stat_t
 	if err := unix.Stat(l.path, &st); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("lock %s: no file at the path any more: %w", l.path, ErrReplaced)
+			return fmt.Errorf("lock %s: no file at the path anymore: %w", l.path, ErrReplaced)
 		}
 		return fmt.Errorf("lock %s: stat: %w", l.path, err)
 	}
 	if uint64(st.Dev) != l.dev || st.Ino != l.ino {
-		return fmt.Errorf("lock %s: locked inode %d, the path names inode %d: %w",
+		return fmt.Errorf("lock %s: locked inode %d, the path refers to inode %d: %w",
 			l.path, l.ino, st.Ino, ErrReplaced)
 	}
 	return nil

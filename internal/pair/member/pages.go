@@ -82,7 +82,7 @@ func (t *tree) page(id uint64) (*region, error) {
 		return nil, fmt.Errorf("page %d of %d", id, t.pages)
 	}
 	if t.visitsLeft == 0 {
-		return nil, errors.New("more pages than there are: they point in circles")
+		return nil, errors.New("more pages referenced than exist: the references form a cycle")
 	}
 	t.visitsLeft--
 	g := &region{r: t.r, off: int64(id) * t.pageSize, len: t.pageSize}
@@ -92,7 +92,7 @@ func (t *tree) page(id uint64) (*region, error) {
 	}
 	g.first = first
 	if own := binary.NativeEndian.Uint64(first); own != id {
-		return nil, fmt.Errorf("page %d calls itself %d", id, own)
+		return nil, fmt.Errorf("page %d contains the ID %d", id, own)
 	}
 	overflow := uint64(binary.NativeEndian.Uint32(first[12:]))
 	if overflow >= t.pages-id {
@@ -163,7 +163,7 @@ func (g *region) leafElement(i int64) (Element, error) {
 func (t *tree) walk(g *region, back bool, depth int,
 	visit func(Element) (stop bool, err error)) (stop bool, err error) {
 	if depth > maxDepth {
-		return false, fmt.Errorf("more than %d levels: pages point in circles", maxDepth)
+		return false, fmt.Errorf("more than %d levels: the page references form a cycle", maxDepth)
 	}
 	for n := range g.count {
 		i := n
@@ -256,7 +256,7 @@ func (t *tree) bucket(name string) (*region, error) {
 		}
 		b, err := e.Head(headerLen)
 		if err != nil || len(b) < headerLen {
-			return false, fmt.Errorf("a head of %d bytes: %w", len(b), cmp.Or(err, io.ErrUnexpectedEOF))
+			return false, fmt.Errorf("a header of %d bytes: %w", len(b), cmp.Or(err, io.ErrUnexpectedEOF))
 		}
 		if id := binary.NativeEndian.Uint64(b); id != 0 {
 			found, err = t.page(id)
@@ -271,7 +271,7 @@ func (t *tree) bucket(name string) (*region, error) {
 			return false, err
 		}
 		if !found.leaf {
-			return false, errors.New("an inline bucket that is no leaf")
+			return false, errors.New("an inline bucket that is not a leaf")
 		}
 		return true, nil
 	})

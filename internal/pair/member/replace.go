@@ -32,7 +32,7 @@ func (l *Lock) Replace(path string) (replaced *Lock, err error) {
 		err = os.Rename(path, l.path)
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("replace %s by %s: %w", l.path, path, err), unlock(fd))
+		return nil, errors.Join(fmt.Errorf("replace %s with %s: %w", l.path, path, err), unlock(fd))
 	}
 	replaced = &Lock{path: l.path, fd: l.fd, dev: l.dev, ino: l.ino}
 	l.fd = fd

@@ -80,7 +80,7 @@ func (t *tail) put(p *etcdserverpb.PutRequest) error {
 	case p.Lease != 0 || p.IgnoreLease:
 		return errors.New("a write with a lease")
 	case p.IgnoreValue:
-		return errors.New("a write that keeps whatever value there is")
+		return errors.New("a write that keeps the existing value")
 	case err != nil:
 		return err
 	case tok.Cluster != t.cluster:

@@ -19,14 +19,14 @@ func Touch(dataDir string) error {
 		if err := os.Mkdir(dir, 0o700); errors.Is(err, fs.ErrExist) {
 			continue
 		} else if err != nil {
-			return fmt.Errorf("make %s: %w", dir, err)
+			return fmt.Errorf("create %s: %w", dir, err)
 		}
 		d, err := os.Open(dir)
 		if err == nil {
 			err = errors.Join(GiveToOwner(d), d.Close())
 		}
 		if err != nil {
-			return fmt.Errorf("make %s: %w", dir, err)
+			return fmt.Errorf("create %s: %w", dir, err)
 		}
 	}
 	f, err := os.OpenFile(DBPath(dataDir), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
@@ -34,10 +34,10 @@ func Touch(dataDir string) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("make an empty database: %w", err)
+		return fmt.Errorf("create an empty database: %w", err)
 	}
 	if err := errors.Join(GiveToOwner(f), f.Sync(), f.Close()); err != nil {
-		return fmt.Errorf("make an empty database: %w", err)
+		return fmt.Errorf("create an empty database: %w", err)
 	}
 	return nil
 }

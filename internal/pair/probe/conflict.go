@@ -23,7 +23,7 @@ func falseConflict(from arbiter.Version) *Problem {
 	if !from.Exists() {
 		what = "a create of a key without a value"
 	}
-	return problem(FalseConflict, "%s was answered with \"changed\" %d times, and nothing had changed",
+	return problem(FalseConflict, "%s was answered with \"changed\" %d times, but nothing had changed",
 		what, falseConflicts)
 }
 
@@ -94,7 +94,7 @@ func (p *prober) runForms(ctx context.Context) (*Problem, error) {
 	case worse != nil:
 		bad.What += fmt.Sprintf("; If-Match %s fails, too: %v", other, worse)
 	case passed && (c == arbiter.ErrForbidden || c == arbiter.ErrMisconfigured):
-		bad.What += fmt.Sprintf("; If-Match %s passes, but that could not be noted: %v", other, err)
+		bad.What += fmt.Sprintf("; If-Match %s passes, but that could not be recorded: %v", other, err)
 		bad.Remedy = "let this user read and write that object, and probe again"
 	case bad.Fault == FalseConflict:
 		return nil, err // the form in use does no harm, and the other one is to be tried again

@@ -25,5 +25,5 @@ func (p *prober) checkStored(ctx context.Context, from arbiter.Version) (*Proble
 		return nil, err
 	}
 	return problem(DropsWrites,
-		"two writes got a success response, and reads show that nothing was stored"), nil
+		"two writes got a success response, but reads show that nothing was stored"), nil
 }

@@ -127,8 +127,9 @@ func (p *prober) close() error {
 func (p *prober) warnings(rep Report) []string {
 	ws := []string{}
 	if rep.Throttled > 0 && rep.Rounds > 0 {
-		ws = append(ws, fmt.Sprintf("the store limits the rate of requests and put off %d calls: "+
-			"fewer conditional writes met in each race, so the probe shows less", rep.Throttled))
+		ws = append(ws, fmt.Sprintf("the store limits the rate of requests and throttled %d calls: "+
+			"fewer conditional writes competed in each race, so the probe is less conclusive",
+			rep.Throttled))
 	}
 	if after := p.cfg.ClaimAfter; after > 0 && after < LeastClaimAfter(rep.Call()) {
 		ws = append(ws, fmt.Sprintf("a call takes %v, which is more than a quarter of claim-after (%v): "+
@@ -254,14 +255,15 @@ func (p *prober) evaluateRead(b []byte, v arbiter.Version) (*Problem, error) {
 	case whole && got.Run != p.cfg.RunID:
 		return nil, ErrBusy
 	case !whole:
-		return problem(OtherBytes, "%d bytes were written and acknowledged, a read gave %d others",
+		return problem(OtherBytes, "%d bytes were written and acknowledged, "+
+			"but a read returned %d different bytes",
 			len(p.expected), len(b)), nil
 	case got.Turn <= p.older:
 		return problem(StaleRead, "a client read value %d "+
 			"after the write of value %d had been acknowledged to another one", got.Turn, want.Turn), nil
 	}
-	return problem(LosesWin, "value %d was acknowledged, value %d, which was refused or older, "+
-		"is what a read gives", want.Turn, got.Turn), nil
+	return problem(LosesWin, "value %d was acknowledged, but a read returns value %d, "+
+		"which was refused or is older", want.Turn, got.Turn), nil
 }
 
 // write swaps from v by client k until the outcome is known, and says whether it was applied.
@@ -339,8 +341,8 @@ func (p *prober) checkConditions(ctx context.Context) (*Problem, error) {
 		fault Fault
 		what  string
 	}{
-		{old, IgnoresVersion, "a compare-and-swap from a version that had been replaced was taken"},
-		{arbiter.Absent, IgnoresAbsence, "a create, meant for a key without a value, overwrote one"},
+		{old, IgnoresVersion, "a compare-and-swap from a version that had been replaced was accepted"},
+		{arbiter.Absent, IgnoresAbsence, "a create-if-absent write overwrote an existing value"},
 	} {
 		if ok, err := p.write(ctx, 1, c.from); err != nil {
 			return nil, err

@@ -90,7 +90,7 @@ func (p *prober) readDuringRace(ctx context.Context, before []byte, values [][]b
 		}
 		ok := bytes.Equal(b, before) || indexOf(values, b) >= 0
 		if got, whole := decode(b); !ok && !(whole && got.Run != p.cfg.RunID) && before != nil {
-			return problem(TornRead, "a read during a write gave %d bytes that nobody wrote", len(b))
+			return problem(TornRead, "a read during a write returned %d bytes that no client wrote", len(b))
 		}
 	}
 }
@@ -126,7 +126,7 @@ func (p *prober) evaluateRace(ctx context.Context, from arbiter.Version, before 
 	switch {
 	case len(winners) == 1 && at >= 0 && at != winners[0] && isUnknown(at):
 		return problem(TwoWinners, "one of %d conditional writes from one version got a success "+
-			"response, another one was applied after it", p.cfg.Clients), nil
+			"response, but another one was applied after it", p.cfg.Clients), nil
 	case len(winners) == 1:
 		p.expected = values[winners[0]]
 		p.older = older
@@ -138,7 +138,7 @@ func (p *prober) evaluateRace(ctx context.Context, from arbiter.Version, before 
 		return p.readByAll(ctx)
 	case at >= 0 && !isUnknown(at):
 		return problem(DeniesWin,
-			"a compare-and-swap was answered with \"changed\", and is what the key holds"), nil
+			"a compare-and-swap was answered with \"changed\", but the key holds its value"), nil
 	case at >= 0:
 		p.expected = values[at]
 		p.older = older

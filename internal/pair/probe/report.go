@@ -12,9 +12,9 @@ import (
 
 var (
 	// ErrBusy: another probe changed the scratch register meanwhile. Nothing is known.
-	ErrBusy = errors.New("somebody else writes the scratch key")
+	ErrBusy = errors.New("another client is writing the scratch key")
 	// errInconclusive: too many rounds had no winner, or too many outcomes stayed unknown.
-	errInconclusive = errors.New("the store could not be tried")
+	errInconclusive = errors.New("the store could not be tested")
 )
 
 // Fault names what a store did.
@@ -36,27 +36,26 @@ const (
 )
 
 var remedies = map[Fault]string{
-	IgnoresAbsence: "the store, or a proxy before it, ignores If-None-Match or its like: " +
-		"use a version or a store that honours conditional writes",
-	IgnoresVersion: "the store, or a proxy before it, ignores If-Match or its like: " +
-		"use a version or a store that honours conditional writes",
+	IgnoresAbsence: "the store, or a proxy in front of it, ignores If-None-Match or its equivalent: " +
+		"use a version or a store that honors conditional writes",
+	IgnoresVersion: "the store, or a proxy in front of it, ignores If-Match or its equivalent: " +
+		"use a version or a store that honors conditional writes",
 	TwoWinners: "the store checks the condition and writes in two steps: " +
 		"use one with an atomic compare-and-swap",
 	DeniesWin: "something between here and the store repeats requests: " +
 		"turn off retries in proxies and gateways, or use another store",
-	LosesWin: "the store drops acknowledged writes, or answers before they are in force: " +
+	LosesWin: "the store drops acknowledged writes, or responds before they take effect: " +
 		"use one that does not",
-	OtherBytes: "something on the way rewrites the body (compression, chunk signatures, " +
+	OtherBytes: "something in the network path rewrites the body (compression, chunk signatures, " +
 		"a transforming proxy): turn that off, or use another store",
-	TornRead: "the store shows values that are being written: " +
-		"use one that replaces them atomically",
+	TornRead: "the store returns partially written values: use one that replaces them atomically",
 	StaleRead: "reads come from a cache or a replica: " +
 		"point the URL at the store itself, or use one with strongly consistent reads",
-	Vanishes: "the store shows no value while one is replaced, or has replicas that lag: " +
+	Vanishes: "the store returns no value while one is being replaced, or has replicas that lag: " +
 		"use one that replaces atomically and reads consistently",
-	FalseConflict: "the store does not recognise its own versions, or a proxy changes the ETag " +
-		"(compression does): reach the store directly, or use another one",
-	DropsWrites: "a firewall, proxy or login portal answers writes in the store's place: " +
+	FalseConflict: "the store does not recognize its own versions, " +
+		"or a proxy changes the ETag (compression does): reach the store directly, or use another one",
+	DropsWrites: "a firewall, proxy or login portal responds to writes instead of the store: " +
 		"let PUT requests for the record and its probe keys through, or reach the store directly",
 }
 

@@ -107,15 +107,16 @@ func (s *storm) read(ctx context.Context, i int) (arbiter.Version, *Problem, err
 	case !v.Exists():
 		return v, problem(Vanishes, "a read found no value while one was being replaced"), nil
 	case !whole:
-		return v, problem(TornRead, "a read during a write gave %d bytes that nobody wrote", len(b)), nil
+		return v, problem(TornRead, "a read during a write returned %d bytes that no client wrote",
+			len(b)), nil
 	case got.Run != s.cfg.RunID:
 		return v, nil, ErrBusy
 	case s.refused[string(b)]:
 		return v, problem(DeniesWin,
-			"a compare-and-swap was answered with \"changed\", and is what a read gave later"), nil
+			"a compare-and-swap was answered with \"changed\", but a later read returned its value"), nil
 	case known && replaced.Before(at):
 		return v, problem(StaleRead,
-			"a read gave value %d after its replacement had been acknowledged", got.Turn), nil
+			"a read returned value %d after its replacement had been acknowledged", got.Turn), nil
 	}
 	return v, nil, nil
 }
@@ -134,7 +135,7 @@ func (s *storm) endLocked(bad *Problem, err error) {
 		if s.failures <= maxRepeats {
 			return
 		}
-		err = fmt.Errorf("%w: %d calls in a row had no answer: %w", errInconclusive, s.failures, err)
+		err = fmt.Errorf("%w: %d calls in a row got no response: %w", errInconclusive, s.failures, err)
 	}
 	s.bad = cmp.Or(s.bad, bad)
 	s.err = cmp.Or(s.err, err)

@@ -95,7 +95,7 @@ func Check(f Files, e Etcd) Finding {
 		from = f.lastConsistent()
 		raft = f.Recorded
 	case f.mayBeAltered(e):
-		found.Detail = "etcd took a leader's snapshot while a member was replaced, " +
+		found.Detail = "etcd received a snapshot from the leader while a member was being replaced, " +
 			"so its Raft may lack a voter"
 		return f.unlessBeyondRepair(found, e)
 	case len(next) > 0:
@@ -106,7 +106,7 @@ func Check(f Files, e Etcd) Finding {
 	default:
 		return Finding{State: failover.RaftAgrees}
 	}
-	found.Detail = fmt.Sprintf("%s the voters %x, and its member list %x", subject, raft.Voters,
+	found.Detail = fmt.Sprintf("%s the voters %x, but its member list has %x", subject, raft.Voters,
 		f.wanted(from, e.Version).Voters)
 	return f.unlessBeyondRepair(found, e)
 }
@@ -212,7 +212,7 @@ func (f Files) purged() bool {
 func (f Files) whyNoRepair(s Snapshot, version uint32) (why string, unproven uint64) {
 	want := f.wanted(s, version)
 	if !f.leadsRight(s.repaired(), version) {
-		return "no repair of a snapshot changes that", 0
+		return "repairing a snapshot would not fix that", 0
 	}
 	if len(want.Voters) > 2 {
 		return "twok repairs that only in a pair", 0
@@ -220,7 +220,7 @@ func (f Files) whyNoRepair(s Snapshot, version uint32) (why string, unproven uin
 	has, _ := f.replay(s)
 	for _, id := range want.Voters {
 		if !slices.Contains(has.Voters, id) && !f.exists(id) {
-			return fmt.Sprintf("nothing shows that the member %x still exists", id), id
+			return fmt.Sprintf("there is no evidence that the member %x still exists", id), id
 		}
 	}
 	return "", 0

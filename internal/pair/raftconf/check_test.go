@@ -107,7 +107,7 @@ func TestCheck(t *testing.T) {
 	}{
 		"no snapshot":                 {all(), failover.RaftAgrees, 0, ""},
 		"a stale file is written":     {stale(after), failover.RaftNextDiffers, 1, "would have the voters [a]"},
-		"a stale file was loaded":     {stale(before), failover.RaftDiffers, 1, "has the voters [a], and its member list [a b]"},
+		"a stale file was loaded":     {stale(before), failover.RaftDiffers, 1, "has the voters [a], but its member list has [a b]"},
 		"3.5 has loaded it":           {all(stale(before), versions(etcd35, etcd35)), failover.RaftDiffers, 1, ""},
 		"3.7 has ignored it":          {all(stale(before), versions(etcd37, etcd37)), failover.RaftAgrees, 0, ""},
 		"3.6 has it, 3.7 is to start": {all(stale(before), versions(etcd36, etcd37)), failover.RaftDiffers, 0, ""},
@@ -154,7 +154,7 @@ func TestCheck(t *testing.T) {
 		}), failover.RaftAgrees, 0, ""},
 		"a learner's URLs were changed": {func(f *Files, _ *Etcd) {
 			f.Log.Changes = slices.Insert(f.Log.Changes, 2, change(20, failover.ChangeUpdate, b))
-		}, failover.RaftBeyondRepair, 0, "no repair"},
+		}, failover.RaftBeyondRepair, 0, "would not fix that"},
 		"they were this member's own": {func(f *Files, _ *Etcd) {
 			f.Self = b
 			f.Log.Changes = slices.Insert(f.Log.Changes, 2, change(20, failover.ChangeUpdate, b))
@@ -170,7 +170,7 @@ func TestCheck(t *testing.T) {
 				change(71, failover.ChangeAdd, c), change(72, failover.ChangePromote, 0xf))
 		}, failover.RaftAgrees, 0, ""},
 		"an older change has altered a leader's snapshot": {received(after, demoted),
-			failover.RaftDiffers, 0, "has the voters [a], and its member list [a b]"},
+			failover.RaftDiffers, 0, "has the voters [a], but its member list has [a b]"},
 		"it has done so in 3.7": {all(received(after, demoted), versions(etcd37, etcd37)),
 			failover.RaftDiffers, 0, ""},
 		"that etcd has written a file since": {all(received(after, demoted), func(f *Files, _ *Etcd) {

@@ -12,7 +12,7 @@ import (
 
 // ErrNotShown says that a write was answered as if it had succeeded, and that reads show the value
 // from before it. Its class is arbiter.ErrUnknown, because the reads may be what is wrong.
-var ErrNotShown = errors.New("the write was answered with a success, but no read shows it")
+var ErrNotShown = errors.New("the write got a success response, but no read shows it")
 
 // Remedy is what to do about ErrNotShown.
 const Remedy = "let requests reach the store itself: a firewall, proxy or cache before it drops " +
@@ -147,7 +147,8 @@ func (s reads) explain(r arbiter.Register, answer error) error {
 	case s.changed:
 		return fmt.Errorf("write %v: %w: it holds another writer's value", r, arbiter.ErrConflict)
 	case answer == nil:
-		return fmt.Errorf("write %v: %w: the store answered with a success, and then no read: %w",
+		return fmt.Errorf("write %v: %w: the store reported success, "+
+			"but reading the value back failed: %w",
 			r, arbiter.ErrUnknown, s.failure)
 	}
 	// A failed read has a class of its own, which says nothing about the write.

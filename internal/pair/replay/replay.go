@@ -48,7 +48,7 @@ func OnCopy(src *member.DBFile, path string, use func(*Copy) error) (err error) 
 		zap.WithFatalHook(zapcore.WriteThenPanic))
 	defer func() {
 		if r := recover(); r != nil {
-			err = fmt.Errorf("etcd's code gave up: %v %s: %w", r, bytes.TrimSpace(etcdLog.Bytes()),
+			err = fmt.Errorf("etcd's code aborted: %v %s: %w", r, bytes.TrimSpace(etcdLog.Bytes()),
 				member.ErrDatabase)
 		}
 	}()

@@ -289,5 +289,5 @@ func (m *File) Hangs(now time.Time, limit time.Duration) error {
 	if m.writeBegan.IsZero() || now.Sub(m.writeBegan) < limit {
 		return nil
 	}
-	return fmt.Errorf("a write of %s has not ended for more than %v", m.path, limit)
+	return fmt.Errorf("a write of %s has not finished for more than %v", m.path, limit)
 }

@@ -48,7 +48,7 @@ func Circular(ctx context.Context, scratch arbiter.Register, g Guarded) error {
 			return err
 		}
 		if found {
-			return fmt.Errorf("%w: the apiserver of %s keeps it in the etcd that this agent guards",
+			return fmt.Errorf("%w: the API server of %s keeps it in the etcd that this agent guards",
 				ErrCircular, r)
 		}
 	}

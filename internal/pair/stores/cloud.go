@@ -39,7 +39,7 @@ func CloudCredentials(scheme string, getenv func(string) string) (variable, text
 		case name != envCredentials && name != envGoogle:
 			return name, value, nil
 		case strings.HasPrefix(value, "{"), setting.RefusePEM(name, value) != nil:
-			return name, "", credentialErrorf("%s holds a key; it must name the key's file", name)
+			return name, "", credentialErrorf("%s contains a key; set it to the path of the key file", name)
 		}
 		text, err := textfile.Read(value)
 		if err != nil {
@@ -76,7 +76,7 @@ func parseCloud(raw string, env secrets, known ...string) (cloudStore, error) {
 	}
 	for _, name := range env.variablesSet() {
 		if name != envCredentials && name != envCA {
-			return fail(credentialErrorf("%s is set, and this store takes %s; unset it",
+			return fail(credentialErrorf("%s is set, but this store uses %s; unset it",
 				name, envCredentials))
 		}
 	}
@@ -111,7 +111,7 @@ func openAzure(raw string, env secrets) (arbiter.Register, error) {
 	// With the account from the environment, one URL could mean two records at the two members.
 	account := c.parameters["storage_account"]
 	if account == "" {
-		return nil, fmt.Errorf("azblob://%s: the URL must name the account; add ?storage_account=%s",
+		return nil, fmt.Errorf("azblob://%s: the URL must specify the account; add ?storage_account=%s",
 			c.bucket, cmp.Or(env.getenv("AZURE_STORAGE_ACCOUNT"), "NAME"))
 	}
 	r, err := azblob.New(azblob.Config{Account: account, Container: c.bucket, Blob: c.name,

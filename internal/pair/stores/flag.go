@@ -13,9 +13,9 @@ import (
 func OpenFlag(raw string, onError func(error)) (arbiter.Register, error) {
 	r, err := Open(raw, onError)
 	if err != nil {
-		what := "supported are " + URLs
+		what := "supported URLs: " + URLs
 		if _, ok := errors.AsType[credentialError](err); ok {
-			what = "how an arbiter's credentials are given: see `twok arbiter --help`"
+			what = "see `twok arbiter --help` for how to provide the arbiter's credentials"
 		}
 		return nil, ui.Hint(ui.WithCode(fmt.Errorf("--arbiter: %w", err), ui.ExitUsage), what)
 	}

@@ -9,7 +9,7 @@ import (
 
 // The hint follows from the kind of the error, whatever words the URL brings into its text.
 func TestOpenFlagHint(t *testing.T) {
-	const forms, credentials = "supported are", "how an arbiter's credentials"
+	const forms, credentials = "supported URLs:", "see `twok arbiter --help`"
 	for _, c := range []struct{ url, variable, want string }{
 		{"ftp://TWOK_ARBITER_HOST/pair", "", forms},
 		{"etcd://h:1/TWOK_ARBITER_KEY?tls=maybe", "", forms},

@@ -19,8 +19,8 @@ var (
 // Misdirected refuses a URL that is meant for Azure or Google Cloud and cannot work, and names the
 // right one. The services' own errors would blame a header or the key.
 func Misdirected(raw string, getenv func(string) string) error {
-	const sasInFile = "a SAS does not belong into a URL, which logs and ps show: " +
-		"put it into a file, and set " + envCredentials
+	const sasInFile = "a SAS does not belong in a URL, which logs and ps show: " +
+		"put it in a file, and set " + envCredentials
 	u, err := url.Parse(raw)
 	if err != nil {
 		return nil // Open reports that

@@ -118,12 +118,13 @@ func open(raw string, env secrets) (arbiter.Register, error) {
 	if i := strings.LastIndex(authority, "@"); i >= 0 { // not printed: it may be a secret
 		what := "set " + envUser + " and " + envPasswordFile
 		if scheme == "s3" {
-			what = "the AWS chain has them: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
+			what = "use the AWS credential chain: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, " +
+				"or AWS_PROFILE"
 		}
 		if CloudVariables(scheme) != nil {
 			what = "set " + envCredentials
 		}
-		return nil, credentialErrorf("%s://…@%s: credentials do not belong into a URL, "+
+		return nil, credentialErrorf("%s://…@%s: credentials do not belong in a URL, "+
 			"which logs and ps show; %s", scheme, authority[i+1:], what)
 	}
 	if err := Misdirected(raw, env.getenv); err != nil {
@@ -192,7 +193,7 @@ func openS3(raw string, env secrets) (arbiter.Register, error) {
 	}
 	if names := env.variablesSet(); len(names) > 0 {
 		return nil, credentialErrorf("s3://%s: %s is set, "+
-			"and s3 takes its credentials from the AWS chain alone; unset it", u.Host, names[0])
+			"but s3 uses only the AWS credential chain; unset it", u.Host, names[0])
 	}
 	q, err := parameters(u.RawQuery, "region", "endpoint", "path-style")
 	if err != nil {
@@ -223,12 +224,13 @@ func proofKey(key string) string {
 
 func openConfigMap(rest string, env secrets) (arbiter.Register, error) {
 	if names := env.variablesSet(); len(names) > 0 {
-		return nil, credentialErrorf("configmap://%s: %s is set, and a ConfigMap's credentials come "+
-			"from the kubeconfig or the pod's service account alone; unset it", rest, names[0])
+		return nil, credentialErrorf("configmap://%s: %s is set, but a ConfigMap's credentials come "+
+			"only from the kubeconfig or the pod's service account; unset it", rest, names[0])
 	}
 	namespace, name, ok := strings.Cut(rest, "/")
 	if !ok || strings.ContainsAny(rest, "?#") {
-		return nil, fmt.Errorf("configmap://%s: it is configmap://NAMESPACE/NAME, without parameters",
+		return nil, fmt.Errorf("configmap://%s: the form is configmap://NAMESPACE/NAME, "+
+			"without parameters",
 			rest)
 	}
 	return configmap.New(configmap.Config{Namespace: namespace, Name: name})
@@ -253,8 +255,7 @@ func openEtcd(raw, rest string, env secrets) (arbiter.Register, error) {
 		return fail(err)
 	}
 	if env.anySet(envToken, envTokenFile) {
-		return fail(credentialErrorf("%s or %s is for http; etcd takes %s and %s, "+
-			"or a client certificate",
+		return fail(credentialErrorf("%s or %s is for http; etcd uses %s and %s, or a client certificate",
 			envToken, envTokenFile, envUser, envPasswordFile))
 	}
 	secure, err := boolean(q, "tls", env.anySet(envCA, envCert))
@@ -300,7 +301,8 @@ func parameters(query string, known ...string) (map[string]string, error) {
 	for name, v := range values {
 		switch {
 		case !slices.Contains(known, name):
-			return nil, fmt.Errorf("it has no parameter %q; known are %s", name, strings.Join(known, ", "))
+			return nil, fmt.Errorf("it has no parameter %q; the valid parameters are %s",
+				name, strings.Join(known, ", "))
 		case len(v) > 1:
 			return nil, fmt.Errorf("%s is given twice", name)
 		}
@@ -349,8 +351,8 @@ func (s secrets) secret(value, file string) (string, error) {
 	f := s.getenv(file)
 	switch {
 	case s.getenv(value) != "":
-		return "", fmt.Errorf("%s is set: a secret does not belong into the environment, "+
-			"which children and ps show; put it into a file and set %s", value, file)
+		return "", fmt.Errorf("%s is set: a secret does not belong in the environment, "+
+			"where child processes and ps can see it; put it in a file and set %s", value, file)
 	case f == "":
 		return "", fmt.Errorf("set %s to a file", file)
 	}
@@ -367,7 +369,7 @@ func (s secrets) login() (user, password string, err error) {
 		return "", "", fmt.Errorf("a password without a user; set %s", envUser)
 	}
 	if strings.Contains(user, ":") {
-		return "", "", fmt.Errorf("%s has a colon", envUser)
+		return "", "", fmt.Errorf("%s must not contain a colon", envUser)
 	}
 	password, err = s.secret(envPassword, envPasswordFile)
 	return user, password, err
@@ -382,10 +384,10 @@ func (s secrets) tls(secure bool) (cfg *tls.Config, roots func() *x509.CertPool,
 	case ca == "" && cert == "" && key == "":
 		return nil, nil, nil
 	case !secure:
-		return nil, nil, fmt.Errorf("%s or %s is set, and the URL is without TLS; "+
+		return nil, nil, fmt.Errorf("%s or %s is set, but the URL does not use TLS; "+
 			"use https:// (etcd: tls=true), or unset it", envCA, envCert)
 	case (cert == "") != (key == ""):
-		return nil, nil, fmt.Errorf("%s and %s belong together", envCert, envKey)
+		return nil, nil, fmt.Errorf("%s and %s must be set together", envCert, envKey)
 	}
 	cfg, roots, err = certfile.Client(cert, key, ca, s.onError)
 	if err != nil {

@@ -36,8 +36,8 @@ func (s secrets) chosenProxy(scheme string) (connect.Proxy, error) {
 		return nil, fmt.Errorf("%s is set, and without TLS a proxy could cache or repeat requests; "+
 			"use https://, or unset it", envUseProxy)
 	case s.httpsProxy() == "":
-		return nil, fmt.Errorf("%s is set, and HTTPS_PROXY is not; set it to http://HOST:PORT "+
-			"(sudo drops it from the environment)", envUseProxy)
+		return nil, fmt.Errorf("%s is set, but HTTPS_PROXY is not; "+
+			"set it to http://HOST:PORT (sudo drops it from the environment)", envUseProxy)
 	}
 	address := s.httpsProxy()
 	if !strings.Contains(address, "://") {

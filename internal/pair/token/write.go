@@ -48,7 +48,8 @@ func Write(ctx context.Context, d *etcdapi.Dialer, c *clientv3.Client, recordID 
 		return t, false, fmt.Errorf("token: status: %w", err)
 	}
 	if st.Leader != self || st.Header.RaftTerm != list.Header.RaftTerm {
-		return t, false, errors.New("token: the leader has changed meanwhile") // it would be late (P14)
+		return t, false, errors.New("token: the leader has changed in " +
+			"the meantime") // it would be late (P14)
 	}
 	if noSpace, _ := etcdapi.Alarms(st); noSpace {
 		return t, false, errors.New("token: etcd has a NOSPACE alarm")
@@ -67,7 +68,7 @@ func Leader(ctx context.Context, c *clientv3.Client,
 	}
 	self := list.Header.MemberId
 	if st.Leader != self || st.Header.MemberId != self {
-		return 0, errors.New("token: this member does not lead")
+		return 0, errors.New("token: this member is not the leader")
 	}
 	return self, nil
 }
@@ -115,7 +116,7 @@ func Put(ctx context.Context, c *clientv3.Client, t failover.Token,
 		return t, true, fmt.Errorf("token: transaction: %w", err)
 	}
 	if !resp.Succeeded {
-		return t, false, errors.New("token: the key changed meanwhile, or a hold began")
+		return t, false, errors.New("token: the key changed in the meantime, or a hold began")
 	}
 	t.Present = true
 	t.EntryTerm = resp.Header.RaftTerm
