@@ -197,7 +197,8 @@ func (a *Agent) ensureDataDir(ctx context.Context) error {
 		st, err := os.Stat(a.cfg().DataDir)
 		switch {
 		case err == nil && !st.IsDir():
-			return fmt.Errorf("the data directory: %s is not a directory: give etcd's own --data-dir",
+			return fmt.Errorf("the data directory: %s is not a directory: set --data-dir to etcd's "+
+				"data directory",
 				a.cfg().DataDir)
 		case err == nil:
 			return nil

@@ -24,7 +24,7 @@ var (
 	ErrEtcdRuns = errors.New("etcd runs on this data directory")
 	// ErrAnotherSurvivor: the WAL was written, but the record names somebody else by
 	// now: etcd must not be started here (P16).
-	ErrAnotherSurvivor = errors.New("the record names another survivor by now: do not start etcd here")
+	ErrAnotherSurvivor = errors.New("the record now names another survivor: do not start etcd here")
 )
 
 // RefusedError is a claim that the rules do not allow, or that was not won. Nothing was
@@ -75,7 +75,7 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 	}
 	if v := state.Site().Version; v != 0 && !preflight.SupportedLine(v) {
 		return res, &RefusedError{failover.Barred,
-			fmt.Errorf("these are the files of etcd %d.%d, which twok does not know", v>>16, v&0xffff)}
+			fmt.Errorf("these are the files of etcd %d.%d, which twok does not support", v>>16, v&0xffff)}
 	}
 	etcd, err := etcdprocess.NewSignal(etcdprocess.Config{DataDir: cfg.DataDir, Logger: cfg.Logger})
 	if err != nil {

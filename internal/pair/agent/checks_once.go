@@ -42,7 +42,7 @@ func (r Report) Err() error {
 	}
 	consequence := "this member cannot be armed"
 	if !preflight.PreventsArming(r.Checks) {
-		consequence = "this member can take over, but these have to be put right"
+		consequence = "this member can take over, but these must be fixed"
 	}
 	return ui.Hint(fmt.Errorf("%s: %s", consequence, strings.Join(refused, ", ")),
 		"docs/reasons.md#check-"+refused[0]+" explains the first one")
@@ -83,7 +83,7 @@ func Check(ctx context.Context, cfg Config) (rs []check.Result, err error) {
 
 	var f preflight.Facts
 	a.inspector.Inspect(ctx, &f, true)
-	a.cfg().Progress("the arbiter, by a probe of its store, which takes as long as sixty calls")
+	a.cfg().Progress("the arbiter, by probing its store, which takes as long as sixty requests")
 	a.inspectArbiter(ctx, &f)
 	f.Now = time.Now() // the probe of a distant store is long, and the record may be written meanwhile
 	id := f.Etcd.Member
@@ -111,7 +111,7 @@ func (a *Agent) inspectArbiter(ctx context.Context, f *preflight.Facts) {
 		a.inspector.Checks.SetCircular(a.checkCircular(ctx, scratchID, cluster))
 	}
 	if a.cfg().Scratch == nil {
-		a.inspector.Checks.SetProbe(probe.Report{}, errors.New("no way to a scratch key"))
+		a.inspector.Checks.SetProbe(probe.Report{}, errors.New("no scratch key is available"))
 	} else {
 		// This member's agent may be probing under its own name.
 		suffix := ScratchSuffix(scratchID) + "-check"
@@ -131,7 +131,7 @@ func (a *Agent) inspectArbiter(ctx context.Context, f *preflight.Facts) {
 	a.inspector.Checks.FillArbiterFacts(arb)
 	if !arb.CircularChecked {
 		arb.Circular = errors.New(
-			"etcd does not answer, so its store cannot be compared with the arbiter's")
+			"etcd does not respond, so its store cannot be compared with the arbiter's")
 	}
 	arb.SharedHost = a.sharedHost(ctx)
 

@@ -83,7 +83,7 @@ func (a *Agent) compareWith(ctx context.Context, s *rejoin.Survivor,
 		case err == nil && a.hashMismatchID == site.ID:
 			return false, nil // no need to stop the survivor's writes again
 		case errors.Is(err, digest.ErrUnanswered), errors.Is(err, digest.ErrUnreadable), err == nil:
-			a.log.Warn("comparing by etcd's own hash, which holds up the survivor's writes",
+			a.log.Warn("comparing with etcd's own hash, which delays the survivor's writes",
 				zap.Bool("digests_differ", err == nil), zap.Error(err))
 		default:
 			return false, err

@@ -158,7 +158,7 @@ func (c Config) Validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	if c.DataDir == "" {
-		bad("no data directory: give etcd's --data-dir")
+		bad("no data directory: set --data-dir to etcd's data directory")
 	}
 	for name, u := range map[string]string{"client URL": c.ClientURL, "peer URL": c.PeerURL} {
 		p, err := url.Parse(u)
@@ -173,8 +173,8 @@ func (c Config) Validate() error {
 		bad("no etcd")
 	}
 	if c.ClaimAfter < c.Election {
-		bad("claim-after is %v: it must be at least etcd's election timeout (%v), "+
-			"because etcd needs that long to notice a lost site", c.ClaimAfter, c.Election)
+		bad("claim-after is %v: it must be at least etcd's election timeout (%v), because etcd needs "+
+			"that long to detect a lost site", c.ClaimAfter, c.Election)
 	}
 	if c.HeadStart < 0 || c.HeadStart > c.ClaimAfter {
 		bad("head-start is %v: it must be between 0 and claim-after (%v)", c.HeadStart, c.ClaimAfter)

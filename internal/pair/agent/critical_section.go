@@ -93,7 +93,7 @@ func (x *executor) release(ctx context.Context, act failover.Action) error {
 		}
 	}
 	if err := x.unlock(); err != nil {
-		x.log.Warn("releasing the locks", zap.Error(err))
+		x.log.Warn("failed to release the locks", zap.Error(err))
 	}
 	err := x.cfg().Etcd.Start(ctx)
 	if act.Campaign && pending != nil {
@@ -121,7 +121,7 @@ func (x *executor) prereadWAL(e *failover.Event) error {
 		e.Data, dbErr = members.Survey(l)
 	}
 	if dbErr != nil { // a claim reads the members again, and is refused if that fails too
-		x.log.Info("the members cannot be read beside etcd", zap.Error(dbErr))
+		x.log.Info("failed to read the member list while etcd is running", zap.Error(dbErr))
 	}
 	if err := walsurgery.CheckSpace(x.cfg().walDir()); err != nil {
 		e.Outcome = failover.Failed
@@ -146,14 +146,15 @@ func (x *executor) closePrereadLog() {
 func (x *executor) openLog() (locked bool, err error) {
 	if x.section.log != nil {
 		if err := x.section.log.Close(); err != nil {
-			x.log.Warn("closing the log", zap.Error(err))
+			x.log.Warn("failed to close the WAL", zap.Error(err))
 		}
 		x.section.log = nil
 	}
 	if !x.dryRun { // a forced claim that was killed leaves a copy of the WAL behind, which takes space
 		_, serr := walsurgery.Settle(x.log, x.cfg().walDir())
 		if serr != nil && !errors.Is(serr, fs.ErrNotExist) {
-			x.log.Warn("what an interrupted append left beside the WAL stays there", zap.Error(serr))
+			x.log.Warn("failed to remove the files that an interrupted append left next to the WAL",
+				zap.Error(serr))
 		}
 	}
 	x.section.spaceErr = walsurgery.CheckSpace(x.cfg().walDir())
@@ -227,7 +228,7 @@ func (x *executor) readData(ctx context.Context, act failover.Action, e *failove
 	e.Data = d
 	x.postmortem.OnDataRead(d)
 	if err != nil {
-		x.log.Warn("the data", zap.Error(err))
+		x.log.Warn("failed to read etcd's data", zap.Error(err))
 	}
 	return nil
 }

@@ -94,7 +94,7 @@ func (d *Daemon) closeTrace() error {
 func (d *Daemon) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(permissionHint(err), d.closeTrace()) }()
 	if d.agent.Load() == nil {
-		d.process.Log.Warn("waiting for an etcd to start on this machine, to take its settings")
+		d.process.Log.Warn("waiting for an etcd to start on this machine, to read its settings")
 	}
 	select {
 	case <-ctx.Done():
@@ -157,10 +157,10 @@ func (d *Daemon) makeAgent(cfg Config) error {
 // complete opens the arbiter, and takes from etcd what was not given.
 func (d *Daemon) complete(ctx context.Context, cfg Config) (Config, error) {
 	log := d.process.Log
-	onError := func(err error) { log.Warn("certificates that cannot be read again", zap.Error(err)) }
+	onError := func(err error) { log.Warn("failed to reload the certificates", zap.Error(err)) }
 	store, err := stores.OpenFlag(cfg.ArbiterName, onError) // first, for it needs no etcd
 	if d.startsEtcd && errors.Is(err, fs.ErrNotExist) {
-		log.Error("etcd runs without protection until this file is there", zap.Error(err))
+		log.Error("etcd runs without protection until this file exists", zap.Error(err))
 		store = stores.OpenLater(cfg.ArbiterName, onError)
 		err = nil
 	}
@@ -194,7 +194,7 @@ func (d *Daemon) complete(ctx context.Context, cfg Config) (Config, error) {
 	cfg.Logger = log
 	cfg.Dialer, err = access.Dialer(onError)
 	if d.startsEtcd && errors.Is(err, etcdapi.ErrPasswordFile) {
-		log.Error("etcd runs without protection until this file is there", zap.Error(err))
+		log.Error("etcd runs without protection until this file exists", zap.Error(err))
 		err = nil
 	}
 	return cfg, err
@@ -208,14 +208,15 @@ func sameDirectory(cfg Config) error {
 	if err != nil || other == "" {
 		return err
 	}
-	err = ui.UsageError("etcd's command has --data-dir %s, the agent %s", other, cfg.DataDir)
-	return ui.Hint(err, "give both the same --data-dir: another one would make another member of it")
+	err = ui.UsageError("etcd's command has --data-dir %s, but the agent has %s", other, cfg.DataDir)
+	return ui.Hint(err, "use the same --data-dir for etcd and the agent: with a different "+
+		"directory, etcd would be a different member")
 }
 
 func waitingStatus(cfg Config) *Status {
 	settings := preflight.AgentSettings{Warnings: cfg.Warnings}
 	return &Status{Role: failover.Starting.String(), Unprotected: true,
-		Reason: failover.EtcdDown.String(), Remedy: "start etcd, or give its --data-dir",
+		Reason: failover.EtcdDown.String(), Remedy: "start etcd, or set --data-dir",
 		WaitingFor: "an etcd to start on this machine", Mode: string(cfg.Mode),
 		Arbiter: failover.RecordUnread.String(), ArbiterName: cfg.ArbiterName,
 		Etcd:     EtcdStatus{State: etcdStates[failover.EtcdUnreachable], Mode: "signal"},
@@ -238,7 +239,8 @@ func (d *Daemon) Live() error {
 		return nil
 	}
 	if at := a.lastIteration.Load(); at != nil && time.Since(*at) > hangsAfter {
-		return fmt.Errorf("the agent has waited %v for the data directory or for its log's reader",
+		return fmt.Errorf("the agent has been blocked for %v on the data directory or on the process "+
+			"that reads its log",
 			time.Since(*at).Round(time.Second))
 	}
 	return nil
@@ -252,7 +254,7 @@ func (d *Daemon) Ready(ctx context.Context) error {
 		return errors.New("no etcd runs on this machine")
 	}
 	if _, err := a.cfg().client.Get(ctx, pairtoken.Key, clientv3.WithCountOnly()); err != nil {
-		return fmt.Errorf("etcd serves no linearizable request: %w", err)
+		return fmt.Errorf("etcd does not serve linearizable requests: %w", err)
 	}
 	return nil
 }

@@ -57,7 +57,7 @@ func TestSameDirectory(t *testing.T) {
 	cfg.Given.DataDir = filepath.Join(dir, "new")
 	cfg.ArbiterName = "http://127.0.0.1:1/pair"
 	_, err := NewDaemon(t.Context(), cfg, daemon.Process{Log: zap.NewNop(), Args: []string{etcd, "--data-dir", dir}})
-	if ui.CodeOf(err) != ui.ExitUsage || !strings.Contains(ui.HintOf(err), "give both the same --data-dir") {
+	if ui.CodeOf(err) != ui.ExitUsage || !strings.Contains(ui.HintOf(err), "use the same --data-dir") {
 		t.Errorf("another directory: %v", err)
 	}
 	if names, err := os.ReadDir(dir); err != nil || len(names) != 0 {

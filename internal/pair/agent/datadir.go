@@ -65,8 +65,8 @@ func (a *Agent) followDataDir(ctx context.Context, d *lockedDir) error {
 			return nil
 		}
 		if errors.Is(unix.Access(a.cfg().DataDir, unix.W_OK), unix.EROFS) {
-			return fmt.Errorf("%s was replaced, and the sandbox of this process lets it write only the "+
-				"former directory: it exits, so that its service manager starts it anew", a.cfg().DataDir)
+			return fmt.Errorf("%s was replaced, and the sandbox of this process lets it write only to the "+
+				"old directory: the agent exits, so that its service manager restarts it", a.cfg().DataDir)
 		}
 		next, err := a.lockDataDir()
 		if err != nil {
@@ -99,7 +99,7 @@ func (a *Agent) writeFilesLater(ctx context.Context, d *lockedDir) {
 		return
 	}
 	if err := errors.Join(d.lock.WriteLockFile(), a.stateFile.Save()); err != nil {
-		a.log.Warn("the agent's files in the data directory", zap.Error(err))
+		a.log.Warn("failed to set up the agent's files in the data directory", zap.Error(err))
 	}
 }
 

@@ -42,7 +42,7 @@ func (x *executor) appendForced(plan walsurgery.Plan) (_ walsurgery.Plan, aside 
 	claim := bump.Claim{RecordID: own.RecordID, Generation: own.Generation}
 	bumped, err := bump.Prepare(x.log, x.cfg().DataDir, x.section.log, plan, claim)
 	if errors.Is(err, bump.ErrUnsupported) {
-		x.log.Warn("the revision goes back: restart every client that watches", zap.Error(err))
+		x.log.Warn("the revision goes backward: restart every client that has a watch", zap.Error(err))
 		plan.Snapshot = false
 		err = nil
 	}
@@ -57,7 +57,7 @@ func (x *executor) appendForced(plan walsurgery.Plan) (_ walsurgery.Plan, aside 
 	if err != nil {
 		return plan, aside, err
 	}
-	x.log.Info("the append is in force in one step",
+	x.log.Info("the append was applied atomically",
 		zap.String("id", arbiter.KnownID(plan.Owner.MemberID)), zap.String("replaced", aside),
 		zap.Int64("old-revision", bumped.From), zap.Int64("new-revision", bumped.To))
 	return plan, aside, nil
@@ -70,7 +70,7 @@ func (x *executor) applyInOneStep(plan walsurgery.Plan, formerID uint64) (aside 
 	if !errors.Is(err, walsurgery.ErrCannotExchange) || plan.Owner.MemberID != formerID {
 		return aside, err
 	}
-	x.log.Info("a copy of the WAL cannot take its place, so its last segment is replaced",
+	x.log.Info("the WAL cannot be exchanged with a copy, so its last segment is replaced",
 		zap.Error(err))
 	if err := x.section.log.Close(); err != nil {
 		return "", err
@@ -113,7 +113,7 @@ func (x *executor) settleBump() {
 	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
 	if err := bump.Settle(ctx, x.cfg().DataDir, x.section.lock, x.section.log.Summary()); err != nil {
-		x.log.Warn("the files of a forced claim", zap.Error(err))
+		x.log.Warn("failed to process the files of a forced claim", zap.Error(err))
 	}
 }
 
@@ -126,7 +126,7 @@ func (x *executor) betterAside() string {
 	settleErr := rejoin.Settle(x.cfg().DataDir) // a rejoin may have ended before it named them
 	aside, err := member.BetterAside(x.cfg().DataDir, x.section.log.Summary(), rejoining)
 	if err := errors.Join(settleErr, err); err != nil {
-		x.log.Warn("data that were set aside cannot be read", zap.Error(err))
+		x.log.Warn("data that was set aside cannot be read", zap.Error(err))
 	}
 	return aside.Path
 }
@@ -135,11 +135,11 @@ func (x *executor) betterAside() string {
 func (x *executor) restore(ctx context.Context) error {
 	aside := x.betterAside()
 	if aside == "" {
-		return errors.New("the data that were set aside are gone")
+		return errors.New("the data that was set aside is gone")
 	}
 	err := walsurgery.Exchange(aside, filepath.Join(x.cfg().DataDir, "member"))
 	if err == nil {
-		x.log.Warn("the data that the rejoin had set aside are back, because their log goes further",
+		x.log.Warn("restored the data that the rejoin had set aside, because its log is more recent",
 			zap.String("kept", aside))
 	}
 	return errors.Join(err, evictStrays(ctx, x.cfg().DataDir))

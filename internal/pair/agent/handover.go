@@ -83,8 +83,8 @@ func (h *handOverState) restarted(o failover.Obs, etcd etcdprocess.Process) bool
 func (a *Agent) awaitStop(ctx, lifetime context.Context) {
 	supervises := a.cfg().Etcd.Process().Mode == etcdprocess.ModeSupervise
 	if a.cfg().HandOver && !supervises {
-		a.log.Info("in signal mode the stop of the agent hands nothing over: " +
-			"twok hand-over does, when etcd's unit or pod stops")
+		a.log.Info("in signal mode, stopping the agent does not hand over: twok hand-over does that " +
+			"when etcd's unit or pod stops")
 	}
 	select {
 	case <-lifetime.Done():

@@ -65,7 +65,7 @@ func (a *Agent) readDataLive(act failover.Action, e *failover.Event) error {
 		err = errors.Join(err, planErr)
 	}
 	if err != nil {
-		a.log.Warn("the data", zap.Error(err))
+		a.log.Warn("failed to read etcd's data", zap.Error(err))
 	}
 	return nil
 }
@@ -115,7 +115,7 @@ func (a *Agent) sendToSameProcess(ctx context.Context,
 	process := a.live.process
 	exited := func() error {
 		if p := etcd.Process(); !p.Running || p.StartID != process {
-			return fmt.Errorf("etcd has exited since its data were read, process %d", process.PID)
+			return fmt.Errorf("etcd has exited since its data was read, process %d", process.PID)
 		}
 		return nil
 	}

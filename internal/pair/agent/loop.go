@@ -73,7 +73,7 @@ func (a *Agent) runLoop(ctx, lifetime context.Context) {
 	for !l.stopping() || l.inFlight > 0 && inCriticalSection(l.state) || l.state.CallsArbiter() {
 		e, inTime := l.next(ctx)
 		if !inTime {
-			a.log.Error("an operation did not finish in time; stopping all the same",
+			a.log.Error("an operation did not finish in time; stopping anyway",
 				zap.Stringer("phase", l.state.Phase))
 			return
 		}

@@ -65,7 +65,7 @@ func (a *Agent) syncLostWrites() {
 	}
 	if err = errors.Join(writeErr, err); err != nil {
 		if _, ok := a.logLimit.allow("lost writes", time.Now()); ok {
-			a.log.Warn("the note on lost writes", zap.Error(err))
+			a.log.Warn("failed to access the note on lost writes", zap.Error(err))
 		}
 	}
 	switch {
@@ -82,15 +82,15 @@ func (a *Agent) syncLostWrites() {
 }
 
 func describeLoss(dataDir string, n lossnote.Note) agentreport.LostWrites {
-	list := "when its data are set aside, twok lost-writes lists them"
+	list := "when its data is set aside, twok lost-writes lists them"
 	dir := dataDir
 	if n.Aside != "" {
 		dir = n.Aside
-		list = "list them at this member with `twok lost-writes --data-dir " + ui.ShellWord(dir) + "`"
+		list = "list them on this member with `twok lost-writes --data-dir " + ui.ShellWord(dir) + "`"
 	}
 	return agentreport.LostWrites{Member: n.Member, Directory: n.Aside,
 		Remedy: "writes that this member acknowledged alone may be lost, because the store seems to " +
-			"have forgotten its claim: " + list + "; replay them and restart the clients as " +
-			"docs/tasks/lost-writes.md says; only then run `twok lost-writes --acknowledge --data-dir " +
+			"have forgotten its claim: " + list + "; replay them and restart the clients as described in " +
+			"docs/tasks/lost-writes.md; only then run `twok lost-writes --acknowledge --data-dir " +
 			ui.ShellWord(dir) + "`"}
 }

@@ -22,29 +22,31 @@ var Metrics []Metric
 
 // These are read from the status at each scrape.
 var (
-	_ = statusGauge("twok_role", "role", "1 for the role that the agent has, 0 for each other one",
+	_ = statusGauge("twok_role", "role", "1 for the agent's current role, 0 for all others",
 		func(st *Status, emit emitFunc) {
 			for _, p := range failover.Phases() {
 				emit(daemon.Truth(p == st.Phase()), p.String())
 			}
 		})
-	_ = statusGauge("twok_armed", "", "1 while this member could take over if its leader went away",
+	_ = statusGauge("twok_armed", "", "1 while this member could take over if it lost its leader",
 		func(st *Status, emit emitFunc) { emit(daemon.Truth(st.Armed)) })
-	_ = statusGauge("twok_unprotected", "reason", "1 while it could not, with the reason; else 0",
+	_ = statusGauge("twok_unprotected", "reason",
+		"1 while this member could not take over, with the reason; otherwise 0",
 		func(st *Status, emit emitFunc) { emit(daemon.Truth(st.Unprotected), st.Reason) })
-	_ = statusGauge("twok_stuck", "", "1 while a step that should end by itself makes no progress",
+	_ = statusGauge("twok_stuck", "",
+		"1 while a step that should finish automatically makes no progress",
 		func(st *Status, emit emitFunc) { emit(daemon.Truth(st.Stuck.Is())) })
 	_ = statusGauge("twok_lost_writes", "",
 		"1 while writes of this member may be lost, and nobody has acknowledged that",
 		func(st *Status, emit emitFunc) { emit(daemon.Truth(st.LostWrites.Is())) })
 	_ = statusGauge("twok_slow", "cause",
-		"1 while this member's `disk`, `process`, `network` or `link` delays the writes; else 0",
+		"1 while this member's `disk`, `process`, `network` or `link` delays writes; otherwise 0",
 		func(st *Status, emit emitFunc) {
 			for _, cause := range observe.SlowCauses() {
 				emit(daemon.Truth(cause == st.Slow.Cause), string(cause))
 			}
 		})
-	_ = statusGauge("twok_has_leader", "", "1 while the local etcd names a leader",
+	_ = statusGauge("twok_has_leader", "", "1 while the local etcd reports a leader",
 		func(st *Status, emit emitFunc) { emit(daemon.Truth(st.Leader != "")) })
 	_ = statusGauge("twok_generation", "",
 		"the record's generation, which grows by one with each claim",
@@ -54,7 +56,7 @@ var (
 			}
 		})
 	_ = statusGauge("twok_failover_generation", "",
-		"the generation of the last claim that was no drain; 0 if the record knows of none",
+		"the generation of the last claim that was not a drain; 0 if the record has none",
 		func(st *Status, emit emitFunc) {
 			if st.Generation != 0 {
 				emit(float64(st.lastFailover))
@@ -67,7 +69,7 @@ var (
 				emit(float64(st.record.Written) / 1000)
 			}
 		})
-	_ = statusGauge("twok_arbiter_up", "", "1 if the arbiter answered when the record was last read",
+	_ = statusGauge("twok_arbiter_up", "", "1 if the arbiter responded when the record was last read",
 		func(st *Status, emit emitFunc) {
 			switch st.record.Status {
 			case failover.Unread:
@@ -87,25 +89,26 @@ var (
 	tokenWritten = gauge("twok_token_written_timestamp_seconds", "",
 		"when this agent last wrote the pair token; only the leader's agent does")
 	refusals = counter("twok_refusals_total", "reason",
-		"how often this member began to be unprotected for this reason")
+		"how often this member became unprotected for this reason")
 	claims = counter("twok_claims_total", "result",
-		"claims of this member that ended: `won`, or the reason why it gave up")
+		"completed claims by this member: `won`, or the reason why it gave up")
 	takeovers = counter("twok_takeovers_total", "way",
-		"takeovers of this member that were completed: `live`, or with a `restart` of etcd")
+		"completed takeovers by this member: `live`, or with a `restart` of etcd")
 	fallbacks = counter("twok_takeover_fallbacks_total", "reason",
-		"takeovers that restarted etcd in spite of `--takeover live`, by "+
-			"[the reason](tasks/live-takeover.md#what-can-go-wrong)")
+		"takeovers that restarted etcd despite `--takeover live`, by [the "+
+			"reason](tasks/live-takeover.md#what-can-go-wrong)")
 	rejoins = counter("twok_returns_total", "",
-		"how often this member became a voter again after it had lost")
+		"how often this member became a voter again after the other member had taken over")
 	stepTime = histogram("twok_step_duration_seconds", "step",
 		"how long each step of a claim or of a rejoin took; the steps are roles",
 		.05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300, 1800)
 	comparisons = counter("twok_hash_comparisons_total", "result",
 		"comparisons of both key spaces in a rejoin: `equal`, `different` or `unfinished`")
 	setAside = gauge("twok_set_aside_bytes", "",
-		"size of the member directories that were set aside, which only a person deletes")
+		"size of the member directories that were set aside, which only an administrator deletes")
 	setAsideDrained = gauge("twok_set_aside_drained_bytes", "",
-		"the part of `twok_set_aside_bytes` that drains left, which holds no write that the pair lacks")
+		"the part of `twok_set_aside_bytes` left by member drains, which holds no write that "+
+			"the pair lacks")
 	certificate = gauge("twok_certificate_expiry_timestamp_seconds", "certificate",
 		"when a certificate expires: the agent's own, a member's, or the arbiter's and its CA's")
 )
@@ -256,7 +259,7 @@ func (a *Agent) updateFactMetrics(f *preflight.Facts) {
 	drained, derr := rejoin.SetAsideFor(a.cfg().DataDir, failover.Drained.String())
 	if err = errors.Join(err, derr); err != nil {
 		if _, ok := a.logLimit.allow("set aside "+err.Error(), time.Now()); ok {
-			a.log.Warn("the size of what was set aside", zap.Error(err))
+			a.log.Warn("failed to measure the directories that were set aside", zap.Error(err))
 		}
 		return
 	}

@@ -29,7 +29,7 @@ var withheld = map[failover.ActionKind]string{
 	failover.SendVote:           "ask etcd for its vote",
 	failover.SendRemoval:        "have etcd append the other member's removal",
 	failover.SendCommit:         "have etcd commit that removal",
-	failover.Undo:               "take an append to the WAL back",
+	failover.Undo:               "undo an append to the WAL",
 	failover.Restart:            "restart etcd, because the other member is back and nobody leads",
 	failover.RepairRaft:         "repair Raft's voters in a snapshot",
 	failover.Halt:               "stop the etcd that has handed over",
@@ -68,7 +68,7 @@ func (a *Agent) executeInMode(ctx context.Context, act failover.Action,
 		}
 	}
 	if act.For == failover.ToRestartRaft {
-		would = "restart etcd, because its Raft has other voters than its member list"
+		would = "restart etcd, because its Raft voters do not match its member list"
 	}
 	if repeated, ok := a.logLimit.allow("observe "+would, time.Now()); ok {
 		a.log.Warn("observing: not done",

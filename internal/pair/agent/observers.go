@@ -40,7 +40,7 @@ func (a *Agent) newObservers() (err error) {
 func (a *Agent) runPoller(ctx context.Context) {
 	a.poller.Run(ctx)
 	if err := a.local.Close(); err != nil && ctx.Err() == nil {
-		a.log.Debug("closing the local client", zap.Error(err))
+		a.log.Debug("failed to close the local client", zap.Error(err))
 	}
 }
 

@@ -70,7 +70,7 @@ func (a *Agent) probeStore(ctx context.Context) {
 		a.inspector.Checks.SetCircular(err)
 		if errors.Is(err, stores.ErrCircular) {
 			a.distrustStore("circular", err.Error(),
-				"put the record into a store at a third place that does not need this pair")
+				"put the record in a store at a third site that does not depend on this pair")
 			if !daemon.Sleep(ctx, maxProbeRetryInterval) {
 				return
 			}
@@ -100,7 +100,7 @@ func (a *Agent) probeStore(ctx context.Context) {
 				zap.Duration("read_p50", rep.Read.P50), zap.Duration("read_p99", rep.Read.P99),
 				zap.Duration("swap_p50", rep.Swap.P50), zap.Duration("swap_p99", rep.Swap.P99))
 			for _, w := range rep.Warnings {
-				a.log.Warn("the arbiter's store", zap.String("warning", w))
+				a.log.Warn("warning about the arbiter's store", zap.String("warning", w))
 			}
 			a.watchExpiry(ctx, rep)
 			return

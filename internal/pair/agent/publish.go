@@ -141,7 +141,7 @@ func (a *Agent) saveFencedAsNew(s *failover.State) {
 		return changed
 	})
 	if err != nil {
-		a.log.Warn("that this cluster is new could not be stored", zap.Error(err))
+		a.log.Warn("failed to record that this cluster is new", zap.Error(err))
 	}
 }
 
@@ -196,7 +196,7 @@ func (a *Agent) detectRestore(ctx context.Context) {
 			var err error
 			cluster, err = restoredCluster(a.cfg().DataDir)
 			if err != nil {
-				a.log.Debug("whether the data were restored is not known", zap.Error(err))
+				a.log.Debug("cannot determine whether the data was restored", zap.Error(err))
 			}
 		}
 		// A restore with a new cluster token has another ID than the record of the former pair.

@@ -67,7 +67,7 @@ func (x *executor) repairFiles(ctx context.Context, e raftconf.Etcd) error {
 // repaired yet.
 func (x *executor) restart(ctx context.Context, act failover.Action) error {
 	if act.For == failover.ToRestartRaft {
-		x.log.Warn("restarting etcd: etcd runs with other voters in Raft than its member list has")
+		x.log.Warn("restarting etcd: its Raft voters do not match its member list")
 	}
 	if !act.Repair || !x.raft().MayNeedRepair() {
 		return x.cfg().Etcd.Restart(ctx)

@@ -66,7 +66,7 @@ func (a *Agent) tryHash(ctx context.Context, whose string, cluster uint64,
 		return false, err
 	})
 	if err != nil {
-		return fmt.Errorf("the peer port of %s gives no hash: %w", whose, err)
+		return fmt.Errorf("the peer port of %s returns no hash: %w", whose, err)
 	}
 	return nil
 }

@@ -24,8 +24,8 @@ func TestHashesAreTriedAtBothPorts(t *testing.T) {
 	refuses := port(http.StatusForbidden, "blocked")
 	for _, c := range []struct{ own, other, want string }{
 		{works, works, ""},
-		{refuses, works, "of this member gives no hash"},
-		{works, refuses, "of the other member gives no hash"},
+		{refuses, works, "of this member returns no hash"},
+		{works, refuses, "of the other member returns no hash"},
 	} {
 		cfg := Config{PeerURL: c.own, Dialer: &etcdapi.Dialer{}}
 		a := &Agent{executor: newExecutor(cfg.Default(), noHooks{})}

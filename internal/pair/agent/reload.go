@@ -51,7 +51,7 @@ func (a *Agent) Reload(ctx context.Context, cfg Config) error {
 			return ctx.Err() // the loop may still take the clients, and the process is ending
 		}
 	case <-time.After(reloadTimeout):
-		err = busy("the agent waits for its data directory")
+		err = busy("the agent is waiting for its data directory")
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
@@ -84,7 +84,7 @@ func (l *loop) tryReload(running, lifetime context.Context) {
 		l.agent.startWorkers(running, lifetime) // only now, because they publish the status
 		l.dispatch(actions)
 	case waited > reloadTimeout:
-		err = busy("a claim or a rejoin is under way")
+		err = busy("a claim or a rejoin is in progress")
 	default:
 		cancellable := l.state.SiteAction == failover.NoAction || waitsForOther(l.state.SiteAction)
 		if waited > reloadGap && l.state.Settled() && cancellable {
@@ -102,7 +102,7 @@ func (a *Agent) reconfigure(req *reloadRequest, c failover.Reload) {
 	old := a.config.Swap(req.cfg)
 	time.AfterFunc(time.Second, func() { // a request to /readyz may still use it
 		if err := old.client.Close(); err != nil {
-			a.log.Debug("closing the former client", zap.Error(err))
+			a.log.Debug("failed to close the previous client", zap.Error(err))
 		}
 	})
 	a.local = req.local

@@ -89,8 +89,8 @@ func (a *Agent) runReport(ctx context.Context) {
 		}
 		// Each election and each failover makes a call or two fail.
 		if failures == 4 && ctx.Err() == nil {
-			a.log.Warn("twok status cannot see this agent from the other member, "+
-				"because its report cannot be kept in etcd", zap.Error(err))
+			a.log.Warn("twok status cannot see this agent from the other member, because its report "+
+				"cannot be stored in etcd", zap.Error(err))
 		}
 		daemon.Sleep(ctx, minReportInterval)
 		select {

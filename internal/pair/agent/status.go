@@ -222,7 +222,7 @@ func FetchStatus(ctx context.Context, at string) (st Status, err error) {
 	}
 	defer resp.Body.Close()
 	if err := json.NewDecoder(resp.Body).Decode(&st); err != nil || st.Role == "" {
-		return st, fmt.Errorf("http://%s/health is no agent's: %s", at, resp.Status)
+		return st, fmt.Errorf("http://%s/health is not served by an agent: %s", at, resp.Status)
 	}
 	return st, nil
 }

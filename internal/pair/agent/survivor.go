@@ -203,7 +203,7 @@ func (a *Agent) findSurvivor(ctx context.Context, rec arbiter.Record) {
 	m = m.FoundAt(at)
 	before := a.search.found.Swap(&m)
 	if !slices.Contains(listed, at) && (before == nil || !etcdapi.SameMember(*before, m)) {
-		a.log.Warn("the survivor answers at another peer URL than this member's list has",
+		a.log.Warn("the survivor responds at a different peer URL than the one in this member's list",
 			zap.String("listed", redact.URLs(strings.Join(listed, ","))),
 			zap.String("found", statefile.PublicURL(at)))
 	}
@@ -277,7 +277,7 @@ func (a *Agent) learnClientURLs(ctx context.Context) {
 	}
 	ms, _, err := etcdapi.First(ctx, urls, a.cfg().Dialer.PeerMembers)
 	if err != nil {
-		a.log.Debug("the other member's peer port", zap.Error(err))
+		a.log.Debug("request to the other member's peer port failed", zap.Error(err))
 		return
 	}
 	a.poller.LearnFromList(ms)

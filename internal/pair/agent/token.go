@@ -25,7 +25,7 @@ func (a *Agent) writeToken(ctx context.Context, act failover.Action, e *failover
 	}
 	mayReplace := func(old failover.Token) error {
 		if old.Present && !old.Bad && (old.RecordID != act.RecordID || old.Generation > act.Generation) {
-			return errors.New("the data are bound to another record or a later generation")
+			return errors.New("the data is bound to another record or a later generation")
 		}
 		return nil
 	}

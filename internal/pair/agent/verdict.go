@@ -165,13 +165,13 @@ func (f *statusFacts) lacksLeaderAndRecord() bool {
 func (f *statusFacts) recordToRemake() verdict {
 	v := f.with(f.recordLost, "")
 	if f.survivorServes || f.survivor != nil && f.survivor.alive {
-		v.remedy = "the store has no record for this member, and the other one runs: " +
-			"do what twok status says there, and do not force a claim"
+		v.remedy = "the store has no record for this member, and the other one is running: follow the " +
+			"advice of twok status there, and do not force a claim"
 		return v
 	}
 	v.remedy = "the store has lost the record, or the URL is wrong, and this member has no leader: " +
-		"start the other member, and run twok status there; only if it is gone for good, " +
-		"run `twok arbiter claim --accept-data-loss --record-lost --member " +
+		"start the other member, and run twok status there; only if it is permanently gone, run `twok " +
+		"arbiter claim --accept-data-loss --record-lost --member " +
 		ui.ShellWord(cmp.Or(f.name, "NAME")) + "`: docs/tasks/force-claim.md"
 	return v
 }
@@ -192,12 +192,12 @@ func (f *statusFacts) etcdNotStarted() verdict {
 	v := f.with(failover.EtcdNotStarted, "")
 	switch w := f.lastWords; {
 	case w.Fatal != "":
-		v.remedy = "etcd exits at its start, with " + w.Fatal + ": correct that"
+		v.remedy = "etcd exits on startup with " + w.Fatal + ": fix that error"
 	case w.Pod:
-		v.remedy = "the kubelet does not get etcd running: look for a mistake in its manifest, " +
-			"with " + w.Command() + " and journalctl -u kubelet"
+		v.remedy = "the kubelet cannot start etcd: look for an error in its " +
+			"manifest, with " + w.Command() + " and journalctl -u kubelet"
 	case w.Unit != "":
-		v.remedy = "start " + w.Unit + "; if etcd exits at once, correct what its log names: " +
+		v.remedy = "start " + w.Unit + "; if etcd exits immediately, fix the error in its log: " +
 			w.Command()
 	}
 	how := "it exited"
@@ -257,7 +257,7 @@ func (f *statusFacts) planned() verdict {
 		v = f.with(failover.HandedOver, "")
 	}
 	if f.comingBack {
-		v.remedy = "wait: this member was started again, and rejoins"
+		v.remedy = "wait: this member has restarted and is rejoining"
 		v.waitingFor = "the end of the hand-over"
 	}
 	v.planned = true
@@ -317,7 +317,7 @@ func waitingFor(p failover.Phase, why failover.Reason) string {
 
 var waitingForByPhase = map[failover.Phase]string{
 	failover.Starting:   "the first poll of etcd",
-	failover.Stopping:   "etcd to stop and its locks",
+	failover.Stopping:   "etcd to stop and release its locks",
 	failover.Deciding:   "the arbiter",
 	failover.Claiming:   "the arbiter",
 	failover.Rechecking: "the arbiter",
@@ -331,7 +331,7 @@ var waitingForByPhase = map[failover.Phase]string{
 var waitingForByReason = map[failover.Reason]string{
 	failover.NoLeader:       "a leader, or claim-after",
 	failover.NamedOther:     "the survivor",
-	failover.SurvivorSilent: "the survivor to answer",
+	failover.SurvivorSilent: "the survivor to respond",
 	failover.SurvivorError:  "that error to be corrected",
 	failover.NotConfirmed:   "the survivor's confirmation",
 	failover.NotKeepingUp:   "the learner to keep up",
@@ -344,13 +344,13 @@ var waitingForByReason = map[failover.Reason]string{
 	failover.RecordAbsent:   "a record in the store",
 	failover.RecordUnread:   "the arbiter",
 	failover.EtcdDown:       "etcd",
-	failover.EtcdUnseen:     "etcd's client port to answer",
-	failover.EtcdAuth:       "etcd to let the agent in",
+	failover.EtcdUnseen:     "etcd's client port to respond",
+	failover.EtcdAuth:       "etcd to accept the agent's credentials",
 	failover.SwapUnknown:    "the outcome of the claim",
 	failover.RateLimited:    "etcd to have run for a while",
-	failover.StoppedOnLoss:  "the survivor to answer",
+	failover.StoppedOnLoss:  "the survivor to respond",
 	failover.ApplyingLog:    "etcd to apply its log",
-	failover.VoteUnsure:     "the other member's agent to check its Raft",
+	failover.VoteUnsure:     "the other member's agent to check its Raft configuration",
 	failover.WriteNotShown:  "the store to show a write",
 	failover.Drained:        "somebody to run twok undrain",
 	failover.HandedOver:     "the member that handed over to be started",

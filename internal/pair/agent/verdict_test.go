@@ -35,7 +35,7 @@ func TestVerdicts(t *testing.T) {
 			failover.DiskFailing, "EIO: the disk", false},
 		{"nobody starts etcd", down, failover.EtcdNotStarted, "start etcd", false},
 		{"a kubelet starts it in vain", func(f *statusFacts) { down(f); f.lastWords.Pod = true },
-			failover.EtcdNotStarted, "a mistake in its manifest", false},
+			failover.EtcdNotStarted, "an error in its manifest", false},
 		{"it says why it exits", func(f *statusFacts) { down(f); f.lastWords.Fatal = "no such flag" },
 			failover.EtcdNotStarted, "with no such flag", false},
 		{"handed over, and stopped", handedOver, failover.HandedOver, "start it", true},
@@ -54,7 +54,7 @@ func TestVerdicts(t *testing.T) {
 			failover.NamedOther, "rejoins", false},
 		{"the store takes no write", func(f *statusFacts) {
 			f.why, f.failure = failover.RecordUnavailable, "read-only file system"
-		}, failover.WriteFailed, "read-only file system: the store answers reads", false},
+		}, failover.WriteFailed, "read-only file system: the store serves reads", false},
 		{"the store does not answer", func(f *statusFacts) {
 			f.why, f.recordReadable = failover.RecordUnavailable, false
 		}, failover.RecordUnavailable, "reachable", false},

@@ -84,7 +84,7 @@ func (x *executor) undo(act failover.Action) error {
 	if err := x.section.log.Undo(end, act.Own.Fork.Term); err != nil {
 		return err
 	}
-	x.log.Warn("etcd did not start: the append is taken back, and the other member may claim",
+	x.log.Warn("etcd did not start: the append is undone, and the other member may claim",
 		zap.Stringer("end", end))
 	return nil
 }
@@ -161,7 +161,7 @@ func (x *executor) noteSetAside() {
 		return true
 	})
 	if err != nil {
-		x.log.Warn("that the data were set aside could not be stored", zap.Error(err))
+		x.log.Warn("failed to record that the data was set aside", zap.Error(err))
 	}
 }
 
@@ -216,7 +216,7 @@ func (x *executor) discardOldWALs() error {
 	older := names[:max(len(names)-1, 0)]
 	for _, name := range older {
 		if err := walsurgery.Discard(name); err != nil {
-			x.log.Warn("an older replaced WAL stays there", zap.Error(err))
+			x.log.Warn("failed to remove an older replaced WAL", zap.Error(err))
 			continue
 		}
 		x.log.Info("an older replaced WAL was removed, the pair is whole", zap.String("path", name))

@@ -33,7 +33,7 @@ var (
 	// Options.Rebind is not set. Nothing was changed.
 	ErrUnusable = errors.New("the record cannot be used any more")
 	// ErrNoLeader: no member leads, or the one that does cannot be reached. Nothing was changed.
-	ErrNoLeader = errors.New("no leader that can be reached")
+	ErrNoLeader = errors.New("no leader is reachable")
 )
 
 // ExitNoLeader is the exit code of twok arbiter init for ErrNoLeader.
@@ -116,7 +116,7 @@ func initOnce(ctx context.Context, o Options) (res Result, err error) {
 	if next != rec {
 		if b.unusable && o.BackUp != nil {
 			if err := o.BackUp(b.stored); err != nil {
-				return res, fmt.Errorf("keep what the record held: %w", err)
+				return res, fmt.Errorf("back up the record's contents: %w", err)
 			}
 		}
 		if err := b.swap(ctx, v, next); err != nil {
@@ -208,8 +208,8 @@ func (b *binder) leaderURL(ctx context.Context) (string, error) {
 		}
 		why := errors.New("it knows of no leader")
 		if s.Leader != 0 {
-			why = errors.New("it does not say where the leader is; " +
-				"if it is a learner, give the other member's URL")
+			why = errors.New("it does not report where the leader is; if it is a learner, pass the other " +
+				"member's URL")
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", s.URL, cmp.Or(s.Err, why)))
 	}
@@ -260,7 +260,7 @@ func (b *binder) readRecord(ctx context.Context) (arbiter.Record, arbiter.Versio
 		return rec, v, nil
 	}
 	if rec.ClusterID != b.list.Header.ClusterId {
-		return rec, v, fmt.Errorf("%w: it is of the cluster %s",
+		return rec, v, fmt.Errorf("%w: it belongs to cluster %s",
 			ErrTaken, arbiter.FormatID(rec.ClusterID))
 	}
 	return rec, v, nil
@@ -285,7 +285,7 @@ func (b *binder) nextRecord(ctx context.Context, rec arbiter.Record, v arbiter.V
 				return rec, fmt.Errorf("the old record: %w", err)
 			}
 			if old.ClusterID != b.list.Header.ClusterId {
-				return rec, fmt.Errorf("the old record: %w: it is of the cluster %s",
+				return rec, fmt.Errorf("the old record: %w: it belongs to cluster %s",
 					ErrTaken, arbiter.FormatID(old.ClusterID))
 			}
 			minGeneration = max(minGeneration, old.Generation)
@@ -316,7 +316,7 @@ func (b *binder) nextRecord(ctx context.Context, rec arbiter.Record, v arbiter.V
 		return rec, fmt.Errorf("%w: %s, at generation %d, which a pair has used",
 			ErrTaken, rec.ID, rec.Generation)
 	case !b.Rebind:
-		return rec, fmt.Errorf("%w: %s, of a move that was interrupted", ErrTaken, rec.ID)
+		return rec, fmt.Errorf("%w: %s, from a move that was interrupted", ErrTaken, rec.ID)
 	}
 	stamp := failover.Stamp{Nonce: arbiter.NewNonce(), Now: time.Now().UnixMilli()}
 	return b.move.Record(arbiter.NewID(), stamp), nil

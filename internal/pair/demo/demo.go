@@ -224,10 +224,10 @@ func (d *demo) injectFault(ctx context.Context) (err error) {
 	switch d.Cut {
 	case "link":
 		d.stalled = affected
-		what = "nothing passes between a and b any more"
+		what = "the network between a and b is partitioned"
 	case "one-way-to-leader", "one-way-to-follower":
 		d.stalled = affected
-		what = "what is sent to " + affected[0].name + " stalls"
+		what = "traffic to " + affected[0].name + " stalls"
 	case restartBoth:
 		d.killed = affected
 		what = "etcd and agent of both sites are killed"
@@ -280,9 +280,9 @@ func (d *demo) logTakeover() {
 // healFault undoes the cut.
 func (d *demo) healFault(ctx context.Context) (err error) {
 	if d.killed == nil {
-		d.logAction("heal", "what was stalled flows again")
+		d.logAction("heal", "the network is restored")
 	} else {
-		d.logAction("heal", "what was killed is started")
+		d.logAction("heal", "the killed processes are restarted")
 	}
 	d.heal = time.Now()
 	d.network.HealAll()
@@ -325,7 +325,7 @@ func (d *demo) pause(ctx context.Context, t time.Duration) error {
 // until polls the agents and prints their steps until done is true. what names that condition.
 func (d *demo) until(ctx context.Context, what string, done func() bool) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, d.waitTimeout(),
-		fmt.Errorf("%w: within %s it did not happen that %s", ErrNotWhole, d.waitTimeout(), what))
+		fmt.Errorf("%w: timed out after %s waiting until %s", ErrNotWhole, d.waitTimeout(), what))
 	defer cancel()
 	for {
 		for _, s := range d.sites {

@@ -40,7 +40,7 @@ func EtcdAt(ctx context.Context, program, line string) (Etcd, error) {
 	}
 	m := etcdVersion.FindSubmatch(out)
 	if m == nil {
-		return Etcd{}, fmt.Errorf("%w: %s --version says %.60q", ErrNoEtcd, path, out)
+		return Etcd{}, fmt.Errorf("%w: %s --version printed %.60q", ErrNoEtcd, path, out)
 	}
 	if line != "" && !strings.HasPrefix(string(m[1]), line+".") {
 		return Etcd{}, fmt.Errorf("%w: %s is etcd %s, not %s", ErrNoEtcd, path, m[1], line)
@@ -71,7 +71,8 @@ func FindEtcd(ctx context.Context, line string, log io.Writer) (Etcd, error) {
 	cmd.Dir = checkout()
 	cmd.Stderr = log
 	if cmd.Dir == "" {
-		return Etcd{}, fmt.Errorf("%w: PATH has no etcd %s, and this is no checkout", ErrNoEtcd, line)
+		return Etcd{}, fmt.Errorf("%w: PATH has no etcd %s, and this is not a twok checkout",
+			ErrNoEtcd, line)
 	}
 	path, err := cmd.Output()
 	if err != nil {

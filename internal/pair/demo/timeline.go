@@ -25,15 +25,15 @@ type step struct {
 
 var (
 	leadsAlone = step{kind: "lead", text: "leads alone"}
-	learner    = step{kind: "learner", text: "comes back as a learner and catches up"}
+	learner    = step{kind: "learner", text: "rejoins as a learner and catches up"}
 	promoted   = step{kind: "promoted", text: "is a voter again", detail: true}
 )
 
 // steps are those of an agent, by the phase that begins.
 var steps = map[string][]step{
-	failover.Leaderless.String(): {{kind: "no-leader", text: "no leader any more"}},
+	failover.Leaderless.String(): {{kind: "no-leader", text: "has lost its leader"}},
 	failover.Stopping.String(): {
-		{kind: "claim", text: "claim-after is over: etcd is being stopped"}},
+		{kind: "claim", text: "claim-after has elapsed: etcd is being stopped"}},
 	failover.Deciding.String(): {
 		{kind: "stop", text: "etcd is stopped, its files are locked", detail: true}},
 	failover.Appending.String(): {{kind: "named", text: "the store names it as the survivor"}},
@@ -76,7 +76,7 @@ func (x decision) steps() (all []step) {
 	case x.From == x.To:
 		return all
 	case among(x.From, failover.Leaderless) && among(x.To, failover.Deciding):
-		return append(all, step{kind: "claim", text: "claim-after is over: etcd keeps running"})
+		return append(all, step{kind: "claim", text: "claim-after has elapsed: etcd keeps running"})
 	case among(x.To, failover.Releasing) &&
 		among(x.From, failover.Stopping, failover.Deciding, failover.Claiming, failover.Appending):
 		return append(all, step{kind: "gave-up", text: "etcd starts again: " + x.Reason, detail: true})

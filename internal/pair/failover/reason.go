@@ -126,8 +126,8 @@ var reasonText = [numReasons]text{
 	RecordForbidden: {"arbiter-forbidden", "check the arbiter's credentials and permissions; " +
 		JoinAnew},
 	RecordMisconfigured: {"arbiter-misconfigured", "check the arbiter URL and the store's settings; " +
-		"see the log for the store's answer; " + JoinAnew},
-	RecordAbsent: {"record-absent", "this pair is bound to a record, and the store has none under " +
+		"see the log for the store's response; " + JoinAnew},
+	RecordAbsent: {"record-absent", "this pair is bound to a record, but the store has none under " +
 		"this name: check the name at the end of the arbiter URL; if the record is gone, or the pair " +
 		"was restored from a snapshot, run twok arbiter init --rebind"},
 	RecordEmpty: {"record-empty", "the record is empty: while the pair has a leader, run twok " +
@@ -135,192 +135,194 @@ var reasonText = [numReasons]text{
 	RecordGarbage: {"record-garbage", "the record cannot be read: while the pair has a leader, run " +
 		"twok arbiter init --rebind --yes with the same arbiter URL"},
 	RecordForeign: {"record-foreign", "the arbiter URL points to another cluster's record or to " +
-		"something else: give each pair its own; if that cluster is gone for good, twok arbiter forget " +
-		"ends its record"},
+		"something else: give each pair its own URL; if that cluster is permanently gone, retire its " +
+		"record with twok arbiter forget"},
 	RecordFuture: {"record-future",
 		"the record was written by a newer twok: upgrade this agent"},
 	RecordElsewhere: {"record-elsewhere", "the pair is bound to another record: point both agents " +
 		"to the same arbiter URL; after a move, run `twok service install agent --join` here too"},
 	RecordOld: {"record-old", "the record is older than one seen before, so the store was rolled " +
 		"back: while the pair has a leader, run twok arbiter init --rebind with the same arbiter URL"},
-	StoreUntrusted: {"store-untrusted", "the store cannot decide about this pair, because its " +
-		"compare-and-swap is not atomic or it depends on the pair itself: twok agent --check says " +
+	StoreUntrusted: {"store-untrusted", "the store cannot be this pair's arbiter, because its " +
+		"compare-and-swap is not atomic or it depends on the pair itself: twok agent --check reports " +
 		"which; use another store"},
 	StoreNotTried: {"store-not-tried", "wait: the store has not passed its probe yet; if this " +
-		"lasts, see the log, or run twok arbiter probe"},
+		"persists, see the log, or run twok arbiter probe"},
 	RecordMissing: {"record-missing", "the leader's agent creates the record: wait for a leader, " +
 		"and if the other member leads, install or start its agent"},
 	TokenMissing: {"token-missing", "wait until the pair is whole: the leader's agent writes the " +
 		"token; check that it runs"},
-	TokenBad: {"token-bad", "the key /twok/pair holds something that twok did not write: let the " +
-		"pair become whole, its agent writes it anew"},
-	TokenGeneration: {"token-generation", "this member's data are of another generation than the " +
-		"record: the survivor has to lead, this member rejoins by itself"},
-	TokenMisnamed: {"token-misnamed", "the token names other members than the two voters: wait " +
-		"until the leader's agent writes it anew"},
-	TokenLate: {"token-late", "the token was written under another term than it names: wait until " +
-		"the leader's agent writes it anew"},
-	TokenTail: {"token-tail", "the log's tail holds an operation on /twok/pair that speaks against " +
+	TokenBad: {"token-bad", "the key /twok/pair holds a value that twok did not write: the leader's " +
+		"agent rewrites it once the pair is whole"},
+	TokenGeneration: {"token-generation", "this member's data is from a different generation than " +
+		"the record: once the survivor leads, this member rejoins automatically"},
+	TokenMisnamed: {"token-misnamed", "the members in the token are not the two current voters: " +
+		"wait until the leader's agent rewrites it"},
+	TokenLate: {"token-late", "the Raft term changed while the token was being written: wait until " +
+		"the leader's agent rewrites it"},
+	TokenTail: {"token-tail", "the end of the log has an operation on /twok/pair that disqualifies " +
 		"this member: the other member has to lead"},
 	ThirdVoter: {"third-voter", "this is not a pair of two voters: remove the third member, or run " +
-		"`twok leader` in place of the agents"},
-	ForeignLearner: {"foreign-learner", "a learner that is not of this pair takes the place: remove " +
-		"it with etcdctl member remove"},
+		"`twok leader` instead of the agents"},
+	ForeignLearner: {"foreign-learner", "a learner that does not belong to this pair blocks the " +
+		"rejoin: remove it with etcdctl member remove"},
 	OwnRemoval: {"own-removal",
 		"this member was removed: it rejoins when the survivor leads"},
-	UnknownConfChange: {"unknown-conf-change", "the log holds a membership change that this twok " +
-		"does not understand: upgrade twok"},
+	UnknownConfChange: {"unknown-conf-change",
+		"the log holds a membership change that this version of twok does not understand: upgrade twok"},
 	WALUnreadable: {"wal-unreadable", "the WAL is damaged: run twok wal inspect; let the other " +
-		"member lead, and this one rejoin with a fresh copy of the data"},
-	WALOld: {"wal-old", "the WAL was written by an etcd before 3.5: upgrade etcd while the pair is " +
-		"whole"},
+		"member lead, so that this one can rejoin with a fresh copy of the data"},
+	WALOld: {"wal-old",
+		"the WAL was written by an etcd older than 3.5: upgrade etcd while the pair is whole"},
 	WALInUse: {"wal-in-use", "another process holds the WAL: stop it"},
 	DatabaseUnreadable: {"database-unreadable", "the database is damaged: let the other member " +
-		"lead, and this one rejoin with a fresh copy of the data"},
+		"lead, so that this one can rejoin with a fresh copy of the data"},
 	DataInconsistent: {"data-insane",
-		"the WAL and the database are inconsistent (a partial restore?): " +
-			"let the other member lead, and this one rejoin with a fresh copy of the data"},
-	RolledBack: {"rolled-back", "the data are older than what this member once held: its disk was " +
-		"restored, or a copy of its disk runs elsewhere and has to be stopped; let the other member " +
-		"lead, or force a claim"},
-	DiskFull: {"disk-full", "free space on the data volume: the size of the WAL and 128 MB are " +
-		"needed, and for a forced claim the size of the database and 64 MB more"},
-	ClaimEnd: {"claim-end", "the log ends before what this member held when it claimed: only an " +
-		"operator's forced claim helps"},
-	WholeUnknown: {"whole-unknown", "the record says that the pair was whole at this generation, " +
-		"but these data do not know it: they were rolled back"},
+		"the WAL and the database are inconsistent (a partial restore?): let the other member lead, so " +
+			"that this one can rejoin with a fresh copy of the data"},
+	RolledBack: {"rolled-back", "the data is older than what this member once held: its disk was " +
+		"restored, or a copy of its disk is running elsewhere and must be stopped; let the other " +
+		"member lead, or force a claim"},
+	DiskFull: {"disk-full", "free up space on the data volume: twok needs the size of the WAL plus " +
+		"128 MB, and a forced claim also needs the size of the database plus 64 MB"},
+	ClaimEnd: {"claim-end", "this member's log is shorter than it was when the member claimed: the " +
+		"only fix is a forced claim by an administrator"},
+	WholeUnknown: {"whole-unknown", "the record shows that the pair was whole at this generation, " +
+		"but this member's data does not: the data was rolled back"},
 	EtcdUnsafe: {"etcd-unsafe", "start etcd without --force-new-cluster, --unsafe-no-fsync and " +
 		"--pre-vote=false"},
 	EtcdDown: {"etcd-down",
-		"etcd does not run or its peer port does not answer: see its log"},
-	EtcdAlarm: {"etcd-alarm", "etcd has an alarm (etcdctl alarm list): for NOSPACE compact, " +
-		"defragment and disarm it; for CORRUPT replace the data of the member that it names, " +
-		"then disarm it"},
-	EtcdUnseen: {"etcd-unseen", "etcd runs, but its client port refuses the agent or does not " +
-		"answer (etcd.error in /health says how): wait if etcd is being defragmented, " +
-		"else check --client-url and the client certificate"},
-	EtcdAuth: {"etcd-auth", "etcd's authentication refuses the agent: give it the --user and " +
-		"--password-file of a user with the root role, or a --client-cert whose common name is one"},
-	Barred: {"preflight", "a check forbids the agent to stop etcd: twok agent --check says " +
-		"which one, and what to do"},
-	Founded: {"founded-anew", "etcd started on an empty disk and founded a cluster of its own, so " +
-		"it is kept down: it rejoins by itself when the other member leads alone; if you want the " +
-		"new cluster, end the old record with twok arbiter forget"},
-	FoundedInUse: {"own-cluster", "this etcd is a cluster of its own with data, and the record " +
+		"etcd is not running, or its peer port does not respond: see its log"},
+	EtcdAlarm: {"etcd-alarm", "etcd has an alarm (etcdctl alarm list): for NOSPACE, compact, " +
+		"defragment and disarm it; for CORRUPT, replace the data of the affected member, then disarm it"},
+	EtcdUnseen: {"etcd-unseen", "etcd is running, but its client port rejects the agent or does not " +
+		"respond (see etcd.error in /health): wait if etcd is being defragmented; otherwise check " +
+		"--client-url and the client certificate"},
+	EtcdAuth: {"etcd-auth", "etcd's authentication rejects the agent: set --user and " +
+		"--password-file for a user with the root role, or use a --client-cert whose common name " +
+		"is such a user"},
+	Barred: {"preflight", "a failed check prevents the agent from stopping etcd: twok agent --check " +
+		"reports which one, and how to fix it"},
+	Founded: {"founded-anew", "etcd started on an empty disk and bootstrapped a new cluster, so the " +
+		"agent keeps it stopped: it rejoins automatically when the other member leads alone; to keep " +
+		"the new cluster instead, retire the old record with twok arbiter forget"},
+	FoundedInUse: {"own-cluster", "this etcd is a separate cluster that holds data, but the record " +
 		"belongs to a pair that had a member here; twok changes nothing: to keep this cluster, give " +
-		"the agent another --arbiter; to give it up and rejoin that pair, stop etcd and move the " +
-		"directory member out of its data directory"},
-	SurvivorError: {"survivor-error", "the survivor runs, and this member cannot use its ports: " +
-		"correct the error that twok status shows, and this member rejoins; do not force a claim"},
-	VersionUnknown: {"version-unknown", "start etcd once, so that its version can be seen"},
-	VersionTooOld: {"version-too-old", "upgrade etcd here to the survivor's version: it then " +
-		"rejoins by itself"},
+		"the agent another --arbiter; to discard it and rejoin that pair, stop etcd and move the " +
+		"member directory out of its data directory"},
+	SurvivorError: {"survivor-error", "the survivor is running, but this member cannot use its " +
+		"ports: fix the error that twok status shows, and this member rejoins; do not force a claim"},
+	VersionUnknown: {"version-unknown", "start etcd once, so that the agent can detect its version"},
+	VersionTooOld: {"version-too-old",
+		"upgrade etcd here to the survivor's version: it then rejoins automatically"},
 	LockFailed: {"lock-failed",
-		"etcd could not be stopped or its files not be locked: see the log"},
-	AppendFailed: {"append-failed", "the WAL could not be written: check the disk; the claim is " +
-		"tried again"},
+		"etcd could not be stopped, or its files could not be locked: see the log"},
+	AppendFailed: {"append-failed",
+		"the WAL could not be written: check the disk; the claim will be retried"},
 	RewriteFailed: {"rewrite-failed", "the WAL could not be prepared for the rejoin: check the disk " +
-		"and the log; it is tried again"},
-	HashDiffers: {"hash-differs", "the key spaces differ at one revision: keep both data " +
-		"directories and compare them; remove this member's data directory's contents by hand only " +
-		"after that"},
-	StateUnwritable: {"state-unwritable", "the agent cannot write beside the data directory: check " +
-		"permissions and space"},
-	NoLeader: {"no-leader", "wait: the claim is made when claim-after has passed, " +
-		"and not within 30s after twok hand-over"},
-	NamedOther: {"named-other", "the record names the other member: this one rejoins when the " +
-		"survivor answers"},
+		"and the log; the rejoin will be retried"},
+	HashDiffers: {"hash-differs", "the two keyspaces differ at the same revision: keep both data " +
+		"directories and compare them; only then empty this member's data directory manually"},
+	StateUnwritable: {"state-unwritable",
+		"the agent cannot write its state file in the data directory: check permissions and free space"},
+	NoLeader: {"no-leader",
+		"wait: the agent claims once claim-after has elapsed, but not within 30s after twok hand-over"},
+	NamedOther: {"named-other",
+		"the record names the other member: this one rejoins when the survivor responds"},
 	NotConfirmed: {"not-confirmed", "wait: the survivor has not yet confirmed in the record that it " +
 		"leads"},
-	SurvivorSilent: {"survivor-silent", "the survivor does not answer: check the link and the " +
-		"survivor; if it is gone for good, twok arbiter claim lets this member take over: " +
+	SurvivorSilent: {"survivor-silent", "the survivor does not respond: check the link and the " +
+		"survivor; if it is permanently gone, twok arbiter claim lets this member take over: " +
 		"docs/tasks/force-claim.md"},
 	SwapLost: {"swap-lost", "another write to the record came first: the record is read again"},
-	SwapRefused: {"claim-not-stored", "the arbiter answers reads but does not show this member's " +
-		"claim, and nobody else changed the record: check the arbiter's disk, quota and log, and any " +
-		"firewall or cache before it; the claim is tried again within a minute"},
+	SwapRefused: {"claim-not-stored", "the arbiter serves reads but does not show this member's " +
+		"claim, and nothing else changed the record: check the arbiter's disk, quota and log, and any " +
+		"firewall or cache in front of it; the claim will be retried within a minute"},
 	OnlyCopy: {"alone", "this member has the only copy of the newest writes: bring the other member " +
 		"back, and take a snapshot now (docs/backup.md); if its disk is lost, see " +
 		"docs/tasks/replace-machine.md"},
 	SwapUnknown: {"swap-unknown",
-		"wait: the record is read until the claim's outcome is known"},
+		"wait: the agent rereads the record until the claim's outcome is known"},
 	RateLimited: {"rate-limited", "wait: etcd was stopped a short while ago"},
-	Paused: {"paused", "somebody paused the pair for maintenance (twok arbiter show says who, and " +
+	Paused: {"paused", "the pair was paused for maintenance (twok arbiter show reports by whom, and " +
 		"until when): twok resume ends the pause"},
-	Drained: {"drained", "somebody took one member out of service on purpose: twok undrain lets it " +
-		"rejoin"},
-	HandedOver: {"handed-over", "one member handed over when it was stopped: start it, and it " +
-		"rejoins by itself"},
+	Drained: {"drained",
+		"an administrator took one member out of service: twok undrain lets it rejoin"},
+	HandedOver: {"handed-over",
+		"one member handed over when it was stopped: start it, and it rejoins automatically"},
 	StoppedOnLoss: {"stopped-on-loss", "the other member took over, and this etcd stays stopped " +
-		"(--on-loss stop): it rejoins by itself when it reaches the other member"},
+		"(--on-loss stop): it rejoins automatically when it reaches the other member"},
 	HoldDown:      {"hold-down", "wait: the link was lost several times within ten minutes"},
 	CatchingUpLog: {"catching-up", "wait: the learner is catching up with the survivor"},
 	TokenPending: {"token-pending",
-		"wait: the survivor's agent writes the token, up to two minutes after a node's fence " +
-			"command has failed; check that it runs"},
-	Clone: {"clone", "the record shows a later claim of this member than its own: another copy of " +
-		"this data directory runs somewhere; keep only one"},
-	Overridden: {"overridden", "the record names another survivor: this member's etcd stays down " +
-		"and rejoins when that one leads; if that one is gone for good, only an operator's forced " +
-		"claim helps"},
-	ThirdVoterSince: {"third-voter-since", "a third member came and went after the token was " +
-		"written: wait until the leader's agent writes it anew; if no leader comes back, the other " +
+		"wait: the survivor's agent writes the token, which can take up to two minutes after a node's " +
+			"fence command has failed; check that the agent is running"},
+	Clone: {"clone", "the record shows a newer claim by this member than the one made here: another " +
+		"copy of this data directory is running somewhere; keep only one"},
+	Overridden: {"overridden", "the record names another survivor: this member's etcd stays " +
+		"stopped, and rejoins when that survivor leads; if the survivor is permanently gone, the only " +
+		"fix is a forced claim by an administrator"},
+	ThirdVoterSince: {"third-voter-since", "a third member was added and removed after the token " +
+		"was written: wait until the leader's agent rewrites it; if no leader is elected, the other " +
 		"member has to lead"},
 	DiskBlank: {"disk-blank", "the data directory is empty: if this member's disk was replaced, it " +
-		"rejoins by itself when the other one leads alone; if both disks are lost, see " +
-		"docs/tasks/restore.md; if both members were emptied to begin anew, " +
-		"end the old record with twok arbiter forget, or give the new pair another --arbiter"},
-	URLsUnknown: {"urls-unknown", "a removed member can only be added anew with its peer URLs: let " +
-		"its etcd run once beside the agent, or run it in supervise mode with " +
+		"rejoins automatically when the other one leads alone; if both disks are lost, see " +
+		"docs/tasks/restore.md; if both members were wiped to start over, retire the old record with " +
+		"twok arbiter forget, or give the new pair another --arbiter"},
+	URLsUnknown: {"urls-unknown", "the agent needs a removed member's peer URLs to add it again: " +
+		"run its etcd once while the agent is running, or run it in supervise mode with " +
 		"--initial-advertise-peer-urls"},
-	ForcedLearner: {"forced-learner", "a forced claim names this member, which was rejoining: " +
-		"if the survivor still answers, stop its etcd; if this member's log is empty, see " +
+	ForcedLearner: {"forced-learner", "a forced claim names this member, which was rejoining: if " +
+		"the survivor still responds, stop its etcd; if this member's log is empty, see " +
 		"docs/tasks/force-claim.md"},
-	VoteUnsure: {"vote-unsure", "nothing shows that the other member needs this one for each write: " +
-		"run its agent in mode enforce and at this release, and see twok status there; " +
+	VoteUnsure: {"vote-unsure", "twok cannot confirm that the other member needs this one for each " +
+		"write: run its agent in enforce mode and at this release, and check twok status there; see " +
 		"docs/tasks/raft-voters.md"},
-	VotersDiffer: {"voters-differ", "this etcd's Raft has other voters than its member list: the " +
-		"agent repairs that and restarts etcd, unless the pair is paused, a check bars this member, or " +
-		"etcd's program or settings have changed since its start"},
+	VotersDiffer: {"voters-differ", "the voters in this etcd's Raft configuration differ from its " +
+		"member list: the agent repairs that and restarts etcd, unless the pair is paused, a check " +
+		"bars this member, or etcd's binary or settings have changed since it started"},
 	PeerServes: {"other-member-serves", "wait if this etcd is still starting; otherwise the other " +
-		"member's Raft does not count this one: run its agent, which repairs that"},
+		"member's Raft configuration does not have this one as a voter: run its agent, which " +
+		"repairs that"},
 	ApplyingLog: {"applying-log", "wait: this member has taken over, and its etcd leads as soon as " +
-		"it has applied its log; a restart would begin that work again"},
-	WriteNotShown: {"write-not-shown", "a write of the record was not refused, and a read after it " +
-		"showed the record from before: let no firewall, proxy or cache answer in the store's place, " +
-		"and see the store's log"},
-	LogCompacted: {"log-compacted", "this member's log no longer shows what came after the pair " +
-		"token was written: while there is a leader, its agent writes the token again within a minute " +
-		"or so; without one the other member has to lead; if that one is gone for good, force a claim"},
+		"it has applied its log; a restart would make it start over"},
+	WriteNotShown: {"write-not-shown", "a write to the record was not rejected, but a later read " +
+		"returned the old record: make sure that no firewall, proxy or cache responds on the store's " +
+		"behalf, and see the store's log"},
+	LogCompacted: {"log-compacted", "the log entries that followed the pair token were compacted on " +
+		"this member: if there is a leader, its agent rewrites the token within about a minute; " +
+		"otherwise the other member has to lead; if that member is permanently gone, force a claim"},
 	RemovedByHand: {"removed-by-hand", "this member was removed while the pair was whole: add it " +
 		"again with etcdctl, or retire it"},
 	CopyElsewhere: {"copy-elsewhere", "a copy of a member's disk runs elsewhere, and claimed the " +
-		"record: find it and stop it; this pair keeps working, and takes the record back by itself"},
-	AloneUnclaimed: {"alone-unclaimed", "the other member was removed by somebody: add a member " +
-		"again, or do without twok"},
-	StartFailed: {"start-failed", "wait: etcd does not start on this member's old data, so they are " +
-		"set aside, and the member rejoins with a fresh copy"},
-	DataUnchecked: {"data-unchecked", "wait: the agent reads this member's data, as a claim would"},
-	NotKeepingUp: {"not-keeping-up", "as a voter this member would stop the writes again, so it " +
-		"stays a learner until that has ended: docs/tasks/slow-member.md"},
-	WriteFailed: {"write-failed", "the store answers reads and takes no write: check its disk, its " +
-		"quota and its log"},
+		"record: find it and stop it; this pair keeps working, and takes the record back automatically"},
+	AloneUnclaimed: {"alone-unclaimed",
+		"the other member was removed outside twok: add a member again, or stop using twok"},
+	StartFailed: {"start-failed", "wait: etcd does not start on this member's old data, so that " +
+		"data is set aside, and the member rejoins with a fresh copy"},
+	DataUnchecked: {"data-unchecked",
+		"wait: the agent is checking this member's data, as it would for a claim"},
+	NotKeepingUp: {"not-keeping-up", "as a voter this member would block writes again, so it stays " +
+		"a learner until it can keep up: docs/tasks/slow-member.md"},
+	WriteFailed: {"write-failed",
+		"the store serves reads but does not accept writes: check its disk, its quota and its log"},
 	DiskFailing: {"disk-failing", "the disk of the data directory has failed or hangs: see dmesg; " +
 		"repair its file system and mount it again, or give this member an empty disk: " +
 		"docs/tasks/failing-disk.md"},
-	EtcdNotStarted: {"etcd-not-started", "start etcd, and have it restarted whenever it exits"},
+	EtcdNotStarted: {"etcd-not-started", "start etcd, and configure it to restart whenever it exits"},
 	AgentStarting:  {"starting", "wait: the agent has just started"},
-	AgentStuck: {"agent-stuck", "the agent waits for the data directory's file system " +
-		"or for whoever reads its log: look at these, then restart it"},
+	AgentStuck: {"agent-stuck", "the agent is blocked on the data directory's file system or on the " +
+		"process that reads its log: check both, then restart the agent"},
 	ModeObserve: {"mode-observe", setModeEnforce},
 	ModeOff:     {"mode-off", setModeEnforce},
 }
 
 // JoinAnew is the remedy for an arbiter that will not answer again.
-const JoinAnew = "if it is gone for good, see docs/tasks/move-store.md; a new or reinstalled " +
-	"server of twok needs only `twok service install agent --join` at both members"
+const JoinAnew = "if it is permanently gone, see docs/tasks/move-store.md; with a new or " +
+	"reinstalled twok arbiter, just run `twok service install agent --join` on both members"
 
-const setModeEnforce = "set --mode enforce, or the file mode in --config-dir, at both members"
+const setModeEnforce = "set --mode enforce on both members, or write enforce to the file named " +
+	"mode in --config-dir"
 
 // String is the reason's name, as status, metrics and log show it.
 func (r Reason) String() string {

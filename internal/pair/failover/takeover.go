@@ -20,11 +20,12 @@ const (
 
 // fallbackTexts has the names of /health and the metrics, and their meaning.
 var fallbackTexts = [numFallbacks]struct{ name, meaning string }{
-	NoFallback:         {"setting", "as --takeover says"},
-	FallbackForced:     {"forced-claim", "a forced claim always restarts etcd"},
-	FallbackVersion:    {"etcd-version", "the live takeover is not tested on this version of etcd"},
-	FallbackSilent:     {"etcd-silent", "etcd did not say at its client port that it has no leader"},
-	FallbackData:       {"data-unreadable", "the data could not be read beside the running etcd"},
+	NoFallback:      {"setting", "as set by --takeover"},
+	FallbackForced:  {"forced-claim", "a forced claim always restarts etcd"},
+	FallbackVersion: {"etcd-version", "the live takeover is not tested on this version of etcd"},
+	FallbackSilent: {"etcd-silent",
+		"etcd did not report on its client port that it has no leader"},
+	FallbackData:       {"data-unreadable", "the data could not be read while etcd was running"},
 	FallbackMembers:    {"membership-change", "the log has a learner, or an unfinished removal"},
 	FallbackNotSaved:   {"message-not-saved", "etcd did not save one of the agent's messages"},
 	FallbackLogChanged: {"log-changed", "etcd's term or log changed during the claim"},

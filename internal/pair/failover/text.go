@@ -21,7 +21,7 @@ func (k *EventKind) UnmarshalText(b []byte) error {
 func (r *Reason) UnmarshalText(b []byte) error {
 	named := ReasonNamed(string(b))
 	if !named.Known() {
-		return fmt.Errorf("no reason %q", b)
+		return fmt.Errorf("unknown reason %q", b)
 	}
 	*r = named
 	return nil
@@ -56,5 +56,5 @@ func parseName[T ~uint8](v *T, names []string, name, what string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("no %s %q", what, name)
+	return fmt.Errorf("unknown %s %q", what, name)
 }

@@ -28,11 +28,11 @@ var (
 	// ErrAlive: the other side answers, or its agent wrote the record a short while ago.
 	ErrAlive = errors.New("the other side may be alive")
 	// ErrAnonymous is an ErrAlive: an etcd runs, and its authentication keeps it from saying more.
-	ErrAnonymous = errors.New("and does not say who it is without a login")
+	ErrAnonymous = errors.New("and does not identify itself without authentication")
 	// ErrLeads is an ErrAlive: the named member is the leader.
 	ErrLeads = errors.New("which is itself")
 	// ErrChanged: the record changed since it was read. Nothing was written.
-	ErrChanged = errors.New("the record changed meanwhile")
+	ErrChanged = errors.New("the record changed in the meantime")
 	// ErrUnknown: whether the record was written is not known; it may yet be.
 	ErrUnknown = errors.New("the outcome is not known")
 )
@@ -79,12 +79,12 @@ func Plan(rec arbiter.Record, v arbiter.Version, answers []etcdapi.Answer, local
 	c := Case{Record: rec, Version: v, Answers: answers}
 	for _, s := range answers {
 		if s.Member != 0 && s.Cluster != rec.ClusterID {
-			return c, fmt.Errorf("%s is of cluster %s, the record of %s: %w",
+			return c, fmt.Errorf("%s belongs to cluster %s, but the record to %s: %w",
 				s.URL, arbiter.FormatID(s.Cluster), arbiter.FormatID(rec.ClusterID), ErrMember)
 		}
 	}
 	if local.Member != 0 && local.Cluster != rec.ClusterID {
-		return c, fmt.Errorf("%s is of cluster %s, the record of %s: %w",
+		return c, fmt.Errorf("%s belongs to cluster %s, but the record to %s: %w",
 			local.Dir, arbiter.FormatID(local.Cluster), arbiter.FormatID(rec.ClusterID), ErrMember)
 	}
 	var err error
@@ -155,7 +155,7 @@ func find(rec arbiter.Record, answers []etcdapi.Answer, local Local, want string
 		case len(ids) == 1:
 			return arbiter.Member{ID: ids[0], Name: want}, false, nil
 		case len(ids) > 1:
-			return m, false, fmt.Errorf("%q names the members %s: %w", want, formatIDs(ids), ErrMember)
+			return m, false, fmt.Errorf("%q matches the members %s: %w", want, formatIDs(ids), ErrMember)
 		}
 	}
 	digits := strings.TrimPrefix(strings.ToLower(want), "0x")
@@ -175,7 +175,7 @@ func find(rec arbiter.Record, answers []etcdapi.Answer, local Local, want string
 		}
 	}
 	if perr != nil || id == 0 {
-		return m, false, fmt.Errorf("no member that can be seen is called %q: %w", want, ErrMember)
+		return m, false, fmt.Errorf("no reachable member is named %q: %w", want, ErrMember)
 	}
 	for _, known := range []map[uint64]string{ownNames, listedNames} {
 		if name, ok := known[id]; ok {
@@ -186,8 +186,8 @@ func find(rec arbiter.Record, answers []etcdapi.Answer, local Local, want string
 		}
 	}
 	if len(digits) != len(arbiter.FormatID(0)) {
-		return m, false, fmt.Errorf("no member that can be seen is called %q or has this ID; "+
-			"one that cannot be seen needs all %d digits: %w", want, len(arbiter.FormatID(0)), ErrMember)
+		return m, false, fmt.Errorf("no reachable member is named %q or has this ID; the ID of an "+
+			"unreachable member needs all %d digits: %w", want, len(arbiter.FormatID(0)), ErrMember)
 	}
 	return arbiter.Member{ID: id}, true, nil
 }

@@ -76,7 +76,7 @@ func (c Case) orderError(met readback.State, err error) error {
 		return err
 	}
 	if now, err := arbiter.Decode(met.Value); err == nil && now.Generation > c.Record.Generation {
-		return fmt.Errorf("%w: it names %s by now, %s",
+		return fmt.Errorf("%w: it now names %s, %s",
 			ErrChanged, formatMember(now.Survivor), now.Reason)
 	}
 	return ErrChanged

@@ -52,7 +52,7 @@ const progressInterval = 500 * time.Millisecond
 func Await(ctx context.Context, r arbiter.Register, order arbiter.Record,
 	wait, timeout time.Duration, onTaken func()) (Progress, error) {
 	deadline := time.Now().Add(wait)
-	pending := errors.New("the member's agent did not take it")
+	pending := errors.New("the member's agent did not pick it up")
 	taken := false
 	for {
 		callCtx, cancel := context.WithTimeout(ctx, timeout)
@@ -60,7 +60,7 @@ func Await(ctx context.Context, r arbiter.Register, order arbiter.Record,
 		cancel()
 		switch {
 		case err != nil:
-			pending = fmt.Errorf("the arbiter does not answer: %w", err)
+			pending = fmt.Errorf("the arbiter does not respond: %w", err)
 		case p.Another, p.Void, p.Leads:
 			return p, nil
 		case p.Taken && !taken:

@@ -12,10 +12,10 @@ import (
 )
 
 // Vouched is what only the operator can know if the record is lost.
-const Vouched = "You vouch that the other member does not run, and that it will not start again " +
-	"with its data. Without the record twok can neither check that nor say what is given up. " +
-	"If that member comes back with the old arbiter or with none, it can take writes too, until " +
-	"its agent reads the new record."
+const Vouched = "You vouch that the other member is not running, and that it will not start " +
+	"again with its data. Without the record twok can neither verify that nor report which writes " +
+	"are lost. If that member comes back with the old arbiter or with none, it can accept writes " +
+	"too, until its agent reads the new record."
 
 // RecordFor returns the record that an order for the local member follows, if the pair's own one
 // may be lost (P18). stored is what the key holds, or nil. remade is false if that will do.

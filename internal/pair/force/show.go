@@ -19,7 +19,7 @@ func (c Case) Show(out io.Writer, now time.Time) error {
 		return strings.TrimSpace(ui.Printable(m.Name) + " " + arbiter.FormatID(m.ID))
 	}
 	if c.Remade {
-		row("record", "%s is lost, and is made anew above generation %d", r.ID, r.Generation)
+		row("record", "%s is lost, and is recreated above generation %d", r.ID, r.Generation)
 	} else {
 		row("record", "%s, generation %d, written %s",
 			r.ID, r.Generation, recordtext.Time(r.WrittenAt, now))
@@ -56,16 +56,16 @@ func (c Case) Show(out io.Writer, now time.Time) error {
 	switch {
 	case c.Remade:
 	case ref == 0:
-		row("its log", "not known: it never confirmed how far it came")
+		row("its log", "not known: it never confirmed its last index")
 	default:
 		row("its log", "at least to index %d, %s", ref, what)
 	}
 	row("to take over", "%s", who(c.Member))
 	if c.Unlisted {
-		row("", "no member that answers knows this ID: is it the one in this member's own log?")
+		row("", "no reachable member knows this ID: is it the one in this member's own log?")
 	}
 	if c.End.Index == 0 {
-		row("its log", "cannot be seen from here: give --endpoints or, on its machine, --data-dir")
+		row("its log", "cannot be seen from here: pass --endpoints or, on its machine, --data-dir")
 	} else {
 		// No time is given, because each restart and each vote writes the log without adding an entry.
 		row("its log", "to index %d, %s", c.End.Index, c.EndSource)

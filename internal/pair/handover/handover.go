@@ -64,7 +64,7 @@ func (o Options) order(ctx context.Context) (out maintain.Outcome, err error) {
 		return out, err
 	}
 	if len(drain.Endpoints) != 1 {
-		return out, ui.UsageError("--client-url has %d URLs: give that of the local member alone",
+		return out, ui.UsageError("--client-url has %d URLs: pass only the local member's URL",
 			len(drain.Endpoints))
 	}
 	register, err := stores.OpenFlag(o.Arbiter, nil)

@@ -33,11 +33,11 @@ func CheckDrain(rec arbiter.Record, answers []etcdapi.Answer, leaving uint64) er
 	case rec.Drain:
 		return refuse("the other member is drained; twok undrain lets it rejoin")
 	case rec.Leaving != 0 && rec.Leaving != leaving:
-		return refuse("the other member is being drained; twok undrain takes that back")
+		return refuse("the other member is being drained; twok undrain cancels that")
 	case rec.WholeGeneration != rec.Generation:
 		return refuse("the pair is not whole, so the other member could not take over")
 	case leaving != rec.WholeMembers[0] && leaving != rec.WholeMembers[1]:
-		return refuse("%s is no member of the pair that the record knows", arbiter.FormatID(leaving))
+		return refuse("%s is not a member of the pair in the record", arbiter.FormatID(leaving))
 	}
 	for _, s := range answers {
 		switch {
@@ -46,7 +46,7 @@ func CheckDrain(rec arbiter.Record, answers []etcdapi.Answer, leaving uint64) er
 		case len(s.Errors) > 0: // with an alarm etcd refuses the entry that the agent has to write first
 			return refuse("etcd reports %s", strings.Join(strings.Fields(s.Errors[0]), " "))
 		case s.Member != 0 && s.Member != leaving && s.Commit > s.Applied+maxLag:
-			return refuse("the other member has %d entries to apply yet", s.Commit-s.Applied)
+			return refuse("the other member still has %d entries to apply", s.Commit-s.Applied)
 		}
 	}
 	return nil

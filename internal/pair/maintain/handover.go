@@ -34,7 +34,7 @@ const surveyTimeout = 2 * time.Second
 const handOverNote = " stopped and handed over"
 
 // ErrNotRunning says that there is no local etcd that could hand over.
-var ErrNotRunning = errors.New("etcd does not answer here")
+var ErrNotRunning = errors.New("etcd does not respond here")
 
 // ErrNoProcess is ErrNotRunning, said by an agent that finds no process of its etcd.
 var ErrNoProcess = fmt.Errorf("%w: it has no process", ErrNotRunning)
@@ -80,7 +80,7 @@ func orderOrDecline(r arbiter.Record, answers []etcdapi.Answer, self Outcome, st
 ) (arbiter.Record, error) {
 	switch {
 	case r.ClusterID != answers[0].Cluster:
-		return r, fmt.Errorf("%w: the record is another cluster's", ErrRefused)
+		return r, fmt.Errorf("%w: the record belongs to another cluster", ErrRefused)
 	case r.Leaving == self.ID, r.HandOver && r.Drain:
 		return r, nil
 	case r.HandOver && r.Leaving != 0:
@@ -118,7 +118,7 @@ func (d Drain) surveyPair(ctx context.Context) (self, other etcdapi.Answer, err 
 			return self, other, nil
 		}
 	}
-	return self, other, refuse("the other member does not answer at " +
+	return self, other, refuse("the other member does not respond at " +
 		strings.Join(others[0].ClientURLs, ", "))
 }
 
@@ -173,11 +173,11 @@ func (o Outcome) String() string {
 	case AgentRefuses:
 		return "the other member cannot take over: " + o.Why
 	case NotRemoved:
-		return "the other member has claimed, and has not removed this one in time"
+		return "the other member has claimed, but has not removed this one in time"
 	case NotBegun, MayBegin:
 		return "the other member's agent did not begin in time"
 	}
-	return "somebody took the order back, or a member claimed meanwhile"
+	return "the request was canceled, or a member claimed in the meantime"
 }
 
 // Why is the text of an error of HandOver, without the words of a drain.

@@ -100,7 +100,7 @@ func (d Drain) order(ctx context.Context, rec arbiter.Record, answers []etcdapi.
 	if _, err := d.change(ctx, leave); err != nil {
 		return err
 	}
-	d.OnStep(out.Name + " is to leave; the other member's agent takes over")
+	d.OnStep(out.Name + " is leaving; the other member's agent takes over")
 	d.notifyAgents(ctx, answers)
 	return nil
 }
@@ -119,7 +119,8 @@ func (d Drain) notifyAgents(ctx context.Context, answers []etcdapi.Answer) {
 		urls = append(urls, a.URL)
 	}
 	if err := Notify(ctx, d.Dialer, urls); err != nil {
-		d.OnStep("this may take a minute, since etcd did not take a word for the agents: " + err.Error())
+		d.OnStep("this may take a minute, because the agents could not be notified " +
+			"through etcd: " + err.Error())
 	}
 }
 
@@ -186,7 +187,7 @@ func (o Outcome) fromRecord(rec arbiter.Record) Outcome {
 // cancelOrder ends a drain that no agent has begun, so that it cannot begin when nobody expects it.
 func (d Drain) cancelOrder(ctx context.Context, out Outcome) (Outcome, error) {
 	d.OnStep("no agent has begun to drain " + out.Name +
-		"; the order is being taken back (twok undrain does the same)")
+		"; the request is being canceled (twok undrain does the same)")
 	undo := func(r arbiter.Record, st failover.Stamp) (arbiter.Record, error) {
 		if StepOf(r, out.ID) != Asked {
 			return r, nil

@@ -147,7 +147,7 @@ func (s *Results) Shown(inPair bool) ([]check.Result, []string) {
 		ofAbsence := slices.Contains([]string{"other-member", "rejoin", "token", "voters"}, r.Name)
 		if ofAbsence && r.State != check.OK && !r.Bars {
 			results[i] = check.Result{Name: r.Name, State: check.NotChecked,
-				Detail: "not checked since both members are there", Remedy: "wait a moment"}
+				Detail: "not checked since both members became available", Remedy: "wait a moment"}
 		}
 	}
 	return results, warnings

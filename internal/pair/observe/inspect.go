@@ -31,7 +31,7 @@ import (
 )
 
 // errNotAsked stands for etcd's answers in a pass of the checks that asks for none.
-var errNotAsked = errors.New("etcd was not asked yet")
+var errNotAsked = errors.New("etcd has not been queried yet")
 
 // inspectLocal collects the facts about the data directory and etcd's process.
 func (ins *Inspector) inspectLocal(ctx context.Context, f *preflight.Facts, deep bool) {
@@ -164,7 +164,7 @@ func (ins *Inspector) inspectMembers(ctx context.Context, e *preflight.Etcd) []e
 	if e.Peer == nil {
 		// A client port has a version too.
 		if err := ins.cfg().Dialer.Probe(pctx, ins.cfg().PeerURL); err != nil {
-			e.Peer = fmt.Errorf("%s is no peer port of etcd, perhaps its client port: %w",
+			e.Peer = fmt.Errorf("%s is not an etcd peer port, and may be the client port: %w",
 				ins.cfg().PeerURL, err)
 		}
 	} else if cause := WrongScheme(pctx, ins.cfg().PeerURL); cause != nil {
@@ -225,7 +225,7 @@ func (ins *Inspector) countKeys(ctx context.Context, f *preflight.Facts) {
 	var err error
 	f.Keys, err = ins.cfg().Dialer.Keys(ctx, ins.cfg().ClientURL)
 	if err != nil {
-		ins.log.Debug("the number of keys", zap.Error(err))
+		ins.log.Debug("failed to count the keys", zap.Error(err))
 	}
 }
 
@@ -249,7 +249,8 @@ func compareStored(dataDir string, shown []etcdapi.Member) error {
 		return strings.Join(all, ", ")
 	}
 	if in, out := ids(stored), ids(shown); in != out {
-		return fmt.Errorf("etcd shows the members %s, its database has %s: no member could take over",
+		return fmt.Errorf("etcd reports the members %s, but its database has %s: no member "+
+			"could take over",
 			out, in)
 	}
 	return nil
@@ -335,7 +336,7 @@ func (ins *Inspector) inspectClientPort(ctx, pass context.Context, m *etcdapi.Me
 		id, err := ins.memberIDAt(ctx, pass, url)
 		if id == own {
 			self.Add(1)
-			err = fmt.Errorf("%s leads to this member", url)
+			err = fmt.Errorf("%s points to this member", url)
 		}
 		return id, err
 	}

@@ -312,7 +312,8 @@ func (p *Poller) onlyEver(id uint64) (only, inUse bool) {
 	}
 	only, inUse, err := member.OnlyEver(p.cfg.DataDir, id, servedUntil)
 	if err != nil {
-		p.log.Debug("the members in the database", zap.Error(err)) // stored-members reports it
+		p.log.Debug("failed to read the members from the database",
+			zap.Error(err)) // stored-members reports it
 	}
 	return only, inUse
 }
@@ -325,7 +326,7 @@ func (p *Poller) readProcess(ctx context.Context, n int) {
 		p.obs.Segment = seg
 		p.mu.Unlock()
 	} else if !errors.Is(err, walsurgery.ErrNoWAL) {
-		p.log.Debug("the WAL's segments", zap.Error(err))
+		p.log.Debug("failed to list the WAL segments", zap.Error(err))
 	}
 	if p.idle.active() && n%IdleTicks != 0 {
 		return
@@ -340,8 +341,8 @@ func (p *Poller) readProcess(ctx context.Context, n int) {
 	minor := etcdapi.Minor(v)
 	if verr == nil && preflight.StaleReads(v) && !p.warnedStaleReads {
 		p.warnedStaleReads = true
-		p.log.Warn("this etcd can serve stale reads as a leader that was paused and woke up "+
-			"(etcd issue 20418): upgrade to 3.5.28, 3.6.9 or later", zap.String("version", v))
+		p.log.Warn("this etcd can serve stale reads when a paused leader resumes (etcd issue 20418): "+
+			"upgrade to 3.5.28, 3.6.9 or later", zap.String("version", v))
 	}
 	if verr == nil && minor != 0 {
 		err := p.stateFile.UpdateSite(func(s *statefile.Site) bool {

@@ -73,9 +73,9 @@ type Slow struct {
 
 // Warning is how the checks of a status show it, for a voter of this name.
 func (s Slow) Warning(name string) check.Result {
-	cure := "repair that, or give up the second copy with twok drain " + name
+	cure := "fix that, or give up the second copy with twok drain " + name
 	if s.Cause == SlowLink {
-		cure = "see whether the other member's status names a cause, and otherwise repair the link"
+		cure = "check whether the other member's status reports a cause, and otherwise repair the link"
 	}
 	return check.Result{Name: "slow-member", State: check.Warning, Detail: s.Detail,
 		Remedy: "each write waits for both members: " + cure + "; docs/tasks/slow-member.md"}
@@ -96,7 +96,7 @@ func (p *Poller) sickness(now time.Time) sickness {
 	s.impaired = lossySite || diskStalls || v.pauses.Repeated()
 	switch {
 	case v.pauses.Repeated():
-		s.Slow = Slow{SlowProcess, "etcd or its agent pauses repeatedly, as without CPU or memory"}
+		s.Slow = Slow{SlowProcess, "etcd or its agent pauses repeatedly, as if starved of CPU or memory"}
 	case lossySite:
 		s.Slow = Slow{SlowNetwork, "this site loses packets to the other member and to the arbiter"}
 	case s.lossyLink && !diskStalls:

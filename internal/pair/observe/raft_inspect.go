@@ -24,7 +24,7 @@ import (
 // This file reads what package raftconf decides on (P33). It changes nothing.
 
 // errChanging means that the files were read in the middle of a change.
-var errChanging = errors.New("etcd's database, WAL and snapshots are not of one moment")
+var errChanging = errors.New("etcd's database, WAL and snapshots are inconsistent with each other")
 
 // RaftReader finds out the voters of etcd's Raft, for the Inspector and for the executor's repair.
 type RaftReader struct {
@@ -189,7 +189,7 @@ func (r RaftReader) inspectRaft(ctx context.Context, p etcdprocess.Process,
 	switch {
 	case err != nil && !errors.Is(err, errChanging) && !raftconf.AllConsistent(f.Snapshots):
 		return raftconf.Finding{State: failover.RaftBeyondRepair,
-			Detail: "a snapshot has other voters than its member list, and " + err.Error()}, nil
+			Detail: "a snapshot's voters do not match its member list, and " + err.Error()}, nil
 	case found.State == failover.RaftDiffers && e.Started.IsZero():
 		return raftconf.Finding{State: failover.RaftBeyondRepair, Detail: "a snapshot has outdated " +
 			"voters, and the agent cannot see the etcd that may have loaded it: run the agent in " +

@@ -209,7 +209,8 @@ func (ins *Inspector) rehearse(ctx context.Context, rec *arbiter.Record,
 func (ins *Inspector) dataBeside(db member.Serving, termAt uint64) (failover.Data, error) {
 	log, err := walsurgery.Inspect(ins.log, ins.cfg().walDir())
 	if err != nil {
-		return failover.Data{Problem: WALReason(err)}, fmt.Errorf("read the WAL beside etcd: %w", err)
+		return failover.Data{Problem: WALReason(err)}, fmt.Errorf("read the WAL while etcd "+
+			"is running: %w", err)
 	}
 	d, err := db.Data(log, termAt, ins.stateFile.Site().AllPeerURLs()...)
 	return d, cmp.Or(err, log.Close())

@@ -237,8 +237,8 @@ func (p *Recorder) Flush() {
 			p.writeMu.Lock() // names are chosen one after the other
 			defer p.writeMu.Unlock()
 			if path, err := m.write(p.DataDir); err != nil {
-				p.Logger.Warn("the post-mortem of what was just done could not be written; "+
-					"the agent continues", zap.Error(err))
+				p.Logger.Warn("the post-mortem of the last operation could not be written; the agent continues",
+					zap.Error(err))
 			} else {
 				p.Logger.Info("post-mortem", zap.String("kind", m.Kind), zap.String("path", path))
 			}
@@ -255,7 +255,7 @@ func (p *Recorder) Close() {
 	select {
 	case <-done:
 	case <-time.After(closeTimeout):
-		p.Logger.Warn("a post-mortem is not written yet; it is given up",
+		p.Logger.Warn("gave up waiting for a post-mortem to be written",
 			zap.String("directory", filepath.Join(p.DataDir, Dir)))
 	}
 }
@@ -268,8 +268,8 @@ func (m report) write(dataDir string) (path string, err error) {
 	dir := filepath.Join(dataDir, Dir)
 	defer func() {
 		if err != nil {
-			err = fmt.Errorf("post-mortem in %s: %w; let the directory belong to this user, "+
-				"and let there be space", dir, err)
+			err = fmt.Errorf("post-mortem in %s: %w; make sure that this user owns the directory and that "+
+				"there is free space", dir, err)
 		}
 	}()
 	b, err := json.MarshalIndent(m, "", "  ")

@@ -141,7 +141,7 @@ func TestPostMortemTimes(t *testing.T) {
 		if d := time.Since(began); d != closeTimeout {
 			t.Errorf("the end waited %s for a write that hangs", d)
 		}
-		if logs.FilterMessageSnippet("given up").Len() != 1 {
+		if logs.FilterMessageSnippet("gave up waiting").Len() != 1 {
 			t.Errorf("the log: %v", logs.All())
 		}
 		close(hang)

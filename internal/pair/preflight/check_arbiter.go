@@ -53,9 +53,9 @@ func checkArbiterCircular(f *Facts) check.Result {
 	case a.IsCircular:
 		return refuse("", "store-untrusted: %v", a.Circular)
 	case a.Circular != nil:
-		return refuse("let the store and etcd answer", "not checked: %v", a.Circular)
+		return refuse("make sure that the store and etcd respond", "not checked: %v", a.Circular)
 	case !a.CircularChecked:
-		return refuse("let etcd answer", "not checked yet")
+		return refuse("make sure that etcd responds", "not checked yet")
 	case a.SharedHost != "":
 		return warn("", "the store is on the host of %s: "+
 			"if that host is lost, no member can take over", a.SharedHost)
@@ -69,13 +69,14 @@ func checkRecord(f *Facts) check.Result {
 	switch {
 	case a.Status == failover.Absent && f.Etcd.Err == nil &&
 		f.Etcd.Member != 0 && f.Etcd.Token == nil && !f.Etcd.HasToken:
-		return ok("none yet: the agent of the member that leads creates it")
+		return ok("none yet: the leader's agent creates it")
 	case why != failover.None && a.ReadErr != nil:
 		return refuse(why.Remedy(), "%s: %v", why, a.ReadErr)
 	case why != failover.None:
 		return refuse(why.Remedy(), "%s", why)
 	case f.Etcd.Err == nil && a.Cluster != f.Etcd.Cluster:
-		return refuse(failover.RecordForeign.Remedy(), "%s: it is of cluster %s, this is %s",
+		return refuse(failover.RecordForeign.Remedy(),
+			"%s: it belongs to cluster %s, but this is cluster %s",
 			failover.RecordForeign, arbiter.FormatID(a.Cluster), arbiter.FormatID(f.Etcd.Cluster))
 	}
 	return ok("%s, generation %d", a.Record, a.Generation)
@@ -96,17 +97,17 @@ func checkToken(f *Facts) check.Result {
 	a := f.Arbiter
 	switch {
 	case !a.Evaluated:
-		return refuse("let etcd and the arbiter answer", "not armed: not known yet")
+		return refuse("make sure that etcd and the arbiter respond", "not armed: not known yet")
 	case a.Armed:
 		return ok("armed")
 	case a.Reason == failover.Barred:
-		return ok("the record and the token are in order")
+		return ok("the record and the token are valid")
 	case a.Alone && a.Reason == failover.None:
 		return warn("bring the other member back", "not armed: this member leads alone")
 	case a.Reason == failover.None:
 		return refuse("wait", "not armed: etcd has no leader, or its member list is not known yet")
 	case !f.Running && a.Reason == failover.RecordMissing:
-		return ok("not armed yet: %s: the agents create record and token", a.Reason)
+		return ok("not armed yet: %s: the agents create the record and the token", a.Reason)
 	case !f.Running && clearedByAgents(a.Reason):
 		return warn(a.Reason.Remedy(), "not armed: %s", a.Reason)
 	}

@@ -19,9 +19,10 @@ func checkCertificates(f *Facts, c Certificates, kind string) check.Result {
 		return ok("no TLS on the %s port", kind)
 	}
 	if c.Unverified {
-		return warn("give etcd certificates of a CA, unless only the two sites reach this port",
-			"etcd makes its own certificates for the %s port (auto-tls): "+
-				"the traffic is encrypted, but nobody can verify who answers", kind)
+		return warn("give etcd certificates signed by a CA, unless only the two sites can "+
+			"reach this port",
+			"etcd generates its own certificates for the %s port (auto-tls): the traffic is encrypted, "+
+				"but the server's identity cannot be verified", kind)
 	}
 	var refused, warned []string
 	remedy := ""
@@ -39,12 +40,12 @@ func checkCertificates(f *Facts, c Certificates, kind string) check.Result {
 		left := x.NotAfter.Sub(f.Now)
 		switch {
 		case x.Err != nil && own:
-			add(&refused, "give a PEM certificate and its key", "%s: %v", x.What, x.Err)
+			add(&refused, "provide a PEM certificate and its key", "%s: %v", x.What, x.Err)
 		case x.Err != nil:
-			add(&warned, "let the port answer", "%s: not checked: %v", x.What, x.Err)
+			add(&warned, "make sure that the port responds", "%s: not checked: %v", x.What, x.Err)
 		case f.Now.Before(x.NotBefore):
 			add(&refused, "check this machine's clock, then the certificate",
-				"%s: not valid before %s, this clock says %s", x.What,
+				"%s: not valid before %s, but the local time is %s", x.What,
 				x.NotBefore.UTC().Format(time.RFC3339), f.Now.UTC().Format(time.RFC3339))
 		case left <= 0:
 			add(&refused, "", "%s: expired on %s", x.What, x.NotAfter.UTC().Format(time.RFC3339))
@@ -74,7 +75,7 @@ func checkCertificates(f *Facts, c Certificates, kind string) check.Result {
 	case len(warned) > 0:
 		return warn(remedy, "%s", strings.Join(warned, "; "))
 	case expiry.IsZero():
-		return unchecked("let etcd answer", "no certificate was seen")
+		return unchecked("make sure that etcd responds", "no certificate was seen")
 	}
 	return ok("valid for %s or more, until %s (%s)",
 		days(expiry.Sub(f.Now)), expiry.UTC().Format(time.DateOnly), first)
@@ -114,9 +115,10 @@ func (c Certificates) FarFromExpiry(now time.Time) bool {
 }
 
 const (
-	renewArbiter = "renew it: run `twok service install arbiter` at the arbiter, if that made it"
-	renewCA      = "run `twok service install arbiter` at the arbiter, if that made the CA; " +
-		"copy the new CA to TWOK_ARBITER_CA_FILE at both members"
+	renewArbiter = "renew it: run `twok service install arbiter` on the arbiter, if that " +
+		"command created it"
+	renewCA = "run `twok service install arbiter` on the arbiter, if that command created the " +
+		"CA; copy the new CA to TWOK_ARBITER_CA_FILE on both members"
 )
 
 // checkArbiterCertificate never bars, because the core sees for itself when the record cannot be
@@ -127,7 +129,7 @@ func checkArbiterCertificate(f *Facts) check.Result {
 	case len(chain) == 0:
 		return ok("the arbiter's URL is not https")
 	case chain[0].Err != nil:
-		return unchecked("let the arbiter answer", "%v", chain[0].Err)
+		return unchecked("make sure that the arbiter responds", "%v", chain[0].Err)
 	}
 	first := chain[0]
 	remedy := renewArbiter

@@ -23,7 +23,7 @@ func checkEtcdAnswers(f *Facts) check.Result {
 		}
 		return refuse("", "%s: a linearizable member list: %v", f.Settings.ClientURL, e.Err)
 	case e.Leader == 0:
-		return refuse("", "no-leader: %s has none", arbiter.FormatID(e.Member))
+		return refuse("", "no-leader: %s has no leader", arbiter.FormatID(e.Member))
 	case e.Peer != nil:
 		return refuse("", "etcd-down: %v", e.Peer)
 	case len(e.Errors) > 0:
@@ -42,14 +42,16 @@ func checkVoters(f *Facts) check.Result {
 	names := strings.Join(e.Voters, ", ")
 	switch {
 	case e.Err != nil:
-		return unchecked("let etcd answer first", "not checked: etcd gives no linearizable member list")
+		return unchecked("make sure that etcd responds first",
+			"not checked: etcd did not return a linearizable member list")
 	case !e.Listed:
-		return refuse("wait until this member was promoted, or add it", "%s is none of the voters (%s)",
+		return refuse("wait until this member is promoted, or add it",
+			"%s is not one of the voters (%s)",
 			arbiter.FormatID(e.Member), names)
 	case len(e.Voters) > 2:
 		return refuse("", "third-voter: %s", names)
 	case len(e.Voters) < 2 && f.Arbiter.Alone:
-		return refuse("bring the other member back: it rejoins by itself when it answers",
+		return refuse("bring the other member back: it rejoins automatically once it is reachable",
 			"this member is alone: it has the only copy of the newest writes")
 	case len(e.Voters) < 2:
 		return refuse("", "only %s", names)
@@ -63,7 +65,8 @@ func checkVoters(f *Facts) check.Result {
 func checkStoredMembers(f *Facts) check.Result {
 	switch {
 	case f.Etcd.Err != nil || f.Etcd.Member == 0:
-		return unchecked("let etcd answer first", "not checked: etcd gives no linearizable member list")
+		return unchecked("make sure that etcd responds first",
+			"not checked: etcd did not return a linearizable member list")
 	case errors.Is(f.Etcd.Stored, member.ErrBusy):
 		return unchecked("check again", "not checked: %v", f.Etcd.Stored)
 	case f.Etcd.Stored != nil:
@@ -76,11 +79,11 @@ func checkStoredMembers(f *Facts) check.Result {
 func checkSnapshots(f *Facts) check.Result {
 	switch v := f.Voters; {
 	case v.Check == failover.RaftBeyondRepair:
-		return warn("the agent cannot repair that, and the other member does not take over: "+
+		return warn("the agent cannot repair that, and the other member will not take over: "+
 			"docs/tasks/raft-voters.md",
 			"this member has outdated voters: %s", v.Detail)
 	case v.Unstartable:
-		return unchecked("see the check next-start", "not checked: a snapshot file is missing")
+		return unchecked("see the next-start check", "not checked: a snapshot file is missing")
 	case v.Detail != "":
 		return warn("", "this member has outdated voters: %s", v.Detail)
 	case f.Process.Version == "":
@@ -88,7 +91,7 @@ func checkSnapshots(f *Facts) check.Result {
 	case v.Err != nil:
 		return unchecked("check again", "not checked: %v", v.Err)
 	}
-	return ok("Raft has the voters of the member list, now and at etcd's next start")
+	return ok("Raft's voters match the member list, now and at etcd's next start")
 }
 
 func checkAddresses(f *Facts) check.Result {
@@ -96,9 +99,10 @@ func checkAddresses(f *Facts) check.Result {
 	listed := f.Etcd.PeerURLs
 	switch {
 	case p.FlagsErr != nil || len(listed) == 0:
-		return unchecked("let etcd answer first", "not checked: flags or member list are not known")
+		return unchecked("make sure that etcd responds first",
+			"not checked: flags or member list are not known")
 	case p.Flags.Advertises && !etcdapi.SameURLs(p.Flags.PeerURLs, listed):
-		return warn("", "the member list has %s, and etcd's --initial-advertise-peer-urls %s",
+		return warn("", "the member list has %s, but etcd's --initial-advertise-peer-urls is %s",
 			strings.Join(listed, ","), strings.Join(p.Flags.PeerURLs, ","))
 	}
 	return ok("%s", strings.Join(listed, ","))
@@ -111,25 +115,25 @@ func checkOtherMember(f *Facts) check.Result {
 	for _, o := range f.Other {
 		switch {
 		case o.Self:
-			return refuse("let each member advertise its own address (--advertise-client-urls)",
-				"the client URL of %s leads to this member", o.Name)
+			return refuse("configure each member to advertise its own address (--advertise-client-urls)",
+				"the client URL of %s points to this member", o.Name)
 		case o.Peer != nil:
 			return refuse("", "%s: %v", o.Name, o.Peer)
 		case o.Client != nil:
 			return refuse("", "%s: client port: %v", o.Name, o.Client)
 		}
 	}
-	return ok("%s answers on peer and client port", f.Other[0].Name)
+	return ok("%s responds on its peer and client ports", f.Other[0].Name)
 }
 
 func checkRejoin(f *Facts) check.Result {
 	switch {
 	case !f.Rejoin.Tried:
-		return unchecked("let both members answer", "not tried: no other voter answers")
+		return unchecked("make sure that both members respond", "not tried: no other voter responds")
 	case f.Rejoin.Err != nil:
 		return refuseWithoutBarring("", "%v", f.Rejoin.Err)
 	}
-	return ok("both members take the calls of a rejoin")
+	return ok("both members accept the requests that a rejoin needs")
 }
 
 func minor(v string) string {
@@ -144,13 +148,14 @@ func checkMixedVersions(f *Facts) check.Result {
 	for _, o := range f.Other {
 		switch {
 		case f.Process.VersionErr != nil || o.Version == "":
-			return unchecked("let both members answer", "not compared: not both versions are known")
+			return unchecked("make sure that both members respond",
+				"not compared: at least one version is not known")
 		case minor(o.Version) != minor(f.Process.Version):
 			return warn("", "etcd %s here, %s at %s", f.Process.Version, o.Version, o.Name)
 		}
 	}
 	if len(f.Other) == 0 {
-		return unchecked("let both members answer", "not compared: no other voter is known")
+		return unchecked("make sure that both members respond", "not compared: no other voter is known")
 	}
-	return ok("etcd %s at both", minor(f.Process.Version))
+	return ok("etcd %s on both members", minor(f.Process.Version))
 }

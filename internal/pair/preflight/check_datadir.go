@@ -20,37 +20,38 @@ func checkDataDir(f *Facts) check.Result {
 	case f.DiskFailure() != nil:
 		return refuse(failover.DiskFailing.Remedy(), "%s: %v", failover.DiskFailing, f.DiskFailure())
 	case f.lacksAccess():
-		return refuse("run the agent as a user who reaches that directory; give the installer "+
-			"--run-as root", "%v", cmp.Or(d.Err, d.Write))
+		return refuse("run the agent as a user who can access that directory; pass --run-as root to "+
+			"the installer", "%v", cmp.Or(d.Err, d.Write))
 	case f.Etcd.Dir != "":
 		return refuse(
-			"give --data-dir "+f.Etcd.Dir+", or the URLs of the etcd that uses "+f.Settings.DataDir,
+			"set --data-dir "+f.Etcd.Dir+", or the URLs of the etcd that uses "+f.Settings.DataDir,
 			"the etcd at %s uses %s, not %s", f.Settings.ClientURL, f.Etcd.Dir, f.Settings.DataDir)
 	case errors.Is(d.Err, fs.ErrNotExist):
-		return refuse("give etcd's own --data-dir; start etcd once, so that it makes it",
+		return refuse("set --data-dir to etcd's data directory; start etcd once, so that it creates "+
+			"the directory",
 			"%s does not exist", f.Settings.DataDir)
 	case d.Err != nil:
 		return refuse("", "%v", d.Err)
 	case !d.IsDir:
 		return refuse("", "%s is not a directory", f.Settings.DataDir)
 	case errors.Is(d.Write, syscall.EROFS):
-		return refuse("if the file system is mounted for writing, the sandbox of the agent's unit "+
-			"is the cause: restart the agent, and name the directory in its ReadWritePaths",
+		return refuse("if the file system is mounted read-write, the sandbox of the agent's unit is "+
+			"the cause: restart the agent, and add the directory to its ReadWritePaths",
 			"state-unwritable: %v", d.Write)
 	case d.Write != nil:
 		return refuse("", "state-unwritable: %v", d.Write)
 	case d.User != 0 && d.User != d.Owner:
-		return refuse("", "%s belongs to user %d, this is user %d: "+
-			"etcd could not open what is written here", f.Settings.DataDir, d.Owner, d.User)
+		return refuse("", "%s belongs to user %d, but the agent runs as user %d: etcd would be unable "+
+			"to open the files that the agent writes", f.Settings.DataDir, d.Owner, d.User)
 	case f.Etcd.Err == nil && f.Etcd.Member != 0 && f.Etcd.Data != 0 && f.Etcd.Member != f.Etcd.Data:
-		return refuse("give --client-url and --peer-url of the etcd that runs on this --data-dir",
-			"the data are of member %s, and %s is member %s",
+		return refuse("set --client-url and --peer-url to those of the etcd that runs on this --data-dir",
+			"the data belongs to member %s, but %s is member %s",
 			arbiter.FormatID(f.Etcd.Data), f.Settings.ClientURL, arbiter.FormatID(f.Etcd.Member))
 	case d.StateFile != nil:
-		return refuseWithoutBarring("check the file's owner; without it rollbacks of the store "+
-			"and clones of the disk are not noticed", "the agent's state file: %v", d.StateFile)
+		return refuseWithoutBarring("check the file's owner; without this file, rollbacks of the store "+
+			"and clones of the disk are not detected", "the agent's state file: %v", d.StateFile)
 	}
-	return ok("%s, of user %d, writable", f.Settings.DataDir, d.Owner)
+	return ok("%s, owned by user %d, writable", f.Settings.DataDir, d.Owner)
 }
 
 func checkWALDir(f *Facts) check.Result {
@@ -63,11 +64,11 @@ func checkWALDir(f *Facts) check.Result {
 	case t.Link != "":
 		return refuse("", "%s is a symbolic link", t.Link)
 	case t.Mount != "" && filepath.Base(t.Mount) == "wal":
-		return refuse("", "%s is on a mount of its own", t.Mount)
+		return refuse("", "%s is on a separate mount", t.Mount)
 	case p.FlagsErr == nil && p.Flags.WALDir != "" &&
 		!etcdprocess.SamePath(p.Flags.WALDir, filepath.Join(p.Flags.DataDir, inside)) &&
 		!etcdprocess.SamePath(p.Flags.WALDir, filepath.Join(f.Settings.DataDir, inside)):
-		return refuse("", "etcd was given --wal-dir %s", p.Flags.WALDir)
+		return refuse("", "etcd was started with --wal-dir %s", p.Flags.WALDir)
 	case errors.Is(f.Locks.DB, fs.ErrNotExist) && f.Locks.WAL != nil:
 		return refuseWithoutBarring("start etcd once", "etcd has never run here: no database and no WAL")
 	case f.Locks.WAL != nil && p.FlagsErr != nil:
@@ -92,20 +93,22 @@ func checkLocks(f *Facts) check.Result {
 	case l.WAL != nil:
 		return refuse("", "%v", l.WAL)
 	case l.Trial != nil:
-		return refuse("", "tried beside the data: %v", l.Trial)
+		return refuse("", "lock test in the data directory: %v", l.Trial)
 	case p.Running != l.WALHeld && !p.Waiting && p.Err == nil && f.Etcd.Err != nil:
-		return unchecked("let etcd answer first", "not checked: etcd may be starting or exiting")
+		return unchecked("make sure that etcd responds first",
+			"not checked: etcd may be starting or exiting")
 	case p.Running && !p.Waiting && !l.WALHeld:
-		return refuse("", "etcd (process %d) runs, but its lock on the WAL of this "+
-			"directory is not seen: is another directory mounted there for etcd?", p.PID)
+		return refuse("", "etcd (process %d) is running, but its lock on the WAL of this directory is "+
+			"not visible: is another directory mounted there for etcd?", p.PID)
 	case p.Running && p.Waiting:
-		return refuseWithoutBarring("see who has the lock: /proc/locks",
-			"etcd (process %d) waits for the lock of its database", p.PID)
+		return refuseWithoutBarring("see /proc/locks for the process that holds the lock",
+			"etcd (process %d) is waiting for the lock on its database", p.PID)
 	case p.Running:
 		return ok("held by etcd")
 	case l.WALHeld:
 		return refuse("run the agent in etcd's PID namespace or the host's, "+
-			"as etcd's user or with CAP_SYS_PTRACE", "wal-in-use: somebody who is not seen holds the WAL")
+			"as etcd's user or with CAP_SYS_PTRACE",
+			"wal-in-use: a process that the agent cannot see holds the WAL")
 	}
 	return ok("free")
 }
@@ -120,9 +123,10 @@ func checkExchange(f *Facts) check.Result {
 	case t.FileSystem == "":
 		return unchecked("", "not tried: the member directory was not seen")
 	case t.Overlay:
-		return warn("put the data directory on a volume: "+
-			"a directory of the image's layers cannot be exchanged",
-			"on an overlay file system, where it works for what was written since")
+		return warn("put the data directory on a volume: a directory in the image's layers cannot "+
+			"be exchanged",
+			"on an overlay file system, where only directories that are not part of the image can "+
+				"be exchanged")
 	}
 	return ok("RENAME_EXCHANGE works (%s)", t.FileSystem)
 }
@@ -135,7 +139,7 @@ func checkFreeSpace(f *Facts) check.Result {
 	case s.Err == nil && s.Need == 0:
 		return unchecked("", "not checked")
 	case s.Err != nil:
-		return unchecked("let the other checks of the data directory pass first",
+		return unchecked("fix the other data directory checks first",
 			"not checked: %v", s.Err)
 	}
 	if s.Free < 2*s.Need {

@@ -26,13 +26,13 @@ func oneProcess(f *Facts) check.Result {
 	case p.Err != nil:
 		return refuse("", "%v", p.Err)
 	case !p.Running && p.Mode == etcdprocess.ModeSupervise:
-		return refuse("the agent starts it: run the agent; to move a running member under it, "+
-			"check while etcd still runs", "etcd-down: no etcd runs on this data directory")
+		return refuse("run the agent, which starts etcd; to move a running member under the agent, run "+
+			"this check while etcd is still running", "etcd-down: no etcd runs on this data directory")
 	case !p.Running:
 		return refuse("", "etcd-down: no process has %s open",
 			filepath.Join(f.Settings.DataDir, "member", "snap", "db"))
 	case p.K3s:
-		return refuse("run etcd apart from k3s, as its external datastore",
+		return refuse("run etcd separately from k3s, as its external datastore",
 			"process %d: %v", p.PID, etcdprocess.ErrK3s)
 	case p.Others > 0:
 		return refuse("stop all but one", "%d processes have the database open", p.Others+1)
@@ -52,7 +52,7 @@ func checkSignal(f *Facts) check.Result {
 	case p.Signal != nil:
 		return refuse("", "process %d: %v", p.PID, p.Signal)
 	}
-	return ok("process %d takes signals from here", p.PID)
+	return ok("the agent can send signals to process %d", p.PID)
 }
 
 func checkVersion(f *Facts) check.Result {
@@ -69,12 +69,12 @@ func checkVersion(f *Facts) check.Result {
 	case !SupportedLine(etcdapi.Minor(p.Version)):
 		return refuse("", "etcd %s", p.Version)
 	case losesPromotions(p.Version):
-		return refuse("upgrade etcd to 3.5.20 or later, one member after the other",
-			"etcd %s does not write into its database that a learner was promoted: "+
-				"after a rejoin, or if a member joined as a learner, no member could take over", p.Version)
+		return refuse("upgrade etcd to 3.5.20 or later, one member at a time",
+			"etcd %s does not record in its database that a learner was promoted: after a rejoin, or if a "+
+				"member joined as a learner, no member could take over", p.Version)
 	case StaleReads(p.Version):
-		return warn("upgrade to 3.5.28, 3.6.9 or later", "etcd %s can serve stale reads "+
-			"as a leader that was paused and woke up (etcd issue 20418)", p.Version)
+		return warn("upgrade to 3.5.28, 3.6.9 or later",
+			"etcd %s can serve stale reads when a paused leader resumes (etcd issue 20418)", p.Version)
 	}
 	return ok("etcd %s", p.Version)
 }
@@ -105,29 +105,31 @@ func evaluateFlags(f *Facts) check.Result {
 		return refuse("", "%s: etcd was given %s%s", failover.EtcdUnsafe, bad, where)
 	case p.Mode == etcdprocess.ModeSupervise &&
 		!etcdprocess.SamePath(p.Flags.DataDir, f.Settings.DataDir):
-		return refuse("give both the same --data-dir", "etcd was given --data-dir %s, the agent %s",
+		return refuse("use the same --data-dir for etcd and the agent",
+			"etcd has --data-dir %s, but the agent has %s",
 			p.Flags.DataDir, f.Settings.DataDir)
 	case p.CommandErr != nil:
-		return refuse("give etcd's own command after --", "%v", p.CommandErr)
+		return refuse("pass etcd's own command after --", "%v", p.CommandErr)
 	}
 	if p.Command != nil {
 		switch next, file := unsafeFlags(*p.Command); {
 		case next != "":
 			return refuse("", "%s: the command after -- has %s%s", failover.EtcdUnsafe, next, file)
 		case p.Command.DataDir != "" && !etcdprocess.SamePath(p.Command.DataDir, f.Settings.DataDir):
-			return refuse("give both the same --data-dir",
-				"the command after -- has --data-dir %s, the agent %s", p.Command.DataDir, f.Settings.DataDir)
+			return refuse("use the same --data-dir for etcd and the agent",
+				"the command after -- has --data-dir %s, but the agent has %s",
+				p.Command.DataDir, f.Settings.DataDir)
 		}
 	}
 	if p.Next.Unsafe {
-		return refuse("", "%s: etcd's next start would have such a flag, from %s", failover.EtcdUnsafe,
+		return refuse("", "%s: etcd's next start would have an unsafe flag, from %s", failover.EtcdUnsafe,
 			strings.Join(p.Next.Changed, " or "))
 	}
 	if p.Next.Unseen != nil {
 		return warn("let the agent's user read that file, or install the agent with --run-as root",
-			"such a flag would go unseen until etcd's next start, in %v", p.Next.Unseen)
+			"an unsafe flag would go undetected until etcd's next start, in %v", p.Next.Unseen)
 	}
-	return ok("none that twok refuses%s", where)
+	return ok("no unsafe flags%s", where)
 }
 
 // unsafeFlags lists the flags under which the rules do not hold, and their config file, if any.

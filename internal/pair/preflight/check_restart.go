@@ -45,13 +45,14 @@ func checkRestart(f *Facts) check.Result {
 	case r.Err != nil:
 		return warn("", "not known: %v", r.Err)
 	}
-	return warn("", "not known: process %d is of no pod, no container and no systemd unit", p.PID)
+	return warn("", "not known: process %d does not belong to a pod, a container or a systemd unit",
+		p.PID)
 }
 
 func checkContainerPolicy(r Restarter) check.Result {
 	p := r.Policy
-	remedy := fmt.Sprintf("run %s update --restart always %s, which does not restart it, and write "+
-		"restart: always into its compose file", r.Engine, p.Container)
+	remedy := fmt.Sprintf("run %s update --restart always %s, which does not restart it, and set "+
+		"restart: always in its compose file", r.Engine, p.Container)
 	has := fmt.Sprintf("the container %s has the restart policy %s", p.Container, p.Name)
 	switch {
 	case p.Name == "always" || p.Name == "unless-stopped":
@@ -59,11 +60,12 @@ func checkContainerPolicy(r Restarter) check.Result {
 	case p.Watched:
 		return warn("unless another program starts it again, "+remedy, "not known: %s", has)
 	case p.Name == "on-failure" && p.Retries == 0:
-		return refuseWithoutBarring(remedy, "%s: this member can take over, but after it has lost, "+
-			"its etcd exits by itself and may stay down", has)
+		return refuseWithoutBarring(remedy, "%s: this member can take over, but after a takeover by "+
+			"the other member, its etcd exits and may stay down", has)
 	}
-	return refuse(remedy, "%s: etcd could stay down after the agent stopped it to take over, "+
-		"and nobody could write", has)
+	return refuse(remedy,
+		"%s: etcd could stay down after the agent stopped it to take over, and all writes would fail",
+		has)
 }
 
 // checkRestartPolicy evaluates a unit with another Restart= than always. The agent stops etcd by
@@ -74,11 +76,11 @@ func checkRestartPolicy(r Restarter, root bool) check.Result {
 	restart := r.Service.Restart
 	if root || slices.Contains([]string{"on-failure", "on-abnormal", "on-abort"}, restart) {
 		return refuseWithoutBarring(remedy,
-			"%s has Restart=%s: this member can take over, but after it has lost, "+
-				"its etcd exits by itself and may stay down", r.Unit, restart)
+			"%s has Restart=%s: this member can take over, but after a takeover by the other member, its "+
+				"etcd exits and may stay down", r.Unit, restart)
 	}
-	return refuse(remedy, "%s has Restart=%s: systemd would not start etcd again "+
-		"after the agent stopped it to take over, and nobody could write", r.Unit, restart)
+	return refuse(remedy, "%s has Restart=%s: systemd would not start etcd again after the agent "+
+		"stopped it to take over, and all writes would fail", r.Unit, restart)
 }
 
 func checkStartLimit(f *Facts) check.Result {
@@ -111,12 +113,14 @@ func checkInitialCluster(f *Facts) check.Result {
 		return unchecked("start etcd", "not checked: the flags of a running etcd are not known")
 	case p.Flags.Founds && p.Restarter.Pod && strings.HasPrefix(p.Flags.PeerTLS.Cert, kubeadmPKI):
 		// kubeadm writes that flag anew at each upgrade, so a warning could never be put right.
-		return ok("as kubeadm has set it: replace a node that has lost its data by reset and join")
+		return ok("as set by kubeadm: if a node loses its data, replace it with kubeadm reset and " +
+			"kubeadm join")
 	case p.Flags.Founds:
-		return warn("", "--initial-cluster names no other member: on an empty disk etcd would found "+
-			"a cluster of its own, and what it acknowledges until the agent has stopped it is lost")
+		return warn("", "--initial-cluster lists no other member: on an empty disk etcd would "+
+			"bootstrap a new cluster, and any writes that it acknowledged before the agent stopped it "+
+			"would be lost")
 	}
-	return ok("on an empty disk etcd founds no cluster of its own")
+	return ok("on an empty disk etcd does not bootstrap a new cluster")
 }
 
 func checkNextStart(f *Facts) check.Result {
@@ -136,23 +140,23 @@ func checkNextStart(f *Facts) check.Result {
 			"a restart of etcd helps until the next change",
 			"the flags of etcd's next start cannot be read: %v", n.Unread)
 	case n.Unsafe && len(n.Changed) > 0:
-		return warn("do not restart etcd before the check etcd-flags passes",
-			"newer than the etcd that runs: %s", strings.Join(n.Changed, "; "))
+		return warn("do not restart etcd before the etcd-flags check passes",
+			"changed since etcd started: %s", strings.Join(n.Changed, "; "))
 	case len(n.Changed) > 0:
-		return warn("restart etcd now, while both members are there: "+
-			"a failover would be the first time that this is started",
-			"newer than the etcd that runs: %s", strings.Join(n.Changed, "; "))
+		return warn("restart etcd now, while both members are up: otherwise the change is first tried "+
+			"during a failover",
+			"changed since etcd started: %s", strings.Join(n.Changed, "; "))
 	case n.Version == "":
-		return ok("a wrapper, which is not tried")
+		return ok("a wrapper, which is not tested")
 	}
-	return ok("etcd %s takes its flags", n.Version)
+	return ok("etcd %s accepts its flags", n.Version)
 }
 
 // checkUpgrade bars only while 3.6 runs and 3.7 is installed, because a takeover's restart would
 // then fail. A member whose 3.7 fails already may get well by a rejoin.
 func checkUpgrade(f *Facts) check.Result {
 	old := f.OldEntries
-	const seen = "the log has a request of etcd 3.5 at index %d, after the newest snapshot: %s"
+	const seen = "the log has a request from etcd 3.5 at index %d, after the newest snapshot: %s"
 	next := minor(cmp.Or(f.Process.Next.Version, f.Process.Version))
 	switch {
 	case old.Err != nil:
@@ -160,7 +164,7 @@ func checkUpgrade(f *Facts) check.Result {
 	case next == "":
 		return unchecked("start etcd", "not checked: etcd's version is not known")
 	case next == "3.5":
-		return ok("nothing is to be checked before the upgrade to etcd 3.6")
+		return ok("nothing to check before the upgrade to etcd 3.6")
 	case old.Last <= old.Snapshot:
 		return ok("the log has nothing on which etcd 3.7 would panic")
 	case next == "3.6":
@@ -177,7 +181,7 @@ func checkEnvironment(f *Facts) check.Result {
 	switch {
 	case p.Mode == etcdprocess.ModeSupervise && len(f.Settings.SharedVariables) > 0:
 		return warn("run twok service install agent again, with etcd's command; without that unit, "+
-			"name the agent's own variables in --private-variables, or TWOK_* if all are meant for etcd",
+			"list the agent's own variables in --private-variables, or TWOK_* if all are meant for etcd",
 			"etcd gets %s from the agent's environment", strings.Join(f.Settings.SharedVariables, ", "))
 	case p.Mode == etcdprocess.ModeSupervise:
 		return ok("etcd gets none of the agent's own variables")
@@ -199,7 +203,7 @@ func checkDependents(f *Facts) check.Result {
 	switch {
 	case len(p.OwnUnit.Conflicts) > 0:
 		return warn("run twok service install agent again, with etcd's command",
-			"a start of %s, by a script or by a client's unit that wants it, stops this agent",
+			"starting %s, from a script or from a client's unit that wants it, stops this agent",
 			strings.Join(p.OwnUnit.Conflicts, ", "))
 	case p.Mode == etcdprocess.ModeSupervise:
 		return ok("a takeover restarts no unit")
@@ -212,7 +216,7 @@ func checkDependents(f *Facts) check.Result {
 		if f.Settings.Live {
 			when = "at each rejoin, and if a takeover cannot be live"
 		}
-		return warn("in each of them, write Wants="+r.Unit+" in place of Requires=, Requisite=, "+
+		return warn("in each of them, use Wants="+r.Unit+" instead of Requires=, Requisite=, "+
 			"BindsTo= or PartOf= (systemctl edit --full "+r.Service.Dependents[0]+")",
 			"%s: systemd stops these with %s %s, and starts etcd only after that",
 			strings.Join(r.Service.Dependents, ", "), r.Unit, when)

@@ -53,11 +53,11 @@ func checkTiming(f *Facts) check.Result {
 	case s.ClaimAfter <= 0:
 		return unchecked("", "not checked: claim-after is not known")
 	case p.FlagsErr == nil && s.ClaimAfter < p.Flags.Election:
-		return refuse("", "claim-after is %v, etcd's election timeout %v: "+
-			"etcd needs that long to notice a lost site", s.ClaimAfter, p.Flags.Election)
+		return refuse("", "claim-after is %v, but etcd's election timeout is %v: etcd needs that long "+
+			"to detect a lost site", s.ClaimAfter, p.Flags.Election)
 	case p.FlagsErr == nil && s.Election < p.Flags.Election:
-		return warn("give --election-timeout, or none in supervise mode",
-			"the agent assumes an election timeout of %v, etcd has %v", s.Election, p.Flags.Election)
+		return warn("set --election-timeout to etcd's value, or omit it in supervise mode",
+			"the agent assumes an election timeout of %v, but etcd has %v", s.Election, p.Flags.Election)
 	case s.ClaimAfter < trips.forMember():
 		return warn(trips.remedy(), "claim-after %v%s: a few lost packets could cause a failover",
 			s.ClaimAfter, trips)
@@ -66,12 +66,12 @@ func checkTiming(f *Facts) check.Result {
 			"claim-after %v%s: a short partition would stop etcd for longer than it lasts",
 			s.ClaimAfter, trips)
 	case s.Weight != 0 && EitherFirst(s.ClaimAfter, s.Election):
-		return warn(fmt.Sprintf("lower etcd's election timeout, or raise --claim-after to %v at both "+
-			"members", 2*s.Election), "claim-after %v, election timeout %v: the member with the "+
+		return warn(fmt.Sprintf("lower etcd's election timeout, or raise --claim-after to %v on "+
+			"both members", 2*s.Election), "claim-after %v, election timeout %v: the member with the "+
 			"lower weight may notice a partition first, and take over", s.ClaimAfter, s.Election)
 	case f.Arbiter.Report.Throttled > 0 && f.Arbiter.Report.WriteInterval == 0: // else it is paced
-		return warn("use a store with a higher limit", "the store limits the rate of requests, "+
-			"and put off %d calls of the probe: a failover may wait for it", f.Arbiter.Report.Throttled)
+		return warn("use a store with a higher limit", "the store limits the rate of requests, and "+
+			"throttled %d of the probe's requests: a failover may wait for it", f.Arbiter.Report.Throttled)
 	}
 	text := fmt.Sprintf("claim-after %v", s.ClaimAfter)
 	if p.FlagsErr == nil {
@@ -102,7 +102,7 @@ func (r roundTrips) forArbiter() time.Duration { return probe.LeastClaimAfter(r.
 // remedy adds a tenth, so that the next measurement does not ask for more again.
 func (r roundTrips) remedy() string {
 	least := max(r.forMember(), r.forArbiter()) * 11 / 10
-	return fmt.Sprintf("raise --claim-after to %v at both members",
+	return fmt.Sprintf("raise --claim-after to %v on both members",
 		least.Truncate(time.Second)+time.Second)
 }
 
@@ -126,7 +126,8 @@ func checkClock(f *Facts) check.Result {
 	case f.Arbiter.Written.IsZero():
 		return ok("%s; nothing to compare with", f.Now.UTC().Format(time.RFC3339))
 	case ahead > clockSlack:
-		return warn("", "this clock says %s, the record was written at %s by its writer's",
+		return warn("",
+			"the local time is %s, but the record was written at %s according to its writer's clock",
 			f.Now.UTC().Format(time.RFC3339), f.Arbiter.Written.UTC().Format(time.RFC3339))
 	}
 	return ok("%s, not before the record was written", f.Now.UTC().Format(time.RFC3339))
@@ -136,9 +137,9 @@ func checkHealthListen(f *Facts) check.Result {
 	h := f.Health
 	switch {
 	case f.Settings.HealthListen == "":
-		return warn("", "none is given, so only the log says whether this member is armed")
+		return warn("", "no address is set, so only the log shows whether this member is armed")
 	case h.Own:
-		return ok("%s, where this member's agent answers", f.Settings.HealthListen)
+		return ok("%s, in use by this member's agent", f.Settings.HealthListen)
 	case h.Err != nil:
 		return refuse("", "%v", h.Err)
 	}

@@ -19,7 +19,7 @@ const (
 // slow. It bars nothing, because a restart follows where the live way fails.
 func checkTakeover(f *Facts) check.Result {
 	if f.Etcd.Err != nil || f.Etcd.Version == "" {
-		return unchecked("start etcd", "not tried: etcd does not answer")
+		return unchecked("start etcd", "not tried: etcd does not respond")
 	}
 	obstacle := whyNotLive(f)
 	slow := strings.Join(whyRestartIsSlow(f), "; ")
@@ -27,7 +27,7 @@ func checkTakeover(f *Facts) check.Result {
 	case f.Settings.Live && obstacle != "":
 		return warn("", "a takeover would restart etcd: %s", obstacle)
 	case f.Settings.Live:
-		return ok("live: etcd %s takes the agent's messages, and keeps running", f.Etcd.Version)
+		return ok("live: etcd %s accepts the agent's messages, and keeps running", f.Etcd.Version)
 	case obstacle != "":
 		return ok("restart; --takeover live would not work: %s", obstacle)
 	case slow == "":
@@ -35,8 +35,8 @@ func checkTakeover(f *Facts) check.Result {
 	case f.Running: // the default is no fault, so a running agent does not warn of it for ever
 		return ok("restart; --takeover live would work, and is faster here: %s", slow)
 	}
-	return warn("set --takeover live, which works here; docs/tasks/live-takeover.md "+
-		"says what it rests on", "a takeover restarts etcd, which is slow here: %s", slow)
+	return warn("set --takeover live, which works here; docs/tasks/live-takeover.md explains what "+
+		"it depends on", "a takeover restarts etcd, which is slow here: %s", slow)
 }
 
 // whyNotLive returns what would make a live takeover fall back to a restart, or "".
@@ -45,7 +45,8 @@ func whyNotLive(f *Facts) string {
 	case !LiveTested(f.Etcd.Version):
 		return "the live takeover is not tested on etcd " + f.Etcd.Version
 	case f.Etcd.Messages != nil:
-		return fmt.Sprintf("etcd's peer port takes no Raft message from the agent: %v", f.Etcd.Messages)
+		return fmt.Sprintf("etcd's peer port does not accept Raft messages from the agent: %v",
+			f.Etcd.Messages)
 	}
 	return ""
 }
@@ -57,7 +58,7 @@ func whyRestartIsSlow(f *Facts) (causes []string) {
 	}
 	r := f.Process.Restarter
 	if r.Pod {
-		causes = append(causes, "a kubelet waits longer before each further start")
+		causes = append(causes, "a kubelet backs off longer before each restart")
 	}
 	if units := r.Service.Dependents; len(units) > 0 {
 		causes = append(causes, "systemd first stops "+strings.Join(units, ", "))

@@ -128,7 +128,7 @@ var wrong = []struct {
 	{"a peer port that takes no message", func(f *Facts) { f.Settings.Live, f.Etcd.Messages = true, errBoom }, "takeover", check.Warning, "boom", "", ""},
 	{"the same, with many keys and a restart", func(f *Facts) { f.Keys, f.Etcd.Messages = 900_000, errBoom }, "takeover", check.OK, "would not work", "", ""},
 	{"a unit that conflicts with etcd's", func(f *Facts) { f.Process.OwnUnit.Conflicts = []string{"etcd.service"} },
-		"dependents", check.Warning, "a start of etcd.service", "service install agent again", ""},
+		"dependents", check.Warning, "starting etcd.service", "service install agent again", ""},
 	{"other peer URLs in the flags", func(f *Facts) {
 		f.Process.Flags.Advertises, f.Process.Flags.PeerURLs = true, []string{"https://10.0.0.9:2380"}
 	}, "addresses", check.Warning, "10.0.0.9", "member update", ""},
@@ -143,19 +143,19 @@ var wrong = []struct {
 	{"kubeadm's first node", func(f *Facts) {
 		f.Running, f.Process.Restarter = true, Restarter{Manager: etcdprocess.Manager{Pod: true}}
 		f.Process.Flags.Founds, f.Process.Flags.PeerTLS.Cert = true, "/etc/kubernetes/pki/etcd/peer.crt"
-	}, "initial-cluster", check.OK, "reset and join", "", ""},
+	}, "initial-cluster", check.OK, "kubeadm reset and kubeadm join", "", ""},
 	{"k3s", func(f *Facts) { f.Process.K3s = true }, "etcd-process", check.Refused, "k3s is not supported", "external datastore", ""},
 	{"auto-tls", func(f *Facts) { f.Peer.Unverified = true }, "peer-certificate", check.Warning, "auto-tls", "CA", ""},
 	{"no directory", func(f *Facts) { f.Dir = Dir{Err: fs.ErrNotExist} }, "data-dir", check.Refused, "/data does not exist", "--data-dir", ""},
 	{"directory not seen", func(f *Facts) { f.Dir = Dir{Err: errBoom} }, "data-dir", check.Refused, "boom", "", ""},
 	{"a file", func(f *Facts) { f.Dir.IsDir = false }, "data-dir", check.Refused, "not a directory", "", ""},
 	{"not writable", func(f *Facts) { f.Dir.Write = fs.ErrPermission }, "data-dir", check.Refused, "state-unwritable", "root", ""},
-	{"another user's", func(f *Facts) { f.Dir.User = 9 }, "data-dir", check.Refused, "user 123, this is user 9", "", ""},
-	{"another member's URLs", func(f *Facts) { f.Etcd.Data = 0xb }, "data-dir", check.Refused, "the data are of member 000000000000000b, and https://10.0.0.1:2379 is member 000000000000000a", "--client-url and --peer-url", ""},
+	{"another user's", func(f *Facts) { f.Dir.User = 9 }, "data-dir", check.Refused, "user 123, but the agent runs as user 9", "", ""},
+	{"another member's URLs", func(f *Facts) { f.Etcd.Data = 0xb }, "data-dir", check.Refused, "the data belongs to member 000000000000000b, but https://10.0.0.1:2379 is member 000000000000000a", "--client-url and --peer-url", ""},
 	{"another directory's URLs", func(f *Facts) { f.Etcd.Dir = "/var/lib/etcd" }, "data-dir", check.Refused, "the etcd at https://10.0.0.1:2379 uses /var/lib/etcd, not /data", "--data-dir /var/lib/etcd", ""},
 	{"state file unreadable", func(f *Facts) { f.Dir.StateFile = errBoom }, "data-dir", check.Refused, "state file: boom", "owner", ""},
 	{"--wal-dir", func(f *Facts) { f.Process.Flags.WALDir = "/fast/wal" }, "wal-dir", check.Refused, "--wal-dir /fast/wal", "without --wal-dir", ""},
-	{"own mount", func(f *Facts) { f.Trial.Mount = "/data/member/wal" }, "wal-dir", check.Refused, "mount of its own", "", ""},
+	{"own mount", func(f *Facts) { f.Trial.Mount = "/data/member/wal" }, "wal-dir", check.Refused, "separate mount", "", ""},
 	{"symlink", func(f *Facts) { f.Trial.Link = "/data/member/wal" }, "wal-dir", check.Refused, "symbolic link", "", ""},
 	{"no WAL, flags unknown", func(f *Facts) { f.Locks.WAL, f.Process.FlagsErr = walsurgery.ErrNoWAL, errBoom }, "wal-dir", check.NotChecked, "no WAL", "", "locks etcd-flags timing initial-cluster addresses"},
 	{"etcd never ran", func(f *Facts) { f.Locks.WAL, f.Locks.DB = walsurgery.ErrNoWAL, fs.ErrNotExist }, "locks", check.Refused, "never run", "start etcd once", "wal-dir"},
@@ -164,7 +164,7 @@ var wrong = []struct {
 	{"WAL missing", func(f *Facts) { f.Locks.WAL = walsurgery.ErrNoWAL }, "locks", check.Refused, "no WAL", "", ""},
 	{"no locks here", func(f *Facts) { f.Locks.Trial = errBoom }, "locks", check.Refused, "boom", "local file system", ""},
 	{"etcd's WAL elsewhere", func(f *Facts) { f.Locks.WALHeld = false }, "locks", check.Refused, "another directory", "", ""},
-	{"etcd waits", func(f *Facts) { f.Process.Waiting = true }, "locks", check.Refused, "waits for the lock", "/proc/locks", ""},
+	{"etcd waits", func(f *Facts) { f.Process.Waiting = true }, "locks", check.Refused, "waiting for the lock", "/proc/locks", ""},
 	{"somebody unseen", func(f *Facts) { f.Process.Running = false }, "locks", check.Refused, "wal-in-use", "PID namespace", "etcd-process etcd-signal etcd-restart start-limit initial-cluster next-start etcd-environment dependents"},
 	{"member is a mount", func(f *Facts) { f.Trial.Mount = "/data/member" }, "exchange", check.Refused, "mount point", "parent", ""},
 	{"no exchange", func(f *Facts) { f.Trial.Exchange = walsurgery.ErrCannotExchange }, "exchange", check.Refused, "", "ext4, xfs", ""},
@@ -178,23 +178,23 @@ var wrong = []struct {
 	{"etcd is down", func(f *Facts) { f.Process.Running, f.Locks.WALHeld = false, false }, "etcd-process", check.Refused, "etcd-down", "start etcd", "etcd-signal etcd-restart start-limit initial-cluster next-start etcd-environment dependents"},
 	{"nobody supervises yet", func(f *Facts) {
 		f.Process.Running, f.Locks.WALHeld, f.Process.Mode = false, false, etcdprocess.ModeSupervise
-	}, "etcd-process", check.Refused, "etcd-down", "the agent starts it", ""},
+	}, "etcd-process", check.Refused, "etcd-down", "the agent, which starts etcd", ""},
 	{"two etcds", func(f *Facts) { f.Process.Others = 1 }, "etcd-process", check.Refused, "2 processes", "stop all but one", ""},
 	{"paused", func(f *Facts) { f.Process.Paused = true }, "etcd-process", check.Refused, "paused", "SIGCONT", ""},
 	{"not to be signalled", func(f *Facts) { f.Process.Signal = fs.ErrPermission }, "etcd-signal", check.Refused, "4711", "CAP_KILL", ""},
 	{"a unit that nobody starts again", func(f *Facts) {
 		f.Process.Restarter = Restarter{Manager: etcdService, Service: etcdprocess.Service{Restart: "on-failure"}}
 	}, "etcd-restart", check.Refused, "etcd.service has Restart=on-failure", "systemctl edit etcd.service", ""},
-	{"systemd does not answer", func(f *Facts) { f.Process.Restarter = Restarter{Manager: etcdService, Err: errBoom} }, "etcd-restart", check.Warning, "boom", "restarted whenever", "start-limit dependents"},
+	{"systemd does not answer", func(f *Facts) { f.Process.Restarter = Restarter{Manager: etcdService, Err: errBoom} }, "etcd-restart", check.Warning, "boom", "restart whenever", "start-limit dependents"},
 	{"a start limit", func(f *Facts) { f.Process.Restarter.Service.StartLimit = "1min 30s" }, "start-limit", check.Warning, "TimeoutStartSec=1min 30s", "TimeoutStartSec=infinity for etcd.service", ""},
-	{"itself alone in --initial-cluster", func(f *Facts) { f.Process.Flags.Founds = true }, "initial-cluster", check.Warning, "cluster of its own", "name both members", ""},
+	{"itself alone in --initial-cluster", func(f *Facts) { f.Process.Flags.Founds = true }, "initial-cluster", check.Warning, "bootstrap a new cluster", "list both members", ""},
 	{"no time to try its flags", func(f *Facts) { f.Process.Next.Err = etcdprocess.ErrUntried }, "next-start", check.NotChecked, "could not be tried", "check again", ""},
 	{"no time to ask for its version", func(f *Facts) { f.Process.VersionErr = etcdprocess.ErrUntried }, "etcd-version", check.NotChecked, "could not be tried", "", "mixed-versions"},
 	{"a corruption alarm", func(f *Facts) { f.Etcd.Errors = []string{"alarm:CORRUPT"} }, "etcd-answers", check.Refused, "CORRUPT", "replace the data", ""},
 	{"a typo in its flags", func(f *Facts) { f.Process.Next.Err = errBoom }, "next-start", check.Refused, "boom", "flags", ""},
-	{"half an upgrade", func(f *Facts) { f.Process.Next.Changed = []string{"/usr/bin/etcd (etcd 3.7.3 now)"} }, "next-start", check.Warning, "newer than the etcd that runs: /usr/bin/etcd", "restart etcd now", ""},
+	{"half an upgrade", func(f *Facts) { f.Process.Next.Changed = []string{"/usr/bin/etcd (etcd 3.7.3 now)"} }, "next-start", check.Warning, "changed since etcd started: /usr/bin/etcd", "restart etcd now", ""},
 	{"a wrapper starts it", func(f *Facts) { f.Process.Next.Version = "" }, "next-start", check.OK, "wrapper", "", ""},
-	{"neither unit nor pod", func(f *Facts) { f.Process.Restarter = Restarter{} }, "etcd-restart", check.Warning, "no pod, no container and no systemd unit", "restarted whenever", ""},
+	{"neither unit nor pod", func(f *Facts) { f.Process.Restarter = Restarter{} }, "etcd-restart", check.Warning, "not belong to a pod, a container or a systemd unit", "restart whenever", ""},
 	{"no version", func(f *Facts) { f.Process.VersionErr = errBoom }, "etcd-version", check.Refused, "version-unknown", "3.5, 3.6 or 3.7", "mixed-versions"},
 	{"no version, no etcd", func(f *Facts) {
 		f.Process.VersionErr, f.Process.Running, f.Locks.WALHeld = errBoom, false, false
@@ -219,24 +219,24 @@ var wrong = []struct {
 	}, "etcd-flags", check.Refused, "boom", "own command", ""},
 	{"a wrapper", func(f *Facts) {
 		f.Process.Mode, f.Process.Command = etcdprocess.ModeSupervise, &etcdprocess.Flags{PreVote: true}
-	}, "etcd-flags", check.OK, "none that twok refuses", "", ""},
+	}, "etcd-flags", check.OK, "no unsafe flags", "", ""},
 	{"flags unknown", func(f *Facts) { f.Process.FlagsErr = errBoom }, "etcd-flags", check.Refused, "boom", "as root", "initial-cluster addresses"},
 	{"etcd silent", func(f *Facts) { f.Etcd = Etcd{Err: errBoom} }, "etcd-answers", check.Refused, "boom", "--client-url", "voters stored-members addresses takeover"},
 	{"no leader", func(f *Facts) { f.Etcd.Leader = 0 }, "etcd-answers", check.Refused, "no-leader", "", ""},
 	{"peer port silent", func(f *Facts) { f.Etcd.Peer = errBoom }, "etcd-answers", check.Refused, "boom", "--peer-url", ""},
 	{"alarm", func(f *Facts) { f.Etcd.Alarm = true }, "etcd-answers", check.Refused, "NOSPACE", "disarm", ""},
 	{"no right to the token", func(f *Facts) { f.Etcd.Token = errBoom }, "etcd-answers", check.Refused, "boom", "root role", ""},
-	{"no list", func(f *Facts) { f.Etcd = Etcd{Err: errBoom} }, "voters", check.NotChecked, "not checked", "etcd answer", "etcd-answers stored-members addresses takeover"},
+	{"no list", func(f *Facts) { f.Etcd = Etcd{Err: errBoom} }, "voters", check.NotChecked, "not checked", "etcd responds", "etcd-answers stored-members addresses takeover"},
 	{"three voters", func(f *Facts) { f.Etcd.Voters = []string{"a", "b", "c"} }, "voters", check.Refused, "third-voter: a, b, c", "two voters", ""},
 	{"one voter", func(f *Facts) { f.Etcd.Voters = []string{"a"} }, "voters", check.Refused, "only a", "two voters", ""},
-	{"alone", func(f *Facts) { f.Etcd.Voters, f.Arbiter.Alone, f.Arbiter.Armed = []string{"a"}, true, false }, "voters", check.Refused, "only copy", "rejoins by itself", "token"},
-	{"not a voter", func(f *Facts) { f.Etcd.Listed = false }, "voters", check.Refused, "none of the voters", "promoted", ""},
+	{"alone", func(f *Facts) { f.Etcd.Voters, f.Arbiter.Alone, f.Arbiter.Armed = []string{"a"}, true, false }, "voters", check.Refused, "only copy", "rejoins automatically", "token"},
+	{"not a voter", func(f *Facts) { f.Etcd.Listed = false }, "voters", check.Refused, "not one of the voters", "promoted", ""},
 	{"a learner", func(f *Facts) { f.Etcd.Learners = []string{"l"} }, "voters", check.Warning, "learner: l", "remove", ""},
 	{"no database, since the directory is not etcd's", func(f *Facts) {
 		f.Etcd.Dir, f.Etcd.Stored = "/var/lib/etcd", errBoom
 	}, "stored-members", check.NotChecked, "boom", "", "data-dir"},
 	{"another list in the database", func(f *Facts) { f.Etcd.Stored = errBoom }, "stored-members", check.Refused, "boom", "upgrade etcd", ""},
-	{"a stale snapshot", func(f *Facts) { f.Voters = RaftVoters{Check: failover.RaftDiffers, Detail: "only a"} }, "snapshots", check.Warning, "outdated voters: only a", "mode enforce", ""},
+	{"a stale snapshot", func(f *Facts) { f.Voters = RaftVoters{Check: failover.RaftDiffers, Detail: "only a"} }, "snapshots", check.Warning, "outdated voters: only a", "enforce mode", ""},
 	{"an unsafe flag at the next start", func(f *Facts) { f.Process.Next.Unsafe = true }, "etcd-flags", check.Refused, "next start", "--force-new-cluster", ""},
 	{"a stale snapshot, and an etcd that is not seen", func(f *Facts) {
 		f.Voters = RaftVoters{Check: failover.RaftBeyondRepair, Detail: "only a"}
@@ -246,7 +246,7 @@ var wrong = []struct {
 	{"other unknown", func(f *Facts) { f.Other = nil }, "other-member", check.NotChecked, "not checked", "", "mixed-versions"},
 	{"other silent", func(f *Facts) { f.Other[0].Peer = errBoom }, "other-member", check.Refused, "b: boom", "link", ""},
 	{"other's client port", func(f *Facts) { f.Other[0].Client = errBoom }, "other-member", check.Refused, "client port: boom", "", ""},
-	{"other is myself", func(f *Facts) { f.Other[0].Self = true }, "other-member", check.Refused, "leads to this member", "--advertise-client-urls", ""},
+	{"other is myself", func(f *Facts) { f.Other[0].Self = true }, "other-member", check.Refused, "points to this member", "--advertise-client-urls", ""},
 	{"mixed", func(f *Facts) { f.Other[0].Version = "3.7.3" }, "mixed-versions", check.Warning, "3.6.16 here, 3.7.3 at b", "upgrade", ""},
 	{"odd version", func(f *Facts) { f.Other[0].Version = "4" }, "mixed-versions", check.Warning, "4 at b", "", ""},
 	{"version not known", func(f *Facts) { f.Other[0].Version = "" }, "mixed-versions", check.NotChecked, "not compared", "", ""},
@@ -271,10 +271,10 @@ var wrong = []struct {
 	{"bad store", func(f *Facts) {
 		f.Arbiter.Report.Problem = &probe.Problem{Fault: probe.TwoWinners, What: "two won", Remedy: "use another one"}
 	}, "arbiter-probe", check.Refused, "store-untrusted: two won (two-winners)", "use another one", ""},
-	{"circular", func(f *Facts) { f.Arbiter.IsCircular, f.Arbiter.Circular = true, errBoom }, "arbiter-circular", check.Refused, "boom", "third place", ""},
+	{"circular", func(f *Facts) { f.Arbiter.IsCircular, f.Arbiter.Circular = true, errBoom }, "arbiter-circular", check.Refused, "boom", "third site", ""},
 	{"circularity unknown", func(f *Facts) { f.Arbiter.Circular = errBoom }, "arbiter-circular", check.Refused, "not checked: boom", "", ""},
 	{"circularity not asked", func(f *Facts) { f.Arbiter.CircularChecked = false }, "arbiter-circular", check.Refused, "not checked", "", ""},
-	{"store beside a member", func(f *Facts) { f.Arbiter.SharedHost = "the other member" }, "arbiter-circular", check.Warning, "host of the other member", "third place", ""},
+	{"store beside a member", func(f *Facts) { f.Arbiter.SharedHost = "the other member" }, "arbiter-circular", check.Warning, "host of the other member", "third site", ""},
 	{"no record yet", func(f *Facts) {
 		f.Arbiter.Status, f.Arbiter.Armed, f.Arbiter.Reason, f.Etcd.HasToken = failover.Absent, false, failover.RecordMissing, false
 	}, "record", check.OK, "none yet", "", "token"},
@@ -287,7 +287,7 @@ var wrong = []struct {
 	{"record of another cluster", func(f *Facts) { f.Arbiter.Cluster = 0xd }, "record", check.Refused, "record-foreign", "its own", ""},
 	{"no record yet, so no token", func(f *Facts) {
 		f.Arbiter.Status, f.Arbiter.Armed, f.Arbiter.Reason, f.Etcd.HasToken = failover.Absent, false, failover.RecordMissing, false
-	}, "token", check.OK, "agents create record and token", "", ""},
+	}, "token", check.OK, "agents create the record and the token", "", ""},
 	{"no record yet, agents run", func(f *Facts) {
 		f.Running, f.Arbiter.Status, f.Arbiter.Armed, f.Arbiter.Reason, f.Etcd.HasToken = true, failover.Absent, false, failover.RecordMissing, false
 	}, "token", check.Refused, "record-missing", "", ""},
@@ -299,7 +299,7 @@ var wrong = []struct {
 	{"leaderless, no reason", func(f *Facts) { f.Arbiter.Armed = false }, "token", check.Refused, "no leader", "", ""},
 	{"claim-after too short", func(f *Facts) { f.Process.Flags.Election = 21 * time.Second }, "timing", check.Refused, "election timeout 21s", "claim-after", ""},
 	{"wrong election timeout", func(f *Facts) { f.Process.Flags.Election = 2 * time.Second }, "timing", check.Warning, "assumes an election timeout of 1s, etcd has 2s", "--election-timeout", ""},
-	{"slow arbiter", func(f *Facts) { f.Arbiter.Report.Swap.P50 = 6 * time.Second }, "timing", check.Warning, "call to the arbiter 6s", "to 27s at both members, or use a nearer store", ""},
+	{"slow arbiter", func(f *Facts) { f.Arbiter.Report.Swap.P50 = 6 * time.Second }, "timing", check.Warning, "call to the arbiter 6s", "to 27s on both members, or use a nearer store", ""},
 	{"arbiter with a rate limit", func(f *Facts) { f.Arbiter.Report.Throttled = 3 }, "timing", check.Warning, "put off 3 calls", "higher limit", ""},
 	{"distant member", func(f *Facts) { far(f); f.Settings.ClaimAfter = time.Second }, "timing", check.Warning, "round trip to the other member 200ms", "--claim-after to 4s", ""},
 	{"no clock to compare with", func(f *Facts) { f.Arbiter.Written = time.Time{} }, "clock", check.OK, "nothing to compare", "", ""},

@@ -136,7 +136,7 @@ func exchangeIn(dir string) error {
 	}
 	for _, name := range []string{"b/first", "a/second"} {
 		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
-			return fmt.Errorf("the exchange was acknowledged and did not happen: %w", err)
+			return fmt.Errorf("the exchange reported success but had no effect: %w", err)
 		}
 	}
 	return nil
@@ -179,7 +179,7 @@ func InspectLocks(dataDir string) Locks {
 		var st fs.FileInfo
 		st, err = f.Stat()
 		if err == nil && !st.Mode().IsRegular() {
-			err = fmt.Errorf("%s is no regular file", f.Name())
+			err = fmt.Errorf("%s is not a regular file", f.Name())
 		}
 		err = errors.Join(err, f.Close())
 	}
@@ -209,21 +209,21 @@ func tryLocks(dir string) (err error) {
 		return fmt.Errorf("flock: %w", err)
 	}
 	if err := unix.Flock(int(two.Fd()), unix.LOCK_EX|unix.LOCK_NB); !errors.Is(err, unix.EWOULDBLOCK) {
-		return fmt.Errorf("a second flock of one file was not refused: %v", err)
+		return fmt.Errorf("a second flock on the same file was not refused: %v", err)
 	}
 	if err := unix.Flock(int(one.Fd()), unix.LOCK_UN); err != nil {
 		return fmt.Errorf("flock: %w", err)
 	}
 	three, err := fileutil.TryLockFile(name, os.O_RDWR, 0o600)
 	if err != nil {
-		return fmt.Errorf("the WAL's kind of lock: %w", err)
+		return fmt.Errorf("WAL-style lock: %w", err)
 	}
 	defer func() { err = errors.Join(err, three.Close()) }()
 	if four, err := fileutil.TryLockFile(name, os.O_RDWR, 0o600); !errors.Is(err, fileutil.ErrLocked) {
 		if err == nil {
 			err = four.Close()
 		}
-		return fmt.Errorf("a second lock of the WAL's kind was not refused: %v", err)
+		return fmt.Errorf("a second WAL-style lock was not refused: %v", err)
 	}
 	return nil
 }

@@ -126,7 +126,7 @@ func InspectServedCertificate(ctx context.Context, cfg *tls.Config, rawURL strin
 	if len(seen) == 0 {
 		c.Err = err
 		if err == nil {
-			c.Err = errors.New("the port showed no certificate")
+			c.Err = errors.New("the port presented no certificate")
 		}
 		return c
 	}

@@ -37,8 +37,8 @@ func Explain(r arbiter.Record, now time.Time) (sentences []string) {
 	}
 	switch {
 	case ordered:
-		add("An operator ordered %s to take over (%s), %s. Its agent has not carried this out yet: "+
-			"does it run?", name, ui.Printable(r.Reason), Age(r.ClaimedAt, now))
+		add("An administrator ordered %s to take over (%s), %s. Its agent has not carried this out "+
+			"yet: is it running?", name, ui.Printable(r.Reason), Age(r.ClaimedAt, now))
 	case givenBack:
 		add("%s was to take over, but its etcd did not start, so its agent gave the claim back %s.",
 			name, Age(r.ClaimedAt, now))
@@ -60,49 +60,51 @@ func Explain(r arbiter.Record, now time.Time) (sentences []string) {
 	case whole && r.Survivor.ID != 0:
 		add("The pair %s whole, as noted %s. Its last survivor was %s.", is, Age(r.WholeAt, now), name)
 	case whole:
-		add("The pair %s whole, as noted %s. No member had to take over since this record was made.",
+		add("The pair %s whole, as noted %s. No member has had to take over since this record "+
+			"was created.",
 			is, Age(r.WholeAt, now))
 	default:
 		add("The record is new: the pair has not been whole with it yet.")
 	}
 	switch why := failover.Suspended(r); {
 	case why != failover.None:
-		add("If the network partitioned now, nothing would write: the pair is %s.", why)
+		add("If the network partitioned now, writes would stop: the pair is %s.", why)
 		if r.Note != "" {
 			add("The record's note says: %s.", ui.Printable(r.Note))
 		}
 	case whole && stale:
-		add("No agent has written this record for %v. Either the agents are off or do not reach it, "+
-			"and then no member could take over, or the pair has another record by now.",
+		add("No agent has written this record for %v. Either the agents are stopped or cannot reach "+
+			"it, in which case no member could take over, or the pair has moved to another record.",
 			unwritten.Round(time.Second))
 	case whole:
 		add("If the network partitioned now, one of the two would take over, "+
 			"as generation %d, if its agent runs and uses this record.", r.Generation+1)
 	case ordered:
-		add("Until then nothing writes, but for a survivor that was overridden and does not know yet.")
+		add("Until then no member accepts writes, except an overridden survivor that has not " +
+			"noticed yet.")
 	case givenBack:
 		add("Either member may take over now, if its agent runs and reaches this record.")
 	case alone:
 		add("If the network partitioned now, only this member could take over; " +
 			"the other one rejoins when it reaches it.")
 	default:
-		add("If the network partitioned now, nothing would write: neither member has the pair token yet.")
+		add("If the network partitioned now, writes would stop: neither member has the pair token yet.")
 	}
 	switch {
 	case ordered || !r.Forced:
 	case r.Fork.Index == 0:
-		add("An operator had forced a claim (%s). "+
-			"Nobody carried it out before the pair was whole: it is void.", ui.Printable(r.Reason))
+		add("An administrator forced a claim (%s). It was not carried out before the pair was "+
+			"whole: it is void.", ui.Printable(r.Reason))
 	default:
-		add("The last claim was forced by an operator: writes of the other side may have been given up.")
+		add("The last claim was forced by an administrator: writes on the other side may have been lost.")
 	}
 	if stale && !whole {
-		add("Nothing was written to the record for %s: "+
-			"does the agent of the member that leads run, and reach the arbiter?",
+		add("Nothing was written to the record for %s: is the leader's agent running, and can it reach "+
+			"the arbiter?",
 			unwritten.Round(time.Second))
 		if alone {
-			add("If that member is gone for good, " +
-				"twok arbiter claim lets the other one take over, with what it has.")
+			add("If that member is permanently gone, twok arbiter claim lets the other one take over with " +
+				"the data that it has.")
 		}
 	}
 	return sentences

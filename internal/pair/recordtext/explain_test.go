@@ -18,9 +18,9 @@ func TestExplain(t *testing.T) {
 		says []string
 		not  string
 	}{
-		{"new", func(*arbiter.Record) {}, []string{"is new", "nothing would write: neither member has the pair token"}, "alone"},
+		{"new", func(*arbiter.Record) {}, []string{"is new", "writes would stop: neither member has the pair token"}, "alone"},
 		{"whole, never lost", func(r *arbiter.Record) { r.WholeGeneration, r.WholeAt = 3, at(time.Minute) },
-			[]string{"whole, as noted 1m0s ago", "No member had to take over since this record was made.", "as generation 4"}, "paused"},
+			[]string{"whole, as noted 1m0s ago", "No member has had to take over since this record was created.", "as generation 4"}, "paused"},
 		{"whole again", func(r *arbiter.Record) {
 			r.WholeGeneration, r.Survivor = 3, arbiter.Member{ID: 0xa, Name: "a"}
 		}, []string{"last survivor was a (000000000000000a)", "at an unknown time", "as generation 4"}, "leads alone"},
@@ -34,14 +34,14 @@ func TestExplain(t *testing.T) {
 			[]string{"its agent gave the claim back", "Either member"}, "only this member"},
 		{"drained", func(r *arbiter.Record) { r.Survivor.ID, r.Drain = 0xa, true }, []string{"is drained"}, "confirmed"},
 		{"paused", func(r *arbiter.Record) { r.WholeGeneration, r.Pause = 3, true }, []string{"paused"}, "as generation"},
-		{"forced", func(r *arbiter.Record) { r.Survivor.ID, r.Forced, r.Fork.Index = 0xa, true, 9 }, []string{"has not confirmed", "was forced by an operator"}, "ordered"},
+		{"forced", func(r *arbiter.Record) { r.Survivor.ID, r.Forced, r.Fork.Index = 0xa, true, 9 }, []string{"has not confirmed", "was forced by an administrator"}, "ordered"},
 		{"ordered", func(r *arbiter.Record) {
 			r.Survivor, r.Forced, r.Reason, r.ClaimedAt = arbiter.Member{ID: 0xa, Name: "a"}, true, "forced by eve\x1b", at(time.Minute)
-		}, []string{`ordered a (000000000000000a) to take over ("forced by eve\x1b"), 1m0s ago`, "not carried this out", "Until then nothing writes"}, "was forced"},
+		}, []string{`ordered a (000000000000000a) to take over ("forced by eve\x1b"), 1m0s ago`, "not carried this out", "Until then no member accepts writes"}, "was forced"},
 		{"ordered, and void", func(r *arbiter.Record) {
 			r.Survivor.ID, r.Forced, r.WholeGeneration, r.Reason = 0xa, true, 3, "forced by eve"
-		}, []string{"The pair is whole", "forced a claim (forced by eve)", "it is void"}, "given up"},
-		{"silent", func(r *arbiter.Record) { r.WholeGeneration, r.WrittenAt = 3, at(10*time.Minute) }, []string{"No agent has written this record for 10m0s", "another record by now"}, "one of the two"},
+		}, []string{"The pair is whole", "forced a claim (forced by eve)", "it is void"}, "may have been lost"},
+		{"silent", func(r *arbiter.Record) { r.WholeGeneration, r.WrittenAt = 3, at(10*time.Minute) }, []string{"No agent has written this record for 10m0s", "moved to another record"}, "one of the two"},
 		{"alone and silent", func(r *arbiter.Record) { r.Survivor.ID, r.WrittenAt = 0xa, at(10*time.Minute) }, []string{"Nothing was written to the record for 10m0s", "twok arbiter claim"}, "new"},
 		{"clock ahead", func(r *arbiter.Record) { r.WholeGeneration, r.WholeAt = 3, at(-time.Hour) }, []string{"by a clock ahead"}, "Nothing was"},
 	} {
